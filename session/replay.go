@@ -238,15 +238,7 @@ func (c *Conn) wanted(r *replay, msgs []command.Message) []command.Message {
 // known, the same page is offered again: the shard takes it once. If the inbox has
 // something newer than the page, the pump fetches that and then reads the page again.
 func (c *Conn) replayToInbox(r *replay) error {
-	p := ReplayPage{Filter: r.sub.Filter, After: r.after, Next: r.next, Last: r.next == "", Since: r.since, Leave: r.refused >= rereads}
-	c.mu.Lock()
-	for _, m := range r.page {
-		if !r.sentHere(&m) && c.fresh(r, &m) {
-			p.Msgs = append(p.Msgs, m)
-		}
-	}
-	c.forgetCopiesLocked(r, func(m *command.Message) bool { left := *m; return !c.fresh(r, &left) })
-	c.mu.Unlock()
+	p := c.pageToOffer(r)
 	err := c.srv.be.Inbox.Replay(c.ctx, c.ref, p)
 	if err != nil && !errors.Is(err, ErrOvertaken) {
 		return err
@@ -273,6 +265,20 @@ func (c *Conn) replayToInbox(r *replay) error {
 	c.pagedLocked(r)
 	c.flushLocked()
 	return nil
+}
+
+// pageToOffer returns what the inbox is to take of a page, and stops waiting for what has expired.
+func (c *Conn) pageToOffer(r *replay) ReplayPage {
+	c.mu.Lock()
+	defer c.mu.Unlock() // also in a panic: guard needs the lock to close the connection
+	p := ReplayPage{Filter: r.sub.Filter, After: r.after, Next: r.next, Last: r.next == "", Since: r.since, Leave: r.refused >= rereads}
+	for _, m := range r.page {
+		if !r.sentHere(&m) && c.fresh(r, &m) {
+			p.Msgs = append(p.Msgs, m)
+		}
+	}
+	c.forgetCopiesLocked(r, func(m *command.Message) bool { left := *m; return !c.fresh(r, &left) })
+	return p
 }
 
 // sentHere tells whether a message goes out on the connection: no inbox keeps what has QoS 0 in effect.

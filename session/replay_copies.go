@@ -35,8 +35,9 @@ func (c *Conn) forgetCopiesLocked(r *replay, fits func(*command.Message) bool) {
 	if c.copies == nil {
 		return
 	}
+	byTopic := c.copies.of // c.copies is nil once the last copy is done, which may be before the page ends
 	for i := range r.page {
-		for _, old := range c.copies.of[string(r.page[i].Topic)] {
+		for _, old := range byTopic[string(r.page[i].Topic)] {
 			if old.of == r && fits(old.Message) {
 				c.copyDoneLocked(old)
 			}
@@ -44,6 +45,7 @@ func (c *Conn) forgetCopiesLocked(r *replay, fits func(*command.Message) bool) {
 	}
 }
 
+// copyDoneLocked stops waiting for a copy. With the last one c.copies becomes nil.
 func (c *Conn) copyDoneLocked(old *retainedCopy) {
 	if old.taken || c.copies == nil {
 		return
