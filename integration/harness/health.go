@@ -96,7 +96,7 @@ func Memories(c *Cluster) string {
 	return strings.Join(list, ", ")
 }
 
-// Healthy fails the test if a node has ended or a connection has met a panic.
+// Healthy fails the test if a node has ended or a connection has met a panic, whose stack it prints.
 func Healthy(t testing.TB, c *Cluster) {
 	t.Helper()
 	for _, n := range c.Nodes {
@@ -108,7 +108,32 @@ func Healthy(t testing.TB, c *Cluster) {
 			t.Fatal(err)
 		}
 		if panics := m.Sum("flotilla_connection_panics_total"); panics > 0 {
-			t.Errorf("node %s: %v connections met a panic", n.ID, panics)
+			t.Errorf("node %s: %v connections met a panic:\n%s", n.ID, panics, loggedPanics(t.Context(), n, int(panics)))
 		}
 	}
+}
+
+// panicLogTime is how long the line of a counted panic may take. It may never come: a node drops lines when
+// they are too many.
+const panicLogTime = 2 * time.Second
+
+// loggedPanics prints the panics in a node's log with their stacks. They are seldom among its last lines, and
+// CI keeps nothing but the output of the test.
+func loggedPanics(ctx context.Context, n *Node, counted int) string {
+	var events []Event
+	err := Until(ctx, panicLogTime, "the panics to be logged", func(context.Context) error {
+		if events = n.Events("client.panic"); len(events) < counted {
+			return fmt.Errorf("the log has %d of %d", len(events), counted)
+		}
+		return nil
+	})
+	var text strings.Builder
+	for _, e := range events {
+		fmt.Fprintf(&text, "%s, %s of client %q: %v\n%s\n",
+			e.String("ts"), e.String("where"), e.String("client"), e.Fields["op"], e.String("stack"))
+	}
+	if err != nil {
+		text.WriteString(err.Error())
+	}
+	return text.String()
 }
