@@ -13,19 +13,20 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 )
 
 // TestUndrainHasTheLastWord: reports that a node is empty, on their way while an operator undrains it, do not
 // drain it again.
 func TestUndrainHasTheLastWord(t *testing.T) {
-	n1 := startNode(t, memberConfig(t, "n1"))
-	defer stopNode(t, n1)
-	waitReady(t, n1)
-	n2 := startNode(t, memberConfig(t, "n2", n1))
-	defer stopNode(t, n2)
-	waitReady(t, n2)
-	waitPlaced(t, n1, 2)
+	n1 := clustertest.Start(t, clustertest.MemberConfig(t, "n1"))
+	defer clustertest.Stop(t, n1)
+	clustertest.WaitReady(t, n1)
+	n2 := clustertest.Start(t, clustertest.MemberConfig(t, "n2", n1))
+	defer clustertest.Stop(t, n2)
+	clustertest.WaitReady(t, n2)
+	clustertest.WaitPlaced(t, n1, 2)
 
 	ctx, cancel := context.WithCancel(t.Context())
 	var reports sync.WaitGroup
@@ -34,7 +35,7 @@ func TestUndrainHasTheLastWord(t *testing.T) {
 	for range 4 {
 		reports.Go(func() {
 			for ctx.Err() == nil {
-				n1.ReportEmpty(ctx, "n2")
+				_ = n1.ReportDrained(ctx, "n2")
 			}
 		})
 	}
@@ -45,8 +46,8 @@ func TestUndrainHasTheLastWord(t *testing.T) {
 		if err := n1.UndrainNode(ctx, "n2"); err != nil {
 			t.Fatal(err)
 		}
-		n1.ReportEmpty(ctx, "n2") // is behind all that was under way
-		if is := n1.StateOf("n2"); is != "ready" {
+		_ = n1.ReportDrained(ctx, "n2") // is behind all that was under way
+		if is := clustertest.StateOf(n1, "n2"); is != "ready" {
 			t.Fatalf("n2 is %s after it was undrained", is)
 		}
 	}
@@ -55,12 +56,12 @@ func TestUndrainHasTheLastWord(t *testing.T) {
 // TestUndrainedWhileItStops: a drained node is stopped, and undrained before its last client is gone, as for
 // its next start. It lets nobody in again: clients that came back would keep it from its end.
 func TestUndrainedWhileItStops(t *testing.T) {
-	cfg := testConfig(t, t.TempDir())
+	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.Shards, cfg.Drain.Rate = 1, 1
-	n := startNode(t, cfg)
-	waitReady(t, n)
+	n := clustertest.Start(t, cfg)
+	clustertest.WaitReady(t, n)
 	for i := range 10 { // one a second goes
-		dial(t, n, fmt.Sprint("c", i), true, nil)
+		clustertest.Dial(t, n, fmt.Sprint("c", i), true, nil)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	over := make(chan struct{})
@@ -76,7 +77,7 @@ func TestUndrainedWhileItStops(t *testing.T) {
 		}
 		return err
 	}
-	waitFor(t, 10*time.Second, "clients to be turned away", func() string {
+	clustertest.WaitFor(t, 10*time.Second, "clients to be turned away", func() string {
 		if refused() == nil {
 			return "they are let in"
 		}
@@ -91,11 +92,11 @@ func TestUndrainedWhileItStops(t *testing.T) {
 // TestDrainAndUndrain sends the clients of a node away and takes them back.
 func TestDrainAndUndrain(t *testing.T) {
 	core, logged := observer.New(zap.InfoLevel)
-	cfg := memberConfig(t, "n1")
+	cfg := clustertest.MemberConfig(t, "n1")
 	cfg.Logger = zap.New(zapcore.NewTee(cfg.Logger.Core(), core))
-	n1 := startNode(t, cfg)
-	defer func() { stopNode(t, n1) }()
-	waitReady(t, n1)
+	n1 := clustertest.Start(t, cfg)
+	defer func() { clustertest.Stop(t, n1) }()
+	clustertest.WaitReady(t, n1)
 	var g *view.Refusal
 	if _, err := n1.DrainNode(t.Context(), "n1", 0, false); !errors.As(err, &g) || g.Code != view.CodeQuorumAtRisk {
 		t.Fatalf("the only node was drained: %v", err)
@@ -103,11 +104,11 @@ func TestDrainAndUndrain(t *testing.T) {
 	if _, err := n1.RemoveNode(t.Context(), "n1", "", false); !errors.As(err, &g) || g.Code != view.CodeQuorumAtRisk {
 		t.Fatalf("the only node was removed: %v", err)
 	}
-	n2, n3 := startNode(t, memberConfig(t, "n2", n1)), startNode(t, memberConfig(t, "n3", n1))
-	defer func() { stopNode(t, n2); stopNode(t, n3) }()
-	waitReady(t, n2, n3)
-	waitPlaced(t, n1, 3)
-	c := dial(t, n1, "c", false, nil)
+	n2, n3 := clustertest.Start(t, clustertest.MemberConfig(t, "n2", n1)), clustertest.Start(t, clustertest.MemberConfig(t, "n3", n1))
+	defer func() { clustertest.Stop(t, n2); clustertest.Stop(t, n3) }()
+	clustertest.WaitReady(t, n2, n3)
+	clustertest.WaitPlaced(t, n1, 3)
+	c := clustertest.Dial(t, n1, "c", false, nil)
 	if st, err := n2.DrainNode(t.Context(), "n1", 0, true); err != nil || st.ID != "" {
 		t.Fatalf("dry run: %+v, %v", st, err)
 	}
@@ -115,7 +116,7 @@ func TestDrainAndUndrain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	waitOperation(t, n2, op.ID, "done")
+	clustertest.WaitOperation(t, n2, op.ID, "done")
 	select {
 	case <-c.Done():
 	case <-time.After(5 * time.Second):
@@ -140,10 +141,10 @@ func TestDrainAndUndrain(t *testing.T) {
 	if err := n3.UndrainNode(t.Context(), "n1"); err != nil {
 		t.Fatal(err)
 	}
-	waitReady(t, n1)
-	dial(t, n1, "c", false, nil)
+	clustertest.WaitReady(t, n1)
+	clustertest.Dial(t, n1, "c", false, nil)
 	for i := range 50 {
-		dial(t, n1, fmt.Sprint("many", i), true, nil)
+		clustertest.Dial(t, n1, fmt.Sprint("many", i), true, nil)
 	}
 	op, err = n2.DrainNode(t.Context(), "n1", 1, false)
 	if err != nil {
@@ -154,13 +155,13 @@ func TestDrainAndUndrain(t *testing.T) {
 		t.Errorf("another rate: %+v, %v", again, err)
 	}
 	waitRate(t, logged, 900)
-	waitOperation(t, n2, op.ID, "done")
+	clustertest.WaitOperation(t, n2, op.ID, "done")
 }
 
 // waitRate waits until a node disconnects so many clients a second.
 func waitRate(t testing.TB, logged *observer.ObservedLogs, rate int64) {
 	t.Helper()
-	waitFor(t, 30*time.Second, fmt.Sprint("a drain at ", rate, "/s"), func() string {
+	clustertest.WaitFor(t, 30*time.Second, fmt.Sprint("a drain at ", rate, "/s"), func() string {
 		drains := logged.FilterMessage("disconnecting clients").FilterField(zap.Int64("rate", rate))
 		if drains.Len() == 0 {
 			return "there is none"

@@ -33,7 +33,7 @@ func (n *Node) logEvents() {
 func (l *eventLog) look() {
 	l.clients = l.copy(l.n.events.Clients, l.clients, "session.expired", "session.ended", "inbox.full")
 	// Every node knows who has registered; its line is the control leader's, as that of node.down.
-	if l.n.control.lead.Load() != nil {
+	if l.n.Control.Leads() {
 		l.control = l.copy(l.n.events.Control, l.control, "node.up")
 	} else {
 		l.control = l.n.events.Control.End()

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -18,16 +19,16 @@ import (
 // TestLogTellsOfSessionsAndInboxes: what happens where nobody may wait for the log has its line all the same.
 func TestLogTellsOfSessionsAndInboxes(t *testing.T) {
 	core, logs := observer.New(zapcore.InfoLevel)
-	cfg := testConfig(t, t.TempDir())
+	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Logger = zap.New(core)
 	cfg.Settings.InboxMaxMessages, cfg.Settings.InboxOverflow = 2, "drop_oldest"
-	n, _ := startCounted(t, cfg)
-	sub := dial(t, n, "full", false, nil)
-	subscribe(t, sub, "a/#", 1)
+	n, _ := clustertest.StartCounted(t, cfg)
+	sub := clustertest.Dial(t, n, "full", false, nil)
+	clustertest.Subscribe(t, sub, "a/#", 1)
 	sub.Abort()
-	pub := dial(t, n, "pub", true, nil)
+	pub := clustertest.Dial(t, n, "pub", true, nil)
 	for i := range 4 {
-		if code := send(t, pub, mqtt.Publish{Topic: []byte(fmt.Sprint("a/", i)), Payload: []byte("x"), QoS: 1}); code.Failed() {
+		if code := clustertest.Send(t, pub, mqtt.Publish{Topic: []byte(fmt.Sprint("a/", i)), Payload: []byte("x"), QoS: 1}); code.Failed() {
 			t.Fatalf("code %s", code)
 		}
 	}
@@ -38,7 +39,7 @@ func TestLogTellsOfSessionsAndInboxes(t *testing.T) {
 	short.Abort()
 	wants := func(lines ...string) {
 		t.Helper()
-		waitFor(t, time.Minute, strings.Join(lines, ", "), func() string {
+		clustertest.WaitFor(t, time.Minute, strings.Join(lines, ", "), func() string {
 			for _, want := range lines {
 				found := false
 				for _, l := range logs.All() {

@@ -1,6 +1,9 @@
 package cluster
 
-import "github.com/flotilla-mqtt/flotilla/cluster/local"
+import (
+	"github.com/flotilla-mqtt/flotilla/cluster/control"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+)
 
 // What a program that starts a node needs of the rooms below.
 type (
@@ -29,3 +32,6 @@ var (
 
 // DefaultConfig is a one-node cluster on loopback.
 func DefaultConfig() Config { return local.DefaultConfig() }
+
+// NewJoinSecret makes the secret of a join token.
+func NewJoinSecret() (string, error) { return control.NewJoinSecret() }

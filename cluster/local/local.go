@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/zap"
 )
 
@@ -19,9 +20,11 @@ type Node struct {
 	// 0 before that, and while the lease is lost.
 	Incarnation atomic.Uint64
 
-	cancel context.CancelCauseFunc
-	wg     sync.WaitGroup
-	fail   func(error)
+	cancel  context.CancelCauseFunc
+	wg      sync.WaitGroup
+	fail    func(error)
+	failure atomic.Pointer[error]
+	phase   atomic.Pointer[Phase]
 }
 
 // New begins the life of a node. fail is called with an error after which the node must not go on.
@@ -40,11 +43,33 @@ func (l *Node) Go(fn func()) { l.wg.Go(fn) }
 // Fail ends the node, because its storage cannot be trusted any more.
 func (l *Node) Fail(err error) { l.fail(err) }
 
+// NoteFailure keeps the first error that ends the node, and reports whether err is that one.
+func (l *Node) NoteFailure(err error) bool { return l.failure.CompareAndSwap(nil, &err) }
+
+// Failure returns the error that has ended the node, or nil.
+func (l *Node) Failure() error {
+	if err := l.failure.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// FS returns the file system of the data directory.
+func (l *Node) FS() vfs.FS {
+	if l.Cfg.FS != nil {
+		return l.Cfg.FS
+	}
+	return vfs.Default
+}
+
 // End ends the context of the node, with the reason.
 func (l *Node) End(why error) { l.cancel(why) }
 
 // Wait returns when all goroutines of the node have ended.
 func (l *Node) Wait() { l.wg.Wait() }
+
+// Poll is how often a node that starts or stops looks whether its next step is possible.
+const Poll = 20 * time.Millisecond
 
 // Sleep waits for d. If ctx ends before, it returns the reason.
 func Sleep(ctx context.Context, d time.Duration) error {

@@ -15,6 +15,8 @@ var ErrMalformed = errors.New("malformed peer frame")
 type Dec struct {
 	B   []byte
 	Bad bool
+	// From is the node that asks, if the frame is a question.
+	From string
 }
 
 // Uint reads a number.

@@ -13,20 +13,13 @@ import (
 // needs more gets a package beside or below it.
 const roomFiles = 30
 
-// crowdedRoom is a package that has more files. Its number only shrinks.
-type crowdedRoom struct {
-	files int
-	// dividing: files leave the package from day to day, so less than the number is right, too.
-	dividing bool
-}
-
-func crowdedRooms() map[string]crowdedRoom {
-	return map[string]crowdedRoom{
-		"cluster":       {files: 103, dividing: true},
-		"cmd/flotilla":  {files: 58},
-		"raftfsm":       {files: 42},
-		"raftfsm/state": {files: 70},
-		"session":       {files: 38},
+// crowdedRooms are the packages that have more files. Their numbers only shrink.
+func crowdedRooms() map[string]int {
+	return map[string]int{
+		"cmd/flotilla":  58,
+		"raftfsm":       42,
+		"raftfsm/state": 70,
+		"session":       38,
 	}
 }
 
@@ -36,7 +29,7 @@ func TestRoomSizes(t *testing.T) {
 	}
 }
 
-func crowdedViolations(paths []string, crowded map[string]crowdedRoom) (bad []string) {
+func crowdedViolations(paths []string, crowded map[string]int) (bad []string) {
 	files := map[string]int{}
 	for _, p := range paths {
 		if !strings.HasSuffix(p, "_test.go") {
@@ -44,16 +37,16 @@ func crowdedViolations(paths []string, crowded map[string]crowdedRoom) (bad []st
 		}
 	}
 	for room, n := range files {
-		if most := max(roomFiles, crowded[room].files); n > most {
+		if most := max(roomFiles, crowded[room]); n > most {
 			bad = append(bad, fmt.Sprintf("%s has %d production files, at most %d: give a part of it a package of its own", room, n, most))
 		}
 	}
-	for room, c := range crowded {
+	for room, most := range crowded {
 		switch n := files[room]; {
 		case n <= roomFiles:
 			bad = append(bad, fmt.Sprintf("%s has %d production files: take it out of crowdedRooms", room, n))
-		case n < c.files && !c.dividing:
-			bad = append(bad, fmt.Sprintf("%s has fewer production files than crowdedRooms says: write %q: {files: %d}", room, room, n))
+		case n < most:
+			bad = append(bad, fmt.Sprintf("%s has fewer production files than crowdedRooms says: write %q: %d", room, room, n))
 		}
 	}
 	slices.Sort(bad)
@@ -63,21 +56,35 @@ func crowdedViolations(paths []string, crowded map[string]crowdedRoom) (bad []st
 // The rules of TestRoomSizes must be able to fail.
 func TestRoomSizesBite(t *testing.T) {
 	var paths []string
-	for room, n := range map[string]int{"grown": 41, "new": 31, "right": 40, "shrunk": 39, "small": 30, "divided": 35, "tidy": 30} {
+	for room, n := range map[string]int{"grown": 41, "new": 31, "right": 40, "shrunk": 39, "small": 30, "tidy": 30} {
 		for i := range n {
 			paths = append(paths, fmt.Sprintf("%s/f%d.go", room, i), fmt.Sprintf("%s/f%d_test.go", room, i))
 		}
 	}
-	got := crowdedViolations(paths, map[string]crowdedRoom{
-		"grown": {files: 40}, "right": {files: 40}, "shrunk": {files: 40}, "tidy": {files: 40}, "divided": {files: 40, dividing: true},
+	got := crowdedViolations(paths, map[string]int{
+		"grown": 40, "right": 40, "shrunk": 40, "tidy": 40,
 	})
 	want := []string{
 		"grown has 41 production files, at most 40: give a part of it a package of its own",
 		"new has 31 production files, at most 30: give a part of it a package of its own",
-		`shrunk has fewer production files than crowdedRooms says: write "shrunk": {files: 39}`,
+		`shrunk has fewer production files than crowdedRooms says: write "shrunk": 39`,
 		"tidy has 30 production files: take it out of crowdedRooms",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("violations:\n got %q\nwant %q", got, want)
+	}
+}
+
+// TestClusterOnlyWires: package cluster sees every room, so new code would be easiest to put there.
+func TestClusterOnlyWires(t *testing.T) {
+	const most = 1000
+	lines := 0
+	for name, src := range readSources(t) {
+		if path.Dir(name) == "cluster" && !strings.HasSuffix(name, "_test.go") {
+			lines += strings.Count(string(src), "\n")
+		}
+	}
+	if lines > most {
+		t.Errorf("cluster has %d lines, at most %d: move what is no wiring into a room", lines, most)
 	}
 }

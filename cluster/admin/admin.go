@@ -1,0 +1,69 @@
+package admin
+
+import (
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/control"
+	"github.com/flotilla-mqtt/flotilla/cluster/event"
+	"github.com/flotilla-mqtt/flotilla/cluster/gateway"
+	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/health"
+	"github.com/flotilla-mqtt/flotilla/cluster/lease"
+	"github.com/flotilla-mqtt/flotilla/cluster/limit"
+	"github.com/flotilla-mqtt/flotilla/cluster/listener"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/payload"
+	"github.com/flotilla-mqtt/flotilla/cluster/retained"
+	"github.com/flotilla-mqtt/flotilla/cluster/route"
+	"github.com/flotilla-mqtt/flotilla/cluster/sys"
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+// Parts are the rooms that an Admin works with.
+type Parts struct {
+	Peers    *ask.Peers
+	Groups   *group.Set
+	Control  *control.Control
+	Lease    *lease.Lease
+	Routes   *route.Table
+	Limits   *limit.Guard
+	Server   *session.Server
+	Ports    *listener.Ports
+	Sys      *sys.Topics
+	Gateway  *gateway.Gateway
+	Payloads *payload.Carrier
+	Retained *retained.Reader
+	Health   *health.Monitor
+	Events   *event.Log
+}
+
+// Admin answers what operators ask about clients, sessions, messages and nodes.
+type Admin struct {
+	*local.Node
+	peers    *ask.Peers
+	groups   *group.Set
+	control  *control.Control
+	lease    *lease.Lease
+	routes   *route.Table
+	limits   *limit.Guard
+	server   *session.Server
+	ports    *listener.Ports
+	sys      *sys.Topics
+	gateway  *gateway.Gateway
+	payloads *payload.Carrier
+	retained *retained.Reader
+	health   *health.Monitor
+	events   *event.Log
+
+	audit auditRing
+	kicks kicks
+}
+
+// New returns an Admin.
+func New(p Parts) *Admin {
+	return &Admin{
+		Node: p.Groups.Node, peers: p.Peers, groups: p.Groups, control: p.Control,
+		lease: p.Lease, routes: p.Routes, limits: p.Limits, server: p.Server,
+		ports: p.Ports, sys: p.Sys, gateway: p.Gateway, payloads: p.Payloads,
+		retained: p.Retained, health: p.Health, events: p.Events,
+	}
+}

@@ -1,0 +1,120 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+)
+
+const (
+	// auditKept is how many entries a node has in memory. What is older, and what
+	// was before a restart, is in the log of the process.
+	auditKept = 1000
+	// auditTarget bounds the path of an entry, and its subject.
+	auditTarget = 1024
+)
+
+// auditRing is a ring of the newest entries of this node.
+type auditRing struct {
+	mu sync.Mutex
+	// Below mu.
+	seq  uint64
+	last int64             // unix ms of the newest
+	ring []view.AuditEntry // oldest first once it was rotated by next
+	next int
+}
+
+// record keeps an entry and drops the oldest one if there are too many.
+func (b *auditRing) record(e view.AuditEntry) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.seq++
+	b.last = max(b.last, e.At.UnixMilli()) // ids of a node sort by their making, also when a clock is set back
+	e.ID = fmt.Sprintf("%013d-%s-%08d", b.last, e.Node, b.seq)
+	e.Target, e.Subject = e.Target[:min(len(e.Target), auditTarget)], e.Subject[:min(len(e.Subject), auditTarget)]
+	if len(b.ring) < auditKept {
+		b.ring = append(b.ring, e)
+		return
+	}
+	b.ring[b.next] = e
+	b.next = (b.next + 1) % auditKept
+}
+
+// page lists entries, newest first, that are older than an id.
+func (b *auditRing) page(before string, limit int) []view.AuditEntry {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	out := []view.AuditEntry{}
+	for i := range b.ring {
+		e := &b.ring[(b.next+2*len(b.ring)-1-i)%len(b.ring)]
+		if before != "" && e.ID >= before {
+			continue
+		}
+		if len(out) == limit {
+			break
+		}
+		out = append(out, *e)
+	}
+	return out
+}
+
+// auditQuery asks a node for a page.
+type auditQuery struct {
+	Before string `json:"before,omitempty"`
+	Limit  int    `json:"limit"`
+}
+
+// RecordAudit keeps an entry of this node.
+func (ad *Admin) RecordAudit(e view.AuditEntry) { ad.audit.record(e) }
+
+// AuditLog lists the entries of all nodes that are up, newest first. A node that
+// does not answer is an error unless stale is asked for, which leaves it out.
+func (ad *Admin) AuditLog(ctx context.Context, q view.Query) (view.Page[view.AuditEntry], error) {
+	page := view.Page[view.AuditEntry]{Count: -1}
+	var failed error
+	ad.eachNodeUp(func(id string) func() {
+		items, err := ad.auditOf(ctx, id, auditQuery{Before: q.After, Limit: q.Limit + 1})
+		return func() {
+			if err != nil && !q.Stale {
+				failed = err
+			}
+			page.Items = append(page.Items, items...)
+		}
+	})
+	if failed != nil {
+		return page, failed
+	}
+	slices.SortFunc(page.Items, func(a, b view.AuditEntry) int { return strings.Compare(b.ID, a.ID) })
+	if len(page.Items) > q.Limit {
+		page.Items = page.Items[:q.Limit]
+		page.Next = page.Items[q.Limit-1].ID
+	}
+	return page, nil
+}
+
+func (ad *Admin) auditOf(ctx context.Context, node string, q auditQuery) ([]view.AuditEntry, error) {
+	if node == ad.NodeID {
+		return ad.audit.page(q.Before, q.Limit), nil
+	}
+	items, err := ask.JSON[[]view.AuditEntry](ctx, ad.peers, node, wire.AskAudit, q, local.ErrUnreachable)
+	if err != nil {
+		return nil, err
+	}
+	return *items, nil
+}
+
+func (ad *Admin) answerAudit(raw []byte) ([]byte, error) {
+	var q auditQuery
+	if err := json.Unmarshal(raw, &q); err != nil {
+		return nil, wire.ErrMalformed
+	}
+	return json.Marshal(ad.audit.page(q.Before, min(q.Limit, auditKept)))
+}

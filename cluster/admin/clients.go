@@ -1,0 +1,215 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/lane"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// clientAt is a connected client, with the node that it is connected to.
+type clientAt struct {
+	node string
+	session.ClientInfo
+}
+
+func (c *clientAt) info() view.ClientInfo {
+	return view.ClientInfo{
+		ClientID: c.ClientID, Node: c.node, Username: c.Username, Peer: c.Peer, Transport: c.Transport, MQTTVersion: c.version(),
+		CleanStart: c.CleanStart, KeepaliveS: int(c.KeepAliveS), ConnectedAt: c.ConnectedAt.UTC(),
+	}
+}
+
+// version is 3.1, 3.1.1 or 5.
+func (c *clientAt) version() string { return strings.TrimSuffix(c.Version.String(), ".0") }
+
+// clientQuery asks a node for its clients: a page, or one.
+type clientQuery struct {
+	After string `json:"after,omitempty"`
+	Limit int    `json:"limit,omitempty"`
+	ID    string `json:"id,omitempty"`
+	// Kick closes the connection of ID with this reason code.
+	Kick byte `json:"kick,omitempty"`
+	// Epoch: only the connection that has it, or an older one. 0: any.
+	Epoch uint64 `json:"epoch,omitempty"`
+}
+
+// clientPage is the answer.
+type clientPage struct {
+	Items  []session.ClientInfo `json:"items,omitempty"`
+	Kicked bool                 `json:"kicked,omitempty"`
+}
+
+func (ad *Admin) answerClients(body []byte) ([]byte, error) {
+	var q clientQuery
+	if err := json.Unmarshal(body, &q); err != nil {
+		return nil, wire.ErrMalformed
+	}
+	return json.Marshal(ad.localClients(&q))
+}
+
+func (ad *Admin) localClients(q *clientQuery) *clientPage {
+	key := sessionKey("", q.ID)
+	switch {
+	case q.Kick != 0:
+		epoch := q.Epoch
+		if epoch == 0 {
+			epoch = math.MaxUint64
+		}
+		return &clientPage{Kicked: ad.server.Kick(key, epoch, mqtt.ReasonCode(q.Kick))}
+	case q.ID != "":
+		if info, ok := ad.server.Client(key); ok {
+			return &clientPage{Items: []session.ClientInfo{info}}
+		}
+		return &clientPage{}
+	default:
+		return &clientPage{Items: ad.server.Clients("", q.After, min(q.Limit, sessionPageMax))}
+	}
+}
+
+func (ad *Admin) clientsOf(ctx context.Context, node string, q clientQuery) (*clientPage, error) {
+	if node == ad.NodeID {
+		return ad.localClients(&q), nil
+	}
+	return ask.JSON[clientPage](ctx, ad.peers, node, wire.AskClients, q, local.ErrUnreachable)
+}
+
+// ClientList lists the connected clients of all nodes that are up, in the order
+// of node, then client id. A node that does not answer is an error unless stale
+// is asked for, which leaves it out.
+func (ad *Admin) ClientList(ctx context.Context, q view.Query) (view.Page[view.ClientInfo], error) {
+	page := view.Page[view.ClientInfo]{Count: ad.sys.ListCounts().Clients}
+	items, next, err := ad.clientsFrom(ctx, q)
+	for i := range items {
+		page.Items = append(page.Items, items[i].info())
+	}
+	page.Next = next
+	return page, err
+}
+
+func (ad *Admin) clientsFrom(ctx context.Context, o view.Query) (items []clientAt, next string, err error) {
+	from, after, _ := strings.Cut(o.After, "/")
+	for _, id := range ad.groups.NodesUp() {
+		if id < from {
+			continue
+		}
+		if id != from {
+			after = ""
+		}
+		for {
+			p, err := ad.clientsOf(ctx, id, clientQuery{After: after, Limit: min(o.Limit-len(items)+1, sessionPageMax)})
+			if err != nil {
+				if o.Stale {
+					break
+				}
+				return nil, "", err
+			}
+			for i := range p.Items {
+				if len(items) == o.Limit {
+					last := &items[len(items)-1]
+					return items, last.node + "/" + last.ClientID, nil
+				}
+				items = append(items, clientAt{id, p.Items[i]})
+				after = p.Items[i].ClientID
+			}
+			if len(p.Items) == 0 || len(items) < o.Limit {
+				break
+			}
+		}
+	}
+	return items, "", nil
+}
+
+// ClientOf finds a connected client wherever it is. An error means that it was
+// not found, and that not every node could be asked.
+func (ad *Admin) ClientOf(ctx context.Context, clientID string) (view.ClientInfo, bool, error) {
+	c, ok, err := ad.findClient(ctx, clientID)
+	if !ok {
+		return view.ClientInfo{}, false, err
+	}
+	return c.info(), true, nil
+}
+
+func (ad *Admin) findClient(ctx context.Context, clientID string) (clientAt, bool, error) {
+	var out []clientAt
+	err := ad.askClients(ctx, clientQuery{ID: clientID}, func(node string, p *clientPage) {
+		for _, c := range p.Items {
+			out = append(out, clientAt{node, c})
+		}
+	})
+	if len(out) == 0 {
+		return clientAt{}, false, err
+	}
+	// During a takeover two nodes have one: the newer epoch is the client.
+	slices.SortFunc(out, func(a, b clientAt) int { return cmp.Compare(b.Epoch, a.Epoch) })
+	return out[0], true, nil
+}
+
+// KickClient closes the connection of a client wherever it is, with a reason
+// code of DISCONNECT.
+func (ad *Admin) KickClient(ctx context.Context, clientID string, reason byte) (node string, ok bool, err error) {
+	err = ad.askClients(ctx, clientQuery{ID: clientID, Kick: reason}, func(at string, p *clientPage) {
+		if p.Kicked {
+			node = at
+		}
+	})
+	if node != "" {
+		return node, true, nil
+	}
+	return "", false, err
+}
+
+// askClients asks every node at the same time. fn is not called concurrently.
+func (ad *Admin) askClients(ctx context.Context, q clientQuery, fn func(node string, p *clientPage)) error {
+	var failed error
+	ad.eachNodeUp(func(id string) func() {
+		p, err := ad.clientsOf(ctx, id, q)
+		return func() {
+			if err != nil {
+				failed = err
+				return
+			}
+			fn(id, p)
+		}
+	})
+	return failed
+}
+
+// EndSession ends a session and disconnects its client. It returns when that is
+// committed. false: there is no such session.
+func (ad *Admin) EndSession(ctx context.Context, clientID string) (bool, error) {
+	for {
+		p, err := ad.oneSession(ctx, sessionQuery{ID: clientID})
+		switch {
+		case err != nil && ad.lease.Held() && local.Sleep(ctx, lane.Retry) == nil:
+			continue // the shard elects a leader
+		case err != nil:
+			return false, err
+		case len(p.Items) == 0:
+			return false, nil
+		}
+		// It names the connection that the session has now: a lane sends until it is heard, which may be long
+		// after the operator has given up, ended the session over another node, and the client has made a new
+		// one.
+		cmd := command.EndSession{Key: sessionKey("", clientID), Epoch: p.Items[0].Epoch}
+		res, _, err := ad.gateway.Propose(ctx, ad.groups.SessionShard(cmd.Key), func(dst []byte) []byte { return command.AppendEndSession(dst, &cmd) }, nil)
+		if err != nil {
+			return false, fmt.Errorf("%w: %w", local.ErrNoLeader, err)
+		}
+		if res.Code != command.StaleEpoch { // else the client has connected since
+			return res.Code == command.OK, nil
+		}
+	}
+}

@@ -1,0 +1,48 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/event"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
+
+// eventPeersOf shows the other nodes to a stream of events.
+type eventPeersOf struct{ ad *Admin }
+
+// Members implements Peers.
+func (p eventPeersOf) Members() map[string]bool {
+	nodes := map[string]bool{}
+	for id, rec := range p.ad.groups.View().Nodes {
+		if rec.State != command.NodeRemoved {
+			nodes[id] = rec.Up
+		}
+	}
+	return nodes
+}
+
+// AskEvents implements Peers.
+func (p eventPeersOf) AskEvents(ctx context.Context, node string, q *event.Query) (*event.Page, error) {
+	return ask.JSON[event.Page](ctx, p.ad.peers, node, wire.AskEvents, q, local.ErrUnreachable)
+}
+
+// OpenEvents begins a stream of what happens in the cluster. Close it. Errors: *view.Refusal, ErrTooMany, ErrStopped.
+func (ad *Admin) OpenEvents(ctx context.Context, q view.EventQuery) (view.EventStream, error) {
+	if ad.Phase().Stopping() {
+		return nil, local.ErrStopped
+	}
+	return ad.events.Open(ctx, ad.Ctx, q, eventPeersOf{ad})
+}
+
+func (ad *Admin) answerEvents(ctx context.Context, body []byte) ([]byte, error) {
+	var q event.Query
+	if err := json.Unmarshal(body, &q); err != nil {
+		return nil, wire.ErrMalformed
+	}
+	return json.Marshal(ad.events.Page(ctx, &q))
+}

@@ -1,0 +1,320 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/router"
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+// explainNamed is how many sessions an answer names.
+const explainNamed = 10
+
+// explainQuery asks a shard who matches a topic.
+type explainQuery struct {
+	Shard uint32 `json:"shard"`
+	Topic string `json:"topic,omitempty"`
+	// Client asks for what is known of a client: of its session in Shard, if there is a
+	// replica, and of its last event on this node.
+	Client string `json:"client,omitempty"`
+}
+
+type explainAnswer struct {
+	Matching state.Matching `json:"matching"`
+	Replays  []string       `json:"replays,omitempty"`
+	Full     bool           `json:"full,omitempty"`
+	Window   int            `json:"window,omitempty"`
+	User     string         `json:"user,omitempty"`
+	Version  byte           `json:"version,omitempty"`
+	Last     *view.Event    `json:"last,omitempty"`
+}
+
+func (ad *Admin) answerExplain(_ context.Context, body []byte) ([]byte, error) {
+	var q explainQuery
+	if err := json.Unmarshal(body, &q); err != nil {
+		return nil, wire.ErrMalformed
+	}
+	a, err := ad.localExplain(&q)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(a)
+}
+
+func (ad *Admin) localExplain(q *explainQuery) (*explainAnswer, error) {
+	a := new(explainAnswer)
+	if q.Client != "" {
+		if e, ok := ad.events.Clients.Latest(q.Client); ok {
+			a.Last = &e
+		}
+	}
+	if q.Shard == 0 {
+		return a, nil
+	}
+	r := ad.groups.Replica(q.Shard)
+	if r == nil {
+		return nil, local.ErrNoLeader
+	}
+	if q.Topic != "" {
+		a.Matching = r.State.Matching("", []byte(q.Topic), explainNamed)
+	}
+	if q.Client != "" {
+		key := sessionKey("", q.Client)
+		a.Replays = r.State.Replays(key)
+		if info, ok := r.State.Session(key); ok {
+			a.Full, a.Window, a.User, a.Version = info.Full, int(info.ReceiveMax), info.Username, info.Version
+		}
+	}
+	return a, nil
+}
+
+// askExplain asks a shard: the replica here, else its leader.
+func (ad *Admin) askExplain(ctx context.Context, q explainQuery) (*explainAnswer, error) {
+	if ad.groups.ServingReplica(q.Shard) != nil {
+		return ad.localExplain(&q)
+	}
+	return ad.askExplainOf(ctx, ad.groups.LeaderOf(q.Shard), q)
+}
+
+func (ad *Admin) askExplainOf(ctx context.Context, node string, q explainQuery) (*explainAnswer, error) {
+	switch node {
+	case ad.NodeID:
+		return ad.localExplain(&q)
+	case "":
+		return nil, local.ErrNoLeader
+	}
+	return ask.JSON[explainAnswer](ctx, ad.peers, node, wire.AskExplain, q, local.ErrNoLeader)
+}
+
+// ExplainTopic says where a publish to a topic goes and why it would be refused now. It
+// answers without a majority, too; what is missing then stands under Refused.
+func (ad *Admin) ExplainTopic(ctx context.Context, topic string) (view.TopicExplanation, error) {
+	out := view.TopicExplanation{
+		Topic: topic, Node: ad.NodeID, Filters: []view.ExplainedFilter{}, Shards: []view.ExplainedShard{}, Nodes: []string{},
+		Shares: []view.ExplainedShare{}, Refused: []string{}, Limits: ad.topicLimits(),
+	}
+	if len(ad.groups.Lanes()) == 0 {
+		return out, local.ErrNoLeader
+	}
+	why := map[uint32][]string{}
+	because := func(shard uint32, reason string) {
+		if !slices.Contains(why[shard], reason) {
+			why[shard] = append(why[shard], reason)
+		}
+	}
+	for _, e := range ad.routes.Table.Explain("", []byte(topic)) {
+		f := view.ExplainedFilter{Filter: e.Change.Filter, Shard: e.Shard, Stored: e.Change.Durable, Shares: []string{}, Nodes: []string{}}
+		for _, to := range e.Change.Nodes {
+			if !slices.Contains(e.Hidden, to.Node) {
+				f.Nodes = append(f.Nodes, to.Node)
+			}
+		}
+		for _, g := range e.Change.Groups {
+			f.Shares = append(f.Shares, g.Name)
+			because(e.Shard, "share")
+			out.Shares = append(out.Shares, explainedShare(e.Shard, e.Change.Filter, &g))
+		}
+		if f.Stored {
+			because(e.Shard, "inboxes")
+		}
+		out.Filters = append(out.Filters, f)
+	}
+	for _, to := range ad.routes.Table.Match("", []byte(topic)).Nodes {
+		out.Nodes = append(out.Nodes, to.Node)
+	}
+	keeps := ad.groups.TopicShard("", []byte(topic))
+	because(keeps, "retained")
+	for _, shard := range slices.Sorted(maps.Keys(why)) {
+		out.Shards = append(out.Shards, ad.explainShard(ctx, shard, topic, why[shard]))
+		out.Durable += out.Shards[len(out.Shards)-1].Sessions
+	}
+	if kept, err := ad.retainedMessage(ctx, topic, false); kept != nil && err == nil {
+		out.Keeps = &view.ExplainedRetained{Shard: keeps, Retained: retainedStatus(kept, ad.Now())}
+	}
+	out.Refused = append(out.Refused, ad.refusals(ctx, topic, out.Shards)...)
+	return out, nil
+}
+
+func explainedShare(shard uint32, filter string, g *router.ShareGroup) view.ExplainedShare {
+	out := view.ExplainedShare{Name: g.Name, Filter: filter, Shard: shard, Nodes: []string{}}
+	for _, to := range g.Nodes {
+		out.Members += int(to.Members)
+		out.Nodes = append(out.Nodes, to.Node)
+	}
+	return out
+}
+
+func (ad *Admin) explainShard(ctx context.Context, shard uint32, topic string, why []string) view.ExplainedShard {
+	out := view.ExplainedShard{Shard: shard, Why: why, First: []string{}, Leader: ad.knownLeader(ctx, shard)}
+	if !slices.Contains(why, "inboxes") {
+		return out
+	}
+	a, err := ad.askExplain(ctx, explainQuery{Shard: shard, Topic: topic})
+	if err != nil {
+		return out
+	}
+	out.Sessions, out.Online, out.Full = a.Matching.Sessions, a.Matching.Connected, a.Matching.Full
+	for _, key := range a.Matching.First {
+		out.First = append(out.First, key.ClientID)
+	}
+	return out
+}
+
+// knownLeader is the leader of a group, nil if there is none that answers.
+func (ad *Admin) knownLeader(ctx context.Context, group uint32) *string {
+	info, err := ad.groups.Info(ctx, group)
+	if err != nil || info.Leader == "" {
+		return nil
+	}
+	return &info.Leader
+}
+
+// refusals are why this node would not acknowledge a publish now.
+func (ad *Admin) refusals(ctx context.Context, topic string, shards []view.ExplainedShard) (out []string) {
+	lim := ad.server.Limits()
+	if err := router.CheckTopic([]byte(topic), lim.MaxTopicBytes, lim.MaxTopicLevels); err != nil {
+		out = append(out, "the topic is not valid: "+err.Error())
+	}
+	if session.BrokerTopic([]byte(topic)) {
+		out = append(out, "topics below $SYS belong to the broker")
+	}
+	switch {
+	case !ad.lease.Held():
+		out = append(out, "this node does not hold its lease: it reaches no majority of the control group")
+	case !ad.routes.Whole.Load():
+		out = append(out, "this node does not have the routes of all shards yet")
+	}
+	if ad.limits.MemoryShort() {
+		out = append(out, "memory is short on this node: publishers wait")
+	}
+	if ad.limits.DiskLow() {
+		out = append(out, "a disk is full: QoS 1 and 2 publishes that would be stored are refused with 0x97")
+	}
+	for i := range shards {
+		s := &shards[i]
+		if s.Leader == nil && (len(s.Why) > 1 || s.Why[0] != "retained") {
+			out = append(out, fmt.Sprintf("shard %d has no leader that answers: a QoS 1 or 2 publish would wait, and its connection close", s.Shard))
+		}
+		if r := ad.groups.Replica(s.Shard); r != nil {
+			if key, full := r.State.Refuses("", []byte(topic), ""); full {
+				out = append(out, fmt.Sprintf("the inbox of %q in shard %d is full: QoS 1 and 2 publishes are refused with 0x97", key.ClientID, s.Shard))
+			}
+		}
+	}
+	return out
+}
+
+// topicLimits are the settings that bound a publish.
+func (ad *Admin) topicLimits() map[string]string {
+	out := map[string]string{}
+	v := ad.groups.View()
+	for _, d := range setting.Defs() {
+		switch d.Name {
+		case "mqtt.max_packet_size", "mqtt.max_qos", "mqtt.retain_available", "mqtt.max_topic_bytes", "mqtt.max_topic_levels",
+			"inbox.max_messages", "inbox.max_bytes", "inbox.overflow", "retained.max_payload", "retained.max_messages", "share.strategy":
+			out[d.Name] = d.Format(setting.Stored(&ad.Cfg, v, &d))
+		}
+	}
+	return out
+}
+
+// ExplainClient says where a client id lives, and why it is connected or not.
+func (ad *Admin) ExplainClient(ctx context.Context, id string) (view.ClientExplanation, error) {
+	out := view.ClientExplanation{ClientID: id, Replays: []string{}, Reasons: []string{}, Room: -1}
+	if len(ad.groups.Lanes()) == 0 {
+		return out, local.ErrNoLeader
+	}
+	out.Shard = ad.groups.SessionShard(sessionKey("", id))
+	out.Replicas = slices.Clone(ad.groups.View().Placement[out.Shard])
+	out.Leader = ad.knownLeader(ctx, out.Shard)
+	out.Last = ad.lastEvent(ctx, id)
+	s, ok, err := ad.sessionOf(ctx, id, false)
+	if err != nil {
+		out.Reasons = append(out.Reasons, fmt.Sprintf("shard %d does not answer, so nobody can connect with this id now: %v", out.Shard, err))
+		return out, nil
+	}
+	if ok {
+		out.Session = &s
+	}
+	c, connected, _ := ad.findClient(ctx, id)
+	if connected {
+		info := c.info()
+		out.Client = &info
+	}
+	if a, err := ad.askExplain(ctx, explainQuery{Shard: out.Shard, Client: id}); err == nil {
+		out.Full = a.Full
+		out.Replays = append(out.Replays, a.Replays...)
+		if connected {
+			out.Room = max(cmp.Or(c.ReceiveMax, a.Window)-c.Inflight, 0)
+		}
+	}
+	out.Reasons = append(out.Reasons, ad.clientReasons(&out)...)
+	return out, nil
+}
+
+// clientReasons are sentences for people.
+func (ad *Admin) clientReasons(e *view.ClientExplanation) (out []string) {
+	say := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
+	last := ""
+	if e.Last != nil {
+		last = fmt.Sprintf(": %s on %s at %s", e.Last.Type, e.Last.Node, e.Last.At.UTC().Format(time.RFC3339))
+		if e.Last.Reason != "" {
+			last += " (" + e.Last.Reason + ")"
+		}
+	}
+	switch s := e.Session; {
+	case s == nil:
+		say("there is no session with this id: it never connected, or its session has ended%s", last)
+	case s.Connected && e.Client == nil && s.Owner != nil:
+		say("the session counts as connected to %s, but no connection was found there: the node is down, or the client is just going", *s.Owner)
+	case s.Connected:
+		say("connected to %s since %s", e.Client.Node, e.Client.ConnectedAt.UTC().Format(time.RFC3339))
+	default:
+		say("not connected%s", last)
+		if s.ExpiresAt != nil {
+			say("its session ends at %s, unless it connects before", s.ExpiresAt.UTC().Format(time.RFC3339))
+		}
+	}
+	if e.Full {
+		say("its inbox is full: what the setting inbox.overflow says is done to new messages")
+	}
+	if e.Room == 0 {
+		say("it has its Receive Maximum of messages unacknowledged: nothing more is sent until it acknowledges")
+	}
+	if len(e.Replays) > 0 {
+		say("retained messages of %d filters are still to come", len(e.Replays))
+	}
+	if e.Leader == nil {
+		say("shard %d has no leader that answers: nothing of the session can change now", e.Shard)
+	}
+	return out
+}
+
+// lastEvent is the newest event of a client that any node remembers.
+func (ad *Admin) lastEvent(ctx context.Context, id string) (last *view.Event) {
+	ctx, cancel := context.WithTimeout(ctx, ask.Brief)
+	defer cancel()
+	newest := time.UnixMilli(math.MinInt32)
+	ad.eachNodeUp(func(node string) func() {
+		a, err := ad.askExplainOf(ctx, node, explainQuery{Client: id})
+		return func() {
+			if err == nil && a.Last != nil && a.Last.At.After(newest) {
+				newest, last = a.Last.At, a.Last
+			}
+		}
+	})
+	return last
+}

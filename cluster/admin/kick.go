@@ -1,0 +1,230 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/form"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// Kicks of many clients are operations of the node that was asked: they change nothing
+// that is replicated, so they end with that node, and membership does not wait for them.
+
+const (
+	// kicksKept is how many operations a node remembers.
+	kicksKept = 100
+	// kicksRunning is how many run at a time.
+	kicksRunning = 4
+	// kickPage is how many clients are read at a time.
+	kickPage = 500
+	// maxKickRate is the highest rate: above it a rate is none.
+	maxKickRate = 10_000
+)
+
+// kickFields read the fields that a view.KickClients may name.
+func kickFields() map[string]func(*clientAt) string {
+	return map[string]func(*clientAt) string{
+		"node":         func(c *clientAt) string { return c.node },
+		"client_id":    func(c *clientAt) string { return c.ClientID },
+		"username":     func(c *clientAt) string { return c.Username },
+		"peer":         func(c *clientAt) string { return c.Peer },
+		"listener":     func(c *clientAt) string { return c.Listener },
+		"transport":    func(c *clientAt) string { return c.Transport },
+		"mqtt_version": func(c *clientAt) string { return c.version() },
+		"clean_start":  func(c *clientAt) string { return fmt.Sprint(c.CleanStart) },
+	}
+}
+
+// kicks holds the operations of this node.
+type kicks struct {
+	mu  sync.Mutex
+	ops []*kickOperation // guarded by mu, oldest first
+}
+
+type kickOperation struct {
+	st     view.Operation
+	cancel context.CancelFunc
+}
+
+// list are copies, newest first.
+func (b *kicks) list() []view.Operation {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	out := make([]view.Operation, 0, len(b.ops))
+	for _, o := range slices.Backward(b.ops) {
+		out = append(out, o.st)
+	}
+	return out
+}
+
+// cancel ends an operation, if it is one of this node.
+func (b *kicks) cancel(id string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, o := range b.ops {
+		if o.st.ID == id {
+			o.cancel()
+		}
+	}
+}
+
+// add takes an operation in, unless too many run.
+func (b *kicks) add(o *kickOperation) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	running := 0
+	for _, other := range b.ops {
+		if other.st.State == command.OperationRunning.String() {
+			running++
+		}
+	}
+	if running >= kicksRunning {
+		return false
+	}
+	b.ops = append(b.ops, o)
+	if len(b.ops) > kicksKept { // the oldest that has ended: one that runs must stay to be cancelled, and to be counted
+		i := slices.IndexFunc(b.ops, func(o *kickOperation) bool { return o.st.State != command.OperationRunning.String() })
+		b.ops = slices.Delete(b.ops, i, i+1)
+	}
+	return true
+}
+
+func (b *kicks) update(o *kickOperation, fn func(*view.Operation)) view.Operation {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	fn(&o.st)
+	o.st.UpdatedAt = time.Now().UTC()
+	return o.st
+}
+
+// KickClients disconnects the clients that match, at a rate, and returns at once. Who
+// connects after the call is left alone, so that nobody is disconnected twice. Errors:
+// *view.Refusal, and those of ClientList.
+func (ad *Admin) KickClients(ctx context.Context, req view.KickClients, dryRun bool) (view.Operation, error) {
+	fields := kickFields()
+	if len(req.Filter) == 0 {
+		return view.Operation{}, view.Refuse(view.CodeInvalid, "a filter is needed, such as node=n2: to send all clients of a node away, drain it")
+	}
+	for k := range req.Filter {
+		if fields[k] == nil {
+			return view.Operation{}, view.Refuse(view.CodeInvalid, "clients have no field %q: use one of %s", k, strings.Join(slices.Sorted(maps.Keys(fields)), ", "))
+		}
+	}
+	if req.Rate == 0 {
+		req.Rate = 100
+	}
+	if req.ReasonCode == 0 {
+		req.ReasonCode = int(mqtt.AdministrativeAction)
+	}
+	if req.Rate < 0 || req.Rate > maxKickRate {
+		return view.Operation{}, view.Refuse(view.CodeInvalid, "the rate is %v clients a second: use 1 to %d", req.Rate, maxKickRate)
+	}
+	began := time.Now()
+	matching, err := ad.kickTargets(ctx, &req)
+	if err != nil {
+		return view.Operation{}, err
+	}
+	st := view.Operation{
+		ID: fmt.Sprintf("op-%013d-%s", began.UnixMilli(), form.RandomHex(2)), Kind: "kick", State: command.OperationRunning.String(), Total: uint32(len(matching)),
+		Progress: fmt.Sprintf("%d clients match", len(matching)), StartedAt: began.UTC(), UpdatedAt: began.UTC(),
+	}
+	if dryRun {
+		st.ID, st.State = "", ""
+		return st, nil
+	}
+	kctx, cancel := context.WithCancel(ad.Ctx)
+	o := &kickOperation{st: st, cancel: cancel}
+	if !ad.kicks.add(o) {
+		cancel()
+		return view.Operation{}, view.Refuse(view.CodeOperationInProgress, "%d operations of this kind run on this node: wait for one, or cancel it", kicksRunning)
+	}
+	ad.events.Add(&view.Event{Type: "operation.started", Operation: st.ID, Message: st.Progress, Data: map[string]any{"kind": "kick", "done": 0, "total": st.Total}})
+	ad.Log.Info("clients are sent away", zap.String("event", "client.kicks"), zap.String("op", st.ID), zap.Int("clients", len(matching)), zap.Any("filter", req.Filter))
+	ad.Go(func() { defer cancel(); ad.runKick(kctx, o, matching, &req) })
+	return st, nil
+}
+
+// kickTargets are the connections that match. They are all known before the first one is closed: no time
+// needs to be compared, which would be that of other clocks.
+func (ad *Admin) kickTargets(ctx context.Context, req *view.KickClients) (out []clientAt, err error) {
+	fields := kickFields()
+	for after := ""; ; {
+		page, next, err := ad.clientsFrom(ctx, view.Query{After: after, Limit: kickPage})
+		if err != nil {
+			return nil, err
+		}
+		for i := range page {
+			c := &page[i]
+			matches := true
+			for k, want := range req.Filter {
+				matches = matches && fields[k](c) == want
+			}
+			if matches {
+				out = append(out, *c)
+			}
+		}
+		if next == "" {
+			return out, nil
+		}
+		after = next
+	}
+}
+
+func (ad *Admin) runKick(ctx context.Context, o *kickOperation, list []clientAt, req *view.KickClients) {
+	began := time.Now()
+	kicked := 0
+	for i := range list {
+		due := began.Add(time.Duration(float64(i) / req.Rate * float64(time.Second)))
+		if wait := time.Until(due); wait > 0 && local.Sleep(ctx, wait) != nil || ctx.Err() != nil {
+			ad.endKick(o, command.OperationCancelled, fmt.Sprintf("%d of %d clients were disconnected", kicked, len(list)))
+			return
+		}
+		brief, cancel := context.WithTimeout(ctx, ask.Brief)
+		p, err := ad.clientsOf(brief, list[i].node, clientQuery{ID: list[i].ClientID, Kick: byte(req.ReasonCode), Epoch: list[i].Epoch})
+		cancel()
+		if err == nil && p.Kicked {
+			kicked++
+		}
+		ad.kicks.update(o, func(st *view.Operation) {
+			st.Done, st.Progress = uint32(i+1), fmt.Sprintf("%d clients were disconnected", kicked)
+		})
+	}
+	ad.endKick(o, command.OperationDone, fmt.Sprintf("%d of %d clients were disconnected", kicked, len(list)))
+}
+
+func (ad *Admin) endKick(o *kickOperation, to command.OperationState, how string) {
+	st := ad.kicks.update(o, func(st *view.Operation) { st.State, st.Progress = to.String(), how })
+	ad.events.Add(&view.Event{Type: "operation." + st.State, Operation: st.ID, Message: how, Data: map[string]any{"kind": "kick", "done": st.Done, "total": st.Total}})
+}
+
+// kickOperations are those of all nodes that answer.
+func (ad *Admin) kickOperations(ctx context.Context) (out []view.Operation) {
+	answers, _ := ad.gatherInfo(ctx, "", &nodeInfoQuery{Operations: true}) // who does not answer is left out
+	for _, a := range answers {
+		out = append(out, a.Operations...)
+	}
+	return out
+}
+
+// cancelKick ends an operation that a single node carries out; false if there is none with this id.
+func (ad *Admin) cancelKick(ctx context.Context, id string) (view.Operation, bool) {
+	_, _ = ad.gatherInfo(ctx, "", &nodeInfoQuery{Cancel: id})
+	for _, o := range ad.kickOperations(ctx) {
+		if o.ID == id {
+			return o, true
+		}
+	}
+	return view.Operation{}, false
+}

@@ -1,0 +1,70 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+)
+
+// A client port can be paused: the port stays this node's, who comes is refused (see door.go), and who is
+// connected stays. It holds until it is resumed or the process ends: like a log level, it is what an operator
+// does to a process, not what the cluster agrees on.
+
+// pauseRequest asks a node to pause one of its client ports, or to resume it.
+type pauseRequest struct {
+	Name  string `json:"name"`
+	Pause bool   `json:"pause"`
+}
+
+// pauseReply is the answer.
+type pauseReply struct {
+	Listener view.Listener `json:"listener"`
+	Guard    *view.Refusal `json:"guard,omitempty"`
+}
+
+// PauseListener lets a client port of a node that is up accept nobody, until it is resumed or the node's
+// process ends. Who is connected stays. What is already so is no error. Errors: *view.Refusal, ErrUnreachable.
+func (ad *Admin) PauseListener(ctx context.Context, node, name string, pause bool) (view.Listener, error) {
+	if !slices.Contains(ad.groups.NodesUp(), node) {
+		return view.Listener{}, view.Refuse(view.CodeNotFound, "there is no node %q that is up", node)
+	}
+	req := pauseRequest{Name: name, Pause: pause}
+	var reply *pauseReply
+	var err error
+	if node == ad.NodeID {
+		reply = ad.pauseHere(&req)
+	} else if reply, err = ask.JSON[pauseReply](ctx, ad.peers, node, wire.AskPause, req, local.ErrUnreachable); err != nil {
+		return view.Listener{}, err
+	}
+	if reply.Guard != nil {
+		return view.Listener{}, reply.Guard
+	}
+	return reply.Listener, nil
+}
+
+func (ad *Admin) answerPause(body []byte) ([]byte, error) {
+	var req pauseRequest
+	if err := json.Unmarshal(body, &req); err != nil {
+		return nil, wire.ErrMalformed
+	}
+	return json.Marshal(ad.pauseHere(&req))
+}
+
+// ListenerList are the client ports of all nodes that answer.
+func (ad *Admin) ListenerList(ctx context.Context) (out []view.Listener, err error) {
+	answers, err := ad.gatherInfo(ctx, "", &nodeInfoQuery{Listeners: true})
+	for _, a := range answers {
+		out = append(out, a.Listeners...)
+	}
+	return out, err
+}
+
+func (ad *Admin) pauseHere(req *pauseRequest) *pauseReply {
+	port, refusal := ad.ports.Pause(req.Name, req.Pause)
+	return &pauseReply{Listener: port, Guard: refusal}
+}

@@ -1,0 +1,144 @@
+package admin
+
+import (
+	"context"
+	"encoding/base64"
+	"fmt"
+	"maps"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/limit"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
+	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// Messages that operators publish. They are held to the limits of clients.
+
+// BeginPublish returns when the message has its place: what is published after it comes behind it. The result
+// waits for the commit, as for a PUBACK. A message that a client could not publish either is a refusal.
+func (ad *Admin) BeginPublish(ctx context.Context, m *view.Message) func() (view.Published, error) {
+	limits := ad.server.Limits()
+	msg, err := newMessage(&limits, m)
+	if err != nil {
+		return func() (view.Published, error) { return view.Published{}, err }
+	}
+	return ad.begin(ctx, msg)
+}
+
+func (ad *Admin) begin(ctx context.Context, m *command.Message) func() (view.Published, error) {
+	if len(ad.groups.Lanes()) == 0 {
+		return func() (view.Published, error) { return view.Published{}, local.ErrNoLeader }
+	}
+	m.PublishedAt = ad.Now()
+	ch := make(chan session.Outcome, 1)
+	ad.gateway.Publish(ctx, "", m, func(o session.Outcome) { ch <- o })
+	return func() (view.Published, error) {
+		select {
+		case o := <-ch:
+			return ad.published(o)
+		case <-ctx.Done():
+			return view.Published{}, context.Cause(ctx)
+		}
+	}
+}
+
+// published says in words what a PUBACK would have said.
+func (ad *Admin) published(o session.Outcome) (view.Published, error) {
+	if o.Err != nil {
+		return view.Published{}, o.Err
+	}
+	if !o.Code.Failed() {
+		return view.Published{ReasonCode: byte(o.Code), Reason: o.Code.String()}, nil
+	}
+	for _, a := range ad.limits.Alarms() {
+		if o.Code == mqtt.QuotaExceeded && a.Name == limit.AlarmDisk {
+			return view.Published{}, fmt.Errorf("the publish was refused: %s: %w", a.Detail, view.ErrStorageFull)
+		}
+	}
+	err := local.ErrNoLeader
+	switch o.Code {
+	case mqtt.QuotaExceeded, mqtt.MessageRateTooHigh:
+		err = view.ErrLimitExceeded
+	case mqtt.TopicNameInvalid, mqtt.PayloadFormatInvalid, mqtt.PacketTooLarge, mqtt.RetainNotSupported, mqtt.QoSNotSupported:
+		err = view.ErrInvalid
+	}
+	return view.Published{}, fmt.Errorf("the publish was refused: %s (0x%02x): %w", o.Code, byte(o.Code), err)
+}
+
+// newMessage refuses what a client could not publish either. Its refusals are for the caller of the API: they
+// name the limit by its setting.
+func newMessage(l *session.Limits, m *view.Message) (*command.Message, error) {
+	bad := func(format string, args ...any) (*command.Message, error) {
+		return nil, view.Refuse(view.CodeInvalid, format, args...)
+	}
+	if err := router.CheckTopic([]byte(m.Topic), l.MaxTopicBytes, l.MaxTopicLevels); err != nil {
+		return bad("topic %q: %v", m.Topic, err)
+	}
+	payload := []byte(m.Payload)
+	if m.PayloadBase64 != "" {
+		var err error
+		if payload, err = base64.StdEncoding.DecodeString(m.PayloadBase64); err != nil {
+			return bad("payload_base64 is not base64")
+		}
+	}
+	props, err := messageProps(&m.Properties)
+	if err != nil {
+		return bad("properties: %v", err)
+	}
+	packet := mqtt.Publish{Topic: []byte(m.Topic), Payload: payload, QoS: m.QoS, Props: props, HasExpiry: m.Properties.ExpiryS != nil}
+	size := mqtt.PublishSize(mqtt.V5, &packet)
+	switch {
+	case session.BrokerTopic([]byte(m.Topic)):
+		return bad("topic %q belongs to the broker", m.Topic)
+	case m.QoS > l.MaxQoS:
+		return bad("qos is %d: the setting mqtt.max_qos allows at most %d", m.QoS, l.MaxQoS)
+	case m.Retain && !l.RetainAvailable:
+		return bad("retain is true: the setting mqtt.retain_available turns retained messages off")
+	case m.Properties.PayloadIsUTF8 && !utf8.Valid(payload):
+		return bad("properties.payload_is_utf8 is true, but the payload is not UTF-8")
+	case size > int(l.MaxPacketSize):
+		return bad("the message has %d bytes with its topic and properties: the setting mqtt.max_packet_size allows at most %d", size, l.MaxPacketSize)
+	}
+	out := &command.Message{Topic: []byte(m.Topic), Payload: payload, Props: props, QoS: m.QoS, Retain: m.Retain}
+	if s := m.Properties.ExpiryS; s != nil {
+		out.HasExpiry, out.Expiry = true, *s
+	}
+	return out, nil
+}
+
+// messageProps are the properties as they stand in a packet.
+func messageProps(p *view.Properties) ([]byte, error) {
+	m := mqtt.MessageProps{PayloadIsUTF8: p.PayloadIsUTF8, ContentType: p.ContentType, ResponseTopic: p.ResponseTopic}
+	if p.CorrelationBase64 != "" {
+		var err error
+		if m.Correlation, err = base64.StdEncoding.DecodeString(p.CorrelationBase64); err != nil {
+			return nil, fmt.Errorf("correlation_data_base64: %w", err)
+		}
+	}
+	for _, k := range slices.Sorted(maps.Keys(p.User)) {
+		m.UserProperties = append(m.UserProperties, mqtt.UserProperty{Key: k, Value: p.User[k]})
+	}
+	return m.Append(nil)
+}
+
+// checkTopic and checkFilter judge by the settings as they are now.
+func (ad *Admin) checkTopic(topic string) error {
+	l := ad.server.Limits()
+	if err := router.CheckTopic([]byte(topic), l.MaxTopicBytes, l.MaxTopicLevels); err != nil {
+		return fmt.Errorf("topic %q: %w: %w", topic, err, view.ErrInvalid)
+	}
+	return nil
+}
+
+func (ad *Admin) checkFilter(filter string) error {
+	l := ad.server.Limits()
+	if err := router.CheckFilter(filter, l.MaxTopicBytes, l.MaxTopicLevels); err != nil {
+		return fmt.Errorf("filter %q: %w: %w", filter, err, view.ErrInvalid)
+	}
+	return nil
+}

@@ -1,0 +1,21 @@
+package admin
+
+import (
+	"context"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+)
+
+// Register registers what operators see and do.
+func (ad *Admin) Register(q *wire.Questions) {
+	ad.registerVerify(q)
+	q.Handle(wire.AskShares, func(_ context.Context, d *wire.Dec) ([]byte, error) { return ad.answerShares(d) })
+	q.Handle(wire.AskAudit, func(_ context.Context, d *wire.Dec) ([]byte, error) { return ad.answerAudit(d.B) })
+	q.Handle(wire.AskDebug, func(ctx context.Context, _ *wire.Dec) ([]byte, error) { return ad.answerDebug(ctx) })
+	q.Handle(wire.AskEvents, func(ctx context.Context, d *wire.Dec) ([]byte, error) { return ad.answerEvents(ctx, d.B) })
+	q.Handle(wire.AskExplain, func(ctx context.Context, d *wire.Dec) ([]byte, error) { return ad.answerExplain(ctx, d.B) })
+	q.Handle(wire.AskPause, func(_ context.Context, d *wire.Dec) ([]byte, error) { return ad.answerPause(d.B) })
+	q.Handle(wire.AskNodeInfo, func(_ context.Context, d *wire.Dec) ([]byte, error) { return ad.answerNodeInfo(d.B) })
+	q.Handle(wire.AskClients, func(_ context.Context, d *wire.Dec) ([]byte, error) { return ad.answerClients(d.B) })
+	q.Handle(wire.AskSessions, func(ctx context.Context, d *wire.Dec) ([]byte, error) { return ad.answerSessions(ctx, d.B) })
+}

@@ -1,0 +1,85 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/placement"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+// SafeToStop says whether a node can be stopped now, or why not: each group must keep a caught-up majority
+// without it, and somebody must be left who accepts clients. Errors: *view.Refusal, ErrNoLeader.
+func (ad *Admin) SafeToStop(ctx context.Context, id string) (view.SafeToStop, error) {
+	reasons := []string{}
+	v := ad.groups.View()
+	rec := v.Nodes[id]
+	if rec == nil || rec.State == command.NodeRemoved {
+		return view.SafeToStop{Reasons: reasons}, view.Refuse(view.CodeNotFound, "there is no node %s in this cluster", id)
+	}
+	if placement.HasRole(rec.Roles, local.RoleGateway) && placement.ReadyGateways(v, id) == 0 {
+		reasons = append(reasons, "no other node that is up accepts clients")
+	}
+	for shard := uint32(0); shard <= v.Shards; shard++ {
+		if why := ad.unsafeWithout(ctx, v, shard, id); why != "" {
+			reasons = append(reasons, why)
+		}
+	}
+	return view.SafeToStop{Safe: len(reasons) == 0, Reasons: reasons}, nil
+}
+
+// unsafeWithout says why a group needs a node, "" if it does not.
+func (ad *Admin) unsafeWithout(ctx context.Context, v *state.ControlView, shard uint32, id string) string {
+	info, err := ad.groups.Info(ctx, shard)
+	if err != nil {
+		return fmt.Sprintf("group %d has no leader that answers", shard)
+	}
+	voters, healthy, member := 0, 0, false
+	for _, m := range info.Members {
+		if !m.Voter {
+			continue
+		}
+		voters++
+		member = member || m.ID == id
+		if m.ID != id && placement.Up(v, m.ID) && m.Lag <= group.CaughtUpLag {
+			healthy++
+		}
+	}
+	if member && healthy < voters/2+1 {
+		return fmt.Sprintf("group %d would have %d caught-up replicas of %d", shard, healthy, voters)
+	}
+	return ""
+}
+
+// TransferLeader hands a group's leadership to a node, "" for the most advanced replica. Errors: *view.Refusal,
+// ErrNoLeader.
+func (ad *Admin) TransferLeader(ctx context.Context, group uint32, to string) error {
+	v := ad.groups.View()
+	if group > v.Shards {
+		return view.Refuse(view.CodeNotFound, "there is no group %d", group)
+	}
+	info, err := ad.groups.Info(ctx, group)
+	if err != nil {
+		return err
+	}
+	if to != "" {
+		voter := false
+		for _, m := range info.Members {
+			voter = voter || m.ID == to && m.Voter
+		}
+		if !voter || !placement.Up(v, to) {
+			return view.Refuse(view.CodeConflict, "node %s cannot lead group %d: it has no vote in it, or is down", to, group)
+		}
+	}
+	if err := ad.groups.Transfer(ctx, group, to); err != nil {
+		ad.Log.Debug("leadership was not transferred", zap.Uint32("group", group), zap.Error(err))
+		return view.Refuse(view.CodeConflict, "leadership of group %d stayed where it was: %v; try again when the replica has caught up", group, err)
+	}
+	return nil
+}

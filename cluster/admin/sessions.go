@@ -1,0 +1,260 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/report"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
+
+// sessionQuery asks a shard for sessions: a page of them, or one.
+type sessionQuery struct {
+	Shard uint32 `json:"shard"`
+	After string `json:"after,omitempty"`
+	Limit int    `json:"limit,omitempty"`
+	// Subs adds the subscriptions of each.
+	Subs bool `json:"subs,omitempty"`
+	// ID asks for one session with its details, and up to Inbox of its messages.
+	ID    string `json:"id,omitempty"`
+	Inbox int    `json:"inbox,omitempty"`
+	// Stale reads what the replica has, without asking for a majority.
+	Stale bool `json:"stale,omitempty"`
+}
+
+// sessionPage is the answer.
+type sessionPage struct {
+	Items []view.Session        `json:"items"`
+	Subs  [][]view.Subscription `json:"subs,omitempty"`
+	Inbox []report.Message      `json:"inbox,omitempty"`
+	More  bool                  `json:"more"`
+}
+
+// sessionPageMax bounds a page that another node answers.
+const sessionPageMax = 1000
+
+// sessionsOf asks a shard: the replica here, else one elsewhere.
+func (ad *Admin) sessionsOf(ctx context.Context, q sessionQuery) (*sessionPage, error) {
+	if r := ad.groups.ServingReplica(q.Shard); r != nil {
+		return ad.localSessions(ctx, r, &q)
+	}
+	node := ad.groups.LeaderOf(q.Shard)
+	if node == "" || node == ad.NodeID {
+		return nil, fmt.Errorf("%w: shard %d", local.ErrNoLeader, q.Shard)
+	}
+	page, err := ask.JSON[sessionPage](ctx, ad.peers, node, wire.AskSessions, q, local.ErrNoLeader)
+	if err != nil {
+		ad.groups.Hint(q.Shard, "")
+		return nil, fmt.Errorf("shard %d: %w", q.Shard, err)
+	}
+	return page, nil
+}
+
+func (ad *Admin) answerSessions(ctx context.Context, body []byte) ([]byte, error) {
+	var q sessionQuery
+	if err := json.Unmarshal(body, &q); err != nil {
+		return nil, wire.ErrMalformed
+	}
+	r := ad.groups.ServingReplica(q.Shard)
+	if r == nil {
+		return nil, local.ErrNoLeader
+	}
+	q.Limit, q.Inbox = min(q.Limit, sessionPageMax), min(q.Inbox, sessionPageMax)
+	page, err := ad.localSessions(ctx, r, &q)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(page)
+}
+
+func (ad *Admin) localSessions(ctx context.Context, r *group.Replica, q *sessionQuery) (*sessionPage, error) {
+	if !q.Stale {
+		index, err := ad.groups.ReadIndex(ctx, r.ID)
+		if err == nil {
+			err = r.Group.WaitApplied(ctx, index)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%w: shard %d: %w", local.ErrNoLeader, r.ID, err)
+		}
+	}
+	page := new(sessionPage)
+	if q.ID != "" {
+		info, ok := r.State.Session(sessionKey("", q.ID))
+		if !ok {
+			return page, nil
+		}
+		one := report.Session(r.ID, &info)
+		one.AwaitingPubrel, one.OldestMessageAt, one.Will = info.AwaitingRelease, report.Time(info.OldestAt), report.Will(info.Will)
+		countDropped(&one, "inbox_full", info.Dropped.InboxFull)
+		countDropped(&one, "expired", info.Dropped.Expired)
+		page.Items = []view.Session{one}
+		if q.Inbox > 0 {
+			inbox, err := report.Inbox(r.State, &info, q.Inbox)
+			if err != nil {
+				return nil, err
+			}
+			page.Inbox = inbox
+		}
+	} else {
+		infos, more := r.State.Sessions(sessionKey("", q.After), q.Limit)
+		page.More = more
+		for i := range infos {
+			page.Items = append(page.Items, report.Session(r.ID, &infos[i]))
+		}
+	}
+	for i := range page.Items {
+		if q.Subs {
+			page.Subs = append(page.Subs, report.Subscriptions(r.State, page.Items[i].ClientID))
+		}
+	}
+	page.date(r.Now(), ad.Now())
+	return page, nil
+}
+
+// date turns the times of the group, which the machine gives, into dates.
+func (p *sessionPage) date(group, wall int64) {
+	turn := func(at **time.Time) {
+		if *at != nil {
+			*at = dateOf((*at).UnixMilli(), group, wall)
+		}
+	}
+	for i := range p.Items {
+		turn(&p.Items[i].ExpiresAt)
+	}
+	for i := range p.Inbox {
+		turn(&p.Inbox[i].ExpiresAt)
+	}
+}
+
+// walkSessions goes over the sessions of all shards until fn has had enough.
+func (ad *Admin) walkSessions(ctx context.Context, o view.Query, subs bool, fn func(p *sessionPage, i int, position string) bool) error {
+	from, key := splitPosition(o.After)
+	for _, l := range ad.groups.Lanes() {
+		if l.Shard < from {
+			continue
+		}
+		if l.Shard != from {
+			key = ""
+		}
+		for more := true; more; {
+			p, err := ad.sessionsOf(ctx, sessionQuery{Shard: l.Shard, After: key, Limit: min(o.Limit+1, sessionPageMax), Subs: subs, Stale: o.Stale})
+			if err != nil {
+				return err
+			}
+			for i := range p.Items {
+				key = p.Items[i].ClientID
+				if !fn(p, i, joinPosition(l.Shard, key)) {
+					return nil
+				}
+			}
+			more = p.More && len(p.Items) > 0
+		}
+	}
+	return nil
+}
+
+// Sessions lists sessions of all shards in the order of shard, then client id.
+func (ad *Admin) Sessions(ctx context.Context, q view.Query) (view.Page[view.Session], error) {
+	page := view.Page[view.Session]{Count: ad.sys.ListCounts().Sessions}
+	if err := ad.health.CaughtUpFor(q.Stale); err != nil {
+		return page, err
+	}
+	full := false
+	err := ad.walkSessions(ctx, q, false, func(p *sessionPage, i int, position string) bool {
+		if len(page.Items) == q.Limit {
+			full = true
+			return false
+		}
+		page.Items, page.Next = append(page.Items, p.Items[i]), position
+		return true
+	})
+	if !full {
+		page.Next = ""
+	}
+	return page, err
+}
+
+// Session describes one session; stale: as this node knows it, without asking for a majority.
+func (ad *Admin) Session(ctx context.Context, clientID string, stale bool) (view.Session, bool, error) {
+	if err := ad.health.CaughtUpFor(stale); err != nil {
+		return view.Session{}, false, err
+	}
+	return ad.sessionOf(ctx, clientID, stale)
+}
+
+func (ad *Admin) sessionOf(ctx context.Context, clientID string, stale bool) (view.Session, bool, error) {
+	p, err := ad.oneSession(ctx, sessionQuery{ID: clientID, Stale: stale})
+	if err != nil || len(p.Items) == 0 {
+		return view.Session{}, false, err
+	}
+	st := p.Items[0]
+	if st.Owner != nil && (!stale || *st.Owner == ad.NodeID) {
+		if at, err := ad.clientsOf(ctx, *st.Owner, clientQuery{ID: clientID}); err == nil && len(at.Items) > 0 { // else its part is missing
+			for reason, k := range at.Items[0].Dropped {
+				countDropped(&st, reason, k)
+			}
+		}
+	}
+	return st, true, nil
+}
+
+// countDropped adds messages that a session did not get.
+func countDropped(s *view.Session, reason string, k uint64) {
+	if k == 0 {
+		return
+	}
+	if s.Dropped == nil {
+		s.Dropped = make(map[string]uint64)
+	}
+	s.Dropped[reason] += k
+}
+
+// SessionInbox reads up to limit messages that wait for a session, the oldest first. false: there is no such
+// session.
+func (ad *Admin) SessionInbox(ctx context.Context, clientID string, limit int, stale bool) ([]view.InboxMessage, bool, error) {
+	p, err := ad.oneSession(ctx, sessionQuery{ID: clientID, Inbox: limit, Stale: stale})
+	if err != nil || len(p.Items) == 0 {
+		return nil, false, err
+	}
+	ad.markSent(ctx, p, clientID, stale)
+	out := make([]view.InboxMessage, 0, len(p.Inbox))
+	for i := range p.Inbox {
+		out = append(out, p.Inbox[i].View())
+	}
+	return out, true, nil
+}
+
+// markSent asks the connection of a session what it was sent since it last acknowledged something: nobody
+// else knows.
+func (ad *Admin) markSent(ctx context.Context, p *sessionPage, clientID string, stale bool) {
+	st := &p.Items[0]
+	if st.Owner == nil || len(p.Inbox) == 0 || stale && *st.Owner != ad.NodeID {
+		return
+	}
+	if at, err := ad.clientsOf(ctx, *st.Owner, clientQuery{ID: clientID}); err == nil && len(at.Items) > 0 && at.Items[0].Epoch == st.Epoch {
+		for i := range p.Inbox {
+			if m := &p.Inbox[i]; m.State == view.StateQueued && m.Seq <= at.Items[0].SentTo {
+				m.State = view.StateSent
+			}
+		}
+	}
+}
+
+func (ad *Admin) oneSession(ctx context.Context, q sessionQuery) (*sessionPage, error) {
+	if len(ad.groups.Lanes()) == 0 {
+		return nil, local.ErrNoLeader
+	}
+	q.Shard = ad.groups.SessionShard(sessionKey("", q.ID))
+	return ad.sessionsOf(ctx, q)
+}
+
+func sessionKey(tenant, clientID string) command.SessionKey {
+	return command.SessionKey{Tenant: tenant, ClientID: clientID}
+}

@@ -1,0 +1,39 @@
+package admin_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// TestInboxSaysWhatWasSent: also to a client that has never acknowledged anything, which is the one that is
+// asked for.
+func TestInboxSaysWhatWasSent(t *testing.T) {
+	n := clustertest.Start(t, clustertest.Config(t, t.TempDir()))
+	defer clustertest.Stop(t, n)
+	clustertest.WaitReady(t, n)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	deaf, err := mqttc.Dial(ctx, mqttc.Options{URL: "mqtt://" + n.Addrs().MQTT, ClientID: "deaf", SessionExpiry: 3600, ReceiveMaximum: 2, ManualAck: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer deaf.Abort()
+	clustertest.Subscribe(t, deaf, "a", 1)
+	pub := clustertest.Dial(t, n, "pub", true, nil)
+	for range 3 {
+		clustertest.Send(t, pub, mqtt.Publish{Topic: []byte("a"), QoS: 1})
+	}
+	clustertest.WaitFor(t, 5*time.Second, "two messages to be sent", func() string {
+		list, _, err := n.SessionInbox(ctx, "deaf", 10, false)
+		if err != nil || len(list) != 3 || list[0].State != "sent" || list[1].State != "sent" || list[2].State != "queued" {
+			return fmt.Sprintf("%+v, %v", list, err)
+		}
+		return ""
+	})
+}

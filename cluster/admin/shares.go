@@ -1,0 +1,103 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/report"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+)
+
+// Shares lists shared subscriptions in the order of shard, then tenant and filter. The cluster has no index
+// of names: pages are read until there are enough that match q.Name and q.Filter.
+func (ad *Admin) Shares(ctx context.Context, q view.Query) (view.Page[view.Share], error) {
+	page := view.Page[view.Share]{Count: -1}
+	if err := ad.health.CaughtUpFor(q.Stale); err != nil {
+		return page, err
+	}
+	if q.Name == "" && q.Filter == "" {
+		page.Count = ad.sys.ListCounts().Shares
+	}
+	after := q.After
+	for {
+		items, next, err := ad.sharesFrom(ctx, after, q.Limit-len(page.Items))
+		if err != nil {
+			return page, err
+		}
+		for _, s := range items {
+			if (q.Name == "" || s.Name == q.Name) && (q.Filter == "" || s.Filter == q.Filter) {
+				page.Items = append(page.Items, s)
+			}
+		}
+		if next == "" || len(page.Items) == q.Limit {
+			page.Next = next
+			return page, nil
+		}
+		after = next
+	}
+}
+
+// sharesFrom lists up to limit shares. Shards without a replica here are asked of their leaders. next is the
+// position to go on from, "" at the end.
+func (ad *Admin) sharesFrom(ctx context.Context, after string, limit int) (items []view.Share, next string, err error) {
+	from, cursor := splitPosition(after)
+	for _, l := range ad.groups.Lanes() {
+		if l.Shard < from {
+			continue
+		}
+		if l.Shard != from {
+			cursor = ""
+		}
+		for more := true; more; {
+			page, err := ad.sharesOf(ctx, l.Shard, cursor, min(limit-len(items)+1, report.SharePageMax))
+			if err != nil {
+				return nil, "", fmt.Errorf("list the shares of shard %d: %w", l.Shard, err)
+			}
+			for i := range page.Items {
+				if len(items) == limit {
+					return items, next, nil
+				}
+				items = append(items, page.Items[i])
+				cursor = page.Cursors[i]
+				next = joinPosition(l.Shard, cursor)
+			}
+			more = page.More && len(page.Items) > 0
+		}
+	}
+	return items, "", nil
+}
+
+func (ad *Admin) sharesOf(ctx context.Context, shard uint32, after string, limit int) (*report.SharePage, error) {
+	if r := ad.groups.ServingReplica(shard); r != nil {
+		return report.Shares(r.State, r.ID, after, limit), nil
+	}
+	leader := ad.groups.LeaderOf(shard)
+	if leader == "" || leader == ad.NodeID {
+		return nil, local.ErrNoLeader
+	}
+	resp, err := ad.peers.Remote(ctx, leader, wire.AskShares, wire.Uint(wire.Bytes(wire.Uint(nil, uint64(shard)), after), uint64(limit)))
+	if err != nil {
+		ad.groups.Hint(shard, "")
+		return nil, err
+	}
+	page := new(report.SharePage)
+	if err := json.Unmarshal(resp, page); err != nil || len(page.Cursors) != len(page.Items) {
+		return nil, wire.ErrMalformed
+	}
+	return page, nil
+}
+
+func (ad *Admin) answerShares(d *wire.Dec) ([]byte, error) {
+	shard, after, limit := uint32(d.Uint()), d.String(), int(d.Uint())
+	if err := d.Err(); err != nil {
+		return nil, err
+	}
+	r := ad.groups.ServingReplica(shard)
+	if r == nil {
+		return nil, local.ErrNoLeader
+	}
+	return json.Marshal(report.Shares(r.State, r.ID, after, min(limit, report.SharePageMax)))
+}

@@ -1,0 +1,102 @@
+package admin
+
+import (
+	"context"
+	"strconv"
+	"strings"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/router"
+)
+
+// Subscriptions lists the subscriptions that a query selects, in the order of shard, then client id, then
+// filter. Shards page by session, so a position is that of the sessions, and how many of their subscriptions
+// are done: "12|<position>".
+func (ad *Admin) Subscriptions(ctx context.Context, q view.Query) (view.Page[view.Subscription], error) {
+	page := view.Page[view.Subscription]{Count: -1}
+	if err := ad.health.CaughtUpFor(q.Stale); err != nil {
+		return page, err
+	}
+	if q.Client == "" && q.Filter == "" && q.Match == "" {
+		page.Count = ad.sys.ListCounts().Subscriptions
+	}
+	err := subscriptionPage(&page, q, func(after string) ([]view.Subscription, string, error) {
+		return ad.subscriptionsFrom(ctx, q.Client, view.Query{After: after, Limit: q.Limit, Stale: q.Stale})
+	})
+	return page, err
+}
+
+// subscriptionPage fills a page from lists that have the subscriptions of up to q.Limit sessions each.
+func subscriptionPage(page *view.Page[view.Subscription], q view.Query, list func(after string) ([]view.Subscription, string, error)) error {
+	skip, after := splitSkip(q.After)
+	for {
+		items, next, err := list(after)
+		if err != nil {
+			return err
+		}
+		for i, s := range items {
+			if i < skip || !selectsSubscription(&q, &s) {
+				continue
+			}
+			if len(page.Items) == q.Limit {
+				page.Next = strconv.Itoa(i) + "|" + after
+				return nil
+			}
+			page.Items = append(page.Items, s)
+		}
+		if next == "" {
+			return nil
+		}
+		// Who asks for fewer than before gets fewer sessions at a time: what is done may go on behind them.
+		skip, after = max(0, skip-len(items)), next
+		if len(page.Items) == q.Limit {
+			page.Next = "0|" + next
+			return nil
+		}
+	}
+}
+
+func splitSkip(position string) (skip int, after string) {
+	n, after, ok := strings.Cut(position, "|")
+	skip, err := strconv.Atoi(n)
+	if !ok || err != nil {
+		return 0, ""
+	}
+	return skip, after
+}
+
+func selectsSubscription(q *view.Query, s *view.Subscription) bool {
+	if q.Filter != "" && s.Filter != q.Filter {
+		return false
+	}
+	if q.Match == "" {
+		return true
+	}
+	_, inner, _, err := router.SplitShare(s.Filter)
+	return err == nil && router.Matches(inner, []byte(q.Match))
+}
+
+// subscriptionsFrom lists the subscriptions of one client, or of up to o.Limit sessions ("").
+func (ad *Admin) subscriptionsFrom(ctx context.Context, clientID string, o view.Query) (items []view.Subscription, next string, err error) {
+	if clientID != "" {
+		p, err := ad.oneSession(ctx, sessionQuery{ID: clientID, Subs: true, Stale: o.Stale})
+		if err != nil || len(p.Subs) == 0 {
+			return nil, "", err
+		}
+		return p.Subs[0], "", nil
+	}
+	count, full := 0, false
+	err = ad.walkSessions(ctx, o, true, func(p *sessionPage, i int, position string) bool {
+		if count == o.Limit {
+			full = true
+			return false
+		}
+		count++
+		items, next = append(items, p.Subs[i]...), position
+		return true
+	})
+	if !full {
+		next = ""
+	}
+	return items, next, err
+}

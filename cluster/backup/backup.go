@@ -1,0 +1,210 @@
+package backup
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/form"
+	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/router"
+)
+
+const (
+	// slotHash names router.Slot in a backup.
+	slotHash = "xxhash64(tenant 0 key) mod 4096"
+	// holdTTL bounds how long pumps are held. Captures take as long as a write-back.
+	holdTTL = 12 * time.Second
+	// backupTries is how often a cut is tried; each failure is a change of leader in the middle of one.
+	backupTries = 5
+	// backupPage is how much of a capture one answer holds.
+	backupPage = 512 << 10
+	// captureIdle is how long nobody has to ask for a capture until it is given up.
+	captureIdle = time.Minute
+	// captureTouch is how often a backup says that it still wants its captures.
+	captureTouch = 15 * time.Second
+)
+
+// Backup writes everything that the cluster holds to w, each group as of one applied index. begun is called before the
+// first byte. An error after that leaves w without a trailer: what was written is no backup.
+func (bm *Manager) Backup(ctx context.Context, w io.Writer, begun func(view.BackupInfo) error) error {
+	if err := bm.groups.Barrier(ctx); err != nil {
+		return fmt.Errorf("%w: %w", local.ErrNoLeader, err)
+	}
+	v := bm.groups.View()
+	if !v.Formed() {
+		return fmt.Errorf("%w: the cluster is not formed yet", local.ErrNoLeader)
+	}
+	if v.Restore != nil {
+		return view.Refuse(view.CodeOperationInProgress, "a restore is not finished: there is nothing whole to back up; wait for it (flotilla operation show %s)", v.Restore.ID)
+	}
+	began := time.Now()
+	cut, err := bm.cut(ctx, v)
+	if err != nil {
+		return err
+	}
+	defer bm.closeCaptures(cut)
+	h := &raftfsm.BackupHeader{
+		ClusterID: v.ClusterID, CreatedAt: time.Now().UTC(), Version: bm.Cfg.Version, FeatureLevel: v.FeatureLevel,
+		Shards: v.Shards, Slots: router.Slots, SlotHash: slotHash, SlotMap: slotMapSum(v),
+	}
+	for _, c := range cut {
+		h.Groups = append(h.Groups, c.Group)
+	}
+	if err := begun(view.BackupInfo{ClusterID: h.ClusterID, CreatedAt: h.CreatedAt}); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	touched := make(chan struct{})
+	go func() { defer close(touched); bm.touchCaptures(ctx, cut) }()
+	defer func() { cancel(); <-touched }()
+	b, err := raftfsm.NewBackupWriter(w, h)
+	for _, c := range cut {
+		if err == nil {
+			err = b.Section(c.Group.Group, c.Group.Index, &captureReader{bm: bm, ctx: ctx, c: c}, nil)
+		}
+	}
+	if err == nil {
+		err = b.Close()
+	}
+	if err != nil {
+		return fmt.Errorf("backup: %w", err)
+	}
+	bm.Log.Info("backup is taken", zap.String("event", "backup.taken"), zap.Duration("took", time.Since(began)))
+	return nil
+}
+
+// slotMapSum is the SHA-256 of the map from slots to shards, in hex.
+func slotMapSum(v *state.ControlView) string {
+	h := sha256.New()
+	for _, shard := range v.Slots {
+		h.Write([]byte{byte(shard >> 24), byte(shard >> 16), byte(shard >> 8), byte(shard)})
+	}
+	return hex.EncodeToString(h.Sum(nil))
+}
+
+// cut captures all groups so that the captures fit together (see Hold).
+func (bm *Manager) cut(ctx context.Context, v *state.ControlView) ([]*captureInfo, error) {
+	var err error
+	for try := range backupTries {
+		if try > 0 {
+			if err := local.Sleep(ctx, bm.Cfg.Raft.Heartbeat); err != nil {
+				return nil, err
+			}
+		}
+		var cut []*captureInfo
+		if cut, err = bm.tryCut(ctx, v); err == nil {
+			return cut, nil
+		}
+		bm.closeCaptures(cut)
+		bm.Log.Debug("a cut for a backup failed", zap.Error(err))
+	}
+	return nil, view.Refuse(view.CodeOperationInProgress, "%v: %v: try again", local.ErrBackupBusy, err)
+}
+
+func (bm *Manager) tryCut(ctx context.Context, v *state.ControlView) ([]*captureInfo, error) {
+	ctx, cancel := context.WithTimeout(ctx, holdTTL)
+	defer cancel()
+	token := form.RandomHex(8)
+	terms := make([]uint64, v.Shards+1)
+	err := eachShard(v, func(shard uint32) error {
+		resp, err := bm.groups.AskLeader(ctx, shard, wire.AskHold, wire.Uint(wire.Bytes(wire.Uint(nil, uint64(shard)), token), uint64(holdTTL.Milliseconds())))
+		d := wire.Dec{B: resp}
+		terms[shard] = d.Uint()
+		return errors.Join(err, d.Err())
+	})
+	cut := make([]*captureInfo, v.Shards+1)
+	if err == nil {
+		err = eachShard(v, func(shard uint32) (err error) {
+			cut[shard], err = group.AskLeaderJSON[captureInfo](ctx, bm.groups, shard, wire.AskCapture)
+			return err
+		})
+	}
+	// Every hold is ended, whatever happened; each must have stood until the last capture.
+	held := eachShard(v, func(shard uint32) error {
+		resp, err := bm.groups.AskLeader(ctx, shard, wire.AskRelease, wire.Uint(wire.Bytes(wire.Uint(nil, uint64(shard)), token), terms[shard]))
+		if d := (wire.Dec{B: resp}); err == nil && !d.Bool() {
+			err = fmt.Errorf("shard %d changed its leader meanwhile", shard)
+		}
+		return err
+	})
+	if err = errors.Join(err, held); err == nil {
+		cut[0], err = group.AskLeaderJSON[captureInfo](ctx, bm.groups, 0, wire.AskCapture)
+	}
+	return cut, err
+}
+
+// eachShard calls fn for all shards at once.
+func eachShard(v *state.ControlView, fn func(shard uint32) error) error {
+	errs := make([]error, v.Shards)
+	var wg sync.WaitGroup
+	for i := range errs {
+		wg.Add(1)
+		go func() {
+			defer wg.Done()
+			errs[i] = fn(uint32(i) + 1)
+		}()
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+func (bm *Manager) closeCaptures(cut []*captureInfo) {
+	ctx, cancel := context.WithTimeout(bm.Ctx, bm.Cfg.Raft.Heartbeat)
+	defer cancel()
+	for _, c := range cut {
+		if c != nil {
+			_, _ = bm.peers.Ask(ctx, c.Node, wire.AskCaptureClose, wire.Bytes(nil, c.ID)) // else it is given up when nobody asks for it
+		}
+	}
+}
+
+// touchCaptures keeps the captures that wait for their turn.
+func (bm *Manager) touchCaptures(ctx context.Context, cut []*captureInfo) {
+	for local.Sleep(ctx, captureTouch) == nil {
+		for _, c := range cut {
+			_, _ = bm.peers.Ask(ctx, c.Node, wire.AskCaptureRead, wire.Uint(wire.Bytes(nil, c.ID), 0)) // a capture that is gone shows when it is read
+		}
+	}
+}
+
+// captureReader reads a capture page by page.
+type captureReader struct {
+	bm   *Manager
+	ctx  context.Context // of the backup that it is part of
+	c    *captureInfo
+	page []byte
+	done bool
+}
+
+// Read implements io.Reader.
+func (r *captureReader) Read(p []byte) (int, error) {
+	for len(r.page) == 0 {
+		if r.done {
+			return 0, io.EOF
+		}
+		ctx, cancel := context.WithTimeout(r.ctx, ask.Timeout)
+		resp, err := r.bm.peers.Ask(ctx, r.c.Node, wire.AskCaptureRead, wire.Uint(wire.Bytes(nil, r.c.ID), backupPage))
+		cancel()
+		if err != nil || len(resp) == 0 {
+			return 0, fmt.Errorf("read group %d from %s: %w", r.c.Group.Group, r.c.Node, errors.Join(err, r.ctx.Err()))
+		}
+		r.page, r.done = resp[1:], resp[0] == 0
+	}
+	n := copy(p, r.page)
+	r.page = r.page[n:]
+	return n, nil
+}

@@ -1,0 +1,222 @@
+package backup
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/control"
+	"github.com/flotilla-mqtt/flotilla/cluster/form"
+	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/router"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// A restore goes like this. The node that gets the file keeps it in its data directory and reads it to its end: what is
+// damaged, or does not fit this cluster, is refused before anything is changed. Then the control group notes that a
+// restore is staging: from that entry on no node routes, lets clients in or acknowledges, and the node that has the file
+// fills the shards through their logs, all at once. When every shard has made state of its part, the control group notes
+// that it is opening; from there the control leader goes on alone, and clients are served when all shards are open.
+//
+// A node that has the file and is started again begins anew. If it is gone, the cluster goes on refusing clients
+// until the restore is repeated from any node, or given up (the operation is cancelled), which empties the shards.
+
+const (
+	restoreDir  = "restore"
+	restoreFile = "backup"
+	// uploadPrefix begins the name of a file that is being uploaded.
+	uploadPrefix = "upload-"
+	// restoreChunk is how many bytes of records one command carries.
+	restoreChunk = 256 << 10
+	// restoreRetry is how long to wait before a step is tried again.
+	restoreRetry = 500 * time.Millisecond
+)
+
+// restorer is what a node does for a restore.
+type restorer struct {
+	uploading atomic.Bool
+	kept      atomic.Uint64 // counts the uploads that became the file of an attempt
+	mu        sync.Mutex
+	running   string // the attempt whose file is being read here
+	moved     atomic.Uint64
+	finishing atomic.Bool
+}
+
+// restoreShard is what a shard's leader says of its shard.
+type restoreShard struct {
+	Blank    bool   `json:"blank"`
+	Attempt  string `json:"attempt,omitempty"`
+	Loaded   bool   `json:"loaded,omitempty"`
+	Sessions int    `json:"sessions,omitempty"`
+	Retained int    `json:"retained,omitempty"`
+	Shares   int    `json:"shares,omitempty"`
+	Pending  int    `json:"pending,omitempty"`
+}
+
+func (bm *Manager) answerRestoreShard(d *wire.Dec) ([]byte, error) {
+	shard := uint32(d.Uint())
+	r := bm.groups.Replica(shard)
+	if d.Err() != nil || r == nil || bm.groups.Leading(shard) == nil {
+		return nil, local.ErrNoLeader
+	}
+	st := r.State.Stats()
+	out := restoreShard{Blank: r.State.Blank(), Sessions: st.Sessions, Retained: st.RetainedMessages, Shares: st.Shares, Pending: st.Originated}
+	out.Attempt, _, out.Loaded, _ = r.State.Restoring()
+	return json.Marshal(out)
+}
+
+// Restore takes a backup in and begins to restore it. It returns when the file is here, whole, fits, and the operation has
+// begun. size is the length of the upload, -1 if unknown. Errors: *view.Refusal, ErrNoLeader.
+func (bm *Manager) Restore(ctx context.Context, upload io.Reader, size int64) (view.Operation, error) {
+	if !bm.restore.uploading.CompareAndSwap(false, true) {
+		return view.Operation{}, view.Refuse(view.CodeOperationInProgress, "another backup is being uploaded to this node: wait for it")
+	}
+	defer bm.restore.uploading.Store(false)
+	if err := bm.mayRestore(ctx, nil); err != nil { // before the upload, not only after it
+		return view.Operation{}, err
+	}
+	tmp := uploadPrefix + form.RandomHex(4)
+	b, err := bm.spool(tmp, upload, size)
+	if err == nil {
+		err = bm.mayRestore(ctx, b)
+	}
+	if err == nil {
+		err = bm.keepSpool(tmp)
+	}
+	if err != nil {
+		_ = bm.FS().Remove(bm.spoolPath(tmp)) // the next upload does not need the room
+		return view.Operation{}, err
+	}
+	total := uint64(0)
+	for i := range b.Sections {
+		total += b.Sections[i].Records
+	}
+	req := control.RestoreRequest{Do: control.RestoreBegin, Backup: b.ID, Node: bm.NodeID, Total: uint32(min(total, 1<<31))}
+	op, err := bm.control.DecideRestore(ctx, req)
+	if err != nil {
+		var g *view.Refusal
+		if errors.As(err, &g) { // else it may have begun
+			bm.dropSpool()
+		}
+		return view.Operation{}, err
+	}
+	bm.FollowRestore()
+	return *op, nil
+}
+
+// mayRestore says why this cluster cannot take a backup. b is nil before it is known.
+func (bm *Manager) mayRestore(ctx context.Context, b *raftfsm.Backup) error {
+	if err := bm.groups.Barrier(ctx); err != nil {
+		return fmt.Errorf("%w: %w", local.ErrNoLeader, err)
+	}
+	v := bm.groups.View()
+	if !v.Formed() {
+		return fmt.Errorf("%w: the cluster is not formed yet", local.ErrNoLeader)
+	}
+	if b != nil {
+		if err := fits(&b.Header, v); err != nil {
+			return err
+		}
+	}
+	if r := v.Restore; r != nil {
+		return control.MayRepeatRestore(v, r)
+	}
+	if run, ok := v.Running(); ok {
+		return view.Refuse(view.CodeOperationInProgress, "operation %s (%s of %s) is running: wait for it (flotilla operation show %s), or cancel it", run.ID, run.Kind, run.Node, run.ID)
+	}
+	for shard := uint32(1); shard <= v.Shards; shard++ {
+		s, err := group.AskLeaderJSON[restoreShard](ctx, bm.groups, shard, wire.AskRestoreShard)
+		if err != nil {
+			return fmt.Errorf("%w: shard %d: %w", local.ErrNoLeader, shard, err)
+		}
+		if !s.Blank && s.Attempt == "" {
+			return view.Refuse(view.CodeConflict, "the cluster is not empty: shard %d has %d sessions, %d retained messages, %d shares and %d messages on their way. "+
+				"Restore into a new cluster, or disconnect the clients and delete sessions and retained messages first", shard, s.Sessions, s.Retained, s.Shares, s.Pending)
+		}
+	}
+	return nil
+}
+
+// fits compares what must be equal.
+func fits(h *raftfsm.BackupHeader, v *state.ControlView) error {
+	switch {
+	case h.Shards != v.Shards:
+		return view.Refuse(view.CodeConflict, "the backup is of a cluster with %d shards, this one has %d: form a cluster with settings.shards: %d and restore there", h.Shards, v.Shards, h.Shards)
+	case h.Slots != router.Slots || h.SlotHash != slotHash || h.SlotMap != slotMapSum(v):
+		return view.Refuse(view.CodeConflict, "the backup places sessions by another slot map (%s) than this cluster (%s): restore it with the release that took it (%s)", h.SlotHash, slotHash, h.Version)
+	case h.FeatureLevel > v.FeatureLevel:
+		return view.Refuse(view.CodeConflict, "the backup needs feature level %d, this cluster has %d: upgrade its nodes first", h.FeatureLevel, v.FeatureLevel)
+	}
+	return nil
+}
+
+// quiet returns when this node serves no client, because it knows what the control group held at index.
+func (bm *Manager) quiet(ctx context.Context, index uint64) error {
+	g := bm.groups.Group(0)
+	if g == nil {
+		return local.ErrNoLeader
+	}
+	if err := g.WaitApplied(ctx, index); err != nil {
+		return err
+	}
+	if bm.groups.View().Restore == nil {
+		return errors.New("no restore is under way")
+	}
+	for {
+		bm.server.CloseAll(mqtt.ServerUnavailable)
+		if bm.server.Stats().Connections == 0 {
+			return nil
+		}
+		if err := local.Sleep(ctx, local.Poll); err != nil {
+			return err
+		}
+	}
+}
+
+// FollowRestore does what the control group's view of a restore asks of this node.
+func (bm *Manager) FollowRestore() {
+	r := bm.groups.View().Restore
+	if r == nil || bm.Ctx.Err() != nil {
+		return
+	}
+	if bm.server.Stats().Connections > 0 {
+		bm.server.CloseAll(mqtt.ServerUnavailable)
+	}
+	if r.Phase == command.RestoreStaging && r.Node == bm.NodeID {
+		bm.restore.mu.Lock()
+		begin := bm.restore.running != r.ID
+		bm.restore.running = r.ID
+		bm.restore.mu.Unlock()
+		if begin {
+			bm.Go(func() { bm.fillShards(r) })
+		}
+	}
+	if r.Phase != command.RestoreStaging && bm.control.Leads() && bm.restore.finishing.CompareAndSwap(false, true) {
+		bm.Go(func() {
+			defer bm.restore.finishing.Store(false)
+			bm.finishRestore(r)
+		})
+	}
+}
+
+// decodeDigest reads a digest of a header.
+func decodeDigest(s string) (d [16]byte, err error) {
+	b, err := hex.DecodeString(s)
+	if err != nil || len(b) != len(d) {
+		return d, view.Refuse(view.CodeInvalid, "a digest in the backup is %q", s)
+	}
+	copy(d[:], b)
+	return d, nil
+}

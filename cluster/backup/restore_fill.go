@@ -1,0 +1,304 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/control"
+	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+// errSuperseded means that another attempt has begun, or this one was given up.
+var errSuperseded = errors.New("the restore was superseded")
+
+// fillShards brings the backup of this node's spool into the shards. It tries until it succeeds, is refused or
+// superseded: an attempt that is begun again keeps the shards that are whole, and drops what it had brought of the others.
+func (bm *Manager) fillShards(r *command.Restoring) {
+	defer func() {
+		bm.restore.mu.Lock()
+		defer bm.restore.mu.Unlock()
+		if bm.restore.running == r.ID && bm.groups.View().Restore == nil {
+			bm.restore.running = ""
+		}
+	}()
+	file := bm.restore.kept.Load()
+	lg := bm.Log.With(zap.String("op", r.ID))
+	lg.Info("restore begins", zap.String("event", "restore.begin"), zap.String("backup", r.Backup))
+	b, err := bm.openSpool(restoreFile)
+	if err == nil && b.ID != r.Backup {
+		err = view.Refuse(view.CodeConflict, "the file here is another one")
+	}
+	for err == nil {
+		err = bm.tryFill(bm.Ctx, r, b)
+		var g *view.Refusal
+		switch {
+		case err == nil:
+			bm.dropSpool()
+			return
+		case bm.Ctx.Err() != nil:
+			return // the next start goes on
+		case errors.Is(err, errSuperseded):
+			lg.Info("restore was superseded", zap.String("event", "restore.end"))
+			bm.dropSpoolOf(file)
+			return
+		case errors.As(err, &g):
+			err = g // one reason is enough
+		default:
+			lg.Warn("restore is tried again", zap.String("event", "restore.retry"), zap.Error(err))
+			if err = local.Sleep(bm.Ctx, restoreRetry); err != nil {
+				return
+			}
+		}
+	}
+	lg.Error("restore failed", zap.String("event", "restore.end"), zap.Error(err))
+	req := control.RestoreRequest{Do: control.RestoreFail, ID: r.ID, Why: err.Error(), Clear: errors.Is(err, errNotEmpty)}
+	for {
+		if _, err := bm.control.DecideRestore(bm.Ctx, req); err == nil {
+			break
+		}
+		if local.Sleep(bm.Ctx, restoreRetry) != nil {
+			return
+		}
+	}
+	for bm.current(r) == nil { // the next start of this node tries again, as long as nobody gives the restore up
+		if local.Sleep(bm.Ctx, restoreRetry) != nil {
+			return
+		}
+	}
+	bm.dropSpoolOf(file)
+}
+
+// dropSpoolOf deletes the file of an attempt that is over, unless that of the next one is in its place. The control group may not have heard of that one yet.
+func (bm *Manager) dropSpoolOf(file uint64) {
+	if bm.restore.kept.Load() == file {
+		bm.dropSpool()
+	}
+}
+
+// errNotEmpty: nothing that matters was brought, so nobody needs to be kept out.
+var errNotEmpty = &view.Refusal{Code: view.CodeConflict, Detail: "a shard is not empty: a client connected before the restore had begun. Disconnect the clients and repeat it"}
+
+// current says whether an attempt is still the one.
+func (bm *Manager) current(r *command.Restoring) error {
+	if have := bm.groups.View().Restore; have == nil || have.ID != r.ID || have.Phase != command.RestoreStaging {
+		return errSuperseded
+	}
+	return nil
+}
+
+func (bm *Manager) tryFill(ctx context.Context, r *command.Restoring, b *raftfsm.Backup) error {
+	if err := bm.current(r); err != nil {
+		return err
+	}
+	v := bm.groups.View()
+	if err := bm.allQuiet(ctx, v); err != nil {
+		return fmt.Errorf("wait until no node serves clients: %w", err)
+	}
+	bm.restore.moved.Store(0)
+	var whole [local.MaxShards + 1]atomic.Bool // by an earlier try, of which this node did not hear what became
+	if err := eachShard(v, func(shard uint32) error {
+		code, err := bm.restoreStep(ctx, shard, &command.Restore{Step: command.RestoreBegin, ID: r.ID})
+		whole[shard].Store(code == command.Duplicate)
+		return err
+	}); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	told := make(chan struct{})
+	go func() { defer close(told); bm.tellProgress(ctx, r) }()
+	defer func() { cancel(); <-told }()
+	if err := eachShard(v, func(shard uint32) error {
+		if whole[shard].Load() {
+			return nil
+		}
+		return bm.fillShard(ctx, r, b, shard)
+	}); err != nil {
+		return err
+	}
+	if err := bm.current(r); err != nil {
+		return err
+	}
+	if err := bm.restoreSettings(ctx, r, b); err != nil {
+		return err
+	}
+	_, err := bm.control.DecideRestore(ctx, control.RestoreRequest{Do: control.RestoreOpen, ID: r.ID})
+	return err
+}
+
+// allQuiet returns when every node that is up knows of the restore and has no client. Who comes up later learns of it
+// before it serves anybody.
+func (bm *Manager) allQuiet(ctx context.Context, v *state.ControlView) error {
+	ctx, cancel := context.WithTimeout(ctx, ask.Timeout)
+	defer cancel()
+	for _, id := range slices.Sorted(maps.Keys(group.GatewaysUp(v))) {
+		if _, err := bm.peers.Ask(ctx, id, wire.AskQuiet, wire.Uint(nil, v.Index)); err != nil {
+			return fmt.Errorf("node %s: %w", id, err)
+		}
+	}
+	return nil
+}
+
+// fillShard brings the part of one shard.
+func (bm *Manager) fillShard(ctx context.Context, r *command.Restoring, b *raftfsm.Backup, shard uint32) error {
+	d := b.Section(shard)
+	if d == nil {
+		return view.Refuse(view.CodeInvalid, "the backup has no shard %d", shard)
+	}
+	var group *raftfsm.BackupGroup
+	for i := range b.Header.Groups {
+		if b.Header.Groups[i].Group == shard {
+			group = &b.Header.Groups[i]
+		}
+	}
+	digest, err := decodeDigest(group.Content)
+	if err != nil {
+		return err
+	}
+	f, err := bm.FS().Open(bm.spoolPath(restoreFile))
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	chunk := command.RestoreChunk{ID: r.ID}
+	records := uint64(0)
+	send := func() error {
+		if len(chunk.Pairs) == 0 {
+			return nil
+		}
+		code, err := bm.commitShard(ctx, shard, func(dst []byte) []byte { return command.AppendRestoreChunk(dst, &chunk) })
+		if err == nil && code != command.OK && code != command.Duplicate {
+			err = fmt.Errorf("chunk %d of shard %d: %s", chunk.Seq, shard, code)
+		}
+		bm.restore.moved.Add(records)
+		chunk.Seq, chunk.Pairs, records = chunk.Seq+1, chunk.Pairs[:0], 0
+		return errors.Join(err, bm.current(r))
+	}
+	err = b.Records(f, shard, func(k, v []byte) error {
+		if !state.Restorable(k) {
+			return nil
+		}
+		if len(chunk.Pairs)+len(k)+len(v) > restoreChunk {
+			if err := send(); err != nil {
+				return err
+			}
+		}
+		chunk.Pairs = state.AppendPair(chunk.Pairs, k, v)
+		records++
+		return nil
+	})
+	if err == nil {
+		err = send()
+	}
+	if err != nil {
+		return err
+	}
+	_, err = bm.restoreStep(ctx, shard, &command.Restore{
+		Step: command.RestoreLoad, ID: r.ID, Meta: d.Meta, Records: d.Records, Sum: d.Sum, Digest: digest,
+		KeepOrigin: bm.groups.View().FeatureLevel >= local.FeatureRestoreOrigin, TellLeft: bm.groups.View().FeatureLevel >= local.FeatureConnectSince,
+	})
+	return err
+}
+
+// restoreStep commits a step of a shard.
+func (bm *Manager) restoreStep(ctx context.Context, shard uint32, c *command.Restore) (command.ResultCode, error) {
+	c.Ordered = c.Step != command.RestoreLoad && bm.groups.View().FeatureLevel >= local.FeatureRestoreOrdered
+	code, err := bm.commitShard(ctx, shard, func(dst []byte) []byte { return command.AppendRestore(dst, c) })
+	switch {
+	case err != nil, code == command.OK, code == command.Duplicate:
+		return code, err
+	case code == command.NotEmpty:
+		return code, errNotEmpty
+	case c.Step == command.RestoreLoad:
+		return code, view.Refuse(view.CodeInvalid, "shard %d is not what the backup says: the cluster serves no clients until the restore is repeated or cancelled", shard)
+	default:
+		return code, fmt.Errorf("%s of shard %d: %s", c.Step, shard, code)
+	}
+}
+
+// commitShard puts a command into a shard's lane, whether or not this node may serve clients.
+func (bm *Manager) commitShard(ctx context.Context, shard uint32, encode func([]byte) []byte) (command.ResultCode, error) {
+	type outcome struct {
+		code command.ResultCode
+		err  error
+	}
+	ch := make(chan outcome, 1)
+	err := bm.groups.Lane(shard).Add(ctx, encode, func(res command.Result, _ uint64, err error) { ch <- outcome{res.Code, err} })
+	if err != nil {
+		return 0, err
+	}
+	select {
+	case o := <-ch:
+		return o.code, o.err
+	case <-ctx.Done():
+		return 0, context.Cause(ctx)
+	}
+}
+
+// restoreSettings brings back what operators set: settings and API keys. Nodes, placement, operations and join tokens are
+// those of this cluster.
+func (bm *Manager) restoreSettings(ctx context.Context, r *command.Restoring, b *raftfsm.Backup) error {
+	f, err := bm.FS().Open(bm.spoolPath(restoreFile))
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	var ranked [4][][]byte
+	err = b.Records(f, 0, func(k, v []byte) error {
+		if cmd, rank := state.ControlRestore(k, v); rank > 0 {
+			ranked[rank] = append(ranked[rank], cmd)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	_, err = bm.control.DecideRestore(ctx, control.RestoreRequest{Do: control.RestoreSet, ID: r.ID, Commands: slices.Concat(ranked[:]...)})
+	return err
+}
+
+// tellProgress writes the progress into the operation, once a second.
+func (bm *Manager) tellProgress(ctx context.Context, r *command.Restoring) {
+	last := uint64(0)
+	for local.Sleep(ctx, time.Second) == nil {
+		if moved := bm.restore.moved.Load(); moved != last {
+			last = moved
+			_, _ = bm.control.DecideRestore(ctx, control.RestoreRequest{Do: control.RestoreProgress, ID: r.ID, Done: uint32(min(moved, 1<<31))}) // the next one tells more
+		}
+	}
+}
+
+// finishRestore opens, or empties, the shards, and lets clients in again. The control leader does it.
+func (bm *Manager) finishRestore(r *command.Restoring) {
+	v := bm.groups.View()
+	step := command.RestoreOpen
+	if r.Phase == command.RestoreClearing {
+		step = command.RestoreClear
+	}
+	err := eachShard(v, func(shard uint32) error {
+		_, err := bm.restoreStep(bm.Ctx, shard, &command.Restore{Step: step, ID: r.ID})
+		return err
+	})
+	if err == nil {
+		_, err = bm.control.DecideRestore(bm.Ctx, control.RestoreRequest{Do: control.RestoreEnd, ID: r.ID})
+	}
+	if err != nil {
+		bm.Log.Debug("the end of a restore is tried again", zap.Error(err))
+		return
+	}
+	bm.Log.Info("restore has ended: clients are served", zap.String("event", "restore.end"), zap.String("op", r.ID), zap.String("how", strings.ToLower(step.String())))
+}

@@ -1,0 +1,115 @@
+package control
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"maps"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/form"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
+
+// answerJoiner answers a node that wants in.
+func (c *Control) answerJoiner(h *form.Hello) form.Hello {
+	reply := c.member.Hellos.Get()
+	if !c.member.Formed() || c.groups.Group(0) == nil {
+		return reply
+	}
+	rec := command.Node{ID: h.Self.ID, ClusterAddr: h.Self.Addr, Roles: h.Self.Roles, Zone: h.Self.Zone}
+	req := memberRequest{Do: memberAdmit, Admit: &rec}
+	if h.Token != "" {
+		sum := sha256.Sum256([]byte(h.Token))
+		req.TokenHash = sum[:]
+	} else if c.wantsToken() {
+		reply.Refused = "a join token is needed: make one with flotilla cluster token create, and give it with --join-token-file"
+		return reply
+	}
+	ctx, cancel := context.WithTimeout(c.Ctx, form.HelloTimeout*3/4)
+	defer cancel()
+	_, err := c.askControl(ctx, req)
+	var g *view.Refusal
+	switch {
+	case errors.As(err, &g):
+		reply.Refused = g.Detail
+		return reply
+	case err != nil:
+		c.Log.Debug("a node could not be admitted now", zap.String("peer", rec.ID), zap.Error(err))
+		return reply
+	}
+	v := c.groups.View()
+	a := &form.Agreement{ClusterID: v.ClusterID}
+	for _, id := range slices.Sorted(maps.Keys(v.Nodes)) {
+		if k := v.Nodes[id]; k.State != command.NodeRemoved {
+			a.Members = append(a.Members, form.Member{ID: k.ID, Addr: k.ClusterAddr, Roles: k.Roles, Zone: k.Zone})
+		}
+	}
+	reply.Agreed, reply.Admitted = a, true
+	return reply
+}
+
+// wantsToken: the cluster port alone protects nothing once others can reach it.
+func (c *Control) wantsToken() bool {
+	return !c.Cfg.InsecureCluster && !local.IsLoopback(local.HostOf(c.member.Member.Addr))
+}
+
+// AdmitJoiner is admit, and tells of refusals: a used or expired token is somebody's mistake, or somebody's guess.
+func (c *Control) AdmitJoiner(h *form.Hello) form.Hello {
+	reply := c.answerJoiner(h)
+	if reply.Refused != "" {
+		c.member.Port.Refused("join")
+		c.Log.Warn("a node was not let in", zap.String("event", "guard.refused"), zap.String("reason", "join"),
+			zap.String("peer", h.Self.ID), zap.String("cause", reply.Refused))
+	}
+	return reply
+}
+
+func (c *Control) admit(ctx context.Context, l *leader, req memberRequest) error {
+	if req.Admit == nil {
+		return wire.ErrMalformed
+	}
+	done, err := l.takeTurn(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	if err := c.refuseNamesake(ctx, req.Admit); err != nil {
+		return err
+	}
+	code, err := l.commit(ctx, command.AppendAdmit(nil, &command.Admit{Node: *req.Admit, TokenHash: req.TokenHash}))
+	if err != nil {
+		return err
+	}
+	id := req.Admit.ID
+	switch code {
+	case command.OK, command.Duplicate:
+		c.Log.Info("node is admitted", zap.String("event", "node.joining"), zap.String("peer", id), zap.String("addr", req.Admit.ClusterAddr))
+		return nil
+	case command.Denied:
+		return view.Refuse(view.CodeForbidden, "the join token is unknown, expired or used up: make a new one with flotilla cluster token create")
+	default:
+		if rec := c.groups.View().Nodes[id]; rec != nil && rec.State == command.NodeRemoved {
+			return view.Refuse(view.CodeConflict, "node %s was removed from this cluster and its id is never used again: start with an empty directory under another --node-id", id)
+		}
+		return view.Refuse(view.CodeConflict, "the id %s belongs to a member of this cluster: if its disk was lost, remove it (flotilla node remove %s) and start under another --node-id", id, id)
+	}
+}
+
+// refuseNamesake turns a node away while another one is joining under its id. A node whose answer was lost asks again, perhaps
+// from another address: so the one that has the id is asked.
+func (c *Control) refuseNamesake(ctx context.Context, node *command.Node) error {
+	old := c.groups.View().Nodes[node.ID]
+	if old == nil || old.State != command.NodeJoining || old.ClusterAddr == node.ClusterAddr {
+		return nil
+	}
+	if peer, err := form.HelloDialer(c.member.DialHello).Say(ctx, old.ClusterAddr, c.member.Hellos.Get()); err != nil || peer.Self.ID != node.ID || peer.Self.Addr != old.ClusterAddr {
+		return nil // it was this node, or is gone
+	}
+	return view.Refuse(view.CodeConflict, "node %s is joining from %s already: start this one under another --node-id, or under none", node.ID, old.ClusterAddr)
+}

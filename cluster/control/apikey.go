@@ -1,0 +1,189 @@
+package control
+
+import (
+	"context"
+	"crypto/sha256"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+// API keys live in the control group. Any node takes a change, the control
+// leader commits it; every node finds keys in what it knows itself, so that
+// operators get in without a majority, too.
+
+// APIKeysInUse says that there is an API key, or that this node cannot rule it out.
+func (c *Control) APIKeysInUse() bool {
+	return c.keys.inUse.Load() || len(c.groups.View().APIKeys) > 0
+}
+
+// APIKey finds a key by its id in what this node knows, with the SHA-256 of its secret.
+func (c *Control) APIKey(id string) (k view.APIKey, hash []byte, ok bool) {
+	rec := c.knownKeys()[id]
+	if rec == nil {
+		return k, nil, false
+	}
+	return apiKey(rec), rec.Hash, true
+}
+
+// APIKeys are the keys that this node knows, in the order of their names.
+func (c *Control) APIKeys() []view.APIKey {
+	known := c.knownKeys()
+	out := make([]view.APIKey, 0, len(known))
+	for _, rec := range known {
+		out = append(out, apiKey(rec))
+	}
+	slices.SortFunc(out, func(a, b view.APIKey) int { return strings.Compare(a.Name, b.Name) })
+	return out
+}
+
+func apiKey(k *command.APIKey) view.APIKey {
+	out := view.APIKey{
+		ID: k.ID, Name: k.Name, Role: k.Role.String(), Scopes: slices.Clone(k.Scopes), CreatedBy: k.CreatedBy, CreatedAt: time.UnixMilli(k.CreatedAt).UTC(),
+	}
+	if k.ExpiresAt != 0 {
+		at := time.UnixMilli(k.ExpiresAt).UTC()
+		out.ExpiresAt = &at
+	}
+	return out
+}
+
+// keyRequest is what one node asks the control leader: one of the two is set.
+type keyRequest struct {
+	Put  *command.APIKey `json:"put,omitempty"`
+	Drop string          `json:"drop,omitempty"`
+}
+
+// keyReply is the answer.
+type keyReply struct{ ruling }
+
+// CreateAPIKey makes a key and commits it. The answer has its secret; the cluster keeps only the SHA-256 of that.
+func (c *Control) CreateAPIKey(ctx context.Context, want view.NewAPIKey, by string) (view.APIKey, error) {
+	id, err := view.NewKeyID()
+	if err != nil {
+		return view.APIKey{}, err
+	}
+	secret, err := view.NewKey(id)
+	if err != nil {
+		return view.APIKey{}, err
+	}
+	sum := sha256.Sum256([]byte(secret))
+	k := command.APIKey{ID: id, Name: want.Name, Role: roleOf(want.Role), Scopes: want.Scopes, Hash: sum[:], CreatedBy: by, CreatedAt: c.Now()}
+	if want.TTLSeconds > 0 {
+		k.ExpiresAt = k.CreatedAt + want.TTLSeconds*1000
+	}
+	if err := c.askKeys(ctx, keyRequest{Put: &k}); err != nil {
+		return view.APIKey{}, err
+	}
+	// Here at least the key works when its maker has it.
+	_ = c.settles(ctx, func() bool { return c.knownKeys()[id] != nil })
+	out := apiKey(&k)
+	out.Key = secret
+	return out, nil
+}
+
+// roleOf is the role of a name; the control group refuses a key without one.
+func roleOf(name string) command.Role {
+	for _, r := range []command.Role{command.RoleViewer, command.RoleOperator, command.RoleAdmin} {
+		if r.String() == name {
+			return r
+		}
+	}
+	return 0
+}
+
+// DropAPIKey takes a key back, by its id or its name.
+func (c *Control) DropAPIKey(ctx context.Context, id string) error {
+	if err := c.askKeys(ctx, keyRequest{Drop: id}); err != nil {
+		return err
+	}
+	_ = c.settles(ctx, func() bool { return c.knownKeys()[id] == nil })
+	return nil
+}
+
+// settles waits a moment for this node to apply what the leader has committed.
+func (c *Control) settles(ctx context.Context, cond func() bool) error {
+	ctx, cancel := context.WithTimeout(ctx, c.Cfg.Raft.Heartbeat)
+	defer cancel()
+	tick := time.NewTicker(local.Poll / 4)
+	defer tick.Stop()
+	for !cond() {
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-c.Ctx.Done():
+			return local.ErrStopped
+		case <-tick.C:
+		}
+	}
+	return nil
+}
+
+// askKeys puts a question to the control leader, here or elsewhere.
+func (c *Control) askKeys(ctx context.Context, req keyRequest) error {
+	_, err := decide(ctx, c, wire.AskKeys, req, c.judgeKey)
+	return err
+}
+
+// judgeKey decides on the control leader.
+func (c *Control) judgeKey(ctx context.Context, req keyRequest) (keyReply, error) {
+	l, err := c.judging(ctx)
+	if err != nil {
+		return keyReply{}, err
+	}
+	if req.Put != nil {
+		return keyReply{}, l.putKey(ctx, req.Put)
+	}
+	return keyReply{}, l.dropKey(ctx, c.groups.View(), req.Drop)
+}
+
+func (l *leader) putKey(ctx context.Context, k *command.APIKey) error {
+	code, err := l.commit(ctx, command.AppendPutAPIKey(nil, &command.PutAPIKey{Key: *k}))
+	if err != nil {
+		return err
+	}
+	return refusedKey(code, k)
+}
+
+// dropKey takes back the key of an id or a name.
+func (l *leader) dropKey(ctx context.Context, v *state.ControlView, name string) error {
+	id := name
+	if v.APIKeys[id] == nil {
+		for _, k := range v.APIKeys {
+			if k.Name == name {
+				id = k.ID
+			}
+		}
+	}
+	code, err := l.commit(ctx, command.AppendDropAPIKey(nil, &command.DropAPIKey{ID: strings.Clone(id)}))
+	switch {
+	case err != nil:
+		return err
+	case code == command.NoMatch:
+		return view.Refuse(view.CodeNotFound, "there is no API key %s", name)
+	case code == command.Denied:
+		return view.Refuse(view.CodeConflict, "API key %s is the last one of an administrator: make another first (flotilla apikey add NAME --role admin), or take back the others before it", name)
+	}
+	return nil
+}
+
+func refusedKey(code command.ResultCode, k *command.APIKey) error {
+	switch code {
+	case command.OK:
+		return nil
+	case command.Duplicate:
+		return view.Refuse(view.CodeConflict, "there is an API key named %s: take another name, or take that one back first (flotilla apikey rm %s)", k.Name, k.Name)
+	case command.Full:
+		return view.Refuse(view.CodeLimitExceeded, "there are too many API keys: take back those that nobody uses")
+	case command.Denied:
+		return view.Refuse(view.CodeConflict, "the first API key must have the role admin, no scope, and not have expired: from then on a key is needed, also on loopback")
+	default:
+		return view.Refuse(view.CodeInvalid, "the API key could not be stored: %s", code)
+	}
+}

@@ -1,0 +1,37 @@
+package control
+
+import (
+	"sync/atomic"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/lease"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/member"
+)
+
+// Control takes the decisions of operators to the control leader, and is that leader while this node leads.
+type Control struct {
+	*local.Node
+	peers  *ask.Peers
+	groups *group.Set
+	member *member.Self
+
+	lead   atomic.Pointer[leader] // nil unless this node leads
+	leases *lease.Ledger
+	lost   downtimes
+	keys   keyWatch
+}
+
+// Open reads the API keys that the last process of this node knew, and returns a Control that does not lead.
+func Open(peers *ask.Peers, groups *group.Set, me *member.Self) *Control {
+	c := &Control{
+		Node: groups.Node, peers: peers, groups: groups, member: me,
+		leases: lease.NewLedger(), lost: downtimes{after: groups.Cfg.Membership.ReplaceAfter},
+	}
+	c.loadKeys()
+	return c
+}
+
+// Leads reports whether this node leads the control group, as far as it knows.
+func (c *Control) Leads() bool { return c.lead.Load() != nil }

@@ -1,0 +1,92 @@
+package control
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/lane"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/peer"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+)
+
+// ruling is part of what the control leader answers: a refusal travels with its code, which an error would lose.
+type ruling struct {
+	Guard *view.Refusal `json:"guard,omitempty"`
+}
+
+func (r *ruling) refusal() **view.Refusal { return &r.Guard }
+
+// decided is an answer with a ruling.
+type decided[A any] interface {
+	*A
+	refusal() **view.Refusal
+}
+
+// decideWait is how long a decision waits for a control leader: an election, or a hand-over by a node that stops, is
+// over well before.
+const decideWait = 3 * time.Second
+
+// decide has the control leader decide, here or elsewhere. It waits a moment for one, as long as nobody can have decided
+// yet. Errors: *view.Refusal, ErrNoLeader: then it may be decided, or not, and whoever leads now has to be asked again.
+func decide[Q, A any, P decided[A]](ctx context.Context, c *Control, q byte, req Q, judge func(context.Context, Q) (A, error)) (A, error) {
+	for end := time.Now().Add(decideWait); ; {
+		a, err := decideOnce[Q, A, P](ctx, c, q, req, judge)
+		if !nobodyDecided(err) || time.Now().After(end) || local.Sleep(ctx, lane.Retry) != nil {
+			return a, err
+		}
+	}
+}
+
+// nobodyDecided says whether an error of decideOnce means that the question reached no leader.
+func nobodyDecided(err error) bool {
+	var remote *peer.RemoteError
+	return errors.Is(err, errNotControlLeader) || errors.As(err, &remote) && strings.HasSuffix(remote.Message, errNotControlLeader.Error())
+}
+
+func decideOnce[Q, A any, P decided[A]](ctx context.Context, c *Control, q byte, req Q, judge func(context.Context, Q) (A, error)) (A, error) {
+	var none A
+	leader := c.groups.LeaderOf(0)
+	switch leader {
+	case "":
+		return none, fmt.Errorf("%w: %w", local.ErrNoLeader, errNotControlLeader)
+	case c.NodeID:
+		return judge(ctx, req)
+	}
+	a, err := ask.JSON[A](ctx, c.peers, leader, q, req, local.ErrNoLeader)
+	if err != nil {
+		return none, err
+	}
+	if g := *P(a).refusal(); g != nil {
+		return none, g
+	}
+	return *a, nil
+}
+
+// answerDecide is the control leader's side of decide.
+func answerDecide[Q, A any, P decided[A]](ctx context.Context, raw []byte, judge func(context.Context, Q) (A, error)) ([]byte, error) {
+	var req Q
+	if err := json.Unmarshal(raw, &req); err != nil {
+		return nil, wire.ErrMalformed
+	}
+	a, err := judge(ctx, req)
+	if err != nil && !errors.As(err, P(&a).refusal()) {
+		return nil, err
+	}
+	return json.Marshal(a)
+}
+
+// judging is what every decision begins with: this node leads, and has applied all that was decided before.
+func (c *Control) judging(ctx context.Context) (*leader, error) {
+	l := c.lead.Load()
+	if l == nil {
+		return nil, fmt.Errorf("%w: %w", local.ErrNoLeader, errNotControlLeader)
+	}
+	return l, c.groups.Barrier(ctx)
+}

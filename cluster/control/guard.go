@@ -1,0 +1,120 @@
+package control
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"sort"
+	"strings"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/placement"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+// Guards: what would leave a group without a healthy majority is refused, with the reason, and nothing overrides that.
+// They look at who is up; that replicas have caught up is seen to before each single step is taken.
+
+// guardLeaders refuses to empty a node of leaderships when nobody else can lead.
+func (c *Control) guardLeaders(v *state.ControlView, id string) error {
+	var stuck []string
+	for shard, nodes := range v.Placement {
+		others := 0
+		for _, other := range nodes {
+			if other != id && placement.Up(v, other) {
+				others++
+			}
+		}
+		if slices.Contains(nodes, id) && others+1 < len(nodes)/2+1 || slices.Contains(nodes, id) && others == 0 {
+			stuck = append(stuck, fmt.Sprint(shard))
+		}
+	}
+	if len(stuck) == 0 {
+		return nil
+	}
+	sort.Strings(stuck)
+	return view.Refuse(view.CodeQuorumAtRisk, "no other replica could lead group %s: bring the other nodes up, or add one, before you drain %s", strings.Join(stuck, ", "), id)
+}
+
+// guardRemoval refuses what would cost a majority, and warns of what only makes the cluster weaker.
+func (c *Control) guardRemoval(v *state.ControlView, id string) (warnings []string, err error) {
+	p := &placement.Placer{View: v}
+	left := 0
+	for other := range v.Nodes {
+		if other != id && p.Hosts(other) {
+			left++
+		}
+	}
+	if placement.HasRole(v.Nodes[id].Roles, local.RoleStore) && left == 0 {
+		return nil, view.Refuse(view.CodeQuorumAtRisk, "node %s is the last one with the role store that is up and ready: add a node (flotilla start --join) before you remove it", id)
+	}
+	var risky []string
+	for shard, nodes := range v.Placement {
+		if !slices.Contains(nodes, id) {
+			continue
+		}
+		// The change itself needs a majority of what is there now, and the group that is left one of its own.
+		healthy, others := 0, 0
+		for _, other := range nodes {
+			if placement.Up(v, other) {
+				healthy++
+			}
+			if other != id && placement.Up(v, other) {
+				others++
+			}
+		}
+		if healthy < len(nodes)/2+1 || others < (len(nodes)-1)/2+1 && !spare(p, nodes) {
+			risky = append(risky, fmt.Sprintf("%d (%d of %d replicas are up)", shard, healthy, len(nodes)))
+		}
+	}
+	if len(risky) > 0 {
+		sort.Strings(risky)
+		return nil, view.Refuse(view.CodeQuorumAtRisk, "without node %s there is no healthy majority in group %s: bring the other nodes back, or add one, and try again", id, strings.Join(risky, ", "))
+	}
+	if err := c.guardControl(v, id); err != nil {
+		return nil, err
+	}
+	if placement.HasRole(v.Nodes[id].Roles, local.RoleStore) && left < int(v.Replicas) {
+		warnings = append(warnings, fmt.Sprintf("%d nodes are left for %d replicas of each shard: until a node joins, the shards have %d", left, v.Replicas, left))
+	}
+	return warnings, nil
+}
+
+// spare says that a node that holds none of the replicas could take one.
+func spare(p *placement.Placer, nodes []string) bool {
+	for id := range p.View.Nodes {
+		if p.Hosts(id) && !slices.Contains(nodes, id) {
+			return true
+		}
+	}
+	return false
+}
+
+// guardControl looks at the voters of the control group in the same way: at those that it has, and at those that it will have.
+func (c *Control) guardControl(v *state.ControlView, id string) error {
+	g := c.groups.Group(0)
+	if g == nil {
+		return local.ErrNoLeader
+	}
+	voting := map[string]bool{}
+	for _, m := range g.Members() {
+		if m.Voter {
+			voting[m.ID] = true
+		}
+	}
+	if healthy := placement.CountUp(v, voting); healthy < len(voting)/2+1 {
+		return view.Refuse(view.CodeQuorumAtRisk, "%d of %d voters of the control group are up: bring nodes back before you remove %s", healthy, len(voting), id)
+	}
+	after := *v
+	after.Nodes = maps.Clone(v.Nodes)
+	leaving := *v.Nodes[id]
+	leaving.State = command.NodeRemoving
+	after.Nodes[id] = &leaving
+	left := placement.Voters(&after, voting)
+	if healthy := placement.CountUp(v, left); healthy < len(left)/2+1 {
+		return view.Refuse(view.CodeQuorumAtRisk, "without node %s only %d of %d voters of the control group would be up: bring the other nodes back, or remove those that are down first", id, healthy, len(left))
+	}
+	return nil
+}

@@ -1,0 +1,171 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/form"
+	"github.com/flotilla-mqtt/flotilla/cluster/lane"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/placement"
+	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
+
+// leader exists while this node leads the control group.
+type leader struct {
+	merge  *lane.Merger
+	cancel context.CancelFunc
+	done   chan struct{}
+	// confirm returns when a majority has said that this replica leads now, and it has applied what was decided before.
+	confirm func(context.Context) error
+	// turn holds one token: who changes a member judges by a view that has all changes before.
+	turn chan struct{}
+	// unheard: somebody did not wait for what became of his decision. It may still be on its way into the log.
+	unheard atomic.Bool
+}
+
+// takeTurn returns when nobody else is changing a member, an operation or a restore. The caller then sees all earlier
+// changes, and gives the turn back with done.
+func (l *leader) takeTurn(ctx context.Context) (done func(), err error) {
+	select {
+	case l.turn <- struct{}{}:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	done = func() { <-l.turn }
+	if l.unheard.Swap(false) {
+		if _, err := l.commit(ctx, command.AppendTick(nil)); err != nil { // what is before it in the log is applied before it
+			done()
+			return nil, err
+		}
+	}
+	return done, nil
+}
+
+func (c *Control) OnLeader(leading bool, term uint64) {
+	if old := c.lead.Swap(nil); old != nil {
+		old.cancel()
+		<-old.done
+		c.Log.Info("leads the group no more", zap.String("event", "raft.leadership_lost"), zap.Uint32("group", 0))
+	}
+	if !leading || c.Ctx.Err() != nil {
+		return
+	}
+	g := c.groups.Group(0)
+	for g == nil { // elected before open returned
+		select {
+		case <-c.Ctx.Done():
+			return
+		case <-time.After(time.Millisecond):
+			g = c.groups.Group(0)
+		}
+	}
+	c.Log.Debug("leads the control group", zap.Uint32("group", 0), zap.Uint64("term", term))
+	ctx, cancel := context.WithCancel(c.Ctx)
+	l := &leader{merge: lane.NewMerger(c.NodeID, g, c.Now, c.Cfg.Raft.EntryMax), cancel: cancel, done: make(chan struct{}), turn: make(chan struct{}, 1)}
+	l.confirm = func(ctx context.Context) error {
+		index, err := g.ReadIndex(ctx)
+		if err != nil {
+			return err
+		}
+		return g.WaitApplied(ctx, index)
+	}
+	c.leases.Restart(placement.AllUp(c.groups.View()), time.Now())
+	c.lead.Store(l)
+	go func() {
+		defer close(l.done)
+		watch := make(chan struct{})
+		go func() { defer close(watch); c.watchLeases(ctx, l) }()
+		keep := make(chan struct{})
+		go func() { defer close(keep); c.reconcile(ctx, l) }()
+		l.merge.Run(ctx)
+		<-watch
+		<-keep
+	}()
+	if c.groups.View().ClusterID == "" {
+		c.form(l)
+	}
+}
+
+// form writes what the founding nodes agreed on into the log.
+func (c *Control) form(l *leader) {
+	nodes := make([]command.Node, len(c.member.Agreement().Members))
+	stores := make([]command.NodeID, 0, len(nodes))
+	for i, m := range c.member.Agreement().Members {
+		nodes[i] = command.Node{ID: m.ID, ClusterAddr: m.Addr, Roles: m.Roles, Zone: m.Zone}
+		if placement.HasRole(m.Roles, local.RoleStore) {
+			stores = append(stores, m.ID)
+		}
+	}
+	s := c.Cfg.Settings
+	body := command.AppendForm(nil, &command.Form{
+		ClusterID: c.member.Agreement().ClusterID, Nodes: nodes, Shards: uint32(s.Shards), Replicas: uint32(s.Replicas), Settings: setting.FormedWith(&c.Cfg),
+	})
+	for shard := 1; shard <= s.Shards; shard++ {
+		body = command.AppendPlace(body, &command.Place{Shard: uint32(shard), Replicas: placement.Founding(stores, shard, s.Replicas), Founding: true})
+	}
+	body = form.AppendSecret(&c.Cfg, body)
+	l.propose(body, func(err error) {
+		if err != nil {
+			c.Log.Warn("forming the cluster failed, the next leader tries again", zap.Error(err))
+		}
+	})
+}
+
+// propose puts commands of the leader itself into the control group's log.
+func (l *leader) propose(cmds []byte, done func(error)) {
+	l.merge.Submit(command.AppendBatch(nil, &command.BatchHeader{}, cmds), func(_ command.BatchResult, _ uint64, err error) { done(err) })
+}
+
+// errNotControlLeader is what another node answers; it is asked no more.
+var errNotControlLeader = errors.New("not the leader of the control group")
+
+// maxCommitted is how many commands one decision has at most: a change of every setting.
+const maxCommitted = 256
+
+// commit proposes the commands of one decision, which take effect together, and returns the first result that is not OK.
+func (l *leader) commit(ctx context.Context, cmd []byte) (command.ResultCode, error) {
+	type answer struct {
+		code command.ResultCode
+		err  error
+	}
+	ch := make(chan answer, 1)
+	l.merge.Submit(command.AppendBatch(nil, &command.BatchHeader{}, cmd), func(res command.BatchResult, _ uint64, err error) {
+		if err != nil {
+			ch <- answer{err: err}
+			return
+		}
+		rs, err := command.DecodeResults(res.Results, maxCommitted)
+		if err != nil || len(rs) == 0 {
+			ch <- answer{err: wire.ErrMalformed}
+			return
+		}
+		// Of several commands the first refusal counts.
+		code := rs[0].Code
+		for _, r := range rs {
+			if r.Code != command.OK {
+				code = r.Code
+				break
+			}
+		}
+		ch <- answer{code: code}
+	})
+	select {
+	case a := <-ch:
+		if a.err != nil {
+			l.unheard.Store(true)
+			return 0, fmt.Errorf("%w: it may be decided, or not: %w", local.ErrNoLeader, a.err)
+		}
+		return a.code, nil
+	case <-ctx.Done():
+		l.unheard.Store(true)
+		return 0, context.Cause(ctx)
+	}
+}

@@ -1,0 +1,176 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/placement"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+// What operators may ask of the membership. Any node takes the question; the control leader judges it, because guards
+// must see the newest state, and commits the decision. What follows from it is the work of reconcile.go, and goes on
+// after a change of leader.
+
+// memberVerb says what a memberRequest wants.
+type memberVerb string
+
+const (
+	memberAdmit     memberVerb = "admit"
+	memberDrain     memberVerb = "drain"
+	memberDrained   memberVerb = "drained" // the node itself says so
+	memberUndrain   memberVerb = "undrain"
+	memberRemove    memberVerb = "remove"
+	memberRebalance memberVerb = "rebalance"
+	memberCancel    memberVerb = "cancel"
+	memberToken     memberVerb = "token"
+	memberRevoke    memberVerb = "revoke"
+)
+
+// memberRequest is what one node asks the control leader.
+type memberRequest struct {
+	Do        memberVerb    `json:"do"`
+	Node      string        `json:"node,omitempty"`
+	With      string        `json:"with,omitempty"`
+	Rate      int           `json:"rate,omitempty"` // of a drain, clients a second
+	DryRun    bool          `json:"dry_run,omitempty"`
+	Admit     *command.Node `json:"admit,omitempty"`
+	TokenHash []byte        `json:"token_hash,omitempty"`
+	ID        string        `json:"id,omitempty"` // of a token or an operation
+	Uses      uint32        `json:"uses,omitempty"`
+	TTL       time.Duration `json:"ttl,omitempty"`
+}
+
+// memberReply is its answer.
+type memberReply struct {
+	Operation *view.Operation `json:"operation,omitempty"`
+	Token     *view.JoinToken `json:"token,omitempty"`
+	ruling
+}
+
+// DrainNode sends a node's clients and leaderships away until UndrainNode. It stays a member and keeps its replicas.
+// It disconnects rate clients a second; 0 is what it was started with. Draining what is drained is no error, and may
+// change the rate. Errors: *view.Refusal, ErrNoLeader.
+func (c *Control) DrainNode(ctx context.Context, id string, rate int, dryRun bool) (view.Operation, error) {
+	return c.operate(ctx, memberRequest{Do: memberDrain, Node: id, Rate: rate, DryRun: dryRun})
+}
+
+// UndrainNode lets a drained node serve again.
+func (c *Control) UndrainNode(ctx context.Context, id string) error {
+	_, err := c.askControl(ctx, memberRequest{Do: memberUndrain, Node: id})
+	return err
+}
+
+// RemoveNode takes a node out for good, alive or dead: its replicas go elsewhere first. with names the node that
+// should take them, "" for any. Asking again while it is under way returns the same operation.
+func (c *Control) RemoveNode(ctx context.Context, id, with string, dryRun bool) (view.Operation, error) {
+	return c.operate(ctx, memberRequest{Do: memberRemove, Node: id, With: with, DryRun: dryRun})
+}
+
+// Rebalance plans to spread replicas evenly; without dryRun it happens by itself.
+func (c *Control) Rebalance(ctx context.Context, dryRun bool) (view.Operation, error) {
+	return c.operate(ctx, memberRequest{Do: memberRebalance, DryRun: dryRun})
+}
+
+func (c *Control) operate(ctx context.Context, req memberRequest) (view.Operation, error) {
+	reply, err := c.askControl(ctx, req)
+	if err != nil {
+		return view.Operation{}, err
+	}
+	if reply.Operation == nil {
+		return view.Operation{State: command.OperationDone.String()}, nil
+	}
+	return *reply.Operation, nil
+}
+
+// askControl puts a question to the control leader, here or elsewhere.
+func (c *Control) askControl(ctx context.Context, req memberRequest) (memberReply, error) {
+	return decide(ctx, c, wire.AskMember, req, c.judge)
+}
+
+// judge decides on the control leader.
+func (c *Control) judge(ctx context.Context, req memberRequest) (memberReply, error) {
+	l, err := c.judging(ctx)
+	if err != nil {
+		return memberReply{}, err
+	}
+	switch req.Do {
+	case memberAdmit:
+		return memberReply{}, c.admit(ctx, l, req)
+	case memberToken:
+		return c.makeToken(ctx, l, req)
+	case memberRevoke:
+		code, err := l.commit(ctx, command.AppendDropToken(nil, &command.DropToken{ID: req.ID}))
+		if err == nil && code == command.NoMatch {
+			err = view.Refuse(view.CodeNotFound, "there is no join token %s", req.ID)
+		}
+		return memberReply{}, err
+	case memberDrain, memberDrained, memberUndrain, memberRemove, memberRebalance, memberCancel:
+		return c.changeMember(ctx, l, req)
+	}
+	return memberReply{}, fmt.Errorf("%w: member request %q", wire.ErrMalformed, req.Do)
+}
+
+// changeMember judges what concerns one node.
+func (c *Control) changeMember(ctx context.Context, l *leader, req memberRequest) (memberReply, error) {
+	done, err := l.takeTurn(ctx)
+	if err != nil {
+		return memberReply{}, err
+	}
+	defer done()
+	v := c.groups.View()
+	switch req.Do {
+	case memberCancel:
+		return c.cancelOperation(ctx, l, v, req.ID)
+	case memberRebalance:
+		return c.rebalance(ctx, l, v, req.DryRun)
+	}
+	rec := v.Nodes[req.Node]
+	if rec == nil || rec.State == command.NodeRemoved && req.Do != memberRemove {
+		return memberReply{}, view.Refuse(view.CodeNotFound, "there is no node %s in this cluster", req.Node)
+	}
+	switch req.Do {
+	case memberDrain:
+		return c.drain(ctx, l, v, rec, req)
+	case memberDrained:
+		return c.drained(ctx, l, v, rec)
+	case memberUndrain:
+		return c.undrain(ctx, l, v, rec)
+	default:
+		return c.remove(ctx, l, v, rec, req)
+	}
+}
+
+func (c *Control) remove(ctx context.Context, l *leader, v *state.ControlView, rec *state.NodeInfo, req memberRequest) (memberReply, error) {
+	if rec.State == command.NodeRemoved || rec.State == command.NodeRemoving {
+		return runningFor(v, "", rec.ID), nil
+	}
+	if with := req.With; with != "" {
+		k := v.Nodes[with]
+		if k == nil || k.State != command.NodeReady || !k.Up || !placement.HasRole(k.Roles, local.RoleStore) || with == rec.ID {
+			return memberReply{}, view.Refuse(view.CodeInvalid, "node %s cannot take over: it must be another node that is ready and has the role store", with)
+		}
+	}
+	warnings, err := c.guardRemoval(v, rec.ID)
+	if err != nil {
+		return memberReply{}, err
+	}
+	kind := "remove"
+	if req.With != "" {
+		kind = "replace"
+	}
+	replicas := 0
+	for _, nodes := range v.Placement {
+		if slices.Contains(nodes, rec.ID) {
+			replicas++
+		}
+	}
+	op := c.newOperation(kind, rec.ID, req.With, uint32(replicas)+2)
+	return c.begin(ctx, l, op, command.NodeRemoving, setBeforeRemoval(rec), req.DryRun, warnings)
+}

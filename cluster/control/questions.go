@@ -1,0 +1,28 @@
+package control
+
+import (
+	"context"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+)
+
+// Register registers what only the leader of the control group decides.
+func (c *Control) Register(q *wire.Questions) {
+	q.Handle(wire.AskMember, func(ctx context.Context, d *wire.Dec) ([]byte, error) { return answerDecide(ctx, d.B, c.judge) })
+	q.Handle(wire.AskKeys, func(ctx context.Context, d *wire.Dec) ([]byte, error) {
+		return answerDecide(ctx, d.B, c.judgeKey)
+	})
+	q.Handle(wire.AskSettings, func(ctx context.Context, d *wire.Dec) ([]byte, error) {
+		return answerDecide(ctx, d.B, c.changeSettings)
+	})
+	q.Handle(wire.AskRestore, func(ctx context.Context, d *wire.Dec) ([]byte, error) {
+		return answerDecide(ctx, d.B, c.judgeRestore)
+	})
+	q.Handle(wire.AskLeave, func(_ context.Context, d *wire.Dec) ([]byte, error) {
+		node, inc := d.String(), d.Uint()
+		if err := d.Err(); err != nil {
+			return nil, err
+		}
+		return nil, c.leave(node, inc)
+	})
+}

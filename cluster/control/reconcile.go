@@ -1,0 +1,291 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/placement"
+	"github.com/flotilla-mqtt/flotilla/raftfsm"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+// The control leader brings the cluster to what was decided: who is a member of the control group, which node is
+// ready, where replicas are, who leads them. Each round looks at what is, takes at most one step of each kind, and
+// remembers nothing that the next leader would need. DESIGN.md section 8.
+
+const (
+	// reconcileEvery is the pace of rounds.
+	reconcileEvery = 250 * time.Millisecond
+	// stepTimeout bounds one change of the control group's own membership.
+	stepTimeout = 5 * time.Second
+	// leadersEvery is how often leaderships are spread.
+	leadersEvery = 3 * time.Second
+)
+
+// downtimes knows since when nodes are down, as this leader saw it.
+type downtimes struct {
+	after time.Duration // 0: never
+	mu    sync.Mutex
+	since map[string]time.Time
+}
+
+// restart forgets what an earlier leadership of this node saw: who was down then may have been up for months since.
+func (b *downtimes) restart() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.since = nil
+}
+
+// now is who has been down for too long.
+func (b *downtimes) now(v *state.ControlView) map[string]bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.since == nil {
+		b.since = map[string]time.Time{}
+	}
+	out := map[string]bool{}
+	for id, rec := range v.Nodes {
+		switch at, ok := b.since[id]; {
+		case rec.Up:
+			delete(b.since, id)
+		case !ok:
+			b.since[id] = time.Now()
+		case b.after > 0 && time.Since(at) > b.after:
+			out[id] = true
+		}
+	}
+	return out
+}
+
+// reconciler is one leader's view of its duties.
+type reconciler struct {
+	c       *Control
+	l       *leader
+	steady  map[string]time.Time // since when a node has caught up in the control group
+	leaders time.Time            // when leaderships were last looked at
+}
+
+// reconcile runs until leadership ends.
+func (c *Control) reconcile(ctx context.Context, l *leader) {
+	c.lost.restart()
+	r := &reconciler{c: c, l: l, steady: map[string]time.Time{}, leaders: time.Now()}
+	for local.Sleep(ctx, reconcileEvery) == nil {
+		if v := c.groups.View(); v.Formed() {
+			r.round(ctx, v)
+		}
+	}
+}
+
+func (r *reconciler) round(ctx context.Context, v *state.ControlView) {
+	g := r.c.groups.Group(0)
+	if g == nil {
+		return
+	}
+	r.controlMembers(ctx, g, v)
+	r.joining(ctx, v)
+	if len(v.Placement) == 0 {
+		r.step("place the shards", "", r.found(ctx))
+	}
+	lost := r.c.lost.now(v)
+	p := &placement.Placer{View: v, Lost: lost, Paused: balancePaused(v)}
+	if run, ok := v.Running(); ok {
+		p.Prefer = run.Other
+	}
+	// A single node has nothing to place, and asks nobody.
+	if len(v.Nodes) == 1 {
+		return
+	}
+	m, moving := p.Next()
+	if moving {
+		r.place(ctx, v, m, p.Leaving)
+	}
+	r.finish(ctx, g, v, moving)
+	r.rebalancing(ctx, v, p, moving)
+	if !moving && time.Since(r.leaders) > leadersEvery {
+		r.leaders = time.Now()
+		r.spreadLeaders(ctx, v)
+	}
+}
+
+// controlMembers keeps every node a member of the control group, and the right ones its voters.
+func (r *reconciler) controlMembers(ctx context.Context, g *raftfsm.Group, v *state.ControlView) {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	member, voting := map[string]bool{}, map[string]bool{}
+	for _, m := range g.Members() {
+		member[m.ID] = true
+		if m.Voter {
+			voting[m.ID] = true
+		}
+	}
+	r.noteSteady(g, v)
+	for _, id := range slices.Sorted(maps.Keys(v.Nodes)) {
+		if v.Nodes[id].State != command.NodeRemoved && !member[id] {
+			r.step("add to the control group", id, g.AddNonvoter(ctx, id))
+			return
+		}
+	}
+	want := placement.Voters(v, voting)
+	for _, id := range slices.Sorted(maps.Keys(want)) {
+		if !voting[id] && r.isSteady(id) {
+			r.step("give a vote in the control group", id, g.AddVoter(ctx, id))
+			return
+		}
+	}
+	for id := range want {
+		if !voting[id] && placement.Up(v, id) {
+			return // somebody is about to get a vote: others keep theirs until then
+		}
+	}
+	switch id := placement.SurplusVoter(v, voting, want); id {
+	case "":
+	case r.c.NodeID:
+		r.step("hand over the control group", id, g.TransferLeadership(ctx, r.c.groups.Successor(g)))
+	default:
+		r.step("take the vote in the control group", id, g.DemoteVoter(ctx, id))
+	}
+}
+
+// noteSteady notes since when each follower of the control group has caught up.
+func (r *reconciler) noteSteady(g *raftfsm.Group, v *state.ControlView) {
+	now := time.Now()
+	caughtUp := map[string]bool{}
+	for _, p := range g.Status().Peers {
+		caughtUp[p.ID] = p.Match > 0 && p.LagEntries <= group.CaughtUpLag && now.Sub(p.LastContact) < 2*r.c.Cfg.Raft.Heartbeat
+	}
+	for id := range v.Nodes {
+		if !caughtUp[id] {
+			delete(r.steady, id)
+		} else if r.steady[id].IsZero() {
+			r.steady[id] = now
+		}
+	}
+}
+
+func (r *reconciler) isSteady(id string) bool {
+	at, ok := r.steady[id]
+	return ok && time.Since(at) >= r.c.Cfg.Membership.StableFor
+}
+
+// joining makes nodes ready that have been up and caught up for long enough.
+func (r *reconciler) joining(ctx context.Context, v *state.ControlView) {
+	for _, id := range slices.Sorted(maps.Keys(v.Nodes)) {
+		rec := v.Nodes[id]
+		if rec.State != command.NodeJoining || !rec.Up || !r.isSteady(id) {
+			continue
+		}
+		err := r.decide(ctx, v, id, command.AppendSetNodeState(nil, &command.SetNodeState{Node: id, State: command.NodeReady}))
+		if r.step("make ready", id, err) {
+			r.c.Log.Info("node is a member", zap.String("event", "node.promoted"), zap.String("peer", id))
+		}
+	}
+}
+
+// found places shards that never were on any node: gateways alone have formed their cluster. The first node that stores
+// begins them, the others get theirs from it.
+func (r *reconciler) found(ctx context.Context) error {
+	done, err := r.l.takeTurn(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	if err := r.l.confirm(ctx); err != nil { // a shard is begun once
+		return err
+	}
+	v := r.c.groups.View()
+	p := &placement.Placer{View: v}
+	ids := slices.Sorted(maps.Keys(v.Nodes))
+	at := slices.IndexFunc(ids, p.Hosts)
+	if len(v.Placement) > 0 || at < 0 {
+		return nil
+	}
+	var cmd []byte
+	for shard := uint32(1); shard <= v.Shards; shard++ {
+		cmd = command.AppendPlace(cmd, &command.Place{Shard: shard, Replicas: ids[at : at+1], Founding: true})
+	}
+	_, err = r.l.commit(ctx, cmd)
+	return err
+}
+
+// errOutdated: what was to be decided was concluded from a state that is no more.
+var errOutdated = errors.New("decided otherwise meanwhile")
+
+// decide commits what was concluded from v, in turn with what operators decide. A round asks other nodes and may take seconds: if the node, or the
+// operation that is under way, is not what it was in v, nothing is committed, and the next round looks again.
+func (r *reconciler) decide(ctx context.Context, v *state.ControlView, node string, cmd []byte) error {
+	done, err := r.l.takeTurn(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	now := r.c.groups.View()
+	was, _ := v.Running()
+	is, _ := now.Running()
+	if was.ID != is.ID || v.Nodes[node] != now.Nodes[node] {
+		return errOutdated
+	}
+	_, err = r.l.commit(ctx, cmd)
+	return err
+}
+
+func (r *reconciler) step(what, id string, err error) bool {
+	if err != nil && !errors.Is(err, context.Canceled) {
+		r.c.Log.Debug("membership: "+what+" failed, it is tried again", zap.String("peer", id), zap.Error(err))
+	}
+	return err == nil
+}
+
+// place commits one step of the placement, once the step before it has been carried out.
+func (r *reconciler) place(ctx context.Context, v *state.ControlView, m placement.Move, leaving func(node string) bool) {
+	for shard := range v.Placement {
+		if !r.settled(ctx, v, shard, leaving) {
+			return
+		}
+	}
+	if m.Drop != "" && !r.mayDrop(ctx, v, m) {
+		return
+	}
+	node := cmp.Or(m.Drop, m.Add)
+	if r.step("place", node, r.decide(ctx, v, node, command.AppendPlace(nil, &command.Place{Shard: m.Shard, Replicas: m.Replicas}))) {
+		r.c.Log.Info("placement changes", zap.String("event", "raft.replica_added"), zap.Uint32("group", m.Shard),
+			zap.String("add", m.Add), zap.String("drop", m.Drop), zap.String("why", m.Why))
+	}
+}
+
+// settled says that a shard's group is what its placement says, and that all of it that is up has caught up. Nobody waits for
+// the vote of a replica whose node was lost, or taken out, before it had one: it would be for ever, and no replica could be placed anywhere.
+func (r *reconciler) settled(ctx context.Context, v *state.ControlView, shard uint32, leaving func(node string) bool) bool {
+	info, err := r.c.groups.Info(ctx, shard)
+	if err != nil {
+		return false
+	}
+	want, votes := v.Placement[shard], map[string]bool{}
+	for _, m := range info.Members {
+		if !slices.Contains(want, m.ID) || placement.Up(v, m.ID) && m.Lag > group.CaughtUpLag {
+			return false
+		}
+		votes[m.ID] = m.Voter
+	}
+	return !slices.ContainsFunc(want, func(id string) bool { return !votes[id] && (placement.Up(v, id) || !leaving(id)) })
+}
+
+// mayDrop says that a shard has a healthy, caught-up majority without a replica. settled has seen the lags.
+func (r *reconciler) mayDrop(_ context.Context, v *state.ControlView, m placement.Move) bool {
+	healthy := 0
+	for _, id := range m.Replicas {
+		if placement.Up(v, id) {
+			healthy++
+		}
+	}
+	return healthy >= len(m.Replicas)/2+1
+}

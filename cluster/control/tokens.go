@@ -1,0 +1,85 @@
+package control
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
+
+// Join tokens: a token is shown once; the control group keeps its hash. Any node makes one, the control leader commits it.
+
+// CreateToken makes a join token that lets uses nodes in within ttl (0: for ever). The secret is shown this once.
+func (c *Control) CreateToken(ctx context.Context, uses uint32, ttl time.Duration) (view.JoinToken, error) {
+	secret, err := NewJoinSecret()
+	if err != nil {
+		return view.JoinToken{}, err
+	}
+	sum := sha256.Sum256([]byte(secret))
+	reply, err := c.askControl(ctx, memberRequest{Do: memberToken, ID: "t-" + hex.EncodeToString(sum[:4]), TokenHash: sum[:], Uses: uses, TTL: ttl})
+	if err != nil {
+		return view.JoinToken{}, err
+	}
+	reply.Token.Token = secret
+	return *reply.Token, nil
+}
+
+// RevokeToken takes a join token back.
+func (c *Control) RevokeToken(ctx context.Context, id string) error {
+	_, err := c.askControl(ctx, memberRequest{Do: memberRevoke, ID: id})
+	return err
+}
+
+// Tokens are the join tokens that are known here and, by this node's clock, have not expired. A used up one stays until then.
+func (c *Control) Tokens() []view.JoinToken {
+	v, now := c.groups.View(), c.Now()
+	out := make([]view.JoinToken, 0, len(v.Tokens))
+	for _, id := range slices.Sorted(maps.Keys(v.Tokens)) {
+		if t := v.Tokens[id]; t.ExpiresAt == 0 || t.ExpiresAt > now {
+			out = append(out, tokenStatus(t))
+		}
+	}
+	return out
+}
+
+// NewJoinSecret makes the secret of a join token: 192 random bits.
+func NewJoinSecret() (string, error) {
+	b := make([]byte, 24)
+	if _, err := rand.Read(b); err != nil {
+		return "", fmt.Errorf("make a token: %w", err)
+	}
+	return "flotilla-" + base64.RawURLEncoding.EncodeToString(b), nil
+}
+
+func (c *Control) makeToken(ctx context.Context, l *leader, req memberRequest) (memberReply, error) {
+	t := command.JoinToken{ID: req.ID, Hash: req.TokenHash, Uses: max(1, req.Uses)}
+	if req.TTL > 0 {
+		t.ExpiresAt = c.Now() + req.TTL.Milliseconds()
+	}
+	code, err := l.commit(ctx, command.AppendPutToken(nil, &command.PutToken{Token: t}))
+	if err != nil {
+		return memberReply{}, err
+	}
+	if code != command.OK {
+		return memberReply{}, view.Refuse(view.CodeConflict, "the token could not be stored: %s", code)
+	}
+	st := tokenStatus(&t)
+	return memberReply{Token: &st}, nil
+}
+
+func tokenStatus(t *command.JoinToken) view.JoinToken {
+	out := view.JoinToken{ID: t.ID, Uses: t.Uses}
+	if t.ExpiresAt != 0 {
+		at := time.UnixMilli(t.ExpiresAt).UTC()
+		out.ExpiresAt = &at
+	}
+	return out
+}

@@ -1,0 +1,159 @@
+package gateway
+
+import (
+	"context"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+// A lane sends a CONNECT until its shard has applied it, which may be long after the client has given up, connected over another
+// gateway, subscribed, and had messages acknowledged for it. So it says which connections its gateway knew of: if the
+// session has a newer one, nothing changes.
+
+// connectPatience is how long a client surely waits for its CONNACK. The gateway of a client that has just moved may not have
+// heard of its last connection; within this time it asks again.
+const connectPatience = 500 * time.Millisecond
+
+// takeSession proposes a CONNECT.
+func (gw *Gateway) takeSession(ctx context.Context, shard uint32, c *command.Connect) (command.Result, uint64, error) {
+	asked, fenced := time.Now(), gw.groups.View().FeatureLevel >= local.FeatureConnectSince
+	if fenced {
+		c.Since, c.KeepInbox, c.Released, c.DueWill = gw.knownEpoch(shard)+1, true, true, true
+	}
+	c.AskFirst = gw.groups.View().FeatureLevel >= local.FeatureAskFirst
+	c.AskEnd = gw.groups.View().FeatureLevel >= local.FeatureAskEnd
+	giveUp := func(res command.Result) { // nobody waits any more
+		if res.Code == command.OK {
+			gw.Disconnect(command.SessionRef{SessionKey: c.Key, Epoch: res.Epoch}, session.DisconnectInfo{Reason: command.DisconnectNormal})
+		}
+	}
+	for {
+		res, index, err := gw.Propose(ctx, shard, func(dst []byte) []byte { return command.AppendConnect(dst, c) }, giveUp)
+		if err != nil {
+			return res, index, err
+		}
+		if res.Code == command.Occupied {
+			gw.hearGoodbye(ctx, c.Key, res.Prev)
+			c.AskFirst = false
+			continue
+		}
+		gw.noteEpoch(shard, res.Epoch)
+		if !fenced || res.Code != command.StaleEpoch || time.Since(asked) > connectPatience {
+			return res, index, nil
+		}
+		c.Since = res.Epoch + 1
+	}
+}
+
+// lack says why no client can be served here at the moment: no lease, a partial view of the routes, a restore
+// under way, or too little memory.
+func (gw *Gateway) lack() error {
+	if !gw.MayRoute() {
+		return session.ErrUnavailable
+	}
+	return gw.limits.AdmitClient()
+}
+
+// knownEpoch is the highest epoch of a shard that this node has heard of.
+func (gw *Gateway) knownEpoch(shard uint32) uint64 {
+	known := gw.epochs[shard].Load()
+	if r := gw.groups.Replica(shard); r != nil {
+		known = max(known, r.State.LastEpoch())
+	}
+	return known
+}
+
+func (gw *Gateway) noteEpoch(shard uint32, epoch uint64) {
+	for {
+		known := gw.epochs[shard].Load()
+		if epoch <= known || gw.epochs[shard].CompareAndSwap(known, epoch) {
+			return
+		}
+	}
+}
+
+// aheadMost bounds sendAhead. With it one subscriber gets its backlog at some 200,000 messages/s, without a bound at 350,000.
+const aheadMost = 4096
+
+// sendAhead is the Receive Maximum that a shard's machine is told. It counts as perhaps sent what a connection may send before it says
+// how far it has sent, and drops none of that. Most clients take 65,535 messages at a time: the policy drop_oldest then found
+// nothing to drop in the inbox of a connected client that is slow, and the newest message went. Other policies drop nothing that is queued.
+func sendAhead(set *command.ShardSettings, receiveMax uint16) uint16 {
+	if set.InboxOverflow != command.OverflowDropOldest {
+		return receiveMax
+	}
+	ahead := uint64(aheadMost)
+	if most := set.InboxMaxMessages; most > 0 {
+		ahead = min(ahead, max(1, most/8))
+	}
+	return min(receiveMax, uint16(ahead))
+}
+
+// Connect implements session.Sessions.
+func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (session.Attached, error) {
+	if err := gw.limits.AdmitClient(); err != nil {
+		return session.Attached{}, err
+	}
+	set := setting.Current(gw.groups.View())
+	ahead := sendAhead(&set, req.ReceiveMax)
+	cmd := command.Connect{
+		Key: req.Key, Node: gw.NodeID, Incarnation: gw.Incarnation.Load(), Token: req.Token,
+		CleanStart: req.CleanStart, ExpiryS: req.ExpiryS, ReceiveMax: ahead,
+		Version: byte(req.Version), Username: req.Username, SameUser: req.SameUser, ConnectedAt: req.ConnectedAt, ShareRoom: shareRoom,
+	}
+	if req.Will != nil {
+		cmd.HasWill, cmd.Will = true, *req.Will
+	}
+	shard := gw.groups.SessionShard(req.Key)
+	res, index, err := gw.takeSession(ctx, shard, &cmd)
+	if err != nil {
+		return session.Attached{}, err
+	}
+	if res.Code != command.OK {
+		return session.Attached{}, refusal(res.Code)
+	}
+	at := session.Attached{
+		Ref:     command.SessionRef{SessionKey: req.Key, Epoch: res.Epoch},
+		Present: res.Present || local.Planted("session-present-always"), Subs: res.Subs, AwaitingRelease: res.AwaitingRelease, ExpiryS: res.ExpiryS,
+		Replays: pendingReplays(res.Subs, res.Replays), Durable: cmd.ExpiryS != 0 || res.Present && cmd.KeepInbox,
+		Queued: horizonOf(res.Marks),
+	}
+	at.Dropped = res.Dropped
+	if ahead < req.ReceiveMax {
+		at.Ahead = ahead
+	}
+	gw.sharers.note(at.Ref, res.Subs)
+	wait := res.Releases
+	if res.Gate != 0 {
+		wait = append(wait, res.Gate)
+	}
+	gw.waitOrigin(ctx, shard, wait...)
+	if res.Present && len(res.Subs) > 0 {
+		// I10: what the session holds is routable before CONNACK.
+		if err := gw.Effective(ctx, shard, index, 0); err != nil {
+			gw.Disconnect(at.Ref, session.DisconnectInfo{Reason: command.DisconnectLost})
+			return session.Attached{}, err
+		}
+	}
+	return at, nil
+}
+
+// Disconnect implements session.Sessions. It is not lost: if the lane is reset
+// or this node dies, the incarnation's loss disconnects the session.
+func (gw *Gateway) Disconnect(ref command.SessionRef, info session.DisconnectInfo) {
+	gw.sharers.drop(ref)
+	cmd := command.Disconnect{Ref: ref, Reason: info.Reason, HasExpiry: info.HasExpiry, ExpiryS: info.ExpiryS, SentTo: info.SentTo}
+	cmd.TellLeft = gw.groups.View().FeatureLevel >= local.FeatureConnectSince
+	if gw.groups.View().FeatureLevel >= local.FeatureReplayMarks {
+		cmd.Marks = marksOf(info.Queued)
+	}
+	gw.goodbyes.begin(ref)
+	done := func(command.Result, uint64, error) { gw.goodbyes.end(ref) }
+	if !gw.groups.Lane(gw.groups.SessionShard(ref.SessionKey)).Push(func(dst []byte) []byte { return command.AppendDisconnect(dst, &cmd) }, done) {
+		gw.goodbyes.end(ref)
+	}
+}

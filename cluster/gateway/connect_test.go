@@ -1,0 +1,39 @@
+package gateway_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cluster"
+	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// TestManyLongFilters: the answer to a CONNECT has all subscriptions of the session, and may be longer than a
+// frame between nodes. The client gets it, and the gateway's next client of that shard is let in, too.
+func TestManyLongFilters(t *testing.T) {
+	_, gateway := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.Shards = 1 })
+	big := clustertest.Dial(t, gateway, "big", false, nil)
+	for i := range 70 { // 4.4 MB
+		filters := make([]mqtt.SubscribeFilter, 64)
+		for k := range filters {
+			name := fmt.Sprintf("f/%d/%d/", i, k)
+			filters[k] = mqtt.SubscribeFilter{Filter: name + strings.Repeat("x", 1000-len(name)), QoS: 1}
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		if _, err := big.Subscribe(ctx, filters...); err != nil {
+			t.Fatal(err)
+		}
+		cancel()
+	}
+	if err := big.Disconnect(t.Context(), mqtt.Success); err != nil {
+		t.Fatal(err)
+	}
+	if c := clustertest.Dial(t, gateway, "big", false, nil); !c.Connack().SessionPresent {
+		t.Error("the session is gone")
+	}
+	clustertest.Dial(t, gateway, "another", true, nil)
+}

@@ -1,0 +1,100 @@
+package gateway
+
+import (
+	"github.com/flotilla-mqtt/flotilla/cluster/peer"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// Applied takes the effects of an entry that this node's replica of a shard has
+// applied. It runs on the apply goroutine and does not block.
+func (gw *Gateway) Applied(shard uint32, e *state.Effects) {
+	l := gw.groups.Leading(shard)
+	for i := range e.Wakes {
+		w := &e.Wakes[i]
+		if w.Node == gw.NodeID {
+			gw.server.Wake(w.Key, w.Epoch)
+		} else if l != nil && !l.Applies(w.Node) {
+			_ = gw.peers.Links.Send(w.Node, peer.KindWake, wire.Ref(nil, command.SessionRef{SessionKey: w.Key, Epoch: w.Epoch})) // wakeRemote covers a loss
+		}
+	}
+	for i := range e.Kicks {
+		k := &e.Kicks[i]
+		if k.Node == gw.NodeID {
+			gw.kick(command.SessionRef{SessionKey: k.Key, Epoch: k.Epoch}, kickCode(k.Reason))
+		} else if l != nil && !l.Applies(k.Node) {
+			b := wire.Ref(nil, command.SessionRef{SessionKey: k.Key, Epoch: k.Epoch})
+			_ = gw.peers.Links.Send(k.Node, peer.KindKick, append(b, byte(k.Reason))) // the old epoch can change nothing anyway
+		}
+	}
+}
+
+func kickCode(r state.KickReason) mqtt.ReasonCode {
+	switch r {
+	case state.KickEnded:
+		return mqtt.AdministrativeAction
+	case state.KickOverflow:
+		return mqtt.QuotaExceeded
+	default:
+		return mqtt.SessionTakenOver
+	}
+}
+
+// wakeRemote wakes every connected session whose shard has no replica here. It
+// runs once a second, so that a wake-up that was lost with a link costs a
+// second and not the message.
+func (gw *Gateway) wakeRemote() {
+	if gw.groups.ServesAll() {
+		return
+	}
+	gw.wakeSessions(func(shard uint32) bool { return gw.groups.ServingReplica(shard) == nil })
+}
+
+// wakeSessions wakes the connected sessions of the shards that match: also those that end with their
+// connection, since a share fills the inbox of any member (I16).
+func (gw *Gateway) wakeSessions(match func(shard uint32) bool) {
+	gw.server.EachSession(func(ref command.SessionRef) {
+		if match(gw.groups.SessionShard(ref.SessionKey)) {
+			gw.server.Wake(ref.SessionKey, ref.Epoch)
+		}
+	})
+}
+
+// deliverLocal hands a forwarded message to this node's subscribers, and to one
+// member of each share that was picked for this node.
+func (gw *Gateway) deliverLocal(f *forwarded, m *command.Message) {
+	if f.plain {
+		gw.deliverPlain(f.tenant, m, f.queued)
+	}
+	for _, p := range f.picks {
+		if !gw.server.DeliverShare(f.tenant, p.name, p.filter, m) {
+			gw.CountDropped("share_unreached", 1)
+		}
+	}
+}
+
+// deliverPlain hands a message to this node's plain subscribers.
+func (gw *Gateway) deliverPlain(tenant string, m *command.Message, queued bool) {
+	if queued {
+		gw.server.DeliverQueued(tenant, m)
+	} else {
+		gw.server.Deliver(tenant, m)
+	}
+}
+
+func (gw *Gateway) HandleWake(_ string, payload []byte, _ func([]byte, error)) {
+	d := wire.Dec{B: payload}
+	if ref := d.Ref(); d.Err() == nil {
+		gw.server.Wake(ref.SessionKey, ref.Epoch)
+	}
+}
+
+func (gw *Gateway) HandleKick(_ string, payload []byte, _ func([]byte, error)) {
+	d := wire.Dec{B: payload}
+	ref, reason := d.Ref(), d.Uint()
+	if d.Err() == nil {
+		gw.kick(ref, kickCode(state.KickReason(reason)))
+	}
+}

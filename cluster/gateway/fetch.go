@@ -1,0 +1,177 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/peer"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+// The answer to a fetch begins with its status.
+const (
+	fetchPage  byte = 1
+	fetchStale byte = 2
+	fetchRetry byte = 3 // followed by the leader, if known
+)
+
+func appendFetch(b []byte, shard uint32, ref command.SessionRef, cursor uint64, maxMsgs, maxBytes int) []byte {
+	b = wire.Ref(wire.Uint(b, uint64(shard)), ref)
+	return wire.Uint(wire.Uint(wire.Uint(b, cursor), uint64(maxMsgs)), uint64(maxBytes))
+}
+
+// HandleFetch reads an inbox for a node without a replica. Cold entries are
+// read from the store, so it gets a goroutine.
+func (gw *Gateway) HandleFetch(_ string, payload []byte, reply func([]byte, error)) {
+	d := wire.Dec{B: payload}
+	shard := uint32(d.Uint())
+	ref, cursor, maxMsgs, maxBytes := d.Ref(), d.Uint(), int(d.Uint()), int(d.Uint())
+	if d.Err() != nil || reply == nil {
+		return
+	}
+	r := gw.groups.Replica(shard)
+	if r == nil || !r.Group.IsLeader() {
+		leader := ""
+		if r != nil {
+			leader, _ = r.Group.Leader()
+		}
+		reply(append([]byte{fetchRetry}, leader...), nil)
+		return
+	}
+	gw.Go(func() {
+		p, err := r.State.Fetch(ref, cursor, maxMsgs, min(maxBytes, peer.MaxPayload/4))
+		switch {
+		case errors.Is(err, state.ErrStaleEpoch):
+			reply([]byte{fetchStale}, nil)
+		case err != nil:
+			reply([]byte{fetchRetry}, nil)
+		default:
+			p.Now = max(p.Now, r.Now())
+			reply(appendPage([]byte{fetchPage}, &p), nil)
+		}
+	})
+}
+
+const (
+	deliveryRetain = 1 << iota
+	deliveryDup
+	deliveryReceived
+)
+
+func appendPage(b []byte, p *state.Page) []byte {
+	b = wire.Uint(b, p.Next)
+	b = wire.Bool(b, p.More)
+	b = wire.Bool(b, p.Clamped)
+	b = wire.Uint(b, p.Floor)
+	b = wire.Uint(b, uint64(p.Now))
+	b = wire.Uint(b, uint64(len(p.Deliveries)))
+	for i := range p.Deliveries {
+		d := &p.Deliveries[i]
+		flags := uint64(0)
+		if d.Retain {
+			flags |= deliveryRetain
+		}
+		if d.Dup {
+			flags |= deliveryDup
+		}
+		if d.State == state.Received {
+			flags |= deliveryReceived
+		}
+		b = wire.Uint(b, d.Seq)
+		b = wire.Uint(b, uint64(d.QoS))
+		b = wire.Uint(b, flags)
+		b = wire.Uint(b, uint64(d.ExpiresAt))
+		b = wire.Uint(b, uint64(len(d.SubIDs)))
+		for _, id := range d.SubIDs {
+			b = wire.Uint(b, uint64(id))
+		}
+		b = wire.Bytes(b, d.Msg.Append(nil))
+	}
+	return b
+}
+
+func (gw *Gateway) decodeFetched(shard uint32, cursor uint64, resp []byte) (session.Page, error) {
+	if len(resp) == 0 {
+		return session.Page{}, wire.ErrMalformed
+	}
+	switch resp[0] {
+	case fetchStale:
+		return session.Page{}, session.ErrStale
+	case fetchRetry:
+		gw.groups.Hint(shard, string(resp[1:]))
+		return session.Page{Next: cursor}, nil
+	}
+	d := wire.Dec{B: resp[1:]}
+	p := session.Page{Next: d.Uint(), More: d.Bool(), Clamped: d.Bool(), Floor: d.Uint(), Now: int64(d.Uint())}
+	for range d.Count() {
+		it := session.Delivery{Seq: d.Uint(), QoS: byte(d.Uint()), State: session.Queued}
+		flags := d.Uint()
+		it.Retain, it.Dup = flags&deliveryRetain != 0, flags&deliveryDup != 0
+		if flags&deliveryReceived != 0 {
+			it.State = session.Received
+		}
+		it.ExpiresAt = int64(d.Uint())
+		for range d.Count() {
+			it.SubIDs = append(it.SubIDs, uint32(d.Uint()))
+		}
+		msg, err := command.DecodeMessage(d.Bytes())
+		if d.Bad || err != nil {
+			return session.Page{}, wire.ErrMalformed
+		}
+		it.Msg = msg
+		if err := gw.payloads.Attach(shard, &it); err != nil {
+			return session.Page{}, err
+		}
+		p.Deliveries = append(p.Deliveries, it)
+	}
+	return p, d.Err()
+}
+
+// Fetch implements session.Inbox: from the local replica, where replication was
+// the fan-out, or from the shard's leader.
+func (gw *Gateway) Fetch(ctx context.Context, ref command.SessionRef, cursor uint64, maxMsgs, maxBytes int) (session.Page, error) {
+	shard := gw.groups.SessionShard(ref.SessionKey)
+	if r := gw.groups.ServingReplica(shard); r != nil {
+		p, err := r.State.Fetch(ref, cursor, maxMsgs, maxBytes)
+		switch {
+		case errors.Is(err, state.ErrNotYet), errors.Is(err, state.ErrReloaded):
+			return session.Page{Next: cursor}, nil // apply wakes the session when there is something
+		case errors.Is(err, state.ErrStaleEpoch):
+			return session.Page{}, session.ErrStale
+		case err != nil:
+			return session.Page{}, fmt.Errorf("%w: %w", session.ErrUnavailable, err)
+		}
+		p.Now = max(p.Now, r.Now()) // an idle group's last entry may be old
+		return gw.toPage(shard, &p)
+	}
+	leader := gw.groups.LeaderOf(shard)
+	if leader == "" || leader == gw.NodeID {
+		return session.Page{Next: cursor}, nil // wakeRemote tries again
+	}
+	resp, err := gw.peers.Links.CallWait(ctx, leader, peer.KindFetch, appendFetch(nil, shard, ref, cursor, maxMsgs, maxBytes))
+	if err != nil {
+		gw.groups.Hint(shard, "")
+		return session.Page{Next: cursor}, nil // wakeRemote tries again
+	}
+	return gw.decodeFetched(shard, cursor, resp)
+}
+
+func (gw *Gateway) toPage(shard uint32, p *state.Page) (session.Page, error) {
+	out := session.Page{Next: p.Next, More: p.More, Clamped: p.Clamped, Floor: p.Floor, Now: p.Now}
+	out.Deliveries = make([]session.Delivery, len(p.Deliveries))
+	for i := range p.Deliveries {
+		d := &p.Deliveries[i]
+		out.Deliveries[i] = session.Delivery{
+			Seq: d.Seq, Msg: d.Msg, QoS: d.QoS, Retain: d.Retain, SubIDs: d.SubIDs,
+			State: session.DeliveryState(d.State), Dup: d.Dup, ExpiresAt: d.ExpiresAt,
+		}
+		if err := gw.payloads.Attach(shard, &out.Deliveries[i]); err != nil {
+			return session.Page{}, err
+		}
+	}
+	return out, nil
+}

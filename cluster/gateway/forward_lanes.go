@@ -1,0 +1,116 @@
+package gateway
+
+import (
+	"context"
+	"maps"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/lane"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/peer"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+// forwardTarget is the stream of forwards to one process of another node.
+type forwardTarget struct {
+	inc    uint64
+	lane   *lane.Lane
+	cancel context.CancelFunc
+}
+
+// forwardLane returns the stream to a process of another node, or nil if that
+// process is known to be gone. It fails if this node may not forward.
+func (gw *Gateway) forwardLane(node string, incarnation uint64) (*lane.Lane, error) {
+	t := (*gw.forwards.Load())[node]
+	switch {
+	case t != nil && t.inc == incarnation:
+		return t.lane, nil
+	case t != nil && t.inc > incarnation:
+		return nil, nil
+	}
+	return gw.openForward(node, incarnation)
+}
+
+func (gw *Gateway) openForward(node string, incarnation uint64) (*lane.Lane, error) {
+	gw.mu.Lock()
+	defer gw.mu.Unlock()
+	t := (*gw.forwards.Load())[node]
+	if t != nil && t.inc == incarnation { // opened meanwhile
+		return t.lane, nil
+	}
+	if t != nil && t.inc > incarnation {
+		return nil, nil
+	}
+	if gw.Ctx.Err() != nil || !gw.lease.Held() {
+		return nil, local.ErrLeaseLost
+	}
+	// The control view may be older than the route, but what it says of the past
+	// is true: a process that it calls gone is gone.
+	if rec, ok := gw.groups.View().Nodes[node]; ok && (rec.Incarnation > incarnation || (rec.Incarnation == incarnation && !rec.Up)) {
+		return nil, nil
+	}
+	if t != nil {
+		t.cancel()
+	}
+	l := lane.New(0, gw.NodeID, forwardSender{gw, node}, sealForward(incarnation), gw.groups.LeaseLength()*2, gw.groups.LaneMetrics)
+	l.Whole = true
+	l.Reset(gw.Incarnation.Load(), local.ErrLaneReset)
+	ctx, cancel := context.WithCancel(gw.Ctx)
+	gw.Go(func() { l.RunUntil(ctx, errTargetGone) })
+	next := maps.Clone(*gw.forwards.Load())
+	next[node] = &forwardTarget{inc: incarnation, lane: l, cancel: cancel}
+	gw.forwards.Store(&next)
+	return l, nil
+}
+
+// forwardSender carries forward frames to a node.
+type forwardSender struct {
+	gw   *Gateway
+	node string
+}
+
+func (s forwardSender) SendBatch(_ uint32, frame []byte, done func(command.BatchResult, uint64, error)) {
+	s.gw.peers.Links.Call(s.node, peer.KindForward, frame, func(_ []byte, err error) {
+		result := "ok"
+		if err != nil {
+			result = "error"
+		}
+		s.gw.met.forwards.WithLabelValues(s.node, result).Inc()
+		done(command.BatchResult{Code: command.OK}, 0, err)
+	})
+}
+
+// pruneForwards ends the streams to processes that are gone: what they had not
+// confirmed needs no confirmation any more.
+func (gw *Gateway) pruneForwards(v *state.ControlView) {
+	gw.endForwards(func(id string, t *forwardTarget) bool {
+		rec, ok := v.Nodes[id]
+		return !ok || rec.Incarnation > t.inc || (rec.Incarnation == t.inc && !rec.Up)
+	}, errTargetGone)
+}
+
+// dropForwards ends all streams: this node lost its lease.
+func (gw *Gateway) dropForwards() {
+	gw.endForwards(func(string, *forwardTarget) bool { return true }, session.ErrUnavailable)
+}
+
+func (gw *Gateway) endForwards(ends func(string, *forwardTarget) bool, why error) {
+	gw.mu.Lock()
+	var ended []*forwardTarget
+	next := maps.Clone(*gw.forwards.Load())
+	for id, t := range next {
+		if ends(id, t) {
+			ended = append(ended, t)
+			delete(next, id)
+		}
+	}
+	if len(ended) > 0 {
+		gw.forwards.Store(&next)
+	}
+	gw.mu.Unlock()
+	for _, t := range ended {
+		t.lane.Fail(why)
+		t.cancel()
+	}
+}

@@ -1,0 +1,145 @@
+package gateway
+
+import (
+	"sync"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
+
+// forwardSink is the receiving end of all forwards to this node.
+type forwardSink struct {
+	self    func() uint64 // this node's incarnation
+	deliver func(f *forwarded, m *command.Message)
+	// payload gives a message the payload that its node has brought before; nil: all have their own.
+	payload func(from string, inc uint64, m *command.Message) bool
+
+	mu      sync.Mutex
+	sources map[string]*forwardSource
+	origins map[uint32]*originSeen
+}
+
+// forwardSource is how far one node's stream to an incarnation of this one was taken.
+type forwardSource struct {
+	target, inc, seq uint64
+}
+
+func newForwardSink(self func() uint64, deliver func(*forwarded, *command.Message)) *forwardSink {
+	return &forwardSink{self: self, deliver: deliver, sources: map[string]*forwardSource{}, origins: map[uint32]*originSeen{}}
+}
+
+// handle takes one frame: nil means that every message in it was given to its
+// subscribers, now or by an earlier copy of the frame.
+func (s *forwardSink) handle(from string, frame []byte) error {
+	d := wire.Dec{B: frame}
+	h := forwardHeader{targetInc: d.Uint(), sourceInc: d.Uint(), seq: d.Uint()}
+	if d.Bad {
+		return wire.ErrMalformed
+	}
+	if inc := s.self(); inc == 0 || h.targetInc != inc {
+		return errForwardStale
+	}
+	fresh, err := s.advance(from, h)
+	if err != nil || !fresh {
+		return err
+	}
+	var f forwarded
+	for len(d.B) > 0 {
+		readForwarded(&d, &f)
+		if d.Bad {
+			return wire.ErrMalformed
+		}
+		m, err := command.DecodeMessage(f.raw)
+		if err != nil {
+			return wire.ErrMalformed
+		}
+		if f.origin.Shard != 0 && s.seenOrigin(f.origin.Shard, f.origin.Seq, f.origin.Low) {
+			continue
+		}
+		if s.payload != nil && !s.payload(from, h.sourceInc, &m) {
+			return wire.ErrMalformed // cannot be: the source waits for the answer to each part
+		}
+		s.deliver(&f, &m)
+	}
+	return nil
+}
+
+// advance moves a source's position. Frames of one source come on one link, in
+// order, so the position can be taken before the messages are delivered.
+func (s *forwardSink) advance(from string, h forwardHeader) (fresh bool, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	src := s.sources[from]
+	if src == nil {
+		src = new(forwardSource)
+		s.sources[from] = src
+	}
+	// A frame may have been judged before this node began a new incarnation, and come here after it: the position
+	// in the old stream is none in the new one.
+	if h.targetInc > src.target {
+		*src = forwardSource{target: h.targetInc}
+	}
+	if h.targetInc < src.target || h.sourceInc < src.inc {
+		return false, errForwardStale
+	}
+	if h.sourceInc > src.inc {
+		src.inc, src.seq = h.sourceInc, 0
+	}
+	switch {
+	case h.seq <= src.seq:
+		return false, nil
+	case h.seq > src.seq+1:
+		return false, errForwardGap
+	}
+	src.seq = h.seq
+	return true, nil
+}
+
+// reset forgets all sources: a new incarnation of this node starts.
+func (s *forwardSink) reset() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.sources = map[string]*forwardSource{}
+}
+
+// originSeen is which originated messages of one shard were delivered here:
+// all below low, and those in above.
+type originSeen struct {
+	low   uint64
+	above map[uint64]struct{}
+}
+
+// seenOrigin notes an originated message and tells whether it was delivered
+// before. low is the source's promise that everything below it is done.
+func (s *forwardSink) seenOrigin(shard uint32, seq, low uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	o := s.origins[shard]
+	if o == nil {
+		o = &originSeen{above: map[uint64]struct{}{}}
+		s.origins[shard] = o
+	}
+	if low > o.low {
+		o.low = low
+		for k := range o.above {
+			if k < low {
+				delete(o.above, k)
+			}
+		}
+	}
+	if seq < o.low {
+		return true
+	}
+	if _, ok := o.above[seq]; ok {
+		return true
+	}
+	o.above[seq] = struct{}{}
+	return false
+}
+
+func (gw *Gateway) HandleForward(from string, payload []byte, reply func([]byte, error)) {
+	err := gw.sink.handle(from, payload)
+	if reply != nil {
+		reply(nil, err)
+	}
+}

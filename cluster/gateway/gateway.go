@@ -1,0 +1,121 @@
+package gateway
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/lease"
+	"github.com/flotilla-mqtt/flotilla/cluster/limit"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/payload"
+	"github.com/flotilla-mqtt/flotilla/cluster/retained"
+	"github.com/flotilla-mqtt/flotilla/cluster/route"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+var (
+	_ session.Sessions  = (*Gateway)(nil)
+	_ session.Publisher = (*Gateway)(nil)
+	_ session.Inbox     = (*Gateway)(nil)
+	_ session.Retained  = (*Gateway)(nil)
+	_ group.Gateway     = (*Gateway)(nil)
+)
+
+// SysValues returns up to most values below $SYS whose topics match filter and come behind after. It also
+// returns where the next page begins. It does not wait.
+type SysValues func(filter, after string, most int) ([]command.Message, string)
+
+// Parts are the rooms that a Gateway works with.
+type Parts struct {
+	Peers     *ask.Peers
+	Groups    *group.Set
+	Lease     *lease.Lease
+	Routes    *route.Table
+	Limits    *limit.Guard
+	Payloads  *payload.Carrier
+	Retained  *retained.Reader
+	SysValues SysValues
+}
+
+// Gateway is a node in its role towards clients. It implements session.Backend.
+type Gateway struct {
+	*local.Node
+	peers     *ask.Peers
+	groups    *group.Set
+	lease     *lease.Lease
+	routes    *route.Table
+	limits    *limit.Guard
+	payloads  *payload.Carrier
+	retained  *retained.Reader
+	sysValues SysValues
+
+	server   *session.Server
+	met      *metrics
+	order    *topicOrder
+	sink     *forwardSink
+	turns    *shareTurns
+	sharers  *sharers
+	goodbyes *goodbyes
+	buffers  sync.Pool // *[]byte, encoded messages
+	// epochs are the highest that each shard has told this node.
+	epochs [local.MaxShards + 1]atomic.Uint64
+
+	mu sync.Mutex
+	// forwards are the streams to other nodes, by their id. The map is copied on write, under mu.
+	forwards atomic.Pointer[map[string]*forwardTarget]
+}
+
+// New returns a Gateway with its session server, whose configuration is cfg and whose metrics go to reg.
+func New(p Parts, cfg session.Config, reg prometheus.Registerer) *Gateway {
+	gw := &Gateway{
+		Node: p.Groups.Node, peers: p.Peers, groups: p.Groups, lease: p.Lease,
+		routes: p.Routes, limits: p.Limits, payloads: p.Payloads, retained: p.Retained,
+		sysValues: p.SysValues,
+		turns:     newShareTurns(), sharers: newSharers(), goodbyes: newGoodbyes(),
+	}
+	gw.met = newMetrics(gw.Cfg.Registerer)
+	gw.forwards.Store(&map[string]*forwardTarget{})
+	gw.order = newTopicOrder(gw)
+	gw.sink = newForwardSink(gw.Incarnation.Load, gw.deliverLocal)
+	gw.sink.payload = gw.payloads.Claim
+	cfg.Spool, cfg.Lack = gw.payloads.NewFile, gw.lack
+	backend := session.Backend{Sessions: gw, Publisher: gw, Inbox: gw, Retained: gw}
+	gw.server = session.NewServer(cfg, backend, gw.Log, reg)
+	gw.showDropReasons()
+	return gw
+}
+
+// Server returns the session server, which has the connections.
+func (gw *Gateway) Server() *session.Server { return gw.server }
+
+// Register names the questions that a Gateway answers.
+func (gw *Gateway) Register(q *wire.Questions) {
+	q.Handle(wire.AskGoodbye, gw.answerGoodbye)
+	q.Handle(wire.AskOver, func(_ context.Context, d *wire.Dec) ([]byte, error) { return gw.answerOver(d) })
+}
+
+// Follow forgets the processes that are gone, and wakes the sessions whose shards are elsewhere. It is called
+// with each change of the control group, and every second.
+func (gw *Gateway) Follow(v *state.ControlView) {
+	gw.pruneForwards(v)
+	for id, rec := range v.Nodes {
+		if !rec.Up {
+			gw.routes.Table.DropNode(id, rec.Incarnation)
+		} else if rec.Incarnation > 0 {
+			gw.routes.Table.DropNode(id, rec.Incarnation-1)
+		}
+		if id != gw.NodeID {
+			gw.met.showPeer(id)
+		}
+	}
+	gw.met.routes.Set(float64(gw.routes.Table.Len()))
+	gw.wakeRemote()
+}

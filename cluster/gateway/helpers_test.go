@@ -1,0 +1,31 @@
+package gateway
+
+import (
+	"testing"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/group/grouptest"
+	"github.com/flotilla-mqtt/flotilla/cluster/lane"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
+
+// inLane is the first command that a lane holds.
+func inLane(t *testing.T, l *lane.Lane) command.Command {
+	t.Helper()
+	b, err := command.DecodeBatch(command.AppendBatch(nil, &command.BatchHeader{}, l.Open.Body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	it := b.Commands()
+	var c command.Command
+	if ok, err := it.Next(&c); !ok || err != nil {
+		t.Fatalf("the lane holds %x (%v)", l.Open.Body, err)
+	}
+	return c
+}
+
+// atLevel is a gateway of a cluster whose nodes know no more than a feature level, with its one lane.
+func atLevel(t *testing.T, level uint32) (*Gateway, *lane.Lane) {
+	t.Helper()
+	groups := grouptest.AtLevel(t, level)
+	return &Gateway{Node: groups.Node, groups: groups}, groups.Lane(1)
+}

@@ -1,0 +1,62 @@
+package gateway
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+)
+
+// metrics are what a gateway counts. Dashboards rely on their names.
+type metrics struct {
+	leaseHeld prometheus.Gauge
+	leaseLost prometheus.Counter
+	forwards  *prometheus.CounterVec
+	routes    prometheus.Gauge
+	matching  prometheus.Histogram
+}
+
+func newMetrics(reg prometheus.Registerer) *metrics {
+	m := &metrics{
+		leaseHeld: prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "flotilla_lease_held", Help: "1 while this gateway holds its lease.",
+		}),
+		leaseLost: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "flotilla_lease_lost_total", Help: "Times this gateway lost its lease.",
+		}),
+		forwards: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "flotilla_forward_frames_total", Help: "Forward frames sent to other nodes.",
+		}, []string{"peer", "result"}),
+		routes: prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "flotilla_routes", Help: "Filters in this node's route table.",
+		}),
+		matching: prometheus.NewHistogram(prometheus.HistogramOpts{
+			Name: "flotilla_topic_match_duration_seconds", Help: "Matching one topic, for some of the publishes.",
+			Buckets: prometheus.ExponentialBuckets(1e-7, 4, 12),
+		}),
+	}
+	if reg != nil {
+		reg.MustRegister(m.leaseHeld, m.leaseLost, m.forwards, m.routes, m.matching)
+	}
+	return m
+}
+
+// showPeer makes the series of forwards to a node, so that a query for an increase sees the first one.
+func (m *metrics) showPeer(node string) {
+	m.forwards.WithLabelValues(node, "ok")
+	m.forwards.WithLabelValues(node, "error")
+}
+
+// showDropReasons makes the series of dropped messages, so that a query for an increase sees the first one.
+func (gw *Gateway) showDropReasons() {
+	for _, reason := range []string{
+		local.DropInboxFull, local.DropRetainedFull, local.DropDiskLow,
+		local.DropTooLarge, local.DropExpired, local.DropSessionEnded,
+	} {
+		gw.CountDropped(reason, 0)
+	}
+}
+
+// CountDropped counts messages that did not reach a session.
+func (gw *Gateway) CountDropped(reason string, messages int) {
+	gw.server.CountDropped(reason, messages)
+}

@@ -1,0 +1,88 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/lane"
+	"github.com/flotilla-mqtt/flotilla/cluster/origin"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/router"
+	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// RouteOrigin routes a message of a state machine through lanes of an
+// incarnation. Nobody is owed an answer; done says that every target has it.
+func (gw *Gateway) RouteOrigin(ctx context.Context, o *state.Originated, key command.OriginKey, inc uint64, done func(session.Outcome)) {
+	if o.Will && !gw.mayFire(o) {
+		gw.CountDropped("denied", 1)
+		done(session.Outcome{Code: mqtt.NotAuthorized})
+		return
+	}
+	if o.Message.Body.Size != 0 {
+		o.Message.Content = gw.payloads.Content(key.Shard, &o.Message)
+	}
+	out := outgoing{tenant: o.Tenant, msg: &o.Message, match: gw.routes.Table.Match(o.Tenant, o.Message.Topic), origin: key, inc: inc}
+	out.queued, out.unstored = gw.queues(o.Tenant, &o.Message, out.match), o.Flags&command.ToRetained == 0
+	retained := o.Message.Retain && !out.unstored
+	buf := gw.encode(&o.Message)
+	out.raw = *buf
+	switch {
+	case retained:
+		if err := gw.carryFirst(ctx, &out); err != nil {
+			done(session.Outcome{Err: err})
+			break
+		}
+		gw.order.add(&out, 0, done)
+	case !gw.order.behind(&out, 0, done):
+		gw.route(ctx, &out, done)
+	}
+	gw.buffers.Put(buf)
+}
+
+// mayFire asks the access rules again for a will: CONNECT may be long ago.
+func (gw *Gateway) mayFire(o *state.Originated) bool {
+	id := session.Identity{Principal: session.Principal{Tenant: o.Tenant, Username: o.Username}, ClientID: o.Key.ClientID}
+	return gw.server.MayPublish(&id, o.Message.Topic, o.Message.QoS, o.Message.Retain)
+}
+
+// knownHere tells whether a message of a state machine was delivered here before.
+func (gw *Gateway) knownHere(o *outgoing) bool {
+	return o.origin.Shard != 0 && gw.sink.seenOrigin(o.origin.Shard, o.origin.Seq, o.origin.Low)
+}
+
+// storedOrigin is stored for a message of a state machine.
+func (p *pendingPublish) storedOrigin(res command.Result, _ uint64, err error) {
+	p.part(originResult(res, err))
+}
+
+// originResult is what a shard's answer to a message of a state machine means to its pump. One that was
+// applied so long ago that its result is gone was applied. One that was refused would be refused again: the
+// pump goes on.
+func originResult(res command.Result, err error) (command.Result, error) {
+	if errors.Is(err, lane.ErrNoResult) {
+		err = nil
+	}
+	if res.Code == command.BodyGone { // the next try brings it again
+		return res, origin.ErrPayloadGone
+	}
+	if notStored(res.Code) != nil {
+		res.Code = command.OK
+	}
+	return res, err
+}
+
+// OriginLanes implements origin.Node.
+func (gw *Gateway) OriginLanes() uint64 { return gw.groups.LaneIncarnation() }
+
+// ShardOf implements origin.Node.
+func (gw *Gateway) ShardOf(tenant, key string) uint32 {
+	return gw.groups.SlotShard(router.Slot(tenant, key))
+}
+
+// SendOrigin implements origin.Node.
+func (gw *Gateway) SendOrigin(shard uint32, inc uint64, cmd []byte, done lane.DoneFn) error {
+	return gw.groups.Lane(shard).AddKept(inc, func(dst []byte) []byte { return append(dst, cmd...) }, done)
+}

@@ -1,0 +1,91 @@
+package gateway
+
+import (
+	"context"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/lane"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// Receive implements session.Publisher: the inbound QoS 2 message is stored in
+// the publisher's session, so that any node can finish the handshake (I19).
+func (gw *Gateway) Receive(ctx context.Context, ref command.SessionRef, pid uint16, m *command.Message, done func(session.Outcome)) {
+	if v := gw.limits.Judge(ctx, ref.Tenant, m); v.Refused(done) {
+		return
+	}
+	m, err := gw.payloads.Divide(m)
+	if err != nil {
+		gw.undivided(err, done)
+		return
+	}
+	if gw.refuses(ref.Tenant, m, gw.routes.Table.Match(ref.Tenant, m.Topic)) { // after PUBREC nobody can be told any more
+		done(session.Outcome{Code: mqtt.QuotaExceeded})
+		return
+	}
+	if m.Body.Size != 0 && !gw.MayRoute() {
+		done(session.Outcome{Err: local.ErrLeaseLost})
+		return
+	}
+	buf := gw.encode(m)
+	defer gw.buffers.Put(buf)
+	out := outgoing{tenant: ref.Tenant, msg: m, raw: *buf}
+	raw, err := gw.forTarget(ctx, &out, target{shard: gw.groups.SessionShard(ref.SessionKey)})
+	if err != nil {
+		done(session.Outcome{Err: err})
+		return
+	}
+	cmd := command.Receive{Ref: ref, PacketID: pid, Message: raw}
+	gw.handshake(ctx, ref, func(dst []byte) []byte { return command.AppendReceive(dst, &cmd) },
+		func(res command.Result, _ uint64, err error) { done(outcomeOf(res, err)) })
+}
+
+// Release implements session.Publisher. A message that is to be retained is retained when its PUBCOMP leaves: who publishes
+// to its topic after that must come behind it (I13).
+func (gw *Gateway) Release(ctx context.Context, ref command.SessionRef, pid uint16, done func(session.Outcome)) {
+	cmd := command.Release{Ref: ref, PacketID: pid, Gate: gw.groups.View().FeatureLevel >= local.FeatureReleaseGate}
+	gw.handshake(ctx, ref, func(dst []byte) []byte { return command.AppendRelease(dst, &cmd) },
+		func(res command.Result, _ uint64, err error) {
+			if err != nil || res.Gate == 0 {
+				done(outcomeOf(res, err))
+				return
+			}
+			gw.Go(func() {
+				gw.waitOrigin(gw.Ctx, gw.groups.SessionShard(ref.SessionKey), res.Gate)
+				done(outcomeOf(res, nil))
+			})
+		})
+}
+
+func (gw *Gateway) handshake(ctx context.Context, ref command.SessionRef, encode func([]byte) []byte, done lane.DoneFn) {
+	if !gw.MayRoute() {
+		done(command.Result{}, 0, local.ErrLeaseLost)
+		return
+	}
+	if err := gw.groups.Lane(gw.groups.SessionShard(ref.SessionKey)).Add(ctx, encode, done); err != nil {
+		done(command.Result{}, 0, err)
+	}
+}
+
+// outcomeOf maps the result of Receive and Release.
+func outcomeOf(res command.Result, err error) session.Outcome {
+	if err != nil {
+		return session.Outcome{Err: err}
+	}
+	switch res.Code {
+	case command.OK, command.Duplicate:
+		return session.Outcome{Code: mqtt.Success}
+	case command.NoMatch:
+		return session.Outcome{Code: mqtt.NoMatchingSubscribers}
+	case command.UnknownPacket:
+		return session.Outcome{Code: mqtt.PacketIdentifierNotFound}
+	case command.Full:
+		return session.Outcome{Code: mqtt.QuotaExceeded}
+	case command.StaleEpoch, command.UnknownSession:
+		return session.Outcome{Err: session.ErrStale}
+	default:
+		return session.Outcome{Err: session.ErrUnavailable}
+	}
+}

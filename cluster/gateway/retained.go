@@ -1,0 +1,71 @@
+package gateway
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+// Retained implements session.Retained. One page is read from every shard that
+// may hold matches, merged in topic order.
+func (gw *Gateway) Retained(ctx context.Context, q session.RetainedQuery) (session.RetainedPage, error) {
+	if isSysFilter(q.Filter) {
+		return gw.sysRetained(ctx, q)
+	}
+	return gw.retainedPage(ctx, q)
+}
+
+// retainedPage is a page of what clients have published.
+func (gw *Gateway) retainedPage(ctx context.Context, q session.RetainedQuery) (session.RetainedPage, error) {
+	if !gw.MayRoute() {
+		return session.RetainedPage{}, session.ErrUnavailable
+	}
+	infos, next, horizon, err := gw.retained.Page(ctx, &q, false)
+	if err != nil {
+		return session.RetainedPage{}, fmt.Errorf("%w: %w", session.ErrUnavailable, err)
+	}
+	page := session.RetainedPage{Msgs: make([]command.Message, 0, len(infos)), Next: next, Horizon: horizon}
+	for i := range infos {
+		m := infos[i].Msg
+		m.HasExpiry = infos[i].ExpiresAt != 0
+		if m.HasExpiry {
+			left := infos[i].ExpiresAt - infos[i].Now
+			if left <= 0 {
+				continue
+			}
+			m.Expiry = uint32((left + 999) / 1000)
+		}
+		if m.Body.Size != 0 { // it may be replaced before it is sent
+			m.Content = gw.payloads.Content(gw.groups.TopicShard(q.Tenant, m.Topic), &m)
+			if err := gw.payloads.Keep(&m); err != nil {
+				return session.RetainedPage{}, fmt.Errorf("%w: %w", session.ErrUnavailable, err)
+			}
+		}
+		page.Msgs = append(page.Msgs, m)
+		if m.Body.Size != 0 && i < len(infos)-1 { // one at a time
+			page.Next = string(m.Topic)
+			break
+		}
+	}
+	return page, nil
+}
+
+// Horizon implements session.Retained: one round of the quorum of each shard that
+// may hold matches.
+func (gw *Gateway) Horizon(ctx context.Context, tenant string, filters []string) (session.Horizon, error) {
+	var shards []uint32
+	for _, f := range filters {
+		if !isSysFilter(f) || findsBridges(f) {
+			shards = append(shards, gw.retained.Shards(tenant, f)...)
+		}
+	}
+	slices.Sort(shards)
+	_, horizon, err := gw.retained.Pages(ctx, slices.Compact(shards), &session.RetainedQuery{Tenant: tenant}, false)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", session.ErrUnavailable, err)
+	}
+	return horizon, nil
+}

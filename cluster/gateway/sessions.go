@@ -1,0 +1,141 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/lane"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// Propose puts a command into a shard's lane and waits for its outcome. late
+// is called if the outcome arrives after ctx has ended; it may be nil.
+func (gw *Gateway) Propose(ctx context.Context, shard uint32, encode func([]byte) []byte, late func(command.Result)) (command.Result, uint64, error) {
+	if !gw.MayRoute() {
+		return command.Result{}, 0, session.ErrUnavailable
+	}
+	type outcome struct {
+		res   command.Result
+		index uint64
+		err   error
+	}
+	ch := make(chan outcome, 1)
+	var settled atomic.Bool // by the outcome or by the end of ctx, whichever came first
+	var undo lane.DoneFn
+	if late != nil {
+		undo = func(res command.Result, _ uint64, err error) {
+			if err == nil {
+				late(res)
+			}
+		}
+	}
+	err := gw.groups.Lane(shard).AddLate(ctx, encode, func(res command.Result, index uint64, err error) {
+		if settled.CompareAndSwap(false, true) {
+			ch <- outcome{res, index, err}
+		} else if undo != nil {
+			undo(res, index, err)
+		}
+	}, undo)
+	if err != nil {
+		return command.Result{}, 0, fmt.Errorf("%w: %w", session.ErrUnavailable, err)
+	}
+	var o outcome
+	select {
+	case o = <-ch:
+	case <-ctx.Done():
+		if settled.CompareAndSwap(false, true) {
+			return command.Result{}, 0, fmt.Errorf("%w: %w", session.ErrUnavailable, context.Cause(ctx))
+		}
+		o = <-ch
+	}
+	if o.err != nil {
+		return o.res, o.index, fmt.Errorf("%w: %w", session.ErrUnavailable, o.err)
+	}
+	return o.res, o.index, nil
+}
+
+// shareRoom bounds what a member of a share is given at a time. From the assignment until the share
+// hears of the acknowledgement are four commits: with eight members and 128 each, that alone bounded a
+// share at 20,000 messages/s.
+const shareRoom = 512
+
+// Subscribe implements session.Sessions.
+func (gw *Gateway) Subscribe(ctx context.Context, ref command.SessionRef, subs []command.Subscription) ([]session.Granted, error) {
+	if err := errors.Join(gw.limits.AdmitShares(ref.Tenant, subs), gw.limits.AdmitPatterns(ref.Tenant, subs)); err != nil {
+		return nil, err
+	}
+	if gw.groups.View().FeatureLevel < local.FeatureInboxQoS0 {
+		subs = slices.Clone(subs)
+		for i := range subs {
+			subs[i].Inbox = false
+		}
+	}
+	cmd := command.Subscribe{Ref: ref, Subs: subs, Replay: true, ShareRoom: shareRoom}
+	shard := gw.groups.SessionShard(ref.SessionKey)
+	res, index, err := gw.Propose(ctx, shard, func(dst []byte) []byte { return command.AppendSubscribe(dst, &cmd) }, nil)
+	if err != nil {
+		return nil, err
+	}
+	if res.Code != command.OK || len(res.Codes) != len(subs) {
+		return nil, refusal(res.Code)
+	}
+	if err := gw.Effective(ctx, shard, index, res.Gate); err != nil {
+		return nil, err
+	}
+	gw.sharers.note(ref, subs)
+	replays := make(map[string]bool, len(res.Replays))
+	for _, p := range res.Replays {
+		replays[p.Filter] = true
+	}
+	granted := make([]session.Granted, len(subs))
+	for i := range granted {
+		granted[i] = session.Granted{Code: res.Codes[i], Inbox: subs[i].Inbox, Existed: i < len(res.Existed) && res.Existed[i]}
+		granted[i].Replay = replays[subs[i].Filter]
+	}
+	return granted, nil
+}
+
+// Unsubscribe implements session.Sessions. Nobody waits for the gateways: the
+// shard's log alone decides what is added to the session (I6).
+func (gw *Gateway) Unsubscribe(ctx context.Context, ref command.SessionRef, filters []string) ([]byte, error) {
+	cmd := command.Unsubscribe{Ref: ref, Filters: filters}
+	res, _, err := gw.Propose(ctx, gw.groups.SessionShard(ref.SessionKey), func(dst []byte) []byte { return command.AppendUnsubscribe(dst, &cmd) }, nil)
+	if err != nil {
+		return nil, err
+	}
+	if res.Code != command.OK || len(res.Codes) != len(filters) {
+		return nil, refusal(res.Code)
+	}
+	return res.Codes, nil
+}
+
+// Ack implements session.Inbox.
+func (gw *Gateway) Ack(ref command.SessionRef, a session.Ack, done func(error)) {
+	delay := lane.AckDelay
+	if gw.sharers.has(ref) {
+		delay = lane.ShareAckDelay
+	}
+	gw.groups.Lane(gw.groups.SessionShard(ref.SessionKey)).Ack(ref, a.SentTo, a.Done, a.Received, delay, done)
+}
+
+// refusal maps a result that is no success to what session understands.
+func refusal(code command.ResultCode) error {
+	switch code {
+	case command.StaleEpoch, command.UnknownSession:
+		return session.ErrStale
+	case command.Full:
+		return session.ErrRefused(mqtt.QuotaExceeded, "quota exceeded")
+	case command.WrongUser:
+		return session.ErrRefused(mqtt.ClientIdentifierNotValid, "client id is not allowed")
+	case command.Invalid:
+		return session.ErrRefused(mqtt.ImplementationSpecificError, "the command is not valid here")
+	default:
+		return session.ErrUnavailable
+	}
+}

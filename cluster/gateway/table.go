@@ -1,0 +1,44 @@
+package gateway
+
+import (
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/peer"
+	"github.com/flotilla-mqtt/flotilla/cluster/route"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
+)
+
+// matchSample says that the messages of one millisecond in so many are timed. The message's own time chooses,
+// so that the hot path shares no counter.
+const matchSample = 32
+
+// match looks up the subscribers of a client's message.
+func (gw *Gateway) match(tenant string, m *command.Message) *router.Match {
+	if m.PublishedAt%matchSample != 0 {
+		return gw.routes.Table.Match(tenant, m.Topic)
+	}
+	began := time.Now()
+	found := gw.routes.Table.Match(tenant, m.Topic)
+	gw.met.matching.Observe(time.Since(began).Seconds())
+	return found
+}
+
+// SendRoutes implements Sender.
+func (gw *Gateway) SendRoutes(node string, f route.Frame, done func(error)) {
+	if node == gw.NodeID {
+		done(gw.routes.Handle(&f))
+		return
+	}
+	gw.peers.Links.Call(node, peer.KindRouteChanges, route.AppendFrame(nil, &f), func(_ []byte, err error) { done(err) })
+}
+
+func (gw *Gateway) HandleRoutes(_ string, payload []byte, reply func([]byte, error)) {
+	f, err := route.DecodeFrame(payload)
+	if err == nil {
+		err = gw.routes.Handle(&f)
+	}
+	if reply != nil {
+		reply(nil, err)
+	}
+}

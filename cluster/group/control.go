@@ -1,0 +1,63 @@
+package group
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/placement"
+	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/raftfsm"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+// View returns what this node knows of the control group. It is never nil, and may be older than the leader's.
+func (gs *Set) View() *state.ControlView { return gs.ControlState.View() }
+
+// Changed signals that the view has changed. It serves one receiver.
+func (gs *Set) Changed() <-chan struct{} { return gs.changed }
+
+// LeaseLength is how long a lease lasts without renewal: for the whole cluster the same,
+// whatever stands in a node's file, because the control leader counts by it, too.
+func (gs *Set) LeaseLength() time.Duration { return setting.LeaseLength(&gs.Cfg, gs.View()) }
+
+// LeaseRenew is how often a lease is renewed. It goes with LeaseLength: a node that kept its own interval would lose a lease
+// that is shorter than it.
+func (gs *Set) LeaseRenew() time.Duration { return setting.LeaseRenew(&gs.Cfg, gs.View()) }
+
+// OpenControl opens this node's replica of the control group. onLeader is called when the replica begins to
+// lead, and when it stops.
+func (gs *Set) OpenControl(onLeader func(leading bool, term uint64)) error {
+	var members []raftfsm.Member // who joined waits to be added
+	for i, m := range gs.ident.Agreed.Members {
+		if !gs.ident.Joined {
+			members = append(members, raftfsm.Member{ID: m.ID, Voter: i < placement.MaxVoters})
+		}
+	}
+	g, err := gs.host.OpenGroup(raftfsm.GroupConfig{
+		ID: 0, Control: true, Machine: &controlMachine{gs, newApplyMeter(gs.applyDuration)}, Layer: gs.port.GroupLayer(0), Bootstrap: members,
+		Heartbeat: gs.Cfg.Raft.Heartbeat, Alone: gs.alone(), SnapshotBytes: 4 << 20, OnLeader: onLeader,
+	})
+	if err != nil {
+		return fmt.Errorf("open the control group: %w", err)
+	}
+	gs.control.Store(g)
+	return nil
+}
+
+// Barrier returns once this replica has applied everything that was committed
+// in the control group before the call.
+func (gs *Set) Barrier(ctx context.Context) error {
+	g := gs.control.Load()
+	if g == nil {
+		return local.ErrNoLeader
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*gs.Cfg.Raft.Heartbeat)
+	defer cancel()
+	index, err := gs.ReadIndex(ctx, 0)
+	if err != nil {
+		return err
+	}
+	return g.WaitApplied(ctx, index)
+}

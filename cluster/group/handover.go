@@ -1,0 +1,121 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/placement"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm"
+)
+
+// Transfer asks a shard's leader to hand over.
+func (gs *Set) Transfer(ctx context.Context, shard uint32, to string) error {
+	ctx, cancel := context.WithTimeout(ctx, TransferTimeout)
+	defer cancel()
+	leader := gs.LeaderOf(shard)
+	switch leader {
+	case "":
+		return local.ErrNoLeader
+	case gs.NodeID:
+		return gs.localTransfer(ctx, shard, to)
+	}
+	_, err := gs.peers.Remote(ctx, leader, wire.AskTransfer, wire.Bytes(wire.Uint(nil, uint64(shard)), to))
+	return err
+}
+
+func (gs *Set) localTransfer(ctx context.Context, shard uint32, to string) error {
+	g := gs.Group(shard)
+	if g == nil || !g.IsLeader() {
+		return local.ErrNoLeader
+	}
+	return g.TransferLeadership(ctx, to)
+}
+
+// TransferTimeout bounds the hand-over of one group's leadership.
+const TransferTimeout = 2 * time.Second
+
+// SuccessorWait is how long a node that stops waits for the next control leader: a hand-over takes some round trips, and where all nodes stop there is none.
+const SuccessorWait = 500 * time.Millisecond
+
+// HandOver gives every leadership to another replica that is up, if there is one.
+func (gs *Set) HandOver(ctx context.Context) {
+	groups := map[uint32]*raftfsm.Group{}
+	for _, r := range gs.Replicas() {
+		groups[r.ID] = r.Group
+	}
+	if g := gs.Group(0); g != nil {
+		groups[0] = g
+	}
+	ids := slices.Sorted(maps.Keys(groups))
+	slices.Reverse(ids) // the control group last: it answers for the others
+	for _, id := range ids {
+		g := groups[id]
+		if !g.IsLeader() || gs.Successor(g) == "" {
+			continue
+		}
+		tctx, cancel := context.WithTimeout(ctx, TransferTimeout)
+		if err := handTo(tctx, g, func(p *raftfsm.PeerStatus) bool { return gs.reaches(p.ID) }); err != nil && ctx.Err() == nil {
+			gs.Log.Debug("leadership was not handed over", zap.Uint32("group", id), zap.Error(err))
+		} else if id == 0 {
+			gs.awaitSuccessor(tctx)
+		}
+		cancel()
+	}
+}
+
+// awaitSuccessor returns when this node knows who leads the control group after it: it may have nothing left to do but to tell him that it is gone.
+func (gs *Set) awaitSuccessor(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, SuccessorWait)
+	defer cancel()
+	for {
+		if l := gs.LeaderOf(0); l != "" && l != gs.NodeID || local.Sleep(ctx, local.Poll) != nil {
+			return
+		}
+	}
+}
+
+// Successor is the first heir that is up and can be reached, or "".
+func (gs *Set) Successor(g *raftfsm.Group) string {
+	for _, p := range successors(g) {
+		if gs.reaches(p.ID) {
+			return p.ID
+		}
+	}
+	return ""
+}
+
+func (gs *Set) reaches(node string) bool {
+	return placement.Up(gs.View(), node) && gs.peers.Links.Up(node)
+}
+
+// handTo hands a group that is led here to the first heir that may have it and takes it. Who has just lost its power, or is cut off from this node
+// alone, may count as up, so each is tried.
+func handTo(ctx context.Context, g *raftfsm.Group, may func(*raftfsm.PeerStatus) bool) error {
+	err := raftfsm.ErrTransferFailed
+	for _, p := range successors(g) {
+		if may(&p) {
+			if err = g.TransferLeadership(ctx, p.ID); !errors.Is(err, raftfsm.ErrTransferFailed) {
+				return err
+			}
+		}
+	}
+	return err
+}
+
+// successors are the other voters of a group that is led here. Who has most of its log comes first: the group takes nothing while its next leader catches up.
+func successors(g *raftfsm.Group) []raftfsm.PeerStatus {
+	st := g.Status()
+	out := slices.DeleteFunc(st.Peers, func(p raftfsm.PeerStatus) bool {
+		return !slices.Contains(st.Members, raftfsm.Member{ID: p.ID, Voter: true})
+	})
+	slices.SortStableFunc(out, func(a, b raftfsm.PeerStatus) int { return cmp.Compare(a.LagEntries, b.LagEntries) })
+	return out
+}

@@ -1,0 +1,61 @@
+package group
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+)
+
+const (
+	// InfoTimeout bounds one question about a group.
+	InfoTimeout = time.Second
+	// CaughtUpLag is how many entries a replica may lag behind and still count as caught up under load.
+	CaughtUpLag = 256
+)
+
+// Info is what a shard's leader says of its group.
+type Info struct {
+	Leader  string   `json:"leader"`
+	Term    uint64   `json:"term"`
+	Members []Member `json:"members"`
+}
+
+type Member struct {
+	ID    string `json:"id"`
+	Voter bool   `json:"voter"`
+	Lag   uint64 `json:"lag"` // entries
+}
+
+// Info asks the leader of a group.
+func (gs *Set) Info(ctx context.Context, group uint32) (Info, error) {
+	ctx, cancel := context.WithTimeout(ctx, InfoTimeout)
+	defer cancel()
+	info, err := AskLeaderJSON[Info](ctx, gs, group, wire.AskGroup)
+	if err != nil {
+		return Info{}, fmt.Errorf("%w: group %d: %w", local.ErrNoLeader, group, err)
+	}
+	return *info, nil
+}
+
+func (gs *Set) localInfo(shard uint32) (Info, error) {
+	g := gs.Group(shard)
+	if g == nil || !g.IsLeader() {
+		return Info{}, local.ErrNoLeader
+	}
+	st := g.Status()
+	info := Info{Leader: gs.NodeID, Term: st.Term}
+	lags := map[string]uint64{gs.NodeID: 0}
+	for _, p := range st.Peers {
+		lags[p.ID] = p.LagEntries
+		if p.Match == 0 {
+			lags[p.ID] = st.LastIndex
+		}
+	}
+	for _, m := range g.Counted() { // a node deletes its replica when it is not among them
+		info.Members = append(info.Members, Member{ID: m.ID, Voter: m.Voter, Lag: lags[m.ID]})
+	}
+	return info, nil
+}

@@ -1,0 +1,154 @@
+package group
+
+import (
+	"errors"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/lane"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/peer"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/router"
+)
+
+// OutcomeLimit is how long a caller waits for an outcome at most (I26).
+func (gs *Set) OutcomeLimit() time.Duration { return gs.LeaseLength() + time.Second }
+
+// OpenLanes opens one lane per shard. The number of shards is fixed when the
+// cluster is formed.
+func (gs *Set) OpenLanes(v *state.ControlView) {
+	slots := make([]uint32, router.Slots)
+	for i := range slots {
+		slots[i] = v.Shard(uint16(i))
+	}
+	gs.slots.Store(&slots)
+	lanes := make([]*lane.Lane, v.Shards+1)
+	giveUp := gs.OutcomeLimit()
+	for id := uint32(1); id <= v.Shards; id++ {
+		l := lane.New(id, gs.NodeID, gs, lane.SealBatch, giveUp, gs.LaneMetrics)
+		l.Stale = gs.fenced.Store
+		lanes[id] = l
+		gs.LaneMetrics.Watch(id)
+	}
+	gs.lanes.Store(&lanes)
+}
+
+// RunLanes lets the lanes send, until the node ends.
+func (gs *Set) RunLanes() {
+	for _, l := range gs.Lanes() {
+		gs.Go(func() { l.Run(gs.Ctx) })
+	}
+}
+
+// Lane returns the lane to a shard. The lanes must be open.
+func (gs *Set) Lane(shard uint32) *lane.Lane { return (*gs.lanes.Load())[shard] }
+
+// Lanes is empty until the cluster is formed.
+func (gs *Set) Lanes() []*lane.Lane {
+	if p := gs.lanes.Load(); p != nil {
+		return (*p)[1:]
+	}
+	return nil
+}
+
+// The answer to a lane batch begins with its status.
+const (
+	batchApplied   byte = 1 // followed by index and results
+	batchNotLeader byte = 2 // followed by the leader, if known
+	batchFailed    byte = 3
+)
+
+// SendBatch implements Sender: to the merger here, or to the leader's.
+func (gs *Set) SendBatch(shard uint32, batch []byte, done func(command.BatchResult, uint64, error)) {
+	leader := gs.LeaderOf(shard)
+	switch leader {
+	case "":
+		done(command.BatchResult{}, 0, local.ErrNoLeader)
+		return
+	case gs.NodeID:
+		if l := gs.Leading(shard); l != nil {
+			l.merge.Submit(batch, done)
+		} else {
+			done(command.BatchResult{}, 0, raftfsm.ErrNotLeader)
+		}
+		return
+	}
+	frame := append(wire.Uint(make([]byte, 0, len(batch)+4), uint64(shard)), batch...)
+	gs.peers.Links.Call(leader, peer.KindLaneBatch, frame, func(resp []byte, err error) {
+		if errors.Is(err, peer.ErrTooLarge) && len(frame) <= peer.MaxPayload { // it was applied, and what came of it can never be told: the lane must go on
+			done(command.BatchResult{Code: command.ResultsGone}, 0, nil)
+			return
+		}
+		if err != nil {
+			gs.Hint(shard, "")
+			done(command.BatchResult{}, 0, err)
+			return
+		}
+		res, index, err := gs.decodeBatchAnswer(shard, resp)
+		done(res, index, err)
+	})
+}
+
+func (gs *Set) decodeBatchAnswer(shard uint32, resp []byte) (command.BatchResult, uint64, error) {
+	var res command.BatchResult
+	if len(resp) == 0 {
+		return res, 0, wire.ErrMalformed
+	}
+	d := wire.Dec{B: resp[1:]}
+	switch resp[0] {
+	case batchApplied:
+		index := d.Uint()
+		if d.Bad {
+			return res, 0, wire.ErrMalformed
+		}
+		err := res.Decode(append([]byte(nil), d.B...)) // results outlive the frame
+		return res, index, err
+	case batchNotLeader:
+		gs.Hint(shard, string(resp[1:]))
+		return res, 0, raftfsm.ErrNotLeader
+	default:
+		return res, 0, raftfsm.ErrUnknownOutcome
+	}
+}
+
+func (gs *Set) HandleBatch(_ string, payload []byte, reply func([]byte, error)) {
+	d := wire.Dec{B: payload}
+	shard := uint32(d.Uint())
+	if d.Bad || reply == nil {
+		return
+	}
+	l := gs.Leading(shard)
+	if l == nil {
+		leader := ""
+		if r := gs.Replica(shard); r != nil {
+			leader, _ = r.Group.Leader()
+		}
+		if leader == gs.NodeID {
+			leader = "" // elected, not ready
+		}
+		reply(append([]byte{batchNotLeader}, leader...), nil)
+		return
+	}
+	batch := append([]byte(nil), d.B...)
+	l.merge.Submit(batch, func(res command.BatchResult, index uint64, err error) {
+		if err != nil {
+			reply([]byte{batchFailed}, nil)
+			return
+		}
+		reply(res.Append(wire.Uint([]byte{batchApplied}, index)), nil)
+	})
+}
+
+// Fenced returns the newest incarnation of this node that a shard has declared dead, or 0.
+func (gs *Set) Fenced() uint64 { return gs.fenced.Load() }
+
+// LaneIncarnation returns the incarnation under which the lanes send, or 0 if they send nothing.
+func (gs *Set) LaneIncarnation() uint64 {
+	if gs.lanes.Load() == nil {
+		return 0
+	}
+	return gs.Incarnation.Load()
+}

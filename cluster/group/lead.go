@@ -1,0 +1,373 @@
+package group
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/lane"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/origin"
+	"github.com/flotilla-mqtt/flotilla/cluster/route"
+	"github.com/flotilla-mqtt/flotilla/raftfsm"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+const (
+	// dutyEvery is how often a leader looks for due ticks and broken feeds.
+	dutyEvery = 250 * time.Millisecond
+	// tickPause is the time between two ticks of which each leaves something due.
+	tickPause = 2 * time.Millisecond
+	// checkpointEvery is after how many entries replicas compare digests (G8).
+	checkpointEvery = 10_000
+	// tellTimeEvery is how long a shard's log may be silent about the time: what is lost of it when all replicas start
+	// again at a time.
+	tellTimeEvery = 10 * time.Second
+)
+
+// Lead is what a node does for a shard while it leads it: merge batches, feed
+// routes, keep time, clean up after lost nodes and send originated messages.
+type Lead struct {
+	gs     *Set
+	Shard  uint32
+	Term   uint64
+	group  *raftfsm.Group
+	State  *state.Shard
+	now    func() int64 // the group's clock
+	merge  *lane.Merger
+	feed   *route.Feed
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+	wake   chan struct{} // capacity 1: duties have work
+
+	Origins *origin.Pump
+	drops   dropCounts
+	lag     feedLag
+	ticking atomic.Bool // a tick is under way
+	// fullChanged: an inbox became full, or has room again.
+	fullChanged atomic.Bool
+	// informed: the view of the control group is not older than this leadership. A node that has just
+	// started may still replay the control group's log: who is not in its view is not gone.
+	informed atomic.Bool
+	// voters have what was committed, and serve their clients from it: see ServingReplica.
+	voters atomic.Pointer[map[string]bool]
+
+	// Owned by the duties goroutine.
+	full           fullTeller
+	lastCheckpoint uint64
+	lostAt         map[ownerKey]time.Time
+	viewed         *state.ControlView
+	told           map[string]uint64 // the processes that were up when the time was last told on their behalf
+}
+
+// ownerKey is a process of a node.
+type ownerKey struct {
+	node        string
+	incarnation uint64
+}
+
+// startLead begins the duties of a new leader. The group has applied all that
+// earlier leaders committed.
+func (gs *Set) startLead(r *Replica, term uint64) *Lead {
+	r.clock.lead(term)
+	now := r.clock.now
+	if local.Planted("clock-wall") {
+		now = gs.Now
+	}
+	ctx, cancel := context.WithCancel(gs.Ctx)
+	l := &Lead{
+		gs: gs, Shard: r.ID, Term: term, group: r.Group, State: r.State, now: now, cancel: cancel,
+		merge: lane.NewMerger(gs.NodeID, r.Group, now, gs.Cfg.Raft.EntryMax),
+		wake:  make(chan struct{}, 1), lostAt: map[ownerKey]time.Time{},
+	}
+	l.Origins = origin.NewPump(r.ID, r.State, gs.gateway, l.proposeThen)
+	l.feed = route.NewFeed(r.ID, term, r.State.Applied(), gs.gateway, r.State.Routes, gs.Log)
+	l.lastCheckpoint = r.State.Applied()
+	l.drops.counted = r.State.Stats().Dropped
+	l.wg.Add(4)
+	go func() { defer l.wg.Done(); l.keepReplicas(ctx) }()
+	go func() { defer l.wg.Done(); l.merge.Run(ctx) }()
+	go func() { defer l.wg.Done(); l.Origins.Run(ctx) }()
+	go func() { defer l.wg.Done(); l.duties(ctx) }()
+	return l
+}
+
+// Stop ends the duties. Waiting batches are refused and go to the next leader.
+func (l *Lead) Stop() {
+	l.countDrops()
+	l.cancel()
+	l.feed.Close()
+	l.wg.Wait()
+}
+
+func (l *Lead) Wake() {
+	select {
+	case l.wake <- struct{}{}:
+	default: // a wake-up is already pending
+	}
+}
+
+// duties runs until leadership ends.
+func (l *Lead) duties(ctx context.Context) {
+	tick := time.NewTicker(dutyEvery)
+	defer tick.Stop()
+	l.followMembers()
+	l.prime(ctx)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-l.wake:
+			if l.gs.View() != l.viewed {
+				l.followView(false)
+			}
+			l.keepTime()
+			l.tellFull()
+		case <-tick.C:
+			l.keepTime()
+			l.Origins.Wake() // a look, in case that a kick was lost with a change of leader
+			l.checkpoint()
+			l.feed.RetryUnsynced()
+			l.FeedLag() // notes when a lag begins
+			l.followMembers()
+			l.followView(false)
+			l.tellFull()
+			l.endStray(ctx)
+		}
+	}
+}
+
+// prime reads the set of gateways at an index that is not older than the
+// election: a gateway that the last leader knew must be waited for (case 5 of
+// INVARIANTS section 3).
+func (l *Lead) prime(ctx context.Context) {
+	for {
+		err := l.gs.Barrier(ctx)
+		if err == nil {
+			l.informed.Store(true)
+			l.followView(true)
+			return
+		}
+		l.gs.Log.Debug("leader waits for the control group", zap.Uint32("group", l.Shard), zap.Error(err))
+		l.followView(false)
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(dutyEvery):
+		}
+	}
+}
+
+// followView brings feed and sessions in line with who is up.
+func (l *Lead) followView(primed bool) {
+	view := l.gs.View()
+	l.viewed = view
+	l.feed.InParts.Store(view.FeatureLevel >= local.FeatureRouteParts)
+	l.feed.SetGateways(GatewaysUp(view), primed)
+	if !l.informed.Load() {
+		return
+	}
+	if up := GatewaysUp(view); !maps.Equal(up, l.told) {
+		l.told = up
+		l.tick() // a process that has just started knows the time of the last entry, and not how long ago that was
+	}
+	now := time.Now()
+	for _, key := range goneOwners(view, l.State.Owners()) {
+		if now.Sub(l.lostAt[key]) < 2*time.Second {
+			continue // under way
+		}
+		l.lostAt[key] = now
+		lost := command.NodeLost{Node: key.node, Incarnation: key.incarnation, TellLeft: view.FeatureLevel >= local.FeatureConnectSince}
+		l.Propose(command.AppendNodeLost(nil, &lost))
+	}
+}
+
+// followMembers notes who votes in the group.
+func (l *Lead) followMembers() {
+	voters := map[string]bool{}
+	for _, m := range l.group.Members() {
+		if m.Voter {
+			voters[m.ID] = true
+		}
+	}
+	l.voters.Store(&voters)
+}
+
+// Applies says that a node learns from its own replica what happens to its clients. The others are told, also while they are given one.
+func (l *Lead) Applies(node string) bool {
+	voters := l.voters.Load()
+	return voters != nil && (*voters)[node]
+}
+
+// goneOwners are the processes that sessions, or members of shares, are connected to, and that are not up any more.
+func goneOwners(view *state.ControlView, owners []state.OwnerCount) []ownerKey {
+	var gone []ownerKey
+	for _, o := range owners {
+		rec, ok := view.Nodes[o.Node]
+		if ok && rec.Up && rec.Incarnation == o.Incarnation {
+			continue
+		}
+		if ok && rec.Incarnation < o.Incarnation {
+			continue // our view is older than the session's owner
+		}
+		gone = append(gone, ownerKey{o.Node, o.Incarnation})
+	}
+	return gone
+}
+
+// keepTime proposes a tick when something in the machine is due, and when the log
+// has been silent for long.
+func (l *Lead) keepTime() {
+	due, now := l.State.NextDue(), l.now()
+	if due != 0 && due <= now || now-l.State.Clock() >= tellTimeEvery.Milliseconds() {
+		l.tick()
+	}
+}
+
+// tick puts the time into the log. The machine then does what is due, bounded work
+// at a time, so the next one follows while something is left.
+func (l *Lead) tick() {
+	if !l.ticking.CompareAndSwap(false, true) {
+		return
+	}
+	l.proposeThen(command.AppendTick(nil), func(err error) {
+		l.ticking.Store(false)
+		if due := l.State.NextDue(); err == nil && due != 0 && due <= l.now() {
+			time.AfterFunc(tickPause, l.Wake)
+		}
+	})
+}
+
+// checkpoint lets the replicas compare the digest that each of them took at
+// the same entry (guard G8). The machine takes one at every Checkpoint; a
+// difference ends the replica.
+func (l *Lead) checkpoint() {
+	applied := l.State.Applied()
+	if applied < l.lastCheckpoint+checkpointEvery {
+		return
+	}
+	l.lastCheckpoint = applied
+	cp := l.State.LastCheckpoint()
+	l.Propose(command.AppendCheckpoint(nil, &cp))
+}
+
+// Propose puts a command of the leader itself into the log. If it is lost, the
+// next round of duties proposes it again: all of them are idempotent.
+func (l *Lead) Propose(cmds []byte) {
+	l.proposeThen(cmds, func(error) {})
+}
+
+func (l *Lead) proposeThen(cmds []byte, done func(error)) {
+	batch := command.AppendBatch(nil, &command.BatchHeader{}, cmds)
+	l.merge.Submit(batch, func(_ command.BatchResult, _ uint64, err error) { done(err) })
+}
+
+// GatewaysUp are the nodes that routes must reach, with their incarnations.
+func GatewaysUp(v *state.ControlView) map[string]uint64 {
+	up := make(map[string]uint64, len(v.Nodes))
+	for id, rec := range v.Nodes {
+		if rec.Up {
+			up[id] = rec.Incarnation
+		}
+	}
+	return up
+}
+
+// effective returns when what a client is told of may be relied on: the routes of
+// this shard up to index, and what it originated up to gate.
+func (l *Lead) effective(ctx context.Context, index, gate uint64) error {
+	if err := l.feed.Wait(ctx, index); err != nil || gate == 0 {
+		return err
+	}
+	return l.Origins.Wait(ctx, gate)
+}
+
+// Leading is nil unless this node leads the shard.
+func (gs *Set) Leading(shard uint32) *Lead {
+	if shard > local.MaxShards {
+		return nil
+	}
+	return gs.leads[shard].Load()
+}
+
+func (gs *Set) LedShards() []*Lead {
+	var out []*Lead
+	for i := range gs.leads {
+		if l := gs.leads[i].Load(); l != nil {
+			out = append(out, l)
+		}
+	}
+	return out
+}
+
+// onShardLeader starts and ends a leader's duties. Calls alternate.
+func (gs *Set) onShardLeader(r *Replica, leading bool, term uint64) {
+	if old := gs.leads[r.ID].Swap(nil); old != nil {
+		old.Stop()
+		gs.Log.Debug("leads the shard no more", zap.Uint32("group", r.ID), zap.Uint64("term", old.Term))
+	}
+	if !leading || gs.Ctx.Err() != nil || r.Group == nil {
+		return
+	}
+	gs.Log.Debug("leads a shard", zap.Uint32("group", r.ID), zap.Uint64("term", term))
+	l := gs.startLead(r, term)
+	gs.leads[r.ID].Store(l)
+	l.Origins.Wake() // what was applied between the two told nobody
+	for _, l := range gs.Lanes() {
+		if l.Shard == r.ID {
+			l.LeaderChanged()
+		}
+	}
+}
+
+// endStray opens a shard that was locked for an attempt which is over: a lane sends the first step until it is heard, and that may be after the restore was
+// given up and every shard emptied.
+func (l *Lead) endStray(ctx context.Context) {
+	id, _, _, ok := l.State.Restoring()
+	stray := func() bool { return l.gs.View().Restore == nil } // the next attempt locks it anew, and must not find it open meanwhile
+	if !ok || !stray() || l.gs.View().FeatureLevel < local.FeatureRestoreOrdered {
+		return
+	}
+	if l.gs.Barrier(ctx) == nil && stray() { // else this node had not heard of the attempt yet
+		l.Propose(command.AppendRestore(nil, &command.Restore{Step: command.RestoreClear, ID: id, Ordered: true}))
+	}
+}
+
+// applied takes the effects that concern the leader alone. It runs on the apply goroutine and does not block.
+func (l *Lead) applied(e *state.Effects) {
+	if local.Planted("route-update-dropped") && e.Index%4 == 0 {
+		e.Routes = nil
+	}
+	if len(e.Routes) > 0 {
+		l.feed.Publish(e.Index, e.Routes)
+	}
+	if e.Origins {
+		l.Origins.Wake()
+	}
+	if len(e.Full) > 0 {
+		l.fullChanged.Store(true)
+		l.Wake()
+	}
+}
+
+// Mark puts a checkpoint into the log that names no digest to compare with, and returns its index.
+func (l *Lead) Mark(ctx context.Context) (uint64, error) {
+	type answer struct {
+		index uint64
+		err   error
+	}
+	ch := make(chan answer, 1)
+	batch := command.AppendBatch(nil, &command.BatchHeader{}, command.AppendCheckpoint(nil, &command.Checkpoint{}))
+	l.merge.Submit(batch, func(_ command.BatchResult, index uint64, err error) { ch <- answer{index, err} })
+	select {
+	case a := <-ch:
+		return a.index, a.err
+	case <-ctx.Done():
+		return 0, context.Cause(ctx)
+	}
+}

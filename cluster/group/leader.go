@@ -1,0 +1,124 @@
+package group
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/placement"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+)
+
+// AskLeaderJSON puts a question about a group to its leader, here or elsewhere, and decodes its answer.
+func AskLeaderJSON[A any](ctx context.Context, gs *Set, group uint32, q byte) (*A, error) {
+	resp, err := gs.AskLeader(ctx, group, q, wire.Uint(nil, uint64(group)))
+	if err != nil {
+		return nil, err
+	}
+	return ask.Decode[A](resp)
+}
+
+// AskLeader puts a question to the leader of a group, here or elsewhere. A node without a replica may not know who that
+// is, or only who it was: who does not lead says so, and the next replica is asked. Who answers is asked first the next
+// time.
+func (gs *Set) AskLeader(ctx context.Context, group uint32, q byte, body []byte) ([]byte, error) {
+	leader := gs.LeaderOf(group)
+	nodes := []string{leader}
+	if v := gs.View(); group > 0 && gs.ServingReplica(group) == nil {
+		for _, id := range v.Placement[group] {
+			if id != leader && placement.Up(v, id) {
+				nodes = append(nodes, id)
+			}
+		}
+	}
+	err := fmt.Errorf("%w of group %d", local.ErrNoLeader, group)
+	for _, id := range nodes {
+		if id == "" {
+			continue
+		}
+		var resp []byte
+		if resp, err = gs.peers.Ask(ctx, id, q, body); err == nil {
+			gs.Hint(group, id)
+			return resp, nil
+		}
+	}
+	gs.Hint(group, "")
+	return nil, err
+}
+
+// NodesUp are the nodes that may have clients, in order.
+func (gs *Set) NodesUp() []string {
+	ids := append(placement.OthersUp(gs.View(), gs.NodeID), gs.NodeID)
+	slices.Sort(ids)
+	return ids
+}
+
+// LeaderOf is the node that leads a group as far as this node knows, or "".
+func (gs *Set) LeaderOf(group uint32) string {
+	if group == 0 {
+		if g := gs.Group(0); g != nil {
+			id, _ := g.Leader()
+			return id
+		}
+		return ""
+	}
+	if r := gs.ServingReplica(group); r != nil {
+		// A replica that its group was taken from while this node was away hears of no leader any more.
+		if id, _ := r.Group.Leader(); id != "" || slices.Contains(gs.View().Placement[group], gs.NodeID) {
+			return id
+		}
+	}
+	gs.mu.Lock()
+	hint := gs.hints[group]
+	gs.mu.Unlock()
+	if hint != "" {
+		return hint
+	}
+	// Without a replica and a hint any replica will do: it knows the leader.
+	v := gs.View()
+	nodes := v.Placement[group]
+	start := int(gs.asked.Add(1)) // another one each time
+	for i := range nodes {
+		id := nodes[(start+i)%len(nodes)]
+		if rec, ok := v.Nodes[id]; ok && rec.Up && id != gs.NodeID {
+			return id
+		}
+	}
+	return ""
+}
+
+// Hint notes what another node said about a shard's leader.
+func (gs *Set) Hint(group uint32, leader string) {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	gs.hints[group] = leader
+}
+
+// ReadIndex returns an index at which a read of the group is linearizable.
+func (gs *Set) ReadIndex(ctx context.Context, group uint32) (uint64, error) {
+	leader := gs.LeaderOf(group)
+	if leader == "" {
+		return 0, local.ErrNoLeader
+	}
+	if leader != gs.NodeID {
+		resp, err := gs.peers.Remote(ctx, leader, wire.AskReadIndex, wire.Uint(nil, uint64(group)))
+		if err != nil {
+			gs.Hint(group, "")
+			return 0, err
+		}
+		d := wire.Dec{B: resp}
+		index := d.Uint()
+		return index, d.Err()
+	}
+	return gs.LocalReadIndex(ctx, group)
+}
+
+func (gs *Set) LocalReadIndex(ctx context.Context, group uint32) (uint64, error) {
+	g := gs.Group(group)
+	if g == nil {
+		return 0, local.ErrNoLeader
+	}
+	return g.ReadIndex(ctx)
+}

@@ -1,0 +1,116 @@
+package group
+
+import (
+	"errors"
+	"sync/atomic"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+var (
+	_ raftfsm.Machine = (*shardMachine)(nil)
+	_ raftfsm.Machine = (*controlMachine)(nil)
+	_ state.Store     = machineStore{}
+)
+
+// machineStore lets a machine use the store of the room above it: neither knows
+// the other's types.
+type machineStore struct{ raftfsm.Store }
+
+// NewBatch implements state.Store.
+func (s machineStore) NewBatch() state.Batch { return s.Store.NewBatch() }
+
+// Get implements state.Store.
+func (s machineStore) Get(key []byte) ([]byte, error) {
+	v, err := s.Store.Get(key)
+	if errors.Is(err, raftfsm.ErrNotFound) {
+		return nil, state.ErrNotFound
+	}
+	return v, err
+}
+
+// shardMachine is a shard's machine as its group sees it. Effects leave here,
+// on the apply goroutine, and must not block.
+type shardMachine struct {
+	*state.Shard
+	gs    *Set
+	id    uint32
+	clock *clock
+	swept atomic.Int64 // when DirtyBytes asked for a write-back of an ended inbox, in unix ns
+}
+
+// Load implements raftfsm.Machine. After a snapshot install the effects of what
+// was skipped are made up for: every session of the shard looks at its inbox, or ends if it was taken over.
+func (m *shardMachine) Load(st raftfsm.Store) error {
+	if err := m.Shard.Load(machineStore{st}); err != nil {
+		return err
+	}
+	if ms := m.Shard.Clock(); ms != 0 {
+		m.clock.load(ms)
+	}
+	if m.gs.Phase().Serving() {
+		m.gs.Go(func() { m.gs.gateway.Resume(m.id, m.Shard) })
+	}
+	return nil
+}
+
+// Apply implements raftfsm.Machine.
+func (m *shardMachine) Apply(index, term uint64, entry []byte) (any, error) {
+	results, effects, err := m.Shard.Apply(index, entry)
+	if err != nil {
+		return nil, err
+	}
+	m.clock.observe(term, m.Shard.Clock())
+	if len(entry) < command.PartSize/2 {
+		m.gs.SmallEntries.Add(1)
+	}
+	if !effects.Empty() {
+		if m.gs.Leading(m.id) != nil {
+			m.gs.observer.Applied(m.id, &effects)
+		}
+		m.gs.gateway.Applied(m.id, &effects)
+		if l := m.gs.Leading(m.id); l != nil {
+			l.applied(&effects)
+		}
+	}
+	return results, nil
+}
+
+// controlMachine is the control machine as its group sees it.
+type controlMachine struct {
+	gs    *Set
+	meter *applyMeter
+}
+
+func (m *controlMachine) Applied() uint64            { return m.gs.ControlState.Applied() }
+func (m *controlMachine) WriteBack() error           { return m.gs.ControlState.WriteBack() }
+func (m *controlMachine) DirtyBytes() int            { return m.gs.ControlState.DirtyBytes() }
+func (m *controlMachine) Digest() (uint64, [16]byte) { return m.gs.ControlState.Digest() }
+
+// Load implements raftfsm.Machine.
+func (m *controlMachine) Load(st raftfsm.Store) error {
+	err := m.gs.ControlState.Load(machineStore{st})
+	m.gs.observer.ControlLoaded(m.gs.View())
+	return err
+}
+
+// Apply implements raftfsm.Machine.
+func (m *controlMachine) Apply(index, _ uint64, entry []byte) (any, error) {
+	before := m.gs.ControlState.View()
+	kind, began := m.meter.beginEntry(entry)
+	results, err := m.gs.ControlState.Apply(index, entry)
+	m.meter.End(kind, began)
+	if err != nil {
+		return nil, err
+	}
+	if after := m.gs.ControlState.View(); after != before {
+		m.gs.observer.ControlChanged(before, after)
+		select {
+		case m.gs.changed <- struct{}{}:
+		default: // a wake-up is already pending
+		}
+	}
+	return results, nil
+}

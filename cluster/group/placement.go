@@ -1,0 +1,134 @@
+package group
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/placement"
+	"github.com/flotilla-mqtt/flotilla/raftfsm"
+)
+
+// A shard's leader makes its Raft group what the placement says: it adds before it takes away, one replica at a time.
+// A node drops a replica that the placement has taken from it only after the shard's leader has said that the group
+// is without it.
+
+const (
+	// promoteTimeout bounds the wait for a new replica to catch up; then the leader looks again whether it is wanted.
+	promoteTimeout = time.Minute
+	// removeTimeout bounds the removal of one replica from its group.
+	removeTimeout = 5 * time.Second
+)
+
+// keepReplicas runs on a shard's leader.
+func (l *Lead) keepReplicas(ctx context.Context) {
+	for local.Sleep(ctx, dutyEvery) == nil {
+		if err := l.replicaStep(ctx); err != nil && ctx.Err() == nil {
+			l.gs.Log.Debug("replicas do not follow the placement yet", zap.Uint32("group", l.Shard), zap.Error(err))
+		}
+	}
+}
+
+// replicaStep brings the group one step nearer to its placement.
+func (l *Lead) replicaStep(ctx context.Context) error {
+	want := l.gs.View().Placement[l.Shard]
+	if len(want) == 0 || !l.informed.Load() || !l.group.IsLeader() {
+		return nil
+	}
+	members := l.group.Members()
+	voting := map[string]bool{}
+	for _, m := range members {
+		voting[m.ID] = m.Voter
+	}
+	for _, id := range want {
+		if voting[id] || !placement.Up(l.gs.View(), id) { // who is down cannot catch up, and others may wait behind it
+			continue
+		}
+		ctx, cancel := context.WithTimeout(ctx, promoteTimeout)
+		defer cancel()
+		if err := l.group.AddVoter(ctx, id); err != nil {
+			return fmt.Errorf("add %s: %w", id, err)
+		}
+		l.tick() // it may lead next, and its log may have been silent
+		l.gs.Log.Info("replica is in", zap.String("event", "raft.replica_promoted"), zap.Uint32("group", l.Shard), zap.String("peer", id))
+		return nil
+	}
+	for _, m := range members {
+		if slices.Contains(want, m.ID) {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(ctx, removeTimeout)
+		defer cancel()
+		if m.ID == l.gs.NodeID {
+			return l.handOver(ctx, want)
+		}
+		if healthy := l.healthy(want); healthy < len(want)/2+1 {
+			return fmt.Errorf("take %s away: %d of the %d others are up", m.ID, healthy, len(want))
+		}
+		if err := l.group.RemoveServer(ctx, m.ID); err != nil {
+			return fmt.Errorf("take %s away: %w", m.ID, err)
+		}
+		l.gs.Log.Info("replica is out", zap.String("event", "raft.replica_removed"), zap.Uint32("group", l.Shard), zap.String("peer", m.ID))
+		return nil
+	}
+	return nil
+}
+
+// HandOver gives the leadership to a replica that stays: a leader does not take itself away. One that lags is not asked: there is no hurry.
+func (l *Lead) handOver(ctx context.Context, want []string) error {
+	return handTo(ctx, l.group, func(p *raftfsm.PeerStatus) bool {
+		return slices.Contains(want, p.ID) && placement.Up(l.gs.View(), p.ID) && p.LagEntries <= CaughtUpLag
+	})
+}
+
+func (l *Lead) healthy(nodes []string) int {
+	n := 0
+	for _, id := range nodes {
+		if placement.Up(l.gs.View(), id) {
+			n++
+		}
+	}
+	return n
+}
+
+// dropReplicas closes and deletes the replicas that are not this node's any more.
+func (gs *Set) dropReplicas(ctx context.Context) {
+	for _, r := range gs.Replicas() {
+		want := gs.View().Placement[r.ID]
+		if len(want) == 0 || slices.Contains(want, gs.NodeID) || r.Group.IsLeader() {
+			continue
+		}
+		info, err := gs.Info(ctx, r.ID)
+		if err != nil || slices.ContainsFunc(info.Members, func(m Member) bool { return m.ID == gs.NodeID }) {
+			continue // not yet
+		}
+		if slices.Contains(gs.View().Placement[r.ID], gs.NodeID) {
+			continue // it is wanted again
+		}
+		gs.dropping[r.ID].Store(true)
+		gs.replicas[r.ID].Store(nil)
+		if err := r.Group.Close(); err != nil {
+			gs.Log.Warn("closing a replica failed", zap.Uint32("group", r.ID), zap.Error(err))
+		}
+		if err := gs.host.DropGroup(r.ID); err != nil {
+			if gs.Ctx.Err() == nil {
+				gs.Fail(err)
+			}
+			return
+		}
+		gs.dropping[r.ID].Store(false)
+		gs.Hint(r.ID, info.Leader)
+		gs.Log.Info("replica is dropped", zap.String("event", "raft.replica_removed"), zap.Uint32("group", r.ID), zap.String("peer", gs.NodeID))
+	}
+}
+
+// WatchReplicas looks for replicas to drop, apart from the goroutine that follows the control group: it asks others.
+func (gs *Set) WatchReplicas() {
+	for local.Sleep(gs.Ctx, time.Second) == nil {
+		gs.dropReplicas(gs.Ctx)
+	}
+}

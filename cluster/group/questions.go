@@ -1,0 +1,55 @@
+package group
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+)
+
+// Register registers what a leader answers about its group.
+func (gs *Set) Register(q *wire.Questions) {
+	q.Handle(wire.AskGroup, func(_ context.Context, d *wire.Dec) ([]byte, error) {
+		shard := uint32(d.Uint())
+		if err := d.Err(); err != nil {
+			return nil, err
+		}
+		info, err := gs.localInfo(shard)
+		if err != nil {
+			return nil, err
+		}
+		return json.Marshal(info)
+	})
+	q.Handle(wire.AskTransfer, func(ctx context.Context, d *wire.Dec) ([]byte, error) {
+		shard, to := uint32(d.Uint()), d.String()
+		if err := d.Err(); err != nil {
+			return nil, err
+		}
+		return nil, gs.localTransfer(ctx, shard, to)
+	})
+	q.Handle(wire.AskReadIndex, func(ctx context.Context, d *wire.Dec) ([]byte, error) {
+		group := uint32(d.Uint())
+		if err := d.Err(); err != nil {
+			return nil, err
+		}
+		index, err := gs.LocalReadIndex(ctx, group)
+		return wire.Uint(nil, index), err
+	})
+	q.Handle(wire.AskEffective, func(ctx context.Context, d *wire.Dec) ([]byte, error) {
+		shard, index, gate := uint32(d.Uint()), d.Uint(), d.Uint()
+		l := gs.Leading(shard)
+		if d.Err() != nil || l == nil {
+			return nil, local.ErrNoLeader
+		}
+		return nil, l.effective(ctx, index, gate)
+	})
+	q.Handle(wire.AskWill, func(ctx context.Context, d *wire.Dec) ([]byte, error) {
+		shard, seq := uint32(d.Uint()), d.Uint()
+		l := gs.Leading(shard)
+		if d.Err() != nil || l == nil {
+			return nil, local.ErrNoLeader
+		}
+		return nil, l.Origins.WaitOne(ctx, seq)
+	})
+}

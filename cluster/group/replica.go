@@ -1,0 +1,193 @@
+package group
+
+import (
+	"errors"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/lane"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/raftfsm"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+// Replica is this node's replica of one shard.
+type Replica struct {
+	ID    uint32
+	Group *raftfsm.Group
+	State *state.Shard
+	clock *clock
+	// installing: it is new, and has no vote yet because it lacks what the others have.
+	installing atomic.Bool
+}
+
+// ReopenShards opens the replicas that an earlier start of this node had, in
+// the time that the control group needs to elect a leader.
+func (gs *Set) ReopenShards() error {
+	if gs.ident.Shards == 0 {
+		return nil
+	}
+	v := &state.ControlView{Shards: gs.ident.Shards, Settings: gs.ident.Settings}
+	var ids []uint32
+	for _, id := range gs.host.Groups() {
+		if id != 0 && id <= gs.ident.Shards {
+			ids = append(ids, id)
+		}
+	}
+	return gs.openAll(ids, v)
+}
+
+// openAll opens replicas side by side: each reads its log and loads its machine, which keeps a core busy.
+func (gs *Set) openAll(ids []uint32, v *state.ControlView) error {
+	errs := make([]error, len(ids))
+	slots := make(chan struct{}, runtime.GOMAXPROCS(0))
+	var wg sync.WaitGroup
+	for i, id := range ids {
+		wg.Add(1)
+		slots <- struct{}{}
+		go func() {
+			defer wg.Done()
+			errs[i] = gs.openShard(id, v)
+			<-slots
+		}()
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+// rememberShards writes down what ReopenShards needs.
+func (gs *Set) rememberShards(v *state.ControlView) error {
+	if gs.ident.Shards == v.Shards {
+		return nil
+	}
+	gs.ident.Shards, gs.ident.Settings = v.Shards, v.Settings
+	return gs.ident.Save(gs.Cfg.DataDir)
+}
+
+// OpenShards opens the replicas that the control group has placed here.
+func (gs *Set) OpenShards(v *state.ControlView) {
+	if err := gs.rememberShards(v); err != nil {
+		gs.Fail(err)
+		return
+	}
+	var ids []uint32
+	for id := uint32(1); id <= v.Shards; id++ {
+		if slices.Contains(v.Placement[id], gs.NodeID) && gs.Replica(id) == nil && !gs.dropping[id].Load() { // in this order; the next look opens it
+			ids = append(ids, id)
+		}
+	}
+	if err := gs.openAll(ids, v); err != nil && gs.Ctx.Err() == nil {
+		gs.Fail(err)
+	}
+}
+
+func (gs *Set) openShard(id uint32, v *state.ControlView) error {
+	var members []raftfsm.Member // a later replica waits until the leader adds it
+	for _, node := range v.Placement[id] {
+		if v.Founding[id] {
+			members = append(members, raftfsm.Member{ID: node, Voter: true})
+		}
+	}
+	mach := state.NewShard(id, state.Options{Settings: setting.Formed(v), Meter: newApplyMeter(gs.applyDuration)})
+	r := &Replica{ID: id, State: mach, clock: &clock{wall: gs.Now}}
+	opened := make(chan struct{})
+	g, err := gs.host.OpenGroup(raftfsm.GroupConfig{
+		ID: id, Machine: &shardMachine{Shard: mach, gs: gs, id: id, clock: r.clock}, Layer: gs.port.GroupLayer(id), Bootstrap: members,
+		Heartbeat: gs.Cfg.Raft.Heartbeat, Alone: gs.alone(), SnapshotBytes: gs.Cfg.Raft.SnapshotAfter,
+		OnLeader: func(leading bool, term uint64) {
+			<-opened
+			gs.onShardLeader(r, leading, term)
+		},
+	})
+	r.Group = g
+	close(opened)
+	if err != nil {
+		return err
+	}
+	r.installing.Store(!r.votes(gs.NodeID))
+	gs.replicas[id].Store(r)
+	if r.installing.Load() {
+		gs.Go(func() { gs.awaitVote(r) })
+	}
+	return nil
+}
+
+// votes says that a replica is a voter as far as it knows: it becomes one when it has caught up.
+func (r *Replica) votes(node string) bool {
+	return slices.Contains(r.Group.Members(), raftfsm.Member{ID: node, Voter: true})
+}
+
+// installedEvery is how often a new replica is asked whether it has its vote.
+const installedEvery = 100 * time.Millisecond
+
+// awaitVote lets a new replica serve once it has caught up.
+func (gs *Set) awaitVote(r *Replica) {
+	for !r.votes(gs.NodeID) {
+		if local.Sleep(gs.Ctx, installedEvery) != nil || gs.Replica(r.ID) != r {
+			return
+		}
+	}
+	r.installing.Store(false)
+	gs.gateway.Resume(r.ID, r.State) // nobody tells them of what it applied before
+}
+
+// ServingReplica is this node's replica of a shard for those that serve clients: nil also while it is being installed, which may take minutes. Until
+// then the shard's leader is asked, as before.
+func (gs *Set) ServingReplica(shard uint32) *Replica {
+	if r := gs.Replica(shard); r != nil && !r.installing.Load() {
+		return r
+	}
+	return nil
+}
+
+// ServesAll says that this node need not ask others for any shard.
+func (gs *Set) ServesAll() bool {
+	return !slices.ContainsFunc(gs.Lanes(), func(l *lane.Lane) bool { return gs.ServingReplica(l.Shard) == nil })
+}
+
+// alone says that this node formed its cluster by itself: as long as nobody has joined, it need not wait for anybody's
+// vote.
+func (gs *Set) alone() bool { return len(gs.ident.Agreed.Members) == 1 }
+
+// Replica is nil if this node does not hold one of the shard.
+func (gs *Set) Replica(shard uint32) *Replica {
+	if shard > local.MaxShards {
+		return nil
+	}
+	return gs.replicas[shard].Load()
+}
+
+func (gs *Set) Replicas() []*Replica {
+	var out []*Replica
+	for i := range gs.replicas {
+		if r := gs.replicas[i].Load(); r != nil {
+			out = append(out, r)
+		}
+	}
+	return out
+}
+
+// Retained reads the replica as it is.
+func (r *Replica) Retained(q state.RetainedQuery) (state.RetainedPage, error) {
+	page, err := r.State.Retained(q)
+	page.Now = max(page.Now, r.Now()) // an idle group's last entry may be old
+	return page, err
+}
+
+// Group is this node's replica of any group, nil if it has none.
+func (gs *Set) Group(id uint32) *raftfsm.Group {
+	if id == 0 {
+		return gs.control.Load()
+	}
+	if r := gs.Replica(id); r != nil {
+		return r.Group
+	}
+	return nil
+}
+
+// Now returns the time of the replica's group, in unix ms.
+func (r *Replica) Now() int64 { return r.clock.now() }

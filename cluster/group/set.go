@@ -1,0 +1,97 @@
+package group
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/form"
+	"github.com/flotilla-mqtt/flotilla/cluster/lane"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/origin"
+	"github.com/flotilla-mqtt/flotilla/cluster/route"
+	"github.com/flotilla-mqtt/flotilla/raftfsm"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/transport"
+)
+
+// Observer hears what the replicas of this node apply. Its methods run on the apply goroutine and must not
+// block.
+type Observer interface {
+	// ControlLoaded is called when the control group's state was read from the disk or from a snapshot.
+	ControlLoaded(v *state.ControlView)
+	// ControlChanged is called after each entry that has changed the view.
+	ControlChanged(before, after *state.ControlView)
+	// Applied is called for the shards that this node leads, so one node tells of each effect.
+	Applied(shard uint32, e *state.Effects)
+}
+
+// Gateway is the part of the node that serves clients, as the shards need it.
+type Gateway interface {
+	origin.Node
+	route.Sender
+	// Applied takes the effects of an entry from any replica of this node. It must not block.
+	Applied(shard uint32, e *state.Effects)
+	// Resume makes up for the effects that a replica has skipped.
+	Resume(shard uint32, s *state.Shard)
+	// CountDropped counts messages that did not reach a session.
+	CountDropped(reason string, messages int)
+}
+
+// Set has the replicas of this node, and the ways to the leaders of all groups.
+type Set struct {
+	*local.Node
+	// ControlState is this node's replica of the control group. Most readers want View.
+	ControlState *state.Control
+	// LaneMetrics count for all lanes of the node, also for those that lead to other gateways.
+	LaneMetrics *lane.Metrics
+	// SmallEntries counts the applied entries that are no part of a large payload. It shows that other
+	// clients are busy.
+	SmallEntries atomic.Uint64
+
+	peers         *ask.Peers
+	host          *raftfsm.Host
+	ident         *form.Identity
+	observer      Observer
+	port          *transport.ClusterPort
+	gateway       Gateway
+	applyDuration *prometheus.HistogramVec
+
+	control atomic.Pointer[raftfsm.Group]
+	changed chan struct{} // capacity 1: the view has changed
+
+	// replicas and leads are indexed by shard. Every message reads them, and they change rarely.
+	replicas [local.MaxShards + 1]atomic.Pointer[Replica]
+	leads    [local.MaxShards + 1]atomic.Pointer[Lead]
+	// dropping marks a replica that is being deleted. It has left replicas, and no new one may be opened yet.
+	dropping [local.MaxShards + 1]atomic.Bool
+
+	// lanes and slots are set once, before clients are served.
+	lanes  atomic.Pointer[[]*lane.Lane] // by shard; index 0 is unused
+	slots  atomic.Pointer[[]uint32]     // the shard of each slot
+	fenced atomic.Uint64
+	asked  atomic.Uint32 // counts guesses at unknown leaders
+
+	mu    sync.Mutex
+	hints map[uint32]string // guarded by mu: the leaders of shards, as other nodes have named them
+}
+
+// New returns a Set without replicas. Attach must be called before the first one is opened.
+func New(node *local.Node, peers *ask.Peers, host *raftfsm.Host, ident *form.Identity, o Observer) *Set {
+	gs := &Set{
+		Node: node, peers: peers, host: host, ident: ident, observer: o,
+		ControlState: state.NewControl(), changed: make(chan struct{}, 1), hints: map[uint32]string{},
+		LaneMetrics: lane.NewMetrics(node.Cfg.Registerer), applyDuration: newApplyDuration(),
+	}
+	if reg := node.Cfg.Registerer; reg != nil {
+		reg.MustRegister(gs.applyDuration)
+	}
+	return gs
+}
+
+// Attach gives the Set the two parts of the node that need the Set themselves.
+func (gs *Set) Attach(port *transport.ClusterPort, gateway Gateway) {
+	gs.port, gs.gateway = port, gateway
+}

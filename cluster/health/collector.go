@@ -1,0 +1,154 @@
+package health
+
+import (
+	"maps"
+	"runtime"
+	"runtime/debug"
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/lane"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+// collector reports replicated state at each scrape. Only a shard's leader
+// counts it, so that sums over nodes are right.
+type collector struct {
+	mo    *Monitor
+	descs map[string]*prometheus.Desc
+}
+
+func newCollector(mo *Monitor) *collector {
+	c := &collector{mo: mo, descs: map[string]*prometheus.Desc{}}
+	for name, d := range map[string]struct {
+		help   string
+		labels []string
+	}{
+		"sessions":                  {"Sessions in shards that this node leads.", []string{"state"}},
+		"subscriptions":             {"Subscriptions in shards that this node leads.", nil},
+		"retained_messages":         {"Retained messages in shards that this node leads.", nil},
+		"retained_bytes":            {"Bytes of retained messages in shards that this node leads.", nil},
+		"inbox_messages":            {"Messages that wait in inboxes of shards that this node leads.", nil},
+		"inbox_bytes":               {"Bytes that wait in inboxes of shards that this node leads.", nil},
+		"lane_queued_bytes":         {"Bytes that wait in the lane to a shard.", []string{"shard"}},
+		"route_feed_behind":         {"Gateways that have not applied the latest routes of a shard led here.", []string{"shard"}},
+		"originated_messages":       {"Wills and released QoS 2 messages that wait for their targets.", nil},
+		"state_hot_bytes":           {"Inbox bytes that this node's replicas keep in memory.", nil},
+		"state_dirty_bytes":         {"State that this node's replicas have not written back.", nil},
+		"inbox_full_sessions":       {"Sessions whose inbox is full, in shards that this node leads.", nil},
+		"route_feed_lag_seconds":    {"How long gateways have been without the latest routes of a shard led here.", []string{"shard"}},
+		"shares":                    {"Shared subscriptions in shards that this node leads.", nil},
+		"ready":                     {"1 while /readyz says that this node may be sent clients.", nil},
+		"node_state":                {"1 for the state of this node.", []string{"state"}},
+		"disk_free_bytes":           {"Space that is left for this node's data.", nil},
+		"build_info":                {"1; the labels say what runs.", []string{"version", "commit", "go"}},
+		"awaiting_release_messages": {"Inbound QoS 2 messages that wait for PUBREL, in shards that this node leads.", nil},
+	} {
+		c.descs[name] = prometheus.NewDesc("flotilla_"+name, d.help, d.labels, nil)
+	}
+	return c
+}
+
+// Describe implements prometheus.Collector.
+func (c *collector) Describe(ch chan<- *prometheus.Desc) {
+	for _, name := range slices.Sorted(maps.Keys(c.descs)) {
+		ch <- c.descs[name]
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (c *collector) Collect(ch chan<- prometheus.Metric) {
+	gauge := func(name string, v float64, labels ...string) {
+		ch <- prometheus.MustNewConstMetric(c.descs[name], prometheus.GaugeValue, v, labels...)
+	}
+	var led, local state.Stats
+	for _, r := range c.mo.groups.Replicas() {
+		st := r.State.Stats()
+		local.HotBytes += st.HotBytes
+		local.DirtyBytes += st.DirtyBytes
+		l := c.mo.groups.Leading(r.ID)
+		if l == nil {
+			continue
+		}
+		addStats(&led, &st)
+		gauge("route_feed_behind", float64(l.GatewaysBehind()), lane.ShardLabel(r.ID))
+		gauge("route_feed_lag_seconds", l.FeedLag().Seconds(), lane.ShardLabel(r.ID))
+	}
+	for _, l := range c.mo.groups.Lanes() {
+		gauge("lane_queued_bytes", float64(l.Queued()), lane.ShardLabel(l.Shard))
+	}
+	gauge("sessions", float64(led.Connected), "connected")
+	gauge("sessions", float64(led.Sessions-led.Connected), "offline")
+	gauge("subscriptions", float64(led.Subscriptions))
+	gauge("retained_messages", float64(led.RetainedMessages))
+	gauge("retained_bytes", float64(led.RetainedBytes))
+	gauge("shares", float64(led.Shares))
+	gauge("inbox_messages", float64(led.InboxMessages))
+	gauge("inbox_bytes", float64(led.InboxBytes))
+	gauge("originated_messages", float64(led.Originated))
+	gauge("inbox_full_sessions", float64(led.FullSessions))
+	gauge("awaiting_release_messages", float64(led.Inbound))
+	gauge("state_hot_bytes", float64(local.HotBytes))
+	gauge("state_dirty_bytes", float64(local.DirtyBytes))
+	ready := 0.0
+	if c.mo.ready() {
+		ready = 1
+	}
+	gauge("ready", ready)
+	c.mo.groups.CountDrops()
+	c.node(gauge)
+}
+
+func addStats(sum, st *state.Stats) {
+	sum.Sessions += st.Sessions
+	sum.Connected += st.Connected
+	sum.Subscriptions += st.Subscriptions
+	sum.Shares += st.Shares
+	sum.RetainedMessages += st.RetainedMessages
+	sum.RetainedBytes += st.RetainedBytes
+	sum.InboxMessages += st.InboxMessages
+	sum.InboxBytes += st.InboxBytes
+	sum.FullSessions += st.FullSessions
+	sum.Originated += st.Originated
+	sum.Inbound += st.Inbound
+}
+
+// nodeStates are all values of the label of node_state.
+func nodeStates() []string {
+	return []string{"joining", "ready", "draining", "drained", "down", "removing"}
+}
+
+// node reports what concerns this process rather than its shards.
+func (c *collector) node(gauge func(name string, v float64, labels ...string)) {
+	mo := c.mo
+	state := "joining"
+	if rec := mo.groups.View().Nodes[mo.NodeID]; rec != nil && mo.Phase().Serving() {
+		state = rec.Status()
+	}
+	for _, s := range nodeStates() {
+		v := 0.0
+		if s == state {
+			v = 1
+		}
+		gauge("node_state", v, s)
+	}
+	if free := mo.limits.LastDiskFree(); free > 0 {
+		gauge("disk_free_bytes", float64(free))
+	}
+	gauge("build_info", 1, mo.Cfg.Version, buildCommit(), runtime.Version())
+}
+
+// buildCommit is the revision that the program was built from, "" if unknown.
+func buildCommit() string {
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return ""
+	}
+	for _, s := range info.Settings {
+		if s.Key == "vcs.revision" {
+			return s.Value
+		}
+	}
+	return ""
+}

@@ -1,0 +1,48 @@
+package health
+
+import (
+	"fmt"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+)
+
+// describe adds to a node's status what only the node itself knows.
+func (mo *Monitor) describe(s *LocalStatus) {
+	began := mo.sys.Began.UTC()
+	s.StartedAt = &began
+	if free := mo.limits.LastDiskFree(); free > 0 {
+		s.DiskFreeBytes = &free
+	}
+	var lag, sessions int64
+	if g := mo.groups.Group(0); g != nil {
+		lag += lagOf(g.Status().Commit, g.Status().Applied)
+	}
+	for _, r := range mo.groups.Replicas() {
+		st := r.Group.Status()
+		lag += lagOf(st.Commit, st.Applied)
+	}
+	for _, l := range mo.groups.LedShards() { // its leader's word counts, so that sums over nodes are right
+		st := l.State.Stats()
+		sessions += int64(st.Durable)
+	}
+	s.LagEntries, s.Sessions = &lag, &sessions
+	counters := mo.sys.Counters()
+	s.MessagesReceived, s.MessagesSent = &counters.PublishIn, &counters.PublishOut
+	s.Alarms = mo.limits.Alarms()
+	s.Reasons = append(s.Reasons, mo.member.TwinReasons()...)
+	for _, a := range s.Alarms {
+		s.Reasons = append(s.Reasons, fmt.Sprintf("node %s: alarm %s: %s", mo.NodeID, a.Name, a.Detail))
+	}
+}
+
+func lagOf(commit, applied uint64) int64 { return int64(commit - min(applied, commit)) }
+
+// alarmChecks show alarms beside the checks of readiness. They are no failures:
+// sending subscribers away would keep their inboxes from emptying.
+func (mo *Monitor) alarmChecks() []view.Check {
+	var out []view.Check
+	for _, a := range mo.limits.Alarms() {
+		out = append(out, view.Check{Name: "alarm_" + a.Name, OK: true, Detail: a.Detail})
+	}
+	return out
+}

@@ -1,0 +1,71 @@
+package health
+
+import (
+	"context"
+	"encoding/json"
+	"sync/atomic"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/control"
+	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/lease"
+	"github.com/flotilla-mqtt/flotilla/cluster/limit"
+	"github.com/flotilla-mqtt/flotilla/cluster/listener"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/member"
+	"github.com/flotilla-mqtt/flotilla/cluster/route"
+	"github.com/flotilla-mqtt/flotilla/cluster/sys"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+// Parts are the rooms that a Monitor works with.
+type Parts struct {
+	Peers   *ask.Peers
+	Groups  *group.Set
+	Control *control.Control
+	Lease   *lease.Lease
+	Routes  *route.Table
+	Limits  *limit.Guard
+	Server  *session.Server
+	Ports   *listener.Ports
+	Sys     *sys.Topics
+	Member  *member.Self
+}
+
+// Monitor says how this node and its cluster are.
+type Monitor struct {
+	*local.Node
+	peers   *ask.Peers
+	groups  *group.Set
+	control *control.Control
+	lease   *lease.Lease
+	routes  *route.Table
+	limits  *limit.Guard
+	server  *session.Server
+	ports   *listener.Ports
+	sys     *sys.Topics
+	member  *member.Self
+
+	caughtUp atomic.Bool // see behind
+}
+
+// New returns a Monitor, and registers the gauges of the node's state.
+func New(p Parts) *Monitor {
+	mo := &Monitor{
+		Node: p.Groups.Node, peers: p.Peers, groups: p.Groups, control: p.Control,
+		lease: p.Lease, routes: p.Routes, limits: p.Limits, server: p.Server,
+		ports: p.Ports, sys: p.Sys, member: p.Member,
+	}
+	if reg := mo.Cfg.Registerer; reg != nil {
+		reg.MustRegister(newCollector(mo))
+	}
+	return mo
+}
+
+// Register names the question that a Monitor answers.
+func (mo *Monitor) Register(q *wire.Questions) {
+	q.Handle(wire.AskStatus, func(context.Context, *wire.Dec) ([]byte, error) {
+		return json.Marshal(mo.LocalStatus())
+	})
+}

@@ -1,0 +1,71 @@
+package health
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/limit"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
+
+// clockSkew is from where a clock is wrong. A right one is off by the way of the question at most.
+const clockSkew = 5 * time.Second
+
+// NodeChecks say what an operator should mend though the node may serve clients. None of them waits for
+// another node.
+func (mo *Monitor) NodeChecks() []view.Check {
+	return []view.Check{mo.diskCheck(), clockCheck(mo.sys.Clocks()), mo.peersCheck(), mo.majorityCheck()}
+}
+
+func (mo *Monitor) diskCheck() view.Check {
+	if err := mo.Failure(); err != nil {
+		return check("disk", false, err.Error())
+	}
+	for _, a := range mo.limits.Alarms() {
+		if a.Name == limit.AlarmDisk {
+			return check("disk", false, a.Detail)
+		}
+	}
+	return check("disk", true, "")
+}
+
+// clockCheck fails where the clocks of most other nodes say something else. By how much each is behind this
+// one was seen when it was asked for its figures.
+func clockCheck(behind map[string]time.Duration) view.Check {
+	var off []string
+	for _, id := range slices.Sorted(maps.Keys(behind)) {
+		if d := behind[id]; d.Abs() > clockSkew {
+			off = append(off, fmt.Sprintf("%s from %s", d.Round(time.Second), id))
+		}
+	}
+	return check("clock", 2*len(off) <= len(behind), "the clock of this node differs from those of most others: "+strings.Join(off, ", "))
+}
+
+func (mo *Monitor) peersCheck() view.Check {
+	v := mo.groups.View()
+	var gone []string
+	for _, id := range slices.Sorted(maps.Keys(v.Nodes)) {
+		if rec := v.Nodes[id]; id != mo.NodeID && rec.State != command.NodeRemoved && !(rec.Up && mo.peers.Links.Up(id)) {
+			gone = append(gone, id)
+		}
+	}
+	return check("peers", len(gone) == 0, "no connection to "+strings.Join(gone, ", "))
+}
+
+// majorityCheck looks at the control group, by the lease, and at the shards that have a replica here.
+func (mo *Monitor) majorityCheck() view.Check {
+	var lost []string
+	if !mo.lease.Held() {
+		lost = append(lost, "0")
+	}
+	for _, r := range mo.groups.Replicas() {
+		if r.Group.Status().Leader == "" {
+			lost = append(lost, fmt.Sprint(r.ID))
+		}
+	}
+	return check("majority", len(lost) == 0, "no majority can be reached of the groups "+strings.Join(lost, ", "))
+}

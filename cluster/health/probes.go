@@ -1,0 +1,81 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+)
+
+// ready is what /readyz says.
+func (mo *Monitor) ready() bool {
+	return !slices.ContainsFunc(mo.ReadyChecks(), func(c view.Check) bool { return !c.OK })
+}
+
+// behind returns how many replicas of this node have not applied what was committed when its process came up.
+// Once it was 0 it stays so: a replica that is placed here later makes nobody wait.
+func (mo *Monitor) behind() int {
+	if mo.caughtUp.Load() {
+		return 0
+	}
+	behind := 0
+	for _, r := range mo.groups.Replicas() {
+		if !mo.routes.Covers(r.ID, r.State.Applied()) {
+			behind++
+		}
+	}
+	if behind == 0 && mo.routes.Whole.Load() {
+		mo.caughtUp.Store(true)
+	}
+	return behind
+}
+
+// LiveChecks say whether the process makes progress. They never ask for a majority.
+func (mo *Monitor) LiveChecks() []view.Check {
+	c := view.Check{Name: "storage", OK: true}
+	if err := mo.Failure(); err != nil {
+		c.OK, c.Detail = false, err.Error()
+	}
+	return []view.Check{c}
+}
+
+// StartupChecks say whether the state is restored and the node is a member.
+func (mo *Monitor) StartupChecks() []view.Check {
+	formed := mo.member.Formed()
+	member := mo.groups.View().Nodes[mo.NodeID] != nil
+	return []view.Check{
+		check("formed", formed, "waiting for the other nodes to form the cluster"),
+		check("member", member, "the control group does not know this node yet"),
+		check("registered", mo.Incarnation.Load() != 0, "no control leader has registered this process yet"),
+	}
+}
+
+// ReadyChecks say whether the node may be sent clients.
+func (mo *Monitor) ReadyChecks() []view.Check {
+	checks := mo.StartupChecks()
+	missing, behind := mo.routes.Missing(), mo.behind()
+	draining := "an operator has drained this node (flotilla node undrain)"
+	if mo.Phase().Stopping() {
+		draining = "the node is stopping"
+	}
+	checks = append(checks, mo.alarmChecks()...)
+	return append(checks,
+		check("restore", mo.groups.View().Restore == nil, "a backup is being restored"),
+		mo.leaseCheck(),
+		check("routes", missing == 0, fmt.Sprintf("%d shards have not sent their routes yet", missing)),
+		check("replicas", behind == 0, fmt.Sprintf("%d replicas have not applied what was committed when the node came up", behind)),
+		mo.ports.Check(),
+		check("not_draining", !mo.Phase().Stopping() && !mo.Phase().Away(), draining),
+	)
+}
+
+func (mo *Monitor) leaseCheck() view.Check {
+	return check("lease", mo.lease.Held(), "the lease is not held: no majority of the control group can be reached")
+}
+
+func check(name string, ok bool, lack string) view.Check {
+	if ok {
+		return view.Check{Name: name, OK: true}
+	}
+	return view.Check{Name: name, Detail: lack}
+}

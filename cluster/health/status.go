@@ -1,0 +1,223 @@
+package health
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/placement"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+// statusTimeout bounds how long Status waits for other nodes.
+const statusTimeout = time.Second
+
+// LocalStatus is what one node says of itself to the others.
+type LocalStatus struct {
+	Clients int                   `json:"clients"`
+	Ready   bool                  `json:"ready"`
+	Groups  map[uint32]view.Group `json:"groups"`
+	Reasons []string              `json:"reasons"`
+
+	Sessions      *int64       `json:"sessions,omitempty"`
+	LagEntries    *int64       `json:"lag_entries,omitempty"`
+	DiskFreeBytes *int64       `json:"disk_free_bytes,omitempty"`
+	StartedAt     *time.Time   `json:"started_at,omitempty"`
+	Alarms        []view.Alarm `json:"alarms,omitempty"`
+
+	MessagesReceived *uint64 `json:"messages_received,omitempty"`
+	MessagesSent     *uint64 `json:"messages_sent,omitempty"`
+}
+
+func (mo *Monitor) LocalStatus() LocalStatus {
+	s := LocalStatus{Clients: mo.server.Stats().Connections, Ready: mo.ready(), Groups: map[uint32]view.Group{}}
+	if g := mo.groups.Group(0); g != nil {
+		s.Groups[0] = groupStatus(g, "control", mo.groups.ControlState.Digest)
+	}
+	for _, r := range mo.groups.Replicas() {
+		s.Groups[r.ID] = groupStatus(r.Group, "shard", r.State.Digest)
+	}
+	mo.describe(&s)
+	return s
+}
+
+func groupStatus(g *raftfsm.Group, kind string, digest func() (uint64, [16]byte)) view.Group {
+	st := g.Status()
+	out := view.Group{
+		ID: g.ID(), Kind: kind, Term: st.Term, AppliedIndex: st.Applied, CommitIndex: st.Commit, Local: true,
+		LogBytes: st.LogBytes, Snapshot: st.SnapshotIndex, Replicas: []string{},
+	}
+	if st.Leader != "" {
+		out.Leader = &st.Leader
+	}
+	for _, m := range st.Members {
+		if m.Voter {
+			out.Replicas = append(out.Replicas, m.ID)
+		}
+	}
+	index, d := digest()
+	out.DigestIndex, out.Digest = index, hex.EncodeToString(d[:])
+	return out
+}
+
+// Status describes the cluster as this node sees it. It asks whom it can reach
+// and answers without a majority, too.
+func (mo *Monitor) Status(ctx context.Context) view.Status {
+	v := mo.groups.View()
+	answers := mo.askStatus(ctx, v)
+	s := view.Status{ClusterID: mo.member.ClusterID(), Reasons: []string{}, FeatureLevel: int(v.FeatureLevel), Nodes: []view.Node{}, Groups: []view.Group{}}
+	for _, id := range slices.Sorted(maps.Keys(v.Nodes)) {
+		if v.Nodes[id].State != command.NodeRemoved {
+			s.Nodes = append(s.Nodes, mo.nodeStatus(v.Nodes[id], answers, &s))
+		}
+	}
+	for id := uint32(0); id <= v.Shards && v.Formed(); id++ {
+		s.Groups = append(s.Groups, mo.mergeGroup(id, v, answers, &s))
+	}
+	switch {
+	case v.Formed() && len(v.Placement) == 0:
+		s.Reasons = append(s.Reasons, "no node stores anything yet: add one that has the role store")
+	case v.Formed():
+	case s.ClusterID != "":
+		s.Reasons = append(s.Reasons, "this node has heard nothing of its cluster since it started: it waits for a majority")
+	default:
+		s.Reasons = append(s.Reasons, "the cluster is not formed yet: this node waits for the others")
+	}
+	if r := v.Restore; r != nil {
+		s.Reasons = append(s.Reasons, restoreReason(v, r))
+	}
+	s.Healthy = len(s.Reasons) == 0
+	return s
+}
+
+func (mo *Monitor) nodeStatus(rec *state.NodeInfo, answers map[string]*LocalStatus, s *view.Status) view.Node {
+	out := view.Node{
+		ID: rec.ID, State: rec.Status(), Roles: rec.Roles, Zone: rec.Zone, ClusterAddr: rec.ClusterAddr, MQTTAddr: rec.MQTTAddr,
+		AdminAddr: rec.AdminAddr, Version: rec.Version, Incarnation: rec.Incarnation, LastContactMS: -1,
+	}
+	if out.Roles == nil {
+		out.Roles = []string{}
+	}
+	if a := answers[rec.ID]; a != nil {
+		out.Clients, out.LastContactMS = a.Clients, 0
+		out.Sessions, out.LagEntries, out.DiskFreeBytes, out.StartedAt = a.Sessions, a.LagEntries, a.DiskFreeBytes, a.StartedAt
+		s.Reasons = append(s.Reasons, a.Reasons...)
+		out.MessagesReceived, out.MessagesSent = a.MessagesReceived, a.MessagesSent
+		switch {
+		case rec.State == command.NodeDrained: // as an operator wants it
+		case rec.State != command.NodeReady:
+			s.Reasons = append(s.Reasons, fmt.Sprintf("node %s is %s", rec.ID, rec.Status()))
+		case !a.Ready:
+			s.Reasons = append(s.Reasons, fmt.Sprintf("node %s is not ready", rec.ID))
+		}
+	} else {
+		s.Reasons = append(s.Reasons, fmt.Sprintf("node %s does not answer", rec.ID))
+	}
+	if seen, ok := mo.control.LastRenewal(rec.ID); ok {
+		out.LastContactMS = time.Since(seen).Milliseconds()
+	}
+	return out
+}
+
+// mergeGroup takes the leader's word on a group, or else the word of whoever
+// is furthest ahead.
+func (mo *Monitor) mergeGroup(id uint32, v *state.ControlView, answers map[string]*LocalStatus, s *view.Status) view.Group {
+	kind := "shard"
+	if id == 0 {
+		kind = "control"
+	}
+	best := view.Group{ID: id, Kind: kind, Replicas: slices.Clone(v.Placement[id])}
+	var led bool
+	for _, node := range slices.Sorted(maps.Keys(answers)) {
+		g, ok := answers[node].Groups[id]
+		if !ok {
+			continue
+		}
+		leads := g.Leader != nil && *g.Leader == node
+		if leads || (!led && g.Term >= best.Term) {
+			best, led = g, leads
+		}
+	}
+	best.Local = false
+	if own, ok := answers[mo.NodeID].Groups[id]; ok {
+		best.Local, best.AppliedIndex, best.Digest, best.DigestIndex = true, own.AppliedIndex, own.Digest, own.DigestIndex
+	} else {
+		best.Digest, best.DigestIndex = "", 0
+	}
+	if !led {
+		s.Reasons = append(s.Reasons, fmt.Sprintf("group %d has no leader that answers", id))
+	}
+	if want := min(int(v.Replicas), stores(v)); id > 0 && led && len(best.Replicas) < want {
+		s.Reasons = append(s.Reasons, fmt.Sprintf("group %d has %d of %d replicas", id, len(best.Replicas), want))
+	}
+	if best.Replicas == nil {
+		best.Replicas = []string{}
+	}
+	return best
+}
+
+// Alarms are what operators should mend, on all nodes that answer, in the order of their ids.
+func (mo *Monitor) Alarms(ctx context.Context) (out []view.Alarm) {
+	answers := mo.askStatus(ctx, mo.groups.View())
+	for _, id := range slices.Sorted(maps.Keys(answers)) {
+		out = append(out, answers[id].Alarms...)
+	}
+	return out
+}
+
+// stores is how many members can hold replicas.
+func stores(v *state.ControlView) int {
+	n := 0
+	for _, rec := range v.Nodes {
+		if rec.State == command.NodeReady && placement.HasRole(rec.Roles, local.RoleStore) {
+			n++
+		}
+	}
+	return n
+}
+
+func (mo *Monitor) askStatus(ctx context.Context, v *state.ControlView) map[string]*LocalStatus {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	own := mo.LocalStatus()
+	answers := map[string]*LocalStatus{mo.NodeID: &own}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for id, rec := range v.Nodes {
+		if id == mo.NodeID || rec.State == command.NodeRemoved {
+			continue
+		}
+		wg.Add(1)
+		go func() {
+			defer wg.Done()
+			resp, err := mo.peers.Remote(ctx, id, wire.AskStatus, nil)
+			st := new(LocalStatus)
+			if err != nil || json.Unmarshal(resp, st) != nil {
+				return
+			}
+			mu.Lock()
+			answers[id] = st
+			mu.Unlock()
+		}()
+	}
+	wg.Wait()
+	return answers
+}
+
+// restoreReason says in status what a restore is waiting for.
+func restoreReason(v *state.ControlView, r *command.Restoring) string {
+	if op, ok := v.Operation(r.ID); r.Phase == command.RestoreStaging && (!ok || op.State != command.OperationRunning || !placement.Up(v, r.Node)) {
+		return fmt.Sprintf("the restore %s has stopped: no client is served until it is repeated (flotilla cluster restore FILE) or given up (flotilla operation cancel %s)", r.ID, r.ID)
+	}
+	return fmt.Sprintf("a backup is being restored (%s): no client is served until it is done", r.ID)
+}

@@ -1,0 +1,75 @@
+package limit
+
+import (
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+)
+
+// Names of alarms. They are labels of alarm_active.
+const (
+	alarmMemory = "memory_high"
+	AlarmDisk   = "disk_low"
+	// alarmFilling: inboxes are at half of their limit or above. alarmRefusing: full ones refuse publishes
+	// that come in here.
+	alarmFilling  = "inbox_filling"
+	alarmRefusing = "inbox_refuses"
+	// alarmShort: the disk has so little room that inboxes are kept short.
+	alarmShort = "disk_short"
+)
+
+// alarm is a condition that operators are told of. set is called by one
+// goroutine.
+type alarm struct {
+	name   string
+	active atomic.Bool
+	level  atomic.Int64 // what was measured last
+	detail atomic.Pointer[string]
+	since  atomic.Int64 // unix ms
+	looked time.Time
+	told   time.Time
+	meter  memoryMeter
+}
+
+// set raises or clears the alarm; between the two it stays as it is. It tells
+// whether that changed anything.
+func (a *alarm) set(raise, clear bool, now time.Time) bool {
+	on := a.active.Load()
+	switch {
+	case !on && raise:
+		a.since.Store(now.UnixMilli())
+		a.active.Store(true)
+	case on && clear:
+		a.active.Store(false)
+	default:
+		return false
+	}
+	return true
+}
+
+// Alarms are those of this node.
+func (l *Guard) Alarms() []view.Alarm {
+	var out []view.Alarm
+	for _, a := range []*alarm{&l.memory, &l.disk, &l.filling, &l.refusing, &l.squeeze.short} {
+		if detail := a.detail.Load(); a.active.Load() && detail != nil {
+			out = append(out, view.Alarm{Name: a.name, Node: l.NodeID, Detail: *detail, Since: time.UnixMilli(a.since.Load()).UTC()})
+		}
+	}
+	return out
+}
+
+// report logs a change of an alarm and shows it in the metrics.
+func (l *Guard) report(a *alarm, detail string) {
+	on := a.active.Load()
+	l.met.alarm(a.name, on)
+	if !on {
+		a.detail.Store(nil)
+		l.Log.Info("alarm is over: "+a.name, zap.String("event", "alarm.cleared"), zap.String("alarm", a.name))
+		return
+	}
+	a.detail.Store(&detail)
+	l.Log.Warn("alarm: "+detail, zap.String("event", "alarm.raised"), zap.String("alarm", a.name))
+}

@@ -1,0 +1,83 @@
+package limit
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/placement"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+// DiskFree is the space that is left for this node's data.
+func (l *Guard) DiskFree() (int64, error) {
+	if measure := l.Cfg.Limits.DiskFree; measure != nil {
+		return measure()
+	}
+	u, err := l.FS().GetDiskUsage(l.Cfg.DataDir)
+	return int64(min(u.AvailBytes, 1<<62)), err
+}
+
+// peerAlarms are the nodes whose disk is full. A message that is taken in here
+// is stored there.
+type peerAlarms struct {
+	mu    sync.Mutex
+	until map[string]time.Time // guarded by mu
+}
+
+func (p *peerAlarms) note(node string, low bool, now time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !low {
+		delete(p.until, node)
+		return
+	}
+	if p.until == nil {
+		p.until = map[string]time.Time{}
+	}
+	p.until[node] = now.Add(diskTellFor)
+}
+
+// any says that one of them is up: who has ended, or was removed, stores nothing.
+func (p *peerAlarms) any(v *state.ControlView, now time.Time) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for node, until := range p.until {
+		switch {
+		case !now.Before(until):
+			delete(p.until, node)
+		case placement.Up(v, node):
+			return true
+		}
+	}
+	return false
+}
+
+// tell lets the other nodes know when the disk here is full, again while it
+// lasts, and once when it is over.
+func (l *Guard) tell(now time.Time) {
+	low := l.disk.active.Load()
+	if !low && l.disk.told.IsZero() || low && now.Sub(l.disk.told) < diskTellEvery {
+		return
+	}
+	l.disk.told = now
+	if !low {
+		l.disk.told = time.Time{}
+	}
+	for _, id := range placement.OthersUp(l.groups.View(), l.NodeID) {
+		l.Go(func() {
+			ctx, cancel := context.WithTimeout(l.Ctx, ask.Brief)
+			defer cancel()
+			_, _ = l.peers.Remote(ctx, id, wire.AskDiskLow, wire.Bool(wire.Bytes(nil, l.NodeID), low)) // said again, or it runs out
+		})
+	}
+}
+
+// heard takes what another node said of its disk.
+func (l *Guard) heard(node string, low bool) {
+	now := time.Now()
+	l.lowDisks.note(node, low, now)
+	l.diskLow.Store(l.disk.active.Load() || l.lowDisks.any(l.groups.View(), now))
+}

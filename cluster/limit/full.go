@@ -1,0 +1,88 @@
+package limit
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/router"
+)
+
+// fullFilters is the gateway's side: what leaders have said.
+type fullFilters struct {
+	mu     sync.RWMutex
+	shards map[uint32]*fullShard // guarded by mu
+}
+
+// fullShard is not changed once it is in the book.
+type fullShard struct {
+	term, version uint64
+	tenants       map[string]*router.Trie[state.FullFilter]
+}
+
+// hear takes what a leader says. An older one, or an older message, changes nothing.
+func (b *fullFilters) hear(d *wire.Dec) error {
+	shard, s := uint32(d.Uint()), &fullShard{term: d.Uint(), version: d.Uint(), tenants: map[string]*router.Trie[state.FullFilter]{}}
+	for i := uint64(0); len(d.B) > 0; i++ {
+		tenant, filter, except := d.String(), d.String(), d.String()
+		if d.Bad {
+			break
+		}
+		if s.tenants[tenant] == nil {
+			s.tenants[tenant] = router.NewTrie[state.FullFilter]()
+		}
+		s.tenants[tenant].Set(filter, i, state.FullFilter{Filter: filter, Except: except})
+	}
+	if err := d.Err(); err != nil {
+		return err
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if old := b.shards[shard]; old != nil && (old.term > s.term || old.term == s.term && old.version >= s.version) {
+		return nil
+	}
+	if b.shards == nil {
+		b.shards = map[uint32]*fullShard{}
+	}
+	b.shards[shard] = s
+	return nil
+}
+
+// Refuses tells whether the overflow policy turns a publish away, because an inbox of a shard that would get
+// it is full, or the queue of a share.
+func (l *Guard) Refuses(shard uint32, tenant string, m *command.Message) bool {
+	var full bool
+	var by string
+	if r := l.groups.ServingReplica(shard); r != nil {
+		var key command.SessionKey
+		key, full = r.State.Refuses(tenant, m.Topic, m.Publisher)
+		by = fmt.Sprintf("the inbox of %q", key.ClientID)
+	} else {
+		var filter string
+		filter, full = l.full.refuses(shard, tenant, m.Topic, m.Publisher)
+		by = fmt.Sprintf("an inbox in shard %d that gets %q", shard, filter)
+	}
+	if full {
+		l.refused.note(by, m.Publisher, time.Now())
+	}
+	return full
+}
+
+// refuses is state.Shard.Refuses for a shard without a replica here. It names the filter.
+func (b *fullFilters) refuses(shard uint32, tenant string, topic []byte, publisher string) (filter string, full bool) {
+	b.mu.RLock()
+	s := b.shards[shard]
+	b.mu.RUnlock()
+	if s == nil || s.tenants[tenant] == nil {
+		return "", false
+	}
+	s.tenants[tenant].Match(topic, func(_ uint64, f state.FullFilter) {
+		if f.Except == "" || f.Except != publisher {
+			filter, full = f.Filter, true
+		}
+	})
+	return filter, full
+}

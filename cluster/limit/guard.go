@@ -1,0 +1,182 @@
+package limit
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/retained"
+	"github.com/flotilla-mqtt/flotilla/cluster/route"
+	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// Guard decides before anything is proposed whether this node may take a
+// message or a client. What is asked for every message are atomic loads.
+type Guard struct {
+	*local.Node
+	peers        *ask.Peers
+	groups       *group.Set
+	routes       *route.Table
+	reader       *retained.Reader
+	countDropped func(reason string, messages int)
+	met          *limitMetrics
+
+	memory   alarm
+	disk     alarm
+	filling  alarm
+	refusing alarm
+	refused  refusals
+	squeeze  squeeze
+	lowDisks peerAlarms
+	diskLow  atomic.Bool // here or on another node that stores
+	retained retainedLimit
+	full     fullFilters
+
+	// qos0Offline: QoS 0 messages are queued for sessions that are offline.
+	qos0Offline atomic.Bool
+
+	mu   sync.Mutex
+	open chan struct{} // guarded by mu: closed while publishers may go on
+}
+
+// New returns a Guard that allows everything until Start. countDropped counts messages that are not stored.
+func New(peers *ask.Peers, groups *group.Set, routes *route.Table, reader *retained.Reader,
+	countDropped func(reason string, messages int),
+) *Guard {
+	l := &Guard{
+		Node: groups.Node, peers: peers, groups: groups, routes: routes, reader: reader,
+		countDropped: countDropped, met: newLimitMetrics(groups.Cfg.Registerer), open: make(chan struct{}),
+	}
+	close(l.open)
+	l.memory.name, l.disk.name, l.filling.name, l.refusing.name = alarmMemory, AlarmDisk, alarmFilling, alarmRefusing
+	l.squeeze.short.name = alarmShort
+	return l
+}
+
+// Start takes the settings of the cluster and begins to watch.
+func (l *Guard) Start() {
+	l.follow(l.groups.View())
+	l.look(time.Now())
+	l.Go(l.watch)
+}
+
+// follow takes over what the control group says.
+func (l *Guard) follow(v *state.ControlView) {
+	l.retained.set(v)
+	l.qos0Offline.Store(v.Settings[setting.KeyInboxQoS0Offline] == "true" && v.FeatureLevel >= local.FeatureQoS0Inbox)
+}
+
+// MemoryShort reports whether publishers wait for memory.
+func (l *Guard) MemoryShort() bool { return l.memory.active.Load() }
+
+// DiskLow reports whether the disk of this node, or of another one that stores, is short of space.
+func (l *Guard) DiskLow() bool { return l.diskLow.Load() }
+
+// LastDiskFree returns the free bytes of this node's disk at the last look, or 0 before the first.
+func (l *Guard) LastDiskFree() int64 { return l.disk.level.Load() }
+
+// QueuesQoS0 reports whether inboxes take messages of QoS 0.
+func (l *Guard) QueuesQoS0() bool { return l.qos0Offline.Load() }
+
+// AdmitClient refuses new clients while the memory is short.
+func (l *Guard) AdmitClient() error {
+	if !l.memory.active.Load() {
+		return nil
+	}
+	return session.ErrRefused(mqtt.QuotaExceeded, "the node is short of memory")
+}
+
+// Verdict is what becomes of a publish.
+type Verdict struct {
+	// code refuses a publish of QoS 1 or 2, with reason.
+	code   mqtt.ReasonCode
+	reason string
+	// Unstored: deliver the message, but do not retain it.
+	Unstored bool
+	// err ends the wait for memory.
+	err error
+}
+
+// Refused answers a publish that goes no further.
+func (v *Verdict) Refused(done func(session.Outcome)) bool {
+	if v.code == 0 && v.err == nil {
+		return false
+	}
+	if done != nil {
+		done(session.Outcome{Code: v.code, Reason: v.reason, Err: v.err})
+	}
+	return true
+}
+
+// Judge decides about a publish of a client. It waits while the memory is
+// short, which keeps the reader of the connection from taking more in.
+func (l *Guard) Judge(ctx context.Context, tenant string, m *command.Message) Verdict {
+	if l.memory.active.Load() {
+		if err := l.wait(ctx); err != nil {
+			return Verdict{err: err}
+		}
+	}
+	if m.QoS == 0 && !m.Retain {
+		return Verdict{}
+	}
+	if l.diskLow.Load() {
+		return l.refuse(m, local.DropDiskLow)
+	}
+	if m.Retain && m.PayloadSize() > 0 {
+		if reason := l.retained.lack(ctx, l, tenant, m); reason != "" {
+			return l.refuse(m, reason)
+		}
+	}
+	return Verdict{}
+}
+
+// refuse turns QoS 1 and 2 away. QoS 0 has no answer: it is delivered to who is
+// there, and what is lost, the retained copy, is counted.
+func (l *Guard) refuse(m *command.Message, reason string) Verdict {
+	if m.QoS > 0 {
+		return Verdict{code: mqtt.QuotaExceeded, reason: reason}
+	}
+	l.countDropped(reason, 1)
+	return Verdict{Unstored: true}
+}
+
+// wait returns when the memory is no longer short.
+func (l *Guard) wait(ctx context.Context) error {
+	l.met.paused.Inc()
+	defer l.met.paused.Dec()
+	l.mu.Lock()
+	open := l.open
+	l.mu.Unlock()
+	select {
+	case <-open:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-l.Ctx.Done():
+		return context.Cause(l.Ctx)
+	}
+}
+
+// pause opens or shuts the way of publishers.
+func (l *Guard) pause(on bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	select {
+	case <-l.open:
+		if on {
+			l.open = make(chan struct{})
+		}
+	default:
+		if !on {
+			close(l.open)
+		}
+	}
+}

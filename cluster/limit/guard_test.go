@@ -1,0 +1,245 @@
+package limit_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cluster"
+	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// gauges are the memory and the disk of a node, as a test has them.
+type gauges struct{ memory, disk, memoryLooks, diskLooks atomic.Int64 }
+
+// seen waits until the node has looked twice more.
+func (g *gauges) seen(t testing.TB, looks *atomic.Int64) {
+	t.Helper()
+	before := looks.Load()
+	clustertest.WaitFor(t, 10*time.Second, "the node to look", func() string {
+		if looks.Load() >= before+2 {
+			return ""
+		}
+		return "not yet"
+	})
+}
+
+func (g *gauges) config() cluster.LimitsConfig {
+	g.disk.Store(1 << 40)
+	return cluster.LimitsConfig{
+		MemoryHigh: 1000, DiskFreeMin: 1000,
+		MemoryUsed: func(int64) int64 { g.memoryLooks.Add(1); return g.memory.Load() },
+		DiskFree:   func() (int64, error) { g.diskLooks.Add(1); return g.disk.Load(), nil },
+	}
+}
+
+// waitAlarm waits until an alarm stands in the status of a node, or not.
+func waitAlarm(t testing.TB, n *cluster.Node, name string, want bool) {
+	t.Helper()
+	clustertest.WaitFor(t, 10*time.Second, fmt.Sprintf("alarm %s: %v", name, want), func() string {
+		st := n.Status(t.Context())
+		if got := strings.Contains(strings.Join(st.Reasons, "\n"), "alarm "+name); got != want || want && st.Healthy {
+			return fmt.Sprint(st.Reasons)
+		}
+		return ""
+	})
+}
+
+// TestMemoryHighStopsPublishersAndNewClients: what waits goes on when the
+// memory is back, and subscribers are served all the time.
+func TestMemoryHighStopsPublishersAndNewClients(t *testing.T) {
+	var g gauges
+	cfg := clustertest.Config(t, t.TempDir())
+	cfg.Limits = g.config()
+	n, reg := clustertest.StartCounted(t, cfg)
+	pub, sub := clustertest.Dial(t, n, "pub", true, nil), clustertest.Dial(t, n, "sub", true, nil)
+	g.memory.Store(1001)
+	waitAlarm(t, n, "memory_high", true)
+
+	_, err := mqttc.Dial(t.Context(), mqttc.Options{URL: "mqtt://" + n.Addrs().MQTT, ClientID: "new", Clean: true})
+	var refused *mqttc.RefusedError
+	if err == nil || errors.As(err, &refused) {
+		t.Errorf("a new client got %v, want the end without CONNACK", err)
+	}
+	if got := clustertest.Counter(t, reg, "flotilla_connect_rejected_total", "limit"); got != 1 {
+		t.Errorf("connect_rejected_total is %v, want 1", got)
+	}
+	answer := make(chan mqttc.Ack, 1)
+	go func() {
+		ack, err := pub.Publish(t.Context(), &mqtt.Publish{Topic: []byte("a"), QoS: 1})
+		if err == nil {
+			answer <- ack
+		}
+	}()
+	clustertest.WaitFor(t, 5*time.Second, "the publisher to wait", func() string {
+		families, err := reg.Gather()
+		for _, f := range families {
+			if f.GetName() == "flotilla_publishers_paused" && f.GetMetric()[0].GetGauge().GetValue() == 1 {
+				return ""
+			}
+		}
+		return fmt.Sprint("not paused ", err)
+	})
+	clustertest.Subscribe(t, sub, "a", 1) // others are served
+	if len(answer) != 0 {
+		t.Fatal("a publish was acknowledged while the memory was short")
+	}
+	g.memory.Store(950) // a tenth below the mark, not above it
+	g.seen(t, &g.memoryLooks)
+	waitAlarm(t, n, "memory_high", true)
+	g.memory.Store(899)
+	waitAlarm(t, n, "memory_high", false)
+	select {
+	case <-answer:
+	case <-time.After(5 * time.Second):
+		t.Fatal("the publisher waits for ever")
+	}
+	clustertest.Dial(t, n, "new", true, nil).Abort()
+}
+
+// TestDiskLowRefusesWhatWouldBeStored: QoS 0 is delivered, what waits is
+// delivered, and the alarm does not flap.
+func TestDiskLowRefusesWhatWouldBeStored(t *testing.T) {
+	var g gauges
+	cfg := clustertest.Config(t, t.TempDir())
+	cfg.Limits = g.config()
+	n, reg := clustertest.StartCounted(t, cfg)
+	var in, later clustertest.Inbox
+	pub, sub := clustertest.Dial(t, n, "pub", true, nil), clustertest.Dial(t, n, "sub", false, in.OnMessage)
+	clustertest.Subscribe(t, sub, "a/#", 2)
+	sub.Abort()
+	if code := clustertest.Send(t, pub, mqtt.Publish{Topic: []byte("a/waits"), Payload: []byte("x"), QoS: 1}); code != mqtt.Success {
+		t.Fatalf("code %s", code)
+	}
+	g.disk.Store(999)
+	waitAlarm(t, n, "disk_low", true)
+	for qos := byte(1); qos <= 2; qos++ {
+		if code := clustertest.Send(t, pub, mqtt.Publish{Topic: []byte("a/refused"), Payload: []byte("x"), QoS: qos}); code != mqtt.QuotaExceeded {
+			t.Errorf("QoS %d: code %s, want 0x97", qos, code)
+		}
+	}
+	if got := clustertest.Counter(t, reg, "flotilla_publish_refused_total", "disk_low"); got != 2 {
+		t.Errorf("publish_refused_total{disk_low} is %v, want 2", got)
+	}
+	sub = clustertest.Dial(t, n, "sub", false, in.OnMessage)
+	in.WaitFor(t, "a/waits=x")
+	clustertest.Send(t, pub, mqtt.Publish{Topic: []byte("a/zero"), Payload: []byte("y"), Retain: true})
+	in.WaitFor(t, "a/waits=x", "a/zero=y")
+	if got := clustertest.Counter(t, reg, "flotilla_messages_dropped_total", "disk_low"); got != 1 {
+		t.Errorf("messages_dropped_total{disk_low} is %v, want 1: the retained copy", got)
+	}
+	g.disk.Store(1050) // above the least, not yet a tenth above it
+	g.seen(t, &g.diskLooks)
+	second := clustertest.Dial(t, n, "second", true, later.OnMessage)
+	clustertest.Subscribe(t, second, "a/#", 0)
+	waitAlarm(t, n, "disk_low", true)
+	g.disk.Store(1100)
+	waitAlarm(t, n, "disk_low", false)
+	if code := clustertest.Send(t, pub, mqtt.Publish{Topic: []byte("a/again"), Payload: []byte("z"), QoS: 1}); code != mqtt.Success {
+		t.Errorf("code %s after the alarm", code)
+	}
+	later.WaitFor(t, "a/again=z") // nothing retained came before it
+	sub.Abort()
+}
+
+// TestDiskLowQueuesNoQoS0: with qos0_offline what would wait for who is offline is dropped and counted, and
+// who is connected gets it.
+func TestDiskLowQueuesNoQoS0(t *testing.T) {
+	var g gauges
+	cfg := clustertest.Config(t, t.TempDir())
+	cfg.Limits, cfg.Settings.InboxQoS0Offline = g.config(), true
+	n, reg := clustertest.StartCounted(t, cfg)
+	var here, away clustertest.Inbox
+	pub, sub := clustertest.Dial(t, n, "pub", true, nil), clustertest.Dial(t, n, "here", false, here.OnMessage)
+	clustertest.Subscribe(t, sub, "a/#", 1)
+	other := clustertest.Dial(t, n, "away", false, nil)
+	clustertest.Subscribe(t, other, "a/#", 1)
+	clustertest.Subscribe(t, other, "a/+", 1)
+	other.Abort()
+	clustertest.WaitFor(t, 5*time.Second, "the session to be away", func() string {
+		if c := n.Status(t.Context()).Nodes[0].Clients; c != 2 {
+			return fmt.Sprint(c, " clients")
+		}
+		return ""
+	})
+	clustertest.Send(t, pub, mqtt.Publish{Topic: []byte("a/1")})
+	here.WaitFor(t, "a/1=")
+	g.disk.Store(999)
+	waitAlarm(t, n, "disk_low", true)
+	clustertest.Send(t, pub, mqtt.Publish{Topic: []byte("a/2")})
+	here.WaitFor(t, "a/1=", "a/2=")
+	if got := clustertest.Counter(t, reg, "flotilla_messages_dropped_total", "disk_low"); got != 1 {
+		t.Errorf("messages_dropped_total{disk_low} is %v, want 1", got)
+	}
+	g.disk.Store(1100)
+	waitAlarm(t, n, "disk_low", false)
+	clustertest.Send(t, pub, mqtt.Publish{Topic: []byte("a/3")})
+	here.WaitFor(t, "a/1=", "a/2=", "a/3=")
+	clustertest.Dial(t, n, "away", false, away.OnMessage)
+	away.WaitFor(t, "a/1=", "a/3=")
+	sub.Abort()
+}
+
+// TestDiskLowOnAnotherNode: a message that is taken in here is stored there.
+func TestDiskLowOnAnotherNode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("three nodes")
+	}
+	all := make([]gauges, 3)
+	i := 0
+	nodes, _ := clustertest.Form(t, 3, func(c *cluster.Config) { c.Limits = all[i].config(); i++ })
+	pub := clustertest.Dial(t, nodes[0], "pub", true, nil)
+	all[2].disk.Store(1)
+	code := func(want mqtt.ReasonCode) {
+		t.Helper()
+		clustertest.WaitFor(t, 10*time.Second, "code "+want.String(), func() string {
+			if got := clustertest.Send(t, pub, mqtt.Publish{Topic: []byte("a"), Payload: []byte("x"), QoS: 1}); got != want {
+				return got.String()
+			}
+			return ""
+		})
+	}
+	code(mqtt.QuotaExceeded)
+	waitAlarm(t, nodes[0], "disk_low", true)
+	all[2].disk.Store(1 << 30)
+	code(mqtt.NoMatchingSubscribers)
+}
+
+// TestSettingOfTheMomentOfAStart: a setting that changes while a node begins to serve holds there, too.
+func TestSettingOfTheMomentOfAStart(t *testing.T) {
+	cfg := clustertest.Config(t, t.TempDir())
+	started, first := make(chan *cluster.Node, 1), sync.Once{}
+	cfg.Limits.DiskFree = func() (int64, error) { // asked between the first look at the settings and the next
+		first.Do(func() {
+			n := <-started
+			if _, err := n.ChangeSettings(t.Context(), map[string]string{"inbox.qos0_offline": "true"}, false); err != nil {
+				t.Error(err)
+			}
+		})
+		return 1 << 40, nil
+	}
+	n := clustertest.Start(t, cfg)
+	defer clustertest.Stop(t, n)
+	started <- n
+	clustertest.WaitReady(t, n)
+	sub := clustertest.Dial(t, n, "sub", false, nil)
+	clustertest.Subscribe(t, sub, "x", 1)
+	if err := sub.Disconnect(t.Context(), mqtt.Success); err != nil {
+		t.Fatal(err)
+	}
+	pub := clustertest.Dial(t, n, "pub", true, nil)
+	clustertest.WaitFor(t, 5*time.Second, "a message of QoS 0 for who is offline", func() string {
+		clustertest.Publish(t, pub, "x", "zero", 0)
+		list, _, err := n.SessionInbox(t.Context(), "sub", 10, false)
+		if len(list) == 0 {
+			return fmt.Sprint("nothing waits: ", err)
+		}
+		return ""
+	})
+}

@@ -1,0 +1,160 @@
+package limit
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+const (
+	// namedInboxes bounds how many inboxes an alarm names, namedPublishers how many clients that one refuses.
+	namedInboxes    = 5
+	namedPublishers = 3
+	// refusedFor is how long a refusal is worth an alarm, refusedMost how many inboxes are remembered for it.
+	refusedFor  = time.Minute
+	refusedMost = 100
+)
+
+// lookAtInboxes raises the alarm of inboxes that are half full, of the shards that this node leads, and of
+// those that have refused somebody here.
+func (l *Guard) lookAtInboxes(now time.Time) {
+	var list []state.Filling
+	all := 0
+	for _, led := range l.groups.LedShards() {
+		some, n := led.State.Filling(namedInboxes)
+		list, all = append(list, some...), all+n
+	}
+	policy := command.OverflowRefuse
+	if all > 0 {
+		policy = setting.Current(l.groups.View()).InboxOverflow
+	}
+	l.tellAlarm(&l.filling, fillingDetail(list, all, policy), now)
+	l.tellAlarm(&l.refusing, l.refused.detail(now), now)
+}
+
+// tellAlarm raises an alarm while there is something to say, and keeps what it says up to date.
+func (l *Guard) tellAlarm(a *alarm, detail string, now time.Time) {
+	if a.set(detail != "", detail == "", now) {
+		l.report(a, detail)
+	} else if detail != "" {
+		a.detail.Store(&detail)
+	}
+}
+
+// fillingDetail names the fullest inboxes, and what becomes of new messages; "" if there is none.
+func fillingDetail(list []state.Filling, all int, policy command.Overflow) string {
+	slices.SortStableFunc(list, func(a, b state.Filling) int { return b.Percent - a.Percent })
+	var out []string
+	for _, f := range list[:min(len(list), namedInboxes)] {
+		out = append(out, fillingSentence(&f, policy))
+	}
+	if more := all - len(out); more > 0 {
+		out = append(out, fmt.Sprintf("%d more are at half of their limit or above", more))
+	}
+	return strings.Join(out, "; ")
+}
+
+func fillingSentence(f *state.Filling, policy command.Overflow) string {
+	what := "the inbox of session"
+	if f.Share {
+		what = "the queue of share"
+	}
+	who := ""
+	if !f.Connected {
+		who = ", which nobody reads,"
+	}
+	holds := fmt.Sprintf("%d messages, %s", f.Messages, mebibytes(int64(f.Bytes)))
+	then := "its oldest messages are dropped"
+	switch {
+	case policy == command.OverflowEndSession && !f.Share:
+		then = "its session is ended"
+	case policy == command.OverflowRefuse:
+		then = "publishes with QoS 1 and 2 to " + quoted(f.Filters, f.Others > 0) + " are refused, whoever sends them"
+	}
+	if f.Full {
+		return fmt.Sprintf("%s %q%s is full (%s): %s", what, f.Key.ClientID, who, holds, then)
+	}
+	return fmt.Sprintf("%s %q%s is %d %% full (%s); when it is full, %s", what, f.Key.ClientID, who, f.Percent, holds, then)
+}
+
+// quoted lists names, and says that there are others.
+func quoted(names []string, others bool) string {
+	var out []string
+	for _, name := range names {
+		out = append(out, fmt.Sprintf("%q", name))
+	}
+	if others {
+		out = append(out, "others")
+	}
+	if last := len(out) - 1; last > 0 {
+		return strings.Join(out[:last], ", ") + " and " + out[last]
+	}
+	return strings.Join(out, "")
+}
+
+// refusals are the publishes that were refused here because an inbox is full.
+type refusals struct {
+	mu sync.Mutex
+	by map[string]*refusedBy // guarded by mu: by what is full
+}
+
+type refusedBy struct {
+	count      int
+	publishers []string
+	others     bool
+	last       time.Time
+}
+
+// note takes a refusal down.
+func (r *refusals) note(full, publisher string, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	one := r.by[full]
+	if one == nil {
+		if len(r.by) >= refusedMost {
+			return
+		}
+		if r.by == nil {
+			r.by = map[string]*refusedBy{}
+		}
+		one = new(refusedBy)
+		r.by[full] = one
+	}
+	one.count++
+	one.last = now
+	switch {
+	case slices.Contains(one.publishers, publisher):
+	case len(one.publishers) < namedPublishers:
+		one.publishers = append(one.publishers, publisher)
+	default:
+		one.others = true
+	}
+}
+
+// detail says which inboxes have refused whom; "" if none did lately.
+func (r *refusals) detail(now time.Time) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var out []string
+	for _, full := range slices.Sorted(maps.Keys(r.by)) {
+		one := r.by[full]
+		if now.Sub(one.last) >= refusedFor {
+			delete(r.by, full)
+			continue
+		}
+		if len(out) < namedInboxes {
+			out = append(out, fmt.Sprintf("%s is full and refuses the publishes of %s (%d so far)", full, quoted(one.publishers, one.others), one.count))
+		}
+	}
+	if more := len(r.by) - len(out); more > 0 {
+		out = append(out, fmt.Sprintf("so do %d more", more))
+	}
+	return strings.Join(out, "; ")
+}

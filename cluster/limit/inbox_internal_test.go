@@ -1,0 +1,66 @@
+package limit
+
+import (
+	"testing"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+// TestFillingSaysWhatHappensNext: the alarm names the fullest inboxes first, and what becomes of new
+// messages.
+func TestFillingSaysWhatHappensNext(t *testing.T) {
+	half := state.Filling{Key: command.SessionKey{ClientID: "b"}, Messages: 5, Bytes: 1 << 20, Percent: 50, Connected: true, Filters: []string{"a/#"}}
+	full := state.Filling{Key: command.SessionKey{ClientID: "a"}, Messages: 9, Percent: 100, Full: true, Filters: []string{"a/#", "b"}, Others: 4}
+	share := state.Filling{Key: command.SessionKey{ClientID: "$share/g/a"}, Share: true, Messages: 9, Percent: 90, Filters: []string{"a"}}
+	for _, c := range []struct {
+		policy command.Overflow
+		list   []state.Filling
+		all    int
+		want   string
+	}{
+		{command.OverflowRefuse, nil, 0, ""},
+		{
+			command.OverflowDropOldest,
+			[]state.Filling{half, full}, 12,
+			`the inbox of session "a", which nobody reads, is full (9 messages, 0.0 MiB): its oldest messages are dropped; ` +
+				`the inbox of session "b" is 50 % full (5 messages, 1.0 MiB); when it is full, its oldest messages are dropped; 10 more are at half of their limit or above`,
+		},
+		{
+			command.OverflowRefuse,
+			[]state.Filling{full}, 1,
+			`the inbox of session "a", which nobody reads, is full (9 messages, 0.0 MiB): publishes with QoS 1 and 2 to "a/#", "b" and others are refused, whoever sends them`,
+		},
+		{
+			command.OverflowEndSession,
+			[]state.Filling{half, share}, 2,
+			`the queue of share "$share/g/a", which nobody reads, is 90 % full (9 messages, 0.0 MiB); when it is full, its oldest messages are dropped; ` +
+				`the inbox of session "b" is 50 % full (5 messages, 1.0 MiB); when it is full, its session is ended`,
+		},
+	} {
+		if got := fillingDetail(c.list, c.all, c.policy); got != c.want {
+			t.Errorf("%v:\n got %s\nwant %s", c.policy, got, c.want)
+		}
+	}
+}
+
+// TestRefusalsNameBothSides: who is refused, and by which inbox, for as long as it goes on and a minute.
+func TestRefusalsNameBothSides(t *testing.T) {
+	var r refusals
+	now := time.Now()
+	for _, name := range []string{"p1", "p2", "p1", "p3", "p4"} {
+		r.note(`the inbox of "x"`, name, now)
+	}
+	r.note(`the inbox of "y"`, "p1", now.Add(refusedFor/2))
+	want := `the inbox of "x" is full and refuses the publishes of "p1", "p2", "p3" and others (5 so far); the inbox of "y" is full and refuses the publishes of "p1" (1 so far)`
+	if got := r.detail(now.Add(refusedFor - 1)); got != want {
+		t.Errorf("got %s\nwant %s", got, want)
+	}
+	if got, want := r.detail(now.Add(refusedFor)), `the inbox of "y" is full and refuses the publishes of "p1" (1 so far)`; got != want {
+		t.Errorf("got %s\nwant %s", got, want)
+	}
+	if got := r.detail(now.Add(2 * refusedFor)); got != "" {
+		t.Errorf("after a pause: %s", got)
+	}
+}

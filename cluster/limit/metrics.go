@@ -1,0 +1,31 @@
+package limit
+
+import "github.com/prometheus/client_golang/prometheus"
+
+// limitMetrics show alarms and who waits.
+type limitMetrics struct {
+	paused prometheus.Gauge     // publishes that wait for memory
+	active *prometheus.GaugeVec // alarms
+}
+
+func newLimitMetrics(reg prometheus.Registerer) *limitMetrics {
+	m := &limitMetrics{
+		paused: prometheus.NewGauge(prometheus.GaugeOpts{Name: "flotilla_publishers_paused", Help: "Connections that are not read because memory is short."}),
+		active: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "flotilla_alarm_active", Help: "1 while an alarm is raised on this node."}, []string{"name"}),
+	}
+	for _, name := range []string{alarmMemory, AlarmDisk, alarmFilling, alarmRefusing, alarmShort} {
+		m.alarm(name, false)
+	}
+	if reg != nil {
+		reg.MustRegister(m.paused, m.active)
+	}
+	return m
+}
+
+func (m *limitMetrics) alarm(name string, on bool) {
+	v := 0.0
+	if on {
+		v = 1
+	}
+	m.active.WithLabelValues(name).Set(v)
+}

@@ -1,0 +1,23 @@
+package limit
+
+import (
+	"context"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+)
+
+// Register names the questions that a Guard answers.
+func (l *Guard) Register(q *wire.Questions) {
+	q.Handle(wire.AskFull, func(_ context.Context, d *wire.Dec) ([]byte, error) { return nil, l.full.hear(d) })
+	q.Handle(wire.AskRetainedCount, func(_ context.Context, d *wire.Dec) ([]byte, error) {
+		return l.answerRetainedCount(d)
+	})
+	q.Handle(wire.AskDiskLow, func(_ context.Context, d *wire.Dec) ([]byte, error) {
+		node, low := d.String(), d.Bool()
+		if err := d.Err(); err != nil {
+			return nil, err
+		}
+		l.heard(node, low)
+		return nil, nil
+	})
+}

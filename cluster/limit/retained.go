@@ -1,0 +1,134 @@
+package limit
+
+import (
+	"context"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+// retainedLimit holds the limits of retained messages at the gateway, where a
+// publish can still be refused as a whole. Each shard's machine knows the same
+// limit for what is under way at the same time.
+type retainedLimit struct {
+	maxMessages atomic.Int64 // 0: no limit
+	maxPayload  atomic.Int64 // 0: no limit
+	// counted is how many there were at the last look, added what was taken in
+	// since: together they are at least as many as there are.
+	counted, added atomic.Int64
+
+	mu        sync.Mutex       // one count at a time
+	began     time.Time        // guarded by mu: when the last count did
+	elsewhere map[uint32]int64 // guarded by mu: what shards without a replica here had when they last answered
+	silent    time.Time        // guarded by mu: one of them did not answer; none is asked before this
+}
+
+func (r *retainedLimit) set(v *state.ControlView) {
+	num := func(key string) int64 {
+		n, err := strconv.ParseInt(v.Settings[key], 10, 64)
+		if err != nil {
+			return 0 // absent means unlimited
+		}
+		return n
+	}
+	r.maxMessages.Store(num(setting.KeyRetainedMax))
+	r.maxPayload.Store(num(setting.KeyRetainedPayload))
+}
+
+// lack says why a message must not be retained, "" if it may.
+func (r *retainedLimit) lack(ctx context.Context, l *Guard, tenant string, m *command.Message) string {
+	if most := r.maxPayload.Load(); most > 0 && int64(m.PayloadSize()) > most {
+		return local.DropTooLarge
+	}
+	most := r.maxMessages.Load()
+	if most <= 0 || r.counted.Load()+r.added.Add(1) <= most {
+		return ""
+	}
+	// Near the limit it is counted exactly: a topic that has a message keeps
+	// its place.
+	r.count(ctx, l)
+	if r.counted.Load()+r.added.Load() < most {
+		r.added.Add(1)
+		return ""
+	}
+	if has, err := l.reader.Has(ctx, tenant, m.Topic); has || err != nil { // without an answer the shard decides
+		return ""
+	}
+	return local.DropRetainedFull
+}
+
+// count brings counted up to date: by this node's replicas, and by asking for the other shards. It returns at once if somebody
+// else has begun to count since it was called.
+func (r *retainedLimit) count(ctx context.Context, l *Guard) {
+	if r.maxMessages.Load() <= 0 {
+		return
+	}
+	called := time.Now()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.began.After(called) {
+		return
+	}
+	r.began = time.Now()
+	before, sum := r.added.Load(), int64(0)
+	var others []uint32
+	for _, to := range l.groups.Lanes() {
+		if rep := l.groups.ServingReplica(to.Shard); rep != nil {
+			sum += int64(rep.State.Stats().RetainedMessages)
+		} else {
+			others = append(others, to.Shard)
+		}
+	}
+	if len(others) > 0 && r.began.After(r.silent) {
+		r.askLocked(ctx, l, others)
+	}
+	for _, shard := range others {
+		sum += r.elsewhere[shard]
+	}
+	r.counted.Store(sum)
+	r.added.Add(-before)
+}
+
+func (r *retainedLimit) askLocked(ctx context.Context, l *Guard, shards []uint32) {
+	ctx, cancel := context.WithTimeout(ctx, ask.Brief)
+	defer cancel()
+	answers := make([]int64, len(shards))
+	var wg sync.WaitGroup
+	for i, shard := range shards {
+		wg.Go(func() {
+			answers[i] = -1
+			resp, err := l.groups.AskLeader(ctx, shard, wire.AskRetainedCount, wire.Uint(nil, uint64(shard)))
+			if d := (wire.Dec{B: resp}); err == nil {
+				answers[i] = int64(d.Uint())
+			}
+		})
+	}
+	wg.Wait()
+	if r.elsewhere == nil {
+		r.elsewhere = map[uint32]int64{}
+	}
+	for i, shard := range shards {
+		if answers[i] >= 0 {
+			r.elsewhere[shard] = answers[i]
+		} else {
+			r.silent = time.Now().Add(ask.Brief)
+		}
+	}
+}
+
+// answerRetainedCount tells a gateway without a replica how many messages a shard retains.
+func (l *Guard) answerRetainedCount(d *wire.Dec) ([]byte, error) {
+	rep := l.groups.ServingReplica(uint32(d.Uint()))
+	if d.Err() != nil || rep == nil {
+		return nil, local.ErrNoLeader
+	}
+	return wire.Uint(nil, uint64(rep.State.Stats().RetainedMessages)), nil
+}

@@ -1,0 +1,37 @@
+package listener
+
+import (
+	"slices"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/transport"
+)
+
+func (ps *Ports) List() []view.Listener {
+	counts := ps.server.ListenerConnections()
+	var out []view.Listener
+	for i, p := range ps.ports {
+		if p == nil {
+			continue
+		}
+		st := view.Listener{Node: ps.NodeID, Addr: p.Addr().String(), WebSocket: ps.Cfg.WebSocketPath, Proxy: transport.ProxyOff.String()}
+		switch i {
+		case 0:
+			st.Name = "mqtt"
+		case 1:
+			st.Name, st.TLS = "mqtts", true
+		default:
+			l := &ps.Cfg.Listeners[i-2]
+			st.Name, st.TLS, st.WebSocket, st.Proxy = l.Name, l.TLS != nil || l.TLSFiles != nil, l.WebSocketPath, l.Proxy.String()
+		}
+		st.Paused, st.Connections, st.Advertise = ps.networks[i].paused.Load(), counts[st.Name], ps.Cfg.Advertise[st.Name]
+		st.Accepting = ps.Phase().Serving() && !ps.Phase().Away() && !st.Paused
+		out = append(out, st)
+	}
+	return out
+}
+
+// Advertised are the ports of this node that others may send clients to.
+func (ps *Ports) Advertised() []view.Listener {
+	return slices.DeleteFunc(ps.List(), func(l view.Listener) bool { return l.Advertise == "" || !l.Accepting })
+}

@@ -1,0 +1,67 @@
+package listener
+
+import (
+	"fmt"
+	"strings"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+)
+
+// Pause pauses the port of a name, or resumes it, and returns the port as it is then.
+func (ps *Ports) Pause(name string, pause bool) (view.Listener, *view.Refusal) {
+	var names []string
+	for i, port := range ps.ports {
+		if port == nil {
+			continue
+		}
+		d := ps.networks[i]
+		names = append(names, d.name)
+		if d.name != name {
+			continue
+		}
+		if d.paused.Swap(pause) != pause {
+			d.follow()
+			msg, event := "listener accepts again", "listener.resumed"
+			if pause {
+				msg, event = "listener accepts nobody: an operator has paused it", "listener.paused"
+			}
+			ps.Log.Info(msg, zap.String("event", event), zap.String("listener", d.name), zap.Stringer("addr", port.Addr()))
+		}
+		for _, st := range ps.List() {
+			if st.Name == d.name {
+				return st, nil
+			}
+		}
+	}
+	have := "it has none"
+	if len(names) > 0 {
+		have = "it has " + strings.Join(names, ", ")
+	}
+	return view.Listener{}, &view.Refusal{Code: view.CodeNotFound, Detail: fmt.Sprintf("there is no listener %q on node %s: %s", name, ps.NodeID, have)}
+}
+
+// Check is the check of /readyz. A node of which every port is paused is no place to send clients
+// to; while some ports accept, it is, and which are paused is said beside.
+func (ps *Ports) Check() view.Check {
+	var paused []string
+	open := 0
+	for i, port := range ps.ports {
+		switch {
+		case port == nil:
+		case ps.networks[i].paused.Load():
+			paused = append(paused, ps.networks[i].name)
+		default:
+			open++
+		}
+	}
+	if !ps.Phase().Serving() {
+		return view.Check{Name: "listeners", Detail: "client listeners are not up"}
+	}
+	c := view.Check{Name: "listeners", OK: true}
+	if len(paused) > 0 {
+		c.OK, c.Detail = open > 0, "paused by an operator (flotilla listener resume): "+strings.Join(paused, ", ")
+	}
+	return c
+}

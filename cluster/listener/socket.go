@@ -1,0 +1,149 @@
+package listener
+
+import (
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/transport"
+)
+
+// A client port that takes nobody refuses connections, as if nobody listened: clients that know several
+// addresses of the cluster, by one DNS name or a list, then try the next one in the same attempt. One that
+// accepts and closes, or lets them wait, is what they find again and again, because nothing tells them that
+// this address is the wrong one. The socket stays bound, so that nobody else gets the port, and no right is
+// needed to listen again.
+
+// portNetwork is the network of one client port.
+type portNetwork struct {
+	transport.Network
+	name   string
+	lg     *zap.Logger
+	paused atomic.Bool                          // by an operator, see PauseListener
+	away   atomic.Bool                          // the node is drained, or stops
+	port   atomic.Pointer[transport.ClientPort] // that counts; nil before it is open
+	socket atomic.Pointer[socket]
+}
+
+// shut says that nobody is to come in.
+func (w *portNetwork) shut() bool { return w.paused.Load() || w.away.Load() }
+
+// follow makes the socket do what shut says.
+func (w *portNetwork) follow() {
+	if d := w.socket.Load(); d != nil {
+		d.follow()
+	}
+}
+
+// Listen implements transport.Network.
+func (w *portNetwork) Listen(addr string) (net.Listener, error) {
+	l, err := w.Network.Listen(addr)
+	if err != nil {
+		return nil, err
+	}
+	d := &socket{Listener: l, network: w}
+	d.change = sync.NewCond(&d.mu)
+	_, port, _ := net.SplitHostPort(addr)
+	d.keeps = port != "0" // the kernel takes back a port that it has chosen
+	w.socket.Store(d)
+	return d, nil
+}
+
+// socket is the listening socket of a doorway.
+type socket struct {
+	net.Listener
+	network *portNetwork
+	keeps   bool // the socket has its port whether it listens or not
+
+	mu     sync.Mutex
+	change *sync.Cond
+	deaf   bool // guarded by mu: the socket does not listen
+	opened int  // guarded by mu: how often it has begun to listen again
+	closed bool // guarded by mu
+}
+
+// listenRetry is when a socket that could not listen again tries the next time.
+const listenRetry = time.Second
+
+// follow makes the socket listen, or not. Where it cannot be told not to, Accept turns away who comes.
+func (d *socket) follow() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	shut := d.network.shut()
+	if d.closed || shut == d.deaf || !d.keeps {
+		return
+	}
+	if shut {
+		d.deaf = stopListening(d.Listener) == nil
+		return
+	}
+	if err := listenAgain(d.Listener); err != nil {
+		d.network.lg.Error("listener cannot accept again, it is tried every second", zap.String("event", "listener.down"),
+			zap.String("listener", d.network.name), zap.Stringer("addr", d.Addr()), zap.Error(err))
+		time.AfterFunc(listenRetry, d.follow)
+		return
+	}
+	d.deaf = false
+	d.opened++
+	d.change.Broadcast()
+}
+
+// Accept implements net.Listener. While the door is shut it waits. Who comes in spite of that is turned away
+// before TLS.
+func (d *socket) Accept() (net.Conn, error) {
+	for {
+		before := d.times()
+		conn, err := d.Listener.Accept()
+		switch {
+		case err != nil && !d.await(before):
+			return nil, err
+		case err != nil:
+		case !d.network.shut():
+			return conn, nil
+		default:
+			_ = conn.Close()
+			if p := d.network.port.Load(); p != nil {
+				p.CountPaused()
+			}
+		}
+	}
+}
+
+func (d *socket) times() int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.opened
+}
+
+// await returns when the socket listens again. False: it did not stop, so that an error means something else.
+func (d *socket) await(before int) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.deaf && d.opened == before {
+		return false
+	}
+	for d.deaf && !d.closed {
+		d.change.Wait()
+	}
+	return !d.closed
+}
+
+// Close implements net.Listener.
+func (d *socket) Close() error {
+	d.mu.Lock()
+	d.closed = true
+	d.change.Broadcast()
+	d.mu.Unlock()
+	return d.Listener.Close()
+}
+
+// Shut lets no client in while the node is away, or lets them in again.
+func (ps *Ports) Shut(away bool) {
+	for _, w := range ps.networks {
+		w.away.Store(away)
+		w.follow()
+	}
+}

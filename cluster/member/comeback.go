@@ -1,0 +1,259 @@
+package member
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/form"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/raftfsm"
+)
+
+const (
+	// returnEvery is how often a process that is not in yet asks the others.
+	returnEvery = 250 * time.Millisecond
+	// returnPatience is how long it waits for those that do not answer, while a majority does: they may just
+	// be starting, too, and be the ones who know more.
+	returnPatience = 2 * time.Second
+	// introduceEvery is how often one that is in tries those that it has not reached, and writes down what it
+	// has heard of them all.
+	introduceEvery = 5 * time.Second
+	// twinLogEvery is how often a process says that another one has its place.
+	twinLogEvery = 10 * time.Second
+)
+
+// comeback is this process asking the others whether it may be the node that it says it is.
+type comeback struct {
+	me    *Self
+	seeds *form.Seeds
+	begun time.Time
+	// met are those who deal with this process, by id.
+	met map[string]bool
+	// told is when a twin was reported last.
+	told time.Time
+}
+
+// heard is the answer of one node.
+type heard struct {
+	addr string
+	form.Hello
+}
+
+// AskToReturn lets this process take part once the others agree. It is called when the replicas are open:
+// until then none of them sends or hears anything.
+func (me *Self) AskToReturn() {
+	c := &comeback{me: me, seeds: form.NewSeeds(&me.Cfg, me.Log), begun: time.Now(), met: map[string]bool{}}
+	if len(c.others()) == 0 {
+		me.entry.enter() // there is nobody to ask
+	}
+	me.Go(c.run)
+}
+
+// others are the members besides this node, with where they are.
+func (c *comeback) others() map[string]string {
+	out := map[string]string{}
+	for _, m := range c.me.ident.Agreed.Members {
+		out[m.ID] = m.Addr
+	}
+	for id, rec := range c.me.groups.View().Nodes {
+		out[id] = rec.ClusterAddr
+	}
+	maps.DeleteFunc(out, func(id, _ string) bool { return id == c.me.NodeID || c.me.removed(id) })
+	for id := range out {
+		if addr, ok := c.me.resolve(id); ok {
+			out[id] = addr
+		}
+	}
+	return out
+}
+
+// run asks until this process is in, and then sees to it that all others know it.
+func (c *comeback) run() {
+	me := c.me
+	for me.Ctx.Err() == nil {
+		others := c.others()
+		answers := c.ask(others, me.entry.isIn())
+		if me.Ctx.Err() != nil || !c.judge(answers) {
+			return
+		}
+		if !me.entry.isIn() && c.enough(others, answers) {
+			// They know this process before it calls them, else they would refuse it.
+			if answers = c.ask(others, true); !c.judge(answers) {
+				return
+			}
+			if me.Ctx.Err() == nil && c.enough(others, answers) {
+				me.entry.enter()
+			}
+		}
+		pause := returnEvery
+		if me.entry.isIn() {
+			pause = introduceEvery
+			if err := me.host.SaveRecall(); err != nil {
+				me.Log.Warn("what was heard of other nodes is forgotten with this process", zap.Error(err))
+			}
+			for id, a := range answers {
+				c.met[id] = a.free()
+			}
+		}
+		timer := time.NewTimer(pause)
+		select {
+		case <-timer.C:
+		case <-me.entry.wake: // somebody deals with another process
+			clear(c.met)
+		case <-me.Ctx.Done():
+		}
+		timer.Stop()
+	}
+}
+
+// free says that nothing which this node knows keeps the process away.
+func (a *heard) free() bool { return a.Known == nil || a.Known.Twin == "" && !a.Known.Unsure }
+
+// ask asks all that have not met this process, side by side. Who is in has no need of the addresses of
+// --join: the others are known.
+func (c *comeback) ask(others map[string]string, enter bool) map[string]*heard {
+	var addrs []string
+	for id, addr := range others {
+		if !c.met[id] {
+			addrs = append(addrs, addr)
+		}
+	}
+	if !c.me.entry.isIn() {
+		addrs = append(addrs, c.seeds.Lookup(c.me.Ctx).Addrs...)
+	}
+	say := form.Hello{Self: c.me.Member, Formed: true, Agreed: c.me.ident.Agreed, Back: &form.Returning{Run: c.me.entry.run, Enter: enter}}
+	var mu sync.Mutex
+	var all sync.WaitGroup
+	out := map[string]*heard{}
+	for _, addr := range form.Distinct(addrs) {
+		all.Go(func() {
+			peer, err := form.HelloDialer(c.me.DialHello).Say(c.me.Ctx, addr, say)
+			if c.me.endIfRemoved(err) || err != nil {
+				return
+			}
+			if _, member := others[peer.Self.ID]; !member || peer.Agreed != nil && peer.Agreed.ClusterID != c.me.ClusterID() {
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if a := out[peer.Self.ID]; a == nil || a.free() {
+				out[peer.Self.ID] = &heard{addr: addr, Hello: peer}
+			}
+		})
+	}
+	all.Wait()
+	return out
+}
+
+// judge ends the node if another one remembers more of it than its disk has. False: it has ended.
+func (c *comeback) judge(answers map[string]*heard) bool {
+	me := c.me
+	if me.Failure() != nil {
+		return false
+	}
+	own, err := me.host.Standings() // after the others have answered: what they remember was here before
+	if err != nil {
+		me.Log.Warn("cannot read how far the replicas are", zap.Error(err))
+		return me.Ctx.Err() == nil
+	}
+	twin := ""
+	for _, id := range slices.Sorted(maps.Keys(answers)) {
+		a := answers[id]
+		if a.Known == nil {
+			continue // of a release that remembers nothing, or it has never met this node
+		}
+		if lack := lacks(own, a.Known.Groups, me.entry.isIn()); lack != "" {
+			why := "its disk was set back to an older state, or is a copy"
+			if a.Known.Twin != "" {
+				why = "it is a copy of that of the process at " + a.Known.Twin + ", which serves on"
+			}
+			me.Fail(fmt.Errorf("%w: %s of node %s lacks what the node has confirmed before, as node %s remembers (%s): %s. It must not vote. "+
+				"If node %s does not run elsewhere, replace it: flotilla node remove %s, and start with an empty directory under another --node-id",
+				local.ErrIdentity, me.Cfg.DataDir, me.NodeID, id, lack, why, me.NodeID, me.NodeID))
+			return false
+		}
+		if a.Known.Twin != "" {
+			twin = a.Known.Twin
+		}
+	}
+	if twin == "" {
+		return true
+	}
+	if me.entry.isIn() {
+		me.Fail(fmt.Errorf("%w: another process, at %s, is node %s by now, and the other nodes deal with that one: this one, at %s, ends", local.ErrIdentity, twin, me.NodeID, me.Member.Addr))
+		return false
+	}
+	if time.Since(c.told) > twinLogEvery {
+		c.told = time.Now()
+		me.Log.Error("another process is this node already: this one waits until that one is gone; is its data directory a copy? Give it an empty one, and another --node-id",
+			zap.String("event", "guard.refused"), zap.String("reason", "duplicate"), zap.String("serves", twin), zap.String("addr", me.Member.Addr))
+	}
+	return true
+}
+
+// lacks names what a node remembers and the replicas here do not have, "" for nothing. While the node takes
+// part, a replica may be on its way out.
+func lacks(own, known map[uint32]raftfsm.Standing, in bool) string {
+	var out []string
+	for _, id := range slices.Sorted(maps.Keys(known)) {
+		is, open := own[id]
+		was := known[id]
+		if !open && in || !is.Lacks(was) {
+			continue
+		}
+		out = append(out, fmt.Sprintf("group %d was at entry %d of term %d with a vote in term %d, and is at entry %d of term %d with a vote in term %d",
+			id, was.Index, was.Term, was.Vote, is.Index, is.Term, is.Vote))
+	}
+	return strings.Join(out, "; ")
+}
+
+// enough says that this process may take part: everybody agrees, or a majority does and the others were given
+// time. Without a majority nobody serves in any case.
+func (c *comeback) enough(others map[string]string, answers map[string]*heard) bool {
+	agree := map[string]bool{c.me.NodeID: true}
+	for id, a := range answers {
+		if !a.free() {
+			return false
+		}
+		agree[id] = true
+	}
+	if len(agree) == len(others)+1 {
+		return true
+	}
+	return mostAgree(agree, c.me.groups.Group(0).Members(), len(others)+1) && time.Since(c.begun) >= returnPatience
+}
+
+// mostAgree tells whether a majority of the voters is among those that agree. A node that has just joined has
+// no log yet, which would name them: there all members count.
+func mostAgree(agree map[string]bool, members []raftfsm.Member, all int) bool {
+	voters, agreed := 0, 0
+	for _, m := range members {
+		if m.Voter {
+			voters++
+			if agree[m.ID] {
+				agreed++
+			}
+		}
+	}
+	if voters == 0 {
+		voters, agreed = all, len(agree)
+	}
+	return 2*agreed > voters
+}
+
+// AwaitIn returns when this process may take part. False: the node ends.
+func (me *Self) AwaitIn(ctx context.Context) bool {
+	select {
+	case <-me.entry.in:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

@@ -1,0 +1,54 @@
+package member
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/form"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/transport"
+)
+
+// askOthersFor bounds how long a cluster of one looks for others at its start.
+const askOthersFor = 3 * time.Second
+
+// RefuseOtherCluster ends the start of a node that has founded a cluster by itself and is now told to join
+// another one: its clients would stay alone, and nobody would notice. A cluster with more members may have an
+// old address in its list.
+func (me *Self) RefuseOtherCluster() error {
+	v := me.groups.View()
+	for id, rec := range v.Nodes {
+		if id != me.NodeID && rec.State != command.NodeRemoved {
+			return nil
+		}
+	}
+	if me.ident.Joined || len(me.Cfg.Join) == 0 || me.Cfg.BootstrapExpect > 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(me.Ctx, askOthersFor)
+	defer cancel()
+	alone := false
+	for _, addr := range form.NewSeeds(&me.Cfg, me.Log).Lookup(ctx).Addrs {
+		conn, info, err := me.Port.DialPeer(ctx, addr, transport.KindJoin)
+		if err == nil {
+			_ = conn.Close() // who is there was the question
+		}
+		if info.NodeID == me.NodeID {
+			continue
+		}
+		alone = true
+		if err == nil && info.ClusterID != "" && v.Nodes[info.NodeID] == nil {
+			return fmt.Errorf("%w: node %s has founded cluster %s by itself, but --join names node %s at %s, which is in another one. To join that, delete %s, with all that it holds, and start again. To stay alone, leave --join out",
+				local.ErrIdentity, me.NodeID, v.ClusterID, info.NodeID, addr, me.Cfg.DataDir)
+		}
+	}
+	if alone {
+		me.Log.Warn("this node is a cluster of its own, and --join has no effect: to join another cluster it needs an empty data directory",
+			zap.String("event", "node.joining"), zap.String("cluster_id", v.ClusterID), zap.Strings("join", me.Cfg.Join))
+	}
+	return nil
+}

@@ -1,0 +1,167 @@
+package member
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync/atomic"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/form"
+	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/lease"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/raftfsm"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/transport"
+)
+
+// Self is this process as a member of its cluster. It owns the cluster port, and decides who may use it.
+type Self struct {
+	*local.Node
+	// Member is what this node says of itself to the others.
+	Member form.Member
+	// Port is the cluster port. The caller of Open closes it.
+	Port *transport.ClusterPort
+	// Hellos answers nodes that found, join or come back.
+	Hellos *form.HelloServer
+
+	peers  *ask.Peers
+	groups *group.Set
+	host   *raftfsm.Host
+	lease  *lease.Lease
+	proof  transport.Proof // of the certificate files
+	ident  *form.Identity
+	formed atomic.Bool // ident.Agreed is final, and any goroutine may read it
+
+	entry      *entry
+	known      *processes
+	roll       rollCall
+	recoveries recoveries
+}
+
+// Open binds the cluster port. Only hellos pass it until the other nodes have let this process in.
+func Open(peers *ask.Peers, groups *group.Set, host *raftfsm.Host, held *lease.Lease,
+	ident *form.Identity, proof transport.Proof,
+) (*Self, error) {
+	me := &Self{
+		Node: groups.Node, peers: peers, groups: groups, host: host, lease: held, ident: ident, proof: proof,
+		entry: newEntry(), known: newProcesses(),
+	}
+	cfg := &me.Cfg
+	me.Hellos = &form.HelloServer{Secret: cfg.JoinToken, Recollect: me.recollect}
+	me.formed.Store(ident.Formed)
+	err := me.recoveries.load(cfg.DataDir)
+	if err != nil {
+		return nil, err
+	}
+	me.Port, err = transport.OpenClusterPort(transport.ClusterConfig{
+		Network: cfg.Network, Addr: cfg.ClusterAddr, NodeID: me.NodeID, ClusterID: me.ClusterID,
+		TLS: cfg.ClusterTLS, TLSFiles: cfg.ClusterTLSFiles,
+		Resolve: me.resolve, Admit: me.admitPeer,
+		Run: me.entry.run, Trust: me.trustRun, Refusal: me.entry.refusedBy,
+		Logger: me.Log, Registerer: cfg.Registerer,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("%w: cluster-addr: %w", local.ErrConfig, err)
+	}
+	addr := cmp.Or(cfg.AdvertiseAddr, me.Port.Addr().String())
+	me.Member = form.Member{ID: me.NodeID, Addr: addr, Roles: cfg.Roles, Zone: cfg.Zone}
+	return me, nil
+}
+
+// Form returns when the node has a cluster. At its first start the node founds or joins one.
+func (me *Self) Form() error {
+	if !me.ident.Formed {
+		f := &form.Formation{
+			Cfg: &me.Cfg, Identity: me.ident, Self: me.Member, Log: me.Log,
+			Seeds: form.NewSeeds(&me.Cfg, me.Log), ClusterID: me.proof.ClusterID, Dial: me.DialHello,
+		}
+		me.Hellos.Set(f.Hello())
+		if err := f.Run(me.Ctx, me.Hellos); err != nil {
+			return err
+		}
+		me.formed.Store(true)
+	}
+	me.Hellos.Set(form.Hello{Self: me.Member, Agreed: me.ident.Agreed, Formed: true})
+	return nil
+}
+
+// Formed reports whether the node has a cluster.
+func (me *Self) Formed() bool { return me.formed.Load() }
+
+// Agreement returns the cluster and its members as they were when this node came in. The node must be formed.
+func (me *Self) Agreement() *form.Agreement { return me.ident.Agreed }
+
+// DialHello opens a connection for one hello, and notes who is there.
+func (me *Self) DialHello(ctx context.Context, addr string) (net.Conn, error) {
+	conn, info, err := me.Port.DialPeer(ctx, addr, transport.KindJoin)
+	me.roll.note(addr, info, err)
+	return conn, err
+}
+
+// ClusterID is the identity of the cluster, "" until it is formed.
+func (me *Self) ClusterID() string {
+	if !me.formed.Load() {
+		return ""
+	}
+	return me.ident.ClusterID()
+}
+
+// resolve finds where a node listens: the control group knows, before it does
+// the members that formed the cluster know each other.
+func (me *Self) resolve(id string) (string, bool) {
+	if rec, ok := me.groups.View().Nodes[id]; ok && rec.ClusterAddr != "" {
+		if to, ok := me.movedTo(id, rec.ClusterAddr); ok {
+			return to, true
+		}
+		return rec.ClusterAddr, true
+	}
+	if me.formed.Load() && me.ident.Agreed != nil {
+		for _, m := range me.ident.Agreed.Members {
+			if m.ID == id {
+				return m.Addr, true
+			}
+		}
+	}
+	return "", false
+}
+
+func (me *Self) DialPeer(ctx context.Context, id string) (net.Conn, error) {
+	conn, _, err := me.Port.DialPeer(ctx, id, transport.KindPeer)
+	me.endIfRemoved(err)
+	return conn, err
+}
+
+// admitPeer refuses who was removed, whatever it wants (I25, I31).
+func (me *Self) admitPeer(p transport.PeerInfo) error {
+	rec := me.groups.View().Nodes[p.NodeID]
+	if err := me.recoveries.judge(p.NodeID, rec != nil && rec.State == command.NodeRemoved); err != nil {
+		return err
+	}
+	return me.admitRun(p)
+}
+
+// AcceptPeers serves peer links and hellos until the port closes.
+func (me *Self) AcceptPeers() {
+	for {
+		conn, info, err := me.Port.AcceptPeer()
+		if err != nil {
+			if !errors.Is(err, net.ErrClosed) && me.Ctx.Err() == nil {
+				me.Log.Warn("cluster port stopped accepting", zap.Error(err))
+			}
+			return
+		}
+		me.Go(func() {
+			if info.Kind == transport.KindJoin {
+				me.Hellos.Serve(conn, info.NodeID)
+				return
+			}
+			_ = me.peers.Links.Serve(conn, info.NodeID) // a broken link is dialled again by its owner
+		})
+	}
+}

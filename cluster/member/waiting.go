@@ -1,0 +1,188 @@
+package member
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/transport"
+)
+
+const (
+	// waitToldAfter is how long a node waits for others before it says so, and how often it does at first.
+	waitToldAfter = 5 * time.Second
+	// waitToldMost is the longest time between two lines that say the same.
+	waitToldMost = time.Minute
+	// rollKeeps is how long an answer counts: an address that is asked no more is no news.
+	rollKeeps = 20 * time.Second
+)
+
+// rollCall is who answers a node that waits for others: to found a cluster, to be let into one, or for a
+// majority.
+type rollCall struct {
+	mu    sync.Mutex
+	heard map[string]answered // guarded by mu, by address
+}
+
+// answered is what became of the last question at an address.
+type answered struct {
+	node, cluster string // who is there, and in which cluster
+	why           string // why there was no answer, "" if there was one
+	at            time.Time
+}
+
+func (r *rollCall) note(addr string, info transport.PeerInfo, err error) {
+	a := answered{node: info.NodeID, cluster: info.ClusterID, at: time.Now()}
+	if err != nil {
+		a.why = briefly(err)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.heard == nil {
+		r.heard = map[string]answered{}
+	}
+	r.heard[addr] = a
+}
+
+// now returns the answers that count, by address.
+func (r *rollCall) now() map[string]answered {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	out := map[string]answered{}
+	for addr, a := range r.heard {
+		if time.Since(a.at) < rollKeeps {
+			out[addr] = a
+		}
+	}
+	return out
+}
+
+// briefly is the part of an error that says what is wrong with an address, without what everybody wraps
+// around it.
+func briefly(err error) string {
+	var refused *transport.RefusedError
+	var dns *net.DNSError
+	var op *net.OpError
+	switch {
+	case errors.As(err, &refused):
+		return "it refuses: " + refused.Message
+	case errors.As(err, &dns):
+		return dns.Err
+	case errors.Is(err, context.DeadlineExceeded):
+		return "no answer in time"
+	case errors.As(err, &op):
+		return op.Err.Error()
+	}
+	return err.Error()
+}
+
+// WaitsFor says for whom a node waits that does not serve yet, "" if for nobody.
+func (me *Self) WaitsFor() string {
+	switch {
+	case me.Phase().Serving() || me.Incarnation.Load() != 0:
+		return ""
+	case me.formed.Load():
+		return me.waitsForMajority()
+	case me.Cfg.BootstrapExpect > 0 && len(me.Cfg.Join) > 0:
+		return waitsForFounders(me.NodeID, me.Cfg.BootstrapExpect, me.roll.now())
+	case len(me.Cfg.Join) > 0:
+		return waitsForCluster(me.NodeID, me.roll.now())
+	}
+	return ""
+}
+
+func waitsForFounders(self string, expect int, heard map[string]answered) string {
+	here, silent, listed := []string{self}, []string{}, false
+	for _, addr := range slices.Sorted(maps.Keys(heard)) {
+		a := heard[addr]
+		listed = listed || a.node == self
+		if a.why != "" {
+			silent = append(silent, addr+" ("+a.why+")")
+		} else if !slices.Contains(here, a.node) {
+			here = append(here, a.node)
+		}
+	}
+	text := fmt.Sprintf("%d of %d nodes that are to form a cluster are here: %s", len(here), expect, strings.Join(here, ", "))
+	switch {
+	case len(silent) > 0:
+		text += "; nobody answers at " + strings.Join(silent, ", ")
+	case len(here) < expect:
+		text += fmt.Sprintf("; %d missing, and --join names no other address: name all nodes there, on all of them", expect-len(here))
+	}
+	if !listed && len(here) >= expect {
+		text += "; they have not agreed on this node: its address has to stand in --join of all of them"
+	}
+	return text
+}
+
+func waitsForCluster(self string, heard map[string]answered) string {
+	var parts []string
+	for _, addr := range slices.Sorted(maps.Keys(heard)) {
+		switch a := heard[addr]; {
+		case a.why != "":
+			parts = append(parts, addr+" ("+a.why+")")
+		case a.node == self:
+			parts = append(parts, addr+" (this node itself)")
+		case a.cluster == "":
+			parts = append(parts, fmt.Sprintf("%s (%s, which is in no cluster)", addr, a.node))
+		default:
+			parts = append(parts, fmt.Sprintf("%s (%s, whose cluster has no majority now)", addr, a.node))
+		}
+	}
+	return "no member of a cluster lets this node in yet: " + strings.Join(parts, ", ")
+}
+
+// waitsForMajority names the members that do not answer.
+func (me *Self) waitsForMajority() string {
+	addrs := map[string]string{}
+	for _, m := range me.ident.Agreed.Members {
+		addrs[m.ID] = m.Addr
+	}
+	for id, rec := range me.groups.View().Nodes {
+		addrs[id] = rec.ClusterAddr
+	}
+	maps.DeleteFunc(addrs, func(id, _ string) bool { return id == me.NodeID || me.removed(id) })
+	heard, here, silent := me.roll.now(), 1, []string{}
+	for _, id := range slices.Sorted(maps.Keys(addrs)) {
+		a, asked := heard[addrs[id]]
+		switch {
+		case asked && a.why == "" && a.node == id:
+			here++
+		case asked && a.why == "":
+			silent = append(silent, fmt.Sprintf("%s (%s is node %s)", id, addrs[id], a.node))
+		case asked:
+			silent = append(silent, fmt.Sprintf("%s (%s: %s)", id, addrs[id], a.why))
+		}
+	}
+	text := fmt.Sprintf("%d of %d members are here, a majority is needed", here, len(addrs)+1)
+	if len(silent) > 0 {
+		text += "; missing: " + strings.Join(silent, ", ")
+	}
+	return text
+}
+
+// TellWaiting logs for whom the node waits, until ctx ends: soon at first and when it changes, then less and
+// less.
+func (me *Self) TellWaiting(ctx context.Context) {
+	last, pause, next := "", waitToldAfter, time.Now().Add(waitToldAfter)
+	for local.Sleep(ctx, waitToldAfter) == nil {
+		why := me.WaitsFor()
+		if why == "" || why == last && time.Now().Before(next) {
+			continue
+		}
+		if pause = min(2*pause, waitToldMost); why != last {
+			last, pause = why, waitToldAfter
+		}
+		next = time.Now().Add(pause)
+		me.Log.Warn("waiting: "+why, zap.String("event", "node.joining"))
+	}
+}

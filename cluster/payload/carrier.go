@@ -1,0 +1,48 @@
+package payload
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
+
+// Carrier brings large payloads to shards and nodes, and reads them from shards.
+type Carrier struct {
+	*local.Node
+	peers    *ask.Peers
+	groups   *group.Set
+	arrivals *arrivals
+
+	uploads   atomic.Uint64 // numbers the payloads that this process sends
+	files     atomic.Uint64 // numbers its files
+	openFiles atomic.Int64
+}
+
+// Open deletes the files that an earlier process has left, and returns a Carrier.
+func Open(peers *ask.Peers, groups *group.Set) *Carrier {
+	pc := &Carrier{Node: groups.Node, peers: peers, groups: groups}
+	pc.arrivals = newArrivals(pc.NewFile)
+	pc.dropFiles()
+	return pc
+}
+
+// Register names the questions that a Carrier answers.
+func (pc *Carrier) Register(q *wire.Questions) {
+	q.Handle(wire.AskPayload, func(_ context.Context, d *wire.Dec) ([]byte, error) { return pc.answerPayload(d) })
+	q.Handle(wire.AskPart, func(_ context.Context, d *wire.Dec) ([]byte, error) {
+		return nil, pc.arrivals.answerPart(d.From, d)
+	})
+}
+
+// NextUpload returns the number for one call of Upload or Bring.
+func (pc *Carrier) NextUpload() uint64 { return pc.uploads.Add(1) }
+
+// Claim gives a forwarded message the payload that its node has brought. It reports whether that is whole.
+func (pc *Carrier) Claim(from string, inc uint64, m *command.Message) bool {
+	return pc.arrivals.take(from, inc, m)
+}

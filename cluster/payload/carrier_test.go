@@ -1,0 +1,117 @@
+package payload_test
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cluster"
+	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// payloadBook counts what subscribers got, by subscriber, topic and hash.
+type payloadBook struct {
+	mu  sync.Mutex
+	got map[string]int
+}
+
+func payloadEntry(who, topic string, payload []byte) string {
+	return fmt.Sprintf("%s %s %x", who, topic, sha256.Sum256(payload))
+}
+
+func (b *payloadBook) note(who string) func(*mqttc.Client, *mqtt.Publish) {
+	return func(_ *mqttc.Client, p *mqtt.Publish) {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.got[payloadEntry(who, string(p.Topic), p.Payload)]++
+	}
+}
+
+// lacks names the first of some entries that did not come exactly once, "" if there is none.
+func (b *payloadBook) lacks(want []string) string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, w := range want {
+		if b.got[w] != 1 {
+			return fmt.Sprintf("%.60s came %d times", w, b.got[w])
+		}
+	}
+	return ""
+}
+
+func randomPayload(size int, seed byte) []byte {
+	b := make([]byte, size)
+	x := uint32(seed) + 1
+	for i := range b {
+		x ^= x << 13
+		x ^= x >> 17
+		x ^= x << 5
+		b[i] = byte(x)
+	}
+	return b
+}
+
+// TestLargePayloadsReachEverybody publishes payloads that fit into no entry of a log, in each way, to each
+// kind of subscriber, on a node with replicas and on one without.
+func TestLargePayloadsReachEverybody(t *testing.T) {
+	store, gateway := clustertest.WithGateway(t, func(c *cluster.Config) {
+		c.Lease.LostAfter = 30 * time.Second // a busy disk is not what this is about
+	})
+	book := &payloadBook{got: map[string]int{}}
+	nodes := map[string]*cluster.Node{"store": store, "gateway": gateway}
+	var everybody []string
+	for at, n := range nodes {
+		for _, clean := range []bool{true, false} {
+			for qos := range byte(3) {
+				who := fmt.Sprintf("%s-%v-%d", at, clean, qos)
+				clustertest.Subscribe(t, clustertest.Dial(t, n, who, clean, book.note(who)), "big/#", qos)
+				everybody = append(everybody, who)
+			}
+		}
+		clustertest.Subscribe(t, clustertest.Dial(t, n, "share-"+at, at == "store", book.note("share-"+at)), "$share/"+at+"/big/#", 1)
+		clustertest.Subscribe(t, clustertest.Dial(t, n, "share0-"+at, true, book.note("share0-"+at)), "$share/zero-"+at+"/big/#", 0)
+		everybody = append(everybody, "share-"+at, "share0-"+at)
+	}
+	var want []string
+	var kept []string
+	seed := byte(0)
+	for at, n := range nodes {
+		for _, clean := range []bool{true, false} {
+			c := clustertest.Dial(t, n, fmt.Sprintf("pub-%s-%v", at, clean), clean, nil)
+			for qos := range byte(3) {
+				seed++
+				topic := fmt.Sprintf("big/%s/%v/%d", at, clean, qos)
+				payload := randomPayload([]int{600 << 10, 2 << 20, 5<<20 + 77}[qos], seed)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				ack, err := c.Publish(ctx, &mqtt.Publish{Topic: []byte(topic), Payload: payload, QoS: qos, Retain: clean})
+				cancel()
+				if err != nil || ack.Code >= 0x80 {
+					t.Fatalf("publish to %s: %v, %v", topic, ack.Code, err)
+				}
+				for _, who := range everybody {
+					want = append(want, payloadEntry(who, topic, payload))
+				}
+				if clean {
+					kept = append(kept, payloadEntry("", topic, payload))
+				}
+			}
+		}
+	}
+	clustertest.WaitFor(t, 2*time.Minute, "everybody to have all payloads", func() string { return book.lacks(want) })
+	want = nil
+	for at, n := range nodes {
+		for _, clean := range []bool{true, false} {
+			who := fmt.Sprintf("late-%s-%v", at, clean)
+			clustertest.Subscribe(t, clustertest.Dial(t, n, who, clean, book.note(who)), "big/#", 1)
+			for _, k := range kept {
+				want = append(want, who+k)
+			}
+		}
+	}
+	clustertest.WaitFor(t, 2*time.Minute, "late subscribers to have what was retained", func() string { return book.lacks(want) })
+}

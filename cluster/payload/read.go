@@ -1,0 +1,134 @@
+package payload
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/lane"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/origin"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+// shardContent reads a payload from the shard that has it, when it is wanted. It keeps one part while it is
+// read.
+type shardContent struct {
+	pc    *Carrier
+	shard uint32
+	id    uint64
+
+	mu   sync.Mutex
+	part int64 // guarded by mu, with data and pace
+	data []byte
+	pace courtesy
+}
+
+// ReadAt implements command.Content.
+func (c *shardContent) ReadAt(p []byte, off int64) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	got := 0
+	for got < len(p) {
+		part, at := (off+int64(got))/command.PartSize, int((off+int64(got))%command.PartSize)
+		if c.data == nil || c.part != part {
+			if rest := c.pace.passed(command.PartSize); rest > 0 { // for the part before
+				c.mu.Unlock()
+				time.Sleep(rest)
+				c.mu.Lock()
+			}
+			data, err := c.pc.payloadPart(c.shard, c.id, uint32(part))
+			if err != nil {
+				return got, err
+			}
+			c.part, c.data = part, data
+		}
+		if at >= len(c.data) {
+			return got, io.EOF
+		}
+		k := copy(p[got:], c.data[at:])
+		got += k
+		if at+k == len(c.data) {
+			c.data = nil
+		}
+	}
+	return got, nil
+}
+
+// payloadPart reads a part from the replica here, or from the shard's leader.
+func (pc *Carrier) payloadPart(shard uint32, id uint64, part uint32) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(pc.Ctx, payloadWait)
+	defer cancel()
+	for {
+		if r := pc.groups.ServingReplica(shard); r != nil {
+			if data, err := r.State.BodyPart(id, part); err == nil {
+				return data, nil
+			}
+		}
+		resp, err := pc.groups.AskLeader(ctx, shard, wire.AskPayload, wire.Uint(wire.Uint(wire.Uint(nil, uint64(shard)), id), uint64(part)))
+		switch {
+		case err == nil && len(resp) == 0:
+			return nil, origin.ErrPayloadGone
+		case err == nil:
+			return resp, nil
+		}
+		if local.Sleep(ctx, lane.Retry) != nil {
+			return nil, fmt.Errorf("%w: read a payload: %w", session.ErrUnavailable, err)
+		}
+	}
+}
+
+// answerPayload is the other side of payloadPart. An empty answer of the leader means that nobody has the
+// payload.
+func (pc *Carrier) answerPayload(d *wire.Dec) ([]byte, error) {
+	shard, id, part := uint32(d.Uint()), d.Uint(), uint32(d.Uint())
+	if err := d.Err(); err != nil {
+		return nil, err
+	}
+	leads := pc.groups.Leading(shard) != nil // before the read: who leads has applied all that anybody has seen
+	r := pc.groups.ServingReplica(shard)
+	if r == nil {
+		return nil, local.ErrNoLeader
+	}
+	data, err := r.State.BodyPart(id, part)
+	if err != nil && leads {
+		return nil, nil
+	}
+	return data, err
+}
+
+// Content reads the payload of a message that a shard gave.
+func (pc *Carrier) Content(shard uint32, m *command.Message) command.Content {
+	return &shardContent{pc: pc, shard: shard, id: m.Body.ID, pace: courtesy{heard: &pc.groups.SmallEntries}}
+}
+
+// Attach lets the payload of an inbox entry be read. The inbox keeps it until its client has acknowledged
+// it; one with QoS 0 it does not.
+func (pc *Carrier) Attach(shard uint32, d *session.Delivery) error {
+	if d.Msg.Body.Size == 0 {
+		return nil
+	}
+	d.Msg.Content = pc.Content(shard, &d.Msg)
+	if d.QoS > 0 {
+		return nil
+	}
+	return pc.Keep(&d.Msg)
+}
+
+// Keep copies a payload to this node's disk: the shard may drop it before it is sent.
+func (pc *Carrier) Keep(m *command.Message) error {
+	f, err := pc.NewFile()
+	if err != nil {
+		return err
+	}
+	err = eachPart(m, func(_ uint32, data []byte) error {
+		_, err := f.Write(data)
+		return err
+	})
+	m.Content = f
+	return err
+}

@@ -1,0 +1,87 @@
+package payload
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/lane"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/origin"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+// Upload brings a payload to a shard: few parts of all uploads at a time, so that the commands of others pass
+// between them. An election in the middle only takes its time: to begin again would take more.
+func (pc *Carrier) Upload(ctx context.Context, shard uint32, id uint64, m *command.Message) error {
+	l, inc := pc.groups.Lane(shard), pc.groups.LaneIncarnation()
+	landed := make(chan error, m.Body.Size/command.PartSize+1)
+	var failed atomic.Bool
+	sent, pace := 0, courtesy{heard: &pc.groups.SmallEntries}
+	var took atomic.Int64 // by the part that landed last, in ns
+	err := eachPart(m, func(index uint32, data []byte) error {
+		if rest := pace.restAfter(time.Duration(took.Load())); rest > 0 { // without a turn: other uploads may have it
+			if err := local.Sleep(ctx, rest); err != nil {
+				return err
+			}
+		}
+		if err := l.TakeTurn(ctx); err != nil {
+			return err
+		}
+		begun := time.Now()
+		done := func(res command.Result, _ uint64, err error) {
+			if err == nil && res.Code != command.OK {
+				err = fmt.Errorf("%w: part %d of a payload: %v", session.ErrUnavailable, index, res.Code)
+			}
+			if errors.Is(err, lane.ErrNoResult) { // it was applied, so long ago that nobody knows more
+				err = nil
+			}
+			if err != nil {
+				failed.Store(true)
+			}
+			landed <- err
+			took.Store(int64(time.Since(begun)))
+			l.EndTurn()
+		}
+		sent++
+		part := command.Part{Upload: id, Index: index, Data: data}
+		if err := l.AddKept(inc, func(dst []byte) []byte { return command.AppendPart(dst, &part) }, done); err != nil {
+			done(command.Result{}, 0, err)
+		}
+		if failed.Load() {
+			return origin.ErrPayloadGone // landed says why
+		}
+		return nil
+	})
+	for ; sent > 0; sent-- {
+		select {
+		case e := <-landed:
+			if e != nil {
+				err = e
+			}
+		case <-ctx.Done():
+			err, sent = context.Cause(ctx), 1
+		}
+	}
+	if err != nil {
+		pc.dropUpload(shard, id)
+	}
+	return err
+}
+
+// dropUpload tells a shard that no message will name an upload. If it is not told, the upload ends with this
+// process's incarnation.
+func (pc *Carrier) dropUpload(shard uint32, id uint64) {
+	part := command.Part{Upload: id, Drop: true}
+	pc.groups.Lane(shard).TryAdd(func(dst []byte) []byte { return command.AppendPart(dst, &part) })
+}
+
+// DropUnused drops what was brought for a message that is not sent.
+func (pc *Carrier) DropUnused(shard uint32, raw []byte) {
+	if m, err := command.DecodeMessage(raw); err == nil && m.Body.Upload != 0 {
+		pc.dropUpload(shard, m.Body.Upload)
+	}
+}

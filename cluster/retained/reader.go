@@ -1,0 +1,133 @@
+package retained
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+// Reader reads the retained messages of all shards, wherever their replicas are.
+type Reader struct {
+	*local.Node
+	peers  *ask.Peers
+	groups *group.Set
+}
+
+// New returns a Reader.
+func New(peers *ask.Peers, groups *group.Set) *Reader {
+	return &Reader{Node: groups.Node, peers: peers, groups: groups}
+}
+
+// Register names the question that a Reader answers.
+func (rr *Reader) Register(q *wire.Questions) { q.Handle(wire.AskRetained, rr.answerRetained) }
+
+// Shards are those that may hold topics that match a filter.
+func (rr *Reader) Shards(tenant, filter string) []uint32 {
+	if !strings.ContainsAny(filter, "+#") {
+		return []uint32{rr.groups.TopicShard(tenant, []byte(filter))}
+	}
+	var shards []uint32
+	for _, l := range rr.groups.Lanes() {
+		shards = append(shards, l.Shard)
+	}
+	return shards
+}
+
+// Message is a retained message and its group's clock when it was read.
+type Message struct {
+	state.RetainedInfo
+	Now int64
+}
+
+// Page reads a page, and where the next one begins; stale: without asking for a majority where a replica is here.
+func (rr *Reader) Page(ctx context.Context, q *session.RetainedQuery, stale bool) ([]Message, string, session.Horizon, error) {
+	shards := rr.Shards(q.Tenant, q.Filter)
+	part := *q
+	part.Limit = shareOfPage(q.Limit, len(shards))
+	pages, horizon, err := rr.Pages(ctx, shards, &part, stale)
+	if err != nil {
+		return nil, "", nil, err
+	}
+	var all []Message
+	cut := "" // topics above it may be missing from a shard that had more
+	for i := range pages {
+		p := &pages[i]
+		for _, it := range p.Items {
+			all = append(all, Message{it, p.Now})
+		}
+		if p.More && len(p.Items) > 0 {
+			last := string(p.Items[len(p.Items)-1].Msg.Topic)
+			if cut == "" || last < cut {
+				cut = last
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b Message) int { return strings.Compare(string(a.Msg.Topic), string(b.Msg.Topic)) })
+	end := len(all)
+	if cut != "" {
+		end, _ = slices.BinarySearchFunc(all, cut, func(r Message, t string) int {
+			if string(r.Msg.Topic) <= t {
+				return -1
+			}
+			return 1
+		})
+	}
+	end = min(end, q.Limit)
+	switch {
+	case end == len(all) && cut == "":
+		return all, "", horizon, nil
+	case end == 0:
+		return nil, "", horizon, nil
+	}
+	return all[:end], string(all[end-1].Msg.Topic), horizon, nil
+}
+
+// shareOfPage is how many messages of a page are asked of each shard. Topics are spread by their hash, so half as many
+// again as the even share fill the page nearly always; asking each for a whole page would read, and throw away, all but
+// one of them.
+func shareOfPage(limit, shards int) int {
+	if shards == 1 {
+		return limit
+	}
+	return min(limit, limit*3/(2*shards)+8)
+}
+
+// Pages reads all shards at the same time: each read waits for a round
+// of its shard's quorum. The horizon is that of the question, or else of the answers.
+func (rr *Reader) Pages(ctx context.Context, shards []uint32, q *session.RetainedQuery, stale bool) ([]state.RetainedPage, session.Horizon, error) {
+	pages, errs := make([]state.RetainedPage, len(shards)), make([]error, len(shards))
+	var wg sync.WaitGroup
+	for i, shard := range shards {
+		wg.Go(func() {
+			part := state.RetainedQuery{Tenant: q.Tenant, Filter: q.Filter, After: q.After, Limit: q.Limit, Horizon: q.Horizon[shard], Queued: q.Queued[shard]}
+			if r := rr.groups.ServingReplica(shard); r != nil && stale {
+				pages[i], errs[i] = r.Retained(part)
+				return
+			}
+			pages[i], errs[i] = rr.read(ctx, shard, part)
+		})
+	}
+	wg.Wait()
+	horizon := q.Horizon
+	if horizon == nil {
+		horizon = make(session.Horizon, len(shards))
+	}
+	for i, shard := range shards {
+		if errs[i] != nil {
+			return nil, nil, fmt.Errorf("read retained messages of shard %d: %w", shard, errs[i])
+		}
+		if q.Horizon == nil {
+			horizon[shard] = pages[i].Horizon
+		}
+	}
+	return pages, horizon, nil
+}

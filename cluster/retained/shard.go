@@ -1,0 +1,125 @@
+package retained
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/peer"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+// read reads one shard, linearizably: from the local replica once it has
+// applied what was committed before the call, or from the leader.
+func (rr *Reader) read(ctx context.Context, shard uint32, q state.RetainedQuery) (state.RetainedPage, error) {
+	if r := rr.groups.ServingReplica(shard); r != nil {
+		index, err := rr.groups.ReadIndex(ctx, shard)
+		if local.Planted("retained-read-stale") {
+			return state.RetainedPage{}, nil
+		}
+		if err == nil {
+			err = r.Group.WaitApplied(ctx, index)
+		}
+		if err != nil {
+			return state.RetainedPage{}, fmt.Errorf("%w: %w", local.ErrNoLeader, err)
+		}
+		return r.Retained(q)
+	}
+	leader := rr.groups.LeaderOf(shard)
+	if leader == "" || leader == rr.NodeID {
+		return state.RetainedPage{}, local.ErrNoLeader
+	}
+	b := wire.Uint(nil, uint64(shard))
+	b = wire.Bytes(wire.Bytes(wire.Bytes(b, q.Tenant), q.Filter), q.After)
+	b = wire.Uint(wire.Uint(b, uint64(q.Limit)), q.Horizon)
+	timed := rr.groups.View().FeatureLevel >= local.FeatureRetainedNow
+	if timed {
+		b = wire.Bool(b, true)
+	}
+	if q.Queued != 0 { // from a session that has marks: every node knows them
+		b = wire.Uint(b, q.Queued)
+	}
+	resp, err := rr.peers.Remote(ctx, leader, wire.AskRetained, b)
+	if err != nil {
+		rr.groups.Hint(shard, "")
+		return state.RetainedPage{}, fmt.Errorf("%w: ask %s: %w", local.ErrNoLeader, leader, err)
+	}
+	page, err := decodeRetained(resp, timed)
+	if !timed {
+		page.Now = rr.Now()
+	}
+	return page, err
+}
+
+// answerRetained reads a shard for a node that has no replica of it.
+func (rr *Reader) answerRetained(ctx context.Context, d *wire.Dec) ([]byte, error) {
+	shard := uint32(d.Uint())
+	q := state.RetainedQuery{Tenant: d.String(), Filter: d.String(), After: d.String(), Limit: int(min(d.Uint(), 1000)), Horizon: d.Uint()}
+	timed := len(d.B) > 0 && d.Bool() // older nodes do not ask for it
+	if len(d.B) > 0 {
+		q.Queued = d.Uint()
+	}
+	if err := d.Err(); err != nil {
+		return nil, err
+	}
+	if rr.groups.ServingReplica(shard) == nil {
+		return nil, local.ErrNoLeader
+	}
+	page, err := rr.read(ctx, shard, q)
+	if err != nil {
+		return nil, err
+	}
+	return encodeRetained(&page, timed), nil
+}
+
+// encodeRetained writes a page, or as much of it as fits; timed: with the group's time.
+func encodeRetained(page *state.RetainedPage, timed bool) []byte {
+	b := wire.Uint(wire.Bool(nil, page.More), page.Horizon)
+	if timed {
+		b = wire.Uint(b, uint64(page.Now))
+	}
+	size := 0
+	for i := range page.Items {
+		it := &page.Items[i]
+		raw := it.Msg.Append(nil)
+		if size += len(raw); i > 0 && size > peer.MaxPayload/2 {
+			b[0] = 1 // the rest comes with the next page
+			break
+		}
+		b = wire.Bytes(wire.Uint(wire.Uint(b, uint64(it.StoredAt)), uint64(it.ExpiresAt)), raw)
+	}
+	return b
+}
+
+func decodeRetained(b []byte, timed bool) (page state.RetainedPage, err error) {
+	d := wire.Dec{B: b}
+	page.More, page.Horizon = d.Bool(), d.Uint()
+	if timed {
+		page.Now = int64(d.Uint())
+	}
+	for len(d.B) > 0 {
+		it := state.RetainedInfo{StoredAt: int64(d.Uint()), ExpiresAt: int64(d.Uint())}
+		raw := d.Bytes()
+		if d.Bad {
+			break
+		}
+		if it.Msg, err = command.DecodeMessage(raw); err != nil {
+			return state.RetainedPage{}, err
+		}
+		page.Items = append(page.Items, it)
+	}
+	return page, d.Err()
+}
+
+// Has tells whether a topic has a retained message. A replica here answers from what it has applied.
+func (rr *Reader) Has(ctx context.Context, tenant string, topic []byte) (bool, error) {
+	shard, q := rr.groups.TopicShard(tenant, topic), state.RetainedQuery{Tenant: tenant, Filter: string(topic), Limit: 1}
+	if rep := rr.groups.ServingReplica(shard); rep != nil {
+		page, err := rep.State.Retained(q)
+		return len(page.Items) > 0, err
+	}
+	page, err := rr.read(ctx, shard, q)
+	return len(page.Items) > 0, err
+}

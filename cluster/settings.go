@@ -1,0 +1,43 @@
+package cluster
+
+import (
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+const (
+	// settingsEvery is how often a node looks whether it goes by the settings.
+	settingsEvery = 250 * time.Millisecond
+	// configureAgain is how long a leader waits before it proposes settings again.
+	configureAgain = 2 * time.Second
+)
+
+// followSettings brings this node, and the shards that it leads, in line with what the
+// control group says.
+func (n *Node) followSettings() {
+	var viewed *state.ControlView
+	asked := map[uint32]time.Time{}
+	for local.Sleep(n.Ctx, settingsEvery) == nil {
+		v := n.Groups.View()
+		if v != viewed {
+			viewed = v
+			n.server.SetLimits(setting.Limits(&n.Cfg, v))
+		}
+		want := n.limits.ShardSettings(v)
+		for _, l := range n.Groups.LedShards() {
+			if l.State.Settings() == want || time.Since(asked[l.Shard]) < configureAgain {
+				continue
+			}
+			asked[l.Shard] = time.Now()
+			l.Propose(command.AppendConfigure(nil, &command.Configure{Settings: want, KeepParked: v.FeatureLevel >= local.FeatureDropFew}))
+		}
+	}
+}
+
+// Limits are what clients that connect now are held to.
+func (n *Node) Limits() session.Limits { return n.server.Limits() }

@@ -1,0 +1,67 @@
+package sys
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+// Clients that a node sends away are told where to go, if other nodes say what clients dial there. Nodes tell each other
+// with their samples for $SYS, so that a drain waits for nobody.
+
+// redirects are the client ports of other nodes that advertise an address, as these nodes said last.
+type redirects struct {
+	ports atomic.Pointer[[]view.Listener]
+}
+
+// learn takes the samples of a round.
+func (r *redirects) learn(self string, samples map[string]*sample) {
+	var ports []view.Listener
+	for _, id := range slices.Sorted(maps.Keys(samples)) {
+		if id != self {
+			ports = append(ports, samples[id].Advertised...)
+		}
+	}
+	r.ports.Store(&ports)
+}
+
+// Redirect implements session.Config.Redirect.
+func (s *Topics) Redirect(m session.Meta) string {
+	return s.redirects.pick(s.groups.View(), m.Listener, m.Transport)
+}
+
+// pick returns the address of a port like that by which a client came, "" if there is none. Ports of the same name come
+// first: others may be for another network. Chance spreads the clients; in turn, those that try here again at once would
+// take every second turn, and leave one node to all others.
+func (r *redirects) pick(v *state.ControlView, listener, transport string) string {
+	ports := r.ports.Load()
+	if ports == nil {
+		return ""
+	}
+	secure, web := transport == "tls" || transport == "wss", transport == "ws" || transport == "wss"
+	var same, alike []string
+	for i := range *ports {
+		p := &(*ports)[i]
+		rec := v.Nodes[p.Node]
+		if rec == nil || !rec.Up || rec.State != command.NodeReady || p.TLS != secure || web && p.WebSocket == "" {
+			continue
+		}
+		alike = append(alike, p.Advertise)
+		if p.Name == listener {
+			same = append(same, p.Advertise)
+		}
+	}
+	if len(same) > 0 {
+		alike = same
+	}
+	if len(alike) == 0 {
+		return ""
+	}
+	return alike[rand.IntN(len(alike))]
+}

@@ -1,0 +1,134 @@
+package cluster
+
+import (
+	"github.com/flotilla-mqtt/flotilla/cluster/admin"
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/backup"
+	"github.com/flotilla-mqtt/flotilla/cluster/control"
+	"github.com/flotilla-mqtt/flotilla/cluster/form"
+	"github.com/flotilla-mqtt/flotilla/cluster/gateway"
+	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/health"
+	"github.com/flotilla-mqtt/flotilla/cluster/limit"
+	"github.com/flotilla-mqtt/flotilla/cluster/listener"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/member"
+	"github.com/flotilla-mqtt/flotilla/cluster/payload"
+	"github.com/flotilla-mqtt/flotilla/cluster/peer"
+	"github.com/flotilla-mqtt/flotilla/cluster/retained"
+	"github.com/flotilla-mqtt/flotilla/cluster/sys"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/transport"
+)
+
+// open takes the data directory and the ports, in the order in which a failure costs least. It makes the rooms
+// from the bottom up.
+func (n *Node) open(ident *form.Identity, proof transport.Proof) error {
+	ident, err := n.openStores(ident)
+	if err != nil {
+		return err
+	}
+	n.Peers = &ask.Peers{Node: n.Node}
+	n.Groups = group.New(n.Node, n.Peers, n.host, ident, n.events)
+	if n.member, err = member.Open(n.Peers, n.Groups, n.host, n.lease, ident, proof); err != nil {
+		return err
+	}
+	n.host.OpenTrunk(n.member.Port.GroupLayer(raftfsm.TrunkGroup))
+	n.Control = control.Open(n.Peers, n.Groups, n.member)
+	n.member.Hellos.Admit = n.Control.AdmitJoiner
+
+	payloads, reader := payload.Open(n.Peers, n.Groups), retained.New(n.Peers, n.Groups)
+	if err := n.openGateway(payloads, reader); err != nil {
+		return err
+	}
+	n.Groups.Attach(n.member.Port, n.Gateway)
+	n.openLinks()
+
+	n.Manager = backup.Open(n.Peers, n.Groups, n.Control, n.limits, n.server)
+	n.Monitor = health.New(health.Parts{
+		Peers: n.Peers, Groups: n.Groups, Control: n.Control, Lease: n.lease, Routes: n.routes,
+		Limits: n.limits, Server: n.server, Ports: n.ports, Sys: n.Sys, Member: n.member,
+	})
+	n.Admin = admin.New(admin.Parts{
+		Peers: n.Peers, Groups: n.Groups, Control: n.Control, Lease: n.lease, Routes: n.routes,
+		Limits: n.limits, Server: n.server, Ports: n.ports, Sys: n.Sys, Gateway: n.Gateway,
+		Payloads: payloads, Retained: reader, Health: n.Monitor, Events: n.events,
+	})
+	// Each question of wire/questions.go is answered by one of these rooms.
+	for _, room := range []interface{ Register(*wire.Questions) }{
+		n.Groups, n.Control, payloads, reader, n.limits, n.Gateway, n.Sys, n.Manager, n.Monitor, n.Admin,
+	} {
+		room.Register(&n.Peers.Questions)
+	}
+	return nil
+}
+
+// openStores locks the data directory, and returns its identity. That is read again: it cannot change any more.
+func (n *Node) openStores(ident *form.Identity) (*form.Identity, error) {
+	ident.Starts++
+	err := ident.Save(n.Cfg.DataDir)
+	if err != nil {
+		return nil, err
+	}
+	n.host, err = raftfsm.OpenHost(raftfsm.HostConfig{
+		Dir: n.Cfg.DataDir, NodeID: n.NodeID, FS: n.Cfg.FS, Stable: n.Cfg.Stable,
+		SyncInterval: n.Cfg.Raft.MinSyncInterval, OpenFiles: n.Cfg.Raft.OpenFiles,
+		Fatal: n.Fail, Logger: n.Log, Registerer: n.Cfg.Registerer,
+	})
+	if err != nil {
+		return nil, err
+	}
+	if ident, err = form.Load(n.Cfg.DataDir, n.Cfg.NodeID); err != nil {
+		return nil, err
+	}
+	n.NodeID = ident.NodeID
+	return ident, nil
+}
+
+// openGateway makes the rooms that serve clients, and binds their ports. The functions in it lead to rooms
+// that are made later. Nobody calls them before the first client is accepted.
+func (n *Node) openGateway(payloads *payload.Carrier, reader *retained.Reader) (err error) {
+	n.limits = limit.New(n.Peers, n.Groups, n.routes, reader, func(reason string, messages int) {
+		n.Gateway.CountDropped(reason, messages)
+	})
+	cfg := n.Cfg.Session
+	cfg.Events, cfg.Clock = n.events.SessionEvent, n.Cfg.Clock
+	if cfg.Redirect == nil {
+		cfg.Redirect = func(m session.Meta) string { return n.Sys.Redirect(m) }
+	}
+	registerer, counts := sys.Tee(n.Cfg.Registerer)
+	n.Gateway = gateway.New(gateway.Parts{
+		Peers: n.Peers, Groups: n.Groups, Lease: n.lease, Routes: n.routes,
+		Limits: n.limits, Payloads: payloads, Retained: reader,
+		SysValues: func(filter, after string, most int) ([]command.Message, string) {
+			return n.Sys.Retained(filter, after, most)
+		},
+	}, cfg, registerer)
+	n.server = n.Gateway.Server()
+	if n.ports, err = listener.Open(n.Node, n.server); err != nil {
+		return err
+	}
+	n.Sys = sys.New(n.Peers, n.Groups, n.server, n.ports, counts)
+	return nil
+}
+
+// openLinks says which room takes each kind of frame. A handler runs on the reader of a link and must not block.
+func (n *Node) openLinks() {
+	handlers := map[peer.Kind]peer.Handler{
+		peer.KindLaneBatch:    n.Groups.HandleBatch,
+		peer.KindForward:      n.Gateway.HandleForward,
+		peer.KindRouteChanges: n.Gateway.HandleRoutes,
+		peer.KindLeaseRenew:   n.Control.HandleRenew,
+		peer.KindWake:         n.Gateway.HandleWake,
+		peer.KindKick:         n.Gateway.HandleKick,
+		peer.KindFetch:        n.Gateway.HandleFetch,
+		peer.KindQuery:        n.Peers.Handle,
+	}
+	n.Peers.Links = peer.NewNode(n.NodeID, n.member.DialPeer, handlers, n.Log, peer.Options{
+		Registerer:  n.Cfg.Registerer,
+		LongReplies: func() bool { return n.Groups.View().FeatureLevel >= local.FeatureLongReplies },
+	})
+}
