@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// auditKept is how many entries a node has in memory. What is older, and what
-	// was before a restart, is in the log of the process.
+	// auditKept is how many entries a node keeps in memory. Older entries, and those from before a restart,
+	// are only in the log of the process.
 	auditKept = 1000
 	// auditTarget bounds the path of an entry, and its subject.
 	auditTarget = 1024
@@ -25,10 +25,10 @@ const (
 // auditRing is a ring of the newest entries of this node.
 type auditRing struct {
 	mu sync.Mutex
-	// Below mu.
+	// mu guards the fields below.
 	seq  uint64
 	last int64             // unix ms of the newest
-	ring []view.AuditEntry // oldest first once it was rotated by next
+	ring []view.AuditEntry // the oldest entry is at next
 	next int
 }
 
@@ -37,7 +37,7 @@ func (b *auditRing) record(e view.AuditEntry) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.seq++
-	b.last = max(b.last, e.At.UnixMilli()) // ids of a node sort by their making, also when a clock is set back
+	b.last = max(b.last, e.At.UnixMilli()) // ids keep their order even if the clock is set back
 	e.ID = fmt.Sprintf("%013d-%s-%08d", b.last, e.Node, b.seq)
 	e.Target, e.Subject = e.Target[:min(len(e.Target), auditTarget)], e.Subject[:min(len(e.Subject), auditTarget)]
 	if len(b.ring) < auditKept {
@@ -48,7 +48,7 @@ func (b *auditRing) record(e view.AuditEntry) {
 	b.next = (b.next + 1) % auditKept
 }
 
-// page lists entries, newest first, that are older than an id.
+// page returns the entries that are older than the id before, newest first.
 func (b *auditRing) page(before string, limit int) []view.AuditEntry {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -75,8 +75,8 @@ type auditQuery struct {
 // RecordAudit keeps an entry of this node.
 func (ad *Admin) RecordAudit(e view.AuditEntry) { ad.audit.record(e) }
 
-// AuditLog lists the entries of all nodes that are up, newest first. A node that
-// does not answer is an error unless stale is asked for, which leaves it out.
+// AuditLog lists the entries of all nodes that are up, newest first. It fails if a node does not answer. With
+// q.Stale it leaves that node out instead.
 func (ad *Admin) AuditLog(ctx context.Context, q view.Query) (view.Page[view.AuditEntry], error) {
 	page := view.Page[view.AuditEntry]{Count: -1}
 	var failed error

@@ -42,11 +42,11 @@ type clientQuery struct {
 	ID    string `json:"id,omitempty"`
 	// Kick closes the connection of ID with this reason code.
 	Kick byte `json:"kick,omitempty"`
-	// Epoch: only the connection that has it, or an older one. 0: any.
+	// Epoch limits Kick to a connection with this epoch or an older one. 0 means any.
 	Epoch uint64 `json:"epoch,omitempty"`
 }
 
-// clientPage is the answer.
+// clientPage is the answer to a clientQuery.
 type clientPage struct {
 	Items  []session.ClientInfo `json:"items,omitempty"`
 	Kicked bool                 `json:"kicked,omitempty"`
@@ -86,9 +86,8 @@ func (ad *Admin) clientsOf(ctx context.Context, node string, q clientQuery) (*cl
 	return ask.JSON[clientPage](ctx, ad.peers, node, wire.AskClients, q, local.ErrUnreachable)
 }
 
-// ClientList lists the connected clients of all nodes that are up, in the order
-// of node, then client id. A node that does not answer is an error unless stale
-// is asked for, which leaves it out.
+// ClientList lists the connected clients of all nodes that are up, in the order of node, then client id. It
+// fails if a node does not answer. With q.Stale it leaves that node out instead.
 func (ad *Admin) ClientList(ctx context.Context, q view.Query) (view.Page[view.ClientInfo], error) {
 	page := view.Page[view.ClientInfo]{Count: ad.sys.ListCounts().Clients}
 	items, next, err := ad.clientsFrom(ctx, q)
@@ -152,7 +151,7 @@ func (ad *Admin) findClient(ctx context.Context, clientID string) (clientAt, boo
 	if len(out) == 0 {
 		return clientAt{}, false, err
 	}
-	// During a takeover two nodes have one: the newer epoch is the client.
+	// During a takeover two nodes have a connection. The one with the newer epoch counts.
 	slices.SortFunc(out, func(a, b clientAt) int { return cmp.Compare(b.Epoch, a.Epoch) })
 	return out[0], true, nil
 }
@@ -187,8 +186,8 @@ func (ad *Admin) askClients(ctx context.Context, q clientQuery, fn func(node str
 	return failed
 }
 
-// EndSession ends a session and disconnects its client. It returns when that is
-// committed. false: there is no such session.
+// EndSession ends a session and disconnects its client. It returns after the commit, and reports whether the
+// session existed.
 func (ad *Admin) EndSession(ctx context.Context, clientID string) (bool, error) {
 	for {
 		p, err := ad.oneSession(ctx, sessionQuery{ID: clientID})
@@ -200,9 +199,8 @@ func (ad *Admin) EndSession(ctx context.Context, clientID string) (bool, error) 
 		case len(p.Items) == 0:
 			return false, nil
 		}
-		// It names the connection that the session has now: a lane sends until it is heard, which may be long
-		// after the operator has given up, ended the session over another node, and the client has made a new
-		// one.
+		// The command names the current epoch, because a lane may deliver it very late. By then the operator
+		// may have ended the session through another node, and the client may have a new session.
 		cmd := command.EndSession{Key: sessionKey("", clientID), Epoch: p.Items[0].Epoch}
 		res, _, err := ad.gateway.Propose(ctx, ad.groups.SessionShard(cmd.Key), func(dst []byte) []byte { return command.AppendEndSession(dst, &cmd) }, nil)
 		if err != nil {

@@ -2,9 +2,10 @@ package admin
 
 import "time"
 
-// dateOf is a time of a group as people read it, nil for none: as far from this node's now as it is from the group's. The two
-// differ by how long the group ever stood still, and by how wrong the clock was that began it. The difference is taken in whole
-// seconds, so that a date stays the same from one answer to the next.
+// dateOf turns a time on a group's clock into a date on this node's clock, or 0 into nil. group and wall are
+// the current times of the two clocks. They differ by the time that the group has stood still, and by the
+// error of the clock that started it. The difference is rounded to seconds, so that a date stays the same
+// from one answer to the next.
 func dateOf(ms, group, wall int64) *time.Time {
 	if ms == 0 {
 		return nil

@@ -14,8 +14,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 )
 
-// A node's part of a debug bundle: what its program gathers (Config.Debug) and what the node knows of itself,
-// as files. It travels compressed in one answer, so each file is cut where the answer would not fit.
+// A node's part of a debug bundle is a list of files: its own status, and the files from local.Config.Debug.
+// The part travels compressed in one answer. Files are cut or left out to make it fit.
 
 const (
 	// debugFileMax bounds one file, debugTotalMax all of them before compression.
@@ -25,7 +25,8 @@ const (
 	debugAnswerMax = peer.MaxPayload - 1024
 )
 
-// DebugNode gathers one node's part, here or elsewhere. *view.Refusal: there is no such node; ErrUnreachable.
+// DebugNode gathers any node's part of a debug bundle. Errors: *view.Refusal for an unknown node,
+// local.ErrUnreachable.
 func (ad *Admin) DebugNode(ctx context.Context, node string) (view.DebugNode, error) {
 	out := view.DebugNode{Node: node}
 	var raw []byte
@@ -62,7 +63,7 @@ func jsonFile(name string, v any) view.DebugFile {
 	return view.DebugFile{Name: name, Data: append(b, '\n')}
 }
 
-// controlSummary is the control group as this node knows it, without what is secret in it.
+// controlSummary returns this node's view of the control group, without secrets.
 func (ad *Admin) controlSummary() any {
 	v := ad.groups.View()
 	nodes := map[string]any{}
@@ -78,7 +79,7 @@ func (ad *Admin) controlSummary() any {
 	}
 }
 
-// packDebug compresses files. What is too large is cut, and says so.
+// packDebug compresses files. A file that is too large is cut or left out, and its Error says so.
 func packDebug(files []view.DebugFile) ([]byte, error) {
 	total := 0
 	for i := range files {

@@ -15,7 +15,7 @@ import (
 // eventPeersOf shows the other nodes to a stream of events.
 type eventPeersOf struct{ ad *Admin }
 
-// Members implements Peers.
+// Members implements event.Peers.
 func (p eventPeersOf) Members() map[string]bool {
 	nodes := map[string]bool{}
 	for id, rec := range p.ad.groups.View().Nodes {
@@ -26,12 +26,13 @@ func (p eventPeersOf) Members() map[string]bool {
 	return nodes
 }
 
-// AskEvents implements Peers.
+// AskEvents implements event.Peers.
 func (p eventPeersOf) AskEvents(ctx context.Context, node string, q *event.Query) (*event.Page, error) {
 	return ask.JSON[event.Page](ctx, p.ad.peers, node, wire.AskEvents, q, local.ErrUnreachable)
 }
 
-// OpenEvents begins a stream of what happens in the cluster. Close it. Errors: *view.Refusal, ErrTooMany, ErrStopped.
+// OpenEvents opens a stream of the cluster's events, which the caller must close. Errors: *view.Refusal,
+// local.ErrTooMany, local.ErrStopped.
 func (ad *Admin) OpenEvents(ctx context.Context, q view.EventQuery) (view.EventStream, error) {
 	if ad.Phase().Stopping() {
 		return nil, local.ErrStopped

@@ -23,12 +23,11 @@ import (
 // explainNamed is how many sessions an answer names.
 const explainNamed = 10
 
-// explainQuery asks a shard who matches a topic.
+// explainQuery asks which sessions of a shard match a topic, or asks about one client.
 type explainQuery struct {
 	Shard uint32 `json:"shard"`
 	Topic string `json:"topic,omitempty"`
-	// Client asks for what is known of a client: of its session in Shard, if there is a
-	// replica, and of its last event on this node.
+	// Client asks for the client's last event on the node, and for its session unless Shard is 0.
 	Client string `json:"client,omitempty"`
 }
 
@@ -99,8 +98,8 @@ func (ad *Admin) askExplainOf(ctx context.Context, node string, q explainQuery) 
 	return ask.JSON[explainAnswer](ctx, ad.peers, node, wire.AskExplain, q, local.ErrNoLeader)
 }
 
-// ExplainTopic says where a publish to a topic goes and why it would be refused now. It
-// answers without a majority, too; what is missing then stands under Refused.
+// ExplainTopic says where a publish to a topic goes and why it would be refused now. It needs no majority. A
+// missing lease or leader is listed under Refused.
 func (ad *Admin) ExplainTopic(ctx context.Context, topic string) (view.TopicExplanation, error) {
 	out := view.TopicExplanation{
 		Topic: topic, Node: ad.NodeID, Filters: []view.ExplainedFilter{}, Shards: []view.ExplainedShard{}, Nodes: []string{},
@@ -182,7 +181,7 @@ func (ad *Admin) knownLeader(ctx context.Context, group uint32) *string {
 	return &info.Leader
 }
 
-// refusals are why this node would not acknowledge a publish now.
+// refusals returns the reasons why this node would not acknowledge a publish now.
 func (ad *Admin) refusals(ctx context.Context, topic string, shards []view.ExplainedShard) (out []string) {
 	lim := ad.server.Limits()
 	if err := router.CheckTopic([]byte(topic), lim.MaxTopicBytes, lim.MaxTopicLevels); err != nil {
@@ -265,7 +264,7 @@ func (ad *Admin) ExplainClient(ctx context.Context, id string) (view.ClientExpla
 	return out, nil
 }
 
-// clientReasons are sentences for people.
+// clientReasons describes the state of a client in sentences for an operator.
 func (ad *Admin) clientReasons(e *view.ClientExplanation) (out []string) {
 	say := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
 	last := ""

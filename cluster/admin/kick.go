@@ -19,8 +19,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// Kicks of many clients are operations of the node that was asked: they change nothing
-// that is replicated, so they end with that node, and membership does not wait for them.
+// A kick of many clients is an operation of the node that was asked. It is not replicated, so it ends with
+// that node. Changes of membership do not wait for it.
 
 const (
 	// kicksKept is how many operations a node remembers.
@@ -29,11 +29,11 @@ const (
 	kicksRunning = 4
 	// kickPage is how many clients are read at a time.
 	kickPage = 500
-	// maxKickRate is the highest rate: above it a rate is none.
+	// maxKickRate is the highest rate, in clients a second. A higher rate would limit nothing.
 	maxKickRate = 10_000
 )
 
-// kickFields read the fields that a view.KickClients may name.
+// kickFields returns a getter for each field that a view.KickClients may name.
 func kickFields() map[string]func(*clientAt) string {
 	return map[string]func(*clientAt) string{
 		"node":         func(c *clientAt) string { return c.node },
@@ -58,7 +58,7 @@ type kickOperation struct {
 	cancel context.CancelFunc
 }
 
-// list are copies, newest first.
+// list returns copies of the operations, newest first.
 func (b *kicks) list() []view.Operation {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -94,7 +94,8 @@ func (b *kicks) add(o *kickOperation) bool {
 		return false
 	}
 	b.ops = append(b.ops, o)
-	if len(b.ops) > kicksKept { // the oldest that has ended: one that runs must stay to be cancelled, and to be counted
+	// Forget the oldest operation that has ended. A running one must stay, to be counted and cancelled.
+	if len(b.ops) > kicksKept {
 		i := slices.IndexFunc(b.ops, func(o *kickOperation) bool { return o.st.State != command.OperationRunning.String() })
 		b.ops = slices.Delete(b.ops, i, i+1)
 	}
@@ -109,9 +110,9 @@ func (b *kicks) update(o *kickOperation, fn func(*view.Operation)) view.Operatio
 	return o.st
 }
 
-// KickClients disconnects the clients that match, at a rate, and returns at once. Who
-// connects after the call is left alone, so that nobody is disconnected twice. Errors:
-// *view.Refusal, and those of ClientList.
+// KickClients starts an operation that disconnects the matching clients at a given rate. Connections made
+// after the call are left alone, so that no client is disconnected twice. Errors: *view.Refusal, and those of
+// ClientList.
 func (ad *Admin) KickClients(ctx context.Context, req view.KickClients, dryRun bool) (view.Operation, error) {
 	fields := kickFields()
 	if len(req.Filter) == 0 {
@@ -156,8 +157,8 @@ func (ad *Admin) KickClients(ctx context.Context, req view.KickClients, dryRun b
 	return st, nil
 }
 
-// kickTargets are the connections that match. They are all known before the first one is closed: no time
-// needs to be compared, which would be that of other clocks.
+// kickTargets lists all matching connections before the first is closed. That avoids comparing connect times,
+// which come from the clocks of other nodes.
 func (ad *Admin) kickTargets(ctx context.Context, req *view.KickClients) (out []clientAt, err error) {
 	fields := kickFields()
 	for after := ""; ; {
@@ -209,16 +210,17 @@ func (ad *Admin) endKick(o *kickOperation, to command.OperationState, how string
 	ad.events.Add(&view.Event{Type: "operation." + st.State, Operation: st.ID, Message: how, Data: map[string]any{"kind": "kick", "done": st.Done, "total": st.Total}})
 }
 
-// kickOperations are those of all nodes that answer.
+// kickOperations returns the kicks of all nodes that answer.
 func (ad *Admin) kickOperations(ctx context.Context) (out []view.Operation) {
-	answers, _ := ad.gatherInfo(ctx, "", &nodeInfoQuery{Operations: true}) // who does not answer is left out
+	// A node that does not answer is left out.
+	answers, _ := ad.gatherInfo(ctx, "", &nodeInfoQuery{Operations: true})
 	for _, a := range answers {
 		out = append(out, a.Operations...)
 	}
 	return out
 }
 
-// cancelKick ends an operation that a single node carries out; false if there is none with this id.
+// cancelKick cancels a kick on the node that runs it. It reports whether a kick has this id.
 func (ad *Admin) cancelKick(ctx context.Context, id string) (view.Operation, bool) {
 	_, _ = ad.gatherInfo(ctx, "", &nodeInfoQuery{Cancel: id})
 	for _, o := range ad.kickOperations(ctx) {

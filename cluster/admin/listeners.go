@@ -11,9 +11,9 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 )
 
-// A client port can be paused: the port stays this node's, who comes is refused (see door.go), and who is
-// connected stays. It holds until it is resumed or the process ends: like a log level, it is what an operator
-// does to a process, not what the cluster agrees on.
+// An operator can pause a client port. The node keeps the port and its connections, but refuses new ones
+// (listener/socket.go). The pause lasts until the port is resumed or the process ends. Like a log level, it
+// belongs to the process and is not replicated.
 
 // pauseRequest asks a node to pause one of its client ports, or to resume it.
 type pauseRequest struct {
@@ -21,14 +21,14 @@ type pauseRequest struct {
 	Pause bool   `json:"pause"`
 }
 
-// pauseReply is the answer.
+// pauseReply is the answer to a pauseRequest.
 type pauseReply struct {
 	Listener view.Listener `json:"listener"`
 	Guard    *view.Refusal `json:"guard,omitempty"`
 }
 
-// PauseListener lets a client port of a node that is up accept nobody, until it is resumed or the node's
-// process ends. Who is connected stays. What is already so is no error. Errors: *view.Refusal, ErrUnreachable.
+// PauseListener pauses or resumes a client port of a node that is up. Connected clients stay. Asking for the
+// current state is no error. Errors: *view.Refusal, local.ErrUnreachable.
 func (ad *Admin) PauseListener(ctx context.Context, node, name string, pause bool) (view.Listener, error) {
 	if !slices.Contains(ad.groups.NodesUp(), node) {
 		return view.Listener{}, view.Refuse(view.CodeNotFound, "there is no node %q that is up", node)
@@ -55,7 +55,7 @@ func (ad *Admin) answerPause(body []byte) ([]byte, error) {
 	return json.Marshal(ad.pauseHere(&req))
 }
 
-// ListenerList are the client ports of all nodes that answer.
+// ListenerList returns the client ports of all nodes that answer.
 func (ad *Admin) ListenerList(ctx context.Context) (out []view.Listener, err error) {
 	answers, err := ad.gatherInfo(ctx, "", &nodeInfoQuery{Listeners: true})
 	for _, a := range answers {

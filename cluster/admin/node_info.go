@@ -91,8 +91,8 @@ func (ad *Admin) infoOf(ctx context.Context, node string, q *nodeInfoQuery) (*no
 	return info, nil
 }
 
-// eachNodeUp calls fn for every node that is up, at the same time; what it returns runs one
-// after the other.
+// eachNodeUp calls fn for all nodes that are up, at the same time. The functions that fn returns run one at a
+// time.
 func (ad *Admin) eachNodeUp(fn func(node string) func()) {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -107,7 +107,7 @@ func (ad *Admin) eachNodeUp(fn func(node string) func()) {
 	wg.Wait()
 }
 
-// nodesUp is one node, or all that are up.
+// nodesUp returns the named node, which must be up. For "" it returns all nodes that are up.
 func (ad *Admin) nodesUp(node string) ([]string, error) {
 	all := ad.groups.NodesUp()
 	if node == "" {
@@ -122,8 +122,8 @@ func (ad *Admin) nodesUp(node string) ([]string, error) {
 // infoTimeout bounds a question that goes to every node.
 const infoTimeout = 2 * time.Second
 
-// gatherInfo asks one node, or all that are up. One that does not answer is left out,
-// unless it was named.
+// gatherInfo asks the named node, which must answer. For "" it asks all nodes that are up, and leaves out
+// those that do not answer.
 func (ad *Admin) gatherInfo(ctx context.Context, node string, q *nodeInfoQuery) ([]*nodeInfo, error) {
 	ids, err := ad.nodesUp(node)
 	if err != nil {
@@ -147,7 +147,7 @@ func (ad *Admin) gatherInfo(ctx context.Context, node string, q *nodeInfoQuery) 
 	return slices.DeleteFunc(answers, func(a *nodeInfo) bool { return a == nil }), nil
 }
 
-// LoggerList are the levels of one node's loggers, or of all nodes that answer ("").
+// LoggerList returns the log levels of one node. For node "" it returns those of all nodes that answer.
 func (ad *Admin) LoggerList(ctx context.Context, node string) (out []view.Logger, err error) {
 	answers, err := ad.gatherInfo(ctx, node, &nodeInfoQuery{Loggers: true})
 	for _, a := range answers {
@@ -156,7 +156,7 @@ func (ad *Admin) LoggerList(ctx context.Context, node string) (out []view.Logger
 	return out, err
 }
 
-// SetLogger changes the level of a logger on one node or on all that are up ("").
+// SetLogger changes the level of a logger on one node. For node "" it does so on all nodes that are up.
 func (ad *Admin) SetLogger(ctx context.Context, node, name, level string) (out []view.Logger, err error) {
 	answers, err := ad.gatherInfo(ctx, node, &nodeInfoQuery{Loggers: true, Set: &view.Logger{Name: name, Level: level}})
 	for _, a := range answers {

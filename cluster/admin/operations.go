@@ -9,7 +9,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
-// Operations: what takes long, kept in the control group, so that any later leader goes on with it and any node shows it.
+// An operation is a task that takes long. The control group keeps most of them, so that a later leader can go
+// on and any node can show them. Kicks belong to one node (kick.go). This file shows both kinds together.
 
 // CancelOperation stops an operation where that is still possible.
 func (ad *Admin) CancelOperation(ctx context.Context, id string) (view.Operation, error) {
@@ -23,7 +24,7 @@ func (ad *Admin) CancelOperation(ctx context.Context, id string) (view.Operation
 	return op, err
 }
 
-// OperationList are the operations of the cluster and those of single nodes, newest first.
+// OperationList returns the operations of the cluster and those of single nodes, newest first.
 func (ad *Admin) OperationList(ctx context.Context) []view.Operation {
 	out := append(ad.control.Operations(), ad.kickOperations(ctx)...)
 	slices.SortStableFunc(out, func(a, b view.Operation) int { return strings.Compare(b.ID, a.ID) })

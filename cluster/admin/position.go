@@ -5,8 +5,7 @@ import (
 	"strings"
 )
 
-// Lists walk over the shards. Their position is "shard/key", so a page costs
-// what it returns.
+// A list walks over the shards. Its position is "shard/key", so a page does not read the earlier pages again.
 
 func splitPosition(after string) (shard uint32, key string) {
 	num, key, _ := strings.Cut(after, "/")

@@ -19,8 +19,9 @@ import (
 
 // Messages that operators publish. They are held to the limits of clients.
 
-// BeginPublish returns when the message has its place: what is published after it comes behind it. The result
-// waits for the commit, as for a PUBACK. A message that a client could not publish either is a refusal.
+// BeginPublish publishes an operator's message. It returns when the order is fixed: a later publish comes
+// behind this one. The returned function waits for the commit, as a PUBACK does. It gives a refusal for a
+// message that a client could not publish either.
 func (ad *Admin) BeginPublish(ctx context.Context, m *view.Message) func() (view.Published, error) {
 	limits := ad.server.Limits()
 	msg, err := newMessage(&limits, m)
@@ -70,8 +71,8 @@ func (ad *Admin) published(o session.Outcome) (view.Published, error) {
 	return view.Published{}, fmt.Errorf("the publish was refused: %s (0x%02x): %w", o.Code, byte(o.Code), err)
 }
 
-// newMessage refuses what a client could not publish either. Its refusals are for the caller of the API: they
-// name the limit by its setting.
+// newMessage checks a message against the limits of clients and converts it. A refusal names the setting
+// behind the limit, for the caller of the API.
 func newMessage(l *session.Limits, m *view.Message) (*command.Message, error) {
 	bad := func(format string, args ...any) (*command.Message, error) {
 		return nil, view.Refuse(view.CodeInvalid, format, args...)
@@ -126,7 +127,7 @@ func messageProps(p *view.Properties) ([]byte, error) {
 	return m.Append(nil)
 }
 
-// checkTopic and checkFilter judge by the settings as they are now.
+// checkTopic checks a topic against the current settings.
 func (ad *Admin) checkTopic(topic string) error {
 	l := ad.server.Limits()
 	if err := router.CheckTopic([]byte(topic), l.MaxTopicBytes, l.MaxTopicLevels); err != nil {
@@ -135,6 +136,7 @@ func (ad *Admin) checkTopic(topic string) error {
 	return nil
 }
 
+// checkFilter checks a filter against the current settings.
 func (ad *Admin) checkFilter(filter string) error {
 	l := ad.server.Limits()
 	if err := router.CheckFilter(filter, l.MaxTopicBytes, l.MaxTopicLevels); err != nil {

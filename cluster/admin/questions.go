@@ -6,7 +6,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 )
 
-// Register registers what operators see and do.
+// Register names the questions that an Admin answers.
 func (ad *Admin) Register(q *wire.Questions) {
 	ad.registerVerify(q)
 	q.Handle(wire.AskShares, func(_ context.Context, d *wire.Dec) ([]byte, error) { return ad.answerShares(d) })

@@ -13,16 +13,16 @@ import (
 const (
 	// deletePage is how many retained messages are read at a time.
 	deletePage = 500
-	// deleteReserve is what is left of a request's time when no further page is begun: a page may wait for a
-	// new leader.
+	// deleteReserve is the time that a request must have left to begin another page. A page may have to wait
+	// for a new leader.
 	deleteReserve = 4 * time.Second
 	// deletedMost is how many topics the answer names.
 	deletedMost = 1000
 )
 
-// DeleteRetained deletes the retained messages that match a filter, or with dryRun only says which. A message
-// is deleted as clients do it, by an empty one, so that subscribers learn of it. partial allows an answer
-// before all are deleted, when the time of ctx is nearly over.
+// DeleteRetained deletes the retained messages that match a filter. With dryRun it only lists them. It
+// publishes an empty message to each topic, as a client would, so that subscribers learn of the deletion.
+// With partial it may stop early when the deadline of ctx is near.
 func (ad *Admin) DeleteRetained(ctx context.Context, filter string, dryRun, partial bool) (view.Deleted, error) {
 	out := view.Deleted{DryRun: dryRun}
 	if err := ad.checkFilter(filter); err != nil {
@@ -48,8 +48,8 @@ func (ad *Admin) DeleteRetained(ctx context.Context, filter string, dryRun, part
 	}
 }
 
-// deleteTopics deletes a page of messages at a time: one after the other, some thousands would take longer
-// than a request may. It returns the first failure after all had their turn.
+// deleteTopics deletes all messages of a page at the same time. One by one, some thousands would outlast the
+// request. It waits for all of them and returns the first failure.
 func (ad *Admin) deleteTopics(ctx context.Context, items []view.Retained, out *view.Deleted) (failed error) {
 	waits := make([]func() (view.Published, error), len(items))
 	for i := range items {

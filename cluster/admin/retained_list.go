@@ -15,10 +15,8 @@ import (
 // wholeMost is the largest payload in parts that is read into memory for an operator, in bytes.
 const wholeMost = 16 << 20
 
-// Retained messages as operators read and delete them.
-
-// RetainedList lists retained messages whose topic matches q.Filter ("": all), in the order of shard, then
-// topic.
+// RetainedList lists the retained messages that match q.Filter, in the order of topics. An empty filter
+// stands for "#".
 func (ad *Admin) RetainedList(ctx context.Context, q view.Query) (view.Page[view.Retained], error) {
 	page := view.Page[view.Retained]{Count: -1}
 	if err := ad.health.CaughtUpFor(q.Stale); err != nil {
@@ -53,8 +51,8 @@ func retainedStatus(r *retained.Message, wall int64) view.Retained {
 	}
 }
 
-// RetainedMessage reads the retained message of a topic with its payload; stale: without asking for a
-// majority. false: there is none.
+// RetainedMessage reads the retained message of a topic with its payload, and reports whether there is one.
+// With stale, a local replica answers without asking for a majority.
 func (ad *Admin) RetainedMessage(ctx context.Context, topic string, stale bool) (view.RetainedMessage, bool, error) {
 	var out view.RetainedMessage
 	if err := ad.checkTopic(topic); err != nil {
@@ -82,7 +80,7 @@ func (ad *Admin) RetainedMessage(ctx context.Context, topic string, stale bool) 
 	return out, true, nil
 }
 
-// retainedMessage is the one of a topic, nil if there is none.
+// retainedMessage returns the retained message of a topic, or nil.
 func (ad *Admin) retainedMessage(ctx context.Context, topic string, stale bool) (*retained.Message, error) {
 	infos, _, _, err := ad.retained.Page(ctx, &session.RetainedQuery{Filter: topic, Limit: 1}, stale)
 	if err != nil || len(infos) == 0 {

@@ -14,8 +14,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// SafeToStop says whether a node can be stopped now, or why not: each group must keep a caught-up majority
-// without it, and somebody must be left who accepts clients. Errors: *view.Refusal, ErrNoLeader.
+// SafeToStop says whether a node can be stopped now, or why not. Each group must keep a caught-up majority
+// without the node, and another node must accept clients. An unknown node gives a *view.Refusal.
 func (ad *Admin) SafeToStop(ctx context.Context, id string) (view.SafeToStop, error) {
 	reasons := []string{}
 	v := ad.groups.View()
@@ -57,8 +57,8 @@ func (ad *Admin) unsafeWithout(ctx context.Context, v *state.ControlView, shard 
 	return ""
 }
 
-// TransferLeader hands a group's leadership to a node, "" for the most advanced replica. Errors: *view.Refusal,
-// ErrNoLeader.
+// TransferLeader hands a group's leadership to a node, or for "" to the most advanced replica. Errors:
+// *view.Refusal, local.ErrNoLeader.
 func (ad *Admin) TransferLeader(ctx context.Context, group uint32, to string) error {
 	v := ad.groups.View()
 	if group > v.Shards {

@@ -29,7 +29,7 @@ type sessionQuery struct {
 	Stale bool `json:"stale,omitempty"`
 }
 
-// sessionPage is the answer.
+// sessionPage is the answer to a sessionQuery.
 type sessionPage struct {
 	Items []view.Session        `json:"items"`
 	Subs  [][]view.Subscription `json:"subs,omitempty"`
@@ -40,7 +40,7 @@ type sessionPage struct {
 // sessionPageMax bounds a page that another node answers.
 const sessionPageMax = 1000
 
-// sessionsOf asks a shard: the replica here, else one elsewhere.
+// sessionsOf asks the local replica of a shard, or else its leader.
 func (ad *Admin) sessionsOf(ctx context.Context, q sessionQuery) (*sessionPage, error) {
 	if r := ad.groups.ServingReplica(q.Shard); r != nil {
 		return ad.localSessions(ctx, r, &q)
@@ -133,7 +133,7 @@ func (p *sessionPage) date(group, wall int64) {
 	}
 }
 
-// walkSessions goes over the sessions of all shards until fn has had enough.
+// walkSessions calls fn for the sessions of all shards, until fn returns false.
 func (ad *Admin) walkSessions(ctx context.Context, o view.Query, subs bool, fn func(p *sessionPage, i int, position string) bool) error {
 	from, key := splitPosition(o.After)
 	for _, l := range ad.groups.Lanes() {
@@ -181,7 +181,7 @@ func (ad *Admin) Sessions(ctx context.Context, q view.Query) (view.Page[view.Ses
 	return page, err
 }
 
-// Session describes one session; stale: as this node knows it, without asking for a majority.
+// Session describes one session, and reports whether it exists. With stale it does not ask for a majority.
 func (ad *Admin) Session(ctx context.Context, clientID string, stale bool) (view.Session, bool, error) {
 	if err := ad.health.CaughtUpFor(stale); err != nil {
 		return view.Session{}, false, err
@@ -196,7 +196,8 @@ func (ad *Admin) sessionOf(ctx context.Context, clientID string, stale bool) (vi
 	}
 	st := p.Items[0]
 	if st.Owner != nil && (!stale || *st.Owner == ad.NodeID) {
-		if at, err := ad.clientsOf(ctx, *st.Owner, clientQuery{ID: clientID}); err == nil && len(at.Items) > 0 { // else its part is missing
+		// Without an answer, the drops that the connection has counted are missing.
+		if at, err := ad.clientsOf(ctx, *st.Owner, clientQuery{ID: clientID}); err == nil && len(at.Items) > 0 {
 			for reason, k := range at.Items[0].Dropped {
 				countDropped(&st, reason, k)
 			}
@@ -216,8 +217,8 @@ func countDropped(s *view.Session, reason string, k uint64) {
 	s.Dropped[reason] += k
 }
 
-// SessionInbox reads up to limit messages that wait for a session, the oldest first. false: there is no such
-// session.
+// SessionInbox reads up to limit messages that wait for a session, oldest first. It reports whether the
+// session exists.
 func (ad *Admin) SessionInbox(ctx context.Context, clientID string, limit int, stale bool) ([]view.InboxMessage, bool, error) {
 	p, err := ad.oneSession(ctx, sessionQuery{ID: clientID, Inbox: limit, Stale: stale})
 	if err != nil || len(p.Items) == 0 {
@@ -231,8 +232,8 @@ func (ad *Admin) SessionInbox(ctx context.Context, clientID string, limit int, s
 	return out, true, nil
 }
 
-// markSent asks the connection of a session what it was sent since it last acknowledged something: nobody
-// else knows.
+// markSent marks the inbox messages that the client was sent since its last acknowledgement. Only the
+// connection knows them, so markSent asks its node.
 func (ad *Admin) markSent(ctx context.Context, p *sessionPage, clientID string, stale bool) {
 	st := &p.Items[0]
 	if st.Owner == nil || len(p.Inbox) == 0 || stale && *st.Owner != ad.NodeID {

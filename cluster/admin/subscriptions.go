@@ -10,8 +10,8 @@ import (
 )
 
 // Subscriptions lists the subscriptions that a query selects, in the order of shard, then client id, then
-// filter. Shards page by session, so a position is that of the sessions, and how many of their subscriptions
-// are done: "12|<position>".
+// filter. Shards page by session. So a position has two parts, as in "12|<position>": the number of
+// subscriptions to skip, and the position in the list of sessions.
 func (ad *Admin) Subscriptions(ctx context.Context, q view.Query) (view.Page[view.Subscription], error) {
 	page := view.Page[view.Subscription]{Count: -1}
 	if err := ad.health.CaughtUpFor(q.Stale); err != nil {
@@ -47,7 +47,7 @@ func subscriptionPage(page *view.Page[view.Subscription], q view.Query, list fun
 		if next == "" {
 			return nil
 		}
-		// Who asks for fewer than before gets fewer sessions at a time: what is done may go on behind them.
+		// A smaller limit than in the last call gives fewer sessions, so skip may reach into the next list.
 		skip, after = max(0, skip-len(items)), next
 		if len(page.Items) == q.Limit {
 			page.Next = "0|" + next
@@ -76,7 +76,8 @@ func selectsSubscription(q *view.Query, s *view.Subscription) bool {
 	return err == nil && router.Matches(inner, []byte(q.Match))
 }
 
-// subscriptionsFrom lists the subscriptions of one client, or of up to o.Limit sessions ("").
+// subscriptionsFrom lists the subscriptions of one client. For clientID "" it lists those of up to o.Limit
+// sessions.
 func (ad *Admin) subscriptionsFrom(ctx context.Context, clientID string, o view.Query) (items []view.Subscription, next string, err error) {
 	if clientID != "" {
 		p, err := ad.oneSession(ctx, sessionQuery{ID: clientID, Subs: true, Stale: o.Stale})

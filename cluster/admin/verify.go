@@ -16,10 +16,12 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
-// Verification of replicas on an operator's word. In a shard the leader puts a Checkpoint into the log, so
-// every replica takes its digest at that very entry, whatever else goes on; it names no digest to compare
-// with, so nobody ends. The control group is quiet: its replicas are asked until they answer for one index.
-// What the digests say is told; the leader's own checkpoints (guard G8) end a replica that differs.
+// An operator can have the replicas of a group compared. A shard's leader puts a Checkpoint into the log, so
+// that every replica takes its digest at the same entry. The control group changes rarely, so its replicas
+// are asked until all answer for one index.
+//
+// A verification only reports. Its Checkpoint names no digest to compare with, so it stops no replica. The
+// leader's regular checkpoints do stop a replica that differs (guard G8 in raftfsm/DESIGN.md).
 
 // The states of a replica in a verification.
 const (
@@ -35,7 +37,7 @@ const (
 	verifyWait = 10 * time.Second
 	// verifyTries is how often a group is tried: another mark may come between.
 	verifyTries = 5
-	// verifyPause is between two tries.
+	// verifyPause is the wait between two tries.
 	verifyPause = 200 * time.Millisecond
 )
 
@@ -46,8 +48,8 @@ type replicaDigest struct {
 	Damage []string `json:"damage,omitempty"`
 }
 
-// Verify compares the replicas of groups, one group after the other. What could not be asked is in the
-// answer. ErrNotMember-like refusals are a *view.Refusal.
+// Verify compares the replicas of groups, one group after the other. The answer names the replicas that could
+// not be asked. An unknown group gives a *view.Refusal.
 func (ad *Admin) Verify(ctx context.Context, opt view.VerifyRequest) (view.Verification, error) {
 	v := ad.groups.View()
 	if !v.Formed() {
@@ -78,7 +80,8 @@ func (ad *Admin) Verify(ctx context.Context, opt view.VerifyRequest) (view.Verif
 	return out, nil
 }
 
-// replicasOf are the nodes that hold a replica of a group, as its leader says, or else as was planned.
+// replicasOf returns the nodes that hold a replica of a group. It asks the leader, and falls back on the
+// control view.
 func (ad *Admin) replicasOf(ctx context.Context, id uint32) []string {
 	v := ad.groups.View()
 	info, err := ad.groups.Info(ctx, id)
@@ -182,7 +185,7 @@ func (ad *Admin) replicaQuery(ctx context.Context, node string, q byte, id uint3
 // verifyStored lets each replica read what it has stored.
 func (ad *Admin) verifyStored(ctx context.Context, g *view.VerifyGroup) {
 	if g.ID == 0 {
-		return // its digest covers every byte that it stores
+		return // the control group's digest covers every byte that it stores
 	}
 	for i := range g.Replicas {
 		r := &g.Replicas[i]
@@ -199,7 +202,8 @@ func (ad *Admin) verifyStored(ctx context.Context, g *view.VerifyGroup) {
 	}
 }
 
-// judgeReplicas names the replicas that differ: from the majority, or all of them if no majority agrees.
+// judgeReplicas marks the replicas that differ from the majority. If the digests differ and none has a
+// majority, it marks all.
 func judgeReplicas(g *view.VerifyGroup) {
 	votes := map[string]int{}
 	answered := 0

@@ -22,7 +22,7 @@ func (ad *Admin) localMark(ctx context.Context, id uint32) (uint64, error) {
 	return l.Mark(ctx)
 }
 
-// registerVerify registers one replica's part.
+// registerVerify names the questions that a replica answers in a verification.
 func (ad *Admin) registerVerify(q *wire.Questions) {
 	q.Handle(wire.AskMark, func(ctx context.Context, d *wire.Dec) ([]byte, error) {
 		id := uint32(d.Uint())
@@ -59,13 +59,12 @@ func (ad *Admin) digestAt(ctx context.Context, id uint32, index uint64) (replica
 		return replicaDigest{}, fmt.Errorf("it has not applied entry %d: %w", index, err)
 	}
 	if id == 0 {
-		// Entries without data (a leader's barriers) are beyond the machine: what it has applied is the state
-		// at the mark.
+		// The machine never sees entries without data (a leader's barriers), so use the index of the group.
 		before := g.Status().Applied
 		_, digest := ad.groups.ControlState.Digest()
 		at := g.Status().Applied
 		if before != at {
-			at = 0 // which of the two it belongs to is not known
+			at = 0 // the digest may belong to either index
 		}
 		return replicaDigest{Index: at, Digest: hex.EncodeToString(digest[:])}, nil
 	}
@@ -77,7 +76,7 @@ func (ad *Admin) digestAt(ctx context.Context, id uint32, index uint64) (replica
 	return replicaDigest{Index: cp.Index, Digest: hex.EncodeToString(cp.Digest[:])}, nil
 }
 
-// checkStored reads all that the local replica has stored. It takes as long as it takes.
+// checkStored reads and checks all that the local replica has stored. It has no time limit.
 func (ad *Admin) checkStored(id uint32) (replicaDigest, error) {
 	r := ad.groups.Replica(id)
 	if r == nil {

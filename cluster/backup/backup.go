@@ -28,18 +28,18 @@ const (
 	slotHash = "xxhash64(tenant 0 key) mod 4096"
 	// holdTTL bounds how long pumps are held. Captures take as long as a write-back.
 	holdTTL = 12 * time.Second
-	// backupTries is how often a cut is tried; each failure is a change of leader in the middle of one.
+	// backupTries is how often a cut is tried. A try fails if a leader changes during it.
 	backupTries = 5
 	// backupPage is how much of a capture one answer holds.
 	backupPage = 512 << 10
-	// captureIdle is how long nobody has to ask for a capture until it is given up.
+	// captureIdle is the time without a read after which a capture is given up.
 	captureIdle = time.Minute
 	// captureTouch is how often a backup says that it still wants its captures.
 	captureTouch = 15 * time.Second
 )
 
-// Backup writes everything that the cluster holds to w, each group as of one applied index. begun is called before the
-// first byte. An error after that leaves w without a trailer: what was written is no backup.
+// Backup writes the whole state of the cluster to w, each group as of one applied index. It calls begun
+// before the first byte. A later error leaves the output without a trailer, so it is no valid backup.
 func (bm *Manager) Backup(ctx context.Context, w io.Writer, begun func(view.BackupInfo) error) error {
 	if err := bm.groups.Barrier(ctx); err != nil {
 		return fmt.Errorf("%w: %w", local.ErrNoLeader, err)
@@ -96,7 +96,7 @@ func slotMapSum(v *state.ControlView) string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// cut captures all groups so that the captures fit together (see Hold).
+// cut captures all groups so that the captures fit together (see origin.Pump.Pause).
 func (bm *Manager) cut(ctx context.Context, v *state.ControlView) ([]*captureInfo, error) {
 	var err error
 	for try := range backupTries {
@@ -133,7 +133,7 @@ func (bm *Manager) tryCut(ctx context.Context, v *state.ControlView) ([]*capture
 			return err
 		})
 	}
-	// Every hold is ended, whatever happened; each must have stood until the last capture.
+	// Release every hold, also after an error. The cut is valid only if all holds lasted until now.
 	held := eachShard(v, func(shard uint32) error {
 		resp, err := bm.groups.AskLeader(ctx, shard, wire.AskRelease, wire.Uint(wire.Bytes(wire.Uint(nil, uint64(shard)), token), terms[shard]))
 		if d := (wire.Dec{B: resp}); err == nil && !d.Bool() {
@@ -167,16 +167,18 @@ func (bm *Manager) closeCaptures(cut []*captureInfo) {
 	defer cancel()
 	for _, c := range cut {
 		if c != nil {
-			_, _ = bm.peers.Ask(ctx, c.Node, wire.AskCaptureClose, wire.Bytes(nil, c.ID)) // else it is given up when nobody asks for it
+			// If the call fails, the capture ends after captureIdle.
+			_, _ = bm.peers.Ask(ctx, c.Node, wire.AskCaptureClose, wire.Bytes(nil, c.ID))
 		}
 	}
 }
 
-// touchCaptures keeps the captures that wait for their turn.
+// touchCaptures keeps the captures alive while they wait to be read.
 func (bm *Manager) touchCaptures(ctx context.Context, cut []*captureInfo) {
 	for local.Sleep(ctx, captureTouch) == nil {
 		for _, c := range cut {
-			_, _ = bm.peers.Ask(ctx, c.Node, wire.AskCaptureRead, wire.Uint(wire.Bytes(nil, c.ID), 0)) // a capture that is gone shows when it is read
+			// A capture that is gone shows when it is read.
+			_, _ = bm.peers.Ask(ctx, c.Node, wire.AskCaptureRead, wire.Uint(wire.Bytes(nil, c.ID), 0))
 		}
 	}
 }

@@ -38,7 +38,8 @@ type captures struct {
 	list map[string]*heldCapture
 }
 
-// releaseHold ends the hold of a shard that this node leads. The read index proves that nobody else led meanwhile.
+// releaseHold ends the hold of a shard that this node leads. The read index proves that nobody else led
+// meanwhile.
 func (bm *Manager) releaseHold(ctx context.Context, shard uint32, token string, term uint64) bool {
 	l := bm.groups.Leading(shard)
 	if l == nil {
@@ -124,12 +125,13 @@ func (bm *Manager) dropCapture(id string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.c != nil {
-		_ = h.c.Close() // what was read is whole; a failure of the disk ends the node anyway
+		_ = h.c.Close() // the bytes read are whole, and a failing disk ends the node anyway
 		h.c = nil
 	}
 }
 
-// readCapture reads on in a capture: whether there is more, and the bytes. Nothing wanted only says that it is wanted.
+// readCapture returns a flag that says whether more follows, and then the next bytes of a capture. With most
+// 0 it only keeps the capture alive.
 func (bm *Manager) readCapture(id string, most int) ([]byte, error) {
 	bm.captures.mu.Lock()
 	h := bm.captures.list[id]

@@ -10,8 +10,9 @@
 //
 // # Goroutines
 //
-// One watches each capture. A restore has one that fills the shards and one that opens them. Each of these
-// works on all shards at once.
+// One watches each capture. A backup has one that keeps its captures alive. A restore has one that fills the
+// shards, one that reports the progress and one that opens the shards. A step for all shards starts one for
+// each, and joins them.
 //
 // # Lock order
 //

@@ -24,14 +24,17 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// A restore goes like this. The node that gets the file keeps it in its data directory and reads it to its end: what is
-// damaged, or does not fit this cluster, is refused before anything is changed. Then the control group notes that a
-// restore is staging: from that entry on no node routes, lets clients in or acknowledges, and the node that has the file
-// fills the shards through their logs, all at once. When every shard has made state of its part, the control group notes
-// that it is opening; from there the control leader goes on alone, and clients are served when all shards are open.
+// A restore has three phases. First, one node stores the file in its data directory and reads it to the end.
+// A file that is damaged or does not fit this cluster is refused before anything changes.
 //
-// A node that has the file and is started again begins anew. If it is gone, the cluster goes on refusing clients
-// until the restore is repeated from any node, or given up (the operation is cancelled), which empties the shards.
+// Second, the control group notes that the restore is staging. From that entry on no node routes, lets
+// clients in or acknowledges. The node with the file fills all shards at once, through their logs.
+//
+// Third, when every shard has loaded its part, the control group notes that the restore is opening. The
+// control leader goes on alone. Clients are served when all shards are open.
+//
+// If the node with the file restarts, it begins again. If it is gone, the cluster refuses clients until an
+// operator repeats the restore from any node or cancels it. Cancelling empties the shards.
 
 const (
 	restoreDir  = "restore"
@@ -44,7 +47,7 @@ const (
 	restoreRetry = 500 * time.Millisecond
 )
 
-// restorer is what a node does for a restore.
+// restorer is this node's state during a restore.
 type restorer struct {
 	uploading atomic.Bool
 	kept      atomic.Uint64 // counts the uploads that became the file of an attempt
@@ -77,8 +80,9 @@ func (bm *Manager) answerRestoreShard(d *wire.Dec) ([]byte, error) {
 	return json.Marshal(out)
 }
 
-// Restore takes a backup in and begins to restore it. It returns when the file is here, whole, fits, and the operation has
-// begun. size is the length of the upload, -1 if unknown. Errors: *view.Refusal, ErrNoLeader.
+// Restore receives a backup and begins to restore it. It returns when the file is stored and checked and the
+// operation has begun. size is the length of the upload, or -1 if unknown. Errors: *view.Refusal,
+// local.ErrNoLeader.
 func (bm *Manager) Restore(ctx context.Context, upload io.Reader, size int64) (view.Operation, error) {
 	if !bm.restore.uploading.CompareAndSwap(false, true) {
 		return view.Operation{}, view.Refuse(view.CodeOperationInProgress, "another backup is being uploaded to this node: wait for it")
@@ -96,7 +100,7 @@ func (bm *Manager) Restore(ctx context.Context, upload io.Reader, size int64) (v
 		err = bm.keepSpool(tmp)
 	}
 	if err != nil {
-		_ = bm.FS().Remove(bm.spoolPath(tmp)) // the next upload does not need the room
+		_ = bm.FS().Remove(bm.spoolPath(tmp)) // if this fails, the next start deletes the file
 		return view.Operation{}, err
 	}
 	total := uint64(0)
@@ -107,7 +111,7 @@ func (bm *Manager) Restore(ctx context.Context, upload io.Reader, size int64) (v
 	op, err := bm.control.DecideRestore(ctx, req)
 	if err != nil {
 		var g *view.Refusal
-		if errors.As(err, &g) { // else it may have begun
+		if errors.As(err, &g) { // after any other error the restore may have begun
 			bm.dropSpool()
 		}
 		return view.Operation{}, err
@@ -116,7 +120,7 @@ func (bm *Manager) Restore(ctx context.Context, upload io.Reader, size int64) (v
 	return *op, nil
 }
 
-// mayRestore says why this cluster cannot take a backup. b is nil before it is known.
+// mayRestore returns an error if this cluster cannot restore a backup now. b is nil before the upload.
 func (bm *Manager) mayRestore(ctx context.Context, b *raftfsm.Backup) error {
 	if err := bm.groups.Barrier(ctx); err != nil {
 		return fmt.Errorf("%w: %w", local.ErrNoLeader, err)
@@ -149,7 +153,7 @@ func (bm *Manager) mayRestore(ctx context.Context, b *raftfsm.Backup) error {
 	return nil
 }
 
-// fits compares what must be equal.
+// fits checks the shards, the slot map and the feature level of a backup against this cluster.
 func fits(h *raftfsm.BackupHeader, v *state.ControlView) error {
 	switch {
 	case h.Shards != v.Shards:
@@ -162,7 +166,8 @@ func fits(h *raftfsm.BackupHeader, v *state.ControlView) error {
 	return nil
 }
 
-// quiet returns when this node serves no client, because it knows what the control group held at index.
+// quiet waits until this node has applied the control group's log up to index, and so knows of the restore.
+// It then closes all connections, and returns when none is left.
 func (bm *Manager) quiet(ctx context.Context, index uint64) error {
 	g := bm.groups.Group(0)
 	if g == nil {
@@ -185,7 +190,8 @@ func (bm *Manager) quiet(ctx context.Context, index uint64) error {
 	}
 }
 
-// FollowRestore does what the control group's view of a restore asks of this node.
+// FollowRestore does this node's part of a running restore. Every node closes its connections. The node with
+// the file fills the shards, and the control leader finishes.
 func (bm *Manager) FollowRestore() {
 	r := bm.groups.View().Restore
 	if r == nil || bm.Ctx.Err() != nil {

@@ -26,8 +26,8 @@ import (
 // errSuperseded means that another attempt has begun, or this one was given up.
 var errSuperseded = errors.New("the restore was superseded")
 
-// fillShards brings the backup of this node's spool into the shards. It tries until it succeeds, is refused or
-// superseded: an attempt that is begun again keeps the shards that are whole, and drops what it had brought of the others.
+// fillShards brings the spooled backup into the shards. It tries until the attempt succeeds, is refused or is
+// superseded. A new try keeps the shards that are whole, and fills the others from the start.
 func (bm *Manager) fillShards(r *command.Restoring) {
 	defer func() {
 		bm.restore.mu.Lock()
@@ -75,7 +75,8 @@ func (bm *Manager) fillShards(r *command.Restoring) {
 			return
 		}
 	}
-	for bm.current(r) == nil { // the next start of this node tries again, as long as nobody gives the restore up
+	// Keep the file until the restore is given up: the next start of this node tries again.
+	for bm.current(r) == nil {
 		if local.Sleep(bm.Ctx, restoreRetry) != nil {
 			return
 		}
@@ -83,17 +84,18 @@ func (bm *Manager) fillShards(r *command.Restoring) {
 	bm.dropSpoolOf(file)
 }
 
-// dropSpoolOf deletes the file of an attempt that is over, unless that of the next one is in its place. The control group may not have heard of that one yet.
+// dropSpoolOf deletes the file of an attempt that is over, unless a newer upload has replaced it. The control
+// group may not have heard of that upload yet.
 func (bm *Manager) dropSpoolOf(file uint64) {
 	if bm.restore.kept.Load() == file {
 		bm.dropSpool()
 	}
 }
 
-// errNotEmpty: nothing that matters was brought, so nobody needs to be kept out.
+// errNotEmpty ends a restore before it has brought anything that matters, so clients may come in again.
 var errNotEmpty = &view.Refusal{Code: view.CodeConflict, Detail: "a shard is not empty: a client connected before the restore had begun. Disconnect the clients and repeat it"}
 
-// current says whether an attempt is still the one.
+// current returns errSuperseded unless r is still the attempt that is staging.
 func (bm *Manager) current(r *command.Restoring) error {
 	if have := bm.groups.View().Restore; have == nil || have.ID != r.ID || have.Phase != command.RestoreStaging {
 		return errSuperseded
@@ -110,7 +112,7 @@ func (bm *Manager) tryFill(ctx context.Context, r *command.Restoring, b *raftfsm
 		return fmt.Errorf("wait until no node serves clients: %w", err)
 	}
 	bm.restore.moved.Store(0)
-	var whole [local.MaxShards + 1]atomic.Bool // by an earlier try, of which this node did not hear what became
+	var whole [local.MaxShards + 1]atomic.Bool // loaded by an earlier try whose outcome this node missed
 	if err := eachShard(v, func(shard uint32) error {
 		code, err := bm.restoreStep(ctx, shard, &command.Restore{Step: command.RestoreBegin, ID: r.ID})
 		whole[shard].Store(code == command.Duplicate)
@@ -140,8 +142,8 @@ func (bm *Manager) tryFill(ctx context.Context, r *command.Restoring, b *raftfsm
 	return err
 }
 
-// allQuiet returns when every node that is up knows of the restore and has no client. Who comes up later learns of it
-// before it serves anybody.
+// allQuiet returns when every gateway that is up knows of the restore and has no client. A node that comes up
+// later learns of the restore before it serves clients.
 func (bm *Manager) allQuiet(ctx context.Context, v *state.ControlView) error {
 	ctx, cancel := context.WithTimeout(ctx, ask.Timeout)
 	defer cancel()
@@ -249,8 +251,8 @@ func (bm *Manager) commitShard(ctx context.Context, shard uint32, encode func([]
 	}
 }
 
-// restoreSettings brings back what operators set: settings and API keys. Nodes, placement, operations and join tokens are
-// those of this cluster.
+// restoreSettings brings back what operators set: settings and API keys. Nodes, placement, operations and
+// join tokens are those of this cluster.
 func (bm *Manager) restoreSettings(ctx context.Context, r *command.Restoring, b *raftfsm.Backup) error {
 	f, err := bm.FS().Open(bm.spoolPath(restoreFile))
 	if err != nil {
@@ -277,7 +279,8 @@ func (bm *Manager) tellProgress(ctx context.Context, r *command.Restoring) {
 	for local.Sleep(ctx, time.Second) == nil {
 		if moved := bm.restore.moved.Load(); moved != last {
 			last = moved
-			_, _ = bm.control.DecideRestore(ctx, control.RestoreRequest{Do: control.RestoreProgress, ID: r.ID, Done: uint32(min(moved, 1<<31))}) // the next one tells more
+			// The next report makes up for a lost one.
+			_, _ = bm.control.DecideRestore(ctx, control.RestoreRequest{Do: control.RestoreProgress, ID: r.ID, Done: uint32(min(moved, 1<<31))})
 		}
 	}
 }

@@ -37,7 +37,8 @@ func (bm *Manager) spool(name string, upload io.Reader, size int64) (*raftfsm.Ba
 	if err != nil {
 		return nil, fmt.Errorf("keep the backup: %w", err)
 	}
-	took, err := io.Copy(struct{ io.Writer }{f}, io.LimitReader(upload, room+1)) // its size may not be known
+	// The size of the upload may be unknown.
+	took, err := io.Copy(struct{ io.Writer }{f}, io.LimitReader(upload, room+1))
 	if took > room {
 		return nil, errors.Join(view.Refuse(view.CodeStorageFull, "the backup has more than the %d bytes for which this node's disk has room: send it to another node", room), f.Close())
 	}
@@ -66,12 +67,13 @@ func (bm *Manager) openSpool(name string) (*raftfsm.Backup, error) {
 
 // keepSpool makes an upload the file of the next attempt.
 func (bm *Manager) keepSpool(name string) error {
-	bm.restore.kept.Add(1) // first: an attempt before, which is over, may be about to delete its own
+	bm.restore.kept.Add(1) // before the rename: an earlier attempt may be about to delete its file
 	fs := bm.FS()
 	if err := fs.Rename(bm.spoolPath(name), bm.spoolPath(restoreFile)); err != nil {
 		return err
 	}
-	for _, dir := range []string{bm.spoolPath(""), bm.Cfg.DataDir} { // the first upload has made the directory, too
+	// The first upload has made the directory, too.
+	for _, dir := range []string{bm.spoolPath(""), bm.Cfg.DataDir} {
 		d, err := fs.OpenDir(dir)
 		if err != nil {
 			return err
@@ -90,12 +92,12 @@ func (bm *Manager) dropSpool() {
 	}
 }
 
-// dropUploads deletes what a process that ended in the middle of an upload has left.
+// dropUploads deletes the unfinished uploads of an earlier process.
 func (bm *Manager) dropUploads() {
 	fs := bm.FS()
 	names, err := fs.List(fs.PathJoin(bm.Cfg.DataDir, restoreDir))
 	if err != nil {
-		return // there is none
+		return // the directory does not exist
 	}
 	for _, name := range names {
 		if !strings.HasPrefix(name, uploadPrefix) {

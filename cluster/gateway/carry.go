@@ -18,15 +18,15 @@ type target struct {
 	node  string
 }
 
-// carried is what a target is sent for a message whose payload it has.
+// carried is the result of bringing a payload to one target. raw is the message, which names the upload.
 type carried struct {
 	raw    []byte
 	upload uint64
 	err    error
 }
 
-// carry brings the payload of a message to targets, to all at the same time. It does nothing for a message
-// that has its payload.
+// carry brings the payload of a message to all targets at the same time. It does nothing if the payload is
+// inside the message.
 func (gw *Gateway) carry(ctx context.Context, o *outgoing, to ...target) {
 	if o.msg.Body.Size == 0 || len(to) == 0 {
 		return
@@ -37,7 +37,7 @@ func (gw *Gateway) carry(ctx context.Context, o *outgoing, to ...target) {
 		wg.Go(func() { got[i] = gw.carryOne(ctx, o.msg, t) })
 	}
 	wg.Wait()
-	all := make(map[target]carried, len(to)+len(o.carried)) // copies of o share the old one
+	all := make(map[target]carried, len(to)+len(o.carried)) // copies of o share the old map
 	for t, c := range o.carried {
 		all[t] = c
 	}
@@ -60,7 +60,8 @@ func (gw *Gateway) carryOne(ctx context.Context, m *command.Message, to target) 
 	return c
 }
 
-// forTarget is the message as a target is sent it: each once, since it takes the payload that was brought.
+// forTarget returns the encoded message for one target. The result may be sent only once, because it uses up
+// the payload that was brought.
 func (gw *Gateway) forTarget(ctx context.Context, o *outgoing, t target) ([]byte, error) {
 	if o.msg.Body.Size == 0 {
 		return o.raw, nil
@@ -73,8 +74,8 @@ func (gw *Gateway) forTarget(ctx context.Context, o *outgoing, t target) ([]byte
 	return c.raw, c.err
 }
 
-// undivided answers a publish that cannot travel: with the reason if it is too large for nodes of an older
-// version.
+// undivided answers a publish for which Divide failed. A payload that is too large for nodes of an older
+// version is refused with that reason.
 func (gw *Gateway) undivided(err error, done func(session.Outcome)) {
 	if done == nil {
 		gw.CountDropped(local.DropTooLarge, 1)
@@ -97,7 +98,7 @@ func (gw *Gateway) carryFirst(ctx context.Context, o *outgoing) error {
 	return o.carried[t].err
 }
 
-// carryAll brings the payload of a message to all that will be sent it.
+// carryAll brings the payload of a message to every shard and node that will get the message.
 func (gw *Gateway) carryAll(ctx context.Context, o *outgoing) {
 	if o.msg.Body.Size == 0 {
 		return

@@ -10,15 +10,15 @@ import (
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
-// A lane sends a CONNECT until its shard has applied it, which may be long after the client has given up, connected over another
-// gateway, subscribed, and had messages acknowledged for it. So it says which connections its gateway knew of: if the
-// session has a newer one, nothing changes.
-
-// connectPatience is how long a client surely waits for its CONNACK. The gateway of a client that has just moved may not have
-// heard of its last connection; within this time it asks again.
+// connectPatience is how long a client surely waits for its CONNACK. A gateway may not have heard of the last
+// connection of a client that has just moved. Within this time takeSession proposes such a CONNECT again.
 const connectPatience = 500 * time.Millisecond
 
 // takeSession proposes a CONNECT.
+//
+// A lane repeats a command until the shard has applied it. By then the client may have given up, connected
+// through another gateway, subscribed, and had messages acknowledged for it. So the command says which epochs
+// this gateway knew. If the session has a newer connection, the command changes nothing.
 func (gw *Gateway) takeSession(ctx context.Context, shard uint32, c *command.Connect) (command.Result, uint64, error) {
 	asked, fenced := time.Now(), gw.groups.View().FeatureLevel >= local.FeatureConnectSince
 	if fenced {
@@ -76,12 +76,13 @@ func (gw *Gateway) noteEpoch(shard uint32, epoch uint64) {
 	}
 }
 
-// aheadMost bounds sendAhead. With it one subscriber gets its backlog at some 200,000 messages/s, without a bound at 350,000.
+// aheadMost bounds sendAhead. With this bound one subscriber gets its backlog at some 200,000 messages/s.
 const aheadMost = 4096
 
-// sendAhead is the Receive Maximum that a shard's machine is told. It counts as perhaps sent what a connection may send before it says
-// how far it has sent, and drops none of that. Most clients take 65,535 messages at a time: the policy drop_oldest then found
-// nothing to drop in the inbox of a connected client that is slow, and the newest message went. Other policies drop nothing that is queued.
+// sendAhead returns the Receive Maximum that the shard is told. A connection may send that many messages
+// before it reports its progress, so the shard never drops them. Most clients allow 65,535. With that number,
+// drop_oldest would find nothing to drop for a slow client, and the newest message would be lost. The other
+// policies drop no queued message and need no bound.
 func sendAhead(set *command.ShardSettings, receiveMax uint16) uint16 {
 	if set.InboxOverflow != command.OverflowDropOldest {
 		return receiveMax
@@ -93,7 +94,18 @@ func sendAhead(set *command.ShardSettings, receiveMax uint16) uint16 {
 	return min(receiveMax, uint16(ahead))
 }
 
-// Connect implements session.Sessions.
+// Connect implements session.Sessions. It makes a connection the owner of its session.
+//
+// Three places decide about a CONNECT. session/connect.go checks the packet, the client id and the
+// credentials, and writes the CONNACK. raftfsm/state/apply_session.go decides whether the session is new or
+// goes on, which epoch owns it, and whether the will of the old connection is due. Connect stands between
+// them: it decides whether this node may take a client, and when the CONNACK may leave.
+//
+// Connect waits for three things. First, takeSession commits the command. If the outcome depends on how the
+// old connection ended, it asks that connection's gateway (goodbye.go). Second, waitOrigin waits until the
+// will of the old connection and its released retained messages are out, for originTimeout at most. Third,
+// Effective waits until every gateway routes the subscriptions of a resumed session (I10). The shard's leader
+// answers the last two questions (gate.go).
 func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (session.Attached, error) {
 	if err := gw.limits.AdmitClient(); err != nil {
 		return session.Attached{}, err
@@ -133,7 +145,7 @@ func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (ses
 	}
 	gw.waitOrigin(ctx, shard, wait...)
 	if res.Present && len(res.Subs) > 0 {
-		// I10: what the session holds is routable before CONNACK.
+		// I10: the subscriptions of the session are routable before CONNACK.
 		if err := gw.Effective(ctx, shard, index, 0); err != nil {
 			gw.Disconnect(at.Ref, session.DisconnectInfo{Reason: command.DisconnectLost})
 			return session.Attached{}, err
@@ -142,8 +154,8 @@ func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (ses
 	return at, nil
 }
 
-// Disconnect implements session.Sessions. It is not lost: if the lane is reset
-// or this node dies, the incarnation's loss disconnects the session.
+// Disconnect implements session.Sessions. The command may be lost if the lane is reset or this node dies. The
+// end of the incarnation then disconnects the session.
 func (gw *Gateway) Disconnect(ref command.SessionRef, info session.DisconnectInfo) {
 	gw.sharers.drop(ref)
 	cmd := command.Disconnect{Ref: ref, Reason: info.Reason, HasExpiry: info.HasExpiry, ExpiryS: info.ExpiryS, SentTo: info.SentTo}

@@ -17,7 +17,8 @@ func (gw *Gateway) Applied(shard uint32, e *state.Effects) {
 		if w.Node == gw.NodeID {
 			gw.server.Wake(w.Key, w.Epoch)
 		} else if l != nil && !l.Applies(w.Node) {
-			_ = gw.peers.Links.Send(w.Node, peer.KindWake, wire.Ref(nil, command.SessionRef{SessionKey: w.Key, Epoch: w.Epoch})) // wakeRemote covers a loss
+			// wakeRemote covers a loss.
+			_ = gw.peers.Links.Send(w.Node, peer.KindWake, wire.Ref(nil, command.SessionRef{SessionKey: w.Key, Epoch: w.Epoch}))
 		}
 	}
 	for i := range e.Kicks {
@@ -26,7 +27,8 @@ func (gw *Gateway) Applied(shard uint32, e *state.Effects) {
 			gw.kick(command.SessionRef{SessionKey: k.Key, Epoch: k.Epoch}, kickCode(k.Reason))
 		} else if l != nil && !l.Applies(k.Node) {
 			b := wire.Ref(nil, command.SessionRef{SessionKey: k.Key, Epoch: k.Epoch})
-			_ = gw.peers.Links.Send(k.Node, peer.KindKick, append(b, byte(k.Reason))) // the old epoch can change nothing anyway
+			// The old epoch can change nothing anyway.
+			_ = gw.peers.Links.Send(k.Node, peer.KindKick, append(b, byte(k.Reason)))
 		}
 	}
 }
@@ -42,9 +44,8 @@ func kickCode(r state.KickReason) mqtt.ReasonCode {
 	}
 }
 
-// wakeRemote wakes every connected session whose shard has no replica here. It
-// runs once a second, so that a wake-up that was lost with a link costs a
-// second and not the message.
+// wakeRemote wakes every connected session whose shard has no replica here. It runs at least once a second. A
+// wake-up that is lost with a link therefore delays a message by a second at most.
 func (gw *Gateway) wakeRemote() {
 	if gw.groups.ServesAll() {
 		return
@@ -52,8 +53,8 @@ func (gw *Gateway) wakeRemote() {
 	gw.wakeSessions(func(shard uint32) bool { return gw.groups.ServingReplica(shard) == nil })
 }
 
-// wakeSessions wakes the connected sessions of the shards that match: also those that end with their
-// connection, since a share fills the inbox of any member (I16).
+// wakeSessions wakes the connected sessions of the shards that match. That includes sessions that end with
+// their connection, because a share fills the inbox of any member (I16).
 func (gw *Gateway) wakeSessions(match func(shard uint32) bool) {
 	gw.server.EachSession(func(ref command.SessionRef) {
 		if match(gw.groups.SessionShard(ref.SessionKey)) {
@@ -84,6 +85,7 @@ func (gw *Gateway) deliverPlain(tenant string, m *command.Message, queued bool) 
 	}
 }
 
+// HandleWake wakes a session at the request of its shard's leader.
 func (gw *Gateway) HandleWake(_ string, payload []byte, _ func([]byte, error)) {
 	d := wire.Dec{B: payload}
 	if ref := d.Ref(); d.Err() == nil {
@@ -91,6 +93,7 @@ func (gw *Gateway) HandleWake(_ string, payload []byte, _ func([]byte, error)) {
 	}
 }
 
+// HandleKick closes a connection at the request of its shard's leader.
 func (gw *Gateway) HandleKick(_ string, payload []byte, _ func([]byte, error)) {
 	d := wire.Dec{B: payload}
 	ref, reason := d.Ref(), d.Uint()

@@ -1,4 +1,4 @@
-// Package gateway does for a client what takes the cluster: it implements session.Backend.
+// Package gateway implements session.Backend: the part of serving a client that needs the cluster.
 //
 //   - lease.go: MayRoute, the check that this node may still route and acknowledge, and the renewals.
 //   - connect.go, goodbye.go, takeover.go: a connection gets its session, or loses it.
@@ -14,8 +14,9 @@
 //
 // # Goroutines
 //
-// One runs for each stream of forwards. Short ones carry large payloads, and hold back a PUBCOMP. Most work
-// runs on the goroutines of connections, lanes and apply.
+// The node runs KeepLease and WatchTakeovers on one goroutine each. Each stream of forwards has one. Short
+// ones carry large payloads, answer a fetch, ask about takeovers or hold back a PUBCOMP. Most work runs on
+// the goroutines of connections, lanes and apply.
 //
 // # Lock order
 //

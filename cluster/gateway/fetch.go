@@ -24,8 +24,8 @@ func appendFetch(b []byte, shard uint32, ref command.SessionRef, cursor uint64, 
 	return wire.Uint(wire.Uint(wire.Uint(b, cursor), uint64(maxMsgs)), uint64(maxBytes))
 }
 
-// HandleFetch reads an inbox for a node without a replica. Cold entries are
-// read from the store, so it gets a goroutine.
+// HandleFetch reads an inbox for a node without a replica. The read runs on a goroutine of its own, because
+// cold entries come from the store.
 func (gw *Gateway) HandleFetch(_ string, payload []byte, reply func([]byte, error)) {
 	d := wire.Dec{B: payload}
 	shard := uint32(d.Uint())
@@ -131,8 +131,8 @@ func (gw *Gateway) decodeFetched(shard uint32, cursor uint64, resp []byte) (sess
 	return p, d.Err()
 }
 
-// Fetch implements session.Inbox: from the local replica, where replication was
-// the fan-out, or from the shard's leader.
+// Fetch implements session.Inbox. It reads from the local replica, to which replication has already brought
+// the messages. Without a replica it asks the shard's leader.
 func (gw *Gateway) Fetch(ctx context.Context, ref command.SessionRef, cursor uint64, maxMsgs, maxBytes int) (session.Page, error) {
 	shard := gw.groups.SessionShard(ref.SessionKey)
 	if r := gw.groups.ServingReplica(shard); r != nil {

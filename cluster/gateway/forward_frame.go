@@ -9,10 +9,9 @@ import (
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
-// Messages for connected subscribers that are not served from an inbox travel
-// as forwards: one ordered stream from each node to each other node. It is a
-// lane whose far end is a node instead of a shard, so the same machinery
-// batches, bounds and resends it.
+// A forward carries a message to connected subscribers that are not served from an inbox. Each node has one
+// ordered stream of forwards to each other node. The stream is a lane that ends at a node instead of a shard,
+// so package lane batches, bounds and resends it. This file has the encoding.
 
 var (
 	errForwardGap   = errors.New("forward frame out of sequence")
@@ -28,20 +27,20 @@ type forwardHeader struct {
 	seq       uint64
 }
 
-// What a forward holds beside tenant and message.
+// The flags of a forwarded message.
 const (
-	// forwardPlain: it is for everybody who has a plain subscription.
+	// forwardPlain means that the message is for all plain subscribers.
 	forwardPlain = 1 << iota
-	// forwardOrigin: a shard originated it. Its key lets the target skip what an
-	// earlier leader has forwarded.
+	// forwardOrigin means that a shard originated the message. Its key follows, so that the target can skip a
+	// message that an earlier leader has forwarded.
 	forwardOrigin
-	// forwardPicks: shares that picked this node to give it to one member each.
+	// forwardPicks means that a list of shares follows. The target delivers to one member of each.
 	forwardPicks
-	// forwardQueued: it has QoS 0 and is in inboxes, too, see outgoing.queued.
+	// forwardQueued means that the message has QoS 0 and also goes to inboxes. See outgoing.queued.
 	forwardQueued
 )
 
-// appendForward encodes one message of a forward, raw being what the node is sent of it.
+// appendForward encodes one message of a forward. raw is the result of forTarget.
 func appendForward(b []byte, o *outgoing, raw []byte, plain bool, picks []*router.ShareRoute) []byte {
 	flags := uint64(0)
 	if plain {
@@ -71,7 +70,7 @@ func appendForward(b []byte, o *outgoing, raw []byte, plain bool, picks []*route
 	return wire.Bytes(b, raw)
 }
 
-// forwarded is one message of a forward as it came.
+// forwarded is one message of a received forward.
 type forwarded struct {
 	tenant string
 	plain  bool
@@ -99,7 +98,7 @@ func readForwarded(d *wire.Dec, f *forwarded) {
 	f.raw = d.Bytes()
 }
 
-// sealForward is the seal of a forward lane.
+// sealForward returns the function that turns a batch of a forward lane into a frame.
 func sealForward(targetInc uint64) func(command.BatchHeader, *lane.Batch) []byte {
 	return func(h command.BatchHeader, b *lane.Batch) []byte {
 		out := make([]byte, 0, len(b.Body)+32)

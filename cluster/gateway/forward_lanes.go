@@ -45,8 +45,7 @@ func (gw *Gateway) openForward(node string, incarnation uint64) (*lane.Lane, err
 	if gw.Ctx.Err() != nil || !gw.lease.Held() {
 		return nil, local.ErrLeaseLost
 	}
-	// The control view may be older than the route, but what it says of the past
-	// is true: a process that it calls gone is gone.
+	// The control view may be older than the route. Still, a process that the view calls gone never returns.
 	if rec, ok := gw.groups.View().Nodes[node]; ok && (rec.Incarnation > incarnation || (rec.Incarnation == incarnation && !rec.Up)) {
 		return nil, nil
 	}
@@ -70,6 +69,7 @@ type forwardSender struct {
 	node string
 }
 
+// SendBatch implements lane.Sender.
 func (s forwardSender) SendBatch(_ uint32, frame []byte, done func(command.BatchResult, uint64, error)) {
 	s.gw.peers.Links.Call(s.node, peer.KindForward, frame, func(_ []byte, err error) {
 		result := "ok"
@@ -81,8 +81,7 @@ func (s forwardSender) SendBatch(_ uint32, frame []byte, done func(command.Batch
 	})
 }
 
-// pruneForwards ends the streams to processes that are gone: what they had not
-// confirmed needs no confirmation any more.
+// pruneForwards ends the streams to processes that are gone. Their open messages need no confirmation.
 func (gw *Gateway) pruneForwards(v *state.ControlView) {
 	gw.endForwards(func(id string, t *forwardTarget) bool {
 		rec, ok := v.Nodes[id]

@@ -11,7 +11,8 @@ import (
 type forwardSink struct {
 	self    func() uint64 // this node's incarnation
 	deliver func(f *forwarded, m *command.Message)
-	// payload gives a message the payload that its node has brought before; nil: all have their own.
+	// payload attaches the payload that the source has brought ahead of a message. It may be nil if no
+	// payload travels apart.
 	payload func(from string, inc uint64, m *command.Message) bool
 
 	mu      sync.Mutex
@@ -19,7 +20,7 @@ type forwardSink struct {
 	origins map[uint32]*originSeen
 }
 
-// forwardSource is how far one node's stream to an incarnation of this one was taken.
+// forwardSource is the position in the stream from one node to one incarnation of this node.
 type forwardSource struct {
 	target, inc, seq uint64
 }
@@ -28,8 +29,8 @@ func newForwardSink(self func() uint64, deliver func(*forwarded, *command.Messag
 	return &forwardSink{self: self, deliver: deliver, sources: map[string]*forwardSource{}, origins: map[uint32]*originSeen{}}
 }
 
-// handle takes one frame: nil means that every message in it was given to its
-// subscribers, now or by an earlier copy of the frame.
+// handle takes one frame. It returns nil if the subscribers have got every message in it, now or from an
+// earlier copy of the frame.
 func (s *forwardSink) handle(from string, frame []byte) error {
 	d := wire.Dec{B: frame}
 	h := forwardHeader{targetInc: d.Uint(), sourceInc: d.Uint(), seq: d.Uint()}
@@ -74,8 +75,8 @@ func (s *forwardSink) advance(from string, h forwardHeader) (fresh bool, err err
 		src = new(forwardSource)
 		s.sources[from] = src
 	}
-	// A frame may have been judged before this node began a new incarnation, and come here after it: the position
-	// in the old stream is none in the new one.
+	// This node may have begun a new incarnation since handle checked the frame. A position in the old stream
+	// means nothing in the new one.
 	if h.targetInc > src.target {
 		*src = forwardSource{target: h.targetInc}
 	}
@@ -102,8 +103,8 @@ func (s *forwardSink) reset() {
 	s.sources = map[string]*forwardSource{}
 }
 
-// originSeen is which originated messages of one shard were delivered here:
-// all below low, and those in above.
+// originSeen records which originated messages of one shard were delivered here: all numbers below low, and
+// the numbers in the set above.
 type originSeen struct {
 	low   uint64
 	above map[uint64]struct{}
@@ -137,6 +138,7 @@ func (s *forwardSink) seenOrigin(shard uint32, seq, low uint64) bool {
 	return false
 }
 
+// HandleForward delivers a frame of forwards from another node, and confirms it.
 func (gw *Gateway) HandleForward(from string, payload []byte, reply func([]byte, error)) {
 	err := gw.sink.handle(from, payload)
 	if reply != nil {

@@ -13,9 +13,9 @@ import (
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
-// Effective returns when every gateway that is up routes what the shard had at
-// index (I5), and what the commands that it originated up to gate changed in other
-// shards. It asks the shard's leader, and the next one if that fails.
+// Effective returns when every gateway that is up has the shard's routes as of index (I5). It also waits for
+// the routes that the shard's originated commands, up to gate, changed in other shards. It asks the shard's
+// leader, and tries again after a failure.
 func (gw *Gateway) Effective(ctx context.Context, shard uint32, index, gate uint64) error {
 	if local.Planted("suback-before-gateways") {
 		return nil
@@ -34,13 +34,16 @@ func (gw *Gateway) Effective(ctx context.Context, shard uint32, index, gate uint
 	}
 }
 
-// originTimeout bounds how long an answer waits for a message that a shard originated: a shard without a majority must not
-// keep the clients of others away.
+// originTimeout bounds how long an answer waits for a message that a shard originated. A shard without a
+// majority must not hold up the clients of other shards.
 const originTimeout = 2 * time.Second
 
-// waitOrigin returns when messages that a shard originated have reached their topics' shards and their subscribers. For a CONNACK they are
-// the will of the client's last connection and what it had released to be retained: what it publishes then comes behind them, "offline"
-// of that one, "online" of this one. For a PUBCOMP it is the message, if it is to be retained.
+// waitOrigin returns when messages that a shard originated have reached their topics' shards and their
+// subscribers, or after originTimeout.
+//
+// A CONNACK waits for the will of the client's last connection, and for the retained messages which that
+// connection released. So "online" from the new connection comes after "offline" from the old one. A PUBCOMP
+// waits for its own message, if that is to be retained.
 func (gw *Gateway) waitOrigin(ctx context.Context, shard uint32, seqs ...uint64) {
 	if len(seqs) == 0 {
 		return
@@ -53,7 +56,7 @@ func (gw *Gateway) waitOrigin(ctx context.Context, shard uint32, seqs ...uint64)
 			seqs = seqs[1:]
 			continue
 		}
-		if local.Sleep(ctx, lane.Retry) != nil { // what the client says next may come before it
+		if local.Sleep(ctx, lane.Retry) != nil { // the client's next publish may overtake the message
 			gw.Log.Info("a client is answered before its will or its retained message is where it belongs", zap.Uint32("shard", shard), zap.Error(err))
 			return
 		}

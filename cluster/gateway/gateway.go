@@ -65,7 +65,7 @@ type Gateway struct {
 	sharers  *sharers
 	goodbyes *goodbyes
 	buffers  sync.Pool // *[]byte, encoded messages
-	// epochs are the highest that each shard has told this node.
+	// epochs holds the highest epoch that each shard has told this node.
 	epochs [local.MaxShards + 1]atomic.Uint64
 
 	mu sync.Mutex

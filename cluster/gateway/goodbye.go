@@ -10,22 +10,23 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
-// A client that says DISCONNECT 0x00 and connects again at once can be faster than its Disconnect, through
-// another gateway or, on a busy one, through the same. To the shard that is a takeover: the will that was
-// withdrawn would be sent (I15), and a session that was to end with the DISCONNECT (Session Expiry 0) would
-// go on, with its old subscriptions. So before a session is taken over that depends on it, the gateway of the
-// old connection is asked how that one ended.
+// A client may send DISCONNECT 0x00 and connect again at once. Its Connect command can then overtake its
+// Disconnect, through another gateway or through the same busy one. The shard would see a takeover and send
+// the withdrawn will (I15). A session that was to end (Session Expiry 0) would go on with its old
+// subscriptions. Before such a takeover, the new gateway therefore asks the old one how the connection ended.
 
 const (
-	// goodbyeTimeout bounds how long a CONNECT waits for the answer: a gateway that hangs must not keep its clients from the others.
+	// goodbyeTimeout bounds how long a CONNECT waits for the answer. A gateway that hangs must not keep its
+	// clients from moving to another one.
 	goodbyeTimeout = time.Second
-	// goodbyeGrace is how long a connection that lives may take to hear a goodbye that is on its way, or in its socket. On two
-	// processors with a load of ten 99 of 100 were heard within 65 ms. A takeover waits for it in vain.
+	// goodbyeGrace is how long a live connection gets to read a DISCONNECT that is on its way or in its
+	// socket. On two processors with a load of ten, 99 % take less than 65 ms. A real takeover waits the
+	// whole time.
 	goodbyeGrace = 100 * time.Millisecond
 )
 
-// goodbyes are the connections that have ended and whose Disconnect has not returned, one for each such command in the lanes; and, for
-// goodbyeGrace, those that were asked about while they lived.
+// goodbyes has an entry for each ended connection whose Disconnect is still in a lane. A live connection has
+// an entry for goodbyeGrace after a gateway has asked about it.
 type goodbyes struct {
 	mu sync.Mutex
 	m  map[command.SessionRef]goodbye // guarded by mu
@@ -33,18 +34,19 @@ type goodbyes struct {
 
 type goodbye struct {
 	said bool
-	done chan struct{} // closed when nobody needs to wait any more; nil as long as nobody does
+	done chan struct{} // closed when the wait is over; nil while nobody waits
 }
 
 func newGoodbyes() *goodbyes { return &goodbyes{m: map[command.SessionRef]goodbye{}} }
 
-// begin notes that a connection has ended; end, that the shard knows, or will not hear of it from here.
+// begin notes that a connection has ended.
 func (g *goodbyes) begin(ref command.SessionRef) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.m[ref] = goodbye{said: true, done: g.m[ref].done}
 }
 
+// end notes that the shard has applied the Disconnect, or will never get it from this node.
 func (g *goodbyes) end(ref command.SessionRef) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -58,7 +60,8 @@ func (g *goodbyes) endLocked(ref command.SessionRef) {
 	delete(g.m, ref)
 }
 
-// wait returns when the shard knows how a connection ended, or when one that lives has said nothing.
+// wait returns when the shard knows how a connection ended, or when a live connection has not ended within
+// goodbyeGrace.
 func (g *goodbyes) wait(ctx context.Context, ref command.SessionRef, lives bool) error {
 	g.mu.Lock()
 	b, ok := g.m[ref]
@@ -101,8 +104,8 @@ func (gw *Gateway) answerGoodbye(ctx context.Context, d *wire.Dec) ([]byte, erro
 	return nil, gw.goodbyes.wait(ctx, ref, ok && c.Epoch == ref.Epoch)
 }
 
-// hearGoodbye returns when the shard knows whether the client of a connection has said goodbye. A node that is down or does not answer
-// has heard nothing: then the will is right.
+// hearGoodbye returns when the shard knows whether the previous connection ended with a DISCONNECT. If its
+// node is down or does not answer, the connection counts as lost, and its will is due.
 func (gw *Gateway) hearGoodbye(ctx context.Context, key command.SessionKey, prev command.Owner) {
 	if !placement.Up(gw.groups.View(), prev.Node) {
 		return

@@ -11,17 +11,15 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// MayRoute tells whether this node may match a message, let a client in or
-// acknowledge: the lease is held and the route table is whole (DESIGN.md
-// section 4). On a partial view a message would miss subscribers that nobody
-// else sends it to.
-// While a backup is being restored, no node may.
+// MayRoute reports whether this node may match a message, let a client in or acknowledge. The node must hold
+// its lease and have the whole route table: with a partial table a message would miss subscribers. No node
+// may route while a backup is being restored.
 func (gw *Gateway) MayRoute() bool {
 	return gw.lease.Held() && gw.routes.Whole.Load() && gw.groups.View().Restore == nil
 }
 
-// RenewFn asks the control leader to renew the lease of an incarnation, or with 0 to register this process. It
-// returns the incarnation that the node has from now on.
+// RenewFn asks the control leader to renew the lease of an incarnation, or with 0 to register this process.
+// It returns the incarnation that the node has from now on.
 type RenewFn func(ctx context.Context, incarnation uint64) (uint64, error)
 
 // errRetired stands for a renewal that is not wanted any more.
@@ -45,14 +43,14 @@ func (gw *Gateway) KeepLease(renew RenewFn) {
 		case !gw.lease.Held():
 			gw.loseLease("it was not renewed in time")
 		case gw.groups.Fenced() == inc:
-			// That shard takes nothing more of this incarnation: only a new one serves its clients.
+			// That shard refuses this incarnation from now on. Its clients need a new incarnation.
 			gw.loseLease("a shard has taken this process for gone")
 		}
 	}
 }
 
-// renewAfter: a failed renewal is tried again soon, because a new control
-// leader must be found well before the lease ends.
+// renewAfter returns the time until the next renewal. A failed renewal is repeated soon, because a new
+// control leader must be found well before the lease ends.
 func (gw *Gateway) renewAfter(err error) time.Duration {
 	if err != nil {
 		return gw.groups.LeaseRenew() / 5

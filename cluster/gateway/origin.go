@@ -13,8 +13,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// RouteOrigin routes a message of a state machine through lanes of an
-// incarnation. Nobody is owed an answer; done says that every target has it.
+// RouteOrigin implements origin.Node. It routes a message of a state machine through the lanes of incarnation
+// inc. No client waits for it, so it has no time limit. done reports whether every target has the message.
 func (gw *Gateway) RouteOrigin(ctx context.Context, o *state.Originated, key command.OriginKey, inc uint64, done func(session.Outcome)) {
 	if o.Will && !gw.mayFire(o) {
 		gw.CountDropped("denied", 1)
@@ -53,19 +53,19 @@ func (gw *Gateway) knownHere(o *outgoing) bool {
 	return o.origin.Shard != 0 && gw.sink.seenOrigin(o.origin.Shard, o.origin.Seq, o.origin.Low)
 }
 
-// storedOrigin is stored for a message of a state machine.
+// storedOrigin takes a shard's answer to a message of a state machine.
 func (p *pendingPublish) storedOrigin(res command.Result, _ uint64, err error) {
 	p.part(originResult(res, err))
 }
 
-// originResult is what a shard's answer to a message of a state machine means to its pump. One that was
-// applied so long ago that its result is gone was applied. One that was refused would be refused again: the
-// pump goes on.
+// originResult translates a shard's answer for the pump that sent an originated message. A message whose
+// result is forgotten was applied long ago, so it counts as done. A refused message counts as done too,
+// because it would be refused again.
 func originResult(res command.Result, err error) (command.Result, error) {
 	if errors.Is(err, lane.ErrNoResult) {
 		err = nil
 	}
-	if res.Code == command.BodyGone { // the next try brings it again
+	if res.Code == command.BodyGone { // the next try brings the payload again
 		return res, origin.ErrPayloadGone
 	}
 	if notStored(res.Code) != nil {

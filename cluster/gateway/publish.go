@@ -15,7 +15,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// pendingPublish waits for every place that a publish went to.
+// pendingPublish collects the answers of all targets of a publish.
 type pendingPublish struct {
 	left    atomic.Int32
 	refused atomic.Uint32 // reason code of a refusal, 0 = none
@@ -23,7 +23,7 @@ type pendingPublish struct {
 	done    func(session.Outcome)
 }
 
-// part counts one place off. The last one answers.
+// part takes the answer of one target. The last answer calls done.
 func (p *pendingPublish) part(res command.Result, err error) {
 	if err == nil {
 		err = notStored(res.Code)
@@ -44,8 +44,8 @@ func (p *pendingPublish) part(res command.Result, err error) {
 	p.done(session.Outcome{Code: mqtt.ReasonCode(p.refused.Load())})
 }
 
-// notStored is why a shard did not store a message, nil if it did, or if that is no failure: no acknowledgement may say
-// that it is stored.
+// notStored returns an error if a shard failed to store a message, which must then not be acknowledged. It
+// returns nil if the message is stored, or if the code is no failure.
 func notStored(code command.ResultCode) error {
 	switch code {
 	case 0, command.OK, command.NoMatch, command.Duplicate, command.Full:
@@ -57,11 +57,11 @@ func notStored(code command.ResultCode) error {
 	}
 }
 
-// stored is part for a shard.
+// stored takes the answer of a shard.
 func (p *pendingPublish) stored(res command.Result, _ uint64, err error) { p.part(res, err) }
 
-// confirmed is part for a forward: a target that is gone needs no copy, because
-// its subscribers are gone with it.
+// confirmed takes the answer to a forward. A target that is gone needs no copy, because its subscribers are
+// gone with it.
 func (p *pendingPublish) confirmed(_ command.Result, _ uint64, err error) {
 	if errors.Is(err, errTargetGone) {
 		err = nil
@@ -69,9 +69,11 @@ func (p *pendingPublish) confirmed(_ command.Result, _ uint64, err error) {
 	p.part(command.Result{}, err)
 }
 
-// Publish implements session.Publisher: DESIGN.md section 3.
+// Publish implements session.Publisher. It checks the limits and the lease, looks up the subscribers, and
+// sends the message to their shards and nodes. A retained message is stored first: see topicOrder. done may
+// be nil for QoS 0.
 func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Message, done func(session.Outcome)) {
-	v := gw.limits.Judge(ctx, tenant, m) // it may wait: what the lease allows is asked after it
+	v := gw.limits.Judge(ctx, tenant, m) // Judge may wait, so the lease is checked after it
 	if v.Refused(done) {
 		return
 	}
@@ -132,9 +134,8 @@ func (gw *Gateway) lost(o *outgoing, reason string) {
 	}
 }
 
-// refuses tells whether the overflow policy turns a publish away: an inbox
-// or the queue of a share that would get it is full. It is decided before anything is proposed, so that
-// a refused publish reaches nobody (DESIGN.md section 5).
+// refuses reports whether the overflow policy turns a publish away, because a matching inbox or queue of a
+// share is full. The check comes before any proposal, so that a refused publish reaches nobody.
 func (gw *Gateway) refuses(tenant string, m *command.Message, match *router.Match) bool {
 	full := func(shard uint32) bool { return gw.limits.Refuses(shard, tenant, m) }
 	return slices.ContainsFunc(match.Durable, full) || slices.ContainsFunc(match.Shares, full)
@@ -147,24 +148,26 @@ type outgoing struct {
 	raw    []byte // msg encoded
 	match  *router.Match
 	origin command.OriginKey // Shard > 0: a message of a state machine
-	inc    uint64            // of the lanes that must take it, with origin
-	// queued: of QoS 0, and inboxes are to have it, so that it waits for who is offline. A session gets it from its
-	// inbox or from its connection, never from both: which one must not depend on when it came and went.
+	inc    uint64            // with origin: the incarnation whose lanes must take the message
+	// queued means that the message has QoS 0 and also goes to inboxes, where it waits for offline clients. A
+	// session gets it from its inbox or through its connection, never both ways. The choice must not depend
+	// on when the client connects or leaves.
 	queued bool
-	// carried is what targets are sent for a payload that travels apart from msg.
+	// carried has the encoded message for each target, if the payload travels apart from msg.
 	carried map[target]carried
-	// unstored: not to be retained, though it says so.
+	// unstored means that the message is not retained, whatever its Retain flag says.
 	unstored bool
-	// stored is the shard that has it already, retained and for its subscribers there; 0: none.
+	// stored is the shard that has already retained the message and given it to its subscribers. 0 means
+	// none.
 	stored uint32
-	// full: an inbox of that shard had no room for it.
+	// full means that an inbox of that shard had no room for the message.
 	full bool
-	// ordered: it was held back behind a retained message, and waits for room no more.
+	// ordered means that the message comes out of topicOrder. It must not wait for room in a lane.
 	ordered bool
 }
 
-// queues tells whether inboxes take a message though it has QoS 0. While a disk is low they take none: who is connected
-// gets it all the same, and what the others miss is counted.
+// queues reports whether a message has QoS 0 and still goes to inboxes. While a disk is low, inboxes take no
+// such message. Connected clients still get it, and the copies for offline clients count as dropped.
 func (gw *Gateway) queues(tenant string, m *command.Message, match *router.Match) bool {
 	if m.QoS > 0 || !gw.limits.QueuesQoS0() {
 		return false
@@ -177,7 +180,7 @@ func (gw *Gateway) queues(tenant string, m *command.Message, match *router.Match
 		if r := gw.groups.ServingReplica(shard); r != nil {
 			missed += r.State.Away(tenant, m.Topic)
 		} else {
-			missed++ // perhaps: who is away is known there
+			missed++ // a guess: only a replica knows which clients are away
 		}
 	}
 	if missed > 0 {
@@ -186,7 +189,7 @@ func (gw *Gateway) queues(tenant string, m *command.Message, match *router.Match
 	return false
 }
 
-// once tells that nobody sends the message again: a client's with QoS 0.
+// once reports whether the message is a client's QoS 0 publish, which nobody sends again.
 func (o *outgoing) once() bool { return o.msg.QoS == 0 && o.inc == 0 }
 
 // encode puts a message into a pooled buffer. Lanes copy from it.

@@ -50,13 +50,13 @@ func (gw *Gateway) queueQoS0(ctx context.Context, o *outgoing, done func(session
 	p.part(command.Result{}, nil)
 }
 
-// handed is what became of a message that a node was to take.
+// handed is the result of handQoS0.
 type handed byte
 
 const (
 	handOK   handed = iota
 	handGone        // that process is gone, and its subscribers with it
-	handFull        // it takes nothing now
+	handFull        // the stream to the node takes nothing now
 )
 
 // handQoS0 gives a message to one node: to its plain subscribers, and to one
@@ -88,7 +88,7 @@ func (gw *Gateway) handQoS0(ctx context.Context, node string, inc uint64, o *out
 		return handFull
 	}
 	encode := func(dst []byte) []byte { return appendForward(dst, o, raw, plain, picks) }
-	if o.origin.Shard != 0 || o.ordered { // neither the pump of a shard nor an answer to a lane waits for anybody
+	if o.origin.Shard != 0 || o.ordered { // the pump of a shard and the callback of a lane must not wait
 		if !l.TryAdd(encode) {
 			return handFull
 		}
@@ -104,15 +104,15 @@ type hop struct {
 	inc   uint64
 	plain bool
 	picks []*router.ShareRoute
-	names int // bytes of what names them in a forward
+	names int // bytes that the picks take in a forward
 }
 
-// hopNames bounds the names of shares in one forward. Those of 4,500 shares can outgrow a frame, and what can never be sent
-// holds up all that is behind it.
+// hopNames bounds the bytes of share names in one forward. The names of 4,500 shares can outgrow a frame.
+// Such a forward could never be sent, and would block its stream.
 const hopNames = 512 << 10
 
-// addPick adds a share to what its node gets of a message. Shares beyond hopNames get a forward of their own, but with once
-// they are refused: a node skips a second forward of a message that a shard originated.
+// addPick adds a share to the hop of its node. Shares beyond hopNames get a hop of their own. If once is set
+// they are refused instead, because a node skips a second forward of an originated message.
 func (gw *Gateway) addPick(hops []hop, at *router.ShareNode, g *router.ShareRoute, once bool) ([]hop, bool) {
 	size := len(g.Name) + len(g.Filter) + 8
 	if at.Node == gw.NodeID {
@@ -131,9 +131,9 @@ func (gw *Gateway) addPick(hops []hop, at *router.ShareNode, g *router.ShareRout
 	return hops, true
 }
 
-// publishToShares is publishQoS0 for a topic with shares: each share picks a node
-// by share.strategy and the number of its members there, and a node gets the message once,
-// with the shares that picked it, unless their names are too long for that.
+// publishToShares is publishQoS0 for a topic with shares. Each share picks a node, by share.strategy and by
+// the number of its members there. A node gets the message once, with the list of shares that picked it. Only
+// a list beyond hopNames takes several forwards.
 func (gw *Gateway) publishToShares(ctx context.Context, o *outgoing) {
 	hops := make([]hop, 0, 8)
 	for _, r := range o.match.Nodes {
@@ -184,8 +184,9 @@ func (gw *Gateway) pickAnother(ctx context.Context, o *outgoing, g *router.Share
 	gw.CountDropped("share_unreached", 1)
 }
 
-// shareTurn is whose turn it is. Every gateway has the same nodes in the same order, so that a topic, or a share that is
-// sticky, has one node wherever it is published; that node chooses among its members in the same way.
+// shareTurn returns the turn by which pickNode chooses. Every gateway lists the same nodes in the same order.
+// So a hashed topic or a sticky share leads to the same node from everywhere. That node chooses among its
+// members in the same way.
 func (gw *Gateway) shareTurn(o *outgoing, g *router.ShareRoute) uint32 {
 	switch gw.server.Limits().ShareStrategy {
 	case command.ShareSticky:

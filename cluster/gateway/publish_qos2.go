@@ -21,7 +21,8 @@ func (gw *Gateway) Receive(ctx context.Context, ref command.SessionRef, pid uint
 		gw.undivided(err, done)
 		return
 	}
-	if gw.refuses(ref.Tenant, m, gw.routes.Table.Match(ref.Tenant, m.Topic)) { // after PUBREC nobody can be told any more
+	// After PUBREC the publisher cannot be refused any more.
+	if gw.refuses(ref.Tenant, m, gw.routes.Table.Match(ref.Tenant, m.Topic)) {
 		done(session.Outcome{Code: mqtt.QuotaExceeded})
 		return
 	}
@@ -42,8 +43,8 @@ func (gw *Gateway) Receive(ctx context.Context, ref command.SessionRef, pid uint
 		func(res command.Result, _ uint64, err error) { done(outcomeOf(res, err)) })
 }
 
-// Release implements session.Publisher. A message that is to be retained is retained when its PUBCOMP leaves: who publishes
-// to its topic after that must come behind it (I13).
+// Release implements session.Publisher. The PUBCOMP of a retained message waits until the message is stored,
+// so that a later publish to its topic comes behind it (I13).
 func (gw *Gateway) Release(ctx context.Context, ref command.SessionRef, pid uint16, done func(session.Outcome)) {
 	cmd := command.Release{Ref: ref, PacketID: pid, Gate: gw.groups.View().FeatureLevel >= local.FeatureReleaseGate}
 	gw.handshake(ctx, ref, func(dst []byte) []byte { return command.AppendRelease(dst, &cmd) },

@@ -10,7 +10,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// TestPublishOutcome checks that only a message that is where it belongs counts as committed (I1).
+// TestPublishOutcome_I1 checks that only a message that is where it belongs counts as committed (I1).
 func TestPublishOutcome_I1(t *testing.T) {
 	for _, c := range []struct {
 		res  command.Result

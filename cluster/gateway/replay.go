@@ -32,7 +32,8 @@ func (gw *Gateway) Replay(ctx context.Context, ref command.SessionRef, page sess
 		}
 		return err
 	}
-	if r := gw.groups.ServingReplica(shard); r != nil { // the connection fetches from it what the inbox has now, before it reads another page
+	// The connection fetches these messages from the local replica before it reads another page.
+	if r := gw.groups.ServingReplica(shard); r != nil {
 		if err := r.Group.WaitApplied(ctx, index); err != nil {
 			return fmt.Errorf("%w: %w", session.ErrUnavailable, err)
 		}
@@ -65,7 +66,7 @@ func pendingReplays(subs []command.Subscription, pending []command.PendingReplay
 	return out
 }
 
-// marksOf writes a horizon as commands have it, in the order of shards.
+// marksOf turns a horizon into the marks of a command, in the order of shards.
 func marksOf(h session.Horizon) []command.Mark {
 	var marks []command.Mark
 	for _, shard := range slices.Sorted(maps.Keys(h)) {

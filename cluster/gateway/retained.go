@@ -18,7 +18,7 @@ func (gw *Gateway) Retained(ctx context.Context, q session.RetainedQuery) (sessi
 	return gw.retainedPage(ctx, q)
 }
 
-// retainedPage is a page of what clients have published.
+// retainedPage returns a page of the retained messages that clients have published.
 func (gw *Gateway) retainedPage(ctx context.Context, q session.RetainedQuery) (session.RetainedPage, error) {
 	if !gw.MayRoute() {
 		return session.RetainedPage{}, session.ErrUnavailable
@@ -38,14 +38,14 @@ func (gw *Gateway) retainedPage(ctx context.Context, q session.RetainedQuery) (s
 			}
 			m.Expiry = uint32((left + 999) / 1000)
 		}
-		if m.Body.Size != 0 { // it may be replaced before it is sent
+		if m.Body.Size != 0 { // copy the payload: it may be replaced before it is sent
 			m.Content = gw.payloads.Content(gw.groups.TopicShard(q.Tenant, m.Topic), &m)
 			if err := gw.payloads.Keep(&m); err != nil {
 				return session.RetainedPage{}, fmt.Errorf("%w: %w", session.ErrUnavailable, err)
 			}
 		}
 		page.Msgs = append(page.Msgs, m)
-		if m.Body.Size != 0 && i < len(infos)-1 { // one at a time
+		if m.Body.Size != 0 && i < len(infos)-1 { // one large payload to a page
 			page.Next = string(m.Topic)
 			break
 		}
@@ -53,8 +53,7 @@ func (gw *Gateway) retainedPage(ctx context.Context, q session.RetainedQuery) (s
 	return page, nil
 }
 
-// Horizon implements session.Retained: one round of the quorum of each shard that
-// may hold matches.
+// Horizon implements session.Retained. It costs one quorum round in each shard that may hold matches.
 func (gw *Gateway) Horizon(ctx context.Context, tenant string, filters []string) (session.Horizon, error) {
 	var shards []uint32
 	for _, f := range filters {

@@ -7,8 +7,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
-// findsBridges tells whether a filter may match the state of a bridge. That is a client's message, retained
-// by its shard, and the only one below $SYS.
+// findsBridges reports whether a filter may match the state of a bridge. These states are the only messages
+// below $SYS that clients publish and shards retain.
 func findsBridges(filter string) bool {
 	levels := strings.Split(filter, "/")
 	for i, want := range strings.Split(strings.TrimSuffix(session.BridgeStates, "/"), "/") {
@@ -24,9 +24,8 @@ func findsBridges(filter string) bool {
 	return len(levels) > 3
 }
 
-// sysRetained is a page of retained messages below $SYS: first what the broker says of itself, which is here
-// at once, then what clients have said of bridges. Topics of the latter come behind all others, whatever
-// their order is.
+// sysRetained returns a page of retained messages below $SYS. The broker's own values come first, because
+// they need no wait. The states of bridges follow, whatever the order of the topics.
 func (gw *Gateway) sysRetained(ctx context.Context, q session.RetainedQuery) (session.RetainedPage, error) {
 	if !strings.HasPrefix(q.After, session.BridgeStates) {
 		msgs, next := gw.sysValues(q.Filter, q.After, q.Limit)

@@ -11,9 +11,9 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// storeFirst implements orderNet. Subscribers in the topic's own shard get the message with the same
-// command: there, it comes before or behind each subscription and each read. So the shard alone knows who they are:
-// one can be committed after a look-up here and before the message, and have read by then (I14).
+// storeFirst implements orderNet. The same command gives the message to the subscribers in the topic's own
+// shard, whose log orders it against each subscription and each read. Only the shard can know these
+// subscribers: a client may subscribe and read between a look-up here and the commit of the message (I14).
 func (gw *Gateway) storeFirst(o *outgoing, done lane.DoneFn) error {
 	o.stored = gw.groups.TopicShard(o.tenant, o.msg.Topic)
 	flags := command.ToRetained | command.ToInboxes | command.ToShares
@@ -35,7 +35,7 @@ func (gw *Gateway) storeFirst(o *outgoing, done lane.DoneFn) error {
 	return err
 }
 
-// completed adds to the flags of a publish what all nodes know.
+// completed adds the flags that the cluster's feature level allows to those of a publish.
 func (gw *Gateway) completed(flags command.PublishFlags) command.PublishFlags {
 	if gw.groups.View().FeatureLevel < local.FeatureDropFew {
 		return flags
@@ -53,7 +53,7 @@ func (gw *Gateway) storeRetained(o *outgoing, flags command.PublishFlags, done l
 		inc = gw.OriginLanes()
 	}
 	shard := gw.groups.TopicShard(o.tenant, o.msg.Topic)
-	raw, err := gw.forTarget(gw.Ctx, o, target{shard: shard}) // it was carried before: this does not wait
+	raw, err := gw.forTarget(gw.Ctx, o, target{shard: shard}) // carryFirst has run, so this does not wait
 	if err != nil {
 		return err
 	}
@@ -68,8 +68,8 @@ func (gw *Gateway) storeRetained(o *outgoing, flags command.PublishFlags, done l
 	return err
 }
 
-// routeOrdered implements orderNet. Time has passed since the message came: the lease may be gone,
-// and with it the routes that are in force.
+// routeOrdered implements orderNet. It checks the lease and looks up the subscribers again, because both may
+// have changed while the message waited.
 func (gw *Gateway) routeOrdered(o *outgoing, done func(session.Outcome)) {
 	if !gw.MayRoute() {
 		done(session.Outcome{Err: local.ErrLeaseLost})
@@ -80,9 +80,8 @@ func (gw *Gateway) routeOrdered(o *outgoing, done func(session.Outcome)) {
 	gw.route(gw.Ctx, o, done)
 }
 
-// route sends a message to every subscriber that does not have it yet, and calls
-// done when all have confirmed, or at once for QoS 0. Retained ones are stored before,
-// see topicOrder.
+// route sends a message to every subscriber that does not have it yet. It calls done when all targets have
+// confirmed. QoS 0 waits only for inboxes. A retained message is stored before route runs: see topicOrder.
 func (gw *Gateway) route(ctx context.Context, o *outgoing, done func(session.Outcome)) {
 	if o.msg.QoS == 0 {
 		gw.publishQoS0(ctx, o, done)
@@ -115,7 +114,7 @@ func (gw *Gateway) route(ctx context.Context, o *outgoing, done func(session.Out
 	p.part(command.Result{}, nil)
 }
 
-// nextShard takes the lowest shard from two ascending lists, with what it is for.
+// nextShard takes the lowest shard from two ascending lists. The flags say which lists had it.
 func nextShard(durable, shares []uint32) (uint32, command.PublishFlags, []uint32, []uint32) {
 	switch {
 	case len(shares) == 0 || len(durable) > 0 && durable[0] < shares[0]:

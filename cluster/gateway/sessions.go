@@ -60,9 +60,9 @@ func (gw *Gateway) Propose(ctx context.Context, shard uint32, encode func([]byte
 	return o.res, o.index, nil
 }
 
-// shareRoom bounds what a member of a share is given at a time. From the assignment until the share
-// hears of the acknowledgement are four commits: with eight members and 128 each, that alone bounded a
-// share at 20,000 messages/s.
+// shareRoom bounds how many messages a member of a share holds at a time. Four commits lie between an
+// assignment and the share hearing of its acknowledgement. A small bound therefore limits the rate: eight
+// members with 128 each reach only 20,000 messages/s.
 const shareRoom = 512
 
 // Subscribe implements session.Sessions.
@@ -124,7 +124,7 @@ func (gw *Gateway) Ack(ref command.SessionRef, a session.Ack, done func(error)) 
 	gw.groups.Lane(gw.groups.SessionShard(ref.SessionKey)).Ack(ref, a.SentTo, a.Done, a.Received, delay, done)
 }
 
-// refusal maps a result that is no success to what session understands.
+// refusal turns the code of a failed command into an error of package session.
 func refusal(code command.ResultCode) error {
 	switch code {
 	case command.StaleEpoch, command.UnknownSession:

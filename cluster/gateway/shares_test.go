@@ -236,7 +236,7 @@ func shareInTurn(t *testing.T, nodes []*cluster.Node) {
 	}
 }
 
-// shareSubackIsEffective_I5: what is published on another node after SUBACK comes.
+// shareSubackIsEffective (I5): what is published on another node after SUBACK comes.
 func shareSubackIsEffective(t *testing.T, nodes []*cluster.Node) {
 	c := newCrew(t)
 	pub := clustertest.Dial(t, nodes[1], "suback-pub", true, nil)

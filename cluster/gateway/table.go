@@ -9,8 +9,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
-// matchSample says that the messages of one millisecond in so many are timed. The message's own time chooses,
-// so that the hot path shares no counter.
+// matchSample sets how many look-ups are timed: those of one millisecond in matchSample. The timestamp of the
+// message decides, so that the hot path shares no counter.
 const matchSample = 32
 
 // match looks up the subscribers of a client's message.
@@ -24,7 +24,7 @@ func (gw *Gateway) match(tenant string, m *command.Message) *router.Match {
 	return found
 }
 
-// SendRoutes implements Sender.
+// SendRoutes implements route.Sender.
 func (gw *Gateway) SendRoutes(node string, f route.Frame, done func(error)) {
 	if node == gw.NodeID {
 		done(gw.routes.Handle(&f))
@@ -33,6 +33,7 @@ func (gw *Gateway) SendRoutes(node string, f route.Frame, done func(error)) {
 	gw.peers.Links.Call(node, peer.KindRouteChanges, route.AppendFrame(nil, &f), func(_ []byte, err error) { done(err) })
 }
 
+// HandleRoutes applies a frame of route changes from a shard's leader, and confirms it.
 func (gw *Gateway) HandleRoutes(_ string, payload []byte, reply func([]byte, error)) {
 	f, err := route.DecodeFrame(payload)
 	if err == nil {

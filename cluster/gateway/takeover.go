@@ -15,24 +15,27 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// Who loses a session is told by an effect of the shard's machine. Where it has no replica that is one message of the shard's
-// leader, which may be lost with a link, or with the leader itself. A session with an inbox finds out when it fetches; the others
-// would go on for as long as their client does. So their node asks whose they are (I9).
+// A node learns from an effect of the shard's machine that a connection has lost its session. A node without
+// a replica gets the effect as one message from the leader, which may be lost with the link or the leader. A
+// connection with an inbox finds out at its next fetch. Any other would live as long as its client. So the
+// node regularly asks whether its connections still own their sessions (I9).
 
 const (
-	// overEvery is how often a node asks for its connections.
+	// overEvery is how often a node asks about its connections.
 	overEvery = 2 * time.Second
-	// overBytes ends one question: about 2,000 sessions.
+	// overBytes bounds one question, to about 2,000 sessions.
 	overBytes = 64 << 10
 )
 
-// kick closes a connection that has lost its session. One that was taken over ends without a Disconnect: what is known of it goes here.
+// kick closes a connection that has lost its session. No Disconnect follows a takeover, so kick itself
+// removes the connection from sharers.
 func (gw *Gateway) kick(ref command.SessionRef, code mqtt.ReasonCode) {
 	gw.sharers.drop(ref)
 	gw.server.Kick(ref.SessionKey, ref.Epoch, code)
 }
 
-// WatchTakeovers ends connections whose session is over, though nobody has said so.
+// WatchTakeovers closes connections that have lost their session without being told. It runs until the node
+// stops.
 func (gw *Gateway) WatchTakeovers() {
 	for local.Sleep(gw.Ctx, overEvery) == nil {
 		if gw.groups.View().FeatureLevel >= local.FeatureOver && !gw.groups.ServesAll() {
@@ -41,7 +44,7 @@ func (gw *Gateway) WatchTakeovers() {
 	}
 }
 
-// endOver closes the connections of the shards that match whose session has another owner by now, or has ended.
+// endOver closes each connection whose session has ended or has another owner, in the shards that match.
 func (gw *Gateway) endOver(match func(shard uint32) bool) {
 	shards := map[uint32][]command.SessionRef{}
 	gw.server.EachSession(func(ref command.SessionRef) {
@@ -49,7 +52,7 @@ func (gw *Gateway) endOver(match func(shard uint32) bool) {
 			shards[shard] = append(shards[shard], ref)
 		}
 	})
-	var wg sync.WaitGroup // a shard without a leader keeps no other one waiting
+	var wg sync.WaitGroup // a shard without a leader must not delay the others
 	for shard, refs := range shards {
 		wg.Go(func() {
 			for len(refs) > 0 {
@@ -68,7 +71,8 @@ func (gw *Gateway) endOver(match func(shard uint32) bool) {
 	wg.Wait()
 }
 
-// Resume makes up for the effects that a replica here has skipped: connections whose session is over end, the others look at their inbox.
+// Resume makes up for the effects that a local replica has skipped. It closes the connections that have lost
+// their session, and wakes the others.
 func (gw *Gateway) Resume(id uint32, mach *state.Shard) {
 	var refs []command.SessionRef
 	gw.server.EachSession(func(ref command.SessionRef) {
@@ -85,7 +89,8 @@ func (gw *Gateway) Resume(id uint32, mach *state.Shard) {
 	}
 }
 
-// askOver asks the shard's leader for the first of refs: how many it asked for, and which of them are over.
+// askOver asks the shard's leader about as many refs as fit into one question. It returns their number, and
+// the indexes of those that have lost their session.
 func (gw *Gateway) askOver(shard uint32, refs []command.SessionRef) (asked int, over []int, err error) {
 	body := wire.Uint(nil, uint64(shard))
 	for asked < len(refs) && len(body) < overBytes {

@@ -14,40 +14,38 @@ import (
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
-// topicOrder stores a retained message before its subscribers are looked up, and keeps what is
-// published to the same topic meanwhile behind it (I14, I4).
+// topicOrder stores a retained message before its subscribers are looked up. Later messages to the same topic
+// wait behind it (I14, I4).
 //
-// A subscriber learns of the past by a read of the topic's shard that follows its SUBACK. If a
-// retained message went to its shard and to the subscribers at the same time, a subscription could
-// begin after the subscribers were looked up and read before the message was stored: it would get
-// the message in neither way. Whoever read before the commit had its routes in force before that, so
-// a look-up that follows the commit finds it.
+// A new subscriber reads the retained messages from the topic's shard after its SUBACK. Suppose that a
+// message went to the shard and to the subscribers at the same time. A client could subscribe after the
+// look-up, read before the commit, and miss the message both ways. A look-up after the commit finds that
+// client, because its routes were in force before its read.
 //
-// A message of its queue is stored at once, unless something is in front that is not retained; it
-// goes to its subscribers when everything in front of it has gone.
+// Each busy topic has a queue. A retained message is stored at once, unless a message that is not retained
+// waits in front of it. Messages go to their subscribers in the order of the queue.
 type topicOrder struct {
 	net  orderNet
 	busy atomic.Int64 // messages in queues
 
 	mu     sync.Mutex
 	queues map[topicKey]*topicQueue
-	held   int // guarded by mu: bytes of what is in no lane
+	held   int // guarded by mu: bytes of the queued messages that are in no lane
 }
 
-// orderMost bounds what waits in queues and in no lane: a shard can be without a leader for long, and who publishes with
-// QoS 0 waits for no answer.
+// orderMost bounds topicOrder.held. A shard can be without a leader for long, and a QoS 0 publisher does not
+// wait for answers.
 const orderMost = 64 << 20
 
 // errOrderFull turns a message away that would have to wait behind a retained one.
 var errOrderFull = fmt.Errorf("%w: too much waits behind a retained message", local.ErrNoLeader)
 
-// orderNet is what topicOrder needs of its node. Neither call blocks.
+// orderNet is what topicOrder needs of the Gateway. Its methods do not block, except as routeOrdered says.
 type orderNet interface {
-	// storeFirst sends a message to the shard of its topic. done is called exactly once, when it
-	// was applied there or surely never will be by this process, unless storeFirst fails.
+	// storeFirst sends a message to the shard of its topic. Unless it returns an error, it calls done exactly
+	// once: when the shard has applied the message, or surely will never apply it from this process.
 	storeFirst(o *outgoing, done lane.DoneFn) error
-	// routeOrdered sends a message to its subscribers, as they are now. With a payload that travels apart it
-	// takes time.
+	// routeOrdered sends a message to its current subscribers. It blocks while a large payload is carried.
 	routeOrdered(o *outgoing, done func(session.Outcome))
 	Go(fn func())
 }
@@ -56,21 +54,24 @@ type topicKey struct{ tenant, topic string }
 
 type topicQueue struct {
 	list    []*orderedMessage
-	running bool // somebody takes the next steps
-	begun   int  // the first of list that need no look: retained, and not waiting. A lane takes 10^5 of them
-	plain   int  // of list, those that are not retained: what is behind one is in no lane either
+	running bool // a goroutine is taking the steps
+	// begun counts the messages at the front of list that are being stored or are stored. nextLocked skips
+	// them, because a lane can hold 10^5.
+	begun int
+	// plain counts the messages in list that are not retained. A message behind one is in no lane either.
+	plain int
 }
 
-// orderedMessage owns its bytes.
+// orderedMessage is a message in a queue. It owns its bytes.
 type orderedMessage struct {
 	outgoing
 	done     func(session.Outcome)
 	answered atomic.Bool
-	limit    *time.Timer // nil: nobody is owed an answer in time
+	limit    *time.Timer // nil if the answer has no time limit
 	retained bool
-	held     int // what it counts for in topicOrder.held
+	held     int // its part of topicOrder.held
 	stage    orderStage
-	refused  error // of the topic's shard: nobody gets it
+	refused  error // the topic's shard refused it, so no subscriber gets it
 }
 
 type orderStage byte
@@ -86,13 +87,14 @@ func newTopicOrder(net orderNet) *topicOrder {
 	return &topicOrder{net: net, queues: map[topicKey]*topicQueue{}}
 }
 
-// add takes a retained message. done is told the outcome, after limit at the latest if that is not
-// 0: what comes of the message later is then nobody's business, but it keeps its place.
+// add queues a retained message. done gets the outcome, or an error after limit unless that is 0. A message
+// that has timed out keeps its place in the queue, but its outcome is not reported.
 func (t *topicOrder) add(o *outgoing, limit time.Duration, done func(session.Outcome)) {
 	t.put(o, true, limit, done)
 }
 
-// behind takes a message that is not to be retained, if a retained one of its topic is under way.
+// behind queues a message that is not retained, if its topic has a queue. It reports whether it took the
+// message.
 func (t *topicOrder) behind(o *outgoing, limit time.Duration, done func(session.Outcome)) bool {
 	return t.busy.Load() > 0 && t.put(o, false, limit, done)
 }
@@ -111,9 +113,9 @@ func (t *topicOrder) put(o *outgoing, retained bool, limit time.Duration, done f
 	}
 	m := &orderedMessage{outgoing: *o, done: done, retained: retained}
 	if !retained || q.plain > 0 {
-		m.held = 2 * len(o.raw) // see own
+		m.held = 2 * len(o.raw) // own makes two copies
 	}
-	if m.held > 0 && t.held >= orderMost && o.inc == 0 { // a shard's own are bounded by its pump
+	if m.held > 0 && t.held >= orderMost && o.inc == 0 { // the pump bounds originated messages
 		t.mu.Unlock()
 		done(session.Outcome{Err: errOrderFull})
 		return true
@@ -132,14 +134,14 @@ func (t *topicOrder) put(o *outgoing, retained bool, limit time.Duration, done f
 	return true
 }
 
-// own copies what belongs to the caller.
+// own copies the bytes that belong to the caller.
 func (m *orderedMessage) own() {
 	msg := *m.msg
 	msg.Topic, msg.Payload, msg.Props = bytes.Clone(msg.Topic), bytes.Clone(msg.Payload), bytes.Clone(msg.Props)
 	m.raw, m.msg, m.match = bytes.Clone(m.raw), &msg, nil
 }
 
-// answer tells the caller the outcome.
+// answer stops the timer and reports the outcome.
 func (m *orderedMessage) answer(out session.Outcome) {
 	if m.limit != nil {
 		m.limit.Stop()
@@ -147,15 +149,15 @@ func (m *orderedMessage) answer(out session.Outcome) {
 	m.tell(out)
 }
 
-// tell tells the caller the first outcome that there is.
+// tell calls done, unless an outcome was reported before.
 func (m *orderedMessage) tell(out session.Outcome) {
 	if m.answered.CompareAndSwap(false, true) {
 		m.done(out)
 	}
 }
 
-// runLocked takes the steps of a queue that are possible now, one after the other and without the
-// lock, and unlocks. A step that becomes possible meanwhile is taken by whoever is at it.
+// runLocked takes all steps that a queue allows now, and unlocks t.mu. The steps run one after the other,
+// without the lock. If another goroutine is already taking steps, that goroutine takes the new ones too.
 func (t *topicOrder) runLocked(key topicKey, q *topicQueue) {
 	if q.running {
 		t.mu.Unlock()
@@ -177,7 +179,7 @@ func (t *topicOrder) stepLocked(key topicKey, q *topicQueue) {
 			t.leftLocked(q, m)
 		}
 		t.mu.Unlock()
-		if !store && m.msg.Body.Size != 0 { // whoever called has other things to do
+		if !store && m.msg.Body.Size != 0 { // the caller must not wait for a large payload
 			t.net.Go(func() {
 				t.route(m)
 				t.busy.Add(-1)
@@ -201,7 +203,7 @@ func (t *topicOrder) stepLocked(key topicKey, q *topicQueue) {
 	t.mu.Unlock()
 }
 
-// leftLocked takes a message out of the count that has left its queue.
+// leftLocked updates the counts for a message that has left its queue.
 func (t *topicOrder) leftLocked(q *topicQueue, m *orderedMessage) {
 	t.held -= m.held
 	if !m.retained {
@@ -209,8 +211,8 @@ func (t *topicOrder) leftLocked(q *topicQueue, m *orderedMessage) {
 	}
 }
 
-// route sends a message to its subscribers, unless its shard refused it: an acknowledgement would not
-// be true, or a newer connection of its publisher has sent it again.
+// route sends a message to its subscribers, unless its shard refused it. After a refusal an acknowledgement
+// would be false, or a newer connection of the publisher has sent the message again.
 func (t *topicOrder) route(m *orderedMessage) {
 	if m.refused != nil {
 		m.answer(session.Outcome{Err: m.refused})
@@ -219,7 +221,7 @@ func (t *topicOrder) route(m *orderedMessage) {
 	t.net.routeOrdered(&m.outgoing, m.answer)
 }
 
-// nextLocked is the message that is to be stored now, or that goes to its subscribers now.
+// nextLocked returns the next message to store or to route, or nil if none is ready.
 func (q *topicQueue) nextLocked() *orderedMessage {
 	for ; q.begun < len(q.list) && q.list[q.begun].retained; q.begun++ {
 		if m := q.list[q.begun]; m.stage == orderWaiting {
@@ -239,9 +241,9 @@ func (q *topicQueue) nextLocked() *orderedMessage {
 	return m
 }
 
-// stored takes the answer of the topic's shard. After an error everything behind fails, too: it was
-// sent later, and what its publishers send again must not come behind it. What nobody sends again goes on
-// to who is there.
+// stored takes the answer of the topic's shard. After an error the later messages of the queue fail too.
+// Otherwise they would overtake the failed message, which its publisher sends again. A client's QoS 0 message
+// is never sent again, so it still goes to its subscribers.
 func (t *topicOrder) stored(key topicKey, q *topicQueue, m *orderedMessage, res command.Result, err error) {
 	var failed []*orderedMessage
 	t.mu.Lock()

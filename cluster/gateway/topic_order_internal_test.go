@@ -144,7 +144,7 @@ func TestTopicOrderFails_I4(t *testing.T) {
 	}
 }
 
-// TestTopicOrderQoS0 checks that a message that nobody sends again goes to who is there though it was not
+// TestTopicOrderQoS0_I4 checks that a message that nobody sends again goes to who is there though it was not
 // stored, in its place.
 func TestTopicOrderQoS0_I4(t *testing.T) {
 	r := newOrderRig()

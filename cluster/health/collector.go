@@ -119,7 +119,7 @@ func nodeStates() []string {
 	return []string{"joining", "ready", "draining", "drained", "down", "removing"}
 }
 
-// node reports what concerns this process rather than its shards.
+// node reports the gauges of the process itself.
 func (c *collector) node(gauge func(name string, v float64, labels ...string)) {
 	mo := c.mo
 	state := "joining"

@@ -9,10 +9,10 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 )
 
-// How new an answer to an operator is, and whether it may be given.
+// This file says how current this node's state is, and whether an operator may get an answer from it.
 
-// CaughtUpFor refuses a list that must not be stale while this node cannot know better: without a lease it
-// may be on the wrong side of a partition.
+// CaughtUpFor returns an error if this node cannot vouch for its state, unless stale allows an old answer. A
+// node without a lease may be on the wrong side of a partition.
 func (mo *Monitor) CaughtUpFor(stale bool) error {
 	if stale {
 		return nil

@@ -21,7 +21,7 @@ func (mo *Monitor) describe(s *LocalStatus) {
 		st := r.Group.Status()
 		lag += lagOf(st.Commit, st.Applied)
 	}
-	for _, l := range mo.groups.LedShards() { // its leader's word counts, so that sums over nodes are right
+	for _, l := range mo.groups.LedShards() { // only the leader counts a shard, so sums over nodes are right
 		st := l.State.Stats()
 		sessions += int64(st.Durable)
 	}
@@ -37,8 +37,8 @@ func (mo *Monitor) describe(s *LocalStatus) {
 
 func lagOf(commit, applied uint64) int64 { return int64(commit - min(applied, commit)) }
 
-// alarmChecks show alarms beside the checks of readiness. They are no failures:
-// sending subscribers away would keep their inboxes from emptying.
+// alarmChecks returns the alarms as checks of readiness that pass. A failing check would keep subscribers
+// away, and their inboxes could not empty.
 func (mo *Monitor) alarmChecks() []view.Check {
 	var out []view.Check
 	for _, a := range mo.limits.Alarms() {

@@ -1,4 +1,4 @@
-// Package health says how this node and its cluster are. It answers without a majority, too.
+// Package health reports the condition of this node and its cluster. Only Synced needs a majority.
 //
 //   - probes.go, node_checks.go: the checks of /livez, /startupz and /readyz, and those for operators.
 //   - status.go, describe.go: the status of all nodes and groups.
@@ -7,7 +7,8 @@
 //
 // # What it must not know
 //
-// HTTP. It changes nothing in the rooms that it looks at.
+// HTTP. The package only reads the other rooms, except that a scrape updates two of their metrics: the
+// dropped messages and the lag of route feeds.
 //
 // # Goroutines
 //

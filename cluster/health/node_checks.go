@@ -12,11 +12,12 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
-// clockSkew is from where a clock is wrong. A right one is off by the way of the question at most.
+// clockSkew is the difference above which a clock counts as wrong. A right clock seems off only by the travel
+// time of the answer.
 const clockSkew = 5 * time.Second
 
-// NodeChecks say what an operator should mend though the node may serve clients. None of them waits for
-// another node.
+// NodeChecks reports faults that an operator should mend, even if the node may still serve clients. No check
+// waits for another node.
 func (mo *Monitor) NodeChecks() []view.Check {
 	return []view.Check{mo.diskCheck(), clockCheck(mo.sys.Clocks()), mo.peersCheck(), mo.majorityCheck()}
 }
@@ -33,8 +34,8 @@ func (mo *Monitor) diskCheck() view.Check {
 	return check("disk", true, "")
 }
 
-// clockCheck fails where the clocks of most other nodes say something else. By how much each is behind this
-// one was seen when it was asked for its figures.
+// clockCheck fails if this node's clock differs from the clocks of most other nodes. The differences come
+// from the samples for $SYS.
 func clockCheck(behind map[string]time.Duration) view.Check {
 	var off []string
 	for _, id := range slices.Sorted(maps.Keys(behind)) {

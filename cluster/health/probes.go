@@ -12,8 +12,8 @@ func (mo *Monitor) ready() bool {
 	return !slices.ContainsFunc(mo.ReadyChecks(), func(c view.Check) bool { return !c.OK })
 }
 
-// behind returns how many replicas of this node have not applied what was committed when its process came up.
-// Once it was 0 it stays so: a replica that is placed here later makes nobody wait.
+// behind returns how many local replicas lack entries that were committed when this process started. Once the
+// number has reached 0 it stays 0, so that a replica placed here later does not make the node unready.
 func (mo *Monitor) behind() int {
 	if mo.caughtUp.Load() {
 		return 0

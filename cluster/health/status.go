@@ -39,6 +39,7 @@ type LocalStatus struct {
 	MessagesSent     *uint64 `json:"messages_sent,omitempty"`
 }
 
+// LocalStatus returns the status of this node and its replicas, without asking another node.
 func (mo *Monitor) LocalStatus() LocalStatus {
 	s := LocalStatus{Clients: mo.server.Stats().Connections, Ready: mo.ready(), Groups: map[uint32]view.Group{}}
 	if g := mo.groups.Group(0); g != nil {
@@ -70,8 +71,8 @@ func groupStatus(g *raftfsm.Group, kind string, digest func() (uint64, [16]byte)
 	return out
 }
 
-// Status describes the cluster as this node sees it. It asks whom it can reach
-// and answers without a majority, too.
+// Status describes the cluster as this node sees it. It asks the nodes that it can reach, and needs no
+// majority.
 func (mo *Monitor) Status(ctx context.Context) view.Status {
 	v := mo.groups.View()
 	answers := mo.askStatus(ctx, v)
@@ -114,7 +115,7 @@ func (mo *Monitor) nodeStatus(rec *state.NodeInfo, answers map[string]*LocalStat
 		s.Reasons = append(s.Reasons, a.Reasons...)
 		out.MessagesReceived, out.MessagesSent = a.MessagesReceived, a.MessagesSent
 		switch {
-		case rec.State == command.NodeDrained: // as an operator wants it
+		case rec.State == command.NodeDrained: // an operator wants this state
 		case rec.State != command.NodeReady:
 			s.Reasons = append(s.Reasons, fmt.Sprintf("node %s is %s", rec.ID, rec.Status()))
 		case !a.Ready:
@@ -129,8 +130,8 @@ func (mo *Monitor) nodeStatus(rec *state.NodeInfo, answers map[string]*LocalStat
 	return out
 }
 
-// mergeGroup takes the leader's word on a group, or else the word of whoever
-// is furthest ahead.
+// mergeGroup returns the status of a group as its leader reports it, or else as the replica with the highest
+// term does.
 func (mo *Monitor) mergeGroup(id uint32, v *state.ControlView, answers map[string]*LocalStatus, s *view.Status) view.Group {
 	kind := "shard"
 	if id == 0 {
@@ -166,7 +167,7 @@ func (mo *Monitor) mergeGroup(id uint32, v *state.ControlView, answers map[strin
 	return best
 }
 
-// Alarms are what operators should mend, on all nodes that answer, in the order of their ids.
+// Alarms returns the alarms of all nodes that answer, in the order of node ids.
 func (mo *Monitor) Alarms(ctx context.Context) (out []view.Alarm) {
 	answers := mo.askStatus(ctx, mo.groups.View())
 	for _, id := range slices.Sorted(maps.Keys(answers)) {

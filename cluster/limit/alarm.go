@@ -12,12 +12,13 @@ import (
 // Names of alarms. They are labels of alarm_active.
 const (
 	alarmMemory = "memory_high"
-	AlarmDisk   = "disk_low"
-	// alarmFilling: inboxes are at half of their limit or above. alarmRefusing: full ones refuse publishes
-	// that come in here.
+	// AlarmDisk means that the free space is below disk_free_min.
+	AlarmDisk = "disk_low"
+	// alarmFilling means that inboxes are at least half full. alarmRefusing means that full inboxes have
+	// refused publishes on this node.
 	alarmFilling  = "inbox_filling"
 	alarmRefusing = "inbox_refuses"
-	// alarmShort: the disk has so little room that inboxes are kept short.
+	// alarmShort means that the disk has so little room that inboxes are kept short.
 	alarmShort = "disk_short"
 )
 
@@ -26,7 +27,7 @@ const (
 type alarm struct {
 	name   string
 	active atomic.Bool
-	level  atomic.Int64 // what was measured last
+	level  atomic.Int64 // the last measurement
 	detail atomic.Pointer[string]
 	since  atomic.Int64 // unix ms
 	looked time.Time
@@ -34,8 +35,7 @@ type alarm struct {
 	meter  memoryMeter
 }
 
-// set raises or clears the alarm; between the two it stays as it is. It tells
-// whether that changed anything.
+// set raises or clears the alarm, and reports whether it changed. With neither flag the alarm stays as it is.
 func (a *alarm) set(raise, clear bool, now time.Time) bool {
 	on := a.active.Load()
 	switch {
@@ -50,7 +50,7 @@ func (a *alarm) set(raise, clear bool, now time.Time) bool {
 	return true
 }
 
-// Alarms are those of this node.
+// Alarms returns the active alarms of this node.
 func (l *Guard) Alarms() []view.Alarm {
 	var out []view.Alarm
 	for _, a := range []*alarm{&l.memory, &l.disk, &l.filling, &l.refusing, &l.squeeze.short} {

@@ -20,8 +20,8 @@ func (l *Guard) DiskFree() (int64, error) {
 	return int64(min(u.AvailBytes, 1<<62)), err
 }
 
-// peerAlarms are the nodes whose disk is full. A message that is taken in here
-// is stored there.
+// peerAlarms are the other nodes whose disk is full. They matter because they store messages that this node
+// accepts.
 type peerAlarms struct {
 	mu    sync.Mutex
 	until map[string]time.Time // guarded by mu
@@ -40,7 +40,8 @@ func (p *peerAlarms) note(node string, low bool, now time.Time) {
 	p.until[node] = now.Add(diskTellFor)
 }
 
-// any says that one of them is up: who has ended, or was removed, stores nothing.
+// any reports whether a node with a full disk is still up. A node that stopped or was removed stores nothing,
+// so its alarm does not count.
 func (p *peerAlarms) any(v *state.ControlView, now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -55,8 +56,8 @@ func (p *peerAlarms) any(v *state.ControlView, now time.Time) bool {
 	return false
 }
 
-// tell lets the other nodes know when the disk here is full, again while it
-// lasts, and once when it is over.
+// tell informs the other nodes that this node's disk is full. It repeats that while the alarm lasts, and
+// reports the end once.
 func (l *Guard) tell(now time.Time) {
 	low := l.disk.active.Load()
 	if !low && l.disk.told.IsZero() || low && now.Sub(l.disk.told) < diskTellEvery {
@@ -70,7 +71,8 @@ func (l *Guard) tell(now time.Time) {
 		l.Go(func() {
 			ctx, cancel := context.WithTimeout(l.Ctx, ask.Brief)
 			defer cancel()
-			_, _ = l.peers.Remote(ctx, id, wire.AskDiskLow, wire.Bool(wire.Bytes(nil, l.NodeID), low)) // said again, or it runs out
+			// A lost call does no harm: an alarm is repeated, or it expires.
+			_, _ = l.peers.Remote(ctx, id, wire.AskDiskLow, wire.Bool(wire.Bytes(nil, l.NodeID), low))
 		})
 	}
 }

@@ -11,19 +11,19 @@ import (
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
-// fullFilters is the gateway's side: what leaders have said.
+// fullFilters holds the filters of full inboxes, as the leaders of shards have reported them.
 type fullFilters struct {
 	mu     sync.RWMutex
 	shards map[uint32]*fullShard // guarded by mu
 }
 
-// fullShard is not changed once it is in the book.
+// fullShard is the report of one shard. It is not changed once it is in fullFilters.
 type fullShard struct {
 	term, version uint64
 	tenants       map[string]*router.Trie[state.FullFilter]
 }
 
-// hear takes what a leader says. An older one, or an older message, changes nothing.
+// hear takes the report of a leader. It ignores a report with an older term or version.
 func (b *fullFilters) hear(d *wire.Dec) error {
 	shard, s := uint32(d.Uint()), &fullShard{term: d.Uint(), version: d.Uint(), tenants: map[string]*router.Trie[state.FullFilter]{}}
 	for i := uint64(0); len(d.B) > 0; i++ {
@@ -51,8 +51,8 @@ func (b *fullFilters) hear(d *wire.Dec) error {
 	return nil
 }
 
-// Refuses tells whether the overflow policy turns a publish away, because an inbox of a shard that would get
-// it is full, or the queue of a share.
+// Refuses reports whether the overflow policy turns a publish away, because a matching inbox or queue of a
+// share is full in the shard.
 func (l *Guard) Refuses(shard uint32, tenant string, m *command.Message) bool {
 	var full bool
 	var by string

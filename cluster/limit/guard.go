@@ -18,8 +18,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// Guard decides before anything is proposed whether this node may take a
-// message or a client. What is asked for every message are atomic loads.
+// Guard decides whether this node may take a message or a client, before anything is proposed. For an
+// ordinary message Judge costs only atomic loads.
 type Guard struct {
 	*local.Node
 	peers        *ask.Peers
@@ -40,7 +40,7 @@ type Guard struct {
 	retained retainedLimit
 	full     fullFilters
 
-	// qos0Offline: QoS 0 messages are queued for sessions that are offline.
+	// qos0Offline means that QoS 0 messages are queued for offline sessions.
 	qos0Offline atomic.Bool
 
 	mu   sync.Mutex
@@ -68,7 +68,7 @@ func (l *Guard) Start() {
 	l.Go(l.watch)
 }
 
-// follow takes over what the control group says.
+// follow copies the settings from the control view.
 func (l *Guard) follow(v *state.ControlView) {
 	l.retained.set(v)
 	l.qos0Offline.Store(v.Settings[setting.KeyInboxQoS0Offline] == "true" && v.FeatureLevel >= local.FeatureQoS0Inbox)
@@ -94,18 +94,18 @@ func (l *Guard) AdmitClient() error {
 	return session.ErrRefused(mqtt.QuotaExceeded, "the node is short of memory")
 }
 
-// Verdict is what becomes of a publish.
+// Verdict is the decision of Judge about a publish.
 type Verdict struct {
 	// code refuses a publish of QoS 1 or 2, with reason.
 	code   mqtt.ReasonCode
 	reason string
-	// Unstored: deliver the message, but do not retain it.
+	// Unstored means that the message is delivered but not retained.
 	Unstored bool
-	// err ends the wait for memory.
+	// err is set if the wait for memory was broken off.
 	err error
 }
 
-// Refused answers a publish that goes no further.
+// Refused reports whether the publish is refused. If so, it gives the outcome to done, which may be nil.
 func (v *Verdict) Refused(done func(session.Outcome)) bool {
 	if v.code == 0 && v.err == nil {
 		return false
@@ -138,8 +138,8 @@ func (l *Guard) Judge(ctx context.Context, tenant string, m *command.Message) Ve
 	return Verdict{}
 }
 
-// refuse turns QoS 1 and 2 away. QoS 0 has no answer: it is delivered to who is
-// there, and what is lost, the retained copy, is counted.
+// refuse turns QoS 1 and 2 away. A QoS 0 publish has no answer, so it is still delivered. Only its retained
+// copy is dropped and counted.
 func (l *Guard) refuse(m *command.Message, reason string) Verdict {
 	if m.QoS > 0 {
 		return Verdict{code: mqtt.QuotaExceeded, reason: reason}
@@ -165,7 +165,7 @@ func (l *Guard) wait(ctx context.Context) error {
 	}
 }
 
-// pause opens or shuts the way of publishers.
+// pause makes publishers wait, or lets them go on.
 func (l *Guard) pause(on bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -14,16 +14,18 @@ import (
 )
 
 const (
-	// namedInboxes bounds how many inboxes an alarm names, namedPublishers how many clients that one refuses.
+	// namedInboxes bounds the inboxes that an alarm names. namedPublishers bounds the refused clients that it
+	// names for each inbox.
 	namedInboxes    = 5
 	namedPublishers = 3
-	// refusedFor is how long a refusal is worth an alarm, refusedMost how many inboxes are remembered for it.
+	// refusedFor is how long a refusal keeps the alarm up. refusedMost bounds the inboxes that are
+	// remembered.
 	refusedFor  = time.Minute
 	refusedMost = 100
 )
 
-// lookAtInboxes raises the alarm of inboxes that are half full, of the shards that this node leads, and of
-// those that have refused somebody here.
+// lookAtInboxes updates two alarms. One is for half-full inboxes in the shards that this node leads. The
+// other is for inboxes that have refused a publish on this node.
 func (l *Guard) lookAtInboxes(now time.Time) {
 	var list []state.Filling
 	all := 0
@@ -39,7 +41,7 @@ func (l *Guard) lookAtInboxes(now time.Time) {
 	l.tellAlarm(&l.refusing, l.refused.detail(now), now)
 }
 
-// tellAlarm raises an alarm while there is something to say, and keeps what it says up to date.
+// tellAlarm raises an alarm or updates its detail. An empty detail clears the alarm.
 func (l *Guard) tellAlarm(a *alarm, detail string, now time.Time) {
 	if a.set(detail != "", detail == "", now) {
 		l.report(a, detail)
@@ -102,7 +104,7 @@ func quoted(names []string, others bool) string {
 // refusals are the publishes that were refused here because an inbox is full.
 type refusals struct {
 	mu sync.Mutex
-	by map[string]*refusedBy // guarded by mu: by what is full
+	by map[string]*refusedBy // guarded by mu; the key describes the full inbox
 }
 
 type refusedBy struct {

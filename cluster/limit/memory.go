@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// memoryGCEvery is how often a collection is asked for to learn what is in
-// use: a heap that is nobody's is no reason to refuse clients.
+// memoryGCEvery is the least time before the meter forces another garbage collection. Garbage is no reason to
+// refuse clients.
 const memoryGCEvery = 2 * time.Second
 
 // memoryMeter measures the memory of this process. It belongs to one goroutine.
@@ -28,8 +28,8 @@ const (
 	memCycles
 )
 
-// used returns the bytes that are in use. While that may be more than high,
-// garbage is left out, which may take a collection.
+// used returns the bytes in use. Near or above high it leaves garbage out, and may force a collection to do
+// so.
 func (m *memoryMeter) used(high int64) int64 {
 	if m.samples == nil {
 		for _, name := range []string{
@@ -40,7 +40,7 @@ func (m *memoryMeter) used(high int64) int64 {
 		}
 	}
 	most := m.read()
-	// A tenth below the mark an alarm ends, so garbage counts from there on.
+	// An alarm ends a tenth below the mark, so garbage must be left out from there on.
 	if most < high-high/10 {
 		return most
 	}

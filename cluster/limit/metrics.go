@@ -2,7 +2,7 @@ package limit
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// limitMetrics show alarms and who waits.
+// limitMetrics show the alarms and the waiting publishers.
 type limitMetrics struct {
 	paused prometheus.Gauge     // publishes that wait for memory
 	active *prometheus.GaugeVec // alarms

@@ -15,20 +15,19 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// retainedLimit holds the limits of retained messages at the gateway, where a
-// publish can still be refused as a whole. Each shard's machine knows the same
-// limit for what is under way at the same time.
+// retainedLimit enforces the limits of retained messages at the gateway, where a publish can still be refused
+// as a whole. Each shard's machine checks the same limit, for publishes that are under way at the same time.
 type retainedLimit struct {
 	maxMessages atomic.Int64 // 0: no limit
 	maxPayload  atomic.Int64 // 0: no limit
-	// counted is how many there were at the last look, added what was taken in
-	// since: together they are at least as many as there are.
+	// counted is the number of retained messages at the last count. added is the number that this node has
+	// admitted since. Their sum is the estimate, in which every publish counts as a new topic.
 	counted, added atomic.Int64
 
 	mu        sync.Mutex       // one count at a time
-	began     time.Time        // guarded by mu: when the last count did
-	elsewhere map[uint32]int64 // guarded by mu: what shards without a replica here had when they last answered
-	silent    time.Time        // guarded by mu: one of them did not answer; none is asked before this
+	began     time.Time        // guarded by mu: start of the last count
+	elsewhere map[uint32]int64 // guarded by mu: last answers of the shards without a replica here
+	silent    time.Time        // guarded by mu: after a missing answer, no shard is asked until then
 }
 
 func (r *retainedLimit) set(v *state.ControlView) {
@@ -52,21 +51,21 @@ func (r *retainedLimit) lack(ctx context.Context, l *Guard, tenant string, m *co
 	if most <= 0 || r.counted.Load()+r.added.Add(1) <= most {
 		return ""
 	}
-	// Near the limit it is counted exactly: a topic that has a message keeps
-	// its place.
+	// Near the limit, count exactly. A topic that already has a message may replace it.
 	r.count(ctx, l)
 	if r.counted.Load()+r.added.Load() < most {
 		r.added.Add(1)
 		return ""
 	}
-	if has, err := l.reader.Has(ctx, tenant, m.Topic); has || err != nil { // without an answer the shard decides
+	// Without an answer the shard decides.
+	if has, err := l.reader.Has(ctx, tenant, m.Topic); has || err != nil {
 		return ""
 	}
 	return local.DropRetainedFull
 }
 
-// count brings counted up to date: by this node's replicas, and by asking for the other shards. It returns at once if somebody
-// else has begun to count since it was called.
+// count updates counted from the local replicas and from the leaders of the other shards. It skips the work
+// if another count began after the call.
 func (r *retainedLimit) count(ctx context.Context, l *Guard) {
 	if r.maxMessages.Load() <= 0 {
 		return

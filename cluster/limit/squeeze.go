@@ -10,16 +10,16 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// Inboxes that nobody reads can fill a disk long before they reach their limit. Then every publish would be
-// refused (disk_low), which is what the policy drop_oldest is to prevent. So a shard whose leader is short of
-// disk keeps less in each inbox.
+// Inboxes that nobody reads can fill a disk long before they reach their limit. Every publish would then be
+// refused (disk_low), although the policy drop_oldest exists to prevent refusals. So a shard keeps less in
+// each inbox while its leader is short of disk.
 
 const (
-	// squeezeFrom is where that begins, as a multiple of disk_free_min. With each disk_free_min less there is
-	// a quarter of the room.
+	// squeezeFrom is the free space below which inboxes shrink, as a multiple of disk_free_min. Each step of
+	// one disk_free_min cuts their room to a quarter.
 	squeezeFrom = 4
-	// squeezeLeast is what an inbox may hold in any case, squeezeUnlimited what one without a limit begins
-	// with.
+	// squeezeLeast is the size below which no inbox is shrunk. squeezeUnlimited is the starting size for an
+	// inbox without a limit.
 	squeezeLeast     = 1 << 20
 	squeezeUnlimited = 4 << 30
 )
@@ -37,7 +37,8 @@ func (l *Guard) lookAtRoom(free, least int64, now time.Time) {
 	for steps < squeezeFrom-1 && free < least*(squeezeFrom-steps) {
 		steps++
 	}
-	if steps < was && free < least*(squeezeFrom-was+1)+least/4 { // there is room again a little later than there was none, so that it does not flap
+	// Giving room back takes a little more free space, so that the limit does not flap.
+	if steps < was && free < least*(squeezeFrom-was+1)+least/4 {
 		steps = was
 	}
 	l.squeeze.steps.Store(int32(steps))
@@ -48,7 +49,7 @@ func (l *Guard) lookAtRoom(free, least int64, now time.Time) {
 	l.tellAlarm(&l.squeeze.short, detail, now)
 }
 
-// squeezed are the settings of a shard whose leader is short of disk.
+// squeezed returns the settings for a shard whose leader is short of disk.
 func squeezed(set command.ShardSettings, steps int32) command.ShardSettings {
 	if steps == 0 || set.InboxOverflow != command.OverflowDropOldest {
 		return set
@@ -61,7 +62,7 @@ func squeezed(set command.ShardSettings, steps int32) command.ShardSettings {
 	return set
 }
 
-// ShardSettings are what the shards that are led here should go by.
+// ShardSettings returns the settings for the shards that this node leads.
 func (l *Guard) ShardSettings(v *state.ControlView) command.ShardSettings {
 	return squeezed(setting.Current(v), l.squeeze.steps.Load())
 }

@@ -9,16 +9,16 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// sharesOfFilter is how many shares a filter may have. They travel to every gateway as one record, with each change of one of them:
-// 4,000 with long names were more than a frame, and no subscription of that shard would ever have been answered again.
-// Subscriptions that are on their way at the same time can exceed it by a few hundred. shareNames bounds the bytes of their names, which are
-// long only where mqtt.max_topic_bytes is.
+// sharesOfFilter bounds the shares of one filter, and shareNames bounds the bytes of their names. Each change
+// sends all shares of the filter to every gateway as one record. The record must fit into a frame, or the
+// shard could answer no more subscriptions. Concurrent subscriptions can exceed the bound by a few hundred
+// shares. Names are long only if mqtt.max_topic_bytes allows it.
 const (
 	sharesOfFilter = 500
 	shareNames     = 1 << 20
 )
 
-// AdmitShares refuses subscriptions that would give a filter more shares than that.
+// AdmitShares refuses subscriptions that would take a filter beyond sharesOfFilter or shareNames.
 func (l *Guard) AdmitShares(tenant string, subs []command.Subscription) error {
 	filters := map[string]map[string]bool{} // names by plain filter
 	for i := range subs {
@@ -31,7 +31,8 @@ func (l *Guard) AdmitShares(tenant string, subs []command.Subscription) error {
 			names = l.routes.Table.Shares(tenant, filter)
 			filters[filter] = names
 		}
-		if !names[name] && (len(names) >= sharesOfFilter || nameBytes(names)+len(name) > shareNames) { // who joins one adds none
+		// Joining an existing share is always allowed.
+		if !names[name] && (len(names) >= sharesOfFilter || nameBytes(names)+len(name) > shareNames) {
 			return session.ErrRefused(mqtt.QuotaExceeded, "the filter has too many shares")
 		}
 		names[name] = true
@@ -46,13 +47,14 @@ func nameBytes(names map[string]bool) (sum int) {
 	return sum
 }
 
-// patternsOfTenant is how many patterns of + the filters of a tenant may have. A topic matches one filter of
-// each at most, so they bound the processor time of a publish: some 0.7 µs each, in every replica, because
-// the machines match again. What people write has some dozens; all patterns of eight levels are 510.
+// patternsOfTenant is how many patterns of + the filters of a tenant may have. A topic matches at most one
+// filter of each pattern, so the number bounds the processor time of a publish. A pattern costs some 0.7 µs
+// in every replica, because the machines match again. Real applications use some dozens; eight levels allow
+// 510.
 const patternsOfTenant = 1024
 
-// AdmitPatterns refuses subscriptions that would add more patterns than that. Subscriptions that are on their
-// way at the same time can exceed it, as with shares, and a tenant that had more before keeps them.
+// AdmitPatterns refuses subscriptions that would take a tenant beyond patternsOfTenant. Concurrent
+// subscriptions can exceed the bound. A tenant that already has more patterns keeps them.
 func (l *Guard) AdmitPatterns(tenant string, subs []command.Subscription) error {
 	filters := make([]string, len(subs))
 	for i := range subs {

@@ -10,12 +10,12 @@ import (
 )
 
 const (
-	// memoryEvery and diskEvery are how often the two are looked at: memory can
-	// be gone in seconds, a disk takes longer.
+	// memoryEvery and diskEvery are the intervals of the measurements. Memory can run out in seconds, while a
+	// disk takes longer.
 	memoryEvery = 250 * time.Millisecond
 	diskEvery   = time.Second
-	// diskTellEvery is how often other nodes are told of a disk that is still
-	// full, diskTellFor how long they believe it.
+	// diskTellEvery is how often other nodes are told of a disk that is still full. diskTellFor is how long
+	// such a report holds.
 	diskTellEvery = 5 * time.Second
 	diskTellFor   = 3 * diskTellEvery
 )
@@ -24,7 +24,7 @@ const (
 func (l *Guard) watch() {
 	tick := time.NewTicker(memoryEvery)
 	defer tick.Stop()
-	var view *state.ControlView // it may have changed since start looked
+	var view *state.ControlView // nil at first, because the view may have changed since Start
 	for {
 		select {
 		case <-l.Ctx.Done():

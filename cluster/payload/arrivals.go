@@ -102,7 +102,7 @@ func (a *arrivals) find(key arrivalKey, begin bool) *arrival {
 	return it
 }
 
-// take gives a forwarded message its payload; false if that has not arrived whole.
+// take gives a forwarded message its payload. It reports whether the whole payload has arrived.
 func (a *arrivals) take(from string, inc uint64, m *command.Message) bool {
 	if m.Body.Size == 0 {
 		return true

@@ -7,9 +7,9 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
-// courtesy paces a large payload on its way through this node. While others' messages commit it rests after each part,
-// so that processors and disks are theirs meanwhile. It is for one goroutine at a time. A node without replicas hears
-// of no commits, and rests for nobody.
+// courtesy paces a large payload on its way through this node. While other messages commit, the payload rests
+// after each part and leaves processors and disks to them. A node without replicas sees no commits, so its
+// payloads never rest. Only one goroutine at a time may use a courtesy.
 type courtesy struct {
 	heard *atomic.Uint64 // small entries that replicas here have applied
 	seen  uint64
@@ -18,11 +18,11 @@ type courtesy struct {
 }
 
 const (
-	// courtesyRest is how long a payload rests after a part, in times of what the part took.
+	// courtesyRest is the length of a rest, as a multiple of the time that the part took.
 	courtesyRest = 2
 	// courtesyMost bounds a rest, so that a payload keeps above payloadRate.
 	courtesyMost = 100 * time.Millisecond
-	// courtesySlow is where the network of a client paces its payload already.
+	// courtesySlow is the time for one part from which no rest is needed: the client's network sets the pace.
 	courtesySlow = 20 * time.Millisecond
 	// courtesyOwn is how many small entries a payload itself may cause in the time of a part.
 	courtesyOwn = 2
@@ -39,7 +39,8 @@ func (c *courtesy) restAfter(took time.Duration) time.Duration {
 	return min(courtesyRest*took, courtesyMost)
 }
 
-// passed is called with each piece that has gone through the socket of a client. It says how long to rest now.
+// passed is called with each piece that has gone through the socket of a client. It says how long to rest
+// now.
 func (c *courtesy) passed(bytes int) time.Duration {
 	if c.bytes += bytes; c.bytes < command.PartSize {
 		return 0
@@ -47,7 +48,7 @@ func (c *courtesy) passed(bytes int) time.Duration {
 	now := time.Now()
 	took := now.Sub(c.begun)
 	rest := c.restAfter(took)
-	if took >= courtesySlow { // also after the first: nobody knows when that began
+	if took >= courtesySlow { // also true for the first part, whose start is unknown
 		rest = 0
 	}
 	c.bytes, c.begun = 0, now.Add(rest)

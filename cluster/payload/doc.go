@@ -1,5 +1,5 @@
-// Package payload moves payloads that are too large for a command, in parts. Carrier (carrier.go) is its
-// door.
+// Package payload moves payloads that are too large for a command, in parts. Its entry point is Carrier
+// (carrier.go).
 //
 //   - parts.go, file.go: when a payload is divided, and where a node keeps it meanwhile.
 //   - upload.go, arrivals.go, read.go: the way to a shard, to another node, and out of a shard.
@@ -7,7 +7,7 @@
 //
 // # What it must not know
 //
-// Who gets a message. gateway/carry.go names the targets.
+// The receivers of a message. gateway/carry.go names the targets.
 //
 // # Goroutines
 //

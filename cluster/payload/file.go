@@ -15,8 +15,9 @@ import (
 // payloadDir holds the payloads that pass through a node.
 const payloadDir = "payloads"
 
-// payloadFiles is how many files of payloads may be open before the collector is asked for those that nobody
-// holds any more. They take little memory, so it would not come by itself before the descriptors are used up.
+// payloadFiles is the number of open files at whose multiples NewFile forces a garbage collection, which
+// closes the unused ones. Files take little memory, so the descriptors could run out before a regular
+// collection.
 const payloadFiles = 128
 
 // heldPayload is a payload on this node's disk. It is closed when nobody holds it any more.
@@ -32,8 +33,8 @@ func (p *heldPayload) Write(b []byte) (int, error) {
 	return k, err
 }
 
-// NewFile returns a file that nobody else can open and that is gone when nobody here holds it any more: it
-// has no name, and the garbage collector closes it.
+// NewFile returns a temporary file for a payload. The file has no name, so nobody else can open it. The
+// garbage collector closes it when the last reference is gone.
 func (pc *Carrier) NewFile() (session.Spool, error) {
 	fs := pc.FS()
 	dir := fs.PathJoin(pc.Cfg.DataDir, payloadDir)
@@ -61,7 +62,7 @@ func (pc *Carrier) NewFile() (session.Spool, error) {
 	return p, nil
 }
 
-// dropFiles deletes what a process that ended between two steps of NewFile has left.
+// dropFiles deletes the files that are left when a process ends in the middle of NewFile.
 func (pc *Carrier) dropFiles() {
 	fs := pc.FS()
 	_ = fs.RemoveAll(fs.PathJoin(pc.Cfg.DataDir, payloadDir)) // an empty file does no harm

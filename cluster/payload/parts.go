@@ -11,28 +11,29 @@ import (
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
-// Payloads that are too large for a command travel apart from their messages: to the shards that store them
-// as commands of their own (raftfsm/state/body.go), to nodes with connected subscribers as questions, and
-// from a shard to a subscriber when it is their turn in the socket. A message names what was brought for it.
+// A payload that is too large for a command travels in parts, apart from its message. A shard gets the parts
+// as commands (raftfsm/state/body.go). A node with connected subscribers gets them as questions. The message
+// follows and names the upload. A subscriber's connection reads each part from the shard when the socket is
+// ready for it.
 
 const (
 	// payloadWait is how long a reader waits for a part while its shard has no leader.
 	payloadWait = 20 * time.Second
-	// payloadRate is the least that is expected of the way of a payload, in bytes a second.
+	// payloadRate is the lowest expected speed of a payload, in bytes a second.
 	payloadRate = 1 << 20
 )
 
-// TravelTime is how long the payload of a message may be on its way before its publisher is told that
-// nobody knows.
+// TravelTime returns the extra time that a large payload gets before the outcome of its publish counts as
+// unknown.
 func TravelTime(m *command.Message) time.Duration {
 	return time.Duration(m.Body.Size) * time.Second / payloadRate
 }
 
-// inParts says that all nodes know payloads in parts.
+// inParts reports whether all nodes understand payloads in parts.
 func (pc *Carrier) inParts() bool { return pc.groups.View().FeatureLevel >= local.FeatureParts }
 
-// Divide returns a message as it travels here: its payload apart from it if that is large, and if all nodes
-// know that.
+// Divide returns a message in the form in which it travels. A large payload is set apart if all nodes
+// understand parts. Otherwise it is put inside the message, or refused with session.ErrTooLarge.
 func (pc *Carrier) Divide(m *command.Message) (*command.Message, error) {
 	switch parts := pc.inParts(); {
 	case m.Body.Size == 0 && (!parts || len(m.Payload) < command.LargePayload), m.Body.Size != 0 && parts:
@@ -69,7 +70,7 @@ func (b payloadBytes) ReadAt(p []byte, off int64) (int, error) {
 	return n, nil
 }
 
-// ReadFull fills p.
+// ReadFull fills p from c, beginning at off. A short read is an error.
 func ReadFull(c command.Content, p []byte, off int64) error {
 	n, err := c.ReadAt(p, off)
 	if n == len(p) {

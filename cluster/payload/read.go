@@ -15,8 +15,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
-// shardContent reads a payload from the shard that has it, when it is wanted. It keeps one part while it is
-// read.
+// shardContent reads a payload from its shard on demand. It keeps only the current part in memory.
 type shardContent struct {
 	pc    *Carrier
 	shard uint32
@@ -89,7 +88,8 @@ func (pc *Carrier) answerPayload(d *wire.Dec) ([]byte, error) {
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	leads := pc.groups.Leading(shard) != nil // before the read: who leads has applied all that anybody has seen
+	// Check this before the read: a leader has applied everything that any node has seen.
+	leads := pc.groups.Leading(shard) != nil
 	r := pc.groups.ServingReplica(shard)
 	if r == nil {
 		return nil, local.ErrNoLeader
@@ -101,13 +101,13 @@ func (pc *Carrier) answerPayload(d *wire.Dec) ([]byte, error) {
 	return data, err
 }
 
-// Content reads the payload of a message that a shard gave.
+// Content returns a reader for the payload of a message that came from a shard.
 func (pc *Carrier) Content(shard uint32, m *command.Message) command.Content {
 	return &shardContent{pc: pc, shard: shard, id: m.Body.ID, pace: courtesy{heard: &pc.groups.SmallEntries}}
 }
 
-// Attach lets the payload of an inbox entry be read. The inbox keeps it until its client has acknowledged
-// it; one with QoS 0 it does not.
+// Attach makes the payload of an inbox entry readable. The inbox keeps a payload until the client
+// acknowledges it. QoS 0 has no acknowledgement, so such a payload is copied to this node.
 func (pc *Carrier) Attach(shard uint32, d *session.Delivery) error {
 	if d.Msg.Body.Size == 0 {
 		return nil

@@ -14,16 +14,17 @@ import (
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
-// Upload brings a payload to a shard: few parts of all uploads at a time, so that the commands of others pass
-// between them. An election in the middle only takes its time: to begin again would take more.
+// Upload brings a payload to a shard. All uploads together have only a few parts in the lane, so that other
+// commands pass between them. An upload waits through an election, because beginning again would take longer.
 func (pc *Carrier) Upload(ctx context.Context, shard uint32, id uint64, m *command.Message) error {
 	l, inc := pc.groups.Lane(shard), pc.groups.LaneIncarnation()
 	landed := make(chan error, m.Body.Size/command.PartSize+1)
 	var failed atomic.Bool
 	sent, pace := 0, courtesy{heard: &pc.groups.SmallEntries}
-	var took atomic.Int64 // by the part that landed last, in ns
+	var took atomic.Int64 // nanoseconds that the last finished part took
 	err := eachPart(m, func(index uint32, data []byte) error {
-		if rest := pace.restAfter(time.Duration(took.Load())); rest > 0 { // without a turn: other uploads may have it
+		// Rest before taking a turn, so that other uploads can use it.
+		if rest := pace.restAfter(time.Duration(took.Load())); rest > 0 {
 			if err := local.Sleep(ctx, rest); err != nil {
 				return err
 			}
@@ -36,7 +37,7 @@ func (pc *Carrier) Upload(ctx context.Context, shard uint32, id uint64, m *comma
 			if err == nil && res.Code != command.OK {
 				err = fmt.Errorf("%w: part %d of a payload: %v", session.ErrUnavailable, index, res.Code)
 			}
-			if errors.Is(err, lane.ErrNoResult) { // it was applied, so long ago that nobody knows more
+			if errors.Is(err, lane.ErrNoResult) { // applied so long ago that the result is forgotten
 				err = nil
 			}
 			if err != nil {
@@ -72,14 +73,14 @@ func (pc *Carrier) Upload(ctx context.Context, shard uint32, id uint64, m *comma
 	return err
 }
 
-// dropUpload tells a shard that no message will name an upload. If it is not told, the upload ends with this
-// process's incarnation.
+// dropUpload tells a shard that no message will name an upload. If the command is lost, the shard drops the
+// upload when this incarnation ends.
 func (pc *Carrier) dropUpload(shard uint32, id uint64) {
 	part := command.Part{Upload: id, Drop: true}
 	pc.groups.Lane(shard).TryAdd(func(dst []byte) []byte { return command.AppendPart(dst, &part) })
 }
 
-// DropUnused drops what was brought for a message that is not sent.
+// DropUnused drops the upload of an encoded message that will not be sent.
 func (pc *Carrier) DropUnused(shard uint32, raw []byte) {
 	if m, err := command.DecodeMessage(raw); err == nil && m.Body.Upload != 0 {
 		pc.dropUpload(shard, m.Body.Upload)

@@ -3,7 +3,8 @@
 //
 // # What it must not know
 //
-// Who reads, and how messages are stored. See gateway/retained.go and gateway/topic_order.go.
+// The clients that read, and the way in which messages are stored. See gateway/retained.go and
+// gateway/topic_order.go.
 //
 // # Goroutines
 //

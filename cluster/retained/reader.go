@@ -30,7 +30,7 @@ func New(peers *ask.Peers, groups *group.Set) *Reader {
 // Register names the question that a Reader answers.
 func (rr *Reader) Register(q *wire.Questions) { q.Handle(wire.AskRetained, rr.answerRetained) }
 
-// Shards are those that may hold topics that match a filter.
+// Shards returns the shards that may hold topics that match a filter.
 func (rr *Reader) Shards(tenant, filter string) []uint32 {
 	if !strings.ContainsAny(filter, "+#") {
 		return []uint32{rr.groups.TopicShard(tenant, []byte(filter))}
@@ -48,7 +48,8 @@ type Message struct {
 	Now int64
 }
 
-// Page reads a page, and where the next one begins; stale: without asking for a majority where a replica is here.
+// Page returns a page of messages in the order of topics, the position of the next page, and the horizon.
+// With stale, a local replica answers without asking for a majority.
 func (rr *Reader) Page(ctx context.Context, q *session.RetainedQuery, stale bool) ([]Message, string, session.Horizon, error) {
 	shards := rr.Shards(q.Tenant, q.Filter)
 	part := *q
@@ -91,9 +92,9 @@ func (rr *Reader) Page(ctx context.Context, q *session.RetainedQuery, stale bool
 	return all[:end], string(all[end-1].Msg.Topic), horizon, nil
 }
 
-// shareOfPage is how many messages of a page are asked of each shard. Topics are spread by their hash, so half as many
-// again as the even share fill the page nearly always; asking each for a whole page would read, and throw away, all but
-// one of them.
+// shareOfPage returns how many messages to ask of each shard. Topics are spread by hash, so 1.5 times the
+// even share nearly always fills the page. With a whole page from each shard, most messages would be read in
+// vain.
 func shareOfPage(limit, shards int) int {
 	if shards == 1 {
 		return limit
@@ -101,8 +102,8 @@ func shareOfPage(limit, shards int) int {
 	return min(limit, limit*3/(2*shards)+8)
 }
 
-// Pages reads all shards at the same time: each read waits for a round
-// of its shard's quorum. The horizon is that of the question, or else of the answers.
+// Pages reads one page from each shard, all at the same time. Each read waits for a quorum round, unless
+// stale lets a local replica answer. The horizon is that of q, or that of the answers if q has none.
 func (rr *Reader) Pages(ctx context.Context, shards []uint32, q *session.RetainedQuery, stale bool) ([]state.RetainedPage, session.Horizon, error) {
 	pages, errs := make([]state.RetainedPage, len(shards)), make([]error, len(shards))
 	var wg sync.WaitGroup

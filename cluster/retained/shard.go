@@ -38,7 +38,7 @@ func (rr *Reader) read(ctx context.Context, shard uint32, q state.RetainedQuery)
 	if timed {
 		b = wire.Bool(b, true)
 	}
-	if q.Queued != 0 { // from a session that has marks: every node knows them
+	if q.Queued != 0 { // a session has marks only if every node understands them
 		b = wire.Uint(b, q.Queued)
 	}
 	resp, err := rr.peers.Remote(ctx, leader, wire.AskRetained, b)
@@ -57,7 +57,7 @@ func (rr *Reader) read(ctx context.Context, shard uint32, q state.RetainedQuery)
 func (rr *Reader) answerRetained(ctx context.Context, d *wire.Dec) ([]byte, error) {
 	shard := uint32(d.Uint())
 	q := state.RetainedQuery{Tenant: d.String(), Filter: d.String(), After: d.String(), Limit: int(min(d.Uint(), 1000)), Horizon: d.Uint()}
-	timed := len(d.B) > 0 && d.Bool() // older nodes do not ask for it
+	timed := len(d.B) > 0 && d.Bool() // older nodes do not ask for the time
 	if len(d.B) > 0 {
 		q.Queued = d.Uint()
 	}
@@ -74,7 +74,7 @@ func (rr *Reader) answerRetained(ctx context.Context, d *wire.Dec) ([]byte, erro
 	return encodeRetained(&page, timed), nil
 }
 
-// encodeRetained writes a page, or as much of it as fits; timed: with the group's time.
+// encodeRetained encodes as much of a page as fits into an answer. With timed it includes the group's time.
 func encodeRetained(page *state.RetainedPage, timed bool) []byte {
 	b := wire.Uint(wire.Bool(nil, page.More), page.Horizon)
 	if timed {

@@ -2,7 +2,7 @@ package sys
 
 import "maps"
 
-// ListCounts are about how many things there are in the lists of the whole cluster.
+// ListCounts are the approximate lengths of the lists that operators read, for the whole cluster.
 type ListCounts struct {
 	Clients, Sessions, Subscriptions, Retained, Shares int64
 }
@@ -13,7 +13,7 @@ type known struct {
 	shards  map[uint32]shardFigures
 }
 
-// known is a copy for those that do not run on the goroutine of the book.
+// known returns a copy of the figures for other goroutines.
 func (b *sums) known() *known {
 	k := &known{clients: map[string]int{}, shards: maps.Clone(b.shards)}
 	for id, n := range b.nodes {
@@ -24,7 +24,8 @@ func (b *sums) known() *known {
 	return k
 }
 
-// ListCounts asks nobody: it counts what is here, and adds what others said at most 10 s ago of the rest.
+// ListCounts returns the counts without asking another node. Local figures are current. The others come from
+// the last round of samples, which runs every 10 s.
 func (s *Topics) ListCounts() ListCounts {
 	known := s.known.Load()
 	out := ListCounts{Clients: int64(s.server.Stats().Connections)}

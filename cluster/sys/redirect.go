@@ -12,8 +12,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
-// Clients that a node sends away are told where to go, if other nodes say what clients dial there. Nodes tell each other
-// with their samples for $SYS, so that a drain waits for nobody.
+// A node that sends clients away names another node's address, if one is advertised. The addresses travel
+// with the samples for $SYS, so a drain does not have to ask for them.
 
 // redirects are the client ports of other nodes that advertise an address, as these nodes said last.
 type redirects struct {
@@ -36,9 +36,9 @@ func (s *Topics) Redirect(m session.Meta) string {
 	return s.redirects.pick(s.groups.View(), m.Listener, m.Transport)
 }
 
-// pick returns the address of a port like that by which a client came, "" if there is none. Ports of the same name come
-// first: others may be for another network. Chance spreads the clients; in turn, those that try here again at once would
-// take every second turn, and leave one node to all others.
+// pick returns the address of a port of the kind by which a client came, or "". It prefers ports of the same
+// name, because others may be for another network. The choice is random. With round robin, clients that retry
+// here at once would take every second turn, and all other clients would go to one node.
 func (r *redirects) pick(v *state.ControlView, listener, transport string) string {
 	ports := r.ports.Load()
 	if ports == nil {

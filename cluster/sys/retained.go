@@ -8,9 +8,9 @@ import (
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
-// Retained answers a new subscriber from the table: up to limit values that
-// match filter, in the order of their topics behind after, and where to go on.
-// It never waits. The messages must not be changed.
+// Retained returns up to limit values whose topics match filter and come behind after, in the order of
+// topics. It also returns where the next page begins. It never waits. The caller must not change the
+// messages.
 func (s *Topics) Retained(filter, after string, limit int) ([]command.Message, string) {
 	all := s.table.Load().messages
 	from := sort.Search(len(all), func(i int) bool { return bytes.Compare(all[i].Topic, []byte(after)) > 0 })

@@ -21,9 +21,9 @@ type sample struct {
 	HeapBytes int64 `json:"heap_bytes"`
 	// Counters are of this process.
 	Counters Counters `json:"counters"`
-	// Shards are those that the node leads: the leader's word counts.
+	// Shards has the figures of the shards that the node leads. Only a leader's figures count.
 	Shards map[uint32]shardFigures `json:"shards"`
-	// Advertised are its ports for clients that another node sends away.
+	// Advertised lists the ports to which other nodes may redirect clients.
 	Advertised []view.Listener `json:"advertised,omitempty"`
 }
 
@@ -78,7 +78,8 @@ func figuresOf(term uint64, st *state.Stats) shardFigures {
 	}
 }
 
-// Counters reads the session server's metrics back: one count, two readers.
+// Counters returns the counts of this process. It reads them from the session server's metrics, so that
+// nothing has to be counted twice.
 func (s *Topics) Counters() Counters {
 	families, err := s.metrics.Gather()
 	if err != nil {

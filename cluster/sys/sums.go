@@ -7,8 +7,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// sums adds the samples of all nodes up. What a node said last stands until
-// it says something else, so that sums of counters never go back.
+// sums adds up the samples of all nodes. The last sample of a node stays until the next arrives, so that sums
+// of counters never fall.
 type sums struct {
 	nodes   map[string]*nodeSums
 	shards  map[uint32]shardFigures
@@ -44,7 +44,7 @@ func (b *sums) take(samples map[string]*sample, v *state.ControlView, now time.T
 		n := b.nodes[id]
 		switch {
 		case n == nil:
-			// What it counted before we knew it did not happen just now.
+			// The first sample of a node covers an unknown time, so it adds nothing to the load.
 			n = new(nodeSums)
 			b.nodes[id] = n
 		case n.last.Run != s.Run:
@@ -117,8 +117,8 @@ func (c Counters) minus(o Counters) Counters {
 	return c
 }
 
-// loads are moving averages of counts a minute, as of a load average: each
-// round counts with the weight that its length has in 1, 5 and 15 minutes.
+// loads are moving averages of counts a minute over 1, 5 and 15 minutes, like a load average. Each round is
+// weighted by its length.
 type loads [3]load
 
 type load struct {

@@ -23,16 +23,14 @@ import (
 const (
 	// root begins the topics that the broker itself publishes.
 	root = "$SYS"
-	// interval is how often the values are taken and published: INTERFACES
-	// section 9.
+	// interval is how often the values are taken and published.
 	interval = 10 * time.Second
 	// statusTimeout bounds the question for the health of the cluster.
 	statusTimeout = 2 * time.Second
 )
 
-// Topics publishes what the broker says of itself: INTERFACES section 9.
-// Nothing of it goes through Raft, and nothing of it is asked on a hot path.
-// After start, everything but what is atomic belongs to one goroutine.
+// Topics publishes the broker's own values below $SYS. No value goes through Raft or is gathered on a hot
+// path. After Start, one goroutine owns all changing fields that are not atomic.
 type Topics struct {
 	*local.Node
 	// Began is when this process started.
@@ -44,16 +42,15 @@ type Topics struct {
 	ports     *listener.Ports
 	status    func(context.Context) view.Status
 	redirects redirects
-	metrics   *prometheus.Registry // the session server's, to read them again
+	metrics   *prometheus.Registry // the session server's metrics, which Counters reads
 	table     atomic.Pointer[table]
 	sums      *sums
-	known     atomic.Pointer[known] // of the book, for others
-	// clocks say by how much the clocks of others were behind this one when they were last asked.
+	known     atomic.Pointer[known] // a copy from sums, for other goroutines
+	// clocks holds the result of Clocks.
 	clocks atomic.Pointer[map[string]time.Duration]
 }
 
-// table are the current values in the order of their topics. It is replaced
-// as a whole.
+// table holds the current values in the order of their topics. It is replaced as a whole.
 type table struct{ messages []command.Message }
 
 // New returns Topics without values. metrics has what the session server counts: see Tee.
@@ -69,8 +66,8 @@ func New(peers *ask.Peers, groups *group.Set, server *session.Server, ports *lis
 	return s
 }
 
-// Start fills the table with what this node knows by itself, so that the first
-// client finds values, and keeps it current until the node stops.
+// Start fills the table from this node's own sample, so that the first client finds values. A goroutine then
+// keeps the table current until the node stops.
 func (s *Topics) Start(status func(context.Context) view.Status) {
 	s.status = status
 	s.round(map[string]*sample{s.NodeID: s.sample()})
@@ -91,7 +88,7 @@ func (s *Topics) run() {
 	}
 }
 
-// round takes samples into the book and makes the table anew.
+// round adds samples to the sums and replaces the table.
 func (s *Topics) round(samples map[string]*sample) {
 	v := s.groups.View()
 	s.sums.take(samples, v, time.Now())

@@ -36,7 +36,7 @@ func (l *valueList) json(topic string, v any) {
 	}
 }
 
-// values are all topics with their values, in the order of topics.
+// values returns a message for each topic, in the order of topics.
 func (s *Topics) values(v *state.ControlView, st *view.Status) []command.Message {
 	l := &valueList{now: s.Now()}
 	t := s.sums.totals()
@@ -49,7 +49,7 @@ func (s *Topics) values(v *state.ControlView, st *view.Status) []command.Message
 	return l.messages
 }
 
-// counts are sums over the cluster under the names that Mosquitto gave them.
+// counts adds the sums over the cluster, under the names that Mosquitto gave them.
 func (s *Topics) counts(l *valueList, t *totals) {
 	number(l, "broker/clients/connected", t.Connected)
 	number(l, "broker/clients/active", t.Connected)
@@ -100,12 +100,13 @@ type health struct {
 	Reasons []string `json:"reasons"`
 }
 
-// members are the nodes that belong to the cluster; it remembers the others so that their ids are not used again.
+// members returns the ids of the cluster's nodes. It skips removed nodes, which the view keeps so that their
+// ids are not used again.
 func members(v *state.ControlView) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(v.Nodes)), func(id string) bool { return v.Nodes[id].State == command.NodeRemoved })
 }
 
-// members are the JSON topics of nodes and cluster.
+// members adds the JSON topics of the nodes and the cluster.
 func (s *Topics) members(l *valueList, v *state.ControlView, st *view.Status) {
 	ids := members(v)
 	l.json("brokers", ids)
