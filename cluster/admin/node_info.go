@@ -15,6 +15,9 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 )
 
+// infoTimeout bounds a question that goes to every node.
+const infoTimeout = 2 * time.Second
+
 // nodeInfoQuery asks a node for what only it knows.
 type nodeInfoQuery struct {
 	Loggers    bool `json:"loggers,omitempty"`
@@ -118,9 +121,6 @@ func (ad *Admin) nodesUp(node string) ([]string, error) {
 	}
 	return []string{node}, nil
 }
-
-// infoTimeout bounds a question that goes to every node.
-const infoTimeout = 2 * time.Second
 
 // gatherInfo asks the named node, which must answer. For "" it asks all nodes that are up, and leaves out
 // those that do not answer.

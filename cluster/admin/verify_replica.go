@@ -11,17 +11,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-func (ad *Admin) localMark(ctx context.Context, id uint32) (uint64, error) {
-	if id == 0 {
-		return ad.groups.LocalReadIndex(ctx, 0)
-	}
-	l := ad.groups.Leading(id)
-	if l == nil {
-		return 0, local.ErrNoLeader
-	}
-	return l.Mark(ctx)
-}
-
 // registerVerify names the questions that a replica answers in a verification.
 func (ad *Admin) registerVerify(q *wire.Questions) {
 	q.Handle(wire.AskMark, func(ctx context.Context, d *wire.Dec) ([]byte, error) {
@@ -47,6 +36,17 @@ func (ad *Admin) registerVerify(q *wire.Questions) {
 	}
 	q.Handle(wire.AskDigest, digest(ad.digestAt))
 	q.Handle(wire.AskStored, digest(func(_ context.Context, id uint32, _ uint64) (replicaDigest, error) { return ad.checkStored(id) }))
+}
+
+func (ad *Admin) localMark(ctx context.Context, id uint32) (uint64, error) {
+	if id == 0 {
+		return ad.groups.LocalReadIndex(ctx, 0)
+	}
+	l := ad.groups.Leading(id)
+	if l == nil {
+		return 0, local.ErrNoLeader
+	}
+	return l.Mark(ctx)
 }
 
 // digestAt is the digest of the local replica at a mark, or at whatever index it can answer for.

@@ -57,29 +57,6 @@ type restorer struct {
 	finishing atomic.Bool
 }
 
-// restoreShard is what a shard's leader says of its shard.
-type restoreShard struct {
-	Blank    bool   `json:"blank"`
-	Attempt  string `json:"attempt,omitempty"`
-	Loaded   bool   `json:"loaded,omitempty"`
-	Sessions int    `json:"sessions,omitempty"`
-	Retained int    `json:"retained,omitempty"`
-	Shares   int    `json:"shares,omitempty"`
-	Pending  int    `json:"pending,omitempty"`
-}
-
-func (bm *Manager) answerRestoreShard(d *wire.Dec) ([]byte, error) {
-	shard := uint32(d.Uint())
-	r := bm.groups.Replica(shard)
-	if d.Err() != nil || r == nil || bm.groups.Leading(shard) == nil {
-		return nil, local.ErrNoLeader
-	}
-	st := r.State.Stats()
-	out := restoreShard{Blank: r.State.Blank(), Sessions: st.Sessions, Retained: st.RetainedMessages, Shares: st.Shares, Pending: st.Originated}
-	out.Attempt, _, out.Loaded, _ = r.State.Restoring()
-	return json.Marshal(out)
-}
-
 // Restore receives a backup and begins to restore it. It returns when the file is stored and checked and the
 // operation has begun. size is the length of the upload, or -1 if unknown. Errors: *view.Refusal,
 // local.ErrNoLeader.
@@ -164,6 +141,29 @@ func fits(h *raftfsm.BackupHeader, v *state.ControlView) error {
 		return view.Refuse(view.CodeConflict, "the backup needs feature level %d, this cluster has %d: upgrade its nodes first", h.FeatureLevel, v.FeatureLevel)
 	}
 	return nil
+}
+
+// restoreShard is what a shard's leader says of its shard.
+type restoreShard struct {
+	Blank    bool   `json:"blank"`
+	Attempt  string `json:"attempt,omitempty"`
+	Loaded   bool   `json:"loaded,omitempty"`
+	Sessions int    `json:"sessions,omitempty"`
+	Retained int    `json:"retained,omitempty"`
+	Shares   int    `json:"shares,omitempty"`
+	Pending  int    `json:"pending,omitempty"`
+}
+
+func (bm *Manager) answerRestoreShard(d *wire.Dec) ([]byte, error) {
+	shard := uint32(d.Uint())
+	r := bm.groups.Replica(shard)
+	if d.Err() != nil || r == nil || bm.groups.Leading(shard) == nil {
+		return nil, local.ErrNoLeader
+	}
+	st := r.State.Stats()
+	out := restoreShard{Blank: r.State.Blank(), Sessions: st.Sessions, Retained: st.RetainedMessages, Shares: st.Shares, Pending: st.Originated}
+	out.Attempt, _, out.Loaded, _ = r.State.Restoring()
+	return json.Marshal(out)
 }
 
 // quiet waits until this node has applied the control group's log up to index, and so knows of the restore.

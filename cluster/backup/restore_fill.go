@@ -26,6 +26,9 @@ import (
 // errSuperseded means that another attempt has begun, or this one was given up.
 var errSuperseded = errors.New("the restore was superseded")
 
+// errNotEmpty ends a restore before it has brought anything that matters, so clients may come in again.
+var errNotEmpty = &view.Refusal{Code: view.CodeConflict, Detail: "a shard is not empty: a client connected before the restore had begun. Disconnect the clients and repeat it"}
+
 // fillShards brings the spooled backup into the shards. It tries until the attempt succeeds, is refused or is
 // superseded. A new try keeps the shards that are whole, and fills the others from the start.
 func (bm *Manager) fillShards(r *command.Restoring) {
@@ -91,9 +94,6 @@ func (bm *Manager) dropSpoolOf(file uint64) {
 		bm.dropSpool()
 	}
 }
-
-// errNotEmpty ends a restore before it has brought anything that matters, so clients may come in again.
-var errNotEmpty = &view.Refusal{Code: view.CodeConflict, Detail: "a shard is not empty: a client connected before the restore had begun. Disconnect the clients and repeat it"}
 
 // current returns errSuperseded unless r is still the attempt that is staging.
 func (bm *Manager) current(r *command.Restoring) error {

@@ -14,85 +14,8 @@ import (
 // connection of a client that has just moved. Within this time takeSession proposes such a CONNECT again.
 const connectPatience = 500 * time.Millisecond
 
-// takeSession proposes a CONNECT.
-//
-// A lane repeats a command until the shard has applied it. By then the client may have given up, connected
-// through another gateway, subscribed, and had messages acknowledged for it. So the command says which epochs
-// this gateway knew. If the session has a newer connection, the command changes nothing.
-func (gw *Gateway) takeSession(ctx context.Context, shard uint32, c *command.Connect) (command.Result, uint64, error) {
-	asked, fenced := time.Now(), gw.groups.View().FeatureLevel >= local.FeatureConnectSince
-	if fenced {
-		c.Since, c.KeepInbox, c.Released, c.DueWill = gw.knownEpoch(shard)+1, true, true, true
-	}
-	c.AskFirst = gw.groups.View().FeatureLevel >= local.FeatureAskFirst
-	c.AskEnd = gw.groups.View().FeatureLevel >= local.FeatureAskEnd
-	giveUp := func(res command.Result) { // nobody waits any more
-		if res.Code == command.OK {
-			gw.Disconnect(command.SessionRef{SessionKey: c.Key, Epoch: res.Epoch}, session.DisconnectInfo{Reason: command.DisconnectNormal})
-		}
-	}
-	for {
-		res, index, err := gw.Propose(ctx, shard, func(dst []byte) []byte { return command.AppendConnect(dst, c) }, giveUp)
-		if err != nil {
-			return res, index, err
-		}
-		if res.Code == command.Occupied {
-			gw.hearGoodbye(ctx, c.Key, res.Prev)
-			c.AskFirst = false
-			continue
-		}
-		gw.noteEpoch(shard, res.Epoch)
-		if !fenced || res.Code != command.StaleEpoch || time.Since(asked) > connectPatience {
-			return res, index, nil
-		}
-		c.Since = res.Epoch + 1
-	}
-}
-
-// lack says why no client can be served here at the moment: no lease, a partial view of the routes, a restore
-// under way, or too little memory.
-func (gw *Gateway) lack() error {
-	if !gw.MayRoute() {
-		return session.ErrUnavailable
-	}
-	return gw.limits.AdmitClient()
-}
-
-// knownEpoch is the highest epoch of a shard that this node has heard of.
-func (gw *Gateway) knownEpoch(shard uint32) uint64 {
-	known := gw.epochs[shard].Load()
-	if r := gw.groups.Replica(shard); r != nil {
-		known = max(known, r.State.LastEpoch())
-	}
-	return known
-}
-
-func (gw *Gateway) noteEpoch(shard uint32, epoch uint64) {
-	for {
-		known := gw.epochs[shard].Load()
-		if epoch <= known || gw.epochs[shard].CompareAndSwap(known, epoch) {
-			return
-		}
-	}
-}
-
 // aheadMost bounds sendAhead. With this bound one subscriber gets its backlog at some 200,000 messages/s.
 const aheadMost = 4096
-
-// sendAhead returns the Receive Maximum that the shard is told. A connection may send that many messages
-// before it reports its progress, so the shard never drops them. Most clients allow 65,535. With that number,
-// drop_oldest would find nothing to drop for a slow client, and the newest message would be lost. The other
-// policies drop no queued message and need no bound.
-func sendAhead(set *command.ShardSettings, receiveMax uint16) uint16 {
-	if set.InboxOverflow != command.OverflowDropOldest {
-		return receiveMax
-	}
-	ahead := uint64(aheadMost)
-	if most := set.InboxMaxMessages; most > 0 {
-		ahead = min(ahead, max(1, most/8))
-	}
-	return min(receiveMax, uint16(ahead))
-}
 
 // Connect implements session.Sessions. It makes a connection the owner of its session.
 //
@@ -168,4 +91,81 @@ func (gw *Gateway) Disconnect(ref command.SessionRef, info session.DisconnectInf
 	if !gw.groups.Lane(gw.groups.SessionShard(ref.SessionKey)).Push(func(dst []byte) []byte { return command.AppendDisconnect(dst, &cmd) }, done) {
 		gw.goodbyes.end(ref)
 	}
+}
+
+// takeSession proposes a CONNECT.
+//
+// A lane repeats a command until the shard has applied it. By then the client may have given up, connected
+// through another gateway, subscribed, and had messages acknowledged for it. So the command says which epochs
+// this gateway knew. If the session has a newer connection, the command changes nothing.
+func (gw *Gateway) takeSession(ctx context.Context, shard uint32, c *command.Connect) (command.Result, uint64, error) {
+	asked, fenced := time.Now(), gw.groups.View().FeatureLevel >= local.FeatureConnectSince
+	if fenced {
+		c.Since, c.KeepInbox, c.Released, c.DueWill = gw.knownEpoch(shard)+1, true, true, true
+	}
+	c.AskFirst = gw.groups.View().FeatureLevel >= local.FeatureAskFirst
+	c.AskEnd = gw.groups.View().FeatureLevel >= local.FeatureAskEnd
+	giveUp := func(res command.Result) { // nobody waits any more
+		if res.Code == command.OK {
+			gw.Disconnect(command.SessionRef{SessionKey: c.Key, Epoch: res.Epoch}, session.DisconnectInfo{Reason: command.DisconnectNormal})
+		}
+	}
+	for {
+		res, index, err := gw.Propose(ctx, shard, func(dst []byte) []byte { return command.AppendConnect(dst, c) }, giveUp)
+		if err != nil {
+			return res, index, err
+		}
+		if res.Code == command.Occupied {
+			gw.hearGoodbye(ctx, c.Key, res.Prev)
+			c.AskFirst = false
+			continue
+		}
+		gw.noteEpoch(shard, res.Epoch)
+		if !fenced || res.Code != command.StaleEpoch || time.Since(asked) > connectPatience {
+			return res, index, nil
+		}
+		c.Since = res.Epoch + 1
+	}
+}
+
+// lack says why no client can be served here at the moment: no lease, a partial view of the routes, a restore
+// under way, or too little memory.
+func (gw *Gateway) lack() error {
+	if !gw.MayRoute() {
+		return session.ErrUnavailable
+	}
+	return gw.limits.AdmitClient()
+}
+
+// knownEpoch is the highest epoch of a shard that this node has heard of.
+func (gw *Gateway) knownEpoch(shard uint32) uint64 {
+	known := gw.epochs[shard].Load()
+	if r := gw.groups.Replica(shard); r != nil {
+		known = max(known, r.State.LastEpoch())
+	}
+	return known
+}
+
+func (gw *Gateway) noteEpoch(shard uint32, epoch uint64) {
+	for {
+		known := gw.epochs[shard].Load()
+		if epoch <= known || gw.epochs[shard].CompareAndSwap(known, epoch) {
+			return
+		}
+	}
+}
+
+// sendAhead returns the Receive Maximum that the shard is told. A connection may send that many messages
+// before it reports its progress, so the shard never drops them. Most clients allow 65,535. With that number,
+// drop_oldest would find nothing to drop for a slow client, and the newest message would be lost. The other
+// policies drop no queued message and need no bound.
+func sendAhead(set *command.ShardSettings, receiveMax uint16) uint16 {
+	if set.InboxOverflow != command.OverflowDropOldest {
+		return receiveMax
+	}
+	ahead := uint64(aheadMost)
+	if most := set.InboxMaxMessages; most > 0 {
+		ahead = min(ahead, max(1, most/8))
+	}
+	return min(receiveMax, uint16(ahead))
 }

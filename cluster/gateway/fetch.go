@@ -19,6 +19,51 @@ const (
 	fetchRetry byte = 3 // followed by the leader, if known
 )
 
+// Fetch implements session.Inbox. It reads from the local replica, to which replication has already brought
+// the messages. Without a replica it asks the shard's leader.
+func (gw *Gateway) Fetch(ctx context.Context, ref command.SessionRef, cursor uint64, maxMsgs, maxBytes int) (session.Page, error) {
+	shard := gw.groups.SessionShard(ref.SessionKey)
+	if r := gw.groups.ServingReplica(shard); r != nil {
+		p, err := r.State.Fetch(ref, cursor, maxMsgs, maxBytes)
+		switch {
+		case errors.Is(err, state.ErrNotYet), errors.Is(err, state.ErrReloaded):
+			return session.Page{Next: cursor}, nil // apply wakes the session when there is something
+		case errors.Is(err, state.ErrStaleEpoch):
+			return session.Page{}, session.ErrStale
+		case err != nil:
+			return session.Page{}, fmt.Errorf("%w: %w", session.ErrUnavailable, err)
+		}
+		p.Now = max(p.Now, r.Now()) // an idle group's last entry may be old
+		return gw.toPage(shard, &p)
+	}
+	leader := gw.groups.LeaderOf(shard)
+	if leader == "" || leader == gw.NodeID {
+		return session.Page{Next: cursor}, nil // wakeRemote tries again
+	}
+	resp, err := gw.peers.Links.CallWait(ctx, leader, peer.KindFetch, appendFetch(nil, shard, ref, cursor, maxMsgs, maxBytes))
+	if err != nil {
+		gw.groups.Hint(shard, "")
+		return session.Page{Next: cursor}, nil // wakeRemote tries again
+	}
+	return gw.decodeFetched(shard, cursor, resp)
+}
+
+func (gw *Gateway) toPage(shard uint32, p *state.Page) (session.Page, error) {
+	out := session.Page{Next: p.Next, More: p.More, Clamped: p.Clamped, Floor: p.Floor, Now: p.Now}
+	out.Deliveries = make([]session.Delivery, len(p.Deliveries))
+	for i := range p.Deliveries {
+		d := &p.Deliveries[i]
+		out.Deliveries[i] = session.Delivery{
+			Seq: d.Seq, Msg: d.Msg, QoS: d.QoS, Retain: d.Retain, SubIDs: d.SubIDs,
+			State: session.DeliveryState(d.State), Dup: d.Dup, ExpiresAt: d.ExpiresAt,
+		}
+		if err := gw.payloads.Attach(shard, &out.Deliveries[i]); err != nil {
+			return session.Page{}, err
+		}
+	}
+	return out, nil
+}
+
 func appendFetch(b []byte, shard uint32, ref command.SessionRef, cursor uint64, maxMsgs, maxBytes int) []byte {
 	b = wire.Ref(wire.Uint(b, uint64(shard)), ref)
 	return wire.Uint(wire.Uint(wire.Uint(b, cursor), uint64(maxMsgs)), uint64(maxBytes))
@@ -129,49 +174,4 @@ func (gw *Gateway) decodeFetched(shard uint32, cursor uint64, resp []byte) (sess
 		p.Deliveries = append(p.Deliveries, it)
 	}
 	return p, d.Err()
-}
-
-// Fetch implements session.Inbox. It reads from the local replica, to which replication has already brought
-// the messages. Without a replica it asks the shard's leader.
-func (gw *Gateway) Fetch(ctx context.Context, ref command.SessionRef, cursor uint64, maxMsgs, maxBytes int) (session.Page, error) {
-	shard := gw.groups.SessionShard(ref.SessionKey)
-	if r := gw.groups.ServingReplica(shard); r != nil {
-		p, err := r.State.Fetch(ref, cursor, maxMsgs, maxBytes)
-		switch {
-		case errors.Is(err, state.ErrNotYet), errors.Is(err, state.ErrReloaded):
-			return session.Page{Next: cursor}, nil // apply wakes the session when there is something
-		case errors.Is(err, state.ErrStaleEpoch):
-			return session.Page{}, session.ErrStale
-		case err != nil:
-			return session.Page{}, fmt.Errorf("%w: %w", session.ErrUnavailable, err)
-		}
-		p.Now = max(p.Now, r.Now()) // an idle group's last entry may be old
-		return gw.toPage(shard, &p)
-	}
-	leader := gw.groups.LeaderOf(shard)
-	if leader == "" || leader == gw.NodeID {
-		return session.Page{Next: cursor}, nil // wakeRemote tries again
-	}
-	resp, err := gw.peers.Links.CallWait(ctx, leader, peer.KindFetch, appendFetch(nil, shard, ref, cursor, maxMsgs, maxBytes))
-	if err != nil {
-		gw.groups.Hint(shard, "")
-		return session.Page{Next: cursor}, nil // wakeRemote tries again
-	}
-	return gw.decodeFetched(shard, cursor, resp)
-}
-
-func (gw *Gateway) toPage(shard uint32, p *state.Page) (session.Page, error) {
-	out := session.Page{Next: p.Next, More: p.More, Clamped: p.Clamped, Floor: p.Floor, Now: p.Now}
-	out.Deliveries = make([]session.Delivery, len(p.Deliveries))
-	for i := range p.Deliveries {
-		d := &p.Deliveries[i]
-		out.Deliveries[i] = session.Delivery{
-			Seq: d.Seq, Msg: d.Msg, QoS: d.QoS, Retain: d.Retain, SubIDs: d.SubIDs,
-			State: session.DeliveryState(d.State), Dup: d.Dup, ExpiresAt: d.ExpiresAt,
-		}
-		if err := gw.payloads.Attach(shard, &out.Deliveries[i]); err != nil {
-			return session.Page{}, err
-		}
-	}
-	return out, nil
 }

@@ -29,6 +29,14 @@ func newForwardSink(self func() uint64, deliver func(*forwarded, *command.Messag
 	return &forwardSink{self: self, deliver: deliver, sources: map[string]*forwardSource{}, origins: map[uint32]*originSeen{}}
 }
 
+// HandleForward delivers a frame of forwards from another node, and confirms it.
+func (gw *Gateway) HandleForward(from string, payload []byte, reply func([]byte, error)) {
+	err := gw.sink.handle(from, payload)
+	if reply != nil {
+		reply(nil, err)
+	}
+}
+
 // handle takes one frame. It returns nil if the subscribers have got every message in it, now or from an
 // earlier copy of the frame.
 func (s *forwardSink) handle(from string, frame []byte) error {
@@ -136,12 +144,4 @@ func (s *forwardSink) seenOrigin(shard uint32, seq, low uint64) bool {
 	}
 	o.above[seq] = struct{}{}
 	return false
-}
-
-// HandleForward delivers a frame of forwards from another node, and confirms it.
-func (gw *Gateway) HandleForward(from string, payload []byte, reply func([]byte, error)) {
-	err := gw.sink.handle(from, payload)
-	if reply != nil {
-		reply(nil, err)
-	}
 }

@@ -25,6 +25,27 @@ const (
 	goodbyeGrace = 100 * time.Millisecond
 )
 
+// hearGoodbye returns when the shard knows whether the previous connection ended with a DISCONNECT. If its
+// node is down or does not answer, the connection counts as lost, and its will is due.
+func (gw *Gateway) hearGoodbye(ctx context.Context, key command.SessionKey, prev command.Owner) {
+	if !placement.Up(gw.groups.View(), prev.Node) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, goodbyeTimeout)
+	defer cancel()
+	_, _ = gw.peers.Ask(ctx, prev.Node, wire.AskGoodbye, wire.Ref(nil, command.SessionRef{SessionKey: key, Epoch: prev.Epoch}))
+}
+
+// answerGoodbye answers for a connection of this node.
+func (gw *Gateway) answerGoodbye(ctx context.Context, d *wire.Dec) ([]byte, error) {
+	ref := d.Ref()
+	if err := d.Err(); err != nil {
+		return nil, err
+	}
+	c, ok := gw.server.Client(ref.SessionKey)
+	return nil, gw.goodbyes.wait(ctx, ref, ok && c.Epoch == ref.Epoch)
+}
+
 // goodbyes has an entry for each ended connection whose Disconnect is still in a lane. A live connection has
 // an entry for goodbyeGrace after a gateway has asked about it.
 type goodbyes struct {
@@ -92,25 +113,4 @@ func (g *goodbyes) silent(ref command.SessionRef) {
 	if !g.m[ref].said {
 		g.endLocked(ref)
 	}
-}
-
-// answerGoodbye answers for a connection of this node.
-func (gw *Gateway) answerGoodbye(ctx context.Context, d *wire.Dec) ([]byte, error) {
-	ref := d.Ref()
-	if err := d.Err(); err != nil {
-		return nil, err
-	}
-	c, ok := gw.server.Client(ref.SessionKey)
-	return nil, gw.goodbyes.wait(ctx, ref, ok && c.Epoch == ref.Epoch)
-}
-
-// hearGoodbye returns when the shard knows whether the previous connection ended with a DISCONNECT. If its
-// node is down or does not answer, the connection counts as lost, and its will is due.
-func (gw *Gateway) hearGoodbye(ctx context.Context, key command.SessionKey, prev command.Owner) {
-	if !placement.Up(gw.groups.View(), prev.Node) {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, goodbyeTimeout)
-	defer cancel()
-	_, _ = gw.peers.Ask(ctx, prev.Node, wire.AskGoodbye, wire.Ref(nil, command.SessionRef{SessionKey: key, Epoch: prev.Epoch}))
 }

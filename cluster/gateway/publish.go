@@ -15,59 +15,33 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// pendingPublish collects the answers of all targets of a publish.
-type pendingPublish struct {
-	left    atomic.Int32
-	refused atomic.Uint32 // reason code of a refusal, 0 = none
-	failed  atomic.Pointer[error]
-	done    func(session.Outcome)
+// outgoing is a message on its way to its targets, encoded once.
+type outgoing struct {
+	tenant string
+	msg    *command.Message
+	raw    []byte // msg encoded
+	match  *router.Match
+	origin command.OriginKey // Shard > 0: a message of a state machine
+	inc    uint64            // with origin: the incarnation whose lanes must take the message
+	// queued means that the message has QoS 0 and also goes to inboxes, where it waits for offline clients. A
+	// session gets it from its inbox or through its connection, never both ways. The choice must not depend
+	// on when the client connects or leaves.
+	queued bool
+	// carried has the encoded message for each target, if the payload travels apart from msg.
+	carried map[target]carried
+	// unstored means that the message is not retained, whatever its Retain flag says.
+	unstored bool
+	// stored is the shard that has already retained the message and given it to its subscribers. 0 means
+	// none.
+	stored uint32
+	// full means that an inbox of that shard had no room for the message.
+	full bool
+	// ordered means that the message comes out of topicOrder. It must not wait for room in a lane.
+	ordered bool
 }
 
-// part takes the answer of one target. The last answer calls done.
-func (p *pendingPublish) part(res command.Result, err error) {
-	if err == nil {
-		err = notStored(res.Code)
-	}
-	switch {
-	case err != nil:
-		p.failed.CompareAndSwap(nil, &err)
-	case res.Code == command.Full:
-		p.refused.CompareAndSwap(0, uint32(mqtt.QuotaExceeded))
-	}
-	if p.left.Add(-1) > 0 {
-		return
-	}
-	if failed := p.failed.Load(); failed != nil {
-		p.done(session.Outcome{Err: *failed})
-		return
-	}
-	p.done(session.Outcome{Code: mqtt.ReasonCode(p.refused.Load())})
-}
-
-// notStored returns an error if a shard failed to store a message, which must then not be acknowledged. It
-// returns nil if the message is stored, or if the code is no failure.
-func notStored(code command.ResultCode) error {
-	switch code {
-	case 0, command.OK, command.NoMatch, command.Duplicate, command.Full:
-		return nil
-	case command.StaleEpoch: // a newer connection of the publisher has sent it again
-		return session.ErrStale
-	default:
-		return fmt.Errorf("%w: %v", session.ErrUnavailable, code)
-	}
-}
-
-// stored takes the answer of a shard.
-func (p *pendingPublish) stored(res command.Result, _ uint64, err error) { p.part(res, err) }
-
-// confirmed takes the answer to a forward. A target that is gone needs no copy, because its subscribers are
-// gone with it.
-func (p *pendingPublish) confirmed(_ command.Result, _ uint64, err error) {
-	if errors.Is(err, errTargetGone) {
-		err = nil
-	}
-	p.part(command.Result{}, err)
-}
+// once reports whether the message is a client's QoS 0 publish, which nobody sends again.
+func (o *outgoing) once() bool { return o.msg.QoS == 0 && o.inc == 0 }
 
 // Publish implements session.Publisher. It checks the limits and the lease, looks up the subscribers, and
 // sends the message to their shards and nodes. A retained message is stored first: see topicOrder. done may
@@ -141,31 +115,6 @@ func (gw *Gateway) refuses(tenant string, m *command.Message, match *router.Matc
 	return slices.ContainsFunc(match.Durable, full) || slices.ContainsFunc(match.Shares, full)
 }
 
-// outgoing is a message on its way to its targets, encoded once.
-type outgoing struct {
-	tenant string
-	msg    *command.Message
-	raw    []byte // msg encoded
-	match  *router.Match
-	origin command.OriginKey // Shard > 0: a message of a state machine
-	inc    uint64            // with origin: the incarnation whose lanes must take the message
-	// queued means that the message has QoS 0 and also goes to inboxes, where it waits for offline clients. A
-	// session gets it from its inbox or through its connection, never both ways. The choice must not depend
-	// on when the client connects or leaves.
-	queued bool
-	// carried has the encoded message for each target, if the payload travels apart from msg.
-	carried map[target]carried
-	// unstored means that the message is not retained, whatever its Retain flag says.
-	unstored bool
-	// stored is the shard that has already retained the message and given it to its subscribers. 0 means
-	// none.
-	stored uint32
-	// full means that an inbox of that shard had no room for the message.
-	full bool
-	// ordered means that the message comes out of topicOrder. It must not wait for room in a lane.
-	ordered bool
-}
-
 // queues reports whether a message has QoS 0 and still goes to inboxes. While a disk is low, inboxes take no
 // such message. Connected clients still get it, and the copies for offline clients count as dropped.
 func (gw *Gateway) queues(tenant string, m *command.Message, match *router.Match) bool {
@@ -189,9 +138,6 @@ func (gw *Gateway) queues(tenant string, m *command.Message, match *router.Match
 	return false
 }
 
-// once reports whether the message is a client's QoS 0 publish, which nobody sends again.
-func (o *outgoing) once() bool { return o.msg.QoS == 0 && o.inc == 0 }
-
 // encode puts a message into a pooled buffer. Lanes copy from it.
 func (gw *Gateway) encode(m *command.Message) *[]byte {
 	buf, _ := gw.buffers.Get().(*[]byte)
@@ -200,4 +146,58 @@ func (gw *Gateway) encode(m *command.Message) *[]byte {
 	}
 	*buf = m.Append((*buf)[:0])
 	return buf
+}
+
+// pendingPublish collects the answers of all targets of a publish.
+type pendingPublish struct {
+	left    atomic.Int32
+	refused atomic.Uint32 // reason code of a refusal, 0 = none
+	failed  atomic.Pointer[error]
+	done    func(session.Outcome)
+}
+
+// part takes the answer of one target. The last answer calls done.
+func (p *pendingPublish) part(res command.Result, err error) {
+	if err == nil {
+		err = notStored(res.Code)
+	}
+	switch {
+	case err != nil:
+		p.failed.CompareAndSwap(nil, &err)
+	case res.Code == command.Full:
+		p.refused.CompareAndSwap(0, uint32(mqtt.QuotaExceeded))
+	}
+	if p.left.Add(-1) > 0 {
+		return
+	}
+	if failed := p.failed.Load(); failed != nil {
+		p.done(session.Outcome{Err: *failed})
+		return
+	}
+	p.done(session.Outcome{Code: mqtt.ReasonCode(p.refused.Load())})
+}
+
+// notStored returns an error if a shard failed to store a message, which must then not be acknowledged. It
+// returns nil if the message is stored, or if the code is no failure.
+func notStored(code command.ResultCode) error {
+	switch code {
+	case 0, command.OK, command.NoMatch, command.Duplicate, command.Full:
+		return nil
+	case command.StaleEpoch: // a newer connection of the publisher has sent it again
+		return session.ErrStale
+	default:
+		return fmt.Errorf("%w: %v", session.ErrUnavailable, code)
+	}
+}
+
+// stored takes the answer of a shard.
+func (p *pendingPublish) stored(res command.Result, _ uint64, err error) { p.part(res, err) }
+
+// confirmed takes the answer to a forward. A target that is gone needs no copy, because its subscribers are
+// gone with it.
+func (p *pendingPublish) confirmed(_ command.Result, _ uint64, err error) {
+	if errors.Is(err, errTargetGone) {
+		err = nil
+	}
+	p.part(command.Result{}, err)
 }

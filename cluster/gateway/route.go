@@ -11,75 +11,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// storeFirst implements orderNet. The same command gives the message to the subscribers in the topic's own
-// shard, whose log orders it against each subscription and each read. Only the shard can know these
-// subscribers: a client may subscribe and read between a look-up here and the commit of the message (I14).
-func (gw *Gateway) storeFirst(o *outgoing, done lane.DoneFn) error {
-	o.stored = gw.groups.TopicShard(o.tenant, o.msg.Topic)
-	flags := command.ToRetained | command.ToInboxes | command.ToShares
-	if o.queued {
-		flags |= command.ToInboxesQoS0
-	}
-	err := gw.storeRetained(o, flags, func(res command.Result, index uint64, err error) {
-		switch {
-		case o.inc != 0:
-			res, err = originResult(res, err)
-		case err != nil:
-			gw.lost(o, "no_leader")
-		}
-		done(res, index, err)
-	})
-	if err != nil {
-		gw.lost(o, "no_leader")
-	}
-	return err
-}
-
-// completed adds the flags that the cluster's feature level allows to those of a publish.
-func (gw *Gateway) completed(flags command.PublishFlags) command.PublishFlags {
-	if gw.groups.View().FeatureLevel < local.FeatureDropFew {
-		return flags
-	}
-	if flags&command.ToShares != 0 {
-		flags |= command.KeepParked
-	}
-	return flags | command.DropFew
-}
-
-// storeRetained sends a message to the shard of its topic, as flags say.
-func (gw *Gateway) storeRetained(o *outgoing, flags command.PublishFlags, done lane.DoneFn) error {
-	inc := o.inc
-	if inc == 0 {
-		inc = gw.OriginLanes()
-	}
-	shard := gw.groups.TopicShard(o.tenant, o.msg.Topic)
-	raw, err := gw.forTarget(gw.Ctx, o, target{shard: shard}) // carryFirst has run, so this does not wait
-	if err != nil {
-		return err
-	}
-	cmd := command.Publish{Tenant: o.tenant, Message: raw, Flags: gw.completed(flags), Origin: o.origin}
-	if o.inc == 0 && o.msg.QoS > 0 && gw.groups.View().FeatureLevel >= local.FeatureRetainedFence {
-		cmd.Epoch = o.msg.Epoch // a lane that sends again late must not bring an old value back (I13)
-	}
-	encode := func(dst []byte) []byte { return command.AppendPublish(dst, &cmd) }
-	if err = gw.groups.Lane(shard).AddKept(inc, encode, done); err != nil {
-		gw.payloads.DropUnused(shard, raw)
-	}
-	return err
-}
-
-// routeOrdered implements orderNet. It checks the lease and looks up the subscribers again, because both may
-// have changed while the message waited.
-func (gw *Gateway) routeOrdered(o *outgoing, done func(session.Outcome)) {
-	if !gw.MayRoute() {
-		done(session.Outcome{Err: local.ErrLeaseLost})
-		gw.lost(o, "no_leader")
-		return
-	}
-	o.ordered, o.match = true, gw.routes.Table.Match(o.tenant, o.msg.Topic)
-	gw.route(gw.Ctx, o, done)
-}
-
 // route sends a message to every subscriber that does not have it yet. It calls done when all targets have
 // confirmed. QoS 0 waits only for inboxes. A retained message is stored before route runs: see topicOrder.
 func (gw *Gateway) route(ctx context.Context, o *outgoing, done func(session.Outcome)) {
@@ -183,4 +114,73 @@ func (gw *Gateway) routeToNode(ctx context.Context, r router.NodeRoute, o *outgo
 	if err != nil {
 		p.confirmed(command.Result{}, 0, err)
 	}
+}
+
+// storeFirst implements orderNet. The same command gives the message to the subscribers in the topic's own
+// shard, whose log orders it against each subscription and each read. Only the shard can know these
+// subscribers: a client may subscribe and read between a look-up here and the commit of the message (I14).
+func (gw *Gateway) storeFirst(o *outgoing, done lane.DoneFn) error {
+	o.stored = gw.groups.TopicShard(o.tenant, o.msg.Topic)
+	flags := command.ToRetained | command.ToInboxes | command.ToShares
+	if o.queued {
+		flags |= command.ToInboxesQoS0
+	}
+	err := gw.storeRetained(o, flags, func(res command.Result, index uint64, err error) {
+		switch {
+		case o.inc != 0:
+			res, err = originResult(res, err)
+		case err != nil:
+			gw.lost(o, "no_leader")
+		}
+		done(res, index, err)
+	})
+	if err != nil {
+		gw.lost(o, "no_leader")
+	}
+	return err
+}
+
+// completed adds the flags that the cluster's feature level allows to those of a publish.
+func (gw *Gateway) completed(flags command.PublishFlags) command.PublishFlags {
+	if gw.groups.View().FeatureLevel < local.FeatureDropFew {
+		return flags
+	}
+	if flags&command.ToShares != 0 {
+		flags |= command.KeepParked
+	}
+	return flags | command.DropFew
+}
+
+// storeRetained sends a message to the shard of its topic, as flags say.
+func (gw *Gateway) storeRetained(o *outgoing, flags command.PublishFlags, done lane.DoneFn) error {
+	inc := o.inc
+	if inc == 0 {
+		inc = gw.OriginLanes()
+	}
+	shard := gw.groups.TopicShard(o.tenant, o.msg.Topic)
+	raw, err := gw.forTarget(gw.Ctx, o, target{shard: shard}) // carryFirst has run, so this does not wait
+	if err != nil {
+		return err
+	}
+	cmd := command.Publish{Tenant: o.tenant, Message: raw, Flags: gw.completed(flags), Origin: o.origin}
+	if o.inc == 0 && o.msg.QoS > 0 && gw.groups.View().FeatureLevel >= local.FeatureRetainedFence {
+		cmd.Epoch = o.msg.Epoch // a lane that sends again late must not bring an old value back (I13)
+	}
+	encode := func(dst []byte) []byte { return command.AppendPublish(dst, &cmd) }
+	if err = gw.groups.Lane(shard).AddKept(inc, encode, done); err != nil {
+		gw.payloads.DropUnused(shard, raw)
+	}
+	return err
+}
+
+// routeOrdered implements orderNet. It checks the lease and looks up the subscribers again, because both may
+// have changed while the message waited.
+func (gw *Gateway) routeOrdered(o *outgoing, done func(session.Outcome)) {
+	if !gw.MayRoute() {
+		done(session.Outcome{Err: local.ErrLeaseLost})
+		gw.lost(o, "no_leader")
+		return
+	}
+	o.ordered, o.match = true, gw.routes.Table.Match(o.tenant, o.msg.Topic)
+	gw.route(gw.Ctx, o, done)
 }

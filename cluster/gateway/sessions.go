@@ -14,52 +14,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// Propose puts a command into a shard's lane and waits for its outcome. late
-// is called if the outcome arrives after ctx has ended; it may be nil.
-func (gw *Gateway) Propose(ctx context.Context, shard uint32, encode func([]byte) []byte, late func(command.Result)) (command.Result, uint64, error) {
-	if !gw.MayRoute() {
-		return command.Result{}, 0, session.ErrUnavailable
-	}
-	type outcome struct {
-		res   command.Result
-		index uint64
-		err   error
-	}
-	ch := make(chan outcome, 1)
-	var settled atomic.Bool // by the outcome or by the end of ctx, whichever came first
-	var undo lane.DoneFn
-	if late != nil {
-		undo = func(res command.Result, _ uint64, err error) {
-			if err == nil {
-				late(res)
-			}
-		}
-	}
-	err := gw.groups.Lane(shard).AddLate(ctx, encode, func(res command.Result, index uint64, err error) {
-		if settled.CompareAndSwap(false, true) {
-			ch <- outcome{res, index, err}
-		} else if undo != nil {
-			undo(res, index, err)
-		}
-	}, undo)
-	if err != nil {
-		return command.Result{}, 0, fmt.Errorf("%w: %w", session.ErrUnavailable, err)
-	}
-	var o outcome
-	select {
-	case o = <-ch:
-	case <-ctx.Done():
-		if settled.CompareAndSwap(false, true) {
-			return command.Result{}, 0, fmt.Errorf("%w: %w", session.ErrUnavailable, context.Cause(ctx))
-		}
-		o = <-ch
-	}
-	if o.err != nil {
-		return o.res, o.index, fmt.Errorf("%w: %w", session.ErrUnavailable, o.err)
-	}
-	return o.res, o.index, nil
-}
-
 // shareRoom bounds how many messages a member of a share holds at a time. Four commits lie between an
 // assignment and the share hearing of its acknowledgement. A small bound therefore limits the rate: eight
 // members with 128 each reach only 20,000 messages/s.
@@ -122,6 +76,52 @@ func (gw *Gateway) Ack(ref command.SessionRef, a session.Ack, done func(error)) 
 		delay = lane.ShareAckDelay
 	}
 	gw.groups.Lane(gw.groups.SessionShard(ref.SessionKey)).Ack(ref, a.SentTo, a.Done, a.Received, delay, done)
+}
+
+// Propose puts a command into a shard's lane and waits for its outcome. late
+// is called if the outcome arrives after ctx has ended; it may be nil.
+func (gw *Gateway) Propose(ctx context.Context, shard uint32, encode func([]byte) []byte, late func(command.Result)) (command.Result, uint64, error) {
+	if !gw.MayRoute() {
+		return command.Result{}, 0, session.ErrUnavailable
+	}
+	type outcome struct {
+		res   command.Result
+		index uint64
+		err   error
+	}
+	ch := make(chan outcome, 1)
+	var settled atomic.Bool // by the outcome or by the end of ctx, whichever came first
+	var undo lane.DoneFn
+	if late != nil {
+		undo = func(res command.Result, _ uint64, err error) {
+			if err == nil {
+				late(res)
+			}
+		}
+	}
+	err := gw.groups.Lane(shard).AddLate(ctx, encode, func(res command.Result, index uint64, err error) {
+		if settled.CompareAndSwap(false, true) {
+			ch <- outcome{res, index, err}
+		} else if undo != nil {
+			undo(res, index, err)
+		}
+	}, undo)
+	if err != nil {
+		return command.Result{}, 0, fmt.Errorf("%w: %w", session.ErrUnavailable, err)
+	}
+	var o outcome
+	select {
+	case o = <-ch:
+	case <-ctx.Done():
+		if settled.CompareAndSwap(false, true) {
+			return command.Result{}, 0, fmt.Errorf("%w: %w", session.ErrUnavailable, context.Cause(ctx))
+		}
+		o = <-ch
+	}
+	if o.err != nil {
+		return o.res, o.index, fmt.Errorf("%w: %w", session.ErrUnavailable, o.err)
+	}
+	return o.res, o.index, nil
 }
 
 // refusal turns the code of a failed command into an error of package session.

@@ -7,29 +7,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
-// ready is what /readyz says.
-func (mo *Monitor) ready() bool {
-	return !slices.ContainsFunc(mo.ReadyChecks(), func(c view.Check) bool { return !c.OK })
-}
-
-// behind returns how many local replicas lack entries that were committed when this process started. Once the
-// number has reached 0 it stays 0, so that a replica placed here later does not make the node unready.
-func (mo *Monitor) behind() int {
-	if mo.caughtUp.Load() {
-		return 0
-	}
-	behind := 0
-	for _, r := range mo.groups.Replicas() {
-		if !mo.routes.Covers(r.ID, r.State.Applied()) {
-			behind++
-		}
-	}
-	if behind == 0 && mo.routes.Whole.Load() {
-		mo.caughtUp.Store(true)
-	}
-	return behind
-}
-
 // LiveChecks say whether the process makes progress. They never ask for a majority.
 func (mo *Monitor) LiveChecks() []view.Check {
 	c := view.Check{Name: "storage", OK: true}
@@ -67,6 +44,29 @@ func (mo *Monitor) ReadyChecks() []view.Check {
 		mo.ports.Check(),
 		check("not_draining", !mo.Phase().Stopping() && !mo.Phase().Away(), draining),
 	)
+}
+
+// ready is what /readyz says.
+func (mo *Monitor) ready() bool {
+	return !slices.ContainsFunc(mo.ReadyChecks(), func(c view.Check) bool { return !c.OK })
+}
+
+// behind returns how many local replicas lack entries that were committed when this process started. Once the
+// number has reached 0 it stays 0, so that a replica placed here later does not make the node unready.
+func (mo *Monitor) behind() int {
+	if mo.caughtUp.Load() {
+		return 0
+	}
+	behind := 0
+	for _, r := range mo.groups.Replicas() {
+		if !mo.routes.Covers(r.ID, r.State.Applied()) {
+			behind++
+		}
+	}
+	if behind == 0 && mo.routes.Whole.Load() {
+		mo.caughtUp.Store(true)
+	}
+	return behind
 }
 
 func (mo *Monitor) leaseCheck() view.Check {

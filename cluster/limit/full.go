@@ -11,6 +11,26 @@ import (
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
+// Refuses reports whether the overflow policy turns a publish away, because a matching inbox or queue of a
+// share is full in the shard.
+func (l *Guard) Refuses(shard uint32, tenant string, m *command.Message) bool {
+	var full bool
+	var by string
+	if r := l.groups.ServingReplica(shard); r != nil {
+		var key command.SessionKey
+		key, full = r.State.Refuses(tenant, m.Topic, m.Publisher)
+		by = fmt.Sprintf("the inbox of %q", key.ClientID)
+	} else {
+		var filter string
+		filter, full = l.full.refuses(shard, tenant, m.Topic, m.Publisher)
+		by = fmt.Sprintf("an inbox in shard %d that gets %q", shard, filter)
+	}
+	if full {
+		l.refused.note(by, m.Publisher, time.Now())
+	}
+	return full
+}
+
 // fullFilters holds the filters of full inboxes, as the leaders of shards have reported them.
 type fullFilters struct {
 	mu     sync.RWMutex
@@ -49,26 +69,6 @@ func (b *fullFilters) hear(d *wire.Dec) error {
 	}
 	b.shards[shard] = s
 	return nil
-}
-
-// Refuses reports whether the overflow policy turns a publish away, because a matching inbox or queue of a
-// share is full in the shard.
-func (l *Guard) Refuses(shard uint32, tenant string, m *command.Message) bool {
-	var full bool
-	var by string
-	if r := l.groups.ServingReplica(shard); r != nil {
-		var key command.SessionKey
-		key, full = r.State.Refuses(tenant, m.Topic, m.Publisher)
-		by = fmt.Sprintf("the inbox of %q", key.ClientID)
-	} else {
-		var filter string
-		filter, full = l.full.refuses(shard, tenant, m.Topic, m.Publisher)
-		by = fmt.Sprintf("an inbox in shard %d that gets %q", shard, filter)
-	}
-	if full {
-		l.refused.note(by, m.Publisher, time.Now())
-	}
-	return full
 }
 
 // refuses is state.Shard.Refuses for a shard without a replica here. It names the filter.
