@@ -14,19 +14,16 @@ import (
 // Refuses reports whether the overflow policy turns a publish away, because a matching inbox or queue of a
 // share is full in the shard.
 func (l *Guard) Refuses(shard uint32, tenant string, m *command.Message) bool {
-	var full bool
-	var by string
 	if r := l.groups.ServingReplica(shard); r != nil {
-		var key command.SessionKey
-		key, full = r.State.Refuses(tenant, m.Topic, m.Publisher)
-		by = fmt.Sprintf("the inbox of %q", key.ClientID)
-	} else {
-		var filter string
-		filter, full = l.full.refuses(shard, tenant, m.Topic, m.Publisher)
-		by = fmt.Sprintf("an inbox in shard %d that gets %q", shard, filter)
+		key, full := r.State.Refuses(tenant, m.Topic, m.Publisher)
+		if full {
+			l.refused.note(fmt.Sprintf("the inbox of %q", key.ClientID), m.Publisher, time.Now())
+		}
+		return full
 	}
+	filter, full := l.full.refuses(shard, tenant, m.Topic, m.Publisher)
 	if full {
-		l.refused.note(by, m.Publisher, time.Now())
+		l.refused.note(fmt.Sprintf("an inbox in shard %d that gets %q", shard, filter), m.Publisher, time.Now())
 	}
 	return full
 }

@@ -4,7 +4,9 @@ import (
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/group/grouptest"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
@@ -43,5 +45,13 @@ func TestFullBook(t *testing.T) {
 	want(false, "", "b", "p")
 	if err := b.hear(&wire.Dec{B: []byte{3, 9, 9, 200}}); err == nil {
 		t.Error("half a message was taken")
+	}
+}
+
+// TestPublishWithRoomAllocatesNothing: each publish asks each of its shards, and nearly always nothing is full.
+func TestPublishWithRoomAllocatesNothing(t *testing.T) {
+	l, m := New(nil, grouptest.New(t), nil, nil, nil), &command.Message{Topic: []byte("a"), QoS: 1}
+	if n := testing.AllocsPerRun(100, func() { l.Refuses(1, "", m) }); n != 0 {
+		t.Errorf("%v allocations", n)
 	}
 }
