@@ -63,12 +63,12 @@ func (n *Node) bootSteps() error {
 	if err := n.until(n.Gateway.MayRoute); err != nil {
 		return err
 	}
-	n.server.SetLimits(setting.Limits(&n.Cfg, n.Groups.View())) // before the first client, not with the next look
+	n.server.SetLimits(setting.Limits(&n.Cfg, n.Groups.View())) // followSettings may not have run yet
 	n.serve()
 	return nil
 }
 
-// until waits for a state of this node.
+// until waits until cond is true or the node ends.
 func (n *Node) until(cond func() bool) error {
 	t := time.NewTicker(local.Poll)
 	defer t.Stop()
@@ -82,8 +82,9 @@ func (n *Node) until(cond func() bool) error {
 	return nil
 }
 
-// understands says whether this program knows all that the cluster uses. The feature level rises when all nodes
-// know the next one, and is never lowered: an older program would apply the same commands to another end.
+// understands returns an error if the cluster uses a feature level that this program does not know. Such a
+// program would apply the same commands with another result. The level rises when all nodes know the next
+// one, and is never lowered.
 func understands(v *state.ControlView) error {
 	if v.FeatureLevel > local.KnownFeatureLevel {
 		return fmt.Errorf("%w: the cluster uses feature level %d, this program knows %d: start this node with the release that the others run",

@@ -11,13 +11,13 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
-// A node follows what was decided about it: while it is draining, drained or removing, it accepts no clients, sends
-// those that it has away, and leads nothing. It says when that is done; the control leader notes it.
+// This file makes a node follow its state in the control group. A draining, drained or removing node accepts
+// no clients, disconnects those that it has, and leads nothing. It tells the control leader when it is empty.
 
-// stateEvery is how often a node looks at what was decided about it.
+// stateEvery is how often a node reads its own state in the control group.
 const stateEvery = 250 * time.Millisecond
 
-// followState runs until the node stops.
+// followState drains, undrains or ends this node as its state demands. It runs until the node stops.
 func (n *Node) followState() {
 	stopDraining, rate := context.CancelFunc(nil), 0 // while this node is away
 	for local.Sleep(n.Ctx, stateEvery) == nil {
@@ -66,7 +66,7 @@ func (n *Node) goAway(rate int) context.CancelFunc {
 
 func (n *Node) comeBack() {
 	if n.Phase().Stopping() {
-		return // its next process comes back
+		return // only the next process of this node serves again
 	}
 	n.server.Undrain()
 	n.ports.Shut(false)
@@ -74,7 +74,7 @@ func (n *Node) comeBack() {
 	n.Log.Info("drain is over, clients are served again", zap.String("event", "server.drain_end"))
 }
 
-// reportAway tells the control leader that nothing is left here.
+// reportAway takes the last step of a drain or a removal, once this node has no clients and leads no shard.
 func (n *Node) reportAway(st command.NodeState) {
 	if n.server.Stats().Connections > 0 || len(n.Groups.LedShards()) > 0 {
 		return
@@ -83,7 +83,7 @@ func (n *Node) reportAway(st command.NodeState) {
 	defer cancel()
 	switch st {
 	case command.NodeDraining:
-		_ = n.Control.ReportDrained(ctx, n.NodeID) // said again in the next round
+		_ = n.Control.ReportDrained(ctx, n.NodeID) // the next round repeats the report
 	case command.NodeRemoving:
 		if len(n.Groups.Replicas()) == 0 {
 			n.retire(ctx)
@@ -97,10 +97,10 @@ func (n *Node) retire(ctx context.Context) {
 		if g := n.Groups.Group(0); g != nil {
 			_ = g.TransferLeadership(ctx, n.Groups.Successor(g))
 		}
-		return // the next leader finishes it
+		return // a later round gives the lease back to the next leader
 	}
 	n.Take(local.Retire)
-	// The right goes first: from the moment when nobody waits for this node, it must not route by its table (I5).
+	// Drop the lease first. Once no shard waits for this node, it must not route by its table (I5).
 	n.lease.Drop()
 	if n.Incarnation.Load() != 0 {
 		n.Control.GiveLeaseBack(ctx)

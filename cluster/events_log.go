@@ -11,18 +11,18 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 )
 
-// logEventsEvery is how often the log is told of what happened where nobody may wait for it.
+// logEventsEvery is how often events are copied to the log.
 const logEventsEvery = time.Second
 
-// eventLog writes down what happens on goroutines that apply entries or deliver messages. They count and note; this
-// one looks at their notes and writes the lines.
+// eventLog copies events to the log. Goroutines that apply entries or deliver messages must not wait for the
+// log, so they only count and record events.
 type eventLog struct {
 	n                *Node
-	control, clients uint64 // how far it is in the rings
+	control, clients uint64 // the next position to read in each ring
 	says             map[string]string
 }
 
-// logEvents runs for as long as the node.
+// logEvents copies events to the log until the node stops.
 func (n *Node) logEvents() {
 	l := &eventLog{n: n, says: event.Types()}
 	for local.Sleep(n.Ctx, logEventsEvery) == nil {
@@ -32,7 +32,7 @@ func (n *Node) logEvents() {
 
 func (l *eventLog) look() {
 	l.clients = l.copy(l.n.events.Clients, l.clients, "session.expired", "session.ended", "inbox.full")
-	// Every node knows who has registered; its line is the control leader's, as that of node.down.
+	// Every node sees a registration. Only the control leader logs it, as with node.down.
 	if l.n.Control.Leads() {
 		l.control = l.copy(l.n.events.Control, l.control, "node.up")
 	} else {
@@ -41,7 +41,7 @@ func (l *eventLog) look() {
 	l.n.server.LogDrops()
 }
 
-// copy writes the events of some types behind pos to the log, and returns where the next ones begin.
+// copy logs the events of the given types after pos, and returns the position to continue from.
 func (l *eventLog) copy(r *event.Ring, pos uint64, types ...string) uint64 {
 	for {
 		list, next, _ := r.After(pos, event.PageMax, &event.Filter{Types: types})

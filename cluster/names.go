@@ -5,7 +5,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 )
 
-// What a program that starts a node needs of the rooms below.
+// These aliases let a program configure a node without importing package local.
 type (
 	Config           = local.Config
 	DrainConfig      = local.DrainConfig
@@ -23,7 +23,7 @@ const (
 	RoleStore   = local.RoleStore
 )
 
-// The errors of a node, by which its callers decide; package local says what each means.
+// Errors that the callers of a node test for. Package local says what each means.
 var (
 	ErrConfig   = local.ErrConfig
 	ErrIdentity = local.ErrIdentity

@@ -56,14 +56,13 @@ type Node struct {
 	admin  atomic.Pointer[string] // where the admin API listens
 }
 
-// Addrs are the addresses of a node as they were bound; "" where off.
+// Addrs are the bound addresses of a node. The address of a port that is off is "".
 type Addrs struct {
 	Cluster, MQTT, MQTTS string
 }
 
-// Start opens a node's stores and ports and begins to form, join or rejoin its
-// cluster in the background. It returns once everything is opened that can
-// fail for a reason on this machine. ctx bounds the opening only.
+// Start opens a node's stores and ports, and begins to form, join or rejoin its cluster in the background. It
+// returns after the last step that can fail for a reason on this machine. The context is not used.
 func Start(_ context.Context, cfg local.Config) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -83,7 +82,7 @@ func Start(_ context.Context, cfg local.Config) (*Node, error) {
 		return nil, err
 	}
 	if proof.NodeID != "" && ident.Starts == 0 && ident.Agreed == nil {
-		ident.NodeID = proof.NodeID // a new directory is that of the certificate's node
+		ident.NodeID = proof.NodeID // a new directory takes its id from the certificate
 	}
 	if err := errors.Join(ident.CheckCertificate(proof, cfg.DataDir), form.NeedsSecret(&cfg, ident), form.NeedsOthers(&cfg, ident)); err != nil {
 		return nil, err
@@ -106,7 +105,7 @@ func Start(_ context.Context, cfg local.Config) (*Node, error) {
 // ClusterID returns the identity of the cluster, or "" until it is formed.
 func (n *Node) ClusterID() string { return n.member.ClusterID() }
 
-// WaitsFor says for whom a node waits that does not serve yet, or "" if for nobody.
+// WaitsFor describes which nodes a starting node waits for. It returns "" if there are none.
 func (n *Node) WaitsFor() string { return n.member.WaitsFor() }
 
 // Addrs returns the addresses as they were bound.
@@ -134,8 +133,8 @@ func (n *Node) adminAddr() string {
 	return n.Cfg.AdminAddr
 }
 
-// storageFailed ends the node: its storage cannot be trusted any more. Nothing is acknowledged after it, because
-// the lease is dropped first.
+// storageFailed ends the node: its storage cannot be trusted any more. Nothing is acknowledged after it,
+// because the lease is dropped first.
 func (n *Node) storageFailed(err error) {
 	n.lease.Drop()
 	if !n.NoteFailure(err) {

@@ -11,14 +11,13 @@ import (
 )
 
 const (
-	// settingsEvery is how often a node looks whether it goes by the settings.
+	// settingsEvery is how often a node checks for changed settings.
 	settingsEvery = 250 * time.Millisecond
 	// configureAgain is how long a leader waits before it proposes settings again.
 	configureAgain = 2 * time.Second
 )
 
-// followSettings brings this node, and the shards that it leads, in line with what the
-// control group says.
+// followSettings applies the cluster's settings to this node and to the shards that it leads.
 func (n *Node) followSettings() {
 	var viewed *state.ControlView
 	asked := map[uint32]time.Time{}
@@ -39,5 +38,5 @@ func (n *Node) followSettings() {
 	}
 }
 
-// Limits are what clients that connect now are held to.
+// Limits returns the limits for clients that connect now.
 func (n *Node) Limits() session.Limits { return n.server.Limits() }

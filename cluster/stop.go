@@ -11,9 +11,9 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 )
 
-// Stop ends the node in order: not ready, leaderships handed over, clients
-// disconnected, stores flushed. It never changes the membership. ctx bounds
-// the polite part; the rest is as safe as a crash. Stop is idempotent.
+// Stop ends the node in order. The node reports that it is not ready, hands its leaderships over, disconnects
+// its clients and flushes its stores. ctx bounds the hand-over and the drain; cutting them short is as safe
+// as a crash. Stop never changes the membership, and is idempotent.
 func (n *Node) Stop(ctx context.Context) error {
 	if !n.Take(local.Stop) {
 		n.Wait()
@@ -24,10 +24,10 @@ func (n *Node) Stop(ctx context.Context) error {
 		_ = local.Sleep(ctx, n.Cfg.Drain.LBDelay)
 	}
 	n.ports.Shut(true)
-	// Leaders first: the clients that are sent away find a cluster that leads.
+	// Hand over first, so that the disconnected clients find a leader for every shard.
 	n.Groups.HandOver(ctx)
-	_ = n.server.Drain(ctx, n.Cfg.Drain.Rate) // what is left is cut below
-	n.Groups.HandOver(ctx)                    // that may have taken minutes, in which this node was elected again
+	_ = n.server.Drain(ctx, n.Cfg.Drain.Rate) // shutdown closes the remaining connections
+	n.Groups.HandOver(ctx)                    // the node may have been elected again during a long drain
 	n.Log.Info("drain is over", zap.String("event", "server.drain_end"))
 	n.shutdown(ctx)
 	n.Log.Info("node stopped", zap.String("event", "server.stop"))
@@ -48,12 +48,12 @@ func (n *Node) Kill() {
 	n.Wait()
 }
 
-// shutdown closes everything in the reverse order of its dependencies: clients
-// before lanes, lanes before groups, groups before the network (a snapshot may
-// be on its way), the network before the stores.
+// shutdown closes everything in the reverse order of its dependencies: clients, lanes, the groups with their
+// stores, and the network. The network comes last because a snapshot may be on its way.
 func (n *Node) shutdown(ctx context.Context) {
 	_ = n.server.Stop(ctx)
-	n.Take(local.Retire) // else the next renewal registers this process anew, if the lease takes long to be given back
+	// Retire first. Otherwise a renewal could register this process anew while the lease is given back.
+	n.Take(local.Retire)
 	n.lease.Drop()
 	n.Control.GiveLeaseBack(ctx)
 	n.End(local.ErrStopped)
@@ -87,14 +87,15 @@ func (n *Node) closeAll() {
 	}
 }
 
-// onlyLoopback says that no listener can be reached from elsewhere.
+// onlyLoopback reports whether all listeners are bound to loopback.
 func (n *Node) onlyLoopback() bool {
 	addrs := []string{n.member.Port.Addr().String(), n.adminAddr()}
 	for _, p := range n.ports.List() {
 		addrs = append(addrs, p.Addr)
 	}
 	for _, a := range addrs {
-		if host, _, err := net.SplitHostPort(a); err == nil && !local.IsLoopback(host) { // else it is off
+		// An address that does not parse belongs to a listener that is off.
+		if host, _, err := net.SplitHostPort(a); err == nil && !local.IsLoopback(host) {
 			return false
 		}
 	}

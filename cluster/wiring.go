@@ -24,8 +24,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
 
-// open takes the data directory and the ports, in the order in which a failure costs least. It makes the rooms
-// from the bottom up.
+// open takes the data directory and the ports, in the order in which a failure costs least. It makes the
+// rooms from the bottom up.
 func (n *Node) open(ident *form.Identity, proof transport.Proof) error {
 	ident, err := n.openStores(ident)
 	if err != nil {
@@ -66,7 +66,8 @@ func (n *Node) open(ident *form.Identity, proof transport.Proof) error {
 	return nil
 }
 
-// openStores locks the data directory, and returns its identity. That is read again: it cannot change any more.
+// openStores locks the data directory and returns its identity. It reads the identity again under the lock,
+// when no other process can change it.
 func (n *Node) openStores(ident *form.Identity) (*form.Identity, error) {
 	ident.Starts++
 	err := ident.Save(n.Cfg.DataDir)
@@ -88,8 +89,8 @@ func (n *Node) openStores(ident *form.Identity) (*form.Identity, error) {
 	return ident, nil
 }
 
-// openGateway makes the rooms that serve clients, and binds their ports. The functions in it lead to rooms
-// that are made later. Nobody calls them before the first client is accepted.
+// openGateway makes the rooms that serve clients, and binds their ports. Its closures refer to rooms that are
+// made later. No closure is called before open has returned.
 func (n *Node) openGateway(payloads *payload.Carrier, reader *retained.Reader) (err error) {
 	n.limits = limit.New(n.Peers, n.Groups, n.routes, reader, func(reason string, messages int) {
 		n.Gateway.CountDropped(reason, messages)
@@ -115,7 +116,8 @@ func (n *Node) openGateway(payloads *payload.Carrier, reader *retained.Reader) (
 	return nil
 }
 
-// openLinks says which room takes each kind of frame. A handler runs on the reader of a link and must not block.
+// openLinks says which room takes each kind of frame. A handler runs on the reader of a link and must not
+// block.
 func (n *Node) openLinks() {
 	handlers := map[peer.Kind]peer.Handler{
 		peer.KindLaneBatch:    n.Groups.HandleBatch,

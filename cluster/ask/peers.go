@@ -11,8 +11,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 )
 
-// Timeout bounds the work for one query on the node that answers it. The
-// SUBACK gate is the longest: it waits for leases to end.
+// Timeout bounds the work for one question on the node that answers it. The SUBACK gate takes longest,
+// because it waits for leases to end.
 const Timeout = 15 * time.Second
 
 // Brief bounds a question that is asked again and again, so that a lost answer does no harm.
@@ -26,8 +26,8 @@ type Peers struct {
 	Questions wire.Questions
 }
 
-// JSON puts a question to another node and decodes its answer. class is the error that a node which does not answer
-// stands for.
+// JSON puts a question to another node and decodes its answer. If the node does not answer, the error wraps
+// class.
 func JSON[A any](ctx context.Context, ps *Peers, node string, q byte, question any, class error) (*A, error) {
 	raw, err := json.Marshal(question)
 	if err != nil {
@@ -62,7 +62,7 @@ func (ps *Peers) Remote(ctx context.Context, node string, q byte, body []byte) (
 	return ps.Links.CallWait(ctx, node, peer.KindQuery, append([]byte{q}, body...))
 }
 
-// Handle answers on a goroutine of its own.
+// Handle takes a question of another node, and answers it on a new goroutine.
 func (ps *Peers) Handle(from string, payload []byte, reply func([]byte, error)) {
 	if len(payload) == 0 || reply == nil {
 		return

@@ -66,7 +66,7 @@ type Inbox struct {
 	Got []string
 }
 
-// OnMessage is the callback for dial.
+// OnMessage is the callback for Dial.
 func (in *Inbox) OnMessage(_ *mqttc.Client, p *mqtt.Publish) {
 	in.Mu.Lock()
 	defer in.Mu.Unlock()

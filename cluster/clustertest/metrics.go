@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Counter sums a metric of a registry over the label reason.
+// Counter sums those series of a counter that have the given value in the label "reason".
 func Counter(t testing.TB, reg prometheus.Registerer, name, reason string) float64 {
 	t.Helper()
 	families, err := reg.(*prometheus.Registry).Gather()

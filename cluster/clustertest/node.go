@@ -39,8 +39,8 @@ func MemberConfig(t testing.TB, id string, seeds ...*cluster.Node) cluster.Confi
 	return cfg
 }
 
-// FreePort returns a loopback address that nobody listens on, and that no outgoing connection takes. So a node
-// finds it free after a restart, also while the tests of another room run.
+// FreePort returns a loopback address that nobody listens on, and that no outgoing connection takes. So a
+// node finds it free after a restart, also while the tests of another room run.
 func FreePort(t testing.TB) string {
 	t.Helper()
 	port, err := harness.FreePort()
@@ -50,13 +50,13 @@ func FreePort(t testing.TB) string {
 	return fmt.Sprintf("127.0.0.1:%d", port)
 }
 
-// Start starts a node, which the test stops. With -short it skips the test.
+// Start starts a node. The caller must stop it. With -short, Start skips the test.
 func Start(t testing.TB, cfg cluster.Config) *cluster.Node {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("starts a node: skipped with -short")
 	}
-	cfg.Registerer = prometheus.NewRegistry() // of this process
+	cfg.Registerer = prometheus.NewRegistry() // each start needs a registry of its own
 	n, err := cluster.Start(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -64,7 +64,8 @@ func Start(t testing.TB, cfg cluster.Config) *cluster.Node {
 	return n
 }
 
-// StartCounted is Start with a registry that the test can read.
+// StartCounted starts a node, waits until it is ready, and also returns its registry. The node is stopped
+// when the test ends.
 func StartCounted(t testing.TB, cfg cluster.Config) (*cluster.Node, *prometheus.Registry) {
 	t.Helper()
 	if testing.Short() {

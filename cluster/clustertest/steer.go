@@ -11,7 +11,7 @@ import (
 // StateOf returns what the control group says of a node, as far as n knows.
 func StateOf(n *cluster.Node, node string) string { return n.Groups.View().Nodes[node].Status() }
 
-// HoldLane keeps back what a node has for a shard, until release is called.
+// HoldLane holds back a node's commands for a shard until release is called.
 func HoldLane(n *cluster.Node, shard uint32) (release func()) {
 	l := n.Groups.Lane(shard)
 	l.Mu.Lock()
@@ -34,7 +34,7 @@ func Place(ctx context.Context, n *cluster.Node, shard uint32, nodes ...string) 
 	}
 }
 
-// TakeLease declares a node down that goes on running. n must lead the control group.
+// TakeLease declares a running node down. n must lead the control group.
 func TakeLease(n *cluster.Node, node string) error {
 	inc := n.Groups.View().Nodes[node].Incarnation
 	_, err := n.Peers.Ask(n.Ctx, n.NodeID, wire.AskLeave, wire.Uint(wire.Bytes(nil, node), inc))

@@ -9,7 +9,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster"
 )
 
-// WaitReady waits until all checks of the nodes are well.
+// WaitReady waits until the nodes pass all readiness checks.
 func WaitReady(t testing.TB, nodes ...*cluster.Node) {
 	t.Helper()
 	for _, n := range nodes {
@@ -44,7 +44,8 @@ func WaitFor(t testing.TB, limit time.Duration, what string, lack func() string)
 	}
 }
 
-// WaitPlaced waits until every shard has a replica on just as many nodes as it should, and a leader.
+// WaitPlaced waits until every shard has a leader and the given number of replicas. No replica may be on a
+// node listed in not.
 func WaitPlaced(t testing.TB, n *cluster.Node, replicas int, not ...string) {
 	t.Helper()
 	WaitFor(t, 60*time.Second, fmt.Sprint(replicas, " replicas of each shard"), func() string {

@@ -16,7 +16,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
-// answerJoiner answers a node that wants in.
+// answerJoiner answers a node that asks to join.
 func (c *Control) answerJoiner(h *form.Hello) form.Hello {
 	reply := c.member.Hellos.Get()
 	if !c.member.Formed() || c.groups.Group(0) == nil {
@@ -54,12 +54,14 @@ func (c *Control) answerJoiner(h *form.Hello) form.Hello {
 	return reply
 }
 
-// wantsToken: the cluster port alone protects nothing once others can reach it.
+// wantsToken reports whether a joining node needs a token. The cluster port alone protects nothing once other
+// machines can reach it.
 func (c *Control) wantsToken() bool {
 	return !c.Cfg.InsecureCluster && !local.IsLoopback(local.HostOf(c.member.Member.Addr))
 }
 
-// AdmitJoiner is admit, and tells of refusals: a used or expired token is somebody's mistake, or somebody's guess.
+// AdmitJoiner answers a node that asks to join. It logs and counts refusals, because a bad token is a mistake
+// or a guess.
 func (c *Control) AdmitJoiner(h *form.Hello) form.Hello {
 	reply := c.answerJoiner(h)
 	if reply.Refused != "" {
@@ -101,15 +103,15 @@ func (c *Control) admit(ctx context.Context, l *leader, req memberRequest) error
 	}
 }
 
-// refuseNamesake turns a node away while another one is joining under its id. A node whose answer was lost asks again, perhaps
-// from another address: so the one that has the id is asked.
+// refuseNamesake refuses a node while another node is joining under the same id. A node whose answer was lost
+// asks again, perhaps from a new address. So refuseNamesake checks whether the old address still answers.
 func (c *Control) refuseNamesake(ctx context.Context, node *command.Node) error {
 	old := c.groups.View().Nodes[node.ID]
 	if old == nil || old.State != command.NodeJoining || old.ClusterAddr == node.ClusterAddr {
 		return nil
 	}
 	if peer, err := form.HelloDialer(c.member.DialHello).Say(ctx, old.ClusterAddr, c.member.Hellos.Get()); err != nil || peer.Self.ID != node.ID || peer.Self.Addr != old.ClusterAddr {
-		return nil // it was this node, or is gone
+		return nil // the earlier joiner was the same node, or is gone
 	}
 	return view.Refuse(view.CodeConflict, "node %s is joining from %s already: start this one under another --node-id, or under none", node.ID, old.ClusterAddr)
 }

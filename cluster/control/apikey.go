@@ -14,16 +14,15 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// API keys live in the control group. Any node takes a change, the control
-// leader commits it; every node finds keys in what it knows itself, so that
-// operators get in without a majority, too.
+// API keys live in the control group. Any node takes a change, and the control leader commits it. Each node
+// looks keys up in its own state, so that operators also get in without a majority.
 
-// APIKeysInUse says that there is an API key, or that this node cannot rule it out.
+// APIKeysInUse reports whether an API key exists, or this node cannot rule that out.
 func (c *Control) APIKeysInUse() bool {
 	return c.keys.inUse.Load() || len(c.groups.View().APIKeys) > 0
 }
 
-// APIKey finds a key by its id in what this node knows, with the SHA-256 of its secret.
+// APIKey looks a key up by id on this node. It also returns the SHA-256 of the key's secret.
 func (c *Control) APIKey(id string) (k view.APIKey, hash []byte, ok bool) {
 	rec := c.knownKeys()[id]
 	if rec == nil {
@@ -54,16 +53,16 @@ func apiKey(k *command.APIKey) view.APIKey {
 	return out
 }
 
-// keyRequest is what one node asks the control leader: one of the two is set.
+// keyRequest asks the control leader to store or drop a key. Exactly one field is set.
 type keyRequest struct {
 	Put  *command.APIKey `json:"put,omitempty"`
 	Drop string          `json:"drop,omitempty"`
 }
 
-// keyReply is the answer.
+// keyReply is the answer to a keyRequest.
 type keyReply struct{ ruling }
 
-// CreateAPIKey makes a key and commits it. The answer has its secret; the cluster keeps only the SHA-256 of that.
+// CreateAPIKey makes a key and commits it. The result has the secret. The cluster keeps only its SHA-256.
 func (c *Control) CreateAPIKey(ctx context.Context, want view.NewAPIKey, by string) (view.APIKey, error) {
 	id, err := view.NewKeyID()
 	if err != nil {
@@ -81,14 +80,14 @@ func (c *Control) CreateAPIKey(ctx context.Context, want view.NewAPIKey, by stri
 	if err := c.askKeys(ctx, keyRequest{Put: &k}); err != nil {
 		return view.APIKey{}, err
 	}
-	// Here at least the key works when its maker has it.
+	// Wait, so that the key works at least on this node when the caller gets it.
 	_ = c.settles(ctx, func() bool { return c.knownKeys()[id] != nil })
 	out := apiKey(&k)
 	out.Key = secret
 	return out, nil
 }
 
-// roleOf is the role of a name; the control group refuses a key without one.
+// roleOf returns the named role, or 0. The control group refuses a key with role 0.
 func roleOf(name string) command.Role {
 	for _, r := range []command.Role{command.RoleViewer, command.RoleOperator, command.RoleAdmin} {
 		if r.String() == name {

@@ -20,17 +20,20 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// keysName is a file in the data directory with the API keys as this node has applied them: names, roles and hashes,
-// never a secret. A node that starts without a majority has applied little or nothing of the control group's log, since
-// nobody tells it what is committed. The file lets operators in there, and keeps closed what was closed before. Like
-// anything that a node without a majority knows, it may be old: a key that was taken back meanwhile works there until
-// the node hears of the cluster, or the key expires.
+// keysName is the file in the data directory with the API keys that this node has applied. It holds names,
+// roles and hashes, but no secret.
+//
+// A node that starts without a majority applies little or none of the control log, because no leader tells it
+// what is committed. The file lets operators into such a node, and keeps callers without a key out. The file
+// may be out of date. A revoked key then works on this node until the node reaches the cluster or the key
+// expires.
 const keysName = "apikeys.json"
 
 // keysFormat is the version of the file.
 const keysFormat = 1
 
-// errKeysFile is a file of API keys that does not hold what this program wrote. It says only that there are keys.
+// errKeysFile means that the file of API keys is damaged or has an unknown format. Such a file shows only
+// that keys exist.
 var errKeysFile = errors.New("the file of API keys cannot be used")
 
 // keptKeys are the API keys as of an index of the control group.
@@ -39,12 +42,12 @@ type keptKeys struct {
 	keys  map[string]*command.APIKey
 }
 
-// keysFile is the file. Keys are records as the control group keeps them.
+// keysFile is the content of the file. Keys are encoded as in the control group.
 type keysFile struct {
 	Format int      `json:"format"`
 	Index  uint64   `json:"index"`
 	Keys   [][]byte `json:"keys"`
-	// SHA256 is that of the file without it.
+	// SHA256 is the checksum of the file without this field.
 	SHA256 []byte `json:"sha256,omitempty"`
 }
 
@@ -72,7 +75,7 @@ func saveKeys(dir string, k keptKeys) error {
 	return nil
 }
 
-// readKeys reads the file. Errors: fs.ErrNotExist: there are no keys; errKeysFile.
+// readKeys reads the file. It returns fs.ErrNotExist if there are no keys, and errKeysFile for a bad file.
 func readKeys(dir string) (*keptKeys, error) {
 	raw, err := os.ReadFile(filepath.Join(dir, keysName))
 	if err != nil {
@@ -104,12 +107,12 @@ type keyWatch struct {
 	kept   *keptKeys
 	inUse  atomic.Bool // the file is there
 	asking atomic.Bool // a goroutine finds out whether sure can be set
-	// sure: this process has applied all that was committed at some moment since its start. From then on its own state
-	// says which keys there are; before, an earlier process may have known more.
+	// sure is set once this process has caught up with the control group. From then on its own state says
+	// which keys exist. Before that, an earlier process may have known more.
 	sure atomic.Bool
-	// Of followControl alone:
+	// Only the goroutine that calls NoteKeys uses these fields.
 	saved  map[string]*command.APIKey // what the file says
-	failed bool                       // it could not be changed
+	failed bool                       // the last update of the file failed
 }
 
 // loadKeys reads the file at the start.
@@ -124,7 +127,7 @@ func (w *keyWatch) load(dir string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	w.inUse.Store(true) // what cannot be read may be there
+	w.inUse.Store(true) // an unreadable file may hold keys
 	if err != nil {
 		return err
 	}
@@ -132,7 +135,7 @@ func (w *keyWatch) load(dir string) error {
 	return nil
 }
 
-// fileKnowsMore says that the file that this process found may be newer than what was applied since.
+// fileKnowsMore reports whether the file that was read at the start may be newer than v.
 func (w *keyWatch) fileKnowsMore(v *state.ControlView) bool {
 	return w.kept != nil && v.Index < w.kept.index && !w.sure.Load()
 }
@@ -148,7 +151,8 @@ func (w *keyWatch) known(v *state.ControlView) map[string]*command.APIKey {
 // knownKeys are the API keys by id.
 func (c *Control) knownKeys() map[string]*command.APIKey { return c.keys.known(c.groups.View()) }
 
-// NoteKeys runs with every change of the control group, and every second.
+// NoteKeys brings the file of API keys in line with v. One goroutine calls it after every change of the
+// control group, and every second.
 func (c *Control) NoteKeys(v *state.ControlView) {
 	w := &c.keys
 	if !w.sure.Load() && w.asking.CompareAndSwap(false, true) {

@@ -16,7 +16,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 )
 
-// ruling is part of what the control leader answers: a refusal travels with its code, which an error would lose.
+// ruling carries a refusal in the control leader's answer. A refusal sent as an error would lose its code.
 type ruling struct {
 	Guard *view.Refusal `json:"guard,omitempty"`
 }
@@ -29,12 +29,14 @@ type decided[A any] interface {
 	refusal() **view.Refusal
 }
 
-// decideWait is how long a decision waits for a control leader: an election, or a hand-over by a node that stops, is
-// over well before.
+// decideWait is how long a decision waits for a control leader. An election or a hand-over takes much less.
 const decideWait = 3 * time.Second
 
-// decide has the control leader decide, here or elsewhere. It waits a moment for one, as long as nobody can have decided
-// yet. Errors: *view.Refusal, ErrNoLeader: then it may be decided, or not, and whoever leads now has to be asked again.
+// decide has the control leader judge a request, on this node or another. It retries for up to decideWait
+// while the request has reached no leader.
+//
+// A refusal is a *view.Refusal. After local.ErrNoLeader the outcome is unknown, and the caller must ask
+// again.
 func decide[Q, A any, P decided[A]](ctx context.Context, c *Control, q byte, req Q, judge func(context.Context, Q) (A, error)) (A, error) {
 	for end := time.Now().Add(decideWait); ; {
 		a, err := decideOnce[Q, A, P](ctx, c, q, req, judge)
@@ -44,7 +46,7 @@ func decide[Q, A any, P decided[A]](ctx context.Context, c *Control, q byte, req
 	}
 }
 
-// nobodyDecided says whether an error of decideOnce means that the question reached no leader.
+// nobodyDecided reports whether an error of decideOnce means that the question reached no leader.
 func nobodyDecided(err error) bool {
 	var remote *peer.RemoteError
 	return errors.Is(err, errNotControlLeader) || errors.As(err, &remote) && strings.HasSuffix(remote.Message, errNotControlLeader.Error())
@@ -82,7 +84,8 @@ func answerDecide[Q, A any, P decided[A]](ctx context.Context, raw []byte, judge
 	return json.Marshal(a)
 }
 
-// judging is what every decision begins with: this node leads, and has applied all that was decided before.
+// judging begins every decision. It checks that this node leads, and waits until all earlier decisions are
+// applied.
 func (c *Control) judging(ctx context.Context) (*leader, error) {
 	l := c.lead.Load()
 	if l == nil {

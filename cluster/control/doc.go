@@ -14,7 +14,8 @@
 // # Goroutines
 //
 // A leader has three: merger, lease watch and reconciler. The end of the leadership joins them. One more runs
-// for each renewal until a majority has confirmed the leader.
+// for each renewal until a majority has confirmed the leader. After a start, NoteKeys runs one at a time
+// until this node has caught up with the control group.
 //
 // # Lock order
 //

@@ -10,11 +10,11 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// drainRatePrefix begins the keys under which the control group keeps how many clients a second an operator wants a
-// node to disconnect. Each drain sets the key anew, or removes it.
+// drainRatePrefix begins the control group's key for a node's drain rate, in clients a second. Each drain
+// sets or removes the key.
 const drainRatePrefix = "drain.rate."
 
-// setDrainRate is the command that says how fast a drain goes; 0 leaves it to the node.
+// setDrainRate returns the command that sets a node's drain rate. With 0 the node uses its configured rate.
 func setDrainRate(node string, rate int) []byte {
 	set := command.Setting{Key: drainRatePrefix + node}
 	if rate > 0 {
@@ -23,8 +23,8 @@ func setDrainRate(node string, rate int) []byte {
 	return command.AppendSet(nil, &command.Set{Setting: set})
 }
 
-// beforeRemovalPrefix begins the keys under which the control group keeps what a node was when its removal began, if not ready: it is
-// that again if the removal is cancelled. Each removal sets the key anew, or removes it.
+// beforeRemovalPrefix begins the control group's key for a node's state before its removal. A cancelled
+// removal restores that state. Each removal sets the key, or removes it if the node was ready.
 const beforeRemovalPrefix = "before.removal."
 
 func setBeforeRemoval(rec *state.NodeInfo) []byte {
@@ -38,11 +38,11 @@ func setBeforeRemoval(rec *state.NodeInfo) []byte {
 	return command.AppendSet(nil, &command.Set{Setting: set})
 }
 
-// beforeRemoval is the state to which a node goes back.
+// beforeRemoval returns the state that a node gets back when its removal is cancelled.
 func beforeRemoval(v *state.ControlView, node string) command.NodeState {
 	switch v.Settings[beforeRemovalPrefix+node] {
 	case "drained":
-		return command.NodeDraining // it says itself when nothing is left on it
+		return command.NodeDraining // the node reports again when it is empty
 	case "joining":
 		return command.NodeJoining
 	default:

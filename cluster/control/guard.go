@@ -14,8 +14,9 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// Guards: what would leave a group without a healthy majority is refused, with the reason, and nothing overrides that.
-// They look at who is up; that replicas have caught up is seen to before each single step is taken.
+// The guards refuse a change that would leave a group without a healthy majority. They give the reason, and
+// nothing overrides them. They check only which nodes are up. The reconciler checks before each step that the
+// replicas have caught up.
 
 // guardLeaders refuses to empty a node of leaderships when nobody else can lead.
 func (c *Control) guardLeaders(v *state.ControlView, id string) error {
@@ -38,7 +39,8 @@ func (c *Control) guardLeaders(v *state.ControlView, id string) error {
 	return view.Refuse(view.CodeQuorumAtRisk, "no other replica could lead group %s: bring the other nodes up, or add one, before you drain %s", strings.Join(stuck, ", "), id)
 }
 
-// guardRemoval refuses what would cost a majority, and warns of what only makes the cluster weaker.
+// guardRemoval refuses a removal that would cost a majority. It warns if the removal only weakens the
+// cluster.
 func (c *Control) guardRemoval(v *state.ControlView, id string) (warnings []string, err error) {
 	p := &placement.Placer{View: v}
 	left := 0
@@ -55,7 +57,7 @@ func (c *Control) guardRemoval(v *state.ControlView, id string) (warnings []stri
 		if !slices.Contains(nodes, id) {
 			continue
 		}
-		// The change itself needs a majority of what is there now, and the group that is left one of its own.
+		// The change needs a majority of the present replicas. The remaining group needs a majority too.
 		healthy, others := 0, 0
 		for _, other := range nodes {
 			if placement.Up(v, other) {
@@ -82,7 +84,7 @@ func (c *Control) guardRemoval(v *state.ControlView, id string) (warnings []stri
 	return warnings, nil
 }
 
-// spare says that a node that holds none of the replicas could take one.
+// spare reports whether a node outside nodes could take a replica.
 func spare(p *placement.Placer, nodes []string) bool {
 	for id := range p.View.Nodes {
 		if p.Hosts(id) && !slices.Contains(nodes, id) {
@@ -92,7 +94,7 @@ func spare(p *placement.Placer, nodes []string) bool {
 	return false
 }
 
-// guardControl looks at the voters of the control group in the same way: at those that it has, and at those that it will have.
+// guardControl refuses a removal unless most voters of the control group are up, both before and after it.
 func (c *Control) guardControl(v *state.ControlView, id string) error {
 	g := c.groups.Group(0)
 	if g == nil {

@@ -23,16 +23,16 @@ type leader struct {
 	merge  *lane.Merger
 	cancel context.CancelFunc
 	done   chan struct{}
-	// confirm returns when a majority has said that this replica leads now, and it has applied what was decided before.
+	// confirm waits until a majority has confirmed this leader, and all earlier decisions are applied.
 	confirm func(context.Context) error
-	// turn holds one token: who changes a member judges by a view that has all changes before.
+	// turn holds one token. It serialises changes, so that each is judged by a view with all earlier ones.
 	turn chan struct{}
-	// unheard: somebody did not wait for what became of his decision. It may still be on its way into the log.
+	// unheard is set when a commit has returned without an outcome. Its decision may still reach the log.
 	unheard atomic.Bool
 }
 
-// takeTurn returns when nobody else is changing a member, an operation or a restore. The caller then sees all earlier
-// changes, and gives the turn back with done.
+// takeTurn returns when nobody else is changing a member, an operation or a restore. The caller then sees all
+// earlier changes, and gives the turn back with done.
 func (l *leader) takeTurn(ctx context.Context) (done func(), err error) {
 	select {
 	case l.turn <- struct{}{}:
@@ -41,7 +41,8 @@ func (l *leader) takeTurn(ctx context.Context) (done func(), err error) {
 	}
 	done = func() { <-l.turn }
 	if l.unheard.Swap(false) {
-		if _, err := l.commit(ctx, command.AppendTick(nil)); err != nil { // what is before it in the log is applied before it
+		// Once this tick is applied, every earlier proposal in the log is applied too.
+		if _, err := l.commit(ctx, command.AppendTick(nil)); err != nil {
 			done()
 			return nil, err
 		}
@@ -49,6 +50,8 @@ func (l *leader) takeTurn(ctx context.Context) (done func(), err error) {
 	return done, nil
 }
 
+// OnLeader starts or ends the duties of the control leader. The control group calls it when this node gains
+// or loses the leadership.
 func (c *Control) OnLeader(leading bool, term uint64) {
 	if old := c.lead.Swap(nil); old != nil {
 		old.cancel()
@@ -59,7 +62,7 @@ func (c *Control) OnLeader(leading bool, term uint64) {
 		return
 	}
 	g := c.groups.Group(0)
-	for g == nil { // elected before open returned
+	for g == nil { // elected before Set.OpenControl returned
 		select {
 		case <-c.Ctx.Done():
 			return
@@ -124,13 +127,14 @@ func (l *leader) propose(cmds []byte, done func(error)) {
 	l.merge.Submit(command.AppendBatch(nil, &command.BatchHeader{}, cmds), func(_ command.BatchResult, _ uint64, err error) { done(err) })
 }
 
-// errNotControlLeader is what another node answers; it is asked no more.
+// errNotControlLeader is the answer of a node that does not lead. It means that nothing was decided.
 var errNotControlLeader = errors.New("not the leader of the control group")
 
-// maxCommitted is how many commands one decision has at most: a change of every setting.
+// maxCommitted bounds the commands of one decision. The largest decision changes every setting.
 const maxCommitted = 256
 
-// commit proposes the commands of one decision, which take effect together, and returns the first result that is not OK.
+// commit proposes the commands of one decision, which take effect together, and returns the first result that
+// is not OK.
 func (l *leader) commit(ctx context.Context, cmd []byte) (command.ResultCode, error) {
 	type answer struct {
 		code command.ResultCode

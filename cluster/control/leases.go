@@ -20,7 +20,7 @@ import (
 // leaseWatchEvery is how often the control leader looks for lost leases.
 const leaseWatchEvery = 100 * time.Millisecond
 
-// watchLeases marks nodes down whose lease has ended (DESIGN.md section 4).
+// watchLeases declares a node down when its lease has ended.
 func (c *Control) watchLeases(ctx context.Context, l *leader) {
 	for local.Sleep(ctx, leaseWatchEvery) == nil {
 		v := c.groups.View()
@@ -33,7 +33,7 @@ func (c *Control) watchLeases(ctx context.Context, l *leader) {
 	}
 }
 
-// errLeaving is what a node hears that comes back while its removal ends.
+// errLeaving refuses the registration of a node whose removal is being committed.
 var errLeaving = errors.New("the removal of this node is being committed")
 
 // renew is the control leader's side of a renewal. incarnation 0 registers a
@@ -64,9 +64,11 @@ func (c *Control) renew(rec command.Node, incarnation uint64, done func(uint64, 
 	})
 }
 
-// prolong renews the lease of an incarnation, and returns the one that the node has. Another one tells the caller that
-// its own is lost. A leader that was paused may have a successor, which counts the lease from its election. Only a
-// majority can say that there was none.
+// prolong renews the lease of an incarnation, and returns the node's current incarnation. A different number
+// tells the caller that its lease is lost.
+//
+// A majority must confirm the leader first. A leader that was paused may have a successor, which counts the
+// lease from its own election.
 func (c *Control) prolong(l *leader, node string, incarnation uint64) (uint64, error) {
 	heard := time.Now()
 	ctx, cancel := context.WithTimeout(c.Ctx, c.groups.LeaseRenew())
@@ -110,8 +112,8 @@ func (c *Control) leave(node string, incarnation uint64) error {
 	return <-ch
 }
 
-// RenewLease asks the control leader to renew the lease of an incarnation, or with 0 to register this process.
-// It returns the incarnation that the node has from now on.
+// RenewLease asks the control leader to renew the lease of an incarnation, or with 0 to register this
+// process. It returns the incarnation that the node has from now on.
 func (c *Control) RenewLease(ctx context.Context, rec command.Node, inc uint64) (uint64, error) {
 	leader := c.groups.LeaderOf(0)
 	if leader == c.NodeID {
@@ -140,6 +142,7 @@ func (c *Control) RenewLease(ctx context.Context, rec command.Node, inc uint64) 
 	return got, d.Err()
 }
 
+// HandleRenew takes the renewal or registration of another node, and replies with that node's incarnation.
 func (c *Control) HandleRenew(from string, payload []byte, reply func([]byte, error)) {
 	d := wire.Dec{B: payload}
 	inc := d.Uint()
@@ -169,7 +172,7 @@ func (c *Control) GiveLeaseBack(ctx context.Context) {
 		}
 		_, err := c.peers.Remote(ctx, leader, wire.AskLeave, wire.Uint(wire.Bytes(nil, c.NodeID), inc))
 		if nobodyDecided(err) && time.Since(began) < group.SuccessorWait && local.Sleep(ctx, local.Poll) == nil {
-			continue // it was elected in this moment
+			continue // the new leader has not begun its duties yet
 		}
 		if err != nil {
 			c.Log.Debug("the lease was not given back", zap.Error(err))

@@ -14,9 +14,9 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// What operators may ask of the membership. Any node takes the question; the control leader judges it, because guards
-// must see the newest state, and commits the decision. What follows from it is the work of reconcile.go, and goes on
-// after a change of leader.
+// This file has the operators' requests about the membership. Any node takes a request. The control leader
+// judges and commits it, because the guards must see the newest state. The reconciler (reconcile.go) carries
+// the decision out, also after a change of leader.
 
 // memberVerb says what a memberRequest wants.
 type memberVerb string
@@ -47,16 +47,16 @@ type memberRequest struct {
 	TTL       time.Duration `json:"ttl,omitempty"`
 }
 
-// memberReply is its answer.
+// memberReply is the answer to a memberRequest or a RestoreRequest.
 type memberReply struct {
 	Operation *view.Operation `json:"operation,omitempty"`
 	Token     *view.JoinToken `json:"token,omitempty"`
 	ruling
 }
 
-// DrainNode sends a node's clients and leaderships away until UndrainNode. It stays a member and keeps its replicas.
-// It disconnects rate clients a second; 0 is what it was started with. Draining what is drained is no error, and may
-// change the rate. Errors: *view.Refusal, ErrNoLeader.
+// DrainNode sends a node's clients and leaderships away until UndrainNode. The node stays a member and keeps
+// its replicas. It disconnects rate clients a second; 0 means its configured rate. A repeated call is no
+// error, and may change the rate. Errors: *view.Refusal, local.ErrNoLeader.
 func (c *Control) DrainNode(ctx context.Context, id string, rate int, dryRun bool) (view.Operation, error) {
 	return c.operate(ctx, memberRequest{Do: memberDrain, Node: id, Rate: rate, DryRun: dryRun})
 }
@@ -67,13 +67,13 @@ func (c *Control) UndrainNode(ctx context.Context, id string) error {
 	return err
 }
 
-// RemoveNode takes a node out for good, alive or dead: its replicas go elsewhere first. with names the node that
-// should take them, "" for any. Asking again while it is under way returns the same operation.
+// RemoveNode takes a running or dead node out for good, after moving its replicas. with names the node that
+// should take them, or is "" for any. A repeated call during the removal returns the same operation.
 func (c *Control) RemoveNode(ctx context.Context, id, with string, dryRun bool) (view.Operation, error) {
 	return c.operate(ctx, memberRequest{Do: memberRemove, Node: id, With: with, DryRun: dryRun})
 }
 
-// Rebalance plans to spread replicas evenly; without dryRun it happens by itself.
+// Rebalance begins to spread the replicas evenly. With dryRun it only returns the plan.
 func (c *Control) Rebalance(ctx context.Context, dryRun bool) (view.Operation, error) {
 	return c.operate(ctx, memberRequest{Do: memberRebalance, DryRun: dryRun})
 }
@@ -117,7 +117,7 @@ func (c *Control) judge(ctx context.Context, req memberRequest) (memberReply, er
 	return memberReply{}, fmt.Errorf("%w: member request %q", wire.ErrMalformed, req.Do)
 }
 
-// changeMember judges what concerns one node.
+// changeMember judges the requests that begin or end an operation. It holds the leader's turn.
 func (c *Control) changeMember(ctx context.Context, l *leader, req memberRequest) (memberReply, error) {
 	done, err := l.takeTurn(ctx)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// Operations are those of the control group that are known here, newest first.
+// Operations returns the control group's operations that this node knows, newest first.
 func (c *Control) Operations() []view.Operation {
 	ops := c.groups.View().Operations
 	out := make([]view.Operation, 0, len(ops))
@@ -90,8 +90,8 @@ func (c *Control) newOperation(kind, node, other string, total uint32) command.O
 	}
 }
 
-// operationID sorts behind the ids of all operations before it, also of those that a leader began whose clock was ahead: the last one
-// is taken for the newest, and the first ones are forgotten.
+// operationID returns an id that sorts after all earlier ones, even if an earlier leader's clock was ahead.
+// The order matters: the last id counts as the newest, and the first ids are forgotten.
 func operationID(v *state.ControlView, now int64) string {
 	if n := len(v.Operations); n > 0 {
 		last, _, _ := strings.Cut(strings.TrimPrefix(v.Operations[n-1].ID, "op-"), "-")
@@ -110,7 +110,7 @@ func (c *Control) ended(op command.Operation, st command.OperationState, why str
 	return op
 }
 
-// runningFor is the operation that concerns a node, the newest one.
+// runningFor returns the newest operation of a kind for a node, in any state. The kind "" matches all.
 func runningFor(v *state.ControlView, kind, node string) memberReply {
 	for i := len(v.Operations) - 1; i >= 0; i-- {
 		if o := v.Operations[i]; o.Node == node && (kind == "" || o.Kind == kind) {

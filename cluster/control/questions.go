@@ -6,7 +6,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 )
 
-// Register registers what only the leader of the control group decides.
+// Register adds the handlers for the questions that only the control leader answers.
 func (c *Control) Register(q *wire.Questions) {
 	q.Handle(wire.AskMember, func(ctx context.Context, d *wire.Dec) ([]byte, error) { return answerDecide(ctx, d.B, c.judge) })
 	q.Handle(wire.AskKeys, func(ctx context.Context, d *wire.Dec) ([]byte, error) {

@@ -10,15 +10,15 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// Replicas are spread evenly by themselves, as nodes come and go. An operator can watch that
-// as an operation, and cancel it: then replicas stay where they are, but for those that are
-// missing or on nodes that leave, until somebody asks for a rebalance again.
+// The control leader spreads replicas evenly as nodes come and go. An operator can watch that as an
+// operation, and cancel it. Replicas then stay where they are until the next request for a rebalance. Missing
+// replicas and those on leaving nodes are still placed.
 
-// opRebalance is the kind of that operation.
+// opRebalance is the kind of a rebalance operation.
 const opRebalance = "rebalance"
 
-// balancePaused says that the last rebalance was cancelled. It is a function of the
-// committed state, so every leader comes to the same.
+// balancePaused reports whether the last rebalance was cancelled. It reads only committed state, so every
+// leader gets the same result.
 func balancePaused(v *state.ControlView) bool {
 	for i := len(v.Operations) - 1; i >= 0; i-- {
 		if o := &v.Operations[i]; o.Kind == opRebalance {
@@ -28,7 +28,7 @@ func balancePaused(v *state.ControlView) bool {
 	return false
 }
 
-// rebalance begins one, or shows the steps that it would take.
+// rebalance begins a rebalance, or with dryRun returns its steps.
 func (c *Control) rebalance(ctx context.Context, l *leader, v *state.ControlView, dryRun bool) (memberReply, error) {
 	reply := c.planBalance(v)
 	plan := reply.Operation
@@ -56,7 +56,7 @@ func (c *Control) rebalance(ctx context.Context, l *leader, v *state.ControlView
 	return memberReply{Operation: &st}, nil
 }
 
-// rebalancing tells how far a rebalance is, and ends it.
+// rebalancing records the progress of a rebalance, and ends it after the last step.
 func (r *reconciler) rebalancing(ctx context.Context, v *state.ControlView, p *placement.Placer, moving bool) {
 	run, ok := v.Running()
 	if !ok || run.Kind != opRebalance {
@@ -79,7 +79,7 @@ func (r *reconciler) rebalancing(ctx context.Context, v *state.ControlView, p *p
 	}
 }
 
-// planBalance shows what the placement is on its way to.
+// planBalance returns the steps that lead to an even placement.
 func (c *Control) planBalance(v *state.ControlView) memberReply {
 	moves := (&placement.Placer{View: v, Lost: c.lost.now(v)}).Plan()
 	st := view.Operation{Kind: opRebalance, State: command.OperationDone.String(), Total: uint32(len(moves))}

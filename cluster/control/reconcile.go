@@ -19,9 +19,9 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// The control leader brings the cluster to what was decided: who is a member of the control group, which node is
-// ready, where replicas are, who leads them. Each round looks at what is, takes at most one step of each kind, and
-// remembers nothing that the next leader would need. DESIGN.md section 8.
+// The reconciler carries out the control leader's decisions. It manages the members of the control group,
+// makes nodes ready, places replicas and spreads leaderships. Each round reads the present state and takes at
+// most one step of each kind. It remembers nothing that the next leader would need.
 
 const (
 	// reconcileEvery is the pace of rounds.
@@ -34,19 +34,19 @@ const (
 
 // downtimes knows since when nodes are down, as this leader saw it.
 type downtimes struct {
-	after time.Duration // 0: never
+	after time.Duration // a node that is down for longer counts as lost; 0 means never
 	mu    sync.Mutex
 	since map[string]time.Time
 }
 
-// restart forgets what an earlier leadership of this node saw: who was down then may have been up for months since.
+// restart forgets the times from an earlier leadership. A node that was down then may have been up since.
 func (b *downtimes) restart() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.since = nil
 }
 
-// now is who has been down for too long.
+// now updates the times from v, and returns the nodes that have been down for too long.
 func (b *downtimes) now(v *state.ControlView) map[string]bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -67,7 +67,7 @@ func (b *downtimes) now(v *state.ControlView) map[string]bool {
 	return out
 }
 
-// reconciler is one leader's view of its duties.
+// reconciler holds the state that one leader keeps between rounds.
 type reconciler struct {
 	c       *Control
 	l       *leader
@@ -144,7 +144,7 @@ func (r *reconciler) controlMembers(ctx context.Context, g *raftfsm.Group, v *st
 	}
 	for id := range want {
 		if !voting[id] && placement.Up(v, id) {
-			return // somebody is about to get a vote: others keep theirs until then
+			return // a node is about to get a vote, and the others keep theirs until then
 		}
 	}
 	switch id := placement.SurplusVoter(v, voting, want); id {
@@ -191,15 +191,15 @@ func (r *reconciler) joining(ctx context.Context, v *state.ControlView) {
 	}
 }
 
-// found places shards that never were on any node: gateways alone have formed their cluster. The first node that stores
-// begins them, the others get theirs from it.
+// found places the shards of a cluster that was formed by gateways alone. The first node with the role store
+// founds all shards. Later nodes get their replicas from it.
 func (r *reconciler) found(ctx context.Context) error {
 	done, err := r.l.takeTurn(ctx)
 	if err != nil {
 		return err
 	}
 	defer done()
-	if err := r.l.confirm(ctx); err != nil { // a shard is begun once
+	if err := r.l.confirm(ctx); err != nil { // an outdated view could found a shard twice
 		return err
 	}
 	v := r.c.groups.View()
@@ -217,11 +217,12 @@ func (r *reconciler) found(ctx context.Context) error {
 	return err
 }
 
-// errOutdated: what was to be decided was concluded from a state that is no more.
+// errOutdated means that the state behind a decision has changed before the commit.
 var errOutdated = errors.New("decided otherwise meanwhile")
 
-// decide commits what was concluded from v, in turn with what operators decide. A round asks other nodes and may take seconds: if the node, or the
-// operation that is under way, is not what it was in v, nothing is committed, and the next round looks again.
+// decide commits a command that was derived from v, in turn with the operators' decisions. A round asks other
+// nodes and may take seconds. If the node or the running operation has changed since v, decide commits
+// nothing, and the next round looks again.
 func (r *reconciler) decide(ctx context.Context, v *state.ControlView, node string, cmd []byte) error {
 	done, err := r.l.takeTurn(ctx)
 	if err != nil {
@@ -262,8 +263,9 @@ func (r *reconciler) place(ctx context.Context, v *state.ControlView, m placemen
 	}
 }
 
-// settled says that a shard's group is what its placement says, and that all of it that is up has caught up. Nobody waits for
-// the vote of a replica whose node was lost, or taken out, before it had one: it would be for ever, and no replica could be placed anywhere.
+// settled reports whether a shard's group matches its placement, and its running replicas have caught up. It
+// ignores a replica whose node is down and was lost or taken out before it got a vote. That vote would never
+// come, and waiting for it would block all placement.
 func (r *reconciler) settled(ctx context.Context, v *state.ControlView, shard uint32, leaving func(node string) bool) bool {
 	info, err := r.c.groups.Info(ctx, shard)
 	if err != nil {
@@ -279,7 +281,7 @@ func (r *reconciler) settled(ctx context.Context, v *state.ControlView, shard ui
 	return !slices.ContainsFunc(want, func(id string) bool { return !votes[id] && (placement.Up(v, id) || !leaving(id)) })
 }
 
-// mayDrop says that a shard has a healthy, caught-up majority without a replica. settled has seen the lags.
+// mayDrop reports whether a majority of the replicas that remain after m is up. settled has checked the lags.
 func (r *reconciler) mayDrop(_ context.Context, v *state.ControlView, m placement.Move) bool {
 	healthy := 0
 	for _, id := range m.Replicas {

@@ -15,7 +15,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// finish carries an operation on: progress, and the last steps of a removal.
+// finish records the progress of removals, and takes their last steps.
 func (r *reconciler) finish(ctx context.Context, g *raftfsm.Group, v *state.ControlView, moving bool) {
 	for _, id := range slices.Sorted(maps.Keys(v.Nodes)) {
 		switch rec := v.Nodes[id]; rec.State {
@@ -43,7 +43,7 @@ func (r *reconciler) removing(ctx context.Context, v *state.ControlView, rec *st
 		why = fmt.Sprintf("%d replicas are still to be moved", left)
 	case !r.gone(ctx, v, rec.ID):
 		why = "replicas are moved, the groups take the node out"
-	case r.votes(rec.ID): // its process ends with the removal
+	case r.votes(rec.ID): // the removal ends the node's process, so the vote must go first
 		why = "replicas are moved, the control group takes its vote"
 	case rec.Up:
 		why = "replicas are moved, the node's clients go elsewhere"
@@ -62,7 +62,7 @@ func (r *reconciler) removing(ctx context.Context, v *state.ControlView, rec *st
 // endRemoval commits that a node is out, if it is still as it was in v.
 func (r *reconciler) endRemoval(ctx context.Context, v *state.ControlView, rec *state.NodeInfo) {
 	if !r.c.leases.Bar(rec.ID) {
-		return // it comes back in this moment, and has a lease then
+		return // the node is registering right now, and will have a lease
 	}
 	defer r.c.leases.Unbar(rec.ID)
 	cmd := command.AppendSetNodeState(nil, &command.SetNodeState{Node: rec.ID, State: command.NodeRemoved})
@@ -74,13 +74,13 @@ func (r *reconciler) endRemoval(ctx context.Context, v *state.ControlView, rec *
 	}
 }
 
-// votes says that a node has a vote in the control group.
+// votes reports whether a node has a vote in the control group.
 func (r *reconciler) votes(id string) bool {
 	g := r.c.groups.Group(0)
 	return g == nil || slices.ContainsFunc(g.Members(), func(m raftfsm.Member) bool { return m.ID == id && m.Voter })
 }
 
-// gone says that no group counts on a node any more: asked of the groups, not of the plan.
+// gone reports whether a node has left the groups of all shards. It asks their leaders, not the placement.
 func (r *reconciler) gone(ctx context.Context, v *state.ControlView, id string) bool {
 	for shard := range v.Placement {
 		info, err := r.c.groups.Info(ctx, shard)
@@ -91,14 +91,14 @@ func (r *reconciler) gone(ctx context.Context, v *state.ControlView, id string) 
 	return true
 }
 
-// removed takes a node that was removed out of the control group, after it had the time to learn of it.
+// removed takes a removed node out of the control group, once the node has had time to learn of its removal.
 func (r *reconciler) removed(ctx context.Context, g *raftfsm.Group, id string) {
 	if !slices.ContainsFunc(g.Members(), func(m raftfsm.Member) bool { return m.ID == id }) {
 		return
 	}
 	for _, p := range g.Status().Peers {
 		if p.ID == id && p.LagEntries > 0 && time.Since(p.LastContact) < 2*r.c.Cfg.Raft.Heartbeat {
-			return // it is there and about to hear of it
+			return // the node answers, and is about to learn of its removal
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)

@@ -16,7 +16,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// What a restore asks of the control leader.
+// The steps of a restore, as values of RestoreRequest.Do.
 const (
 	RestoreBegin    = "begin"
 	RestoreProgress = "progress"
@@ -26,7 +26,7 @@ const (
 	RestoreEnd      = "end"
 )
 
-// RestoreRequest is a decision that the control leader takes.
+// RestoreRequest asks the control leader to commit one step of a restore.
 type RestoreRequest struct {
 	Do     string `json:"do"`
 	ID     string `json:"id,omitempty"`
@@ -35,7 +35,7 @@ type RestoreRequest struct {
 	Done   uint32 `json:"done,omitempty"`
 	Total  uint32 `json:"total,omitempty"`
 	Why    string `json:"why,omitempty"`
-	// Clear: of a failure before anything was brought.
+	// Clear makes RestoreFail empty the shards. It is set if the restore failed before it brought any data.
 	Clear    bool     `json:"clear,omitempty"`
 	Commands [][]byte `json:"commands,omitempty"`
 }
@@ -62,7 +62,7 @@ func (c *Control) judgeRestore(ctx context.Context, req RestoreRequest) (memberR
 
 // moveRestore decides on a restore that has begun.
 func (c *Control) moveRestore(ctx context.Context, l *leader, req RestoreRequest) (memberReply, error) {
-	done, err := l.takeTurn(ctx) // else it may undo what an operator has decided meanwhile
+	done, err := l.takeTurn(ctx) // otherwise this step could undo a decision of an operator
 	if err != nil {
 		return memberReply{}, err
 	}
@@ -70,12 +70,13 @@ func (c *Control) moveRestore(ctx context.Context, l *leader, req RestoreRequest
 	v := c.groups.View()
 	if v.Restore == nil || v.Restore.ID != req.ID {
 		if req.Do == RestoreEnd || req.Do == RestoreFail {
-			return memberReply{}, nil // it has ended
+			return memberReply{}, nil // the restore has ended
 		}
 		return memberReply{}, view.Refuse(view.CodeConflict, "the restore %s is over", req.ID)
 	}
 	if (req.Do == RestoreFail || req.Do == RestoreProgress) && v.Restore.Phase != command.RestoreStaging {
-		return memberReply{}, nil // it was given up, or every shard is whole: the node that says so does not know yet
+		// The sender does not know yet that the restore was given up, or that every shard is whole.
+		return memberReply{}, nil
 	}
 	if (req.Do == RestoreSet || req.Do == RestoreOpen) && v.Restore.Phase == command.RestoreClearing {
 		return memberReply{}, view.Refuse(view.CodeConflict, "the restore %s was given up", req.ID)
@@ -121,7 +122,8 @@ func (c *Control) moveRestore(ctx context.Context, l *leader, req RestoreRequest
 }
 
 func (c *Control) beginRestore(ctx context.Context, l *leader, req RestoreRequest) (memberReply, error) {
-	done, err := l.takeTurn(ctx) // a removal that is refused because of this restore must not have been begun
+	// Take the turn, so that a removal cannot begin and be refused for this restore at the same time.
+	done, err := l.takeTurn(ctx)
 	if err != nil {
 		return memberReply{}, err
 	}
@@ -154,10 +156,11 @@ func (c *Control) beginRestore(ctx context.Context, l *leader, req RestoreReques
 	return memberReply{Operation: &st}, nil
 }
 
-// restoredAtOnce is how many commands of a restore are committed together: what is refused is told of once for all of them.
+// restoredAtOnce is how many restored commands are committed together. Each commit logs one refusal at most.
 const restoredAtOnce = 4
 
-// setRestored commits settings and keys that came back. One that is refused (a key of the same name is here) stays as it is.
+// setRestored commits the settings and API keys of a backup. It skips a refused record, such as a key whose
+// name exists here.
 func (c *Control) setRestored(ctx context.Context, l *leader, cmds [][]byte) error {
 	cmds = settingsHere(c.groups.View(), cmds)
 	for len(cmds) > 0 {
@@ -176,9 +179,9 @@ func (c *Control) setRestored(ctx context.Context, l *leader, cmds [][]byte) err
 	return nil
 }
 
-// settingsHere are the restored commands as this cluster may take them. What was decided when it was formed stays: the
-// length of a lease, which every node counts by, and what the machines of the shards began with. A replica that is made
-// later replays the log from there; if it began with the values of the backup, it would become another machine (I20).
+// settingsHere adapts the restored commands to this cluster. The values that were fixed at its formation
+// stay. These are the length of a lease, which every node counts by, and the first settings of the shards. A
+// later replica replays the log from those settings, and would diverge with the backup's values (I20).
 func settingsHere(v *state.ControlView, cmds [][]byte) [][]byte {
 	out := make([][]byte, 0, len(cmds))
 	for _, cmd := range cmds {
@@ -203,7 +206,7 @@ func settingsHere(v *state.ControlView, cmds [][]byte) [][]byte {
 	return out
 }
 
-// asSetting reads a command that sets one.
+// asSetting returns the setting of a Set command, or false for any other command.
 func asSetting(cmd []byte) (command.Setting, bool) {
 	b, err := command.DecodeBatch(command.AppendBatch(nil, &command.BatchHeader{}, cmd))
 	if err != nil {
@@ -241,7 +244,7 @@ func (c *Control) cancelRestore(ctx context.Context, l *leader, r *command.Resto
 	return memberReply{Operation: &st}, nil
 }
 
-// MayRepeatRestore judges a restore while another attempt has not ended.
+// MayRepeatRestore returns nil if a new restore may replace the unfinished attempt r, or else the refusal.
 func MayRepeatRestore(v *state.ControlView, r *command.Restoring) error {
 	op, _ := v.Operation(r.ID)
 	run, busy := v.Running()
@@ -250,7 +253,7 @@ func MayRepeatRestore(v *state.ControlView, r *command.Restoring) error {
 		return view.Refuse(view.CodeOperationInProgress, "the restore %s is %s and ends by itself: wait for it (flotilla operation show %s)", r.ID, r.Phase, r.ID)
 	case op.State == command.OperationRunning && placement.Up(v, r.Node):
 		return view.Refuse(view.CodeOperationInProgress, "the restore %s is running on node %s: wait for it (flotilla operation show %s), or cancel it", r.ID, r.Node, r.ID)
-	case busy && run.ID != r.ID: // a node that is broken is taken out first
+	case busy && run.ID != r.ID: // the removal of a broken node, for example, must end first
 		return view.Refuse(view.CodeOperationInProgress, "operation %s (%s of %s) is running: wait for it (flotilla operation show %s), or cancel it", run.ID, run.Kind, run.Node, run.ID)
 	}
 	return nil

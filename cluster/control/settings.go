@@ -68,7 +68,7 @@ func (c *Control) changeSettings(ctx context.Context, req settingsRequest) (sett
 	if req.DryRun || len(changed) == 0 {
 		return settingsReply{Changed: changed}, nil
 	}
-	// One entry holds them all: half of a change is not what anybody asked for.
+	// One entry holds all changes, so that they take effect together.
 	if _, err := l.commit(ctx, cmd); err != nil {
 		return settingsReply{}, err
 	}
@@ -78,9 +78,8 @@ func (c *Control) changeSettings(ctx context.Context, req settingsRequest) (sett
 	return settingsReply{Changed: changed}, nil
 }
 
-// SettingsDiffer are the keys of cluster settings, as they stand below settings
-// in a file, of which the cluster has another value than this node was started
-// with. They have no effect here.
+// SettingsDiffer returns the cluster settings whose value differs from this node's configuration. It names
+// them as under "settings" in the configuration file. The configured values have no effect.
 func (c *Control) SettingsDiffer() []string {
 	v := c.groups.View()
 	own := setting.Configured(&c.Cfg)

@@ -13,14 +13,14 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// spreadLeaders moves one leadership: away from a node that drains or leaves, or from one that leads two more than
-// another that could.
+// spreadLeaders moves one leadership. It takes it from a node that drains or leaves, or from a node that
+// leads at least two shards more than a possible successor.
 func (r *reconciler) spreadLeaders(ctx context.Context, v *state.ControlView) {
 	infos := map[uint32]group.Info{}
 	for shard := range v.Placement {
 		info, err := r.c.groups.Info(ctx, shard)
 		if err != nil {
-			return // not a time to move anything
+			return // move nothing while the leader of a shard does not answer
 		}
 		infos[shard] = info
 	}
@@ -29,7 +29,7 @@ func (r *reconciler) spreadLeaders(ctx context.Context, v *state.ControlView) {
 		if to == "" {
 			return
 		}
-		// Its leader may not reach a node that answers here: then another one gets it.
+		// The shard's leader may fail to reach a node that answers here. Then try another node.
 		if ctx.Err() != nil || r.fit(ctx, to, away) && r.step("transfer a leadership to", to, r.c.groups.Transfer(ctx, shard, to)) {
 			return
 		}
@@ -37,8 +37,11 @@ func (r *reconciler) spreadLeaders(ctx context.Context, v *state.ControlView) {
 	}
 }
 
-// fit asks a node whether it may be given a leadership. One that was killed counts as up until its lease ends, and one that stops until its last client
-// is gone: the first would stop the group while it is waited for, the second has just handed over what it led. Where a node must lead no longer, any other will do that answers.
+// fit asks a node whether it may be given a leadership. The control view is not enough. A killed node counts
+// as up until its lease ends, and the group would stall while waiting for it. A stopping node counts as up
+// until its last client is gone, and has just handed its leaderships over.
+//
+// With away the present leader must give the shard up, so any node that answers will do.
 func (r *reconciler) fit(ctx context.Context, node string, away bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, group.InfoTimeout)
 	defer cancel()
@@ -52,7 +55,8 @@ func (r *reconciler) fit(ctx context.Context, node string, away bool) bool {
 	return err == nil && (st.Ready || away)
 }
 
-// nextLeader is the leadership that is to be moved first, and to whom, "" for none. away: its leader must not keep it.
+// nextLeader returns the shard whose leadership should move first, and its next leader, or "" for no move.
+// away reports that the present leader must not keep the shard.
 func nextLeader(v *state.ControlView, infos map[uint32]group.Info, unfit map[string]bool) (shard uint32, to string, away bool) {
 	leads := map[string]int{}
 	for _, info := range infos {
@@ -69,13 +73,14 @@ func nextLeader(v *state.ControlView, infos map[uint32]group.Info, unfit map[str
 		}
 		return leads[from]
 	}
-	// Who leads most may have nobody to give to: then the next one gives.
+	// The node that leads most may have no successor. Then the next node gives a leadership up.
 	shards := slices.SortedFunc(maps.Keys(infos), func(a, b uint32) int {
 		return cmp.Or(cmp.Compare(weight(b), weight(a)), cmp.Compare(infos[a].Leader, infos[b].Leader), cmp.Compare(a, b))
 	})
 	for _, shard := range shards {
 		from, to := infos[shard].Leader, ""
-		for _, m := range infos[shard].Members { // a group waits for one that lags, and takes nothing meanwhile
+		// Skip lagging replicas, because a group takes no commands while its next leader catches up.
+		for _, m := range infos[shard].Members {
 			id := m.ID
 			if id != from && able(id) && !unfit[id] && m.Voter && m.Lag <= group.CaughtUpLag && slices.Contains(v.Placement[shard], id) &&
 				(to == "" || cmp.Or(cmp.Compare(leads[id], leads[to]), cmp.Compare(id, to)) < 0) {

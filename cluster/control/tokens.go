@@ -15,9 +15,10 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
-// Join tokens: a token is shown once; the control group keeps its hash. Any node makes one, the control leader commits it.
+// Any node makes a join token, and the control leader commits it. The control group keeps only its hash.
 
-// CreateToken makes a join token that lets uses nodes in within ttl (0: for ever). The secret is shown this once.
+// CreateToken makes a join token that admits up to uses nodes. It expires after ttl, or never if ttl is 0.
+// Only this call returns the secret.
 func (c *Control) CreateToken(ctx context.Context, uses uint32, ttl time.Duration) (view.JoinToken, error) {
 	secret, err := NewJoinSecret()
 	if err != nil {
@@ -38,7 +39,8 @@ func (c *Control) RevokeToken(ctx context.Context, id string) error {
 	return err
 }
 
-// Tokens are the join tokens that are known here and, by this node's clock, have not expired. A used up one stays until then.
+// Tokens returns the join tokens that this node knows and that have not expired by its clock. A token that is
+// used up stays listed until it expires.
 func (c *Control) Tokens() []view.JoinToken {
 	v, now := c.groups.View(), c.Now()
 	out := make([]view.JoinToken, 0, len(v.Tokens))

@@ -7,28 +7,25 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 )
 
-// clock is a group's clock as this replica sees it: the time of the leader whose
-// entries it has applied last, carried on by this node's monotonic clock. Leaders stamp
-// entries with it, so a wall clock that is wrong changes nothing on others (I12), and a
-// new leader goes on where the last one was.
+// clock is a group's time as this replica sees it. It takes the time from the applied entries, and advances
+// it by this node's monotonic clock. Leaders stamp entries with it. So a wrong wall clock has no effect on
+// other nodes (I12), and a new leader continues where the last one stopped.
 //
-// A replica that starts knows the time of the last entry, not how long ago that was. If
-// it leads before an entry has told it, the group's time has stood still meanwhile, and
-// what the machine is told to do later counts from there: so the others must take that
-// time for theirs, though their own clocks are ahead, or whoever leads next ends sessions
-// and fires wills too early. Late is what may happen; early is not.
+// A starting replica knows the time of the last entry, but not the entry's age. If it leads before a new
+// entry arrives, the group's time has stood still, and new deadlines count from there. The other replicas
+// must adopt that time although their clocks are ahead. Otherwise the next leader would end sessions and fire
+// wills too early. A deadline may fire late, but never early.
 type clock struct {
-	wall func() int64 // this node's wall clock, in unix ms: where a group begins that has no time yet
+	wall func() int64 // this node's wall clock in unix ms; a new group starts from it
 
 	mu   sync.Mutex
 	term uint64    // of the leader whose time this is
-	base int64     // unix ms of the group at at; 0 = no entry seen
-	at   time.Time // when this replica saw it
+	base int64     // the group's time in unix ms; 0 if no entry was seen
+	at   time.Time // when this replica took base
 }
 
-// observe takes the time of an applied entry and the term of the leader that stamped it.
-// Entries of one leader differ in how long they were on their way: the least delayed one
-// is the nearest to its clock.
+// observe takes the time of an applied entry and the term of the leader that stamped it. Within a term the
+// clock follows the least delayed entry, which is the nearest to the leader's clock.
 func (c *clock) observe(term uint64, ms int64) {
 	now := time.Now()
 	c.mu.Lock()
@@ -39,14 +36,14 @@ func (c *clock) observe(term uint64, ms int64) {
 	c.term = max(c.term, term)
 }
 
-// load takes the time of a state that did not come entry by entry.
+// load takes the time of a state that was read from the disk or from a snapshot.
 func (c *clock) load(ms int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.base, c.at = ms, time.Now()
 }
 
-// lead says that this replica stamps the entries of a term: it follows nobody in it.
+// lead notes that this replica stamps the entries of a term, so that they do not set its clock back.
 func (c *clock) lead(term uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

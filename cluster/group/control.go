@@ -12,24 +12,25 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// View returns what this node knows of the control group. It is never nil, and may be older than the leader's.
+// View returns what this node knows of the control group. It is never nil, and may be older than the
+// leader's.
 func (gs *Set) View() *state.ControlView { return gs.ControlState.View() }
 
 // Changed signals that the view has changed. It serves one receiver.
 func (gs *Set) Changed() <-chan struct{} { return gs.changed }
 
-// LeaseLength is how long a lease lasts without renewal: for the whole cluster the same,
-// whatever stands in a node's file, because the control leader counts by it, too.
+// LeaseLength returns how long a lease lasts without renewal. The cluster's value overrides the node's
+// configuration, because the control leader counts by it too.
 func (gs *Set) LeaseLength() time.Duration { return setting.LeaseLength(&gs.Cfg, gs.View()) }
 
-// LeaseRenew is how often a lease is renewed. It goes with LeaseLength: a node that kept its own interval would lose a lease
-// that is shorter than it.
+// LeaseRenew returns how often a lease is renewed. It is also the cluster's value, because a node's own
+// interval could be longer than the lease.
 func (gs *Set) LeaseRenew() time.Duration { return setting.LeaseRenew(&gs.Cfg, gs.View()) }
 
 // OpenControl opens this node's replica of the control group. onLeader is called when the replica begins to
 // lead, and when it stops.
 func (gs *Set) OpenControl(onLeader func(leading bool, term uint64)) error {
-	var members []raftfsm.Member // who joined waits to be added
+	var members []raftfsm.Member // empty on a node that joined: the leader adds it
 	for i, m := range gs.ident.Agreed.Members {
 		if !gs.ident.Joined {
 			members = append(members, raftfsm.Member{ID: m.ID, Voter: i < placement.MaxVoters})

@@ -1,4 +1,4 @@
-// Package group has the Raft groups as one node sees them. Set (set.go) is its door.
+// Package group has the Raft groups as one node sees them. Set (set.go) is its main type.
 //
 //   - control.go, replica.go, machine.go: the replicas of this node, and what leaves their apply.
 //   - slots.go, leader.go, lanes.go: in which shard a key lives, who leads it, and the way of commands there.
@@ -14,7 +14,8 @@
 //
 // One runs for each lane, and one for each new replica until that has its vote. A Lead has four: merger,
 // origin pump, duties and replicas. The end of the leadership joins them. A node that is killed does not wait
-// for these four, because their stores are dead.
+// for these four, because their stores are dead. Short-lived goroutines send the lists of full inboxes, and
+// resume sessions after a snapshot.
 //
 // # Lock order
 //

@@ -7,8 +7,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// dropCounts turns a shard's replicated counts of dropped messages into counters of the processes that led it, so that
-// sums over nodes are right: each counts what was dropped between its election and its end as a leader.
+// dropCounts turns a shard's replicated counts of dropped messages into counters of this process. Each leader
+// counts only the drops during its leadership, so that the sum over all nodes is right.
 type dropCounts struct {
 	mu      sync.Mutex
 	counted state.Dropped // guarded by mu

@@ -12,15 +12,17 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// A publish is refused where it comes in, before anybody gets it (INVARIANTS I29). A gateway with a replica of the shard asks
-// that; the others are told by the shard's leader which filters lead to inboxes that are full.
+// A gateway refuses a publish for a full inbox before any subscriber gets it (I29). A gateway with a replica
+// of the shard asks that replica. The shard's leader tells the other gateways which filters lead to full
+// inboxes.
 
 const (
-	// fullPause is the least time between two looks at all sessions, fullEvery the longest while an inbox is full: a session
-	// that is full may have changed its subscriptions.
+	// fullPause is the shortest time between two scans for full inboxes, and fullEvery the longest. The scan
+	// is repeated because a full session may have changed its subscriptions.
 	fullPause = 100 * time.Millisecond
 	fullEvery = 5 * time.Second
-	// fullMost and fullBytes bound what one message says. Inboxes beyond it take more than their limit from gateways without a replica.
+	// fullMost and fullBytes bound the list in one message. Gateways without a replica can overfill the
+	// inboxes that are left out.
 	fullMost  = 100_000
 	fullBytes = peer.MaxPayload / 2
 )
@@ -35,10 +37,11 @@ type fullTeller struct {
 	told map[string]toldFull // guarded by mu, by node
 }
 
-// toldFull is what a process has heard, or is being told.
+// toldFull names a process and the version of the list that was sent to it.
 type toldFull struct{ incarnation, version uint64 }
 
-// tellFull brings the gateways without a replica up to date. It runs on the goroutine of the duties and waits for nobody.
+// tellFull brings the gateways without a replica up to date. It runs on the duties goroutine, and does not
+// wait for answers.
 func (l *Lead) tellFull() {
 	to := l.gatewaysWithout()
 	if len(to) == 0 {
@@ -72,7 +75,7 @@ func (l *Lead) tellFull() {
 	}
 }
 
-// due notes that a node is being told, unless it has been.
+// due reports whether a node still needs this version of the list, and notes it as sent.
 func (t *fullTeller) due(node string, say toldFull) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -95,7 +98,7 @@ func (t *fullTeller) failed(node string, say toldFull) {
 	}
 }
 
-// gatewaysWithout are the processes that are up and have no replica of the shard, or one that is being installed.
+// gatewaysWithout returns the processes that are up and have no voting replica of the shard.
 func (l *Lead) gatewaysWithout() []ownerKey {
 	var out []ownerKey
 	for id, rec := range l.gs.View().Nodes {
@@ -106,6 +109,7 @@ func (l *Lead) gatewaysWithout() []ownerKey {
 	return out
 }
 
+// AppendFull appends the body of wire.AskFull to b. It cuts the list off once b is longer than fullBytes.
 func AppendFull(b []byte, shard uint32, term, version uint64, list []state.FullFilter) []byte {
 	b = wire.Uint(wire.Uint(wire.Uint(b, uint64(shard)), term), version)
 	for i := range list {

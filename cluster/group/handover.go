@@ -42,7 +42,8 @@ func (gs *Set) localTransfer(ctx context.Context, shard uint32, to string) error
 // TransferTimeout bounds the hand-over of one group's leadership.
 const TransferTimeout = 2 * time.Second
 
-// SuccessorWait is how long a node that stops waits for the next control leader: a hand-over takes some round trips, and where all nodes stop there is none.
+// SuccessorWait is how long a stopping node waits for the next control leader. A hand-over takes a few round
+// trips. If all nodes stop, no leader follows.
 const SuccessorWait = 500 * time.Millisecond
 
 // HandOver gives every leadership to another replica that is up, if there is one.
@@ -55,7 +56,7 @@ func (gs *Set) HandOver(ctx context.Context) {
 		groups[0] = g
 	}
 	ids := slices.Sorted(maps.Keys(groups))
-	slices.Reverse(ids) // the control group last: it answers for the others
+	slices.Reverse(ids) // the control group comes last, because the shards depend on it
 	for _, id := range ids {
 		g := groups[id]
 		if !g.IsLeader() || gs.Successor(g) == "" {
@@ -71,7 +72,8 @@ func (gs *Set) HandOver(ctx context.Context) {
 	}
 }
 
-// awaitSuccessor returns when this node knows who leads the control group after it: it may have nothing left to do but to tell him that it is gone.
+// awaitSuccessor waits until this node knows the next control leader, at most for SuccessorWait. The node's
+// very next step may be to give its lease back to that leader.
 func (gs *Set) awaitSuccessor(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, SuccessorWait)
 	defer cancel()
@@ -82,7 +84,7 @@ func (gs *Set) awaitSuccessor(ctx context.Context) {
 	}
 }
 
-// Successor is the first heir that is up and can be reached, or "".
+// Successor returns the best next leader of g that is up and can be reached, or "".
 func (gs *Set) Successor(g *raftfsm.Group) string {
 	for _, p := range successors(g) {
 		if gs.reaches(p.ID) {
@@ -96,8 +98,8 @@ func (gs *Set) reaches(node string) bool {
 	return placement.Up(gs.View(), node) && gs.peers.Links.Up(node)
 }
 
-// handTo hands a group that is led here to the first heir that may have it and takes it. Who has just lost its power, or is cut off from this node
-// alone, may count as up, so each is tried.
+// handTo hands the leadership of g to the first successor that passes may and takes it. It tries each in
+// turn, because a node can count as up when it has just lost power or is cut off from this node alone.
 func handTo(ctx context.Context, g *raftfsm.Group, may func(*raftfsm.PeerStatus) bool) error {
 	err := raftfsm.ErrTransferFailed
 	for _, p := range successors(g) {
@@ -110,7 +112,8 @@ func handTo(ctx context.Context, g *raftfsm.Group, may func(*raftfsm.PeerStatus)
 	return err
 }
 
-// successors are the other voters of a group that is led here. Who has most of its log comes first: the group takes nothing while its next leader catches up.
+// successors returns the other voters of a group that this node leads. The voter with the least lag comes
+// first, because the group takes no commands while its next leader catches up.
 func successors(g *raftfsm.Group) []raftfsm.PeerStatus {
 	st := g.Status()
 	out := slices.DeleteFunc(st.Peers, func(p raftfsm.PeerStatus) bool {

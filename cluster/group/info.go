@@ -23,13 +23,14 @@ type Info struct {
 	Members []Member `json:"members"`
 }
 
+// Member is one replica of a group, as the leader sees it.
 type Member struct {
 	ID    string `json:"id"`
 	Voter bool   `json:"voter"`
 	Lag   uint64 `json:"lag"` // entries
 }
 
-// Info asks the leader of a group.
+// Info asks the leader of a group for its term and members.
 func (gs *Set) Info(ctx context.Context, group uint32) (Info, error) {
 	ctx, cancel := context.WithTimeout(ctx, InfoTimeout)
 	defer cancel()

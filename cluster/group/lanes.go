@@ -46,7 +46,7 @@ func (gs *Set) RunLanes() {
 // Lane returns the lane to a shard. The lanes must be open.
 func (gs *Set) Lane(shard uint32) *lane.Lane { return (*gs.lanes.Load())[shard] }
 
-// Lanes is empty until the cluster is formed.
+// Lanes returns the lanes of all shards, or nil before OpenLanes.
 func (gs *Set) Lanes() []*lane.Lane {
 	if p := gs.lanes.Load(); p != nil {
 		return (*p)[1:]
@@ -61,7 +61,7 @@ const (
 	batchFailed    byte = 3
 )
 
-// SendBatch implements Sender: to the merger here, or to the leader's.
+// SendBatch implements lane.Sender. It passes a batch to the merger of the shard's leader, on any node.
 func (gs *Set) SendBatch(shard uint32, batch []byte, done func(command.BatchResult, uint64, error)) {
 	leader := gs.LeaderOf(shard)
 	switch leader {
@@ -78,7 +78,8 @@ func (gs *Set) SendBatch(shard uint32, batch []byte, done func(command.BatchResu
 	}
 	frame := append(wire.Uint(make([]byte, 0, len(batch)+4), uint64(shard)), batch...)
 	gs.peers.Links.Call(leader, peer.KindLaneBatch, frame, func(resp []byte, err error) {
-		if errors.Is(err, peer.ErrTooLarge) && len(frame) <= peer.MaxPayload { // it was applied, and what came of it can never be told: the lane must go on
+		// The batch was applied, but its results are too large ever to be sent. The lane must go on.
+		if errors.Is(err, peer.ErrTooLarge) && len(frame) <= peer.MaxPayload {
 			done(command.BatchResult{Code: command.ResultsGone}, 0, nil)
 			return
 		}
@@ -114,6 +115,7 @@ func (gs *Set) decodeBatchAnswer(shard uint32, resp []byte) (command.BatchResult
 	}
 }
 
+// HandleBatch takes a lane batch of another node. It replies with the results, or names the shard's leader.
 func (gs *Set) HandleBatch(_ string, payload []byte, reply func([]byte, error)) {
 	d := wire.Dec{B: payload}
 	shard := uint32(d.Uint())
@@ -127,7 +129,7 @@ func (gs *Set) HandleBatch(_ string, payload []byte, reply func([]byte, error)) 
 			leader, _ = r.Group.Leader()
 		}
 		if leader == gs.NodeID {
-			leader = "" // elected, not ready
+			leader = "" // this node is elected, but its Lead has not started
 		}
 		reply(append([]byte{batchNotLeader}, leader...), nil)
 		return

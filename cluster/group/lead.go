@@ -21,12 +21,12 @@ import (
 const (
 	// dutyEvery is how often a leader looks for due ticks and broken feeds.
 	dutyEvery = 250 * time.Millisecond
-	// tickPause is the time between two ticks of which each leaves something due.
+	// tickPause is the pause before the next tick when a tick has left due work undone.
 	tickPause = 2 * time.Millisecond
 	// checkpointEvery is after how many entries replicas compare digests (G8).
 	checkpointEvery = 10_000
-	// tellTimeEvery is how long a shard's log may be silent about the time: what is lost of it when all replicas start
-	// again at a time.
+	// tellTimeEvery is the longest time between two entries in a shard's log. It bounds the running time that
+	// the shard's clock loses when all replicas restart at once.
 	tellTimeEvery = 10 * time.Second
 )
 
@@ -49,12 +49,12 @@ type Lead struct {
 	drops   dropCounts
 	lag     feedLag
 	ticking atomic.Bool // a tick is under way
-	// fullChanged: an inbox became full, or has room again.
+	// fullChanged is set when an inbox becomes full or has room again.
 	fullChanged atomic.Bool
-	// informed: the view of the control group is not older than this leadership. A node that has just
-	// started may still replay the control group's log: who is not in its view is not gone.
+	// informed is set once the view of the control group is at least as new as this leadership. Until then
+	// this node may still replay the control log, so a node that the view lacks need not be gone.
 	informed atomic.Bool
-	// voters have what was committed, and serve their clients from it: see ServingReplica.
+	// voters are the nodes that serve their clients from their own replica. See ServingReplica.
 	voters atomic.Pointer[map[string]bool]
 
 	// Owned by the duties goroutine.
@@ -62,7 +62,7 @@ type Lead struct {
 	lastCheckpoint uint64
 	lostAt         map[ownerKey]time.Time
 	viewed         *state.ControlView
-	told           map[string]uint64 // the processes that were up when the time was last told on their behalf
+	told           map[string]uint64 // the processes that were up at followView's last tick
 }
 
 // ownerKey is a process of a node.
@@ -105,6 +105,7 @@ func (l *Lead) Stop() {
 	l.wg.Wait()
 }
 
+// Wake makes the duties goroutine look for work. It does not block.
 func (l *Lead) Wake() {
 	select {
 	case l.wake <- struct{}{}:
@@ -130,7 +131,7 @@ func (l *Lead) duties(ctx context.Context) {
 			l.tellFull()
 		case <-tick.C:
 			l.keepTime()
-			l.Origins.Wake() // a look, in case that a kick was lost with a change of leader
+			l.Origins.Wake() // in case a wake-up was lost in a change of leader
 			l.checkpoint()
 			l.feed.RetryUnsynced()
 			l.FeedLag() // notes when a lag begins
@@ -142,9 +143,8 @@ func (l *Lead) duties(ctx context.Context) {
 	}
 }
 
-// prime reads the set of gateways at an index that is not older than the
-// election: a gateway that the last leader knew must be waited for (case 5 of
-// INVARIANTS section 3).
+// prime reads the set of gateways at an index that is not older than the election. The new leader must wait
+// for every gateway that the last leader knew.
 func (l *Lead) prime(ctx context.Context) {
 	for {
 		err := l.gs.Barrier(ctx)
@@ -163,7 +163,7 @@ func (l *Lead) prime(ctx context.Context) {
 	}
 }
 
-// followView brings feed and sessions in line with who is up.
+// followView brings the feed and the sessions in line with the nodes that are up.
 func (l *Lead) followView(primed bool) {
 	view := l.gs.View()
 	l.viewed = view
@@ -174,12 +174,12 @@ func (l *Lead) followView(primed bool) {
 	}
 	if up := GatewaysUp(view); !maps.Equal(up, l.told) {
 		l.told = up
-		l.tick() // a process that has just started knows the time of the last entry, and not how long ago that was
+		l.tick() // a new process knows the time of the last entry, but not the entry's age
 	}
 	now := time.Now()
 	for _, key := range goneOwners(view, l.State.Owners()) {
 		if now.Sub(l.lostAt[key]) < 2*time.Second {
-			continue // under way
+			continue // a NodeLost was proposed a moment ago
 		}
 		l.lostAt[key] = now
 		lost := command.NodeLost{Node: key.node, Incarnation: key.incarnation, TellLeft: view.FeatureLevel >= local.FeatureConnectSince}
@@ -187,7 +187,7 @@ func (l *Lead) followView(primed bool) {
 	}
 }
 
-// followMembers notes who votes in the group.
+// followMembers notes the voters of the group.
 func (l *Lead) followMembers() {
 	voters := map[string]bool{}
 	for _, m := range l.group.Members() {
@@ -198,13 +198,14 @@ func (l *Lead) followMembers() {
 	l.voters.Store(&voters)
 }
 
-// Applies says that a node learns from its own replica what happens to its clients. The others are told, also while they are given one.
+// Applies reports whether a node learns from its own replica what happens to its clients. The leader must
+// tell the other nodes, including those whose replica is still being installed.
 func (l *Lead) Applies(node string) bool {
 	voters := l.voters.Load()
 	return voters != nil && (*voters)[node]
 }
 
-// goneOwners are the processes that sessions, or members of shares, are connected to, and that are not up any more.
+// goneOwners returns the processes that are no longer up but still own sessions or members of shares.
 func goneOwners(view *state.ControlView, owners []state.OwnerCount) []ownerKey {
 	var gone []ownerKey
 	for _, o := range owners {
@@ -229,8 +230,8 @@ func (l *Lead) keepTime() {
 	}
 }
 
-// tick puts the time into the log. The machine then does what is due, bounded work
-// at a time, so the next one follows while something is left.
+// tick puts the time into the log. The machine then does a bounded part of the work that is due. Another tick
+// follows while work is left.
 func (l *Lead) tick() {
 	if !l.ticking.CompareAndSwap(false, true) {
 		return
@@ -278,8 +279,8 @@ func GatewaysUp(v *state.ControlView) map[string]uint64 {
 	return up
 }
 
-// effective returns when what a client is told of may be relied on: the routes of
-// this shard up to index, and what it originated up to gate.
+// effective waits until a client may rely on its acknowledgement. The shard's routes must have reached the
+// gateways up to index, and its gated commands must be confirmed up to gate.
 func (l *Lead) effective(ctx context.Context, index, gate uint64) error {
 	if err := l.feed.Wait(ctx, index); err != nil || gate == 0 {
 		return err
@@ -287,7 +288,7 @@ func (l *Lead) effective(ctx context.Context, index, gate uint64) error {
 	return l.Origins.Wait(ctx, gate)
 }
 
-// Leading is nil unless this node leads the shard.
+// Leading returns the Lead of a shard, or nil if this node does not lead it.
 func (gs *Set) Leading(shard uint32) *Lead {
 	if shard > local.MaxShards {
 		return nil
@@ -295,6 +296,7 @@ func (gs *Set) Leading(shard uint32) *Lead {
 	return gs.leads[shard].Load()
 }
 
+// LedShards returns the Lead of each shard that this node leads.
 func (gs *Set) LedShards() []*Lead {
 	var out []*Lead
 	for i := range gs.leads {
@@ -317,7 +319,7 @@ func (gs *Set) onShardLeader(r *Replica, leading bool, term uint64) {
 	gs.Log.Debug("leads a shard", zap.Uint32("group", r.ID), zap.Uint64("term", term))
 	l := gs.startLead(r, term)
 	gs.leads[r.ID].Store(l)
-	l.Origins.Wake() // what was applied between the two told nobody
+	l.Origins.Wake() // entries applied between startLead and Store did not wake the pump
 	for _, l := range gs.Lanes() {
 		if l.Shard == r.ID {
 			l.LeaderChanged()
@@ -325,15 +327,17 @@ func (gs *Set) onShardLeader(r *Replica, leading bool, term uint64) {
 	}
 }
 
-// endStray opens a shard that was locked for an attempt which is over: a lane sends the first step until it is heard, and that may be after the restore was
-// given up and every shard emptied.
+// endStray unlocks a shard that is locked for a restore which is over. A lane repeats the first step of a
+// restore until it is answered. So the step can arrive after the restore was given up and every shard
+// emptied.
 func (l *Lead) endStray(ctx context.Context) {
 	id, _, _, ok := l.State.Restoring()
-	stray := func() bool { return l.gs.View().Restore == nil } // the next attempt locks it anew, and must not find it open meanwhile
+	// Keep the lock during any restore. A later attempt locks the shard anew, and must not find it open.
+	stray := func() bool { return l.gs.View().Restore == nil }
 	if !ok || !stray() || l.gs.View().FeatureLevel < local.FeatureRestoreOrdered {
 		return
 	}
-	if l.gs.Barrier(ctx) == nil && stray() { // else this node had not heard of the attempt yet
+	if l.gs.Barrier(ctx) == nil && stray() { // without the barrier the view might lack a new attempt
 		l.Propose(command.AppendRestore(nil, &command.Restore{Step: command.RestoreClear, ID: id, Ordered: true}))
 	}
 }

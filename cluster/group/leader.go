@@ -20,9 +20,9 @@ func AskLeaderJSON[A any](ctx context.Context, gs *Set, group uint32, q byte) (*
 	return ask.Decode[A](resp)
 }
 
-// AskLeader puts a question to the leader of a group, here or elsewhere. A node without a replica may not know who that
-// is, or only who it was: who does not lead says so, and the next replica is asked. Who answers is asked first the next
-// time.
+// AskLeader puts a question to the leader of a group, which may be this node. A node without a replica may
+// not know the current leader, so it tries the replicas in turn. The replica that answers is asked first the
+// next time.
 func (gs *Set) AskLeader(ctx context.Context, group uint32, q byte, body []byte) ([]byte, error) {
 	leader := gs.LeaderOf(group)
 	nodes := []string{leader}
@@ -48,7 +48,7 @@ func (gs *Set) AskLeader(ctx context.Context, group uint32, q byte, body []byte)
 	return nil, err
 }
 
-// NodesUp are the nodes that may have clients, in order.
+// NodesUp returns the sorted ids of the nodes that may have clients: this node and all others that are up.
 func (gs *Set) NodesUp() []string {
 	ids := append(placement.OthersUp(gs.View(), gs.NodeID), gs.NodeID)
 	slices.Sort(ids)
@@ -65,7 +65,7 @@ func (gs *Set) LeaderOf(group uint32) string {
 		return ""
 	}
 	if r := gs.ServingReplica(group); r != nil {
-		// A replica that its group was taken from while this node was away hears of no leader any more.
+		// A replica hears of no leader if it was removed from its group while this node was down.
 		if id, _ := r.Group.Leader(); id != "" || slices.Contains(gs.View().Placement[group], gs.NodeID) {
 			return id
 		}
@@ -79,7 +79,7 @@ func (gs *Set) LeaderOf(group uint32) string {
 	// Without a replica and a hint any replica will do: it knows the leader.
 	v := gs.View()
 	nodes := v.Placement[group]
-	start := int(gs.asked.Add(1)) // another one each time
+	start := int(gs.asked.Add(1)) // begin with another replica each time
 	for i := range nodes {
 		id := nodes[(start+i)%len(nodes)]
 		if rec, ok := v.Nodes[id]; ok && rec.Up && id != gs.NodeID {
@@ -115,6 +115,7 @@ func (gs *Set) ReadIndex(ctx context.Context, group uint32) (uint64, error) {
 	return gs.LocalReadIndex(ctx, group)
 }
 
+// LocalReadIndex is ReadIndex for a group that this node leads.
 func (gs *Set) LocalReadIndex(ctx context.Context, group uint32) (uint64, error) {
 	g := gs.Group(group)
 	if g == nil {

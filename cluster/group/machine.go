@@ -15,8 +15,7 @@ var (
 	_ state.Store     = machineStore{}
 )
 
-// machineStore lets a machine use the store of the room above it: neither knows
-// the other's types.
+// machineStore adapts a raftfsm.Store to state.Store, because neither package knows the other's types.
 type machineStore struct{ raftfsm.Store }
 
 // NewBatch implements state.Store.
@@ -41,8 +40,8 @@ type shardMachine struct {
 	swept atomic.Int64 // when DirtyBytes asked for a write-back of an ended inbox, in unix ns
 }
 
-// Load implements raftfsm.Machine. After a snapshot install the effects of what
-// was skipped are made up for: every session of the shard looks at its inbox, or ends if it was taken over.
+// Load implements raftfsm.Machine. An installed snapshot skips entries, so Load makes up for their effects.
+// Every session of the shard looks at its inbox, or ends if it was taken over.
 func (m *shardMachine) Load(st raftfsm.Store) error {
 	if err := m.Shard.Load(machineStore{st}); err != nil {
 		return err
@@ -84,9 +83,16 @@ type controlMachine struct {
 	meter *applyMeter
 }
 
-func (m *controlMachine) Applied() uint64            { return m.gs.ControlState.Applied() }
-func (m *controlMachine) WriteBack() error           { return m.gs.ControlState.WriteBack() }
-func (m *controlMachine) DirtyBytes() int            { return m.gs.ControlState.DirtyBytes() }
+// Applied implements raftfsm.Machine.
+func (m *controlMachine) Applied() uint64 { return m.gs.ControlState.Applied() }
+
+// WriteBack implements raftfsm.Machine.
+func (m *controlMachine) WriteBack() error { return m.gs.ControlState.WriteBack() }
+
+// DirtyBytes implements raftfsm.Machine.
+func (m *controlMachine) DirtyBytes() int { return m.gs.ControlState.DirtyBytes() }
+
+// Digest implements raftfsm.Machine.
 func (m *controlMachine) Digest() (uint64, [16]byte) { return m.gs.ControlState.Digest() }
 
 // Load implements raftfsm.Machine.

@@ -9,14 +9,14 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// applySample: of publishes and acknowledgements, which are most of what a shard does, one in so many is measured.
+// applySample is the sampling interval for publishes and acknowledgements, which are most of a shard's work.
 const applySample = 16
 
 func newApplyDuration() *prometheus.HistogramVec {
 	return prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name: "flotilla_fsm_apply_duration_seconds",
 		Help: "Time to apply one replicated command; of publishes and acknowledgements one in 16 is measured.",
-		// A command takes microseconds; what takes longer than a heartbeat delays an election.
+		// A command takes microseconds. A command that takes longer than a heartbeat delays an election.
 		Buckets: []float64{1e-6, 5e-6, 25e-6, 1e-4, 5e-4, .0025, .01, .05, .25, 1, 10},
 	}, []string{"command"})
 }
@@ -59,7 +59,8 @@ func (m *applyMeter) End(k command.Kind, began int64) {
 	o.Observe(time.Duration(took).Seconds())
 }
 
-// beginEntry is Begin for an entry of the control group, whose commands are of one kind nearly always: the first gives the name.
+// beginEntry is Begin for an entry of the control group. The first command gives the label, because the
+// commands of such an entry are nearly always of one kind.
 func (m *applyMeter) beginEntry(raw []byte) (k command.Kind, began int64) {
 	k, ok := firstKind(raw)
 	if !ok {

@@ -13,18 +13,19 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 )
 
-// A shard's leader makes its Raft group what the placement says: it adds before it takes away, one replica at a time.
-// A node drops a replica that the placement has taken from it only after the shard's leader has said that the group
-// is without it.
+// A shard's leader makes its Raft group match the placement. It changes one replica at a time, and adds
+// before it removes. A node deletes an unwanted replica only after the shard's leader has confirmed that the
+// replica has left the group.
 
 const (
-	// promoteTimeout bounds the wait for a new replica to catch up; then the leader looks again whether it is wanted.
+	// promoteTimeout bounds the wait for a new replica to catch up. The leader then checks the placement
+	// again.
 	promoteTimeout = time.Minute
 	// removeTimeout bounds the removal of one replica from its group.
 	removeTimeout = 5 * time.Second
 )
 
-// keepReplicas runs on a shard's leader.
+// keepReplicas makes the group follow its placement until the leadership ends.
 func (l *Lead) keepReplicas(ctx context.Context) {
 	for local.Sleep(ctx, dutyEvery) == nil {
 		if err := l.replicaStep(ctx); err != nil && ctx.Err() == nil {
@@ -45,7 +46,8 @@ func (l *Lead) replicaStep(ctx context.Context) error {
 		voting[m.ID] = m.Voter
 	}
 	for _, id := range want {
-		if voting[id] || !placement.Up(l.gs.View(), id) { // who is down cannot catch up, and others may wait behind it
+		// Skip a node that is down. It cannot catch up, and would hold up the nodes after it.
+		if voting[id] || !placement.Up(l.gs.View(), id) {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(ctx, promoteTimeout)
@@ -53,7 +55,7 @@ func (l *Lead) replicaStep(ctx context.Context) error {
 		if err := l.group.AddVoter(ctx, id); err != nil {
 			return fmt.Errorf("add %s: %w", id, err)
 		}
-		l.tick() // it may lead next, and its log may have been silent
+		l.tick() // the new voter may lead next, so it needs the current time
 		l.gs.Log.Info("replica is in", zap.String("event", "raft.replica_promoted"), zap.Uint32("group", l.Shard), zap.String("peer", id))
 		return nil
 	}
@@ -78,7 +80,8 @@ func (l *Lead) replicaStep(ctx context.Context) error {
 	return nil
 }
 
-// HandOver gives the leadership to a replica that stays: a leader does not take itself away. One that lags is not asked: there is no hurry.
+// handOver gives the leadership to a replica that stays, because a leader does not remove itself. It skips
+// lagging replicas, since there is no hurry.
 func (l *Lead) handOver(ctx context.Context, want []string) error {
 	return handTo(ctx, l.group, func(p *raftfsm.PeerStatus) bool {
 		return slices.Contains(want, p.ID) && placement.Up(l.gs.View(), p.ID) && p.LagEntries <= CaughtUpLag
@@ -104,7 +107,7 @@ func (gs *Set) dropReplicas(ctx context.Context) {
 		}
 		info, err := gs.Info(ctx, r.ID)
 		if err != nil || slices.ContainsFunc(info.Members, func(m Member) bool { return m.ID == gs.NodeID }) {
-			continue // not yet
+			continue // the group may still count on this replica
 		}
 		if slices.Contains(gs.View().Placement[r.ID], gs.NodeID) {
 			continue // it is wanted again
@@ -126,7 +129,8 @@ func (gs *Set) dropReplicas(ctx context.Context) {
 	}
 }
 
-// WatchReplicas looks for replicas to drop, apart from the goroutine that follows the control group: it asks others.
+// WatchReplicas looks for replicas to drop until the node ends. It waits for other nodes, so it must not run
+// on the goroutine that follows the control group.
 func (gs *Set) WatchReplicas() {
 	for local.Sleep(gs.Ctx, time.Second) == nil {
 		gs.dropReplicas(gs.Ctx)

@@ -8,7 +8,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 )
 
-// Register registers what a leader answers about its group.
+// Register adds the handlers for the questions that a leader answers about its group.
 func (gs *Set) Register(q *wire.Questions) {
 	q.Handle(wire.AskGroup, func(_ context.Context, d *wire.Dec) ([]byte, error) {
 		shard := uint32(d.Uint())

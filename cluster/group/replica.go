@@ -21,7 +21,7 @@ type Replica struct {
 	Group *raftfsm.Group
 	State *state.Shard
 	clock *clock
-	// installing: it is new, and has no vote yet because it lacks what the others have.
+	// installing is set while a new replica catches up and has no vote yet.
 	installing atomic.Bool
 }
 
@@ -76,7 +76,9 @@ func (gs *Set) OpenShards(v *state.ControlView) {
 	}
 	var ids []uint32
 	for id := uint32(1); id <= v.Shards; id++ {
-		if slices.Contains(v.Placement[id], gs.NodeID) && gs.Replica(id) == nil && !gs.dropping[id].Load() { // in this order; the next look opens it
+		// Read Replica before dropping, because dropReplicas writes them in the opposite order. A later call
+		// opens a replica that is being dropped now.
+		if slices.Contains(v.Placement[id], gs.NodeID) && gs.Replica(id) == nil && !gs.dropping[id].Load() {
 			ids = append(ids, id)
 		}
 	}
@@ -116,7 +118,8 @@ func (gs *Set) openShard(id uint32, v *state.ControlView) error {
 	return nil
 }
 
-// votes says that a replica is a voter as far as it knows: it becomes one when it has caught up.
+// votes reports whether node is a voter, as far as this replica knows. A replica gets its vote when it has
+// caught up.
 func (r *Replica) votes(node string) bool {
 	return slices.Contains(r.Group.Members(), raftfsm.Member{ID: node, Voter: true})
 }
@@ -132,11 +135,11 @@ func (gs *Set) awaitVote(r *Replica) {
 		}
 	}
 	r.installing.Store(false)
-	gs.gateway.Resume(r.ID, r.State) // nobody tells them of what it applied before
+	gs.gateway.Resume(r.ID, r.State) // the sessions have not heard of the entries applied so far
 }
 
-// ServingReplica is this node's replica of a shard for those that serve clients: nil also while it is being installed, which may take minutes. Until
-// then the shard's leader is asked, as before.
+// ServingReplica returns this node's replica of a shard if clients can be served from it, or nil. Installing
+// a replica may take minutes. Callers ask the shard's leader during that time.
 func (gs *Set) ServingReplica(shard uint32) *Replica {
 	if r := gs.Replica(shard); r != nil && !r.installing.Load() {
 		return r
@@ -144,16 +147,16 @@ func (gs *Set) ServingReplica(shard uint32) *Replica {
 	return nil
 }
 
-// ServesAll says that this node need not ask others for any shard.
+// ServesAll reports whether this node has a serving replica of every shard.
 func (gs *Set) ServesAll() bool {
 	return !slices.ContainsFunc(gs.Lanes(), func(l *lane.Lane) bool { return gs.ServingReplica(l.Shard) == nil })
 }
 
-// alone says that this node formed its cluster by itself: as long as nobody has joined, it need not wait for anybody's
-// vote.
+// alone reports whether this node formed its cluster by itself. Such a node waits for no vote until another
+// node joins.
 func (gs *Set) alone() bool { return len(gs.ident.Agreed.Members) == 1 }
 
-// Replica is nil if this node does not hold one of the shard.
+// Replica returns this node's replica of a shard, or nil.
 func (gs *Set) Replica(shard uint32) *Replica {
 	if shard > local.MaxShards {
 		return nil
@@ -161,6 +164,7 @@ func (gs *Set) Replica(shard uint32) *Replica {
 	return gs.replicas[shard].Load()
 }
 
+// Replicas returns this node's replicas of shards, ordered by shard.
 func (gs *Set) Replicas() []*Replica {
 	var out []*Replica
 	for i := range gs.replicas {
@@ -171,7 +175,7 @@ func (gs *Set) Replicas() []*Replica {
 	return out
 }
 
-// Retained reads the replica as it is.
+// Retained reads a page of retained messages from this replica, which may lag behind the leader.
 func (r *Replica) Retained(q state.RetainedQuery) (state.RetainedPage, error) {
 	page, err := r.State.Retained(q)
 	page.Now = max(page.Now, r.Now()) // an idle group's last entry may be old

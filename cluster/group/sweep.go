@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// sweepEvery is how often a shard writes back while the inbox of a session that ended is still on disk. Each
-// time deletes a part of it. By its other work alone a quiet shard would take days for ten million messages,
-// and who ends a session may want its room.
+// sweepEvery is how often a shard writes back while the inbox of an ended session is still on disk. Each
+// write-back deletes a part of the inbox. A quiet shard would otherwise take days for ten million messages,
+// and the session may have been ended to free that space.
 const sweepEvery = 250 * time.Millisecond
 
 // DirtyBytes implements raftfsm.Machine.

@@ -7,18 +7,18 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 )
 
-// Lease is a gateway's right to route and acknowledge (INVARIANTS I5, section
-// 3). It runs from the moment when a renewal was sent, so that it ends on the
-// gateway before the control leader, who counts from the receipt, gives it up.
+// Lease is a gateway's right to route and acknowledge (I5). The gateway counts it from the sending of a
+// renewal, and the control leader from the receipt. So the lease ends on the gateway first.
 type Lease struct {
 	base  time.Time    // monotonic origin
 	until atomic.Int64 // nanoseconds after base; 0 = not held
 	heard atomic.Int64 // nanoseconds after base of the last confirmed renewal, 0 for none
 }
 
+// New returns a Lease that is not held.
 func New() *Lease { return &Lease{base: time.Now()} }
 
-// Held is checked after a packet was read and before it is matched.
+// Held reports whether the lease is valid now. The gateway checks it between reading and matching a packet.
 func (l *Lease) Held() bool {
 	return int64(time.Since(l.base)) < l.until.Load() || local.Planted("lease-ignored")
 }
@@ -29,8 +29,9 @@ func (l *Lease) Extend(sent time.Time, length time.Duration) {
 	l.until.Store(int64(sent.Sub(l.base) + length))
 }
 
-// Renew extends a lease that is held. One that has ended stays so, whatever the control leader answers: it may have decided already
-// that this node is down, and nobody waits for its table any more.
+// Renew extends the lease if it is held, and reports whether it was. An ended lease stays ended, whatever the
+// control leader answers. The leader may have declared this node down already, and then no shard waits for
+// its routing table.
 func (l *Lease) Renew(sent time.Time, length time.Duration) bool {
 	if !l.Held() {
 		return false
@@ -48,4 +49,5 @@ func (l *Lease) Age() time.Duration {
 	return time.Since(l.base) - time.Duration(heard)
 }
 
+// Drop ends the lease at once.
 func (l *Lease) Drop() { l.until.Store(0) }

@@ -14,18 +14,21 @@ const Margin = 500 * time.Millisecond
 type Ledger struct {
 	mu   sync.Mutex
 	seen map[string]time.Time
-	// coming is how many processes of a node are being registered, or barred: its removal is being committed.
+	// coming counts the registrations under way for each node. It holds barred while the node's removal is
+	// being committed.
 	coming map[string]int
 }
 
-// barred stands in coming for a node that nobody may register as.
+// barred is the value in coming for a node that must not register.
 const barred = -1
 
+// NewLedger returns an empty Ledger.
 func NewLedger() *Ledger {
 	return &Ledger{seen: map[string]time.Time{}, coming: map[string]int{}}
 }
 
-// BeginRegistration begins a registration. False: the node's removal is being committed, which would take a lease away that has just been given.
+// BeginRegistration notes that a process of node registers. It returns false while the node's removal is
+// being committed, because the removal would take the new lease away.
 func (b *Ledger) BeginRegistration(node string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -48,7 +51,7 @@ func (b *Ledger) EndRegistration(node string, ok bool, now time.Time) {
 	}
 }
 
-// Bar keeps a node from being registered until open. False: it is being registered now.
+// Bar keeps a node from registering until Unbar. It returns false if the node is registering or barred.
 func (b *Ledger) Bar(node string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -76,6 +79,7 @@ func (b *Ledger) Restart(nodes []string, now time.Time) {
 	}
 }
 
+// Renew notes that node was heard of at now, unless a later time is known.
 func (b *Ledger) Renew(node string, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -99,11 +103,11 @@ func (b *Ledger) Lost(up []string, length time.Duration, now time.Time) []string
 	var out []string
 	for _, n := range up {
 		if b.coming[n] > 0 {
-			continue // up already, and seen when its process before was
+			continue // the node is up already, but seen still has the time of its previous process
 		}
 		t, ok := b.seen[n]
 		if !ok {
-			b.seen[n] = now // came up since: starts with a full lease
+			b.seen[n] = now // a node that is new to the ledger starts with a full lease
 			continue
 		}
 		if now.Sub(t) > length {

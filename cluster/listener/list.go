@@ -7,6 +7,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
 
+// List describes the bound client ports of this node.
 func (ps *Ports) List() []view.Listener {
 	counts := ps.server.ListenerConnections()
 	var out []view.Listener
@@ -31,7 +32,7 @@ func (ps *Ports) List() []view.Listener {
 	return out
 }
 
-// Advertised are the ports of this node that others may send clients to.
+// Advertised returns the ports to which other nodes may redirect clients.
 func (ps *Ports) Advertised() []view.Listener {
 	return slices.DeleteFunc(ps.List(), func(l view.Listener) bool { return l.Advertise == "" || !l.Accepting })
 }

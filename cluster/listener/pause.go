@@ -9,7 +9,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
-// Pause pauses the port of a name, or resumes it, and returns the port as it is then.
+// Pause pauses or resumes the named port, and returns its new state.
 func (ps *Ports) Pause(name string, pause bool) (view.Listener, *view.Refusal) {
 	var names []string
 	for i, port := range ps.ports {
@@ -42,8 +42,8 @@ func (ps *Ports) Pause(name string, pause bool) (view.Listener, *view.Refusal) {
 	return view.Listener{}, &view.Refusal{Code: view.CodeNotFound, Detail: fmt.Sprintf("there is no listener %q on node %s: %s", name, ps.NodeID, have)}
 }
 
-// Check is the check of /readyz. A node of which every port is paused is no place to send clients
-// to; while some ports accept, it is, and which are paused is said beside.
+// Check returns the listeners' check for /readyz. It fails if the node does not serve or every port is
+// paused. Its detail names the paused ports, also when it passes.
 func (ps *Ports) Check() view.Check {
 	var paused []string
 	open := 0

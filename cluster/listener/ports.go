@@ -17,9 +17,9 @@ import (
 type Ports struct {
 	*local.Node
 	server *session.Server
-	// ports begins with those of MQTTAddr and MQTTSAddr. A port that is off is nil.
+	// ports begins with the ports of MQTTAddr and MQTTSAddr. A port that is off is nil.
 	ports []*transport.ClientPort
-	// networks are those of ports, in the same order.
+	// networks has the network of each port, in the same order.
 	networks []*portNetwork
 }
 
@@ -73,8 +73,8 @@ func (ps *Ports) openClientPort(cfg transport.ClientConfig, key string) error {
 	return nil
 }
 
-// admission bounds the connections of all client ports together. Its bound is
-// a little above that of the session server, which can still say why it refuses.
+// admission bounds the connections of all client ports together. Its bound is a little above the session
+// server's, because the server can tell a client why it is refused.
 func (ps *Ports) admission() *transport.Admission {
 	most := ps.Cfg.Session.MaxConnections
 	if most > 0 {
@@ -103,7 +103,7 @@ func (ps *Ports) acceptClients(port *transport.ClientPort, way *portNetwork) {
 			}
 			return
 		}
-		if way.shut() { // since it came through the door
+		if way.shut() { // the port was shut after its socket accepted this connection
 			_ = conn.Close()
 			continue
 		}

@@ -11,24 +11,24 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
 
-// A client port that takes nobody refuses connections, as if nobody listened: clients that know several
-// addresses of the cluster, by one DNS name or a list, then try the next one in the same attempt. One that
-// accepts and closes, or lets them wait, is what they find again and again, because nothing tells them that
-// this address is the wrong one. The socket stays bound, so that nobody else gets the port, and no right is
-// needed to listen again.
+// A shut client port refuses connections as if nothing listened. A client that knows several addresses of the
+// cluster, by a DNS name or a list, then tries the next one in the same attempt. If the port accepted and
+// closed, or let the client wait, the client would choose this address again and again.
+//
+// The socket stays bound. So no other process gets the port, and listening again needs no privilege.
 
 // portNetwork is the network of one client port.
 type portNetwork struct {
 	transport.Network
 	name   string
 	lg     *zap.Logger
-	paused atomic.Bool                          // by an operator, see PauseListener
+	paused atomic.Bool                          // by an operator, see Ports.Pause
 	away   atomic.Bool                          // the node is drained, or stops
-	port   atomic.Pointer[transport.ClientPort] // that counts; nil before it is open
+	port   atomic.Pointer[transport.ClientPort] // counts refused connections; nil until it is open
 	socket atomic.Pointer[socket]
 }
 
-// shut says that nobody is to come in.
+// shut reports whether the port must refuse clients.
 func (w *portNetwork) shut() bool { return w.paused.Load() || w.away.Load() }
 
 // follow makes the socket do what shut says.
@@ -52,7 +52,7 @@ func (w *portNetwork) Listen(addr string) (net.Listener, error) {
 	return d, nil
 }
 
-// socket is the listening socket of a doorway.
+// socket is the listening socket of a portNetwork.
 type socket struct {
 	net.Listener
 	network *portNetwork
@@ -65,10 +65,10 @@ type socket struct {
 	closed bool // guarded by mu
 }
 
-// listenRetry is when a socket that could not listen again tries the next time.
+// listenRetry is the pause after a failed attempt to listen again.
 const listenRetry = time.Second
 
-// follow makes the socket listen, or not. Where it cannot be told not to, Accept turns away who comes.
+// follow makes the socket stop or resume listening. If the socket cannot stop, Accept closes new connections.
 func (d *socket) follow() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -91,8 +91,8 @@ func (d *socket) follow() {
 	d.change.Broadcast()
 }
 
-// Accept implements net.Listener. While the door is shut it waits. Who comes in spite of that is turned away
-// before TLS.
+// Accept implements net.Listener. It waits while the port is shut. A connection that arrives all the same is
+// closed before the TLS handshake.
 func (d *socket) Accept() (net.Conn, error) {
 	for {
 		before := d.times()
@@ -118,7 +118,8 @@ func (d *socket) times() int {
 	return d.opened
 }
 
-// await returns when the socket listens again. False: it did not stop, so that an error means something else.
+// await waits until the socket listens again. It returns false if the socket is closed or had not stopped
+// listening. Then the error of Accept has another cause.
 func (d *socket) await(before int) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -140,7 +141,7 @@ func (d *socket) Close() error {
 	return d.Listener.Close()
 }
 
-// Shut lets no client in while the node is away, or lets them in again.
+// Shut makes all ports refuse clients if away is true. Otherwise it reopens those that are not paused.
 func (ps *Ports) Shut(away bool) {
 	for _, w := range ps.networks {
 		w.away.Store(away)

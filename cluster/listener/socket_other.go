@@ -7,7 +7,7 @@ import (
 	"net"
 )
 
-// Elsewhere a socket that has stopped listening loses its port: who comes is turned away instead.
+// Outside Linux a socket loses its port when it stops listening. So Accept closes new connections instead.
 
 func stopListening(net.Listener) error { return errors.ErrUnsupported }
 

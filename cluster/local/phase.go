@@ -86,7 +86,7 @@ func (l *Node) Take(s Step) bool {
 	}
 }
 
-// phaseAt takes nil for the first phase.
+// phaseAt returns *p, or the first phase if p is nil.
 func phaseAt(p *Phase) Phase {
 	if p == nil {
 		return Phase{}

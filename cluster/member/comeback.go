@@ -17,24 +17,24 @@ import (
 )
 
 const (
-	// returnEvery is how often a process that is not in yet asks the others.
+	// returnEvery is how often a process asks the other nodes until they let it in.
 	returnEvery = 250 * time.Millisecond
-	// returnPatience is how long it waits for those that do not answer, while a majority does: they may just
-	// be starting, too, and be the ones who know more.
+	// returnPatience is how long a process waits for silent nodes although a majority agrees. Those nodes may
+	// be starting too, and may remember more.
 	returnPatience = 2 * time.Second
-	// introduceEvery is how often one that is in tries those that it has not reached, and writes down what it
-	// has heard of them all.
+	// introduceEvery is how often a process that was let in retries the nodes that it has not reached. It
+	// saves what it has heard of all nodes at the same pace.
 	introduceEvery = 5 * time.Second
-	// twinLogEvery is how often a process says that another one has its place.
+	// twinLogEvery is how often a process logs that another process runs as its node.
 	twinLogEvery = 10 * time.Second
 )
 
-// comeback is this process asking the others whether it may be the node that it says it is.
+// comeback asks the other nodes whether this process may act as its node.
 type comeback struct {
 	me    *Self
 	seeds *form.Seeds
 	begun time.Time
-	// met are those who deal with this process, by id.
+	// met has the nodes that have accepted this process, by id.
 	met map[string]bool
 	// told is when a twin was reported last.
 	told time.Time
@@ -46,8 +46,8 @@ type heard struct {
 	form.Hello
 }
 
-// AskToReturn lets this process take part once the others agree. It is called when the replicas are open:
-// until then none of them sends or hears anything.
+// AskToReturn lets this process take part once the other nodes agree. Call it when the replicas are open. No
+// replica sends or receives anything until the process is let in.
 func (me *Self) AskToReturn() {
 	c := &comeback{me: me, seeds: form.NewSeeds(&me.Cfg, me.Log), begun: time.Now(), met: map[string]bool{}}
 	if len(c.others()) == 0 {
@@ -56,7 +56,7 @@ func (me *Self) AskToReturn() {
 	me.Go(c.run)
 }
 
-// others are the members besides this node, with where they are.
+// others returns the addresses of the other members, by id.
 func (c *comeback) others() map[string]string {
 	out := map[string]string{}
 	for _, m := range c.me.ident.Agreed.Members {
@@ -74,7 +74,7 @@ func (c *comeback) others() map[string]string {
 	return out
 }
 
-// run asks until this process is in, and then sees to it that all others know it.
+// run asks until this process is let in, and then introduces it to the remaining nodes.
 func (c *comeback) run() {
 	me := c.me
 	for me.Ctx.Err() == nil {
@@ -84,7 +84,7 @@ func (c *comeback) run() {
 			return
 		}
 		if !me.entry.isIn() && c.enough(others, answers) {
-			// They know this process before it calls them, else they would refuse it.
+			// The other nodes must know this process before it dials them, or they would refuse it.
 			if answers = c.ask(others, true); !c.judge(answers) {
 				return
 			}
@@ -105,7 +105,7 @@ func (c *comeback) run() {
 		timer := time.NewTimer(pause)
 		select {
 		case <-timer.C:
-		case <-me.entry.wake: // somebody deals with another process
+		case <-me.entry.wake: // a node has refused this process as a duplicate
 			clear(c.met)
 		case <-me.Ctx.Done():
 		}
@@ -113,11 +113,11 @@ func (c *comeback) run() {
 	}
 }
 
-// free says that nothing which this node knows keeps the process away.
+// free reports whether the answering node neither knows nor suspects a second process.
 func (a *heard) free() bool { return a.Known == nil || a.Known.Twin == "" && !a.Known.Unsure }
 
-// ask asks all that have not met this process, side by side. Who is in has no need of the addresses of
-// --join: the others are known.
+// ask asks all nodes that have not met this process, in parallel. It also tries the addresses of --join until
+// the process is let in. After that the members are known.
 func (c *comeback) ask(others map[string]string, enter bool) map[string]*heard {
 	var addrs []string
 	for id, addr := range others {
@@ -152,13 +152,15 @@ func (c *comeback) ask(others map[string]string, enter bool) map[string]*heard {
 	return out
 }
 
-// judge ends the node if another one remembers more of it than its disk has. False: it has ended.
+// judge ends this node if its disk lacks something that another node remembers, or if another process has
+// taken its place. It returns false if the node has ended.
 func (c *comeback) judge(answers map[string]*heard) bool {
 	me := c.me
 	if me.Failure() != nil {
 		return false
 	}
-	own, err := me.host.Standings() // after the others have answered: what they remember was here before
+	// Read the standings after the answers, so that a sound disk has all that the answers remember.
+	own, err := me.host.Standings()
 	if err != nil {
 		me.Log.Warn("cannot read how far the replicas are", zap.Error(err))
 		return me.Ctx.Err() == nil
@@ -167,7 +169,7 @@ func (c *comeback) judge(answers map[string]*heard) bool {
 	for _, id := range slices.Sorted(maps.Keys(answers)) {
 		a := answers[id]
 		if a.Known == nil {
-			continue // of a release that remembers nothing, or it has never met this node
+			continue // that node runs a release that remembers nothing, or has never met this node
 		}
 		if lack := lacks(own, a.Known.Groups, me.entry.isIn()); lack != "" {
 			why := "its disk was set back to an older state, or is a copy"
@@ -198,8 +200,8 @@ func (c *comeback) judge(answers map[string]*heard) bool {
 	return true
 }
 
-// lacks names what a node remembers and the replicas here do not have, "" for nothing. While the node takes
-// part, a replica may be on its way out.
+// lacks describes what another node remembers and the replicas here do not have, or returns "". Once the
+// process is let in, a missing replica does not count, because it may just have been dropped.
 func lacks(own, known map[uint32]raftfsm.Standing, in bool) string {
 	var out []string
 	for _, id := range slices.Sorted(maps.Keys(known)) {
@@ -214,8 +216,8 @@ func lacks(own, known map[uint32]raftfsm.Standing, in bool) string {
 	return strings.Join(out, "; ")
 }
 
-// enough says that this process may take part: everybody agrees, or a majority does and the others were given
-// time. Without a majority nobody serves in any case.
+// enough reports whether this process may take part. Either all nodes agree, or a majority agrees and
+// returnPatience has passed. Without a majority no node serves in any case.
 func (c *comeback) enough(others map[string]string, answers map[string]*heard) bool {
 	agree := map[string]bool{c.me.NodeID: true}
 	for id, a := range answers {
@@ -230,8 +232,8 @@ func (c *comeback) enough(others map[string]string, answers map[string]*heard) b
 	return mostAgree(agree, c.me.groups.Group(0).Members(), len(others)+1) && time.Since(c.begun) >= returnPatience
 }
 
-// mostAgree tells whether a majority of the voters is among those that agree. A node that has just joined has
-// no log yet, which would name them: there all members count.
+// mostAgree reports whether a majority of the voters agrees. A node that has just joined has no log that
+// names the voters, so it counts all members.
 func mostAgree(agree map[string]bool, members []raftfsm.Member, all int) bool {
 	voters, agreed := 0, 0
 	for _, m := range members {
@@ -248,7 +250,7 @@ func mostAgree(agree map[string]bool, members []raftfsm.Member, all int) bool {
 	return 2*agreed > voters
 }
 
-// AwaitIn returns when this process may take part. False: the node ends.
+// AwaitIn waits until this process may take part. It returns false if ctx ends first.
 func (me *Self) AwaitIn(ctx context.Context) bool {
 	select {
 	case <-me.entry.in:

@@ -1,5 +1,5 @@
 // Package member decides whether a process is the node that it says it is. It owns the cluster port. Self
-// (self.go) is its door.
+// (self.go) is its main type.
 //
 //   - comeback.go: this process asks the others before it votes, because its disk may be old or a copy.
 //   - returning.go: the side of the nodes that are asked.
@@ -13,7 +13,8 @@
 //
 // # Goroutines
 //
-// One runs for each accepted link or hello, and one introduces this process to the other nodes.
+// One runs for each accepted link or hello, and one introduces this process to the other nodes. The
+// latter starts and joins one for each address that it asks.
 //
 // # Lock order
 //

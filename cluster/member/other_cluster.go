@@ -16,9 +16,9 @@ import (
 // askOthersFor bounds how long a cluster of one looks for others at its start.
 const askOthersFor = 3 * time.Second
 
-// RefuseOtherCluster ends the start of a node that has founded a cluster by itself and is now told to join
-// another one: its clients would stay alone, and nobody would notice. A cluster with more members may have an
-// old address in its list.
+// RefuseOtherCluster returns an error if this node has founded a cluster by itself and --join now names
+// another cluster. The node's clients would stay alone, and nobody would notice. A cluster with more members
+// is not checked, because its --join may hold an old address.
 func (me *Self) RefuseOtherCluster() error {
 	v := me.groups.View()
 	for id, rec := range v.Nodes {
@@ -35,7 +35,7 @@ func (me *Self) RefuseOtherCluster() error {
 	for _, addr := range form.NewSeeds(&me.Cfg, me.Log).Lookup(ctx).Addrs {
 		conn, info, err := me.Port.DialPeer(ctx, addr, transport.KindJoin)
 		if err == nil {
-			_ = conn.Close() // who is there was the question
+			_ = conn.Close() // the handshake has told which node is there
 		}
 		if info.NodeID == me.NodeID {
 			continue

@@ -13,18 +13,18 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
 
-// A recovery is decided by one operator over what he has, without the nodes that it puts out. If these live,
-// since only the network between them and him was broken, the recovered nodes are the ones that know less:
-// their word must not end the others. So a recovery has an id, which the refusal of a node that it has put
-// out names. A node that is in contact with a majority when it hears of a recovery notes that its cluster has
-// outlived it, and is not bound by it from then on, also after a restart. Who comes back from the dead is
-// bound by it, as by any removal.
+// An operator recovers a cluster from the nodes within reach, and the recovery puts the other nodes out.
+// Those nodes may still run behind a broken network. Then the recovered nodes know less, and their refusals
+// must not end the others.
+//
+// So each recovery has an id, and the refusals name it. A node that hears of a recovery while in contact with
+// a majority notes that its cluster has outlived it. The node ignores that recovery from then on, also after
+// a restart. A node that was really down obeys the recovery like any removal.
 
 // byRecovery stands before the id in the text of a refusal.
 const byRecovery = " by recovery "
 
-// outliveWithin is how long ago a majority must have answered a node for its cluster to count as one that
-// lives.
+// outliveWithin is how recently a majority must have answered a node for its cluster to count as alive.
 const outliveWithin = 30 * time.Second
 
 // recoveries is what a running node knows of recoveries.
@@ -40,9 +40,9 @@ func (b *recoveries) load(dir string) (err error) {
 	return err
 }
 
-// judge says what a caller is told, nil for who may come in. Whom a recovery has put out is refused from the
-// first moment, before the control group is open: a leader that lives would replace what was recovered by its
-// own log.
+// judge returns the refusal for a calling node, or nil if the node may come in. A node that a recovery has
+// put out is refused even before the control group is open. Otherwise a surviving leader would replace the
+// recovered state with its own log.
 func (b *recoveries) judge(node string, removed bool) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -55,15 +55,15 @@ func (b *recoveries) judge(node string, removed bool) error {
 	return nil
 }
 
-// putOut says whether a recovery has taken a node out. A survivor whose control group comes to it over the
-// network knows it from nowhere else, and must not wait for that node.
+// putOut reports whether a recovery has taken a node out. A survivor must not wait for such a node. If the
+// survivor gets its control group over the network, it has no other way to know.
 func (b *recoveries) putOut(node string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.kept.Without[node] != ""
 }
 
-// outlives says whether a refusal comes from nodes that were recovered while this node's cluster lived.
+// outlives reports whether a refusal comes from nodes that were recovered while this node's cluster lived.
 func (me *Self) outlives(r *transport.RefusedError) bool {
 	_, id, ok := strings.Cut(r.Message, byRecovery)
 	if !ok {

@@ -13,11 +13,11 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
 
-// askRemovedEvery is how often a node that has not come back to its cluster asks whether it still belongs to it.
+// askRemovedEvery is how often an unregistered process asks whether its node is still a member.
 const askRemovedEvery = 3 * time.Second
 
-// AskIfRemoved asks every address that this node knows, until the cluster has registered this process. Who was
-// removed while it was down hears of it in no other way: nobody replicates to it, and it leads and calls nobody.
+// AskIfRemoved dials every known address until the cluster has registered this process. A node that was
+// removed while it was down has no other way to learn that. No leader replicates to it, and it dials no node.
 func (me *Self) AskIfRemoved() {
 	seeds := form.NewSeeds(&me.Cfg, me.Log)
 	for told := false; local.Sleep(me.Ctx, askRemovedEvery) == nil && me.Incarnation.Load() == 0; told = true {
@@ -34,7 +34,7 @@ func (me *Self) AskIfRemoved() {
 		for _, addr := range form.Distinct(addrs) {
 			conn, err := me.DialHello(me.Ctx, addr)
 			if err == nil {
-				_ = conn.Close() // to be let in was the question
+				_ = conn.Close() // the handshake has shown that this node is not refused
 			}
 			if me.endIfRemoved(err) {
 				return
@@ -43,7 +43,8 @@ func (me *Self) AskIfRemoved() {
 	}
 }
 
-// endIfRemoved ends the node if it was refused by a member of its own cluster, which has it on record as removed.
+// endIfRemoved ends the node if a member of its own cluster has refused it as removed. It reports whether it
+// has ended the node.
 func (me *Self) endIfRemoved(err error) bool {
 	var r *transport.RefusedError
 	if !errors.As(err, &r) || r.Status != transport.StatusRemoved || r.ClusterID != me.ClusterID() || me.outlives(r) {
@@ -58,8 +59,8 @@ func (me *Self) endIfRemoved(err error) bool {
 	return true
 }
 
-// ExpelRemoved ends the connections that removed nodes dialled before their removal: Admit only refuses what they dial
-// next (I31). This node does not dial them any more either, and forgets its link to them.
+// ExpelRemoved closes the connections that removed nodes dialled before their removal, because admitPeer
+// refuses only new ones (I31). It also drops this node's links to them, so that they are not dialled again.
 func (me *Self) ExpelRemoved() {
 	for id, rec := range me.groups.View().Nodes {
 		if rec.State == command.NodeRemoved && id != me.NodeID {

@@ -21,11 +21,11 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
 
-// A node that comes back was here before: the others have counted on what its disk held. The disk may be an
-// older one now, or there may be a second process with a copy of it. Neither shows in the data directory
-// itself. So each node remembers which process another one is, and how far its replicas had come
-// (raftfsm/recall.go); who comes back asks the others before it votes, confirms or serves anything
-// (comeback.go). This file is the side of those who are asked.
+// This file answers a node that comes back. The other nodes have relied on what its disk held. The disk may
+// have been set back since, or a second process may run on a copy. The data directory itself shows neither.
+//
+// So each node remembers the process of every other node, and how far its replicas had come
+// (raftfsm/recall.go). A returning node asks before it votes, confirms or serves anything (comeback.go).
 
 const (
 	// probeTimeout is how long a process may take to show that it lives.
@@ -34,11 +34,10 @@ const (
 	twinShown = 30 * time.Second
 )
 
-// processes are the other nodes as processes.
+// processes holds what this node knows about the processes of other nodes.
 type processes struct {
 	mu sync.Mutex
-	// unsure is since when a process asks in place of one that neither answers nor is known to be gone; by
-	// node and run.
+	// unsure has the time when a new process first asked to replace a silent one, by node and run.
 	unsure map[string]time.Time // guarded by mu
 	twins  map[string]twin      // guarded by mu, by node
 	moved  map[string]newPlace  // guarded by mu, by node
@@ -46,11 +45,11 @@ type processes struct {
 
 // twin is a node of which two processes run.
 type twin struct {
-	serves, refused string // where they are
+	serves, refused string // the addresses of the two processes
 	heard           time.Time
 }
 
-// newPlace is where a node has come up, while the control group still has it elsewhere.
+// newPlace is the new address of a node, while the control group still records the old one.
 type newPlace struct{ to, recorded string }
 
 func newProcesses() *processes {
@@ -72,7 +71,7 @@ func (me *Self) recollect(h *form.Hello, from string) *form.Recollection {
 		switch me.probe(at, id, run) {
 		case probeTwin:
 			out.Twin = at
-			if h.Self.Addr != at { // else a copy of the configuration, too
+			if h.Self.Addr != at { // equal if the configuration was copied too
 				from = h.Self.Addr
 			}
 			me.known.meetTwin(me.Log, id, twin{serves: at, refused: from})
@@ -86,8 +85,7 @@ func (me *Self) recollect(h *form.Hello, from string) *form.Recollection {
 	return out
 }
 
-// meet deals with a process as the node that it says it is. What connects this node with an earlier one is
-// closed.
+// meet accepts the process run as node id, and closes the connections to earlier processes of that node.
 func (me *Self) meet(id, run, addr string) {
 	if err := me.host.Meet(id, run); err != nil {
 		me.Log.Warn("the process of another node is forgotten with this one", zap.String("peer", id), zap.Error(err))
@@ -110,7 +108,7 @@ func (me *Self) meet(id, run, addr string) {
 	me.known.moved[id] = newPlace{to: addr, recorded: recorded}
 }
 
-// movedTo is where a node has said that it is, until the control group knows something newer.
+// movedTo returns the new address that a node has announced. It holds until the recorded address changes.
 func (me *Self) movedTo(id, recorded string) (string, bool) {
 	me.known.mu.Lock()
 	defer me.known.mu.Unlock()
@@ -118,13 +116,14 @@ func (me *Self) movedTo(id, recorded string) (string, bool) {
 	return m.to, ok && m.recorded == recorded
 }
 
-// waited says whether somebody has asked for so long.
+// waited reports whether the process who has been asking for at least long.
 func (a *processes) waited(who string, long time.Duration) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	since, ok := a.unsure[who]
 	if !ok {
-		maps.DeleteFunc(a.unsure, func(_ string, since time.Time) bool { return time.Since(since) > time.Hour }) // of processes that are gone
+		// Forget the processes that are gone.
+		maps.DeleteFunc(a.unsure, func(_ string, since time.Time) bool { return time.Since(since) > time.Hour })
 		a.unsure[who] = time.Now()
 		return false
 	}
@@ -143,7 +142,8 @@ func (a *processes) meetTwin(lg *zap.Logger, id string, t twin) {
 	}
 }
 
-// TwinReasons are sentences for the status of the cluster. Of those who know, one says them.
+// TwinReasons returns a sentence for the cluster's status about each node that runs twice. Only one node
+// reports a twin: the first other node, by id, that is up.
 func (me *Self) TwinReasons() (out []string) {
 	v := me.groups.View()
 	me.known.mu.Lock()
@@ -166,17 +166,17 @@ func (me *Self) TwinReasons() (out []string) {
 	return out
 }
 
-// probeResult is who answers where a node should be.
+// probeResult says which process answers at the address of a node.
 type probeResult int
 
 const (
-	probeGone   probeResult = iota // nobody who is that node
+	probeGone   probeResult = iota // no process of that node
 	probeSelf                      // the process that asks
 	probeTwin                      // another process of the node
 	probeSilent                    // nothing comes back
 )
 
-// probe looks who is at the address of a node, in whose name the process run asks.
+// probe finds out which process answers at addr, the address of node id. run is the process that asks.
 func (me *Self) probe(addr, id, run string) probeResult {
 	if addr == "" {
 		return probeGone
@@ -202,8 +202,8 @@ func (me *Self) probe(addr, id, run string) probeResult {
 	return probeGone
 }
 
-// admitRun refuses connections of other processes than the one that this node has met, and all while it is
-// not in itself.
+// admitRun refuses a peer's process if this node has met another process of that peer. It refuses all peers
+// until this process is let in itself. Hellos always pass.
 func (me *Self) admitRun(p transport.PeerInfo) error {
 	switch {
 	case p.Kind == transport.KindJoin:
@@ -217,11 +217,11 @@ func (me *Self) admitRun(p transport.PeerInfo) error {
 	return nil
 }
 
-// errNotIn ends what a node wants of others before they have let it in.
+// errNotIn fails a dial before the other nodes have let this process in.
 var errNotIn = errors.New("the other nodes have not let this process in yet")
 
-// trustRun is asked before and after another node is dialled. Who answers where a node should be, and was let
-// in by the others, is that node: it came back while this one could not be reached.
+// trustRun is called before and after another node is dialled. It accepts an unknown process that answers at
+// the node's address. The other nodes have let that process in while this node could not be reached.
 func (me *Self) trustRun(p transport.PeerInfo) error {
 	if !me.entry.isIn() {
 		return errNotIn
@@ -235,12 +235,12 @@ func (me *Self) trustRun(p transport.PeerInfo) error {
 	return nil
 }
 
-// entry is this process on its way in.
+// entry tracks whether the other nodes have let this process in.
 type entry struct {
 	run  string
 	done atomic.Bool
 	in   chan struct{} // closed once enough others have let it in
-	// wake lets it introduce itself again.
+	// wake makes the process introduce itself again.
 	wake chan struct{} // capacity 1
 }
 
@@ -250,14 +250,14 @@ func newEntry() *entry {
 
 func (b *entry) isIn() bool { return b.done.Load() }
 
-// enter is called once.
+// enter marks the process as let in. It must be called only once.
 func (b *entry) enter() {
 	b.done.Store(true)
 	close(b.in)
 }
 
-// refusedBy is told of refusals. Who deals with another process of this node has forgotten this one, or knows
-// a newer one.
+// refusedBy makes this process introduce itself again when a node refuses it as a duplicate. That node has
+// forgotten this process, or knows a newer one.
 func (b *entry) refusedBy(_ string, r *transport.RefusedError) {
 	if r.Status == transport.StatusDuplicate {
 		select {
@@ -267,7 +267,7 @@ func (b *entry) refusedBy(_ string, r *transport.RefusedError) {
 	}
 }
 
-// removed tells whether a node was taken out for good.
+// removed reports whether a node was taken out for good.
 func (me *Self) removed(id string) bool {
 	rec := me.groups.View().Nodes[id]
 	return rec != nil && rec.State == command.NodeRemoved || me.recoveries.putOut(id)

@@ -97,7 +97,7 @@ func (me *Self) Formed() bool { return me.formed.Load() }
 // Agreement returns the cluster and its members as they were when this node came in. The node must be formed.
 func (me *Self) Agreement() *form.Agreement { return me.ident.Agreed }
 
-// DialHello opens a connection for one hello, and notes who is there.
+// DialHello opens a connection for one hello, and notes the result for WaitsFor.
 func (me *Self) DialHello(ctx context.Context, addr string) (net.Conn, error) {
 	conn, info, err := me.Port.DialPeer(ctx, addr, transport.KindJoin)
 	me.roll.note(addr, info, err)
@@ -112,8 +112,8 @@ func (me *Self) ClusterID() string {
 	return me.ident.ClusterID()
 }
 
-// resolve finds where a node listens: the control group knows, before it does
-// the members that formed the cluster know each other.
+// resolve returns the cluster address of a node. If the control group has none yet, it uses the members that
+// this node learned of when it founded or joined the cluster.
 func (me *Self) resolve(id string) (string, bool) {
 	if rec, ok := me.groups.View().Nodes[id]; ok && rec.ClusterAddr != "" {
 		if to, ok := me.movedTo(id, rec.ClusterAddr); ok {
@@ -131,13 +131,14 @@ func (me *Self) resolve(id string) (string, bool) {
 	return "", false
 }
 
+// DialPeer opens a connection for a link to node id. It ends this node if the peer refuses it as removed.
 func (me *Self) DialPeer(ctx context.Context, id string) (net.Conn, error) {
 	conn, _, err := me.Port.DialPeer(ctx, id, transport.KindPeer)
 	me.endIfRemoved(err)
 	return conn, err
 }
 
-// admitPeer refuses who was removed, whatever it wants (I25, I31).
+// admitPeer refuses every connection of a removed node (I25, I31), and leaves the rest to admitRun.
 func (me *Self) admitPeer(p transport.PeerInfo) error {
 	rec := me.groups.View().Nodes[p.NodeID]
 	if err := me.recoveries.judge(p.NodeID, rec != nil && rec.State == command.NodeRemoved); err != nil {

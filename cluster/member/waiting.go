@@ -18,24 +18,25 @@ import (
 )
 
 const (
-	// waitToldAfter is how long a node waits for others before it says so, and how often it does at first.
+	// waitToldAfter is how long a node waits for others before it logs that. It is also the first interval
+	// between such lines.
 	waitToldAfter = 5 * time.Second
 	// waitToldMost is the longest time between two lines that say the same.
 	waitToldMost = time.Minute
-	// rollKeeps is how long an answer counts: an address that is asked no more is no news.
+	// rollKeeps is how long an answer counts, so that addresses which are no longer dialled drop out.
 	rollKeeps = 20 * time.Second
 )
 
-// rollCall is who answers a node that waits for others: to found a cluster, to be let into one, or for a
+// rollCall records which addresses answer while this node waits for founders, for admission or for a
 // majority.
 type rollCall struct {
 	mu    sync.Mutex
 	heard map[string]answered // guarded by mu, by address
 }
 
-// answered is what became of the last question at an address.
+// answered is the result of the last dial of an address.
 type answered struct {
-	node, cluster string // who is there, and in which cluster
+	node, cluster string // the node that answered, and its cluster
 	why           string // why there was no answer, "" if there was one
 	at            time.Time
 }
@@ -66,8 +67,7 @@ func (r *rollCall) now() map[string]answered {
 	return out
 }
 
-// briefly is the part of an error that says what is wrong with an address, without what everybody wraps
-// around it.
+// briefly returns the cause of a failed dial, without the errors that wrap it.
 func briefly(err error) string {
 	var refused *transport.RefusedError
 	var dns *net.DNSError
@@ -85,7 +85,7 @@ func briefly(err error) string {
 	return err.Error()
 }
 
-// WaitsFor says for whom a node waits that does not serve yet, "" if for nobody.
+// WaitsFor describes which nodes a starting node waits for. It returns "" if there are none.
 func (me *Self) WaitsFor() string {
 	switch {
 	case me.Phase().Serving() || me.Incarnation.Load() != 0:
@@ -170,8 +170,8 @@ func (me *Self) waitsForMajority() string {
 	return text
 }
 
-// TellWaiting logs for whom the node waits, until ctx ends: soon at first and when it changes, then less and
-// less.
+// TellWaiting logs which nodes this node waits for, until ctx ends. The interval grows while the text stays
+// the same.
 func (me *Self) TellWaiting(ctx context.Context) {
 	last, pause, next := "", waitToldAfter, time.Now().Add(waitToldAfter)
 	for local.Sleep(ctx, waitToldAfter) == nil {
