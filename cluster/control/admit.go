@@ -16,6 +16,18 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
+// AdmitJoiner answers a node that asks to join. It logs and counts refusals, because a bad token is a mistake
+// or a guess.
+func (c *Control) AdmitJoiner(h *form.Hello) form.Hello {
+	reply := c.answerJoiner(h)
+	if reply.Refused != "" {
+		c.member.Port.Refused("join")
+		c.Log.Warn("a node was not let in", zap.String("event", "guard.refused"), zap.String("reason", "join"),
+			zap.String("peer", h.Self.ID), zap.String("cause", reply.Refused))
+	}
+	return reply
+}
+
 // answerJoiner answers a node that asks to join.
 func (c *Control) answerJoiner(h *form.Hello) form.Hello {
 	reply := c.member.Hellos.Get()
@@ -58,18 +70,6 @@ func (c *Control) answerJoiner(h *form.Hello) form.Hello {
 // machines can reach it.
 func (c *Control) wantsToken() bool {
 	return !c.Cfg.InsecureCluster && !local.IsLoopback(local.HostOf(c.member.Member.Addr))
-}
-
-// AdmitJoiner answers a node that asks to join. It logs and counts refusals, because a bad token is a mistake
-// or a guess.
-func (c *Control) AdmitJoiner(h *form.Hello) form.Hello {
-	reply := c.answerJoiner(h)
-	if reply.Refused != "" {
-		c.member.Port.Refused("join")
-		c.Log.Warn("a node was not let in", zap.String("event", "guard.refused"), zap.String("reason", "join"),
-			zap.String("peer", h.Self.ID), zap.String("cause", reply.Refused))
-	}
-	return reply
 }
 
 func (c *Control) admit(ctx context.Context, l *leader, req memberRequest) error {

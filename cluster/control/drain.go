@@ -84,6 +84,12 @@ func (c *Control) drain(ctx context.Context, l *leader, v *state.ControlView, re
 	return c.begin(ctx, l, op, command.NodeDraining, rate, req.DryRun, nil)
 }
 
+// ReportDrained tells the control leader that a draining node serves nobody and leads nothing.
+func (c *Control) ReportDrained(ctx context.Context, node string) error {
+	_, err := c.askControl(ctx, memberRequest{Do: memberDrained, Node: node})
+	return err
+}
+
 // drained ends a drain: the node says that nothing is left on it.
 func (c *Control) drained(ctx context.Context, l *leader, v *state.ControlView, rec *state.NodeInfo) (memberReply, error) {
 	if rec.State != command.NodeDraining {
@@ -111,10 +117,4 @@ func (c *Control) undrain(ctx context.Context, l *leader, v *state.ControlView, 
 	}
 	_, err := l.commit(ctx, cmd)
 	return memberReply{}, err
-}
-
-// ReportDrained tells the control leader that a draining node serves nobody and leads nothing.
-func (c *Control) ReportDrained(ctx context.Context, node string) error {
-	_, err := c.askControl(ctx, memberRequest{Do: memberDrained, Node: node})
-	return err
 }

@@ -18,6 +18,12 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
+// errNotControlLeader is the answer of a node that does not lead. It means that nothing was decided.
+var errNotControlLeader = errors.New("not the leader of the control group")
+
+// maxCommitted bounds the commands of one decision. The largest decision changes every setting.
+const maxCommitted = 256
+
 // leader exists while this node leads the control group.
 type leader struct {
 	merge  *lane.Merger
@@ -29,25 +35,6 @@ type leader struct {
 	turn chan struct{}
 	// unheard is set when a commit has returned without an outcome. Its decision may still reach the log.
 	unheard atomic.Bool
-}
-
-// takeTurn returns when nobody else is changing a member, an operation or a restore. The caller then sees all
-// earlier changes, and gives the turn back with done.
-func (l *leader) takeTurn(ctx context.Context) (done func(), err error) {
-	select {
-	case l.turn <- struct{}{}:
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
-	done = func() { <-l.turn }
-	if l.unheard.Swap(false) {
-		// Once this tick is applied, every earlier proposal in the log is applied too.
-		if _, err := l.commit(ctx, command.AppendTick(nil)); err != nil {
-			done()
-			return nil, err
-		}
-	}
-	return done, nil
 }
 
 // OnLeader starts or ends the duties of the control leader. The control group calls it when this node gains
@@ -122,16 +109,29 @@ func (c *Control) form(l *leader) {
 	})
 }
 
+// takeTurn returns when nobody else is changing a member, an operation or a restore. The caller then sees all
+// earlier changes, and gives the turn back with done.
+func (l *leader) takeTurn(ctx context.Context) (done func(), err error) {
+	select {
+	case l.turn <- struct{}{}:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	done = func() { <-l.turn }
+	if l.unheard.Swap(false) {
+		// Once this tick is applied, every earlier proposal in the log is applied too.
+		if _, err := l.commit(ctx, command.AppendTick(nil)); err != nil {
+			done()
+			return nil, err
+		}
+	}
+	return done, nil
+}
+
 // propose puts commands of the leader itself into the control group's log.
 func (l *leader) propose(cmds []byte, done func(error)) {
 	l.merge.Submit(command.AppendBatch(nil, &command.BatchHeader{}, cmds), func(_ command.BatchResult, _ uint64, err error) { done(err) })
 }
-
-// errNotControlLeader is the answer of a node that does not lead. It means that nothing was decided.
-var errNotControlLeader = errors.New("not the leader of the control group")
-
-// maxCommitted bounds the commands of one decision. The largest decision changes every setting.
-const maxCommitted = 256
 
 // commit proposes the commands of one decision, which take effect together, and returns the first result that
 // is not OK.

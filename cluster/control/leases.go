@@ -20,6 +20,73 @@ import (
 // leaseWatchEvery is how often the control leader looks for lost leases.
 const leaseWatchEvery = 100 * time.Millisecond
 
+// errLeaving refuses the registration of a node whose removal is being committed.
+var errLeaving = errors.New("the removal of this node is being committed")
+
+// RenewLease asks the control leader to renew the lease of an incarnation, or with 0 to register this
+// process. It returns the incarnation that the node has from now on.
+func (c *Control) RenewLease(ctx context.Context, rec command.Node, inc uint64) (uint64, error) {
+	leader := c.groups.LeaderOf(0)
+	if leader == c.NodeID {
+		type answer struct {
+			inc uint64
+			err error
+		}
+		ch := make(chan answer, 1)
+		c.renew(rec, inc, func(inc uint64, err error) { ch <- answer{inc, err} })
+		select {
+		case a := <-ch:
+			return a.inc, a.err
+		case <-ctx.Done():
+			return 0, context.Cause(ctx)
+		}
+	}
+	if leader == "" {
+		return 0, local.ErrNoLeader
+	}
+	resp, err := c.peers.Links.CallWait(ctx, leader, peer.KindLeaseRenew, rec.Append(wire.Uint(nil, inc)))
+	if err != nil {
+		return 0, err
+	}
+	d := wire.Dec{B: resp}
+	got := d.Uint()
+	return got, d.Err()
+}
+
+// GiveLeaseBack tells the control group that this process ends, so that nobody waits
+// for its lease. It is a courtesy: without it the lease runs out.
+func (c *Control) GiveLeaseBack(ctx context.Context) {
+	inc := c.Incarnation.Load()
+	if inc == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, group.TransferTimeout)
+	defer cancel()
+	for began := time.Now(); ; {
+		leader := c.groups.LeaderOf(0)
+		if leader == "" && time.Since(began) < group.SuccessorWait && local.Sleep(ctx, local.Poll) == nil {
+			continue // a replica that has just come back hears of the leader with its next heartbeat
+		}
+		if leader == "" || leader == c.NodeID {
+			return
+		}
+		_, err := c.peers.Remote(ctx, leader, wire.AskLeave, wire.Uint(wire.Bytes(nil, c.NodeID), inc))
+		if nobodyDecided(err) && time.Since(began) < group.SuccessorWait && local.Sleep(ctx, local.Poll) == nil {
+			continue // the new leader has not begun its duties yet
+		}
+		if err != nil {
+			c.Log.Debug("the lease was not given back", zap.Error(err))
+		}
+		return
+	}
+}
+
+// LastRenewal returns when a node has last renewed its lease. Only the control leader knows that.
+func (c *Control) LastRenewal(node string) (time.Time, bool) {
+	seen, ok := c.leases.LastSeen(node)
+	return seen, ok && c.Leads()
+}
+
 // watchLeases declares a node down when its lease has ended.
 func (c *Control) watchLeases(ctx context.Context, l *leader) {
 	for local.Sleep(ctx, leaseWatchEvery) == nil {
@@ -33,8 +100,16 @@ func (c *Control) watchLeases(ctx context.Context, l *leader) {
 	}
 }
 
-// errLeaving refuses the registration of a node whose removal is being committed.
-var errLeaving = errors.New("the removal of this node is being committed")
+// HandleRenew takes the renewal or registration of another node, and replies with that node's incarnation.
+func (c *Control) HandleRenew(from string, payload []byte, reply func([]byte, error)) {
+	d := wire.Dec{B: payload}
+	inc := d.Uint()
+	var rec command.Node
+	if d.Bad || rec.Decode(append([]byte(nil), d.B...)) != nil || rec.ID != from || reply == nil {
+		return
+	}
+	c.renew(rec, inc, func(got uint64, err error) { reply(wire.Uint(nil, got), err) })
+}
 
 // renew is the control leader's side of a renewal. incarnation 0 registers a
 // process; done is told the incarnation that the node has from now on.
@@ -110,79 +185,4 @@ func (c *Control) leave(node string, incarnation uint64) error {
 	ch := make(chan error, 1)
 	l.propose(command.AppendNodeDown(nil, &command.NodeDown{Node: node, Incarnation: incarnation}), func(err error) { ch <- err })
 	return <-ch
-}
-
-// RenewLease asks the control leader to renew the lease of an incarnation, or with 0 to register this
-// process. It returns the incarnation that the node has from now on.
-func (c *Control) RenewLease(ctx context.Context, rec command.Node, inc uint64) (uint64, error) {
-	leader := c.groups.LeaderOf(0)
-	if leader == c.NodeID {
-		type answer struct {
-			inc uint64
-			err error
-		}
-		ch := make(chan answer, 1)
-		c.renew(rec, inc, func(inc uint64, err error) { ch <- answer{inc, err} })
-		select {
-		case a := <-ch:
-			return a.inc, a.err
-		case <-ctx.Done():
-			return 0, context.Cause(ctx)
-		}
-	}
-	if leader == "" {
-		return 0, local.ErrNoLeader
-	}
-	resp, err := c.peers.Links.CallWait(ctx, leader, peer.KindLeaseRenew, rec.Append(wire.Uint(nil, inc)))
-	if err != nil {
-		return 0, err
-	}
-	d := wire.Dec{B: resp}
-	got := d.Uint()
-	return got, d.Err()
-}
-
-// HandleRenew takes the renewal or registration of another node, and replies with that node's incarnation.
-func (c *Control) HandleRenew(from string, payload []byte, reply func([]byte, error)) {
-	d := wire.Dec{B: payload}
-	inc := d.Uint()
-	var rec command.Node
-	if d.Bad || rec.Decode(append([]byte(nil), d.B...)) != nil || rec.ID != from || reply == nil {
-		return
-	}
-	c.renew(rec, inc, func(got uint64, err error) { reply(wire.Uint(nil, got), err) })
-}
-
-// GiveLeaseBack tells the control group that this process ends, so that nobody waits
-// for its lease. It is a courtesy: without it the lease runs out.
-func (c *Control) GiveLeaseBack(ctx context.Context) {
-	inc := c.Incarnation.Load()
-	if inc == 0 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, group.TransferTimeout)
-	defer cancel()
-	for began := time.Now(); ; {
-		leader := c.groups.LeaderOf(0)
-		if leader == "" && time.Since(began) < group.SuccessorWait && local.Sleep(ctx, local.Poll) == nil {
-			continue // a replica that has just come back hears of the leader with its next heartbeat
-		}
-		if leader == "" || leader == c.NodeID {
-			return
-		}
-		_, err := c.peers.Remote(ctx, leader, wire.AskLeave, wire.Uint(wire.Bytes(nil, c.NodeID), inc))
-		if nobodyDecided(err) && time.Since(began) < group.SuccessorWait && local.Sleep(ctx, local.Poll) == nil {
-			continue // the new leader has not begun its duties yet
-		}
-		if err != nil {
-			c.Log.Debug("the lease was not given back", zap.Error(err))
-		}
-		return
-	}
-}
-
-// LastRenewal returns when a node has last renewed its lease. Only the control leader knows that.
-func (c *Control) LastRenewal(node string) (time.Time, bool) {
-	seen, ok := c.leases.LastSeen(node)
-	return seen, ok && c.Leads()
 }

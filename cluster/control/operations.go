@@ -25,6 +25,11 @@ func (c *Control) Operations() []view.Operation {
 	return out
 }
 
+// Cancel stops an operation of the control group, if that is still possible.
+func (c *Control) Cancel(ctx context.Context, id string) (view.Operation, error) {
+	return c.operate(ctx, memberRequest{Do: memberCancel, ID: id})
+}
+
 func operationStatus(o *command.Operation) view.Operation {
 	return view.Operation{
 		ID: o.ID, Kind: o.Kind, Node: o.Node, With: o.Other, State: o.State.String(), Progress: o.Progress, Done: o.Done, Total: o.Total,
@@ -119,9 +124,4 @@ func runningFor(v *state.ControlView, kind, node string) memberReply {
 		}
 	}
 	return memberReply{}
-}
-
-// Cancel stops an operation of the control group, if that is still possible.
-func (c *Control) Cancel(ctx context.Context, id string) (view.Operation, error) {
-	return c.operate(ctx, memberRequest{Do: memberCancel, ID: id})
 }

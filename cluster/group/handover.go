@@ -16,6 +16,13 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 )
 
+// TransferTimeout bounds the hand-over of one group's leadership.
+const TransferTimeout = 2 * time.Second
+
+// SuccessorWait is how long a stopping node waits for the next control leader. A hand-over takes a few round
+// trips. If all nodes stop, no leader follows.
+const SuccessorWait = 500 * time.Millisecond
+
 // Transfer asks a shard's leader to hand over.
 func (gs *Set) Transfer(ctx context.Context, shard uint32, to string) error {
 	ctx, cancel := context.WithTimeout(ctx, TransferTimeout)
@@ -38,13 +45,6 @@ func (gs *Set) localTransfer(ctx context.Context, shard uint32, to string) error
 	}
 	return g.TransferLeadership(ctx, to)
 }
-
-// TransferTimeout bounds the hand-over of one group's leadership.
-const TransferTimeout = 2 * time.Second
-
-// SuccessorWait is how long a stopping node waits for the next control leader. A hand-over takes a few round
-// trips. If all nodes stop, no leader follows.
-const SuccessorWait = 500 * time.Millisecond
 
 // HandOver gives every leadership to another replica that is up, if there is one.
 func (gs *Set) HandOver(ctx context.Context) {

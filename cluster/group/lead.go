@@ -71,6 +71,45 @@ type ownerKey struct {
 	incarnation uint64
 }
 
+// Leading returns the Lead of a shard, or nil if this node does not lead it.
+func (gs *Set) Leading(shard uint32) *Lead {
+	if shard > local.MaxShards {
+		return nil
+	}
+	return gs.leads[shard].Load()
+}
+
+// LedShards returns the Lead of each shard that this node leads.
+func (gs *Set) LedShards() []*Lead {
+	var out []*Lead
+	for i := range gs.leads {
+		if l := gs.leads[i].Load(); l != nil {
+			out = append(out, l)
+		}
+	}
+	return out
+}
+
+// onShardLeader starts and ends a leader's duties. Calls alternate.
+func (gs *Set) onShardLeader(r *Replica, leading bool, term uint64) {
+	if old := gs.leads[r.ID].Swap(nil); old != nil {
+		old.Stop()
+		gs.Log.Debug("leads the shard no more", zap.Uint32("group", r.ID), zap.Uint64("term", old.Term))
+	}
+	if !leading || gs.Ctx.Err() != nil || r.Group == nil {
+		return
+	}
+	gs.Log.Debug("leads a shard", zap.Uint32("group", r.ID), zap.Uint64("term", term))
+	l := gs.startLead(r, term)
+	gs.leads[r.ID].Store(l)
+	l.Origins.Wake() // entries applied between startLead and Store did not wake the pump
+	for _, l := range gs.Lanes() {
+		if l.Shard == r.ID {
+			l.LeaderChanged()
+		}
+	}
+}
+
 // startLead begins the duties of a new leader. The group has applied all that
 // earlier leaders committed.
 func (gs *Set) startLead(r *Replica, term uint64) *Lead {
@@ -286,45 +325,6 @@ func (l *Lead) effective(ctx context.Context, index, gate uint64) error {
 		return err
 	}
 	return l.Origins.Wait(ctx, gate)
-}
-
-// Leading returns the Lead of a shard, or nil if this node does not lead it.
-func (gs *Set) Leading(shard uint32) *Lead {
-	if shard > local.MaxShards {
-		return nil
-	}
-	return gs.leads[shard].Load()
-}
-
-// LedShards returns the Lead of each shard that this node leads.
-func (gs *Set) LedShards() []*Lead {
-	var out []*Lead
-	for i := range gs.leads {
-		if l := gs.leads[i].Load(); l != nil {
-			out = append(out, l)
-		}
-	}
-	return out
-}
-
-// onShardLeader starts and ends a leader's duties. Calls alternate.
-func (gs *Set) onShardLeader(r *Replica, leading bool, term uint64) {
-	if old := gs.leads[r.ID].Swap(nil); old != nil {
-		old.Stop()
-		gs.Log.Debug("leads the shard no more", zap.Uint32("group", r.ID), zap.Uint64("term", old.Term))
-	}
-	if !leading || gs.Ctx.Err() != nil || r.Group == nil {
-		return
-	}
-	gs.Log.Debug("leads a shard", zap.Uint32("group", r.ID), zap.Uint64("term", term))
-	l := gs.startLead(r, term)
-	gs.leads[r.ID].Store(l)
-	l.Origins.Wake() // entries applied between startLead and Store did not wake the pump
-	for _, l := range gs.Lanes() {
-		if l.Shard == r.ID {
-			l.LeaderChanged()
-		}
-	}
 }
 
 // endStray unlocks a shard that is locked for a restore which is over. A lane repeats the first step of a

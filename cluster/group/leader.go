@@ -11,50 +11,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 )
 
-// AskLeaderJSON puts a question about a group to its leader, here or elsewhere, and decodes its answer.
-func AskLeaderJSON[A any](ctx context.Context, gs *Set, group uint32, q byte) (*A, error) {
-	resp, err := gs.AskLeader(ctx, group, q, wire.Uint(nil, uint64(group)))
-	if err != nil {
-		return nil, err
-	}
-	return ask.Decode[A](resp)
-}
-
-// AskLeader puts a question to the leader of a group, which may be this node. A node without a replica may
-// not know the current leader, so it tries the replicas in turn. The replica that answers is asked first the
-// next time.
-func (gs *Set) AskLeader(ctx context.Context, group uint32, q byte, body []byte) ([]byte, error) {
-	leader := gs.LeaderOf(group)
-	nodes := []string{leader}
-	if v := gs.View(); group > 0 && gs.ServingReplica(group) == nil {
-		for _, id := range v.Placement[group] {
-			if id != leader && placement.Up(v, id) {
-				nodes = append(nodes, id)
-			}
-		}
-	}
-	err := fmt.Errorf("%w of group %d", local.ErrNoLeader, group)
-	for _, id := range nodes {
-		if id == "" {
-			continue
-		}
-		var resp []byte
-		if resp, err = gs.peers.Ask(ctx, id, q, body); err == nil {
-			gs.Hint(group, id)
-			return resp, nil
-		}
-	}
-	gs.Hint(group, "")
-	return nil, err
-}
-
-// NodesUp returns the sorted ids of the nodes that may have clients: this node and all others that are up.
-func (gs *Set) NodesUp() []string {
-	ids := append(placement.OthersUp(gs.View(), gs.NodeID), gs.NodeID)
-	slices.Sort(ids)
-	return ids
-}
-
 // LeaderOf is the node that leads a group as far as this node knows, or "".
 func (gs *Set) LeaderOf(group uint32) string {
 	if group == 0 {
@@ -94,6 +50,50 @@ func (gs *Set) Hint(group uint32, leader string) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	gs.hints[group] = leader
+}
+
+// AskLeader puts a question to the leader of a group, which may be this node. A node without a replica may
+// not know the current leader, so it tries the replicas in turn. The replica that answers is asked first the
+// next time.
+func (gs *Set) AskLeader(ctx context.Context, group uint32, q byte, body []byte) ([]byte, error) {
+	leader := gs.LeaderOf(group)
+	nodes := []string{leader}
+	if v := gs.View(); group > 0 && gs.ServingReplica(group) == nil {
+		for _, id := range v.Placement[group] {
+			if id != leader && placement.Up(v, id) {
+				nodes = append(nodes, id)
+			}
+		}
+	}
+	err := fmt.Errorf("%w of group %d", local.ErrNoLeader, group)
+	for _, id := range nodes {
+		if id == "" {
+			continue
+		}
+		var resp []byte
+		if resp, err = gs.peers.Ask(ctx, id, q, body); err == nil {
+			gs.Hint(group, id)
+			return resp, nil
+		}
+	}
+	gs.Hint(group, "")
+	return nil, err
+}
+
+// AskLeaderJSON puts a question about a group to its leader, here or elsewhere, and decodes its answer.
+func AskLeaderJSON[A any](ctx context.Context, gs *Set, group uint32, q byte) (*A, error) {
+	resp, err := gs.AskLeader(ctx, group, q, wire.Uint(nil, uint64(group)))
+	if err != nil {
+		return nil, err
+	}
+	return ask.Decode[A](resp)
+}
+
+// NodesUp returns the sorted ids of the nodes that may have clients: this node and all others that are up.
+func (gs *Set) NodesUp() []string {
+	ids := append(placement.OthersUp(gs.View(), gs.NodeID), gs.NodeID)
+	slices.Sort(ids)
+	return ids
 }
 
 // ReadIndex returns an index at which a read of the group is linearizable.

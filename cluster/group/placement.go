@@ -98,6 +98,14 @@ func (l *Lead) healthy(nodes []string) int {
 	return n
 }
 
+// WatchReplicas looks for replicas to drop until the node ends. It waits for other nodes, so it must not run
+// on the goroutine that follows the control group.
+func (gs *Set) WatchReplicas() {
+	for local.Sleep(gs.Ctx, time.Second) == nil {
+		gs.dropReplicas(gs.Ctx)
+	}
+}
+
 // dropReplicas closes and deletes the replicas that are not this node's any more.
 func (gs *Set) dropReplicas(ctx context.Context) {
 	for _, r := range gs.Replicas() {
@@ -126,13 +134,5 @@ func (gs *Set) dropReplicas(ctx context.Context) {
 		gs.dropping[r.ID].Store(false)
 		gs.Hint(r.ID, info.Leader)
 		gs.Log.Info("replica is dropped", zap.String("event", "raft.replica_removed"), zap.Uint32("group", r.ID), zap.String("peer", gs.NodeID))
-	}
-}
-
-// WatchReplicas looks for replicas to drop until the node ends. It waits for other nodes, so it must not run
-// on the goroutine that follows the control group.
-func (gs *Set) WatchReplicas() {
-	for local.Sleep(gs.Ctx, time.Second) == nil {
-		gs.dropReplicas(gs.Ctx)
 	}
 }

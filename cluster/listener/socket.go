@@ -17,6 +17,14 @@ import (
 //
 // The socket stays bound. So no other process gets the port, and listening again needs no privilege.
 
+// Shut makes all ports refuse clients if away is true. Otherwise it reopens those that are not paused.
+func (ps *Ports) Shut(away bool) {
+	for _, w := range ps.networks {
+		w.away.Store(away)
+		w.follow()
+	}
+}
+
 // portNetwork is the network of one client port.
 type portNetwork struct {
 	transport.Network
@@ -139,12 +147,4 @@ func (d *socket) Close() error {
 	d.change.Broadcast()
 	d.mu.Unlock()
 	return d.Listener.Close()
-}
-
-// Shut makes all ports refuse clients if away is true. Otherwise it reopens those that are not paused.
-func (ps *Ports) Shut(away bool) {
-	for _, w := range ps.networks {
-		w.away.Store(away)
-		w.follow()
-	}
 }

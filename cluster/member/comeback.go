@@ -56,6 +56,16 @@ func (me *Self) AskToReturn() {
 	me.Go(c.run)
 }
 
+// AwaitIn waits until this process may take part. It returns false if ctx ends first.
+func (me *Self) AwaitIn(ctx context.Context) bool {
+	select {
+	case <-me.entry.in:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
 // others returns the addresses of the other members, by id.
 func (c *comeback) others() map[string]string {
 	out := map[string]string{}
@@ -248,14 +258,4 @@ func mostAgree(agree map[string]bool, members []raftfsm.Member, all int) bool {
 		voters, agreed = all, len(agree)
 	}
 	return 2*agreed > voters
-}
-
-// AwaitIn waits until this process may take part. It returns false if ctx ends first.
-func (me *Self) AwaitIn(ctx context.Context) bool {
-	select {
-	case <-me.entry.in:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
