@@ -15,9 +15,9 @@
 //
 // # Goroutines
 //
-// Each goroutine ends with the context of local.Node, whose Wait joins it. This package starts those that run
-// as long as the node. They follow the control group, the node's state and the settings, keep the lease,
-// accept peers, look for takeovers and for replicas to drop, and copy events to the log.
+// This package starts those that run as long as the node. They end with the context of local.Node, whose Wait
+// joins them. They follow the control group, the node's state and the settings, keep the lease, accept peers,
+// look for takeovers and for replicas to drop, and copy events to the log.
 //
 // # Lock order
 //

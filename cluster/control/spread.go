@@ -50,7 +50,7 @@ func (r *reconciler) fit(ctx context.Context, node string, away bool) bool {
 		return false
 	}
 	st, err := ask.Decode[struct {
-		Ready bool `json:"ready"`
+		Ready bool `json:"ready"` // of health.LocalStatus
 	}](resp)
 	return err == nil && (st.Ready || away)
 }

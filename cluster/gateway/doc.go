@@ -3,7 +3,7 @@
 //   - lease.go: MayRoute, the check that this node may still route and acknowledge, and the renewals.
 //   - connect.go, goodbye.go, takeover.go: a connection gets its session, or loses it.
 //   - sessions.go, gate.go: subscriptions and acknowledgements, and what a SUBACK or CONNACK waits for.
-//   - publish.go, then table.go, topic_order.go and route.go: the way of a message to its targets.
+//   - publish.go, then table.go, topic_order.go and targets.go: the way of a message to its targets.
 //   - forward_lanes.go, forward_sink.go: messages for subscribers without an inbox on other nodes.
 //   - origin.go: wills and other messages that a shard publishes.
 //   - delivery.go, fetch.go, retained.go, replay.go: the way from a shard to a subscriber.

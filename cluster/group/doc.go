@@ -1,7 +1,7 @@
 // Package group has the Raft groups as one node sees them. Set (set.go) is its main type.
 //
 //   - control.go, replica.go, machine.go: the replicas of this node, and what leaves their apply.
-//   - slots.go, leader.go, lanes.go: in which shard a key lives, who leads it, and the way of commands there.
+//   - slots.go, ask.go, lanes.go: in which shard a key lives, who leads it, and the way of commands there.
 //   - lead.go: what the leader of a shard does. It ticks, feeds routes and cleans up after lost nodes.
 //   - placement.go, handover.go: replicas and leaderships that come and go.
 //   - clock.go: the time of a shard.

@@ -2,8 +2,6 @@ package health
 
 import (
 	"fmt"
-
-	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
 // describe adds to a node's status what only the node itself knows.
@@ -36,13 +34,3 @@ func (mo *Monitor) describe(s *LocalStatus) {
 }
 
 func lagOf(commit, applied uint64) int64 { return int64(commit - min(applied, commit)) }
-
-// alarmChecks returns the alarms as checks of readiness that pass. A failing check would keep subscribers
-// away, and their inboxes could not empty.
-func (mo *Monitor) alarmChecks() []view.Check {
-	var out []view.Check
-	for _, a := range mo.limits.Alarms() {
-		out = append(out, view.Check{Name: "alarm_" + a.Name, OK: true, Detail: a.Detail})
-	}
-	return out
-}

@@ -79,3 +79,13 @@ func check(name string, ok bool, lack string) view.Check {
 	}
 	return view.Check{Name: name, Detail: lack}
 }
+
+// alarmChecks returns the alarms as checks of readiness that pass. A failing check would keep subscribers
+// away, and their inboxes could not empty.
+func (mo *Monitor) alarmChecks() []view.Check {
+	var out []view.Check
+	for _, a := range mo.limits.Alarms() {
+		out = append(out, view.Check{Name: "alarm_" + a.Name, OK: true, Detail: a.Detail})
+	}
+	return out
+}

@@ -86,7 +86,7 @@ type Batch struct {
 }
 
 // Lane is the ordered stream of commands from this node to one shard. A batch keeps its sequence
-// number when it is sent again, so the state machine applies it once (INVARIANTS I2, I4).
+// number when it is sent again, so the state machine applies it once (I2, I4).
 type Lane struct {
 	Shard  uint32
 	node   string

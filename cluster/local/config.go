@@ -124,7 +124,7 @@ type RaftConfig struct {
 	SnapshotAfter int64
 }
 
-// LeaseConfig configures the gateway leases (INVARIANTS I5).
+// LeaseConfig configures the gateway leases (I5).
 type LeaseConfig struct {
 	// Renew is the interval of renewals. Default 1 s.
 	Renew time.Duration

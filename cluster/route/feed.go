@@ -30,7 +30,7 @@ type Frame struct {
 
 // Feed is the leader's side of route distribution for one shard. It brings every
 // gateway to the leader's view, and knows how far each gateway is. A SUBACK waits
-// here until all gateways know the subscription (INVARIANTS I5, section 3).
+// here until all gateways know the subscription (I5).
 type Feed struct {
 	shard  uint32
 	term   uint64

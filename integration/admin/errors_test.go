@@ -20,7 +20,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// Exit codes of INTERFACES section 4.
+// Exit codes that scripts rely on.
 const (
 	exitUsage      = 2
 	exitNoMajority = 5

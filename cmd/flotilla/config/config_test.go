@@ -36,7 +36,7 @@ func TestNoTwoKeysShareAVariable(t *testing.T) {
 	}
 }
 
-// TestDocumentedDefaults holds the figures that INTERFACES promises.
+// TestDocumentedDefaults holds the figures that the manual promises.
 func TestDocumentedDefaults(t *testing.T) {
 	c := Default()
 	byPath := map[string]string{}
@@ -176,7 +176,7 @@ func TestDumpCanBeReadAgain(t *testing.T) {
 	}
 }
 
-// TestExampleOfTheHandbook is the file of INTERFACES section 2 without what
+// TestExampleOfTheHandbook is a whole configuration file without what
 // belongs to later versions.
 func TestExampleOfTheHandbook(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "f.yaml")

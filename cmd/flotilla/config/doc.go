@@ -3,7 +3,7 @@
 //
 // # What it owns
 //
-// The keys of INTERFACES section 2, their defaults, their units, the order of
+// The keys of the configuration, their defaults, their units, the order of
 // precedence (flag, environment, file, default) and errors that name file,
 // line and column.
 //
