@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/flotilla-mqtt/flotilla/cluster"
+	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/session/auth"
@@ -58,7 +58,8 @@ func TestHangUpReadsUsersAgain(t *testing.T) {
 		}
 		return got[0].GetMetric()[0].GetGauge().GetValue()
 	}
-	p := &process{lg: zap.New(core), node: new(cluster.Node), users: known, hangUps: signals, reloaded: newReloadMetric(reg)}
+	node, _ := clustertest.StartCounted(t, clustertest.Config(t, t.TempDir()))
+	p := &process{lg: zap.New(core), node: node, users: known, hangUps: signals, reloaded: newReloadMetric(reg)}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := p.watchReload(ctx)
 	hangUp := func(event string) {
