@@ -22,7 +22,9 @@ const (
 )
 
 // deterministicRooms are where apply lives: no clock, no random numbers.
-func deterministicRooms() []string { return []string{"raftfsm/state", "raftfsm/command"} }
+func deterministicRooms() []string {
+	return []string{"raftfsm/state", "raftfsm/state/roster", "raftfsm/state/tree", "raftfsm/command"}
+}
 
 // TestBudget holds the sizes of files and functions, the presence of doc.go, the absence of init functions
 // and of clocks and random numbers in the deterministic rooms.

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -113,7 +114,7 @@ func samples() []sample {
 		{"node-state", KindNodeState, AppendSetNodeState(nil, &st), st, decoded[SetNodeState]},
 		{"place", KindPlace, AppendPlace(nil, &place), place, decoded[Place]},
 		{"set", KindSet, AppendSet(nil, &set), set, decoded[Set]},
-	}, append(membershipSamples(), append(keySamples(), append(restoreSamples(), recoverSamples()...)...)...)...)
+	}, slices.Concat(membershipSamples(), keySamples(), restoreSamples(), recoverSamples(), accessSamples())...)
 }
 
 func golden(t *testing.T, name string, got []byte) {

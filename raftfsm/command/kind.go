@@ -27,11 +27,11 @@ const (
 	KindShareDeliver Kind = 17
 	KindShareSettle  Kind = 18
 	KindReplay       Kind = 19
-	// 20 and 21 are in restore.go, 22 is in recover.go, 30 in body.go.
+	// 20 and 21 are in restore.go, 22 is in recover.go, 23 in rule.go, 30 in body.go.
 )
 
-// The commands of the control group; those of membership follow at 70, and above
-// them there is room for tenants, users and access rules.
+// The commands of the control group; those of membership follow at 70, and those
+// of users and access rules at 78.
 const (
 	KindForm      Kind = 64
 	KindNodeUp    Kind = 65
@@ -84,12 +84,21 @@ func (k Kind) String() string {
 		return "restore"
 	case KindRestoreChunk:
 		return "restore-chunk"
-	case KindRestoring:
-		return "restoring"
 	case KindPart:
 		return "part"
 	case KindRecover:
 		return "recover"
+	case KindGiveBack:
+		return "give-back"
+	}
+	return k.controlName()
+}
+
+// controlName names a kind of the control group.
+func (k Kind) controlName() string {
+	switch k {
+	case KindRestoring:
+		return "restoring"
 	case KindRecoverControl:
 		return "recover-control"
 	case KindForm:
@@ -116,6 +125,12 @@ func (k Kind) String() string {
 		return "put-api-key"
 	case KindDropAPIKey:
 		return "drop-api-key"
+	case KindPutUsers:
+		return "put-users"
+	case KindDropUser:
+		return "drop-user"
+	case KindEditRules:
+		return "edit-rules"
 	}
 	return "kind(" + strconv.FormatUint(uint64(k), 10) + ")"
 }

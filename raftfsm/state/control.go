@@ -9,11 +9,12 @@ import (
 	"sync/atomic"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/roster"
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
-// Control is the machine of the control group. Its state is small: every entry
-// that changes something makes a new immutable view.
+// Control is the machine of the control group. Every entry that changes something makes a new immutable
+// view. Users and rules are shared between the views. The rest is small, and is copied.
 type Control struct {
 	view atomic.Pointer[ControlView]
 
@@ -27,24 +28,30 @@ type Control struct {
 	dirty   int
 	changed bool
 	results command.ResultWriter
+	// rosterSum is the part of the digest that covers users and rules.
+	rosterSum sum
+	// rosterDirty has their records that the store lacks. A record that is gone is nil.
+	rosterDirty map[string][]byte
 }
 
 // NewControl returns an empty machine. It has no side effects. Load it before Apply.
 func NewControl() *Control {
 	c := &Control{}
-	c.reset()
+	c.view.Store(c.reset())
 	return c
 }
 
-func (c *Control) reset() {
+// reset forgets the state, and returns an empty view. Readers keep the old view until the caller stores one.
+func (c *Control) reset() *ControlView {
 	c.applied, c.clock, c.dirty, c.changed = 0, 0, 0, false
 	c.lanes = make(map[string]*lane)
 	c.next = nil
-	c.view.Store(&ControlView{
+	c.rosterSum, c.rosterDirty = sum{}, make(map[string][]byte)
+	return &ControlView{
 		Nodes: make(map[string]*NodeInfo), Placement: make(map[uint32][]string), Settings: make(map[string]string),
 		Founding: make(map[uint32]bool), Tokens: make(map[string]*command.JoinToken),
 		APIKeys: make(map[string]*command.APIKey),
-	})
+	}
 }
 
 // View is the state after the last apply. It is immutable; the pointer changes
@@ -185,6 +192,12 @@ func (c *Control) applyCommand(index uint64, cmd *command.Command) error {
 		return plain(w, &command.PutAPIKey{}, cmd.Payload, c.applyPutAPIKey)
 	case command.KindDropAPIKey:
 		return plain(w, &command.DropAPIKey{}, cmd.Payload, c.applyDropAPIKey)
+	case command.KindPutUsers:
+		return plain(w, &command.PutUsers{}, cmd.Payload, onRoster(c, roster.Roster.PutUsers))
+	case command.KindDropUser:
+		return plain(w, &command.DropUser{}, cmd.Payload, onRoster(c, roster.Roster.DropUser))
+	case command.KindEditRules:
+		return plain(w, &command.EditRules{}, cmd.Payload, onRoster(c, roster.Roster.EditRules))
 	case command.KindRecoverControl:
 		return plain(w, &command.RecoverControl{}, cmd.Payload, c.applyRecoverControl)
 	case command.KindRestoring:
@@ -198,6 +211,18 @@ func (c *Control) applyCommand(index uint64, cmd *command.Command) error {
 		return nil
 	}
 	return ErrUnknownKind
+}
+
+// onRoster returns the function that applies a command to the users and rules of a machine.
+func onRoster[C any](c *Control, apply func(roster.Roster, C, roster.Journal) (roster.Roster, command.ResultCode),
+) func(C) command.ResultCode {
+	return func(cmd C) command.ResultCode {
+		next, code := apply(c.current().Roster, cmd, c.noteRoster)
+		if code == command.OK {
+			c.edit().Roster = next
+		}
+		return code
+	}
 }
 
 // edit is the view that the current entry makes. Its maps are its own, what they

@@ -31,7 +31,7 @@ func (r *controlRig) reload() {
 	r.restart()
 	got := *r.c.View()
 	got.Clock = want.Clock
-	if d := cmp.Diff(want, got); d != "" {
+	if d := cmp.Diff(want, got, sameRoster()); d != "" {
 		r.t.Fatalf("after a restart (-want +got):\n%s", d)
 	}
 	if _, d := r.c.Digest(); d != digest {

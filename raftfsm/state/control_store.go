@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/roster"
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
@@ -15,7 +16,7 @@ import (
 type controlRecord struct{ key, value []byte }
 
 // records are all records of the control machine, sorted; what a write-back writes
-// and what the digest covers. The meta record is not among them.
+// and what the digest covers. The meta record and those of the roster are not among them.
 func (c *Control) records() []controlRecord {
 	v := c.view.Load()
 	var out []controlRecord
@@ -79,7 +80,7 @@ func (c *Control) appendMeta(dst []byte) []byte {
 func (c *Control) Digest() (index uint64, digest [16]byte) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	var total sum
+	total := c.rosterSum
 	for _, r := range c.records() {
 		total.add(recordHash(r.key[0], putBlob(putBlob(nil, r.key), r.value)))
 	}
@@ -87,7 +88,41 @@ func (c *Control) Digest() (index uint64, digest [16]byte) {
 	return c.applied, total.bytes()
 }
 
-// WriteBack commits the whole state and the applied index in one batch.
+// noteRoster is the roster.Journal of the machine.
+func (c *Control) noteRoster(key string, before, after []byte) {
+	if before != nil {
+		c.rosterSum.sub(rosterHash([]byte(key), before))
+	}
+	if after != nil {
+		c.rosterSum.add(rosterHash([]byte(key), after))
+	}
+	c.rosterDirty[key] = after
+}
+
+func rosterHash(k, v []byte) uint64 { return fold(recordHash(k[0], k), recordHash(k[0], v)) }
+
+// loadRoster reads the users and rules.
+func (c *Control) loadRoster(v *ControlView) (err error) {
+	var ld roster.Loader
+	for _, kind := range []byte(roster.Kinds) {
+		err := eachOf(c.store, kind, func(k, val []byte) error {
+			c.rosterSum.add(rosterHash(k, val))
+			if err := ld.Add(k, val); err != nil {
+				return fmt.Errorf("%w: %w", err, ErrCorrupt)
+			}
+			return nil
+		})
+		if err != nil {
+			return fmt.Errorf("load control records %c: %w", kind, err)
+		}
+	}
+	if v.Roster, err = ld.Roster(); err != nil {
+		return fmt.Errorf("%w: %w", err, ErrCorrupt)
+	}
+	return nil
+}
+
+// WriteBack commits the state and the applied index in one batch. Of the roster it writes what has changed.
 func (c *Control) WriteBack() error {
 	if c.store == nil {
 		return ErrNotLoaded
@@ -102,13 +137,20 @@ func (c *Control) WriteBack() error {
 	for _, r := range c.records() {
 		b.Set(r.key, r.value)
 	}
+	for _, key := range slices.Sorted(maps.Keys(c.rosterDirty)) {
+		if value := c.rosterDirty[key]; value != nil {
+			b.Set([]byte(key), value)
+		} else {
+			b.Delete([]byte(key))
+		}
+	}
 	b.Set([]byte{keyMeta}, c.appendMeta(putUvarint(putUvarint(nil, formatVersion), c.applied)))
 	if err := b.Commit(); err != nil {
 		return fmt.Errorf("commit control write-back at %d: %w", c.applied, err)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.dirty, c.changed = 0, false
+	c.dirty, c.changed, c.rosterDirty = 0, false, make(map[string][]byte)
 	return nil
 }
 
@@ -116,17 +158,16 @@ func (c *Control) WriteBack() error {
 func (c *Control) Load(st Store) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.reset()
+	v := c.reset()
 	c.store = st
 	meta, err := st.Get([]byte{keyMeta})
 	if errors.Is(err, ErrNotFound) {
+		c.view.Store(v)
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("load control meta: %w", err)
 	}
-	v := c.edit()
-	c.next = nil
 	if err := c.readMeta(v, meta); err != nil {
 		return err
 	}
@@ -138,6 +179,9 @@ func (c *Control) Load(st Store) error {
 		if err != nil {
 			return fmt.Errorf("load control records %c: %w", kind, err)
 		}
+	}
+	if err := c.loadRoster(v); err != nil {
+		return err
 	}
 	c.view.Store(v)
 	return nil

@@ -174,7 +174,7 @@ func TestControlLife(t *testing.T) {
 		r.restart()
 		got := *r.c.View()
 		got.Clock = want.Clock
-		if d := cmp.Diff(*want, got); d != "" {
+		if d := cmp.Diff(*want, got, sameRoster()); d != "" {
 			t.Fatalf("after a restart (-want +got):\n%s", d)
 		}
 		if _, d := r.c.Digest(); d != digest {
@@ -222,7 +222,7 @@ func TestControlRestarts_I20(t *testing.T) {
 				cmd = set(rapid.SampledFrom([]string{"a", "b"}).Draw(t, "key"), rapid.SampledFrom([]string{"", "x", "y"}).Draw(t, "value"))
 			}
 			a, b := plain.do(cmd), other.do(cmd)
-			if d := cmp.Diff(a, b); d != "" {
+			if d := cmp.Diff(a, b, sameRoster()); d != "" {
 				t.Fatalf("results differ:\n%s", d)
 			}
 			if rapid.IntRange(0, 2).Draw(t, "write back") == 0 {
@@ -243,7 +243,7 @@ func TestControlRestarts_I20(t *testing.T) {
 				t.Fatal("slots differ")
 			}
 			v.Clock, w.Clock, v.Slots, w.Slots = 0, 0, nil, nil
-			if d := cmp.Diff(v, w); d != "" {
+			if d := cmp.Diff(v, w, sameRoster()); d != "" {
 				t.Fatalf("views differ:\n%s", d)
 			}
 		}

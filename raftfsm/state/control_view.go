@@ -2,6 +2,7 @@ package state
 
 import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/roster"
 )
 
 // NodeInfo is a node as the control group knows it.
@@ -47,6 +48,8 @@ type ControlView struct {
 	Tokens map[string]*command.JoinToken
 	// APIKeys are the keys of the admin API by id, expired ones included.
 	APIKeys map[string]*command.APIKey
+	// Roster has the users of MQTT and the access rules.
+	Roster roster.Roster
 	// Restore is the restore of a backup that is under way, nil if there is none. Until it is over
 	// no node serves clients.
 	Restore *command.Restoring

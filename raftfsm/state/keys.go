@@ -23,7 +23,8 @@ import "encoding/binary"
 //	H tenant 0 filter     share, with the counters of its queue (an inbox) and its members
 //
 // The control machine uses M, N node, G shard (placement), K setting, F shard (placed by
-// its founders, no value), J token id (join token), B id (operation), A id (API key).
+// its founders, no value), J token id (join token), B id (operation), A id (API key). Package roster has
+// the keys of users and rules.
 const (
 	keyMeta      = 'M'
 	keyLane      = 'L'

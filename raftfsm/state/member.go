@@ -173,6 +173,20 @@ func (s *Shard) giveBackLeft(ss *session) {
 	})
 }
 
+// applyGiveBack gives back entries that the rules kept from a client. A share of which the session is still
+// a member gets none: it would hand them to the same member again.
+func (s *Shard) applyGiveBack(c *command.GiveBack) command.ResultCode {
+	ss, code := s.current(&c.Ref)
+	if code != command.OK {
+		return code
+	}
+	s.giveBackTelling(ss, func(h *hold, it held) bool {
+		_, member := ss.findSub(h.filter)
+		return !member && slices.ContainsFunc(c.Seqs, func(r command.Range) bool { return r.From <= it.seq && it.seq <= r.To })
+	})
+	return command.OK
+}
+
 // giveBackOf gives back what surely was not sent of a share that the session leaves.
 // The rest is finished by the session.
 func (s *Shard) giveBackOf(ss *session, filter string) {

@@ -217,3 +217,20 @@ func (s *Shard) Stats() Stats {
 	}
 	return st
 }
+
+// OfUser returns up to limit sessions of a user, in no order. wills says that a will of the user has fired
+// and is not routed yet. The call looks at all sessions of the tenant.
+func (s *Shard) OfUser(tenant, name string, limit int) (sessions []command.SessionRef, wills bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if t := s.tenants[tenant]; t != nil {
+		for _, ss := range t.sessions {
+			if ss.username == name && len(sessions) < limit {
+				sessions = append(sessions, command.SessionRef{SessionKey: ss.key, Epoch: ss.epoch})
+			}
+		}
+	}
+	return sessions, slices.ContainsFunc(s.origins.list, func(o *originated) bool {
+		return o.will && !o.done && o.username == name && o.key.Tenant == tenant
+	})
+}

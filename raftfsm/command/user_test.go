@@ -1,0 +1,26 @@
+package command
+
+// accessSamples are the commands that concern users and rules, for TestGolden.
+func accessSamples() []sample {
+	put := PutUsers{Force: true, Users: []User{{
+		Tenant: "t", Name: "ann", Hash: "h", Digest: []byte{1, 2}, Groups: []string{"ops", "night"},
+		Disabled: true, Removing: true, CreatedAt: 1_700_000_000_123, UpdatedAt: 1_700_000_000_456, Serial: 3, Version: 4,
+	}, {Name: "bob"}}}
+	drop := DropUser{Tenant: "t", Name: "ann", Version: 4}
+	edit := EditRules{
+		Tenant: "t", Revision: 5, Force: true, At: 1, Remove: 2, Default: FallbackDeny, AnyFilter: true,
+		Draft: 77, Staged: 3, More: true, Rules: []Rule{{
+			ID: 9, Allow: true, Publish: true, Subscribe: true,
+			Users: []string{"", "ann"}, Groups: []string{"ops"}, Topics: []string{"a/#", "b"},
+		}},
+	}
+	back := GiveBack{
+		Ref: SessionRef{SessionKey: SessionKey{Tenant: "t", ClientID: "c"}, Epoch: 2}, Seqs: []Range{{From: 3, To: 5}},
+	}
+	return []sample{
+		{"put-users", KindPutUsers, AppendPutUsers(nil, &put), put, decoded[PutUsers]},
+		{"drop-user", KindDropUser, AppendDropUser(nil, &drop), drop, decoded[DropUser]},
+		{"edit-rules", KindEditRules, AppendEditRules(nil, &edit), edit, decoded[EditRules]},
+		{"give-back", KindGiveBack, AppendGiveBack(nil, &back), back, decoded[GiveBack]},
+	}
+}
