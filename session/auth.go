@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"sync/atomic"
 
 	"go.uber.org/zap"
 
@@ -31,6 +32,8 @@ type Principal struct {
 	Tenant string
 	// Username is empty for an anonymous client.
 	Username string
+	// Serial tells a user of the cluster from an earlier one with the same name. It is 0 for other users.
+	Serial uint64
 }
 
 // Authenticator decides who a client is. It is called once per CONNECT, on the
@@ -44,6 +47,8 @@ type Authenticator interface {
 type Identity struct {
 	Principal
 	ClientID string
+	// Memo belongs to the Rights in force. They keep there what concerns this client.
+	Memo atomic.Value
 }
 
 // Authorizer decides what a client may do. It is called for every publish
@@ -99,6 +104,43 @@ const maxUsernameBytes = 1024
 // errLongUsername is 0x86, without the name in a log.
 var errLongUsername = ErrRefused(mqtt.BadUserNameOrPassword, "user name is too long")
 
+// errBarred refuses a client that has proved to be a user without rights.
+var errBarred = ErrRefused(mqtt.NotAuthorized, "the user is disabled")
+
+// login finds out who the client is, and judges its will. A refusal ends many clients for ever, so it counts
+// only if this node knows the newest users and rules.
+func (c *Conn) login(cn *mqtt.Connect, id string, ack *mqtt.Connack) error {
+	try := func() error {
+		if err := c.authenticate(cn, id, ack); err != nil {
+			return err
+		}
+		return c.checkWill(cn.Will)
+	}
+	source := c.srv.cfg.RightsSource
+	if source == nil {
+		return try()
+	}
+	known := source.Revision()
+	err := try()
+	if err == nil {
+		return nil
+	}
+	if code := connectCode(err); code != mqtt.BadUserNameOrPassword && code != mqtt.NotAuthorized {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, c.srv.cfg.BackendTimeout)
+	defer cancel()
+	switch lack := source.CatchUp(ctx); {
+	case lack != nil:
+		return errors.Join(ErrUnavailable, lack)
+	case source.Revision() == known:
+		return err
+	case cn.AuthMethod != "":
+		return ErrUnavailable // only the client can begin its exchange anew
+	}
+	return try()
+}
+
 // authenticate finds out who the client is and sets c.ident.
 func (c *Conn) authenticate(cn *mqtt.Connect, id string, ack *mqtt.Connack) error {
 	cr := &Credentials{
@@ -119,6 +161,9 @@ func (c *Conn) authenticate(cn *mqtt.Connect, id string, ack *mqtt.Connack) erro
 	}
 	if err == nil && len(p.Username) > maxUsernameBytes {
 		err = errLongUsername
+	}
+	if r := c.srv.rights.Load(); err == nil && r != nil && !r.Admits(&Identity{Principal: p, ClientID: id}) {
+		err = errBarred
 	}
 	c.srv.countAuth(cn, err)
 	if err != nil {
@@ -220,7 +265,7 @@ func (c *Conn) onAuth(a *mqtt.Auth) bool {
 	}
 	code := mqtt.ContinueAuthentication
 	if done {
-		if p != c.ident.Principal {
+		if p.Tenant != c.ident.Tenant || p.Username != c.ident.Username {
 			return c.authFailed(ErrRefused(mqtt.NotAuthorized, "re-authentication as somebody else"))
 		}
 		code, c.auth = mqtt.Success, nil
@@ -243,19 +288,39 @@ func (c *Conn) authFailed(err error) bool { // v5:MQTT-4.12.1-2
 // MayPublish asks the rules for a topic, after its alias is resolved, and for a will again when it fires. What is below
 // $SYS is the broker's, but for the states of bridges. It counts and logs what is not allowed.
 func (s *Server) MayPublish(id *Identity, topic []byte, qos byte, retain bool) bool {
-	if !BrokerTopic(topic) && (ownState(id, topic) || s.cfg.Authorizer.MayPublish(id, topic, qos, retain)) {
+	if !BrokerTopic(topic) && s.rulesAllow(id, topic, qos, retain) {
 		return true
 	}
 	s.notAllowed(askPublish, id, string(topic))
 	return false
 }
 
+func (s *Server) rulesAllow(id *Identity, topic []byte, qos byte, retain bool) bool {
+	if r := s.rights.Load(); r != nil {
+		return r.MayPublish(id, topic, qos, retain) || ownState(id, topic) && r.Admits(id)
+	}
+	return ownState(id, topic) || s.cfg.Authorizer.MayPublish(id, topic, qos, retain)
+}
+
+// withheld reports whether the rules keep a message from the client.
+func (c *Conn) withheld(topic []byte) bool { return c.withheldBy(c.srv.rights.Load(), topic) }
+
+// withheldBy is withheld for the rights r, which may be nil.
+func (c *Conn) withheldBy(r *enforced, topic []byte) bool {
+	if r != nil {
+		return !r.MayReceive(&c.ident, topic)
+	}
+	return c.srv.checkReceive && !c.srv.cfg.Authorizer.MayReceive(&c.ident, topic)
+}
+
 // maySubscribe asks the rules for a filter: for that of a share, what it matches.
-func (c *Conn) maySubscribe(filter string, qos byte) bool {
-	if c.srv.cfg.Authorizer.MaySubscribe(&c.ident, filter, qos) {
+// r are the rights in force, or nil.
+func (c *Conn) maySubscribe(r *enforced, filter string, qos byte) bool {
+	inner := innerFilter(filter)
+	if r != nil && r.grants(&c.ident, filter) || r == nil && c.srv.cfg.Authorizer.MaySubscribe(&c.ident, inner, qos) {
 		return true
 	}
-	c.srv.notAllowed(askSubscribe, &c.ident, filter)
+	c.srv.notAllowed(askSubscribe, &c.ident, inner)
 	return false
 }
 

@@ -278,4 +278,7 @@ type Ack struct {
 	// Done are the sequences that are finished (PUBACK, PUBCOMP), Received
 	// those whose PUBREC has come. Both are valid during the call only.
 	Done, Received []uint64
+	// Denied are those of Done that the rules kept from the client, in order. A share that the session has
+	// left gets them back.
+	Denied []uint64
 }

@@ -98,6 +98,8 @@ type Config struct {
 	Authenticator Authenticator
 	// Authorizer decides what a client may do. Default AllowAll.
 	Authorizer Authorizer
+	// RightsSource is asked before a login is refused. Default nil: every refusal is final.
+	RightsSource RightsSource
 	// EnhancedAuth serves the authentication methods of MQTT 5. Default nil:
 	// all are refused with 0x8C.
 	EnhancedAuth EnhancedAuth

@@ -49,8 +49,8 @@ type Conn struct {
 	// Owned by the reader.
 	aliasIn *qos.AliasIn
 	auth    AuthExchange
-	msg     command.Message // scratch of the inbound publish
-	filters map[string]struct{}
+	msg     command.Message     // scratch of the inbound publish
+	filters map[string]struct{} // a review borrows them, see takeFilters
 	// stored are the inbound QoS 2 ids that the cluster keeps for a session
 	// that was durable until this connection.
 	stored   map[uint16]struct{}
@@ -92,7 +92,7 @@ type Conn struct {
 	writing    bool
 	dead       bool // the stream is broken: write nothing more
 	linger     bool // last words were written: let the client read them
-	helpers    int  // writer and pump, running
+	helpers    int  // writer, pump and the end of filters, running
 	joined     *sync.Cond
 	writeUntil time.Time
 	writeFn    func()
@@ -108,6 +108,7 @@ type Conn struct {
 	spread   bool // the connection-scoped packet ids start at their place
 	spanned  bool // no packet id is free: the pump waits for an acknowledgement
 
+	review    review
 	retaining retaining
 	queue     pending // messages of a session without inbox
 	queueSent int     // how much of it, since the pump had its turn
@@ -297,6 +298,7 @@ func (c *Conn) teardown() {
 	c.srv.wheel.remove(c)
 	attached := c.ref.Epoch != 0
 	if attached {
+		c.takeFilters()
 		c.srv.local.removeAll(c)
 	}
 	c.join()

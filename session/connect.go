@@ -6,6 +6,7 @@ import (
 	"encoding/base32"
 	"encoding/binary"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session/qos"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -102,10 +104,7 @@ func (c *Conn) admit(cn *mqtt.Connect) (*mqtt.Connack, error) {
 	if err := c.hold(); err != nil { // before a password costs anything
 		return nil, err
 	}
-	if err := c.authenticate(cn, id, ack); err != nil {
-		return nil, err
-	}
-	return ack, c.checkWill(cn.Will)
+	return ack, c.login(cn, id, ack)
 }
 
 // clientID returns the id, and whether the server chose it.
@@ -199,6 +198,8 @@ func (c *Conn) attach(cn *mqtt.Connect, ack *mqtt.Connack) error {
 	}
 	c.greet(cn, &at, ack, req.ReceiveMax)
 
+	c.takeFilters()
+	defer c.releaseFilters()
 	old, code := s.reg.attach(req.Key, c)
 	if code != 0 {
 		c.close(causeOfCode(code, "superseded while connecting"))
@@ -207,7 +208,14 @@ func (c *Conn) attach(cn *mqtt.Connect, ack *mqtt.Connack) error {
 	if old != nil {
 		s.takenOver(old, "local")
 	}
-	if err := c.restore(ctx, &at); err != nil {
+	rights := s.rights.Load()
+	if rights != nil && !rights.Admits(&c.ident) {
+		why := causeOfBar()
+		why.hasExpiry = !at.Present // a session that this CONNECT has made must not outlive a removed user
+		c.close(why)
+		return nil
+	}
+	if err := c.restore(ctx, &at, rights); err != nil {
 		c.close(causeOfError(err, "a subscription that is not allowed any more was not removed"))
 		return nil
 	}
@@ -247,11 +255,11 @@ func (c *Conn) greet(cn *mqtt.Connect, at *Attached, ack *mqtt.Connack, receiveM
 
 // restore makes the subscriptions of a resumed session known to the fan-out.
 // Those that the rules do not allow any more end.
-func (c *Conn) restore(ctx context.Context, at *Attached) error {
+func (c *Conn) restore(ctx context.Context, at *Attached, rights *enforced) error {
 	var denied []string
 	for i := range at.Subs {
 		sub := &at.Subs[i]
-		if !c.maySubscribe(innerFilter(sub.Filter), sub.QoS) {
+		if !c.maySubscribe(rights, sub.Filter, sub.QoS) {
 			denied = append(denied, sub.Filter)
 			continue
 		}
@@ -264,6 +272,7 @@ func (c *Conn) restore(ctx context.Context, at *Attached) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.review.passed, c.review.lostShare = rights, slices.ContainsFunc(denied, isShare)
 	for i := range at.Replays {
 		r := &at.Replays[i]
 		if _, ok := c.filters[r.Sub.Filter]; ok { // else it is denied
@@ -393,4 +402,38 @@ func bit(b bool) int {
 		return 1
 	}
 	return 0
+}
+
+// checkWill judges the will of a CONNECT as if it were published now. The right
+// is checked again when it fires, by who routes it.
+func (c *Conn) checkWill(w *mqtt.Will) error {
+	if w == nil {
+		return nil
+	}
+	cfg := c.lim
+	if w.QoS > cfg.MaxQoS { // v5:MQTT-3.2.2-12
+		return ErrRefused(mqtt.QoSNotSupported, "will QoS is above the maximum")
+	}
+	if w.Retain && !cfg.RetainAvailable { // v5:MQTT-3.2.2-13
+		return ErrRefused(mqtt.RetainNotSupported, "retained messages are not available")
+	}
+	if err := router.CheckTopic([]byte(w.Topic), cfg.MaxTopicBytes, cfg.MaxTopicLevels); err != nil {
+		return ErrRefused(mqtt.TopicNameInvalid, "will: "+err.Error())
+	}
+	if !payloadFits(w.Props, w.Payload, nil, 0) {
+		return ErrRefused(mqtt.PayloadFormatInvalid, "the will's payload is not UTF-8")
+	}
+	if !c.srv.MayPublish(&c.ident, []byte(w.Topic), w.QoS, w.Retain) {
+		return ErrRefused(mqtt.NotAuthorized, "may not publish the will")
+	}
+	return nil
+}
+
+// will encodes a will for the session's shard.
+func (c *Conn) will(w *mqtt.Will) *command.Will {
+	m := command.Message{
+		Topic: []byte(w.Topic), Payload: w.Payload, Props: w.Props, QoS: w.QoS, Retain: w.Retain,
+		HasExpiry: w.HasExpiry, Expiry: w.Expiry, Publisher: c.ident.ClientID,
+	}
+	return &command.Will{Message: m.Append(nil), DelayS: w.Delay}
 }

@@ -11,6 +11,7 @@
 //   - the replay of retained messages to new subscriptions, and its pace;
 //   - takeover within the node, keep-alive, slow consumers, draining;
 //   - the hooks of authentication and authorisation (session/auth has the built-in ones);
+//   - the review of connections when rights are taken away;
 //   - the tables from errors to the codes of each protocol version.
 //
 // # What it must not know
@@ -27,6 +28,7 @@
 //   - the writer: one per connection while its outbox has bytes;
 //   - the pump: one per connection while inbox, queue or a replay of retained
 //     messages has something that the client's Receive Maximum has room for;
+//   - the end of filters: one per connection while filters end that the rights no longer allow;
 //   - the keep-alive wheel: one per server while a connection has a keep-alive.
 //
 // # Lock order
@@ -34,6 +36,6 @@
 // Conn.mu, then wheel.mu. Server.mu, the locks of registry, trie and shares are
 // leaves, and none of them is held together with Conn.mu. No lock is held across
 // a blocking channel operation, a call of the backend, a hook or I/O
-// (Authorizer.MayReceive, which must not block, is the exception). Completions
+// (Authorizer and Rights, which must not block, are the exception). Completions
 // of the backend may arrive on any goroutine; they take Conn.mu only.
 package session

@@ -33,7 +33,7 @@ func (c *Conn) wantPumpLocked() {
 func (c *Conn) pumpableLocked() bool { return c.pumpDueLocked() && c.roomBytesLocked() > 0 }
 
 func (c *Conn) pumpDueLocked() bool {
-	return (c.due && c.pulls || c.nextReplayLocked(0, false) != nil) && !c.spanned && c.win.Free() > 0
+	return (c.due && c.pulls || c.nextReplayLocked(0, false) != nil) && !c.spanned && !c.review.awaited && c.win.Free() > 0
 }
 
 // starvedLocked says that there is something of a higher QoS to send, and that only room in the outbox is missing for it.
@@ -140,7 +140,8 @@ func (c *Conn) pumpInbox(p pull) (wait time.Duration, err error) {
 	done, sentTo, wait := c.sendPage(&page, now)
 	if len(done) > 0 {
 		// What the client never sees (expired, too large, denied), and QoS 0.
-		c.srv.be.Inbox.Ack(c.ref, Ack{SentTo: sentTo, Done: done}, nil)
+		c.srv.be.Inbox.Ack(c.ref, Ack{SentTo: sentTo, Done: done, Denied: c.review.denied}, nil)
+		c.review.denied = nil
 	}
 	if c.ahead > 0 && sentTo >= c.told+max(1, c.ahead/4) && !page.Clamped {
 		// Said in time, the pump need not stop for the commit. With a callback it leaves at once.
@@ -243,9 +244,9 @@ func (c *Conn) sendDeliveryLocked(d *Delivery, now int64) (stop, finished bool) 
 			p.Expiry = wholeSeconds(time.Duration(left) * time.Millisecond) // v5:MQTT-3.3.2-6
 		}
 	}
-	if c.srv.checkReceive && !c.srv.cfg.Authorizer.MayReceive(&c.ident, d.Msg.Topic) {
-		c.drop(dropDenied)
-		return false, true
+	if r := c.srv.rights.Load(); c.withheldBy(r, d.Msg.Topic) {
+		finished = c.denyLocked(r, d)
+		return !finished, finished
 	}
 	if d.Retain && !c.takeCopyLocked(d) {
 		return false, true

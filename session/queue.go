@@ -134,6 +134,11 @@ func (c *Conn) sendQueueLocked() {
 	}
 	for !c.queue.empty() && c.queueRoomLocked() && !c.passLocked() {
 		q := c.queue.front()
+		if c.revoked(q.m.Topic) {
+			c.drop(dropDenied)
+			c.queue.pop()
+			continue
+		}
 		p := mqtt.Publish{QoS: q.qos, Retain: q.retain, Topic: q.m.Topic, Payload: q.m.Payload, Props: q.m.Props, SubscriptionIDs: q.ids,
 			Content: q.m.Content, ContentSize: int(q.m.Body.Size)}
 		if q.m.HasExpiry {

@@ -24,7 +24,7 @@ const (
 	closeSlow                           // the client does not take what is sent to it
 	closeBackend                        // an outcome is unknown, or the cluster is unavailable
 	closeRefused                        // a refusal that the version cannot express
-	closeAuth                           // re-authentication failed
+	closeAuth                           // re-authentication failed, or the user is barred
 	closeRejected                       // the handshake was refused
 	closePanic                          // a bug in this package
 )
@@ -44,6 +44,8 @@ type cause struct {
 	hasExpiry bool
 	expiryS   uint32
 	withWill  bool
+	// barred says that the user has lost all rights, also that to its will.
+	barred bool
 }
 
 // causeOf returns the cause of a kind with its usual code.
@@ -107,6 +109,9 @@ func (k closeKind) code() mqtt.ReasonCode {
 
 // reason is what the session's shard is told.
 func (c *cause) reason() command.DisconnectReason {
+	if c.barred {
+		return command.DisconnectNormal
+	}
 	switch c.kind {
 	case closeClient:
 		if c.withWill {

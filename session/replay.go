@@ -226,7 +226,7 @@ func (c *Conn) wanted(r *replay, msgs []command.Message) []command.Message {
 		if r.sub.NoLocal && m.Publisher == c.ident.ClientID {
 			return true
 		}
-		if c.srv.checkReceive && !c.srv.cfg.Authorizer.MayReceive(&c.ident, m.Topic) {
+		if c.withheld(m.Topic) {
 			c.drop(dropDenied)
 			return true
 		}
@@ -331,6 +331,10 @@ func (c *Conn) sendRetainedLocked(r *replay, m *command.Message) bool {
 	left := *m
 	if !c.fresh(r, &left) {
 		c.drop(dropExpired)
+		return true
+	}
+	if c.revoked(m.Topic) {
+		c.drop(dropDenied)
 		return true
 	}
 	p := mqtt.Publish{

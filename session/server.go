@@ -38,6 +38,7 @@ type Server struct {
 	shares *shares
 	wheel  *wheel
 	limits atomic.Pointer[Limits]
+	rights atomic.Pointer[enforced] // nil until Enforce is called
 	start  time.Time
 	// checkReceive is false if nobody asks for rights at delivery.
 	checkReceive bool

@@ -132,7 +132,7 @@ func (s *Server) deliverShare(f *fanout, k shareKey) bool {
 	drop := dropQoS0Slow
 	for i := range f.members {
 		m := &f.members[i]
-		if s.checkReceive && !s.cfg.Authorizer.MayReceive(&m.c.ident, f.m.Topic) {
+		if m.c.withheld(f.m.Topic) {
 			drop = dropDenied
 			continue
 		}

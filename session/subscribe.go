@@ -18,6 +18,8 @@ import (
 // moment that a message is routed to this node, it finds its receiver.
 func (c *Conn) onSubscribe(p *mqtt.Subscribe) bool {
 	start := c.srv.now()
+	c.takeFilters()
+	defer c.releaseFilters()
 	c.flushAcks()
 	codes := make([]mqtt.ReasonCode, len(p.Filters))
 	subs, at, why := c.judge(p, codes)
@@ -147,7 +149,7 @@ func (c *Conn) judge(p *mqtt.Subscribe, codes []mqtt.ReasonCode) (subs []command
 			code = mqtt.SharedSubscriptionsNotSupported
 		case !cfg.WildcardAvailable && router.HasWildcard(inner):
 			code = mqtt.WildcardSubscriptionsNotSupported
-		case !c.maySubscribe(inner, f.QoS):
+		case !c.maySubscribe(c.srv.rights.Load(), f.Filter, f.QoS):
 			code = mqtt.NotAuthorized
 		case !known && room <= 0:
 			code = mqtt.QuotaExceeded
@@ -227,6 +229,8 @@ func isShare(filter string) bool {
 // onUnsubscribe answers when the change is committed. The local trie forgets a
 // filter only then, and before the answer leaves (I6).
 func (c *Conn) onUnsubscribe(p *mqtt.Unsubscribe) bool {
+	c.takeFilters()
+	defer c.releaseFilters()
 	c.flushAcks()
 	codes := make([]mqtt.ReasonCode, len(p.Filters))
 	var filters []string

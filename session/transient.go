@@ -100,7 +100,7 @@ func (c *Conn) filter(f string) {
 	c.filters[f] = struct{}{}
 }
 
-// removeLocal forgets a filter of c. It runs on the reader.
+// removeLocal forgets a filter of c. The caller has taken the filters.
 func (c *Conn) removeLocal(filter string) {
 	if _, ok := c.filters[filter]; !ok {
 		return
@@ -259,7 +259,7 @@ func (s *Server) deliverTo(f *fanout, hits []hit) {
 			f.ids = append(f.ids, hits[i].id)
 		}
 	}
-	if s.checkReceive && !s.cfg.Authorizer.MayReceive(&c.ident, f.m.Topic) {
+	if r := s.rights.Load(); (r != nil || s.checkReceive) && c.withheldBy(r, f.m.Topic) {
 		c.drop(dropDenied)
 		return
 	}

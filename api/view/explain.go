@@ -12,6 +12,8 @@ type TopicExplanation struct {
 	Keeps   *ExplainedRetained `json:"retained,omitempty" doc:"The retained message; absent if there is none."`
 	Limits  map[string]string  `json:"limits" doc:"Settings that bound a publish."`
 	Refused []string           `json:"refused" nullable:"false" doc:"Why this node would not acknowledge a publish now; empty if it would."`
+	Rules   []string           `json:"rules,omitempty" doc:"The first access rules that hold the topic for some client, in order."`
+	Access  []AccessVerdict    `json:"access,omitempty" doc:"What the rules decide for the user that was asked about."`
 }
 
 // ExplainedFilter is a filter that matches a topic, in one shard.
@@ -51,15 +53,17 @@ type ExplainedRetained struct {
 
 // ClientExplanation says where a client id lives and how it is with it.
 type ClientExplanation struct {
-	ClientID string      `json:"client_id"`
-	Shard    uint32      `json:"shard"`
-	Leader   *string     `json:"leader" nullable:"true"`
-	Replicas []string    `json:"replicas" nullable:"false"`
-	Session  *Session    `json:"session,omitempty" doc:"Absent if there is none."`
-	Client   *ClientInfo `json:"client,omitempty" doc:"The connection; absent if there is none."`
-	Full     bool        `json:"inbox_full"`
-	Room     int         `json:"room" doc:"How many more messages it may be sent before it acknowledges one; -1 if it is not connected."`
-	Replays  []string    `json:"pending_replays" nullable:"false" doc:"Filters whose retained messages are still to come."`
-	Last     *Event      `json:"last_event,omitempty" doc:"The newest event of the client that a node remembers: the reason of the last disconnect is there."`
-	Reasons  []string    `json:"reasons" nullable:"false" doc:"Sentences: connected or why not, what holds messages back."`
+	ClientID string          `json:"client_id"`
+	Shard    uint32          `json:"shard"`
+	Leader   *string         `json:"leader" nullable:"true"`
+	Replicas []string        `json:"replicas" nullable:"false"`
+	Session  *Session        `json:"session,omitempty" doc:"Absent if there is none."`
+	Client   *ClientInfo     `json:"client,omitempty" doc:"The connection; absent if there is none."`
+	Full     bool            `json:"inbox_full"`
+	Room     int             `json:"room" doc:"How many more messages it may be sent before it acknowledges one; -1 if it is not connected."`
+	Replays  []string        `json:"pending_replays" nullable:"false" doc:"Filters whose retained messages are still to come."`
+	Last     *Event          `json:"last_event,omitempty" doc:"The newest event of the client that a node remembers: the reason of the last disconnect is there."`
+	Reasons  []string        `json:"reasons" nullable:"false" doc:"Sentences: connected or why not, what holds messages back."`
+	Username string          `json:"username,omitempty" doc:"The user that its session belongs to."`
+	Access   []AccessVerdict `json:"access,omitempty" doc:"What the rules of the answering node decide for its will and its first filters."`
 }

@@ -1,4 +1,4 @@
-// Package acl decides what a client may do with a topic, from a file of rules.
+// Package acl decides what a client may do with a topic, from the rules of the cluster and of a file.
 //
 // # The rules file
 //
@@ -16,7 +16,14 @@
 //
 // The first rule that fits decides. If none does, the default of the configuration does; what begins with $
 // it never allows. An empty user name is a client without one. In the name of a user * stands for any
-// letters: "sensor-*" are all whose names begin so, and "*" is everybody.
+// letters: "sensor-*" are all whose names begin so, and "*" is everybody. A rule with groups is for
+// the members of these, beside its users. Only users of the cluster are in groups.
+//
+// # One list
+//
+// A [Policy] asks the rules of the cluster, then those of the node's file, then the default. It is immutable,
+// and stands for one revision. A connection keeps the rules that concern it until the next Policy comes, so
+// no answer is ever stale.
 //
 // # What a subscription needs
 //
@@ -35,7 +42,8 @@
 //
 // # What it must not know
 //
-// Connections, the cluster. It imports session for the interface that it serves, and nothing of session imports it.
+// Connections, other nodes. It imports session for the interface that it serves, and nothing of session
+// imports it.
 //
 // # Goroutines and locks
 //

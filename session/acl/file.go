@@ -12,8 +12,8 @@ import (
 // ErrRulesFile means that a rules file cannot be used. The text names the line.
 var ErrRulesFile = errors.New("rules file")
 
-// maxFileBytes bounds a rules file.
-const maxFileBytes = 64 << 20
+// MaxFileBytes bounds a rules file.
+const MaxFileBytes = 64 << 20
 
 // File is a rules file. All methods are safe for concurrent use.
 type File struct {
@@ -35,7 +35,7 @@ func Open(path string, allow bool) (*File, error) {
 
 // Reload reads the file again. On an error the rules stay as they were.
 func (f *File) Reload() error {
-	text, err := textfile.Read(f.path, maxFileBytes)
+	text, err := textfile.Read(f.path, MaxFileBytes)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrRulesFile, err)
 	}
@@ -48,13 +48,13 @@ func (f *File) Reload() error {
 }
 
 // Len returns the number of rules.
-func (f *File) Len() int { return f.rules.Load().n }
+func (f *File) Len() int { return len(f.rules.Load().all) }
 
 // Judge reports whether a client may do something with a topic, or with a filter, and the line of the rule that says
 // so: 0 if none does. subject must not be empty.
 func (f *File) Judge(id *session.Identity, a Action, subject []byte) (allowed bool, line int) {
 	if r := f.rules.Load().first(id, a, subject); r != nil {
-		return r.allow, r.line
+		return r.src.Allow, r.line
 	}
 	return f.allow && subject[0] != '$', 0
 }

@@ -120,7 +120,7 @@ func TestRulesFileFailsClosed(t *testing.T) {
 		rule("allow"):                                  "line 2: want keys",
 		"rules:\n\t- {allow: all, topics: a}\n":        "line 2: a tab stands in front",
 		"rules:\n  - {deny: all, topics: M\xFCll}\n":   "line 2: the file is not UTF-8",
-		"# x\n\ntopic read $SYS/#\nuser ann\n": `line 3: this is an acl_file of mosquitto. Write its rules as YAML, those that deny first; ` +
+		"# x\n\ntopic read $SYS/#\nuser ann\n": `line 3: this is an acl_file of mosquitto. flotilla acl import writes its rules as YAML; ` +
 			`this one is rules: [{allow: subscribe, users: [""], topics: ["$SYS/#"]}]`,
 		"user ann\r\ntopic readwrite my own/#": `rules: [{allow: all, users: ["ann"], topics: ["my own/#"]}`,
 		"user ann\ntopic a/b":                  `rules: [{allow: all, users: ["ann"], topics: ["a/b"]}`,
@@ -145,7 +145,7 @@ func TestRuleOfMosquittoIsOneHere(t *testing.T) {
 	}
 	text := err.Error()
 	text = text[strings.Index(text, "rules:"):]
-	if rs, err := parse([]byte(text)); err != nil || rs.n != 1 {
+	if rs, err := parse([]byte(text)); err != nil || len(rs.all) != 1 {
 		t.Errorf("%s\n%v", text, err)
 	}
 }

@@ -37,20 +37,18 @@ func letter(c byte) bool { return c >= '0' && c <= '9' || c|0x20 >= 'a' && c|0x2
 
 // like reports whether a name fits a pattern of a rule, in which each * stands for any letters.
 func like(pattern, name string) bool {
-	parts := strings.Split(pattern, "*")
-	first, last := parts[0], parts[len(parts)-1]
-	if len(name) < len(first)+len(last) || !strings.HasPrefix(name, first) || !strings.HasSuffix(name, last) {
-		return false
+	part, pattern, more := strings.Cut(pattern, "*")
+	name, ok := strings.CutPrefix(name, part)
+	if !more {
+		return ok && name == ""
 	}
-	name = name[len(first) : len(name)-len(last)]
-	for _, p := range parts[1 : len(parts)-1] {
-		_, rest, ok := strings.Cut(name, p)
-		if !ok {
-			return false
+	for ok {
+		if part, pattern, more = strings.Cut(pattern, "*"); !more {
+			return strings.HasSuffix(name, part)
 		}
-		name = rest
+		_, name, ok = strings.Cut(name, part)
 	}
-	return true
+	return false
 }
 
 // explain finds the cause of an error that a decoder of YAML cannot know.
@@ -94,7 +92,7 @@ func ofMosquitto(text []byte) error {
 		for i, l := range levels {
 			levels[i] = respell(l)
 		}
-		return fmt.Errorf("line %d: this is an acl_file of mosquitto. Write its rules as YAML, those that deny first; this one is "+
+		return fmt.Errorf("line %d: this is an acl_file of mosquitto. flotilla acl import writes its rules as YAML; this one is "+
 			"rules: [{%s, %stopics: [%q]}]",
 			n, what, users, strings.Join(levels, "/"))
 	}

@@ -5,13 +5,46 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
+
+// Parse reads the text of a rules file. Errors name the line.
+func Parse(text []byte) ([]command.Rule, error) {
+	rs, err := parse(text)
+	if err != nil {
+		return nil, err
+	}
+	list := make([]command.Rule, len(rs.all))
+	for i, r := range rs.all {
+		list[i] = *r.src
+	}
+	return list, nil
+}
+
+// ParseRule reads one rule, as it stands in a file.
+func ParseRule(text []byte) (command.Rule, error) {
+	if len(bytes.TrimSpace(text)) == 0 {
+		return command.Rule{}, errors.New("it is empty")
+	}
+	plain, err := textfile.YAML(text)
+	if err != nil {
+		return command.Rule{}, err
+	}
+	root, err := document(plain)
+	if err != nil {
+		return command.Rule{}, err
+	}
+	r, err := readRule(root)
+	if err != nil {
+		return command.Rule{}, err
+	}
+	return *r.src, nil
+}
 
 // parse reads a whole file. It walks the nodes itself: a decoder takes an unknown key, a key that stands there twice,
 // and "topics: #" for nothing, and here nothing may open a topic or leave one open.
@@ -27,7 +60,8 @@ func parse(text []byte) (*rules, error) {
 	return rs, nil
 }
 
-func decode(text []byte) (*rules, error) {
+// document returns the root of the only YAML document in a text.
+func document(text []byte) (*yaml.Node, error) {
 	d := yaml.NewDecoder(bytes.NewReader(text))
 	var doc, more yaml.Node
 	if err := d.Decode(&doc); errors.Is(err, io.EOF) {
@@ -38,19 +72,29 @@ func decode(text []byte) (*rules, error) {
 	if err := d.Decode(&more); !errors.Is(err, io.EOF) {
 		return nil, errors.New("only one YAML document is read: remove the rest")
 	}
+	return doc.Content[0], nil
+}
+
+func decode(text []byte) (*rules, error) {
+	root, err := document(text)
+	if err != nil {
+		return nil, err
+	}
 	var rs *rules
-	err := mapping(doc.Content[0], func(key string, v *yaml.Node) error {
+	err = mapping(root, func(key string, v *yaml.Node) error {
 		if key != "rules" {
 			return at(v, "unknown key %q: the file has rules", key)
 		}
 		if v.Kind != yaml.SequenceNode {
 			return at(v, "rules must be a list")
 		}
-		rs = &rules{named: make(map[string][]*rule)}
+		rs = newRules(len(v.Content))
 		for _, n := range v.Content {
-			if err := rs.add(follow(n)); err != nil {
+			r, err := readRule(follow(n))
+			if err != nil {
 				return err
 			}
+			rs.add(r)
 		}
 		return nil
 	})
@@ -60,11 +104,9 @@ func decode(text []byte) (*rules, error) {
 	return rs, err
 }
 
-// add reads one rule.
-func (rs *rules) add(n *yaml.Node) error {
-	r := &rule{at: rs.n, line: n.Line}
-	rs.n++
-	var users []string
+// readRule reads one rule.
+func readRule(n *yaml.Node) (*rule, error) {
+	r := &rule{src: &command.Rule{}, line: n.Line}
 	err := mapping(n, func(key string, v *yaml.Node) error {
 		words, err := texts(key, v)
 		if err != nil {
@@ -75,43 +117,30 @@ func (rs *rules) add(n *yaml.Node) error {
 			if r.actions != 0 {
 				return at(v, "a rule allows or denies: make two of it")
 			}
-			r.allow = key == "allow"
 			r.actions, err = actions(words)
+			r.src.Allow, r.src.Publish, r.src.Subscribe = key == "allow", r.actions&Publish != 0, r.actions&Subscribe != 0
 		case "users":
-			users = words
+			r.src.Users = words
+		case "groups":
+			r.src.Groups, err = words, CheckGroups(words)
 		case "topics":
+			r.src.Topics = words
 			r.topics, err = patterns(words)
 		default:
-			err = errors.New("unknown key: a rule has allow or deny, topics, and perhaps users")
+			err = errors.New("unknown key: a rule has allow or deny, topics, and perhaps users or groups")
 		}
 		if err != nil {
 			return at(v, "%s: %w", key, err)
 		}
 		return nil
 	})
-	switch {
-	case err != nil:
-		return err
-	case r.actions == 0:
-		return at(n, "the rule has neither allow nor deny")
-	case r.topics == nil:
-		return at(n, "the rule has no topics")
-	case users == nil || slices.Contains(users, "*"):
-		rs.everyone = append(rs.everyone, r)
-		return nil
+	if err != nil {
+		return nil, err
 	}
-	some := *r
-	for _, u := range users {
-		if strings.Contains(u, "*") {
-			some.like = append(some.like, u)
-			continue
-		}
-		rs.named[u] = append(rs.named[u], r)
+	if err := r.complete(); err != nil {
+		return nil, at(n, "%w", err)
 	}
-	if some.like != nil {
-		rs.everyone = append(rs.everyone, &some)
-	}
-	return nil
+	return r, nil
 }
 
 func actions(words []string) (Action, error) {

@@ -101,15 +101,19 @@ func (p pattern) holds(subject []byte, id *session.Identity) bool {
 	return at > len(subject)
 }
 
-// fits judges one level of a subject, of which + and # are wildcards.
+// fits judges one level of a subject, of which + and # are wildcards. Without id, any name will do.
 func (l *level) fits(s []byte, first bool, id *session.Identity) bool {
 	who := ""
-	switch l.name {
-	case noName:
+	switch {
+	case l.name == noName:
 		return string(s) == l.text || l.text == "+" && string(s) != "#"
-	case username:
+	case id == nil:
+		if len(s) > len(l.text)+len(l.rest) {
+			who = string(s[len(l.text) : len(s)-len(l.rest)])
+		}
+	case l.name == username:
 		who = id.Username
-	case clientID:
+	default:
 		who = id.ClientID
 	}
 	// A name that is a wildcard, or a level of the broker's, would open what is not its own.

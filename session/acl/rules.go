@@ -1,6 +1,13 @@
 package acl
 
 import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
@@ -13,54 +20,152 @@ const (
 	Subscribe        // and receive
 )
 
-// rule is one entry of a file.
-type rule struct {
-	at, line int // its place among all rules, and in the file
-	allow    bool
-	actions  Action
-	topics   []pattern
-	like     []string // patterns of the users that it is for; nil: no name decides
-}
+// maxGroupBytes bounds the name of a group.
+const maxGroupBytes = 64
 
-// isFor reports whether the name of a user fits one of the patterns, if there are any.
-func (r *rule) isFor(name string) bool {
-	for _, p := range r.like {
-		if like(p, name) {
-			return true
-		}
-	}
-	return r.like == nil
-}
-
-// rules are one reading of a file.
-type rules struct {
-	n int
-	// named are those that name a user, everyone the others, also those with a pattern of names, each in the
-	// order of the file: a file may have a rule for each of many thousand users, and a publish must not look
-	// at all of them.
-	named    map[string][]*rule
-	everyone []*rule
-}
-
-// first returns the rule that decides, or nil if none fits. subject is a topic name, or a filter, which fits if the
-// rule holds all that it matches.
-func (rs *rules) first(id *session.Identity, a Action, subject []byte) *rule {
-	own, all := rs.named[id.Username], rs.everyone
-	for len(own)+len(all) > 0 {
-		next := &all
-		if len(all) == 0 || len(own) > 0 && own[0].at < all[0].at {
-			next = &own
-		}
-		r := (*next)[0]
-		*next = (*next)[1:]
-		if r.actions&a == 0 || !r.isFor(id.Username) {
-			continue
-		}
-		for _, p := range r.topics {
-			if p.holds(subject, id) {
-				return r
-			}
+// CheckGroups refuses what cannot be the name of a group.
+func CheckGroups(names []string) error {
+	for _, name := range names {
+		odd := slices.ContainsFunc([]byte(name), func(c byte) bool { return !letter(c) && strings.IndexByte("._-", c) < 0 })
+		if name == "" || len(name) > maxGroupBytes || odd {
+			return fmt.Errorf("%.80q is no name of a group: use 1 to %d of a-z, A-Z, 0-9, dot, _ and -", name, maxGroupBytes)
 		}
 	}
 	return nil
+}
+
+// Check says what is wrong with a rule.
+func Check(src *command.Rule) error {
+	_, err := compile(src)
+	return err
+}
+
+// rule is one compiled rule. It is immutable, and does not know its place in a list.
+type rule struct {
+	src     *command.Rule
+	line    int // in its file; 0 for a rule of the cluster
+	actions Action
+	topics  []pattern
+}
+
+func compile(src *command.Rule) (r *rule, err error) {
+	r = &rule{src: src}
+	if src.Publish {
+		r.actions |= Publish
+	}
+	if src.Subscribe {
+		r.actions |= Subscribe
+	}
+	if r.topics, err = patterns(src.Topics); err != nil {
+		return nil, fmt.Errorf("topics: %w", err)
+	}
+	if err := CheckGroups(src.Groups); err != nil {
+		return nil, fmt.Errorf("groups: %w", err)
+	}
+	return r, r.complete()
+}
+
+// complete says which part a rule lacks.
+func (r *rule) complete() error {
+	switch {
+	case r.actions == 0:
+		return errors.New("the rule has neither allow nor deny")
+	case len(r.topics) == 0:
+		return errors.New("the rule has no topics")
+	}
+	return nil
+}
+
+// placed is a rule at its place in a list.
+type placed struct {
+	*rule
+	at   int
+	like []string // patterns of the users that it is for; nil: no name decides
+}
+
+// isFor reports whether the name of a user fits one of the patterns, if there are any.
+func (p *placed) isFor(name string) bool {
+	for _, pattern := range p.like {
+		if like(pattern, name) {
+			return true
+		}
+	}
+	return p.like == nil
+}
+
+// rules are one list: a reading of a file, or a revision of the cluster's rules.
+type rules struct {
+	all []*rule
+	// A list may have a rule for each of many thousand users, and a publish must not look at all of them. So
+	// named has the rules by user, and grouped by group. everyone has the others, also those with a pattern
+	// of names. Each run keeps the order of the list.
+	named, grouped map[string][]placed
+	everyone       []placed
+}
+
+func newRules(size int) *rules {
+	return &rules{all: make([]*rule, 0, size), named: make(map[string][]placed, size), grouped: map[string][]placed{}}
+}
+
+// add puts a rule at the end.
+func (rs *rules) add(r *rule) {
+	p := placed{rule: r, at: len(rs.all)}
+	rs.all = append(rs.all, r)
+	if len(r.src.Users)+len(r.src.Groups) == 0 || slices.Contains(r.src.Users, "*") {
+		rs.everyone = append(rs.everyone, p)
+		return
+	}
+	for _, g := range r.src.Groups {
+		rs.grouped[g] = append(rs.grouped[g], p)
+	}
+	some := p
+	for _, u := range r.src.Users {
+		if strings.Contains(u, "*") {
+			some.like = append(some.like, u)
+		} else {
+			rs.named[u] = append(rs.named[u], p)
+		}
+	}
+	if some.like != nil {
+		rs.everyone = append(rs.everyone, some)
+	}
+}
+
+// runs are the parts of a list that concern one client.
+type runs [][]placed
+
+func (rs *rules) concerning(name string, groups []string) runs {
+	all := runs{rs.named[name], rs.everyone}
+	for _, g := range groups {
+		all = append(all, rs.grouped[g])
+	}
+	return slices.DeleteFunc(all, func(run []placed) bool { return len(run) == 0 })
+}
+
+// first returns the rule that decides for a client without groups, or nil if none fits.
+func (rs *rules) first(id *session.Identity, a Action, subject []byte) *rule {
+	return runs{rs.named[id.Username], rs.everyone}.first(id, a, subject)
+}
+
+// first returns the rule that decides, or nil if none fits. subject is a topic name, or a filter, which fits
+// if the rule holds all that it matches.
+func (all runs) first(id *session.Identity, a Action, subject []byte) (found *rule) {
+	before := math.MaxInt
+	for _, run := range all {
+		for i := 0; i < len(run) && run[i].at < before; i++ {
+			if p := &run[i]; p.actions&a != 0 && p.isFor(id.Username) && p.holds(subject, id) {
+				found, before = p.rule, p.at
+			}
+		}
+	}
+	return found
+}
+
+func (r *rule) holds(subject []byte, id *session.Identity) bool {
+	for _, p := range r.topics {
+		if p.holds(subject, id) {
+			return true
+		}
+	}
+	return false
 }

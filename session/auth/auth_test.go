@@ -266,7 +266,7 @@ func TestScramRefuses(t *testing.T) {
 }
 
 // proof computes the messages of a client that knows the password in this form.
-func proof(t *testing.T, f *File, name, pw string) error {
+func proof(t *testing.T, f session.EnhancedAuth, name, pw string) error {
 	t.Helper()
 	s := begin(t, f)
 	reply, _, _, err := s.Step(context.Background(), []byte("n,,n="+name+",r=abc"))

@@ -3,6 +3,8 @@ package auth
 import (
 	"context"
 	"errors"
+	"slices"
+	"time"
 
 	"github.com/flotilla-mqtt/flotilla/session"
 )
@@ -15,7 +17,8 @@ type Backend interface {
 
 // Chain asks backends in order. The first one that accepts decides; an error
 // other than ErrBadCredentials ends the chain with a denial, so that a backend
-// that is broken never makes a later one decide.
+// that is broken never makes a later one decide. A Builtin that knows the
+// name ends the chain, too: an old password in a file must not outlive a new one.
 type Chain struct {
 	// Backends are asked for every client that presents a user name.
 	Backends []Backend
@@ -34,18 +37,68 @@ func (ch *Chain) Authenticate(ctx context.Context, c *session.Credentials) (sess
 		}
 		return session.Principal{}, session.ErrNotAuthorized
 	}
+	began := time.Now()
 	for _, b := range ch.Backends {
 		p, err := b.Authenticate(ctx, c)
 		if !errors.Is(err, session.ErrBadCredentials) {
 			return p, err
 		}
+		if own, ok := b.(*Builtin); ok && own.knows(c.Username) {
+			break
+		}
+	}
+	if ch.HasBuiltin() {
+		select {
+		case <-time.After(refusalTime - time.Since(began)):
+		case <-ctx.Done():
+		}
 	}
 	return session.Principal{}, session.ErrBadCredentials
 }
 
+// refusalTime is the least time that the refusal of a password takes in a chain with a Builtin. Its hashes
+// differ in cost, so a quicker answer would tell which names exist.
+const refusalTime = 100 * time.Millisecond
+
+// HasBuiltin reports whether the chain asks for the users of the cluster.
+func (ch *Chain) HasBuiltin() bool {
+	return slices.ContainsFunc(ch.Backends, func(b Backend) bool { _, ok := b.(*Builtin); return ok })
+}
+
+// Bound returns a chain whose Builtin finds its users in d.
+func (ch *Chain) Bound(d Directory) *Chain {
+	bound := &Chain{Backends: slices.Clone(ch.Backends), AllowAnonymous: ch.AllowAnonymous}
+	for i, b := range bound.Backends {
+		if _, ok := b.(*Builtin); ok {
+			bound.Backends[i] = newBuiltin(d)
+		}
+	}
+	return bound
+}
+
+// find returns the verifier of the first backend that knows a name.
+func (ch *Chain) find(name string) (who string, v *verifier, known bool) {
+	for _, b := range ch.Backends {
+		switch b := b.(type) {
+		case *Builtin:
+			if who, v, known = b.find(name); known || b.knows(name) {
+				return who, v, known
+			}
+		case *File:
+			if who, v, known = b.users.Load().findPrepared(name); known {
+				return who, v, known
+			}
+		}
+	}
+	return who, v, false
+}
+
 // Begin implements session.EnhancedAuth: the first backend with the method
-// serves it.
+// serves it. With a Builtin, SCRAM goes to the first backend that knows the name.
 func (ch *Chain) Begin(ctx context.Context, method string, c *session.Credentials) (session.AuthExchange, error) {
+	if method == Method && ch.HasBuiltin() {
+		return newScram(ch.find), nil
+	}
 	for _, b := range ch.Backends {
 		ex, err := b.Begin(ctx, method, c)
 		if !errors.Is(err, session.ErrBadAuthMethod) {

@@ -1,5 +1,5 @@
-// Package auth decides who a client is from files: passwords of CONNECT, and
-// SCRAM-SHA-256 (RFC 5802, RFC 7677) as an authentication method of MQTT 5.
+// Package auth decides who a client is, from files and from the users of the cluster: passwords of CONNECT,
+// and SCRAM-SHA-256 (RFC 5802, RFC 7677) as an authentication method of MQTT 5.
 //
 // # The users file
 //
@@ -25,9 +25,14 @@
 // computation is made with a verifier that nobody fits, whose salt does not
 // change from one attempt to the next.
 //
+// # Users of the cluster
+//
+// [Builtin] finds users in a [Directory]. Their hashes are verifiers as above, or those of mosquitto and EMQX
+// that [Import] has read. The first login with a password replaces a foreign hash by a verifier.
+//
 // # What it must not know
 //
-// Connections, sessions, the cluster. It imports session for the interfaces that
+// Connections, sessions, other nodes. It imports session for the interfaces that
 // it serves, and nothing of session imports it.
 //
 // # Goroutines and locks

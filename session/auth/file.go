@@ -14,8 +14,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
 
-// maxFileBytes bounds a users file.
-const maxFileBytes = 64 << 20
+// MaxFileBytes bounds a users file.
+const MaxFileBytes = 64 << 20
 
 // users is one reading of a file.
 type users struct {
@@ -54,7 +54,7 @@ func Open(path string) (*File, error) {
 // Reload reads the file again. On an error the users stay as they were. Who is
 // connected stays connected.
 func (f *File) Reload() error {
-	text, err := textfile.Read(f.path, maxFileBytes)
+	text, err := textfile.Read(f.path, MaxFileBytes)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUsersFile, err)
 	}
@@ -116,7 +116,7 @@ func parseUser(line string) (name string, v *verifier, rest string, err error) {
 		return "", nil, "", errors.New("it is not name:verifier. Make the line with flotilla user hash NAME")
 	}
 	name = strings.TrimSpace(name)
-	if err := checkName(name); err != nil {
+	if err := CheckName(name); err != nil {
 		return "", nil, "", err
 	}
 	v, rest, err = parseVerifier(strings.TrimSpace(verifier))

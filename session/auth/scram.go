@@ -77,7 +77,7 @@ func (s *scram) Step(_ context.Context, data []byte) (reply []byte, done bool, p
 		return nil, false, p, s.fail(err)
 	}
 	if done {
-		p.Username = s.name
+		p.Username, p.Serial = s.name, s.v.serial
 	}
 	return reply, done, p, nil
 }

@@ -36,14 +36,24 @@ type verifier struct {
 	iterations           int
 	salt                 []byte
 	storedKey, serverKey [sha256.Size]byte
+	serial               uint64 // of a user of the cluster
 }
 
 // Line returns the line of a users file for a name and a password. iterations 0
 // means DefaultIterations.
 func Line(name string, password []byte, iterations int) (string, error) {
-	if err := checkName(name); err != nil {
+	if err := CheckName(name); err != nil {
 		return "", err
 	}
+	hash, err := Hash(password, iterations)
+	if err != nil {
+		return "", err
+	}
+	return name + ":" + hash, nil
+}
+
+// Hash returns a new verifier of a password. iterations 0 means DefaultIterations.
+func Hash(password []byte, iterations int) (string, error) {
 	if iterations == 0 {
 		iterations = DefaultIterations
 	}
@@ -56,12 +66,12 @@ func Line(name string, password []byte, iterations int) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("derive the verifier: %w", err)
 	}
-	return name + ":" + v.String(), nil
+	return v.String(), nil
 }
 
-// checkName refuses names that no file can hold, or that would be wildcards or
+// CheckName refuses names that no file can hold, or that would be wildcards or
 // more than one level in rules that are made of names.
-func checkName(name string) error {
+func CheckName(name string) error {
 	switch {
 	case name == "":
 		return fmt.Errorf("%w is empty", ErrName)
@@ -178,8 +188,8 @@ func parseVerifier(s string) (v *verifier, behind string, err error) {
 func foreign(s string) error {
 	for _, sign := range []string{"$5$", "$6$", "$7$", "$argon2"} {
 		if strings.HasPrefix(s, sign) {
-			return fmt.Errorf("it is of a password_file of mosquitto, whose hashes serve no other broker. Give the user a password with " +
-				"flotilla user hash NAME, which prints the line for this file")
+			return fmt.Errorf("it is of a password_file of mosquitto, whose hashes a users file cannot hold. Give the user a password with " +
+				"flotilla user hash NAME, which prints the line for this file, or let the cluster keep the users: flotilla user import")
 		}
 	}
 	return fmt.Errorf("the verifier does not begin with %s$. Make the line with flotilla user hash NAME", Method)

@@ -1,0 +1,72 @@
+package acl
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
+
+// Format writes a rule in one line, as ParseRule reads it.
+func Format(r *command.Rule) string {
+	verb := "deny"
+	if r.Allow {
+		verb = "allow"
+	}
+	return "{" + verb + ": " + actionWord(r) +
+		formatList("users", r.Users) + formatList("groups", r.Groups) + formatList("topics", r.Topics) + "}"
+}
+
+func formatList(key string, words []string) string {
+	if len(words) == 0 {
+		return ""
+	}
+	quoted := make([]string, len(words))
+	for i, w := range words {
+		quoted[i] = strconv.Quote(w)
+	}
+	return ", " + key + ": [" + strings.Join(quoted, ", ") + "]"
+}
+
+func actionWord(r *command.Rule) string {
+	switch {
+	case !r.Subscribe:
+		return "publish"
+	case !r.Publish:
+		return "subscribe"
+	}
+	return "all"
+}
+
+// View returns a rule as the API shows it.
+func View(r *command.Rule) view.Rule {
+	v := view.Rule{ID: r.ID, Users: r.Users, Groups: r.Groups, Topics: r.Topics}
+	if r.Allow {
+		v.Allow = actionWord(r)
+	} else {
+		v.Deny = actionWord(r)
+	}
+	return v
+}
+
+// FromView checks a rule that the API was given. The result has no id.
+func FromView(v *view.Rule) (command.Rule, error) {
+	if (v.Allow == "") == (v.Deny == "") {
+		return command.Rule{}, errors.New("a rule has either allow or deny")
+	}
+	if v.Users != nil && len(v.Users) == 0 || v.Groups != nil && len(v.Groups) == 0 {
+		return command.Rule{}, errors.New("an empty list of users or groups could mean nobody or everybody: leave it out")
+	}
+	a, err := actions([]string{v.Allow + v.Deny})
+	if err != nil {
+		return command.Rule{}, fmt.Errorf("the action %w", err)
+	}
+	r := command.Rule{
+		Allow: v.Allow != "", Publish: a&Publish != 0, Subscribe: a&Subscribe != 0,
+		Users: v.Users, Groups: v.Groups, Topics: v.Topics,
+	}
+	return r, Check(&r)
+}

@@ -1,0 +1,192 @@
+package acl
+
+import (
+	"fmt"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/roster"
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+// Policy decides for the default tenant, by one revision of the cluster's users and rules and by what the
+// node is configured with. All methods are safe for concurrent use.
+type Policy struct {
+	roster roster.Roster
+	list   *roster.List
+	rules  *rules
+	// broken says that a rule of the list cannot be read. That rule may deny, so nothing behind it allows.
+	broken error
+	node   session.Authorizer
+	file   *File // node, if that is a file
+}
+
+var _ session.Rights = (*Policy)(nil)
+
+// NewPolicy returns the policy of a cluster without users and rules. node is what the node is configured
+// with, or nil.
+func NewPolicy(node session.Authorizer) *Policy {
+	if node == nil {
+		node = session.AllowAll{}
+	}
+	file, _ := node.(*File)
+	return &Policy{list: &roster.List{}, rules: newRules(0), node: node, file: file}
+}
+
+// With returns the policy for another revision. It compiles only the rules that are new.
+func (p *Policy) With(r roster.Roster) *Policy {
+	next := *p
+	next.roster, next.list = r, r.List("")
+	if next.list == p.list {
+		return &next
+	}
+	old, list := p.rules.all, next.list.Rules
+	next.rules, next.broken = newRules(len(list)), nil
+	for i, src := range list {
+		// An edit keeps the rules in front of it, and shifts those behind it.
+		switch shifted := i + len(old) - len(list); {
+		case i < len(old) && old[i].src == src:
+			next.rules.add(old[i])
+		case shifted >= 0 && old[shifted].src == src:
+			next.rules.add(old[shifted])
+		default:
+			compiled, err := compile(src)
+			if err != nil {
+				next.broken = fmt.Errorf("rule %d: %w", src.ID, err)
+				return &next
+			}
+			next.rules.add(compiled)
+		}
+	}
+	return &next
+}
+
+// Err names a rule that this program cannot read. The policy denies what the rules in front of it leave open.
+func (p *Policy) Err() error { return p.broken }
+
+// HasFile reports whether the node has a rules file.
+func (p *Policy) HasFile() bool { return p.file != nil }
+
+// standing is what concerns one client under one policy and one reading of the file.
+type standing struct {
+	policy        *Policy
+	reading       *rules
+	barred        bool
+	cluster, file runs
+}
+
+func (p *Policy) standing(id *session.Identity) *standing {
+	var reading *rules
+	if p.file != nil {
+		reading = p.file.rules.Load()
+	}
+	if s, ok := id.Memo.Load().(*standing); ok && s.policy == p && s.reading == reading {
+		return s
+	}
+	// The cluster's record counts for its name, whichever backend has let the client in.
+	s := &standing{policy: p, reading: reading, barred: id.Serial != 0}
+	var groups []string
+	if u := p.roster.User(id.Tenant, id.Username); u != nil {
+		groups, s.barred = u.Groups, u.Barred() || id.Serial != 0 && id.Serial != u.Serial
+	}
+	s.barred = s.barred || id.Tenant != ""
+	s.cluster = p.rules.concerning(id.Username, groups)
+	if reading != nil {
+		s.file = reading.concerning(id.Username, groups)
+	}
+	id.Memo.Store(s)
+	return s
+}
+
+// Ground says what has decided.
+type Ground byte
+
+// The grounds of a Verdict.
+const (
+	ByUser    Ground = iota + 1 // the user is disabled or removed
+	ByCluster                   // a rule of the cluster
+	ByFile                      // a rule of the node's file
+	ByDefault                   // no rule fits
+	ByError                     // see Policy.Err
+)
+
+// Verdict is a decision with its ground.
+type Verdict struct {
+	Allowed bool
+	By      Ground
+	Rule    *command.Rule // of ByCluster and ByFile
+	Line    int           // of ByFile
+}
+
+func (r *rule) verdict(by Ground) Verdict {
+	return Verdict{Allowed: r.src.Allow, By: by, Rule: r.src, Line: r.line}
+}
+
+// Judge decides whether a client may do something with a topic, or with a filter. subject must not be empty.
+func (p *Policy) Judge(id *session.Identity, a Action, subject []byte) Verdict {
+	s := p.standing(id)
+	if s.barred {
+		return Verdict{By: ByUser}
+	}
+	if r := s.cluster.first(id, a, subject); r != nil {
+		return r.verdict(ByCluster)
+	}
+	if p.broken != nil {
+		return Verdict{By: ByError}
+	}
+	if r := s.file.first(id, a, subject); r != nil {
+		return r.verdict(ByFile)
+	}
+	v := Verdict{By: ByDefault}
+	switch {
+	case p.list.Default != command.FallbackUnset:
+		v.Allowed = p.list.Default == command.FallbackAllow && subject[0] != '$'
+	case p.file != nil:
+		v.Allowed = p.file.allow && subject[0] != '$'
+	default:
+		v.Allowed = true
+	}
+	return v
+}
+
+// settled reports whether a permission needs no consent of an Authorizer that is not a file.
+func (p *Policy) settled(v Verdict) bool { return v.By != ByDefault || p.file != nil }
+
+// MayPublish implements session.Authorizer.
+func (p *Policy) MayPublish(id *session.Identity, topic []byte, qos byte, retain bool) bool {
+	v := p.Judge(id, Publish, topic)
+	return v.Allowed && (p.settled(v) || p.node.MayPublish(id, topic, qos, retain))
+}
+
+// MaySubscribe implements session.Authorizer.
+func (p *Policy) MaySubscribe(id *session.Identity, filter string, qos byte) bool {
+	v := p.Judge(id, Subscribe, []byte(filter))
+	return v.Allowed && (p.settled(v) || p.node.MaySubscribe(id, filter, qos))
+}
+
+// MayReceive implements session.Authorizer.
+func (p *Policy) MayReceive(id *session.Identity, topic []byte) bool {
+	v := p.Judge(id, Subscribe, topic)
+	return v.Allowed && (p.settled(v) || p.node.MayReceive(id, topic))
+}
+
+// Admits implements session.Rights.
+func (p *Policy) Admits(id *session.Identity) bool { return !p.standing(id).barred }
+
+// AnyFilter implements session.Rights.
+func (p *Policy) AnyFilter(id *session.Identity) bool { return p.list.AnyFilter && p.Admits(id) }
+
+// Covering returns up to limit rules that hold a topic for some client, in the order in which they are asked.
+func (p *Policy) Covering(topic []byte, limit int) (found []Verdict) {
+	search := func(rs *rules, by Ground) {
+		for _, r := range rs.all {
+			if len(found) < limit && r.holds(topic, nil) {
+				found = append(found, r.verdict(by))
+			}
+		}
+	}
+	search(p.rules, ByCluster)
+	if p.file != nil {
+		search(p.file.rules.Load(), ByFile)
+	}
+	return found
+}

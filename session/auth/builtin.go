@@ -1,0 +1,135 @@
+package auth
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/subtle"
+	"encoding/hex"
+	"fmt"
+	"runtime"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/roster"
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+// Directory has the users of the cluster. No method may block.
+type Directory interface {
+	// Roster is the revision by which the node decides.
+	Roster() *roster.Roster
+	// Rehash offers a verifier in place of a user's foreign hash. It may be dropped: the next login offers
+	// another one.
+	Rehash(u *command.User, hash string)
+}
+
+// Builtin is the backend for the users of the cluster. It proves passwords only: session.Rights refuse a
+// user that is disabled. The zero value holds a place in a Chain until Chain.Bound, and lets nobody in.
+type Builtin struct {
+	dir   Directory
+	slots chan struct{} // bound the computations under way, as those of a File do
+}
+
+var _ Backend = (*Builtin)(nil)
+
+func newBuiltin(d Directory) *Builtin {
+	return &Builtin{dir: d, slots: make(chan struct{}, runtime.GOMAXPROCS(0))}
+}
+
+// CheckBuiltinName refuses what CheckName does, and names that no URL can hold: nobody could remove the user.
+func CheckBuiltinName(name string) error {
+	if name == "." || name == ".." || name == "/" {
+		return fmt.Errorf("%w %q cannot stand in a path of the API", ErrName, name)
+	}
+	return CheckName(name)
+}
+
+// Generate makes a password of 256 random bits. Nobody can guess it, so its digest is enough to check it.
+// The verifier serves SCRAM.
+func Generate() (password, hash string, digest []byte, err error) {
+	var random [32]byte
+	_, _ = rand.Read(random[:]) // never fails: it ends the process instead
+	password = hex.EncodeToString(random[:])
+	sum := sha256.Sum256([]byte(password))
+	hash, err = Hash([]byte(password), 0)
+	return password, hash, sum[:], err
+}
+
+func (b *Builtin) roster() *roster.Roster {
+	if b.dir == nil {
+		return &roster.Roster{}
+	}
+	return b.dir.Roster()
+}
+
+func (b *Builtin) knows(name string) bool { return b.roster().User("", name) != nil }
+
+// Authenticate implements session.Authenticator. An unknown name costs nothing, and Chain hides that.
+func (b *Builtin) Authenticate(ctx context.Context, c *session.Credentials) (session.Principal, error) {
+	if !c.HasUsername {
+		return session.Principal{}, session.ErrNotAuthorized
+	}
+	u := b.roster().User("", c.Username)
+	if u == nil || !c.HasPassword {
+		return session.Principal{}, session.ErrBadCredentials
+	}
+	switch ok, err := b.fits(ctx, u, c.Password); {
+	case err != nil:
+		return session.Principal{}, err
+	case !ok:
+		return session.Principal{}, session.ErrBadCredentials
+	}
+	return session.Principal{Username: c.Username, Serial: u.Serial}, nil
+}
+
+func (b *Builtin) fits(ctx context.Context, u *command.User, password []byte) (bool, error) {
+	if len(u.Digest) > 0 {
+		sum := sha256.Sum256(password)
+		return subtle.ConstantTimeCompare(sum[:], u.Digest) == 1, nil
+	}
+	fits, err := parseHash(u.Hash)
+	if err != nil {
+		return false, err
+	}
+	select {
+	case b.slots <- struct{}{}:
+		defer func() { <-b.slots }()
+	case <-ctx.Done():
+		return false, fmt.Errorf("wait for a processor: %w", ctx.Err())
+	}
+	if !fits(password) {
+		return false, nil
+	}
+	if Foreign(u.Hash) && !u.Barred() && provesWhole(u.Hash, password) {
+		if hash, err := Hash(password, 0); err == nil {
+			b.dir.Rehash(u, hash)
+		}
+	}
+	return true, nil
+}
+
+// Begin implements session.EnhancedAuth.
+func (b *Builtin) Begin(_ context.Context, method string, _ *session.Credentials) (session.AuthExchange, error) {
+	if method != Method {
+		return nil, session.ErrBadAuthMethod
+	}
+	return newScram(b.find), nil
+}
+
+// find returns the verifier of a name for SCRAM. A user with a foreign hash looks like an unknown one.
+func (b *Builtin) find(name string) (who string, v *verifier, known bool) {
+	r := b.roster()
+	if u := r.User("", name); u != nil {
+		if v, _, err := parseVerifier(u.Hash); err == nil {
+			v.serial = u.Serial
+			return name, v, true
+		}
+	}
+	// The hash of the first user is a secret that all nodes share. It makes the salts of unknown names.
+	nobody := users{iterations: DefaultIterations}
+	for first := range r.Users("", "") {
+		nobody.secret = []byte(first.Hash)
+		break
+	}
+	return nobody.findPrepared(name)
+}

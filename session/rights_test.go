@@ -1,0 +1,131 @@
+package session_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// fewer are rights without the topics that begin with a prefix, and without one client.
+type fewer struct {
+	prefix, barred string
+	anyFilter      bool
+}
+
+func (f fewer) Admits(id *session.Identity) bool { return id.ClientID != f.barred }
+func (f fewer) AnyFilter(*session.Identity) bool { return f.anyFilter }
+
+func (f fewer) MaySubscribe(id *session.Identity, filter string, _ byte) bool {
+	return f.Admits(id) && (f.prefix == "" || !strings.HasPrefix(filter, f.prefix))
+}
+
+func (f fewer) MayReceive(id *session.Identity, topic []byte) bool {
+	return f.MaySubscribe(id, string(topic), 0)
+}
+
+func (f fewer) MayPublish(id *session.Identity, topic []byte, _ byte, _ bool) bool {
+	return f.MayReceive(id, topic)
+}
+
+func (r *rig) arrive(topic string, retain bool) {
+	r.cl.Publish(command.Message{Topic: []byte(topic), Payload: []byte("x"), QoS: 1, Retain: retain})
+	settle()
+}
+
+func TestFiltersEndWithTheirRight_I30(t *testing.T) {
+	for anyFilter, want := range map[bool][]string{false: {"ok"}, true: {"no/#", "ok"}} {
+		run(t, func(r *rig) {
+			c, _ := r.durable(mqtt.V5, "c")
+			c.Subscribe(r.T, 1, "no/#", "$share/g/no/s", "ok")
+			r.nodes[0].Server.Enforce(fewer{prefix: "no", anyFilter: anyFilter})
+			r.nodes[0].Server.Review()
+			settle()
+			if s, _ := r.cl.Session("c"); !slices.Equal(slices.Sorted(slices.Values(s.Filters)), want) {
+				r.Errorf("filters %v, want %v", s.Filters, want)
+			}
+			r.arrive("no/1", false)
+			r.arrive("ok", false)
+			c.ExpectPublish(r.T, "ok", "x")
+		})
+	}
+}
+
+// Messages wait behind a full window in an inbox, in a queue, or in a page of retained ones.
+func TestWaitingMessagesAreWithheld_I30(t *testing.T) {
+	for _, expiry := range []uint32{0, 60} {
+		for _, retained := range []bool{false, true} {
+			run(t, func(r *rig) {
+				c := r.dial(mqtt.V5)
+				c.Connect(r.T, &mqtt.Connect{ClientID: "c", ReceiveMaximum: 1, HasSessionExpiry: true, SessionExpiry: expiry})
+				if !retained {
+					c.Subscribe(r.T, 1, "#")
+				}
+				for _, topic := range []string{"a", "no", "z"} {
+					r.arrive(topic, retained)
+				}
+				if retained {
+					c.Subscribe(r.T, 1, "#")
+				}
+				first := c.ExpectPublish(r.T, "a", "x")
+				settle()
+				r.nodes[0].Server.Enforce(fewer{prefix: "no"})
+				c.MustSend(r.T, &mqtt.Puback{PacketID: first.PacketID})
+				c.ExpectPublish(r.T, "z", "x")
+			})
+		}
+	}
+}
+
+func TestBarredClientKeepsItsInboxAndLosesItsWill_I30(t *testing.T) {
+	run(t, func(r *rig) {
+		witness, c := r.open(mqtt.V5, "w"), r.dial(mqtt.V5)
+		witness.Subscribe(r.T, 0, "will")
+		c.Connect(r.T, &mqtt.Connect{ClientID: "c", HasSessionExpiry: true, SessionExpiry: 60, Will: &mqtt.Will{Topic: "will"}})
+		c.Subscribe(r.T, 1, "t")
+		r.nodes[0].Server.Enforce(fewer{barred: "c"})
+		r.arrive("t", false) // before the review
+		c.ExpectDisconnect(r.T, mqtt.NotAuthorized)
+		witness.ExpectNothing(r.T, time.Second)
+		r.nodes[0].Server.Enforce(fewer{})
+		c, _ = r.durable(mqtt.V5, "c")
+		c.ExpectPublish(r.T, "t", "x")
+	})
+}
+
+// lagging is a node that learns by catching up.
+type lagging struct {
+	revision atomic.Uint64
+	learn    func() error
+}
+
+func (l *lagging) Revision() uint64              { return l.revision.Load() }
+func (l *lagging) CatchUp(context.Context) error { return l.learn() }
+
+func TestALaggingNodeRefusesNobody(t *testing.T) {
+	source := &lagging{learn: func() error { return errors.New("no leader") }}
+	runCfg(t, func(c *session.Config) { c.RightsSource = source }, func(r *rig) {
+		server, connect := r.nodes[0].Server, &mqtt.Connect{Version: mqtt.V5, ClientID: "c"}
+		server.Enforce(fewer{barred: "c"})
+		c := r.dial(mqtt.V5)
+		c.MustSend(r.T, connect)
+		c.ExpectClosed(r.T)
+
+		source.learn = func() error { return nil }
+		c = r.dial(mqtt.V5)
+		c.MustSend(r.T, connect)
+		if ack := expect[*mqtt.Connack](r, c); ack.Code != mqtt.NotAuthorized {
+			r.Errorf("a node that is up to date answers %v", ack.Code)
+		}
+
+		source.learn = func() error { server.Enforce(fewer{}); source.revision.Add(1); return nil }
+		r.open(mqtt.V5, "c")
+	})
+}
