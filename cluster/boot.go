@@ -140,6 +140,8 @@ func (n *Node) keepLease() {
 			Roles: n.Cfg.Roles, Zone: n.Cfg.Zone, Version: n.Cfg.Version, FeatureLevel: local.KnownFeatureLevel,
 		}
 		rec.MQTTAddr, rec.MQTTSAddr = n.ports.Addrs()
-		return n.Control.RenewLease(ctx, rec, incarnation)
+		return n.Access.RenewLease(ctx, incarnation, func() (uint64, uint64, error) {
+			return n.Control.RenewLease(ctx, rec, incarnation)
+		})
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/flotilla-mqtt/flotilla/cluster/access"
 	"github.com/flotilla-mqtt/flotilla/cluster/admin"
 	"github.com/flotilla-mqtt/flotilla/cluster/ask"
 	"github.com/flotilla-mqtt/flotilla/cluster/backup"
@@ -38,6 +39,8 @@ type Node struct {
 	*health.Monitor
 	*backup.Manager
 	*admin.Admin
+	// Access serves the routes of users and rules.
+	Access *access.Keeper
 
 	// The tests of the rooms reach these through a running node.
 	Peers   *ask.Peers
@@ -96,6 +99,7 @@ func Start(_ context.Context, cfg local.Config) (*Node, error) {
 		n.closeAll()
 		return nil, err
 	}
+	n.Access.Start(n.server)
 	n.Go(n.member.AcceptPeers)
 	n.Go(n.boot)
 	n.Go(n.logEvents)

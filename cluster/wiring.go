@@ -1,10 +1,12 @@
 package cluster
 
 import (
+	"github.com/flotilla-mqtt/flotilla/cluster/access"
 	"github.com/flotilla-mqtt/flotilla/cluster/admin"
 	"github.com/flotilla-mqtt/flotilla/cluster/ask"
 	"github.com/flotilla-mqtt/flotilla/cluster/backup"
 	"github.com/flotilla-mqtt/flotilla/cluster/control"
+	"github.com/flotilla-mqtt/flotilla/cluster/event"
 	"github.com/flotilla-mqtt/flotilla/cluster/form"
 	"github.com/flotilla-mqtt/flotilla/cluster/gateway"
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
@@ -20,6 +22,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
@@ -32,7 +35,7 @@ func (n *Node) open(ident *form.Identity, proof transport.Proof) error {
 		return err
 	}
 	n.Peers = &ask.Peers{Node: n.Node}
-	n.Groups = group.New(n.Node, n.Peers, n.host, ident, n.events)
+	n.Groups = group.New(n.Node, n.Peers, n.host, ident, observer{n.events, n})
 	if n.member, err = member.Open(n.Peers, n.Groups, n.host, n.lease, ident, proof); err != nil {
 		return err
 	}
@@ -59,7 +62,7 @@ func (n *Node) open(ident *form.Identity, proof transport.Proof) error {
 	})
 	// Each question of wire/questions.go is answered by one of these rooms.
 	for _, room := range []interface{ Register(*wire.Questions) }{
-		n.Groups, n.Control, payloads, reader, n.limits, n.Gateway, n.Sys, n.Manager, n.Monitor, n.Admin,
+		n.Groups, n.Control, payloads, reader, n.limits, n.Gateway, n.Sys, n.Manager, n.Monitor, n.Admin, n.Access,
 	} {
 		room.Register(&n.Peers.Questions)
 	}
@@ -100,6 +103,7 @@ func (n *Node) openGateway(payloads *payload.Carrier, reader *retained.Reader) (
 	if cfg.Redirect == nil {
 		cfg.Redirect = func(m session.Meta) string { return n.Sys.Redirect(m) }
 	}
+	n.Access = access.New(n.Node, access.Parts{Peers: n.Peers, Set: n.Groups, Control: n.Control}, &cfg)
 	registerer, counts := sys.Tee(n.Cfg.Registerer)
 	n.Gateway = gateway.New(gateway.Parts{
 		Peers: n.Peers, Groups: n.Groups, Lease: n.lease, Routes: n.routes,
@@ -133,4 +137,20 @@ func (n *Node) openLinks() {
 		Registerer:  n.Cfg.Registerer,
 		LongReplies: func() bool { return n.Groups.View().FeatureLevel >= local.FeatureLongReplies },
 	})
+}
+
+// observer tells the event log and the keeper of users and rules what the groups have applied.
+type observer struct {
+	*event.Log
+	n *Node
+}
+
+func (o observer) ControlLoaded(v *state.ControlView) {
+	o.Log.ControlLoaded(v)
+	o.n.Access.Changed()
+}
+
+func (o observer) ControlChanged(before, after *state.ControlView) {
+	o.Log.ControlChanged(before, after)
+	o.n.Access.Changed()
 }

@@ -254,7 +254,7 @@ func (ad *Admin) ExplainClient(ctx context.Context, id string) (view.ClientExpla
 		out.Client = &info
 	}
 	if a, err := ad.askExplain(ctx, explainQuery{Shard: out.Shard, Client: id}); err == nil {
-		out.Full = a.Full
+		out.Full, out.Username = a.Full, a.User
 		out.Replays = append(out.Replays, a.Replays...)
 		if connected {
 			out.Room = max(cmp.Or(c.ReceiveMax, a.Window)-c.Inflight, 0)

@@ -21,6 +21,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/roster"
 )
 
 // errSuperseded means that another attempt has begun, or this one was given up.
@@ -251,8 +252,8 @@ func (bm *Manager) commitShard(ctx context.Context, shard uint32, encode func([]
 	}
 }
 
-// restoreSettings brings back what operators set: settings and API keys. Nodes, placement, operations and
-// join tokens are those of this cluster.
+// restoreSettings brings back what operators set: settings, API keys, users and rules. Nodes, placement,
+// operations and join tokens are those of this cluster.
 func (bm *Manager) restoreSettings(ctx context.Context, r *command.Restoring, b *raftfsm.Backup) error {
 	f, err := bm.FS().Open(bm.spoolPath(restoreFile))
 	if err != nil {
@@ -260,17 +261,41 @@ func (bm *Manager) restoreSettings(ctx context.Context, r *command.Restoring, b 
 	}
 	defer f.Close()
 	var ranked [4][][]byte
+	var users roster.Loader
 	err = b.Records(f, 0, func(k, v []byte) error {
 		if cmd, rank := state.ControlRestore(k, v); rank > 0 {
 			ranked[rank] = append(ranked[rank], cmd)
 		}
-		return nil
+		return users.Add(k, v)
 	})
+	if err == nil {
+		err = bm.restoreRoster(ctx, r, &users)
+	}
 	if err != nil {
 		return err
 	}
 	_, err = bm.control.DecideRestore(ctx, control.RestoreRequest{Do: control.RestoreSet, ID: r.ID, Commands: slices.Concat(ranked[:]...)})
 	return err
+}
+
+// restoreRoster commits the users and rules of a backup. A refusal fails the restore: the sessions must not
+// come back without the rules that guard them.
+func (bm *Manager) restoreRoster(ctx context.Context, r *command.Restoring, records *roster.Loader) error {
+	saved, err := records.Roster()
+	if err != nil {
+		return err
+	}
+	for _, cmd := range saved.RestoreCommands() {
+		if now := bm.groups.View().Restore; now == nil || now.ID != r.ID || now.Phase != command.RestoreStaging {
+			return fmt.Errorf("the restore %s was given up", r.ID)
+		}
+		if code, err := bm.control.CommitRoster(ctx, cmd); err != nil {
+			return fmt.Errorf("restore users and rules: %w", err)
+		} else if code != command.OK {
+			return fmt.Errorf("restore users and rules: %s", code)
+		}
+	}
+	return nil
 }
 
 // tellProgress writes the progress into the operation, once a second.

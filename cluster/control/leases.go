@@ -24,8 +24,9 @@ const leaseWatchEvery = 100 * time.Millisecond
 var errLeaving = errors.New("the removal of this node is being committed")
 
 // RenewLease asks the control leader to renew the lease of an incarnation, or with 0 to register this
-// process. It returns the incarnation that the node has from now on.
-func (c *Control) RenewLease(ctx context.Context, rec command.Node, inc uint64) (uint64, error) {
+// process. It returns the incarnation that the node has from now on, and the leader's revision of users and
+// rules.
+func (c *Control) RenewLease(ctx context.Context, rec command.Node, inc uint64) (got, revision uint64, err error) {
 	leader := c.groups.LeaderOf(0)
 	if leader == c.NodeID {
 		type answer struct {
@@ -36,21 +37,23 @@ func (c *Control) RenewLease(ctx context.Context, rec command.Node, inc uint64) 
 		c.renew(rec, inc, func(inc uint64, err error) { ch <- answer{inc, err} })
 		select {
 		case a := <-ch:
-			return a.inc, a.err
+			return a.inc, c.groups.View().Roster.Revision, a.err
 		case <-ctx.Done():
-			return 0, context.Cause(ctx)
+			return 0, 0, context.Cause(ctx)
 		}
 	}
 	if leader == "" {
-		return 0, local.ErrNoLeader
+		return 0, 0, local.ErrNoLeader
 	}
 	resp, err := c.peers.Links.CallWait(ctx, leader, peer.KindLeaseRenew, rec.Append(wire.Uint(nil, inc)))
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	d := wire.Dec{B: resp}
-	got := d.Uint()
-	return got, d.Err()
+	if got = d.Uint(); len(d.B) > 0 {
+		revision = d.Uint()
+	}
+	return got, revision, d.Err()
 }
 
 // GiveLeaseBack tells the control group that this process ends, so that nobody waits
@@ -101,6 +104,7 @@ func (c *Control) watchLeases(ctx context.Context, l *leader) {
 }
 
 // HandleRenew takes the renewal or registration of another node, and replies with that node's incarnation.
+// The revision of users and rules follows, unless it is 0.
 func (c *Control) HandleRenew(from string, payload []byte, reply func([]byte, error)) {
 	d := wire.Dec{B: payload}
 	inc := d.Uint()
@@ -108,7 +112,13 @@ func (c *Control) HandleRenew(from string, payload []byte, reply func([]byte, er
 	if d.Bad || rec.Decode(append([]byte(nil), d.B...)) != nil || rec.ID != from || reply == nil {
 		return
 	}
-	c.renew(rec, inc, func(got uint64, err error) { reply(wire.Uint(nil, got), err) })
+	c.renew(rec, inc, func(got uint64, err error) {
+		answer := wire.Uint(nil, got)
+		if revision := c.groups.View().Roster.Revision; revision != 0 {
+			answer = wire.Uint(answer, revision)
+		}
+		reply(answer, err)
+	})
 }
 
 // renew is the control leader's side of a renewal. incarnation 0 registers a

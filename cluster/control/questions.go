@@ -12,6 +12,9 @@ func (c *Control) Register(q *wire.Questions) {
 	q.Handle(wire.AskKeys, func(ctx context.Context, d *wire.Dec) ([]byte, error) {
 		return answerDecide(ctx, d.B, c.judgeKey)
 	})
+	q.Handle(wire.AskRoster, func(ctx context.Context, d *wire.Dec) ([]byte, error) {
+		return answerDecide(ctx, d.B, c.commitRoster)
+	})
 	q.Handle(wire.AskSettings, func(ctx context.Context, d *wire.Dec) ([]byte, error) {
 		return answerDecide(ctx, d.B, c.changeSettings)
 	})

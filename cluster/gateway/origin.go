@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/origin"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
@@ -16,7 +17,7 @@ import (
 // RouteOrigin implements origin.Node. It routes a message of a state machine through the lanes of incarnation
 // inc. No client waits for it, so it has no time limit. done reports whether every target has the message.
 func (gw *Gateway) RouteOrigin(ctx context.Context, o *state.Originated, key command.OriginKey, inc uint64, done func(session.Outcome)) {
-	if o.Will && !gw.mayFire(o) {
+	if o.Will && !local.Planted("revocation-forgets-wills") && !gw.mayFire(o) {
 		gw.CountDropped("denied", 1)
 		done(session.Outcome{Code: mqtt.NotAuthorized})
 		return

@@ -75,7 +75,24 @@ func (gw *Gateway) Ack(ref command.SessionRef, a session.Ack, done func(error)) 
 	if gw.sharers.has(ref) {
 		delay = lane.ShareAckDelay
 	}
-	gw.groups.Lane(gw.groups.SessionShard(ref.SessionKey)).Ack(ref, a.SentTo, a.Done, a.Received, delay, done)
+	l := gw.groups.Lane(gw.groups.SessionShard(ref.SessionKey))
+	if len(a.Denied) > 0 && gw.groups.View().FeatureLevel >= local.FeatureRoster {
+		giveBack(l, ref, a.Denied)
+		a.Done = slices.DeleteFunc(slices.Clone(a.Done), func(seq uint64) bool { return slices.Contains(a.Denied, seq) })
+	}
+	l.Ack(ref, a.SentTo, a.Done, a.Received, delay, done)
+}
+
+// giveBack returns denied entries to their shares, and finishes the rest of them. Lane.Ack cannot do that:
+// its acknowledgements overtake the commands of their batch. If the lane is reset, the entries stay.
+func giveBack(l *lane.Lane, ref command.SessionRef, denied []uint64) {
+	var seqs []command.Range
+	for _, seq := range denied {
+		seqs = command.AppendSeq(seqs, seq)
+	}
+	if l.Push(func(dst []byte) []byte { return command.AppendGiveBack(dst, &command.GiveBack{Ref: ref, Seqs: seqs}) }, nil) {
+		l.Push(func(dst []byte) []byte { return command.AppendAck(dst, &command.Ack{Ref: ref, Done: seqs}) }, nil)
+	}
 }
 
 // Propose puts a command into a shard's lane and waits for its outcome. late

@@ -2,7 +2,7 @@ package local
 
 // KnownFeatureLevel is the highest feature level that this program supports. The cluster uses a level once
 // every node supports it, and never goes back below it. Level 5 is that of the first released program.
-const KnownFeatureLevel = 6
+const KnownFeatureLevel = 7
 
 const (
 	// FeatureRetainedFence: a publish names the epoch of its publisher.
@@ -53,4 +53,8 @@ const (
 	// FeatureReplayMarks: while a session's replays are not finished, it
 	// remembers from where on retained messages have reached its inbox.
 	FeatureReplayMarks = 6
+
+	// FeatureRoster: the control group keeps users and access rules. A share gets back what the rules have
+	// kept from a member.
+	FeatureRoster = 7
 )

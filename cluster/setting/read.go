@@ -62,6 +62,9 @@ func (d *Def) KeepFormed(dst []byte, v *state.ControlView) []byte {
 func Judge(name, value string) (d Def, stored string, err error) {
 	d, ok := named(strings.TrimPrefix(name, "settings."))
 	switch {
+	case name == "acl.default" || name == "acl.filters":
+		return d, "", view.Refuse(view.CodeInvalid, "%s belongs to the rules: flotilla acl apply --%s %s",
+			name, strings.TrimPrefix(name, "acl."), value)
 	case !ok:
 		return d, "", view.Refuse(view.CodeInvalid, "there is no setting %q: GET /api/v1/settings lists them (flotilla settings ls)", name)
 	case d.Changes == ChangesNever:

@@ -26,6 +26,9 @@ const (
 	AskSessions      byte = 35 // the sessions of a shard
 	AskKeys          byte = 40 // a change of the API keys
 	AskAudit         byte = 41 // a node's audit log
+	AskRoster        byte = 42 // a command about users or rules: its result, once it is committed
+	AskInForce       byte = 43 // a revision of users and rules: answers when the node decides by it
+	AskEndUser       byte = 44 // a shard, a tenant, a user: ends sessions; whether there were any, or wills
 	AskEvents        byte = 48 // what happened on a node
 	AskNodeInfo      byte = 49 // loggers and listeners of a node
 	AskSettings      byte = 50 // a change of the settings

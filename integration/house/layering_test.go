@@ -63,6 +63,7 @@ func layers() map[string]int {
 		"cluster/sys":             7,
 		"cluster/control":         8,
 		"cluster/limit":           8,
+		"cluster/access":          9,
 		"cluster/gateway":         9,
 		"cluster/health":          9,
 		"cluster/backup":          9,

@@ -1,0 +1,143 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/roster"
+	"github.com/flotilla-mqtt/flotilla/session/auth"
+)
+
+const (
+	// importPart is how many users of an import are looked at for one command.
+	importPart = 512
+	// maxRehashes bounds the verifiers that wait for their commit, 4 KiB each at most. One more is dropped:
+	// the next login of its user offers another one.
+	maxRehashes = 1024
+)
+
+// ImportUsers stores users with their hashes. It checks all of them first, and commits them in parts. An
+// import that breaks off can be repeated.
+func (k *Keeper) ImportUsers(ctx context.Context, in view.UserImport) (out view.ImportedUsers, err error) {
+	if err := checkImport(&in); err != nil {
+		return out, err
+	}
+	for rest := in.Users; len(rest) > 0; {
+		var part view.ImportedUsers
+		_, err := k.change(ctx, func(r *revision) (cmds [][]byte, err error) {
+			if cmds, part, err = k.planImport(&r.roster, &in, rest); in.DryRun {
+				cmds = nil
+			}
+			return cmds, err
+		})
+		if err != nil {
+			return out, err
+		}
+		out.Added, out.Replaced, out.Kept = out.Added+part.Added, out.Replaced+part.Replaced, out.Kept+part.Kept
+		rest = rest[part.Added+part.Replaced+part.Kept:]
+	}
+	out.Rollout = k.spread(ctx, k.Revision())
+	return out, nil
+}
+
+// checkImport checks an import, and sorts its groups.
+func checkImport(in *view.UserImport) (err error) {
+	if in.Groups, err = groupSet(in.Groups); err != nil {
+		return invalid(err)
+	}
+	seen := make(map[string]bool, len(in.Users))
+	for i, u := range in.Users {
+		if err := cmp.Or(auth.CheckBuiltinName(u.Name), auth.CheckHash(u.Hash)); err != nil {
+			return view.Refuse(view.CodeInvalid, "users[%d]: %v", i, err)
+		}
+		if seen[u.Name] {
+			return view.Refuse(view.CodeInvalid, "users[%d]: the name stands in an earlier place, too", i)
+		}
+		seen[u.Name] = true
+	}
+	return nil
+}
+
+// planImport makes one command of the first users of rest, and counts them.
+func (k *Keeper) planImport(r *roster.Roster, in *view.UserImport, rest []view.HashedUser,
+) (cmds [][]byte, n view.ImportedUsers, err error) {
+	var users []command.User
+	var encoded []byte
+	now := k.node.Now()
+	for _, h := range rest[:min(len(rest), importPart)] {
+		u := command.User{Tenant: tenant, Name: h.Name, Groups: in.Groups, CreatedAt: now}
+		switch old := r.User(tenant, h.Name); {
+		case old == nil:
+			n.Added++
+		case old.Removing:
+			return nil, n, beingRemoved(h.Name)
+		case !in.Replace || old.Hash == h.Hash:
+			n.Kept++
+			continue
+		default:
+			u = *old
+			n.Replaced++
+		}
+		u.Hash, u.Digest, u.UpdatedAt = h.Hash, nil, now
+		users, encoded = append(users, u), u.Append(encoded)
+		if len(encoded) >= roster.PartBytes {
+			break
+		}
+	}
+	if n.Added > 0 && r.UserCount()+n.Added > maxUsers {
+		return nil, n, tooManyUsers()
+	}
+	return putUsers(users...), n, nil
+}
+
+// Rehash implements auth.Directory.
+func (k *Keeper) Rehash(u *command.User, hash string) {
+	next := *u
+	next.Hash = hash
+	select {
+	case k.rehashes <- next:
+	default: // see maxRehashes
+	}
+}
+
+// rehash commits the verifiers that logins have made.
+func (k *Keeper) rehash() {
+	for {
+		var users []command.User
+		select {
+		case u := <-k.rehashes:
+			users = append(users, u)
+		case <-k.node.Ctx.Done():
+			return
+		}
+		for range len(k.rehashes) {
+			users = append(users, <-k.rehashes)
+		}
+		for len(users) > 0 {
+			n := roster.Part(users, (*command.User).Append)
+			if err := k.commitRehashed(users[:n]); err != nil {
+				k.node.Log.Debug("foreign hashes stay until the next login", zap.Error(err))
+			}
+			users = users[n:]
+		}
+	}
+}
+
+// commitRehashed leaves out the users that were changed after their login.
+func (k *Keeper) commitRehashed(users []command.User) error {
+	ctx, cancel := context.WithTimeout(k.node.Ctx, stepLimit)
+	defer cancel()
+	_, err := k.change(ctx, func(r *revision) ([][]byte, error) {
+		users = slices.DeleteFunc(users, func(u command.User) bool {
+			now := r.roster.User(u.Tenant, u.Name)
+			return now == nil || now.Version != u.Version
+		})
+		return putUsers(users...), nil
+	})
+	return err
+}

@@ -1,0 +1,184 @@
+package access
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/roster"
+	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/session/acl"
+	"github.com/flotilla-mqtt/flotilla/session/auth"
+)
+
+// tenant is the id of the default tenant.
+const tenant = ""
+
+// reviewPause lies between two passes over all connections.
+const reviewPause = 250 * time.Millisecond
+
+// Connections are the clients of the node; a *session.Server has them.
+type Connections interface {
+	Enforce(r session.Rights)
+	Review()
+}
+
+// Keeper keeps the users and rules on one node. All methods are safe for concurrent use after Start.
+type Keeper struct {
+	node    *local.Node
+	host    Host
+	conns   Connections
+	builtin bool // clients of this node log in as users of the cluster
+
+	mu      sync.Mutex // held while current is replaced
+	current atomic.Pointer[revision]
+	owed    atomic.Uint64 // the revision that the last renewal of the lease has named
+
+	changed, reviewDue, removalDue signal
+	rehashes                       chan command.User
+}
+
+var (
+	_ session.RightsSource = (*Keeper)(nil)
+	_ auth.Directory       = (*Keeper)(nil)
+)
+
+// revision is what the node decides by.
+type revision struct {
+	roster roster.Roster
+	policy *acl.Policy
+	over   chan struct{} // closed when the next revision is in force
+}
+
+// signal wakes a goroutine. Signals that it has not taken yet count as one.
+type signal chan struct{}
+
+func (s signal) send() {
+	select {
+	case s <- struct{}{}:
+	default: // a wake-up is already pending
+	}
+}
+
+// wait returns false when ctx ends.
+func (s signal) wait(ctx context.Context) bool {
+	select {
+	case <-s:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// New returns a Keeper, and puts it into the configuration with which the session server will be made.
+func New(node *local.Node, host Host, cfg *session.Config) *Keeper {
+	k := &Keeper{
+		node: node, host: host, rehashes: make(chan command.User, maxRehashes),
+		changed: make(signal, 1), reviewDue: make(signal, 1), removalDue: make(signal, 1),
+	}
+	k.current.Store(&revision{policy: acl.NewPolicy(cfg.Authorizer), over: make(chan struct{})})
+	cfg.RightsSource = k
+	if chain, ok := cfg.Authenticator.(*auth.Chain); ok && chain.HasBuiltin() {
+		chain, k.builtin = chain.Bound(k), true
+		cfg.Authenticator, cfg.EnhancedAuth = chain, chain
+	}
+	return k
+}
+
+// Register names the questions that a Keeper answers.
+func (k *Keeper) Register(q *wire.Questions) {
+	q.Handle(wire.AskInForce, k.answerInForce)
+	q.Handle(wire.AskEndUser, k.answerEndUser)
+}
+
+// Start begins to hold the connections to the users and rules.
+func (k *Keeper) Start(conns Connections) {
+	k.conns = conns
+	k.node.Go(k.follow)
+	k.node.Go(k.reviewConnections)
+	k.node.Go(k.finishRemovals)
+	k.node.Go(k.rehash)
+}
+
+// Changed says that the view of the control group is another one. The apply goroutine calls it.
+func (k *Keeper) Changed() {
+	switch v := k.host.View(); {
+	case v.Roster.Revision == k.Revision():
+	case v.Restore != nil:
+		k.refresh() // the next entry may let clients in
+	default:
+		k.changed.send()
+	}
+}
+
+func (k *Keeper) follow() {
+	for k.changed.wait(k.node.Ctx) {
+		k.refresh()
+	}
+}
+
+// refresh puts in force what the replica has applied. It never goes back to an older revision.
+func (k *Keeper) refresh() *revision {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	old, r := k.current.Load(), k.host.View().Roster
+	if r.Revision <= old.roster.Revision {
+		return old
+	}
+	next := &revision{roster: r, policy: old.policy, over: make(chan struct{})}
+	if r.Rights != old.roster.Rights {
+		next.policy = old.policy.With(r)
+		k.conns.Enforce(next.policy) // first, or a new user could log in and be unknown to the policy
+		k.reviewDue.send()
+	}
+	k.current.Store(next)
+	close(old.over)
+	k.removalDue.send()
+	return next
+}
+
+func (k *Keeper) reviewConnections() {
+	for k.reviewDue.wait(k.node.Ctx) {
+		k.conns.Review()
+		if err := k.refresh().policy.Err(); err != nil {
+			k.node.Log.Error("a rule cannot be read, so the rules behind it allow nothing", zap.Error(err))
+		}
+		_ = local.Sleep(k.node.Ctx, reviewPause) // the next wait sees the end of the node
+	}
+}
+
+// Roster implements auth.Directory.
+func (k *Keeper) Roster() *roster.Roster { return &k.current.Load().roster }
+
+// Revision implements session.RightsSource.
+func (k *Keeper) Revision() uint64 { return k.Roster().Revision }
+
+// CatchUp implements session.RightsSource. A node that decides by its files alone asks nobody.
+func (k *Keeper) CatchUp(ctx context.Context) error {
+	if !k.builtin && k.Revision() == 0 {
+		return nil
+	}
+	_, err := k.read(ctx, false)
+	return err
+}
+
+// await returns when the revision in force meets a condition.
+func (k *Keeper) await(ctx context.Context, met func(*roster.Roster) bool) error {
+	for {
+		r := k.current.Load()
+		if met(&r.roster) {
+			return nil
+		}
+		select {
+		case <-r.over:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}

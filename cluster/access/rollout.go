@@ -1,0 +1,87 @@
+package access
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/placement"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/roster"
+)
+
+// rolloutWait is how long a change waits for the other nodes.
+const rolloutWait = time.Second
+
+// Rollout waits until all nodes that are up decide by the newest revision, for a second at most.
+func (k *Keeper) Rollout(ctx context.Context) (view.Rollout, error) {
+	r, err := k.read(ctx, false)
+	if err != nil {
+		return view.Rollout{}, err
+	}
+	return k.spread(ctx, r.roster.Revision), nil
+}
+
+// spread waits for the nodes that are up. Nodes without clients count, because they may fire wills. A node
+// that comes up later learns the revision with its lease.
+func (k *Keeper) spread(ctx context.Context, revision uint64) view.Rollout {
+	out := view.Rollout{Revision: revision, Pending: []string{}}
+	if revision == 0 {
+		return out // older programs may still run, and do not know the question
+	}
+	ctx, cancel := context.WithTimeout(ctx, rolloutWait)
+	defer cancel()
+	nodes := placement.AllUp(k.host.View())
+	errs := make([]error, len(nodes))
+	var wg sync.WaitGroup
+	for i, id := range nodes {
+		wg.Go(func() { _, errs[i] = k.host.Ask(ctx, id, wire.AskInForce, wire.Uint(nil, revision)) })
+	}
+	wg.Wait()
+	for i, id := range nodes {
+		if errs[i] != nil && placement.Up(k.host.View(), id) {
+			out.Pending = append(out.Pending, id)
+		}
+	}
+	slices.Sort(out.Pending)
+	return out
+}
+
+func (k *Keeper) answerInForce(ctx context.Context, d *wire.Dec) ([]byte, error) {
+	revision := d.Uint()
+	if err := d.Err(); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, rolloutWait)
+	defer cancel()
+	return nil, k.reach(ctx, revision)
+}
+
+func (k *Keeper) reach(ctx context.Context, revision uint64) error {
+	if err := k.await(ctx, func(r *roster.Roster) bool { return r.Revision >= revision }); err != nil {
+		return fmt.Errorf("users and rules are at revision %d of %d: %w", k.Revision(), revision, err)
+	}
+	return nil
+}
+
+// RenewLease calls renew, which also returns the revision of the control leader. The node must decide by
+// that revision before a new lease begins, and before the next renewal leaves. So a node that lags stops
+// serving when its lease ends (I30). The incarnation 0 asks for a new lease.
+func (k *Keeper) RenewLease(ctx context.Context, incarnation uint64, renew func() (got, revision uint64, err error),
+) (uint64, error) {
+	if err := k.reach(ctx, k.owed.Load()); err != nil {
+		return 0, err
+	}
+	got, revision, err := renew()
+	if err != nil {
+		return 0, err
+	}
+	k.owed.Store(revision)
+	if incarnation == 0 {
+		err = k.reach(ctx, revision)
+	}
+	return got, err
+}

@@ -1,0 +1,200 @@
+package access
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/roster"
+	"github.com/flotilla-mqtt/flotilla/session/acl"
+)
+
+const (
+	// maxRules and maxListBytes bound what every node holds in memory.
+	maxRules, maxListBytes = 10_000, 8 << 20
+	// maxRuleBytes lets every rule fit into one command.
+	maxRuleBytes = 32 << 10
+)
+
+// Match reports whether the list may be changed at a revision. nil accepts every revision.
+type Match = func(revision uint64) bool
+
+// fallbackWords are the words of acl.default, by command.Fallback.
+func fallbackWords() []string { return []string{"unset", "deny", "allow"} }
+
+func optionsOf(l *roster.List) view.RuleOptions {
+	o := view.RuleOptions{Default: "deny", Filters: "covered"}
+	if words := fallbackWords(); int(l.Default) < len(words) {
+		o.Default = words[l.Default]
+	}
+	if l.AnyFilter {
+		o.Filters = "any"
+	}
+	return o
+}
+
+// Rules returns the whole list.
+func (k *Keeper) Rules(ctx context.Context, stale bool) (view.RuleList, error) {
+	r, err := k.read(ctx, stale)
+	if err != nil {
+		return view.RuleList{}, err
+	}
+	l := r.roster.List(tenant)
+	out := view.RuleList{Revision: l.Revision, RuleOptions: optionsOf(l), Rules: make([]view.Rule, len(l.Rules))}
+	for i, rule := range l.Rules {
+		out.Rules[i] = acl.View(rule)
+	}
+	return out, nil
+}
+
+// AddRule puts a rule into the list.
+func (k *Keeper) AddRule(ctx context.Context, want view.NewRule, match Match) (view.ChangedRules, error) {
+	if want.First && want.Before != 0 {
+		return view.ChangedRules{}, view.Refuse(view.CodeInvalid, "give only one of first and before")
+	}
+	rules, err := checkRules([]view.Rule{want.Rule})
+	if err != nil {
+		return view.ChangedRules{}, err
+	}
+	out, err := k.editRules(ctx, want.RuleOptions, match, func(l *roster.List, e *command.EditRules) (err error) {
+		e.Rules = rules
+		if want.Before != 0 {
+			e.At, err = placeOf(l, want.Before)
+		} else if !want.First {
+			e.At = uint32(len(l.Rules))
+		}
+		return err
+	})
+	for _, have := range k.Roster().List(tenant).Rules { // of equal rules the newest one is meant
+		if have.ID > out.ID && sameRule(have, rules[0]) {
+			out.ID = have.ID
+		}
+	}
+	return out, err
+}
+
+// RemoveRule takes a rule out of the list.
+func (k *Keeper) RemoveRule(ctx context.Context, id uint64, match Match) (view.ChangedRules, error) {
+	return k.editRules(ctx, view.RuleOptions{}, match, func(l *roster.List, e *command.EditRules) (err error) {
+		e.Remove = 1
+		e.At, err = placeOf(l, id)
+		return err
+	})
+}
+
+// ReplaceRules replaces the list in one step. Rules that stay at its beginning or at its end keep their ids.
+func (k *Keeper) ReplaceRules(ctx context.Context, want view.RuleList, match Match) (view.ChangedRules, error) {
+	rules, err := checkRules(want.Rules)
+	if err != nil {
+		return view.ChangedRules{}, err
+	}
+	return k.editRules(ctx, want.RuleOptions, match, func(l *roster.List, e *command.EditRules) error {
+		old, next := l.Rules, rules
+		for len(old) > 0 && len(next) > 0 && sameRule(old[0], next[0]) {
+			old, next = old[1:], next[1:]
+			e.At++
+		}
+		for len(old) > 0 && len(next) > 0 && sameRule(old[len(old)-1], next[len(next)-1]) {
+			old, next = old[:len(old)-1], next[:len(next)-1]
+		}
+		e.Remove, e.Rules = uint32(len(old)), next
+		return nil
+	})
+}
+
+// SetRuleOptions changes acl.default and acl.filters.
+func (k *Keeper) SetRuleOptions(ctx context.Context, o view.RuleOptions, match Match) (view.ChangedRules, error) {
+	return k.editRules(ctx, o, match, func(*roster.List, *command.EditRules) error { return nil })
+}
+
+// editRules commits the options, and the edit that splice fills in.
+func (k *Keeper) editRules(ctx context.Context, o view.RuleOptions, match Match,
+	splice func(*roster.List, *command.EditRules) error,
+) (view.ChangedRules, error) {
+	r, err := k.change(ctx, func(r *revision) ([][]byte, error) {
+		l := r.roster.List(tenant)
+		if match != nil && !match(l.Revision) {
+			return nil, view.Refuse(view.CodeVersionMismatch, "the rules are at revision %d by now: read them again", l.Revision)
+		}
+		e := command.EditRules{Tenant: tenant, Revision: l.Revision, Default: l.Default, Draft: rand.Uint64()}
+		if i := slices.Index(fallbackWords(), o.Default); i >= 0 {
+			e.Default = command.Fallback(i)
+		}
+		e.AnyFilter = o.Filters == "any" || o.Filters == "" && l.AnyFilter
+		if err := splice(l, &e); err != nil {
+			return nil, err
+		}
+		if len(e.Rules) == 0 && e.Remove == 0 && e.Default == l.Default && e.AnyFilter == l.AnyFilter {
+			return nil, nil
+		}
+		return roster.EditCommands(e), checkEdit(l, &e, r.policy.HasFile())
+	})
+	if err != nil {
+		return view.ChangedRules{}, err
+	}
+	l := r.roster.List(tenant)
+	return view.ChangedRules{Count: len(l.Rules), RuleOptions: optionsOf(l), Rollout: k.spread(ctx, r.roster.Revision)}, nil
+}
+
+// checkEdit judges the list that an edit leaves. Rules may always be taken out.
+func checkEdit(l *roster.List, e *command.EditRules, hasFile bool) error {
+	if len(e.Rules) == 0 && e.Default == l.Default {
+		return nil
+	}
+	count, size := len(l.Rules)-int(e.Remove)+len(e.Rules), 0
+	for i := range e.Rules {
+		size += ruleBytes(&e.Rules[i])
+	}
+	for i, rule := range l.Rules {
+		if i < int(e.At) || i >= int(e.At+e.Remove) {
+			size += ruleBytes(rule)
+		}
+	}
+	switch {
+	case count > maxRules || size > maxListBytes:
+		return view.Refuse(view.CodeLimitExceeded,
+			"the cluster keeps at most %d rules with %d MiB: use groups, or ${username} in topics", maxRules, maxListBytes>>20)
+	case count > 0 && e.Default == command.FallbackUnset && !hasFile:
+		return view.Refuse(view.CodeConflict, "acl.default must say what happens where no rule fits: "+
+			"--default allow keeps other clients working, and --default deny stops them")
+	}
+	return nil
+}
+
+func checkRules(list []view.Rule) (rules []command.Rule, err error) {
+	rules = make([]command.Rule, len(list))
+	for i := range list {
+		if rules[i], err = acl.FromView(&list[i]); err != nil {
+			return nil, view.Refuse(view.CodeInvalid, "rule %d of the request: %v", i+1, err)
+		}
+		if ruleBytes(&rules[i]) > maxRuleBytes {
+			return nil, view.Refuse(view.CodeInvalid, "rule %d of the request is above %d KiB: divide it", i+1, maxRuleBytes>>10)
+		}
+	}
+	return rules, nil
+}
+
+// ruleBytes is about the size of a rule's record.
+func ruleBytes(r *command.Rule) (n int) {
+	for _, words := range [][]string{r.Users, r.Groups, r.Topics} {
+		for _, w := range words {
+			n += len(w) + 2
+		}
+	}
+	return n
+}
+
+func sameRule(a *command.Rule, b command.Rule) bool {
+	return a.Allow == b.Allow && a.Publish == b.Publish && a.Subscribe == b.Subscribe &&
+		slices.Equal(a.Topics, b.Topics) && slices.Equal(a.Users, b.Users) && slices.Equal(a.Groups, b.Groups)
+}
+
+func placeOf(l *roster.List, id uint64) (uint32, error) {
+	i := slices.IndexFunc(l.Rules, func(r *command.Rule) bool { return r.ID == id })
+	if i < 0 {
+		return 0, view.Refuse(view.CodeNotFound, "there is no rule %d: flotilla acl ls shows the ids", id)
+	}
+	return uint32(i), nil
+}
