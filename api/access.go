@@ -114,6 +114,14 @@ func accessTable() []accessRow {
 		{"POST /api/v1/apikeys", RoleAdmin, keyed}, {"DELETE /api/v1/apikeys/{id}", RoleAdmin, 0},
 		{"GET /api/v1/audit", RoleAdmin, 0},
 
+		{"GET /api/v1/users", RoleViewer, 0}, {"GET /api/v1/users/{id}", RoleViewer, 0},
+		{"POST /api/v1/users", RoleAdmin, 0}, {"POST /api/v1/users/import", RoleAdmin, 0},
+		{"PATCH /api/v1/users/{id}", RoleAdmin, 0}, {"DELETE /api/v1/users/{id}", RoleAdmin, 0},
+		{"GET /api/v1/acls", RoleViewer, 0}, {"GET /api/v1/acls/test", RoleViewer, 0},
+		{"GET /api/v1/acls/rollout", RoleViewer, 0},
+		{"POST /api/v1/acls", RoleAdmin, 0}, {"PUT /api/v1/acls", RoleAdmin, 0},
+		{"PATCH /api/v1/acls", RoleAdmin, 0}, {"DELETE /api/v1/acls/{id}", RoleAdmin, 0},
+
 		{"GET /api/v1/events", RoleViewer, 0},
 		{"GET /api/v1/explain/topic/{topic}", RoleViewer, 0}, {"GET /api/v1/explain/client/{id}", RoleViewer, 0},
 		{"GET /api/v1/settings", RoleViewer, 0}, {"PATCH /api/v1/settings", RoleAdmin, 0},

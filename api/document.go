@@ -71,12 +71,12 @@ func documentOperation(o *huma.OpenAPI, op *huma.Operation, path string, row acc
 		}, huma.TypeInteger)
 }
 
-// hasObject says whether If-Match has something to look at: a DELETE of a single object, or a POST of a verb
-// below one.
+// hasObject says whether If-Match has something to look at: a DELETE or PATCH of a single object, or a POST
+// of a verb below one.
 func hasObject(o *huma.OpenAPI, method, path string) bool {
 	if method == http.MethodPost {
 		path = path[:strings.LastIndexByte(path, '/')]
-	} else if method != http.MethodDelete {
+	} else if method != http.MethodDelete && method != http.MethodPatch {
 		return false
 	}
 	item := o.Paths[path]

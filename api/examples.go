@@ -33,7 +33,7 @@ func pointer[T any](v T) *T { return &v }
 // example of lists of its kind, too.
 func examples() map[string]any {
 	out := map[string]any{"Done": Done{}, "GroupTransferBody": map[string]any{"to": "n2"}, "change-settings": map[string]any{"mqtt.max_qos": 1}}
-	for _, record := range slices.Concat(clusterExamples(), clientExamples(), messageExamples(), operatorExamples(), accessExamples()) {
+	for _, record := range slices.Concat(clusterExamples(), clientExamples(), messageExamples(), operatorExamples(), accessExamples(), userExamples()) {
 		name := reflect.TypeOf(record).Name()
 		out[name] = record
 		out["List"+name] = view.List[any]{Items: []any{record}, Meta: view.Meta{Limit: 100, CountHint: pointer(int64(1))}}
@@ -161,5 +161,31 @@ func accessExamples() []any {
 			ID: "1772366400000-n1-00000001", At: exampleTime(), Node: "n1", Actor: "key:root", Role: RoleAdmin.String(), Address: "192.0.2.9:40112",
 			Action: "drain-node", Method: "POST", Target: "/api/v1/nodes/n3/drain", Operation: "op-1772366400000-9c1f", Status: 202, Result: auditOK,
 		},
+	}
+}
+
+func userExamples() []any {
+	groups := []string{"meters"}
+	user := view.User{
+		Name: exampleClient, State: view.UserActive, Groups: groups, Scheme: "generated", Version: 7,
+		CreatedAt: exampleTime(), UpdatedAt: exampleTime(),
+	}
+	wanted := view.Rule{Allow: "publish", Groups: groups, Topics: []string{exampleFilter}}
+	rule := wanted
+	rule.ID = 1
+	options := view.RuleOptions{Default: "deny", Filters: "covered"}
+	rollout := view.Rollout{Revision: 7, Pending: []string{}}
+	const hash = "$sha256$suffix$c2FsdA==$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=" // fits no password
+	return []any{
+		user, options, rollout,
+		view.NewUser{Name: exampleClient, UserChange: view.UserChange{Generate: true, Groups: &groups}},
+		view.UserChange{Disabled: pointer(true)},
+		view.ChangedUser{User: &user, Rollout: rollout},
+		view.UserImport{Users: []view.HashedUser{{Name: "meter-8", Hash: hash}}, Groups: groups},
+		view.ImportedUsers{Added: 1, Rollout: rollout},
+		view.RuleList{Revision: 7, RuleOptions: options, Rules: []view.Rule{rule}},
+		view.NewRule{Rule: wanted, RuleOptions: options},
+		view.ChangedRules{Count: 1, RuleOptions: options, Rollout: rollout},
+		view.AccessVerdict{Action: view.ActionPublish, Topic: exampleTopic, By: "default", Reason: "denied: no rule fits"},
 	}
 }

@@ -117,7 +117,7 @@ func groupOf(v any) (uint32, bool) {
 		return o.Shard, true
 	case view.Group:
 		return o.ID, true
-	case view.Node, view.Operation, view.APIKey:
+	case view.Node, view.Operation, view.APIKey, view.User:
 		return 0, true
 	}
 	return 0, false

@@ -173,3 +173,35 @@ type Consistent interface {
 	// Positions are the indexes that the replicas of this node have applied, by group.
 	Positions() map[uint32]uint64
 }
+
+// UserAdmin keeps the users of MQTT. A change returns when all nodes that are up decide by it, or after a
+// second with the names of the others.
+type UserAdmin interface {
+	Users(ctx context.Context, q view.Query) (view.Page[view.User], error)
+	User(ctx context.Context, name string, stale bool) (view.User, error)
+	AddUser(ctx context.Context, want view.NewUser) (view.ChangedUser, error)
+	ChangeUser(ctx context.Context, name string, c view.UserChange) (view.ChangedUser, error)
+	RemoveUser(ctx context.Context, name string) (view.ChangedUser, error)
+	ImportUsers(ctx context.Context, in view.UserImport) (view.ImportedUsers, error)
+}
+
+// RuleAdmin keeps the access rules. Its changes return as those of a UserAdmin do. match, unless it is nil,
+// must accept the revision of the list that is changed.
+type RuleAdmin interface {
+	RuleJudge
+	Rules(ctx context.Context, stale bool) (view.RuleList, error)
+	AddRule(ctx context.Context, want view.NewRule, match func(uint64) bool) (view.ChangedRules, error)
+	RemoveRule(ctx context.Context, id uint64, match func(uint64) bool) (view.ChangedRules, error)
+	ReplaceRules(ctx context.Context, want view.RuleList, match func(uint64) bool) (view.ChangedRules, error)
+	SetRuleOptions(ctx context.Context, o view.RuleOptions, match func(uint64) bool) (view.ChangedRules, error)
+	Rollout(ctx context.Context) (view.Rollout, error)
+}
+
+// RuleJudge says what the access rules decide.
+type RuleJudge interface {
+	Judge(ctx context.Context, q view.AccessQuestion, stale bool) (view.AccessVerdict, error)
+	// Covering names the first rules that hold a topic for some client.
+	Covering(topic string) []string
+	// Restricts is false while there is nothing that could deny.
+	Restricts() bool
+}

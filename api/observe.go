@@ -14,11 +14,14 @@ import (
 )
 
 type explainTopicInput struct {
-	Topic string `path:"topic" maxLength:"65535"`
+	Topic  string `path:"topic" maxLength:"65535"`
+	User   string `query:"user" maxLength:"1024" doc:"Also say what the access rules decide for this user."`
+	Client string `query:"client" maxLength:"65535" doc:"The client id for that."`
 }
 
 type explainClientInput struct {
-	ID string `path:"id" maxLength:"65535"`
+	ID    string `path:"id" maxLength:"65535"`
+	Topic string `query:"topic" maxLength:"65535" doc:"Also say what the access rules decide for this topic."`
 }
 
 type settingsInput struct {
@@ -51,13 +54,9 @@ func (s *Server) observeRoutes(a huma.API) {
 	n := s.opt.Node
 	s.eventRoute(a)
 	answer(s, a, operation("explain-topic", "/explain/topic/{topic}", "Where a publish to a topic goes, and why it would be refused now"),
-		func(ctx context.Context, in *explainTopicInput) (view.TopicExplanation, error) {
-			return n.ExplainTopic(ctx, in.Topic)
-		})
+		s.explainTopic)
 	answer(s, a, operation("explain-client", "/explain/client/{id}", "Where a client id lives, and why it is connected or not"),
-		func(ctx context.Context, in *explainClientInput) (view.ClientExplanation, error) {
-			return n.ExplainClient(ctx, in.ID)
-		})
+		s.explainClient)
 	answer(s, a, operation("list-settings", "/settings", "Cluster settings"),
 		func(_ context.Context, in *PageParams) (view.List[view.Setting], error) {
 			return slicePage("settings", n.ClusterSettings(), in)

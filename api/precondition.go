@@ -66,7 +66,7 @@ func etagOf(v any) string {
 // before the change and not in one step with it.
 func (s *Server) precondition(r *http.Request) *problem {
 	want := strings.Join(r.Header.Values(headerIfMatch), ",")
-	if want == "" {
+	if want == "" || strings.HasPrefix(r.URL.Path, base+pathRules) {
 		return nil
 	}
 	object := *r.URL

@@ -106,6 +106,8 @@ func refusalProblem(r *view.Refusal) *problem {
 	switch r.Code {
 	case view.CodeNotFound:
 		status = http.StatusNotFound
+	case view.CodeVersionMismatch:
+		status = http.StatusPreconditionFailed
 	case view.CodeInvalid:
 		status = http.StatusUnprocessableEntity
 	case view.CodeForbidden:

@@ -37,6 +37,8 @@ func (s *Server) routes() error {
 	s.verifyRoutes(a)
 	s.debugNodeRoutes(a)
 	s.keyRoutes(a)
+	s.userRoutes(a)
+	s.ruleRoutes(a)
 	s.auditRoutes(a)
 	s.actions = actionsOf(a.OpenAPI())
 	document(a.OpenAPI())

@@ -19,6 +19,9 @@ import (
 type Options struct {
 	Node   Node
 	NodeID string
+	// Users and Rules serve /users and /acls, and are required for these routes.
+	Users UserAdmin
+	Rules RuleAdmin
 	// Version stands in the OpenAPI document.
 	Version string
 	// Access says who may use the API.

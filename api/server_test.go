@@ -37,6 +37,7 @@ func serve(t testing.TB, f *fakeNode) (url string) {
 
 func serveWith(t testing.TB, opt Options) string {
 	t.Helper()
+	opt.Users, opt.Rules = fakeRoster{}, fakeRoster{}
 	s, err := NewServer(opt)
 	if err != nil {
 		t.Fatal(err)

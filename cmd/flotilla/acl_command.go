@@ -1,35 +1,43 @@
 package main
 
 import (
+	"context"
 	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/flotilla-mqtt/flotilla/api/client"
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/session/acl"
+	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
 
-const aclTestHelp = `It reads a rules file as a node does (auth.acl.file), and says what decides. Exit 0: allowed, 1: denied.
-A node reads its file again with SIGHUP. A filter may be allowed though some of what it matches is not:
-that is not delivered.
+const aclTestHelp = `It says what decides. Exit 0: allowed, 1: denied. A node answers by the rules of the cluster and of its
+own file. With --file, that file alone is read as a node does (auth.acl.file), for a user without groups.
+A filter may be allowed though some of what it matches is not: that is not delivered.
 
-  flotilla acl test --file acl.yaml --user ann --action publish --topic plant/7/temperature
+  flotilla acl test --user ann --action publish --topic plant/7/temperature
   flotilla acl test --file acl.yaml --user ann --action subscribe --topic 'plant/#'`
 
 func (a *app) aclCommand() *cli.Command {
 	return &cli.Command{
 		Name: "acl", Usage: "access rules for topics", Category: categoryRun,
-		Subcommands: []*cli.Command{{
+		Subcommands: []*cli.Command{a.aclList(), a.aclAdd(), a.aclRemove(), a.aclApply(), a.aclImport(), {
 			Name: "test", Usage: "say whether a client may use a topic", Description: aclTestHelp,
-			Flags: []cli.Flag{
-				&cli.StringFlag{Name: "file", Usage: "`FILE` with the rules"},
+			Flags: showFlags(
+				&cli.StringFlag{Name: "file", Usage: "`FILE` with the rules; without it the cluster is asked"},
 				&cli.StringFlag{Name: "user", Usage: "`NAME` that it logged in with; none is a client without one"},
 				&cli.StringFlag{Name: "client", Usage: "`ID` of the client, for rules with ${clientid}"},
 				&cli.StringFlag{Name: "action", Usage: "`ACTION`: publish or subscribe"},
 				&cli.StringFlag{Name: "topic", Usage: "`TOPIC`, or the filter of a subscription"},
-				&cli.StringFlag{Name: "default", Usage: "`WORD` where no rule fits: deny or allow, as auth.acl.default", Value: "deny"},
-			},
+				&cli.StringFlag{Name: "default", Usage: "with --file, the `WORD` where no rule fits: deny or allow, as auth.acl.default", Value: "deny"},
+			),
 			Action: action(0, 0, a.aclTest),
 		}},
 	}
@@ -55,7 +63,7 @@ func (a *app) aclTest(c *cli.Context) error {
 		return usagef("--default is deny or allow")
 	}
 	if c.String("file") == "" {
-		return usagef("--file is missing: it names the rules")
+		return a.call(0, 0, a.askRules)(c)
 	}
 	f, err := acl.Open(c.String("file"), fallback == "allow")
 	if err != nil {
@@ -76,4 +84,226 @@ func (a *app) aclTest(c *cli.Context) error {
 		return silent(exitFailed)
 	}
 	return nil
+}
+
+// askRules is acl test without a file.
+func (a *app) askRules(ctx context.Context, ad *admin) error {
+	if ad.c.IsSet("default") || ad.c.IsSet("file") {
+		return usagef("--file is missing: it names the rules")
+	}
+	q := ad.query()
+	setQuery(ad.c, q, "user", "client", "action", "topic")
+	var v view.AccessVerdict
+	raw, err := ad.exchange(ctx, http.MethodGet, client.PathRules+"/test", q, nil, &v)
+	if err := ad.changed(raw, err, v.Reason); err != nil || v.Allowed {
+		return err
+	}
+	return silent(exitFailed)
+}
+
+func (a *app) aclList() *cli.Command {
+	return &cli.Command{
+		Name: "ls", Aliases: []string{"list"}, Usage: "list the rules of the cluster, in the order in which they are asked",
+		Flags: showFlags(
+			&cli.BoolFlag{Name: "no-headers", Usage: "print the rules only"},
+			&cli.BoolFlag{Name: "export", Usage: "print a rules file, for acl apply"}),
+		Description: "  flotilla acl ls\n  flotilla acl ls --export > acl.yaml",
+		Action:      a.call(0, 0, a.listRules),
+	}
+}
+
+func (a *app) listRules(ctx context.Context, ad *admin) error {
+	var l view.RuleList
+	raw, err := ad.exchange(ctx, http.MethodGet, client.PathRules, ad.query(), nil, &l)
+	switch {
+	case err != nil:
+		return err
+	case ad.c.Bool("export"):
+		rules := make([]command.Rule, len(l.Rules))
+		for i := range rules {
+			if rules[i], err = acl.FromView(&l.Rules[i]); err != nil {
+				return fmt.Errorf("rule %d: %w", l.Rules[i].ID, err)
+			}
+		}
+		return a.printRulesFile(rules, l.RuleOptions)
+	case ad.structured():
+		return ad.printRaw(raw)
+	case ad.format == "name":
+		for _, r := range l.Rules {
+			fmt.Fprintf(a.out, "acl/%d\n", r.ID)
+		}
+		return nil
+	}
+	err = printTable(ad, l.Rules, []column[view.Rule]{
+		{"ID", false, func(r view.Rule) string { return fmt.Sprint(r.ID) }},
+		{"ALLOW", false, func(r view.Rule) string { return dash(r.Allow) }},
+		{"DENY", false, func(r view.Rule) string { return dash(r.Deny) }},
+		{"USERS", false, func(r view.Rule) string { return ruleCell(r.Users) }},
+		{"GROUPS", false, func(r view.Rule) string { return ruleCell(r.Groups) }},
+		{"TOPICS", false, func(r view.Rule) string { return ruleCell(r.Topics) }},
+	})
+	if err != nil || ad.c.Bool("no-headers") {
+		return err
+	}
+	return ad.said(optionsLine(l.RuleOptions))
+}
+
+// ruleCell joins words. It quotes those that would look like none, or like two.
+func ruleCell(words []string) string {
+	var shown []string
+	for _, w := range words {
+		if w == "" || w == "-" || strings.Contains(w, ",") {
+			w = strconv.Quote(w)
+		}
+		shown = append(shown, w)
+	}
+	return dash(strings.Join(shown, ","))
+}
+
+func optionsLine(o view.RuleOptions) string {
+	return "acl.default=" + o.Default + " acl.filters=" + o.Filters
+}
+
+// printRulesFile prints rules as acl apply reads them. A file has no options, so they stand in a comment.
+func (a *app) printRulesFile(rules []command.Rule, o view.RuleOptions) error {
+	var b strings.Builder
+	fmt.Fprintf(&b, "# flotilla acl apply FILE --default %s --filters %s\nrules:", o.Default, o.Filters)
+	if len(rules) == 0 {
+		b.WriteString(" []")
+	}
+	for i := range rules {
+		b.WriteString("\n  - " + acl.Format(&rules[i]))
+	}
+	_, err := fmt.Fprintln(a.out, b.String())
+	return err
+}
+
+func ruleFlags(extra ...cli.Flag) []cli.Flag {
+	return rolloutFlags(append(extra,
+		&cli.StringFlag{Name: "default", Usage: "set acl.default, the `WORD` where no rule fits: deny, allow or unset"},
+		&cli.StringFlag{Name: "filters", Usage: "set acl.filters to a `WORD`: covered needs a rule for a filter, any only for deliveries"})...)
+}
+
+func ruleOptions(c *cli.Context) view.RuleOptions {
+	return view.RuleOptions{Default: c.String("default"), Filters: c.String("filters")}
+}
+
+// changeRules sends a change, prints its line, and waits for nodes that lag.
+func (ad *admin) changeRules(ctx context.Context, method, path string, in any, line func(view.ChangedRules) string) error {
+	var out view.ChangedRules
+	raw, err := ad.exchange(ctx, method, path, nil, in, &out)
+	if err := ad.changed(raw, err, line(out)); err != nil {
+		return err
+	}
+	return ad.awaitRollout(ctx, out.Rollout)
+}
+
+// ruleID reads 7, or acl/7 as -o name prints it.
+func ruleID(text string) (uint64, error) {
+	id, err := strconv.ParseUint(strings.TrimPrefix(text, "acl/"), 10, 64)
+	if err != nil || id == 0 {
+		return 0, usagef("%q is no id of a rule: flotilla acl ls shows them", text)
+	}
+	return id, nil
+}
+
+const aclAddHelp = `The first rule that fits decides, and a new one goes to the end. So a rule that denies mostly needs --first.
+
+  flotilla acl add '{allow: all, groups: [ops], topics: ["plant/#"]}' --default deny
+  flotilla acl add '{deny: subscribe, users: [ann], topics: ["plant/secret/#"]}' --first`
+
+func (a *app) aclAdd() *cli.Command {
+	return &cli.Command{
+		Name: "add", Usage: "add a rule, for all nodes", ArgsUsage: "RULE", Description: aclAddHelp,
+		Flags: ruleFlags(
+			&cli.BoolFlag{Name: "first", Usage: "put it in front of all others"},
+			&cli.StringFlag{Name: "before", Usage: "put it in front of the rule with this `ID`"}),
+		Action: a.call(1, 1, func(ctx context.Context, ad *admin) error {
+			rule, err := acl.ParseRule([]byte(ad.c.Args().First()))
+			if err != nil {
+				return usagef("the rule: %w", err)
+			}
+			want := view.NewRule{Rule: acl.View(&rule), First: ad.c.Bool("first"), RuleOptions: ruleOptions(ad.c)}
+			if ad.c.IsSet("before") {
+				if want.Before, err = ruleID(ad.c.String("before")); err != nil {
+					return err
+				}
+			}
+			return ad.changeRules(ctx, http.MethodPost, client.PathRules, want,
+				func(out view.ChangedRules) string { return fmt.Sprintf("acl/%d added", out.ID) })
+		}),
+	}
+}
+
+func (a *app) aclRemove() *cli.Command {
+	return &cli.Command{
+		Name: "rm", Usage: "remove a rule, on all nodes", ArgsUsage: "ID", Flags: rolloutFlags(yesFlag()),
+		Description: "Subscriptions that needed the rule end at once. The other rules keep their ids.\n\n  flotilla acl rm 7",
+		Action: a.call(1, 1, func(ctx context.Context, ad *admin) error {
+			id, err := ruleID(ad.c.Args().First())
+			if err != nil {
+				return err
+			}
+			if err := ad.confirm(fmt.Sprintf("Remove rule %d?", id)); err != nil {
+				return err
+			}
+			return ad.changeRules(ctx, http.MethodDelete, client.One(client.PathRules, fmt.Sprint(id)), nil,
+				func(view.ChangedRules) string { return fmt.Sprintf("acl/%d removed", id) })
+		}),
+	}
+}
+
+func (a *app) aclApply() *cli.Command {
+	return &cli.Command{
+		Name: "apply", Usage: "replace all rules of the cluster in one step", ArgsUsage: "[FILE]", Flags: ruleFlags(),
+		Description: "FILE is a rules file. Without it the rules stay, and only --default and --filters are set.\n\n" +
+			"  flotilla acl apply acl.yaml --default deny\n  flotilla acl apply --filters any",
+		Action: a.call(0, 1, func(ctx context.Context, ad *admin) error {
+			want := view.RuleList{RuleOptions: ruleOptions(ad.c), Rules: []view.Rule{}}
+			line := func(out view.ChangedRules) string {
+				return fmt.Sprintf("rules: %d, %s", out.Count, optionsLine(out.RuleOptions))
+			}
+			if !ad.c.Args().Present() {
+				if want.RuleOptions == (view.RuleOptions{}) {
+					return usagef("nothing to apply: give a FILE, --default or --filters")
+				}
+				return ad.changeRules(ctx, http.MethodPatch, client.PathRules, want.RuleOptions, line)
+			}
+			rules, err := readRules(ad.c.Args().First(), acl.Parse)
+			if err != nil {
+				return err
+			}
+			for i := range rules {
+				want.Rules = append(want.Rules, acl.View(&rules[i]))
+			}
+			return ad.changeRules(ctx, http.MethodPut, client.PathRules, want, line)
+		}),
+	}
+}
+
+func (a *app) aclImport() *cli.Command {
+	return &cli.Command{
+		Name: "import", Usage: "print an acl_file of mosquitto as a rules file", ArgsUsage: "FILE",
+		Description: "It changes nothing: read the rules, then apply them.\n\n" +
+			"  flotilla acl import /etc/mosquitto/acl > acl.yaml\n  flotilla acl apply acl.yaml --default deny --filters any",
+		Action: action(1, 1, func(c *cli.Context) error {
+			rules, err := readRules(c.Args().First(), acl.FromMosquitto)
+			if err != nil {
+				return err
+			}
+			return a.printRulesFile(rules, view.RuleOptions{Default: "deny", Filters: "any"})
+		}),
+	}
+}
+
+func readRules(file string, parse func([]byte) ([]command.Rule, error)) ([]command.Rule, error) {
+	text, err := textfile.Read(file, acl.MaxFileBytes)
+	if err != nil {
+		return nil, failf(exitUsage, "%w", err)
+	}
+	rules, err := parse(text)
+	if err != nil {
+		return nil, failf(exitUsage, "%s: %w", file, err)
+	}
+	return rules, nil
 }

@@ -149,6 +149,21 @@ func (a *app) call(least, most int, fn func(ctx context.Context, ad *admin) erro
 	})
 }
 
+// exchange calls the API and decodes the answer into out. It returns the answer as it came, too.
+func (ad *admin) exchange(ctx context.Context, method, path string, q url.Values, in, out any) ([]byte, error) {
+	raw, err := ad.api.Raw(ctx, method, path, q, in)
+	if err != nil {
+		return nil, err
+	}
+	if err := json.Unmarshal(raw, out); err != nil {
+		return nil, fmt.Errorf("read the answer: %w", err)
+	}
+	return raw, nil
+}
+
+// structured says whether the output is for a program.
+func (ad *admin) structured() bool { return ad.format == "json" || ad.format == "yaml" }
+
 // colour says whether to colour the output.
 func (ad *admin) colour() bool {
 	return ad.painted || !ad.c.Bool("no-color") && os.Getenv("NO_COLOR") == "" && terminal(ad.app.out)

@@ -23,8 +23,9 @@ func (a *app) backupCommand() *cli.Command {
 	return &cli.Command{
 		Name: "backup", Usage: "write everything that the cluster holds to a file", ArgsUsage: "FILE",
 		Flags: append(commonFlags(), &cli.BoolFlag{Name: "check", Usage: "verify FILE and say what it holds; asks no cluster"}),
-		Description: "Sessions with their subscriptions, wills and queued messages, shares, retained messages, settings and API keys; each shard\n" +
-			"as of one index, which the file names. Clients notice nothing. The file appears under its name when it is whole; - is stdout.\n\n" +
+		Description: "Sessions with their subscriptions, wills and queued messages, shares, retained messages, users, rules,\n" +
+			"settings and API keys; each shard as of one index, which the file names. Clients notice nothing.\n" +
+			"The file appears under its name when it is whole; - is stdout.\n\n" +
 			"  flotilla cluster backup monday.backup\n  flotilla cluster backup --check monday.backup\n  flotilla cluster backup - | ssh vault 'cat > monday.backup'",
 		Action: a.call(1, 1, a.backup),
 	}

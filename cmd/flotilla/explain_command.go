@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
+	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
 func (a *app) explainCommand() *cli.Command {
@@ -19,12 +21,16 @@ func (a *app) explainCommand() *cli.Command {
 		Name: "explain", Usage: "why and where: a topic, a client", Category: categoryLook,
 		Subcommands: []*cli.Command{
 			{
-				Name: "topic", Usage: "where a publish to a topic goes, and why it would be refused now", ArgsUsage: "TOPIC", Flags: commonFlags(),
+				Name: "topic", Usage: "where a publish to a topic goes, and why it would be refused now", ArgsUsage: "TOPIC",
+				Flags: append(commonFlags(),
+					&cli.StringFlag{Name: "user", Usage: "also say which rule decides for the user with this `NAME`"},
+					&cli.StringFlag{Name: "client", Usage: "client `ID` for that, for rules with ${clientid}"}),
 				Description: "  flotilla explain topic plant/7/temperature\n  flotilla explain topic plant/7/temperature -o json",
 				Action:      a.call(1, 1, a.explainTopic),
 			},
 			{
-				Name: "client", Usage: "where a client id lives, and why it is connected or not", ArgsUsage: "ID", Flags: commonFlags(),
+				Name: "client", Usage: "where a client id lives, and why it is connected or not", ArgsUsage: "ID",
+				Flags:       append(commonFlags(), &cli.StringFlag{Name: "topic", Usage: "also say which rule decides about this `TOPIC`"}),
 				Description: "  flotilla explain client dev-7",
 				Action:      a.call(1, 1, a.explainClient),
 			},
@@ -35,7 +41,9 @@ func (a *app) explainCommand() *cli.Command {
 // explained asks, and prints the answer unless a person wants to read it.
 func (ad *admin) explained(ctx context.Context, kind string, out any) (done bool, err error) {
 	id := ad.c.Args().First()
-	raw, err := ad.api.Raw(ctx, http.MethodGet, client.One(client.PathExplain+"/"+kind, id), nil, nil)
+	q := url.Values{}
+	setQuery(ad.c, q, "user", "client", "topic")
+	raw, err := ad.api.Raw(ctx, http.MethodGet, client.One(client.PathExplain+"/"+kind, id), q, nil)
 	if err != nil {
 		return true, err
 	}
@@ -66,6 +74,7 @@ func (a *app) explainTopic(ctx context.Context, ad *admin) error {
 	} else {
 		fmt.Fprintln(a.out, "  retained: nothing")
 	}
+	a.printAccess(e.Rules, e.Access)
 	if len(e.Filters) > 0 {
 		fmt.Fprintln(a.out)
 		if err := printTable(ad, e.Filters, []column[client.ExplainedFilter]{
@@ -111,6 +120,7 @@ func (a *app) explainClient(ctx context.Context, ad *admin) error {
 	for _, r := range e.Reasons {
 		fmt.Fprintf(a.out, "  %s\n", r)
 	}
+	a.printAccess(nil, e.Access)
 	rows := [][]string{}
 	if s := e.Session; s != nil {
 		expires := "never"
@@ -134,4 +144,14 @@ func (a *app) explainClient(ctx context.Context, ad *admin) error {
 		fmt.Fprintln(a.out)
 	}
 	return writeRows(a.out, rows)
+}
+
+// printAccess prints the rules that hold a topic, and what the rules decide.
+func (a *app) printAccess(rules []string, verdicts []view.AccessVerdict) {
+	for _, r := range rules {
+		fmt.Fprintf(a.out, "  %s\n", r)
+	}
+	for _, v := range verdicts {
+		fmt.Fprintf(a.out, "  %s %s: %s\n", v.Action, printable(v.Topic), v.Reason)
+	}
 }

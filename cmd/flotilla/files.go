@@ -31,6 +31,10 @@ func openUsers(c *config.Config) (*users, *auth.Chain, error) {
 	}
 	u, chain := &users{}, &auth.Chain{AllowAnonymous: c.Auth.AllowAnonymous}
 	for i, b := range c.Auth.Chain {
+		if b.Type == config.BackendBuiltin {
+			chain.Backends = append(chain.Backends, &auth.Builtin{}) // the node gives it the users
+			continue
+		}
 		f, err := auth.Open(b.Path)
 		if err != nil {
 			return nil, nil, failf(exitUsage, "auth.chain[%d]: %w", i, err)
@@ -102,6 +106,9 @@ func checkFiles(r *config.Result) error {
 		errs = append(errs, err)
 	}
 	for i, b := range c.Auth.Chain {
+		if b.Type == config.BackendBuiltin {
+			continue
+		}
 		f, err := auth.Open(b.Path)
 		check(fmt.Sprintf("auth.chain[%d].path", i), err)
 		if err == nil && f.Len() == 0 {

@@ -3,19 +3,42 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"net/http"
 	"os"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/flotilla-mqtt/flotilla/api/client"
+	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/session/auth"
 	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
 
 func (a *app) userCommand() *cli.Command {
+	ls := listCommand(a, "the users that the cluster keeps", client.PathUsers, listFlags(selectFlag()), nil,
+		func(u view.User) string { return "user/" + u.Name },
+		[]column[view.User]{
+			{"NAME", false, func(u view.User) string { return u.Name }},
+			{"STATE", false, func(u view.User) string { return u.State }},
+			{"GROUPS", false, func(u view.User) string { return dash(strings.Join(u.Groups, ",")) }},
+			{"SCHEME", false, func(u view.User) string { return u.Scheme }},
+			{"CREATED", true, func(u view.User) string { return since(&u.CreatedAt) }},
+			{"UPDATED", true, func(u view.User) string { return since(&u.UpdatedAt) }},
+		})
+	ls.Description = "  flotilla user ls --filter state=disabled\n  flotilla user ls --filter scheme=imported"
+	show := a.showCommand("user", client.PathUsers)
+	show.ArgsUsage = "NAME"
 	return &cli.Command{
-		Name: "user", Usage: "users of the file backend", Category: categoryRun,
-		Subcommands: []*cli.Command{{
+		Name: "user", Usage: "users that clients log in as", Category: categoryRun,
+		Description: "The cluster keeps the users. A node lets them in if its auth.chain has {type: builtin}.",
+		Subcommands: []*cli.Command{ls, show, a.userAdd(), a.userSet(), a.userRemove(), a.userImport(), {
 			Name: "hash", Usage: "print the line of a users file for a user", ArgsUsage: "NAME",
 			Description: "The password is asked for, or read from a file or from stdin. The line holds nothing that a client\n" +
 				"could log in with; a node reads its file again with SIGHUP.\n\n" +
@@ -29,26 +52,282 @@ func (a *app) userCommand() *cli.Command {
 	}
 }
 
+// rolloutFlags are on every command that changes users or rules.
+func rolloutFlags(extra ...cli.Flag) []cli.Flag {
+	return append(append(commonFlags(), extra...), &cli.StringFlag{
+		Name: "wait-timeout", Value: "1m", Usage: "stop waiting for nodes that lag after this `TIME`; the change stays",
+	})
+}
+
+func userFlags(extra ...cli.Flag) []cli.Flag {
+	return rolloutFlags(append([]cli.Flag{
+		&cli.StringSliceFlag{Name: "group", Usage: "the user is in these groups, `NAME[,NAME...]`; may be repeated"},
+		&cli.BoolFlag{Name: "generate", Usage: "make a password, and print it this once"},
+		&cli.StringFlag{Name: "password-file", Usage: "`FILE` with the password; - is stdin"},
+		&cli.IntFlag{Name: "iterations", Usage: "rounds `N` of the password function; 0 is the default"},
+		&cli.BoolFlag{Name: "disable", Usage: "take all rights from the user, and keep its sessions"},
+	}, extra...)...)
+}
+
+func (a *app) userAdd() *cli.Command {
+	return &cli.Command{
+		Name: "add", Usage: "make a user, for all nodes", ArgsUsage: "NAME", Flags: userFlags(),
+		Description: "The password is asked for, read from a file or from stdin, or generated.\n\n" +
+			"  flotilla user add ann --group ops\n  flotilla user add sensor-1 --generate > sensor-1.password",
+		Action: a.call(1, 1, func(ctx context.Context, ad *admin) error {
+			change, err := a.userChange(ad.c, !ad.c.Bool("generate"))
+			if err != nil {
+				return err
+			}
+			want := view.NewUser{Name: ad.c.Args().First(), UserChange: change}
+			return ad.changeUser(ctx, http.MethodPost, client.PathUsers, want, "added")
+		}),
+	}
+}
+
+func (a *app) userSet() *cli.Command {
+	return &cli.Command{
+		Name: "set", Usage: "change password, groups or state of a user", ArgsUsage: "NAME",
+		Flags: userFlags(
+			&cli.BoolFlag{Name: "enable", Usage: "undo --disable"},
+			&cli.BoolFlag{Name: "no-groups", Usage: "take the user out of all groups"},
+			&cli.BoolFlag{Name: "ask-password", Usage: "ask for a new password"}),
+		Description: "--disable closes the user's connections, and a new password does not. --group replaces all groups.\n\n" +
+			"  flotilla user set ann --disable\n  flotilla user set ann --group ops,night",
+		Action: a.call(1, 1, func(ctx context.Context, ad *admin) error {
+			change, err := a.userChange(ad.c, ad.c.Bool("ask-password"))
+			if err != nil {
+				return err
+			}
+			if change == (view.UserChange{}) {
+				return usagef("nothing to change: give a password, groups, --disable or --enable")
+			}
+			return ad.changeUser(ctx, http.MethodPatch, client.One(client.PathUsers, ad.c.Args().First()), change, "changed")
+		}),
+	}
+}
+
+// userChange reads the flags of add and set. ask says that a password is wanted without a file, too.
+func (a *app) userChange(c *cli.Context, ask bool) (change view.UserChange, err error) {
+	ask = ask || c.IsSet("password-file")
+	switch {
+	case ask && c.Bool("generate"):
+		return change, usagef("--generate makes the password: do not give one, too")
+	case !ask && c.IsSet("iterations"):
+		return change, usagef("--iterations belongs to a password that you give")
+	case c.Bool("disable") && c.Bool("enable"):
+		return change, usagef("give only one of --disable and --enable")
+	case c.IsSet("group") && c.Bool("no-groups"):
+		return change, usagef("give only one of --group and --no-groups")
+	case c.IsSet("group"):
+		change.Groups = new(listed(c, "group"))
+	case c.Bool("no-groups"):
+		change.Groups = &[]string{}
+	}
+	if c.Bool("disable") || c.Bool("enable") {
+		change.Disabled = new(c.Bool("disable"))
+	}
+	if change.Generate = c.Bool("generate"); ask {
+		change.Hash, err = a.newHash(c)
+	}
+	return change, err
+}
+
+func (ad *admin) changeUser(ctx context.Context, method, path string, in any, done string) error {
+	var out view.ChangedUser
+	raw, err := ad.exchange(ctx, method, path, nil, in, &out)
+	if err != nil {
+		return err
+	}
+	if out.Password != "" && !ad.structured() {
+		_, err = fmt.Fprintln(ad.app.out, out.Password)
+	} else {
+		err = ad.changed(raw, nil, "user/"+printable(ad.c.Args().First())+" "+done)
+	}
+	if err != nil {
+		return err
+	}
+	return ad.awaitRollout(ctx, out.Rollout)
+}
+
+// awaitRollout returns when each node decides by a change, or has lost its lease.
+func (ad *admin) awaitRollout(ctx context.Context, r view.Rollout) error {
+	if len(r.Pending) == 0 {
+		return nil
+	}
+	return ad.awaitChange(ctx, "confirmation or end of the lease of "+strings.Join(r.Pending, ", "), func() bool {
+		now, err := ad.api.Rollout(ctx)
+		return err == nil && !slices.ContainsFunc(now.Pending, func(id string) bool { return slices.Contains(r.Pending, id) })
+	})
+}
+
+// changePoll is how often a command looks whether its change is complete.
+const changePoll = 200 * time.Millisecond
+
+// awaitChange waits for the rest of a change that is committed.
+func (ad *admin) awaitChange(ctx context.Context, what string, done func() bool) error {
+	if !ad.c.Bool("quiet") {
+		fmt.Fprintf(ad.app.errOut, "flotilla: committed; waiting for the %s\n", what)
+	}
+	for end := time.Now().Add(ad.patience); time.Now().Before(end); {
+		if done() {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(changePoll):
+		}
+	}
+	return failf(exitTimeout, "the change is committed, but the %s has not come in time", what)
+}
+
+func (a *app) userRemove() *cli.Command {
+	return &cli.Command{
+		Name: "rm", Usage: "remove a user and end its sessions", ArgsUsage: "NAME", Flags: rolloutFlags(yesFlag()),
+		Description: "What waits for its sessions is dropped, and their wills are not sent. To keep the sessions,\n" +
+			"use: flotilla user set NAME --disable\n\n  flotilla user rm ann",
+		Action: a.call(1, 1, func(ctx context.Context, ad *admin) error {
+			name := ad.c.Args().First()
+			if err := ad.confirm(fmt.Sprintf("Remove user %s, and end all its sessions?", name)); err != nil {
+				return err
+			}
+			var out view.ChangedUser
+			path := client.One(client.PathUsers, name)
+			raw, err := ad.exchange(ctx, http.MethodDelete, path, nil, nil, &out)
+			if err == nil && out.User != nil {
+				err = ad.awaitChange(ctx, "end of the user's sessions", func() bool {
+					_, err := ad.exchange(ctx, http.MethodGet, path, nil, nil, out.User)
+					p, refused := errors.AsType[*view.Problem](err)
+					return refused && p.Code == view.CodeNotFound || out.User.State != view.UserRemoving
+				})
+			}
+			return ad.changed(raw, err, "user/"+printable(name)+" removed")
+		}),
+	}
+}
+
+const userImportHelp = `FILE is a users file, a password_file of mosquitto, or the CSV or JSON of EMQX. Clients keep their
+passwords. A user that exists is kept as it is, so an import that broke off can be repeated.
+
+  flotilla user import users.conf
+  flotilla user import /etc/mosquitto/passwd --group devices
+  flotilla user import emqx.csv --hash sha256 --salt-position suffix`
+
+func (a *app) userImport() *cli.Command {
+	return &cli.Command{
+		Name: "import", Usage: "take over the users of a file", ArgsUsage: "FILE", Description: userImportHelp,
+		Flags: rolloutFlags(
+			&cli.StringSliceFlag{Name: "group", Usage: "new users are in these groups, `NAME[,NAME...]`; may be repeated"},
+			&cli.BoolFlag{Name: "replace", Usage: "users that exist get the password of the file"},
+			&cli.BoolFlag{Name: "skip-bad", Usage: "import the others if some entries cannot be used"},
+			&cli.BoolFlag{Name: "dry-run", Usage: "check and count, change nothing"},
+			&cli.StringFlag{Name: "hash", Usage: "EMQX: `FUNCTION` plain, md5, sha, sha256, sha512, bcrypt, or pbkdf2-sha256 and the like"},
+			&cli.StringFlag{Name: "salt-position", Usage: "EMQX: `PLACE` of the salt: prefix, suffix or disable"},
+			&cli.IntFlag{Name: "iterations", Usage: "EMQX: rounds `N` of pbkdf2"}),
+		Action: a.call(1, 1, a.importUsers),
+	}
+}
+
+// importedAtOnce is how many users one request of an import has.
+const importedAtOnce = 2000
+
+func (a *app) importUsers(ctx context.Context, ad *admin) error {
+	users, err := a.readImport(ad.c)
+	if err != nil {
+		return err
+	}
+	in := view.UserImport{Replace: ad.c.Bool("replace"), DryRun: ad.c.Bool("dry-run")}
+	if ad.c.IsSet("group") {
+		in.Groups = listed(ad.c, "group")
+	}
+	var sum view.ImportedUsers
+	for in.Users = range slices.Chunk(users, importedAtOnce) {
+		out, err := ad.api.ImportUsers(ctx, in)
+		if err != nil {
+			return fmt.Errorf("after %d of %d users: %w", sum.Added+sum.Replaced+sum.Kept, len(users), err)
+		}
+		sum.Added, sum.Replaced, sum.Kept = sum.Added+out.Added, sum.Replaced+out.Replaced, sum.Kept+out.Kept
+		sum.Rollout = out.Rollout
+	}
+	line := fmt.Sprintf("users: %d added, %d replaced, %d kept", sum.Added, sum.Replaced, sum.Kept)
+	if in.DryRun {
+		line += " (dry run: nothing was changed)"
+	}
+	raw, err := json.Marshal(sum)
+	if err := ad.changed(raw, err, line); err != nil || in.DryRun {
+		return err
+	}
+	return ad.awaitRollout(ctx, sum.Rollout)
+}
+
+// readImport reads the file of an import, and names its bad entries.
+func (a *app) readImport(c *cli.Context) (users []view.HashedUser, err error) {
+	file := c.Args().First()
+	text, err := textfile.Read(file, auth.MaxFileBytes)
+	if err != nil {
+		return nil, failf(exitUsage, "%w", err)
+	}
+	scheme := auth.EMQXScheme{Hash: c.String("hash"), Salt: c.String("salt-position"), Iterations: c.Int("iterations")}
+	im, err := auth.Import(text, scheme)
+	if errors.Is(err, auth.ErrScheme) {
+		return nil, usagef("%s: %w: give --hash with --salt-position or --iterations, as password_hash_algorithm "+
+			"of EMQX has them", file, err)
+	} else if err != nil {
+		return nil, failf(exitUsage, "%s: %w", file, err)
+	}
+	for _, problem := range im.Problems {
+		warn(a.errOut, fmt.Sprintf("%s: %v", file, problem))
+	}
+	bad := fmt.Sprintf("%s: %d of %d entries cannot be used", file, im.Bad, im.Bad+len(im.Users))
+	if im.Bad > 0 && !c.Bool("skip-bad") || len(im.Users) == 0 {
+		return nil, &codedError{
+			code: exitUsage, err: errors.New(bad + ", so nothing was imported"), hint: "mend them, or leave them out with --skip-bad",
+		}
+	} else if im.Bad > 0 {
+		warn(a.errOut, bad+", and are left out")
+	}
+	if im.Superusers > 0 {
+		warn(a.errOut, fmt.Sprintf("is_superuser is not imported (%d have it): give these users a rule", im.Superusers))
+	}
+	for _, u := range im.Users {
+		users = append(users, view.HashedUser(u))
+	}
+	return users, nil
+}
+
 // maxPasswordFile bounds a file with a password: MQTT has no longer ones.
 const maxPasswordFile = 64 << 10
 
 func (a *app) userHash(c *cli.Context) error {
-	password, err := a.newPassword(c.String("password-file"))
+	hash, err := a.newHash(c)
 	if err != nil {
 		return err
 	}
+	_, err = fmt.Fprintf(a.out, "%s:%s\n", c.Args().First(), hash)
+	return err
+}
+
+// newHash reads the password of a user and returns its verifier. The password never leaves this process.
+func (a *app) newHash(c *cli.Context) (string, error) {
+	if err := auth.CheckName(c.Args().First()); err != nil {
+		return "", &codedError{code: exitUsage, err: err}
+	}
+	password, err := a.newPassword(c.String("password-file"))
+	if err != nil {
+		return "", err
+	}
 	if len(password) == 0 {
-		return usagef("the password is empty")
+		return "", usagef("the password is empty")
 	}
 	if len(bytes.TrimSpace(password)) != len(password) {
 		warn(a.errOut, "the password begins or ends with a blank, which counts: some shells write one behind it into a file")
 	}
-	line, err := auth.Line(c.Args().First(), password, c.Int("iterations"))
+	hash, err := auth.Hash(password, c.Int("iterations"))
 	if err != nil {
-		return &codedError{code: exitUsage, err: err}
+		return "", &codedError{code: exitUsage, err: err}
 	}
-	_, err = fmt.Fprintln(a.out, line)
-	return err
+	return hash, nil
 }
 
 // newPassword reads a password once from a file, or twice from a terminal.

@@ -79,12 +79,15 @@ type Auth struct {
 // ACL says what a client may do with a topic.
 type ACL struct {
 	Default string `key:"default" oneof:"deny allow" unset:"true" help:"what no rule decides: deny (if it is not set) or allow"`
-	File    string `key:"file" help:"access rules for topics; none means that everything is allowed"`
+	File    string `key:"file" help:"access rules, behind those of the cluster; without any, everything is allowed"`
 }
+
+// BackendBuiltin is the type of the backend whose users the cluster keeps.
+const BackendBuiltin = "builtin"
 
 // Backend is one place that knows users.
 type Backend struct {
-	Type string `key:"type" oneof:"file" help:"file"`
+	Type string `key:"type" oneof:"file builtin" help:"file, or builtin for the users that the cluster keeps"`
 	Path string `key:"path" help:"users file, made with: flotilla user hash NAME"`
 }
 

@@ -1,0 +1,24 @@
+package client
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+)
+
+// Paths of the users of MQTT, and of the access rules.
+const (
+	PathUsers = "/api/v1/users"
+	PathRules = "/api/v1/acls"
+)
+
+// ImportUsers stores users with their hashes.
+func (c *Client) ImportUsers(ctx context.Context, in view.UserImport) (view.ImportedUsers, error) {
+	return decode[view.ImportedUsers](c.Raw(ctx, http.MethodPost, PathUsers+"/import", nil, in))
+}
+
+// Rollout says which nodes lack the newest users and rules. The node waits a second for them.
+func (c *Client) Rollout(ctx context.Context) (view.Rollout, error) {
+	return decode[view.Rollout](c.Raw(ctx, http.MethodGet, PathRules+"/rollout", nil, nil))
+}
