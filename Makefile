@@ -93,6 +93,10 @@ planted: ## each planted bug must be caught by the suites
 security: ## the attacks on the cluster port, long form
 	FLOTILLA_SECURITY=1 $(GO) test -v -count=1 -timeout 30m -run '^TestSecurity' ./integration/security
 
+.PHONY: revocation
+revocation: ## rights are taken away under load: 200 times, and 50 times with a node killed or paused (ten minutes)
+	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -timeout 60m -run '^TestRevocation' ./integration/security
+
 .PHONY: netns
 netns: build ## the operators' manual in network namespaces: docs/operations.md is run, and its output written again (needs root)
 	FLOTILLA_NETNS=write $(GO) test -v -count=1 -timeout 30m -run '^TestOperationsManual$$' ./integration/docs
