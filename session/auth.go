@@ -34,6 +34,8 @@ type Principal struct {
 	Username string
 	// Serial tells a user of the cluster from an earlier one with the same name. It is 0 for other users.
 	Serial uint64
+	// Grant is nil unless a token or a login service has let the client in.
+	Grant *Grant
 }
 
 // Authenticator decides who a client is. It is called once per CONNECT, on the
@@ -267,6 +269,9 @@ func (c *Conn) onAuth(a *mqtt.Auth) bool {
 	if done {
 		if p.Tenant != c.ident.Tenant || p.Username != c.ident.Username {
 			return c.authFailed(ErrRefused(mqtt.NotAuthorized, "re-authentication as somebody else"))
+		}
+		if !c.renewGrant(p.Grant) {
+			return false
 		}
 		code, c.auth = mqtt.Success, nil
 	}

@@ -84,6 +84,7 @@ type Conn struct {
 	cause      cause
 	ending     cause // what it will be when the client has its acknowledgements
 	endTimer   *time.Timer
+	grantTimer *time.Timer // ends the connection with its Grant
 	out        outbox
 	opened     bool // counted as open
 	greeted    bool // the CONNACK is in the outbox, or was
@@ -199,6 +200,7 @@ func (c *Conn) closeLocked(why cause) {
 	}
 	c.cause = why
 	c.closing.Store(true)
+	c.endGrantLocked(nil)
 	if c.endTimer != nil {
 		c.endTimer.Stop()
 	}

@@ -291,6 +291,7 @@ func (c *Conn) begin() {
 	}
 	c.held = false
 	c.flushLocked()
+	c.endGrantLocked(c.ident.Grant)
 	if c.pulls {
 		c.due = true
 		c.wantPumpLocked()
@@ -435,5 +436,5 @@ func (c *Conn) will(w *mqtt.Will) *command.Will {
 		Topic: []byte(w.Topic), Payload: w.Payload, Props: w.Props, QoS: w.QoS, Retain: w.Retain,
 		HasExpiry: w.HasExpiry, Expiry: w.Expiry, Publisher: c.ident.ClientID,
 	}
-	return &command.Will{Message: m.Append(nil), DelayS: w.Delay}
+	return &command.Will{Message: c.withGrant(m.Append(nil), m.Topic), DelayS: w.Delay}
 }

@@ -1,10 +1,14 @@
 package session
 
 import (
+	"cmp"
 	"context"
+	"reflect"
 	"slices"
 	"sync"
+	"time"
 
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -160,3 +164,77 @@ func (c *Conn) revoked(topic []byte) bool {
 	r := c.srv.rights.Load()
 	return r != nil && !r.MayReceive(&c.ident, topic)
 }
+
+// Grant is what a token or a login service gives one connection. It is immutable.
+type Grant struct {
+	// Groups count beside those that the cluster has for the user. They are sorted.
+	Groups []string
+	// Rules are asked after those of the cluster and of the node. nil: the client has brought none.
+	Rules GrantedRules
+	// Until is when the connection ends, zero for never.
+	Until time.Time
+}
+
+// GrantedRules are the rules of a Grant.
+type GrantedRules interface {
+	// Decide judges a publish, or else a filter or a delivery. It returns FallbackUnset if no rule fits.
+	Decide(id *Identity, publish bool, subject []byte) command.Fallback
+}
+
+// endGrantLocked lets the connection end with a grant, in place of an earlier one.
+func (c *Conn) endGrantLocked(g *Grant) {
+	if c.grantTimer != nil {
+		c.grantTimer.Stop()
+	}
+	if g != nil && !g.Until.IsZero() && c.cause.kind == 0 {
+		c.grantTimer = time.AfterFunc(time.Until(g.Until), func() { c.end(causeOfGrant("the login has expired")) })
+	}
+}
+
+// renewGrant takes the grant of a re-authentication, and reports whether the connection goes on. Other rights
+// need a new connection, because subscriptions and will were judged by the old ones.
+func (c *Conn) renewGrant(g *Grant) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	old, next := cmp.Or(c.ident.Grant, &Grant{}), cmp.Or(g, &Grant{})
+	if !slices.Equal(old.Groups, next.Groups) || !reflect.DeepEqual(old.Rules, next.Rules) {
+		c.closeLocked(causeOfGrant("the new token has other rights: connect again"))
+		return false
+	}
+	c.endGrantLocked(g)
+	return true
+}
+
+func causeOfGrant(msg string) cause {
+	return cause{kind: closeAuth, code: mqtt.MaximumConnectTime, msg: msg}
+}
+
+// withGrant adds to an encoded will what the node that fires it must know of the client's grant.
+func (c *Conn) withGrant(will, topic []byte) []byte {
+	g := c.ident.Grant
+	if g == nil {
+		return will
+	}
+	kept := command.WillGrant{Groups: g.Groups, HasRules: g.Rules != nil}
+	if kept.HasRules {
+		kept.Verdict = g.Rules.Decide(&c.ident, true, topic)
+	}
+	return kept.Append(will)
+}
+
+// GrantOfWill returns the grant by which a will is judged when it fires. kept may be nil.
+func GrantOfWill(kept *command.WillGrant) *Grant {
+	if kept == nil {
+		return nil
+	}
+	g := &Grant{Groups: kept.Groups}
+	if kept.HasRules {
+		g.Rules = keptVerdict(kept.Verdict)
+	}
+	return g
+}
+
+// keptVerdict stands for rules that are asked about one topic only.
+type keptVerdict command.Fallback
+
+func (v keptVerdict) Decide(*Identity, bool, []byte) command.Fallback { return command.Fallback(v) }

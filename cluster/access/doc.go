@@ -19,6 +19,8 @@
 // [Keeper.Start] begins four, which end with the node: follow, reviewConnections, finishRemovals and rehash.
 // They sleep while nothing changes. A change by an operator has one more for each node, for a second at most.
 //
+// Each external backend of the chain has one, too.
+//
 // # Lock order
 //
 // Keeper.mu is a leaf.

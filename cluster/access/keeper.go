@@ -100,6 +100,7 @@ func (k *Keeper) Register(q *wire.Questions) {
 // Start begins to hold the connections to the users and rules.
 func (k *Keeper) Start(conns Connections) {
 	k.conns = conns
+	k.startExternals()
 	k.node.Go(k.follow)
 	k.node.Go(k.reviewConnections)
 	k.node.Go(k.finishRemovals)
@@ -114,6 +115,19 @@ func (k *Keeper) Changed() {
 		k.refresh() // the next entry may let clients in
 	default:
 		k.changed.send()
+	}
+}
+
+// startExternals starts the backends that believe another system. Their clients bring rules, which only a
+// policy asks. So one is in force from the start, also while the cluster has no users and rules.
+func (k *Keeper) startExternals() {
+	chain, ok := k.node.Cfg.Session.Authenticator.(*auth.Chain)
+	if !ok {
+		return
+	}
+	for _, b := range chain.Externals() {
+		k.conns.Enforce(k.current.Load().policy)
+		k.node.Go(func() { b.Run(k.node.Ctx, k.node.Log.Named("session")) })
 	}
 }
 

@@ -45,6 +45,9 @@ func (v *Originated) finish(clock int64) {
 	}
 	// Bytes that cannot be decoded never became a message.
 	v.Message, _ = command.DecodeMessage(v.Encoded)
+	if v.Will {
+		v.Grant = command.WillGrantOf(v.Encoded)
+	}
 	if v.ExpiresAt == 0 {
 		return
 	}

@@ -107,6 +107,8 @@ type Originated struct {
 	// ExpiresAt is in unix ms of the group's clock, 0 for never.
 	ExpiresAt int64
 	Will      bool
+	// Grant is that of a will whose client had one.
+	Grant *command.WillGrant
 
 	// Command appends the command with its origin key; nil for a message. Commands
 	// of a shard for the same target must be applied there in the order of Seq.

@@ -61,6 +61,9 @@ func (f *File) Judge(id *session.Identity, a Action, subject []byte) (allowed bo
 
 // MayPublish implements session.Authorizer.
 func (f *File) MayPublish(id *session.Identity, topic []byte, _ byte, _ bool) bool {
+	if id.Grant != nil { // a will fires on any node, also on one that takes no tokens itself
+		return NewPolicy(f).Judge(id, Publish, topic).Allowed
+	}
 	ok, _ := f.Judge(id, Publish, topic)
 	return ok
 }

@@ -2,6 +2,7 @@ package acl
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/roster"
@@ -89,6 +90,9 @@ func (p *Policy) standing(id *session.Identity) *standing {
 		groups, s.barred = u.Groups, u.Barred() || id.Serial != 0 && id.Serial != u.Serial
 	}
 	s.barred = s.barred || id.Tenant != ""
+	if id.Grant != nil {
+		groups = slices.Concat(groups, id.Grant.Groups)
+	}
 	s.cluster = p.rules.concerning(id.Username, groups)
 	if reading != nil {
 		s.file = reading.concerning(id.Username, groups)
@@ -107,6 +111,7 @@ const (
 	ByFile                      // a rule of the node's file
 	ByDefault                   // no rule fits
 	ByError                     // see Policy.Err
+	ByGrant                     // a rule of the client's token or login service
 )
 
 // Verdict is a decision with its ground.
@@ -136,6 +141,12 @@ func (p *Policy) Judge(id *session.Identity, a Action, subject []byte) Verdict {
 	if r := s.file.first(id, a, subject); r != nil {
 		return r.verdict(ByFile)
 	}
+	brought := id.Grant != nil && id.Grant.Rules != nil
+	if brought {
+		if word := id.Grant.Rules.Decide(id, a == Publish, subject); word != command.FallbackUnset {
+			return Verdict{Allowed: word == command.FallbackAllow, By: ByGrant}
+		}
+	}
 	v := Verdict{By: ByDefault}
 	switch {
 	case p.list.Default != command.FallbackUnset:
@@ -143,7 +154,7 @@ func (p *Policy) Judge(id *session.Identity, a Action, subject []byte) Verdict {
 	case p.file != nil:
 		v.Allowed = p.file.allow && subject[0] != '$'
 	default:
-		v.Allowed = true
+		v.Allowed = !brought // a list of permissions would mean nothing where everything is allowed
 	}
 	return v
 }

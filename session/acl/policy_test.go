@@ -53,7 +53,8 @@ func TestClusterThenFileThenDefault_I30(t *testing.T) {
 	want("a", true, ByCluster)
 	want("d", false, ByDefault)
 	want("b", true, ByFile)
-	if n := testing.AllocsPerRun(10, func() { p.Judge(ann, Publish, []byte("b")) }); n != 0 {
+	topic := []byte("b")
+	if n := testing.AllocsPerRun(10, func() { p.Judge(ann, Publish, topic) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 	write(t, file.path, "rules: []")

@@ -39,6 +39,9 @@ func (ch *Chain) Authenticate(ctx context.Context, c *session.Credentials) (sess
 	}
 	began := time.Now()
 	for _, b := range ch.Backends {
+		if _, external := b.(External); !external && !c.HasUsername && len(ch.Externals()) > 0 {
+			continue // a token needs no user name
+		}
 		p, err := b.Authenticate(ctx, c)
 		if !errors.Is(err, session.ErrBadCredentials) {
 			return p, err
@@ -98,6 +101,9 @@ func (ch *Chain) find(name string) (who string, v *verifier, known bool) {
 func (ch *Chain) Begin(ctx context.Context, method string, c *session.Credentials) (session.AuthExchange, error) {
 	if method == Method && ch.HasBuiltin() {
 		return newScram(ch.find), nil
+	}
+	if all := ch.beginExternal(ctx, method, c); all != nil {
+		return all, nil
 	}
 	for _, b := range ch.Backends {
 		ex, err := b.Begin(ctx, method, c)

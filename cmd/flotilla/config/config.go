@@ -82,15 +82,6 @@ type ACL struct {
 	File    string `key:"file" help:"access rules, behind those of the cluster; without any, everything is allowed"`
 }
 
-// BackendBuiltin is the type of the backend whose users the cluster keeps.
-const BackendBuiltin = "builtin"
-
-// Backend is one place that knows users.
-type Backend struct {
-	Type string `key:"type" oneof:"file builtin" help:"file, or builtin for the users that the cluster keeps"`
-	Path string `key:"path" help:"users file, made with: flotilla user hash NAME"`
-}
-
 // Cluster configures the cluster port.
 type Cluster struct {
 	TLS ClusterTLS `key:"tls"`

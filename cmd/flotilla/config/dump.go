@@ -48,6 +48,9 @@ func (r *Result) section(prefix string, v reflect.Value) *yaml.Node {
 
 func (r *Result) value(l leaf) *yaml.Node {
 	comment := r.Source(l.path)
+	if f, ok := l.value.Interface().(Fields); ok {
+		return f.dump(comment)
+	}
 	if list, ok := l.value.Interface().([]string); ok {
 		n := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle, LineComment: comment}
 		for _, s := range list {

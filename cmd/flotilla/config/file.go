@@ -153,6 +153,8 @@ func (r *reader) leaf(l leaf, n *yaml.Node) {
 	switch {
 	case n.Kind == yaml.ScalarNode && n.Tag == "!!null":
 		err = errors.New("has no value: give one or remove the key")
+	case l.value.Kind() == reflect.Map:
+		err = l.value.Addr().Interface().(*Fields).read(n)
 	case n.Kind == yaml.SequenceNode && isStructs(l):
 		r.structs(l, n)
 	case isStructs(l):

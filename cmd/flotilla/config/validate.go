@@ -172,17 +172,8 @@ func isNetwork(s string) bool {
 }
 
 func (c *Config) checkAuth(bad badFn) {
-	for i, b := range c.Auth.Chain {
-		switch {
-		case b.Type == "":
-			bad("auth.chain[%d].type is missing: use file or builtin", i)
-		case b.Type == BackendBuiltin:
-			if b.Path != "" {
-				bad("auth.chain[%d].path is set, but builtin has no file: flotilla user import takes one over", i)
-			}
-		case b.Path == "":
-			bad("auth.chain[%d].path is missing: name a users file", i)
-		}
+	for i := range c.Auth.Chain {
+		c.Auth.Chain[i].check(fmt.Sprintf("auth.chain[%d].", i), bad)
 	}
 	switch acl := &c.Auth.ACL; {
 	case acl.File == "" && acl.Default != "":

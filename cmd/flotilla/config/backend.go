@@ -1,0 +1,87 @@
+package config
+
+import (
+	"errors"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// The types of backends.
+const (
+	BackendFile    = "file"
+	BackendBuiltin = "builtin"
+	BackendJWT     = "jwt"
+	BackendHTTP    = "http"
+)
+
+// maxHookTimeout stays below the time that a login has, so that a stale answer can still be used.
+const maxHookTimeout = Duration(4 * time.Second)
+
+// Backend is one place that knows users. The tag for names the types that have a key.
+type Backend struct {
+	Type string `key:"type" oneof:"file builtin jwt http" help:"file, builtin for the users that the cluster keeps, jwt or http"`
+	Path string `key:"path" for:"file" help:"users file, made with: flotilla user hash NAME"`
+
+	JWKSURL       string   `key:"jwks_url" for:"jwt" help:"URL of the issuer's public keys"`
+	Refresh       Duration `key:"refresh" for:"jwt" help:"how often the keys are fetched; 5m if it is not set"`
+	Issuer        string   `key:"issuer" for:"jwt" help:"the claim iss of the tokens"`
+	Audience      string   `key:"audience" for:"jwt" help:"what the claim aud must name"`
+	Algorithms    []string `key:"algorithms" for:"jwt" help:"accepted signatures; all asymmetric ones if it is not set"`
+	UsernameClaim string   `key:"username_claim" for:"jwt" help:"claim that names the user; sub if it is not set"`
+	GroupsClaim   string   `key:"groups_claim" for:"jwt" help:"claim that names the user's groups"`
+
+	URL               string   `key:"url" for:"http" help:"URL that takes a POST for each login"`
+	Body              Fields   `key:"body" for:"http" help:"fields of the question, with placeholders"`
+	AuthorizationFile string   `key:"authorization_file" for:"http" help:"file with the value of the header Authorization"`
+	Timeout           Duration `key:"timeout" for:"http" help:"time for one question; 2s if it is not set"`
+	Cache             Duration `key:"cache" for:"http" help:"how long a permission spares the next question"`
+	Stale             Duration `key:"stale" for:"http" help:"how much longer a permission counts in an outage"`
+
+	CA     string `key:"ca" for:"jwt http" help:"certificates that sign that of the URL, PEM"`
+	Prefix string `key:"prefix" for:"jwt http" help:"text before the name of each user"`
+}
+
+// check refuses the keys of other types: they would have no effect.
+func (b *Backend) check(prefix string, bad badFn) {
+	switch {
+	case b.Type == "":
+		bad("%stype is missing: use file, builtin, jwt or http", prefix)
+		return
+	case b.Type == BackendBuiltin && b.Path != "":
+		bad("%spath is set, but builtin has no file: flotilla user import takes one over", prefix)
+		return
+	case b.Type == BackendFile && b.Path == "":
+		bad("%spath is missing: name a users file", prefix)
+	case b.Timeout > maxHookTimeout:
+		bad("%stimeout is %s: it must be at most %s", prefix, b.Timeout, maxHookTimeout)
+	}
+	for _, l := range leavesOf(prefix, reflect.ValueOf(b).Elem()) {
+		if types := strings.Fields(l.tag.Get("for")); len(types) > 0 && !l.value.IsZero() && !contains(types, b.Type) {
+			bad("%s is a key of type %s, not of %s", l.path, strings.Join(types, " or "), b.Type)
+		}
+	}
+}
+
+// Fields is a mapping whose keys the operator chooses. Its values may have placeholders.
+type Fields map[string]string
+
+func (f *Fields) read(n *yaml.Node) error {
+	if n.Kind != yaml.MappingNode || n.Decode((*map[string]string)(f)) != nil {
+		return errors.New(`must give each name one text, as in {user: "${username}"}`)
+	}
+	return nil
+}
+
+func (f Fields) dump(comment string) *yaml.Node {
+	n := &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle, LineComment: comment}
+	for _, name := range slices.Sorted(maps.Keys(f)) {
+		n.Content = append(n.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: name},
+			&yaml.Node{Kind: yaml.ScalarNode, Style: yaml.DoubleQuotedStyle, Value: f[name]})
+	}
+	return n
+}

@@ -1,0 +1,50 @@
+package auth
+
+import (
+	"context"
+	"errors"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+// External is a backend that believes another system. Package external has them.
+type External interface {
+	Backend
+	// Run does the backend's work between logins, until ctx ends.
+	Run(ctx context.Context, lg *zap.Logger)
+}
+
+// Externals returns the backends of the chain that believe another system.
+func (ch *Chain) Externals() (all []External) {
+	for _, b := range ch.Backends {
+		if e, ok := b.(External); ok {
+			all = append(all, e)
+		}
+	}
+	return all
+}
+
+// beginExternal begins an exchange with each external backend that has a method.
+func (ch *Chain) beginExternal(ctx context.Context, method string, c *session.Credentials) (all anyIssuer) {
+	for _, b := range ch.Externals() {
+		if ex, err := b.Begin(ctx, method, c); err == nil {
+			all = append(all, ex)
+		}
+	}
+	return all
+}
+
+// anyIssuer shows a token to one backend after the other, until one of them knows its issuer.
+type anyIssuer []session.AuthExchange
+
+// Step implements session.AuthExchange.
+func (all anyIssuer) Step(ctx context.Context, data []byte) (reply []byte, done bool, p session.Principal, err error) {
+	for _, ex := range all {
+		if reply, done, p, err = ex.Step(ctx, data); !errors.Is(err, session.ErrBadCredentials) {
+			break
+		}
+	}
+	return reply, done, p, err
+}

@@ -1,0 +1,178 @@
+package external
+
+import (
+	"bytes"
+	"context"
+	"crypto/rsa"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	jose "github.com/go-jose/go-jose/v4"
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/durable"
+	"github.com/flotilla-mqtt/flotilla/transport/textfile"
+)
+
+const (
+	// keyWait is how long a token with an unknown key waits for a fetch.
+	keyWait = 2 * time.Second
+	// fetchPause is the least time between two fetches, and fetchRetry the longest after a failure.
+	fetchPause, fetchRetry = time.Second, 10 * time.Second
+	fetchTimeout           = 5 * time.Second
+	// maxKeySetBytes and maxKeys bound what an issuer can make a node keep.
+	maxKeySetBytes, maxKeys = 1 << 20, 100
+	minRSABits              = 2048
+)
+
+// keySet has the public keys of an issuer.
+type keySet struct {
+	source *service
+	file   string // keeps the last set, for a start without the issuer
+	every  time.Duration
+	keys   atomic.Pointer[[]jose.JSONWebKey]
+	wanted chan struct{} // capacity 1: a login waits for next
+	saved  []byte        // the contents of file; run owns it
+
+	mu   sync.Mutex
+	next *fetch // guarded by mu: it has not begun yet
+}
+
+// fetch is one question to the issuer.
+type fetch struct {
+	done chan struct{}
+	err  error // set before done is closed
+}
+
+func newKeySet(source *service, issuer, dir string, every time.Duration) *keySet {
+	name := sha256.Sum256([]byte(issuer + " " + source.url.String()))
+	s := &keySet{
+		source: source, file: filepath.Join(dir, fmt.Sprintf("jwks-%x.json", name[:8])), every: every,
+		wanted: make(chan struct{}, 1), next: &fetch{done: make(chan struct{})},
+	}
+	s.keys.Store(&[]jose.JSONWebKey{})
+	return s
+}
+
+// refreshed returns after a fetch that began after the call.
+func (s *keySet) refreshed(ctx context.Context) error {
+	s.mu.Lock()
+	f := s.next
+	s.mu.Unlock()
+	select {
+	case s.wanted <- struct{}{}:
+	default: // a wake-up is already pending
+	}
+	ctx, cancel := context.WithTimeout(ctx, keyWait)
+	defer cancel()
+	select {
+	case <-f.done:
+		return f.err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// run keeps the set current until ctx ends. After a failure the old keys stay.
+func (s *keySet) run(ctx context.Context, lg *zap.Logger) {
+	defer s.source.client.CloseIdleConnections()
+	if err := s.load(); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		lg.Warn("the kept keys of an issuer cannot be read", zap.String("file", s.file), zap.Error(err))
+	}
+	for failing := false; ctx.Err() == nil; {
+		s.mu.Lock()
+		f := s.next
+		s.next = &fetch{done: make(chan struct{})}
+		s.mu.Unlock()
+		f.err = s.fetch(ctx, lg)
+		close(f.done)
+		switch {
+		case f.err != nil && !failing && ctx.Err() == nil:
+			lg.Warn("the keys of an issuer cannot be fetched: the known ones stay in force", zap.Error(f.err))
+		case f.err == nil && failing:
+			lg.Info("the keys of an issuer are fetched again")
+		}
+		pause := s.every
+		if failing = f.err != nil; failing {
+			pause = min(pause, fetchRetry)
+		}
+		rest(ctx, fetchPause, nil)
+		rest(ctx, pause-fetchPause, s.wanted)
+	}
+}
+
+func rest(ctx context.Context, d time.Duration, wake <-chan struct{}) {
+	select {
+	case <-time.After(d):
+	case <-wake:
+	case <-ctx.Done():
+	}
+}
+
+func (s *keySet) load() (err error) {
+	if s.saved, err = textfile.Bytes(s.file, maxKeySetBytes); err != nil {
+		return err
+	}
+	return s.take(s.saved)
+}
+
+func (s *keySet) fetch(ctx context.Context, lg *zap.Logger) error {
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	status, text, err := s.source.call(ctx, http.MethodGet, nil, nil, maxKeySetBytes)
+	if err != nil {
+		return err
+	}
+	if status != http.StatusOK {
+		return fmt.Errorf("the answer has status %d", status)
+	}
+	if err := s.take(text); err != nil || bytes.Equal(text, s.saved) {
+		return err
+	}
+	if err := durable.Replace(s.file, text); err != nil {
+		lg.Warn("the keys of an issuer are not kept for the next start", zap.Error(err))
+		return nil
+	}
+	s.saved = text
+	return nil
+}
+
+// take puts a set in force. It skips the keys that it cannot use, as RFC 7517 asks in section 5.
+func (s *keySet) take(text []byte) error {
+	var set struct{ Keys []json.RawMessage }
+	if unmarshal(text, &set) != nil || set.Keys == nil {
+		return errors.New("the answer is no JSON Web Key Set")
+	}
+	if len(set.Keys) > maxKeys {
+		return fmt.Errorf("the set has %d keys, and %d are allowed", len(set.Keys), maxKeys)
+	}
+	var keys []jose.JSONWebKey
+	for _, raw := range set.Keys {
+		var k jose.JSONWebKey
+		if k.UnmarshalJSON(raw) != nil || !k.IsPublic() || k.Use != "" && k.Use != "sig" {
+			continue
+		}
+		if r, ok := k.Key.(*rsa.PublicKey); !ok || r.N.BitLen() >= minRSABits {
+			keys = append(keys, k)
+		}
+	}
+	s.keys.Store(&keys)
+	return nil
+}
+
+// unmarshal reads JSON that may come from a file which an editor has saved.
+func unmarshal(saved []byte, v any) error {
+	text, err := textfile.Decode(saved)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, v)
+}

@@ -1,0 +1,127 @@
+package external
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"syscall"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+// Places bounds the logins of a node that wait for another system. All backends of a chain share one.
+type Places chan struct{}
+
+// NewPlaces returns half of a node's places for handshakes.
+func NewPlaces(handshakes int) Places { return make(Places, max(1, handshakes/2)) }
+
+var errCrowded = errors.New("too many logins wait for another system")
+
+func (p Places) take() error {
+	select {
+	case p <- struct{}{}:
+		return nil
+	default:
+		return errCrowded
+	}
+}
+
+func (p Places) free() { <-p }
+
+const (
+	// dialTimeout ends a dial, which may outlive the request that began it.
+	dialTimeout = 5 * time.Second
+	// maxConnections bounds the sockets to one service. Further requests wait for one.
+	maxConnections = 128
+)
+
+// service is one URL of another system.
+type service struct {
+	url    *url.URL
+	client *http.Client
+}
+
+// newService checks a URL. roots sign the service's certificate; nil stands for those of the machine.
+func newService(address string, roots *x509.CertPool) (*service, error) {
+	u, err := url.Parse(address)
+	switch {
+	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":
+		return nil, errors.New("give a URL that begins with https:// or http://")
+	case u.User != nil:
+		return nil, errors.New("the URL must hold no user and password, because logs and dumps show it")
+	}
+	dialer := &net.Dialer{
+		Timeout: dialTimeout,
+		Control: func(_, addr string, _ syscall.RawConn) error { return checkTarget(addr) },
+	}
+	return &service{url: u, client: &http.Client{
+		// A redirect would let the service choose where this node sends passwords.
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		Transport: &http.Transport{
+			DialContext: dialer.DialContext, TLSClientConfig: &tls.Config{RootCAs: roots},
+			TLSHandshakeTimeout: dialTimeout, IdleConnTimeout: time.Minute,
+			MaxConnsPerHost: maxConnections, MaxIdleConnsPerHost: maxConnections, MaxResponseHeaderBytes: 64 << 10,
+		},
+	}}, nil
+}
+
+// checkTarget refuses link-local addresses, where clouds keep the secrets of a machine.
+func checkTarget(addr string) error {
+	to, err := netip.ParseAddrPort(addr)
+	if err == nil && to.Addr().Unmap().IsLinkLocalUnicast() {
+		return errors.New("link-local addresses are not asked")
+	}
+	return err
+}
+
+// private reports whether nobody on the network can change the service's answers.
+func (s *service) private() bool {
+	host := s.url.Hostname()
+	return s.url.Scheme == "https" || host == "localhost" || net.ParseIP(host).IsLoopback()
+}
+
+// call sends a request, and reads an answer of up to most bytes.
+func (s *service) call(ctx context.Context, method string, header http.Header, body []byte, most int64,
+) (status int, answer []byte, err error) {
+	req, err := http.NewRequestWithContext(ctx, method, s.url.String(), bytes.NewReader(body))
+	if err != nil {
+		return 0, nil, err
+	}
+	maps.Copy(req.Header, header)
+	req.Header.Set("Accept", "application/json")
+	resp, err := s.client.Do(req)
+	if err != nil {
+		return 0, nil, errors.Unwrap(err) // without the URL, whose query may hold a secret
+	}
+	defer resp.Body.Close()
+	answer, err = io.ReadAll(io.LimitReader(resp.Body, most+1))
+	if int64(len(answer)) > most {
+		return 0, nil, fmt.Errorf("the answer has more than %d KiB", most>>10)
+	}
+	return resp.StatusCode, answer, err
+}
+
+// refuse ends the chain with "not authorized". The reason goes to the log only.
+func refuse(format string, args ...any) error {
+	return fmt.Errorf("%w: %.200s", session.ErrNotAuthorized, fmt.Sprintf(format, args...))
+}
+
+// endSpread spreads the ends of connections whose grants end together, so that they do not log in together.
+const endSpread = 30 * time.Second
+
+// endOf returns when a connection ends whose grant expires at a time. It gets a tenth more time at most.
+func endOf(expiry time.Time) time.Time {
+	left := max(time.Until(expiry), time.Second)
+	return time.Now().Add(left).Add(rand.N(min(left/10, endSpread)))
+}
