@@ -24,6 +24,8 @@ type Credentials struct {
 	Transport   string
 	// CommonName is that of the verified client certificate, empty without one.
 	CommonName string
+	// CertifiedName is the user that this certificate names.
+	CertifiedName string
 }
 
 // Principal is who a client is.
@@ -148,6 +150,7 @@ func (c *Conn) authenticate(cn *mqtt.Connect, id string, ack *mqtt.Connack) erro
 	cr := &Credentials{
 		ClientID: id, Username: cn.Username, HasUsername: cn.HasUsername, Password: cn.Password, HasPassword: cn.HasPassword,
 		Version: cn.Version, Peer: c.meta.Peer, Listener: c.meta.Listener, Transport: c.meta.Transport, CommonName: c.meta.CommonName,
+		CertifiedName: c.meta.CertifiedName,
 	}
 	c.ident.ClientID = id
 	var p Principal

@@ -22,6 +22,8 @@ type Meta struct {
 	Peer net.Addr
 	// CommonName is that of the verified client certificate.
 	CommonName string
+	// CertifiedName is the user that this certificate names.
+	CertifiedName string
 	// AcceptedAt is when the connection was accepted; zero for now.
 	AcceptedAt time.Time
 }

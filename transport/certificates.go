@@ -44,6 +44,8 @@ type tlsSet struct {
 	client *tls.Config       // how a cluster port dials; nil on a client port
 	leaf   *x509.Certificate // the one that is served; its dates alone decide
 	others []other           // the rest of the files
+	// revocations is nil for a port without a file of them.
+	revocations *pemfile.Revocations
 }
 
 // other is a certificate behind the leaf, or of an authority. When it has ended that is worth a line in the
@@ -59,6 +61,7 @@ type certificates struct {
 	lg      *zap.Logger
 	metrics *tlsMetrics
 	set     atomic.Pointer[tlsSet]
+	holders sync.Map // the verified chains of each *tracked, on a port with revocations
 
 	mu     sync.Mutex // one look at a time; the rest is under it
 	sum    [sha256.Size]byte
@@ -126,6 +129,7 @@ func (c *certificates) reload() error {
 		return err
 	}
 	c.take(set, sum)
+	c.closeRevoked()
 	c.metrics.reloads.WithLabelValues("ok").Inc()
 	c.lg.Info("certificate files were reloaded", zap.String("event", "tls.reloaded"), zap.Time("not_after", set.leaf.NotAfter),
 		zap.Stringer("serial", set.leaf.SerialNumber))
@@ -263,7 +267,7 @@ func authorities(path string, text []byte) (*x509.CertPool, []other, error) {
 
 var _ pemFiles = (*TLSFiles)(nil)
 
-func (f *TLSFiles) paths() []string      { return []string{f.Cert, f.Key, f.ClientCA} }
+func (f *TLSFiles) paths() []string      { return []string{f.Cert, f.Key, f.ClientCA, f.CRL} }
 func (f *TLSFiles) every() time.Duration { return f.Interval }
 func (f *TLSFiles) name() string         { return f.Cert }
 
@@ -289,5 +293,15 @@ func (f *TLSFiles) parse(texts [][]byte) (*tlsSet, error) {
 		return nil, err
 	}
 	conf.ClientCAs, set.others = pool, append(others, signers...)
+	if f.CRL == "" {
+		return set, nil
+	}
+	if set.revocations, err = pemfile.ParseRevocations(texts[3], texts[2]); err != nil {
+		return nil, fmt.Errorf("%w: %s: %w", ErrTLSFiles, f.CRL, err)
+	}
+	// Unlike VerifyPeerCertificate, this also runs for a resumed session.
+	conf.VerifyConnection = func(s tls.ConnectionState) error {
+		return set.revocations.Check(s.VerifiedChains, time.Now())
+	}
 	return set, nil
 }

@@ -91,7 +91,7 @@ func (p *ClientPort) preparation() func(*tracked) error {
 		}
 		switch {
 		case p.certs != nil:
-			return nameClear(startTLS(t, p.certs.current().server))
+			return nameClear(p.certs.handshake(t))
 		case p.cfg.TLS != nil:
 			return nameClear(startTLS(t, p.cfg.TLS))
 		}

@@ -51,6 +51,11 @@ type TLSFiles struct {
 	ClientCA string
 	// ClientAuth says whether clients show a certificate.
 	ClientAuth ClientAuth
+	// CRL has the revocation lists of the authorities in ClientCA, or is "". A connection ends when a new
+	// list revokes its certificate.
+	CRL string
+	// Identity is the part of a client's certificate that names its user.
+	Identity Identity
 	// MinVersion is tls.VersionTLS12 (the default) or tls.VersionTLS13.
 	MinVersion uint16
 	// ALPN are the protocols to agree on with clients that ask. Default "mqtt"

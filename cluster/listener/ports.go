@@ -109,7 +109,7 @@ func (ps *Ports) acceptClients(port *transport.ClientPort, way *portNetwork) {
 		}
 		ps.server.Serve(conn, session.Meta{
 			Listener: conn.Listener(), Transport: conn.Transport(), Peer: conn.RemoteAddr(),
-			CommonName: conn.CommonName(), AcceptedAt: conn.AcceptedAt(),
+			CommonName: conn.CommonName(), CertifiedName: conn.CertifiedName(), AcceptedAt: conn.AcceptedAt(),
 		})
 	}
 }

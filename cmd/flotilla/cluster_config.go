@@ -59,6 +59,10 @@ func clusterConfig(c *config.Config) (cluster.Config, error) {
 func tlsFiles(t *config.TLS) *transport.TLSFiles {
 	out := &transport.TLSFiles{Cert: t.Cert, Key: t.Key, ClientCA: t.ClientCA, MinVersion: tls.VersionTLS12, ALPN: t.ALPN}
 	out.ClientAuth, _ = transport.ParseClientAuth(t.ClientAuth)
+	out.CRL = t.CRL
+	if t.Identity == "san" {
+		out.Identity = transport.IdentitySAN
+	}
 	if t.MinVersion == "1.3" {
 		out.MinVersion = tls.VersionTLS13
 	}

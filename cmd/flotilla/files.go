@@ -46,6 +46,10 @@ func openUsers(c *config.Config) (*users, *auth.Chain, error) {
 			chain.Backends = append(chain.Backends, e)
 			continue
 		}
+		if b.Type == config.BackendCertificate {
+			chain.Backends = append(chain.Backends, auth.Certificate{Prefix: b.Prefix})
+			continue
+		}
 		if b.Type == config.BackendBuiltin {
 			chain.Backends = append(chain.Backends, &auth.Builtin{}) // the node gives it the users
 			continue
@@ -143,6 +147,10 @@ func checkFiles(r *config.Result) error {
 	checkTLS(check, "tls", &c.TLS)
 	for i := range c.Listeners {
 		checkTLS(check, fmt.Sprintf("listeners[%d].tls", i), &c.Listeners[i].TLS.TLS)
+		if t := &c.Listeners[i].TLS; t.ClientCA != "" && !t.Set() {
+			r.Warnings = append(r.Warnings, fmt.Sprintf("listeners[%d].tls: client_ca and client_auth have no effect, "+
+				"because a listener without its own cert and key takes all of tls", i))
+		}
 	}
 	if f := clusterFiles(c.Cluster.TLS); f != nil {
 		_, err := f.Read()
@@ -188,6 +196,10 @@ func checkTLS(check func(string, error), key string, t *config.TLS) {
 	}
 	if t.ClientCA != "" {
 		check(key+".client_ca", checkCA(t.ClientCA))
+	}
+	if t.CRL != "" {
+		_, err := pemfile.ReadRevocations(t.CRL, t.ClientCA)
+		check(key+".crl", err)
 	}
 }
 

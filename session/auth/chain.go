@@ -31,17 +31,11 @@ var _ Backend = (*Chain)(nil)
 
 // Authenticate implements session.Authenticator.
 func (ch *Chain) Authenticate(ctx context.Context, c *session.Credentials) (session.Principal, error) {
-	if !c.HasUsername && !c.HasPassword {
-		if ch.AllowAnonymous {
-			return session.Principal{}, nil
-		}
-		return session.Principal{}, session.ErrNotAuthorized
+	if !c.HasUsername {
+		return ch.withoutName(ctx, c)
 	}
 	began := time.Now()
 	for _, b := range ch.Backends {
-		if _, external := b.(External); !external && !c.HasUsername && len(ch.Externals()) > 0 {
-			continue // a token needs no user name
-		}
 		p, err := b.Authenticate(ctx, c)
 		if !errors.Is(err, session.ErrBadCredentials) {
 			return p, err
@@ -57,6 +51,22 @@ func (ch *Chain) Authenticate(ctx context.Context, c *session.Credentials) (sess
 		}
 	}
 	return session.Principal{}, session.ErrBadCredentials
+}
+
+// withoutName decides about a client that presents no user name. A certificate or a token may still name one.
+func (ch *Chain) withoutName(ctx context.Context, c *session.Credentials) (session.Principal, error) {
+	for _, b := range ch.Backends {
+		switch b.(type) {
+		case Certificate, External:
+			if p, err := b.Authenticate(ctx, c); !errors.Is(err, session.ErrBadCredentials) {
+				return p, err
+			}
+		}
+	}
+	if ch.AllowAnonymous && !c.HasPassword {
+		return session.Principal{}, nil
+	}
+	return session.Principal{}, session.ErrNotAuthorized
 }
 
 // refusalTime is the least time that the refusal of a password takes in a chain with a Builtin. Its hashes

@@ -13,10 +13,11 @@ import (
 
 // The types of backends.
 const (
-	BackendFile    = "file"
-	BackendBuiltin = "builtin"
-	BackendJWT     = "jwt"
-	BackendHTTP    = "http"
+	BackendFile        = "file"
+	BackendBuiltin     = "builtin"
+	BackendCertificate = "certificate"
+	BackendJWT         = "jwt"
+	BackendHTTP        = "http"
 )
 
 // maxHookTimeout stays below the time that a login has, so that a stale answer can still be used.
@@ -24,7 +25,7 @@ const maxHookTimeout = Duration(4 * time.Second)
 
 // Backend is one place that knows users. The tag for names the types that have a key.
 type Backend struct {
-	Type string `key:"type" oneof:"file builtin jwt http" help:"file, builtin for the users that the cluster keeps, jwt or http"`
+	Type string `key:"type" oneof:"file builtin certificate jwt http" help:"file, builtin for the users that the cluster keeps, certificate, jwt or http"`
 	Path string `key:"path" for:"file" help:"users file, made with: flotilla user hash NAME"`
 
 	JWKSURL       string   `key:"jwks_url" for:"jwt" help:"URL of the issuer's public keys"`
@@ -43,14 +44,14 @@ type Backend struct {
 	Stale             Duration `key:"stale" for:"http" help:"how much longer a permission counts in an outage"`
 
 	CA     string `key:"ca" for:"jwt http" help:"certificates that sign that of the URL, PEM"`
-	Prefix string `key:"prefix" for:"jwt http" help:"text before the name of each user"`
+	Prefix string `key:"prefix" for:"certificate jwt http" help:"text before the name of each user"`
 }
 
 // check refuses the keys of other types: they would have no effect.
 func (b *Backend) check(prefix string, bad badFn) {
 	switch {
 	case b.Type == "":
-		bad("%stype is missing: use file, builtin, jwt or http", prefix)
+		bad("%stype is missing: use file, builtin, certificate, jwt or http", prefix)
 		return
 	case b.Type == BackendBuiltin && b.Path != "":
 		bad("%spath is set, but builtin has no file: flotilla user import takes one over", prefix)

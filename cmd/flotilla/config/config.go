@@ -46,6 +46,8 @@ type TLS struct {
 	MinVersion string   `key:"min_version" oneof:"1.2 1.3" help:"least TLS version"`
 	ClientCA   string   `key:"client_ca" help:"certificates that sign those of clients, PEM"`
 	ClientAuth string   `key:"client_auth" oneof:"none request require" help:"whether clients show a certificate"`
+	CRL        string   `key:"crl" help:"revocation lists of the authorities in client_ca"`
+	Identity   string   `key:"identity" oneof:"cn san" unset:"true" help:"part of a client's certificate that names its user: cn (if it is not set) or san"`
 	ALPN       []string `key:"alpn" help:"protocols to agree on with clients that ask"`
 }
 

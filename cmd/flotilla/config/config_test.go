@@ -176,8 +176,7 @@ func TestDumpCanBeReadAgain(t *testing.T) {
 	}
 }
 
-// TestExampleOfTheHandbook is a whole configuration file without what
-// belongs to later versions.
+// TestExampleOfTheHandbook is a whole configuration file.
 func TestExampleOfTheHandbook(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "f.yaml")
 	text := `version: 1
@@ -226,12 +225,6 @@ settings:
 	got.WebSocket.Origins = nil // an empty list
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("the example says the defaults (-want +got):\n%s", diff)
-	}
-	for _, key := range []string{"tls: {crl: x}", "tls: {identity: cn}"} {
-		err := applyFile(new(Config), "f", []byte(key), map[string]string{})
-		if err == nil || !strings.Contains(err.Error(), "later version") {
-			t.Errorf("%s: %v", key, err)
-		}
 	}
 }
 

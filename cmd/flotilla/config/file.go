@@ -136,10 +136,6 @@ func (r *reader) entry(section, full string, key, value *yaml.Node) {
 		r.section(full, value)
 		return
 	}
-	if planned(full) {
-		r.bad(key, "key %q belongs to a later version: remove it", full)
-		return
-	}
 	if near := nearest(key.Value, r.keys[section]); near != "" {
 		r.bad(key, "unknown key %q: did you mean %q?", full, near)
 		return

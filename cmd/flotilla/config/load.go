@@ -179,9 +179,6 @@ func applySets(byPath map[string]leaf, in Input, r *Result) error {
 }
 
 func unknownSet(path string, known []string) error {
-	if planned(path) {
-		return fmt.Errorf("--set %s: the key belongs to a later version", path)
-	}
 	if near := nearest(path, known); near != "" {
 		return fmt.Errorf("--set %s: unknown key, did you mean %q?", path, near)
 	}

@@ -94,15 +94,6 @@ func isMixed(v reflect.Value) bool {
 	return ok
 }
 
-// planned names keys of later versions, so that they are refused with a reason.
-func planned(path string) bool {
-	switch path {
-	case "tls.crl", "tls.identity":
-		return true
-	}
-	return false
-}
-
 // setText gives a leaf the value that stands in text: from a variable, a flag,
 // --set, or a scalar of the file.
 func (l leaf) setText(text string) error {

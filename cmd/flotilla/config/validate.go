@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -118,6 +119,9 @@ func (t *TLS) check(key string, bad badFn) {
 	if asks && t.ClientCA == "" {
 		bad("%s.client_auth %s needs %s.client_ca", key, t.ClientAuth, key)
 	}
+	if (t.CRL != "" || t.Identity != "") && t.ClientCA == "" {
+		bad("%s.crl and %s.identity need %s.client_ca", key, key, key)
+	}
 	if !asks && t.ClientCA != "" {
 		bad("%s.client_ca is set, but clients are not asked for certificates: set %s.client_auth to request or require", key, key)
 	}
@@ -147,6 +151,9 @@ func (c *Config) checkListeners(bad badFn) {
 			bad("%s.tls needs a certificate: give it cert and key, or set tls.cert and tls.key", key)
 		}
 		l.TLS.check(key+".tls", bad)
+		if !l.TLS.Set() && (l.TLS.CRL != "" || l.TLS.Identity != "") {
+			bad("%s.tls needs its own cert and key for crl and identity: without them it takes all of tls", key)
+		}
 		proxied := l.ProxyProtocol != "" && l.ProxyProtocol != "off"
 		if proxied != (len(l.TrustedProxies) > 0) {
 			bad("%s: proxy_protocol and trusted_proxies belong together: one of them is missing", key)
@@ -174,6 +181,10 @@ func isNetwork(s string) bool {
 func (c *Config) checkAuth(bad badFn) {
 	for i := range c.Auth.Chain {
 		c.Auth.Chain[i].check(fmt.Sprintf("auth.chain[%d].", i), bad)
+		if c.Auth.Chain[i].Type == BackendCertificate && c.TLS.ClientCA == "" &&
+			!slices.ContainsFunc(c.Listeners, func(l Listener) bool { return l.TLS.ClientCA != "" }) {
+			bad("auth.chain[%d] takes certificates, but no port asks for one: set tls.client_ca and tls.client_auth", i)
+		}
 	}
 	switch acl := &c.Auth.ACL; {
 	case acl.File == "" && acl.Default != "":

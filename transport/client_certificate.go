@@ -1,0 +1,62 @@
+package transport
+
+import (
+	"crypto/x509"
+
+	"go.uber.org/zap"
+)
+
+// Identity says which part of a client's certificate names its user.
+type Identity byte
+
+// The parts.
+const (
+	// IdentityCN is the common name. It is the default.
+	IdentityCN Identity = 0
+	// IdentitySAN is the first alternative name: a DNS name, else a URI, else an address of e-mail.
+	IdentitySAN Identity = 1
+)
+
+// CertifiedName returns the user that the client's verified certificate names, or "".
+func (c *Conn) CertifiedName() string {
+	if f := c.port.cfg.TLSFiles; f == nil || f.Identity == IdentityCN {
+		return c.CommonName()
+	}
+	chains := c.t.tlsState().VerifiedChains
+	if len(chains) == 0 {
+		return ""
+	}
+	switch leaf := chains[0][0]; {
+	case len(leaf.DNSNames) > 0:
+		return leaf.DNSNames[0]
+	case len(leaf.URIs) > 0:
+		return leaf.URIs[0].String()
+	case len(leaf.EmailAddresses) > 0:
+		return leaf.EmailAddresses[0]
+	}
+	return ""
+}
+
+// handshake starts TLS with a client. It notes a connection whose certificate a later list may revoke.
+func (c *certificates) handshake(t *tracked) error {
+	set := c.current()
+	if err := startTLS(t, set.server); err != nil || set.revocations == nil {
+		return err
+	}
+	chains := t.tlsState().VerifiedChains
+	c.holders.Store(t, chains)
+	if !t.onClose(func() { c.holders.Delete(t) }) {
+		c.holders.Delete(t)
+	}
+	return c.current().revocations.Revoked(chains) // a new list may have come during the handshake
+}
+
+// closeRevoked closes the connections whose certificates the lists in force revoke.
+func (c *certificates) closeRevoked() {
+	for t, chains := range c.holders.Range {
+		if err := c.current().revocations.Revoked(chains.([][]*x509.Certificate)); err != nil {
+			c.lg.Info("a connection is closed", zap.Error(err))
+			t.(*tracked).kill()
+		}
+	}
+}
