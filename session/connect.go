@@ -6,7 +6,6 @@ import (
 	"encoding/base32"
 	"encoding/binary"
 	"errors"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -208,8 +207,12 @@ func (c *Conn) attach(cn *mqtt.Connect, ack *mqtt.Connack) error {
 	if old != nil {
 		s.takenOver(old, "local")
 	}
-	rights := s.rights.Load()
-	if rights != nil && !rights.Admits(&c.ident) {
+	rights, err := c.rightsFor(ctx, at.Subs)
+	if err != nil {
+		c.close(causeOfError(err, "the newest rules are not known"))
+		return nil
+	}
+	if c.barred(rights) {
 		why := causeOfBar()
 		why.hasExpiry = !at.Present // a session that this CONNECT has made must not outlive a removed user
 		c.close(why)
@@ -272,7 +275,7 @@ func (c *Conn) restore(ctx context.Context, at *Attached, rights *enforced) erro
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.review.passed, c.review.lostShare = rights, slices.ContainsFunc(denied, isShare)
+	c.review.passed = rights
 	for i := range at.Replays {
 		r := &at.Replays[i]
 		if _, ok := c.filters[r.Sub.Filter]; ok { // else it is denied

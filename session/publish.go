@@ -134,6 +134,10 @@ func (c *Conn) longTopic(p *mqtt.Publish) bool {
 
 // denied answers a publish that the client may not make. It has no effect.
 func (c *Conn) denied(p *mqtt.Publish) bool {
+	if c.barred(c.srv.rights.Load()) { // without an answer the client keeps its message
+		c.close(causeOfBar())
+		return false
+	}
 	if p.QoS == 0 || c.version == mqtt.V31 { // the others count when they are answered
 		c.srv.m.refused.WithLabelValues("denied").Inc()
 	}

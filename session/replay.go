@@ -226,7 +226,8 @@ func (c *Conn) wanted(r *replay, msgs []command.Message) []command.Message {
 		if r.sub.NoLocal && m.Publisher == c.ident.ClientID {
 			return true
 		}
-		if c.withheld(m.Topic) {
+		// A disabled user keeps the page for later. The rights are asked again before anything is sent.
+		if rights := c.srv.rights.Load(); c.withheldBy(rights, m.Topic) && !c.barred(rights) {
 			c.drop(dropDenied)
 			return true
 		}

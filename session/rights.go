@@ -53,12 +53,11 @@ func (s *Server) Review() {
 
 // review says how far a connection has been held against the rights. Conn.mu guards it.
 type review struct {
-	passed    *enforced  // the last rights that allowed the user and all filters
-	free      *sync.Cond // wakes the reader that waits for the filters
-	denied    []uint64   // the next Ack.Denied; the pump owns it
-	taken     bool       // a goroutine is changing Conn.filters
-	awaited   bool       // the pump waits until the connection has passed
-	lostShare bool       // the rules have ended a shared subscription
+	passed  *enforced  // the last rights that allowed the user and all filters
+	free    *sync.Cond // wakes the reader that waits for the filters
+	denied  []uint64   // the next Ack.Denied; the pump owns it
+	taken   bool       // a goroutine is changing Conn.filters
+	awaited bool       // the pump waits until the connection has passed
 }
 
 // takeFilters waits until the caller alone may use Conn.filters. That right is not a lock, because it lasts
@@ -112,7 +111,6 @@ func (c *Conn) reviewLocked() {
 	}
 	if len(lost) > 0 {
 		c.review.taken = true
-		c.review.lostShare = c.review.lostShare || slices.ContainsFunc(lost, isShare)
 		c.startLocked()
 		go c.endFilters(lost)
 		return
@@ -152,12 +150,28 @@ func (c *Conn) denyLocked(r *enforced, d *Delivery) (finished bool) {
 		c.reviewLocked()
 		return false
 	}
-	if c.review.lostShare && (d.QoS < 2 || !d.Dup) { // v5:MQTT-4.8.2-5
+	// Only the shard knows whether the entry is of a share that the session has left.
+	if r != nil && (d.QoS < 2 || !d.Dup) { // v5:MQTT-4.8.2-5
 		c.review.denied = append(c.review.denied, d.Seq)
 	}
 	c.drop(dropDenied)
 	return true
 }
+
+// rightsFor returns the rights by which a session is resumed. An ended subscription does not come back, so the
+// node first makes sure that it has not missed the rule which allows one.
+func (c *Conn) rightsFor(ctx context.Context, subs []command.Subscription) (*enforced, error) {
+	r, source := c.srv.rights.Load(), c.srv.cfg.RightsSource
+	denied := func(sub command.Subscription) bool { return !r.grants(&c.ident, sub.Filter) }
+	if r == nil || source == nil || !slices.ContainsFunc(subs, denied) {
+		return r, nil
+	}
+	err := source.CatchUp(ctx)
+	return c.srv.rights.Load(), err
+}
+
+// barred reports whether the rights r, which may be nil, keep the client's user out altogether.
+func (c *Conn) barred(r *enforced) bool { return r != nil && !r.Admits(&c.ident) }
 
 // revoked asks again for a message that was allowed when it began to wait in memory.
 func (c *Conn) revoked(topic []byte) bool {

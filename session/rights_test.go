@@ -129,3 +129,28 @@ func TestALaggingNodeRefusesNobody(t *testing.T) {
 		r.open(mqtt.V5, "c")
 	})
 }
+
+func TestALaggingNodeEndsNoSubscription(t *testing.T) {
+	source := new(lagging)
+	runCfg(t, func(c *session.Config) { c.RightsSource = source }, func(r *rig) {
+		c, _ := r.durable(mqtt.V5, "c")
+		c.Subscribe(r.T, 1, "new")
+		c.MustSend(r.T, &mqtt.Disconnect{})
+		settle()
+		r.arrive("new", false)
+		r.nodes[0].Server.Enforce(fewer{prefix: "new"})
+		source.learn = func() error { r.nodes[0].Server.Enforce(fewer{}); return nil }
+		c, _ = r.durable(mqtt.V5, "c")
+		c.ExpectPublish(r.T, "new", "x")
+	})
+}
+
+// MQTT 3.1 acknowledges what the rules deny. A disabled user must keep its message for later.
+func TestBarredClientGetsNoAcknowledgement(t *testing.T) {
+	run(t, func(r *rig) {
+		c := r.open(mqtt.V31, "c")
+		r.nodes[0].Server.Enforce(fewer{barred: "c"})
+		c.MustSend(r.T, &mqtt.Publish{Topic: []byte("t"), QoS: 1, PacketID: 1})
+		c.ExpectClosed(r.T)
+	})
+}

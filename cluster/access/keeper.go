@@ -167,6 +167,9 @@ func (k *Keeper) reviewConnections() {
 	}
 }
 
+// Secret implements auth.Directory. The cluster's id is random, and follows from no password.
+func (k *Keeper) Secret() []byte { return []byte(k.host.View().ClusterID) }
+
 // Roster implements auth.Directory.
 func (k *Keeper) Roster() *roster.Roster { return &k.current.Load().roster }
 

@@ -137,6 +137,11 @@ func TestRemovalEndsSessions(t *testing.T) {
 
 // ann's window is full, so a message of the share waits in her inbox when her right goes.
 func TestShareGetsBackWhatAMemberHeld_I30(t *testing.T) {
+	t.Run("it acknowledges", func(t *testing.T) { shareGetsBack(t, false) })
+	t.Run("it connects again", func(t *testing.T) { shareGetsBack(t, true) })
+}
+
+func shareGetsBack(t *testing.T, reconnects bool) {
 	r := newRig(t, "ann", "bob")
 	ids := make(chan uint16, 4)
 	ann := r.dial("ann", mqttc.Options{
@@ -155,7 +160,12 @@ func TestShareGetsBackWhatAMemberHeld_I30(t *testing.T) {
 	r.until("the acknowledgement", func() bool { return len(ids) == 2 && session().InboxDepth == 3 })
 	clustertest.Subscribe(t, bob, "$share/g/work", 1)
 	r.rules("allow", view.Rule{Deny: "all", Users: []string{"ann"}, Topics: []string{"work"}})
-	r.must(nil, ann.Ack(1, <-ids, mqtt.Success))
+	if reconnects {
+		r.until("the end of the filter", func() bool { return session().Subscriptions == 1 })
+		r.dial("ann", mqttc.Options{})
+	} else {
+		r.must(nil, ann.Ack(1, <-ids, mqtt.Success))
+	}
 	got.WaitFor(t, "work=x")
 }
 

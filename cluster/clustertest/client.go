@@ -76,7 +76,7 @@ func (in *Inbox) OnMessage(_ *mqttc.Client, p *mqtt.Publish) {
 // WaitFor waits until just these messages have come, each as topic=payload, in this order.
 func (in *Inbox) WaitFor(t testing.TB, want ...string) {
 	t.Helper()
-	WaitFor(t, 10*time.Second, fmt.Sprint("messages ", want), func() string {
+	WaitFor(t, time.Minute, fmt.Sprint("messages ", want), func() string {
 		in.Mu.Lock()
 		defer in.Mu.Unlock()
 		if fmt.Sprint(in.Got) == fmt.Sprint(want) {

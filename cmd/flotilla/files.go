@@ -79,13 +79,13 @@ func openExternal(b *config.Backend, dataDir string, places external.Places) (_ 
 	}
 	if b.Type == config.BackendJWT {
 		return external.NewJWT(external.JWTConfig{
-			KeysURL: b.JWKSURL, Roots: roots, Refresh: time.Duration(b.Refresh), Dir: dataDir,
+			KeysURL: string(b.JWKSURL), Roots: roots, Refresh: time.Duration(b.Refresh), Dir: dataDir,
 			Issuer: b.Issuer, Audience: b.Audience, Algorithms: b.Algorithms,
 			UsernameClaim: b.UsernameClaim, GroupsClaim: b.GroupsClaim, Prefix: b.Prefix,
 		}, places)
 	}
 	cfg := external.HookConfig{
-		URL: b.URL, Roots: roots, Body: b.Body, Prefix: b.Prefix,
+		URL: string(b.URL), Roots: roots, Body: b.Body, Prefix: b.Prefix,
 		Timeout: time.Duration(b.Timeout), Cache: time.Duration(b.Cache), Stale: time.Duration(b.Stale),
 	}
 	if b.AuthorizationFile != "" {

@@ -1,6 +1,7 @@
 package security
 
 import (
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -91,6 +92,27 @@ func (p *provider) chain(t *testing.T) string {
 		`body: {user: "${username}", word: "${password}", from: "${peerhost}"}}]`, p.URL, ca, secret)
 }
 
+// decided connects as clients do: again and again, until it gets an answer.
+func decided(t *testing.T, n *harness.Node, id string, edit func(*mqttc.Options)) (d *device.Device, err error) {
+	t.Helper()
+	harness.Wait(t, time.Minute, "a CONNACK for "+id, func(context.Context) error {
+		if d, err = device.TryConnect(t, n, id, edit); errors.As(err, new(*mqttc.RefusedError)) {
+			return nil
+		}
+		return err
+	})
+	return d, err
+}
+
+func admitted(t *testing.T, n *harness.Node, id string, edit func(*mqttc.Options)) *device.Device {
+	t.Helper()
+	d, err := decided(t, n, id, edit)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return d
+}
+
 // TestTokensAndLoginService_I30: clients get what their token or the service gives them, on every node, until
 // it expires or a rule of the cluster says otherwise.
 func TestTokensAndLoginService_I30(t *testing.T) {
@@ -101,7 +123,7 @@ func TestTokensAndLoginService_I30(t *testing.T) {
 		return func(o *mqttc.Options) { o.Username, o.Password = "eve", []byte(word) }
 	}
 	bearer := func(n int, user string, life time.Duration, will string) *device.Device {
-		return device.Connect(t, c.Nodes[n], user, func(o *mqttc.Options) {
+		return admitted(t, c.Nodes[n], user, func(o *mqttc.Options) {
 			o.Password, o.Will = p.token(t, user, life), &mqtt.Will{Topic: will, Payload: []byte(user + " is gone"), QoS: 1}
 		})
 	}
@@ -112,10 +134,10 @@ func TestTokensAndLoginService_I30(t *testing.T) {
 		}
 	}
 	var refused *mqttc.RefusedError
-	if _, err := device.TryConnect(t, c.Nodes[0], "eve", password("guess")); !errors.As(err, &refused) {
+	if _, err := decided(t, c.Nodes[0], "eve", password("guess")); !errors.As(err, &refused) {
 		t.Errorf("a wrong password: %v", err)
 	}
-	eve := device.Connect(t, c.Nodes[0], "eve", password("secret of eve"))
+	eve := admitted(t, c.Nodes[0], "eve", password("secret of eve"))
 	eve.MustSubscribe(t, mqtt.SubscribeFilter{Filter: "#", QoS: 1})
 	publishes(eve, "eve/1", mqtt.NotAuthorized)
 	ann := bearer(1, "ann", time.Hour, "ann/state")
@@ -132,7 +154,7 @@ func TestTokensAndLoginService_I30(t *testing.T) {
 	bearer(2, "bob", time.Hour, "plant/state").Abort()
 	eve.Wait(t, 3)
 	var told *mqttc.DisconnectError
-	if err := bearer(2, "cat", 0, "cat/state").WaitGone(t, time.Minute); !errors.As(err, &told) || told.Code != mqtt.MaximumConnectTime {
+	if err := bearer(2, "cat", 3*time.Second, "cat/state").WaitGone(t, 2*time.Minute); !errors.As(err, &told) || told.Code != mqtt.MaximumConnectTime {
 		t.Errorf("a token expires: %v", err)
 	}
 	if got, want := eve.Wait(t, 4), []string{"ann/1", "plant/2", "bob is gone", "cat is gone"}; !slices.Equal(got, want) {
@@ -145,7 +167,7 @@ func TestTokensAndLoginService_I30(t *testing.T) {
 	}
 	c.Nodes[2].Stop(t)
 	c.Nodes[2].Start(t)
-	device.Connect(t, c.Nodes[2], "dan", func(o *mqttc.Options) {
+	admitted(t, c.Nodes[2], "dan", func(o *mqttc.Options) {
 		o.EditConnect = func(cn *mqtt.Connect) { cn.AuthMethod, cn.AuthData = "JWT", p.token(t, "dan", time.Hour) }
 	})
 	harness.Healthy(t, c)

@@ -21,6 +21,8 @@ type Directory interface {
 	// Rehash offers a verifier in place of a user's foreign hash. It may be dropped: the next login offers
 	// another one.
 	Rehash(u *command.User, hash string)
+	// Secret makes the salts of unknown names. It is the same on all nodes, and no client knows it.
+	Secret() []byte
 }
 
 // Builtin is the backend for the users of the cluster. It proves passwords only: session.Rights refuse a
@@ -125,11 +127,9 @@ func (b *Builtin) find(name string) (who string, v *verifier, known bool) {
 			return name, v, true
 		}
 	}
-	// The hash of the first user is a secret that all nodes share. It makes the salts of unknown names.
 	nobody := users{iterations: DefaultIterations}
-	for first := range r.Users("", "") {
-		nobody.secret = []byte(first.Hash)
-		break
+	if b.dir != nil {
+		nobody.secret = b.dir.Secret()
 	}
 	return nobody.findPrepared(name)
 }

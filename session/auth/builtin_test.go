@@ -117,3 +117,22 @@ func FuzzImport(f *testing.F) {
 		}
 	})
 }
+
+func (*directory) Secret() []byte { return []byte("of the cluster") }
+
+// TestSaltOfAnUnknownNameTellsNoPassword: SCRAM shows salts to anybody. One that followed from a user's hash
+// would let a stranger try passwords without the broker.
+func TestSaltOfAnUnknownNameTellsNoPassword(t *testing.T) {
+	salts := map[string]bool{}
+	for _, password := range []string{"one", "another"} {
+		v, err := derive([]byte(password), make([]byte, saltBytes), DefaultIterations)
+		if err != nil {
+			t.Fatal(err)
+		}
+		fake, _ := open(t, "ann:"+v.String()+"\n").users.Load().find("nobody")
+		salts[string(fake.salt)] = true
+	}
+	if len(salts) != 1 {
+		t.Error("the salt depends on the password of ann")
+	}
+}

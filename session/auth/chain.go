@@ -99,6 +99,9 @@ func (ch *Chain) find(name string) (who string, v *verifier, known bool) {
 			}
 		case *File:
 			if who, v, known = b.users.Load().findPrepared(name); known {
+				if who != name {
+					return ch.find(who) // a Builtin in front may have the name as it is written
+				}
 				return who, v, known
 			}
 		}

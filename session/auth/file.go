@@ -3,10 +3,11 @@ package auth
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
 	"runtime"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -23,7 +24,8 @@ type users struct {
 	// prepared are the names whose clients send another form of them with SCRAM, by that form.
 	prepared map[string]string
 	// secret makes the salts that unknown names are answered with. It follows
-	// from the file, so that they are the same on all nodes and after a restart.
+	// from the users' salts, so they are the same on all nodes and after a restart. It must not follow from
+	// their hashes: a stranger could then try passwords against it.
 	secret     []byte
 	iterations int // that most users have
 }
@@ -104,8 +106,9 @@ func parse(text []byte) (*users, error) {
 			}
 		}
 	}
-	digest := sha256.Sum256(text)
-	u.secret = digest[:]
+	for _, name := range slices.Sorted(maps.Keys(u.m)) {
+		u.secret = sum(u.secret, u.m[name].salt)
+	}
 	return u, nil
 }
 

@@ -28,7 +28,7 @@ type Backend struct {
 	Type string `key:"type" oneof:"file builtin certificate jwt http" help:"file, builtin for the users that the cluster keeps, certificate, jwt or http"`
 	Path string `key:"path" for:"file" help:"users file, made with: flotilla user hash NAME"`
 
-	JWKSURL       string   `key:"jwks_url" for:"jwt" help:"URL of the issuer's public keys"`
+	JWKSURL       URL      `key:"jwks_url" for:"jwt" help:"URL of the issuer's public keys"`
 	Refresh       Duration `key:"refresh" for:"jwt" help:"how often the keys are fetched; 5m if it is not set"`
 	Issuer        string   `key:"issuer" for:"jwt" help:"the claim iss of the tokens"`
 	Audience      string   `key:"audience" for:"jwt" help:"what the claim aud must name"`
@@ -36,7 +36,7 @@ type Backend struct {
 	UsernameClaim string   `key:"username_claim" for:"jwt" help:"claim that names the user; sub if it is not set"`
 	GroupsClaim   string   `key:"groups_claim" for:"jwt" help:"claim that names the user's groups"`
 
-	URL               string   `key:"url" for:"http" help:"URL that takes a POST for each login"`
+	URL               URL      `key:"url" for:"http" help:"URL that takes a POST for each login"`
 	Body              Fields   `key:"body" for:"http" help:"fields of the question, with placeholders"`
 	AuthorizationFile string   `key:"authorization_file" for:"http" help:"file with the value of the header Authorization"`
 	Timeout           Duration `key:"timeout" for:"http" help:"time for one question; 2s if it is not set"`
@@ -68,6 +68,17 @@ func (b *Backend) check(prefix string, bad badFn) {
 	}
 }
 
+// URL is the address of another system. A dump hides its query, which may hold a secret.
+type URL string
+
+// String implements fmt.Stringer.
+func (u URL) String() string {
+	if base, query, ok := strings.Cut(string(u), "?"); ok {
+		return base + "?" + Secret(query).String()
+	}
+	return string(u)
+}
+
 // Fields is a mapping whose keys the operator chooses. Its values may have placeholders.
 type Fields map[string]string
 
@@ -78,11 +89,16 @@ func (f *Fields) read(n *yaml.Node) error {
 	return nil
 }
 
+// dump hides each value that is more than placeholders, because it may be the key to the service.
 func (f Fields) dump(comment string) *yaml.Node {
 	n := &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle, LineComment: comment}
 	for _, name := range slices.Sorted(maps.Keys(f)) {
+		value := f[name]
+		if placeholders.ReplaceAllString(value, "") != "" {
+			value = Secret(value).String()
+		}
 		n.Content = append(n.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: name},
-			&yaml.Node{Kind: yaml.ScalarNode, Style: yaml.DoubleQuotedStyle, Value: f[name]})
+			&yaml.Node{Kind: yaml.ScalarNode, Style: yaml.DoubleQuotedStyle, Value: value})
 	}
 	return n
 }

@@ -32,6 +32,9 @@ func EditCommands(edit command.EditRules) (cmds [][]byte) {
 // have the same names. They must be committed in order.
 func (r *Roster) RestoreCommands() (cmds [][]byte) {
 	for tenant, l := range r.lists.From("") {
+		if l.Revision == 0 {
+			continue // its first edit broke off, so it never was in force
+		}
 		edit := command.EditRules{Tenant: tenant, Force: true, Default: l.Default, AnyFilter: l.AnyFilter}
 		for _, rule := range l.Rules {
 			edit.Rules = append(edit.Rules, *rule)

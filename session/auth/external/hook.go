@@ -164,6 +164,8 @@ func (h *Hook) ask(ctx context.Context, question []byte) (*permission, error) {
 		return &permission{given: time.Now()}, nil
 	case status == http.StatusOK:
 		return readAnswer(answer)
+	case status >= http.StatusNotFound && !json.Valid(answer): // of a proxy whose service is away
+		return nil, fmt.Errorf("the answer has status %d", status)
 	case status/100 == 4 && status != http.StatusRequestTimeout && status != http.StatusTooManyRequests:
 		return nil, session.ErrBadCredentials
 	default:

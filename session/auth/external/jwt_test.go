@@ -96,6 +96,9 @@ func TestTokens(t *testing.T) {
 				t.Errorf("%s: %v, want %s", name, err, c.want)
 			}
 		}
+		if p := login(t, j, token(key, claims{"exp": now - 10}), "in"); p.Grant.Until.Unix() < now+50 {
+			t.Errorf("a token that is accepted for 50 s more ends its connection at %v", p.Grant.Until)
+		}
 		p := login(t, j, token(key, claims{"exp": now + 3600, "realm": claims{"roles": []string{"ops", "a b", "dev"}}}), "in")
 		late := p.Grant.Until.Sub(time.Unix(now+3600, 0))
 		if p.Username != "idp-bob" || !slices.Equal(p.Grant.Groups, []string{"dev", "ops"}) || late < 0 || late > endSpread {

@@ -92,8 +92,12 @@ func (s *keySet) run(ctx context.Context, lg *zap.Logger) {
 		f := s.next
 		s.next = &fetch{done: make(chan struct{})}
 		s.mu.Unlock()
-		f.err = s.fetch(ctx, lg)
-		close(f.done)
+		var text []byte
+		text, f.err = s.fetch(ctx)
+		close(f.done) // logins do not wait for the disk
+		if f.err == nil {
+			s.save(text, lg)
+		}
 		switch {
 		case f.err != nil && !failing && ctx.Err() == nil:
 			lg.Warn("the keys of an issuer cannot be fetched: the known ones stay in force", zap.Error(f.err))
@@ -124,25 +128,28 @@ func (s *keySet) load() (err error) {
 	return s.take(s.saved)
 }
 
-func (s *keySet) fetch(ctx context.Context, lg *zap.Logger) error {
+func (s *keySet) fetch(ctx context.Context) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	status, text, err := s.source.call(ctx, http.MethodGet, nil, nil, maxKeySetBytes)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if status != http.StatusOK {
-		return fmt.Errorf("the answer has status %d", status)
+		return nil, fmt.Errorf("the answer has status %d", status)
 	}
-	if err := s.take(text); err != nil || bytes.Equal(text, s.saved) {
-		return err
+	return text, s.take(text)
+}
+
+func (s *keySet) save(text []byte, lg *zap.Logger) {
+	if bytes.Equal(text, s.saved) {
+		return
 	}
 	if err := durable.Replace(s.file, text); err != nil {
 		lg.Warn("the keys of an issuer are not kept for the next start", zap.Error(err))
-		return nil
+		return
 	}
 	s.saved = text
-	return nil
 }
 
 // take puts a set in force. It skips the keys that it cannot use, as RFC 7517 asks in section 5.

@@ -122,6 +122,10 @@ const endSpread = 30 * time.Second
 
 // endOf returns when a connection ends whose grant expires at a time. It gets a tenth more time at most.
 func endOf(expiry time.Time) time.Time {
-	left := max(time.Until(expiry), time.Second)
+	left := time.Until(expiry)
+	if left <= 0 { // it counts until the leeway is over, and each earlier end would only send a will
+		left += clockLeeway
+	}
+	left = max(left, time.Second)
 	return time.Now().Add(left).Add(rand.N(min(left/10, endSpread)))
 }
