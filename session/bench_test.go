@@ -28,7 +28,8 @@ type nullBackend struct {
 }
 
 func (b *nullBackend) Connect(_ context.Context, req session.ConnectRequest) (session.Attached, error) {
-	return session.Attached{Ref: command.SessionRef{SessionKey: req.Key, Epoch: b.epoch.Add(1)}}, nil
+	ref := command.SessionRef{SessionKey: req.Key, Epoch: b.epoch.Add(1)}
+	return session.Attached{Ref: ref, Durable: req.ExpiryS != 0}, nil
 }
 func (*nullBackend) Disconnect(command.SessionRef, session.DisconnectInfo) {}
 func (*nullBackend) Subscribe(_ context.Context, _ command.SessionRef, subs []command.Subscription) ([]session.Granted, error) {
