@@ -47,10 +47,10 @@ lint: ## gofmt, go vet and, where it is installed, staticcheck
 
 .PHONY: test
 test: lint ## lint, then all tests with the short fault run (about twenty minutes on two cores)
-	$(GO) test -timeout $(TEST_TIMEOUT) $(ROOMS)
+	$(GO) test -vet=off -timeout $(TEST_TIMEOUT) $(ROOMS)
 	$(GO) build -o bin/suites/flotilla $${FLOTILLA_RACE:+-race} $${FLOTILLA_TAGS:+-tags $$FLOTILLA_TAGS} ./cmd/flotilla
 	FLOTILLA_BIN=$${FLOTILLA_BIN:-$(CURDIR)/bin/suites/flotilla} \
-		$(GO) test -p 1 -timeout $(TEST_TIMEOUT) $(SUITES)
+		$(GO) test -vet=off -p 1 -timeout $(TEST_TIMEOUT) $(SUITES)
 
 .PHONY: quick
 quick: ## under a minute: lint and short tests of the rooms that differ from main, or of ROOM=session, and the house rules
