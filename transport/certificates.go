@@ -190,6 +190,11 @@ func (c *certificates) remind() {
 		c.lg.Warn("certificate ends soon", fields...)
 	}
 	c.remindOthers(set.others, now)
+	if set.revocations != nil && set.revocations.ExpireBy(now.Add(expiringAgain)) {
+		c.warned = now
+		c.lg.Warn("a revocation list has expired, or does within a day: its devices then cannot connect",
+			zap.String("event", "tls.expiring"))
+	}
 }
 
 // remindOthers has one line for each file: a bundle may hold many old authorities.

@@ -138,6 +138,9 @@ func TestDevicesWithCertificates_I30(t *testing.T) {
 	connect(8, false)
 	reload(ca.list(-time.Minute, 8), "tls.reloaded")
 	connect(6, false)
+	if len(n.Events("tls.expiring")) == 0 {
+		t.Error("the log has no warning of the list's end")
+	}
 	if err := stays.Ping(t.Context()); err != nil {
 		t.Errorf("a device that nobody has revoked: %v", err)
 	}

@@ -21,7 +21,7 @@ type Directory interface {
 	// Rehash offers a verifier in place of a user's foreign hash. It may be dropped: the next login offers
 	// another one.
 	Rehash(u *command.User, hash string)
-	// Secret makes the salts of unknown names. It is the same on all nodes, and no client knows it.
+	// Secret makes the salts of unknown names. It is the same on all nodes, and clients are not told it.
 	Secret() []byte
 }
 

@@ -112,3 +112,13 @@ func (r *Revocations) Check(chains [][]*x509.Certificate, now time.Time) error {
 	}
 	return r.Revoked(chains)
 }
+
+// ExpireBy reports whether the list of any authority has expired at a time.
+func (r *Revocations) ExpireBy(at time.Time) bool {
+	for _, by := range r.issuers {
+		if !by.until.IsZero() && at.After(by.until) {
+			return true
+		}
+	}
+	return false
+}

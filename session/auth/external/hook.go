@@ -1,6 +1,7 @@
 package external
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/x509"
@@ -164,7 +165,8 @@ func (h *Hook) ask(ctx context.Context, question []byte) (*permission, error) {
 		return &permission{given: time.Now()}, nil
 	case status == http.StatusOK:
 		return readAnswer(answer)
-	case status >= http.StatusNotFound && !json.Valid(answer): // of a proxy whose service is away
+	case status >= http.StatusNotFound && bytes.HasPrefix(bytes.TrimSpace(answer), []byte("<")):
+		// A page comes from a proxy whose service is away. The service's own 404 means "no such user".
 		return nil, fmt.Errorf("the answer has status %d", status)
 	case status/100 == 4 && status != http.StatusRequestTimeout && status != http.StatusTooManyRequests:
 		return nil, session.ErrBadCredentials

@@ -32,7 +32,7 @@ func TestAnswersOfAService(t *testing.T) {
 		"a tenant":       {says(200, `{"result":"allow","client_attrs":{"tns":"acme"}}`), "refused"},
 		"ignore":         {says(200, `{"result":"ignore"}`), "next"},
 		"403":            {says(403, allow), "next"},
-		"no such user":   {says(404, `{"error":"unknown"}`), "next"},
+		"no such user":   {says(404, ""), "next"},
 		"404 of a proxy": {says(404, "<html>"), "undecided"},
 		"429":            {says(429, ""), "undecided"},
 		"500":            {says(500, allow), "undecided"},
