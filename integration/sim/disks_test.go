@@ -89,6 +89,7 @@ func TestCopyBesideOriginal(t *testing.T) {
 		if err := w.until(readyLimit, func() error { return w.missing(c) }); err != nil && !c.shutOut.Load() {
 			w.Failf("I27: nobody takes the place of the original: %v", err)
 		}
+		m.doubted.Store(true) // if the copy was let in, the disk of the original is the older one now
 		w.endCopy(m, c)
 		w.Close(true)
 		report(t, w)
