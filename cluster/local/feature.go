@@ -2,7 +2,7 @@ package local
 
 // KnownFeatureLevel is the highest feature level that this program supports. The cluster uses a level once
 // every node supports it, and never goes back below it. Level 5 is that of the first released program.
-const KnownFeatureLevel = 7
+const KnownFeatureLevel = 8
 
 const (
 	// FeatureRetainedFence: a publish names the epoch of its publisher.
@@ -57,4 +57,10 @@ const (
 	// FeatureRoster: the control group keeps users and access rules. A share gets back what the rules have
 	// kept from a member.
 	FeatureRoster = 7
+
+	// FeatureTenants: the control group keeps tenants, their quotas, and bans. Shards drop deleted tenants.
+	FeatureTenants = 8
+	// FeatureShareTerms: a share has limits and a strategy of its own, and may outlive its members.
+	// Its messages have ids.
+	FeatureShareTerms = 8
 )
