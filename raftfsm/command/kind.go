@@ -27,7 +27,7 @@ const (
 	KindShareDeliver Kind = 17
 	KindShareSettle  Kind = 18
 	KindReplay       Kind = 19
-	// 20 and 21 are in restore.go, 22 is in recover.go, 23 in rule.go, 30 in body.go.
+	// 20 and 21 are in restore.go, 22 is in recover.go, 23 in rule.go, 24 in tenant.go, 30 in body.go.
 )
 
 // The commands of the control group; those of membership follow at 70, and those
@@ -131,6 +131,12 @@ func (k Kind) controlName() string {
 		return "drop-user"
 	case KindEditRules:
 		return "edit-rules"
+	case KindPutTenant:
+		return "put-tenant"
+	case KindDropTenant:
+		return "drop-tenant"
+	case KindEditBans:
+		return "edit-bans"
 	}
 	return "kind(" + strconv.FormatUint(uint64(k), 10) + ")"
 }

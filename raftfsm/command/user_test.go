@@ -17,7 +17,16 @@ func accessSamples() []sample {
 	back := GiveBack{
 		Ref: SessionRef{SessionKey: SessionKey{Tenant: "t", ClientID: "c"}, Epoch: 2}, Seqs: []Range{{From: 3, To: 5}},
 	}
+	tenant := PutTenant{Force: true, Tenant: Tenant{
+		ID: "t.1", State: TenantSuspended, Hosts: []string{"h"}, Metrics: true, CreatedAt: 7, Version: 8,
+		Limits: [LimitCount]uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12},
+	}}
+	gone := DropTenant{ID: "t.1"}
+	bans := EditBans{Lift: []Ban{{Subject: "user:a"}}, Put: []Ban{{"t.1", "client:c", "why", 1, 2}}}
 	return []sample{
+		{"put-tenant", KindPutTenant, AppendPutTenant(nil, &tenant), tenant, decoded[PutTenant]},
+		{"drop-tenant", KindDropTenant, AppendDropTenant(nil, &gone), gone, decoded[DropTenant]},
+		{"edit-bans", KindEditBans, AppendEditBans(nil, &bans), bans, decoded[EditBans]},
 		{"put-users", KindPutUsers, AppendPutUsers(nil, &put), put, decoded[PutUsers]},
 		{"drop-user", KindDropUser, AppendDropUser(nil, &drop), drop, decoded[DropUser]},
 		{"edit-rules", KindEditRules, AppendEditRules(nil, &edit), edit, decoded[EditRules]},

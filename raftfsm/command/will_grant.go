@@ -8,15 +8,19 @@ type WillGrant struct {
 	// HasRules says that the client had brought rules. Verdict is what they say about the will's topic.
 	HasRules bool
 	Verdict  Fallback
+	// IssuedAt is in unix ms, 0 if it is not known.
+	IssuedAt int64
 }
 
 const willGrantField = 9
 
-// Append adds the grant to an encoded message. Fields: 1 group (repeated), 2 has rules, 3 verdict.
+// Append adds the grant to an encoded message. Fields: 1 group (repeated), 2 has rules, 3 verdict,
+// 4 issued at.
 func (g *WillGrant) Append(message []byte) []byte {
 	dst, mark := openField(message, willGrantField)
 	dst = putBool(putStrings(dst, 1, g.Groups), 2, g.HasRules)
-	return closeAt(putUint(dst, 3, uint64(g.Verdict)), mark)
+	dst = putUint(dst, 3, uint64(g.Verdict))
+	return closeAt(putUint(dst, 4, uint64(g.IssuedAt)), mark)
 }
 
 // WillGrantOf returns the grant of an encoded message, or nil. The result aliases message.
@@ -34,6 +38,8 @@ func WillGrantOf(message []byte) *WillGrant {
 				g.HasRules = in.bool()
 			case 3:
 				g.Verdict = Fallback(in.u32())
+			case 4:
+				g.IssuedAt = int64(in.uint())
 			}
 		}
 		return g

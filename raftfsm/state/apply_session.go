@@ -319,6 +319,7 @@ func (s *Shard) endInbox(ss *session, kept uint64) {
 	s.sum.subSum(b.sum)
 	s.inboxMessages -= b.count
 	s.inboxBytes -= b.bytes
+	ss.tenant.inboxBytes -= b.bytes
 	for seq := b.hot; seq < b.next; seq++ {
 		e := b.at(seq)
 		if e.bits&bitLive == 0 {

@@ -68,6 +68,7 @@ func (s *Shard) subscribe(ss *session, c *command.Subscription, room uint16) (co
 		}
 		u = s.newSub(ss, c.Filter)
 		s.subscriptions++
+		ss.tenant.subscriptions++
 		ss.subs = slices.Insert(ss.subs, at, u)
 	}
 	u.bits, u.id = bitsOf(c), c.ID
@@ -133,6 +134,7 @@ func (s *Shard) dropSub(u *sub) {
 		s.tellShare(u, command.ShareLeave, 0)
 	}
 	s.subscriptions--
+	ss.tenant.subscriptions--
 	s.sum.sub(u.hash())
 	if u.route != nil {
 		s.touchRoute(u.route)

@@ -198,6 +198,12 @@ func (c *Control) applyCommand(index uint64, cmd *command.Command) error {
 		return plain(w, &command.DropUser{}, cmd.Payload, onRoster(c, roster.Roster.DropUser))
 	case command.KindEditRules:
 		return plain(w, &command.EditRules{}, cmd.Payload, onRoster(c, roster.Roster.EditRules))
+	case command.KindPutTenant:
+		return plain(w, &command.PutTenant{}, cmd.Payload, c.applyPutTenant)
+	case command.KindDropTenant:
+		return plain(w, &command.DropTenant{}, cmd.Payload, onRoster(c, roster.Roster.DropTenant))
+	case command.KindEditBans:
+		return plain(w, &command.EditBans{}, cmd.Payload, onRoster(c, roster.Roster.EditBans))
 	case command.KindRecoverControl:
 		return plain(w, &command.RecoverControl{}, cmd.Payload, c.applyRecoverControl)
 	case command.KindRestoring:

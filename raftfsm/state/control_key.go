@@ -3,10 +3,12 @@ package state
 import (
 	"bytes"
 	"crypto/sha256"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/roster"
 )
 
 // maxAPIKeys bounds what every node has in memory.
@@ -60,6 +62,18 @@ func (c *Control) applyDropAPIKey(d *command.DropAPIKey) command.ResultCode {
 	}
 	delete(c.edit().APIKeys, d.ID)
 	return command.OK
+}
+
+// applyPutTenant changes a tenant. The keys of removed tenants go in the same step.
+func (c *Control) applyPutTenant(p *command.PutTenant) command.ResultCode {
+	code := onRoster(c, roster.Roster.PutTenant)(p)
+	if code == command.OK {
+		v := c.edit()
+		maps.DeleteFunc(v.APIKeys, func(_ string, k *command.APIKey) bool {
+			return v.Roster.Removed(command.TenantOfScopes(k.Scopes))
+		})
+	}
+	return code
 }
 
 // rules says that a key can make and take back others, by the group's clock.

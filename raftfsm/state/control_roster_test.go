@@ -35,7 +35,13 @@ func rosterText(r roster.Roster) (text string) {
 		for _, rule := range l.Rules {
 			text += fmt.Sprintln(tenant, rule.Topics)
 		}
-		text += fmt.Sprintln(l.Default, l.AnyFilter, len(r.Removing()))
+		text += fmt.Sprintln(l.Default, l.AnyFilter, len(r.Removing()), r.Removed(tenant))
+		for b := range r.Bans(tenant) {
+			text += fmt.Sprintln(*b)
+		}
+	}
+	for _, t := range r.Tenants()[1:] {
+		text += fmt.Sprintln(t.ID, t.State, t.Hosts, len(t.Hosts) == 0 || r.AtHost(t.Hosts[0]) == t)
 	}
 	return text
 }
@@ -95,7 +101,19 @@ func TestRosterSurvivesRestarts_I20(t *testing.T) {
 			if old := now.User(tenant, u.Name); old != nil {
 				u.Version = old.Version
 			}
-			switch pick(5) {
+			switch pick(8) {
+			case 5:
+				put := command.PutTenant{Force: pick(2) == 0, Tenant: command.Tenant{
+					ID: []string{"t", "t.2", "u"}[pick(3)], State: command.TenantState(pick(3)), Hosts: []string{u.Name},
+				}}
+				r.do(command.AppendPutTenant(nil, &put))
+			case 6:
+				r.do(command.AppendDropTenant(nil, &command.DropTenant{ID: tenant}))
+			case 7:
+				r.one(command.OK, command.AppendEditBans(nil, &command.EditBans{
+					Lift: []command.Ban{{Tenant: tenant, Subject: u.Name}},
+					Put:  []command.Ban{{Tenant: tenant, Subject: fmt.Sprint(pick(3))}},
+				}))
 			case 0:
 				r.one(command.OK, putUsers(u))
 			case 1:

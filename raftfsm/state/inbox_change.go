@@ -18,6 +18,7 @@ func (s *Shard) appendEntry(ss *session, m *message, bits entryBits, ids *[]uint
 	s.sum.add(h)
 	s.inboxMessages++
 	s.inboxBytes += size
+	ss.tenant.inboxBytes += size
 	s.hotEntries++
 	s.hotBytes += entryCost
 	s.dirtyBytes += entryCost
@@ -110,6 +111,7 @@ func (s *Shard) receive(ss *session, seq uint64) bool {
 	s.sum.sub(h)
 	b.bytes -= c.size
 	s.inboxBytes -= c.size
+	ss.tenant.inboxBytes -= c.size
 	s.letBodyOf(&c)
 	if seq < b.stored {
 		b.recv.add(seq)
@@ -141,6 +143,7 @@ func (s *Shard) forget(ss *session, c *coldEntry) {
 	b.bytes -= c.size
 	s.inboxMessages--
 	s.inboxBytes -= c.size
+	ss.tenant.inboxBytes -= c.size
 	if c.bits&bitReceived != 0 {
 		b.received--
 	}

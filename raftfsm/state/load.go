@@ -126,6 +126,7 @@ func (s *Shard) derive() error {
 		if b := ss.box; b != nil {
 			s.inboxMessages += b.count
 			s.inboxBytes += b.bytes
+			ss.tenant.inboxBytes += b.bytes
 			s.sum.addSum(b.sum)
 			if b.count == 0 {
 				b.floor = b.hot
@@ -218,6 +219,7 @@ func (s *Shard) loadSub(k, v []byte) error {
 	u := s.newSub(ss, string(k[9:]))
 	u.bits, u.id, u.fence, u.inStore = subBits(r.uint()), r.u32(), r.uint(), true
 	s.subscriptions++
+	ss.tenant.subscriptions++
 	ss.subs = append(ss.subs, u) // keys come in the order of filters
 	if ss.durable && u.route != nil {
 		ss.tenant.trie.Set(u.filter, ss.sid, u)
@@ -273,6 +275,7 @@ func (s *Shard) loadRetained(k, v []byte) error {
 	r.tenant.retained.insert(r)
 	s.retainedCount++
 	s.retainedBytes += r.size
+	r.tenant.retainedBytes += r.size
 	s.sum.add(r.hash())
 	s.expiring.update(r)
 	return nil

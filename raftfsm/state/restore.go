@@ -131,7 +131,8 @@ func (s *Shard) locked(k command.Kind) bool {
 	}
 	switch k {
 	case command.KindConnect, command.KindDisconnect, command.KindSubscribe, command.KindUnsubscribe, command.KindReceive,
-		command.KindRelease, command.KindReplay, command.KindEndSession, command.KindAck, command.KindGiveBack:
+		command.KindRelease, command.KindReplay, command.KindEndSession, command.KindAck, command.KindGiveBack,
+		command.KindDropTenant:
 		return true
 	case command.KindPublish, command.KindPart, command.KindShareMember, command.KindShareDeliver, command.KindShareSettle:
 		return !s.restore.loaded

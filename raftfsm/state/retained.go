@@ -75,6 +75,7 @@ func (s *Shard) retain(t *tenant, m *command.Message, msg *message) command.Resu
 		r.expiresAt, r.capped = s.clock+limit, true
 	}
 	s.retainedBytes += r.size
+	r.tenant.retainedBytes += r.size
 	s.sum.add(r.hash())
 	s.touchRetained(r)
 	s.expiring.update(r)
@@ -84,6 +85,7 @@ func (s *Shard) retain(t *tenant, m *command.Message, msg *message) command.Resu
 // unholdRetained gives up the message that a record held.
 func (s *Shard) unholdRetained(r *retained) {
 	s.retainedBytes -= r.size
+	r.tenant.retainedBytes -= r.size
 	s.letBody(r.large)
 	r.large = nil
 	if r.storedID == r.id && r.inStore {

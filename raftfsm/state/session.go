@@ -6,23 +6,7 @@ import (
 	"strings"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/router"
 )
-
-// tenant is what the clients of one tenant share. Nothing crosses it.
-type tenant struct {
-	name     string
-	sessions map[string]*session
-	// trie holds the subscriptions of durable sessions: what publishes append to.
-	trie *router.Trie[*sub]
-	// routes holds a record per filter of any session or share.
-	routes   map[string]*route
-	retained *ordered[*retained]
-	// shares holds the shares by their whole filter, shareTrie by the plain one. Nil
-	// until there is one.
-	shares    map[string]*session
-	shareTrie *router.Trie[*session]
-}
 
 // owner is a process of a node with its connected sessions, in no useful order.
 type owner struct {
@@ -166,35 +150,6 @@ func compareKeys(a, b command.SessionKey) int {
 
 func compareSID(a, b *session) int { return cmp.Compare(a.sid, b.sid) }
 
-// tenantOf finds a tenant.
-func (s *Shard) tenantOf(name string) *tenant {
-	if t := s.lastTenant; t != nil && t.name == name {
-		return t
-	}
-	t := s.tenants[name]
-	if t != nil {
-		s.lastTenant = t
-	}
-	return t
-}
-
-// makeTenant finds a tenant or makes it; nil if the name cannot be a key.
-func (s *Shard) makeTenant(name string) *tenant {
-	if t := s.tenantOf(name); t != nil {
-		return t
-	}
-	if strings.IndexByte(name, 0) >= 0 {
-		return nil
-	}
-	t := &tenant{
-		name: strings.Clone(name), sessions: make(map[string]*session), trie: router.NewTrie[*sub](),
-		routes: make(map[string]*route), retained: newOrdered(compareRetained),
-	}
-	s.tenants[t.name] = t
-	s.lastTenant = t
-	return t
-}
-
 // find is the session of a key, nil if there is none. It serves readers, too,
 // so it leaves the tenant cache alone.
 func (s *Shard) find(key command.SessionKey) *session {
@@ -270,6 +225,7 @@ func (s *Shard) setOwner(ss *session, key ownerKey) {
 			delete(s.owners, o.key)
 		}
 		ss.owner = nil
+		ss.tenant.connected--
 		s.planReturn(ss)
 	}
 	if key.node == "" {
@@ -284,6 +240,7 @@ func (s *Shard) setOwner(ss *session, key ownerKey) {
 	}
 	ss.owner, ss.ownerPos = o, len(o.sessions)
 	o.sessions = append(o.sessions, ss)
+	ss.tenant.connected++
 }
 
 // markDirty makes the next write-back write the session, and the next digest hash it.

@@ -301,6 +301,8 @@ func (s *Shard) applyCommand(index uint64, c *command.Command) error {
 		return plain(w, &s.cmd.nodeLost, c.Payload, s.applyNodeLost)
 	case command.KindTick:
 		return plain(w, &s.cmd.tick, c.Payload, s.applyTick)
+	case command.KindDropTenant:
+		return plain(w, &command.DropTenant{}, c.Payload, s.applyDropTenant)
 	case command.KindGiveBack:
 		return plain(w, &command.GiveBack{}, c.Payload, s.applyGiveBack)
 	case command.KindEndSession:

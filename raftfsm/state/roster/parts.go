@@ -28,9 +28,20 @@ func EditCommands(edit command.EditRules) (cmds [][]byte) {
 	return cmds
 }
 
-// RestoreCommands bring the roster into another cluster. They replace the lists there, and the users that
-// have the same names. They must be committed in order.
+// RestoreCommands bring the roster into another cluster. They replace the lists there, and the tenants,
+// bans and users that have the same names. They must be committed in order.
 func (r *Roster) RestoreCommands() (cmds [][]byte) {
+	for _, t := range r.tenants.From("") {
+		cmds = append(cmds, command.AppendPutTenant(nil, &command.PutTenant{Tenant: *t, Force: true}))
+	}
+	var bans []command.Ban
+	for b := range r.AllBans() {
+		bans = append(bans, *b)
+	}
+	for len(bans) > 0 {
+		n := Part(bans, (*command.Ban).Append)
+		cmds, bans = append(cmds, command.AppendEditBans(nil, &command.EditBans{Put: bans[:n]})), bans[n:]
+	}
 	for tenant, l := range r.lists.From("") {
 		if l.Revision == 0 {
 			continue // its first edit broke off, so it never was in force

@@ -13,13 +13,16 @@ import (
 // The first bytes of the keys. The other records of the control machine begin with capital letters.
 const (
 	keyRevisions = 'a'
+	keyBan       = 'b'
 	keyList      = 'l'
 	keyRule      = 'r'
+	keyTenant    = 't'
 	keyUser      = 'u'
 )
 
 // Kinds has the first byte of every kind of record.
-const Kinds = string(keyRevisions) + string(keyList) + string(keyRule) + string(keyUser)
+const Kinds = string(keyRevisions) + string(keyBan) + string(keyList) + string(keyRule) + string(keyTenant) +
+	string(keyUser)
 
 // errRecord means that a record is damaged, or does not fit the others.
 var errRecord = errors.New("a record of users and rules is damaged")
@@ -103,6 +106,14 @@ func (ld *Loader) Add(k, v []byte) error {
 		}
 		ld.rules[key] = &command.Rule{}
 		ok = ld.rules[key].Decode(bytes.Clone(v)) == nil
+	case keyTenant:
+		t := &command.Tenant{}
+		ok = t.Decode(bytes.Clone(v)) == nil && t.ID == key[1:]
+		ld.roster.index(t)
+	case keyBan:
+		b := &command.Ban{}
+		ok = b.Decode(bytes.Clone(v)) == nil && key == banKey(b.Tenant, b.Subject)
+		ld.roster.bans = ld.roster.bans.With(key, b)
 	case keyUser:
 		u := &command.User{}
 		rising := len(ld.users) == 0 || ld.users[len(ld.users)-1].Key < key

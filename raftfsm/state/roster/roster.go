@@ -8,7 +8,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/tree"
 )
 
-// Roster has the users and rules of all tenants. The zero value is empty. Callers must not change the records
+// Roster has the tenants with their users, rules and bans. The zero value is empty. Callers must not change the records
 // that it returns.
 type Roster struct {
 	// Revision counts the changes.
@@ -19,6 +19,10 @@ type Roster struct {
 	users    tree.Map[*command.User] // by the key of the record
 	removing tree.Map[*command.User] // the users that are being removed
 	lists    tree.Map[*List]         // by tenant
+
+	tenants      tree.Map[*command.Tenant] // by id, with the removed ones
+	named, hosts tree.Map[*command.Tenant] // those that are not removed, by name and by host
+	bans         tree.Map[*command.Ban]    // by the key of the record
 }
 
 // List has the rules of a tenant.
@@ -72,6 +76,9 @@ func (r *Roster) List(tenant string) *List {
 	}
 	return &List{}
 }
+
+// Lists gives the lists that exist, by tenant.
+func (r *Roster) Lists() iter.Seq2[string, *List] { return r.lists.From("") }
 
 // fitsKey reports whether a text can be a part of a key.
 func fitsKey(s string) bool { return strings.IndexByte(s, 0) < 0 }

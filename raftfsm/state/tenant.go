@@ -1,0 +1,139 @@
+package state
+
+import (
+	"strings"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
+)
+
+// tenant is what the clients of one tenant share. Nothing crosses it.
+type tenant struct {
+	name     string
+	sessions map[string]*session
+	// trie holds the subscriptions of durable sessions: what publishes append to.
+	trie *router.Trie[*sub]
+	// routes holds a record per filter of any session or share.
+	routes   map[string]*route
+	retained *ordered[*retained]
+	// shares holds the shares by their whole filter, shareTrie by the plain one. Nil
+	// until there is one.
+	shares    map[string]*session
+	shareTrie *router.Trie[*session]
+
+	// The figures of Usage.
+	connected, subscriptions, inboxBytes, retainedBytes uint64
+}
+
+// tenantOf finds a tenant.
+func (s *Shard) tenantOf(name string) *tenant {
+	if t := s.lastTenant; t != nil && t.name == name {
+		return t
+	}
+	t := s.tenants[name]
+	if t != nil {
+		s.lastTenant = t
+	}
+	return t
+}
+
+// makeTenant finds a tenant or makes it; nil if the name cannot be a key.
+func (s *Shard) makeTenant(name string) *tenant {
+	if t := s.tenantOf(name); t != nil {
+		return t
+	}
+	if strings.IndexByte(name, 0) >= 0 {
+		return nil
+	}
+	t := &tenant{
+		name: strings.Clone(name), sessions: make(map[string]*session), trie: router.NewTrie[*sub](),
+		routes: make(map[string]*route), retained: newOrdered(compareRetained),
+	}
+	s.tenants[t.name] = t
+	s.lastTenant = t
+	return t
+}
+
+// Usage is what a tenant has in a shard. It follows from the state, and is no part of it.
+type Usage struct {
+	Connections, Sessions, Subscriptions, Shares, InboxBytes, Retained, RetainedBytes uint64
+}
+
+// Add adds the usage of another shard.
+func (u *Usage) Add(o Usage) {
+	u.Connections += o.Connections
+	u.Sessions += o.Sessions
+	u.Subscriptions += o.Subscriptions
+	u.Shares += o.Shares
+	u.InboxBytes += o.InboxBytes
+	u.Retained += o.Retained
+	u.RetainedBytes += o.RetainedBytes
+}
+
+// Usage returns what a tenant has here.
+func (s *Shard) Usage(id string) Usage {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	t := s.tenants[id]
+	if t == nil {
+		return Usage{}
+	}
+	return Usage{
+		Connections: t.connected, Sessions: uint64(len(t.sessions)), Subscriptions: t.subscriptions,
+		Shares: uint64(len(t.shares)), InboxBytes: t.inboxBytes,
+		Retained: uint64(t.retained.n), RetainedBytes: t.retainedBytes,
+	}
+}
+
+// Tenants returns the ids of the tenants that have something here, in no order.
+func (s *Shard) Tenants() (ids []string) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for id, t := range s.tenants {
+		if len(t.sessions)+len(t.shares)+t.retained.n > 0 {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// droppedAtOnce is about how many records of one kind a DropTenant deletes. Other tenants wait behind it.
+// Replicas must agree on the number.
+const droppedAtOnce = 1000
+
+// applyDropTenant deletes some sessions, shares and retained messages of a tenant. No will is sent.
+func (s *Shard) applyDropTenant(c *command.DropTenant) command.ResultCode {
+	if c.ID == "" {
+		return command.Invalid
+	}
+	t := s.tenantOf(c.ID)
+	if t == nil {
+		return command.OK
+	}
+	for _, ss := range t.first(s.shares) {
+		s.endShare(ss)
+	}
+	for _, ss := range t.first(s.sessions) {
+		ss.will = nil
+		s.kick(ss, KickEnded)
+		s.endSession(ss)
+	}
+	for range min(t.retained.n, droppedAtOnce) {
+		s.dropRetained(t.retained.chunks[0][0])
+	}
+	return command.OK
+}
+
+// first returns as many of the tenant's sessions or shares as one DropTenant deletes.
+func (t *tenant) first(all *ordered[*session]) (some []*session) {
+	records := 0
+	all.ascend(func(ss *session) int { return strings.Compare(ss.key.Tenant, t.name) }, func(ss *session) bool {
+		if ss.tenant != t {
+			return false
+		}
+		some = append(some, ss)
+		records += 2 + len(ss.subs) // the session, its inbox and its subscriptions
+		return records < droppedAtOnce
+	})
+	return some
+}
