@@ -59,6 +59,12 @@ const (
 	keyed accessFlag = 1 << iota
 	// audited routes are written to the audit log although they only read.
 	audited
+	// takesTenant routes have the parameter tenant.
+	takesTenant
+	// tenantKeys routes are open to the keys of a tenant. All others answer them 403.
+	tenantKeys
+
+	forTenants = takesTenant | tenantKeys
 )
 
 // accessRow says who may call a route.
@@ -70,7 +76,57 @@ type accessRow struct {
 
 // accessTable is the one place that says who may call what. Every route has a
 // row: a server with a route that has none is not made.
-func accessTable() []accessRow {
+func accessTable() []accessRow { return append(clusterRows(), tenantRows()...) }
+
+// tenantRows are the routes that are about one tenant.
+func tenantRows() []accessRow {
+	return []accessRow{
+		{"GET /api/v1/clients", RoleViewer, forTenants},
+		{"GET /api/v1/clients/{id}", RoleViewer, forTenants},
+		{"DELETE /api/v1/clients/{id}", RoleOperator, forTenants},
+		{"GET /api/v1/sessions", RoleViewer, forTenants},
+		{"GET /api/v1/sessions/{id}", RoleViewer, forTenants},
+		{"DELETE /api/v1/sessions/{id}", RoleOperator, forTenants},
+		{"GET /api/v1/sessions/{id}/inbox", RoleOperator, forTenants},
+		{"GET /api/v1/sessions/{id}/inflight", RoleOperator, forTenants},
+		{"GET /api/v1/subscriptions", RoleViewer, forTenants},
+		{"GET /api/v1/shares", RoleViewer, forTenants},
+		{"GET /api/v1/shares/{id}", RoleViewer, forTenants},
+		{"GET /api/v1/retained", RoleViewer, forTenants},
+		{"GET /api/v1/retained/{id}", RoleOperator, forTenants},
+		{"DELETE /api/v1/retained", RoleOperator, forTenants},
+		{"POST /api/v1/messages", RoleOperator, forTenants},
+		{"GET /api/v1/apikeys", RoleAdmin, forTenants},
+		{"GET /api/v1/apikeys/{id}", RoleAdmin, forTenants},
+		{"POST /api/v1/apikeys", RoleAdmin, keyed | forTenants},
+		{"DELETE /api/v1/apikeys/{id}", RoleAdmin, forTenants},
+		{"GET /api/v1/users", RoleViewer, forTenants},
+		{"GET /api/v1/users/{id}", RoleViewer, forTenants},
+		{"POST /api/v1/users", RoleAdmin, forTenants},
+		{"POST /api/v1/users/import", RoleAdmin, forTenants},
+		{"PATCH /api/v1/users/{id}", RoleAdmin, forTenants},
+		{"DELETE /api/v1/users/{id}", RoleAdmin, forTenants},
+		{"GET /api/v1/acls", RoleViewer, forTenants},
+		{"GET /api/v1/acls/test", RoleViewer, forTenants},
+		{"GET /api/v1/acls/rollout", RoleViewer, forTenants},
+		{"POST /api/v1/acls", RoleAdmin, forTenants},
+		{"PUT /api/v1/acls", RoleAdmin, forTenants},
+		{"PATCH /api/v1/acls", RoleAdmin, forTenants},
+		{"DELETE /api/v1/acls/{id}", RoleAdmin, forTenants},
+		{"GET /api/v1/events", RoleViewer, forTenants},
+		{"GET /api/v1/explain/topic/{topic}", RoleViewer, forTenants},
+		{"GET /api/v1/explain/client/{id}", RoleViewer, forTenants},
+		{"POST /api/v1/clients/kick", RoleOperator, takesTenant},
+		{"GET /api/v1/tenants", RoleViewer, forTenants},
+		{"GET /api/v1/tenants/{id}", RoleViewer, forTenants},
+		{"GET /api/v1/bans", RoleViewer, forTenants},
+		{"POST /api/v1/bans", RoleAdmin, forTenants},
+		{"DELETE /api/v1/bans/{id}", RoleAdmin, forTenants},
+	}
+}
+
+// clusterRows are the routes that are about the whole cluster.
+func clusterRows() []accessRow {
 	return []accessRow{
 		{"GET /livez", RoleNone, 0}, {"GET /livez/{check}", RoleNone, 0},
 		{"GET /readyz", RoleNone, 0}, {"GET /readyz/{check}", RoleNone, 0},
@@ -94,41 +150,20 @@ func accessTable() []accessRow {
 		{"GET /api/v1/operations", RoleViewer, 0}, {"GET /api/v1/operations/{id}", RoleViewer, 0},
 		{"DELETE /api/v1/operations/{id}", RoleOperator, 0},
 
-		{"GET /api/v1/clients", RoleViewer, 0}, {"GET /api/v1/clients/{id}", RoleViewer, 0},
-		{"DELETE /api/v1/clients/{id}", RoleOperator, 0},
-		{"GET /api/v1/sessions", RoleViewer, 0}, {"GET /api/v1/sessions/{id}", RoleViewer, 0},
-		{"DELETE /api/v1/sessions/{id}", RoleOperator, 0}, {"GET /api/v1/sessions/{id}/inbox", RoleOperator, 0},
-		{"GET /api/v1/sessions/{id}/inflight", RoleOperator, 0},
-		{"GET /api/v1/subscriptions", RoleViewer, 0},
-		{"GET /api/v1/shares", RoleViewer, 0}, {"GET /api/v1/shares/{id}", RoleViewer, 0},
-		{"GET /api/v1/retained", RoleViewer, 0}, {"GET /api/v1/retained/{id}", RoleOperator, 0},
-		{"DELETE /api/v1/retained", RoleOperator, 0},
-		{"POST /api/v1/messages", RoleOperator, 0},
 		{"GET /api/v1/alarms", RoleViewer, 0},
 		{"GET /api/v1/backup", RoleAdmin, keyed | audited}, {"POST /api/v1/restore", RoleAdmin, keyed},
 		{"POST /api/v1/verify", RoleOperator, 0}, {"GET /api/v1/debug/nodes/{id}", RoleAdmin, keyed | audited},
 
 		{"GET /api/v1/join-tokens", RoleOperator, 0}, {"POST /api/v1/join-tokens", RoleAdmin, 0},
 		{"DELETE /api/v1/join-tokens/{id}", RoleAdmin, 0},
-		{"GET /api/v1/apikeys", RoleAdmin, 0}, {"GET /api/v1/apikeys/{id}", RoleAdmin, 0},
-		{"POST /api/v1/apikeys", RoleAdmin, keyed}, {"DELETE /api/v1/apikeys/{id}", RoleAdmin, 0},
 		{"GET /api/v1/audit", RoleAdmin, 0},
+		{"POST /api/v1/tenants", RoleAdmin, 0},
+		{"PATCH /api/v1/tenants/{id}", RoleAdmin, 0}, {"DELETE /api/v1/tenants/{id}", RoleAdmin, 0},
 
-		{"GET /api/v1/users", RoleViewer, 0}, {"GET /api/v1/users/{id}", RoleViewer, 0},
-		{"POST /api/v1/users", RoleAdmin, 0}, {"POST /api/v1/users/import", RoleAdmin, 0},
-		{"PATCH /api/v1/users/{id}", RoleAdmin, 0}, {"DELETE /api/v1/users/{id}", RoleAdmin, 0},
-		{"GET /api/v1/acls", RoleViewer, 0}, {"GET /api/v1/acls/test", RoleViewer, 0},
-		{"GET /api/v1/acls/rollout", RoleViewer, 0},
-		{"POST /api/v1/acls", RoleAdmin, 0}, {"PUT /api/v1/acls", RoleAdmin, 0},
-		{"PATCH /api/v1/acls", RoleAdmin, 0}, {"DELETE /api/v1/acls/{id}", RoleAdmin, 0},
-
-		{"GET /api/v1/events", RoleViewer, 0},
-		{"GET /api/v1/explain/topic/{topic}", RoleViewer, 0}, {"GET /api/v1/explain/client/{id}", RoleViewer, 0},
 		{"GET /api/v1/settings", RoleViewer, 0}, {"PATCH /api/v1/settings", RoleAdmin, 0},
 		{"GET /api/v1/loggers", RoleViewer, 0}, {"PUT /api/v1/loggers/{name}", RoleOperator, 0},
 		{"GET /api/v1/listeners", RoleViewer, 0},
 		{"POST /api/v1/listeners/{node}/{name}/pause", RoleOperator, 0}, {"POST /api/v1/listeners/{node}/{name}/resume", RoleOperator, 0},
-		{"POST /api/v1/clients/kick", RoleOperator, 0},
 	}
 }
 

@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
 type newKeyInput struct{ Body view.NewAPIKey }
@@ -18,29 +20,36 @@ func (s *Server) keyRoutes(a huma.API) {
 			if err := s.synced(ctx, in.Consistency); err != nil {
 				return view.List[view.APIKey]{}, err
 			}
-			return slicePage("apikeys", s.apiKeys(), &in.PageParams)
+			return slicePage("apikeys", s.apiKeys(ctx), &in.PageParams)
 		})
 	answer(s, a, operation("get-api-key", "/apikeys/{id}", "One API key, by its id or its name", 404),
 		func(ctx context.Context, in *oneInput) (view.APIKey, error) {
 			if err := s.synced(ctx, in.Consistency); err != nil {
 				return view.APIKey{}, err
 			}
-			return s.apiKey(in.ID)
+			return s.apiKey(ctx, in.ID)
 		})
 	create := operation("create-api-key", "/apikeys", "Make an API key; its secret is shown this once. The first one must be an admin's, and ends access without a key", 409, 422, 429)
 	create.Method = http.MethodPost
 	answer(s, a, create, func(ctx context.Context, in *newKeyInput) (view.APIKey, error) {
 		about(ctx, in.Body.Name)
+		s.making.Lock() // or requests that come together would all find room for one more key
+		defer s.making.Unlock()
+		if err := s.scopeKey(ctx, &in.Body); err != nil {
+			return view.APIKey{}, err
+		}
 		k, err := s.opt.Node.CreateAPIKey(ctx, in.Body, callerOf(ctx).Actor)
-		k.Scopes = filled(k.Scopes)
+		k.Scopes = shownScopes(k.Scopes)
 		return k, err
 	})
 	answer(s, a, deletion("delete-api-key", "/apikeys/{id}", "Take an API key back, by its id or its name", 404, 409),
 		func(ctx context.Context, in *byID) (Done, error) {
 			// A key that this node has not heard of yet may be meant: the leader knows.
 			id := in.ID
-			if k, err := s.apiKey(in.ID); err == nil {
+			if k, err := s.apiKey(ctx, in.ID); err == nil {
 				id = k.ID
+			} else if view.NamesTenant(ctx) {
+				return Done{}, err
 			}
 			if err := s.keepsOne(ctx, id); err != nil {
 				return Done{}, err
@@ -49,25 +58,27 @@ func (s *Server) keyRoutes(a huma.API) {
 		})
 }
 
-// apiKeys are the keys with what this node knows of their use.
-func (s *Server) apiKeys() []view.APIKey {
-	keys := filled(s.opt.Node.APIKeys())
+// apiKeys are the keys with what this node knows of their use. A request for a tenant gets only its keys.
+func (s *Server) apiKeys(ctx context.Context) []view.APIKey {
+	keys := slices.DeleteFunc(filled(s.opt.Node.APIKeys()), func(k view.APIKey) bool {
+		return view.NamesTenant(ctx) && command.TenantOfScopes(k.Scopes) != view.TenantOf(ctx)
+	})
 	for i := range keys {
-		keys[i].Scopes, keys[i].LastUsedAt = filled(keys[i].Scopes), s.gate.lastUsed(keys[i].ID)
+		keys[i].Scopes, keys[i].LastUsedAt = shownScopes(keys[i].Scopes), s.gate.lastUsed(keys[i].ID)
 	}
 	return keys
 }
 
 // apiKey finds a key by its id or its name.
-func (s *Server) apiKey(id string) (view.APIKey, error) {
-	keys := s.apiKeys()
+func (s *Server) apiKey(ctx context.Context, id string) (view.APIKey, error) {
+	keys := s.apiKeys(ctx)
 	for _, k := range keys {
 		if k.ID == id {
 			return k, nil
 		}
 	}
 	for _, k := range keys {
-		if k.Name == id {
+		if k.Name == id || k.Name == keyName(view.TenantOf(ctx), id) {
 			return k, nil
 		}
 	}
@@ -85,4 +96,45 @@ func (s *Server) keepsOne(ctx context.Context, id string) error {
 		return nil
 	}
 	return fmt.Errorf("it is the last key, and without one nobody could use the API here: make another first, or give the nodes an admin.bootstrap_key_file: %w", view.ErrConflict)
+}
+
+// maxTenantKeys keeps one tenant from using up the keys of the cluster.
+const maxTenantKeys = 20
+
+// scopeKey checks the scope of a new key. A key that is made within a tenant belongs to it. The scope that is
+// stored has the tenant's id, so the key is worth nothing to a later tenant with that name.
+func (s *Server) scopeKey(ctx context.Context, k *view.NewAPIKey) error {
+	tenant, name := view.TenantOf(ctx), command.TenantOfScopes(k.Scopes)
+	switch {
+	case tenant != "" && len(k.Scopes) > 0 && name != command.TenantName(tenant):
+		return newProblem(http.StatusForbidden, view.CodeForbidden, "a key that is made in a tenant has its scope")
+	case tenant != "":
+	case name == command.DefaultTenant, name == "" && view.NamesTenant(ctx):
+		return view.Refuse(view.CodeInvalid, "the default tenant has no keys of its own: it is the operators'")
+	case name != "":
+		t, err := s.opt.Tenants.FindTenant(ctx, name)
+		if err != nil {
+			return err
+		}
+		tenant = t.ID
+	case len(k.Scopes) == 0 || k.Scopes[0] == view.ScopeMetrics:
+		return nil
+	default:
+		return view.Refuse(view.CodeInvalid, "there is no scope %.40q: use metrics or tenant:NAME", k.Scopes[0])
+	}
+	if len(s.apiKeys(view.WithTenant(ctx, tenant))) >= maxTenantKeys {
+		return view.Refuse(view.CodeLimitExceeded, "a tenant has at most %d keys", maxTenantKeys)
+	}
+	k.Name, k.Scopes = keyName(tenant, k.Name), []string{command.ScopeTenant + tenant}
+	return nil
+}
+
+// keyName lets several tenants give their keys the same name.
+func keyName(tenant, name string) string { return command.TenantName(tenant) + ":" + name }
+
+func shownScopes(scopes []string) []string {
+	if id := command.TenantOfScopes(scopes); id != "" {
+		return []string{command.ScopeTenant + command.TenantName(id)}
+	}
+	return filled(scopes)
 }

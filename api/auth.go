@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
 // Access says who may use the API. The zero value lets callers on loopback do
@@ -41,6 +42,8 @@ type caller struct {
 	Address string
 	// KeyID is that of the API key, if there is one.
 	KeyID string
+	// Tenant is the id of the tenant to which the key belongs, "" for a caller of the whole cluster.
+	Tenant string
 	// Until is the end of the key or certificate; zero for never.
 	Until time.Time
 	// sum is the SHA-256 of a bootstrap key.
@@ -176,14 +179,15 @@ func (g *gate) byKey(header string) (c caller, why string) {
 		return c, "the key has expired"
 	}
 	role, _ := ParseRole(key.Role) // none for a role of a later version
-	if len(key.Scopes) > 0 {
+	tenant := command.TenantOfScopes(key.Scopes)
+	if len(key.Scopes) > 0 && tenant == "" {
 		role = RoleNone
 		if slices.Contains(key.Scopes, view.ScopeMetrics) {
 			role = RoleMetrics
 		}
 	}
 	g.used.Store(key.ID, g.now().UnixMilli())
-	return caller{Actor: "key:" + key.Name, Role: role, KeyID: key.ID, Until: until}, ""
+	return caller{Actor: "key:" + key.Name, Role: role, KeyID: key.ID, Tenant: tenant, Until: until}, ""
 }
 
 // holds says whether a caller would be let in again, for answers that take long.
@@ -249,6 +253,9 @@ func (g *gate) authorize(c *caller, row accessRow, loopback bool) *problem {
 		p := newProblem(http.StatusForbidden, view.CodeForbidden, "beyond loopback this needs an API key")
 		p.Hints = []string{"call it on the node itself, or make the first key there: flotilla apikey add NAME --role admin"}
 		return p
+	case c.Tenant != "" && row.flags&tenantKeys == 0:
+		g.metrics.auth.WithLabelValues(backendOf(c), authDenied).Inc()
+		return onlyTenant(c)
 	case c.Role < row.role:
 		g.metrics.auth.WithLabelValues(backendOf(c), authDenied).Inc()
 		return newProblem(http.StatusForbidden, view.CodeForbidden, "this needs the role "+row.role.String()+", "+c.Actor+" has "+c.Role.String())

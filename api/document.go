@@ -45,6 +45,14 @@ func documentOperation(o *huma.OpenAPI, op *huma.Operation, path string, row acc
 	if row.flags&keyed != 0 { // never open beyond loopback, whatever is allowed
 		op.Description = strings.TrimSpace(op.Description + "\n\nBeyond loopback it always needs a key or a certificate.")
 	}
+	if row.flags&takesTenant != 0 {
+		op.Extensions["x-flotilla-tenant-keys"] = row.flags&tenantKeys != 0
+		op.Parameters = append(op.Parameters, &huma.Param{
+			Name: paramTenant, In: "query", Schema: &huma.Schema{Type: huma.TypeString},
+			Description: "The name of the tenant. Without it: that of the key, or else the default tenant.",
+		})
+		problemResponse(o, op, http.StatusNotFound)
+	}
 	if op.Method == http.MethodPost {
 		requestHeader(op, headerIdempotency, "Carry this out once: who repeats the request with the same key at the same node within an hour gets the first answer.", idempotencyKey)
 		problemResponse(o, op, http.StatusConflict)

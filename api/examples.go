@@ -33,7 +33,8 @@ func pointer[T any](v T) *T { return &v }
 // example of lists of its kind, too.
 func examples() map[string]any {
 	out := map[string]any{"Done": Done{}, "GroupTransferBody": map[string]any{"to": "n2"}, "change-settings": map[string]any{"mqtt.max_qos": 1}}
-	for _, record := range slices.Concat(clusterExamples(), clientExamples(), messageExamples(), operatorExamples(), accessExamples(), userExamples()) {
+	for _, record := range slices.Concat(clusterExamples(), clientExamples(), messageExamples(), operatorExamples(),
+		accessExamples(), userExamples(), tenantExamples()) {
 		name := reflect.TypeOf(record).Name()
 		out[name] = record
 		out["List"+name] = view.List[any]{Items: []any{record}, Meta: view.Meta{Limit: 100, CountHint: pointer(int64(1))}}
@@ -187,5 +188,19 @@ func userExamples() []any {
 		view.NewRule{Rule: wanted, RuleOptions: options},
 		view.ChangedRules{Count: 1, RuleOptions: options, Rollout: rollout},
 		view.AccessVerdict{Action: view.ActionPublish, Topic: exampleTopic, By: "default", Reason: "denied: no rule fits"},
+	}
+}
+
+func tenantExamples() []any {
+	change := view.TenantChange{Limits: map[string]uint64{"quota.connections": 10_000}}
+	tenant := view.Tenant{
+		Name: "acme", ID: "acme.5e0f17c2", State: view.TenantActive, Hosts: []string{}, Limits: change.Limits,
+	}
+	ban := view.Ban{Subject: "addr:192.0.2.0/24", CreatedAt: exampleTime()}
+	rollout := view.Rollout{Revision: 7, Pending: []string{}}
+	return []any{
+		tenant, change, view.NewTenant{Name: tenant.Name, TenantChange: change},
+		view.ChangedTenant{Tenant: &tenant, Rollout: rollout},
+		ban, view.NewBan{Subject: ban.Subject}, view.ChangedBan{Ban: ban, Rollout: rollout},
 	}
 }

@@ -35,6 +35,7 @@ func exchanging(h http.Handler) http.Handler {
 			}
 		}
 		r = r.WithContext(context.WithValue(r.Context(), exchangeKey{}, ex))
+		dropTenantParam(r)
 		begun := &begunBody{ReadCloser: r.Body}
 		r.Body = begun
 		h.ServeHTTP(ifChanged(w, r), r)

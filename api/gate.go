@@ -40,7 +40,10 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request) {
 		s.serve(w, r, h, pattern)
 		return
 	}
-	if p := s.gate.authorize(&c, row, onLoopback(r)); p != nil {
+	if p = s.gate.authorize(&c, row, onLoopback(r)); p == nil && row.flags&takesTenant != 0 {
+		r, p = s.inTenant(r, &c)
+	}
+	if p != nil {
 		s.auditDenied(r, row, &c, p.Status)
 		s.refuse(w, r, p)
 		return

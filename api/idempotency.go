@@ -43,7 +43,7 @@ func (s *Server) once(w http.ResponseWriter, r *http.Request, c *caller, key str
 		return
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
-	id := onceID{actor: c.Actor, key: key}
+	id := onceID{actor: c.Actor + c.Tenant, key: key}
 	request := sha256.Sum256(append([]byte(r.Method+" "+r.URL.RequestURI()+"\n"), body...))
 	e, first := s.answers.begin(id, request)
 	switch {

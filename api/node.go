@@ -201,7 +201,20 @@ type RuleAdmin interface {
 type RuleJudge interface {
 	Judge(ctx context.Context, q view.AccessQuestion, stale bool) (view.AccessVerdict, error)
 	// Covering names the first rules that hold a topic for some client.
-	Covering(topic string) []string
+	Covering(ctx context.Context, topic string) []string
 	// Restricts is false while there is nothing that could deny.
 	Restricts() bool
+}
+
+// TenantAdmin keeps tenants and bans. Its changes return as those of a UserAdmin do.
+type TenantAdmin interface {
+	// FindTenant needs no majority for a tenant that the node knows.
+	FindTenant(ctx context.Context, name string) (view.Tenant, error)
+	Tenants(ctx context.Context, q view.Query) (view.Page[view.Tenant], error)
+	AddTenant(ctx context.Context, want view.NewTenant) (view.ChangedTenant, error)
+	ChangeTenant(ctx context.Context, name string, c view.TenantChange) (view.ChangedTenant, error)
+	RemoveTenant(ctx context.Context, name string) (view.ChangedTenant, error)
+	Bans(ctx context.Context, stale bool) ([]view.Ban, error)
+	AddBan(ctx context.Context, want view.NewBan) (view.ChangedBan, error)
+	RemoveBan(ctx context.Context, subject string) (view.ChangedBan, error)
 }

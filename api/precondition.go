@@ -42,6 +42,9 @@ func etagOf(v any) string {
 	case view.Operation:
 		o.Progress, o.Done, o.UpdatedAt = "", 0, time.Time{}
 		v = o
+	case view.Tenant:
+		o.Usage = nil
+		v = o
 	case view.APIKey:
 		o.LastUsedAt = nil
 		v = o

@@ -191,3 +191,5 @@ func (s *Server) writeProblem(w http.ResponseWriter, r *http.Request, p *problem
 		s.lg.Debug("answer not sent", errField(err))
 	}
 }
+
+var errPanic = errors.New("handler panicked")

@@ -39,6 +39,8 @@ func (s *Server) routes() error {
 	s.keyRoutes(a)
 	s.userRoutes(a)
 	s.ruleRoutes(a)
+	s.tenantRoutes(a)
+	s.banRoutes(a)
 	s.auditRoutes(a)
 	s.actions = actionsOf(a.OpenAPI())
 	document(a.OpenAPI())

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/pprof"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -22,6 +23,8 @@ type Options struct {
 	// Users and Rules serve /users and /acls, and are required for these routes.
 	Users UserAdmin
 	Rules RuleAdmin
+	// Tenants serves /tenants and /bans, and is required for every request that names a tenant.
+	Tenants TenantAdmin
 	// Version stands in the OpenAPI document.
 	Version string
 	// Access says who may use the API.
@@ -55,6 +58,7 @@ type Server struct {
 	rows    map[string]accessRow
 	actions map[string]string
 	answers *answers
+	making  sync.Mutex // held while an API key is made
 }
 
 // NewServer builds the routes. It neither listens nor starts a goroutine.

@@ -162,7 +162,7 @@ func (s *Server) explainTopic(ctx context.Context, in *explainTopicInput) (view.
 	if err != nil || s.opt.Rules == nil {
 		return e, err
 	}
-	e.Rules = s.opt.Rules.Covering(in.Topic)
+	e.Rules = s.opt.Rules.Covering(ctx, in.Topic)
 	if in.User != "" || in.Client != "" {
 		e.Access, err = s.judgeAll(ctx, in.User, in.Client, topicQuestions(in.Topic))
 	}
@@ -185,6 +185,11 @@ func (s *Server) explainClient(ctx context.Context, in *explainClientInput) (vie
 	}
 	for _, sub := range subs.Items {
 		questions = append(questions, view.AccessQuestion{Action: view.ActionSubscribe, Topic: sub.Filter})
+	}
+	if e.Client != nil {
+		for i := range questions {
+			questions[i].Node = e.Client.Node
+		}
 	}
 	e.Access, err = s.judgeAll(ctx, e.Username, in.ID, questions)
 	return e, err

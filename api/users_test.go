@@ -17,7 +17,7 @@ func (fakeRoster) User(context.Context, string, bool) (u view.User, _ error)    
 func (fakeRoster) AddUser(context.Context, view.NewUser) (u view.ChangedUser, _ error) { return }
 func (fakeRoster) RemoveUser(context.Context, string) (u view.ChangedUser, _ error)    { return }
 func (fakeRoster) Rollout(context.Context) (r view.Rollout, _ error)                   { return }
-func (fakeRoster) Covering(string) []string                                            { return nil }
+func (fakeRoster) Covering(context.Context, string) []string                           { return nil }
 func (fakeRoster) Restricts() bool                                                     { return false }
 
 func (fakeRoster) ChangeUser(context.Context, string, view.UserChange) (u view.ChangedUser, _ error) {

@@ -99,11 +99,12 @@ func (n *Node) openGateway(payloads *payload.Carrier, reader *retained.Reader) (
 		n.Gateway.CountDropped(reason, messages)
 	})
 	cfg := n.Cfg.Session
-	cfg.Events, cfg.Clock = n.events.SessionEvent, n.Cfg.Clock
+	cfg.Events, cfg.Clock, cfg.Quotas = n.events.SessionEvent, n.Cfg.Clock, n.limits.Quotas
 	if cfg.Redirect == nil {
 		cfg.Redirect = func(m session.Meta) string { return n.Sys.Redirect(m) }
 	}
-	n.Access = access.New(n.Node, access.Parts{Peers: n.Peers, Set: n.Groups, Control: n.Control}, &cfg)
+	host := access.Parts{Peers: n.Peers, Set: n.Groups, Control: n.Control, Quotas: n.limits.Quotas}
+	n.Access = access.New(n.Node, host, &cfg)
 	registerer, counts := sys.Tee(n.Cfg.Registerer)
 	n.Gateway = gateway.New(gateway.Parts{
 		Peers: n.Peers, Groups: n.Groups, Lease: n.lease, Routes: n.routes,

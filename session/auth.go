@@ -2,8 +2,10 @@ package session
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"net"
+	"net/netip"
 	"sync/atomic"
 
 	"go.uber.org/zap"
@@ -26,6 +28,18 @@ type Credentials struct {
 	CommonName string
 	// CertifiedName is the user that this certificate names.
 	CertifiedName string
+	// Clues say in which tenant to look for the client.
+	Clues
+	// Tenant is the id of the tenant in which the Authenticator looks. The Authenticator sets it.
+	Tenant string
+}
+
+// Clues are what a connection says about its tenant before its CONNECT.
+type Clues struct {
+	// ListenerTenant is the name of the tenant that the listener serves, or "" if it serves all.
+	ListenerTenant string
+	// TLS is the state after the handshake, with host name and certificate. It is nil without TLS.
+	TLS *tls.ConnectionState
 }
 
 // Principal is who a client is.
@@ -51,6 +65,10 @@ type Authenticator interface {
 type Identity struct {
 	Principal
 	ClientID string
+	// Addr is where the client has connected from.
+	Addr netip.Addr
+	// Absent says that the client's will is judged, after its connection has ended.
+	Absent bool
 	// Memo belongs to the Rights in force. They keep there what concerns this client.
 	Memo atomic.Value
 }
@@ -108,9 +126,6 @@ const maxUsernameBytes = 1024
 // errLongUsername is 0x86, without the name in a log.
 var errLongUsername = ErrRefused(mqtt.BadUserNameOrPassword, "user name is too long")
 
-// errBarred refuses a client that has proved to be a user without rights.
-var errBarred = ErrRefused(mqtt.NotAuthorized, "the user is disabled")
-
 // login finds out who the client is, and judges its will. A refusal ends many clients for ever, so it counts
 // only if this node knows the newest users and rules.
 func (c *Conn) login(cn *mqtt.Connect, id string, ack *mqtt.Connack) error {
@@ -145,18 +160,33 @@ func (c *Conn) login(cn *mqtt.Connect, id string, ack *mqtt.Connack) error {
 	return try()
 }
 
+// credentials returns what the connection itself says about its client.
+func (c *Conn) credentials() *Credentials {
+	cr := &Credentials{
+		ClientID: c.ident.ClientID, Version: c.version, Peer: c.meta.Peer, Listener: c.meta.Listener,
+		Transport: c.meta.Transport, CommonName: c.meta.CommonName, CertifiedName: c.meta.CertifiedName,
+	}
+	cr.ListenerTenant = c.srv.cfg.ListenerTenants[c.meta.Listener]
+	if secure, ok := c.nc.(interface{ TLS() *tls.ConnectionState }); ok {
+		cr.TLS = secure.TLS()
+	}
+	return cr
+}
+
 // authenticate finds out who the client is and sets c.ident.
 func (c *Conn) authenticate(cn *mqtt.Connect, id string, ack *mqtt.Connack) error {
-	cr := &Credentials{
-		ClientID: id, Username: cn.Username, HasUsername: cn.HasUsername, Password: cn.Password, HasPassword: cn.HasPassword,
-		Version: cn.Version, Peer: c.meta.Peer, Listener: c.meta.Listener, Transport: c.meta.Transport, CommonName: c.meta.CommonName,
-		CertifiedName: c.meta.CertifiedName,
+	c.ident = Identity{ClientID: id}
+	if tcp, ok := c.meta.Peer.(*net.TCPAddr); ok {
+		c.ident.Addr = tcp.AddrPort().Addr().Unmap()
 	}
-	c.ident.ClientID = id
+	cr := c.credentials()
+	cr.Username, cr.HasUsername, cr.Password, cr.HasPassword = cn.Username, cn.HasUsername, cn.Password, cn.HasPassword
 	var p Principal
 	var err error
 	if len(cn.Username) > maxUsernameBytes {
 		err = errLongUsername
+	} else if r := c.srv.rights.Load(); r != nil && r.Bar(&Identity{Addr: c.ident.Addr}) == BarBanned {
+		err = BarBanned.refusal() // before a password costs anything
 	} else if cn.AuthMethod != "" {
 		p, err = c.enhanced(cn, cr, ack)
 	} else {
@@ -167,14 +197,15 @@ func (c *Conn) authenticate(cn *mqtt.Connect, id string, ack *mqtt.Connack) erro
 	if err == nil && len(p.Username) > maxUsernameBytes {
 		err = errLongUsername
 	}
-	if r := c.srv.rights.Load(); err == nil && r != nil && !r.Admits(&Identity{Principal: p, ClientID: id}) {
-		err = errBarred
+	c.ident.Tenant = cr.Tenant // a refusal is an event of that tenant
+	if err == nil {
+		c.ident.Principal = p
+		err = c.srv.rights.Load().bar(&c.ident).refusal()
 	}
 	c.srv.countAuth(cn, err)
 	if err != nil {
 		return authError(err)
 	}
-	c.ident = Identity{Principal: p, ClientID: id}
 	return nil
 }
 
@@ -250,9 +281,7 @@ func (c *Conn) onAuth(a *mqtt.Auth) bool {
 	defer cancel()
 	switch a.Code {
 	case mqtt.ReAuthenticate:
-		cr := &Credentials{ClientID: c.ident.ClientID, Version: c.version, Peer: c.meta.Peer, Listener: c.meta.Listener,
-			Transport: c.meta.Transport, CommonName: c.meta.CommonName}
-		ex, err := c.srv.cfg.EnhancedAuth.Begin(ctx, a.AuthMethod, cr)
+		ex, err := c.srv.cfg.EnhancedAuth.Begin(ctx, a.AuthMethod, c.credentials())
 		if err != nil {
 			return c.authFailed(err)
 		}
@@ -272,6 +301,9 @@ func (c *Conn) onAuth(a *mqtt.Auth) bool {
 	if done {
 		if p.Tenant != c.ident.Tenant || p.Username != c.ident.Username {
 			return c.authFailed(ErrRefused(mqtt.NotAuthorized, "re-authentication as somebody else"))
+		}
+		if err := c.srv.rights.Load().bar(&Identity{Principal: p}).refusal(); err != nil {
+			return c.authFailed(err)
 		}
 		if !c.renewGrant(p.Grant) {
 			return false
@@ -305,7 +337,7 @@ func (s *Server) MayPublish(id *Identity, topic []byte, qos byte, retain bool) b
 
 func (s *Server) rulesAllow(id *Identity, topic []byte, qos byte, retain bool) bool {
 	if r := s.rights.Load(); r != nil {
-		return r.MayPublish(id, topic, qos, retain) || ownState(id, topic) && r.Admits(id)
+		return r.MayPublish(id, topic, qos, retain) || ownState(id, topic) && r.Bar(id) == NoBar
 	}
 	return ownState(id, topic) || s.cfg.Authorizer.MayPublish(id, topic, qos, retain)
 }
@@ -334,6 +366,7 @@ func (c *Conn) maySubscribe(r *enforced, filter string, qos byte) bool {
 
 func (s *Server) notAllowed(ask int, id *Identity, topic string) {
 	s.m.notAllowed[ask].Inc()
-	s.ev.log(zap.InfoLevel, evNotAllowed, "the access rules do not allow it", zap.String("client", id.ClientID),
+	s.ev.log(zap.InfoLevel, evNotAllowed, "the access rules do not allow it", tenantField(id),
+		zap.String("client", id.ClientID),
 		zap.String("user", id.Username), zap.String("action", askNames[ask]), zap.String("topic", topic))
 }

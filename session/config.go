@@ -100,6 +100,10 @@ type Config struct {
 	Authorizer Authorizer
 	// RightsSource is asked before a login is refused. Default nil: every refusal is final.
 	RightsSource RightsSource
+	// Quotas holds clients to the limits of their tenants. Default nil: there are none.
+	Quotas Quotas
+	// ListenerTenants has the name of the one tenant that a listener serves, by listener. Default: none.
+	ListenerTenants map[string]string
 	// EnhancedAuth serves the authentication methods of MQTT 5. Default nil:
 	// all are refused with 0x8C.
 	EnhancedAuth EnhancedAuth

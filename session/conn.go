@@ -63,7 +63,10 @@ type Conn struct {
 	waited   int64 // ns that it has waited for a client that is lost
 	// What it may publish, see Config.ClientMessages.
 	rateMessages, rateBytes bucket
-	early                   []byte // read while CONNECT was held, before what nc has
+	// seat is nil without Config.Quotas. published and publishedBytes are not yet told to it.
+	seat                      Seat
+	published, publishedBytes int
+	early                     []byte // read while CONNECT was held, before what nc has
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -297,6 +300,7 @@ func (c *Conn) join() {
 func (c *Conn) teardown() {
 	c.awaitEnd()
 	c.close(causeOf(closeNetwork, "connection ended"))
+	c.leaveSeat()
 	c.srv.wheel.remove(c)
 	attached := c.ref.Epoch != 0
 	if attached {

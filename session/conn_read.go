@@ -83,6 +83,7 @@ func (c *Conn) beforeWait() {
 	if c.inBytes > 0 {
 		c.srv.countIn(c, c.inBytes)
 		c.inBytes = 0
+		c.countPublished()
 	}
 	c.flushAcks()
 	if lost := c.lost.Load(); lost != 0 && !c.closing.Load() {

@@ -53,7 +53,7 @@ func (c *Conn) handshake() bool {
 		}
 		return false
 	}
-	c.rd.SetMaxPacketSize(c.lim.MaxPacketSize)
+	c.rd.SetMaxPacketSize(ack.MaximumPacketSize)
 	// A silent client is the wheel's business from here on.
 	_ = c.nc.SetReadDeadline(time.Time{})
 	if c.closing.Load() {
@@ -103,7 +103,10 @@ func (c *Conn) admit(cn *mqtt.Connect) (*mqtt.Connack, error) {
 	if err := c.hold(); err != nil { // before a password costs anything
 		return nil, err
 	}
-	return ack, c.login(cn, id, ack)
+	if err := c.login(cn, id, ack); err != nil {
+		return nil, err
+	}
+	return ack, c.takeSeat(ack)
 }
 
 // clientID returns the id, and whether the server chose it.
@@ -212,8 +215,8 @@ func (c *Conn) attach(cn *mqtt.Connect, ack *mqtt.Connack) error {
 		c.close(causeOfError(err, "the newest rules are not known"))
 		return nil
 	}
-	if c.barred(rights) {
-		why := causeOfBar()
+	if bar := rights.bar(&c.ident); bar != NoBar {
+		why := bar.cause()
 		why.hasExpiry = !at.Present // a session that this CONNECT has made must not outlive a removed user
 		c.close(why)
 		return nil
@@ -369,7 +372,7 @@ func rejectLabel(err error) string {
 		return "client_id"
 	case mqtt.BadUserNameOrPassword, mqtt.NotAuthorized, mqtt.BadAuthenticationMethod, mqtt.Banned:
 		return "auth"
-	case mqtt.QuotaExceeded:
+	case mqtt.QuotaExceeded, mqtt.ConnectionRateExceeded:
 		return "limit"
 	case mqtt.ServerUnavailable, mqtt.ServerShuttingDown, mqtt.ServerBusy, mqtt.UseAnotherServer:
 		return "unavailable"
@@ -385,7 +388,7 @@ func (s *Server) rejected(c *Conn, label, msg string) {
 		fields = append(fields, zap.Stringer("peer", c.meta.Peer))
 	}
 	if c.ident.ClientID != "" {
-		fields = append(fields, zap.String("client", c.ident.ClientID))
+		fields = append(fields, zap.String("client", c.ident.ClientID), tenantField(&c.ident))
 	}
 	s.ev.log(zap.InfoLevel, evRejected, "handshake refused", fields...)
 }

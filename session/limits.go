@@ -1,6 +1,7 @@
 package session
 
 import (
+	"context"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -52,4 +53,67 @@ func (s *Server) ListenerConnections() map[string]int {
 		out[c.meta.Listener]++
 	}
 	return out
+}
+
+// Quotas holds clients to the limits of their tenants.
+type Quotas interface {
+	// Enter takes a place for a client that has logged in. Errors: *RefusedError, or that of ctx.
+	Enter(ctx context.Context, id *Identity) (Seat, error)
+}
+
+// Seat is the place of one connection in its tenant.
+type Seat interface {
+	// Limits are those of the tenant at this moment.
+	Limits() *[command.LimitCount]uint64
+	// Take takes a publish from the tenant's rates. It returns nil, or what the publisher must wait for.
+	Take(bytes int) (wait func(context.Context) error)
+	// Count adds publishes to the tenant's metrics.
+	Count(messages, bytes int)
+	// Subscribe returns how many of n new subscriptions the tenant has room for.
+	Subscribe(ctx context.Context, n int) int
+	// Leave frees the place.
+	Leave()
+}
+
+// takeSeat takes a place in the client's tenant, and lowers the packet size to that of the tenant.
+func (c *Conn) takeSeat(ack *mqtt.Connack) (err error) {
+	if c.srv.cfg.Quotas == nil {
+		return nil
+	}
+	if c.seat, err = c.srv.cfg.Quotas.Enter(c.ctx, &c.ident); err != nil {
+		return err
+	}
+	if size := c.seat.Limits()[command.ClientPacketSize]; size != 0 && size < uint64(ack.MaximumPacketSize) {
+		ack.MaximumPacketSize = uint32(size)
+	}
+	return nil
+}
+
+func (c *Conn) leaveSeat() {
+	if c.seat != nil && !planted("place-never-freed") {
+		c.countPublished()
+		c.seat.Leave()
+	}
+}
+
+func (c *Conn) countPublished() {
+	if c.published > 0 {
+		c.seat.Count(c.published, c.publishedBytes)
+		c.published, c.publishedBytes = 0, 0
+	}
+}
+
+// subscriptionRoom returns how many new filters of a SUBSCRIBE the session and its tenant may have.
+func (c *Conn) subscriptionRoom(p *mqtt.Subscribe) int {
+	fresh := 0
+	for i := range p.Filters {
+		if _, known := c.filters[p.Filters[i].Filter]; !known {
+			fresh++
+		}
+	}
+	room := min(fresh, c.srv.limits.Load().MaxSubscriptions-len(c.filters))
+	if c.seat == nil || room <= 0 {
+		return room
+	}
+	return c.seat.Subscribe(c.ctx, room)
 }

@@ -21,6 +21,7 @@ const (
 	evRejected     event = "client.rejected"
 	evTakeover     event = "client.takeover"
 	evKicked       event = "client.kicked"
+	evSubscribed   event = "client.subscribed"
 	evCreated      event = "session.created"
 	evResumed      event = "session.resumed"
 	evDropped      event = "message.dropped"
@@ -91,4 +92,12 @@ func (e *events) allow(ev event, second int64) (suppressed int, ok bool) {
 	}
 	q.lines++
 	return suppressed, true
+}
+
+// tenantField names the tenant of a client by its id. It adds nothing for the default tenant.
+func tenantField(id *Identity) zap.Field {
+	if id.Tenant == "" {
+		return zap.Skip()
+	}
+	return zap.String("tenant", id.Tenant)
 }

@@ -23,7 +23,7 @@ func (c *Conn) onPublish(p *mqtt.Publish) bool {
 		return c.protocolError("PUBLISH with QoS 3")
 	}
 	c.srv.m.pubReceived[p.QoS].Inc()
-	if p.QoS > 0 && !c.waitWindow() || c.srv.limited && !c.throttle(c.rd.Size()) {
+	if p.QoS > 0 && !c.waitWindow() || !c.throttle(c.rd.Size()) {
 		return false
 	}
 	if len(p.Topic) > 0 && router.CheckTopic(p.Topic, c.lim.MaxTopicBytes, c.lim.MaxTopicLevels) != nil {
@@ -134,8 +134,8 @@ func (c *Conn) longTopic(p *mqtt.Publish) bool {
 
 // denied answers a publish that the client may not make. It has no effect.
 func (c *Conn) denied(p *mqtt.Publish) bool {
-	if c.barred(c.srv.rights.Load()) { // without an answer the client keeps its message
-		c.close(causeOfBar())
+	if bar := c.srv.rights.Load().bar(&c.ident); bar != NoBar { // without an answer the client keeps its message
+		c.close(bar.cause())
 		return false
 	}
 	if p.QoS == 0 || c.version == mqtt.V31 { // the others count when they are answered

@@ -1,6 +1,10 @@
 package session
 
-import "time"
+import (
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
 
 // bucket is how much a client may publish: what a second allows, refilled as
 // time goes. It belongs to the reader.
@@ -24,14 +28,47 @@ func (b *bucket) take(n, rate float64, now int64) time.Duration {
 // stops, and TCP tells it. It loses nothing. false means that the connection is
 // closing.
 func (c *Conn) throttle(bytes int) bool {
-	cfg := &c.srv.cfg
+	messageRate, byteRate := c.srv.cfg.ClientMessages, c.srv.cfg.ClientBytes
+	if c.seat != nil {
+		limits := c.seat.Limits()
+		messageRate = lower(messageRate, limits[command.ClientMessages])
+		byteRate = lower(byteRate, limits[command.ClientBytes])
+	}
+	return (messageRate == 0 && byteRate == 0 || c.paceClient(bytes, messageRate, byteRate)) && c.paceTenant(bytes)
+}
+
+// lower returns the lower of two rates, of which 0 is no limit.
+func lower(node float64, tenant uint64) float64 {
+	if tenant == 0 || node != 0 && node < float64(tenant) {
+		return node
+	}
+	return float64(tenant)
+}
+
+func (c *Conn) paceTenant(bytes int) bool {
+	if c.seat == nil {
+		return true
+	}
+	c.published++
+	c.publishedBytes += bytes
+	wait := c.seat.Take(bytes)
+	if wait == nil || c.lost.Load() != 0 {
+		return true
+	}
+	c.srv.m.throttled.Inc()
+	c.countPublished()
+	c.flushAcks()
+	return wait(c.ctx) == nil
+}
+
+func (c *Conn) paceClient(bytes int, messageRate, byteRate float64) bool {
 	now := c.srv.now()
 	wait := time.Duration(0)
-	if cfg.ClientMessages > 0 {
-		wait = c.rateMessages.take(1, cfg.ClientMessages, now)
+	if messageRate > 0 {
+		wait = c.rateMessages.take(1, messageRate, now)
 	}
-	if cfg.ClientBytes > 0 {
-		wait = max(wait, c.rateBytes.take(float64(bytes), cfg.ClientBytes, now))
+	if byteRate > 0 {
+		wait = max(wait, c.rateBytes.take(float64(bytes), byteRate, now))
 	}
 	if wait <= 0 || c.lost.Load() != 0 {
 		return true

@@ -227,7 +227,7 @@ func (c *Conn) wanted(r *replay, msgs []command.Message) []command.Message {
 			return true
 		}
 		// A disabled user keeps the page for later. The rights are asked again before anything is sent.
-		if rights := c.srv.rights.Load(); c.withheldBy(rights, m.Topic) && !c.barred(rights) {
+		if rights := c.srv.rights.Load(); c.withheldBy(rights, m.Topic) && rights.bar(&c.ident) == NoBar {
 			c.drop(dropDenied)
 			return true
 		}

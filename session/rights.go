@@ -15,10 +15,53 @@ import (
 // Rights are one revision of the users and rules that a cluster keeps. No method may block.
 type Rights interface {
 	Authorizer
-	// Admits reports whether a client may be connected at all.
-	Admits(id *Identity) bool
+	// Bar says what keeps a client from being connected at all.
+	Bar(id *Identity) Bar
 	// AnyFilter reports whether a client is granted filters without a rule.
 	AnyFilter(id *Identity) bool
+}
+
+// Bar is a reason to keep a client out.
+type Bar byte
+
+// The bars.
+const (
+	NoBar Bar = iota
+	BarUser
+	BarBanned
+	BarRevoked
+	BarSuspended
+	BarTenant
+)
+
+// String is what the client is told.
+func (b Bar) String() string {
+	return [...]string{
+		BarUser: "the user is disabled or removed", BarBanned: "the client is banned",
+		BarRevoked: "the token is revoked", BarSuspended: "the tenant is suspended",
+		BarTenant: "the tenant is removed",
+	}[b]
+}
+
+// refusal is the answer to a login, nil for NoBar.
+func (b Bar) refusal() error {
+	switch b {
+	case NoBar:
+		return nil
+	case BarBanned:
+		return ErrRefused(mqtt.Banned, b.String())
+	}
+	return ErrRefused(mqtt.NotAuthorized, b.String())
+}
+
+// cause is how a connection ends. Only a suspension lets its will go out.
+func (b Bar) cause() cause {
+	if b == BarSuspended {
+		return causeOf(closeAdmin, b.String())
+	}
+	why := causeOf(closeAuth, b.String())
+	why.barred = true
+	return why
 }
 
 // RightsSource is where a node gets users and rules from.
@@ -49,6 +92,15 @@ func (s *Server) Review() {
 		c.reviewLocked()
 		c.mu.Unlock()
 	}
+}
+
+// IdentityOf returns the identity of a client that is connected here, or nil.
+func (s *Server) IdentityOf(key command.SessionKey) *Identity {
+	c := s.reg.find(key)
+	if c == nil {
+		return nil
+	}
+	return &Identity{Principal: c.ident.Principal, ClientID: c.ident.ClientID, Addr: c.ident.Addr}
 }
 
 // review says how far a connection has been held against the rights. Conn.mu guards it.
@@ -85,20 +137,14 @@ func (c *Conn) releaseFilters() {
 	c.reviewLocked()
 }
 
-func causeOfBar() cause {
-	why := causeOf(closeAuth, "the user is disabled or removed")
-	why.barred = true
-	return why
-}
-
 // reviewLocked holds the connection against the rights in force.
 func (c *Conn) reviewLocked() {
 	r := c.srv.rights.Load()
 	switch {
 	case r == c.review.passed || c.cause.kind != 0 || c.held: // a handshake looks by itself
 		return
-	case !r.Admits(&c.ident):
-		c.closeLocked(causeOfBar())
+	case r.Bar(&c.ident) != NoBar:
+		c.closeLocked(r.Bar(&c.ident).cause())
 		return
 	case c.review.taken:
 		return
@@ -170,8 +216,13 @@ func (c *Conn) rightsFor(ctx context.Context, subs []command.Subscription) (*enf
 	return c.srv.rights.Load(), err
 }
 
-// barred reports whether the rights r, which may be nil, keep the client's user out altogether.
-func (c *Conn) barred(r *enforced) bool { return r != nil && !r.Admits(&c.ident) }
+// bar says what keeps a client out altogether. r may be nil.
+func (r *enforced) bar(id *Identity) Bar {
+	if r == nil {
+		return NoBar
+	}
+	return r.Bar(id)
+}
 
 // revoked asks again for a message that was allowed when it began to wait in memory.
 func (c *Conn) revoked(topic []byte) bool {
@@ -185,6 +236,8 @@ type Grant struct {
 	Groups []string
 	// Rules are asked after those of the cluster and of the node. nil: the client has brought none.
 	Rules GrantedRules
+	// IssuedAt is when the grant was given, zero if that is not known.
+	IssuedAt time.Time
 	// Until is when the connection ends, zero for never.
 	Until time.Time
 }
@@ -229,7 +282,7 @@ func (c *Conn) withGrant(will, topic []byte) []byte {
 	if g == nil {
 		return will
 	}
-	kept := command.WillGrant{Groups: g.Groups, HasRules: g.Rules != nil}
+	kept := command.WillGrant{Groups: g.Groups, HasRules: g.Rules != nil, IssuedAt: max(g.IssuedAt.UnixMilli(), 0)}
 	if kept.HasRules {
 		kept.Verdict = g.Rules.Decide(&c.ident, true, topic)
 	}
@@ -241,7 +294,7 @@ func GrantOfWill(kept *command.WillGrant) *Grant {
 	if kept == nil {
 		return nil
 	}
-	g := &Grant{Groups: kept.Groups}
+	g := &Grant{Groups: kept.Groups, IssuedAt: time.UnixMilli(kept.IssuedAt)}
 	if kept.HasRules {
 		g.Rules = keptVerdict(kept.Verdict)
 	}

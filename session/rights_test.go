@@ -20,11 +20,17 @@ type fewer struct {
 	anyFilter      bool
 }
 
-func (f fewer) Admits(id *session.Identity) bool { return id.ClientID != f.barred }
+func (f fewer) Bar(id *session.Identity) session.Bar {
+	if id.ClientID == f.barred {
+		return session.BarUser
+	}
+	return session.NoBar
+}
+
 func (f fewer) AnyFilter(*session.Identity) bool { return f.anyFilter }
 
 func (f fewer) MaySubscribe(id *session.Identity, filter string, _ byte) bool {
-	return f.Admits(id) && (f.prefix == "" || !strings.HasPrefix(filter, f.prefix))
+	return f.Bar(id) == session.NoBar && (f.prefix == "" || !strings.HasPrefix(filter, f.prefix))
 }
 
 func (f fewer) MayReceive(id *session.Identity, topic []byte) bool {

@@ -44,8 +44,6 @@ type Server struct {
 	start  time.Time
 	// checkReceive is false if nobody asks for rights at delivery.
 	checkReceive bool
-	// limited says that clients have rates.
-	limited bool
 	// verifies says that user names are verified, so that a session belongs to one.
 	verifies bool
 
@@ -82,7 +80,6 @@ func NewServer(cfg Config, b Backend, lg *zap.Logger, reg prometheus.Registerer)
 	s.checkReceive = !all
 	_, all = cfg.Authenticator.(AllowAll)
 	s.verifies = !all
-	s.limited = cfg.ClientMessages > 0 || cfg.ClientBytes > 0
 	s.completions = newCompletionPool(s)
 	s.wheel = newWheel(s.now, &s.wg)
 	s.drops = newDropLog(s.m.droppedByName)
@@ -193,7 +190,8 @@ func (s *Server) takenOver(c *Conn, scope string) {
 		return // it has ended by itself
 	}
 	s.m.takeovers.WithLabelValues(scope).Inc()
-	s.ev.log(zap.InfoLevel, evTakeover, "session is taken over", zap.String("client", c.ident.ClientID),
+	s.ev.log(zap.InfoLevel, evTakeover, "session is taken over", tenantField(&c.ident),
+		zap.String("client", c.ident.ClientID),
 		zap.String("op", scope), zap.Uint64("epoch", c.ref.Epoch))
 	c.close(causeOf(closeTakeover, "another connection has the session"))
 }
@@ -341,7 +339,8 @@ func (s *Server) closed(c *Conn, why cause) {
 }
 
 func (s *Server) fields(c *Conn, more ...zap.Field) []zap.Field {
-	f := append(make([]zap.Field, 0, 16), zap.String("client", c.ident.ClientID), zap.String("user", c.ident.Username),
+	f := append(make([]zap.Field, 0, 16), tenantField(&c.ident),
+		zap.String("client", c.ident.ClientID), zap.String("user", c.ident.Username),
 		zap.String("listener", c.meta.Listener), zap.Uint64("epoch", c.ref.Epoch))
 	if c.meta.Peer != nil {
 		f = append(f, zap.Stringer("peer", c.meta.Peer))

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -37,6 +38,8 @@ type Options struct {
 	HTTP *http.Client
 	// Credentials say who calls.
 	Credentials Credentials
+	// Tenant is the name of the tenant that all calls are about. Empty: that of the key, or the default one.
+	Tenant string
 }
 
 // Client calls the admin API.
@@ -96,6 +99,11 @@ func (c *Client) Raw(ctx context.Context, method, path string, query url.Values,
 		if body, err = json.Marshal(in); err != nil {
 			return nil, fmt.Errorf("encode the request: %w", err)
 		}
+	}
+	if c.opt.Tenant != "" && !strings.HasPrefix(path, PathOperations) { // operations belong to the cluster
+		own := url.Values{"tenant": {c.opt.Tenant}}
+		maps.Copy(own, query)
+		query = own
 	}
 	if len(query) > 0 {
 		path += "?" + query.Encode()

@@ -87,6 +87,9 @@ func (c *Client) stream(ctx context.Context, endpoint string, q *EventQuery, ope
 	if q.Client != "" {
 		v.Set("client", q.Client)
 	}
+	if c.opt.Tenant != "" {
+		v.Set("tenant", c.opt.Tenant)
+	}
 	target := endpoint + PathEvents
 	if len(v) > 0 {
 		target += "?" + v.Encode()

@@ -7,10 +7,12 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
-// Paths of the users of MQTT, and of the access rules.
+// Paths of the users of MQTT, of the access rules, of tenants and of bans.
 const (
-	PathUsers = "/api/v1/users"
-	PathRules = "/api/v1/acls"
+	PathUsers   = "/api/v1/users"
+	PathRules   = "/api/v1/acls"
+	PathTenants = "/api/v1/tenants"
+	PathBans    = "/api/v1/bans"
 )
 
 // ImportUsers stores users with their hashes.

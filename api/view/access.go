@@ -11,7 +11,7 @@ type APIKey struct {
 	Name       string     `json:"name"`
 	Key        string     `json:"key,omitempty" doc:"The secret; only in the answer that made it."`
 	Role       string     `json:"role" enum:"viewer,operator,admin"`
-	Scopes     []string   `json:"scopes" nullable:"false" doc:"If there are any, they are all that the key is good for: metrics."`
+	Scopes     []string   `json:"scopes" nullable:"false" doc:"If there are any, they are all that the key is good for: metrics, or tenant:NAME."`
 	CreatedAt  time.Time  `json:"created_at"`
 	CreatedBy  string     `json:"created_by"`
 	ExpiresAt  *time.Time `json:"expires_at" nullable:"true"`
@@ -22,7 +22,7 @@ type APIKey struct {
 type NewAPIKey struct {
 	Name       string   `json:"name" minLength:"1" maxLength:"64" pattern:"^[A-Za-z0-9][A-Za-z0-9._@-]*$" doc:"What the key is for; no two keys have the same."`
 	Role       string   `json:"role" enum:"viewer,operator,admin"`
-	Scopes     []string `json:"scopes,omitempty" enum:"metrics" maxItems:"1" doc:"Restricts the key to these: metrics."`
+	Scopes     []string `json:"scopes,omitempty" maxItems:"1" doc:"Restricts the key: metrics, or tenant:NAME."`
 	TTLSeconds int64    `json:"ttl_s,omitempty" minimum:"0" doc:"0: it does not expire."`
 }
 

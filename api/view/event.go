@@ -15,10 +15,12 @@ type Event struct {
 	At        time.Time      `json:"at"`
 	Node      string         `json:"node,omitempty" doc:"Where it happened, or the node that it is about."`
 	Message   string         `json:"message,omitempty" doc:"For people; not stable."`
+	Tenant    string         `json:"tenant,omitempty" doc:"Absent for the default tenant."`
 	Client    string         `json:"client,omitempty" doc:"Client id."`
 	User      string         `json:"user,omitempty"`
 	Peer      string         `json:"peer,omitempty" doc:"Address of the client, or another node."`
 	Listener  string         `json:"listener,omitempty"`
+	Filter    string         `json:"filter,omitempty" doc:"Of a subscription."`
 	Group     *uint32        `json:"group,omitempty"`
 	Term      uint64         `json:"term,omitempty"`
 	Operation string         `json:"operation,omitempty"`

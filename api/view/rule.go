@@ -49,6 +49,8 @@ const (
 // AccessQuestion asks whether a client may do something.
 type AccessQuestion struct {
 	User, ClientID, Action, Topic string
+	// Node, if it is set, has the client connected, and knows what its token has brought.
+	Node string
 }
 
 // AccessVerdict says whether something is allowed, and what has decided.
@@ -56,7 +58,7 @@ type AccessVerdict struct {
 	Action  string `json:"action" enum:"publish,subscribe,receive"`
 	Topic   string `json:"topic"`
 	Allowed bool   `json:"allowed"`
-	By      string `json:"by" enum:"user,cluster,file,default,filters,broker,error"`
+	By      string `json:"by" enum:"user,cluster,file,default,filters,broker,error,login"`
 	Rule    *Rule  `json:"rule,omitempty"`
 	Line    int    `json:"line,omitempty" doc:"Of a rule in the file of the answering node."`
 	Reason  string `json:"reason" doc:"The same as a sentence."`

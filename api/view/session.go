@@ -18,6 +18,7 @@ type ClientInfo struct {
 // Session is what a client id owns. Detail is filled for a single session only.
 type Session struct {
 	ClientID      string     `json:"client_id"`
+	Tenant        string     `json:"tenant,omitempty" doc:"Absent for the default tenant."`
 	Durable       bool       `json:"durable" doc:"It outlives its connection."`
 	Connected     bool       `json:"connected"`
 	Owner         *string    `json:"owner" nullable:"true" doc:"Node id of the connection, or null."`

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -44,6 +46,9 @@ func (k *Keeper) change(ctx context.Context, plan func(*revision) ([][]byte, err
 		}
 		if err != nil {
 			return nil, err
+		}
+		if id := view.TenantOf(ctx); r.roster.Tenant(id) == nil || r.roster.Removed(id) {
+			return nil, noTenant(command.TenantName(id))
 		}
 		cmds, err := plan(r)
 		if err != nil || len(cmds) == 0 {
@@ -91,3 +96,18 @@ func (k *Keeper) changeable() error {
 }
 
 func invalid(err error) error { return view.Refuse(view.CodeInvalid, "%v", err) }
+
+// tell logs a change in the tenant of ctx. The line becomes an event of this node.
+func (k *Keeper) tell(ctx context.Context, event, how string, fields ...zap.Field) {
+	k.node.Log.Info("access was changed", append(fields,
+		zap.String("event", event), zap.String("tenant", view.TenantOf(ctx)), zap.String("reason", how))...)
+}
+
+// needTenants says why tenants and bans cannot be changed yet.
+func (k *Keeper) needTenants() error {
+	if level := k.host.View().FeatureLevel; level < local.FeatureTenants {
+		return view.Refuse(view.CodeConflict, "the cluster keeps tenants and bans from feature level %d on, "+
+			"and is at %d: upgrade and start all nodes first", local.FeatureTenants, level)
+	}
+	return nil
+}

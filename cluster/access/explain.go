@@ -1,10 +1,15 @@
 package access
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/session/acl"
@@ -30,11 +35,22 @@ func (k *Keeper) Judge(ctx context.Context, q view.AccessQuestion, stale bool) (
 	if err != nil {
 		return view.AccessVerdict{}, err
 	}
-	id := &session.Identity{Principal: session.Principal{Tenant: tenant, Username: q.User}, ClientID: q.ClientID}
+	id := &session.Identity{Principal: session.Principal{Tenant: view.TenantOf(ctx), Username: q.User}, ClientID: q.ClientID}
+	if q.Node == k.node.NodeID {
+		id = cmp.Or(k.conns.IdentityOf(command.SessionKey{Tenant: id.Tenant, ClientID: q.ClientID}), id)
+	} else if out, ok := k.judgeThere(ctx, q); ok {
+		return out, nil
+	}
 	v := r.policy.Judge(id, action, []byte(subject))
+	if v.By == acl.ByGrant {
+		v.Rule = acl.GrantedRule(id, action, []byte(subject))
+	}
 	out := k.verdictView(v)
 	switch {
 	case v.By == acl.ByUser:
+		if bar := r.policy.Bar(id); bar != session.BarUser {
+			out.Reason = "denied: " + bar.String()
+		}
 	case action == acl.Publish && session.BrokerTopic([]byte(subject)):
 		out = view.AccessVerdict{By: "broker", Reason: "denied: only the broker publishes below $SYS"}
 	case action == acl.Publish && subject == session.BridgeStates+q.ClientID+"/state":
@@ -46,19 +62,51 @@ func (k *Keeper) Judge(ctx context.Context, q view.AccessQuestion, stale bool) (
 	return out, nil
 }
 
+type judgeQuestion struct {
+	Tenant string
+	view.AccessQuestion
+}
+
+// judgeThere asks the node to which the client is connected, and reports whether that has answered.
+func (k *Keeper) judgeThere(ctx context.Context, q view.AccessQuestion) (out view.AccessVerdict, ok bool) {
+	if q.Node == "" || k.needTenants() != nil {
+		return out, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, ask.Brief)
+	defer cancel()
+	raw, _ := json.Marshal(judgeQuestion{view.TenantOf(ctx), q}) // strings can always be encoded
+	raw, err := k.host.Ask(ctx, q.Node, wire.AskJudge, raw)
+	ok = err == nil && json.Unmarshal(raw, &out) == nil
+	return out, ok
+}
+
+func (k *Keeper) answerJudge(ctx context.Context, d *wire.Dec) ([]byte, error) {
+	var q judgeQuestion
+	if json.Unmarshal(d.B, &q) != nil || q.Node != k.node.NodeID {
+		return nil, wire.ErrMalformed
+	}
+	v, err := k.Judge(view.WithTenant(ctx, q.Tenant), q.AccessQuestion, true)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(v)
+}
+
 // Covering names the first rules that hold a topic for some client, in the order in which they are asked.
-func (k *Keeper) Covering(topic string) (rules []string) {
+func (k *Keeper) Covering(ctx context.Context, topic string) (rules []string) {
 	if topic == "" {
 		return nil
 	}
-	for _, v := range k.refresh().policy.Covering([]byte(topic), maxCovering) {
+	for _, v := range k.refresh().policy.Covering(view.TenantOf(ctx), []byte(topic), maxCovering) {
 		rules = append(rules, k.ruleName(v))
 	}
 	return rules
 }
 
 // Restricts reports whether the cluster or the node has ever had users or rules that could deny something.
-func (k *Keeper) Restricts() bool { return k.Revision() > 0 || k.current.Load().policy.HasFile() }
+func (k *Keeper) Restricts() bool {
+	return k.Revision() > 0 || k.external || k.current.Load().policy.HasFile()
+}
 
 func (k *Keeper) verdictView(v acl.Verdict) view.AccessVerdict {
 	out := view.AccessVerdict{Allowed: v.Allowed, Line: v.Line, Reason: "denied"}
@@ -74,6 +122,11 @@ func (k *Keeper) verdictView(v acl.Verdict) view.AccessVerdict {
 		out.By, out.Reason = "default", out.Reason+": no rule fits"
 	case acl.ByCluster:
 		out.By = "cluster"
+	case acl.ByGrant:
+		out.By = "login"
+		if v.Rule == nil {
+			out.Reason += ": no rule of its token or login service fits"
+		}
 	case acl.ByFile:
 		out.By = "file"
 	}
@@ -84,6 +137,9 @@ func (k *Keeper) verdictView(v acl.Verdict) view.AccessVerdict {
 }
 
 func (k *Keeper) ruleName(v acl.Verdict) string {
+	if v.By == acl.ByGrant {
+		return "a rule of its token or login service: " + acl.Format(v.Rule)
+	}
 	if v.By == acl.ByFile {
 		return fmt.Sprintf("line %d of the file of %s: %s", v.Line, k.node.NodeID, acl.Format(v.Rule))
 	}

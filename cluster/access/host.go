@@ -8,6 +8,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/control"
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/quota"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
@@ -25,6 +26,15 @@ type Host interface {
 	// Ask puts a question to a node, and AskLeader to the leader of a group. Either may be this node.
 	Ask(ctx context.Context, node string, question byte, body []byte) ([]byte, error)
 	AskLeader(ctx context.Context, group uint32, question byte, body []byte) ([]byte, error)
+	Shards
+}
+
+// Shards is what a Keeper needs of the shards.
+type Shards interface {
+	// Usage returns what a tenant has in all shards.
+	Usage(ctx context.Context, tenant string) state.Usage
+	// LedShards returns those that the node leads.
+	LedShards() []*group.Lead
 	// LedShard returns a shard that the node leads, with everything that was committed before the call.
 	// propose puts commands into its log, and does not wait.
 	LedShard(ctx context.Context, id uint32) (shard *state.Shard, propose func(cmds []byte), err error)
@@ -35,6 +45,7 @@ type Parts struct {
 	*ask.Peers
 	*group.Set
 	*control.Control
+	Quotas *quota.Book
 }
 
 var _ Host = Parts{}
@@ -50,4 +61,9 @@ func (p Parts) LedShard(ctx context.Context, id uint32) (*state.Shard, func([]by
 		err = g.WaitApplied(ctx, index)
 	}
 	return lead.State, lead.Propose, err
+}
+
+// Usage implements Host.
+func (p Parts) Usage(ctx context.Context, tenant string) state.Usage {
+	return p.Quotas.Usage(ctx, tenant)
 }

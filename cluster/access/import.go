@@ -30,7 +30,7 @@ func (k *Keeper) ImportUsers(ctx context.Context, in view.UserImport) (out view.
 	for rest := in.Users; len(rest) > 0; {
 		var part view.ImportedUsers
 		_, err := k.change(ctx, func(r *revision) (cmds [][]byte, err error) {
-			if cmds, part, err = k.planImport(&r.roster, &in, rest); in.DryRun {
+			if cmds, part, err = k.planImport(&r.roster, view.TenantOf(ctx), &in, rest); in.DryRun {
 				cmds = nil
 			}
 			return cmds, err
@@ -40,6 +40,9 @@ func (k *Keeper) ImportUsers(ctx context.Context, in view.UserImport) (out view.
 		}
 		out.Added, out.Replaced, out.Kept = out.Added+part.Added, out.Replaced+part.Replaced, out.Kept+part.Kept
 		rest = rest[part.Added+part.Replaced+part.Kept:]
+	}
+	if !in.DryRun {
+		k.tell(ctx, "user.changed", "imported", zap.Int("added", out.Added), zap.Int("replaced", out.Replaced))
 	}
 	out.Rollout = k.spread(ctx, k.Revision())
 	return out, nil
@@ -64,7 +67,7 @@ func checkImport(in *view.UserImport) (err error) {
 }
 
 // planImport makes one command of the first users of rest, and counts them.
-func (k *Keeper) planImport(r *roster.Roster, in *view.UserImport, rest []view.HashedUser,
+func (k *Keeper) planImport(r *roster.Roster, tenant string, in *view.UserImport, rest []view.HashedUser,
 ) (cmds [][]byte, n view.ImportedUsers, err error) {
 	var users []command.User
 	var encoded []byte
@@ -89,10 +92,7 @@ func (k *Keeper) planImport(r *roster.Roster, in *view.UserImport, rest []view.H
 			break
 		}
 	}
-	if n.Added > 0 && r.UserCount()+n.Added > maxUsers {
-		return nil, n, tooManyUsers()
-	}
-	return putUsers(users...), n, nil
+	return putUsers(users...), n, roomForUsers(r, tenant, n.Added)
 }
 
 // Rehash implements auth.Directory.

@@ -17,9 +17,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/session/auth"
 )
 
-// tenant is the id of the default tenant.
-const tenant = ""
-
 // reviewPause lies between two passes over all connections.
 const reviewPause = 250 * time.Millisecond
 
@@ -27,14 +24,16 @@ const reviewPause = 250 * time.Millisecond
 type Connections interface {
 	Enforce(r session.Rights)
 	Review()
+	IdentityOf(key command.SessionKey) *session.Identity
 }
 
 // Keeper keeps the users and rules on one node. All methods are safe for concurrent use after Start.
 type Keeper struct {
-	node    *local.Node
-	host    Host
-	conns   Connections
-	builtin bool // clients of this node log in as users of the cluster
+	node     *local.Node
+	host     Host
+	conns    Connections
+	builtin  bool // clients of this node log in as users of the cluster
+	external bool // or by the word of another system
 
 	mu      sync.Mutex // held while current is replaced
 	current atomic.Pointer[revision]
@@ -84,9 +83,13 @@ func New(node *local.Node, host Host, cfg *session.Config) *Keeper {
 	}
 	k.current.Store(&revision{policy: acl.NewPolicy(cfg.Authorizer), over: make(chan struct{})})
 	cfg.RightsSource = k
-	if chain, ok := cfg.Authenticator.(*auth.Chain); ok && chain.HasBuiltin() {
-		chain, k.builtin = chain.Bound(k), true
-		cfg.Authenticator, cfg.EnhancedAuth = chain, chain
+	if chain, ok := cfg.Authenticator.(*auth.Chain); ok {
+		k.builtin = chain.HasBuiltin()
+		bound := auth.Tenants{Chain: chain.Bound(k), Dir: k}
+		cfg.Authenticator = bound
+		if k.builtin || cfg.EnhancedAuth != nil {
+			cfg.EnhancedAuth = bound
+		}
 	}
 	return k
 }
@@ -95,6 +98,7 @@ func New(node *local.Node, host Host, cfg *session.Config) *Keeper {
 func (k *Keeper) Register(q *wire.Questions) {
 	q.Handle(wire.AskInForce, k.answerInForce)
 	q.Handle(wire.AskEndUser, k.answerEndUser)
+	q.Handle(wire.AskJudge, k.answerJudge)
 }
 
 // Start begins to hold the connections to the users and rules.
@@ -104,6 +108,7 @@ func (k *Keeper) Start(conns Connections) {
 	k.node.Go(k.follow)
 	k.node.Go(k.reviewConnections)
 	k.node.Go(k.finishRemovals)
+	k.node.Go(k.dropRemovedTenants)
 	k.node.Go(k.rehash)
 }
 
@@ -126,6 +131,7 @@ func (k *Keeper) startExternals() {
 		return
 	}
 	for _, b := range chain.Externals() {
+		k.external = true
 		k.conns.Enforce(k.current.Load().policy)
 		k.node.Go(func() { b.Run(k.node.Ctx, k.node.Log.Named("session")) })
 	}
@@ -178,7 +184,7 @@ func (k *Keeper) Revision() uint64 { return k.Roster().Revision }
 
 // CatchUp implements session.RightsSource. A node that decides by its files alone asks nobody.
 func (k *Keeper) CatchUp(ctx context.Context) error {
-	if !k.builtin && k.Revision() == 0 {
+	if !k.builtin && k.Revision() == 0 && len(k.node.Cfg.Session.ListenerTenants) == 0 {
 		return nil
 	}
 	_, err := k.read(ctx, false)

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -35,6 +36,9 @@ func (h *paperHost) Barrier(context.Context) error { return nil }
 func (h *paperHost) Leads() bool                   { return true }
 func (h *paperHost) Enforce(session.Rights)        {}
 func (h *paperHost) Review()                       {}
+
+func (h *paperHost) IdentityOf(command.SessionKey) *session.Identity { return nil }
+func (h *paperHost) LedShards() []*group.Lead                        { return nil }
 
 func (h *paperHost) CommitRoster(_ context.Context, cmd []byte) (command.ResultCode, error) {
 	time.Sleep(time.Millisecond)

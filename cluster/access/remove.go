@@ -24,6 +24,7 @@ const (
 // RemoveUser takes all rights from a user, and waits a second for the end of its sessions. The answer still
 // has the user if they take longer. The removal then goes on by itself.
 func (k *Keeper) RemoveUser(ctx context.Context, name string) (view.ChangedUser, error) {
+	tenant := view.TenantOf(ctx)
 	r, err := k.change(ctx, func(r *revision) ([][]byte, error) {
 		old := r.roster.User(tenant, name)
 		if old == nil {
@@ -39,6 +40,7 @@ func (k *Keeper) RemoveUser(ctx context.Context, name string) (view.ChangedUser,
 	if err != nil {
 		return view.ChangedUser{}, err
 	}
+	k.tell(ctx, "user.changed", "removed", zap.String("user", name))
 	ctx, cancel := context.WithTimeout(ctx, rolloutWait)
 	defer cancel()
 	out := view.ChangedUser{Rollout: k.spread(ctx, r.roster.Revision)}

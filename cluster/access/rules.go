@@ -14,6 +14,8 @@ import (
 const (
 	// maxRules and maxListBytes bound what every node holds in memory.
 	maxRules, maxListBytes = 10_000, 8 << 20
+	// The other tenants have lower bounds, because they may be many.
+	maxTenantRules, maxTenantListBytes = 1000, 1 << 20
 	// maxRuleBytes lets every rule fit into one command.
 	maxRuleBytes = 32 << 10
 )
@@ -24,10 +26,13 @@ type Match = func(revision uint64) bool
 // fallbackWords are the words of acl.default, by command.Fallback.
 func fallbackWords() []string { return []string{"unset", "deny", "allow"} }
 
-func optionsOf(l *roster.List) view.RuleOptions {
+func optionsOf(ctx context.Context, l *roster.List) view.RuleOptions {
 	o := view.RuleOptions{Default: "deny", Filters: "covered"}
 	if words := fallbackWords(); int(l.Default) < len(words) {
 		o.Default = words[l.Default]
+	}
+	if l.Default == command.FallbackUnset && view.TenantOf(ctx) != "" {
+		o.Default = "deny" // no node's configuration speaks for a tenant
 	}
 	if l.AnyFilter {
 		o.Filters = "any"
@@ -41,8 +46,8 @@ func (k *Keeper) Rules(ctx context.Context, stale bool) (view.RuleList, error) {
 	if err != nil {
 		return view.RuleList{}, err
 	}
-	l := r.roster.List(tenant)
-	out := view.RuleList{Revision: l.Revision, RuleOptions: optionsOf(l), Rules: make([]view.Rule, len(l.Rules))}
+	l := r.roster.List(view.TenantOf(ctx))
+	out := view.RuleList{Revision: l.Revision, RuleOptions: optionsOf(ctx, l), Rules: make([]view.Rule, len(l.Rules))}
 	for i, rule := range l.Rules {
 		out.Rules[i] = acl.View(rule)
 	}
@@ -67,7 +72,7 @@ func (k *Keeper) AddRule(ctx context.Context, want view.NewRule, match Match) (v
 		}
 		return err
 	})
-	for _, have := range k.Roster().List(tenant).Rules { // of equal rules the newest one is meant
+	for _, have := range k.Roster().List(view.TenantOf(ctx)).Rules { // of equal rules the newest one is meant
 		if have.ID > out.ID && sameRule(have, rules[0]) {
 			out.ID = have.ID
 		}
@@ -113,6 +118,7 @@ func (k *Keeper) SetRuleOptions(ctx context.Context, o view.RuleOptions, match M
 func (k *Keeper) editRules(ctx context.Context, o view.RuleOptions, match Match,
 	splice func(*roster.List, *command.EditRules) error,
 ) (view.ChangedRules, error) {
+	tenant := view.TenantOf(ctx)
 	r, err := k.change(ctx, func(r *revision) ([][]byte, error) {
 		l := r.roster.List(tenant)
 		if match != nil && !match(l.Revision) {
@@ -134,8 +140,9 @@ func (k *Keeper) editRules(ctx context.Context, o view.RuleOptions, match Match,
 	if err != nil {
 		return view.ChangedRules{}, err
 	}
+	k.tell(ctx, "acl.changed", "set")
 	l := r.roster.List(tenant)
-	return view.ChangedRules{Count: len(l.Rules), RuleOptions: optionsOf(l), Rollout: k.spread(ctx, r.roster.Revision)}, nil
+	return view.ChangedRules{Count: len(l.Rules), RuleOptions: optionsOf(ctx, l), Rollout: k.spread(ctx, r.roster.Revision)}, nil
 }
 
 // checkEdit judges the list that an edit leaves. Rules may always be taken out.
@@ -152,11 +159,15 @@ func checkEdit(l *roster.List, e *command.EditRules, hasFile bool) error {
 			size += ruleBytes(rule)
 		}
 	}
+	most, mostBytes := maxRules, maxListBytes
+	if e.Tenant != "" {
+		most, mostBytes = maxTenantRules, maxTenantListBytes
+	}
 	switch {
-	case count > maxRules || size > maxListBytes:
+	case count > most || size > mostBytes:
 		return view.Refuse(view.CodeLimitExceeded,
-			"the cluster keeps at most %d rules with %d MiB: use groups, or ${username} in topics", maxRules, maxListBytes>>20)
-	case count > 0 && e.Default == command.FallbackUnset && !hasFile:
+			"a list has at most %d rules with %d MiB: use groups, or ${username} in topics", most, mostBytes>>20)
+	case count > 0 && e.Default == command.FallbackUnset && !hasFile && e.Tenant == "":
 		return view.Refuse(view.CodeConflict, "acl.default must say what happens where no rule fits: "+
 			"--default allow keeps other clients working, and --default deny stops them")
 	}

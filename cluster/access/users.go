@@ -7,8 +7,11 @@ import (
 	"slices"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/roster"
 	"github.com/flotilla-mqtt/flotilla/session/acl"
 	"github.com/flotilla-mqtt/flotilla/session/auth"
 )
@@ -26,8 +29,8 @@ func (k *Keeper) Users(ctx context.Context, q view.Query) (page view.Page[view.U
 	if err != nil {
 		return page, err
 	}
-	page.Count = int64(r.roster.UserCount())
-	for u := range r.roster.Users(tenant, q.After) {
+	page.Count = int64(usersOf(&r.roster, view.TenantOf(ctx)))
+	for u := range r.roster.Users(view.TenantOf(ctx), q.After) {
 		if n := len(page.Items); n >= max(q.Limit, 1) {
 			page.Next = page.Items[n-1].Name
 			break
@@ -43,7 +46,7 @@ func (k *Keeper) User(ctx context.Context, name string, stale bool) (view.User, 
 	if err != nil {
 		return view.User{}, err
 	}
-	if u := r.roster.User(tenant, name); u != nil {
+	if u := r.roster.User(view.TenantOf(ctx), name); u != nil {
 		return *userView(u), nil
 	}
 	return view.User{}, noUser(name)
@@ -88,6 +91,7 @@ func (k *Keeper) ChangeUser(ctx context.Context, name string, c view.UserChange)
 }
 
 func (k *Keeper) putUser(ctx context.Context, name string, c view.UserChange, add bool) (view.ChangedUser, error) {
+	tenant := view.TenantOf(ctx)
 	edit, err := newUserEdit(c)
 	if err != nil {
 		return view.ChangedUser{}, invalid(err)
@@ -97,9 +101,10 @@ func (k *Keeper) putUser(ctx context.Context, name string, c view.UserChange, ad
 		switch old := r.roster.User(tenant, name); {
 		case old == nil && !add:
 			return nil, noUser(name)
-		case old == nil && r.roster.UserCount() >= maxUsers:
-			return nil, tooManyUsers()
 		case old == nil:
+			if err := roomForUsers(&r.roster, tenant, 1); err != nil {
+				return nil, err
+			}
 		case old.Removing:
 			return nil, beingRemoved(name)
 		case add:
@@ -114,6 +119,7 @@ func (k *Keeper) putUser(ctx context.Context, name string, c view.UserChange, ad
 	if err != nil {
 		return view.ChangedUser{}, err
 	}
+	k.tell(ctx, "user.changed", "set", zap.String("user", name))
 	return view.ChangedUser{
 		User: userView(r.roster.User(tenant, name)), Password: edit.generated, Rollout: k.spread(ctx, r.roster.Revision),
 	}, nil
@@ -180,6 +186,24 @@ func beingRemoved(name string) error {
 	return view.Refuse(view.CodeConflict, "user %q is being removed: the name is free when its sessions have ended", name)
 }
 
-func tooManyUsers() error {
-	return view.Refuse(view.CodeLimitExceeded, "the cluster keeps at most %d users", maxUsers)
+// roomForUsers says why a tenant cannot have n more users.
+func roomForUsers(r *roster.Roster, tenant string, n int) error {
+	switch most := r.Tenant(tenant).Limits[command.QuotaUsers]; {
+	case n == 0:
+	case r.UserCount()+n > maxUsers:
+		return view.Refuse(view.CodeLimitExceeded, "the cluster keeps at most %d users", maxUsers)
+	case most > 0 && uint64(usersOf(r, tenant)+n) > most:
+		return view.Refuse(view.CodeLimitExceeded, "the tenant has a quota.users of %d", most)
+	}
+	return nil
+}
+
+func usersOf(r *roster.Roster, tenant string) (n int) {
+	if !r.HasTenants() {
+		return r.UserCount()
+	}
+	for range r.Users(tenant, "") {
+		n++
+	}
+	return n
 }

@@ -1,6 +1,9 @@
 package admin
 
 import (
+	"context"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/ask"
 	"github.com/flotilla-mqtt/flotilla/cluster/control"
 	"github.com/flotilla-mqtt/flotilla/cluster/event"
@@ -36,7 +39,8 @@ type Parts struct {
 	Events   *event.Log
 }
 
-// Admin answers what operators ask about clients, sessions, messages and nodes.
+// Admin answers what operators ask about clients, sessions, messages and nodes. Clients, sessions and messages
+// are those of the tenant that view.TenantOf finds in the context.
 type Admin struct {
 	*local.Node
 	peers    *ask.Peers
@@ -65,5 +69,17 @@ func New(p Parts) *Admin {
 		lease: p.Lease, routes: p.Routes, limits: p.Limits, server: p.Server,
 		ports: p.Ports, sys: p.Sys, gateway: p.Gateway, payloads: p.Payloads,
 		retained: p.Retained, health: p.Health, events: p.Events,
+	}
+}
+
+// counts returns about how long the lists are for the tenant of ctx.
+func (ad *Admin) counts(ctx context.Context) sys.ListCounts {
+	if !ad.groups.View().Roster.HasTenants() {
+		return ad.sys.ListCounts()
+	}
+	u := ad.limits.Quotas.Usage(ctx, view.TenantOf(ctx))
+	return sys.ListCounts{
+		Clients: int64(u.Connections), Sessions: int64(u.Sessions), Subscriptions: int64(u.Subscriptions),
+		Retained: int64(u.Retained), Shares: int64(u.Shares),
 	}
 }

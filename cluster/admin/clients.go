@@ -37,9 +37,10 @@ func (c *clientAt) version() string { return strings.TrimSuffix(c.Version.String
 
 // clientQuery asks a node for its clients: a page, or one.
 type clientQuery struct {
-	After string `json:"after,omitempty"`
-	Limit int    `json:"limit,omitempty"`
-	ID    string `json:"id,omitempty"`
+	Tenant string `json:"tenant,omitempty"`
+	After  string `json:"after,omitempty"`
+	Limit  int    `json:"limit,omitempty"`
+	ID     string `json:"id,omitempty"`
 	// Kick closes the connection of ID with this reason code.
 	Kick byte `json:"kick,omitempty"`
 	// Epoch limits Kick to a connection with this epoch or an older one. 0 means any.
@@ -61,7 +62,7 @@ func (ad *Admin) answerClients(body []byte) ([]byte, error) {
 }
 
 func (ad *Admin) localClients(q *clientQuery) *clientPage {
-	key := sessionKey("", q.ID)
+	key := sessionKey(q.Tenant, q.ID)
 	switch {
 	case q.Kick != 0:
 		epoch := q.Epoch
@@ -75,11 +76,12 @@ func (ad *Admin) localClients(q *clientQuery) *clientPage {
 		}
 		return &clientPage{}
 	default:
-		return &clientPage{Items: ad.server.Clients("", q.After, min(q.Limit, sessionPageMax))}
+		return &clientPage{Items: ad.server.Clients(q.Tenant, q.After, min(q.Limit, sessionPageMax))}
 	}
 }
 
 func (ad *Admin) clientsOf(ctx context.Context, node string, q clientQuery) (*clientPage, error) {
+	q.Tenant = view.TenantOf(ctx)
 	if node == ad.NodeID {
 		return ad.localClients(&q), nil
 	}
@@ -89,7 +91,7 @@ func (ad *Admin) clientsOf(ctx context.Context, node string, q clientQuery) (*cl
 // ClientList lists the connected clients of all nodes that are up, in the order of node, then client id. It
 // fails if a node does not answer. With q.Stale it leaves that node out instead.
 func (ad *Admin) ClientList(ctx context.Context, q view.Query) (view.Page[view.ClientInfo], error) {
-	page := view.Page[view.ClientInfo]{Count: ad.sys.ListCounts().Clients}
+	page := view.Page[view.ClientInfo]{Count: ad.counts(ctx).Clients}
 	items, next, err := ad.clientsFrom(ctx, q)
 	for i := range items {
 		page.Items = append(page.Items, items[i].info())
@@ -201,7 +203,7 @@ func (ad *Admin) EndSession(ctx context.Context, clientID string) (bool, error) 
 		}
 		// The command names the current epoch, because a lane may deliver it very late. By then the operator
 		// may have ended the session through another node, and the client may have a new session.
-		cmd := command.EndSession{Key: sessionKey("", clientID), Epoch: p.Items[0].Epoch}
+		cmd := command.EndSession{Key: sessionKey(view.TenantOf(ctx), clientID), Epoch: p.Items[0].Epoch}
 		res, _, err := ad.gateway.Propose(ctx, ad.groups.SessionShard(cmd.Key), func(dst []byte) []byte { return command.AppendEndSession(dst, &cmd) }, nil)
 		if err != nil {
 			return false, fmt.Errorf("%w: %w", local.ErrNoLeader, err)

@@ -15,6 +15,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/setting"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session"
@@ -25,8 +26,9 @@ const explainNamed = 10
 
 // explainQuery asks which sessions of a shard match a topic, or asks about one client.
 type explainQuery struct {
-	Shard uint32 `json:"shard"`
-	Topic string `json:"topic,omitempty"`
+	Tenant string `json:"tenant,omitempty"`
+	Shard  uint32 `json:"shard"`
+	Topic  string `json:"topic,omitempty"`
 	// Client asks for the client's last event on the node, and for its session unless Shard is 0.
 	Client string `json:"client,omitempty"`
 }
@@ -56,7 +58,7 @@ func (ad *Admin) answerExplain(_ context.Context, body []byte) ([]byte, error) {
 func (ad *Admin) localExplain(q *explainQuery) (*explainAnswer, error) {
 	a := new(explainAnswer)
 	if q.Client != "" {
-		if e, ok := ad.events.Clients.Latest(q.Client); ok {
+		if e, ok := ad.events.Clients.Latest(q.Tenant, q.Client); ok {
 			a.Last = &e
 		}
 	}
@@ -68,10 +70,10 @@ func (ad *Admin) localExplain(q *explainQuery) (*explainAnswer, error) {
 		return nil, local.ErrNoLeader
 	}
 	if q.Topic != "" {
-		a.Matching = r.State.Matching("", []byte(q.Topic), explainNamed)
+		a.Matching = r.State.Matching(q.Tenant, []byte(q.Topic), explainNamed)
 	}
 	if q.Client != "" {
-		key := sessionKey("", q.Client)
+		key := sessionKey(q.Tenant, q.Client)
 		a.Replays = r.State.Replays(key)
 		if info, ok := r.State.Session(key); ok {
 			a.Full, a.Window, a.User, a.Version = info.Full, int(info.ReceiveMax), info.Username, info.Version
@@ -83,12 +85,13 @@ func (ad *Admin) localExplain(q *explainQuery) (*explainAnswer, error) {
 // askExplain asks a shard: the replica here, else its leader.
 func (ad *Admin) askExplain(ctx context.Context, q explainQuery) (*explainAnswer, error) {
 	if ad.groups.ServingReplica(q.Shard) != nil {
-		return ad.localExplain(&q)
+		return ad.askExplainOf(ctx, ad.NodeID, q)
 	}
 	return ad.askExplainOf(ctx, ad.groups.LeaderOf(q.Shard), q)
 }
 
 func (ad *Admin) askExplainOf(ctx context.Context, node string, q explainQuery) (*explainAnswer, error) {
+	q.Tenant = view.TenantOf(ctx)
 	switch node {
 	case ad.NodeID:
 		return ad.localExplain(&q)
@@ -109,12 +112,13 @@ func (ad *Admin) ExplainTopic(ctx context.Context, topic string) (view.TopicExpl
 		return out, local.ErrNoLeader
 	}
 	why := map[uint32][]string{}
+	tenant := view.TenantOf(ctx)
 	because := func(shard uint32, reason string) {
 		if !slices.Contains(why[shard], reason) {
 			why[shard] = append(why[shard], reason)
 		}
 	}
-	for _, e := range ad.routes.Table.Explain("", []byte(topic)) {
+	for _, e := range ad.routes.Table.Explain(tenant, []byte(topic)) {
 		f := view.ExplainedFilter{Filter: e.Change.Filter, Shard: e.Shard, Stored: e.Change.Durable, Shares: []string{}, Nodes: []string{}}
 		for _, to := range e.Change.Nodes {
 			if !slices.Contains(e.Hidden, to.Node) {
@@ -131,10 +135,10 @@ func (ad *Admin) ExplainTopic(ctx context.Context, topic string) (view.TopicExpl
 		}
 		out.Filters = append(out.Filters, f)
 	}
-	for _, to := range ad.routes.Table.Match("", []byte(topic)).Nodes {
+	for _, to := range ad.routes.Table.Match(tenant, []byte(topic)).Nodes {
 		out.Nodes = append(out.Nodes, to.Node)
 	}
-	keeps := ad.groups.TopicShard("", []byte(topic))
+	keeps := ad.groups.TopicShard(tenant, []byte(topic))
 	because(keeps, "retained")
 	for _, shard := range slices.Sorted(maps.Keys(why)) {
 		out.Shards = append(out.Shards, ad.explainShard(ctx, shard, topic, why[shard]))
@@ -202,13 +206,18 @@ func (ad *Admin) refusals(ctx context.Context, topic string, shards []view.Expla
 	if ad.limits.DiskLow() {
 		out = append(out, "a disk is full: QoS 1 and 2 publishes that would be stored are refused with 0x97")
 	}
+	if t := ad.groups.View().Roster.Tenant(view.TenantOf(ctx)); t != nil {
+		if most := t.Limits[command.QuotaInboxBytes]; most > 0 && ad.limits.Quotas.Usage(ctx, t.ID).InboxBytes >= most {
+			out = append(out, "the tenant is at its quota.inbox_bytes: publishes to inboxes are refused with 0x97")
+		}
+	}
 	for i := range shards {
 		s := &shards[i]
 		if s.Leader == nil && (len(s.Why) > 1 || s.Why[0] != "retained") {
 			out = append(out, fmt.Sprintf("shard %d has no leader that answers: a QoS 1 or 2 publish would wait, and its connection close", s.Shard))
 		}
 		if r := ad.groups.Replica(s.Shard); r != nil {
-			if key, full := r.State.Refuses("", []byte(topic), ""); full {
+			if key, full := r.State.Refuses(view.TenantOf(ctx), []byte(topic), ""); full {
 				out = append(out, fmt.Sprintf("the inbox of %q in shard %d is full: QoS 1 and 2 publishes are refused with 0x97", key.ClientID, s.Shard))
 			}
 		}
@@ -236,7 +245,7 @@ func (ad *Admin) ExplainClient(ctx context.Context, id string) (view.ClientExpla
 	if len(ad.groups.Lanes()) == 0 {
 		return out, local.ErrNoLeader
 	}
-	out.Shard = ad.groups.SessionShard(sessionKey("", id))
+	out.Shard = ad.groups.SessionShard(sessionKey(view.TenantOf(ctx), id))
 	out.Replicas = slices.Clone(ad.groups.View().Placement[out.Shard])
 	out.Leader = ad.knownLeader(ctx, out.Shard)
 	out.Last = ad.lastEvent(ctx, id)

@@ -145,7 +145,7 @@ func (ad *Admin) KickClients(ctx context.Context, req view.KickClients, dryRun b
 		st.ID, st.State = "", ""
 		return st, nil
 	}
-	kctx, cancel := context.WithCancel(ad.Ctx)
+	kctx, cancel := context.WithCancel(view.WithTenant(ad.Ctx, view.TenantOf(ctx)))
 	o := &kickOperation{st: st, cancel: cancel}
 	if !ad.kicks.add(o) {
 		cancel()

@@ -24,7 +24,13 @@ import (
 // message that a client could not publish either.
 func (ad *Admin) BeginPublish(ctx context.Context, m *view.Message) func() (view.Published, error) {
 	limits := ad.server.Limits()
+	if t := ad.groups.View().Roster.Tenant(view.TenantOf(ctx)); t != nil && t.Limits[command.ClientPacketSize] > 0 {
+		limits.MaxPacketSize = uint32(min(uint64(limits.MaxPacketSize), t.Limits[command.ClientPacketSize]))
+	}
 	msg, err := newMessage(&limits, m)
+	if err == nil {
+		err = ad.limits.Quotas.Pace(ctx, view.TenantOf(ctx), len(msg.Topic)+len(msg.Props)+len(msg.Payload))
+	}
 	if err != nil {
 		return func() (view.Published, error) { return view.Published{}, err }
 	}
@@ -37,7 +43,7 @@ func (ad *Admin) begin(ctx context.Context, m *command.Message) func() (view.Pub
 	}
 	m.PublishedAt = ad.Now()
 	ch := make(chan session.Outcome, 1)
-	ad.gateway.Publish(ctx, "", m, func(o session.Outcome) { ch <- o })
+	ad.gateway.Publish(ctx, view.TenantOf(ctx), m, func(o session.Outcome) { ch <- o })
 	return func() (view.Published, error) {
 		select {
 		case o := <-ch:

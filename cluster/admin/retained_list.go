@@ -23,7 +23,7 @@ func (ad *Admin) RetainedList(ctx context.Context, q view.Query) (view.Page[view
 		return page, err
 	}
 	if q.Filter == "" {
-		page.Count, q.Filter = ad.sys.ListCounts().Retained, "#"
+		page.Count, q.Filter = ad.counts(ctx).Retained, "#"
 	} else if err := ad.checkFilter(q.Filter); err != nil {
 		return page, err
 	}
@@ -33,7 +33,8 @@ func (ad *Admin) RetainedList(ctx context.Context, q view.Query) (view.Page[view
 }
 
 func (ad *Admin) retainedFrom(ctx context.Context, q *view.Query) ([]view.Retained, string, error) {
-	infos, next, _, err := ad.retained.Page(ctx, &session.RetainedQuery{Filter: q.Filter, After: q.After, Limit: q.Limit}, q.Stale)
+	query := session.RetainedQuery{Tenant: view.TenantOf(ctx), Filter: q.Filter, After: q.After, Limit: q.Limit}
+	infos, next, _, err := ad.retained.Page(ctx, &query, q.Stale)
 	if err != nil {
 		return nil, "", err
 	}
@@ -69,7 +70,8 @@ func (ad *Admin) RetainedMessage(ctx context.Context, topic string, stale bool) 
 	whole := m.Payload
 	if m.Body.Size != 0 {
 		whole = make([]byte, m.Body.Size)
-		if err := payload.ReadFull(ad.payloads.Content(ad.groups.TopicShard("", m.Topic), m), whole, 0); err != nil {
+		shard := ad.groups.TopicShard(view.TenantOf(ctx), m.Topic)
+		if err := payload.ReadFull(ad.payloads.Content(shard, m), whole, 0); err != nil {
 			return out, false, err
 		}
 	}
@@ -82,7 +84,8 @@ func (ad *Admin) RetainedMessage(ctx context.Context, topic string, stale bool) 
 
 // retainedMessage returns the retained message of a topic, or nil.
 func (ad *Admin) retainedMessage(ctx context.Context, topic string, stale bool) (*retained.Message, error) {
-	infos, _, _, err := ad.retained.Page(ctx, &session.RetainedQuery{Filter: topic, Limit: 1}, stale)
+	query := session.RetainedQuery{Tenant: view.TenantOf(ctx), Filter: topic, Limit: 1}
+	infos, _, _, err := ad.retained.Page(ctx, &query, stale)
 	if err != nil || len(infos) == 0 {
 		return nil, err
 	}

@@ -17,9 +17,10 @@ import (
 
 // sessionQuery asks a shard for sessions: a page of them, or one.
 type sessionQuery struct {
-	Shard uint32 `json:"shard"`
-	After string `json:"after,omitempty"`
-	Limit int    `json:"limit,omitempty"`
+	Tenant string `json:"tenant,omitempty"`
+	Shard  uint32 `json:"shard"`
+	After  string `json:"after,omitempty"`
+	Limit  int    `json:"limit,omitempty"`
 	// Subs adds the subscriptions of each.
 	Subs bool `json:"subs,omitempty"`
 	// ID asks for one session with its details, and up to Inbox of its messages.
@@ -42,6 +43,7 @@ const sessionPageMax = 1000
 
 // sessionsOf asks the local replica of a shard, or else its leader.
 func (ad *Admin) sessionsOf(ctx context.Context, q sessionQuery) (*sessionPage, error) {
+	q.Tenant = view.TenantOf(ctx)
 	if r := ad.groups.ServingReplica(q.Shard); r != nil {
 		return ad.localSessions(ctx, r, &q)
 	}
@@ -86,7 +88,7 @@ func (ad *Admin) localSessions(ctx context.Context, r *group.Replica, q *session
 	}
 	page := new(sessionPage)
 	if q.ID != "" {
-		info, ok := r.State.Session(sessionKey("", q.ID))
+		info, ok := r.State.Session(sessionKey(q.Tenant, q.ID))
 		if !ok {
 			return page, nil
 		}
@@ -103,15 +105,19 @@ func (ad *Admin) localSessions(ctx context.Context, r *group.Replica, q *session
 			page.Inbox = inbox
 		}
 	} else {
-		infos, more := r.State.Sessions(sessionKey("", q.After), q.Limit)
+		infos, more := r.State.Sessions(sessionKey(q.Tenant, q.After), q.Limit)
 		page.More = more
 		for i := range infos {
+			if infos[i].Key.Tenant != q.Tenant {
+				page.More = false
+				break
+			}
 			page.Items = append(page.Items, report.Session(r.ID, &infos[i]))
 		}
 	}
 	for i := range page.Items {
 		if q.Subs {
-			page.Subs = append(page.Subs, report.Subscriptions(r.State, page.Items[i].ClientID))
+			page.Subs = append(page.Subs, report.Subscriptions(r.State, q.Tenant, page.Items[i].ClientID))
 		}
 	}
 	page.date(r.Now(), ad.Now())
@@ -162,7 +168,7 @@ func (ad *Admin) walkSessions(ctx context.Context, o view.Query, subs bool, fn f
 
 // Sessions lists sessions of all shards in the order of shard, then client id.
 func (ad *Admin) Sessions(ctx context.Context, q view.Query) (view.Page[view.Session], error) {
-	page := view.Page[view.Session]{Count: ad.sys.ListCounts().Sessions}
+	page := view.Page[view.Session]{Count: ad.counts(ctx).Sessions}
 	if err := ad.health.CaughtUpFor(q.Stale); err != nil {
 		return page, err
 	}
@@ -252,7 +258,7 @@ func (ad *Admin) oneSession(ctx context.Context, q sessionQuery) (*sessionPage, 
 	if len(ad.groups.Lanes()) == 0 {
 		return nil, local.ErrNoLeader
 	}
-	q.Shard = ad.groups.SessionShard(sessionKey("", q.ID))
+	q.Shard = ad.groups.SessionShard(sessionKey(view.TenantOf(ctx), q.ID))
 	return ad.sessionsOf(ctx, q)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
@@ -19,7 +20,7 @@ func (ad *Admin) Shares(ctx context.Context, q view.Query) (view.Page[view.Share
 		return page, err
 	}
 	if q.Name == "" && q.Filter == "" {
-		page.Count = ad.sys.ListCounts().Shares
+		page.Count = ad.counts(ctx).Shares
 	}
 	after := q.After
 	for {
@@ -44,12 +45,13 @@ func (ad *Admin) Shares(ctx context.Context, q view.Query) (view.Page[view.Share
 // position to go on from, "" at the end.
 func (ad *Admin) sharesFrom(ctx context.Context, after string, limit int) (items []view.Share, next string, err error) {
 	from, cursor := splitPosition(after)
+	own := view.TenantOf(ctx) + "\x00" // begins the cursors of the tenant's shares
 	for _, l := range ad.groups.Lanes() {
 		if l.Shard < from {
 			continue
 		}
-		if l.Shard != from {
-			cursor = ""
+		if l.Shard != from || !strings.HasPrefix(cursor, own) {
+			cursor = own
 		}
 		for more := true; more; {
 			page, err := ad.sharesOf(ctx, l.Shard, cursor, min(limit-len(items)+1, report.SharePageMax))
@@ -57,6 +59,10 @@ func (ad *Admin) sharesFrom(ctx context.Context, after string, limit int) (items
 				return nil, "", fmt.Errorf("list the shares of shard %d: %w", l.Shard, err)
 			}
 			for i := range page.Items {
+				if !strings.HasPrefix(page.Cursors[i], own) {
+					page.More = false
+					break
+				}
 				if len(items) == limit {
 					return items, next, nil
 				}

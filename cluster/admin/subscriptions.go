@@ -18,7 +18,7 @@ func (ad *Admin) Subscriptions(ctx context.Context, q view.Query) (view.Page[vie
 		return page, err
 	}
 	if q.Client == "" && q.Filter == "" && q.Match == "" {
-		page.Count = ad.sys.ListCounts().Subscriptions
+		page.Count = ad.counts(ctx).Subscriptions
 	}
 	err := subscriptionPage(&page, q, func(after string) ([]view.Subscription, string, error) {
 		return ad.subscriptionsFrom(ctx, q.Client, view.Query{After: after, Limit: q.Limit, Stale: q.Stale})

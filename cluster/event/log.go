@@ -7,14 +7,14 @@ import (
 	"sort"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// entry is an event as a ring holds it.
+// entry is an event as a ring holds it. Its Tenant is an id, which a reader gets as a name.
 type entry struct {
 	view.Event
 
@@ -66,11 +66,24 @@ func Types() map[string]string {
 		"tls.reloaded": "certificates were read again", "tls.reload_failed": "certificates were not read", "tls.expiring": "a certificate ends soon",
 		"client.connected": "a client is connected", "client.disconnected": "a connection ended", "client.rejected": "a handshake was refused",
 		"client.takeover": "another connection has the session", "client.kicked": "an operator closed the connection",
+		"client.subscribed": "a client was granted a filter", "client.flapping": "a client id logs in too often",
+		"user.changed": "a user was set, imported or removed", "acl.changed": "the access rules are others",
+		"ban.changed": "a ban was added or removed", "tenant.changed": "a tenant was added, set or removed",
+		"quota.reached":   "a tenant is at one of its quotas",
 		"session.created": "a durable session began", "session.resumed": "a durable session was found again",
 		"session.expired": "a durable session expired", "session.ended": "a durable session was ended",
 		"inbox.full":   "an inbox, or the queue of a share, has reached its limit",
 		view.EventLost: "events that cannot be had any more",
 	}
+}
+
+// ofTenant reports whether events of a type belong to a tenant. They stand in the ring of clients.
+func ofTenant(name string) bool {
+	switch kind, _, _ := strings.Cut(name, "."); kind {
+	case "client", "session", "inbox", "user", "acl", "ban", "tenant", "quota":
+		return true
+	}
+	return false
 }
 
 // Ring keeps the last events of one kind.
@@ -190,11 +203,11 @@ func (r *Ring) since(at time.Time) uint64 {
 }
 
 // Latest is the newest event of a client.
-func (r *Ring) Latest(client string) (view.Event, bool) {
+func (r *Ring) Latest(tenant, client string) (view.Event, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i := range r.n {
-		if e := r.atLocked(r.n - 1 - i); e.Client == client {
+		if e := r.atLocked(r.n - 1 - i); e.Client == client && e.Tenant == tenant {
 			return e.readable(), true
 		}
 	}
@@ -205,6 +218,9 @@ func (r *Ring) Latest(client string) (view.Event, bool) {
 func (e *entry) readable() view.Event {
 	out := e.Event
 	out.At = out.At.UTC()
+	if out.Tenant != "" {
+		out.Tenant = command.TenantName(out.Tenant)
+	}
 	if out.Peer == "" && e.peer != nil {
 		out.Peer = e.peer.String()
 	}
@@ -218,9 +234,14 @@ type Filter struct {
 	Types []string `json:"types,omitempty"`
 	// Client selects the events of one client id.
 	Client string `json:"client,omitempty"`
+	// Tenant selects the events of the tenant with this id, and none of nodes or of the cluster.
+	Tenant *string `json:"tenant,omitempty"`
 }
 
 func (f *Filter) selects(e *view.Event) bool {
+	if f.Tenant != nil && (e.Tenant != *f.Tenant || !ofTenant(e.Type)) {
+		return false
+	}
 	if f.Client != "" && e.Client != f.Client {
 		return false
 	}
@@ -266,7 +287,7 @@ type Log struct {
 	Control *Ring
 	local   *Ring
 	Clients *Ring
-	streams atomic.Int32
+	streams streams
 	met     *Metrics
 	now     func() int64 // the node's wall clock, in unix ms
 }
@@ -291,7 +312,7 @@ func (ev *Log) keep(e *entry) {
 	if e.Node == "" {
 		e.Node = ev.node
 	}
-	if strings.HasPrefix(e.Type, "client.") || strings.HasPrefix(e.Type, "session.") || e.Type == "inbox.full" {
+	if ofTenant(e.Type) {
 		ev.Clients.add(e, 0)
 		return
 	}
@@ -316,15 +337,16 @@ func (ev *Log) ControlChanged(before, after *state.ControlView) {
 // Applied notes the events of an entry that a shard has applied. Only the shard's leader calls it.
 func (ev *Log) Applied(shard uint32, fx *state.Effects) {
 	for i := range fx.Lapsed {
-		e := view.Event{Type: "session.ended", Client: fx.Lapsed[i].Key.ClientID, Group: &shard}
+		key := fx.Lapsed[i].Key
+		e := view.Event{Type: "session.ended", Tenant: key.Tenant, Client: key.ClientID, Group: &shard}
 		if fx.Lapsed[i].Expired {
 			e.Type = "session.expired"
 		}
 		ev.Add(&e)
 	}
 	for i := range fx.Full {
-		if fx.Full[i].Full {
-			ev.Add(&view.Event{Type: "inbox.full", Client: fx.Full[i].Key.ClientID, Group: &shard})
+		if key := fx.Full[i].Key; fx.Full[i].Full {
+			ev.Add(&view.Event{Type: "inbox.full", Tenant: key.Tenant, Client: key.ClientID, Group: &shard})
 		}
 	}
 }

@@ -76,12 +76,12 @@ func TestSessionEventsAllocateNothing(t *testing.T) {
 	if n := testing.AllocsPerRun(1000, func() { ev.SessionEvent("client.connected", fields) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
-	got, ok := ev.Clients.Latest("c")
+	got, ok := ev.Clients.Latest("", "c")
 	if !ok || got.Peer != "127.0.0.1:5000" || got.User != "u" || got.Node != "n1" {
 		t.Errorf("got %+v", got)
 	}
 	ev.SessionEvent("message.dropped", fields)
-	if got, _ := ev.Clients.Latest("c"); got.Type != "client.connected" {
+	if got, _ := ev.Clients.Latest("", "c"); got.Type != "client.connected" {
 		t.Errorf("%s is no event of the API", got.Type)
 	}
 }
@@ -269,10 +269,10 @@ func TestEventsKeepShortNames(t *testing.T) {
 	if err != nil || len(p.Events) != PageMax || len(raw) > peer.MaxPayload {
 		t.Fatalf("a page of %d events has %d bytes, %v", len(p.Events), len(raw), err)
 	}
-	if got := p.Events[0].User; len(got) > maxUserBytes || !utf8.ValidString(got) || !strings.HasPrefix(got, "üü") || !strings.HasSuffix(got, "…") {
+	if got := p.Events[0].User; len(got) > maxNameBytes || !utf8.ValidString(got) || !strings.HasPrefix(got, "üü") || !strings.HasSuffix(got, "…") {
 		t.Errorf("a long name is kept as %d bytes: %.20q", len(got), got)
 	}
-	if got := shortUser("meter"); got != "meter" {
+	if got := shortName("meter"); got != "meter" {
 		t.Errorf("a short name becomes %q", got)
 	}
 }

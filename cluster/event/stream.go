@@ -142,6 +142,7 @@ func byTime(parts [][]entry) iter.Seq[*entry] {
 type Stream struct {
 	ev     *Log
 	peers  Peers
+	tenant string // whose place the stream has
 	filter Filter
 	cursor cursor
 	pages  chan *Page      // not buffered, so that a slow reader leaves the events in the rings
@@ -173,12 +174,15 @@ func (ev *Log) Open(ctx, life context.Context, q view.EventQuery, peers Peers) (
 			return nil, view.Refuse(view.CodeInvalid, "the id %.40q is not one of an event: leave Last-Event-ID out to begin now", q.After)
 		}
 	}
-	if ev.streams.Add(1) > maxStreams {
-		ev.streams.Add(-1)
-		return nil, fmt.Errorf("%w: this node serves %d event streams already: ask another node, or close some", local.ErrTooMany, maxStreams)
+	tenant := view.TenantOf(ctx)
+	if view.NamesTenant(ctx) || q.Client != "" { // a client id names a client only within a tenant
+		f.Tenant = &tenant
+	}
+	if err := ev.streams.take(tenant); err != nil {
+		return nil, err
 	}
 	ev.met.streams.Inc()
-	s := &Stream{ev: ev, peers: peers, filter: f, cursor: vec, pages: make(chan *Page)}
+	s := &Stream{ev: ev, peers: peers, tenant: tenant, filter: f, cursor: vec, pages: make(chan *Page)}
 	s.ctx, s.cancel = context.WithCancel(life)
 	if q.After == "" {
 		s.beginNow(ctx)
@@ -377,7 +381,7 @@ func (s *Stream) Close() {
 	s.once.Do(func() {
 		s.cancel()
 		s.wg.Wait()
-		s.ev.streams.Add(-1)
+		s.ev.streams.free(s.tenant)
 		s.ev.met.streams.Dec()
 	})
 }

@@ -70,6 +70,9 @@ func (t *logTap) Write(e zapcore.Entry, fields []zapcore.Field) error {
 func tapped(name string) bool {
 	switch kind, _, _ := strings.Cut(name, "."); kind {
 	case "lease", "alarm", "guard", "listener", "server", "storage", "tls", "config":
+	case "user", "acl", "ban", "tenant", "quota":
+	case "client":
+		return name == "client.flapping"
 	case "raft":
 		if name == "raft.replica_added" {
 			return false
@@ -86,7 +89,8 @@ func tapped(name string) bool {
 // SessionEvent notes an event of a client or its session. It allocates nothing.
 func (ev *Log) SessionEvent(name string, fields []zap.Field) {
 	switch name {
-	case "client.connected", "client.disconnected", "client.rejected", "client.takeover", "client.kicked", "session.created", "session.resumed":
+	case "client.connected", "client.disconnected", "client.rejected", "client.takeover", "client.kicked",
+		"client.subscribed", "session.created", "session.resumed":
 	default:
 		return
 	}
@@ -104,8 +108,12 @@ func (e *entry) take(fields []zap.Field, all bool) {
 		case "event", "node", "data_dir":
 		case "client":
 			e.Client = f.String
+		case "tenant":
+			e.Tenant = f.String
+		case "filter":
+			e.Filter = shortName(f.String)
 		case "user":
-			e.User = shortUser(f.String)
+			e.User = shortName(f.String)
 		case "listener":
 			e.Listener = f.String
 		case "reason":
@@ -137,17 +145,17 @@ func (e *entry) take(fields []zap.Field, all bool) {
 	}
 }
 
-// maxUserBytes bounds a user name in an event. Where anybody may connect, a client
+// maxNameBytes bounds a user name in an event. Where anybody may connect, a client
 // may give itself a name of 64 KiB. A ring of such events would hold hundreds of
 // megabytes, and a page of them would not fit into a frame between nodes.
-const maxUserBytes = 256
+const maxNameBytes = 256
 
-// shortUser shortens a user name to maxUserBytes, without cutting a character.
-func shortUser(name string) string {
-	if len(name) <= maxUserBytes {
+// shortName shortens a user name or a filter to maxNameBytes, without cutting a character.
+func shortName(name string) string {
+	if len(name) <= maxNameBytes {
 		return name
 	}
-	n := maxUserBytes - len("…")
+	n := maxNameBytes - len("…")
 	for n > 0 && !utf8.RuneStart(name[n]) {
 		n--
 	}

@@ -46,7 +46,7 @@ func (gw *Gateway) RouteOrigin(ctx context.Context, o *state.Originated, key com
 // mayFire asks the access rules again for a will: CONNECT may be long ago.
 func (gw *Gateway) mayFire(o *state.Originated) bool {
 	id := session.Identity{Principal: session.Principal{Tenant: o.Tenant, Username: o.Username}, ClientID: o.Key.ClientID}
-	id.Grant = session.GrantOfWill(o.Grant)
+	id.Grant, id.Absent = session.GrantOfWill(o.Grant), true
 	return gw.server.MayPublish(&id, o.Message.Topic, o.Message.QoS, o.Message.Retain)
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
@@ -12,8 +13,11 @@ import (
 // Retained implements session.Retained. One page is read from every shard that
 // may hold matches, merged in topic order.
 func (gw *Gateway) Retained(ctx context.Context, q session.RetainedQuery) (session.RetainedPage, error) {
-	if isSysFilter(q.Filter) {
+	if q.Tenant == "" && isSysFilter(q.Filter) { // the figures of the broker belong to the default tenant
 		return gw.sysRetained(ctx, q)
+	}
+	if local.Planted("lookup-without-tenant") {
+		q.Tenant = ""
 	}
 	return gw.retainedPage(ctx, q)
 }
@@ -57,7 +61,7 @@ func (gw *Gateway) retainedPage(ctx context.Context, q session.RetainedQuery) (s
 func (gw *Gateway) Horizon(ctx context.Context, tenant string, filters []string) (session.Horizon, error) {
 	var shards []uint32
 	for _, f := range filters {
-		if !isSysFilter(f) || findsBridges(f) {
+		if tenant != "" || !isSysFilter(f) || findsBridges(f) {
 			shards = append(shards, gw.retained.Shards(tenant, f)...)
 		}
 	}

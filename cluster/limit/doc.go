@@ -1,10 +1,12 @@
 // Package limit decides, before anything is proposed, whether this node may take a client, a publish or a
-// subscription. It also raises the alarms. A new limit or quota gets a file here, and a check in
+// subscription. It also raises the alarms. A new limit gets a file here, and a check in
 // Guard.AdmitClient or Guard.Judge (guard.go), or in subscriptions.go. Its setting goes into package setting.
 //
 //   - watch.go, memory.go, disk.go: memory and disk.
 //   - full.go, inbox.go, squeeze.go: inboxes that fill up.
 //   - retained.go, subscriptions.go: retained messages, shares and patterns of +.
+//
+// The limits of tenants are in package quota, which Guard asks.
 //
 // # What it must not know
 //

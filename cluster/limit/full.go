@@ -14,16 +14,20 @@ import (
 // Refuses reports whether the overflow policy turns a publish away, because a matching inbox or queue of a
 // share is full in the shard.
 func (l *Guard) Refuses(shard uint32, tenant string, m *command.Message) bool {
+	if l.Quotas.InboxesFull(tenant) {
+		return true
+	}
 	if r := l.groups.ServingReplica(shard); r != nil {
 		key, full := r.State.Refuses(tenant, m.Topic, m.Publisher)
 		if full {
-			l.refused.note(fmt.Sprintf("the inbox of %q", key.ClientID), m.Publisher, time.Now())
+			l.refused.note(fmt.Sprintf("the inbox of %q", key.ClientID)+ofTenant(tenant), m.Publisher, time.Now())
 		}
 		return full
 	}
 	filter, full := l.full.refuses(shard, tenant, m.Topic, m.Publisher)
 	if full {
-		l.refused.note(fmt.Sprintf("an inbox in shard %d that gets %q", shard, filter), m.Publisher, time.Now())
+		inbox := fmt.Sprintf("an inbox in shard %d that gets %q", shard, filter)
+		l.refused.note(inbox+ofTenant(tenant), m.Publisher, time.Now())
 	}
 	return full
 }

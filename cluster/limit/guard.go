@@ -9,6 +9,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/ask"
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/quota"
 	"github.com/flotilla-mqtt/flotilla/cluster/retained"
 	"github.com/flotilla-mqtt/flotilla/cluster/route"
 	"github.com/flotilla-mqtt/flotilla/cluster/setting"
@@ -22,10 +23,12 @@ import (
 // ordinary message Judge costs only atomic loads.
 type Guard struct {
 	*local.Node
-	peers        *ask.Peers
-	groups       *group.Set
-	routes       *route.Table
-	reader       *retained.Reader
+	peers  *ask.Peers
+	groups *group.Set
+	routes *route.Table
+	reader *retained.Reader
+	// Quotas has the limits of tenants.
+	Quotas       *quota.Book
 	countDropped func(reason string, messages int)
 	met          *limitMetrics
 
@@ -53,7 +56,7 @@ func New(peers *ask.Peers, groups *group.Set, routes *route.Table, reader *retai
 ) *Guard {
 	l := &Guard{
 		Node: groups.Node, peers: peers, groups: groups, routes: routes, reader: reader,
-		countDropped: countDropped, met: newLimitMetrics(groups.Cfg.Registerer), open: make(chan struct{}),
+		countDropped: countDropped, met: newLimitMetrics(groups.Cfg.Registerer), open: make(chan struct{}), Quotas: quota.New(groups.Node, groups),
 	}
 	close(l.open)
 	l.memory.name, l.disk.name, l.filling.name, l.refusing.name = alarmMemory, AlarmDisk, alarmFilling, alarmRefusing

@@ -68,9 +68,9 @@ func fillingSentence(f *state.Filling, policy command.Overflow) string {
 	if f.Share {
 		what = "the queue of share"
 	}
-	who := ""
+	who := ofTenant(f.Key.Tenant)
 	if !f.Connected {
-		who = ", which nobody reads,"
+		who += ", which nobody reads,"
 	}
 	holds := fmt.Sprintf("%d messages, %s", f.Messages, mebibytes(int64(f.Bytes)))
 	then := "its oldest messages are dropped"
@@ -84,6 +84,14 @@ func fillingSentence(f *state.Filling, policy command.Overflow) string {
 		return fmt.Sprintf("%s %q%s is full (%s): %s", what, f.Key.ClientID, who, holds, then)
 	}
 	return fmt.Sprintf("%s %q%s is %d %% full (%s); when it is full, %s", what, f.Key.ClientID, who, f.Percent, holds, then)
+}
+
+// ofTenant follows the name of an inbox, unless that belongs to the default tenant.
+func ofTenant(id string) string {
+	if id == "" {
+		return ""
+	}
+	return " of tenant " + command.TenantName(id)
 }
 
 // quoted lists names, and says that there are others.

@@ -13,6 +13,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/session"
 )
 
 // retainedLimit enforces the limits of retained messages at the gateway, where a publish can still be refused
@@ -48,6 +49,9 @@ func (r *retainedLimit) lack(ctx context.Context, l *Guard, tenant string, m *co
 		return local.DropTooLarge
 	}
 	most := r.maxMessages.Load()
+	if l.groups.View().Roster.HasTenants() {
+		return l.lackInTenant(ctx, tenant, m, uint64(max(most, 0)))
+	}
 	if most <= 0 || r.counted.Load()+r.added.Add(1) <= most {
 		return ""
 	}
@@ -59,6 +63,25 @@ func (r *retainedLimit) lack(ctx context.Context, l *Guard, tenant string, m *co
 	}
 	// Without an answer the shard decides.
 	if has, err := l.reader.Has(ctx, tenant, m.Topic); has || err != nil {
+		return ""
+	}
+	return local.DropRetainedFull
+}
+
+// lackInTenant counts one tenant alone. Nodes below the feature level of tenants cannot answer that.
+func (l *Guard) lackInTenant(ctx context.Context, tenant string, m *command.Message, most uint64) string {
+	size := uint64(m.PayloadSize())
+	replaced := func() uint64 {
+		q := session.RetainedQuery{Tenant: tenant, Filter: string(m.Topic), Limit: 1}
+		switch old, _, _, err := l.reader.Page(ctx, &q, true); {
+		case err != nil:
+			return size // without an answer the shard decides
+		case len(old) > 0:
+			return uint64(old[0].Msg.PayloadSize())
+		}
+		return 0
+	}
+	if l.Quotas.MayRetain(ctx, tenant, size, most, replaced) {
 		return ""
 	}
 	return local.DropRetainedFull

@@ -215,7 +215,7 @@ func InspectSession(m *state.Shard, clientID string, peek int) (st view.Session,
 	if peek > 0 {
 		inbox, err = report.Inbox(m, &info, peek)
 	}
-	return st, report.Subscriptions(m, clientID), inbox, true, err
+	return st, report.Subscriptions(m, "", clientID), inbox, true, err
 }
 
 // InspectShare is a share of a loaded shard by its whole filter.

@@ -93,11 +93,11 @@ func TestReportsOfASession(t *testing.T) {
 	}`)
 	wantJSON(t, "will", report.Will(info.Will), `{"topic": "gone", "qos": 1, "retain": false, "payload_bytes": 3, "delay_s": 5}`)
 	wantJSON(t, "no will", report.Will(nil), `null`)
-	wantJSON(t, "subscriptions", report.Subscriptions(m, "a"), `[
+	wantJSON(t, "subscriptions", report.Subscriptions(m, "", "a"), `[
 		{"client_id": "a", "filter": "$share/team/jobs/#", "qos": 2, "share": "team", "options": ""},
 		{"client_id": "a", "filter": "t", "qos": 2, "share": "", "options": "nl,rap,rh=2,id=9"}
 	]`)
-	wantJSON(t, "subscriptions of nobody", report.Subscriptions(m, "b"), `[]`)
+	wantJSON(t, "subscriptions of nobody", report.Subscriptions(m, "", "b"), `[]`)
 	inbox, err := report.Inbox(m, &info, 10)
 	if err != nil {
 		t.Fatal(err)

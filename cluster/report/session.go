@@ -18,6 +18,9 @@ func Session(shard uint32, in *state.SessionInfo) view.Session {
 		ExpiryS: in.ExpiryS, ExpiresAt: Time(in.ExpiresAt), Subscriptions: in.Subscriptions,
 		InboxDepth: in.InboxMessages, InboxBytes: int64(in.InboxBytes), Inflight: int(in.InboxReceived),
 	}
+	if in.Key.Tenant != "" {
+		out.Tenant = command.TenantName(in.Key.Tenant)
+	}
 	if in.Connected {
 		out.Owner = &in.Owner.Node
 	}
@@ -37,8 +40,8 @@ func Will(w *command.Will) *view.Will {
 }
 
 // Subscriptions lists the subscriptions of a session of the shard.
-func Subscriptions(m *state.Shard, clientID string) []view.Subscription {
-	subs, _ := m.Subscriptions(command.SessionKey{ClientID: clientID})
+func Subscriptions(m *state.Shard, tenant, clientID string) []view.Subscription {
+	subs, _ := m.Subscriptions(command.SessionKey{Tenant: tenant, ClientID: clientID})
 	out := make([]view.Subscription, 0, len(subs))
 	for _, s := range subs {
 		st := view.Subscription{ClientID: clientID, Filter: s.Filter, QoS: s.QoS, Options: subscriptionOptions(s)}

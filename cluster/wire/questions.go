@@ -29,6 +29,9 @@ const (
 	AskRoster        byte = 42 // a command about users or rules: its result, once it is committed
 	AskInForce       byte = 43 // a revision of users and rules: answers when the node decides by it
 	AskEndUser       byte = 44 // a shard, a tenant, a user: ends sessions; whether there were any, or wills
+	AskAllowance     byte = 45 // a gateway's claims: its places and its parts of the tenants' rates
+	AskUsage         byte = 46 // a shard, a tenant: what the tenant has there
+	AskHasSession    byte = 47 // a shard, a session: whether it exists, and is connected
 	AskEvents        byte = 48 // what happened on a node
 	AskNodeInfo      byte = 49 // loggers and listeners of a node
 	AskSettings      byte = 50 // a change of the settings
@@ -49,6 +52,7 @@ const (
 	AskDigest        byte = 65 // a group, a mark: the digest of a replica there
 	AskStored        byte = 66 // a group: a replica reads all that it has stored
 	AskDebug         byte = 67 // a node's part of a debug bundle
+	AskJudge         byte = 68 // a connected client, an action, a topic: what the rules decide
 	AskPayload       byte = 96 // a part of a payload, from the shard that has it
 	AskPart          byte = 97 // brings a part of a payload to a node
 )

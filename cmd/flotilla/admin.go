@@ -92,6 +92,9 @@ func (a *app) admin(c *cli.Context) (*admin, error) {
 		endpoints = []string{own}
 	}
 	opt := client.Options{Endpoints: endpoints, Timeout: timeout, Credentials: credentials(c)}
+	if opt.Tenant = c.String("tenant"); c.IsSet("tenant") && opt.Tenant == "" {
+		return nil, usagef("--tenant is empty: give a name, or default")
+	}
 	if c.Bool("debug") {
 		opt.Debug = func(curl string) { fmt.Fprintln(a.errOut, curl) }
 	}

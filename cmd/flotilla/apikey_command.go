@@ -42,7 +42,7 @@ func (a *app) apikeyAdd() *cli.Command {
 		Name: "add", Usage: "make a key; its secret is printed this once", ArgsUsage: "NAME",
 		Flags: append(commonFlags(),
 			&cli.StringFlag{Name: "role", Usage: "`ROLE`: viewer looks, operator does what can be undone, admin everything"},
-			&cli.StringFlag{Name: "scope", Usage: "restrict the key to this `SCOPE`: metrics"},
+			&cli.StringFlag{Name: "scope", Usage: "restrict the key to this `SCOPE`: metrics, or tenant:NAME"},
 			&cli.StringFlag{Name: "expires", Value: "0", Usage: "the key expires after this `TIME`, for example 90d; 0 is never"}),
 		Description: "The first key must be an admin's. From then on every call needs a key, also on loopback, on all nodes.\n\n" +
 			"  flotilla apikey add root --role admin > root.key\n" +

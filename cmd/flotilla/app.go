@@ -112,6 +112,7 @@ func newApp(in io.Reader, out, errOut io.Writer) *app {
 		},
 		Commands: []*cli.Command{
 			a.startCommand(), a.devCommand(), a.configCommand(), a.userCommand(), a.aclCommand(),
+			a.tenantCommand(), a.banCommand(),
 			a.statusCommand(), a.clusterCommand(), a.nodeCommand(), a.groupCommand(), a.operationCommand(), a.checkCommand(), a.clientCommand(),
 			a.sessionCommand(), a.subscriptionCommand(), a.shareCommand(), a.retainedCommand(), a.alarmCommand(), a.apikeyCommand(), a.auditCommand(), a.inspectCommand(), a.debugCommand(),
 			a.eventsCommand(), a.explainCommand(), a.settingsCommand(), a.listenerCommand(), a.logCommand(),
@@ -120,6 +121,7 @@ func newApp(in io.Reader, out, errOut io.Writer) *app {
 		},
 	}
 	a.cli.OnUsageError = badFlags
+	addTenantFlags(a.cli.Commands)
 	finish("flotilla", a.cli.Commands)
 	a.completes("", a.cli.Commands)
 	return a

@@ -115,6 +115,12 @@ func sessionConfig(c *config.Config, out *cluster.Config) {
 	m, l, s := &c.Settings.MQTT, &c.Limits, &out.Session
 	s.ConnectTimeout, s.PendingConnects = time.Duration(l.ConnectTimeout), l.PendingConnects
 	s.MaxConnections = int(l.Connections)
+	s.ListenerTenants = map[string]string{}
+	for _, port := range c.Listeners {
+		if port.Tenant != "" {
+			s.ListenerTenants[port.Name] = port.Tenant
+		}
+	}
 	s.ClientMessages, s.ClientBytes = float64(l.Client.Messages), float64(l.Client.Bytes)
 	s.MaxPacketSize, s.MaxQoS, s.RetainAvailable = uint32(m.MaxPacketSize), byte(m.MaxQoS), m.RetainAvailable
 	s.ReceiveMaximum, s.TopicAliasMaximum = uint16(m.ReceiveMaximum), uint16(m.TopicAliasMaximum)

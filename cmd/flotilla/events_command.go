@@ -94,10 +94,12 @@ func eventLine(e *client.Event, wide bool) string {
 	if e.Term > 0 {
 		put("term", fmt.Sprint(e.Term))
 	}
+	put("tenant", e.Tenant)
 	put("client", e.Client)
 	put("user", e.User)
 	put("peer", e.Peer)
 	put("listener", e.Listener)
+	put("filter", quoted(e.Filter))
 	put("op", e.Operation)
 	put("reason", quoted(e.Reason))
 	for _, k := range slices.Sorted(maps.Keys(e.Data)) {

@@ -47,7 +47,8 @@ func openUsers(c *config.Config) (*users, *auth.Chain, error) {
 			continue
 		}
 		if b.Type == config.BackendCertificate {
-			chain.Backends = append(chain.Backends, auth.Certificate{Prefix: b.Prefix})
+			byCertificate := auth.Certificate{Prefix: b.Prefix, Tenant: b.Tenant, TenantField: b.TenantField}
+			chain.Backends = append(chain.Backends, byCertificate)
 			continue
 		}
 		if b.Type == config.BackendBuiltin {
@@ -82,10 +83,11 @@ func openExternal(b *config.Backend, dataDir string, places external.Places) (_ 
 			KeysURL: string(b.JWKSURL), Roots: roots, Refresh: time.Duration(b.Refresh), Dir: dataDir,
 			Issuer: b.Issuer, Audience: b.Audience, Algorithms: b.Algorithms,
 			UsernameClaim: b.UsernameClaim, GroupsClaim: b.GroupsClaim, Prefix: b.Prefix,
+			Tenant: b.Tenant, TenantClaim: b.TenantClaim,
 		}, places)
 	}
 	cfg := external.HookConfig{
-		URL: string(b.URL), Roots: roots, Body: b.Body, Prefix: b.Prefix,
+		URL: string(b.URL), Roots: roots, Body: b.Body, Tenant: b.Tenant, Prefix: b.Prefix,
 		Timeout: time.Duration(b.Timeout), Cache: time.Duration(b.Cache), Stale: time.Duration(b.Stale),
 	}
 	if b.AuthorizationFile != "" {

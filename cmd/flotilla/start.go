@@ -213,7 +213,7 @@ type process struct {
 func (p *process) serveAPI(l net.Listener, cfg *cluster.Config, reg *prometheus.Registry) error {
 	var err error
 	p.api, err = api.NewServer(api.Options{
-		Node: p.node, Users: p.node.Access, Rules: p.node.Access,
+		Node: p.node, Users: p.node.Access, Rules: p.node.Access, Tenants: p.node.Access,
 		NodeID: p.node.ID(), Version: version, Gatherer: reg, Registerer: reg, Logger: p.lg.Named("api"), Access: p.port.access,
 	})
 	if err != nil {

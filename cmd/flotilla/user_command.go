@@ -38,7 +38,7 @@ func (a *app) userCommand() *cli.Command {
 	return &cli.Command{
 		Name: "user", Usage: "users that clients log in as", Category: categoryRun,
 		Description: "The cluster keeps the users. A node lets them in if its auth.chain has {type: builtin}.",
-		Subcommands: []*cli.Command{ls, show, a.userAdd(), a.userSet(), a.userRemove(), a.userImport(), {
+		Subcommands: []*cli.Command{ls, show, a.userAdd(), a.userSet(), a.userRemove(), a.userRevoke(), a.userImport(), {
 			Name: "hash", Usage: "print the line of a users file for a user", ArgsUsage: "NAME",
 			Description: "The password is asked for, or read from a file or from stdin. The line holds nothing that a client\n" +
 				"could log in with; a node reads its file again with SIGHUP.\n\n" +

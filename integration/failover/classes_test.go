@@ -86,7 +86,8 @@ func TestFaultClasses(t *testing.T) {
 	nodes := harness.EnvInt(t, "FLOTILLA_FAULT_NODES", 3)
 	bin, obeys := rigBinary(t)
 	report := &checker.ClassReport{Seed: seed, Version: describe(), Started: time.Now(), Cores: runtime.NumCPU(), Load: harness.Load()}
-	c := harness.Start(t, harness.Options{Nodes: nodes, Proxied: true, Bin: bin, Flags: []string{"--set", "raft.snapshot_after=1MiB"}})
+	flags := append(twinFlags(), "--set", "raft.snapshot_after=1MiB")
+	c := harness.Start(t, harness.Options{Nodes: nodes, Proxied: true, Bin: bin, Flags: flags})
 	for i, class := range faultClasses() {
 		if wanted != nil && !slices.Contains(wanted, class.id) {
 			continue
@@ -150,7 +151,7 @@ func runClass(t *testing.T, c *harness.Cluster, class faultClass, seed uint64, r
 		revive(t, n)
 	}
 	r := &ward{class: class, rig: &rig{t: t, c: c, rng: rand.New(rand.NewPCG(seed, 9)), tr: traffic.Start(t, traffic.Endpoints(c), seed, p)}}
-	faults := 0
+	faults, checkTwins := 0, startTwins(t, c)
 	for range rounds {
 		r.mustRun()
 		faults++
@@ -161,6 +162,7 @@ func runClass(t *testing.T, c *harness.Cluster, class faultClass, seed uint64, r
 		harness.Pause(t.Context(), time.Duration(r.rng.Int64N(int64(time.Second))))
 	}
 	report := r.tr.Drain(90 * time.Second)
+	checkTwins()
 	c.WaitAgreement(t, harness.Patience)
 	mine := func(f string) bool { return strings.HasPrefix(f, class.id+" ") }
 	return checker.Row(class.id, class.name, len(c.Nodes), faults, r.refused, report, checker.Gaps(r.tr.Rec.Events(), mine))

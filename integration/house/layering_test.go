@@ -62,6 +62,7 @@ func layers() map[string]int {
 		"cluster/retained":        7,
 		"cluster/payload":         7,
 		"cluster/sys":             7,
+		"cluster/quota":           7,
 		"cluster/control":         8,
 		"cluster/limit":           8,
 		"cluster/access":          9,

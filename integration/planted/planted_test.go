@@ -68,6 +68,8 @@ func bugs() []bug {
 		{name: "stale-ack-counts", does: "an acknowledgement that was refused counts as recorded", by: []simRun{{test: "TestRefusedAckIsNoSuccess_I2", room: "cluster/lane"}}},
 		{name: "will-twice", does: "a will fires twice", by: []simRun{directed("TestWithoutFaults"), seeds()}},
 		{name: "revocation-forgets-wills", does: "a will is sent though its right was taken away", by: []simRun{{test: "TestWillsFollowRights_I30", room: "cluster/access"}}},
+		{name: "lookup-without-tenant", does: "retained messages are looked up without the tenant", by: []simRun{{test: "TestTenantsShareNothing", room: "cluster/access"}}},
+		{name: "place-never-freed", does: "a connection that has ended keeps its place in the quota", by: []simRun{{test: "TestQuotaOfConnections", room: "cluster/access"}}},
 		{name: "share-dead-member", does: "what a member of a share had when its session ended is lost", by: []simRun{seeds()}},
 		{name: "share-map-order", does: "a share picks its member by the order of a map", by: []simRun{directed("TestWithoutFaults")}},
 		{name: "suback-before-gateways", does: "SUBACK does not wait for the gateways", by: []simRun{directed("TestSubackWaitsForGateways"), seeds()}},

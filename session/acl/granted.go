@@ -26,16 +26,30 @@ func (g *granted) Decide(id *session.Identity, publish bool, subject []byte) com
 	if publish {
 		a = Publish
 	}
+	switch r := g.first(id, a, subject); {
+	case r == nil:
+		return g.rest
+	case r.Allow:
+		return command.FallbackAllow
+	}
+	return command.FallbackDeny
+}
+
+func (g *granted) first(id *session.Identity, a Action, subject []byte) *command.Rule {
 	for _, r := range g.rules {
-		switch {
-		case r.actions&a == 0 || !r.holds(subject, id):
-		case r.src.Allow:
-			return command.FallbackAllow
-		default:
-			return command.FallbackDeny
+		if r.actions&a != 0 && r.holds(subject, id) {
+			return r.src
 		}
 	}
-	return g.rest
+	return nil
+}
+
+// GrantedRule returns the rule behind a verdict with ByGrant, or nil if none fits.
+func GrantedRule(id *session.Identity, a Action, subject []byte) *command.Rule {
+	if g, ok := id.Grant.Rules.(*granted); ok {
+		return g.first(id, a, subject)
+	}
+	return nil
 }
 
 // ParseGranted reads rules in one of the two forms of EMQX: a list of rules, or an object with the topics of

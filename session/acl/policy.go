@@ -9,14 +9,13 @@ import (
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
-// Policy decides for the default tenant, by one revision of the cluster's users and rules and by what the
+// Policy decides by one revision of the cluster's users and rules and by what the
 // node is configured with. All methods are safe for concurrent use.
 type Policy struct {
 	roster roster.Roster
-	list   *roster.List
-	rules  *rules
-	// broken says that a rule of the list cannot be read. That rule may deny, so nothing behind it allows.
-	broken error
+	lists  map[string]*compiled // by tenant
+	empty  *compiled            // of a tenant without a list
+	bans   *bans
 	node   session.Authorizer
 	file   *File // node, if that is a file
 }
@@ -30,39 +29,70 @@ func NewPolicy(node session.Authorizer) *Policy {
 		node = session.AllowAll{}
 	}
 	file, _ := node.(*File)
-	return &Policy{list: &roster.List{}, rules: newRules(0), node: node, file: file}
+	return &Policy{empty: &compiled{List: &roster.List{}, rules: newRules(0)}, node: node, file: file}
 }
 
 // With returns the policy for another revision. It compiles only the rules that are new.
 func (p *Policy) With(r roster.Roster) *Policy {
 	next := *p
-	next.roster, next.list = r, r.List("")
-	if next.list == p.list {
-		return &next
+	next.roster, next.lists = r, make(map[string]*compiled, len(p.lists))
+	for tenant, l := range r.Lists() {
+		next.lists[tenant] = p.listOf(tenant).with(l)
 	}
-	old, list := p.rules.all, next.list.Rules
-	next.rules, next.broken = newRules(len(list)), nil
-	for i, src := range list {
+	if !r.SameBans(&p.roster) {
+		next.bans = indexBans(&r)
+	}
+	return &next
+}
+
+// compiled is the list of one tenant, ready to be asked.
+type compiled struct {
+	*roster.List
+	rules *rules
+	// broken says that a rule of the list cannot be read. That rule may deny, so nothing behind it allows.
+	broken error
+}
+
+func (p *Policy) listOf(tenant string) *compiled {
+	if c := p.lists[tenant]; c != nil {
+		return c
+	}
+	return p.empty
+}
+
+func (c *compiled) with(l *roster.List) *compiled {
+	if l == c.List {
+		return c
+	}
+	old, next := c.rules.all, &compiled{List: l, rules: newRules(len(l.Rules))}
+	for i, src := range l.Rules {
 		// An edit keeps the rules in front of it, and shifts those behind it.
-		switch shifted := i + len(old) - len(list); {
+		switch shifted := i + len(old) - len(l.Rules); {
 		case i < len(old) && old[i].src == src:
 			next.rules.add(old[i])
 		case shifted >= 0 && old[shifted].src == src:
 			next.rules.add(old[shifted])
 		default:
-			compiled, err := compile(src)
+			r, err := compile(src)
 			if err != nil {
 				next.broken = fmt.Errorf("rule %d: %w", src.ID, err)
-				return &next
+				return next
 			}
-			next.rules.add(compiled)
+			next.rules.add(r)
 		}
 	}
-	return &next
+	return next
 }
 
 // Err names a rule that this program cannot read. The policy denies what the rules in front of it leave open.
-func (p *Policy) Err() error { return p.broken }
+func (p *Policy) Err() error {
+	for tenant, l := range p.lists {
+		if l.broken != nil {
+			return fmt.Errorf("tenant %s: %w", command.TenantName(tenant), l.broken)
+		}
+	}
+	return nil
+}
 
 // HasFile reports whether the node has a rules file.
 func (p *Policy) HasFile() bool { return p.file != nil }
@@ -71,29 +101,30 @@ func (p *Policy) HasFile() bool { return p.file != nil }
 type standing struct {
 	policy        *Policy
 	reading       *rules
-	barred        bool
+	list          *compiled
+	bar           session.Bar
 	cluster, file runs
 }
 
 func (p *Policy) standing(id *session.Identity) *standing {
 	var reading *rules
-	if p.file != nil {
+	if p.file != nil && id.Tenant == "" {
 		reading = p.file.rules.Load()
 	}
 	if s, ok := id.Memo.Load().(*standing); ok && s.policy == p && s.reading == reading {
 		return s
 	}
 	// The cluster's record counts for its name, whichever backend has let the client in.
-	s := &standing{policy: p, reading: reading, barred: id.Serial != 0}
+	u := p.roster.User(id.Tenant, id.Username)
+	s := &standing{policy: p, reading: reading, list: p.listOf(id.Tenant), bar: p.bar(id, u)}
 	var groups []string
-	if u := p.roster.User(id.Tenant, id.Username); u != nil {
-		groups, s.barred = u.Groups, u.Barred() || id.Serial != 0 && id.Serial != u.Serial
+	if u != nil {
+		groups = u.Groups
 	}
-	s.barred = s.barred || id.Tenant != ""
 	if id.Grant != nil {
 		groups = slices.Concat(groups, id.Grant.Groups)
 	}
-	s.cluster = p.rules.concerning(id.Username, groups)
+	s.cluster = s.list.rules.concerning(id.Username, groups)
 	if reading != nil {
 		s.file = reading.concerning(id.Username, groups)
 	}
@@ -106,7 +137,7 @@ type Ground byte
 
 // The grounds of a Verdict.
 const (
-	ByUser    Ground = iota + 1 // the user is disabled or removed
+	ByUser    Ground = iota + 1 // see Policy.Bar
 	ByCluster                   // a rule of the cluster
 	ByFile                      // a rule of the node's file
 	ByDefault                   // no rule fits
@@ -129,13 +160,13 @@ func (r *rule) verdict(by Ground) Verdict {
 // Judge decides whether a client may do something with a topic, or with a filter. subject must not be empty.
 func (p *Policy) Judge(id *session.Identity, a Action, subject []byte) Verdict {
 	s := p.standing(id)
-	if s.barred {
+	if s.bar != session.NoBar {
 		return Verdict{By: ByUser}
 	}
 	if r := s.cluster.first(id, a, subject); r != nil {
 		return r.verdict(ByCluster)
 	}
-	if p.broken != nil {
+	if s.list.broken != nil {
 		return Verdict{By: ByError}
 	}
 	if r := s.file.first(id, a, subject); r != nil {
@@ -149,8 +180,9 @@ func (p *Policy) Judge(id *session.Identity, a Action, subject []byte) Verdict {
 	}
 	v := Verdict{By: ByDefault}
 	switch {
-	case p.list.Default != command.FallbackUnset:
-		v.Allowed = p.list.Default == command.FallbackAllow && subject[0] != '$'
+	case s.list.Default != command.FallbackUnset:
+		v.Allowed = s.list.Default == command.FallbackAllow && subject[0] != '$'
+	case id.Tenant != "": // the node's configuration speaks for the default tenant alone
 	case p.file != nil:
 		v.Allowed = p.file.allow && subject[0] != '$'
 	default:
@@ -180,14 +212,17 @@ func (p *Policy) MayReceive(id *session.Identity, topic []byte) bool {
 	return v.Allowed && (p.settled(v) || p.node.MayReceive(id, topic))
 }
 
-// Admits implements session.Rights.
-func (p *Policy) Admits(id *session.Identity) bool { return !p.standing(id).barred }
+// Bar implements session.Rights.
+func (p *Policy) Bar(id *session.Identity) session.Bar { return p.standing(id).bar }
 
 // AnyFilter implements session.Rights.
-func (p *Policy) AnyFilter(id *session.Identity) bool { return p.list.AnyFilter && p.Admits(id) }
+func (p *Policy) AnyFilter(id *session.Identity) bool {
+	s := p.standing(id)
+	return s.list.AnyFilter && s.bar == session.NoBar
+}
 
 // Covering returns up to limit rules that hold a topic for some client, in the order in which they are asked.
-func (p *Policy) Covering(topic []byte, limit int) (found []Verdict) {
+func (p *Policy) Covering(tenant string, topic []byte, limit int) (found []Verdict) {
 	search := func(rs *rules, by Ground) {
 		for _, r := range rs.all {
 			if len(found) < limit && r.holds(topic, nil) {
@@ -195,8 +230,8 @@ func (p *Policy) Covering(topic []byte, limit int) (found []Verdict) {
 			}
 		}
 	}
-	search(p.rules, ByCluster)
-	if p.file != nil {
+	search(p.listOf(tenant).rules, ByCluster)
+	if p.file != nil && tenant == "" {
 		search(p.file.rules.Load(), ByFile)
 	}
 	return found

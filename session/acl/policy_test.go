@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session"
 )
 
 func unheard(string, []byte, []byte) {}
@@ -20,7 +21,7 @@ func edited(t *testing.T, p *Policy, e command.EditRules, texts ...string) *Poli
 		}
 		e.Rules = append(e.Rules, r)
 	}
-	e.Revision = p.list.Revision
+	e.Revision = p.listOf("").Revision
 	r, code := p.roster.EditRules(&e, unheard)
 	if code != command.OK {
 		t.Fatal(code)
@@ -78,7 +79,8 @@ func TestAUserIsNotItsSuccessor(t *testing.T) {
 		t.Error("users without rules restrict something")
 	}
 	r, _ := p.roster.DropUser(&command.DropUser{Name: "ann", Version: 1}, unheard)
-	if p = p.With(r); p.Admits(ann) || withUser(p, command.User{Name: "ann"}).Admits(ann) {
+	if p = p.With(r); p.Bar(ann) == session.NoBar ||
+		withUser(p, command.User{Name: "ann"}).Bar(ann) == session.NoBar {
 		t.Error("a removed user is admitted")
 	}
 }

@@ -198,7 +198,7 @@ func TestLineRefuses(t *testing.T) {
 
 func begin(t *testing.T, f session.EnhancedAuth) *scram {
 	t.Helper()
-	ex, err := f.Begin(context.Background(), Method, nil)
+	ex, err := f.Begin(context.Background(), Method, &session.Credentials{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"runtime"
+	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/roster"
@@ -64,14 +65,14 @@ func (b *Builtin) roster() *roster.Roster {
 	return b.dir.Roster()
 }
 
-func (b *Builtin) knows(name string) bool { return b.roster().User("", name) != nil }
+func (b *Builtin) knows(tenant, name string) bool { return b.roster().User(tenant, name) != nil }
 
 // Authenticate implements session.Authenticator. An unknown name costs nothing, and Chain hides that.
 func (b *Builtin) Authenticate(ctx context.Context, c *session.Credentials) (session.Principal, error) {
 	if !c.HasUsername {
 		return session.Principal{}, session.ErrNotAuthorized
 	}
-	u := b.roster().User("", c.Username)
+	u := b.roster().User(c.Tenant, c.Username)
 	if u == nil || !c.HasPassword {
 		return session.Principal{}, session.ErrBadCredentials
 	}
@@ -119,9 +120,10 @@ func (b *Builtin) Begin(_ context.Context, method string, _ *session.Credentials
 }
 
 // find returns the verifier of a name for SCRAM. A user with a foreign hash looks like an unknown one.
-func (b *Builtin) find(name string) (who string, v *verifier, known bool) {
-	r := b.roster()
-	if u := r.User("", name); u != nil {
+func (b *Builtin) find(name string) (who string, v *verifier, known bool) { return b.findIn("", name) }
+
+func (b *Builtin) findIn(tenant, name string) (who string, v *verifier, known bool) {
+	if u := b.roster().User(tenant, name); u != nil {
 		if v, _, err := parseVerifier(u.Hash); err == nil {
 			v.serial = u.Serial
 			return name, v, true
@@ -129,7 +131,7 @@ func (b *Builtin) find(name string) (who string, v *verifier, known bool) {
 	}
 	nobody := users{iterations: DefaultIterations}
 	if b.dir != nil {
-		nobody.secret = b.dir.Secret()
+		nobody.secret = slices.Concat(b.dir.Secret(), []byte(tenant))
 	}
 	return nobody.findPrepared(name)
 }

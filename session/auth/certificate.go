@@ -2,6 +2,7 @@ package auth
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"unicode"
 
@@ -13,6 +14,9 @@ import (
 type Certificate struct {
 	// Prefix stands before the name of each user.
 	Prefix string
+	// Tenant is the name of the one tenant that is served. In its place, TenantField is the part of the
+	// subject that names the tenant: "o" or "ou".
+	Tenant, TenantField string
 }
 
 var _ Backend = Certificate{}
@@ -22,7 +26,24 @@ func (b Certificate) Authenticate(_ context.Context, c *session.Credentials) (se
 	if c.CertifiedName == "" || strings.ContainsFunc(c.CertifiedName, unicode.IsControl) {
 		return session.Principal{}, session.ErrBadCredentials
 	}
-	return session.Principal{Username: b.Prefix + c.CertifiedName}, nil
+	p := session.Principal{Tenant: b.Tenant, Username: b.Prefix + c.CertifiedName}
+	if b.TenantField == "" {
+		if !AskedIn(c, b.Tenant) {
+			return session.Principal{}, session.ErrBadCredentials
+		}
+		return p, nil
+	}
+	subject := &c.TLS.VerifiedChains[0][0].Subject // it has given the CertifiedName
+	names := subject.Organization
+	if b.TenantField == "ou" {
+		names = subject.OrganizationalUnit
+	}
+	if len(names) != 1 || names[0] == "" {
+		return session.Principal{}, fmt.Errorf("%w: the field %s of the certificate must name one tenant",
+			session.ErrNotAuthorized, b.TenantField)
+	}
+	p.Tenant = names[0]
+	return p, nil
 }
 
 // Begin implements session.EnhancedAuth. A Certificate has no method.

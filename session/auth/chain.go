@@ -36,11 +36,14 @@ func (ch *Chain) Authenticate(ctx context.Context, c *session.Credentials) (sess
 	}
 	began := time.Now()
 	for _, b := range ch.Backends {
+		if _, file := b.(*File); file && c.Tenant != "" {
+			continue // a users file serves the default tenant
+		}
 		p, err := b.Authenticate(ctx, c)
 		if !errors.Is(err, session.ErrBadCredentials) {
 			return p, err
 		}
-		if own, ok := b.(*Builtin); ok && own.knows(c.Username) {
+		if own, ok := b.(*Builtin); ok && own.knows(c.Tenant, c.Username) {
 			break
 		}
 	}
@@ -94,7 +97,7 @@ func (ch *Chain) find(name string) (who string, v *verifier, known bool) {
 	for _, b := range ch.Backends {
 		switch b := b.(type) {
 		case *Builtin:
-			if who, v, known = b.find(name); known || b.knows(name) {
+			if who, v, known = b.find(name); known || b.knows("", name) {
 				return who, v, known
 			}
 		case *File:

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/flotilla-mqtt/flotilla/session/auth"
 )
 
 // The types of backends.
@@ -45,6 +47,10 @@ type Backend struct {
 
 	CA     string `key:"ca" for:"jwt http" help:"certificates that sign that of the URL, PEM"`
 	Prefix string `key:"prefix" for:"certificate jwt http" help:"text before the name of each user"`
+
+	Tenant      string `key:"tenant" for:"certificate jwt http" help:"the one tenant that the backend serves"`
+	TenantClaim string `key:"tenant_claim" for:"jwt" help:"claim that names the tenant"`
+	TenantField string `key:"tenant_field" for:"certificate" oneof:"o ou" help:"field that names the tenant"`
 }
 
 // check refuses the keys of other types: they would have no effect.
@@ -58,6 +64,10 @@ func (b *Backend) check(prefix string, bad badFn) {
 		return
 	case b.Type == BackendFile && b.Path == "":
 		bad("%spath is missing: name a users file", prefix)
+	case b.Tenant != "" && b.TenantClaim+b.TenantField != "":
+		bad("%stenant excludes tenant_claim and tenant_field: give only one", prefix)
+	case b.Tenant != "" && auth.CheckTenantName(b.Tenant) != nil:
+		bad("%stenant: %v", prefix, auth.CheckTenantName(b.Tenant))
 	case b.Timeout > maxHookTimeout:
 		bad("%stimeout is %s: it must be at most %s", prefix, b.Timeout, maxHookTimeout)
 	}

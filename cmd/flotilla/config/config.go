@@ -63,6 +63,7 @@ type Listener struct {
 	TrustedProxies []string    `key:"trusted_proxies" help:"networks of these proxies"`
 	WebSocket      WebSocket   `key:"websocket"`
 	Advertise      Addr        `key:"advertise" help:"what clients are told to dial when another node sends them away"`
+	Tenant         string      `key:"tenant" help:"the one tenant that this port serves"`
 }
 
 // ListenerTLS is true, false, or a TLS section.

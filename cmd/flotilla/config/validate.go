@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/session/auth"
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
 
@@ -143,6 +144,11 @@ func (c *Config) checkListeners(bad badFn) {
 			bad("%s.addr is missing", key)
 		case !l.Addr.Loopback() && !c.MQTTAnonymous():
 			bad("%s.addr %s is beyond loopback and no authentication is configured: configure auth.chain, accept anonymous clients with --allow-anonymous, or listen on 127.0.0.1", key, l.Addr)
+		}
+		if err := auth.CheckTenantName(l.Tenant); l.Tenant != "" && err != nil {
+			bad("%s.tenant: %v", key, err)
+		} else if l.Tenant != "" && len(c.Auth.Chain) == 0 {
+			bad("%s.tenant needs an auth.chain: a client must prove its tenant", key)
 		}
 		if l.Advertise.On() && l.Advertise.Wildcard() {
 			bad("%s.advertise %s is a wildcard: name an address that clients can dial", key, l.Advertise)

@@ -15,6 +15,7 @@ const maxCacheBytes = 64 << 20
 
 // permission is an answer that lets a client in. It is immutable.
 type permission struct {
+	tenant string // a name, or "" if the answer has none
 	given  time.Time
 	expiry time.Time // zero for never
 	rules  session.GrantedRules

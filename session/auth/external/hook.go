@@ -17,6 +17,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 	"go.uber.org/zap"
 
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/session/acl"
 	"github.com/flotilla-mqtt/flotilla/session/auth"
@@ -41,6 +42,8 @@ type HookConfig struct {
 	Cache, Stale time.Duration
 	// Prefix stands before the name of each user.
 	Prefix string
+	// Tenant is the name of the one tenant that is served. Without it, the answer may name any tenant.
+	Tenant string
 }
 
 // Hook asks an HTTP service about each login. It reads the answers of services that were made for EMQX.
@@ -84,7 +87,7 @@ func checkBody(body map[string]string) error {
 		named = named || strings.Contains(text, "${username}")
 		if strings.Contains(placeholders(&session.Credentials{}).Replace(text), "${") {
 			return fmt.Errorf("%s has an unknown placeholder: use ${username}, ${password}, ${clientid}, "+
-				"${peerhost} or ${cert_common_name}", field)
+				"${tenant}, ${peerhost} or ${cert_common_name}", field)
 		}
 	}
 	if !named {
@@ -99,7 +102,8 @@ func placeholders(c *session.Credentials) *strings.Replacer {
 		host, _, _ = net.SplitHostPort(c.Peer.String())
 	}
 	return strings.NewReplacer("${username}", c.Username, "${password}", string(c.Password),
-		"${clientid}", c.ClientID, "${peerhost}", host, "${cert_common_name}", c.CommonName)
+		"${clientid}", c.ClientID, "${peerhost}", host, "${cert_common_name}", c.CommonName,
+		"${tenant}", command.TenantName(c.Tenant))
 }
 
 // Run implements auth.External. It closes the connections to the service when ctx ends.
@@ -118,6 +122,9 @@ func (h *Hook) Authenticate(ctx context.Context, c *session.Credentials) (sessio
 	if c.Username == "" || !utf8.Valid(c.Password) { // JSON would make one text of many such passwords
 		return session.Principal{}, session.ErrBadCredentials
 	}
+	if h.cfg.Tenant != "" && !auth.AskedIn(c, h.cfg.Tenant) {
+		return session.Principal{}, session.ErrBadCredentials // the service must not see the passwords of others
+	}
 	fields, fill := make(map[string]string, len(h.cfg.Body)), placeholders(c)
 	for field, text := range h.cfg.Body {
 		fields[field] = fill.Replace(text)
@@ -127,11 +134,15 @@ func (h *Hook) Authenticate(ctx context.Context, c *session.Credentials) (sessio
 	if err != nil {
 		return session.Principal{}, err
 	}
-	grant := &session.Grant{Rules: p.rules}
+	tenant := cmp.Or(h.cfg.Tenant, p.tenant)
+	if p.tenant != "" && p.tenant != tenant {
+		return session.Principal{}, refuse("the login service of tenant %s names the tenant %q", tenant, p.tenant)
+	}
+	grant := &session.Grant{Rules: p.rules, IssuedAt: p.given}
 	if !p.expiry.IsZero() {
 		grant.Until = endOf(p.expiry)
 	}
-	return session.Principal{Username: h.cfg.Prefix + c.Username, Grant: grant}, nil
+	return session.Principal{Tenant: tenant, Username: h.cfg.Prefix + c.Username, Grant: grant}, nil
 }
 
 // decide asks the cache or the service.
@@ -202,11 +213,9 @@ func readPermission(text []byte) (p *permission, err error) {
 	if err := unmarshal(text, &a); err != nil {
 		return nil, fmt.Errorf("read the answer: %w", err)
 	}
-	p = &permission{given: time.Now(), expiry: a.ExpireAt.Time(), bytes: len(a.ACL)}
-	switch tenant := a.Attrs.Tenant; {
-	case tenant != "" && tenant != "default": // the service counts on a separation that is not there
-		return nil, refuse("the login service names the tenant %q, which does not exist", tenant)
-	case a.ExpireAt != nil && time.Since(p.expiry) > clockLeeway:
+	p = &permission{given: time.Now(), expiry: a.ExpireAt.Time(), bytes: len(a.ACL) + len(a.Attrs.Tenant)}
+	p.tenant = a.Attrs.Tenant
+	if a.ExpireAt != nil && time.Since(p.expiry) > clockLeeway {
 		return nil, refuse("the login service names an expire_at in the past")
 	}
 	if p.rules, err = acl.ParseGranted(a.ACL); err != nil {

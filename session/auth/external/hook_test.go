@@ -29,7 +29,6 @@ func TestAnswersOfAService(t *testing.T) {
 		"204":            {says(204, ""), "in"},
 		"deny":           {says(200, `{"result":"deny","expire_at":"never"}`), "refused"},
 		"expired":        {says(200, `{"result":"allow","expire_at":1}`), "refused"},
-		"a tenant":       {says(200, `{"result":"allow","client_attrs":{"tns":"acme"}}`), "refused"},
 		"ignore":         {says(200, `{"result":"ignore"}`), "next"},
 		"403":            {says(403, allow), "next"},
 		"no such user":   {says(404, ""), "next"},

@@ -50,6 +50,8 @@ type JWTConfig struct {
 	Algorithms []string
 	// UsernameClaim names the user; default sub. GroupsClaim names its groups; default none.
 	UsernameClaim, GroupsClaim string
+	// Tenant is the name of the one tenant that is served. In its place, TenantClaim names the tenant.
+	Tenant, TenantClaim string
 	// Prefix stands before the name of each user.
 	Prefix string
 }
@@ -106,7 +108,7 @@ func (j *JWT) Run(ctx context.Context, lg *zap.Logger) {
 // next backend. The user name of the CONNECT is not read.
 func (j *JWT) Authenticate(ctx context.Context, c *session.Credentials) (session.Principal, error) {
 	text := string(bytes.TrimSpace(c.Password)) // a token often comes from a file, with its line end
-	if claimedIssuer(text) != j.cfg.Issuer {
+	if claimedIssuer(text) != j.cfg.Issuer || !j.serves(c) {
 		return session.Principal{}, session.ErrBadCredentials
 	}
 	token, err := jose.ParseSignedCompact(text, j.algorithms)
@@ -128,6 +130,11 @@ func (j *JWT) Authenticate(ctx context.Context, c *session.Credentials) (session
 		return session.Principal{}, refuse("token: %v", err)
 	}
 	return p, nil
+}
+
+// serves reports whether a login may be one of this backend. A token needs no clue, because it names its issuer.
+func (j *JWT) serves(c *session.Credentials) bool {
+	return c.Tenant == "" || j.cfg.TenantClaim != "" || auth.AskedIn(c, j.cfg.Tenant)
 }
 
 // claimedIssuer returns what a text says of its issuer, without any proof, or "" if the text is no token.
@@ -195,14 +202,18 @@ func (j *JWT) principal(claims []byte) (p session.Principal, err error) {
 		strings.ContainsFunc(name, unicode.IsControl) {
 		return p, fmt.Errorf("the claim %s names no user", j.cfg.UsernameClaim)
 	}
-	grant := &session.Grant{Until: endOf(std.Expiry.Time())}
+	grant := &session.Grant{Until: endOf(std.Expiry.Time()), IssuedAt: std.IssuedAt.Time()}
 	if grant.Groups, err = groupsOf(claim(claims, j.cfg.GroupsClaim)); err != nil {
 		return p, fmt.Errorf("the claim %s: %w", j.cfg.GroupsClaim, err)
 	}
 	if grant.Rules, err = acl.ParseGranted(claim(claims, "acl")); err != nil {
 		return p, fmt.Errorf("the claim acl: %w", err)
 	}
-	return session.Principal{Username: j.cfg.Prefix + name, Grant: grant}, nil
+	tenant := j.cfg.Tenant
+	if key := j.cfg.TenantClaim; key != "" && (json.Unmarshal(claim(claims, key), &tenant) != nil || tenant == "") {
+		return p, fmt.Errorf("the claim %s names no tenant", key)
+	}
+	return session.Principal{Tenant: tenant, Username: j.cfg.Prefix + name, Grant: grant}, nil
 }
 
 // claim finds a claim by its name, or else by a path with dots. It returns nil if there is none.
@@ -236,8 +247,8 @@ func groupsOf(raw []byte) ([]string, error) {
 }
 
 // Begin implements session.EnhancedAuth.
-func (j *JWT) Begin(_ context.Context, method string, _ *session.Credentials) (session.AuthExchange, error) {
-	if method != Method {
+func (j *JWT) Begin(_ context.Context, method string, c *session.Credentials) (session.AuthExchange, error) {
+	if method != Method || !j.serves(c) {
 		return nil, session.ErrBadAuthMethod
 	}
 	return j, nil

@@ -1,5 +1,0 @@
-package api
-
-import "errors"
-
-var errPanic = errors.New("handler panicked")

@@ -1,0 +1,119 @@
+package quota
+
+import (
+	"context"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
+
+// rateLimits are the quotas of account.rates.
+var rateLimits = [...]command.Limit{command.QuotaMessages, command.QuotaBytes}
+
+const (
+	// burst is the time for which a rate may be saved up.
+	burst = 250 * time.Millisecond
+	// lookAgain is how soon a publisher that waits notices another rate.
+	lookAgain = 250 * time.Millisecond
+	// starvedDemand is reported while publishers wait: nobody knows how much they would send.
+	starvedDemand = 1 << 53
+)
+
+// rate is this gateway's part of a rate. A publish draws a ticket, and goes on when all before it are paid.
+// It does not wait for its own size, or a large message could never pass.
+type rate struct {
+	mu          sync.Mutex
+	perSecond   float64 // 0: no limit
+	taken, paid float64
+	at          time.Time // when paid was right
+
+	// Since the last report:
+	since     time.Time
+	takenThen float64
+	starved   bool
+}
+
+func (r *rate) payLocked() {
+	now := time.Now()
+	if r.perSecond == 0 {
+		r.paid = r.taken
+	}
+	r.paid = min(r.paid+r.perSecond*now.Sub(r.at).Seconds(), r.taken+r.perSecond*burst.Seconds())
+	r.at = now
+}
+
+func (r *rate) set(perSecond float64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.payLocked()
+	r.perSecond = perSecond
+}
+
+// take draws a ticket, and reports whether its holder must wait.
+func (r *rate) take(n int) (ticket float64, wait bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.payLocked()
+	ticket = r.taken
+	r.taken += float64(n)
+	return ticket, ticket > r.paid
+}
+
+// pause returns how long the holder of a ticket sleeps before it asks again, or 0 if it may go on.
+func (r *rate) pause(ticket float64) time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.payLocked(); ticket <= r.paid {
+		return 0
+	}
+	r.starved = true
+	return time.Duration(min((ticket-r.paid)/r.perSecond*float64(time.Second), float64(lookAgain))) + time.Microsecond
+}
+
+// demand returns what was asked for in a second since the last call.
+func (r *rate) demand() uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.payLocked()
+	used := (r.taken - r.takenThen) / max(r.at.Sub(r.since), reportEvery/2).Seconds()
+	if r.starved && r.taken > r.paid {
+		used = starvedDemand
+	}
+	r.since, r.takenThen, r.starved = r.at, r.taken, false
+	return uint64(math.Ceil(used))
+}
+
+// Take implements session.Seat.
+func (a *account) Take(bytes int) func(context.Context) error {
+	var tickets [len(rateLimits)]float64
+	limits, waits := a.Limits(), false
+	for i, n := range [...]int{1, bytes} {
+		if limits[rateLimits[i]] == 0 {
+			continue
+		}
+		if ticket, wait := a.rates[i].take(n); wait {
+			tickets[i], waits = ticket, true
+			a.reached(rateLimits[i])
+		}
+	}
+	if !waits {
+		return nil
+	}
+	return a.waitFor(tickets)
+}
+
+func (a *account) waitFor(tickets [len(rateLimits)]float64) func(context.Context) error {
+	return func(ctx context.Context) error {
+		for i, ticket := range tickets {
+			for d := a.rates[i].pause(ticket); d > 0; d = a.rates[i].pause(ticket) {
+				if err := local.Sleep(ctx, d); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	}
+}

@@ -1,0 +1,213 @@
+package quota
+
+import (
+	"context"
+	"encoding/json"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+// countLasts is how long a gateway decides by one count of the shards.
+const countLasts = time.Second
+
+// figure names one number of state.Usage.
+type figure int
+
+const (
+	sessions figure = iota
+	subscriptions
+	retained
+	retainedBytes
+)
+
+func (f figure) in(u *state.Usage) *uint64 {
+	return [...]*uint64{&u.Sessions, &u.Subscriptions, &u.Retained, &u.RetainedBytes}[f]
+}
+
+// stored is what the shards hold for a tenant.
+type stored struct {
+	turn   sync.Mutex    // one count at a time
+	shards []state.Usage // guarded by turn: the last answer of each shard
+	silent time.Time     // guarded by turn: after a missing answer, no leader is asked until then
+
+	mu    sync.Mutex
+	began time.Time   // of the last count
+	sum   state.Usage // the last count, and what this node has let in since
+}
+
+// count adds the shards up, unless a count has begun after since. With leaders it does not trust a replica
+// here, which may not have heard yet that a client has just ended its session.
+func (a *account) count(ctx context.Context, since time.Time, leaders bool) {
+	s, b := &a.stored, a.book
+	fresh := func() bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.began.After(since)
+	}
+	if fresh() {
+		return
+	}
+	s.turn.Lock()
+	defer s.turn.Unlock()
+	if fresh() {
+		return
+	}
+	if n := int(b.cluster.View().Shards); len(s.shards) != n {
+		s.shards = make([]state.Usage, n)
+	}
+	began := time.Now()
+	var wg sync.WaitGroup
+	var missed atomic.Bool
+	for i := range s.shards {
+		shard := uint32(i + 1)
+		r := b.cluster.ServingReplica(shard)
+		if r != nil {
+			s.shards[i] = r.State.Usage(a.id)
+		}
+		if r != nil && !leaders || began.Before(s.silent) {
+			continue
+		}
+		wg.Go(func() {
+			q := shardQuestion{Shard: shard, Tenant: a.id}
+			if u, err := askLeader[state.Usage](ctx, b, shard, wire.AskUsage, q); err == nil {
+				s.shards[i] = u
+			} else if ctx.Err() == nil {
+				missed.Store(true)
+			}
+		})
+	}
+	if wg.Wait(); missed.Load() {
+		s.silent = time.Now().Add(countLasts)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.began, s.sum = began, state.Usage{}
+	for _, u := range s.shards {
+		s.sum.Add(u)
+	}
+}
+
+// take adds as much of n to a figure as the limit allows, but nothing if that is less than least.
+func (s *stored) take(f figure, least, n, limit uint64) uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	used := f.in(&s.sum)
+	if n = min(n, limit-min(limit, *used)); n < least {
+		return 0
+	}
+	*used += n
+	return n
+}
+
+// reserve returns how much of n fits below a limit, of which 0 is none. Not all that was let in stays, so it
+// counts again before it gives less.
+func (a *account) reserve(ctx context.Context, f figure, n, limit uint64) uint64 {
+	if limit == 0 {
+		return n
+	}
+	called := time.Now()
+	a.count(ctx, called.Add(-countLasts), false)
+	if a.stored.take(f, n, n, limit) == n {
+		return n
+	}
+	a.count(ctx, called, f == sessions || f == subscriptions)
+	return a.stored.take(f, 0, n, limit)
+}
+
+// Subscribe implements session.Seat.
+func (a *account) Subscribe(ctx context.Context, n int) int {
+	a.book.follow()
+	room := int(a.reserve(ctx, subscriptions, uint64(n), a.Limits()[command.QuotaSubscriptions]))
+	if room < n {
+		_ = a.refuse(command.QuotaSubscriptions) // the SUBACK has the code
+	}
+	return room
+}
+
+// Usage returns what a tenant has in all shards. A shard that does not answer counts as it did last.
+func (b *Book) Usage(ctx context.Context, tenant string) state.Usage {
+	return b.account(tenant).usage(ctx, time.Now())
+}
+
+func (a *account) usage(ctx context.Context, since time.Time) state.Usage {
+	a.count(ctx, since, false)
+	a.stored.mu.Lock()
+	defer a.stored.mu.Unlock()
+	return a.stored.sum
+}
+
+// InboxesFull reports whether a tenant's inboxes and shares take no more messages, and counts a refusal if so.
+func (b *Book) InboxesFull(tenant string) bool {
+	if !b.cluster.View().Roster.HasTenants() {
+		return false
+	}
+	a := b.account(tenant)
+	limit := a.Limits()[command.QuotaInboxBytes]
+	if limit == 0 || a.usage(b.node.Ctx, time.Now().Add(-countLasts)).InboxBytes < limit {
+		return false
+	}
+	_ = a.refuse(command.QuotaInboxBytes) // the caller has the code
+	return true
+}
+
+// MayRetain reports whether a tenant has room for a retained message. most bounds their number, 0 for no
+// bound. old is asked at a limit: it returns the payload size of the message that would be replaced, or 0.
+func (b *Book) MayRetain(ctx context.Context, tenant string, size, most uint64, old func() uint64) bool {
+	a := b.account(tenant)
+	if a.reserve(ctx, retained, 1, most) == 0 && old() == 0 {
+		return false
+	}
+	if a.reserve(ctx, retainedBytes, size, a.Limits()[command.QuotaRetainedBytes]) < size && old() < size {
+		_ = a.refuse(command.QuotaRetainedBytes) // the caller has the code
+		return false
+	}
+	return true
+}
+
+// shardQuestion asks a shard about a tenant, or about one of its sessions.
+type shardQuestion struct {
+	Shard  uint32 `json:"shard"`
+	Tenant string `json:"tenant"`
+	Client string `json:"client,omitempty"`
+}
+
+type sessionAnswer struct {
+	Exists    bool `json:"exists"`
+	Connected bool `json:"connected"`
+}
+
+// hasSession asks the leader of a session's shard. Without an answer no CONNECT could be committed either.
+func (b *Book) hasSession(ctx context.Context, key command.SessionKey) (exists, connected bool) {
+	q := shardQuestion{Shard: b.cluster.SessionShard(key), Tenant: key.Tenant, Client: key.ClientID}
+	answer, _ := askLeader[sessionAnswer](ctx, b, q.Shard, wire.AskHasSession, q)
+	return answer.Exists, answer.Connected
+}
+
+func (b *Book) answerUsage(_ context.Context, d *wire.Dec) ([]byte, error) {
+	return b.answerShard(d, func(s *state.Shard, q shardQuestion) any { return s.Usage(q.Tenant) })
+}
+
+func (b *Book) answerHasSession(_ context.Context, d *wire.Dec) ([]byte, error) {
+	return b.answerShard(d, func(s *state.Shard, q shardQuestion) any {
+		info, ok := s.Session(command.SessionKey{Tenant: q.Tenant, ClientID: q.Client})
+		return sessionAnswer{Exists: ok, Connected: info.Connected}
+	})
+}
+
+func (b *Book) answerShard(d *wire.Dec, read func(*state.Shard, shardQuestion) any) ([]byte, error) {
+	var q shardQuestion
+	if json.Unmarshal(d.B, &q) != nil {
+		return nil, wire.ErrMalformed
+	}
+	r := b.cluster.ServingReplica(q.Shard)
+	if r == nil {
+		return nil, local.ErrNoLeader
+	}
+	return json.Marshal(read(r.State, q))
+}

@@ -1,0 +1,178 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/flotilla-mqtt/flotilla/api/client"
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
+)
+
+// addTenantFlags gives --tenant to the commands that are about one tenant.
+func addTenantFlags(root []*cli.Command) {
+	const subjects = "user acl ban client session subscription share retained apikey events explain"
+	for name := range strings.FieldsSeq(subjects) {
+		subject := find(root, name)
+		for _, c := range append([]*cli.Command{subject}, subject.Subcommands...) {
+			if _, callsAPI := takesValue(c.Flags, "endpoint"); callsAPI {
+				c.Flags = append(slices.Clip(c.Flags), &cli.StringFlag{
+					Name: "tenant", Usage: "`NAME` of the tenant; without it that of the key, or default",
+				})
+			}
+		}
+	}
+}
+
+const tenantKeysHelp = `Of the whole tenant: quota.connections, quota.sessions, quota.subscriptions, quota.users, quota.messages=N/s,
+quota.bytes=SIZE/s, quota.inbox_bytes=SIZE, quota.retained_bytes=SIZE. Of each client: client.messages=N/s,
+client.bytes=SIZE/s, client.packet_size=SIZE, client.logins=N/min. 0 is no limit.
+hosts=NAME[,NAME...] are TLS host names that lead to the tenant. metrics=false gives up its label.
+
+`
+
+func (a *app) tenantCommand() *cli.Command {
+	show := a.showCommand("tenant", client.PathTenants)
+	show.ArgsUsage = "NAME"
+	suspend := func(name, usage, done string, on bool) *cli.Command {
+		return &cli.Command{
+			Name: name, Usage: usage, ArgsUsage: "NAME", Flags: rolloutFlags(),
+			Description: "  flotilla tenant " + name + " acme",
+			Action: a.call(1, 1, func(ctx context.Context, ad *admin) error {
+				return ad.changeTenant(ctx, http.MethodPatch, view.TenantChange{Suspended: &on}, done)
+			}),
+		}
+	}
+	return &cli.Command{
+		Name: "tenant", Usage: "sets of clients that share nothing, and their quotas", Category: categoryRun,
+		Subcommands: []*cli.Command{
+			a.tenantList(), show,
+			{
+				Name: "add", Usage: "make a tenant", ArgsUsage: "NAME [KEY=VALUE...]", Flags: rolloutFlags(),
+				Description: tenantKeysHelp + "  flotilla tenant add acme quota.connections=10000",
+				Action: a.call(1, math.MaxInt, func(ctx context.Context, ad *admin) (err error) {
+					want := view.NewTenant{Name: ad.c.Args().First()}
+					if want.TenantChange, err = tenantChange(ad.c.Args().Tail()); err != nil {
+						return err
+					}
+					return ad.changeTenant(ctx, http.MethodPost, want, "added")
+				}),
+			},
+			{
+				Name: "set", Usage: "change limits or hosts", ArgsUsage: "NAME KEY=VALUE...", Flags: rolloutFlags(),
+				Description: tenantKeysHelp + "  flotilla tenant set acme client.messages=50/s quota.inbox_bytes=1GiB",
+				Action: a.call(2, math.MaxInt, func(ctx context.Context, ad *admin) error {
+					change, err := tenantChange(ad.c.Args().Tail())
+					if err != nil {
+						return err
+					}
+					return ad.changeTenant(ctx, http.MethodPatch, change, "changed")
+				}),
+			},
+			suspend("suspend", "disconnect its clients and keep them out; its data stays", "suspended", true),
+			suspend("resume", "let its clients in again", "resumed", false),
+			{
+				Name: "rm", Usage: "remove a tenant with all that it has", ArgsUsage: "NAME", Flags: rolloutFlags(yesFlag()),
+				Description: "Only a backup brings it back.\n\n  flotilla tenant rm acme",
+				Action: a.call(1, 1, func(ctx context.Context, ad *admin) error {
+					question := "Remove tenant " + ad.c.Args().First() + " with its users, sessions and messages?"
+					if err := ad.insist(question); err != nil {
+						return err
+					}
+					return ad.changeTenant(ctx, http.MethodDelete, nil, "removed")
+				}),
+			},
+		},
+	}
+}
+
+func (a *app) tenantList() *cli.Command {
+	used := func(name string, wide bool, figure func(*view.TenantUsage) uint64) column[view.Tenant] {
+		return column[view.Tenant]{strings.ToUpper(name), wide, func(t view.Tenant) string {
+			n := figure(cmp.Or(t.Usage, &view.TenantUsage{}))
+			if limit := t.Limits["quota."+name]; limit > 0 {
+				return fmt.Sprintf("%d/%d", n, limit)
+			}
+			return fmt.Sprint(n)
+		}}
+	}
+	ls := listCommand(a, "tenants, and what they use of their quotas", client.PathTenants, listFlags(selectFlag()),
+		nil, func(t view.Tenant) string { return "tenant/" + t.Name }, []column[view.Tenant]{
+			{"NAME", false, func(t view.Tenant) string { return t.Name }},
+			{"STATE", false, func(t view.Tenant) string { return t.State }},
+			used("connections", false, func(u *view.TenantUsage) uint64 { return u.Connections }),
+			used("sessions", false, func(u *view.TenantUsage) uint64 { return u.Sessions }),
+			used("subscriptions", false, func(u *view.TenantUsage) uint64 { return u.Subscriptions }),
+			used("inbox_bytes", false, func(u *view.TenantUsage) uint64 { return u.InboxBytes }),
+			used("retained_bytes", true, func(u *view.TenantUsage) uint64 { return u.RetainedBytes }),
+			{"HOSTS", true, func(t view.Tenant) string { return dash(strings.Join(t.Hosts, ",")) }},
+		})
+	ls.Description = "  flotilla tenant ls -o wide"
+	return ls
+}
+
+// tenantChange reads KEY=VALUE. The cluster checks the names of limits.
+func tenantChange(args []string) (c view.TenantChange, err error) {
+	c.Limits = map[string]uint64{}
+	for _, arg := range args {
+		switch key, value, ok := strings.Cut(arg, "="); {
+		case !ok:
+			err = errors.New("want KEY=VALUE")
+		case key == "hosts":
+			c.Hosts = new(strings.Fields(strings.ReplaceAll(value, ",", " ")))
+		case key == "metrics" && value != "true" && value != "false":
+			err = errors.New("want true or false")
+		case key == "metrics":
+			c.Metrics = new(value == "true")
+		default:
+			c.Limits[key], err = limitValue(key, value)
+		}
+		if err != nil {
+			return c, usagef("%s: %w", arg, err)
+		}
+	}
+	return c, nil
+}
+
+func limitValue(key, value string) (uint64, error) {
+	_, name, _ := strings.Cut(key, ".")
+	per := map[string]string{"messages": "/s", "bytes": "/s", "logins": "/min"}[name]
+	value = strings.TrimSuffix(value, per)
+	n, err := strconv.ParseUint(value, 10, 64)
+	switch {
+	case err == nil:
+		return n, nil
+	case strings.HasSuffix(name, "bytes") || strings.HasSuffix(name, "size"):
+		var size config.Size
+		err := size.UnmarshalText([]byte(value))
+		return uint64(size), err
+	}
+	return 0, fmt.Errorf("want a whole number, such as 100%s; 0 is no limit", per)
+}
+
+func (ad *admin) changeTenant(ctx context.Context, method string, in any, done string) error {
+	name, path := ad.c.Args().First(), client.PathTenants
+	if method != http.MethodPost {
+		path = client.One(path, name)
+	}
+	return ad.rollOut(ctx, method, path, in, "tenant/"+printable(name)+" "+done)
+}
+
+// rollOut asks for a change, says so, and waits until all nodes decide by it.
+func (ad *admin) rollOut(ctx context.Context, method, path string, in any, line string) error {
+	var out view.Rollout
+	raw, err := ad.exchange(ctx, method, path, nil, in, &out)
+	if err := ad.changed(raw, err, line); err != nil {
+		return err
+	}
+	return ad.awaitRollout(ctx, out)
+}
