@@ -5,11 +5,12 @@ import (
 )
 
 // Fields of Message: 1 topic, 2 payload, 3 props, 4 bits (QoS, 0x4 retain,
-// 0x8 has expiry), 5 expiry, 6 published at, 7 publisher, 8 body.
+// 0x8 has expiry, 0x10 identify), 5 expiry, 6 published at, 7 publisher, 8 body, 10 id. 9 is a WillGrant.
 const (
-	msgQoS    = 0x3
-	msgRetain = 0x4
-	msgExpiry = 0x8
+	msgQoS      = 0x3
+	msgRetain   = 0x4
+	msgExpiry   = 0x8
+	msgIdentify = 0x10
 )
 
 func (m *Message) bits() uint64 {
@@ -19,6 +20,9 @@ func (m *Message) bits() uint64 {
 	}
 	if m.HasExpiry {
 		bits |= msgExpiry
+	}
+	if m.Identify {
+		bits |= msgIdentify
 	}
 	return bits
 }
@@ -32,6 +36,9 @@ func (m *Message) Size() int {
 	}
 	if m.Body.Size != 0 {
 		n += sizeBytes(m.Body.size())
+	}
+	if !m.ID.IsZero() {
+		n += sizeBytes(len(m.ID))
 	}
 	return n
 }
@@ -52,7 +59,15 @@ func (m *Message) Append(dst []byte) []byte {
 		dst = protowire.AppendVarint(dst, uint64(m.Body.size()))
 		dst = m.Body.append(dst)
 	}
-	return dst
+	return m.ID.Append(dst)
+}
+
+// Append adds the id to an encoded message that has none.
+func (id MessageID) Append(message []byte) []byte {
+	if id.IsZero() {
+		return message
+	}
+	return putBytes(message, 10, id[:])
 }
 
 // DecodeMessage reads an encoded message. The result aliases b.
@@ -79,6 +94,7 @@ func (m *Message) Decode(b []byte) error {
 			m.QoS = byte(bits & msgQoS)
 			m.Retain = bits&msgRetain != 0
 			m.HasExpiry = bits&msgExpiry != 0
+			m.Identify = bits&msgIdentify != 0
 			if m.QoS == 3 {
 				f.bad = true
 			}
@@ -90,6 +106,10 @@ func (m *Message) Decode(b []byte) error {
 			m.Publisher = f.string()
 		case 8:
 			f.body(&m.Body)
+		case 10:
+			id := f.bytes()
+			f.bad = f.bad || len(id) != len(m.ID)
+			copy(m.ID[:], id)
 		}
 	}
 	return f.err("message")

@@ -202,7 +202,8 @@ const (
 )
 
 // AppendSubscription adds a subscription as a message of its own: 1 filter,
-// 2 option bits, 3 identifier. Commands, results and stores share it.
+// 2 option bits, 3 identifier, 4 identify, 5 has keep, 6 keep, 7 strategy.
+// Commands, results and stores share it.
 func AppendSubscription(dst []byte, s *Subscription) []byte {
 	dst = putString(dst, 1, s.Filter)
 	bits := uint64(s.QoS & subQoS)
@@ -217,7 +218,11 @@ func AppendSubscription(dst []byte, s *Subscription) []byte {
 		bits |= subInbox
 	}
 	dst = putUint(dst, 2, bits)
-	return putUint(dst, 3, uint64(s.ID))
+	dst = putUint(dst, 3, uint64(s.ID))
+	dst = putBool(dst, 4, s.Terms.Identify)
+	dst = putBool(dst, 5, s.Terms.HasKeep)
+	dst = putUint(dst, 6, uint64(s.Terms.KeepS))
+	return putUint(dst, 7, uint64(s.Terms.Strategy))
 }
 
 // DecodeSubscription reads what AppendSubscription wrote. It aliases b.
@@ -240,6 +245,14 @@ func DecodeSubscription(b []byte) (Subscription, error) {
 			}
 		case 3:
 			s.ID = f.u32()
+		case 4:
+			s.Terms.Identify = f.bool()
+		case 5:
+			s.Terms.HasKeep = f.bool()
+		case 6:
+			s.Terms.KeepS = f.u32()
+		case 7:
+			s.Terms.Strategy = ShareStrategy(f.max(uint64(ShareHashTopic)))
 		}
 	}
 	return s, f.err("subscription")

@@ -185,7 +185,7 @@ func (c *Configure) Decode(b []byte) error {
 // Append adds the settings: 1 inbox messages, 2 inbox bytes, 3 overflow,
 // 4 retained messages, 5 session expiry, 6 subscriptions, 7 share strategy,
 // 8 retained payload, 9 retained expiry, 10 QoS 0 offline, 11 few expired, 12 count drops,
-// 13 share return. Stores share it.
+// 13 share return, 14 share messages, 15 share bytes, 16 kept overflow, 17 will ids. Stores share it.
 func (s *ShardSettings) Append(dst []byte) []byte {
 	dst = putUint(dst, 1, s.InboxMaxMessages)
 	dst = putUint(dst, 2, s.InboxMaxBytes)
@@ -199,7 +199,11 @@ func (s *ShardSettings) Append(dst []byte) []byte {
 	dst = putBool(dst, 10, s.InboxQoS0Offline)
 	dst = putBool(dst, 11, s.FewExpired)
 	dst = putBool(dst, 12, s.CountDrops)
-	return putUint(dst, 13, uint64(s.ShareReturnS))
+	dst = putUint(dst, 13, uint64(s.ShareReturnS))
+	dst = putUint(dst, 14, s.ShareMaxMessages)
+	dst = putUint(dst, 15, s.ShareMaxBytes)
+	dst = putUint(dst, 16, uint64(s.KeptOverflow))
+	return putBool(dst, 17, s.WillIDs)
 }
 
 // Decode reads what Append wrote.
@@ -234,6 +238,14 @@ func (s *ShardSettings) Decode(b []byte) error {
 			s.CountDrops = f.bool()
 		case 13:
 			s.ShareReturnS = f.u32()
+		case 14:
+			s.ShareMaxMessages = f.uint()
+		case 15:
+			s.ShareMaxBytes = f.uint()
+		case 16:
+			s.KeptOverflow = Overflow(f.max(uint64(OverflowDropOldest)))
+		case 17:
+			s.WillIDs = f.bool()
 		}
 	}
 	return f.err("shard settings")

@@ -174,6 +174,32 @@ func (c *ShareSettle) Decode(b []byte) error {
 	return f.err("share-settle")
 }
 
+// AppendEndShare adds the command. Fields: 1 tenant, 2 filter, 3 share.
+func AppendEndShare(dst []byte, c *EndShare) []byte {
+	dst, mark := begin(dst, KindEndShare)
+	dst = putString(dst, 1, c.Tenant)
+	dst = putString(dst, 2, c.Filter)
+	dst = putUint(dst, 3, c.Share)
+	return closeAt(dst, mark)
+}
+
+// Decode reads the payload of an end-share command. It aliases b.
+func (c *EndShare) Decode(b []byte) error {
+	*c = EndShare{}
+	f := fields{b: b}
+	for f.next() {
+		switch f.num {
+		case 1:
+			c.Tenant = f.string()
+		case 2:
+			c.Filter = f.string()
+		case 3:
+			c.Share = f.uint()
+		}
+	}
+	return f.err("end-share")
+}
+
 // AppendReplay adds the command. Fields: reference, 4 filter, 5 after, 6 next,
 // 7 last, 8 message (repeated).
 func AppendReplay(dst []byte, c *Replay) []byte {

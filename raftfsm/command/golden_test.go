@@ -114,7 +114,7 @@ func samples() []sample {
 		{"node-state", KindNodeState, AppendSetNodeState(nil, &st), st, decoded[SetNodeState]},
 		{"place", KindPlace, AppendPlace(nil, &place), place, decoded[Place]},
 		{"set", KindSet, AppendSet(nil, &set), set, decoded[Set]},
-	}, slices.Concat(membershipSamples(), keySamples(), restoreSamples(), recoverSamples(), accessSamples())...)
+	}, slices.Concat(membershipSamples(), keySamples(), restoreSamples(), append(recoverSamples(), termsSamples()...), accessSamples())...)
 }
 
 func golden(t *testing.T, name string, got []byte) {
@@ -144,7 +144,7 @@ func TestGolden(t *testing.T) {
 		if ok, err := it.Next(&c); !ok || err != nil || c.Kind != s.kind || c.Ignorable || len(it.b) != 0 {
 			t.Fatalf("%s: framing: %+v, %v", s.name, c, err)
 		}
-		if c.Kind.String() != s.name {
+		if c.Kind.String() != strings.TrimSuffix(s.name, "-terms") {
 			t.Errorf("%s is called %s", s.name, c.Kind)
 		}
 		got, err := s.decode(c.Payload)
@@ -270,7 +270,7 @@ func TestEntryGolden(t *testing.T) {
 	var cmds []byte
 	count := 0
 	for _, s := range samples() {
-		if s.kind > KindConfigure && s.kind < KindForm || s.kind > KindSet {
+		if s.kind > KindConfigure && s.kind < KindForm || s.kind > KindSet || strings.HasSuffix(s.name, "-terms") {
 			continue // younger than the golden entry
 		}
 		cmds = append(cmds, s.bytes...)

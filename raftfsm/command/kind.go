@@ -27,6 +27,7 @@ const (
 	KindShareDeliver Kind = 17
 	KindShareSettle  Kind = 18
 	KindReplay       Kind = 19
+	KindEndShare     Kind = 25
 	// 20 and 21 are in restore.go, 22 is in recover.go, 23 in rule.go, 30 in body.go.
 )
 
@@ -78,6 +79,8 @@ func (k Kind) String() string {
 		return "share-deliver"
 	case KindShareSettle:
 		return "share-settle"
+	case KindEndShare:
+		return "end-share"
 	case KindReplay:
 		return "replay"
 	case KindRestore:

@@ -1,5 +1,11 @@
 package command
 
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+)
+
 // Message is an application message. It is encoded once, by the gateway that
 // received it, and these bytes are what every shard stores.
 type Message struct {
@@ -17,11 +23,43 @@ type Message struct {
 	// the command by the shard's own clock, if HasExpiry.
 	HasExpiry bool
 	Expiry    uint32
-	// PublishedAt is the gateway's clock in unix ms. It serves metrics only.
+	// PublishedAt is the gateway's clock in unix ms. It serves metrics, and is the time in ID.
 	PublishedAt int64
 	// Publisher is the client id of the publisher, of the same tenant (No Local).
 	Publisher string
+	// ID names a publish that a share has matched. It is zero for other publishes.
+	ID MessageID
+	// Identify marks the copy in the inbox of a member that is to be told ID and Publisher.
+	Identify bool
 	// Epoch is that of the publisher's connection, 0 if there is none. It is no part of the
 	// encoding: a command that needs it carries it (Publish).
 	Epoch uint64
+}
+
+// MessageID is a UUID of version 7 (RFC 9562). The zero value is no id.
+type MessageID [16]byte
+
+// NewMessageID makes an id of a time in unix ms and 74 bits of two random numbers.
+func NewMessageID(ms int64, a, b uint64) (id MessageID) {
+	binary.BigEndian.PutUint64(id[:], uint64(ms)<<16|0x7000|a&0xfff)
+	binary.BigEndian.PutUint64(id[8:], 1<<63|b>>2)
+	return id
+}
+
+// DeriveID makes an id where replicas, or one leader after the other, must come to the same one.
+// The message has the number seq in the list that source names.
+func (m *Message) DeriveID(ms int64, source, seq uint64) MessageID {
+	var buf [128]byte
+	seed := putUint(putUint(putUint(buf[:0], 1, uint64(ms)), 2, source), 3, seq)
+	sum := sha256.Sum256(putString(putBytes(seed, 4, m.Topic), 5, m.Publisher))
+	return NewMessageID(ms, binary.BigEndian.Uint64(sum[:]), binary.BigEndian.Uint64(sum[8:]))
+}
+
+// IsZero reports whether there is no id.
+func (id MessageID) IsZero() bool { return id == MessageID{} }
+
+// String is the id in the usual form of a UUID.
+func (id MessageID) String() string {
+	h := hex.EncodeToString(id[:])
+	return h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
 }

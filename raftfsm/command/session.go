@@ -152,6 +152,8 @@ type Subscription struct {
 	// higher QoS before. Where they come from does not change while nobody knows who has heard of it, so none
 	// is lost (v5:MQTT-3.8.4-4).
 	Inbox bool
+	// Terms are for a shared filter only. The session keeps Identify, and the share keeps the others.
+	Terms ShareTerms
 }
 
 // Subscribe adds or replaces subscriptions. Result OK: Codes (the granted QoS,
@@ -269,8 +271,8 @@ func (o Overflow) String() string {
 // ShardSettings is what the replicas of a shard must agree on. Zero means
 // unlimited, for Overflow it means refuse.
 type ShardSettings struct {
-	// InboxMaxMessages and InboxMaxBytes limit the inbox of one session, and the
-	// queue of one share. A share that would end its session drops the oldest instead.
+	// InboxMaxMessages and InboxMaxBytes limit the inbox of one session.
+	// InboxOverflow holds for shares that are not kept, too. They drop the oldest where a session would end.
 	InboxMaxMessages uint64
 	InboxMaxBytes    uint64
 	InboxOverflow    Overflow
@@ -297,6 +299,13 @@ type ShardSettings struct {
 	// ShareReturnS is how long a member of a share that is away keeps what it was perhaps sent with QoS 1, in
 	// seconds. 0, as in older logs: until its session ends.
 	ShareReturnS uint32
+	// ShareMaxMessages and ShareMaxBytes limit the queue of one share. 0 means the limit of an inbox.
+	ShareMaxMessages uint64
+	ShareMaxBytes    uint64
+	// KeptOverflow is the policy of a queue that outlives its members.
+	KeptOverflow Overflow
+	// WillIDs is no operator's: a will gets a MessageID when it fires.
+	WillIDs bool
 }
 
 // Configure replaces the settings of a shard. Result OK.

@@ -83,6 +83,27 @@ type ShareSettle struct {
 	Origin OriginKey
 }
 
+// ShareTerms are what a member asks for when it subscribes.
+type ShareTerms struct {
+	// Identify asks for the id and the publisher of each message. It holds for this member alone.
+	Identify bool
+	// KeepS is how many seconds the queue outlives its last member, or NeverExpires.
+	// Without HasKeep the share stays with the time that it has.
+	HasKeep bool
+	KeepS   uint32
+	// Strategy takes the place of ShardSettings.ShareStrategy. With 0 the share stays with what it has.
+	Strategy ShareStrategy
+}
+
+// EndShare drops a queue that has outlived its members, by an operator's will. No node may ignore it.
+// Results: OK, NoMatch (there is no such share), Occupied (it has members, and nothing changed).
+type EndShare struct {
+	Tenant string
+	Filter string // the whole filter
+	// Share is the number of the share, so that a late command spares a share that began anew.
+	Share uint64
+}
+
 // Replay puts copies of retained messages into an inbox, a page of those that a
 // new subscription of a durable session asked for. Results: OK; Duplicate (the
 // replay does not stand at After, or there is none); Overtaken (see Since: nothing
@@ -131,4 +152,14 @@ func (s ShareStrategy) String() string {
 		return "hash_topic"
 	}
 	return "invalid"
+}
+
+// ShareStrategyNamed is the inverse of String. It returns 0 for an unknown name.
+func ShareStrategyNamed(name string) ShareStrategy {
+	for s := ShareRoundRobin; s <= ShareHashTopic; s++ {
+		if s.String() == name {
+			return s
+		}
+	}
+	return 0
 }

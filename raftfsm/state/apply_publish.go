@@ -184,7 +184,7 @@ func (s *Shard) publishToInboxes(t *tenant, m *command.Message, msg *message, ro
 func (s *Shard) makeRoom(ss *session, room uint64, enders *[]*session) bool {
 	switch s.settings.InboxOverflow {
 	case command.OverflowDropOldest:
-		for n, was := 0, ss.box.bytes; s.crowded(ss.box, n, was, room); n++ {
+		for n, was := 0, ss.box.bytes; s.crowded(ss, n, was, room); n++ {
 			dropped, err := s.dropOldest(ss)
 			if err != nil {
 				s.fatal = err
@@ -198,7 +198,7 @@ func (s *Shard) makeRoom(ss *session, room uint64, enders *[]*session) bool {
 		}
 		return true
 	case command.OverflowEndSession:
-		if s.inboxLimit(ss.box) {
+		if s.inboxLimit(ss) {
 			s.dropped.SessionEnded++ // the message that did not fit
 			*enders = append(*enders, ss)
 			return false
@@ -216,8 +216,8 @@ const maxDrops = 64
 // dropped n: the inbox is at a limit, and n are few, or have not made room for as many bytes as the new one
 // has. Were it to go on until the inbox is below its limit, the first publish after that was lowered could
 // drop a million, while its shard does nothing else.
-func (s *Shard) crowded(b *inbox, n int, was, room uint64) bool {
-	return s.inboxLimit(b) && (n < maxDrops || was-b.bytes < room)
+func (s *Shard) crowded(ss *session, n int, was, room uint64) bool {
+	return s.inboxLimit(ss) && (n < maxDrops || was-ss.box.bytes < room)
 }
 
 // dropOldest removes the oldest entry whose delivery has surely not begun; false

@@ -49,6 +49,9 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 	ss.will = nil
 	if c.HasWill {
 		ss.will = &will{body: slices.Clone(c.Will.Message), delayS: c.Will.DelayS}
+		if s.settings.WillIDs {
+			ss.will.lag = max(0, c.ConnectedAt-s.clock)
+		}
 	}
 	s.setOwner(ss, ownerKey{c.Node, c.Incarnation})
 	if ss.box != nil {

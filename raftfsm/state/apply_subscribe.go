@@ -82,7 +82,7 @@ func (s *Shard) subscribe(ss *session, c *command.Subscription, room uint16) (co
 		if ss.box == nil { // for what the share gives it
 			ss.box = newInbox()
 		}
-		s.tellShare(u, command.ShareJoin, room)
+		s.tellShareTerms(u, command.ShareJoin, room, c.Terms)
 	}
 	return c.QoS, existed
 }

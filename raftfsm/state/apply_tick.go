@@ -34,8 +34,8 @@ func (s *Shard) applyTick(c *command.Tick) command.ResultCode {
 	return command.OK
 }
 
-// expireSessions ends sessions, fires wills and takes from members of shares what they have kept for too
-// long, those that are due longest first.
+// expireSessions ends sessions and kept queues, fires wills and takes from members of shares what they have
+// kept for too long, those that are due longest first.
 func (s *Shard) expireSessions(limit int, rules uint32) {
 	var due []*session
 	for len(due) < limit {
@@ -48,6 +48,10 @@ func (s *Shard) expireSessions(limit int, rules uint32) {
 	slices.SortFunc(due, compareSID)
 	returned := 0
 	for _, ss := range due {
+		if ss.share != nil { // a kept queue has no other timer
+			s.endShare(ss)
+			continue
+		}
 		if ss.expiresAt != 0 && ss.expiresAt <= s.clock {
 			if rules >= 2 {
 				s.sessionsExpired++

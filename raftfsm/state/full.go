@@ -16,7 +16,7 @@ func (s *Shard) IsFull(key command.SessionKey) bool {
 func (s *Shard) Refuses(tenant string, topic []byte, publisher string) (command.SessionKey, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if !s.refusing() {
+	if s.fullSessions == 0 {
 		return command.SessionKey{}, false
 	}
 	t := s.tenants[tenant]
@@ -24,14 +24,17 @@ func (s *Shard) Refuses(tenant string, topic []byte, publisher string) (command.
 		return command.SessionKey{}, false
 	}
 	var found *session
-	t.trie.Match(topic, func(_ uint64, u *sub) {
-		if except, full := u.full(); full && (except == "" || except != publisher) && (found == nil || u.sess.sid < found.sid) {
-			found = u.sess
-		}
-	})
+	if s.inboxesRefuse() {
+		t.trie.Match(topic, func(_ uint64, u *sub) {
+			except, full := u.full()
+			if full && (except == "" || except != publisher) && (found == nil || u.sess.sid < found.sid) {
+				found = u.sess
+			}
+		})
+	}
 	if t.shareTrie != nil {
 		t.shareTrie.Match(topic, func(_ uint64, ss *session) {
-			if ss.full && (found == nil || ss.sid < found.sid) {
+			if s.shareRefuses(ss) && (found == nil || ss.sid < found.sid) {
 				found = ss
 			}
 		})
@@ -68,11 +71,14 @@ type FullFilter struct {
 func (s *Shard) FullFilters(limit int) []FullFilter {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if !s.refusing() {
+	if s.fullSessions == 0 {
 		return nil
 	}
 	var out []FullFilter
 	for _, chunk := range s.sessions.chunks {
+		if !s.inboxesRefuse() {
+			break
+		}
 		for _, ss := range chunk {
 			if !ss.full {
 				continue
@@ -89,7 +95,7 @@ func (s *Shard) FullFilters(limit int) []FullFilter {
 	}
 	for _, chunk := range s.shares.chunks {
 		for _, ss := range chunk {
-			if ss.full && len(out) < limit {
+			if s.shareRefuses(ss) && len(out) < limit {
 				out = append(out, FullFilter{Tenant: ss.key.Tenant, Filter: ss.share.route.filter})
 			}
 		}
@@ -97,7 +103,12 @@ func (s *Shard) FullFilters(limit int) []FullFilter {
 	return out
 }
 
-// refusing tells whether the policy turns publishes away, and an inbox is full.
-func (s *Shard) refusing() bool {
-	return s.fullSessions > 0 && (s.settings.InboxOverflow == command.OverflowRefuse || s.settings.InboxOverflow == 0)
+// inboxesRefuse tells whether a full inbox turns publishes away.
+func (s *Shard) inboxesRefuse() bool {
+	return s.settings.InboxOverflow == command.OverflowRefuse || s.settings.InboxOverflow == 0
+}
+
+// shareRefuses tells whether the queue of a share turns publishes away now.
+func (s *Shard) shareRefuses(ss *session) bool {
+	return ss.full && s.overflowOf(ss) == command.OverflowRefuse
 }

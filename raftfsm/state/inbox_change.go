@@ -179,28 +179,27 @@ func (s *Shard) dropHot(ss *session, e *entry) {
 }
 
 // inboxLimit reports whether an inbox has reached a limit.
-func (s *Shard) inboxLimit(b *inbox) bool {
-	set := &s.settings
-	return set.InboxMaxMessages != 0 && b.count >= set.InboxMaxMessages ||
-		set.InboxMaxBytes != 0 && b.bytes >= set.InboxMaxBytes
+func (s *Shard) inboxLimit(ss *session) bool {
+	messages, bytes := s.limitsOf(ss)
+	return messages != 0 && ss.box.count >= messages || bytes != 0 && ss.box.bytes >= bytes
 }
 
 // inboxRoom reports whether an inbox that was full has room again: an eighth of
 // its limits, so that the news of it does not flap.
-func (s *Shard) inboxRoom(b *inbox) bool {
-	set := &s.settings
+func (s *Shard) inboxRoom(ss *session) bool {
+	messages, bytes := s.limitsOf(ss)
 	below := func(have, limit uint64) bool { return limit == 0 || have < limit-limit/8 }
-	return below(b.count, set.InboxMaxMessages) && below(b.bytes, set.InboxMaxBytes)
+	return below(ss.box.count, messages) && below(ss.box.bytes, bytes)
 }
 
 // checkFull keeps the marks of a session whose inbox is full or becomes so.
 func (s *Shard) checkFull(ss *session) {
 	s.checkFilling(ss)
 	switch {
-	case !ss.full && s.inboxLimit(ss.box):
+	case !ss.full && s.inboxLimit(ss):
 		ss.full = true
 		s.fullSessions++
-	case ss.full && s.inboxRoom(ss.box):
+	case ss.full && s.inboxRoom(ss):
 		ss.full = false
 		s.fullSessions--
 	default:

@@ -12,6 +12,8 @@ type Filling struct {
 	Key command.SessionKey
 	// Share says that Key.ClientID is the whole filter of a share.
 	Share bool
+	// KeptOverflow is the policy of a queue that outlives its members, 0 for all others.
+	KeptOverflow command.Overflow
 	// Messages and Bytes are what it holds, Percent how much that is of the limit that it is closer to.
 	Messages, Bytes uint64
 	Percent         int
@@ -29,10 +31,10 @@ const fillingFilters = 3
 // checkFilling keeps the list of inboxes that are filling. One is in it from half of a limit on, until it is
 // an eighth below that. It is no part of the state.
 func (s *Shard) checkFilling(ss *session) {
-	set := &s.settings
+	messages, bytes := s.limitsOf(ss)
 	above := func(eighths uint64) bool {
 		b := ss.box
-		return set.InboxMaxMessages != 0 && b.count*8 >= set.InboxMaxMessages*eighths || set.InboxMaxBytes != 0 && b.bytes >= set.InboxMaxBytes/8*eighths
+		return messages != 0 && b.count*8 >= messages*eighths || bytes != 0 && b.bytes >= bytes/8*eighths
 	}
 	switch {
 	case !ss.filling && above(4):
@@ -64,7 +66,7 @@ func (s *Shard) Filling(limit int) (list []Filling, all int) {
 	}
 	var top []inboxAt
 	for ss := range s.filling {
-		at := inboxAt{ss, s.percentFull(ss.box)}
+		at := inboxAt{ss, s.percentFull(ss)}
 		i, _ := slices.BinarySearchFunc(top, at, func(a, b inboxAt) int {
 			return cmp.Or(cmp.Compare(b.percent, a.percent), cmp.Compare(a.ss.sid, b.ss.sid))
 		})
@@ -77,6 +79,9 @@ func (s *Shard) Filling(limit int) (list []Filling, all int) {
 		f := Filling{Key: ss.key, Share: ss.share != nil, Messages: ss.box.count, Bytes: ss.box.bytes, Percent: at.percent, Full: ss.full, Connected: ss.active()}
 		if ss.share != nil {
 			f.Filters = []string{ss.share.route.filter}
+			if ss.share.keepS != 0 {
+				f.KeptOverflow = s.overflowOf(ss)
+			}
 		}
 		for _, u := range ss.subs {
 			switch {
@@ -93,12 +98,13 @@ func (s *Shard) Filling(limit int) (list []Filling, all int) {
 }
 
 // percentFull is how full an inbox is, by the limit that it is closer to.
-func (s *Shard) percentFull(b *inbox) int {
+func (s *Shard) percentFull(ss *session) int {
 	of := func(have, limit uint64) int {
 		if limit == 0 {
 			return 0
 		}
 		return int(min(float64(have)*100/float64(limit), 1e6))
 	}
-	return max(of(b.count, s.settings.InboxMaxMessages), of(b.bytes, s.settings.InboxMaxBytes))
+	messages, bytes := s.limitsOf(ss)
+	return max(of(ss.box.count, messages), of(ss.box.bytes, bytes))
 }

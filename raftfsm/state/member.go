@@ -239,6 +239,11 @@ func (s *Shard) leaveLeft(ss *session, holds []hold) {
 // tellShare tells a share what happened to its member. room bounds what a member that is connected
 // gets at a time; 0 leaves it to the default.
 func (s *Shard) tellShare(u *sub, event command.ShareEvent, room uint16) {
+	s.tellShareTerms(u, event, room, command.ShareTerms{})
+}
+
+// tellShareTerms is tellShare with the terms of a member that joins.
+func (s *Shard) tellShareTerms(u *sub, event command.ShareEvent, room uint16, terms command.ShareTerms) {
 	ss := u.sess
 	c := command.ShareMember{Filter: u.filter, Member: ss.key, Event: event, Epoch: ss.epoch}
 	if event == command.ShareJoin || event == command.ShareOnline {
@@ -252,7 +257,7 @@ func (s *Shard) tellShare(u *sub, event command.ShareEvent, room uint16) {
 	}
 	if event == command.ShareJoin {
 		c.Sub = u.command()
-		c.Sub.Filter = ""
+		c.Sub.Filter, c.Sub.Terms = "", terms
 	}
 	if ss.box != nil {
 		c.Share, c.Held = ss.box.heldOf(u.filter)
@@ -328,6 +333,9 @@ func (s *Shard) applyShareDeliver(c *command.ShareDeliver) command.ResultCode {
 	if c.ExpiryMS != 0 {
 		expiresAt = s.clock + int64(min(c.ExpiryMS, 1<<52))
 	}
+	if u.bits&subIdentify != 0 {
+		raw = identified(m, c)
+	}
 	msg := s.newMessage(raw, expiresAt)
 	msg.large = large
 	msg.refs++
@@ -336,6 +344,16 @@ func (s *Shard) applyShareDeliver(c *command.ShareDeliver) command.ResultCode {
 	s.release(msg)
 	s.wake(ss)
 	return command.OK
+}
+
+// identified encodes the copy for a member that has asked for ids. A message has no id if its gateway did not
+// know of ids, or of the share, yet. Its place in the queue names it then, alike for all members.
+func identified(m *command.Message, c *command.ShareDeliver) []byte {
+	if m.ID.IsZero() {
+		m.ID = m.DeriveID(m.PublishedAt, fold(recordHash(keyShare, []byte(c.Filter)), c.Share), c.Seq)
+	}
+	m.Identify = true
+	return m.Append(make([]byte, 0, m.Size()))
 }
 
 // putHolds writes what belongs to shares: a count; of each share its filter, number,

@@ -1,6 +1,10 @@
 package state
 
-import "github.com/flotilla-mqtt/flotilla/raftfsm/command"
+import (
+	"cmp"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
 
 // Options are local to a node: they never change what a machine decides.
 type Options struct {
@@ -28,6 +32,28 @@ func (o Options) withDefaults() Options {
 		o.Meter = unmetered{}
 	}
 	return o
+}
+
+// limitsOf returns the limits of an inbox or of the queue of a share. 0 is no limit.
+func (s *Shard) limitsOf(ss *session) (messages, bytes uint64) {
+	set := &s.settings
+	if ss.share == nil {
+		return set.InboxMaxMessages, set.InboxMaxBytes
+	}
+	return cmp.Or(set.ShareMaxMessages, set.InboxMaxMessages), cmp.Or(set.ShareMaxBytes, set.InboxMaxBytes)
+}
+
+// overflowOf returns what the queue of a share does when it is full.
+func (s *Shard) overflowOf(ss *session) command.Overflow {
+	if ss.share.keepS != 0 {
+		return cmp.Or(s.settings.KeptOverflow, command.OverflowRefuse)
+	}
+	return cmp.Or(s.settings.InboxOverflow, command.OverflowRefuse)
+}
+
+// strategyOf returns the strategy by which a share chooses its members.
+func (s *Shard) strategyOf(sh *share) command.ShareStrategy {
+	return cmp.Or(sh.strategy, s.settings.ShareStrategy, command.ShareRoundRobin)
 }
 
 // followSettings brings a session in line with new settings.

@@ -75,7 +75,11 @@ func (s *Shard) fireWill(ss *session) {
 	if err != nil || len(m.Topic) == 0 {
 		return // the gateway checked it; one that is broken reaches nobody
 	}
-	msg := s.newMessage(w.body, s.expiryOf(&m))
+	body := w.body
+	if s.settings.WillIDs { // only the shard knows a time on which all leaders that route the will agree
+		body = m.DeriveID(s.clock+w.lag, uint64(s.id), s.lastOrigin+1).Append(slices.Clip(body))
+	}
+	msg := s.newMessage(body, s.expiryOf(&m))
 	msg.refs++
 	s.originate(ss, msg, true)
 	if planted("will-twice") {

@@ -111,7 +111,7 @@ func (s *Shard) dropGone(g *command.GoneMember) {
 	s.dropMember(ss, m)
 	s.markDirty(ss)
 	if sh.present == 0 {
-		s.endShare(ss)
+		s.desertShare(ss)
 	}
 }
 

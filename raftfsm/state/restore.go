@@ -130,7 +130,8 @@ func (s *Shard) locked(k command.Kind) bool {
 		return false
 	}
 	switch k {
-	case command.KindConnect, command.KindDisconnect, command.KindSubscribe, command.KindUnsubscribe, command.KindReceive,
+	case command.KindConnect, command.KindDisconnect, command.KindSubscribe, command.KindUnsubscribe,
+		command.KindReceive, command.KindEndShare,
 		command.KindRelease, command.KindReplay, command.KindEndSession, command.KindAck, command.KindGiveBack:
 		return true
 	case command.KindPublish, command.KindPart, command.KindShareMember, command.KindShareDeliver, command.KindShareSettle:
@@ -327,11 +328,18 @@ func (s *Shard) sever(pause int64, tellLeft bool) {
 			for len(sh.online) > 0 {
 				s.setOffline(ss, sh.online[0])
 			}
+			if ss.expiresAt != 0 {
+				ss.expiresAt += pause
+				s.updateLife(ss)
+			}
 			s.markDirty(ss)
 			continue
 		}
 		s.lastEpoch++
 		ss.epoch, ss.token = s.lastEpoch, 0
+		if w := ss.will; w != nil {
+			w.lag = max(0, w.lag-pause) // the clock has caught up
+		}
 		s.markDirty(ss)
 		if ss.owner != nil {
 			s.loseConnection(ss, tellLeft)

@@ -36,8 +36,8 @@ type ownerKey struct {
 }
 
 // session is what a client id owns. A share is one, too: its queue is an inbox
-// that nobody is connected to. Then only key (the whole filter), sid, tenant, box, full
-// and share are in use.
+// that nobody is connected to. Then only key (the whole filter), sid, tenant, box, full,
+// expiresAt and share are in use.
 type session struct {
 	key    command.SessionKey
 	sid    uint64 // never used twice; names the session in the store
@@ -90,6 +90,9 @@ type will struct {
 	body   []byte
 	delayS uint32
 	dueAt  int64
+	// lag is how far the group's clock was behind the gateway's at CONNECT, in ms. The group's clock stands
+	// still in each outage, but the id of the will is to tell the time of day.
+	lag int64
 }
 
 // inbound is a QoS 2 message of the client that waits for its PUBREL. A session
@@ -122,6 +125,7 @@ const (
 	subRAP      subBits = 0x8
 	subHandling         = 4 // shift of Retain Handling
 	subInbox    subBits = 0x40
+	subIdentify subBits = 0x80
 )
 
 func (b subBits) qos() byte { return byte(b & subQoSMask) }
@@ -140,6 +144,9 @@ func bitsOf(c *command.Subscription) subBits {
 	if c.Inbox {
 		bits |= subInbox
 	}
+	if c.Terms.Identify {
+		bits |= subIdentify
+	}
 	return bits
 }
 
@@ -147,6 +154,7 @@ func (u *sub) command() command.Subscription {
 	return command.Subscription{
 		Filter: u.filter, QoS: u.bits.qos(), NoLocal: u.bits&subNoLocal != 0,
 		RetainAsPublished: u.bits&subRAP != 0, RetainHandling: byte(u.bits>>subHandling) & 3, ID: u.id, Inbox: u.bits&subInbox != 0,
+		Terms: command.ShareTerms{Identify: u.bits&subIdentify != 0},
 	}
 }
 

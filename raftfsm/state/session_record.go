@@ -18,6 +18,7 @@ const (
 	recDrops     = 1 << 7
 	recReturn    = 1 << 8
 	recMarks     = 1 << 9
+	recWillLag   = 1 << 10
 )
 
 // appendLogical writes what replicas agree on: bits, sid, epoch, owner, token,
@@ -44,6 +45,7 @@ func (ss *session) appendLogical(dst []byte) []byte {
 	set(drops, recDrops)
 	set(ss.returnAt != 0, recReturn)
 	set(len(ss.marks) > 0, recMarks)
+	set(ss.will != nil && ss.will.lag != 0, recWillLag)
 	dst = putUvarint(dst, bits)
 	dst = putUvarint(putUvarint(dst, ss.sid), ss.epoch)
 	if o := ss.owner; o != nil {
@@ -55,6 +57,9 @@ func (ss *session) appendLogical(dst []byte) []byte {
 	dst = putUvarint(putUvarint(dst, uint64(ss.expiryS)), uint64(ss.expiresAt))
 	if w := ss.will; w != nil {
 		dst = putUvarint(putUvarint(putBlob(dst, w.body), uint64(w.delayS)), uint64(w.dueAt))
+		if w.lag != 0 {
+			dst = putUvarint(dst, uint64(w.lag))
+		}
 	}
 	if len(ss.replays) > 0 {
 		dst = putUvarint(dst, uint64(len(ss.replays)))
@@ -110,6 +115,9 @@ func (ss *session) read(v []byte) (ownerKey, error) {
 	ss.expiryS, ss.expiresAt = r.u32(), r.int()
 	if bits&recWill != 0 {
 		ss.will = &will{body: []byte(r.string()), delayS: r.u32(), dueAt: r.int()}
+		if bits&recWillLag != 0 {
+			ss.will.lag = r.int()
+		}
 	}
 	if bits&recReplays != 0 {
 		for n := r.uint(); n > 0 && len(r.b) > 0; n-- {

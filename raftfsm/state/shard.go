@@ -319,6 +319,8 @@ func (s *Shard) applyCommand(index uint64, c *command.Command) error {
 		return plain(w, &s.cmd.deliver, c.Payload, s.applyShareDeliver)
 	case command.KindShareSettle:
 		return plain(w, &s.cmd.settle, c.Payload, s.applyShareSettle)
+	case command.KindEndShare:
+		return plain(w, &command.EndShare{}, c.Payload, s.applyEndShare)
 	case command.KindReplay:
 		return plain(w, &s.cmd.replay, c.Payload, s.applyReplay)
 	case command.KindRestore:

@@ -32,6 +32,10 @@ type share struct {
 	turn    uint64             // counts assignments
 	sticky  string             // client id, of the strategy
 	route   *route
+
+	// The terms that members have asked for.
+	keepS    uint32                // how long the queue outlives its last member
+	strategy command.ShareStrategy // 0: that of the settings
 }
 
 // member is a session that is in a share. One that left stays until everything
@@ -98,6 +102,44 @@ func (s *Shard) registerShare(ss *session) {
 	t.shareTrie.Set(inner, ss.sid, ss)
 	s.byID[ss.sid] = ss
 	s.shares.insert(ss)
+}
+
+// takeTerms follows the terms of a member that joins. A queue that was waiting for its end goes on.
+func (s *Shard) takeTerms(ss *session, terms command.ShareTerms) {
+	if terms.HasKeep {
+		ss.share.keepS = terms.KeepS
+	}
+	if terms.Strategy != 0 {
+		ss.share.strategy = terms.Strategy
+	}
+	ss.expiresAt = 0
+	s.updateLife(ss)
+}
+
+// desertShare ends a share whose last member has left, or plans its end if the queue is kept.
+// Later news of a member that has left does not move that end.
+func (s *Shard) desertShare(ss *session) {
+	switch keepS := ss.share.keepS; {
+	case keepS == 0:
+		s.endShare(ss)
+	case keepS != command.NeverExpires && ss.expiresAt == 0:
+		ss.expiresAt = s.clock + int64(keepS)*1000
+		s.updateLife(ss)
+	}
+}
+
+// applyEndShare drops a kept queue. A share with members stays: their sessions would go on to be subscribed,
+// and get nothing.
+func (s *Shard) applyEndShare(c *command.EndShare) command.ResultCode {
+	ss := s.findShare(c.Tenant, c.Filter)
+	switch {
+	case ss == nil || ss.sid != c.Share:
+		return command.NoMatch
+	case ss.share.present > 0:
+		return command.Occupied
+	}
+	s.endShare(ss)
+	return command.OK
 }
 
 // endShare ends a share that has no members any more. What waits is lost with it;
@@ -174,6 +216,7 @@ func (s *Shard) memberEvent(ss *session, c *command.ShareMember) {
 			sh.present++
 		}
 		m.qos = c.Sub.QoS
+		s.takeTerms(ss, c.Sub.Terms)
 		s.setOnline(ss, m, c)
 	case command.ShareOnline:
 		s.setOnline(ss, m, c)
@@ -187,7 +230,7 @@ func (s *Shard) memberEvent(ss *session, c *command.ShareMember) {
 		}
 		s.dropMember(ss, m)
 		if sh.present == 0 {
-			s.endShare(ss)
+			s.desertShare(ss)
 			return
 		}
 	}

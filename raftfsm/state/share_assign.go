@@ -35,13 +35,13 @@ func (s *Shard) publishToShares(t *tenant, m *command.Message, msg *message, roo
 // be queued. A share cannot end as a session can: what waits longest goes. Nothing is unparked for that: up
 // to maxParked messages would be read, and parked again, with each publish.
 func (s *Shard) makeShareRoom(ss *session, room uint64, keepParked bool) bool {
-	if p := s.settings.InboxOverflow; p != command.OverflowDropOldest && p != command.OverflowEndSession {
+	if s.overflowOf(ss) == command.OverflowRefuse {
 		return true // see makeRoom
 	}
 	if !keepParked {
 		ss.share.unpark(ss.share.online...)
 	}
-	for n, was := 0, ss.box.bytes; s.crowded(ss.box, n, was, room); n++ {
+	for n, was := 0, ss.box.bytes; s.crowded(ss, n, was, room); n++ {
 		s.dropped.InboxFull++
 		num, ok := s.longestWaiting(ss)
 		if !ok { // all that is queued is with members: the new one goes
@@ -85,7 +85,7 @@ func (s *Shard) assignLeft() {
 func (s *Shard) assignBehind(ss *session, most *int) {
 	sh := ss.share
 	if sh.parked > 0 {
-		if s.settings.ShareStrategy != command.ShareHashTopic {
+		if s.strategyOf(sh) != command.ShareHashTopic {
 			sh.unpark(sh.online...)
 		}
 		s.assignParked(ss)
@@ -272,7 +272,7 @@ func notThere(err error) error {
 // chooseMember is who gets a message. Somebody is ready; that it is this one holds
 // for all strategies but ShareHashTopic.
 func (s *Shard) chooseMember(sh *share, msg *message) *member {
-	switch s.settings.ShareStrategy {
+	switch s.strategyOf(sh) {
 	case command.ShareSticky:
 		if at, ok := findMember(sh.online, sh.sticky); ok && sh.online[at].pos > 0 {
 			return sh.online[at]

@@ -81,7 +81,7 @@ func (c *worldClient) subscribe(share int, qos byte) {
 	if !c.connected {
 		return
 	}
-	s := command.Subscription{Filter: c.w.shares[share], QoS: qos, ID: uint32(share + 1)}
+	s := command.Subscription{Filter: c.w.shares[share], QoS: qos, ID: uint32(share + 1), Terms: c.w.drawTerms()}
 	res := c.shard().apply(sub(c.ref, s))[0]
 	if res.Code != command.OK || res.Gate == 0 {
 		c.w.t.Fatalf("subscribe: %+v", res)
@@ -179,6 +179,12 @@ func (c *worldClient) receipt(d *state.Delivery) {
 	share := int(d.SubIDs[0]) - 1
 	if !m.shares[share] {
 		c.w.t.Fatalf("%s got %s, not published to share %d", c.id, m.id, share)
+	}
+	if d.Msg.Identify {
+		if id, known := m.ids[share]; d.Msg.ID.IsZero() || known && id != d.Msg.ID {
+			c.w.t.Fatalf("%s got %s with the id %s, before it had %s", c.id, m.id, d.Msg.ID, id)
+		}
+		m.ids[share] = d.Msg.ID
 	}
 	if len(m.got[share]) == 0 {
 		c.heard = append(c.heard, m.num)

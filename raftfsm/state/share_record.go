@@ -6,12 +6,28 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
-// appendShare writes what replicas agree on of a share: bits, sid, next, count, bytes,
+// Bits of a share's record.
+const (
+	shareFull  = 1 << 0
+	shareTerms = 1 << 1 // keep, strategy and the time of the end follow the bits
+)
+
+// appendShare writes what replicas agree on of a share: bits, terms, sid, next, count, bytes,
 // cursor, back, turn, sticky; and of each member: client id, bits, epoch, fence, node,
 // incarnation, room, QoS, turn, assigned, parked.
 func (ss *session) appendShare(dst []byte) []byte {
 	sh, b := ss.share, ss.box
-	dst = putUvarint(putFlag(dst, ss.full), ss.sid)
+	bits := uint64(0)
+	if ss.full {
+		bits = shareFull
+	}
+	if sh.keepS == 0 && sh.strategy == 0 { // the bytes and the digest that older programs have
+		dst = putUvarint(dst, bits)
+	} else {
+		dst = putUvarint(putUvarint(dst, bits|shareTerms), uint64(sh.keepS))
+		dst = putUvarint(putUvarint(dst, uint64(sh.strategy)), uint64(ss.expiresAt))
+	}
+	dst = putUvarint(dst, ss.sid)
 	dst = putUvarint(putUvarint(putUvarint(dst, b.next), b.count), b.bytes)
 	dst = putRanges(putUvarint(dst, sh.cursor), sh.back)
 	dst = putBlob(putUvarint(dst, sh.turn), sh.sticky)
@@ -37,7 +53,11 @@ func (s *Shard) loadShare(k, v []byte) error {
 	sh := &share{}
 	ss := &session{key: command.SessionKey{Tenant: t.name, ClientID: key.ClientID}, tenant: t, box: newInbox(), share: sh, inStore: true}
 	r := recordReader{b: v}
-	ss.full, ss.sid = r.flag(), r.uint()
+	bits := r.uint()
+	if bits&shareTerms != 0 {
+		sh.keepS, sh.strategy, ss.expiresAt = r.u32(), command.ShareStrategy(r.u32()), r.int()
+	}
+	ss.full, ss.sid = bits&shareFull != 0, r.uint()
 	ss.box.next, ss.box.count, ss.box.bytes = r.uint(), r.uint(), r.uint()
 	sh.cursor, sh.back = r.uint(), r.ranges()
 	sh.turn, sh.sticky = r.uint(), r.string()

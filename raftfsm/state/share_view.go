@@ -16,6 +16,13 @@ type ShareView struct {
 	Filter string
 	// Queue is how many messages it holds, Assigned how many of them are with members.
 	Queue, QueueBytes, Assigned uint64
+	// Number is never given to another share of the shard.
+	Number uint64
+	// Strategy is the one in force.
+	Strategy command.ShareStrategy
+	// KeepS is how long the queue outlives its last member. ExpiresAt is its end in unix ms, 0 for none.
+	KeepS     uint32
+	ExpiresAt int64
 	// Members are sorted by client id.
 	Members []ShareMemberView
 }
@@ -53,15 +60,16 @@ func (s *Shard) Shares(after string, limit int) []ShareView {
 		if len(out) >= limit {
 			return false
 		}
-		out = append(out, ss.shareView())
+		out = append(out, s.shareView(ss))
 		return true
 	})
 	return out
 }
 
-func (ss *session) shareView() ShareView {
+func (s *Shard) shareView(ss *session) ShareView {
 	sh := ss.share
 	v := ShareView{Tenant: ss.key.Tenant, Filter: ss.key.ClientID, Queue: ss.box.count, QueueBytes: ss.box.bytes, Assigned: sh.assigned}
+	v.Number, v.Strategy, v.KeepS, v.ExpiresAt = ss.sid, s.strategyOf(sh), sh.keepS, ss.expiresAt
 	for _, m := range sh.members {
 		v.Members = append(v.Members, ShareMemberView{
 			Key: command.SessionKey{Tenant: ss.key.Tenant, ClientID: m.client}, Online: m.node != "", Node: m.node,

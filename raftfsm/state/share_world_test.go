@@ -32,6 +32,8 @@ type world struct {
 	nodeInc map[string]uint64 // incarnation of the process that runs
 	drops   bool              // what is full drops messages
 	ends    bool              // shares may end and begin anew, and messages with them
+	terms   bool              // members ask for terms
+	kept    bool              // all members may leave, but the queues are kept: nothing may be lost
 }
 
 type worldShard struct {
@@ -59,6 +61,7 @@ type worldMessage struct {
 	expires bool
 	shares  map[int]bool // that must hand it out
 	got     map[int][]string
+	ids     map[int]command.MessageID
 	excused bool
 }
 
@@ -244,7 +247,6 @@ func (w *world) checkShares() {
 	w.checkHolds()
 	for _, sh := range w.shards {
 		sh.checkRoutes()
-		hash := sh.mach().Settings().ShareStrategy == command.ShareHashTopic
 		for _, v := range sh.mach().Shares("", 100) {
 			room, assigned := false, 0
 			for _, m := range v.Members {
@@ -259,7 +261,7 @@ func (w *world) checkShares() {
 			if uint64(assigned) != v.Assigned || v.Assigned > v.Queue {
 				w.t.Fatalf("share %s: %+v", v.Filter, v)
 			}
-			if room && v.Queue > v.Assigned && !hash {
+			if room && v.Queue > v.Assigned && v.Strategy != command.ShareHashTopic {
 				w.t.Fatalf("share %s stalls: %+v", v.Filter, v)
 			}
 		}
@@ -326,6 +328,7 @@ func (w *world) checkHolds() {
 func (w *world) publish(topic string, qos byte, expiryS int) {
 	w.pubs++
 	m := &worldMessage{num: w.pubs, id: fmt.Sprintf("m%d", w.pubs), qos: qos, shares: map[int]bool{}, got: map[int][]string{}, expires: expiryS > 0}
+	m.ids = map[int]command.MessageID{}
 	var edits []func(*command.Message)
 	if expiryS > 0 {
 		edits = append(edits, expiry(uint32(expiryS)))
@@ -411,6 +414,8 @@ func runShares(t *rapid.T) {
 	}
 	// Mostly, the first client is in every share and never leaves it, so that no share ends.
 	w.ends = w.draw("shares end", 4) == 0
+	w.kept = !w.ends && w.draw("kept", 2) == 0
+	w.terms = w.kept || w.draw("terms", 2) == 0
 	anchor := w.clients[0]
 	anchor.connect(true, false)
 	for i := range w.shares {
@@ -425,7 +430,7 @@ func runShares(t *rapid.T) {
 
 func (w *world) step() {
 	c := w.clients[w.draw("client", len(w.clients))]
-	anchor := !w.ends && c == w.clients[0]
+	anchor := !w.ends && !w.kept && c == w.clients[0]
 	sh := w.shards[w.draw("shard", len(w.shards))]
 	switch rapid.SampledFrom([]string{
 		"publish", "publish", "publish", "work", "work", "work", "ack", "ack", "pump", "pump", "pump", "pump", "connect", "subscribe",
@@ -497,11 +502,27 @@ func drawSettings(t *rapid.T) command.ShardSettings {
 		InboxOverflow:    rapid.SampledFrom([]command.Overflow{command.OverflowRefuse, command.OverflowDropOldest}).Draw(t, "overflow"),
 		FewExpired:       rapid.Bool().Draw(t, "few expired"),
 		ShareReturnS:     rapid.SampledFrom([]uint32{0, 1, 10}).Draw(t, "share return"),
+		ShareMaxMessages: rapid.SampledFrom([]uint64{0, 3, 8}).Draw(t, "most of a share"),
+		KeptOverflow:     command.Overflow(rapid.IntRange(0, 2).Draw(t, "kept overflow")),
 	}
 }
 
 func dropsWhatIsFull(set command.ShardSettings) bool {
-	return set.InboxMaxMessages > 0 && set.InboxOverflow == command.OverflowDropOldest
+	return set.InboxMaxMessages+set.ShareMaxMessages > 0 &&
+		(set.InboxOverflow == command.OverflowDropOldest || set.KeptOverflow == command.OverflowDropOldest)
+}
+
+func (w *world) drawTerms() (t command.ShareTerms) {
+	if !w.terms {
+		return t
+	}
+	t.Identify, t.Strategy = w.draw("identify", 2) == 0, command.ShareStrategy(w.draw("own strategy", 4))
+	if w.kept {
+		t.HasKeep, t.KeepS = true, 100_000
+	} else if t.HasKeep = w.draw("has keep", 2) == 0; t.HasKeep {
+		t.KeepS = uint32(10 * w.draw("keep", 3))
+	}
+	return t
 }
 
 // hearOfLoss tells a shard of the next process that ended. What a session without a future got since
@@ -533,6 +554,13 @@ func (w *world) kill(node string) {
 // finish brings everybody back, lets all messages through, and checks them.
 func (w *world) finish() {
 	w.settle()
+	if w.terms { // somebody has to empty the queues that were kept
+		c := w.clients[0]
+		c.connect(true, false)
+		for i := range w.shares {
+			c.subscribe(i, 2)
+		}
+	}
 	for range 400 {
 		for _, c := range w.clients {
 			if !c.connected {
