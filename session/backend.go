@@ -204,6 +204,8 @@ type Granted struct {
 	Code byte
 	// Inbox is that of the subscription, if the cluster goes by it.
 	Inbox bool
+	// Terms are those of the subscription that the cluster honours.
+	Terms command.ShareTerms
 	// Reason says in a few words why it is refused, for the reason string; it may be empty.
 	Reason string
 	// Existed says that the session had the filter before.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/session/qos"
+	"github.com/flotilla-mqtt/flotilla/session/terms"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -231,6 +232,9 @@ func (c *Conn) sendDeliveryLocked(d *Delivery, now int64) (stop, finished bool) 
 		Content: d.Msg.Content, ContentSize: int(d.Msg.Body.Size)}
 	if c.version == mqtt.V5 {
 		p.SubscriptionIDs = d.SubIDs
+		if d.Msg.Identify {
+			p.Props = terms.Identified(&d.Msg)
+		}
 	}
 	if d.ExpiresAt != 0 {
 		left := d.ExpiresAt - now

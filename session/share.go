@@ -6,6 +6,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
+	"github.com/flotilla-mqtt/flotilla/session/terms"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -29,9 +30,10 @@ type localShare struct {
 }
 
 type shareMember struct {
-	c   *Conn
-	id  uint32
-	rap bool
+	c        *Conn
+	id       uint32
+	rap      bool
+	identify bool
 }
 
 func newShares() *shares { return &shares{m: make(map[shareKey]*localShare)} }
@@ -140,7 +142,7 @@ func (s *Server) deliverShare(f *fanout, k shareKey) bool {
 		if m.id != 0 && m.c.version == mqtt.V5 {
 			f.ids = append(f.ids, m.id)
 		}
-		switch m.c.push0(f, m.rap && f.m.Retain) {
+		switch m.push0(f) {
 		case sendOK:
 			return true
 		case sendTooLarge: // v5:MQTT-3.1.2-25 allows the next member
@@ -151,10 +153,27 @@ func (s *Server) deliverShare(f *fanout, k shareKey) bool {
 	return true
 }
 
+// push0 sends the message with QoS 0, in the form that the member has asked for.
+func (m *shareMember) push0(f *fanout) sendResult {
+	plain := f.m
+	if !m.identify {
+		return m.c.push0(f, m.rap && plain.Retain)
+	}
+	named := *plain
+	named.Props = terms.Identified(plain)
+	f.m = &named
+	clear(f.have[:]) // a packet that was encoded for one form does not serve the other
+	res := m.c.push0(f, m.rap && plain.Retain)
+	f.m = plain
+	clear(f.have[:])
+	return res
+}
+
 // addShare makes c a member of a share on this node. It runs on the reader.
 func (c *Conn) addShare(name, inner string, s *command.Subscription) {
 	c.filter(s.Filter)
-	c.srv.shares.add(shareKey{c.ident.Tenant, name, inner}, shareMember{c: c, id: s.ID, rap: s.RetainAsPublished})
+	m := shareMember{c: c, id: s.ID, rap: s.RetainAsPublished, identify: s.Terms.Identify}
+	c.srv.shares.add(shareKey{c.ident.Tenant, name, inner}, m)
 }
 
 // innerFilter is what a filter matches: that of a shared subscription without

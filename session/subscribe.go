@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
+	"github.com/flotilla-mqtt/flotilla/session/terms"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -22,7 +24,8 @@ func (c *Conn) onSubscribe(p *mqtt.Subscribe) bool {
 	defer c.releaseFilters()
 	c.flushAcks()
 	codes := make([]mqtt.ReasonCode, len(p.Filters))
-	subs, at, why := c.judge(p, codes)
+	wanted, invalid := terms.Parse(p.UserProps, c.lim.MaxSessionExpiry)
+	subs, at, why := c.judge(p, codes, wanted, invalid == nil)
 	if why.kind != 0 {
 		c.end(why)
 		return false
@@ -40,6 +43,9 @@ func (c *Conn) onSubscribe(p *mqtt.Subscribe) bool {
 	fresh := c.subscribed(subs, granted)
 	c.beginReplays(fresh)
 	c.srv.m.subAck.Observe(seconds(time.Duration(c.srv.now() - start)))
+	if invalid != nil && slices.Contains(codes, mqtt.ImplementationSpecificError) {
+		granted = append(granted, Granted{Reason: invalid.Error()})
+	}
 	if !c.reply(c.suback(p.PacketID, codes, granted)) {
 		return false
 	}
@@ -50,6 +56,12 @@ func (c *Conn) onSubscribe(p *mqtt.Subscribe) bool {
 // suback is the answer to a SUBSCRIBE. What the cluster refused has a reason, for the client and for the log.
 func (c *Conn) suback(pid uint16, codes []mqtt.ReasonCode, granted []Granted) *mqtt.Suback {
 	ack := &mqtt.Suback{PacketID: pid, Codes: codes}
+	for i := 0; i < len(granted) && ack.UserProps == nil; i++ { // all shares of a packet have the same terms
+		ack.UserProps = terms.Properties(granted[i].Terms)
+	}
+	if ack.UserProps != nil && (!c.problemInfo || !c.fits(ack)) { // v5:MQTT-3.1.2-29, v5:MQTT-3.9.2-2
+		ack.UserProps = nil
+	}
 	for i := range granted {
 		if granted[i].Reason == "" {
 			continue
@@ -124,7 +136,10 @@ func (c *Conn) subscribePart(subs []command.Subscription) []Granted {
 
 // judge sorts out the filters that are refused here. subs are the others, at
 // their places in codes. why is set for what ends the connection.
-func (c *Conn) judge(p *mqtt.Subscribe, codes []mqtt.ReasonCode) (subs []command.Subscription, at []int, why cause) {
+// Shared filters get the terms that are wanted, and are refused unless these are valid.
+func (c *Conn) judge(
+	p *mqtt.Subscribe, codes []mqtt.ReasonCode, wanted command.ShareTerms, valid bool,
+) (subs []command.Subscription, at []int, why cause) {
 	cfg := &c.srv.cfg
 	room := c.srv.limits.Load().MaxSubscriptions - len(c.filters)
 	if p.SubscriptionID != 0 && !cfg.SubscriptionIDsAvailable { // v5:MQTT 3.8.2.1.2
@@ -151,6 +166,8 @@ func (c *Conn) judge(p *mqtt.Subscribe, codes []mqtt.ReasonCode) (subs []command
 			code = mqtt.WildcardSubscriptionsNotSupported
 		case !c.maySubscribe(c.srv.rights.Load(), f.Filter, f.QoS):
 			code = mqtt.NotAuthorized
+		case shared && !valid:
+			code = mqtt.ImplementationSpecificError
 		case !known && room <= 0:
 			code = mqtt.QuotaExceeded
 		}
@@ -164,6 +181,9 @@ func (c *Conn) judge(p *mqtt.Subscribe, codes []mqtt.ReasonCode) (subs []command
 		sub := command.Subscription{
 			Filter: f.Filter, QoS: min(f.QoS, c.lim.MaxQoS), NoLocal: f.NoLocal, RetainAsPublished: f.RetainAsPublished,
 			RetainHandling: f.RetainHandling, ID: p.SubscriptionID,
+		}
+		if shared {
+			sub.Terms = wanted
 		}
 		if c.bridge {
 			sub.NoLocal, sub.RetainAsPublished = !shared, true
@@ -207,7 +227,7 @@ func (c *Conn) settle(subs []command.Subscription, granted []Granted, fresh []bo
 	for i := range subs {
 		switch g := granted[i]; {
 		case g.Code <= 2:
-			subs[i].QoS, subs[i].Inbox = g.Code, g.Inbox
+			subs[i].QoS, subs[i].Inbox, subs[i].Terms = g.Code, g.Inbox, g.Terms
 			c.addLocal(&subs[i], false)
 			share = share || isShare(subs[i].Filter)
 		case fresh[i]:

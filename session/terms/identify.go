@@ -1,0 +1,59 @@
+package terms
+
+import (
+	"encoding/binary"
+	"math/rand/v2"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// The user properties of a PUBLISH to a member that has asked with Identify.
+const (
+	ID     = "flotilla-id"
+	Client = "flotilla-client"
+)
+
+// addedBytes is room for ID with a UUID, and for Client without its value.
+const addedBytes = 72
+
+// NewID makes the id of a message that was published at a time in unix ms.
+func NewID(ms int64) command.MessageID { return command.NewMessageID(ms, rand.Uint64(), rand.Uint64()) }
+
+// Identified returns the properties of a message with exactly one ID and one Client at their end. The first
+// ID of the publisher that is not empty takes the place of the broker's. A Client of the publisher is dropped.
+func Identified(m *command.Message) []byte {
+	out := make([]byte, 0, len(m.Props)+len(m.Publisher)+addedBytes)
+	id := ""
+	_ = mqtt.ReadProps(m.Props, func(p mqtt.Property) bool { // they were checked when they were published
+		switch {
+		case p.ID == mqtt.PropPayloadFormat:
+			out = append(out, byte(p.ID), byte(p.Num))
+		case p.ID != mqtt.PropUser:
+			out = appendSized(append(out, byte(p.ID)), p.Value)
+		case string(p.Key) == ID:
+			if id == "" {
+				id = string(p.Value)
+			}
+		case string(p.Key) != Client:
+			out = appendUser(out, p.Key, p.Value)
+		}
+		return true
+	})
+	switch {
+	case id != "":
+	case m.ID.IsZero(): // QoS 0 from a gateway that learns of the feature level a moment later
+		id = NewID(m.PublishedAt).String()
+	default:
+		id = m.ID.String()
+	}
+	return appendUser(appendUser(out, ID, id), Client, m.Publisher)
+}
+
+func appendUser[T string | []byte](dst []byte, key, value T) []byte {
+	return appendSized(appendSized(append(dst, byte(mqtt.PropUser)), key), value)
+}
+
+func appendSized[T string | []byte](dst []byte, v T) []byte {
+	return append(binary.BigEndian.AppendUint16(dst, uint16(len(v))), v...)
+}
