@@ -113,7 +113,7 @@ func clientExamples() []any {
 		view.InboxMessage{
 			Seq: 4, Topic: exampleTopic, QoS: 1, State: view.StateQueued, PayloadBytes: len(exampleText), PayloadBase64: exampleBase64, PublishedAt: pointer(exampleTime()),
 		},
-		view.Share{Name: "workers", Filter: exampleFilter, Shard: 1, Queue: 3, QueueBytes: 288, Assigned: 1, Members: []view.ShareMember{
+		view.Share{Name: "workers", Strategy: "round_robin", Filter: exampleFilter, Shard: 1, Queue: 3, QueueBytes: 288, Assigned: 1, Members: []view.ShareMember{
 			{ClientID: "worker-1", Online: true, Node: n1, Room: 64, Assigned: 1, QoS: 1},
 		}},
 		view.Kicked{ClientID: exampleClient, Node: *n1},

@@ -82,6 +82,9 @@ type Share struct {
 	Queue      uint64        `json:"queue" doc:"Messages that no member has acknowledged."`
 	QueueBytes uint64        `json:"queue_bytes"`
 	Assigned   uint64        `json:"assigned" doc:"Of them, those that are with a member."`
+	Strategy   string        `json:"strategy" doc:"How members are chosen for QoS 1 and 2."`
+	KeepS      uint32        `json:"keep_s" doc:"Seconds that the queue outlives its last member."`
+	ExpiresAt  *time.Time    `json:"expires_at" nullable:"true" doc:"When a queue without members ends."`
 	Members    []ShareMember `json:"members" nullable:"false"`
 }
 

@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -55,7 +56,7 @@ func fillingDetail(list []state.Filling, all int, policy command.Overflow) strin
 	slices.SortStableFunc(list, func(a, b state.Filling) int { return b.Percent - a.Percent })
 	var out []string
 	for _, f := range list[:min(len(list), namedInboxes)] {
-		out = append(out, fillingSentence(&f, policy))
+		out = append(out, fillingSentence(&f, cmp.Or(f.KeptOverflow, policy)))
 	}
 	if more := all - len(out); more > 0 {
 		out = append(out, fmt.Sprintf("%d more are at half of their limit or above", more))

@@ -59,6 +59,7 @@ func squeezed(set command.ShardSettings, steps int32) command.ShardSettings {
 		most = squeezeUnlimited
 	}
 	set.InboxMaxBytes = min(most, max(most>>(2*steps), squeezeLeast))
+	set.ShareMaxBytes = min(set.ShareMaxBytes, max(set.ShareMaxBytes>>(2*steps), squeezeLeast))
 	return set
 }
 

@@ -202,6 +202,11 @@ type Settings struct {
 	// ShareReturn is how long a member of a share that is away keeps the messages
 	// that it was sent with QoS 1. Default 30 s; 0: until its session ends.
 	ShareReturn time.Duration
+	// ShareMaxMessages and ShareMaxBytes limit the queue of one share. Defaults 10,000,000 and 16 GiB.
+	ShareMaxMessages int
+	ShareMaxBytes    int64
+	// ShareKeptOverflow is refuse or drop_oldest, for queues that outlive their members. Default refuse.
+	ShareKeptOverflow string
 	// MaxSubscriptions of one session. Default 10,000.
 	MaxSubscriptions int
 }
@@ -230,6 +235,7 @@ func DefaultConfig() Config {
 			InboxMaxMessages: 10_000_000, InboxMaxBytes: 4 << 30, InboxOverflow: "drop_oldest",
 			RetainedMaxMessages: 1_000_000, MaxSessionExpiry: 30 * 24 * time.Hour,
 			RetainedMaxPayload: 16 << 20, ShareStrategy: "round_robin", ShareReturn: 30 * time.Second, MaxSubscriptions: 10_000,
+			ShareMaxMessages: 10_000_000, ShareMaxBytes: 16 << 30, ShareKeptOverflow: "refuse",
 		},
 		Network: transport.TCP{},
 		Clock:   time.Now,

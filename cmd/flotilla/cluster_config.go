@@ -33,7 +33,9 @@ func clusterConfig(c *config.Config) (cluster.Config, error) {
 		Shards: s.Shards, Replicas: s.Replicas, InboxMaxMessages: s.Inbox.MaxMessages, InboxMaxBytes: int64(s.Inbox.MaxBytes),
 		InboxOverflow: s.Inbox.Overflow, InboxQoS0Offline: s.Inbox.QoS0Offline,
 		RetainedMaxMessages: s.Retained.MaxMessages, RetainedMaxPayload: int64(s.Retained.MaxPayload), RetainedExpiry: time.Duration(s.Retained.Expiry),
-		ShareStrategy: s.Share.Strategy, ShareReturn: time.Duration(s.Share.ReturnAfter), MaxSubscriptions: s.MQTT.MaxSubscriptions, MaxSessionExpiry: time.Duration(s.MQTT.MaxSessionExpiry),
+		ShareMaxMessages: s.Share.MaxMessages, ShareMaxBytes: int64(s.Share.MaxBytes),
+		ShareKeptOverflow: s.Share.KeptOverflow,
+		ShareStrategy:     s.Share.Strategy, ShareReturn: time.Duration(s.Share.ReturnAfter), MaxSubscriptions: s.MQTT.MaxSubscriptions, MaxSessionExpiry: time.Duration(s.MQTT.MaxSessionExpiry),
 	}
 	sessionConfig(c, &out)
 	out.Version = version

@@ -191,6 +191,10 @@ type Retained struct {
 type Share struct {
 	Strategy    string   `key:"strategy" oneof:"round_robin sticky hash_topic" help:"how members are chosen"`
 	ReturnAfter Duration `key:"return_after" help:"how long a member that is away keeps what it was sent with QoS 1; 0 is until its session ends"`
+
+	MaxMessages  int    `key:"max_messages" help:"messages in the queue of one share; 0 is inbox.max_messages"`
+	MaxBytes     Size   `key:"max_bytes" help:"bytes in the queue of one share; 0 is inbox.max_bytes"`
+	KeptOverflow string `key:"kept_overflow" oneof:"refuse drop_oldest" help:"what a full kept queue does"`
 }
 
 // Default is a one-node cluster on loopback.
@@ -225,7 +229,10 @@ func Default() Config {
 			},
 			Inbox:    Inbox{MaxMessages: 10_000_000, MaxBytes: 4 << 30, Overflow: "drop_oldest"},
 			Retained: Retained{MaxMessages: 1_000_000, MaxPayload: 16 << 20},
-			Share:    Share{Strategy: "round_robin", ReturnAfter: Duration(30 * time.Second)},
+			Share: Share{
+				Strategy: "round_robin", ReturnAfter: Duration(30 * time.Second),
+				MaxMessages: 10_000_000, MaxBytes: 16 << 30, KeptOverflow: "refuse",
+			},
 		},
 	}
 }
