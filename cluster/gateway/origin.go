@@ -28,6 +28,7 @@ func (gw *Gateway) RouteOrigin(ctx context.Context, o *state.Originated, key com
 	out := outgoing{tenant: o.Tenant, msg: &o.Message, match: gw.routes.Table.Match(o.Tenant, o.Message.Topic), origin: key, inc: inc}
 	out.queued, out.unstored = gw.queues(o.Tenant, &o.Message, out.match), o.Flags&command.ToRetained == 0
 	retained := o.Message.Retain && !out.unstored
+	gw.identifyOrigin(&out)
 	buf := gw.encode(&o.Message)
 	out.raw = *buf
 	switch {

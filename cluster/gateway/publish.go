@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/session/terms"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -63,8 +65,13 @@ func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Messag
 		gw.lost(&outgoing{msg: m}, "no_leader")
 		return
 	}
-	buf := gw.encode(m)
 	match := gw.match(tenant, m)
+	if gw.needsID(match) {
+		named := *m // the caller uses m again
+		named.ID = terms.NewID(m.PublishedAt)
+		m = &named
+	}
+	buf := gw.encode(m)
 	out := outgoing{tenant: tenant, msg: m, raw: *buf, match: match, unstored: v.Unstored, queued: gw.queues(tenant, m, match)}
 	limit := gw.groups.OutcomeLimit() + payload.TravelTime(m)
 	if m.QoS == 0 {
@@ -99,6 +106,24 @@ func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Messag
 		gw.route(ctx, &out, done)
 	}
 	gw.buffers.Put(buf)
+}
+
+// needsID reports whether a publish gets an id. It gets one for any share, because a member that asks for ids
+// may join while the message waits.
+func (gw *Gateway) needsID(match *router.Match) bool {
+	return len(match.Shares) > 0 && gw.groups.View().FeatureLevel >= local.FeatureShareTerms
+}
+
+// identifyOrigin gives an originated message the id that any other leader of its shard would give it.
+// A will brings its id along, and loses it if no share matches.
+func (gw *Gateway) identifyOrigin(o *outgoing) {
+	switch m := o.msg; {
+	case len(o.match.Shares) == 0:
+		m.ID = command.MessageID{}
+	case m.ID.IsZero() && gw.needsID(o.match):
+		at := cmp.Or(m.PublishedAt, gw.Now()) // a will that fired before its shard knew of ids has no time
+		m.ID = m.DeriveID(at, uint64(o.origin.Shard), o.origin.Seq)
+	}
 }
 
 // lost counts a message that is given up, unless somebody sends it again.

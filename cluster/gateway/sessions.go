@@ -24,10 +24,11 @@ func (gw *Gateway) Subscribe(ctx context.Context, ref command.SessionRef, subs [
 	if err := errors.Join(gw.limits.AdmitShares(ref.Tenant, subs), gw.limits.AdmitPatterns(ref.Tenant, subs)); err != nil {
 		return nil, err
 	}
-	if gw.groups.View().FeatureLevel < local.FeatureInboxQoS0 {
+	if level := gw.groups.View().FeatureLevel; level < local.FeatureShareTerms {
 		subs = slices.Clone(subs)
 		for i := range subs {
-			subs[i].Inbox = false
+			subs[i].Inbox = subs[i].Inbox && level >= local.FeatureInboxQoS0
+			subs[i].Terms = command.ShareTerms{}
 		}
 	}
 	cmd := command.Subscribe{Ref: ref, Subs: subs, Replay: true, ShareRoom: shareRoom}
@@ -51,6 +52,9 @@ func (gw *Gateway) Subscribe(ctx context.Context, ref command.SessionRef, subs [
 	for i := range granted {
 		granted[i] = session.Granted{Code: res.Codes[i], Inbox: subs[i].Inbox, Existed: i < len(res.Existed) && res.Existed[i]}
 		granted[i].Replay = replays[subs[i].Filter]
+		if !mqtt.ReasonCode(res.Codes[i]).Failed() {
+			granted[i].Terms = subs[i].Terms
+		}
 	}
 	return granted, nil
 }

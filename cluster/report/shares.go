@@ -10,7 +10,9 @@ import (
 type SharePage struct {
 	Items   []view.Share `json:"items"`
 	Cursors []string     `json:"cursors"`
-	More    bool         `json:"more"`
+	// Numbers are what command.EndShare names. A node below feature level 8 sends none.
+	Numbers []uint64 `json:"numbers"`
+	More    bool     `json:"more"`
 }
 
 // SharePageMax bounds a page that another node answers.
@@ -23,6 +25,7 @@ func Shares(m *state.Shard, id uint32, after string, limit int) *SharePage {
 	for i := range views {
 		page.Items = append(page.Items, shareStatus(id, &views[i]))
 		page.Cursors = append(page.Cursors, views[i].Cursor())
+		page.Numbers = append(page.Numbers, views[i].Number)
 	}
 	return page
 }
@@ -30,6 +33,7 @@ func Shares(m *state.Shard, id uint32, after string, limit int) *SharePage {
 func shareStatus(shard uint32, v *state.ShareView) view.Share {
 	out := view.Share{
 		Filter: v.Filter, Shard: shard, Queue: v.Queue, QueueBytes: v.QueueBytes, Assigned: v.Assigned,
+		Strategy: v.Strategy.String(), KeepS: v.KeepS, ExpiresAt: Time(v.ExpiresAt),
 		Members: []view.ShareMember{},
 	}
 	if name, inner, shared, err := router.SplitShare(v.Filter); err == nil && shared {

@@ -105,3 +105,24 @@ func TestDropsAndReturnsNeedTheirLevel(t *testing.T) {
 		}
 	}
 }
+
+// Shards hear of the limits of shares only when every node knows them, and never begin with them.
+func TestShareLimitsWaitForTheLevel(t *testing.T) {
+	set := map[string]string{keyShareMessages: "5", keyShareBytes: "4096", keyKeptOverflow: "drop_oldest"}
+	at := func(level uint32, set map[string]string) *state.ControlView {
+		return &state.ControlView{FeatureLevel: level, Settings: set}
+	}
+	const level = local.FeatureShareTerms
+	want := Current(at(level-1, nil))
+	if want.WillIDs || Current(at(level-1, set)) != want || Formed(at(level, set)) != Formed(at(0, nil)) {
+		t.Error("an older replica would get settings that it does not know")
+	}
+	want.WillIDs = true
+	if got := Current(at(level, nil)); got != want {
+		t.Errorf("formed by an older program: %+v", got)
+	}
+	want.ShareMaxMessages, want.ShareMaxBytes, want.KeptOverflow = 5, 4096, command.OverflowDropOldest
+	if got := Current(at(level, set)); got != want {
+		t.Errorf("%+v, want %+v", got, want)
+	}
+}

@@ -1,6 +1,7 @@
 package setting
 
 import (
+	"cmp"
 	"strconv"
 	"time"
 
@@ -24,6 +25,9 @@ const (
 	KeyShareStrategy    = "share.strategy"
 	KeyMaxSubscriptions = "mqtt.max_subscriptions"
 	keyShareReturnS     = "share.return_after_s"
+	keyShareMessages    = "share.max_messages"
+	keyShareBytes       = "share.max_bytes"
+	keyKeptOverflow     = "share.kept_overflow"
 
 	keyMaxPacket   = "mqtt.max_packet_size"
 	KeyMaxQoS      = "mqtt.max_qos"
@@ -62,6 +66,9 @@ func encodeSettings(s *local.Settings) []command.Setting {
 		{Key: KeyShareStrategy, Value: s.ShareStrategy},
 		{Key: KeyMaxSubscriptions, Value: strconv.Itoa(s.MaxSubscriptions)},
 		{Key: keyShareReturnS, Value: strconv.FormatInt(int64(s.ShareReturn/time.Second), 10)},
+		{Key: keyShareMessages, Value: strconv.Itoa(s.ShareMaxMessages)},
+		{Key: keyShareBytes, Value: strconv.FormatInt(s.ShareMaxBytes, 10)},
+		{Key: keyKeptOverflow, Value: s.ShareKeptOverflow},
 	}
 }
 
@@ -108,6 +115,15 @@ func Current(v *state.ControlView) command.ShardSettings {
 		seconds, _ := strconv.ParseUint(after, 10, 32) // the control leader has checked it
 		s.ShareReturnS = uint32(seconds)
 	}
+	if v.FeatureLevel >= local.FeatureShareTerms {
+		// A cluster that was formed without these limits has 0: its shares stay with the limits of an inbox.
+		s.ShareMaxMessages, _ = strconv.ParseUint(v.Settings[keyShareMessages], 10, 64)
+		s.ShareMaxBytes, _ = strconv.ParseUint(v.Settings[keyShareBytes], 10, 64)
+		if v.Settings[keyKeptOverflow] == command.OverflowDropOldest.String() {
+			s.KeptOverflow = command.OverflowDropOldest
+		}
+		s.WillIDs = true
+	}
 	return s
 }
 
@@ -126,13 +142,7 @@ func shardSettings(value func(key string) string) command.ShardSettings {
 		RetainedMaxPayload:  uint32(min(num(KeyRetainedPayload), 1<<31)),
 		RetainedExpiryS:     uint32(min(num(keyRetainedExpiryS), command.NeverExpires)),
 		InboxQoS0Offline:    value(KeyInboxQoS0Offline) == "true",
-		ShareStrategy:       command.ShareRoundRobin,
-	}
-	switch value(KeyShareStrategy) {
-	case command.ShareSticky.String():
-		s.ShareStrategy = command.ShareSticky
-	case command.ShareHashTopic.String():
-		s.ShareStrategy = command.ShareHashTopic
+		ShareStrategy:       cmp.Or(command.ShareStrategyNamed(value(KeyShareStrategy)), command.ShareRoundRobin),
 	}
 	switch value(KeyInboxOverflow) {
 	case command.OverflowDropOldest.String():

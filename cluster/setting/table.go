@@ -88,6 +88,12 @@ func Defs() []Def {
 		{Name: "retained.expiry", Key: keyRetainedExpiryS, kind: kindSeconds, max: command.NeverExpires, Changes: ChangesLive, shard: true, help: "lifetime of retained messages that are stored from now on; 0 is for ever"},
 		{Name: "share.strategy", Key: KeyShareStrategy, kind: kindWord, words: []string{"round_robin", "sticky", "hash_topic"}, Changes: ChangesLive, shard: true, help: "how the members of a share are chosen; QoS 0 waits for none, and may choose another one than QoS 1 and 2"},
 		{Name: "share.return_after", Key: keyShareReturnS, kind: kindSeconds, max: command.NeverExpires, Changes: ChangesLive, absent: shareReturnAbsent, help: "how long a member of a share that is away keeps what it was sent and has not acknowledged, before others get it; QoS 2 stays with it; 0 is until its session ends"},
+		{Name: "share.max_messages", Key: keyShareMessages, kind: kindNumber, max: math.MaxInt32,
+			Changes: ChangesLive, absent: "0", help: "messages in the queue of one share; 0 is inbox.max_messages"},
+		{Name: "share.max_bytes", Key: keyShareBytes, kind: kindBytes, max: 1 << 40,
+			Changes: ChangesLive, absent: "0", help: "bytes in the queue of one share; 0 is inbox.max_bytes"},
+		{Name: "share.kept_overflow", Key: keyKeptOverflow, kind: kindWord, words: []string{"refuse", "drop_oldest"},
+			Changes: ChangesLive, absent: "refuse", help: "what a full queue does that outlives its members"},
 	}
 }
 
