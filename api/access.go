@@ -101,6 +101,7 @@ func accessTable() []accessRow {
 		{"GET /api/v1/sessions/{id}/inflight", RoleOperator, 0},
 		{"GET /api/v1/subscriptions", RoleViewer, 0},
 		{"GET /api/v1/shares", RoleViewer, 0}, {"GET /api/v1/shares/{id}", RoleViewer, 0},
+		{"DELETE /api/v1/shares/{id}", RoleOperator, 0},
 		{"GET /api/v1/retained", RoleViewer, 0}, {"GET /api/v1/retained/{id}", RoleOperator, 0},
 		{"DELETE /api/v1/retained", RoleOperator, 0},
 		{"POST /api/v1/messages", RoleOperator, 0},

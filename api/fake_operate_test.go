@@ -19,6 +19,8 @@ func (f *fakeNode) EndSession(_ context.Context, id string) (bool, error) {
 	return id == "dev/1", f.err
 }
 
+func (f *fakeNode) EndShare(context.Context, string, string) error { return f.err }
+
 func (f *fakeNode) SessionInbox(_ context.Context, id string, limit int, _ bool) ([]view.InboxMessage, bool, error) {
 	if id != "dev/1" {
 		return nil, false, nil
@@ -35,7 +37,7 @@ func (f *fakeNode) Shares(_ context.Context, q view.Query) (view.Page[view.Share
 	n1 := "n1"
 	page := view.Page[view.Share]{Count: -1}
 	for _, s := range []view.Share{
-		{Name: "g", Filter: "a/#", Shard: 2, Queue: 3, QueueBytes: 96, Assigned: 1, Members: []view.ShareMember{
+		{Name: "g", Strategy: "sticky", KeepS: 60, Filter: "a/#", Shard: 2, Queue: 3, QueueBytes: 96, Assigned: 1, Members: []view.ShareMember{
 			{ClientID: "dev/1", Online: true, Node: &n1, Room: 64, Assigned: 1, QoS: 1}, {ClientID: "dev/2", Room: 10},
 		}},
 		{Name: "two", Filter: "x", Members: []view.ShareMember{}}, {Name: "two", Filter: "y", Members: []view.ShareMember{}},

@@ -79,6 +79,8 @@ type Operator interface {
 	KickClients(ctx context.Context, req view.KickClients, dryRun bool) (view.Operation, error)
 	// EndSession ends a session for good. false: there is none.
 	EndSession(ctx context.Context, id string) (bool, error)
+	// EndShare drops the queue of a share that has no members.
+	EndShare(ctx context.Context, name, filter string) error
 }
 
 // Membership changes who is in the cluster, and who leads.

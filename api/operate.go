@@ -34,6 +34,11 @@ type oneShareInput struct {
 	Consistency string `query:"consistency" enum:"linearizable,stale" default:"linearizable"`
 }
 
+type endShareInput struct {
+	ID     string `path:"id" maxLength:"65535" doc:"Name of the share."`
+	Filter string `query:"filter" maxLength:"65535" doc:"Its filter, if there are several of that name."`
+}
+
 type deleteRetainedInput struct {
 	Filter string `query:"filter" required:"true" minLength:"1" maxLength:"65535" doc:"Topics that match it."`
 	DryRun bool   `query:"dry_run" doc:"Say what would be deleted, change nothing."`
@@ -89,6 +94,9 @@ func (s *Server) operateRoutes(a huma.API) {
 			return list(ctx, "shares", &in.ListParams, n.Shares, func(q *view.Query) { q.Name, q.Filter = in.Name, in.Filter })
 		})
 	answer(s, a, operation("get-share", "/shares/{id}", "One shared subscription, with its members", 404, 422), s.share)
+	drop := deletion("end-share", "/shares/{id}", "Drop a queue that has outlived its members", 404, 409, 422)
+	drop.DefaultStatus = http.StatusNoContent
+	huma.Register(a, drop, s.endShare)
 	answer(s, a, operation("get-retained", "/retained/{id}", "One retained message, with its payload", 404),
 		func(ctx context.Context, in *oneInput) (view.RetainedMessage, error) {
 			return one(in, "retained message", func(topic string, stale bool) (view.RetainedMessage, bool, error) {
@@ -133,4 +141,17 @@ func (s *Server) share(ctx context.Context, in *oneShareInput) (view.Share, erro
 		return view.Share{}, fmt.Errorf("there are several shares named %q: choose one with filter=: %w", in.ID, view.ErrInvalid)
 	}
 	return page.Items[0], nil
+}
+
+func (s *Server) endShare(ctx context.Context, in *endShareInput) (*empty, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	share, err := s.share(ctx, &oneShareInput{ID: in.ID, Filter: in.Filter})
+	if err == nil {
+		err = s.opt.Node.EndShare(ctx, share.Name, share.Filter)
+	}
+	if err != nil {
+		return nil, s.problemFor("end-share", err)
+	}
+	return &empty{}, nil
 }

@@ -16,6 +16,13 @@ func (paperNode) KickClient(_ context.Context, id string, code byte) (string, bo
 
 func (paperNode) EndSession(_ context.Context, id string) (bool, error) { return id == "a", nil }
 
+func (paperNode) EndShare(_ context.Context, name, filter string) error {
+	if filter == "jobs/#" {
+		return view.Refuse(view.CodeConflict, "share %q has members", name)
+	}
+	return nil
+}
+
 func (paperNode) SessionInbox(_ context.Context, id string, limit int, _ bool) ([]view.InboxMessage, bool, error) {
 	if id != "a" {
 		return nil, false, nil
@@ -28,7 +35,7 @@ func (paperNode) Shares(_ context.Context, q view.Query) (view.Page[view.Share],
 	n1 := "n1"
 	page := view.Page[view.Share]{Count: -1}
 	for _, filter := range []string{"jobs/#", "logs/#"} {
-		s := view.Share{Name: "workers", Filter: filter, Shard: 1, Queue: 7, Assigned: 2, Members: []view.ShareMember{
+		s := view.Share{Name: "workers", Filter: filter, Strategy: "sticky", KeepS: 7 * 86400, Shard: 1, Queue: 7, Assigned: 2, Members: []view.ShareMember{
 			{ClientID: "a", Online: true, Node: &n1, Room: 64, Assigned: 2, QoS: 1}, {ClientID: "b", QoS: 2},
 		}}
 		if (q.Name == "" || q.Name == s.Name) && (q.Filter == "" || q.Filter == filter) {

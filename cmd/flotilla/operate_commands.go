@@ -1,19 +1,23 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
 )
 
 // yesFlag is on what asks on a terminal.
@@ -132,6 +136,9 @@ func (a *app) shareCommand() *cli.Command {
 			{"QUEUE", false, func(s client.Share) string { return fmt.Sprint(s.Queue) }},
 			{"BYTES", true, func(s client.Share) string { return fmt.Sprint(s.QueueBytes) }},
 			{"ASSIGNED", false, func(s client.Share) string { return fmt.Sprint(s.Assigned) }},
+			{"STRATEGY", false, func(s client.Share) string { return cmp.Or(s.Strategy, "-") }},
+			{"KEEP", false, keptFor},
+			{"EXPIRES", true, func(s client.Share) string { return since(s.ExpiresAt) }},
 		})
 	ls.Description = "  flotilla share ls --sort queue\n  flotilla share ls --name workers -o json"
 	return &cli.Command{
@@ -143,8 +150,35 @@ func (a *app) shareCommand() *cli.Command {
 				&cli.BoolFlag{Name: "no-headers", Usage: "print no titles"}),
 			Description: "  flotilla share show workers --filter 'jobs/#'",
 			Action:      a.call(1, 1, a.showShare),
+		}, {
+			Name: "rm", Usage: "drop a queue that has outlived its members", ArgsUsage: "NAME",
+			Flags: append(commonFlags(), yesFlag(),
+				&cli.StringFlag{Name: "filter", Usage: "its `FILTER`, if there are several of that name"}),
+			Description: "What waits in it is lost. A share with members is refused: end their sessions first.\n\n" +
+				"  flotilla share rm workers --filter 'jobs/#'",
+			Action: a.call(1, 1, removeShare),
 		}},
 	}
+}
+
+func removeShare(ctx context.Context, ad *admin) error {
+	name, q := ad.c.Args().First(), url.Values{}
+	if err := ad.confirm(fmt.Sprintf("End share %s and drop what waits in it?", name)); err != nil {
+		return err
+	}
+	setQuery(ad.c, q, "filter")
+	raw, err := ad.api.Raw(ctx, http.MethodDelete, client.One(client.PathShares, name), q, nil)
+	return ad.changed(raw, err, "share/"+name+" removed")
+}
+
+func keptFor(s client.Share) string {
+	switch s.KeepS {
+	case 0:
+		return "-"
+	case math.MaxUint32:
+		return "always"
+	}
+	return config.Duration(time.Duration(s.KeepS) * time.Second).String()
 }
 
 func onlineMembers(s client.Share) (n int) {

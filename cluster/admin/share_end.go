@@ -1,0 +1,70 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/report"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/router"
+)
+
+// A share hears a moment later that the session of a member has ended. So EndShare asks a few times.
+const endShareTries, endSharePause = 5, 200 * time.Millisecond
+
+// EndShare drops a queue that has outlived its members. It returns after the commit.
+func (ad *Admin) EndShare(ctx context.Context, name, filter string) error {
+	cmd := command.EndShare{Filter: router.JoinShare(name, filter)}
+	inUse := view.Refuse(view.CodeConflict,
+		"share %q has members: end their sessions first (flotilla share show, flotilla session rm)", name)
+	if ad.groups.View().FeatureLevel < local.FeatureShareTerms {
+		return inUse // no share is without members yet
+	}
+	shard := ad.gateway.ShardOf(cmd.Tenant, cmd.Filter)
+	var err error
+	if cmd.Share, err = ad.shareNumber(ctx, shard, cmd.Tenant, cmd.Filter); err != nil {
+		return err
+	}
+	encode := func(dst []byte) []byte { return command.AppendEndShare(dst, &cmd) }
+	for try := 1; ; try++ {
+		res, _, err := ad.gateway.Propose(ctx, shard, encode, nil)
+		switch {
+		case err != nil:
+			return fmt.Errorf("%w: %w", local.ErrNoLeader, err)
+		case res.Code == command.OK, res.Code == command.NoMatch: // it may have ended by itself since
+			return nil
+		case res.Code != command.Occupied:
+			return fmt.Errorf("%w: shard %d answers %v", local.ErrNoLeader, shard, res.Code)
+		case try == endShareTries || local.Sleep(ctx, endSharePause) != nil:
+			return inUse
+		}
+	}
+}
+
+// shareNumber finds the number of a share by its whole filter.
+func (ad *Admin) shareNumber(ctx context.Context, shard uint32, tenant, filter string) (uint64, error) {
+	want := (&state.ShareView{Tenant: tenant, Filter: filter}).Cursor()
+	for after := want[:len(want)-1]; after < want; {
+		page, err := ad.sharesOf(ctx, shard, after, report.SharePageMax)
+		if err != nil {
+			return 0, err
+		}
+		if len(page.Numbers) != len(page.Cursors) {
+			return 0, wire.ErrMalformed
+		}
+		if at := slices.Index(page.Cursors, want); at >= 0 {
+			return page.Numbers[at], nil
+		}
+		if !page.More || len(page.Cursors) == 0 {
+			break
+		}
+		after = page.Cursors[len(page.Cursors)-1]
+	}
+	return 0, fmt.Errorf("share %q: %w", filter, view.ErrNotFound)
+}
