@@ -92,6 +92,7 @@ func tenantRows() []accessRow {
 		{"GET /api/v1/subscriptions", RoleViewer, forTenants},
 		{"GET /api/v1/shares", RoleViewer, forTenants},
 		{"GET /api/v1/shares/{id}", RoleViewer, forTenants},
+		{"DELETE /api/v1/shares/{id}", RoleOperator, forTenants},
 		{"GET /api/v1/retained", RoleViewer, forTenants},
 		{"GET /api/v1/retained/{id}", RoleOperator, forTenants},
 		{"DELETE /api/v1/retained", RoleOperator, forTenants},

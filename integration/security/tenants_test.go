@@ -85,8 +85,13 @@ func (e *estate) furnish(tenant string, names ...string) (clients []*device.Devi
 		d := device.Connect(e, e.c.Nodes[1+i], name, device.ManualAck, func(o *mqttc.Options) {
 			o.Username, o.Password = front+name, []byte("pw")
 		})
-		d.MustSubscribe(e, mqtt.SubscribeFilter{Filter: name, QoS: 1},
-			mqtt.SubscribeFilter{Filter: "$share/" + name + "/" + name, QoS: 1})
+		_, err := d.SubscribePacket(e.Context(), &mqtt.Subscribe{
+			Filters:   []mqtt.SubscribeFilter{{Filter: name, QoS: 1}, {Filter: "$share/" + name + "/" + name, QoS: 1}},
+			UserProps: []mqtt.UserProperty{{Key: "flotilla-keep", Value: "600"}},
+		})
+		if err != nil {
+			e.Fatal(err)
+		}
 		e.must("POST", "/messages"+q, `{"qos":1,"retain":true,"topic":"`+name+`","payload":"`+names[0]+`"}`)
 		d.Wait(e, 2)
 		if clients = append(clients, d); front != "" {

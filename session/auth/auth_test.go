@@ -202,6 +202,9 @@ func begin(t *testing.T, f session.EnhancedAuth) *scram {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if l, ok := ex.(*location); ok {
+		ex = l.exchange
+	}
 	s := ex.(*scram)
 	s.nonce = func() string { return rfcNonce }
 	return s
