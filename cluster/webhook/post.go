@@ -1,0 +1,176 @@
+package webhook
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	mathrand "math/rand/v2"
+	"net/http"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+)
+
+const (
+	// batchTime is how long events wait for others to fill their batch.
+	batchTime = time.Second
+	// requestTimeout bounds one attempt, with its answer.
+	requestTimeout = 15 * time.Second
+	// The pause between attempts doubles from firstPause to longestPause. Chance takes up to half of it away.
+	firstPause, longestPause = time.Second, 30 * time.Second
+	// answerBytes of an answer are read, so that its connection can serve the next request.
+	answerBytes = 64 << 10
+)
+
+var errTooLarge = errors.New("the receiver answers with status 413")
+
+// envelope is the body of a request.
+type envelope struct {
+	Type      string            `json:"type"`
+	Timestamp time.Time         `json:"timestamp"`
+	Cluster   string            `json:"cluster"`
+	Node      string            `json:"node"`
+	Data      []json.RawMessage `json:"data"`
+}
+
+// poster sends the queue of one receiver, a request at a time.
+type poster struct {
+	to        local.Webhook
+	client    *http.Client
+	node      string
+	clusterID func() string
+	queue     *queue
+	met       *metrics
+	lg        *zap.Logger
+}
+
+// run returns when the queue is closed and empty, or when ctx ends.
+func (p *poster) run(ctx context.Context) {
+	defer p.client.CloseIdleConnections()
+	for {
+		closed := p.awaitBatch()
+		lost, batch := p.queue.take()
+		if closed && len(batch) == 0 && lost == (loss{}) {
+			return
+		}
+		if p.tell(ctx, lost) != nil || p.deliver(ctx, batch) != nil {
+			p.lg.Warn("the node stops with events that a webhook has not taken",
+				zap.String("event", "webhook.abandoned"))
+			return
+		}
+	}
+}
+
+// awaitBatch returns when it is time for a request. It reports whether the queue was seen closed.
+func (p *poster) awaitBatch() (closed bool) {
+	due := time.After(batchTime)
+	for !p.queue.hasBatch() {
+		select {
+		case <-p.queue.filled:
+		case <-due:
+			return false
+		case <-p.queue.closed:
+			return true
+		}
+	}
+	return false
+}
+
+// tell posts the news of a loss, if there is one. It is a request of its own, which is never given up.
+func (p *poster) tell(ctx context.Context, lost loss) error {
+	var news []json.RawMessage
+	add := func(missed any, reason string) {
+		text, _ := json.Marshal(view.Event{ // never fails: these are texts and a number
+			ID: "lost-" + rand.Text(), Type: view.EventLost, At: time.Now().UTC(), Node: p.node,
+			Reason: reason, Data: map[string]any{"missed": missed},
+		})
+		news = append(news, text)
+	}
+	if lost.counted > 0 {
+		add(lost.counted, "the receiver did not take them while the node kept them")
+	}
+	if lost.uncounted {
+		add(nil, "the node has skipped events of the cluster, which other nodes post")
+	}
+	if news == nil {
+		return nil
+	}
+	return p.insist(ctx, news, nil)
+}
+
+// deliver posts a batch. It halves one that is too large for the receiver, which would else block the queue
+// for ever.
+func (p *poster) deliver(ctx context.Context, batch []json.RawMessage) error {
+	if len(batch) == 0 {
+		return nil
+	}
+	switch err := p.insist(ctx, batch, errTooLarge); {
+	case err == nil:
+		p.met.delivered.Add(float64(len(batch)))
+	case !errors.Is(err, errTooLarge):
+		return err
+	case len(batch) == 1:
+		p.queue.lose(1)
+	default:
+		return errors.Join(p.deliver(ctx, batch[:len(batch)/2]), p.deliver(ctx, batch[len(batch)/2:]))
+	}
+	return nil
+}
+
+// insist repeats one message until the receiver takes it, an attempt fails with final, or ctx ends.
+func (p *poster) insist(ctx context.Context, events []json.RawMessage, final error) error {
+	id := "msg_" + rand.Text()
+	body, err := json.Marshal(envelope{"events", time.Now().UTC(), p.clusterID(), p.node, events})
+	if err != nil {
+		return err
+	}
+	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+		err := p.post(ctx, id, body)
+		if err == nil {
+			if pause > firstPause {
+				p.lg.Info("a webhook takes events again", zap.String("event", "webhook.recovered"))
+			}
+			return nil
+		}
+		p.met.failures.Inc()
+		if errors.Is(err, final) || ctx.Err() != nil {
+			return err
+		}
+		p.lg.Warn("a webhook has failed, its events wait",
+			zap.String("event", "webhook.failed"), zap.Error(err))
+		if err := local.Sleep(ctx, pause-mathrand.N(pause/2)); err != nil {
+			return err
+		}
+	}
+}
+
+func (p *poster) post(ctx context.Context, id string, body []byte) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, p.to.URL, bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	sign(req.Header, p.to.Secrets, id, time.Now(), body)
+	resp, err := p.client.Do(req)
+	if err != nil {
+		return errors.Unwrap(err) // without the URL, whose query may hold a secret
+	}
+	defer resp.Body.Close()
+	_, _ = io.CopyN(io.Discard, resp.Body, answerBytes) // the status alone counts
+	switch {
+	case resp.StatusCode == http.StatusRequestEntityTooLarge:
+		return errTooLarge
+	case resp.StatusCode/100 != 2:
+		return fmt.Errorf("the receiver answers with status %d", resp.StatusCode)
+	}
+	return nil
+}

@@ -1,0 +1,59 @@
+package outbound
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"syscall"
+	"time"
+)
+
+const (
+	// dialTimeout ends a dial, which may outlive the request that began it.
+	dialTimeout = 5 * time.Second
+	// maxConnections bounds the sockets to one service. Further requests wait for one.
+	maxConnections = 128
+)
+
+// ParseURL checks the address of another system. Its errors do not show the address.
+func ParseURL(address string) (*url.URL, error) {
+	u, err := url.Parse(address)
+	switch {
+	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":
+		return nil, errors.New("give a URL that begins with https:// or http://")
+	case u.User != nil:
+		return nil, errors.New("the URL must hold no user and password, because logs and dumps show it")
+	}
+	return u, nil
+}
+
+// NewClient returns a client for one service. roots sign the service's certificate; nil stands for those of
+// the machine.
+func NewClient(roots *x509.CertPool) *http.Client {
+	dialer := &net.Dialer{
+		Timeout: dialTimeout,
+		Control: func(_, addr string, _ syscall.RawConn) error { return checkTarget(addr) },
+	}
+	return &http.Client{
+		// A redirect would let the service choose where this node sends passwords or events.
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		Transport: &http.Transport{
+			DialContext: dialer.DialContext, TLSClientConfig: &tls.Config{RootCAs: roots},
+			TLSHandshakeTimeout: dialTimeout, IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: 64 << 10,
+			MaxConnsPerHost: maxConnections, MaxIdleConnsPerHost: maxConnections,
+		},
+	}
+}
+
+// checkTarget refuses link-local addresses, where clouds keep the secrets of a machine.
+func checkTarget(addr string) error {
+	to, err := netip.ParseAddrPort(addr)
+	if err == nil && to.Addr().Unmap().IsLinkLocalUnicast() {
+		return errors.New("link-local addresses are not asked")
+	}
+	return err
+}

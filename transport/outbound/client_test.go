@@ -1,0 +1,13 @@
+package outbound
+
+import "testing"
+
+func TestLinkLocalTargetsAreRefused(t *testing.T) {
+	for addr, ok := range map[string]bool{
+		"127.0.0.1:80": true, "169.254.1.1:80": false, "[::ffff:169.254.1.1]:80": false, "[fe80::1%lo]:80": false,
+	} {
+		if err := checkTarget(addr); (err == nil) != ok {
+			t.Errorf("%s: %v", addr, err)
+		}
+	}
+}
