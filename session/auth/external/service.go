@@ -3,7 +3,6 @@ package external
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -12,12 +11,11 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
-	"net/netip"
 	"net/url"
-	"syscall"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/transport/outbound"
 )
 
 // Places bounds the logins of a node that wait for another system. All backends of a chain share one.
@@ -39,13 +37,6 @@ func (p Places) take() error {
 
 func (p Places) free() { <-p }
 
-const (
-	// dialTimeout ends a dial, which may outlive the request that began it.
-	dialTimeout = 5 * time.Second
-	// maxConnections bounds the sockets to one service. Further requests wait for one.
-	maxConnections = 128
-)
-
 // service is one URL of another system.
 type service struct {
 	url    *url.URL
@@ -54,35 +45,11 @@ type service struct {
 
 // newService checks a URL. roots sign the service's certificate; nil stands for those of the machine.
 func newService(address string, roots *x509.CertPool) (*service, error) {
-	u, err := url.Parse(address)
-	switch {
-	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":
-		return nil, errors.New("give a URL that begins with https:// or http://")
-	case u.User != nil:
-		return nil, errors.New("the URL must hold no user and password, because logs and dumps show it")
+	u, err := outbound.ParseURL(address)
+	if err != nil {
+		return nil, err
 	}
-	dialer := &net.Dialer{
-		Timeout: dialTimeout,
-		Control: func(_, addr string, _ syscall.RawConn) error { return checkTarget(addr) },
-	}
-	return &service{url: u, client: &http.Client{
-		// A redirect would let the service choose where this node sends passwords.
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		Transport: &http.Transport{
-			DialContext: dialer.DialContext, TLSClientConfig: &tls.Config{RootCAs: roots},
-			TLSHandshakeTimeout: dialTimeout, IdleConnTimeout: time.Minute,
-			MaxConnsPerHost: maxConnections, MaxIdleConnsPerHost: maxConnections, MaxResponseHeaderBytes: 64 << 10,
-		},
-	}}, nil
-}
-
-// checkTarget refuses link-local addresses, where clouds keep the secrets of a machine.
-func checkTarget(addr string) error {
-	to, err := netip.ParseAddrPort(addr)
-	if err == nil && to.Addr().Unmap().IsLinkLocalUnicast() {
-		return errors.New("link-local addresses are not asked")
-	}
-	return err
+	return &service{url: u, client: outbound.NewClient(roots)}, nil
 }
 
 // private reports whether nobody on the network can change the service's answers.
