@@ -2,6 +2,9 @@ package health
 
 import (
 	"fmt"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/placement"
 )
 
 // describe adds to a node's status what only the node itself knows.
@@ -26,6 +29,9 @@ func (mo *Monitor) describe(s *LocalStatus) {
 	s.LagEntries, s.Sessions = &lag, &sessions
 	counters := mo.sys.Counters()
 	s.MessagesReceived, s.MessagesSent = &counters.PublishIn, &counters.PublishOut
+	if placement.HasRole(mo.Cfg.Roles, local.RoleGateway) {
+		s.AuthHash = mo.Cfg.AuthHash
+	}
 	s.Alarms = mo.limits.Alarms()
 	s.Reasons = append(s.Reasons, mo.member.TwinReasons()...)
 	for _, a := range s.Alarms {

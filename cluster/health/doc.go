@@ -1,7 +1,7 @@
 // Package health reports the condition of this node and its cluster. Only Synced needs a majority.
 //
 //   - probes.go, node_checks.go: the checks of /livez, /startupz and /readyz, and those for operators.
-//   - status.go, describe.go: the status of all nodes and groups.
+//   - status.go, describe.go, hints.go: the status of all nodes and groups.
 //   - consistency.go: how new an answer of this node is.
 //   - collector.go: the gauges of replicated state.
 //

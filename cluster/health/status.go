@@ -34,6 +34,7 @@ type LocalStatus struct {
 	DiskFreeBytes *int64       `json:"disk_free_bytes,omitempty"`
 	StartedAt     *time.Time   `json:"started_at,omitempty"`
 	Alarms        []view.Alarm `json:"alarms,omitempty"`
+	AuthHash      string       `json:"auth_hash,omitempty"`
 
 	MessagesReceived *uint64 `json:"messages_received,omitempty"`
 	MessagesSent     *uint64 `json:"messages_sent,omitempty"`
@@ -98,6 +99,7 @@ func (mo *Monitor) Status(ctx context.Context) view.Status {
 		s.Reasons = append(s.Reasons, restoreReason(v, r))
 	}
 	s.Healthy = len(s.Reasons) == 0
+	s.Hints = authHints(answers)
 	return s
 }
 

@@ -1,0 +1,38 @@
+package config
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"reflect"
+)
+
+// Hash lets nodes compare their auth sections. It covers only what a dump shows, so nobody can try secrets
+// against it. Keys that are not set are left out, so a version with more keys comes to the same hash.
+func (a *Auth) Hash() string {
+	h := sha256.New()
+	describeKeys(h, "", reflect.ValueOf(a).Elem())
+	return hex.EncodeToString(h.Sum(nil)[:16])
+}
+
+func describeKeys(w io.Writer, prefix string, section reflect.Value) {
+	for _, l := range leavesOf(prefix, section) {
+		fields, isFields := l.value.Interface().(Fields)
+		switch {
+		case l.value.IsZero():
+		case isStructs(l):
+			for i := range l.value.Len() {
+				describeKeys(w, fmt.Sprintf("%s[%d].", l.path, i), l.value.Index(i))
+			}
+		case isFields:
+			for _, n := range fields.dump("").Content {
+				fmt.Fprintf(w, "%s %q\n", l.path, n.Value)
+			}
+		case contains([]string{"path", "file", "ca", "authorization_file"}, l.tag.Get("key")):
+			fmt.Fprintln(w, l.path) // each node may keep its files in another place
+		default:
+			fmt.Fprintf(w, "%s %q\n", l.path, l.text())
+		}
+	}
+}
