@@ -15,6 +15,7 @@ type (
 	MembershipConfig = local.MembershipConfig
 	RaftConfig       = local.RaftConfig
 	Settings         = local.Settings
+	Webhook          = local.Webhook
 )
 
 // Roles of a node.

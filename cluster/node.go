@@ -26,6 +26,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/member"
 	"github.com/flotilla-mqtt/flotilla/cluster/route"
 	"github.com/flotilla-mqtt/flotilla/cluster/sys"
+	"github.com/flotilla-mqtt/flotilla/cluster/webhook"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
@@ -56,6 +57,7 @@ type Node struct {
 	server *session.Server
 	ports  *listener.Ports
 	events *event.Log
+	hooks  *webhook.Hooks
 	admin  atomic.Pointer[string] // where the admin API listens
 }
 
@@ -94,6 +96,10 @@ func Start(_ context.Context, cfg local.Config) (*Node, error) {
 	n.Node = local.New(ident.NodeID, cfg, cfg.Logger.With(zap.String("node", ident.NodeID)), n.storageFailed)
 	n.events = event.NewLog(n.NodeID, ident.Starts+1, n.Now, event.NewMetrics(cfg.Registerer))
 	n.Log = n.events.TapLog(n.Log)
+	if n.hooks, err = webhook.New(n.Node, n.events, n.ClusterID); err != nil {
+		n.End(err)
+		return nil, err
+	}
 	if err := n.open(ident, proof); err != nil {
 		n.End(err)
 		n.closeAll()
@@ -101,6 +107,7 @@ func Start(_ context.Context, cfg local.Config) (*Node, error) {
 	}
 	n.Access.Start(n.server)
 	n.Go(n.member.AcceptPeers)
+	n.hooks.Start()
 	n.Go(n.boot)
 	n.Go(n.logEvents)
 	return n, nil

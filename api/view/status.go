@@ -8,6 +8,7 @@ type Status struct {
 	ClusterID    string   `json:"cluster_id" doc:"Empty until the cluster is formed."`
 	Healthy      bool     `json:"healthy" doc:"Every member is ready or drained, every group has a leader and its replicas, every gateway its lease."`
 	Reasons      []string `json:"reasons" nullable:"false" doc:"A sentence for each lack."`
+	Hints        []string `json:"hints,omitempty" nullable:"false" doc:"What deserves a look but is no lack."`
 	FeatureLevel int      `json:"feature_level"`
 	Nodes        []Node   `json:"nodes" nullable:"false"`
 	Groups       []Group  `json:"groups" nullable:"false"`

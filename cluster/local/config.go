@@ -79,6 +79,10 @@ type Config struct {
 	Limits LimitsConfig
 	// Session configures the broker core: limits, timeouts, hooks.
 	Session session.Config
+	// AuthHash is the same on nodes that let clients in alike. Status names nodes that differ.
+	AuthHash string
+	// Webhooks get the events of this node. Default: none.
+	Webhooks []Webhook
 	// Settings are the cluster settings that this node proposes when it forms a
 	// cluster. Afterwards those in the control group count.
 	Settings Settings

@@ -126,7 +126,11 @@ func pause(ctx context.Context, d time.Duration) bool {
 
 func (a *app) printHealth(ad *admin, st client.Status) error {
 	if ad.format == "json" || ad.format == "yaml" {
-		raw, err := json.Marshal(map[string]any{"healthy": st.Healthy, "reasons": st.Reasons})
+		answer := map[string]any{"healthy": st.Healthy, "reasons": st.Reasons}
+		if len(st.Hints) > 0 {
+			answer["hints"] = st.Hints
+		}
+		raw, err := json.Marshal(answer)
 		if err != nil {
 			return err
 		}
@@ -138,6 +142,9 @@ func (a *app) printHealth(ad *admin, st client.Status) error {
 	fmt.Fprintln(a.out, healthWord(st))
 	for _, r := range st.Reasons {
 		fmt.Fprintf(a.out, "  %s\n", r)
+	}
+	for _, h := range st.Hints {
+		fmt.Fprintf(a.out, "  hint: %s\n", h)
 	}
 	return nil
 }

@@ -2,11 +2,13 @@ package main
 
 import (
 	"crypto/tls"
+	"fmt"
 	"os"
 	"strings"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster"
+	"github.com/flotilla-mqtt/flotilla/cluster/webhook"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
@@ -36,7 +38,7 @@ func clusterConfig(c *config.Config) (cluster.Config, error) {
 		ShareStrategy: s.Share.Strategy, ShareReturn: time.Duration(s.Share.ReturnAfter), MaxSubscriptions: s.MQTT.MaxSubscriptions, MaxSessionExpiry: time.Duration(s.MQTT.MaxSessionExpiry),
 	}
 	sessionConfig(c, &out)
-	out.Version = version
+	out.Version, out.AuthHash = version, c.Auth.Hash()
 	if c.MQTTSAddr.On() {
 		out.MQTTTLSFiles = tlsFiles(&c.TLS)
 	}
@@ -47,12 +49,29 @@ func clusterConfig(c *config.Config) (cluster.Config, error) {
 	if out.Listeners, err = listeners(c); err != nil {
 		return out, err
 	}
+	if out.Webhooks, err = webhooks(c); err != nil {
+		return out, err
+	}
 	out.Advertise = map[string]string{}
 	for i := range c.Listeners {
 		out.Advertise[c.Listeners[i].Name] = off(c.Listeners[i].Advertise)
 	}
 	out.ClusterTLSFiles = clusterFiles(c.Cluster.TLS)
 	return out, nil
+}
+
+// webhooks are the receivers of events, with what their files hold.
+func webhooks(c *config.Config) (all []cluster.Webhook, _ error) {
+	for i, w := range c.Webhooks {
+		read, err := webhook.Read(webhook.Config{
+			URL: string(w.URL), SecretFile: w.SecretFile, CAFile: w.CA, Events: w.Events,
+		})
+		if err != nil {
+			return nil, fmt.Errorf("%w: webhooks[%d].%w", config.ErrInvalid, i, err)
+		}
+		all = append(all, read)
+	}
+	return all, nil
 }
 
 // tlsFiles is the TLS of a client port. Package config has checked the words.

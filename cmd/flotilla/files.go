@@ -184,6 +184,9 @@ func checkFiles(r *config.Result) error {
 		_, err := openRules(&c.Auth.ACL)
 		check("auth.acl.file", err)
 	}
+	if _, err := webhooks(c); err != nil {
+		errs = append(errs, err)
+	}
 	if _, err := joinToken(c); err != nil {
 		errs = append(errs, err)
 	}

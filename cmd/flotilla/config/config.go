@@ -36,6 +36,7 @@ type Config struct {
 	Placement Placement  `key:"placement"`
 	Auth      Auth       `key:"auth"`
 	Admin     Admin      `key:"admin"`
+	Webhooks  []Webhook  `key:"webhooks" help:"receivers to which this node posts events"`
 	Settings  Settings   `key:"settings"`
 }
 

@@ -189,6 +189,9 @@ func (r *reader) structs(l leaf, n *yaml.Node) {
 		r.know(leavesOf(prefix+".", items.Index(i)))
 		r.section(prefix, e)
 	}
+	if items.Len() == 0 {
+		items = reflect.Zero(items.Type()) // an empty list is none
+	}
 	l.value.Set(items)
 }
 
