@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/flotilla-mqtt/flotilla/session"
 )
@@ -198,7 +199,7 @@ func TestLineRefuses(t *testing.T) {
 
 func begin(t *testing.T, f session.EnhancedAuth) *scram {
 	t.Helper()
-	ex, err := f.Begin(context.Background(), Method, nil)
+	ex, err := f.Begin(context.Background(), Method, &session.Credentials{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -225,7 +226,9 @@ func TestScram_RFC7677(t *testing.T) {
 	}
 }
 
-func TestScramRefuses(t *testing.T) {
+func TestScramRefuses(t *testing.T) { synctest.Test(t, scramRefuses) }
+
+func scramRefuses(t *testing.T) {
 	f := open(t, rfcLine+"\n")
 	for name, c := range map[string]struct{ first, final string }{
 		"channel binding":     {"p=tls-unique,,n=user,r=rOprNGfwEbeRWgbNEkqO", ""},
@@ -379,14 +382,16 @@ func FuzzScram(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, first, final string) {
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel() // so that no refusal waits
 		s := newScram(u.findPrepared)
-		if _, done, _, err := s.Step(context.Background(), []byte(first)); done || err != nil {
+		if _, done, _, err := s.Step(ctx, []byte(first)); done || err != nil {
 			if done {
 				t.Fatal("done after the first message")
 			}
 			return
 		}
-		if _, done, _, _ := s.Step(context.Background(), []byte(final)); done {
+		if _, done, _, _ := s.Step(ctx, []byte(final)); done {
 			t.Fatal("a proof for a nonce that was not known")
 		}
 	})

@@ -97,7 +97,7 @@ func TestTheClusterOverrulesAFile(t *testing.T) {
 		}
 		for _, name := range []string{"user", "nobody"} {
 			began := time.Now()
-			if password(ch, name, "pencil") == nil || proof(t, ch, name, "pencil") == nil || time.Since(began) != refusalTime {
+			if password(ch, name, "pencil") == nil || proof(t, ch, name, "pencil") == nil || time.Since(began) != 2*refusalTime {
 				t.Errorf("%s is let in, or is refused after %v", name, time.Since(began))
 			}
 		}

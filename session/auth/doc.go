@@ -37,6 +37,6 @@
 //
 // # Goroutines and locks
 //
-// None of its own. A File is replaced as a whole behind an atomic pointer. At
-// most as many password computations run at once as the process has processors.
+// None of its own. A File is replaced as a whole behind an atomic pointer. Package guess bounds the
+// password computations of a Chain, remembers their verdicts and slows guesses.
 package auth

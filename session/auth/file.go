@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -34,9 +33,6 @@ type users struct {
 type File struct {
 	path  string
 	users atomic.Pointer[users]
-	// slots bound the computations under way: a flood of logins must not take
-	// every processor from the clients that are connected.
-	slots chan struct{}
 }
 
 var (
@@ -46,7 +42,7 @@ var (
 
 // Open reads a users file. Errors wrap ErrUsersFile.
 func Open(path string) (*File, error) {
-	f := &File{path: path, slots: make(chan struct{}, runtime.GOMAXPROCS(0))}
+	f := &File{path: path}
 	if err := f.Reload(); err != nil {
 		return nil, err
 	}
@@ -152,14 +148,17 @@ func (f *File) Authenticate(ctx context.Context, c *session.Credentials) (sessio
 		return session.Principal{}, session.ErrNotAuthorized
 	}
 	v, known := f.users.Load().find(c.Username)
-	select {
-	case f.slots <- struct{}{}:
-	case <-ctx.Done():
-		return session.Principal{}, fmt.Errorf("wait for a processor: %w", ctx.Err())
+	var ok bool
+	var err error
+	if known {
+		ok, err = attemptOf(ctx).Check(ctx, v.String(), c.Password, v.fits)
+	} else {
+		err = attemptOf(ctx).Feign(ctx, v.String(), c.Password, v.fits)
 	}
-	ok := v.fits(c.Password)
-	<-f.slots
-	if !ok || !known || !c.HasPassword {
+	if err != nil {
+		return session.Principal{}, err
+	}
+	if !ok || !c.HasPassword {
 		return session.Principal{}, session.ErrBadCredentials
 	}
 	return session.Principal{Username: c.Username}, nil

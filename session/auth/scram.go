@@ -6,9 +6,11 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/flotilla-mqtt/flotilla/session"
 )
@@ -27,6 +29,8 @@ type scram struct {
 	nonce func() string // the server's half
 	step  scramStep
 	asked bool
+	// proved returns when the client may learn the verdict on its proof. It is nil without a chain.
+	proved func(ctx context.Context, right bool) error
 
 	v           *verifier
 	known       bool
@@ -56,7 +60,8 @@ func randomNonce() string {
 }
 
 // Step implements session.AuthExchange.
-func (s *scram) Step(_ context.Context, data []byte) (reply []byte, done bool, p session.Principal, err error) {
+func (s *scram) Step(ctx context.Context, data []byte) (reply []byte, done bool, p session.Principal, err error) {
+	defer delayRefusal(ctx, time.Now(), &err)
 	if len(data) > maxScramBytes {
 		return nil, false, p, s.fail(fmt.Errorf("%w: %d bytes", errExchange, len(data)))
 	}
@@ -70,6 +75,12 @@ func (s *scram) Step(_ context.Context, data []byte) (reply []byte, done bool, p
 	case awaitFinal:
 		reply, err = s.final(string(data))
 		done = err == nil
+		if s.proved != nil && (done || errors.Is(err, errProof)) {
+			if undecided := s.proved(ctx, done); undecided != nil {
+				s.step = finished
+				return nil, false, p, undecided
+			}
+		}
 	default:
 		err = fmt.Errorf("%w is over", errExchange)
 	}
