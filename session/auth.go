@@ -26,6 +26,8 @@ type Credentials struct {
 	CommonName string
 	// CertifiedName is the user that this certificate names.
 	CertifiedName string
+	// Tenant is the id of the tenant in which the Authenticator looks. The Authenticator sets it.
+	Tenant string
 }
 
 // Principal is who a client is.

@@ -7,7 +7,6 @@ import (
 	"crypto/subtle"
 	"encoding/hex"
 	"fmt"
-	"runtime"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/roster"
@@ -28,14 +27,13 @@ type Directory interface {
 // Builtin is the backend for the users of the cluster. It proves passwords only: session.Rights refuse a
 // user that is disabled. The zero value holds a place in a Chain until Chain.Bound, and lets nobody in.
 type Builtin struct {
-	dir   Directory
-	slots chan struct{} // bound the computations under way, as those of a File do
+	dir Directory
 }
 
 var _ Backend = (*Builtin)(nil)
 
 func newBuiltin(d Directory) *Builtin {
-	return &Builtin{dir: d, slots: make(chan struct{}, runtime.GOMAXPROCS(0))}
+	return &Builtin{dir: d}
 }
 
 // CheckBuiltinName refuses what CheckName does, and names that no URL can hold: nobody could remove the user.
@@ -93,19 +91,16 @@ func (b *Builtin) fits(ctx context.Context, u *command.User, password []byte) (b
 	if err != nil {
 		return false, err
 	}
-	select {
-	case b.slots <- struct{}{}:
-		defer func() { <-b.slots }()
-	case <-ctx.Done():
-		return false, fmt.Errorf("wait for a processor: %w", ctx.Err())
-	}
-	if !fits(password) {
-		return false, nil
+	attempt := attemptOf(ctx)
+	if ok, err := attempt.Check(ctx, u.Hash, password, fits); !ok {
+		return false, err
 	}
 	if Foreign(u.Hash) && !u.Barred() && provesWhole(u.Hash, password) {
-		if hash, err := Hash(password, 0); err == nil {
-			b.dir.Rehash(u, hash)
-		}
+		_ = attempt.Compute(ctx, func() { // without a processor, the next login does it
+			if hash, err := Hash(password, 0); err == nil {
+				b.dir.Rehash(u, hash)
+			}
+		})
 	}
 	return true, nil
 }

@@ -25,16 +25,23 @@ type Chain struct {
 	// AllowAnonymous lets clients without a user name in, as nobody. A user
 	// name that is presented is always verified.
 	AllowAnonymous bool
+
+	guesses guesses
 }
 
 var _ Backend = (*Chain)(nil)
 
 // Authenticate implements session.Authenticator.
-func (ch *Chain) Authenticate(ctx context.Context, c *session.Credentials) (session.Principal, error) {
+func (ch *Chain) Authenticate(ctx context.Context, c *session.Credentials) (_ session.Principal, err error) {
+	defer delayRefusal(ctx, time.Now(), &err)
 	if !c.HasUsername {
 		return ch.withoutName(ctx, c)
 	}
-	began := time.Now()
+	return ch.guesses.login(ctx, c, ch.withName)
+}
+
+// withName asks the backends about a client that presents a user name.
+func (ch *Chain) withName(ctx context.Context, c *session.Credentials) (session.Principal, error) {
 	for _, b := range ch.Backends {
 		p, err := b.Authenticate(ctx, c)
 		if !errors.Is(err, session.ErrBadCredentials) {
@@ -42,12 +49,6 @@ func (ch *Chain) Authenticate(ctx context.Context, c *session.Credentials) (sess
 		}
 		if own, ok := b.(*Builtin); ok && own.knows(c.Username) {
 			break
-		}
-	}
-	if ch.HasBuiltin() {
-		select {
-		case <-time.After(refusalTime - time.Since(began)):
-		case <-ctx.Done():
 		}
 	}
 	return session.Principal{}, session.ErrBadCredentials
@@ -68,10 +69,6 @@ func (ch *Chain) withoutName(ctx context.Context, c *session.Credentials) (sessi
 	}
 	return session.Principal{}, session.ErrNotAuthorized
 }
-
-// refusalTime is the least time that the refusal of a password takes in a chain with a Builtin. Its hashes
-// differ in cost, so a quicker answer would tell which names exist.
-const refusalTime = 100 * time.Millisecond
 
 // HasBuiltin reports whether the chain asks for the users of the cluster.
 func (ch *Chain) HasBuiltin() bool {
@@ -113,7 +110,7 @@ func (ch *Chain) find(name string) (who string, v *verifier, known bool) {
 // serves it. With a Builtin, SCRAM goes to the first backend that knows the name.
 func (ch *Chain) Begin(ctx context.Context, method string, c *session.Credentials) (session.AuthExchange, error) {
 	if method == Method && ch.HasBuiltin() {
-		return newScram(ch.find), nil
+		return ch.guesses.exchange(c, newScram(ch.find)), nil
 	}
 	if all := ch.beginExternal(ctx, method, c); all != nil {
 		return all, nil
@@ -121,7 +118,7 @@ func (ch *Chain) Begin(ctx context.Context, method string, c *session.Credential
 	for _, b := range ch.Backends {
 		ex, err := b.Begin(ctx, method, c)
 		if !errors.Is(err, session.ErrBadAuthMethod) {
-			return ex, err
+			return ch.guesses.exchange(c, ex), err
 		}
 	}
 	return nil, session.ErrBadAuthMethod
