@@ -19,6 +19,8 @@ const (
 	// RetainedRead is one read of a retained message: SUBSCRIBE sent, and what came with RETAIN. Seq 0:
 	// nothing came.
 	RetainedRead Kind = "read"
+	// Revoke is a command that takes from User all rights to the topics of a filter. CheckRights reads it.
+	Revoke Kind = "revoke"
 )
 
 // Never is the Expiry of a session that does not expire.
@@ -32,6 +34,7 @@ type Event struct {
 	Client string `json:"c,omitempty"` // session that does or sees it
 	Conn   int32  `json:"n,omitempty"` // counts the connections of a client from 1
 	Node   string `json:"node,omitempty"`
+	User   string `json:"user,omitempty"` // of a connect or a revocation
 
 	Topic     string `json:"topic,omitempty"` // or filter
 	Publisher string `json:"pub,omitempty"`   // of a delivery, an ack

@@ -56,6 +56,7 @@ type Report struct {
 	Stalls      []Stall        // the longest ones of all shares, longest first
 	Wills       int            // connections with a will whose outcome is certain
 	Reads       int            // of retained messages
+	Forbidden   int            // publishes and subscriptions that were tried after their revocation
 	Frozen      time.Duration  // in which the clients could do nothing: no limit of time counts it
 	Undrained   []string       // sessions with durable subscriptions that never drained: I1 says nothing of them
 }
