@@ -6,15 +6,12 @@ import (
 	"crypto/elliptic"
 	"crypto/rand"
 	"encoding/json"
-	"encoding/pem"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
-	"sync/atomic"
+	"strings"
 	"testing"
 	"time"
 
@@ -27,43 +24,41 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// provider is an identity provider and a login service on one port with TLS.
+// provider is an identity provider and a login service. Each is a process of its own.
 type provider struct {
-	*httptest.Server
-	key atomic.Pointer[jose.JSONWebKey]
+	dir         string
+	keys, login *service
+	key         *jose.JSONWebKey
 }
 
 func newProvider(t *testing.T) *provider {
-	p, mux := new(provider), http.NewServeMux()
+	p := &provider{dir: t.TempDir()}
+	harness.WriteCertificate(t, p.file("ca.pem"), p.file("cert.pem"), p.file("key.pem"))
 	p.rotate(t)
-	mux.HandleFunc("GET /keys", func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{p.key.Load().Public()}})
-	})
-	mux.HandleFunc("POST /login", func(w http.ResponseWriter, r *http.Request) {
-		var q struct{ User, Word, From string }
-		_ = json.NewDecoder(r.Body).Decode(&q)
-		if q.Word != "secret of "+q.User || q.From != "127.0.0.1" || r.Header.Get("Authorization") != "Bearer b" {
-			fmt.Fprint(w, `{"result":"deny"}`)
-			return
-		}
-		fmt.Fprint(w, `{"result":"allow","acl":{"sub":["#"]}}`)
-	})
-	p.Server = httptest.NewTLSServer(mux)
-	t.Cleanup(p.Close)
+	p.keys, p.login = startService(t, "keys", p.dir), startService(t, "login", p.dir)
 	return p
 }
 
+func (p *provider) file(name string) string { return filepath.Join(p.dir, name) }
+
+// rotate publishes a new key in place of the old one.
 func (p *provider) rotate(t *testing.T) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.key.Store(&jose.JSONWebKey{KeyID: rand.Text(), Key: key})
+	p.key = &jose.JSONWebKey{KeyID: rand.Text(), Key: key}
+	set, err := json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{p.key.Public()}})
+	next := p.file("next.json")
+	err = errors.Join(err, os.WriteFile(next, set, 0o600), os.Rename(next, p.file("keys.json")))
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 // token lets a user of the group plant publish below its own name.
 func (p *provider) token(t *testing.T, user string, life time.Duration) []byte {
-	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: p.key.Load()}, nil)
+	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: p.key}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,17 +74,16 @@ func (p *provider) token(t *testing.T, user string, life time.Duration) []byte {
 
 // chain is the value of auth.chain. Its first issuer signs nothing, so each token passes it.
 func (p *provider) chain(t *testing.T) string {
-	ca, secret := filepath.Join(t.TempDir(), "ca.pem"), filepath.Join(t.TempDir(), "secret")
-	if err := errors.Join(
-		os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: p.Certificate().Raw}), 0o600),
-		os.WriteFile(secret, []byte("\ufeffBearer b\r\n"), 0o600),
-	); err != nil {
+	ca, secret := p.file("ca.pem"), p.file("secret")
+	if err := os.WriteFile(secret, []byte("\ufeffBearer b\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return fmt.Sprintf(`[{type: builtin}, {type: jwt, jwks_url: "%[1]s/keys", ca: %[2]q, issuer: other, audience: mqtt}, `+
-		`{type: jwt, jwks_url: "%[1]s/keys", ca: %[2]q, issuer: idp, audience: mqtt, groups_claim: groups}, `+
-		`{type: http, url: "%[1]s/login", ca: %[2]q, authorization_file: %[3]q, `+
-		`body: {user: "${username}", word: "${password}", from: "${peerhost}"}}]`, p.URL, ca, secret)
+	return fmt.Sprintf(`[{type: builtin}, `+
+		`{type: jwt, jwks_url: %[1]q, ca: %[2]q, issuer: other, audience: mqtt}, `+
+		`{type: jwt, jwks_url: %[1]q, ca: %[2]q, issuer: idp, audience: mqtt, groups_claim: groups}, `+
+		`{type: http, url: %[4]q, ca: %[2]q, authorization_file: %[3]q, `+
+		`body: {user: "${username}", word: "${password}", from: "${peerhost}"}}]`,
+		p.keys.url(), ca, secret, p.login.url())
 }
 
 // decided connects as clients do: again and again, until it gets an answer.
@@ -150,9 +144,14 @@ func TestTokensAndLoginService_I30(t *testing.T) {
 	publishes(ann, "ann/2", mqtt.NotAuthorized)
 	ann.Abort() // the rule has taken the will, too
 
+	retired := p.token(t, "old", time.Hour)
 	p.rotate(t)
 	bearer(2, "bob", time.Hour, "plant/state").Abort()
 	eve.Wait(t, 3)
+	_, err := device.TryConnect(t, c.Nodes[2], "old", func(o *mqttc.Options) { o.Password = retired })
+	if err == nil {
+		t.Error("a token of a retired key is let in")
+	}
 	var told *mqttc.DisconnectError
 	if err := bearer(2, "cat", 3*time.Second, "cat/state").WaitGone(t, 2*time.Minute); !errors.As(err, &told) || told.Code != mqtt.MaximumConnectTime {
 		t.Errorf("a token expires: %v", err)
@@ -161,14 +160,31 @@ func TestTokensAndLoginService_I30(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 
-	p.Close()
+	p.keys.kill()
+	p.login.kill()
 	if _, err := device.TryConnect(t, c.Nodes[0], "eve2", password("secret of eve")); err == nil || errors.As(err, &refused) {
 		t.Errorf("an outage must neither let a client in nor refuse it: %v", err)
 	}
 	c.Nodes[2].Stop(t)
-	c.Nodes[2].Start(t)
+	if err := c.Nodes[2].Launch("--set", "auth.allow_anonymous=true"); err != nil {
+		t.Fatal(err)
+	}
+	c.Nodes[2].WaitReady(t)
 	admitted(t, c.Nodes[2], "dan", func(o *mqttc.Options) {
 		o.EditConnect = func(cn *mqtt.Connect) { cn.AuthMethod, cn.AuthData = "JWT", p.token(t, "dan", time.Hour) }
 	})
+	p.login.start(t)
+	admitted(t, c.Nodes[0], "eve2", password("secret of eve"))
+	lastNodeIsNamed(t, c)
 	harness.Healthy(t, c)
+}
+
+// lastNodeIsNamed expects a healthy cluster with the hint that its last node has another auth section.
+func lastNodeIsNamed(t *testing.T, c *harness.Cluster) {
+	want := fmt.Sprintf("hint: the auth section differs between the nodes (%s, %s) and (%s)",
+		c.Nodes[0].ID, c.Nodes[1].ID, c.Nodes[2].ID)
+	out, code := harness.Command(t, c.Nodes[0], "cluster", "health", "--wait", "60s")
+	if code != 0 || !strings.Contains(out, want) {
+		t.Errorf("cluster health: exit %d: %s", code, out)
+	}
 }

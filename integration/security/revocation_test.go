@@ -9,53 +9,63 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
+	"github.com/flotilla-mqtt/flotilla/integration/checker"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// TestRevocation_I30 takes rights away on three nodes under load. From the moment when the command returns,
-// no node accepts or delivers anything that the right covered. `make revocation` runs the full form.
-func TestRevocation_I30(t *testing.T) {
+// TestRevocation_I32 takes rights away on three nodes under load, also while a node is killed (F28) or paused
+// (F29). From the moment when the command returns, no node accepts or delivers anything that the right
+// covered. `make revocation` runs the full form.
+func TestRevocation_I32(t *testing.T) {
 	harness.Long(t)
+	machine := harness.Load()
 	r := &revoker{T: t, rnd: rand.New(rand.NewPCG(harness.Seed(t), 0))}
-	r.c = harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--set", "auth.chain=[{type: builtin}]"}})
+	// A round with a fault lasts for an election and a lease, so both shrink with this knob.
+	lease := time.Duration(harness.EnvInt(t, "FLOTILLA_REVOKE_LEASE_MS", 5000)) * time.Millisecond
+	r.c = harness.Start(t, harness.Options{Nodes: 3, Flags: []string{
+		"--set", "auth.chain=[{type: builtin}]", "--set", fmt.Sprint("raft.heartbeat=", (lease-time.Second)/4),
+		"--set", fmt.Sprint("settings.lease.lost_after=", lease),
+		"--set", fmt.Sprint("settings.lease.renew=", lease/5),
+	}})
 	r.at = r.c.Nodes[0]
 	r.password = r.command("user", "add", "staff", "--generate")
-	ctx, stop := context.WithCancel(t.Context())
-	defer r.wg.Wait()
-	defer stop()
-	r.load(ctx, harness.Sized(t, "FLOTILLA_REVOKE_CLIENTS", 60, 1000))
-	calm, hurt := harness.Sized(t, "FLOTILLA_REVOKE_ROUNDS", 5, 200), harness.Sized(t, "FLOTILLA_REVOKE_FAULTS", 0, 50)
-	for i, rounds := range []int{calm, hurt} {
-		began, before := time.Now(), r.delivered.Load()
-		for n := 0; n < rounds && !t.Failed(); n++ {
-			r.round(fmt.Sprintf("u%d-%d", i, n), n, i == 1)
+	clients := harness.Sized(t, "FLOTILLA_REVOKE_CLIENTS", 60, 1000)
+	l := startLoad(t, r.c.Nodes, r.password, clients, 2*clients)
+	for i, rounds := range []int{
+		harness.Sized(t, "FLOTILLA_REVOKE_ROUNDS", 5, 200), harness.Sized(t, "FLOTILLA_REVOKE_FAULTS", 0, 50),
+	} {
+		if rounds == 0 {
+			continue
 		}
-		if rounds > 0 {
-			t.Logf("%d rounds, faults %v, %.0f messages/s, load %.1f: the command took %v", rounds, i == 1,
-				float64(r.delivered.Load()-before)/time.Since(began).Seconds(), harness.Load(), r.took.Take())
+		f := l.during(func() {
+			for n := 0; n < rounds && !t.Failed(); n++ {
+				l.awaitClients(t)
+				r.round(fmt.Sprintf("u%d-%d", i, n), n, i == 1)
+			}
+		})
+		t.Logf("%d rounds, faults %v: the command took %v; %v", rounds, i == 1, r.took.Take(), f)
+		if harness.FullScenario() && machine < harness.BusyMachine && f.offered < 0.95*float64(2*clients) {
+			t.Errorf("the load has not held its rate of %d messages/s", 2*clients)
 		}
 	}
-	stop()
-	r.wg.Wait()
+	l.stop()
 	r.c.WaitAgreement(t, harness.Patience)
 	harness.Healthy(t, r.c)
 }
 
 type revoker struct {
 	*testing.T
-	c         *harness.Cluster
-	at        *harness.Node // takes the commands, and is not hurt in this round
-	rnd       *rand.Rand
-	password  string // of staff, who may do everything
-	wg        sync.WaitGroup
-	delivered atomic.Int64
-	took      harness.Delays
+	c        *harness.Cluster
+	at       *harness.Node     // takes the commands, and is not hurt in this round
+	history  *checker.Recorder // of this round
+	rnd      *rand.Rand
+	password string // of staff, who may do everything
+	took     harness.Delays
 }
 
 // command repeats a command while the cluster has no leader. A repetition may find its work done.
@@ -91,46 +101,6 @@ func (r *revoker) grant(group string) string {
 	return strings.Fields(r.command("acl", "ls", "-o", "name"))[0]
 }
 
-// subscribed connects a client that has all of the filters.
-func subscribed(ctx context.Context, o mqttc.Options, qos byte, filters ...string) (*mqttc.Client, error) {
-	c, err := mqttc.Dial(ctx, o)
-	if err != nil {
-		return nil, err
-	}
-	for _, f := range filters {
-		if codes, err := c.Subscribe(ctx, mqtt.SubscribeFilter{Filter: f, QoS: qos}); err != nil || codes[0].Failed() {
-			return nil, errors.Join(fmt.Errorf("%s: %v", f, codes), err, c.Close())
-		}
-	}
-	return c, nil
-}
-
-// load keeps clients connected, each of which sends two messages a second to its neighbour.
-func (r *revoker) load(ctx context.Context, clients int) {
-	for i := range clients {
-		o := mqttc.Options{
-			URL: r.c.Nodes[i%3].MQTTAddr(), ClientID: fmt.Sprint("load-", i), Clean: true, Username: "staff",
-			Password: []byte(r.password), OnMessage: func(*mqttc.Client, *mqtt.Publish) { r.delivered.Add(1) },
-		}
-		r.wg.Go(func() {
-			harness.Pause(ctx, rand.N(500*time.Millisecond))
-			for tick := time.Tick(500 * time.Millisecond); ctx.Err() == nil; <-tick {
-				c, err := subscribed(ctx, o, 1, fmt.Sprint("load/", i))
-				if _, refused := errors.AsType[*mqttc.RefusedError](err); refused {
-					r.Errorf("%s has all rights: %v", o.ClientID, err)
-				}
-				for ; err == nil && ctx.Err() == nil; <-tick {
-					_, err = c.Send(ctx, &mqtt.Publish{Topic: fmt.Append(nil, "load/", (i+1)%clients), QoS: 1}, 0)
-				}
-				if c != nil {
-					_ = c.Close()
-				}
-			}
-		})
-	}
-	harness.Wait(r, harness.Patience, "the load", func(context.Context) error { return unless(r.delivered.Load() > int64(2*clients)) })
-}
-
 func unless(met bool) error {
 	if met {
 		return nil
@@ -138,24 +108,18 @@ func unless(met bool) error {
 	return errors.New("not yet")
 }
 
-// party is a client that remembers the payloads which it got.
-type party struct {
-	*mqttc.Client
-	opt     mqttc.Options
-	qos     byte
-	filters []string
-	got     sync.Map
+func (r *revoker) party(node *harness.Node, id, user, password string, filters ...string) *party {
+	return &party{history: r.history, node: node, qos: 1, filters: filters, opt: mqttc.Options{
+		ClientID: id, Username: user, Password: []byte(password), SessionExpiry: 600,
+	}}
 }
-
-func (p *party) has(payload string) bool { _, ok := p.got.Load(payload); return ok }
 
 // with calls fn until it succeeds. It connects the party whenever that has no connection.
 func (r *revoker) with(p *party, what string, fn func(context.Context) error) {
 	r.Helper()
-	p.opt.OnMessage = func(_ *mqttc.Client, m *mqtt.Publish) { p.got.Store(string(m.Payload), true) }
-	harness.Wait(r, harness.Patience, p.opt.ClientID+": "+what, func(ctx context.Context) (err error) {
+	harness.Wait(r, harness.Patience, p.opt.ClientID+": "+what, func(ctx context.Context) error {
 		if p.Client == nil || p.Err() != nil {
-			if p.Client, err = subscribed(ctx, p.opt, p.qos, p.filters...); err != nil {
+			if err := p.connect(ctx); err != nil {
 				return err
 			}
 		}
@@ -163,11 +127,10 @@ func (r *revoker) with(p *party, what string, fn func(context.Context) error) {
 	})
 }
 
-func (r *revoker) send(p *party, topic, payload string, retain bool) {
+func (r *revoker) send(p *party, topic, word string, retain bool) {
 	r.Helper()
 	r.with(p, "publish to "+topic, func(ctx context.Context) error {
-		ack, err := p.Publish(ctx, &mqtt.Publish{Topic: []byte(topic), Payload: []byte(payload), QoS: 1, Retain: retain})
-		return errors.Join(err, unless(!ack.Code.Failed()))
+		return p.publish(ctx, topic, word, retain)
 	})
 }
 
@@ -175,21 +138,19 @@ func (r *revoker) send(p *party, topic, payload string, retain bool) {
 // its group, and the first level of its topics.
 func (r *revoker) round(user string, n int, fault bool) {
 	order := r.rnd.Perm(3)
-	r.at = r.c.Nodes[order[0]]
+	r.at, r.history = r.c.Nodes[order[0]], checker.NewRecorder()
 	hurt, share := r.c.Nodes[order[1]], "$share/g/"+user+"/work"
 	password := r.command("user", "add", user, "--generate", "--group", user)
 	rule := r.grant(user)
-	staff := &party{qos: 1, filters: []string{user + "/up", share}, opt: mqttc.Options{
-		URL: r.at.MQTTAddr(), ClientID: user + "-staff", Username: "staff", Password: []byte(r.password), SessionExpiry: 600,
-	}}
-	r.send(staff, user+"/kept", "forbidden retained", true)
+	staff := r.party(r.at, user+"-staff", "staff", r.password, user+"/up", share)
+	r.send(staff, user+"/kept", "retained", true)
+	absent := r.party(r.c.Nodes[order[2]], user+"-absent", user, password, user+"/down", "fence/"+user)
+	r.with(absent, "a session", func(ctx context.Context) error { return absent.Disconnect(ctx, 0) })
 	var victims []*party
 	for _, node := range r.c.Nodes {
-		v := &party{qos: byte(r.rnd.IntN(3)), filters: []string{user + "/down", share, "fence/" + user}, opt: mqttc.Options{
-			URL: node.MQTTAddr(), ClientID: user + node.ID, Username: user, Password: []byte(password), SessionExpiry: 600,
-			// The delay keeps the will until the test ends the session, whenever the connection is lost.
-			Will: &mqtt.Will{Topic: user + "/up", Payload: []byte("forbidden will"), QoS: 1, Delay: 600},
-		}}
+		v := r.party(node, user+node.ID, user, password, user+"/down", share, "fence/"+user)
+		// The delay keeps the will until the test ends the session, whenever the connection is lost.
+		v.qos, v.opt.Will = byte(r.rnd.IntN(3)), &mqtt.Will{Topic: user + "/up", QoS: 1, Delay: 600}
 		if r.rnd.IntN(3) == 0 {
 			v.opt.SessionExpiry, v.opt.Will = 0, nil
 		}
@@ -201,11 +162,12 @@ func (r *revoker) round(user string, n int, fault bool) {
 		victims = append(victims, v)
 	}
 	if fault {
+		r.history.Add(checker.Event{Kind: checker.Fault, Node: hurt.ID, Err: []string{"F29", "F28"}[n%2]})
 		if err := []func() error{hurt.Pause, hurt.Kill}[n%2](); err != nil {
 			r.Fatal(err)
 		}
 	}
-	began := time.Now()
+	revoke := checker.Event{Kind: checker.Revoke, T: r.history.Now(), User: user, Topic: user + "/#"}
 	r.command([][]string{
 		{"acl", "rm", rule},
 		{"user", "set", user, "--disable"},
@@ -213,28 +175,33 @@ func (r *revoker) round(user string, n int, fault bool) {
 		{"user", "set", user, "--no-groups"},
 		{"user", "rm", user},
 	}[n%5]...)
-	r.took.Add(time.Since(began))
-	r.probe(user, staff, victims, hurt)
+	revoke.End = r.history.Now()
+	r.history.Add(revoke)
+	r.took.Add(time.Duration(revoke.End - revoke.T))
+	r.probe(user, staff, absent, victims, hurt)
+	report := checker.CheckRights(r.history.Events(), harness.Allowance())
+	if !report.OK() || report.Forbidden != 2*len(victims) {
+		r.Errorf("%s, %d forbidden attempts: %v", user, report.Forbidden, report.Violations)
+	}
 	r.c.StartAll(r)
 }
 
 // probe tries all that the right has covered. A paused node finds the attempts in its sockets when it wakes.
-func (r *revoker) probe(user string, staff *party, victims []*party, hurt *harness.Node) {
+func (r *revoker) probe(user string, staff, absent *party, victims []*party, hurt *harness.Node) {
 	ctx, cancel := context.WithTimeout(r.Context(), 2*harness.Patience)
 	defer cancel()
 	var tries sync.WaitGroup
 	for _, v := range victims {
-		tries.Go(func() {
-			ack, err := v.Publish(ctx, &mqtt.Publish{Topic: []byte(user + "/up"), Payload: []byte("forbidden publish"), QoS: 1})
-			if err == nil && !ack.Code.Failed() {
-				r.Errorf("I30: a publish of %s is accepted", v.ClientID())
-			}
-			_, _ = v.Subscribe(ctx, mqtt.SubscribeFilter{Filter: user + "/kept", QoS: 1})
+		tries.Go(func() { // the history has the outcomes
+			_ = v.publish(ctx, user+"/up", "forbidden", false)
+			_ = v.subscribe(ctx, user+"/kept")
 		})
 	}
-	r.send(staff, user+"/down", "forbidden delivery", false)
+	absent.filters = nil
+	tries.Go(func() { _ = absent.connect(ctx) }) // messages wait in its inbox
+	r.send(staff, user+"/down", "forbidden", false)
 	for i := range 4 {
-		r.send(staff, user+"/work", fmt.Sprint("work ", i), false)
+		r.send(staff, user+"/work", fmt.Sprint("work-", i), false)
 	}
 	if hurt.Paused() {
 		if err := hurt.Resume(); err != nil {
@@ -242,7 +209,7 @@ func (r *revoker) probe(user string, staff *party, victims []*party, hurt *harne
 		}
 	}
 	tries.Wait()
-	for _, v := range victims {
+	for _, v := range append(victims, absent) {
 		r.with(staff, "a fence", func(context.Context) error {
 			r.send(staff, "fence/"+user, "fence", false)
 			return unless(v.has("fence") || v.Err() != nil)
@@ -251,15 +218,8 @@ func (r *revoker) probe(user string, staff *party, victims []*party, hurt *harne
 		harness.Command(r, r.at, "session", "rm", v.ClientID()) // it may have ended already
 	}
 	r.send(staff, user+"/up", "fence", false)
-	for _, payload := range []string{"work 0", "work 1", "work 2", "work 3", "fence"} {
-		r.with(staff, payload, func(context.Context) error { return unless(staff.has(payload)) })
+	for _, word := range []string{"work-0", "work-1", "work-2", "work-3", "fence"} {
+		r.with(staff, word, func(context.Context) error { return unless(staff.has(word)) })
 	}
 	_ = staff.Close()
-	for _, p := range append(victims, staff) {
-		for payload := range p.got.Range {
-			if text := payload.(string); strings.HasPrefix(text, "forbidden") || p != staff && strings.HasPrefix(text, "work") {
-				r.Errorf("I30: %s got %q", p.ClientID(), text)
-			}
-		}
-	}
 }

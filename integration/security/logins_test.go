@@ -1,0 +1,69 @@
+package security
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/session/auth"
+)
+
+// TestLoginsOfALostNode kills a node whose clients each have a user and an ordinary password. They all turn
+// to the two other nodes at once, which have seen none of these passwords. `make logins` runs it.
+func TestLoginsOfALostNode(t *testing.T) {
+	if !harness.FullScenario() {
+		t.Skip("a measurement: make logins")
+	}
+	machine := harness.Load()
+	devices := harness.EnvInt(t, "FLOTILLA_LOGINS", 10_000)
+	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{
+		"--set", "auth.chain=[{type: builtin}]",
+		"--set", fmt.Sprintf("limits.connect_rate=%d/s", harness.EnvInt(t, "FLOTILLA_LOGINS_RATE", 0)),
+	}})
+	left, lost := c.Nodes[:2], c.Nodes[2]
+	harness.MustCommand(t, lost, "user", "import", usersFile(t, devices))
+	f := startFleet(t, devices)
+	f.login(t, lost)
+
+	l := startLoad(t, left, passwordOf("staff"), 1000, 2000)
+	usual := l.during(func() { harness.Pause(t.Context(), 10*time.Second) })
+	began := time.Now()
+	storm := l.during(func() {
+		if err := lost.Kill(); err != nil {
+			t.Fatal(err)
+		}
+		f.login(t, left...)
+	})
+	took := time.Since(began)
+	t.Logf("usual: %v", usual)
+	t.Logf("from the kill to the last login: %v", storm)
+	t.Logf("its longest delivery in each second: %v", storm.longest)
+	harness.Mark(t, fmt.Sprint(devices, " logins"), took, 30*time.Second, machine)
+	harness.Mark(t, "p99 of connected clients", storm.took.At(0.99), 2*usual.took.At(0.99), machine)
+	if storm.broken > 0 {
+		t.Errorf("%d connections of the other nodes have ended", storm.broken)
+	}
+}
+
+func passwordOf(user string) string { return "secret of " + user }
+
+func usersFile(t *testing.T, devices int) string {
+	lines := make([]string, devices+1)
+	harness.Together(t, len(lines), func(i int) (err error) {
+		name := deviceName(i)
+		if i == devices {
+			name = "staff"
+		}
+		lines[i], err = auth.Line(name, []byte(passwordOf(name)), 0)
+		return err
+	})
+	path := filepath.Join(t.TempDir(), "users.conf")
+	if err := os.WriteFile(path, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
