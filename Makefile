@@ -97,6 +97,10 @@ security: ## the attacks on the cluster port, long form
 revocation: ## rights are taken away under load: 200 times, and 50 times with a node killed or paused (ten minutes)
 	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -timeout 60m -run '^TestRevocation' ./integration/security
 
+.PHONY: logins
+logins: ## 10,000 clients of a killed node log in again with passwords, beside connected ones (about a minute)
+	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -run '^TestLoginsOfALostNode$$' ./integration/security
+
 .PHONY: netns
 netns: build ## the operators' manual in network namespaces: docs/operations.md is run, and its output written again (needs root)
 	FLOTILLA_NETNS=write $(GO) test -v -count=1 -timeout 30m -run '^TestOperationsManual$$' ./integration/docs
