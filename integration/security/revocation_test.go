@@ -27,7 +27,8 @@ func TestRevocation_I32(t *testing.T) {
 	r := &revoker{T: t, rnd: rand.New(rand.NewPCG(harness.Seed(t), 0))}
 	// A round with a fault lasts for an election and a lease, so both shrink with this knob.
 	lease := time.Duration(harness.EnvInt(t, "FLOTILLA_REVOKE_LEASE_MS", 5000)) * time.Millisecond
-	r.c = harness.Start(t, harness.Options{Nodes: 3, Flags: []string{
+	planted := []string{"FLOTILLA_PLANTED=" + os.Getenv("FLOTILLA_PLANTED")} // for FLOTILLA_TAGS=planted
+	r.c = harness.Start(t, harness.Options{Nodes: 3, Env: planted, Flags: []string{
 		"--set", "auth.chain=[{type: builtin}]", "--set", fmt.Sprint("raft.heartbeat=", (lease-time.Second)/4),
 		"--set", fmt.Sprint("settings.lease.lost_after=", lease),
 		"--set", fmt.Sprint("settings.lease.renew=", lease/5),
