@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/roster"
@@ -35,7 +36,8 @@ type Tenants struct {
 var _ Backend = Tenants{}
 
 // Authenticate implements session.Authenticator.
-func (ts Tenants) Authenticate(ctx context.Context, c *session.Credentials) (session.Principal, error) {
+func (ts Tenants) Authenticate(ctx context.Context, c *session.Credentials) (_ session.Principal, err error) {
+	defer delayRefusal(ctx, time.Now(), &err)
 	l, err := ts.locate(c)
 	if err != nil {
 		return session.Principal{}, err
@@ -49,7 +51,9 @@ func (ts Tenants) Authenticate(ctx context.Context, c *session.Credentials) (ses
 }
 
 // Begin implements session.EnhancedAuth.
-func (ts Tenants) Begin(ctx context.Context, method string, c *session.Credentials) (session.AuthExchange, error) {
+func (ts Tenants) Begin(ctx context.Context, method string, c *session.Credentials,
+) (_ session.AuthExchange, err error) {
+	defer delayRefusal(ctx, time.Now(), &err)
 	l, err := ts.locate(c)
 	if err != nil {
 		return nil, err
@@ -124,6 +128,7 @@ func (l *location) prove(p session.Principal) (session.Principal, error) {
 
 // Step implements session.AuthExchange.
 func (l *location) Step(ctx context.Context, data []byte) (reply []byte, done bool, p session.Principal, err error) {
+	defer delayRefusal(ctx, time.Now(), &err)
 	if reply, done, p, err = l.exchange.Step(ctx, data); done && err == nil {
 		p, err = l.prove(p)
 	}
