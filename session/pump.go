@@ -252,6 +252,10 @@ func (c *Conn) sendDeliveryLocked(d *Delivery, now int64) (stop, finished bool) 
 		finished = c.denyLocked(r, d)
 		return !finished, finished
 	}
+	if d.Msg.Identify && outgrown(&p) {
+		c.drop(dropTooLarge)
+		return false, true
+	}
 	if d.Retain && !c.takeCopyLocked(d) {
 		return false, true
 	}

@@ -163,11 +163,17 @@ func (m *shareMember) push0(f *fanout) sendResult {
 	named.Props = terms.Identified(plain)
 	f.m = &named
 	clear(f.have[:]) // a packet that was encoded for one form does not serve the other
-	res := m.c.push0(f, m.rap && plain.Retain)
+	res := sendTooLarge
+	if !outgrown(f.packet(0, false)) {
+		res = m.c.push0(f, m.rap && plain.Retain)
+	}
 	f.m = plain
 	clear(f.have[:])
 	return res
 }
+
+// outgrown reports whether id and publisher have made a packet larger than MQTT can carry.
+func outgrown(p *mqtt.Publish) bool { return mqtt.PublishSize(mqtt.V5, p) > mqtt.MaxRemaining }
 
 // addShare makes c a member of a share on this node. It runs on the reader.
 func (c *Conn) addShare(name, inner string, s *command.Subscription) {

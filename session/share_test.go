@@ -1,6 +1,7 @@
 package session_test
 
 import (
+	"bytes"
 	"fmt"
 	"testing"
 	"time"
@@ -308,4 +309,36 @@ func TestShareBesideAQueue_I27(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Terms hold for the shared filters of a SUBSCRIBE alone. SUBACK repeats them where MQTT allows it.
+func TestShareTerms(t *testing.T) {
+	run(t, func(r *rig) {
+		ask := func(c *sessiontest.Client, identify string) *mqtt.Suback {
+			c.MustSend(r.T, &mqtt.Subscribe{
+				PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: "plain"}, {Filter: "$share/g/t", QoS: 1}},
+				UserProps: []mqtt.UserProperty{{Key: "flotilla-identify", Value: identify}},
+			})
+			return expect[*mqtt.Suback](r, c)
+		}
+		a, p := r.open(mqtt.V5, "a"), r.open(mqtt.V5, "publisher")
+		if ack := ask(a, "yes"); ack.Codes[0].Failed() || !ack.Codes[1].Failed() || ack.UserProps != nil {
+			r.Errorf("a bad value: %+v", ack)
+		}
+		if ack := ask(a, "true"); len(ack.UserProps) != 1 {
+			r.Errorf("SUBACK %+v", ack)
+		}
+		for _, m := range []*mqtt.Publish{pub("plain", "x", 0, 0), pub("t", "x", 0, 0), pub("t", "x", 1, 1)} {
+			p.MustSend(r.T, m)
+			got := a.ExpectPublish(r.T, string(m.Topic), "x")
+			if bytes.HasSuffix(got.Props, []byte("publisher")) != (string(m.Topic) == "t") {
+				r.Errorf("%s with QoS %d has %q", m.Topic, m.QoS, got.Props)
+			}
+		}
+		terse := r.dial(mqtt.V5)
+		terse.Connect(r.T, &mqtt.Connect{ClientID: "terse", RequestProblemInfo: false})
+		if ack := ask(terse, "true"); ack.UserProps != nil {
+			r.Errorf("without problem information: %+v", ack)
+		}
+	})
 }

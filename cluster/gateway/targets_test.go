@@ -5,6 +5,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
 )
 
 // TestRetainedFenceNeedsItsLevel: publishes name the epoch of their publisher from the feature level on at
@@ -35,5 +36,23 @@ func TestDropFewNeedsItsLevel(t *testing.T) {
 		if got := [2]command.PublishFlags{gw.completed(command.ToInboxes), gw.completed(command.ToShares)}; got != want {
 			t.Errorf("level %d: flags %d, want %d", level, got, want)
 		}
+	}
+}
+
+// TestIDsNeedAShareAndTheirLevel also holds that two leaders give an originated message the same id.
+func TestIDsNeedAShareAndTheirLevel(t *testing.T) {
+	id := func(level uint32, seq uint64, shares ...uint32) command.MessageID {
+		gw, _ := atLevel(t, level)
+		o := outgoing{msg: &command.Message{PublishedAt: 5}, match: &router.Match{Shares: shares}}
+		o.origin = command.OriginKey{Shard: 1, Seq: seq}
+		gw.identifyOrigin(&o)
+		return o.msg.ID
+	}
+	const level = local.FeatureShareTerms
+	if !id(level-1, 1, 1).IsZero() || !id(level, 1).IsZero() {
+		t.Error("a message has an id too early, or without a share")
+	}
+	if first, again, next := id(level, 1, 1), id(level, 1, 2), id(level, 2, 1); first != again || first == next {
+		t.Errorf("ids %s and %s, then %s", first, again, next)
 	}
 }

@@ -125,9 +125,10 @@ func TestSharesGoOnBehindTheCursor(t *testing.T) {
 	wantJSON(t, "shares", page, `{
 		"items": [{
 			"name": "team", "filter": "jobs/#", "shard": 7, "queue": 0, "queue_bytes": 0, "assigned": 0,
+			"strategy": "round_robin", "keep_s": 0, "expires_at": null,
 			"members": [{"client_id": "a", "online": true, "node": "n1", "room": 10, "assigned": 0, "qos": 2}]
 		}],
-		"cursors": ["\u0000$share/team/jobs/#"], "more": true
+		"cursors": ["\u0000$share/team/jobs/#"], "numbers": [2], "more": true
 	}`)
 	if len(page.Cursors) != 1 {
 		t.Fatal("no cursor")

@@ -11,7 +11,7 @@ type SharePage struct {
 	Items   []view.Share `json:"items"`
 	Cursors []string     `json:"cursors"`
 	// Numbers are what command.EndShare names. A node below feature level 8 sends none.
-	Numbers []uint64 `json:"numbers"`
+	Numbers []uint64 `json:"numbers,omitempty"`
 	More    bool     `json:"more"`
 }
 

@@ -144,11 +144,7 @@ func TestShareTerms(t *testing.T) {
 			t.Errorf("%s got %.99v, want %.99v", d.ClientID(), got, first)
 		}
 	}
-	device.Connect(t, n, "hasty").MustPublish(t, "t/x", "qos0", 0)
-	a, b := labels(t, moved, len(want)+1)["qos0"], labels(t, heir, len(want)+1)["qos0"]
-	if a != b || !strings.Contains(a, "hasty") {
-		t.Errorf("QoS 0 has %s and %s", a, b)
-	}
+	checkQoS0(t, device.Connect(t, n, "hasty"), moved, heir)
 
 	remove := func(ctx context.Context) error { return n.Do(ctx, http.MethodDelete, "/api/v1/shares/kept", nil, nil) }
 	if err := remove(ctx); err == nil || !strings.Contains(err.Error(), "has members") {
@@ -160,4 +156,21 @@ func TestShareTerms(t *testing.T) {
 	if err := remove(ctx); err == nil || !strings.Contains(err.Error(), "not found") {
 		t.Errorf("removing it again: %v", err)
 	}
+}
+
+// checkQoS0 publishes until a message has reached both members: QoS 0 may miss one that has just moved.
+func checkQoS0(t *testing.T, from, a, b *device.Device) {
+	t.Helper()
+	sent := 0
+	harness.Wait(t, harness.Patience, "one id for a message of QoS 0", func(context.Context) error {
+		other := labels(t, b, 1)
+		for payload, got := range labels(t, a, 1) {
+			if strings.Contains(got, from.ClientID()) && got == other[payload] {
+				return nil
+			}
+		}
+		sent++
+		from.MustPublish(t, "t/x", fmt.Sprint(sent), 0)
+		return fmt.Errorf("%d were sent", sent)
+	})
 }

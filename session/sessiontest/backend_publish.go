@@ -36,7 +36,7 @@ func (n *Node) Subscribe(ctx context.Context, ref command.SessionRef, subs []com
 			continue
 		}
 		_, out[i].Existed = s.subs[sub.Filter]
-		out[i].Code = sub.QoS
+		out[i].Code, out[i].Terms = sub.QoS, sub.Terms
 		s.subs[sub.Filter] = sub
 		n.cl.join(s, sub.Filter)
 		if s.expiryS > 0 && !n.cl.faults.NoReplay && sub.QoS > 0 && (sub.RetainHandling == 0 || sub.RetainHandling == 1 && !out[i].Existed) {
