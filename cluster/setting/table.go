@@ -92,7 +92,8 @@ func Defs() []Def {
 			Changes: ChangesLive, absent: "0", help: "messages in the queue of one share; 0 is inbox.max_messages"},
 		{Name: "share.max_bytes", Key: keyShareBytes, kind: kindBytes, max: 1 << 40,
 			Changes: ChangesLive, absent: "0", help: "bytes in the queue of one share; 0 is inbox.max_bytes"},
-		{Name: "share.kept_overflow", Key: keyKeptOverflow, kind: kindWord, words: []string{"refuse", "drop_oldest"},
+		{Name: "share.kept_overflow", Key: keyKeptOverflow, kind: kindWord,
+			words:   []string{"refuse", "drop_oldest"},
 			Changes: ChangesLive, absent: "refuse", help: "what a full queue does that outlives its members"},
 	}
 }

@@ -33,7 +33,8 @@ func askTerms(t *testing.T, n *harness.Node, name string, expiryS uint32, terms 
 		Version: mqtt.V5, ClientID: name, RequestProblemInfo: true, HasSessionExpiry: true, SessionExpiry: expiryS,
 	}, false)
 	filters := []mqtt.SubscribeFilter{{Filter: "$share/" + name + "/t/#", QoS: 1}}
-	if err := r.Send(&mqtt.Subscribe{PacketID: 1, Filters: filters, UserProps: userProps(terms...)}); err != nil {
+	ask := &mqtt.Subscribe{PacketID: 1, Filters: filters, UserProps: userProps(terms...)}
+	if err := r.Send(ask); err != nil {
 		t.Fatal(err)
 	}
 	p, err := r.Next(harness.Patience)
@@ -70,11 +71,14 @@ func publishEveryWay(t *testing.T, n *harness.Node) map[string]string {
 	dev := device.Connect(t, n, "dev", func(o *mqttc.Options) {
 		o.Will = &mqtt.Will{Topic: "t/x", Payload: []byte("will"), QoS: 1}
 	})
-	own, err := (&mqtt.MessageProps{UserProperties: userProps("flotilla-client=other", "flotilla-id=7")}).Append(nil)
+	brought := mqtt.MessageProps{UserProperties: userProps("flotilla-client=other", "flotilla-id=7")}
+	own, err := brought.Append(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := map[string]string{"will": brokersID + " {flotilla-client dev}", "api": brokersID + " {flotilla-client }"}
+	want := map[string]string{
+		"will": brokersID + " {flotilla-client dev}", "api": brokersID + " {flotilla-client }",
+	}
 	for payload, p := range map[string]mqtt.Publish{
 		"qos1": {QoS: 1}, "qos2": {QoS: 2}, "retained": {QoS: 1, Retain: true}, "own": {QoS: 1, Props: own},
 		strings.Repeat("x", 600<<10): {QoS: 1},
@@ -136,7 +140,8 @@ func TestShareTerms(t *testing.T) {
 	moved := device.Connect(t, c.Nodes[2], "moved")
 	heir := device.Connect(t, c.Nodes[2], "heir", device.Transient)
 	filters := []mqtt.SubscribeFilter{{Filter: "$share/kept/t/#", QoS: 1}}
-	if _, err := heir.SubscribePacket(ctx, &mqtt.Subscribe{Filters: filters, UserProps: userProps(identify)}); err != nil {
+	ask := &mqtt.Subscribe{Filters: filters, UserProps: userProps(identify)}
+	if _, err := heir.SubscribePacket(ctx, ask); err != nil {
 		t.Fatal(err)
 	}
 	for _, d := range []*device.Device{moved, heir} {
@@ -146,7 +151,9 @@ func TestShareTerms(t *testing.T) {
 	}
 	checkQoS0(t, device.Connect(t, n, "hasty"), moved, heir)
 
-	remove := func(ctx context.Context) error { return n.Do(ctx, http.MethodDelete, "/api/v1/shares/kept", nil, nil) }
+	remove := func(ctx context.Context) error {
+		return n.Do(ctx, http.MethodDelete, "/api/v1/shares/kept", nil, nil)
+	}
 	if err := remove(ctx); err == nil || !strings.Contains(err.Error(), "has members") {
 		t.Errorf("removing a share with a member: %v", err)
 	}

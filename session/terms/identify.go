@@ -21,7 +21,8 @@ const addedBytes = 72
 func NewID(ms int64) command.MessageID { return command.NewMessageID(ms, rand.Uint64(), rand.Uint64()) }
 
 // Identified returns the properties of a message with exactly one ID and one Client at their end. The first
-// ID of the publisher that is not empty takes the place of the broker's. A Client of the publisher is dropped.
+// ID of the publisher that is not empty takes the place of the broker's.
+// A Client of the publisher is dropped.
 func Identified(m *command.Message) []byte {
 	out := make([]byte, 0, len(m.Props)+len(m.Publisher)+addedBytes)
 	id := ""
