@@ -33,7 +33,8 @@ func askTerms(t *testing.T, n *harness.Node, name string, expiryS uint32, terms 
 		Version: mqtt.V5, ClientID: name, RequestProblemInfo: true, HasSessionExpiry: true, SessionExpiry: expiryS,
 	}, false)
 	filters := []mqtt.SubscribeFilter{{Filter: "$share/" + name + "/t/#", QoS: 1}}
-	if err := r.Send(&mqtt.Subscribe{PacketID: 1, Filters: filters, UserProps: userProps(terms...)}); err != nil {
+	ask := &mqtt.Subscribe{PacketID: 1, Filters: filters, UserProps: userProps(terms...)}
+	if err := r.Send(ask); err != nil {
 		t.Fatal(err)
 	}
 	p, err := r.Next(harness.Patience)
@@ -70,11 +71,14 @@ func publishEveryWay(t *testing.T, n *harness.Node) map[string]string {
 	dev := device.Connect(t, n, "dev", func(o *mqttc.Options) {
 		o.Will = &mqtt.Will{Topic: "t/x", Payload: []byte("will"), QoS: 1}
 	})
-	own, err := (&mqtt.MessageProps{UserProperties: userProps("flotilla-client=other", "flotilla-id=7")}).Append(nil)
+	brought := mqtt.MessageProps{UserProperties: userProps("flotilla-client=other", "flotilla-id=7")}
+	own, err := brought.Append(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := map[string]string{"will": brokersID + " {flotilla-client dev}", "api": brokersID + " {flotilla-client }"}
+	want := map[string]string{
+		"will": brokersID + " {flotilla-client dev}", "api": brokersID + " {flotilla-client }",
+	}
 	for payload, p := range map[string]mqtt.Publish{
 		"qos1": {QoS: 1}, "qos2": {QoS: 2}, "retained": {QoS: 1, Retain: true}, "own": {QoS: 1, Props: own},
 		strings.Repeat("x", 600<<10): {QoS: 1},
@@ -136,7 +140,8 @@ func TestShareTerms(t *testing.T) {
 	moved := device.Connect(t, c.Nodes[2], "moved")
 	heir := device.Connect(t, c.Nodes[2], "heir", device.Transient)
 	filters := []mqtt.SubscribeFilter{{Filter: "$share/kept/t/#", QoS: 1}}
-	if _, err := heir.SubscribePacket(ctx, &mqtt.Subscribe{Filters: filters, UserProps: userProps(identify)}); err != nil {
+	ask := &mqtt.Subscribe{Filters: filters, UserProps: userProps(identify)}
+	if _, err := heir.SubscribePacket(ctx, ask); err != nil {
 		t.Fatal(err)
 	}
 	for _, d := range []*device.Device{moved, heir} {
@@ -144,13 +149,11 @@ func TestShareTerms(t *testing.T) {
 			t.Errorf("%s got %.99v, want %.99v", d.ClientID(), got, first)
 		}
 	}
-	device.Connect(t, n, "hasty").MustPublish(t, "t/x", "qos0", 0)
-	a, b := labels(t, moved, len(want)+1)["qos0"], labels(t, heir, len(want)+1)["qos0"]
-	if a != b || !strings.Contains(a, "hasty") {
-		t.Errorf("QoS 0 has %s and %s", a, b)
-	}
+	checkQoS0(t, device.Connect(t, n, "hasty"), moved, heir)
 
-	remove := func(ctx context.Context) error { return n.Do(ctx, http.MethodDelete, "/api/v1/shares/kept", nil, nil) }
+	remove := func(ctx context.Context) error {
+		return n.Do(ctx, http.MethodDelete, "/api/v1/shares/kept", nil, nil)
+	}
 	if err := remove(ctx); err == nil || !strings.Contains(err.Error(), "has members") {
 		t.Errorf("removing a share with a member: %v", err)
 	}
@@ -160,4 +163,21 @@ func TestShareTerms(t *testing.T) {
 	if err := remove(ctx); err == nil || !strings.Contains(err.Error(), "not found") {
 		t.Errorf("removing it again: %v", err)
 	}
+}
+
+// checkQoS0 publishes until a message has reached both members: QoS 0 may miss one that has just moved.
+func checkQoS0(t *testing.T, from, a, b *device.Device) {
+	t.Helper()
+	sent := 0
+	harness.Wait(t, harness.Patience, "one id for a message of QoS 0", func(context.Context) error {
+		other := labels(t, b, 1)
+		for payload, got := range labels(t, a, 1) {
+			if strings.Contains(got, from.ClientID()) && got == other[payload] {
+				return nil
+			}
+		}
+		sent++
+		from.MustPublish(t, "t/x", fmt.Sprint(sent), 0)
+		return fmt.Errorf("%d were sent", sent)
+	})
 }
