@@ -98,8 +98,9 @@ func (s *Server) keepsOne(ctx context.Context, id string) error {
 	return fmt.Errorf("it is the last key, and without one nobody could use the API here: make another first, or give the nodes an admin.bootstrap_key_file: %w", view.ErrConflict)
 }
 
-// maxTenantKeys keeps one tenant from using up the keys of the cluster.
-const maxTenantKeys = 20
+// maxTenantKeys keeps one tenant from using up the keys of the cluster. Those above sharedKeys are kept for the
+// operators.
+const maxTenantKeys, sharedKeys = 20, 900
 
 // scopeKey checks the scope of a new key. A key that is made within a tenant belongs to it. The scope that is
 // stored has the tenant's id, so the key is worth nothing to a later tenant with that name.
@@ -124,6 +125,9 @@ func (s *Server) scopeKey(ctx context.Context, k *view.NewAPIKey) error {
 	}
 	if len(s.apiKeys(view.WithTenant(ctx, tenant))) >= maxTenantKeys {
 		return view.Refuse(view.CodeLimitExceeded, "a tenant has at most %d keys", maxTenantKeys)
+	}
+	if len(s.opt.Node.APIKeys()) >= sharedKeys {
+		return view.Refuse(view.CodeLimitExceeded, "the cluster has no more keys for tenants")
 	}
 	k.Name, k.Scopes = keyName(tenant, k.Name), []string{command.ScopeTenant + tenant}
 	return nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
 // Results of audited requests.
@@ -60,7 +61,12 @@ func (s *Server) audit(r *http.Request, row accessRow, c *caller, rec *recorder)
 	if held, ok := r.Context().Value(subjectKey{}).(*string); ok {
 		subject = *held
 	}
+	tenant := ""
+	if c.Tenant != "" {
+		tenant = command.TenantName(c.Tenant)
+	}
 	s.keep(view.AuditEntry{
+		Tenant:  tenant,
 		Subject: subject, At: time.Now().UTC(), Node: s.opt.NodeID, Actor: c.Actor, Role: c.Role.String(), Address: c.Address, Action: s.actions[row.pattern],
 		Method: r.Method, Target: r.URL.RequestURI(), Operation: operation, Status: status, Result: result,
 	})

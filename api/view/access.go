@@ -33,6 +33,7 @@ type AuditEntry struct {
 	Node      string    `json:"node" doc:"Node that was asked."`
 	Actor     string    `json:"actor" doc:"key:NAME, cert:NAME, bootstrap or anonymous."`
 	Role      string    `json:"role"`
+	Tenant    string    `json:"tenant,omitempty" doc:"Of the key, if it belongs to one."`
 	Address   string    `json:"address"`
 	Action    string    `json:"action" doc:"Operation id of the OpenAPI document."`
 	Method    string    `json:"method"`

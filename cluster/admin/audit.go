@@ -28,24 +28,24 @@ type auditRing struct {
 	// mu guards the fields below.
 	seq  uint64
 	last int64             // unix ms of the newest
-	ring []view.AuditEntry // the oldest entry is at next
-	next int
+	ring []view.AuditEntry // the oldest entry comes first
 }
 
-// record keeps an entry and drops the oldest one if there are too many.
+// record keeps an entry and drops an old one if there are too many.
 func (b *auditRing) record(e view.AuditEntry) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.seq++
 	b.last = max(b.last, e.At.UnixMilli()) // ids keep their order even if the clock is set back
 	e.ID = fmt.Sprintf("%013d-%s-%08d", b.last, e.Node, b.seq)
-	e.Target, e.Subject = e.Target[:min(len(e.Target), auditTarget)], e.Subject[:min(len(e.Subject), auditTarget)]
-	if len(b.ring) < auditKept {
-		b.ring = append(b.ring, e)
+	e.Target = strings.Clone(e.Target[:min(len(e.Target), auditTarget)])
+	e.Subject = strings.Clone(e.Subject[:min(len(e.Subject), auditTarget)])
+	if b.ring = append(b.ring, e); len(b.ring) <= auditKept {
 		return
 	}
-	b.ring[b.next] = e
-	b.next = (b.next + 1) % auditKept
+	// Those of tenants go first, unless they are among the newest: a tenant must not push out the operators'.
+	i := max(0, slices.IndexFunc(b.ring[:auditKept*9/10], func(e view.AuditEntry) bool { return e.Tenant != "" }))
+	b.ring = slices.Delete(b.ring, i, i+1)
 }
 
 // page returns the entries that are older than the id before, newest first.
@@ -54,7 +54,7 @@ func (b *auditRing) page(before string, limit int) []view.AuditEntry {
 	defer b.mu.Unlock()
 	out := []view.AuditEntry{}
 	for i := range b.ring {
-		e := &b.ring[(b.next+2*len(b.ring)-1-i)%len(b.ring)]
+		e := &b.ring[len(b.ring)-1-i]
 		if before != "" && e.ID >= before {
 			continue
 		}

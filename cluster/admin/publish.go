@@ -49,6 +49,9 @@ func (ad *Admin) begin(ctx context.Context, m *command.Message) func() (view.Pub
 		case o := <-ch:
 			return ad.published(o)
 		case <-ctx.Done():
+			if len(ch) > 0 { // later messages of the request have used up its time
+				return ad.published(<-ch)
+			}
 			return view.Published{}, context.Cause(ctx)
 		}
 	}

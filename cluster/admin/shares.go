@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/report"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
@@ -78,7 +79,7 @@ func (ad *Admin) sharesFrom(ctx context.Context, after string, limit int) (items
 
 func (ad *Admin) sharesOf(ctx context.Context, shard uint32, after string, limit int) (*report.SharePage, error) {
 	if r := ad.groups.ServingReplica(shard); r != nil {
-		return report.Shares(r.State, r.ID, after, limit), nil
+		return ad.localShares(r, after, limit), nil
 	}
 	leader := ad.groups.LeaderOf(shard)
 	if leader == "" || leader == ad.NodeID {
@@ -105,5 +106,16 @@ func (ad *Admin) answerShares(d *wire.Dec) ([]byte, error) {
 	if r == nil {
 		return nil, local.ErrNoLeader
 	}
-	return json.Marshal(report.Shares(r.State, r.ID, after, min(limit, report.SharePageMax)))
+	return json.Marshal(ad.localShares(r, after, min(limit, report.SharePageMax)))
+}
+
+// localShares reads a replica, and turns the times of its group into dates.
+func (ad *Admin) localShares(r *group.Replica, after string, limit int) *report.SharePage {
+	page := report.Shares(r.State, r.ID, after, limit)
+	for i := range page.Items {
+		if s := &page.Items[i]; s.ExpiresAt != nil {
+			s.ExpiresAt = dateOf(s.ExpiresAt.UnixMilli(), r.Now(), ad.Now())
+		}
+	}
+	return page
 }

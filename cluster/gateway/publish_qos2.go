@@ -21,8 +21,8 @@ func (gw *Gateway) Receive(ctx context.Context, ref command.SessionRef, pid uint
 		gw.undivided(err, done)
 		return
 	}
-	// After PUBREC the publisher cannot be refused any more.
-	if gw.refuses(ref.Tenant, m, gw.routes.Table.Match(ref.Tenant, m.Topic)) {
+	// After PUBREC the publisher cannot be refused any more. The message takes room even if nobody subscribes.
+	if gw.limits.Quotas.InboxesFull(ref.Tenant) || gw.refuses(ref.Tenant, m, gw.routes.Table.Match(ref.Tenant, m.Topic)) {
 		done(session.Outcome{Code: mqtt.QuotaExceeded})
 		return
 	}

@@ -70,14 +70,14 @@ func (r *retainedLimit) lack(ctx context.Context, l *Guard, tenant string, m *co
 
 // lackInTenant counts one tenant alone. Nodes below the feature level of tenants cannot answer that.
 func (l *Guard) lackInTenant(ctx context.Context, tenant string, m *command.Message, most uint64) string {
-	size := uint64(m.PayloadSize())
+	size := uint64(len(m.Topic) + len(m.Props) + m.PayloadSize())
 	replaced := func() uint64 {
 		q := session.RetainedQuery{Tenant: tenant, Filter: string(m.Topic), Limit: 1}
 		switch old, _, _, err := l.reader.Page(ctx, &q, true); {
 		case err != nil:
 			return size // without an answer the shard decides
 		case len(old) > 0:
-			return uint64(old[0].Msg.PayloadSize())
+			return uint64(len(m.Topic) + len(old[0].Msg.Props) + old[0].Msg.PayloadSize())
 		}
 		return 0
 	}

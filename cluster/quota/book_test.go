@@ -158,3 +158,16 @@ func TestFlappingIsSlowedAndNeverBanned(t *testing.T) {
 		f.storm("after a rest", 15, 0)
 	})
 }
+
+func TestPublishesThatAreGivenUpCostNothing(t *testing.T) {
+	withFleet(t, command.QuotaMessages, 10, func(f *fleet) {
+		for range 1000 {
+			ctx, cancel := context.WithTimeout(f.Context(), time.Millisecond)
+			_ = f.books[0].Pace(ctx, "", 1)
+			cancel()
+		}
+		if _, sum := f.flow(time.Millisecond); sum < 45 || sum > 55 {
+			f.Errorf("%d messages in five seconds", sum)
+		}
+	})
+}

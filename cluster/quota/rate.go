@@ -62,6 +62,13 @@ func (r *rate) take(n int) (ticket float64, wait bool) {
 	return ticket, ticket > r.paid
 }
 
+// refund pays for a publish that was given up. Clients that try again would else pile up a debt for ever.
+func (r *rate) refund(n int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.paid += float64(n)
+}
+
 // pause returns how long the holder of a ticket sleeps before it asks again, or 0 if it may go on.
 func (r *rate) pause(ticket float64) time.Duration {
 	r.mu.Lock()
@@ -102,14 +109,16 @@ func (a *account) Take(bytes int) func(context.Context) error {
 	if !waits {
 		return nil
 	}
-	return a.waitFor(tickets)
+	return a.waitFor(tickets, bytes)
 }
 
-func (a *account) waitFor(tickets [len(rateLimits)]float64) func(context.Context) error {
+func (a *account) waitFor(tickets [len(rateLimits)]float64, bytes int) func(context.Context) error {
 	return func(ctx context.Context) error {
 		for i, ticket := range tickets {
 			for d := a.rates[i].pause(ticket); d > 0; d = a.rates[i].pause(ticket) {
 				if err := local.Sleep(ctx, d); err != nil {
+					a.rates[0].refund(1)
+					a.rates[1].refund(bytes)
 					return err
 				}
 			}

@@ -98,6 +98,9 @@ func (s *stored) take(f figure, least, n, limit uint64) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	used := f.in(&s.sum)
+	if f == subscriptions {
+		limit -= min(limit, s.sum.Shares) // a share has a route, and may outlive its subscriptions
+	}
 	if n = min(n, limit-min(limit, *used)); n < least {
 		return 0
 	}
@@ -157,7 +160,7 @@ func (b *Book) InboxesFull(tenant string) bool {
 }
 
 // MayRetain reports whether a tenant has room for a retained message. most bounds their number, 0 for no
-// bound. old is asked at a limit: it returns the payload size of the message that would be replaced, or 0.
+// bound. old is asked at a limit: it returns the size of the message that would be replaced, or 0.
 func (b *Book) MayRetain(ctx context.Context, tenant string, size, most uint64, old func() uint64) bool {
 	a := b.account(tenant)
 	if a.reserve(ctx, retained, 1, most) == 0 && old() == 0 {

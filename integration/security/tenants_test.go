@@ -2,8 +2,10 @@ package security
 
 import (
 	"bufio"
+	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"io"
 	"maps"
 	"net/http"
@@ -45,7 +47,13 @@ func (e *estate) open(key, method, path, body string) *http.Response {
 // call reads the whole answer, unless that is a stream.
 func (e *estate) call(key, method, path, body string) (int, string) {
 	e.Helper()
-	resp := e.open(key, method, path, body)
+	var resp *http.Response
+	harness.Wait(e, harness.Patience, path, func(context.Context) error { // a young cluster moves its leaders
+		if resp = e.open(key, method, path, body); resp.StatusCode == http.StatusServiceUnavailable {
+			return errors.Join(errors.New(resp.Status), resp.Body.Close())
+		}
+		return nil
+	})
 	defer resp.Body.Close()
 	if resp.Header.Get("Content-Type") == "text/event-stream" {
 		return resp.StatusCode, ""

@@ -32,6 +32,7 @@ func (s *Shard) applyReceive(c *command.Receive) command.ResultCode {
 	in.msg.refs++
 	ss.inbound = append(ss.inbound, in)
 	s.inboundCount++
+	ss.tenant.inboxBytes += in.msg.size()
 	s.sum.add(in.hash(ss.sid))
 	s.markDirty(ss)
 	return command.OK
@@ -72,6 +73,7 @@ func (s *Shard) releaseAll(ss *session) {
 func (s *Shard) releaseInbound(ss *session, in *inbound) (retained bool) {
 	s.sum.sub(in.hash(ss.sid))
 	s.inboundCount--
+	ss.tenant.inboxBytes -= in.msg.size()
 	if in.inStore {
 		s.ops.delete(keyU64s(nil, keyInbound, ss.sid, uint64(in.pid)))
 	}

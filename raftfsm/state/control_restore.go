@@ -84,7 +84,7 @@ func ControlRestore(k, v []byte) (cmd []byte, rank int) {
 			return nil, 0
 		}
 		rank = 3
-		if key.Role == command.RoleAdmin {
+		if key.Role == command.RoleAdmin && key.Full() {
 			rank = 2
 		}
 		return command.AppendPutAPIKey(nil, &command.PutAPIKey{Key: key}), rank

@@ -250,6 +250,7 @@ func (s *Shard) loadInbound(k, v []byte) error {
 	copy(ss.inbound[at+1:], ss.inbound[at:])
 	ss.inbound[at] = in
 	s.inboundCount++
+	ss.tenant.inboxBytes += in.msg.size()
 	s.sum.add(in.hash(ss.sid))
 	return r.err("inbound message")
 }

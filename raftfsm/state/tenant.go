@@ -54,7 +54,8 @@ func (s *Shard) makeTenant(name string) *tenant {
 	return t
 }
 
-// Usage is what a tenant has in a shard. It follows from the state, and is no part of it.
+// Usage is what a tenant has in a shard. It follows from the state, and is no part of it. InboxBytes
+// includes the queues of shares, and the messages of QoS 2 that wait for their PUBREL.
 type Usage struct {
 	Connections, Sessions, Subscriptions, Shares, InboxBytes, Retained, RetainedBytes uint64
 }

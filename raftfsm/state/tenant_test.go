@@ -18,6 +18,7 @@ func TestDropTenantTakesSmallStepsAndNothingElse(t *testing.T) {
 				c.Key.Tenant, c.HasWill, c.Will.Message = tenant, true, msg("will", "x", 1)
 			})).Epoch
 			r.one(command.OK, sub(ref, filters(1, ref.ClientID, work)...))
+			r.one(command.OK, command.AppendReceive(nil, &command.Receive{Ref: ref, PacketID: 1, Message: msg("q", "x", 2)}))
 			r.one(command.OK, command.AppendPublish(nil, &command.Publish{
 				Tenant: tenant, Message: msg(ref.ClientID, "x", 1, retain), Flags: command.ToInboxes | command.ToRetained,
 			}))

@@ -11,6 +11,7 @@ import (
 // means that nothing was decided.
 type Attempt struct {
 	guard   *Guard
+	tenant  string
 	name    digest
 	from    address
 	checked bool    // a backend has a hash for the name
@@ -19,7 +20,7 @@ type Attempt struct {
 
 // Begin starts a login. Whether the tenant and the name exist makes no difference.
 func (g *Guard) Begin(tenant, name string, peer net.Addr) *Attempt {
-	return &Attempt{guard: g, name: g.digest([]byte(tenant), []byte(name)), from: g.addressOf(peer)}
+	return &Attempt{guard: g, tenant: tenant, name: g.digest([]byte(tenant), []byte(name)), from: g.addressOf(peer)}
 }
 
 // Check reports whether a password is the one of a hash. It calls fits unless it remembers the verdict.

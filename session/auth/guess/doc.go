@@ -16,5 +16,5 @@
 // # Goroutines and locks
 //
 // It has timers, which end within a second, and no goroutines. Guard.mu is taken alone. A login takes the
-// turn of its name, then the processor of the suspects, then a processor.
+// turn of its name, then the processor of the suspects, then a place of its tenant, then a processor.
 package guess

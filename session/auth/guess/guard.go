@@ -57,12 +57,14 @@ type Guard struct {
 	lines                  map[digest]*line // of the names with a login under way
 	seats                  map[address]int
 	seated                 int
+	tenants                map[string]*queue // of those with a computation under way
 }
 
 // NewGuard returns the Guard of a process that has so many processors.
 func NewGuard(processors int) *Guard {
 	g := &Guard{
 		seed: maphash.MakeSeed(), began: time.Now(), lines: map[digest]*line{}, seats: map[address]int{},
+		tenants:    map[string]*queue{},
 		processors: make(chan struct{}, max(1, processors/2)), suspects: make(chan struct{}, 1),
 	}
 	_, _ = rand.Read(g.key[:]) // never fails: it ends the process instead

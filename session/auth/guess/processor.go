@@ -23,12 +23,19 @@ func (a *Attempt) Compute(ctx context.Context, work func()) error {
 		}
 		defer func() { <-g.suspects }()
 	}
+	q, err := g.enqueue(ctx, a.tenant)
+	if err != nil {
+		return err
+	}
+	var worked time.Duration
+	defer func() { g.dequeue(a.tenant, q, worked) }()
 	if err := take(ctx, g.processors); err != nil {
 		return err
 	}
 	began := time.Now()
 	defer func() { time.AfterFunc(min(time.Since(began), longestRest), func() { <-g.processors }) }()
 	work()
+	worked = time.Since(began)
 	return nil
 }
 
