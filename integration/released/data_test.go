@@ -42,11 +42,12 @@ func clusterAddrs() []string {
 func TestStoredDataOpens(t *testing.T) {
 	for _, dir := range versions(t) {
 		t.Run(filepath.Base(dir), func(t *testing.T) {
-			c := harness.New(t, harness.Options{Nodes: 3, ClusterAddrs: clusterAddrs()})
+			c := harness.New(t, harness.Options{Nodes: 3, ClusterAddrs: clusterAddrs(), Flags: loginFlags()})
 			unpack(t, filepath.Join(dir, "cluster.tar.gz"), c.Dir)
 			c.StartAll(t)
 			o := &operator{c: c, key: absolute(t, dir, "admin.key")}
 			verify(t, o)
+			verifyTenants(t, o, dir)
 
 			removed := c.Add(t)
 			if err := removed.Launch(); err != nil {
@@ -63,7 +64,7 @@ func TestStoredDataOpens(t *testing.T) {
 func TestBackupRestores(t *testing.T) {
 	for _, dir := range versions(t) {
 		t.Run(filepath.Base(dir), func(t *testing.T) {
-			c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--set", "settings.shards=3"}})
+			c := harness.Start(t, harness.Options{Nodes: 3, Flags: loginFlags("--set", "settings.shards=3")})
 			o := &operator{c: c}
 			o.run(t, "cluster", "restore", absolute(t, dir, "cluster.backup"), "-y")
 			o.key = absolute(t, dir, "admin.key")
@@ -74,6 +75,7 @@ func TestBackupRestores(t *testing.T) {
 				return nil
 			})
 			verify(t, o)
+			verifyTenants(t, o, dir)
 		})
 	}
 }
@@ -82,7 +84,7 @@ func TestBackupRestores(t *testing.T) {
 // doc.go.
 func TestWriteData(t *testing.T) {
 	dir := writes(t)
-	c := harness.New(t, harness.Options{Nodes: 3, ClusterAddrs: clusterAddrs(), Flags: []string{"--set", "settings.shards=3", "--set", "raft.snapshot_after=16KiB"}})
+	c := harness.New(t, harness.Options{Nodes: 3, ClusterAddrs: clusterAddrs(), Flags: loginFlags("--set", "settings.shards=3", "--set", "raft.snapshot_after=16KiB")})
 	c.StartAll(t)
 	o := &operator{c: c}
 	fourth := c.Add(t)
@@ -99,6 +101,10 @@ func TestWriteData(t *testing.T) {
 	if err := os.WriteFile(o.key, []byte(strings.TrimSpace(key)+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	fillTenants(t, o)
+	c.Nodes[1].Stop(t)
+	c.Nodes[1].Start(t)
+	o.run(t, "cluster", "health", "--wait", "60s")
 	o.run(t, "cluster", "backup", absolute(t, dir, "cluster.backup"))
 	c.KillAll(t) // a log that ends in the middle of its work has more to say than one that was closed
 	if err := pack(filepath.Join(dir, "cluster.tar.gz"), c.Dir, "n1", "n2", "n3", "n4"); err != nil {

@@ -6,10 +6,12 @@
 // metrics, events and configuration keys. A list may grow. When a line of it is not offered any more the test
 // names the line.
 //
+// testdata/v3 has the records that formats 2 and 3 have added, too.
+//
 // The files are never written again. A version with another format adds a folder of its own beside them:
 // build the program of that version and run
 //
-//	FLOTILLA_BIN=/path/to/that/flotilla FLOTILLA_RELEASED=testdata/v2 go test -run '^TestWrite' ./integration/released
+//	FLOTILLA_BIN=/path/to/that/flotilla FLOTILLA_RELEASED=testdata/v4 go test -run '^TestWrite' ./integration/released
 //
 // The package knows the program only from outside, as its users do.
 package released
