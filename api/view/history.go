@@ -1,0 +1,46 @@
+package view
+
+import "time"
+
+// HistoryQuery asks for the last Span in steps. An empty Node asks for the sum over all nodes.
+type HistoryQuery struct {
+	Span, Step time.Duration
+	Node       string
+}
+
+// History has the rates and latencies that nodes remember.
+type History struct {
+	From    time.Time         `json:"from"`
+	To      time.Time         `json:"to"`
+	StepS   int               `json:"step_s"`
+	Points  []HistoryPoint    `json:"points" nullable:"false" doc:"Oldest first. Unknown steps are left out."`
+	Dropped map[string]uint64 `json:"dropped" doc:"Messages that a session did not get, by reason."`
+	Refused map[string]uint64 `json:"refused" doc:"Publishes that were not taken, by reason."`
+	Missing []string          `json:"missing_nodes" nullable:"false" doc:"Nodes whose part is not counted."`
+}
+
+// HistoryPoint is one step of a History.
+type HistoryPoint struct {
+	At          time.Time `json:"at" doc:"Beginning of the step."`
+	MessagesIn  float64   `json:"messages_in" doc:"A second."`
+	MessagesOut float64   `json:"messages_out" doc:"A second."`
+	BytesIn     float64   `json:"bytes_in" doc:"A second."`
+	BytesOut    float64   `json:"bytes_out" doc:"A second."`
+	Clients     uint64    `json:"clients" doc:"Connected at the end of the step."`
+	Queued      uint64    `json:"queued" doc:"Messages in inboxes at the end of the step."`
+	Ack         *Latency  `json:"ack,omitempty" doc:"From a PUBLISH to its PUBACK or PUBREC."`
+	Delivery    *Latency  `json:"delivery,omitempty" doc:"From the publisher's node to a subscriber's outbox."`
+}
+
+// Latency has quantiles that are estimated from the buckets of a histogram.
+type Latency struct {
+	P50MS float64 `json:"p50_ms"`
+	P99MS float64 `json:"p99_ms"`
+}
+
+// RecentEvents are the newest events that nodes remember.
+type RecentEvents struct {
+	Events  []Event  `json:"events" nullable:"false" doc:"Newest first."`
+	More    bool     `json:"more" doc:"Older events are remembered, too."`
+	Missing []string `json:"missing_nodes" nullable:"false" doc:"Nodes that did not answer."`
+}
