@@ -1,0 +1,54 @@
+package browse
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+)
+
+// List returns a page of a list.
+type List[T any] = func(context.Context, view.Query) (view.Page[T], error)
+
+const (
+	// searchChunk is how many items a search reads at once. The lists ask other nodes for one more, and
+	// those give 1,000 at most.
+	searchChunk = 999
+	// searchReads bounds the work for one page of a search.
+	searchReads = 20
+)
+
+// Search narrows a list to the items that have text in one of their words, in upper or lower case. A page
+// may be short or empty although the list goes on.
+func Search[T any](list List[T], text string, words func(*T) []string) List[T] {
+	text = strings.ToLower(text)
+	holds := func(word string) bool { return strings.Contains(strings.ToLower(word), text) }
+	return func(ctx context.Context, q view.Query) (view.Page[T], error) {
+		out, wanted := view.Page[T]{Count: -1}, q.Limit
+		q.Limit = searchChunk
+		for reads := 1; ; reads++ {
+			page, err := list(ctx, q)
+			if err != nil {
+				return out, err
+			}
+			var hits []int
+			for i := range page.Items {
+				if slices.ContainsFunc(words(&page.Items[i]), holds) {
+					hits = append(hits, i)
+				}
+			}
+			if room := wanted - len(out.Items); len(hits) > room {
+				q.Limit = hits[room] // only the list knows the position in front of that item
+				continue
+			}
+			for _, i := range hits {
+				out.Items = append(out.Items, page.Items[i])
+			}
+			out.Next, q.After = page.Next, page.Next
+			if out.Next == "" || len(out.Items) == wanted || reads >= searchReads {
+				return out, nil
+			}
+		}
+	}
+}
