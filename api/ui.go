@@ -1,36 +1,141 @@
 package api
 
 import (
-	"embed"
+	"cmp"
+	"context"
 	"net/http"
+	"strings"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/flotilla-mqtt/flotilla/api/browse"
+	"github.com/flotilla-mqtt/flotilla/api/ui"
+	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
-// uiFiles are the status page: no library, and nothing from elsewhere.
-//
-//go:embed ui
-var uiFiles embed.FS
+// The dashboard, and the routes that exist for it.
 
-// uiPolicy lets the page run its own script and ask its own node, and nothing else: it shows names that
-// clients chose.
-const uiPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+// Historian tells what the nodes remember.
+type Historian interface {
+	History(ctx context.Context, q view.HistoryQuery) (view.History, error)
+	// RecentEvents returns up to limit events, newest first. An empty node stands for all.
+	RecentEvents(ctx context.Context, q view.EventQuery, node string, limit int) (view.RecentEvents, error)
+}
 
-// uiRoutes serves the status page. Its files hold nothing of the cluster, so everybody may have them; the
-// page asks the API as whoever looks at it.
+// uiRoutes serves the dashboard. Its files hold nothing of the cluster, so everybody may have them.
 func (s *Server) uiRoutes() {
-	s.mux.HandleFunc("GET /ui", uiFile("index.html"))
-	s.mux.HandleFunc("GET /ui/style.css", uiFile("style.css"))
-	s.mux.HandleFunc("GET /ui/script.js", uiFile("script.js"))
-	s.mux.Handle("GET /{$}", http.RedirectHandler("ui", http.StatusFound)) // who opens the address in a browser
+	page := ui.Dashboard{Members: s.opt.Members}
+	file := func(w http.ResponseWriter, r *http.Request) {
+		if !page.ServeFile(w, r, cmp.Or(r.PathValue("name"), "index.html")) {
+			s.writeProblem(w, r, newProblem(404, codeOf(404), "the dashboard has no such file"))
+		}
+	}
+	s.mux.HandleFunc("GET /ui", file)
+	s.mux.HandleFunc("GET /ui/{name}", file)
+	s.mux.Handle("GET /{$}", http.RedirectHandler("ui", http.StatusFound))
 	s.mux.Handle("GET /ui/{$}", http.RedirectHandler("../ui", http.StatusFound))
 }
 
-func uiFile(name string) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		h := w.Header()
-		h.Set("Content-Security-Policy", uiPolicy)
-		h.Set("X-Content-Type-Options", "nosniff")
-		h.Set("Referrer-Policy", "no-referrer")
-		h.Set("Cache-Control", "no-cache") // a new page must not meet an old script
-		http.ServeFileFS(w, r, uiFiles, "ui/"+name)
+// admitDashboards sends what the dashboard of another node asks straight to the gate. All other requests go
+// to protected, which refuses changes by pages of another origin.
+func (s *Server) admitDashboards(protected http.Handler) http.Handler {
+	page := ui.Dashboard{Members: s.opt.Members}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case !strings.HasPrefix(r.URL.Path, base+"/") || !page.Admit(w, r, onLoopback(r)):
+			protected.ServeHTTP(w, r)
+		case r.Method == http.MethodOptions:
+			unread(w, r)
+			w.WriteHeader(http.StatusNoContent)
+		default:
+			s.route(w, r)
+		}
+	})
+}
+
+type historyInput struct {
+	Span string `query:"span" enum:"10m,1h,24h" default:"1h" doc:"Its steps are 10 s, 30 s or 10 min."`
+	Node string `query:"node" maxLength:"255" doc:"Only this node."`
+}
+
+type recentInput struct {
+	Type   []string `query:"type" doc:"Names or kinds of events, separated by commas."`
+	Client string   `query:"client" maxLength:"65535" doc:"Only what concerns this client id."`
+	Node   string   `query:"node" maxLength:"255" doc:"Only what happened on this node, or is about it."`
+	Limit  int      `query:"limit" minimum:"1" maximum:"1000" default:"100" doc:"The most events wanted."`
+}
+
+type levelInput struct {
+	ListParams
+	Prefix string `query:"prefix" maxLength:"65535" doc:"The path of a branch; absent for the top."`
+}
+
+type searchInput struct {
+	ListParams
+	Text string `query:"text" required:"true" maxLength:"65535" doc:"Upper and lower case are the same."`
+}
+
+func (s *Server) dashboardRoutes(a huma.API) {
+	n := s.opt.Node
+	answer(s, a, operation("get-caller", "/whoami", "Whom the API takes the caller for"),
+		func(ctx context.Context, _ *struct{}) (view.Caller, error) {
+			c := callerOf(ctx)
+			return view.Caller{Actor: c.Actor, Role: c.Role.String(), Node: s.opt.NodeID}, nil
+		})
+	answer(s, a, operation("get-history", "/history", "Rates, latencies and drops of up to a day", 404),
+		func(ctx context.Context, in *historyInput) (view.History, error) {
+			q := view.HistoryQuery{Span: time.Hour, Step: 30 * time.Second, Node: in.Node}
+			switch in.Span {
+			case "10m":
+				q.Span, q.Step = 10*time.Minute, 10*time.Second
+			case "24h":
+				q.Span, q.Step = 24*time.Hour, 10*time.Minute
+			}
+			return s.opt.History.History(ctx, q)
+		})
+	answer(s, a, operation("list-recent-events", "/events/recent", "The newest events that nodes remember"),
+		func(ctx context.Context, in *recentInput) (view.RecentEvents, error) {
+			q := view.EventQuery{Types: in.Type, Client: in.Client}
+			return s.opt.History.RecentEvents(ctx, q, in.Node, in.Limit)
+		})
+	answer(s, a, operation("list-topics", "/topics", "One level of the tree of retained topics"),
+		func(ctx context.Context, in *levelInput) (view.List[view.TopicEntry], error) {
+			return list(ctx, "topics", &in.ListParams, browse.Level(n.RetainedList, in.Prefix), nil)
+		})
+	searchRoute(s, a, "clients", "client id, user or address", n.ClientList,
+		func(c *view.ClientInfo) []string { return []string{c.ClientID, c.Username, c.Peer} })
+	searchRoute(s, a, "sessions", "client id", n.Sessions,
+		func(c *view.Session) []string { return []string{c.ClientID} })
+	searchRoute(s, a, "subscriptions", "client id or filter", n.Subscriptions,
+		func(c *view.Subscription) []string { return []string{c.ClientID, c.Filter} })
+	searchRoute(s, a, "shares", "name or filter", n.Shares,
+		func(c *view.Share) []string { return []string{c.Name, c.Filter} })
+	users := func(ctx context.Context, q view.Query) (view.Page[view.User], error) {
+		return s.opt.Users.Users(ctx, q)
+	}
+	searchRoute(s, a, "users", "name or groups", users,
+		func(u *view.User) []string { return append([]string{u.Name}, u.Groups...) })
+}
+
+func searchRoute[T any](s *Server, a huma.API, name, by string, all browse.List[T], words func(*T) []string) {
+	op := operation("search-"+name, "/search/"+name, "The "+name+" that have a text in their "+by)
+	op.Description = "One request looks at up to 20,000 items. So an empty page may have a next_cursor."
+	answer(s, a, op, func(ctx context.Context, in *searchInput) (view.List[T], error) {
+		return list(ctx, name, &in.ListParams, browse.Search(all, in.Text, words), nil)
+	})
+}
+
+func dashboardExamples() []any {
+	at := exampleTime()
+	return []any{
+		view.Caller{Actor: "key:night-shift", Role: "operator", Node: "n1"},
+		view.TopicEntry{Path: "plant/7/"},
+		view.RecentEvents{Events: []view.Event{{Type: "node.up", At: at, Node: "n2"}}, Missing: []string{}},
+		view.History{
+			From: at, To: at.Add(time.Hour), StepS: 30, Missing: []string{},
+			Dropped: map[string]uint64{"expired": 3}, Refused: map[string]uint64{},
+			Points: []view.HistoryPoint{{At: at, MessagesIn: 81.2, BytesIn: 2436, Clients: 812}},
+		},
 	}
 }

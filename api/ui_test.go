@@ -1,19 +1,58 @@
 package api
 
 import (
+	"context"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
-// The status page is served to everybody, asks for nothing from elsewhere, and its script finds each place
-// that it fills.
-func TestStatusPage(t *testing.T) {
+// fakeHistory answers with the step that it was asked for.
+type fakeHistory struct{}
+
+func (fakeHistory) History(_ context.Context, q view.HistoryQuery) (view.History, error) {
+	return view.History{StepS: int(q.Step.Seconds())}, nil
+}
+
+func (fakeHistory) RecentEvents(context.Context, view.EventQuery, string, int) (view.RecentEvents, error) {
+	return view.RecentEvents{}, nil
+}
+
+func TestDashboardQueries(t *testing.T) {
+	url := serveWith(t, Options{Node: newFake(), NodeID: "n1", History: fakeHistory{}})
+	for target, want := range map[string]string{
+		"/whoami":                `{"actor":"anonymous","role":"admin","node":"n1"}`,
+		"/history":               `"step_s":30,`,
+		"/history?span=24h":      `"step_s":600,`,
+		"/history?span=2d":       "query.span",
+		"/events/recent?limit=0": "query.limit",
+		"/search/clients":        "query.text",
+		"/topics?prefix=a":       "a prefix ends with /",
+	} {
+		if _, raw := call(t, "GET", url+base+target, ""); !strings.Contains(string(raw), want) {
+			t.Errorf("%s: %s, want %s", target, raw, want)
+		}
+	}
+}
+
+func dashboardMembers() []view.Node {
+	return []view.Node{
+		{AdminAddr: "127.0.0.1:8081"},
+		{AdminAddr: "[::]:8082", ClusterAddr: "192.0.2.2:7400", MQTTAddr: "192.0.2.2:1883"},
+		{AdminAddr: "none"},
+	}
+}
+
+// The dashboard is served to everybody, is light, and tells strangers no address.
+func TestDashboardFiles(t *testing.T) {
 	f := newFake()
 	f.key(t, "root", "admin") // from now on the API is closed to strangers
-	s, err := NewServer(Options{Node: f, NodeID: "n1"})
+	s, err := NewServer(Options{Node: f, NodeID: "n1", Members: dashboardMembers})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -22,28 +61,72 @@ func TestStatusPage(t *testing.T) {
 		s.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
 		return w
 	}
-	files := map[string]string{}
-	for path, kind := range map[string]string{"/ui": "text/html", "/ui/style.css": "text/css", "/ui/script.js": "text/javascript"} {
-		w := get(path)
-		files[path] = w.Body.String()
-		if w.Code != 200 || !strings.HasPrefix(w.Header().Get("Content-Type"), kind) || w.Header().Get("Content-Security-Policy") != uiPolicy {
-			t.Errorf("%s: %d, %v", path, w.Code, w.Header())
+	files, err := os.ReadDir("ui/page")
+	if err != nil {
+		t.Fatal(err)
+	}
+	index, weight := get("/ui"), 0
+	for _, file := range files {
+		w := get("/ui/" + file.Name())
+		weight += w.Body.Len()
+		if w.Code != 200 || regexp.MustCompile(`innerHTML|insertAdjacentHTML`).Match(w.Body.Bytes()) {
+			t.Errorf("%s: %d, or it parses HTML", file.Name(), w.Code)
 		}
-		if strings.Contains(files[path], "//"+"cdn") || regexp.MustCompile(`https?://`).MatchString(files[path]) {
-			t.Errorf("%s names another server", path)
+		if file.Name() != "index.html" && !strings.Contains(index.Body.String(), `"ui/`+file.Name()+`"`) {
+			t.Errorf("index.html does not name %s, which costs a round trip", file.Name())
 		}
 	}
-	for path, to := range map[string]string{"/": "/ui", "/ui/": "/ui"} {
-		if w := get(path); w.Code != http.StatusFound || w.Header().Get("Location") != to {
+	if weight > 200<<10 {
+		t.Errorf("the page weighs %d bytes", weight)
+	}
+	policy := index.Header().Get("Content-Security-Policy")
+	for _, want := range []string{
+		"default-src 'none'; script-src 'self';", "require-trusted-types-for 'script'",
+		"connect-src 'self' *:8081 *:8082 ws://*:1883 ws://example.com:* wss://example.com:*;",
+	} {
+		if !strings.Contains(policy, want) {
+			t.Errorf("the policy lacks %q: %s", want, policy)
+		}
+	}
+	for path, want := range map[string]int{"/": 302, "/ui/": 302, "/ui/nothing": 404, "/ui/..%2Fdoc.go": 404} {
+		if w := get(path); w.Code != want || want == 302 && w.Header().Get("Location") != "/ui" {
 			t.Errorf("%s: %d to %q", path, w.Code, w.Header().Get("Location"))
 		}
 	}
-	if w := get("/ui/nothing"); w.Code != 401 {
-		t.Errorf("a file that does not exist: %d", w.Code)
-	}
-	for _, m := range regexp.MustCompile(`byID\("([a-z-]+)"\)`).FindAllStringSubmatch(files["/ui/script.js"], -1) {
-		if !strings.Contains(files["/ui"], `id="`+m[1]+`"`) {
-			t.Errorf("the page has no %q, which its script fills", m[1])
+}
+
+// A page of another origin is served if it is a member's, or shows a key. It never gains a right by that.
+func TestDashboardOfAnotherNode(t *testing.T) {
+	open := serveWith(t, Options{Node: newFake(), NodeID: "n1", Members: dashboardMembers})
+	f := newFake()
+	key := "Bearer " + f.key(t, "root", "admin")
+	closed := serveWith(t, Options{Node: f, NodeID: "n1", Members: dashboardMembers})
+	const change, foreign = base + "/rebalance", "http://other.example:8081"
+	for _, c := range []struct {
+		method, url, origin, key string
+		status                   int
+		readable                 bool
+	}{
+		{"POST", open + change, "http://127.0.0.1:8081", "", 202, true},
+		{"POST", open + change, "http://localhost:8081", "", 202, true},
+		{"OPTIONS", open + change, "http://localhost:8081", "", 204, true},
+		{"POST", open + change, "http://localhost:5173", "", 403, false},
+		{"POST", open + change, "https://localhost:8081", "", 403, false},
+		{"POST", open + change, "http://192.0.2.2:8082", "", 403, false},
+		{"POST", open + change, "null", "", 403, false},
+		{"POST", open + change, foreign, "", 403, false},
+		{"POST", open + change, foreign, "Basic eDp5", 403, false},
+		{"POST", open + change, foreign, "Bearer guessed", 401, true},
+		{"GET", open + base + "/status", foreign, "", 200, false},
+		{"GET", open + "/livez", foreign, "Bearer guessed", 200, false},
+		{"POST", closed + change, "http://127.0.0.1:8081", "", 401, true},
+		{"POST", closed + change, foreign, key, 202, true},
+	} {
+		resp, _ := call(t, c.method, c.url, "",
+			"Origin", c.origin, "Sec-Fetch-Site", "cross-site", "Authorization", c.key)
+		readable := resp.Header.Get("Access-Control-Allow-Origin") != ""
+		if resp.StatusCode != c.status || readable != c.readable {
+			t.Errorf("%+v: %d, readable %v", c, resp.StatusCode, readable)
 		}
 	}
 }

@@ -1,0 +1,82 @@
+package ui
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"embed"
+	"fmt"
+	"net/http"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+)
+
+//go:embed page
+var files embed.FS
+
+// Dashboard serves the page of one node.
+type Dashboard struct {
+	// Members returns the addresses of all nodes without asking any. Nil: the page stays with this node.
+	Members func() []view.Node
+}
+
+func (d Dashboard) members() []view.Node {
+	if d.Members == nil {
+		return nil
+	}
+	return d.Members()
+}
+
+// ServeFile answers with a file of the page. It writes nothing and returns false if there is no such file.
+func (d Dashboard) ServeFile(w http.ResponseWriter, r *http.Request, name string) bool {
+	content, err := files.ReadFile("page/" + name)
+	if err != nil {
+		return false
+	}
+	h := w.Header()
+	if path.Ext(name) == ".js" { // the machine's table of types may name one that browsers refuse for modules
+		h.Set("Content-Type", "text/javascript; charset=utf-8")
+	}
+	h.Set("Content-Security-Policy", d.policy(r))
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Referrer-Policy", "no-referrer")
+	h.Set("Cache-Control", "no-cache") // a new page must not meet an old script
+	h.Set("ETag", fmt.Sprintf(`"%.12x"`, sha256.Sum256(content)))
+	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(content))
+	return true
+}
+
+// hostLetters are what a policy allows in the name of a host.
+const hostLetters = "abcdefghijklmnopqrstuvwxyz0123456789.-"
+
+// policy lets the page run its own files and nothing else, because it shows names that clients chose. The
+// page may connect to its own host, and to the ports that members use. The policy does not name their hosts:
+// strangers can read it.
+func (d Dashboard) policy(r *http.Request) string {
+	to := []string{"'self'"}
+	if host, _ := split(r.Host); host != "" && strings.Trim(host, hostLetters) == "" {
+		to = append(to, "ws://"+host+":*", "wss://"+host+":*")
+	}
+	for _, n := range d.members() {
+		if _, port := split(n.AdminAddr); port != "" {
+			to = append(to, "*:"+port)
+		}
+		if _, port := split(n.MQTTAddr); port != "" {
+			to = append(to, "ws://*:"+port)
+		}
+	}
+	slices.Sort(to)
+	return "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " +
+		"connect-src " + strings.Join(slices.Compact(to), " ") + "; base-uri 'none'; form-action 'none'; " +
+		"frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+}
+
+// split returns the host in lower case, and the port if it is a number.
+func split(addr string) (host, port string) {
+	u := url.URL{Host: strings.ToLower(addr)}
+	return u.Hostname(), u.Port()
+}

@@ -1,0 +1,138 @@
+// The users that clients log in as, and the access rules.
+
+import { action } from "./action.js";
+import { tenant } from "./address.js";
+import { get, list, may, path, send } from "./api.js";
+import { h } from "./dom.js";
+import { command, moment } from "./format.js";
+import { searchable } from "./lists.js";
+import { live } from "./live.js";
+import { card, facts, filtered, heading, joined, name, note, row, said, state, table } from "./parts.js";
+
+const words = text => text.split(",").map(word => word.trim()).filter(Boolean);
+const names = (all = []) => joined(all.map(text => name(text)));
+const groupsField = value => ["Groups, separated by commas", { name: "groups", value }];
+
+const addUser = () => action("admin", "Add a user", {
+  title: "Add a user?",
+  text: "The cluster makes a password and shows it once. The access rules say what the user may do.",
+  fields: [["Name", { name: "user", required: true }], groupsField()],
+  command: v =>
+    command("user add", [v.user], { group: words(v.groups).join(), generate: true, tenant: tenant() }),
+  run: v => send("POST", "users", {}, { name: v.user, groups: words(v.groups), generate: true }),
+  done: "The user is added.", secret: answer => answer.password,
+});
+
+function changeUser(u) {
+  const change = v => ({ // only what was touched, so that another administrator's change stays
+    groups: words(v.groups).join() === u.groups.join() ? undefined : words(v.groups),
+    disabled: v.state === u.state ? undefined : v.state === "disabled",
+    generate: v.password ? true : undefined,
+  });
+  const flags = ({ groups, disabled, generate }) => ({
+    "group": groups?.join(), "no-groups": groups?.length === 0, "disable": disabled,
+    "enable": disabled === false, generate, "tenant": tenant(),
+  });
+  return action("admin", "Change", {
+    title: ["Change the user ", name(u.name), "?"],
+    text: "A disabled user loses all rights, and keeps its sessions. A new password disconnects nobody.",
+    fields: [
+      groupsField(u.groups.join(", ")),
+      ["State", { name: "state", value: u.state, options: ["active", "disabled"] }],
+      ["Password", { name: "password", options: [["", "keep it"], ["new", "make a new one"]] }],
+    ],
+    command: v => command("user set", [u.name], flags(change(v))),
+    run: v => send("PATCH", path`users/${u.name}`, {}, change(v)),
+    done: "The user is changed.", secret: answer => answer.password,
+  });
+}
+
+const removeUser = u => action("admin", "Remove", {
+  title: ["Remove the user ", name(u.name), "?"], danger: true,
+  text: "Its clients are disconnected. Its sessions end, with all messages that wait in them.",
+  command: () => command("user rm", [u.name], { tenant: tenant() }),
+  run: () => send("DELETE", path`users/${u.name}`),
+  done: "The user is removed.",
+});
+
+export const users = () => [
+  heading("Users", addUser()),
+  searchable("users", "name or group", [
+    ["Name", u => name(u.name)], ["State", u => state(u.state)], ["Groups", u => names(u.groups), "minor"],
+    ["Changed", u => moment(u.updated_at), "n minor"],
+    may("admin") && ["Actions", u => h("div.row.end", changeUser(u), removeUser(u)), "n"],
+  ], "The cluster keeps no users. Those of files, tokens and HTTP services are not listed here."),
+];
+
+function ruleOf(v) {
+  const [effect, what] = v.effect.split(" "), some = text => words(text).length ? words(text) : undefined;
+  const topics = v.topics.split(/\r?\n/).filter(Boolean);
+  return { [effect]: what, users: some(v.users), groups: some(v.groups), topics };
+}
+
+const defaultField = value => ["Where no rule fits",
+  { name: "default", value, options: [["unset", "as each node is configured"], "deny", "allow"] }];
+
+function addRule(now) {
+  const fallback = v => v.default === now.default ? undefined : v.default;
+  const effects = ["allow", "deny"].flatMap(e => ["all", "publish", "subscribe"].map(what => `${e} ${what}`));
+  return action("admin", "Add a rule", {
+    title: "Add a rule?",
+    text: "It holds at once, also for connected clients. Without users and groups it is for everybody.",
+    fields: [
+      ["Effect", { name: "effect", options: effects }],
+      ["Topic filters, one a line", { name: "topics", tag: "textarea", required: true }],
+      ["Users, separated by commas", { name: "users" }], groupsField(),
+      ["Place", {
+        name: "place",
+        options: [["", "at the end"], ...now.rules.map(r => [r.id, "in front of rule " + r.id])],
+      }],
+      defaultField(now.default),
+    ],
+    command: v =>
+      command("acl add", [JSON.stringify(ruleOf(v))],
+        { before: v.place, default: fallback(v), tenant: tenant() }),
+    run: v => send("POST", "acls", {}, { rule: ruleOf(v), before: Number(v.place), default: fallback(v) }),
+    done: "The rule is added.",
+  });
+}
+
+const changeDefault = now => action("admin", "Change the default", {
+  title: "Change the default?",
+  text: "With deny, clients lose all that no rule allows. With allow, they get all that no rule denies.",
+  fields: [defaultField(now.default)],
+  command: v => command("acl apply", [], { ...v, tenant: tenant() }),
+  run: v => send("PATCH", "acls", {}, v),
+  done: "The default is changed.",
+});
+
+const removeRule = r => action("admin", "Remove", {
+  title: `Remove rule ${r.id}?`, danger: true,
+  text: ["From now on the rules behind it, or the default, decide on ", names(r.topics), "."],
+  command: () => command("acl rm", [String(r.id)], { tenant: tenant() }),
+  run: () => send("DELETE", path`acls/${r.id}`),
+  done: "The rule is removed.",
+});
+
+const ruleTable = now => [
+  table(now.rules, [
+    ["Rule", r => r.id], ["Effect", r => row(state(r.allow ? "allow" : "deny"), r.allow ?? r.deny)],
+    ["For", r => r.users || r.groups
+      ? [r.users && h("p", names(r.users)), r.groups && h("p", "groups ", names(r.groups))] : "everybody"],
+    ["Topics", r => names(r.topics)], may("admin") && ["Action", removeRule, "n"],
+  ], "The cluster keeps no rules. Those of files are not listed here."),
+  facts({ "Where no rule fits": now.default === "unset" ? "as each node is configured" : now.default }),
+];
+
+export const rules = () => [
+  heading("Access rules", live(() => list("acls").then(now => row(changeDefault(now), addRule(now))), 3)),
+  card("The first rule that fits decides", live(() => list("acls").then(ruleTable), 3)),
+  card("Test", filtered([
+    ["User", { name: "user" }], ["Client id", { name: "client" }],
+    ["Action", { name: "verb", options: ["publish", "subscribe", "receive"] }], ["Topic", { name: "topic" }],
+  ], ({ user, client, verb = "publish", topic }) => topic && live(async () => {
+    const v = await get("acls/test", { user, client, action: verb, topic });
+    return note(v.allowed ? "good" : "bad",
+      h("p", h("b", v.allowed ? "Allowed. " : "Denied. "), said(v.reason)));
+  }, 3))),
+];

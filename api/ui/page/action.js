@@ -1,0 +1,79 @@
+// Every change goes through a question that says what will happen, and which command does the same.
+
+import { may } from "./api.js";
+import { byID, fill, h } from "./dom.js";
+import { loadAll } from "./live.js";
+import { field, note, problem, soft, valuesOf } from "./parts.js";
+
+/**
+ * A button for those who have the role, and nothing for the others. The question has:
+ *   title, text      what is asked, and what follows from it
+ *   danger           it cannot be undone
+ *   fields           [label, attributes] of what is to be typed
+ *   check()          a dry run; it returns what to show, or throws the refusal of a guard
+ *   command(values)  the command line
+ *   run(values)      the change; it returns the API's answer
+ *   done             what to say afterwards
+ *   secret(answer)   what the API shows this once
+ */
+export const action = (role, label, question) => may(role) &&
+  h(question.danger ? "button.danger" : "button",
+    { type: "button", onclick: () => ask(label, question) }, label);
+
+async function ask(label, q) {
+  const line = h("code.block"), outcome = h("div.stack", { "aria-live": "polite" });
+  const yes = h(q.danger ? "button.primary.danger" : "button.primary", { disabled: true }, label);
+  const no = h("button", { type: "button", autofocus: !q.fields, onclick: () => dialog.close() }, "Cancel");
+  const title = h("h2", { id: "question" }, [q.title]);
+  const oninput = () => fill(line, q.command(valuesOf(form)));
+  const form = h("form.stack", { oninput, onsubmit }, title, h("p", [q.text]),
+    q.fields?.map(f => field(...f)), outcome,
+    h("div", soft("The same on the command line"), line), h("div.row.end", no, yes));
+  const dialog = h("dialog", { "aria-labelledby": "question", onclose: () => dialog.remove() }, form);
+
+  function open() {
+    if (dialog.open) return;
+    document.body.append(dialog);
+    dialog.showModal();
+  }
+
+  async function onsubmit(event) {
+    event.preventDefault();
+    yes.disabled = no.disabled = true;
+    try {
+      finish(await q.run(valuesOf(form)));
+    } catch (err) {
+      fill(outcome, problem(err));
+      open(); // Escape may have closed it meanwhile
+    }
+    yes.disabled = no.disabled = false;
+    if (dialog.open) no.focus();
+    loadAll();
+  }
+
+  function finish(answer) {
+    const secret = q.secret?.(answer), late = answer.pending_nodes?.join(", ");
+    announce(q.done + (late ? ` Not yet in force on ${late}.` : ""));
+    if (!secret) return dialog.close();
+    fill(title, q.done);
+    fill(no, "Close");
+    fill(form, title, note("warn", "Copy this now. It is not shown again."), h("code.block", secret),
+      h("div.row.end", no));
+    open();
+  }
+
+  oninput();
+  open();
+  try {
+    fill(outcome, await q.check?.());
+    yes.disabled = false;
+  } catch (err) {
+    fill(outcome, problem(err));
+  }
+}
+
+export function announce(text) {
+  const message = h("p", text);
+  fill(byID("notice"), message);
+  setTimeout(() => message.remove(), 8000);
+}

@@ -1,0 +1,118 @@
+// Asks the admin API with the caller's key, and finds another node when this one is gone.
+
+import { queryOf, tenant } from "./address.js";
+
+// In milliseconds. A node gives up a request after 10 s, and says who the caller is without asking anybody.
+const answerWithin = 15000, greetWithin = 4000;
+const keyItem = "flotilla-key", roles = ["viewer", "operator", "admin"];
+const home = new URL(".", location.href).href; // a proxy may have put a path in front
+const ofTenants =
+  /^(clients|sessions|subscriptions|shares|retained|explain|events|users|acls|bans|topics|search)\b/;
+
+let base = home, others = [], leaving = new AbortController();
+const reading = new Map();
+
+/** What /whoami has said last. */
+export let caller = null;
+export const may = role => roles.indexOf(caller.role) >= roles.indexOf(role);
+
+/** The key stays in this tab until the tab is closed. It travels in a header only. */
+export const key = () => sessionStorage.getItem(keyItem);
+export const setKey = text =>
+  text ? sessionStorage.setItem(keyItem, text) : sessionStorage.removeItem(keyItem);
+
+/** A refusal of the API. Status 0 means that no node has answered. */
+export class Problem extends Error {
+  constructor(status, { detail, title, errors = [], hints = [] }) {
+    super([detail || title,
+      ...errors.map(e => [e.location, e.message].filter(Boolean).join(": "))].join("; "));
+    Object.assign(this, { status, hints });
+  }
+}
+
+/** path`clients/${id}` escapes each value as one segment. */
+export function path(parts, ...values) {
+  if (values.some(v => !v)) throw new Error("the address lacks a name");
+  if (values.some(v => v === "." || v === "..")) {
+    throw new Error("a browser cannot ask for a name that is one or two dots: use the flotilla command");
+  }
+  return String.raw(parts, ...values.map(encodeURIComponent));
+}
+
+async function request(method, target, { body, at = base, within = answerWithin } = {}) {
+  const headers = {};
+  if (key()) headers.Authorization = "Bearer " + key();
+  if (body) headers["Content-Type"] = "application/json";
+  const signal = AbortSignal.any([leaving.signal, AbortSignal.timeout(within)]);
+  let answer, content;
+  try {
+    answer = await fetch(at + "api/v1/" + target,
+      { method, headers, signal, body: JSON.stringify(body), cache: "no-store" });
+    content = answer.status === 204 ? {} : await answer.json();
+  } catch {
+    const doubt = method === "GET" ? "" : ". The change may have been made: look before you repeat it";
+    throw new Problem(0, { detail: "the node does not answer" + doubt });
+  }
+  if (!answer.ok) throw new Problem(answer.status, { title: "HTTP " + answer.status, ...content });
+  return content;
+}
+
+const targetOf = (route, query) =>
+  route + queryOf({ tenant: ofTenants.test(route) ? tenant() : "", ...query });
+
+/** Reads. Those who ask the same at the same time share one request. */
+export function get(route, query) {
+  const target = targetOf(route, query);
+  if (!reading.has(target)) reading.set(target, request("GET", target).finally(() => reading.delete(target)));
+  return reading.get(target);
+}
+
+/** Reads a list. Without a majority it takes what the node has, and marks that as stale. */
+export async function list(route, query) {
+  try {
+    return await get(route, query);
+  } catch (err) {
+    if (![502, 503].includes(err.status)) throw err;
+    return { ...await get(route, { ...query, consistency: "stale" }), stale: true };
+  }
+}
+
+/** Changes something. It is never repeated, neither here nor at another node. */
+export const send = (method, route, query, body) =>
+  request(method, targetOf(route, query), { body }).finally(() => reading.clear());
+
+/** Asks who the caller is: first the node that answered last, then the others. True: the node has changed. */
+export async function greet() {
+  let failure;
+  for (const at of new Set([base, home, ...others])) {
+    try {
+      caller = await request("GET", "whoami", { at, within: greetWithin });
+    } catch (err) {
+      if (!failure?.status) failure = err; // a refusal says more than silence
+      continue;
+    }
+    if (at === base) return false;
+    leaving.abort();
+    reading.clear();
+    [base, leaving] = [at, new AbortController()];
+    return true;
+  }
+  throw failure;
+}
+
+const loopback = host => /^(localhost|127\.[\d.]+|\[::1\])$/.test(host);
+
+/** Host and port of an address. One that stands for all interfaces gets the host given. */
+export function hostPort(addr, anyHost = new URL(base).hostname) {
+  const [, host = "", port] = addr.match(/^(.*):(\d+)$/) ?? [];
+  return [["", "0.0.0.0", "[::]"].includes(host) ? anyHost : host, port];
+}
+
+/** Notes where the other nodes answer. */
+export function learn(nodes) {
+  // Through a tunnel the addresses of members mean other machines or networks. The key must not go there.
+  const near = nodes.map(n => hostPort(n.admin_addr, hostPort(n.cluster_addr)[0]))
+    .filter(([host, port]) => port && loopback(host) === loopback(location.hostname));
+  if (loopback(location.hostname) && !near.some(([, port]) => port === location.port)) return;
+  others = near.map(([host, port]) => `${location.protocol}//${host}:${port}/`);
+}

@@ -1,0 +1,133 @@
+// One client id: its connection, its session, and why it gets a message or not.
+
+import { action } from "./action.js";
+import { tenant } from "./address.js";
+import { get, may, path, send } from "./api.js";
+import { h } from "./dom.js";
+import { recent } from "./events.js";
+import { command, count, duration, moment, none, number, since, size } from "./format.js";
+import { paged, subscriptionColumns } from "./lists.js";
+import { live } from "./live.js";
+import {
+  bullets, card, columns, facts, figures, filtered, heading, joined, name, nodeLink, note, payload64, row,
+  said, soft, state, table, topicLink,
+} from "./parts.js";
+import { losses } from "./traffic.js";
+
+const never = 2 ** 32 - 1, inboxShown = 10;
+
+const disconnect = (id, session) => action("operator", "Disconnect", {
+  title: ["Disconnect ", name(id), "?"],
+  text: [
+    session?.durable ? "Its session and its inbox stay. " : "Its session ends with the connection. ",
+    session?.will && "Its will becomes due. ", "The client may connect again at once.",
+  ],
+  command: () => command("client kick", [id], { tenant: tenant() }),
+  run: () => send("DELETE", path`clients/${id}`),
+  done: "The client is disconnected.",
+});
+
+const endSession = (id, session) => action("operator", "End session", {
+  title: ["End the session of ", name(id), "?"], danger: true,
+  text: [
+    `This deletes ${count(session.subscriptions, "subscription")} and `,
+    `${count(session.inbox_depth, "waiting message")} for good. `,
+    session.connected && "The client is disconnected.",
+  ],
+  command: () => command("session rm", [id], { tenant: tenant() }),
+  run: () => send("DELETE", path`sessions/${id}`),
+  done: "The session is ended.",
+});
+
+const localTimes = text => text.replace(/\d{4}-\d\d-\d\dT[\d:]{8}Z/g, moment);
+
+function summary(e) {
+  const { client: c, session: s } = e, denied = (e.access ?? []).filter(v => !v.allowed);
+  return [
+    note(c && e.reasons.length === 1 && !denied.length ? "good" : "warn",
+      e.reasons.map(reason => h("p", said(localTimes(reason)))),
+      denied.map(v => h("p", `It may not ${v.action} to `, name(v.topic), ". ", said(v.reason)))),
+    s && figures({
+      "Messages in the inbox": number(s.inbox_depth), "Size of the inbox": size(s.inbox_bytes),
+      "Age of the oldest": since(s.oldest_message_at), "Subscriptions": number(s.subscriptions),
+    }),
+    s && columns(
+      card("Connection", !c ? soft("There is none.") : facts({
+        "Node": nodeLink(c.node), "Address": c.peer, "Protocol": `MQTT ${c.mqtt_version}, ${c.transport}`,
+        "Keep alive": c.keepalive_s ? c.keepalive_s + " s" : "off", "Room for": count(e.room, "more message"),
+      })),
+      card("Session", facts({
+        "User": name(e.username),
+        "Ends": !s.durable ? "with the connection"
+          : s.expiry_s === never ? "never" : duration(s.expiry_s) + " after the connection",
+        "Shard": [e.shard, ", led by ", nodeLink(e.leader)], "Replicas": joined(e.replicas.map(nodeLink)),
+        "Will": s.will ? [topicLink(s.will.topic), `, after ${s.will.delay_s} s`] : none,
+        "Awaiting PUBREL": s.awaiting_pubrel?.length,
+      }))),
+    s?.dropped && card("Messages that it did not get", losses({ dropped: s.dropped })),
+  ];
+}
+
+/** Follows a message from its publish to this client, and names all that stands in the way now. */
+async function diagnose(id, topic) {
+  const [e, { items: matching }, way] = await Promise.all([
+    get(path`explain/client/${id}`, { topic }), get("subscriptions", { client: id, match: topic }),
+    get(path`explain/topic/${topic}`),
+  ]);
+  if (!e.session) return note("bad", h("b", "No."), bullets(e.reasons.map(localTimes).map(said)));
+  const denied = e.access?.find(v => v.action === "receive" && !v.allowed);
+  const stops = [
+    !matching.length && "None of its subscriptions matches this topic.",
+    denied && "The access rules do not let it receive this topic. " + said(denied.reason),
+  ].filter(Boolean);
+  if (stops.length) return note("bad", h("b", "No."), bullets(stops));
+  const doubts = [
+    ...way.refused.map(said),
+    !e.client && (matching.some(s => s.qos > 0)
+      ? "It is not connected. Messages of QoS 1 and 2 wait for it."
+      : "It is not connected and subscribes with QoS 0. Nothing waits, unless inbox.qos0_offline is set."),
+    e.inbox_full && `Its inbox is full, and inbox.overflow is ${way.limits["inbox.overflow"]}.`,
+    e.room === 0 && "It does not acknowledge what it was sent, so further messages wait.",
+    matching.every(s => s.share) && "It is a member of a share. Each message goes to one member only.",
+    matching.every(s => /\bnl\b/.test(s.options)) &&
+      "With No Local it does not get what it publishes itself.",
+  ].filter(Boolean);
+  return note(doubts.length ? "warn" : "good",
+    h("p", h("b", doubts.length ? "Not now, or not always." : "Yes."), " The topic matches ",
+      joined(matching.map(s => name(s.filter))), "."),
+    bullets(doubts));
+}
+
+/** Shows the head of an inbox. Payloads may be large, so they are read again only after a change. */
+function inbox(id) {
+  let seen, items;
+  return async ({ session: s, room }) => {
+    if (!s?.inbox_depth) return soft("No message waits.");
+    const now = String([s.inbox_depth, s.oldest_message_at, s.connected, room]);
+    if (now !== seen) ({ items } = await get(path`sessions/${id}/inbox`, { limit: inboxShown }));
+    seen = now;
+    return [table(items, [
+      ["Topic", m => topicLink(m.topic)], ["Payload", m => payload64(m.payload_base64, 120)],
+      ["State", m => m.state, "tight minor"], ["Size", m => size(m.payload_bytes), "n minor"],
+      ["Published", m => moment(m.published_at), "n minor"],
+    ]), s.inbox_depth > items.length && soft(`The oldest ${items.length} of ${number(s.inbox_depth)}.`)];
+  };
+}
+
+export function client({ id, cursor }) {
+  const route = path`explain/client/${id}`;
+  const explained = (show, every) => live(() => get(route).then(show), every);
+  return [
+    heading(["Client ", name(id, 128)], explained(e => row(state(e.client ? "connected" : "offline"),
+      e.client && disconnect(id, e.session), e.session && endSession(id, e.session)))),
+    explained(summary),
+    columns(
+      card("Subscriptions", paged("subscriptions", { client: id, cursor }, subscriptionColumns.slice(1),
+        { empty: "It has none, so it gets nothing." })),
+      card("Would it get a message?", filtered([["Topic of the message", { name: "topic" }]],
+        ({ topic }) => topic && live(() => diagnose(id, topic), 3)))),
+    card("Inbox",
+      may("operator") ? explained(inbox(id), 3) : soft("Reading messages needs the role operator.")),
+    card("Latest events", recent({ client: id, limit: 8 })),
+  ];
+}

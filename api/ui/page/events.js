@@ -1,0 +1,64 @@
+// What has happened, as far as the nodes remember it.
+
+import { changed } from "./address.js";
+import { caller, get } from "./api.js";
+import { h } from "./dom.js";
+import { cut, moment, visible } from "./format.js";
+import { live } from "./live.js";
+import { card, filtered, heading, joined, link, name, nodeLink, soft, table } from "./parts.js";
+
+export const clusterKinds = "cluster,node,operation,settings,lease,guard,alarm,storage,config,tls";
+const kinds = [
+  ["", "All"], [clusterKinds, "Cluster"], ["client,session,inbox", "Clients and sessions"],
+  ["client.rejected", "Refused clients"], ["alarm,guard,storage,inbox", "Alarms and guards"],
+  ["raft", "Leaders and replicas"], ["operation", "Operations"], ["settings", "Settings"],
+  ["token,apikey", "Keys and tokens"],
+];
+const alarming = /\.(down|failed|lost|raised|refused|rejected|failstop|full|reload_failed)$/;
+const most = 1000;
+
+const subjects = (e, query) => joined([
+  e.client && !query.client && link("client", { id: e.client, tenant: e.tenant }, name(e.client)),
+  e.type === "settings.changed" && link("settings", { q: e.data.key }, name(e.data.key)),
+  e.operation && link("nodes", {}, "operation"),
+  e.group != null && !e.client && link("nodes", {}, "group " + e.group),
+  e.node && nodeLink(e.node),
+].filter(Boolean), " on ");
+
+function detail(e) {
+  const data = Object.entries({ user: e.user, peer: e.peer, ...e.data }).filter(([, value]) => value != null)
+    .map(([key, value]) => `${key} ${typeof value === "object" ? JSON.stringify(value) : value}`);
+  return joined([e.reason, e.message, ...data].filter(Boolean)
+    .map(t => h("bdi", visible(cut(t, 200)))), " · ");
+}
+
+/** The newest events for a query of /events/recent. older makes what stands below if there are more. */
+export function recent(query, { brief, every = 3, older } = {}) {
+  return live(async () => {
+    const { events, more, missing_nodes } = await get("events/recent", query);
+    return [
+      h(brief ? "div" : "div.events", table(events, [
+        ["Time", e => moment(e.at), "tight soft"],
+        ["Event", e => h(alarming.test(e.type) ? "b.alarming" : "span", e.type), "tight"],
+        ["About", e => subjects(e, query)],
+        !brief && ["Detail", detail, "soft"],
+      ], "No node remembers such an event.")),
+      missing_nodes.length > 0 && soft(`The events of ${missing_nodes.join(", ")} are missing.`),
+      more && (older?.() ?? h("p", link("events", { ...query, limit: "" }, "Older events"))),
+    ];
+  }, every);
+}
+
+export const events = () => [
+  heading("Events"),
+  card("", filtered([
+    ["Kind", { name: "type", options: kinds }],
+    ["New events", { name: "hold", options: [["", "Follow"], ["1", "Hold still"]] }],
+    ["Client id", { name: "client" }], !caller.tenant && ["Node", { name: "node" }],
+  ], ({ type, client, node, hold, limit = 50 }) => recent({ type, client, node, limit }, {
+    every: hold ? Infinity : 1,
+    older: () => limit < most
+      ? h("p", h("a", { href: changed({ limit: Math.min(most, limit * 5), hold: 1 }) }, "Older events"))
+      : soft("There are older events. Narrow the filters to see them."),
+  }))),
+];

@@ -1,0 +1,38 @@
+// The first page.
+
+import { get } from "./api.js";
+import { clusterKinds, recent } from "./events.js";
+import { moment, number, sum } from "./format.js";
+import { answers, groupTable, health } from "./health.js";
+import { live } from "./live.js";
+import { nodeTable } from "./nodes.js";
+import { card, columns, figures, heading, nodeLink, said, table } from "./parts.js";
+import { traffic } from "./traffic.js";
+
+async function summary() {
+  const status = await get("status"), { nodes } = status;
+  const alarms = status.reasons.some(r => r.includes(": alarm ")) ? (await get("alarms")).items : [];
+  return [
+    health(status),
+    figures({
+      "Nodes that answer": `${nodes.filter(answers).length} of ${nodes.length}`,
+      "Connected clients": number(sum(nodes, n => n.clients)),
+      "Durable sessions": number(sum(nodes, n => n.sessions)),
+      "Alarms": number(alarms.length),
+    }),
+    alarms.length > 0 && card("Alarms", table(alarms, [
+      ["Alarm", a => a.name, "tight"], ["Node", a => nodeLink(a.node)], ["Detail", a => said(a.detail)],
+      ["Since", a => moment(a.since), "n minor"],
+    ])),
+  ];
+}
+
+export const overview = ({ span }) => [
+  heading("Overview"),
+  live(summary),
+  traffic(span),
+  card("Nodes", live(nodeTable)),
+  columns(
+    card("Groups", live(() => get("status").then(s => groupTable(s.groups, s.nodes)))),
+    card("Latest events", recent({ type: clusterKinds, limit: 8 }, { brief: true }))),
+];

@@ -1,0 +1,169 @@
+// The frame around the pages: login, menu, routing, and the beat that keeps all of it current.
+
+import { rules, users } from "./access.js";
+import { announce } from "./action.js";
+import { here, to } from "./address.js";
+import { caller, get, greet, key, learn, may, setKey } from "./api.js";
+import { client } from "./client.js";
+import { byID, fill, h, update } from "./dom.js";
+import { events } from "./events.js";
+import { clock } from "./format.js";
+import { clients, sessions, share, shares, subscriptions } from "./lists.js";
+import { beat, loadAll, loadDue } from "./live.js";
+import { node, nodes } from "./nodes.js";
+import { overview } from "./overview.js";
+import { badge, card, field, heading, name, note, problem, soft, valuesOf } from "./parts.js";
+import { settings } from "./settings.js";
+import { retained, topics } from "./topics.js";
+import { tryout } from "./tryout.js";
+
+/** The pages that the caller may see. One without a title belongs to the entry of its plural. */
+function pages() {
+  const wide = !caller.tenant;
+  return [
+    ["Cluster", "overview", overview, "Overview", wide],
+    ["Cluster", "nodes", nodes, "Nodes", wide], ["Cluster", "node", node, "", wide],
+    ["Cluster", "settings", settings, "Settings", wide],
+    ["Messaging", "clients", clients, "Clients"], ["Messaging", "client", client, ""],
+    ["Messaging", "sessions", sessions, "Sessions"],
+    ["Messaging", "subscriptions", subscriptions, "Subscriptions"],
+    ["Messaging", "shares", shares, "Shares"], ["Messaging", "share", share, ""],
+    ["Messaging", "topics", topics, "Topics"],
+    ["Messaging", "retained", retained, "Retained"],
+    [wide ? "Cluster" : "Messaging", "events", events, "Events"],
+    ["Messaging", "try", tryout, "Try out", may("operator")],
+    ["Access", "users", users, "Users"],
+    ["Access", "rules", rules, "Rules"],
+  ].flatMap(([section, id, build, title, allowed = true]) => allowed ? { section, id, build, title } : []);
+}
+
+const main = byID("main");
+const hiddenBeats = 10; // a hidden tab only keeps the mark in its title current, every so many beats
+let signedIn = false, well = true, heardAt, shownPage;
+
+function entitle() {
+  document.title = `${well ? "" : "! "}${main.querySelector("h1")?.textContent ?? "No answer"} · Flotilla`;
+}
+
+function route() {
+  if (!signedIn) return;
+  const all = pages(), { params } = here(), id = here().page || all[0].id, page = all.find(p => p.id === id);
+  const entry = p =>
+    h("a", { href: to(p.id), "aria-current": [id, id + "s"].includes(p.id) && "page" }, p.title);
+  update(byID("menu"), [...Map.groupBy(all.filter(p => p.title), p => p.section)]
+    .map(([section, entries]) => [h("span", section), entries.map(entry)]));
+  document.querySelector("dialog")?.close(); // its question was about the page before
+  try {
+    if (!page) throw new Error("there is no such page, or your key may not see it");
+    fill(main, page.build(params));
+  } catch (err) {
+    fill(main, heading("Nothing to show"), problem(err));
+  }
+  const current = byID("menu").querySelector("[aria-current]");
+  if (current) byID("menu").scrollLeft = current.offsetLeft - innerWidth / 3;
+  if (shownPage) main.querySelector("h1").focus({ preventScroll: true });
+  if (shownPage !== id) scrollTo(0, 0);
+  shownPage = id;
+  entitle();
+}
+
+/** Shows the login, and returns when a key was typed. */
+function login(refusal) {
+  const refused = key() || refusal.status !== 401;
+  signedIn = false;
+  setKey("");
+  document.querySelector("dialog")?.close();
+  for (const id of ["menu", "health", "caller", "silence"]) fill(byID(id));
+  return new Promise(resolve => {
+    const onsubmit = event => {
+      event.preventDefault();
+      setKey(valuesOf(event.target).key.trim());
+      resolve();
+    };
+    fill(main, h("form.login", { onsubmit }, card("", heading("Sign in"),
+      field("API key", { name: "key", type: "password", required: true, pattern: "[ -~]+" }),
+      refused &&
+        problem(refusal.status === 401 ? new Error("the key is wrong, expired or revoked") : refusal),
+      h("button.primary", "Sign in"),
+      soft("The key stays in this tab until you close it. An administrator makes one with:"),
+      h("code.block", "flotilla apikey add NAME --role viewer"))));
+    main.querySelector("input").focus();
+    entitle();
+  });
+}
+
+function signOut(event) {
+  event.preventDefault();
+  setKey("");
+  location.reload(); // nothing that the key has read stays in memory
+}
+
+function showHealth(tone, text) {
+  well = tone === "good";
+  update(byID("health"), badge(tone, text));
+  entitle();
+}
+
+async function watchHealth() {
+  if (caller.tenant) return showHealth("good", "online");
+  const status = await get("status").catch(() => null);
+  if (!signedIn) return;
+  if (!status) return showHealth("bad", "no answer");
+  learn(status.nodes);
+  showHealth(...status.healthy ? ["good", "healthy"] : ["warn", "needs attention"]);
+}
+
+async function pulse() {
+  const before = caller?.node, moved = await greet();
+  heardAt = Date.now();
+  fill(byID("silence"));
+  update(byID("caller"), h("span", name(caller.actor.replace(/^key:/, ""), 24), ` (${caller.role})`),
+    h("span", "through ", name(caller.node, 24)),
+    key() && h("a", { href: "#", onclick: signOut }, "Sign out"));
+  if (!signedIn) {
+    signedIn = true;
+    route();
+  } else if (!document.hidden) {
+    loadDue();
+  }
+  if (moved) {
+    announce(`Node ${before} does not answer. The page goes on through ${caller.node}.`);
+    loadAll();
+  }
+  watchHealth();
+}
+
+function silence() {
+  showHealth("bad", "no answer");
+  update(byID("silence"), note("bad", h("p", h("b", "No node answers. "), "The page keeps trying.",
+    heardAt && ` What it shows is from ${clock(heardAt)}.`)));
+}
+
+/** Waits for the next beat, or until the tab is shown again. */
+const rest = () => new Promise(resolve => {
+  setTimeout(resolve, document.hidden ? hiddenBeats * beat : beat);
+  document.onvisibilitychange = resolve;
+});
+
+async function run() {
+  for (;;) {
+    try {
+      await pulse();
+    } catch (err) {
+      if ([401, 403, 429].includes(err.status)) {
+        await login(err);
+        continue;
+      }
+      if (err.status == null) reportError(err);
+      silence();
+    }
+    await rest();
+  }
+}
+
+byID("skip").onclick = event => {
+  event.preventDefault();
+  main.querySelector("h1")?.focus();
+};
+addEventListener("hashchange", route);
+run();

@@ -1,0 +1,125 @@
+// Retained messages as a tree and as a list, and where a publish to a topic goes.
+
+import { action } from "./action.js";
+import { tenant, to } from "./address.js";
+import { get, list, may, path, send } from "./api.js";
+import { fill, h } from "./dom.js";
+import { command, moment, number, size } from "./format.js";
+import { paged, subscriptionColumns } from "./lists.js";
+import { live } from "./live.js";
+import {
+  bullets, card, facts, filtered, heading, joined, name, nodeLink, note, payload64, problem, row, said, soft,
+  table, topicLink,
+} from "./parts.js";
+
+/** Fills a list with one level of the tree. A branch is read whenever it is opened. */
+async function level(ul, prefix, choose, cursor) {
+  const label = text => text ? name(text) : h("i", "empty level");
+  const instead = run => event => {
+    event.preventDefault();
+    run(event.currentTarget);
+  };
+  const leaf = ({ topic, payload_bytes }) => h("li.leaf", { "data-topic": topic },
+    h("a", { href: to("topics", { topic }), onclick: instead(() => choose(topic)) },
+      label(topic.slice(prefix.length))),
+    h("span.soft", size(payload_bytes)));
+  const branch = below => h("li", h("details", {
+    ontoggle() {
+      this.lastChild.replaceWith(h("ul"));
+      if (this.open) level(this.lastChild, below, choose);
+    },
+  }, h("summary", label(below.slice(prefix.length, -1))), h("ul")));
+  try {
+    const { items, meta } = await list("topics", { prefix, cursor, limit: 50 });
+    const entries = items.map(e => e.retained ? leaf(e.retained) : branch(e.path));
+    const more = instead(a => {
+      a.parentNode.remove();
+      level(ul, prefix, choose, meta.next_cursor);
+    });
+    ul.append(...entries);
+    if (cursor) entries[0]?.querySelector("a, summary").focus();
+    if (meta.next_cursor) ul.append(h("li.leaf", h("a", { href: to("topics"), onclick: more }, "More…")));
+    if (!ul.firstChild) fill(ul, h("li.soft", "No message is retained."));
+  } catch (err) {
+    ul.append(h("li", problem(err)));
+  }
+}
+
+const deleteRetained = (topic, tree) => action("operator", "Delete", {
+  title: ["Delete the retained message of ", name(topic), "?"], danger: true,
+  text: "New subscribers get nothing for this topic until a client retains another message.",
+  command: () => command("retained rm", [topic], { tenant: tenant() }),
+  async run() {
+    const answer = await send("DELETE", "retained", { filter: topic });
+    for (const leaf of tree.querySelectorAll(".leaf")) if (leaf.dataset.topic === topic) leaf.remove();
+    return answer;
+  },
+  done: "The retained message is deleted.",
+});
+
+async function kept(m, tree) {
+  const whole = may("operator") && m.payload_bytes <= 1 << 20 && await get(path`retained/${m.topic}`);
+  return [
+    facts({
+      "Size": size(m.payload_bytes), "QoS": m.qos, "Stored": moment(m.stored_at),
+      "Expires": m.expires_at ? moment(m.expires_at) : "never",
+      "Properties": whole.properties && name(JSON.stringify(whole.properties), 600),
+    }),
+    whole ? h("div.block", { tabindex: 0 }, payload64(whole.payload_base64, 8192))
+      : soft("Operators see payloads of up to 1 MiB."),
+    row(deleteRetained(m.topic, tree)),
+  ];
+}
+
+async function explain(topic, user, tree) {
+  if (/[+#]/.test(topic)) return note("warn", "This is a filter. A topic has neither + nor #.");
+  const e = await get(path`explain/topic/${topic}`, { user });
+  return [
+    e.refused.length ? note("bad", h("b", "A publish would be refused now."), bullets(e.refused.map(said)))
+      : e.filters.length ? note("good", "This topic has subscribers.")
+        : note("warn", "Nobody has subscribed to this topic."),
+    e.access?.map(v => note(v.allowed ? "good" : "bad",
+      h("p", name(user), v.allowed ? " may " : " may not ", v.action, ". ", said(v.reason)))),
+    facts({
+      "Inboxes that get it": number(e.durable_sessions),
+      "Nodes with subscribers": joined(e.nodes.map(nodeLink)),
+      "Shares": joined(e.shares.map(s => name(s.name))), "Largest packet": e.limits["mqtt.max_packet_size"],
+      "Access rules": e.rules?.map(rule => h("p", name(rule, 300))),
+    }),
+    table(e.shards, [
+      ["Shard", s => s.shard], ["Leader", s => nodeLink(s.leader)], ["For", s => s.why.join(", ")],
+      ["Full inboxes", s => number(s.full), "n"],
+    ]),
+    h("h3", "Retained message"),
+    e.retained ? await kept(e.retained, tree) : soft("There is none."),
+  ];
+}
+
+export function topics() {
+  const tree = h("ul.tree");
+  const [form, result] = filtered([["Topic", { name: "topic" }], ["As user (optional)", { name: "user" }]],
+    ({ topic, user, cursor }) => !topic ? soft("Type a topic, or choose one in the tree.") : [
+      live(() => explain(topic, user, tree), 5),
+      h("h3", "Subscribers"),
+      paged("subscriptions", { match: topic, cursor }, subscriptionColumns, { searching: true }),
+    ]);
+  level(tree, "", topic => {
+    form.elements.topic.value = topic;
+    form.requestSubmit();
+    form.scrollIntoView({ block: "nearest" });
+  });
+  return [
+    heading("Topics"),
+    h("div.columns.aside", card("Retained topics", tree), card("Where does a message go?", form, result)),
+  ];
+}
+
+export const retained = () => [
+  heading("Retained messages"),
+  card("", filtered([["Topic filter", { name: "filter", type: "search", placeholder: "#" }]],
+    ({ filter, cursor }) => paged("retained", { filter, cursor }, [
+      ["Topic", m => topicLink(m.topic)], ["Size", m => size(m.payload_bytes), "n"],
+      ["QoS", m => m.qos, "n minor"], ["Stored", m => moment(m.stored_at), "n minor"],
+      ["Expires", m => moment(m.expires_at), "n minor"],
+    ], { searching: filter }))),
+];
