@@ -1,0 +1,214 @@
+// The jobs share one cluster and one tab. Those that close the API or end a node come last.
+
+import assert from "node:assert/strict";
+import { after } from "node:test";
+import axe from "axe-core";
+import {
+  api, card, confirm, dialog, follow, gone, job, keys, makeKey, open, page, paste, press, rowOf, sees, signIn,
+  type, until,
+} from "./operator.js";
+import { browser, scene } from "./scene.js";
+
+after(() => browser.close());
+
+job("find a client among all, and disconnect it", async () => {
+  const id = "meter-" + String(scene.meters - 2).padStart(5, "0");
+  await open("clients");
+  await follow("Next page");
+  await sees("meter-00150"); // the 51st of n1
+  await type("Search", id.slice(2).toUpperCase());
+  await follow(id);
+  await press("Disconnect");
+  await page.keyboard.press("Enter"); // the focus is on Cancel
+  await dialog.waitFor({ state: "detached" });
+  assert.equal((await api("clients/" + id)).client_id, id);
+  await page.keyboard.press("Enter"); // and back on Disconnect
+  await confirm("Disconnect", "flotilla client kick " + id);
+  await gone("clients/" + id);
+});
+
+job("see why a message did not arrive", async () => {
+  await open("client", { id: "line-display" });
+  await sees('{"celsius": 24.5}', card("Inbox"));
+  await type("Topic of the message", "plant/1/state");
+  await sees("None of its subscriptions matches");
+  await type("Topic of the message", "plant/1/temperature");
+  await sees("It does not acknowledge what it was sent");
+  await open("client", { id: "archive", topic: "plant/1/state" });
+  await sees("It is not connected. Messages of QoS 1 and 2 wait");
+});
+
+job("end a session", async () => {
+  await open("sessions", { q: "archive" });
+  await follow("archive");
+  await press("End session");
+  await sees("1 subscription and 8 waiting messages", dialog);
+  await confirm("End session", "flotilla session rm archive");
+  await gone("sessions/archive");
+});
+
+job("publish and receive", async () => {
+  await open("try");
+  await until(() => page.getByLabel("WebSocket address").inputValue());
+  await press("Connect");
+  await card("Subscribe").getByLabel("QoS").selectOption("2");
+  await type("Filter", "odd/#");
+  await press("Subscribe");
+  await sees("1, retained", card("Received"));
+  await type("Topic", "odd/hello");
+  for (const qos of ["0", "1", "2"]) {
+    await card("Publish").getByLabel("QoS").selectOption(qos);
+    await type("Payload", "grüße " + qos);
+    await press("Publish");
+    await sees(qos === "0" ? "Sent." : "Acknowledged after");
+    assert.equal(await rowOf("grüße " + qos).locator("td").last().textContent(), qos);
+  }
+  await type("Topic", "$SYS/mine");
+  await press("Publish");
+  await sees("The broker says", card("Publish"));
+});
+
+job("hostile client ids, topics and payloads stay text", async () => {
+  await page.setViewportSize({ width: 390, height: 800 });
+  const views = [
+    ["try"], ["clients", { q: "odd" }], ["retained"], ["events", { client: scene.hostile[0] }],
+    ...scene.hostile.flatMap(id => [["topics", { topic: "odd/" + id }], ["client", { id }]]),
+  ];
+  for (const [view, params] of views) {
+    await open(view, params);
+    const text = await page.textContent("main");
+    assert.match(text, /odd<img src=x onerror=|oddWWW|-odd \\u202e|client\.connected/, view);
+    assert.doesNotMatch(text, /\u202e/, view);
+    assert.equal(await page.locator("main img").count(), 0, view);
+    assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 390, view);
+  }
+  await page.setViewportSize({ width: 1280, height: 800 });
+  await press("Disconnect");
+  await paste();
+  await gone("clients/" + encodeURIComponent(scene.hostile.at(-1)));
+});
+
+job("open the tree of topics, and delete a retained message", async () => {
+  await open("topics");
+  for (const level of ["plant", "3"]) await page.locator("summary", { hasText: level }).click();
+  await follow("temperature");
+  await sees('{"celsius": 23.5}');
+  await sees("line-display");
+  await press("Delete");
+  await confirm("Delete", "flotilla retained rm plant/3/temperature");
+  await gone("retained/plant%2F3%2Ftemperature");
+  assert.deepEqual(await page.locator(".leaf a").allTextContents(), ["state"]);
+});
+
+job("change a setting, and find that among the past events", async () => {
+  await open("settings", { q: "inbox.max_messages" });
+  await press("Change");
+  await type("New value", "plenty");
+  await press("Change", dialog);
+  await sees("plenty", dialog.getByRole("alert"));
+  await type("New value", "5000");
+  await confirm("Change", "flotilla settings set inbox.max_messages 5000");
+  await open("events", { type: "settings" });
+  assert.equal(await rowOf("to 5000").count(), 1); // although three nodes tell of it
+  await follow("inbox.max_messages", rowOf("to 5000"));
+  await sees(/^5000$/, rowOf("inbox.max_messages"));
+});
+
+job("add a user, and a rule that keeps a message from a client", async () => {
+  await open("users");
+  await press("Add a user");
+  await type("Name", "pump-1", dialog);
+  await confirm("Add a user", "flotilla user add pump-1 --generate");
+  assert.match(await dialog.locator("code").textContent(), /^\S{16,}$/);
+  await press("Close");
+  await press("Change");
+  await dialog.getByLabel("State").selectOption("disabled");
+  await confirm("Change", "flotilla user set pump-1 --disable");
+  await sees("disabled", rowOf("pump-1"));
+  await open("rules");
+  await press("Add a rule");
+  await dialog.getByLabel("Effect").selectOption("deny subscribe");
+  await dialog.getByLabel("Where no rule fits").selectOption("allow");
+  await type("Topic filters", "plant/2/#");
+  await confirm("Add a rule",
+    `flotilla acl add '{"deny":"subscribe","topics":["plant/2/#"]}' --default allow`);
+  await open("client", { id: "line-display", topic: "plant/2/temperature" });
+  await sees("The access rules do not let it receive");
+});
+
+job("read the last hour of all nodes", async () => {
+  await until(async () => (await api("history")).points.at(-1)?.clients > scene.meters);
+  await until(async () => (await api("history")).dropped.session_ended);
+  await open("overview");
+  await sees("One more node may fail.");
+  await sees("8 dropped", rowOf("session_ended"));
+  const clients = Number((await card("Clients").locator("b").textContent()).replace(",", ""));
+  assert.ok(clients > scene.meters && clients < scene.meters + 10, `${clients} clients`);
+  assert.ok(await card("Time to acknowledge").locator("path.line").count() >= 2);
+});
+
+job("headings, labels and contrast pass axe", async () => {
+  await page.evaluate(axe.source);
+  for (const [colorScheme, view, params] of [
+    ["light", "overview"], ["dark", "client", { id: "line-display" }], ["light", "try"],
+  ]) {
+    await page.emulateMedia({ colorScheme });
+    await open(view, params);
+    const { violations } = await page.evaluate(() => axe.run({ resultTypes: ["violations"] }));
+    assert.deepEqual(violations.map(v => `${view}: ${v.help}: ${v.nodes[0].html}`), []);
+  }
+});
+
+job("follow a drain to its end", async () => {
+  await open("node", { id: "n3" });
+  await press("Drain");
+  await type("Clients a second", "5000");
+  await confirm("Drain", "flotilla node drain n3 --rate 5000 --wait");
+  await sees(/^done$/, card("Operations"));
+  await sees(/^drained$/, page.locator("main header"));
+  assert.equal((await api("nodes/n3")).clients, 0);
+  await press("Undrain");
+  await confirm("Undrain", "flotilla node undrain n3");
+  await until(async () => (await api("status")).healthy);
+});
+
+job("a viewer finds no button", async () => {
+  await makeKey("admin", "admin");
+  await page.reload();
+  await type("API key", "a wrong one");
+  await press("Sign in");
+  await sees("The key is wrong");
+  await signIn(await makeKey("viewer", "viewer"));
+  const menu = await page.locator("#menu a").evaluateAll(links => links.map(a => [a.hash.slice(1)]));
+  assert.ok(menu.length > 10);
+  for (const [view, params] of [
+    ...menu, ["node", { id: "n2" }], ["client", { id: "line-display" }],
+    ["topics", { topic: "plant/1/state" }], ["share", { id: "billing" }],
+  ]) {
+    await open(view, params);
+    assert.deepEqual(await page.locator("button, .payload, .note[role=alert]").allTextContents(), [], view);
+  }
+});
+
+job("the page's node dies, and the page goes on through another", async () => {
+  await open("overview");
+  await signIn(keys.admin);
+  await sees("through n1");
+  process.kill(scene.nodes[0].pid, "SIGKILL");
+  await sees(/through n[23]/, page.locator("#caller"));
+  await sees("Node n1 does not answer.", page.locator("main"));
+  await sees("No more node may fail.");
+  await sees("These figures lack the part of n1");
+  await until(async () => (await api("nodes/n1")).state === "down");
+  await follow("Nodes");
+  await press("Make a join token");
+  await confirm("Make a join token", "flotilla cluster token create --ttl 1h --uses 1");
+  assert.equal((await api("join-tokens")).items.length, 1);
+});
+
+job("a guard refuses a removal that would cost the majority", async () => {
+  await open("node", { id: "n2" });
+  await press("Remove");
+  await sees(/majority|quorum/, dialog.getByRole("alert"));
+  assert.ok(await dialog.getByRole("button", { name: "Remove" }).isDisabled());
+});
