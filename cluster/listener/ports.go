@@ -64,6 +64,9 @@ func (ps *Ports) openClientPort(cfg transport.ClientConfig, key string) error {
 		ps.ports = append(ps.ports, nil)
 		return nil
 	}
+	if len(cfg.Origins) == 0 {
+		cfg.Origins = dashboardOrigins(cfg.Addr, ps.Cfg.AdminAddr)
+	}
 	port, err := transport.OpenClientPort(cfg)
 	if err != nil {
 		return fmt.Errorf("%w: %s: %w", local.ErrConfig, key, err)
