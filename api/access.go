@@ -133,13 +133,19 @@ func clusterRows() []accessRow {
 		{"GET /readyz", RoleNone, 0}, {"GET /readyz/{check}", RoleNone, 0},
 		{"GET /startupz", RoleNone, 0}, {"GET /startupz/{check}", RoleNone, 0},
 		{"GET /{$}", RoleNone, 0}, {"GET /ui/{$}", RoleNone, 0},
-		{"GET /ui", RoleNone, 0}, {"GET /ui/style.css", RoleNone, 0}, {"GET /ui/script.js", RoleNone, 0},
+		{"GET /ui", RoleNone, 0}, {"GET /ui/{name}", RoleNone, 0},
 		{"GET /metrics", RoleMetrics, 0},
 		{"GET /openapi.json", RoleViewer, 0},
 
 		{"GET /debug/pprof/", RoleAdmin, keyed}, {"GET /debug/pprof/cmdline", RoleAdmin, keyed},
 		{"GET /debug/pprof/profile", RoleAdmin, keyed}, {"GET /debug/pprof/symbol", RoleAdmin, keyed},
 		{"GET /debug/pprof/trace", RoleAdmin, keyed},
+
+		{"GET /api/v1/whoami", RoleViewer, 0}, {"GET /api/v1/history", RoleViewer, 0},
+		{"GET /api/v1/events/recent", RoleViewer, 0}, {"GET /api/v1/topics", RoleViewer, 0},
+		{"GET /api/v1/search/clients", RoleViewer, 0}, {"GET /api/v1/search/sessions", RoleViewer, 0},
+		{"GET /api/v1/search/shares", RoleViewer, 0}, {"GET /api/v1/search/users", RoleViewer, 0},
+		{"GET /api/v1/search/subscriptions", RoleViewer, 0},
 
 		{"GET /api/v1/status", RoleViewer, 0},
 		{"GET /api/v1/nodes", RoleViewer, 0}, {"GET /api/v1/nodes/{id}", RoleViewer, 0},

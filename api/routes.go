@@ -33,6 +33,7 @@ func (s *Server) routes() error {
 	s.messageRoutes(a)
 	s.memberRoutes(a)
 	s.observeRoutes(a)
+	s.dashboardRoutes(a)
 	s.backupRoutes(a)
 	s.verifyRoutes(a)
 	s.debugNodeRoutes(a)

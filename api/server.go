@@ -14,6 +14,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
 // Options configure a Server. Node and NodeID are required.
@@ -25,6 +27,10 @@ type Options struct {
 	Rules RuleAdmin
 	// Tenants serves /tenants and /bans, and is required for every request that names a tenant.
 	Tenants TenantAdmin
+	// History serves /history and /events/recent, and is required for these routes.
+	History Historian
+	// Members returns the addresses of all nodes, through which a dashboard may go on. Nil: none.
+	Members func() []view.Node
 	// Version stands in the OpenAPI document.
 	Version string
 	// Access says who may use the API.
@@ -123,7 +129,7 @@ func (s *Server) Handler() http.Handler {
 	protection.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.writeProblem(w, r, newProblem(403, "forbidden", "a web page of another origin may not change anything here"))
 	}))
-	return protection.Handler(http.HandlerFunc(s.route))
+	return s.admitDashboards(protection.Handler(http.HandlerFunc(s.route)))
 }
 
 // recovered turns a panic of a handler into a 500: a mistake in a list must not

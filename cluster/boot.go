@@ -125,6 +125,7 @@ func (n *Node) serve() {
 	n.limits.Start()
 	n.Sys.Start(n.Monitor.Status)
 	n.hooks.CaughtUp()
+	n.Go(n.History.Run)
 	n.ports.AcceptAll()
 	n.Take(local.Serve)
 	n.Log.Info("clients are served", zap.String("event", "node.joined"), zap.String("cluster_id", n.member.ClusterID()))

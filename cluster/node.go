@@ -19,6 +19,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/gateway"
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/health"
+	"github.com/flotilla-mqtt/flotilla/cluster/history"
 	"github.com/flotilla-mqtt/flotilla/cluster/lease"
 	"github.com/flotilla-mqtt/flotilla/cluster/limit"
 	"github.com/flotilla-mqtt/flotilla/cluster/listener"
@@ -42,6 +43,8 @@ type Node struct {
 	*admin.Admin
 	// Access serves the routes of users and rules.
 	Access *access.Keeper
+	// History serves the routes that tell of the past.
+	History *history.Recorder
 
 	// The tests of the rooms reach these through a running node.
 	Peers   *ask.Peers

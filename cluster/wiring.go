@@ -11,6 +11,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/gateway"
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/health"
+	"github.com/flotilla-mqtt/flotilla/cluster/history"
 	"github.com/flotilla-mqtt/flotilla/cluster/limit"
 	"github.com/flotilla-mqtt/flotilla/cluster/listener"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
@@ -63,6 +64,7 @@ func (n *Node) open(ident *form.Identity, proof transport.Proof) error {
 	// Each question of wire/questions.go is answered by one of these rooms.
 	for _, room := range []interface{ Register(*wire.Questions) }{
 		n.Groups, n.Control, payloads, reader, n.limits, n.Gateway, n.Sys, n.Manager, n.Monitor, n.Admin, n.Access,
+		n.History,
 	} {
 		room.Register(&n.Peers.Questions)
 	}
@@ -118,6 +120,7 @@ func (n *Node) openGateway(payloads *payload.Carrier, reader *retained.Reader) (
 		return err
 	}
 	n.Sys = sys.New(n.Peers, n.Groups, n.server, n.ports, counts)
+	n.History = history.New(n.Peers, n.Groups, n.events, counts)
 	return nil
 }
 

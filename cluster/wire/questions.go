@@ -53,6 +53,8 @@ const (
 	AskStored        byte = 66 // a group: a replica reads all that it has stored
 	AskDebug         byte = 67 // a node's part of a debug bundle
 	AskJudge         byte = 68 // a connected client, an action, a topic: what the rules decide
+	AskHistory       byte = 74 // a window of time: the rates and latencies of a node in it
+	AskRecentEvents  byte = 75 // the newest events that a node remembers
 	AskPayload       byte = 96 // a part of a payload, from the shard that has it
 	AskPart          byte = 97 // brings a part of a payload to a node
 )
