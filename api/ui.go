@@ -12,6 +12,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/browse"
 	"github.com/flotilla-mqtt/flotilla/api/ui"
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
 // The dashboard, and the routes that exist for it.
@@ -73,7 +74,7 @@ type levelInput struct {
 
 type searchInput struct {
 	ListParams
-	Text string `query:"text" required:"true" maxLength:"65535" doc:"Upper and lower case are the same."`
+	Text string `query:"text" maxLength:"65535" doc:"Upper and lower case are the same. Absent: all items."`
 }
 
 func (s *Server) dashboardRoutes(a huma.API) {
@@ -81,7 +82,11 @@ func (s *Server) dashboardRoutes(a huma.API) {
 	answer(s, a, operation("get-caller", "/whoami", "Whom the API takes the caller for"),
 		func(ctx context.Context, _ *struct{}) (view.Caller, error) {
 			c := callerOf(ctx)
-			return view.Caller{Actor: c.Actor, Role: c.Role.String(), Node: s.opt.NodeID}, nil
+			out := view.Caller{Actor: c.Actor, Role: c.Role.String(), Node: s.opt.NodeID}
+			if c.Tenant != "" {
+				out.Tenant = command.TenantName(c.Tenant)
+			}
+			return out, nil
 		})
 	answer(s, a, operation("get-history", "/history", "Rates, latencies and drops of up to a day", 404),
 		func(ctx context.Context, in *historyInput) (view.History, error) {

@@ -31,7 +31,7 @@ func TestDashboardQueries(t *testing.T) {
 		"/history?span=24h":      `"step_s":600,`,
 		"/history?span=2d":       "query.span",
 		"/events/recent?limit=0": "query.limit",
-		"/search/clients":        "query.text",
+		"/search/clients?text=_": `"items":[]`,
 		"/topics?prefix=a":       "a prefix ends with /",
 	} {
 		if _, raw := call(t, "GET", url+base+target, ""); !strings.Contains(string(raw), want) {

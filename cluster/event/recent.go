@@ -2,6 +2,7 @@ package event
 
 import (
 	"cmp"
+	"context"
 	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
@@ -14,9 +15,12 @@ type RecentQuery struct {
 	Limit  int    `json:"limit"`
 }
 
-// NewRecentQuery checks what a user asks for. Errors: *view.Refusal.
-func NewRecentQuery(q view.EventQuery, node string, limit int) (RecentQuery, error) {
+// NewRecentQuery checks what a user asks for, and confines it to the tenant of ctx. Errors: *view.Refusal.
+func NewRecentQuery(ctx context.Context, q view.EventQuery, node string, limit int) (RecentQuery, error) {
 	f, err := newFilter(q.Types, q.Client)
+	if view.NamesTenant(ctx) || q.Client != "" { // a client id names a client only within a tenant
+		f.Tenant = new(view.TenantOf(ctx))
+	}
 	return RecentQuery{Filter: f, Node: node, Limit: limit}, err
 }
 

@@ -13,7 +13,7 @@ import (
 // happened there or is about it. It needs no majority.
 func (r *Recorder) RecentEvents(ctx context.Context, q view.EventQuery, node string, limit int,
 ) (view.RecentEvents, error) {
-	question, err := event.NewRecentQuery(q, node, limit+1)
+	question, err := event.NewRecentQuery(ctx, q, node, limit+1)
 	if err != nil {
 		return view.RecentEvents{}, err
 	}

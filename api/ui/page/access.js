@@ -4,12 +4,11 @@ import { action } from "./action.js";
 import { tenant } from "./address.js";
 import { get, list, may, path, send } from "./api.js";
 import { h } from "./dom.js";
-import { command, moment } from "./format.js";
+import { command, moment, words } from "./format.js";
 import { searchable } from "./lists.js";
 import { live } from "./live.js";
 import { card, facts, filtered, heading, joined, name, note, row, said, state, table } from "./parts.js";
 
-const words = text => text.split(",").map(word => word.trim()).filter(Boolean);
 const names = (all = []) => joined(all.map(text => name(text)));
 const groupsField = value => ["Groups, separated by commas", { name: "groups", value }];
 

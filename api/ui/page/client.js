@@ -3,6 +3,7 @@
 import { action } from "./action.js";
 import { tenant } from "./address.js";
 import { get, may, path, send } from "./api.js";
+import { ban } from "./bans.js";
 import { h } from "./dom.js";
 import { recent } from "./events.js";
 import { command, count, duration, moment, none, number, since, size } from "./format.js";
@@ -102,7 +103,8 @@ async function diagnose(id, topic) {
 function inbox(id) {
   let seen, items;
   return async ({ session: s, room }) => {
-    if (!s?.inbox_depth) return soft("No message waits.");
+    if (!s) return soft("There is no session, or its shard does not answer.");
+    if (!s.inbox_depth) return soft("No message waits.");
     const now = String([s.inbox_depth, s.oldest_message_at, s.connected, room]);
     if (now !== seen) ({ items } = await get(path`sessions/${id}/inbox`, { limit: inboxShown }));
     seen = now;
@@ -119,7 +121,8 @@ export function client({ id, cursor }) {
   const explained = (show, every) => live(() => get(route).then(show), every);
   return [
     heading(["Client ", name(id, 128)], explained(e => row(state(e.client ? "connected" : "offline"),
-      e.client && disconnect(id, e.session), e.session && endSession(id, e.session)))),
+      e.client && disconnect(id, e.session), ban("Ban", "client:" + id),
+      e.session && endSession(id, e.session)))),
     explained(summary),
     columns(
       card("Subscriptions", paged("subscriptions", { client: id, cursor }, subscriptionColumns.slice(1),

@@ -44,5 +44,7 @@ function patch(old, fresh) {
     if (old.getAttribute(name) !== value) old.setAttribute(name, value);
   }
   for (const name of handlers) old[name] = fresh[name];
+  const chosen = fresh.value;
   patchChildren(old, fresh);
+  if (old.nodeName === "SELECT") old.value = chosen; // once it was used, it ignores the attribute selected
 }

@@ -7,26 +7,33 @@ import { cut, moment, visible } from "./format.js";
 import { live } from "./live.js";
 import { card, filtered, heading, joined, link, name, nodeLink, soft, table } from "./parts.js";
 
-export const clusterKinds = "cluster,node,operation,settings,lease,guard,alarm,storage,config,tls";
+const clusterKinds = "cluster,node,operation,settings,lease,guard,alarm,storage,config,tls";
 const kinds = [
   ["", "All"], [clusterKinds, "Cluster"], ["client,session,inbox", "Clients and sessions"],
   ["client.rejected", "Refused clients"], ["alarm,guard,storage,inbox", "Alarms and guards"],
   ["raft", "Leaders and replicas"], ["operation", "Operations"], ["settings", "Settings"],
-  ["token,apikey", "Keys and tokens"],
+  ["token,apikey", "Keys and tokens"], ["user,acl,ban,tenant,quota", "Access and quotas"],
 ];
-const alarming = /\.(down|failed|lost|raised|refused|rejected|failstop|full|reload_failed)$/;
+const ofTenants = /^(client|user|$)/; // the kinds in which a tenant has events
+const alarming = /\.(down|failed|lost|raised|refused|rejected|failstop|full|reload_failed|reached|flapping)$/;
+const pageOf = {
+  "user.changed": "users", "acl.changed": "rules", "ban.changed": "bans", "tenant.changed": "tenants",
+  "quota.reached": "tenants",
+};
 const most = 1000;
 
 const subjects = (e, query) => joined([
   e.client && !query.client && link("client", { id: e.client, tenant: e.tenant }, name(e.client)),
   e.type === "settings.changed" && link("settings", { q: e.data.key }, name(e.data.key)),
+  pageOf[e.type] && link(pageOf[e.type], { tenant: e.tenant }, pageOf[e.type]),
   e.operation && link("nodes", {}, "operation"),
   e.group != null && !e.client && link("nodes", {}, "group " + e.group),
   e.node && nodeLink(e.node),
 ].filter(Boolean), " on ");
 
 function detail(e) {
-  const data = Object.entries({ user: e.user, peer: e.peer, ...e.data }).filter(([, value]) => value != null)
+  const known = { tenant: e.tenant, user: e.user, filter: e.filter, peer: e.peer, ...e.data };
+  const data = Object.entries(known).filter(([, value]) => value != null)
     .map(([key, value]) => `${key} ${typeof value === "object" ? JSON.stringify(value) : value}`);
   return joined([e.reason, e.message, ...data].filter(Boolean)
     .map(t => h("bdi", visible(cut(t, 200)))), " · ");
@@ -49,10 +56,14 @@ export function recent(query, { brief, every = 3, older } = {}) {
   }, every);
 }
 
-export const events = () => [
-  heading("Events"),
+/** The last few events of the cluster or of a node, whichever tenant is chosen. */
+export const latest = node =>
+  card("Latest events", recent({ node, type: clusterKinds, tenant: "", limit: 8 }, { brief: true }));
+
+export const events = ({ tenant = caller.tenant }) => [
+  heading("Events", soft(tenant ? "Of this tenant only." : "Of the cluster and all its clients.")),
   card("", filtered([
-    ["Kind", { name: "type", options: kinds }],
+    ["Kind", { name: "type", options: kinds.filter(([type]) => !tenant || ofTenants.test(type)) }],
     ["New events", { name: "hold", options: [["", "Follow"], ["1", "Hold still"]] }],
     ["Client id", { name: "client" }], !caller.tenant && ["Node", { name: "node" }],
   ], ({ type, client, node, hold, limit = 50 }) => recent({ type, client, node, limit }, {

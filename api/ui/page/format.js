@@ -10,6 +10,7 @@ export const millis = ms => ms == null ? none : ms < 1000 ? `${rate(ms)} ms` : `
 export const count = (n, noun) => `${number(n)} ${noun}${n === 1 ? "" : "s"}`;
 const capital = text => text.replace(/^[a-z](?=[a-z]* )/, c => c.toUpperCase()); // not n1, not mqtt.max_qos
 export const sentence = text => capital(text) + (text.endsWith(".") ? "" : ".");
+export const words = text => text.split(",").map(word => word.trim()).filter(Boolean);
 export const sum = (list, of) => list.reduce((n, item) => n + (of(item) ?? 0), 0);
 
 export function size(bytes) {
@@ -57,7 +58,7 @@ export function payloadText(bytes, most) {
 
 /** Quotes a word for a shell, because people paste commands that hold what a client chose. */
 function quoted(word) {
-  if (/^[\w@%+:,./-]+$/.test(word)) return word;
+  if (/^(?!=)[\w@%+=:,./-]+$/.test(word)) return word;
   const bytes = c => Array.from(new TextEncoder().encode(c), b => "\\x" + hex(b, 2)).join("");
   return `'${word.replaceAll("'", "'\\''").replace(unseen, c => `'$'${bytes(c)}''`)}'`;
 }

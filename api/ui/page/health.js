@@ -29,6 +29,10 @@ const remedies = [
   [/of \d+ replicas/, "Replicas are added by themselves, one at a time. Stop no node meanwhile."],
 ];
 
+/** One lost node can give the same reason for every group. The table of groups has them all. */
+const together = reasons => reasons.length > 2 && reasons.every(r => r.startsWith("group "))
+  ? `${said(reasons[0])} ${reasons.length - 1} more groups have that problem.` : reasons.map(said).join(" ");
+
 export function health({ healthy, reasons, nodes, groups }) {
   const least = groups.length ? Math.min(...groups.map(g => spare(g, nodes))) : -1;
   const byRemedy = Map.groupBy(reasons, reason => remedies.find(([fits]) => fits.test(reason))?.[1]);
@@ -36,7 +40,7 @@ export function health({ healthy, reasons, nodes, groups }) {
     h("h2", healthy ? "The cluster is healthy" : "The cluster needs attention"),
     h("p", least < 0 ? "A group has no majority, so it acknowledges nothing." : sentence(tolerance(least))),
     bullets([...byRemedy].map(([remedy, same]) =>
-      [h("b", same.map(said).join(" ")), remedy && soft(remedy)])));
+      [h("b", together(same)), remedy && soft(remedy)])));
 }
 
 export const groupTable = (groups, nodes) => table(groups, [

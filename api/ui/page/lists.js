@@ -3,10 +3,10 @@
 import { changed } from "./address.js";
 import { get, list, path } from "./api.js";
 import { h } from "./dom.js";
-import { moment, none, number, since, size } from "./format.js";
+import { duration, moment, none, number, since, size } from "./format.js";
 import { live } from "./live.js";
 import {
-  card, clientLink, figures, filtered, heading, link, name, nodeLink, note, soft, state, table,
+  card, clientLink, facts, figures, filtered, heading, link, name, nodeLink, note, soft, state, table,
 } from "./parts.js";
 
 const pageSize = 50;
@@ -93,6 +93,10 @@ export const share = ({ id, filter }) => [
         "Messages in the queue": number(s.queue), "Size of the queue": size(s.queue_bytes),
         "With a member": number(s.assigned), "Shard": s.shard,
       }),
+      card("", facts({
+        "Members are chosen by": s.strategy, "Kept without members": duration(s.keep_s ?? 0),
+        "Ends": s.expires_at && moment(s.expires_at),
+      })),
       card("Members", table(s.members, [
         ["Client id", m => clientLink(m.client_id)],
         ["State", m => state(m.online ? "connected" : "offline")],

@@ -3,7 +3,7 @@
 import { action } from "./action.js";
 import { get, list, may, path, send } from "./api.js";
 import { h } from "./dom.js";
-import { clusterKinds, recent } from "./events.js";
+import { latest } from "./events.js";
 import { command, count, moment, none, number, since, size } from "./format.js";
 import { answers, groupTable, stateOf } from "./health.js";
 import { live } from "./live.js";
@@ -159,6 +159,6 @@ export function node({ id, span }) {
     traffic(span, id),
     columns(
       card("Replicas", member((_, s) => groupTable(s.groups.filter(g => g.replicas.includes(id)), s.nodes))),
-      card("Latest events", recent({ node: id, type: clusterKinds, limit: 8 }, { brief: true }))),
+      latest(id)),
   ];
 }

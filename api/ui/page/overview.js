@@ -1,7 +1,7 @@
 // The first page.
 
 import { get } from "./api.js";
-import { clusterKinds, recent } from "./events.js";
+import { latest } from "./events.js";
 import { moment, number, sum } from "./format.js";
 import { answers, groupTable, health } from "./health.js";
 import { live } from "./live.js";
@@ -12,12 +12,13 @@ import { traffic } from "./traffic.js";
 async function summary() {
   const status = await get("status"), { nodes } = status;
   const alarms = status.reasons.some(r => r.includes(": alarm ")) ? (await get("alarms")).items : [];
+  const led = status.groups.every(g => answers(nodes.find(n => n.id === g.leader))); // leaders count sessions
   return [
     health(status),
     figures({
       "Nodes that answer": `${nodes.filter(answers).length} of ${nodes.length}`,
       "Connected clients": number(sum(nodes, n => n.clients)),
-      "Durable sessions": number(sum(nodes, n => n.sessions)),
+      "Durable sessions": led ? number(sum(nodes, n => n.sessions)) : "unknown",
       "Alarms": number(alarms.length),
     }),
     alarms.length > 0 && card("Alarms", table(alarms, [
@@ -34,5 +35,5 @@ export const overview = ({ span }) => [
   card("Nodes", live(nodeTable)),
   columns(
     card("Groups", live(() => get("status").then(s => groupTable(s.groups, s.nodes)))),
-    card("Latest events", recent({ type: clusterKinds, limit: 8 }, { brief: true }))),
+    latest()),
 ];

@@ -1,6 +1,7 @@
 // What pages are made of.
 
 import { changed, here, to } from "./address.js";
+import { caller } from "./api.js";
 import { fill, h } from "./dom.js";
 import { cut, fromBase64, none, payloadText, sentence, visible } from "./format.js";
 
@@ -11,7 +12,7 @@ export const said = text => visible(sentence(cut(text, 600)));
 
 export const link = (page, params, ...content) => h("a", { href: to(page, params) }, content);
 export const clientLink = id => link("client", { id }, name(id));
-export const nodeLink = id => id ? link("node", { id }, name(id)) : none;
+export const nodeLink = id => id && !caller.tenant ? link("node", { id }, name(id)) : name(id);
 export const topicLink = topic => link("topics", { topic }, name(topic));
 export const joined = (items, by = ", ") => items.length ? items.map((x, i) => [i > 0 && by, x]) : none;
 

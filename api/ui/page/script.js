@@ -4,6 +4,7 @@ import { rules, users } from "./access.js";
 import { announce } from "./action.js";
 import { here, to } from "./address.js";
 import { caller, get, greet, key, learn, may, setKey } from "./api.js";
+import { bans } from "./bans.js";
 import { client } from "./client.js";
 import { byID, fill, h, update } from "./dom.js";
 import { events } from "./events.js";
@@ -14,6 +15,7 @@ import { node, nodes } from "./nodes.js";
 import { overview } from "./overview.js";
 import { badge, card, field, heading, name, note, problem, soft, valuesOf } from "./parts.js";
 import { settings } from "./settings.js";
+import { chooser, oneTenant, tenants } from "./tenants.js";
 import { retained, topics } from "./topics.js";
 import { tryout } from "./tryout.js";
 
@@ -34,6 +36,8 @@ function pages() {
     ["Messaging", "try", tryout, "Try out", may("operator")],
     ["Access", "users", users, "Users"],
     ["Access", "rules", rules, "Rules"],
+    ["Access", "bans", bans, "Bans"],
+    ["Access", "tenants", tenants, "Tenants"], ["Access", "tenant", oneTenant, ""],
   ].flatMap(([section, id, build, title, allowed = true]) => allowed ? { section, id, build, title } : []);
 }
 
@@ -61,7 +65,10 @@ function route() {
   }
   const current = byID("menu").querySelector("[aria-current]");
   if (current) byID("menu").scrollLeft = current.offsetLeft - innerWidth / 3;
-  if (shownPage) main.querySelector("h1").focus({ preventScroll: true });
+  const choice = byID("tenant").querySelector("select");
+  if (choice) choice.value = params.tenant ?? "";
+  if (params.tenant && choice?.value !== params.tenant) fill(byID("tenant"), chooser()); // a new tenant
+  if (shownPage && document.activeElement !== choice) main.querySelector("h1").focus({ preventScroll: true });
   if (shownPage !== id) scrollTo(0, 0);
   shownPage = id;
   entitle();
@@ -73,7 +80,7 @@ function login(refusal) {
   signedIn = false;
   setKey("");
   document.querySelector("dialog")?.close();
-  for (const id of ["menu", "health", "caller", "silence"]) fill(byID(id));
+  for (const id of ["menu", "health", "tenant", "caller", "silence"]) fill(byID(id));
   return new Promise(resolve => {
     const onsubmit = event => {
       event.preventDefault();
@@ -123,6 +130,7 @@ async function pulse() {
   if (!signedIn) {
     signedIn = true;
     route();
+    fill(byID("tenant"), chooser());
   } else if (!document.hidden) {
     loadDue();
   }

@@ -4,9 +4,9 @@ import { changed } from "./address.js";
 import { get } from "./api.js";
 import { chart } from "./chart.js";
 import { h } from "./dom.js";
-import { millis, none, number, rate, size } from "./format.js";
+import { millis, moment, none, number, rate, size } from "./format.js";
 import { live } from "./live.js";
-import { card, note, table } from "./parts.js";
+import { card, note, soft, table } from "./parts.js";
 
 const spans = { "10m": "10 minutes", "1h": "hour", "24h": "day" };
 
@@ -44,10 +44,13 @@ export function traffic(span = "1h", node) {
     h("div.heading", h("h2", "Traffic"),
       h("nav.switch", { "aria-label": "Time span" }, Object.entries(spans).map(choice))),
     live(async () => {
-      const past = await get("history", { span, node }), { dropped, refused } = past;
+      const [past, { nodes }] = await Promise.all([get("history", { span, node }), get("status")]);
+      const { dropped, refused } = past, firstEnd = Date.parse(past.points[0]?.at) + past.step_s * 1000;
+      const young = node ? [] : nodes.filter(n => Date.parse(n.started_at) > firstEnd);
       return [
         past.missing_nodes.length > 0 &&
           note("warn", `These figures lack the part of ${past.missing_nodes.join(", ")}, also in the past.`),
+        young.map(n => soft(`Node ${n.id} counts from its start at ${moment(n.started_at)} on.`)),
         h("div.charts",
           chart(past, "Messages a second", rate, { in: p => p.messages_in, out: p => p.messages_out }),
           chart(past, "Time to acknowledge", millis, quantiles("ack")),

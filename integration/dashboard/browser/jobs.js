@@ -11,6 +11,8 @@ import { browser, scene } from "./scene.js";
 
 after(() => browser.close());
 
+const menuViews = () => page.locator("#menu a").evaluateAll(links => links.map(a => [a.hash.slice(1)]));
+
 job("find a client among all, and disconnect it", async () => {
   const id = "meter-" + String(scene.meters - 2).padStart(5, "0");
   await open("clients");
@@ -45,6 +47,8 @@ job("end a session", async () => {
   await sees("1 subscription and 8 waiting messages", dialog);
   await confirm("End session", "flotilla session rm archive");
   await gone("sessions/archive");
+  // A scrape makes the shard's leader count the drops now. The job that reads the last hour wants them.
+  for (const { url } of scene.nodes) await (await fetch(url + "/metrics")).text();
 });
 
 job("publish and receive", async () => {
@@ -71,13 +75,13 @@ job("publish and receive", async () => {
 job("hostile client ids, topics and payloads stay text", async () => {
   await page.setViewportSize({ width: 390, height: 800 });
   const views = [
-    ["try"], ["clients", { q: "odd" }], ["retained"], ["events", { client: scene.hostile[0] }],
+    ["try"], ["clients", { q: "odd" }], ["retained"], ["events", { node: "n2" }],
     ...scene.hostile.flatMap(id => [["topics", { topic: "odd/" + id }], ["client", { id }]]),
   ];
   for (const [view, params] of views) {
     await open(view, params);
     const text = await page.textContent("main");
-    assert.match(text, /odd<img src=x onerror=|oddWWW|-odd \\u202e|client\.connected/, view);
+    assert.match(text, /odd<img src=x onerror=|oddWWW|-odd \\u202e/, view);
     assert.doesNotMatch(text, /\u202e/, view);
     assert.equal(await page.locator("main img").count(), 0, view);
     assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 390, view);
@@ -102,7 +106,7 @@ job("open the tree of topics, and delete a retained message", async () => {
 
 job("change a setting, and find that among the past events", async () => {
   await open("settings", { q: "inbox.max_messages" });
-  await press("Change");
+  await press("Change", rowOf(/^inbox/));
   await type("New value", "plenty");
   await press("Change", dialog);
   await sees("plenty", dialog.getByRole("alert"));
@@ -134,6 +138,39 @@ job("add a user, and a rule that keeps a message from a client", async () => {
     `flotilla acl add '{"deny":"subscribe","topics":["plant/2/#"]}' --default allow`);
   await open("client", { id: "line-display", topic: "plant/2/temperature" });
   await sees("The access rules do not let it receive");
+});
+
+job("ban a client, and lift the ban", async () => {
+  await open("client", { id: "meter-00001" });
+  await press("Ban");
+  await type("For hours", "2");
+  await confirm("Ban", "flotilla ban add client:meter-00001 --ttl 2h");
+  await gone("clients/meter-00001");
+  await open("bans");
+  await press("Lift");
+  await confirm("Lift", "flotilla ban rm client:meter-00001");
+  await sees("Nobody is banned.");
+});
+
+job("add a tenant with a quota, and work within it", async () => {
+  await open("tenants");
+  await press("Add a tenant");
+  await type("Name", "acme", dialog);
+  await confirm("Add a tenant", "flotilla tenant add acme");
+  await follow("acme");
+  await press("Change", rowOf("Subscriptions"));
+  await type("Subscriptions", "70", dialog);
+  await confirm("Change", "flotilla tenant set acme quota.subscriptions=70");
+  await sees("70", rowOf("Subscriptions"));
+  await api("messages?tenant=acme", "POST", { topic: "depot/door", payload: "shut", qos: 1, retain: true });
+  await open("topics");
+  await page.getByLabel("Tenant").selectOption("acme");
+  await sees("depot");
+  await follow("Users");
+  await press("Add a user");
+  await type("Name", "crane-1", dialog);
+  await confirm("Add a user", "flotilla user add crane-1 --generate --tenant acme");
+  assert.deepEqual((await api("users?tenant=acme")).items.map(u => u.name), ["crane-1"]);
 });
 
 job("read the last hour of all nodes", async () => {
@@ -179,15 +216,28 @@ job("a viewer finds no button", async () => {
   await press("Sign in");
   await sees("The key is wrong");
   await signIn(await makeKey("viewer", "viewer"));
-  const menu = await page.locator("#menu a").evaluateAll(links => links.map(a => [a.hash.slice(1)]));
+  const menu = await menuViews();
   assert.ok(menu.length > 10);
   for (const [view, params] of [
     ...menu, ["node", { id: "n2" }], ["client", { id: "line-display" }],
-    ["topics", { topic: "plant/1/state" }], ["share", { id: "billing" }],
+    ["topics", { topic: "plant/1/state" }], ["share", { id: "billing" }], ["tenant", { id: "acme" }],
   ]) {
     await open(view, params);
     assert.deepEqual(await page.locator("button, .payload, .note[role=alert]").allTextContents(), [], view);
   }
+});
+
+job("a tenant's key sees its tenant, and nothing else", async () => {
+  await signIn(await makeKey("depot", "admin", ["tenant:acme"]));
+  assert.equal(await page.locator("button").count(), 0); // on the page of its own quotas
+  let seen = "";
+  for (const [view, params] of [...await menuViews(), ["clients", { q: "e" }], ["users", { q: "1" }]]) {
+    await open(view, params);
+    assert.deepEqual(await page.locator(".note[role=alert]").allTextContents(), [], view);
+    seen += await page.textContent("main");
+  }
+  assert.match(seen, /depot\/door.*user\.changed.*crane-1/s);
+  assert.doesNotMatch(seen, /meter-|plant|pump-1|billing|node\.|raft\./);
 });
 
 job("the page's node dies, and the page goes on through another", async () => {

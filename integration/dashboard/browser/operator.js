@@ -80,10 +80,12 @@ export async function until(holds) {
 
 export const gone = route => until(async () => (await api(route)).status === 404);
 
-/** Makes a key, and waits until the node of the page knows it. */
+/** Makes a key, and waits until every node knows it. */
 export async function makeKey(name, role, scopes) {
   keys[name] = (await api("apikeys", "POST", { name, role, scopes })).key;
   const headers = { Authorization: "Bearer " + keys[name] };
-  await until(async () => (await fetch(`${scene.nodes[0].url}/api/v1/whoami`, { headers })).ok);
+  for (const { url } of scene.nodes) {
+    await until(async () => (await fetch(url + "/api/v1/whoami", { headers })).ok);
+  }
   return keys[name];
 }
