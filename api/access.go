@@ -12,7 +12,7 @@ type Role byte
 
 // The roles.
 const (
-	// RoleNone is a route that is open to everybody: the probes, and the files of the status page.
+	// RoleNone is a route that is open to everybody: the probes, and the files of the dashboard.
 	RoleNone Role = iota
 	// RoleMetrics may read /metrics and nothing else.
 	RoleMetrics
@@ -115,6 +115,14 @@ func tenantRows() []accessRow {
 		{"PATCH /api/v1/acls", RoleAdmin, forTenants},
 		{"DELETE /api/v1/acls/{id}", RoleAdmin, forTenants},
 		{"GET /api/v1/events", RoleViewer, forTenants},
+		{"GET /api/v1/events/recent", RoleViewer, forTenants},
+		{"GET /api/v1/whoami", RoleViewer, forTenants},
+		{"GET /api/v1/topics", RoleViewer, forTenants},
+		{"GET /api/v1/search/clients", RoleViewer, forTenants},
+		{"GET /api/v1/search/sessions", RoleViewer, forTenants},
+		{"GET /api/v1/search/subscriptions", RoleViewer, forTenants},
+		{"GET /api/v1/search/shares", RoleViewer, forTenants},
+		{"GET /api/v1/search/users", RoleViewer, forTenants},
 		{"GET /api/v1/explain/topic/{topic}", RoleViewer, forTenants},
 		{"GET /api/v1/explain/client/{id}", RoleViewer, forTenants},
 		{"POST /api/v1/clients/kick", RoleOperator, takesTenant},
@@ -141,12 +149,7 @@ func clusterRows() []accessRow {
 		{"GET /debug/pprof/profile", RoleAdmin, keyed}, {"GET /debug/pprof/symbol", RoleAdmin, keyed},
 		{"GET /debug/pprof/trace", RoleAdmin, keyed},
 
-		{"GET /api/v1/whoami", RoleViewer, 0}, {"GET /api/v1/history", RoleViewer, 0},
-		{"GET /api/v1/events/recent", RoleViewer, 0}, {"GET /api/v1/topics", RoleViewer, 0},
-		{"GET /api/v1/search/clients", RoleViewer, 0}, {"GET /api/v1/search/sessions", RoleViewer, 0},
-		{"GET /api/v1/search/shares", RoleViewer, 0}, {"GET /api/v1/search/users", RoleViewer, 0},
-		{"GET /api/v1/search/subscriptions", RoleViewer, 0},
-
+		{"GET /api/v1/history", RoleViewer, 0},
 		{"GET /api/v1/status", RoleViewer, 0},
 		{"GET /api/v1/nodes", RoleViewer, 0}, {"GET /api/v1/nodes/{id}", RoleViewer, 0},
 		{"GET /api/v1/nodes/{id}/safe-to-stop", RoleViewer, 0},
