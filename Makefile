@@ -125,6 +125,15 @@ monitoring: ## metrics, alert rules and dashboard against the real Prometheus
 programs: ## Node-RED, and a web page in Chromium, through restarts of their node; installs what is missing, if it may
 	./.ci/run programs
 
+.PHONY: dashboard-cost
+dashboard-cost: ## how soon /ui is usable, what it weighs, and what it costs nodes with 10,000 clients
+	FLOTILLA_DASHBOARD_COST=1 $(GO) test -v -count=1 -run '^TestCost$$' ./integration/dashboard
+
+.PHONY: screenshots
+screenshots: ## pictures of /ui in bin/screenshots, after ten minutes of traffic
+	FLOTILLA_SCREENSHOTS=$(CURDIR)/bin/screenshots \
+		$(GO) test -count=1 -timeout 20m -run '^TestScreenshots$$' ./integration/dashboard
+
 .PHONY: packages-test
 packages-test: ## deb, rpm, systemd unit and StatefulSet, tried out
 	FLOTILLA_PACKAGES=1 $(GO) test -v -count=1 -timeout 30m -run '^Test(Packages|StatefulSet)' ./integration/install
