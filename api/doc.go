@@ -1,5 +1,5 @@
 // Package api serves the HTTP admin API of a node: /api/v1, health, metrics,
-// the OpenAPI document, a status page and, for administrators, the profiler.
+// the OpenAPI document, the dashboard and, for administrators, the profiler.
 //
 // # What it owns
 //
