@@ -44,8 +44,8 @@ func all[T any](t *testing.T, list List[T], limit int) (items []T, pages int) {
 	t.Helper()
 	for q := (view.Query{Limit: limit}); pages == 0 || q.After != ""; pages++ {
 		p, err := list(t.Context(), q)
-		if err != nil || len(p.Items) > limit {
-			t.Fatalf("%d items, %v", len(p.Items), err)
+		if err != nil || len(p.Items) > limit || pages > 200 {
+			t.Fatalf("page %d: %d items, %v", pages, len(p.Items), err)
 		}
 		items, q.After = append(items, p.Items...), p.Next
 	}
