@@ -13,7 +13,7 @@ import (
 
 func TestRingKeepsADay(t *testing.T) {
 	var r ring
-	now := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
+	now := time.Date(2026, 3, 1, 0, 1, 0, 0, time.UTC) // the ring wraps in the middle of a step
 	for i := range kept + 90 {
 		r.add(&sample{AtMS: now.UnixMilli() + 5000, Seconds: 10, Clients: uint64(i), counts: counts{In: 70}})
 		now = now.Add(interval)
@@ -23,8 +23,8 @@ func TestRingKeepsADay(t *testing.T) {
 	if len(r.samples) != kept || len(points) != 144 {
 		t.Fatalf("%d samples, %d points", len(r.samples), len(points))
 	}
-	for i, p := range points { // the last step is half over
-		if want := uint64(min(179+60*i, kept+89)); p.MessagesIn != 7 || p.Clients != want {
+	for i, p := range points { // the last step is not over
+		if want := uint64(min(173+60*i, kept+89)); p.MessagesIn != 7 || p.Clients != want {
 			t.Errorf("point %d: %+v, want 7 a second and %d clients", i, p, want)
 		}
 	}
