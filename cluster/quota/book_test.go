@@ -171,3 +171,14 @@ func TestPublishesThatAreGivenUpCostNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestARefundLetsNobodyBeforeItPass(t *testing.T) {
+	var r rate
+	r.set(1)
+	r.take(1000)
+	waiting, _ := r.take(1)
+	behind, _ := r.take(5000)
+	if r.refund(behind, 5000); r.pause(waiting) == 0 {
+		t.Error("the publisher before it goes on")
+	}
+}

@@ -3,6 +3,8 @@ package quota
 import (
 	"context"
 	"math"
+	"slices"
+	"sort"
 	"sync"
 	"time"
 
@@ -29,6 +31,7 @@ type rate struct {
 	perSecond   float64 // 0: no limit
 	taken, paid float64
 	at          time.Time // when paid was right
+	void        []voided  // in the order of their tickets
 
 	// Since the last report:
 	since     time.Time
@@ -36,12 +39,19 @@ type rate struct {
 	starved   bool
 }
 
+// voided is a ticket that was given up. It is paid when its turn comes, so that those before it gain nothing.
+type voided struct{ ticket, size float64 }
+
 func (r *rate) payLocked() {
 	now := time.Now()
 	if r.perSecond == 0 {
 		r.paid = r.taken
 	}
-	r.paid = min(r.paid+r.perSecond*now.Sub(r.at).Seconds(), r.taken+r.perSecond*burst.Seconds())
+	r.paid += r.perSecond * now.Sub(r.at).Seconds()
+	for ; len(r.void) > 0 && r.void[0].ticket <= r.paid; r.void = r.void[1:] {
+		r.paid += r.void[0].size
+	}
+	r.paid = min(r.paid, r.taken+r.perSecond*burst.Seconds())
 	r.at = now
 }
 
@@ -63,10 +73,12 @@ func (r *rate) take(n int) (ticket float64, wait bool) {
 }
 
 // refund pays for a publish that was given up. Clients that try again would else pile up a debt for ever.
-func (r *rate) refund(n int) {
+func (r *rate) refund(ticket float64, n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.paid += float64(n)
+	i := sort.Search(len(r.void), func(i int) bool { return r.void[i].ticket > ticket })
+	r.void = slices.Insert(r.void, i, voided{ticket, float64(n)})
+	r.payLocked()
 }
 
 // pause returns how long the holder of a ticket sleeps before it asks again, or 0 if it may go on.
@@ -117,8 +129,8 @@ func (a *account) waitFor(tickets [len(rateLimits)]float64, bytes int) func(cont
 		for i, ticket := range tickets {
 			for d := a.rates[i].pause(ticket); d > 0; d = a.rates[i].pause(ticket) {
 				if err := local.Sleep(ctx, d); err != nil {
-					a.rates[0].refund(1)
-					a.rates[1].refund(bytes)
+					a.rates[0].refund(tickets[0], 1)
+					a.rates[1].refund(tickets[1], bytes)
 					return err
 				}
 			}
