@@ -1,5 +1,5 @@
 // Package mqttc is a small MQTT client over package transport/mqtt, for the
-// commands pub, sub and bench, and for tests that must see and do what no
+// commands pub, sub and bench, for connectors, and for tests that must see and do what no
 // polite client shows: packet ids, DUP flags, session present, late or missing
 // acknowledgements, packets of their own making.
 //

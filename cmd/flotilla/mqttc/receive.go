@@ -88,9 +88,9 @@ func (c *Client) handle(p mqtt.Packet) error {
 	case *mqtt.Pubrel:
 		c.onPubrel(p)
 	case *mqtt.Suback:
-		c.onAnswer(p.PacketID, p.Codes)
+		c.onAnswer(*p)
 	case *mqtt.Unsuback:
-		c.onAnswer(p.PacketID, p.Codes)
+		c.onAnswer(mqtt.Suback{PacketID: p.PacketID, Codes: p.Codes})
 	case *mqtt.Pingresp:
 		c.onPong()
 	case *mqtt.Disconnect:
@@ -204,9 +204,9 @@ func (c *Client) onPubrel(p *mqtt.Pubrel) {
 }
 
 // onAnswer handles SUBACK and UNSUBACK.
-func (c *Client) onAnswer(id uint16, codes []mqtt.ReasonCode) {
+func (c *Client) onAnswer(reply mqtt.Suback) {
 	c.s.mu.Lock()
-	f := c.s.flights[id]
+	f := c.s.flights[reply.PacketID]
 	if f == nil || !f.request {
 		c.s.mu.Unlock()
 		return
@@ -215,7 +215,9 @@ func (c *Client) onAnswer(id uint16, codes []mqtt.ReasonCode) {
 	c.s.removeLocked(f)
 	c.s.mu.Unlock()
 	c.freed = true
-	answer <- response{codes: append([]mqtt.ReasonCode(nil), codes...)}
+	reply.Codes = append([]mqtt.ReasonCode(nil), reply.Codes...)
+	reply.UserProps = append([]mqtt.UserProperty(nil), reply.UserProps...)
+	answer <- response{reply: reply}
 }
 
 // onPong gives the answers to the writer first: who has pinged may rely on all

@@ -17,6 +17,12 @@ func (c *Client) Subscribe(ctx context.Context, filters ...mqtt.SubscribeFilter)
 
 // SubscribePacket is Subscribe with all fields; it sets p.PacketID.
 func (c *Client) SubscribePacket(ctx context.Context, p *mqtt.Subscribe) ([]mqtt.ReasonCode, error) {
+	reply, err := c.SubscribeAnswer(ctx, p)
+	return reply.Codes, err
+}
+
+// SubscribeAnswer is SubscribePacket for a caller that needs the properties of SUBACK.
+func (c *Client) SubscribeAnswer(ctx context.Context, p *mqtt.Subscribe) (mqtt.Suback, error) {
 	return c.request(ctx, func(id uint16) mqtt.Packet {
 		p.PacketID = id
 		return p
@@ -25,18 +31,19 @@ func (c *Client) SubscribePacket(ctx context.Context, p *mqtt.Subscribe) ([]mqtt
 
 // Unsubscribe unsubscribes and waits for UNSUBACK. Codes are nil before MQTT 5.
 func (c *Client) Unsubscribe(ctx context.Context, filters ...string) ([]mqtt.ReasonCode, error) {
-	return c.request(ctx, func(id uint16) mqtt.Packet {
+	reply, err := c.request(ctx, func(id uint16) mqtt.Packet {
 		return &mqtt.Unsubscribe{PacketID: id, Filters: filters}
 	})
+	return reply.Codes, err
 }
 
-func (c *Client) request(ctx context.Context, packet func(id uint16) mqtt.Packet) ([]mqtt.ReasonCode, error) {
+func (c *Client) request(ctx context.Context, packet func(id uint16) mqtt.Packet) (mqtt.Suback, error) {
 	answer := make(chan response, 1)
 	if err := c.startRequest(answer, packet); err != nil {
-		return nil, err
+		return mqtt.Suback{}, err
 	}
 	r, err := wait(ctx, answer)
-	return r.codes, err
+	return r.reply, err
 }
 
 func (c *Client) startRequest(answer chan<- response, packet func(id uint16) mqtt.Packet) error {

@@ -33,7 +33,7 @@ type flight struct {
 // response ends a wait.
 type response struct {
 	ack   Ack
-	codes []mqtt.ReasonCode
+	reply mqtt.Suback // of UNSUBACK only the codes
 	err   error
 }
 
