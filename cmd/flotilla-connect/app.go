@@ -1,0 +1,171 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"slices"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/rule"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/service"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+)
+
+const help = `flotilla connect moves messages between the cluster and databases, webhooks, Kafka, files and brokers.
+A message is acknowledged only after its target has stored it.
+
+usage: flotilla connect COMMAND [flags]
+
+  run [FILE...]               run connectors; SIGHUP or a changed file reloads them
+  check [FILE...]             check the files; --online also reaches each source and target
+  test FILE...                print what the targets would get for the samples on standard input
+  status                      show the connectors of an instance; exits 1 unless all run
+  dead ls NAME [FILE...]      show the oldest dead letters of a connector
+  dead replay NAME [FILE...]  give them to its rule and target again
+  dead rm NAME [FILE...]      delete them; needs --yes
+  version                     print the version
+
+Without FILE, the connectors are the files in connect.d beside connect.yaml.
+
+flags:
+  --config FILE, -c           connect.yaml (default ` + config.DefaultPath + `, or $FLOTILLA_CONNECT_CONFIG)
+  --instance NAME             run: this process among those that share the work (default: the host name)
+  --admin-addr HOST:PORT      run, status: where status and metrics are (default ` + config.DefaultAdminAddr + `)
+  --output FORMAT, -o         status, dead ls: text or json
+
+  flotilla sub -t 'plant/#' -C 10 -o json > sample.jsonl
+  flotilla connect test alarms.yaml < sample.jsonl
+  flotilla connect run alarms.yaml
+
+Exit codes: 0 done, 1 failed, 2 usage or a wrong file, 3 refused, 4 not found, 6 unreachable
+`
+
+// app has the streams and the flags of one call.
+type app struct {
+	in          io.Reader
+	out, errOut io.Writer
+
+	loader      config.Loader
+	output      string
+	online, yes bool
+}
+
+type command struct {
+	action      func(ctx context.Context, args []string) error
+	least, most int // arguments
+	flags       []string
+}
+
+func (a *app) commands() map[string]command {
+	const many = math.MaxInt
+	return map[string]command{
+		"run":         {a.serve, 0, many, []string{"instance", "admin-addr"}},
+		"check":       {a.check, 0, many, []string{"online"}},
+		"test":        {a.dryRun, 1, many, nil},
+		"status":      {a.status, 0, 0, []string{"admin-addr", "output", "o"}},
+		"dead ls":     {a.deadList, 1, many, []string{"output", "o"}},
+		"dead replay": {a.deadReplay, 1, many, nil},
+		"dead rm":     {a.deadRemove, 1, many, []string{"yes"}},
+		"version":     {a.version, 0, 0, nil},
+	}
+}
+
+func (a *app) dispatch(ctx context.Context, args []string) error {
+	wrong := func(format string, args ...any) error {
+		return usage(fmt.Errorf(format+"; see flotilla connect --help", args...))
+	}
+	words, given, err := a.parse(args)
+	switch {
+	case errors.Is(err, flag.ErrHelp), err == nil && (len(words) == 0 || words[0] == "help"):
+		_, err := io.WriteString(a.out, help)
+		return err
+	case err != nil:
+		return wrong("%w", err)
+	case a.output != "text" && a.output != "json":
+		return wrong("--output %s: use text or json", a.output)
+	}
+	name, words := words[0], words[1:]
+	if name == "dead" {
+		if len(words) == 0 {
+			return wrong("dead needs ls, replay or rm")
+		}
+		name, words = name+" "+words[0], words[1:]
+	}
+	c, known := a.commands()[name]
+	switch {
+	case !known:
+		return wrong("unknown command %q", name)
+	case len(words) < c.least:
+		return wrong("%s needs an argument", name)
+	case len(words) > c.most:
+		return wrong("%s takes no argument", name)
+	}
+	for _, f := range given {
+		if f != "config" && f != "c" && !slices.Contains(c.flags, f) {
+			return wrong("%s has no flag --%s", name, f)
+		}
+	}
+	return c.action(ctx, words)
+}
+
+// parse takes flags at any place. It returns the other words, and the names of the flags that were given.
+func (a *app) parse(args []string) (words, given []string, err error) {
+	if slices.Equal(args, []string{"--version"}) {
+		args = []string{"version"}
+	}
+	set := flag.NewFlagSet("", flag.ContinueOnError)
+	set.SetOutput(io.Discard)
+	for _, name := range []string{"config", "c"} {
+		set.StringVar(&a.loader.Path, name, os.Getenv("FLOTILLA_CONNECT_CONFIG"), "")
+	}
+	for _, name := range []string{"output", "o"} {
+		set.StringVar(&a.output, name, "text", "")
+	}
+	set.StringVar(&a.loader.Instance, "instance", "", "")
+	set.StringVar(&a.loader.AdminAddr, "admin-addr", "", "")
+	set.BoolVar(&a.online, "online", false, "")
+	set.BoolVar(&a.yes, "yes", false, "")
+	for err = set.Parse(args); err == nil && set.NArg() > 0; err = set.Parse(set.Args()[1:]) {
+		words = append(words, set.Arg(0))
+	}
+	set.Visit(func(f *flag.Flag) { given = append(given, f.Name) })
+	return words, given, err
+}
+
+// loaded is a connector with its sink, which has not connected yet.
+type loaded struct {
+	*config.Connector
+	sink sink.Sink
+}
+
+func (a *app) load(files []string) (all []loaded, err error) {
+	a.loader.Files = files
+	keys, err := a.loader.Load()
+	if err != nil {
+		return nil, usage(err)
+	}
+	if len(keys.Connectors) == 0 {
+		return nil, usage(errors.New("the files have no connector"))
+	}
+	for _, c := range keys.Connectors {
+		to, err := service.NewSink(c)
+		if err != nil {
+			return nil, usage(err)
+		}
+		all = append(all, loaded{c, to})
+	}
+	return all, nil
+}
+
+func (a *app) printJSON(v any) error {
+	line, err := rule.JSON(v)
+	if err == nil {
+		_, err = fmt.Fprintf(a.out, "%s\n", line)
+	}
+	return err
+}

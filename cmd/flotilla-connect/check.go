@@ -1,0 +1,26 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/service"
+)
+
+// check reads all that run would read.
+func (a *app) check(ctx context.Context, files []string) error {
+	all, problems := a.load(files)
+	for _, c := range all {
+		if a.online {
+			err := service.Probe(ctx, c.Connector, c.sink)
+			c.sink.Close()
+			if err != nil {
+				problems = errors.Join(problems, fmt.Errorf("%s: %w", c.Name, err))
+				continue
+			}
+		}
+		fmt.Fprintf(a.out, "%s: ok\n", c.Name)
+	}
+	return problems
+}

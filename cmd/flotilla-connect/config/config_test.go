@@ -1,0 +1,125 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func keysOf(t reflect.Type, prefix string) (keys []string) {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if t.Kind() != reflect.Struct {
+		return nil
+	}
+	for f := range t.Fields() {
+		switch tag := f.Tag.Get("yaml"); tag {
+		case "", "-":
+		case ",inline":
+			keys = append(keys, keysOf(f.Type, prefix)...)
+		default:
+			keys = append(append(keys, prefix+tag), keysOf(f.Type, prefix+tag+".")...)
+		}
+	}
+	return keys
+}
+
+// TestKeysAreKept: a file that was written for an earlier version must load. So testdata/keys.txt only grows.
+func TestKeysAreKept(t *testing.T) {
+	listed, err := os.ReadFile("testdata/keys.txt")
+	manual, errManual := os.ReadFile("../../../docs/connect.md")
+	if err := errors.Join(err, errManual); err != nil {
+		t.Fatal(err)
+	}
+	kept := strings.Fields(string(listed))
+	now := append(keysOf(reflect.TypeFor[Main](), "main:"), keysOf(reflect.TypeFor[Connector](), "connector:")...)
+	for _, key := range kept {
+		if !slices.Contains(now, key) {
+			t.Errorf("%s was released and is gone", key)
+		}
+	}
+	for _, key := range now {
+		if !slices.Contains(kept, key) {
+			t.Errorf("add to testdata/keys.txt: %s", key)
+		}
+		if last := key[strings.LastIndexAny(key, ".:")+1:]; !regexp.MustCompile("[`.]" + last + "[`.]").Match(manual) {
+			t.Errorf("docs/connect.md lacks %s", key)
+		}
+	}
+}
+
+func loaderOf(t *testing.T, connector string) *Loader {
+	dir := t.TempDir()
+	for name, text := range map[string]string{"connect.yaml": "", "c.yaml": connector, "secret": "word\r\n"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return &Loader{Path: dir + "/connect.yaml", Files: []string{dir + "/c.yaml"}}
+}
+
+func TestWrongFiles(t *testing.T) {
+	const base, to = "from: a\nto: none\n", "from: a\nto: "
+	const oldBridge = "{name: up, from: {mqtt: {url: site, version: 3.1.1, topics: [s/#]}}, to: cluster}\n---\n" +
+		"name: down\nfrom: site/%s/#\nto: {mqtt: {url: 'site:1883', topic: '=trimPrefix(topic, \"site/\")'}}"
+	for _, c := range [][2]string{
+		{"---\n# nothing\n---\n" + base + "keep: 1d12h\nbatch: {bytes: 1MiB}\n---\n", ""},
+		{"\ufefffrom: a\r\nto: none\r\n", ""},
+		{fmt.Sprintf(oldBridge, "commands"), ""},
+		{fmt.Sprintf(oldBridge, "+"), "3.1.1 cannot end"},
+		{base + "wehre: x", "c.yaml: line 3: unknown key wehre"},
+		{base + "where: !payload.ok", "quotes"},
+		{base + "where: ! payload.ok", "quotes"},
+		{base + "where: topic", "expected bool"},
+		{base + "keep: 7", "not a time"},
+		{base + "keep: 0", "keep: give whole seconds"},
+		{base + "sessions: many", "line 3: the key takes another kind"},
+		{base + "sessions: 0", "1 to 64"},
+		{base + "name: a/b", "name:"},
+		{base + "---\n" + base, "named c, too"},
+		{"from: a", "to: give one"},
+		{"to: none", "from: give topic filters"},
+		{"from: a/#/b\nto: none", `"a/#/b"`},
+		{"from: $dead/#\nto: none", "own dead letters"},
+		{"from: {mqtt: {url: b, topic: a}}\nto: none", "unknown key topic"},
+		{"from: {mqtt: {url: b, topics: [a]}}\nto: {cluster: {topic: =client}}", "does not name the publisher"},
+		{to + "{none: {}, file: {dir: x}}", "to: give one"},
+		{to + "{file: {dri: x}}", "unknown key dri"},
+		{to + "{file: {dir: x, body: &a [*a]}}", "contains itself"},
+		{to + "{file: {dir: x, body: {a: =levels[1]}}}", "quotes"},
+		{to + "{file: {dir: x, body: {a: =max(payload.a, 1)}}}", "line 2"},
+		{to + "{http: {url: =payload.url}}", "cannot choose a host"},
+		{to + "{http: {url: 'http://h', bearer_file: absent}}", "bearer_file"},
+		{to + "{http: {url: 'http://h', batched: true, path: =topic}}", "no expressions"},
+		{to + "{mqtt: {url: 'mqtt://h', tls: {}}}", "needs mqtts"},
+		{to + "{mqtt: {url: 'mqtts://h', tls: {ca: secret}}}", "tls.ca"},
+		{to + "{kafka: {brokers: [h], topic: t}}", "HOST:PORT"},
+		{to + "{cluster: {delay: 1500ms}}", "whole seconds"},
+	} {
+		_, err := loaderOf(t, c[0]).Load()
+		if (err == nil) != (c[1] == "") || !strings.Contains(fmt.Sprint(err), c[1]) {
+			t.Errorf("%s\ngives %v, want %q", c[0], err, c[1])
+		}
+	}
+}
+
+func TestChangedSecret(t *testing.T) {
+	l := loaderOf(t, "from: a\nto: {http: {url: 'http://h', bearer_file: secret}}")
+	before, err := l.Load()
+	if err != nil || l.Changes() != "" || before.Connectors[0].To.HTTP.Secrets["Authorization"] != "Bearer word" {
+		t.Fatalf("error %v, changes %q", err, l.Changes())
+	}
+	if err := os.WriteFile(filepath.Dir(l.Path)+"/secret", []byte("new"), 0o600); err != nil || l.Changes() == "" {
+		t.Fatalf("no change is seen: %v", err)
+	}
+	if after, err := l.Load(); err != nil || after.Connectors[0].Digest == before.Connectors[0].Digest {
+		t.Errorf("the digest has stayed: %v", err)
+	}
+}

@@ -1,0 +1,73 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/rule"
+)
+
+// checkLoops refuses a connector that publishes what a connector reads back from the same broker, if one of
+// the two speaks MQTT 3.1.1. That version loses the property which ends loops.
+func checkLoops(all []*Connector) error {
+	for _, out := range all {
+		target, publish := out.TargetBroker()
+		if target == nil {
+			continue
+		}
+		for _, in := range all {
+			onward, _ := in.TargetBroker()
+			if onward == nil || !target.Is(in.SourceBroker()) || !target.Old() && !in.SourceBroker().Old() {
+				continue
+			}
+			for _, sent := range published(out, publish.Topic) {
+				if slices.ContainsFunc(in.From.Filters, func(f string) bool { return overlap(sent, f) }) {
+					return fmt.Errorf("%s: %s may publish to %s, which %s reads back: MQTT 3.1.1 cannot end such a "+
+						"loop, so give each direction its own topics", out.File, out.Name, sent, in.Name)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// published estimates the topics of a connector as filters: it gives the connector's own filters to the rule.
+// A rule that needs more than the topic may publish anywhere.
+func published(c *Connector, topic *rule.Value) (filters []string) {
+	if fixed, ok := topic.Constant(); ok {
+		return []string{fixed}
+	}
+	if slices.ContainsFunc([]string{"payload", "user", "client", "id", "time"}, topic.Uses) {
+		return []string{"#"}
+	}
+	for _, filter := range c.From.Filters {
+		sent, err := topic.Name(rule.NewInput(&message.Message{Topic: filter}, c.Payload), filter)
+		if err != nil {
+			sent = "#"
+		}
+		filters = append(filters, sent)
+	}
+	return filters
+}
+
+// overlap reports whether a topic can match both filters. A wildcard in a part of a level counts for all of it.
+func overlap(a, b string) bool {
+	if strings.HasPrefix(a, "$") != strings.HasPrefix(b, "$") {
+		return false
+	}
+	short, long := strings.Split(a, "/"), strings.Split(b, "/")
+	if len(short) > len(long) {
+		short, long = long, short
+	}
+	for i, level := range short {
+		if strings.Contains(level+long[i], "#") {
+			return true
+		}
+		if level != long[i] && !strings.Contains(level+long[i], "+") {
+			return false
+		}
+	}
+	return len(short) == len(long) || long[len(short)] == "#"
+}

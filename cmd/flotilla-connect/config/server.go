@@ -1,0 +1,161 @@
+package config
+
+import (
+	"cmp"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"net/url"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
+	"github.com/flotilla-mqtt/flotilla/transport/pemfile"
+	"github.com/flotilla-mqtt/flotilla/transport/textfile"
+)
+
+// Login is how a connector proves itself to a server, and which server it trusts.
+type Login struct {
+	Username     string `yaml:"username"`
+	PasswordFile string `yaml:"password_file"`
+	TLS          *TLS   `yaml:"tls"`
+
+	Password []byte `yaml:"-"`
+	// TLSConfig is nil without the key tls.
+	TLSConfig *tls.Config `yaml:"-"`
+}
+
+// TLS names the files of a connection. Without CAFile the system's authorities count.
+type TLS struct {
+	CAFile     string `yaml:"ca"`
+	CertFile   string `yaml:"cert"`
+	KeyFile    string `yaml:"key"`
+	ServerName string `yaml:"server_name"`
+}
+
+func (l *Login) check(k *checker, key string) {
+	if saved := k.secret(key+".password_file", l.PasswordFile); saved != nil {
+		l.Password = textfile.Secret(saved)
+	}
+	t := l.TLS
+	if t == nil {
+		return
+	}
+	l.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS12, ServerName: t.ServerName}
+	if saved := k.secret(key+".tls.ca", t.CAFile); saved != nil {
+		all, err := pemfile.Certificates(saved)
+		k.add(key+".tls.ca", err)
+		l.TLSConfig.RootCAs = pemfile.PoolOf(all)
+	}
+	k.need((t.CertFile == "") == (t.KeyFile == ""), "%s.tls: cert and key go together", key)
+	cert, private := k.secret(key+".tls.cert", t.CertFile), k.secret(key+".tls.key", t.KeyFile)
+	if cert != nil && private != nil {
+		pair, err := pemfile.Pair(t.CertFile, cert, t.KeyFile, private)
+		k.add(key+".tls", err)
+		l.TLSConfig.Certificates = []tls.Certificate{pair}
+	}
+}
+
+// Broker is an MQTT broker or cluster.
+type Broker struct {
+	// URL has an address for each node, with commas between them.
+	URL   string `yaml:"url"`
+	Login `yaml:",inline"`
+	// Name marks the messages that have passed the broker. Default: the instance and the address.
+	Name    string `yaml:"name"`
+	Version string `yaml:"version"`
+
+	URLs []string `yaml:"-"`
+	addr string
+}
+
+// Old reports whether the broker is reached by MQTT 3.1.1, which has no properties.
+func (b *Broker) Old() bool { return b.Version == "3.1.1" }
+
+// Is reports whether two sets of keys mean the same broker. The other one may be nil.
+func (b *Broker) Is(other *Broker) bool {
+	return other != nil && (b.Name == other.Name || b.addr == other.addr)
+}
+
+func (b *Broker) check(k *checker, key string) {
+	b.Login.check(k, key)
+	k.oneOf(key+".version", cmp.Or(b.Version, "5"), "5", "3.1.1")
+	if !k.need(b.URL != "" && b.URL[0] != '=', "%s.url: give an address such as mqtt://HOST:1883", key) ||
+		!k.need(!strings.Contains(b.URL, "@"), "%s.url: use username and password_file", key) {
+		return
+	}
+	for raw := range strings.SplitSeq(b.URL, ",") {
+		raw = strings.TrimSpace(raw)
+		t, err := mqttc.ParseURL(raw)
+		k.add(key+".url", err)
+		k.need(b.TLS == nil || t.Scheme == "mqtts" || t.Scheme == "wss", "%s.tls needs mqtts or wss", key)
+		b.URLs, b.addr = append(b.URLs, raw), max(b.addr, strings.Replace(t.Addr, "localhost:", "127.0.0.1:", 1))
+	}
+	// An address alone is no name: the broker of every site may be 127.0.0.1:1883.
+	b.Name = cmp.Or(b.Name, k.instance+"/"+b.addr)
+}
+
+// Kafka is a cluster of Kafka. The key tls switches TLS on.
+type Kafka struct {
+	Brokers []string `yaml:"brokers"`
+	Login   `yaml:",inline"`
+	SASL    string `yaml:"sasl"`
+}
+
+func (c *Kafka) check(k *checker, key string) {
+	c.Login.check(k, key)
+	k.need(len(c.Brokers) > 0, "%s.brokers is missing", key)
+	for _, addr := range c.Brokers {
+		_, port, _ := net.SplitHostPort(addr)
+		_, err := strconv.ParseUint(port, 10, 16)
+		k.need(err == nil, "%s.brokers: %q is not HOST:PORT", key, addr)
+	}
+	if c.SASL+c.Username+c.PasswordFile != "" {
+		k.oneOf(key+".sasl", c.SASL, "plain", "scram-sha-256", "scram-sha-512")
+		k.need(c.Username != "" && c.PasswordFile != "", "%s.sasl needs username and password_file", key)
+	}
+}
+
+var kafkaTopicPattern = regexp.MustCompile(`^[a-zA-Z0-9._-]+$`)
+
+// CheckKafkaTopic refuses a name that Kafka would refuse.
+func CheckKafkaTopic(name string) error {
+	if len(name) > 249 || !kafkaTopicPattern.MatchString(name) || name == "." || name == ".." {
+		return fmt.Errorf("a Kafka topic has 1 to 249 letters, digits, dots, - and _, unlike %q", name)
+	}
+	return nil
+}
+
+// Web is an HTTP server.
+type Web struct {
+	URL     string `yaml:"url"`
+	URLFile string `yaml:"url_file"`
+	Login   `yaml:",inline"`
+
+	Base url.URL `yaml:"-"`
+	// Secrets are headers that are never printed.
+	Secrets map[string]string `yaml:"-"`
+}
+
+func (w *Web) check(k *checker, key string) {
+	w.Login.check(k, key)
+	w.Secrets = map[string]string{}
+	k.need(w.PasswordFile == "" || w.Username != "", "%s.password_file needs username", key)
+	if w.URL = k.url(key, w.URL, w.URLFile); w.URL == "" {
+		return
+	}
+	u, err := url.Parse(w.URL)
+	ok := err == nil && u.Hostname() != "" && (u.Scheme == "http" || u.Scheme == "https")
+	if k.need(ok, "%s.url: give http://HOST/PATH or https://HOST/PATH", key) {
+		k.need(w.TLS == nil || u.Scheme == "https", "%s.tls needs https", key)
+		w.Base = *u
+	}
+}
+
+func (w *Web) authorize(k *checker, key, scheme, file string) {
+	if file != "" {
+		k.need(w.Username == "", "%s does not go with username", key)
+		w.Secrets["Authorization"] = scheme + " " + k.word(key, file)
+	}
+}

@@ -1,0 +1,80 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/flotilla-mqtt/flotilla/router"
+)
+
+// From is a list of filters of the cluster, or another source.
+type From struct {
+	MQTT  *FromMQTT  `yaml:"mqtt"`
+	Kafka *FromKafka `yaml:"kafka"`
+	// Filters are those of the cluster, or the topics of MQTT.
+	Filters []string `yaml:"-"`
+}
+
+// FromMQTT reads another broker.
+type FromMQTT struct {
+	Broker `yaml:",inline"`
+	Topics []string `yaml:"topics"`
+	// Share subscribes as to the cluster. Without it there is one session for all instances.
+	Share bool `yaml:"share"`
+}
+
+// FromKafka reads Kafka as a consumer group.
+type FromKafka struct {
+	Kafka  `yaml:",inline"`
+	Topics []string `yaml:"topics"`
+	Group  string   `yaml:"group"`
+}
+
+// UnmarshalYAML has the form of the method that keeps the decoder strict about unknown keys.
+func (f *From) UnmarshalYAML(decode func(any) error) error {
+	var shape any
+	if err := decode(&shape); err != nil {
+		return err
+	}
+	switch shape := shape.(type) {
+	case string:
+		f.Filters = []string{shape}
+		return nil
+	case []any:
+		return decode(&f.Filters)
+	default:
+		type keys From
+		return decode((*keys)(f))
+	}
+}
+
+// Shared reports whether the source is a shared subscription.
+func (f *From) Shared() bool { return f.Kafka == nil && (f.MQTT == nil || f.MQTT.Share) }
+
+func (c *Connector) checkSource(k *checker) {
+	f := &c.From
+	if f.Kafka != nil {
+		k.need(f.MQTT == nil, "from: give one source")
+		k.need(!c.Retained, "retained: Kafka has no retained messages")
+		f.Kafka.check(k, "from.kafka")
+		f.Kafka.Group = cmp.Or(f.Kafka.Group, c.Group())
+		k.need(len(f.Kafka.Topics) > 0, "from.kafka.topics is missing")
+		for _, topic := range f.Kafka.Topics {
+			k.add("from.kafka.topics", CheckKafkaTopic(topic))
+		}
+		return
+	}
+	if f.MQTT != nil {
+		f.MQTT.check(k, "from.mqtt")
+		f.Filters = f.MQTT.Topics
+		k.need(f.MQTT.Share || c.Sessions == 1, "sessions: more than one needs from.mqtt.share")
+	}
+	k.need(len(f.Filters) > 0, `from: give topic filters, for example [plant/+/alarm] or ["#"]`)
+	for _, filter := range f.Filters {
+		k.add(fmt.Sprintf("from: %q", filter), router.CheckFilter(filter, 0, 0))
+		k.need(!strings.HasPrefix(filter, "$share/"), "from: %q: the connector adds $share itself", filter)
+		k.need(f.MQTT != nil || !overlap(filter, c.DeadTopic()+"/#"),
+			"from: %q matches the connector's own dead letters", filter)
+	}
+}

@@ -1,0 +1,162 @@
+package flow
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+)
+
+const (
+	firstPause = 100 * time.Millisecond
+	// longestPause is for a target. A source is tried more often, since its session may expire.
+	longestPause       = 30 * time.Second
+	longestSourcePause = 5 * time.Second
+)
+
+// Source is where the messages of a session come from.
+type Source interface {
+	// Open connects. The connection fills the window, and ends it when it fails.
+	Open(ctx context.Context, w *Window) (Feed, error)
+}
+
+// Feed is one connection to a source.
+type Feed interface {
+	// Ack lets the source forget messages. They come in the order of their arrival.
+	Ack(batch []*message.Message)
+	Close()
+}
+
+// Letter is a message that cannot be stored, with the reason.
+type Letter struct {
+	*message.Message
+	Reason string
+}
+
+// Keeper keeps dead letters.
+type Keeper interface {
+	// Keep returns the letters that are not durable yet, and why.
+	Keep(ctx context.Context, letters []Letter) (rest []Letter, err error)
+}
+
+// Session is one window and one connection to the target. The sessions of a connector share Brake and Counters.
+type Session struct {
+	Connector *config.Connector
+	Source    Source
+	Sink      sink.Sink
+	Dead      Keeper
+	Brake     *Brake
+	Counters  *Counters
+	Log       *zap.Logger
+
+	mu     sync.Mutex
+	window *Window
+	state  State
+	err    error
+	retry  time.Time // of the next attempt
+	full   time.Time // when the window was last seen full
+}
+
+// Run works until ctx ends. An attempt to store that is under way then is finished and acknowledged.
+func (s *Session) Run(ctx context.Context) {
+	for pause := firstPause; ; pause = min(2*pause, longestSourcePause) {
+		began := time.Now()
+		err := s.connection(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		if errors.Is(err, ErrRenew) || time.Since(began) > longestSourcePause {
+			pause = firstPause
+		}
+		if !errors.Is(err, ErrRenew) {
+			s.report(fmt.Errorf("source: %w", err), pause)
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// connection serves one connection to the source, and returns why it has ended.
+func (s *Session) connection(ctx context.Context) error {
+	w := NewWindow(s.Counters)
+	defer w.abandon()
+	feed, err := s.Source.Open(ctx, w)
+	if err != nil {
+		return err
+	}
+	defer feed.Close()
+	s.mu.Lock()
+	s.window = w
+	s.mu.Unlock()
+	s.report(nil, 0)
+
+	most := s.Connector.Batch
+	if to := s.Connector.To.HTTP; to != nil && !to.Batched {
+		most.Messages = 1 // each request gets the whole timeout, and is acknowledged at once
+	}
+	retry := func(attempt attemptFn) error { return s.persist(ctx, w, attempt) }
+	for {
+		batch, err := w.next(ctx, most)
+		if err != nil {
+			return err
+		}
+		if s.Brake.Engaged() {
+			return w.pause(ctx, math.MaxInt64) // the connection stays, and with it the queue
+		}
+		if planted("early-puback") {
+			feed.Ack(batch)
+		}
+		n, err := s.deliver(batch, retry)
+		if err != nil {
+			return err
+		}
+		if !planted("early-puback") {
+			feed.Ack(batch[:n])
+		}
+		if w.release(n) {
+			s.mu.Lock()
+			s.full = time.Now()
+			s.mu.Unlock()
+		}
+	}
+}
+
+// persist repeats an attempt until it succeeds or blames a message, or until the window or ctx ends.
+func (s *Session) persist(ctx context.Context, w *Window, attempt attemptFn) error {
+	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+		err := s.once(context.WithoutCancel(ctx), attempt)
+		if err == nil {
+			s.report(nil, 0)
+			return nil
+		}
+		if sink.IsRejection(err) {
+			s.report(nil, 0)
+			return cmp.Or(ctx.Err(), err) // a search for many bad messages must not hold up the end
+		}
+		if busy, ok := errors.AsType[*sink.BusyError](err); ok {
+			pause = min(max(pause, busy.After), longestPause)
+		}
+		s.report(err, pause)
+		if err := w.pause(ctx, pause); err != nil {
+			return err
+		}
+	}
+}
+
+func (s *Session) once(ctx context.Context, attempt attemptFn) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(s.Connector.Timeout))
+	defer cancel()
+	return attempt(ctx)
+}

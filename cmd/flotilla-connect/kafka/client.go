@@ -1,0 +1,69 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+)
+
+// answerWait bounds a ping and the last commit.
+const answerWait = 10 * time.Second
+
+// dial returns a client that has logged in. The library would retry a wrong password without a word.
+func dial(ctx context.Context, keys *config.Kafka, opts ...kgo.Opt) (*kgo.Client, error) {
+	opts = append(opts, kgo.SeedBrokers(keys.Brokers...), kgo.ClientID("flotilla-connect"),
+		kgo.MetadataMinAge(250*time.Millisecond), kgo.DisableClientMetrics())
+	if keys.TLSConfig != nil {
+		opts = append(opts, kgo.DialTLSConfig(keys.TLSConfig))
+	}
+	switch login := (scram.Auth{User: keys.Username, Pass: string(keys.Password)}); keys.SASL {
+	case "plain":
+		opts = append(opts, kgo.SASL(plain.Auth{User: login.User, Pass: login.Pass}.AsMechanism()))
+	case "scram-sha-256":
+		opts = append(opts, kgo.SASL(login.AsSha256Mechanism()))
+	case "scram-sha-512":
+		opts = append(opts, kgo.SASL(login.AsSha512Mechanism()))
+	}
+	client, err := kgo.NewClient(opts...)
+	if err != nil {
+		return nil, sink.Refuse(err)
+	}
+	if err := client.Ping(ctx); err != nil {
+		client.Close()
+		return nil, classify(err)
+	}
+	return client, nil
+}
+
+// Probe logs in and leaves.
+func Probe(ctx context.Context, keys *config.Kafka) error {
+	client, err := dial(ctx, keys)
+	if err == nil {
+		client.Close()
+	}
+	return err
+}
+
+// classify is for errors that no message is to blame for.
+func classify(err error) error {
+	err = fmt.Errorf("kafka: %w", err)
+	if is(err, kerr.SaslAuthenticationFailed, kerr.UnsupportedSaslMechanism, kerr.IllegalSaslState,
+		kerr.ClusterAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.TopicAuthorizationFailed) {
+		return sink.Refuse(err)
+	}
+	return err
+}
+
+func is(err error, kinds ...error) bool {
+	return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
+}

@@ -1,0 +1,130 @@
+package kafka
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/flow"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
+	"github.com/flotilla-mqtt/flotilla/router"
+)
+
+// minGroupSession is the shortest session that Kafka grants by default.
+const minGroupSession = 6 * time.Second
+
+// Source is a member of a consumer group. It commits an offset only after the message is acknowledged.
+type Source struct{ connector *config.Connector }
+
+var _ flow.Source = Source{}
+
+// NewSource makes a session of a connector that reads Kafka.
+func NewSource(c *config.Connector) Source { return Source{c} }
+
+type feed struct {
+	client  *kgo.Client
+	stop    context.CancelFunc
+	polling sync.WaitGroup
+}
+
+// Open joins the group. A new group begins at the oldest record.
+func (s Source) Open(ctx context.Context, w *flow.Window) (flow.Feed, error) {
+	keys, session := s.connector.From.Kafka, max(time.Duration(s.connector.Main.SessionExpiry), minGroupSession)
+	client, err := dial(ctx, &keys.Kafka, kgo.ConsumerGroup(keys.Group), kgo.ConsumeTopics(keys.Topics...),
+		kgo.AutoCommitMarks(), kgo.AutoCommitInterval(time.Second), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxBytes(8<<20),
+		kgo.SessionTimeout(session), kgo.RebalanceTimeout(session), kgo.HeartbeatInterval(time.Second))
+	if err != nil {
+		return nil, err
+	}
+	f := &feed{client: client}
+	ctx, f.stop = context.WithCancel(ctx)
+	f.polling.Go(func() { w.End(f.poll(ctx, w, keys.Topics)) })
+	return f, nil
+}
+
+func (f *feed) poll(ctx context.Context, w *flow.Window, topics []string) error {
+	for {
+		room, err := w.WaitRoom(ctx)
+		if err != nil {
+			return err
+		}
+		round, cancel := context.WithTimeout(ctx, answerWait)
+		fetches := f.client.PollRecords(round, room)
+		cancel()
+		fetches.EachRecord(func(r *kgo.Record) { w.Put(messageOf(r)) })
+		if err = fetches.Err(); errors.Is(err, context.DeadlineExceeded) {
+			err = f.explainSilence(ctx, topics)
+		}
+		if err != nil {
+			return classify(err)
+		}
+	}
+}
+
+// explainSilence tells a quiet topic from a missing one, and from a cluster that is away.
+func (f *feed) explainSilence(ctx context.Context, topics []string) error {
+	ctx, cancel := context.WithTimeout(ctx, answerWait)
+	defer cancel()
+	if err := f.client.Ping(ctx); err != nil {
+		return err
+	}
+	for _, topic := range topics {
+		if leader, _, _ := f.client.PartitionLeader(topic, 0); leader < 0 {
+			return fmt.Errorf("the topic %s is missing, or has no leader", topic)
+		}
+	}
+	return nil
+}
+
+func messageOf(r *kgo.Record) *message.Message {
+	m := &message.Message{Topic: r.Topic, Payload: r.Value, Time: time.Now().UTC(), Receipt: r}
+	m.SetID(message.FixedID(r.Timestamp, fmt.Sprintf("%s %d", r.Topic, r.Partition), r.Offset))
+	for _, h := range r.Headers {
+		if h.Key != message.PropID && h.Key != message.PropClient {
+			addProperty(m, h.Key, h.Value)
+		}
+	}
+	if r.Key != nil {
+		addProperty(m, "key", r.Key)
+	}
+	return m
+}
+
+// addProperty writes binary values as base64. It leaves out what MQTT has no room for.
+func addProperty(m *message.Message, name string, value []byte) {
+	name, text := message.Line(name), string(value)
+	if !utf8.ValidString(text) || strings.ContainsFunc(text, unicode.IsControl) {
+		name, text = name+"_base64", base64.StdEncoding.EncodeToString(value)
+	}
+	if len(text) <= router.MaxStringBytes {
+		m.Add(name, text)
+	}
+}
+
+func (f *feed) Ack(batch []*message.Message) {
+	records := make([]*kgo.Record, len(batch))
+	for i, m := range batch {
+		records[i] = m.Receipt.(*kgo.Record)
+	}
+	f.client.MarkCommitRecords(records...)
+}
+
+func (f *feed) Close() {
+	f.stop()
+	f.polling.Wait()
+	ctx, cancel := context.WithTimeout(context.Background(), answerWait)
+	defer cancel()
+	_ = f.client.CommitMarkedOffsets(ctx) // what is not committed comes again
+	_ = f.client.LeaveGroupContext(ctx)   // else the session expires
+	f.client.Close()
+}

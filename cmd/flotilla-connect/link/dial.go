@@ -1,0 +1,103 @@
+package link
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+const (
+	// Patience bounds the wait for CONNACK or SUBACK. Both may wait for the lease of a lost node to end.
+	Patience  = 15 * time.Second
+	keepAlive = 10 * time.Second
+	// reachWait bounds the TCP handshake, so that a node that is off leaves time for the others.
+	reachWait = 4 * time.Second
+)
+
+// Dial tries each node once. It begins anywhere, so that sessions spread and a silent node is not always first.
+func Dial(ctx context.Context, b *config.Broker, opt mqttc.Options) (c *mqttc.Client, err error) {
+	opt.Username, opt.Password, opt.TLS = b.Username, b.Password, b.TLSConfig
+	opt.KeepAlive = min(cmp.Or(opt.KeepAlive, keepAlive), keepAlive)
+	opt.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+		return (&net.Dialer{Timeout: reachWait}).DialContext(ctx, "tcp", addr)
+	}
+	if b.Old() {
+		opt.Version = mqtt.V311
+	}
+	for _, i := range rand.Perm(len(b.URLs)) {
+		opt.URL = b.URLs[i]
+		attempt, cancel := context.WithTimeout(ctx, Patience)
+		c, err = mqttc.Dial(attempt, opt)
+		cancel()
+		if err == nil {
+			return c, nil
+		}
+		err = fmt.Errorf("%s: %w", opt.URL, err)
+		if refused, ok := errors.AsType[*mqttc.RefusedError](err); ok && !refused.Temporary() {
+			if opt.Will != nil && blamesMessage(refused.Code) {
+				return nil, sink.Reject(err)
+			}
+			return nil, sink.Refuse(err)
+		}
+	}
+	return nil, err
+}
+
+// Leave says goodbye, so that the last acknowledgements arrive.
+func Leave(c *mqttc.Client, code mqtt.ReasonCode) {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	_ = c.Disconnect(ctx, code) // what does not arrive is repeated
+}
+
+// Probe logs in and leaves.
+func Probe(ctx context.Context, b *config.Broker, group string) error {
+	c, err := Dial(ctx, b, mqttc.Options{ClientID: passingID(group), Clean: true})
+	if err == nil {
+		Leave(c, mqtt.Success)
+	}
+	return err
+}
+
+// passingID is the client id of a connection that keeps no session.
+func passingID(group string) string { return fmt.Sprintf("%s.%016x", group, rand.Uint64()) }
+
+// Subscribe asks for one filter and returns the user properties of SUBACK. Less than the QoS that was asked
+// for is a refusal.
+func Subscribe(
+	ctx context.Context, c *mqttc.Client, f mqtt.SubscribeFilter, props ...mqtt.UserProperty,
+) ([]mqtt.UserProperty, error) {
+	ctx, cancel := context.WithTimeout(ctx, Patience)
+	defer cancel()
+	ack, err := c.SubscribeAnswer(ctx, &mqtt.Subscribe{Filters: []mqtt.SubscribeFilter{f}, UserProps: props})
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("subscribe to %s: %w", f.Filter, err)
+	case len(ack.Codes) != 1 || ack.Codes[0].Failed():
+		return nil, sink.Refuse(fmt.Errorf("subscribe to %s: %v %s", f.Filter, ack.Codes, ack.ReasonString))
+	case byte(ack.Codes[0]) < f.QoS:
+		return nil, sink.Refuse(fmt.Errorf("subscribe to %s: the broker grants QoS 0 only", f.Filter))
+	}
+	return ack.UserProps, nil
+}
+
+// Ack acknowledges messages in their order, with one write.
+func Ack(c *mqttc.Client, batch []*message.Message) {
+	var packets []byte
+	for _, m := range batch {
+		if id, ok := m.Receipt.(uint16); ok {
+			packets = mqtt.AppendAck(packets, c.Version(), mqtt.TypePuback, id, mqtt.Success)
+		}
+	}
+	_ = c.WriteBytes(packets) // the end of the connection is reported by OnClose
+}

@@ -1,0 +1,123 @@
+package link
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// maxFlights is the most publishes under way. A lower Receive Maximum of the broker wins.
+const maxFlights = 512
+
+// Publisher sends batches with QoS 1, and connects when it has to. One goroutine uses it at a time.
+type Publisher struct {
+	broker *config.Broker
+	group  string
+	client *mqttc.Client
+	acks   chan mqttc.Ack // has room for maxFlights, so that the client's reader never waits
+}
+
+// NewPublisher makes a publisher whose client ids begin with group.
+func NewPublisher(b *config.Broker, group string) *Publisher {
+	return &Publisher{broker: b, group: group}
+}
+
+// Publish pipelines a batch and reports the broker's answer to each publish. After an error some have none.
+func (p *Publisher) Publish(ctx context.Context, batch []*mqtt.Publish, answer func(int, mqtt.ReasonCode)) error {
+	if err := p.connect(ctx); err != nil {
+		return err
+	}
+	err := p.pipeline(ctx, batch, answer)
+	if err == nil {
+		return nil
+	}
+	_ = p.client.Close() // it cannot fail
+	for len(p.acks) > 0 {
+		a := <-p.acks
+		answer(int(a.Token), a.Code)
+	}
+	err = fmt.Errorf("publish to %s: %w", p.broker.URL, err)
+	if told, ok := errors.AsType[*mqttc.DisconnectError](err); ok && blamesMessage(told.Code) {
+		return sink.Reject(err)
+	}
+	return err
+}
+
+func (p *Publisher) pipeline(ctx context.Context, batch []*mqtt.Publish, answer func(int, mqtt.ReasonCode)) error {
+	most := int64(cmp.Or(p.client.Connack().MaximumPacketSize, mqtt.MaxRemaining))
+	for next, flights := 0, 0; next < len(batch) || flights > 0; {
+		if next < len(batch) && flights < maxFlights {
+			if int64(mqtt.PublishSize(p.client.Version(), batch[next])) > most {
+				answer(next, mqtt.PacketTooLarge)
+			} else if _, err := p.client.Send(ctx, batch[next], uint64(next)); err != nil {
+				return err
+			} else {
+				flights++
+			}
+			next++
+			continue
+		}
+		select {
+		case a := <-p.acks:
+			answer(int(a.Token), a.Code)
+			flights--
+		case <-p.client.Done():
+			return p.client.Err()
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+func (p *Publisher) connect(ctx context.Context) (err error) {
+	if p.client != nil && p.client.Err() == nil {
+		return nil
+	}
+	p.Close()
+	acks := make(chan mqttc.Ack, maxFlights)
+	p.acks = acks
+	p.client, err = Dial(ctx, p.broker, mqttc.Options{
+		ClientID: passingID(p.group), Clean: true, Window: maxFlights,
+		OnAck: func(_ *mqttc.Client, a mqttc.Ack) { acks <- a },
+	})
+	return err
+}
+
+// Close ends the connection.
+func (p *Publisher) Close() {
+	if p.client != nil {
+		Leave(p.client, mqtt.Success)
+		p.client = nil
+	}
+}
+
+// Failure is the error for a broker's answer to a publish, nil if the broker has taken it.
+func Failure(p *mqtt.Publish, code mqtt.ReasonCode) error {
+	if !code.Failed() {
+		return nil
+	}
+	err := fmt.Errorf("publish to %.200s: %s (0x%02x)", p.Topic, code, byte(code))
+	switch {
+	case blamesMessage(code):
+		return sink.Reject(err)
+	case code == mqtt.NotAuthorized:
+		return sink.Refuse(err)
+	default:
+		return err
+	}
+}
+
+func blamesMessage(code mqtt.ReasonCode) bool {
+	return slices.Contains([]mqtt.ReasonCode{
+		mqtt.MalformedPacket, mqtt.ProtocolError, mqtt.TopicNameInvalid, mqtt.PacketTooLarge,
+		mqtt.PayloadFormatInvalid, mqtt.RetainNotSupported,
+	}, code)
+}

@@ -1,0 +1,146 @@
+package queue
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/flow"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/link"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
+	"github.com/flotilla-mqtt/flotilla/router"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// User properties of SUBSCRIBE. SUBACK repeats those that the broker honours.
+const (
+	propIdentify = "flotilla-identify"
+	propKeep     = "flotilla-keep"
+	propStrategy = "flotilla-strategy"
+)
+
+// Values of the option Retain Handling.
+const retainedIfNew, retainedNever = 1, 2
+
+// renewEvery is how often shares are subscribed to again. A broker ends a subscription without a word when its
+// right is taken away.
+const renewEvery = time.Minute
+
+// terms are what a broker does for a share beyond MQTT.
+type terms struct{ identify, keep, strategy bool }
+
+// agree makes the queues and learns the broker's terms. The session is a long one, because it alone holds the
+// queues until the broker has promised to keep them.
+func (s *Source) agree(ctx context.Context) error {
+	c, err := link.Dial(ctx, s.broker, mqttc.Options{
+		ClientID: s.clientID, SessionExpiry: longSession, ManualAck: true, ReceiveMaximum: 1,
+	})
+	if err != nil {
+		return err
+	}
+	defer link.Leave(c, mqtt.Success)
+	if s.terms, err = s.join(ctx, c); err != nil {
+		return err
+	}
+	switch keys := s.connector; {
+	case !s.terms.identify && (keys.Uses("id") || keys.Uses("client")):
+		return sink.Refuse(errors.New("the rule uses id or client, and the broker gives neither: " +
+			"it must be Flotilla with feature level 8"))
+	case !s.terms.strategy && keys.Sessions > 1 && keys.Strategy != "round_robin":
+		return sink.Refuse(errors.New("the broker cannot keep a topic with one of several sessions: " +
+			"set sessions to 1, or strategy to round_robin"))
+	case !s.terms.identify:
+		s.lg.Warn("the broker gives no ids, so a repeated message may have a new one",
+			zap.String("event", "connector.no_ids"))
+	}
+	s.agreed = true
+	return nil
+}
+
+// join subscribes to all filters, and returns the terms that hold for each of them.
+func (s *Source) join(ctx context.Context, c *mqttc.Client) (terms, error) {
+	all := terms{true, true, true}
+	for _, filter := range s.connector.From.Filters {
+		granted, err := s.subscribe(ctx, c, filter, s.connector.Keep)
+		if err != nil {
+			return terms{}, err
+		}
+		has := func(name string) bool {
+			return slices.ContainsFunc(granted, func(p mqtt.UserProperty) bool { return p.Key == name })
+		}
+		all = terms{all.identify && has(propIdentify), all.keep && has(propKeep), all.strategy && has(propStrategy)}
+	}
+	return all, nil
+}
+
+func (s *Source) subscribe(
+	ctx context.Context, c *mqttc.Client, filter string, keep config.Duration,
+) ([]mqtt.UserProperty, error) {
+	f := mqtt.SubscribeFilter{Filter: s.subscription(filter), QoS: 1}
+	if s.broker.Old() {
+		return link.Subscribe(ctx, c, f)
+	}
+	if f.RetainHandling = retainedNever; s.connector.Retained {
+		f.RetainHandling, f.RetainAsPublished = retainedIfNew, true
+	}
+	if !s.connector.From.Shared() {
+		return link.Subscribe(ctx, c, f)
+	}
+	return link.Subscribe(ctx, c, f,
+		mqtt.UserProperty{Key: propIdentify, Value: "true"},
+		mqtt.UserProperty{Key: propKeep, Value: fmt.Sprint(keep.Seconds())},
+		mqtt.UserProperty{Key: propStrategy, Value: s.connector.Strategy})
+}
+
+func (s *Source) subscription(filter string) string {
+	if s.connector.From.Shared() {
+		return router.JoinShare(s.connector.Group(), filter)
+	}
+	return filter
+}
+
+// subscribeAll starts over if the broker's terms have changed, as after its upgrade.
+func (f *feed) subscribeAll(ctx context.Context) error {
+	now, err := f.join(ctx, f.client)
+	if err != nil {
+		return err
+	}
+	if now != f.terms {
+		f.agreed = false
+		return flow.ErrRenew
+	}
+	return f.writeNotes(ctx)
+}
+
+// tend renews the subscriptions, and ends a small window when its time is over.
+func (f *feed) tend(ctx context.Context) error {
+	for began := time.Now(); ; {
+		select {
+		case <-time.After(renewEvery):
+		case <-f.renew:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if time.Since(began) > smallWindowLasts && f.restoreWindow() {
+			return flow.ErrRenew
+		}
+		if f.connector.From.Shared() {
+			if err := f.subscribeAll(ctx); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+func (s *Source) restoreWindow() (wasSmall bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	wasSmall, s.size = s.size != 0, 0
+	return wasSmall
+}

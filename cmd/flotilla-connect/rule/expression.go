@@ -1,0 +1,133 @@
+package rule
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/expr-lang/expr"
+	"github.com/expr-lang/expr/ast"
+	"github.com/expr-lang/expr/vm"
+)
+
+const maxNodes = 1000
+
+// expression is a compiled text of expr.
+type expression struct {
+	source  string
+	line    int // in its file
+	program *vm.Program
+	names   names
+}
+
+// names collects the identifiers of an expression.
+type names map[string]bool
+
+func (n names) Visit(node *ast.Node) {
+	if id, ok := (*node).(*ast.IdentifierNode); ok {
+		n[id.Value] = true
+	}
+}
+
+// compile compiles twice, because the calls that the meter adds hide types and count as nodes.
+func compile(source string, line int, checks ...expr.Option) (*expression, error) {
+	e := &expression{source: strings.TrimSpace(source), line: line, names: names{}}
+	_, err := expr.Compile(e.source, slices.Concat(language(), checks, []expr.Option{expr.Patch(e.names)})...)
+	switch {
+	case e.names["now"]:
+		err = errors.New("a rule has no clock: use time, the time of the message")
+	case e.names["$env"]:
+		err = errors.New("$env is not available: use the names themselves")
+	case err == nil:
+		e.program, err = expr.Compile(e.source, append(language(), metered()...)...)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("line %d: %w", line, err)
+	}
+	return e, nil
+}
+
+// language is expr without its clock, and without the random order of maps.
+func language() []expr.Option {
+	return []expr.Option{
+		expr.Env(&scope{}), expr.MaxNodes(maxNodes), expr.DisableBuiltin("now"),
+		expr.Function("fromUnix", fromUnix, new(func(any) time.Time)),
+		inKeyOrder("keys", func(k string, _ any) any { return k }),
+		inKeyOrder("values", func(_ string, v any) any { return v }),
+		inKeyOrder("toPairs", func(k string, v any) any { return []any{k, v} }),
+	}
+}
+
+// fromUnix reads the seconds since 1970 that devices send. A float is good for microseconds.
+func fromUnix(args ...any) (any, error) {
+	const most = 1e11 // the year 5138: a larger number counts a smaller unit
+	seconds := math.NaN()
+	if v := reflect.ValueOf(args[0]); v.CanInt() {
+		seconds = float64(v.Int())
+	} else if v.CanFloat() {
+		seconds = v.Float()
+	}
+	if math.IsNaN(seconds) || math.Abs(seconds) > most {
+		return nil, fmt.Errorf("fromUnix needs seconds since 1970, not %v", args[0])
+	}
+	return time.UnixMicro(int64(math.Round(seconds * 1e6))).UTC(), nil
+}
+
+func inKeyOrder(name string, pick func(key string, value any) any) expr.Option {
+	return expr.Function(name, func(args ...any) (any, error) {
+		m, ok := portable(args[0]).(map[string]any)
+		if !ok {
+			return nil, fmt.Errorf("%s needs a map, not %T", name, args[0])
+		}
+		list := make([]any, 0, len(m))
+		for _, k := range slices.Sorted(maps.Keys(m)) {
+			list = append(list, pick(k, m[k]))
+		}
+		return list, nil
+	}, new(func(any) []any))
+}
+
+func (e *expression) eval(in *Input) (any, error) {
+	if err := in.provide(e.names); err != nil {
+		return nil, err
+	}
+	in.scope.steps = baseSteps + stepsPerByte*len(in.Payload)
+	in.machine.MemoryBudget = uint(in.scope.steps)
+	v, err := in.machine.Run(e.program, &in.scope)
+	if err == nil {
+		err = in.scope.charge(v, 0)
+	}
+	if err != nil {
+		what, _, _ := strings.Cut(err.Error(), "\n")
+		return nil, fmt.Errorf("line %d: %s in %s", e.line, what, e.source)
+	}
+	return portable(v), nil
+}
+
+// portable gives all maps text keys and all lists one type, so that targets meet few types.
+func portable(v any) any {
+	if _, ok := v.([]byte); ok {
+		return v
+	}
+	switch r := reflect.ValueOf(v); r.Kind() {
+	case reflect.Map:
+		m := make(map[string]any, r.Len())
+		for k, item := range r.Seq2() {
+			m[fmt.Sprint(k.Interface())] = portable(item.Interface())
+		}
+		return m
+	case reflect.Slice, reflect.Array:
+		list := make([]any, r.Len())
+		for i := range list {
+			list[i] = portable(r.Index(i).Interface())
+		}
+		return list
+	default:
+		return v
+	}
+}

@@ -1,0 +1,142 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/dead"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/flow"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/kafka"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/link"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/queue"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink/broker"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink/jsonl"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink/postgres"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink/web"
+)
+
+// NewSink makes the target of a connector. It does not connect yet.
+func NewSink(c *config.Connector) (sink.Sink, error) {
+	switch to := c.To; {
+	case to.Postgres != nil:
+		s, err := postgres.New(to.Postgres)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", c.File, err)
+		}
+		return s, nil
+	case to.HTTP != nil:
+		return web.NewHook(to.HTTP, c.Name), nil
+	case to.Influx != nil:
+		return web.NewInflux(to.Influx), nil
+	case to.Kafka != nil:
+		return kafka.NewSink(to.Kafka), nil
+	case to.File != nil:
+		return jsonl.New(to.File, c.Name), nil
+	case to.None != nil:
+		return sink.None{}, nil
+	default:
+		return broker.New(c), nil
+	}
+}
+
+// Probe reaches the source and the target of a connector. It makes no queue and stores nothing.
+func Probe(ctx context.Context, c *config.Connector, to sink.Sink) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(c.Timeout))
+	defer cancel()
+	if from := c.SourceBroker(); from != nil {
+		err = link.Probe(ctx, from, c.Group())
+	} else {
+		err = kafka.Probe(ctx, &c.From.Kafka.Kafka)
+	}
+	if err != nil {
+		return fmt.Errorf("source: %w", err)
+	}
+	return to.Probe(ctx)
+}
+
+// Replay gives the dead letters of a connector to its rule and its target. What fails again stays a dead letter.
+func Replay(ctx context.Context, c *config.Connector, to sink.Sink) (*flow.Counters, error) {
+	box := dead.NewBox(c)
+	defer box.Close()
+	s := &flow.Session{Connector: c, Sink: to, Dead: box, Counters: &newTally(c.Name).Counters, Log: zap.NewNop()}
+	_, err := box.Take(ctx, func(m *message.Message) error { return s.Deliver(ctx, []*message.Message{m}) })
+	return s.Counters, err
+}
+
+// connector runs one version of a connector's file.
+type connector struct {
+	keys     *config.Connector
+	lg       *zap.Logger
+	tally    *tally
+	brake    *flow.Brake
+	box      *dead.Box
+	sessions []*flow.Session
+	stop     context.CancelFunc
+	done     chan struct{}
+}
+
+// newConnector takes over the counts and the filters of the version before it, which may be nil.
+func newConnector(keys *config.Connector, before *connector, lg *zap.Logger) (*connector, error) {
+	c := &connector{
+		keys: keys, lg: lg.With(zap.String("connector", keys.Name)), tally: newTally(keys.Name),
+		brake: flow.NewBrake(keys.MaxDeadPerMinute), box: dead.NewBox(keys), done: make(chan struct{}),
+	}
+	var filters []string
+	if before != nil {
+		c.tally = before.tally
+		if from := keys.SourceBroker(); from != nil && from.Is(before.keys.SourceBroker()) {
+			filters = append(before.former(), before.keys.From.Filters...)
+		}
+	}
+	for n := range keys.Sessions {
+		to, err := NewSink(keys)
+		if err != nil {
+			return nil, err
+		}
+		s := &flow.Session{Connector: keys, Sink: to, Dead: c.box, Brake: c.brake, Counters: &c.tally.Counters, Log: c.lg}
+		if keys.From.Kafka != nil {
+			s.Source = kafka.NewSource(keys)
+		} else {
+			s.Source = queue.New(keys, n, filters, c.lg)
+		}
+		c.sessions = append(c.sessions, s)
+	}
+	return c, nil
+}
+
+// run begins when the version before it has ended, since both have the same client ids.
+func (c *connector) run(ctx context.Context, before <-chan struct{}) {
+	defer close(c.done)
+	if before != nil {
+		<-before
+	}
+	var sessions sync.WaitGroup
+	for _, s := range c.sessions {
+		sessions.Go(func() {
+			defer s.Sink.Close()
+			s.Run(ctx)
+		})
+	}
+	c.box.Tend(ctx, c.lg)
+	sessions.Wait()
+	c.box.Close()
+}
+
+// former returns the filters whose queues are being emptied.
+func (c *connector) former() (filters []string) {
+	for _, s := range c.sessions {
+		if source, ok := s.Source.(*queue.Source); ok {
+			filters = append(filters, source.Former()...)
+		}
+	}
+	slices.Sort(filters)
+	return slices.Compact(filters)
+}

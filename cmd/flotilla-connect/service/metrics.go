@@ -1,0 +1,56 @@
+package service
+
+import (
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/flow"
+)
+
+const metricPrefix = "flotilla_connector_"
+
+func newLatency(name string) prometheus.Histogram {
+	return prometheus.NewHistogram(prometheus.HistogramOpts{
+		Name: metricPrefix + "latency_seconds", Help: "Time from the publish of a message until it was stored.",
+		ConstLabels: prometheus.Labels{"connector": name},
+		Buckets:     []float64{.005, .01, .015, .02, .03, .04, .05, .075, .1, .15, .25, .5, 1, 2.5, 10, 60, 300, 3600},
+	})
+}
+
+// collect turns the status into metrics.
+func (s *Service) collect(out chan<- prometheus.Metric) {
+	emit := func(name, help string, value float64, labels prometheus.Labels) {
+		kind := prometheus.GaugeValue
+		if strings.HasSuffix(name, "_total") {
+			kind = prometheus.CounterValue
+		}
+		out <- prometheus.MustNewConstMetric(prometheus.NewDesc(metricPrefix+name, help, nil, labels), kind, value)
+	}
+	status := s.status()
+	emit("reload_failed", "1 while the files on disk are wrong.", oneIf(status.ReloadError != ""), nil)
+	for _, r := range status.Connectors {
+		for state := flow.Running; state <= flow.Stopped; state++ {
+			emit("state", "1 for the state of the connector.", oneIf(r.State == state.String()),
+				prometheus.Labels{"connector": r.Name, "state": state.String()})
+		}
+		own := prometheus.Labels{"connector": r.Name}
+		emit("age_seconds", "Age of the oldest message in hand.", r.AgeSeconds, own)
+		emit("held_messages", "Messages in hand.", float64(r.Held), own)
+		emit("window_full", "1 while a window limits the rate.", oneIf(r.WindowFull), own)
+		emit("stored_total", "Messages that the target has confirmed.", float64(r.Stored), own)
+		emit("filtered_total", "Messages for which where was false.", float64(r.Filtered), own)
+		emit("looped_total", "Messages that had passed the target before.", float64(r.Looped), own)
+		emit("dead_total", "Messages that became dead letters.", float64(r.Dead), own)
+		emit("dropped_total", "Messages of QoS 0 that were given up.", float64(r.Dropped), own)
+		emit("failures_total", "Attempts that found the source or target away or refusing.", float64(r.Failures), own)
+		out <- r.latency
+	}
+}
+
+func oneIf(holds bool) float64 {
+	if holds {
+		return 1
+	}
+	return 0
+}

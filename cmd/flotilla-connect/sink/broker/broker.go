@@ -1,0 +1,161 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/link"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/rule"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+	"github.com/flotilla-mqtt/flotilla/router"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// connectorMark begins the values of message.PropVia that name a connector, and no broker.
+const connectorMark = "connector:"
+
+// Sink publishes to one broker.
+type Sink struct {
+	connector *config.Connector
+	broker    *config.Broker
+	keys      *config.Publish
+	publisher *link.Publisher
+	delay     uint32 // seconds
+}
+
+var _ sink.Sink = (*Sink)(nil)
+
+type publication struct {
+	packet  mqtt.Publish
+	user    []mqtt.UserProperty
+	expires time.Time
+}
+
+func (p *publication) MarshalJSON() ([]byte, error) {
+	var pairs [][2]string
+	for _, u := range p.user {
+		pairs = append(pairs, [2]string{u.Key, u.Value})
+	}
+	shown := map[string]any{"topic": string(p.packet.Topic), "retain": p.packet.Retain, "user": pairs}
+	return rule.JSON(rule.Embed(shown, "payload", rule.Raw(p.packet.Payload)))
+}
+
+// New makes the sink of a connector whose target is mqtt or cluster.
+func New(c *config.Connector) *Sink {
+	s := &Sink{connector: c}
+	s.broker, s.keys = c.TargetBroker()
+	s.publisher = link.NewPublisher(s.broker, c.Group())
+	if c.To.Cluster != nil {
+		s.delay = c.To.Cluster.Delay.Seconds()
+	}
+	return s
+}
+
+// Passed reports whether a message has been where this sink would bring it.
+func (s *Sink) Passed(m *message.Message) bool {
+	return slices.Contains(m.Props.UserProperties, via(s.mark()))
+}
+
+// mark is the target's name for a bridge. Other connectors mark with their own name.
+func (s *Sink) mark() string {
+	if source := s.connector.SourceBroker(); source != nil && !s.broker.Is(source) {
+		return s.broker.Name
+	}
+	return connectorMark + s.connector.Name
+}
+
+func via(name string) mqtt.UserProperty { return mqtt.UserProperty{Key: message.PropVia, Value: name} }
+
+// userProperties are those of the message, with its way so far and its id.
+func (s *Sink) userProperties(m *message.Message) []mqtt.UserProperty {
+	props, id, source := slices.Clone(m.Props.UserProperties), m.ID, s.connector.SourceBroker()
+	switch {
+	case s.broker.Is(source):
+		// A republished message is a new one. A table may get both, and it may go back to where the old one
+		// came from.
+		id = message.DerivedID(id, s.connector.Name)
+		props = slices.DeleteFunc(props, func(p mqtt.UserProperty) bool {
+			return p.Key == message.PropVia && !strings.HasPrefix(p.Value, connectorMark)
+		})
+	case source != nil && !slices.Contains(props, via(source.Name)):
+		props = append(props, via(source.Name))
+	}
+	return append(props, via(s.mark()), mqtt.UserProperty{Key: message.PropID, Value: id})
+}
+
+// Render makes the publish.
+func (s *Sink) Render(in *rule.Input) (any, error) {
+	topic, err := s.keys.Topic.Name(in, in.Topic)
+	if err != nil {
+		return nil, err
+	}
+	if err := router.CheckTopic([]byte(topic), 0, 0); err != nil {
+		return nil, fmt.Errorf("%w: %q", err, topic)
+	}
+	// A broker may close the connection at these without a reason, which would look like an outage.
+	if !utf8.ValidString(topic) || strings.ContainsFunc(topic, discouraged) {
+		return nil, fmt.Errorf("the topic %q has a character that brokers refuse", topic)
+	}
+	p := &publication{user: s.userProperties(in.Message), expires: in.Expires}
+	p.packet = mqtt.Publish{QoS: 1, Topic: []byte(topic), Retain: *cmp.Or(s.keys.Retain, &in.Retain)}
+	if p.packet.Payload, err = s.keys.Body.Bytes(in); err != nil {
+		return nil, err
+	}
+	props := in.Props
+	props.UserProperties = p.user
+	if s.keys.Body != nil {
+		props.ContentType, props.PayloadIsUTF8 = "", false
+	}
+	if p.packet.Props, err = props.Append(nil); err != nil {
+		return nil, err
+	}
+	if size := mqtt.PublishSize(mqtt.V5, &p.packet); s.delay > 0 && size > maxDelayedBytes {
+		return nil, fmt.Errorf("a delayed message has at most %d bytes, and this one has %d", maxDelayedBytes, size)
+	}
+	return p, nil
+}
+
+func discouraged(r rune) bool {
+	return unicode.IsControl(r) || unicode.Is(unicode.Noncharacter_Code_Point, r)
+}
+
+// Store publishes the batch and marks what the broker has answered.
+func (s *Sink) Store(ctx context.Context, batch []*sink.Record) error {
+	packets := make([]*mqtt.Publish, len(batch))
+	for i, r := range batch {
+		p := r.Data.(*publication)
+		if !p.expires.IsZero() {
+			p.packet.HasExpiry, p.packet.Expiry = true, uint32(max(1, math.Ceil(time.Until(p.expires).Seconds())))
+		}
+		packets[i] = &p.packet
+	}
+	if s.delay > 0 {
+		return s.storeDelayed(ctx, batch)
+	}
+	var failed error
+	err := s.publisher.Publish(ctx, packets, func(i int, code mqtt.ReasonCode) {
+		err := link.Failure(packets[i], code)
+		if sink.IsRefusal(err) {
+			err = sink.Misdirected(s.keys.Topic, err)
+		}
+		failed = cmp.Or(failed, batch[i].Mark(err))
+	})
+	return cmp.Or(err, failed)
+}
+
+// Probe logs in.
+func (s *Sink) Probe(ctx context.Context) error {
+	return link.Probe(ctx, s.broker, s.connector.Group())
+}
+
+// Close ends the connection.
+func (s *Sink) Close() { s.publisher.Close() }

@@ -1,0 +1,7 @@
+// Package postgres stores a batch in PostgreSQL with one INSERT over arrays for each table.
+//
+// Values travel as parameters in text form, and the server converts them to the types of the columns. So
+// every type works that has a text form, those of extensions included.
+//
+// It must not know sources or retries. It has no goroutines and no locks.
+package postgres

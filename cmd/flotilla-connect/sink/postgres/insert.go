@@ -1,0 +1,132 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/rule"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+)
+
+// typesLast is how long the types of a table are believed. A column that became wider fails no statement.
+const typesLast = 10 * time.Second
+
+// columnTypes names types without their length. A cast to varchar(5) would cut a longer text in silence,
+// while the assignment to the column refuses it.
+const columnTypes = `select attname::text, format_type(coalesce(nullif(typbasetype, 0), atttypid), -1)
+	from pg_attribute join pg_type on pg_type.oid = atttypid
+	where attrelid = $1::text::regclass and attnum > 0 and not attisdropped`
+
+// insert is the statement for one table.
+type insert struct {
+	sql   string
+	types []string
+	made  time.Time
+}
+
+func quoteTable(name string) (string, error) {
+	parts := strings.Split(name, ".")
+	bad := func(part string) bool { return part == "" || len(part) > 63 || strings.Contains(part, "\x00") }
+	if len(parts) > 2 || slices.ContainsFunc(parts, bad) {
+		return "", fmt.Errorf("%q is neither TABLE nor SCHEMA.TABLE", name)
+	}
+	return pgx.Identifier(parts).Sanitize(), nil
+}
+
+func newInsert(ctx context.Context, conn *pgx.Conn, table string, columns []string) (*insert, error) {
+	quoted, err := quoteTable(table)
+	if err != nil {
+		return nil, err
+	}
+	var name, kind string
+	kinds := map[string]string{}
+	rows, _ := conn.Query(ctx, columnTypes, quoted) // the rows report the error
+	_, err = pgx.ForEachRow(rows, []any{&name, &kind}, func() error {
+		kinds[name] = kind
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	in := &insert{made: time.Now()}
+	var names, casts, arrays []string
+	for i, column := range columns {
+		// The server says best that a column is missing.
+		name, kind := pgx.Identifier{column}.Sanitize(), cmp.Or(kinds[column], "text")
+		in.types, names, casts = append(in.types, kind), append(names, name), append(casts, name+"::"+kind)
+		arrays = append(arrays, fmt.Sprintf("$%d::text[]", i+1))
+	}
+	in.sql = fmt.Sprintf("insert into %s (%s) select %s from unnest(%s) as batch(%[2]s) on conflict do nothing",
+		quoted, strings.Join(names, ", "), strings.Join(casts, ", "), strings.Join(arrays, ", "))
+	return in, nil
+}
+
+func (in *insert) run(ctx context.Context, conn *pgx.Conn, records []*sink.Record) error {
+	arrays := make([]any, len(in.types))
+	for column, kind := range in.types {
+		texts := make([]*string, len(records))
+		for i, record := range records {
+			r := record.Data.(*row)
+			if r.values[column] == nil {
+				continue
+			}
+			text, err := literal(r.values[column], kind)
+			if err != nil {
+				return sink.Reject(fmt.Errorf("column %s: %w", r.columns[column], err))
+			}
+			texts[i] = &text
+		}
+		arrays[column] = texts
+	}
+	_, err := conn.Exec(ctx, in.sql, arrays...)
+	return err
+}
+
+// literal writes a value in the text form of a type.
+func literal(v any, kind string) (string, error) {
+	encode := rule.Text
+	switch v := v.(type) {
+	case []any:
+		if strings.HasSuffix(kind, "[]") {
+			return arrayLiteral(v, strings.TrimSuffix(kind, "[]"))
+		}
+	case time.Duration:
+		if kind == "interval" {
+			return fmt.Sprintf("%d microseconds", v.Microseconds()), nil
+		}
+	case string, time.Time:
+		if kind == "json" || kind == "jsonb" {
+			encode = rule.JSON
+		}
+	}
+	text, err := encode(v)
+	if kind == "bytea" {
+		return `\x` + hex.EncodeToString(text), err
+	}
+	return string(text), err
+}
+
+var arrayEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
+
+func arrayLiteral(list []any, kind string) (string, error) {
+	items := make([]string, len(list))
+	for i, v := range list {
+		if v == nil {
+			items[i] = "NULL"
+			continue
+		}
+		text, err := literal(v, kind)
+		if err != nil {
+			return "", err
+		}
+		items[i] = `"` + arrayEscapes.Replace(text) + `"`
+	}
+	return "{" + strings.Join(items, ",") + "}", nil
+}

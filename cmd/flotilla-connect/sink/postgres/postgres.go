@@ -1,0 +1,175 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/rule"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+)
+
+// Sink is one connection to PostgreSQL.
+type Sink struct {
+	keys    *config.Postgres
+	server  *pgx.ConnConfig
+	columns []string
+	conn    *pgx.Conn
+	inserts map[string]*insert // by table
+}
+
+var _ sink.Sink = (*Sink)(nil)
+
+type row struct {
+	table   string
+	columns []string
+	values  []any
+}
+
+func (r *row) MarshalJSON() ([]byte, error) {
+	values := map[string]any{}
+	for i, name := range r.columns {
+		rule.Embed(values, name, r.values[i])
+	}
+	return rule.JSON(map[string]any{"table": r.table, "row": values})
+}
+
+// New checks the URL.
+func New(keys *config.Postgres) (*Sink, error) {
+	server, err := pgx.ParseConfig(keys.URL)
+	if err != nil {
+		// The library quotes the URL, and cannot hide the password in one that it does not understand.
+		var file *fs.PathError
+		if errors.As(err, &file) {
+			return nil, fmt.Errorf("to.postgres: %w", file)
+		}
+		return nil, errors.New("to.postgres: the URL is not postgres://USER:PASSWORD@HOST/DATABASE?sslmode=MODE")
+	}
+	server.RuntimeParams["application_name"] = cmp.Or(server.RuntimeParams["application_name"], "flotilla-connect")
+	server.RuntimeParams["client_encoding"] = "UTF8"
+	return &Sink{keys: keys, server: server, columns: keys.Row.Names()}, nil
+}
+
+// Render evaluates the table and the columns.
+func (s *Sink) Render(in *rule.Input) (_ any, err error) {
+	r := &row{columns: s.columns, values: make([]any, len(s.columns))}
+	if r.table, err = s.keys.Table.Name(in, ""); err != nil {
+		return nil, err
+	}
+	if _, err = quoteTable(r.table); err != nil {
+		return nil, err
+	}
+	for i, name := range s.columns {
+		if r.values[i], err = s.keys.Row[name].Eval(in); err != nil {
+			return nil, err
+		}
+	}
+	return r, nil
+}
+
+// Store commits the rows of each table.
+func (s *Sink) Store(ctx context.Context, batch []*sink.Record) error {
+	if err := s.connect(ctx); err != nil {
+		return err
+	}
+	tables := map[string][]*sink.Record{}
+	for _, r := range batch {
+		name := r.Data.(*row).table
+		tables[name] = append(tables[name], r)
+	}
+	for name, records := range tables {
+		_, known := s.inserts[name]
+		err := s.classify(s.storeTable(ctx, name, records))
+		if known && (sink.IsRejection(err) || sink.IsRefusal(err)) {
+			delete(s.inserts, name) // the table may have other types by now
+			err = s.classify(s.storeTable(ctx, name, records))
+		}
+		if err != nil {
+			if !sink.IsRejection(err) {
+				s.Close() // the next connection may find another primary
+			}
+			return err
+		}
+		for _, r := range records {
+			r.Stored = true
+		}
+	}
+	return nil
+}
+
+func (s *Sink) storeTable(ctx context.Context, table string, records []*sink.Record) error {
+	statement := s.inserts[table]
+	if statement == nil || time.Since(statement.made) > typesLast {
+		var err error
+		if statement, err = newInsert(ctx, s.conn, table, s.columns); err != nil {
+			return err
+		}
+		s.inserts[table] = statement
+	}
+	return statement.run(ctx, s.conn, records)
+}
+
+// durableCommits overrides a server that answers before it has the commit on disk.
+const durableCommits = `select set_config('synchronous_commit', 'on', false)
+	where current_setting('synchronous_commit') = 'off'`
+
+func (s *Sink) connect(ctx context.Context) (err error) {
+	if s.conn != nil {
+		return nil
+	}
+	s.inserts = map[string]*insert{}
+	if s.conn, err = pgx.ConnectConfig(ctx, s.server); err == nil {
+		_, err = s.conn.Exec(ctx, durableCommits)
+	}
+	if err = s.classify(err); err != nil {
+		s.Close()
+	}
+	if sink.IsRejection(err) { // no message was involved
+		return sink.Refuse(err)
+	}
+	return err
+}
+
+// classify goes by the class of SQLSTATE.
+func (s *Sink) classify(err error) error {
+	var answer *pgconn.PgError
+	if !errors.As(err, &answer) || len(answer.Code) != 5 {
+		return err
+	}
+	switch answer.Code[:2] {
+	case "22", "23", "44", "54", "P0": // data, constraint, check option, limit, raised by a trigger
+		return sink.Reject(err)
+	case "3F", "42": // schema, table, column, right
+		return sink.Misdirected(s.keys.Table, err)
+	case "0A", "28", "3D": // not supported, login, database
+		return sink.Refuse(err)
+	default:
+		return err
+	}
+}
+
+// Probe logs in and inserts no rows, which needs the table, its columns and the right.
+func (s *Sink) Probe(ctx context.Context) error {
+	table, constant := s.keys.Table.Constant()
+	if err := s.connect(ctx); err != nil || !constant {
+		return err
+	}
+	return s.storeTable(ctx, table, nil)
+}
+
+// Close ends the connection.
+func (s *Sink) Close() {
+	if s.conn != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		_ = s.conn.Close(ctx) // nothing is under way
+		s.conn = nil
+	}
+}

@@ -1,0 +1,133 @@
+package web
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/rule"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+)
+
+// Hook is the target http.
+type Hook struct {
+	server
+	hook      *config.HTTP
+	connector string
+}
+
+var _ sink.Sink = (*Hook)(nil)
+
+// request is a whole request, or one element of a batched one. Names of headers are in lower case.
+type request struct {
+	path   string
+	header map[string]string
+	body   []byte
+}
+
+func (r *request) MarshalJSON() ([]byte, error) {
+	shown := map[string]any{"headers": r.header}
+	if r.path != "" {
+		shown["path"] = r.path
+	}
+	return rule.JSON(rule.Embed(shown, "body", rule.Raw(r.body)))
+}
+
+// NewHook makes the sink of a connector.
+func NewHook(keys *config.HTTP, connector string) *Hook {
+	h := &Hook{server: newServer(&keys.Web), hook: keys, connector: connector}
+	h.acceptHTML, h.path = keys.AcceptHTML, keys.Path
+	return h
+}
+
+// Render makes the path, the headers and the body.
+func (h *Hook) Render(in *rule.Input) (any, error) {
+	body, err := h.hook.Body.Body(in)
+	if err != nil {
+		return nil, err
+	}
+	r := &request{header: map[string]string{}}
+	switch {
+	case h.hook.CloudEvents != nil:
+		err = h.renderEvent(r, in, body)
+	case h.hook.Batched:
+		r.header["content-type"] = "application/json"
+		r.body, err = sink.Element(in, h.hook.Body != nil, body)
+	default:
+		r.header["content-type"] = h.contentType(in, body)
+		r.header["flotilla-id"], r.header["flotilla-topic"] = headerText(in.ID), headerText(in.Topic)
+		r.body, err = rule.Text(body)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for name, v := range h.hook.Headers {
+		if r.header[strings.ToLower(name)], err = v.Name(in, ""); err != nil {
+			return nil, err
+		}
+	}
+	for name, value := range r.header {
+		if strings.ContainsFunc(value, unicode.IsControl) {
+			return nil, fmt.Errorf("the header %s has a control character", name)
+		}
+	}
+	r.path, err = h.hook.Path.Name(in, "")
+	for level := range strings.SplitSeq(strings.ReplaceAll(r.path, `\`, "/"), "/") {
+		if level == ".." || level == "." {
+			return nil, fmt.Errorf("the path %q has a level of dots", r.path)
+		}
+	}
+	return r, err
+}
+
+func (h *Hook) contentType(in *rule.Input, body any) string {
+	if h.hook.Body == nil && in.Props.ContentType != "" {
+		return in.Props.ContentType
+	}
+	const text, opaque = "text/plain; charset=utf-8", "application/octet-stream"
+	switch body := body.(type) {
+	case []byte:
+		return opaque
+	case string, time.Time:
+		return text
+	case rule.Raw:
+		if !utf8.Valid(body) {
+			return opaque
+		} else if !body.IsJSON() {
+			return text
+		}
+	}
+	return "application/json"
+}
+
+// Store sends one request for the batch, or one for each record in their order.
+func (h *Hook) Store(ctx context.Context, batch []*sink.Record) error {
+	if h.hook.Batched {
+		all := *batch[0].Data.(*request)
+		all.body = []byte{'['}
+		for _, r := range batch {
+			all.body = append(append(all.body, r.Data.(*request).body...), ',')
+		}
+		all.body[len(all.body)-1] = ']'
+		return h.post(ctx, &all)
+	}
+	for _, r := range batch {
+		if err := h.post(ctx, r.Data.(*request)); err != nil {
+			return err
+		}
+		r.Stored = true
+	}
+	return nil
+}
+
+func (h *Hook) post(ctx context.Context, r *request) error {
+	to := h.hook.Base
+	if r.path != "" {
+		to.Path = strings.TrimSuffix(to.Path, "/") + "/" + strings.TrimPrefix(r.path, "/")
+	}
+	return h.send(ctx, h.hook.Method, to.String(), r.header, r.body)
+}

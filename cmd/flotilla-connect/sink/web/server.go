@@ -1,0 +1,121 @@
+package web
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/rule"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+)
+
+// maxAnswerBytes is how much of an answer is read.
+const maxAnswerBytes = 64 << 10
+
+// server sends requests and tells what their answers mean.
+type server struct {
+	keys   *config.Web
+	client *http.Client
+	// name is the URL without what may be a secret.
+	name       string
+	acceptHTML bool
+	// path is nil unless the rule adds one.
+	path *rule.Value
+}
+
+func newServer(keys *config.Web) server {
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport.TLSClientConfig = keys.TLSConfig.Clone()
+	// Without pings, requests would go on to use a connection of HTTP/2 that has died in silence.
+	transport.HTTP2 = &http.HTTP2Config{SendPingTimeout: 30 * time.Second}
+	s := server{keys: keys, name: keys.Base.Scheme + "://" + keys.Base.Host}
+	if keys.URLFile == "" {
+		s.name += keys.Base.Path
+	}
+	// A redirect may turn a POST into a GET, whose 200 would pass for stored.
+	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	s.client = &http.Client{Transport: transport, CheckRedirect: stay}
+	return s
+}
+
+func (s *server) send(ctx context.Context, method, to string, header map[string]string, body []byte) error {
+	res, err := s.do(ctx, method, to, header, body)
+	if err != nil {
+		return err
+	}
+	defer res.Body.Close()
+	answer, err := io.ReadAll(io.LimitReader(res.Body, maxAnswerBytes))
+	if err != nil {
+		return fmt.Errorf("%s: %d: %w", s.name, res.StatusCode, err)
+	}
+	return s.judge(res, answer)
+}
+
+func (s *server) do(
+	ctx context.Context, method, to string, header map[string]string, body []byte,
+) (res *http.Response, err error) {
+	req, err := http.NewRequestWithContext(ctx, method, to, bytes.NewReader(body))
+	if err == nil {
+		req.Header.Set("User-Agent", "flotilla-connect")
+		for _, set := range []map[string]string{header, s.keys.Secrets} {
+			for name, value := range set {
+				req.Header.Set(name, value)
+			}
+		}
+		if s.keys.Username != "" {
+			req.SetBasicAuth(s.keys.Username, string(s.keys.Password))
+		}
+		res, err = s.client.Do(req)
+	}
+	if quoting, ok := errors.AsType[*url.Error](err); ok {
+		err = fmt.Errorf("%s: %w", s.name, quoting.Err)
+	}
+	return res, err
+}
+
+func (s *server) judge(res *http.Response, answer []byte) error {
+	code := res.StatusCode
+	page := len(answer) > 0 && strings.HasPrefix(http.DetectContentType(answer), "text/html")
+	if code/100 == 2 && (!page || s.acceptHTML) {
+		return nil
+	}
+	err := fmt.Errorf("%s: %d", s.name, code)
+	if len(answer) > 0 && !page {
+		err = fmt.Errorf("%w %s", err, message.Line(string(answer)))
+	}
+	switch {
+	case code/100 == 2:
+		return sink.Refuse(fmt.Errorf("%w with a web page, as from a login or a proxy (see accept_html)", err))
+	case code >= 500 || code == 408 || code == 425 || code == 429:
+		seconds, _ := strconv.ParseUint(res.Header.Get("Retry-After"), 10, 16) // a date counts as 0
+		return &sink.BusyError{Err: err, After: time.Duration(seconds) * time.Second}
+	case slices.Contains([]int{400, 409, 413, 414, 415, 422, 431}, code):
+		return sink.Reject(err)
+	case s.path != nil && (code == 403 || code == 404 || code == 410):
+		return sink.Misdirected(s.path, err)
+	default:
+		return sink.Refuse(err)
+	}
+}
+
+// Probe sends OPTIONS, which changes nothing. Any answer shows that the server is there.
+func (s *server) Probe(ctx context.Context) error {
+	res, err := s.do(ctx, http.MethodOptions, s.keys.URL, nil, nil)
+	if err != nil {
+		return err
+	}
+	return res.Body.Close()
+}
+
+// Close ends the connections.
+func (s *server) Close() { s.client.CloseIdleConnections() }

@@ -1,0 +1,13 @@
+# A bridge between a site's mosquitto and the cluster. It runs at the site.
+name: site7-up
+from:
+  mqtt: {url: mqtt://127.0.0.1:1883, topics: [sensors/#]}
+to:
+  cluster: {topic: ="site7/" + topic}
+---
+name: site7-down
+from: [site7/commands/#]
+to:
+  mqtt:
+    url: mqtt://127.0.0.1:1883
+    topic: =trimPrefix(topic, "site7/")
