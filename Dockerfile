@@ -1,10 +1,30 @@
 # syntax=docker/dockerfile:1
 # One static binary, no shell, not root. It sets no flag that weakens a guard.
-FROM golang:1.26 AS build
+FROM golang:1.26 AS source
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
+
+FROM source AS build-connect
+ARG VERSION=dev
+RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=${VERSION}" -o /out/ ./cmd/flotilla-connect \
+ && mkdir -p /out/data
+
+# docker build --target connect. Mount connect.yaml and connect.d at /etc/flotilla.
+FROM scratch AS connect
+COPY --from=build-connect /out/flotilla-connect /usr/local/bin/flotilla-connect
+COPY --from=build-connect /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
+COPY --from=build-connect --chown=65532:65532 /out/data /var/lib/flotilla-connect
+COPY LICENSE /LICENSE
+ENV PATH=/usr/local/bin
+USER 65532:65532
+EXPOSE 8090
+ENTRYPOINT ["flotilla-connect"]
+CMD ["run"]
+
+# The broker comes last, so that it is the default target.
+FROM source AS build
 ARG VERSION=dev
 RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=${VERSION}" -o /out/flotilla ./cmd/flotilla \
  && mkdir -p /out/data

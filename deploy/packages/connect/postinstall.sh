@@ -1,0 +1,16 @@
+#!/bin/sh
+set -e
+# The broker's package makes the same user, since both programs read /etc/flotilla.
+if ! getent passwd flotilla >/dev/null; then
+  useradd --system --user-group --home-dir /var/lib/flotilla --shell /usr/sbin/nologin flotilla
+fi
+chgrp flotilla /etc/flotilla /etc/flotilla/connect.d
+chmod 0750 /etc/flotilla
+if [ -e /etc/flotilla/connect.yaml ]; then
+  chgrp flotilla /etc/flotilla/connect.yaml
+fi
+if [ -d /run/systemd/system ]; then
+  systemctl daemon-reload
+  # A restart loses nothing: messages wait in the cluster.
+  systemctl try-restart flotilla-connect.service || true
+fi
