@@ -16,7 +16,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
 )
 
-const help = `flotilla connect moves messages between the cluster and databases, webhooks, Kafka, files and brokers.
+const help = `flotilla connect moves messages to databases, webhooks, Kafka, files and other brokers.
 A message is acknowledged only after its target has stored it.
 
 usage: flotilla connect COMMAND [flags]
@@ -35,7 +35,7 @@ Without FILE, the connectors are the files in connect.d beside connect.yaml.
 flags:
   --config FILE, -c           connect.yaml (default ` + config.DefaultPath + `, or $FLOTILLA_CONNECT_CONFIG)
   --instance NAME             run: this process among those that share the work (default: the host name)
-  --admin-addr HOST:PORT      run, status: where status and metrics are (default ` + config.DefaultAdminAddr + `)
+  --admin-addr HOST:PORT      run, status: for status and metrics (default ` + config.DefaultAdminAddr + `)
   --output FORMAT, -o         status, dead ls: text or json
 
   flotilla sub -t 'plant/#' -C 10 -o json > sample.jsonl

@@ -79,6 +79,7 @@ func (a *app) version(context.Context, []string) error {
 	if info, ok := debug.ReadBuildInfo(); ok && built == "dev" && strings.HasPrefix(info.Main.Version, "v") {
 		built = info.Main.Version
 	}
-	_, err := fmt.Fprintf(a.out, "flotilla-connect %s %s %s/%s\n", built, runtime.Version(), runtime.GOOS, runtime.GOARCH)
+	_, err := fmt.Fprintf(a.out, "flotilla-connect %s %s %s/%s\n", built, runtime.Version(), runtime.GOOS,
+		runtime.GOARCH)
 	return err
 }

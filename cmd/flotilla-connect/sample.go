@@ -54,7 +54,9 @@ func parseSample(line []byte, n int) (*message.Message, error) {
 }
 
 func sampleOf(l flow.Letter) sample {
-	s := sample{Topic: l.Topic, Retain: l.Retain, ReceivedAt: l.Time, ID: l.ID, Client: l.Client, Reason: l.Reason}
+	s := sample{
+		Topic: l.Topic, Retain: l.Retain, ReceivedAt: l.Time, ID: l.ID, Client: l.Client, Reason: l.Reason,
+	}
 	if utf8.Valid(l.Payload) {
 		s.Payload, _ = rule.JSON(string(l.Payload)) // every string can be written
 	} else {

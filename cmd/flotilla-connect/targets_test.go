@@ -63,8 +63,8 @@ func TestWhatTargetsGet(t *testing.T) {
 		{hook + "cloudevents: {type: x, mode: batched}}}", `"payload": 1`, `application/cloudevents-batch+json`},
 		{hook + "headers: {x: =payload.s}}}", object, "dead letter: the header x"},
 		{hook + "path: =payload}}", `"payload": "../admin"`, "dead letter: the path"},
-		{influx + "tags: {o: =topic, x: =payload.x}, fields: {f: =payload.t, i: =payload.t, s: =payload.s, b: true}, " +
-			"integers: [i], time: =time}}", object,
+		{influx + "tags: {o: =topic, x: =payload.x}, fields: {f: =payload.t, i: =payload.t, s: =payload.s, " +
+			"b: true}, integers: [i], time: =time}}", object,
 			strconv.Quote(`m,o=a/ä\ b b=true,f=20,i=20i,s="a\"` + "\n" + `b" 1767323045006000000`)},
 		{influx + "tags: {o: =payload.s}, fields: {f: 1}}}", object, "dead letter: the line protocol"},
 		{influx + "fields: {f: =payload.x}}}", object, "dead letter: all fields are nil"},
@@ -149,7 +149,8 @@ func TestHTTPAnswers(t *testing.T) {
 		"401": "refused refused", "404": "refused dead", "413": "dead dead", "429": "away away", "502": "away away",
 	} {
 		err := fixed(answer)
-		if got := fate(err) + " " + fate(routed(answer)); got != want || strings.Contains(fmt.Sprint(err), "hidden") {
+		got := fate(err) + " " + fate(routed(answer))
+		if got != want || strings.Contains(fmt.Sprint(err), "hidden") {
 			t.Errorf("%s: %s, want %s: %v", answer, got, want, err)
 		}
 	}
@@ -170,8 +171,8 @@ func TestInflux2WithClientCertificate(t *testing.T) {
 	server.TLS = &tls.Config{Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequireAnyClientCert}
 	server.StartTLS()
 	defer server.Close()
-	const to = "{influx: {url: %q, org: o, bucket: b, token_file: secret, measurement: m, fields: {v: =payload}, " +
-		"time: =time, tls: {%s}}}"
+	const to = "{influx: {url: %q, org: o, bucket: b, token_file: secret, measurement: m, " +
+		"fields: {v: =payload}, time: =time, tls: {%s}}}"
 	if err := storer(t, to, server.URL, "")("7"); fate(err) != "refused" {
 		t.Fatalf("an unknown authority: %v", err)
 	}

@@ -39,7 +39,8 @@ func TestKeysAreKept(t *testing.T) {
 		t.Fatal(err)
 	}
 	kept := strings.Fields(string(listed))
-	now := append(keysOf(reflect.TypeFor[Main](), "main:"), keysOf(reflect.TypeFor[Connector](), "connector:")...)
+	now := append(keysOf(reflect.TypeFor[Main](), "main:"),
+		keysOf(reflect.TypeFor[Connector](), "connector:")...)
 	for _, key := range kept {
 		if !slices.Contains(now, key) {
 			t.Errorf("%s was released and is gone", key)
@@ -49,7 +50,8 @@ func TestKeysAreKept(t *testing.T) {
 		if !slices.Contains(kept, key) {
 			t.Errorf("add to testdata/keys.txt: %s", key)
 		}
-		if last := key[strings.LastIndexAny(key, ".:")+1:]; !regexp.MustCompile("[`.]" + last + "[`.]").Match(manual) {
+		last := key[strings.LastIndexAny(key, ".:")+1:]
+		if !regexp.MustCompile("[`.]" + last + "[`.]").Match(manual) {
 			t.Errorf("docs/connect.md lacks %s", key)
 		}
 	}
@@ -67,8 +69,8 @@ func loaderOf(t *testing.T, connector string) *Loader {
 
 func TestWrongFiles(t *testing.T) {
 	const base, to = "from: a\nto: none\n", "from: a\nto: "
-	const oldBridge = "{name: up, from: {mqtt: {url: site, version: 3.1.1, topics: [s/#]}}, to: cluster}\n---\n" +
-		"name: down\nfrom: site/%s/#\nto: {mqtt: {url: 'site:1883', topic: '=trimPrefix(topic, \"site/\")'}}"
+	const oldBridge = "{name: up, from: {mqtt: {url: site, version: 3.1.1, topics: [s/#]}}, to: cluster}\n" +
+		"---\nname: down\nfrom: site/%s/#\nto: {mqtt: {url: 'site:1883', topic: '=trimPrefix(topic, \"site/\")'}}"
 	for _, c := range [][2]string{
 		{"---\n# nothing\n---\n" + base + "keep: 1d12h\nbatch: {bytes: 1MiB}\n---\n", ""},
 		{"\ufefffrom: a\r\nto: none\r\n", ""},
@@ -113,10 +115,12 @@ func TestWrongFiles(t *testing.T) {
 func TestChangedSecret(t *testing.T) {
 	l := loaderOf(t, "from: a\nto: {http: {url: 'http://h', bearer_file: secret}}")
 	before, err := l.Load()
-	if err != nil || l.Changes() != "" || before.Connectors[0].To.HTTP.Secrets["Authorization"] != "Bearer word" {
+	if err != nil || l.Changes() != "" ||
+		before.Connectors[0].To.HTTP.Secrets["Authorization"] != "Bearer word" {
 		t.Fatalf("error %v, changes %q", err, l.Changes())
 	}
-	if err := os.WriteFile(filepath.Dir(l.Path)+"/secret", []byte("new"), 0o600); err != nil || l.Changes() == "" {
+	err = os.WriteFile(filepath.Dir(l.Path)+"/secret", []byte("new"), 0o600)
+	if err != nil || l.Changes() == "" {
 		t.Fatalf("no change is seen: %v", err)
 	}
 	if after, err := l.Load(); err != nil || after.Connectors[0].Digest == before.Connectors[0].Digest {

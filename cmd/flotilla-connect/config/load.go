@@ -84,7 +84,8 @@ func (l *Loader) loadMain() (m *Main, digest string, err error) {
 	}
 	var more any
 	err = dec.Decode(&more)
-	k.need(more == nil && (err == nil || errors.Is(err, io.EOF)), "a second document: connectors go to connect.d")
+	k.need(more == nil && (err == nil || errors.Is(err, io.EOF)),
+		"a second document: connectors go to connect.d")
 	m.Instance, m.AdminAddr = cmp.Or(l.Instance, m.Instance), cmp.Or(l.AdminAddr, m.AdminAddr)
 	k.note(text)
 	m.check(k)

@@ -52,7 +52,8 @@ func published(c *Connector, topic *rule.Value) (filters []string) {
 	return filters
 }
 
-// overlap reports whether a topic can match both filters. A wildcard in a part of a level counts for all of it.
+// overlap reports whether a topic can match both filters. A wildcard in a part of a level counts for all of
+// it.
 func overlap(a, b string) bool {
 	if strings.HasPrefix(a, "$") != strings.HasPrefix(b, "$") {
 		return false

@@ -33,7 +33,9 @@ var _ flow.Keeper = (*Box)(nil)
 
 // NewBox does not connect yet.
 func NewBox(c *config.Connector) *Box {
-	return &Box{connector: c, turn: make(chan struct{}, 1), publisher: link.NewPublisher(&c.Main.Cluster, c.Group())}
+	return &Box{
+		connector: c, turn: make(chan struct{}, 1), publisher: link.NewPublisher(&c.Main.Cluster, c.Group()),
+	}
 }
 
 // open connects to the session, and makes it if need be. It lasts as long as the cluster allows.
@@ -43,7 +45,8 @@ func (b *Box) open(ctx context.Context, opt mqttc.Options) (*mqttc.Client, error
 	if err != nil {
 		return nil, err
 	}
-	if _, err := link.Subscribe(ctx, c, mqtt.SubscribeFilter{Filter: b.connector.DeadTopic() + "/#", QoS: 1}); err != nil {
+	letters := mqtt.SubscribeFilter{Filter: b.connector.DeadTopic() + "/#", QoS: 1}
+	if _, err := link.Subscribe(ctx, c, letters); err != nil {
 		link.Leave(c, mqtt.Success)
 		return nil, err
 	}
@@ -99,13 +102,15 @@ func (b *Box) Keep(ctx context.Context, letters []flow.Letter) ([]flow.Letter, e
 		}
 	}
 	rest, err := b.publish(ctx, letters, false)
-	if sink.IsRejection(err) { // the prefix may have made a topic too long
+	if sink.IsRejection(err) {
+		// The prefix may have made a topic too long. And only a new connection learns of a raised limit.
+		b.publisher.Close()
 		return b.publish(ctx, rest, true)
 	}
 	return rest, err
 }
 
-func (b *Box) publish(ctx context.Context, letters []flow.Letter, short bool) (rest []flow.Letter, err error) {
+func (b *Box) publish(ctx context.Context, letters []flow.Letter, short bool) (_ []flow.Letter, err error) {
 	packets := make([]*mqtt.Publish, len(letters))
 	for i, l := range letters {
 		topic := b.connector.DeadTopic() + "/" + l.Topic
@@ -125,6 +130,7 @@ func (b *Box) publish(ctx context.Context, letters []flow.Letter, short bool) (r
 		}
 		kept[i], failed = err == nil, cmp.Or(failed, err)
 	})
+	var rest []flow.Letter
 	for i, l := range letters {
 		if !kept[i] {
 			rest = append(rest, l)

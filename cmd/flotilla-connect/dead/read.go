@@ -35,7 +35,9 @@ type reader struct {
 }
 
 func (b *Box) read(ctx context.Context, window uint16) (r *reader, err error) {
-	r = &reader{topic: b.connector.DeadTopic(), fence: rand.Text(), incoming: make(chan *message.Message, window)}
+	r = &reader{
+		topic: b.connector.DeadTopic(), fence: rand.Text(), incoming: make(chan *message.Message, window),
+	}
 	onMessage := func(_ *mqttc.Client, p *mqtt.Publish) {
 		if p.QoS > 0 {
 			r.incoming <- message.FromPublish(p, time.Now())
@@ -98,8 +100,8 @@ func (b *Box) List(ctx context.Context, show func(flow.Letter) error) (all bool,
 	}
 }
 
-// Take hands over the letters that are there now, and removes each one after use has returned nil. Use may call
-// Keep.
+// Take hands over the letters that are there now, and removes each one after use has returned nil. Use may
+// call Keep.
 func (b *Box) Take(ctx context.Context, use func(*message.Message) error) (taken int, err error) {
 	r, err := b.read(ctx, takeWindow)
 	if err != nil {

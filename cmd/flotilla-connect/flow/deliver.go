@@ -130,7 +130,8 @@ func (s *Session) bury(letters []Letter, retry retryFn) error {
 	if err == nil {
 		s.Counters.Dead.Add(int64(len(letters)))
 		s.Log.Warn("messages became dead letters", zap.String("event", "connector.dead"),
-			zap.Int("count", len(letters)), zap.String("topic", letters[0].Topic), zap.String("err", letters[0].Reason))
+			zap.Int("count", len(letters)), zap.String("topic", letters[0].Topic),
+			zap.String("err", letters[0].Reason))
 	}
 	return err
 }

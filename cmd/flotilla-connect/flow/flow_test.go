@@ -18,7 +18,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
 )
 
-// rig is source, target and keeper. Its journal has what happened, in order. It rejects topics that begin with !.
+// rig is source, target and keeper. Its journal has what happened, in order. It rejects topics that begin
+// with !.
 type rig struct {
 	sink.None
 	session *Session
@@ -100,7 +101,9 @@ func withRig(t *testing.T, test func(*testing.T, *rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		r := &rig{stop: stop}
-		keys := &config.Connector{Batch: config.Batch{Messages: 4, Bytes: 1 << 20}, Timeout: config.Duration(time.Second)}
+		keys := &config.Connector{
+			Batch: config.Batch{Messages: 4, Bytes: 1 << 20}, Timeout: config.Duration(time.Second),
+		}
 		r.session = &Session{
 			Connector: keys, Source: r, Sink: r, Dead: r, Brake: NewBrake(2), Counters: &Counters{Latency: r},
 			Log: zap.NewNop(),

@@ -48,7 +48,8 @@ type Keeper interface {
 	Keep(ctx context.Context, letters []Letter) (rest []Letter, err error)
 }
 
-// Session is one window and one connection to the target. The sessions of a connector share Brake and Counters.
+// Session is one window and one connection to the target. The sessions of a connector share Brake and
+// Counters.
 type Session struct {
 	Connector *config.Connector
 	Source    Source

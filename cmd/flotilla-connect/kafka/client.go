@@ -16,7 +16,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
 )
 
-// answerWait bounds a ping and the last commit.
+// answerWait bounds a poll and the last commit.
 const answerWait = 10 * time.Second
 
 // dial returns a client that has logged in. The library would retry a wrong password without a word.

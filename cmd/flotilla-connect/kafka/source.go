@@ -11,16 +11,21 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/flow"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
 // minGroupSession is the shortest session that Kafka grants by default.
 const minGroupSession = 6 * time.Second
+
+// topicWait is how long the library gets to find the topics.
+const topicWait = 5 * time.Second
 
 // Source is a member of a consumer group. It commits an offset only after the message is acknowledged.
 type Source struct{ connector *config.Connector }
@@ -46,13 +51,17 @@ func (s Source) Open(ctx context.Context, w *flow.Window) (flow.Feed, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := awaitTopics(ctx, client, keys.Topics); err != nil {
+		client.Close()
+		return nil, err
+	}
 	f := &feed{client: client}
 	ctx, f.stop = context.WithCancel(ctx)
-	f.polling.Go(func() { w.End(f.poll(ctx, w, keys.Topics)) })
+	f.polling.Go(func() { w.End(f.poll(ctx, w)) })
 	return f, nil
 }
 
-func (f *feed) poll(ctx context.Context, w *flow.Window, topics []string) error {
+func (f *feed) poll(ctx context.Context, w *flow.Window) error {
 	for {
 		room, err := w.WaitRoom(ctx)
 		if err != nil {
@@ -63,7 +72,7 @@ func (f *feed) poll(ctx context.Context, w *flow.Window, topics []string) error 
 		cancel()
 		fetches.EachRecord(func(r *kgo.Record) { w.Put(messageOf(r)) })
 		if err = fetches.Err(); errors.Is(err, context.DeadlineExceeded) {
-			err = f.explainSilence(ctx, topics)
+			err = f.client.Ping(ctx) // it tells a quiet topic from a cluster that is away
 		}
 		if err != nil {
 			return classify(err)
@@ -71,16 +80,20 @@ func (f *feed) poll(ctx context.Context, w *flow.Window, topics []string) error 
 	}
 }
 
-// explainSilence tells a quiet topic from a missing one, and from a cluster that is away.
-func (f *feed) explainSilence(ctx context.Context, topics []string) error {
-	ctx, cancel := context.WithTimeout(ctx, answerWait)
+// awaitTopics refuses a misspelt topic, for which the library would wait without a word.
+func awaitTopics(ctx context.Context, client *kgo.Client, topics []string) error {
+	ctx, cancel := context.WithTimeout(ctx, topicWait)
 	defer cancel()
-	if err := f.client.Ping(ctx); err != nil {
-		return err
-	}
-	for _, topic := range topics {
-		if leader, _, _ := f.client.PartitionLeader(topic, 0); leader < 0 {
-			return fmt.Errorf("the topic %s is missing, or has no leader", topic)
+	for len(topics) > 0 {
+		leader, _, err := client.PartitionLeader(topics[0], 0)
+		if leader >= 0 || is(err, kerr.LeaderNotAvailable) {
+			topics = topics[1:]
+			continue
+		}
+		select {
+		case <-time.After(20 * time.Millisecond):
+		case <-ctx.Done():
+			return sink.Refuse(fmt.Errorf("kafka: the topic %s is missing or forbidden", topics[0]))
 		}
 	}
 	return nil

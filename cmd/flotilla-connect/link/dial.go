@@ -24,7 +24,8 @@ const (
 	reachWait = 4 * time.Second
 )
 
-// Dial tries each node once. It begins anywhere, so that sessions spread and a silent node is not always first.
+// Dial tries each node once. It begins anywhere, so that sessions spread and a silent node is not always
+// first.
 func Dial(ctx context.Context, b *config.Broker, opt mqttc.Options) (c *mqttc.Client, err error) {
 	opt.Username, opt.Password, opt.TLS = b.Username, b.Password, b.TLSConfig
 	opt.KeepAlive = min(cmp.Or(opt.KeepAlive, keepAlive), keepAlive)

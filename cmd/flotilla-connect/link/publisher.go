@@ -24,13 +24,16 @@ type Publisher struct {
 	acks   chan mqttc.Ack // has room for maxFlights, so that the client's reader never waits
 }
 
+// AnswerFn gets the broker's answer to the ith publish of a batch.
+type AnswerFn func(i int, code mqtt.ReasonCode)
+
 // NewPublisher makes a publisher whose client ids begin with group.
 func NewPublisher(b *config.Broker, group string) *Publisher {
 	return &Publisher{broker: b, group: group}
 }
 
 // Publish pipelines a batch and reports the broker's answer to each publish. After an error some have none.
-func (p *Publisher) Publish(ctx context.Context, batch []*mqtt.Publish, answer func(int, mqtt.ReasonCode)) error {
+func (p *Publisher) Publish(ctx context.Context, batch []*mqtt.Publish, answer AnswerFn) error {
 	if err := p.connect(ctx); err != nil {
 		return err
 	}
@@ -50,7 +53,7 @@ func (p *Publisher) Publish(ctx context.Context, batch []*mqtt.Publish, answer f
 	return err
 }
 
-func (p *Publisher) pipeline(ctx context.Context, batch []*mqtt.Publish, answer func(int, mqtt.ReasonCode)) error {
+func (p *Publisher) pipeline(ctx context.Context, batch []*mqtt.Publish, answer AnswerFn) error {
 	most := int64(cmp.Or(p.client.Connack().MaximumPacketSize, mqtt.MaxRemaining))
 	for next, flights := 0, 0; next < len(batch) || flights > 0; {
 		if next < len(batch) && flights < maxFlights {

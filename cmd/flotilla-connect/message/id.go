@@ -41,8 +41,8 @@ func TimeOf(id string) (time.Time, bool) {
 	return at, at.Year() <= 9999 // RFC 3339 cannot write a later one
 }
 
-// Fraction spreads the ids of one millisecond over its nanoseconds. The twelve bits behind the time of a
-// UUIDv7 count up, so the ids of one maker never meet.
+// Fraction spreads the ids of one millisecond over its nanoseconds. Ids never meet if their maker counts
+// in the twelve bits behind the time, as nodes and connectors do.
 func Fraction(id string) time.Duration {
 	const perCount = uint64(time.Millisecond) >> 12
 	sum := xxhash.Sum64String(id)

@@ -1,4 +1,5 @@
-// Package queue is MQTT as a source: the shares of a connector in the cluster, or a session at another broker.
+// Package queue is MQTT as a source: the shares of a connector in the cluster, or a session at another
+// broker.
 //
 // It asks for ids and for a queue that outlives its members, copies retained messages, and empties the queues
 // of filters that a connector no longer has.

@@ -15,9 +15,9 @@ import (
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
-// A queue goes on receiving until its last member leaves, and MQTT cannot ask for its length. So a former queue
-// counts as empty when it has delivered nothing from before the change for longer than a session lasts. By then
-// an instance that was gone has given back what it held.
+// A queue goes on receiving until its last member leaves, and MQTT cannot ask for its length. So a former
+// queue counts as empty when it has delivered nothing from before the change for longer than a session lasts.
+// By then an instance that was gone has given back what it held.
 const (
 	quietMargin = 2 * time.Second
 	formerPoll  = time.Second
@@ -118,6 +118,11 @@ func (f *feed) empty(ctx context.Context, filter string) error {
 // look gives a queue the chance to deliver. SUBACK shows that the cluster works, and a settled window shows
 // that the target does: silence means nothing without them.
 func (f *feed) look(ctx context.Context, filter string) error {
+	if f.hasNotes() { // a session that was done sooner has removed the note
+		if err := f.note(ctx, filter, filter); err != nil && !sink.IsRefusal(err) {
+			return err
+		}
+	}
 	for _, quiet := range []time.Duration{time.Duration(f.connector.Main.SessionExpiry), quietMargin, 0} {
 		if _, err := f.subscribe(ctx, f.client, filter, f.connector.Keep); err != nil {
 			return err

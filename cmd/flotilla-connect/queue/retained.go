@@ -40,7 +40,9 @@ func (s *Source) openRetained(ctx context.Context, w *flow.Window) (_ flow.Feed,
 		f.came.Store(true)
 		s.put(w, m)
 	}
-	f.client, err = s.dial(ctx, w, mqttc.Options{ClientID: s.clientID + ".retained", Clean: true, OnMessage: onMessage})
+	f.client, err = s.dial(ctx, w, mqttc.Options{
+		ClientID: s.clientID + ".retained", Clean: true, OnMessage: onMessage,
+	})
 	if err != nil {
 		f.stop()
 		return nil, err

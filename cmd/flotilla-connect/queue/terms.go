@@ -28,8 +28,8 @@ const (
 // Values of the option Retain Handling.
 const retainedIfNew, retainedNever = 1, 2
 
-// renewEvery is how often shares are subscribed to again. A broker ends a subscription without a word when its
-// right is taken away.
+// renewEvery is how often shares are subscribed to again. A broker ends a subscription without a word when
+// its right is taken away.
 const renewEvery = time.Minute
 
 // terms are what a broker does for a share beyond MQTT.

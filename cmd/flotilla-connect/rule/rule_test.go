@@ -101,7 +101,8 @@ func TestLargePayloadIsWithinTheBudget(t *testing.T) {
 }
 
 func TestAnErrorIsNeverFalse(t *testing.T) {
-	for _, source := range []string{"payload.missing", "payload.t", "payload.missing > 1", "not payload.missing"} {
+	for _, source := range []string{"payload.missing", "payload.t", "payload.missing > 1",
+		"not payload.missing"} {
 		var c Condition
 		if err := yaml.Unmarshal([]byte(source), &c); err != nil {
 			t.Fatal(err)

@@ -62,11 +62,14 @@ func Probe(ctx context.Context, c *config.Connector, to sink.Sink) (err error) {
 	return to.Probe(ctx)
 }
 
-// Replay gives the dead letters of a connector to its rule and its target. What fails again stays a dead letter.
+// Replay gives the dead letters of a connector to its rule and its target. What fails again stays a dead
+// letter.
 func Replay(ctx context.Context, c *config.Connector, to sink.Sink) (*flow.Counters, error) {
 	box := dead.NewBox(c)
 	defer box.Close()
-	s := &flow.Session{Connector: c, Sink: to, Dead: box, Counters: &newTally(c.Name).Counters, Log: zap.NewNop()}
+	s := &flow.Session{
+		Connector: c, Sink: to, Dead: box, Counters: &newTally(c.Name).Counters, Log: zap.NewNop(),
+	}
 	_, err := box.Take(ctx, func(m *message.Message) error { return s.Deliver(ctx, []*message.Message{m}) })
 	return s.Counters, err
 }
@@ -101,7 +104,9 @@ func newConnector(keys *config.Connector, before *connector, lg *zap.Logger) (*c
 		if err != nil {
 			return nil, err
 		}
-		s := &flow.Session{Connector: keys, Sink: to, Dead: c.box, Brake: c.brake, Counters: &c.tally.Counters, Log: c.lg}
+		s := &flow.Session{
+			Connector: keys, Sink: to, Dead: c.box, Brake: c.brake, Counters: &c.tally.Counters, Log: c.lg,
+		}
 		if keys.From.Kafka != nil {
 			s.Source = kafka.NewSource(keys)
 		} else {

@@ -14,7 +14,9 @@ func newLatency(name string) prometheus.Histogram {
 	return prometheus.NewHistogram(prometheus.HistogramOpts{
 		Name: metricPrefix + "latency_seconds", Help: "Time from the publish of a message until it was stored.",
 		ConstLabels: prometheus.Labels{"connector": name},
-		Buckets:     []float64{.005, .01, .015, .02, .03, .04, .05, .075, .1, .15, .25, .5, 1, 2.5, 10, 60, 300, 3600},
+		Buckets: []float64{
+			.005, .01, .015, .02, .03, .04, .05, .075, .1, .15, .25, .5, 1, 2.5, 10, 60, 300, 3600,
+		},
 	})
 }
 
@@ -43,7 +45,8 @@ func (s *Service) collect(out chan<- prometheus.Metric) {
 		emit("looped_total", "Messages that had passed the target before.", float64(r.Looped), own)
 		emit("dead_total", "Messages that became dead letters.", float64(r.Dead), own)
 		emit("dropped_total", "Messages of QoS 0 that were given up.", float64(r.Dropped), own)
-		emit("failures_total", "Attempts that found the source or target away or refusing.", float64(r.Failures), own)
+		emit("failures_total", "Attempts that found the source or target away or refusing.", float64(r.Failures),
+			own)
 		out <- r.latency
 	}
 }

@@ -49,7 +49,8 @@ func (s *Service) Run(ctx context.Context, hangup <-chan os.Signal) error {
 	}
 	defer closeAdmin()
 	s.lg.Info("flotilla-connect has started", zap.String("event", "connect.started"),
-		zap.String("instance", s.instance), zap.String("admin_addr", addr), zap.Int("connectors", len(s.connectors)))
+		zap.String("instance", s.instance), zap.String("admin_addr", addr),
+		zap.Int("connectors", len(s.connectors)))
 	s.startNew(ctx)
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()

@@ -2,8 +2,8 @@ package sink
 
 import "github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/rule"
 
-// Element is a message as one JSON value, for a line of a file or an element of an array. A body that the rule
-// has shaped stands alone. A plain payload stands in an object with the id.
+// Element is a message as one JSON value, for a line of a file or an element of an array. A body that the
+// rule has shaped stands alone. A plain payload stands in an object with the id.
 func Element(in *rule.Input, shaped bool, body any) ([]byte, error) {
 	if shaped {
 		return rule.JSON(body)

@@ -135,7 +135,8 @@ func (s *Sink) create(folder string) (*file, error) {
 	if err := durable.MakeDir(dir, 0o750); err != nil {
 		return nil, err
 	}
-	name := fmt.Sprintf("%s-%s-%.6s.jsonl", s.connector, now.UTC().Format("20060102T150405.000000Z"), rand.Text())
+	name := fmt.Sprintf("%s-%s-%.6s.jsonl", s.connector, now.UTC().Format("20060102T150405.000000Z"),
+		rand.Text())
 	f := &file{path: filepath.Join(dir, name), made: now}
 	out, err := os.OpenFile(f.path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o640)
 	if err != nil {

@@ -52,8 +52,9 @@ func New(keys *config.Postgres) (*Sink, error) {
 		}
 		return nil, errors.New("to.postgres: the URL is not postgres://USER:PASSWORD@HOST/DATABASE?sslmode=MODE")
 	}
-	server.RuntimeParams["application_name"] = cmp.Or(server.RuntimeParams["application_name"], "flotilla-connect")
-	server.RuntimeParams["client_encoding"] = "UTF8"
+	params := server.RuntimeParams
+	params["application_name"] = cmp.Or(params["application_name"], "flotilla-connect")
+	params["client_encoding"] = "UTF8"
 	return &Sink{keys: keys, server: server, columns: keys.Row.Names()}, nil
 }
 
@@ -161,7 +162,7 @@ func (s *Sink) Probe(ctx context.Context) error {
 	if err := s.connect(ctx); err != nil || !constant {
 		return err
 	}
-	return s.storeTable(ctx, table, nil)
+	return s.classify(s.storeTable(ctx, table, nil))
 }
 
 // Close ends the connection.

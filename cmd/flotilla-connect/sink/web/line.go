@@ -37,7 +37,7 @@ func (l *line) fail(err error) {
 
 func (l *line) name(before, name string, escapes *strings.Replacer) {
 	if name == "" || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) ||
-		doubtfulBackslash.MatchString(name) {
+		strings.Contains(name, `\`) && doubtfulBackslash.MatchString(name) {
 		l.fail(fmt.Errorf("the line protocol cannot carry the name or tag %q", name))
 	}
 	l.text = append(append(l.text, before...), escapes.Replace(name)...)
