@@ -13,7 +13,8 @@ import (
 )
 
 // TestBench measures each target in turn on one cluster of three nodes: first the time from publish to stored
-// at 1,000 messages a second, then the rate from the first publish of a burst until its last message is stored.
+// at 1,000 messages a second, then the rate from the first publish of a burst until its last message is
+// stored.
 func TestBench(t *testing.T) {
 	seconds := harness.EnvInt(t, "FLOTILLA_CONNECT_BENCH", 0)
 	if seconds == 0 {
@@ -23,7 +24,8 @@ func TestBench(t *testing.T) {
 	sessions, load := harness.EnvInt(t, "FLOTILLA_CONNECT_SESSIONS", 1), harness.Load()
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	harness.WaitLeaders(t, c)
-	table := "| to | aim/s | stored/s | of none | p50 ms | p99 ms | lost | repeated |\n|---|---|---|---|---|---|---|---|\n"
+	table := "| to | aim/s | stored/s | of none | p50 ms | p99 ms | lost | repeated |\n" +
+		"|---|---|---|---|---|---|---|---|\n"
 	var bare float64
 	names := chosen(t, "postgres", "http", "http-batched", "kafka", "influx", "file", "mqtt", "cluster")
 	for _, name := range append([]string{"none"}, names...) {

@@ -61,7 +61,8 @@ func TestBridgeByOldMQTT(t *testing.T) {
 		}
 	}))
 	t.Cleanup(server.Close)
-	s.connector("up", "from: {mqtt: {url: %q, version: 3.1.1, topics: [up/#]}}\nto: {http: {url: %q}}", way.Addr(), server.URL)
+	s.connector("up", "from: {mqtt: {url: %q, version: 3.1.1, topics: [up/#]}}\nto: {http: {url: %q}}",
+		way.Addr(), server.URL)
 	s.connector("down", "{from: down/#, to: {mqtt: {url: %q, version: 3.1.1}}}", there)
 	in, site := s.start("a"), watch(t, at(there), "down/#")
 	publish(t, node.MQTTAddr(), "down/a", "\xff\x00")
@@ -100,12 +101,13 @@ func TestRepublishAndDelay(t *testing.T) {
 	eventually(t, "[same true same true]", func() any { return came.all() })
 }
 
-// TestKafkaOffsets: a record that is not stored comes again with its id, and one that is stored does not.
+// TestKafkaOffsets: a record that is not stored comes again, and one that is stored does not.
 func TestKafkaOffsets(t *testing.T) {
 	_, s := oneNode(t)
 	addr, h := startKafka(t, kfake.SeedTopics(1, "orders")).Addr(), startHook(t)
 	producer := kafkaClient(t, addr, kgo.DefaultProduceTopic("orders"))
-	s.connector("in", "from: {kafka: {brokers: [%q], topics: [orders]}}\nto: {http: {url: %q, body: =user.key}}", addr, h.url)
+	s.connector("in", "from: {kafka: {brokers: [%q], topics: [orders]}}\n"+
+		"to: {http: {url: %q, body: =user.key}}", addr, h.url)
 	for _, key := range []string{"a", "b"} {
 		must(t, producer.ProduceSync(t.Context(), kgo.KeyStringRecord(key, "")).FirstErr())
 		h.status.Store(503)
@@ -118,4 +120,7 @@ func TestKafkaOffsets(t *testing.T) {
 		in.end(syscall.SIGTERM)
 	}
 	eventually(t, "[a b]", func() any { return h.bodies.all() })
+
+	s.connector("in", "{from: {kafka: {brokers: [%q], topics: [odrers]}}, to: none}", addr)
+	contains(t, s.launch("a").expect("in", "refused", 0, 0).Error, "odrers is missing")
 }

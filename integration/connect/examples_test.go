@@ -76,7 +76,8 @@ func TestExamples(t *testing.T) {
 		}
 	}))
 	t.Cleanup(ops.Close)
-	s.file("trusted/ops.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ops.Certificate().Raw})))
+	s.file("trusted/ops.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE",
+		Bytes: ops.Certificate().Raw})))
 	s.file("ops", "token\n")
 	s.file("pg", postgresURL(db.addr)+"\n")
 	for name, pairs := range map[string][]string{
@@ -117,7 +118,9 @@ func TestExamples(t *testing.T) {
 	var records []string
 	consumer := kafkaClient(t, lake, kgo.ConsumeTopics("mqtt.site7"))
 	eventually(t, "[site7/commands/fan on site7/sensors/door open]", func() any {
-		poll(t.Context(), consumer, func(r *kgo.Record) { records = append(records, string(r.Key), string(r.Value)) })
+		poll(t.Context(), consumer, func(r *kgo.Record) {
+			records = append(records, string(r.Key), string(r.Value))
+		})
 		return records
 	})
 	if strings.Contains(in.log.String(), "connector.no_") {

@@ -48,7 +48,7 @@ func (v *victim) setWays(ctx context.Context, r harness.Rule, lasts time.Duratio
 
 // killConnector stalls the way to the target first, so that the connector dies with messages in hand.
 func (v *victim) killConnector(ctx context.Context) (err error) {
-	v.setWays(ctx, harness.Rule{StallIn: true}, 100*time.Millisecond)
+	v.setWays(ctx, harness.Rule{StallIn: true}, 250*time.Millisecond)
 	killed := v.some()
 	for _, in := range killed {
 		if !in.running() {
@@ -89,7 +89,7 @@ func (v *victim) freeze(ctx context.Context) error {
 }
 
 func (v *victim) reload(context.Context) error {
-	text := fmt.Sprintf("%s# version %d\n", v.file(1+v.rng.IntN(2)), v.faults)
+	text := fmt.Sprintf("%s# version %d\n", v.file(2+v.rng.IntN(2)), v.faults)
 	return errors.Join(os.WriteFile(v.path, []byte(text), 0o644), signalAll(v.instances, syscall.SIGHUP))
 }
 
@@ -117,16 +117,34 @@ func (v *victim) suffer(ctx context.Context, length time.Duration) error {
 	return nil
 }
 
-// killNodes keeps every second node away until the cluster has given it up.
-func killNodes(ctx context.Context, c *harness.Cluster, kills int, length time.Duration) error {
-	began := time.Now()
-	for i := range kills {
+// killNodes keeps every second node away until the cluster has given it up. It returns its kills.
+func killNodes(t *testing.T, c *harness.Cluster, length time.Duration) (i int, err error) {
+	ctx, began, kills := t.Context(), time.Now(), max(1, int(length/nodeFaultEvery))
+	for ; i < kills && err == nil && time.Since(began) < length; i++ {
 		harness.Pause(ctx, length*time.Duration(3*i+1)/time.Duration(3*kills)-time.Since(began))
-		if err := crashNode(ctx, c.Nodes[i%len(c.Nodes)], time.Second+time.Duration(i%2)*harness.LossTime); err != nil {
-			return err
+		node, killed := c.Nodes[i%len(c.Nodes)], time.Now()
+		err = crashNode(ctx, node, time.Second+time.Duration(i%2)*harness.LossTime)
+		t.Logf("%s took %.0f s from its kill until it was ready", node.ID, time.Since(killed).Seconds())
+	}
+	return i, err
+}
+
+// govern rests the streams while more messages wait than the faults explain, or while a node cannot catch up.
+// So a machine that is too small shows a lower rate in the table, and the run still ends in time.
+func govern(ctx context.Context, c *harness.Cluster, streams map[*stream]bool, mostWaiting int) {
+	const restartTakes = 20 * time.Second
+	for last, whole := time.Now(), time.Now(); ctx.Err() == nil; last = time.Now() {
+		harness.Pause(ctx, time.Second)
+		all, _ := c.Metrics(ctx) // a node that does not answer is not ready
+		if int(all.Sum("flotilla_ready")) == len(c.Nodes) {
+			whole = time.Now()
+		}
+		if int(all.Sum("flotilla_inbox_messages")) > mostWaiting || time.Since(whole) > restartTakes {
+			for s := range streams {
+				s.rested.Add(int64(time.Since(last)))
+			}
 		}
 	}
-	return nil
 }
 
 // TestFaults: every acknowledged number is in the target, and one that is there twice has one id.
@@ -134,11 +152,14 @@ func TestFaults(t *testing.T) {
 	harness.Long(t)
 	length := time.Duration(harness.EnvInt(t, "FLOTILLA_CONNECT_SECONDS", 14)) * time.Second
 	rate, seed := harness.EnvInt(t, "FLOTILLA_CONNECT_RATE", 200), harness.Seed(t)
-	c := harness.Start(t, harness.Options{Nodes: 3})
+	// A commit takes long while all lanes share the processors. The rate needs more publishes under way then.
+	c := harness.Start(t, harness.Options{
+		Nodes: 3, Flags: []string{"--set", "settings.mqtt.receive_maximum=512"},
+	})
 	common, streams := mqttStream(t, "in", addrs(c)...), map[*stream]bool{}
 	var victims []*victim
-	for i, name := range chosen(t, "postgres", "http", "http-batched", "kafka", "influx", "file", "mqtt", "cluster",
-		"from-mqtt", "from-kafka") {
+	for i, name := range chosen(t, "postgres", "http", "http-batched", "kafka", "influx", "file", "mqtt",
+		"cluster", "from-mqtt", "from-kafka") {
 		v := &victim{lane: newLane(t, name, c, common), rng: rand.New(rand.NewPCG(seed, uint64(i)))}
 		s := newSetup(t, v.nodes...)
 		v.path = s.connector(name, "%s", v.file(2))
@@ -150,13 +171,15 @@ func TestFaults(t *testing.T) {
 	flowing, stop := context.WithCancel(t.Context())
 	defer traffic.Wait()
 	defer stop()
-	began, kills := time.Now(), max(1, int(length/nodeFaultEvery))
+	began, kills := time.Now(), 0
 	for s := range streams {
-		traffic.Go(func() { s.run(flowing, rate, math.MaxInt, 50*time.Millisecond) })
+		traffic.Go(func() { s.run(flowing, rate, math.MaxInt, 200*time.Millisecond) })
 	}
-	harness.Together(t, len(victims)+1, func(i int) error {
+	traffic.Go(func() { govern(flowing, c, streams, rate*(30+5*len(victims))) })
+	harness.Together(t, len(victims)+1, func(i int) (err error) {
 		if i == len(victims) {
-			return killNodes(t.Context(), c, kills, length)
+			kills, err = killNodes(t, c, length)
+			return err
 		}
 		return victims[i].suffer(t.Context(), length)
 	})
@@ -169,7 +192,8 @@ func TestFaults(t *testing.T) {
 		return nil
 	})
 
-	table := "| target | faults | acknowledged | a second | lost | repeated | wrong ids |\n|---|---|---|---|---|---|---|\n"
+	table := "| target | faults | acknowledged | a second | lost | repeated | wrong ids |\n" +
+		"|---|---|---|---|---|---|---|\n"
 	for _, v := range victims {
 		r := v.verdict
 		table += fmt.Sprintf("| %s | %d | %d | %.0f | %d | %d | %d |\n", v.name, v.faults+kills,

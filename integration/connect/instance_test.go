@@ -37,8 +37,11 @@ type setup struct {
 
 func newSetup(t *testing.T, nodes ...string) *setup {
 	s := &setup{t: t, dir: t.TempDir(), bin: program(t, "")}
-	s.env = []string{"FLOTILLA_CONNECT_CONFIG=" + filepath.Join(s.dir, "connect.yaml"), "PATH=" + filepath.Dir(s.bin)}
-	s.file("connect.yaml", fmt.Sprintf("cluster: {url: %q}\nsession_expiry: %s\n", strings.Join(nodes, ","), sessionExpiry))
+	s.env = []string{
+		"FLOTILLA_CONNECT_CONFIG=" + filepath.Join(s.dir, "connect.yaml"), "PATH=" + filepath.Dir(s.bin),
+	}
+	s.file("connect.yaml", fmt.Sprintf("cluster: {url: %q}\nsession_expiry: %s\n", strings.Join(nodes, ","),
+		sessionExpiry))
 	return s
 }
 

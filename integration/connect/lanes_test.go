@@ -85,11 +85,13 @@ func newLane(t *testing.T, name string, c *harness.Cluster, common *stream) *lan
 		l.toCluster(t)
 	case "from-mqtt":
 		site := l.site(t)
-		l.from, l.stream = fmt.Sprintf("{mqtt: {url: %q, topics: ['#'], share: true}}", site), mqttStream(t, "site", site)
+		l.from, l.stream = fmt.Sprintf("{mqtt: {url: %q, topics: ['#'], share: true}}", site),
+			mqttStream(t, "site", site)
 		l.toCluster(t)
 	case "from-kafka":
 		way := startKafka(t, kfake.SeedTopics(4, "in"))
-		l.from, l.stream = fmt.Sprintf("{kafka: {brokers: [%q], topics: [in]}}", way.Addr()), kafkaStream(t, way.Addr())
+		l.from, l.stream = fmt.Sprintf("{kafka: {brokers: [%q], topics: [in]}}", way.Addr()),
+			kafkaStream(t, way.Addr())
 		l.ways = append(l.ways, way)
 		l.toCluster(t)
 	}
@@ -117,14 +119,14 @@ func (l *lane) site(t *testing.T) string {
 func crashNode(ctx context.Context, n *harness.Node, away time.Duration) error {
 	err := n.Kill()
 	harness.Pause(ctx, away)
-	return cmp.Or(err, n.Launch(), n.Ready(ctx, harness.HealTimeout))
+	return cmp.Or(err, n.Launch(), n.Ready(ctx, 3*harness.HealTimeout)) // it replays on a small share of a core
 }
 
 func (l *lane) toPostgres(t *testing.T) {
 	db := startPostgres(t)
 	db.sql("create table t (at timestamptz, id uuid, n int, body jsonb, primary key (at, id))")
-	l.to = fmt.Sprintf("{postgres: {url: %q, table: t, row: {at: =time, id: =id, n: =payload.n, body: =payload}}}",
-		postgresURL(l.through(t, db.addr)))
+	l.to = fmt.Sprintf("{postgres: {url: %q, table: t, row: {at: =time, id: =id, n: =payload.n, "+
+		"body: =payload}}}", postgresURL(l.through(t, db.addr)))
 	l.crash = db.crash
 	l.read = func(ctx context.Context) ([]arrival, error) {
 		return query(ctx, db.addr, "select n, id::text from t", pgx.RowToStructByPos[arrival])
@@ -159,7 +161,9 @@ func (l *lane) toKafka(t *testing.T) {
 	consumer := kafkaClient(t, way.Addr())
 	l.read = func(ctx context.Context) ([]arrival, error) {
 		consumer.AddConsumeTopics("out")
-		poll(ctx, consumer, func(r *kgo.Record) { l.seen.add(arrival{numberOf(r.Value), string(r.Headers[0].Value)}) })
+		poll(ctx, consumer, func(r *kgo.Record) {
+			l.seen.add(arrival{numberOf(r.Value), string(r.Headers[0].Value)})
+		})
 		return l.seen.all(), nil
 	}
 }

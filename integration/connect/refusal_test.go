@@ -19,7 +19,8 @@ func TestPostgresBadInput(t *testing.T) {
 	db := startPostgres(t)
 	db.sql("create table t (id uuid primary key, n int not null, s varchar(5))")
 	s.file("pg", strings.Replace(postgresURL(db.addr), "secret", "mistaken", 1))
-	s.connector("db", "from: a\nto: {postgres: {url_file: ../pg, table: t, row: {id: =id, n: =payload.n, s: =payload.s}}}")
+	s.connector("db", "from: a\nto: {postgres: {url_file: ../pg, table: t, row: {id: =id, n: =payload.n, "+
+		"s: =payload.s}}}")
 	in := s.start("a")
 	stored := func() any { return db.sql("select n::text from t order by t.n") }
 
@@ -125,13 +126,14 @@ func TestChangedFormatStops(t *testing.T) {
 func TestOtherTargetsReject(t *testing.T) {
 	node, s := oneNode(t)
 	points, site := startInflux(t), startMosquitto(t, "max_packet_size 2000\n")
-	lake := startKafka(t, kfake.SeedTopics(1, "known"), kfake.BrokerConfigs(map[string]string{"message.max.bytes": "2000"}),
+	lake := startKafka(t, kfake.SeedTopics(1, "known"),
+		kfake.BrokerConfigs(map[string]string{"message.max.bytes": "2000"}),
 		kfake.EnableSASL(), kfake.Superuser("SCRAM-SHA-256", "connect", "secret")).Addr()
 	s.file("password", "secret\n")
-	const toKafka = "from: a/+\nto: {kafka: {brokers: [%q], topic: %q, sasl: scram-sha-256, username: connect, " +
-		"password_file: ../password}}"
-	const toInflux = "from: a/+\nto: {influx: {url: 'http://%s', database: %s, measurement: m, tags: {t: =topic}, " +
-		"fields: {v: =payload}}}"
+	const toKafka = "from: a/+\nto: {kafka: {brokers: [%q], topic: %q, sasl: scram-sha-256, " +
+		"username: connect, password_file: ../password}}"
+	const toInflux = "from: a/+\nto: {influx: {url: 'http://%s', database: %s, measurement: m, " +
+		"tags: {t: =topic}, fields: {v: =payload}}}"
 	s.connector("kafka", toKafka, lake, "=levels[1]")
 	s.connector("no-topic", toKafka, lake, "absent")
 	s.connector("influx", toInflux, points.addr, "plant")
@@ -176,4 +178,15 @@ func TestBrokerWithoutTerms(t *testing.T) {
 	harness.Pause(t.Context(), 2*sessionExpiry) // the session must be the long one
 	publish(t, addr, "a", "1")
 	s.launch("a").expect("plain", "running", 1, 0)
+}
+
+// TestLetterAboveTheLimit: a bad message of the largest size has no room for its reason. It waits.
+func TestLetterAboveTheLimit(t *testing.T) {
+	node, s := oneNode(t, "--set", "settings.mqtt.max_packet_size=1MiB")
+	s.connector("big", "{from: a, to: none, where: payload > 0}")
+	in := s.start("a")
+	publish(t, node.MQTTAddr(), "a", strings.Repeat("x", 1<<20-20))
+	contains(t, in.expect("big", "refused", 0, 0).Error, "keep a dead letter")
+	harness.MustCommand(t, node, "settings", "set", "mqtt.max_packet_size", "2MiB")
+	in.expect("big", "running", 0, 1)
 }

@@ -97,7 +97,9 @@ func TestInstancesShareTheWork(t *testing.T) {
 	const topics, total = 40, 800
 	var all []*mqtt.Publish
 	for n := range total {
-		all = append(all, &mqtt.Publish{Topic: fmt.Append(nil, "a/", n/(total/topics)), Payload: fmt.Append(nil, n), QoS: 1})
+		all = append(all, &mqtt.Publish{
+			Topic: fmt.Append(nil, "a/", n/(total/topics)), Payload: fmt.Append(nil, n), QoS: 1,
+		})
 	}
 	send(t, mqttc.Options{URL: node.MQTTAddr()}, all...)
 	eventually(t, fmt.Sprint(total), func() any { return a.row("web").Stored + b.row("web").Stored })

@@ -63,8 +63,8 @@ func startPostgres(t *testing.T) *postgresServer {
 		s.user = &syscall.Credential{Uid: nobody, Gid: nobody}
 		must(t, os.Chown(dir, nobody, nobody))
 	}
-	cmd := exec.Command(initdb, "-D", "data", "-U", "flotilla", "-A", "scram-sha-256", "-E", "UTF8", "--no-locale",
-		"--no-sync", "--pwfile", write(t, dir+"/password", "secret"))
+	cmd := exec.Command(initdb, "-D", "data", "-U", "flotilla", "-A", "scram-sha-256", "-E", "UTF8",
+		"--no-locale", "--no-sync", "--pwfile", write(t, dir+"/password", "secret"))
 	cmd.Dir, cmd.SysProcAttr = dir, &syscall.SysProcAttr{Credential: s.user}
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("initdb: %v\n%s", err, out)
@@ -145,7 +145,8 @@ func (s *influxServer) query(ctx context.Context, q string) (rows [][]any, err e
 
 func startMosquitto(t *testing.T, more string) string {
 	addr, port := freeAddr(t)
-	file := write(t, t.TempDir()+"/mosquitto.conf", "listener "+port+" 127.0.0.1\nallow_anonymous true\nuser root\n"+more)
+	file := write(t, t.TempDir()+"/mosquitto.conf",
+		"listener "+port+" 127.0.0.1\nallow_anonymous true\nuser root\n"+more)
 	ready := func(ctx context.Context) error { return link.Probe(ctx, at(addr), "probe") }
 	(&process{argv: []string{tool(t, "mosquitto", "mosquitto"), "-c", file}, ready: ready}).run(t)
 	return addr
@@ -182,7 +183,8 @@ func startKafka(t *testing.T, opts ...kfake.Opt) *harness.Proxy {
 }
 
 func kafkaClient(t *testing.T, addr string, opts ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(addr), kgo.MetadataMinAge(100*time.Millisecond))...)
+	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(addr),
+		kgo.MetadataMinAge(100*time.Millisecond))...)
 	must(t, err)
 	t.Cleanup(client.Close)
 	return client

@@ -30,10 +30,13 @@ type stream struct {
 	send         func(ctx context.Context, publisher int, numbers []int)
 	last         atomic.Int64
 	acknowledged list[int]
+	// rested is time for which no messages are due.
+	rested atomic.Int64
 }
 
 func payloadOf(n int) []byte {
-	return fmt.Appendf(nil, `{"n":%10d,"pad":"%s"}`, n, strings.Repeat("x", payloadBytes-len(`{"n":0123456789,"pad":""}`)))
+	return fmt.Appendf(nil, `{"n":%10d,"pad":"%s"}`, n,
+		strings.Repeat("x", payloadBytes-len(`{"n":0123456789,"pad":""}`)))
 }
 
 // numberOf is 0, which no message has, for a payload that was damaged.
@@ -88,7 +91,7 @@ func kafkaStream(t *testing.T, addr string) *stream {
 
 // run sends until so many more messages are acknowledged, or until ctx ends. It makes up for a stall.
 func (s *stream) run(ctx context.Context, rate, total int, step time.Duration) {
-	const most = 256 // of one publisher at a time
+	const most = 512 // of one publisher at a time
 	var all sync.WaitGroup
 	var mu sync.Mutex
 	began, before, flying := time.Now(), len(s.acknowledged.all()), 0
@@ -97,7 +100,8 @@ func (s *stream) run(ctx context.Context, rate, total int, step time.Duration) {
 		all.Go(func() {
 			for ctx.Err() == nil && done() < total {
 				mu.Lock()
-				due := min(total, int(time.Since(began).Seconds()*float64(rate))) - done() - flying
+				busy := time.Since(began) - time.Duration(s.rested.Load())
+				due := min(total, int(busy.Seconds()*float64(rate))) - done() - flying
 				numbers := make([]int, max(0, min(due, most)))
 				flying += len(numbers)
 				mu.Unlock()
