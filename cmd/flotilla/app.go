@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -10,6 +11,8 @@ import (
 
 	"github.com/mattn/go-isatty"
 	"github.com/urfave/cli/v2"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/sibling"
 )
 
 // app is the command tree with the streams that its commands use.
@@ -115,7 +118,7 @@ func newApp(in io.Reader, out, errOut io.Writer) *app {
 			a.statusCommand(), a.clusterCommand(), a.nodeCommand(), a.groupCommand(), a.operationCommand(), a.checkCommand(), a.clientCommand(),
 			a.sessionCommand(), a.subscriptionCommand(), a.shareCommand(), a.retainedCommand(), a.alarmCommand(), a.apikeyCommand(), a.auditCommand(), a.inspectCommand(), a.debugCommand(),
 			a.eventsCommand(), a.explainCommand(), a.settingsCommand(), a.listenerCommand(), a.logCommand(),
-			a.pubCommand(), a.subCommand(), a.benchCommand(),
+			a.pubCommand(), a.subCommand(), a.benchCommand(), connectCommand(),
 			a.versionCommand(), a.completionCommand(),
 		},
 	}
@@ -123,6 +126,29 @@ func newApp(in io.Reader, out, errOut io.Writer) *app {
 	finish("flotilla", a.cli.Commands)
 	a.completes("", a.cli.Commands)
 	return a
+}
+
+// connectCommand hands over to the second program, whose libraries stay out of this one.
+func connectCommand() *cli.Command {
+	const install = "get the package flotilla-connect, or: " +
+		"go install github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect@main"
+	return &cli.Command{
+		Name: "connect", Usage: "move messages to databases, webhooks, Kafka and other brokers",
+		Category: categoryMQTT, ArgsUsage: "run|check|test|status|dead", SkipFlagParsing: true,
+		Description:  "It starts the program flotilla-connect. For that,\n" + install,
+		BashComplete: func(c *cli.Context) { fmt.Fprintln(c.App.Writer, "run\ncheck\ntest\nstatus\ndead") },
+		Action: func(c *cli.Context) error {
+			err := sibling.Exec("flotilla-connect", c.Args().Slice())
+			switch {
+			case !errors.Is(err, sibling.ErrMissing):
+				return err
+			case slices.Contains([]string{"", "-h", "--help"}, c.Args().First()):
+				cli.HelpPrinter(c.App.Writer, commandHelp, c.Command)
+				return nil
+			}
+			return &codedError{code: exitNotFound, err: err, hint: install}
+		},
+	}
 }
 
 // finish gives every command of the tree what the library does not inherit.

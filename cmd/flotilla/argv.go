@@ -37,6 +37,9 @@ func reorder(root *cli.App, argv []string) []string {
 				continue
 			}
 			path = append(path, token)
+			if cmd.SkipFlagParsing { // the rest is for another program
+				return slices.Concat(argv[:1], path, flags, rest)
+			}
 			commands, current = cmd.Subcommands, cmd.Flags
 		}
 	}

@@ -140,6 +140,9 @@ func strange(name string) bool {
 	if !ours || contains([]string{"CONFIG", "TOKEN_FILE", "CACERT", "CERT", "KEY", "ENDPOINT", "USAGE_EXIT_CODE"}, rest) {
 		return false
 	}
+	if rest == "CONNECT_CONFIG" { // of flotilla-connect
+		return false
+	}
 	for _, p := range []string{"SERVICE_", "PORT"} {
 		if strings.HasPrefix(rest, p) || strings.Contains(rest, "_"+p) {
 			return false
