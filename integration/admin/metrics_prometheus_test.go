@@ -283,6 +283,13 @@ func TestPrometheus(t *testing.T) {
 	exprs := map[string]string{}
 	for _, pn := range readDashboard(t).Panels {
 		for _, q := range pn.Targets {
+			if strings.Contains(q.Expr, "flotilla_connector_") {
+				// No connector runs here. integration/connect looks for these metrics.
+				if _, err := p.series(t.Context(), fill.Replace(q.Expr)); err != nil {
+					t.Errorf("panel %s: %v", pn.Title, err)
+				}
+				continue
+			}
 			exprs["panel "+pn.Title+" "+q.RefID] = fill.Replace(q.Expr)
 		}
 	}

@@ -99,6 +99,25 @@ func layers() map[string]int {
 		"integration/sim":         14,
 		"integration/tap":         14,
 		"integration/traffic":     14,
+
+		// The second program lies above the broker, so the broker can import no part of it.
+		"cmd/flotilla/sibling":               0,
+		"cmd/flotilla-connect/message":       15,
+		"cmd/flotilla-connect/rule":          16,
+		"cmd/flotilla-connect/config":        17,
+		"cmd/flotilla-connect/sink":          17,
+		"cmd/flotilla-connect/link":          18,
+		"cmd/flotilla-connect/flow":          18,
+		"cmd/flotilla-connect/sink/broker":   19,
+		"cmd/flotilla-connect/sink/jsonl":    19,
+		"cmd/flotilla-connect/sink/postgres": 19,
+		"cmd/flotilla-connect/sink/web":      19,
+		"cmd/flotilla-connect/kafka":         19,
+		"cmd/flotilla-connect/queue":         19,
+		"cmd/flotilla-connect/dead":          19,
+		"cmd/flotilla-connect/service":       20,
+		"cmd/flotilla-connect":               21,
+		"integration/connect":                21,
 	}
 }
 
@@ -109,7 +128,7 @@ func testSupport() []string {
 		"integration", "integration/admin", "integration/checker", "integration/clients", "integration/conformance", "integration/delivery",
 		"integration/device", "integration/docs", "integration/failover", "integration/harness", "integration/house", "integration/install",
 		"integration/limits", "integration/planted", "integration/programs", "integration/recovery", "integration/released", "integration/security", "integration/sim",
-		"integration/tap", "integration/traffic",
+		"integration/tap", "integration/traffic", "integration/connect",
 		"transport/mqtt/mqtttest",
 		"transport/transporttest", "raftfsm/state/statetest", "session/sessiontest", "raftfsm/raftfsmtest",
 		"cluster/clustertest", "cluster/group/grouptest",
@@ -164,6 +183,12 @@ func owners() map[string][]string {
 		"go.uber.org/goleak":                   nil,
 		"github.com/rogpeppe/go-internal":      nil,
 		"github.com/anishathalye/porcupine":    nil,
+
+		"github.com/expr-lang/expr":          {"cmd/flotilla-connect/rule"},
+		"github.com/google/uuid":             {"cmd/flotilla-connect/message"},
+		"github.com/jackc":                   {"cmd/flotilla-connect/sink/postgres"},
+		"github.com/twmb/franz-go":           {"cmd/flotilla-connect/kafka"},
+		"github.com/twmb/franz-go/pkg/kfake": nil,
 	}
 }
 
