@@ -31,6 +31,10 @@ help: ## list the targets
 build: ## build the static binary bin/flotilla
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags "$(LDFLAGS)" -o bin/flotilla ./cmd/flotilla
 
+.PHONY: build-connect
+build-connect: ## build the static binary bin/flotilla-connect
+	CGO_ENABLED=0 $(GO) build -trimpath -ldflags "$(LDFLAGS)" -o bin/flotilla-connect ./cmd/flotilla-connect
+
 .PHONY: run
 run: build ## start a one-node cluster on loopback (data in ./flotilla-data)
 	./bin/flotilla start
@@ -129,6 +133,15 @@ packages-test: ## deb, rpm, systemd unit and StatefulSet, tried out
 bench-peers: build ## this broker, mosquitto and nats-server measured by flotilla bench in one run (bench-out/table.md)
 	bash cmd/flotilla/bench/peers.sh bench-out
 
+.PHONY: bench-connect
+bench-connect: ## messages that each target of a connector stores in a second, beside "to: none" (two minutes)
+	FLOTILLA_CONNECT_BENCH=$${FLOTILLA_CONNECT_BENCH:-3} $(GO) test -vet=off -v -count=1 -run '^TestBench$$' ./integration/connect
+
+.PHONY: faults-connect
+faults-connect: ## all targets of connectors at once: 1,000 messages a second and some 80 faults each (eleven minutes)
+	FLOTILLA_CONNECT_SECONDS=$${FLOTILLA_CONNECT_SECONDS:-600} FLOTILLA_CONNECT_RATE=$${FLOTILLA_CONNECT_RATE:-1000} \
+		$(GO) test -vet=off -v -count=1 -timeout 120m -run '^TestFaults$$' ./integration/connect
+
 .PHONY: bench-curves
 bench-curves: ## cost of a publish against sessions, retained messages, inbox depth and filters, 10^3 to 10^6
 	FLOTILLA_CURVES=1 $(GO) test -run '^$$' -bench 'Curve|TrieMatch' -benchtime 10000x -timeout 60m ./raftfsm/state ./router
@@ -166,6 +179,6 @@ clean: ## delete what builds and test runs left behind
 	rm -rf bin dist cover.out cover.html faults-out bench-out
 
 .PHONY: packages
-packages: build ## deb and rpm in dist/ (nfpm by go run, where it is not installed)
+packages: build build-connect ## deb and rpm in dist/ (nfpm by go run, where it is not installed)
 	mkdir -p dist
-	for f in deb rpm; do ARCH=$$($(GO) env GOARCH) VERSION=$(PACKAGE_VERSION) $(NFPM) package --config deploy/packages/nfpm.yaml --packager $$f --target dist/; done
+	for p in nfpm connect/nfpm; do for f in deb rpm; do ARCH=$$($(GO) env GOARCH) VERSION=$(PACKAGE_VERSION) $(NFPM) package --config deploy/packages/$$p.yaml --packager $$f --target dist/; done; done
