@@ -47,6 +47,8 @@ type Parts struct {
 
 // Gateway is a node in its role towards clients. It implements session.Backend.
 type Gateway struct {
+	ids atomic.Uint64 // counts the ids that messages were given
+
 	*local.Node
 	peers     *ask.Peers
 	groups    *group.Set

@@ -68,7 +68,7 @@ func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Messag
 	match := gw.match(tenant, m)
 	if gw.needsID(match) {
 		named := *m // the caller uses m again
-		named.ID = terms.NewID(m.PublishedAt)
+		named.ID = terms.NthID(m.PublishedAt, gw.ids.Add(1))
 		m = &named
 	}
 	buf := gw.encode(m)

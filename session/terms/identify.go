@@ -18,7 +18,11 @@ const (
 const addedBytes = 72
 
 // NewID makes the id of a message that was published at a time in unix ms.
-func NewID(ms int64) command.MessageID { return command.NewMessageID(ms, rand.Uint64(), rand.Uint64()) }
+func NewID(ms int64) command.MessageID { return NthID(ms, rand.Uint64()) }
+
+// NthID is NewID with a count in the twelve bits behind the time. A connector makes the nanoseconds of a point
+// from them, and InfluxDB keeps only one of two points with the same time.
+func NthID(ms int64, n uint64) command.MessageID { return command.NewMessageID(ms, n, rand.Uint64()) }
 
 // Identified returns the properties of a message with exactly one ID and one Client at their end. The first
 // ID of the publisher that is not empty takes the place of the broker's.
