@@ -39,6 +39,7 @@ func newCollector(mo *Monitor) *collector {
 		"inbox_full_sessions":       {"Sessions whose inbox is full, in shards that this node leads.", nil},
 		"route_feed_lag_seconds":    {"How long gateways have been without the latest routes of a shard led here.", []string{"shard"}},
 		"shares":                    {"Shared subscriptions in shards that this node leads.", nil},
+		"share_fullest_ratio":       {"How full the fullest share is, in shards that this node leads.", nil},
 		"ready":                     {"1 while /readyz says that this node may be sent clients.", nil},
 		"node_state":                {"1 for the state of this node.", []string{"state"}},
 		"disk_free_bytes":           {"Space that is left for this node's data.", nil},
@@ -63,6 +64,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(c.descs[name], prometheus.GaugeValue, v, labels...)
 	}
 	var led, local state.Stats
+	var fullest float64
 	for _, r := range c.mo.groups.Replicas() {
 		st := r.State.Stats()
 		local.HotBytes += st.HotBytes
@@ -72,6 +74,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 			continue
 		}
 		addStats(&led, &st)
+		fullest = max(fullest, r.State.FullestShare())
 		gauge("route_feed_behind", float64(l.GatewaysBehind()), lane.ShardLabel(r.ID))
 		gauge("route_feed_lag_seconds", l.FeedLag().Seconds(), lane.ShardLabel(r.ID))
 	}
@@ -84,6 +87,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	gauge("retained_messages", float64(led.RetainedMessages))
 	gauge("retained_bytes", float64(led.RetainedBytes))
 	gauge("shares", float64(led.Shares))
+	gauge("share_fullest_ratio", fullest)
 	gauge("inbox_messages", float64(led.InboxMessages))
 	gauge("inbox_bytes", float64(led.InboxBytes))
 	gauge("originated_messages", float64(led.Originated))

@@ -72,6 +72,14 @@ groups:
           summary: "{{ $value | humanize }} publishes were refused within 5 minutes: {{ $labels.reason }}"
           description: "Publishers were told, nothing is lost. inbox_full: a session has reached its limit, the event inbox.full names it. disk_low: free space. no_leader: a shard had no majority, publishers were disconnected and send again."
 
+      - alert: FlotillaShareHalfFull
+        expr: max by (job) (flotilla_share_fullest_ratio) > 0.5
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "the queue of a share is {{ $value | humanizePercentage }} full"
+          description: "A full one refuses publishers or drops messages. flotilla share ls names it."
+
       - alert: FlotillaDiskFullWithinADay
         expr: predict_linear(flotilla_disk_free_bytes[6h], 86400) < 0
         for: 30m

@@ -66,6 +66,23 @@ func (s *Shard) Shares(after string, limit int) []ShareView {
 	return out
 }
 
+// FullestShare returns the largest part of its limits that the queue of any share has reached.
+func (s *Shard) FullestShare() (part float64) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	s.shares.ascend(func(*session) int { return 1 }, func(ss *session) bool {
+		messages, bytes := s.limitsOf(ss)
+		if messages > 0 {
+			part = max(part, float64(ss.box.count)/float64(messages))
+		}
+		if bytes > 0 {
+			part = max(part, float64(ss.box.bytes)/float64(bytes))
+		}
+		return true
+	})
+	return part
+}
+
 func (s *Shard) shareView(ss *session) ShareView {
 	sh := ss.share
 	v := ShareView{Tenant: ss.key.Tenant, Filter: ss.key.ClientID, Queue: ss.box.count, QueueBytes: ss.box.bytes, Assigned: sh.assigned}
