@@ -31,7 +31,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	n.Log.Info("drain is over", zap.String("event", "server.drain_end"))
 	n.shutdown(ctx)
 	n.Log.Info("node stopped", zap.String("event", "server.stop"))
-	n.hooks.Close(ctx)
+	n.hooks.Close()
 	return nil
 }
 
@@ -45,7 +45,7 @@ func (n *Node) Kill() {
 	if n.host != nil {
 		n.host.Kill()
 	}
-	n.hooks.Close(n.Ctx)
+	n.hooks.Abort()
 	n.closeAll()
 	n.Wait()
 }

@@ -66,11 +66,16 @@ func (h *Hooks) Start() {
 // history that may be months old.
 func (h *Hooks) CaughtUp() { h.control.CompareAndSwap(nil, new(h.log.Control.End())) }
 
-// Close posts what still waits, until ctx ends or for lastCall.
-func (h *Hooks) Close(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, lastCall)
-	defer cancel()
-	context.AfterFunc(ctx, h.abort)
+// Close posts what still waits, for up to lastCall. That time is its own: a drain that has used up its time
+// leaves the most events.
+func (h *Hooks) Close() {
+	defer time.AfterFunc(lastCall, h.abort).Stop()
 	h.finish()
+	h.wg.Wait()
+}
+
+// Abort gives up what still waits.
+func (h *Hooks) Abort() {
+	h.abort()
 	h.wg.Wait()
 }

@@ -131,6 +131,7 @@ func (p *poster) insist(ctx context.Context, events []json.RawMessage, final err
 	if err != nil {
 		return err
 	}
+	closing := p.queue.closed
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
 		err := p.post(ctx, id, body)
 		if err == nil {
@@ -145,8 +146,12 @@ func (p *poster) insist(ctx context.Context, events []json.RawMessage, final err
 		}
 		p.lg.Warn("a webhook has failed, its events wait",
 			zap.String("event", "webhook.failed"), zap.Error(err))
-		if err := local.Sleep(ctx, pause-mathrand.N(pause/2)); err != nil {
-			return err
+		select {
+		case <-time.After(pause - mathrand.N(pause/2)):
+		case <-closing: // the pause may outlast the node
+			closing = nil
+		case <-ctx.Done():
+			return ctx.Err()
 		}
 	}
 }

@@ -46,7 +46,7 @@ func withRig(t *testing.T, status func(*http.Request) int, test func(*testing.T,
 		r := &rig{Hooks: h, status: status}
 		h.posters[0].client.Transport = r
 		h.Start()
-		defer h.Close(t.Context())
+		defer h.Close()
 		test(t, r)
 	})
 }
@@ -89,7 +89,7 @@ func (r *rig) after(d time.Duration) (sizes []int) {
 // missed sums the losses. All other events must have arrived, once and in order.
 func (r *rig) missed(t *testing.T) (missed int) {
 	t.Helper()
-	r.Close(t.Context())
+	r.Close()
 	ids, last := map[string]bool{}, uint64(0)
 	for _, e := range slices.Concat(r.batches...) {
 		if e.Type == view.EventLost {
@@ -194,8 +194,27 @@ func TestAReceiverCannotHoldTheEnd(t *testing.T) {
 	withRig(t, firstHour(hangs), func(t *testing.T, r *rig) {
 		r.add(1, 0)
 		began := time.Now()
-		if r.Close(t.Context()); time.Since(began) != lastCall {
+		if r.Close(); time.Since(began) != lastCall {
 			t.Errorf("Close took %v", time.Since(began))
+		}
+	})
+}
+
+func TestCloseEndsOnePause(t *testing.T) {
+	withRig(t, firstHour(500), func(t *testing.T, r *rig) {
+		r.add(1, 0)
+		r.after(time.Minute)
+		tries := func() int {
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			return len(r.tries)
+		}
+		for n := tries(); n == tries(); { // until a long pause has just begun
+			r.after(time.Second)
+		}
+		before := tries()
+		if r.Close(); tries() != before+1 {
+			t.Errorf("%d last attempts, want 1", tries()-before)
 		}
 	})
 }
