@@ -5,7 +5,7 @@
 //
 //   - A name has one check at a time. After 10 guesses in a minute, each guess is followed by a second
 //     without checks. The address with the fewest guesses at the name goes next.
-//   - An address with 100 guesses in a minute shares one processor with all others like it.
+//   - An address with 100 guesses in a minute shares one processor with all others like it, in each tenant.
 //   - A right password skips the line, but only from an address from which it was right before. Otherwise a
 //     guesser would not need to wait for any verdict: each password that does not pass at once is wrong.
 //
@@ -16,5 +16,5 @@
 // # Goroutines and locks
 //
 // It has timers, which end within a second, and no goroutines. Guard.mu is taken alone. A login takes the
-// turn of its name, then the processor of the suspects, then a place of its tenant, then a processor.
+// turn of its name, then the place of its tenant's suspects, then a place of its tenant, then a processor.
 package guess

@@ -46,8 +46,8 @@ type Guard struct {
 	key   [32]byte
 	seed  maphash.Seed
 	began time.Time
-	// processors bounds all computations under way, and suspects those of addresses that guess much.
-	processors, suspects chan struct{}
+	// processors bounds all computations under way.
+	processors chan struct{}
 
 	mu sync.Mutex
 	// Below mu. Wrong passwords have a table of their own, so that they cannot push right ones out.
@@ -58,6 +58,7 @@ type Guard struct {
 	seats                  map[address]int
 	seated                 int
 	tenants                map[string]*queue // of those with a computation under way
+	suspects               map[string]*queue // by tenant: one place for all addresses that guess much
 }
 
 // NewGuard returns the Guard of a process that has so many processors.
@@ -65,7 +66,7 @@ func NewGuard(processors int) *Guard {
 	g := &Guard{
 		seed: maphash.MakeSeed(), began: time.Now(), lines: map[digest]*line{}, seats: map[address]int{},
 		tenants:    map[string]*queue{},
-		processors: make(chan struct{}, max(1, processors/2)), suspects: make(chan struct{}, 1),
+		processors: make(chan struct{}, max(1, processors/2)), suspects: map[string]*queue{},
 	}
 	_, _ = rand.Read(g.key[:]) // never fails: it ends the process instead
 	g.right.size, g.wrong.size, g.familiar.size = verdictsKept, verdictsKept, verdictsKept

@@ -18,10 +18,12 @@ func (a *Attempt) Compute(ctx context.Context, work func()) error {
 			return err
 		}
 		defer g.rise(a.from)
-		if err := take(ctx, g.suspects); err != nil {
+		suspects, _ := g.queueOf(g.suspects, a.tenant, 1)
+		defer g.forget(g.suspects, a.tenant, suspects)
+		if err := take(ctx, suspects.places); err != nil {
 			return err
 		}
-		defer func() { <-g.suspects }()
+		defer func() { <-suspects.places }()
 	}
 	q, err := g.enqueue(ctx, a.tenant)
 	if err != nil {

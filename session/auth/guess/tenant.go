@@ -18,22 +18,27 @@ type queue struct {
 	logins int // guarded by Guard.mu
 }
 
-func (g *Guard) enqueue(ctx context.Context, tenant string) (*queue, error) {
+// queueOf counts a login in the queue of its tenant, until forget. It returns the new count, too.
+func (g *Guard) queueOf(queues map[string]*queue, tenant string, places int) (*queue, int) {
 	g.mu.Lock()
-	q := g.tenants[tenant]
+	defer g.mu.Unlock()
+	q := queues[tenant]
 	if q == nil {
-		q = &queue{places: make(chan struct{}, cap(g.processors))}
-		g.tenants[tenant] = q
+		q = &queue{places: make(chan struct{}, places)}
+		queues[tenant] = q
 	}
 	q.logins++
-	crowded := tenant != "" && q.logins > tenantSeats
-	g.mu.Unlock()
+	return q, q.logins
+}
+
+func (g *Guard) enqueue(ctx context.Context, tenant string) (*queue, error) {
+	q, logins := g.queueOf(g.tenants, tenant, cap(g.processors))
 	err := errTenantCrowded
-	if !crowded {
+	if tenant == "" || logins <= tenantSeats {
 		err = take(ctx, q.places)
 	}
 	if err != nil {
-		g.forget(tenant, q)
+		g.forget(g.tenants, tenant, q)
 	}
 	return q, err
 }
@@ -42,7 +47,7 @@ func (g *Guard) enqueue(ctx context.Context, tenant string) (*queue, error) {
 func (g *Guard) dequeue(tenant string, q *queue, worked time.Duration) {
 	free := func() {
 		<-q.places
-		g.forget(tenant, q)
+		g.forget(g.tenants, tenant, q)
 	}
 	if tenant == "" || worked <= longestRest {
 		free()
@@ -51,10 +56,10 @@ func (g *Guard) dequeue(tenant string, q *queue, worked time.Duration) {
 	}
 }
 
-func (g *Guard) forget(tenant string, q *queue) {
+func (g *Guard) forget(queues map[string]*queue, tenant string, q *queue) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if q.logins--; q.logins == 0 {
-		delete(g.tenants, tenant)
+		delete(queues, tenant)
 	}
 }

@@ -29,3 +29,16 @@ func TestCostlyHashesOfOneTenantKeepNobodyOut(t *testing.T) {
 		time.Sleep(time.Minute)
 	})
 }
+
+func TestASuspectThatWaitsForItsTenantStallsNoOtherTenant(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		r.burst(addressGuesses, func(i string) { r.login("", i, "a", guesser) })
+		r.Wait()
+		r.burst(cap(r.processors), func(string) {
+			_ = r.Begin("costly", "", nil).Compute(t.Context(), func() { time.Sleep(time.Second) })
+		})
+		time.Sleep(1100 * time.Millisecond) // the processors are free, the tenant's places rest
+		r.burst(1, func(string) { r.login("costly", "ann", "right", guesser) })
+		expect(t, "a suspect of another tenant", r.login("other", "ann", "right", guesser), "true 0s")
+	})
+}
