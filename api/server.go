@@ -31,6 +31,8 @@ type Options struct {
 	History Historian
 	// Members returns the addresses of all nodes, through which a dashboard may go on. Nil: none.
 	Members func() []view.Node
+	// ClusterID lets a dashboard tell the nodes of its cluster from other servers. Nil: it trusts none.
+	ClusterID func() string
 	// Version stands in the OpenAPI document.
 	Version string
 	// Access says who may use the API.

@@ -215,7 +215,7 @@ func (p *process) serveAPI(l net.Listener, cfg *cluster.Config, reg *prometheus.
 	p.api, err = api.NewServer(api.Options{
 		Node: p.node, Users: p.node.Access, Rules: p.node.Access, Tenants: p.node.Access,
 		NodeID: p.node.ID(), Version: version, Gatherer: reg, Registerer: reg, Logger: p.lg.Named("api"), Access: p.port.access,
-		History: p.node.History, Members: p.node.MemberAddrs,
+		History: p.node.History, Members: p.node.MemberAddrs, ClusterID: p.node.ClusterID,
 	})
 	if err != nil {
 		return err
