@@ -26,7 +26,7 @@ type Historian interface {
 
 // uiRoutes serves the dashboard. Its files hold nothing of the cluster, so everybody may have them.
 func (s *Server) uiRoutes() {
-	page := ui.Dashboard{Members: s.opt.Members}
+	page := ui.Dashboard{Members: s.opt.Members, ClusterID: s.opt.ClusterID}
 	file := func(w http.ResponseWriter, r *http.Request) {
 		if !page.ServeFile(w, r, cmp.Or(r.PathValue("name"), "index.html")) {
 			s.writeProblem(w, r, newProblem(404, codeOf(404), "the dashboard has no such file"))
@@ -41,10 +41,9 @@ func (s *Server) uiRoutes() {
 // admitDashboards sends what the dashboard of another node asks straight to the gate. All other requests go
 // to protected, which refuses changes by pages of another origin.
 func (s *Server) admitDashboards(protected http.Handler) http.Handler {
-	page := ui.Dashboard{Members: s.opt.Members}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
-		case !strings.HasPrefix(r.URL.Path, base+"/") || !page.Admit(w, r, onLoopback(r)):
+		case !strings.HasPrefix(r.URL.Path, base+"/") || !ui.Admit(w, r):
 			protected.ServeHTTP(w, r)
 		case r.Method == http.MethodOptions:
 			unread(w, r)

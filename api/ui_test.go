@@ -95,7 +95,7 @@ func TestDashboardFiles(t *testing.T) {
 	}
 }
 
-// A page of another origin is served if it is a member's, or shows a key. It never gains a right by that.
+// A page of another origin is served only if it shows a key. It never gains a right by that.
 func TestDashboardOfAnotherNode(t *testing.T) {
 	open := serveWith(t, Options{Node: newFake(), NodeID: "n1", Members: dashboardMembers})
 	f := newFake()
@@ -107,9 +107,9 @@ func TestDashboardOfAnotherNode(t *testing.T) {
 		status                   int
 		readable                 bool
 	}{
-		{"POST", open + change, "http://127.0.0.1:8081", "", 202, true},
-		{"POST", open + change, "http://localhost:8081", "", 202, true},
-		{"OPTIONS", open + change, "http://localhost:8081", "", 204, true},
+		{"POST", open + change, "http://127.0.0.1:8081", "", 403, false},
+		{"POST", open + change, "http://localhost:8081", "", 403, false},
+		{"OPTIONS", open + change, "http://localhost:8081", "", 405, false},
 		{"POST", open + change, "http://localhost:5173", "", 403, false},
 		{"POST", open + change, "https://localhost:8081", "", 403, false},
 		{"POST", open + change, "http://192.0.2.2:8082", "", 403, false},
@@ -118,8 +118,9 @@ func TestDashboardOfAnotherNode(t *testing.T) {
 		{"POST", open + change, foreign, "Basic eDp5", 403, false},
 		{"POST", open + change, foreign, "Bearer guessed", 401, true},
 		{"GET", open + base + "/status", foreign, "", 200, false},
+		{"GET", open + base + "/status", "http://localhost:8081", "", 200, false},
 		{"GET", open + "/livez", foreign, "Bearer guessed", 200, false},
-		{"POST", closed + change, "http://127.0.0.1:8081", "", 401, true},
+		{"POST", closed + change, "http://127.0.0.1:8081", "", 403, false},
 		{"POST", closed + change, foreign, key, 202, true},
 	} {
 		resp, _ := call(t, c.method, c.url, "",

@@ -22,6 +22,8 @@ var files embed.FS
 type Dashboard struct {
 	// Members returns the addresses of all nodes without asking any. Nil: the page stays with this node.
 	Members func() []view.Node
+	// ClusterID is empty until the cluster is formed. Nil: the page stays with this node.
+	ClusterID func() string
 }
 
 func (d Dashboard) members() []view.Node {
@@ -33,6 +35,9 @@ func (d Dashboard) members() []view.Node {
 
 // ServeFile answers with a file of the page. It writes nothing and returns false if there is no such file.
 func (d Dashboard) ServeFile(w http.ResponseWriter, r *http.Request, name string) bool {
+	if name == proofName {
+		return d.serveProof(w, r)
+	}
 	content, err := files.ReadFile("page/" + name)
 	if err != nil {
 		return false

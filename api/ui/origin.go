@@ -1,21 +1,19 @@
 package ui
 
 import (
-	"net"
 	"net/http"
 	"strings"
 )
 
 // Admit lets a page go on through this node when the node that served it is gone. It reports whether a
-// request that names an origin is admitted, and then sets the headers that tell the browser so. local says
-// that the request came to a loopback address.
+// request that names an origin is admitted, and then sets the headers that tell the browser so.
 //
 // A request with a key is admitted from every origin, because nodes do not know the names by which people
 // reach them. The API judges such a request by its key alone, and a foreign page has none. A request without
-// a key must come from the admin address of a member.
-func (d Dashboard) Admit(w http.ResponseWriter, r *http.Request, local bool) bool {
+// a key is never admitted. Behind a tunnel, a foreign page may have the very address of a member.
+func Admit(w http.ResponseWriter, r *http.Request) bool {
 	origin := r.Header.Get("Origin")
-	if origin == "" || !showsKey(r) && !d.ofMember(origin, r.TLS != nil, local) {
+	if origin == "" || !showsKey(r) {
 		return false
 	}
 	h := w.Header()
@@ -37,24 +35,3 @@ func showsKey(r *http.Request) bool {
 	}
 	return strings.HasPrefix(r.Header.Get("Authorization"), "Bearer ")
 }
-
-func (d Dashboard) ofMember(origin string, secure, local bool) bool {
-	scheme, addr, _ := strings.Cut(origin, "://")
-	host, port := split(addr)
-	// Seen from another machine, a page on loopback is some program of that machine.
-	if port == "" || secure != (scheme == "https") || loopback(host) != local {
-		return false
-	}
-	for _, n := range d.members() {
-		at, adminPort := split(n.AdminAddr)
-		if at == "" || net.ParseIP(at).IsUnspecified() {
-			at, _ = split(n.ClusterAddr)
-		}
-		if port == adminPort && (host == at || host == "localhost" && loopback(at)) {
-			return true
-		}
-	}
-	return false
-}
-
-func loopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }

@@ -23,12 +23,14 @@ func TestJobs(t *testing.T) {
 		`odd<img src=x onerror="document.body.remove()">`,
 		"odd" + strings.Repeat("W", 240),
 		"-odd \u202eשלום' $(echo x) %2F?a=b&c",
+		"-oddWWW $(echo x); %2F?a=b&c",
 	}
 	for _, text := range s.Hostile {
 		d := device.Connect(t, s.cluster.Nodes[1], text, device.ManualAck)
 		d.MustSubscribe(t, qos1("odd/"+text))
 		retain(t, d, "odd/"+text, strings.Repeat(text, 500))
 	}
+	s.keptQueue(t)
 	s.play(t, "jobs.js")
 }
 

@@ -109,3 +109,18 @@ func (s *scene) play(t *testing.T, script string) {
 		t.Fatalf("%s: %v", script, err)
 	}
 }
+
+// keptQueue makes a share that has outlived its only member.
+func (s *scene) keptQueue(t *testing.T) {
+	t.Helper()
+	const filter = "$share/kept/orders/#"
+	d := device.Connect(t, s.cluster.Nodes[1], "order-reader", device.Transient)
+	_, joined := d.SubscribePacket(t.Context(), &mqtt.Subscribe{
+		Filters:   []mqtt.SubscribeFilter{qos1(filter)},
+		UserProps: []mqtt.UserProperty{{Key: "flotilla-keep", Value: "3600"}},
+	})
+	_, left := d.Unsubscribe(t.Context(), filter)
+	if err := errors.Join(joined, left, d.Disconnect(t.Context(), 0)); err != nil {
+		t.Fatal(err)
+	}
+}

@@ -90,7 +90,7 @@ function addRule(now) {
     ],
     command: v =>
       command("acl add", [JSON.stringify(ruleOf(v))],
-        { before: v.place, default: fallback(v), tenant: tenant() }),
+        { before: v.place, default: fallback(v), tenant: tenant() }, { ownJSON: true }),
     run: v => send("POST", "acls", {}, { rule: ruleOf(v), before: Number(v.place), default: fallback(v) }),
     done: "The rule is added.",
   });

@@ -10,6 +10,8 @@ const ofTenants =
   /^(clients|sessions|subscriptions|shares|retained|explain|events|users|acls|bans|topics|search)\b/;
 
 let base = home, others = [], leaving = new AbortController();
+/** A nonce, and what the cluster with this id answers to it. */
+let known = {};
 const reading = new Map();
 
 /** What /whoami has said last. */
@@ -81,10 +83,25 @@ export async function list(route, query) {
 export const send = (method, route, query, body) =>
   request(method, targetOf(route, query), { body }).finally(() => reading.clear());
 
+/** What an address answers to a nonce, or null. The key does not go along. */
+async function proofOf(at, nonce) {
+  try {
+    const answer = await fetch(`${at}ui/proof?nonce=${nonce}`,
+      { signal: AbortSignal.timeout(greetWithin), redirect: "error" });
+    return answer.ok ? await answer.text() : null;
+  } catch {
+    return null;
+  }
+}
+
+/** Behind NAT or a tunnel, the address of a member may lead to any other server. */
+const ofThisCluster = async at => known.proof && await proofOf(at, known.nonce) === known.proof;
+
 /** Asks who the caller is: first the node that answered last, then the others. True: the node has changed. */
 export async function greet() {
   let failure;
   for (const at of new Set([base, home, ...others])) {
+    if (at !== base && !await ofThisCluster(at)) continue;
     try {
       caller = await request("GET", "whoami", { at, within: greetWithin });
     } catch (err) {
@@ -108,9 +125,15 @@ export function hostPort(addr, anyHost = new URL(base).hostname) {
   return [["", "0.0.0.0", "[::]"].includes(host) ? anyHost : host, port];
 }
 
-/** Notes where the other nodes answer. */
-export function learn(nodes) {
-  // Through a tunnel the addresses of members mean other machines or networks. The key must not go there.
+/** Notes where the other nodes answer, and how to know them. They serve no page that lacks a key. */
+export async function learn({ nodes, cluster_id: id }) {
+  if (!key()) return;
+  if (known.id !== id) {
+    // The node computes the proof, because browsers give a page without TLS no hash function.
+    const nonce = crypto.getRandomValues(new Uint32Array(4)).join("-"), proof = await proofOf(base, nonce);
+    if (/^[0-9a-f]{64}$/.test(proof)) known = { id, nonce, proof };
+  }
+  // Through a tunnel the addresses of members mean other machines or networks.
   const near = nodes.map(n => hostPort(n.admin_addr, hostPort(n.cluster_addr)[0]))
     .filter(([host, port]) => port && loopback(host) === loopback(location.hostname));
   if (loopback(location.hostname) && !near.some(([, port]) => port === location.port)) return;

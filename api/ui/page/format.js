@@ -56,17 +56,23 @@ export function payloadText(bytes, most) {
   }
 }
 
+// Between single quotes, sh, fish and PowerShell do not agree on what these mean.
+const unquotable = /[\\'"\u2018-\u201f]/;
+
 /** Quotes a word for a shell, because people paste commands that hold what a client chose. */
-function quoted(word) {
-  if (/^(?!=)[\w@%+=:,./-]+$/.test(word)) return word;
-  const bytes = c => Array.from(new TextEncoder().encode(c), b => "\\x" + hex(b, 2)).join("");
-  return `'${word.replaceAll("'", "'\\''").replace(unseen, c => `'$'${bytes(c)}''`)}'`;
+function quoted(word, ownJSON) {
+  if (/^(?![=@])[\w@+=:./-]+$/.test(word)) return word;
+  const unsafe = unquotable.test(ownJSON ? word.replaceAll('"', "") : word) || visible(word) !== word;
+  return `'${unsafe ? "<fill in>" : word}'`;
 }
 
-/** command("node drain", ["n2"], { wait: true }) is a command line. Empty flags are left out. */
-export function command(verb, args = [], flags = {}) {
+/**
+ * command("node drain", ["n2"], { wait: true }) is a command line. Empty flags are left out.
+ * ownJSON allows double quotes. It is only for what the caller has typed.
+ */
+export function command(verb, args = [], flags = {}, { ownJSON } = {}) {
   const options = Object.entries(flags).filter(([, value]) => value)
     .flatMap(([name, value]) => value === true ? ["--" + name] : ["--" + name, String(value)]);
   const words = args.some(a => /^\s*-/.test(a)) ? [...options, "--", ...args] : [...args, ...options];
-  return ["flotilla", verb, ...words.map(quoted)].join(" ");
+  return ["flotilla", verb, ...words.map(word => quoted(word, ownJSON))].join(" ");
 }

@@ -1,9 +1,10 @@
 // Lists with search and paging: clients, sessions, subscriptions and shares.
 
-import { changed } from "./address.js";
-import { get, list, path } from "./api.js";
+import { action } from "./action.js";
+import { changed, tenant, to } from "./address.js";
+import { get, list, path, send } from "./api.js";
 import { h } from "./dom.js";
-import { duration, moment, none, number, since, size } from "./format.js";
+import { command, count, duration, moment, none, number, since, size } from "./format.js";
 import { live } from "./live.js";
 import {
   card, clientLink, facts, figures, filtered, heading, link, name, nodeLink, note, soft, state, table,
@@ -81,6 +82,18 @@ export const shares = () => [
   ], "There are none. A client makes one by subscribing to $share/NAME/FILTER."),
 ];
 
+const dropQueue = s => action("operator", "Drop the queue", {
+  title: ["Drop the queue of ", name(s.name), "?"], danger: true,
+  text: `This deletes the share and ${count(s.queue, "waiting message")} for good.`,
+  command: () => command("share rm", [s.name], { filter: s.filter, tenant: tenant() }),
+  async run() {
+    const answer = await send("DELETE", path`shares/${s.name}`, { filter: s.filter });
+    location.hash = to("shares");
+    return answer;
+  },
+  done: "The queue is dropped.",
+});
+
 export const share = ({ id, filter }) => [
   heading(["Share ", name(id)], name(filter)),
   live(async () => {
@@ -96,7 +109,7 @@ export const share = ({ id, filter }) => [
       card("", facts({
         "Members are chosen by": s.strategy, "Kept without members": duration(s.keep_s ?? 0),
         "Ends": s.expires_at && moment(s.expires_at),
-      })),
+      }), !s.members.length && h("div.row", dropQueue(s))),
       card("Members", table(s.members, [
         ["Client id", m => clientLink(m.client_id)],
         ["State", m => state(m.online ? "connected" : "offline")],

@@ -17,7 +17,7 @@ import { badge, card, field, heading, name, note, problem, soft, valuesOf } from
 import { settings } from "./settings.js";
 import { chooser, oneTenant, tenants } from "./tenants.js";
 import { retained, topics } from "./topics.js";
-import { tryout } from "./tryout.js";
+import { endTryout, tryout } from "./tryout.js";
 
 /** The pages that the caller may see. One without a title belongs to the entry of its plural. */
 function pages() {
@@ -78,6 +78,7 @@ function route() {
 function login(refusal) {
   const refused = key() || refusal.status !== 401;
   signedIn = false;
+  endTryout();
   setKey("");
   document.querySelector("dialog")?.close();
   for (const id of ["menu", "health", "tenant", "caller", "silence"]) fill(byID(id));
@@ -114,9 +115,9 @@ function showHealth(tone, text) {
 async function watchHealth() {
   if (caller.tenant) return showHealth("good", "online");
   const status = await get("status").catch(() => null);
+  if (status) await learn(status);
   if (!signedIn) return;
   if (!status) return showHealth("bad", "no answer");
-  learn(status.nodes);
   showHealth(...status.healthy ? ["good", "healthy"] : ["warn", "needs attention"]);
 }
 

@@ -72,9 +72,11 @@ const publishForm = client => form(async v => {
 field("Retain", { name: "retain", options: ["no", "yes"] }),
 field("Payload", { name: "payload", tag: "textarea" }), h("button.primary", "Publish"));
 
+let page, client;
+
 function build() {
   const log = messageLog(), filters = new Map(), subscribed = h("div"), status = h("div");
-  let client, connected = false;
+  let connected = false;
 
   const login = form(async values => {
     client?.close();
@@ -128,7 +130,11 @@ function build() {
   ];
 }
 
-let page;
-
 /** The page is built once, so the client stays connected while other pages are shown. */
 export const tryout = () => page ??= build();
+
+/** Leaves the next person at this tab no connection, no password and no payload. */
+export function endTryout() {
+  client?.close();
+  page = client = undefined;
+}

@@ -92,6 +92,24 @@ job("hostile client ids, topics and payloads stay text", async () => {
   await gone("clients/" + encodeURIComponent(scene.hostile.at(-1)));
 });
 
+job("a command leaves out a name that shells read differently", async () => {
+  const ids = ["a\\", "a'b", 'a"b', "a\u2019b", "a\u201cb", "a\nb", "a\u202eb"];
+  const lines = await page.evaluate(async ids => {
+    const { command } = await import("/ui/format.js");
+    return ids.map(id => command("client kick", [id]));
+  }, ids);
+  assert.deepEqual(lines, ids.map(() => "flotilla client kick '<fill in>'"));
+});
+
+job("drop a queue that has outlived its members", async () => {
+  await open("share", { id: "kept" });
+  await sees("round_robin");
+  await sees("60 min");
+  await press("Drop the queue");
+  await confirm("Drop the queue", "flotilla share rm kept --filter 'orders/#'");
+  await gone("shares/kept");
+});
+
 job("open the tree of topics, and delete a retained message", async () => {
   await open("topics");
   for (const level of ["plant", "3"]) await page.locator("summary", { hasText: level }).click();
@@ -240,10 +258,43 @@ job("a tenant's key sees its tenant, and nothing else", async () => {
   assert.doesNotMatch(seen, /meter-|plant|pump-1|billing|node\.|raft\./);
 });
 
+job("a forced sign-out ends the client of the page", async () => {
+  await open("try");
+  await signIn(keys.admin);
+  await until(() => page.getByLabel("WebSocket address").inputValue());
+  await type("Client id", "left-behind");
+  await type("User", "visitor");
+  await type("Password", "a long password");
+  await api("users", "POST", { name: "visitor", password: "a long password" });
+  await press("Connect");
+  await sees(/^connected$/);
+  await page.evaluate(() => sessionStorage.clear()); // the next beat is refused
+  await page.evaluate(() => document.onvisibilitychange());
+  await type("API key", keys.admin);
+  await gone("clients/left-behind");
+  await press("Sign in");
+  assert.equal(await page.getByLabel("Password").inputValue(), "");
+});
+
+job("the key does not go to an address of another cluster", async () => {
+  await sees("healthy", page.locator("#health"));
+  const asked = [];
+  await page.route("**", route => {
+    const request = route.request();
+    if (request.url().startsWith(scene.nodes[0].url + "/")) return route.abort();
+    asked.push(request.headers().authorization ?? "no key");
+    return route.fulfill({ body: "0".repeat(64), headers: { "Access-Control-Allow-Origin": "*" } });
+  });
+  await page.evaluate(() => document.onvisibilitychange()); // a beat now
+  await sees("No node answers.").finally(() => page.unrouteAll());
+  assert.deepEqual([...new Set(asked)], ["no key"]);
+});
+
 job("the page's node dies, and the page goes on through another", async () => {
   await open("overview");
   await signIn(keys.admin);
   await sees("through n1");
+  await sees("healthy", page.locator("#health")); // the page knows the other nodes
   process.kill(scene.nodes[0].pid, "SIGKILL");
   await sees(/through n[23]/, page.locator("#caller"));
   await sees("Node n1 does not answer.", page.locator("main"));
