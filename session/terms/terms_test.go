@@ -65,3 +65,13 @@ func TestIdentified(t *testing.T) {
 		}
 	}
 }
+
+func TestIDsOfOneMillisecondDifferInTheirCounter(t *testing.T) {
+	const ms, first = 0x0123456789ab, 1<<40 - 100 // the twelve bits wrap on the way
+	for n := uint64(first); n < first+4096; n++ {
+		want := fmt.Sprintf("01234567-89ab-7%03x", n%4096)
+		if id := NthID(ms, n).String(); id[:len(want)] != want {
+			t.Fatalf("id %d is %s, want %s at its start", n, id, want)
+		}
+	}
+}
