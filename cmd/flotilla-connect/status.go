@@ -68,7 +68,7 @@ func printStatus(w io.Writer, rows []service.Row) error {
 		switch {
 		case note != "":
 		case len(r.Emptying) > 0:
-			note = "(emptying the queue of " + strings.Join(r.Emptying, ", ") + ")"
+			note = "(still reads " + strings.Join(r.Emptying, ", ") + ": see the key leave)"
 		case r.WindowFull:
 			note = "(the window is full: more sessions may be faster)"
 		}

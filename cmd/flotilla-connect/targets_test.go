@@ -30,7 +30,7 @@ func files(t *testing.T, to string) (mainFile, connector string) {
 	dir := t.TempDir()
 	mainFile, connector = dir+"/connect.yaml", dir+"/c.yaml"
 	err := os.WriteFile(connector, []byte("from: '#'\nto: "+to), 0o600)
-	if err := errors.Join(err, os.WriteFile(mainFile, []byte("instance: i"), 0o600),
+	if err := errors.Join(err, os.WriteFile(mainFile, []byte("cluster: {name: hub}"), 0o600),
 		os.WriteFile(dir+"/secret", []byte("word\n"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +74,7 @@ func TestWhatTargetsGet(t *testing.T) {
 			`{"line":{"client":"sample","id":"ID","payload":{},"time":"` + at + `","topic":"a/ä b"}}`},
 		{"{file: {dir: d, path: =payload}}", `"payload": "a/../../b"`, "dead letter: the path"},
 		{"{mqtt: {url: h, name: site, body: =upper(payload)}}\npayload: text", `"payload": "on"`,
-			`{"payload":"ON","retain":false,"topic":"a/ä b","user":[["flotilla-via","i/127.0.0.1:1883"],` +
+			`{"payload":"ON","retain":false,"topic":"a/ä b","user":[["flotilla-via","hub"],` +
 				`["flotilla-via","site"],["flotilla-id","ID"]]}`},
 		{"{cluster: {topic: =payload}}", `"payload": "a/#"`, "dead letter: topic"},
 		{"none\nwhere: payload.t > 20", object, "skipped: where is false"},

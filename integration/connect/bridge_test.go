@@ -47,7 +47,7 @@ func TestBridgeOfAllTopics(t *testing.T) {
 	}
 }
 
-// TestBridgeByOldMQTT also cuts the connection to the site while a message is in hand: it keeps its id.
+// TestBridgeByOldMQTT also cuts the connection and reloads while a message is in hand: it keeps its id.
 func TestBridgeByOldMQTT(t *testing.T) {
 	node, s := oneNode(t)
 	there := startMosquitto(t, "")
@@ -72,6 +72,9 @@ func TestBridgeByOldMQTT(t *testing.T) {
 	in.expect("up", "waiting", 0, 0)
 	way.Set(harness.Everybody, harness.Rule{Cut: true})
 	eventually(t, "true", func() any { return strings.HasPrefix(in.row("up").Error, "source") })
+	s.connector("up", "from: {mqtt: {url: %q, version: 3.1.1, topics: [up/#]}}\nto: {http: {url: %q}}",
+		way.Addr(), server.URL+"/reloaded")
+	eventually(t, "true", func() any { return strings.Contains(in.log.String(), "reload.done") })
 	open.Store(true)
 	way.Heal()
 	in.expect("up", "running", 1, 0)

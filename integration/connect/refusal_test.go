@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
@@ -54,6 +55,13 @@ func TestPostgresBadInput(t *testing.T) {
 	s.command(2, "dead", "rm", "db")
 	contains(t, s.command(0, "dead", "rm", "db", "--yes"), "4 removed")
 	eventually(t, "", func() any { return s.command(0, "dead", "ls", "db", "-o", "json") })
+
+	// Bad text for this type has the code of a syntax error.
+	db.sql("create table words (w tsvector)")
+	s.connector("words", "from: w\nto: {postgres: {url_file: ../pg, table: words, row: {w: =payload.w}}}")
+	in.expect("words", "running", 0, 0)
+	publish(t, node.MQTTAddr(), "w", `{"w":"'open"}`, `{"w":"fine"}`)
+	in.expect("words", "running", 1, 1)
 
 	// The message chooses the table, and the columns have many types.
 	db.sql(`create table "Many" (b bytea, j jsonb, l text[], big int8, ok bool, c char(3), at timestamptz)`)
@@ -138,6 +146,7 @@ func TestOtherTargetsReject(t *testing.T) {
 	s.connector("no-topic", toKafka, lake, "absent")
 	s.connector("influx", toInflux, points.addr, "plant")
 	s.connector("no-database", toInflux, points.addr, "absent")
+	s.connector("old", "from: a/+\nto: {mqtt: {url: %q, version: 3.1.1, max_bytes: 1KiB}}", site)
 	s.connector("mqtt", "from: a/+\nto: {mqtt: {url: %q}}", site)
 	in := s.start("a")
 	var large strings.Builder
@@ -152,6 +161,7 @@ func TestOtherTargetsReject(t *testing.T) {
 
 	in.expect("kafka", "running", 3, 3)
 	contains(t, s.command(0, "dead", "ls", "kafka"), "MESSAGE_TOO_LARGE", "UNKNOWN_TOPIC", "a Kafka topic has")
+	in.expect("old", "running", 5, 1)
 	in.expect("mqtt", "running", 5, 1)
 	in.expect("influx", "running", 5, 1)
 	rows, err := points.query(t.Context(), "select t, v from m")
@@ -180,13 +190,40 @@ func TestBrokerWithoutTerms(t *testing.T) {
 	s.launch("a").expect("plain", "running", 1, 0)
 }
 
-// TestLetterAboveTheLimit: a bad message of the largest size has no room for its reason. It waits.
+// TestLetterAboveTheLimit: a bad message of the largest size has no room for its reason. It waits for a
+// higher limit, or goes to a file.
 func TestLetterAboveTheLimit(t *testing.T) {
 	node, s := oneNode(t, "--set", "settings.mqtt.max_packet_size=1MiB")
 	s.connector("big", "{from: a, to: none, where: payload > 0}")
+	s.connector("saved", "{from: a, to: none, where: payload > 0, dead_dir: ../large}")
 	in := s.start("a")
 	publish(t, node.MQTTAddr(), "a", strings.Repeat("x", 1<<20-20))
-	contains(t, in.expect("big", "refused", 0, 0).Error, "keep a dead letter")
+	contains(t, in.expect("big", "refused", 0, 0).Error, "keep a dead letter", "dead_dir")
+	in.expect("saved", "running", 0, 1)
+	files, _ := filepath.Glob(s.dir + "/large/*.jsonl")
+	if len(files) != 1 {
+		t.Fatalf("dead_dir has %s", files)
+	}
+	if line, err := os.ReadFile(files[0]); !strings.Contains(string(line), strings.Repeat("x", 1<<20-20)) {
+		t.Errorf("the file lacks the payload: %.200s, %v", line, err)
+	}
 	harness.MustCommand(t, node, "settings", "set", "mqtt.max_packet_size", "2MiB")
 	in.expect("big", "running", 0, 1)
+}
+
+func TestFullInboxOfLettersIsRead(t *testing.T) {
+	t.Parallel()
+	for _, overflow := range []string{"refuse", "drop_oldest"} {
+		t.Run(overflow, func(t *testing.T) {
+			const letters = 600 // more than a reader has in hand
+			node, s := oneNode(t, "--set", fmt.Sprint("settings.inbox.max_messages=", letters),
+				"--set", "settings.inbox.overflow="+overflow)
+			s.connector("full", "{from: a, to: none, where: payload.temp > 0, max_dead_per_minute: 0}")
+			in := s.start("a")
+			publish(t, node.MQTTAddr(), "a", numbers(0, letters)...)
+			in.expect("full", "running", 0, letters)
+			contains(t, s.command(0, "dead", "ls", "full", "-o", "json"), `"payload":"0"`)
+			contains(t, s.command(0, "dead", "rm", "full", "--yes"), fmt.Sprint(letters, " removed"))
+		})
+	}
 }

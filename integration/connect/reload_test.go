@@ -59,6 +59,7 @@ func TestReload(t *testing.T) {
 }
 
 // TestFormerQueueIsEmptied changes a filter while more than a window waits and the target is away.
+// One session holds that backlog, and the other one is idle.
 func TestFormerQueueIsEmptied(t *testing.T) {
 	t.Parallel()
 	for _, how := range []string{"reload", "replacement"} {
@@ -66,7 +67,7 @@ func TestFormerQueueIsEmptied(t *testing.T) {
 			node, s := oneNode(t)
 			h := startHook(t)
 			h.status.Store(503)
-			const file = "from: %s\nto: {http: {url: %q}}"
+			const file = "from: %s\nsessions: 2\nto: {http: {url: %q}}"
 			s.connector("web", file, "old", h.url)
 			in := s.start("a")
 			publish(t, node.MQTTAddr(), "old", numbers(0, 1200)...)
@@ -78,12 +79,16 @@ func TestFormerQueueIsEmptied(t *testing.T) {
 				in = s.launch("b")
 			}
 			eventually(t, "[old]", func() any { return in.row("web").Emptying })
-			harness.Pause(t.Context(), sessionExpiry+3*time.Second) // a whole look at the old queue
-			eventually(t, "2", func() any { return len(shares(t, node)().([]string)) })
+			harness.Pause(t.Context(), sessionExpiry+3*time.Second) // the idle session must not give up the queue
+			in.end(syscall.SIGTERM)
+			harness.Pause(t.Context(), 2*sessionExpiry)
 			publish(t, node.MQTTAddr(), "new", "1200")
 			h.status.Store(204)
-			eventually(t, "[connector-web/new]", shares(t, node))
+			in = s.start("c")
 			eventually(t, "1201", func() any { return len(h.distinct().([]string)) })
+			s.connector("web", file+"\nleave: [old]", "new", h.url)
+			eventually(t, "[connector-web/new]", shares(t, node))
+			eventually(t, "[]", func() any { return in.row("web").Emptying })
 		})
 	}
 }

@@ -37,6 +37,8 @@ type Connector struct {
 	Payload rule.Format     `yaml:"payload"`
 	Where   *rule.Condition `yaml:"where"`
 	To      To              `yaml:"to"`
+	// Leave names former filters whose queues may end, with what waits in them.
+	Leave []string `yaml:"leave"`
 	// Retained copies retained messages first, and keeps the flag of later ones.
 	Retained bool `yaml:"retained"`
 	// Sessions work side by side, each with a window and a connection to the target.
@@ -49,6 +51,8 @@ type Connector struct {
 	Timeout Duration `yaml:"timeout"`
 	// MaxDeadPerMinute stops the connector at more dead letters. 0 is no limit.
 	MaxDeadPerMinute int `yaml:"max_dead_per_minute"`
+	// DeadDir takes the dead letters that are too large for the cluster.
+	DeadDir string `yaml:"dead_dir"`
 
 	Main *Main  `yaml:"-"`
 	File string `yaml:"-"`
@@ -132,6 +136,11 @@ func (c *Connector) check(k *checker) {
 	k.need(c.Batch.Bytes > 0, "batch.bytes: give more than 0")
 	k.need(c.Timeout > 0, "timeout: give more than 0")
 	k.need(c.MaxDeadPerMinute >= 0, "max_dead_per_minute: give a number, or 0 for no limit")
+	k.need(!c.Retained || c.Sessions == 1,
+		"retained needs sessions: 1, or the copy could overwrite a newer value of another session")
+	if c.DeadDir != "" {
+		c.DeadDir = k.path(c.DeadDir)
+	}
 	c.checkSource(k)
 	targets := c.To.given()
 	if k.need(len(targets) == 1, "to: give one of postgres, http, kafka, influx, file, mqtt, cluster, none") {

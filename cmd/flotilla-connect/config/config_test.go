@@ -84,6 +84,8 @@ func TestWrongFiles(t *testing.T) {
 		{base + "keep: 0", "keep: give whole seconds"},
 		{base + "sessions: many", "line 3: the key takes another kind"},
 		{base + "sessions: 0", "1 to 64"},
+		{base + "sessions: 2\nretained: true", "retained needs sessions: 1"},
+		{base + "leave: [a]", "still in from"},
 		{base + "name: a/b", "name:"},
 		{base + "---\n" + base, "named c, too"},
 		{"from: a", "to: give one"},
@@ -125,5 +127,24 @@ func TestChangedSecret(t *testing.T) {
 	}
 	if after, err := l.Load(); err != nil || after.Connectors[0].Digest == before.Connectors[0].Digest {
 		t.Errorf("the digest has stayed: %v", err)
+	}
+}
+
+func TestClonedSitesNameTheirBrokersApart(t *testing.T) {
+	const bridge = "{name: %s-up, from: {mqtt: {url: localhost, topics: [a]}}, to: {mqtt: {url: hub}}}\n" +
+		"---\n{name: %[1]s-down, from: {mqtt: {url: hub, topics: [a]}}, to: {mqtt: {url: localhost}}}"
+	nameAt := func(site string) string {
+		m, err := loaderOf(t, fmt.Sprintf(bridge, site)).Load()
+		if err != nil {
+			t.Fatal(err)
+		}
+		up, down := m.Connectors[0].From.MQTT.Name, m.Connectors[1].To.MQTT.Name
+		if up != down {
+			t.Errorf("one broker is both %s and %s", up, down)
+		}
+		return up
+	}
+	if first, again, other := nameAt("a"), nameAt("a"), nameAt("b"); first != again || first == other {
+		t.Errorf("a site has %s and then %s, and its clone has %s", first, again, other)
 	}
 }

@@ -56,6 +56,7 @@ func (l *Loader) Load() (*Main, error) {
 		}
 		first[c.Name] = c.File
 	}
+	nameBrokers(m.Connectors)
 	return m, checkLoops(m.Connectors)
 }
 

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,6 +9,31 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/rule"
 )
+
+// nameBrokers completes the default names of bridged brokers. Cloned sites agree in instance and address. But
+// their connectors have different names, or they would share one queue.
+func nameBrokers(all []*Connector) {
+	bridges := map[*Connector][2]*Broker{}
+	users := map[string][]string{} // by address
+	for _, c := range all {
+		from := c.SourceBroker()
+		if to, _ := c.TargetBroker(); from != nil && to != nil && !to.Is(from) {
+			bridges[c] = [2]*Broker{from, to}
+			users[from.addr] = append(users[from.addr], "from "+c.Name)
+			users[to.addr] = append(users[to.addr], "to "+c.Name)
+		}
+	}
+	for c, ends := range bridges {
+		for _, b := range ends {
+			if !b.named {
+				slices.Sort(users[b.addr])
+				sum := sha256.Sum256([]byte(strings.Join(users[b.addr], ",")))
+				b.Name = fmt.Sprintf("%s/%s/%x", c.Main.Instance, b.addr, sum[:8])
+			}
+			c.Digest += " " + b.Name // both directions change to a new name in one reload
+		}
+	}
+}
 
 // checkLoops refuses a connector that publishes what a connector reads back from the same broker, if one of
 // the two speaks MQTT 3.1.1. That version loses the property which ends loops.

@@ -62,12 +62,13 @@ type Broker struct {
 	// URL has an address for each node, with commas between them.
 	URL   string `yaml:"url"`
 	Login `yaml:",inline"`
-	// Name marks the messages that have passed the broker. Default: the instance and the address.
+	// Name marks the messages that have passed the broker. For the default, see nameBrokers.
 	Name    string `yaml:"name"`
 	Version string `yaml:"version"`
 
-	URLs []string `yaml:"-"`
-	addr string
+	URLs  []string `yaml:"-"`
+	addr  string
+	named bool // by the file
 }
 
 // Old reports whether the broker is reached by MQTT 3.1.1, which has no properties.
@@ -92,6 +93,7 @@ func (b *Broker) check(k *checker, key string) {
 		k.need(b.TLS == nil || t.Scheme == "mqtts" || t.Scheme == "wss", "%s.tls needs mqtts or wss", key)
 		b.URLs, b.addr = append(b.URLs, raw), max(b.addr, strings.Replace(t.Addr, "localhost:", "127.0.0.1:", 1))
 	}
+	b.named = b.Name != ""
 	// An address alone is no name: the broker of every site may be 127.0.0.1:1883.
 	b.Name = cmp.Or(b.Name, k.instance+"/"+b.addr)
 }

@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/flotilla-mqtt/flotilla/router"
@@ -57,6 +58,7 @@ func (c *Connector) checkSource(k *checker) {
 	if f.Kafka != nil {
 		k.need(f.MQTT == nil, "from: give one source")
 		k.need(!c.Retained, "retained: Kafka has no retained messages")
+		k.need(len(c.Leave) == 0, "leave: Kafka has no filters")
 		f.Kafka.check(k, "from.kafka")
 		f.Kafka.Group = cmp.Or(f.Kafka.Group, c.Group())
 		k.need(len(f.Kafka.Topics) > 0, "from.kafka.topics is missing")
@@ -71,6 +73,10 @@ func (c *Connector) checkSource(k *checker) {
 		k.need(f.MQTT.Share || c.Sessions == 1, "sessions: more than one needs from.mqtt.share")
 	}
 	k.need(len(f.Filters) > 0, `from: give topic filters, for example [plant/+/alarm] or ["#"]`)
+	for _, filter := range c.Leave {
+		k.add(fmt.Sprintf("leave: %q", filter), router.CheckFilter(filter, 0, 0))
+		k.need(!slices.Contains(f.Filters, filter), "leave: %q is still in from", filter)
+	}
 	for _, filter := range f.Filters {
 		k.add(fmt.Sprintf("from: %q", filter), router.CheckFilter(filter, 0, 0))
 		k.need(!strings.HasPrefix(filter, "$share/"), "from: %q: the connector adds $share itself", filter)

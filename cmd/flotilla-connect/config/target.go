@@ -234,6 +234,8 @@ func (p *Publish) check(k *checker, key string) {
 type ToMQTT struct {
 	Broker  `yaml:",inline"`
 	Publish `yaml:",inline"`
+	// MaxBytes is the largest packet, for a broker that does not tell. 0 is no limit.
+	MaxBytes Size `yaml:"max_bytes"`
 }
 
 func (t *ToMQTT) check(k *checker) {

@@ -45,13 +45,17 @@ func (b *Box) open(ctx context.Context, opt mqttc.Options) (*mqttc.Client, error
 	if err != nil {
 		return nil, err
 	}
-	letters := mqtt.SubscribeFilter{Filter: b.connector.DeadTopic() + "/#", QoS: 1}
-	if _, err := link.Subscribe(ctx, c, letters); err != nil {
+	if err := b.subscribe(ctx, c); err != nil {
 		link.Leave(c, mqtt.Success)
 		return nil, err
 	}
 	b.exists = true
 	return c, nil
+}
+
+func (b *Box) subscribe(ctx context.Context, c *mqttc.Client) error {
+	_, err := link.Subscribe(ctx, c, mqtt.SubscribeFilter{Filter: b.connector.DeadTopic() + "/#", QoS: 1})
+	return err
 }
 
 // renew returns how long the session lasts, or twice renewEvery if that is shorter.

@@ -20,6 +20,8 @@ const (
 	propTime   = "flotilla-dead-time"
 	propClient = "flotilla-dead-client"
 	propRetain = "flotilla-dead-retain"
+	// propKept is when the letter was written.
+	propKept = "flotilla-dead-kept"
 )
 
 // encode makes a publish that is not retained and never expires.
@@ -33,6 +35,7 @@ func encode(topic string, l flow.Letter) (*mqtt.Publish, error) {
 	m.Add(propTime, m.Time.Format(time.RFC3339Nano))
 	m.Add(propClient, m.Client)
 	m.Add(propRetain, strconv.FormatBool(m.Retain))
+	m.Add(propKept, time.Now().UTC().Format(time.RFC3339Nano))
 	props, err := m.Props.Append(nil)
 	return &mqtt.Publish{QoS: 1, Topic: []byte(topic), Payload: m.Payload, Props: props}, err
 }

@@ -1,9 +1,7 @@
 package dead
 
 import (
-	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -21,23 +19,25 @@ const (
 	takeWindow = 64
 	// ListLimit is the most letters that List shows: a broker sends only so many without an acknowledgement.
 	ListLimit = 500
-	// listQuiet ends a list of large letters, of which the broker sends fewer.
-	listQuiet = 5 * time.Second
+	// listBytes is the size from which a list may be cut short: a broker sends fewer letters if they are large.
+	listBytes = 512 << 10
+	// quiet is the silence before and after a SUBACK that counts as the end of the letters.
+	quiet = 500 * time.Millisecond
+	// clockSlack is how far ahead the clock of another instance is believed.
+	clockSlack = time.Minute
 )
 
-var errSilent = errors.New("the cluster sends no more dead letters")
-
-// reader is a connection to the session. It has published a fence, which stands behind all letters so far.
+// reader is a connection to the session. It publishes no mark for the end, because a full inbox would refuse
+// the mark or drop a letter for it. A reader that ends too soon loses nothing.
 type reader struct {
-	client       *mqttc.Client
-	topic, fence string
-	incoming     chan *message.Message // has room for the whole window
+	box      *Box
+	client   *mqttc.Client
+	began    time.Time
+	incoming chan *message.Message // has room for the whole window
 }
 
 func (b *Box) read(ctx context.Context, window uint16) (r *reader, err error) {
-	r = &reader{
-		topic: b.connector.DeadTopic(), fence: rand.Text(), incoming: make(chan *message.Message, window),
-	}
+	r = &reader{box: b, began: time.Now(), incoming: make(chan *message.Message, window)}
 	onMessage := func(_ *mqttc.Client, p *mqtt.Publish) {
 		if p.QoS > 0 {
 			r.incoming <- message.FromPublish(p, time.Now())
@@ -46,31 +46,28 @@ func (b *Box) read(ctx context.Context, window uint16) (r *reader, err error) {
 	if r.client, err = b.open(ctx, mqttc.Options{ReceiveMaximum: window, OnMessage: onMessage}); err != nil {
 		return nil, err
 	}
-	fence := &mqtt.Publish{QoS: 1, Topic: []byte(r.topic), Payload: []byte(r.fence)}
-	ack, err := r.client.Publish(ctx, fence)
-	if err = cmp.Or(err, link.Failure(fence, ack.Code)); err != nil {
-		link.Leave(r.client, mqtt.Success)
-		return nil, err
-	}
 	return r, nil
 }
 
-// next returns io.EOF at the fence. It skips the fences of earlier readers.
-func (r *reader) next(ctx context.Context, patience time.Duration) (flow.Letter, error) {
-	for {
+// next returns io.EOF at silence, or at a letter that was written after the reader began.
+func (r *reader) next(ctx context.Context) (flow.Letter, error) {
+	for asked := false; ; asked = true {
 		select {
 		case m := <-r.incoming:
-			if m.Topic != r.topic {
-				return decode(m), nil
-			}
-			link.Ack(r.client, []*message.Message{m})
-			if string(m.Payload) == r.fence {
+			kept, _ := time.Parse(time.RFC3339Nano, m.Take(propKept)) // without a time the letter is old
+			if kept.After(r.began) && time.Until(kept) < clockSlack {
 				return flow.Letter{}, io.EOF
 			}
+			return decode(m), nil
 		case <-r.client.Done():
 			return flow.Letter{}, fmt.Errorf("%v: the other letters stay, so run the command again", r.client.Err())
-		case <-time.After(patience):
-			return flow.Letter{}, errSilent
+		case <-time.After(quiet):
+			if asked {
+				return flow.Letter{}, io.EOF
+			}
+			if err := r.box.subscribe(ctx, r.client); err != nil { // silence counts only if the cluster works
+				return flow.Letter{}, err
+			}
 		case <-ctx.Done():
 			return flow.Letter{}, ctx.Err()
 		}
@@ -84,16 +81,17 @@ func (b *Box) List(ctx context.Context, show func(flow.Letter) error) (all bool,
 		return false, err
 	}
 	defer link.Leave(r.client, mqtt.Success)
-	for n := 0; ; n++ {
-		l, err := r.next(ctx, listQuiet)
+	for n, size := 0, 0; ; n++ {
+		l, err := r.next(ctx)
 		switch {
 		case errors.Is(err, io.EOF):
-			return true, nil
-		case n == ListLimit || n > 0 && errors.Is(err, errSilent):
+			return size < listBytes, nil
+		case n == ListLimit:
 			return false, nil
 		case err != nil:
 			return false, err
 		}
+		size += l.Size()
 		if err := show(l); err != nil {
 			return false, err
 		}
@@ -109,7 +107,7 @@ func (b *Box) Take(ctx context.Context, use func(*message.Message) error) (taken
 	}
 	defer link.Leave(r.client, mqtt.Success)
 	for ; ; taken++ {
-		l, err := r.next(ctx, link.Patience)
+		l, err := r.next(ctx)
 		if errors.Is(err, io.EOF) {
 			return taken, r.client.Ping(ctx)
 		}

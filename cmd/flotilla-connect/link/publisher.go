@@ -50,6 +50,9 @@ func (p *Publisher) Publish(ctx context.Context, batch []*mqtt.Publish, answer A
 	if told, ok := errors.AsType[*mqttc.DisconnectError](err); ok && blamesMessage(told.Code) {
 		return sink.Reject(err)
 	}
+	if p.broker.Old() {
+		return fmt.Errorf("%w (if a message is too large for the broker, set max_bytes)", err)
+	}
 	return err
 }
 

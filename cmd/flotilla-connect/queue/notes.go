@@ -17,7 +17,7 @@ import (
 )
 
 // A connector has nothing on disk. So it notes each of its filters in the cluster, as a retained message. An
-// instance that starts with other filters learns from the notes which queues it has to empty.
+// instance that starts with other filters learns from the notes which queues it has to read, too.
 
 func (s *Source) hasNotes() bool { return s.connector.From.MQTT == nil }
 
@@ -80,7 +80,10 @@ func (f *feed) onNote(p *mqtt.Publish) bool {
 		case f.renew <- struct{}{}:
 		default: // a renewal is due already
 		}
-	case p.Retain && noted(filter) && router.CheckFilter(filter, 0, 0) == nil:
+	case filter == "" && slices.ContainsFunc(f.Former(), noted):
+		f.noteGone.Store(true)
+	case p.Retain && !slices.Contains(f.connector.Leave, filter) &&
+		noted(filter) && router.CheckFilter(filter, 0, 0) == nil:
 		f.addFormer(filter)
 	}
 	return true

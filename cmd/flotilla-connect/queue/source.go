@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -33,6 +35,7 @@ type Source struct {
 	broker    *config.Broker
 	clientID  string
 	lg        *zap.Logger
+	given     *givenIDs
 
 	// These change only while there is no connection, or are read only then.
 	terms     terms
@@ -41,12 +44,18 @@ type Source struct {
 	connected bool // once at least
 
 	mu     sync.Mutex
-	size   int                  // of the window; 0 is the full one
-	former map[string]*oldQueue // by filter
-	given  map[uint16]givenID   // ids that this process made, until they are acknowledged
+	size   int             // of the window; 0 is the full one
+	former map[string]bool // filters
 }
 
 var _ flow.Source = (*Source)(nil)
+
+// givenIDs are the ids that this process made, until PUBACK is written. After that an equal message under the
+// same packet id may be a new one, and a target would drop it if it had the old id.
+type givenIDs struct {
+	mu       sync.Mutex
+	byPacket map[uint16]givenID
+}
 
 type givenID struct {
 	id      string
@@ -57,16 +66,23 @@ type givenID struct {
 func New(c *config.Connector, n int, before []string, lg *zap.Logger) *Source {
 	s := &Source{
 		connector: c, broker: c.SourceBroker(), clientID: c.Group(), lg: lg,
-		former: map[string]*oldQueue{}, given: map[uint16]givenID{},
+		former: map[string]bool{}, given: &givenIDs{byPacket: map[uint16]givenID{}},
 	}
 	if c.From.Shared() {
 		s.clientID = fmt.Sprintf("%s.%s.%d", c.Group(), c.Main.Instance, n)
 		s.mustCopy = c.Retained && n == 0
 	}
-	for _, filter := range before {
+	for _, filter := range slices.Concat(before, c.Leave) {
 		s.addFormer(filter)
 	}
 	return s
+}
+
+// Inherit takes over the ids of the source that had the same session before a reload.
+func (s *Source) Inherit(before *Source) {
+	if s.clientID == before.clientID && s.broker.Is(before.broker) {
+		s.given = before.given
+	}
 }
 
 // feed is one connection.
@@ -77,6 +93,8 @@ type feed struct {
 	renew   chan struct{} // asks for the subscriptions to be made again
 	stop    context.CancelFunc
 	workers sync.WaitGroup
+
+	noteGone atomic.Bool // another instance has left a former queue
 }
 
 // Open connects and subscribes.
@@ -105,7 +123,7 @@ func (s *Source) Open(ctx context.Context, w *flow.Window) (flow.Feed, error) {
 	}
 	s.connected = true
 	f.workers.Go(func() { w.End(f.tend(ctx)) })
-	f.workers.Go(func() { w.End(f.emptyFormer(ctx)) })
+	f.workers.Go(func() { w.End(f.tendFormer(ctx)) })
 	return f, nil
 }
 
@@ -135,7 +153,6 @@ func (f *feed) onMessage(c *mqttc.Client, p *mqtt.Publish) {
 	if !f.terms.identify {
 		m.Client = "" // any publisher could have written it
 	}
-	f.countFormer(m)
 	if m.ID == "" {
 		m.SetID(f.idFor(p))
 	}
@@ -160,25 +177,25 @@ func (s *Source) idFor(p *mqtt.Publish) string {
 		return message.NewID()
 	}
 	content := xxhash.Sum64(p.Topic)*31 + xxhash.Sum64(p.Payload)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if old, known := s.given[p.PacketID]; !known || !p.Dup || old.content != content {
-		s.given[p.PacketID] = givenID{message.NewID(), content}
+	s.given.mu.Lock()
+	defer s.given.mu.Unlock()
+	if old, known := s.given.byPacket[p.PacketID]; !known || !p.Dup || old.content != content {
+		s.given.byPacket[p.PacketID] = givenID{message.NewID(), content}
 	}
-	return s.given[p.PacketID].id
+	return s.given.byPacket[p.PacketID].id
 }
 
 func (f *feed) Ack(batch []*message.Message) {
 	if f.client.Err() != nil {
 		return // the messages come again, and need their ids
 	}
-	f.mu.Lock()
+	f.given.mu.Lock()
 	for _, m := range batch {
 		if id, ok := m.Receipt.(uint16); ok {
-			delete(f.given, id)
+			delete(f.given.byPacket, id)
 		}
 	}
-	f.mu.Unlock()
+	f.given.mu.Unlock()
 	link.Ack(f.client, batch)
 }
 

@@ -3,7 +3,6 @@ package queue
 import (
 	"errors"
 	"testing"
-	"time"
 
 	"go.uber.org/zap"
 
@@ -20,28 +19,5 @@ func TestLargeMessagesShrinkTheWindow(t *testing.T) {
 	}
 	if s.size != 8 || !errors.Is(w.WaitSettled(t.Context()), flow.ErrRenew) {
 		t.Errorf("the next window has %d messages, or this one goes on", s.size)
-	}
-}
-
-func TestBacklogOfAFormerQueue(t *testing.T) {
-	s := New(&config.Connector{Main: &config.Main{}}, 0, []string{"old/#"}, zap.NewNop())
-	from := func(d time.Duration) string { return message.FixedID(time.Now().Add(d), "", 0) }
-	for _, c := range []struct {
-		topic, id string
-		count     int
-		backlog   bool
-	}{
-		{"old/a", from(-time.Hour), 1, true},
-		{"old/a", from(time.Hour), 5000, false},
-		{"new", from(-time.Hour), 1, false},
-		{"old/a", "no time", flow.WindowSize - 1, false},
-		{"old/a", "no time", flow.WindowSize, true},
-	} {
-		for range c.count {
-			s.countFormer(&message.Message{Topic: c.topic, ID: c.id, Receipt: uint16(1)})
-		}
-		if s.hadBacklog("old/#") != c.backlog {
-			t.Errorf("%+v is judged wrongly", c)
-		}
 	}
 }

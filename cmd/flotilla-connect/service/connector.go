@@ -68,7 +68,8 @@ func Replay(ctx context.Context, c *config.Connector, to sink.Sink) (*flow.Count
 	box := dead.NewBox(c)
 	defer box.Close()
 	s := &flow.Session{
-		Connector: c, Sink: to, Dead: box, Counters: &newTally(c.Name).Counters, Log: zap.NewNop(),
+		Connector: c, Sink: to, Dead: spill{box, c}, Counters: &newTally(c.Name).Counters,
+		Log: zap.NewNop(),
 	}
 	_, err := box.Take(ctx, func(m *message.Message) error { return s.Deliver(ctx, []*message.Message{m}) })
 	return s.Counters, err
@@ -105,12 +106,19 @@ func newConnector(keys *config.Connector, before *connector, lg *zap.Logger) (*c
 			return nil, err
 		}
 		s := &flow.Session{
-			Connector: keys, Sink: to, Dead: c.box, Brake: c.brake, Counters: &c.tally.Counters, Log: c.lg,
+			Connector: keys, Sink: to, Dead: spill{c.box, keys}, Brake: c.brake,
+			Counters: &c.tally.Counters, Log: c.lg,
 		}
 		if keys.From.Kafka != nil {
 			s.Source = kafka.NewSource(keys)
 		} else {
-			s.Source = queue.New(keys, n, filters, c.lg)
+			source := queue.New(keys, n, filters, c.lg)
+			if before != nil && n < len(before.sessions) {
+				if old, ok := before.sessions[n].Source.(*queue.Source); ok {
+					source.Inherit(old)
+				}
+			}
+			s.Source = source
 		}
 		c.sessions = append(c.sessions, s)
 	}
@@ -135,7 +143,7 @@ func (c *connector) run(ctx context.Context, before <-chan struct{}) {
 	c.box.Close()
 }
 
-// former returns the filters whose queues are being emptied.
+// former returns the filters that the file no longer has, and whose queues are still read.
 func (c *connector) former() (filters []string) {
 	for _, s := range c.sessions {
 		if source, ok := s.Source.(*queue.Source); ok {

@@ -121,7 +121,22 @@ func (s *Sink) Render(in *rule.Input) (any, error) {
 	if size := mqtt.PublishSize(mqtt.V5, &p.packet); s.delay > 0 && size > maxDelayedBytes {
 		return nil, fmt.Errorf("a delayed message has at most %d bytes, and this one has %d", maxDelayedBytes, size)
 	}
-	return p, nil
+	return p, s.checkSize(&p.packet)
+}
+
+// checkSize applies max_bytes. MQTT 3.1.1 tells no limit, and a closed connection looks like an outage.
+func (s *Sink) checkSize(p *mqtt.Publish) error {
+	keys, version := s.connector.To.MQTT, mqtt.V5
+	if keys == nil || keys.MaxBytes == 0 {
+		return nil
+	}
+	if keys.Old() {
+		version = mqtt.V311
+	}
+	if size := mqtt.PublishSize(version, p); int64(size) > int64(keys.MaxBytes) {
+		return fmt.Errorf("the packet has %d bytes, and max_bytes is %d", size, keys.MaxBytes)
+	}
+	return nil
 }
 
 func discouraged(r rune) bool {

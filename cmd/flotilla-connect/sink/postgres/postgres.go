@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -114,8 +115,19 @@ func (s *Sink) storeTable(ctx context.Context, table string, records []*sink.Rec
 		}
 		s.inserts[table] = statement
 	}
-	return statement.run(ctx, s.conn, records)
+	err := statement.run(ctx, s.conn, records)
+	if answer, ok := errors.AsType[*pgconn.PgError](err); !ok || !slices.Contains(unclearCodes, answer.Code) {
+		return err
+	}
+	if err := statement.run(ctx, s.conn, nil); err != nil {
+		return err
+	}
+	return sink.Reject(err) // the statement works without the rows
 }
+
+// unclearCodes may blame the statement or a value: syntax, a bad or long name, and an internal error.
+// The types tsvector and ltree, and those of PostGIS, answer bad text with them.
+var unclearCodes = []string{"42601", "42602", "42622", "XX000"}
 
 // durableCommits overrides a server that answers before it has the commit on disk.
 const durableCommits = `select set_config('synchronous_commit', 'on', false)
