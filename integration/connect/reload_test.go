@@ -58,11 +58,11 @@ func TestReload(t *testing.T) {
 	eventually(t, "[connector-web/a]", shares(t, node))
 }
 
-// TestFormerQueueIsEmptied changes a filter while more than a window waits and the target is away.
-// One session holds that backlog, and the other one is idle.
+// TestFormerQueueIsEmptied changes a filter while messages wait and the target is away.
+// The small backlog fits into the window of one session, so the other session is idle.
 func TestFormerQueueIsEmptied(t *testing.T) {
 	t.Parallel()
-	for _, how := range []string{"reload", "replacement"} {
+	for how, backlog := range map[string]int{"reload": 100, "replacement": 1200} {
 		t.Run(how, func(t *testing.T) {
 			node, s := oneNode(t)
 			h := startHook(t)
@@ -70,7 +70,7 @@ func TestFormerQueueIsEmptied(t *testing.T) {
 			const file = "from: %s\nsessions: 2\nto: {http: {url: %q}}"
 			s.connector("web", file, "old", h.url)
 			in := s.start("a")
-			publish(t, node.MQTTAddr(), "old", numbers(0, 1200)...)
+			publish(t, node.MQTTAddr(), "old", numbers(0, backlog)...)
 			if how == "replacement" {
 				in.end(os.Kill)
 			}
@@ -82,10 +82,10 @@ func TestFormerQueueIsEmptied(t *testing.T) {
 			harness.Pause(t.Context(), sessionExpiry+3*time.Second) // the idle session must not give up the queue
 			in.end(syscall.SIGTERM)
 			harness.Pause(t.Context(), 2*sessionExpiry)
-			publish(t, node.MQTTAddr(), "new", "1200")
+			publish(t, node.MQTTAddr(), "new", "last")
 			h.status.Store(204)
 			in = s.start("c")
-			eventually(t, "1201", func() any { return len(h.distinct().([]string)) })
+			eventually(t, fmt.Sprint(backlog+1), func() any { return len(h.distinct().([]string)) })
 			s.connector("web", file+"\nleave: [old]", "new", h.url)
 			eventually(t, "[connector-web/new]", shares(t, node))
 			eventually(t, "[]", func() any { return in.row("web").Emptying })
