@@ -39,6 +39,9 @@ func (a *app) benchCommand() *cli.Command {
 				"Connections are spread over the brokers in turn, subscribers one further than publishers.\n\n"+
 					"  flotilla bench pubsub --qos 1 --publishers 4 --subscribers 4 --topics 4 --durable --duration 30s\n"+
 					"  flotilla bench pubsub -b mqtt://127.0.0.1:1883,mqtt://127.0.0.1:1884,mqtt://127.0.0.1:1885 --rate 500/s -o json", 1, 1, 1, pubsub("pubsub")),
+			asFleet(kind("fleet", "many devices with one message under way each, and a durable subscriber for each",
+				"This is pubsub with other defaults. --publishers also sets the subscribers and the topics.\n\n"+
+					"  flotilla bench fleet --publishers 5000 --duration 30s", 1000, 1000, 1000, pubsub("fleet"))),
 			kind("fanout", "one publisher, many subscribers of one topic",
 				"  flotilla bench fanout --subscribers 1000 --rate 100/s", 1, 100, 1, pubsub("fanout")),
 			kind("fanin", "many publishers with a topic each, one subscriber of all",
@@ -60,6 +63,29 @@ func (a *app) benchCommand() *cli.Command {
 			a.benchTableCommand(),
 		},
 	}
+}
+
+// asFleet gives a command the defaults of a fleet.
+func asFleet(cmd *cli.Command) *cli.Command {
+	for _, flag := range cmd.Flags {
+		switch f := flag.(type) {
+		case *cli.IntFlag:
+			if f.Name == "qos" || f.Name == "window" {
+				f.Value = 1
+			}
+		case *cli.BoolFlag:
+			f.Value = f.Value || f.Name == "durable"
+		}
+	}
+	cmd.Before = func(c *cli.Context) (err error) {
+		for _, name := range []string{"subscribers", "topics"} {
+			if !c.IsSet(name) {
+				err = errors.Join(err, c.Set(name, c.String("publishers")))
+			}
+		}
+		return err
+	}
+	return cmd
 }
 
 // benchTableCommand lays reports side by side.

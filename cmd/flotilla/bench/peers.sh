@@ -1,24 +1,27 @@
 #!/bin/bash
-# peers.sh OUT: measures this broker, mosquitto and nats-server with `flotilla bench`, one after the other on
-# one machine, and prints a table of ratios. Reports are left in OUT as BROKER--SHAPE.json.
+# peers.sh OUT: measures this broker, mosquitto, nats-server and RabbitMQ with `flotilla bench`, one after the
+# other on one machine, and prints a table of ratios. Reports are left in OUT as BROKER--SHAPE.json.
 #
 #   FLOTILLA     the binary                          (bin/flotilla)
 #   SECONDS_EACH of a shape                          (5)
-#   BROKERS      which, of: flotilla mosquitto nats-always nats nats-core
-#   SHAPES       which, of: qos1 qos2 qos0 rate500 fanout share connect durable
+#   BROKERS      which, of: flotilla mosquitto nats-always nats rabbitmq
+#   SHAPES       which, of: fleet qos1 qos2 qos0 rate500 fanout share connect durable
 #   NATS         version of nats-server              (v2.15.2)
 #
 # flotilla: three nodes, fsync before each acknowledgement. nats-always: three nodes, JetStream, three replicas,
 # sync_interval always; nats: the same with its default interval; mosquitto: one process, memory, as Debian sets it.
+# rabbitmq: three nodes with quorum queues, which give the same guarantee; RABBITMQ names its start script.
 # What is not installed is left out with a sentence.
 set -eu -o pipefail
 cd "$(dirname "$0")/../../.."
 out=$(realpath -m "${1:-bench-out}")
 bin=$(realpath "${FLOTILLA:-bin/flotilla}")
 seconds=${SECONDS_EACH:-5}
-brokers=${BROKERS:-flotilla mosquitto nats-always nats}
-shapes=${SHAPES:-qos1 qos2 qos0 rate500 fanout share connect durable}
+brokers=${BROKERS:-flotilla mosquitto nats-always nats rabbitmq}
+shapes=${SHAPES:-fleet qos1 qos2 qos0 rate500 fanout share connect durable}
 nats=${NATS:-v2.15.2}
+# Debian's command of this name is a wrapper for the system's one service.
+rabbitmq=${RABBITMQ:-$(PATH=/usr/lib/rabbitmq/bin:$PATH command -v rabbitmq-server || true)}
 mkdir -p "$out"
 work=$(mktemp -d "${TMPDIR:-/tmp}/flotilla-peers.XXXXXX")
 pids=()
@@ -31,11 +34,12 @@ stop() {
 trap 'stop; rm -rf "$work"' EXIT
 
 reachable() { # HOST:PORT
-	for _ in $(seq 100); do
+	for _ in $(seq 900); do
 		if (exec 3<>"/dev/tcp/${1%:*}/${1#*:}") 2>/dev/null; then return 0; fi
 		sleep 0.1
 	done
-	echo "peers.sh: nobody listens on $1; see $work" >&2
+	echo "peers.sh: nobody listens on $1" >&2
+	tail -n 30 "$work/${broker:0:4}"*.log >&2
 	return 1
 }
 
@@ -86,6 +90,36 @@ start_nats() { # SYNC_INTERVAL, empty for the default
 	done
 }
 
+start_rabbitmq() {
+	local -x ERL_EPMD_PORT=18650 ERL_EPMD_ADDRESS=127.0.0.1 HOME=$work
+	epmd & # or Erlang would start one that stays
+	pids+=($!)
+	echo '[rabbitmq_mqtt].' >"$work/plugins"
+	for i in 1 2 3; do
+		cat >"$work/rabbit$i.conf" <<-CONF
+			listeners.tcp = none
+			distribution.listener.interface = 127.0.0.1
+			mqtt.listeners.tcp.1 = 127.0.0.1:1864$i
+			mqtt.tcp_listen_options.backlog = 4096
+			mqtt.durable_queue_type = quorum
+			mqtt.prefetch = 512
+			log.file.level = warning
+		CONF
+		RABBITMQ_NODENAME=r$i@localhost RABBITMQ_DIST_PORT=1865$i RABBITMQ_CONFIG_FILE=$work/rabbit$i.conf \
+			RABBITMQ_MNESIA_BASE=$work/rabbit$i RABBITMQ_LOG_BASE=$work/rabbit$i RABBITMQ_ENABLED_PLUGINS_FILE=$work/plugins \
+			"$rabbitmq" >"$work/rabbit$i.log" 2>&1 &
+		pids+=($!)
+		reachable "127.0.0.1:1864$i"
+	done
+	for i in 2 3; do
+		for step in await_startup stop_app "join_cluster r1@localhost" start_app; do
+			"$(dirname "$rabbitmq")/rabbitmqctl" -q -n "r$i@localhost" $step >&2
+		done
+	done
+	urls=mqtt://127.0.0.1:18641,mqtt://127.0.0.1:18642,mqtt://127.0.0.1:18643
+	version=3.1.1 # Debian's version speaks no later one
+}
+
 measure() { # BROKER SHAPE bench arguments...
 	local file=$out/$1--$2.json
 	shift 2
@@ -97,8 +131,11 @@ measure() { # BROKER SHAPE bench arguments...
 
 run_shapes() { # BROKER
 	for shape in $shapes; do
+		# RabbitMQ has no QoS 2, and no shares in MQTT.
+		if [ "$1" = rabbitmq ] && [ "$shape" = qos2 ]; then continue; fi
 		local eight="--publishers 8 --subscribers 8 --topics 8"
 		case $shape in
+		fleet) measure "$1" fleet fleet ;;
 		qos1) measure "$1" qos1 pubsub --qos 1 $eight --window 64 --durable ;;
 		qos2) measure "$1" qos2 pubsub --qos 2 $eight --window 64 --durable ;;
 		qos0) measure "$1" qos0 pubsub --qos 0 $eight ;;
@@ -118,6 +155,9 @@ for broker in $brokers; do
 	mosquitto)
 		if ! command -v mosquitto >/dev/null; then echo "mosquitto is not installed: left out" >&2; continue; fi
 		start_mosquitto ;;
+	rabbitmq)
+		if ! [ -x "$rabbitmq" ]; then echo "rabbitmq-server is not installed: left out" >&2; continue; fi
+		start_rabbitmq ;;
 	nats*)
 		if [ ! -x "$work/bin/nats-server" ] && ! (cd "$work" && GOBIN=$work/bin GOFLAGS= go install "github.com/nats-io/nats-server/v2@$nats"); then
 			echo "nats-server $nats cannot be built: left out" >&2; continue
@@ -128,4 +168,4 @@ for broker in $brokers; do
 	stop
 	rm -rf "$work"/flotilla? "$work"/nats?
 done
-"$bin" bench table --first flotilla,nats-always,nats,mosquitto "$out" | tee "$out/table.md"
+"$bin" bench table --first flotilla,rabbitmq,nats-always,nats,mosquitto "$out" | tee "$out/table.md"
