@@ -2,6 +2,7 @@ package raftfsm
 
 import (
 	"net"
+	"runtime"
 	"sync"
 	"time"
 )
@@ -37,6 +38,9 @@ func (w *frameWriter) send(f frame) error {
 		return nil
 	}
 	w.writing = true
+	w.mu.Unlock()
+	runtime.Gosched() // groups that are ready to run hand in their frames first
+	w.mu.Lock()
 	for w.err == nil && len(w.waiting) > 0 {
 		out := w.waiting
 		w.waiting, w.spare = w.spare[:0], nil

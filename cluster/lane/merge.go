@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// mergeInFlight is how many entries a leader has under way for each shard. Batches
-	// that come meanwhile leave as one entry. Two entries keep the disk busy during
-	// the round trip to the followers; with more, entries would only be smaller.
+	// mergeInFlight bounds the entries that a leader has under way for a shard. Batches that come meanwhile
+	// leave as one entry. A second entry leaves only if BatchBytes wait: raft has one message under way to each
+	// follower, so a small one would only wait at the leader, and could not be sent ahead.
 	mergeInFlight = 2
 	// mergeMaxBytes bounds the batches that wait at a leader. Above it the leader refuses batches,
 	// and their lanes send them again. Lanes are full long before that, so publishers wait already.
@@ -109,7 +109,7 @@ func (m *Merger) close() {
 // reports false if none waits or enough entries are under way.
 func (m *Merger) proposeNext() bool {
 	m.mu.Lock()
-	if m.inFlight >= mergeInFlight || len(m.Queue) == 0 {
+	if m.inFlight >= mergeInFlight || m.inFlight > 0 && m.bytes < BatchBytes || len(m.Queue) == 0 {
 		m.mu.Unlock()
 		return false
 	}

@@ -17,6 +17,9 @@ const (
 	stateMemTable = 32 << 20
 	logBlockCache = 8 << 20
 	stateCache    = 64 << 20
+	// logBaseLevel keeps the logs in one level of tables. A log only grows at its end, so each further level
+	// would copy its entries once more before a snapshot deletes them.
+	logBaseLevel = 4 << 30
 	// WriteBatchBytes is where a large write is cut into several batches, below the size at which
 	// Pebble turns a batch into a flushable of its own: half a memtable.
 	WriteBatchBytes = 4 << 20
@@ -29,6 +32,7 @@ func OpenLogDB(fs vfs.FS, dir string, syncInterval time.Duration, files int, fst
 	o.MaxOpenFiles = files
 	o.MemTableSize = logMemTable
 	o.CacheSize = logBlockCache
+	o.LBaseMaxBytes = logBaseLevel
 	if syncInterval > 0 {
 		o.WALMinSyncInterval = func() time.Duration { return syncInterval }
 	}
