@@ -17,9 +17,11 @@ import (
 	"time"
 
 	"github.com/coder/websocket"
-	"github.com/flotilla-mqtt/flotilla/transport/transporttest"
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
+
+	"github.com/flotilla-mqtt/flotilla/transport/socket"
+	"github.com/flotilla-mqtt/flotilla/transport/transporttest"
 )
 
 func serverConfig(t testing.TB, ca *authority) *tls.Config {
@@ -355,7 +357,7 @@ func TestAcceptedTCPConnection(t *testing.T) {
 	client := dialRaw(t, nil, p.Addr())
 	mustWrite(t, client, "\x10")
 	c := mustAccept(t, p)
-	tcp, ok := c.t.Conn.(*net.TCPConn)
+	tcp, ok := c.t.Conn.(*socket.Conn)
 	if !ok {
 		t.Fatalf("writes go to a %T: no writev", c.t.Conn)
 	}

@@ -6,6 +6,8 @@ import (
 	"io"
 	"net"
 	"time"
+
+	"github.com/flotilla-mqtt/flotilla/transport/socket"
 )
 
 // Conn is a client connection that carries MQTT bytes, whatever is below. One
@@ -179,7 +181,7 @@ func (s *sniffed) closeWrite() error {
 // writeBuffers uses writev where there is a TCP connection right below. Other
 // connections get one Write: net.Buffers would give each buffer its own.
 func (s *sniffed) writeBuffers(b *net.Buffers) (int64, error) {
-	if tcp, ok := s.t.Conn.(*net.TCPConn); ok {
+	if tcp, ok := s.t.Conn.(*socket.Conn); ok {
 		return b.WriteTo(tcp)
 	}
 	return s.port.gather(b, s.t.Conn.Write)

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 	"time"
+
+	"github.com/flotilla-mqtt/flotilla/transport/socket"
 )
 
 // Network is where listeners and connections come from. [TCP] is the real
@@ -40,11 +42,24 @@ func (t TCP) keepAlive() net.KeepAliveConfig {
 // Listen implements Network.
 func (t TCP) Listen(addr string) (net.Listener, error) {
 	lc := net.ListenConfig{KeepAliveConfig: t.keepAlive()}
+	socket.Inherit(&lc)
 	l, err := lc.Listen(context.Background(), "tcp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("listen on %s: %w", addr, err)
 	}
-	return l, nil
+	return tcpListener{l.(*net.TCPListener)}, nil
+}
+
+// tcpListener accepts connections of package socket.
+type tcpListener struct{ *net.TCPListener }
+
+// Accept implements net.Listener.
+func (l tcpListener) Accept() (net.Conn, error) {
+	c, err := l.AcceptTCP()
+	if err != nil {
+		return nil, err
+	}
+	return socket.Of(c), nil
 }
 
 // Dial implements Network. A name that stands for several addresses is
@@ -55,7 +70,7 @@ func (t TCP) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("dial %s: %w", addr, err)
 	}
-	return c, nil
+	return socket.Of(c.(*net.TCPConn)), nil
 }
 
 // Lookup implements Network. Nothing is remembered from one call to the next.

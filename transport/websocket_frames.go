@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 	"unicode/utf8"
+
+	"github.com/flotilla-mqtt/flotilla/transport/socket"
 )
 
 // goodbyeTimeout bounds the write of a close frame when a connection is
@@ -403,7 +405,7 @@ func (s *webSocket) frame(opcode byte, b [][]byte) (int64, error) {
 		size += len(x)
 	}
 	var err error
-	if tcp, ok := s.t.Conn.(*net.TCPConn); ok && size > copyMax {
+	if tcp, ok := s.t.Conn.(*socket.Conn); ok && size > copyMax {
 		all := append(net.Buffers{appendHead(nil, opcode, size)}, b...)
 		_, err = all.WriteTo(tcp)
 	} else {

@@ -15,6 +15,8 @@ import (
 	"unicode/utf8"
 
 	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/transport/socket"
 )
 
 // upgrade is a valid request for a WebSocket.
@@ -451,7 +453,7 @@ func TestWebSocketUpgrades_v5_MQTT_6_0_0_4_v311_MQTT_6_0_0_4(t *testing.T) {
 		if c.status == "101" {
 			s := mustServe(t, p)
 			_ = s.CloseWrite()
-			_ = s.t.Conn.(*net.TCPConn).CloseWrite()
+			_ = s.t.Conn.(*socket.Conn).CloseWrite()
 		}
 		got, err := io.ReadAll(conn)
 		if !strings.HasPrefix(strings.TrimPrefix(string(got), "HTTP/1."), "1 "+c.status+" ") && name != "HTTP/1.0" || !strings.Contains(string(got), c.header) ||

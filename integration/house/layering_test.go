@@ -22,6 +22,7 @@ func layers() map[string]int {
 		"transport/mqtt/mqtttest": 0,
 		"transport/textfile":      0,
 		"transport/pemfile":       0,
+		"transport/socket":        0,
 		"transport/outbound":      0,
 		"session/auth/guess":      0,
 		"router":                  0,

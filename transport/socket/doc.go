@@ -1,0 +1,10 @@
+// Package socket reads and writes TCP connections with less work than package net does.
+//
+// The sockets of package net never block, but it announces each call to the scheduler as one that might. That
+// wakes the runtime's monitor, and a call that is preempted loses its processor to another thread. A [Conn]
+// makes short calls without that notice. Waiting, deadlines and closing stay with Go's poller.
+//
+// Other systems than Linux, and programs with the race detector, use package net as it is.
+//
+// The package knows nothing of the broker, and has no goroutines. Each direction of a Conn has one lock.
+package socket

@@ -1,0 +1,128 @@
+//go:build !race && (amd64 || arm64)
+
+package socket
+
+import (
+	"cmp"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"sync"
+	"syscall"
+	"time"
+	"unsafe"
+)
+
+// short bounds the bytes of one call. The garbage collector cannot stop the program while a call lasts.
+const short = 64 << 10
+
+// Conn is a TCP connection.
+type Conn struct {
+	*net.TCPConn
+	raw         syscall.RawConn
+	read, write transfer
+}
+
+// transfer is the call that is under way in one direction. It is kept, so that a call allocates nothing.
+type transfer struct {
+	mu    sync.Mutex
+	try   func(fd uintptr) (done bool)
+	buf   []byte
+	n     int
+	errno syscall.Errno
+}
+
+// Of takes a connection over.
+func Of(tcp *net.TCPConn) *Conn {
+	c := &Conn{TCPConn: tcp}
+	c.raw, _ = tcp.SyscallConn() // it fails only for a connection that package net has not made
+	c.read.try, c.write.try = c.read.receive, c.write.send
+	return c
+}
+
+// Read implements net.Conn.
+func (c *Conn) Read(p []byte) (int, error) {
+	if len(p) == 0 || len(p) > short {
+		return c.TCPConn.Read(p)
+	}
+	t := &c.read
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.buf, t.n, t.errno = p, 0, 0
+	if err := c.end(t, "read", c.raw.Read(t.try)); err != nil || t.n > 0 {
+		return t.n, err
+	}
+	return 0, io.EOF
+}
+
+// Write implements net.Conn.
+func (c *Conn) Write(p []byte) (int, error) {
+	if len(p) == 0 || len(p) > short {
+		return c.TCPConn.Write(p)
+	}
+	t := &c.write
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.buf, t.n, t.errno = p, 0, 0
+	err := c.end(t, "write", c.raw.Write(t.try))
+	return t.n, err
+}
+
+// end lets go of the caller's buffer, and returns the error that package net would return.
+func (c *Conn) end(t *transfer, op string, err error) error {
+	t.buf = nil
+	switch {
+	case err != nil:
+		err = cmp.Or(errors.Unwrap(err), err)
+	case t.errno != 0:
+		err = os.NewSyscallError(op, t.errno)
+	default:
+		return nil
+	}
+	return &net.OpError{Op: op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: err}
+}
+
+func (t *transfer) receive(fd uintptr) bool {
+	t.call(syscall.SYS_RECVFROM, fd, 0)
+	return t.errno != syscall.EAGAIN
+}
+
+func (t *transfer) send(fd uintptr) bool {
+	for t.errno = 0; t.n < len(t.buf) && t.errno == 0; {
+		t.call(syscall.SYS_SENDTO, fd, syscall.MSG_NOSIGNAL)
+	}
+	return t.errno != syscall.EAGAIN
+}
+
+func (t *transfer) call(trap, fd, flags uintptr) {
+	var n uintptr
+	for t.errno = syscall.EINTR; t.errno == syscall.EINTR; {
+		n, _, t.errno = syscall.RawSyscall6(trap, fd, uintptr(unsafe.Pointer(&t.buf[t.n])), uintptr(len(t.buf)-t.n),
+			flags|syscall.MSG_DONTWAIT, 0, 0)
+	}
+	if t.errno == 0 {
+		t.n += int(n)
+	}
+}
+
+// Inherit sets the keep-alive of a listener on its own socket. Linux passes it on to the connections, which
+// saves four calls for each of them.
+func Inherit(lc *net.ListenConfig) {
+	k := lc.KeepAliveConfig
+	if !k.Enable || k.Idle < time.Second || k.Interval < time.Second || k.Count < 1 {
+		return // package net knows what such values mean
+	}
+	lc.KeepAlive, lc.KeepAliveConfig = -1, net.KeepAliveConfig{}
+	lc.SetMultipathTCP(false) // older kernels refuse these options on such a socket
+	lc.Control = func(_, _ string, raw syscall.RawConn) (failed error) {
+		err := raw.Control(func(fd uintptr) {
+			failed = errors.Join(
+				syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_KEEPALIVE, 1),
+				syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_KEEPIDLE, int(k.Idle/time.Second)),
+				syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_KEEPINTVL, int(k.Interval/time.Second)),
+				syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_KEEPCNT, k.Count))
+		})
+		return errors.Join(err, failed)
+	}
+}
