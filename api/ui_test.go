@@ -72,9 +72,9 @@ func TestDashboardFiles(t *testing.T) {
 		if w.Code != 200 || regexp.MustCompile(`innerHTML|insertAdjacentHTML`).Match(w.Body.Bytes()) {
 			t.Errorf("%s: %d, or it parses HTML", file.Name(), w.Code)
 		}
-		if file.Name() != "index.html" && !strings.Contains(index.Body.String(), `"ui/`+file.Name()+`"`) {
-			t.Errorf("index.html does not name %s, which costs a round trip", file.Name())
-		}
+	}
+	if !strings.Contains(index.Body.String(), `"ui/all.js"`) || get("/ui/all.js").Code != 200 {
+		t.Error("the page does not get its modules in one request")
 	}
 	if weight > 200<<10 {
 		t.Errorf("the page weighs %d bytes", weight)

@@ -3,6 +3,7 @@
 // The folder page has plain ES modules, without a library or a build step. script.js routes to the pages,
 // api.js alone speaks HTTP, dom.js alone makes elements, and every change goes through the question of
 // action.js. No string is ever parsed as HTML, and the content security policy makes the browser hold that.
+// A node joins the modules into one file when a browser first asks (bundle.go).
 //
 // # What it must not know
 //

@@ -39,6 +39,9 @@ func (d Dashboard) ServeFile(w http.ResponseWriter, r *http.Request, name string
 		return d.serveProof(w, r)
 	}
 	content, err := files.ReadFile("page/" + name)
+	if name == bundleName {
+		content, err = bundled()
+	}
 	if err != nil {
 		return false
 	}

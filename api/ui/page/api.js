@@ -15,7 +15,7 @@ let known = {};
 const reading = new Map();
 
 /** What /whoami has said last. */
-export let caller = null;
+export const caller = {};
 export const may = role => roles.indexOf(caller.role) >= roles.indexOf(role);
 
 /** The key stays in this tab until the tab is closed. It travels in a header only. */
@@ -103,7 +103,9 @@ export async function greet() {
   for (const at of new Set([base, home, ...others])) {
     if (at !== base && !await ofThisCluster(at)) continue;
     try {
-      caller = await request("GET", "whoami", { at, within: greetWithin });
+      const who = await request("GET", "whoami", { at, within: greetWithin });
+      for (const field in caller) delete caller[field];
+      Object.assign(caller, who);
     } catch (err) {
       if (!failure?.status) failure = err; // a refusal says more than silence
       continue;

@@ -1,11 +1,10 @@
 // Turns figures, times and other people's text into strings for reading.
 
 export const none = "–";
-const whole = new Intl.NumberFormat("en");
-const short = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
 
-export const number = n => n == null ? none : whole.format(n);
-export const rate = n => n == null ? none : n < 100 ? short.format(n) : number(Math.round(n));
+// Intl.NumberFormat would load its tables before the first picture.
+export const number = n => n == null ? none : String(n).replace(/(?<!\.\d*)\B(?=(\d{3})+\b)/g, ",");
+export const rate = n => n == null ? none : n < 100 ? String(+n.toPrecision(3)) : number(Math.round(n));
 export const millis = ms => ms == null ? none : ms < 1000 ? `${rate(ms)} ms` : `${rate(ms / 1000)} s`;
 export const count = (n, noun) => `${number(n)} ${noun}${n === 1 ? "" : "s"}`;
 const capital = text => text.replace(/^[a-z](?=[a-z]* )/, c => c.toUpperCase()); // not n1, not mqtt.max_qos

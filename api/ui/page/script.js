@@ -122,7 +122,7 @@ async function watchHealth() {
 }
 
 async function pulse() {
-  const before = caller?.node, moved = await greet();
+  const before = caller.node, moved = await greet();
   heardAt = Date.now();
   fill(byID("silence"));
   update(byID("caller"), h("span", name(caller.actor.replace(/^key:/, ""), 24), ` (${caller.role})`),
