@@ -143,7 +143,7 @@ packages-test: ## deb, rpm, systemd unit and StatefulSet, tried out
 	FLOTILLA_PACKAGES=1 $(GO) test -v -count=1 -timeout 30m -run '^Test(Packages|StatefulSet)' ./integration/install
 
 .PHONY: bench-peers
-bench-peers: build ## this broker, mosquitto and nats-server measured by flotilla bench in one run (bench-out/table.md)
+bench-peers: build ## this broker, mosquitto, nats-server and RabbitMQ in one run (bench-out/table.md)
 	bash cmd/flotilla/bench/peers.sh bench-out
 
 .PHONY: bench-connect

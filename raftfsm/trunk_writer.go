@@ -8,8 +8,8 @@ import (
 )
 
 // frameWriter writes the frames of many goroutines to one stream. Whoever comes while nobody writes
-// writes at once, and takes along what others hand in meanwhile: nobody waits for company, and company
-// costs no system call.
+// yields once, then writes all frames that wait. No timer waits for company, and company costs no system
+// call.
 type frameWriter struct {
 	conn net.Conn
 	// patience is how long a write may make no progress.

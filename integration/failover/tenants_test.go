@@ -133,6 +133,7 @@ func (w *twin) publish(ctx context.Context) {
 	}
 }
 
+// check holds the twin to I33, and to all that was acknowledged.
 func (w *twin) check(other string) {
 	harness.Wait(w.t, harness.Patience, "all messages of "+w.name, func(context.Context) error {
 		for payload := range w.acked.Range {

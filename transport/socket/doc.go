@@ -4,7 +4,7 @@
 // wakes the runtime's monitor, and a call that is preempted loses its processor to another thread. A [Conn]
 // makes short calls without that notice. Waiting, deadlines and closing stay with Go's poller.
 //
-// Other systems than Linux, and programs with the race detector, use package net as it is.
+// That holds for Linux on amd64 and arm64, without the race detector. Elsewhere package net does the calls.
 //
 // The package knows nothing of the broker, and has no goroutines. Each direction of a Conn has one lock.
 package socket

@@ -166,6 +166,6 @@ for broker in $brokers; do
 	esac
 	run_shapes "$broker"
 	stop
-	rm -rf "$work"/flotilla? "$work"/nats?
+	rm -rf "$work"/flotilla? "$work"/nats? "$work"/rabbit?
 done
 "$bin" bench table --first flotilla,rabbitmq,nats-always,nats,mosquitto "$out" | tee "$out/table.md"
