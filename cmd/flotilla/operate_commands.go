@@ -136,8 +136,8 @@ func (a *app) shareCommand() *cli.Command {
 			{"QUEUE", false, func(s client.Share) string { return fmt.Sprint(s.Queue) }},
 			{"BYTES", true, func(s client.Share) string { return fmt.Sprint(s.QueueBytes) }},
 			{"ASSIGNED", false, func(s client.Share) string { return fmt.Sprint(s.Assigned) }},
-			{"STRATEGY", false, func(s client.Share) string { return cmp.Or(s.Strategy, "-") }},
-			{"KEEP", false, keptFor},
+			{"STRATEGY", true, func(s client.Share) string { return cmp.Or(s.Strategy, "-") }},
+			{"KEEP", true, keptFor},
 			{"EXPIRES", true, func(s client.Share) string { return since(s.ExpiresAt) }},
 		})
 	ls.Description = "  flotilla share ls --sort queue\n  flotilla share ls --name workers -o json"
