@@ -11,11 +11,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/raftfsm"
-	"github.com/flotilla-mqtt/flotilla/raftfsm/raftfsmtest"
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/raftfsmtest"
 )
 
 // countedLayer counts the streams that arrive.
@@ -247,7 +248,7 @@ func TestTrunkStreamAfterAClockWasSetBack(t *testing.T) {
 	late := make([]byte, raftfsm.FrameSize)
 	late[3], late[4] = raftfsm.FrameSize-4, raftfsm.FrameRefusal
 	c.late <- late
-	c.late <- late // the first one has been heard by now
+	c.late <- nil // the reader is back, so it has counted the answer
 	synctest.Test(t, func(t *testing.T) {
 		if err := s.Call(); !errors.Is(err, raftfsm.ErrNoAnswer) {
 			t.Errorf("%v, want no answer", err)

@@ -34,11 +34,14 @@ func (r *shareRig) carry() {
 		var cmds [][]byte
 		for _, o := range list {
 			r.sent = o.Seq
-			cmds = append(cmds, o.Command(nil, command.OriginKey{Shard: 7, Seq: o.Seq, Low: r.s.OriginLow()}))
+			key := command.OriginKey{Shard: 7, Seq: o.Seq, Low: r.s.OriginLow()}
+			if o.Command != nil { // a message, which a node would route, has none
+				cmds = append(cmds, o.Command(nil, key))
+			}
 		}
 		for i, res := range r.do(cmds...) {
 			if res.Code != command.OK {
-				r.t.Fatalf("originated command %d: %v", list[i].Seq, res.Code)
+				r.t.Fatalf("originated command %x: %v", cmds[i], res.Code)
 			}
 		}
 		r.one(command.OK, command.AppendOriginDone(nil, &command.OriginDone{Seqs: []command.Range{{From: 1, To: r.sent}}}))
