@@ -76,9 +76,22 @@ func (ad *Admin) answerSessions(ctx context.Context, body []byte) ([]byte, error
 	return json.Marshal(page)
 }
 
+// A healthy cluster moves its leaders, too. A read asks again for this long, and so often.
+const handOverWait, handOverPause = time.Second, 10 * time.Millisecond
+
+// readIndex returns the read index of a shard, and outlasts a hand-over of its leadership.
+func (ad *Admin) readIndex(ctx context.Context, shard uint32) (uint64, error) {
+	for began := time.Now(); ; {
+		index, err := ad.groups.ReadIndex(ctx, shard)
+		if err == nil || time.Since(began) > handOverWait || local.Sleep(ctx, handOverPause) != nil {
+			return index, err
+		}
+	}
+}
+
 func (ad *Admin) localSessions(ctx context.Context, r *group.Replica, q *sessionQuery) (*sessionPage, error) {
 	if !q.Stale {
-		index, err := ad.groups.ReadIndex(ctx, r.ID)
+		index, err := ad.readIndex(ctx, r.ID)
 		if err == nil {
 			err = r.Group.WaitApplied(ctx, index)
 		}

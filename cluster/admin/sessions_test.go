@@ -1,11 +1,14 @@
 package admin_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"testing"
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
@@ -33,6 +36,34 @@ func TestInboxSaysWhatWasSent(t *testing.T) {
 		list, _, err := n.SessionInbox(ctx, "deaf", 10, false)
 		if err != nil || len(list) != 3 || list[0].State != "sent" || list[1].State != "sent" || list[2].State != "queued" {
 			return fmt.Sprintf("%+v, %v", list, err)
+		}
+		return ""
+	})
+}
+
+func TestAListOutlastsAHandOver(t *testing.T) {
+	nodes, _ := clustertest.Form(t, 3, func(*cluster.Config) {})
+	list := func() error {
+		_, err := nodes[0].Sessions(t.Context(), view.Query{Limit: 1})
+		return err
+	}
+	clustertest.WaitPlaced(t, nodes[0], 3)
+	moved := 0
+	clustertest.WaitFor(t, time.Minute, "six hand-overs", func() string {
+		done := make(chan error, 1)
+		go func() { done <- nodes[0].TransferLeader(t.Context(), 1, "") }()
+		var err error
+		for err == nil && len(done) == 0 {
+			err = list()
+		}
+		if failed := <-done; failed != nil {
+			return failed.Error() // an election, which a list need not outlast
+		}
+		if err = cmp.Or(err, list()); err != nil {
+			t.Fatal(err)
+		}
+		if moved++; moved < 6 {
+			return fmt.Sprint(moved, " so far")
 		}
 		return ""
 	})
