@@ -8,8 +8,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/tree"
 )
 
-// Roster has the tenants with their users, rules and bans. The zero value is empty. Callers must not change the records
-// that it returns.
+// Roster has the tenants with their users, rules and bans. The zero value is empty. Callers must not change
+// the records that it returns.
 type Roster struct {
 	// Revision counts the changes.
 	Revision uint64
