@@ -1,7 +1,9 @@
 package store
 
 import (
+	"encoding/binary"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -33,6 +35,7 @@ func OpenLogDB(fs vfs.FS, dir string, syncInterval time.Duration, files int, fst
 	o.MemTableSize = logMemTable
 	o.CacheSize = logBlockCache
 	o.LBaseMaxBytes = logBaseLevel
+	o.Experimental.SpanPolicyFunc = tableOfOneGroup
 	if syncInterval > 0 {
 		o.WALMinSyncInterval = func() time.Duration { return syncInterval }
 	}
@@ -41,6 +44,15 @@ func OpenLogDB(fs vfs.FS, dir string, syncInterval time.Duration, files int, fst
 		return nil, fmt.Errorf("open log database: %w", err)
 	}
 	return db, nil
+}
+
+// tableOfOneGroup ends a table of the log where its group ends. A table with the newest entries of two groups
+// spans all older entries of the second one, and its compaction would write those again.
+func tableOfOneGroup(first []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
+	if len(first) >= 4 && binary.BigEndian.Uint32(first) < math.MaxUint32 {
+		end = binary.BigEndian.AppendUint32(nil, binary.BigEndian.Uint32(first)+1)
+	}
+	return pebble.SpanPolicy{}, end, nil
 }
 
 // OpenStateDB opens the state database. It has no WAL: the Raft logs are its redo log.
