@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"net"
+	"runtime"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
@@ -149,19 +150,43 @@ type release struct {
 	code mqtt.ReasonCode
 }
 
-// serve is the reader goroutine.
+// parker is a connection that can wait for a quiet client without a goroutine.
+type parker interface {
+	// AllowParking lets Read return socket.ErrQuiet.
+	AllowParking()
+	// Park follows that error. It starts resume when bytes come, at a new read deadline, and at Close.
+	Park(resume func())
+}
+
+// serve is the first goroutine of the reader.
 func (c *Conn) serve() {
+	ok := c.aside(c.handshake)
+	c.srv.pendingDone(c)
+	if !ok {
+		c.finish()
+		return
+	}
+	if p, ok := c.nc.(parker); ok {
+		p.AllowParking()
+	}
+	c.read()
+}
+
+// read is the reader until the connection ends or is parked.
+func (c *Conn) read() {
+	if c.readLoop() {
+		c.nc.(parker).Park(c.read)
+	} else {
+		c.finish()
+	}
+}
+
+// finish ends the reader.
+func (c *Conn) finish() {
 	defer c.srv.wg.Done()
 	defer func() { _ = c.nc.Close() }() // whatever happens before
 	defer c.guard("teardown")
-	defer c.teardown()
-	defer c.guard("reader")
-	defer c.srv.pendingDone(c)
-	if !c.aside(c.handshake) {
-		return
-	}
-	c.srv.pendingDone(c)
-	c.readLoop()
+	c.teardown()
 }
 
 // aside runs what goes deep on a stack of its own, and waits for it. A stack that has grown stays as it is while
@@ -171,10 +196,20 @@ func (c *Conn) aside(fn func() bool) (ok bool) {
 	go func() {
 		defer close(done)
 		defer c.guard("reader")
+		growStack()
 		ok = fn()
 	}()
 	<-done
 	return ok
+}
+
+// growStack gives a new goroutine 16 KiB of stack while there is nothing to copy. Growing it step by step, deep
+// in a CONNECT, takes a tenth of that CONNECT's processor time.
+//
+//go:noinline
+func growStack() {
+	var room [10 << 10]byte
+	runtime.KeepAlive(&room)
 }
 
 // guard turns a panic into the end of this connection alone.

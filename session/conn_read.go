@@ -1,10 +1,12 @@
 package session
 
 import (
+	"errors"
 	"io"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+	"github.com/flotilla-mqtt/flotilla/transport/socket"
 )
 
 // flushEvery is after how many packets the acknowledgements of a client that
@@ -14,8 +16,9 @@ const flushEvery = 128
 // lostTime is how long the reader may be busy with what a client that is gone has sent. One that is not, and sends more than is taken, never lets it wait.
 const lostTime = 30 * time.Second
 
-// readLoop handles packets until the connection closes.
-func (c *Conn) readLoop() {
+// readLoop handles packets until the connection closes or its client is quiet.
+func (c *Conn) readLoop() (quiet bool) {
+	defer c.guard("reader")
 	n := 0
 	for {
 		if n++; !c.rd.Ready() || n >= flushEvery {
@@ -24,16 +27,19 @@ func (c *Conn) readLoop() {
 		}
 		p, err := c.next()
 		if c.closing.Load() || c.leaving.Load() {
-			return
+			return false
+		}
+		if errors.Is(err, socket.ErrQuiet) {
+			return true
 		}
 		if err != nil {
 			c.readFailed(err)
-			return
+			return false
 		}
 		c.inBytes += c.rd.Size()
 		c.srv.m.received[p.Type()&15].Inc()
 		if !c.handle(p) {
-			return
+			return false
 		}
 	}
 }
@@ -68,9 +74,11 @@ func (c *Conn) next() (mqtt.Packet, error) {
 		return c.rd.Next()
 	}
 	since := c.srv.now()
-	c.waitingSince.Store(since + 1)
+	c.waitingSince.CompareAndSwap(0, since+1) // a reader that was parked goes on with its wait
 	p, err := c.rd.Next()
-	c.waitingSince.Store(0)
+	if !errors.Is(err, socket.ErrQuiet) {
+		c.waitingSince.Store(0)
+	}
 	if lost := c.lost.Load(); lost != 0 {
 		c.waited += c.srv.now() - max(since, lost)
 	}

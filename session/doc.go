@@ -23,8 +23,8 @@
 //
 // All are counted in Server.wg and joined by Stop.
 //
-//   - the reader: one per connection, for its whole life. It decodes, handles
-//     and at the end tears down;
+//   - the reader: one per connection, unless its client is quiet. It decodes,
+//     handles and at the end tears down;
 //   - the writer: one per connection while its outbox has bytes;
 //   - the pump: one per connection while inbox, queue or a replay of retained
 //     messages has something that the client's Receive Maximum has room for;

@@ -11,7 +11,13 @@ import (
 
 	"github.com/soheilhy/cmux"
 	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/transport/socket"
 )
+
+// quietPeriod is the silence after which a client's reader may give up its goroutine. Starting it again costs
+// two system calls, which a client that sends more often does not pay.
+const quietPeriod = 2 * time.Second
 
 // ClientPort accepts MQTT clients over TCP, TLS and WebSocket on one address.
 type ClientPort struct {
@@ -23,6 +29,7 @@ type ClientPort struct {
 	scratch sync.Pool  // *[]byte, for WriteBuffers
 	metrics *portMetrics
 	refused *refusals
+	poller  socket.Poller
 	anyPage bool // pages of every origin may connect
 	lg      *zap.Logger
 	once    sync.Once
@@ -54,6 +61,7 @@ func OpenClientPort(cfg ClientConfig) (*ClientPort, error) {
 	p.in.turnedAway = p.refused.turnedAway
 	p.in.preConnect = int64(cfg.PreConnectMax)
 	p.in.prepare = p.preparation()
+	p.poller.Period = quietPeriod
 	mx := newMux(p.in)
 	mqtt := mx.cm.Match(matchMQTT)
 	header := mx.cm.Match(matchProxy1, matchProxy2)
@@ -183,5 +191,6 @@ func (p *ClientPort) Close() error {
 		}
 	})
 	p.in.join()
+	p.poller.Close()
 	return err
 }

@@ -100,6 +100,12 @@ func (c *Conn) HandshakeDeadline() time.Time { return c.t.deadline }
 // the pending ones, and there is no more limit to the bytes that it may send.
 func (c *Conn) Established() { c.t.release() }
 
+// AllowParking lets Read return socket.ErrQuiet while there is no read deadline. Park must follow that error.
+func (c *Conn) AllowParking() { c.port.poller.Adopt(c.t.raw) }
+
+// Park calls resume on a new goroutine when the next Read is due.
+func (c *Conn) Park(resume func()) { socket.Park(c.t.raw, resume) }
+
 // LocalAddr implements net.Conn.
 func (c *Conn) LocalAddr() net.Addr { return c.t.raw.LocalAddr() }
 

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/transport/socket"
 )
 
 // Pauses after an accept that failed for want of something (file descriptors).
@@ -25,6 +27,8 @@ type intake struct {
 	adm     *Admission
 	// preConnect bounds the bytes that are read before tracked.release. 0: no limit.
 	preConnect int64
+	// crowded is when all pending places were last seen taken, or zero. It belongs to the accept loop.
+	crowded time.Time
 	// turnedAway is told of every connection that is refused here; nil: nobody is.
 	turnedAway func(t *tracked, reason string, cause error)
 	conns      *connSet
@@ -67,6 +71,7 @@ func (in *intake) loop() {
 		raw, err := in.root.Accept()
 		if err == nil {
 			pause = acceptPauseMin
+			in.followCrowd()
 			in.take(raw)
 			continue
 		}
@@ -75,6 +80,24 @@ func (in *intake) loop() {
 		}
 		in.lg.Warn("accept failed", zap.Error(err), zap.Duration("pause", pause))
 		pause = min(2*pause, acceptPauseMax)
+	}
+}
+
+// For crowdTime after all pending places were taken, the kernel holds a silent connection for crowdHold.
+const crowdTime, crowdHold = time.Minute, 3 * time.Second
+
+// followCrowd keeps silent connections away from the pending places during a storm. Behind a busy proxy the
+// first bytes of all clients are late. Each would evict another, and come back, and nobody would get in.
+func (in *intake) followCrowd() {
+	switch {
+	case in.adm.pendingLen() >= in.adm.cfg.PendingMax:
+		if in.crowded.IsZero() {
+			socket.HoldSilent(in.root, crowdHold)
+		}
+		in.crowded = time.Now()
+	case !in.crowded.IsZero() && time.Since(in.crowded) > crowdTime:
+		socket.HoldSilent(in.root, 0)
+		in.crowded = time.Time{}
 	}
 }
 

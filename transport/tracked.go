@@ -143,6 +143,7 @@ func (t *tracked) disarm() {
 	defer t.mu.Unlock()
 	if t.timer != nil {
 		t.timer.Stop()
+		t.timer = nil
 	}
 }
 

@@ -1,9 +1,11 @@
 package listener
 
 import (
+	"errors"
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"go.uber.org/zap"
@@ -138,6 +140,14 @@ func (d *socket) await(before int) bool {
 		d.change.Wait()
 	}
 	return !d.closed
+}
+
+// SyscallConn lets the port set options of the socket.
+func (d *socket) SyscallConn() (syscall.RawConn, error) {
+	if s, ok := d.Listener.(syscall.Conn); ok {
+		return s.SyscallConn()
+	}
+	return nil, errors.ErrUnsupported
 }
 
 // Close implements net.Listener.

@@ -10,7 +10,6 @@ import (
 	"os"
 	"sync"
 	"syscall"
-	"time"
 	"unsafe"
 )
 
@@ -22,6 +21,8 @@ type Conn struct {
 	*net.TCPConn
 	raw         syscall.RawConn
 	read, write transfer
+	park        parking
+	heard       bool // guarded by read.mu: bytes have come in this period of park
 }
 
 // transfer is the call that is under way in one direction. It is kept, so that a call allocates nothing.
@@ -37,20 +38,26 @@ type transfer struct {
 func Of(tcp *net.TCPConn) *Conn {
 	c := &Conn{TCPConn: tcp}
 	c.raw, _ = tcp.SyscallConn() // it fails only for a connection that package net has not made
-	c.read.try, c.write.try = c.read.receive, c.write.send
+	c.read.try, c.write.try = c.receive, c.write.send
 	return c
 }
 
 // Read implements net.Conn.
 func (c *Conn) Read(p []byte) (int, error) {
-	if len(p) == 0 || len(p) > short {
+	if len(p) == 0 {
 		return c.TCPConn.Read(p)
 	}
 	t := &c.read
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.buf, t.n, t.errno = p, 0, 0
-	if err := c.end(t, "read", c.raw.Read(t.try)); err != nil || t.n > 0 {
+	t.buf, t.n, t.errno = p[:min(len(p), short)], 0, 0
+	err := c.raw.Read(t.try)
+	for errors.Is(err, os.ErrDeadlineExceeded) && c.periodEnded(c.heard) {
+		c.heard = false
+		err = c.raw.Read(t.try)
+	}
+	c.heard = c.heard || t.n > 0
+	if err := c.end(t, "read", err); err != nil || t.n > 0 {
 		return t.n, err
 	}
 	return 0, io.EOF
@@ -75,6 +82,8 @@ func (c *Conn) end(t *transfer, op string, err error) error {
 	switch {
 	case err != nil:
 		err = cmp.Or(errors.Unwrap(err), err)
+	case t.errno == syscall.EAGAIN:
+		return ErrQuiet
 	case t.errno != 0:
 		err = os.NewSyscallError(op, t.errno)
 	default:
@@ -83,9 +92,9 @@ func (c *Conn) end(t *transfer, op string, err error) error {
 	return &net.OpError{Op: op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: err}
 }
 
-func (t *transfer) receive(fd uintptr) bool {
-	t.call(syscall.SYS_RECVFROM, fd, 0)
-	return t.errno != syscall.EAGAIN
+func (c *Conn) receive(fd uintptr) bool {
+	c.read.call(syscall.SYS_RECVFROM, fd, 0)
+	return c.read.errno != syscall.EAGAIN || c.park.quiet.Load()
 }
 
 func (t *transfer) send(fd uintptr) bool {
@@ -103,26 +112,5 @@ func (t *transfer) call(trap, fd, flags uintptr) {
 	}
 	if t.errno == 0 {
 		t.n += int(n)
-	}
-}
-
-// Inherit sets the keep-alive of a listener on its own socket. Linux passes it on to the connections, which
-// saves four calls for each of them.
-func Inherit(lc *net.ListenConfig) {
-	k := lc.KeepAliveConfig
-	if !k.Enable || k.Idle < time.Second || k.Interval < time.Second || k.Count < 1 {
-		return // package net knows what such values mean
-	}
-	lc.KeepAlive, lc.KeepAliveConfig = -1, net.KeepAliveConfig{}
-	lc.SetMultipathTCP(false) // older kernels refuse these options on such a socket
-	lc.Control = func(_, _ string, raw syscall.RawConn) (failed error) {
-		err := raw.Control(func(fd uintptr) {
-			failed = errors.Join(
-				syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_KEEPALIVE, 1),
-				syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_KEEPIDLE, int(k.Idle/time.Second)),
-				syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_KEEPINTVL, int(k.Interval/time.Second)),
-				syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_KEEPCNT, k.Count))
-		})
-		return errors.Join(err, failed)
 	}
 }

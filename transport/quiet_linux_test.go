@@ -1,0 +1,86 @@
+//go:build !race && (amd64 || arm64)
+
+package transport
+
+import (
+	"crypto/tls"
+	"errors"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/coder/websocket"
+
+	"github.com/flotilla-mqtt/flotilla/transport/socket"
+)
+
+// TLS and WebSocket go on behind socket.ErrQuiet, and it never hides bytes that they have buffered.
+func TestEachTransportCanBeParked(t *testing.T) {
+	for _, name := range []string{"tcp", "tls", "ws", "wss"} {
+		t.Run(name, func(t *testing.T) {
+			var ca *authority
+			p := openClients(t, func(c *ClientConfig) {
+				if name == "tls" || name == "wss" {
+					ca = newAuthority(t)
+					c.TLS = serverConfig(t, ca)
+				}
+			})
+			p.poller.Period = 5 * time.Millisecond
+			var client net.Conn
+			switch name {
+			case "tcp":
+				client = dialRaw(t, nil, p.Addr())
+			case "tls":
+				client = tls.Client(dialRaw(t, nil, p.Addr()), &tls.Config{RootCAs: ca.pool, ServerName: "mqtt.example"})
+			default:
+				ws, _, err := dialWS(t, p, ca, nil)
+				if err != nil {
+					t.Fatal(err)
+				}
+				client = websocket.NetConn(t.Context(), ws, websocket.MessageBinary)
+			}
+			mustWrite(t, client, "\x10")
+			c := mustServe(t, p)
+			mustRead(t, c, "\x10")
+			_ = c.SetReadDeadline(time.Time{})
+			c.AllowParking()
+			for got, b := "", []byte{0}; got != "abcabc"; {
+				n, err := c.Read(b)
+				if got += string(b[:n]); err == nil {
+					continue
+				}
+				if !errors.Is(err, socket.ErrQuiet) || got != "" && got != "abc" {
+					t.Fatalf("after %q: %v", got, err)
+				}
+				resumed := make(chan struct{})
+				c.Park(func() { close(resumed) })
+				mustWrite(t, client, "abc")
+				<-resumed
+			}
+		})
+	}
+}
+
+// In a storm, clients whose first bytes are late do not evict each other.
+func TestLateClientsOfAStormGetIn(t *testing.T) {
+	p := openClients(t, func(c *ClientConfig) { c.Admission = NewAdmission(AdmissionConfig{PendingMax: 1}) })
+	go serveAll(p)
+	first := dialRaw(t, nil, p.Addr())
+	dialRaw(t, nil, p.Addr())
+	_, _ = first.Read([]byte{0}) // its eviction shows that the port knows of the storm
+	began := time.Now()
+	var late []net.Conn
+	for range 5 {
+		late = append(late, dialRaw(t, nil, p.Addr()))
+	}
+	<-time.After(4 * evictSilent)
+	for _, c := range late {
+		mustWrite(t, c, "\x10head")
+	}
+	if time.Since(began) > crowdHold/2 {
+		t.Skip("the machine has stood still")
+	}
+	for _, c := range late {
+		mustRead(t, c, "\x10head")
+	}
+}
