@@ -203,7 +203,7 @@ func OpenTestHost(fs vfs.FS) (*TestHost, error) {
 	h.Failed = h.fst.Err
 	h.wd = store.NewWatchdog(time.Minute, h.fst)
 	var err error
-	if h.LogDB, err = store.OpenLogDB(fs, "log", 0, 0, h.fst, zap.NewNop()); err != nil {
+	if h.LogDB, err = store.OpenLogDB(fs, "log", 0, 0, new(store.LogTables), h.fst, zap.NewNop()); err != nil {
 		h.wd.Close()
 		return nil, err
 	}

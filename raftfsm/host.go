@@ -43,19 +43,20 @@ const (
 
 // Host owns a node's data directory: the shared log, the state database and the groups on them.
 type Host struct {
-	cfg     HostConfig
-	born    time.Time // beats are counted from it
-	fs      vfs.FS
-	lg      *zap.Logger
-	raftLg  *hcLogger // one for all groups: its sampler is large
-	lock    interface{ Close() error }
-	fst     *store.FailStop
-	wd      *store.Watchdog
-	logDB   *pebble.DB
-	state   *store.StateDB
-	metrics *hostMetrics
-	trunk   atomic.Pointer[trunk]
-	recall  recall // what is known of other nodes
+	cfg       HostConfig
+	born      time.Time // beats are counted from it
+	fs        vfs.FS
+	lg        *zap.Logger
+	raftLg    *hcLogger // one for all groups: its sampler is large
+	lock      interface{ Close() error }
+	fst       *store.FailStop
+	wd        *store.Watchdog
+	logDB     *pebble.DB
+	logTables store.LogTables
+	state     *store.StateDB
+	metrics   *hostMetrics
+	trunk     atomic.Pointer[trunk]
+	recall    recall // what is known of other nodes
 
 	mu     sync.Mutex
 	groups map[uint32]*Group // nil value: being opened
@@ -145,7 +146,9 @@ func (h *Host) checkOwner() error {
 
 func (h *Host) openDatabases() error {
 	var err error
-	if h.logDB, err = store.OpenLogDB(h.fs, h.fs.PathJoin(h.cfg.Dir, logDir), h.cfg.SyncInterval, h.cfg.OpenFiles, h.fst, h.lg); err != nil {
+	h.logDB, err = store.OpenLogDB(h.fs, h.fs.PathJoin(h.cfg.Dir, logDir), h.cfg.SyncInterval, h.cfg.OpenFiles,
+		&h.logTables, h.fst, h.lg)
+	if err != nil {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	db, err := store.OpenStateDB(h.fs, h.fs.PathJoin(h.cfg.Dir, stateDir), h.cfg.OpenFiles, h.fst, h.lg)

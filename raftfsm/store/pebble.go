@@ -1,9 +1,7 @@
 package store
 
 import (
-	"encoding/binary"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -29,13 +27,15 @@ const (
 
 // OpenLogDB opens the log that all groups share. The WAL is on; its sync chunks let a reader tell a
 // torn tail from corruption.
-func OpenLogDB(fs vfs.FS, dir string, syncInterval time.Duration, files int, fst *FailStop, lg *zap.Logger) (*pebble.DB, error) {
+func OpenLogDB(fs vfs.FS, dir string, syncInterval time.Duration, files int, tables *LogTables,
+	fst *FailStop, lg *zap.Logger,
+) (*pebble.DB, error) {
 	o := BaseOptions(fs, fst, lg.Named("log"))
 	o.MaxOpenFiles = files
 	o.MemTableSize = logMemTable
 	o.CacheSize = logBlockCache
 	o.LBaseMaxBytes = logBaseLevel
-	o.Experimental.SpanPolicyFunc = tableOfOneGroup
+	o.Experimental.SpanPolicyFunc = tables.end
 	if syncInterval > 0 {
 		o.WALMinSyncInterval = func() time.Duration { return syncInterval }
 	}
@@ -44,15 +44,6 @@ func OpenLogDB(fs vfs.FS, dir string, syncInterval time.Duration, files int, fst
 		return nil, fmt.Errorf("open log database: %w", err)
 	}
 	return db, nil
-}
-
-// tableOfOneGroup ends a table of the log where its group ends. A table with the newest entries of two groups
-// spans all older entries of the second one, and its compaction would write those again.
-func tableOfOneGroup(first []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
-	if len(first) >= 4 && binary.BigEndian.Uint32(first) < math.MaxUint32 {
-		end = binary.BigEndian.AppendUint32(nil, binary.BigEndian.Uint32(first)+1)
-	}
-	return pebble.SpanPolicy{}, end, nil
 }
 
 // OpenStateDB opens the state database. It has no WAL: the Raft logs are its redo log.

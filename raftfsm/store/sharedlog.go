@@ -11,8 +11,9 @@ import (
 
 // SharedLog is one group's part of the shared Pebble log.
 type SharedLog struct {
-	DB    *pebble.DB
-	Group uint32
+	DB     *pebble.DB
+	Group  uint32
+	Tables *LogTables // of DB; nil where nothing is appended
 }
 
 func (s *SharedLog) append(logs []*raft.Log, reset bool) error {
@@ -34,6 +35,7 @@ func (s *SharedLog) append(logs []*raft.Log, reset bool) error {
 		op := b.SetDeferred(LogKeyLen, EntrySize(log)-LogKeyLen)
 		PutLogKey(op.Key, s.Group, log.Index)
 		PutEntry(op.Value, op.Key, log)
+		s.Tables.note(s.Group, len(op.Value))
 		if err := op.Finish(); err != nil {
 			return err
 		}
