@@ -183,6 +183,13 @@ func (a *Admission) victimLocked() (victim *tracked, again time.Duration) {
 	return victim, again
 }
 
+// full reports whether the next connection needs the place of another one.
+func (a *Admission) full() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return len(a.pending) >= a.cfg.PendingMax || a.cfg.MaxConnections > 0 && a.total >= a.cfg.MaxConnections
+}
+
 // pendingLen returns how many places are taken.
 func (a *Admission) pendingLen() int {
 	a.mu.Lock()

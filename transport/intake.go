@@ -27,7 +27,7 @@ type intake struct {
 	adm     *Admission
 	// preConnect bounds the bytes that are read before tracked.release. 0: no limit.
 	preConnect int64
-	// crowded is when all pending places were last seen taken, or zero. It belongs to the accept loop.
+	// crowded is when all places were last seen taken, or zero. It belongs to the accept loop.
 	crowded time.Time
 	// turnedAway is told of every connection that is refused here; nil: nobody is.
 	turnedAway func(t *tracked, reason string, cause error)
@@ -83,14 +83,15 @@ func (in *intake) loop() {
 	}
 }
 
-// For crowdTime after all pending places were taken, the kernel holds a silent connection for crowdHold.
+// Once all places were taken, the kernel holds each silent connection for crowdHold. That ends with the first
+// accept after crowdTime of peace.
 const crowdTime, crowdHold = time.Minute, 3 * time.Second
 
 // followCrowd keeps silent connections away from the pending places during a storm. Behind a busy proxy the
 // first bytes of all clients are late. Each would evict another, and come back, and nobody would get in.
 func (in *intake) followCrowd() {
 	switch {
-	case in.adm.pendingLen() >= in.adm.cfg.PendingMax:
+	case in.adm.full():
 		if in.crowded.IsZero() {
 			socket.HoldSilent(in.root, crowdHold)
 		}

@@ -30,16 +30,16 @@ func Inherit(lc *net.ListenConfig) {
 	}
 }
 
-// HoldSilent lets the kernel keep a new connection until its first byte has come, for about most. 0 ends that.
-// It does nothing to a listener without a socket.
-func HoldSilent(l net.Listener, most time.Duration) {
+// HoldSilent lets the kernel keep a new connection until its first byte has come or limit has passed.
+// A limit of 0 ends that. It does nothing to a listener without a socket.
+func HoldSilent(l net.Listener, limit time.Duration) {
 	s, ok := l.(syscall.Conn)
 	if !ok {
 		return
 	}
 	if raw, err := s.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) { // where the kernel refuses, connections come at once
-			_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_DEFER_ACCEPT, int(most/time.Second))
+			_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_DEFER_ACCEPT, int(limit/time.Second))
 		})
 	}
 }

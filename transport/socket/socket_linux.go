@@ -22,7 +22,7 @@ type Conn struct {
 	raw         syscall.RawConn
 	read, write transfer
 	park        parking
-	heard       bool // guarded by read.mu: bytes have come in this period of park
+	heard       bool // guarded by read.mu: bytes have come since the last Poller.Period ended
 }
 
 // transfer is the call that is under way in one direction. It is kept, so that a call allocates nothing.
