@@ -24,8 +24,8 @@ func TestBench(t *testing.T) {
 	sessions, load := harness.EnvInt(t, "FLOTILLA_CONNECT_SESSIONS", 1), harness.Load()
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	harness.WaitLeaders(t, c)
-	table := "| to | aim/s | stored/s | of none | p50 ms | p99 ms | lost | repeated |\n" +
-		"|---|---|---|---|---|---|---|---|\n"
+	table := "| to | aim/s | stored/s | of none | idle % | p50 ms | p99 ms | lost | repeated |\n" +
+		"|---|---|---|---|---|---|---|---|---|\n"
 	var bare float64
 	names := chosen(t, "postgres", "http", "http-batched", "kafka", "influx", "file", "mqtt", "cluster")
 	for _, name := range append([]string{"none"}, names...) {
@@ -47,14 +47,16 @@ func TestBench(t *testing.T) {
 			before := in.metrics()
 			pass(1000, 750*seconds)
 			after := in.metrics()
+			shares := harness.ProcessorShares()
 			rate := pass(math.MaxInt32, aim*seconds)
+			idle, _ := shares()
 			goal, fate := "", "|"
 			if bare = cmp.Or(bare, rate); name != "none" {
 				v := l.settle(t, in)
 				goal, fate = fmt.Sprint(aim), fmt.Sprint(v.lost, " | ", v.repeated)
 			}
-			table += fmt.Sprintf("| %s | %s | %.0f | %.2f | ≤ %.0f | ≤ %.0f | %s |\n", name, goal, rate, rate/bare,
-				1000*quantile(before, after, 0.5), 1000*quantile(before, after, 0.99), fate)
+			table += fmt.Sprintf("| %s | %s | %.0f | %.2f | %.0f | ≤ %.0f | ≤ %.0f | %s |\n", name, goal, rate,
+				rate/bare, 100*idle, 1000*quantile(before, after, 0.5), 1000*quantile(before, after, 0.99), fate)
 		})
 	}
 	t.Logf("three nodes, %d bytes, sessions: %d, load before %.1f\n%s", payloadBytes, sessions, load, table)

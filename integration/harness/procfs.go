@@ -161,3 +161,19 @@ func Load() float64 {
 	_, _ = fmt.Sscan(string(b), &load)
 	return load
 }
+
+// ProcessorShares returns a function that tells what became of the machine's processor time since: the share
+// that was idle, and the share that the host of a virtual machine gave to others. Both are NaN without /proc.
+func ProcessorShares() func() (idle, stolen float64) {
+	ticks := func() (idle, stolen, all float64) {
+		stat, _ := os.ReadFile("/proc/stat")
+		var user, nice, system, disk, hard, soft float64
+		_, _ = fmt.Sscan(string(stat), new(string), &user, &nice, &system, &idle, &disk, &hard, &soft, &stolen)
+		return idle + disk, stolen, user + nice + system + idle + disk + hard + soft + stolen
+	}
+	idleBefore, stolenBefore, allBefore := ticks()
+	return func() (float64, float64) {
+		idle, stolen, all := ticks()
+		return (idle - idleBefore) / (all - allBefore), (stolen - stolenBefore) / (all - allBefore)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net"
 	"os"
 	"os/exec"
 	"strconv"
@@ -28,7 +29,7 @@ type fleet struct {
 
 func startFleet(t *testing.T, devices int) *fleet {
 	self, err := os.Executable()
-	cmd := exec.CommandContext(t.Context(), "nice", "-n", "19", self, strconv.Itoa(devices))
+	cmd := exec.CommandContext(t.Context(), "chrt", "--idle", "0", self, strconv.Itoa(devices))
 	cmd.Env, cmd.Stderr = append(os.Environ(), serviceEnv+"=fleet"), os.Stderr
 	in, inErr := cmd.StdinPipe()
 	out, outErr := cmd.StdoutPipe()
@@ -59,7 +60,7 @@ func runFleet(size string) error {
 		var first sync.Once
 		for i := range devices {
 			wg.Go(func() {
-				if failed := loginDevice(deviceName(i), addrs[i%len(addrs)], again); failed != nil {
+				if failed := loginDevice(i, addrs[i%len(addrs)], again); failed != nil {
 					first.Do(func() { err = fmt.Errorf("%s: %w", deviceName(i), failed) })
 				}
 			})
@@ -75,13 +76,16 @@ func deviceName(i int) string { return fmt.Sprint("device-", i) }
 
 // loginDevice waits for up to two seconds before each attempt, as client libraries do. The connection stays
 // until its node or this process ends.
-func loginDevice(name, addr string, again bool) error {
+func loginDevice(i int, addr string, again bool) error {
+	// With one address for all, the kernel searches long for each free port, and no priority interrupts that.
+	name, from := deviceName(i), net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(2+i%250))}}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*harness.Patience)
 	defer cancel()
 	for {
 		harness.Pause(ctx, rand.N(2*time.Second))
 		c, err := mqttc.Dial(ctx, mqttc.Options{
 			URL: addr, ClientID: name, SessionExpiry: 600, Username: name, Password: []byte(passwordOf(name)),
+			Dial: func(ctx context.Context, to string) (net.Conn, error) { return from.DialContext(ctx, "tcp", to) },
 		})
 		if err == nil && again && !c.SessionPresent() {
 			return errors.New("its session is lost")

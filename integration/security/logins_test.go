@@ -1,6 +1,7 @@
 package security
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -20,18 +21,23 @@ func TestLoginsOfALostNode(t *testing.T) {
 	}
 	machine := harness.Load()
 	devices := harness.EnvInt(t, "FLOTILLA_LOGINS", 10_000)
-	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{
-		"--set", "auth.chain=[{type: builtin}]",
-		"--set", fmt.Sprintf("limits.connect_rate=%d/s", harness.EnvInt(t, "FLOTILLA_LOGINS_RATE", 0)),
-	}})
+	c := harness.New(t, harness.Options{Nodes: 3, Flags: []string{"--set", "auth.chain=[{type: builtin}]"}})
 	left, lost := c.Nodes[:2], c.Nodes[2]
+	rate := fmt.Sprintf("--set=limits.connect_rate=%d/s", harness.EnvInt(t, "FLOTILLA_LOGINS_RATE", 0))
+	if err := errors.Join(left[0].Launch(rate), left[1].Launch(rate), lost.Launch()); err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range c.Nodes {
+		n.WaitReady(t)
+	}
 	harness.MustCommand(t, lost, "user", "import", usersFile(t, devices))
 	f := startFleet(t, devices)
 	f.login(t, lost)
+	harness.WaitLeaders(t, c)
 
 	l := startLoad(t, left, passwordOf("staff"), 1000, 2000)
 	usual := l.during(func() { harness.Pause(t.Context(), 10*time.Second) })
-	began := time.Now()
+	began, shares := time.Now(), harness.ProcessorShares()
 	storm := l.during(func() {
 		if err := lost.Kill(); err != nil {
 			t.Fatal(err)
@@ -39,6 +45,8 @@ func TestLoginsOfALostNode(t *testing.T) {
 		f.login(t, left...)
 	})
 	took := time.Since(began)
+	idle, stolen := shares()
+	t.Logf("processors meanwhile: %.0f %% idle, %.1f %% taken by the host", 100*idle, 100*stolen)
 	t.Logf("usual: %v", usual)
 	t.Logf("from the kill to the last login: %v", storm)
 	t.Logf("its longest delivery in each second: %v", storm.longest)
