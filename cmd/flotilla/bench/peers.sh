@@ -129,8 +129,8 @@ measure() { # BROKER SHAPE bench arguments...
 	fi
 }
 
-run_shapes() { # BROKER
-	for shape in $shapes; do
+run_shapes() { # BROKER SHAPES
+	for shape in $2; do
 		# RabbitMQ has no QoS 2, and no shares in MQTT.
 		if [ "$1" = rabbitmq ] && [ "$shape" = qos2 ]; then continue; fi
 		local eight="--publishers 8 --subscribers 8 --topics 8"
@@ -148,24 +148,30 @@ run_shapes() { # BROKER
 	done
 }
 
-for broker in $brokers; do
+run_broker() { # SHAPES
 	echo "== $broker" >&2
 	case $broker in
 	flotilla) start_flotilla ;;
 	mosquitto)
-		if ! command -v mosquitto >/dev/null; then echo "mosquitto is not installed: left out" >&2; continue; fi
+		if ! command -v mosquitto >/dev/null; then echo "mosquitto is not installed: left out" >&2; return; fi
 		start_mosquitto ;;
 	rabbitmq)
-		if ! [ -x "$rabbitmq" ]; then echo "rabbitmq-server is not installed: left out" >&2; continue; fi
+		if ! [ -x "$rabbitmq" ]; then echo "rabbitmq-server is not installed: left out" >&2; return; fi
 		start_rabbitmq ;;
 	nats*)
 		if [ ! -x "$work/bin/nats-server" ] && ! (cd "$work" && GOBIN=$work/bin GOFLAGS= go install "github.com/nats-io/nats-server/v2@$nats"); then
-			echo "nats-server $nats cannot be built: left out" >&2; continue
+			echo "nats-server $nats cannot be built: left out" >&2; return
 		fi
 		if [ "$broker" = nats-always ]; then start_nats always; else start_nats ""; fi ;;
 	esac
-	run_shapes "$broker"
+	run_shapes "$broker" "$1"
 	stop
 	rm -rf "$work"/flotilla? "$work"/nats? "$work"/rabbit?
+}
+
+# The fleet gets a broker of its own: some take minutes to remove its 1,000 sessions, and are slow meanwhile.
+for broker in $brokers; do
+	if [ "$shapes" != fleet ]; then run_broker "${shapes/fleet/}"; fi
+	if [[ $shapes == *fleet* ]]; then run_broker fleet; fi
 done
 "$bin" bench table --first flotilla,rabbitmq,nats-always,nats,mosquitto "$out" | tee "$out/table.md"
