@@ -1,11 +1,13 @@
 package failover
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -31,6 +33,7 @@ type twin struct {
 	name, password string
 	acked, got     sync.Map // payloads
 	deliveries     atomic.Int64
+	events         atomic.Int64
 }
 
 // startTwins makes the two tenants of a class of faults. The function that it returns ends their traffic,
@@ -42,8 +45,9 @@ func startTwins(t *testing.T, c *harness.Cluster) (check func()) {
 	t.Cleanup(publishers.Wait)
 	t.Cleanup(listeners.Wait)
 	twins := []*twin{{t: t, c: c, name: "castor"}, {t: t, c: c, name: "pollux"}}
-	for _, w := range twins {
-		harness.MustCommand(t, c.Nodes[0], "tenant", "add", w.name, "client.logins=0", "quota.connections=20")
+	for i, w := range twins {
+		harness.MustCommand(t, c.Nodes[0], "tenant", "add", w.name,
+			"client.logins=0", "quota.connections=20", "metrics=true")
 		w.password = strings.TrimSpace(w.command("user", "add", w.name, "--generate"))
 		w.command("acl", "add", `{allow: all, topics: ["#", "$SYS/#"]}`)
 		first, err := w.dial(listening, "keeper", 3600, "#")
@@ -54,6 +58,7 @@ func startTwins(t *testing.T, c *harness.Cluster) (check func()) {
 		listeners.Go(func() { w.listen(listening, "keeper", 3600, "#") })
 		listeners.Go(func() { w.listen(listening, "worker", 3600, "$share/g/twin/#") })
 		listeners.Go(func() { w.listen(listening, "visitor", 0, "#", "$SYS/#") })
+		listeners.Go(func() { w.watch(listening, twins[1-i].name) })
 		publishers.Go(func() { w.publish(publishing) })
 	}
 	return func() {
@@ -64,6 +69,9 @@ func startTwins(t *testing.T, c *harness.Cluster) (check func()) {
 		}
 		stopListening()
 		listeners.Wait()
+		for i, w := range twins {
+			w.checkMetrics(i + 1)
+		}
 		for _, w := range twins {
 			harness.MustCommand(t, c.Nodes[0], "tenant", "rm", w.name, "--yes")
 		}
@@ -141,6 +149,9 @@ func (w *twin) check(other string) {
 				return fmt.Errorf("%s was acknowledged", payload)
 			}
 		}
+		if w.events.Load() == 0 {
+			return errors.New("no event has come")
+		}
 		return nil
 	})
 	for _, line := range []string{"client ls", "session ls", "user ls", "explain client keeper"} {
@@ -151,6 +162,44 @@ func (w *twin) check(other string) {
 	if n := w.deliveries.Load(); n == 0 {
 		w.t.Errorf("%s got nothing", w.name)
 	} else {
-		w.t.Logf("tenant %s: %d deliveries", w.name, n)
+		w.t.Logf("tenant %s: %d deliveries, %d events", w.name, n, w.events.Load())
 	}
+}
+
+// watch follows the events of the twin, from node to node.
+func (w *twin) watch(ctx context.Context, other string) {
+	for ; ctx.Err() == nil; harness.Pause(ctx, device.ReconnectDelay) {
+		url := "http://" + w.c.Nodes[rand.N(len(w.c.Nodes))].AdminAddr() + "/api/v1/events?tenant=" + w.name
+		req, _ := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+		resp, err := http.DefaultClient.Do(req)
+		if err != nil {
+			continue
+		}
+		for lines := bufio.NewScanner(resp.Body); resp.StatusCode == http.StatusOK && lines.Scan(); {
+			if strings.Contains(lines.Text(), other) {
+				w.t.Errorf("a crossing: %s got the event %s", w.name, lines.Text())
+			} else if strings.Contains(lines.Text(), w.name) {
+				w.events.Add(1)
+			}
+		}
+		_ = resp.Body.Close()
+	}
+}
+
+// checkMetrics connects some clients, after all others of the twin have left. The metrics must count just these.
+// They stay until the tenant is removed.
+func (w *twin) checkMetrics(clients int) {
+	for i := range clients {
+		harness.Wait(w.t, harness.Patience, "a client of "+w.name, func(ctx context.Context) error {
+			_, err := w.dial(ctx, fmt.Sprint("counted-", i), 0)
+			return err
+		})
+	}
+	harness.Wait(w.t, harness.Patience, "the metrics of "+w.name, func(ctx context.Context) error {
+		m, err := w.c.Metrics(ctx)
+		if n := m.Sum("flotilla_tenant_connections", `tenant="`+w.name+`"`); err == nil && int(n) != clients {
+			return fmt.Errorf("%v connections, want %d", n, clients)
+		}
+		return err
+	})
 }
