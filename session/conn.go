@@ -203,8 +203,8 @@ func (c *Conn) aside(fn func() bool) (ok bool) {
 	return ok
 }
 
-// growStack gives a new goroutine 16 KiB of stack while there is nothing to copy. Growing it step by step, deep
-// in a CONNECT, takes a tenth of that CONNECT's processor time.
+// growStack gives a new goroutine 16 KiB of stack while there is nothing to copy. Growing it step by step,
+// deep in a CONNECT, takes a tenth of that CONNECT's processor time.
 //
 //go:noinline
 func growStack() {

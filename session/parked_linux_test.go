@@ -31,8 +31,8 @@ func (c *parkingConn) Park(resume func()) {
 	c.parked <- struct{}{}
 }
 
-// parkedClient returns a connected client whose reader is parked.
-func parkedClient(t *testing.T, keepAlive uint16) (*session.Server, *sessiontest.Client, chan struct{}) {
+// quietClient returns a connected client, and a channel that tells when its reader is parked.
+func quietClient(t *testing.T, keepAlive uint16) (*session.Server, *sessiontest.Client, chan struct{}) {
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
 		t.Fatal(err)
@@ -53,12 +53,12 @@ func parkedClient(t *testing.T, keepAlive uint16) (*session.Server, *sessiontest
 	t.Cleanup(func() { c.Close(); cl.Close(); nc.poller.Close() })
 	server.Serve(nc, session.Meta{})
 	c.Connect(t, &mqtt.Connect{Version: mqtt.V5, ClientID: "quiet", CleanStart: true, KeepAlive: keepAlive})
-	<-nc.parked
 	return server, c, nc.parked
 }
 
 func TestAParkedReaderGoesOnWithinAPacket(t *testing.T) {
-	server, c, parked := parkedClient(t, 0)
+	server, c, parked := quietClient(t, 0)
+	<-parked
 	_ = c.SendRaw([]byte{0xC0})
 	<-parked
 	_ = c.SendRaw([]byte{0})
@@ -71,7 +71,7 @@ func TestAParkedReaderGoesOnWithinAPacket(t *testing.T) {
 }
 
 func TestKeepAliveEndsAParkedClient(t *testing.T) {
-	_, c, _ := parkedClient(t, 1)
+	_, c, _ := quietClient(t, 1)
 	for {
 		if _, err := c.RecvWithin(20 * time.Second); errors.Is(err, io.EOF) {
 			return

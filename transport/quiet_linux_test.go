@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/coder/websocket"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/flotilla-mqtt/flotilla/transport/socket"
 )
@@ -63,11 +64,19 @@ func TestEachTransportCanBeParked(t *testing.T) {
 
 // In a storm, clients whose first bytes are late do not evict each other.
 func TestLateClientsOfAStormGetIn(t *testing.T) {
-	p := openClients(t, func(c *ClientConfig) { c.Admission = NewAdmission(AdmissionConfig{PendingMax: 1}) })
+	t.Run("pending places", func(t *testing.T) { lateClients(t, AdmissionConfig{PendingMax: 1}) })
+	t.Run("connections", func(t *testing.T) { lateClients(t, AdmissionConfig{MaxConnections: 1}) })
+}
+
+func lateClients(t *testing.T, limit AdmissionConfig) {
+	reg := prometheus.NewRegistry()
+	p := openClients(t, func(c *ClientConfig) { c.Admission, c.Registerer = NewAdmission(limit), reg })
 	go serveAll(p)
-	first := dialRaw(t, nil, p.Addr())
 	dialRaw(t, nil, p.Addr())
-	_, _ = first.Read([]byte{0}) // its eviction shows that the port knows of the storm
+	dialRaw(t, nil, p.Addr())
+	waitFor(t, "the port to turn one of them away", func() bool {
+		return rejected(t, reg, reasonEvicted)+rejected(t, reg, reasonTooMany) > 0
+	})
 	began := time.Now()
 	var late []net.Conn
 	for range 5 {
@@ -75,12 +84,12 @@ func TestLateClientsOfAStormGetIn(t *testing.T) {
 	}
 	<-time.After(4 * evictSilent)
 	for _, c := range late {
+		if time.Since(began) > crowdHold/2 {
+			t.Skip("the machine has stood still")
+		}
 		mustWrite(t, c, "\x10head")
-	}
-	if time.Since(began) > crowdHold/2 {
-		t.Skip("the machine has stood still")
-	}
-	for _, c := range late {
 		mustRead(t, c, "\x10head")
+		_ = c.Close()
+		waitFor(t, "its place to be free", func() bool { return !p.in.adm.full() })
 	}
 }

@@ -186,8 +186,8 @@ func (w *twin) watch(ctx context.Context, other string) {
 	}
 }
 
-// checkMetrics connects some clients, after all others of the twin have left. The metrics must count just these.
-// They stay until the tenant is removed.
+// checkMetrics connects some clients, after all others of the twin have left. The metrics must count just
+// these. They stay until the tenant is removed.
 func (w *twin) checkMetrics(clients int) {
 	for i := range clients {
 		harness.Wait(w.t, harness.Patience, "a client of "+w.name, func(ctx context.Context) error {

@@ -4,8 +4,8 @@
 // wakes the runtime's monitor, and a call that is preempted loses its processor to another thread. A [Conn]
 // makes short calls without that notice. Waiting, deadlines and closing stay with Go's poller.
 //
-// A goroutine that waits in Read keeps 4 KiB of stack or more. The reader of a quiet connection can end instead,
-// and a [Poller] starts it again.
+// A goroutine that waits in Read keeps 4 KiB of stack or more. The reader of a quiet connection can end
+// instead, and a [Poller] starts it again.
 //
 // That holds for Linux on amd64 and arm64, without the race detector. Elsewhere package net does the calls.
 //
