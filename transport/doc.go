@@ -39,6 +39,7 @@
 // yet: one (at times two, while cmux hands over). Per handed over connection:
 // none. Close ends and joins all of them; it closes every tracked connection,
 // handed over or not.
+// A client port also has the goroutine of its socket.Poller, from its first quiet client until Close.
 //
 // # Locks
 //
