@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 	"go.uber.org/zap"
 )
@@ -130,7 +129,7 @@ func (c *Cluster) TryStart(i int) error {
 	if c.o.Dir != "" {
 		cfg.Dir = filepath.Join(c.o.Dir, n.ID)
 	} else {
-		cfg.FS, cfg.Stable = vfs.FS(n.Disk.FS()), n.Disk.Stable
+		cfg.FS, cfg.Stable = n.Disk.FS(), n.Disk.Stable
 	}
 	if c.o.Host != nil {
 		c.o.Host(i, &cfg)

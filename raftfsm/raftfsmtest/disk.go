@@ -15,7 +15,7 @@ import (
 // covered. Handles opened before a crash go on writing to the image that is gone.
 type Disk struct {
 	mu      sync.Mutex
-	fs      *vfs.MemFS
+	fs      *walFS
 	stables map[uint32]*stableImage
 	delay   time.Duration
 	hook    func(op string, group uint32) error
@@ -23,11 +23,11 @@ type Disk struct {
 
 // NewDisk returns an empty disk.
 func NewDisk() *Disk {
-	return &Disk{fs: vfs.NewCrashableMem(), stables: map[uint32]*stableImage{}}
+	return &Disk{fs: newWALFS(vfs.NewCrashableMem()), stables: map[uint32]*stableImage{}}
 }
 
 // FS is the file system of the current image.
-func (d *Disk) FS() *vfs.MemFS {
+func (d *Disk) FS() vfs.FS {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.fs
@@ -52,7 +52,7 @@ func (d *Disk) SetHook(hook func(op string, group uint32) error) {
 func (d *Disk) Crash(unsyncedPercent int, rng *rand.Rand) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.fs = d.fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: unsyncedPercent, RNG: rng})
+	d.fs = d.fs.crashed(unsyncedPercent, rng)
 	for g, s := range d.stables {
 		d.stables[g] = s.crash()
 	}
@@ -63,7 +63,7 @@ func (d *Disk) Clone(unsyncedPercent int, rng *rand.Rand) *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	n := &Disk{
-		fs:      d.fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: unsyncedPercent, RNG: rng}),
+		fs:      d.fs.crashed(unsyncedPercent, rng),
 		stables: map[uint32]*stableImage{},
 	}
 	for g, s := range d.stables {
