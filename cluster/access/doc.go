@@ -7,6 +7,7 @@
 //   - the removal of a user, which ends its sessions in all shards before its name is free;
 //   - the deletion of what a removed tenant has left, in small steps;
 //   - the replacement of foreign hashes after a login;
+//   - the exchange of proofs for right passwords with the other nodes;
 //   - the sentences that say which rule has decided.
 //
 // DESIGN.md has the choices and their reasons.
@@ -21,7 +22,8 @@
 // dropRemovedTenants and rehash.
 // They sleep while nothing changes. A change by an operator has one more for each node, for a second at most.
 //
-// Each external backend of the chain has one, too.
+// Each external backend of the chain has one, too. Where clients log in with passwords, collectProofs asks
+// one other node each second.
 //
 // # Lock order
 //

@@ -15,6 +15,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/session/acl"
 	"github.com/flotilla-mqtt/flotilla/session/auth"
+	"github.com/flotilla-mqtt/flotilla/session/auth/guess"
 )
 
 // reviewPause lies between two passes over all connections.
@@ -32,8 +33,9 @@ type Keeper struct {
 	node     *local.Node
 	host     Host
 	conns    Connections
-	builtin  bool // clients of this node log in as users of the cluster
-	external bool // or by the word of another system
+	builtin  bool         // clients of this node log in as users of the cluster
+	external bool         // or by the word of another system
+	guard    *guess.Guard // nil unless nodes tell each other which passwords were right
 
 	mu      sync.Mutex // held while current is replaced
 	current atomic.Pointer[revision]
@@ -86,7 +88,7 @@ func New(node *local.Node, host Host, cfg *session.Config) *Keeper {
 	if chain, ok := cfg.Authenticator.(*auth.Chain); ok {
 		k.builtin = chain.HasBuiltin()
 		bound := auth.Tenants{Chain: chain.Bound(k), Dir: k}
-		cfg.Authenticator = bound
+		cfg.Authenticator, k.guard = bound, bound.Chain.SharedGuard()
 		if k.builtin || cfg.EnhancedAuth != nil {
 			cfg.EnhancedAuth = bound
 		}
@@ -99,6 +101,7 @@ func (k *Keeper) Register(q *wire.Questions) {
 	q.Handle(wire.AskInForce, k.answerInForce)
 	q.Handle(wire.AskEndUser, k.answerEndUser)
 	q.Handle(wire.AskJudge, k.answerJudge)
+	q.Handle(wire.AskProofs, k.answerProofs)
 }
 
 // Start begins to hold the connections to the users and rules.
@@ -110,6 +113,9 @@ func (k *Keeper) Start(conns Connections) {
 	k.node.Go(k.finishRemovals)
 	k.node.Go(k.dropRemovedTenants)
 	k.node.Go(k.rehash)
+	if k.guard != nil {
+		k.node.Go(k.collectProofs)
+	}
 }
 
 // Changed says that the view of the control group is another one. The apply goroutine calls it.

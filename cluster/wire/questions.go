@@ -53,6 +53,7 @@ const (
 	AskStored        byte = 66 // a group: a replica reads all that it has stored
 	AskDebug         byte = 67 // a node's part of a debug bundle
 	AskJudge         byte = 68 // a connected client, an action, a topic: what the rules decide
+	AskProofs        byte = 69 // a cursor: proofs of the passwords that were right on a node since then
 	AskHistory       byte = 74 // a window of time: the rates and latencies of a node in it
 	AskRecentEvents  byte = 75 // the newest events that a node remembers
 	AskPayload       byte = 96 // a part of a payload, from the shard that has it

@@ -35,7 +35,7 @@ func openUsers(c *config.Config) (*users, *auth.Chain, error) {
 	if len(c.Auth.Chain) == 0 {
 		return &users{}, nil, nil
 	}
-	u, chain := &users{}, &auth.Chain{AllowAnonymous: c.Auth.AllowAnonymous}
+	u, chain := &users{}, &auth.Chain{AllowAnonymous: c.Auth.AllowAnonymous, PrivateVerdicts: c.Auth.PrivateVerdicts}
 	places := external.NewPlaces(c.Limits.PendingConnects)
 	for i, b := range c.Auth.Chain {
 		if isExternal(&b) {

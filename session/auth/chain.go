@@ -25,6 +25,8 @@ type Chain struct {
 	// AllowAnonymous lets clients without a user name in, as nobody. A user
 	// name that is presented is always verified.
 	AllowAnonymous bool
+	// PrivateVerdicts keeps other nodes from learning which passwords were right, and believes none of them.
+	PrivateVerdicts bool
 
 	guesses guesses
 }
@@ -80,7 +82,7 @@ func (ch *Chain) HasBuiltin() bool {
 
 // Bound returns a chain whose Builtin finds its users in d.
 func (ch *Chain) Bound(d Directory) *Chain {
-	bound := &Chain{Backends: slices.Clone(ch.Backends), AllowAnonymous: ch.AllowAnonymous}
+	bound := &Chain{Backends: slices.Clone(ch.Backends), AllowAnonymous: ch.AllowAnonymous, PrivateVerdicts: ch.PrivateVerdicts}
 	for i, b := range bound.Backends {
 		if _, ok := b.(*Builtin); ok {
 			bound.Backends[i] = newBuiltin(d)

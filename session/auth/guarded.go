@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -33,9 +34,23 @@ type guesses struct {
 	guard *guess.Guard
 }
 
-func (g *guesses) begin(c *session.Credentials, name string) *guess.Attempt {
+func (g *guesses) get() *guess.Guard {
 	g.once.Do(func() { g.guard = guess.NewGuard(runtime.GOMAXPROCS(0)) })
-	return g.guard.Begin(c.Tenant, name, c.Peer)
+	return g.guard
+}
+
+func (g *guesses) begin(c *session.Credentials, name string) *guess.Attempt {
+	return g.get().Begin(c.Tenant, name, c.Peer)
+}
+
+// SharedGuard returns the guard whose proofs go to other nodes, and which believes theirs. It is nil if the
+// chain keeps its verdicts private, or has no passwords.
+func (ch *Chain) SharedGuard() *guess.Guard {
+	hasFile := slices.ContainsFunc(ch.Backends, func(b Backend) bool { _, ok := b.(*File); return ok })
+	if ch.PrivateVerdicts || !hasFile && !ch.HasBuiltin() {
+		return nil
+	}
+	return ch.guesses.get()
 }
 
 // attemptKey finds the attempt of a login in its context.

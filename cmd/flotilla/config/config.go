@@ -75,9 +75,10 @@ type ListenerTLS struct {
 
 // Auth says who a client is.
 type Auth struct {
-	AllowAnonymous bool      `key:"allow_anonymous" help:"clients without a user name are let in"`
-	Chain          []Backend `key:"chain" help:"backends that are asked in turn"`
-	ACL            ACL       `key:"acl"`
+	AllowAnonymous  bool      `key:"allow_anonymous" help:"clients without a user name are let in"`
+	PrivateVerdicts bool      `key:"private_verdicts" help:"do not tell other nodes which passwords were right"`
+	Chain           []Backend `key:"chain" help:"backends that are asked in turn"`
+	ACL             ACL       `key:"acl"`
 }
 
 // ACL says what a client may do with a topic.

@@ -23,7 +23,8 @@ func (g *Guard) Begin(tenant, name string, peer net.Addr) *Attempt {
 	return &Attempt{guard: g, tenant: tenant, name: g.digest([]byte(tenant), []byte(name)), from: g.addressOf(peer)}
 }
 
-// Check reports whether a password is the one of a hash. It calls fits unless it remembers the verdict.
+// Check reports whether a password is the one of a hash. It calls fits unless this node remembers the verdict,
+// or has a proof from another node.
 func (a *Attempt) Check(ctx context.Context, hash string, password []byte, fits func([]byte) bool,
 ) (ok bool, err error) {
 	g, verdict := a.guard, a.verdict(hash, password)
@@ -42,10 +43,15 @@ func (a *Attempt) Check(ctx context.Context, hash string, password []byte, fits 
 	if g.has(&g.wrong, verdict) { // a login ahead in the line had the same password
 		return false, nil
 	}
-	if ok = g.has(&g.right, verdict); !ok {
-		if err := a.Compute(ctx, func() { ok = fits(password) }); err != nil {
+	proof, remembered := proofOf(hash, password), g.has(&g.right, verdict)
+	ok = remembered || g.has(&g.believed, digest(proof))
+	if !ok || a.hindered() {
+		if err := a.Compute(ctx, func() { ok = ok || fits(password) }); err != nil {
 			return false, err
 		}
+	}
+	if ok && !remembered {
+		g.offer(proof)
 	}
 	if ok {
 		g.note(&g.right, verdict)
@@ -56,6 +62,10 @@ func (a *Attempt) Check(ctx context.Context, hash string, password []byte, fits 
 	}
 	return ok, nil
 }
+
+// hindered reports whether Compute slows this login or turns it away. A password that is known to be right must
+// fare the same. Otherwise a guesser would learn from each refusal, which costs no time and counts as no guess.
+func (a *Attempt) hindered() bool { return a.guard.suspect(a.from) || a.guard.crowded(a.tenant) }
 
 // Feign costs what Check does, for a name that a backend does not know. It does not wait for the turn of the
 // name: a later backend may take the password for a token, and a whole fleet may send tokens under one name.

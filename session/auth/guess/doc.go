@@ -9,9 +9,13 @@
 //   - A right password skips the line, but only from an address from which it was right before. Otherwise a
 //     guesser would not need to wait for any verdict: each password that does not pass at once is wrong.
 //
+// A Guard also offers a [Proof] of each right password, and believes those of other nodes. A proof spares the
+// computation, and no line.
+//
 // # What it must not know
 //
-// Users, the forms of hashes, MQTT. It never decides that a user may log in, only that a password fits.
+// Users, the forms of hashes, MQTT, how proofs travel.
+// It never decides that a user may log in, only that a password fits.
 //
 // # Goroutines and locks
 //

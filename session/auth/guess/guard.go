@@ -52,6 +52,9 @@ type Guard struct {
 	mu sync.Mutex
 	// Below mu. Wrong passwords have a table of their own, so that they cannot push right ones out.
 	right, wrong, familiar table[digest, bool]
+	believed               table[digest, bool] // the proofs of other nodes
+	proofs                 []Proof             // of this node, a ring
+	offered                Cursor              // behind the newest of them
 	byName                 table[digest, []strike]
 	byAddress              table[address, []strike]
 	lines                  map[digest]*line // of the names with a login under way
@@ -68,8 +71,11 @@ func NewGuard(processors int) *Guard {
 		tenants:    map[string]*queue{},
 		processors: make(chan struct{}, max(1, processors/2)), suspects: map[string]*queue{},
 	}
+	var run [8]byte
 	_, _ = rand.Read(g.key[:]) // never fails: it ends the process instead
+	_, _ = rand.Read(run[:])
 	g.right.size, g.wrong.size, g.familiar.size = verdictsKept, verdictsKept, verdictsKept
+	g.believed.size, g.offered.Run = proofsKept, binary.BigEndian.Uint64(run[:])
 	g.byName.size, g.byAddress.size = guessersKept, guessersKept
 	return g
 }

@@ -43,6 +43,14 @@ func (g *Guard) enqueue(ctx context.Context, tenant string) (*queue, error) {
 	return q, err
 }
 
+// crowded reports whether enqueue would refuse a login of the tenant.
+func (g *Guard) crowded(tenant string) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	q := g.tenants[tenant]
+	return tenant != "" && q != nil && q.logins >= tenantSeats
+}
+
 // dequeue frees a place. A tenant chooses its own hashes, so its place rests as long as one has taken.
 func (g *Guard) dequeue(tenant string, q *queue, worked time.Duration) {
 	free := func() {
