@@ -2,6 +2,7 @@ package main
 
 import (
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -91,9 +92,20 @@ func (c *limitedCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
 	}
 	fields = renamed(fields)
 	if suppressed > 0 {
-		fields = append(fields[:len(fields):len(fields)], zap.Int("suppressed", suppressed))
+		fields = withSuppressed(fields, suppressed)
 	}
 	return c.Core.Write(e, fields)
+}
+
+// withSuppressed adds to the count of lines that were left out. A room with a limit of its own has begun it.
+func withSuppressed(fields []zapcore.Field, n int) []zapcore.Field {
+	i := slices.IndexFunc(fields, func(f zapcore.Field) bool { return f.Key == "suppressed" })
+	if i < 0 {
+		return append(slices.Clip(fields), zap.Int("suppressed", n))
+	}
+	fields = slices.Clone(fields)
+	fields[i].Integer += int64(n)
+	return fields
 }
 
 func eventOf(fields []zapcore.Field) string {

@@ -61,4 +61,9 @@ func TestEventsAreLimited(t *testing.T) {
 	if last := lines[len(lines)-1]; !strings.Contains(last, `"suppressed":30`) {
 		t.Errorf("the next line does not say what is missing: %s", last)
 	}
+	buf.Reset()
+	named.Info("y", zap.Int("suppressed", 5))
+	if line := buf.String(); strings.Count(line, "suppressed") != 1 || !strings.Contains(line, `"suppressed":35`) {
+		t.Errorf("a room's own count and the logger's are not one sum: %s", line)
+	}
 }
