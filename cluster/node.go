@@ -133,6 +133,9 @@ func (n *Node) Addrs() Addrs {
 // certificate.
 func (n *Node) ReloadTLS() error { return errors.Join(n.member.Port.ReloadTLS(), n.ports.ReloadTLS()) }
 
+// Connections counts the clients of this node.
+func (n *Node) Connections() int { return n.server.Stats().Connections }
+
 // ID is the node's identity.
 func (n *Node) ID() string { return n.NodeID }
 

@@ -14,10 +14,10 @@
 // # Goroutines
 //
 // Commands run on the goroutine of main. start adds one for the admin API,
-// one that listens for signals and one that writes the log; dev adds two per
-// child; pub, sub and bench add those of their clients. All are joined before
-// run returns, but for that of the log while nobody takes it, and for a second
-// signal, which ends the process at once.
+// one that listens for signals, one that writes the log and one that paces the
+// garbage collector; dev adds two per child; pub, sub and bench add those of
+// their clients. All are joined before run returns, but for that of the log while
+// nobody takes it, and for a second signal, which ends the process at once.
 //
 // # Lock order
 //

@@ -123,6 +123,7 @@ func (a *app) start(c *cli.Context) error {
 	if err != nil {
 		return startError(err)
 	}
+	defer paceCollector(c.Context, node.Connections)()
 	lg = lg.With(zap.String("node", node.ID()))
 	p := &process{lg: lg, sup: sup, node: node, port: port, users: known, sources: loaded.Sources, drain: nodeConfig.Drain.Timeout, hangUps: signals, reloaded: newReloadMetric(reg)}
 	if admin != nil {
