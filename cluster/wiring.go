@@ -114,6 +114,7 @@ func (n *Node) openGateway(payloads *payload.Carrier, reader *retained.Reader) (
 		SysValues: func(filter, after string, most int) ([]command.Message, string) {
 			return n.Sys.Retained(filter, after, most)
 		},
+		Throttling: func() bool { return n.ports.Throttling() },
 	}, cfg, registerer)
 	n.server = n.Gateway.Server()
 	if n.ports, err = listener.Open(n.Node, n.server); err != nil {

@@ -81,6 +81,16 @@ func (a *Admission) pace() time.Duration {
 	return wait
 }
 
+// Throttling reports whether the burst is used up, so that connections wait for ConnectRate.
+func (a *Admission) Throttling() bool {
+	if a.interval == 0 {
+		return false
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.next.After(time.Now())
+}
+
 // enter counts a connection. At the limit it makes room by closing a client
 // that keeps the node waiting, and is false if there is none.
 func (a *Admission) enter() bool {

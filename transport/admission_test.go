@@ -332,11 +332,13 @@ func TestConnectionLimitEvictsTheSilent(t *testing.T) {
 
 func TestConnectRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, hub, reg := memoryPort(t, func(c *ClientConfig) {
-			c.Admission = NewAdmission(AdmissionConfig{ConnectRate: 10, ConnectBurst: 5})
-		})
+		a := NewAdmission(AdmissionConfig{ConnectRate: 10, ConnectBurst: 5})
+		p, hub, reg := memoryPort(t, func(c *ClientConfig) { c.Admission = a })
 		go serveAll(p)
 		time.Sleep(time.Hour) // a pause saves up no more than the burst
+		if a.Throttling() {
+			t.Error("it is throttling without clients")
+		}
 		start := time.Now()
 		times := make(chan time.Duration, 30)
 		for range 30 {
@@ -347,6 +349,9 @@ func TestConnectRate(t *testing.T) {
 			// One accept was reserved before the pause.
 			if want := time.Duration(max(0, i-5)) * 100 * time.Millisecond; d < want-100*time.Millisecond || d > want+100*time.Millisecond {
 				t.Errorf("client %d after %v, want %v", i, d, want)
+			}
+			if synctest.Wait(); !a.Throttling() {
+				t.Errorf("it is not throttling at client %d", i)
 			}
 		}
 		if n := metric(t, reg, "flotilla_listener_throttled_total", "listener", "x"); n < 24 {

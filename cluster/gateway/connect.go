@@ -44,6 +44,9 @@ func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (ses
 		cmd.HasWill, cmd.Will = true, *req.Will
 	}
 	shard := gw.groups.SessionShard(req.Key)
+	if err := gw.gather(ctx, shard); err != nil {
+		return session.Attached{}, err
+	}
 	res, index, err := gw.takeSession(ctx, shard, &cmd)
 	if err != nil {
 		return session.Attached{}, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -36,4 +37,24 @@ func TestManyLongFilters(t *testing.T) {
 		t.Error("the session is gone")
 	}
 	clustertest.Dial(t, gateway, "another", true, nil)
+}
+
+// Clients beyond the first second's worth come 50 ms apart. Without the wait each would have its own entry.
+func TestThrottledConnectsShareEntries(t *testing.T) {
+	const rate, clients = 20, 40
+	nodes, _ := clustertest.Form(t, 1, func(c *cluster.Config) { c.Settings.Shards, c.ConnectRate = 1, rate })
+	n := nodes[0]
+	dial := func(name string, count int) (entries uint64) {
+		before := n.Groups.Replica(1).State.Applied()
+		var wg sync.WaitGroup
+		for i := range count {
+			wg.Go(func() { clustertest.Dial(t, n, fmt.Sprint(name, i), true, nil) })
+		}
+		wg.Wait()
+		return n.Groups.Replica(1).State.Applied() - before
+	}
+	dial("burst", rate)
+	if entries := dial("held back", clients); entries >= clients {
+		t.Errorf("%d entries for %d clients", entries, clients)
+	}
 }

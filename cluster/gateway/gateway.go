@@ -43,6 +43,8 @@ type Parts struct {
 	Payloads  *payload.Carrier
 	Retained  *retained.Reader
 	SysValues SysValues
+	// Throttling reports whether clients wait because of limits.connect_rate.
+	Throttling func() bool
 }
 
 // Gateway is a node in its role towards clients. It implements session.Backend.
@@ -50,14 +52,15 @@ type Gateway struct {
 	ids atomic.Uint64 // counts the ids that messages were given
 
 	*local.Node
-	peers     *ask.Peers
-	groups    *group.Set
-	lease     *lease.Lease
-	routes    *route.Table
-	limits    *limit.Guard
-	payloads  *payload.Carrier
-	retained  *retained.Reader
-	sysValues SysValues
+	peers      *ask.Peers
+	groups     *group.Set
+	lease      *lease.Lease
+	routes     *route.Table
+	limits     *limit.Guard
+	payloads   *payload.Carrier
+	retained   *retained.Reader
+	sysValues  SysValues
+	throttling func() bool
 
 	server   *session.Server
 	met      *metrics
@@ -80,8 +83,8 @@ func New(p Parts, cfg session.Config, reg prometheus.Registerer) *Gateway {
 	gw := &Gateway{
 		Node: p.Groups.Node, peers: p.Peers, groups: p.Groups, lease: p.Lease,
 		routes: p.Routes, limits: p.Limits, payloads: p.Payloads, retained: p.Retained,
-		sysValues: p.SysValues,
-		turns:     newShareTurns(), sharers: newSharers(), goodbyes: newGoodbyes(),
+		sysValues: p.SysValues, throttling: p.Throttling,
+		turns: newShareTurns(), sharers: newSharers(), goodbyes: newGoodbyes(),
 	}
 	gw.met = newMetrics(gw.Cfg.Registerer)
 	gw.forwards.Store(&map[string]*forwardTarget{})

@@ -16,7 +16,8 @@ import (
 // Ports are the client ports of a node.
 type Ports struct {
 	*local.Node
-	server *session.Server
+	server    *session.Server
+	admission *transport.Admission
 	// ports begins with the ports of MQTTAddr and MQTTSAddr. A port that is off is nil.
 	ports []*transport.ClientPort
 	// networks has the network of each port, in the same order.
@@ -25,7 +26,7 @@ type Ports struct {
 
 // Open binds all client ports. Their connections go to server, from AcceptAll on.
 func Open(node *local.Node, server *session.Server) (*Ports, error) {
-	ps := &Ports{Node: node, server: server}
+	ps := &Ports{Node: node, server: server, admission: newAdmission(&node.Cfg)}
 	if err := ps.bind(); err != nil {
 		ps.Close()
 		return nil, err
@@ -35,7 +36,7 @@ func Open(node *local.Node, server *session.Server) (*Ports, error) {
 
 func (ps *Ports) bind() error {
 	base := transport.ClientConfig{
-		Network: ps.Cfg.Network, HandshakeTimeout: ps.Cfg.Session.ConnectTimeout, Admission: ps.admission(),
+		Network: ps.Cfg.Network, HandshakeTimeout: ps.Cfg.Session.ConnectTimeout, Admission: ps.admission,
 		Logger: ps.Log, Registerer: ps.Cfg.Registerer,
 	}
 	plain := base
@@ -76,17 +77,20 @@ func (ps *Ports) openClientPort(cfg transport.ClientConfig, key string) error {
 	return nil
 }
 
-// admission bounds the connections of all client ports together. Its bound is a little above the session
+// newAdmission bounds the connections of all client ports together. Its bound is a little above the session
 // server's, because the server can tell a client why it is refused.
-func (ps *Ports) admission() *transport.Admission {
-	most := ps.Cfg.Session.MaxConnections
+func newAdmission(cfg *local.Config) *transport.Admission {
+	most := cfg.Session.MaxConnections
 	if most > 0 {
 		most += most/50 + 16
 	}
 	return transport.NewAdmission(transport.AdmissionConfig{
-		MaxConnections: most, PendingMax: ps.Cfg.Session.PendingConnects, ConnectRate: ps.Cfg.ConnectRate,
+		MaxConnections: most, PendingMax: cfg.Session.PendingConnects, ConnectRate: cfg.ConnectRate,
 	})
 }
+
+// Throttling reports whether clients wait because of the connect rate.
+func (ps *Ports) Throttling() bool { return ps.admission.Throttling() }
 
 // AcceptAll lets clients in at every port.
 func (ps *Ports) AcceptAll() {
