@@ -27,6 +27,10 @@ type fleet struct {
 	answers *bufio.Reader
 }
 
+// attemptsAtOnce bounds the logins under way. That keeps the accept queues of the nodes filled. Without the
+// bound the devices would take a quarter of the machine in the first seconds.
+const attemptsAtOnce = 512
+
 func startFleet(t *testing.T, devices int) *fleet {
 	self, err := os.Executable()
 	cmd := exec.CommandContext(t.Context(), "chrt", "--idle", "0", self, strconv.Itoa(devices))
@@ -58,9 +62,10 @@ func runFleet(size string) error {
 		addrs := strings.Fields(orders.Text())
 		var wg sync.WaitGroup
 		var first sync.Once
+		attempts := make(chan struct{}, attemptsAtOnce)
 		for i := range devices {
 			wg.Go(func() {
-				if failed := loginDevice(i, addrs[i%len(addrs)], again); failed != nil {
+				if failed := loginDevice(i, addrs[i%len(addrs)], again, attempts); failed != nil {
 					first.Do(func() { err = fmt.Errorf("%s: %w", deviceName(i), failed) })
 				}
 			})
@@ -76,17 +81,19 @@ func deviceName(i int) string { return fmt.Sprint("device-", i) }
 
 // loginDevice waits for up to two seconds before each attempt, as client libraries do. The connection stays
 // until its node or this process ends.
-func loginDevice(i int, addr string, again bool) error {
+func loginDevice(i int, addr string, again bool, attempts chan struct{}) error {
 	// With one address for all, the kernel searches long for each free port, and no priority interrupts that.
 	name, from := deviceName(i), net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(2+i%250))}}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*harness.Patience)
 	defer cancel()
 	for {
 		harness.Pause(ctx, rand.N(2*time.Second))
+		attempts <- struct{}{}
 		c, err := mqttc.Dial(ctx, mqttc.Options{
 			URL: addr, ClientID: name, SessionExpiry: 600, Username: name, Password: []byte(passwordOf(name)),
 			Dial: func(ctx context.Context, to string) (net.Conn, error) { return from.DialContext(ctx, "tcp", to) },
 		})
+		<-attempts
 		if err == nil && again && !c.SessionPresent() {
 			return errors.New("its session is lost")
 		}

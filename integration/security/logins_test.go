@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -13,8 +14,11 @@ import (
 	"github.com/flotilla-mqtt/flotilla/session/auth"
 )
 
+// loginRate is limits.connect_rate of the two nodes that are left. It lets 10,000 clients in within 30 s.
+const loginRate = 180
+
 // TestLoginsOfALostNode kills a node whose clients each have a user and an ordinary password. They all turn
-// to the two other nodes at once, which have seen none of these passwords. `make logins` runs it.
+// to the two other nodes at once, where none of them has logged in before. `make logins` runs it.
 func TestLoginsOfALostNode(t *testing.T) {
 	if !harness.FullScenario() {
 		t.Skip("a measurement: make logins")
@@ -23,7 +27,7 @@ func TestLoginsOfALostNode(t *testing.T) {
 	devices := harness.EnvInt(t, "FLOTILLA_LOGINS", 10_000)
 	c := harness.New(t, harness.Options{Nodes: 3, Flags: []string{"--set", "auth.chain=[{type: builtin}]"}})
 	left, lost := c.Nodes[:2], c.Nodes[2]
-	rate := fmt.Sprintf("--set=limits.connect_rate=%d/s", harness.EnvInt(t, "FLOTILLA_LOGINS_RATE", 0))
+	rate := fmt.Sprintf("--set=limits.connect_rate=%d/s", harness.EnvInt(t, "FLOTILLA_LOGINS_RATE", loginRate))
 	if err := errors.Join(left[0].Launch(rate), left[1].Launch(rate), lost.Launch()); err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +40,12 @@ func TestLoginsOfALostNode(t *testing.T) {
 	harness.WaitLeaders(t, c)
 
 	l := startLoad(t, left, passwordOf("staff"), 1000, 2000)
-	usual := l.during(func() { harness.Pause(t.Context(), 10*time.Second) })
+	usual := l.during(func() { harness.Pause(t.Context(), 25*time.Second) })
+	// A lost machine takes no processor from the others. This process needs one to close its sockets.
+	lower := exec.Command("chrt", "--all-tasks", "--idle", "--pid", "0", fmt.Sprint(lost.Pid()))
+	if out, err := lower.CombinedOutput(); err != nil {
+		t.Fatalf("chrt: %v: %s", err, out)
+	}
 	began, shares := time.Now(), harness.ProcessorShares()
 	storm := l.during(func() {
 		if err := lost.Kill(); err != nil {
