@@ -47,6 +47,7 @@ func (a *Attempt) Check(ctx context.Context, hash string, password []byte, fits 
 	ok = remembered || g.has(&g.believed, digest(proof))
 	if !ok || a.hindered() {
 		if err := a.Compute(ctx, func() { ok = ok || fits(password) }); err != nil {
+			a.countUnchecked()
 			return false, err
 		}
 	}
@@ -64,7 +65,7 @@ func (a *Attempt) Check(ctx context.Context, hash string, password []byte, fits 
 }
 
 // hindered reports whether Compute slows this login or turns it away. A password that is known to be right must
-// fare the same. Otherwise a guesser would learn from each refusal, which costs no time and counts as no guess.
+// fare the same. Otherwise a guesser would learn from each refusal, which costs no time.
 func (a *Attempt) hindered() bool { return a.guard.suspect(a.from) || a.guard.crowded(a.tenant) }
 
 // Feign costs what Check does, for a name that a backend does not know. It does not wait for the turn of the
@@ -139,6 +140,15 @@ func (a *Attempt) count() {
 	g.byName.put(a.name, append(g.recent(g.byName.get(a.name)), *a.strike))
 	strikes := append(g.recent(g.byAddress.get(a.from)), *a.strike)
 	g.byAddress.put(a.from, strikes[max(0, len(strikes)-addressGuesses):])
+}
+
+// countUnchecked makes a login that got no processor a guess at its name. A known password would have needed
+// none, so the client has learnt something. Its address is spared: a storm must not make a whole site suspect.
+func (a *Attempt) countUnchecked() {
+	g := a.guard
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.byName.put(a.name, append(g.recent(g.byName.get(a.name)), strike{at: g.now(), from: a.from}))
 }
 
 func (a *Attempt) verdict(hash string, password []byte) digest {

@@ -1,7 +1,9 @@
 package guess
 
 import (
+	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -73,6 +75,23 @@ func TestAKnownPasswordIsTurnedAwayLikeAWrongOne(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A known password needs no processor. So one that runs out of time before it gets one is known to be wrong.
+func TestRunningOutOfTimeIsAGuessAtTheName(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		r.Believe([]Proof{proofOf("hash", []byte("right"))})
+		r.cost = 20 * time.Second
+		r.burst(cap(r.processors), func(i string) { r.login("", i, "a", away) })
+		expect(t, "beside busy processors", r.login("", "bob", "right", home), "true 0s")
+		for i := range nameGuesses {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			_, err := r.Begin("", "ann", peer(guesser)).Check(ctx, "hash", []byte{byte(i)}, nil)
+			cancel()
+			expect(t, "a late guess", errors.Is(err, context.DeadlineExceeded), true)
+		}
+		expect(t, "the next guess", r.login("", "ann", "right", guesser), "true 1s")
+	})
 }
 
 func TestCursors(t *testing.T) {
