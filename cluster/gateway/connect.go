@@ -44,9 +44,6 @@ func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (ses
 		cmd.HasWill, cmd.Will = true, *req.Will
 	}
 	shard := gw.groups.SessionShard(req.Key)
-	if err := gw.gather(ctx, shard); err != nil {
-		return session.Attached{}, err
-	}
 	res, index, err := gw.takeSession(ctx, shard, &cmd)
 	if err != nil {
 		return session.Attached{}, err
@@ -100,7 +97,8 @@ func (gw *Gateway) Disconnect(ref command.SessionRef, info session.DisconnectInf
 //
 // A lane repeats a command until the shard has applied it. By then the client may have given up, connected
 // through another gateway, subscribed, and had messages acknowledged for it. So the command says which epochs
-// this gateway knew. If the session has a newer connection, the command changes nothing.
+// this gateway knew. If the session has a newer connection, the command changes nothing. That also covers the
+// time in which it waits for other CONNECTs (gather.go).
 func (gw *Gateway) takeSession(ctx context.Context, shard uint32, c *command.Connect) (command.Result, uint64, error) {
 	asked, fenced := time.Now(), gw.groups.View().FeatureLevel >= local.FeatureConnectSince
 	if fenced {
@@ -112,6 +110,9 @@ func (gw *Gateway) takeSession(ctx context.Context, shard uint32, c *command.Con
 		if res.Code == command.OK {
 			gw.Disconnect(command.SessionRef{SessionKey: c.Key, Epoch: res.Epoch}, session.DisconnectInfo{Reason: command.DisconnectNormal})
 		}
+	}
+	if err := gw.gathering.wait(ctx, c, gw.gatherTime(shard)); err != nil {
+		return command.Result{}, 0, err
 	}
 	for {
 		res, index, err := gw.Propose(ctx, shard, func(dst []byte) []byte { return command.AppendConnect(dst, c) }, giveUp)

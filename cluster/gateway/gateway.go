@@ -62,14 +62,15 @@ type Gateway struct {
 	sysValues  SysValues
 	throttling func() bool
 
-	server   *session.Server
-	met      *metrics
-	order    *topicOrder
-	sink     *forwardSink
-	turns    *shareTurns
-	sharers  *sharers
-	goodbyes *goodbyes
-	buffers  sync.Pool // *[]byte, encoded messages
+	server    *session.Server
+	met       *metrics
+	order     *topicOrder
+	sink      *forwardSink
+	turns     *shareTurns
+	sharers   *sharers
+	goodbyes  *goodbyes
+	gathering gathering
+	buffers   sync.Pool // *[]byte, encoded messages
 	// epochs holds the highest epoch that each shard has told this node.
 	epochs [local.MaxShards + 1]atomic.Uint64
 

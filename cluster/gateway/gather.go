@@ -2,9 +2,13 @@ package gateway
 
 import (
 	"context"
+	"fmt"
+	"sync"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session"
 )
 
 // Under limits.connect_rate clients come one by one, and each CONNECT would have a commit of its own. That is
@@ -17,12 +21,42 @@ const (
 	gatherMost = 200 * time.Millisecond
 )
 
-// gather returns when a CONNECT may leave for its shard.
-func (gw *Gateway) gather(ctx context.Context, shard uint32) error {
-	if !gw.throttling() {
+var errSuperseded = fmt.Errorf("%w: the client has sent a newer CONNECT", session.ErrUnavailable)
+
+// gathering has the CONNECTs that wait. The zero value is ready.
+type gathering struct {
+	waiting sync.Map // gatherKey to *context.CancelCauseFunc
+}
+
+// gatherKey has the user, so that nobody ends the wait of another user's client.
+type gatherKey struct {
+	session command.SessionKey
+	user    string
+}
+
+// wait returns after d. A newer CONNECT of the same client ends the wait with an error. Otherwise the older one
+// might leave second, and take the session from the connection that lives.
+func (g *gathering) wait(ctx context.Context, c *command.Connect, d time.Duration) error {
+	key := gatherKey{c.Key, c.Username}
+	if older, ok := g.waiting.LoadAndDelete(key); ok {
+		(*older.(*context.CancelCauseFunc))(errSuperseded)
+	}
+	if d == 0 {
 		return nil
 	}
-	return local.Sleep(ctx, untilTurn(gw.Cfg.Clock(), shard, gw.groups.View().Shards, gw.Cfg.ConnectRate))
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	g.waiting.Store(key, &cancel)
+	defer g.waiting.CompareAndDelete(key, &cancel)
+	return local.Sleep(ctx, d)
+}
+
+// gatherTime is how long a CONNECT waits before it leaves for its shard.
+func (gw *Gateway) gatherTime(shard uint32) time.Duration {
+	if !gw.throttling() {
+		return 0
+	}
+	return untilTurn(gw.Cfg.Clock(), shard, gw.groups.View().Shards, gw.Cfg.ConnectRate)
 }
 
 // untilTurn is the time until the next turn of a shard. The shards take their turns one after the other, by the

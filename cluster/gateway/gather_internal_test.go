@@ -2,8 +2,40 @@ package gateway
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
+
+func TestANewerConnectEndsTheWait(t *testing.T) {
+	for name, tt := range map[string]struct {
+		client, user string
+		waits        time.Duration
+		want         error
+	}{
+		"it waits, too":     {"a", "ann", gatherMost, errSuperseded},
+		"it leaves at once": {"a", "ann", 0, errSuperseded},
+		"of another client": {"b", "ann", gatherMost, nil},
+		"of another user":   {"a", "bob", gatherMost, nil},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var g gathering
+			wait := func(client, user string, d time.Duration) error {
+				return g.wait(t.Context(), &command.Connect{Key: command.SessionKey{ClientID: client}, Username: user}, d)
+			}
+			older := make(chan error)
+			go func() { older <- wait("a", "ann", gatherMost) }()
+			synctest.Wait()
+			if newer, got := wait(tt.client, tt.user, tt.waits), <-older; newer != nil || got != tt.want {
+				t.Errorf("%s: the older CONNECT gets %v, the newer one %v", name, got, newer)
+			}
+			for key := range g.waiting.Range {
+				t.Errorf("%s: %v is left", name, key)
+			}
+		})
+	}
+}
 
 func TestTurnsOfShards(t *testing.T) {
 	for rate, round := range map[float64]time.Duration{1: gatherMost, 400: 80 * time.Millisecond} {
