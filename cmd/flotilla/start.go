@@ -20,6 +20,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/collector"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 	"github.com/flotilla-mqtt/flotilla/session"
@@ -123,7 +124,7 @@ func (a *app) start(c *cli.Context) error {
 	if err != nil {
 		return startError(err)
 	}
-	defer paceCollector(c.Context, node.Connections)()
+	defer collector.Pace(c.Context, nodeConfig.Limits.MemoryHigh, node.Connections)()
 	lg = lg.With(zap.String("node", node.ID()))
 	p := &process{lg: lg, sup: sup, node: node, port: port, users: known, sources: loaded.Sources, drain: nodeConfig.Drain.Timeout, hangUps: signals, reloaded: newReloadMetric(reg)}
 	if admin != nil {

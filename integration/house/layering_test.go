@@ -111,6 +111,7 @@ func layers() map[string]int {
 		"integration/traffic":     14,
 
 		// The second program lies above the broker, so the broker can import no part of it.
+		"cmd/flotilla/collector":             0,
 		"cmd/flotilla/sibling":               0,
 		"cmd/flotilla-connect/message":       15,
 		"cmd/flotilla-connect/rule":          16,
