@@ -51,7 +51,7 @@ func startLoad(t *testing.T, nodes []*harness.Node, password string, clients, ra
 
 func (l *load) awaitClients(t *testing.T) {
 	harness.Wait(t, harness.Patience, "all clients of the load", func(context.Context) error {
-		return unless(len(l.present()) == len(l.clients))
+		return unless(len(l.present(nil)) == len(l.clients))
 	})
 }
 
@@ -98,8 +98,8 @@ func (l *load) arrived(_ *mqttc.Client, m *mqtt.Publish) {
 	l.longest[second] = max(l.longest[second], took.Round(time.Millisecond))
 }
 
-// present returns the clients that are subscribed on a node that runs.
-func (l *load) present() (all []int) {
+// present appends the clients that are subscribed on a node that runs.
+func (l *load) present(all []int) []int {
 	for first, n := range l.nodes {
 		if n.Paused() {
 			continue
@@ -116,8 +116,10 @@ func (l *load) present() (all []int) {
 // pace sends what is due by the clock. It makes up for a second at most, so a longer stall lowers the rate.
 func (l *load) pace(ctx context.Context, rate int) {
 	began, done := time.Now(), 0
+	var present []int // used again: the garbage collections of this process delay its clients
 	for tick := time.Tick(5 * time.Millisecond); ctx.Err() == nil; <-tick {
-		due, present := int(time.Since(began).Seconds()*float64(rate)), l.present()
+		due := int(time.Since(began).Seconds() * float64(rate))
+		present = l.present(present[:0])
 		done = max(done, due-rate)
 		for tries := len(present); done < due && tries > 0; tries-- {
 			if l.send(ctx, present[rand.N(len(present))], present[rand.N(len(present))]) {
