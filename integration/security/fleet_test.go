@@ -84,7 +84,8 @@ func deviceName(i int) string { return fmt.Sprint("device-", i) }
 func loginDevice(i int, addr string, again bool, attempts chan struct{}) error {
 	// With one address for all, the kernel searches long for each free port, and no priority interrupts that.
 	name, from := deviceName(i), net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(2+i%250))}}
-	ctx, cancel := context.WithTimeout(context.Background(), 2*harness.Patience)
+	// The first logins of all devices cost one node their hashes: minutes on a slow processor.
+	ctx, cancel := context.WithTimeout(context.Background(), 5*harness.Patience)
 	defer cancel()
 	for {
 		harness.Pause(ctx, rand.N(2*time.Second))
