@@ -25,11 +25,16 @@ rabbitmq=${RABBITMQ:-$(PATH=/usr/lib/rabbitmq/bin:$PATH command -v rabbitmq-serv
 mkdir -p "$out"
 work=$(mktemp -d "${TMPDIR:-/tmp}/flotilla-peers.XXXXXX")
 pids=()
+epmd_pid=
 
 stop() {
 	for p in "${pids[@]}"; do kill "$p" 2>/dev/null || true; done
 	for p in "${pids[@]}"; do wait "$p" 2>/dev/null || true; done
 	pids=()
+	if [ -n "$epmd_pid" ]; then # last: RabbitMQ asks it while it stops
+		kill "$epmd_pid" 2>/dev/null && wait "$epmd_pid" 2>/dev/null || true
+		epmd_pid=
+	fi
 }
 trap 'stop; rm -rf "$work"' EXIT
 
@@ -93,7 +98,8 @@ start_nats() { # SYNC_INTERVAL, empty for the default
 start_rabbitmq() {
 	local -x ERL_EPMD_PORT=18650 ERL_EPMD_ADDRESS=127.0.0.1 HOME=$work
 	epmd & # or Erlang would start one that stays
-	pids+=($!)
+	epmd_pid=$!
+	reachable 127.0.0.1:18650
 	echo '[rabbitmq_mqtt].' >"$work/plugins"
 	for i in 1 2 3; do
 		cat >"$work/rabbit$i.conf" <<-CONF
