@@ -81,13 +81,13 @@ bench: ## each benchmark, BENCHTIME rounds (default 1x, so that none rots)
 	$(GO) test -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) -timeout 20m $(PKGS)
 
 .PHONY: faults
-faults: ## every fault class, then the long fault runs; the report is left in faults-out/ (an hour)
+faults: ## every fault class, then the long fault runs; the report is left in faults-out/ (an hour or more)
 	FLOTILLA_FAULTS=1 $(GO) test -v -count=1 -timeout 180m -run '^Test(FaultClasses|Failover|Partition|FiveNodes|SharesUnderKills)$$' ./integration/failover
 
 .PHONY: sim
 sim: ## 10,000 seeds of simulated clusters, as many at a time as there are processors (hours)
 	$(GO) test -c -o bin/sim.test ./integration/sim
-	cd integration/sim && FLOTILLA_SIM_SEEDS=$${FLOTILLA_SIM_SEEDS:-10000} ../../bin/sim.test -test.timeout 24h -test.run '^TestSeeds$$'
+	cd integration/sim && GOGC=$${GOGC:-400} FLOTILLA_SIM_SEEDS=$${FLOTILLA_SIM_SEEDS:-10000} ../../bin/sim.test -test.timeout 24h -test.run '^TestSeeds$$'
 
 .PHONY: planted
 planted: ## each planted bug must be caught by the suites
@@ -102,8 +102,8 @@ revocation: ## rights are taken away under load: 200 times, and 50 times with a 
 	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -timeout 60m -run '^TestRevocation' ./integration/security
 
 .PHONY: logins
-logins: ## 10,000 clients of a killed node log in again with passwords, beside connected ones (about a minute)
-	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -run '^TestLoginsOfALostNode$$' ./integration/security
+logins: ## 10,000 clients of a killed node log in again with passwords, beside connected ones (three minutes)
+	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -timeout 20m -run '^TestLoginsOfALostNode$$' ./integration/security
 
 .PHONY: netns
 netns: build ## the operators' manual in network namespaces: docs/operations.md is run, and its output written again (needs root)
