@@ -46,8 +46,7 @@ func (a *Attempt) Check(ctx context.Context, hash string, password []byte, fits 
 	proof, remembered := proofOf(hash, password), g.has(&g.right, verdict)
 	ok = remembered || g.has(&g.believed, digest(proof))
 	if !ok || a.hindered() {
-		if err := a.Compute(ctx, func() { ok = ok || fits(password) }); err != nil {
-			a.countUnchecked()
+		if err := a.examine(ctx, func() { ok = ok || fits(password) }); err != nil {
 			return false, err
 		}
 	}
@@ -68,6 +67,20 @@ func (a *Attempt) Check(ctx context.Context, hash string, password []byte, fits 
 // fare the same. Otherwise a guesser would learn from each refusal, which costs no time.
 func (a *Attempt) hindered() bool { return a.guard.suspect(a.from) || a.guard.crowded(a.tenant) }
 
+// examine is Compute for the check of a password. Unless a login is hindered, a known password needs no
+// processor. So a login that gets none has learnt something, and is a guess at its name. Its address is spared:
+// a storm must not make a whole site suspect.
+func (a *Attempt) examine(ctx context.Context, work func()) error {
+	hindered := a.hindered()
+	err := a.Compute(ctx, work)
+	if g := a.guard; err != nil && !hindered {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.byName.put(a.name, append(g.recent(g.byName.get(a.name)), strike{at: g.now(), from: a.from}))
+	}
+	return err
+}
+
 // Feign costs what Check does, for a name that a backend does not know. It does not wait for the turn of the
 // name: a later backend may take the password for a token, and a whole fleet may send tokens under one name.
 func (a *Attempt) Feign(ctx context.Context, hash string, password []byte, fits func([]byte) bool) error {
@@ -75,7 +88,7 @@ func (a *Attempt) Feign(ctx context.Context, hash string, password []byte, fits 
 	if g.has(&g.wrong, verdict) {
 		return nil
 	}
-	return a.Compute(ctx, func() {
+	return a.examine(ctx, func() {
 		fits(password)
 		g.note(&g.wrong, verdict)
 	})
@@ -140,15 +153,6 @@ func (a *Attempt) count() {
 	g.byName.put(a.name, append(g.recent(g.byName.get(a.name)), *a.strike))
 	strikes := append(g.recent(g.byAddress.get(a.from)), *a.strike)
 	g.byAddress.put(a.from, strikes[max(0, len(strikes)-addressGuesses):])
-}
-
-// countUnchecked makes a login that got no processor a guess at its name. A known password would have needed
-// none, so the client has learnt something. Its address is spared: a storm must not make a whole site suspect.
-func (a *Attempt) countUnchecked() {
-	g := a.guard
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.byName.put(a.name, append(g.recent(g.byName.get(a.name)), strike{at: g.now(), from: a.from}))
 }
 
 func (a *Attempt) verdict(hash string, password []byte) digest {

@@ -1,7 +1,8 @@
 // Package guess slows the guessing of passwords on one node, and locks nobody out.
 //
 // A [Guard] remembers its verdicts as HMACs under a key that never leaves the process. Each covers the stored
-// hash, so no verdict outlives a change of the password. Only a wrong password that is new is a guess.
+// hash, so no verdict outlives a change of the password. A wrong password that is new is a guess. For
+// its name, so is a login that runs out of time before it gets a processor.
 //
 //   - A name has one check at a time. After 10 guesses in a minute, each guess is followed by a second
 //     without checks. The address with the fewest guesses at the name goes next.
@@ -14,8 +15,8 @@
 //
 // # What it must not know
 //
-// Users, the forms of hashes, MQTT, how proofs travel.
-// It never decides that a user may log in, only that a password fits.
+// Users, the forms of hashes, MQTT, how proofs travel. It never decides that a user may log in, only that a
+// password fits.
 //
 // # Goroutines and locks
 //

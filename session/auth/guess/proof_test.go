@@ -67,7 +67,9 @@ func TestAKnownPasswordIsTurnedAwayLikeAWrongOne(t *testing.T) {
 					know(r)
 					crowd(r)
 					expect(t, "a wrong password", r.login("acme", "ann", "wrong", guesser), "false 0s")
-					expect(t, "the right one", r.login("acme", "ann", "right", guesser), "false 0s")
+					for range 2 * nameGuesses { // a fleet under one name is not taken for a guesser
+						expect(t, "the right one", r.login("acme", "ann", "right", guesser), "false 0s")
+					}
 					r.Wait()
 					time.Sleep(time.Second)
 					expect(t, "the right one, later", r.login("acme", "ann", "right", guesser), "true 0s")
@@ -91,6 +93,14 @@ func TestRunningOutOfTimeIsAGuessAtTheName(t *testing.T) {
 			expect(t, "a late guess", errors.Is(err, context.DeadlineExceeded), true)
 		}
 		expect(t, "the next guess", r.login("", "ann", "right", guesser), "true 1s")
+
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		for i := range nameGuesses {
+			_ = r.Begin("", "nobody", peer(guesser)).Feign(ended, "hash", []byte{byte(i)}, nil)
+		}
+		r.login("", "nobody", "right", away) // the rest follows a turn
+		expect(t, "a name that does not exist", r.login("", "nobody", "right", guesser), "true 1s")
 	})
 }
 
