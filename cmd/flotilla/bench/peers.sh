@@ -97,7 +97,7 @@ start_nats() { # SYNC_INTERVAL, empty for the default
 
 start_rabbitmq() {
 	local -x ERL_EPMD_PORT=18650 ERL_EPMD_ADDRESS=127.0.0.1 HOME=$work
-	epmd & # or Erlang would start one that stays
+	epmd >"$work/epmd.log" 2>&1 & # or Erlang would start one that stays
 	epmd_pid=$!
 	reachable 127.0.0.1:18650
 	echo '[rabbitmq_mqtt].' >"$work/plugins"
