@@ -10,6 +10,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+	"github.com/flotilla-mqtt/flotilla/transport/socket"
 )
 
 // ErrPlan means that a Config cannot be run.
@@ -202,9 +203,7 @@ func (p *plan) options(role string, i int) mqttc.Options {
 		URL: p.url(at), Version: p.Version, ClientID: fmt.Sprintf("%s-%s%d", p.clientPrefix(), role, i),
 		Clean: !p.Durable, KeepAlive: p.KeepAlive, Window: p.Window, ReceiveMaximum: receive, Username: p.Username, Password: p.Password,
 	}
-	if p.Sources > 0 {
-		o.Dial = p.from(i)
-	}
+	o.Dial = p.from(i)
 	if p.Durable && p.Version == mqtt.V5 {
 		o.SessionExpiry = uint32(time.Hour / time.Second)
 	}
@@ -212,12 +211,19 @@ func (p *plan) options(role string, i int) mqttc.Options {
 }
 
 // from returns how the i-th connection is dialled: from one of Sources addresses.
+// The load often shares its processors with the broker, so its sockets are as cheap as the broker's.
 func (p *plan) from(i int) func(ctx context.Context, addr string) (net.Conn, error) {
-	var d net.Dialer
+	d := net.Dialer{KeepAlive: -1} // MQTT has its own, and TCP's costs four calls
 	if p.Sources > 0 {
 		d.LocalAddr = &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(2+i%p.Sources))}
 	}
-	return func(ctx context.Context, addr string) (net.Conn, error) { return d.DialContext(ctx, "tcp", addr) }
+	return func(ctx context.Context, addr string) (net.Conn, error) {
+		conn, err := d.DialContext(ctx, "tcp", addr)
+		if err != nil {
+			return nil, err
+		}
+		return socket.Of(conn.(*net.TCPConn)), nil
+	}
 }
 
 func (p *plan) clientPrefix() string { return fmt.Sprintf("bench-%08x", uint32(p.run)) }
