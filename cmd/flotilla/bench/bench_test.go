@@ -36,6 +36,8 @@ type sink struct {
 	swap bool
 	// cut closes the publisher's connection after that many messages, once.
 	cut int
+	// seen is shown each payload before it is acknowledged. It may be nil.
+	seen func(payload []byte)
 
 	mu   sync.Mutex
 	subs []*sinkConn
@@ -104,6 +106,9 @@ func (k *sink) serve(conn net.Conn) {
 			codes := make([]mqtt.ReasonCode, len(p.Filters))
 			me.add(r.Version(), &mqtt.Suback{PacketID: p.PacketID, Codes: codes})
 		case *mqtt.Publish:
+			if k.seen != nil {
+				k.seen(p.Payload)
+			}
 			if p.QoS == 1 {
 				me.ack(r.Version(), mqtt.TypePuback, p.PacketID)
 			} else if p.QoS == 2 {
@@ -305,6 +310,29 @@ func TestPublisherResendsAfterACut(t *testing.T) {
 	}
 	if rep.Lost != 0 || rep.Reconnects == 0 || rep.Acked != 1000 {
 		t.Errorf("%+v", rep)
+	}
+}
+
+// With a window of one, a time that included the wait for the window would count two round trips.
+func TestLatencyBeginsWhenTheWindowHasRoom(t *testing.T) {
+	k, clk := newSink(t), clock{began: time.Now()}
+	var before int64 // when the broker had the message before
+	k.seen = func(payload []byte) {
+		if h, _ := readHeader(payload); h.at < before {
+			t.Errorf("the time of message %d runs since before the broker had the one in front", h.seq)
+		}
+		before = clk.now()
+	}
+	c := testConfig(k)
+	c.QoS, c.Window = 1, 1
+	b := newPublisher(newPlan(c), 0, clk)
+	if err := b.open(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	defer b.close(t.Context())
+	b.publish(t.Context(), pace{}, 20)
+	if b.settle(t.Context()); b.acked.Load() < 19 { // the last one may leave the window before it is counted
+		t.Errorf("%d of 20 messages were acknowledged", b.acked.Load())
 	}
 }
 

@@ -110,10 +110,14 @@ func (b *publisher) publish(ctx context.Context, p pace, limit uint64) {
 
 // one sends the next message of a stream, over a new connection if it must.
 func (b *publisher) one(ctx context.Context, pub *mqtt.Publish, turn int) bool {
+	c := b.client.Load()
+	// The wait for the window is the latency of an earlier message, and must not count twice.
+	if pub.QoS > 0 && c.Room(ctx, pub.QoS) != nil {
+		return false
+	}
 	h := header{run: b.plan.run, stream: b.streams[turn], seq: b.seqs[turn] + 1, at: b.clock.now()}
 	h.put(pub.Payload)
 	pub.Topic = b.topics[turn]
-	c := b.client.Load()
 	if _, err := c.Send(ctx, pub, uint64(h.at)); err != nil {
 		if ctx.Err() == nil {
 			_ = b.again(ctx) // it fails only when ctx ends

@@ -43,6 +43,16 @@ func (c *Client) send(ctx context.Context, p *mqtt.Publish, token uint64, answer
 	return p.PacketID, nil
 }
 
+// Room waits until a Send of that QoS would not. The end of the connection is for Send to report.
+func (c *Client) Room(ctx context.Context, qos byte) error {
+	c.s.mu.Lock()
+	defer c.s.mu.Unlock()
+	if c.hasRoomLocked(qos) {
+		return nil
+	}
+	return c.waitRoomLocked(ctx, qos)
+}
+
 // hasRoomLocked says whether a Send need not wait, also because of the end.
 func (c *Client) hasRoomLocked(qos byte) bool {
 	return c.err != nil || (len(c.out) < c.maxBuffer && (qos == 0 || len(c.s.flights) < c.window))
