@@ -24,6 +24,23 @@ func (f *fields) next() bool {
 	if len(f.b) == 0 || f.bad {
 		return false
 	}
+	// Most fields have one byte of tag and one of value or length. Each replica reads all of them.
+	if b := f.b; len(b) > 1 && b[0] >= 1<<3 && b[0]|b[1] < 0x80 {
+		f.num, f.typ = protowire.Number(b[0]>>3), protowire.Type(b[0]&7)
+		switch end := 2 + int(b[1]); {
+		case f.typ == protowire.VarintType:
+			f.val, f.b = uint64(b[1]), b[2:]
+			return true
+		case f.typ == protowire.BytesType && end <= len(b):
+			f.data, f.b = b[2:end], b[end:]
+			return true
+		}
+	}
+	return f.nextLong()
+}
+
+// nextLong reads a field of any form.
+func (f *fields) nextLong() bool {
 	num, typ, n := protowire.ConsumeTag(f.b)
 	if n < 0 {
 		f.bad = true
