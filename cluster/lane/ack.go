@@ -72,17 +72,14 @@ func (l *Lane) Ack(ref command.SessionRef, sentTo uint64, done, received []uint6
 // SealBatch seals the batches of a lane to a shard. The acknowledgements stand before
 // the commands, because a session acknowledges messages before it disconnects.
 func SealBatch(h command.BatchHeader, b *Batch) []byte {
-	body := b.Body
-	if len(b.acks) > 0 {
-		body = make([]byte, 0, len(b.Body)+32*len(b.acks))
-		for ref, a := range b.acks {
-			cmd := command.Ack{Ref: ref, SentTo: a.sentTo, Done: toRanges(a.done), Received: toRanges(a.received)}
-			body = command.AppendAck(body, &cmd)
-			b.ackOrder = append(b.ackOrder, a)
-		}
-		body = append(body, b.Body...)
+	acks := make([]byte, 0, 64*len(b.acks))
+	b.ackOrder = make([]*pendingAck, 0, len(b.acks))
+	for ref, a := range b.acks {
+		cmd := command.Ack{Ref: ref, SentTo: a.sentTo, Done: toRanges(a.done), Received: toRanges(a.received)}
+		acks = command.AppendAck(acks, &cmd)
+		b.ackOrder = append(b.ackOrder, a)
 	}
-	return command.AppendBatch(make([]byte, 0, len(body)+64), &h, body)
+	return command.AppendBatch(make([]byte, 0, len(acks)+len(b.Body)+len(h.Node)+48), &h, acks, b.Body)
 }
 
 // finishBatch tells every caller the result of its command.

@@ -12,6 +12,8 @@ import (
 const (
 	// BatchBytes closes a batch by size.
 	BatchBytes = 64 << 10
+	// keptBytes is the size of a buffer that a lane keeps, however little of it the last batch used.
+	keptBytes = 4 << 10
 	// maxConnects closes a batch by its CONNECTs. The answer to a CONNECT has all
 	// subscriptions of its session, and the answers to a batch must fit into one reply.
 	maxConnects = 128
@@ -60,6 +62,7 @@ type Sender interface {
 }
 
 // sealFn returns the final bytes of a batch: the header and everything that the batch holds.
+// They are a copy, because the lane writes the next batch into Body.
 type sealFn func(h command.BatchHeader, b *Batch) []byte
 
 // Batch is a run of commands that travels as one and is applied as one.

@@ -95,9 +95,15 @@ func (l *Lane) nextLocked(now time.Time) (*Batch, uint64, time.Duration) {
 
 func (l *Lane) takeOpenLocked() *Batch {
 	b := l.Open
-	l.Open = &Batch{Body: make([]byte, 0, max(256, len(b.Body)))}
+	l.Open = &Batch{dones: make([]DoneFn, 0, len(b.dones))}
 	l.ackDue, l.ackCount, l.urgentAck = time.Time{}, 0, false
 	return b
+}
+
+// worthKeeping says whether the buffer of a sealed batch serves the next one. A buffer that was mostly empty
+// does not, so a lane gives back what a burst or a large payload has made it take.
+func worthKeeping(body []byte) bool {
+	return cap(body) <= min(max(keptBytes, 16*len(body)), 2*BatchBytes)
 }
 
 // sealLocked gives the batch its sequence number and its final bytes.
@@ -109,6 +115,9 @@ func (l *Lane) sealLocked(b *Batch) {
 	}
 	h := command.BatchHeader{Node: l.node, Incarnation: l.inc, Seq: b.seq, AckedSeq: l.ackedSeq}
 	b.sealed = l.seal(h, b)
+	if l.Open.Body == nil && worthKeeping(b.Body) {
+		l.Open.Body = b.Body[:0]
+	}
 	b.Body = nil
 	l.sent = append(l.sent, b)
 	l.met.batchMessages.Observe(float64(len(b.dones)))

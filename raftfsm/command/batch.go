@@ -39,12 +39,24 @@ type Batch struct {
 
 // AppendBatch frames commands (the output of AppendPublish and its kin) under a
 // lane header. Fields: 1 node, 2 incarnation, 3 seq, 4 acked seq, 5 commands.
-func AppendBatch(dst []byte, h *BatchHeader, commands []byte) []byte {
+// The commands may come in several runs, which it joins.
+func AppendBatch(dst []byte, h *BatchHeader, commands ...[]byte) []byte {
 	dst = putString(dst, 1, h.Node)
 	dst = putUint(dst, 2, h.Incarnation)
 	dst = putUint(dst, 3, h.Seq)
 	dst = putUint(dst, 4, h.AckedSeq)
-	return putBytes(dst, 5, commands)
+	size := 0
+	for _, run := range commands {
+		size += len(run)
+	}
+	if size == 0 {
+		return dst
+	}
+	dst = protowire.AppendVarint(protowire.AppendTag(dst, 5, protowire.BytesType), uint64(size))
+	for _, run := range commands {
+		dst = append(dst, run...)
+	}
+	return dst
 }
 
 // BuildEntry makes an entry of batches that AppendBatch framed. It does not look

@@ -1,0 +1,39 @@
+package lane
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+	"time"
+)
+
+// sendOne adds a command to a lane that does not run, and returns its batch, sealed and taken as answered.
+func sendOne(t *testing.T, l *Lane, text string) *Batch {
+	t.Helper()
+	if !l.TryAdd(publishOf(text)) {
+		t.Fatal("the lane is full")
+	}
+	b, _, _ := l.nextLocked(time.Now())
+	b.applied = true
+	l.retireLocked()
+	return b
+}
+
+func TestBatchesShareTheirBuffer(t *testing.T) {
+	l := New(1, "n1", nil, SealBatch, time.Hour, NewMetrics(nil))
+	l.Reset(7, nil)
+	first := sendOne(t, l, strings.Repeat("a", 20_000))
+	sent := bytes.Clone(first.sealed)
+	if cap(l.Open.Body) < 20_000 {
+		t.Fatalf("the next batch begins with a buffer of %d bytes", cap(l.Open.Body))
+	}
+	if sendOne(t, l, strings.Repeat("b", 20_000)); !bytes.Equal(first.sealed, sent) {
+		t.Error("the next batch has changed one that may have to be sent again")
+	}
+	if sendOne(t, l, "c"); cap(l.Open.Body) > keptBytes {
+		t.Errorf("a quiet lane keeps %d bytes", cap(l.Open.Body))
+	}
+	if sendOne(t, l, strings.Repeat("d", 1<<20)); cap(l.Open.Body) > 2*BatchBytes {
+		t.Errorf("the lane keeps %d bytes after a large message", cap(l.Open.Body))
+	}
+}
