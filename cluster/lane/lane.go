@@ -12,8 +12,8 @@ import (
 const (
 	// BatchBytes closes a batch by size.
 	BatchBytes = 64 << 10
-	// keptBytes is the size of a buffer that a lane keeps, however little of it the last batch used.
-	keptBytes = 4 << 10
+	// keptBytes bounds the buffer that a sealed batch leaves to the next one.
+	keptBytes = 2 * BatchBytes
 	// maxConnects closes a batch by its CONNECTs. The answer to a CONNECT has all
 	// subscriptions of its session, and the answers to a batch must fit into one reply.
 	maxConnects = 128

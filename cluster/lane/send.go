@@ -33,6 +33,7 @@ func (l *Lane) RunUntil(ctx context.Context, why error) {
 		case <-sweep.C:
 			l.expire(time.Now())
 			l.resendLost(time.Now())
+			l.dropBuffer()
 		}
 	}
 }
@@ -100,10 +101,13 @@ func (l *Lane) takeOpenLocked() *Batch {
 	return b
 }
 
-// worthKeeping says whether the buffer of a sealed batch serves the next one. A buffer that was mostly empty
-// does not, so a lane gives back what a burst or a large payload has made it take.
-func worthKeeping(body []byte) bool {
-	return cap(body) <= min(max(keptBytes, 16*len(body)), 2*BatchBytes)
+// dropBuffer gives back a buffer that holds nothing, so a quiet lane keeps none.
+func (l *Lane) dropBuffer() {
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	if len(l.Open.Body) == 0 {
+		l.Open.Body = nil
+	}
 }
 
 // sealLocked gives the batch its sequence number and its final bytes.
@@ -115,7 +119,7 @@ func (l *Lane) sealLocked(b *Batch) {
 	}
 	h := command.BatchHeader{Node: l.node, Incarnation: l.inc, Seq: b.seq, AckedSeq: l.ackedSeq}
 	b.sealed = l.seal(h, b)
-	if l.Open.Body == nil && worthKeeping(b.Body) {
+	if l.Open.Body == nil && cap(b.Body) <= keptBytes {
 		l.Open.Body = b.Body[:0]
 	}
 	b.Body = nil

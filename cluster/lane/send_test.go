@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -30,10 +31,26 @@ func TestBatchesShareTheirBuffer(t *testing.T) {
 	if sendOne(t, l, strings.Repeat("b", 20_000)); !bytes.Equal(first.sealed, sent) {
 		t.Error("the next batch has changed one that may have to be sent again")
 	}
-	if sendOne(t, l, "c"); cap(l.Open.Body) > keptBytes {
-		t.Errorf("a quiet lane keeps %d bytes", cap(l.Open.Body))
-	}
-	if sendOne(t, l, strings.Repeat("d", 1<<20)); cap(l.Open.Body) > 2*BatchBytes {
+	if sendOne(t, l, strings.Repeat("d", 1<<20)); cap(l.Open.Body) > keptBytes {
 		t.Errorf("the lane keeps %d bytes after a large message", cap(l.Open.Body))
 	}
+}
+
+func TestQuietLaneKeepsNoBuffer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _, stop := runLane(t, newFakeShard(1, 0), time.Hour)
+		defer stop()
+		kept := func() int {
+			synctest.Wait()
+			l.Mu.Lock()
+			defer l.Mu.Unlock()
+			return cap(l.Open.Body)
+		}
+		if !l.TryAdd(publishOf("a")) || kept() == 0 {
+			t.Fatal("the lane had no buffer")
+		}
+		if <-time.After(2 * sweepEvery); kept() > 0 {
+			t.Errorf("the lane keeps %d bytes", kept())
+		}
+	})
 }
