@@ -3,6 +3,7 @@ package state
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
@@ -45,6 +46,9 @@ type fetched struct {
 
 // fetchAttempts bounds how often a read starts again because the ground moved.
 const fetchAttempts = 100
+
+// fetchRoom bounds the entries that a read makes room for before it has found them. Many may be dead.
+const fetchRoom = 64
 
 // fetchStep says how a step of a fetch ended.
 type fetchStep byte
@@ -149,6 +153,9 @@ func (f *fetch) plan() (fetchStep, error) {
 func (f *fetch) hot(b *inbox) {
 	seq := max(f.next, b.hot)
 	f.next = seq
+	if seq < b.next { // one allocation in place of a slice that doubles
+		f.items = slices.Grow(f.items, int(min(b.next-seq, uint64(f.maxMsgs), fetchRoom)))
+	}
 	for ; seq < b.next; seq++ {
 		e := b.at(seq)
 		if e.bits&bitLive == 0 {
