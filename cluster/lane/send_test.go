@@ -14,6 +14,7 @@ func sendOne(t *testing.T, l *Lane, text string) *Batch {
 	if !l.TryAdd(publishOf(text)) {
 		t.Fatal("the lane is full")
 	}
+	l.dropBuffer() // a sweep, so that the open batch behind a full one has no buffer
 	b, _, _ := l.nextLocked(time.Now())
 	b.applied = true
 	l.retireLocked()
