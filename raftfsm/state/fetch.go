@@ -153,7 +153,7 @@ func (f *fetch) plan() (fetchStep, error) {
 func (f *fetch) hot(b *inbox) {
 	seq := max(f.next, b.hot)
 	f.next = seq
-	if seq < b.next { // one allocation in place of a slice that doubles
+	if f.items == nil && seq < b.next && seq <= f.limit { // one allocation in place of a slice that doubles
 		f.items = slices.Grow(f.items, int(min(b.next-seq, uint64(f.maxMsgs), fetchRoom)))
 	}
 	for ; seq < b.next; seq++ {
