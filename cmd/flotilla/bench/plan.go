@@ -213,7 +213,10 @@ func (p *plan) options(role string, i int) mqttc.Options {
 // from returns how the i-th connection is dialled: from one of Sources addresses.
 // The load often shares its processors with the broker, so its sockets are as cheap as the broker's.
 func (p *plan) from(i int) func(ctx context.Context, addr string) (net.Conn, error) {
-	d := net.Dialer{KeepAlive: -1} // MQTT has its own, and TCP's costs four calls
+	var d net.Dialer
+	if p.KeepAlive > 0 {
+		d.KeepAlive = -1 // MQTT's finds a dead broker, and TCP's costs four calls
+	}
 	if p.Sources > 0 {
 		d.LocalAddr = &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(2+i%p.Sources))}
 	}
