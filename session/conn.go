@@ -14,6 +14,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session/qos"
+	"github.com/flotilla-mqtt/flotilla/session/terms"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -50,8 +51,8 @@ type Conn struct {
 	// Owned by the reader.
 	aliasIn *qos.AliasIn
 	auth    AuthExchange
-	msg     command.Message     // scratch of the inbound publish
-	filters map[string]struct{} // a review borrows them, see takeFilters
+	msg     command.Message // scratch of the inbound publish
+	filters terms.Filters   // a review borrows them, see takeFilters
 	// stored are the inbound QoS 2 ids that the cluster keeps for a session
 	// that was durable until this connection.
 	stored   map[uint16]struct{}

@@ -281,7 +281,7 @@ func (c *Conn) restore(ctx context.Context, at *Attached, rights *enforced) erro
 	c.review.passed = rights
 	for i := range at.Replays {
 		r := &at.Replays[i]
-		if _, ok := c.filters[r.Sub.Filter]; ok { // else it is denied
+		if c.filters.Has(r.Sub.Filter) { // else it is denied
 			c.addReplayLocked(&replay{sub: r.Sub, after: r.After, inbox: true, queued: at.Queued})
 		}
 	}

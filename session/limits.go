@@ -107,11 +107,11 @@ func (c *Conn) countPublished() {
 func (c *Conn) subscriptionRoom(p *mqtt.Subscribe) int {
 	fresh := 0
 	for i := range p.Filters {
-		if _, known := c.filters[p.Filters[i].Filter]; !known {
+		if !c.filters.Has(p.Filters[i].Filter) {
 			fresh++
 		}
 	}
-	room := min(fresh, c.srv.limits.Load().MaxSubscriptions-len(c.filters))
+	room := min(fresh, c.srv.limits.Load().MaxSubscriptions-c.filters.Len())
 	if c.seat == nil || room <= 0 {
 		return room
 	}

@@ -150,7 +150,7 @@ func (c *Conn) reviewLocked() {
 		return
 	}
 	var lost []string
-	for f := range c.filters {
+	for f := range c.filters.All() {
 		if !r.grants(&c.ident, f) {
 			lost = append(lost, f)
 		}

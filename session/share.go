@@ -177,7 +177,7 @@ func outgrown(p *mqtt.Publish) bool { return mqtt.PublishSize(mqtt.V5, p) > mqtt
 
 // addShare makes c a member of a share on this node. It runs on the reader.
 func (c *Conn) addShare(name, inner string, s *command.Subscription) {
-	c.filter(s.Filter)
+	c.filters.Add(s.Filter)
 	m := shareMember{c: c, id: s.ID, rap: s.RetainAsPublished, identify: s.Terms.Identify}
 	c.srv.shares.add(shareKey{c.ident.Tenant, name, inner}, m)
 }

@@ -113,7 +113,7 @@ func (c *Conn) subscribe(subs []command.Subscription) []Granted {
 func (c *Conn) subscribePart(subs []command.Subscription) []Granted {
 	fresh := make([]bool, len(subs))
 	for i := range subs {
-		if _, ok := c.filters[subs[i].Filter]; !ok {
+		if !c.filters.Has(subs[i].Filter) {
 			fresh[i] = true
 			c.addLocal(&subs[i], true)
 		} else {
@@ -153,7 +153,7 @@ func (c *Conn) judge(
 		if shared && f.NoLocal { // v5:MQTT-3.8.3-4
 			return nil, nil, causeOf(closeProtocol, "No Local on a shared subscription")
 		}
-		_, known := c.filters[f.Filter]
+		known := c.filters.Has(f.Filter)
 		if _, again := asked[f.Filter]; again {
 			known = true
 		}

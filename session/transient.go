@@ -59,7 +59,7 @@ func (c *Conn) addLocal(s *command.Subscription, open bool) {
 		c.addShare(name, inner, s)
 		return
 	}
-	c.filter(s.Filter)
+	c.filters.Add(s.Filter)
 	t := c.srv.local.tenant(c.ident.Tenant, true)
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -92,20 +92,12 @@ func (c *Conn) openLocal(filter string) {
 	}
 }
 
-// filter notes a filter of the session.
-func (c *Conn) filter(f string) {
-	if c.filters == nil {
-		c.filters = make(map[string]struct{})
-	}
-	c.filters[f] = struct{}{}
-}
-
 // removeLocal forgets a filter of c. The caller has taken the filters.
 func (c *Conn) removeLocal(filter string) {
-	if _, ok := c.filters[filter]; !ok {
+	if !c.filters.Has(filter) {
 		return
 	}
-	delete(c.filters, filter)
+	c.filters.Delete(filter)
 	if name, inner, shared, _ := router.SplitShare(filter); shared {
 		c.srv.shares.remove(shareKey{c.ident.Tenant, name, inner}, c)
 		return
@@ -121,7 +113,7 @@ func (c *Conn) removeLocal(filter string) {
 // removeAll forgets every filter of c, a lock at a time so that a session with
 // many does not stop the fan-out.
 func (l *local) removeAll(c *Conn) {
-	for f := range c.filters {
+	for f := range c.filters.All() {
 		c.removeLocal(f)
 	}
 }
