@@ -176,10 +176,25 @@ func (c *Conn) serve() {
 // read is the reader until the connection ends or is parked.
 func (c *Conn) read() {
 	if c.readLoop() {
-		c.nc.(parker).Park(c.read)
+		c.nc.(parker).Park(c.resume)
 	} else {
 		c.finish()
 	}
+}
+
+// resume is the reader after it was parked.
+func (c *Conn) resume() {
+	growStackToRead()
+	c.read()
+}
+
+// growStackToRead is growStack for the 4 KiB that a read needs. With the runtime's guard, its frame does not
+// fit into the 2 KiB that a goroutine begins with.
+//
+//go:noinline
+func growStackToRead() {
+	var room [1500]byte
+	runtime.KeepAlive(&room)
 }
 
 // finish ends the reader.

@@ -143,7 +143,7 @@ func (c *Conn) handle(p mqtt.Packet) bool {
 	case *mqtt.Pubcomp:
 		return c.onPubcomp(p.PacketID)
 	case *mqtt.Pingreq:
-		return c.reply(&mqtt.Pingresp{})
+		return c.answerPing() || c.reply(&mqtt.Pingresp{})
 	case *mqtt.Subscribe:
 		return c.aside(func() bool { return c.onSubscribe(p) })
 	case *mqtt.Unsubscribe:

@@ -16,6 +16,38 @@ type vectorWriter interface {
 	WriteBuffers(b *net.Buffers) (int64, error)
 }
 
+// tryWriter is a connection that can write without waiting.
+type tryWriter interface {
+	// TryWrite returns how many bytes the connection has taken. It leaves errors for Write to find.
+	TryWrite(p []byte) int
+}
+
+// answerPing writes a PINGRESP if nothing is in front of it and the connection takes it at once.
+// Starting the writer for two bytes costs more than the write, and pings are all that idle clients do.
+func (c *Conn) answerPing() bool {
+	w, ok := c.nc.(tryWriter)
+	if !ok || c.rd.Ready() { // the answers to several packets share a write
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.writing || c.out.pending() || c.held || c.dead || c.cause.kind != 0 {
+		return false
+	}
+	pingresp := []byte{byte(mqtt.TypePingresp) << 4, 0}
+	n := w.TryWrite(pingresp)
+	if n == 0 {
+		return false
+	}
+	c.srv.countOut(c, n)
+	c.srv.m.sent[mqtt.TypePingresp].Inc()
+	if n < len(pingresp) {
+		c.out.commit(append(c.out.grow(1), pingresp[n:]...))
+		c.flushLocked()
+	}
+	return true
+}
+
 // flushLocked starts the writer if there is something for it.
 func (c *Conn) flushLocked() {
 	c.countInflightLocked()

@@ -36,6 +36,6 @@
 // Conn.mu, then wheel.mu. Server.mu, the locks of registry, trie and shares are
 // leaves, and none of them is held together with Conn.mu. No lock is held across
 // a blocking channel operation, a call of the backend, a hook or I/O
-// (Authorizer and Rights, which must not block, are the exception). Completions
-// of the backend may arrive on any goroutine; they take Conn.mu only.
+// (Authorizer, Rights and TryWrite, which must not block, are the exceptions).
+// Completions of the backend may arrive on any goroutine; they take Conn.mu only.
 package session

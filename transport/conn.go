@@ -43,6 +43,15 @@ func (c *Conn) Read(p []byte) (int, error) { return c.stream.Read(p) }
 // Write implements net.Conn. On WebSocket one Write is one message.
 func (c *Conn) Write(p []byte) (int, error) { return c.stream.Write(p) }
 
+// TryWrite writes what plain TCP takes of p without waiting, and returns how much that was.
+// With TLS or WebSocket it writes nothing, because they cannot take back a record or frame.
+func (c *Conn) TryWrite(p []byte) int {
+	if _, plain := c.stream.(*sniffed); !plain {
+		return 0
+	}
+	return socket.TryWrite(c.t.Conn, p)
+}
+
 // WriteBuffers writes all buffers and consumes them: with one system call
 // (writev) where the connection is TCP, as one message on WebSocket, and with
 // as few TLS records as possible. It returns the bytes written.

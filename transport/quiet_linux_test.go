@@ -16,6 +16,7 @@ import (
 )
 
 // TLS and WebSocket go on behind socket.ErrQuiet, and it never hides bytes that they have buffered.
+// They take nothing from TryWrite, whose bytes would land in the middle of their own.
 func TestEachTransportCanBeParked(t *testing.T) {
 	for _, name := range []string{"tcp", "tls", "ws", "wss"} {
 		t.Run(name, func(t *testing.T) {
@@ -44,6 +45,9 @@ func TestEachTransportCanBeParked(t *testing.T) {
 			c := mustServe(t, p)
 			mustRead(t, c, "\x10")
 			_ = c.SetReadDeadline(time.Time{})
+			if n := c.TryWrite([]byte("x")); (n == 1) != (name == "tcp") {
+				t.Fatalf("it has taken %d bytes without waiting", n)
+			}
 			c.AllowParking()
 			for got, b := "", []byte{0}; got != "abcabc"; {
 				n, err := c.Read(b)

@@ -66,6 +66,22 @@ func TestWhatWakesAParkedReader(t *testing.T) {
 	}
 }
 
+func TestTryWriteNeverWaitsAndCountsExactly(t *testing.T) {
+	c, peer := pair(t)
+	_ = c.SetWriteDeadline(time.Unix(1, 0)) // that of an earlier write has passed
+	chunk, sent := make([]byte, 50_001), 0
+	for n := TryWrite(c, chunk); n > 0; n = TryWrite(c, chunk) {
+		sent += n
+	}
+	_ = c.Close()
+	if got, err := io.Copy(io.Discard, peer); err != nil || sent == 0 || got != int64(sent) {
+		t.Errorf("%d bytes of %d have arrived: %v", got, sent, err)
+	}
+	if n := TryWrite(c, chunk); n > 0 {
+		t.Errorf("a closed connection has taken %d bytes", n)
+	}
+}
+
 // Bytes come at random moments around the end of a period. A lost wake-up leaves one without its echo.
 func TestParkingMissesNoByte(t *testing.T) {
 	p := &Poller{Period: time.Millisecond}

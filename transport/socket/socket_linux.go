@@ -76,6 +76,23 @@ func (c *Conn) Write(p []byte) (int, error) {
 	return t.n, err
 }
 
+// TryWrite writes what a [Conn] takes of p without waiting, and returns how much that was. It ignores the
+// write deadline, and leaves errors for Write to find. Other connections take nothing.
+// No Write may be under way.
+func TryWrite(conn net.Conn, p []byte) int {
+	c, ok := conn.(*Conn)
+	if !ok {
+		return 0
+	}
+	t := &c.write
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.buf, t.n = p[:min(len(p), short)], 0
+	_ = c.raw.Control(func(fd uintptr) { t.send(fd) })
+	t.buf = nil
+	return t.n
+}
+
 // end lets go of the caller's buffer, and returns the error that package net would return.
 func (c *Conn) end(t *transfer, op string, err error) error {
 	t.buf = nil

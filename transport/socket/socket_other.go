@@ -13,6 +13,9 @@ type Conn = net.TCPConn
 // Of returns c.
 func Of(c *net.TCPConn) *Conn { return c }
 
+// TryWrite writes nothing, so its caller uses Write.
+func TryWrite(net.Conn, []byte) int { return 0 }
+
 // Inherit does nothing: each accepted connection gets the keep-alive by itself.
 func Inherit(*net.ListenConfig) {}
 
