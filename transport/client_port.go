@@ -133,11 +133,12 @@ func (p *ClientPort) transportName(plain, secure string) string {
 // offer waits until somebody accepts the connection. Its deadline, and the end
 // of the port, are the other ways out.
 func (p *ClientPort) offer(c *Conn) {
-	gone := make(chan struct{})
-	if !c.t.onClose(func() { close(gone) }) {
+	gone, forget := c.t.closing()
+	if gone == nil {
 		p.metrics.reject(reasonOf(c.t, reasonGone))
 		return
 	}
+	defer forget()
 	select {
 	case p.ready <- c:
 	case <-gone:

@@ -159,6 +159,25 @@ func (t *tracked) onClose(fn func()) bool {
 	return true
 }
 
+// closing returns a channel that is closed with the connection, nil if that is closed already.
+// After forget the connection does not keep the channel any more.
+func (t *tracked) closing() (gone <-chan struct{}, forget func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.closed {
+		return nil, nil
+	}
+	ch, at := make(chan struct{}), len(t.undo)
+	t.undo = append(t.undo, func() { close(ch) })
+	return ch, func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if !t.closed {
+			t.undo[at] = func() {}
+		}
+	}
+}
+
 // finish leaves the sets, gives the slot back, and stops the deadline.
 func (t *tracked) finish() {
 	t.once.Do(func() {
