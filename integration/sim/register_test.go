@@ -38,6 +38,8 @@ func TestLateRetained(t *testing.T) {
 				t.Error(err)
 				continue
 			}
+			// The lease outlasts one cut, but not two without a renewal between them.
+			p.pause(old.Done(), leaseLost, leaseLost+time.Millisecond)
 			w.fault("cut off " + others[0].id + " from the leader")
 			w.Hub.Cut(others[0].id, lead.id)
 			p.send(old)
