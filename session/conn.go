@@ -13,8 +13,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session/filterset"
 	"github.com/flotilla-mqtt/flotilla/session/qos"
-	"github.com/flotilla-mqtt/flotilla/session/terms"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -52,7 +52,7 @@ type Conn struct {
 	aliasIn *qos.AliasIn
 	auth    AuthExchange
 	msg     command.Message // scratch of the inbound publish
-	filters terms.Filters   // a review borrows them, see takeFilters
+	filters filterset.Set   // a review borrows them, see takeFilters
 	// stored are the inbound QoS 2 ids that the cluster keeps for a session
 	// that was durable until this connection.
 	stored   map[uint16]struct{}

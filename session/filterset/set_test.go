@@ -1,4 +1,4 @@
-package terms
+package filterset
 
 import (
 	"maps"
@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-func TestFiltersAgainstAMap(t *testing.T) {
+func TestSetAgainstAMap(t *testing.T) {
 	rng, names := rand.New(rand.NewPCG(1, 1)), []string{"a", "b/#", "c/+", "d"}
-	var s Filters
+	var s Set
 	model := map[string]bool{}
 	for step := range 2000 {
 		switch name := names[rng.IntN(len(names))]; rng.IntN(20) {
@@ -38,8 +38,8 @@ func TestFiltersAgainstAMap(t *testing.T) {
 }
 
 func TestOneFilterNeedsNoMemory(t *testing.T) {
-	s := new(Filters)
-	if n := testing.AllocsPerRun(10, func() { *s = Filters{}; s.Add("a") }); n > 0 {
+	s := new(Set)
+	if n := testing.AllocsPerRun(10, func() { *s = Set{}; s.Add("a") }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

@@ -1,22 +1,22 @@
-package terms
+package filterset
 
 import "iter"
 
-// Filters is a set of topic filters, none of which is empty. The zero value has none.
+// Set is a set of topic filters, none of which is empty. The zero value has none.
 // Most devices have one filter, and a map for it would take 340 bytes of each connection.
-type Filters struct {
+type Set struct {
 	one  string // "" if this place is free
 	more map[string]struct{}
 }
 
 // Has says whether filter is in the set.
-func (s *Filters) Has(filter string) bool {
+func (s *Set) Has(filter string) bool {
 	_, ok := s.more[filter]
 	return ok || filter == s.one && filter != ""
 }
 
 // Add puts filter into the set.
-func (s *Filters) Add(filter string) {
+func (s *Set) Add(filter string) {
 	switch {
 	case s.Has(filter):
 	case s.one == "":
@@ -29,7 +29,7 @@ func (s *Filters) Add(filter string) {
 }
 
 // Delete takes filter out of the set. A loop over All may call it.
-func (s *Filters) Delete(filter string) {
+func (s *Set) Delete(filter string) {
 	if filter == s.one {
 		s.one = ""
 	}
@@ -37,10 +37,10 @@ func (s *Filters) Delete(filter string) {
 }
 
 // Len is the number of filters.
-func (s *Filters) Len() int { return len(s.more) + min(len(s.one), 1) }
+func (s *Set) Len() int { return len(s.more) + min(len(s.one), 1) }
 
 // All yields the filters in no defined order.
-func (s *Filters) All() iter.Seq[string] {
+func (s *Set) All() iter.Seq[string] {
 	return func(yield func(string) bool) {
 		if s.one != "" && !yield(s.one) {
 			return
