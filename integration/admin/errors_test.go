@@ -192,6 +192,17 @@ func TestDataDirectoryOfAnother(t *testing.T) {
 	c.WaitHealthy(t, harness.Patience)
 }
 
+// readStale reads the session and the retained message of TestWithoutQuorum from the replicas of one node.
+func readStale(ctx context.Context, n *harness.Node) error {
+	var failed []error
+	for _, path := range []string{
+		"/sessions/client", "/sessions/client/inbox", "/sessions", "/subscriptions", "/retained", "/retained/kept",
+	} {
+		failed = append(failed, n.Do(ctx, http.MethodGet, "/api/v1"+path+"?consistency=stale", nil, nil))
+	}
+	return errors.Join(failed...)
+}
+
 // TestWithoutQuorum: one node of three acknowledges nothing, says so, drops its clients within lease + 1 s,
 // and heals by itself when the others come back. I26.
 func TestWithoutQuorum(t *testing.T) {
@@ -205,6 +216,11 @@ func TestWithoutQuorum(t *testing.T) {
 	if _, err := client.Publish(t.Context(), &mqtt.Publish{Topic: []byte("kept"), Payload: []byte("x"), QoS: 1, Retain: true}); err != nil {
 		t.Fatal(err)
 	}
+	// A PUBACK speaks for a majority. The replica on this node may learn of the commit later, and never
+	// once the other nodes are dead.
+	harness.Wait(t, harness.Patience, "the node's own replicas to have it all", func(ctx context.Context) error {
+		return readStale(ctx, alone)
+	})
 	if err := harness.KillAll(c.Nodes[1:]...); err != nil {
 		t.Fatal(err)
 	}
@@ -256,10 +272,8 @@ func TestWithoutQuorum(t *testing.T) {
 			t.Errorf("flotilla check %s without a quorum: exit code %d, want %d\n%s%s", name, code, want, out, stderr)
 		}
 	}
-	for _, path := range []string{"/sessions/client", "/sessions/client/inbox", "/sessions", "/subscriptions", "/retained", "/retained/kept"} {
-		if err := alone.Do(t.Context(), http.MethodGet, "/api/v1"+path+"?consistency=stale", nil, nil); err != nil {
-			t.Errorf("a stale read of %s without a quorum: %v", path, err)
-		}
+	if err := readStale(t.Context(), alone); err != nil {
+		t.Errorf("stale reads without a quorum: %v", err)
 	}
 
 	c.StartAll(t)
