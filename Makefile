@@ -146,6 +146,14 @@ packages-test: ## deb, rpm, systemd unit and StatefulSet, tried out
 bench-peers: build ## this broker, mosquitto, nats-server and RabbitMQ in one run (bench-out/table.md)
 	bash cmd/flotilla/bench/peers.sh bench-out
 
+.PHONY: bench-floor
+bench-floor: build ## where the time goes: three nodes, one node and mosquitto (bench-out/floor.md; 12 minutes)
+	bash cmd/flotilla/bench/floor.sh bench-out
+
+.PHONY: bench-idle
+bench-idle: build ## memory and processors for 50,000 idle connections (bench-out/idle.txt; three minutes)
+	bash cmd/flotilla/bench/idle.sh bench-out
+
 .PHONY: bench-connect
 bench-connect: ## messages that each target of a connector stores in a second, beside "to: none" (two minutes)
 	FLOTILLA_CONNECT_BENCH=$${FLOTILLA_CONNECT_BENCH:-3} $(GO) test -vet=off -v -count=1 -run '^TestBench$$' ./integration/connect

@@ -13,61 +13,24 @@
 # rabbitmq: three nodes with quorum queues, which give the same guarantee; RABBITMQ names its start script.
 # What is not installed is left out with a sentence.
 set -eu -o pipefail
-cd "$(dirname "$0")/../../.."
-out=$(realpath -m "${1:-bench-out}")
-bin=$(realpath "${FLOTILLA:-bin/flotilla}")
+. "$(dirname "$0")/brokers.sh"
 seconds=${SECONDS_EACH:-5}
 brokers=${BROKERS:-flotilla mosquitto nats-always nats rabbitmq}
 shapes=${SHAPES:-fleet qos1 qos2 qos0 rate500 fanout share connect durable}
 nats=${NATS:-v2.15.2}
 # Debian's command of this name is a wrapper for the system's one service.
 rabbitmq=${RABBITMQ:-$(PATH=/usr/lib/rabbitmq/bin:$PATH command -v rabbitmq-server || true)}
-mkdir -p "$out"
-work=$(mktemp -d "${TMPDIR:-/tmp}/flotilla-peers.XXXXXX")
-pids=()
+check_shapes $shapes
 epmd_pid=
 
 stop() {
-	for p in "${pids[@]}"; do kill "$p" 2>/dev/null || true; done
-	for p in "${pids[@]}"; do wait "$p" 2>/dev/null || true; done
-	pids=()
+	stop_all
 	if [ -n "$epmd_pid" ]; then # last: RabbitMQ asks it while it stops
 		kill "$epmd_pid" 2>/dev/null && wait "$epmd_pid" 2>/dev/null || true
 		epmd_pid=
 	fi
 }
 trap 'stop; rm -rf "$work"' EXIT
-
-reachable() { # HOST:PORT
-	for _ in $(seq 900); do
-		if (exec 3<>"/dev/tcp/${1%:*}/${1#*:}") 2>/dev/null; then return 0; fi
-		sleep 0.1
-	done
-	echo "peers.sh: nobody listens on $1" >&2
-	tail -n 30 "$work/${broker:0:4}"*.log >&2
-	return 1
-}
-
-start_flotilla() {
-	local join=127.0.0.1:17411,127.0.0.1:17412,127.0.0.1:17413
-	for i in 1 2 3; do
-		"$bin" start --node-id "n$i" --data-dir "$work/flotilla$i" --mqtt-addr "127.0.0.1:1861$i" --cluster-addr "127.0.0.1:1741$i" \
-			--admin-addr "127.0.0.1:1808$i" --bootstrap-expect 3 --join "$join" >"$work/flotilla$i.log" 2>&1 &
-		pids+=($!)
-	done
-	"$bin" cluster health --wait 60s -e http://127.0.0.1:18081 >/dev/null
-	urls=mqtt://127.0.0.1:18611,mqtt://127.0.0.1:18612,mqtt://127.0.0.1:18613
-	version=5
-}
-
-start_mosquitto() {
-	printf 'listener 18621 127.0.0.1\nallow_anonymous true\nmax_queued_messages 0\nmax_inflight_messages 0\npersistence false\n' >"$work/mosquitto.conf"
-	mosquitto -c "$work/mosquitto.conf" >"$work/mosquitto.log" 2>&1 &
-	pids+=($!)
-	reachable 127.0.0.1:18621
-	urls=mqtt://127.0.0.1:18621
-	version=5
-}
 
 start_nats() { # SYNC_INTERVAL, empty for the default
 	for i in 1 2 3; do
@@ -139,25 +102,15 @@ run_shapes() { # BROKER SHAPES
 	for shape in $2; do
 		# RabbitMQ has no QoS 2, and no shares in MQTT.
 		if [ "$1" = rabbitmq ] && [ "$shape" = qos2 ]; then continue; fi
-		local eight="--publishers 8 --subscribers 8 --topics 8"
-		case $shape in
-		fleet) measure "$1" fleet fleet ;;
-		qos1) measure "$1" qos1 pubsub --qos 1 $eight --window 64 --durable ;;
-		qos2) measure "$1" qos2 pubsub --qos 2 $eight --window 64 --durable ;;
-		qos0) measure "$1" qos0 pubsub --qos 0 $eight ;;
-		rate500) measure "$1" rate500 pubsub --qos 1 $eight --durable --rate 500/s ;;
-		fanout) measure "$1" fanout pubsub --qos 1 --publishers 1 --subscribers 100 --topics 1 --window 64 --durable ;;
-		share) [ "$version" = 5 ] && measure "$1" share share --qos 1 --publishers 8 --subscribers 8 --window 64 --durable ;;
-		connect) measure "$1" connect connect --subscribers 9000 --connecting 512 ;;
-		durable) measure "$1" durable connect --subscribers 9000 --connecting 512 --durable ;;
-		esac || true
+		if [ "$shape" = share ] && [ "$version" != 5 ]; then continue; fi
+		measure "$1" "$shape" $(arguments_of "$shape") || true
 	done
 }
 
 run_broker() { # SHAPES
 	echo "== $broker" >&2
 	case $broker in
-	flotilla) start_flotilla ;;
+	flotilla) start_flotilla 3 ;;
 	mosquitto)
 		if ! command -v mosquitto >/dev/null; then echo "mosquitto is not installed: left out" >&2; return; fi
 		start_mosquitto ;;
@@ -172,7 +125,7 @@ run_broker() { # SHAPES
 	esac
 	run_shapes "$broker" "$1"
 	stop
-	rm -rf "$work"/flotilla? "$work"/nats? "$work"/rabbit?
+	rm -rf "$work"/nats? "$work"/rabbit?
 }
 
 # The fleet gets a broker of its own: some take minutes to remove its 1,000 sessions, and are slow meanwhile.

@@ -1,0 +1,111 @@
+# What peers.sh, floor.sh and idle.sh share: brokers on loopback, and the shapes of load.
+# A script sources this file with its own arguments; the first names the folder for results.
+# A start function sets urls and version, and adds its processes to pids.
+cd "$(dirname "$0")/../../.."
+export LC_ALL=C # numbers have a decimal point
+out=$(realpath -m "${1:-bench-out}")
+bin=$(realpath "${FLOTILLA:-bin/flotilla}")
+mkdir -p "$out"
+work=$(mktemp -d "${TMPDIR:-/tmp}/flotilla-bench.XXXXXX")
+pids=()
+loads=() # load generators that run in the background
+
+die() {
+	echo "${0##*/}: $*" >&2
+	exit 1
+}
+
+need() { # PROGRAM...
+	for p in "$@"; do command -v "$p" >/dev/null || die "$p is not installed"; done
+}
+
+stop_all() {
+	for p in "${loads[@]}"; do kill -KILL "$p" 2>/dev/null && wait "$p" 2>/dev/null || true; done
+	for p in "${pids[@]}"; do kill "$p" 2>/dev/null || true; done
+	for p in "${pids[@]}"; do wait "$p" 2>/dev/null || true; done
+	pids=() loads=()
+	rm -rf "$work"/flotilla?
+}
+trap 'stop_all; rm -rf "$work"' EXIT
+
+reachable() { # HOST:PORT
+	for _ in $(seq 900); do
+		if (exec 3<>"/dev/tcp/${1%:*}/${1#*:}") 2>/dev/null; then return 0; fi
+		sleep 0.1
+	done
+	echo "${0##*/}: nobody listens on $1" >&2
+	tail -n 30 "$work/${broker:0:4}"*.log >&2
+	return 1
+}
+
+start_flotilla() { # NODES
+	local cluster=()
+	if [ "$1" = 3 ]; then
+		cluster=(--bootstrap-expect 3 --join 127.0.0.1:17411,127.0.0.1:17412,127.0.0.1:17413)
+	fi
+	urls=
+	for i in $(seq "$1"); do
+		"$bin" start --node-id "n$i" --data-dir "$work/flotilla$i" --mqtt-addr "127.0.0.1:1861$i" \
+			--cluster-addr "127.0.0.1:1741$i" --admin-addr "127.0.0.1:1808$i" "${cluster[@]}" \
+			>"$work/flotilla$i.log" 2>&1 &
+		pids+=($!)
+		urls+=${urls:+,}mqtt://127.0.0.1:1861$i
+	done
+	"$bin" cluster health --wait 60s -e http://127.0.0.1:18081 >/dev/null
+	version=5
+}
+
+start_mosquitto() {
+	broker=mosquitto
+	printf '%s\n' 'listener 18621 127.0.0.1' 'allow_anonymous true' 'max_queued_messages 0' \
+		'max_inflight_messages 0' 'persistence false' >"$work/mosquitto.conf"
+	mosquitto -c "$work/mosquitto.conf" >"$work/mosquitto.log" 2>&1 &
+	pids+=($!)
+	reachable 127.0.0.1:18621
+	urls=mqtt://127.0.0.1:18621
+	version=5
+}
+
+# arguments_of prints what follows `flotilla bench` for a shape.
+arguments_of() { # SHAPE
+	local eight="--publishers 8 --subscribers 8 --topics 8"
+	case $1 in
+	fleet) echo fleet ;;
+	qos1) echo pubsub --qos 1 $eight --window 64 --durable ;;
+	qos2) echo pubsub --qos 2 $eight --window 64 --durable ;;
+	qos0) echo pubsub --qos 0 $eight ;;
+	rate500) echo pubsub --qos 1 $eight --durable --rate 500/s ;;
+	fanout) echo pubsub --qos 1 --publishers 1 --subscribers 100 --topics 1 --window 64 --durable ;;
+	share) echo share --qos 1 --publishers 8 --subscribers 8 --window 64 --durable ;;
+	connect) echo connect --subscribers 9000 --connecting 512 ;;
+	durable) echo connect --subscribers 9000 --connecting 512 --durable ;;
+	*) die "there is no shape $1" ;;
+	esac
+}
+
+check_shapes() { # SHAPE...
+	for s in "$@"; do arguments_of "$s" >/dev/null; done
+}
+
+# cores prints how many processors each group of processes keeps busy. It fails if a process ends meanwhile.
+cores() { # SECONDS "PID..."...
+	local seconds=$1 began=$EPOCHREALTIME before=() group i=0 after
+	shift
+	for group in "$@"; do before+=("$(ticks $group)") || return; done
+	sleep "$seconds"
+	for group in "$@"; do
+		after=$(ticks $group) || return
+		awk "BEGIN { printf \"%.3f \", ($after - ${before[i++]}) / $hertz / ($EPOCHREALTIME - $began) }"
+	done
+}
+hertz=$(getconf CLK_TCK)
+
+ticks() { # PID...
+	local sum=0 stat
+	for p in "$@"; do
+		read -r stat 2>/dev/null <"/proc/$p/stat" || return
+		stat=(${stat##*) })
+		sum=$((sum + stat[11] + stat[12])) # in user mode and in the kernel
+	done
+	echo $sum
+}

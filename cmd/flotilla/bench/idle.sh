@@ -1,0 +1,44 @@
+#!/bin/bash
+# idle.sh OUT: says what idle durable connections cost three nodes together, in OUT/idle.txt. Memory is the
+# growth of live heap and stacks after a collection. Each client pings every 30 s, over plain TCP.
+#
+#   FLOTILLA  the binary                 (bin/flotilla)
+#   EACH      connections of each node   (16667)
+#
+# It needs Linux and curl. A process must be allowed more open files than EACH.
+set -eu -o pipefail
+. "$(dirname "$0")/brokers.sh"
+each=${EACH:-16667}
+need curl
+
+sum_of() { # a pattern for names of metrics
+	for i in 1 2 3; do curl -fsS "http://127.0.0.1:1808$i/metrics"; done |
+		awk -v name="^$1[ {]" '$0 ~ name { sum += $NF } END { printf "%.0f\n", sum }'
+}
+
+live_bytes() {
+	for i in 1 2 3; do curl -fsS -o /dev/null "http://127.0.0.1:1808$i/debug/pprof/heap?gc=1"; done
+	sum_of 'go_memstats_(heap_alloc|stack_inuse)_bytes'
+}
+
+connected() { [ "$(sum_of flotilla_connections)" = $((3 * each)) ]; }
+
+start_flotilla 3
+sleep 10 # the leaders have spread
+empty_cores=$(cores 10 "${pids[*]}")
+empty_bytes=$(live_bytes)
+for url in ${urls//,/ }; do
+	"$bin" bench idle --subscribers "$each" --sources 8 --durable --keep-alive 60s --duration 10m --quiet \
+		-b "$url" >/dev/null &
+	loads+=($!)
+done
+for _ in $(seq 120); do connected && break || sleep 1; done
+connected || die "only $(sum_of flotilla_connections) of $((3 * each)) clients have connected"
+sleep 35 # every reader is parked, and every client has pinged
+idle_cores=$(cores 60 "${pids[*]}")
+idle_bytes=$(live_bytes)
+connected || die "clients lost their connections"
+{
+	echo "without clients: ${empty_cores}cores"
+	echo "$((3 * each)) connections: ${idle_cores}cores, $(((idle_bytes - empty_bytes) / (3 * each))) bytes each"
+} | tee "$out/idle.txt"
