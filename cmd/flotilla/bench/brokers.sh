@@ -1,8 +1,9 @@
 # What peers.sh, floor.sh and idle.sh share: brokers on loopback, and the shapes of load.
 # A script sources this file with its own arguments; the first names the folder for results.
-# A start function sets urls and version, and adds its processes to pids.
+# It needs bash 5. A start function sets urls and version, and adds its processes to pids.
 cd "$(dirname "$0")/../../.."
-export LC_ALL=C # numbers have a decimal point
+shopt -s inherit_errexit
+export LC_ALL=C.UTF-8 # numbers have a decimal point
 out=$(realpath -m "${1:-bench-out}")
 bin=$(realpath "${FLOTILLA:-bin/flotilla}")
 mkdir -p "$out"
@@ -53,6 +54,15 @@ start_flotilla() { # NODES
 	done
 	"$bin" cluster health --wait 60s -e http://127.0.0.1:18081 >/dev/null
 	version=5
+	# A hand-over of a leadership would fall into the measurement.
+	for _ in $(seq 60); do leaders_are_even "$1" && return || sleep 0.5; done
+	die "the leaders have not spread over the nodes"
+}
+
+leaders_are_even() { # NODES
+	"$bin" group ls --no-headers -e http://127.0.0.1:18081 | awk -v nodes="$1" '
+		$2 == "shard" { led[$3]++; shards++ }
+		END { for (i = 1; i <= nodes; i++) if ((led["n" i] - shards / nodes) ^ 2 >= 1) exit 1 }'
 }
 
 start_mosquitto() {

@@ -1,7 +1,7 @@
 #!/bin/bash
 # floor.sh OUT: says where the processors' time goes, as the table OUT/floor.md. Each shape runs on three new
-# nodes, on one node and on mosquitto, in turns; a cell is the median of the rounds. One more run on three
-# nodes is profiled, so that the profiler costs the measured runs nothing. The profiles stay in OUT.
+# nodes, on one node and on mosquitto, in turns. Times and rates are medians of the rounds. The parts come from
+# the profile of one more run, so that the profiler costs the measured runs nothing. The profiles stay in OUT.
 #
 #   FLOTILLA  the binary                      (bin/flotilla)
 #   ROUNDS    how often each run is measured  (3)
@@ -13,6 +13,7 @@ set -eu -o pipefail
 shapes=${SHAPES:-fleet qos1 qos2 share connect rate500}
 check_shapes $shapes
 need mosquitto curl jq go
+rm -f "$out/floor.md"
 
 # begin_load returns when the load is steady, and sets window to the seconds for which it stays so.
 begin_load() { # SHAPE
@@ -33,13 +34,14 @@ end_load() {
 }
 
 measure() { # SHAPE BROKER
-	local busy
+	local busy rate
 	begin_load "$1"
 	busy=$(cores "$window" "${pids[*]}" "${loads[0]}") || die "$1 on $2: a process has ended"
 	end_load
 	jq -e ".duration_s > $window + 0.15" "$work/report.json" >/dev/null ||
 		die "$1 on $2 was over before it was measured; leave it out of SHAPES"
-	echo "run $1 $2 $(jq -r '"\(.rate_in) \(.ack.p50_ms // 0)"' "$work/report.json") $busy"
+	rate=$(jq 'if .mode == "connect" then .rate_in else .rate_out end' "$work/report.json")
+	echo "run $1 $2 $rate $(jq '.ack.p50_ms // 0' "$work/report.json") $busy"
 }
 
 profile() { # SHAPE

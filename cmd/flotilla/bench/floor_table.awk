@@ -69,7 +69,7 @@ END {
 	row("scheduler, collector, the rest", "rest", "%.0f")
 	row("x mosquitto, one node alone", "one x", "%.2f")
 	row("x mosquitto, three nodes", "three x", "%.2f")
-	row("x mosquitto, if their last three parts were free", "bound x", "%.2f")
+	row("x mosquitto, if sessions, lanes and the rest cost nothing", "bound x", "%.2f")
 	row("p50 of the acknowledgement in ms, one node alone", "one p50", "%.1f")
 	row("the same, three nodes", "three p50", "%.1f")
 }

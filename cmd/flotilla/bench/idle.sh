@@ -24,8 +24,8 @@ live_bytes() {
 connected() { [ "$(sum_of flotilla_connections)" = $((3 * each)) ]; }
 
 start_flotilla 3
-sleep 10 # the leaders have spread
-empty_cores=$(cores 10 "${pids[*]}")
+sleep 10 # the work of the start is over
+empty_cores=$(cores 10 "${pids[*]}") || die "a node has ended"
 empty_bytes=$(live_bytes)
 for url in ${urls//,/ }; do
 	"$bin" bench idle --subscribers "$each" --sources 8 --durable --keep-alive 60s --duration 10m --quiet \
@@ -35,7 +35,7 @@ done
 for _ in $(seq 120); do connected && break || sleep 1; done
 connected || die "only $(sum_of flotilla_connections) of $((3 * each)) clients have connected"
 sleep 35 # every reader is parked, and every client has pinged
-idle_cores=$(cores 60 "${pids[*]}")
+idle_cores=$(cores 60 "${pids[*]}") || die "a node has ended"
 idle_bytes=$(live_bytes)
 connected || die "clients lost their connections"
 {
