@@ -20,6 +20,10 @@ need() { # PROGRAM...
 	for p in "$@"; do command -v "$p" >/dev/null || die "$p is not installed"; done
 }
 
+need_count() { # NAME VALUE
+	[[ $2 =~ ^[1-9][0-9]*$ ]] || die "$1 must be a number above 0, not \"$2\""
+}
+
 stop_all() {
 	for p in "${loads[@]}"; do kill -KILL "$p" 2>/dev/null && wait "$p" 2>/dev/null || true; done
 	for p in "${pids[@]}"; do kill "$p" 2>/dev/null || true; done
@@ -29,9 +33,16 @@ stop_all() {
 }
 trap 'stop_all; rm -rf "$work"' EXIT
 
+answers() { (exec 3<>"/dev/tcp/${1%:*}/${1#*:}") 2>/dev/null; } # HOST:PORT
+
+# need_free keeps a run from measuring a broker that it has not started.
+need_free() { # PORT...
+	for p in "$@"; do ! answers "127.0.0.1:$p" || die "port $p is in use; is another run going on?"; done
+}
+
 reachable() { # HOST:PORT
 	for _ in $(seq 900); do
-		if (exec 3<>"/dev/tcp/${1%:*}/${1#*:}") 2>/dev/null; then return 0; fi
+		if answers "$1"; then return 0; fi
 		sleep 0.1
 	done
 	echo "${0##*/}: nobody listens on $1" >&2
@@ -44,6 +55,7 @@ start_flotilla() { # NODES
 	if [ "$1" = 3 ]; then
 		cluster=(--bootstrap-expect 3 --join 127.0.0.1:17411,127.0.0.1:17412,127.0.0.1:17413)
 	fi
+	need_free 1861{1..3} 1741{1..3} 1808{1..3}
 	urls=
 	for i in $(seq "$1"); do
 		"$bin" start --node-id "n$i" --data-dir "$work/flotilla$i" --mqtt-addr "127.0.0.1:1861$i" \
@@ -52,11 +64,12 @@ start_flotilla() { # NODES
 		pids+=($!)
 		urls+=${urls:+,}mqtt://127.0.0.1:1861$i
 	done
-	"$bin" cluster health --wait 60s -e http://127.0.0.1:18081 >/dev/null
+	"$bin" cluster health --wait 60s -e http://127.0.0.1:18081 >/dev/null ||
+		die "the nodes have not come up:"$'\n'"$(tail -n 10 "$work"/flotilla?.log)"
 	version=5
 	# A hand-over of a leadership would fall into the measurement.
 	for _ in $(seq 60); do leaders_are_even "$1" && return || sleep 0.5; done
-	die "the leaders have not spread over the nodes"
+	echo "${0##*/}: the leaders have not spread over the nodes; the figures may be lower for it" >&2
 }
 
 leaders_are_even() { # NODES
@@ -67,6 +80,7 @@ leaders_are_even() { # NODES
 
 start_mosquitto() {
 	broker=mosquitto
+	need_free 18621
 	printf '%s\n' 'listener 18621 127.0.0.1' 'allow_anonymous true' 'max_queued_messages 0' \
 		'max_inflight_messages 0' 'persistence false' >"$work/mosquitto.conf"
 	mosquitto -c "$work/mosquitto.conf" >"$work/mosquitto.log" 2>&1 &
@@ -91,10 +105,6 @@ arguments_of() { # SHAPE
 	durable) echo connect --subscribers 9000 --connecting 512 --durable ;;
 	*) die "there is no shape $1" ;;
 	esac
-}
-
-check_shapes() { # SHAPE...
-	for s in "$@"; do arguments_of "$s" >/dev/null; done
 }
 
 # cores prints how many processors each group of processes keeps busy. It fails if a process ends meanwhile.

@@ -11,7 +11,9 @@
 set -eu -o pipefail
 . "$(dirname "$0")/brokers.sh"
 shapes=${SHAPES:-fleet qos1 qos2 share connect rate500}
-check_shapes $shapes
+rounds=${ROUNDS:-3}
+for shape in $shapes; do arguments_of "$shape" >/dev/null; done
+need_count ROUNDS "$rounds"
 need mosquitto curl jq go
 rm -f "$out/floor.md"
 
@@ -59,7 +61,7 @@ profile() { # SHAPE
 
 for shape in $shapes; do
 	echo "== $shape" >&2
-	for _ in $(seq "${ROUNDS:-3}"); do
+	for _ in $(seq "$rounds"); do
 		start_flotilla 3
 		measure "$shape" three
 		start_flotilla 1

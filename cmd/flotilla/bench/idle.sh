@@ -9,6 +9,7 @@
 set -eu -o pipefail
 . "$(dirname "$0")/brokers.sh"
 each=${EACH:-16667}
+need_count EACH "$each"
 need curl
 
 sum_of() { # a pattern for names of metrics

@@ -20,7 +20,6 @@ shapes=${SHAPES:-fleet qos1 qos2 qos0 rate500 fanout share connect durable}
 nats=${NATS:-v2.15.2}
 # Debian's command of this name is a wrapper for the system's one service.
 rabbitmq=${RABBITMQ:-$(PATH=/usr/lib/rabbitmq/bin:$PATH command -v rabbitmq-server || true)}
-check_shapes $shapes
 epmd_pid=
 
 stop() {
@@ -103,7 +102,8 @@ run_shapes() { # BROKER SHAPES
 		# RabbitMQ has no QoS 2, and no shares in MQTT.
 		if [ "$1" = rabbitmq ] && [ "$shape" = qos2 ]; then continue; fi
 		if [ "$shape" = share ] && [ "$version" != 5 ]; then continue; fi
-		measure "$1" "$shape" $(arguments_of "$shape") || true
+		arguments=$(arguments_of "$shape") || continue # an unknown shape is named, and left out
+		measure "$1" "$shape" $arguments || true
 	done
 }
 
