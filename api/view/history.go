@@ -8,7 +8,7 @@ type HistoryQuery struct {
 	Node       string
 }
 
-// History has the rates and latencies that nodes remember.
+// History has the rates, latencies and resource use of up to one day.
 type History struct {
 	From    time.Time         `json:"from"`
 	To      time.Time         `json:"to"`
@@ -16,7 +16,7 @@ type History struct {
 	Points  []HistoryPoint    `json:"points" nullable:"false" doc:"Oldest first. Steps without data are omitted."`
 	Dropped map[string]uint64 `json:"dropped" doc:"Messages that were dropped before delivery, by reason."`
 	Refused map[string]uint64 `json:"refused" doc:"Refused publishes, by reason."`
-	Missing []string          `json:"missing_nodes" nullable:"false" doc:"Nodes whose data is missing from the result."`
+	Missing []string          `json:"missing_nodes" nullable:"false" doc:"Nodes that did not respond. The result still has the samples that other nodes collected from them."`
 }
 
 // HistoryPoint is one step of a History.
@@ -30,6 +30,9 @@ type HistoryPoint struct {
 	Queued      uint64    `json:"queued" doc:"Messages in session queues at the end of the step."`
 	Ack         *Latency  `json:"ack,omitempty" doc:"Time from a PUBLISH to its PUBACK or PUBREC."`
 	Delivery    *Latency  `json:"delivery,omitempty" doc:"Time from arrival at the publisher's node to a subscriber's send buffer."`
+	CPUCores    *float64  `json:"cpu_cores,omitempty" doc:"Average CPU use in cores. Absent if it is unknown."`
+	MemoryBytes int64     `json:"memory_bytes,omitempty" doc:"Highest resident memory in the step. Absent if it is unknown."`
+	OpenFiles   int64     `json:"open_files,omitempty" doc:"Highest number of open file descriptors in the step. Absent if it is unknown."`
 }
 
 // Latency has quantiles that are estimated from the buckets of a histogram.

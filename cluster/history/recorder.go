@@ -15,6 +15,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/internal/resource"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -25,24 +26,39 @@ type Recorder struct {
 	events  *event.Log
 	metrics prometheus.Gatherer
 	ring    ring
+	archive *archive
+	file    archiveFile
+	loaded  chan struct{} // closed when the archive has been read from its file
 }
 
-// New returns a Recorder. metrics are those of the session server.
+// New returns a Recorder, which reads its file in the background. metrics are those of the session server.
 func New(peers *ask.Peers, groups *group.Set, events *event.Log, metrics prometheus.Gatherer) *Recorder {
-	return &Recorder{peers: peers, groups: groups, events: events, metrics: metrics}
+	r := &Recorder{
+		peers: peers, groups: groups, events: events, metrics: metrics,
+		archive: newArchive(), file: archiveFile{node: peers.Node}, loaded: make(chan struct{}),
+	}
+	peers.Go(func() {
+		defer close(r.loaded)
+		r.file.load(r.archive)
+	})
+	return r
 }
 
 // Register names the questions that a Recorder answers.
 func (r *Recorder) Register(q *wire.Questions) {
 	q.Handle(wire.AskHistory, r.answerHistory)
+	q.Handle(wire.AskArchive, r.answerArchive)
 	q.Handle(wire.AskRecentEvents, r.answerEvents)
 }
 
 // Run takes a sample whenever the wall clock reaches a multiple of the interval, until the node stops.
 func (r *Recorder) Run() {
 	node, every := r.peers.Node, interval.Milliseconds()
+	if !command.Ephemeral(node.NodeID) { // an ephemeral gateway's data directory is deleted when it exits
+		node.Go(r.collect)
+	}
 	var before counts
-	began := time.Now()
+	began, cpuBefore := time.Now(), resource.CPUTime()
 	for local.Sleep(node.Ctx, time.Duration(every-node.Now()%every)*time.Millisecond) == nil {
 		r.groups.CountDrops()
 		families, err := r.metrics.Gather()
@@ -51,16 +67,18 @@ func (r *Recorder) Run() {
 			continue
 		}
 		totals, clients := read(families)
-		now := time.Now()
+		now, cpu := time.Now(), resource.CPUTime()
 		s := sample{
 			counts: totals.since(&before), Seconds: now.Sub(began).Seconds(), Clients: clients,
-			AtMS: node.Now() - every/2, // the middle, so that a late timer does not move it to the next step
+			AtMS:   node.Now() - every/2, // the middle, so that a late timer does not move it to the next step
+			CPU:    rounded((cpu - cpuBefore).Seconds()),
+			Memory: resource.ResidentMemory(), Files: resource.OpenFiles(),
 		}
 		for _, l := range r.groups.LedShards() { // only its leader counts a shard
 			s.Queued += l.State.Stats().InboxMessages
 		}
 		r.ring.add(&s)
-		before, began = totals, now
+		before, began, cpuBefore = totals, now, cpu
 	}
 }
 

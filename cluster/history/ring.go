@@ -63,10 +63,8 @@ func (r *ring) steps(w window) []sample {
 			continue
 		}
 		n := (s.AtMS - w.FromMS) / w.StepMS
-		step := &out[n]
-		step.add(&s.counts)
-		step.Seconds += s.Seconds
-		step.AtMS, step.Clients, step.Queued = w.FromMS+n*w.StepMS, s.Clients, s.Queued
+		out[n].AtMS = w.FromMS + n*w.StepMS
+		out[n].extend(s)
 	}
 	return slices.DeleteFunc(out, func(s sample) bool { return s.Seconds == 0 })
 }

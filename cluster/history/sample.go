@@ -20,13 +20,40 @@ type counts struct {
 	Refused  reasons   `json:"refused,omitempty"`
 }
 
-// sample is what one node did within some seconds.
+// sample is what one node, or the whole cluster, did within some seconds.
 type sample struct {
 	counts
 	AtMS    int64   `json:"at"`
 	Seconds float64 `json:"seconds"`
 	Clients uint64  `json:"clients,omitempty"`
 	Queued  uint64  `json:"queued,omitempty"`
+	CPU     float64 `json:"cpu,omitempty"`    // seconds
+	Memory  int64   `json:"memory,omitempty"` // resident bytes
+	Files   int64   `json:"files,omitempty"`  // open file descriptors
+	// NodeSeconds is set in a total of the cluster. It is the sum of the Seconds of the nodes' samples.
+	NodeSeconds float64 `json:"node_seconds,omitempty"`
+}
+
+// extend appends a later sample of the same source.
+func (s *sample) extend(next *sample) {
+	s.add(&next.counts)
+	s.Seconds += next.Seconds
+	s.NodeSeconds += next.NodeSeconds
+	s.CPU += next.CPU
+	s.Clients, s.Queued = next.Clients, next.Queued
+	s.Memory, s.Files = max(s.Memory, next.Memory), max(s.Files, next.Files)
+}
+
+// include adds a node's sample to the cluster's total for the same interval.
+func (s *sample) include(node *sample) {
+	s.add(&node.counts)
+	s.Seconds = interval.Seconds()
+	s.NodeSeconds += node.Seconds
+	s.CPU += node.CPU
+	s.Clients += node.Clients
+	s.Queued += node.Queued
+	s.Memory += node.Memory
+	s.Files += node.Files
 }
 
 // read returns the totals of a process, and its clients, from the metrics of its session server.
