@@ -4,15 +4,18 @@ import { action } from "./action.js";
 import { tenant } from "./address.js";
 import { get, may, path, send } from "./api.js";
 import { ban } from "./bans.js";
+import { clientState, counters } from "./counters.js";
 import { h } from "./dom.js";
 import { recent } from "./events.js";
 import { command, count, duration, moment, none, number, since, size } from "./format.js";
 import { paged, subscriptionColumns } from "./lists.js";
 import { live } from "./live.js";
+import { addSubscription, purge, removeSubscription } from "./manage.js";
 import {
   bullets, card, columns, facts, figures, filtered, heading, joined, name, nodeLink, note, payload64, row,
-  said, soft, state, table, topicLink,
+  said, soft, table, topicLink,
 } from "./parts.js";
+import { timeline } from "./timeline.js";
 import { losses } from "./traffic.js";
 
 const never = 2 ** 32 - 1, inboxShown = 10;
@@ -45,7 +48,7 @@ const localTimes = text => text.replace(/\d{4}-\d\d-\d\dT[\d:]{8}Z/g, moment);
 function summary(e) {
   const { client: c, session: s } = e, denied = (e.access ?? []).filter(v => !v.allowed);
   return [
-    note(c && e.reasons.length === 1 && !denied.length ? "good" : "warn",
+    note(c && c.state !== "slow" && e.reasons.length === 1 && !denied.length ? "good" : "warn",
       e.reasons.map(reason => h("p", said(localTimes(reason)))),
       denied.map(v => h("p", `The client may not ${v.action} to `, name(v.topic), ". ", said(v.reason)))),
     s && figures({
@@ -65,6 +68,7 @@ function summary(e) {
         "Will": s.will ? [topicLink(s.will.topic), `, after ${s.will.delay_s} s`] : none,
         "Awaiting PUBREL": s.awaiting_pubrel?.length,
       }))),
+    c && counters(c),
     s?.dropped && card("Dropped messages", losses({ dropped: s.dropped })),
   ];
 }
@@ -88,6 +92,7 @@ async function diagnose(id, topic) {
       ? "The client is offline. QoS 1 and 2 messages are queued for it."
       : "The client is offline and subscribes with QoS 0. Nothing is queued unless inbox.qos0_offline is set."),
     e.inbox_full && `Its session queue is full, and inbox.overflow is ${way.limits["inbox.overflow"]}.`,
+    e.client?.state === "slow" && "The client is slow to acknowledge the messages that it has received.",
     e.room === 0 && "Its in-flight window is full. Further messages are queued until it acknowledges one.",
     matching.every(s => s.share) && "It uses a shared subscription, so each message goes to only one member.",
     matching.every(s => /\bnl\b/.test(s.options)) &&
@@ -110,9 +115,10 @@ function inbox(id) {
     seen = now;
     return [table(items, [
       ["Topic", m => topicLink(m.topic)], ["Payload", m => payload64(m.payload_base64, 120)],
-      ["State", m => m.state, "tight minor"], ["Size", m => size(m.payload_bytes), "n minor"],
+      ["State", m => m.state, "tight"], ["Size", m => size(m.payload_bytes), "n minor"],
       ["Published", m => moment(m.published_at), "n minor"],
-    ]), s.inbox_depth > items.length && soft(`The oldest ${items.length} of ${number(s.inbox_depth)}.`)];
+    ]), s.inbox_depth > items.length && soft(`The oldest ${items.length} of ${number(s.inbox_depth)}.`),
+    row(purge(id, s.inbox_depth))];
   };
 }
 
@@ -120,17 +126,20 @@ export function client({ id, cursor }) {
   const route = path`explain/client/${id}`;
   const explained = (show, every) => live(() => get(route).then(show), every);
   return [
-    heading(["Client ", name(id, 128)], explained(e => row(state(e.client ? "connected" : "offline"),
+    heading(["Client ", name(id, 128)], explained(e => row(clientState(e.client),
       e.client && disconnect(id, e.session), ban("Ban", "client:" + id),
       e.session && endSession(id, e.session)))),
     explained(summary),
     columns(
-      card("Subscriptions", paged("subscriptions", { client: id, cursor }, subscriptionColumns.slice(1),
-        { empty: "No subscriptions, so this client receives nothing." })),
+      card("Subscriptions", paged("subscriptions", { client: id, cursor },
+        [...subscriptionColumns.slice(1), may("operator") && ["Action", removeSubscription, "n"]],
+        { empty: "No subscriptions, so this client receives nothing." }),
+      may("operator") && explained(e => e.session && row(addSubscription(id)))),
       card("Would it receive a message?", filtered([["Topic of the message", { name: "topic" }]],
         ({ topic }) => topic && live(() => diagnose(id, topic), 3)))),
     card("Session queue",
       may("operator") ? explained(inbox(id), 3) : soft("Viewing messages requires the operator role.")),
+    timeline(id),
     card("Latest events", recent({ client: id, limit: 8 })),
   ];
 }

@@ -5,7 +5,8 @@ import { caller, get } from "./api.js";
 import { h } from "./dom.js";
 import { cut, moment, visible } from "./format.js";
 import { live } from "./live.js";
-import { card, filtered, heading, joined, link, name, nodeLink, soft, table } from "./parts.js";
+import { card, heading, joined, link, name, nodeLink, soft, table } from "./parts.js";
+import { gapNote, ranged } from "./range.js";
 
 const clusterKinds = "cluster,node,operation,settings,lease,guard,alarm,storage,config,tls";
 const kinds = [
@@ -42,14 +43,15 @@ function detail(e) {
 /** The newest events for a query of /events/recent. older makes what stands below if there are more. */
 export function recent(query, { brief, every = 3, older } = {}) {
   return live(async () => {
-    const { events, more, missing_nodes } = await get("events/recent", query);
+    const { events, more, missing_nodes, gaps } = await get("events/recent", query);
     return [
+      query.since && gapNote(gaps),
       h(brief ? "div" : "div.events", table(events, [
         ["Time", e => moment(e.at), "tight soft"],
         ["Event", e => h(alarming.test(e.type) ? "b.alarming" : "span", e.type), "tight"],
         ["Subject", e => subjects(e, query)],
         !brief && ["Detail", detail, "soft"],
-      ], "No matching events in the nodes' memory.")),
+      ], "No matching events.")),
       missing_nodes.length > 0 && soft(`Events from ${missing_nodes.join(", ")} are missing.`),
       more && (older?.() ?? h("p", link("events", { ...query, limit: "" }, "Older events"))),
     ];
@@ -62,12 +64,12 @@ export const latest = node =>
 
 export const events = ({ tenant = caller.tenant }) => [
   heading("Events", soft(tenant ? "This tenant only." : "The cluster and all its clients.")),
-  card("", filtered([
+  card("", ranged([
     ["Category", { name: "type", options: kinds.filter(([type]) => !tenant || ofTenants.test(type)) }],
     ["New events", { name: "hold", options: [["", "Follow"], ["1", "Pause"]] }],
     ["Client ID", { name: "client" }], !caller.tenant && ["Node", { name: "node" }],
-  ], ({ type, client, node, hold, limit = 50 }) => recent({ type, client, node, limit }, {
-    every: hold ? Infinity : 1,
+  ], ({ type, client, node, hold, limit = 50 }, range) => recent({ type, client, node, limit, ...range }, {
+    every: hold || range.until ? Infinity : 1,
     older: () => limit < most
       ? h("p", h("a", { href: changed({ limit: Math.min(most, limit * 5), hold: 1 }) }, "Older events"))
       : soft("There are older events. Narrow the filters to see them."),

@@ -1,14 +1,16 @@
-// Lists with search and paging: clients, sessions, subscriptions and shares.
+// Lists with search and paging: subscriptions and shares.
 
 import { action } from "./action.js";
 import { changed, tenant, to } from "./address.js";
 import { get, list, path, send } from "./api.js";
+import { slowMembers } from "./counters.js";
 import { h } from "./dom.js";
-import { command, count, duration, moment, none, number, since, size } from "./format.js";
+import { command, count, duration, moment, none, number, size } from "./format.js";
 import { live } from "./live.js";
 import {
   card, clientLink, facts, figures, filtered, heading, link, name, nodeLink, note, soft, state, table,
 } from "./parts.js";
+import { unanswered } from "./range.js";
 
 const pageSize = 50;
 /** The cursor of the page before, by list and cursor. The API pages forward only. */
@@ -28,6 +30,7 @@ export function paged(route, query, cols, { searching, empty } = {}) {
     if (next) before.set(route + next, cursor);
     return [
       page.stale && note("warn", "Part of the cluster is unreachable. This list may be stale or incomplete."),
+      unanswered(page.missing),
       table(items, cols, searching ? "No matches." : empty),
       (cursor || next) && h("div.heading",
         soft(number(items.length), all > items.length ? ` of about ${number(all)}` : " on this page"),
@@ -40,26 +43,6 @@ export function paged(route, query, cols, { searching, empty } = {}) {
 export const searchable = (what, by, cols, empty) => card("", filtered(
   [["Search by " + by, { name: "q", type: "search" }]],
   ({ q, cursor }) => paged(q ? "search/" + what : what, { text: q, cursor }, cols, { searching: q, empty })));
-
-export const clients = () => [
-  heading("Clients", soft("Connected clients. Offline clients are listed under ", link("sessions", {}, "sessions"), ".")),
-  searchable("clients", "client ID, user or address", [
-    ["Client ID", c => clientLink(c.client_id)], ["User", c => name(c.username), "minor"],
-    ["Node", c => nodeLink(c.node)], ["Address", c => c.peer, "tight minor"],
-    ["Protocol", c => `MQTT ${c.mqtt_version}, ${c.transport}`, "tight minor"],
-    ["Connected for", c => since(c.connected_at), "n"],
-  ], "No clients are connected."),
-];
-
-export const sessions = () => [
-  heading("Sessions"),
-  searchable("sessions", "client ID", [
-    ["Client ID", s => clientLink(s.client_id)], ["State", s => state(s.connected ? "connected" : "offline")],
-    ["Type", s => s.durable ? "persistent" : "clean", "tight minor"],
-    ["Subscriptions", s => number(s.subscriptions), "n minor"], ["Queued", s => number(s.inbox_depth), "n"],
-    ["Expires", s => moment(s.expires_at), "n minor"],
-  ]),
-];
 
 const shareLink = (id, filter, text) => link("share", { id, filter }, name(text));
 
@@ -98,6 +81,7 @@ export const share = ({ id, filter }) => [
   heading(["Shared subscription ", name(id)], name(filter)),
   live(async () => {
     const s = await get(path`shares/${id}`, { filter }), online = s.members.filter(m => m.online);
+    const slow = await slowMembers(online);
     return [
       online.every(m => m.assigned >= m.room) && note("warn", online.length
         ? "Every member's in-flight window is full. Delivery resumes when they acknowledge messages."
@@ -113,7 +97,7 @@ export const share = ({ id, filter }) => [
       }), !s.members.length && h("div.row", dropQueue(s))),
       card("Members", table(s.members, [
         ["Client ID", m => clientLink(m.client_id)],
-        ["State", m => state(m.online ? "connected" : "offline")],
+        ["State", m => state(!m.online ? "offline" : slow.has(m.client_id) ? "slow" : "connected")],
         ["Node", m => nodeLink(m.node), "minor"], ["QoS", m => m.qos, "n minor"],
         ["In flight", m => `${number(m.assigned)} of ${number(m.room)}`, "n"],
       ])),

@@ -7,15 +7,17 @@ import { caller, get, greet, key, learn, may, setKey } from "./api.js";
 import { bans } from "./bans.js";
 import { capacity } from "./capacity.js";
 import { client } from "./client.js";
+import { topPage } from "./counters.js";
 import { byID, fill, h, update } from "./dom.js";
 import { events } from "./events.js";
 import { clock } from "./format.js";
-import { clients, sessions, share, shares, subscriptions } from "./lists.js";
+import { share, shares, subscriptions } from "./lists.js";
 import { beat, loadAll, loadDue } from "./live.js";
 import { node, nodes } from "./nodes.js";
 import { overview } from "./overview.js";
 import { badge, card, field, heading, name, note, problem, soft, valuesOf } from "./parts.js";
 import { settings } from "./settings.js";
+import { clients, sessions } from "./sorted.js";
 import { chooser, oneTenant, tenants } from "./tenants.js";
 import { retained, topics } from "./topics.js";
 import { endTryout, tryout } from "./tryout.js";
@@ -30,6 +32,7 @@ function pages() {
     ["Cluster", "settings", settings, "Settings", wide],
     ["Messaging", "clients", clients, "Clients"], ["Messaging", "client", client, ""],
     ["Messaging", "sessions", sessions, "Sessions"],
+    ["Messaging", "top", topPage, "Top"],
     ["Messaging", "subscriptions", subscriptions, "Subscriptions"],
     ["Messaging", "shares", shares, "Shared subscriptions"], ["Messaging", "share", share, ""],
     ["Messaging", "topics", topics, "Topics"],

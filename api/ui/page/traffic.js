@@ -4,9 +4,10 @@ import { changed } from "./address.js";
 import { get } from "./api.js";
 import { chart } from "./chart.js";
 import { h } from "./dom.js";
-import { millis, moment, none, number, rate, size } from "./format.js";
+import { millis, none, number, rate, size } from "./format.js";
 import { live } from "./live.js";
-import { card, note, soft, table } from "./parts.js";
+import { card, note, table } from "./parts.js";
+import { resourceCharts } from "./resources.js";
 
 const spans = { "10m": "10 minutes", "1h": "hour", "24h": "day" };
 
@@ -41,23 +42,22 @@ export function traffic(span = "1h", node) {
   const choice = ([value, text]) =>
     h("a", { href: changed({ span: value }), "aria-current": value === span && "true" }, text);
   return h("section.stack",
-    h("div.heading", h("h2", "Traffic"),
+    h("div.heading", h("h2", node ? "Traffic and resources" : "Traffic"),
       h("nav.switch", { "aria-label": "Time range" }, Object.entries(spans).map(choice))),
     live(async () => {
-      const [past, { nodes }] = await Promise.all([get("history", { span, node }), get("status")]);
-      const { dropped, refused } = past, firstEnd = Date.parse(past.points[0]?.at) + past.step_s * 1000;
-      const young = node ? [] : nodes.filter(n => Date.parse(n.started_at) > firstEnd);
+      const past = await get("history", { span, node }), { dropped, refused } = past;
       return [
         past.missing_nodes.length > 0 &&
-          note("warn", `Metrics from ${past.missing_nodes.join(", ")} are missing, including their history.`),
-        young.map(n => soft(`Metrics from ${n.id} begin at ${moment(n.started_at)}, when it started.`)),
+          note("warn", `Metrics from ${past.missing_nodes.join(", ")} are missing since the last response. `,
+            "The charts keep the earlier ones."),
         h("div.charts",
           chart(past, "Messages per second", rate, { in: p => p.messages_in, out: p => p.messages_out }),
           chart(past, "Acknowledgement latency", millis, quantiles("ack")),
           chart(past, "Delivery latency", millis, quantiles("delivery")),
           chart(past, "Bytes per second", size, { in: p => p.bytes_in, out: p => p.bytes_out }, 1024),
           chart(past, "Clients", number, { connected: p => p.clients }),
-          chart(past, "Queued messages", number, { waiting: p => p.queued })),
+          chart(past, "Queued messages", number, { waiting: p => p.queued }),
+          node && resourceCharts(past)),
         card(`Dropped and refused messages in the last ${spans[span]}`,
           losses({ dropped, refused }, "No messages were dropped or refused.")),
       ];

@@ -1,0 +1,73 @@
+// A time range for the journal, and what the nodes could not tell about it.
+
+import { here } from "./address.js";
+import { h } from "./dom.js";
+import { count, moment } from "./format.js";
+import { bullets, field, filtered, name, note, said } from "./parts.js";
+
+/** @typedef {Record<string, string>} Params the values in the page's URL */
+/** @typedef {{node: string, reason: string}} Unanswered */
+/** @typedef {{node: string, from: string, to: string, records: string, reason: string, lost?: number}} Gap */
+
+const dayMS = 24 * 3600 * 1000, gapsShown = 5;
+
+/**
+ * @param {string | undefined} at a time in RFC 3339
+ * @returns {string} the value of a datetime-local input, or "" if at is no time
+ */
+function localValue(at) {
+  const date = new Date(at ?? "");
+  if (Number.isNaN(date.getTime())) return "";
+  return new Date(date.getTime() - date.getTimezoneOffset() * 60000).toISOString().slice(0, 16);
+}
+
+/**
+ * An input in local time. The URL gets UTC, so that a link means the same in every time zone.
+ * @param {string} label
+ * @param {string} key its name in the URL
+ * @returns {Element[]}
+ */
+function timeField(label, key) {
+  const value = here().params[key], utc = h("input", { type: "hidden", name: key, value });
+  /** @param {{target: HTMLInputElement}} event */
+  const oninput = ({ target }) => {
+    utc.value = target.value && new Date(target.value).toISOString().replace(".000", "");
+  };
+  const attributes = { type: "datetime-local", max: "9999-12-31T23:59", value: localValue(value), oninput };
+  return [field(label, /** @type {any} */ (attributes)), utc];
+}
+
+/**
+ * Like filtered, with the fields From and Until. If only Until is set, the range is the day before it.
+ * @param {unknown[]} fields
+ * @param {(params: Params, range: {since?: string, until?: string}) => unknown} show
+ * @returns {Element[]}
+ */
+export function ranged(fields, show) {
+  const [form, result] = filtered(fields, (/** @type {Params} */ params) => {
+    const { since, until } = params, end = Date.parse(until);
+    return show(params, { since: since || (end ? new Date(end - dayMS).toISOString() : undefined), until });
+  });
+  form.append(...timeField("From", "since"), ...timeField("Until", "until"));
+  return [form, result];
+}
+
+/**
+ * @param {Unanswered[] | undefined} nodes
+ * @returns {Element | false} a warning, unless every node has answered
+ */
+export const unanswered = (nodes = []) => nodes.length > 0 && note("warn",
+  h("p", h("b", "Incomplete. "), `Data from ${count(nodes.length, "node")} is missing:`),
+  bullets(nodes.map(n => [name(n.node), ": ", said(n.reason)])));
+
+/**
+ * @param {Gap[] | undefined} gaps
+ * @returns {Element | false} a warning, unless the journals cover the whole range
+ */
+export const gapNote = (gaps = []) => gaps.length > 0 && note("warn",
+  h("p", `The journal has ${count(gaps.length, "gap")} in this time range:`),
+  bullets(gaps.slice(0, gapsShown).map(g => [
+    g.node && [name(g.node), ", "], `${g.records} records from ${moment(g.from)} to ${moment(g.to)}`,
+    g.lost ? ` (${count(g.lost, "record")})` : "", ": ", said(g.reason),
+  ])),
+  gaps.length > gapsShown && h("p", "Narrow the time range to see the others."));

@@ -1,0 +1,151 @@
+// The pages that tell what happened. The jobs share one cluster and one tab; the last one kills a node.
+
+import assert from "node:assert/strict";
+import { after } from "node:test";
+import axe from "axe-core";
+import {
+  api, card, confirm, dialog, follow, job, open, page, paste, press, rowOf, sees, type, until,
+} from "./operator.js";
+import { browser, scene, settled } from "./scene.js";
+
+after(() => browser.close());
+
+const [vanished] = scene.hostile, timeline = card("Timeline");
+const firstCells = () => page.locator("tbody td:first-child").allTextContents();
+
+/**
+ * @param {string} label of a select
+ * @param {string} option
+ */
+const choose = (label, option) =>
+  page.getByRole("combobox", { name: label }).selectOption({ label: option });
+
+/**
+ * Checks that the page passes axe, fits a phone and shows names as text.
+ * @param {string} name of its screenshots
+ */
+async function inspect(name) {
+  await settled(page);
+  assert.equal(await page.locator("main img").count(), 0);
+  assert.doesNotMatch(await page.textContent("main"), /\u202e/);
+  for (const width of [390, 1280]) {
+    await page.setViewportSize({ width, height: 800 });
+    const folder = process.env.FLOTILLA_SCREENSHOTS;
+    if (folder) await page.screenshot({ path: `${folder}/${name}-${width}.png`, fullPage: true });
+    assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), width);
+  }
+  if (!await page.evaluate(() => "axe" in window)) await page.evaluate(axe.source);
+  const { violations } = await page.evaluate(() => window.axe.run("main", { resultTypes: ["violations"] }));
+  assert.deepEqual(violations.map(v => `${v.help}: ${v.nodes[0].html}`), []);
+}
+
+job("follow the messages of a client that has no session", async () => {
+  await api("settings", "PATCH", { "mqtt.slow_after": "1s" }); // for the next jobs
+  const query = new URLSearchParams({ client: vanished });
+  await until(async () => (await api("history/messages?" + query)).messages.some(m => m.outcome === "acknowledged"));
+  await open("client", { id: vanished });
+  await sees(/^disconnected$/, timeline);
+  await inspect("timeline");
+  await choose("Show", "Published messages");
+  await sees("no subscriber", rowOf("nobody/odd<img"));
+  await sees(/^acknowledged$/, rowOf("readings/1"));
+  await timeline.locator("tr", { hasText: "readings/1" }).locator("summary").click();
+  await sees("billing-1", timeline.locator("li"));
+  await inspect("outcomes");
+  await type("Until", "2020-01-01T03:30", timeline);
+  await sees("Nothing was recorded.", timeline);
+});
+
+job("page through a long timeline", async () => {
+  await open("client", { id: "chatterbox" });
+  await follow("Older", timeline);
+  await follow("Newer", timeline);
+  await timeline.getByRole("link", { name: "Newer" }).waitFor({ state: "detached" });
+  await sees("debug/chatter", timeline);
+});
+
+job("limit events to a time range", async () => {
+  await open("events", { client: "archive", since: new Date(Date.now() - 3600000).toISOString() });
+  await sees("client.connected");
+  await inspect("events");
+  await type("From", "2020-01-01T03:00");
+  await type("Until", "2020-01-01T03:30");
+  await sees("No matching events.");
+  assert.match(decodeURIComponent(page.url()), /until=20\d\d-\d\d-\d\dT\d\d:\d\d:00Z/);
+});
+
+job("a stuck consumer is not green, also on a phone", async () => {
+  await until(async () => (await api("clients/line-display")).state === "slow");
+  for (const [view, params] of [
+    ["client", { id: "line-display" }], ["clients", { q: "line-display" }], ["sessions", { q: "line-display" }],
+  ]) {
+    await page.setViewportSize({ width: 390, height: 800 });
+    await open(view, params);
+    await sees(/^slow$/, page.locator("main .badge.warn"));
+    assert.equal(await page.locator("main .good").count(), 0, view);
+    if (view === "client") await inspect("stuck");
+  }
+  await page.setViewportSize({ width: 1280, height: 800 });
+});
+
+job("find the noisy client, its topic and the slow consumer", async () => {
+  await open("top");
+  await sees("chatterbox", card("Noisy clients"));
+  await sees("debug/chatter", card("Busy topics"));
+  await sees("line-display", card("Slow consumers"));
+  await inspect("top");
+  await follow("List all slow clients");
+  await until(async () => String(await firstCells()) === "line-display");
+});
+
+job("sort and filter clients and sessions", async () => {
+  await open("clients");
+  await choose("Sort by", "Bytes in");
+  await sees("Bytes in", page.locator("thead"));
+  assert.equal((await firstCells())[0], "chatterbox");
+  await inspect("clients");
+  await type("Node", "n3");
+  await until(async () => String(await firstCells()) === "meter-00002");
+  await open("sessions", { sort: "-inbox_depth", queued: "1" });
+  assert.deepEqual(await firstCells(), ["archive", "line-display"]);
+  await inspect("sessions");
+  await choose("State", "Connected");
+  await until(async () => String(await firstCells()) === "line-display");
+});
+
+job("subscribe, unsubscribe and purge on behalf of a client", async () => {
+  const filters = async () => (await api("subscriptions?client=archive")).items.map(s => `${s.filter} ${s.qos}`);
+  await open("client", { id: "archive" });
+  await press("Add subscription");
+  await type("Topic filter", "alarms/#/x", dialog);
+  await press("Add subscription", dialog);
+  await dialog.getByRole("alert").waitFor();
+  await type("Topic filter", "alarms/#", dialog);
+  await confirm("Add subscription", "flotilla subscription add archive 'alarms/#' --qos 1");
+  await press("Remove", rowOf("plant/#"));
+  await confirm("Remove", "flotilla subscription rm archive 'plant/#'");
+  assert.deepEqual(await filters(), ["alarms/# 1"]);
+  await press("Add subscription");
+  await type("Topic filter", "orders/+", dialog);
+  await dialog.getByRole("combobox").selectOption("0");
+  await paste();
+  assert.deepEqual(await filters(), ["alarms/# 1", "orders/+ 0"]);
+  await press("Purge queue");
+  await confirm("Purge queue", "flotilla session purge archive");
+  await sees("Purged 8 messages");
+  await sees("The queue is empty.");
+});
+
+job("a dead node keeps its charts, and the timeline names it", async () => {
+  await until(async () => (await api("history?span=10m&node=n3")).points.length > 0);
+  process.kill(scene.nodes[2].pid, "SIGKILL");
+  await open("node", { id: "n3", span: "10m" });
+  await sees("Metrics from n3 are missing");
+  await sees(/\d MiB/, card("Memory").locator(".legend"));
+  await sees(/\d %/, card("CPU").locator(".legend"));
+  await sees(/\d/, card("File descriptors").locator(".legend"));
+  await inspect("node");
+  await open("client", { id: vanished });
+  await sees("n3", timeline.locator(".note", { hasText: "Incomplete." }));
+  await inspect("incomplete");
+});
