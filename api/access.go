@@ -116,6 +116,8 @@ func tenantRows() []accessRow {
 		{"DELETE /api/v1/acls/{id}", RoleAdmin, forTenants},
 		{"GET /api/v1/events", RoleViewer, forTenants},
 		{"GET /api/v1/events/recent", RoleViewer, forTenants},
+		{"GET /api/v1/history/client", RoleViewer, forTenants},
+		{"GET /api/v1/history/messages", RoleViewer, forTenants},
 		{"GET /api/v1/whoami", RoleViewer, forTenants},
 		{"GET /api/v1/topics", RoleViewer, forTenants},
 		{"GET /api/v1/search/clients", RoleViewer, forTenants},

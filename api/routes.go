@@ -35,6 +35,7 @@ func (s *Server) routes() error {
 	s.memberRoutes(a)
 	s.observeRoutes(a)
 	s.dashboardRoutes(a)
+	s.timelineRoutes(a)
 	s.backupRoutes(a)
 	s.verifyRoutes(a)
 	s.debugNodeRoutes(a)

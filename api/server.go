@@ -29,6 +29,8 @@ type Options struct {
 	Tenants TenantAdmin
 	// History serves /history and /events/recent, and is required for these routes.
 	History Historian
+	// Timeline serves /history/client, /history/messages and time ranges of /events/recent. Nil: they answer 501.
+	Timeline Timeline
 	// Members returns the addresses of all nodes, through which a dashboard may go on. Nil: none.
 	Members func() []view.Node
 	// ClusterID lets a dashboard tell the nodes of its cluster from other servers. Nil: it trusts none.

@@ -68,13 +68,6 @@ type historyInput struct {
 	Node string `query:"node" maxLength:"255" doc:"Return only the data of this node."`
 }
 
-type recentInput struct {
-	Type   []string `query:"type" doc:"Comma-separated event names or categories."`
-	Client string   `query:"client" maxLength:"65535" doc:"Return only events for this client ID."`
-	Node   string   `query:"node" maxLength:"255" doc:"Return only events that happened on this node or concern it."`
-	Limit  int      `query:"limit" minimum:"1" maximum:"1000" default:"100" doc:"Maximum number of events to return."`
-}
-
 type levelInput struct {
 	ListParams
 	Prefix string `query:"prefix" maxLength:"65535" doc:"Topic prefix that ends with a slash, such as plant/7/. Omit it for the top level."`
@@ -107,12 +100,6 @@ func (s *Server) dashboardRoutes(a huma.API) {
 				q.Span, q.Step = 24*time.Hour, 10*time.Minute
 			}
 			return s.opt.History.History(ctx, q)
-		})
-	answer(s, a, operation("list-recent-events", "/events/recent", "List the recent events that the nodes "+
-		"keep in memory"),
-		func(ctx context.Context, in *recentInput) (view.RecentEvents, error) {
-			q := view.EventQuery{Types: in.Type, Client: in.Client}
-			return s.opt.History.RecentEvents(ctx, q, in.Node, in.Limit)
 		})
 	answer(s, a, operation("list-topics", "/topics", "List one level of the tree of retained topics"),
 		func(ctx context.Context, in *levelInput) (view.List[view.TopicEntry], error) {

@@ -21,6 +21,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/health"
 	"github.com/flotilla-mqtt/flotilla/cluster/history"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/split"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/timeline"
 	"github.com/flotilla-mqtt/flotilla/cluster/lease"
 	"github.com/flotilla-mqtt/flotilla/cluster/limit"
 	"github.com/flotilla-mqtt/flotilla/cluster/listener"
@@ -47,6 +48,8 @@ type Node struct {
 	Access *access.Keeper
 	// History serves the routes that tell of the past.
 	History *history.Recorder
+	// Timeline serves the routes that read the journals of all nodes.
+	Timeline *timeline.Service
 
 	// The tests of the rooms reach these through a running node.
 	Peers   *ask.Peers

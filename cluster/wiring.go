@@ -13,6 +13,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/health"
 	"github.com/flotilla-mqtt/flotilla/cluster/history"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/split"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/timeline"
 	"github.com/flotilla-mqtt/flotilla/cluster/limit"
 	"github.com/flotilla-mqtt/flotilla/cluster/listener"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
@@ -64,10 +65,11 @@ func (n *Node) open(ident *form.Identity, proof transport.Proof) error {
 		Limits: n.limits, Server: n.server, Ports: n.ports, Sys: n.Sys, Gateway: n.Gateway,
 		Payloads: payloads, Retained: reader, Health: n.Monitor, Events: n.events,
 	})
+	n.Timeline = timeline.New(n.Peers, n.Groups, n.History.RecentEvents)
 	// Each question of wire/questions.go is answered by one of these rooms.
 	for _, room := range []interface{ Register(*wire.Questions) }{
 		n.Groups, n.Control, payloads, reader, n.limits, n.Gateway, n.Sys, n.Manager, n.Monitor, n.Admin, n.Access,
-		n.History, n.splits,
+		n.History, n.Timeline, n.splits,
 	} {
 		room.Register(&n.Peers.Questions)
 	}

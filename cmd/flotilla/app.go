@@ -71,7 +71,7 @@ func newApp(in io.Reader, out, errOut io.Writer) *app {
 			a.tenantCommand(), a.banCommand(), a.apikeyCommand(), a.auditCommand(),
 			a.statusCommand(), a.clusterCommand(), a.nodeCommand(), a.groupCommand(), a.operationCommand(), a.checkCommand(), a.clientCommand(),
 			a.sessionCommand(), a.subscriptionCommand(), a.shareCommand(), a.retainedCommand(), a.alarmCommand(), a.inspectCommand(), a.debugCommand(),
-			a.eventsCommand(), a.explainCommand(), a.settingsCommand(), a.listenerCommand(), a.logCommand(),
+			a.eventsCommand(), a.historyCommand(), a.explainCommand(), a.settingsCommand(), a.listenerCommand(), a.logCommand(),
 			a.pubCommand(), a.subCommand(), a.benchCommand(), connectCommand(),
 			a.versionCommand(), a.completionCommand(),
 		},

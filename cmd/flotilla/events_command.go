@@ -15,8 +15,8 @@ import (
 
 func (a *app) eventsCommand() *cli.Command {
 	return &cli.Command{
-		Name: "events", Usage: "stream cluster events", Category: categoryLook,
-		Flags: append(commonFlags(),
+		Name: "events", Usage: "stream cluster events, or show past ones", Category: categoryLook,
+		Flags: append(append(commonFlags(), rangeFlags()...),
 			&cli.StringSliceFlag{Name: "type", Usage: "`TYPE`: print only this event type (node.down) or " +
 				"prefix (node); may be repeated"},
 			&cli.StringFlag{Name: "client", Usage: "`ID`: print only events for this client ID"},
@@ -26,6 +26,9 @@ func (a *app) eventsCommand() *cli.Command {
 			"sessions. If the connection breaks, the stream resumes at the next endpoint that responds.\n" +
 			"An event of type lost reports a gap that can no longer be replayed.\n" +
 			"Without --tenant or --client, a cluster-wide key sees the events of all tenants.\n\n" +
+			"With --since or --until, the command prints past events from the nodes' journals and exits.\n" +
+			historyTimesHelp + "\n" +
+			"  flotilla events --since 03:00 --until 03:30 --type node\n" +
 			"  flotilla events --type node --type raft\n" +
 			"  flotilla events --client dev-7 -o json\n" +
 			"  flotilla events -n 1 --type operation.done",
@@ -34,6 +37,9 @@ func (a *app) eventsCommand() *cli.Command {
 }
 
 func (a *app) events(ctx context.Context, ad *admin) error {
+	if ad.c.IsSet("since") || ad.c.IsSet("until") {
+		return pastEvents(ctx, ad)
+	}
 	count := ad.c.Int("count")
 	if count < 0 {
 		return usagef("--count %d must not be negative", count)

@@ -118,6 +118,9 @@ func layers() map[string]int {
 		"integration/tap":         14,
 		"integration/traffic":     14,
 
+		"internal/timerange":        0,
+		"cluster/internal/timeline": 7,
+
 		"cmd/flotilla/bench/internal/slow":   0,
 		"cmd/flotilla/bench/internal/outage": 15,
 

@@ -175,6 +175,7 @@ func (p *process) serveAPI(l net.Listener, cfg *cluster.Config, reg *prometheus.
 		Node: p.node, Users: p.node.Access, Rules: p.node.Access, Tenants: p.node.Access,
 		NodeID: p.node.ID(), Version: p.version, Gatherer: reg, Registerer: reg, Logger: p.lg.Named("api"), Access: p.port.access,
 		History: p.node.History, Members: p.node.MemberAddrs, ClusterID: p.node.ClusterID,
+		Timeline: p.node.Timeline,
 	})
 	if err != nil {
 		return err

@@ -1,0 +1,66 @@
+package timeline
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/internal/journal"
+)
+
+// question is the body of wire.AskJournal. A record must meet all conditions that are set.
+type question struct {
+	Query journal.Query `json:"query"`
+	// Client replaces Query.Client, because JSON would alter a string that is not valid UTF-8.
+	Client []byte `json:"client,omitempty"`
+	// Own leaves out the successful deliveries of the client's messages to other clients.
+	Own bool `json:"own,omitempty"`
+	// IDs are message IDs in ascending order.
+	IDs []uint64 `json:"ids,omitempty"`
+	// Queues selects the records about unidentified messages in the queues of these clients, in ascending order.
+	Queues []string `json:"queues,omitempty"`
+	// Events selects the records that stand for events.
+	Events *eventFilter `json:"events,omitempty"`
+	// Budget is how long the node may search.
+	Budget time.Duration `json:"budget"`
+}
+
+// answer searches this node's journal.
+func (s *Service) answer(ctx context.Context, body []byte) ([]byte, error) {
+	var q question
+	if json.Unmarshal(body, &q) != nil || q.Budget <= 0 {
+		return nil, wire.ErrMalformed
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(q.Budget, searchBudget))
+	defer cancel()
+	if !s.searches.acquire(ctx) {
+		return json.Marshal(journal.Page{More: true, TimedOut: true})
+	}
+	defer s.searches.release()
+	q.Query.Client = string(q.Client)
+	q.Query.Match = func(r *journal.Record) bool { return q.selects(r, s.nodeID) }
+	page, err := s.journal.Query(ctx, q.Query)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(page)
+}
+
+func (q *question) selects(r *journal.Record, node string) bool {
+	switch {
+	case q.Own:
+		delivery := r.Kind == journal.Queued || r.Kind == journal.Delivered || r.Kind == journal.Acknowledged
+		return !delivery || r.Client == q.Query.Client || r.Publisher != q.Query.Client
+	case len(q.IDs) > 0:
+		_, found := slices.BinarySearch(q.IDs, r.ID)
+		return found
+	case len(q.Queues) > 0:
+		_, found := slices.BinarySearch(q.Queues, r.Client)
+		return found && r.ID == 0 && r.Topic == ""
+	case q.Events != nil:
+		return q.Events.selects(r, node)
+	}
+	return true
+}
