@@ -1,0 +1,264 @@
+package session
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session/qos"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// SpanRecorder records spans of sampled messages for distributed tracing. Its methods, and those of its spans,
+// may run under a connection's lock. They must not block, change a message or keep its slices.
+type SpanRecorder interface {
+	// StartPublish returns nil if the message is not sampled.
+	StartPublish(tenant string, m *command.Message) PublishSpan
+	// StartDelivery is called when a PUBLISH is in a subscriber's outbox. It returns nil if the message is not
+	// sampled.
+	StartDelivery(tenant string, m *command.Message, d SpanDelivery) DeliverySpan
+}
+
+// PublishSpan is the span of one inbound message. Its methods may be called concurrently.
+type PublishSpan interface {
+	// Routed reports that the node has passed the message on, and waits for the outcome. It may follow End.
+	Routed()
+	// End is called once. o is nil for a QoS 0 message whose outcome nobody waits for.
+	End(o *Outcome)
+}
+
+// SpanDelivery describes one copy of a message for one subscriber.
+type SpanDelivery struct {
+	ClientID    string
+	QoS         byte
+	Retain, Dup bool
+}
+
+// DeliverySpan is the span of one copy of a message for one subscriber.
+type DeliverySpan interface {
+	// End is called once. code is that of the subscriber's PUBACK or PUBREC, if it sent one.
+	End(how DeliveryEnd, code mqtt.ReasonCode)
+}
+
+// DeliveryEnd says why the span of a delivery ends.
+type DeliveryEnd string
+
+// The ends of a delivery span.
+const (
+	// DeliverySent means that the span does not wait: the message has QoS 0, or too many spans are waiting.
+	DeliverySent         DeliveryEnd = "sent"
+	DeliveryAcknowledged DeliveryEnd = "acknowledged"
+	DeliveryRejected     DeliveryEnd = "rejected"
+	DeliveryTimedOut     DeliveryEnd = "timeout"
+	DeliveryDisconnected DeliveryEnd = "disconnected"
+)
+
+const (
+	// MaxDeliverySpans is how many deliveries of one message a node records.
+	MaxDeliverySpans = 10
+	// spanAckTimeout ends the span of a delivery that is not acknowledged, because only a span that has ended
+	// is exported. It has no effect on the delivery.
+	spanAckTimeout = 30 * time.Second
+	// maxWaitingSpans and maxWaitingSpansPerConn limit the spans that wait for an acknowledgement.
+	maxWaitingSpans, maxWaitingSpansPerConn = 4096, 64
+)
+
+// spans holds the delivery spans that wait for an acknowledgement. They are not in Conn, so that a connection
+// needs no memory for them.
+type spans struct {
+	recorder SpanRecorder
+	// hints counts the waiting spans by connection ID, so that most acknowledgements take no lock.
+	hints [4096]atomic.Int32
+
+	mu      sync.Mutex // a leaf; it may be acquired under Conn.mu
+	waiting map[uint64][]*waitingSpan
+	total   int
+}
+
+type waitingSpan struct {
+	span     DeliverySpan
+	packetID uint16
+	timer    *time.Timer
+}
+
+// recordSpans turns spans on if the configuration has a recorder.
+func (s *Server) recordSpans() {
+	if s.cfg.Spans != nil {
+		s.spans = &spans{recorder: s.cfg.Spans, waiting: make(map[uint64][]*waitingSpan)}
+		s.be.Publisher = spanPublisher{Publisher: s.be.Publisher, recorder: s.cfg.Spans}
+	}
+}
+
+// SpanPublisher returns p with a span around each sampled publish, for messages that do not come from a
+// connection. Without a SpanRecorder it returns p.
+func (s *Server) SpanPublisher(p Publisher) Publisher {
+	if s.spans == nil {
+		return p
+	}
+	return spanPublisher{Publisher: p, recorder: s.spans.recorder}
+}
+
+// spanPublisher records a span around each sampled publish.
+type spanPublisher struct {
+	Publisher
+	recorder SpanRecorder
+}
+
+func (p spanPublisher) Publish(ctx context.Context, tenant string, m *command.Message, done func(Outcome)) {
+	switch span := p.recorder.StartPublish(tenant, m); {
+	case span == nil:
+		p.Publisher.Publish(ctx, tenant, m, done)
+	case done == nil: // a callback would change how the backend treats a QoS 0 message
+		p.Publisher.Publish(ctx, tenant, m, nil)
+		span.End(nil)
+	default:
+		p.Publisher.Publish(ctx, tenant, m, endSpan(span, done))
+		span.Routed()
+	}
+}
+
+func (p spanPublisher) Receive(
+	ctx context.Context, ref command.SessionRef, pid uint16, m *command.Message, done func(Outcome),
+) {
+	span := p.recorder.StartPublish(ref.Tenant, m)
+	if span == nil {
+		p.Publisher.Receive(ctx, ref, pid, m, done)
+		return
+	}
+	p.Publisher.Receive(ctx, ref, pid, m, endSpan(span, done))
+	span.Routed()
+}
+
+func endSpan(span PublishSpan, done func(Outcome)) func(Outcome) {
+	return func(o Outcome) {
+		told := o
+		if code, err := publishCode(o, mqtt.TypePuback); err == nil {
+			told.Code, told.Err = code, nil
+		}
+		span.End(&told)
+		done(o)
+	}
+}
+
+// spanRefused records a publish that never reaches the backend.
+func (c *Conn) spanRefused(p *mqtt.Publish, code mqtt.ReasonCode) {
+	if c.srv.spans == nil {
+		return
+	}
+	m := &command.Message{
+		Topic: p.Topic, Payload: p.Payload, Props: p.Props, QoS: p.QoS, Retain: p.Retain,
+		Publisher: c.ident.ClientID, PublishedAt: c.srv.cfg.Clock().UnixMilli(),
+	}
+	m.Body.Size = uint64(p.ContentSize)
+	if span := c.srv.spans.recorder.StartPublish(c.ident.Tenant, m); span != nil {
+		span.End(&Outcome{Code: code})
+	}
+}
+
+// spanSentLocked records that p, a copy of m, is in the outbox.
+func (c *Conn) spanSentLocked(m *command.Message, p *mqtt.Publish) {
+	if c.srv.spans != nil {
+		c.srv.spans.sent(c, m, p)
+	}
+}
+
+// spanInboxLocked is spanSentLocked for an inbox entry.
+func (c *Conn) spanInboxLocked(d *Delivery) {
+	if c.srv.spans != nil {
+		c.srv.spans.sent(c, &d.Msg, &mqtt.Publish{QoS: d.QoS, Retain: d.Retain, Dup: d.Dup, PacketID: qos.PacketID(d.Seq)})
+	}
+}
+
+// spanFanoutLocked is spanSentLocked for a fan-out, which has counted this copy already. The recorder never
+// sees the later copies of a large fan-out.
+func (c *Conn) spanFanoutLocked(f *fanout, level byte, retain bool) {
+	if c.srv.spans != nil {
+		c.srv.spans.fannedOut(c, f, level, retain)
+	}
+}
+
+// spanAcked ends the span of a delivery, if it has one, at the subscriber's PUBACK or PUBREC.
+func (c *Conn) spanAcked(packetID uint16, code mqtt.ReasonCode) {
+	if c.srv.spans != nil {
+		c.srv.spans.acked(c, packetID, code)
+	}
+}
+
+// spanClosed ends the spans that wait for a connection that has closed.
+func (c *Conn) spanClosed() {
+	if s := c.srv.spans; s != nil {
+		s.end(c.id, func(*waitingSpan) bool { return true }, DeliveryDisconnected, 0)
+	}
+}
+
+func (s *spans) fannedOut(c *Conn, f *fanout, level byte, retain bool) {
+	if f.sent[0]+f.sent[1]+f.sent[2] <= MaxDeliverySpans {
+		s.sent(c, f.m, &mqtt.Publish{QoS: level, Retain: retain, PacketID: f.pub.PacketID})
+	}
+}
+
+func (s *spans) sent(c *Conn, m *command.Message, p *mqtt.Publish) {
+	d := SpanDelivery{ClientID: c.ident.ClientID, QoS: p.QoS, Retain: p.Retain, Dup: p.Dup}
+	span := s.recorder.StartDelivery(c.ident.Tenant, m, d)
+	if span != nil && (p.QoS == 0 || !s.wait(c.id, p.PacketID, span)) {
+		span.End(DeliverySent, 0)
+	}
+}
+
+// wait keeps a span until its packet is acknowledged. It returns false if too many spans are waiting.
+func (s *spans) wait(conn uint64, packetID uint16, span DeliverySpan) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.total >= maxWaitingSpans || len(s.waiting[conn]) >= maxWaitingSpansPerConn {
+		return false
+	}
+	w := &waitingSpan{span: span, packetID: packetID}
+	w.timer = time.AfterFunc(spanAckTimeout, func() {
+		s.end(conn, func(other *waitingSpan) bool { return other == w }, DeliveryTimedOut, 0)
+	})
+	s.waiting[conn] = append(s.waiting[conn], w)
+	s.total++
+	s.hint(conn).Add(1)
+	return true
+}
+
+func (s *spans) hint(conn uint64) *atomic.Int32 { return &s.hints[conn%uint64(len(s.hints))] }
+
+func (s *spans) acked(c *Conn, packetID uint16, code mqtt.ReasonCode) {
+	how := DeliveryAcknowledged
+	if code.Failed() {
+		how = DeliveryRejected
+	}
+	s.end(c.id, func(w *waitingSpan) bool { return w.packetID == packetID }, how, code)
+}
+
+// end ends the waiting spans of a connection that match.
+func (s *spans) end(conn uint64, match func(*waitingSpan) bool, how DeliveryEnd, code mqtt.ReasonCode) {
+	if s.hint(conn).Load() == 0 {
+		return
+	}
+	var ended []*waitingSpan
+	s.mu.Lock()
+	left := slices.DeleteFunc(s.waiting[conn], func(w *waitingSpan) bool {
+		if !match(w) {
+			return false
+		}
+		ended = append(ended, w)
+		return true
+	})
+	if len(left) == 0 {
+		delete(s.waiting, conn)
+	} else {
+		s.waiting[conn] = left
+	}
+	s.total -= len(ended)
+	s.hint(conn).Add(-int32(len(ended)))
+	s.mu.Unlock()
+	for _, w := range ended {
+		w.timer.Stop()
+		w.span.End(how, code)
+	}
+}
