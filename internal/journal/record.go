@@ -38,9 +38,6 @@ const (
 	// Omitted stands for Count records of Client that the journal did not write because they came too fast.
 	// Reason is "messages" or "clients". The journal creates these records itself.
 	Omitted Kind = 33
-
-	// gapKind stores a Gap. Queries return it as a Gap, never as a Record.
-	gapKind Kind = 63
 )
 
 // IsMessage reports whether records of this kind are message records.
@@ -90,6 +87,8 @@ type Kinds uint64
 const (
 	ClientKinds  Kinds = 1<<16 - 1
 	MessageKinds Kinds = (1<<16 - 1) << 16
+
+	allKinds = ClientKinds | MessageKinds | 1<<Event | 1<<Omitted
 )
 
 // KindsOf returns the set of the given kinds.

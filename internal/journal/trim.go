@@ -1,0 +1,123 @@
+package journal
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+)
+
+const (
+	// diskShare is the divisor of the space above the reserve that the journal may take.
+	diskShare = 4
+	// ageSlices is the divisor of MaxAge after which a segment is sealed, so that its records can expire.
+	ageSlices = 8
+	// maxSegments bounds the files, of which every restart leaves a few small ones.
+	maxSegments = 8192
+)
+
+// enforceLimits deletes the segments that are too old, or for which the disk has no space.
+func (w *writer) enforceLimits(now time.Time) {
+	w.followDisk()
+	for id := range streams {
+		if o := &w.outputs[id]; o.segment != nil && now.Sub(o.openedAt) >= w.cfg.MaxAge/ageSlices {
+			w.seal(id)
+		}
+		for len(w.segments[id]) > 0 && w.uptime.Load()-w.segments[id][0].uptime > w.cfg.MaxAge.Milliseconds() {
+			w.deleteOldest(id, GapTrimmed)
+		}
+	}
+	w.trim(0)
+	w.measure()
+}
+
+// followDisk lowers the size limit as the disk fills, and raises it when there is space again. The journal's
+// own files count as free space, so deleting them does not change the limit.
+func (w *writer) followDisk() {
+	limit := w.cfg.MaxSize
+	if w.cfg.DiskFree != nil {
+		if free, err := w.cfg.DiskFree(); err == nil {
+			limit = min(limit, (min(free, 1<<62)+w.bytes.Load()-w.cfg.Reserve)/diskShare)
+		}
+	}
+	// Resuming takes twice the space of pausing, so that the journal does not flap.
+	if limit < MinSize/2 || w.limit == 0 && limit < MinSize {
+		limit = 0
+	}
+	switch {
+	case limit == 0 && w.limit != 0:
+		w.cfg.Logger.Warn("disk space is low: the journal deletes its files and records nothing", zap.String("dir", w.cfg.Dir))
+	case limit != 0 && w.limit == 0:
+		w.cfg.Logger.Info("disk space is available again: the journal resumes", zap.String("dir", w.cfg.Dir))
+	}
+	w.limit = limit
+	w.metrics.limit.Set(float64(limit))
+}
+
+// trim deletes segments until need more bytes fit. It takes them from the stream that is furthest above its
+// share, so a stream within its share loses nothing.
+func (w *writer) trim(need int64) {
+	cause := GapTrimmed
+	if w.limit < w.cfg.MaxSize {
+		cause = GapDiskFull
+	}
+	var used [streams]int64
+	var total int64
+	files := 0
+	for id, list := range &w.segments {
+		for _, g := range list {
+			used[id] += g.charge()
+		}
+		total, files = total+used[id], files+len(list)
+	}
+	for ; files > 0 && (total+need > w.limit || files >= maxSegments); files-- {
+		victim, worst := stream(0), int64(-1)
+		for id := range streams {
+			if excess := used[id] / id.policy().share; len(w.segments[id]) > 0 && excess > worst {
+				victim, worst = id, excess
+			}
+		}
+		freed := w.segments[victim][0].charge()
+		used[victim], total = used[victim]-freed, total-freed
+		w.deleteOldest(victim, cause)
+	}
+}
+
+func (w *writer) deleteOldest(id stream, cause GapCause) {
+	g := w.segments[id][0]
+	if len(g.chunks) > 0 {
+		oldest, newest := g.span()
+		w.note(id.gap(cause, oldest, newest, 0))
+	}
+	if o := &w.outputs[id]; o.segment == g {
+		_ = o.file.Close() // the file is deleted
+		o.segment, o.file = nil, nil
+	}
+	w.remove(g)
+}
+
+// remove forgets a segment and deletes its file. A file that cannot be deleted is tried again at the next start.
+func (w *writer) remove(g *segment) {
+	w.mu.Lock()
+	w.segments[g.stream] = slices.DeleteFunc(w.segments[g.stream], func(other *segment) bool { return other == g })
+	delete(w.warned, g.number)
+	w.mu.Unlock()
+	if err := os.Remove(w.path(g)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		w.warn("cannot delete a journal file", err)
+	}
+}
+
+// measure publishes the size of the files.
+func (w *writer) measure() {
+	var total int64
+	for _, list := range &w.segments {
+		for _, g := range list {
+			total += g.size
+		}
+	}
+	w.bytes.Store(total)
+	w.metrics.bytes.Set(float64(total))
+}
