@@ -9,6 +9,7 @@ import (
 type (
 	Config           = local.Config
 	DrainConfig      = local.DrainConfig
+	JournalConfig    = local.JournalConfig
 	LeaseConfig      = local.LeaseConfig
 	LimitsConfig     = local.LimitsConfig
 	Loggers          = local.Loggers

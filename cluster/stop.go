@@ -46,6 +46,7 @@ func (n *Node) Kill() {
 	if n.host != nil {
 		n.host.Kill()
 	}
+	n.Journal.Abort()
 	n.hooks.Abort()
 	n.closeAll()
 	n.Wait()
@@ -77,6 +78,7 @@ func (n *Node) closeAll() {
 		_ = n.server.Stop(ctx)
 		cancel()
 	}
+	n.Journal.Close() // while the data directory is still locked
 	if n.host != nil {
 		if err := n.host.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
 			n.Log.Warn("closing the stores failed: unflushed state will be replayed from the log", zap.Error(err))

@@ -37,6 +37,7 @@ func (n *Node) open(ident *form.Identity, proof transport.Proof) error {
 	if err != nil {
 		return err
 	}
+	n.StartJournal()
 	n.Peers = &ask.Peers{Node: n.Node}
 	n.Groups = group.New(n.Node, n.Peers, n.host, ident, observer{n.events, n})
 	if n.member, err = member.Open(n.Peers, n.Groups, n.host, n.lease, ident, proof); err != nil {

@@ -80,6 +80,8 @@ type Config struct {
 	Membership MembershipConfig
 	// Limits protect the node from running out of memory and disk.
 	Limits LimitsConfig
+	// Journal configures the history of clients and messages on this node's disk.
+	Journal JournalConfig
 	// Session configures the broker core: limits, timeouts, hooks.
 	Session session.Config
 	// AuthHash is the same on nodes that let clients in alike. Status names nodes that differ.
@@ -236,6 +238,7 @@ func DefaultConfig() Config {
 		Drain:      DrainConfig{LBDelay: 5 * time.Second, Rate: 500, Timeout: 60 * time.Second},
 		Membership: MembershipConfig{StableFor: 10 * time.Second, ReplaceAfter: 30 * time.Minute},
 		Session:    session.DefaultConfig(),
+		Journal:    DefaultJournal(),
 		Settings: Settings{
 			Shards: 8, Replicas: 3,
 			InboxMaxMessages: 10_000_000, InboxMaxBytes: 4 << 30, InboxOverflow: "drop_oldest",
@@ -307,6 +310,9 @@ func (c *Config) Validate() error {
 	}
 	for _, problem := range c.Lease.Problems(c.Raft.Heartbeat) {
 		bad("settings.%s", problem)
+	}
+	for _, problem := range c.Journal.Problems() {
+		bad("%s", problem)
 	}
 	if err := c.Session.Validate(); err != nil {
 		bad("%w", err)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/internal/journal"
 )
 
 // Node is what the packages of a node share.
@@ -19,6 +21,8 @@ type Node struct {
 	// Incarnation is the number that the control group gave this process. It is
 	// 0 before that, and while the lease is lost.
 	Incarnation atomic.Uint64
+	// Journal is the history on this node's disk. It is nil if it is off, and its methods accept that.
+	Journal *journal.Journal
 
 	cancel  context.CancelCauseFunc
 	wg      sync.WaitGroup
@@ -62,8 +66,17 @@ func (l *Node) FS() vfs.FS {
 	return vfs.Default
 }
 
-// DiskFree returns the bytes that are free for the data directory.
+// DiskFree returns the bytes that are available to the node's data. They include the journal's files, which it
+// deletes as the disk fills, so the journal never makes the node refuse anything.
 func (l *Node) DiskFree() (int64, error) {
+	free, err := l.measureDisk()
+	if l.Cfg.Limits.DiskFree == nil {
+		free += l.Journal.Bytes()
+	}
+	return free, err
+}
+
+func (l *Node) measureDisk() (int64, error) {
 	if measure := l.Cfg.Limits.DiskFree; measure != nil {
 		return measure()
 	}

@@ -10,6 +10,7 @@ import (
 // keysThatAdmitNobody have no part in who gets in or what they may do. A final dot stands for a whole section.
 const keysThatAdmitNobody = `version node_id data_dir advertise_addr join bootstrap_expect role ephemeral zone log_level
 	log_format listeners.name listeners.advertise webhooks.events limits. raft. drain. placement. settings.
+	journal.
 	backup.interval backup.offset backup.keep backup.timeout backup.s3.region backup.s3.addressing`
 
 // securityKeysTestedElsewhere has the keys whose effect needs several nodes or a receiver, by file and test.

@@ -93,6 +93,13 @@ func copyFile(from, to string) error {
 	return out.Close()
 }
 
+// isHistory reports whether a file belongs to the journal or the charts. No guarantee depends on them, so
+// damaging one would waste a fault.
+func isHistory(path string) bool {
+	dir := filepath.Base(filepath.Dir(path))
+	return dir == "journal" || dir == "charts"
+}
+
 // File picks a file of a node that does not run, by chance: each one alike, if it is not empty.
 func (n *Node) File(rng *rand.Rand) (path string, size int64, err error) {
 	type file struct {
@@ -101,7 +108,7 @@ func (n *Node) File(rng *rand.Rand) (path string, size int64, err error) {
 	}
 	var files []file
 	err = filepath.WalkDir(n.DataDir, func(path string, d os.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
+		if err != nil || d.IsDir() || isHistory(path) {
 			return err
 		}
 		fi, err := d.Info()
@@ -137,7 +144,7 @@ func FlipBit(path string, at int64, bit int) error {
 func (n *Node) Newest() (path string, size int64, err error) {
 	var at int64
 	err = filepath.WalkDir(n.DataDir, func(p string, d os.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
+		if err != nil || d.IsDir() || isHistory(p) {
 			return err
 		}
 		fi, err := d.Info()

@@ -38,6 +38,7 @@ func layers() map[string]int {
 		"internal/reference":      0,
 		"internal/resource":       0,
 		"api/browse":              1,
+		"internal/journal":        1,
 		"api/ui":                  1,
 		"transport":               1,
 		"transport/transporttest": 1,

@@ -209,6 +209,7 @@ func (w *World) config(m *machine, gen uint64) cluster.Config {
 	cfg.Lease = cluster.LeaseConfig{Renew: leaseRenew, LostAfter: leaseLost}
 	cfg.Membership.StableFor = stableFor
 	cfg.Drain.LBDelay = 0
+	cfg.Journal.Enabled = false // it writes to the real disk, not to the simulated one
 	cfg.Settings.Shards, cfg.Settings.ClientEvents = w.opt.Shards, w.opt.ClientEvents
 	cfg.Settings.SharePartitions = max(1, w.opt.Partitions)
 	cfg.Network = w.Hub.Node(m.host)

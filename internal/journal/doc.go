@@ -12,7 +12,7 @@
 //   - writer.go drains the buffers into files, and trim.go deletes files.
 //   - encode.go, segment.go and index.go are the file format. load.go opens and repairs existing files.
 //   - state.go persists the running time and the gaps of gaps.go.
-//   - query.go searches the files, and results.go collects a page.
+//   - query.go searches the files for what filter.go selects, and results.go collects a page.
 //
 // # Goroutines and locks
 //

@@ -89,6 +89,7 @@ func (w *writer) trim(need int64) {
 func (w *writer) deleteOldest(id stream, cause GapCause) {
 	g := w.segments[id][0]
 	if len(g.chunks) > 0 {
+		w.forgetFuture()
 		oldest, newest := g.span()
 		w.note(id.gap(cause, oldest, newest, 0))
 	}
@@ -97,6 +98,19 @@ func (w *writer) deleteOldest(id stream, cause GapCause) {
 		o.segment, o.file = nil, nil
 	}
 	w.remove(g)
+}
+
+// forgetFuture ends the gaps of trimmed records now. Otherwise one record from a time when the clock was far
+// ahead would make every later query report a gap.
+func (w *writer) forgetFuture() {
+	now := w.now()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for i := range w.gaps {
+		if g := &w.gaps[i]; g.Cause == GapTrimmed {
+			g.From, g.To = min(g.From, now), min(g.To, now)
+		}
+	}
 }
 
 // remove forgets a segment and deletes its file. A file that cannot be deleted is tried again at the next start.

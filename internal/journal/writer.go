@@ -186,7 +186,7 @@ func (w *writer) writeBlock(id stream, records []byte) error {
 		return errNoSpace
 	}
 	w.block = encodeBlock(w.block, records)
-	w.trim(int64(len(w.block)) + w.segmentSize()/4) // also enough for the index of a new segment
+	w.trim(int64(len(w.block)) + w.segmentSize()/8 + 2*pageSize) // and the footer of a new segment
 	o := &w.outputs[id]
 	if o.segment == nil {
 		if err := w.open(id); err != nil {

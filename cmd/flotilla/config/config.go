@@ -32,6 +32,7 @@ type Config struct {
 	WebSocket WebSocket  `key:"websocket"`
 	Listeners []Listener `key:"listeners" help:"Additional MQTT listeners, besides mqtt_addr and mqtts_addr."`
 	Limits    Limits     `key:"limits"`
+	Journal   Journal    `key:"journal"`
 	Raft      Raft       `key:"raft"`
 	Drain     Drain      `key:"drain"`
 	Placement Placement  `key:"placement"`
@@ -225,6 +226,7 @@ func Default() Config {
 			ConnectTimeout: Duration(10 * time.Second), PendingConnects: 1000,
 			MemoryHighWatermark: Watermark{Percent: 80}, DiskFreeMin: 1 << 30,
 		},
+		Journal: defaultJournal(),
 		Raft: Raft{
 			Heartbeat: Duration(time.Second), MinSyncInterval: Duration(500 * time.Microsecond),
 			EntryMax: 512 << 10, SnapshotAfter: 256 << 20,

@@ -49,6 +49,7 @@ func (c *Config) Validate() error {
 	c.checkAdmin(bad)
 	c.checkBackup(bad)
 	c.checkNumbers(bad)
+	c.checkJournal(bad)
 	c.checkSettings(bad)
 	return errors.Join(errs...)
 }

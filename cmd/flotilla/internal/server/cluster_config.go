@@ -28,6 +28,7 @@ func clusterConfig(c *config.Config) (cluster.Config, error) {
 	}
 	out.Drain = cluster.DrainConfig{LBDelay: time.Duration(c.Drain.LBDelay), Rate: int(c.Drain.Rate), Timeout: time.Duration(c.Drain.Timeout)}
 	out.Membership = cluster.MembershipConfig{ReplaceAfter: time.Duration(c.Placement.ReplaceAfter), StableFor: time.Duration(c.Placement.StableFor)}
+	out.Journal = c.Journal.ForNode()
 	out.ConnectRate = float64(c.Limits.ConnectRate)
 	out.Limits = cluster.LimitsConfig{MemoryHigh: memoryMark(c.Limits.MemoryHighWatermark, memoryLimit()), DiskFreeMin: int64(c.Limits.DiskFreeMin)}
 	s := &c.Settings
