@@ -53,9 +53,18 @@ func (l *Node) NewJournal() {
 	l.Journal = journal.New(journal.Config{
 		Dir: l.journalDir(), MaxSize: c.MaxSize, MaxAge: c.MaxAge, NoMessages: !c.Messages,
 		// The journal is gone before the node considers its disk tight, a quarter above disk_free_min.
-		DiskFree: l.measureDisk, Reserve: least + least/4,
+		DiskFree: l.journalDiskFree, Reserve: least + least/4,
 		Clock: l.Cfg.Clock, Logger: l.Log, Registerer: l.Cfg.Registerer,
 	})
+}
+
+// journalDiskFree returns the free space without the journal's files. If the embedding program measures the disk,
+// the journal follows the last result, and causes no further calls.
+func (l *Node) journalDiskFree() (int64, error) {
+	if free := l.measured.Load(); free != nil {
+		return *free, nil
+	}
+	return l.fileSystemFree()
 }
 
 // StartJournal lets the journal write, once the data directory is locked. If the journal is off, it deletes the

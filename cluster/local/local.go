@@ -29,6 +29,8 @@ type Node struct {
 	fail    func(error)
 	failure atomic.Pointer[error]
 	phase   atomic.Pointer[Phase]
+
+	measured atomic.Pointer[int64] // the last result of Cfg.Limits.DiskFree
 }
 
 // New begins the life of a node. fail is called with an error after which the node must not go on.
@@ -69,17 +71,18 @@ func (l *Node) FS() vfs.FS {
 // DiskFree returns the bytes that are available to the node's data. They include the journal's files, which it
 // deletes as the disk fills, so the journal never makes the node refuse anything.
 func (l *Node) DiskFree() (int64, error) {
-	free, err := l.measureDisk()
-	if l.Cfg.Limits.DiskFree == nil {
-		free += l.Journal.Bytes()
+	if measure := l.Cfg.Limits.DiskFree; measure != nil {
+		free, err := measure()
+		if err == nil {
+			l.measured.Store(&free)
+		}
+		return free, err
 	}
-	return free, err
+	free, err := l.fileSystemFree()
+	return free + l.Journal.Bytes(), err
 }
 
-func (l *Node) measureDisk() (int64, error) {
-	if measure := l.Cfg.Limits.DiskFree; measure != nil {
-		return measure()
-	}
+func (l *Node) fileSystemFree() (int64, error) {
 	u, err := l.FS().GetDiskUsage(l.Cfg.DataDir)
 	return int64(min(u.AvailBytes, 1<<62)), err
 }
