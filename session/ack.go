@@ -161,10 +161,13 @@ func (c *Conn) appendFailedLocked(t mqtt.Type, a mqtt.Puback) {
 }
 
 // onPuback completes an outbound QoS 1 delivery.
-func (c *Conn) onPuback(pid uint16) bool {
+func (c *Conn) onPuback(pid uint16, code mqtt.ReasonCode) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	d, err := c.win.Puback(pid)
+	if err == nil {
+		c.recordAckLocked(pid, code)
+	}
 	return c.ackedLocked(d, err)
 }
 

@@ -384,6 +384,7 @@ func (c *Conn) maySubscribe(r *enforced, filter string, qos byte) bool {
 
 func (s *Server) notAllowed(ask int, id *Identity, topic string) {
 	s.m.notAllowed[ask].Inc()
+	s.reportDenied(ask, id, topic)
 	s.ev.log(zap.InfoLevel, evNotAllowed, "denied by ACL", tenantField(id),
 		zap.String("client", id.ClientID),
 		zap.String("user", id.Username), zap.String("action", askNames[ask]), zap.String("topic", topic))

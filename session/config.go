@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/internal/recording"
 )
 
 // MaxPacket is the highest MaxPacketSize, in bytes: what the protocol can say.
@@ -127,6 +129,8 @@ type Config struct {
 	// Events gets every event of a client or its session, with the fields of its line in
 	// the log, whatever the log leaves out. It must not block, nor keep fields. Default nil.
 	Events func(name string, fields []zap.Field)
+	// Recorder writes client and message records to the node's journal. Default nil: there is none.
+	Recorder *recording.Recorder
 	// Redirect names another server for a v5 client that is sent away by a
 	// drain or a stop: it gets DISCONNECT with 0x9C and the name. It must not
 	// block. Default nil, and an empty name, is none: the connection just closes.

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
+	"github.com/flotilla-mqtt/flotilla/internal/recording"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session/filterset"
 	"github.com/flotilla-mqtt/flotilla/session/qos"
@@ -73,6 +74,7 @@ type Conn struct {
 	published, publishedBytes int
 	early                     []byte // read ahead of the codec; it comes before what nc has
 	pings                     pingsAhead
+	throttleReportDue         int64 // see reportThrottled; ns of Server.now
 
 	presence presence
 
@@ -119,6 +121,8 @@ type Conn struct {
 	aliasOut *qos.AliasOut
 	spread   bool // the connection-scoped packet ids start at their place
 	spanned  bool // no packet id is free: the pump waits for an acknowledgement
+
+	recorded recording.InFlight // deliveries whose acknowledgement goes into the journal
 
 	review    review
 	retaining retaining

@@ -172,7 +172,7 @@ func (c *Conn) handle(p mqtt.Packet) bool {
 	case *mqtt.Publish:
 		return c.onPublish(p)
 	case *mqtt.Puback:
-		return c.onPuback(p.PacketID)
+		return c.onPuback(p.PacketID, p.Code)
 	case *mqtt.Pubrec:
 		return c.onPubrec(p.PacketID, p.Code) && c.waitAnswers()
 	case *mqtt.Pubrel:

@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/flotilla-mqtt/flotilla/internal/journal"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session/qos"
@@ -246,7 +247,7 @@ func (c *Conn) attach(cn *mqtt.Connect, ack *mqtt.Connack) error {
 		c.close(causeOfError(err, "the subscriptions of the session could not be updated"))
 		return nil
 	}
-	s.opened(c, at.Present)
+	s.opened(c, &at)
 	c.begin()
 	return nil
 }
@@ -425,6 +426,7 @@ func (s *Server) rejected(c *Conn, label, msg string) {
 		fields = append(fields, zap.String("user", c.ident.Username))
 	}
 	s.ev.log(zap.InfoLevel, evRejected, "CONNECT refused", fields...)
+	c.record(&journal.Record{Kind: journal.Rejected, Reason: label, Detail: msg})
 }
 
 func isTimeout(err error) bool {

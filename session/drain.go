@@ -76,6 +76,7 @@ func (s *Server) Undrain() {
 // joins: what it waits for then are calls of the backend, whose contexts have
 // ended.
 func (s *Server) Stop(ctx context.Context) error {
+	defer s.cfg.Recorder.Flush()
 	s.mu.Lock()
 	s.stopped = true
 	s.mu.Unlock()

@@ -6,6 +6,8 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
+
+	"github.com/flotilla-mqtt/flotilla/internal/journal"
 )
 
 // eventsPerSecond is how many lines a second one event may have.
@@ -143,7 +145,7 @@ func (s *Server) takenOver(c *Conn, scope string) {
 }
 
 // opened counts and reports a connection that has its session.
-func (s *Server) opened(c *Conn, present bool) {
+func (s *Server) opened(c *Conn, at *Attached) {
 	c.opened = true
 	s.live.Add(1)
 	s.m.connections.WithLabelValues(c.meta.Listener, c.meta.Transport).Inc()
@@ -160,22 +162,24 @@ func (s *Server) opened(c *Conn, present bool) {
 	s.ev.log(zap.InfoLevel, evConnected, "client connected", s.fields(c,
 		zap.String("version", c.version.String()), zap.Bool("clean_start", c.cleanStart),
 		zap.Uint16("keepalive_s", c.keepAliveS), zap.Uint32("expiry_s", c.expiryS))...)
+	c.recordConnected(at)
 	if !c.durable {
 		return
 	}
 	ev := evCreated
-	if present {
+	if at.Present {
 		ev = evResumed
 	}
 	s.ev.log(zap.DebugLevel, ev, "persistent session", s.fields(c)...)
 }
 
 // reportSubscribed reports a granted filter, unless the end of the connection has been reported.
-func (s *Server) reportSubscribed(c *Conn, filter string) {
+func (s *Server) reportSubscribed(c *Conn, filter string, qos byte) {
 	c.presence.mu.Lock()
 	defer c.presence.mu.Unlock()
 	if c.presence.connected && !c.presence.ended {
 		s.ev.log(zap.DebugLevel, evSubscribed, "client subscribed", s.fields(c, zap.String("filter", filter))...)
+		c.record(&journal.Record{Kind: journal.Subscribed, Topic: filter, QoS: qos})
 	}
 }
 
@@ -205,6 +209,7 @@ func (s *Server) reportEndLocked(c *Conn) {
 	}
 	fields := s.fields(c, zap.String("reason", why.kind.String()), zap.String("err", what))
 	s.ev.log(zap.InfoLevel, evDisconnected, "client disconnected", fields...)
+	c.recordDisconnected(&why, what)
 	if why.kind == closeAdmin {
 		s.ev.log(zap.InfoLevel, evKicked, "an operator closed the connection", fields...)
 	}

@@ -135,6 +135,7 @@ func (c *Conn) reserveAck(a qos.Ack, size int) (done func(Outcome), ok bool) {
 // refuseLongTopic refuses a publish whose topic exceeds the limits. If an acknowledgement can carry the
 // error, the connection stays open, because the client might resend the message after every reconnect.
 func (c *Conn) refuseLongTopic(p *mqtt.Publish) bool {
+	c.recordRefusedPublish(p, mqtt.TopicNameInvalid, refusalLabel(mqtt.TopicNameInvalid))
 	if p.QoS > 0 && c.version == mqtt.V5 {
 		return c.refuse(p, mqtt.TopicNameInvalid)
 	}
@@ -144,6 +145,7 @@ func (c *Conn) refuseLongTopic(p *mqtt.Publish) bool {
 
 // refuseUnauthorized handles a publish that the client has no permission for. The message is discarded.
 func (c *Conn) refuseUnauthorized(p *mqtt.Publish) bool {
+	c.recordRefusedPublish(p, mqtt.NotAuthorized, refusalLabel(mqtt.NotAuthorized))
 	if bar := c.srv.rights.Load().bar(&c.ident); bar != NoBar { // unacknowledged, so the client keeps its message
 		c.close(bar.cause())
 		return false
@@ -189,6 +191,7 @@ func validPayloadFormat(props, payload []byte, content io.ReaderAt, size int) bo
 // refuseInvalidPayload refuses a payload that does not match its Payload Format Indicator. With QoS 0, the
 // only way to report that is to disconnect. v5:MQTT 3.3.2.3.2
 func (c *Conn) refuseInvalidPayload(p *mqtt.Publish) bool {
+	c.recordRefusedPublish(p, mqtt.PayloadFormatInvalid, refusalLabel(mqtt.PayloadFormatInvalid))
 	if p.QoS == 0 {
 		c.srv.m.refused.WithLabelValues(refusalLabel(mqtt.PayloadFormatInvalid)).Inc()
 		c.end(cause{kind: closeProtocol, code: mqtt.PayloadFormatInvalid, msg: "the payload is not valid UTF-8"})
@@ -247,6 +250,7 @@ func (s *Server) LogRefusedPublish(tenant, client, topic string, why error) {
 // the connection closes.
 func (c *Conn) unsupportedTopic(p *mqtt.Publish, err error) bool {
 	c.srv.LogRefusedPublish(c.ident.Tenant, c.ident.ClientID, string(p.Topic), err)
+	c.recordRefusedPublish(p, mqtt.TopicNameInvalid, unsupportedLabel(err))
 	if p.QoS == 0 || c.version != mqtt.V5 {
 		c.srv.m.refused.WithLabelValues(unsupportedLabel(err)).Inc()
 		c.end(cause{kind: closeRefused, code: mqtt.TopicNameInvalid, msg: err.Error()})

@@ -259,7 +259,7 @@ func (c *Conn) sendDeliveryLocked(d *Delivery, now int64) (stop, finished bool) 
 		left := d.ExpiresAt - now
 		// A delivery that may have started must be completed. v5:MQTT-4.3.3-7, v5:MQTT-4.4.0-1
 		if left <= 0 && !d.Dup { // v5:MQTT-3.3.2-5
-			c.drop(dropExpired)
+			c.dropMessage(dropExpired, &d.Msg)
 			return false, true
 		}
 		p.HasExpiry = true
@@ -272,7 +272,7 @@ func (c *Conn) sendDeliveryLocked(d *Delivery, now int64) (stop, finished bool) 
 		return !finished, finished
 	}
 	if d.Msg.Identify && outgrown(&p) {
-		c.drop(dropTooLarge)
+		c.dropMessage(dropTooLarge, &d.Msg)
 		return false, true
 	}
 	if d.Retain && !c.takeCopyLocked(d) {
@@ -287,7 +287,7 @@ func (c *Conn) sendDeliveryLocked(d *Delivery, now int64) (stop, finished bool) 
 		p.PacketID = qos.PacketID(d.Seq + c.ref.Epoch)
 	}
 	if c.maxPacket != 0 && mqtt.PublishSize(c.version, &p) > int(c.maxPacket) {
-		c.drop(dropTooLarge)
+		c.dropMessage(dropTooLarge, &d.Msg)
 		return false, true // v5:MQTT-3.1.2-25: as if it had been sent
 	}
 	if _, err := c.win.Send(d.Seq, d.QoS); err != nil {
@@ -305,18 +305,19 @@ func (c *Conn) sendOnceLocked(d *Delivery, p *mqtt.Publish) {
 	c.win.Skip(d.Seq)
 	switch {
 	case d.Dup:
-		c.drop(dropUncertain)
+		c.dropMessage(dropUncertain, &d.Msg)
 	case isLost(p.Content):
-		c.drop(dropQoS0Slow)
+		c.dropMessage(dropQoS0Slow, &d.Msg)
 	case !c.appendPublishLocked(p):
-		c.drop(dropTooLarge)
+		c.dropMessage(dropTooLarge, &d.Msg)
 	default:
 		c.deliveredLocked(d)
 	}
 }
 
-// deliveredLocked updates the metrics for an inbox entry that was added to the outbox.
+// deliveredLocked counts and records an inbox entry that was added to the outbox.
 func (c *Conn) deliveredLocked(d *Delivery) {
+	c.recordInboxDeliveryLocked(d)
 	c.srv.m.pubDelivered[d.QoS].Inc()
 	c.srv.m.sent[mqtt.TypePublish].Inc()
 	if !d.Dup {

@@ -75,6 +75,7 @@ func (c *Conn) onPubrec(pid uint16, code mqtt.ReasonCode) bool {
 		c.answerRelLocked(release{pid: pid, code: mqtt.PacketIdentifierNotFound})
 		return true
 	}
+	c.recordAckLocked(pid, code)
 	switch {
 	case code.Failed():
 		if d.Seq != 0 {

@@ -66,6 +66,9 @@ func (c *Conn) endQueueLocked() {
 	}
 	if n := c.queue.len(); n > 0 {
 		c.dropMany(why, n)
+		for _, q := range c.queue.list[c.queue.head:] {
+			c.recordDrop(why, q.m)
+		}
 	}
 	if c.queue.slow {
 		c.srv.m.slow.Add(-1)
@@ -135,7 +138,7 @@ func (c *Conn) sendQueueLocked() {
 	for !c.queue.empty() && c.queueRoomLocked() && !c.passLocked() {
 		q := c.queue.front()
 		if c.revoked(q.m.Topic) {
-			c.drop(dropDenied)
+			c.dropMessage(dropDenied, q.m)
 			c.queue.pop()
 			continue
 		}
@@ -144,13 +147,13 @@ func (c *Conn) sendQueueLocked() {
 		if q.m.HasExpiry {
 			left, ok := remaining(q.m.Expiry, time.Duration(c.srv.now()-q.at))
 			if !ok {
-				c.drop(dropExpired)
+				c.dropMessage(dropExpired, q.m)
 				c.queue.pop()
 				continue
 			}
 			p.HasExpiry, p.Expiry = true, left
 		}
-		switch c.sendLocalLocked(&p) {
+		switch c.recordSendLocked(c.sendLocalLocked(&p), &p, q.m) {
 		case sendOK:
 			if !c.pumping { // it does not wait for a pump that fails
 				c.queueSent++

@@ -58,6 +58,7 @@ func (c *Conn) paceTenant(bytes int) bool {
 		return true
 	}
 	c.srv.m.throttled.Inc()
+	c.reportThrottled(0, "")
 	c.countPublished()
 	c.flushAcks()
 	return c.answeringPings(func() bool { return wait(c.ctx) == nil })
@@ -65,17 +66,20 @@ func (c *Conn) paceTenant(bytes int) bool {
 
 func (c *Conn) paceClient(bytes int, messageRate, byteRate float64) bool {
 	now := c.srv.now()
-	wait := time.Duration(0)
+	wait, rate, units := time.Duration(0), messageRate, "messages"
 	if messageRate > 0 {
 		wait = c.rateMessages.take(1, messageRate, now)
 	}
 	if byteRate > 0 {
-		wait = max(wait, c.rateBytes.take(float64(bytes), byteRate, now))
+		if w := c.rateBytes.take(float64(bytes), byteRate, now); w > wait {
+			wait, rate, units = w, byteRate, "bytes"
+		}
 	}
 	if wait <= 0 || c.lost.Load() != 0 {
 		return true
 	}
 	c.srv.m.throttled.Inc()
+	c.reportThrottled(rate, units)
 	c.flushAcks() // what it has acknowledged does not wait with it
 	return c.answeringPings(func() bool { return c.sleep(wait) })
 }

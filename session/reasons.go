@@ -153,6 +153,19 @@ func causeOfCode(code mqtt.ReasonCode, msg string) cause {
 	return c
 }
 
+// closedBecause returns the cause sentence for a code that is passed to Kick or CloseAll.
+func closedBecause(code mqtt.ReasonCode) string {
+	switch code {
+	case mqtt.AdministrativeAction:
+		return "an operator closed the connection or ended the session"
+	case mqtt.QuotaExceeded:
+		return "the session ended because its queue was full"
+	case mqtt.ServerUnavailable:
+		return "the node lost its lease, or the cluster is restoring a backup"
+	}
+	return "closed by the server"
+}
+
 // causeOfError returns how a connection ends on an error of the backend.
 func causeOfError(err error, msg string) cause {
 	c := causeOf(closeBackend, msg)

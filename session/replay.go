@@ -229,7 +229,7 @@ func (c *Conn) wanted(r *replay, msgs []command.Message) []command.Message {
 		}
 		// A disabled user keeps the page for later. The rights are asked again before anything is sent.
 		if rights := c.srv.rights.Load(); c.withheldBy(rights, m.Topic) && rights.bar(&c.ident) == NoBar {
-			c.drop(dropDenied)
+			c.dropMessage(dropDenied, &m)
 			return true
 		}
 		return false
@@ -338,11 +338,11 @@ func (c *Conn) pagedLocked(r *replay) {
 func (c *Conn) sendRetainedLocked(r *replay, m *command.Message) bool {
 	left := *m
 	if !c.fresh(r, &left) {
-		c.drop(dropExpired)
+		c.dropMessage(dropExpired, m)
 		return true
 	}
 	if c.revoked(m.Topic) {
-		c.drop(dropDenied)
+		c.dropMessage(dropDenied, m)
 		return true
 	}
 	p := mqtt.Publish{
@@ -352,7 +352,7 @@ func (c *Conn) sendRetainedLocked(r *replay, m *command.Message) bool {
 	if r.sub.ID != 0 {
 		p.SubscriptionIDs = []uint32{r.sub.ID}
 	}
-	switch c.sendLocalLocked(&p) {
+	switch c.recordSendLocked(c.sendLocalLocked(&p), &p, m) {
 	case sendFull:
 		return false
 	case sendOK:

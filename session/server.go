@@ -47,6 +47,8 @@ type Server struct {
 	// verifies says that user names are verified, so that a session belongs to one.
 	verifies bool
 
+	denials recentDenials
+
 	chunks      *chunkPool
 	completions *sync.Pool
 	fanouts     *sync.Pool
@@ -184,7 +186,7 @@ func (s *Server) Kick(key command.SessionKey, epoch uint64, reason mqtt.ReasonCo
 		s.takenOver(c, "remote")
 		return true
 	}
-	c.close(causeOfCode(reason, "closed by the server"))
+	c.close(causeOfCode(reason, closedBecause(reason)))
 	return true
 }
 
@@ -219,7 +221,7 @@ func (s *Server) conns() []*Conn {
 func (s *Server) CloseAll(reason mqtt.ReasonCode) int {
 	all := s.conns()
 	for _, c := range all {
-		c.close(causeOfCode(reason, "closed by the server"))
+		c.close(causeOfCode(reason, closedBecause(reason)))
 	}
 	return len(all)
 }

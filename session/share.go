@@ -147,12 +147,14 @@ func (s *Server) deliverShare(f *fanout, k shareKey) bool {
 		}
 		switch m.push0(f) {
 		case sendOK:
+			s.recordShared(k, f.m, m.c, 0)
 			return true
 		case sendTooLarge: // v5:MQTT-3.1.2-25 allows the next member
 			drop = dropTooLarge
 		}
 	}
 	s.m.dropped[drop].Inc()
+	s.recordShared(k, f.m, nil, drop)
 	return true
 }
 

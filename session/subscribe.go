@@ -253,6 +253,7 @@ func (c *Conn) judge(r *request, subs []command.Subscription, room *int) []comma
 			code = mqtt.QuotaExceeded
 		}
 		if code.Failed() {
+			c.recordRefusedFilter(f.Filter, code, "")
 			r.codes[i] = subscribeCode(byte(code), f.QoS, c.version)
 			continue
 		}
@@ -301,9 +302,12 @@ func (c *Conn) settle(subs []command.Subscription, granted []Granted, fresh []bo
 			subs[i].QoS, subs[i].Inbox, subs[i].Terms = g.Code, g.Inbox, g.Terms
 			c.addLocal(&subs[i], false)
 			share = share || isShare(subs[i].Filter)
-			c.srv.reportSubscribed(c, subs[i].Filter)
-		case fresh[i]:
-			c.removeLocal(subs[i].Filter)
+			c.srv.reportSubscribed(c, subs[i].Filter, g.Code)
+		default:
+			c.recordRefusedFilter(subs[i].Filter, mqtt.ReasonCode(g.Code), g.Reason)
+			if fresh[i] {
+				c.removeLocal(subs[i].Filter)
+			}
 		}
 	}
 	if share {
@@ -379,6 +383,9 @@ func (c *Conn) unsubscribe(filters []string, at []int, codes []mqtt.ReasonCode) 
 	c.mu.Unlock()
 	for i, f := range filters {
 		codes[at[i]] = mqtt.ReasonCode(res[i])
+		if codes[at[i]] == mqtt.Success {
+			c.reportUnsubscribed(f)
+		}
 		if res[i] < 0x80 {
 			c.removeLocal(f)
 		}

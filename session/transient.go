@@ -150,7 +150,8 @@ type fanout struct {
 	// shared is the copy of m for sessions that cannot take it now.
 	shared *command.Message
 
-	sent [3]int
+	sent    [3]int
+	records fanoutRecords
 }
 
 type hit struct {
@@ -182,7 +183,7 @@ func (f *fanout) reset() {
 	f.hits, f.multi, f.m, f.shared = f.hits[:0], false, nil, nil
 	f.pub = mqtt.Publish{}
 	f.have = [4]bool{}
-	f.sent = [3]int{}
+	f.sent, f.records = [3]int{}, fanoutRecords{}
 	for i, b := range f.enc {
 		if cap(b) >= refBytes {
 			f.enc[i] = nil // outboxes may still refer to it
@@ -205,6 +206,7 @@ func (s *Server) deliver(tenant string, m *command.Message, queued bool) int {
 	if f.multi {
 		slices.SortFunc(f.hits, func(a, b hit) int { return cmp.Compare(a.key, b.key) })
 	}
+	f.beginRecords(s.cfg.Recorder, tenant)
 	n := 0
 	for i := 0; i < len(f.hits); n++ {
 		j := i + 1
@@ -215,6 +217,7 @@ func (s *Server) deliver(tenant string, m *command.Message, queued bool) int {
 		i = j
 	}
 	s.countFanout(f)
+	f.endRecords(s.cfg.Recorder, tenant)
 	f.reset()
 	s.fanouts.Put(f)
 	return n
@@ -252,7 +255,7 @@ func (s *Server) deliverTo(f *fanout, hits []hit) {
 		}
 	}
 	if r := s.rights.Load(); (r != nil || s.checkReceive) && c.withheldBy(r, f.m.Topic) {
-		c.drop(dropDenied)
+		f.drop(c, dropDenied)
 		return
 	}
 	retain := rap && f.m.Retain // v5:MQTT-3.3.1-12, -13
@@ -261,10 +264,12 @@ func (s *Server) deliverTo(f *fanout, hits []hit) {
 		return
 	}
 	switch c.push0(f, retain) {
+	case sendOK:
+		f.recordSent(c, 0, 0)
 	case sendFull:
-		c.drop(dropQoS0Slow)
+		f.drop(c, dropQoS0Slow)
 	case sendTooLarge:
-		c.drop(dropTooLarge)
+		f.drop(c, dropTooLarge)
 	}
 }
 
@@ -370,7 +375,7 @@ func (c *Conn) push(f *fanout, qos byte, retain bool) {
 		c.overtakenLocked(f.m)
 	}
 	if isLost(f.m.Content) {
-		c.drop(dropSlow)
+		f.drop(c, dropSlow)
 		c.closeLocked(causeOf(closeSlow, lostPayload))
 		return
 	}
@@ -378,9 +383,11 @@ func (c *Conn) push(f *fanout, qos byte, retain bool) {
 		switch c.sendLocalLocked(f.packet(qos, retain)) {
 		case sendOK:
 			f.sent[qos]++
+			f.recordSent(c, qos, f.pub.PacketID)
 			c.flushLocked()
 			return
 		case sendTooLarge:
+			f.recordDrop(c, dropTooLarge)
 			return
 		}
 	}
@@ -388,5 +395,6 @@ func (c *Conn) push(f *fanout, qos byte, retain bool) {
 		f.shared = cloneMessage(f.m)
 	}
 	c.queue.add(queued{m: f.shared, qos: qos, retain: retain, ids: slices.Clone(f.ids), at: c.srv.now()})
+	f.recordQueued(c, qos)
 	c.checkQueueLocked()
 }

@@ -4,7 +4,7 @@ package view
 type Setting struct {
 	Key     string   `json:"key"`
 	Value   string   `json:"value"`
-	Kind    string   `json:"kind" doc:"number, size, time, bool or word"`
+	Kind    string   `json:"kind" doc:"number, size, time, bool, word or list"`
 	Words   []string `json:"words,omitempty" doc:"The allowed values if kind is word."`
 	Changes string   `json:"changes" doc:"When a change takes effect: live, new_connections, or never."`
 	Help    string   `json:"help"`

@@ -64,5 +64,6 @@ func (ev *Log) reportLostLocked(key command.SessionKey) {
 	ev.Add(&view.Event{
 		Type: "client.disconnected", Reason: "node_lost", Tenant: key.Tenant, Client: key.ClientID,
 		Node: c.Node, Epoch: c.Epoch, Incarnation: c.Incarnation,
+		Message: "the client's node " + c.Node + " went down or lost its lease",
 	})
 }

@@ -90,7 +90,7 @@ func tapped(name string) bool {
 func (ev *Log) SessionEvent(name string, fields []zap.Field) {
 	switch name {
 	case "client.connected", "client.disconnected", "client.rejected", "client.takeover", "client.kicked",
-		"client.subscribed", "session.created", "session.resumed":
+		"client.subscribed", "client.unsubscribed", "client.denied", "client.throttled", "session.created", "session.resumed":
 	default:
 		return
 	}
@@ -121,6 +121,12 @@ func (e *entry) take(fields []zap.Field, all bool) {
 			e.Listener = f.String
 		case "reason":
 			e.Reason = f.String
+		case "err":
+			if all {
+				e.put(f)
+			} else {
+				e.Message = shorten(f.String, maxCauseBytes)
+			}
 		case "op":
 			if all {
 				e.Operation = f.String
@@ -167,12 +173,18 @@ func (e *entry) takeOrder(f *zap.Field, all bool) {
 // megabytes, and a page of them would not fit into a frame between nodes.
 const maxNameBytes = 256
 
-// shortName shortens a user name or a filter to maxNameBytes, without cutting a character.
-func shortName(name string) string {
-	if len(name) <= maxNameBytes {
+// maxCauseBytes limits the sentence that gives the cause of a client event. It may quote the client's input.
+const maxCauseBytes = 512
+
+// shortName shortens a user name or a filter to maxNameBytes.
+func shortName(name string) string { return shorten(name, maxNameBytes) }
+
+// shorten shortens a text to limit bytes, without cutting a character.
+func shorten(name string, limit int) string {
+	if len(name) <= limit {
 		return name
 	}
-	n := maxNameBytes - len("…")
+	n := limit - len("…")
 	for n > 0 && !utf8.RuneStart(name[n]) {
 		n--
 	}

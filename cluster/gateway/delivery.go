@@ -12,6 +12,9 @@ import (
 // goroutine and does not block.
 func (gw *Gateway) Applied(shard uint32, e *state.Effects) {
 	l := gw.groups.Leading(shard)
+	if l != nil {
+		gw.recordLost(e)
+	}
 	for i := range e.Wakes {
 		w := &e.Wakes[i]
 		if w.Node == gw.NodeID {
@@ -71,7 +74,7 @@ func (gw *Gateway) deliverLocal(f *forwarded, m *command.Message) {
 	}
 	for _, p := range f.picks {
 		if !gw.server.DeliverShare(f.tenant, p.name, p.filter, m) {
-			gw.CountDropped("share_unreached", 1)
+			gw.dropMessage(f.tenant, m, "share_unreached")
 		}
 	}
 }

@@ -15,7 +15,9 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/payload"
 	"github.com/flotilla-mqtt/flotilla/cluster/retained"
 	"github.com/flotilla-mqtt/flotilla/cluster/route"
+	"github.com/flotilla-mqtt/flotilla/cluster/setting"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/internal/recording"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/session"
@@ -64,6 +66,7 @@ type Gateway struct {
 	throttling func() bool
 
 	server    *session.Server
+	recorder  *recording.Recorder // nil without a journal
 	met       *metrics
 	order     *topicOrder
 	keyed     *keyedRoutes
@@ -99,6 +102,8 @@ func New(p Parts, cfg session.Config, reg prometheus.Registerer) *Gateway {
 	gw.sink = newForwardSink(gw.Incarnation.Load, gw.deliverLocal)
 	gw.sink.payload = gw.payloads.Claim
 	cfg.Spool, cfg.Lack = gw.payloads.NewFile, gw.lack
+	gw.recorder = recording.New(gw.Journal)
+	cfg.Recorder = gw.recorder
 	backend := session.Backend{Sessions: gw, Publisher: gw, Inbox: gw, Retained: gw}
 	gw.server = session.NewServer(cfg, backend, gw.Log, reg)
 	gw.payloads.Connect(gw.limits.DiskLow, gw.server.DisconnectEvicted)
@@ -123,6 +128,8 @@ func (gw *Gateway) Follow(v *state.ControlView) {
 	if v.FeatureLevel >= local.FeatureRoutingLease && gw.legacy.Load() {
 		gw.demand.renewNow() // failover is slow until the long routing lease is replaced
 	}
+	gw.recorder.Exclude(setting.JournalExcludes(v))
+	gw.recorder.Flush()
 	gw.followSplits(v)
 	gw.followLimits()
 	gw.pruneForwards(v)

@@ -8,6 +8,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/origin"
+	"github.com/flotilla-mqtt/flotilla/internal/journal"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
@@ -18,8 +19,10 @@ import (
 // RouteOrigin implements origin.Node. It routes an originated message through the lanes of incarnation inc.
 // No client waits for it, so it has no timeout. done reports whether every target has the message.
 func (gw *Gateway) RouteOrigin(ctx context.Context, o *state.Originated, key command.OriginKey, inc uint64, done func(session.Outcome)) {
+	gw.stampWill(o)
 	if o.Will && !local.Planted("revocation-forgets-wills") && !gw.mayFire(o) {
 		gw.CountDropped("denied", 1)
+		gw.recordDeniedWill(o)
 		done(session.Outcome{Code: mqtt.NotAuthorized})
 		return
 	}
@@ -39,6 +42,9 @@ func (gw *Gateway) RouteOrigin(ctx context.Context, o *state.Originated, key com
 	retained := o.Message.Retain && !out.unstored
 	gw.setOriginID(&out)
 	gw.setOriginUsername(&out, o)
+	if done = gw.recordOrigin(o, done); o.Will {
+		gw.recordQoS0(&out, journal.Will)
+	}
 	buf := gw.encode(&o.Message)
 	out.raw = *buf
 	switch {

@@ -11,6 +11,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/payload"
+	"github.com/flotilla-mqtt/flotilla/internal/recording"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
@@ -61,12 +62,15 @@ func (o *outgoing) storedIn(shard uint32) bool {
 // subscribers, and sends the message to their shards and nodes. A retained message is stored first: see
 // topicOrder. done may be nil for QoS 0.
 func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Message, done func(session.Outcome)) {
+	done = gw.recordOutcome(tenant, m, done)
 	v := gw.limits.Judge(ctx, tenant, m) // Judge may wait, so the lease is checked after it
 	if v.Refused(done) {
+		gw.recordUnrouted(tenant, m, recording.Unconfirmed)
 		return
 	}
 	divided, err := gw.payloads.Divide(m)
 	if err != nil {
+		gw.recordUnrouted(tenant, m, local.DropTooLarge)
 		gw.rejectPayload(m, err, done)
 		return
 	}
@@ -80,6 +84,7 @@ func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Messag
 		err = gw.keyed.admit(ctx, &out)
 	}
 	if err != nil {
+		gw.recordUnrouted(tenant, m, recording.Unconfirmed)
 		if done != nil {
 			done(session.Outcome{Err: err})
 		}
@@ -95,6 +100,7 @@ func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Messag
 	}
 	buf := gw.encode(m)
 	out.msg, out.raw, out.queued = m, *buf, gw.queuesQoS0(tenant, m, match)
+	gw.recordQoS0(&out, 0)
 	limit := gw.groups.OutcomeLimit() + payload.TravelTime(m)
 	if m.QoS == 0 {
 		callerDone := done
@@ -112,7 +118,7 @@ func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Messag
 	}
 	switch {
 	case m.QoS > 0 && gw.refuses(tenant, m, match):
-		done(session.Outcome{Code: mqtt.QuotaExceeded})
+		done(session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropInboxFull})
 	case m.Retain && !out.unstored:
 		err := routing.Lane(routing.TopicShard(tenant, m.Topic)).Room(ctx)
 		if err == nil {
@@ -168,7 +174,7 @@ func (gw *Gateway) setOriginID(o *outgoing) {
 // countLost counts an abandoned message as dropped, unless its publisher will resend it.
 func (gw *Gateway) countLost(o *outgoing, reason string) {
 	if o.atMostOnce() {
-		gw.CountDropped(reason, 1)
+		gw.dropMessage(o.tenant, o.msg, reason)
 	}
 }
 

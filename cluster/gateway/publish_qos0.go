@@ -19,7 +19,7 @@ func (gw *Gateway) publishQoS0(ctx context.Context, o *outgoing, done func(sessi
 	} else {
 		for i := range o.match.Nodes {
 			if r := &o.match.Nodes[i]; r.Any && gw.forwardQoS0(ctx, r.Node, r.Incarnation, o, true, nil) == forwardFull {
-				gw.CountDropped("qos0_slow", 1)
+				gw.dropMessage(o.tenant, o.msg, "qos0_slow")
 			}
 		}
 	}
@@ -149,7 +149,7 @@ func (gw *Gateway) publishToShares(ctx context.Context, o *outgoing) {
 		}
 		var ok bool
 		if hops, ok = gw.addPick(hops, at, g, o.origin.Shard != 0); !ok {
-			gw.CountDropped("share_unreached", 1)
+			gw.dropMessage(o.tenant, o.msg, "share_unreached")
 		}
 	}
 	for i := range hops {
@@ -159,7 +159,7 @@ func (gw *Gateway) publishToShares(ctx context.Context, o *outgoing) {
 			continue
 		}
 		if h.plain && got == forwardFull {
-			gw.CountDropped("qos0_slow", 1)
+			gw.dropMessage(o.tenant, o.msg, "qos0_slow")
 		}
 		for _, g := range h.picks {
 			gw.pickAnother(ctx, o, g, h.node)
@@ -181,7 +181,7 @@ func (gw *Gateway) pickAnother(ctx context.Context, o *outgoing, g *router.Share
 			return
 		}
 	}
-	gw.CountDropped("share_unreached", 1)
+	gw.dropMessage(o.tenant, o.msg, "share_unreached")
 }
 
 // shareTurn returns the number from which pickNode selects a node. Every gateway lists the same nodes in the

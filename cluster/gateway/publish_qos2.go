@@ -13,6 +13,7 @@ import (
 // Receive implements session.Publisher. It stores an inbound QoS 2 message in the publisher's session, so
 // that any node can complete the handshake (I19).
 func (gw *Gateway) Receive(ctx context.Context, ref command.SessionRef, pid uint16, m *command.Message, done func(session.Outcome)) {
+	done = gw.recordOutcome(ref.Tenant, m, done)
 	if v := gw.limits.Judge(ctx, ref.Tenant, m); v.Refused(done) {
 		return
 	}
@@ -31,7 +32,7 @@ func (gw *Gateway) Receive(ctx context.Context, ref command.SessionRef, pid uint
 		}
 	}
 	if gw.limits.Quotas.InboxesFull(ref.Tenant) || gw.refuses(ref.Tenant, m, out.match) {
-		done(session.Outcome{Code: mqtt.QuotaExceeded})
+		done(session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropInboxFull})
 		return
 	}
 	if m.Body.Size != 0 && !gw.Serves() {

@@ -103,7 +103,8 @@ func (gs *Set) openShard(id uint32, v *state.ControlView) error {
 			members = append(members, raftfsm.Member{ID: node, Voter: true})
 		}
 	}
-	mach := state.NewShard(id, state.Options{Settings: setting.Formed(v), Meter: newApplyMeter(gs.applyDuration)})
+	witness, _ := gs.gateway.(state.Witness)
+	mach := state.NewShard(id, state.Options{Settings: setting.Formed(v), Meter: newApplyMeter(gs.applyDuration), Witness: witness})
 	r := &Replica{ID: id, State: mach, clock: &clock{wall: gs.Now}, child: id > v.BootstrapShards(), cut: make(chan struct{}, 1)}
 	opened := make(chan struct{})
 	g, err := gs.host.OpenGroup(raftfsm.GroupConfig{

@@ -33,7 +33,8 @@ const (
 	kindSeconds           // 30d, stored in seconds
 	kindMillis            // 500ms, stored in milliseconds
 	kindBool
-	kindWord // one of the words of the setting
+	kindWord    // one of the words of the setting
+	kindTenants // a comma-separated list of tenant names
 )
 
 func (k valueKind) String() string {
@@ -46,6 +47,8 @@ func (k valueKind) String() string {
 		return "bool"
 	case kindWord:
 		return "word"
+	case kindTenants:
+		return "list"
 	default:
 		return "number"
 	}
@@ -137,6 +140,8 @@ func Defs() []Def {
 		{Name: "share.partitions", Key: keySharePartitions, kind: kindNumber, min: 1, max: router.MaxPartitions,
 			Changes: ChangesLive, absent: "1",
 			help: "Number of queues of a new shared subscription. Existing ones keep their number."},
+		{Name: "journal.exclude_tenants", Key: keyJournalExcludes, kind: kindTenants, Changes: ChangesLive, absent: noTenants,
+			help: "Comma-separated names of the tenants whose messages the journal does not record, or - for none."},
 	}
 }
 
@@ -176,6 +181,8 @@ func (d *Def) parse(s string) (string, error) {
 			return "", fmt.Errorf("%q is not one of %s", s, strings.Join(d.words, ", "))
 		}
 		return s, nil
+	case kindTenants:
+		return parseTenants(s)
 	case kindBytes:
 		var size int64
 		size, err = bytesize.Parse(s)
@@ -206,7 +213,7 @@ func (d *Def) parse(s string) (string, error) {
 // Format is the inverse of Parse. It uses the largest unit that fits.
 func (d *Def) Format(stored string) string {
 	n, err := strconv.ParseUint(stored, 10, 63)
-	if err != nil {
+	if err != nil || d.kind == kindTenants {
 		return stored
 	}
 	units := []unit{{"", 1}}

@@ -124,7 +124,9 @@ func (s *Shard) applyPublish(p *command.Publish) command.ResultCode {
 		code = command.OK
 	}
 	if retain {
-		code = s.retain(t, m, msg)
+		if code = s.retain(t, m, msg); code == command.Full {
+			s.witnessTenant(FateRetainedFull, t, 0)
+		}
 	}
 	s.release(msg)
 	return code
@@ -147,7 +149,7 @@ func (s *Shard) publishToInboxes(t *tenant, m *command.Message, msg *message, ne
 	mt.publisher = m.Publisher
 	mt.list = mt.list[:0]
 	t.trie.Match(m.Topic, mt.fn)
-	found := false
+	found, summarized := false, uint64(0)
 	var toEnd []*session
 	for i := range mt.list {
 		h := &mt.list[i]
@@ -159,6 +161,7 @@ func (s *Shard) publishToInboxes(t *tenant, m *command.Message, msg *message, ne
 		if ss.full && min(h.qos, m.QoS) == 0 && s.settings.InboxOverflow != command.OverflowDropOldest { // QoS 0 cannot be refused
 			s.dropped.InboxFull++
 			s.lost(ss).InboxFull++
+			s.witnessPublish(FateInboxFull, ss, 0)
 			continue
 		}
 		if ss.full && s.shedsEvent(ss, m) {
@@ -171,8 +174,15 @@ func (s *Shard) publishToInboxes(t *tenant, m *command.Message, msg *message, ne
 		if h.retain && m.Retain {
 			bits |= bitRetain
 		}
-		s.appendEntry(ss, msg, bits, mt.ids(h))
+		if seq := s.appendEntry(ss, msg, bits, mt.ids(h)); len(mt.list) <= witnessFanOut {
+			s.witnessPublish(FateQueued, ss, seq)
+		} else {
+			summarized++
+		}
 		s.wake(ss)
+	}
+	if summarized > 0 {
+		s.witnessTenant(FateQueued, t, summarized)
 	}
 	mt.publisher = ""
 	slices.SortFunc(toEnd, compareSID)
@@ -198,6 +208,7 @@ func (s *Shard) applyOverflowPolicy(ss *session, needBytes uint64, toEnd *[]*ses
 			s.dropped.InboxFull++
 			s.lost(ss).InboxFull++
 			if !dropped { // every queued message is in flight, so drop the new one
+				s.witnessPublish(FateInboxFull, ss, 0)
 				return false
 			}
 		}
@@ -205,6 +216,7 @@ func (s *Shard) applyOverflowPolicy(ss *session, needBytes uint64, toEnd *[]*ses
 	case command.OverflowEndSession:
 		if s.inboxLimit(ss) {
 			s.dropped.SessionEnded++ // the message that did not fit
+			s.witnessPublish(FateInboxFull, ss, 0)
 			*toEnd = append(*toEnd, ss)
 			return false
 		}
@@ -237,6 +249,7 @@ func (s *Shard) dropOldest(ss *session) (bool, error) {
 			return false, err
 		}
 		if ok {
+			s.witnessEntry(FateInboxFull, ss, c.seq)
 			s.cold[coldKey{ss.sid, c.seq}] = c
 			s.removeCold(ss, c.seq)
 			delete(s.cold, coldKey{ss.sid, c.seq})
@@ -246,6 +259,7 @@ func (s *Shard) dropOldest(ss *session) (bool, error) {
 	}
 	for seq := max(from, b.hot); seq < b.next; seq++ {
 		if e := b.at(seq); e.bits&bitLive != 0 && e.bits&bitReceived == 0 && !b.held(seq) {
+			s.witnessEntry(FateInboxFull, ss, seq)
 			s.finish(ss, seq)
 			b.dropFrom = seq + 1
 			return true, nil

@@ -308,6 +308,7 @@ func (s *Shard) endSession(ss *session) {
 		s.dropSub(u)
 	}
 	ss.subs, ss.replays, ss.marks = nil, nil, nil
+	s.witnessEnd(ss, held)
 	s.endInbox(ss, held)
 	s.unregister(ss)
 	if ss.inStore {

@@ -286,6 +286,7 @@ func (s *Shard) readInto(sid, seq uint64) error {
 func (s *Shard) expireEntry(ss *session, seq uint64, rules uint32) {
 	if ss.share != nil {
 		s.dropped.Expired++
+		s.witnessEntry(FateExpired, ss, seq)
 		s.dropWaiting(ss, seq)
 		return
 	}
@@ -295,6 +296,7 @@ func (s *Shard) expireEntry(ss *session, seq uint64, rules uint32) {
 	}
 	s.dropped.Expired++
 	s.lost(ss).Expired++
+	s.witnessEntry(FateExpired, ss, seq)
 	if !perhaps || !s.receive(ss, seq) {
 		s.finish(ss, seq)
 	}

@@ -19,6 +19,8 @@ type Options struct {
 	Settings command.ShardSettings
 	// Meter measures the commands; nil: nobody does.
 	Meter Meter
+	// Witness is told what happens to messages. It may be nil.
+	Witness Witness
 
 	activity *activity // set by withDefaults
 }

@@ -222,6 +222,7 @@ func (s *Shard) expireOrigins(limit int) {
 		case at <= s.clock && n < limit:
 			n++
 			s.dropped.OriginExpired++
+			s.witnessOrigin(o)
 			s.dropOrigin(o)
 		case l.expiry == 0 || at < l.expiry:
 			l.expiry = at

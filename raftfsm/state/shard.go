@@ -93,6 +93,7 @@ type Shard struct {
 	shareHits     []*session
 	encoded       []byte // a command of the shard's own, before it is copied
 	cmd           scratch
+	witness       witnessing
 	fatal         error
 }
 
@@ -217,6 +218,7 @@ func (s *Shard) Apply(index uint64, entry []byte) ([]command.BatchResult, Effect
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.entry = e
+	s.beginWitness(was.phase().Child())
 	results, err := s.applyEntry(index, clock, &e)
 	if err != nil {
 		return nil, Effects{}, fmt.Errorf("apply entry %d: %w", index, err)

@@ -164,6 +164,7 @@ func (s *Shard) applyEndShare(c *command.EndShare) command.ResultCode {
 // what its former members have is theirs.
 func (s *Shard) endShare(ss *session) {
 	s.tellOthers(ss, ss.share.part.Count, command.ShareClose)
+	s.witnessEnd(ss, ss.share.assigned)
 	s.forgetShare(ss)
 }
 
@@ -416,6 +417,7 @@ func (s *Shard) requeue(ss *session, num uint64) {
 	}
 	if expiresAt != 0 && expiresAt <= s.clock { // ticks left it to its member
 		s.dropped.Expired++
+		s.witnessEntry(FateExpired, ss, num)
 		s.dropWaiting(ss, num)
 	}
 }

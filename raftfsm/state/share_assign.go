@@ -26,7 +26,7 @@ func (s *Shard) publishToShares(t *tenant, m *command.Message, msg *message, roo
 		if ss.full && (s.shedsEvent(ss, m) || !s.makeShareRoom(ss, room, keepParked)) {
 			continue
 		}
-		s.appendEntry(ss, msg, 0, nil)
+		s.witnessPublish(FateQueued, ss, s.appendEntry(ss, msg, 0, nil))
 		s.assign(ss)
 		if s.fatal != nil {
 			return true
@@ -49,6 +49,7 @@ func (s *Shard) makeShareRoom(ss *session, room uint64, keepParked bool) bool {
 		s.dropped.InboxFull++
 		num, ok := s.longestWaiting(ss)
 		if !ok { // all that is queued is with members: the new one goes
+			s.witnessPublish(FateInboxFull, ss, 0)
 			return false
 		}
 		if num < ss.box.hot {
@@ -56,6 +57,7 @@ func (s *Shard) makeShareRoom(ss *session, room uint64, keepParked bool) bool {
 				return false
 			}
 		}
+		s.witnessEntry(FateInboxFull, ss, num)
 		s.dropWaiting(ss, num)
 	}
 	return true
@@ -111,6 +113,7 @@ func (s *Shard) assignBehind(ss *session, most *int) {
 			}
 			*most--
 			s.dropped.Expired++
+			s.witnessEntry(FateExpired, ss, num)
 			s.dropWaiting(ss, num)
 			s.release(msg)
 			continue
@@ -174,6 +177,7 @@ func (s *Shard) assignParked(ss *session) {
 			}
 			if msg.expiresAt != 0 && msg.expiresAt <= s.clock {
 				s.dropped.Expired++
+				s.witnessEntry(FateExpired, ss, num)
 				s.dropWaiting(ss, num)
 			} else {
 				m.parked.remove(num)

@@ -1,0 +1,56 @@
+package recording
+
+// Reasons in records. The labels of the metrics for dropped messages and refused publishes are reasons too.
+const (
+	NoSubscriber = "no_subscriber" // no subscription matches the topic
+	Denied       = "denied"        // the ACL denies the publish or the delivery
+	Unconfirmed  = "unconfirmed"   // the outcome of a publish is unknown
+	InboxFull    = "inbox_full"    // a session queue or a shared queue is full
+	RetainedFull = "retained_full" // a limit on retained messages is reached
+	SessionEnded = "session_ended" // the session ended while the message was queued
+	Expired      = "expired"       // the message expired
+	Offline      = "offline"       // the message is queued for a client that is not connected
+	Untracked    = "untracked"     // the acknowledgement of this delivery will not be recorded
+	Rejected     = "rejected"      // the subscriber acknowledged with a failure code
+	Refused      = "refused"       // a subscription or a publish was refused for another reason
+	NodeLost     = "node_lost"     // the client's node failed
+	ClientRate   = "client_rate"   // the client exceeded its own rate limit
+	TenantRate   = "tenant_rate"   // the client's tenant exceeded its rate limit
+)
+
+var explanations = map[string]string{
+	NoSubscriber:      "no subscription matches the topic",
+	Denied:            "the ACL denies it",
+	Unconfirmed:       "the cluster did not confirm the publish, so the publisher got no acknowledgement",
+	InboxFull:         "the subscriber's queue was full",
+	RetainedFull:      "a limit on retained messages was reached",
+	SessionEnded:      "the session ended before the message was acknowledged",
+	Expired:           "its message expiry interval passed",
+	Offline:           "the subscriber was not connected",
+	Untracked:         "too many messages were in flight to record the acknowledgement",
+	Rejected:          "the subscriber answered with a failure code",
+	Refused:           "the broker refused it",
+	NodeLost:          "the client's node failed",
+	ClientRate:        "the client exceeded its rate limit",
+	TenantRate:        "the tenant exceeded its rate limit",
+	"disk_low":        "a node was low on disk space",
+	"too_large":       "the packet exceeded a size limit",
+	"slow":            "the subscriber was disconnected as a slow consumer",
+	"qos0_slow":       "the subscriber or its node did not keep up, and QoS 0 messages are not queued",
+	"uncertain":       "an earlier connection may have sent this QoS 0 message already",
+	"no_leader":       "a shard had no leader, or the node had no lease",
+	"share_unreached": "no member of the shared subscription could be reached",
+	"topic_invalid":   "the topic is too long or has too many levels",
+	"topic_delayed":   "delayed publishes are not supported",
+	"topic_exclusive": "a topic cannot begin with $exclusive/",
+	"topic_queue":     "a topic cannot begin with $queue/",
+	"payload_format":  "the payload is declared as UTF-8 but is not valid UTF-8",
+}
+
+// Explain returns a clause that explains a reason, or the reason itself if it is unknown.
+func Explain(reason string) string {
+	if text, ok := explanations[reason]; ok {
+		return text
+	}
+	return reason
+}

@@ -1,0 +1,174 @@
+package state
+
+import "github.com/flotilla-mqtt/flotilla/raftfsm/command"
+
+// Witness is told what a shard does with messages. It cannot influence the shard. The shard calls it on the
+// apply goroutine while it holds its lock, so a Witness must not block or call the shard.
+type Witness interface {
+	// Watches reports whether the witness wants to see the entry that the shard is about to apply.
+	Watches(shard uint32) bool
+	// See reports one Fate, which is valid only during the call.
+	See(f *Fate)
+}
+
+// FateKind says what happened to a message.
+type FateKind byte
+
+// The kinds of Fate.
+const (
+	FateQueued       FateKind = iota + 1 // it was appended to a queue
+	FateExpired                          // it expired
+	FateInboxFull                        // it was dropped because a queue was full
+	FateSessionEnded                     // it was dropped with its session or shared subscription
+	FateRetainedFull                     // it was not retained because of a limit
+)
+
+// Fate is what happened to a message in a session queue or a shared queue.
+type Fate struct {
+	Kind  FateKind
+	Shard uint32
+	// Key names the queue. Its client ID is empty if the fate concerns no queue, or Count of them.
+	Key command.SessionKey
+	// Shared marks the queue of a shared subscription, and Offline that of a client that is not connected.
+	Shared, Offline bool
+	// Message is nil if the shard did not read it from the store. Count is then a number of messages.
+	Message *command.Message
+	// Seq is the message's sequence in the queue, or 0.
+	Seq uint64
+	// Count is 0 for a known message in one queue.
+	Count uint64
+}
+
+const (
+	// witnessFanOut is the number of matching sessions up to which each one's queueing is reported.
+	witnessFanOut = 16
+	// witnessReads is how many messages per second a shard reads from the store only to report their drop.
+	witnessReads = 500
+	// witnessEnded is how many positions of a deleted queue are reported individually.
+	witnessEnded = 100
+)
+
+// witnessing is a shard's scratch space for its Witness. It is not part of the replicated state.
+type witnessing struct {
+	on      bool // the witness watches the current entry
+	fate    Fate
+	message command.Message
+	second  int64 // of the group's clock, in which reads were counted
+	reads   int
+}
+
+// beginWitness asks the witness about the next entry. A child of a split only repeats what its parent did.
+func (s *Shard) beginWitness(child bool) {
+	s.witness.on = s.opts.Witness != nil && !child && s.opts.Witness.Watches(s.id)
+}
+
+func (s *Shard) tellWitness(f Fate) {
+	f.Shard = s.id
+	s.witness.fate = f
+	s.opts.Witness.See(&s.witness.fate)
+	s.witness.fate = Fate{}
+}
+
+func queueFate(kind FateKind, ss *session) Fate {
+	return Fate{Kind: kind, Key: ss.publicKey(), Shared: ss.share != nil, Offline: ss.share == nil && ss.owner == nil}
+}
+
+// witnessPublish reports what happened in one queue to the message that is being published.
+func (s *Shard) witnessPublish(kind FateKind, ss *session, seq uint64) {
+	if s.witness.on {
+		f := queueFate(kind, ss)
+		f.Message, f.Seq = &s.cmd.message, seq
+		s.tellWitness(f)
+	}
+}
+
+// witnessTenant reports what happened to the message that is being published, without naming a queue.
+func (s *Shard) witnessTenant(kind FateKind, t *tenant, queues uint64) {
+	if s.witness.on {
+		s.tellWitness(Fate{Kind: kind, Key: command.SessionKey{Tenant: t.name}, Message: &s.cmd.message, Count: queues})
+	}
+}
+
+// witnessEntry reports a queue entry that is about to be removed.
+func (s *Shard) witnessEntry(kind FateKind, ss *session, seq uint64) {
+	if s.witness.on {
+		s.witnessBody(queueFate(kind, ss), seq, s.bodyForWitness(ss, seq))
+	}
+}
+
+// witnessOrigin reports an originated message that has expired.
+func (s *Shard) witnessOrigin(o *originated) {
+	if s.witness.on {
+		s.witnessBody(Fate{Kind: FateExpired, Key: command.SessionKey{Tenant: o.key.Tenant}}, 0, o.msg.body)
+	}
+}
+
+func (s *Shard) witnessBody(f Fate, seq uint64, body []byte) {
+	m := &s.witness.message
+	if body != nil && m.Decode(body) == nil {
+		f.Message, f.Seq = m, seq
+	} else {
+		f.Count = 1
+	}
+	s.tellWitness(f)
+	*m = command.Message{}
+}
+
+// witnessEnd reports the messages that are lost with a queue. kept is the number of others, which return to a
+// shared subscription or are with its members. If there are any, the lost ones are only counted.
+func (s *Shard) witnessEnd(ss *session, kept uint64) {
+	if !s.witness.on || ss.box == nil {
+		return
+	}
+	f, b := queueFate(FateSessionEnded, ss), ss.box
+	lost := b.count - b.received - kept
+	for seq := b.floor; kept == 0 && lost > 0 && seq < min(b.next, b.floor+witnessEnded); seq++ {
+		if body := s.bodyForWitness(ss, seq); body != nil {
+			s.witnessBody(f, seq, body)
+			lost--
+		}
+	}
+	if f.Count = lost; lost > 0 {
+		s.tellWitness(f)
+	}
+}
+
+// bodyForWitness returns the encoded message of a queue entry, or nil if it is not available. Only some
+// replicas call it, so it must change no state or cache, and it ignores errors of the store.
+func (s *Shard) bodyForWitness(ss *session, seq uint64) []byte {
+	b, w := ss.box, &s.witness
+	switch {
+	case seq >= b.next:
+		return nil
+	case seq >= b.hot:
+		if m := b.at(seq).msg; m != nil {
+			return m.body
+		}
+		return nil
+	case b.dead.contains(seq) || b.recv.contains(seq):
+		return nil
+	}
+	if second := s.clock / 1000; second != w.second {
+		w.second, w.reads = second, 0
+	}
+	if w.reads >= witnessReads {
+		return nil
+	}
+	w.reads++
+	v, err := s.store.Get(keyU64s(nil, keyEntry, ss.sid, seq))
+	if err != nil {
+		return nil
+	}
+	c, body, err := readEntry(seq, v)
+	if err == nil && c.shared != 0 {
+		v, err = s.store.Get(keyU64(nil, keyMessage, c.shared))
+		r := recordReader{b: v}
+		r.int() // the expiry time
+		body = r.rest()
+	}
+	if err != nil {
+		return nil
+	}
+	w.reads += len(body) >> 13 // a large message costs as much as several small ones
+	return body
+}
