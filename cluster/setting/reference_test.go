@@ -42,6 +42,7 @@ const referenceNotes = `
 - ~share.kept_overflow~: a [persistent shared subscription](../clients.md#shared-subscription-options) is one
   whose queue outlives its members.
 - ~share.partitions~: see [Partitions](../clients.md#partitions). A value above 1 needs feature level 11.
+- ~journal.exclude_tenants~: no configuration file has this key. See [What the journal records](../records.md).
 
 ## Clusters that were bootstrapped by an older version
 
@@ -77,6 +78,8 @@ func allowedValues(d *Def) string {
 		return "`true`, `false`"
 	case d.kind == kindWord:
 		return reference.Code(strings.Join(d.words, "`, `"))
+	case d.kind == kindTenants:
+		return "tenant names"
 	case d.Name == "shards":
 		return fmt.Sprintf("1 to %d", local.MaxBootstrapShards)
 	case d.Name == "replicas":
