@@ -43,7 +43,10 @@ type Latency struct {
 
 // RecentEvents are the newest events that nodes remember.
 type RecentEvents struct {
-	Events  []Event  `json:"events" nullable:"false" doc:"Newest first."`
+	Events  []Event  `json:"events" nullable:"false" doc:"Newest first, unless the order is oldest."`
 	More    bool     `json:"more" doc:"Older events are available."`
 	Missing []string `json:"missing_nodes" nullable:"false" doc:"Nodes that did not respond."`
+
+	NextCursor string       `json:"next_cursor,omitempty" doc:"In a query for a time range, pass it as cursor= for the next page."`
+	Gaps       []HistoryGap `json:"gaps,omitempty" doc:"In a query for a time range, the periods for which a node may lack events."`
 }
