@@ -378,6 +378,7 @@ func (c *Conn) maySubscribe(r *enforced, filter string, qos byte) bool {
 	if r != nil && r.grants(&c.ident, filter) || r == nil && c.srv.cfg.Authorizer.MaySubscribe(&c.ident, inner, qos) {
 		return true
 	}
+	c.traffic.denied.Add(1)
 	c.srv.notAllowed(askSubscribe, &c.ident, inner)
 	return false
 }

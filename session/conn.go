@@ -124,6 +124,7 @@ type Conn struct {
 
 	recorded recording.InFlight // deliveries whose acknowledgement goes into the journal
 
+	traffic   connTraffic
 	review    review
 	retaining retaining
 	queue     pending // messages of a session without inbox
@@ -440,6 +441,7 @@ func (c *Conn) info() ClientInfo {
 		Listener: c.meta.Listener, Transport: c.meta.Transport,
 		Version: c.version, CleanStart: c.cleanStart, KeepAliveS: c.keepAliveS, ConnectedAt: c.connectedAt,
 		Epoch: c.ref.Epoch, Durable: c.durable, ExpiryS: c.expiryS, OutboxBytes: c.out.bytes,
+		Traffic: c.trafficLocked(),
 	}
 	if c.meta.Peer != nil {
 		ci.Peer = c.meta.Peer.String()

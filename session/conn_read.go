@@ -112,11 +112,8 @@ func (c *Conn) next() (mqtt.Packet, error) {
 
 // beforeWait flushes the counters and acknowledgements collected so far, because the next read may block.
 func (c *Conn) beforeWait() {
-	if c.inBytes > 0 {
-		c.srv.countIn(c, c.inBytes)
-		c.inBytes = 0
-		c.countPublished()
-	}
+	c.countInput()
+	c.countPublished()
 	c.flushAcks()
 	if lost := c.lost.Load(); lost != 0 && !c.closing.Load() {
 		// Time spent waiting counts toward CloseTimeout, even if the client still sends: it can no longer

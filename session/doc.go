@@ -36,11 +36,14 @@
 //     to exit.
 //   - The keep-alive timer wheel: one per server while any connection has a keep-alive.
 //
+// Two timers run once a second and end by themselves, so Stop does not wait for them: the check for slow
+// consumers while a connection has unacknowledged messages, and the sampler of topics while the load is high.
+//
 // # Lock order
 //
-// Conn.presence.mu (the newer connection's first), then Conn.mu, then wheel.mu. Server.mu and the locks of
-// the registry, the trie and the shares are leaves, and are never held together with Conn.mu. No lock is held
-// across a blocking channel operation, a backend call, a hook or I/O. The exceptions are Authorizer, Rights,
-// Events and TryWrite, which must not block. Backend callbacks may run on any goroutine, and take only
-// Conn.mu.
+// Conn.presence.mu (the newer connection's first), then Conn.mu, then wheel.mu or slowWatch.mu. Server.mu and
+// the locks of the registry, the trie and the shares are leaves, and are never held together with Conn.mu. No
+// lock is held across a blocking channel operation, a backend call, a hook or I/O. The exceptions are
+// Authorizer, Rights, Events and TryWrite, which must not block. Backend callbacks may run on any goroutine,
+// and take only Conn.mu.
 package session

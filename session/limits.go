@@ -25,6 +25,9 @@ type Limits struct {
 	TCPKeepAlive time.Duration
 	// ShareStrategy chooses among the members of a share for QoS 0. It is no limit, but changes with them, for all at once.
 	ShareStrategy command.ShareStrategy
+	// SlowAfter is how long a message may stay unacknowledged before its client is reported as slow. 0 means
+	// never. A change applies to all connections at once.
+	SlowAfter time.Duration
 
 	packet mqtt.Limits // what the codec holds a client to
 }
@@ -36,7 +39,7 @@ func (c *Config) limits() Limits {
 		ReceiveMaximum: c.ReceiveMaximum, TopicAliasMaximum: c.TopicAliasMaximum,
 		MaxKeepAlive: c.MaxKeepAlive, MaxSessionExpiry: c.MaxSessionExpiry,
 		MaxTopicBytes: c.MaxTopicBytes, MaxTopicLevels: c.MaxTopicLevels, MaxSubscriptions: c.MaxSubscriptions,
-		MaxInflight: c.MaxInflight, TCPKeepAlive: c.TCPKeepAlive,
+		MaxInflight: c.MaxInflight, TCPKeepAlive: c.TCPKeepAlive, SlowAfter: DefaultSlowAfter,
 	}
 }
 

@@ -87,6 +87,7 @@ func (c *Conn) countInflightLocked() {
 	if c.win != nil && !c.left {
 		n[dirOut] = c.win.Len()
 	}
+	c.watchLocked(n[dirOut])
 	for i := range n {
 		if d := n[i] - c.counted[i]; d != 0 {
 			c.srv.m.inflight[i].Add(int64(d))
@@ -131,7 +132,8 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		all = append(all, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "flotilla_" + name, Help: help, ConstLabels: labels},
 			func() float64 { return float64(v.Load()) }))
 	}
-	gauge(&m.slow, "slow_clients", "Clients whose send buffer on this node exceeds its limit.", nil)
+	gauge(&m.slow, "slow_clients", "Clients with a message that has been unacknowledged for mqtt.slow_after, "+
+		"or whose send buffer on this node exceeds its limit.", nil)
 	const inflight = "Unacknowledged QoS 1 and 2 messages from clients (in) and to clients (out)."
 	gauge(&m.inflight[dirIn], "inflight_messages", inflight, prometheus.Labels{"dir": "in"})
 	gauge(&m.inflight[dirOut], "inflight_messages", inflight, prometheus.Labels{"dir": "out"})

@@ -25,6 +25,7 @@ func (c *Conn) onPublish(p *mqtt.Publish) bool {
 		return c.protocolError("PUBLISH with QoS 3")
 	}
 	c.srv.m.pubReceived[p.QoS].Inc()
+	c.traffic.in.Pending++
 	if p.QoS > 0 && !c.waitWindow() || !c.throttle(c.rd.Size()) {
 		return false
 	}
@@ -44,6 +45,7 @@ func (c *Conn) onPublish(p *mqtt.Publish) bool {
 	if !validPayloadFormat(p.Props, p.Payload, p.Content, p.ContentSize) {
 		return c.refuseInvalidPayload(p)
 	}
+	c.srv.topics.Count(c.ident.Tenant, p.Topic, c.rd.Size())
 	m := &c.msg
 	m.Topic, m.Payload, m.Props = p.Topic, p.Payload, p.Props
 	m.Content, m.Body.Size = p.Content, uint64(p.ContentSize)
@@ -146,6 +148,7 @@ func (c *Conn) refuseLongTopic(p *mqtt.Publish) bool {
 // refuseUnauthorized handles a publish that the client has no permission for. The message is discarded.
 func (c *Conn) refuseUnauthorized(p *mqtt.Publish) bool {
 	c.recordRefusedPublish(p, mqtt.NotAuthorized, refusalLabel(mqtt.NotAuthorized))
+	c.traffic.denied.Add(1)
 	if bar := c.srv.rights.Load().bar(&c.ident); bar != NoBar { // unacknowledged, so the client keeps its message
 		c.close(bar.cause())
 		return false

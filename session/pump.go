@@ -318,6 +318,7 @@ func (c *Conn) sendOnceLocked(d *Delivery, p *mqtt.Publish) {
 // deliveredLocked counts and records an inbox entry that was added to the outbox.
 func (c *Conn) deliveredLocked(d *Delivery) {
 	c.recordInboxDeliveryLocked(d)
+	c.countDeliveryLocked(d)
 	c.srv.m.pubDelivered[d.QoS].Inc()
 	c.srv.m.sent[mqtt.TypePublish].Inc()
 	if !d.Dup {

@@ -70,10 +70,8 @@ func (c *Conn) endQueueLocked() {
 			c.recordDrop(why, q.m)
 		}
 	}
-	if c.queue.slow {
-		c.srv.m.slow.Add(-1)
-	}
 	c.queue = pending{}
+	c.countSlowLocked()
 }
 
 // checkQueueLocked finds out whether the client is slow, and disconnects it if
@@ -86,13 +84,13 @@ func (c *Conn) checkQueueLocked() {
 		q.over = 0
 		if q.slow && q.len() <= cfg.QueueMessages/2 && q.bytes <= cfg.QueueBytes/2 {
 			q.slow = false
-			c.srv.m.slow.Add(-1)
+			c.countSlowLocked()
 		}
 		return
 	}
 	if !q.slow {
 		q.slow = true
-		c.srv.m.slow.Add(1)
+		c.countSlowLocked()
 	}
 	switch {
 	case q.over == 0:
@@ -213,6 +211,7 @@ func (c *Conn) sendLocalLocked(p *mqtt.Publish) sendResult {
 		c.drop(dropTooLarge)
 		return sendTooLarge
 	}
+	c.traffic.out.Pending++
 	return sendOK
 }
 

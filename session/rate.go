@@ -102,6 +102,7 @@ type pingsAhead struct {
 
 // answeringPings returns the result of wait, and answers pings while it lasts.
 func (c *Conn) answeringPings(wait func() bool) bool {
+	c.countInput()
 	if c.keepAlive == 0 {
 		return wait()
 	}

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session/internal/stats"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -39,6 +40,8 @@ type Server struct {
 	local  *local
 	shares *shares
 	wheel  *wheel
+	slow   slowWatch
+	topics *stats.Topics
 	limits atomic.Pointer[Limits]
 	rights atomic.Pointer[enforced] // nil until Enforce is called
 	start  time.Time
@@ -84,6 +87,7 @@ func NewServer(cfg Config, b Backend, lg *zap.Logger, reg prometheus.Registerer)
 	s.verifies = !all
 	s.completions = newCompletionPool(s)
 	s.wheel = newWheel(s.now, &s.wg)
+	s.topics = stats.NewTopics(s.now)
 	s.drops = newDropLog(s.m.droppedByName)
 	s.ev.tap = cfg.Events
 	s.SetLimits(cfg.limits())
@@ -238,7 +242,7 @@ type Stats struct {
 	Subscriptions int // filters of connected sessions
 	Pending       int // handshakes under way
 	Inflight      int // deliveries that clients have not acknowledged
-	Slow          int // clients whose queue is above its limit
+	Slow          int // clients for which Traffic.Slow is set
 }
 
 // Stats returns counts of the moment.
@@ -269,6 +273,8 @@ type ClientInfo struct {
 	SentTo uint64 `json:",omitempty"`
 	// Dropped counts messages that this connection did not deliver, by reason.
 	Dropped map[string]uint64 `json:",omitempty"`
+	// Traffic is nil from a node of an older version.
+	Traffic *Traffic `json:",omitempty"`
 }
 
 // Clients returns up to limit connected clients of a tenant in order of client
@@ -290,6 +296,3 @@ func (s *Server) Client(key command.SessionKey) (ClientInfo, bool) {
 	}
 	return c.info(), true
 }
-
-func (s *Server) countIn(c *Conn, n int)  { c.mIn.Add(float64(n)) }
-func (s *Server) countOut(c *Conn, n int) { c.mOut.Add(float64(n)) }

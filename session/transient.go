@@ -339,6 +339,7 @@ func (c *Conn) push0(f *fanout, retain bool) (res sendResult) {
 		c.out.commit(append(c.out.grow(len(b)), b...))
 	}
 	f.sent[0]++
+	c.traffic.out.Pending++
 	if f.m.Retain && (c.replays != nil || c.copies != nil) {
 		c.overtakenLocked(f.m)
 	}
