@@ -81,6 +81,7 @@ func accessTable() []accessRow { return append(clusterRows(), tenantRows()...) }
 // tenantRows are the routes that are about one tenant.
 func tenantRows() []accessRow {
 	return []accessRow{
+		{"GET /api/v1/top", RoleViewer, forTenants},
 		{"GET /api/v1/clients", RoleViewer, forTenants},
 		{"GET /api/v1/clients/{id}", RoleViewer, forTenants},
 		{"DELETE /api/v1/clients/{id}", RoleOperator, forTenants},

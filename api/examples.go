@@ -33,6 +33,7 @@ func pointer[T any](v T) *T { return &v }
 // example of lists of its kind, too.
 func examples() map[string]any {
 	out := map[string]any{"Done": Done{}, "GroupTransferBody": map[string]any{"to": "n2"}, "change-settings": map[string]any{"mqtt.max_qos": 1}}
+	out["Top"] = topExample()
 	for _, record := range slices.Concat(clusterExamples(), clientExamples(), messageExamples(), operatorExamples(),
 		accessExamples(), userExamples(), tenantExamples(), dashboardExamples(), timelineExamples()) {
 		name := reflect.TypeOf(record).Name()
@@ -101,6 +102,7 @@ func clientExamples() []any {
 	n1 := &nodes[0]
 	client := view.ClientInfo{
 		ClientID: exampleClient, Node: *n1, Username: "meters", Peer: "192.0.2.7:51324", Transport: "tls", MQTTVersion: "5", KeepaliveS: 60, ConnectedAt: exampleTime(),
+		State: view.ClientOK,
 	}
 	session := view.Session{
 		ClientID: exampleClient, Durable: true, Connected: true, Owner: n1, Epoch: 3, Shard: 1, ExpiryS: 3600, Subscriptions: 1, InboxDepth: 1, InboxBytes: 96,

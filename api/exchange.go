@@ -174,9 +174,10 @@ func selectFields(body any, fields []string) (any, error) {
 		items[i] = some(item, fields)
 	}
 	return struct {
-		Items []json.RawMessage `json:"items"`
-		Meta  json.RawMessage   `json:"meta"`
-	}{items, object["meta"]}, nil
+		Items   []json.RawMessage `json:"items"`
+		Meta    json.RawMessage   `json:"meta"`
+		Missing json.RawMessage   `json:"missing,omitempty"`
+	}{items, object["meta"], object["missing"]}, nil
 }
 
 // some writes the members in the order in which they were asked for. A member

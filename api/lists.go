@@ -54,17 +54,13 @@ type oneInput struct {
 func (s *Server) listRoutes(a huma.API) {
 	n := s.opt.Node
 	answer(s, a, operation("list-clients", "/clients", "List connected clients", 422),
-		func(ctx context.Context, in *ListParams) (view.List[view.ClientInfo], error) {
-			return list(ctx, "clients", in, n.ClientList, nil)
-		})
+		selectable(s, "clients", n.ClientList, Ranker.SelectClients))
 	answer(s, a, operation("get-client", "/clients/{id}", "Get a connected client", 404),
 		func(ctx context.Context, in *oneInput) (view.ClientInfo, error) {
 			return one(in, "client", func(id string, _ bool) (view.ClientInfo, bool, error) { return n.ClientOf(ctx, id) })
 		})
 	answer(s, a, operation("list-sessions", "/sessions", "List sessions", 422),
-		func(ctx context.Context, in *ListParams) (view.List[view.Session], error) {
-			return list(ctx, "sessions", in, n.Sessions, nil)
-		})
+		selectable(s, "sessions", n.Sessions, Ranker.SelectSessions))
 	answer(s, a, operation("get-session", "/sessions/{id}", "Get a session with its details", 404),
 		func(ctx context.Context, in *oneInput) (view.Session, error) {
 			return one(in, "session", func(id string, stale bool) (view.Session, bool, error) { return n.Session(ctx, id, stale) })
@@ -79,6 +75,7 @@ func (s *Server) listRoutes(a huma.API) {
 		func(ctx context.Context, in *retainedInput) (view.List[view.Retained], error) {
 			return list(ctx, "retained", &in.ListParams, n.RetainedList, func(q *view.Query) { q.Filter = in.Filter })
 		})
+	s.topRoute(a)
 	s.operateRoutes(a)
 }
 
@@ -98,6 +95,7 @@ func list[T any](ctx context.Context, name string, in *ListParams,
 		return view.List[T]{}, err
 	}
 	out := view.List[T]{Items: filled(page.Items), Meta: view.Meta{Limit: in.Limit, NextCursor: encodeCursor(name, page.Next)}}
+	out.Missing = page.Missing
 	if in.Cursor == "" && page.Next == "" {
 		page.Count = int64(len(page.Items)) // that was all
 	}

@@ -39,7 +39,10 @@ func etagOf(v any) string {
 		v = o
 	case view.Session:
 		o.InboxDepth, o.InboxBytes, o.Inflight, o.AwaitingPubrel, o.OldestMessageAt, o.Dropped = 0, 0, 0, nil, nil, nil
+		o.Slow, o.OldestUnackedS = false, 0
 		v = o
+	case view.ClientInfo:
+		v = o.Connection()
 	case view.Operation:
 		o.Progress, o.Done, o.UpdatedAt = "", 0, time.Time{}
 		v = o

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 )
 
@@ -86,6 +87,11 @@ func (c *Client) All(ctx context.Context, path string, query url.Values, limit i
 			return out, err
 		}
 		out.Items = append(out.Items, page.Items...)
+		for _, m := range page.Missing {
+			if !slices.Contains(out.Missing, m) {
+				out.Missing = append(out.Missing, m)
+			}
+		}
 		out.Meta.NextCursor, out.Meta.CountHint = page.Meta.NextCursor, page.Meta.CountHint
 		if page.Meta.NextCursor == "" || (limit > 0 && len(out.Items) >= limit) {
 			return out, nil

@@ -11,4 +11,6 @@ type Meta struct {
 type List[T any] struct {
 	Items []T  `json:"items" nullable:"false"`
 	Meta  Meta `json:"meta"`
+
+	Missing []Unanswered `json:"missing,omitempty" doc:"Nodes that did not answer. Only a sorted or filtered list of clients has it."`
 }

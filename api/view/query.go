@@ -27,4 +27,6 @@ type Page[T any] struct {
 	Next string
 	// Count is about how many items there are, or negative if unknown.
 	Count int64
+	// Missing names the nodes whose items are not included.
+	Missing []Unanswered
 }

@@ -13,6 +13,20 @@ type ClientInfo struct {
 	CleanStart  bool      `json:"clean_start"`
 	KeepaliveS  int       `json:"keepalive_s"`
 	ConnectedAt time.Time `json:"connected_at"`
+
+	State           string  `json:"state" doc:"ok, slow (see the setting mqtt.slow_after), or unknown if the node's version does not measure clients."`
+	MessagesIn      uint64  `json:"messages_in" doc:"PUBLISH packets received on this connection."`
+	MessagesOut     uint64  `json:"messages_out" doc:"PUBLISH packets sent on this connection."`
+	BytesIn         uint64  `json:"bytes_in" doc:"MQTT bytes received on this connection."`
+	BytesOut        uint64  `json:"bytes_out" doc:"MQTT bytes sent on this connection."`
+	MessagesInRate  float64 `json:"messages_in_rate" doc:"Per second over the last 5 to 10 s, as are the other rates."`
+	MessagesOutRate float64 `json:"messages_out_rate"`
+	BytesInRate     float64 `json:"bytes_in_rate"`
+	BytesOutRate    float64 `json:"bytes_out_rate"`
+	Dropped         uint64  `json:"dropped" doc:"Messages that this connection dropped instead of sending them. The session has the reasons."`
+	Denied          uint64  `json:"denied" doc:"Publishes and subscriptions that the ACL denied on this connection."`
+	Inflight        int     `json:"inflight" doc:"Messages that were sent and are not acknowledged."`
+	OldestUnackedS  int64   `json:"oldest_unacked_s" doc:"Seconds that the oldest unacknowledged QoS 1 or 2 message has waited for this connection."`
 }
 
 // Session is what a client id owns. Detail is filled for a single session only.
@@ -31,6 +45,9 @@ type Session struct {
 	InboxDepth    uint64     `json:"inbox_depth"`
 	InboxBytes    int64      `json:"inbox_bytes"`
 	Inflight      int        `json:"inflight"`
+
+	Slow           bool  `json:"slow,omitempty" doc:"True if the client is connected and in the state slow."`
+	OldestUnackedS int64 `json:"oldest_unacked_s,omitempty" doc:"Seconds that the oldest unacknowledged message has waited for the connected client."`
 
 	Will            *Will             `json:"will,omitempty"`
 	AwaitingPubrel  []uint16          `json:"awaiting_pubrel,omitempty" doc:"Packet IDs of QoS 2 publishes that await PUBREL."`

@@ -60,6 +60,7 @@ type Admin struct {
 
 	audit auditRing
 	kicks kicks
+	scans chan struct{} // has a token for each pass over clients or sessions that is running
 }
 
 // New returns an Admin.
@@ -69,6 +70,7 @@ func New(p Parts) *Admin {
 		lease: p.Lease, routes: p.Routes, limits: p.Limits, server: p.Server,
 		ports: p.Ports, sys: p.Sys, gateway: p.Gateway, payloads: p.Payloads,
 		retained: p.Retained, health: p.Health, events: p.Events,
+		scans: make(chan struct{}, maxScans),
 	}
 }
 

@@ -26,10 +26,10 @@ type clientAt struct {
 }
 
 func (c *clientAt) info() view.ClientInfo {
-	return view.ClientInfo{
+	return c.withTraffic(view.ClientInfo{
 		ClientID: c.ClientID, Node: c.node, Username: c.Username, Peer: c.Peer, Transport: c.Transport, MQTTVersion: c.version(),
 		CleanStart: c.CleanStart, KeepaliveS: int(c.KeepAliveS), ConnectedAt: c.ConnectedAt.UTC(),
-	}
+	})
 }
 
 // version is 3.1, 3.1.1 or 5.

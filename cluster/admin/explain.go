@@ -316,6 +316,9 @@ func (ad *Admin) clientReasons(e *view.ClientExplanation) (out []string) {
 	if e.Session != nil && e.Last != nil && e.Last.Type == "client.rejected" && e.Last.Reason == "client_id" {
 		say("the session belongs to the user %q, so other users are refused: flotilla session rm deletes it", e.Username)
 	}
+	if e.Client != nil && e.Client.State == view.ClientSlow {
+		say("%s", slowReason(e.Client, ad.server.Limits().SlowAfter))
+	}
 	if e.Full {
 		say("the session queue is full: the setting inbox.overflow determines what happens to new messages")
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/session"
 )
 
 // inflightTimeout bounds how long a list of sessions waits for the gateways.
@@ -32,9 +33,17 @@ func (ad *Admin) liveInflight(ctx context.Context, sessions []view.Session, stal
 		return func() {
 			for i := range all.Items {
 				if c, s := &all.Items[i], byID[all.Items[i].ClientID]; s != nil && s.Epoch == c.Epoch {
-					s.Inflight = c.Inflight
+					addConnection(s, c)
 				}
 			}
 		}
 	})
+}
+
+// addConnection adds what only its connection knows to a session.
+func addConnection(s *view.Session, c *session.ClientInfo) {
+	s.Inflight = c.Inflight
+	if t := c.Traffic; t != nil {
+		s.Slow, s.OldestUnackedS = t.Slow, int64(t.OldestUnacked/time.Second)
+	}
 }

@@ -8,6 +8,7 @@ import (
 
 // Register names the questions that an Admin answers.
 func (ad *Admin) Register(q *wire.Questions) {
+	ad.registerSelect(q)
 	ad.registerVerify(q)
 	q.Handle(wire.AskShares, func(_ context.Context, d *wire.Dec) ([]byte, error) { return ad.answerShares(d) })
 	q.Handle(wire.AskAudit, func(_ context.Context, d *wire.Dec) ([]byte, error) { return ad.answerAudit(d.B) })

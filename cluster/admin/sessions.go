@@ -108,15 +108,24 @@ func (ad *Admin) readIndex(ctx context.Context, shard uint32) (uint64, error) {
 	}
 }
 
+// awaitRead waits until a read of the replica is linearizable, unless a stale read is enough.
+func (ad *Admin) awaitRead(ctx context.Context, r *group.Replica, stale bool) error {
+	if stale {
+		return nil
+	}
+	index, err := ad.readIndex(ctx, r.ID)
+	if err == nil {
+		err = r.Group.WaitApplied(ctx, index)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: shard %d: %w", local.ErrNoLeader, r.ID, err)
+	}
+	return nil
+}
+
 func (ad *Admin) localSessions(ctx context.Context, r *group.Replica, q *sessionQuery) (*sessionPage, error) {
-	if !q.Stale {
-		index, err := ad.readIndex(ctx, r.ID)
-		if err == nil {
-			err = r.Group.WaitApplied(ctx, index)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("%w: shard %d: %w", local.ErrNoLeader, r.ID, err)
-		}
+	if err := ad.awaitRead(ctx, r, q.Stale); err != nil {
+		return nil, err
 	}
 	page := new(sessionPage)
 	if q.ID != "" {
@@ -243,7 +252,7 @@ func (ad *Admin) sessionOf(ctx context.Context, clientID string, stale bool) (vi
 				countDropped(&st, reason, k)
 			}
 			if at.Items[0].Epoch == st.Epoch {
-				st.Inflight = at.Items[0].Inflight
+				addConnection(&st, &at.Items[0])
 			}
 		}
 	}

@@ -124,6 +124,7 @@ func Limits(c *local.Config, v *state.ControlView) session.Limits {
 	if v.FeatureLevel >= local.FeatureParts {
 		most = session.MaxPacket
 	}
+	slowAfterS, _ := strconv.Atoi(Stored(c, v, &Def{Key: keySlowAfterS, absent: slowAfterAbsent()})) // as in num
 	return session.Limits{
 		MaxPacketSize: uint32(min(num(keyMaxPacket), most)), // what all nodes take
 		MaxQoS:        byte(num(KeyMaxQoS)), RetainAvailable: Stored(c, v, &Def{Key: keyRetain}) == "true",
@@ -131,9 +132,12 @@ func Limits(c *local.Config, v *state.ControlView) session.Limits {
 		MaxTopicBytes: int(num(keyTopicBytes)), MaxTopicLevels: int(num(keyTopicLevels)), MaxSubscriptions: int(num(KeyMaxSubscriptions)),
 		MaxSessionExpiry: time.Duration(num(keySessionExpiryS)) * time.Second,
 		MaxInflight:      uint16(num(keyMaxInflight)), TCPKeepAlive: time.Duration(num(keyTCPProbeS)) * time.Second,
-		ShareStrategy: Current(v).ShareStrategy,
+		ShareStrategy: Current(v).ShareStrategy, SlowAfter: time.Duration(slowAfterS) * time.Second,
 	}
 }
+
+// slowAfterAbsent is the stored form of the default of mqtt.slow_after.
+func slowAfterAbsent() string { return strconv.Itoa(int(session.DefaultSlowAfter / time.Second)) }
 
 // LeaseLength is how long a lease lasts without renewal. It is the same for the whole
 // cluster, whatever a node's file says, because the control leader counts by it, too.

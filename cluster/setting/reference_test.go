@@ -33,6 +33,7 @@ const referenceNotes = `
   ~lease.lost_after~. Changing them requires feature level 10. See [Failover](../failover.md).
 - ~mqtt.max_packet_size~: see [Large payloads](../clients.md#large-payloads).
 - ~mqtt.max_inflight~, ~mqtt.tcp_keepalive~: see [Slow and sleeping devices](../clients.md#slow-and-sleeping-devices).
+- ~mqtt.slow_after~: see [Slow consumers](../monitoring.md#slow-consumers).
 - ~mqtt.client_events~: see [Presence](../presence.md).
 - ~inbox.overflow~: see [Session queues](../clients.md#session-queues).
 - ~inbox.qos0_offline~: while it is on, persistent sessions receive QoS 0 messages only after they are committed.

@@ -47,6 +47,9 @@ const (
 	// KeySplitAuto lets the control leader split shards by itself. No configuration file has it.
 	KeySplitAuto = "split.auto"
 
+	// keySlowAfterS is the age at which a consumer counts as slow. No configuration file has it.
+	keySlowAfterS = "mqtt.slow_after_s"
+
 	// KeyLeaseRouting is the length of the routing lease.
 	KeyLeaseRouting = "lease.routing_ms"
 )

@@ -92,6 +92,8 @@ func Defs() []Def {
 			help: "Maximum QoS 1 and 2 publishes that a client may have in flight."},
 		{Name: "mqtt.max_inflight", Key: keyMaxInflight, kind: kindNumber, max: 65535, Changes: ChangesConnections,
 			help: "Maximum QoS 1 and 2 messages in flight to an MQTT 3.1 or 3.1.1 client. 0 means no limit."},
+		{Name: "mqtt.slow_after", Key: keySlowAfterS, kind: kindSeconds, max: 24 * 60 * 60, Changes: ChangesLive, absent: slowAfterAbsent(),
+			help: "Time that a message may stay unacknowledged before its client is reported as slow. 0 disables the check."},
 		{Name: "mqtt.topic_alias_maximum", Key: keyAliases, kind: kindNumber, max: 65535, Changes: ChangesConnections,
 			help: "Maximum topic aliases per client."},
 		{Name: "mqtt.max_keepalive", Key: KeyKeepAliveS, kind: kindSeconds, max: 65535, Changes: ChangesConnections,

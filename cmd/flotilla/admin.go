@@ -192,24 +192,12 @@ func (ad *admin) list(ctx context.Context, path string, q url.Values, optional [
 	if limit < 0 {
 		return client.List[json.RawMessage]{}, usagef("--limit %d must not be negative", limit)
 	}
-	selected := selections(ad.c)
-	ask := limit
-	if len(selected) > 0 || ad.c.String("sort") != "" {
-		ask = 0 // what is selected from and sorted is the whole list
-	}
-	list, err := ad.api.All(ctx, path, q, ask)
+	list, err := ad.selectList(ctx, path, q, optional, limit)
 	if err != nil {
 		return list, err
 	}
-	if list.Items, err = selectItems(list.Items, selected, optional); err != nil {
-		return list, err
-	}
-	if field := ad.c.String("sort"); field != "" {
-		if err := sortItems(list.Items, field, optional); err != nil {
-			return list, err
-		}
-	}
-	truncated := list.Meta.NextCursor != ""
+	selected := len(selections(ad.c)) > 0 || ad.c.String("sort") != ""
+	truncated := list.Meta.NextCursor != "" && (!selected || !ad.c.IsSet("limit"))
 	if limit > 0 && len(list.Items) > limit {
 		list.Items = list.Items[:limit]
 		truncated = truncated || !ad.c.IsSet("limit") // someone who asks for the top 10 needs no notice

@@ -70,6 +70,7 @@ func newApp(in io.Reader, out, errOut io.Writer) *app {
 			a.startCommand(), a.devCommand(), a.configCommand(), a.userCommand(), a.aclCommand(),
 			a.tenantCommand(), a.banCommand(), a.apikeyCommand(), a.auditCommand(),
 			a.statusCommand(), a.clusterCommand(), a.nodeCommand(), a.groupCommand(), a.operationCommand(), a.checkCommand(), a.clientCommand(),
+			a.topCommand(),
 			a.sessionCommand(), a.subscriptionCommand(), a.shareCommand(), a.retainedCommand(), a.alarmCommand(), a.inspectCommand(), a.debugCommand(),
 			a.eventsCommand(), a.historyCommand(), a.explainCommand(), a.settingsCommand(), a.listenerCommand(), a.logCommand(),
 			a.pubCommand(), a.subCommand(), a.benchCommand(), connectCommand(),

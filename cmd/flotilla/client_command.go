@@ -16,7 +16,7 @@ import (
 )
 
 func (a *app) clientCommand() *cli.Command {
-	ls := listCommand(a, "the clients connected to any node", client.PathClients, listFlags(selectFlag()), nil,
+	ls := listCommand(a, "the clients connected to any node", client.PathClients, listFlags(conditionFlag()), nil,
 		func(c client.ClientInfo) string { return "client/" + c.ClientID },
 		[]column[client.ClientInfo]{
 			{"CLIENT", false, func(c client.ClientInfo) string { return c.ClientID }},
@@ -28,8 +28,19 @@ func (a *app) clientCommand() *cli.Command {
 			{"CLEAN", true, func(c client.ClientInfo) string { return fmt.Sprint(c.CleanStart) }},
 			{"KEEPALIVE", true, func(c client.ClientInfo) string { return fmt.Sprintf("%ds", c.KeepaliveS) }},
 			{"CONNECTED", false, func(c client.ClientInfo) string { return since(&c.ConnectedAt) }},
+			{"STATE", false, func(c client.ClientInfo) string { return dash(c.State) }},
+			{"IN", true, func(c client.ClientInfo) string { return fmt.Sprint(c.MessagesIn) }},
+			{"OUT", true, func(c client.ClientInfo) string { return fmt.Sprint(c.MessagesOut) }},
+			{"IN/S", true, func(c client.ClientInfo) string { return rateCell(c.MessagesInRate) }},
+			{"OUT/S", true, func(c client.ClientInfo) string { return rateCell(c.MessagesOutRate) }},
+			{"DROPPED", true, func(c client.ClientInfo) string { return fmt.Sprint(c.Dropped) }},
+			{"DENIED", true, func(c client.ClientInfo) string { return fmt.Sprint(c.Denied) }},
+			{"UNACKED", true, unackedCell},
 		})
-	ls.Description = "  flotilla client ls --limit 0\n  flotilla client ls --filter node=n2"
+	ls.Description = "STATE is slow if a message has been unacknowledged for mqtt.slow_after. With -o wide, IN and OUT\n" +
+		"count the messages from and to the client, and UNACKED is the age of its oldest unacknowledged one.\n\n" +
+		"  flotilla client ls --limit 0\n  flotilla client ls --filter node=n2\n" +
+		"  flotilla client ls --filter 'dropped>0' --sort -dropped -o wide"
 	return &cli.Command{
 		Name: "client", Usage: "list, inspect and disconnect MQTT clients", Category: categoryLook,
 		Subcommands: []*cli.Command{ls, a.showCommand("client", client.PathClients), a.kickCommand()},

@@ -13,7 +13,7 @@ import (
 )
 
 func (a *app) sessionCommand() *cli.Command {
-	ls := listCommand(a, "sessions", client.PathSessions, listFlags(selectFlag()), nil,
+	ls := listCommand(a, "sessions", client.PathSessions, listFlags(conditionFlag()), nil,
 		func(s client.Session) string { return "session/" + s.ClientID },
 		[]column[client.Session]{
 			{"CLIENT", false, func(s client.Session) string { return s.ClientID }},
@@ -26,6 +26,7 @@ func (a *app) sessionCommand() *cli.Command {
 			{"BYTES", true, func(s client.Session) string { return fmt.Sprint(s.InboxBytes) }},
 			{"INFLIGHT", false, func(s client.Session) string { return fmt.Sprint(s.Inflight) }},
 			{"EXPIRES", false, func(s client.Session) string { return since(s.ExpiresAt) }},
+			{"SLOW", true, func(s client.Session) string { return fmt.Sprint(s.Slow) }},
 		})
 	ls.Description = "DURABLE is true for a persistent session. OWNER is the node that the client is connected to.\n" +
 		"INBOX is the number of messages in the session queue, and INFLIGHT counts those that were\n" +

@@ -190,7 +190,7 @@ func diffItems[T any](seen map[string]string, raws []json.RawMessage, items []T,
 		id := name(x)
 		here[id] = true
 		old, known := seen[id]
-		if known && old == string(raws[i]) {
+		if known && sameItem(x, old, raws[i]) {
 			continue
 		}
 		c := changedItem{mark: "+", word: "added", name: id, raw: raws[i]}

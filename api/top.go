@@ -1,0 +1,84 @@
+package api
+
+import (
+	"context"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+)
+
+// Ranker serves /top, and the parameters sort, filter and text of /clients and /sessions. These respond with 501
+// if Options.Node does not implement it.
+type Ranker interface {
+	// SelectClients names the nodes that did not answer in the page.
+	SelectClients(ctx context.Context, q view.Query, sel view.Selection) (view.Page[view.ClientInfo], error)
+	SelectSessions(ctx context.Context, q view.Query, sel view.Selection) (view.Page[view.Session], error)
+	// Top ranks by view.TopByMessages or view.TopByBytes. It needs no quorum.
+	Top(ctx context.Context, limit int, by string) (view.Top, error)
+}
+
+type selectInput struct {
+	ListParams
+	Sort   string   `query:"sort" maxLength:"64" doc:"Field to sort by, or -FIELD for descending order. Ties are sorted by client ID."`
+	Filter []string `query:"filter,explode" maxItems:"16" doc:"Condition such as node=n2, with one of the operators = != < <= > >= and ~ (contains). If it is repeated, all conditions must hold."`
+	Text   string   `query:"text" maxLength:"65535" doc:"Case-insensitive text to find in the client ID, or in the user or address of a client."`
+}
+
+type topInput struct {
+	Limit int    `query:"limit" minimum:"1" maximum:"100" default:"10" doc:"Maximum number of items in each list."`
+	By    string `query:"by" enum:"messages,bytes" default:"messages" doc:"The rate by which clients and topics are ranked."`
+}
+
+func (s *Server) ranker() (Ranker, error) {
+	r, ok := s.opt.Node.(Ranker)
+	if !ok {
+		return nil, newProblem(501, view.CodeNotImplemented, "this node does not rank clients and sessions")
+	}
+	return r, nil
+}
+
+// selectable serves a list from plain, or from selected if the request sorts or filters it.
+func selectable[T any](s *Server, name string, plain func(context.Context, view.Query) (view.Page[T], error),
+	selected func(Ranker, context.Context, view.Query, view.Selection) (view.Page[T], error),
+) func(context.Context, *selectInput) (view.List[T], error) {
+	return func(ctx context.Context, in *selectInput) (view.List[T], error) {
+		if in.Sort == "" && len(in.Filter) == 0 && in.Text == "" {
+			return list(ctx, name, &in.ListParams, plain, nil)
+		}
+		r, err := s.ranker()
+		if err != nil {
+			return view.List[T]{}, err
+		}
+		sel := view.Selection{Sort: in.Sort, Filters: in.Filter, Text: in.Text}
+		// A position has a meaning only in its order, so the cursor names the order.
+		return list(ctx, name+" by "+in.Sort, &in.ListParams, func(ctx context.Context, q view.Query) (view.Page[T], error) {
+			return selected(r, ctx, q, sel)
+		}, nil)
+	}
+}
+
+func (s *Server) topRoute(a huma.API) {
+	op := operation("get-top", "/top", "Get the noisy clients, busy topics and slow consumers")
+	op.Description = "Rates are averages over the last 5 to 10 s. Those of topics are estimates from a sample. " +
+		"The request needs no quorum."
+	answer(s, a, op, func(ctx context.Context, in *topInput) (view.Top, error) {
+		r, err := s.ranker()
+		if err != nil {
+			return view.Top{}, err
+		}
+		return r.Top(ctx, in.Limit, in.By)
+	})
+}
+
+func topExample() view.Top {
+	return view.Top{
+		NoisyClients: []view.ClientInfo{{
+			ClientID: exampleClient, Node: "n1", Username: "meters", Peer: "192.0.2.7:51324", Transport: "tls",
+			MQTTVersion: "5", KeepaliveS: 60, ConnectedAt: exampleTime(), State: view.ClientOK,
+			MessagesIn: 7200, BytesIn: 208_800, MessagesInRate: 12, BytesInRate: 348,
+		}},
+		BusyTopics:    []view.BusyTopic{{Topic: exampleTopic, MessagesRate: 12, BytesRate: 348}},
+		SlowConsumers: []view.ClientInfo{}, SlowAfterS: 30, Missing: []view.Unanswered{},
+	}
+}

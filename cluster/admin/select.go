@@ -1,0 +1,312 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/rank"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/peer"
+	"github.com/flotilla-mqtt/flotilla/cluster/report"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+const (
+	// maxScans is the number of passes over clients or sessions that a node runs at a time. Further requests
+	// wait until their timeout, so that dashboards cannot take all CPUs from the clients.
+	maxScans = 2
+	// scanTimeout is how long a request waits for the clients of a node before it reports the node as missing.
+	scanTimeout = 5 * time.Second
+	// scanChunk is the number of sessions that a pass reads under the shard's lock at a time.
+	scanChunk = 256
+	// shardsAtOnce is the number of shards that one request reads at a time.
+	shardsAtOnce = 8
+)
+
+// selectQuery asks a node for its part of a sorted and filtered list.
+type selectQuery struct {
+	rank.Query
+	Tenant string `json:"tenant,omitempty"`
+	// Shard and Stale apply to sessions, as in a sessionQuery.
+	Shard uint32 `json:"shard,omitempty"`
+	Stale bool   `json:"stale,omitempty"`
+}
+
+func newSelectQuery(ctx context.Context, q view.Query, sel view.Selection) selectQuery {
+	return selectQuery{Query: rank.Query{Selection: sel, After: q.After, Limit: q.Limit}, Tenant: view.TenantOf(ctx), Stale: q.Stale}
+}
+
+func (ad *Admin) registerSelect(q *wire.Questions) {
+	q.Handle(wire.AskSelectClients, answerWithJSON(ad.selectLocalClients))
+	q.Handle(wire.AskTop, answerWithJSON(ad.localTop))
+	q.Handle(wire.AskSelectSessions, answerWithJSON(func(ctx context.Context, q selectQuery) (*rank.Part[view.Session], error) {
+		r := ad.groups.ServingReplica(q.Shard)
+		if r == nil {
+			return nil, local.ErrNoLeader
+		}
+		return ad.selectLocalSessions(ctx, r, q)
+	}))
+}
+
+func answerWithJSON[Q, A any](answer func(context.Context, Q) (A, error)) wire.Answer {
+	return func(ctx context.Context, d *wire.Dec) ([]byte, error) {
+		var q Q
+		if err := json.Unmarshal(d.B, &q); err != nil {
+			return nil, wire.ErrMalformed
+		}
+		a, err := answer(ctx, q)
+		if err != nil {
+			return nil, err
+		}
+		return json.Marshal(a)
+	}
+}
+
+// lacksRPC reports whether an RPC failed because the other node runs a version that does not know it.
+func lacksRPC(err error) bool {
+	var remote *peer.RemoteError
+	return errors.As(err, &remote) && strings.Contains(remote.Message, "unknown") // versions word it differently
+}
+
+// gatherNodes calls get for all nodes that are up, and merge for each result, one at a time. It returns the
+// nodes for which get failed.
+func gatherNodes[A any](ctx context.Context, ad *Admin, get func(ctx context.Context, node string) (A, error), merge func(A)) []view.Unanswered {
+	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
+	defer cancel()
+	missing := []view.Unanswered{}
+	ad.eachNodeUp(func(node string) func() {
+		a, err := get(ctx, node)
+		return func() {
+			switch {
+			case err == nil:
+				merge(a)
+			case lacksRPC(err):
+				missing = append(missing, view.Unanswered{Node: node, Reason: "did not answer: older version"})
+			default:
+				missing = append(missing, view.Unanswered{Node: node, Reason: "did not answer"})
+			}
+		}
+	})
+	slices.SortFunc(missing, func(a, b view.Unanswered) int { return strings.Compare(a.Node, b.Node) })
+	return missing
+}
+
+// scan runs a pass when fewer than maxScans are running. The pass must end early if ctx ends.
+func (ad *Admin) scan(ctx context.Context, pass func()) error {
+	select {
+	case ad.scans <- struct{}{}:
+		defer func() { <-ad.scans }()
+		pass()
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}
+
+// scanClients calls offer for the clients of a tenant on this node. offer must not keep its argument.
+func (ad *Admin) scanClients(ctx context.Context, tenant string, offer func(*view.ClientInfo)) error {
+	return ad.scan(ctx, func() {
+		var info view.ClientInfo
+		ad.server.EachClient(tenant, func(c session.ClientInfo) bool {
+			info = (&clientAt{ad.NodeID, c}).info()
+			offer(&info)
+			return ctx.Err() == nil
+		})
+	})
+}
+
+// SelectClients returns a page of the sorted and filtered clients of all nodes that are up. The page names the
+// nodes that did not answer.
+func (ad *Admin) SelectClients(ctx context.Context, q view.Query, sel view.Selection) (view.Page[view.ClientInfo], error) {
+	query := newSelectQuery(ctx, q, sel)
+	best, err := rank.Clients().Select(query.Query)
+	if err != nil {
+		return view.Page[view.ClientInfo]{}, err
+	}
+	missing := gatherNodes(ctx, ad, func(ctx context.Context, node string) (*rank.Part[view.ClientInfo], error) {
+		if node == ad.NodeID {
+			return ad.selectLocalClients(ctx, query)
+		}
+		part, err := ask.JSON[rank.Part[view.ClientInfo]](ctx, ad.peers, node, wire.AskSelectClients, query, local.ErrUnreachable)
+		if lacksRPC(err) {
+			return ad.selectOlderClients(ctx, node, query)
+		}
+		return part, err
+	}, best.Merge)
+	page := best.Page()
+	page.Missing = missing
+	return page, nil
+}
+
+func (ad *Admin) selectLocalClients(ctx context.Context, q selectQuery) (*rank.Part[view.ClientInfo], error) {
+	best, err := rank.Clients().Select(q.Query)
+	if err != nil {
+		return nil, err
+	}
+	if err := ad.scanClients(ctx, q.Tenant, best.Offer); err != nil {
+		return nil, err
+	}
+	return best.Part(), nil
+}
+
+// selectOlderClients reads all clients of a node that cannot select them itself.
+func (ad *Admin) selectOlderClients(ctx context.Context, node string, q selectQuery) (*rank.Part[view.ClientInfo], error) {
+	best, err := rank.Clients().Select(q.Query)
+	if err != nil {
+		return nil, err
+	}
+	for after := ""; ; {
+		p, err := ad.clientsOf(ctx, node, clientQuery{After: after, Limit: sessionPageMax})
+		if err != nil {
+			return nil, err
+		}
+		for _, c := range p.Items {
+			best.Offer(new((&clientAt{node, c}).info()))
+			after = c.ClientID
+		}
+		if len(p.Items) < sessionPageMax {
+			return best.Part(), nil
+		}
+	}
+}
+
+// SelectSessions returns a page of the sorted and filtered sessions of all shards. Like Sessions, it fails if a
+// shard is unavailable.
+func (ad *Admin) SelectSessions(ctx context.Context, q view.Query, sel view.Selection) (page view.Page[view.Session], err error) {
+	if err := ad.health.CaughtUpFor(q.Stale); err != nil {
+		return page, err
+	}
+	// All shards are read with one routing snapshot, so a split neither hides nor repeats a session.
+	err = ad.groups.Read(ctx, func(routing *group.Routing) (err error) {
+		page, err = ad.selectAllShards(ctx, routing, newSelectQuery(ctx, q, sel))
+		return err
+	})
+	if err == nil {
+		ad.liveInflight(ctx, page.Items, q.Stale)
+	}
+	return page, err
+}
+
+func (ad *Admin) selectAllShards(ctx context.Context, routing *group.Routing, q selectQuery) (view.Page[view.Session], error) {
+	best, err := rank.Sessions().Select(q.Query)
+	if err != nil {
+		return view.Page[view.Session]{}, err
+	}
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var mu sync.Mutex // guards best
+	var wg sync.WaitGroup
+	for first := range uint32(shardsAtOnce) {
+		wg.Go(func() {
+			q := q
+			for q.Shard = first + 1; q.Shard <= routing.Shards() && ctx.Err() == nil; q.Shard += shardsAtOnce {
+				part, err := ad.selectShard(ctx, routing, q)
+				if err != nil {
+					fail(err)
+					return
+				}
+				mu.Lock()
+				best.Merge(part)
+				mu.Unlock()
+			}
+		})
+	}
+	wg.Wait()
+	return best.Page(), context.Cause(ctx)
+}
+
+// selectShard asks the local replica of a shard, or else its leader.
+func (ad *Admin) selectShard(ctx context.Context, routing *group.Routing, q selectQuery) (part *rank.Part[view.Session], err error) {
+	here, err := routing.Local(q.Shard, func(r *group.Replica) (err error) {
+		part, err = ad.selectLocalSessions(ctx, r, q)
+		return err
+	})
+	if here {
+		return part, err
+	}
+	node := ad.groups.LeaderOf(q.Shard)
+	if node == "" || node == ad.NodeID {
+		return nil, fmt.Errorf("%w: shard %d", local.ErrNoLeader, q.Shard)
+	}
+	raw, err := json.Marshal(q)
+	if err != nil {
+		return nil, err
+	}
+	switch raw, err = routing.Ask(ctx, node, q.Shard, wire.AskSelectSessions, raw); {
+	case lacksRPC(err):
+		return ad.selectOlderSessions(ctx, routing, q)
+	case err != nil:
+		ad.groups.Hint(q.Shard, "")
+		return nil, fmt.Errorf("shard %d: %w: request to %s: %w", q.Shard, local.ErrNoLeader, node, err)
+	}
+	return ask.Decode[rank.Part[view.Session]](raw)
+}
+
+func (ad *Admin) selectLocalSessions(ctx context.Context, r *group.Replica, q selectQuery) (*rank.Part[view.Session], error) {
+	best, err := rank.Sessions().Select(q.Query)
+	if err != nil {
+		return nil, err
+	}
+	if err := ad.awaitRead(ctx, r, q.Stale); err != nil {
+		return nil, err
+	}
+	err = ad.scan(ctx, func() {
+		var one view.Session
+		for after := sessionKey(q.Tenant, ""); ctx.Err() == nil; {
+			infos, more := r.State.Sessions(after, scanChunk)
+			for _, info := range infos { // a copy, so that a kept session does not keep its chunk
+				if info.Key.Tenant != q.Tenant {
+					return
+				}
+				one, after = report.Session(r.ID, &info), info.Key
+				best.Offer(&one)
+			}
+			if !more {
+				return
+			}
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	part := best.Part()
+	for i := range part.Items {
+		if s := &part.Items[i]; s.InboxDepth > 0 {
+			if info, ok := r.State.Session(sessionKey(q.Tenant, s.ClientID)); ok {
+				s.Inflight = report.Inflight(r.State, &info)
+			}
+		}
+	}
+	(&sessionPage{Items: part.Items}).date(r.Now(), ad.Now())
+	return part, nil
+}
+
+// selectOlderSessions reads all sessions of a shard whose leader cannot select them itself.
+func (ad *Admin) selectOlderSessions(ctx context.Context, routing *group.Routing, q selectQuery) (*rank.Part[view.Session], error) {
+	best, err := rank.Sessions().Select(q.Query)
+	if err != nil {
+		return nil, err
+	}
+	for next := (sessionQuery{Tenant: q.Tenant, Shard: q.Shard, Limit: sessionPageMax, Stale: q.Stale}); ; {
+		p, err := ad.askSessions(ctx, routing, &next)
+		if err != nil {
+			return nil, err
+		}
+		for i := range p.Items {
+			best.Offer(&p.Items[i])
+			next.After = p.Items[i].ClientID
+		}
+		if !p.More || len(p.Items) == 0 {
+			return best.Part(), nil
+		}
+	}
+}

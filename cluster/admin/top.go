@@ -1,0 +1,149 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/rank"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+)
+
+// topicsPerNode is the number of topics that each node reports. It is well above the length of the result,
+// because a topic that is spread over all nodes can be busy without leading on any of them.
+const topicsPerNode = 1000
+
+// topQuery asks a node for its part of a view.Top.
+type topQuery struct {
+	Tenant string `json:"tenant,omitempty"`
+	Limit  int    `json:"limit"`
+	By     string `json:"by"`
+}
+
+type topPart struct {
+	Noisy  *rank.Part[view.ClientInfo] `json:"noisy"`
+	Slow   *rank.Part[view.ClientInfo] `json:"slow"`
+	Topics []view.BusyTopic            `json:"topics"`
+}
+
+// rankings returns the empty lists of noisy clients and slow consumers.
+func (q topQuery) rankings() (noisy, slow *rank.Best[view.ClientInfo], err error) {
+	highest := func(field string) (*rank.Best[view.ClientInfo], error) {
+		return rank.Clients().Select(rank.Query{Selection: view.Selection{Sort: "-" + field}, Limit: q.Limit})
+	}
+	if noisy, err = highest(q.By + "_in_rate"); err != nil {
+		return nil, nil, err
+	}
+	slow, err = highest("oldest_unacked_s")
+	return noisy, slow, err
+}
+
+// busiest sorts topics and returns the first of them.
+func (q topQuery) busiest(topics []view.BusyTopic, limit int) []view.BusyTopic {
+	slices.SortFunc(topics, func(a, b view.BusyTopic) int {
+		order := cmp.Compare(b.MessagesRate, a.MessagesRate)
+		if q.By == view.TopByBytes {
+			order = cmp.Compare(b.BytesRate, a.BytesRate)
+		}
+		return cmp.Or(order, strings.Compare(a.Topic, b.Topic))
+	})
+	return append([]view.BusyTopic{}, topics[:min(len(topics), max(limit, 1))]...)
+}
+
+// Top returns up to limit noisy clients, busy topics and slow consumers of all nodes that answer. by is
+// view.TopByMessages or view.TopByBytes. It needs no quorum.
+func (ad *Admin) Top(ctx context.Context, limit int, by string) (view.Top, error) {
+	q := topQuery{Tenant: view.TenantOf(ctx), Limit: limit, By: by}
+	noisy, slow, err := q.rankings()
+	if err != nil {
+		return view.Top{}, err
+	}
+	topics := map[string]view.BusyTopic{}
+	missing := gatherNodes(ctx, ad, func(ctx context.Context, node string) (*topPart, error) {
+		if node == ad.NodeID {
+			return ad.localTop(ctx, q)
+		}
+		p, err := ask.JSON[topPart](ctx, ad.peers, node, wire.AskTop, q, local.ErrUnreachable)
+		if err == nil && (p.Noisy == nil || p.Slow == nil) {
+			err = wire.ErrMalformed
+		}
+		return p, err
+	}, func(p *topPart) {
+		noisy.Merge(p.Noisy)
+		slow.Merge(p.Slow)
+		for _, t := range p.Topics {
+			t.MessagesRate = roundRate(t.MessagesRate + topics[t.Topic].MessagesRate)
+			t.BytesRate = roundRate(t.BytesRate + topics[t.Topic].BytesRate)
+			topics[t.Topic] = t
+		}
+	})
+	return view.Top{
+		NoisyClients: noisy.Page().Items, SlowConsumers: slow.Page().Items,
+		BusyTopics: q.busiest(slices.Collect(maps.Values(topics)), limit),
+		SlowAfterS: int64(ad.server.Limits().SlowAfter / time.Second), Missing: missing,
+	}, nil
+}
+
+func (ad *Admin) localTop(ctx context.Context, q topQuery) (*topPart, error) {
+	noisy, slow, err := q.rankings()
+	if err != nil {
+		return nil, err
+	}
+	err = ad.scanClients(ctx, q.Tenant, func(c *view.ClientInfo) {
+		if c.MessagesInRate > 0 || q.By == view.TopByBytes && c.BytesInRate > 0 {
+			noisy.Offer(c)
+		}
+		if c.OldestUnackedS > 0 || c.State == view.ClientSlow {
+			slow.Offer(c)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	var topics []view.BusyTopic
+	for _, t := range ad.server.TopicRates(q.Tenant) {
+		topics = append(topics, view.BusyTopic{Topic: t.Topic, MessagesRate: t.MessageRate, BytesRate: t.ByteRate})
+	}
+	return &topPart{Noisy: noisy.Part(), Slow: slow.Part(), Topics: q.busiest(topics, topicsPerNode)}, nil
+}
+
+func roundRate(rate float64) float64 { return math.Round(rate*100) / 100 }
+
+// withTraffic adds the state and the counters of the connection to its description.
+func (c *clientAt) withTraffic(out view.ClientInfo) view.ClientInfo {
+	out.State, out.Inflight = view.ClientUnknown, c.Inflight
+	for _, n := range c.Dropped {
+		out.Dropped += n
+	}
+	t := c.Traffic
+	if t == nil {
+		return out
+	}
+	if out.State = view.ClientOK; t.Slow {
+		out.State = view.ClientSlow
+	}
+	out.MessagesIn, out.MessagesOut, out.BytesIn, out.BytesOut = t.MessagesIn, t.MessagesOut, t.BytesIn, t.BytesOut
+	out.MessagesInRate, out.MessagesOutRate = roundRate(t.MessagesInRate), roundRate(t.MessagesOutRate)
+	out.BytesInRate, out.BytesOutRate = roundRate(t.BytesInRate), roundRate(t.BytesOutRate)
+	out.Denied, out.OldestUnackedS = t.Denied, int64(t.OldestUnacked/time.Second)
+	return out
+}
+
+// slowReason explains why a client is in the state slow.
+func slowReason(c *view.ClientInfo, limit time.Duration) string {
+	waited := time.Duration(c.OldestUnackedS) * time.Second
+	if limit == 0 || waited < limit {
+		return "the client is slow: too many unacknowledged messages wait for it, and the node will disconnect " +
+			"it unless it catches up"
+	}
+	return fmt.Sprintf("the client is slow: its oldest unacknowledged message has waited for %v "+
+		"(mqtt.slow_after is %v), with %d in flight", waited, limit, c.Inflight)
+}

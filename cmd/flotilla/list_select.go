@@ -1,0 +1,98 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/flotilla-mqtt/flotilla/api/client"
+	"github.com/flotilla-mqtt/flotilla/api/view"
+)
+
+// onePage is the number of items in the largest page of the API.
+const onePage = 1000
+
+// conditionFlag is --filter of the lists that the server filters.
+func conditionFlag() cli.Flag {
+	return &cli.StringSliceFlag{Name: "filter", Usage: "`FIELD=VALUE`: list only items whose JSON field has " +
+		"this value; also takes != < <= > >= and ~ (contains); may be repeated"}
+}
+
+// selectList returns at least the first limit items that --filter and --sort select. The server selects clients
+// and sessions, unless it runs an older version or does not support a field.
+func (ad *admin) selectList(ctx context.Context, path string, q url.Values, optional []string, limit int) (client.List[json.RawMessage], error) {
+	filters, by := selections(ad.c), ad.c.String("sort")
+	// An item whose value changes between two pages could be missed, so a long list is sorted here.
+	sortHere := by != "" && (limit == 0 || limit > onePage)
+	if path != client.PathClients && path != client.PathSessions || len(filters) == 0 && (by == "" || sortHere) {
+		return ad.selectLocally(ctx, path, q, optional, limit)
+	}
+	remote, ask := maps.Clone(q), limit
+	remote["filter"] = filters
+	if sortHere {
+		ask = 0
+	} else if by != "" {
+		remote.Set("sort", by)
+	}
+	list, refused := ad.api.All(ctx, path, remote, ask)
+	var p *client.Problem
+	if errors.As(refused, &p) && (p.Status == http.StatusUnprocessableEntity || p.Status == http.StatusNotImplemented) {
+		list, err := ad.selectLocally(ctx, path, q, optional, limit)
+		if err != nil && exitCode(err) == exitUsage && p.Status == http.StatusUnprocessableEntity {
+			err = refused // it lists the valid fields
+		}
+		return list, err
+	}
+	switch {
+	case refused != nil:
+		return list, refused
+	case len(list.Missing) > 0 && !ad.c.Bool("stale"):
+		return list, failf(exitServer, "%s: --stale lists the clients of the other nodes", unansweredText(list.Missing))
+	case len(list.Missing) > 0:
+		warn(ad.app.errOut, "the list is incomplete: %s", unansweredText(list.Missing))
+	}
+	if sortHere {
+		return list, sortItems(list.Items, by, optional)
+	}
+	return list, nil
+}
+
+// selectLocally fetches a list and applies --filter and --sort to it.
+func (ad *admin) selectLocally(ctx context.Context, path string, q url.Values, optional []string, limit int) (client.List[json.RawMessage], error) {
+	filters, by := selections(ad.c), ad.c.String("sort")
+	if len(filters) > 0 || by != "" {
+		limit = 0 // any item may be among the first
+	}
+	list, err := ad.api.All(ctx, path, q, limit)
+	if err != nil {
+		return list, err
+	}
+	if list.Items, err = selectItems(list.Items, filters, optional); err != nil || by == "" {
+		return list, err
+	}
+	return list, sortItems(list.Items, by, optional)
+}
+
+func unansweredText(missing []view.Unanswered) string {
+	parts := make([]string, len(missing))
+	for i, m := range missing {
+		parts[i] = printable("node " + m.Node + " " + m.Reason)
+	}
+	return strings.Join(parts, "; ")
+}
+
+// sameItem reports whether --watch treats an item as unchanged. The counters of a client change with every packet,
+// so only its connection and its state count.
+func sameItem(item any, before string, raw json.RawMessage) bool {
+	var old view.ClientInfo
+	if now, ok := item.(view.ClientInfo); ok && json.Unmarshal([]byte(before), &old) == nil {
+		return old.State == now.State && old.Connection() == now.Connection()
+	}
+	return before == string(raw)
+}
