@@ -10,6 +10,7 @@
 // # Goroutines
 //
 // Each bulk kick runs on its own goroutine. A request to all nodes starts one per node and joins them.
+// A sorted or filtered list of sessions starts and joins up to shardsAtOnce.
 //
 // # Lock order
 //
