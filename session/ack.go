@@ -129,6 +129,7 @@ func (c *Conn) appendAckLocked(t mqtt.Type, pid uint16, code mqtt.ReasonCode) {
 // appendLabelledAckLocked is appendAckLocked for a failure that may have a label, see Outcome.Reason.
 func (c *Conn) appendLabelledAckLocked(t mqtt.Type, pid uint16, code mqtt.ReasonCode, label string) {
 	c.srv.m.sent[t].Inc()
+	c.traceAck(t, pid, code, label)
 	if code.Failed() && c.version == mqtt.V5 {
 		if s := c.reasonString(refusalText(code, label)); s != "" {
 			c.appendFailedLocked(t, mqtt.Puback{PacketID: pid, Code: code, ReasonString: s})

@@ -277,6 +277,7 @@ func (c *Conn) enhanced(cn *mqtt.Connect, cr *Credentials, ack *mqtt.Connack) (P
 		if err != nil {
 			return Principal{}, err
 		}
+		c.traceIn(pkt)
 		if _, ok := pkt.(*mqtt.Disconnect); ok {
 			return Principal{}, errStopped
 		}

@@ -78,6 +78,8 @@ type Conn struct {
 
 	presence presence
 
+	tracedLogin *tracedLogin // nil unless a live trace ran when the CONNECT was read
+
 	ctx    context.Context
 	cancel context.CancelFunc
 	// waitingSince is when the reader began to wait for the client, in ns of
@@ -370,6 +372,7 @@ func (c *Conn) teardown() {
 		c.srv.local.removeAll(c)
 	}
 	c.join()
+	c.traceClose()
 	c.leave(attached)
 	if attached {
 		// Until the cluster has been told how it ended, it is a connection: who asks for its last words waits for them.

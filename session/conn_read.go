@@ -48,6 +48,7 @@ func (c *Conn) readLoop() (quiet bool) {
 func (c *Conn) countPacket(p mqtt.Packet) {
 	c.inBytes += c.rd.Size()
 	c.srv.m.received[p.Type()&15].Inc()
+	c.traceIn(p)
 }
 
 // gather returns first and the buffered packets of the same type that directly follow it, until they have

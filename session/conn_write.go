@@ -47,6 +47,7 @@ func (c *Conn) answerPing() bool {
 	}
 	c.srv.countOut(c, n)
 	c.srv.m.sent[mqtt.TypePingresp].Inc()
+	c.traceOut(&mqtt.Pingresp{}, len(pingresp))
 	if n < len(pingresp) {
 		c.out.commit(append(c.out.grow(1), pingresp[n:]...))
 		c.flushLocked()
@@ -291,6 +292,7 @@ func (c *Conn) appendLocked(p mqtt.Packet) {
 	}
 	c.out.commit(b)
 	c.srv.m.sent[p.Type()].Inc()
+	c.traceOut(p, len(b)-n)
 }
 
 // reasonString returns s if the client wants reasons and it fits.
@@ -339,6 +341,7 @@ func (c *Conn) appendPublishLocked(p *mqtt.Publish) bool {
 	if c.maxPacket != 0 && n > int(c.maxPacket) {
 		return false // v5:MQTT-3.1.2-25
 	}
+	topic := p.Topic
 	const aliasBytes = 5 // the property, and lengths that may grow by a byte each
 	if c.aliasOut != nil && (c.maxPacket == 0 || n+aliasBytes <= int(c.maxPacket)) {
 		alias, known := c.aliasOut.Use(p.Topic)
@@ -350,6 +353,7 @@ func (c *Conn) appendPublishLocked(p *mqtt.Publish) bool {
 	n -= p.ContentSize
 	b := slices.Grow(c.out.grow(n+aliasBytes), n+aliasBytes)
 	c.out.commit(mqtt.AppendPublish(b, c.version, p))
+	c.tracePublish(p, topic)
 	if p.Content != nil {
 		c.out.content(p.Content, p.ContentSize)
 	}

@@ -43,7 +43,9 @@ func (c *Conn) handshake() bool {
 	c.srv.m.received[mqtt.TypeConnect].Inc()
 	c.inBytes += c.rd.Size()
 	c.setVersion(cn.Version)
+	c.traceLogin(cn)
 	ack, err := c.admit(cn)
+	c.traceAdmitted(cn, err)
 	if err == nil {
 		err = c.attach(cn, ack)
 	}

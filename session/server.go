@@ -60,6 +60,8 @@ type Server struct {
 	live   atomic.Int64   // connections with a session
 	connID atomic.Uint64
 
+	packetTap atomic.Pointer[PacketTap] // nil unless a live trace runs
+
 	mu         sync.Mutex
 	handshakes map[*Conn]struct{} // guarded by mu: not attached yet
 	waiting    map[*Conn]struct{} // guarded by mu: those that have given their place to others, see yieldPlace

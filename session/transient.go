@@ -340,6 +340,7 @@ func (c *Conn) push0(f *fanout, retain bool) (res sendResult) {
 	}
 	f.sent[0]++
 	c.traffic.out.Pending++
+	c.traceShared(f, retain, own)
 	if f.m.Retain && (c.replays != nil || c.copies != nil) {
 		c.overtakenLocked(f.m)
 	}
