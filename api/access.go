@@ -98,6 +98,7 @@ func tenantRows() []accessRow {
 		{"GET /api/v1/retained/{id}", RoleOperator, forTenants},
 		{"DELETE /api/v1/retained", RoleOperator, forTenants},
 		{"POST /api/v1/messages", RoleOperator, forTenants},
+		{"GET /api/v1/trace", RoleOperator, audited | forTenants},
 		{"GET /api/v1/apikeys", RoleAdmin, forTenants},
 		{"GET /api/v1/apikeys/{id}", RoleAdmin, forTenants},
 		{"POST /api/v1/apikeys", RoleAdmin, keyed | forTenants},

@@ -38,6 +38,7 @@ func (s *Server) routes() error {
 	s.timelineRoutes(a)
 	s.backupRoutes(a)
 	s.verifyRoutes(a)
+	s.traceRoute(a)
 	s.debugNodeRoutes(a)
 	s.keyRoutes(a)
 	s.userRoutes(a)

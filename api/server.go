@@ -33,6 +33,8 @@ type Options struct {
 	Timeline Timeline
 	// Members returns the addresses of all nodes, through which a dashboard may go on. Nil: none.
 	Members func() []view.Node
+	// Traces serves /trace. Nil: that route answers with a conflict.
+	Traces Tracer
 	// ClusterID lets a dashboard tell the nodes of its cluster from other servers. Nil: it trusts none.
 	ClusterID func() string
 	// Version stands in the OpenAPI document.

@@ -22,6 +22,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/history"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/split"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/timeline"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/trace"
 	"github.com/flotilla-mqtt/flotilla/cluster/lease"
 	"github.com/flotilla-mqtt/flotilla/cluster/limit"
 	"github.com/flotilla-mqtt/flotilla/cluster/listener"
@@ -44,6 +45,8 @@ type Node struct {
 	*health.Monitor
 	*backup.Manager
 	*admin.Admin
+	// Traces serves live traces.
+	Traces *trace.Service
 	// Access serves the routes of users and rules.
 	Access *access.Keeper
 	// History serves the routes that tell of the past.

@@ -53,6 +53,8 @@ func (n *Node) open(ident *form.Identity, proof transport.Proof) error {
 	if err := n.openGateway(payloads, reader); err != nil {
 		return err
 	}
+	n.Traces = n.newTraces()
+	n.Traces.Register(&n.Peers.Questions)
 	n.Groups.Attach(n.member.Port, n.Gateway)
 	n.openLinks()
 
@@ -167,5 +169,6 @@ func (o observer) ControlLoaded(v *state.ControlView) {
 func (o observer) ControlChanged(before, after *state.ControlView) {
 	o.Log.ControlChanged(before, after)
 	o.n.splits.Wake()
+	o.n.Traces.Wake()
 	o.n.Access.Changed()
 }

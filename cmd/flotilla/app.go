@@ -73,6 +73,7 @@ func newApp(in io.Reader, out, errOut io.Writer) *app {
 			a.topCommand(),
 			a.sessionCommand(), a.subscriptionCommand(), a.shareCommand(), a.retainedCommand(), a.alarmCommand(), a.inspectCommand(), a.debugCommand(),
 			a.eventsCommand(), a.historyCommand(), a.explainCommand(), a.settingsCommand(), a.listenerCommand(), a.logCommand(),
+			a.traceCommand(),
 			a.pubCommand(), a.subCommand(), a.benchCommand(), connectCommand(),
 			a.versionCommand(), a.completionCommand(),
 		},

@@ -20,7 +20,7 @@ import (
 
 // addTenantFlags gives --tenant to the commands that are about one tenant.
 func addTenantFlags(root []*cli.Command) {
-	const subjects = "user acl ban client top session subscription share retained apikey events history explain"
+	const subjects = "user acl ban client top session subscription share retained apikey events history explain trace"
 	for name := range strings.FieldsSeq(subjects) {
 		subject := find(root, name)
 		for _, c := range append([]*cli.Command{subject}, subject.Subcommands...) {

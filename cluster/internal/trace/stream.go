@@ -118,6 +118,7 @@ func (st *stream) supervise(first map[string]*follower) {
 		}
 		select {
 		case <-woken:
+		case <-time.After(pollWait):
 		case <-st.running.Done():
 			return
 		}

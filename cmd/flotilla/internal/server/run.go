@@ -172,7 +172,7 @@ type process struct {
 func (p *process) serveAPI(l net.Listener, cfg *cluster.Config, reg *prometheus.Registry) error {
 	var err error
 	p.api, err = api.NewServer(api.Options{
-		Node: p.node, Users: p.node.Access, Rules: p.node.Access, Tenants: p.node.Access,
+		Node: p.node, Users: p.node.Access, Rules: p.node.Access, Tenants: p.node.Access, Traces: p.node.Traces,
 		NodeID: p.node.ID(), Version: p.version, Gatherer: reg, Registerer: reg, Logger: p.lg.Named("api"), Access: p.port.access,
 		History: p.node.History, Members: p.node.MemberAddrs, ClusterID: p.node.ClusterID,
 		Timeline: p.node.Timeline,
