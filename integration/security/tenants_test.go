@@ -224,6 +224,9 @@ func (e *estate) try(key, method, pattern, body string) {
 	if method == "PATCH" && strings.Contains(pattern, "/users/") {
 		body = `{"groups":["g"]}` // the example would disconnect the clients
 	}
+	if strings.HasSuffix(pattern, "/trace") {
+		pattern += "?address=127.0.0.1&duration_s=1"
+	}
 	works := false
 	for _, id := range []string{"same", "own", "acme", "1", "meter-7", "tokens:same", secret, secret + ":same"} {
 		path := pathParameter.ReplaceAllString(pattern, id)
