@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -104,9 +105,26 @@ func (s *Server) keepsOne(ctx context.Context, id string) error {
 // operators.
 const maxTenantKeys, sharedKeys = 20, 900
 
-// scopeKey checks the scope of a new key. A key that is made within a tenant belongs to it. The scope that is
-// stored has the tenant's id, so the key is worth nothing to a later tenant with that name.
+// scopeKey checks the scopes of a new key, and replaces them with those to store.
 func (s *Server) scopeKey(ctx context.Context, k *view.NewAPIKey) error {
+	publishOnly := slices.Contains(k.Scopes, view.ScopePublish)
+	k.Scopes = slices.DeleteFunc(k.Scopes, func(scope string) bool { return scope == view.ScopePublish })
+	switch {
+	case len(k.Scopes) > 1, publishOnly && slices.Contains(k.Scopes, view.ScopeMetrics):
+		return view.Refuse(view.CodeInvalid, "only the scopes publish and tenant:NAME can be combined")
+	case publishOnly && k.Role != RoleOperator.String():
+		return view.Refuse(view.CodeInvalid, "a key with the scope publish needs the role operator")
+	}
+	err := s.scopeToTenant(ctx, k)
+	if publishOnly {
+		k.Scopes = append(k.Scopes, view.ScopePublish)
+	}
+	return err
+}
+
+// scopeToTenant checks a key with at most one scope. A key that is created within a tenant belongs to it. The
+// stored scope has the tenant's ID, so the key does not work for a later tenant with the same name.
+func (s *Server) scopeToTenant(ctx context.Context, k *view.NewAPIKey) error {
 	tenant, name := view.TenantOf(ctx), command.TenantOfScopes(k.Scopes)
 	switch {
 	case tenant != "" && len(k.Scopes) > 0 && name != command.TenantName(tenant):
@@ -124,7 +142,7 @@ func (s *Server) scopeKey(ctx context.Context, k *view.NewAPIKey) error {
 	case len(k.Scopes) == 0 || k.Scopes[0] == view.ScopeMetrics:
 		return nil
 	default:
-		return view.Refuse(view.CodeInvalid, "unknown scope %.40q: use metrics or tenant:NAME", k.Scopes[0])
+		return view.Refuse(view.CodeInvalid, "unknown scope %.40q: use metrics, publish or tenant:NAME", k.Scopes[0])
 	}
 	if len(s.apiKeys(view.WithTenant(ctx, tenant))) >= maxTenantKeys {
 		return view.Refuse(view.CodeLimitExceeded, "a tenant can have at most %d keys", maxTenantKeys)
@@ -139,9 +157,14 @@ func (s *Server) scopeKey(ctx context.Context, k *view.NewAPIKey) error {
 // keyName lets several tenants give their keys the same name.
 func keyName(tenant, name string) string { return command.TenantName(tenant) + ":" + name }
 
+// shownScopes returns stored scopes with the name of a tenant in place of its ID.
 func shownScopes(scopes []string) []string {
-	if id := command.TenantOfScopes(scopes); id != "" {
-		return []string{command.ScopeTenant + command.TenantName(id)}
+	shown := make([]string, len(scopes))
+	for i, scope := range scopes {
+		if id, ok := strings.CutPrefix(scope, command.ScopeTenant); ok {
+			scope = command.ScopeTenant + command.TenantName(id)
+		}
+		shown[i] = scope
 	}
-	return filled(scopes)
+	return shown
 }

@@ -44,6 +44,8 @@ type caller struct {
 	KeyID string
 	// Tenant is the id of the tenant to which the key belongs, "" for a caller of the whole cluster.
 	Tenant string
+	// PublishOnly means that the key has the scope publish.
+	PublishOnly bool
 	// Until is the end of the key or certificate; zero for never.
 	Until time.Time
 	// sum is the SHA-256 of a bootstrap key.
@@ -166,6 +168,7 @@ func (g *gate) byKey(header string) (c caller, why string) {
 	if !known {
 		hash = make([]byte, sha256.Size) // nothing has this hash: the same work for nothing
 	}
+	sum = view.KeyHash(token, key.Scopes)
 	right := subtle.ConstantTimeCompare(sum[:], hash) == 1
 	var until time.Time // zero: for ever
 	if key.ExpiresAt != nil {
@@ -180,15 +183,15 @@ func (g *gate) byKey(header string) (c caller, why string) {
 		return c, "the key has expired"
 	}
 	role, _ := ParseRole(key.Role) // none for a role of a later version
-	tenant := command.TenantOfScopes(key.Scopes)
-	if len(key.Scopes) > 0 && tenant == "" {
+	tenant, publishOnly := command.TenantOfScopes(key.Scopes), slices.Contains(key.Scopes, view.ScopePublish)
+	if len(key.Scopes) > 0 && tenant == "" && !publishOnly {
 		role = RoleNone
 		if slices.Contains(key.Scopes, view.ScopeMetrics) {
 			role = RoleMetrics
 		}
 	}
 	g.used.Store(key.ID, g.now().UnixMilli())
-	return caller{Actor: "key:" + key.Name, Role: role, KeyID: key.ID, Tenant: tenant, Until: until}, ""
+	return caller{Actor: "key:" + key.Name, Role: role, KeyID: key.ID, Tenant: tenant, PublishOnly: publishOnly, Until: until}, ""
 }
 
 // holds says whether a caller would be let in again, for answers that take long.
@@ -256,6 +259,9 @@ func (g *gate) authorize(c *caller, row accessRow, loopback bool) *problem {
 		p.Hints = []string{"send the request from the node itself, or create the first key there: flotilla " +
 			"apikey add NAME --role admin"}
 		return p
+	case c.PublishOnly && row.pattern != "POST "+base+"/messages":
+		g.metrics.auth.WithLabelValues(backendOf(c), authDenied).Inc()
+		return newProblem(http.StatusForbidden, view.CodeForbidden, c.Actor+" has the scope publish: it may only publish messages")
 	case c.Tenant != "" && row.flags&tenantKeys == 0:
 		g.metrics.auth.WithLabelValues(backendOf(c), authDenied).Inc()
 		return onlyTenant(c)

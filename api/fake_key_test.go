@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"slices"
 	"sync"
@@ -61,7 +60,7 @@ func (f *fakeKeys) CreateAPIKey(_ context.Context, want view.NewAPIKey, by strin
 		}
 	}
 	secret := "flk_" + k.ID + "_" + "0123456789012345678901234567890123456789012"
-	sum := sha256.Sum256([]byte(secret))
+	sum := view.KeyHash(secret, want.Scopes)
 	if f.hashes == nil {
 		f.hashes = map[string][]byte{}
 	}

@@ -31,6 +31,7 @@ func (s *Server) routes() error {
 
 	s.clusterRoutes(a)
 	s.listRoutes(a)
+	s.sessionRoutes(a)
 	s.messageRoutes(a)
 	s.memberRoutes(a)
 	s.observeRoutes(a)

@@ -179,7 +179,7 @@ func (s *Server) reportSubscribed(c *Conn, filter string, qos byte) {
 	defer c.presence.mu.Unlock()
 	if c.presence.connected && !c.presence.ended {
 		s.ev.log(zap.DebugLevel, evSubscribed, "client subscribed", s.fields(c, zap.String("filter", filter))...)
-		c.record(&journal.Record{Kind: journal.Subscribed, Topic: filter, QoS: qos})
+		c.record(&journal.Record{Kind: journal.Subscribed, Topic: filter, QoS: qos, Detail: c.origin()})
 	}
 }
 

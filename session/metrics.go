@@ -176,7 +176,8 @@ func (m *metrics) resolve(
 		"overflowed); retained_full (a limit on retained messages was reached); "+
 		"disk_low; qos0_slow (QoS 0, and a send buffer was full); slow (the "+
 		"client was disconnected for reading too slowly); uncertain (a queued QoS 0 message that an earlier "+
-		"connection may have sent); session_ended (still queued when the session ended).", "reason")
+		"connection may have sent); session_ended (still queued when the session ended); "+
+		"purged (an operator purged the session queue).", "reason")
 	for r := dropExpired; r < dropReasons; r++ {
 		m.dropped[r] = m.droppedByName.WithLabelValues(dropNames[r])
 	}

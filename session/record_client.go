@@ -95,7 +95,7 @@ func (c *Conn) reportUnsubscribed(filter string) {
 	defer c.presence.mu.Unlock()
 	if c.presence.connected && !c.presence.ended {
 		c.srv.ev.emit(evUnsubscribed, c.srv.fields(c, zap.String("filter", filter)))
-		c.record(&journal.Record{Kind: journal.Unsubscribed, Topic: filter})
+		c.record(&journal.Record{Kind: journal.Unsubscribed, Topic: filter, Detail: c.origin()})
 	}
 }
 

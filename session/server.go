@@ -55,6 +55,7 @@ type Server struct {
 	chunks      *chunkPool
 	completions *sync.Pool
 	fanouts     *sync.Pool
+	origins     sync.Map // of the changes that operators are making, by *Conn; see actFor
 
 	wg     sync.WaitGroup // readers and the wheel
 	live   atomic.Int64   // connections with a session

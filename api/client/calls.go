@@ -51,7 +51,12 @@ func (c *Client) Health(ctx context.Context, probe string) (Health, error) {
 }
 
 // One is the path of one thing of a list: the id becomes one segment.
-func One(list, id string) string { return list + "/" + url.PathEscape(id) }
+func One(list, id string) string {
+	if id == "." || id == ".." { // a server would resolve them, and address another thing
+		return list + "/" + "%2E%2E"[:3*len(id)]
+	}
+	return list + "/" + url.PathEscape(id)
+}
 
 func get[T any](ctx context.Context, c *Client, path string) (T, error) {
 	return decode[T](c.Raw(ctx, http.MethodGet, path, nil, nil))

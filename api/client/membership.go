@@ -25,12 +25,11 @@ func (c *Client) Drain(ctx context.Context, node string, rate int, dryRun bool) 
 
 // Remove takes a node out for good; with may name the one that takes over.
 func (c *Client) Remove(ctx context.Context, node, with string, dryRun bool) (Operation, error) {
-	path := One(PathNodes, node) + dry(dryRun)
+	path := One(PathNodes, node)
 	if with != "" {
-		path = One(PathNodes, node) + "/replace/" + with + dry(dryRun)
-		return decode[Operation](c.Raw(ctx, http.MethodPost, path, nil, nil))
+		return call[Operation](ctx, c, http.MethodPost, One(path+"/replace", with), dry(dryRun), nil)
 	}
-	return decode[Operation](c.Raw(ctx, http.MethodDelete, path, nil, nil))
+	return call[Operation](ctx, c, http.MethodDelete, path, dry(dryRun), nil)
 }
 
 // Operation asks for one operation.
@@ -38,9 +37,9 @@ func (c *Client) Operation(ctx context.Context, id string) (Operation, error) {
 	return get[Operation](ctx, c, One(PathOperations, id))
 }
 
-func dry(run bool) string {
+func dry(run bool) url.Values {
 	if run {
-		return "?dry_run=true"
+		return url.Values{"dry_run": {"true"}}
 	}
-	return ""
+	return nil
 }

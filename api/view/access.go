@@ -11,7 +11,7 @@ type APIKey struct {
 	Name       string     `json:"name"`
 	Key        string     `json:"key,omitempty" doc:"The secret. Only the response that creates it includes it."`
 	Role       string     `json:"role" enum:"viewer,operator,admin"`
-	Scopes     []string   `json:"scopes" nullable:"false" doc:"If not empty, the key is restricted to these scopes: metrics or tenant:NAME."`
+	Scopes     []string   `json:"scopes" nullable:"false" doc:"If not empty, the key is restricted to these scopes: metrics, publish or tenant:NAME."`
 	CreatedAt  time.Time  `json:"created_at"`
 	CreatedBy  string     `json:"created_by"`
 	ExpiresAt  *time.Time `json:"expires_at" nullable:"true"`
@@ -22,7 +22,7 @@ type APIKey struct {
 type NewAPIKey struct {
 	Name       string   `json:"name" minLength:"1" maxLength:"64" pattern:"^[A-Za-z0-9][A-Za-z0-9._@-]*$" doc:"A unique name that describes the key's purpose."`
 	Role       string   `json:"role" enum:"viewer,operator,admin"`
-	Scopes     []string `json:"scopes,omitempty" maxItems:"1" doc:"Restricts the key: metrics, or tenant:NAME."`
+	Scopes     []string `json:"scopes,omitempty" maxItems:"2" doc:"Restricts the key: metrics, publish, tenant:NAME, or the last two together. publish needs the role operator."`
 	TTLSeconds int64    `json:"ttl_s,omitempty" minimum:"0" doc:"Lifetime in seconds. 0 means no expiry."`
 }
 

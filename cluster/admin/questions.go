@@ -10,6 +10,8 @@ import (
 func (ad *Admin) Register(q *wire.Questions) {
 	ad.registerSelect(q)
 	ad.registerVerify(q)
+	q.Handle(wire.AskChangeSession, ad.answerChangeSession)
+	q.Handle(wire.AskPlanPurge, ad.answerPlanPurge)
 	q.Handle(wire.AskShares, func(_ context.Context, d *wire.Dec) ([]byte, error) { return ad.answerShares(d) })
 	q.Handle(wire.AskAudit, func(_ context.Context, d *wire.Dec) ([]byte, error) { return ad.answerAudit(d.B) })
 	q.Handle(wire.AskDebug, func(ctx context.Context, _ *wire.Dec) ([]byte, error) { return ad.answerDebug(ctx) })

@@ -2,7 +2,6 @@ package control
 
 import (
 	"context"
-	"crypto/sha256"
 	"slices"
 	"strings"
 	"time"
@@ -72,7 +71,7 @@ func (c *Control) CreateAPIKey(ctx context.Context, want view.NewAPIKey, by stri
 	if err != nil {
 		return view.APIKey{}, err
 	}
-	sum := sha256.Sum256([]byte(secret))
+	sum := view.KeyHash(secret, want.Scopes)
 	k := command.APIKey{ID: id, Name: want.Name, Role: roleOf(want.Role), Scopes: want.Scopes, Hash: sum[:], CreatedBy: by, CreatedAt: c.Now()}
 	if want.TTLSeconds > 0 {
 		k.ExpiresAt = k.CreatedAt + want.TTLSeconds*1000

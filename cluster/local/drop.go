@@ -9,4 +9,5 @@ const (
 	DropTooLarge     = "too_large"
 	DropExpired      = "expired"
 	DropSessionEnded = "session_ended"
+	DropPurged       = "purged"
 )

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -47,8 +48,9 @@ func (a *app) apikeyAdd() *cli.Command {
 		Name: "add", Usage: "create an API key and print its secret, which is shown only once", ArgsUsage: "NAME",
 		Flags: append(commonFlags(),
 			&cli.StringFlag{Name: "role", Usage: "`ROLE`: viewer (read-only), operator (manage clients and messages, " +
-				"drain nodes) or admin (everything); required"},
-			&cli.StringFlag{Name: "scope", Usage: "`SCOPE`: restrict the key to metrics or to tenant:NAME"},
+				"drain nodes) or admin (everything); required, except with --scope publish"},
+			&cli.StringFlag{Name: "scope", Usage: "`SCOPE`: restrict the key to metrics, publish or tenant:NAME; " +
+				"publish,tenant:NAME combines the last two"},
 			&cli.StringFlag{Name: "expires", Value: "0", Usage: "`TIME`: lifetime of the key, for example " +
 				"90d; 0 means that it never expires"}),
 		Description: "The first key must have the admin role. Once a key exists, every node requires a key for\n" +
@@ -56,6 +58,7 @@ func (a *app) apikeyAdd() *cli.Command {
 			"  umask 077\n" +
 			"  flotilla apikey add root --role admin > root.key\n" +
 			"  flotilla apikey add grafana --role viewer --scope metrics --token-file root.key > grafana.key\n" +
+			"  flotilla apikey add billing --scope publish --token-file root.key > billing.key\n" +
 			"  export FLOTILLA_TOKEN_FILE=root.key; flotilla status\n\n" +
 			"If you cannot reach the admin API on loopback to create the first key, see flotilla apikey\n" +
 			"generate --help.",
@@ -65,13 +68,17 @@ func (a *app) apikeyAdd() *cli.Command {
 				return usagef("--expires: %w", err)
 			}
 			role := ad.c.String("role")
+			scopes := strings.FieldsFunc(ad.c.String("scope"), func(r rune) bool { return r == ',' })
+			if ad.c.String("scope") != "" && len(scopes) == 0 {
+				return usagef("--scope %q: use metrics, publish or tenant:NAME", ad.c.String("scope"))
+			}
+			if role == "" && slices.Contains(scopes, view.ScopePublish) {
+				role = "operator"
+			}
 			if !strings.Contains(" viewer operator admin ", " "+role+" ") || role == "" {
 				return usagef("--role %q: use viewer, operator or admin", role)
 			}
-			want := client.NewAPIKey{Name: ad.c.Args().First(), Role: role, TTLSeconds: wholeSeconds(ttl)}
-			if s := ad.c.String("scope"); s != "" {
-				want.Scopes = []string{s}
-			}
+			want := client.NewAPIKey{Name: ad.c.Args().First(), Role: role, Scopes: scopes, TTLSeconds: wholeSeconds(ttl)}
 			raw, err := ad.api.Raw(ctx, http.MethodPost, client.PathAPIKeys, nil, want)
 			if err != nil || ad.format == "json" || ad.format == "yaml" {
 				return ad.changed(raw, err, "")

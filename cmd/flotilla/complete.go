@@ -36,6 +36,7 @@ func completables() map[string]completable {
 		"group show": groups, "group transfer": groups, "operation show": operations, "operation cancel": operations,
 		"client show": clients, "client kick": clients, "explain client": sessions,
 		"session show": sessions, "session inbox": sessions, "session rm": sessions,
+		"session purge": sessions, "subscription add": sessions, "subscription rm": sessions,
 		"share rm":   {path: client.PathShares, field: "name"},
 		"share show": {path: client.PathShares, field: "name"}, "retained get": {path: client.PathRetained, field: "topic"}, "retained rm": {path: client.PathRetained, field: "topic"},
 		"cluster token revoke": {path: client.PathJoinTokens, field: "id"}, "settings set": {path: client.PathSettings, field: "key"}, "settings get": {path: client.PathSettings, field: "key"},

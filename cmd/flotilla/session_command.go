@@ -49,6 +49,7 @@ func (a *app) sessionChanges() []*cli.Command {
 				"  flotilla session inbox dev-7 -o json",
 			Action: a.call(1, 1, a.inbox),
 		},
+		a.sessionPurge(),
 		{
 			Name: "rm", Usage: "delete a session and disconnect its client", ArgsUsage: "ID", Flags: append(commonFlags(), yesFlag()),
 			Description: "The broker discards the session's queued messages and subscriptions, and publishes its will\n" +

@@ -29,6 +29,7 @@ func (a *app) subscriptionCommand() *cli.Command {
 		"subscription options: nl (No Local), rap (Retain As Published) and rh (Retain Handling).\n\n" +
 		"  flotilla subscription ls --match plant/7/temperature"
 	return &cli.Command{
-		Name: "subscription", Usage: "list the subscriptions of all sessions", Category: categoryLook, Subcommands: []*cli.Command{ls},
+		Name: "subscription", Usage: "list, add and remove the subscriptions of sessions", Category: categoryLook,
+		Subcommands: []*cli.Command{ls, a.subscriptionAdd(), a.subscriptionRemove()},
 	}
 }

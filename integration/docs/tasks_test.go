@@ -35,6 +35,7 @@ func TestTaskPages(t *testing.T) {
 		{page{path: "docs/cluster.md", tools: []string{"openssl"}}, []string{"hello"}},
 		{page{path: "docs/troubleshooting.md", prelude: startNode}, nil},
 		{page{path: "docs/admin-api.md", prelude: startNode, tools: []string{"curl", "openssl"}}, []string{"401"}},
+		{page{path: "docs/backends.md", prelude: startNode, tools: []string{"curl"}}, []string{"update-now", "1 dropped, 0 remaining"}},
 		{page{path: "docs/monitoring.md", prelude: startNode, tools: []string{"curl"}}, []string{"flotilla_ready 1"}},
 		{page{path: "docs/configuration.md", prelude: startNode}, nil},
 		{page{path: "docs/splits.md", prelude: startNode}, []string{"group/3 split", "the cluster has 12 shards"}},

@@ -191,8 +191,13 @@ func (e *estate) walk(key string) {
 			e.Errorf("%s %s %s: %d %s", method, path, body, status, text)
 		}
 	}
+	// The parts of a session come first, while the session exists.
+	patterns := slices.Sorted(maps.Keys(document.Paths))
+	isPart := func(pattern string) bool { return strings.Contains(pattern, "/sessions/{id}/") }
+	parts := slices.DeleteFunc(slices.Clone(patterns), func(pattern string) bool { return !isPart(pattern) })
+	patterns = append(parts, slices.DeleteFunc(patterns, isPart)...)
 	for _, method := range []string{"GET", "POST", "PATCH", "DELETE", "PUT"} {
-		for _, pattern := range slices.Sorted(maps.Keys(document.Paths)) {
+		for _, pattern := range patterns {
 			op, ok := document.Paths[pattern][strings.ToLower(method)]
 			switch path := pathParameter.ReplaceAllString(pattern, "1"); {
 			case op.Open:
@@ -217,6 +222,7 @@ var pathParameter = regexp.MustCompile(`\{\w+\}`)
 func (e *estate) try(key, method, pattern, body string) {
 	pattern += map[string]string{
 		"GET /api/v1/acls/test": "?action=publish&topic=same", "DELETE /api/v1/retained": "?filter=%23",
+		"DELETE /api/v1/sessions/{id}/subscriptions": "?filter=plant/%2B/temperature",
 	}[method+" "+pattern]
 	if strings.HasSuffix(pattern, "/messages") {
 		body = `{"topic":"same","payload":"own","qos":1,"retain":true}`

@@ -34,6 +34,7 @@ var explanations = map[string]string{
 	ClientRate:        "the client exceeded its rate limit",
 	TenantRate:        "the tenant exceeded its rate limit",
 	"disk_low":        "a node was low on disk space",
+	"purged":          "an operator purged the session queue",
 	"too_large":       "the packet exceeded a size limit",
 	"slow":            "the subscriber was disconnected as a slow consumer",
 	"qos0_slow":       "the subscriber or its node did not keep up, and QoS 0 messages are not queued",
