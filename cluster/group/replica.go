@@ -29,8 +29,8 @@ type Replica struct {
 	tenure atomic.Pointer[Tenure]
 }
 
-// ReopenShards opens the replicas that an earlier start of this node had, in
-// the time that the control group needs to elect a leader.
+// ReopenShards opens the replicas that this node had before its restart, while the control group elects a
+// leader.
 func (gs *Set) ReopenShards() error {
 	if gs.ident.Shards == 0 {
 		return nil
@@ -42,7 +42,26 @@ func (gs *Set) ReopenShards() error {
 			ids = append(ids, id)
 		}
 	}
-	return gs.openAll(ids, v)
+	if err := gs.openAll(ids, v); err != nil {
+		return err
+	}
+	return gs.closeUnbootstrapped()
+}
+
+// closeUnbootstrapped closes the replicas that have no log and have seen no election, so that OpenShards opens
+// them again with their first members. A crash may have interrupted their bootstrap. An empty replica does not
+// vote, so a group in which that happened to a majority would never elect a leader.
+func (gs *Set) closeUnbootstrapped() error {
+	for _, r := range gs.Replicas() {
+		if st := r.Group.Status(); st.LastIndex > 0 || st.Term > 1 {
+			continue
+		}
+		gs.replicas[r.ID].Store(nil)
+		if err := r.Group.Close(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // openAll opens replicas side by side: each reads its log and loads its machine, which keeps a core busy.
