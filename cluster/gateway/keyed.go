@@ -121,7 +121,7 @@ func (o *outgoing) publisher() lookup.Publisher {
 
 // takes queues a message if its match is partial, or if earlier messages of its topic are queued (I4). It
 // reports whether it did, and does not block.
-func (k *keyedRoutes) takes(o *outgoing, done func(session.Outcome)) bool {
+func (k *keyedRoutes) takes(ctx context.Context, o *outgoing, done func(session.Outcome)) bool {
 	if !o.partial && !k.queue.Busy(o.tenant, o.msg.Topic) {
 		return false
 	}
@@ -132,6 +132,14 @@ func (k *keyedRoutes) takes(o *outgoing, done func(session.Outcome)) bool {
 		m.raw, m.msg, m.ordered = bytes.Clone(o.raw), &msg, true
 	}
 	m.charged = k.charge(&m.outgoing)
+	if m.resent() {
+		// A failure closes the connection before it is counted. Reading in the opposite order therefore
+		// misses no failure: this check or run sees it.
+		if m.failures = k.budget.Failures(m.publisher()); ctx.Err() != nil {
+			m.finish(session.Outcome{Err: local.ErrLeaseLost})
+			return true
+		}
+	}
 	k.queue.Add(o.tenant, o.msg.Topic, lookup.Step{Run: m.run, Fail: m.fail, Blocks: o.msg.Body.Size != 0, Keep: o.inc != 0})
 	return true
 }
@@ -179,10 +187,18 @@ type keyedMessage struct {
 	k       *keyedRoutes
 	done    func(session.Outcome)
 	charged int
+	// failures is the publisher's count of failed messages when this one was queued.
+	failures int
 }
+
+// resent reports whether the message comes from a client that resends it after a failure. Such a message must
+// fail if an earlier one of that client has failed, because it would overtake the resend (I4).
+func (m *keyedMessage) resent() bool { return m.msg.QoS > 0 && m.inc == 0 && m.msg.Publisher != "" }
 
 func (m *keyedMessage) run(found *lookup.Result) bool {
 	switch k := m.k; {
+	case m.resent() && k.budget.Failures(m.publisher()) != m.failures:
+		m.finish(session.Outcome{Err: local.ErrLeaseLost})
 	case !k.Serves():
 		m.fail(local.ErrLeaseLost)
 	case k.complete(&m.outgoing, found):
@@ -195,7 +211,11 @@ func (m *keyedMessage) run(found *lookup.Result) bool {
 
 func (m *keyedMessage) fail(err error) {
 	m.k.countLost(&m.outgoing, "no_leader")
-	m.finish(session.Outcome{Err: err})
+	m.done(session.Outcome{Err: err})
+	if m.resent() {
+		m.k.budget.NoteFailure(m.publisher())
+	}
+	m.k.release(&m.outgoing, m.charged)
 }
 
 func (m *keyedMessage) finish(out session.Outcome) {

@@ -10,6 +10,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/session"
 )
 
 // stalledLookups is a node whose lookups wait until the test calls fail.
@@ -65,5 +66,28 @@ func TestRetainedMessageBehindALookupIsCharged(t *testing.T) {
 	n.fail()
 	if got := k.budget.Bytes(); got != 0 || !errors.Is(result, local.ErrLeaseLost) {
 		t.Errorf("after the lookup has failed, %d bytes are charged and the result is %v", got, result)
+	}
+}
+
+// A connection's reader may hand over its next message while an earlier one is failing, or just after that.
+func TestMessageBehindAFailureDoesNotOvertakeTheResend_I4(t *testing.T) {
+	k, n := stalledOn(t, "t")
+	message := func() *outgoing {
+		return &outgoing{msg: &command.Message{Topic: []byte("t"), Publisher: "c", QoS: 1}, partial: true}
+	}
+	conn, closeConn := context.WithCancel(t.Context())
+	during := &keyedMessage{outgoing: *message(), k: k}
+	k.takes(conn, message(), func(session.Outcome) {
+		during.charged = k.charge(&during.outgoing)
+		closeConn()
+	})
+	n.fail()
+
+	var results []error
+	during.done = func(o session.Outcome) { results = append(results, o.Err) }
+	during.run(&lookup.Result{}) // k has no gateway, so routing the message would panic
+	k.takes(conn, message(), during.done)
+	if len(results) != 2 || results[0] == nil || results[1] == nil || k.budget.Bytes() != 0 {
+		t.Errorf("results %v, %d bytes charged: want two failures and no bytes", results, k.budget.Bytes())
 	}
 }

@@ -16,7 +16,7 @@ import (
 // confirmed it. QoS 0 waits only for session queues. A retained message is stored before route runs; see
 // topicOrder.
 func (gw *Gateway) route(ctx context.Context, o *outgoing, done func(session.Outcome)) {
-	if !gw.keyed.takes(o, done) {
+	if !gw.keyed.takes(ctx, o, done) {
 		gw.routeMatched(ctx, o, done)
 	}
 }

@@ -29,9 +29,10 @@ type Budget struct {
 }
 
 type account struct {
-	bytes int
-	room  chan struct{} // closed when bytes falls below PublisherBytes; nil while nobody waits
-	idle  []func()      // called when bytes falls to 0
+	bytes    int
+	room     chan struct{} // closed when bytes falls below PublisherBytes; nil while nobody waits
+	idle     []func()      // called when bytes falls to 0
+	failures int
 }
 
 // Bytes returns the size of the messages that are charged.
@@ -85,6 +86,21 @@ func (b *Budget) Charge(p Publisher, size int) {
 	}
 	a.bytes += size
 	b.total.Add(int64(size))
+}
+
+// NoteFailure counts the failure of a message that is still charged.
+func (b *Budget) NoteFailure(p Publisher) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.accounts[p].failures++
+}
+
+// Failures returns the count of NoteFailure for a publisher that has a message charged. The count does not fall
+// until that message is released.
+func (b *Budget) Failures(p Publisher) int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.accounts[p].failures
 }
 
 // Release removes a message that was charged.
