@@ -39,7 +39,7 @@ type shardMachine struct {
 	id    uint32
 	clock *clock
 	cut   chan<- struct{} // see Replica
-	swept atomic.Int64    // when DirtyBytes last requested a write-back for a deleted session queue, in Unix ns
+	swept atomic.Int64    // when the last write-back was requested or ended, in Unix ns
 }
 
 // Load implements raftfsm.Machine. Installing a snapshot skips entries, so Load compensates for their

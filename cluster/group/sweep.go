@@ -5,10 +5,29 @@ import (
 	"time"
 )
 
-// sweepEvery is how often a shard writes back while the inbox of an ended session is still on disk. Each
-// write-back deletes a part of the inbox. A quiet shard would otherwise take days for ten million messages,
-// and the session may have been ended to free that space.
-const sweepEvery = 250 * time.Millisecond
+const (
+	// sweepEvery is the pause between two write-backs while the inbox of an ended session is still on disk. Each
+	// write-back deletes a part of the inbox. A quiet shard would otherwise take days for ten million messages,
+	// and the session may have been ended to free that space.
+	sweepEvery = 250 * time.Millisecond
+	// sweepTime limits how long one write-back looks for such inboxes. A split leaves tens of thousands of them,
+	// and each costs a seek.
+	sweepTime = 25 * time.Millisecond
+)
+
+// sweepTimer is the state.Options.SweepTimer of all replicas.
+func sweepTimer() (expired func() bool) {
+	began := time.Now()
+	return func() bool { return time.Since(began) >= sweepTime }
+}
+
+// WriteBack implements raftfsm.Machine. The pause counts from the end of a write-back. Otherwise one that takes
+// longer than the pause would be followed by the next at once, and the shard would do little else.
+func (m *shardMachine) WriteBack() error {
+	err := m.Shard.WriteBack()
+	m.swept.Store(time.Now().UnixNano())
+	return err
+}
 
 // DirtyBytes implements raftfsm.Machine.
 func (m *shardMachine) DirtyBytes() int {

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -45,7 +46,7 @@ func TestSplitPause(t *testing.T) {
 		if err := at.Do(ctx, http.MethodGet, "/api/v1/operations/"+op.ID, nil, &op); err != nil || op.State == view.OperationDone {
 			return err
 		}
-		if op.Progress != said {
+		if op.Progress != said && !strings.HasSuffix(op.Progress, "MiB") {
 			t.Logf("after %v: %s", time.Duration(tr.Rec.Now()-from).Round(time.Millisecond), op.Progress)
 		}
 		if op.State != view.OperationRunning {
@@ -54,7 +55,7 @@ func TestSplitPause(t *testing.T) {
 		return fmt.Errorf("its progress is %q", op.Progress)
 	})
 	to := tr.Rec.Now()
-	harness.Pause(t.Context(), 5*time.Second) // both halves now delete what the other one keeps
+	harness.Pause(t.Context(), 20*time.Second) // both halves now delete what the other one keeps
 	events, step := tr.Rec.Events(), plan.Steps[0]
 	t.Logf("estimate: %d MiB to copy, pause %d ms", step.Bytes>>20, step.PauseMS)
 	t.Logf("the split took %v; longest gap between acknowledgements: %v before it, %v during it, %v after it; memory: %s",
@@ -67,7 +68,7 @@ func TestSplitPause(t *testing.T) {
 
 // fillShard creates offline sessions, each with a filter of its own and one queued message that does not compress.
 func fillShard(t *testing.T, c *harness.Cluster, sessions, queued int) {
-	const workers = 64
+	const workers = 256
 	var sources []*device.Device
 	for k := range workers {
 		sources = append(sources, device.Connect(t, c.Nodes[k%len(c.Nodes)], fmt.Sprint("filler-", k), device.Transient))
@@ -106,7 +107,8 @@ func subscribeAndLeave(ctx context.Context, n *harness.Node, id string) error {
 	return r.Goodbye()
 }
 
-// longestGap returns the longest time between two acknowledgements of one publisher that overlaps a period.
+// longestGap returns the longest time between two acknowledgements of one publisher that overlaps a period. A gap
+// that no acknowledgement has ended counts until the end of the period.
 func longestGap(events []checker.Event, from, to int64) time.Duration {
 	acks, longest := map[string][]int64{}, int64(0)
 	for i := range events {
@@ -116,6 +118,7 @@ func longestGap(events []checker.Event, from, to int64) time.Duration {
 	}
 	for _, times := range acks {
 		slices.Sort(times)
+		times = append(times, max(to, times[len(times)-1]))
 		for i := 1; i < len(times); i++ {
 			if times[i] > from && times[i-1] < to {
 				longest = max(longest, times[i]-times[i-1])

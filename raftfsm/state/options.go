@@ -21,6 +21,9 @@ type Options struct {
 	Meter Meter
 	// Witness is told what happens to messages. It may be nil.
 	Witness Witness
+	// SweepTimer is called when a WriteBack begins to delete the inboxes of ended sessions. Once the function
+	// that it returns reports true, the remaining inboxes wait for the next WriteBack. nil: no time limit.
+	SweepTimer func() (expired func() bool)
 
 	activity *activity // set by withDefaults
 }
@@ -34,6 +37,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Meter == nil {
 		o.Meter = unmetered{}
+	}
+	if o.SweepTimer == nil {
+		o.SweepTimer = func() func() bool { return func() bool { return false } }
 	}
 	o.activity = new(activity)
 	return o

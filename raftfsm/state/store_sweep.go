@@ -33,11 +33,14 @@ func (s *Shard) noteDeleted(size uint64, inParts bool) {
 	}
 }
 
-// sweep deletes the inbox records of ended sessions, some in each write-back: a full
-// inbox must not stall the shard. They are no part of the logical state.
+// sweep deletes the inbox records of ended sessions, some in each write-back, because the shard applies nothing
+// meanwhile. They are not part of the logical state.
 func (w *writer) sweep() error {
 	s := w.s
-	budget, read := sweepStep, 0
+	if len(s.sweeps) == 0 {
+		return nil
+	}
+	budget, read, expired := sweepStep, 0, s.opts.SweepTimer()
 	var first []uint64 // the first sequences of the inbox
 	for len(s.sweeps) > 0 && budget > 0 && read < sweepBytes {
 		sid := s.sweeps[0]
@@ -87,6 +90,9 @@ func (w *writer) sweep() error {
 			s.mu.Lock() // other goroutines call Sweeping
 			s.sweeps = s.sweeps[1:]
 			s.mu.Unlock()
+		}
+		if expired() {
+			break
 		}
 	}
 	return nil
