@@ -124,6 +124,8 @@ type Config struct {
 	// EnhancedAuth serves the authentication methods of MQTT 5. Default nil:
 	// all are refused with 0x8C.
 	EnhancedAuth EnhancedAuth
+	// Spans records the spans of sampled messages. Default nil: there are none.
+	Spans SpanRecorder
 	// Clock is the wall clock: it says when messages came and clients connected, which people read and metrics measure. Default time.Now.
 	Clock func() time.Time
 	// Events gets every event of a client or its session, with the fields of its line in

@@ -374,6 +374,7 @@ func (c *Conn) teardown() {
 	c.join()
 	c.traceClose()
 	c.leave(attached)
+	c.spanClosed()
 	if attached {
 		// Until the cluster has been told how it ended, it is a connection: who asks for its last words waits for them.
 		c.srv.reg.detach(c.ref.SessionKey, c)

@@ -170,8 +170,10 @@ func (c *Conn) handle(p mqtt.Packet) bool {
 	case *mqtt.Publish:
 		return c.onPublish(p)
 	case *mqtt.Puback:
+		c.spanAcked(p.PacketID, p.Code)
 		return c.onPuback(p.PacketID, p.Code)
 	case *mqtt.Pubrec:
+		c.spanAcked(p.PacketID, p.Code)
 		return c.onPubrec(p.PacketID, p.Code) && c.waitAnswers()
 	case *mqtt.Pubrel:
 		return c.onPubrel(p.PacketID)

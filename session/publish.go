@@ -153,6 +153,7 @@ func (c *Conn) refuseUnauthorized(p *mqtt.Publish) bool {
 		c.close(bar.cause())
 		return false
 	}
+	c.spanRefused(p, mqtt.NotAuthorized)
 	if p.QoS == 0 || c.version == mqtt.V31 { // other refusals are counted when they are acknowledged
 		c.srv.m.refused.WithLabelValues("denied").Inc()
 	}

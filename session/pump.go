@@ -319,6 +319,7 @@ func (c *Conn) sendOnceLocked(d *Delivery, p *mqtt.Publish) {
 func (c *Conn) deliveredLocked(d *Delivery) {
 	c.recordInboxDeliveryLocked(d)
 	c.countDeliveryLocked(d)
+	c.spanInboxLocked(d)
 	c.srv.m.pubDelivered[d.QoS].Inc()
 	c.srv.m.sent[mqtt.TypePublish].Inc()
 	if !d.Dup {

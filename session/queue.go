@@ -159,6 +159,7 @@ func (c *Conn) sendQueueLocked() {
 			c.srv.m.pubDelivered[q.qos].Inc()
 			c.srv.m.sent[mqtt.TypePublish].Inc()
 			c.srv.observeDelivery(q.m.PublishedAt, 1)
+			c.spanSentLocked(q.m, &p)
 		case sendFull:
 			c.checkQueueLocked()
 			c.flushLocked()

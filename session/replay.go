@@ -357,6 +357,7 @@ func (c *Conn) sendRetainedLocked(r *replay, m *command.Message) bool {
 		return false
 	case sendOK:
 		c.srv.m.pubDelivered[p.QoS].Inc()
+		c.spanSentLocked(m, &p)
 		c.srv.m.sent[mqtt.TypePublish].Inc()
 	}
 	return true

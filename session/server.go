@@ -40,6 +40,7 @@ type Server struct {
 	local  *local
 	shares *shares
 	wheel  *wheel
+	spans  *spans // nil without Config.Spans
 	slow   slowWatch
 	topics *stats.Topics
 	limits atomic.Pointer[Limits]
@@ -89,6 +90,7 @@ func NewServer(cfg Config, b Backend, lg *zap.Logger, reg prometheus.Registerer)
 	_, all = cfg.Authenticator.(AllowAll)
 	s.verifies = !all
 	s.completions = newCompletionPool(s)
+	s.recordSpans()
 	s.wheel = newWheel(s.now, &s.wg)
 	s.topics = stats.NewTopics(s.now)
 	s.drops = newDropLog(s.m.droppedByName)

@@ -339,6 +339,7 @@ func (c *Conn) push0(f *fanout, retain bool) (res sendResult) {
 		c.out.commit(append(c.out.grow(len(b)), b...))
 	}
 	f.sent[0]++
+	c.spanFanoutLocked(f, 0, retain)
 	c.traffic.out.Pending++
 	c.traceShared(f, retain, own)
 	if f.m.Retain && (c.replays != nil || c.copies != nil) {
@@ -385,6 +386,7 @@ func (c *Conn) push(f *fanout, qos byte, retain bool) {
 		switch c.sendLocalLocked(f.packet(qos, retain)) {
 		case sendOK:
 			f.sent[qos]++
+			c.spanFanoutLocked(f, qos, retain)
 			f.recordSent(c, qos, f.pub.PacketID)
 			c.flushLocked()
 			return

@@ -46,7 +46,7 @@ func (ad *Admin) begin(ctx context.Context, m *command.Message) func() (view.Pub
 	}
 	m.PublishedAt = ad.Now()
 	ch := make(chan session.Outcome, 1)
-	ad.gateway.Publish(ctx, view.TenantOf(ctx), m, func(o session.Outcome) { ch <- o })
+	ad.server.SpanPublisher(ad.gateway).Publish(ctx, view.TenantOf(ctx), m, func(o session.Outcome) { ch <- o })
 	return func() (view.Published, error) {
 		select {
 		case o := <-ch:

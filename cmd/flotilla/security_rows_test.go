@@ -10,6 +10,7 @@ import (
 // keysThatAdmitNobody have no part in who gets in or what they may do. A final dot stands for a whole section.
 const keysThatAdmitNobody = `version node_id data_dir advertise_addr join bootstrap_expect role ephemeral zone log_level
 	log_format listeners.name listeners.advertise webhooks.events limits. raft. drain. placement. settings.
+	otel.sample_ratio otel.max_spans otel.service_name
 	journal.
 	backup.interval backup.offset backup.keep backup.timeout backup.s3.region backup.s3.addressing`
 
@@ -24,6 +25,7 @@ func securityKeysTestedElsewhere() map[string]string {
 		"integration/recovery/scheduled_backup_test.go TestScheduledBackupToS3": `backup.target backup.s3.endpoint
 			backup.s3.ca backup.s3.access_key_id_file backup.s3.secret_access_key_file`,
 		"cmd/flotilla/internal/backupstore/s3_test.go TestCredentialSources": "backup.s3.credentials backup.s3.sts_endpoint",
+		"cmd/flotilla/internal/telemetry/otlp_test.go TestTraceAcrossNodes":  "otel.endpoint otel.headers_file otel.ca",
 	}
 }
 
@@ -290,5 +292,10 @@ func securityVerdicts() []verdict {
 		{"", service + "headers: {Content-Type: text/xml}}]}", exitUsage, "headers: the Content-Type must be"},
 		{"auth.chain.timeout", service + "timeout: 5s}]}", exitUsage, "at most 4s"},
 		{"webhooks.ca", "webhooks: [{url: 'https://127.0.0.1:1', ca: missing.pem}]", exitUsage, "webhooks[0].ca"},
+		{"otel.headers", "otel: {endpoint: 'https://127.0.0.1:1', headers: 'a b'}", exitUsage, "otel.headers: header 1"},
+		{"", "otel: {endpoint: 'http://127.0.0.1:1', ca: ca.pem}", exitUsage, "otel.ca has no effect"},
+		{"", "otel: {endpoint: 'https://127.0.0.1:1?key=a'}", exitUsage, "must not contain a query"},
+		{"", "otel: {endpoint: 'https://127.0.0.1:1', sample_ratio: 10}", exitUsage, "is not a ratio"},
+		{"", "otel: {sample_ratio: 1}", exitUsage, "otel.endpoint is not set"},
 	}
 }

@@ -153,6 +153,7 @@ func layers() map[string]int {
 
 		"cmd/flotilla/internal/backupstore":    13,
 		"cmd/flotilla/internal/backupschedule": 14,
+		"cmd/flotilla/internal/telemetry":      13,
 
 		"cmd/flotilla-connect/internal/mysql":       19,
 		"cmd/flotilla-connect/internal/oauth":       18,
@@ -219,6 +220,7 @@ func owners() map[string][]string {
 		"github.com/cockroachdb/pebble/v2/vfs": {"raftfsm", "raftfsm/store", "cluster/backup", "cluster/local", "cluster/payload", "cmd/flotilla/internal/backupstore", "integration/sim"},
 		"github.com/go-jose/go-jose":           {"session/auth/external"},
 		"github.com/minio/minio-go":            {"cmd/flotilla/internal/backupstore"},
+		"go.opentelemetry.io":                  {"cmd/flotilla/internal/telemetry"},
 		"github.com/soheilhy/cmux":             {"transport"},
 		"github.com/coder/websocket":           {"transport", "cmd/flotilla/mqttc"},
 		"github.com/urfave/cli":                {"cmd/flotilla"},

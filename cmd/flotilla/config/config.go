@@ -40,6 +40,7 @@ type Config struct {
 	Admin     Admin      `key:"admin"`
 	Webhooks  []Webhook  `key:"webhooks" help:"HTTP endpoints to which this node posts events."`
 	Backup    Backup     `key:"backup"`
+	OTel      OTel       `key:"otel"`
 	Settings  Settings   `key:"settings"`
 }
 
@@ -234,6 +235,7 @@ func Default() Config {
 		Placement: Placement{ReplaceAfter: Duration(30 * time.Minute), StableFor: Duration(10 * time.Second)},
 		Admin:     Admin{MetricsAuth: true, TLS: AdminTLS{MinVersion: "1.2"}},
 		Backup:    defaultBackup(),
+		OTel:      defaultOTel(),
 		Drain:     Drain{LBDelay: Duration(5 * time.Second), Rate: 500, Timeout: Duration(time.Minute)},
 		Settings: Settings{
 			Shards: 8, Replicas: 3,

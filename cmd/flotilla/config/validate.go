@@ -48,6 +48,7 @@ func (c *Config) Validate() error {
 	c.checkChain(bad)
 	c.checkAdmin(bad)
 	c.checkBackup(bad)
+	c.checkOTel(bad)
 	c.checkNumbers(bad)
 	c.checkJournal(bad)
 	c.checkSettings(bad)

@@ -190,6 +190,9 @@ func CheckFiles(r *config.Result) error {
 	if _, err := webhooks(c); err != nil {
 		errs = append(errs, err)
 	}
+	if _, err := openSpans(c); err != nil {
+		errs = append(errs, err)
+	}
 	errs = append(errs, backupschedule.Check(r))
 	if _, err := joinToken(c); err != nil {
 		errs = append(errs, err)

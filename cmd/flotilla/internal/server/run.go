@@ -105,10 +105,11 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	defer port.close()
-	node, err := cluster.Start(ctx, nodeConfig)
+	node, stopSpans, err := startNode(ctx, cfg, nodeConfig, reg)
 	if err != nil {
-		return &StartError{Err: err}
+		return err
 	}
+	defer stopSpans()
 	defer collector.Pace(ctx, nodeConfig.Limits.MemoryHigh, node.Connections)()
 	defer backupschedule.Start(ctx, cfg, node, reg)()
 	lg = lg.With(zap.String("node", node.ID()))
