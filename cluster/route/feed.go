@@ -158,36 +158,51 @@ func (f *Feed) SetGateways(up map[string]uint64, primed bool) {
 	ready := f.readyLocked()
 	f.mu.Unlock()
 	finish(ready, nil)
-	for _, id := range fresh {
-		f.sync(id)
-	}
+	f.sync(fresh)
 }
 
-// sync sends a full dump to one gateway, and then the changes that were applied meanwhile.
-func (f *Feed) sync(node string) {
-	f.mu.Lock()
-	s := f.gateways[node]
-	if s == nil || f.closed || s.sending || !f.mayDump(f.generation) {
-		f.mu.Unlock()
-		return // RetryUnsynced tries again
+// sync sends a full dump to some gateways, and then the changes that were applied meanwhile. They share one
+// dump, because building it takes about 2 µs for each filter, and a new leader or a split needs it everywhere.
+func (f *Feed) sync(nodes []string) {
+	type target struct {
+		node     string
+		s        *gateway
+		gen, inc uint64
+		scope    *Scope
 	}
-	s.gen++
-	s.synced, s.sending, s.queue, s.seq = true, true, nil, 0
-	gen, inc, generation := s.gen, s.inc, f.generation
-	scope := s.scope.next(f.scopes[node])
-	s.scope.sent = scope
+	var targets []target
+	f.mu.Lock()
+	generation := f.generation
+	for _, node := range nodes {
+		s := f.gateways[node]
+		if s == nil || f.closed || s.sending || !f.mayDump(generation) {
+			continue // RetryUnsynced tries again
+		}
+		s.gen++
+		s.synced, s.sending, s.queue, s.seq = true, true, nil, 0
+		s.scope.sent = s.scope.next(f.scopes[node])
+		targets = append(targets, target{node, s, s.gen, s.inc, s.scope.sent})
+	}
 	f.mu.Unlock()
-
-	index, all := f.dump()
-	s.sieve, all = sieveDump(scope, index, all)
-	if !f.mayDump(generation) { // the dump may lack the half that the shard has just dropped
-		f.mu.Lock()
-		s.synced, s.sending, s.queue = false, false, nil
-		f.mu.Unlock()
+	if len(targets) == 0 {
 		return
 	}
-	first := Frame{Shard: f.shard, Term: f.term, Incarnation: inc, Index: index, Reset: true, Generation: generation, Scope: scope}
-	f.sendDump(node, s, gen, first, all)
+
+	index, all := f.dump()
+	for _, t := range targets {
+		var routes []router.RouteChange
+		t.s.sieve, routes = sieveDump(t.scope, index, all)
+		if !f.mayDump(generation) { // the dump may lack the half that the shard has just dropped
+			f.mu.Lock()
+			t.s.synced, t.s.sending, t.s.queue = false, false, nil
+			f.mu.Unlock()
+			continue
+		}
+		first := Frame{
+			Shard: f.shard, Term: f.term, Incarnation: t.inc, Index: index, Reset: true, Generation: generation, Scope: t.scope,
+		}
+		f.sendDump(t.node, t.s, t.gen, first, routes)
+	}
 }
 
 // sendDump sends the rest of a dump, one part at a time. A link with a full queue can reject one frame and
@@ -195,7 +210,7 @@ func (f *Feed) sync(node string) {
 // one, and serve with incomplete routes.
 func (f *Feed) sendDump(node string, s *gateway, gen uint64, frame Frame, left []router.RouteChange) {
 	n := nextPart(left)
-	frame.Changes, left = left[:n], left[n:]
+	frame.Changes, left = left[:n:n], left[n:] // this node's table appends to the frame, and others share left
 	frame.Last = len(left) == 0
 	f.sender.SendRoutes(node, frame, func(err error) {
 		f.acked(node, s, gen, frame.Index, frame.Last, err)
@@ -309,9 +324,7 @@ func (f *Feed) RetryUnsynced() {
 		}
 	}
 	f.mu.Unlock()
-	for _, id := range again {
-		f.sync(id)
-	}
+	f.sync(again)
 }
 
 // whenReached calls done(nil) when every gateway that is up has applied all route changes up to index.

@@ -45,7 +45,5 @@ func (f *Feed) SetScopes(scopes map[string]*Scope) {
 		}
 	}
 	f.mu.Unlock()
-	for _, id := range changed {
-		f.sync(id)
-	}
+	f.sync(changed)
 }

@@ -291,3 +291,12 @@ func TestLostTailOfADump_I5(t *testing.T) {
 		t.Errorf("a change in the middle of a dump: %v, whole %v", err, r.Whole.Load())
 	}
 }
+
+func TestGatewaysShareOneDump(t *testing.T) {
+	g, dumps := &fakeGateways{}, 0
+	f := NewFeed(1, 3, 7, g, func() (uint64, []router.RouteChange) { dumps++; return 7, change("dump") }, zap.NewNop())
+	f.SetGateways(map[string]uint64{"a": 1, "b": 1, "c": 1}, true)
+	if f.RetryUnsynced(); dumps != 1 || len(g.frames) != 3 {
+		t.Errorf("%d dumps were built for %d frames, want 1 for 3", dumps, len(g.frames))
+	}
+}
