@@ -119,6 +119,7 @@ func start(cfg local.Config, proof transport.Proof) (*Node, error) {
 	n.Node = local.New(ident.NodeID, cfg, cfg.Logger.With(zap.String("node", ident.NodeID)), n.storageFailed)
 	n.NewJournal()
 	n.events = event.NewLog(n.NodeID, ident.Starts+1, n.Now, event.NewMetrics(cfg.Registerer))
+	n.events.StoreIn(n.Journal)
 	n.Log = n.events.TapLog(n.Log)
 	if n.hooks, err = webhook.New(n.Node, n.events, n.ClusterID); err != nil {
 		n.End(err)

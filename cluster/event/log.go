@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/internal/journal"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
@@ -256,6 +257,7 @@ type Log struct {
 	lost    lostConnections
 	met     *Metrics
 	now     func() int64 // the node's wall clock, in unix ms
+	journal *journal.Journal
 }
 
 // NewLog makes the log of a node. start must differ from that of earlier
@@ -278,6 +280,7 @@ func (ev *Log) keep(e *entry) {
 	if e.Node == "" {
 		e.Node = ev.node
 	}
+	ev.store(e, 0)
 	if ofTenant(e.Type) {
 		ev.Clients.add(e, 0)
 		return
@@ -296,7 +299,9 @@ func (ev *Log) ControlLoaded(v *state.ControlView) {
 func (ev *Log) ControlChanged(before, after *state.ControlView) {
 	for i, e := range controlEvents(before, after) {
 		e.At = time.UnixMilli(after.Clock)
-		ev.Control.add(&entry{Event: e}, controlPos(after.Index, min(uint64(i+1), maxOrdinal)))
+		kept, pos := entry{Event: e}, controlPos(after.Index, min(uint64(i+1), maxOrdinal))
+		ev.store(&kept, pos)
+		ev.Control.add(&kept, pos)
 	}
 }
 
