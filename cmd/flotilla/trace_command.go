@@ -98,7 +98,7 @@ func (a *app) trace(ctx context.Context, ad *admin) error {
 		case r.Reason == view.TraceEndRevoked:
 			return failf(exitAuth, "the trace ended early: %s", r.Message)
 		case r.Reason == view.TraceEndShutdown:
-			return failf(exitUnreachable, "the trace ended early: %s", r.Message)
+			return traceLost(fmt.Errorf("the trace ended early: %s", r.Message))
 		case count > 0:
 			return failf(exitTimeout, "the trace ended after %d of %d packets", packets, count)
 		}
@@ -108,9 +108,13 @@ func (a *app) trace(ctx context.Context, ad *admin) error {
 	case errors.Is(err, errEnoughPackets):
 		return nil
 	case errors.Is(err, client.ErrTraceBroken):
-		return failf(exitUnreachable, "%w", err)
+		return traceLost(err)
 	}
 	return err
+}
+
+func traceLost(err error) error {
+	return &codedError{code: exitUnreachable, err: err, hint: "start a new trace on another node with --endpoint"}
 }
 
 func (ad *admin) printTraceRecord(r *view.TraceRecord) error {
@@ -183,7 +187,7 @@ func traceLine(r *view.TraceRecord, wide bool) string {
 		w.put("reason", r.Reason, true)
 		w.put("msg", r.Message, r.Message != "")
 	} else {
-		w.WriteString(fmt.Sprintf(" %-3s %s", r.Direction, p.Type))
+		_, _ = fmt.Fprintf(&w, " %-3s %s", r.Direction, p.Type)
 		w.packet(p)
 		w.put("bytes", p.Bytes, wide)
 	}

@@ -16,6 +16,10 @@ import (
 // maxItems bounds each list of a record: filters, results, user properties and subscription identifiers.
 const maxItems = 32
 
+// bareAckBytes is the size of a CONNACK or an UNSUBACK before MQTT 5. Those of MQTT 5 are always longer. The
+// server fills in these packets alike for all versions, and the codec leaves out what a version lacks.
+const bareAckBytes = 4
+
 // decode turns an event into a record that shares no memory with it. The caller sets the time and the node.
 func decode(e *session.TapEvent, payloadBytes int) view.TraceRecord {
 	r := view.TraceRecord{Client: text(e.ClientID, maxNameBytes), Connection: e.Conn}
@@ -122,7 +126,9 @@ func (d decoder) packet(packet mqtt.Packet) {
 	case *mqtt.Suback:
 		d.results(p.PacketID, p.Codes, p.ReasonString, true)
 	case *mqtt.Unsuback:
-		d.results(p.PacketID, p.Codes, p.ReasonString, false)
+		if d.PacketID = p.PacketID; d.Bytes != bareAckBytes {
+			d.results(p.PacketID, p.Codes, p.ReasonString, false)
+		}
 	case *mqtt.Disconnect:
 		d.reason(p.Code, p.ReasonString)
 		d.set("session_expiry_s", p.SessionExpiry, p.HasSessionExpiry)
@@ -174,6 +180,11 @@ func limited(receiveMaximum uint16) bool { return receiveMaximum != 0 && receive
 func (d decoder) connack(p *mqtt.Connack) {
 	d.reason(p.Code, p.ReasonString)
 	d.set("session_present", p.SessionPresent, !p.Code.Failed())
+	if d.Bytes == bareAckBytes {
+		code, ok := p.Code.ReturnCode()
+		d.set("return_code", code, ok)
+		return
+	}
 	d.set("session_expiry_s", p.SessionExpiry, p.HasSessionExpiry)
 	d.set("receive_maximum", p.ReceiveMaximum, limited(p.ReceiveMaximum))
 	d.set("maximum_qos", p.MaximumQoS, p.HasMaximumQoS)

@@ -20,6 +20,7 @@
 //
 // # Locks
 //
-// Service.mu guards the set of captures and streams, and capture.mu one capture. They are never held together
-// or across an RPC. Observe takes capture.mu under the lock of a connection.
+// Service.mu guards the set of captures, capture.mu the records of one, and exchanges.mu its packet
+// identifiers. They are never held together or across an RPC. Observe takes the last two under the lock of a
+// connection.
 package trace

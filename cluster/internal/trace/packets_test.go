@@ -156,6 +156,22 @@ func TestTraceHidesSecrets(t *testing.T) {
 	}
 }
 
+func TestOlderClientsGetNoPropertiesInTheirTrace(t *testing.T) {
+	run(t, []string{"n1"}, func(r *rig) {
+		s := r.trace(view.TraceQuery{Client: "dev"}, "")
+		c := r.dial("n1", "10.0.0.1", mqtt.V311)
+		c.Connect(r, &mqtt.Connect{ClientID: "dev", CleanStart: true})
+		c.MustSend(r, &mqtt.Unsubscribe{PacketID: 1, Filters: []string{"a"}})
+		records := r.expect(s, "n1 dev in CONNECT", "n1 dev out CONNACK", "n1 dev in UNSUBSCRIBE", "n1 dev out UNSUBACK")
+		if got := r.json(records[1].Packet.Fields); got != `{"return_code":0,"session_present":false}` {
+			r.Errorf("CONNACK has %s", got)
+		}
+		if got := records[3].Packet.Results; got != nil {
+			r.Errorf("UNSUBACK has %q", got)
+		}
+	})
+}
+
 func TestPayloadIsCutSafely(t *testing.T) {
 	binary := func(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
 	for _, c := range []struct {
