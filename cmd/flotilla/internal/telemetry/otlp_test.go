@@ -189,7 +189,8 @@ func TestTraceAcrossNodes(t *testing.T) {
 	rc.await(t, "t/large", acknowledged)
 	rc.await(t, "t/qos0", "deliver@n2/kept/sent deliver@n3/clean/sent deliver@n3/member/sent publish@n1/pub")
 	rc.await(t, "nobody", "publish@n1/pub/no_subscribers")
-	rc.await(t, "retained", "commit@n1 deliver@n2/late/acknowledged deliver@n3/late-kept/acknowledged publish@n1/pub/accepted")
+	rc.await(t, "retained", "commit@n1 deliver@n2/late/acknowledged deliver@n3/late-kept/acknowledged "+
+		"publish@n1/pub/no_subscribers")
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
 	if bytes.Contains(rc.raw, []byte("confidential")) {

@@ -97,7 +97,7 @@ func (r *Recorder) StartPublish(tenant string, m *command.Message) session.Publi
 	attrs := append(attributes("publish", tenant, m.Publisher, m), semconv.MessagingOperationTypeProcess,
 		attrQoS.Int(int(m.QoS)), attrRetain.Bool(m.Retain))
 	_, span := p.tracer.Start(ctx, "publish", trace.WithSpanKind(trace.SpanKindConsumer), trace.WithAttributes(attrs...))
-	return &publishSpan{tracer: p.tracer, span: span, commits: m.QoS > 0}
+	return &publishSpan{tracer: p.tracer, span: span, commits: m.QoS > 0, retained: m.Retain}
 }
 
 // StartDelivery implements session.SpanRecorder.
@@ -142,10 +142,10 @@ func clip[T string | []byte](text T) string {
 }
 
 type publishSpan struct {
-	tracer  trace.Tracer
-	span    trace.Span
-	commits bool
-	routed  atomic.Pointer[time.Time]
+	tracer            trace.Tracer
+	span              trace.Span
+	commits, retained bool
+	routed            atomic.Pointer[time.Time]
 }
 
 func (s *publishSpan) Routed() {
@@ -167,6 +167,9 @@ func (s *publishSpan) End(o *session.Outcome) {
 		fail(s.span, "refused", cmp.Or(o.Reason, o.Code.String()))
 	case o.Code == mqtt.NoMatchingSubscribers:
 		s.span.SetAttributes(attrOutcome.String("no_subscribers"))
+		if routed = cmp.Or(routed, &now); !s.retained {
+			routed = nil // nothing was stored
+		}
 	default:
 		s.span.SetAttributes(attrOutcome.String("accepted"))
 		routed = cmp.Or(routed, &now) // the outcome can arrive before Routed

@@ -83,7 +83,8 @@ func TestIDsAreStable(t *testing.T) {
 	m := &command.Message{Topic: []byte("t"), Payload: []byte("on"), Publisher: "a", PublishedAt: 1_700_000_000_000}
 	key := fingerprint("acme", m, parent{})
 	got := idsOf("c", key, parent{})
-	if text := fmt.Sprintf("%x %s %s", envelope(m), got.traceID, got.spanID); text != "GOLDEN" {
+	const want = "e7638e425c05ee2c dcc809d5c90064089f76edc08419a3f6 9a8c108252df3e9b"
+	if text := fmt.Sprintf("%x %s %s", envelope(m), got.traceID, got.spanID); text != want {
 		t.Errorf("envelope, trace ID and span ID: %s", text)
 	}
 	if idsOf("another cluster", key, parent{}) == got {
@@ -108,8 +109,7 @@ func TestOnePublisherCannotTakeAllSpans(t *testing.T) {
 		flood := func(publisher func(int) string) (published, delivered int) {
 			for i := range 1000 {
 				m := message(publisher(i), strconv.Itoa(i))
-				traced := f.publish(m)
-				if traced {
+				if f.publish(m) {
 					published++
 				}
 				for range 20 {
