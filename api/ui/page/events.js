@@ -69,7 +69,7 @@ export const events = ({ tenant = caller.tenant }) => [
     ["New events", { name: "hold", options: [["", "Follow"], ["1", "Pause"]] }],
     ["Client ID", { name: "client" }], !caller.tenant && ["Node", { name: "node" }],
   ], ({ type, client, node, hold, limit = 50 }, range) => recent({ type, client, node, limit, ...range }, {
-    every: hold || range.until ? Infinity : 1,
+    every: hold || range.until ? Infinity : range.since ? 3 : 1,
     older: () => limit < most
       ? h("p", h("a", { href: changed({ limit: Math.min(most, limit * 5), hold: 1 }) }, "Older events"))
       : soft("There are older events. Narrow the filters to see them."),

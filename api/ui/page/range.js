@@ -2,7 +2,7 @@
 
 import { here } from "./address.js";
 import { h } from "./dom.js";
-import { count, moment } from "./format.js";
+import { clock, count, moment } from "./format.js";
 import { bullets, field, filtered, name, note, said } from "./parts.js";
 
 /** @typedef {Record<string, string>} Params the values in the page's URL */
@@ -48,8 +48,18 @@ export function ranged(fields, show) {
     const { since, until } = params, end = Date.parse(until);
     return show(params, { since: since || (end ? new Date(end - dayMS).toISOString() : undefined), until });
   });
-  form.append(...timeField("From", "since"), ...timeField("Until", "until"));
+  form.append(h("div.fields.range", timeField("From", "since"), timeField("Until", "until")));
   return [form, result];
+}
+
+/**
+ * @param {string} from a time in RFC 3339
+ * @param {string} to
+ * @returns {string} both in local time. If only the first has a date, the second is marked as today.
+ */
+export function period(from, to) {
+  const today = (/** @type {string} */ at) => moment(at) === clock(at);
+  return `${moment(from)} to ${today(to) && !today(from) ? "today " : ""}${moment(to)}`;
 }
 
 /**
@@ -67,7 +77,7 @@ export const unanswered = (nodes = []) => nodes.length > 0 && note("warn",
 export const gapNote = (gaps = []) => gaps.length > 0 && note("warn",
   h("p", `The journal has ${count(gaps.length, "gap")} in this time range:`),
   bullets(gaps.slice(0, gapsShown).map(g => [
-    g.node && [name(g.node), ", "], `${g.records} records from ${moment(g.from)} to ${moment(g.to)}`,
+    g.node && [name(g.node), ", "], `${g.records} records from ${period(g.from, g.to)}`,
     g.lost ? ` (${count(g.lost, "record")})` : "", ": ", said(g.reason),
   ])),
   gaps.length > gapsShown && h("p", "Narrow the time range to see the others."));

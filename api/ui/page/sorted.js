@@ -50,7 +50,7 @@ function listing({ route, searchBy, fields, filters, columns, figures, empty }) 
     ["Search by " + searchBy, { name: "q", type: "search" }], ...fields,
     ["Sort by", { name: "sort", options: sorts }],
   ];
-  return card("", filtered(inputs, (/** @type {Params} */ params) => {
+  const [form, result] = filtered(inputs, (/** @type {Params} */ params) => {
     const { q, sort, cursor } = params, main = figures.find(f => f[0] === sort) ?? figures[0];
     const cols = [...columns, ...figures.filter(f => f[3] || f === main)
       .map(f => [f[1], f[2], f === main ? "n" : "n minor"])];
@@ -59,8 +59,19 @@ function listing({ route, searchBy, fields, filters, columns, figures, empty }) 
     if (sort) selection.set("sort", sort);
     const target = selection.size ? `${route}?${selection}` : q ? "search/" + route : route;
     const options = { searching: searching || Boolean(sort), empty };
-    return paged(target, { text: q, cursor }, cols, /** @type {any} */ (options));
-  }));
+    return [
+      paged(target, { text: q, cursor }, cols, /** @type {any} */ (options)),
+      q && soft("A client without a session is in no list, but it has a timeline: ",
+        link("client", { id: q }, "open the page for this exact ID"), "."),
+    ];
+  });
+  // Enter does not submit a form that has two text inputs and no button.
+  form.onkeydown = (/** @type {KeyboardEvent} */ event) => {
+    if (event.key !== "Enter" || !(event.target instanceof HTMLInputElement)) return;
+    event.preventDefault();
+    form.requestSubmit();
+  };
+  return card("", form, result);
 }
 
 /** @type {(cell: (c: Client) => string) => (c: Client) => string} */
@@ -88,7 +99,7 @@ export const clients = () => [
   listing({
     route: "clients", searchBy: "client ID, user or address", empty: "No clients are connected.",
     fields: [
-      !caller.tenant && ["Node", { name: "node", class: "short" }],
+      !("tenant" in caller) && ["Node", { name: "node", class: "short" }],
       ["State", { name: "state", options: [["", "All"], ["slow", "Slow"], ["ok", "Keeping up"]] }],
     ],
     filters: p => [p.node && "node=" + p.node, p.state && "state=" + p.state],

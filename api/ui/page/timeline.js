@@ -5,7 +5,7 @@ import { fill, h } from "./dom.js";
 import { count, moment, size } from "./format.js";
 import { live } from "./live.js";
 import { badge, bullets, card, name, nodeLink, row, said, soft, table, topicLink } from "./parts.js";
-import { gapNote, ranged, unanswered } from "./range.js";
+import { gapNote, period, ranged, unanswered } from "./range.js";
 
 /**
  * @typedef {object} HistoryRecord
@@ -26,6 +26,7 @@ import { gapNote, ranged, unanswered } from "./range.js";
  * @property {string} outcome
  * @property {string} cause
  * @property {boolean} [problem]
+ * @property {boolean} [uncertain]
  * @property {HistoryRecord[]} [records]
  */
 
@@ -55,7 +56,8 @@ const recordColumns = [
  * @param {MessageFate} m
  * @returns {string} green only for a message that has arrived
  */
-const toneOf = m => m.problem ? "warn" : ["acknowledged", "delivered"].includes(m.outcome) ? "good" : "plain";
+const toneOf = m => m.problem ? "warn"
+  : !m.uncertain && ["acknowledged", "delivered"].includes(m.outcome) ? "good" : "plain";
 
 /**
  * @param {MessageFate} m
@@ -111,7 +113,7 @@ function pages(route, query) {
           next ? "Nothing found yet. The search continues on the next page." : "Nothing was recorded.")),
         h("div.heading",
           soft(`${count(items.length, messages ? "message" : "record")}, newest first. `,
-            `The range is ${moment(since)} to ${moment(until)}.`),
+            `The range is ${period(since, until)}.`),
           row(cursors.length > 0 && step("Newer", cursors.slice(0, -1)),
             next && step("Older", [...cursors, next]))),
       ];

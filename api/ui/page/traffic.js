@@ -48,8 +48,8 @@ export function traffic(span = "1h", node) {
       const past = await get("history", { span, node }), { dropped, refused } = past;
       return [
         past.missing_nodes.length > 0 &&
-          note("warn", `Metrics from ${past.missing_nodes.join(", ")} are missing since the last response. `,
-            "The charts keep the earlier ones."),
+          note("warn", `Metrics from ${past.missing_nodes.join(", ")} are missing: no response. `,
+            "The charts keep what was collected earlier."),
         h("div.charts",
           chart(past, "Messages per second", rate, { in: p => p.messages_in, out: p => p.messages_out }),
           chart(past, "Acknowledgement latency", millis, quantiles("ack")),

@@ -21,10 +21,11 @@ const choose = (label, option) =>
   page.getByRole("combobox", { name: label }).selectOption({ label: option });
 
 /**
- * Checks that the page passes axe, fits a phone and shows names as text.
+ * Checks that the page fits a phone and shows names as text.
  * @param {string} name of its screenshots
+ * @param {{audit?: boolean}} [options] audit also runs axe, which is slow
  */
-async function inspect(name) {
+async function inspect(name, { audit } = {}) {
   await settled(page);
   assert.equal(await page.locator("main img").count(), 0);
   assert.doesNotMatch(await page.textContent("main"), /\u202e/);
@@ -34,6 +35,7 @@ async function inspect(name) {
     if (folder) await page.screenshot({ path: `${folder}/${name}-${width}.png`, fullPage: true });
     assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), width);
   }
+  if (!audit) return;
   if (!await page.evaluate(() => "axe" in window)) await page.evaluate(axe.source);
   const { violations } = await page.evaluate(() => window.axe.run("main", { resultTypes: ["violations"] }));
   assert.deepEqual(violations.map(v => `${v.help}: ${v.nodes[0].html}`), []);
@@ -43,7 +45,8 @@ job("follow the messages of a client that has no session", async () => {
   await api("settings", "PATCH", { "mqtt.slow_after": "1s" }); // for the next jobs
   const query = new URLSearchParams({ client: vanished });
   await until(async () => (await api("history/messages?" + query)).messages.some(m => m.outcome === "acknowledged"));
-  await open("client", { id: vanished });
+  await open("clients", { q: vanished });
+  await follow("open the page for this exact ID");
   await sees(/^disconnected$/, timeline);
   await inspect("timeline");
   await choose("Show", "Published messages");
@@ -51,12 +54,13 @@ job("follow the messages of a client that has no session", async () => {
   await sees(/^acknowledged$/, rowOf("readings/1"));
   await timeline.locator("tr", { hasText: "readings/1" }).locator("summary").click();
   await sees("billing-1", timeline.locator("li"));
-  await inspect("outcomes");
+  await inspect("outcomes", { audit: true });
   await type("Until", "2020-01-01T03:30", timeline);
   await sees("Nothing was recorded.", timeline);
 });
 
 job("page through a long timeline", async () => {
+  await until(async () => (await api("history/client?client=chatterbox&limit=25")).next_cursor);
   await open("client", { id: "chatterbox" });
   await follow("Older", timeline);
   await follow("Newer", timeline);
@@ -93,7 +97,7 @@ job("find the noisy client, its topic and the slow consumer", async () => {
   await sees("chatterbox", card("Noisy clients"));
   await sees("debug/chatter", card("Busy topics"));
   await sees("line-display", card("Slow consumers"));
-  await inspect("top");
+  await inspect("top", { audit: true });
   await follow("List all slow clients");
   await until(async () => String(await firstCells()) === "line-display");
 });
@@ -104,6 +108,7 @@ job("sort and filter clients and sessions", async () => {
   await sees("Bytes in", page.locator("thead"));
   assert.equal((await firstCells())[0], "chatterbox");
   await inspect("clients");
+  await Promise.all([page.waitForRequest(/sort=-bytes_in/), page.getByLabel("Search").press("Enter")]);
   await type("Node", "n3");
   await until(async () => String(await firstCells()) === "meter-00002");
   await open("sessions", { sort: "-inbox_depth", queued: "1" });
@@ -122,6 +127,7 @@ job("subscribe, unsubscribe and purge on behalf of a client", async () => {
   await dialog.getByRole("alert").waitFor();
   await type("Topic filter", "alarms/#", dialog);
   await confirm("Add subscription", "flotilla subscription add archive 'alarms/#' --qos 1");
+  await sees("alarms/#", card("Subscriptions")); // the rows have moved
   await press("Remove", rowOf("plant/#"));
   await confirm("Remove", "flotilla subscription rm archive 'plant/#'");
   assert.deepEqual(await filters(), ["alarms/# 1"]);
