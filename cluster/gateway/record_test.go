@@ -214,7 +214,8 @@ func TestShardRecordsDropsOnce(t *testing.T) {
 
 func TestRecordsOfRefusalsAndLimits(t *testing.T) {
 	cfg := clustertest.Config(t, t.TempDir())
-	cfg.Settings.InboxMaxMessages, cfg.Session.ClientMessages, cfg.Drain.LBDelay = 1, 50, 0
+	cfg.Settings.InboxMaxMessages, cfg.Settings.InboxOverflow = 1, "refuse"
+	cfg.Session.ClientMessages, cfg.Drain.LBDelay = 50, 0
 	n, _ := clustertest.StartCounted(t, cfg)
 	js := journals{n}
 	rule := view.NewRule{Rule: view.Rule{Deny: "all", Topics: []string{"secret/#"}}, RuleOptions: view.RuleOptions{Default: "allow"}}

@@ -192,7 +192,7 @@ func inRoom() map[string][]string {
 		"transport/transporttest": {"transport"},
 		"raftfsm/state/statetest": {"raftfsm/state"},
 		"raftfsm/state/roster":    {"raftfsm/command", "raftfsm/state/tree"},
-		"session":                 {"session/terms"},
+		"session":                 {"session/terms", "internal/journal", "internal/recording"},
 		"session/acl":             {"session"},
 		"internal/recording":      {"internal/journal"},
 		"session/auth":            {"session"},
