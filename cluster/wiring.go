@@ -14,6 +14,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/history"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/split"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/timeline"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/trace"
 	"github.com/flotilla-mqtt/flotilla/cluster/limit"
 	"github.com/flotilla-mqtt/flotilla/cluster/listener"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
@@ -53,7 +54,7 @@ func (n *Node) open(ident *form.Identity, proof transport.Proof) error {
 	if err := n.openGateway(payloads, reader); err != nil {
 		return err
 	}
-	n.Traces = n.newTraces()
+	n.Traces = trace.ForNode(n.Peers, n.Groups, n.server)
 	n.Traces.Register(&n.Peers.Questions)
 	n.Groups.Attach(n.member.Port, n.Gateway)
 	n.openLinks()
