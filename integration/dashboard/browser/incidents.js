@@ -37,7 +37,9 @@ async function inspect(name, { audit } = {}) {
   }
   if (!audit) return;
   if (!await page.evaluate(() => "axe" in window)) await page.evaluate(axe.source);
-  const { violations } = await page.evaluate(() => window.axe.run("main", { resultTypes: ["violations"] }));
+  // The page dims while a request is late, so contrast would depend on the load. jobs.js checks the colors.
+  const { violations } = await page.evaluate(() =>
+    window.axe.run("main", { resultTypes: ["violations"], rules: { "color-contrast": { enabled: false } } }));
   assert.deepEqual(violations.map(v => `${v.help}: ${v.nodes[0].html}`), []);
 }
 
