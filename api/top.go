@@ -25,6 +25,14 @@ type selectInput struct {
 	Text   string   `query:"text" maxLength:"65535" doc:"Case-insensitive text to find in the client ID, or in the user or address of a client."`
 }
 
+// Resolve implements huma.Resolver. huma discards all values of a parameter if the first is empty, which would
+// return the unfiltered list instead of an error.
+func (in *selectInput) Resolve(ctx huma.Context) []error {
+	u := ctx.URL()
+	in.Filter = u.Query()["filter"]
+	return nil
+}
+
 type topInput struct {
 	Limit int    `query:"limit" minimum:"1" maximum:"100" default:"10" doc:"Maximum number of items in each list."`
 	By    string `query:"by" enum:"messages,bytes" default:"messages" doc:"The rate by which clients and topics are ranked."`

@@ -53,6 +53,7 @@ func TestTopAndSelectedLists(t *testing.T) {
 		{"client ls --sort -denied --filter username=a,b --filter inflight>1 --limit 5 --stale -o name", exitOK,
 			[]string{`client/5 -denied ["username=a,b" "inflight>1"]`, "incomplete: node n3"}},
 		{"client ls --sort -denied --filter node=n1 --limit 0 --stale -o name", exitOK, []string{`client/1000 ["node=n1"]`}},
+		{"client ls --filter= --filter node=n1 --stale -o name", exitOK, []string{`["" "node=n1"]`}},
 		{"client ls --filter node=n1", exitServer, []string{"node n3 did not answer"}},
 		{"session ls --filter inflight=0 --filter client_id=b -o name", exitOK, []string{"session/b"}},
 		{"session ls --filter inflight>0", exitUsage, []string{"use one of the valid fields"}},

@@ -38,7 +38,7 @@ func TestAgesFollowAConsumerThatLags(t *testing.T) {
 			now, oldest := int64(s)*second, Position{7, s - min(s, lag)}
 			a.Observe(now, oldest, Position{7, s})
 			want := time.Duration(max(min(s, lag), 1)-1) * time.Second
-			if got := a.Oldest(now, oldest); got > want || got < want*85/100 || len(a.marks) > maxMarks {
+			if got := a.Oldest(now, oldest); got > want || got < want*9/10 || len(a.marks) > maxMarks {
 				t.Fatalf("lag %d at %d s: age %v with %d marks, want %v", lag, s, got, len(a.marks), want)
 			}
 		}
