@@ -64,7 +64,7 @@ func BenchmarkWrite(b *testing.B) {
 	w.finish()
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*count), "ns/record")
 	b.ReportMetric(float64(len(records))/float64(count), "encoded-B/record")
-	b.ReportMetric(float64(len(w.block))/float64(count), "stored-B/record")
+	b.ReportMetric(float64(len(encodeBlock(nil, records)))/float64(count), "stored-B/record")
 }
 
 // BenchmarkQuery searches a full journal of the default size.

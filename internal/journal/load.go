@@ -15,6 +15,9 @@ const (
 	// loss, those in the page cache are gone too, which Linux writes after 30 to 35 s.
 	crashTail     = int64(2 * flushAge)
 	powerLossTail = int64(40 * time.Second)
+	// overlap bounds how far consecutive segments of a stream overlap in time: the writer drains the stripes one
+	// after the other, and a stream above its write rate waits several seconds for that.
+	overlap = int64(20 * time.Second)
 )
 
 // loss is what is wrong with a file.
@@ -183,11 +186,11 @@ func (w *writer) noteLosses(losses []loss, crashed bool) {
 				continue
 			}
 			if other.number > g.number {
-				to = oldest
+				to = min(oldest+overlap, max(oldest, w.started))
 				break
 			}
 			if other != g || l.torn {
-				from = newest
+				from = newest - overlap
 			}
 		}
 		w.note(g.stream.gap(GapDamaged, min(from, to), max(from, to), 0))
