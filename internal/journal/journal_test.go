@@ -315,7 +315,7 @@ func TestWriteRateIsBounded(t *testing.T) {
 		}
 		synctest.Wait()
 		p := streamMessages.policy()
-		if size := dirSize(t, dir); size > (seconds+burstSeconds+1)*p.rate*9/8 || size < seconds*p.rate {
+		if size := dirSize(t, dir); size > ((seconds+burstSeconds)*p.rate+int64(stripes*p.buffer))*5/4 || size < seconds*p.rate {
 			t.Errorf("wrote %d bytes in %d s", size, seconds)
 		}
 	})

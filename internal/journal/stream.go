@@ -35,7 +35,7 @@ func (s stream) policy() policy {
 	case streamNoisyClients:
 		return policy{"noisy-clients", clientKinds, true, 3, 256 << 10, 256 << 10}
 	case streamMessages:
-		return policy{"messages", MessageKinds, false, 50, 256 << 10, 2 << 20}
+		return policy{"messages", MessageKinds, false, 50, 256 << 10, 1 << 20}
 	default:
 		return policy{"noisy-messages", MessageKinds, true, 20, 256 << 10, 512 << 10}
 	}
