@@ -1,10 +1,12 @@
 package journal
 
 import (
+	"bytes"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -125,7 +127,8 @@ func (w *writer) repair(g *segment) (contiguous bool) {
 	x := g.index.shrink()
 	g.index, g.size = nil, size
 	if len(g.chunks) == 0 {
-		return contiguous
+		// A crash can leave a new file empty, filled with zeros, or with only its header.
+		return len(b) == 0 || b[0] == 0 || bytes.HasPrefix(b, []byte(fileMagic))
 	}
 	footer := g.footer(x)
 	if err := replaceTail(w.path(g), g.end, footer); err != nil {
@@ -175,7 +178,8 @@ func (w *writer) noteDowntime(previous *state) {
 func (w *writer) noteLosses(losses []loss, crashed bool) {
 	for _, l := range losses {
 		g, list := l.segment, w.segments[l.segment.stream]
-		if l.torn && crashed && g == list[len(list)-1] {
+		later := func(other *segment) bool { return other.number > g.number && len(other.chunks) > 0 }
+		if l.torn && crashed && !slices.ContainsFunc(list, later) {
 			continue
 		}
 		// The missing records lie between those of the neighbors.

@@ -97,6 +97,23 @@ func TestForeignFilesAreLeftAlone(t *testing.T) {
 	})
 }
 
+func TestWarningAfterACrashNamesOnlyTheDamagedFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		core, logs := observer.New(zap.WarnLevel)
+		cfg := Config{Dir: t.TempDir(), Logger: zap.New(core)}
+		j := open(t, cfg)
+		j.Append(&Record{Kind: Connected, Client: "c"})
+		pass(2 * time.Second)
+		j.Abort()
+		junk := filepath.Join(cfg.Dir, "clients-0000000099.journal")
+		rewrite(t, junk, func([]byte) []byte { return []byte("junk") })
+		p := ask(t, open(t, cfg), Query{})
+		if len(p.Records) != 1 || logs.Len() != 1 || logs.FilterField(zap.String("file", junk)).Len() != 1 {
+			t.Errorf("got %+v with the warnings %v", p, logs.All())
+		}
+	})
+}
+
 // The sample pins format 1, including the hashes of its index.
 func TestFormat1StaysReadable(t *testing.T) {
 	dir := t.TempDir()
