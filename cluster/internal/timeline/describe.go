@@ -76,9 +76,9 @@ func clientText(r *journal.Record) (text string, problem bool) {
 		if r.Reason != "" {
 			return because("The node refused a subscription to "+word(r.Topic), why), true
 		}
-		return fmt.Sprintf("Subscribed to %s with QoS %d.", word(r.Topic), r.QoS), false
+		return because(fmt.Sprintf("Subscribed to %s with QoS %d", word(r.Topic), r.QoS), r.Detail), false
 	case journal.Unsubscribed:
-		return "Unsubscribed from " + word(r.Topic) + ".", false
+		return because("Unsubscribed from "+word(r.Topic), r.Detail), false
 	case journal.Denied:
 		return because("Tried to "+r.Reason+" to "+word(r.Topic), cmp.Or(r.Detail, "denied")), true
 	case journal.Throttled:

@@ -174,6 +174,9 @@ func (res *result) cut(after position, limit int, descending bool) {
 	res.entries = kept
 }
 
+// malformed begins the error with which every version answers a request type that it does not know.
+const malformed = "malformed peer frame"
+
 // whyMissing describes a node's failure. It omits the error's text, which a tenant's key must not see.
 func whyMissing(err error) string {
 	var remote *peer.RemoteError
@@ -182,7 +185,7 @@ func whyMissing(err error) string {
 		return "the node was too busy to search its journal in time"
 	case errors.Is(err, context.DeadlineExceeded):
 		return "the node did not answer in time"
-	case errors.As(err, &remote) && strings.Contains(remote.Message, "unknown request type"):
+	case errors.As(err, &remote) && strings.HasPrefix(remote.Message, malformed):
 		return "the node did not answer: older version"
 	case errors.Is(err, peer.ErrLinkDown), errors.Is(err, peer.ErrBusy):
 		return "the node cannot be reached"

@@ -191,7 +191,7 @@ func TestMissingRecordsAreNamed(t *testing.T) {
 			case "busy":
 				return &journal.Page{More: true, TimedOut: true}, nil
 			case "old":
-				return nil, &peer.RemoteError{Message: "malformed: unknown request type 140"}
+				return nil, &peer.RemoteError{Message: "malformed peer frame: question 140 is unknown"}
 			case "slow":
 				return nil, context.DeadlineExceeded
 			case "torn":
@@ -247,6 +247,14 @@ func TestTenantSeesOnlyItself(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestTextNamesWhoChangedASubscription(t *testing.T) {
+	for _, kind := range []journal.Kind{journal.Subscribed, journal.Unsubscribed} {
+		if text, _ := clientText(&journal.Record{Kind: kind, Topic: "t", Detail: "requested by key:ops"}); !strings.Contains(text, "key:ops") {
+			t.Errorf("got %q", text)
+		}
+	}
 }
 
 func TestOddClientIDs(t *testing.T) {
