@@ -185,7 +185,7 @@ func TestSurvivorRecordsClientsOfDeadNode(t *testing.T) {
 	journals{store}.expectClient(t, "gone", journal.Disconnected, "node_lost  the client's node "+gateway.ID())
 }
 
-// After the restart the log is replayed, and the queued messages are only on disk.
+// After the restart the queued messages are only on disk. After the crash the log is replayed.
 func TestShardRecordsDropsOnce(t *testing.T) {
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.InboxMaxMessages, cfg.Settings.InboxOverflow, cfg.Drain.LBDelay = 2, "drop_oldest", 0
@@ -209,6 +209,14 @@ func TestShardRecordsDropsOnce(t *testing.T) {
 	js.expectOne(t, "q/old", "published pub", "queued sub", "expired sub expired")
 	for i, reason := range []string{"inbox_full", "inbox_full", "session_ended", "session_ended"} {
 		js.expectOne(t, fmt.Sprint("q/", i), "published pub", "queued sub", "dropped sub "+reason)
+	}
+
+	n.Kill()
+	crashed := time.Now()
+	n = clustertest.Start(t, cfg)
+	clustertest.WaitReady(t, n)
+	if again := (journals{n}).query(t, journal.Query{Since: crashed, Kinds: journal.MessageKinds}); len(again) > 0 {
+		t.Errorf("the replay recorded %+v", again)
 	}
 }
 
