@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -19,30 +20,34 @@ const (
 )
 
 // ClientHistory returns one page of the timeline of f.Client. For the next page, set f.Cursor to NextCursor.
-// Only an empty NextCursor marks the end: a page before it may be empty.
+// Only an empty NextCursor marks the end: a page before it may be empty. Topic, Types and Node do not apply.
 func (c *Client) ClientHistory(ctx context.Context, f view.HistoryFilter) (view.ClientHistory, error) {
-	return decode[view.ClientHistory](c.Raw(ctx, http.MethodGet, PathClientHistory, historyQuery(&f), nil))
+	q := historyQuery(&f, nil)
+	if f.NoMessages {
+		q.Set("messages", "false")
+	}
+	return decode[view.ClientHistory](c.Raw(ctx, http.MethodGet, PathClientHistory, q, nil))
 }
 
 // MessageHistory returns one page of the publishes that f.Client and f.Topic select, with what became of each.
-// It is paged like ClientHistory.
+// It is paged like ClientHistory. NoMessages, Types and Node do not apply.
 func (c *Client) MessageHistory(ctx context.Context, f view.HistoryFilter) (view.MessageHistory, error) {
-	return decode[view.MessageHistory](c.Raw(ctx, http.MethodGet, PathMessageHistory, historyQuery(&f), nil))
+	q := historyQuery(&f, map[string]string{"topic": f.Topic})
+	return decode[view.MessageHistory](c.Raw(ctx, http.MethodGet, PathMessageHistory, q, nil))
 }
 
 // RecentEvents returns the newest events that f.Types, f.Client and f.Node select. If f has a time range or an
-// order, it is paged like ClientHistory.
+// order, it is paged like ClientHistory. Topic and NoMessages do not apply.
 func (c *Client) RecentEvents(ctx context.Context, f view.HistoryFilter) (view.RecentEvents, error) {
-	return decode[view.RecentEvents](c.Raw(ctx, http.MethodGet, PathRecentEvents, historyQuery(&f), nil))
+	q := historyQuery(&f, map[string]string{"type": strings.Join(f.Types, ","), "node": f.Node})
+	return decode[view.RecentEvents](c.Raw(ctx, http.MethodGet, PathRecentEvents, q, nil))
 }
 
-// historyQuery encodes every field that is set, so that a route rejects a field that it does not support.
-func historyQuery(f *view.HistoryFilter) url.Values {
-	q := url.Values{}
-	for name, value := range map[string]string{
-		"client": f.Client, "topic": f.Topic, "type": strings.Join(f.Types, ","), "node": f.Node,
-		"order": f.Order, "cursor": f.Cursor,
-	} {
+// historyQuery encodes the fields that apply to all three routes, and the parameters of one route.
+func historyQuery(f *view.HistoryFilter, own map[string]string) url.Values {
+	q, params := url.Values{}, map[string]string{"client": f.Client, "order": f.Order, "cursor": f.Cursor}
+	maps.Copy(params, own)
+	for name, value := range params {
 		if value != "" {
 			q.Set(name, value)
 		}
@@ -54,9 +59,6 @@ func historyQuery(f *view.HistoryFilter) url.Values {
 	}
 	if f.Limit != 0 {
 		q.Set("limit", strconv.Itoa(f.Limit))
-	}
-	if f.NoMessages {
-		q.Set("messages", "false")
 	}
 	return q
 }
