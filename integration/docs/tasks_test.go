@@ -37,6 +37,7 @@ func TestTaskPages(t *testing.T) {
 		{page{path: "docs/admin-api.md", prelude: startNode, tools: []string{"curl", "openssl"}}, []string{"401"}},
 		{page{path: "docs/backends.md", prelude: startNode, tools: []string{"curl"}}, []string{"update-now", "1 dropped, 0 remaining"}},
 		{page{path: "docs/monitoring.md", prelude: startNode, tools: []string{"curl"}}, []string{"flotilla_ready 1"}},
+		{page{path: "docs/history.md", prelude: startNode, tools: []string{"curl"}}, nil},
 		{page{path: "docs/configuration.md", prelude: startNode}, nil},
 		{page{path: "docs/splits.md", prelude: startNode}, []string{"group/3 split", "the cluster has 12 shards"}},
 	} {
