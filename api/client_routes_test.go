@@ -12,7 +12,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
@@ -122,8 +121,8 @@ func TestEveryRouteHasAClientMethod(t *testing.T) {
 func sampleOf(t reflect.Type) reflect.Value {
 	v := reflect.New(t).Elem()
 	switch {
-	case t == reflect.TypeFor[time.Time]():
-		v.Set(reflect.ValueOf(exampleTime()))
+	case t == reflect.TypeFor[view.HistoryFilter](): // its routes share only these fields
+		v.Set(reflect.ValueOf(view.HistoryFilter{Client: "1", Since: exampleTime(), Until: exampleTime(), Limit: 1, Cursor: "1"}))
 	case t == reflect.TypeFor[io.Writer]():
 		v.Set(reflect.ValueOf(io.Discard))
 	case t == reflect.TypeFor[io.ReadCloser]():

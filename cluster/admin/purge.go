@@ -26,8 +26,9 @@ const (
 	// purgeTime is how long a purge starts new commands. It leaves the last one time to commit before the
 	// request times out.
 	purgeTime = 5 * time.Second
-	// purgeRecords is how many messages of one purge get their own record in the history.
-	purgeRecords = 1000
+	// purgeRecords is how many messages of one purge get their own record. More would hide the rest of
+	// the client's history.
+	purgeRecords = 100
 	// recordField is the length to which the journal cuts a topic or a client ID.
 	recordField = 1024
 )
@@ -75,7 +76,7 @@ func (ad *Admin) purge(ctx context.Context, c *sessionChange, sentTo uint64) (ou
 		}
 		for i := range plan.Records {
 			r := &plan.Records[i]
-			r.Detail = "purge " + c.origin() + r.Detail
+			r.Detail = c.origin() + r.Detail
 			ad.recordPurged(c, r)
 		}
 		q.From, q.Until, q.Records = plan.Next, plan.Until, q.Records-len(plan.Records)
@@ -95,7 +96,7 @@ func (ad *Admin) recordPurge(c *sessionChange, purged, recorded uint64) {
 	ad.Log.Info("purged a session queue", zap.String("tenant", command.TenantName(c.Tenant)), zap.String("client", c.ClientID),
 		zap.Uint64("messages", purged), zap.String("actor", c.By))
 	if rest := purged - recorded; rest > 0 {
-		ad.recordPurged(c, &journal.Record{Flags: journal.Summary, Count: uint32(min(rest, math.MaxUint32)), Detail: "purge " + c.origin()})
+		ad.recordPurged(c, &journal.Record{Flags: journal.Summary, Count: uint32(min(rest, math.MaxUint32)), Detail: c.origin()})
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/internal/journal"
+	"github.com/flotilla-mqtt/flotilla/session/qos"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -116,6 +117,7 @@ func TestChangesOnBehalfOfAClient(t *testing.T) {
 		t.Run(c.name+"-at-store", func(t *testing.T) { c.run(backend{t, store, gateway, pub}, c.name+"-1") })
 		t.Run(c.name+"-at-gateway", func(t *testing.T) { c.run(backend{t, gateway, store, pub}, c.name+"-2") })
 	}
+	t.Run("summary", func(t *testing.T) { purgeSummarizes(backend{t, store, gateway, pub}) })
 	t.Run("split", func(t *testing.T) { changeDuringSplit(backend{t, store, gateway, pub}) })
 	t.Run("limits", func(t *testing.T) { subscribeWithinLimits(backend{t, store, gateway, pub}) })
 }
@@ -279,7 +281,7 @@ func purgeConnected(b backend, id string) {
 		b.Errorf("the history has %q", got)
 	}
 	// The late acknowledgements are still valid, and free the window for new messages.
-	if err := errors.Join(c.Ack(1, 1, mqtt.Success), c.Ack(2, 2, mqtt.Success)); err != nil {
+	if err := errors.Join(c.Ack(1, qos.PacketID(1), mqtt.Success), c.Ack(2, qos.PacketID(2), mqtt.Success)); err != nil {
 		b.Fatal(err)
 	}
 	b.await(id, "to finish the QoS 2 handshake", func(s view.Session) bool { return s.InboxDepth == 0 })
@@ -325,6 +327,26 @@ func purgeKeeps(b backend, id string) {
 	clustertest.Publish(b, b.pub, id, "small", 1)
 	b.await(id, "to be sent three messages", func(s view.Session) bool { return s.Inflight == 3 })
 	b.purge(id, 1, 2)
+}
+
+func purgeSummarizes(b backend) {
+	c := clustertest.Dial(b, b.home, "long", false, nil)
+	clustertest.Subscribe(b, c, "long", 1)
+	b.leave(c)
+	var waits []func() (view.Published, error)
+	for range 130 {
+		waits = append(waits, b.api.BeginPublish(b.Context(), &view.Message{Topic: "long", QoS: 1}))
+	}
+	for _, wait := range waits {
+		if _, err := wait(); err != nil {
+			b.Fatal(err)
+		}
+	}
+	b.purge("long", 130, 0)
+	page, err := b.api.Journal.Query(b.Context(), journal.Query{Client: "long", Kinds: journal.KindsOf(journal.Dropped), Limit: journal.MaxLimit})
+	if err != nil || len(page.Records) != 101 || page.Records[100].Count != 30 {
+		b.Errorf("%d records, want 100 and a summary of 30: %v", len(page.Records), err)
+	}
 }
 
 func changeDuringSplit(b backend) {
