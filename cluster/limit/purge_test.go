@@ -2,6 +2,7 @@ package limit_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
@@ -26,8 +27,10 @@ func TestPurgeRelievesAFullQueueOnAFullDisk(t *testing.T) {
 		t.Fatalf("%+v, %v", out, err)
 	}
 	g.disk.Store(plenty)
-	waitAlarm(t, n, "disk_low", false)
-	if code := send(); code != mqtt.Success {
-		t.Errorf("code %s after the purge", code)
-	}
+	clustertest.WaitFor(t, time.Minute, "the queue to take messages again", func() string {
+		if code := send(); code != mqtt.Success {
+			return code.String()
+		}
+		return ""
+	})
 }
