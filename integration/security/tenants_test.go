@@ -115,8 +115,11 @@ func (e *estate) inventory(tenant string) (text string) {
 	for list := range strings.FieldsSeq(lists) {
 		text += e.must("GET", "/"+list+"?tenant="+tenant, "")
 	}
-	return text + e.must("GET", "/apikeys?fields=name&tenant="+tenant, "")
+	return changesWithTime.ReplaceAllString(text, "") + e.must("GET", "/apikeys?fields=name&tenant="+tenant, "")
 }
+
+// changesWithTime matches the fields of an idle client that change although nobody touches it.
+var changesWithTime = regexp.MustCompile(`,"(\w+_rate|bytes_in|bytes_out|oldest_unacked_s)":[^,}]*|"state":"(ok|slow)"`)
 
 // secret stands in all that belongs to the neighbours.
 const secret = "secret"
@@ -222,10 +225,14 @@ var pathParameter = regexp.MustCompile(`\{\w+\}`)
 func (e *estate) try(key, method, pattern, body string) {
 	pattern += map[string]string{
 		"GET /api/v1/acls/test": "?action=publish&topic=same", "DELETE /api/v1/retained": "?filter=%23",
-		"DELETE /api/v1/sessions/{id}/subscriptions": "?filter=plant/%2B/temperature",
+		"DELETE /api/v1/sessions/{id}/subscriptions": "?filter=$share/added/same",
+		"GET /api/v1/history/client":                 "?client=same", "GET /api/v1/history/messages": "?topic=same",
 	}[method+" "+pattern]
 	if strings.HasSuffix(pattern, "/messages") {
 		body = `{"topic":"same","payload":"own","qos":1,"retain":true}`
+	}
+	if method == "POST" && strings.HasSuffix(pattern, "/subscriptions") {
+		body = `{"filter":"$share/added/same"}` // the ACL denies the example
 	}
 	if method == "PATCH" && strings.Contains(pattern, "/users/") {
 		body = `{"groups":["g"]}` // the example would disconnect the clients
