@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"regexp"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -47,9 +48,11 @@ type pipeline struct {
 
 func newPipeline(service string, to receiver, n Node) (*pipeline, error) {
 	client := outbound.NewClient(to.roots)
+	checked, wrapped := &transport{next: client.Transport}, *client
+	wrapped.Transport = checked
 	otlp, err := otlptracehttp.New(context.Background(),
 		otlptracehttp.WithEndpointURL(to.url), otlptracehttp.WithHeaders(to.headers),
-		otlptracehttp.WithHTTPClient(client), otlptracehttp.WithMaxResponseSize(64<<10),
+		otlptracehttp.WithHTTPClient(&wrapped), otlptracehttp.WithMaxResponseSize(64<<10),
 		otlptracehttp.WithRetry(otlptracehttp.RetryConfig{
 			Enabled: true, InitialInterval: time.Second, MaxInterval: 4 * time.Second, MaxElapsedTime: exportTimeout,
 		}))
@@ -57,7 +60,7 @@ func newPipeline(service string, to receiver, n Node) (*pipeline, error) {
 		return nil, fmt.Errorf("create the OTLP exporter: %w", err)
 	}
 	p := assemble(service, otlp, n)
-	p.client = client
+	p.client, p.exporter.transport, p.exporter.secrets = client, checked, redactor(to.headers)
 	return p, nil
 }
 
@@ -68,6 +71,7 @@ func assemble(service string, out sdktrace.SpanExporter, n Node) *pipeline {
 		Help: "Spans of sampled messages that were not exported, by reason: rate_limit, queue_full or export_failed.",
 	}, []string{"reason"})
 	e := &exporter{
+		transport: &transport{}, secrets: redactor(nil),
 		SpanExporter: out, log: n.Log, failed: dropped.WithLabelValues("export_failed"),
 		partial: regexp.MustCompile(`^OTLP partial success: (?s:.*)\((\d+) spans rejected\)$`),
 		exported: prometheus.NewCounter(prometheus.CounterOpts{
@@ -127,6 +131,8 @@ type exporter struct {
 	sdktrace.SpanExporter
 	log              *zap.Logger
 	exported, failed prometheus.Counter
+	transport        *transport
+	secrets          *strings.Replacer
 	// partial matches the SDK's error for a partial success, whose type is not exported.
 	partial *regexp.Regexp
 	// lifetime ends when the node no longer waits for the receiver.
@@ -144,6 +150,7 @@ type exporter struct {
 // ExportSpans never returns an error, because the SDK would print it to standard error.
 func (e *exporter) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
 	defer e.queued.Add(-int64(len(spans)))
+	e.transport.accepted.Store(false)
 	err := e.lifetime.Err()
 	if err == nil {
 		ctx, cancel := context.WithCancel(ctx)
@@ -170,6 +177,9 @@ func (e *exporter) rejected(err error, batch int) int {
 			return min(n, batch)
 		}
 	}
+	if e.transport.accepted.Load() {
+		return 0
+	}
 	return batch
 }
 
@@ -179,7 +189,7 @@ func (e *exporter) report(err error, lost int) {
 	switch {
 	case lost > 0 && (e.warnedAt.IsZero() || time.Since(e.warnedAt) >= warnInterval):
 		e.log.Warn("spans could not be exported and were dropped", zap.String("event", "otel.export_failed"),
-			zap.Int("spans", e.lost), zap.String("err", clip(err.Error())))
+			zap.Int("spans", e.lost), zap.String("err", clip(e.secrets.Replace(err.Error()))))
 		e.warnedAt, e.warned, e.lost = time.Now(), true, 0
 	case lost == 0 && e.warned:
 		e.log.Info("spans are exported again", zap.String("event", "otel.export_recovered"))

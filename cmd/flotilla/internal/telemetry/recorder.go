@@ -131,7 +131,7 @@ func attributes(operation, tenant, client string, m *command.Message) []attribut
 		attrs = append(attrs, semconv.MessagingClientID(clip(client)))
 	}
 	if tenant != "" {
-		attrs = append(attrs, attrTenant.String(tenant))
+		attrs = append(attrs, attrTenant.String(command.TenantName(tenant)))
 	}
 	return attrs
 }
