@@ -74,7 +74,7 @@ func (ad *admin) printEvent(e *client.Event) error {
 		if err != nil {
 			return fmt.Errorf("encode the event: %w", err)
 		}
-		line = string(raw)
+		line = printableJSON(raw)
 	case "yaml":
 		raw, err := json.Marshal(e)
 		if err != nil {

@@ -99,6 +99,7 @@ func flat(n *yaml.Node) string {
 
 // printRaw prints a body of the API, nothing added.
 func (ad *admin) printRaw(raw []byte) error {
+	raw = []byte(printableJSON(raw))
 	if ad.format == "yaml" {
 		var node yaml.Node
 		if err := yaml.Unmarshal(raw, &node); err != nil {
@@ -207,6 +208,21 @@ func printable(s string) string {
 	for _, r := range s {
 		if strange(r) {
 			b.WriteString(strings.Trim(strconv.QuoteRuneToASCII(r), "'"))
+		} else {
+			b.WriteRune(r)
+		}
+	}
+	return b.String()
+}
+
+// printableJSON escapes the characters that JSON allows in a string, but that a terminal acts on or YAML
+// forbids. The values stay the same.
+func printableJSON(raw []byte) string {
+	var b strings.Builder
+	b.Grow(len(raw))
+	for _, r := range string(raw) {
+		if r >= 0x7f && (unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) || r == 0xfffe || r == 0xffff) {
+			_, _ = fmt.Fprintf(&b, `\u%04x`, r)
 		} else {
 			b.WriteRune(r)
 		}

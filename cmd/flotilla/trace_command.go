@@ -129,7 +129,7 @@ func (ad *admin) printTraceRecord(r *view.TraceRecord) error {
 			_, _ = fmt.Fprintln(ad.app.out, "---") // printRaw reports a broken output
 			return ad.printRaw(raw)
 		}
-		line = string(raw)
+		line = printableJSON(raw)
 	case ad.format == "name" && r.Packet != nil:
 		line = printable(r.Packet.Type)
 	case ad.format == "name":

@@ -242,7 +242,7 @@ func (ad *admin) printChanges(changes []changedItem, titles []string, first bool
 				fmt.Fprintln(ad.app.out, "---")
 				err = ad.printRaw(line)
 			} else {
-				_, err = fmt.Fprintln(ad.app.out, string(line))
+				_, err = fmt.Fprintln(ad.app.out, printableJSON(line))
 			}
 			if err != nil {
 				return err
