@@ -86,7 +86,7 @@ func (c *Conn) traceAdmitted(cn *mqtt.Connect, err error) {
 	login.ended, login.refusal = true, err
 	shown := *cn
 	shown.Password, shown.AuthData, shown.Username = nil, nil, c.ident.Username
-	if err != nil && !cn.HasPassword && cn.AuthMethod == "" {
+	if err != nil && len(cn.Password) == 0 && cn.AuthMethod == "" {
 		shown.Username = "" // a user name without a password may be a token
 	}
 	c.observe(&TapEvent{At: login.at, Type: mqtt.TypeConnect, Size: login.size, Packet: &shown})

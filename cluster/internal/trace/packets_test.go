@@ -133,6 +133,7 @@ func TestTraceHidesSecrets(t *testing.T) {
 			for _, p := range []mqtt.Connect{
 				{Username: "ann", Password: []byte("SECRET"), HasPassword: true},
 				{Username: "SECRET"},
+				{Username: "SECRET", HasPassword: true},
 				{Username: "Bearer " + jwt, Password: []byte("right"), HasPassword: true},
 				{Username: "ann?signature=SECRET", Password: []byte("right"), HasPassword: true},
 				{Username: "ann", Password: []byte("right"), HasPassword: true, ClientID: jwt},
@@ -144,8 +145,8 @@ func TestTraceHidesSecrets(t *testing.T) {
 			c.MustSend(r, &mqtt.Subscribe{PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: "#"}}, UserProps: secret},
 				&mqtt.Publish{Topic: []byte("t/" + jwt), Payload: []byte(`DATA {"t":"` + jwt + `"}`), Props: props})
 			got := r.json(r.read(s))
-			if strings.Contains(got, "SECRET") || strings.Contains(got, "right") || strings.Count(got, `"CONNECT"`) != 6 {
-				r.Errorf("want six CONNECTs and no secret: %s", got)
+			if strings.Contains(got, "SECRET") || strings.Contains(got, "right") || strings.Count(got, `"CONNECT"`) != 7 {
+				r.Errorf("want seven CONNECTs and no secret: %s", got)
 			}
 			for _, data := range []string{`"payload":"DATA"`, `"payload":"DATA {`, "unit=DATA", "44415441"} {
 				if shown := strings.Contains(got, data); shown != (payloadBytes > 0) {
