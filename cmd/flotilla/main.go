@@ -7,6 +7,7 @@ import (
 	"os/signal"
 	"runtime/debug"
 	"syscall"
+	_ "time/tzdata" // the image has no time zone files, so TZ would be ignored in it
 )
 
 // version is set by the linker: -ldflags "-X main.version=v1.2.3". Without that the build says what it is of.

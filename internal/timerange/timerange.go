@@ -22,7 +22,8 @@ func Parse(since, until string, now time.Time) (from, to time.Time, err error) {
 }
 
 // ParseLocal also accepts a date, a time of day or both, in the location of now. A time of day without a date
-// means its most recent occurrence.
+// means its most recent occurrence. If a local time occurs twice because daylight saving time ends, the range
+// includes both.
 func ParseLocal(since, until string, now time.Time) (from, to time.Time, err error) {
 	return parser{now: now, local: true}.both(since, until)
 }
@@ -33,15 +34,15 @@ type parser struct {
 }
 
 func (p parser) both(since, until string) (from, to time.Time, err error) {
-	if from, err = p.one("since", since); err != nil {
+	if from, err = p.one("since", since, earlier); err != nil {
 		return time.Time{}, time.Time{}, err
 	}
-	if to, err = p.one("until", until); err != nil {
+	if to, err = p.one("until", until, later); err != nil {
 		return time.Time{}, time.Time{}, err
 	}
 	if clock, ok := timeOfDay(until); ok && !to.After(from) {
 		// At 03:15, the range from 03:00 to 03:30 ends today, although the most recent 03:30 was yesterday.
-		if next := on(to, 1, clock); next.Sub(from) <= 12*time.Hour {
+		if next := later(on(to, 1, clock)); next.Sub(from) <= 12*time.Hour {
 			to = next
 		}
 	}
@@ -52,11 +53,11 @@ func (p parser) both(since, until string) (from, to time.Time, err error) {
 	return from, to, nil
 }
 
-func (p parser) one(name, text string) (time.Time, error) {
+func (p parser) one(name, text string, choose func(time.Time) time.Time) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
 	}
-	t, ok := p.parse(text)
+	t, ok := p.parse(text, choose)
 	switch {
 	case !ok && p.local:
 		return t, fmt.Errorf("%s: %q is not a time: use a time of day (03:00), a duration before now (15m, 2d), "+
@@ -70,7 +71,8 @@ func (p parser) one(name, text string) (time.Time, error) {
 	return t, nil
 }
 
-func (p parser) parse(text string) (time.Time, bool) {
+// parse calls choose to decide between the two occurrences of a local time.
+func (p parser) parse(text string, choose func(time.Time) time.Time) (time.Time, bool) {
 	if t, err := time.Parse(time.RFC3339, text); err == nil {
 		return t, true
 	}
@@ -81,14 +83,14 @@ func (p parser) parse(text string) (time.Time, bool) {
 		return time.Time{}, false
 	}
 	if clock, ok := timeOfDay(text); ok {
-		if t := on(p.now, 0, clock); !t.After(p.now) {
-			return t, true
+		if t := on(p.now, 0, clock); !earlier(t).After(p.now) {
+			return choose(t), true
 		}
-		return on(p.now, -1, clock), true
+		return choose(on(p.now, -1, clock)), true
 	}
 	for _, layout := range []string{time.DateTime, "2006-01-02 15:04", time.DateOnly} {
 		if t, err := time.ParseInLocation(layout, strings.Replace(text, "T", " ", 1), p.now.Location()); err == nil {
-			return t, true
+			return choose(t), true
 		}
 	}
 	return time.Time{}, false
@@ -108,6 +110,29 @@ func timeOfDay(text string) (time.Time, bool) {
 func on(day time.Time, days int, clock time.Time) time.Time {
 	y, m, d := day.Date()
 	return time.Date(y, m, d+days, clock.Hour(), clock.Minute(), clock.Second(), clock.Nanosecond(), day.Location())
+}
+
+// earlier returns the first instant that has the local time of t. time.Date may return either of two.
+func earlier(t time.Time) time.Time {
+	start, _ := t.ZoneBounds()
+	if other := t.Add(offset(t) - offset(start.Add(-1))); !start.IsZero() && other.Before(start) {
+		return other
+	}
+	return t
+}
+
+// later returns the last instant that has the local time of t.
+func later(t time.Time) time.Time {
+	_, end := t.ZoneBounds()
+	if other := t.Add(offset(t) - offset(end)); !end.IsZero() && !other.Before(end) {
+		return other
+	}
+	return t
+}
+
+func offset(t time.Time) time.Duration {
+	_, seconds := t.Zone()
+	return time.Duration(seconds) * time.Second
 }
 
 // duration is time.ParseDuration with days, and without a sign or a bare 0.

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	_ "time/tzdata"
 )
 
 func TestParseLocal(t *testing.T) {
@@ -45,6 +46,30 @@ func TestParseLocal(t *testing.T) {
 		}
 		if !strings.Contains(got, c.want) {
 			t.Errorf("since %q, until %q: got %s, want %s", c.since, c.until, got, c.want)
+		}
+	}
+}
+
+func TestRepeatedHourIsIncludedTwice(t *testing.T) {
+	for _, c := range []struct{ zone, now, since, until, want string }{
+		{"Europe/Berlin", "2026-10-25T00:45:00Z", "02:30", "02:40", "10-25 00:30 to 10-25 01:40"},
+		{"Europe/Berlin", "2026-10-26T12:00:00Z", "2026-10-25 02:00", "2026-10-25 03:00", "10-25 00:00 to 10-25 02:00"},
+		{"Europe/Berlin", "2026-10-25T12:00:00Z", "01:59", "03:01", "10-24 23:59 to 10-25 02:01"},
+		{"Europe/Berlin", "2026-03-29T12:00:00Z", "01:30", "03:30", "03-29 00:30 to 03-29 01:30"},
+		{"America/New_York", "2026-11-01T12:00:00Z", "01:10", "01:20", "11-01 05:10 to 11-01 06:20"},
+		{"America/New_York", "2026-11-01T04:50:00Z", "00:30", "01:20", "11-01 04:30 to 11-01 06:20"},
+	} {
+		zone, err := time.LoadLocation(c.zone)
+		if err != nil {
+			t.Fatal(err)
+		}
+		now, err := time.Parse(time.RFC3339, c.now)
+		if err != nil {
+			t.Fatal(err)
+		}
+		from, to, err := ParseLocal(c.since, c.until, now.In(zone))
+		if got := from.UTC().Format("01-02 15:04") + " to " + to.UTC().Format("01-02 15:04"); got != c.want {
+			t.Errorf("%+v: got %s, %v", c, got, err)
 		}
 	}
 }
