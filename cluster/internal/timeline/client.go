@@ -41,7 +41,7 @@ func (s *Service) ClientHistory(ctx context.Context, f view.HistoryFilter) (view
 // newQuestion asks for one page of the cursor's time range.
 func newQuestion(f *view.HistoryFilter, c cursor, tenant *string) question {
 	return question{Client: []byte(f.Client), Query: journal.Query{
-		Tenant: tenant, Since: c.Since, Until: c.Until, Descending: f.Order == view.OrderNewest,
+		Tenant: tenant, Since: c.Since, Until: c.end(), Descending: f.Order == view.OrderNewest,
 		Limit: min(cmp.Or(f.Limit, journal.DefaultLimit), journal.MaxLimit),
 	}}
 }

@@ -64,6 +64,17 @@ type cursor struct {
 	Since time.Time `json:"f"`
 	Until time.Time `json:"u"`
 	After position  `json:"a"`
+	// Open reports that the request had no end, so Until is only the time of the node that got the request.
+	Open bool `json:"o,omitempty"`
+}
+
+// end returns the time up to which to search. An open range includes the newest records of a node whose clock
+// is ahead. It still has an end, so that paging through a busy journal finishes.
+func (c cursor) end() time.Time {
+	if c.Open {
+		return c.Until.Add(nearby)
+	}
+	return c.Until
 }
 
 // openCursor returns the cursor in f, or the start of f's time range. route names the kind of query.
@@ -79,8 +90,8 @@ func openCursor(route, tenant string, f *view.HistoryFilter, now time.Time) (cur
 		}
 		return c, nil
 	}
-	c := cursor{Query: sum, Since: f.Since.UTC(), Until: f.Until.UTC()}
-	if c.Until.IsZero() {
+	c := cursor{Query: sum, Since: f.Since.UTC(), Until: f.Until.UTC(), Open: f.Until.IsZero()}
+	if c.Open {
 		c.Until = now.UTC().Truncate(time.Millisecond).Add(time.Millisecond)
 	}
 	if c.Since.IsZero() {

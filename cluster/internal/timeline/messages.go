@@ -51,8 +51,8 @@ func (s *Service) MessageHistory(ctx context.Context, f view.HistoryFilter) (vie
 
 	// A gap after the time range matters too, because it may hide a delivery or an acknowledgement.
 	for _, g := range doubts.gaps {
-		if g.lossy() && g.To > c.Until.UnixNano() {
-			g.From = max(g.From, c.Until.UnixNano())
+		if g.lossy() && g.To > c.end().UnixNano() {
+			g.From = max(g.From, c.end().UnixNano())
 			page.gaps = append(page.gaps, g)
 		}
 	}
