@@ -44,8 +44,12 @@ func (c JournalConfig) Problems() (problems []string) {
 
 func (l *Node) journalDir() string { return filepath.Join(l.Cfg.DataDir, "journal") }
 
-// NewJournal sets l.Journal if the journal is on. It buffers records until StartJournal.
+// NewJournal sets l.Journal if the journal is on. It buffers records until StartJournal. If the disk is too
+// full for the node to start, it first deletes the old files.
 func (l *Node) NewJournal() {
+	if freed := journal.Evict(l.journalDir(), l.fileSystemFree, l.Cfg.Clock); freed > 0 {
+		l.Log.Warn("the disk is full: deleted the journal so that the node can start", zap.Int64("bytes", freed))
+	}
 	c, least := l.Cfg.Journal, l.Cfg.Limits.DiskFreeMin
 	if !c.Enabled {
 		return

@@ -2,6 +2,7 @@ package local
 
 import (
 	"errors"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -39,6 +40,19 @@ func TestJournalLeavesTheDiskToTheData(t *testing.T) {
 				t.Errorf("with %d bytes free, the journal has %d and the node reports %d: %v", free, size, got, err)
 			}
 		})
+	}
+}
+
+func TestStartOnAFullDiskDeletesTheJournal(t *testing.T) {
+	cfg := DefaultConfig()
+	cfg.DataDir, cfg.FS, cfg.Clock = t.TempDir(), fixedDisk{vfs.Default, 0}, time.Now
+	n := New("n1", cfg, zap.NewNop(), nil)
+	old := journal.Open(journal.Config{Dir: n.journalDir()})
+	old.Append(&journal.Record{Kind: journal.Connected, Client: "c"})
+	old.Close()
+	n.NewJournal()
+	if left, err := filepath.Glob(filepath.Join(n.journalDir(), "*.journal")); err != nil || len(left) > 0 {
+		t.Errorf("the files %v are left: %v", left, err)
 	}
 }
 

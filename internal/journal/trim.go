@@ -17,21 +17,53 @@ const (
 	ageSlices = 8
 	// maxSegments bounds the files, of which every restart leaves a few small ones.
 	maxSegments = 8192
+	// listEvery is how often the writer checks that its files still exist.
+	listEvery = 5 * time.Second
 )
 
 // enforceLimits deletes the segments that are too old, or for which the disk has no space.
 func (w *writer) enforceLimits(now time.Time) {
+	if now.Sub(w.listedAt) >= listEvery {
+		w.listedAt = now
+		w.forgetDeleted()
+	}
 	w.followDisk()
 	for id := range streams {
 		if o := &w.outputs[id]; o.segment != nil && now.Sub(o.openedAt) >= w.cfg.MaxAge/ageSlices {
 			w.seal(id)
 		}
 		for len(w.segments[id]) > 0 && w.uptime.Load()-w.segments[id][0].uptime > w.cfg.MaxAge.Milliseconds() {
-			w.deleteOldest(id, GapTrimmed)
+			w.discard(w.segments[id][0], GapTrimmed)
 		}
 	}
 	w.trim(0)
 	w.measure()
+}
+
+// forgetDeleted drops the segments whose files somebody else has deleted, for example to free disk space.
+// Otherwise the writer would append to files that no query can open, and the node would count the space twice.
+func (w *writer) forgetDeleted() {
+	entries, err := os.ReadDir(w.cfg.Dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return // writing reports a directory that cannot be used
+	}
+	exists := make(map[string]bool, len(entries))
+	for _, e := range entries {
+		exists[e.Name()] = true
+	}
+	deleted := 0
+	for id := range streams {
+		for _, g := range slices.Clone(w.segments[id]) {
+			if !exists[g.name()] {
+				w.discard(g, GapDamaged)
+				deleted++
+			}
+		}
+	}
+	if deleted > 0 {
+		w.cfg.Logger.Warn("another process deleted journal files, so their records are missing",
+			zap.Int("files", deleted), zap.String("dir", w.cfg.Dir))
+	}
 }
 
 // followDisk lowers the size limit as the disk fills, and raises it when there is space again. The journal's
@@ -82,12 +114,13 @@ func (w *writer) trim(need int64) {
 		}
 		freed := w.segments[victim][0].charge()
 		used[victim], total = used[victim]-freed, total-freed
-		w.deleteOldest(victim, cause)
+		w.discard(w.segments[victim][0], cause)
 	}
 }
 
-func (w *writer) deleteOldest(id stream, cause GapCause) {
-	g := w.segments[id][0]
+// discard deletes a segment, and notes its records as a gap.
+func (w *writer) discard(g *segment, cause GapCause) {
+	id := g.stream
 	if len(g.chunks) > 0 {
 		w.forgetFuture()
 		oldest, newest := g.span()

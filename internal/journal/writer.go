@@ -36,8 +36,8 @@ type writer struct {
 	records   []byte
 	block     []byte
 
-	dirty                       bool // the state file is out of date
-	checkedAt, savedAt, erredAt time.Time
+	dirty                                 bool // the state file is out of date
+	checkedAt, listedAt, savedAt, erredAt time.Time
 }
 
 // output is the open segment of a stream, if there is one, and its write rate.
