@@ -47,7 +47,7 @@ func newCollector(mo *Monitor) *collector {
 		"Fill ratio of the fullest shared subscription queue, in shards that this node leads.")
 	desc("ready", "1 if /readyz reports that this node is ready for clients.")
 	desc("node_state", "1 for the node's current state.", "state")
-	desc("disk_free_bytes", "Free space on the file system of the data directory, plus the size of the journal, which shrinks as the disk fills.")
+	desc("disk_free_bytes", "Free space on the file system of the data directory.")
 	desc("build_info", "Always 1. The labels identify the build.", "version", "commit", "go")
 	desc("awaiting_release_messages",
 		"Inbound QoS 2 messages that wait for PUBREL, in shards that this node leads.")

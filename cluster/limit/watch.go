@@ -71,9 +71,10 @@ func (l *Guard) lookAtMemory(now time.Time) {
 
 func (l *Guard) lookAtDisk(now time.Time) {
 	least := l.Cfg.Limits.DiskFreeMin
-	free, err := l.DiskFree()
+	free, reclaimable, err := l.DiskSpace()
 	if err == nil {
 		l.disk.level.Store(free)
+		free += reclaimable
 		if least > 0 && l.disk.set(free < least, free >= least+least/10, now) {
 			l.report(&l.disk, fmt.Sprintf("%s of disk space is free and disk_free_min is %s: publishes that would be stored are refused", mebibytes(free), mebibytes(least)))
 		}

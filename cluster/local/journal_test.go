@@ -39,6 +39,9 @@ func TestJournalLeavesTheDiskToTheData(t *testing.T) {
 			if size := n.Journal.Bytes(); err != nil || size > 0 != records || got != free+size {
 				t.Errorf("with %d bytes free, the journal has %d and the node reports %d: %v", free, size, got, err)
 			}
+			if reported, _, err := n.DiskSpace(); err != nil || reported != free {
+				t.Errorf("with %d bytes free, the file system is said to have %d: %v", free, reported, err)
+			}
 		})
 	}
 }

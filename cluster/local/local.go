@@ -71,15 +71,20 @@ func (l *Node) FS() vfs.FS {
 // DiskFree returns the bytes that are available to the node's data. They include the journal's files, which it
 // deletes as the disk fills, so the journal never makes the node refuse anything.
 func (l *Node) DiskFree() (int64, error) {
+	free, reclaimable, err := l.DiskSpace()
+	return free + reclaimable, err
+}
+
+// DiskSpace returns the two parts of DiskFree: the free space, which the node reports, and the journal's size.
+func (l *Node) DiskSpace() (free, reclaimable int64, err error) {
 	if measure := l.Cfg.Limits.DiskFree; measure != nil {
-		free, err := measure()
-		if err == nil {
-			l.measured.Store(&free)
+		if free, err = measure(); err == nil {
+			l.measured.Store(new(free))
 		}
-		return free, err
+		return free, 0, err
 	}
-	free, err := l.fileSystemFree()
-	return free + l.Journal.Bytes(), err
+	free, err = l.fileSystemFree()
+	return free, l.Journal.Bytes(), err
 }
 
 func (l *Node) fileSystemFree() (int64, error) {
