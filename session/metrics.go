@@ -57,8 +57,9 @@ type metrics struct {
 	droppedByName *prometheus.CounterVec
 
 	// What gauges show of the moment.
-	slow     atomic.Int64
-	inflight [dirs]atomic.Int64
+	slow          atomic.Int64
+	slowConsumers atomic.Int64
+	inflight      [dirs]atomic.Int64
 }
 
 // What the rules are asked for. Deliveries that they do not allow are dropped messages.
@@ -132,8 +133,9 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		all = append(all, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "flotilla_" + name, Help: help, ConstLabels: labels},
 			func() float64 { return float64(v.Load()) }))
 	}
-	gauge(&m.slow, "slow_clients", "Clients with a message that has been unacknowledged for mqtt.slow_after, "+
-		"or whose send buffer on this node exceeds its limit.", nil)
+	gauge(&m.slow, "slow_clients", "Clients whose send buffer on this node exceeds its limit.", nil)
+	gauge(&m.slowConsumers, "slow_consumers", "Clients in the state slow: a message has been unacknowledged for "+
+		"mqtt.slow_after, or the send buffer exceeds its limit.", nil)
 	const inflight = "Unacknowledged QoS 1 and 2 messages from clients (in) and to clients (out)."
 	gauge(&m.inflight[dirIn], "inflight_messages", inflight, prometheus.Labels{"dir": "in"})
 	gauge(&m.inflight[dirOut], "inflight_messages", inflight, prometheus.Labels{"dir": "out"})

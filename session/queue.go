@@ -70,6 +70,9 @@ func (c *Conn) endQueueLocked() {
 			c.recordDrop(why, q.m)
 		}
 	}
+	if c.queue.slow {
+		c.srv.m.slow.Add(-1)
+	}
 	c.queue = pending{}
 	c.countSlowLocked()
 }
@@ -84,12 +87,14 @@ func (c *Conn) checkQueueLocked() {
 		q.over = 0
 		if q.slow && q.len() <= cfg.QueueMessages/2 && q.bytes <= cfg.QueueBytes/2 {
 			q.slow = false
+			c.srv.m.slow.Add(-1)
 			c.countSlowLocked()
 		}
 		return
 	}
 	if !q.slow {
 		q.slow = true
+		c.srv.m.slow.Add(1)
 		c.countSlowLocked()
 	}
 	switch {

@@ -247,13 +247,15 @@ type Stats struct {
 	Subscriptions int // filters of connected sessions
 	Pending       int // handshakes under way
 	Inflight      int // deliveries that clients have not acknowledged
-	Slow          int // clients for which Traffic.Slow is set
+	Slow          int // clients whose queue is above its limit
+	SlowConsumers int // clients for which Traffic.Slow is set
 }
 
 // Stats returns counts of the moment.
 func (s *Server) Stats() Stats {
 	st := Stats{Connections: int(s.live.Load()), Subscriptions: s.local.count() + s.shares.count(),
-		Inflight: int(s.m.inflight[dirOut].Load()), Slow: int(s.m.slow.Load())}
+		Inflight: int(s.m.inflight[dirOut].Load()), Slow: int(s.m.slow.Load()),
+		SlowConsumers: int(s.m.slowConsumers.Load())}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st.Pending = len(s.handshakes)

@@ -131,12 +131,12 @@ func (s *Server) overdue(age time.Duration) bool {
 	return limit > 0 && age >= limit
 }
 
-// countSlowLocked updates what this connection adds to flotilla_slow_clients.
+// countSlowLocked updates what this connection adds to flotilla_slow_consumers.
 func (c *Conn) countSlowLocked() {
 	t := &c.traffic
 	slow := c.cause.kind == 0 && (c.queue.slow || t.backlog != nil && t.backlog.overdue)
 	if slow != t.slow {
-		c.srv.m.slow.Add(int64(bit(slow) - bit(t.slow)))
+		c.srv.m.slowConsumers.Add(int64(bit(slow) - bit(t.slow)))
 		t.slow = slow
 	}
 }

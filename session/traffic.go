@@ -12,7 +12,7 @@ type connTraffic struct {
 	in, out stats.Meter
 	denied  atomic.Uint32
 	watched bool     // the connection is in the server's slowWatch
-	slow    bool     // it counts in flotilla_slow_clients
+	slow    bool     // it counts in flotilla_slow_consumers
 	backlog *backlog // nil unless the last check found unacknowledged messages
 }
 

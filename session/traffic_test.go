@@ -23,8 +23,11 @@ func (r *rig) trafficOf(id string) session.Traffic {
 
 func (r *rig) wantSlowConsumer(id string, slow bool) {
 	r.Helper()
-	if got, count := r.trafficOf(id), r.nodes[0].Server.Stats().Slow; got.Slow != slow || (count == 1) != slow || count > 1 {
+	if got, count := r.trafficOf(id), r.nodes[0].Server.Stats().SlowConsumers; got.Slow != slow || (count == 1) != slow || count > 1 {
 		r.Fatalf("slow is %v at the age %v, and the gauge is %d; want %v", got.Slow, got.OldestUnacked, count, slow)
+	}
+	if n := r.nodes[0].Server.Stats().Slow; n != 0 {
+		r.Fatalf("flotilla_slow_clients is %d, although no queue exceeds its limit", n)
 	}
 }
 
