@@ -28,16 +28,16 @@ func (a *app) clientCommand() *cli.Command {
 			{"CLEAN", true, func(c client.ClientInfo) string { return fmt.Sprint(c.CleanStart) }},
 			{"KEEPALIVE", true, func(c client.ClientInfo) string { return fmt.Sprintf("%ds", c.KeepaliveS) }},
 			{"CONNECTED", false, func(c client.ClientInfo) string { return since(&c.ConnectedAt) }},
-			{"STATE", false, func(c client.ClientInfo) string { return dash(c.State) }},
-			{"IN", true, func(c client.ClientInfo) string { return fmt.Sprint(c.MessagesIn) }},
-			{"OUT", true, func(c client.ClientInfo) string { return fmt.Sprint(c.MessagesOut) }},
-			{"IN/S", true, func(c client.ClientInfo) string { return rateCell(c.MessagesInRate) }},
-			{"OUT/S", true, func(c client.ClientInfo) string { return rateCell(c.MessagesOutRate) }},
+			{"STATE", true, func(c client.ClientInfo) string { return dash(c.State) }},
+			{"IN", true, func(c client.ClientInfo) string { return ifMeasured(c, fmt.Sprint(c.MessagesIn)) }},
+			{"OUT", true, func(c client.ClientInfo) string { return ifMeasured(c, fmt.Sprint(c.MessagesOut)) }},
+			{"IN/S", true, func(c client.ClientInfo) string { return ifMeasured(c, rateCell(c.MessagesInRate)) }},
+			{"OUT/S", true, func(c client.ClientInfo) string { return ifMeasured(c, rateCell(c.MessagesOutRate)) }},
 			{"DROPPED", true, func(c client.ClientInfo) string { return fmt.Sprint(c.Dropped) }},
-			{"DENIED", true, func(c client.ClientInfo) string { return fmt.Sprint(c.Denied) }},
+			{"DENIED", true, func(c client.ClientInfo) string { return ifMeasured(c, fmt.Sprint(c.Denied)) }},
 			{"UNACKED", true, unackedCell},
 		})
-	ls.Description = "STATE is slow if a message has been unacknowledged for mqtt.slow_after. With -o wide, IN and OUT\n" +
+	ls.Description = "With -o wide, STATE is slow if a message has been unacknowledged for mqtt.slow_after. IN and OUT\n" +
 		"count the messages from and to the client, and UNACKED is the age of its oldest unacknowledged one.\n\n" +
 		"  flotilla client ls --limit 0\n  flotilla client ls --filter node=n2\n" +
 		"  flotilla client ls --filter 'dropped>0' --sort -dropped -o wide"

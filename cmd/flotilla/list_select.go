@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"reflect"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -29,7 +30,7 @@ func conditionFlag() cli.Flag {
 func (ad *admin) selectList(ctx context.Context, path string, q url.Values, optional []string, limit int) (client.List[json.RawMessage], error) {
 	filters, by := selections(ad.c), ad.c.String("sort")
 	// An item whose value changes between two pages could be missed, so a long list is sorted here.
-	sortHere := by != "" && (limit == 0 || limit > onePage)
+	sortHere := by != "" && (limit == 0 || limit > onePage || isName(strings.TrimPrefix(by, "-")))
 	if path != client.PathClients && path != client.PathSessions || len(filters) == 0 && (by == "" || sortHere) {
 		return ad.selectLocally(ctx, path, q, optional, limit)
 	}
@@ -63,6 +64,20 @@ func (ad *admin) selectList(ctx context.Context, path string, q url.Values, opti
 	return list, nil
 }
 
+// isName reports whether a field holds a name, which may be a number. --sort puts 9 before 10, but the server
+// compares names as text.
+func isName(field string) bool {
+	return field == "client_id" || field == "username" || field == "node" || field == "owner"
+}
+
+// ifMeasured returns the cell of a counter, or a dash if the client's node runs a version without counters.
+func ifMeasured(c view.ClientInfo, cell string) string {
+	if c.State == "" || c.State == view.ClientUnknown {
+		return "-"
+	}
+	return cell
+}
+
 // selectLocally fetches a list and applies --filter and --sort to it.
 func (ad *admin) selectLocally(ctx context.Context, path string, q url.Values, optional []string, limit int) (client.List[json.RawMessage], error) {
 	filters, by := selections(ad.c), ad.c.String("sort")
@@ -88,11 +103,20 @@ func unansweredText(missing []view.Unanswered) string {
 }
 
 // sameItem reports whether --watch treats an item as unchanged. The counters of a client change with every packet,
-// so only its connection and its state count.
+// so only its connection and its state count. The age of a session's oldest message changes every second.
 func sameItem(item any, before string, raw json.RawMessage) bool {
-	var old view.ClientInfo
-	if now, ok := item.(view.ClientInfo); ok && json.Unmarshal([]byte(before), &old) == nil {
-		return old.State == now.State && old.Connection() == now.Connection()
+	switch now := item.(type) {
+	case view.ClientInfo:
+		var old view.ClientInfo
+		if json.Unmarshal([]byte(before), &old) == nil {
+			return old.State == now.State && old.Connection() == now.Connection()
+		}
+	case view.Session:
+		var old view.Session
+		if json.Unmarshal([]byte(before), &old) == nil && old.OldestUnackedS != now.OldestUnackedS {
+			old.OldestUnackedS = now.OldestUnackedS
+			return reflect.DeepEqual(old, now)
+		}
 	}
 	return before == string(raw)
 }

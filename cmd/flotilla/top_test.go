@@ -54,6 +54,9 @@ func TestTopAndSelectedLists(t *testing.T) {
 			[]string{`client/5 -denied ["username=a,b" "inflight>1"]`, "incomplete: node n3"}},
 		{"client ls --sort -denied --filter node=n1 --limit 0 --stale -o name", exitOK, []string{`client/1000 ["node=n1"]`}},
 		{"client ls --filter= --filter node=n1 --stale -o name", exitOK, []string{`["" "node=n1"]`}},
+		{"client ls --sort -client_id --filter node=n1 --limit 5 --stale -o name", exitOK, []string{`client/1000 ["node=n1"]`}},
+		{"client ls --filter node=n1 --stale", exitOK, []string{"CONNECTED 100"}}, // scripts read the last column
+		{"client ls --filter node=n1 --stale -o wide", exitOK, []string{"CONNECTED STATE IN", "- - - - - 0 - -"}},
 		{"client ls --filter node=n1", exitServer, []string{"node n3 did not answer"}},
 		{"session ls --filter inflight=0 --filter client_id=b -o name", exitOK, []string{"session/b"}},
 		{"session ls --filter inflight>0", exitUsage, []string{"use one of the valid fields"}},
@@ -65,6 +68,16 @@ func TestTopAndSelectedLists(t *testing.T) {
 				t.Errorf("%s: exit code %d, want %d and %s in:\n%s", c.args, code, c.code, want, &out)
 			}
 		}
+	}
+}
+
+func TestWatchIgnoresTheAgeOfASessionsMessage(t *testing.T) {
+	const before = `{"client_id":"a","inflight":1,"oldest_unacked_s":3}`
+	if !sameItem(view.Session{ClientID: "a", Inflight: 1, OldestUnackedS: 5}, before, nil) {
+		t.Error("the passing of time counts as a change")
+	}
+	if sameItem(view.Session{ClientID: "a", Inflight: 1, OldestUnackedS: 31, Slow: true}, before, nil) {
+		t.Error("becoming slow does not count as a change")
 	}
 }
 
