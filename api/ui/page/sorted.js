@@ -22,7 +22,8 @@ import { card, clientLink, filtered, heading, link, name, nodeLink, soft, state 
  */
 
 /**
- * A column that shows a number. A wide screen shows it always, or only when the list is sorted by it.
+ * A column that shows a number. A wide screen shows it always, or only when the list is sorted by it. sort is
+ * empty if the API cannot sort by it.
  * @template T
  * @typedef {[sort: string, title: string, cell: (item: T) => unknown, always?: boolean]} Figure
  */
@@ -45,13 +46,14 @@ import { card, clientLink, filtered, heading, link, name, nodeLink, soft, state 
  * @returns {Element}
  */
 function listing({ route, searchBy, fields, filters, columns, figures, empty }) {
-  const sorts = [["", "Unsorted"], ["client_id", "Client ID"], ...figures.map(([sort, title]) => [sort, title])];
+  const sortable = figures.filter(([sort]) => sort);
+  const sorts = [["", "Unsorted"], ["client_id", "Client ID"], ...sortable.map(([sort, title]) => [sort, title])];
   const inputs = [
     ["Search by " + searchBy, { name: "q", type: "search" }], ...fields,
     ["Sort by", { name: "sort", options: sorts }],
   ];
   const [form, result] = filtered(inputs, (/** @type {Params} */ params) => {
-    const { q, sort, cursor } = params, main = figures.find(f => f[0] === sort) ?? figures[0];
+    const { q, sort, cursor } = params, main = sortable.find(f => f[0] === sort) ?? figures[0];
     const cols = [...columns, ...figures.filter(f => f[3] || f === main)
       .map(f => [f[1], f[2], f === main ? "n" : "n minor"])];
     const selection = new URLSearchParams(filters(params).flatMap(f => f ? [["filter", f]] : []));
@@ -118,7 +120,7 @@ const sessionFigures = [
   ["-inbox_depth", "Queued", s => number(s.inbox_depth), true],
   ["-inbox_bytes", "Queue size", s => size(s.inbox_bytes), true],
   ["-subscriptions", "Subscriptions", s => number(s.subscriptions), true],
-  ["expires_at", "Expires", s => moment(s.expires_at), true],
+  ["", "Expires", s => moment(s.expires_at), true],
 ];
 
 /** @returns {Element[]} */

@@ -37,10 +37,9 @@ async function inspect(name, { audit } = {}) {
   }
   if (!audit) return;
   if (!await page.evaluate(() => "axe" in window)) await page.evaluate(axe.source);
-  // The page dims while a request is late, so contrast would depend on the load. jobs.js checks the colors.
   const { violations } = await page.evaluate(() =>
-    window.axe.run("main", { resultTypes: ["violations"], rules: { "color-contrast": { enabled: false } } }));
-  assert.deepEqual(violations.map(v => `${v.help}: ${v.nodes[0].html}`), []);
+    window.axe.run("main", { resultTypes: ["violations"] }));
+  assert.deepEqual(violations.map(v => `${v.help}: ${v.nodes[0].html} ${v.nodes[0].failureSummary}`), []);
 }
 
 job("follow the messages of a client that has no session", async () => {
@@ -118,6 +117,15 @@ job("sort and filter clients and sessions", async () => {
   await inspect("sessions");
   await choose("State", "Connected");
   await until(async () => String(await firstCells()) === "line-display");
+});
+
+job("the API accepts every order that a list offers", async () => {
+  for (const list of ["clients", "sessions"]) {
+    await open(list);
+    const sorts = await page.locator("select[name=sort] option").evaluateAll(all => all.map(o => o.getAttribute("value")));
+    assert.ok(sorts.length > 2, list);
+    for (const sort of sorts) assert.ok((await api(`${list}?limit=1&sort=${sort ?? ""}`)).items, `${list} by ${sort}`);
+  }
 });
 
 job("subscribe, unsubscribe and purge on behalf of a client", async () => {
