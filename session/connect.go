@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 
 	"github.com/flotilla-mqtt/flotilla/internal/journal"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -349,7 +350,7 @@ func (c *Conn) refuseInput(err error) {
 		if isTimeout(err) {
 			label = "timeout"
 		}
-		c.srv.rejected(c, label, err.Error())
+		c.srv.rejected(c, label, err)
 		c.close(cause{kind: closeNetwork, msg: err.Error()})
 		return
 	}
@@ -362,7 +363,7 @@ func (c *Conn) refuseInput(err error) {
 // reject answers CONNECT with a failure, where the version has one, and closes.
 func (c *Conn) reject(code mqtt.ReasonCode, err error) {
 	msg := publicReason(err)
-	c.srv.rejected(c, rejectLabel(err), err.Error())
+	c.srv.rejected(c, rejectLabel(err), err)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.cause.kind != 0 {
@@ -415,8 +416,9 @@ func rejectLabel(err error) string {
 }
 
 // rejected counts and logs a handshake without a session.
-func (s *Server) rejected(c *Conn, label, msg string) {
+func (s *Server) rejected(c *Conn, label string, err error) {
 	s.m.rejected.WithLabelValues(label).Inc()
+	msg := err.Error()
 	fields := []zap.Field{zap.String("reason", label), zap.String("err", msg), zap.String("listener", c.meta.Listener)}
 	if c.meta.Peer != nil {
 		fields = append(fields, zap.Stringer("peer", c.meta.Peer))
@@ -426,6 +428,12 @@ func (s *Server) rejected(c *Conn, label, msg string) {
 	}
 	if c.ident.Username != "" {
 		fields = append(fields, zap.String("user", c.ident.Username))
+	}
+	if errors.As(err, new(undecidedError)) {
+		// The error names the login service and may quote it, and tenants read events and records. The log
+		// skips this field, and the event takes the last one with its key.
+		msg = "the login could not be checked; the node's log has the error"
+		fields = append(fields, zap.Field{Key: "err", Type: zapcore.SkipType, String: msg})
 	}
 	s.ev.log(zap.InfoLevel, evRejected, "CONNECT refused", fields...)
 	c.record(&journal.Record{Kind: journal.Rejected, Reason: label, Detail: msg})

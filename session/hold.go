@@ -114,6 +114,6 @@ func (s *Server) settled(c *Conn) {
 
 // turnAway ends a handshake for a reason that passes: without CONNACK.
 func (c *Conn) turnAway(err error) {
-	c.srv.rejected(c, rejectLabel(err), err.Error())
+	c.srv.rejected(c, rejectLabel(err), err)
 	c.close(cause{kind: closeRejected, msg: err.Error()})
 }

@@ -42,6 +42,8 @@ type events struct {
 
 	mu    sync.Mutex
 	quota map[event]*eventQuota // guarded by mu
+
+	clients, tenants eventBudget
 }
 
 type eventQuota struct {

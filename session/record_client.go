@@ -112,7 +112,7 @@ func (c *Conn) reportThrottled(rate float64, units string) {
 		reason, limit = recording.ClientRate, fmt.Sprintf("the client exceeded its rate limit of %.10g %s per second", rate, units)
 	}
 	detail := limit + ", so the node delays the client's publishes"
-	c.srv.ev.emit(evThrottled, c.srv.fields(c, zap.String("reason", reason), zap.String("err", detail)))
+	c.srv.ev.emitLimited(evThrottled, &c.ident, now, c.srv.fields(c, zap.String("reason", reason), zap.String("err", detail)))
 	c.record(&journal.Record{Kind: journal.Throttled, Reason: reason, Detail: detail})
 }
 
@@ -131,7 +131,8 @@ func (d *recentDenials) repeats(ask int, id *Identity, topic string, now int64) 
 
 // reportDenied reports a denial as an event and a record of the client.
 func (s *Server) reportDenied(ask int, id *Identity, topic string) {
-	if s.denials.repeats(ask, id, topic, s.now()) {
+	now := s.now()
+	if s.denials.repeats(ask, id, topic, now) {
 		return
 	}
 	subject := topic
@@ -139,7 +140,7 @@ func (s *Server) reportDenied(ask int, id *Identity, topic string) {
 		subject = innerFilter(topic)
 	}
 	rule := s.explainDenial(id, ask == askPublish, []byte(subject))
-	s.ev.emit(evDenied, []zap.Field{
+	s.ev.emitLimited(evDenied, id, now, []zap.Field{
 		tenantField(id), zap.String("client", id.ClientID), zap.String("user", id.Username),
 		zap.String("reason", askNames[ask]), zap.String("filter", topic), zap.String("err", rule),
 	})
