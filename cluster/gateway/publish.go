@@ -101,6 +101,7 @@ func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Messag
 	buf := gw.encode(m)
 	out.msg, out.raw, out.queued = m, *buf, gw.queuesQoS0(tenant, m, match)
 	gw.recordQoS0(&out, 0)
+	gw.recordUnstored(&out, v.Reason())
 	limit := gw.groups.OutcomeLimit() + payload.TravelTime(m)
 	if m.QoS == 0 {
 		callerDone := done

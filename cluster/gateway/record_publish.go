@@ -95,6 +95,13 @@ func (gw *Gateway) recordQoS0(o *outgoing, flags journal.Flags) {
 	gw.recorder.Message(&rec, m)
 }
 
+// recordUnstored records that a limit keeps a QoS 0 publish from being retained. Its subscribers still get it.
+func (gw *Gateway) recordUnstored(o *outgoing, reason string) {
+	if o.unstored && gw.recorder.On(o.tenant, o.msg.Topic) {
+		gw.recorder.Message(&journal.Record{Kind: journal.Dropped, Tenant: o.tenant, Flags: journal.Retain, Reason: reason}, o.msg)
+	}
+}
+
 // reachesQoS0 reports whether a QoS 0 message may have a recipient.
 func (o *outgoing) reachesQoS0() bool {
 	return o.partial || o.queued && len(o.match.Durable) > 0 ||

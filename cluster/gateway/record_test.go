@@ -224,6 +224,7 @@ func TestRecordsOfRefusalsAndLimits(t *testing.T) {
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.InboxMaxMessages, cfg.Settings.InboxOverflow = 1, "refuse"
 	cfg.Session.ClientMessages, cfg.Drain.LBDelay = 50, 0
+	cfg.Settings.RetainedMaxPayload = 1 << 10
 	n, _ := clustertest.StartCounted(t, cfg)
 	js := journals{n}
 	rule := view.NewRule{Rule: view.Rule{Deny: "all", Topics: []string{"secret/#"}}, RuleOptions: view.RuleOptions{Default: "allow"}}
@@ -248,6 +249,9 @@ func TestRecordsOfRefusalsAndLimits(t *testing.T) {
 		t.Fatal(err)
 	}
 	js.expectClient(t, "dev", journal.Unsubscribed, "own")
+
+	clustertest.Send(t, dev, mqtt.Publish{Topic: []byte("unstored"), Payload: make([]byte, 2<<10), Retain: true})
+	js.expectOne(t, "unstored", "published dev no_subscriber", "dropped too_large")
 
 	offlineSubscriber(t, n, "full", "q/#")
 	clustertest.Publish(t, dev, "q/0", "x", 0)

@@ -169,8 +169,11 @@ func (l *Guard) refuse(m *command.Message, reason string) Verdict {
 		return Verdict{code: mqtt.QuotaExceeded, reason: reason}
 	}
 	l.countDropped(reason, 1)
-	return Verdict{Unstored: true}
+	return Verdict{Unstored: true, reason: reason}
 }
+
+// Reason returns the label of the limit for which a publish is refused or not retained.
+func (v *Verdict) Reason() string { return v.reason }
 
 // wait returns when the memory is no longer short.
 func (l *Guard) wait(ctx context.Context) error {

@@ -145,7 +145,7 @@ func lossOf(e *entry) finding {
 		return finding{view.OutcomeExpired, "Expired before it was delivered to ", ".", true, false}
 	case e.Reason == recording.NoSubscriber:
 		return finding{view.OutcomeNoSubscriber, "No subscription matched the topic.", "", true, false}
-	case e.Reason == recording.RetainedFull:
+	case e.Reason == recording.RetainedFull || e.Flags&journal.Retain != 0:
 		return finding{view.OutcomeDropped, "Not retained. " + explain(&e.Record), "", true, false}
 	}
 	return finding{view.OutcomeDropped, "Dropped for ", ". " + explain(&e.Record), true, false}

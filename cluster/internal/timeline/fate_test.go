@@ -59,6 +59,7 @@ func TestFates(t *testing.T) {
 	queued, delivered, acked := message(journal.Queued, "sub"), message(journal.Delivered, "sub"), message(journal.Acknowledged, "sub")
 	share := message(journal.Queued, "$share/g/t", shared)
 	fromQueue := message(journal.Delivered, "sub", func(r *journal.Record) { r.Sequence = 1 })
+	unstored := message(journal.Dropped, "", reason("disk_low"), func(r *journal.Record) { r.Flags = journal.Retain })
 	queueLoss := journal.Record{Kind: journal.Dropped, Client: "sub", Reason: recording.SessionEnded, Flags: journal.Summary, Count: 500}
 	for _, c := range []struct {
 		publish    string // its reason
@@ -67,6 +68,7 @@ func TestFates(t *testing.T) {
 		want       string
 	}{
 		{recording.Denied, nil, nil, 0, "refused: The node refused the publish. The ACL denies it."},
+		{recording.NoSubscriber, records{unstored}, nil, 0, "dropped: Not retained. A node was low on disk space."},
 		{recording.NoSubscriber, nil, nil, 0, "no_subscriber: No subscription matched"},
 		{"", records{message(journal.Dropped, "", reason(recording.NoSubscriber))}, nil, 0, "no_subscriber: No subscription matched"},
 		{"", nil, nil, 0, "unknown: The node accepted the message, but no delivery is recorded."},
