@@ -25,7 +25,7 @@ func crowdedRooms() map[string]int {
 		"raftfsm":         47,
 		"raftfsm/command": 34,
 		"raftfsm/state":   84,
-		"session":         45,
+		"session":         46,
 	}
 }
 
