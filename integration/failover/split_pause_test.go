@@ -26,7 +26,9 @@ func TestSplitPause(t *testing.T) {
 		t.Skip("FLOTILLA_SPLIT_SESSIONS is not set: see make split-pause")
 	}
 	queued := harness.EnvInt(t, "FLOTILLA_SPLIT_QUEUED_BYTES", 10<<10)
-	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--set", "settings.shards=1"}})
+	// With one node, the two halves have the machine to themselves, as on a node of a real cluster.
+	nodes := harness.EnvInt(t, "FLOTILLA_SPLIT_NODES", 3)
+	c := harness.Start(t, harness.Options{Nodes: nodes, Flags: []string{"--set", "settings.shards=1"}})
 	at, filling := c.Nodes[0], time.Now()
 	fillShard(t, c, sessions, queued)
 	t.Logf("%d sessions with %d MiB in their queues after %v; memory: %s",
