@@ -103,6 +103,9 @@ func TestGoodHistories(t *testing.T) {
 			add(Event{Kind: Publish, T: 21, End: 40, Client: "p", Conn: 2, Topic: "a/b", Seq: 2, QoS: 1}).
 			add(Event{Kind: Resent, T: 22, Client: "p", Conn: 2, Topic: "a/b", Seq: 1}).
 			deliver(2, 1, 1, 1, false, 24).deliver(1, 1, 1, 2, false, 25).drained(1, 50),
+		"first sent the other way round, and redelivered": begun().publish(2, 1, 10).publish(1, 1, 11).
+			deliver(2, 1, 1, 1, false, 12).deliver(1, 1, 1, 2, false, 13).reconnect(20).
+			deliver(2, 1, 2, 1, true, 30).deliver(1, 1, 2, 2, true, 31).drained(2, 50),
 		"QoS 2 twice after a PUBLISH that followed its PUBREL": begun().publish(1, 2, 10).add(Event{Kind: Resent, T: 20, Client: "p", Conn: 2, Topic: "a/b", Seq: 1, Err: "after PUBREL"}).
 			deliver(1, 2, 1, 1, false, 12).ack(1, 1, 1, 13).deliver(1, 2, 1, 2, false, 24).drained(1, 50),
 		"unknown outcome, arrived": begun().

@@ -176,7 +176,7 @@ func (w *walker) firstOrder(ci int32, p *publish, d *Event) {
 	if d.Seq < st.firstSeq && p.again && !w.x.promised(ci, p, d) {
 		return // sent before the subscription was there, and again after later ones
 	}
-	if d.Seq < st.firstSeq && p.again && p.overtakenBy(w.x.published(st.first)) {
+	if d.Seq < st.firstSeq && p.overtakenBy(w.x.published(st.first)) {
 		return
 	}
 	if d.Seq < st.firstSeq {
@@ -204,7 +204,7 @@ func (w *walker) connOrder(ci int32, p *publish, d *Event) {
 		return
 	}
 	rec := w.seen[receptionKey{ci, w.x.pubOf[msgKey{d.Publisher, d.Topic, d.Seq}]}]
-	if rec.count > 1 && !p.again {
+	if rec.count > 1 && !p.again && !p.overtakenBy(w.x.published(st.connLast)) {
 		w.r.add("I4", fmt.Sprintf("%s received %s again after %s on one connection: not the original order", d.Client, message(d), message(st.connLast)), st.connLast, d)
 	}
 }

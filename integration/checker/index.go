@@ -46,11 +46,13 @@ type publish struct {
 	will   bool     // the server publishes it, if at all
 }
 
-// overtakenBy tells whether the publisher itself sent q on one of its connections before p, which it sent
-// again after that. It may: a client that has just reconnected may send something new before it sends again
-// what was not acknowledged (eclipse/paho.mqtt.golang does when Publish and its resume meet), and the order
-// in which the server gets them is the order that it keeps (v5:4.6).
+// overtakenBy reports whether the publisher itself sent q before p. A client that has just reconnected may send
+// new messages before it resends old ones, and may resend in any order; eclipse/paho.mqtt.golang does both. The
+// server keeps the order in which it receives them (v5:4.6).
 func (p *publish) overtakenBy(q *publish) bool {
+	if q.T < p.T { // the first write of p failed, so its resend is the first that the history has
+		return true
+	}
 	for _, e := range append([]*Event{q.Event}, q.resent...) {
 		before := func(s *Event) bool { return s.Conn == e.Conn && s.T < e.T }
 		after := func(s *Event) bool { return s.T > e.T }
