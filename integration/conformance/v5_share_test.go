@@ -30,7 +30,8 @@ func TestShareFilters_v5_MQTT_4_8_2_1_MQTT_4_8_2_2(t *testing.T) {
 			t.Fatalf("%s: got %+v", bad, a)
 		}
 	}
-	for _, good := range []string{"$share/g/" + own("a"), "$share/a name/" + own("+/#"), "$share/g//", "$SHARE/g/x", "$shared/x"} {
+	// Another test publishes to the topic "/", so no SUBACK is awaited after that filter is in effect.
+	for _, good := range []string{"$share/g/" + own("a"), "$share/a name/" + own("+/#"), "$SHARE/g/x", "$shared/x", "$share/g//"} {
 		c.subscribe(good, 1)
 	}
 }
