@@ -25,7 +25,7 @@ type TapEvent struct {
 	Tenant, ClientID    string
 	Peer                net.Addr
 	Listener, Transport string
-	// At is zero for now.
+	// At is the time of the packet. The zero value means the current time.
 	At time.Time
 
 	// Type is 0 for the end of the connection.

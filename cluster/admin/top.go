@@ -17,7 +17,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 )
 
-// topicsPerNode is the number of topics that each node reports. It is well above the length of the result,
+// topicsPerNode is the number of topics that each node reports. It is much larger than the result,
 // because a topic that is spread over all nodes can be busy without leading on any of them.
 const topicsPerNode = 1000
 

@@ -8,6 +8,6 @@
 //
 // # Goroutines and locks
 //
-// The SDK's batch processor has one goroutine, which sends one request at a time. Start starts it, and the
+// The SDK's BatchSpanProcessor has one goroutine, which sends one request at a time. Start starts it, and the
 // function that Start returns stops it. Sampling and the limits take no lock. The SDK has a lock in each span.
 package telemetry

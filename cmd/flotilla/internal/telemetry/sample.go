@@ -26,7 +26,7 @@ const (
 	traceparentBytes = 55
 	// maxTracestateBytes is what W3C Trace Context asks every participant to support.
 	maxTracestateBytes = 512
-	// maxHashedPayload is well below the size at which a payload is no longer in memory.
+	// maxHashedPayload is smaller than the payloads that a node keeps in files.
 	maxHashedPayload = 64 << 10
 )
 
