@@ -2,7 +2,7 @@ package local
 
 // KnownFeatureLevel is the highest feature level that this program supports. The cluster uses a level once
 // every node supports it, and never goes back below it. Level 5 is that of the first released program.
-const KnownFeatureLevel = 11
+const KnownFeatureLevel = 12
 
 const (
 	// FeatureRetainedFence: a publish names the epoch of its publisher.
@@ -92,4 +92,10 @@ const (
 	FeatureRouteKeys = 11
 	// FeatureManyUsers raises the limit on the number of users.
 	FeatureManyUsers = 11
+
+	// FeatureMQTTSN lets a session have topic IDs, keep its will and sleep, and lets the control group keep
+	// predefined topics.
+	FeatureMQTTSN = 12
+	// FeaturePSK lets a user have a pre-shared key.
+	FeaturePSK = 12
 )

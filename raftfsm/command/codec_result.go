@@ -148,13 +148,14 @@ func DecodeResults(b []byte, limit int) ([]Result, error) {
 func (r *Result) plain() bool {
 	return r.Epoch == 0 && !r.Present && r.ExpiryS == 0 && r.Prev == (Owner{}) && len(r.Subs) == 0 &&
 		len(r.AwaitingRelease) == 0 && r.Index == 0 && len(r.Codes) == 0 && len(r.Existed) == 0 && r.Incarnation == 0 &&
-		r.Gate == 0 && len(r.Replays) == 0 && len(r.Releases) == 0 && r.Dropped == 0 && len(r.Marks) == 0
+		r.Gate == 0 && len(r.Replays) == 0 && len(r.Releases) == 0 && r.Dropped == 0 && len(r.Marks) == 0 &&
+		r.SN == nil
 }
 
 // append writes a full result: 1 code, 2 epoch, 3 present, 4 expiry, 5 previous
 // owner {1 node, 2 incarnation, 3 epoch}, 6 subscription (repeated), 7 packet ids,
 // 8 index, 9 codes, 10 existed, 11 incarnation, 12 gate, 13 replay (repeated)
-// {1 filter, 2 after}, 14 released messages, 15 dropped, 16 marks.
+// {1 filter, 2 after}, 14 released messages, 15 dropped, 16 marks, 17 MQTT-SN.
 func (r *Result) append(dst []byte) []byte {
 	dst = putUint(dst, 1, uint64(r.Code))
 	dst = putUint(dst, 2, r.Epoch)
@@ -174,14 +175,7 @@ func (r *Result) append(dst []byte) []byte {
 		dst = AppendSubscription(dst, &r.Subs[i])
 		dst = closeAt(dst, m)
 	}
-	if len(r.AwaitingRelease) > 0 {
-		var m int
-		dst, m = openField(dst, 7)
-		for _, id := range r.AwaitingRelease {
-			dst = protowire.AppendVarint(dst, uint64(id))
-		}
-		dst = closeAt(dst, m)
-	}
+	dst = putIDs(dst, 7, r.AwaitingRelease)
 	dst = putUint(dst, 8, r.Index)
 	dst = putBytes(dst, 9, r.Codes)
 	if len(r.Existed) > 0 {
@@ -213,7 +207,7 @@ func (r *Result) append(dst []byte) []byte {
 		}
 		dst = closeAt(dst, m)
 	}
-	return putMarks(putUint(dst, 15, r.Dropped), 16, r.Marks)
+	return putSN(putMarks(putUint(dst, 15, r.Dropped), 16, r.Marks), 17, r.SN)
 }
 
 func (r *Result) decode(b []byte) error {
@@ -267,6 +261,8 @@ func (r *Result) decode(b []byte) error {
 			r.Dropped = f.uint()
 		case 16:
 			r.Marks = f.marks()
+		case 17:
+			r.SN = f.sn()
 		}
 	}
 	return f.err("result")

@@ -60,6 +60,9 @@ func AppendConnect(dst []byte, c *Connect) []byte {
 	dst = putBool(dst, 19, c.Released)
 	dst = putBool(dst, 20, c.DueWill)
 	dst = putBool(dst, 21, c.AskEnd)
+	dst = putBool(dst, 22, c.SN)
+	dst = putBool(dst, 23, c.DropWill)
+	dst = putBool(dst, 24, c.Wake)
 	return closeAt(dst, mark)
 }
 
@@ -119,13 +122,19 @@ func (c *Connect) Decode(b []byte) error {
 			c.DueWill = f.bool()
 		case 21:
 			c.AskEnd = f.bool()
+		case 22:
+			c.SN = f.bool()
+		case 23:
+			c.DropWill = f.bool()
+		case 24:
+			c.Wake = f.bool()
 		}
 	}
 	return f.err("connect")
 }
 
 // AppendDisconnect adds the command. Fields: reference, 4 reason, 5 has expiry,
-// 6 expiry, 7 sent to, 8 tell left, 9 marks, 10 cause, 11 time.
+// 6 expiry, 7 sent to, 8 tell left, 9 marks, 10 cause, 11 time, 12 sleep duration, 13 end sleep.
 func AppendDisconnect(dst []byte, d *Disconnect) []byte {
 	dst, mark := begin(dst, KindDisconnect)
 	dst = putRef(dst, &d.Ref)
@@ -137,6 +146,8 @@ func AppendDisconnect(dst []byte, d *Disconnect) []byte {
 	dst = putMarks(dst, 9, d.Marks)
 	dst = putString(dst, 10, d.Cause)
 	dst = putUint(dst, 11, uint64(d.At))
+	dst = putUint(dst, 12, uint64(d.SleepS))
+	dst = putBool(dst, 13, d.EndSleep)
 	return closeAt(dst, mark)
 }
 
@@ -162,6 +173,10 @@ func (d *Disconnect) Decode(b []byte) error {
 			d.Cause = f.string()
 		case 11:
 			d.At = int64(f.uint())
+		case 12:
+			d.SleepS = f.u32()
+		case 13:
+			d.EndSleep = f.bool()
 		default:
 			f.ref(&d.Ref)
 		}

@@ -112,8 +112,11 @@ func (c *Tick) Decode(b []byte) error {
 	*c = Tick{}
 	f := fields{b: b}
 	for f.next() {
-		if f.num == 1 {
+		switch f.num {
+		case 1:
 			c.Rules = f.u32()
+		case 2:
+			c.At = int64(f.uint())
 		}
 	}
 	return f.err("tick")

@@ -29,6 +29,7 @@ const (
 	KindReplay       Kind = 19
 	KindEndShare     Kind = 25
 	// 20 and 21 are in restore.go, 22 is in recover.go, 23 in rule.go, 24 in tenant.go, 30 in body.go.
+	// 41 and 42 are in sn.go.
 )
 
 // The commands of the control group; those of membership follow at 70, and those
@@ -101,6 +102,10 @@ func (k Kind) String() string {
 		return "split-chunk"
 	case KindFollow:
 		return "follow"
+	case KindRegister:
+		return "register"
+	case KindSetWill:
+		return "set-will"
 	}
 	return k.controlName()
 }

@@ -32,6 +32,8 @@ const (
 	// but each command in a leader's own batch.
 	Frozen          ResultCode = 20
 	WrongGeneration ResultCode = 21 // the batch is for another generation of the shard
+	// NotAsleep answers a wake of a session that does not exist, or that is neither asleep nor awake.
+	NotAsleep ResultCode = 22
 )
 
 // String names the code.
@@ -79,6 +81,8 @@ func (c ResultCode) String() string {
 		return "frozen"
 	case WrongGeneration:
 		return "wrong generation"
+	case NotAsleep:
+		return "not asleep"
 	}
 	return "result(" + strconv.FormatUint(uint64(c), 10) + ")"
 }
@@ -118,6 +122,8 @@ type Result struct {
 	Existed []bool
 	// Of NodeUp.
 	Incarnation uint64
+	// SN is set for a Connect with SN or Wake, and for a Register with a topic.
+	SN *SNResult
 	// By is set by a lane that has forked in a split, and is never encoded.
 	By *Answerer
 }

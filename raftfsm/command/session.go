@@ -101,6 +101,18 @@ type Connect struct {
 	// DueWill: a will whose delay has passed is sent, though no Tick has come since. false, as in older logs:
 	// it is forgotten.
 	DueWill bool
+
+	// The fields below need feature level 12.
+
+	// SN marks an MQTT-SN connection, and adds Result.SN. Its session always has an inbox, because ExpiryS
+	// is raised to at least 1. Without HasWill, a session that the same user resumes arms its kept will.
+	SN bool
+	// DropWill, with SN, deletes the kept will.
+	DropWill bool
+	// Wake takes over a sleeping or awake session of the same user, and keeps its will, expiry and topic IDs.
+	// CleanStart, ExpiryS, the will and the Ask fields are ignored. Results: OK (see SNResult.Asleep),
+	// NotAsleep, WrongUser, StaleEpoch.
+	Wake bool
 }
 
 // DisconnectReason says how a connection ended.
@@ -134,6 +146,15 @@ type Disconnect struct {
 	// ShardSettings.ClientEvents.
 	Cause string
 	At    int64
+
+	// The fields below need feature level 12. Without either, an awake session returns to sleep.
+
+	// SleepS, unless it is 0, puts an MQTT-SN session to sleep for so many seconds, or changes the duration of
+	// its sleep. Reason is then ignored, and At should be set. Only the result OK means that the session
+	// sleeps; Invalid means that it is not an MQTT-SN session.
+	SleepS uint32
+	// EndSleep disconnects a sleeping or awake session without publishing its will.
+	EndSleep bool
 }
 
 // Mark is a moment in the history of a shard's retained messages: the first message id that was not given
@@ -238,6 +259,9 @@ type Tick struct {
 	// below TickRules, a Tick handles all that is due, and messages that were perhaps sent
 	// expire, too.
 	Rules uint32
+	// At is the proposer's wall clock in unix ms, or 0. It tells the shard whether an outage may have kept a
+	// sleeping client from waking in time. It needs feature level 12.
+	At int64
 }
 
 // TickRules are the present ones.
