@@ -144,8 +144,8 @@ func (c *Conn) reviewLocked() {
 	switch {
 	case r == c.review.passed || c.cause.kind != 0 || c.held: // a handshake looks by itself
 		return
-	case r.Bar(&c.ident) != NoBar:
-		c.closeLocked(r.Bar(&c.ident).cause())
+	case c.barredBy(r) != NoBar:
+		c.closeLocked(c.barredBy(r).cause())
 		return
 	case c.review.taken:
 		return

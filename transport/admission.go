@@ -1,8 +1,10 @@
 package transport
 
 import (
+	"crypto/x509"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -45,9 +47,21 @@ type Admission struct {
 
 	mu      sync.Mutex
 	total   int
-	pending []*tracked    // tracked.slot is the index plus one
+	pending []occupant    // the place of each is its index plus one
+	unsure  int           // how many of pending are peers whose source address may be forged
 	next    time.Time     // when the next accept is due, without the burst
 	freed   chan struct{} // closed when a place is given back; nil while nobody waits
+}
+
+// occupant holds a pending place: a TCP connection, or the ticket of a UDP peer.
+type occupant interface {
+	// place points to the index in Admission.pending plus one, or to 0. The admission's lock guards it.
+	place() *int
+	// overdue returns by how much the client has exceeded the time for which it may keep the node waiting.
+	// It is negative while there is time left. waiting is false when it is the node's turn.
+	overdue(now int64) (over time.Duration, waiting bool)
+	// evict closes the connection and gives its places back.
+	evict()
 }
 
 // NewAdmission returns an admission without connections.
@@ -77,9 +91,12 @@ func (a *Admission) pace() time.Duration {
 	if a.interval == 0 {
 		return 0
 	}
-	now := time.Now()
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	return a.paceLocked(time.Now())
+}
+
+func (a *Admission) paceLocked(now time.Time) time.Duration {
 	if earliest := now.Add(-a.burst); a.next.Before(earliest) {
 		a.next = earliest
 	}
@@ -108,7 +125,7 @@ func (a *Admission) enter() bool {
 			a.mu.Unlock()
 			return true
 		}
-		v, _ := a.victimLocked()
+		v, _ := a.victimLocked(false)
 		a.mu.Unlock()
 		if v == nil {
 			return false
@@ -134,7 +151,7 @@ func (a *Admission) acquire(t *tracked, done <-chan struct{}) bool {
 			a.mu.Unlock()
 			return true
 		}
-		v, again := a.victimLocked()
+		v, again := a.victimLocked(false)
 		if a.freed == nil {
 			a.freed = make(chan struct{})
 		}
@@ -156,19 +173,20 @@ func (a *Admission) acquire(t *tracked, done <-chan struct{}) bool {
 	}
 }
 
-// leave gives the pending place back. False means that t held none.
-func (a *Admission) leave(t *tracked) bool {
+// leave gives the pending place back. False means that o held none.
+func (a *Admission) leave(o occupant) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if t.slot == 0 {
+	slot := *o.place()
+	if slot == 0 {
 		return false
 	}
 	last := len(a.pending) - 1
 	moved := a.pending[last]
-	a.pending[t.slot-1], moved.slot = moved, t.slot
+	a.pending[slot-1], *moved.place() = moved, slot
 	a.pending[last] = nil
 	a.pending = a.pending[:last]
-	t.slot = 0
+	*o.place() = 0
 	if a.freed != nil {
 		close(a.freed)
 		a.freed = nil
@@ -176,29 +194,82 @@ func (a *Admission) leave(t *tracked) bool {
 	return true
 }
 
-// victimLocked returns the client that has kept the node waiting longest beyond
-// what it may, or nil and when to look again.
-func (a *Admission) victimLocked() (victim *tracked, again time.Duration) {
+// victimLocked returns the client that has kept the node waiting longest beyond what it may, or nil and when
+// to look again. With unverifiedOnly it considers only peers whose source address may be forged.
+func (a *Admission) victimLocked(unverifiedOnly bool) (victim occupant, again time.Duration) {
 	now := a.clock()
 	worst := time.Duration(-1)
 	again = evictSilent
-	for _, t := range a.pending {
-		waited, waiting := t.keptWaiting(now)
-		if !waiting {
-			continue // it is our turn, not the client's
+	for _, o := range a.pending {
+		if t, ok := o.(*Ticket); unverifiedOnly && (!ok || !t.unverified) {
+			continue
 		}
-		grace := evictSilent
-		if t.received.Load() > 0 {
-			grace = time.Duration(t.patience.Load())
-		}
-		if over := waited - grace; over < 0 {
+		switch over, waiting := o.overdue(now); {
+		case !waiting: // it is the node's turn
+		case over < 0:
 			again = min(again, -over)
-		} else if over > worst {
-			worst, victim = over, t
+		case over > worst:
+			worst, victim = over, o
 		}
 	}
 	return victim, again
 }
+
+// tryAdmit counts a UDP peer and gives it a pending place. It never waits, because a UDP socket has no accept
+// queue. It returns "", or the reason for the refusal.
+//
+// Anybody can forge a source address. So unverified peers get at most half of the pending places, and evict
+// only each other.
+func (a *Admission) tryAdmit(t *Ticket) (refusal string) {
+	for {
+		now := time.Now()
+		a.mu.Lock()
+		switch {
+		case a.interval > 0 && a.next.After(now):
+			a.mu.Unlock()
+			return reasonRate
+		case a.cfg.MaxConnections > 0 && a.total >= a.cfg.MaxConnections:
+			refusal = reasonTooMany
+		case len(a.pending) >= a.cfg.PendingMax, t.unverified && a.unsure >= a.half():
+			refusal = reasonPending
+		default:
+			a.seatLocked(t, now)
+			a.mu.Unlock()
+			return ""
+		}
+		v, _ := a.victimLocked(t.unverified)
+		a.mu.Unlock()
+		if v == nil {
+			return refusal
+		}
+		v.evict()
+	}
+}
+
+func (a *Admission) seatLocked(t *Ticket, now time.Time) {
+	if a.interval > 0 {
+		a.paceLocked(now)
+	}
+	a.total++
+	a.pending = append(a.pending, t)
+	t.slot = len(a.pending)
+	if t.unverified {
+		a.unsure++
+	}
+}
+
+// verify stops counting a ticket as unverified.
+func (a *Admission) verify(t *Ticket) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if t.unverified {
+		t.unverified = false
+		a.unsure--
+	}
+}
+
+// half is half of the pending places, and at least one.
+func (a *Admission) half() int { return max(1, a.cfg.PendingMax/2) }
 
 // full reports whether the next connection needs the place of another one.
 func (a *Admission) full() bool {
@@ -212,4 +283,114 @@ func (a *Admission) pendingLen() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return len(a.pending)
+}
+
+// Ticket is the admission of one peer of a [PacketPort]. It counts as a connection until Release, and as a
+// pending one until Established. Its methods are safe for concurrent use, and do nothing on a nil Ticket.
+type Ticket struct {
+	port    *PacketPort
+	onEvict func()
+	since   atomic.Int64 // Admission.clock when the node began to wait for the peer; 0: it does not wait
+	waited  atomic.Int64 // ns in waits that have ended
+	ended   atomic.Bool
+	release sync.Once
+
+	// Guarded by Admission.mu.
+	slot       int
+	unverified bool
+}
+
+func (t *Ticket) place() *int { return &t.slot }
+
+func (t *Ticket) overdue(now int64) (time.Duration, bool) {
+	since := t.since.Load()
+	return time.Duration(t.waited.Load()+now-since) - evictSlow, since != 0
+}
+
+func (t *Ticket) evict() {
+	if t.end() {
+		t.port.metrics.reject(reasonEvicted)
+		t.onEvict()
+	}
+}
+
+// kill ends a peer whose certificate was revoked.
+func (t *Ticket) kill() {
+	if t.end() {
+		t.onEvict()
+	}
+}
+
+// end gives the places back. It returns true to the first caller.
+func (t *Ticket) end() bool {
+	first := !t.ended.Swap(true)
+	t.release.Do(func() {
+		t.Established()
+		t.port.cfg.Admission.exit()
+		if certs := t.port.certs; certs != nil {
+			certs.holders.Delete(t)
+		}
+	})
+	return first
+}
+
+// Verified says that the peer has proved that it receives datagrams at its source address.
+func (t *Ticket) Verified() {
+	if t != nil {
+		t.port.cfg.Admission.verify(t)
+	}
+}
+
+// Waiting says whether the node waits for the peer, as it does from Admit to Accepted. A pending peer that has
+// kept the node waiting for a second in all may be evicted.
+func (t *Ticket) Waiting(waiting bool) {
+	if t == nil {
+		return
+	}
+	now := t.port.cfg.Admission.clock()
+	if waiting {
+		t.since.CompareAndSwap(0, now)
+	} else if since := t.since.Swap(0); since != 0 {
+		t.waited.Add(now - since)
+	}
+}
+
+// Accepted counts a peer that has completed the handshake of its transport.
+func (t *Ticket) Accepted(transport string) {
+	if t != nil {
+		t.Waiting(false)
+		t.port.metrics.accept(transport)
+	}
+}
+
+// Hold notes the verified chains of the peer's certificate, so that a later CRL that revokes it ends the peer.
+// It returns an error if the current CRL revokes it.
+func (t *Ticket) Hold(chains [][]*x509.Certificate) error {
+	if t == nil || len(chains) == 0 || t.port.certs == nil || t.port.certs.current().revocations == nil {
+		return nil
+	}
+	certs := t.port.certs
+	certs.holders.Store(t, chains)
+	if t.ended.Load() {
+		certs.holders.Delete(t)
+	}
+	return certs.current().revocations.Revoked(chains)
+}
+
+// Established says that the client's CONNECT was accepted, and frees the pending place.
+func (t *Ticket) Established() {
+	if t == nil {
+		return
+	}
+	t.Verified()
+	if t.port.cfg.Admission.leave(t) {
+		t.port.metrics.pending.Dec()
+	}
+}
+
+// Release says that the peer is gone. It may be called several times.
+func (t *Ticket) Release() {
+	if t != nil {
+		t.end()
+	}
 }

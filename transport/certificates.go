@@ -61,7 +61,7 @@ type certificates struct {
 	lg      *zap.Logger
 	metrics *tlsMetrics
 	set     atomic.Pointer[tlsSet]
-	holders sync.Map // the verified chains of each *tracked, on a port with revocations
+	holders sync.Map // the verified chains of each *tracked or *Ticket, on a port with revocations
 
 	mu     sync.Mutex // one look at a time; the rest is under it
 	sum    [sha256.Size]byte
@@ -283,7 +283,7 @@ func (f *TLSFiles) parse(texts [][]byte) (*tlsSet, error) {
 	}
 	conf := &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: f.MinVersion, NextProtos: f.ALPN}
 	conf.CipherSuites = f.CipherSuites
-	if !slices.Contains(conf.NextProtos, alpnHTTP) {
+	if !f.udp && !slices.Contains(conf.NextProtos, alpnHTTP) {
 		conf.NextProtos = append(slices.Clone(conf.NextProtos), alpnHTTP)
 	}
 	set := &tlsSet{server: conf, leaf: cert.Leaf, others: others}

@@ -20,14 +20,20 @@ const (
 
 // CertifiedName returns the user that the client's verified certificate names, or "".
 func (c *Conn) CertifiedName() string {
-	if f := c.port.cfg.TLSFiles; f == nil || f.Identity == IdentityCN {
-		return c.CommonName()
+	if s := c.t.tlsState(); s != nil {
+		return certifiedName(c.port.cfg.TLSFiles, s.VerifiedChains)
 	}
-	chains := c.t.tlsState().VerifiedChains
-	if len(chains) == 0 {
+	return ""
+}
+
+// certifiedName returns the user that verified chains name, or "". With nil files it is the common name.
+func certifiedName(files *TLSFiles, chains [][]*x509.Certificate) string {
+	if len(chains) == 0 || len(chains[0]) == 0 {
 		return ""
 	}
 	switch leaf := chains[0][0]; {
+	case files == nil || files.Identity == IdentityCN:
+		return leaf.Subject.CommonName
 	case len(leaf.DNSNames) > 0:
 		return leaf.DNSNames[0]
 	case len(leaf.URIs) > 0:
@@ -57,17 +63,20 @@ func (c *certificates) closeRevoked() {
 	for t, chains := range c.holders.Range {
 		if err := c.current().revocations.Revoked(chains.([][]*x509.Certificate)); err != nil {
 			c.lg.Info("closing a connection after a revocation check", zap.Error(err))
-			t.(*tracked).kill()
+			t.(interface{ kill() }).kill()
 		}
 	}
 }
 
 // CRLExpired reports whether a CRL of the port has expired, and since when. The port then refuses the devices
 // of that CA.
-func (p *ClientPort) CRLExpired() (since time.Time, expired bool) {
-	if p.certs == nil || p.certs.current().revocations == nil {
+func (p *ClientPort) CRLExpired() (since time.Time, expired bool) { return p.certs.crlExpired() }
+
+// crlExpired may be called on nil.
+func (c *certificates) crlExpired() (since time.Time, expired bool) {
+	if c == nil || c.current().revocations == nil {
 		return since, false
 	}
-	since = p.certs.current().revocations.Expiry()
+	since = c.current().revocations.Expiry()
 	return since, !since.IsZero() && time.Now().After(since)
 }

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"crypto/tls"
 	"fmt"
 	"net/netip"
@@ -10,7 +11,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// ClientConfig configures a [ClientPort].
+// ClientConfig configures a [ClientPort] or a [PacketPort].
 type ClientConfig struct {
 	// Network is where the port listens. nil means TCP{}.
 	Network Network
@@ -20,6 +21,21 @@ type ClientConfig struct {
 	// Name is the value of the label "listener" in metrics and logs, and of
 	// Conn.Listener. Default "mqtt", with TLS "mqtts".
 	Name string
+	// Protocol is "" for MQTT over TCP and WebSocket, which a ClientPort serves. ProtocolQUIC and ProtocolSN
+	// need a PacketPort, and a Network that is a PacketNetwork.
+	Protocol string
+	// QUIC has the settings of ProtocolQUIC.
+	QUIC QUICConfig
+	// SN has the settings of ProtocolSN.
+	SN SNConfig
+	// PSK turns on DTLS with pre-shared keys. It goes with ProtocolSN.
+	PSK PSKMode
+	// User is the user of MQTT-SN clients whose transport proves none: "name" or "tenant:name".
+	User string
+	// Networks are the only source addresses that a PacketPort serves. Empty means all.
+	Networks []netip.Prefix
+	// ProxyIdentity takes the client's user name from the PROXY v2 header of a trusted proxy.
+	ProxyIdentity bool
 	// TLS puts the whole port inside TLS (1.2 or later). It is used as it is:
 	// see TLSFiles. Without both the port is plain TCP.
 	TLS *tls.Config
@@ -58,6 +74,106 @@ type ClientConfig struct {
 	Logger *zap.Logger
 	// Registerer takes the metrics; nil keeps them private.
 	Registerer prometheus.Registerer
+}
+
+// The values of ClientConfig.Protocol for ports on UDP.
+const (
+	// ProtocolQUIC is MQTT over QUIC.
+	ProtocolQUIC = "quic"
+	// ProtocolSN is MQTT-SN 1.2, in plaintext or over DTLS.
+	ProtocolSN = "mqtt-sn"
+)
+
+// QUICConfig has the settings of a QUIC port.
+type QUICConfig struct {
+	// IdleTimeout is the QUIC idle timeout that the port offers. Default 1 h.
+	IdleTimeout time.Duration
+	// ResetKey is the key of stateless resets. It must outlive the process, and no other port may have it.
+	// With nil the port makes one, and clients learn of a restart only by a timeout.
+	ResetKey *[32]byte
+}
+
+// SNConfig has the settings of an MQTT-SN port.
+type SNConfig struct {
+	// Retry is how long the port waits for an acknowledgement before it retransmits. Default 10 s.
+	Retry time.Duration
+	// Retries is how often it retransmits before the connection counts as lost. Default 4.
+	Retries int
+	// MaxDatagram is the size of the largest datagram that the port sends. Default 1200.
+	MaxDatagram int
+	// QoSMinusOne accepts publishes with QoS -1, which need no connection.
+	QoSMinusOne bool
+	// Forwarders accepts packets that a forwarder has encapsulated.
+	Forwarders bool
+	// GatewayID is the ID in GWINFO. Default 1.
+	GatewayID byte
+}
+
+// PSKMode says what a pre-shared key proves.
+type PSKMode byte
+
+// The modes.
+const (
+	// PSKOff accepts no pre-shared keys. It is the default.
+	PSKOff PSKMode = 0
+	// PSKUser logs a client in as the user that its PSK identity names.
+	PSKUser PSKMode = 1
+	// PSKPort lets a key open the port. The client is logged in as ClientConfig.User.
+	PSKPort PSKMode = 2
+)
+
+// ParsePSKMode returns the mode that is written "off", "user" or "port". The empty string is off.
+func ParsePSKMode(s string) (PSKMode, error) {
+	switch s {
+	case "", "off":
+		return PSKOff, nil
+	case "user":
+		return PSKUser, nil
+	case "port":
+		return PSKPort, nil
+	}
+	return 0, fmt.Errorf("%w: unknown psk mode %q: use off, user or port", ErrConfig, s)
+}
+
+// Encrypted reports whether the port uses TLS, QUIC or DTLS.
+func (c *ClientConfig) Encrypted() bool { return c.secure() || c.PSK != PSKOff }
+
+// preparePackets checks the configuration of a PacketPort and fills in its defaults.
+func (c *ClientConfig) preparePackets() error {
+	switch {
+	case c.Protocol != ProtocolQUIC && c.Protocol != ProtocolSN:
+		return fmt.Errorf("%w: unknown UDP protocol %q: use quic or mqtt-sn", ErrConfig, c.Protocol)
+	case c.Proxy != ProxyOff || c.ProxyIdentity:
+		return fmt.Errorf("%w: the PROXY protocol is not available on UDP", ErrConfig)
+	case c.Protocol == ProtocolQUIC && !c.secure():
+		return fmt.Errorf("%w: QUIC needs a certificate", ErrConfig)
+	case c.PSK > PSKPort:
+		return fmt.Errorf("%w: unknown psk mode %d", ErrConfig, c.PSK)
+	case c.PSK != PSKOff && c.Protocol != ProtocolSN:
+		return fmt.Errorf("%w: pre-shared keys need protocol mqtt-sn", ErrConfig)
+	}
+	var alpn []string
+	if c.Protocol == ProtocolQUIC {
+		alpn = []string{alpnMQTT, alpnV5}
+	}
+	if c.TLSFiles != nil {
+		f := *c.TLSFiles
+		if f.udp = true; len(f.ALPN) == 0 {
+			f.ALPN = alpn
+		}
+		c.TLSFiles = &f
+	}
+	c.Name = cmp.Or(c.Name, c.Protocol)
+	if err := c.prepare(); err != nil {
+		return err
+	}
+	if c.TLS != nil && len(c.TLS.NextProtos) == 0 {
+		c.TLS.NextProtos = alpn
+	}
+	c.QUIC.IdleTimeout = orDefault(c.QUIC.IdleTimeout, time.Hour)
+	c.SN.Retry, c.SN.Retries = orDefault(c.SN.Retry, 10*time.Second), orDefault(c.SN.Retries, 4)
+	c.SN.MaxDatagram, c.SN.GatewayID = orDefault(c.SN.MaxDatagram, 1200), cmp.Or(c.SN.GatewayID, 1)
+	return nil
 }
 
 func (c *ClientConfig) secure() bool { return c.TLS != nil || c.TLSFiles != nil }

@@ -10,6 +10,10 @@
 // The client port ([ClientPort]) distinguishes MQTT from HTTP by the first byte. HTTP is used only for
 // WebSocket. [ClientPort.Accept] always returns a stream of MQTT bytes.
 //
+// A [PacketPort] is the base of a QUIC or MQTT-SN listener: a UDP socket with the certificates, the admission
+// and the metrics that a client port has. The package that speaks the protocol reads the socket, and gets a
+// [Ticket] for each peer.
+//
 // # Out of scope
 //
 // The package does not interpret MQTT packets, Raft messages or peer frames.

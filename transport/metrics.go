@@ -15,6 +15,8 @@ const (
 	reasonFirstByte     = "first_byte"     // neither of the protocols of the port
 	reasonPreamble      = "preamble"       // malformed preamble
 	reasonTooMany       = "too_many"       // connection limit
+	reasonRate          = "connect_rate"   // a UDP peer above the connect rate
+	reasonPending       = "pending"        // a UDP peer for which no pending place is free
 	reasonHTTP          = "http"           // an HTTP request that is no WebSocket upgrade to MQTT
 	reasonOwner         = "not_accepted"   // nobody accepted it
 	reasonEvicted       = "evicted"        // kept the node waiting while all pending places were taken
@@ -60,6 +62,14 @@ func newPortMetrics(reg prometheus.Registerer, listener string) *portMetrics {
 	return &portMetrics{
 		pending: pending.With(l), accepted: accepted.MustCurryWith(l), rejected: rejected.MustCurryWith(l), throttled: throttled.With(l),
 	}
+}
+
+// newDropCounter returns the counters of the datagrams that the port with this name drops, by reason.
+func newDropCounter(reg prometheus.Registerer, listener string) *prometheus.CounterVec {
+	return register(reg, prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "flotilla_datagrams_dropped_total",
+		Help: "UDP datagrams that a QUIC or MQTT-SN listener dropped, by listener and reason.",
+	}, []string{"listener", "reason"})).MustCurryWith(prometheus.Labels{"listener": listener})
 }
 
 // tlsMetrics are the metrics of the certificates of one port.

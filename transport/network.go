@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/netip"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/transport/socket"
@@ -20,7 +21,16 @@ type Network interface {
 	Lookup(ctx context.Context, addr string) ([]string, error)
 }
 
-// TCP is the real network. The zero value is ready for use.
+// PacketNetwork is a [Network] that also carries UDP. QUIC and MQTT-SN listeners need one.
+type PacketNetwork interface {
+	// ListenPacket opens a UDP socket on addr ("host:port"; port 0 takes a free one). Its addresses are of
+	// type *net.UDPAddr.
+	ListenPacket(addr string) (net.PacketConn, error)
+	// ResolveUDP returns the address to which datagrams for addr ("host:port") are sent.
+	ResolveUDP(addr string) (*net.UDPAddr, error)
+}
+
+// TCP is the real network, UDP included. The zero value is ready for use.
 type TCP struct {
 	// KeepAlive is set on every connection, accepted or dialled. The zero
 	// value means 15 s idle, 15 s between probes, 4 probes: a peer that
@@ -30,7 +40,10 @@ type TCP struct {
 	Resolver *net.Resolver
 }
 
-var _ Network = TCP{}
+var (
+	_ Network       = TCP{}
+	_ PacketNetwork = TCP{}
+)
 
 func (t TCP) keepAlive() net.KeepAliveConfig {
 	if t.KeepAlive != (net.KeepAliveConfig{}) {
@@ -91,4 +104,30 @@ func (t TCP) Lookup(ctx context.Context, addr string) ([]string, error) {
 		out[i] = net.JoinHostPort(ip.Unmap().String(), port)
 	}
 	return out, nil
+}
+
+// ListenPacket implements PacketNetwork. It returns a *net.UDPConn.
+func (TCP) ListenPacket(addr string) (net.PacketConn, error) {
+	c, err := net.ListenPacket("udp", addr)
+	if err != nil {
+		return nil, fmt.Errorf("listen on %s: %w", addr, err)
+	}
+	return c, nil
+}
+
+// ResolveUDP implements PacketNetwork. It prefers an IPv4 address.
+func (TCP) ResolveUDP(addr string) (*net.UDPAddr, error) { return net.ResolveUDPAddr("udp", addr) }
+
+// AddrPort returns the IP address and port of a TCP or UDP address. An IPv4 address is never mapped to IPv6.
+// The result is false for nil and for an address of another kind.
+func AddrPort(addr net.Addr) (netip.AddrPort, bool) {
+	var ap netip.AddrPort
+	switch a := addr.(type) {
+	case nil:
+	case interface{ AddrPort() netip.AddrPort }:
+		ap = a.AddrPort()
+	default:
+		ap, _ = netip.ParseAddrPort(a.String()) // the zero value is not valid
+	}
+	return netip.AddrPortFrom(ap.Addr().Unmap(), ap.Port()), ap.IsValid()
 }

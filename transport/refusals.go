@@ -34,14 +34,18 @@ type refusals struct {
 
 // log writes the line, unless it was there. cause may be nil.
 func (r *refusals) log(t *tracked, reason, why string, cause error) {
-	host, _, err := net.SplitHostPort(t.peer().String())
+	r.logPeer(t.peer(), reason, why, cause)
+}
+
+func (r *refusals) logPeer(peer net.Addr, reason, why string, cause error) {
+	host, _, err := net.SplitHostPort(peer.String())
 	if err != nil {
-		host = t.peer().String()
+		host = peer.String()
 	}
-	if !r.first(host + " " + why) {
-		return
+	if r.first(host + " " + why) {
+		r.lg.Info("client refused: "+why, zap.String("event", "client.rejected"), zap.Stringer("peer", peer),
+			zap.String("reason", reason), zap.Error(cause))
 	}
-	r.lg.Info("client refused: "+why, zap.String("event", "client.rejected"), zap.Stringer("peer", t.peer()), zap.String("reason", reason), zap.Error(cause))
 }
 
 func (r *refusals) first(key string) bool {
@@ -78,14 +82,14 @@ func whyRefused(t *tracked, reason string, cause error) string {
 	case reasonProxyStranger:
 		return "a PROXY header came from an address that is not a trusted proxy of this port"
 	case reasonTLS:
-		return whyNoTLS(t, cause)
+		return whyNoTLS(t.received.Load() > 0, cause)
 	}
 	return ""
 }
 
 // whyNoTLS says whose certificate it was that did not please. crypto/tls has no names for what the other side
 // reports.
-func whyNoTLS(t *tracked, err error) string {
+func whyNoTLS(spoke bool, err error) string {
 	var chain *tls.CertificateVerificationError
 	text := err.Error()
 	switch {
@@ -97,7 +101,7 @@ func whyNoTLS(t *tracked, err error) string {
 		strings.Contains(text, "bad record MAC"): // OpenSSL complains of a certificate in clear, where TLS 1.3 is encrypted already
 		return "it does not trust the certificate of this port: the client needs the issuing CA, and the certificate must include the host name that it dials"
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
-		if t.received.Load() == 0 {
+		if !spoke {
 			return ""
 		}
 		return "it closed the connection during the TLS handshake, often because it does not trust the certificate of this port"

@@ -57,6 +57,7 @@ func ParseCipherSuites(names []string) (ids []uint16, err error) {
 // The protocols that clients ask for in TLS (ALPN).
 const (
 	alpnMQTT = "mqtt"
+	alpnV5   = "mqttv5" // of rmqtt's QUIC clients
 	alpnAWS  = "x-amzn-mqtt-ca"
 	alpnHTTP = "http/1.1" // of WebSocket clients
 )
@@ -83,10 +84,12 @@ type TLSFiles struct {
 	CipherSuites []uint16
 	// ALPN are the protocols to agree on with clients that ask. Default "mqtt"
 	// and "x-amzn-mqtt-ca"; "http/1.1" is always added, for WebSocket. A client
-	// that asks for others only is refused.
+	// that asks for others only is refused. With QUIC the default is "mqtt" and "mqttv5", and nothing is added.
 	ALPN []string
 	// Interval is how often the files are looked at. Default 10 s.
 	Interval time.Duration
+
+	udp bool // the port has no WebSocket
 }
 
 func (f *TLSFiles) prepare() error {
@@ -103,7 +106,7 @@ func (f *TLSFiles) prepare() error {
 		return fmt.Errorf("%w: unsupported minimum TLS version %#x: use 1.2 or 1.3", ErrConfig, f.MinVersion)
 	}
 	f.MinVersion = max(f.MinVersion, tls.VersionTLS12)
-	if len(f.ALPN) == 0 {
+	if len(f.ALPN) == 0 && !f.udp {
 		f.ALPN = []string{alpnMQTT, alpnAWS}
 	}
 	f.Interval = orDefault(f.Interval, lookEvery)

@@ -113,11 +113,15 @@ func (w watched) Write(p []byte) (int, error) {
 	return w.t.writeRaw(p)
 }
 
-// keptWaiting returns how long the client has kept the node waiting, and
-// whether it does right now.
-func (t *tracked) keptWaiting(now int64) (time.Duration, bool) {
+func (t *tracked) place() *int { return &t.slot }
+
+func (t *tracked) overdue(now int64) (time.Duration, bool) {
+	grace := evictSilent
+	if t.received.Load() > 0 {
+		grace = time.Duration(t.patience.Load())
+	}
 	since := t.since.Load()
-	return time.Duration(t.waited.Load() + now - since), since != 0
+	return time.Duration(t.waited.Load()+now-since) - grace, since != 0
 }
 
 // release ends the handshake: reads are free, and the pending place is given

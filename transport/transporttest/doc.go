@@ -12,6 +12,9 @@
 //   - The Node of a killed process can no longer listen or dial. The restarted process gets a new one from
 //     Hub.Node.
 //
+// The network also carries datagrams ([PacketConn]). A link can drop, duplicate and reorder them, a cut link
+// drops them all, and a socket can change its source address as behind a NAT.
+//
 // All waiting uses channels and timers, so a synctest bubble can detect when it is idle. Mutexes are leaves
 // and are never held while waiting. The package has no goroutines; deadlines use time.AfterFunc.
 package transporttest

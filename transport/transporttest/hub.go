@@ -2,6 +2,7 @@ package transporttest
 
 import (
 	"net"
+	"net/netip"
 	"strconv"
 	"sync"
 	"time"
@@ -14,11 +15,13 @@ type Hub struct {
 	hosts map[string]*host
 	links map[[2]string]*link // from, to
 	dns   map[string][]string // name to hosts
+	byIP  map[netip.Addr]*host
 }
 
 // host is a machine: what survives the death of its process is its name.
 type host struct {
 	name string
+	ip   netip.Addr // in the addresses of datagrams
 
 	// Guarded by Hub.mu.
 	gen       int           // grows at each death; a Node of an older one is void
@@ -28,11 +31,15 @@ type host struct {
 	conns     map[*conn]struct{}
 	orphans   []*conn // remote ends of connections that power loss cut off
 	nextPort  int
+	sockets   map[int]*PacketConn      // by the port at which datagrams reach them
+	owned     map[*PacketConn]struct{} // opened by this host's process, wherever they have moved
 }
 
 // NewHub returns a network without delays and faults.
 func NewHub() *Hub {
-	return &Hub{hosts: map[string]*host{}, links: map[[2]string]*link{}, dns: map[string][]string{}}
+	return &Hub{
+		hosts: map[string]*host{}, links: map[[2]string]*link{}, dns: map[string][]string{}, byIP: map[netip.Addr]*host{},
+	}
 }
 
 // Node returns the network as a newly started process on this host sees it.
@@ -55,7 +62,8 @@ func (h *Hub) hostLocked(name string) *host {
 	hs := h.hosts[name]
 	if hs == nil {
 		hs = &host{name: name, listeners: map[int]*listener{}, conns: map[*conn]struct{}{}, nextPort: 40000}
-		h.hosts[name] = hs
+		hs.ip, hs.sockets, hs.owned = h.newIPLocked(name), map[int]*PacketConn{}, map[*PacketConn]struct{}{}
+		h.hosts[name], h.byIP[hs.ip] = hs, hs
 	}
 	return hs
 }
@@ -86,7 +94,7 @@ func (h *Hub) names(except string) []string {
 }
 
 // Cut holds all bytes and connection attempts from one node to another, until
-// Heal. The other direction is left alone.
+// Heal, and drops datagrams. The other direction is left alone.
 func (h *Hub) Cut(from, to string) { h.link(from, to).update(func(k *link) { k.cut = true }) }
 
 // Heal ends Cut: what was held is delivered.
@@ -218,6 +226,9 @@ func (h *Hub) die(node string, power bool) []*conn {
 	hs.conns = map[*conn]struct{}{}
 	if power && !hs.off {
 		hs.off, hs.back = true, make(chan struct{})
+	}
+	for c := range hs.owned {
+		c.closeLocked()
 	}
 	h.mu.Unlock()
 	for _, l := range ls {

@@ -13,6 +13,8 @@ type link struct {
 	delay     time.Duration
 	jitter    time.Duration
 	bandwidth int
+	faults    DatagramFaults
+	filter    func([]byte) int
 	rng       *rand.Rand
 	changed   chan struct{} // closed and replaced at each change
 }

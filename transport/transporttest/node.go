@@ -62,7 +62,7 @@ func (hs *host) portLocked() int {
 		if hs.nextPort > 65535 {
 			hs.nextPort = 40001
 		}
-		if hs.listeners[hs.nextPort] == nil {
+		if hs.listeners[hs.nextPort] == nil && hs.sockets[hs.nextPort] == nil {
 			return hs.nextPort
 		}
 	}

@@ -2,7 +2,6 @@ package trace
 
 import (
 	"fmt"
-	"net"
 	"net/netip"
 	"strings"
 
@@ -76,8 +75,8 @@ func (s *selector) selectsConn(e *session.TapEvent) bool {
 	if !s.Network.IsValid() {
 		return true
 	}
-	tcp, ok := e.Peer.(*net.TCPAddr)
-	return ok && s.Network.Contains(tcp.AddrPort().Addr().Unmap().WithZone(""))
+	peer, ok := e.Peer.(interface{ AddrPort() netip.AddrPort }) // TCP or UDP
+	return ok && s.Network.Contains(peer.AddrPort().Addr().Unmap().WithZone(""))
 }
 
 // plainFilter returns the topic filter of a subscription without the prefix of a shared subscription.
