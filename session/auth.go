@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -31,6 +32,8 @@ type Credentials struct {
 	CommonName string
 	// CertifiedName is the user that this certificate names.
 	CertifiedName string
+	// Proven is what the transport has established about the client, or nil.
+	Proven *Proven
 	// Clues say in which tenant to look for the client.
 	Clues
 	// Tenant is the id of the tenant in which the Authenticator looks. The Authenticator sets it.
@@ -58,6 +61,8 @@ type Principal struct {
 	Serial uint64
 	// Grant is nil unless a token or a login service has let the client in.
 	Grant *Grant
+	// KeyOwner is Proven.KeyOwner. The client is barred once that user is disabled or has another key.
+	KeyOwner *command.User
 }
 
 // Authenticator decides who a client is. It is called once per CONNECT, on the
@@ -114,6 +119,9 @@ var (
 
 // Authenticate accepts the user name without looking at the password.
 func (AllowAll) Authenticate(_ context.Context, c *Credentials) (Principal, error) {
+	if c.Proven.NamesUser() {
+		return Principal{Username: c.Proven.Name}, nil
+	}
 	return Principal{Username: c.Username}, nil
 }
 
@@ -171,6 +179,7 @@ func (c *Conn) credentials() *Credentials {
 	cr := &Credentials{
 		ClientID: c.ident.ClientID, Version: c.version, Peer: c.meta.Peer, Listener: c.meta.Listener,
 		Transport: c.meta.Transport, CommonName: c.meta.CommonName, CertifiedName: c.meta.CertifiedName,
+		Proven: c.meta.Proven,
 	}
 	cr.ListenerTenant = c.srv.cfg.ListenerTenants[c.meta.Listener]
 	if secure, ok := c.nc.(interface{ TLS() *tls.ConnectionState }); ok {
@@ -182,9 +191,7 @@ func (c *Conn) credentials() *Credentials {
 // authenticate finds out who the client is and sets c.ident.
 func (c *Conn) authenticate(cn *mqtt.Connect, id string, ack *mqtt.Connack) error {
 	c.ident = Identity{ClientID: id}
-	if tcp, ok := c.meta.Peer.(*net.TCPAddr); ok {
-		c.ident.Addr = tcp.AddrPort().Addr().Unmap()
-	}
+	c.ident.Addr = peerIP(c.meta.Peer)
 	cr := c.credentials()
 	cr.Username, cr.HasUsername, cr.Password, cr.HasPassword = cn.Username, cn.HasUsername, cn.Password, cn.HasPassword
 	var p Principal
@@ -210,11 +217,19 @@ func (c *Conn) authenticate(cn *mqtt.Connect, id string, ack *mqtt.Connack) erro
 	} else if len(cn.Username) <= maxUsernameBytes {
 		c.ident.Username = cr.refusedName()
 	}
-	c.srv.countAuth(cn, err)
+	c.srv.countAuth(cn, c.meta.Proven, err)
 	if err != nil {
 		return authError(err)
 	}
 	return nil
+}
+
+// peerIP returns the IP address of a TCP or UDP peer. It is not valid for other addresses.
+func peerIP(peer net.Addr) netip.Addr {
+	if ap, ok := peer.(interface{ AddrPort() netip.AddrPort }); ok {
+		return ap.AddrPort().Addr().Unmap()
+	}
+	return netip.Addr{}
 }
 
 // refusedName returns the user of a refused login, for the log.
@@ -227,11 +242,13 @@ func (c *Credentials) refusedName() string {
 }
 
 // countAuth counts how an authentication ended.
-func (s *Server) countAuth(cn *mqtt.Connect, err error) {
+func (s *Server) countAuth(cn *mqtt.Connect, proven *Proven, err error) {
 	what := "anonymous"
 	switch {
 	case cn.AuthMethod != "":
 		what = "enhanced"
+	case proven.NamesUser():
+		what = "transport"
 	case cn.HasUsername || cn.HasPassword:
 		what = "password"
 	}

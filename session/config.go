@@ -117,6 +117,8 @@ type Config struct {
 	Authorizer Authorizer
 	// RightsSource is asked before a login is refused. Default nil: every refusal is final.
 	RightsSource RightsSource
+	// Directory has the pre-shared keys and the predefined topics. Default nil: there are none.
+	Directory Directory
 	// Quotas holds clients to the limits of their tenants. Default nil: there are none.
 	Quotas Quotas
 	// ListenerTenants has the name of the one tenant that a listener serves, by listener. Default: none.

@@ -25,6 +25,8 @@ type Meta struct {
 	CommonName string
 	// CertifiedName is the user that this certificate names.
 	CertifiedName string
+	// Proven is what the transport has established about the client, or nil.
+	Proven *Proven
 	// AcceptedAt is when the connection was accepted; zero for now.
 	AcceptedAt time.Time
 }
@@ -120,6 +122,7 @@ func (s *Server) Serve(nc net.Conn, meta Meta) {
 		out: outbox{pool: s.chunks},
 		mIn: s.m.bytesIn.WithLabelValues(meta.Listener), mOut: s.m.bytesOut.WithLabelValues(meta.Listener),
 	}
+	c.followMoves()
 	c.rd = mqtt.NewReader(activityReader{c}, lim.packet)
 	c.rd.SetMaxPacketSize(min(lim.MaxPacketSize, lim.packet.MaxConnectSize)) // until it is known who the client is
 	c.vec, _ = nc.(vectorWriter)

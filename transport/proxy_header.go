@@ -46,28 +46,38 @@ func (p *ClientPort) readProxy(t *tracked) error {
 	if p.cfg.Proxy == ProxyOff || !trusted(p.cfg.TrustedProxies, t.raw.RemoteAddr()) {
 		return nil
 	}
-	client, err := readProxyHeader(t, p.cfg.Proxy)
+	client, tlvs, err := readProxyHeader(t, p.cfg.Proxy)
+	var name string
+	if err == nil && p.cfg.ProxyIdentity {
+		if name, err = proxyIdentity(tlvs); err != nil {
+			err = fmt.Errorf("%w: %w", errProxyHeader, err)
+		}
+	}
 	if err != nil {
 		return &rejection{reasonProxyHeader, err}
 	}
 	if client.IsValid() {
 		t.proxied = net.TCPAddrFromAddrPort(client)
 	}
+	if name != "" {
+		t.proxied = &identifiedAddr{Addr: t.peer(), name: name}
+	}
 	return nil
 }
 
 // readProxyHeader reads a header and not a byte more. The address is invalid
-// where the header names none: then the proxy speaks for itself.
-func readProxyHeader(r io.Reader, mode ProxyMode) (netip.AddrPort, error) {
+// where the header names none: then the proxy speaks for itself. Only version 2 has TLVs.
+func readProxyHeader(r io.Reader, mode ProxyMode) (client netip.AddrPort, tlvs []byte, err error) {
 	var buf [proxyLine]byte
 	sign, err := readProxySign(r, buf[:proxyShort], mode)
 	if err != nil {
-		return netip.AddrPort{}, err
+		return client, nil, err
 	}
 	if sign == proxySign2 {
 		return readProxy2(r, buf[:proxyFixed])
 	}
-	return readProxy1(r, buf[:])
+	client, err = readProxy1(r, buf[:])
+	return client, nil, err
 }
 
 // readProxySign fills b, and gives up at the first byte that is wrong.
@@ -160,31 +170,31 @@ func parseProxyPort(s string) (uint16, error) {
 
 // readProxy2 reads the rest of a binary header. fixed begins with proxyShort
 // bytes.
-func readProxy2(r io.Reader, fixed []byte) (netip.AddrPort, error) {
+func readProxy2(r io.Reader, fixed []byte) (netip.AddrPort, []byte, error) {
 	none := netip.AddrPort{}
 	if _, err := io.ReadFull(r, fixed[proxyShort:]); err != nil {
-		return none, fmt.Errorf("%w: %w", errProxyHeader, err)
+		return none, nil, fmt.Errorf("%w: %w", errProxyHeader, err)
 	}
 	command, family := fixed[12], fixed[13]
 	size := int(binary.BigEndian.Uint16(fixed[14:]))
 	switch {
 	case command != proxyLocal && command != proxyProxy:
-		return none, fmt.Errorf("%w: unsupported version and command %#x", errProxyHeader, command)
+		return none, nil, fmt.Errorf("%w: unsupported version and command %#x", errProxyHeader, command)
 	case size > proxyBody:
-		return none, fmt.Errorf("%w: %d bytes", errProxyHeader, size)
+		return none, nil, fmt.Errorf("%w: %d bytes", errProxyHeader, size)
 	}
 	var body bytes.Buffer // grows with what arrives
 	if n, err := io.CopyN(&body, r, int64(size)); err != nil {
-		return none, fmt.Errorf("%w: truncated after %d of %d bytes: %w", errProxyHeader, n, size, err)
+		return none, nil, fmt.Errorf("%w: truncated after %d of %d bytes: %w", errProxyHeader, n, size, err)
 	}
 	client, extra, err := parseProxy2(command, family, body.Bytes())
 	if err == nil {
 		err = checkTLVs(fixed, body.Bytes(), extra)
 	}
 	if err != nil {
-		return none, fmt.Errorf("%w: %w", errProxyHeader, err)
+		return none, nil, fmt.Errorf("%w: %w", errProxyHeader, err)
 	}
-	return client, nil
+	return client, body.Bytes()[body.Len()-extra:], nil
 }
 
 // parseProxy2 returns the client's address, and the length of the TLVs at the
@@ -222,8 +232,8 @@ func parseProxy2(command, family byte, body []byte) (client netip.AddrPort, extr
 	return client, len(body) - size, nil
 }
 
-// checkTLVs walks over the TLVs, the last n bytes of body. They are ignored but
-// for their form and the checksum, if there is one.
+// checkTLVs walks over the TLVs, the last n bytes of body. It checks their form
+// and the checksum, if there is one.
 func checkTLVs(fixed, body []byte, n int) error {
 	for at := len(body) - n; at < len(body); {
 		if len(body)-at < 3 {

@@ -138,7 +138,7 @@ func TestProxyHeaders(t *testing.T) {
 			if slow {
 				r = iotest.OneByteReader(src)
 			}
-			got, err := readProxyHeader(r, ProxyAny)
+			got, _, err := readProxyHeader(r, ProxyAny)
 			switch {
 			case c.want == bad:
 				if !errors.Is(err, errProxyHeader) {
@@ -167,7 +167,7 @@ func TestProxyVersionIsTheConfiguredOne(t *testing.T) {
 		if strings.HasPrefix(c.name, "v2") {
 			other = ProxyV1
 		}
-		if _, err := readProxyHeader(strings.NewReader(c.header), other); !errors.Is(err, errProxyHeader) {
+		if _, _, err := readProxyHeader(strings.NewReader(c.header), other); !errors.Is(err, errProxyHeader) {
 			t.Errorf("%s: taken for version %s", c.name, other)
 		}
 	}
@@ -182,7 +182,7 @@ func FuzzProxyHeader(f *testing.F) {
 	f.Fuzz(func(t *testing.T, header []byte, mode byte) {
 		m := ProxyMode(mode % 4)
 		whole := bytes.NewReader(header)
-		got, err := readProxyHeader(whole, m)
+		got, _, err := readProxyHeader(whole, m)
 		if err != nil {
 			return
 		}
@@ -190,11 +190,11 @@ func FuzzProxyHeader(f *testing.F) {
 		if used > proxyFixed+proxyBody || m == ProxyV1 && used > proxyLine {
 			t.Fatalf("%d bytes used", used)
 		}
-		again, err := readProxyHeader(iotest.OneByteReader(bytes.NewReader(header[:used])), m)
+		again, _, err := readProxyHeader(iotest.OneByteReader(bytes.NewReader(header[:used])), m)
 		if err != nil || again != got {
 			t.Fatalf("%q alone: %v, %v; want %v", header[:used], again, err, got)
 		}
-		if _, err := readProxyHeader(bytes.NewReader(header[:used-1]), m); err == nil {
+		if _, _, err := readProxyHeader(bytes.NewReader(header[:used-1]), m); err == nil {
 			t.Fatalf("%q is good without its last byte", header[:used])
 		}
 	})

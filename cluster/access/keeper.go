@@ -84,7 +84,7 @@ func New(node *local.Node, host Host, cfg *session.Config) *Keeper {
 		changed: make(signal, 1), reviewDue: make(signal, 1), removalDue: make(signal, 1),
 	}
 	k.current.Store(&revision{policy: acl.NewPolicy(cfg.Authorizer), over: make(chan struct{})})
-	cfg.RightsSource = k
+	cfg.RightsSource, cfg.Directory = k, k
 	if chain, ok := cfg.Authenticator.(*auth.Chain); ok {
 		k.builtin = chain.HasBuiltin()
 		bound := auth.Tenants{Chain: chain.Bound(k), Dir: k}

@@ -1,5 +1,7 @@
 package command
 
+import "crypto/subtle"
+
 // The commands of the control group that change the users of MQTT. They need feature level 7, and no node
 // may ignore them.
 const (
@@ -7,10 +9,12 @@ const (
 	KindDropUser Kind = 79
 )
 
-// User is a name with which clients log in. The record never holds a password.
+// User is a name with which clients log in. The record never holds a password, but it may hold a
+// pre-shared key.
 type User struct {
 	Tenant, Name string
-	// Hash proves the password: a SCRAM verifier, or the hash of another broker.
+	// Hash proves the password: a SCRAM verifier, or the hash of another broker. It is empty if the user
+	// was created with only a pre-shared key.
 	Hash string
 	// Digest is the SHA-256 of a password that was generated. Other passwords have none.
 	Digest []byte
@@ -27,6 +31,17 @@ type User struct {
 	// Version is the revision that last changed the user. In a command it is the version that the proposer
 	// has read, and 0 for a new user.
 	Version uint64
+	// PSK is nil without a pre-shared key. It needs feature level 12. As a pointer it fits into the memory that
+	// the allocator gives a User anyway.
+	PSK *PSK
+}
+
+// PSK is a pre-shared key for TLS or DTLS. Unlike a password hash, it is a usable secret.
+type PSK struct{ Key []byte }
+
+// Equal reports whether two keys are the same. Either may be nil.
+func (k *PSK) Equal(other *PSK) bool {
+	return k == other || k != nil && other != nil && subtle.ConstantTimeCompare(k.Key, other.Key) == 1
 }
 
 // Barred reports whether the user has no rights.
@@ -47,7 +62,7 @@ type DropUser struct {
 }
 
 // Append adds the record: 1 tenant, 2 name, 3 hash, 4 digest, 5 group (repeated), 6 disabled, 7 removing,
-// 8 made at, 9 changed at, 10 serial, 11 version. Stores share it.
+// 8 made at, 9 changed at, 10 serial, 11 version, 12 pre-shared key. Stores share it.
 func (u *User) Append(dst []byte) []byte {
 	dst = putString(dst, 1, u.Tenant)
 	dst = putString(dst, 2, u.Name)
@@ -59,7 +74,11 @@ func (u *User) Append(dst []byte) []byte {
 	dst = putUint(dst, 8, uint64(u.CreatedAt))
 	dst = putUint(dst, 9, uint64(u.UpdatedAt))
 	dst = putUint(dst, 10, u.Serial)
-	return putUint(dst, 11, u.Version)
+	dst = putUint(dst, 11, u.Version)
+	if u.PSK != nil {
+		dst = putBytes(dst, 12, u.PSK.Key)
+	}
+	return dst
 }
 
 // Decode reads what Append wrote. It aliases b.
@@ -90,6 +109,10 @@ func (u *User) Decode(b []byte) error {
 			u.Serial = f.uint()
 		case 11:
 			u.Version = f.uint()
+		case 12:
+			if key := f.bytes(); len(key) > 0 {
+				u.PSK = &PSK{Key: key}
+			}
 		}
 	}
 	return f.err("user")

@@ -19,6 +19,8 @@ func (p *Policy) bar(id *session.Identity, u *command.User) session.Bar {
 		return session.BarTenant
 	case u != nil && u.Barred(), id.Serial != 0 && (u == nil || id.Serial != u.Serial):
 		return session.BarUser
+	case id.KeyOwner != nil && !p.roster.KeyValid(id.KeyOwner):
+		return session.BarKey
 	case p.bans != nil && p.banned(id):
 		return session.BarBanned
 	case p.bans != nil && p.revoked(id):
@@ -58,8 +60,8 @@ func indexBans(r *roster.Roster) (all *bans) {
 	return all
 }
 
-// banned looks for the client id, the user and the address. The default tenant is that of the operators, so
-// the networks that it bans are banned for all tenants.
+// banned looks for the client ID, the user, the owner of its pre-shared key and the address. The default
+// tenant is that of the operators, so the networks that it bans are banned for all tenants.
 func (p *Policy) banned(id *session.Identity) bool {
 	now := time.Now().UnixMilli()
 	for _, bits := range p.bans.lengths {
@@ -69,6 +71,9 @@ func (p *Policy) banned(id *session.Identity) bool {
 				return true
 			}
 		}
+	}
+	if id.KeyOwner != nil && p.roster.Ban(id.Tenant, command.BanUser+id.KeyOwner.Name).Holds(now) {
+		return true
 	}
 	return p.roster.Ban(id.Tenant, command.BanClient+id.ClientID).Holds(now) ||
 		p.roster.Ban(id.Tenant, command.BanUser+id.Username).Holds(now)

@@ -74,6 +74,9 @@ func (b *Builtin) Authenticate(ctx context.Context, c *session.Credentials) (ses
 	if u == nil || !c.HasPassword {
 		return session.Principal{}, declinePassword(u != nil, c)
 	}
+	if u.Hash == "" {
+		return session.Principal{}, Decline("the user has no password")
+	}
 	switch ok, err := b.fits(ctx, u, c.Password); {
 	case err != nil:
 		return session.Principal{}, err

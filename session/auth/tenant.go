@@ -42,8 +42,13 @@ func (ts Tenants) Authenticate(ctx context.Context, c *session.Credentials) (_ s
 	if err != nil {
 		return session.Principal{}, err
 	}
-	c.Username = l.takeName(c.Username)
-	p, err := ts.Chain.Authenticate(ctx, c)
+	var p session.Principal
+	if c.Proven.NamesUser() {
+		p, err = ts.proven(l)
+	} else {
+		c.Username = l.takeName(c.Username)
+		p, err = ts.Chain.Authenticate(ctx, c)
+	}
 	if err != nil {
 		return p, err
 	}
@@ -125,7 +130,7 @@ func (l *location) prove(p session.Principal) (session.Principal, error) {
 			"not the requested tenant", session.ErrNotAuthorized, name)
 	}
 	p.Tenant = l.cred.Tenant
-	return p, nil
+	return withKey(p, l.cred.Proven)
 }
 
 // Step implements session.AuthExchange.

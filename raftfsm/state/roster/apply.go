@@ -50,7 +50,7 @@ func (r *Roster) putUser(u command.User, note Journal) bool {
 	if u.Removing {
 		r.removing = r.removing.With(key, &u)
 	}
-	return !existed || old.Barred() != u.Barred() || !slices.Equal(old.Groups, u.Groups)
+	return !existed || old.Barred() != u.Barred() || !old.PSK.Equal(u.PSK) || !slices.Equal(old.Groups, u.Groups)
 }
 
 // DropUser returns the roster after the command.

@@ -1,5 +1,5 @@
 // Package roster holds the authentication and authorization state of the control group: tenants, users, ACL
-// rules and bans.
+// rules and bans. It also holds the predefined MQTT-SN topics, which belong to tenants in the same way.
 //
 // A [Roster] is immutable. Applying a command produces a new one that shares most of its memory with the old
 // one, and reports the changed records to a [Journal]. Changes, flushes and digests therefore never iterate
@@ -13,6 +13,7 @@
 //	u tenant 0 name   a user (command.User)
 //	t id              a tenant (command.Tenant)
 //	b tenant 0 who    a ban (command.Ban)
+//	p tenant 0 id     a predefined topic (command.PredefinedTopic)
 //
 // A roster that was never changed has no records. It adds nothing to the digest, so nodes below feature level
 // 7 compute the same digest.

@@ -29,7 +29,7 @@ func EditCommands(edit command.EditRules) (cmds [][]byte) {
 }
 
 // RestoreCommands bring the roster into another cluster. They replace the lists there, and the tenants,
-// bans and users that have the same names. They must be committed in order.
+// bans, users and predefined topics that have the same names or IDs. They must be committed in order.
 func (r *Roster) RestoreCommands() (cmds [][]byte) {
 	for _, t := range r.tenants.From("") {
 		cmds = append(cmds, command.AppendPutTenant(nil, &command.PutTenant{Tenant: *t, Force: true}))
@@ -61,5 +61,5 @@ func (r *Roster) RestoreCommands() (cmds [][]byte) {
 		cmds = append(cmds, command.AppendPutUsers(nil, &command.PutUsers{Users: users[:n], Force: true}))
 		users = users[n:]
 	}
-	return cmds
+	return append(cmds, r.topicCommands()...)
 }

@@ -15,14 +15,15 @@ const (
 	keyRevisions = 'a'
 	keyBan       = 'b'
 	keyList      = 'l'
+	keyTopic     = 'p'
 	keyRule      = 'r'
 	keyTenant    = 't'
 	keyUser      = 'u'
 )
 
 // Kinds has the first byte of every kind of record.
-const Kinds = string(keyRevisions) + string(keyBan) + string(keyList) + string(keyRule) + string(keyTenant) +
-	string(keyUser)
+const Kinds = string(keyRevisions) + string(keyBan) + string(keyList) + string(keyTopic) + string(keyRule) +
+	string(keyTenant) + string(keyUser)
 
 // errRecord means that a record is damaged, or does not fit the others.
 var errRecord = errors.New("corrupt user or ACL record")
@@ -114,6 +115,10 @@ func (ld *Loader) Add(k, v []byte) error {
 		b := &command.Ban{}
 		ok = b.Decode(bytes.Clone(v)) == nil && key == banKey(b.Tenant, b.Subject)
 		ld.roster.bans = ld.roster.bans.With(key, b)
+	case keyTopic:
+		t := &command.PredefinedTopic{}
+		ok = t.Decode(bytes.Clone(v)) == nil && key == topicKey(t.Tenant, t.ID)
+		ld.roster.indexTopic(t)
 	case keyUser:
 		u := &command.User{}
 		rising := len(ld.users) == 0 || ld.users[len(ld.users)-1].Key < key

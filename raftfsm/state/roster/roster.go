@@ -8,12 +8,13 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/tree"
 )
 
-// Roster has the tenants with their users, rules and bans. The zero value is empty. Callers must not change
-// the records that it returns.
+// Roster has the tenants with their users, rules, bans and predefined topics. The zero value is empty.
+// Callers must not change the records that it returns.
 type Roster struct {
 	// Revision counts the changes.
 	Revision uint64
-	// Rights is the last revision that may have changed what a client may do. A new password does not.
+	// Rights is the last revision that may have changed what a client may do. A new password does not, but
+	// a new pre-shared key does.
 	Rights uint64
 
 	users    tree.Map[*command.User] // by the key of the record
@@ -23,6 +24,9 @@ type Roster struct {
 	tenants      tree.Map[*command.Tenant] // by id, with the removed ones
 	named, hosts tree.Map[*command.Tenant] // those that are not removed, by name and by host
 	bans         tree.Map[*command.Ban]    // by the key of the record
+
+	topics   tree.Map[*command.PredefinedTopic] // by the key of the record
+	topicIDs tree.Map[uint16]                   // by tenant, topic and ID
 }
 
 // List has the rules of a tenant.
@@ -45,6 +49,14 @@ type List struct {
 func (r *Roster) User(tenant, name string) *command.User {
 	u, _ := r.users.Get(userKey(tenant, name))
 	return u
+}
+
+// KeyValid reports whether a user, as this or an earlier revision had it, is enabled and still has the same
+// pre-shared key.
+func (r *Roster) KeyValid(owner *command.User) bool {
+	u := r.User(owner.Tenant, owner.Name)
+	return u != nil && u.Serial == owner.Serial && !u.Barred() && !r.Removed(u.Tenant) &&
+		u.PSK != nil && u.PSK.Equal(owner.PSK)
 }
 
 // Users gives the users of a tenant whose names sort behind after, in order.

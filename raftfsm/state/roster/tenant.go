@@ -52,13 +52,13 @@ func (r *Roster) Removed(id string) bool {
 	return ok && t.State == command.TenantRemoved
 }
 
-// Remains returns a removed tenant that still has users, rules or bans, or "".
+// Remains returns a removed tenant that still has users, rules, bans or predefined topics, or "".
 func (r *Roster) Remains() string {
 	for id, t := range r.tenants.From("") {
 		if t.State != command.TenantRemoved {
 			continue
 		}
-		if _, ok := r.lists.Get(id); ok {
+		if _, ok := r.lists.Get(id); ok || r.TopicCountOf(id) > 0 {
 			return id
 		}
 		for range r.Users(id, "") {
@@ -153,6 +153,9 @@ func (r Roster) DropTenant(c *command.DropTenant, note Journal) (Roster, command
 	}
 	for b := range r.Bans(c.ID) {
 		r.lift(b, note)
+	}
+	for t := range r.Topics(c.ID) {
+		r.dropTopic(t, note)
 	}
 	left := droppedAtOnce
 	for u := range r.Users(c.ID, "") {
