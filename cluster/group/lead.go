@@ -296,7 +296,11 @@ func (l *Lead) tick() {
 	if !l.ticking.CompareAndSwap(false, true) {
 		return
 	}
-	l.proposeThen(command.AppendTick(nil), func(err error) {
+	var at int64
+	if l.State.Sleeping() > 0 { // only a cluster with feature level 12 has any
+		at = l.gs.Now()
+	}
+	l.proposeThen(command.AppendTickAt(nil, at), func(err error) {
 		l.ticking.Store(false)
 		if due := l.State.NextDue(); err == nil && due != 0 && due <= l.now() {
 			time.AfterFunc(tickPause, l.Wake)

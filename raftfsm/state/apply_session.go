@@ -9,6 +9,9 @@ import (
 
 // applyConnect makes a connection the owner of a session.
 func (s *Shard) applyConnect(c *command.Connect) command.Result {
+	if c.Wake {
+		return s.applyWake(c)
+	}
 	t := s.makeTenant(c.Key.Tenant)
 	if t == nil || c.Key.ClientID == "" || c.Node == "" || strings.IndexByte(c.Key.ClientID, 0) >= 0 {
 		return command.Result{Code: command.Invalid}
@@ -17,6 +20,9 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 	if limit := s.settings.MaxSessionExpiryS; limit != 0 && expiry > limit {
 		expiry = limit
 	}
+	if c.SN {
+		expiry = max(expiry, 1) // clean sessions sleep too, so they need an inbox
+	}
 	ss := t.sessions[c.Key.ClientID]
 	if c.SameUser && ss != nil && ss.username != c.Username {
 		return command.Result{Code: command.WrongUser}
@@ -24,12 +30,13 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 	if c.Since != 0 && ss != nil && ss.epoch >= c.Since {
 		return command.Result{Code: command.StaleEpoch, Epoch: s.lastEpoch}
 	}
-	if c.AskFirst && ss != nil && (ss.losesWill(c) || c.AskEnd && ss.mayBeEnding(c)) {
+	if c.AskFirst && ss != nil && !ss.sleeping() && (ss.losesWill(c) || c.AskEnd && ss.mayBeEnding(c)) {
 		return command.Result{Code: command.Occupied, Prev: ss.connection()}
 	}
 	var prev command.Owner
 	if ss != nil {
 		s.announceEnd(ss, reasonTakeover, c.ConnectedAt)
+		s.supersedeSN(ss, c)
 		prev = s.supersede(ss, c.CleanStart, c.DueWill)
 		if ss.ended {
 			ss = nil
@@ -54,6 +61,9 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 			ss.will.lag = max(0, c.ConnectedAt-s.clock)
 		}
 	}
+	if c.SN {
+		s.connectSN(ss, c)
+	}
 	s.setOwner(ss, ownerKey{c.Node, c.Incarnation})
 	s.announceConnect(ss)
 	if ss.box != nil {
@@ -69,15 +79,11 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 	s.tellShares(ss, command.ShareOnline, c.ShareRoom)
 	s.updateLife(ss)
 	s.markDirty(ss)
-	r := s.attached(ss, present, prev)
-	if c.Released {
-		r.Releases = slices.Clone(s.origins.released[ss.key])
-	}
-	return r
+	return s.attached(ss, c, present, prev)
 }
 
 // attached is the answer to a connect.
-func (s *Shard) attached(ss *session, present bool, prev command.Owner) command.Result {
+func (s *Shard) attached(ss *session, c *command.Connect, present bool, prev command.Owner) command.Result {
 	r := command.Result{Code: command.OK, Epoch: ss.epoch, Present: present, ExpiryS: ss.expiryS, Prev: prev, Gate: s.origins.wills[ss.key].last, Dropped: ss.tellDrops()}
 	for _, u := range ss.subs {
 		r.Subs = append(r.Subs, u.command())
@@ -89,6 +95,12 @@ func (s *Shard) attached(ss *session, present bool, prev command.Owner) command.
 		r.Replays = append(r.Replays, command.PendingReplay{Filter: p.filter, After: p.after})
 	}
 	r.Marks = slices.Clone(ss.marks)
+	if c.Released {
+		r.Releases = slices.Clone(s.origins.released[ss.key])
+	}
+	if ss.usesSN() {
+		r.SN = ss.sn.result()
+	}
 	return r
 }
 
@@ -192,21 +204,19 @@ func (s *Shard) applyDisconnect(d *command.Disconnect) command.ResultCode {
 	if code != command.OK {
 		return code
 	}
+	if d.SleepS != 0 || ss.sleeping() {
+		return s.disconnectSleeper(ss, d)
+	}
 	if ss.owner == nil {
 		return command.OK // ended before, by the loss of its node
 	}
 	s.announceEnd(ss, d.Cause, d.At)
-	if b := ss.box; b != nil {
-		b.sentTo = max(b.sentTo, min(d.SentTo, b.next-1))
-	}
+	ss.noteSent(d)
 	if d.HasExpiry && (ss.expiryS != 0 || d.ExpiryS == 0) { // v5:MQTT-3.14.2-2
 		ss.expiryS = d.ExpiryS
 		if limit := s.settings.MaxSessionExpiryS; limit != 0 && ss.expiryS > limit {
 			ss.expiryS = limit
 		}
-	}
-	if len(d.Marks) > 0 && len(ss.replays) > 0 {
-		ss.marks = slices.Clone(d.Marks)
 	}
 	if d.Reason == command.DisconnectNormal { // v5:MQTT-3.14.4-3
 		ss.will = nil
@@ -216,6 +226,16 @@ func (s *Shard) applyDisconnect(d *command.Disconnect) command.ResultCode {
 	}
 	s.disconnect(ss)
 	return command.OK
+}
+
+// noteSent records how far a connection that ends has come with the inbox and the replays.
+func (ss *session) noteSent(d *command.Disconnect) {
+	if b := ss.box; b != nil {
+		b.sentTo = max(b.sentTo, min(d.SentTo, b.next-1))
+	}
+	if len(d.Marks) > 0 && len(ss.replays) > 0 {
+		ss.marks = slices.Clone(d.Marks)
+	}
 }
 
 // disconnect takes the connection away from a session; what it sent is settled.
@@ -229,6 +249,18 @@ func (s *Shard) disconnect(ss *session) {
 	}
 	s.giveBackUnsent(ss)
 	s.tellShares(ss, command.ShareOffline, 0)
+	if ss.box != nil {
+		ss.box.resetDrop()
+	}
+	s.startOffline(ss)
+}
+
+// startOffline starts the timers of a session without an owner: its sleep, or else its expiry and its will.
+func (s *Shard) startOffline(ss *session) {
+	if ss.sleeping() {
+		s.startSleep(ss)
+		return
+	}
 	if ss.expiryS != command.NeverExpires {
 		ss.expiresAt = s.clock + int64(ss.expiryS)*1000
 	}
@@ -238,9 +270,6 @@ func (s *Shard) disconnect(ss *session) {
 		} else {
 			w.dueAt = s.clock + int64(w.delayS)*1000
 		}
-	}
-	if ss.box != nil {
-		ss.box.resetDrop()
 	}
 	s.updateLife(ss)
 	s.markDirty(ss)
@@ -267,7 +296,9 @@ func (s *Shard) applyNodeLost(n *command.NodeLost) command.ResultCode {
 	}
 	slices.SortFunc(lost, compareSID)
 	for _, ss := range lost {
-		s.fx.lost = append(s.fx.lost, Lost{Key: ss.key, Node: n.Node, Epoch: ss.epoch, Incarnation: ss.owner.key.incarnation})
+		if !ss.sleeping() { // an interrupted wake returns to sleep
+			s.fx.lost = append(s.fx.lost, Lost{Key: ss.key, Node: n.Node, Epoch: ss.epoch, Incarnation: ss.owner.key.incarnation})
+		}
 		s.announceEnd(ss, reasonNodeLost, n.At)
 		s.loseConnection(ss, n.TellLeft)
 	}

@@ -28,7 +28,7 @@ func (s *Shard) applyTick(c *command.Tick) command.ResultCode {
 	}
 	s.expireEntries(limit, c.Rules)
 	s.assignLeft()
-	s.expireSessions(limit, c.Rules)
+	s.expireSessions(limit, c)
 	s.expireOrigins(limit)
 	s.expireRetained(limit)
 	return command.OK
@@ -36,7 +36,7 @@ func (s *Shard) applyTick(c *command.Tick) command.ResultCode {
 
 // expireSessions ends sessions and kept queues, fires wills and takes from members of shares what they have
 // kept for too long, those that are due longest first.
-func (s *Shard) expireSessions(limit int, rules uint32) {
+func (s *Shard) expireSessions(limit int, c *command.Tick) {
 	var due []*session
 	for len(due) < limit {
 		ss := s.timers.popDue(s.clock)
@@ -53,11 +53,14 @@ func (s *Shard) expireSessions(limit int, rules uint32) {
 			continue
 		}
 		if ss.expiresAt != 0 && ss.expiresAt <= s.clock {
-			if rules >= 2 {
+			if c.Rules >= 2 {
 				s.sessionsExpired++
 			}
 			s.endSession(ss)
 			continue
+		}
+		if ss.asleep() && ss.sn.sleepUntil <= s.clock {
+			s.oversleep(ss, c.At)
 		}
 		if w := ss.will; w != nil && w.dueAt != 0 && w.dueAt <= s.clock {
 			s.fireWill(ss)

@@ -52,7 +52,7 @@ func (s *Shard) announceEnd(ss *session, reason string, at int64) {
 }
 
 func (s *Shard) announce(ss *session, kind, reason string, at int64, backlog int64) {
-	if !s.settings.ClientEvents || ss.owner == nil {
+	if !s.settings.ClientEvents || ss.owner == nil || ss.sleeping() { // a wake has no events
 		return
 	}
 	if s.origins.bytes >= backlog {

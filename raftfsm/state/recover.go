@@ -41,6 +41,7 @@ func (s *Shard) applyRecover(c *command.Recover) command.ResultCode {
 		s.lastEpoch++
 		ss.epoch = s.lastEpoch
 		s.markDirty(ss)
+		s.rewindSN(ss)
 		s.settleForRecovery(ss)
 		for _, u := range ss.subs {
 			if u.route == nil {

@@ -56,7 +56,7 @@ func (r *restoring) read(v []byte) error {
 func restorable(kind byte) bool {
 	switch kind {
 	case keySession, keyShare, keySub, keyInbound, keyOrigin, keySource, keyRetained, keySwept, keyEntry, keyExpiry, keyMessage, keyCount, keyBody, keyPart,
-		keyAncestor:
+		keyAncestor, keyTopics:
 		return true
 	}
 	return false
@@ -345,6 +345,10 @@ func (s *Shard) sever(pause int64, tellLeft bool) {
 		if w := ss.will; w != nil {
 			w.lag = max(0, w.lag-pause) // the clock has caught up
 		}
+		if ss.sn != nil {
+			ss.sn.lag = max(0, ss.sn.lag-pause)
+		}
+		s.rewindSN(ss)
 		s.markDirty(ss)
 		if ss.owner != nil {
 			s.loseConnection(ss, tellLeft)

@@ -49,6 +49,7 @@ type session struct {
 	replays []replay       // sorted by filter
 	marks   []command.Mark // from where on the inbox has what they would read, for all of them; nil: not known
 	share   *share         // nil for a session of a client
+	sn      *snState       // nil unless an MQTT-SN client has used the session
 
 	// Bookkeeping of the machine.
 	life     timer // its end, its will
@@ -211,6 +212,7 @@ func (s *Shard) unregister(ss *session) {
 
 // retire takes a session or share that is gone off all lists.
 func (s *Shard) retire(ss *session) {
+	s.retireSN(ss)
 	s.timers.remove(ss)
 	s.expiries.remove(ss)
 	s.notFilling(ss)

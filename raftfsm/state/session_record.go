@@ -19,11 +19,12 @@ const (
 	recReturn    = 1 << 8
 	recMarks     = 1 << 9
 	recWillLag   = 1 << 10
+	recSN        = 1 << 11
 )
 
 // appendLogical writes what replicas agree on: bits, sid, epoch, owner, token,
 // version, receive maximum, connected at, user name, expiry, will, replays, what it lost,
-// when it gives back, marks of the replays, inbox counters, what belongs to shares.
+// when it gives back, marks of the replays, MQTT-SN state, inbox counters, what belongs to shares.
 func (ss *session) appendLogical(dst []byte) []byte {
 	if ss.share != nil {
 		return ss.appendShare(dst)
@@ -46,6 +47,7 @@ func (ss *session) appendLogical(dst []byte) []byte {
 	set(ss.returnAt != 0, recReturn)
 	set(len(ss.marks) > 0, recMarks)
 	set(ss.will != nil && ss.will.lag != 0, recWillLag)
+	set(ss.sn != nil, recSN)
 	dst = putUvarint(dst, bits)
 	dst = putUvarint(putUvarint(dst, ss.sid), ss.epoch)
 	if o := ss.owner; o != nil {
@@ -78,6 +80,9 @@ func (ss *session) appendLogical(dst []byte) []byte {
 		for _, m := range ss.marks {
 			dst = putUvarint(putUvarint(dst, uint64(m.Shard)), m.ID)
 		}
+	}
+	if ss.sn != nil {
+		dst = ss.sn.append(dst, ss.will)
 	}
 	if b := ss.box; b != nil {
 		dst = putUvarint(putUvarint(putUvarint(dst, b.next), b.count), b.bytes)
@@ -134,6 +139,9 @@ func (ss *session) read(v []byte) (ownerKey, error) {
 		for n := r.uint(); n > 0 && len(r.b) > 0; n-- {
 			ss.marks = append(ss.marks, command.Mark{Shard: r.u32(), ID: r.uint()})
 		}
+	}
+	if bits&recSN != 0 {
+		ss.sn = r.sn(ss.will)
 	}
 	if bits&recInbox != 0 {
 		b := newInbox()

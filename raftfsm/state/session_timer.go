@@ -17,9 +17,12 @@ type timers struct {
 func lifeTimer(ss *session) *timer   { return &ss.life }
 func expiryTimer(ss *session) *timer { return &ss.expiry }
 
-// updateLife puts a session where its end, its will or what it holds of shares wants it.
+// updateLife puts a session where its end, its sleep deadline, its will or what it holds of shares wants it.
 func (s *Shard) updateLife(ss *session) {
 	due := ss.expiresAt
+	if ss.asleep() { // it does not expire before its deadline
+		due = ss.sn.sleepUntil
+	}
 	if w := ss.will; w != nil && w.dueAt != 0 && (due == 0 || w.dueAt < due) {
 		due = w.dueAt
 	}

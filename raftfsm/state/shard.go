@@ -54,6 +54,7 @@ type Shard struct {
 	durables, fullSessions    int
 	subscriptions             int
 	inboundCount              int
+	sleepers                  int // MQTT-SN sessions that are asleep or awake
 
 	// What the next write-back has to do.
 	dirtyList    []*session
@@ -147,6 +148,8 @@ type scratch struct {
 	part        command.Part
 	restore     command.Restore
 	chunk       command.RestoreChunk
+	register    command.Register
+	setWill     command.SetWill
 	results     command.ResultWriter
 }
 
@@ -303,12 +306,7 @@ func (s *Shard) applyCommand(index uint64, c *command.Command) error {
 	case command.KindReceive:
 		return plain(w, &s.cmd.receive, c.Payload, s.applyReceive)
 	case command.KindRelease:
-		if err := s.cmd.release.Decode(c.Payload); err != nil {
-			return err
-		}
-		r := s.applyRelease(&s.cmd.release)
-		w.Add(&r)
-		return nil
+		return full(w, 0, &s.cmd.release, c.Payload, s.applyRelease)
 	case command.KindConnect:
 		return full(w, index, &s.cmd.connect, c.Payload, s.applyConnect)
 	case command.KindDisconnect:
@@ -355,6 +353,10 @@ func (s *Shard) applyCommand(index uint64, c *command.Command) error {
 		return plain(w, &s.cmd.chunk, c.Payload, s.applyRestoreChunk)
 	case command.KindRecover:
 		return plain(w, &command.Recover{}, c.Payload, s.applyRecover)
+	case command.KindRegister: // a restore needs no lock against these two: it leaves no valid epoch
+		return full(w, 0, &s.cmd.register, c.Payload, s.applyRegister)
+	case command.KindSetWill:
+		return plain(w, &s.cmd.setWill, c.Payload, s.applySetWill)
 	}
 	if c.Ignorable {
 		// Programs that know the kind must answer OK, too: results are kept.
@@ -379,7 +381,7 @@ func plain[T any, P decoder[T]](w *command.ResultWriter, c P, payload []byte, ap
 	return nil
 }
 
-// full decodes and applies a command whose result has more than a code.
+// full decodes and applies a command whose result has more than a code. index is 0 if the result has none.
 func full[T any, P decoder[T]](w *command.ResultWriter, index uint64, c P, payload []byte, apply func(P) command.Result) error {
 	if err := c.Decode(payload); err != nil {
 		return err

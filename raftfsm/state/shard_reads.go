@@ -50,6 +50,9 @@ func (s *Shard) Session(key command.SessionKey) (SessionInfo, bool) {
 	if w := ss.will; w != nil {
 		in.Will = &command.Will{Message: w.body, DelayS: w.delayS}
 	}
+	if ss.sn != nil {
+		in.SN.Topics = ss.sn.topics.list()
+	}
 	if ss.drops != nil {
 		in.Dropped = ss.drops.SessionDrops
 	}
@@ -76,6 +79,12 @@ func (ss *session) info() SessionInfo {
 	}
 	if ss.owner != nil {
 		in.Owner = ss.connection()
+	}
+	if ss.sn != nil {
+		in.SN = ss.sn.info()
+	}
+	if ss.asleep() && ss.expiryS != command.NeverExpires {
+		in.ExpiresAt = ss.sn.sleepUntil + int64(ss.expiryS)*1000
 	}
 	if b := ss.box; b != nil {
 		in.InboxMessages, in.InboxBytes, in.InboxReceived, in.SentTo = b.count, b.bytes, b.received, b.sentTo
@@ -217,7 +226,7 @@ func (s *Shard) Stats() Stats {
 		RetainedMessages: s.retainedCount, RetainedBytes: s.retainedBytes,
 		InboxMessages: s.inboxMessages, InboxBytes: s.inboxBytes, FullSessions: s.fullSessions,
 		Originated: s.origins.live, Inbound: s.inboundCount, Dropped: s.dropped, SessionsExpired: s.sessionsExpired,
-		HotBytes: s.hotBytes, HotMessages: int64(s.hotEntries), DirtyBytes: s.dirtyBytes,
+		HotBytes: s.hotBytes, HotMessages: int64(s.hotEntries), DirtyBytes: s.dirtyBytes, Sleeping: s.sleepers,
 	}
 	for _, o := range s.owners {
 		st.Connected += len(o.sessions)

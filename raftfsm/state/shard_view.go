@@ -79,6 +79,8 @@ type SessionInfo struct {
 	// Dropped counts from the session's beginning, or since the cluster can (feature level 6). Before that,
 	// since this replica has the session.
 	Dropped SessionDrops
+	// SN is nil unless an MQTT-SN client has used the session.
+	SN *SNInfo
 }
 
 // RetainedInfo is one retained message.
@@ -148,6 +150,8 @@ type Stats struct {
 	Dropped                      Dropped
 	// SessionsExpired counts sessions that ended by their expiry interval. Replicated.
 	SessionsExpired uint64
+	// Sleeping counts the MQTT-SN sessions that are asleep or awake.
+	Sleeping int
 	// Of this replica alone:
 	HotBytes, HotMessages, DirtyBytes int64
 }

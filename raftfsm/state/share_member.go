@@ -259,7 +259,7 @@ func (s *Shard) tellShareTerms(u *sub, event command.ShareEvent, room uint16, te
 			room = maxShareRoom
 		}
 		c.Room = u.roomEach(room)
-		if o := ss.owner; o != nil {
+		if o := ss.owner; o != nil && !ss.sleeping() { // an awake member stays offline
 			c.Node, c.Incarnation = o.key.node, o.key.incarnation
 		}
 	}

@@ -67,6 +67,12 @@ func (s *Shard) slotOfCommand(c *command.Command) (slot uint16, message []byte, 
 	case command.KindRelease:
 		err = d.release.Decode(c.Payload)
 		key = d.release.Ref.SessionKey
+	case command.KindRegister:
+		err = d.register.Decode(c.Payload)
+		key = d.register.Ref.SessionKey
+	case command.KindSetWill:
+		err = d.setWill.Decode(c.Payload)
+		key = d.setWill.Ref.SessionKey
 	case command.KindEndSession:
 		err = d.endSession.Decode(c.Payload)
 		key = d.endSession.Key

@@ -9,6 +9,7 @@ import "encoding/binary"
 //	L node                lane: incarnation, sequence, kept results; without a node, the fence (lane_fence.go)
 //	S tenant 0 client     session, with the counters of its inbox
 //	U sid filter          subscription
+//	K sid                 topic IDs of an MQTT-SN session (sn_topics.go)
 //	I sid seq             inbox entry; holds the message if it is its only holder
 //	X expiry sid seq      index of inbox entries that expire (unix ms)
 //	P id                  message with several holders

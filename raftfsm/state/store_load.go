@@ -60,6 +60,7 @@ func (s *Shard) loadSteps() []loadStep {
 		{"session", keySession, s.loadSession},
 		{"share", keyShare, s.loadShare},
 		{"subscription", keySub, s.loadSub},
+		{"topic IDs", keyTopics, s.loadTopics},
 		{"inbound message", keyInbound, s.loadInbound},
 		{"originated message", keyOrigin, s.loadOrigin},
 		{"ancestor", keyAncestor, s.loadAncestor},
@@ -141,6 +142,9 @@ func (s *Shard) derive() error {
 		if ss.full {
 			s.fullSessions++
 		}
+		if ss.sleeping() {
+			s.sleepers++
+		}
 		s.updateLife(ss)
 		ss.rehash = true
 		s.rehashList = append(s.rehashList, ss)
@@ -182,6 +186,7 @@ func (s *Shard) resetRecords() {
 	s.sum = sum{}
 	s.inboxMessages, s.inboxBytes, s.retainedBytes = 0, 0, 0
 	s.retainedCount, s.durables, s.fullSessions, s.subscriptions, s.inboundCount = 0, 0, 0, 0, 0
+	s.sleepers = 0
 	s.dirtyList, s.rehashList, s.retainedList, s.ops = nil, nil, nil, storeOps{}
 	s.unrefs = make(map[uint64]int64)
 	s.dirtyBytes, s.logBytes, s.sweeps, s.newSweeps, s.changed = 0, 0, nil, nil, false

@@ -124,6 +124,7 @@ func (w *writer) session(ss *session) {
 	}
 	w.set(keyPair(w.key[:0], kind, ss.key.Tenant, ss.key.ClientID), ss.append(w.val[:0]))
 	ss.inStore = true
+	w.topics(ss)
 	if ss.subsNew {
 		ss.subsNew = false
 		for _, u := range ss.subs {

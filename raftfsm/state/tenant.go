@@ -57,7 +57,7 @@ func (s *Shard) makeTenant(name string) *tenant {
 }
 
 // Usage is what a tenant has in a shard. It follows from the state, and is no part of it. InboxBytes
-// includes the queues of shares, and the messages of QoS 2 that wait for their PUBREL.
+// includes the queues of shares, the QoS 2 messages that wait for their PUBREL, and MQTT-SN topic IDs.
 type Usage struct {
 	Connections, Sessions, Subscriptions, Shares, InboxBytes, Retained, RetainedBytes uint64
 }
