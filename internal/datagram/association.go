@@ -213,6 +213,10 @@ func (a *association) use(holds int, keep time.Duration) {
 
 // Send implements Link.
 func (a *association) Send(datagram []byte) error {
+	if len(datagram) > maxPlaintext {
+		a.table.base.Drop(dropOversized)
+		return fmt.Errorf("send over DTLS: %d bytes do not fit into a record", len(datagram))
+	}
 	if err := a.table.checkKey(&a.proof); err != nil {
 		a.revoke(err)
 		return ErrClosed

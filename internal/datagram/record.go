@@ -33,6 +33,8 @@ const (
 	finishedSize = handshakeHeader + 12
 	// maxRecord is the size of the read buffer of pion/dtls.
 	maxRecord = 8192
+	// maxPlaintext is the most that the protocol allows in a record.
+	maxPlaintext = 1 << 14
 )
 
 // connectionID is what a client puts into its records, so that they are recognized from any address.

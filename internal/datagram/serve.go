@@ -190,10 +190,10 @@ func (a *association) resumeLocked() bool {
 }
 
 // finish frees all that an association holds after it has ended. The peer gets a close_notify alert, unless
-// another association has its address now.
+// it is not listening.
 func (a *association) finish() {
 	a.mu.Lock()
-	notify := a.stage >= stageEstablished && !errors.Is(a.cause, errReplaced)
+	notify := a.stage >= stageEstablished && !errors.Is(a.cause, errReplaced) && !errors.Is(a.cause, errDiscarded)
 	a.mu.Unlock()
 	a.connMu.Lock()
 	if notify {

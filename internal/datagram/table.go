@@ -199,9 +199,15 @@ func (t *table) close() {
 	t.mu.Unlock()
 	// Each needs a goroutine to end, and a parked one also a dtls.Conn, so they end in batches.
 	for batch := range slices.Chunk(all, 1024) {
+		t.mu.Lock()
 		for _, a := range batch {
-			a.end(ErrClosed)
+			if a.idleAt != nil {
+				a.end(errDiscarded) // a sleeping device would not hear the alert
+			} else {
+				a.end(ErrClosed)
+			}
 		}
+		t.mu.Unlock()
 		for _, a := range batch {
 			<-a.finished
 		}
