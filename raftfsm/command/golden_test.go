@@ -115,7 +115,7 @@ func samples() []sample {
 		{"place", KindPlace, AppendPlace(nil, &place), place, decoded[Place]},
 		{"set", KindSet, AppendSet(nil, &set), set, decoded[Set]},
 	}, slices.Concat(shardSplitSamples(), splitControlSamples(), ephemeralSamples(), membershipSamples(),
-		keySamples(), restoreSamples(), recoverSamples(), termsSamples(), accessSamples())...)
+		keySamples(), restoreSamples(), recoverSamples(), termsSamples(), accessSamples(), snSamples())...)
 }
 
 func golden(t *testing.T, name string, got []byte) {
@@ -271,7 +271,8 @@ func TestEntryGolden(t *testing.T) {
 	var cmds []byte
 	count := 0
 	for _, s := range samples() {
-		if s.kind > KindConfigure && s.kind < KindForm || s.kind > KindSet || strings.HasSuffix(s.name, "-terms") {
+		if s.kind > KindConfigure && s.kind < KindForm || s.kind > KindSet ||
+			strings.HasSuffix(s.name, "-terms") || strings.HasSuffix(s.name, "-sn") {
 			continue // younger than the golden entry
 		}
 		cmds = append(cmds, s.bytes...)

@@ -41,6 +41,14 @@ func TestGoldenV3_I20(t *testing.T) {
 	checkGolden(t, "v3")
 }
 
+// The fourth log has MQTT-SN sessions.
+func TestGoldenV4_I20(t *testing.T) {
+	if *rewrite {
+		writeGolden(t, "v4", populateSN(t))
+	}
+	checkGolden(t, "v4")
+}
+
 func goldenFiles(dir string) (log, store, sum string) {
 	return filepath.Join("testdata", dir, "log.hex"), filepath.Join("testdata", dir, "store.hex"), filepath.Join("testdata", dir, "digest.txt")
 }

@@ -97,6 +97,9 @@ func (r *run) seqs(ref command.SessionRef, what string) []command.Range {
 // result that machines must give.
 func (r *run) command() ([]byte, command.Result) {
 	code := func(c command.ResultCode) command.Result { return command.Result{Code: c} }
+	if r.sn && rapid.Bool().Draw(r.t, "MQTT-SN") {
+		return r.snCommand()
+	}
 	switch rapid.SampledFrom([]string{
 		"publish", "publish", "publish", "publish", "publish", "publish", "connect", "connect", "subscribe", "subscribe",
 		"ack", "ack", "ack", "disconnect", "unsubscribe", "receive", "release", "tick", "tick", "node lost",
@@ -122,7 +125,7 @@ func (r *run) command() ([]byte, command.Result) {
 		return command.AppendPublish(nil, p), code(r.m.publish(p))
 	case "connect":
 		c := r.connect()
-		res := r.m.connect(c)
+		res := r.m.connectAny(c)
 		if res.Code != command.OK {
 			return command.AppendConnect(nil, c), res
 		}
@@ -163,7 +166,7 @@ func (r *run) command() ([]byte, command.Result) {
 		c := &command.Release{Ref: r.ref(), PacketID: uint16(rapid.IntRange(1, 3).Draw(r.t, "packet id")), Gate: rapid.Bool().Draw(r.t, "gate")}
 		return command.AppendRelease(nil, c), r.m.release(c)
 	case "tick":
-		r.m.tick()
+		r.m.tick(0)
 		return command.AppendTick(nil), code(command.OK)
 	case "node lost":
 		n := &command.NodeLost{Node: r.pick("node", nodePool), Incarnation: rapid.Uint64Range(1, 2).Draw(r.t, "incarnation")}

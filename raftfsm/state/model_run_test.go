@@ -37,6 +37,7 @@ type run struct {
 	all   []*machineUnderTest  // the first never writes back
 	refs  []command.SessionRef // epochs that were given out, old ones too
 	pubs  int
+	sn    bool // half of the commands are those of MQTT-SN
 }
 
 type machineUnderTest struct {
@@ -58,7 +59,7 @@ func runModel(t *rapid.T) {
 		MaxSubscriptions:    rapid.SampledFrom([]uint32{0, 0, 2}).Draw(t, "max subscriptions"),
 		CountDrops:          rapid.Bool().Draw(t, "count drops"),
 	}
-	r := &run{t: t, m: newModel(set), now: 1_000_000}
+	r := &run{t: t, m: newModel(set), now: 1_000_000, sn: rapid.Bool().Draw(t, "MQTT-SN")}
 	r.m.limit = rapid.SampledFrom([]int{1, 2, 3, 1000}).Draw(t, "tick items")
 	for i, name := range []string{"memory", "write-back", "restart"} {
 		o := state.Options{Settings: set}
@@ -222,6 +223,7 @@ func (r *run) compare() {
 			}
 		}
 		r.compareAuthors(mu)
+		r.compareSN(mu)
 		st := mu.s.Stats()
 		if st.Dropped != r.m.dropped || st.SessionsExpired != r.m.sessionsExpired || st.Sessions != len(r.m.sess) || st.RetainedMessages != len(r.m.retained) {
 			r.t.Fatalf("%s: stats %+v, model dropped %+v", mu.name, st, r.m.dropped)
@@ -258,7 +260,7 @@ func (r *run) compareSessions(mu *machineUnderTest) {
 		}
 		in, ok := mu.s.Session(ref.SessionKey)
 		if !ok || in.InboxMessages != uint64(len(s.inbox)) || in.InboxBytes != s.bytes() || in.Full != s.full ||
-			in.Connected != (s.owner != nil) || in.ExpiresAt != s.expiresAt || in.HasWill != (s.will != nil) ||
+			in.Connected != (s.owner != nil) || in.ExpiresAt != s.end() || in.HasWill != (s.will != nil) ||
 			in.SentTo != s.sentTo || in.Inbound != len(s.inbound) || in.Subscriptions != len(s.subs) {
 			r.t.Fatalf("%s: session %+v, model %+v", mu.name, in, s)
 		}

@@ -87,6 +87,7 @@ type mSession struct {
 	lost      state.SessionDrops // if set.CountDrops
 	told      uint64             // of lost.InboxFull
 	telling   uint64
+	sn        mSN
 }
 
 type mOrigin struct {
@@ -232,6 +233,9 @@ func (m *model) disconnectCmd(d *command.Disconnect) command.ResultCode {
 	if code != command.OK {
 		return code
 	}
+	if d.SleepS != 0 || s.sn.sleepS != 0 {
+		return m.sleep(s, d)
+	}
 	if s.owner == nil {
 		return command.OK
 	}
@@ -250,6 +254,10 @@ func (m *model) disconnect(s *mSession) {
 	s.owner = nil
 	if s.expiryS == 0 {
 		m.end(s)
+		return
+	}
+	if s.sn.sleepS != 0 {
+		s.sn.until = m.clock + int64(s.sn.sleepS)*1500
 		return
 	}
 	if s.expiryS != command.NeverExpires {
@@ -657,6 +665,7 @@ func (m *model) nextDue() int64 {
 	}
 	for _, s := range m.sess {
 		add(s.expiresAt)
+		add(s.sn.until)
 		if s.will != nil {
 			add(s.willDue)
 		}

@@ -7,9 +7,9 @@ import (
 
 // tick handles at most limit entries, sessions, originated and retained messages
 // each, those that are due longest first.
-func (m *model) tick() {
+func (m *model) tick(wall int64) {
 	m.tickEntries()
-	m.tickSessions()
+	m.tickSessions(wall)
 	n := 0
 	m.origins = slices.DeleteFunc(m.origins, func(o mOrigin) bool {
 		gone := m.expired(o.m.expiresAt) && n < m.limit
@@ -60,22 +60,25 @@ func (m *model) tickEntries() {
 	}
 }
 
-func (m *model) tickSessions() {
+func (m *model) tickSessions(wall int64) {
 	at := func(s *mSession) int64 {
 		if s.will != nil && s.willDue != 0 && (s.expiresAt == 0 || s.willDue < s.expiresAt) {
 			return s.willDue
 		}
-		return s.expiresAt
+		return cmp.Or(s.sn.until, s.expiresAt)
 	}
 	due := slices.DeleteFunc(m.byAge(), func(s *mSession) bool { return !m.expired(at(s)) })
 	slices.SortStableFunc(due, func(a, b *mSession) int { return cmp.Compare(at(a), at(b)) })
 	due = due[:min(len(due), m.limit)]
 	slices.SortFunc(due, func(a, b *mSession) int { return cmp.Compare(a.born, b.born) })
 	for _, s := range due {
-		if m.expired(s.expiresAt) {
+		switch {
+		case m.expired(s.expiresAt):
 			m.sessionsExpired++
 			m.end(s)
-		} else {
+		case m.expired(s.sn.until):
+			m.oversleep(s, wall)
+		default:
 			m.fire(s)
 		}
 	}

@@ -322,6 +322,7 @@ func (m *model) sever(now int64) {
 	for _, s := range m.byAge() {
 		m.epoch++
 		s.epoch = m.epoch
+		m.rewind(s, m.clock-was)
 		switch {
 		case s.owner != nil:
 			s.sentTo = s.perhapsSent()

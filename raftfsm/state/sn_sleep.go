@@ -116,16 +116,18 @@ func (s *Shard) applyWake(c *command.Connect) command.Result {
 		prev = ss.connection()
 		s.kick(ss, KickTakeover)
 		s.loseConnection(ss, true)
+	}
+	empty := ss.box.count == 0 && len(ss.replays) == 0
+	if !empty || prev.Epoch != 0 {
 		s.lastEpoch++
 		ss.epoch = s.lastEpoch
 	}
-	if ss.box.count == 0 && len(ss.replays) == 0 {
+	if empty {
 		s.startSleep(ss)
 		sn := &command.SNResult{SleepS: ss.sn.sleepS, Asleep: true}
 		return command.Result{Code: command.OK, Epoch: ss.epoch, Present: true, ExpiryS: ss.expiryS, Prev: prev, SN: sn}
 	}
-	s.lastEpoch++
-	ss.epoch, ss.token, ss.receiveMax = s.lastEpoch, c.Token, c.ReceiveMax
+	ss.token, ss.receiveMax = c.Token, c.ReceiveMax
 	ss.sn.sleepUntil = 0
 	s.countRoutes(ss, -1)
 	s.setOwner(ss, ownerKey{c.Node, c.Incarnation})

@@ -81,6 +81,8 @@ func clientStep(w *splitWorld, rnd *rand.Rand, step uint64) string {
 		m.Topic = fmt.Appendf(nil, "t/%d", rnd.IntN(8))
 		m.HasExpiry, m.Expiry = rnd.IntN(4) == 0, 30
 		w.publish(m, large, command.OriginKey{})
+	case client < "c3" && rnd.IntN(2) == 0:
+		return do(snStep(rnd, ref, step, will))
 	case n < 50 || !info.Connected:
 		return do(conn(client, func(c *command.Connect) {
 			c.Node, c.Incarnation, c.ReceiveMax = []string{"n2", "n3"}[rnd.IntN(2)], step+1, 1000
@@ -112,6 +114,22 @@ func clientStep(w *splitWorld, rnd *rand.Rand, step uint64) string {
 		return do(w.ackSome(ref, byte(rnd.IntN(2))))
 	}
 	return ""
+}
+
+// snStep returns a random command of an MQTT-SN client.
+func snStep(rnd *rand.Rand, ref command.SessionRef, step uint64, will command.Will) []byte {
+	at := func(c *command.Connect) { c.Node, c.Incarnation, c.ReceiveMax = "n2", step+1, 1000 }
+	switch rnd.IntN(6) {
+	case 0, 1:
+		return conn(ref.ClientID, at, viaSN)
+	case 2:
+		return conn(ref.ClientID, at, waking)
+	case 3:
+		return register(ref, fmt.Sprint("t/", rnd.IntN(4)), rnd.IntN(2) == 0)
+	case 4:
+		return setWill(ref, will.Message)
+	}
+	return sleep(ref, 10, 0)
 }
 
 // replayPage completes the session's first pending replay.
@@ -160,10 +178,14 @@ func (w *splitWorld) observe() (lines []string) {
 	add := func(parts ...any) { lines = append(lines, fmt.Sprintln(parts...)) }
 	var usage state.Usage
 	var expired, ended uint64
+	var sleeping int
 	for _, sh := range w.shards {
 		sessions, _ := sh.s.Sessions(command.SessionKey{}, 1000)
 		for _, in := range sessions {
 			subs, _ := sh.s.Subscriptions(in.Key)
+			if whole, _ := sh.s.Session(in.Key); whole.SN != nil {
+				add(in.Key, *whole.SN)
+			}
 			add(in.Key, in.Connected, in.Owner.Node, in.ExpiresAt, in.HasWill, in.Inbound, in.InboxMessages, subs, sh.s.Replays(in.Key))
 			for _, d := range fetchAll(w.t, sh.s, command.SessionRef{SessionKey: in.Key, Epoch: in.Epoch}, 50) {
 				add(in.Key, d.State, d.QoS, d.Retain, string(d.Msg.Topic), d.Msg.Payload, w.payloadOf(sh, d.Msg.Body), d.ExpiresAt)
@@ -188,9 +210,10 @@ func (w *splitWorld) observe() (lines []string) {
 			}
 		}
 		usage.Add(sh.s.Usage(""))
+		sleeping += sh.s.Sleeping()
 		expired, ended = expired+sh.s.Stats().Dropped.RetainedExpired, ended+sh.s.Stats().SessionsExpired
 	}
-	add(usage.Connections, usage.Sessions, usage.Subscriptions, usage.Shares, usage.Retained, expired, ended)
+	add(usage.Connections, usage.Sessions, usage.Subscriptions, usage.Shares, usage.Retained, expired, ended, sleeping)
 	slices.Sort(lines)
 	return slices.CompactFunc(lines, func(a, b string) bool { return a == b && strings.HasPrefix(a, "route") })
 }
