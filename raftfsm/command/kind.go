@@ -165,6 +165,8 @@ func (k Kind) controlName() string {
 		return "drop-tenant"
 	case KindEditBans:
 		return "edit-bans"
+	case KindEditTopics:
+		return "edit-topics"
 	}
 	return "kind(" + strconv.FormatUint(uint64(k), 10) + ")"
 }
