@@ -106,6 +106,7 @@ func (n *Node) followControl() {
 			return
 		}
 		n.ports.FitShards(int(max(v.Shards, v.Pending())))
+		n.ports.FollowLevel(v.FeatureLevel)
 		n.Groups.OpenShards(v)
 		n.Gateway.Follow(v)
 		n.Manager.FollowRestore()
@@ -130,6 +131,7 @@ func (n *Node) serve() {
 	n.Sys.Start(n.Monitor.Status)
 	n.hooks.CaughtUp()
 	n.Go(n.History.Run)
+	n.ports.FollowLevel(n.Groups.View().FeatureLevel)
 	n.ports.AcceptAll()
 	n.Take(local.Serve)
 	n.Log.Info("accepting clients", zap.String("event", "node.joined"), zap.String("cluster_id", n.member.ClusterID()))

@@ -41,8 +41,8 @@ func (c *Conn) followMoves() {
 		peer.now.Store(&to)
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		// The handshake owns c.ident, and ends with a review.
-		if r := c.srv.rights.Load(); r != nil && c.greeted && !c.held && c.cause.kind == 0 {
+		// Until the greeting, the handshake owns c.ident and checks the address itself.
+		if r := c.srv.rights.Load(); r != nil && c.greeted && c.cause.kind == 0 {
 			if bar := c.barredBy(r); bar != NoBar {
 				c.closeLocked(bar.cause())
 			}

@@ -33,6 +33,7 @@ const (
 	BarRevoked
 	BarSuspended
 	BarTenant
+	BarKey
 )
 
 // String is what the client is told.
@@ -40,7 +41,7 @@ func (b Bar) String() string {
 	return [...]string{
 		BarUser: "the user is disabled or removed", BarBanned: "the client is banned",
 		BarRevoked: "the token is revoked", BarSuspended: "the tenant is suspended",
-		BarTenant: "the tenant is removed",
+		BarTenant: "the tenant is removed", BarKey: "the pre-shared key is no longer valid",
 	}[b]
 }
 

@@ -47,6 +47,8 @@ type Admission struct {
 
 	mu      sync.Mutex
 	total   int
+	sockets int           // how many of total have a file descriptor
+	fds     int           // the bound of sockets; 0: none
 	pending []occupant    // the place of each is its index plus one
 	unsure  int           // how many of pending are peers whose source address may be forged
 	next    time.Time     // when the next accept is due, without the burst
@@ -81,6 +83,19 @@ func (a *Admission) SetMaxConnections(n int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.cfg.MaxConnections = n
+}
+
+// SetMaxSockets bounds the TCP connections alone, because each needs a file descriptor. 0 means no bound.
+// Connections above the new bound stay open.
+func (a *Admission) SetMaxSockets(n int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.fds = n
+}
+
+// socketFitsLocked reports whether both bounds allow one more TCP connection.
+func (a *Admission) socketFitsLocked() bool {
+	return (a.cfg.MaxConnections <= 0 || a.total < a.cfg.MaxConnections) && (a.fds <= 0 || a.sockets < a.fds)
 }
 
 // clock is the time as tracked connections note it: monotonic, never 0.
@@ -120,8 +135,9 @@ func (a *Admission) Throttling() bool {
 func (a *Admission) enter() bool {
 	for {
 		a.mu.Lock()
-		if a.cfg.MaxConnections <= 0 || a.total < a.cfg.MaxConnections {
+		if a.socketFitsLocked() {
 			a.total++
+			a.sockets++
 			a.mu.Unlock()
 			return true
 		}
@@ -136,6 +152,14 @@ func (a *Admission) enter() bool {
 
 // exit undoes enter.
 func (a *Admission) exit() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.total--
+	a.sockets--
+}
+
+// exitPeer stops counting a UDP peer.
+func (a *Admission) exitPeer() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.total--
@@ -275,7 +299,7 @@ func (a *Admission) half() int { return max(1, a.cfg.PendingMax/2) }
 func (a *Admission) full() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return len(a.pending) >= a.cfg.PendingMax || a.cfg.MaxConnections > 0 && a.total >= a.cfg.MaxConnections
+	return len(a.pending) >= a.cfg.PendingMax || !a.socketFitsLocked()
 }
 
 // pendingLen returns how many places are taken.
@@ -326,7 +350,7 @@ func (t *Ticket) end() bool {
 	first := !t.ended.Swap(true)
 	t.release.Do(func() {
 		t.Established()
-		t.port.cfg.Admission.exit()
+		t.port.cfg.Admission.exitPeer()
 		if certs := t.port.certs; certs != nil {
 			certs.holders.Delete(t)
 		}

@@ -231,6 +231,9 @@ func (t *tracked) isClosed() bool {
 
 // peer is the address of the client, behind a proxy or not.
 func (t *tracked) peer() net.Addr {
+	if a, ok := t.proxied.(*identifiedAddr); ok {
+		return a.Addr
+	}
 	if t.proxied != nil {
 		return t.proxied
 	}

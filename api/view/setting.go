@@ -33,8 +33,9 @@ type Listener struct {
 	Node        string `json:"node"`
 	Name        string `json:"name"`
 	Addr        string `json:"addr"`
-	TLS         bool   `json:"tls"`
-	WebSocket   string `json:"websocket" doc:"Path of MQTT over WebSocket."`
+	Protocol    string `json:"protocol,omitempty" doc:"tcp, quic or mqtt-sn. Nodes of earlier releases omit it, and have only tcp."`
+	TLS         bool   `json:"tls" doc:"The listener uses TLS, or DTLS with certificates or pre-shared keys."`
+	WebSocket   string `json:"websocket" doc:"Path of MQTT over WebSocket. Empty for QUIC and MQTT-SN."`
 	Proxy       string `json:"proxy_protocol" doc:"off, v1, v2 or any"`
 	Accepting   bool   `json:"accepting" doc:"The listener currently accepts connections."`
 	Paused      bool   `json:"paused" doc:"An operator has paused the listener."`

@@ -23,16 +23,26 @@ func (ps *Ports) List() []view.Listener {
 			st.Name, st.TLS = "mqtts", true
 		default:
 			l := &ps.Cfg.Listeners[i-2]
-			st.Name, st.TLS, st.WebSocket, st.Proxy = l.Name, l.TLS != nil || l.TLSFiles != nil, l.WebSocketPath, l.Proxy.String()
+			st.Name, st.TLS, st.WebSocket, st.Proxy = l.Name, l.Encrypted(), l.WebSocketPath, l.Proxy.String()
+		}
+		if st.Protocol = ps.networks[i].protocol; st.Protocol != protocolTCP {
+			st.WebSocket = ""
 		}
 		st.Paused, st.Connections, st.Advertise = ps.networks[i].paused.Load(), counts[st.Name], ps.Cfg.Advertise[st.Name]
-		st.Accepting = ps.Phase().Serving() && !ps.Phase().Away() && !st.Paused
+		st.Accepting = ps.Phase().Serving() && !ps.Phase().Away() && !st.Paused && !ps.networks[i].awaitsLevel()
 		out = append(out, st)
 	}
 	return out
 }
 
-// Advertised returns the ports to which other nodes may redirect clients.
-func (ps *Ports) Advertised() []view.Listener {
-	return slices.DeleteFunc(ps.List(), func(l view.Listener) bool { return l.Advertise == "" || !l.Accepting })
+// Advertised returns the TCP ports to which other nodes may redirect clients.
+func (ps *Ports) Advertised() []view.Listener { return ps.advertised(protocolTCP) }
+
+// AdvertisedQUIC returns the QUIC ports to which other nodes may redirect clients.
+func (ps *Ports) AdvertisedQUIC() []view.Listener { return ps.advertised(transport.ProtocolQUIC) }
+
+func (ps *Ports) advertised(protocol string) []view.Listener {
+	return slices.DeleteFunc(ps.List(), func(l view.Listener) bool {
+		return l.Protocol != protocol || l.Advertise == "" || !l.Accepting
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -23,14 +24,27 @@ type Ports struct {
 	server    *session.Server
 	admission *transport.Admission
 	// ports begins with the ports of MQTTAddr and MQTTSAddr. A port that is off is nil.
-	ports []*transport.ClientPort
+	ports []port
 	// networks has the network of each port, in the same order.
 	networks []*portNetwork
+	// resetKey is the root of the QUIC ports' stateless reset keys, or nil until one needs it.
+	resetKey []byte
+}
+
+// port is a bound listener of any protocol.
+type port interface {
+	// serve passes clients to the session server. It may return early if the port has goroutines of its own.
+	serve()
+	Addr() net.Addr
+	ReloadTLS() error
+	CRLExpired() (since time.Time, expired bool)
+	Close() error
 }
 
 // Open binds all client ports. Their connections go to server, from AcceptAll on.
 func Open(node *local.Node, server *session.Server) (*Ports, error) {
 	ps := &Ports{Node: node, server: server, admission: newAdmission(&node.Cfg)}
+	ps.FitShards(node.Cfg.Settings.Shards)
 	if err := ps.bind(); err != nil {
 		ps.Close()
 		return nil, err
@@ -64,22 +78,54 @@ func (ps *Ports) bind() error {
 }
 
 func (ps *Ports) openClientPort(cfg transport.ClientConfig, key string) error {
-	way := &portNetwork{Network: cfg.Network, name: cfg.Name, lg: ps.Log}
-	ps.networks, cfg.Network = append(ps.networks, way), way
-	if cfg.Addr == "" || cfg.Addr == "none" || !placement.HasRole(ps.Cfg.Roles, local.RoleGateway) {
-		ps.ports = append(ps.ports, nil)
-		return nil
+	way := &portNetwork{
+		Network: cfg.Network, name: cfg.Name, lg: ps.Log, protocol: cmp.Or(cfg.Protocol, protocolTCP),
 	}
-	if len(cfg.Origins) == 0 {
-		cfg.Origins = dashboardOrigins(cfg.Addr, ps.Cfg.AdminAddr)
+	var opened port
+	var err error
+	switch {
+	case cfg.Addr == "" || cfg.Addr == "none" || !placement.HasRole(ps.Cfg.Roles, local.RoleGateway):
+	case way.protocol == protocolTCP:
+		opened, err = ps.openTCP(cfg, way)
+	default:
+		opened, err = ps.openUDP(cfg, way)
 	}
-	port, err := transport.OpenClientPort(cfg)
 	if err != nil {
 		return fmt.Errorf("%w: %s: %w", local.ErrConfig, key, err)
 	}
-	way.port.Store(port)
-	ps.ports = append(ps.ports, port)
+	ps.ports, ps.networks = append(ps.ports, opened), append(ps.networks, way)
 	return nil
+}
+
+// tcpPort serves MQTT over TCP, TLS and WebSocket.
+type tcpPort struct {
+	*transport.ClientPort
+	ps  *Ports
+	way *portNetwork
+}
+
+func (ps *Ports) openTCP(cfg transport.ClientConfig, way *portNetwork) (port, error) {
+	if len(cfg.Origins) == 0 {
+		cfg.Origins = dashboardOrigins(cfg.Addr, ps.Cfg.AdminAddr)
+	}
+	cfg.Network, cfg.Protocol = way, ""
+	p, err := transport.OpenClientPort(cfg)
+	if err != nil {
+		return nil, err
+	}
+	way.port.Store(p)
+	return &tcpPort{p, ps, way}, nil
+}
+
+func (p *tcpPort) serve() {
+	for {
+		conn, err := p.Accept()
+		if err != nil {
+			p.ps.reportDown(p, err)
+			return
+		}
+		p.ps.handOver(conn, p.way, session.ProvenName(conn.ProxyIdentity()))
+	}
 }
 
 // newAdmission bounds the connections of all client ports together. Its bound is a little above the session
@@ -101,7 +147,7 @@ func withMargin(clients int) int {
 // closes no connection.
 func (ps *Ports) FitShards(shards int) {
 	if fit := ps.Cfg.ClientsBeside; fit != nil {
-		ps.admission.SetMaxConnections(withMargin(min(ps.Cfg.Session.MaxConnections, fit(shards))))
+		ps.admission.SetMaxSockets(withMargin(fit(shards)))
 	}
 }
 
@@ -110,30 +156,40 @@ func (ps *Ports) Throttling() bool { return ps.admission.Throttling() }
 
 // AcceptAll lets clients in at every port.
 func (ps *Ports) AcceptAll() {
-	for i, port := range ps.ports {
-		if port != nil {
-			ps.Go(func() { ps.acceptClients(port, ps.networks[i]) })
+	for i, p := range ps.ports {
+		if p != nil {
+			ps.networks[i].begin()
+			ps.Go(p.serve)
 		}
 	}
 }
 
-func (ps *Ports) acceptClients(port *transport.ClientPort, way *portNetwork) {
-	for {
-		conn, err := port.Accept()
-		if err != nil {
-			if !errors.Is(err, net.ErrClosed) && ps.Ctx.Err() == nil {
-				ps.Log.Error("listener is down", zap.String("event", "listener.down"), zap.Stringer("addr", port.Addr()), zap.Error(err))
-			}
-			return
-		}
-		if way.shut() { // the port was shut after its socket accepted this connection
-			_ = conn.Close()
-			continue
-		}
-		ps.server.Serve(conn, session.Meta{
-			Listener: conn.Listener(), Transport: conn.Transport(), Peer: conn.RemoteAddr(),
-			CommonName: conn.CommonName(), CertifiedName: conn.CertifiedName(), AcceptedAt: conn.AcceptedAt(),
-		})
+// clientConn is a connection that carries MQTT, over TCP or QUIC.
+type clientConn interface {
+	net.Conn
+	Listener() string
+	Transport() string
+	CommonName() string
+	CertifiedName() string
+	AcceptedAt() time.Time
+}
+
+// handOver gives a connection to the session server.
+func (ps *Ports) handOver(conn clientConn, way *portNetwork, proven *session.Proven) {
+	if way.shut() { // the port was shut after its socket accepted this connection
+		_ = conn.Close()
+		return
+	}
+	ps.server.Serve(conn, session.Meta{
+		Listener: conn.Listener(), Transport: conn.Transport(), Peer: conn.RemoteAddr(), Proven: proven,
+		CommonName: conn.CommonName(), CertifiedName: conn.CertifiedName(), AcceptedAt: conn.AcceptedAt(),
+	})
+}
+
+// reportDown logs why a port no longer accepts, unless it was closed.
+func (ps *Ports) reportDown(p port, err error) {
+	if !errors.Is(err, net.ErrClosed) && ps.Ctx.Err() == nil {
+		ps.Log.Error("listener is down", zap.String("event", "listener.down"), zap.Stringer("addr", p.Addr()), zap.Error(err))
 	}
 }
 

@@ -30,12 +30,14 @@ func (ps *Ports) Shut(away bool) {
 // portNetwork is the network of one client port.
 type portNetwork struct {
 	transport.Network
-	name   string
-	lg     *zap.Logger
-	paused atomic.Bool                          // by an operator, see Ports.Pause
-	away   atomic.Bool                          // the node is drained, or stops
-	port   atomic.Pointer[transport.ClientPort] // counts refused connections; nil until it is open
-	socket atomic.Pointer[socket]
+	name     string
+	protocol string // protocolTCP, or one of transport's protocols on UDP
+	gate     *gate  // nil on TCP
+	lg       *zap.Logger
+	paused   atomic.Bool                          // by an operator, see Ports.Pause
+	away     atomic.Bool                          // the node is drained, or stops
+	port     atomic.Pointer[transport.ClientPort] // counts refused connections; nil until it is open
+	socket   atomic.Pointer[socket]
 }
 
 // shut reports whether the port must refuse clients.
@@ -43,6 +45,9 @@ func (w *portNetwork) shut() bool { return w.paused.Load() || w.away.Load() }
 
 // follow makes the socket do what shut says.
 func (w *portNetwork) follow() {
+	if w.gate != nil {
+		w.gate.update(func() {})
+	}
 	if d := w.socket.Load(); d != nil {
 		d.follow()
 	}

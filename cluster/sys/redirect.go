@@ -25,7 +25,7 @@ func (r *redirects) learn(self string, samples map[string]*sample) {
 	var ports []view.Listener
 	for _, id := range slices.Sorted(maps.Keys(samples)) {
 		if id != self {
-			ports = append(ports, samples[id].Advertised...)
+			ports = slices.Concat(ports, samples[id].Advertised, samples[id].AdvertisedQUIC)
 		}
 	}
 	r.ports.Store(&ports)
@@ -44,12 +44,16 @@ func (r *redirects) pick(v *state.ControlView, listener, transport string) strin
 	if ports == nil {
 		return ""
 	}
-	secure, web := transport == "tls" || transport == "wss", transport == "ws" || transport == "wss"
+	quic := transport == "quic"
+	secure, web := quic || transport == "tls" || transport == "wss", transport == "ws" || transport == "wss"
 	var same, alike []string
 	for i := range *ports {
 		p := &(*ports)[i]
 		rec := v.Nodes[p.Node]
 		if rec == nil || !rec.Up || rec.State != command.NodeReady || p.TLS != secure || web && p.WebSocket == "" {
+			continue
+		}
+		if quic != (p.Protocol == "quic") {
 			continue
 		}
 		alike = append(alike, p.Advertise)

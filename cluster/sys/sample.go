@@ -25,6 +25,8 @@ type sample struct {
 	Shards map[uint32]shardFigures `json:"shards"`
 	// Advertised lists the ports to which other nodes may redirect clients.
 	Advertised []view.Listener `json:"advertised,omitempty"`
+	// AdvertisedQUIC is apart, because an earlier release would send TLS clients to these ports.
+	AdvertisedQUIC []view.Listener `json:"advertised_quic,omitempty"`
 }
 
 // Counters only grow while a process lives.
@@ -61,7 +63,7 @@ func (s *Topics) sample() *sample {
 	out := &sample{
 		Run: s.Began.UnixNano(), NowMS: s.Now(), UptimeS: int64(time.Since(s.Began) / time.Second), Connected: st.Connections, Inflight: st.Inflight,
 		HeapBytes: heapBytes(), Counters: s.Counters(), Shards: map[uint32]shardFigures{},
-		Advertised: s.ports.Advertised(),
+		Advertised: s.ports.Advertised(), AdvertisedQUIC: s.ports.AdvertisedQUIC(),
 	}
 	for _, l := range s.groups.LedShards() {
 		shard := l.State.Stats()

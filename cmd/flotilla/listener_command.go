@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -18,7 +19,12 @@ func (a *app) listenerCommand() *cli.Command {
 		[]column[client.Listener]{
 			{"NODE", false, func(l client.Listener) string { return l.Node }},
 			{"NAME", false, func(l client.Listener) string { return l.Name }},
-			{"ADDR", false, func(l client.Listener) string { return l.Addr }},
+			{"ADDR", false, func(l client.Listener) string {
+				if l.Protocol == "quic" || l.Protocol == "mqtt-sn" {
+					return l.Addr + "/udp"
+				}
+				return l.Addr
+			}},
 			{"TLS", false, func(l client.Listener) string { return fmt.Sprint(l.TLS) }},
 			{"PROXY", true, func(l client.Listener) string { return l.Proxy }},
 			{"WEBSOCKET", true, func(l client.Listener) string { return dash(l.WebSocket) }},
@@ -29,6 +35,7 @@ func (a *app) listenerCommand() *cli.Command {
 				return fmt.Sprint(l.Accepting)
 			}},
 			{"CONNECTIONS", false, func(l client.Listener) string { return fmt.Sprint(l.Connections) }},
+			{"PROTOCOL", true, func(l client.Listener) string { return cmp.Or(l.Protocol, "tcp") }},
 		})
 	return &cli.Command{
 		Name: "listener", Usage: "list, pause and resume MQTT listeners", Category: categoryLook,

@@ -11,7 +11,7 @@ import (
 const keysThatAdmitNobody = `version node_id data_dir advertise_addr join bootstrap_expect role ephemeral zone log_level
 	log_format listeners.name listeners.advertise webhooks.events limits. raft. drain. placement. settings.
 	otel.sample_ratio otel.max_spans otel.service_name
-	journal.
+	journal. listeners.quic. listeners.sn.retry listeners.sn.retries listeners.sn.max_datagram listeners.sn.gateway_id
 	backup.interval backup.offset backup.keep backup.timeout backup.s3.region backup.s3.addressing`
 
 // securityKeysTestedElsewhere has the keys whose effect needs several nodes or a receiver, by file and test.
@@ -234,6 +234,13 @@ func securityVerdicts() []verdict {
 		{"mqtt_addr", "mqtt_addr: 0.0.0.0:1", exitUsage, "non-loopback address"},
 		{"mqtts_addr", "mqtts_addr: 0.0.0.0:1\ntls: {cert: broker.pem, key: key.pem}", exitUsage, "non-loopback address"},
 		{"listeners.addr", "listeners: [{name: a, addr: '0.0.0.0:1'}]", exitUsage, "non-loopback address"},
+		{"listeners.protocol", port[1:] + "protocol: quic}]", exitUsage, "QUIC always uses TLS"},
+		{"listeners.networks", "allow_anonymous: true\nlisteners: [{name: a, addr: ':1', protocol: mqtt-sn}]", exitUsage, "networks"},
+		{"listeners.proxy_identity", port[1:] + "proxy_identity: true}]", exitUsage, "needs proxy_protocol v2"},
+		{"listeners.sn.qos_minus_one", port[1:] + "sn: {qos_minus_one: true}}]", exitUsage, "no effect with protocol tcp"},
+		{"listeners.sn.forwarders", port[1:] + "sn: {forwarders: true}}]", exitUsage, "no effect with protocol tcp"},
+		{"listeners.user", port[1:] + "protocol: mqtt-sn, user: 'acme:a'}]", exitUsage, "needs {type: builtin}"},
+		{"listeners.psk", port[1:] + "protocol: mqtt-sn, psk: user}]", exitUsage, "needs {type: builtin}"},
 		{"admin_addr", "admin_addr: 0.0.0.0:1", exitUsage, "non-loopback address"},
 		{"cluster_addr", "cluster_addr: 192.0.2.1:1", exitUsage, "non-loopback address"},
 		{"allow_anonymous", "{mqtt_addr: '0.0.0.0:1', admin_addr: '0.0.0.0:2', allow_anonymous: true}", exitOK, ""},

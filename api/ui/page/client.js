@@ -7,7 +7,7 @@ import { ban } from "./bans.js";
 import { clientState, counters } from "./counters.js";
 import { h } from "./dom.js";
 import { recent } from "./events.js";
-import { command, count, duration, moment, none, number, since, size } from "./format.js";
+import { clientProtocol, command, count, duration, moment, none, number, since, size } from "./format.js";
 import { paged, subscriptionColumns } from "./lists.js";
 import { live } from "./live.js";
 import { addSubscription, purge, removeSubscription } from "./manage.js";
@@ -57,7 +57,7 @@ function summary(e) {
     }),
     s && columns(
       card("Connection", !c ? soft("Not connected.") : facts({
-        "Node": nodeLink(c.node), "Address": c.peer, "Protocol": `MQTT ${c.mqtt_version}, ${c.transport}`,
+        "Node": nodeLink(c.node), "Address": c.peer, "Protocol": clientProtocol(c),
         "Keep alive": c.keepalive_s ? c.keepalive_s + " s" : "off", "Free in-flight slots": number(e.room),
       })),
       card("Session", facts({

@@ -75,3 +75,9 @@ export function command(verb, args = [], flags = {}, { ownJSON } = {}) {
   const words = args.some(a => /^\s*-/.test(a)) ? [...options, "--", ...args] : [...args, ...options];
   return ["flotilla", verb, ...words.map(word => quoted(word, ownJSON))].join(" ");
 }
+
+/** The protocol and transport of a client. The broker serves an MQTT-SN client as an MQTT 5 connection. */
+export function clientProtocol({ mqtt_version: version, transport }) {
+  if (transport === "sn" || transport === "dtls") return `MQTT-SN 1.2, ${transport === "sn" ? "udp" : "dtls"}`;
+  return `MQTT ${version}, ${transport}`;
+}

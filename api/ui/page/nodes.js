@@ -137,8 +137,16 @@ async function stoppable(id) {
     bullets((reasons ?? []).map(said)));
 }
 
+/** What a listener speaks. A node of an earlier release names no protocol, and has only TCP listeners. */
+function listenerProtocol({ protocol, tls }) {
+  if (protocol === "quic") return "QUIC";
+  if (protocol === "mqtt-sn") return tls ? "MQTT-SN, DTLS" : "MQTT-SN";
+  return tls ? "TLS" : "TCP";
+}
+
 const listeners = (id, all) => table(all.items.filter(l => l.node === id), [
   ["Name", l => name(l.name)], ["Address", l => name(l.addr), "minor"],
+  ["Protocol", listenerProtocol],
   ["State", l => state(l.paused ? "paused" : l.accepting ? "accepting" : "closed")],
   ["Clients", l => number(l.connections), "n"],
 ], "No listeners reported.");

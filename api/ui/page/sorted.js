@@ -2,7 +2,7 @@
 
 import { caller } from "./api.js";
 import { clientState, oldestUnacked } from "./counters.js";
-import { moment, none, number, rate, since, size } from "./format.js";
+import { clientProtocol, moment, none, number, rate, since, size } from "./format.js";
 import { paged } from "./lists.js";
 import { card, clientLink, filtered, heading, link, name, nodeLink, soft, state } from "./parts.js";
 
@@ -109,7 +109,7 @@ export const clients = () => [
       ["Client ID", c => clientLink(c.client_id)], ["State", clientState],
       ["User", c => name(c.username), "minor"], ["Node", c => nodeLink(c.node), "minor"],
       ["Address", c => c.peer, "tight minor"],
-      ["Protocol", c => `MQTT ${c.mqtt_version}, ${c.transport}`, "tight minor"],
+      ["Protocol", clientProtocol, "tight minor"],
     ],
     figures: clientFigures,
   }),

@@ -15,7 +15,7 @@ const qosField = () => field("QoS", { name: "qos", value: "1", options: ["0", "1
 async function brokerURL() {
   const secure = location.protocol === "https:";
   const ports = caller.tenant ? [] : (await get("listeners", { limit: 1000 }).catch(() => ({}))).items ?? [];
-  const own = ports.filter(l => l.node === caller.node);
+  const own = ports.filter(l => l.node === caller.node && l.websocket);
   const l = own.find(l => l.tls === secure) ?? own[0] ??
     { tls: secure, addr: secure ? ":8883" : ":1883", websocket: "/mqtt" };
   return listenerURL(l, location);

@@ -53,7 +53,7 @@ type TLS struct {
 	ClientAuth string   `key:"client_auth" oneof:"none request require" help:"Whether MQTT clients present a certificate: none never asks for one, request makes it optional, and require makes it mandatory."`
 	CRL        string   `key:"crl" reload:"file" help:"File with the certificate revocation lists (CRLs) of the CAs in client_ca."`
 	Identity   string   `key:"identity" oneof:"cn san" unset:"true" help:"Field of a client certificate that supplies the user name: cn (common name) or san (subject alternative name). If unset, cn."`
-	ALPN       []string `key:"alpn" help:"ALPN protocols to accept. If unset, mqtt and x-amzn-mqtt-ca. The listener always adds http/1.1 for WebSocket."`
+	ALPN       []string `key:"alpn" help:"ALPN protocols to accept. If unset, mqtt and x-amzn-mqtt-ca. A TCP listener always adds http/1.1 for WebSocket. For QUIC the default is mqtt and mqttv5."`
 
 	CipherSuites []string `key:"cipher_suites" help:"IANA names of the TLS 1.2 cipher suites to allow. If unset, the ECDHE suites with AES-GCM, ChaCha20-Poly1305 or AES-CBC with SHA-1."`
 }
@@ -64,13 +64,21 @@ func (t *TLS) Set() bool { return t.Cert != "" || t.Key != "" }
 // Listener is a further client port.
 type Listener struct {
 	Name           string      `key:"name" help:"Unique name of the listener, used in metrics, logs and commands. Required."`
-	Addr           Addr        `key:"addr" help:"Listen address for MQTT and WebSocket. Required."`
-	TLS            ListenerTLS `key:"tls" help:"Enables TLS on the listener. Set it to true to use the top-level tls section, or write a section of its own. A section without cert inherits the keys that it omits."`
+	Addr           Addr        `key:"addr" help:"Listen address. A TCP and a UDP listener may use the same port number. Required."`
+	Protocol       string      `key:"protocol" oneof:"tcp quic mqtt-sn" help:"What the listener speaks: tcp is MQTT over TCP and WebSocket, quic is MQTT over QUIC, and mqtt-sn is MQTT-SN 1.2. The last two use UDP. If unset, tcp."`
+	TLS            ListenerTLS `key:"tls" help:"Enables TLS on the listener, or DTLS with protocol mqtt-sn. QUIC requires it. Set it to true to use the top-level tls section, or write a section of its own. A section without cert inherits the keys that it omits."`
 	ProxyProtocol  string      `key:"proxy_protocol" oneof:"off v1 v2 any" help:"Version of the PROXY protocol header that proxies send to this listener. If unset, off. Requires trusted_proxies."`
 	TrustedProxies []string    `key:"trusted_proxies" help:"Addresses or CIDR networks of the proxies that may send a PROXY protocol header."`
 	WebSocket      WebSocket   `key:"websocket"`
 	Advertise      Addr        `key:"advertise" help:"Address of this listener that other nodes give to clients when they redirect them here."`
 	Tenant         string      `key:"tenant" help:"Restricts the listener to the clients of this tenant. Requires auth.chain."`
+
+	ProxyIdentity bool     `key:"proxy_identity" help:"Log a client in as the user that a trusted proxy names in its PROXY v2 header, as the common name of the SSL TLV. Requires the builtin backend."`
+	Networks      []string `key:"networks" help:"Addresses or CIDR networks from which a QUIC or MQTT-SN listener accepts datagrams. If unset, all. Required for MQTT-SN without DTLS on a non-loopback address."`
+	User          string   `key:"user" help:"User as whom the clients of an MQTT-SN listener log in, written as NAME or TENANT:NAME."`
+	PSK           string   `key:"psk" oneof:"off user port" help:"Enables DTLS with pre-shared keys on an MQTT-SN listener. With user, a client logs in as the owner of its key. With port, the key only opens the port, and the client logs in as the listener's user. If unset, off."`
+	QUIC          QUIC     `key:"quic"`
+	SN            SN       `key:"sn"`
 }
 
 // ListenerTLS is true, false, or a TLS section.
@@ -113,7 +121,7 @@ type WebSocket struct {
 
 // Limits protect the node.
 type Limits struct {
-	Connections         Count     `key:"connections" help:"Maximum number of MQTT connections on this node. With auto, the node uses the file descriptors that it does not need itself, up to 90% of the limit."`
+	Connections         Count     `key:"connections" help:"Maximum number of MQTT connections on this node. With auto, the node uses the file descriptors that it does not need itself, up to 90% of the limit. QUIC and MQTT-SN clients need no file descriptor, so a node with such a listener accepts a higher number."`
 	ConnectTimeout      Duration  `key:"connect_timeout" help:"Time that a new connection has to complete the TLS handshake and send CONNECT."`
 	PendingConnects     int       `key:"pending_connects" help:"Maximum number of connection handshakes in progress. Further connections wait."`
 	MemoryHighWatermark Watermark `key:"memory_high_watermark" help:"Memory use above which the node applies backpressure: it stops reading from publishers and accepts no new clients. A percentage refers to GOMEMLIMIT if it is set, and otherwise to the lower of the cgroup limit and the machine's memory."`

@@ -32,7 +32,7 @@ func (c *Config) Ports() (all []Port) {
 		l := &c.Listeners[i]
 		p := Port{Name: l.Name, Key: fmt.Sprintf("listeners[%d].tls", i), Tenant: l.Tenant}
 		if l.TLS.On {
-			p.TLS, p.SharesCert = l.TLS.inherit(&c.TLS), !l.TLS.Set()
+			p.TLS, p.SharesCert = l.TLS.inherit(&c.TLS).forProtocol(l.Protocol), !l.TLS.Set()
 		}
 		all = append(all, p)
 	}

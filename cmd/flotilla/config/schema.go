@@ -99,6 +99,15 @@ func isMixed(v reflect.Value) bool {
 // setText gives a leaf the value that stands in text: from a variable, a flag,
 // --set, or a scalar of the file.
 func (l leaf) setText(text string) error {
+	err := l.parse(text)
+	// In the item of a list, zero means that the key is unset.
+	if err == nil && l.tag.Get("nonzero") == "true" && l.value.IsZero() {
+		return fmt.Errorf("%q must be above 0: omit the key for its default", text)
+	}
+	return err
+}
+
+func (l leaf) parse(text string) error {
 	if !isStructs(l) {
 		if err := plainText(l, text); err != nil {
 			return err

@@ -185,8 +185,9 @@ func (c *Config) checkListeners(bad badFn) {
 		if l.TLS.CipherSuites != nil && l.TLS.MinVersion == "" && l.TLS.inherit(&c.TLS).MinVersion == "1.3" {
 			bad("%s.tls.cipher_suites applies only to TLS 1.2, but tls.min_version is 1.3: set %s.tls.min_version", key, key)
 		}
+		c.checkProtocol(i, bad)
 		proxied := l.ProxyProtocol != "" && l.ProxyProtocol != "off"
-		if proxied != (len(l.TrustedProxies) > 0) {
+		if !l.UDP() && proxied != (len(l.TrustedProxies) > 0) {
 			bad("%s: proxy_protocol and trusted_proxies must be set together", key)
 		}
 		for _, p := range l.TrustedProxies {

@@ -23,6 +23,7 @@ func (c *Config) securityWarnings() (all []string) {
 		return all // the node has no clients, and may share its file with gateways
 	}
 	c.warnOfPorts(warn)
+	c.warnOfUDP(warn)
 	for i := range c.Auth.Chain {
 		c.warnOfBackend(i, warn)
 	}

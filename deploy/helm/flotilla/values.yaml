@@ -22,7 +22,8 @@ secrets:
   admin: ""       # NAME-admin: hash
 
 # The node's configuration file. The chart sets the addresses, the zone, cluster membership and cluster TLS.
-# Each entry of `listeners` also gets a port in the MQTT Service.
+# Each entry of `listeners` also gets a port in the MQTT Service, or in the UDP Service if its protocol is
+# quic or mqtt-sn.
 config:
   auth:
     chain: [{type: builtin}]
@@ -35,6 +36,13 @@ mqtt:
   service:
     type: ClusterIP
     annotations: {}
+    externalTrafficPolicy: ""
+    loadBalancerSourceRanges: []
+  # The Service NAME-udp. It exists only if config.listeners has a QUIC or MQTT-SN listener.
+  udpService:
+    type: ClusterIP
+    annotations: {}
+    # If empty, Local, which keeps the clients' source addresses.
     externalTrafficPolicy: ""
     loadBalancerSourceRanges: []
 

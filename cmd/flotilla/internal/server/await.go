@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"syscall"
@@ -52,19 +53,20 @@ func missingAddr(c *config.Config, taken bool) string {
 	type listener struct {
 		key  string
 		addr config.Addr
+		udp  bool
 	}
-	all := []listener{{"cluster_addr", c.ClusterAddr}, {"admin_addr", c.AdminAddr}}
+	all := []listener{{"cluster_addr", c.ClusterAddr, false}, {"admin_addr", c.AdminAddr, false}}
 	if slices.Contains(c.Role, "gateway") {
-		all = append(all, listener{"mqtt_addr", c.MQTTAddr}, listener{"mqtts_addr", c.MQTTSAddr})
+		all = append(all, listener{"mqtt_addr", c.MQTTAddr, false}, listener{"mqtts_addr", c.MQTTSAddr, false})
 		for i := range c.Listeners {
-			all = append(all, listener{fmt.Sprintf("listeners[%d].addr", i), c.Listeners[i].Addr})
+			all = append(all, listener{fmt.Sprintf("listeners[%d].addr", i), c.Listeners[i].Addr, c.Listeners[i].UDP()})
 		}
 	}
 	for _, l := range all {
 		if !l.addr.On() {
 			continue
 		}
-		port, err := net.Listen("tcp", l.addr.String())
+		port, err := bind(l.addr.String(), l.udp)
 		if err == nil {
 			_ = port.Close()
 			continue
@@ -75,4 +77,11 @@ func missingAddr(c *config.Config, taken bool) string {
 		}
 	}
 	return ""
+}
+
+func bind(addr string, udp bool) (io.Closer, error) {
+	if udp {
+		return net.ListenPacket("udp", addr)
+	}
+	return net.Listen("tcp", addr)
 }

@@ -109,6 +109,10 @@ func listeners(c *config.Config) ([]transport.ClientConfig, error) {
 		if cc.Origins == nil {
 			cc.Origins = c.WebSocket.Origins
 		}
+		cc.ProxyIdentity = l.ProxyIdentity
+		if l.UDP() {
+			cc = udpListener(l)
+		}
 		if l.TLS.On {
 			cc.TLSFiles = tlsFiles(&ports[i].TLS)
 		}
@@ -122,6 +126,21 @@ func listeners(c *config.Config) ([]transport.ClientConfig, error) {
 		out = append(out, cc)
 	}
 	return out, nil
+}
+
+// udpListener is a QUIC or MQTT-SN port, without its TLS. Package config has checked the values.
+func udpListener(l *config.Listener) transport.ClientConfig {
+	cc := transport.ClientConfig{
+		Addr: off(l.Addr), Name: l.Name, Protocol: l.Protocol, User: l.User,
+		QUIC: transport.QUICConfig{IdleTimeout: time.Duration(l.QUIC.IdleTimeout)},
+		SN: transport.SNConfig{
+			Retry: time.Duration(l.SN.Retry), Retries: l.SN.Retries, MaxDatagram: int(l.SN.MaxDatagram),
+			QoSMinusOne: l.SN.QoSMinusOne, Forwarders: l.SN.Forwarders, GatewayID: byte(l.SN.GatewayID),
+		},
+	}
+	cc.PSK, _ = transport.ParsePSKMode(l.PSK)
+	cc.Networks, _ = transport.ParseProxies(l.Networks)
+	return cc
 }
 
 func off(a config.Addr) string {

@@ -2,11 +2,13 @@ package server
 
 import (
 	"fmt"
+	"slices"
 
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/payload"
+	"github.com/flotilla-mqtt/flotilla/transport"
 )
 
 // A node ends itself when its storage cannot open a file, so clients get only the file descriptors that the
@@ -65,6 +67,9 @@ func fitDescriptors(c *cluster.Config, lg *zap.Logger) (descriptors, error) {
 	switch most := &c.Session.MaxConnections; {
 	case *most == 0:
 		*most = d.clients
+	case *most > d.clients && slices.ContainsFunc(c.Listeners, onUDP): // ClientsBeside bounds the TCP clients
+		lg.Info("the file descriptor limit allows fewer TCP connections than limits.connections: the rest is "+
+			"available to QUIC and MQTT-SN clients only", zap.Int("connections", *most), zap.Int("allowed", d.clients))
 	case *most > d.clients:
 		lg.Warn("limits.connections exceeds what the file descriptor limit allows and was lowered: raise "+
 			"the limit with ulimit -n or LimitNOFILE=",
@@ -73,3 +78,6 @@ func fitDescriptors(c *cluster.Config, lg *zap.Logger) (descriptors, error) {
 	}
 	return d, nil
 }
+
+// onUDP reports whether all clients of a listener share one file descriptor.
+func onUDP(l transport.ClientConfig) bool { return l.Protocol != "" }

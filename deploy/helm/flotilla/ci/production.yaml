@@ -10,8 +10,12 @@ mqtt:
     externalTrafficPolicy: Local
     loadBalancerSourceRanges: [192.0.2.0/24]
     annotations: {example.net/internal: "true"}
+  udpService: {type: LoadBalancer}
 config:
-  listeners: [{name: devices, addr: "0.0.0.0:8884", tls: true}]
+  listeners:
+    - {name: devices, addr: "0.0.0.0:8884", tls: true}
+    - {name: quic, addr: "0.0.0.0:14567", protocol: quic, tls: true}
+    - {name: dtls, addr: "0.0.0.0:8885", protocol: mqtt-sn, psk: user}
   settings: {inbox: {max_messages: 20000000}}
   backup: {target: /var/backups/flotilla, keep: 14}
 backup: {claim: flotilla-backups}

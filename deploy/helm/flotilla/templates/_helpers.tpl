@@ -65,7 +65,7 @@ nodeLookup
 {{- end -}}
 {{- end }}
 
-{{/* The client ports, as a YAML map from name to number. */}}
+{{/* The TCP client ports, as a YAML map from name to number. */}}
 {{- define "flotilla.clientPorts" -}}
 {{- if .Values.mqtt.plaintext }}
 mqtt: 1883
@@ -74,7 +74,19 @@ mqtt: 1883
 mqtts: 8883
 {{- end }}
 {{- range .Values.config.listeners }}
+{{- if not (has (toString .protocol) (list "quic" "mqtt-sn")) }}
 {{- $port := splitList ":" .addr | last }}
 listener-{{ $port }}: {{ $port }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The ports of the QUIC and MQTT-SN listeners, as a YAML map from name to number. */}}
+{{- define "flotilla.udpPorts" -}}
+{{- range .Values.config.listeners }}
+{{- if has (toString .protocol) (list "quic" "mqtt-sn") }}
+{{- $port := splitList ":" .addr | last }}
+udp-{{ $port }}: {{ $port }}
+{{- end }}
 {{- end }}
 {{- end }}

@@ -9,7 +9,7 @@
 {{- end -}}
 {{- $ports := include "flotilla.clientPorts" . | fromYaml | values -}}
 {{- if not $ports -}}
-  {{- fail "clients have no port: set mqtt.plaintext, mqtt.tlsSecret or config.listeners" -}}
+  {{- fail "clients have no port: set mqtt.plaintext or mqtt.tlsSecret, or add a TCP listener to config.listeners" -}}
 {{- end -}}
 {{- $taken := concat (list "7400" "8080") (ternary (list "1883") list $v.mqtt.plaintext) (ternary list (list "8883") (empty $v.mqtt.tlsSecret)) -}}
 {{- range $v.config.listeners -}}
@@ -18,6 +18,20 @@
     {{- fail (printf "config.listeners: port %s is already in use" $port) -}}
   {{- end -}}
   {{- $taken = append $taken $port -}}
+  {{- if and (eq (toString .protocol) "mqtt-sn") (not (or .tls .networks (has (toString .psk) (list "user" "port")))) -}}
+    {{- fail (printf "config.listeners: the plain MQTT-SN listener %s needs networks" .name) -}}
+  {{- end -}}
+{{- end -}}
+{{- $udp := $v.mqtt.udpService | default dict -}}
+{{- $udpType := $udp.type | default "ClusterIP" -}}
+{{- if and (or (ne $udpType "ClusterIP") $udp.annotations) (not (include "flotilla.udpPorts" . | fromYaml)) -}}
+  {{- fail "mqtt.udpService needs a listener with the protocol quic or mqtt-sn in config.listeners" -}}
+{{- end -}}
+{{- if and $udp.externalTrafficPolicy (eq $udpType "ClusterIP") -}}
+  {{- fail "mqtt.udpService.externalTrafficPolicy needs the type LoadBalancer or NodePort" -}}
+{{- end -}}
+{{- if and $udp.loadBalancerSourceRanges (ne $udpType "LoadBalancer") -}}
+  {{- fail "mqtt.udpService.loadBalancerSourceRanges needs the type LoadBalancer" -}}
 {{- end -}}
 {{- if not (or (dig "auth" "chain" list $v.config) (dig "auth" "allow_anonymous" false $v.config)) -}}
   {{- fail "config.auth: set chain, or set allow_anonymous to true" -}}

@@ -71,6 +71,9 @@ spec:
             {{- range $portName, $port := include "flotilla.clientPorts" . | fromYaml }}
             - {name: {{ $portName }}, containerPort: {{ $port }}}
             {{- end }}
+            {{- range $portName, $port := include "flotilla.udpPorts" . | fromYaml }}
+            - {name: {{ $portName }}, containerPort: {{ $port }}, protocol: UDP}
+            {{- end }}
             - {name: cluster, containerPort: 7400}
             - {name: admin, containerPort: 8080}
           # There is no liveness probe: a gateway that the cluster has forgotten exits by itself.

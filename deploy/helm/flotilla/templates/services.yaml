@@ -33,6 +33,34 @@ spec:
     {{- range $name, $port := include "flotilla.clientPorts" . | fromYaml }}
     - {name: {{ $name }}, port: {{ $port }}, targetPort: {{ $name }}, appProtocol: tcp}
     {{- end }}
+{{- with include "flotilla.udpPorts" . | fromYaml }}
+{{- $udp := $.Values.mqtt.udpService | default dict }}
+---
+# UDP has its own Service, because many load balancers cannot serve both protocols.
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "flotilla.metadata" (list $ "-udp") | nindent 2 }}
+  {{- with $udp.annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  type: {{ $udp.type | default "ClusterIP" }}
+  {{- if ne ($udp.type | default "ClusterIP") "ClusterIP" }}
+  # Cluster hides the source addresses, which the networks of a listener and address bans rely on.
+  externalTrafficPolicy: {{ $udp.externalTrafficPolicy | default "Local" }}
+  {{- end }}
+  {{- with $udp.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
+  selector:
+    {{- include "flotilla.clients.selector" $ | nindent 4 }}
+  ports:
+    {{- range $name, $port := . }}
+    - {name: {{ $name }}, port: {{ $port }}, targetPort: {{ $name }}, protocol: UDP}
+    {{- end }}
+{{- end }}
 ---
 # The admin port has its own Service, so that a load balancer for clients does not expose it.
 apiVersion: v1

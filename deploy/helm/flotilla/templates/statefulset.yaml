@@ -109,6 +109,9 @@ spec:
             {{- range $portName, $port := include "flotilla.clientPorts" . | fromYaml }}
             - {name: {{ $portName }}, containerPort: {{ $port }}}
             {{- end }}
+            {{- range $portName, $port := include "flotilla.udpPorts" . | fromYaml }}
+            - {name: {{ $portName }}, containerPort: {{ $port }}, protocol: UDP}
+            {{- end }}
             - {name: cluster, containerPort: 7400}
             - {name: admin, containerPort: 8080}
           # There is no liveness probe: a restart does not help a node that has no quorum or is loading a snapshot.

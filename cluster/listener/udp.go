@@ -1,0 +1,185 @@
+package listener
+
+import (
+	"cmp"
+	"errors"
+	"sync"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/internal/datagram"
+	"github.com/flotilla-mqtt/flotilla/internal/quicport"
+	"github.com/flotilla-mqtt/flotilla/internal/sn"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/transport"
+)
+
+// protocolTCP is the protocol of a listener whose configuration names none.
+const protocolTCP = "tcp"
+
+// openUDP binds a QUIC or MQTT-SN listener. It refuses clients until AcceptAll.
+func (ps *Ports) openUDP(cfg transport.ClientConfig, way *portNetwork) (port, error) {
+	open := ps.openSN
+	if cfg.Protocol == transport.ProtocolQUIC {
+		open = func(base *transport.PacketPort) (port, error) { return ps.openQUIC(base, way) }
+		if cfg.QUIC.ResetKey == nil {
+			cfg.QUIC.ResetKey = ps.resetKeyOf(cfg.Name)
+		}
+	}
+	base, err := transport.OpenPacketPort(cfg)
+	if err != nil {
+		return nil, err
+	}
+	base.SetShut(true)
+	way.name, way.gate = base.Config().Name, &gate{base: base, way: way}
+	p, err := open(base)
+	if err != nil {
+		return nil, errors.Join(err, base.Close())
+	}
+	return p, nil
+}
+
+// quicPort serves MQTT over QUIC.
+type quicPort struct {
+	*transport.PacketPort
+	quic *quicport.Port
+	ps   *Ports
+	way  *portNetwork
+}
+
+func (ps *Ports) openQUIC(base *transport.PacketPort, way *portNetwork) (port, error) {
+	quic, err := quicport.Open(base)
+	if err != nil {
+		return nil, err
+	}
+	return &quicPort{base, quic, ps, way}, nil
+}
+
+func (p *quicPort) serve() {
+	for {
+		conn, err := p.quic.Accept()
+		if err != nil {
+			p.ps.reportDown(p, err)
+			return
+		}
+		p.ps.handOver(conn, p.way, nil)
+	}
+}
+
+// Close implements port.
+func (p *quicPort) Close() error { return errors.Join(p.quic.Close(), p.PacketPort.Close()) }
+
+// snPort serves MQTT-SN, in plaintext or over DTLS.
+type snPort struct {
+	*transport.PacketPort
+	server  *session.Server
+	gateway *sn.Gateway
+	reader  *datagram.Port
+}
+
+func (ps *Ports) openSN(base *transport.PacketPort) (port, error) {
+	p := &snPort{PacketPort: base, server: ps.server}
+	p.gateway = sn.New(sn.Config{Port: base, Server: ps.server, Login: p.login})
+	var err error
+	if p.reader, err = datagram.Open(base, p.gateway, p.key); err != nil {
+		p.gateway.Close()
+		return nil, err
+	}
+	return p, nil
+}
+
+// key returns the pre-shared key of an identity.
+func (p *snPort) key(identity string) (datagram.Credential, bool) {
+	key, owner := p.server.PSK(p.Config().Name, identity)
+	if owner == nil {
+		return datagram.Credential{}, false
+	}
+	return datagram.Credential{Key: key, Proven: owner, Serial: owner.Serial}, true
+}
+
+// login returns the user of a device, because an MQTT-SN CONNECT has no credentials.
+func (p *snPort) login(link datagram.Link) *session.Proven {
+	cfg, id := p.Config(), link.Identity()
+	if cfg.PSK == transport.PSKOff {
+		return session.ProvenName(cfg.User)
+	}
+	owner, _ := id.Proven.(*command.User)
+	if owner == nil {
+		_, owner = p.server.PSK(cfg.Name, id.PSKIdentity)
+	}
+	// If the key has just been removed, an owner without a key makes the login fail.
+	proven := &session.Proven{Name: cfg.User, KeyOwner: cmp.Or(owner, &command.User{})}
+	if cfg.PSK == transport.PSKUser {
+		proven.Name = id.PSKIdentity
+	}
+	return proven
+}
+
+// serve has nothing to do: the reader of the socket passes each datagram to the gateway.
+func (p *snPort) serve() {}
+
+// Close implements port. The gateway closes first, so that it can still send.
+func (p *snPort) Close() error {
+	p.SetShut(true)
+	p.gateway.Close()
+	return errors.Join(p.reader.Close(), p.PacketPort.Close())
+}
+
+// gate decides whether a UDP port takes new clients.
+type gate struct {
+	base *transport.PacketPort
+	way  *portNetwork
+
+	mu      sync.Mutex
+	serving bool   // the node has begun to accept clients
+	level   uint32 // the cluster's feature level
+	waiting bool   // the port serves nobody because of the level, and has logged that
+}
+
+// update applies a change under the lock, and makes the port follow.
+func (g *gate) update(change func()) {
+	g.mu.Lock()
+	change()
+	level, waited := g.level, g.waiting
+	waiting := g.serving && g.way.protocol == transport.ProtocolSN && level < local.FeatureMQTTSN
+	g.waiting = waiting
+	g.base.SetShut(!g.serving || waiting || g.way.shut())
+	g.mu.Unlock()
+	switch name := zap.String("listener", g.way.name); {
+	case waiting && !waited:
+		g.way.lg.Warn("the MQTT-SN listener serves no clients until all nodes of the cluster are upgraded",
+			zap.String("event", "config.warning"), name, zap.Uint32("feature_level", level),
+			zap.Uint32("needs", local.FeatureMQTTSN))
+	case waited && !waiting:
+		g.way.lg.Info("the MQTT-SN listener now serves clients", zap.String("event", "listener.up"), name,
+			zap.Stringer("addr", g.base.Addr()))
+	}
+}
+
+// FollowLevel tells the ports the feature level of the cluster, which MQTT-SN listeners wait for.
+func (ps *Ports) FollowLevel(level uint32) {
+	for _, w := range ps.networks {
+		if g := w.gate; g != nil {
+			g.update(func() { g.level = max(g.level, level) })
+		}
+	}
+}
+
+// begin lets a UDP port take clients.
+func (w *portNetwork) begin() {
+	if g := w.gate; g != nil {
+		g.update(func() { g.serving = true })
+	}
+}
+
+// awaitsLevel reports whether the port serves nobody because the cluster's feature level is too low.
+func (w *portNetwork) awaitsLevel() bool {
+	if w.gate == nil {
+		return false
+	}
+	w.gate.mu.Lock()
+	defer w.gate.mu.Unlock()
+	return w.gate.waiting
+}
