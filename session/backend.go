@@ -127,6 +127,9 @@ type ConnectRequest struct {
 	SameUser bool
 	// ConnectedAt is the node's clock in unix ms, for display.
 	ConnectedAt int64
+	// Device marks an MQTT-SN client, and Wake one that wakes from sleep. Only a Devices gets them. A wake is
+	// refused unless the session sleeps and has the same user name. It changes neither expiry nor will.
+	Device, Wake bool
 }
 
 // Attached is the session state that Connect returns.
@@ -157,6 +160,9 @@ type Attached struct {
 	// Dropped is the number of messages that were dropped from the full inbox since the client was last
 	// notified. MQTT 5 clients receive it in CONNACK.
 	Dropped uint64
+	// Device is what the session keeps for an MQTT-SN client, or nil for other clients. If Device.Asleep is set,
+	// the wake had nothing to deliver and the connection does not own the session.
+	Device *command.SNResult
 }
 
 // Replay is the progress of a replay that the session's shard tracks. The shard does so for subscriptions of
@@ -198,6 +204,10 @@ type DisconnectInfo struct {
 	// messages through the inbox. The next connection does not send those again as retained messages. Queued
 	// is nil unless the cutoff is known for all such subscriptions.
 	Queued Horizon
+	// SleepS is the sleep duration in seconds, for Devices.Sleep.
+	SleepS uint32
+	// EndSleep disconnects a sleeping or awake MQTT-SN session. Without it, an awake session returns to sleep.
+	EndSleep bool
 }
 
 // Granted is the result of one subscription.

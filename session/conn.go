@@ -47,9 +47,9 @@ type Conn struct {
 	maxPacket   uint32 // the client's Maximum Packet Size, 0 = none
 	keepAlive   time.Duration
 	keepAliveS  uint16
+	aliases     bool // aliasOut is set
 	connectedAt time.Time
 	authMethod  string
-	aliases     bool // aliasOut is set
 	mIn, mOut   prometheus.Counter
 
 	// Owned by the reader.
@@ -397,13 +397,14 @@ func (c *Conn) leave(attached bool) {
 	c.left = true
 	c.countInflightLocked()
 	c.mu.Unlock()
-	if !attached {
-		return
+	if attached {
+		c.flushAcks()
 	}
-	c.flushAcks()
-	if why.kind != closeTakeover {
-		info := DisconnectInfo{Reason: why.reason(), HasExpiry: why.hasExpiry, ExpiryS: why.expiryS, SentTo: sentTo, Queued: queued}
-		info.Cause = why.kind.String()
+	info := DisconnectInfo{Reason: why.reason(), HasExpiry: why.hasExpiry, ExpiryS: why.expiryS, SentTo: sentTo, Queued: queued}
+	info.Cause = why.kind.String()
+	if d := c.meta.device; d != nil {
+		d.leave(c, why, info)
+	} else if attached && why.kind != closeTakeover {
 		c.srv.be.Sessions.Disconnect(c.ref, info)
 	}
 	if c.opened {
@@ -419,7 +420,7 @@ const lingerTime = 200 * time.Millisecond
 // drainInput reads and forgets what the client still sends.
 func (c *Conn) drainInput() {
 	c.mu.Lock()
-	linger := c.linger && !c.dead
+	linger := c.linger && !c.dead && c.meta.device == nil // a device has no socket to reset
 	c.mu.Unlock()
 	if !linger {
 		return

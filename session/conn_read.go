@@ -180,7 +180,7 @@ func (c *Conn) handle(p mqtt.Packet) bool {
 	case *mqtt.Pubcomp:
 		return c.onPubcomp(p.PacketID)
 	case *mqtt.Pingreq:
-		return c.onPingreq()
+		return c.meta.device.waking() || c.onPingreq() // a PINGRESP would end the wake
 	case *mqtt.Subscribe:
 		return c.aside(func() bool { return c.onSubscribe(p) })
 	case *mqtt.Unsubscribe:
@@ -202,6 +202,9 @@ func (c *Conn) protocolError(msg string) bool {
 
 // onDisconnect closes the connection at the client's request.
 func (c *Conn) onDisconnect(d *mqtt.Disconnect) bool {
+	if c.beginSleep() {
+		return false
+	}
 	why := cause{kind: closeClient, msg: "DISCONNECT", withWill: d.Code != mqtt.NormalDisconnection}
 	if d.HasSessionExpiry && c.version == mqtt.V5 {
 		if c.expiryS == 0 && d.SessionExpiry != 0 {

@@ -133,10 +133,10 @@ func (c *Conn) clientID(cn *mqtt.Connect) (id string, assigned bool, err error) 
 	return id, false, nil
 }
 
-// setKeepAlive caps the keep-alive of v5 clients, which are told.
+// setKeepAlive caps the keep-alive of MQTT 5 clients. Older versions and MQTT-SN cannot be told of a cap.
 func (c *Conn) setKeepAlive(cn *mqtt.Connect, ack *mqtt.Connack) {
-	s := cn.KeepAlive
-	if limit := uint16(c.lim.MaxKeepAlive / time.Second); limit > 0 && cn.Version == mqtt.V5 && (s == 0 || s > limit) {
+	s, told := cn.KeepAlive, cn.Version == mqtt.V5 && c.meta.device == nil
+	if limit := uint16(c.lim.MaxKeepAlive / time.Second); limit > 0 && told && (s == 0 || s > limit) {
 		s = limit
 		ack.HasServerKeepAlive, ack.ServerKeepAlive = true, s
 	}
@@ -180,11 +180,9 @@ func (c *Conn) expiry(cn *mqtt.Connect) uint32 {
 	return limit
 }
 
-// attach asks the cluster for the session and makes this its live connection.
-func (c *Conn) attach(cn *mqtt.Connect, ack *mqtt.Connack) error {
+// connectRequest returns what a CONNECT asks of the cluster.
+func (c *Conn) connectRequest(cn *mqtt.Connect) (ConnectRequest, error) {
 	s := c.srv
-	ctx, cancel := context.WithTimeout(c.ctx, s.cfg.BackendTimeout)
-	defer cancel()
 	req := ConnectRequest{
 		Key:   command.SessionKey{Tenant: c.ident.Tenant, ClientID: c.ident.ClientID},
 		Token: randomToken(), CleanStart: cn.CleanStart, ExpiryS: c.expiry(cn),
@@ -200,6 +198,19 @@ func (c *Conn) attach(cn *mqtt.Connect, ack *mqtt.Connack) error {
 	if cn.Will != nil {
 		req.Will = c.will(cn.Will)
 	}
+	err := c.meta.device.request(c, &req)
+	return req, err
+}
+
+// attach asks the cluster for the session and makes this its live connection.
+func (c *Conn) attach(cn *mqtt.Connect, ack *mqtt.Connack) error {
+	s := c.srv
+	ctx, cancel := context.WithTimeout(c.ctx, s.cfg.BackendTimeout)
+	defer cancel()
+	req, err := c.connectRequest(cn)
+	if err != nil {
+		return err
+	}
 	s.reg.begin(req.Key)
 	settled := c.yieldPlace()
 	at, err := s.be.Sessions.Connect(ctx, req)
@@ -207,6 +218,14 @@ func (c *Conn) attach(cn *mqtt.Connect, ack *mqtt.Connack) error {
 	if err != nil {
 		s.reg.abandon(req.Key)
 		return err
+	}
+	if d := c.meta.device; d != nil {
+		d.attached(c, &at)
+	}
+	if at.Device != nil && at.Device.Asleep {
+		s.reg.abandon(req.Key)
+		c.serveEmptyWake(ack)
+		return nil
 	}
 	c.ref, c.incarnation = at.Ref, at.Incarnation
 	c.expiryS = req.ExpiryS

@@ -12,6 +12,8 @@
 //   - Session takeover within the node, keep-alive, slow consumers and draining.
 //   - The authentication and authorization hooks. Packages auth and acl have the built-in implementations.
 //   - Rechecking connections when permissions are revoked.
+//   - What MQTT-SN needs beyond MQTT: topic IDs, will updates, sleep and wake (Device), and publishes without a
+//     connection. Package internal/sn translates the packets.
 //   - Mapping errors to the reason codes of each protocol version.
 //
 // In this package, an inbox is a session queue stored in the cluster, and a share is a shared subscription.
@@ -20,7 +22,7 @@
 // # Out of scope
 //
 // The package knows nothing about Raft, shards, other nodes or HTTP. It reaches the cluster only through the
-// interfaces in backend.go, which package cluster/gateway implements.
+// interfaces in backend.go and backend_device.go, which package cluster/gateway implements.
 //
 // # Goroutines
 //
@@ -41,9 +43,9 @@
 //
 // # Lock order
 //
-// Conn.presence.mu (the newer connection's first), then Conn.mu, then wheel.mu or slowWatch.mu. Server.mu and
-// the locks of the registry, the trie and the shares are leaves, and are never held together with Conn.mu. No
-// lock is held across a blocking channel operation, a backend call, a hook or I/O. The exceptions are
-// Authorizer, Rights, Events and TryWrite, which must not block. Backend callbacks may run on any goroutine,
+// Conn.presence.mu (the newer connection's first), then Conn.mu, then wheel.mu or slowWatch.mu. Server.mu,
+// Device.mu and the locks of the registry, the trie and the shares are leaves, and are never held together with
+// Conn.mu. No lock is held across a blocking channel operation, a backend call, a hook or I/O. The exceptions
+// are Authorizer, Rights, Events and TryWrite, which must not block. Backend callbacks may run on any goroutine,
 // and take only Conn.mu.
 package session

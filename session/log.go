@@ -138,6 +138,9 @@ func (s *Server) replace(c *Conn) bool {
 func (s *Server) takenOver(c *Conn, scope string) {
 	c.presence.mu.Lock()
 	defer c.presence.mu.Unlock()
+	if c.meta.device.waking() { // a client that repeats its PINGREQ or connects is no takeover worth an event
+		c.close(causeOf(closeTakeover, "the client connected or woke again"))
+	}
 	if !c.closing.Load() {
 		s.m.takeovers.WithLabelValues(scope).Inc()
 		s.ev.log(zap.InfoLevel, evTakeover, "session taken over", s.fields(c, zap.String("op", scope))...)
@@ -157,7 +160,7 @@ func (s *Server) opened(c *Conn, at *Attached) {
 	}
 	c.presence.mu.Lock()
 	defer c.presence.mu.Unlock()
-	if c.presence.ended { // it was taken over before its CONNACK
+	if c.presence.ended || c.meta.device.waking() { // taken over before its CONNACK, or left to reportWake
 		return
 	}
 	c.presence.connected = true

@@ -39,6 +39,7 @@ type metrics struct {
 	rejected      *prometheus.CounterVec
 	takeovers     *prometheus.CounterVec
 	auth          *prometheus.CounterVec
+	wakes         *prometheus.CounterVec
 	throttled     prometheus.Counter
 	panics        prometheus.Counter
 	bytesIn       *prometheus.CounterVec
@@ -126,6 +127,9 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		bytesIn:  counter("bytes_received_total", "MQTT bytes received.", "listener"),
 		bytesOut: counter("bytes_sent_total", "MQTT bytes sent.", "listener"),
 		auth:     counter("auth_total", "Client authentication attempts, by backend and result.", "backend", "result"),
+		wakes: counter("sn_wakes_total", "Wakes of sleeping MQTT-SN clients, by result: empty (nothing was queued); "+
+			"delivered; interrupted (it ended before its PINGRESP); disconnected (the client ended its sleep); "+
+			"refused (no such sleeping session, a failed login, or an unavailable cluster).", "result"),
 		refused: counter("publish_refused_total", "Publishes that were refused, by reason. no_leader means "+
 			"that the publish was not acknowledged because it was not committed in time.", "reason"),
 	}
@@ -179,7 +183,8 @@ func (m *metrics) resolve(
 		"disk_low; qos0_slow (QoS 0, and a send buffer was full); slow (the "+
 		"client was disconnected for reading too slowly); uncertain (a queued QoS 0 message that an earlier "+
 		"connection may have sent); session_ended (still queued when the session ended); "+
-		"purged (an operator purged the session queue).", "reason")
+		"purged (an operator purged the session queue); device_rejected (by an MQTT-SN client); "+
+		"no_topic_id (an MQTT-SN session had no room for another topic ID).", "reason")
 	for r := dropExpired; r < dropReasons; r++ {
 		m.dropped[r] = m.droppedByName.WithLabelValues(dropNames[r])
 	}
@@ -205,6 +210,7 @@ func (s *Server) observeDelivery(publishedAt int64, k int) {
 func (m *metrics) begin() {
 	for v, labels := range map[*prometheus.CounterVec][]string{
 		m.takeovers: {"local", "remote"},
+		m.wakes:     {wakeEmpty, wakeDelivered, wakeInterrupted, wakeDisconnected, wakeRefused},
 		m.rejected:  {"auth", "client_id", "limit", "malformed", "network", "pending", "refused", "timeout", "unavailable"},
 		m.refused:   {"denied", "disk_low", "inbox_full", "no_leader", "retained_full", "too_large"},
 	} {

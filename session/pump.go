@@ -27,6 +27,7 @@ const (
 // wantPumpLocked starts the pump if it has messages to send and space for them, or must pause the inbox.
 func (c *Conn) wantPumpLocked() {
 	if c.pumping || c.cause.kind != 0 || !c.pumpableLocked() && !c.stalledLocked() {
+		c.answerWakeLocked()
 		return
 	}
 	c.pumping = true
@@ -37,7 +38,8 @@ func (c *Conn) wantPumpLocked() {
 func (c *Conn) pumpableLocked() bool { return c.pumpDueLocked() && c.outboxSpaceLocked() > 0 }
 
 func (c *Conn) pumpDueLocked() bool {
-	return (c.due && c.pulls || c.nextReplayLocked(0, false) != nil) && !c.spanned && !c.review.awaited && c.win.Free() > 0
+	return (c.due && c.pulls || c.nextReplayLocked(0, false) != nil) && !c.spanned && !c.review.awaited && c.win.Free() > 0 &&
+		!c.wakeOverLocked()
 }
 
 // starvedLocked reports whether a QoS 1 or 2 message is waiting only for space in the outbox.
@@ -103,6 +105,7 @@ func (c *Conn) pumpTask(turn int) (replays bool, p pull, ok bool) {
 	defer c.mu.Unlock()
 	if c.cause.kind != 0 || !c.pumpableLocked() {
 		c.pumping = c.cause.kind == 0 && c.stalledLocked()
+		c.answerWakeLocked()
 		return false, pull{pause: true}, c.pumping
 	}
 	inbox := c.due && c.pulls

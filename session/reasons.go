@@ -27,6 +27,7 @@ const (
 	closeAuth                           // re-authentication failed, or the user is barred
 	closeRejected                       // the handshake was refused
 	closePanic                          // a bug in this package
+	closeSleep                          // an MQTT-SN client goes to sleep
 )
 
 // cause is why a connection closes.
@@ -84,6 +85,8 @@ func (k closeKind) String() string {
 		return "rejected"
 	case closePanic:
 		return "panic"
+	case closeSleep:
+		return "sleep"
 	}
 	return "open"
 }
@@ -115,7 +118,7 @@ func (c *cause) reason() command.DisconnectReason {
 		return command.DisconnectNormal
 	}
 	switch c.kind {
-	case closeClient:
+	case closeClient, closeSleep:
 		if c.withWill {
 			return command.DisconnectWithWill
 		}

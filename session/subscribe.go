@@ -184,11 +184,13 @@ func (c *Conn) subscribe(subs []command.Subscription) []Granted {
 func (c *Conn) subscribePart(subs []command.Subscription) []Granted {
 	fresh := make([]bool, len(subs))
 	for i := range subs {
+		// An MQTT-SN client may sleep, so even its QoS 0 subscriptions use the inbox.
+		subs[i].Inbox = subs[i].QoS == 0 && c.meta.device != nil && !isShare(subs[i].Filter)
 		if !c.filters.Has(subs[i].Filter) {
 			fresh[i] = true
 			c.addLocal(&subs[i], true)
-		} else {
-			subs[i].Inbox = subs[i].QoS == 0 && c.queues(subs[i].Filter)
+		} else if subs[i].QoS == 0 && c.queues(subs[i].Filter) {
+			subs[i].Inbox = true
 		}
 	}
 	granted, err := c.propose(subs)

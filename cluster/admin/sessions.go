@@ -178,6 +178,9 @@ func (p *sessionPage) date(group, wall int64) {
 	}
 	for i := range p.Items {
 		turn(&p.Items[i].ExpiresAt)
+		if sn := p.Items[i].SN; sn != nil {
+			turn(&sn.SleepUntil)
+		}
 	}
 	for i := range p.Inbox {
 		turn(&p.Inbox[i].ExpiresAt)

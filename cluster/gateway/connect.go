@@ -42,6 +42,7 @@ func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (ses
 		CleanStart: req.CleanStart, ExpiryS: req.ExpiryS, ReceiveMax: ahead,
 		Version: byte(req.Version), Username: req.Username, SameUser: req.SameUser, ConnectedAt: req.ConnectedAt, ShareRoom: shareRoom,
 	}
+	cmd.SN, cmd.Wake = req.Device, req.Wake
 	if req.Will != nil {
 		cmd.HasWill, cmd.Will = true, *req.Will
 	}
@@ -60,7 +61,10 @@ func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (ses
 		Replays: pendingReplays(res.Subs, res.Replays), Durable: cmd.ExpiryS != 0 || res.Present && cmd.KeepInbox,
 		Queued: horizonOf(res.Marks),
 	}
-	at.Dropped, at.Incarnation = res.Dropped, cmd.Incarnation
+	at.Dropped, at.Incarnation, at.Device = res.Dropped, cmd.Incarnation, res.SN
+	if res.SN != nil && res.SN.Asleep {
+		return at, nil
+	}
 	if ahead < req.ReceiveMax {
 		at.Ahead = ahead
 	}
@@ -70,8 +74,8 @@ func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (ses
 		wait = append(wait, res.Gate)
 	}
 	gw.waitOrigin(ctx, shard, wait...)
-	if res.Present && len(res.Subs) > 0 {
-		// I10: the subscriptions of the session are routable before CONNACK.
+	if res.Present && len(res.Subs) > 0 && !req.Wake {
+		// I10: the subscriptions of the session are routable before CONNACK. A wake only reads the inbox.
 		if err := gw.Effective(ctx, shard, index, 0); err != nil {
 			gw.Disconnect(at.Ref, session.DisconnectInfo{Reason: command.DisconnectLost})
 			return session.Attached{}, err
@@ -83,8 +87,14 @@ func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (ses
 // Disconnect implements session.Sessions. The command may be lost if the lane is reset or this node dies. The
 // end of the incarnation then disconnects the session.
 func (gw *Gateway) Disconnect(ref command.SessionRef, info session.DisconnectInfo) {
+	gw.disconnect(ref, info, func(command.Result, error) {})
+}
+
+// disconnect proposes the end of a connection, and calls outcome once. It does not block.
+func (gw *Gateway) disconnect(ref command.SessionRef, info session.DisconnectInfo, outcome func(command.Result, error)) {
 	gw.sharers.drop(ref)
 	cmd := command.Disconnect{Ref: ref, Reason: info.Reason, HasExpiry: info.HasExpiry, ExpiryS: info.ExpiryS, SentTo: info.SentTo}
+	cmd.SleepS, cmd.EndSleep = info.SleepS, info.EndSleep
 	cmd.TellLeft = gw.groups.View().FeatureLevel >= local.FeatureConnectSince
 	if gw.groups.View().FeatureLevel >= local.FeatureReplayMarks {
 		cmd.Marks = marksOf(info.Queued)
@@ -93,10 +103,13 @@ func (gw *Gateway) Disconnect(ref command.SessionRef, info session.DisconnectInf
 		cmd.Cause, cmd.At = info.Cause, gw.Now()
 	}
 	gw.goodbyes.begin(ref)
-	done := func(command.Result, uint64, error) { gw.goodbyes.end(ref) }
+	done := func(res command.Result, _ uint64, err error) {
+		gw.goodbyes.end(ref)
+		outcome(res, err)
+	}
 	gw.keyed.beforeWill(&cmd, func() {
 		if !gw.sessionLane(ref.SessionKey).Push(func(dst []byte) []byte { return command.AppendDisconnect(dst, &cmd) }, done) {
-			gw.goodbyes.end(ref)
+			done(command.Result{}, 0, local.ErrLeaseLost)
 		}
 	})
 }

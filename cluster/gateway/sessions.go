@@ -190,6 +190,8 @@ func refusal(code command.ResultCode) error {
 		// The client reads only the refusal. The rest is for the log.
 		return fmt.Errorf("%w: its session belongs to another user; flotilla session show reports that user, and "+
 			"flotilla session rm frees the ID", session.ErrRefused(mqtt.ClientIdentifierNotValid, "client ID is not allowed"))
+	case command.NotAsleep:
+		return session.ErrRefused(mqtt.ClientIdentifierNotValid, "the client ID has no sleeping session")
 	case command.Invalid:
 		return session.ErrRefused(mqtt.ImplementationSpecificError, "invalid command")
 	default:

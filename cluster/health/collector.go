@@ -25,6 +25,7 @@ func newCollector(mo *Monitor) *collector {
 		c.descs[name] = prometheus.NewDesc("flotilla_"+name, help, labels, nil)
 	}
 	desc("sessions", "Sessions in shards that this node leads.", "state")
+	desc("sn_sleeping_sessions", "MQTT-SN sessions that are asleep or awake, in shards that this node leads.")
 	desc("subscriptions", "Subscriptions in shards that this node leads.")
 	desc("retained_messages", "Retained messages in shards that this node leads.")
 	desc("retained_bytes", "Bytes of retained messages in shards that this node leads.")
@@ -86,6 +87,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	gauge("sessions", float64(led.Connected), "connected")
 	gauge("sessions", float64(led.Sessions-led.Connected), "offline")
+	gauge("sn_sleeping_sessions", float64(led.Sleeping))
 	gauge("subscriptions", float64(led.Subscriptions))
 	gauge("retained_messages", float64(led.RetainedMessages))
 	gauge("retained_bytes", float64(led.RetainedBytes))
@@ -110,6 +112,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 func addStats(sum, st *state.Stats) {
 	sum.Sessions += st.Sessions
 	sum.Connected += st.Connected
+	sum.Sleeping += st.Sleeping
 	sum.Subscriptions += st.Subscriptions
 	sum.Shares += st.Shares
 	sum.RetainedMessages += st.RetainedMessages

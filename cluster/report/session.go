@@ -17,7 +17,7 @@ func Session(shard uint32, in *state.SessionInfo) view.Session {
 		ClientID: in.Key.ClientID, Durable: in.Durable, Connected: in.Connected, Epoch: in.Epoch, Shard: shard,
 		ExpiryS: in.ExpiryS, ExpiresAt: Time(in.ExpiresAt), Subscriptions: in.Subscriptions,
 		InboxDepth: in.InboxMessages, InboxBytes: int64(in.InboxBytes), Inflight: int(in.InboxReceived),
-		Username: in.Username,
+		Username: in.Username, SN: snSession(in),
 	}
 	if in.Key.Tenant != "" {
 		out.Tenant = command.TenantName(in.Key.Tenant)

@@ -17,6 +17,7 @@ const (
 	Denied       Kind = 5 // the ACL denied a publish or a subscription
 	Throttled    Kind = 6 // a rate limit or a quota slowed the client down
 	Disconnected Kind = 7 // Reason is the short cause and Detail the full sentence
+	Woke         Kind = 8 // an MQTT-SN client was awake; Reason and Detail say how that ended, as in Disconnected
 )
 
 // Message records describe messages, without their payloads. In a Published record, Client is the publisher.
@@ -60,6 +61,8 @@ func (k Kind) String() string {
 		return "throttled"
 	case Disconnected:
 		return "disconnected"
+	case Woke:
+		return "woke"
 	case Published:
 		return "published"
 	case Delivered:

@@ -35,6 +35,8 @@ var explanations = map[string]string{
 	TenantRate:        "the tenant exceeded its rate limit",
 	"disk_low":        "a node was low on disk space",
 	"purged":          "an operator purged the session queue",
+	"device_rejected": "the MQTT-SN client rejected the message or its topic",
+	"no_topic_id":     "the MQTT-SN session had no room for another topic ID",
 	"too_large":       "the packet exceeded a size limit",
 	"slow":            "the subscriber was disconnected as a slow consumer",
 	"qos0_slow":       "the subscriber or its node did not keep up, and QoS 0 messages are not queued",

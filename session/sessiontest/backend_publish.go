@@ -37,6 +37,8 @@ func (n *Node) Subscribe(ctx context.Context, ref command.SessionRef, subs []com
 		}
 		_, out[i].Existed = s.subs[sub.Filter]
 		out[i].Code, out[i].Terms = sub.QoS, sub.Terms
+		sub.Inbox = sub.Inbox && s.device != nil
+		out[i].Inbox = sub.Inbox
 		s.subs[sub.Filter] = sub
 		n.cl.join(s, sub.Filter)
 		if s.expiryS > 0 && !n.cl.faults.NoReplay && sub.QoS > 0 && (sub.RetainHandling == 0 || sub.RetainHandling == 1 && !out[i].Existed) {
@@ -93,9 +95,9 @@ func (cl *Cluster) route(tenant string, m *command.Message) bool {
 		if s.key.Tenant != tenant {
 			continue
 		}
-		best, rap, ids, hit := s.match(m)
+		best, rap, ids, hit, queues := s.match(m)
 		matched = matched || hit
-		if !hit || s.expiryS == 0 || best == 0 || m.QoS == 0 {
+		if !hit || s.expiryS == 0 || !queues || m.QoS == 0 {
 			continue
 		}
 		e := entry{seq: s.next, msg: stored, qos: min(best, m.QoS), retain: rap && m.Retain, ids: ids}
@@ -123,20 +125,20 @@ func (cl *Cluster) route(tenant string, m *command.Message) bool {
 }
 
 // match finds what a session's subscriptions say to a message.
-func (s *state) match(m *command.Message) (best byte, rap bool, ids []uint32, hit bool) {
+func (s *state) match(m *command.Message) (best byte, rap bool, ids []uint32, hit, queues bool) {
 	for _, f := range slices.Sorted(maps.Keys(s.subs)) {
 		sub := s.subs[f]
 		if strings.HasPrefix(f, "$share/") || !router.Matches(f, m.Topic) || sub.NoLocal && m.Publisher == s.key.ClientID {
 			continue
 		}
-		hit = true
+		hit, queues = true, queues || sub.QoS > 0 || sub.Inbox
 		best = max(best, sub.QoS)
 		rap = rap || sub.RetainAsPublished
 		if sub.ID != 0 {
 			ids = append(ids, sub.ID)
 		}
 	}
-	return best, rap, ids, hit
+	return best, rap, ids, hit, queues
 }
 
 // Publish implements session.Publisher.

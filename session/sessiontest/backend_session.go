@@ -16,6 +16,9 @@ func (n *Node) Connect(ctx context.Context, req session.ConnectRequest) (session
 	if err := n.ready(ctx); err != nil {
 		return session.Attached{}, err
 	}
+	if req.Wake {
+		return n.wake(&req)
+	}
 	cl := n.cl
 	cl.mu.Lock()
 	s := cl.sessions[req.Key]
@@ -32,7 +35,7 @@ func (n *Node) Connect(ctx context.Context, req session.ConnectRequest) (session
 		ends := req.CleanStart || s.expiryS == 0
 		// The will of the old connection fires at once without a delay, and
 		// at the end of its session in any case.
-		if s.will != nil && (ends || s.will.DelayS == 0) {
+		if s.will != nil && !s.sleeps() && (ends || s.will.DelayS == 0) {
 			wills = append(wills, s.will)
 		}
 		s.will = nil
@@ -42,7 +45,7 @@ func (n *Node) Connect(ctx context.Context, req session.ConnectRequest) (session
 			s = nil
 		}
 	}
-	at := session.Attached{Present: s != nil, ExpiryS: req.ExpiryS, Durable: req.ExpiryS != 0}
+	present := s != nil
 	if s == nil {
 		s = newState(req.Key)
 		cl.sessions[req.Key] = s
@@ -54,13 +57,9 @@ func (n *Node) Connect(ctx context.Context, req session.ConnectRequest) (session
 		s.sentTo = min(s.next-1, s.sendLimit()) // what the old owner may have sent since it last said so
 	}
 	s.dupTo, s.receiveMax = s.sentTo, req.ReceiveMax
-	at.Ref = command.SessionRef{SessionKey: req.Key, Epoch: s.epoch}
-	for _, f := range slices.Sorted(maps.Keys(s.subs)) {
-		at.Subs = append(at.Subs, s.subs[f])
-	}
-	at.AwaitingRelease = slices.Sorted(maps.Keys(s.inbound))
 	wakes := cl.assign()
-	at.Replays = s.pendingReplays()
+	at := s.attached()
+	at.Present, at.ExpiryS, at.Durable, at.Device = present, req.ExpiryS, req.ExpiryS != 0, s.connectDevice(&req)
 	cl.mu.Unlock()
 	if prev != nil && prev != n {
 		prev.Server.Kick(req.Key, prevEpoch, mqtt.SessionTakenOver)
@@ -70,6 +69,16 @@ func (n *Node) Connect(ctx context.Context, req session.ConnectRequest) (session
 		fn(at.Ref)
 	}
 	return at, nil
+}
+
+// attached returns what a new owner is told of the session's contents.
+func (s *state) attached() session.Attached {
+	at := session.Attached{Ref: command.SessionRef{SessionKey: s.key, Epoch: s.epoch}, Replays: s.pendingReplays()}
+	for _, f := range slices.Sorted(maps.Keys(s.subs)) {
+		at.Subs = append(at.Subs, s.subs[f])
+	}
+	at.AwaitingRelease = slices.Sorted(maps.Keys(s.inbound))
+	return at
 }
 
 // sendLimit is how far the owner may send before it has said how far it is.
@@ -108,7 +117,7 @@ func (n *Node) Disconnect(ref command.SessionRef, info session.DisconnectInfo) {
 	cl := n.cl
 	cl.mu.Lock()
 	s := cl.sessions[ref.SessionKey]
-	if s == nil || s.epoch != ref.Epoch || s.owner == nil {
+	if s == nil || s.epoch != ref.Epoch || cl.staysAsleep(n, s, &info) || s.owner == nil {
 		cl.mu.Unlock()
 		return
 	}
@@ -157,6 +166,9 @@ func (cl *Cluster) later(s *state, end bool) {
 	}
 	w := s.will
 	s.will = nil
+	if s.device != nil {
+		s.device.sleepS = 0
+	}
 	if end {
 		s.stopTimers()
 		cl.end(s)

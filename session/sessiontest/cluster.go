@@ -28,6 +28,8 @@ type Cluster struct {
 	epoch    uint64
 	closed   bool
 
+	predefined directory
+
 	faults Faults
 	held   []Held
 	full   chan struct{}
@@ -65,11 +67,13 @@ type Faults struct {
 	LoseReplays int
 	// DenyFilter is refused by Subscribe with 0x87.
 	DenyFilter string
+	// NoDevices is what DevicesAvailable returns.
+	NoDevices error
 }
 
 // Held is a completion that is kept back.
 type Held struct {
-	// What is publish, receive, release or ack.
+	// What is publish, receive, release, ack, register, mark, will or sleep.
 	What string
 	// Packet is the packet id where the call has one.
 	Packet uint16
@@ -97,6 +101,7 @@ type state struct {
 	will       *command.Will
 	willTimer  *time.Timer
 	endTimer   *time.Timer
+	device     *device // nil unless the last CONNECT was one of MQTT-SN
 }
 
 type entry struct {
@@ -129,6 +134,9 @@ type Node struct {
 // AddNode starts a server with a backend of this cluster.
 func (cl *Cluster) AddNode(cfg session.Config, lg *zap.Logger, reg prometheus.Registerer) *Node {
 	n := &Node{cl: cl}
+	if cfg.Directory == nil {
+		cfg.Directory = &cl.predefined
+	}
 	n.Server = session.NewServer(cfg, session.Backend{Sessions: n, Publisher: n, Inbox: n, Retained: n}, lg, reg)
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
@@ -240,6 +248,8 @@ type SessionInfo struct {
 	Inbox    []uint64
 	Awaiting []uint16
 	SentTo   uint64
+	// SleepS is not 0 while an MQTT-SN session is asleep or awake.
+	SleepS uint32
 }
 
 // Session returns what the cluster knows of a session.
@@ -251,6 +261,9 @@ func (cl *Cluster) Session(clientID string) (SessionInfo, bool) {
 		return SessionInfo{}, false
 	}
 	info := SessionInfo{Epoch: s.epoch, Connected: s.owner != nil, ExpiryS: s.expiryS, SentTo: s.sentTo}
+	if s.device != nil {
+		info.SleepS = s.device.sleepS
+	}
 	for f := range s.subs {
 		info.Filters = append(info.Filters, f)
 	}

@@ -84,10 +84,18 @@ func clientText(r *journal.Record) (text string, problem bool) {
 	case journal.Throttled:
 		return because("Throttled", why), true
 	case journal.Disconnected:
-		return disconnectText(r), r.Reason != "client"
+		return disconnectText(r), !endedByClient(r)
+	case journal.Woke:
+		if endedByClient(r) {
+			return because("Woke"+origin(r), r.Detail), false
+		}
+		return because("Woke"+origin(r)+" and was interrupted ("+r.Reason+")", r.Detail), true
 	}
 	return because(r.Kind.String(), why), false
 }
+
+// endedByClient reports whether a connection or a wake ended as its client asked.
+func endedByClient(r *journal.Record) bool { return r.Reason == "client" || r.Reason == "sleep" }
 
 func origin(r *journal.Record) (text string) {
 	if r.Address != "" {
