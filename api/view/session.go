@@ -8,7 +8,7 @@ type ClientInfo struct {
 	Node        string    `json:"node"`
 	Username    string    `json:"username"`
 	Peer        string    `json:"peer" doc:"Remote address."`
-	Transport   string    `json:"transport" doc:"tcp, tls, ws or wss"`
+	Transport   string    `json:"transport" doc:"tcp, tls, ws, wss, quic, sn (MQTT-SN) or dtls (MQTT-SN over DTLS)"`
 	MQTTVersion string    `json:"mqtt_version" doc:"3.1, 3.1.1 or 5"`
 	CleanStart  bool      `json:"clean_start"`
 	KeepaliveS  int       `json:"keepalive_s"`
