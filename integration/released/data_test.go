@@ -66,6 +66,7 @@ func TestStoredDataOpens(t *testing.T) {
 			verifyTenants(t, o, dir)
 			verifyPayloads(t, o, dir)
 			verifyGrowth(t, o, dir)
+			verifyDevices(t, o, dir)
 
 			removed := c.Add(t)
 			if err := removed.Launch(); err != nil {
@@ -97,6 +98,7 @@ func TestBackupRestores(t *testing.T) {
 			verifyTenants(t, o, dir)
 			verifyPayloads(t, o, dir)
 			verifyGrowth(t, o, dir)
+			verifyDevices(t, o, dir)
 		})
 	}
 }
@@ -124,6 +126,7 @@ func TestWriteData(t *testing.T) {
 	}
 	fillTenants(t, o)
 	fillPayloads(t, o)
+	fillDevices(t, o)
 	fillGrowth(t, o)
 	c.Nodes[1].Stop(t)
 	c.Nodes[1].Start(t)

@@ -17,10 +17,13 @@
 // testdata/v5 has format 5, which a cluster writes at feature level 11. It adds two generations of splits, a
 // partitioned shared subscription, a route key, and ephemeral gateways, one of which the cluster has forgotten.
 //
+// testdata/v6 has format 6, which a cluster writes at feature level 12. It adds MQTT-SN sessions with topic IDs,
+// a kept will and a sleep, a pre-shared key, and a predefined topic.
+//
 // Never regenerate these files. A version with a new format adds its own directory: build that version and
 // run
 //
-//	FLOTILLA_BIN=/path/to/that/flotilla FLOTILLA_RELEASED=testdata/v5 go test -run '^TestWrite' ./integration/released
+//	FLOTILLA_BIN=/path/to/that/flotilla FLOTILLA_RELEASED=testdata/v6 go test -run '^TestWrite' ./integration/released
 //
 // For each released commit, testdata/COMMIT/go/api.txt lists the exported API of the packages that docs/go.md
 // supports, and exceptions.txt lists the names that could not be kept, with the reason. To add a release,
