@@ -94,6 +94,7 @@ func (b *Broker) check(k *checker, key string) {
 		raw = strings.TrimSpace(raw)
 		t, err := mqttc.ParseURL(raw)
 		k.add(key+".url", err)
+		k.need(t.Scheme != "quic", "%s.url: connectors do not use QUIC: give an mqtt, mqtts, ws or wss URL", key)
 		k.need(b.TLS == nil || t.Scheme == "mqtts" || t.Scheme == "wss", "%s.tls needs mqtts or wss", key)
 		k.need(b.ALPN == "" || t.Scheme == "mqtts", "%s.alpn needs mqtts", key)
 		b.URLs, b.addr = append(b.URLs, raw), max(b.addr, strings.Replace(t.Addr, "localhost:", "127.0.0.1:", 1))

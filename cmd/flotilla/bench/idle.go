@@ -12,6 +12,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
+	"github.com/flotilla-mqtt/flotilla/internal/quicport"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -118,10 +119,17 @@ func (h *idle) dial(ctx context.Context, i int, url string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t.Scheme != "mqtt" {
-		return nil, fmt.Errorf("%w: idle connections are bare: use mqtt://", ErrPlan)
+	switch t.Scheme {
+	case "mqtt":
+		return h.from(i)(ctx, t.Addr)
+	case "quic":
+		conn, err := quicport.Dial(ctx, h.source(i), t.Addr, h.TLS)
+		if err != nil {
+			return nil, err
+		}
+		return conn, nil
 	}
-	return h.from(i)(ctx, t.Addr)
+	return nil, fmt.Errorf("%w: idle connections are bare: use mqtt:// or quic://", ErrPlan)
 }
 
 // errNoAnswer means that a broker answered a handshake with another packet.
@@ -237,6 +245,9 @@ func (h *idle) end() {
 				_, _ = c.conn.Write(goodbye) // the run is over either way
 			}
 			_ = c.conn.Close()
+			if q, ok := c.conn.(*quicport.ClientConn); ok {
+				<-q.Done() // no kernel sends DISCONNECT after the process has exited
+			}
 		}()
 	}
 	wg.Wait()

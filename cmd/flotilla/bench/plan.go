@@ -63,7 +63,7 @@ type Config struct {
 	Version  mqtt.Version
 	Username string
 	Password []byte
-	// TLS configures connections to mqtts and wss URLs. Nil: the CAs of the system, and no client certificate.
+	// TLS configures connections to mqtts, wss and quic URLs. Nil: the system's CAs, and no client certificate.
 	TLS *tls.Config
 	// Prefix of client ids and topics. Empty: a random one.
 	Prefix string
@@ -218,11 +218,19 @@ func (p *plan) options(role string, i int) mqttc.Options {
 		URL: p.url(at), Version: p.Version, ClientID: fmt.Sprintf("%s-%s%d", p.clientPrefix(), role, i),
 		Clean: !p.Durable, KeepAlive: p.KeepAlive, Window: p.Window, ReceiveMaximum: receive, Username: p.Username, Password: p.Password,
 	}
-	o.Dial, o.TLS = p.from(i), p.TLS
+	o.Dial, o.QUICSource, o.TLS = p.from(i), p.source(i), p.TLS
 	if p.Durable && p.Version == mqtt.V5 {
 		o.SessionExpiry = uint32(time.Hour / time.Second)
 	}
 	return o
+}
+
+// source returns the local address of the i-th connection, or nil if the system chooses it.
+func (p *plan) source(i int) net.IP {
+	if p.Sources <= 0 {
+		return nil
+	}
+	return net.IPv4(127, 0, 0, byte(2+i%p.Sources))
 }
 
 // from returns how the i-th connection is dialled: from one of Sources addresses.
@@ -232,8 +240,8 @@ func (p *plan) from(i int) func(ctx context.Context, addr string) (net.Conn, err
 	if p.KeepAlive > 0 {
 		d.KeepAlive = -1 // MQTT's finds a dead broker, and TCP's costs four calls
 	}
-	if p.Sources > 0 {
-		d.LocalAddr = &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(2+i%p.Sources))}
+	if ip := p.source(i); ip != nil {
+		d.LocalAddr = &net.TCPAddr{IP: ip}
 	}
 	return func(ctx context.Context, addr string) (net.Conn, error) {
 		conn, err := d.DialContext(ctx, "tcp", addr)

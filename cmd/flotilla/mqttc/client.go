@@ -15,13 +15,15 @@ import (
 
 // Options configure one connection. Only URL (or Dial) is required.
 type Options struct {
-	// URL is mqtt://HOST:PORT, or with mqtts, ws, wss; HOST:PORT means mqtt.
+	// URL is mqtt://HOST:PORT, or with mqtts, ws, wss, quic; HOST:PORT means mqtt.
 	URL string
-	// TLS is used with mqtts and wss. Nil: the system's roots.
+	// TLS is used with mqtts, wss and quic. Nil: the system's roots.
 	TLS *tls.Config
 	// Dial replaces the way to the server, for tests; it gets the address of
-	// the URL, or nothing if URL is empty.
+	// the URL, or nothing if URL is empty. A quic URL does not use it.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
+	// QUICSource is the local address for a quic URL. Nil: the system chooses.
+	QUICSource net.IP
 
 	// Version defaults to mqtt.V5.
 	Version mqtt.Version

@@ -13,18 +13,19 @@ import (
 
 	"github.com/coder/websocket"
 
+	"github.com/flotilla-mqtt/flotilla/internal/quicport"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
 // Target is where a broker URL leads.
 type Target struct {
-	Scheme string // mqtt, mqtts, ws, wss
+	Scheme string // mqtt, mqtts, ws, wss, quic
 	Addr   string // HOST:PORT
 	Path   string // of ws and wss
 }
 
 // ParseURL reads a broker URL. HOST:PORT and HOST mean mqtt. Ports default to
-// 1883 (mqtt), 8883 (mqtts), 80 (ws) and 443 (wss), paths to /mqtt.
+// 1883 (mqtt), 8883 (mqtts), 80 (ws), 443 (wss) and 14567 (quic), paths to /mqtt.
 func ParseURL(raw string) (Target, error) {
 	text := raw
 	if !strings.Contains(text, "://") {
@@ -44,8 +45,11 @@ func ParseURL(raw string) (Target, error) {
 		port, path = "80", "/mqtt"
 	case "wss":
 		port, path = "443", "/mqtt"
+	case "quic":
+		port = "14567"
 	default:
-		return Target{}, fmt.Errorf("%w %q: the scheme is mqtt, mqtts, ws or wss, for example mqtt://127.0.0.1:1883", ErrURL, raw)
+		return Target{}, fmt.Errorf("%w %q: the scheme is mqtt, mqtts, ws, wss or quic, for example mqtt://127.0.0.1:1883",
+			ErrURL, raw)
 	}
 	if u.Hostname() == "" || u.User != nil {
 		return Target{}, fmt.Errorf("%w %q: want SCHEME://HOST:PORT, for example mqtt://127.0.0.1:1883", ErrURL, raw)
@@ -70,6 +74,9 @@ func dialConn(ctx context.Context, opt *Options) (net.Conn, error) {
 	t, err := ParseURL(opt.URL)
 	if err != nil {
 		return nil, err
+	}
+	if t.Scheme == "quic" {
+		return dialQUIC(ctx, opt, t)
 	}
 	dial := opt.Dial
 	if dial == nil {
@@ -97,6 +104,14 @@ func dialConn(ctx context.Context, opt *Options) (net.Conn, error) {
 		return nil, errors.Join(err, conn.Close())
 	}
 	return tc, nil
+}
+
+func dialQUIC(ctx context.Context, opt *Options, t Target) (net.Conn, error) {
+	conn, err := quicport.Dial(ctx, opt.QUICSource, t.Addr, opt.TLS)
+	if err != nil {
+		return nil, err
+	}
+	return conn, nil
 }
 
 func dialWebSocket(ctx context.Context, opt *Options, t Target, dial func(context.Context, string) (net.Conn, error)) (net.Conn, error) {
