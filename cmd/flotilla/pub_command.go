@@ -30,10 +30,11 @@ func (a *app) pubCommand() *cli.Command {
 			"  flotilla pub -t plant/7 -q 1 -m 21.5\n" +
 			"  flotilla pub -t plant/7/config -r -f config.json -D content-type=application/json\n" +
 			"  seq 1000 | flotilla pub -t numbers -q 1 -l\n" +
-			"  flotilla pub -t plant/7 -D user.trace=4711 -D message-expiry=60s -m x",
-		Flags: mqttFlags(
-			&cli.StringFlag{Name: "topic", Aliases: []string{"t"}, Usage: "`TOPIC`: topic to publish to; required"},
-			qosFlag(),
+			"  flotilla pub -t plant/7 -D user.trace=4711 -D message-expiry=60s -m x\n" +
+			"  flotilla pub -b mqtt-sn://127.0.0.1:1884 --topic-id 7 -q -1 -m 21.5",
+		Flags: withSNFlags(mqttFlags(
+			&cli.StringFlag{Name: "topic", Aliases: []string{"t"}, Usage: "`TOPIC`: topic to publish to; required without --topic-id"},
+			&cli.IntFlag{Name: "qos", Aliases: []string{"q"}, Usage: "`N`: QoS level: 0, 1 or 2, and with MQTT-SN also -1"},
 			&cli.StringFlag{Name: "id", Aliases: []string{"i"}, Usage: "`ID`: MQTT client ID"},
 			&cli.StringFlag{Name: "message", Aliases: []string{"m"}, Usage: "`TEXT`: message payload"},
 			&cli.StringFlag{Name: "file", Aliases: []string{"f"}, Usage: "`FILE`: read the payload from this file; - reads stdin"},
@@ -43,12 +44,19 @@ func (a *app) pubCommand() *cli.Command {
 				"property: content-type, response-topic, correlation-data, payload-format, message-expiry, " +
 				"topic-alias or user.NAME; may be repeated"},
 			&cli.StringFlag{Name: "timeout", Value: "10s", Usage: "`TIME`: how long to wait for an acknowledgement"},
-		),
+		), &cli.StringFlag{Name: "topic-id", Usage: "`N`: publish to this predefined topic ID (MQTT-SN)"}),
 		Action: action(0, 0, a.pub),
 	}
 }
 
 func (a *app) pub(c *cli.Context) error {
+	gateways, err := snGatewaysOf(c)
+	if err != nil {
+		return err
+	}
+	if gateways != nil {
+		return a.pubSN(c, gateways)
+	}
 	urls, err := brokers(c)
 	if err != nil {
 		return err

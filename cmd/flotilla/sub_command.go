@@ -30,10 +30,11 @@ func (a *app) subCommand() *cli.Command {
 			"ID, the broker queues QoS 1 and 2 messages in the meantime.\n\n" +
 			"  flotilla sub -t 'plant/#' -q 1 -v\n" +
 			"  flotilla sub -t plant/7 -C 1 -W 5s\n" +
-			"  flotilla sub -t 'plant/#' -q 1 -i recorder --session-expiry 1h -o json >> plant.jsonl",
-		Flags: mqttFlags(
+			"  flotilla sub -t 'plant/#' -q 1 -i recorder --session-expiry 1h -o json >> plant.jsonl\n" +
+			"  flotilla sub -b mqtt-sn://127.0.0.1:1884 -t 'plant/#' -q 1 --sleep 30s",
+		Flags: withSNFlags(mqttFlags(
 			&cli.StringSliceFlag{Name: "topic", Aliases: []string{"t"}, Usage: "`FILTER`: topic filter to " +
-				"subscribe to; required, may be repeated"},
+				"subscribe to; required without --topic-id, may be repeated"},
 			qosFlag(),
 			&cli.StringFlag{Name: "id", Aliases: []string{"i"}, Usage: "`ID`: MQTT client ID"},
 			&cli.IntFlag{Name: "count", Aliases: []string{"C"}, Usage: "`N`: exit after this many messages; 0 means no limit"},
@@ -46,6 +47,11 @@ func (a *app) subCommand() *cli.Command {
 			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, Usage: "print the topic before the payload"},
 			&cli.BoolFlag{Name: "no-retained", Usage: "do not receive stored retained messages (MQTT 5)"},
 		),
+			&cli.StringSliceFlag{Name: "topic-id", Usage: "`N`: subscribe to this predefined topic ID, which is printed " +
+				"as #N; may be repeated (MQTT-SN)"},
+			&cli.StringFlag{Name: "sleep", Usage: "`TIME`: sleep, and wake at this interval to receive the queued " +
+				"messages (MQTT-SN)"},
+		),
 		Action: action(0, 0, a.sub),
 	}
 }
@@ -57,7 +63,8 @@ type subRun struct {
 	filters []mqtt.SubscribeFilter
 	opt     mqttc.Options
 	urls    []string
-	count   int // 0: no end
+	sn      *snSub // nil unless the brokers speak MQTT-SN
+	count   int    // 0: no end
 	format  string
 	verbose bool
 	// subscribed says that the broker's session has the filters.
@@ -81,7 +88,11 @@ func (a *app) sub(c *cli.Context) error {
 		ctx, cancel = context.WithTimeout(ctx, patience)
 		defer cancel()
 	}
-	err = s.run(ctx)
+	if s.sn != nil {
+		err = s.sn.run(ctx)
+	} else {
+		err = s.run(ctx)
+	}
 	switch {
 	case s.failed != nil:
 		return failf(exitFailed, "print: %w", s.failed)
@@ -101,17 +112,23 @@ func (a *app) sub(c *cli.Context) error {
 
 func (a *app) newSub(c *cli.Context) (s *subRun, patience time.Duration, err error) {
 	s = &subRun{app: a, count: c.Int("count"), format: c.String("output"), verbose: c.Bool("verbose"), reached: make(chan struct{}), held: map[uint16]bool{}}
-	if s.urls, err = brokers(c); err != nil {
+	gateways, err := snGatewaysOf(c)
+	if err != nil {
 		return nil, 0, err
 	}
-	if s.opt, err = mqttOptions(c); err != nil {
-		return nil, 0, err
+	if gateways == nil {
+		if s.urls, err = brokers(c); err != nil {
+			return nil, 0, err
+		}
+		if s.opt, err = mqttOptions(c); err != nil {
+			return nil, 0, err
+		}
 	}
 	qos, err := qosOf(c)
 	if err != nil {
 		return nil, 0, err
 	}
-	if len(c.StringSlice("topic")) == 0 {
+	if len(c.StringSlice("topic")) == 0 && !c.IsSet("topic-id") {
 		return nil, 0, &codedError{code: exitUsage, err: errors.New("sub needs a topic filter: -t FILTER"), usage: "flotilla sub"}
 	}
 	if s.format != "text" && s.format != "json" {
@@ -139,7 +156,10 @@ func (a *app) newSub(c *cli.Context) (s *subRun, patience time.Duration, err err
 	}
 	s.opt.ClientID, s.opt.SessionExpiry, s.opt.Clean = c.String("id"), expiry, expiry == 0
 	s.opt.Session, s.opt.OnMessage, s.opt.OnPacket, s.opt.ManualAck = mqttc.NewSession(), s.onMessage, s.onPacket, true
-	return s, patience, nil
+	if gateways != nil {
+		s.sn, err = newSNSub(c, s, gateways)
+	}
+	return s, patience, err
 }
 
 // timeFlag reads a time; a bare number is seconds.
@@ -284,6 +304,19 @@ func (s *subRun) onMessage(c *mqttc.Client, p *mqtt.Publish) {
 		_ = c.Ack(p.QoS, p.PacketID, mqtt.Success) // a lost connection brings it again
 		return
 	}
+	s.print(p, func() {
+		if p.QoS == 2 {
+			s.hold(p.PacketID, true)
+		}
+		if p.QoS > 0 {
+			_ = c.Ack(p.QoS, p.PacketID, mqtt.Success)
+		}
+	})
+}
+
+// print prints a message unless the command has finished. If it did, it calls printed before it reports that the
+// count is reached.
+func (s *subRun) print(p *mqtt.Publish, printed func()) {
 	if s.failed != nil || (s.count > 0 && s.printed >= s.count) {
 		return
 	}
@@ -294,12 +327,7 @@ func (s *subRun) onMessage(c *mqttc.Client, p *mqtt.Publish) {
 	}
 	if s.failed == nil {
 		s.printed++
-		if p.QoS == 2 {
-			s.hold(p.PacketID, true)
-		}
-		if p.QoS > 0 {
-			_ = c.Ack(p.QoS, p.PacketID, mqtt.Success)
-		}
+		printed()
 	}
 	if s.failed != nil || s.printed == s.count {
 		close(s.reached)

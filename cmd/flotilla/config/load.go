@@ -145,7 +145,7 @@ func strange(name string) bool {
 	if !ours || contains([]string{"CONFIG", "TOKEN_FILE", "CACERT", "CERT", "KEY", "ENDPOINT", "USAGE_EXIT_CODE"}, rest) {
 		return false
 	}
-	if rest == "CONNECT_CONFIG" { // of flotilla-connect
+	if rest == "CONNECT_CONFIG" || rest == "PSK" { // of flotilla-connect, and of pub and sub
 		return false
 	}
 	for _, p := range []string{"SERVICE_", "PORT"} {
