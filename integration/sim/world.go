@@ -66,6 +66,8 @@ type Options struct {
 	UnevenDisks bool
 	// SnapshotAfter is how many bytes of log a snapshot follows; default 256 KiB.
 	SnapshotAfter int64
+	// Configure, if set, changes the configuration of a node before each start, for example to add listeners.
+	Configure func(cfg *cluster.Config)
 	// Dir takes the few small files that are on the real disk (node.json).
 	Dir string
 	// Progress follows the history's time, for a watchdog outside the bubble; nil: nobody looks.
@@ -241,6 +243,9 @@ func (w *World) config(m *machine, gen uint64) cluster.Config {
 		default:
 			w.Failf("I23: %s stopped at once: %v", m.id, err)
 		}
+	}
+	if w.opt.Configure != nil {
+		w.opt.Configure(&cfg)
 	}
 	return cfg
 }
