@@ -35,7 +35,8 @@ func examples() map[string]any {
 	out := map[string]any{"Done": Done{}, "GroupTransferBody": map[string]any{"to": "n2"}, "change-settings": map[string]any{"mqtt.max_qos": 1}}
 	out["Top"] = topExample()
 	for _, record := range slices.Concat(clusterExamples(), clientExamples(), messageExamples(), operatorExamples(),
-		accessExamples(), userExamples(), tenantExamples(), dashboardExamples(), timelineExamples(), sessionExamples()) {
+		accessExamples(), userExamples(), tenantExamples(), dashboardExamples(), timelineExamples(), sessionExamples(),
+		deviceExamples()) {
 		name := reflect.TypeOf(record).Name()
 		out[name] = record
 		out["List"+name] = view.List[any]{Items: []any{record}, Meta: view.Meta{Limit: 100, CountHint: pointer(int64(1))}}

@@ -166,6 +166,9 @@ func (s *Server) transform(ctx huma.Context, _ string, body any) (any, error) {
 	case *huma.ErrorModel:
 		p = newProblem(e.Status, codeOf(e.Status), e.Detail)
 		for _, d := range e.Errors {
+			if u := ctx.URL(); takesSecrets(u.Path) {
+				d.Value = nil
+			}
 			p.Errors = append(p.Errors, view.ProblemDetail{Location: d.Location, Message: d.Message, Value: d.Value})
 		}
 	default:

@@ -46,6 +46,7 @@ func (s *Server) routes() error {
 	s.ruleRoutes(a)
 	s.tenantRoutes(a)
 	s.banRoutes(a)
+	s.deviceRoutes(a)
 	s.auditRoutes(a)
 	s.actions = actionsOf(a.OpenAPI())
 	document(a.OpenAPI())

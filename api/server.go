@@ -27,6 +27,8 @@ type Options struct {
 	Rules RuleAdmin
 	// Tenants serves /tenants and /bans, and is required for every request that names a tenant.
 	Tenants TenantAdmin
+	// Devices serves /psks and /sn/topics. Nil: they answer 501.
+	Devices DeviceAdmin
 	// History serves /history and /events/recent, and is required for these routes.
 	History Historian
 	// Timeline serves /history/client, /history/messages and time ranges of /events/recent. Nil: they answer 501.

@@ -37,7 +37,7 @@ func serve(t testing.TB, f *fakeNode) (url string) {
 
 func serveWith(t testing.TB, opt Options) string {
 	t.Helper()
-	opt.Users, opt.Rules, opt.Tenants = fakeRoster{}, fakeRoster{}, fakeTenants{}
+	opt.Users, opt.Rules, opt.Tenants, opt.Devices = fakeRoster{}, fakeRoster{}, fakeTenants{}, fakeDevices{}
 	s, err := NewServer(opt)
 	if err != nil {
 		t.Fatal(err)

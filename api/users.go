@@ -84,7 +84,8 @@ func (s *Server) userRoutes(a huma.API) {
 			about(ctx, in.Body.Name+" "+changeSubject(&in.Body.UserChange))
 			return users.AddUser(ctx, in.Body)
 		})
-	answer(s, a, changing(http.MethodPatch, "change-user", "/users/{id}", "Change a user's password, groups or state", 404),
+	answer(s, a, changing(http.MethodPatch, "change-user", "/users/{id}", "Change a user's password, pre-shared key, "+
+		"groups or state", 404),
 		func(ctx context.Context, in *userChangeInput) (view.ChangedUser, error) {
 			about(ctx, changeSubject(&in.Body))
 			return users.ChangeUser(ctx, in.ID, in.Body)
@@ -119,6 +120,11 @@ func changeSubject(c *view.UserChange) string {
 	var parts []string
 	if c.Password != nil || c.Hash != "" || c.Generate {
 		parts = append(parts, "password")
+	}
+	if c.PSK != "" {
+		parts = append(parts, "psk")
+	} else if c.RemovePSK {
+		parts = append(parts, "remove_psk")
 	}
 	if c.Groups != nil {
 		parts = append(parts, fmt.Sprintf("groups=%.500s", strings.Join(*c.Groups, ",")))

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -160,9 +161,12 @@ func (c *Client) curl(method, target string, body []byte) string {
 		s += " -X " + method
 	}
 	if body != nil {
-		s += " -H 'Content-Type: application/json' -d " + quote(string(body))
+		s += " -H 'Content-Type: application/json' -d " + quote(pskMember.ReplaceAllString(string(body), `"psk":"HIDDEN"`))
 	}
 	return s + " " + quote(target)
 }
+
+// pskMember matches a pre-shared key in a body. The output of Options.Debug ends up in logs and bug reports.
+var pskMember = regexp.MustCompile(`"psk":"[^"]*"`)
 
 func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }

@@ -9,12 +9,13 @@ const (
 	UserRemoving = "removing"
 )
 
-// User is a name with which clients log in, as the cluster keeps it. It never shows a hash.
+// User is a name with which clients log in, as the cluster keeps it. It never shows a hash or a key.
 type User struct {
 	Name      string    `json:"name"`
 	State     string    `json:"state" enum:"active,disabled,removing" doc:"removing means that the user's sessions are being deleted."`
 	Groups    []string  `json:"groups" nullable:"false"`
-	Scheme    string    `json:"scheme" enum:"scram,generated,imported" doc:"imported means a password hash from another broker, which is kept until the first login."`
+	Scheme    string    `json:"scheme" enum:"scram,generated,imported,none" doc:"imported means a password hash from another broker, which is kept until the first login. none means no password."`
+	HasPSK    bool      `json:"has_psk,omitempty" doc:"The user has a pre-shared key."`
 	Version   uint64    `json:"version" doc:"The revision that last changed the user."`
 	CreatedAt time.Time `json:"created_at"`
 	UpdatedAt time.Time `json:"updated_at"`
@@ -22,14 +23,16 @@ type User struct {
 
 // UserChange has what is set of a user. An absent member stays as it is.
 type UserChange struct {
-	Password *string   `json:"password,omitempty" minLength:"1" maxLength:"65535"`
-	Hash     string    `json:"password_hash,omitempty" minLength:"1" maxLength:"1024" doc:"Instead of password: a password hash as it appears after the name in a users file."`
-	Generate bool      `json:"generate,omitempty" doc:"Instead of password: the cluster generates a password and returns it once."`
-	Groups   *[]string `json:"groups,omitempty" doc:"Replaces the groups."`
-	Disabled *bool     `json:"disabled,omitempty"`
+	Password  *string   `json:"password,omitempty" minLength:"1" maxLength:"65535"`
+	Hash      string    `json:"password_hash,omitempty" minLength:"1" maxLength:"1024" doc:"Instead of password: a password hash as it appears after the name in a users file."`
+	Generate  bool      `json:"generate,omitempty" doc:"Instead of password: the cluster generates a password and returns it once."`
+	Groups    *[]string `json:"groups,omitempty" doc:"Replaces the groups."`
+	Disabled  *bool     `json:"disabled,omitempty"`
+	PSK       string    `json:"psk,omitempty" minLength:"1" doc:"A pre-shared key in hexadecimal: 1 to 64 bytes. Replacing a key closes the connections that use it."`
+	RemovePSK bool      `json:"remove_psk,omitempty" doc:"Removes the pre-shared key, and closes the connections that use it."`
 }
 
-// NewUser asks for a user. It needs a password, in one of the three ways.
+// NewUser asks for a user. It needs a password, in one of the three ways, or a pre-shared key.
 type NewUser struct {
 	Name string `json:"name" minLength:"1" maxLength:"256"`
 	UserChange

@@ -7,6 +7,7 @@
 //   - removing a user, which deletes its sessions in all shards before the name can be reused;
 //   - deleting the data of a removed tenant, in small steps;
 //   - replacing an imported password hash after a successful login;
+//   - storing and looking up pre-shared keys and predefined MQTT-SN topics;
 //   - sharing the cache of verified passwords with the other nodes;
 //   - explaining which rule allowed or denied an action.
 //

@@ -23,8 +23,30 @@ const (
 
 // ImportUsers stores users with their hashes. It checks all of them first, and commits them in parts. If it
 // fails after that check, the error is a *view.ImportError, and the import can be repeated.
-func (k *Keeper) ImportUsers(ctx context.Context, in view.UserImport) (out view.ImportedUsers, err error) {
-	if err := checkImport(&in); err != nil {
+// Existing users keep their pre-shared keys.
+func (k *Keeper) ImportUsers(ctx context.Context, in view.UserImport) (view.ImportedUsers, error) {
+	return k.importUsers(ctx, in, credential{
+		field: "users", allowed: func() error { return nil }, check: auth.CheckHash,
+		has: func(u *command.User) bool { return u.Hash != "" },
+		set: func(u *command.User, hash string) (changed bool) {
+			changed = u.Hash != hash
+			u.Hash, u.Digest = hash, nil
+			return changed
+		},
+	})
+}
+
+// credential is what an import stores: a password hash or a pre-shared key. HashedUser.Hash has its text.
+type credential struct {
+	field   string // the list in the request, for errors
+	allowed func() error
+	check   func(text string) error
+	has     func(*command.User) bool
+	set     func(u *command.User, text string) (changed bool)
+}
+
+func (k *Keeper) importUsers(ctx context.Context, in view.UserImport, c credential) (out view.ImportedUsers, err error) {
+	if err := checkImport(&in, c); err != nil {
 		return out, err
 	}
 	for rest := in.Users; len(rest) > 0; {
@@ -33,11 +55,11 @@ func (k *Keeper) ImportUsers(ctx context.Context, in view.UserImport) (out view.
 		_, err := k.change(ctx, func(r *revision) (cmds [][]byte, err error) {
 			proposed = 0
 			if len(rest) == len(in.Users) { // a request that exceeds a limit stores nobody
-				if err := k.roomForImport(&r.roster, view.TenantOf(ctx), rest); err != nil {
+				if err := cmp.Or(c.allowed(), k.roomForImport(&r.roster, view.TenantOf(ctx), rest)); err != nil {
 					return nil, err
 				}
 			}
-			if cmds, part, err = k.planImport(&r.roster, view.TenantOf(ctx), &in, rest); err != nil || in.DryRun {
+			if cmds, part, err = k.planImport(&r.roster, view.TenantOf(ctx), &in, c, rest); err != nil || in.DryRun {
 				return nil, err
 			}
 			if len(cmds) > 0 {
@@ -73,50 +95,56 @@ func (k *Keeper) roomForImport(r *roster.Roster, tenant string, users []view.Has
 }
 
 // checkImport checks an import, and sorts its groups.
-func checkImport(in *view.UserImport) (err error) {
+func checkImport(in *view.UserImport, c credential) (err error) {
 	if in.Groups, err = groupSet(in.Groups); err != nil {
 		return invalid(err)
 	}
 	seen := make(map[string]bool, len(in.Users))
 	for i, u := range in.Users {
-		if err := cmp.Or(auth.CheckBuiltinName(u.Name), auth.CheckHash(u.Hash)); err != nil {
-			return view.Refuse(view.CodeInvalid, "users[%d]: %v", i, err)
+		if err := cmp.Or(auth.CheckBuiltinName(u.Name), c.check(u.Hash)); err != nil {
+			return view.Refuse(view.CodeInvalid, "%s[%d]: %v", c.field, i, err)
 		}
 		if seen[u.Name] {
-			return view.Refuse(view.CodeInvalid, "users[%d]: duplicate user name", i)
+			return view.Refuse(view.CodeInvalid, "%s[%d]: duplicate user name", c.field, i)
 		}
 		seen[u.Name] = true
 	}
 	return nil
 }
 
-// planImport makes one command of the first users of rest, and counts them.
-func (k *Keeper) planImport(r *roster.Roster, tenant string, in *view.UserImport, rest []view.HashedUser,
+// planImport makes one command of the first users of rest, and counts them. A user that exists without this
+// kind of credential gets it, and counts as added.
+func (k *Keeper) planImport(r *roster.Roster, tenant string, in *view.UserImport, c credential, rest []view.HashedUser,
 ) (cmds [][]byte, n view.ImportedUsers, err error) {
 	var users []command.User
 	var encoded []byte
-	now := k.node.Now()
+	now, created := k.node.Now(), 0
 	for _, h := range rest[:min(len(rest), importPart)] {
 		u := command.User{Tenant: tenant, Name: h.Name, Groups: in.Groups, CreatedAt: now}
-		switch old := r.User(tenant, h.Name); {
-		case old == nil:
-			n.Added++
-		case old.Removing:
+		if old := r.User(tenant, h.Name); old != nil {
+			u = *old
+		} else {
+			created++
+		}
+		had := c.has(&u)
+		switch changed := c.set(&u, h.Hash); {
+		case u.Removing:
 			return nil, n, beingRemoved(h.Name)
-		case !in.Replace || old.Hash == h.Hash:
+		case !had:
+			n.Added++
+		case !in.Replace || !changed:
 			n.Kept++
 			continue
 		default:
-			u = *old
 			n.Replaced++
 		}
-		u.Hash, u.Digest, u.UpdatedAt = h.Hash, nil, now
+		u.UpdatedAt = now
 		users, encoded = append(users, u), u.Append(encoded)
 		if len(encoded) >= roster.PartBytes {
 			break
 		}
 	}
-	return putUsers(users...), n, k.roomForUsers(r, tenant, n.Added)
+	return putUsers(users...), n, k.roomForUsers(r, tenant, created)
 }
 
 // Rehash implements auth.Directory.

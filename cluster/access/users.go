@@ -61,16 +61,19 @@ func userView(u *command.User) *view.User {
 	}
 	v := &view.User{
 		Name: u.Name, State: view.UserActive, Groups: append([]string{}, u.Groups...), Scheme: "scram", Version: u.Version,
-		CreatedAt: time.UnixMilli(u.CreatedAt).UTC(), UpdatedAt: time.UnixMilli(u.UpdatedAt).UTC(),
+		CreatedAt: time.UnixMilli(u.CreatedAt).UTC(), UpdatedAt: time.UnixMilli(u.UpdatedAt).UTC(), HasPSK: u.PSK != nil,
 	}
 	if u.Removing {
 		v.State = view.UserRemoving
 	} else if u.Disabled {
 		v.State = view.UserDisabled
 	}
-	if len(u.Digest) > 0 {
+	switch {
+	case u.Hash == "":
+		v.Scheme = "none"
+	case len(u.Digest) > 0:
 		v.Scheme = "generated"
-	} else if auth.Foreign(u.Hash) {
+	case auth.Foreign(u.Hash):
 		v.Scheme = "imported"
 	}
 	return v
@@ -81,8 +84,8 @@ func (k *Keeper) AddUser(ctx context.Context, want view.NewUser) (view.ChangedUs
 	if err := auth.CheckBuiltinName(want.Name); err != nil {
 		return view.ChangedUser{}, invalid(err)
 	}
-	if want.Password == nil && want.Hash == "" && !want.Generate {
-		return view.ChangedUser{}, view.Refuse(view.CodeInvalid, "a new user needs password, password_hash or generate")
+	if want.Password == nil && want.Hash == "" && !want.Generate && want.PSK == "" {
+		return view.ChangedUser{}, view.Refuse(view.CodeInvalid, "a new user needs password, password_hash, generate or psk")
 	}
 	return k.putUser(ctx, want.Name, want.UserChange, true)
 }
@@ -99,6 +102,9 @@ func (k *Keeper) putUser(ctx context.Context, name string, c view.UserChange, ad
 		return view.ChangedUser{}, invalid(err)
 	}
 	r, err := k.change(ctx, func(r *revision) ([][]byte, error) {
+		if err := k.needPSK(); err != nil && (edit.key != nil || c.RemovePSK) {
+			return nil, err
+		}
 		u := command.User{Tenant: tenant, Name: name, CreatedAt: k.node.Now()}
 		switch old := r.roster.User(tenant, name); {
 		case old == nil && !add:
@@ -122,9 +128,10 @@ func (k *Keeper) putUser(ctx context.Context, name string, c view.UserChange, ad
 		return view.ChangedUser{}, err
 	}
 	k.tell(ctx, "user.changed", "set", zap.String("user", name))
-	return view.ChangedUser{
-		User: userView(r.roster.User(tenant, name)), Password: edit.generated, Rollout: k.spread(ctx, r.roster.Revision),
-	}, nil
+	u := r.roster.User(tenant, name)
+	out := view.ChangedUser{User: userView(u), Password: edit.generated, Rollout: k.spread(ctx, r.roster.Revision)}
+	out.Warnings = append(out.Warnings, edit.keyWarnings(u)...)
+	return out, nil
 }
 
 // userEdit is a change that is checked, and whose password is hashed.
@@ -132,6 +139,7 @@ type userEdit struct {
 	view.UserChange
 	digest    []byte
 	generated string
+	key       *command.PSK
 }
 
 func newUserEdit(c view.UserChange) (e userEdit, err error) {
@@ -139,12 +147,18 @@ func newUserEdit(c view.UserChange) (e userEdit, err error) {
 	switch {
 	case c.Generate && c.Hash != "", c.Password != nil && (c.Generate || c.Hash != ""):
 		err = errors.New("specify only one of password, password_hash and generate")
+	case c.PSK != "" && c.RemovePSK:
+		err = errors.New("specify only one of psk and remove_psk")
 	case c.Generate:
 		e.generated, e.Hash, e.digest, err = auth.Generate()
 	case c.Password != nil:
 		e.Hash, err = auth.Hash([]byte(*c.Password), 0)
 	case c.Hash != "":
 		err = auth.CheckHash(c.Hash)
+	}
+	if err == nil && c.PSK != "" {
+		e.key = &command.PSK{}
+		e.key.Key, err = auth.ParsePSK(c.PSK)
 	}
 	if err == nil && c.Groups != nil {
 		e.Groups = new([]string)
@@ -156,6 +170,9 @@ func newUserEdit(c view.UserChange) (e userEdit, err error) {
 func (e *userEdit) apply(u *command.User) {
 	if e.Hash != "" {
 		u.Hash, u.Digest = e.Hash, e.digest
+	}
+	if e.key != nil || e.RemovePSK {
+		u.PSK = e.key
 	}
 	if e.Groups != nil {
 		u.Groups = *e.Groups

@@ -59,6 +59,7 @@ func eventFields() map[string]string {
 		"user.changed":        "tenant reason user data.added data.replaced",
 		"acl.changed":         "tenant reason", "tenant.changed": "tenant reason",
 		"ban.changed": "tenant reason data.subject", "quota.reached": "tenant reason data.limit",
+		"topic.changed":   "tenant reason data.id",
 		"session.created": connection, "session.resumed": connection,
 		"session": "tenant client group", "inbox.full": "tenant client group",
 		view.EventLost: "reason data.missed",

@@ -69,6 +69,7 @@ func Types() map[string]string {
 		"user.changed":           "a user was created, changed, imported or removed",
 		"acl.changed":            "the ACL changed",
 		"ban.changed":            "a ban was added or removed",
+		"topic.changed":          "a predefined MQTT-SN topic was set or removed",
 		"tenant.changed":         "a tenant was added, changed or removed",
 		"quota.reached":          "a tenant reached one of its quotas",
 		"session.created":        "a persistent session was created",

@@ -68,7 +68,7 @@ func newApp(in io.Reader, out, errOut io.Writer) *app {
 		},
 		Commands: []*cli.Command{
 			a.startCommand(), a.devCommand(), a.configCommand(), a.userCommand(), a.aclCommand(),
-			a.tenantCommand(), a.banCommand(), a.apikeyCommand(), a.auditCommand(),
+			a.tenantCommand(), a.banCommand(), a.snCommand(), a.apikeyCommand(), a.auditCommand(),
 			a.statusCommand(), a.clusterCommand(), a.nodeCommand(), a.groupCommand(), a.operationCommand(), a.checkCommand(), a.clientCommand(),
 			a.topCommand(),
 			a.sessionCommand(), a.subscriptionCommand(), a.shareCommand(), a.retainedCommand(), a.alarmCommand(), a.inspectCommand(), a.debugCommand(),

@@ -21,8 +21,11 @@ import (
 // addTenantFlags gives --tenant to the commands that are about one tenant.
 func addTenantFlags(root []*cli.Command) {
 	const subjects = "user acl ban client top session subscription share retained apikey events history explain trace"
+	parents := []*cli.Command{find(find(root, "sn").Subcommands, "topic")}
 	for name := range strings.FieldsSeq(subjects) {
-		subject := find(root, name)
+		parents = append(parents, find(root, name))
+	}
+	for _, subject := range parents {
 		for _, c := range append([]*cli.Command{subject}, subject.Subcommands...) {
 			if _, callsAPI := takesValue(c.Flags, "endpoint"); callsAPI {
 				c.Flags = append(slices.Clip(c.Flags), &cli.StringFlag{

@@ -30,6 +30,7 @@ func (a *app) userCommand() *cli.Command {
 			{"STATE", false, func(u view.User) string { return u.State }},
 			{"GROUPS", false, func(u view.User) string { return dash(strings.Join(u.Groups, ",")) }},
 			{"SCHEME", false, func(u view.User) string { return u.Scheme }},
+			{"PSK", true, func(u view.User) string { return strconv.FormatBool(u.HasPSK) }},
 			{"CREATED", true, func(u view.User) string { return since(&u.CreatedAt) }},
 			{"UPDATED", true, func(u view.User) string { return since(&u.UpdatedAt) }},
 		})
@@ -37,10 +38,10 @@ func (a *app) userCommand() *cli.Command {
 	show := a.showCommand("user", client.PathUsers)
 	show.ArgsUsage = "NAME"
 	return &cli.Command{
-		Name: "user", Usage: "manage MQTT users and their passwords", Category: categoryAccess,
+		Name: "user", Usage: "manage MQTT users, their passwords and their pre-shared keys", Category: categoryAccess,
 		Description: "The cluster stores these users. A node authenticates them if its auth.chain " +
 			"contains\n{type: builtin}.",
-		Subcommands: []*cli.Command{ls, show, a.userAdd(), a.userSet(), a.userRemove(), a.userRevoke(), a.userImport(), {
+		Subcommands: []*cli.Command{ls, show, a.userAdd(), a.userSet(), a.userRemove(), a.userRevoke(), a.userImport(), a.userExport(), {
 			Name: "hash", Usage: "hash a password and print a line for a password file", ArgsUsage: "NAME",
 			Description: "The command prompts for the password, or reads it from --password-file or stdin. The printed\n" +
 				"hash does not work as a password. Send SIGHUP to a node to reload its password file.\n\n" +
@@ -71,6 +72,8 @@ func userFlags(extra ...cli.Flag) []cli.Flag {
 		&cli.BoolFlag{Name: "generate", Usage: "generate a password and print it; it is shown only once"},
 		&cli.StringFlag{Name: "password-file", Usage: "`FILE`: read the password from this file; - reads stdin"},
 		&cli.IntFlag{Name: "iterations", DefaultText: strconv.Itoa(auth.DefaultIterations), Usage: "`N`: PBKDF2 iterations for the password hash"},
+		&cli.BoolFlag{Name: "generate-psk", Usage: "generate a pre-shared key and print it in hexadecimal"},
+		&cli.StringFlag{Name: "psk-file", Usage: "`FILE`: read a pre-shared key in hexadecimal from this file; - reads stdin"},
 		&cli.BoolFlag{Name: "disable", Usage: "disable the user, but keep its sessions"},
 	}, extra...)...)
 }
@@ -79,30 +82,32 @@ func (a *app) userAdd() *cli.Command {
 	return &cli.Command{
 		Name: "add", Usage: "create a user", ArgsUsage: "NAME", Flags: userFlags(),
 		Description: "The command prompts for the password, reads it from --password-file or stdin, or generates\n" +
-			"one with --generate.\n\n" +
+			"one with --generate. A user with a pre-shared key needs no password.\n\n" +
 			"  flotilla user add ann --group ops\n" +
-			"  flotilla user add sensor-1 --generate > sensor-1.password",
+			"  flotilla user add sensor-1 --generate > sensor-1.password\n" +
+			"  flotilla user add pump-7 --generate-psk > pump-7.psk",
 		Action: a.call(1, 1, func(ctx context.Context, ad *admin) error {
-			change, err := a.userChange(ad.c, !ad.c.Bool("generate"))
+			change, err := a.userChange(ad.c, !ad.c.Bool("generate") && !setsPSK(ad.c))
 			if err != nil {
 				return err
 			}
 			a.warnOfSlashes(ad.c.Args().First())
 			want := view.NewUser{Name: ad.c.Args().First(), UserChange: change}
-			return ad.changeUser(ctx, http.MethodPost, client.PathUsers, want, "added")
+			return ad.changeUser(ctx, http.MethodPost, client.PathUsers, want, change.PSK, "added")
 		}),
 	}
 }
 
 func (a *app) userSet() *cli.Command {
 	return &cli.Command{
-		Name: "set", Usage: "change a user's password or groups, or disable the user", ArgsUsage: "NAME",
+		Name: "set", Usage: "change a user's password, pre-shared key or groups, or disable the user", ArgsUsage: "NAME",
 		Flags: userFlags(
 			&cli.BoolFlag{Name: "enable", Usage: "enable a disabled user"},
 			&cli.BoolFlag{Name: "no-groups", Usage: "remove the user from all groups"},
+			&cli.BoolFlag{Name: "remove-psk", Usage: "remove the user's pre-shared key"},
 			&cli.BoolFlag{Name: "ask-password", Usage: "prompt for a new password"}),
-		Description: "Disabling a user closes its connections. Changing the password does not. --group replaces\n" +
-			"all of the user's groups.\n\n" +
+		Description: "Disabling a user closes its connections. Changing the password does not. Changing or\n" +
+			"removing the pre-shared key closes those that use it. --group replaces all of the user's\ngroups.\n\n" +
 			"  flotilla user set ann --disable\n" +
 			"  flotilla user set ann --group ops,night",
 		Action: a.call(1, 1, func(ctx context.Context, ad *admin) error {
@@ -111,9 +116,10 @@ func (a *app) userSet() *cli.Command {
 				return err
 			}
 			if change == (view.UserChange{}) {
-				return usagef("nothing to change: pass a password, groups, --disable or --enable")
+				return usagef("nothing to change: pass a password, a pre-shared key, groups, --disable or --enable")
 			}
-			return ad.changeUser(ctx, http.MethodPatch, client.One(client.PathUsers, ad.c.Args().First()), change, "changed")
+			path := client.One(client.PathUsers, ad.c.Args().First())
+			return ad.changeUser(ctx, http.MethodPatch, path, change, change.PSK, "changed")
 		}),
 	}
 }
@@ -138,21 +144,27 @@ func (a *app) userChange(c *cli.Context, ask bool) (change view.UserChange, err 
 	if c.Bool("disable") || c.Bool("enable") {
 		change.Disabled = new(c.Bool("disable"))
 	}
+	if err := a.pskChange(c, &change); err != nil {
+		return change, err
+	}
 	if change.Generate = c.Bool("generate"); ask {
 		change.Hash, err = a.newHash(c)
 	}
 	return change, err
 }
 
-func (ad *admin) changeUser(ctx context.Context, method, path string, in any, done string) error {
+func (ad *admin) changeUser(ctx context.Context, method, path string, in any, psk, done string) error {
 	var out view.ChangedUser
 	raw, err := ad.exchange(ctx, method, path, nil, in, &out)
 	if err != nil {
 		return err
 	}
-	if out.Password != "" && !ad.structured() {
+	switch {
+	case ad.c.Bool("generate-psk"):
+		err = ad.printGeneratedPSK(out, psk)
+	case out.Password != "" && !ad.structured():
 		err = ad.app.printSecret(out.Password)
-	} else {
+	default:
 		err = ad.changed(raw, nil, "user/"+printable(ad.c.Args().First())+" "+done)
 	}
 	if err != nil {

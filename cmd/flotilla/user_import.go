@@ -24,17 +24,22 @@ EMQX export in CSV or JSON. Users keep their passwords. Without --replace, the c
 leaves existing users unchanged, so you can repeat an interrupted import. It warns about
 every column that it does not import; use --dry-run to see the warnings first.
 
+With --psk, FILE is a mosquitto psk_file. Existing users get the keys and keep their
+passwords; the other users are created without a password.
+
   flotilla user import users.conf
   flotilla user import /etc/mosquitto/passwd --group devices
   flotilla user import dynamic-security.json --dry-run
-  flotilla user import emqx.csv --hash sha256 --salt-position suffix`
+  flotilla user import emqx.csv --hash sha256 --salt-position suffix
+  flotilla user import /etc/mosquitto/psk_file --psk`
 
 func (a *app) userImport() *cli.Command {
 	return &cli.Command{
 		Name: "import", Usage: "import users from a Flotilla, mosquitto or EMQX file", ArgsUsage: "FILE", Description: userImportHelp,
 		Flags: rolloutFlags(
 			&cli.StringSliceFlag{Name: "group", Usage: "`NAME[,NAME...]`: groups for the new users; may be repeated"},
-			&cli.BoolFlag{Name: "replace", Usage: "overwrite the passwords of existing users"},
+			&cli.BoolFlag{Name: "replace", Usage: "overwrite the passwords of existing users, or with --psk their keys"},
+			&cli.BoolFlag{Name: "psk", Usage: "import pre-shared keys from lines of identity:key"},
 			&cli.BoolFlag{Name: "skip-bad", Usage: "skip invalid entries and import the rest"},
 			&cli.BoolFlag{Name: "dry-run", Usage: "validate and count the users without importing them"},
 			&cli.StringFlag{Name: "hash", Usage: "`ALGORITHM`: EMQX hash algorithm: plain, md5, sha, " +
@@ -78,7 +83,11 @@ func (a *app) importUsers(ctx context.Context, ad *admin) error {
 			"with the file",
 			sum.Kept+sum.Replaced)
 	}
-	line := fmt.Sprintf("users: %d added, %d replaced, %d kept", sum.Added, sum.Replaced, sum.Kept)
+	what := "users"
+	if ad.c.Bool("psk") {
+		what = "keys"
+	}
+	line := fmt.Sprintf("%s: %d added, %d replaced, %d kept", what, sum.Added, sum.Replaced, sum.Kept)
 	if ad.c.Bool("dry-run") {
 		line += " (dry run: nothing was changed)"
 	}
@@ -120,6 +129,9 @@ func (ad *admin) sendImports(ctx context.Context, batches []*importBatch, total 
 
 // sendImport stores a batch. The import route would create an active user, so a disabled one is created by itself.
 func (ad *admin) sendImport(ctx context.Context, b *importBatch) (view.ImportedUsers, error) {
+	if ad.c.Bool("psk") {
+		return ad.api.ImportPSKs(ctx, pskImport(b.UserImport))
+	}
 	if b.disabled && !b.DryRun {
 		u := b.Users[0]
 		want := view.NewUser{Name: u.Name, UserChange: view.UserChange{Hash: u.Hash, Disabled: new(true)}}
@@ -184,7 +196,12 @@ func (a *app) readImport(c *cli.Context) (*auth.Imported, error) {
 	if err != nil {
 		return nil, failf(exitUsage, "%w", err)
 	}
-	im, err := auth.ImportWith(text, opt)
+	var im *auth.Imported
+	if c.Bool("psk") {
+		im, err = readPSKImport(c, text)
+	} else {
+		im, err = auth.ImportWith(text, opt)
+	}
 	if errors.Is(err, auth.ErrScheme) {
 		return nil, usagef("%s: %w: pass --hash with --salt-position or --iterations, matching "+
 			"password_hash_algorithm in EMQX", file, err)

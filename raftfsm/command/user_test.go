@@ -23,7 +23,11 @@ func accessSamples() []sample {
 	}}
 	gone := DropTenant{ID: "t.1"}
 	bans := EditBans{Lift: []Ban{{Subject: "user:a"}}, Put: []Ban{{"t.1", "client:c", "why", 1, 2}}}
+	keyed := PutUsers{Users: []User{{Name: "pump", PSK: &PSK{Key: []byte{0, 1, 2}}}}}
+	topics := EditTopics{Topics: []PredefinedTopic{{Tenant: "t.1", ID: 300, Topic: "a/${clientid}"}, {ID: 7}}}
 	return []sample{
+		{"put-users-psk", KindPutUsers, AppendPutUsers(nil, &keyed), keyed, decoded[PutUsers]},
+		{"edit-topics", KindEditTopics, AppendEditTopics(nil, &topics), topics, decoded[EditTopics]},
 		{"put-tenant", KindPutTenant, AppendPutTenant(nil, &tenant), tenant, decoded[PutTenant]},
 		{"drop-tenant", KindDropTenant, AppendDropTenant(nil, &gone), gone, decoded[DropTenant]},
 		{"edit-bans", KindEditBans, AppendEditBans(nil, &bans), bans, decoded[EditBans]},

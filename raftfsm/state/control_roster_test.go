@@ -29,7 +29,10 @@ func rulesOf(topics ...string) (rules []command.Rule) {
 func rosterText(r roster.Roster) (text string) {
 	for _, tenant := range []string{"", "t"} {
 		for u := range r.Users(tenant, "") {
-			text += fmt.Sprintln(tenant, u.Name, u.Hash, u.Groups, u.Removing)
+			text += fmt.Sprintln(tenant, u.Name, u.Hash, u.Groups, u.Removing, u.PSK)
+		}
+		for t := range r.Topics(tenant) {
+			text += fmt.Sprintln(*t)
 		}
 		l := r.List(tenant)
 		for _, rule := range l.Rules {
@@ -101,7 +104,13 @@ func TestRosterSurvivesRestarts_I20(t *testing.T) {
 			if old := now.User(tenant, u.Name); old != nil {
 				u.Version = old.Version
 			}
-			switch pick(8) {
+			if pick(2) == 0 {
+				u.PSK = &command.PSK{Key: []byte{byte(i)}}
+			}
+			switch pick(9) {
+			case 8:
+				topic := command.PredefinedTopic{Tenant: tenant, ID: uint16(1 + pick(3)), Topic: []string{"", "a", "b"}[pick(3)]}
+				r.one(command.OK, command.AppendEditTopics(nil, &command.EditTopics{Topics: []command.PredefinedTopic{topic}}))
 			case 5:
 				put := command.PutTenant{Force: pick(2) == 0, Tenant: command.Tenant{
 					ID: []string{"t", "t.2", "u"}[pick(3)], State: command.TenantState(pick(3)), Hosts: []string{u.Name},

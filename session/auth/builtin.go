@@ -63,7 +63,12 @@ func (b *Builtin) roster() *roster.Roster {
 	return b.dir.Roster()
 }
 
-func (b *Builtin) knows(tenant, name string) bool { return b.roster().User(tenant, name) != nil }
+// knows reports whether the cluster has a password for a name. A user with only a pre-shared key does not hide
+// its password in a later backend.
+func (b *Builtin) knows(tenant, name string) bool {
+	u := b.roster().User(tenant, name)
+	return u != nil && u.Hash != ""
+}
 
 // Authenticate implements session.Authenticator. An unknown name costs nothing, and Chain hides that.
 func (b *Builtin) Authenticate(ctx context.Context, c *session.Credentials) (session.Principal, error) {

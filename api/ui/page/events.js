@@ -13,7 +13,7 @@ const kinds = [
   ["", "All"], [clusterKinds, "Cluster"], ["client,session,inbox", "Clients and sessions"],
   ["client.rejected", "Rejected clients"], ["alarm,guard,storage,inbox", "Alarms and safety checks"],
   ["raft", "Leaders and replicas"], ["operation", "Operations"], ["settings", "Settings"],
-  ["token,apikey", "Keys and tokens"], ["user,acl,ban,tenant,quota", "Access and quotas"],
+  ["token,apikey", "Keys and tokens"], ["user,acl,ban,tenant,quota,topic", "Access and quotas"],
 ];
 const ofTenants = /^(client|user|$)/; // the kinds in which a tenant has events
 const alarming = /\.(down|failed|lost|raised|refused|rejected|failstop|full|reload_failed|reached|flapping)$/;

@@ -46,6 +46,8 @@ func (r *rig) apply(want command.ResultCode, cmd any) {
 		r.Roster, got = old.EditRules(c, r.note)
 	case *command.EditBans:
 		r.Roster, got = old.EditBans(c, r.note)
+	case *command.EditTopics:
+		r.Roster, got = old.EditTopics(c, r.note)
 	case *command.PutTenant:
 		r.Roster, got = old.PutTenant(c, r.note)
 	case *command.DropTenant:
@@ -77,6 +79,7 @@ func (r *rig) applyEncoded(cmds ...[]byte) {
 		cmd := map[command.Kind]interface{ Decode([]byte) error }{
 			command.KindPutUsers: &command.PutUsers{}, command.KindEditRules: &command.EditRules{},
 			command.KindEditBans: &command.EditBans{}, command.KindPutTenant: &command.PutTenant{},
+			command.KindEditTopics: &command.EditTopics{},
 		}[c.Kind]
 		if err := cmd.Decode(c.Payload); err != nil {
 			r.t.Fatal(err)
@@ -106,7 +109,13 @@ func describe(r *roster.Roster) string {
 			line(host, r.AtHost(host))
 		}
 		for u := range r.Users(tenant.ID, "") {
-			line(*u)
+			plain := *u
+			plain.PSK = nil // Println would show its address
+			line(plain, u.PSK)
+		}
+		for t := range r.Topics(tenant.ID) {
+			id, _ := r.PredefinedID(tenant.ID, "c", strings.ReplaceAll(t.Topic, command.ClientIDLevel, "c"))
+			line(*t, id)
 		}
 	}
 	for tenant, l := range r.Lists() {
