@@ -1,0 +1,45 @@
+package sn
+
+import (
+	"github.com/flotilla-mqtt/flotilla/internal/datagram"
+	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
+)
+
+// peer is the place from which a device sends, and to which the gateway answers.
+type peer struct {
+	link      datagram.Link
+	node      string // the wireless node ID, which may be empty
+	forwarded bool   // the link leads to a forwarder
+}
+
+// peerKey identifies a peer in maps.
+type peerKey struct {
+	link      datagram.Key
+	node      string
+	forwarded bool
+}
+
+func (p peer) key() peerKey { return peerKey{link: p.link.Key(), node: p.node, forwarded: p.forwarded} }
+
+// plain reports whether the peer's source address could be forged.
+func (p peer) plain() bool { return p.link.Transport() == "sn" }
+
+func (p peer) encode(packet mqttsn.Packet) ([]byte, error) {
+	if p.forwarded {
+		packet = &mqttsn.Encapsulated{NodeID: []byte(p.node), Packet: packet}
+	}
+	return mqttsn.Encode(packet)
+}
+
+// send sends a packet. A failure is the same as a loss in the network, which the protocol must survive anyway.
+func (p peer) send(packet mqttsn.Packet) {
+	if data, err := p.encode(packet); err == nil {
+		_ = p.link.Send(data)
+	}
+}
+
+// fits reports whether the datagram of a packet has at most limit bytes.
+func (p peer) fits(packet mqttsn.Packet, limit int) bool {
+	data, err := p.encode(packet)
+	return err == nil && len(data)+p.link.Overhead() <= limit
+}

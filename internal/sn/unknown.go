@@ -1,0 +1,43 @@
+package sn
+
+import (
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
+)
+
+// rejectEvery is the shortest time between two DISCONNECT packets to a peer without a connection. Two gateways
+// would otherwise answer each other forever.
+const rejectEvery = time.Second
+
+// handleUnknown handles a packet from a peer that has no connection.
+//
+// A device that has asked to sleep takes any DISCONNECT for the confirmation. So the gateway stays silent
+// towards a peer that may be waiting for one.
+func (d *device) handleUnknown(p mqttsn.Packet) {
+	g := d.g
+	last, slept := g.sleepers.get(d.key(), g.now())
+	silent := slept && !last.asleep
+	switch p := p.(type) {
+	case *mqttsn.Connect:
+		d.connect(p)
+		return
+	case *mqttsn.Pingreq:
+		if p.ClientID != "" {
+			d.beginWake(p.ClientID, nil)
+			return
+		}
+	case *mqttsn.Disconnect:
+		if slept {
+			d.beginWake(last.clientID, p)
+			return
+		}
+		silent = p.Duration > 0
+	case *mqttsn.Puback, *mqttsn.Pubrec, *mqttsn.Pubcomp, *mqttsn.Regack:
+		silent = slept // a late copy from its last wake
+	}
+	g.port.Drop(dropUnknownPeer)
+	if !silent && g.rejected.add(d.key(), struct{}{}, g.now()) {
+		d.send(&mqttsn.Disconnect{})
+	}
+}
