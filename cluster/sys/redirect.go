@@ -41,7 +41,7 @@ func (s *Topics) Redirect(m session.Meta) string {
 // here at once would take every second turn, and all other clients would go to one node.
 func (r *redirects) pick(v *state.ControlView, listener, transport string) string {
 	ports := r.ports.Load()
-	if ports == nil {
+	if ports == nil || transport == "sn" || transport == "dtls" { // MQTT-SN has no redirect
 		return ""
 	}
 	quic := transport == "quic"

@@ -24,6 +24,7 @@ func TestRefuges(t *testing.T) {
 		}}
 	}
 	samples["n3"].Advertised = append(samples["n3"].Advertised, view.Listener{Node: "n3", Name: "wan", WebSocket: "/mqtt", Advertise: "n3:3"})
+	samples["n2"].AdvertisedQUIC = []view.Listener{{Node: "n2", Name: "q", Protocol: "quic", TLS: true, Advertise: "n2:4"}}
 	var r redirects
 	if got := r.pick(v, "lan", "tcp"); got != "" {
 		t.Errorf("nobody has said anything, and clients are sent to %q", got)
@@ -38,6 +39,9 @@ func TestRefuges(t *testing.T) {
 		{"wan", "tcp", []string{"n3:3"}},
 		{"mqtt", "ws", []string{"n3:3"}},
 		{"mqtts", "tls", []string{"n2:2", "n3:2"}},
+		{"safe", "quic", []string{"n2:4"}},
+		{"lan", "sn", []string{""}},
+		{"safe", "dtls", []string{""}},
 		{"safe", "wss", []string{"n2:2", "n3:2"}},
 	} {
 		seen := map[string]bool{}

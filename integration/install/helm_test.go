@@ -74,6 +74,7 @@ func TestChartManual(t *testing.T) {
 func TestChartRejects(t *testing.T) {
 	t.Parallel()
 	const s3 = "config.backup.target=s3://backups,config.backup.s3.endpoint=https://s3.example.net,config.backup.s3."
+	const udp = "config.listeners[0].name=a,config.listeners[0].protocol="
 	for set, want := range map[string]string{
 		"replicaCount=3":                           "replicaCount",
 		"replicas=0":                               "replicas",
@@ -97,6 +98,10 @@ func TestChartRejects(t *testing.T) {
 		"config.listeners[0].name=a,config.listeners[0].addr=0.0.0.0:8080":   "in use",
 		"config.listeners[0].name=a,config.listeners[0].addr=127.0.0.1:1884": "addr",
 
+		"mqtt.udpService.type=LoadBalancer":                   "needs a listener",
+		udp + "quic,config.listeners[0].addr=0.0.0.0:1883":    "in use",
+		udp + "mqtt-sn,config.listeners[0].addr=0.0.0.0:1884": "needs networks",
+
 		s3 + "credentials=web_identity":                       "sts_endpoint",
 		s3 + "credentials=instance_role,backup.s3Secret=keys": "does not use",
 	} {
@@ -104,6 +109,29 @@ func TestChartRejects(t *testing.T) {
 		if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), want) {
 			t.Errorf("--set %s: want an error with %q, got %v: %.300s", set, want, err, out)
 		}
+	}
+}
+
+// TestChartUDP checks that UDP listeners get a Service of their own, and that there is none by default.
+func TestChartUDP(t *testing.T) {
+	t.Parallel()
+	if plain := mustOutput(t, template(t, "minimal.yaml", "1.35.0")); strings.Contains(plain, "UDP") {
+		t.Error("the default values open a UDP port")
+	}
+	all := parse(t, mustOutput(t, template(t, "production.yaml", "1.35.0")))
+	for key, want := range map[string]string{
+		"Service/flotilla-udp": "name:udp-4567 port:4567 protocol:UDP targetPort:udp-4567",
+		"StatefulSet/flotilla": "containerPort:8885 name:udp-8885 protocol:UDP",
+	} {
+		if got := fmt.Sprint(all[key].raw); !strings.Contains(got, want) {
+			t.Errorf("%s has no %q: %s", key, want, got)
+		}
+	}
+	if got := fmt.Sprint(all["Service/flotilla-udp"].raw); !strings.Contains(got, "externalTrafficPolicy:Local") {
+		t.Errorf("the UDP Service hides source addresses: %s", got)
+	}
+	if got := fmt.Sprint(all["Service/flotilla"].raw); strings.Contains(got, "4567") {
+		t.Errorf("the TCP Service has a UDP port: %s", got)
 	}
 }
 

@@ -3,7 +3,11 @@ package server
 import (
 	"testing"
 
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/payload"
+	"github.com/flotilla-mqtt/flotilla/transport"
 )
 
 // TestClientsLeaveDescriptorsToTheNode: whatever the limit is, clients and the admin port cannot take what
@@ -31,5 +35,20 @@ func TestClientsLeaveDescriptorsToTheNode(t *testing.T) {
 	}
 	if d, err := shareDescriptors(256, 8); err == nil {
 		t.Errorf("256 descriptors: %+v", d)
+	}
+}
+
+func TestUDPClientsNeedNoDescriptors(t *testing.T) {
+	const many = 100_000_000
+	for protocol, kept := range map[string]bool{"": false, transport.ProtocolQUIC: true, transport.ProtocolSN: true} {
+		c := cluster.DefaultConfig()
+		c.Session.MaxConnections, c.Listeners = many, []transport.ClientConfig{{Protocol: protocol}}
+		d, err := fitDescriptors(&c, zap.NewNop())
+		if d.all == 0 {
+			t.Skip("this system has no limit")
+		}
+		if err != nil || (c.Session.MaxConnections == many) != kept || c.ClientsBeside(c.Settings.Shards) != d.clients {
+			t.Errorf("protocol %q: %d connections, %v", protocol, c.Session.MaxConnections, err)
+		}
 	}
 }

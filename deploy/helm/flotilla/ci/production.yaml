@@ -14,7 +14,7 @@ mqtt:
 config:
   listeners:
     - {name: devices, addr: "0.0.0.0:8884", tls: true}
-    - {name: quic, addr: "0.0.0.0:14567", protocol: quic, tls: true}
+    - {name: quic, addr: "0.0.0.0:4567", protocol: quic, tls: true}
     - {name: dtls, addr: "0.0.0.0:8885", protocol: mqtt-sn, psk: user}
   settings: {inbox: {max_messages: 20000000}}
   backup: {target: /var/backups/flotilla, keep: 14}
