@@ -17,7 +17,7 @@ import (
 
 // Meta describes an accepted connection.
 type Meta struct {
-	// Listener names the client port, Transport is tcp, tls, ws or wss.
+	// Listener names the client port. Transport is tcp, tls, ws, wss, quic, sn or dtls.
 	Listener, Transport string
 	// Peer is the client's address, nil for that of the connection.
 	Peer net.Addr
@@ -29,6 +29,8 @@ type Meta struct {
 	Proven *Proven
 	// AcceptedAt is when the connection was accepted; zero for now.
 	AcceptedAt time.Time
+	// device is set by ServeDevice.
+	device *Device
 }
 
 // Server is the broker core of a node. All methods are safe for concurrent use.
@@ -53,7 +55,8 @@ type Server struct {
 	// verifies says that user names are verified, so that a session belongs to one.
 	verifies bool
 
-	denials recentDenials
+	denials     recentDenials
+	unconnected unconnectedRates
 
 	chunks      *chunkPool
 	completions *sync.Pool

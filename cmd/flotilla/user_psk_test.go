@@ -31,7 +31,7 @@ func TestOnlyTheExportShowsPreSharedKeys(t *testing.T) {
 
 	for _, args := range [][]string{
 		{"user", "ls", "-o", "json"}, {"user", "ls", "-o", "wide"}, {"user", "show", "pump"}, {"audit", "ls", "-o", "json"},
-		{"events", "--since", "1h", "-o", "json"}, {"debug", "bundle", "--file", "bundle.tar.gz"},
+		{"events", "--since", "1h", "-o", "json"}, {"debug", "bundle", "-o", "bundle.tar.gz"},
 	} {
 		seen += n.do(t, "", args...)
 	}

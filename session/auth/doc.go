@@ -28,6 +28,9 @@
 // mosquitto and EMQX hashes that [Import] has read. The first login with a password replaces an imported hash
 // with a verifier.
 //
+// [Tenants] also logs in the user that a transport has established (session.Proven). It asks only the
+// cluster's users, and ties the login to the pre-shared key of the connection.
+//
 // # Out of scope
 //
 // The package knows nothing about connections, sessions or other nodes. It imports session for the interfaces
