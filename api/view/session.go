@@ -53,6 +53,8 @@ type Session struct {
 	AwaitingPubrel  []uint16          `json:"awaiting_pubrel,omitempty" doc:"Packet IDs of QoS 2 publishes that await PUBREL."`
 	OldestMessageAt *time.Time        `json:"oldest_message_at,omitempty"`
 	Dropped         map[string]uint64 `json:"dropped,omitempty" doc:"Dropped messages by reason, since the counting nodes last started."`
+
+	SN *SNSession `json:"sn,omitempty" doc:"Present if the client last connected with MQTT-SN."`
 }
 
 // Will is the armed will of a session.
