@@ -44,7 +44,8 @@ func TestOnlyAnAdministratorExportsKeysAndIsAudited(t *testing.T) {
 		t.Errorf("an administrator gets %s with %v", raw, resp.Header)
 	}
 	_, raw = call(t, "GET", url+"/audit?fields=action,result,subject", "", "Authorization", root)
-	const want = `{"items":[{"action":"export-psks","result":"ok","subject":"1 keys"},{"action":"export-psks","result":"denied"}]`
+	const want = `{"items":[{"action":"export-psks","result":"ok","subject":"1 keys"},` +
+		`{"action":"export-psks","result":"denied"}]`
 	if !strings.HasPrefix(string(raw), want) {
 		t.Errorf("the audit log has %s, want %s", raw, want)
 	}

@@ -37,11 +37,12 @@ func (a *app) userCommand() *cli.Command {
 	ls.Description = "  flotilla user ls --filter state=disabled\n  flotilla user ls --filter scheme=imported"
 	show := a.showCommand("user", client.PathUsers)
 	show.ArgsUsage = "NAME"
+	stored := []*cli.Command{ls, show, a.userAdd(), a.userSet(), a.userRemove(), a.userRevoke(), a.userImport(), a.userExport()}
 	return &cli.Command{
 		Name: "user", Usage: "manage MQTT users, their passwords and their pre-shared keys", Category: categoryAccess,
 		Description: "The cluster stores these users. A node authenticates them if its auth.chain " +
 			"contains\n{type: builtin}.",
-		Subcommands: []*cli.Command{ls, show, a.userAdd(), a.userSet(), a.userRemove(), a.userRevoke(), a.userImport(), a.userExport(), {
+		Subcommands: append(stored, &cli.Command{
 			Name: "hash", Usage: "hash a password and print a line for a password file", ArgsUsage: "NAME",
 			Description: "The command prompts for the password, or reads it from --password-file or stdin. The printed\n" +
 				"hash does not work as a password. Send SIGHUP to a node to reload its password file.\n\n" +
@@ -53,7 +54,7 @@ func (a *app) userCommand() *cli.Command {
 					"selects the default"},
 			},
 			Action: action(1, 1, a.userHash),
-		}},
+		}),
 	}
 }
 

@@ -22,7 +22,8 @@ func TestOnlyTheExportShowsPreSharedKeys(t *testing.T) {
 	n := newFixture(t).start(t, "auth: {chain: [{type: builtin}]}\nlog: {level: debug}")
 	generated := strings.TrimSpace(n.do(t, "", "user", "add", "pump", "--generate-psk"))
 	n.save("psk_file", "meter:"+importedPSK+"\nweak:beef\n")
-	seen := n.do(t, "right\n", "user", "add", "ann") + n.do(t, setPSK+"\n", "user", "set", "ann", "--psk-file", "-", "--debug", "-o", "json")
+	seen := n.do(t, "right\n", "user", "add", "ann")
+	seen += n.do(t, setPSK+"\n", "user", "set", "ann", "--psk-file", "-", "--debug", "-o", "json")
 	seen += n.do(t, "", "user", "import", "psk_file", "--psk", "--debug")
 	requireText(t, seen, `"has_psk": true`, "keys: 2 added", "shorter than 16 bytes: 1, the first in line 2")
 	requireText(t, n.do(t, "", "user", "export", "--psk"),

@@ -48,7 +48,8 @@ func newTerminated(t *testing.T, program, listenerKeys string) *terminated {
 		p.check(err)
 		*addr = fmt.Sprintf("127.0.0.1:%d", port)
 	}
-	listeners := fmt.Sprintf("listeners=[{name: proxied, addr: %q, trusted_proxies: [127.0.0.1], %s}]", p.listening, listenerKeys)
+	listeners := fmt.Sprintf("listeners=[{name: proxied, addr: %q, trusted_proxies: [127.0.0.1], %s}]",
+		p.listening, listenerKeys)
 	p.node = harness.Start(t, harness.Options{Flags: []string{
 		"--set", "settings.shards=1", "--set", "auth.chain=[{type: builtin}]", "--set", listeners,
 	}}).Nodes[0]
@@ -127,7 +128,8 @@ func TestPSKThroughStunnel(t *testing.T) {
 		{"no password", "pump", generated, []string{"-u", "pump"}, false},
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
-		args := append(harness.HostPort(t, p.front), "--psk-identity", c.identity, "--psk", c.key, "-q", "1", "-t", "a", "-m", "b")
+		args := append(harness.HostPort(t, p.front), "--psk-identity", c.identity, "--psk", c.key)
+		args = append(args, "-q", "1", "-t", "a", "-m", "b")
 		out, err := exec.CommandContext(ctx, "mosquitto_pub", append(args, c.args...)...).CombinedOutput()
 		if cancel(); (err == nil) != c.accepted {
 			t.Errorf("%s: %v: %s", c.name, err, out)

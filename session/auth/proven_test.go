@@ -80,7 +80,7 @@ func TestImportPSKsReadsWhatMosquittoReads(t *testing.T) {
 	for _, c := range []struct{ text, users, problem, warning string }{
 		{text: "# keys\r\n\r\n pump 7 : " + strings.ToUpper(long) + " \r\n", users: "[{pump 7 " + long + "}]"},
 		{text: "a::" + long + ":note", users: "[{a " + long + "}]", warning: "second colon"},
-		{text: "a:" + long + "\nb:00beef\nc:01", users: "[{a " + long + "} {b 00beef} {c 01}]", warning: ": 2, the first in line 2"},
+		{text: "#\nb:00beef\nc:01", users: "[{b 00beef} {c 01}]", warning: ": 2, the first in line 2"},
 		{text: "a:12345\nb:012\nc:00012\nd:00001", users: "[{a 012345} {b 12} {c 0012} {d 000001}]", warning: "odd number"},
 		{text: "a:" + long + "\na:ff" + long, users: "[{a " + long + "}]", problem: "line 2: duplicate"},
 		{text: "a:0x" + long, users: "[]", problem: "hexadecimal digits"},
