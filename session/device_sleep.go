@@ -126,11 +126,12 @@ func (c *Conn) answerWakeLocked() {
 }
 
 // serveEmptyWake serves a wake for which the shard had nothing to deliver. The connection does not own the
-// session, so it remains a handshake: it waits only for the DISCONNECT, within the handshake's deadline.
+// session, so it remains a handshake: it waits only for the DISCONNECT, for Config.ConnectTimeout at most.
 func (c *Conn) serveEmptyWake(ack *mqtt.Connack) {
 	if e, ok := c.nc.(interface{ Established() }); ok {
 		e.Established()
 	}
+	_ = c.nc.SetReadDeadline(time.Now().Add(c.srv.cfg.ConnectTimeout))
 	ack.SessionPresent = true
 	c.mu.Lock()
 	if c.cause.kind == 0 {

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"net/netip"
@@ -41,6 +40,15 @@ type deviceRun struct {
 func withDevices(t *testing.T, fn func(r *deviceRun)) {
 	bubble(t, 34, func(t *testing.T, o Options) {
 		o.Shards = 1
+		o.Configure = func(cfg *cluster.Config) {
+			for i, user := range []string{"meters", "others"} {
+				cfg.Listeners = append(cfg.Listeners, transport.ClientConfig{
+					Name: user, Addr: fmt.Sprint(cfg.NodeID, ":", 1884+i), Protocol: transport.ProtocolSN, User: user,
+					Networks: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},
+					SN:       transport.SNConfig{QoSMinusOne: true, Forwarders: true},
+				})
+			}
+		}
 		r := &deviceRun{World: NewWorld(t, o), t: t}
 		t.Cleanup(func() {
 			r.Close(false)
@@ -56,22 +64,8 @@ func withDevices(t *testing.T, fn func(r *deviceRun)) {
 // boot starts nodes that are down, and waits until all nodes serve MQTT-SN.
 func (r *deviceRun) boot(ms ...*machine) {
 	r.t.Helper()
-	r.wg.Wait() // for the nodes that have crashed
 	for _, m := range ms {
-		r.Hub.PowerOn(m.host)
-		cfg := r.config(m, m.gen)
-		for i, user := range []string{"meters", "others"} {
-			cfg.Listeners = append(cfg.Listeners, transport.ClientConfig{
-				Name: user, Addr: fmt.Sprint(m.host, ":", 1884+i), Protocol: transport.ProtocolSN, User: user,
-				Networks: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},
-				SN:       transport.SNConfig{QoSMinusOne: true, Forwarders: true},
-			})
-		}
-		n, err := cluster.Start(context.Background(), cfg)
-		r.must(n, err)
-		r.mu.Lock()
-		m.node = n
-		r.mu.Unlock()
+		r.Start(m)
 	}
 	r.must(nil, r.WaitReady())
 	for _, m := range r.nodes {
