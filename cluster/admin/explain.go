@@ -307,6 +307,9 @@ func (ad *Admin) clientReasons(e *view.ClientExplanation) (out []string) {
 			"down, or the client is disconnecting", *s.Owner)
 	case s.Connected:
 		say("connected to %s since %s", e.Client.Node, e.Client.ConnectedAt.UTC().Format(time.RFC3339))
+	case s.SN != nil && s.SN.SleepUntil != nil:
+		say("the MQTT-SN client is asleep: it gets its messages when it wakes, and counts as lost unless it wakes by %s",
+			s.SN.SleepUntil.UTC().Format(time.RFC3339))
 	default:
 		say("not connected%s", last)
 		if s.ExpiresAt != nil {

@@ -191,7 +191,7 @@ func refusal(code command.ResultCode) error {
 		return fmt.Errorf("%w: its session belongs to another user; flotilla session show reports that user, and "+
 			"flotilla session rm frees the ID", session.ErrRefused(mqtt.ClientIdentifierNotValid, "client ID is not allowed"))
 	case command.NotAsleep:
-		return session.ErrRefused(mqtt.ClientIdentifierNotValid, "the client ID has no sleeping session")
+		return session.ErrRefused(mqtt.ImplementationSpecificError, "the client ID has no sleeping session")
 	case command.Invalid:
 		return session.ErrRefused(mqtt.ImplementationSpecificError, "invalid command")
 	default:

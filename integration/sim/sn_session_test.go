@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -141,6 +142,9 @@ func TestSNOperatorsAndMQTTClientsEndASleep(t *testing.T) {
 		if want := []view.TopicID{{ID: topic, Topic: "cmd/removed", Known: true}}; sn.State != view.SNAsleep || sn.SleepS != 600 ||
 			left < 4*time.Minute || left > 26*time.Minute || !reflect.DeepEqual(sn.Topics, want) { // one clock may be 10 minutes off
 			r.t.Errorf("the session shows %+v, with %v left", sn, left)
+		}
+		if e, err := r.admin().ExplainClient(ctx, "removed"); err != nil || !strings.Contains(fmt.Sprint(e), "is asleep") {
+			r.t.Errorf("the explanation is %+v, %v", e, err)
 		}
 		r.must(r.admin().EndSession(ctx, "removed"))
 		r.wantSeen("will/removed=gone")

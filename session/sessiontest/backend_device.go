@@ -63,7 +63,7 @@ func (n *Node) wake(req *session.ConnectRequest) (session.Attached, error) {
 	s := cl.sessions[req.Key]
 	if s == nil || !s.sleeps() || s.user != req.Username {
 		cl.mu.Unlock()
-		return session.Attached{}, session.ErrRefused(mqtt.ClientIdentifierNotValid, "the client ID has no sleeping session")
+		return session.Attached{}, session.ErrRefused(mqtt.ImplementationSpecificError, "the client ID has no sleeping session")
 	}
 	prev, prevEpoch := s.owner, s.epoch
 	if prev != nil {
