@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"reflect"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -39,7 +40,8 @@ func TestClientRestrictedToOneSuiteLogsInAsItsIdentity(t *testing.T) {
 				sent := s.tap("node", "device")
 				c := s.loginWith(s.socket("device", ":0"), "pump", suite)
 				l := s.echo(c, "connect")
-				if want := (Identity{PSKIdentity: "pump", Proven: "user pump"}); l.Identity() != want || l.Transport() != "dtls" {
+				if want := (Identity{PSKIdentity: "pump", Proven: "user pump"}); !reflect.DeepEqual(l.Identity(), want) ||
+					l.Transport() != TransportDTLS {
 					s.t.Fatalf("the link is %s with %+v", l.Transport(), l.Identity())
 				}
 				if got := len(sent.last()) - len("connect"); got != l.Overhead() {
@@ -274,10 +276,6 @@ func TestUnknownIdentityLooksLikeAWrongKey(t *testing.T) {
 		if answers[0] != answers[1] {
 			s.t.Fatalf("a wrong key gets %s, and an unknown identity %s", answers[0], answers[1])
 		}
-		log := fmt.Sprint(s.logs.FilterMessageSnippet("client refused").All())
-		if !strings.Contains(log, `"pump"`) || !strings.Contains(log, `"nobody"`) || strings.Contains(log, "secret") {
-			s.t.Fatalf("the log has %s", log)
-		}
 		s.mu.Lock()
 		failures := s.failures
 		s.mu.Unlock()
@@ -315,6 +313,9 @@ func TestAssociationEndsWithItsKey(t *testing.T) {
 					}
 					s.wantReceived("connect")
 					s.wantClosed(l)
+					if log := fmt.Sprint(s.logs.All()); !strings.Contains(log, "pump") || strings.Contains(log, "secret") {
+						s.t.Fatalf("the log has %s", log)
+					}
 				})
 			})
 		}

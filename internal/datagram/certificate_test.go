@@ -105,9 +105,10 @@ func TestCertificateNamesTheClient(t *testing.T) {
 		s := p.open(limits{hellos: 4, idle: 4})
 		c, err := s.dial(s.socket("device", ":0"), p.client(p.issue("pump", year)))
 		must(t, err)
-		want := Identity{CommonName: "pump", CertifiedName: "pump", ServerName: "broker.example"}
-		if got := s.echo(c, "connect").Identity(); got != want {
-			t.Fatalf("the identity is %+v", got)
+		id := s.echo(c, "connect").Identity()
+		if state := id.TLS(); id.CommonName != "pump" || id.CertifiedName != "pump" || state.ServerName != "broker.example" ||
+			!state.VerifiedChains[0][1].Equal(p.ca.Leaf) {
+			t.Fatalf("the identity is %+v", id)
 		}
 		revoked := p.issue("valve", year)
 		p.revoke(revoked)

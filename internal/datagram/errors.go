@@ -12,7 +12,6 @@ var (
 	errReplaced   = errors.New("a new handshake replaced the DTLS association")
 	errDiscarded  = errors.New("the listener has closed")
 	errKeyChanged = errors.New("the pre-shared key was changed or removed, or its user was disabled")
-	errWrongKey   = errors.New("unknown PSK identity or wrong key")
 	errSequence   = errors.New("a resumed DTLS association repeated a sequence number")
 )
 

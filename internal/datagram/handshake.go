@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"fmt"
 
 	"github.com/pion/dtls/v3"
 
@@ -63,7 +62,7 @@ func (a *association) serverOptions() []dtls.ServerOption {
 	}
 	return append(options, dtls.WithClientAuth(mode), dtls.WithClientCAs(files.ClientCAs),
 		dtls.WithVerifyPeerCertificate(func(_ [][]byte, chains [][]*x509.Certificate) error {
-			a.proof.chains, a.proof.verifiedWith = chains, files.ClientCAs
+			a.proof.Chains, a.proof.verifiedWith = chains, files.ClientCAs
 			a.proof.CommonName, a.proof.CertifiedName = t.base.Names(chains)
 			return t.base.CheckRevoked(chains)
 		}))
@@ -117,7 +116,7 @@ func (a *association) established() error {
 	if cause != nil {
 		return cause
 	}
-	if err := ticket.Hold(a.proof.chains); err != nil {
+	if err := ticket.Hold(a.proof.Chains); err != nil {
 		return err
 	}
 	ticket.Accepted(TransportDTLS)
@@ -137,10 +136,8 @@ func (a *association) reportFailure() {
 	case stage == stageHello:
 		base.Drop(dropUnverified)
 	case a.proof.key != nil:
-		base.Refuse(peer, refusedKey, fmt.Errorf("%w: identity %q", errWrongKey, a.proof.name()))
-		if h, ok := a.table.handler.(LoginObserver); ok {
-			h.LoginFailed(a.origin.remote, a.proof.name())
-		}
+		base.Refuse(peer, refusedKey, nil)
+		a.table.handler.LoginFailed(a.origin.remote, a.proof.name())
 	case errors.Is(cause, errEvicted): // the admission has counted it
 	case errors.Is(cause, errExpired), errors.Is(cause, errReplaced):
 		base.Refuse(peer, transport.RefusedTimeout, nil)

@@ -1,6 +1,8 @@
 package datagram
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"net/netip"
 	"time"
 )
@@ -19,12 +21,8 @@ type Handler interface {
 	// Closed reports that a DTLS association has ended. It is the last call for that link, and never comes
 	// from inside a method of Link.
 	Closed(l Link)
-}
-
-// LoginObserver is an optional interface of a Handler.
-type LoginObserver interface {
-	// LoginFailed reports a handshake with an unknown PSK identity or a wrong key. The address is verified,
-	// and the identity is only a claim.
+	// LoginFailed reports a handshake with an unknown PSK identity or a wrong key, which the port does not
+	// log. The address is verified, and the identity is only a claim. It must not block.
 	LoginFailed(peer netip.AddrPort, identity string)
 }
 
@@ -73,6 +71,16 @@ type Identity struct {
 	CommonName, CertifiedName string
 	// ServerName is the host name that the peer has asked a certificate for (SNI).
 	ServerName string
+	// Chains are the verified chains of the client certificate. Nobody may modify them.
+	Chains [][]*x509.Certificate
+}
+
+// TLS returns what login backends need to know of a handshake with certificates, or nil if there is nothing.
+func (id Identity) TLS() *tls.ConnectionState {
+	if id.ServerName == "" && len(id.Chains) == 0 {
+		return nil
+	}
+	return &tls.ConnectionState{HandshakeComplete: true, ServerName: id.ServerName, VerifiedChains: id.Chains}
 }
 
 // Credential is the pre-shared key of a user.

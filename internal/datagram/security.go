@@ -64,7 +64,6 @@ type proof struct {
 	Identity
 	key    []byte
 	serial uint64
-	chains [][]*x509.Certificate
 	// verifiedWith is the last set of CAs that has accepted the certificate. Only the goroutine of the
 	// association uses it.
 	verifiedWith *x509.CertPool
@@ -94,10 +93,10 @@ func (t *table) checkKey(p *proof) error {
 
 // checkCertificate returns an error if the client certificate of a handshake would no longer be accepted.
 func (t *table) checkCertificate(p *proof) error {
-	if len(p.chains) == 0 {
+	if len(p.Chains) == 0 {
 		return nil
 	}
-	chain, now := p.chains[0], time.Now()
+	chain, now := p.Chains[0], time.Now()
 	expired := slices.ContainsFunc(chain, func(c *x509.Certificate) bool { return now.After(c.NotAfter) })
 	if roots := t.base.TLS().ClientCAs; expired || roots != p.verifiedWith {
 		options := x509.VerifyOptions{
@@ -111,7 +110,7 @@ func (t *table) checkCertificate(p *proof) error {
 		}
 		p.verifiedWith = roots
 	}
-	return t.base.CheckRevoked(p.chains)
+	return t.base.CheckRevoked(p.Chains)
 }
 
 // silence gives every dtls.Conn the same disabled logger. The default factory allocates five loggers for each,

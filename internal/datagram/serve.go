@@ -116,7 +116,7 @@ func (a *association) mayDeliver() bool {
 	a.mu.Lock()
 	a.ticket = ticket
 	a.mu.Unlock()
-	if err := ticket.Hold(a.proof.chains); err != nil {
+	if err := ticket.Hold(a.proof.Chains); err != nil {
 		a.revoke(err)
 		return false
 	}
