@@ -68,6 +68,12 @@ func (c *Control) answerJoiner(h *form.Hello) form.Hello {
 		c.Log.Debug("cannot admit a node at the moment", zap.String("peer", rec.ID), zap.Error(err))
 		return reply
 	}
+	// The joiner stores this answer for good. A node that has just restarted can pass the request to the leader
+	// before its own replica knows the cluster or the members.
+	if err := c.groups.Barrier(ctx); err != nil {
+		c.Log.Debug("cannot tell an admitted node the members yet", zap.String("peer", rec.ID), zap.Error(err))
+		return reply
+	}
 	v := c.groups.View()
 	a := &form.Agreement{ClusterID: v.ClusterID}
 	for _, id := range slices.Sorted(maps.Keys(v.Nodes)) {

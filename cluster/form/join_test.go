@@ -7,6 +7,8 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/transport"
@@ -48,4 +50,27 @@ func TestJoiningOnlyItselfIsRefused(t *testing.T) {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}
+}
+
+// TestJoinerIgnoresAnAnswerWithoutACluster: an older member that has just restarted admits a node before it
+// knows the cluster's ID. A joiner that stored this answer would refuse every peer for good.
+func TestJoinerIgnoresAnAnswerWithoutACluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &formingNodes{servers: map[string]*HelloServer{}}
+		_, member := f.node(t, t.TempDir(), "n1", 0, nil)
+		knows := time.Now().Add(3 * time.Second)
+		member.Admit = func(*Hello) Hello {
+			agreed := &Agreement{}
+			if time.Now().After(knows) {
+				agreed.ClusterID = "c1"
+			}
+			return Hello{Self: member.Get().Self, Formed: true, Admitted: true, Agreed: agreed}
+		}
+		fm, h := f.node(t, t.TempDir(), "n2", 0, []string{"n1:7400"})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := fm.Run(ctx, h); err != nil || fm.Identity.ClusterID() != "c1" {
+			t.Errorf("%v, in cluster %q", err, fm.Identity.ClusterID())
+		}
+	})
 }
