@@ -120,7 +120,10 @@ func (r *reconciler) round(ctx context.Context, v *state.ControlView) {
 	}
 	r.finish(ctx, g, v, moving)
 	r.rebalancing(ctx, v, p, moving)
-	if !moving && (!splitting || v.Split != nil && v.Split.Phase != command.SplitCopying) && time.Since(r.leaders) > leadersEvery {
+	if splitting && (v.Split == nil || v.Split.Phase == command.SplitCopying) {
+		r.leaders = time.Now() // a transfer right after the commit would prolong the pause by another route dump
+	}
+	if !moving && time.Since(r.leaders) > leadersEvery {
 		r.leaders = time.Now()
 		r.spreadLeaders(ctx, v)
 	}

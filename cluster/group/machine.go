@@ -3,6 +3,7 @@ package group
 import (
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
@@ -40,6 +41,7 @@ type shardMachine struct {
 	clock *clock
 	cut   chan<- struct{} // see Replica
 	swept atomic.Int64    // when the last write-back was requested or ended, in Unix ns
+	cutAt atomic.Int64    // when the last cut was applied, in Unix ns
 }
 
 // Load implements raftfsm.Machine. Installing a snapshot skips entries, so Load compensates for their
@@ -71,6 +73,9 @@ func (m *shardMachine) Apply(index, term uint64, entry []byte) (any, error) {
 		m.followParent(before)
 	} else {
 		m.clock.observe(term, m.Shard.Clock())
+	}
+	if effects.Cut {
+		m.cutAt.Store(time.Now().UnixNano())
 	}
 	if len(entry) < command.PartSize/2 {
 		m.gs.SmallEntries.Add(1)

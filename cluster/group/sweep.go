@@ -13,6 +13,11 @@ const (
 	// sweepTime limits how long one write-back looks for such inboxes. A split leaves tens of thousands of them,
 	// and each costs a seek.
 	sweepTime = 25 * time.Millisecond
+	// afterCut is how long a replica postpones the write-back of a cut. Clients wait until the gateways have the
+	// new routes, and deleting the other half's records would compete with that for the CPU.
+	afterCut = 2 * time.Second
+	// afterCutBytes is how much may become dirty in that time.
+	afterCutBytes = 64 << 20
 )
 
 // sweepTimer is the state.Options.SweepTimer of all replicas.
@@ -31,6 +36,12 @@ func (m *shardMachine) WriteBack() error {
 
 // DirtyBytes implements raftfsm.Machine.
 func (m *shardMachine) DirtyBytes() int {
+	if at := m.cutAt.Load(); at != 0 {
+		if time.Since(time.Unix(0, at)).Abs() < afterCut && m.Shard.DirtyBytes() < afterCutBytes {
+			return 0
+		}
+		m.cutAt.Store(0)
+	}
 	if m.Sweeping() {
 		now, last := time.Now().UnixNano(), m.swept.Load()
 		if now-last >= int64(sweepEvery) && m.swept.CompareAndSwap(last, now) {

@@ -125,3 +125,25 @@ func TestSweepLeavesTimeForClients_I37(t *testing.T) {
 		}
 	})
 }
+
+func TestWriteBackWaitsAfterACut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &shardMachine{Shard: state.NewShard(1, state.Options{})}
+		if err := m.Shard.Load(statetest.NewMemStore()); err != nil {
+			t.Fatal(err)
+		}
+		connect := command.AppendConnect(nil, &command.Connect{Key: command.SessionKey{ClientID: "c"}, Node: "n1", Incarnation: 1})
+		entry := command.BuildEntry(nil, &command.Header{Time: 1}, command.AppendBatch(nil, &command.BatchHeader{}, connect))
+		if _, _, err := m.Shard.Apply(1, entry); err != nil {
+			t.Fatal(err)
+		}
+		m.cutAt.Store(time.Now().UnixNano())
+		if n := m.DirtyBytes(); n != 0 {
+			t.Errorf("%d bytes are due right after the cut", n)
+		}
+		time.Sleep(afterCut)
+		if m.DirtyBytes() == 0 {
+			t.Errorf("nothing is due %v after the cut", afterCut)
+		}
+	})
+}

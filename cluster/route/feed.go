@@ -2,6 +2,7 @@ package route
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -60,6 +61,8 @@ type Feed struct {
 	// Current returns the shard's generation, and whether the feed may send dumps now. It must not block. It is
 	// set before the feed is used, and may be nil.
 	Current func() (generation uint32, dumps bool)
+	// Local is the ID of the leader's own node. It is set before the feed is used.
+	Local string
 	// InParts is true if all gateways accept a change that spans several frames (local.FeatureRouteParts).
 	// Otherwise a change that is too large for one frame fails, and a dump delivers it instead.
 	InParts atomic.Bool
@@ -188,6 +191,11 @@ func (f *Feed) sync(nodes []string) {
 		return
 	}
 
+	// The local table installs a dump on this goroutine, so the other gateways get theirs first.
+	if i := slices.IndexFunc(targets, func(t target) bool { return t.node == f.Local }); i >= 0 {
+		last := len(targets) - 1
+		targets[i], targets[last] = targets[last], targets[i]
+	}
 	index, all := f.dump()
 	for _, t := range targets {
 		var routes []router.RouteChange

@@ -300,3 +300,15 @@ func TestGatewaysShareOneDump(t *testing.T) {
 		t.Errorf("%d dumps were built for %d frames, want 1 for 3", dumps, len(g.frames))
 	}
 }
+
+func TestLocalGatewayGetsTheDumpLast(t *testing.T) {
+	for _, local := range []string{"a", "b", "c"} {
+		g := &fakeGateways{}
+		f := newTestFeed(g, 7)
+		f.Local = local
+		f.SetGateways(map[string]uint64{"a": 1, "b": 1, "c": 1}, true)
+		if len(g.frames) != 3 || g.frames[2].node != local {
+			t.Errorf("the leader on %s sent %+v", local, g.frames)
+		}
+	}
+}

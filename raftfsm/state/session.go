@@ -62,6 +62,7 @@ type session struct {
 	inStore  bool // has a record there
 	subsNew  bool // has subscriptions that are not in the store
 	ended    bool
+	moved    bool // belongs to the other half of a split
 	digest   sum
 	woken    uint64 // publish counter or entry index of the last mark, see matcher
 	matched  uint64

@@ -1,5 +1,7 @@
 package state
 
+import "slices"
+
 // timer is the place of a session in a heap of due times.
 type timer struct {
 	due int64
@@ -71,6 +73,24 @@ func (t *timers) remove(ss *session) {
 	t.at(moved).pos = i + 1
 	t.up(i)
 	t.down(t.at(moved).pos - 1)
+}
+
+// removeAll removes the sessions that match. For half of a large heap, rebuilding it is several times faster
+// than removing them one by one.
+func (t *timers) removeAll(match func(*session) bool) {
+	t.heap = slices.DeleteFunc(t.heap, func(ss *session) bool {
+		if !match(ss) {
+			return false
+		}
+		*t.at(ss) = timer{}
+		return true
+	})
+	for i, ss := range t.heap {
+		t.at(ss).pos = i + 1
+	}
+	for i := len(t.heap)/2 - 1; i >= 0; i-- {
+		t.down(i)
+	}
 }
 
 // first is the earliest due time, 0 for none.

@@ -96,6 +96,10 @@ func (s *Shard) dropForeign() {
 	}
 	s.routeChanges() // the leader sends a new dump in their place
 	moved := s.sessions.extract(foreign)
+	for _, ss := range moved {
+		ss.moved = true
+	}
+	s.timers.removeAll(func(ss *session) bool { return ss.moved })
 	s.ops.list = slices.Grow(s.ops.list, 2*len(moved)+s.subscriptions/2)
 	for _, ss := range moved {
 		s.dropSession(ss)
