@@ -22,7 +22,7 @@ type peerKey struct {
 func (p peer) key() peerKey { return peerKey{link: p.link.Key(), node: p.node, forwarded: p.forwarded} }
 
 // plain reports whether the peer's source address could be forged.
-func (p peer) plain() bool { return p.link.Transport() == "sn" }
+func (p peer) plain() bool { return p.link.Transport() == datagram.TransportPlain }
 
 func (p peer) encode(packet mqttsn.Packet) ([]byte, error) {
 	if p.forwarded {
