@@ -2,8 +2,10 @@ package session
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"hash/maphash"
+	"net"
 	"net/netip"
 	"sync"
 	"time"
@@ -21,7 +23,17 @@ type UnconnectedPublish struct {
 	Topic        string
 	Payload      []byte
 	Retain       bool
+	// TLS is the result of the sender's DTLS handshake with certificates, or nil.
+	TLS *tls.ConnectionState
 }
+
+// handshakeOnly stands in for the connection of such a sender, of which the login calls only TLS.
+type handshakeOnly struct {
+	net.Conn
+	state *tls.ConnectionState
+}
+
+func (h handshakeOnly) TLS() *tls.ConnectionState { return h.state }
 
 // PublishUnconnected publishes a message with QoS 0 for the user that meta logs in as. Bans, the ACL, limits
 // and quotas apply as on a connection, and the rate limits of a client apply to the sender's IP address. It
@@ -42,7 +54,7 @@ func (s *Server) PublishUnconnected(ctx context.Context, meta Meta, p Unconnecte
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.BackendTimeout)
 	defer cancel()
 	// This Conn is never served. It lets the login and the records share their code with connections.
-	c := &Conn{srv: s, meta: meta, lim: s.limits.Load(), version: mqtt.V5, ctx: ctx}
+	c := &Conn{srv: s, nc: handshakeOnly{state: p.TLS}, meta: meta, lim: s.limits.Load(), version: mqtt.V5, ctx: ctx}
 	if err := c.authenticate(&mqtt.Connect{Version: mqtt.V5}, "", &mqtt.Connack{}); err != nil {
 		s.rejected(c, rejectLabel(err), err)
 		return err

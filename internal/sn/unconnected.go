@@ -37,7 +37,7 @@ type unconnectedMessage struct {
 // publishUnconnected queues a QoS -1 message. It never answers.
 func (g *Gateway) publishUnconnected(from peer, p *mqttsn.Publish) {
 	m := unconnectedMessage{link: from.link, key: from.key()}
-	m.Payload, m.Retain = p.Data, p.Retain
+	m.Payload, m.Retain, m.TLS = p.Data, p.Retain, m.link.Identity().TLS()
 	switch {
 	case !g.cfg.QoSMinusOne:
 		g.port.Drop(dropQoSMinusOne)
