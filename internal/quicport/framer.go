@@ -41,7 +41,7 @@ func parseHead(b []byte) (h head, missing int) {
 	}
 	body := 1 + width
 	h.size = body + int(remaining)
-	idAt, end := body, body+2
+	idAt, end, whole := body, body+2, false
 	switch h.kind {
 	case mqtt.TypePublish:
 		if end <= min(len(b), h.size) {
@@ -57,7 +57,7 @@ func parseHead(b []byte) (h head, missing int) {
 			end++
 		}
 	case mqtt.TypeConnect, mqtt.TypeSubscribe, mqtt.TypeUnsubscribe:
-		if h.size <= wholeLimit {
+		if whole = h.size <= wholeLimit; whole {
 			end = max(end, h.size)
 		}
 	}
@@ -72,7 +72,8 @@ func parseHead(b []byte) (h head, missing int) {
 	}
 	if h.kind == mqtt.TypePublish {
 		h.topic = b[body+2 : idAt]
-	} else if end == h.size {
+	}
+	if whole {
 		h.packet = b[:end]
 	}
 	return h, 0
