@@ -19,6 +19,7 @@ import (
 // site starts the shared brokers at their first use.
 type site struct {
 	dir   string
+	quic  *quicSite
 	one   func() (*cluster.Node, error)
 	three func() ([]*cluster.Node, error)
 	mu    sync.Mutex
@@ -43,6 +44,10 @@ func runTests(m *testing.M) int {
 	}
 	defer os.RemoveAll(dir)
 	shared = &site{dir: dir}
+	if shared.quic, err = newQUICSite(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
 	shared.one = sync.OnceValues(shared.startOne)
 	shared.three = sync.OnceValues(shared.startThree)
 	extras = newExtra(shared)
@@ -110,6 +115,7 @@ func config(dir string) (cluster.Config, error) {
 
 func start(cfg cluster.Config) (*cluster.Node, error) {
 	cfg.Registerer = prometheus.NewRegistry()
+	shared.quic.listen(&cfg)
 	return cluster.Start(context.Background(), cfg)
 }
 

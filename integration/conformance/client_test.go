@@ -75,7 +75,7 @@ func dial(t testing.TB, v mqtt.Version, opts ...func(*setup)) *client {
 	if s.node == nil {
 		s.node = broker(t)
 	}
-	nc, err := net.DialTimeout("tcp", s.node.Addrs().MQTT, patience)
+	nc, err := shared.quic.dial(s.node)
 	if err != nil {
 		t.Fatal(err)
 	}

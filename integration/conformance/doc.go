@@ -4,6 +4,10 @@
 // reason why none does), and tests that exchange raw packets with an in-process broker. The tests observe
 // only the bytes on a connection.
 //
+// The tests use TCP. This command runs them over QUIC:
+//
+//	FLOTILLA_TRANSPORT=quic go test -count=1 ./integration/conformance
+//
 // # Linking a test to a statement
 //
 // A test in any package of the repository covers the statements in its name. TestXxx_v5_MQTT_3_1_2_24 covers

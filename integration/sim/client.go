@@ -73,6 +73,9 @@ func (c *client) dial(ctx context.Context, node string) (*mqttc.Client, error) {
 			}
 		},
 		Dial: func(ctx context.Context, _ string) (net.Conn, error) {
+			if c.w.opt.Dial != nil {
+				return c.w.opt.Dial(ctx, "host-"+c.name, node)
+			}
 			return c.w.Hub.Node("host-"+c.name).Dial(ctx, node+":1883")
 		},
 		ClientID: c.name, SessionExpiry: expiry, KeepAlive: keepAlive, Session: c.session, Window: 8, Clean: c.clean,

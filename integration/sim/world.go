@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -68,6 +69,8 @@ type Options struct {
 	SnapshotAfter int64
 	// Configure, if set, changes the configuration of a node before each start, for example to add listeners.
 	Configure func(cfg *cluster.Config)
+	// Dial, if set, connects a client of the workload on a host to a node. The default is TCP.
+	Dial func(ctx context.Context, host, node string) (net.Conn, error)
 	// Dir takes the few small files that are on the real disk (node.json).
 	Dir string
 	// Progress follows the history's time, for a watchdog outside the bubble; nil: nobody looks.
