@@ -137,11 +137,12 @@ func TestADisconnectDirectlyBeforeConnectionCloseSuppressesTheWill(t *testing.T)
 func TestARestartedNodeResetsItsFormerClients(t *testing.T) {
 	simulate(t, func(r *rig) { r.cfg.QUIC.ResetKey = &[32]byte{1} }, func(t *testing.T, r *rig) {
 		d := r.connect(&mqtt.Connect{ClientID: "car"})
+		time.Sleep(10 * time.Second) // no acknowledgement or MTU probe is due any more
 		r.hub.Cut("broker", "device")
 		r.close()
 		r.open()
 		r.hub.Heal("broker", "device")
-		d.MustSend(t, publish("speed", strings.Repeat("8", 40), 1, 1))
+		d.MustSend(t, &mqtt.Pingreq{})
 		if _, ok := errors.AsType[*quic.StatelessResetError](d.closedBy()); !ok {
 			t.Errorf("the connection ended with %v", d.closedBy())
 		}

@@ -9,9 +9,10 @@ import (
 	"github.com/quic-go/quic-go"
 )
 
-// A connection ID consists of random bytes and a checksum.
+// A connection ID consists of random bytes and a checksum. It has the greatest length that QUIC allows, because
+// quic-go sends a stateless reset only for a datagram of more than 42 bytes, and a PINGREQ must get one.
 const (
-	idRandom   = 8
+	idRandom   = 16
 	idLength   = idRandom + 4
 	saltLength = 8
 )

@@ -59,7 +59,7 @@ export class Client {
     if (ca) options.ca = readFileSync(ca)
     c.version = version
     c.id = clientId
-    c.mqtt = mqtt.connect(url, options)
+    c.mqtt = url.startsWith('quic:') ? await (await import('./quic.mjs')).connect(url, options) : mqtt.connect(url, options)
     c.closed = new Promise((resolve) => c.mqtt.once('close', resolve))
     c.mqtt.on('message', (topic, payload, packet) => c.messages.put({
       topic, payload: payload.toString(), qos: packet.qos, retain: packet.retain, dup: packet.dup, properties: packet.properties,
