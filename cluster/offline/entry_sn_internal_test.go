@@ -11,10 +11,11 @@ func TestReportOfSNCommands(t *testing.T) {
 	will := command.Message{Topic: []byte("will"), Payload: []byte("secret")}
 	wake := command.Connect{Key: ref.SessionKey, Node: "n1", Incarnation: 2, Wake: true}
 	register := command.Register{Ref: ref, Topic: "a/b", Known: []uint16{7}}
+	setWill := command.SetWill{Ref: ref, Message: will.Append(nil)}
 	for want, cmd := range map[string][]byte{
 		"connect||wake on n1/2":             command.AppendConnect(nil, &wake),
 		"disconnect||sleep 60 s, sent to 0": command.AppendDisconnect(nil, &command.Disconnect{Ref: ref, SleepS: 60}),
-		"set-will|will|":                    command.AppendSetWill(nil, &command.SetWill{Ref: ref, Message: will.Append(nil)}),
+		"set-will|will|":                    command.AppendSetWill(nil, &setWill),
 		"set-will||no will":                 command.AppendSetWill(nil, &command.SetWill{Ref: ref}),
 
 		"register|a/b|by broker false, known IDs [7], unknown IDs []": command.AppendRegister(nil, &register),

@@ -88,7 +88,8 @@ func fillDevices(t *testing.T, o *operator) {
 
 	away := dialSN(t, snclient.Options{ClientID: "away", Will: &snclient.Will{Topic: "own/will", QoS: 1}})
 	check(t, away.Connect(ctx), away.UpdateWillMessage(ctx, []byte("kept")))
-	check(t, away.Publish(ctx, snclient.Message{Topic: "own/down/1", Payload: []byte("queued"), QoS: 1}), away.Disconnect(ctx))
+	check(t, away.Publish(ctx, snclient.Message{Topic: "own/down/1", Payload: []byte("queued"), QoS: 1}))
+	check(t, away.Disconnect(ctx))
 }
 
 func verifyDevices(t *testing.T, o *operator, dir string) {

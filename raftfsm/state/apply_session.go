@@ -297,7 +297,9 @@ func (s *Shard) applyNodeLost(n *command.NodeLost) command.ResultCode {
 	slices.SortFunc(lost, compareSID)
 	for _, ss := range lost {
 		if !ss.sleeping() { // an interrupted wake returns to sleep
-			s.fx.lost = append(s.fx.lost, Lost{Key: ss.key, Node: n.Node, Epoch: ss.epoch, Incarnation: ss.owner.key.incarnation})
+			s.fx.lost = append(s.fx.lost, Lost{
+				Key: ss.key, Node: n.Node, Epoch: ss.epoch, Incarnation: ss.owner.key.incarnation,
+			})
 		}
 		s.announceEnd(ss, reasonNodeLost, n.At)
 		s.loseConnection(ss, n.TellLeft)

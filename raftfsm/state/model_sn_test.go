@@ -23,7 +23,9 @@ type mSN struct {
 }
 
 // snTopicPool has three names of which a session can hold only two, so that IDs are evicted and refused.
-var snTopicPool = []string{"a/b", "c", "a/+", strings.Repeat("x", 30_000), strings.Repeat("y", 30_000), strings.Repeat("z", 30_000)}
+var snTopicPool = []string{
+	"a/b", "c", "a/+", strings.Repeat("x", 30_000), strings.Repeat("y", 30_000), strings.Repeat("z", 30_000),
+}
 
 // end is when a session expires if its client does nothing.
 func (s *mSession) end() int64 {
@@ -222,7 +224,8 @@ func (m *model) register(c *command.Register) command.Result {
 func (r *run) snCommand() ([]byte, command.Result) {
 	wall := rapid.SampledFrom([]int64{0, r.now, r.now, r.now + 5000, r.now + 60_000}).Draw(r.t, "wall clock")
 	ids := rapid.SliceOfN(rapid.Uint16Range(1, 4), 0, 2)
-	switch what := r.pick("command", []string{"connect", "wake", "wake", "sleep", "sleep", "register", "will", "tick"}); what {
+	what := r.pick("command", []string{"connect", "wake", "wake", "sleep", "sleep", "register", "will", "tick"})
+	switch what {
 	case "connect", "wake":
 		c, apply := r.connect(), r.m.connectAny
 		c.SN, c.DropWill, c.ConnectedAt = true, rapid.IntRange(0, 4).Draw(r.t, "drop will") == 0, wall
@@ -230,7 +233,8 @@ func (r *run) snCommand() ([]byte, command.Result) {
 			apply = r.m.wake
 		}
 		res := apply(c)
-		if ref := (command.SessionRef{SessionKey: c.Key, Epoch: res.Epoch}); res.Code == command.OK && !slices.Contains(r.refs, ref) {
+		ref := command.SessionRef{SessionKey: c.Key, Epoch: res.Epoch}
+		if res.Code == command.OK && !slices.Contains(r.refs, ref) {
 			r.refs = append(r.refs, ref)
 		}
 		return command.AppendConnect(nil, c), res
@@ -261,7 +265,9 @@ func (r *run) compareSN(mu *machineUnderTest) {
 	for key, s := range r.m.sess {
 		var want *state.SNInfo
 		if n := s.sn; n.used {
-			want = &state.SNInfo{Active: n.active, SleepS: n.sleepS, SleepUntil: n.until, KeptWill: n.kept != nil, Topics: n.topics}
+			want = &state.SNInfo{
+				Active: n.active, SleepS: n.sleepS, SleepUntil: n.until, KeptWill: n.kept != nil, Topics: n.topics,
+			}
 		}
 		got, _ := mu.s.Session(key)
 		if d := cmp.Diff(want, got.SN, cmpopts.EquateEmpty()); d != "" {

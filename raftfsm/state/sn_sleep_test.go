@@ -199,7 +199,8 @@ func TestRewindSkipsTopicIDsAndRestartsSleep(t *testing.T) {
 			if got := r.snOf("a"); got.SleepUntil != r.now+150_000 || got.Topics[0] != (command.TopicID{ID: 1, Name: "own"}) {
 				t.Errorf("at %d: %+v", r.now, got)
 			}
-			if id := r.one(command.OK, register(r.connect("a", viaSN), "next", false)).SN.TopicID; id != 2+command.MaxTopicIDs {
+			id := r.one(command.OK, register(r.connect("a", viaSN), "next", false)).SN.TopicID
+			if id != 2+command.MaxTopicIDs {
 				t.Errorf("the next topic ID is %d", id)
 			}
 			r.checkStore()
@@ -216,7 +217,8 @@ func sleepers(t tester, n int) (r *rig, bytesEach float64) {
 		ref := r.connect(id, viaSN, func(c *command.Connect) {
 			c.Username, c.HasWill, c.Will = "meters", true, command.Will{Message: msg("status/"+id, "offline", 1)}
 		})
-		r.do(sub(ref, filters(1, "cmd/"+id)...), register(ref, "cmd/"+id, false), register(ref, "data/"+id, false), sleep(ref, 3600, 0))
+		r.do(sub(ref, filters(1, "cmd/"+id)...), register(ref, "cmd/"+id, false), register(ref, "data/"+id, false))
+		r.one(command.OK, sleep(ref, 3600, 0))
 		if i%1000 == 0 {
 			r.writeBack()
 		}

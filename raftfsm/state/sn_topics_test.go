@@ -29,7 +29,8 @@ func TestTopicIDsEvictTheOldestOfTheBroker(t *testing.T) {
 		{"3", true, 1026, []uint16{4}},
 		{"4", false, 1027, []uint16{1026}},
 	} {
-		if got := r.one(command.OK, register(ref, c.topic, c.byBroker)).SN; got.TopicID != c.id || !slices.Equal(got.Forgotten, c.forgotten) {
+		got := r.one(command.OK, register(ref, c.topic, c.byBroker)).SN
+		if got.TopicID != c.id || !slices.Equal(got.Forgotten, c.forgotten) {
 			t.Fatalf("%+v: got %+v", c, got)
 		}
 		r.writeBack()
@@ -108,7 +109,8 @@ func TestSleepersMoveWithASplit(t *testing.T) {
 		r.one(command.NotOwner, register(refs[1], "u", false))
 		r.one(command.NotOwner, setWill(refs[1], nil))
 		r.checkStore()
-		if r.s.Sleeping() != 1 || r.st.Count("K") != 1 || r.s.Usage("").InboxBytes != 6 || len(r.snOf(refs[0].ClientID).Topics) != 1 {
+		if r.s.Sleeping() != 1 || r.st.Count("K") != 1 || r.s.Usage("").InboxBytes != 6 ||
+			len(r.snOf(refs[0].ClientID).Topics) != 1 {
 			t.Errorf("shard %d: %+v, %d tables, %+v", r.s.ID(), r.s.Stats(), r.st.Count("K"), r.s.Usage(""))
 		}
 		r.after(150_000)
