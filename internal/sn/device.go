@@ -124,7 +124,8 @@ func (d *device) take() (tasks []func(), p mqttsn.Packet) {
 	defer d.mu.Unlock()
 	tasks, d.tasks, d.poked = d.tasks, nil, false
 	if len(d.packets) > 0 {
-		p, d.packets = d.packets[0], shift(d.packets)
+		p = d.packets[0]
+		d.packets = shift(d.packets)
 	}
 	return tasks, p
 }

@@ -326,7 +326,7 @@ func describe(datagrams [][]byte) string {
 		if err != nil {
 			return err.Error()
 		}
-		parts = append(parts, fmt.Sprintf("%s%+.40v", p.Type(), p))
+		parts = append(parts, fmt.Sprintf("%s%+v", p.Type(), p))
 	}
 	return "[" + strings.Join(parts, ", ") + "]"
 }

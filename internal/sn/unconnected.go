@@ -107,7 +107,8 @@ func (u *unconnected) pop() (m unconnectedMessage, ok bool) {
 	if u.running = len(u.queue) > 0; !u.running {
 		return m, false
 	}
-	m, u.queue = u.queue[0], shift(u.queue)
+	m = u.queue[0]
+	u.queue = shift(u.queue)
 	u.bytes -= len(m.Payload)
 	if u.perPeer[m.key]--; u.perPeer[m.key] == 0 {
 		delete(u.perPeer, m.key)
