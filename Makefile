@@ -28,7 +28,8 @@ SHORT        = $$($(GO) list ./... | grep -vE '/flotilla/(cluster|integration|cm
 # The concurrent packages; conformance runs whole nodes. Pebble's tag leaves out a C library that releases lack.
 RACE_PKGS   ?= ./transport ./transport/socket ./router ./session ./session/auth/... \
 	./cluster $(addprefix ./cluster/,event gateway lane origin payload peer route webhook) \
-	./internal/journal ./internal/recording ./cluster/internal/trace ./cmd/flotilla-connect/flow ./integration/conformance
+	./internal/journal ./internal/recording ./cluster/internal/trace ./cmd/flotilla-connect/flow ./integration/conformance \
+	$(addprefix ./internal/,quicport datagram sn snclient)
 # Pebble checks its invariants in race builds, so the tests that write much take minutes. These run concurrently.
 RACE_RAFT   ?= Simulation|Beside
 RACE         = CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -tags pebblegozstd
@@ -160,6 +161,14 @@ growth: ## from one shard on three nodes to eight shards on seven under traffic
 .PHONY: split-pause
 split-pause: ## the longest gap between acknowledgements while 100,000 sessions with 1 GB of queues are split
 	FLOTILLA_SPLIT_SESSIONS=$${FLOTILLA_SPLIT_SESSIONS:-100000} $(GO) test -v -count=1 -timeout 90m -run '^TestSplitPause$$' ./integration/failover
+
+.PHONY: sleepers
+sleepers: ## 10,000 sleeping MQTT-SN devices, 10 % datagram loss and a crashed node, in simulated time
+	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -timeout 20m -run '^TestSleepingDevices$$' ./integration/sim
+
+.PHONY: wakes
+wakes: ## empty MQTT-SN wakes per second on three nodes
+	FLOTILLA_SCENARIOS=1 FLOTILLA_WAKE_SECONDS=20 $(GO) test -v -count=1 -run '^TestEmptyWakeRate$$' ./integration/limits
 
 .PHONY: steady
 steady: build ## CPU saturation and slow disks disconnect nobody and fire no will (ten minutes, both at once)

@@ -126,6 +126,12 @@ func layers() map[string]int {
 		"internal/timerange":        0,
 		"cluster/internal/timeline": 7,
 
+		"internal/mqttsn":   0,
+		"internal/snclient": 1,
+		"internal/quicport": 2,
+		"internal/datagram": 2,
+		"internal/sn":       3,
+
 		"cmd/flotilla/bench/internal/slow":   0,
 		"cmd/flotilla/bench/internal/outage": 15,
 
@@ -221,6 +227,8 @@ func owners() map[string][]string {
 		"github.com/go-jose/go-jose":           {"session/auth/external"},
 		"github.com/minio/minio-go":            {"cmd/flotilla/internal/backupstore"},
 		"go.opentelemetry.io":                  {"cmd/flotilla/internal/telemetry"},
+		"github.com/quic-go":                   {"internal/quicport"},
+		"github.com/pion":                      {"internal/datagram"},
 		"github.com/soheilhy/cmux":             {"transport"},
 		"github.com/coder/websocket":           {"transport", "cmd/flotilla/mqttc"},
 		"github.com/urfave/cli":                {"cmd/flotilla"},

@@ -17,15 +17,16 @@ const roomFiles = 30
 // or define exported names that released versions promise, so they cannot move to another package.
 func crowdedRooms() map[string]int {
 	return map[string]int{
-		"api":             36,
-		"api/view":        31,
+		"api":             37,
+		"api/view":        33,
 		"cluster/admin":   31,
-		"cluster/gateway": 38,
-		"cmd/flotilla":    68,
+		"cluster/gateway": 39,
+		"cmd/flotilla":    73,
 		"raftfsm":         47,
-		"raftfsm/command": 34,
-		"raftfsm/state":   84,
-		"session":         46,
+		"raftfsm/command": 36,
+		"raftfsm/state":   87,
+		"session":         54,
+		"transport":       32,
 	}
 }
 
