@@ -125,7 +125,7 @@ func TestCertificateNamesTheClient(t *testing.T) {
 			}
 		}
 		pass(time.Minute)
-		if n := s.metric("flotilla_listener_rejected_total", transport.RefusedTLS); n != len(refused) {
+		if n := s.metric("flotilla_listener_rejected_total", ""); n != len(refused) {
 			t.Fatalf("%d of %d failed handshakes were counted", n, len(refused))
 		}
 		p.renew()

@@ -3,6 +3,8 @@ package datagram_test
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"net"
 	"os"
@@ -13,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pion/dtls/v3/pkg/crypto/selfsign"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -33,13 +36,23 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// openGateway serves MQTT-SN over DTLS, and returns a function that dials it.
-func openGateway(t *testing.T, lg *zap.Logger) func(host, key string) (net.Conn, net.PacketConn, error) {
-	hub, cluster := transporttest.NewHub(), sessiontest.New()
-	server := cluster.AddNode(session.DefaultConfig(), lg, nil).Server
-	base, err := transport.OpenPacketPort(transport.ClientConfig{
-		Protocol: transport.ProtocolSN, Network: hub.Node("node"), Addr: ":8885", PSK: transport.PSKUser, Logger: lg,
-	})
+// dialer connects a new socket of a host.
+type dialer func(host string, cfg datagram.DialConfig) (net.Conn, net.PacketConn, error)
+
+func withKey(key string) datagram.DialConfig {
+	return datagram.DialConfig{PSKIdentity: "pump", PSK: []byte(key)}
+}
+
+// openGateway serves MQTT-SN over DTLS: with pre-shared keys, unless cfg has a certificate.
+func openGateway(t *testing.T, cfg transport.ClientConfig, logins session.Authenticator) dialer {
+	hub, cluster, settings := transporttest.NewHub(), sessiontest.New(), session.DefaultConfig()
+	settings.Authenticator = logins
+	server := cluster.AddNode(settings, cfg.Logger, nil).Server
+	cfg.Protocol, cfg.Network, cfg.Addr = transport.ProtocolSN, hub.Node("node"), ":8885"
+	if cfg.TLS == nil {
+		cfg.PSK = transport.PSKUser
+	}
+	base, err := transport.OpenPacketPort(cfg)
 	check(t, err)
 	gateway, credential := sn.New(sn.Config{Port: base, Server: server}), datagram.Credential{Key: []byte(deviceKey)}
 	port, err := datagram.Open(base, gateway, func(string) (datagram.Credential, bool) { return credential, true })
@@ -50,21 +63,57 @@ func openGateway(t *testing.T, lg *zap.Logger) func(host, key string) (net.Conn,
 		check(t, port.Close())
 		cluster.Close()
 	})
-	return func(host, key string) (net.Conn, net.PacketConn, error) {
+	return func(host string, cfg datagram.DialConfig) (net.Conn, net.PacketConn, error) {
 		socket, err := hub.Node(host).ListenPacket(":0")
 		check(t, err)
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
-		cfg := datagram.DialConfig{Socket: socket, Remote: base.Addr(), PSKIdentity: "pump", PSK: []byte(key)}
-		c, err := datagram.Dial(ctx, "node:8885", cfg)
+		cfg.Socket, cfg.Remote = socket, base.Addr()
+		c, err := datagram.Dial(ctx, "acme.example:8885", cfg)
 		return c, socket, err
 	}
+}
+
+// loginLog refuses every login, and passes on what it has been told of the handshake.
+type loginLog chan *tls.ConnectionState
+
+func (l loginLog) Authenticate(_ context.Context, c *session.Credentials) (session.Principal, error) {
+	l <- c.TLS
+	return session.Principal{}, session.ErrNotAuthorized
+}
+
+// Login backends choose the tenant by the CA and by the server name.
+func TestLoginSeesTheHandshake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cert, err := selfsign.GenerateSelfSigned()
+		check(t, err)
+		both := &tls.Config{
+			Certificates: []tls.Certificate{cert}, InsecureSkipVerify: true,
+			ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: x509.NewCertPool(),
+		}
+		leaf, err := x509.ParseCertificate(cert.Certificate[0])
+		check(t, err)
+		both.ClientCAs.AddCert(leaf)
+		logins := make(loginLog, 1)
+		dial := openGateway(t, transport.ClientConfig{TLS: both, SN: transport.SNConfig{QoSMinusOne: true}}, logins)
+		c, _, err := dial("device", datagram.DialConfig{TLS: both})
+		check(t, err)
+		defer func() { check(t, c.Close()) }()
+		for name, packet := range map[string]string{"CONNECT": "\x07\x04\x04\x01\x00\x3cc", "QoS -1": "\x07\x0c\x62ab\x00\x00"} {
+			_, err = c.Write([]byte(packet))
+			check(t, err)
+			if got := <-logins; got == nil || got.ServerName != "acme.example" || !got.VerifiedChains[0][0].Equal(leaf) {
+				t.Errorf("the login of %s sees %+v", name, got)
+			}
+		}
+	})
 }
 
 func TestWrongKeyIsLoggedAsAFailedLogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		core, logs := observer.New(zap.DebugLevel)
-		if _, _, err := openGateway(t, zap.New(core))("10.1.2.3", "guessed key"); err == nil {
+		dial := openGateway(t, transport.ClientConfig{Logger: zap.New(core)}, nil)
+		if _, _, err := dial("10.1.2.3", withKey("guessed key")); err == nil {
 			t.Fatal("a wrong key was accepted")
 		}
 		lines := logs.FilterField(zap.String("event", "client.rejected")).All()
@@ -96,10 +145,10 @@ func TestIdleMemory(t *testing.T) {
 	clients, err := strconv.Atoi(cmp.Or(os.Getenv("FLOTILLA_DTLS_CONNS"), "200"))
 	check(t, err)
 	synctest.Test(t, func(t *testing.T) {
-		dial := openGateway(t, zap.NewNop())
+		dial := openGateway(t, transport.ClientConfig{}, nil)
 		before := memoryInUse()
 		for i := range clients {
-			c, socket, err := dial("devices", deviceKey)
+			c, socket, err := dial("devices", withKey(deviceKey))
 			check(t, err)
 			_, err = fmt.Fprintf(c, "\x0e\x04\x04\x01\x0e\x10%08d", i) // CONNECT with a keep alive of one hour
 			check(t, err)
