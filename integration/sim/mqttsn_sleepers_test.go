@@ -28,10 +28,10 @@ const (
 	meterSites   = 20
 	meterDelay   = 20 * time.Millisecond
 	// The devices join during meterRamp. Then the backend sends commands for commandTime, and a node is down
-	// from crashAfter for downTime.
+	// from meterCrash for downTime.
 	meterRamp   = 10 * time.Second
 	commandTime = 36 * time.Second
-	crashAfter  = 12 * time.Second
+	meterCrash  = 12 * time.Second
 	downTime    = 15 * time.Second
 )
 
@@ -156,7 +156,7 @@ func (f *meterFleet) run() {
 	for i := range 4 {
 		commanders.Go(func() { f.command(i) })
 	}
-	time.Sleep(crashAfter)
+	time.Sleep(meterCrash)
 	f.crashedAt.Store(w.hist.now())
 	w.Crash(false, 0, f.victim)
 	time.Sleep(downTime)
