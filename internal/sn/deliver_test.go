@@ -38,16 +38,16 @@ func TestWildcardMatchIsRegisteredAfterItsCommit(t *testing.T) {
 		l.ask(&mqttsn.Regack{TopicID: 2, MsgID: 2})
 		w.pass(retry)
 		l.expect(introduction(1, "x/long"))
-		l.ask(&mqttsn.Regack{TopicID: 1, MsgID: 1}, message(1, 1, 1, "1"))
+		l.ask(&mqttsn.Regack{TopicID: 1, MsgID: 1}, message(1, 1, first, "1"))
 		l.ask(&mqttsn.Regack{TopicID: 1, MsgID: 1})
 		w.publish("x/long", "2", 1)
 		l.expect() // one at a time
-		l.ask(&mqttsn.Puback{TopicID: 1, MsgID: 1}, message(1, 1, 2, "2"))
-		l.ask(&mqttsn.Puback{TopicID: 1, MsgID: 1})
+		l.ask(&mqttsn.Puback{TopicID: 1, MsgID: first}, message(1, 1, first+1, "2"))
+		l.ask(&mqttsn.Puback{TopicID: 1, MsgID: first})
 		w.wantQueued(1)
 
 		l.ask(hello("a"), &mqttsn.Connack{}, introduction(1, "x/long"))
-		l.ask(&mqttsn.Regack{TopicID: 1, MsgID: 1}, dup(message(1, 1, 2, "2")))
+		l.ask(&mqttsn.Regack{TopicID: 1, MsgID: 1}, dup(message(1, 1, first+1, "2")))
 	})
 }
 
@@ -68,13 +68,13 @@ func TestExhaustedRetriesLoseTheConnection(t *testing.T) {
 	run(t, func(w *world) {
 		l := w.subscriber(1)
 		w.publish("down", "x", 1)
-		l.expect(message(1, 1, 1, "x"))
+		l.expect(message(1, 1, first, "x"))
 		for range 2 {
-			l.ask(&mqttsn.Puback{TopicID: 1, MsgID: 1, Code: mqttsn.Congestion})
+			l.ask(&mqttsn.Puback{TopicID: 1, MsgID: first, Code: mqttsn.Congestion})
 			w.pass(3*time.Second - time.Millisecond)
 			l.expect()
 			w.pass(time.Millisecond)
-			l.expect(dup(message(1, 1, 1, "x")))
+			l.expect(dup(message(1, 1, first, "x")))
 		}
 		w.watched()
 		w.pass(3 * time.Second)
@@ -90,18 +90,18 @@ func TestQoS2Delivery(t *testing.T) {
 	run(t, func(w *world) {
 		l := w.subscriber(2)
 		w.publish("down", "x", 2)
-		l.expect(message(1, 2, 1, "x"))
-		l.ask(&mqttsn.Puback{TopicID: 1, MsgID: 1})
-		l.ask(&mqttsn.Pubcomp{MsgID: 1})
+		l.expect(message(1, 2, first, "x"))
+		l.ask(&mqttsn.Puback{TopicID: 1, MsgID: first})
+		l.ask(&mqttsn.Pubcomp{MsgID: first})
 		w.hold()
-		l.ask(&mqttsn.Pubrec{MsgID: 1})
+		l.ask(&mqttsn.Pubrec{MsgID: first})
 		w.release()
-		l.expect(&mqttsn.Pubrel{MsgID: 1})
+		l.expect(&mqttsn.Pubrel{MsgID: first})
 		w.pass(retry)
-		l.expect(&mqttsn.Pubrel{MsgID: 1})
+		l.expect(&mqttsn.Pubrel{MsgID: first})
 
-		l.ask(hello("a"), &mqttsn.Connack{}, &mqttsn.Pubrel{MsgID: 1})
-		l.ask(&mqttsn.Pubcomp{MsgID: 1})
+		l.ask(hello("a"), &mqttsn.Connack{}, &mqttsn.Pubrel{MsgID: first})
+		l.ask(&mqttsn.Pubcomp{MsgID: first})
 		w.wantQueued(0)
 		w.pass(time.Hour)
 		l.expect()
@@ -112,12 +112,12 @@ func TestInvalidTopicIDIsRegisteredAndResent(t *testing.T) {
 	run(t, func(w *world) {
 		l := w.subscriber(1)
 		w.publish("down", "x", 1)
-		l.expect(message(1, 1, 1, "x"))
-		invalid := &mqttsn.Puback{TopicID: 1, MsgID: 1, Code: mqttsn.InvalidTopicID}
+		l.expect(message(1, 1, first, "x"))
+		invalid := &mqttsn.Puback{TopicID: 1, MsgID: first, Code: mqttsn.InvalidTopicID}
 		for range maxReregistrations {
 			l.ask(invalid, introduction(1, "down"))
 			l.ask(invalid)
-			l.ask(&mqttsn.Regack{TopicID: 1, MsgID: 1}, message(1, 1, 1, "x"))
+			l.ask(&mqttsn.Regack{TopicID: 1, MsgID: 1}, message(1, 1, first, "x"))
 			w.wantQueued(1)
 		}
 		l.ask(invalid)
@@ -132,7 +132,7 @@ func TestDeviceThatLacksAPredefinedIDGetsARegister(t *testing.T) {
 			l := w.connect("a")
 			l.subscribe("down/#", qos, 0)
 			w.publish("down/a", "x", byte(qos))
-			id := uint16(qos)
+			id := uint16(qos) * first
 			l.expect(as(mqttsn.TopicPredefined, message(8, qos, id, "x")))
 			l.send(&mqttsn.Puback{TopicID: 8, MsgID: id, Code: mqttsn.InvalidTopicID})
 			if qos == 0 {
@@ -159,14 +159,14 @@ func TestRejectedMessageIsResentWithoutDupAndThenDropped(t *testing.T) {
 			l := w.subscriber(qos)
 			w.publish("down", "x", byte(qos))
 			w.publish("down", "y", byte(qos))
-			p, no := message(1, qos, 1, "x"), &mqttsn.Puback{TopicID: 1, MsgID: 1, Code: mqttsn.NotSupported}
+			p, no := message(1, qos, first, "x"), &mqttsn.Puback{TopicID: 1, MsgID: first, Code: mqttsn.NotSupported}
 			w.pass(retry)
 			l.expect(p, dup(p))
 			l.ask(no, p)
 			w.pass(retry)
 			l.expect(p)
 			w.wantQueued(2)
-			l.ask(no, message(1, qos, 2, "y"))
+			l.ask(no, message(1, qos, first+1, "y"))
 			w.wantQueued(1)
 			w.wantMessageDrops(session.DeviceRefused, 1)
 		})
@@ -213,7 +213,7 @@ func TestMessageThatFitsNoDatagramIsDropped(t *testing.T) {
 		w.publish("down", strings.Repeat("x", 100<<10), 1)
 		w.publish("x/"+strings.Repeat("t", 200), "its REGISTER is too large", 2)
 		w.publish("down", fits, 1)
-		l.expect(message(1, 1, 5, fits))
+		l.expect(message(1, 1, first+4, fits))
 		w.wantMessageDrops(session.DeviceTooLarge, 5)
 	}, withSN(transport.SNConfig{MaxDatagram: 200}))
 }

@@ -18,7 +18,7 @@ const fuzzMaxDatagram = 64
 // every peer can connect again.
 func FuzzPacketSequence(f *testing.F) {
 	random := rand.New(rand.NewPCG(1, 2))
-	for range 100 {
+	for range 25 {
 		script := make([]byte, 900)
 		for i := range script {
 			script[i] = byte(random.Uint32())

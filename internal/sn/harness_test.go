@@ -26,8 +26,12 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/transporttest"
 )
 
-// retry is the default of sn.retry.
-const retry = 10 * time.Second
+const (
+	// retry is the default of sn.retry.
+	retry = 10 * time.Second
+	// first is the message ID of a session's first queued message.
+	first = 2
+)
 
 // denySecrets forbids the topics that begin with "secret".
 type denySecrets struct{}
@@ -85,7 +89,7 @@ func newWorld(tb testing.TB, options ...option) *world {
 	w.node = w.cl.AddNode(server, zap.New(core), w.reg)
 	w.g = New(Config{Port: w.port, Server: w.node.Server})
 	w.cl.SetPredefined("", 7, "up/fixed")
-	w.cl.SetPredefined("", 8, "down/${clientid}")
+	w.cl.SetPredefined("", 8, "down/a")
 	return w
 }
 

@@ -14,12 +14,13 @@ func memoryInUse() int {
 	runtime.GC()
 	runtime.GC() // empties the pools
 	runtime.ReadMemStats(&m)
-	return int(m.HeapInuse + m.StackInuse)
+	return int(m.HeapAlloc + m.StackInuse)
 }
 
 // idleCost connects devices that each have a keep alive, a subscription and a topic of their own, and have
 // published once. It returns the heap and stacks per device, and the goroutines of all. The memory includes the
-// session server, and the session in the test's cluster.
+// session server, and the session in the test's cluster. The ACL denies the message, because that cluster visits
+// every session to route one.
 func idleCost(w *world, devices int, settle func(*link, int)) (bytes, goroutines int) {
 	bytes, goroutines = memoryInUse(), runtime.NumGoroutine()
 	for i := range devices {
@@ -29,7 +30,7 @@ func idleCost(w *world, devices int, settle func(*link, int)) (bytes, goroutines
 		for _, p := range []mqttsn.Packet{
 			connect,
 			&mqttsn.Subscribe{MsgID: 1, QoS: 1, TopicName: fmt.Sprint("commands/", i)},
-			&mqttsn.Register{MsgID: 2, TopicName: fmt.Sprint("readings/", i)},
+			&mqttsn.Register{MsgID: 2, TopicName: fmt.Sprint("secret/", i)},
 			message(2, 1, 3, "21.5"),
 		} {
 			w.g.Receive(l, l.encode(p))

@@ -99,6 +99,7 @@ func TestRetainedMessageFollowsItsSuback(t *testing.T) {
 		p := message(1, 1, 1, "on")
 		p.Retain = true
 		l.ask(p, &mqttsn.Puback{TopicID: 1, MsgID: 1})
+		p.MsgID = first
 		w.connect("b").ask(&mqttsn.Subscribe{MsgID: 2, QoS: 1, TopicName: "state"},
 			&mqttsn.Suback{QoS: 1, TopicID: 1, MsgID: 2}, p)
 	})

@@ -41,15 +41,15 @@ func TestSleepAndWakeAreAnsweredAfterTheirCommit(t *testing.T) {
 
 		w.publish("down", "x", 1)
 		l = w.dial()
-		l.ask(wakeOf("a"), message(1, 1, 1, "x"))
+		l.ask(wakeOf("a"), message(1, 1, first, "x"))
 		w.hold()
-		l.send(&mqttsn.Puback{TopicID: 1, MsgID: 1}, wakeOf("a"))
+		l.send(&mqttsn.Puback{TopicID: 1, MsgID: first}, wakeOf("a"))
 		l.expect()
 		w.release()
 		l.expect(&mqttsn.Pingresp{})
 		w.wantQueued(0)
-		l.ask(&mqttsn.Puback{TopicID: 1, MsgID: 1}) // a late copy must not tell the device to connect
-		l.ask(wakeOf("a"), &mqttsn.Pingresp{})      // the PINGRESP was lost
+		l.ask(&mqttsn.Puback{TopicID: 1, MsgID: first}) // a late copy must not tell the device to connect
+		l.ask(wakeOf("a"), &mqttsn.Pingresp{})          // the PINGRESP was lost
 		w.wantAsleep(100)
 		w.watched()
 	})
@@ -92,7 +92,7 @@ func TestRepeatedDisconnectRestartsTheSleep(t *testing.T) {
 		l.sleep(300)
 		w.wantAsleep(300)
 		w.watched()
-		l.ask(wakeOf("a"), message(1, 1, 1, "x"))
+		l.ask(wakeOf("a"), message(1, 1, first, "x"))
 	})
 }
 
@@ -112,7 +112,7 @@ func TestDisconnectDuringAWakeChangesTheSleep(t *testing.T) {
 	run(t, func(w *world) {
 		l := w.sleeper()
 		w.publish("down", "x", 1)
-		l.ask(wakeOf("a"), message(1, 1, 1, "x"))
+		l.ask(wakeOf("a"), message(1, 1, first, "x"))
 		l.sleep(500)
 		w.wantAsleep(500)
 		w.wantQueued(1)
@@ -121,7 +121,7 @@ func TestDisconnectDuringAWakeChangesTheSleep(t *testing.T) {
 
 func TestSleeperThatPublishesIsToldToConnect(t *testing.T) {
 	run(t, func(w *world) {
-		w.sleeper().ask(message(1, 1, 1, "x"), &mqttsn.Disconnect{})
+		w.sleeper().ask(message(1, 1, first, "x"), &mqttsn.Disconnect{})
 		w.wantAsleep(100)
 	})
 }
@@ -154,7 +154,7 @@ func TestInterruptedWakeReturnsToSleep(t *testing.T) {
 				w.sleeper()
 				w.publish("down", "x", 1)
 				l := w.dialDTLS()
-				l.ask(wakeOf("a"), message(1, 1, 1, "x"))
+				l.ask(wakeOf("a"), message(1, 1, first, "x"))
 				interrupt(w, l)
 				synctest.Wait()
 				for _, data := range l.take() {
@@ -184,11 +184,11 @@ func TestRepeatedWakeRetransmitsAtOnce(t *testing.T) {
 	run(t, func(w *world) {
 		l := w.sleeper()
 		w.publish("down", "x", 1)
-		l.ask(wakeOf("a"), message(1, 1, 1, "x"))
+		l.ask(wakeOf("a"), message(1, 1, first, "x"))
 		l.ask(wakeOf("a"))
 		w.pass(2 * time.Second)
-		l.ask(wakeOf("a"), dup(message(1, 1, 1, "x")))
-		l.ask(&mqttsn.Puback{TopicID: 1, MsgID: 1}, &mqttsn.Pingresp{})
+		l.ask(wakeOf("a"), dup(message(1, 1, first, "x")))
+		l.ask(&mqttsn.Puback{TopicID: 1, MsgID: first}, &mqttsn.Pingresp{})
 	})
 }
 
@@ -225,7 +225,7 @@ func TestConnectDuringAWakePublishesNoWill(t *testing.T) {
 	run(t, func(w *world) {
 		l := w.sleeper()
 		w.publish("down", "x", 1)
-		l.ask(wakeOf("a"), message(1, 1, 1, "x"))
+		l.ask(wakeOf("a"), message(1, 1, first, "x"))
 		l.ask(hello("a"), &mqttsn.Connack{}, introduction(1, "down"))
 		w.watched()
 	})
