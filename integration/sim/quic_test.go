@@ -61,7 +61,7 @@ func TestSeedsOverQUIC(t *testing.T) {
 			}
 			moves := dialed.Add(1)%2 == 0
 			open.Go(func() {
-				for moves && !closedWithin(conn.Done(), rebindEvery) {
+				for moves && !endsWithin(conn.Done(), rebindEvery) {
 					socket.(*transporttest.PacketConn).Rebind()
 				}
 				<-conn.Done()
@@ -79,7 +79,7 @@ func TestSeedsOverQUIC(t *testing.T) {
 	})
 }
 
-func closedWithin(done <-chan struct{}, d time.Duration) bool {
+func endsWithin(done <-chan struct{}, d time.Duration) bool {
 	select {
 	case <-done:
 		return true
