@@ -119,7 +119,7 @@ func (f *meterFleet) newMeter(i int) *meter {
 		fleet:  f, index: i, commands: map[checker.ID]int{},
 	}
 	m.sn = snclient.New(nil, snclient.Options{
-		ClientID: name, KeepAlive: 10 * time.Second, Retry: meterRetry, Retries: meterRetries, ReadBuffer: 256,
+		ClientID: name, KeepAlive: 10 * time.Second, Retry: meterRetry, Retries: meterRetries, ReadBuffer: 512,
 		Will: &snclient.Will{Topic: topicName("will", name), Payload: []byte(name), QoS: 1},
 		OnMessage: func(msg snclient.Message) {
 			id, err := checker.ParsePayload(msg.Payload)
