@@ -19,7 +19,7 @@ const (
 )
 
 func TestOnlyTheExportShowsPreSharedKeys(t *testing.T) {
-	n := newFixture(t).start(t, "auth: {chain: [{type: builtin}]}\nlog: {level: debug}")
+	n := newFixture(t).start(t, "auth: {chain: [{type: builtin}]}\nlog_level: debug")
 	generated := strings.TrimSpace(n.do(t, "", "user", "add", "pump", "--generate-psk"))
 	n.save("psk_file", "meter:"+importedPSK+"\nweak:beef\n")
 	seen := n.do(t, "right\n", "user", "add", "ann")

@@ -109,28 +109,32 @@ func TestPSKThroughStunnel(t *testing.T) {
 	p.start("stunnel.conf", strings.NewReplacer("[mqtt]", "foreground = yes\nsyslog = no\n[mqtt]", "= 8884", "= "+p.front,
 		"= 127.0.0.1:1885", "= "+p.listening, "/etc/stunnel/psk.secrets", secrets))
 
-	tls12 := func(cipher string) []string {
-		return append([]string{"--tls-version", "tlsv1.2", "--ciphers", cipher + ":@SECLEVEL=0"}, login...)
-	}
+	// mosquitto_pub has no flag for the highest version of TLS, and --ciphers does not apply to TLS 1.3.
+	tls12 := p.save("openssl.cnf", "openssl_conf = a\n[a]\nssl_conf = b\n[b]\nsystem_default = c\n[c]\nMaxProtocol = TLSv1.2\n")
 	for _, c := range []struct {
-		name, identity, key string
-		args                []string
-		accepted            bool
+		name, identity, key, cipher string
+		login                       []string
+		accepted                    bool
 	}{
-		{"generated key", "pump", generated, login, true},
-		{"imported key, with the password of another user", "meter", imported, login, true},
-		{"TLS 1.3", "pump", generated, append([]string{"--tls-version", "tlsv1.3"}, login...), true},
-		{"CBC", "pump", generated, tls12("PSK-AES128-CBC-SHA256"), true},
-		{"CCM_8", "pump", generated, tls12("PSK-AES128-CCM8"), true},
-		{"no encryption", "pump", generated, tls12("PSK-NULL-SHA256"), false},
-		{"wrong key", "pump", imported, login, false},
-		{"key that the export left out", "weak", short, login, false},
-		{"no password", "pump", generated, []string{"-u", "pump"}, false},
+		{"generated key", "pump", generated, "", login, true},
+		{"imported key, with the password of another user", "meter", imported, "", login, true},
+		{"CBC", "pump", generated, "PSK-AES128-CBC-SHA256", login, true},
+		{"CCM_8", "pump", generated, "PSK-AES128-CCM8", login, true},
+		{"no encryption", "pump", generated, "PSK-NULL-SHA256", login, false},
+		{"wrong key", "pump", imported, "", login, false},
+		{"key that the export left out", "weak", short, "", login, false},
+		{"no password", "pump", generated, "", []string{"-u", "pump"}, false},
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
-		args := append(harness.HostPort(t, p.front), "--psk-identity", c.identity, "--psk", c.key)
-		args = append(args, "-q", "1", "-t", "a", "-m", "b")
-		out, err := exec.CommandContext(ctx, "mosquitto_pub", append(args, c.args...)...).CombinedOutput()
+		cmd := exec.CommandContext(ctx, "mosquitto_pub", append(harness.HostPort(t, p.front), c.login...)...)
+		cmd.Args = append(cmd.Args, "--psk-identity", c.identity, "--psk", c.key, "-q", "1", "-t", "a", "-m", "b")
+		if c.cipher == "" {
+			cmd.Args = append(cmd.Args, "--tls-version", "tlsv1.3")
+		} else {
+			cmd.Args = append(cmd.Args, "--ciphers", c.cipher+":@SECLEVEL=0")
+			cmd.Env = append(os.Environ(), "OPENSSL_CONF="+tls12)
+		}
+		out, err := cmd.CombinedOutput()
 		if cancel(); (err == nil) != c.accepted {
 			t.Errorf("%s: %v: %s", c.name, err, out)
 		}
