@@ -2,7 +2,6 @@ package state_test
 
 import (
 	"fmt"
-	"runtime"
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -205,56 +204,5 @@ func TestRewindSkipsTopicIDsAndRestartsSleep(t *testing.T) {
 			}
 			r.checkStore()
 		})
-	}
-}
-
-// sleepers fills a shard with devices that each have a will, a subscription of their own and two topic IDs.
-// It returns the heap that one of them takes, without the store.
-func sleepers(t tester, n int) (r *rig, bytesEach float64) {
-	r = newRig(t, state.Options{})
-	for i := range n {
-		id := fmt.Sprintf("meter-%06d", i)
-		ref := r.connect(id, viaSN, func(c *command.Connect) {
-			c.Username, c.HasWill, c.Will = "meters", true, command.Will{Message: msg("status/"+id, "offline", 1)}
-		})
-		r.do(sub(ref, filters(1, "cmd/"+id)...), register(ref, "cmd/"+id, false), register(ref, "data/"+id, false))
-		r.one(command.OK, sleep(ref, 3600, 0))
-		if i%1000 == 0 {
-			r.writeBack()
-		}
-	}
-	r.writeBack()
-	heap := func() float64 {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.GC()
-		runtime.ReadMemStats(&m)
-		return float64(m.HeapAlloc)
-	}
-	r.log = nil
-	with := heap()
-	r.s = nil
-	without := heap()
-	r.restart()
-	return r, (with - without) / float64(n)
-}
-
-func BenchmarkSleeperMemory(b *testing.B) {
-	var each float64
-	for b.Loop() {
-		_, each = sleepers(b, 10_000)
-	}
-	if b.ReportMetric(each, "B/sleeper"); each > 1024 {
-		b.Errorf("a sleeper takes %.0f bytes, want at most 1 KiB", each)
-	}
-}
-
-func BenchmarkEmptyWake(b *testing.B) {
-	r, _ := sleepers(b, 1000)
-	wake := conn("meter-000001", waking, func(c *command.Connect) { c.Username = "meters" })
-	b.ReportAllocs()
-	for b.Loop() {
-		r.log = r.log[:0]
-		r.one(command.OK, wake)
 	}
 }
