@@ -1,6 +1,7 @@
 package session_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -54,8 +55,13 @@ func (d device) sleep(seconds uint16) {
 	d.r.Helper()
 	done := d.Sleep(seconds)
 	d.MustSend(d.r.T, &mqtt.Disconnect{})
-	if err := <-done; err != nil {
-		d.r.Fatalf("sleep: %v", err)
+	select {
+	case err := <-done:
+		if err != nil {
+			d.r.Fatalf("sleep: %v", err)
+		}
+	case <-time.After(time.Minute):
+		d.r.Fatal("the sleep is not confirmed")
 	}
 }
 
@@ -181,6 +187,7 @@ func TestWakeDeliversUpToTheEndOfTheInbox_I41(t *testing.T) {
 		d := r.device(mqtt.Connect{})
 		d.Subscribe(r.T, 1, "one/#")
 		d.Subscribe(r.T, 0, "zero")
+		settle() // a pending replay would let the wake go past the end
 		d.sleep(60)
 		r.arrive("zero", false)
 		r.arrive("one/1", false)
@@ -233,6 +240,7 @@ func TestWakesAreCountedAndRecordedSparingly(t *testing.T) {
 		defer r.stop()
 		d := r.device(mqtt.Connect{})
 		d.Subscribe(t, 1, "down")
+		settle() // a wake with a pending replay is not empty
 		d.sleep(60)
 		settle()
 		before := len(events)
@@ -346,6 +354,37 @@ func TestUnconnectedPublishesObeyBansACLAndRates(t *testing.T) {
 				r.Errorf("%d of a burst were accepted at a rate of 5", accepted)
 			}
 			watcher.ExpectNothing(r.T, 2*time.Second)
+		}
+	})
+}
+
+// spentTenant is a tenant with a packet size limit, whose rate allows left more publishes.
+type spentTenant struct {
+	session.Quotas
+	left int
+}
+
+func (*spentTenant) TenantLimits(string) *[command.LimitCount]uint64 {
+	return &[command.LimitCount]uint64{command.ClientPacketSize: 100}
+}
+
+func (s *spentTenant) Pace(ctx context.Context, _ string, _ int) error {
+	if s.left--; s.left < 0 {
+		<-ctx.Done()
+	}
+	return ctx.Err()
+}
+
+func TestUnconnectedPublishesObeyTheirTenantsLimits(t *testing.T) {
+	runCfg(t, func(c *session.Config) { c.Quotas = &spentTenant{left: 1} }, func(r *rig) {
+		for i, size := range []int{100, 1, 1} {
+			p := session.UnconnectedPublish{Topic: "ab", Payload: make([]byte, size)}
+			if err := r.nodes[0].Server.PublishUnconnected(r.Context(), session.Meta{}, p); isRefusal(err) != (i != 1) {
+				r.Errorf("publish %d: %v", i, err)
+			}
+		}
+		if n := r.cl.Published(); n != 1 {
+			r.Errorf("%d messages were published, want 1", n)
 		}
 	})
 }
