@@ -106,7 +106,7 @@ func TestPSKThroughStunnel(t *testing.T) {
 	generated := p.flotilla("user", "add", "pump", "--generate-psk")
 	login := []string{"-u", "pump", "-P", p.flotilla("user", "set", "pump", "--generate")}
 	secrets := p.save("psk.secrets", p.flotilla("user", "export", "--psk")+"\n")
-	p.start("stunnel.conf", strings.NewReplacer("[mqtt]", "foreground = yes\nsyslog = no\n[mqtt]", "= 8884", "= "+p.front,
+	p.start("stunnel.conf", strings.NewReplacer("= 8884", "= "+p.front,
 		"= 127.0.0.1:1885", "= "+p.listening, "/etc/stunnel/psk.secrets", secrets))
 
 	// mosquitto_pub has no flag for the highest version of TLS, and --ciphers does not apply to TLS 1.3.
