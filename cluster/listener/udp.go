@@ -1,7 +1,6 @@
 package listener
 
 import (
-	"cmp"
 	"errors"
 	"sync"
 
@@ -105,12 +104,7 @@ func (p *snPort) login(link datagram.Link) *session.Proven {
 	if cfg.PSK == transport.PSKOff {
 		return session.ProvenName(cfg.User)
 	}
-	owner, _ := id.Proven.(*command.User)
-	if owner == nil {
-		_, owner = p.server.PSK(cfg.Name, id.PSKIdentity)
-	}
-	// If the key has just been removed, an owner without a key makes the login fail.
-	proven := &session.Proven{Name: cfg.User, KeyOwner: cmp.Or(owner, &command.User{})}
+	proven := &session.Proven{Name: cfg.User, KeyOwner: id.Proven.(*command.User)} // as key has returned it
 	if cfg.PSK == transport.PSKUser {
 		proven.Name = id.PSKIdentity
 	}

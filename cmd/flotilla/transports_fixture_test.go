@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"testing"
@@ -123,6 +124,7 @@ func (m *matrix) connectSN(ctx context.Context, d *device, addr string, w way, l
 		cfg.TLS = m.clientTLS("broker", "")
 	case w.cert:
 		cfg.TLS = m.clientTLS("broker", cmp.Or(l.cert, "pump"))
+		cfg.TLS.Certificates = []tls.Certificate{*orPanic(cfg.TLS.GetClientCertificate(nil))} // which DTLS reads
 	}
 	conn, err := datagram.Dial(ctx, addr, cfg)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -64,9 +65,9 @@ func TestEveryTransportHasEveryFeature(t *testing.T) {
 		}
 	}
 	t.Run("networks", m.checkNetworks)
-	t.Run("connection limit", m.checkConnectionLimit)
 	t.Run("crl", m.checkCRL)
 	t.Run("drain", m.checkDrain)
+	t.Run("connection limit", m.checkConnectionLimit) // the drain has ended the connections of all other rows
 }
 
 func must(t *testing.T, err error) {
@@ -219,11 +220,14 @@ func (m *matrix) checkConnectionLimit(t *testing.T) {
 	}
 }
 
-// checkCRL revokes the certificate of connected clients.
+// checkCRL tries a revoked certificate. In the long form it also revokes the certificate of connected clients.
 func (m *matrix) checkCRL(t *testing.T) {
 	quic, dtls, stolen := allWays()[1], allWays()[5], login{cert: "stolen"}
 	m.refused(t, quic, stolen)
 	m.refused(t, dtls, stolen)
+	if os.Getenv("FLOTILLA_SCENARIOS") == "" {
+		return // the node reads a changed CRL only every 10 s
+	}
 	l := login{cert: "other-broker"}
 	overQUIC, overDTLS := m.admitted(t, quic, l), m.admitted(t, dtls, l)
 	m.saveCRL("ca.crl", "ca", l.cert, time.Hour)
