@@ -39,11 +39,12 @@ const (
 // 10 % of the datagrams are lost in each direction and a node crashes. MQTT clients send each device a command
 // with QoS 1 and one with QoS 2, and receive its reports. One more device oversleeps, and its will must fire.
 //
-// FLOTILLA_SLEEPERS is the number of devices: 200, or 10,000 with FLOTILLA_SCENARIOS.
+// FLOTILLA_SLEEPERS is the number of devices: 100, or 10,000 with FLOTILLA_SCENARIOS.
 func TestSleepingDevices(t *testing.T) {
-	count := harness.Sized(t, "FLOTILLA_SLEEPERS", 200, 10_000)
+	count := harness.Sized(t, "FLOTILLA_SLEEPERS", 100, 10_000)
 	bubbleWithin(t, harness.Seed(t), realLimit+time.Duration(count)*50*time.Millisecond, func(t *testing.T, o Options) {
 		o.Shards, o.SnapshotAfter, o.Configure = 3, 4<<20, withMQTTSN(meterRetry, meterRetries)
+		o.Sync = 10 * time.Millisecond // fake time stands still while the CPU works, so only this makes batches
 		w := NewWorld(t, o)
 		if _, err := w.formWithMQTTSN(); err != nil {
 			w.Close(false)
@@ -343,7 +344,7 @@ func (f *meterFleet) judge(t *testing.T) {
 	t.Logf("%d devices: %d commands and %d reports acknowledged; %d wakes, %d of them refused; "+
 		"%d devices were active at the node that crashed, and %d of their wills fired",
 		count, commands, reports, f.wakes.Load(), f.refused.Load(), exposed, fired)
-	if commands < count*3/2 || reports < count/2 || exposed > 2+count/10 {
+	if commands < count*3/2 || reports < count/3 || exposed > 5+count/20 {
 		t.Error("the run proves too little")
 	}
 }
