@@ -29,6 +29,6 @@ func TestMQTTJSOverQUIC(t *testing.T) {
 	listeners := fmt.Sprintf(`listeners=[{name: quic, addr: "127.0.0.1:%d", protocol: quic, tls: {cert: %q, key: %q}}]`,
 		port, cert, key)
 	harness.New(t, harness.Options{Flags: []string{"--set", "settings.shards=1", "--set", listeners}}).StartAll(t)
-	url := fmt.Sprintf("quic://127.0.0.1:%d", port)
+	url := fmt.Sprintf("quic://localhost:%d", port)
 	runScript(t, 50, "node", filepath.Join("mqttjs", "check.mjs"), "--pub", url, "--sub", url, "--ca", ca)
 }
