@@ -161,7 +161,8 @@ func TestSleepingSubAcknowledgesOnlyWhatItPrints(t *testing.T) {
 		}
 		return nil
 	})
-	code, stdout, stderr := runSNCommand(t, "sub --topic-id 7 -q 1 -i me --session-expiry never --sleep 1s -C 1 -W 60s -v -b "+g.url)
+	code, stdout, stderr := runSNCommand(t,
+		"sub --topic-id 7 -q 1 -i me --session-expiry never --sleep 1s -C 1 -W 60s -v -b "+g.url)
 	if code != exitOK || stdout != "#7 x\n" {
 		t.Fatalf("exit code %d, output %q: %s", code, stdout, stderr)
 	}

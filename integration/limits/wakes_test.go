@@ -74,7 +74,8 @@ func startGateways(t *testing.T, nodes int) (addrs []string) {
 			t.Fatal(err)
 		}
 		addr, file := fmt.Sprint("127.0.0.1:", port), filepath.Join(t.TempDir(), "flotilla.yaml")
-		if err := os.WriteFile(file, fmt.Appendf(nil, "listeners: [{name: sn, addr: %q, protocol: mqtt-sn}]\n", addr), 0o600); err != nil {
+		config := fmt.Appendf(nil, "listeners: [{name: sn, addr: %q, protocol: mqtt-sn}]\n", addr)
+		if err := os.WriteFile(file, config, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		addrs, o.NodeFlags = append(addrs, addr), append(o.NodeFlags, []string{"--config", file})
