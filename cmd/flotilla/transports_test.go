@@ -211,12 +211,13 @@ func (m *matrix) checkConnectionLimit(t *testing.T) {
 	for _, w := range append(allWays(), allWays()...) {
 		devices = append(devices, m.admitted(t, w, login{}))
 	}
-	for _, w := range allWays() {
-		m.refused(t, w, login{})
-	}
 	for i, w := range allWays() {
 		devices[i].close()
 		m.admitted(t, w, login{})
+	}
+	// These come last. The node holds a CONNECT while it is full, and cannot tell that a UDP client has given up.
+	for _, w := range allWays() {
+		m.refused(t, w, login{})
 	}
 }
 
