@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
@@ -41,6 +43,7 @@ func withDevices(t *testing.T, fn func(r *deviceRun)) {
 	bubble(t, 34, func(t *testing.T, o Options) {
 		o.Shards = 1
 		o.Configure = func(cfg *cluster.Config) {
+			cfg.Registerer = prometheus.NewRegistry()
 			for i, user := range []string{"meters", "others"} {
 				cfg.Listeners = append(cfg.Listeners, transport.ClientConfig{
 					Name: user, Addr: fmt.Sprint(cfg.NodeID, ":", 1884+i), Protocol: transport.ProtocolSN, User: user,

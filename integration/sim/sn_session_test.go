@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
 )
@@ -211,4 +213,56 @@ func TestSNSplitWhileDevicesSleep_I37(t *testing.T) {
 		active.sleep(600)
 		r.wantSeen()
 	})
+}
+
+func TestSNSleeperWithAQoS0Subscription(t *testing.T) {
+	withDevices(t, func(r *deviceRun) {
+		d := r.device("meter", r.nodes[0])
+		d.connect(true)
+		d.send(&mqttsn.Subscribe{MsgID: 1, TopicName: "cmd"})
+		id := nextPacket[*mqttsn.Suback](d).TopicID
+		d.sleep(600)
+		r.publish("cmd", "1")
+		r.publish("cmd", "2")
+		d.ask(d.ping(), &mqttsn.Publish{TopicID: id, Data: []byte("1")})
+		d.expect(&mqttsn.Publish{TopicID: id, Data: []byte("2")})
+		d.expect(&mqttsn.Pingresp{})
+		d.wake(id)
+	})
+}
+
+func TestSNOperatorSubscribesASleeper(t *testing.T) {
+	withDevices(t, func(r *deviceRun) {
+		d, _ := r.sleeper("meter", r.nodes[0], 600)
+		if n := r.sleepingSessions(); n != 1 {
+			r.t.Errorf("flotilla_sn_sleeping_sessions is %v, want 1", n)
+		}
+		r.must(r.admin().AddSubscription(r.t.Context(), "meter", view.NewSubscription{Filter: "extra"}, "test"))
+		r.publish("extra", "queued")
+		d.send(d.ping())
+		id := d.expectRegister("extra")
+		d.expect(&mqttsn.Publish{TopicID: id, Data: []byte("queued")})
+		d.expect(&mqttsn.Pingresp{})
+
+		d.ask(&mqttsn.Disconnect{}, &mqttsn.Disconnect{})
+		r.awaitState("meter", view.SNDisconnected)
+		time.Sleep(time.Second) // for the leader, which may apply after the last node
+		if n := r.sleepingSessions(); n != 0 {
+			r.t.Errorf("flotilla_sn_sleeping_sessions is %v after a DISCONNECT", n)
+		}
+	})
+}
+
+// sleepingSessions sums flotilla_sn_sleeping_sessions over the nodes.
+func (r *deviceRun) sleepingSessions() (sum float64) {
+	for _, n := range r.runningNodes() {
+		families, err := n.Cfg.Registerer.(*prometheus.Registry).Gather()
+		r.must(families, err)
+		for _, f := range families {
+			if f.GetName() == "flotilla_sn_sleeping_sessions" {
+				sum += f.GetMetric()[0].GetGauge().GetValue()
+			}
+		}
+	}
+	return sum
 }

@@ -154,7 +154,7 @@ func (s *Shard) publishToInboxes(t *tenant, m *command.Message, msg *message, ne
 	for i := range mt.list {
 		h := &mt.list[i]
 		ss := h.ss
-		if !h.queues || h.qos == 0 && ss.owner == nil { // QoS 0 is not queued for offline sessions
+		if !h.queues || h.qos == 0 && ss.owner == nil && !ss.sleeping() { // an offline session gets no QoS 0, unless it sleeps
 			continue
 		}
 		found = true

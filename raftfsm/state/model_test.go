@@ -446,7 +446,7 @@ func (m *model) offer(s *mSession, mm *mMessage) bool {
 	}
 	slices.Sort(ids)
 	ids = slices.Compact(ids)
-	if !queues || !s.durable() || qos == 0 && s.owner == nil {
+	if !queues || !s.durable() || qos == 0 && s.owner == nil && s.sn.sleepS == 0 {
 		return false
 	}
 	qos = min(qos, mm.QoS)
