@@ -45,6 +45,7 @@ type conn struct {
 	in       inbound
 	out      outbound
 	requests requests
+	quirks   quirks
 	pinged   bool // the device waits for PINGRESP
 }
 

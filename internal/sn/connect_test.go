@@ -28,7 +28,7 @@ func TestConnectChecksItsFields(t *testing.T) {
 			{mqttsn.Connect{ProtocolID: 1, CleanSession: true}, mqttsn.Accepted},
 			{mqttsn.Connect{ProtocolID: 1}, mqttsn.NotSupported},
 			{mqttsn.Connect{ProtocolID: 2, ClientID: "a"}, mqttsn.NotSupported},
-			{mqttsn.Connect{ProtocolID: 1, ClientID: "a\x00"}, mqttsn.NotSupported},
+			{mqttsn.Connect{ProtocolID: 1, ClientID: "a\x00b"}, mqttsn.NotSupported},
 			{mqttsn.Connect{ProtocolID: 1, ClientID: strings.Repeat("a", 300)}, mqttsn.NotSupported},
 			{mqttsn.Connect{ProtocolID: 1, Will: true, ClientID: strings.Repeat("a", 9000)}, mqttsn.NotSupported},
 		} {

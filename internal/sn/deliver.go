@@ -104,6 +104,9 @@ func (c *conn) offer(m *delivery) {
 // topicID returns how a PUBLISH names a topic. If named is false, the device needs a REGISTER first, and id is
 // the session's ID for the topic, or 0.
 func (c *conn) topicID(topic string) (t mqttsn.TopicType, id uint16, named bool) {
+	if f, ok := c.subscribedAs(topic); ok {
+		return f.kind, f.id, true
+	}
 	if id, known := c.session.TopicID(topic); id != 0 || c.out.invalid > 0 {
 		return mqttsn.TopicNormal, id, known
 	}
@@ -141,7 +144,9 @@ func (c *conn) transmit(p mqttsn.Packet) {
 func (c *conn) retry() {
 	o := &c.out
 	if o.retries >= c.g.cfg.Retries {
-		c.lose(errNoAnswer)
+		if !c.skipRegister() {
+			c.lose(errNoAnswer)
+		}
 		return
 	}
 	o.retries++
@@ -189,6 +194,7 @@ func (c *conn) discard(why session.DeviceDrop) {
 }
 
 func (c *conn) onRegack(p *mqttsn.Regack) {
+	c.quirks.answersRegister = true
 	sent, ok := c.out.sent.(*mqttsn.Register)
 	switch {
 	case !ok || sent.MsgID != p.MsgID:
@@ -201,6 +207,7 @@ func (c *conn) onRegack(p *mqttsn.Regack) {
 }
 
 func (c *conn) onPuback(p *mqttsn.Puback) {
+	c.quirks.rejectsIDs = c.quirks.rejectsIDs || p.Code == mqttsn.InvalidTopicID
 	o := &c.out
 	sent, ok := o.sent.(*mqttsn.Publish)
 	switch {

@@ -98,6 +98,7 @@ func (g *Gateway) Receive(link datagram.Link, data []byte) {
 		}
 		from.forwarded, from.node, p = true, string(e.NodeID), e.Packet
 	}
+	trimTerminators(p)
 	switch p := p.(type) {
 	case *mqttsn.SearchGW:
 		if g.accepting() {

@@ -95,6 +95,9 @@ func (c *conn) registerTopic(name string, next func(uint16, mqttsn.ReturnCode)) 
 
 func (c *conn) register(p *mqttsn.Register) {
 	c.registerTopic(p.TopicName, func(id uint16, code mqttsn.ReturnCode) {
+		if code == mqttsn.Accepted {
+			c.learnt(p.TopicName)
+		}
 		c.reply(&mqttsn.Regack{TopicID: id, MsgID: p.MsgID, Code: code})
 	})
 }
@@ -161,10 +164,12 @@ func (c *conn) onServerSuback(code mqtt.ReasonCode) {
 	if c.phase != connected {
 		return
 	}
-	msgID, id := c.requests.queue[0].(*mqttsn.Subscribe).MsgID, c.requests.topicID
+	p := c.requests.queue[0].(*mqttsn.Subscribe)
+	msgID, id := p.MsgID, c.requests.topicID
 	refuse := func(mqttsn.ReturnCode) { c.reply(&mqttsn.Suback{MsgID: msgID, Code: mqttsn.NotSupported}) }
 	switch {
 	case !code.Failed():
+		c.subscribed(p)
 		c.reply(&mqttsn.Suback{QoS: mqttsn.QoS(code), TopicID: id, MsgID: msgID})
 	case c.requests.taught:
 		c.commitRequest(func(ctx context.Context) error { return c.session.MarkKnown(ctx, id, false) }, refuse)

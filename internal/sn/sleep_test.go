@@ -131,7 +131,7 @@ func TestWakeIsRefusedOrGetsSilence(t *testing.T) {
 		w.connect("active")
 		w.dial().ask(wakeOf("active"), &mqttsn.Disconnect{})
 		w.dial().ask(wakeOf("nobody"), &mqttsn.Disconnect{})
-		w.dial().ask(wakeOf("bad\x00"), &mqttsn.Disconnect{})
+		w.dial().ask(wakeOf("b\x00ad"), &mqttsn.Disconnect{})
 		l := w.sleeper()
 		w.setUnavailable(true)
 		l.ask(wakeOf("a"))
