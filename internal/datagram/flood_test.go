@@ -158,6 +158,8 @@ func TestForgedRecordsLeaveAnAssociationAlone(t *testing.T) {
 				c := login(s, socket, "pump")
 				s.echo(c, "connect")
 				flight, authentic, out := in.all()[2], in.last(), s.tap("node", "device")
+				const clientKeyExchange = 16 // pion/dtls would take it for a retransmission, and repeat its last flight
+				s.inject(socket, plainRecord(typeHandshake, 20, fragment(clientKeyExchange, 0, 2, 0, nil)))
 				for n := 1; n < len(authentic); n++ {
 					s.inject(socket, authentic[:n])
 				}
