@@ -165,7 +165,7 @@ func (f *Feed) SetGateways(up map[string]uint64, primed bool) {
 }
 
 // sync sends a full dump to some gateways, and then the changes that were applied meanwhile. They share one
-// dump, because building it takes about 2 µs for each filter, and a new leader or a split needs it everywhere.
+// dump, because building it visits every filter, and a new leader or a split needs it everywhere.
 func (f *Feed) sync(nodes []string) {
 	type target struct {
 		node     string

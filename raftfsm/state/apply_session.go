@@ -381,7 +381,7 @@ func (s *Shard) endInbox(ss *session, kept uint64) {
 		s.ops.deleteRanges(ss.sid, b.dead)
 		s.ops.deleteRanges(ss.sid, b.recv)
 		s.newSweeps = append(s.newSweeps, ss.sid)
-		s.ops.add(storeOp{key: keyU64(nil, keySwept, ss.sid), value: []byte{}})
+		s.ops.add(storeOp{key: keyU64(s.ops.keySpace(9), keySwept, ss.sid), value: []byte{}})
 	}
 	ss.box = nil
 }

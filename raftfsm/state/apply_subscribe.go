@@ -155,7 +155,7 @@ func (s *Shard) forgetSub(u *sub) {
 		}
 	}
 	if u.inStore {
-		s.ops.delete(keySubOf(nil, ss.sid, u.filter))
+		s.ops.delete(keySubOf(s.ops.keySpace(9+len(u.filter)), ss.sid, u.filter))
 	}
 }
 

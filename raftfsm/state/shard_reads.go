@@ -131,8 +131,21 @@ func (s *Shard) Subscriptions(key command.SessionKey) ([]command.Subscription, b
 
 // Routes is the full record of every filter that is routed, sorted, at an index.
 func (s *Shard) Routes() (index uint64, routes []router.RouteChange) {
+	index, routes = s.UnsortedRoutes()
+	sortRoutes(routes)
+	return index, routes
+}
+
+// UnsortedRoutes is Routes in no particular order. Sorting takes longer than collecting, and publishers wait
+// for a dump after a split.
+func (s *Shard) UnsortedRoutes() (index uint64, routes []router.RouteChange) {
 	s.mu.RLock()
-	index = s.applied
+	defer s.mu.RUnlock()
+	filters := 0
+	for _, t := range s.tenants {
+		filters += len(t.routes)
+	}
+	routes = slices.Grow(routes, filters)
 	for _, t := range s.tenants {
 		for _, r := range t.routes {
 			if c := r.record(); c.Durable || len(c.Nodes) > 0 || len(c.Groups) > 0 {
@@ -140,9 +153,10 @@ func (s *Shard) Routes() (index uint64, routes []router.RouteChange) {
 			}
 		}
 	}
-	s.mu.RUnlock()
-	sortRoutes(routes)
-	return index, routes
+	if len(routes) == 0 {
+		return s.applied, nil
+	}
+	return s.applied, routes
 }
 
 // Origins lists originated messages with a sequence above after, in order.

@@ -141,7 +141,8 @@ func (s *Shard) dropSession(ss *session) {
 	}
 	s.retire(ss)
 	if ss.inStore {
-		s.ops.delete(keyPair(nil, keySession, ss.key.Tenant, ss.key.ClientID))
+		space := s.ops.keySpace(2 + len(ss.key.Tenant) + len(ss.key.ClientID))
+		s.ops.delete(keyPair(space, keySession, ss.key.Tenant, ss.key.ClientID))
 	}
 }
 

@@ -5,6 +5,7 @@ package state
 type storeOps struct {
 	list  []storeOp
 	bytes int
+	spare []byte // see keySpace
 }
 
 type storeOp struct {
@@ -16,6 +17,17 @@ type storeOp struct {
 func (o *storeOps) add(op storeOp) {
 	o.list = append(o.list, op)
 	o.bytes += len(op.key) + len(op.value) + 48
+}
+
+// keySpace returns an empty buffer for a key of n bytes. The cut of a split builds several keys for each session,
+// so they share their allocations.
+func (o *storeOps) keySpace(n int) []byte {
+	if len(o.spare) < n {
+		o.spare = make([]byte, max(n, 4<<10))
+	}
+	space := o.spare[:0:n]
+	o.spare = o.spare[n:]
+	return space
 }
 
 func (o *storeOps) delete(key []byte) { o.add(storeOp{key: key}) }
