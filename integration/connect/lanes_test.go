@@ -42,6 +42,8 @@ type lane struct {
 	crash func(context.Context) error
 	read  func(context.Context) ([]arrival, error)
 	seen  list[arrival]
+	// describe, if set, returns the source's view of the connector, for a failure.
+	describe func(context.Context) string
 }
 
 // chosen returns those of the names that FLOTILLA_CONNECT_TARGETS asks for.
@@ -96,6 +98,8 @@ func newLane(t *testing.T, name string, c *harness.Cluster, common *stream) *lan
 		way := startKafka(t, kfake.SeedTopics(4, "in"))
 		l.from, l.stream = fmt.Sprintf("{kafka: {brokers: [%q], topics: [in]}}", way.Addr()),
 			kafkaStream(t, way.Addr())
+		admin := kafkaClient(t, way.Addr())
+		l.describe = func(ctx context.Context) string { return describeGroup(ctx, admin, "connector-from-kafka") }
 		l.ways = append(l.ways, way)
 		l.toCluster(t)
 	}
@@ -282,7 +286,13 @@ func (l *lane) settle(t *testing.T, instances ...*instance) verdict {
 		v := judge(l.stream.acknowledged.all(), arrivals)
 		if err == nil && v.lost == 0 || time.Since(moved) > harness.Patience {
 			if err != nil || v.lost > 0 || v.badIDs > 0 || v.acknowledged == 0 {
-				t.Errorf("%s: %+v, error %v, status %+v", l.name, v, err, instances[0].status())
+				t.Errorf("%s: %+v, error %v", l.name, v, err)
+				for _, in := range instances {
+					t.Logf("status: %+v", in.status())
+				}
+				if l.describe != nil {
+					t.Log(l.describe(t.Context()))
+				}
 			}
 			return v
 		}
