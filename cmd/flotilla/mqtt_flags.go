@@ -21,8 +21,9 @@ const defaultBroker = "mqtt://127.0.0.1:1883"
 // mqttFlags are on every MQTT client.
 func mqttFlags(extra ...cli.Flag) []cli.Flag {
 	return append([]cli.Flag{
-		&cli.StringSliceFlag{Name: "broker", Aliases: []string{"b"}, Value: cli.NewStringSlice(defaultBroker), Usage: "`URL[,URL...]`: broker " +
-			"addresses (mqtt, mqtts, ws, wss or quic; pub and sub also accept mqtt-sn and dtls); may be repeated"},
+		&cli.StringSliceFlag{Name: "broker", Aliases: []string{"b"}, Value: cli.NewStringSlice(defaultBroker),
+			Usage: "`URL[,URL...]`: broker addresses (mqtt, mqtts, ws, wss or quic; " +
+				"pub and sub also accept mqtt-sn and dtls); may be repeated"},
 		&cli.StringFlag{Name: "mqtt-version", Value: "5", Usage: "`VERSION`: MQTT version: 3.1, 3.1.1 or 5"},
 		&cli.StringFlag{Name: "username", Usage: "`NAME`: MQTT user name"},
 		&cli.StringFlag{Name: "password-file", Usage: "`FILE`: file that contains the password"},

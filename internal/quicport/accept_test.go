@@ -215,7 +215,9 @@ func garbage() map[string][][]byte {
 			long(0xC0, 1, 8, minInitial-1), long(0xC0, 1, 7, minInitial), long(0xC0, 1, 21, minInitial),
 			long(0x80, 1, 8, minInitial), long(0xC0, 0, 8, minInitial), long(0xC0, 9, 8, 100),
 		},
-		dropUnknown:   {bytes.Repeat([]byte{0x41}, 8), bytes.Repeat([]byte{0x41}, 500), long(0xE0, 1, idLength, minInitial)},
+		dropUnknown: {
+			bytes.Repeat([]byte{0x41}, 8), bytes.Repeat([]byte{0x41}, 500), long(0xE0, 1, idLength, minInitial),
+		},
 		dropEarlyData: {long(0xD0, 1, 8, minInitial)},
 	}
 }

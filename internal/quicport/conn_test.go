@@ -37,8 +37,11 @@ func TestAClientThatPublishesAndNeverPingsStaysConnected(t *testing.T) {
 
 func TestTheKeepAliveEndsAnIdleClientAndTheQUICIdleTimeoutDoesNot(t *testing.T) {
 	simulate(t, nil, func(t *testing.T, r *rig) {
-		d := r.connect(withWill(600))
-		d.ExpectNothing(t, 890*time.Second)
+		r.connect(withWill(600))
+		time.Sleep(890 * time.Second)
+		if s, _ := r.cluster.Session("car"); !s.Connected {
+			t.Fatal("the client was disconnected before its keep alive expired")
+		}
 		time.Sleep(20 * time.Second)
 		if s, _ := r.cluster.Session("car"); s.Connected {
 			t.Error("the client is connected after one and a half times its keep alive")
@@ -63,7 +66,8 @@ func TestAClientWhoseAddressChangesLosesNothingAndDoesNotReconnect(t *testing.T)
 		d.Subscribe(t, 1, "echo")
 		before, _ := r.cluster.Session("car")
 		r.socket("cellular")
-		r.hub.SetDatagramFaults("cellular", "broker", transporttest.DatagramFaults{Drop: 0.05, Duplicate: 0.1, Reorder: 0.1})
+		lossy := transporttest.DatagramFaults{Drop: 0.05, Duplicate: 0.1, Reorder: 0.1}
+		r.hub.SetDatagramFaults("cellular", "broker", lossy)
 		const batch = 10
 		sent, acked, received := 0, 0, 0
 		var last net.Addr

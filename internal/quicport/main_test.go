@@ -104,7 +104,9 @@ func (a *authority) issue(name string) tls.Certificate {
 }
 
 func (a *authority) revoke(tb testing.TB, certs ...tls.Certificate) {
-	list := &x509.RevocationList{Number: big.NewInt(a.serial), ThisUpdate: time.Now(), NextUpdate: time.Now().AddDate(1, 0, 0)}
+	list := &x509.RevocationList{
+		Number: big.NewInt(a.serial), ThisUpdate: time.Now(), NextUpdate: time.Now().AddDate(1, 0, 0),
+	}
 	for _, c := range certs {
 		entry := x509.RevocationListEntry{SerialNumber: c.Leaf.SerialNumber, RevocationTime: time.Now()}
 		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, entry)
@@ -114,7 +116,8 @@ func (a *authority) revoke(tb testing.TB, certs ...tls.Certificate) {
 }
 
 func (a *authority) clientTLS() *tls.Config {
-	cfg := &tls.Config{MinVersion: tls.VersionTLS13, ServerName: "broker", NextProtos: []string{ALPN}, RootCAs: x509.NewCertPool()}
+	cfg := &tls.Config{MinVersion: tls.VersionTLS13, ServerName: "broker", NextProtos: []string{ALPN}}
+	cfg.RootCAs = x509.NewCertPool()
 	cfg.RootCAs.AddCert(a.signer.Leaf)
 	return cfg
 }
@@ -178,7 +181,8 @@ func (r *rig) open() {
 			r.conns = append(r.conns, c)
 			r.mu.Unlock()
 			r.node.Server.Serve(c, session.Meta{
-				Listener: c.Listener(), Transport: c.Transport(), CommonName: c.CommonName(), CertifiedName: c.CertifiedName(),
+				Listener: c.Listener(), Transport: c.Transport(),
+				CommonName: c.CommonName(), CertifiedName: c.CertifiedName(),
 			})
 		}
 	}()
