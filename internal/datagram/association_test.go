@@ -223,6 +223,30 @@ func TestParkingLosesNothingAndRepeatsNoSequenceNumber(t *testing.T) {
 	})
 }
 
+func TestRecordedDatagramsAreRefusedAfterEveryResume(t *testing.T) {
+	for name, login := range clients() {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, withKeys, func(s *site) {
+				in, socket := s.tap("device", "node"), s.socket("device", ":0")
+				c := login(s, socket, "pump")
+				l := s.echo(c, "connect")
+				recorded := [][]byte{in.last()}
+				pass(time.Minute)
+				s.echo(c, "open the valve")
+				recorded = append(recorded, in.last())
+				for range 3 { // a resumed connection that has accepted nothing must pass on what it knows
+					if pass(time.Minute); !isParked(l) {
+						s.t.Fatal("a silent association is not parked")
+					}
+					s.inject(socket, recorded...)
+				}
+				s.echo(c, "close the valve")
+				s.wantReceived("connect", "open the valve", "close the valve")
+			})
+		})
+	}
+}
+
 func TestStaleStateSendsNothing(t *testing.T) {
 	bubble(t, withKeys, func(s *site) {
 		c := s.login(s.socket("device", ":0"), "pump")

@@ -52,7 +52,7 @@ func TestNoCertificateIsSentBeforeTheCookieReturns(t *testing.T) {
 		s.inject(s.socket("victim", ":0"), secondHello(1, cookie))
 		pass(5 * time.Second)
 		for _, d := range out.all() {
-			if cookieOf(d) == nil {
+			if cookieOf(d) == nil && d[0] != typeAlert {
 				t.Fatalf("an unverified address got %x", d)
 			}
 		}
@@ -68,6 +68,35 @@ func TestNoCertificateIsSentBeforeTheCookieReturns(t *testing.T) {
 		if n := s.metric("flotilla_listener_rejected_total", transport.RefusedTimeout); n != 1 || s.associations() != 0 {
 			t.Fatalf("%d timeouts were counted, and %d associations are left", n, s.associations())
 		}
+	})
+}
+
+// On a slow link, one lost datagram can delay the cookie beyond the handshake timeout.
+func TestLateCookieGetsAnAlert(t *testing.T) {
+	bubble(t, withKeys, func(s *site) {
+		out, socket := s.tap("node", "device"), s.socket("device", ":0")
+		s.inject(socket, clientHello(1))
+		late := secondHello(1, cookieOf(out.last()))
+		pass(time.Minute)
+		if s.inject(socket, late); out.last()[0] != typeAlert {
+			s.t.Fatal("the device is left to retransmit until it times out")
+		}
+	})
+}
+
+func TestStrayCookieSendsNoAlertToAConnectedDevice(t *testing.T) {
+	bubble(t, withKeys, func(s *site) {
+		in, socket := s.tap("device", "node"), s.socket("device", ":0")
+		s.echo(s.login(socket, "pump"), "connect")
+		out := s.tap("node", "device")
+		s.inject(socket, secondHello(1, make([]byte, 20)))
+		s.port.table.mu.Lock()
+		s.port.table.lobby.floodUntil = time.Now().Add(time.Hour)
+		s.port.table.mu.Unlock()
+		if s.inject(socket, in.all()[1]); out.bytes() > 0 { // a duplicate of its own second ClientHello
+			s.t.Fatalf("the device got %x", out.last())
+		}
+		s.wantDropped(dropCookie, 2)
 	})
 }
 

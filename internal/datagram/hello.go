@@ -121,7 +121,8 @@ func (t *table) verify(a *association) string {
 }
 
 // answerStray handles a ClientHello with a cookie that no handshake expects. The cookie may be a stateless one,
-// or its handshake may have been evicted. The alert makes the device start again without waiting for a timeout.
+// or its handshake may have expired or been evicted. The alert makes the device start again without waiting for a
+// timeout. An address that has an association gets it only during a flood, and never for a duplicate.
 func (t *table) answerStray(r record, h hello, from path) string {
 	const fatal, internalError = 2, 80
 	now := time.Now()
@@ -131,9 +132,11 @@ func (t *table) answerStray(r record, h hello, from path) string {
 	if valid {
 		t.lobby.grantPass(from.remote.Addr())
 	}
-	flood := now.Before(t.lobby.floodUntil)
+	flood, old := now.Before(t.lobby.floodUntil), t.established[from]
+	unknown := t.hellos[from] == nil && t.handshakes[from] == nil && old == nil
 	t.mu.Unlock()
-	if valid || flood {
+	duplicate := old != nil && old.random == h.random
+	if valid || unknown || flood && !duplicate {
 		t.answer(r, from, typeAlert, []byte{fatal, internalError})
 	}
 	if valid {
