@@ -95,10 +95,11 @@ func newLane(t *testing.T, name string, c *harness.Cluster, common *stream) *lan
 	case "from-events":
 		l.fromEvents(t)
 	case "from-kafka":
-		way := startKafka(t, kfake.SeedTopics(4, "in"))
+		kafka, way := startKafkaCluster(t, kfake.SeedTopics(4, "in"))
 		l.from, l.stream = fmt.Sprintf("{kafka: {brokers: [%q], topics: [in]}}", way.Addr()),
 			kafkaStream(t, way.Addr())
 		admin := kafkaClient(t, way.Addr())
+		expireSilentMembers(t, kafka, admin, "connector-from-kafka")
 		l.describe = func(ctx context.Context) string { return describeGroup(ctx, admin, "connector-from-kafka") }
 		l.ways = append(l.ways, way)
 		l.toCluster(t)

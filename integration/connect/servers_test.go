@@ -21,7 +21,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/link"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
@@ -170,6 +169,11 @@ func (a advertised) Addr() net.Addr { return a.addr }
 
 // startKafka returns the proxy through which all clients reach it.
 func startKafka(t *testing.T, opts ...kfake.Opt) *harness.Proxy {
+	_, front := startKafkaCluster(t, opts...)
+	return front
+}
+
+func startKafkaCluster(t *testing.T, opts ...kfake.Opt) (*kfake.Cluster, *harness.Proxy) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	front := proxy(t, listener.Addr().String())
@@ -180,7 +184,7 @@ func startKafka(t *testing.T, opts ...kfake.Opt) *harness.Proxy {
 	c, err := kfake.NewCluster(append(opts, kfake.NumBrokers(1), listen)...)
 	must(t, err)
 	t.Cleanup(c.Close)
-	return front
+	return c, front
 }
 
 func kafkaClient(t *testing.T, addr string, opts ...kgo.Opt) *kgo.Client {
@@ -189,34 +193,6 @@ func kafkaClient(t *testing.T, addr string, opts ...kgo.Opt) *kgo.Client {
 	must(t, err)
 	t.Cleanup(client.Close)
 	return client
-}
-
-// describeGroup lists the members of a consumer group with their partitions, and its committed offsets. They tell
-// a partition that nobody reads from records that were committed and lost.
-func describeGroup(ctx context.Context, client *kgo.Client, group string) string {
-	described, err := (&kmsg.DescribeGroupsRequest{Groups: []string{group}}).RequestWith(ctx, client)
-	if err != nil {
-		return err.Error()
-	}
-	text := ""
-	for _, g := range described.Groups {
-		text += fmt.Sprintf("group %s is %s", g.Group, g.State)
-		for _, m := range g.Members {
-			var assigned kmsg.ConsumerMemberAssignment
-			err := assigned.ReadFrom(m.MemberAssignment)
-			text += fmt.Sprintf("\nmember %s has %v, error %v", m.MemberID, assigned.Topics, err)
-		}
-	}
-	offsets, err := (&kmsg.OffsetFetchRequest{Group: group}).RequestWith(ctx, client)
-	if err != nil {
-		return text + "\n" + err.Error()
-	}
-	for _, topic := range offsets.Topics {
-		for _, p := range topic.Partitions {
-			text += fmt.Sprintf("\npartition %d is committed up to %d", p.Partition, p.Offset)
-		}
-	}
-	return text
 }
 
 // poll hands over records until none comes for a moment.
