@@ -20,6 +20,9 @@ const Transport = "quic"
 const (
 	// maxStreams is how many streams a client may have open, including the control stream.
 	maxStreams = 16
+	// firstPacketSize is the size of datagrams until path MTU discovery has found a larger one. The 1280 bytes that
+	// quic-go starts with do not fit through a tunnel with an MTU of 1280.
+	firstPacketSize = minInitial
 	// A stream's receive window starts at initialWindow, and grows to maxWindow while the session keeps up.
 	initialWindow = 64 << 10
 	maxWindow     = 256 << 10
@@ -69,7 +72,7 @@ func Open(base *transport.PacketPort) (*Port, error) {
 	}
 	current := &tls.Config{
 		MinVersion:         tls.VersionTLS13,
-		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return base.TLS(), nil },
+		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return handshakeTLS(base.TLS()), nil },
 	}
 	// ListenEarly returns a connection during its handshake, so that it can be evicted. It does not enable 0-RTT.
 	var err error
@@ -81,9 +84,19 @@ func Open(base *transport.PacketPort) (*Port, error) {
 	return p, nil
 }
 
+// handshakeTLS turns session tickets off if cfg asks for client certificates. crypto/tls puts the client's chain into
+// the ticket, which then exceeds the fixed buffer in which NanoSDK stores it.
+func handshakeTLS(cfg *tls.Config) *tls.Config {
+	if cfg.ClientAuth != tls.NoClientCert {
+		cfg = cfg.Clone()
+		cfg.SessionTicketsDisabled = true
+	}
+	return cfg
+}
+
 func serverConfig(cfg *transport.ClientConfig) *quic.Config {
 	return &quic.Config{
-		Versions: []quic.Version{quic.Version1},
+		Versions: []quic.Version{quic.Version1}, InitialPacketSize: firstPacketSize,
 		// A replayed CONNECT could take over a session, publish its will or erase its queue.
 		Allow0RTT: false,
 		// quic-go allows twice this time for the whole handshake.
