@@ -37,7 +37,9 @@ var _ Backend = (*Chain)(nil)
 
 // Authenticate implements session.Authenticator.
 func (ch *Chain) Authenticate(ctx context.Context, c *session.Credentials) (_ session.Principal, err error) {
-	defer delayRefusal(ctx, time.Now(), &err)
+	if canGuess(c) {
+		defer delayRefusal(ctx, time.Now(), &err)
+	}
 	if !c.HasUsername {
 		return ch.withoutName(ctx, c)
 	}

@@ -16,6 +16,10 @@ import (
 // would tell which names exist.
 const refusalTime = 100 * time.Millisecond
 
+// canGuess reports whether a client can try user names. MQTT-SN has none in its CONNECT. One goroutine logs in all
+// QoS -1 senders of a listener, so delaying a refusal there would delay the others.
+func canGuess(c *session.Credentials) bool { return c.Transport != "sn" && c.Transport != "dtls" }
+
 // delayRefusal waits for the rest of refusalTime, if *err is an error. It is made for defer.
 func delayRefusal(ctx context.Context, began time.Time, err *error) {
 	if *err == nil {

@@ -1,11 +1,13 @@
 package auth
 
 import (
+	"crypto/tls"
 	"encoding/hex"
 	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
@@ -100,4 +102,27 @@ func TestImportPSKsReadsWhatMosquittoReads(t *testing.T) {
 	if _, err := ImportPSKs([]byte("# nothing\n")); err == nil {
 		t.Error("a file without keys is accepted")
 	}
+}
+
+func TestServerNameSelectsNoTenantForAProvenUser(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &session.Credentials{Proven: session.ProvenName("ann"), Transport: "dtls"}
+		c.TLS = &tls.ConnectionState{ServerName: "acme.example"}
+		if p, err := twoTenants(t).Authenticate(t.Context(), c); err != nil || p.Tenant != "" {
+			t.Errorf("the listener's user ann is logged in as %+v, error %v", p, err)
+		}
+	})
+}
+
+func TestRefusalsOfMQTTSNAreNotDelayed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ts := twoTenants(t)
+		for transport, want := range map[string]time.Duration{"sn": 0, "dtls": 0, "tcp": refusalTime} {
+			began := time.Now()
+			_, err := ts.Authenticate(t.Context(), &session.Credentials{Proven: session.ProvenName("nobody"), Transport: transport})
+			if took := time.Since(began); err == nil || took != want {
+				t.Errorf("%s: error %v after %v, want a refusal after %v", transport, err, took, want)
+			}
+		}
+	})
 }

@@ -37,7 +37,9 @@ var _ Backend = Tenants{}
 
 // Authenticate implements session.Authenticator.
 func (ts Tenants) Authenticate(ctx context.Context, c *session.Credentials) (_ session.Principal, err error) {
-	defer delayRefusal(ctx, time.Now(), &err)
+	if canGuess(c) {
+		defer delayRefusal(ctx, time.Now(), &err)
+	}
 	l, err := ts.locate(c)
 	if err != nil {
 		return session.Principal{}, err
@@ -96,7 +98,8 @@ func (ts Tenants) locate(c *session.Credentials) (*location, error) {
 	if name := c.ListenerTenant; name != "" && !l.agrees(l.roster.Named(name)) {
 		return nil, fmt.Errorf("%w: the listener serves tenant %s, which does not exist", session.ErrNotAuthorized, name)
 	}
-	if c.TLS != nil {
+	// A proven user needs no password, so a server name that the client chooses must not select the tenant.
+	if c.TLS != nil && !c.Proven.NamesUser() {
 		if t := l.roster.AtHost(strings.ToLower(c.TLS.ServerName)); t != nil && !l.agrees(t) {
 			return nil, fmt.Errorf("%w: the listener and the TLS server name select different tenants", session.ErrNotAuthorized)
 		}
