@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http/httptest"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -38,7 +39,7 @@ func TestScripts(t *testing.T) {
 			}
 			return nil
 		},
-		Cmds: map[string]func(*testscript.TestScript, bool, []string){"awaits": awaits, "exits": exits},
+		Cmds: map[string]func(*testscript.TestScript, bool, []string){"awaits": awaits, "exits": exits, "polls": polls},
 		Condition: func(cond string) (bool, error) {
 			if cond == "short" {
 				return testing.Short(), nil
@@ -80,6 +81,18 @@ func awaits(ts *testscript.TestScript, _ bool, args []string) {
 		}
 	}
 	ts.Fatalf("%s did not say %q within %s:\n%s", args[0], args[1], devPatience, ts.ReadFile(args[0]))
+}
+
+// polls repeats a command until a line of its output matches: "polls '^n2 +ready' flotilla node ls".
+func polls(ts *testscript.TestScript, _ bool, args []string) {
+	want, err := regexp.Compile("(?m)" + args[0])
+	ts.Check(err)
+	for deadline := time.Now().Add(devPatience); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
+		if ts.Exec(args[1], args[2:]...) == nil && want.MatchString(ts.ReadFile("stdout")) {
+			return
+		}
+	}
+	ts.Fatalf("no output matched %q within %s", args[0], devPatience)
 }
 
 // freePorts finds a run of n ports that are free now, as dev needs.
