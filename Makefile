@@ -162,6 +162,10 @@ growth: ## from one shard on three nodes to eight shards on seven under traffic
 split-pause: ## the longest gap between acknowledgements while 100,000 sessions with 1 GB of queues are split
 	FLOTILLA_SPLIT_SESSIONS=$${FLOTILLA_SPLIT_SESSIONS:-100000} $(GO) test -v -count=1 -timeout 90m -run '^TestSplitPause$$' ./integration/failover
 
+.PHONY: conformance-quic
+conformance-quic: ## the MQTT conformance suite over QUIC
+	FLOTILLA_TRANSPORT=quic $(GOTEST) $(TESTFLAGS) ./integration/conformance
+
 .PHONY: sleepers
 sleepers: ## 10,000 sleeping MQTT-SN devices, 10 % datagram loss and a crashed node, in simulated time
 	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -timeout 20m -run '^TestSleepingDevices$$' ./integration/sim
