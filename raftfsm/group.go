@@ -62,7 +62,7 @@ type Group struct {
 	telling     sync.WaitGroup
 	dead        atomic.Bool
 	closing     atomic.Bool
-	closeOnce   sync.Once
+	closeOnce   once
 	closeErr    error
 
 	metaMu sync.Mutex
@@ -275,3 +275,27 @@ const notifyBacklog = 16
 
 // never stands for a raft timer that our own triggers replace.
 const never = 24 * time.Hour
+
+// once is like sync.Once, but later callers wait on a channel. Closing does I/O, and a goroutine that waited for a
+// mutex meanwhile would stop the clock of testing/synctest.
+type once struct {
+	mu   sync.Mutex
+	done chan struct{} // guarded by mu; nil until the first call
+}
+
+// Do calls f if it is the first call, and otherwise waits until that one has returned.
+func (o *once) Do(f func()) {
+	o.mu.Lock()
+	first := o.done == nil
+	if first {
+		o.done = make(chan struct{})
+	}
+	done := o.done
+	o.mu.Unlock()
+	if !first {
+		<-done
+		return
+	}
+	defer close(done)
+	f()
+}

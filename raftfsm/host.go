@@ -68,7 +68,7 @@ type Host struct {
 	// opening counts calls of OpenGroup under way, so that shutdown finds what they open. Add is under mu.
 	opening sync.WaitGroup
 
-	closeOnce sync.Once
+	closeOnce once
 	closeErr  error
 }
 
