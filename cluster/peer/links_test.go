@@ -553,6 +553,8 @@ func TestOrderAcrossReconnect(t *testing.T) {
 		if b := a.Stats()[0].Breaks; b < 10 {
 			t.Errorf("%d breaks only", b)
 		}
+		mu.Lock()
+		defer mu.Unlock()
 		if last < 2900 {
 			t.Errorf("the last frame that arrived is %d", last)
 		}
