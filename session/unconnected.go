@@ -27,7 +27,7 @@ type UnconnectedPublish struct {
 	TLS *tls.ConnectionState
 }
 
-// handshakeOnly stands in for the connection of such a sender, of which the login calls only TLS.
+// handshakeOnly is the net.Conn of a sender without a connection. The login calls only its TLS method.
 type handshakeOnly struct {
 	net.Conn
 	state *tls.ConnectionState

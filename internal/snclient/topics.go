@@ -13,7 +13,7 @@ type topics struct {
 	names map[uint16]string
 }
 
-// learn records an ID. A topic's former ID stays valid for receiving, since messages with it may be under way.
+// learn records an ID. A topic's former ID stays valid for receiving, since messages with it may be in flight.
 func (t *topics) learn(id uint16, name string) {
 	if t.ids == nil {
 		t.ids, t.names = map[string]uint16{}, map[uint16]string{}
