@@ -53,12 +53,22 @@ func trimTerminators(p mqttsn.Packet) {
 // subscribed handles an accepted SUBSCRIBE, whose SUBACK is about to be sent.
 func (c *conn) subscribed(p *mqttsn.Subscribe) {
 	q, f := &c.quirks, fixedID{kind: p.TopicType, id: p.TopicID}
+	c.forgetFixedID(c.requests.filter)
 	if f.kind != mqttsn.TopicNormal && !slices.Contains(q.fixedIDs, f) {
 		if q.fixedIDs = append(q.fixedIDs, f); len(q.fixedIDs) > maxFixedIDs {
 			q.fixedIDs = shift(q.fixedIDs)
 		}
 	}
 	c.learnt(c.requests.filter)
+}
+
+// forgetFixedID handles the end or the replacement of a subscription. The device may no longer accept the ID that
+// it had subscribed with.
+func (c *conn) forgetFixedID(filter string) {
+	c.quirks.fixedIDs = slices.DeleteFunc(c.quirks.fixedIDs, func(f fixedID) bool {
+		name, _ := c.topicName(f.kind, f.id)
+		return name == filter
+	})
 }
 
 // learnt notes that a SUBACK or REGACK tells the device how a topic is named. A delivery on that topic no longer

@@ -133,3 +133,34 @@ func TestUnansweredRegisterIsNotSkippedForOtherDevices(t *testing.T) {
 		equal(w.tb, "entries", w.entries(), 0)
 	})
 }
+
+func TestDeliveryForgetsTheIDOfAnEarlierSubscription(t *testing.T) {
+	byID := func(id uint16) func(*link) {
+		return func(l *link) {
+			l.ask(&mqttsn.Subscribe{MsgID: 5, TopicType: mqttsn.TopicPredefined, TopicID: id}, &mqttsn.Suback{MsgID: 5, TopicID: id})
+		}
+	}
+	for name, tc := range map[string]struct {
+		change func(*link)
+		want   *mqttsn.Publish
+	}{
+		"another ID": {byID(8), as(mqttsn.TopicPredefined, message(8, 0, 0, "x"))},
+		"the name":   {func(l *link) { l.subscribe("down/a", 0, 1) }, message(1, 0, 0, "x")},
+		"a wildcard": {func(l *link) {
+			l.ask(&mqttsn.Unsubscribe{MsgID: 6, TopicType: mqttsn.TopicPredefined, TopicID: 9}, &mqttsn.Unsuback{MsgID: 6})
+			l.subscribe("down/#", 0, 0)
+			l.register("down/a", 1)
+		}, message(1, 0, 0, "x")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(w *world) {
+				w.cl.SetPredefined("", 9, "down/a")
+				l := w.connect("a")
+				byID(9)(l)
+				tc.change(l)
+				w.publish("down/a", "x", 0)
+				l.expect(tc.want)
+			})
+		})
+	}
+}

@@ -192,6 +192,9 @@ func (c *conn) onServerUnsuback(code mqtt.ReasonCode) {
 	case code.Failed() && code != mqtt.TopicFilterInvalid:
 		c.reply(nil) // UNSUBACK has no return code
 	default:
-		c.reply(&mqttsn.Unsuback{MsgID: c.requests.queue[0].(*mqttsn.Unsubscribe).MsgID})
+		p := c.requests.queue[0].(*mqttsn.Unsubscribe)
+		filter, _ := c.filterOf(p.TopicType, p.TopicName, p.TopicID)
+		c.forgetFixedID(filter)
+		c.reply(&mqttsn.Unsuback{MsgID: p.MsgID})
 	}
 }
