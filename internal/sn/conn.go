@@ -32,6 +32,7 @@ type conn struct {
 	wake   bool
 	remote netip.AddrPort
 	heard  time.Duration // when the device last sent a packet
+	probes int           // PINGREQ packets that the gateway has sent since then
 	// deadline ends a will dialogue, or a wake that has stalled.
 	deadline time.Duration
 
@@ -91,7 +92,7 @@ func (d *device) drop(reason string) { d.g.port.Drop(reason) }
 
 // handle handles a packet from the device.
 func (c *conn) handle(p mqttsn.Packet) {
-	c.heard = c.g.now()
+	c.heard, c.probes = c.g.now(), 0
 	if c.phase == connected {
 		c.session.Heard()
 		if remote := c.link.Remote(); remote != c.remote {
@@ -135,6 +136,7 @@ func (c *conn) handleConnected(p mqttsn.Packet) {
 		c.onPubrec(p)
 	case *mqttsn.Pubcomp:
 		c.onPubcomp(p)
+	case *mqttsn.Pingresp: // it answers a probe, as any packet does
 	default:
 		c.onRequest(p)
 	}
@@ -169,6 +171,10 @@ func (c *conn) expire(now time.Duration) {
 		if now >= c.out.due {
 			c.retry()
 		}
+	case c.needsProbes():
+		if now >= c.probeAt() {
+			c.probe()
+		}
 	case now < c.deadline:
 	case c.phase == askingWill:
 		c.g.port.Refuse(nil, transport.RefusedTimeout, nil)
@@ -181,7 +187,11 @@ func (c *conn) expire(now time.Duration) {
 // nextDeadline returns when expire has something to do, or 0.
 func (c *conn) nextDeadline() time.Duration {
 	at := c.out.due
-	if at == 0 && (c.phase == askingWill || c.phase == connected && c.wake) {
+	switch {
+	case at != 0:
+	case c.needsProbes():
+		at = c.probeAt()
+	case c.phase == askingWill || c.phase == connected && c.wake:
 		at = c.deadline
 	}
 	if len(c.in.completed) > 0 && (at == 0 || c.in.completed[0].until < at) {

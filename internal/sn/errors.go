@@ -9,6 +9,7 @@ import (
 // The server reads these errors from a pipe that the gateway has given up. They appear in the client's history.
 var (
 	errNoAnswer       = errors.New("the device acknowledged no retransmission")
+	errSilent         = errors.New("the device has no keep alive and answered no PINGREQ")
 	errReplaced       = errors.New("a new connection began at the device's address")
 	errWakeStalled    = errors.New("the wake made no progress")
 	errLinkClosed     = errors.New("the DTLS association ended")

@@ -111,7 +111,7 @@ func (g *Gateway) Receive(link datagram.Link, data []byte) {
 			return
 		}
 	case *mqttsn.Advertise, *mqttsn.GWInfo, *mqttsn.Connack, *mqttsn.WillTopicReq, *mqttsn.WillMsgReq, *mqttsn.Suback,
-		*mqttsn.Unsuback, *mqttsn.Pingresp, *mqttsn.WillTopicResp, *mqttsn.WillMsgResp:
+		*mqttsn.Unsuback, *mqttsn.WillTopicResp, *mqttsn.WillMsgResp:
 		g.port.Drop(dropUnexpected) // these answer nothing that the gateway sends
 		return
 	}

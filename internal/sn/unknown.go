@@ -35,6 +35,8 @@ func (d *device) handleUnknown(p mqttsn.Packet) {
 		silent = p.Duration > 0
 	case *mqttsn.Puback, *mqttsn.Pubrec, *mqttsn.Pubcomp, *mqttsn.Regack:
 		silent = slept // a late copy from its last wake
+	case *mqttsn.Pingresp:
+		silent = true // a late answer to a probe; the device may have asked to sleep since
 	}
 	g.port.Drop(dropUnknownPeer)
 	if !silent && g.rejected.add(d.key(), struct{}{}, g.now()) {
