@@ -73,7 +73,7 @@ func (s *Shard) Away(tenant string, topic []byte) int {
 	}
 	var sids []uint64
 	t.trie.Match(topic, func(_ uint64, u *sub) {
-		if u.sess.owner == nil && u.bits.qos() > 0 {
+		if u.sess.owner == nil && (u.bits.qos() > 0 || u.bits.queues() && u.sess.sleeping()) {
 			sids = append(sids, u.sess.sid)
 		}
 	})
