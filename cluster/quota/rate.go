@@ -18,6 +18,8 @@ var rateLimits = [...]command.Limit{command.QuotaMessages, command.QuotaBytes}
 const (
 	// burst is the time for which a rate may be saved up.
 	burst = 250 * time.Millisecond
+	// overdraft is the time for which publishes that cannot wait may draw on the rate in advance.
+	overdraft = time.Second
 	// lookAgain is how soon a publisher that waits notices another rate.
 	lookAgain = 250 * time.Millisecond
 	// starvedDemand is reported while publishers wait: nobody knows how much they would send.
@@ -32,10 +34,12 @@ type rate struct {
 	taken, paid float64
 	at          time.Time // when paid was right
 	void        []voided  // in the order of their tickets
+	waitedAt    time.Time // when a publisher last had to wait
 
 	// Since the last report:
 	since     time.Time
 	takenThen float64
+	dropped   float64 // what publishes that cannot wait have asked for in vain
 	starved   bool
 }
 
@@ -88,8 +92,27 @@ func (r *rate) pause(ticket float64) time.Duration {
 	if r.payLocked(); ticket <= r.paid {
 		return 0
 	}
-	r.starved = true
+	r.starved, r.waitedAt = true, r.at
 	return time.Duration(min((ticket-r.paid)/r.perSecond*float64(time.Second), float64(lookAgain))) + time.Microsecond
+}
+
+// hasRoom reports whether a publish that cannot wait may draw a ticket. It gets no overdraft while other
+// publishers wait, because each of their messages would have to wait until that is paid.
+func (r *rate) hasRoom() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.payLocked()
+	if r.at.Sub(r.waitedAt) < overdraft {
+		return r.taken <= r.paid
+	}
+	return r.taken <= r.paid+r.perSecond*overdraft.Seconds()
+}
+
+// drop counts a dropped publish as demand, so that the leader gives this gateway a larger part of the rate.
+func (r *rate) drop(n int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.dropped += float64(n)
 }
 
 // demand returns what was asked for in a second since the last call.
@@ -97,11 +120,11 @@ func (r *rate) demand() uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.payLocked()
-	used := (r.taken - r.takenThen) / max(r.at.Sub(r.since), reportEvery/2).Seconds()
+	used := (r.taken - r.takenThen + r.dropped) / max(r.at.Sub(r.since), reportEvery/2).Seconds()
 	if r.starved && r.taken > r.paid {
 		used = starvedDemand
 	}
-	r.since, r.takenThen, r.starved = r.at, r.taken, false
+	r.since, r.takenThen, r.dropped, r.starved = r.at, r.taken, 0, false
 	return uint64(math.Ceil(used))
 }
 
@@ -122,6 +145,27 @@ func (a *account) Take(bytes int) func(context.Context) error {
 		return nil
 	}
 	return a.waitFor(tickets, bytes)
+}
+
+// allow is Take for a publish that cannot wait. It counts a refusal if a rate has no room.
+func (a *account) allow(bytes int) bool {
+	limits, sizes, allowed := a.Limits(), [...]int{1, bytes}, true
+	for i, l := range rateLimits {
+		if allowed && limits[l] != 0 && !a.rates[i].hasRoom() {
+			allowed = false
+			_ = a.refuse(l) // the caller has the code
+		}
+	}
+	for i, l := range rateLimits {
+		switch {
+		case limits[l] == 0:
+		case allowed:
+			a.rates[i].take(sizes[i])
+		default:
+			a.rates[i].drop(sizes[i])
+		}
+	}
+	return allowed
 }
 
 func (a *account) waitFor(tickets [len(rateLimits)]float64, bytes int) func(context.Context) error {
