@@ -8,11 +8,11 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"strings"
 	"sync/atomic"
 
 	"go.uber.org/zap"
 
+	"github.com/flotilla-mqtt/flotilla/internal/recording"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -232,13 +232,9 @@ func peerIP(peer net.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-// refusedName returns the user of a refused login, for the log.
+// refusedName returns the user of a refused login, for the log. The client may have put its token into the name.
 func (c *Credentials) refusedName() string {
-	name := cmp.Or(c.Claimed, c.Username)
-	if strings.HasPrefix(name, "eyJ") && strings.Contains(name, ".") {
-		return "(a JWT)" // the client has put its secret into the wrong field
-	}
-	return fmt.Sprintf("%.256s", name)
+	return fmt.Sprintf("%.256s", recording.UserName(cmp.Or(c.Claimed, c.Username)))
 }
 
 // countAuth counts how an authentication ended.

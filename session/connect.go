@@ -443,8 +443,9 @@ func (s *Server) rejected(c *Conn, label string, err error) {
 		fields = append(fields, zap.Stringer("peer", c.meta.Peer))
 	}
 	if c.ident.ClientID != "" {
-		fields = append(fields, zap.String("client", c.ident.ClientID), tenantField(&c.ident))
+		fields = append(fields, zap.String("client", c.ident.ClientID))
 	}
+	fields = append(fields, tenantField(&c.ident))
 	if c.ident.Username != "" {
 		fields = append(fields, zap.String("user", c.ident.Username))
 	}

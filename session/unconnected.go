@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/flotilla-mqtt/flotilla/internal/recording"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
@@ -56,7 +58,7 @@ func (s *Server) PublishUnconnected(ctx context.Context, meta Meta, p Unconnecte
 	// This Conn is never served. It lets the login and the records share their code with connections.
 	c := &Conn{srv: s, nc: handshakeOnly{state: p.TLS}, meta: meta, lim: s.limits.Load(), version: mqtt.V5, ctx: ctx}
 	if err := c.authenticate(&mqtt.Connect{Version: mqtt.V5}, "", &mqtt.Connack{}); err != nil {
-		s.rejected(c, rejectLabel(err), err)
+		s.rejectUnconnected(c, err)
 		return err
 	}
 	s.m.pubReceived[0].Inc()
@@ -75,6 +77,19 @@ func (s *Server) PublishUnconnected(ctx context.Context, meta Meta, p Unconnecte
 		Topic: packet.Topic, Payload: p.Payload, Retain: p.Retain, PublishedAt: s.cfg.Clock().UnixMilli(), Username: c.ident.Username,
 	}, nil)
 	return nil
+}
+
+// rejectUnconnected counts a refused login, and reports it within the limits of its address and its tenant. Every
+// datagram is a login, which neither the connect rate nor a delay slows down.
+func (s *Server) rejectUnconnected(c *Conn, err error) {
+	label, now := rejectLabel(err), s.now()
+	addr := c.ident.Addr.As16()
+	if s.unconnected.refusals.take(xxhash.Sum64(addr[:]), now, eventsPerClient) &&
+		s.ev.tenants.take(xxhash.Sum64String(string(evRejected)+c.ident.Tenant), now, eventsPerTenant) {
+		s.rejected(c, label, err)
+		return
+	}
+	s.m.rejected.WithLabelValues(label).Inc()
 }
 
 // admitUnconnected returns Success, or the code and the label of a refusal.
@@ -109,6 +124,8 @@ const unconnectedSenders = 4096
 // unconnectedRates applies the rate limits of a client to senders without a connection. The table has a fixed
 // size, because source addresses can be forged. Senders whose hashes collide share their limit.
 type unconnectedRates struct {
+	refusals eventBudget // of the reports of refused logins, by address
+
 	mu      sync.Mutex
 	seed    maphash.Seed
 	senders []senderRate // guarded by mu; nil until a limit first applies

@@ -19,6 +19,10 @@
 //
 // Both counts are kept in small hash tables. A collision restarts a count, which only causes more detail.
 //
+// # Secrets
+//
+// UserName and WithoutJWT remove tokens from what a client has sent, before it reaches a record, a log or a trace.
+//
 // # Goroutines and locks
 //
 // The package starts no goroutines. Its locks are leaves, and are not held while it appends to the journal.

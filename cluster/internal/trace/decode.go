@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/internal/recording"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
@@ -159,7 +160,7 @@ func (d decoder) connect(p *mqtt.Connect) {
 	d.set("keep_alive_s", p.KeepAlive, true)
 	d.set("bridge", true, p.Bridge)
 	d.set("user", hidden, p.HasUsername)
-	d.set("user", userName(p.Username), p.Username != "")
+	d.set("user", text(recording.UserName(p.Username), maxValueBytes), p.Username != "")
 	d.set("password", hidden, p.HasPassword)
 	d.text("auth_method", p.AuthMethod)
 	d.set("session_expiry_s", p.SessionExpiry, p.HasSessionExpiry)
@@ -215,7 +216,8 @@ func (d decoder) publish(p *mqtt.Publish) {
 	d.text("response_topic", props.ResponseTopic)
 	d.userProperties(props.UserProperties, d.payloadBytes > 0)
 	if data := props.Correlation; data != nil && d.payloadBytes > 0 {
-		d.text("correlation_data_hex", hex.EncodeToString([]byte(withoutJWT(string(data[:min(len(data), maxValueBytes)])))))
+		shown := recording.WithoutJWT(string(data[:min(len(data), maxValueBytes)]))
+		d.text("correlation_data_hex", hex.EncodeToString([]byte(shown)))
 	} else {
 		d.set("correlation_data_hex", hidden, data != nil)
 	}
@@ -230,11 +232,11 @@ func (d decoder) message(topic, payload []byte, size int, qos byte, retain bool)
 	}
 	m.Truncated = min(len(payload), d.payloadBytes) < size
 	if start := wholeRunes(payload, d.payloadBytes); len(start) > 0 && utf8.Valid(start) {
-		m.Payload = withoutJWT(string(start))
+		m.Payload = recording.WithoutJWT(string(start))
 		return
 	}
 	start := payload[:min(len(payload), d.payloadBytes)]
-	m.PayloadBase64 = base64.StdEncoding.EncodeToString([]byte(withoutJWT(string(start))))
+	m.PayloadBase64 = base64.StdEncoding.EncodeToString([]byte(recording.WithoutJWT(string(start))))
 }
 
 // sizeOf estimates the memory of a record, in bytes.
