@@ -28,6 +28,9 @@ func (p *Proven) NamesUser() bool { return p != nil && p.Name != "" }
 type Directory interface {
 	// PSK takes the name of the tenant that the listener serves, or "" if it serves all.
 	PSK(listenerTenant, identity string) (key []byte, owner *command.User)
+	// FindIdentity returns the ID of the tenant that a PSK identity selects, the user name within that tenant,
+	// and the user if it exists, even without a valid key.
+	FindIdentity(listenerTenant, identity string) (tenant, name string, u *command.User)
 	KeyValid(owner *command.User) bool
 	PredefinedTopic(tenant, clientID string, id uint16) (topic string, ok bool)
 	PredefinedID(tenant, clientID, topic string) (id uint16, ok bool)

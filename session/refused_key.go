@@ -1,14 +1,35 @@
 package session
 
-import "errors"
+import (
+	"errors"
 
-var errWrongKey = errors.New("the DTLS handshake failed: unknown PSK identity, wrong key or disabled user")
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
 
-// RefuseKey counts, logs and records a handshake with a wrong pre-shared key as a failed login. The client has
-// sent no CONNECT, so it has no client ID, and identity is only what it claims.
+// RefuseKey counts, logs and records a handshake with a wrong pre-shared key as a failed login, in the tenant
+// that the listener or the identity selects. The client has sent no CONNECT, so it has no client ID, and identity
+// is only what it claims.
 func (s *Server) RefuseKey(meta Meta, identity string) {
 	c := &Conn{srv: s, meta: meta}
+	var u *command.User
+	if s.cfg.Directory != nil {
+		c.ident.Tenant, identity, u = s.cfg.Directory.FindIdentity(s.cfg.ListenerTenants[meta.Listener], identity)
+	}
 	c.ident.Username = (&Credentials{Username: identity}).refusedName()
 	s.m.auth.WithLabelValues("transport", "denied").Inc()
-	s.rejected(c, "auth", errWrongKey)
+	s.rejected(c, "auth", errors.New("the DTLS handshake failed: "+whyNoKey(u)))
+}
+
+// whyNoKey returns the cause of a failed handshake for the user that its identity names. u may be nil.
+func whyNoKey(u *command.User) string {
+	switch {
+	case u == nil:
+		return "unknown PSK identity"
+	case u.Barred():
+		return "the user is disabled"
+	case u.PSK == nil:
+		return "the user has no pre-shared key"
+	}
+	// DTLS discards a Finished that does not decrypt, so the node cannot tell it from one that never came.
+	return "wrong pre-shared key, or the client's Finished message did not arrive"
 }

@@ -17,6 +17,11 @@ func (k *Keeper) PSK(listenerTenant, identity string) (key []byte, owner *comman
 	return owner.PSK.Key, owner
 }
 
+// FindIdentity implements session.Directory.
+func (k *Keeper) FindIdentity(listenerTenant, identity string) (tenant, name string, u *command.User) {
+	return auth.FindIdentity(k, listenerTenant, identity)
+}
+
 // KeyValid implements session.Directory.
 func (k *Keeper) KeyValid(owner *command.User) bool { return k.Roster().KeyValid(owner) }
 

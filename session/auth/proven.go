@@ -38,16 +38,22 @@ func withKey(p session.Principal, proven *session.Proven) (session.Principal, er
 	return p, nil
 }
 
-// KeyOwner returns the user with the pre-shared key of an identity, or nil. An identity names its tenant as a
-// user name does. listenerTenant is the name of the tenant that the listener serves, or "".
+// KeyOwner returns the user with the pre-shared key of an identity, or nil if no valid key has that identity.
 func KeyOwner(d Directory, listenerTenant, identity string) *command.User {
-	l, err := Tenants{Dir: d}.locate(&session.Credentials{Clues: session.Clues{ListenerTenant: listenerTenant}})
-	if err != nil {
-		return nil
-	}
-	name := l.takeName(identity)
-	if u := l.roster.User(l.cred.Tenant, name); u != nil && l.roster.KeyValid(u) {
+	if _, _, u := FindIdentity(d, listenerTenant, identity); u != nil && d.Roster().KeyValid(u) {
 		return u
 	}
 	return nil
+}
+
+// FindIdentity returns the ID of the tenant that a PSK identity selects, the user name within that tenant, and
+// the user if it exists. An identity names its tenant as a user name does. listenerTenant is the name of the
+// tenant that the listener serves, or "".
+func FindIdentity(d Directory, listenerTenant, identity string) (tenant, name string, u *command.User) {
+	l, err := Tenants{Dir: d}.locate(&session.Credentials{Clues: session.Clues{ListenerTenant: listenerTenant}}, false)
+	if err != nil {
+		return "", identity, nil
+	}
+	name = l.takeName(identity)
+	return l.cred.Tenant, name, l.roster.User(l.cred.Tenant, name)
 }

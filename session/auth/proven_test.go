@@ -126,3 +126,14 @@ func TestRefusalsOfMQTTSNAreNotDelayed(t *testing.T) {
 		}
 	})
 }
+
+// An authentication method ignores the user that a proxy names, so its client selects a tenant like any other.
+func TestServerNameSelectsTheTenantOfScramBehindAProxy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &session.Credentials{Proven: session.ProvenName("pump")}
+		c.TLS = &tls.ConnectionState{ServerName: "acme.example"}
+		if _, err := twoTenants(t).Begin(t.Context(), Method, c); err != nil || c.Tenant != "acme.1" {
+			t.Errorf("the exchange begins in the tenant %q, error %v", c.Tenant, err)
+		}
+	})
+}

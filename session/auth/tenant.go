@@ -40,7 +40,8 @@ func (ts Tenants) Authenticate(ctx context.Context, c *session.Credentials) (_ s
 	if canGuess(c) {
 		defer delayRefusal(ctx, time.Now(), &err)
 	}
-	l, err := ts.locate(c)
+	// A proven user needs no password, so a server name that the client chooses must not select the tenant.
+	l, err := ts.locate(c, !c.Proven.NamesUser())
 	if err != nil {
 		return session.Principal{}, err
 	}
@@ -61,7 +62,7 @@ func (ts Tenants) Authenticate(ctx context.Context, c *session.Credentials) (_ s
 func (ts Tenants) Begin(ctx context.Context, method string, c *session.Credentials,
 ) (_ session.AuthExchange, err error) {
 	defer delayRefusal(ctx, time.Now(), &err)
-	l, err := ts.locate(c)
+	l, err := ts.locate(c, true)
 	if err != nil {
 		return nil, err
 	}
@@ -93,13 +94,13 @@ type location struct {
 	exchange session.AuthExchange
 }
 
-func (ts Tenants) locate(c *session.Credentials) (*location, error) {
+// locate reads the clue of the listener, and with byServerName also that of TLS.
+func (ts Tenants) locate(c *session.Credentials, byServerName bool) (*location, error) {
 	l := &location{roster: ts.Dir.Roster(), cred: c}
 	if name := c.ListenerTenant; name != "" && !l.agrees(l.roster.Named(name)) {
 		return nil, fmt.Errorf("%w: the listener serves tenant %s, which does not exist", session.ErrNotAuthorized, name)
 	}
-	// A proven user needs no password, so a server name that the client chooses must not select the tenant.
-	if c.TLS != nil && !c.Proven.NamesUser() {
+	if c.TLS != nil && byServerName {
 		if t := l.roster.AtHost(strings.ToLower(c.TLS.ServerName)); t != nil && !l.agrees(t) {
 			return nil, fmt.Errorf("%w: the listener and the TLS server name select different tenants", session.ErrNotAuthorized)
 		}

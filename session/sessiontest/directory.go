@@ -18,6 +18,10 @@ type predefinedKey struct {
 
 func (*directory) PSK(_, _ string) ([]byte, *command.User) { return nil, nil }
 
+func (*directory) FindIdentity(_, identity string) (tenant, name string, u *command.User) {
+	return "", identity, nil
+}
+
 func (*directory) KeyValid(*command.User) bool { return false }
 
 func (d *directory) PredefinedTopic(tenant, _ string, id uint16) (string, bool) {
