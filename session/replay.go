@@ -256,6 +256,9 @@ func (c *Conn) replayToInbox(r *replay) error {
 		c.forgetCopiesLocked(r, func(*command.Message) bool { return true })
 		if noSpace {
 			r.paged, r.page = false, nil
+			if d := c.meta.device; d.waking() {
+				d.wake.limit = d.wake.end // the client cannot stay awake until there is space; a later wake replays
+			}
 			return err
 		}
 		r.refused, r.paged, r.page, c.due = r.refused+1, false, nil, true

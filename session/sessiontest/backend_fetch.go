@@ -37,10 +37,11 @@ func (n *Node) Fetch(ctx context.Context, ref command.SessionRef, cursor uint64,
 	if s == nil {
 		return session.Page{}, session.ErrStale
 	}
-	p := session.Page{Floor: s.next, Next: max(cursor, 1), Now: time.Now().UnixMilli()}
+	p := session.Page{Floor: s.next, Now: time.Now().UnixMilli()}
 	if len(s.inbox) > 0 {
 		p.Floor = s.inbox[0].seq
 	}
+	p.Next = max(cursor, p.Floor, 1)
 	for i := range s.inbox {
 		e := &s.inbox[i]
 		if e.seq < cursor {

@@ -88,6 +88,10 @@ func (n *Node) Replay(ctx context.Context, ref command.SessionRef, page session.
 		return err
 	}
 	cl.mu.Lock()
+	if cl.faults.NoSpace {
+		cl.mu.Unlock()
+		return session.ErrNoSpace
+	}
 	s := cl.current(ref)
 	if s == nil || cl.faults.DropReplays > 0 {
 		cl.faults.DropReplays--

@@ -61,6 +61,8 @@ type Faults struct {
 	NoReplay bool
 	// DropReplays is how many pages of Replay fail without effect.
 	DropReplays int
+	// NoSpace fails every page of Replay with session.ErrNoSpace.
+	NoSpace bool
 	// RefuseSubscribe refuses every SUBSCRIBE with the code, without effect.
 	RefuseSubscribe mqtt.ReasonCode
 	// LoseReplays is how many pages of Replay are taken without saying so.
