@@ -162,6 +162,9 @@ func hints(err error) []string {
 		return []string{coded.hint}
 	case errors.As(err, &coded) && coded.usage != "":
 		return []string{"see " + coded.usage + " --help"}
+	case errors.As(err, &p) && unknownToNode(p):
+		return []string{"the node may run an older version than this command: compare flotilla version with " +
+			"flotilla node ls -o wide", "if it does not, check that --endpoint is the address of an admin port"}
 	case errors.As(err, &p):
 		return p.Hints
 	case errors.Is(err, client.ErrUnreachable):
@@ -172,6 +175,17 @@ func hints(err error) []string {
 	default:
 		return nil
 	}
+}
+
+// unknownToNode reports whether a node has refused a route or a field that its API does not have. Released
+// versions have no problem code for that, so only the text tells.
+func unknownToNode(p *client.Problem) bool {
+	for _, d := range p.Errors {
+		if d.Message == "unexpected property" {
+			return true
+		}
+	}
+	return p.Detail == "unknown path"
 }
 
 // warn prints a line that is not a result.

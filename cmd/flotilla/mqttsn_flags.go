@@ -212,7 +212,8 @@ func (g *snGateways) first(ctx context.Context, device *snclient.Client, fn func
 	if !errors.As(err, &rejected) &&
 		(errors.Is(err, snclient.ErrTimeout) || errors.Is(err, context.DeadlineExceeded) || errors.As(err, &dns)) {
 		return &codedError{code: exitUnreachable, err: err, hint: "check that the address is that of a listener with " +
-			"protocol mqtt-sn, that its networks include this host, and that both sides agree on DTLS"}
+			"protocol mqtt-sn, that its networks include this host, and that both sides agree on DTLS; " +
+			"flotilla check listeners reports a listener that is paused or waits for an upgrade"}
 	}
 	return snError(err)
 }
@@ -227,7 +228,8 @@ func snError(err error) error {
 	case errors.As(err, &rejected) && rejected.Code == mqttsn.InvalidTopicID:
 		return &codedError{code: exitNotFound, err: err, hint: "to list the predefined topics, run: flotilla sn topic ls"}
 	case errors.Is(err, snclient.ErrTimeout):
-		return &codedError{code: exitTimeout, err: err}
+		return &codedError{code: exitTimeout, err: err, hint: "a node does not answer while it has a temporary " +
+			"problem, such as a full disk, queue or quota; run flotilla alarm ls and flotilla cluster health"}
 	case errors.Is(err, snclient.ErrInvalid):
 		return &codedError{code: exitUsage, err: err}
 	}
