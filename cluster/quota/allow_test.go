@@ -36,7 +36,7 @@ func TestAllowDropsOnlyTheExcess(t *testing.T) {
 	}
 }
 
-func TestDroppedPublishesCountAsDemand(t *testing.T) {
+func TestAllowGetsItsPartOfTheRate(t *testing.T) {
 	withFleet(t, command.QuotaMessages, 100, func(f *fleet) {
 		const flood, idle = time.Millisecond, time.Hour
 		f.flow(idle, flood)
