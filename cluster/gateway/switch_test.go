@@ -85,6 +85,33 @@ func TestHeldPublishesReachBothHalves_I1_I14(t *testing.T) {
 	}
 }
 
+// Both halves get an upload that began before the split. The half without a subscriber must delete it.
+func TestUploadAcrossASplitIsFreed(t *testing.T) {
+	cfg := clustertest.Config(t, t.TempDir())
+	cfg.Settings.Shards, cfg.Lease.LostAfter = 1, 30*time.Second // the publish must not time out
+	n, _ := clustertest.StartCounted(t, cfg)
+	clustertest.Subscribe(t, clustertest.Dial(t, n, inQuarter("sub", 0), false, nil), "t", 1)
+	pub := clustertest.Dial(t, n, "pub", true, nil)
+	clustertest.HoldLane(n, 1)
+	const size = 2 * command.LargePayload
+	if _, err := pub.Send(t.Context(), &mqtt.Publish{Topic: []byte("t"), Payload: make([]byte, size), QoS: 1}, 0); err != nil {
+		t.Fatal(err)
+	}
+	clustertest.WaitFor(t, time.Minute, "the lane to hold a part", func() string {
+		if n.Groups.Lane(1).Queued() < command.PartSize {
+			return "it does not"
+		}
+		return ""
+	})
+	growTo(t, n, 2)
+	clustertest.WaitFor(t, 10*time.Second, "the child to delete the upload", func() string {
+		if got := n.Groups.Replica(2).State.DeletedBytes(); got < size {
+			return fmt.Sprintf("it has deleted %d of %d bytes", got, size)
+		}
+		return ""
+	})
+}
+
 // await returns what a client has received, once that is complete.
 func await(t *testing.T, in *clustertest.Inbox, complete func([]string) bool) (got []string) {
 	t.Helper()
