@@ -40,6 +40,8 @@ const (
 	verifyTries = 5
 	// verifyPause is the wait between two tries.
 	verifyPause = 200 * time.Millisecond
+	// leaseWait bounds the wait for the node lease of an unreachable ephemeral gateway, which may be set to hours.
+	leaseWait = 30 * time.Second
 )
 
 // replicaDigest is what a replica answers.
@@ -71,6 +73,7 @@ func (ad *Admin) Verify(ctx context.Context, opt view.VerifyRequest) (view.Verif
 		if opt.Deep {
 			ad.verifyStored(ctx, &g)
 		}
+		ad.omitLostGateways(ctx, &g)
 		judgeReplicas(&g)
 		out.Equal = out.Equal && g.Equal
 		out.Groups = append(out.Groups, g)
@@ -200,6 +203,21 @@ func (ad *Admin) verifyStored(ctx context.Context, g *view.VerifyGroup) {
 			r.State, r.Detail = replicaUnreachable, err.Error()
 		case len(d.Damage) > 0:
 			r.State, r.Detail = replicaDamaged, fmt.Sprintf("as stored at entry %d: %s", d.Index, strings.Join(d.Damage, "; "))
+		}
+	}
+}
+
+// omitLostGateways removes the ephemeral gateways that did not respond because they are gone. Only the node lease
+// tells those from a running gateway with a fault, so it waits for the lease to expire.
+func (ad *Admin) omitLostGateways(ctx context.Context, g *view.VerifyGroup) {
+	ctx, cancel := context.WithTimeout(ctx, min(2*ad.groups.LeaseLength(), leaseWait))
+	defer cancel()
+	silent := func(r view.VerifyReplica) bool { return r.State == replicaUnreachable && command.Ephemeral(r.Node) }
+	for {
+		v := ad.groups.View()
+		g.Replicas = slices.DeleteFunc(g.Replicas, func(r view.VerifyReplica) bool { return silent(r) && !placement.Up(v, r.Node) })
+		if !slices.ContainsFunc(g.Replicas, silent) || local.Sleep(ctx, verifyPause) != nil {
+			return
 		}
 	}
 }
