@@ -47,7 +47,7 @@ func (n *Node) open(ident *form.Identity, proof transport.Proof) error {
 	n.host.OpenTrunk(n.member.Port.GroupLayer(raftfsm.TrunkGroup))
 	n.host.WatchLeaders(func() bool { return n.Groups.View().FeatureLevel >= local.FeatureEarlyElections })
 	n.Control = control.Open(n.Peers, n.Groups, n.member)
-	n.splits = split.New(n.Groups, control.SplitDecider{Control: n.Control})
+	n.splits = split.New(n.Peers, n.Groups, control.SplitDecider{Control: n.Control})
 	n.member.Hellos.Admit = n.Control.AdmitJoiner
 
 	payloads, reader := payload.Open(n.Peers, n.Groups), retained.New(n.Peers, n.Groups)

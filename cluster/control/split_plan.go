@@ -138,8 +138,7 @@ func guardReplicas(v *state.ControlView, parent uint32, child []string) error {
 	return nil
 }
 
-// guardRoom refuses a split whose copy does not fit. A replica of the child holds it twice at first: in its log
-// and in its state.
+// guardRoom refuses a split whose copy does not fit.
 func (c *Control) guardRoom(ctx context.Context, step *view.SplitStep) error {
 	for _, id := range step.Nodes {
 		room, err := split.RoomOf(ctx, c.peers, id)
@@ -147,7 +146,7 @@ func (c *Control) guardRoom(ctx context.Context, step *view.SplitStep) error {
 			return view.Refuse(view.CodeNodeUnreachable, "node %s should get a replica of the new shard, but does not respond: "+
 				"check flotilla status, and try again", id)
 		}
-		if need := 2 * step.Bytes; room.Bytes <= need {
+		if need := split.RoomNeeded(step.Bytes); room.Bytes <= need {
 			return view.Refuse(view.CodeStorageFull, "node %s needs %s for a copy of shard %d, and has %s free above limits.disk_free_min: "+
 				"free disk space, or add store nodes", id, mebibytes(need), step.Shard, mebibytes(max(room.Bytes, 0)))
 		}

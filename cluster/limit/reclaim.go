@@ -65,6 +65,7 @@ func (s space) trim(size, lag int64) (keep int64, due bool) {
 type deletions struct {
 	checked, flushed, compacted uint64
 	ongoing                     bool
+	wiped                       uint64 // the last aborted attempt of a split whose copy was freed
 }
 
 // needSnapshot reports whether enough was deleted for a snapshot. With enough space it waits until the deletions
@@ -114,6 +115,9 @@ func (l *Guard) reclaim() {
 
 // reclaimReplica frees what one replica has deleted, and keeps its log within the allowance.
 func (l *Guard) reclaimReplica(r *group.Replica, d *deletions, s space) error {
+	if r.State.IsWiped() {
+		return l.reclaimCopy(r, d, s)
+	}
 	// Each snapshot deletes a part of the inboxes of ended sessions.
 	for began := time.Now(); s.tight && r.State.Sweeping() && time.Since(began) < diskEvery; {
 		before := r.State.DeletedBytes()
@@ -146,5 +150,22 @@ func (l *Guard) reclaimReplica(r *group.Replica, d *deletions, s space) error {
 		d.compacted = d.checked
 	}
 	d.flushed = d.checked
+	return nil
+}
+
+// reclaimCopy frees the log and the state that an aborted split has left in its child. That group is idle until
+// the next attempt, which may be waiting for this space.
+func (l *Guard) reclaimCopy(r *group.Replica, d *deletions, s space) error {
+	attempt := r.State.Split().Attempt
+	if attempt == d.wiped || !r.State.IsWiped() { // the next attempt may just have begun
+		return nil
+	}
+	if err := r.Group.TrimLog(l.Ctx, 0, s.step); err != nil {
+		return err
+	}
+	if err := r.Group.CompactState(l.Ctx, s.step); err != nil {
+		return err
+	}
+	d.wiped = attempt
 	return nil
 }

@@ -123,6 +123,9 @@ func (s *Shard) Generation() uint32 { return service(s.service.Load()).generatio
 // IsCopy reports whether the shard is a child before its Cut. It takes no lock.
 func (s *Shard) IsCopy() bool { return service(s.service.Load()).phase().Child() }
 
+// IsWiped reports whether the shard is a child whose attempt was aborted. It takes no lock.
+func (s *Shard) IsWiped() bool { return service(s.service.Load()).phase() == Wiped }
+
 // Serves returns nil if this replica serves the generation now, and otherwise ErrFrozen or ErrGeneration. It
 // takes no lock.
 func (s *Shard) Serves(generation uint32) error {

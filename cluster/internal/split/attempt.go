@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/ask"
@@ -34,6 +35,7 @@ type attempt struct {
 	parent *group.Tenure
 	split  command.Split
 	spool  *spool
+	noRoom atomic.Pointer[error] // set by watchRoom
 
 	copy    *state.Copy
 	copied  int64  // bytes of the capture that the child has
@@ -44,6 +46,7 @@ type attempt struct {
 
 // run returns nil when the control group has decided the attempt, and otherwise the reason to abort it.
 func (a *attempt) run(ctx context.Context) (err error) {
+	defer a.watchRoom(ctx)()
 	stop := a.parent.Throttle(a.spool.admit)
 	defer func() {
 		stop()
@@ -262,6 +265,9 @@ func (a *attempt) insist(ctx context.Context, patience time.Duration, request fu
 func (a *attempt) wanted() error {
 	if !undecided(a.groups.View(), a.split.Attempt) {
 		return errSuperseded
+	}
+	if err := a.noRoom.Load(); err != nil {
+		return *err
 	}
 	_, err := a.spool.backlog()
 	return err

@@ -5,13 +5,15 @@
 //   - driver.go: compares each group that this node leads with the control view, and takes the missing step.
 //   - attempt.go: one attempt on the parent's leader, from the capture to the decision.
 //   - spool.go: the entries that the child still lacks, and the backpressure that bounds them.
+//   - room.go: the disk space that a copy needs, and its check during an attempt.
 //   - status.go: the questions that the parent's leader and the control leader ask.
 //
 // The package plans nothing and keeps no state that a later leader would need. Package control plans splits.
 //
 // # Goroutines
 //
-// Run has one goroutine, and starts one more for each group that needs a step. The node joins them.
+// Run has one goroutine, and starts one more for each group that needs a step. The node joins them. An attempt
+// starts and joins one for each node of the child.
 //
 // # Locks
 //

@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -32,6 +33,7 @@ type Decider interface {
 
 // Driver takes the steps of a split for the groups that this node leads.
 type Driver struct {
+	peers   *ask.Peers
 	groups  *group.Set
 	decider Decider
 	wake    chan struct{} // capacity 1
@@ -44,8 +46,8 @@ type Driver struct {
 }
 
 // New returns a Driver. It does nothing until Run.
-func New(groups *group.Set, decider Decider) *Driver {
-	return &Driver{groups: groups, decider: decider, wake: make(chan struct{}, 1), busy: map[uint32]bool{}}
+func New(peers *ask.Peers, groups *group.Set, decider Decider) *Driver {
+	return &Driver{peers: peers, groups: groups, decider: decider, wake: make(chan struct{}, 1), busy: map[uint32]bool{}}
 }
 
 // Wake tells the driver that the control view has changed. It does not block.
