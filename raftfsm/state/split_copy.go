@@ -2,8 +2,10 @@ package state
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
 )
 
 // splitChunkBytes is the size of a chunk, unless a single record is larger.
@@ -82,6 +84,23 @@ func (c *Copy) Load() []byte {
 
 // Stop removes the tap. A call of it that has already begun may still be running.
 func (c *Copy) Stop() { c.s.copying.CompareAndSwap(c, nil) }
+
+// DescribeRecord names the owner of a shard's record, for an error that an operator reads.
+func DescribeRecord(key []byte) string {
+	owner, err := splitKey(key)
+	if err != nil || key[0] != keySession && key[0] != keyShare {
+		return fmt.Sprintf("key %.64q", key)
+	}
+	text := fmt.Sprintf("session %q", owner.ClientID)
+	if key[0] == keyShare {
+		filter, _ := router.CutPartition(owner.ClientID)
+		text = fmt.Sprintf("shared subscription %q", filter)
+	}
+	if owner.Tenant != "" {
+		text += " of tenant " + owner.Tenant
+	}
+	return text
+}
 
 // copied reports whether the child gets a record. The list names the exceptions, so that a new kind of record
 // is copied without a change here.

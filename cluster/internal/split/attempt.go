@@ -10,6 +10,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/ask"
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/peer"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
@@ -27,6 +28,8 @@ const (
 	catchUpLimit = 2 * time.Minute
 	// followerPatience is how long the freeze waits for a follower of the child that lacks the copy.
 	followerPatience = 5 * time.Minute
+	// maxRecordBytes leaves room for the headers around a record in a peer frame and in a log entry.
+	maxRecordBytes = peer.MaxPayload - 1<<10
 )
 
 // attempt is one attempt on the parent's leader. It never outlives that leadership: the spool is in memory.
@@ -101,7 +104,7 @@ func (a *attempt) copyRecords(ctx context.Context) error {
 		return errLeaderChanged
 	}
 	a.reached("begun")
-	if err := capture.Each(func(k, v []byte) error { return a.sendChunk(ctx, a.copy.Add(k, v)) }); err != nil {
+	if err := capture.Each(func(k, v []byte) error { return a.copyRecord(ctx, k, v) }); err != nil {
 		return err
 	}
 	if err := a.sendChunk(ctx, a.copy.Flush()); err != nil {
@@ -116,6 +119,13 @@ func (a *attempt) copyRecords(ctx context.Context) error {
 	a.report(Progress{Attempt: a.split.Attempt, Copied: a.copied, Loaded: true})
 	a.reached("loaded")
 	return nil
+}
+
+func (a *attempt) copyRecord(ctx context.Context, key, value []byte) error {
+	if size := len(key) + len(value); size > maxRecordBytes {
+		return fmt.Errorf("the record of %s has %.1f MiB and is %w", state.DescribeRecord(key), float64(size)/(1<<20), errRecordSize)
+	}
+	return a.sendChunk(ctx, a.copy.Add(key, value))
 }
 
 func (a *attempt) sendChunk(ctx context.Context, chunk []byte) error {
