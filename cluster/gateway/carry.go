@@ -9,6 +9,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/payload"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
@@ -103,6 +104,14 @@ func (gw *Gateway) uploadRetained(ctx context.Context, o *outgoing) error {
 	t := target{shard: o.routing.TopicShard(o.tenant, o.msg.Topic)}
 	gw.upload(ctx, o, t)
 	return o.uploads[t].err
+}
+
+// dropRetainedUpload undoes uploadRetained for a message that will not be stored. It does not block.
+func (o *outgoing) dropRetainedUpload() {
+	for t, c := range o.uploads {
+		payload.DropUnused(o.routing.Lane(t.shard), c.raw)
+	}
+	clear(o.uploads)
 }
 
 // uploadAll uploads the payload of a message to every shard and node that will receive the message.

@@ -158,7 +158,10 @@ func (k *keyedRoutes) delaysStore(o *outgoing, stored lane.DoneFn) bool {
 	}
 	k.queue.Add(o.tenant, o.msg.Topic, lookup.Step{
 		NoLookup: true, Keep: o.inc != 0,
-		Fail: func(err error) { done(command.Result{}, 0, err) },
+		Fail: func(err error) {
+			o.dropRetainedUpload()
+			done(command.Result{}, 0, err)
+		},
 		Run: func(*lookup.Result) bool {
 			if err := k.storeNow(o, done); err != nil {
 				done(command.Result{}, 0, err)

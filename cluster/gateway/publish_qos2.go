@@ -5,6 +5,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/payload"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
@@ -54,8 +55,11 @@ func (gw *Gateway) Receive(ctx context.Context, ref command.SessionRef, pid uint
 		return
 	}
 	cmd := command.Receive{Ref: ref, PacketID: pid, Message: raw}
-	gw.handshake(ctx, l, func(dst []byte) []byte { return command.AppendReceive(dst, &cmd) },
+	added := gw.handshake(ctx, l, func(dst []byte) []byte { return command.AppendReceive(dst, &cmd) },
 		func(res command.Result, _ uint64, err error) { done(outcomeOf(res, err)) })
+	if !added {
+		payload.DropUnused(l, raw)
+	}
 }
 
 // Release implements session.Publisher. The PUBCOMP of a retained message waits until the message is stored,
@@ -76,14 +80,17 @@ func (gw *Gateway) Release(ctx context.Context, ref command.SessionRef, pid uint
 		})
 }
 
-func (gw *Gateway) handshake(ctx context.Context, l *lane.Lane, encode func([]byte) []byte, done lane.DoneFn) {
+// handshake proposes a command, and reports whether the lane took it. done is called in either case.
+func (gw *Gateway) handshake(ctx context.Context, l *lane.Lane, encode func([]byte) []byte, done lane.DoneFn) bool {
 	if !gw.Serves() {
 		done(command.Result{}, 0, local.ErrLeaseLost)
-		return
+		return false
 	}
 	if err := l.Add(ctx, encode, done); err != nil {
 		done(command.Result{}, 0, err)
+		return false
 	}
+	return true
 }
 
 // outcomeOf maps the result of Receive and Release.

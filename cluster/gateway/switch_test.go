@@ -112,6 +112,63 @@ func TestUploadAcrossASplitIsFreed(t *testing.T) {
 	})
 }
 
+// The shard must delete the upload of a message that fails before it is proposed.
+func TestUploadOfAFailedMessageIsFreed(t *testing.T) {
+	cfg := clustertest.Config(t, t.TempDir())
+	cfg.Settings.Shards = 1
+	n, _ := clustertest.StartCounted(t, cfg)
+	const size = 1000
+	check := func(name string, fail func(*testing.T, *command.Message)) {
+		t.Run(name, func(t *testing.T) {
+			shard := n.Groups.Replica(1).State
+			before := shard.DeletedBytes()
+			fail(t, &command.Message{Topic: []byte("t"), QoS: 2, Body: command.Body{Size: size}, Content: strings.NewReader(strings.Repeat("x", size))})
+			clustertest.WaitFor(t, 3*time.Second, "the shard to delete the upload", func() string {
+				if got := shard.DeletedBytes() - before; got < size {
+					return fmt.Sprintf("it has deleted %d of %d bytes", got, size)
+				}
+				return ""
+			})
+		})
+	}
+	for _, cause := range []string{"full queue", "earlier failure", "failed lookup"} {
+		check(cause, func(t *testing.T, m *command.Message) {
+			if err := n.Gateway.AbandonRetained(m, cause); err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+	check("full lane", func(t *testing.T, m *command.Message) { receiveIntoFullLane(t, n, m) })
+}
+
+// receiveIntoFullLane makes a Receive fail, by filling the lane between the upload and the command.
+func receiveIntoFullLane(t *testing.T, n *cluster.Node, m *command.Message) {
+	t.Helper()
+	l, release := n.Groups.Lane(1), clustertest.HoldLane(n, 1)
+	defer release()
+	filler := func(size int) func([]byte) []byte { // the shard ignores a part without an upload
+		return func(dst []byte) []byte { return command.AppendPart(dst, &command.Part{Data: make([]byte, size)}) }
+	}
+	l.Push(filler(1), func(command.Result, uint64, error) { // in the same batch as the upload
+		clustertest.HoldLane(n, 1)
+		for range 33 {
+			l.Push(filler(command.PartSize), nil)
+		}
+	})
+	outcome := make(chan session.Outcome, 1)
+	go n.Gateway.Receive(t.Context(), command.SessionRef{}, 1, m, func(o session.Outcome) { outcome <- o })
+	clustertest.WaitFor(t, 10*time.Second, "the lane to hold the upload", func() string {
+		if uint64(l.Queued()) < m.Body.Size {
+			return "it does not"
+		}
+		return ""
+	})
+	release()
+	if o := <-outcome; o.Err == nil {
+		t.Fatalf("the outcome is %+v, want an error", o)
+	}
+}
+
 // await returns what a client has received, once that is complete.
 func await(t *testing.T, in *clustertest.Inbox, complete func([]string) bool) (got []string) {
 	t.Helper()

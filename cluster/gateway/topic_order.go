@@ -120,6 +120,7 @@ func (t *topicOrder) put(o *outgoing, retained bool, limit time.Duration, done f
 	}
 	if m.held > 0 && t.held >= maxOrderBytes && o.inc == 0 { // the pump bounds originated messages
 		t.mu.Unlock()
+		o.dropRetainedUpload()
 		done(session.Outcome{Err: errOrderFull})
 		return true
 	}
@@ -252,7 +253,7 @@ func (q *topicQueue) nextLocked() *orderedMessage {
 // otherwise they would overtake the failed message, which its publisher resends. A client's QoS 0 message is
 // never resent, so it is still routed to its subscribers.
 func (t *topicOrder) stored(key topicKey, q *topicQueue, m *orderedMessage, res command.Result, err error) {
-	var failed []*orderedMessage
+	var failed, unsent []*orderedMessage
 	t.mu.Lock()
 	if m.stage != orderStoring {
 		t.mu.Unlock()
@@ -267,6 +268,9 @@ func (t *topicOrder) stored(key topicKey, q *topicQueue, m *orderedMessage, res 
 				rest = append(rest, o)
 				continue
 			}
+			if o.stage == orderWaiting { // storeFirst owns the uploads of the others
+				unsent = append(unsent, o)
+			}
 			o.stage = orderFailed
 			t.leftLocked(q, o)
 			failed = append(failed, o)
@@ -276,6 +280,9 @@ func (t *topicOrder) stored(key topicKey, q *topicQueue, m *orderedMessage, res 
 		t.busy.Add(-int64(len(failed)))
 	}
 	t.runLocked(key, q)
+	for _, o := range unsent {
+		o.dropRetainedUpload()
+	}
 	for _, o := range failed {
 		o.complete(session.Outcome{Err: err})
 	}
