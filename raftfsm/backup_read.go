@@ -50,7 +50,8 @@ func (b *Backup) Section(group uint32) *BackupData {
 }
 
 // CheckBackup reads a backup to its last byte and verifies every checksum in it. A file that ends early, goes
-// on too long or was changed is ErrCorrupt. moved is told of the bytes read, and may be nil.
+// on too long or was changed is ErrCorrupt. One with a record that cannot be restored is ErrTooLarge.
+// moved is told of the bytes read, and may be nil.
 func CheckBackup(src io.Reader, moved func(n int)) (*Backup, error) {
 	r := &countedReader{r: bufio.NewReaderSize(src, backupBlock), moved: moved}
 	sum := sha256.New()
@@ -134,7 +135,7 @@ func (b *Backup) readSection(r *countedReader) error {
 		case state.Restorable(k):
 			sum.Add(k, v)
 		}
-		return nil
+		return checkRecord(d.Group, k, v)
 	})
 	if err != nil {
 		return err
@@ -142,6 +143,24 @@ func (b *Backup) readSection(r *countedReader) error {
 	d.Records, d.Sum = sum.Records, sum.Sum()
 	b.Sections = append(b.Sections, d)
 	return nil
+}
+
+// maxRestoredRecord leaves room for the headers around a record in the log entry that restores it.
+const maxRestoredRecord = defaultMaxEntry - 1<<10
+
+func checkRecord(group uint32, key, value []byte) error {
+	size := len(key) + len(value)
+	if size <= maxRestoredRecord || group == 0 || !state.Restorable(key) {
+		return nil
+	}
+	return fmt.Errorf("the record of %s has %.1f MiB and cannot be restored (%w): remove it, and take another backup",
+		state.DescribeRecord(key), float64(size)/(1<<20), ErrTooLarge)
+}
+
+// CheckCapture reads the capture of a group, and returns ErrTooLarge if it has a record that cannot be restored.
+func CheckCapture(group uint32, src io.Reader) error {
+	_, err := store.ReadStream(src, func(k, v []byte) error { return checkRecord(group, k, v) })
+	return err
 }
 
 func readSectionBody(r io.Reader, d *BackupData, fn func(k, v []byte) error) error {

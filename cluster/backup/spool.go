@@ -59,7 +59,7 @@ func (bm *Manager) openSpool(name string) (*raftfsm.Backup, error) {
 	}
 	b, err := raftfsm.CheckBackup(f, nil)
 	err = errors.Join(err, f.Close())
-	if errors.Is(err, raftfsm.ErrCorrupt) || errors.Is(err, raftfsm.ErrIdentity) {
+	if errors.Is(err, raftfsm.ErrCorrupt) || errors.Is(err, raftfsm.ErrIdentity) || errors.Is(err, raftfsm.ErrTooLarge) {
 		return nil, view.Refuse(view.CodeInvalid, "nothing was changed: %v", err)
 	}
 	return b, err
