@@ -45,6 +45,9 @@ func (s *Server) SubscribeClient(ctx context.Context, ref command.SessionRef, re
 	if err := s.Authorize(ctx, &c.ident, &sub); err != nil {
 		return Granted{}, err
 	}
+	if c.replayCost(&sub) > c.replayRoom() {
+		return Granted{}, ErrRefused(mqtt.QuotaExceeded, tooManyReplays)
+	}
 	if c.subscriptionRoom([]*mqtt.Subscribe{{Filters: []mqtt.SubscribeFilter{req.SubscribeFilter}}}) <= 0 && !c.filters.Has(sub.Filter) {
 		return Granted{}, ErrRefused(mqtt.QuotaExceeded, "the session or its tenant has reached its limit of subscriptions")
 	}

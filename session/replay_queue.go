@@ -1,6 +1,11 @@
 package session
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
 
 // replays are those of one connection. A client may subscribe to thousands of filters at once, so nothing
 // here looks at all of them.
@@ -11,6 +16,7 @@ type replays struct {
 	open  []*replay              // those that are being read or have a page, and some that had
 	busy  []*replay              // what the pump works on
 	width int                    // how many it takes at once
+	bytes int                    // the sum of their storedBytes
 }
 
 // The kinds of replays by what is to be done next.
@@ -25,6 +31,63 @@ const (
 // replayFirst. Each alone costs a round of the quorum of each shard, and a commit: with 10,000 filters the
 // last message came after 22 s.
 const replayWidth = 512
+
+// maxPendingBytes bounds the filters of the replays that a shard tracks for one session. They are part of the
+// session's record, which a split or a restore can copy only up to 4 MiB. The rest is left for their positions
+// (see enqueue) and for the other fields.
+const maxPendingBytes = 2 << 20
+
+// tooManyReplays is the reason for a refusal because of maxPendingBytes.
+const tooManyReplays = "too many subscriptions of the session have yet to receive their retained messages"
+
+// pendingBytes is the size of a replay in a session's record: its filter and two lengths.
+func pendingBytes(filter string) int { return len(filter) + 4 }
+
+// storedBytes is how much of maxPendingBytes a replay uses. r may be nil.
+func (r *replay) storedBytes() int {
+	if r == nil || !r.inbox {
+		return 0
+	}
+	return pendingBytes(r.sub.Filter)
+}
+
+// startsReplay reports whether a subscription of a persistent session starts a replay that the shard tracks.
+func startsReplay(sub *command.Subscription, existed bool) bool {
+	return sub.QoS > 0 && (sub.RetainHandling == 0 || sub.RetainHandling == 1 && !existed)
+}
+
+// AdmitReplay returns a *RefusedError if an offline session has no room for the replay of a subscription.
+// pending are the filters of its unfinished replays, and existed says that it already has the filter.
+func AdmitReplay(pending []string, sub *command.Subscription, existed bool) error {
+	size := pendingBytes(sub.Filter)
+	for _, filter := range pending {
+		size += pendingBytes(filter)
+	}
+	if size > maxPendingBytes && startsReplay(sub, existed) && !slices.Contains(pending, sub.Filter) {
+		return ErrRefused(mqtt.QuotaExceeded, tooManyReplays)
+	}
+	return nil
+}
+
+// replayRoom returns what is left of maxPendingBytes. The caller has taken the filters, so it cannot shrink.
+func (c *Conn) replayRoom() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.replays == nil {
+		return maxPendingBytes
+	}
+	return max(0, maxPendingBytes-c.replays.bytes)
+}
+
+// replayCost returns how much of replayRoom a subscription needs.
+func (c *Conn) replayCost(sub *command.Subscription) int {
+	if !c.durable || !startsReplay(sub, c.filters.Has(sub.Filter)) {
+		return 0
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return pendingBytes(sub.Filter) - c.replays.find(sub.Filter).storedBytes()
+}
 
 func (r *replay) kind() int {
 	switch {
@@ -47,7 +110,8 @@ func (q *replays) find(filter string) *replay {
 // goesOn tells whether a replay has not ended, nor been replaced.
 func (q *replays) goesOn(r *replay) bool { return q.find(r.sub.Filter) == r }
 
-// enqueue gives a replay its turn behind the others, unless it is held, or the pump has it.
+// enqueue gives a replay its turn behind the others, unless it is held, or the pump has it. Among many
+// replays, one that has begun goes first instead, because its position is a topic in the session's record.
 func (q *replays) enqueue(r *replay) {
 	if r.held || r.waits || !q.goesOn(r) || slices.Contains(q.busy, r) {
 		return
@@ -55,6 +119,10 @@ func (q *replays) enqueue(r *replay) {
 	q.turns++
 	r.turn, r.waits = q.turns, true
 	k := r.kind()
+	if k == replayToInbox && r.after != "" && len(q.of) > replayWidth {
+		q.queue[k] = slices.Insert(q.queue[k], 0, r)
+		return
+	}
 	q.queue[k] = append(q.queue[k], r)
 }
 
@@ -96,6 +164,7 @@ func (c *Conn) addReplayLocked(r *replay) {
 	if c.replays == nil {
 		c.replays = &replays{of: make(map[string]*replay)}
 	}
+	c.replays.bytes += r.storedBytes() - c.replays.find(r.sub.Filter).storedBytes()
 	c.replays.of[r.sub.Filter] = r
 	c.replays.enqueue(r)
 }
@@ -105,6 +174,7 @@ func (c *Conn) dropReplayLocked(filter string) {
 	if c.replays == nil {
 		return
 	}
+	c.replays.bytes -= c.replays.find(filter).storedBytes()
 	delete(c.replays.of, filter)
 	if len(c.replays.of) == 0 && len(c.replays.busy) == 0 {
 		c.replays = nil // most connections never have one again

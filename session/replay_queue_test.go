@@ -1,6 +1,7 @@
 package session
 
 import (
+	"strconv"
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -28,5 +29,28 @@ func TestReplayChangesItsKindWhileItWaits(t *testing.T) {
 	q.take(r)
 	if len(q.busy) != 1 || q.busy[0] != all[0] || q.first(replayHere) != all[1] {
 		t.Errorf("the pump has %v", q.busy)
+	}
+}
+
+// The position of a replay is a topic in the session's record, so only few of many replays may have one.
+func TestFewReplaysHaveAPosition(t *testing.T) {
+	c := new(Conn)
+	for i := range 5000 {
+		c.addReplayLocked(&replay{sub: command.Subscription{Filter: strconv.Itoa(i)}, inbox: true})
+	}
+	c.replays.width = replayWidth
+	for begun := 0; c.replays != nil; c.replayed() {
+		c.replays.take(c.replays.first(replayToInbox))
+		for _, r := range c.replays.busy { // each has two pages
+			if r.after == "" {
+				r.next, begun = "topic", begun+1
+			} else {
+				r.next, begun = "", begun-1
+			}
+			c.pagedLocked(r)
+		}
+		if begun > 2*replayWidth {
+			t.Fatalf("%d replays have a position, want at most %d", begun, 2*replayWidth)
+		}
 	}
 }

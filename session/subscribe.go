@@ -84,12 +84,12 @@ func (c *Conn) subscribeAll(packets []*mqtt.Subscribe) bool {
 	c.takeFilters()
 	defer c.releaseFilters()
 	c.flushAcks()
-	room := c.subscriptionRoom(packets)
+	room, replayRoom := c.subscriptionRoom(packets), c.replayRoom()
 	requests := make([]request, len(packets))
 	var subs []command.Subscription
 	for i, p := range packets {
 		requests[i].Subscribe = p
-		subs = c.judge(&requests[i], subs, &room)
+		subs = c.judge(&requests[i], subs, &room, &replayRoom)
 	}
 	c.awaitRetained()
 	granted := c.subscribe(subs)
@@ -224,8 +224,8 @@ func (c *Conn) propose(subs []command.Subscription) ([]Granted, error) {
 }
 
 // judge sets the codes of the filters that this node refuses, and appends the others to subs. room is how many
-// new filters the session may still have.
-func (c *Conn) judge(r *request, subs []command.Subscription, room *int) []command.Subscription {
+// new filters the session may still have, and replayRoom how many bytes of pending replays.
+func (c *Conn) judge(r *request, subs []command.Subscription, room, replayRoom *int) []command.Subscription {
 	cfg := &c.srv.cfg
 	wanted, badTerms := terms.Parse(r.UserProps, c.lim.MaxSessionExpiry)
 	r.codes = make([]mqtt.ReasonCode, len(r.Filters))
@@ -235,7 +235,20 @@ func (c *Conn) judge(r *request, subs []command.Subscription, room *int) []comma
 		filter, valid := c.storedFilter(f.Filter)
 		_, inner, shared, _ := router.SplitShare(filter)
 		known := c.filters.Has(filter) || asked[filter]
-		code := mqtt.Success
+		sub := command.Subscription{
+			Filter: filter, QoS: min(f.QoS, c.lim.MaxQoS), NoLocal: f.NoLocal, RetainAsPublished: f.RetainAsPublished,
+			RetainHandling: f.RetainHandling, ID: r.SubscriptionID,
+		}
+		if shared {
+			sub.Terms = wanted
+		}
+		if c.bridge {
+			sub.NoLocal, sub.RetainAsPublished = !shared, true
+		}
+		if shared || !c.lim.RetainAvailable {
+			sub.RetainHandling = 2 // no replay, whoever decides
+		}
+		code, cost := mqtt.Success, c.replayCost(&sub)
 		switch unsupported := router.UnsupportedFilter(filter); {
 		case !valid:
 			code = mqtt.TopicFilterInvalid
@@ -253,6 +266,9 @@ func (c *Conn) judge(r *request, subs []command.Subscription, room *int) []comma
 			c.noteRefusal(r, f.Filter, badTerms.Error())
 		case !known && *room <= 0:
 			code = mqtt.QuotaExceeded
+		case cost > *replayRoom:
+			code = mqtt.QuotaExceeded
+			c.noteRefusal(r, f.Filter, tooManyReplays)
 		}
 		if code.Failed() {
 			c.recordRefusedFilter(f.Filter, code, "")
@@ -262,19 +278,7 @@ func (c *Conn) judge(r *request, subs []command.Subscription, room *int) []comma
 		if !known {
 			*room--
 		}
-		sub := command.Subscription{
-			Filter: filter, QoS: min(f.QoS, c.lim.MaxQoS), NoLocal: f.NoLocal, RetainAsPublished: f.RetainAsPublished,
-			RetainHandling: f.RetainHandling, ID: r.SubscriptionID,
-		}
-		if shared {
-			sub.Terms = wanted
-		}
-		if c.bridge {
-			sub.NoLocal, sub.RetainAsPublished = !shared, true
-		}
-		if shared || !c.lim.RetainAvailable {
-			sub.RetainHandling = 2 // no replay, whoever decides
-		}
+		*replayRoom -= cost
 		asked[filter] = true
 		subs, r.at = append(subs, sub), append(r.at, i)
 	}

@@ -72,6 +72,13 @@ func (ad *Admin) subscribeOffline(ctx context.Context, c *sessionChange, p *sess
 			return changeResult{}, err
 		}
 	}
+	stored, err := ad.askExplain(ctx, explainQuery{Shard: ad.groups.SessionShard(c.ref().SessionKey), Client: c.ClientID})
+	if err != nil {
+		return changeResult{}, err
+	}
+	if err := session.AdmitReplay(stored.Replays, &sub, p.hasFilter(sub.Filter)); err != nil {
+		return changeResult{}, err
+	}
 	if !p.hasFilter(sub.Filter) && !ad.limits.Quotas.MaySubscribe(ctx, c.Tenant) {
 		return changeResult{}, view.Refuse(view.CodeLimitExceeded, "the tenant has reached its limit of subscriptions")
 	}
