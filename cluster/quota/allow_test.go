@@ -64,3 +64,23 @@ func TestAllowLetsWaitingPublishersGoFirst(t *testing.T) {
 		<-done
 	})
 }
+
+// A gateway that has used its overdraft admits nothing for a moment when its part of the rate shrinks. It must
+// still report its demand.
+func TestAllowKeepsItsPartWhenAnotherGatewayGetsBusy(t *testing.T) {
+	withFleet(t, command.QuotaMessages, 100, func(f *fleet) {
+		f.offer(3 * time.Second)
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			for end := time.Now().Add(10 * time.Second); time.Now().Before(end); {
+				_ = f.books[1].Pace(f.Context(), "", 100)
+			}
+		}()
+		f.offer(5 * time.Second)
+		if got := f.offer(5 * time.Second); got < 200 {
+			f.Errorf("%d publishes were allowed, want about half of 500", got)
+		}
+		<-done
+	})
+}

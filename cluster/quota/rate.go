@@ -39,6 +39,7 @@ type rate struct {
 	// Since the last report:
 	since     time.Time
 	takenThen float64
+	dropped   float64 // what publishes that cannot wait have asked for in vain
 	starved   bool
 }
 
@@ -107,16 +108,23 @@ func (r *rate) hasRoom() bool {
 	return r.taken <= r.paid+r.perSecond*overdraft.Seconds()
 }
 
+// drop counts a dropped publish as demand, so that the leader gives this gateway a larger part of the rate.
+func (r *rate) drop(n int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.dropped += float64(n)
+}
+
 // demand returns what was asked for in a second since the last call.
 func (r *rate) demand() uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.payLocked()
-	used := (r.taken - r.takenThen) / max(r.at.Sub(r.since), reportEvery/2).Seconds()
+	used := (r.taken - r.takenThen + r.dropped) / max(r.at.Sub(r.since), reportEvery/2).Seconds()
 	if r.starved && r.taken > r.paid {
 		used = starvedDemand
 	}
-	r.since, r.takenThen, r.starved = r.at, r.taken, false
+	r.since, r.takenThen, r.dropped, r.starved = r.at, r.taken, 0, false
 	return uint64(math.Ceil(used))
 }
 
@@ -141,19 +149,23 @@ func (a *account) Take(bytes int) func(context.Context) error {
 
 // allow is Take for a publish that cannot wait. It counts a refusal if a rate has no room.
 func (a *account) allow(bytes int) bool {
-	limits := a.Limits()
+	limits, sizes, allowed := a.Limits(), [...]int{1, bytes}, true
 	for i, l := range rateLimits {
-		if limits[l] != 0 && !a.rates[i].hasRoom() {
+		if allowed && limits[l] != 0 && !a.rates[i].hasRoom() {
+			allowed = false
 			_ = a.refuse(l) // the caller has the code
-			return false
 		}
 	}
-	for i, n := range [...]int{1, bytes} {
-		if limits[rateLimits[i]] != 0 {
-			a.rates[i].take(n)
+	for i, l := range rateLimits {
+		switch {
+		case limits[l] == 0:
+		case allowed:
+			a.rates[i].take(sizes[i])
+		default:
+			a.rates[i].drop(sizes[i])
 		}
 	}
-	return true
+	return allowed
 }
 
 func (a *account) waitFor(tickets [len(rateLimits)]float64, bytes int) func(context.Context) error {
