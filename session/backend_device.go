@@ -34,8 +34,8 @@ type TopicRequest struct {
 
 // Pacer is a Quotas that also limits publishes that come from no connection.
 type Pacer interface {
-	// Pace waits until the tenant's rates allow a publish, and counts it.
-	Pace(ctx context.Context, tenant string, bytes int) error
+	// Allow reports whether the tenant's rates allow a publish now, and counts it if they do. It does not wait.
+	Allow(tenant string, bytes int) bool
 	// TenantLimits returns the current limits of a tenant.
 	TenantLimits(tenant string) *[command.LimitCount]uint64
 }

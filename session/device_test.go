@@ -1,7 +1,6 @@
 package session_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -368,11 +367,9 @@ func (*spentTenant) TenantLimits(string) *[command.LimitCount]uint64 {
 	return &[command.LimitCount]uint64{command.ClientPacketSize: 100}
 }
 
-func (s *spentTenant) Pace(ctx context.Context, _ string, _ int) error {
-	if s.left--; s.left < 0 {
-		<-ctx.Done()
-	}
-	return ctx.Err()
+func (s *spentTenant) Allow(string, int) bool {
+	s.left--
+	return s.left >= 0
 }
 
 func TestUnconnectedPublishesObeyTheirTenantsLimits(t *testing.T) {

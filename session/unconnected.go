@@ -39,8 +39,7 @@ func (h handshakeOnly) TLS() *tls.ConnectionState { return h.state }
 
 // PublishUnconnected publishes a message with QoS 0 for the user that meta logs in as. Bans, the ACL, limits
 // and quotas apply as on a connection, and the rate limits of a client apply to the sender's IP address. It
-// blocks while a lane is full or the tenant is over its rate, for Config.BackendTimeout at most. An error means
-// that the message was dropped.
+// blocks while a lane is full, for Config.BackendTimeout at most. An error means that the message was dropped.
 func (s *Server) PublishUnconnected(ctx context.Context, meta Meta, p UnconnectedPublish) error {
 	if s.refusing() {
 		return ErrUnavailable
@@ -112,7 +111,7 @@ func (c *Conn) admitUnconnected(p *mqtt.Publish, size int) (code mqtt.ReasonCode
 		return mqtt.NotAuthorized, refusalLabel(mqtt.NotAuthorized)
 	case !s.unconnected.take(&c.ident, size, messageRate, byteRate, s.now()):
 		return mqtt.QuotaExceeded, recording.ClientRate
-	case pacer != nil && pacer.Pace(c.ctx, c.ident.Tenant, size) != nil:
+	case pacer != nil && !pacer.Allow(c.ident.Tenant, size):
 		return mqtt.QuotaExceeded, recording.TenantRate
 	}
 	return mqtt.Success, ""
