@@ -95,7 +95,7 @@ func (t *Trie[V]) put(at *uint32, key uint64, v V) (old V, existed bool) {
 	}
 	if s.group == 0 {
 		i := t.groups.take()
-		t.groups.at(i).add(s.one)
+		t.groups.at(i).entries = append(make([]entry[V], 0, 2), s.one)
 		s.one, s.group = entry[V]{}, i+1
 	}
 	t.groups.at(s.group - 1).add(entry[V]{key, v})

@@ -101,34 +101,36 @@ func (t *Table) Reset(shard uint32, index uint64, all []RouteChange) bool {
 	if index < t.indexes[shard] {
 		return false
 	}
-	t.changeLocked(shard, all)
-	t.changeLocked(shard, t.othersLocked(shard, all))
+	if _, known := t.indexes[shard]; known {
+		t.replaceLocked(shard, all)
+	} else {
+		t.changeLocked(shard, all)
+	}
 	t.setIndexLocked(shard, index)
 	return true
 }
 
-// othersLocked returns changes that take away the records of a shard that are
-// not in all. The caller holds applyMu.
-func (t *Table) othersLocked(shard uint32, all []RouteChange) []RouteChange {
-	stay := make(map[string]map[string]struct{})
-	for i := range all {
-		filters := stay[all[i].Tenant]
-		if filters == nil {
-			filters = make(map[string]struct{})
-			stay[all[i].Tenant] = filters
-		}
-		filters[all[i].Filter] = struct{}{}
-	}
-	var others []RouteChange
-	for tenant, routes := range t.tenants {
-		filters := stay[tenant]
-		routes.trie.filtersOf(uint64(shard), func(filter []byte) {
-			if _, ok := filters[string(filter)]; !ok {
-				others = append(others, RouteChange{Tenant: tenant, Filter: string(filter)})
+// replaceLocked stores the records in all, and then removes the shard's other records. The caller holds applyMu.
+func (t *Table) replaceLocked(shard uint32, all []RouteChange) {
+	stay := make(map[*tenantRoutes]filterMarks)
+	for chunk := range slices.Chunk(all, changeChunk) {
+		t.changeLocked(shard, chunk)
+		for i := range chunk { // their nodes are still in the CPU cache
+			if routes := t.tenants[chunk[i].Tenant]; routes != nil {
+				stay[routes] = routes.trie.mark(stay[routes], chunk[i].Filter)
 			}
-		})
+		}
 	}
-	return others
+	var removals []RouteChange
+	for tenant, routes := range t.tenants {
+		for filters := range slices.Chunk(routes.trie.unmarked(stay[routes], uint64(shard)), changeChunk) {
+			removals = removals[:0]
+			for _, filter := range filters {
+				removals = append(removals, RouteChange{Tenant: tenant, Filter: filter})
+			}
+			t.changeLocked(shard, removals)
+		}
+	}
 }
 
 func (t *Table) setIndexLocked(shard uint32, index uint64) {

@@ -98,27 +98,39 @@ func (t *Trie[V]) spell(dst []byte, n uint32) []byte {
 	return dst
 }
 
-// filtersOf calls fn for every filter that has this key, in no particular order.
-// The bytes are valid during the call.
-func (t *Trie[V]) filtersOf(key uint64, fn func(filter []byte)) {
-	has := func(set uint32) bool { return set != 0 && t.findIn(t.sets.at(set-1), key) != nil }
+// filterMarks is a subset of a trie's filters, indexed by the numbers of their sets. A new filter may inherit
+// the mark of one that was deleted.
+type filterMarks []bool
+
+// mark adds a filter to marks if the trie has it, and returns the updated marks.
+func (t *Trie[V]) mark(marks filterMarks, filter string) filterMarks {
+	if _, at := t.find(filter); at != nil && *at != 0 {
+		marks = append(marks, make(filterMarks, max(0, int(*at)+1-len(marks)))...)
+		marks[*at] = true
+	}
+	return marks
+}
+
+// unmarked returns the filters that have this key and no mark, in no particular order.
+func (t *Trie[V]) unmarked(marks filterMarks, key uint64) (filters []string) {
+	wanted := func(set uint32) bool {
+		marked := int(set) < len(marks) && marks[set]
+		return set != 0 && !marked && t.findIn(t.sets.at(set-1), key) != nil
+	}
 	var buf []byte
 	for n := range t.nodes.used {
 		nd := t.nodes.at(n)
-		exact, multi := has(nd.set), has(nd.multi)
+		exact, multi := wanted(nd.set), wanted(nd.multi)
 		if !exact && !multi {
 			continue
 		}
 		buf = t.spell(buf[:0], n)
 		if exact {
-			fn(buf)
+			filters = append(filters, string(buf))
 		}
 		if multi {
-			if n != root {
-				buf = append(buf, '/')
-			}
-			buf = append(buf, '#')
-			fn(buf)
+			filters = append(filters, spellMulti(buf, n))
 		}
 	}
+	return filters
 }
