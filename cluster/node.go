@@ -117,6 +117,7 @@ func start(cfg local.Config, proof transport.Proof) (*Node, error) {
 	}
 	n := &Node{lease: lease.New(), routes: route.NewTable()}
 	n.Node = local.New(ident.NodeID, cfg, cfg.Logger.With(zap.String("node", ident.NodeID)), n.storageFailed)
+	n.routes.Go = n.Go
 	n.NewJournal()
 	n.events = event.NewLog(n.NodeID, ident.Starts+1, n.Now, event.NewMetrics(cfg.Registerer))
 	n.events.StoreIn(n.Journal)

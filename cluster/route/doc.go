@@ -6,7 +6,7 @@
 //
 // # Goroutines
 //
-// The package starts none. Feeds and tables run on their callers' goroutines.
+// Feeds and tables run on their callers' goroutines, except that a table installs a large dump through Table.Go.
 //
 // # Locks
 //

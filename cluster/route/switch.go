@@ -38,9 +38,16 @@ type reply struct {
 // table until the table has switched. A rejection would make the leader build the dump again.
 func (r *Table) Receive(f *Frame, done func(error)) {
 	r.Mu.Lock()
-	r.receiveLocked(f, done)
-	r.switchLocked()
-	r.unlockAndReply()
+	receive := func() {
+		r.receiveLocked(f, done)
+		r.switchLocked()
+		r.unlockAndReply()
+	}
+	if s := r.Shards[f.Shard]; r.Go != nil && s != nil && s.building && f.Last {
+		r.Go(receive) // the goroutine takes over the lock, so no later frame can overtake this one
+		return
+	}
+	receive()
 }
 
 // Follow tells the table the generation of each shard in a newer slot map. generations is indexed by shard.

@@ -96,6 +96,30 @@ func TestChildIsConfirmedOnlyAfterTheSwitch_I5(t *testing.T) {
 	}
 }
 
+func TestLargeDumpBlocksNeitherItsLinkNorTheLease(t *testing.T) {
+	s := newSwitching(t)
+	var install func()
+	s.Go = func(fn func()) { install = fn }
+	got := errHeld
+	s.Receive(&Frame{Shard: 1, Term: 2, Incarnation: 1, Index: 20, Reset: true, Changes: change("stays")}, func(error) {})
+	s.Receive(&Frame{Shard: 1, Term: 2, Incarnation: 1, Index: 20, Last: true, Changes: change("new")}, func(err error) { got = err })
+	if install == nil || !errors.Is(got, errHeld) {
+		t.Fatalf("the caller installed the dump itself: %v", got)
+	}
+	if s.Mu.TryLock() {
+		t.Fatal("a later frame could overtake the dump")
+	}
+	if !s.Reaches(nil) {
+		t.Error("a gateway without floors may not renew its lease")
+	}
+	if install(); got != nil {
+		t.Fatal(got)
+	}
+	s.expect(t, "new", 1)
+	s.expect(t, "stays", 1)
+	s.expect(t, "moves")
+}
+
 func TestHeldDumpsAreAnswered(t *testing.T) {
 	s := newSwitching(t)
 	first := s.dump(1, 1)

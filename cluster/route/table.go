@@ -22,6 +22,9 @@ const noSeq = 1 << 62
 type Table struct {
 	// Table finds the subscribers of a topic.
 	Table *router.Table
+	// Go starts the goroutine that installs a dump of several frames. The caller of Receive reads a peer link,
+	// whose lane batches must not wait for that. Go is set before the table is used, and may be nil.
+	Go func(func())
 
 	// Whole is true when every shard is synchronised for the current incarnation. Otherwise a message may
 	// miss subscribers.
@@ -156,6 +159,9 @@ func (r *Table) installLocked(s *shardRoutes, f *Frame) {
 
 // Reaches reports whether the table has every change up to the given log index of each shard.
 func (r *Table) Reaches(indexes map[uint32]uint64) bool {
+	if len(indexes) == 0 { // the usual case in a lease renewal, which then need not wait for a dump
+		return true
+	}
 	r.Mu.Lock()
 	defer r.Mu.Unlock()
 	for shard, index := range indexes {
