@@ -3,7 +3,6 @@ package group
 import (
 	"errors"
 	"sync/atomic"
-	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
@@ -42,6 +41,8 @@ type shardMachine struct {
 	cut   chan<- struct{} // see Replica
 	swept atomic.Int64    // when the last write-back was requested or ended, in Unix ns
 	cutAt atomic.Int64    // when the last cut was applied, in Unix ns
+	// jitter is added to afterCut, in ns.
+	jitter atomic.Int64
 }
 
 // Load implements raftfsm.Machine. Installing a snapshot skips entries, so Load compensates for their
@@ -75,7 +76,7 @@ func (m *shardMachine) Apply(index, term uint64, entry []byte) (any, error) {
 		m.clock.observe(term, m.Shard.Clock())
 	}
 	if effects.Cut {
-		m.cutAt.Store(time.Now().UnixNano())
+		m.postponeWriteBack()
 	}
 	if len(entry) < command.PartSize/2 {
 		m.gs.SmallEntries.Add(1)

@@ -2,6 +2,7 @@ package group
 
 import (
 	"math"
+	"math/rand/v2"
 	"time"
 )
 
@@ -16,6 +17,8 @@ const (
 	// afterCut is how long a replica postpones the write-back of a cut. Clients wait until the gateways have the
 	// new routes, and deleting the other half's records would compete with that for the CPU.
 	afterCut = 2 * time.Second
+	// afterCutJitter spreads those write-backs, because a node often has a replica of both halves.
+	afterCutJitter = 4 * time.Second
 	// afterCutBytes is how much may become dirty in that time.
 	afterCutBytes = 64 << 20
 )
@@ -34,10 +37,17 @@ func (m *shardMachine) WriteBack() error {
 	return err
 }
 
+// postponeWriteBack is called when the shard has applied a cut.
+func (m *shardMachine) postponeWriteBack() {
+	m.jitter.Store(int64(rand.N(afterCutJitter)))
+	m.cutAt.Store(time.Now().UnixNano())
+}
+
 // DirtyBytes implements raftfsm.Machine.
 func (m *shardMachine) DirtyBytes() int {
 	if at := m.cutAt.Load(); at != 0 {
-		if time.Since(time.Unix(0, at)).Abs() < afterCut && m.Shard.DirtyBytes() < afterCutBytes {
+		delay := afterCut + time.Duration(m.jitter.Load())
+		if time.Since(time.Unix(0, at)).Abs() < delay && m.Shard.DirtyBytes() < afterCutBytes {
 			return 0
 		}
 		m.cutAt.Store(0)

@@ -137,13 +137,13 @@ func TestWriteBackWaitsAfterACut(t *testing.T) {
 		if _, _, err := m.Shard.Apply(1, entry); err != nil {
 			t.Fatal(err)
 		}
-		m.cutAt.Store(time.Now().UnixNano())
+		m.postponeWriteBack()
 		if n := m.DirtyBytes(); n != 0 {
 			t.Errorf("%d bytes are due right after the cut", n)
 		}
-		time.Sleep(afterCut)
+		time.Sleep(afterCut + afterCutJitter)
 		if m.DirtyBytes() == 0 {
-			t.Errorf("nothing is due %v after the cut", afterCut)
+			t.Errorf("nothing is due %v after the cut", afterCut+afterCutJitter)
 		}
 	})
 }

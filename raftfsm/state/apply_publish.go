@@ -148,7 +148,7 @@ func (s *Shard) publishToInboxes(t *tenant, m *command.Message, msg *message, ne
 	mt.round++
 	mt.publisher = m.Publisher
 	mt.list = mt.list[:0]
-	t.trie.Match(m.Topic, mt.fn)
+	t.match(m.Topic, mt.fn)
 	found, summarized := false, uint64(0)
 	var toEnd []*session
 	for i := range mt.list {

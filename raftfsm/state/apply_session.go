@@ -23,7 +23,7 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 	if c.SN {
 		expiry = max(expiry, 1) // clean sessions sleep too, so they need an inbox
 	}
-	ss := t.sessions[c.Key.ClientID]
+	ss := t.session(c.Key.ClientID)
 	if c.SameUser && ss != nil && ss.username != c.Username {
 		return command.Result{Code: command.WrongUser}
 	}

@@ -150,7 +150,7 @@ func (s *Shard) forgetSub(u *sub) {
 	if u.route != nil {
 		s.touchRoute(u.route)
 		u.route.subs--
-		if ss.durable {
+		if ss.durable && !ss.moved { // see removeLeftovers
 			ss.tenant.trie.Delete(u.filter, ss.sid)
 		}
 	}

@@ -101,7 +101,8 @@ func (s *Shard) Verify() (index uint64, digest [16]byte, err error) {
 
 // bySID lists all sessions in the order in which they were made.
 func (s *Shard) bySID() []*session {
-	return slices.SortedFunc(maps.Values(s.byID), func(a, b *session) int { return cmp.Compare(a.sid, b.sid) })
+	all := slices.SortedFunc(maps.Values(s.byID), func(a, b *session) int { return cmp.Compare(a.sid, b.sid) })
+	return slices.DeleteFunc(all, func(ss *session) bool { return ss.moved })
 }
 
 // appendLogical writes the part of the meta record that replicas agree on.

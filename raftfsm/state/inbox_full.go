@@ -25,7 +25,7 @@ func (s *Shard) Refuses(tenant string, topic []byte, publisher string) (command.
 	}
 	var found *session
 	if s.inboxesRefuse() {
-		t.trie.Match(topic, func(_ uint64, u *sub) {
+		t.match(topic, func(_ uint64, u *sub) {
 			except, full := u.full()
 			if full && (except == "" || except != publisher) && (found == nil || u.sess.sid < found.sid) {
 				found = u.sess

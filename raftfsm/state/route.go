@@ -16,6 +16,7 @@ type route struct {
 	subs    int32 // all subscriptions
 	durable int32 // of durable sessions, with QoS above 0
 	touched bool  // in the list of the entry that is being applied
+	left    bool  // empty, and counted in tenant.leftRoutes
 	nodes   []routeNode
 	groups  []*session // shares, sorted by name
 }
@@ -38,6 +39,10 @@ func (s *Shard) routeOf(t *tenant, filter string) *route {
 	if r == nil {
 		r = &route{tenant: t, filter: strings.Clone(filter)}
 		t.routes[r.filter] = r
+	}
+	if r.left {
+		r.left = false
+		t.leftRoutes--
 	}
 	return r
 }

@@ -62,13 +62,14 @@ type session struct {
 	inStore  bool // has a record there
 	subsNew  bool // has subscriptions that are not in the store
 	ended    bool
-	moved    bool // belongs to the other half of a split
+	filling  bool   // see Shard.filling
+	moved    bool   // belongs to the other half of a split; see Shard.leftovers
+	slot     uint16 // of the client ID, so that a cut need not read and hash it
 	digest   sum
 	woken    uint64 // publish counter or entry index of the last mark, see matcher
 	matched  uint64
 	matchPos int
 	drops    *sessionDrops // nil: it lost nothing
-	filling  bool          // see Shard.filling
 }
 
 // will is armed while the session is connected, and pending once dueAt is set.
@@ -172,7 +173,7 @@ func (s *Shard) find(key command.SessionKey) *session {
 	if t == nil {
 		return nil
 	}
-	return t.sessions[key.ClientID]
+	return t.session(key.ClientID)
 }
 
 // current is the session of a reference, if the reference is not outdated (I9).
@@ -181,7 +182,7 @@ func (s *Shard) current(ref *command.SessionRef) (*session, command.ResultCode) 
 	if t == nil {
 		return nil, command.UnknownSession
 	}
-	ss := t.sessions[ref.ClientID]
+	ss := t.session(ref.ClientID)
 	if ss == nil {
 		return nil, command.UnknownSession
 	}
@@ -193,6 +194,7 @@ func (s *Shard) current(ref *command.SessionRef) (*session, command.ResultCode) 
 
 // register puts a session into all indexes but those of its owner and timers.
 func (s *Shard) register(ss *session) {
+	ss.slot = slotOf(ss.key.Tenant, ss.key.ClientID)
 	ss.tenant.sessions[ss.key.ClientID] = ss
 	s.byID[ss.sid] = ss
 	s.sessions.insert(ss)

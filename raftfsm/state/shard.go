@@ -42,6 +42,9 @@ type Shard struct {
 	ancestors []ancestor
 	service   atomic.Uint64        // see publishService
 	copying   atomic.Pointer[Copy] // set while this replica feeds a child
+	// leftovers are the sessions that a cut has dropped, but that are still in byID and in their tenant's
+	// sessions, trie and routes. They are no part of the state, so every lookup must skip them.
+	leftovers []*session
 
 	// sum is the digest of all records but sessions that rehashList names, lanes,
 	// sources, authors and the meta record.

@@ -27,7 +27,7 @@ func (s *Shard) Matching(tenant string, topic []byte, limit int) Matching {
 		return out
 	}
 	seen := map[*session]bool{}
-	t.trie.Match(topic, func(_ uint64, u *sub) {
+	t.match(topic, func(_ uint64, u *sub) {
 		if !u.bits.queues() || seen[u.sess] {
 			return
 		}
@@ -72,7 +72,7 @@ func (s *Shard) Away(tenant string, topic []byte) int {
 		return 0
 	}
 	var sids []uint64
-	t.trie.Match(topic, func(_ uint64, u *sub) {
+	t.match(topic, func(_ uint64, u *sub) {
 		if u.sess.owner == nil && (u.bits.qos() > 0 || u.bits.queues() && u.sess.sleeping()) {
 			sids = append(sids, u.sess.sid)
 		}

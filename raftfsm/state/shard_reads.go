@@ -143,7 +143,7 @@ func (s *Shard) UnsortedRoutes() (index uint64, routes []router.RouteChange) {
 	defer s.mu.RUnlock()
 	filters := 0
 	for _, t := range s.tenants {
-		filters += len(t.routes)
+		filters += t.routeCount()
 	}
 	routes = slices.Grow(routes, filters)
 	for _, t := range s.tenants {
@@ -246,7 +246,7 @@ func (s *Shard) Stats() Stats {
 		st.Connected += len(o.sessions)
 	}
 	for _, t := range s.tenants {
-		st.Routes += len(t.routes)
+		st.Routes += t.routeCount()
 	}
 	return st
 }
@@ -258,7 +258,7 @@ func (s *Shard) OfUser(tenant, name string, limit int) (sessions []command.Sessi
 	defer s.mu.RUnlock()
 	if t := s.tenants[tenant]; t != nil {
 		for _, ss := range t.sessions {
-			if ss.username == name && len(sessions) < limit {
+			if ss.username == name && !ss.moved && len(sessions) < limit {
 				sessions = append(sessions, command.SessionRef{SessionKey: ss.key, Epoch: ss.epoch})
 			}
 		}

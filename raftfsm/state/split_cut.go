@@ -89,16 +89,18 @@ func withIndex(results []byte, index uint64) []byte {
 // dropForeign drops the sessions, shares and retained messages that the other half keeps. They have not
 // ended, so it causes no effect, originates nothing and counts nothing. It reads no inbox.
 func (s *Shard) dropForeign() {
+	s.removeLeftovers(len(s.leftovers)) // after a recovery, the new range may include their keys again
 	dropped, full := s.dropped, len(s.fx.full)
 	foreign := func(ss *session) bool { return !s.owns(ss.key.Tenant, ss.key.ClientID) }
 	for _, ss := range s.shares.extract(foreign) {
 		s.forgetShare(ss) // the other half keeps it, so its partitions stay open
 	}
 	s.routeChanges() // the leader sends a new dump in their place
-	moved := s.sessions.extract(foreign)
-	for _, ss := range moved {
-		ss.moved = true
-	}
+	moved := s.sessions.extract(func(ss *session) bool {
+		ss.moved = !s.ownsSlot(ss.slot)
+		return ss.moved
+	})
+	s.leftovers = moved
 	s.timers.removeAll(func(ss *session) bool { return ss.moved })
 	s.ops.list = slices.Grow(s.ops.list, 2*len(moved)+s.subscriptions/2)
 	for _, ss := range moved {
@@ -132,10 +134,9 @@ func (s *Shard) dropSession(ss *session) {
 		s.dropMovedSub(u)
 	}
 	s.setOwner(ss, ownerKey{})
-	ss.inbound, ss.subs = nil, nil
+	ss.inbound = nil
 	s.endInbox(ss, 0)
-	delete(ss.tenant.sessions, ss.key.ClientID)
-	delete(s.byID, ss.sid)
+	ss.tenant.leftSessions++
 	if ss.durable {
 		s.durables--
 	}
@@ -158,7 +159,38 @@ func (s *Shard) dropMovedSub(u *sub) {
 	s.forgetSub(u)
 	r.touched = false
 	if r.subs == 0 && len(r.groups) == 0 {
-		delete(r.tenant.routes, r.filter)
+		r.left = true
+		r.tenant.leftRoutes++
+	}
+}
+
+// leftoversPerWriteBack is how many sessions a write-back removes from the indexes. They take about 10 ms.
+const leftoversPerWriteBack = 4096
+
+// removeLeftovers removes up to limit dropped sessions from the maps and tries. That is half the work of a cut,
+// and clients need not wait for it. Replicas call it at different log indexes, so it must change no state.
+func (s *Shard) removeLeftovers(limit int) {
+	keep := max(0, len(s.leftovers)-limit)
+	for _, ss := range s.leftovers[keep:] {
+		t := ss.tenant
+		for _, u := range ss.subs {
+			if u.route == nil {
+				continue
+			}
+			t.trie.Delete(u.filter, ss.sid)
+			if u.route.left {
+				u.route.left = false
+				t.leftRoutes--
+				delete(t.routes, u.route.filter)
+			}
+		}
+		t.leftSessions--
+		delete(t.sessions, ss.key.ClientID)
+		delete(s.byID, ss.sid)
+	}
+	clear(s.leftovers[keep:])
+	if s.leftovers = s.leftovers[:keep]; keep == 0 {
+		s.leftovers = nil
 	}
 }
 

@@ -13,6 +13,10 @@ func (s *Shard) owns(tenant, key string) bool {
 	return s.split.Slots.To == 0 || s.split.Slots.Contains(slotOf(tenant, key))
 }
 
+func (s *Shard) ownsSlot(slot uint16) bool {
+	return s.split.Slots.To == 0 || s.split.Slots.Contains(slot)
+}
+
 // answersFor reports whether the shard is the one to say that a session exists or has ended.
 func (s *Shard) answersFor(key command.SessionKey) bool {
 	return !s.split.Phase.Child() && s.owns(key.Tenant, key.ClientID)

@@ -324,6 +324,38 @@ func TestForcedCutInEveryPhase(t *testing.T) {
 	}
 }
 
+// TestLeftoversOfACutAreInvisible_I20 compares a replica that still has the moved sessions in its indexes with one
+// that has removed them, and with one that has restarted.
+func TestLeftoversOfACutAreInvisible_I20(t *testing.T) {
+	play := func(afterCut func(*rig)) (seen []string) {
+		r := newRig(t, state.Options{})
+		own, moved := r.connect(nameIn(lowerHalf, "c")), r.connect(nameIn(upperHalf, "c"))
+		r.do(sub(own, filters(1, "both")...), sub(moved, filters(1, "both", "reused", "gone")...))
+		look := func() {
+			_, digest := r.s.Digest()
+			_, routes := r.s.Routes()
+			_, found := r.s.Session(moved.SessionKey)
+			ofUser, _ := r.s.OfUser("", "", 10)
+			seen = append(seen, fmt.Sprintln(digest, routes, found, len(ofUser), r.s.Usage(""), r.s.Stats().Routes,
+				r.s.Away("", []byte("gone"))))
+		}
+		halve(r)
+		afterCut(r)
+		look()
+		r.do(sub(own, filters(1, "reused")...), pub("both", "1", 1), pub("reused", "2", 1), pub("gone", "3", 1))
+		look()
+		r.checkStore()
+		look()
+		return seen
+	}
+	want := play(func(r *rig) { r.writeBack(); r.reload() })
+	for name, afterCut := range map[string]func(*rig){"with leftovers": func(*rig) {}, "without": (*rig).checkStore} {
+		if got := play(afterCut); !slices.Equal(got, want) {
+			t.Errorf("%s:\n%v\nafter a restart:\n%v", name, got, want)
+		}
+	}
+}
+
 // BenchmarkCut drops half of 100,000 connected sessions, whose inboxes hold 1 GB.
 func BenchmarkCut(b *testing.B) {
 	for range b.N {

@@ -179,7 +179,7 @@ func (s *Shard) resetRecords() {
 	s.owners = make(map[ownerKey]*owner)
 	s.lanes = make(map[string]*lane)
 	s.sources = make(map[uint32]*source)
-	s.origins, s.expiring, s.ancestors = originList{}, nil, nil
+	s.origins, s.expiring, s.ancestors, s.leftovers = originList{}, nil, nil, nil
 	s.authors = newAuthors()
 	s.bodies = newBodies()
 	s.timers, s.expiries = timers{at: lifeTimer}, timers{at: expiryTimer}

@@ -26,6 +26,11 @@ func (s *Shard) WriteBack() error {
 	if s.store == nil {
 		return ErrNotLoaded
 	}
+	if len(s.leftovers) > 0 {
+		s.mu.Lock()
+		s.removeLeftovers(leftoversPerWriteBack)
+		s.mu.Unlock()
+	}
 	if !s.changed && len(s.sweeps)+len(s.newSweeps) == 0 {
 		return nil
 	}

@@ -22,9 +22,36 @@ type tenant struct {
 	shareTrie *router.Trie[*session]
 	// partitions counts the shares whose shared subscription is counted at its home.
 	partitions int
+	// leftSessions and leftRoutes count the leftovers of a cut in sessions and routes. See Shard.leftovers.
+	leftSessions, leftRoutes int
 
 	// The figures of Usage.
 	connected, subscriptions, inboxBytes, retainedBytes uint64
+}
+
+// session returns the session of a client ID, or nil.
+func (t *tenant) session(clientID string) *session {
+	if ss := t.sessions[clientID]; ss != nil && !ss.moved {
+		return ss
+	}
+	return nil
+}
+
+func (t *tenant) sessionCount() int { return len(t.sessions) - t.leftSessions }
+
+func (t *tenant) routeCount() int { return len(t.routes) - t.leftRoutes }
+
+// match calls fn for each subscription of a persistent session that matches a topic.
+func (t *tenant) match(topic []byte, fn func(sid uint64, u *sub)) {
+	if t.leftSessions == 0 {
+		t.trie.Match(topic, fn)
+		return
+	}
+	t.trie.Match(topic, func(sid uint64, u *sub) {
+		if !u.sess.moved {
+			fn(sid, u)
+		}
+	})
 }
 
 // tenantOf finds a tenant.
@@ -82,7 +109,7 @@ func (s *Shard) Usage(id string) Usage {
 		return Usage{}
 	}
 	return Usage{
-		Connections: t.connected, Sessions: uint64(len(t.sessions)), Subscriptions: t.subscriptions,
+		Connections: t.connected, Sessions: uint64(t.sessionCount()), Subscriptions: t.subscriptions,
 		Shares: uint64(len(t.shares) - t.partitions), InboxBytes: t.inboxBytes,
 		Retained: uint64(t.retained.n), RetainedBytes: t.retainedBytes,
 	}
@@ -93,7 +120,7 @@ func (s *Shard) Tenants() (ids []string) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for id, t := range s.tenants {
-		if len(t.sessions)+len(t.shares)+t.retained.n > 0 {
+		if t.sessionCount()+len(t.shares)+t.retained.n > 0 {
 			ids = append(ids, id)
 		}
 	}
