@@ -58,11 +58,13 @@ func TestSplitPause(t *testing.T) {
 	})
 	to := tr.Rec.Now()
 	harness.Pause(t.Context(), 20*time.Second) // both halves now delete what the other one keeps
+	end := tr.Rec.Now()                        // copying the events takes up to a second, which is no gap
 	events, step := tr.Rec.Events(), plan.Steps[0]
 	t.Logf("estimate: %d MiB to copy, pause %d ms", step.Bytes>>20, step.PauseMS)
 	t.Logf("the split took %v; longest gap between acknowledgements: %v before it, %v during it, %v after it; memory: %s",
 		time.Duration(to-from).Round(time.Millisecond), longestGap(events, quietFrom, from), longestGap(events, from, to),
-		longestGap(events, to, tr.Rec.Now()), harness.Memories(c))
+		longestGap(events, to, end), harness.Memories(c))
+	logGaps(t, events, from)
 	checkConnected(t, tr)
 	tr.Drain(90 * time.Second)
 	harness.MustCommand(t, at, "cluster", "verify")
@@ -109,10 +111,20 @@ func subscribeAndLeave(ctx context.Context, n *harness.Node, id string) error {
 	return r.Goodbye()
 }
 
-// longestGap returns the longest time between two acknowledgements of one publisher that overlaps a period. A gap
-// that no acknowledgement has ended counts until the end of the period.
-func longestGap(events []checker.Event, from, to int64) time.Duration {
-	acks, longest := map[string][]int64{}, int64(0)
+// logGaps prints when each publisher waited long, so that a gap can be attributed to a step of the split.
+func logGaps(t *testing.T, events []checker.Event, from int64) {
+	for client, times := range ackTimes(events) {
+		for i := 1; i < len(times); i++ {
+			if gap := time.Duration(times[i] - times[i-1]); gap > 400*time.Millisecond {
+				t.Logf("after %v: %s waited %v", time.Duration(times[i-1]-from).Round(time.Millisecond), client, gap.Round(time.Millisecond))
+			}
+		}
+	}
+}
+
+// ackTimes returns the times of each publisher's acknowledgements, in order.
+func ackTimes(events []checker.Event) map[string][]int64 {
+	acks := map[string][]int64{}
 	for i := range events {
 		if e := &events[i]; e.Kind == checker.Publish && e.End != 0 && e.Err == "" {
 			acks[e.Client] = append(acks[e.Client], e.End)
@@ -120,6 +132,15 @@ func longestGap(events []checker.Event, from, to int64) time.Duration {
 	}
 	for _, times := range acks {
 		slices.Sort(times)
+	}
+	return acks
+}
+
+// longestGap returns the longest time between two acknowledgements of one publisher that overlaps a period. A gap
+// that no acknowledgement has ended counts until the end of the period.
+func longestGap(events []checker.Event, from, to int64) time.Duration {
+	longest := int64(0)
+	for _, times := range ackTimes(events) {
 		times = append(times, max(to, times[len(times)-1]))
 		for i := 1; i < len(times); i++ {
 			if times[i] > from && times[i-1] < to {
