@@ -45,10 +45,11 @@ func (s *Server) SubscribeClient(ctx context.Context, ref command.SessionRef, re
 	if err := s.Authorize(ctx, &c.ident, &sub); err != nil {
 		return Granted{}, err
 	}
-	if c.replayCost(&sub) > c.replayRoom() {
+	packets := []*mqtt.Subscribe{{Filters: []mqtt.SubscribeFilter{req.SubscribeFilter}}}
+	if !c.reserveReplay(c.replayBudget(packets), &sub) {
 		return Granted{}, ErrRefused(mqtt.QuotaExceeded, tooManyReplays)
 	}
-	if c.subscriptionRoom([]*mqtt.Subscribe{{Filters: []mqtt.SubscribeFilter{req.SubscribeFilter}}}) <= 0 && !c.filters.Has(sub.Filter) {
+	if c.subscriptionRoom(packets) <= 0 && !c.filters.Has(sub.Filter) {
 		return Granted{}, ErrRefused(mqtt.QuotaExceeded, "the session or its tenant has reached its limit of subscriptions")
 	}
 	subs := []command.Subscription{sub}

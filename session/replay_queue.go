@@ -69,24 +69,43 @@ func AdmitReplay(pending []string, sub *command.Subscription, existed bool) erro
 	return nil
 }
 
-// replayRoom returns what is left of maxPendingBytes. The caller has taken the filters, so it cannot shrink.
-func (c *Conn) replayRoom() int {
+// replayBudget is what is left of maxPendingBytes for a batch of SUBSCRIBE packets.
+type replayBudget struct {
+	bytes   int
+	counted map[string]bool // requested filters that are already subtracted
+}
+
+// replayBudget reads the budget under one lock, because the pump may finish replays meanwhile. The caller has
+// taken the filters, so none can be added.
+func (c *Conn) replayBudget(packets []*mqtt.Subscribe) *replayBudget {
+	b := &replayBudget{bytes: maxPendingBytes, counted: map[string]bool{}}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.replays == nil {
-		return maxPendingBytes
+		return b
 	}
-	return max(0, maxPendingBytes-c.replays.bytes)
+	b.bytes -= c.replays.bytes
+	for _, p := range packets {
+		for i := range p.Filters {
+			if filter := p.Filters[i].Filter; c.replays.find(filter).storedBytes() > 0 {
+				b.counted[filter] = true
+			}
+		}
+	}
+	return b
 }
 
-// replayCost returns how much of replayRoom a subscription needs.
-func (c *Conn) replayCost(sub *command.Subscription) int {
-	if !c.durable || !startsReplay(sub, c.filters.Has(sub.Filter)) {
-		return 0
+// reserveReplay subtracts the replay of a subscription from a budget. It returns false if it does not fit.
+func (c *Conn) reserveReplay(b *replayBudget, sub *command.Subscription) bool {
+	if !c.durable || b.counted[sub.Filter] || !startsReplay(sub, c.filters.Has(sub.Filter)) {
+		return true
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return pendingBytes(sub.Filter) - c.replays.find(sub.Filter).storedBytes()
+	if pendingBytes(sub.Filter) > b.bytes {
+		return false
+	}
+	b.bytes -= pendingBytes(sub.Filter)
+	b.counted[sub.Filter] = true
+	return true
 }
 
 func (r *replay) kind() int {
@@ -188,7 +207,7 @@ func (c *Conn) replayed() {
 	q := c.replays
 	busy := q.busy
 	q.busy = nil
-	for _, r := range busy { // the next ones get their turn: none waits for the longest
+	for _, r := range busy { // enqueue decides whether the next ones get their turn first
 		q.enqueue(r)
 	}
 	if len(q.of) == 0 {

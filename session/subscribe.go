@@ -84,12 +84,12 @@ func (c *Conn) subscribeAll(packets []*mqtt.Subscribe) bool {
 	c.takeFilters()
 	defer c.releaseFilters()
 	c.flushAcks()
-	room, replayRoom := c.subscriptionRoom(packets), c.replayRoom()
+	room, replays := c.subscriptionRoom(packets), c.replayBudget(packets)
 	requests := make([]request, len(packets))
 	var subs []command.Subscription
 	for i, p := range packets {
 		requests[i].Subscribe = p
-		subs = c.judge(&requests[i], subs, &room, &replayRoom)
+		subs = c.judge(&requests[i], subs, &room, replays)
 	}
 	c.awaitRetained()
 	granted := c.subscribe(subs)
@@ -224,8 +224,8 @@ func (c *Conn) propose(subs []command.Subscription) ([]Granted, error) {
 }
 
 // judge sets the codes of the filters that this node refuses, and appends the others to subs. room is how many
-// new filters the session may still have, and replayRoom how many bytes of pending replays.
-func (c *Conn) judge(r *request, subs []command.Subscription, room, replayRoom *int) []command.Subscription {
+// new filters the session may still have.
+func (c *Conn) judge(r *request, subs []command.Subscription, room *int, replays *replayBudget) []command.Subscription {
 	cfg := &c.srv.cfg
 	wanted, badTerms := terms.Parse(r.UserProps, c.lim.MaxSessionExpiry)
 	r.codes = make([]mqtt.ReasonCode, len(r.Filters))
@@ -248,7 +248,7 @@ func (c *Conn) judge(r *request, subs []command.Subscription, room, replayRoom *
 		if shared || !c.lim.RetainAvailable {
 			sub.RetainHandling = 2 // no replay, whoever decides
 		}
-		code, cost := mqtt.Success, c.replayCost(&sub)
+		code := mqtt.Success
 		switch unsupported := router.UnsupportedFilter(filter); {
 		case !valid:
 			code = mqtt.TopicFilterInvalid
@@ -266,7 +266,7 @@ func (c *Conn) judge(r *request, subs []command.Subscription, room, replayRoom *
 			c.noteRefusal(r, f.Filter, badTerms.Error())
 		case !known && *room <= 0:
 			code = mqtt.QuotaExceeded
-		case cost > *replayRoom:
+		case !c.reserveReplay(replays, &sub):
 			code = mqtt.QuotaExceeded
 			c.noteRefusal(r, f.Filter, tooManyReplays)
 		}
@@ -278,7 +278,6 @@ func (c *Conn) judge(r *request, subs []command.Subscription, room, replayRoom *
 		if !known {
 			*room--
 		}
-		*replayRoom -= cost
 		asked[filter] = true
 		subs, r.at = append(subs, sub), append(r.at, i)
 	}
