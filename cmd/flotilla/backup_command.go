@@ -209,6 +209,8 @@ func (ad *admin) fetchBackup(ctx context.Context, w io.Writer) (*raftfsm.Backup,
 	progress.end()
 	o := <-checked
 	switch {
+	case errors.Is(o.err, raftfsm.ErrTooLarge): // the node has found it too, and has aborted the download
+		return nil, failf(exitServer, "%v", o.err)
 	case err != nil:
 		return nil, err
 	case o.err != nil:
