@@ -160,6 +160,11 @@ func (l *Guard) reclaimCopy(r *group.Replica, d *deletions, s space) error {
 	if attempt == d.wiped || !r.State.IsWiped() { // the next attempt may just have begun
 		return nil
 	}
+	// Compacting the log holds up the appends of all shards for a moment, which a small copy is not worth.
+	stored, err := r.Group.StateBytes()
+	if err != nil || !s.tight && stored+r.Group.LogBytes() < min(reclaimFrom, s.step) {
+		return err
+	}
 	if err := r.Group.TrimLog(l.Ctx, 0, s.step); err != nil {
 		return err
 	}
