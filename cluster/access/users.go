@@ -216,7 +216,8 @@ func (k *Keeper) roomForUsers(r *roster.Roster, tenant string, n int) error {
 	case r.UserCount()+n > maxUsers:
 		return view.Refuse(view.CodeLimitExceeded, "a cluster can have at most %d users", maxUsers)
 	case most > 0 && uint64(r.UserCountOf(tenant)+n) > most:
-		return view.Refuse(view.CodeLimitExceeded, "the tenant has reached its quota.users of %d", most)
+		return view.Refuse(view.CodeLimitExceeded, "the tenant has %d users, and %d more would exceed its quota.users "+
+			"of %d: raise the quota, or remove users", r.UserCountOf(tenant), n, most)
 	}
 	return nil
 }
