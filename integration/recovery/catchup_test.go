@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -54,6 +55,14 @@ func catchUp(t *testing.T, flags []string, snap bool, total, size int) {
 	for i := range counters {
 		counters[i].Expect(t, fmt.Sprintf("stream-%d", i), total/streams, time.Minute)
 	}
+	// The client counts a message before it acknowledges it, and would otherwise get the last ones again.
+	harness.Wait(t, harness.Patience, "the acknowledgements of stream-0", func(ctx context.Context) error {
+		s, err := cl.Nodes[0].Session(ctx, "stream-0")
+		if err == nil && s.InboxDepth > 0 {
+			return fmt.Errorf("%d messages are still queued", s.InboxDepth)
+		}
+		return err
+	})
 	// Something must wait in an inbox, too, when the node comes back.
 	_ = clients[0].Close()
 	if err := device.Bulk(t, cl.Nodes[1], "last", "bulk/0", 1000, size); err != nil {
