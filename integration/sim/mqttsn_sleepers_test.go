@@ -46,6 +46,9 @@ func TestSleepingDevices(t *testing.T) {
 		o.Shards, o.SnapshotAfter, o.Configure = 3, 4<<20, withMQTTSN(meterRetry, meterRetries)
 		o.Sync = 10 * time.Millisecond // fake time stands still while the CPU works, so only this makes batches
 		w := NewWorld(t, o)
+		for _, m := range w.nodes {
+			m.skew.Store(0) // a leader whose wall clock is ahead grants the device that oversleeps a new period
+		}
 		if _, err := w.formWithMQTTSN(); err != nil {
 			w.Close(false)
 			t.Fatalf("the cluster does not form: %v", err)
