@@ -155,6 +155,26 @@ func TestStateCrashImages(t *testing.T) {
 	})
 }
 
+// A follower that cannot read the largest record of a shard never catches up.
+func TestStreamHoldsALargeRecord(t *testing.T) {
+	if testing.Short() {
+		t.Skip("copies 65 MiB several times: skipped with -short")
+	}
+	h, value := openTestHost(t, vfs.NewMem()), make([]byte, 65<<20)
+	b := h.State(4, 9).NewBatch()
+	b.Set([]byte("k"), value)
+	if err := b.Commit(); err != nil {
+		t.Fatal(err)
+	}
+	stream, _, err := h.StreamState(4, 9, 77)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := raftfsm.ReadStream(stream); err != nil || got["k"] != string(value) {
+		t.Errorf("read %d of %d bytes: %v", len(got["k"]), len(value), err)
+	}
+}
+
 // TestStreamRoundTrip streams a state and reads it back; every cut and every flipped bit is noticed.
 func TestStreamRoundTrip(t *testing.T) {
 	h := openTestHost(t, vfs.NewMem())

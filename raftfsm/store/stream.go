@@ -20,8 +20,8 @@ const (
 	headerLen     = 4 + 1 + 4 + 8 + 4
 	trailerLen    = 4 + 8 + 8 + 4 + 4
 	blockBytes    = 64 << 10
-	// maxBlockBytes bounds what a reader allocates for one block; one pair may be that large.
-	maxBlockBytes = 64 << 20
+	// maxBlockBytes bounds one block, and so one record. A reader allocates only as the bytes arrive.
+	maxBlockBytes = 1 << 30
 )
 
 // StreamHead is the header of a stream.
