@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -135,7 +136,10 @@ func answer[I, O any](s *Server, a huma.API, op huma.Operation, fn func(context.
 
 func (s *Server) problemFor(op string, err error) error {
 	p, internal := toProblem(err)
-	if internal {
+	switch {
+	case internal && errors.Is(err, context.Canceled): // the client has left, or the node is stopping
+		s.lg.Info("request was cancelled", eventField("api.failed"), opField(op), errField(err))
+	case internal:
 		s.lg.Error("request failed", eventField("api.failed"), opField(op), errField(err))
 	}
 	return p

@@ -210,6 +210,7 @@ func TestErrorsBecomeProblems(t *testing.T) {
 		{fmt.Errorf("drain: %w", &view.Refusal{Code: view.CodeQuorumAtRisk}), 409, view.CodeQuorumAtRisk, false},
 		{&view.Refusal{Code: view.CodeOperationInProgress}, 409, view.CodeOperationInProgress, true},
 		{&view.Problem{Status: 409, Code: view.CodeQuorumAtRisk, Type: view.ProblemType(view.CodeQuorumAtRisk), Title: "Conflict"}, 409, view.CodeQuorumAtRisk, false},
+		{fmt.Errorf("import: %w", context.Canceled), 500, view.CodeInternal, false},
 		{errors.New("disk /dev/sda7 says no"), 500, view.CodeInternal, false},
 	} {
 		t.Run(c.code, func(t *testing.T) {
@@ -235,6 +236,9 @@ func TestErrorsBecomeProblems(t *testing.T) {
 			}
 			if (logs.FilterField(zap.String("event", "api.failed")).Len() == 1) != internal {
 				t.Errorf("log has %d lines, want one only for internal errors", logs.Len())
+			}
+			if n := logs.FilterLevelExact(zap.ErrorLevel).Len(); (n > 0) != (internal && !errors.Is(c.err, context.Canceled)) {
+				t.Errorf("%v logs %d errors", c.err, n)
 			}
 		})
 	}
