@@ -70,5 +70,6 @@ func importStatement(sum view.ImportedUsers, last view.ImportProgress, batch []v
 		text += fmt.Sprintf(" The outcome is unknown for %d more, from %q to %q.",
 			last.Unknown, batch[from].Name, batch[from+last.Unknown-1].Name)
 	}
-	return text + fmt.Sprintf(" The other %d were not imported. Repeat the command to continue", total-all.Done()-last.Unknown)
+	return text + fmt.Sprintf(" The other %d were not imported. To continue, resolve the cause and repeat the command",
+		total-all.Done()-last.Unknown)
 }
