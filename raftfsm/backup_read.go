@@ -14,6 +14,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/flotilla-mqtt/flotilla/internal/fragment"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/store"
 )
@@ -26,13 +27,15 @@ type Backup struct {
 	// Bytes is the size of the file.
 	Bytes    int64
 	Sections []BackupData
+	// LargeRecord names the owner of a record that a restore must send in fragments. It is empty if there is none.
+	LargeRecord string
 }
 
 // BackupData is what a restore needs to know of a section.
 type BackupData struct {
 	Group uint32
 	Index uint64
-	// Meta is the machine's meta record. Records and Sum are those that a restore brings.
+	// Meta is the state machine's meta record. Records and Sum cover the records and fragments that a restore sends.
 	Meta    []byte
 	Records uint64
 	Sum     [16]byte
@@ -50,8 +53,7 @@ func (b *Backup) Section(group uint32) *BackupData {
 }
 
 // CheckBackup reads a backup to its last byte and verifies every checksum in it. A file that ends early, goes
-// on too long or was changed is ErrCorrupt. One with a record that cannot be restored is ErrTooLarge.
-// moved is told of the bytes read, and may be nil.
+// on too long or was changed is ErrCorrupt. moved is told of the bytes read, and may be nil.
 func CheckBackup(src io.Reader, moved func(n int)) (*Backup, error) {
 	r := &countedReader{r: bufio.NewReaderSize(src, backupBlock), moved: moved}
 	sum := sha256.New()
@@ -133,9 +135,14 @@ func (b *Backup) readSection(r *countedReader) error {
 		case state.IsMeta(k):
 			d.Meta = bytes.Clone(v)
 		case state.Restorable(k):
-			sum.Add(k, v)
+			for key, value := range fragment.Divide(k, v) {
+				sum.Add(key, value)
+			}
+			if d.Group != 0 && fragment.Needed(k, v) {
+				b.LargeRecord = state.DescribeRecord(k)
+			}
 		}
-		return checkRecord(d.Group, k, v)
+		return nil
 	})
 	if err != nil {
 		return err
@@ -143,24 +150,6 @@ func (b *Backup) readSection(r *countedReader) error {
 	d.Records, d.Sum = sum.Records, sum.Sum()
 	b.Sections = append(b.Sections, d)
 	return nil
-}
-
-// maxRestoredRecord leaves room for the headers around a record in the log entry that restores it.
-const maxRestoredRecord = defaultMaxEntry - 1<<10
-
-func checkRecord(group uint32, key, value []byte) error {
-	size := len(key) + len(value)
-	if size <= maxRestoredRecord || group == 0 || !state.Restorable(key) {
-		return nil
-	}
-	return fmt.Errorf("the record of %s has %.1f MiB and cannot be restored (%w): remove it, and take another backup",
-		state.DescribeRecord(key), float64(size)/(1<<20), ErrTooLarge)
-}
-
-// CheckCapture reads the capture of a group, and returns ErrTooLarge if it has a record that cannot be restored.
-func CheckCapture(group uint32, src io.Reader) error {
-	_, err := store.ReadStream(src, func(k, v []byte) error { return checkRecord(group, k, v) })
-	return err
 }
 
 func readSectionBody(r io.Reader, d *BackupData, fn func(k, v []byte) error) error {

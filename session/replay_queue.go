@@ -33,9 +33,9 @@ const (
 const replayWidth = 512
 
 // maxPendingBytes bounds the filters of the replays that a shard tracks for one session. They are part of the
-// session's record, which a split or a restore can copy only up to 4 MiB. The rest is left for their positions
-// (see enqueue) and for the other fields.
-const maxPendingBytes = 2 << 20
+// session's record, which every write-back of the session encodes whole. A client cannot reach the bound with
+// the default mqtt.max_subscriptions and mqtt.max_topic_bytes.
+const maxPendingBytes = 10 << 20
 
 // tooManyReplays is the reason for a refusal because of maxPendingBytes.
 const tooManyReplays = "too many subscriptions of the session have yet to receive their retained messages"

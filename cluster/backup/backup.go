@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -89,7 +88,7 @@ func (bm *Manager) WriteBackup(ctx context.Context, create func(*raftfsm.BackupH
 	b, err := raftfsm.NewBackupWriter(w, h)
 	for _, c := range cut {
 		if err == nil {
-			err = bm.writeSection(ctx, b, c)
+			err = b.Section(c.Group.Group, c.Group.Index, &captureReader{bm: bm, ctx: ctx, c: c}, nil)
 		}
 	}
 	if err == nil {
@@ -100,20 +99,6 @@ func (bm *Manager) WriteBackup(ctx context.Context, create func(*raftfsm.BackupH
 	}
 	bm.Log.Info("backup written", zap.String("event", "backup.taken"), zap.Duration("took", time.Since(began)))
 	return nil
-}
-
-// writeSection writes a capture to a backup, and fails if it cannot be restored.
-func (bm *Manager) writeSection(ctx context.Context, b *raftfsm.BackupWriter, c *captureInfo) error {
-	r, w := io.Pipe()
-	checked := make(chan error, 1)
-	go func() {
-		err := raftfsm.CheckCapture(c.Group.Group, r)
-		_, _ = io.Copy(io.Discard, r) // Section must not block; the pipe has no errors
-		checked <- err
-	}()
-	err := b.Section(c.Group.Group, c.Group.Index, io.TeeReader(&captureReader{bm: bm, ctx: ctx, c: c}, w), nil)
-	_ = w.Close() // always nil
-	return cmp.Or(err, <-checked)
 }
 
 // slotMapSum is the SHA-256 of the map from slots to shards, in hex.

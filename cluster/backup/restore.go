@@ -111,7 +111,7 @@ func (bm *Manager) mayRestore(ctx context.Context, b *raftfsm.Backup) error {
 		return fmt.Errorf("%w: the cluster is not bootstrapped yet", local.ErrNoLeader)
 	}
 	if b != nil {
-		if err := fits(&b.Header, v); err != nil {
+		if err := fits(b, v); err != nil {
 			return err
 		}
 	}
@@ -142,15 +142,27 @@ func (bm *Manager) mayRestore(ctx context.Context, b *raftfsm.Backup) error {
 
 // fits checks the shards, the slot map and the feature level of a backup against this cluster, as it will be
 // when it has repeated the backup's splits.
-func fits(h *raftfsm.BackupHeader, v *state.ControlView) error {
+func fits(b *raftfsm.Backup, v *state.ControlView) error {
+	h := &b.Header
 	v, err := afterSplits(h, v)
 	switch {
 	case err != nil:
 		return err
 	case h.Slots != router.Slots || h.SlotHash != slotHash || h.SlotMap != slotMapSum(v):
 		return view.Refuse(view.CodeConflict, "the backup uses a different slot map (%s) than this cluster (%s): restore it with the release that took it (%s)", h.SlotHash, slotHash, h.Version)
-	case h.FeatureLevel > v.FeatureLevel:
-		return view.Refuse(view.CodeConflict, "the backup needs feature level %d, this cluster has %d: upgrade its nodes first", h.FeatureLevel, v.FeatureLevel)
+	}
+	return CheckLevel(b, v.FeatureLevel)
+}
+
+// CheckLevel returns a *view.Refusal if a cluster needs a higher feature level to restore a backup.
+func CheckLevel(b *raftfsm.Backup, level uint32) error {
+	needed, cause := b.Header.FeatureLevel, ""
+	if b.LargeRecord != "" && needed < local.FeatureFragments {
+		needed, cause = local.FeatureFragments, " for the large record of "+b.LargeRecord
+	}
+	if level < needed {
+		return view.Refuse(view.CodeConflict, "the backup needs feature level %d%s, this cluster has %d: upgrade its nodes first",
+			needed, cause, level)
 	}
 	return nil
 }

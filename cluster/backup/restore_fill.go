@@ -18,6 +18,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/internal/fragment"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
@@ -115,6 +116,9 @@ func (bm *Manager) tryFill(ctx context.Context, r *command.Restoring, b *raftfsm
 	if v.Shards != b.Header.Shards {
 		return errSplitMeanwhile
 	}
+	if err := CheckLevel(b, v.FeatureLevel); err != nil { // an older version may have accepted the file
+		return err
+	}
 	if err := bm.allQuiet(ctx, v); err != nil {
 		return fmt.Errorf("wait until no node serves clients: %w", err)
 	}
@@ -201,13 +205,15 @@ func (bm *Manager) fillShard(ctx context.Context, r *command.Restoring, b *raftf
 		if !state.Restorable(k) {
 			return nil
 		}
-		if len(chunk.Pairs)+len(k)+len(v) > restoreChunk {
-			if err := send(); err != nil {
-				return err
+		for key, value := range fragment.Divide(k, v) {
+			if len(chunk.Pairs)+len(key)+len(value) > restoreChunk {
+				if err := send(); err != nil {
+					return err
+				}
 			}
+			chunk.Pairs = state.AppendPair(chunk.Pairs, key, value)
+			records++
 		}
-		chunk.Pairs = state.AppendPair(chunk.Pairs, k, v)
-		records++
 		return nil
 	})
 	if err == nil {

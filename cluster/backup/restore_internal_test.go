@@ -19,7 +19,7 @@ func TestRestoreWaitsForTheUpgrade_I20(t *testing.T) {
 	for level, fit := range map[uint32]bool{local.KnownFeatureLevel - 1: false, local.KnownFeatureLevel: true} {
 		v := &state.ControlView{FeatureLevel: level}
 		h := &raftfsm.BackupHeader{FeatureLevel: local.KnownFeatureLevel, Slots: router.Slots, SlotHash: slotHash, SlotMap: slotMapSum(v)}
-		if err := fits(h, v); (err == nil) != fit {
+		if err := fits(&raftfsm.Backup{Header: *h}, v); (err == nil) != fit {
 			t.Errorf("a backup of level %d in a cluster of level %d: %v", h.FeatureLevel, level, err)
 		}
 	}

@@ -59,7 +59,7 @@ func (bm *Manager) openSpool(name string) (*raftfsm.Backup, error) {
 	}
 	b, err := raftfsm.CheckBackup(f, nil)
 	err = errors.Join(err, f.Close())
-	if errors.Is(err, raftfsm.ErrCorrupt) || errors.Is(err, raftfsm.ErrIdentity) || errors.Is(err, raftfsm.ErrTooLarge) {
+	if errors.Is(err, raftfsm.ErrCorrupt) || errors.Is(err, raftfsm.ErrIdentity) {
 		return nil, view.Refuse(view.CodeInvalid, "nothing was changed: %v", err)
 	}
 	return b, err

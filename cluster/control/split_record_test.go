@@ -10,8 +10,11 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
+	"github.com/flotilla-mqtt/flotilla/cluster/backup"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
+	"github.com/flotilla-mqtt/flotilla/raftfsm"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -19,12 +22,12 @@ import (
 func startWithOneShard(t *testing.T) *cluster.Node {
 	t.Helper()
 	cfg := clustertest.Config(t, t.TempDir())
-	cfg.Settings.Shards = 1
+	cfg.Settings.Shards, cfg.Settings.MaxSubscriptions = 1, 20_000
 	n, _ := clustertest.StartCounted(t, cfg)
 	return n
 }
 
-// longFilter returns a filter of 1,020 bytes, of which 2,048 reach the limit on pending replays.
+// longFilter returns a filter of 1,020 bytes, of which 10,240 reach the limit on pending replays.
 func longFilter(i int) string { return fmt.Sprintf("%01020d", i) }
 
 // awaitOffline waits until a session of shard 1 has no connection.
@@ -42,7 +45,7 @@ func awaitOffline(t *testing.T, n *cluster.Node, id string) (ref command.Session
 }
 
 // A session's record lists the filters whose retained messages it has yet to get. A client that acknowledges
-// nothing must not make it too large for a split.
+// nothing must not make it grow without bound.
 func TestPendingReplaysAreBounded(t *testing.T) {
 	n := startWithOneShard(t)
 	var c *mqttc.Client
@@ -83,14 +86,17 @@ func TestPendingReplaysAreBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	clustertest.Publish(t, clustertest.Dial(t, n, "pub", true, nil), "t", "fills the window", 1)
-	subscribe(0, 2100, 1, 2048)
+	for from := 0; from < 10_000; from += 2500 {
+		subscribe(from, from+2500, 1, 2500)
+	}
+	subscribe(10_000, 10_300, 1, 240)
 	adminIsRefused()
 	c.Abort()
 	awaitOffline(t, n, "big")
 	adminIsRefused()
 	connect()
-	subscribe(2040, 2100, 1, 8) // those that are pending need no more room
-	subscribe(3000, 3010, 0, 10)
+	subscribe(10_232, 10_300, 1, 8) // those that are pending need no more room
+	subscribe(11_000, 11_010, 0, 10)
 	c.Abort()
 
 	c = clustertest.Dial(t, n, "big", false, nil) // this one acknowledges
@@ -100,11 +106,10 @@ func TestPendingReplaysAreBounded(t *testing.T) {
 		}
 		return ""
 	})
-	subscribe(2048, 2100, 1, 52)
+	subscribe(10_240, 10_300, 1, 60)
 }
 
-// startWithLargeRecord returns a node whose session "big" has a record above 4 MiB. It subscribes through the
-// gateway, which does not bound pending replays.
+// startWithLargeRecord returns a node whose session "big" has a record above 4 MiB.
 func startWithLargeRecord(t *testing.T) *cluster.Node {
 	t.Helper()
 	n := startWithOneShard(t)
@@ -122,27 +127,36 @@ func startWithLargeRecord(t *testing.T) *cluster.Node {
 	return n
 }
 
-func TestSplitNamesARecordThatIsTooLarge(t *testing.T) {
-	n := startWithLargeRecord(t)
-	id := splitUntilAborted(t, n, `session "big"`)
-	if _, err := n.EndSession(t.Context(), "big"); err != nil {
+func TestALargeRecordIsRestoredAndSplit(t *testing.T) {
+	var file bytes.Buffer
+	if err := startWithLargeRecord(t).Backup(t.Context(), &file, func(view.BackupInfo) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
-	clustertest.WaitOperation(t, n, id, "done")
-}
-
-func TestBackupNamesARecordThatIsTooLarge(t *testing.T) {
-	const want = `session "big"`
-	var file bytes.Buffer
-	err := startWithLargeRecord(t).Backup(t.Context(), &file, func(view.BackupInfo) error { return nil })
-	if err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("the backup returns %v, want an error that names %s", err, want)
+	b, err := raftfsm.CheckBackup(bytes.NewReader(file.Bytes()), nil)
+	if err != nil {
+		t.Fatal(err)
 	}
-	// The restore finds the record before it misses the trailer.
+	b.Header.FeatureLevel = local.FeatureFragments - 1
+	if err := backup.CheckLevel(b, b.Header.FeatureLevel); err == nil || !strings.Contains(err.Error(), `session "big"`) {
+		t.Errorf("a cluster with an older node returns %v, want a refusal that names the session", err)
+	}
+
 	n := startWithOneShard(t)
-	_, err = n.Restore(t.Context(), &file, int64(file.Len()))
-	if r, ok := errors.AsType[*view.Refusal](err); !ok || !strings.Contains(r.Detail, want) {
-		t.Errorf("the restore returns %v, want a refusal that names %s", err, want)
-		time.Sleep(9 * time.Second)
+	op, err := n.Restore(t.Context(), &file, int64(file.Len()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	clustertest.WaitOperation(t, n, op.ID, "done")
+	plan, err := n.SplitShard(t.Context(), 1, view.SplitOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	clustertest.WaitOperation(t, n, plan.Operation.ID, "done")
+	pending := 0
+	for _, r := range n.Groups.Replicas() {
+		pending += len(r.State.Replays(command.SessionKey{ClientID: "big"}))
+	}
+	if pending != 5000 {
+		t.Errorf("the session has %d pending replays, want 5000", pending)
 	}
 }

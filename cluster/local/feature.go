@@ -2,7 +2,7 @@ package local
 
 // KnownFeatureLevel is the highest feature level that this program supports. The cluster uses a level once
 // every node supports it, and never goes back below it. Level 5 is that of the first released program.
-const KnownFeatureLevel = 12
+const KnownFeatureLevel = 13
 
 const (
 	// FeatureRetainedFence: a publish names the epoch of its publisher.
@@ -98,4 +98,8 @@ const (
 	FeatureMQTTSN = 12
 	// FeaturePSK lets a user have a pre-shared key.
 	FeaturePSK = 12
+
+	// FeatureFragments lets a split or a restore send a record that is larger than a log entry. An older replica
+	// would not join its fragments.
+	FeatureFragments = 13
 )

@@ -15,6 +15,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
+	"github.com/flotilla-mqtt/flotilla/cluster/backup"
 	"github.com/flotilla-mqtt/flotilla/cluster/durable"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/backupstore"
@@ -209,8 +210,6 @@ func (ad *admin) fetchBackup(ctx context.Context, w io.Writer) (*raftfsm.Backup,
 	progress.end()
 	o := <-checked
 	switch {
-	case errors.Is(o.err, raftfsm.ErrTooLarge): // the node has found it too, and has aborted the download
-		return nil, failf(exitServer, "%v", o.err)
 	case err != nil:
 		return nil, err
 	case o.err != nil:
@@ -286,8 +285,8 @@ func (ad *admin) fitsHere(ctx context.Context, b *raftfsm.Backup) error {
 	if err := b.Header.CheckShards(parents); err != nil {
 		return failf(exitGuard, "%v", err)
 	}
-	if b.Header.FeatureLevel > uint32(st.FeatureLevel) {
-		return failf(exitGuard, "the backup needs feature level %d, this cluster has %d: upgrade its nodes first", b.Header.FeatureLevel, st.FeatureLevel)
+	if err := backup.CheckLevel(b, uint32(st.FeatureLevel)); err != nil {
+		return failf(exitGuard, "%v", err)
 	}
 	for _, path := range []string{client.PathSessions, client.PathRetained} {
 		list, err := ad.api.All(ctx, path, nil, 1)

@@ -33,6 +33,7 @@ func layers() map[string]int {
 		"cluster/durable":         0,
 		"raftfsm/command":         0,
 		"raftfsm/state/tree":      0,
+		"internal/fragment":       0,
 		"raftfsm/state/roster":    0,
 		"api/view":                0,
 		"internal/bytesize":       0,

@@ -67,6 +67,9 @@ func TestStoredDataOpens(t *testing.T) {
 			verifyPayloads(t, o, dir)
 			verifyGrowth(t, o, dir)
 			verifyDevices(t, o, dir)
+			if hasLargeRecord(dir) {
+				verifyLargeRecord(t, o)
+			}
 
 			removed := c.Add(t)
 			if err := removed.Launch(); err != nil {
@@ -99,6 +102,9 @@ func TestBackupRestores(t *testing.T) {
 			verifyPayloads(t, o, dir)
 			verifyGrowth(t, o, dir)
 			verifyDevices(t, o, dir)
+			if hasLargeRecord(dir) {
+				verifyLargeRecord(t, o)
+			}
 		})
 	}
 }
@@ -127,6 +133,7 @@ func TestWriteData(t *testing.T) {
 	fillTenants(t, o)
 	fillPayloads(t, o)
 	fillDevices(t, o)
+	fillLargeRecord(t, o)
 	fillGrowth(t, o)
 	c.Nodes[1].Stop(t)
 	c.Nodes[1].Start(t)

@@ -20,10 +20,13 @@
 // testdata/v6 has format 6, which a cluster writes at feature level 12. It adds MQTT-SN sessions with topic IDs,
 // a kept will and a sleep, a pre-shared key, and a predefined topic.
 //
+// testdata/v7 has format 7, which a cluster writes at feature level 13. It adds a session whose record is larger
+// than a log entry, and which both splits have copied in fragments.
+//
 // Never regenerate these files. A version with a new format adds its own directory: build that version and
 // run
 //
-//	FLOTILLA_BIN=/path/to/that/flotilla FLOTILLA_RELEASED=testdata/v6 go test -run '^TestWrite' ./integration/released
+//	FLOTILLA_BIN=/path/to/that/flotilla FLOTILLA_RELEASED=testdata/v7 go test -run '^TestWrite' ./integration/released
 //
 // For each released commit, testdata/COMMIT/go/api.txt lists the exported API of the packages that docs/go.md
 // supports, and exceptions.txt lists the names that could not be kept, with the reason. To add a release,

@@ -77,7 +77,11 @@ func stream(ctx context.Context, nodes []*harness.Node) (acknowledged int) {
 func TestRollingUpgrade(t *testing.T) {
 	harness.Long(t)
 	for _, release := range []string{firstRelease, secondRelease} {
-		t.Run(release, func(t *testing.T) { rollingUpgrade(t, releasedProgram(t, release)) })
+		t.Run(release, func(t *testing.T) {
+			from := releasedProgram(t, release)
+			t.Run("under load", func(t *testing.T) { rollingUpgrade(t, from) })
+			t.Run("backup with a large record", func(t *testing.T) { restoreLargeRecord(t, from) })
+		})
 	}
 }
 

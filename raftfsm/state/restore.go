@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/flotilla-mqtt/flotilla/internal/fragment"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -209,7 +210,7 @@ func (s *Shard) applyRestoreChunk(c *command.RestoreChunk) command.ResultCode {
 	// All of them or none.
 	for b := c.Pairs; len(b) > 0; {
 		k, _, rest, ok := cutPair(b)
-		if !ok || !Restorable(k) {
+		if !ok || !Restorable(fragment.RecordKey(k)) {
 			return command.Invalid
 		}
 		b = rest
@@ -265,7 +266,7 @@ func (s *Shard) prefetchRestore(e command.Entry) error {
 				break
 			}
 			if c.Kind == command.KindRestore && s.cmd.restore.Decode(c.Payload) == nil && s.cmd.restore.Step == command.RestoreLoad {
-				return s.WriteBack()
+				return s.storeStaged()
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/flotilla-mqtt/flotilla/internal/fragment"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/statetest"
@@ -29,8 +30,10 @@ func backupOf(t tester, s *state.Shard, st *statetest.MemStore) *backup {
 		case state.IsMeta(k):
 			b.meta = bytes.Clone(v)
 		case state.Restorable(k):
-			b.pairs = append(b.pairs, [2][]byte{bytes.Clone(k), append([]byte{}, v...)})
-			b.sum.Add(k, v)
+			for key, value := range fragment.Divide(k, v) {
+				b.pairs = append(b.pairs, [2][]byte{bytes.Clone(key), append([]byte{}, value...)})
+				b.sum.Add(key, value)
+			}
 		}
 		return true
 	})

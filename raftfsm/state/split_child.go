@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/flotilla-mqtt/flotilla/internal/fragment"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -56,7 +57,7 @@ func (s *Shard) applySplitChunk(c *command.SplitChunk) command.ResultCode {
 	}
 	for b := c.Pairs; len(b) > 0; {
 		k, _, rest, ok := cutPair(b)
-		if !ok || !copied(k) {
+		if !ok || !copied(fragment.RecordKey(k)) {
 			return command.Invalid
 		}
 		b = rest
@@ -88,7 +89,7 @@ func (s *Shard) prefetchChild(e command.Entry) error {
 			}
 			var step command.ShardSplit
 			if c.Kind == command.KindShardSplit && step.Decode(c.Payload) == nil && step.Step == command.SplitLoad {
-				return s.WriteBack()
+				return s.storeStaged()
 			}
 		}
 	}

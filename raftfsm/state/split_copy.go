@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/flotilla-mqtt/flotilla/internal/fragment"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
 )
@@ -52,9 +53,10 @@ func (c *Copy) Begin() []byte {
 	return command.AppendShardSplit(nil, &command.ShardSplit{Step: command.SplitBegin, Attempt: c.load.Attempt})
 }
 
-// Add takes the next record of the capture. It returns a command when a chunk is full, and otherwise nil.
+// Add takes the next record of the capture, or the next fragment of one. It returns a command when a chunk is
+// full, and otherwise nil.
 func (c *Copy) Add(key, value []byte) (cmd []byte) {
-	if !copied(key) {
+	if !copied(fragment.RecordKey(key)) {
 		return nil
 	}
 	if len(c.pairs)+len(key)+len(value) > splitChunkBytes {

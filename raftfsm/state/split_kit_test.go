@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/flotilla-mqtt/flotilla/internal/fragment"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/statetest"
@@ -71,7 +72,9 @@ func startSplit(parent, child *rig, attempt uint64) *splitDriver {
 	d.commands = append(d.commands, d.copy.Begin())
 	records := 0
 	err = parent.st.Iterate(nil, nil, func(k, v []byte) bool {
-		d.commands = append(d.commands, d.copy.Add(k, v))
+		for key, value := range fragment.Divide(k, v) {
+			d.commands = append(d.commands, d.copy.Add(key, value))
+		}
 		if records++; records%40 == 0 && records < 400 { // several chunks even for a small shard
 			d.commands = append(d.commands, d.copy.Flush())
 		}

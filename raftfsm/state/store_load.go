@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/flotilla-mqtt/flotilla/internal/fragment"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -68,6 +69,33 @@ func (s *Shard) loadSteps() []loadStep {
 		{"retained message", keyRetained, s.loadRetained},
 		{"author", keyAuthor, s.loadAuthor},
 		{"swept inbox", keySwept, s.loadSwept},
+	}
+}
+
+// storeStaged puts the records of a restore or a split into the store, so that they can be loaded. It replaces
+// the fragments of each complete record in one batch, so a replica that crashes meanwhile can repeat it.
+func (s *Shard) storeStaged() error {
+	if err := s.WriteBack(); err != nil {
+		return err
+	}
+	for from := []byte{fragment.Kind}; ; {
+		var r fragment.Record
+		complete := false
+		err := s.store.Iterate(from, []byte{fragment.Kind + 1}, func(k, v []byte) bool {
+			complete = r.Add(k, v)
+			return !complete
+		})
+		if err != nil || !complete {
+			return err
+		}
+		lo, hi := r.Span()
+		b := s.store.NewBatch()
+		b.Set(r.Key, r.Value)
+		b.DeleteRange(lo, hi)
+		if err := b.Commit(); err != nil {
+			return fmt.Errorf("store the record of %s: %w", DescribeRecord(r.Key), err)
+		}
+		from = hi
 	}
 }
 

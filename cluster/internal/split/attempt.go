@@ -10,8 +10,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/ask"
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
-	"github.com/flotilla-mqtt/flotilla/cluster/peer"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/internal/fragment"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
@@ -28,8 +28,6 @@ const (
 	catchUpLimit = 2 * time.Minute
 	// followerPatience is how long the freeze waits for a follower of the child that lacks the copy.
 	followerPatience = 5 * time.Minute
-	// maxRecordBytes leaves room for the headers around a record in a peer frame and in a log entry.
-	maxRecordBytes = peer.MaxPayload - 1<<10
 )
 
 // attempt is one attempt on the parent's leader. It never outlives that leadership: the spool is in memory.
@@ -122,10 +120,15 @@ func (a *attempt) copyRecords(ctx context.Context) error {
 }
 
 func (a *attempt) copyRecord(ctx context.Context, key, value []byte) error {
-	if size := len(key) + len(value); size > maxRecordBytes {
-		return fmt.Errorf("the record of %s has %.1f MiB and is %w", state.DescribeRecord(key), float64(size)/(1<<20), errRecordSize)
+	if fragment.Needed(key, value) && a.groups.View().FeatureLevel < local.FeatureFragments {
+		return fmt.Errorf("the record of %s is %w", state.DescribeRecord(key), errRecordSize)
 	}
-	return a.sendChunk(ctx, a.copy.Add(key, value))
+	for k, v := range fragment.Divide(key, value) {
+		if err := a.sendChunk(ctx, a.copy.Add(k, v)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (a *attempt) sendChunk(ctx context.Context, chunk []byte) error {

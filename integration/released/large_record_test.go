@@ -1,0 +1,79 @@
+package released
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
+	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/router"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// Format 7 (feature level 13) has added the fragments in which a split or a restore sends a record above 4 MiB.
+
+const longFilters = 4200
+
+func longFilter(i int) string { return fmt.Sprintf("long/%01015d", i) }
+
+// largeSession returns a client ID that both splits of fillGrowth move to their new shard.
+func largeSession() string {
+	for i := 0; ; i++ {
+		id := fmt.Sprint("large-", i)
+		if slot := router.Slot("", id); slot >= 1024 && slot < 1366 {
+			return id
+		}
+	}
+}
+
+// fillLargeRecord leaves a session that has yet to receive the retained messages for more than 4 MiB of filters.
+func fillLargeRecord(t *testing.T, o *operator) {
+	t.Helper()
+	d := connect(t, o.c.Nodes[0], largeSession(), idle, func(_ *device, o *mqttc.Options) { o.ReceiveMaximum = 1 })
+	source, kept := connect(t, o.c.Nodes[0], "large-source"), message(longFilter(longFilters-1), "retained", 1)
+	kept.Retain = true
+	source.publish(t, kept)
+	d.subscribe(t, "long/window", 1)
+	source.publish(t, message("long/window", "fills the window", 1))
+	d.wait(t, 1)
+	filters := make([]mqtt.SubscribeFilter, longFilters)
+	for i := range filters {
+		filters[i] = mqtt.SubscribeFilter{Filter: longFilter(i), QoS: 1}
+	}
+	for packet := range slices.Chunk(filters, 700) {
+		_, err := d.Subscribe(t.Context(), packet...)
+		check(t, err)
+	}
+	d.Abort()
+}
+
+func verifyLargeRecord(t *testing.T, o *operator) {
+	t.Helper()
+	got := payloads(connect(t, o.c.Nodes[0], largeSession()).wait(t, 2))
+	if diff := cmp.Diff([]string{"fills the window", "retained"}, got); diff != "" {
+		t.Errorf("the session with the large record (-want +got):\n%s", diff)
+	}
+}
+
+func hasLargeRecord(dir string) bool {
+	return !slices.Contains([]string{"v1", "v3", "v4", "v5", "v6"}, filepath.Base(dir))
+}
+
+// restoreLargeRecord restores a backup that a release could write, but could not restore itself.
+func restoreLargeRecord(t *testing.T, from string) {
+	t.Helper()
+	flags, file := []string{"--set", "settings.shards=1"}, filepath.Join(t.TempDir(), "backup")
+	o := &operator{c: harness.Start(t, harness.Options{Nodes: 1, Flags: flags, Bin: from})}
+	fillLargeRecord(t, o)
+	o.run(t, "cluster", "backup", file)
+
+	o = &operator{c: harness.Start(t, harness.Options{Nodes: 3, Flags: flags})}
+	o.run(t, "cluster", "restore", file, "--wait")
+	o.run(t, "group", "split", "1", "--wait")
+	o.run(t, "cluster", "verify")
+	verifyLargeRecord(t, o)
+}
