@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
@@ -80,13 +79,10 @@ func (p *pendingPublish) storedOrigin(res command.Result, _ uint64, err error) {
 	p.partDone(originResult(res, err))
 }
 
-// originResult translates a shard's result for the pump that sent an originated message. A message whose
-// result is no longer available was applied long ago, so it counts as done. A rejected message also counts as
-// done, because it would be rejected again.
+// originResult translates a shard's result for the pump that sent an originated message. A rejected message
+// counts as done, because it would be rejected again. A message without a result is sent again, because the shard
+// may have lacked its payload.
 func originResult(res command.Result, err error) (command.Result, error) {
-	if errors.Is(err, lane.ErrNoResult) {
-		err = nil
-	}
 	if res.Code == command.BodyGone { // the next attempt uploads the payload again
 		return res, origin.ErrPayloadGone
 	}

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"errors"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
@@ -144,11 +145,14 @@ func (gw *Gateway) storeNow(o *outgoing, done lane.DoneFn) error {
 	if o.queued {
 		flags |= command.ToInboxesQoS0
 	}
+	inline := o.msg.Body.Size == 0
 	err := gw.storeRetained(o, flags, func(res command.Result, index uint64, err error) {
 		if res.By != nil && !local.Planted("retained-skips-both-halves") {
 			o.stored = res.By.Slots // after a split only the topic's half has queued the message
 		}
 		switch {
+		case o.inc != 0 && inline && errors.Is(err, lane.ErrNoResult):
+			err = nil // no result asks for a retry, which would let later messages reach the other shards first
 		case o.inc != 0:
 			res, err = originResult(res, err)
 		case err != nil:

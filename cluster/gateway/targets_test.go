@@ -3,6 +3,7 @@ package gateway
 import (
 	"testing"
 
+	"github.com/flotilla-mqtt/flotilla/cluster/lane"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
@@ -54,5 +55,12 @@ func TestIDsNeedAShareAndTheirLevel(t *testing.T) {
 	}
 	if first, again, next := id(level, 1, 1), id(level, 1, 2), id(level, 2, 1); first != again || first == next {
 		t.Errorf("ids %s and %s, then %s", first, again, next)
+	}
+}
+
+// The missing result may have asked for the payload again.
+func TestAnOriginatedMessageWithoutAResultIsNotDone(t *testing.T) {
+	if _, err := originResult(command.Result{}, lane.ErrNoResult); err == nil {
+		t.Error("the pump would confirm the message")
 	}
 }

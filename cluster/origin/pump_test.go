@@ -443,3 +443,35 @@ func TestOriginVanishes(t *testing.T) {
 		wg.Wait()
 	})
 }
+
+// resultLoser loses the result of the first command, which its target has refused.
+type resultLoser struct {
+	*originNode
+	lost bool
+}
+
+func (n *resultLoser) SendOrigin(shard uint32, inc uint64, cmd []byte, done lane.DoneFn) error {
+	if n.lost {
+		return n.originNode.SendOrigin(shard, inc, cmd, done)
+	}
+	n.lost = true
+	done(command.Result{}, 0, lane.ErrNoResult)
+	return nil
+}
+
+func TestACommandWithoutAResultIsSentAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		targets, src := newOriginTargets(), new(originList)
+		seq := src.add("a", false)
+		node := &resultLoser{originNode: newOriginNode(ctx, "n1", 1, targets, &wg)}
+		p := NewPump(9, src, node, src.tell(rand.New(rand.NewPCG(1, 6))))
+		wg.Go(func() { p.Run(ctx) })
+		if err := p.WaitOne(ctx, seq); err != nil || len(targets["a"].first) == 0 {
+			t.Errorf("the wait returns %v, and the target has %d commands, want 1", err, len(targets["a"].first))
+		}
+	})
+}

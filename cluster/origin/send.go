@@ -6,7 +6,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/lane"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/session"
@@ -83,7 +82,7 @@ func (p *Pump) sendCommand(ctx context.Context, o *state.Originated, inc uint64,
 		switch {
 		case err == nil && res.Code == command.BodyGone:
 			p.answered(seq, ErrPayloadGone)
-		case err != nil && !errors.Is(err, lane.ErrNoResult):
+		case err != nil:
 			p.answered(seq, err)
 		case res.Code == command.NotOwner:
 			p.answered(seq, errNotOwner)
