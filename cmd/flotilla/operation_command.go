@@ -48,7 +48,7 @@ func (a *app) operationCommand() *cli.Command {
 					return fmt.Errorf("decode the response: %w", err)
 				}
 				if op.State == view.OperationDone || op.State == view.OperationFailed { // too late: a node may be out for good
-					return failf(exitFailed, "operation %s is already %s: %s", id, op.State, op.Progress+op.Error)
+					return failf(exitFailed, "operation %s is already %s: %s", id, op.State, endOf(&op))
 				}
 				return ad.said("operation/" + id + " cancelled")
 			}),
@@ -85,7 +85,7 @@ func (ad *admin) operation(ctx context.Context, op client.Operation, err error, 
 	}
 	switch op.State {
 	case view.OperationFailed, view.OperationCancelled:
-		return failf(exitFailed, "operation %s %s: %s", op.ID, op.State, op.Progress+op.Error)
+		return failf(exitFailed, "operation %s %s: %s", op.ID, op.State, endOf(&op))
 	case view.OperationDone:
 		return ad.said(done)
 	}
@@ -152,4 +152,12 @@ func (ad *admin) await(ctx context.Context, op client.Operation) (client.Operati
 		fmt.Fprint(ad.app.errOut, "\r\x1b[K")
 	}
 	return op, nil
+}
+
+// endOf says how far an operation came, and why it failed if it did.
+func endOf(op *client.Operation) string {
+	if op.Progress == "" || op.Error == "" {
+		return op.Progress + op.Error
+	}
+	return op.Progress + "; " + op.Error
 }
