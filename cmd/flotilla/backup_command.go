@@ -320,6 +320,15 @@ func (a *app) restoreBackup(ctx context.Context, ad *admin) error {
 		}
 		return ad.said("the backup is intact and can be restored into this cluster; nothing was changed")
 	}
+	if b.LargeRecord != "" { // an older node would accept the file, and then retry the record for ever
+		st, err := ad.api.Status(ctx)
+		if err != nil {
+			return err
+		}
+		if err := backup.CheckLevel(b, uint32(st.FeatureLevel)); err != nil {
+			return failf(exitGuard, "%v", err)
+		}
+	}
 	if err := ad.confirmOrWarn("Restore it into this cluster? No client is served until it is done."); err != nil {
 		return err
 	}

@@ -68,7 +68,7 @@ func TestStoredDataOpens(t *testing.T) {
 			verifyGrowth(t, o, dir)
 			verifyDevices(t, o, dir)
 			if hasLargeRecord(dir) {
-				verifyLargeRecord(t, o)
+				verifyLargeRecord(t, o, filepath.Join(dir, "cluster.backup"))
 			}
 
 			removed := c.Add(t)
@@ -103,7 +103,7 @@ func TestBackupRestores(t *testing.T) {
 			verifyGrowth(t, o, dir)
 			verifyDevices(t, o, dir)
 			if hasLargeRecord(dir) {
-				verifyLargeRecord(t, o)
+				verifyLargeRecord(t, o, filepath.Join(dir, "cluster.backup"))
 			}
 		})
 	}

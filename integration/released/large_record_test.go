@@ -1,20 +1,25 @@
 package released
 
 import (
+	"bytes"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/raftfsm"
 	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// Format 7 (feature level 13) has added the fragments in which a split or a restore sends a record above 4 MiB.
+// Format 7 (feature level 13) has added the fragments in which a split or a restore sends a record above 4 MiB,
+// and a shard setting that bounds the kept results of a lane.
 
 const longFilters = 4200
 
@@ -44,15 +49,22 @@ func fillLargeRecord(t *testing.T, o *operator) {
 	for i := range filters {
 		filters[i] = mqtt.SubscribeFilter{Filter: longFilter(i), QoS: 1}
 	}
-	for packet := range slices.Chunk(filters, 700) {
+	for packet := range slices.Chunk(filters, 64) { // the limit of the first release
 		_, err := d.Subscribe(t.Context(), packet...)
 		check(t, err)
 	}
 	d.Abort()
 }
 
-func verifyLargeRecord(t *testing.T, o *operator) {
+// verifyLargeRecord checks the session, and that its record was large when backup was taken.
+func verifyLargeRecord(t *testing.T, o *operator, backup string) {
 	t.Helper()
+	file, err := os.ReadFile(backup)
+	check(t, err)
+	b, err := raftfsm.CheckBackup(bytes.NewReader(file), nil)
+	if check(t, err); b.LargeRecord == "" {
+		t.Error("the backup has no large record")
+	}
 	got := payloads(connect(t, o.c.Nodes[0], largeSession()).wait(t, 2))
 	if diff := cmp.Diff([]string{"fills the window", "retained"}, got); diff != "" {
 		t.Errorf("the session with the large record (-want +got):\n%s", diff)
@@ -70,10 +82,13 @@ func restoreLargeRecord(t *testing.T, from string) {
 	o := &operator{c: harness.Start(t, harness.Options{Nodes: 1, Flags: flags, Bin: from})}
 	fillLargeRecord(t, o)
 	o.run(t, "cluster", "backup", file)
+	if code, out := o.try(t, "cluster", "restore", file); code == 0 || !strings.Contains(out, "large record of session") {
+		t.Errorf("a restore into the release exits with %d:\n%s", code, out)
+	}
 
 	o = &operator{c: harness.Start(t, harness.Options{Nodes: 3, Flags: flags})}
 	o.run(t, "cluster", "restore", file, "--wait")
 	o.run(t, "group", "split", "1", "--wait")
 	o.run(t, "cluster", "verify")
-	verifyLargeRecord(t, o)
+	verifyLargeRecord(t, o, file)
 }
