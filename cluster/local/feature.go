@@ -102,4 +102,6 @@ const (
 	// FeatureFragments lets a split or a restore send a record that is larger than a log entry. An older replica
 	// would not join its fragments.
 	FeatureFragments = 13
+	// FeatureKeptResults bounds the results that a shard keeps for a lane. An older replica would keep them all.
+	FeatureKeptResults = 13
 )

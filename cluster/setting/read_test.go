@@ -127,3 +127,12 @@ func TestShareLimitsWaitForTheLevel(t *testing.T) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 }
+
+func TestKeptResultsAreBoundedFromTheirLevel(t *testing.T) {
+	for level, want := range map[uint32]uint64{local.FeatureKeptResults - 1: 0, local.FeatureKeptResults: 32 << 20} {
+		v := &state.ControlView{FeatureLevel: level}
+		if Current(v).MaxKeptResults != want || Formed(v).MaxKeptResults != 0 {
+			t.Errorf("level %d: current %+v, formed %+v", level, Current(v), Formed(v))
+		}
+	}
+}

@@ -119,6 +119,10 @@ func Formed(v *state.ControlView) command.ShardSettings {
 	})
 }
 
+// maxKeptResults is the largest reply that a peer link carries. With 16 batches in flight, it keeps the record
+// of a lane below the largest that a snapshot can hold.
+const maxKeptResults = 32 << 20
+
 // Current returns the settings by which a shard's machine should decide now.
 func Current(v *state.ControlView) command.ShardSettings {
 	s := shardSettings(func(key string) string { return v.Settings[key] })
@@ -141,6 +145,9 @@ func Current(v *state.ControlView) command.ShardSettings {
 			s.KeptOverflow = command.OverflowDropOldest
 		}
 		s.WillIDs = true
+	}
+	if v.FeatureLevel >= local.FeatureKeptResults {
+		s.MaxKeptResults = maxKeptResults
 	}
 	s.ClientEvents = v.FeatureLevel >= local.FeatureClientEvents && v.Settings[keyClientEvents] == "true"
 	return s

@@ -197,8 +197,8 @@ func (c *Configure) Decode(b []byte) error {
 // Append adds the settings: 1 inbox messages, 2 inbox bytes, 3 overflow,
 // 4 retained messages, 5 session expiry, 6 subscriptions, 7 share strategy,
 // 8 retained payload, 9 retained expiry, 10 QoS 0 offline, 11 few expired, 12 count drops,
-// 13 share return, 14 share messages, 15 share bytes, 16 kept overflow, 17 will ids, 18 client events.
-// Stores share it.
+// 13 share return, 14 share messages, 15 share bytes, 16 kept overflow, 17 will ids, 18 client events,
+// 19 kept results. The meta record uses the same encoding.
 func (s *ShardSettings) Append(dst []byte) []byte {
 	dst = putUint(dst, 1, s.InboxMaxMessages)
 	dst = putUint(dst, 2, s.InboxMaxBytes)
@@ -217,7 +217,8 @@ func (s *ShardSettings) Append(dst []byte) []byte {
 	dst = putUint(dst, 15, s.ShareMaxBytes)
 	dst = putUint(dst, 16, uint64(s.KeptOverflow))
 	dst = putBool(dst, 17, s.WillIDs)
-	return putBool(dst, 18, s.ClientEvents)
+	dst = putBool(dst, 18, s.ClientEvents)
+	return putUint(dst, 19, s.MaxKeptResults)
 }
 
 // Decode reads what Append wrote.
@@ -262,6 +263,8 @@ func (s *ShardSettings) Decode(b []byte) error {
 			s.WillIDs = f.bool()
 		case 18:
 			s.ClientEvents = f.bool()
+		case 19:
+			s.MaxKeptResults = f.uint()
 		}
 	}
 	return f.err("shard settings")

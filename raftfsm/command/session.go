@@ -346,6 +346,8 @@ type ShardSettings struct {
 	WillIDs bool
 	// ClientEvents makes the shard originate a message for the beginning and the end of each connection.
 	ClientEvents bool
+	// MaxKeptResults is the size in bytes above which a lane does not keep the results of a batch. 0 means no limit.
+	MaxKeptResults uint64
 }
 
 // Configure replaces the settings of a shard. Result OK.

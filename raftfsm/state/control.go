@@ -136,7 +136,7 @@ func (c *Control) applyLane(index uint64, b *command.Batch) (command.BatchResult
 		return r, nil
 	}
 	if r.Results, err = c.applyCommands(index, b); err == nil {
-		l.keep(b.Seq, b.AckedSeq, r.Results)
+		l.keep(b.Seq, b.AckedSeq, r.Results, 0)
 	}
 	return r, err
 }

@@ -68,7 +68,7 @@ func (s *Shard) applyLane(index uint64, b *command.Batch) (command.BatchResult, 
 		return r, fmt.Errorf("batch %d of %s: %w", b.Seq, b.Node, err)
 	}
 	r.Results = results
-	l.keep(b.Seq, b.AckedSeq, results)
+	l.keep(b.Seq, b.AckedSeq, results, s.settings.MaxKeptResults)
 	return r, nil
 }
 
@@ -101,10 +101,13 @@ func (l *lane) answer(seq uint64) ([]byte, command.ResultCode) {
 	return nil, command.ResultsGone
 }
 
-func (l *lane) keep(seq, acked uint64, results []byte) {
+// keep records that a batch was applied, and keeps its results unless they exceed limit. A limit of 0 means none.
+func (l *lane) keep(seq, acked uint64, results []byte, limit uint64) {
 	l.last = max(l.last, seq)
 	l.acked = max(l.acked, min(acked, seq))
-	l.kept = append(l.kept, keptResults{seq: seq, results: results})
+	if limit == 0 || uint64(len(results)) <= limit {
+		l.kept = append(l.kept, keptResults{seq: seq, results: results})
+	}
 	drop := 0
 	for drop < len(l.kept) && (l.kept[drop].seq <= l.acked || len(l.kept)-drop > maxKept) {
 		drop++

@@ -3,6 +3,7 @@ package state_test
 import (
 	"bytes"
 	"errors"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -51,6 +52,27 @@ func TestLaneRepeatedConnect(t *testing.T) {
 	first, second := r.lane(command.OK, b), r.lane(command.OK, b)
 	if !bytes.Equal(first.Results, second.Results) || len(r.fx.Kicks) > 0 {
 		t.Fatalf("a repeated connect took the session over: %x, %x", first.Results, second.Results)
+	}
+}
+
+// A batch whose results are too large to keep is still applied only once, and its neighbours keep theirs.
+func TestLaneDoesNotKeepLargeResults(t *testing.T) {
+	r := newRig(t, state.Options{})
+	r.one(command.OK, command.AppendConfigure(nil, &command.Configure{Settings: command.ShardSettings{MaxKeptResults: 500}}))
+	a := r.connect("a")
+	r.one(command.OK, sub(a, filters(1, "x")...))
+	r.one(command.OK, sub(r.connect("big"), filters(1, strings.Repeat("f", 500))...))
+	r.writeBack()
+	r.restart()
+	small, large := batch("n1", 3, 1, 0, pub("x", "1", 1)), batch("n1", 3, 2, 0, conn("big"), pub("x", "2", 1))
+	r.lane(command.OK, small)
+	if n := len(r.lane(command.OK, large).Results); n <= 500 {
+		t.Fatalf("the first reply has %d bytes of results", n)
+	}
+	r.lane(command.OK, small)
+	r.lane(command.ResultsGone, large)
+	if n := len(r.fetch(a)); n != 2 {
+		t.Errorf("the queue has %d messages, want 2", n)
 	}
 }
 

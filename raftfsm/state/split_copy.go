@@ -89,6 +89,9 @@ func (c *Copy) Stop() { c.s.copying.CompareAndSwap(c, nil) }
 
 // DescribeRecord names the owner of a shard's record, for an error that an operator reads.
 func DescribeRecord(key []byte) string {
+	if len(key) > 0 && key[0] == keyLane {
+		return fmt.Sprintf("the latest replies to node %s", key[1:])
+	}
 	owner, err := splitKey(key)
 	if err != nil || key[0] != keySession && key[0] != keyShare {
 		return fmt.Sprintf("key %.64q", key)

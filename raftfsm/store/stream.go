@@ -146,6 +146,9 @@ func (r *StreamReader) fill() error {
 		return err
 	}
 	n := len(r.buf) - 4
+	if n > maxBlockBytes {
+		return fmt.Errorf("a record has %d MiB, and a snapshot or a backup can hold at most %d MiB in one", n>>20, maxBlockBytes>>20)
+	}
 	if n == 0 {
 		r.buf = binary.BigEndian.AppendUint64(r.buf, r.blocks)
 		r.buf = binary.BigEndian.AppendUint64(r.buf, r.pairs)
