@@ -50,11 +50,13 @@ func decodeStreamHead(b []byte) (StreamHead, error) {
 
 // StreamReader produces a stream from a Pebble snapshot, on demand.
 type StreamReader struct {
-	s      *StateDB
-	snap   *pebble.Snapshot
-	it     *pebble.Iterator
-	prefix []byte
-	end    []byte
+	s        *StateDB
+	snap     *pebble.Snapshot
+	it       *pebble.Iterator
+	prefix   []byte
+	end      []byte
+	limit    int   // of a block, in bytes
+	tooLarge error // ends the stream, but not the node: its disk is healthy
 
 	valid   bool
 	done    bool
@@ -94,6 +96,7 @@ func (s *StateDB) NewStreamReader(head StreamHead, generation uint32) (r *Stream
 func (s *StateDB) streamOf(group, generation uint32) *StreamReader {
 	return &StreamReader{
 		s: s, snap: s.DB.NewSnapshot(), prefix: statePrefix(group, generation), end: statePrefix(group, generation+1),
+		limit: maxBlockBytes,
 	}
 }
 
@@ -137,6 +140,10 @@ func (r *StreamReader) fill() error {
 		if err != nil {
 			return err
 		}
+		if len(r.buf)+len(k)+len(v)+2*binary.MaxVarintLen32 > r.limit {
+			r.tooLarge = fmt.Errorf("the record %.64q has %d bytes, which is too large for a snapshot or a backup", k, len(v))
+			return r.tooLarge
+		}
 		r.buf = append(binary.AppendUvarint(r.buf, uint64(len(k))), k...)
 		r.buf = append(binary.AppendUvarint(r.buf, uint64(len(v))), v...)
 		r.pairs++
@@ -146,9 +153,6 @@ func (r *StreamReader) fill() error {
 		return err
 	}
 	n := len(r.buf) - 4
-	if n > maxBlockBytes {
-		return fmt.Errorf("a record has %d MiB, and a snapshot or a backup can hold at most %d MiB in one", n>>20, maxBlockBytes>>20)
-	}
 	if n == 0 {
 		r.buf = binary.BigEndian.AppendUint64(r.buf, r.blocks)
 		r.buf = binary.BigEndian.AppendUint64(r.buf, r.pairs)
@@ -175,11 +179,14 @@ func (r *StreamReader) Read(p []byte) (int, error) {
 		if r.done {
 			return 0, io.EOF
 		}
-		if err := r.fill(); err != nil {
+		if err := r.fill(); err != nil && r.tooLarge == nil {
 			err = fmt.Errorf("read state for a snapshot: %w", err)
 			r.s.fst.Fail(err)
 			return 0, err
 		}
+	}
+	if r.tooLarge != nil {
+		return 0, r.tooLarge
 	}
 	n := copy(p, r.buf[r.off:])
 	r.off += n
