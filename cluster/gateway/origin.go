@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
@@ -74,14 +75,37 @@ func (gw *Gateway) deliveredHere(o *outgoing) bool {
 	return o.origin.Shard != 0 && gw.sink.seenOrigin(o.origin.Shard, o.origin.Seq, o.origin.Low)
 }
 
-// storedOrigin records a shard's result for an originated message.
+// storedOrigin records a shard's result for an originated message whose payload is part of the command.
 func (p *pendingPublish) storedOrigin(res command.Result, _ uint64, err error) {
+	if errors.Is(err, lane.ErrNoResult) { // it was applied, and every result would count as done
+		err = nil
+	}
 	p.partDone(originResult(res, err))
 }
 
+// storedLargeOrigin is storedOrigin for a message whose payload was uploaded. If the result is unavailable, the
+// pump sends the message again, because the shard may have lacked the payload.
+func (p *pendingPublish) storedLargeOrigin(res command.Result, _ uint64, err error) {
+	p.partDone(originResult(res, err))
+}
+
+// retainedOrigin is originResult for the shard that retains the message. If the result is unavailable, the
+// message is still routed at once, so that later messages do not overtake it.
+func (o *outgoing) retainedOrigin(res command.Result, err error) (command.Result, error) {
+	switch {
+	case !errors.Is(err, lane.ErrNoResult):
+		return originResult(res, err)
+	case o.msg.Body.Size != 0:
+		o.unconfirmed = true
+	default:
+		// If the shard has split, it is unknown which half has queued the message. That half discards a second copy.
+		o.stored = command.SlotRange{}
+	}
+	return originResult(res, nil)
+}
+
 // originResult translates a shard's result for the pump that sent an originated message. A rejected message
-// counts as done, because it would be rejected again. A message without a result is sent again, because the shard
-// may have lacked its payload.
+// counts as done, because it would be rejected again.
 func originResult(res command.Result, err error) (command.Result, error) {
 	if res.Code == command.BodyGone { // the next attempt uploads the payload again
 		return res, origin.ErrPayloadGone

@@ -41,6 +41,8 @@ type outgoing struct {
 	// stored holds the slots of the shard that has already retained the message and queued it for its own
 	// subscribers. A shard number would not do, because the shard may split before the message is routed.
 	stored command.SlotRange
+	// unconfirmed means that this shard may have lacked the payload, so the message must be sent again.
+	unconfirmed bool
 	// full means that a session queue in that shard was full.
 	full bool
 	// ordered means that the message comes from topicOrder or from a lookup, and must not block on a full lane.

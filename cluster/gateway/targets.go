@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"context"
-	"errors"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
@@ -82,6 +81,8 @@ func (gw *Gateway) routeToShard(ctx context.Context, shard uint32, o *outgoing, 
 	encode := func(dst []byte) []byte { return command.AppendPublish(dst, &cmd) }
 	l := o.routing.Lane(shard)
 	switch {
+	case o.inc != 0 && o.msg.Body.Size != 0:
+		err = l.AddKept(o.inc, encode, p.storedLargeOrigin)
 	case o.inc != 0:
 		err = l.AddKept(o.inc, encode, p.storedOrigin)
 	case o.ordered:
@@ -145,16 +146,13 @@ func (gw *Gateway) storeNow(o *outgoing, done lane.DoneFn) error {
 	if o.queued {
 		flags |= command.ToInboxesQoS0
 	}
-	inline := o.msg.Body.Size == 0
 	err := gw.storeRetained(o, flags, func(res command.Result, index uint64, err error) {
 		if res.By != nil && !local.Planted("retained-skips-both-halves") {
 			o.stored = res.By.Slots // after a split only the topic's half has queued the message
 		}
 		switch {
-		case o.inc != 0 && inline && errors.Is(err, lane.ErrNoResult):
-			err = nil // no result asks for a retry, which would let later messages reach the other shards first
 		case o.inc != 0:
-			res, err = originResult(res, err)
+			res, err = o.retainedOrigin(res, err)
 		case err != nil:
 			gw.countLost(o, "no_leader")
 		}

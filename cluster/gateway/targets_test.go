@@ -7,6 +7,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
+	"github.com/flotilla-mqtt/flotilla/session"
 )
 
 // TestRetainedFenceNeedsItsLevel: publishes name the epoch of their publisher from the feature level on at
@@ -58,9 +59,58 @@ func TestIDsNeedAShareAndTheirLevel(t *testing.T) {
 	}
 }
 
-// The missing result may have asked for the payload again.
-func TestAnOriginatedMessageWithoutAResultIsNotDone(t *testing.T) {
-	if _, err := originResult(command.Result{}, lane.ErrNoResult); err == nil {
-		t.Error("the pump would confirm the message")
+// Only a message with an uploaded payload needs its result, which may have asked for the payload again.
+func TestAnOriginatedMessageWithoutAResult(t *testing.T) {
+	for _, large := range []bool{false, true} {
+		var got session.Outcome
+		p := &pendingPublish{done: func(out session.Outcome) { got = out }}
+		p.left.Store(1)
+		if large {
+			p.storedLargeOrigin(command.Result{}, 0, lane.ErrNoResult)
+		} else {
+			p.storedOrigin(command.Result{}, 0, lane.ErrNoResult)
+		}
+		if (got.Err != nil) != large {
+			t.Errorf("large %v: the pump gets %v", large, got.Err)
+		}
+	}
+}
+
+// resultlessShard loses the result of each retained message, and records how the message is then routed.
+type resultlessShard struct {
+	orderRouter
+	skipped []command.SlotRange
+}
+
+func (*resultlessShard) Go(fn func()) { fn() }
+
+func (*resultlessShard) storeFirst(o *outgoing, done lane.DoneFn) error {
+	o.stored = command.SlotRange{To: router.Slots}
+	res, err := o.retainedOrigin(command.Result{}, lane.ErrNoResult)
+	done(res, 0, err)
+	return nil
+}
+
+func (s *resultlessShard) routeOrdered(o *outgoing, done func(session.Outcome)) {
+	s.skipped = append(s.skipped, o.stored)
+	done(session.Outcome{})
+}
+
+// A small message goes to every shard. A large one skips its own shard, where it would use up its origin key
+// without being retained, and the pump sends it again.
+func TestARetainedMessageWithoutAResultIsRouted(t *testing.T) {
+	for _, large := range []bool{false, true} {
+		r := newOrderRig()
+		shard := &resultlessShard{orderRouter: r.net}
+		r.net = shard
+		m := &command.Message{Topic: []byte("t"), QoS: 2, Retain: true}
+		if large {
+			m.Body = command.Body{Size: 1 << 20}
+		}
+		var got session.Outcome
+		r.add(&outgoing{msg: m, raw: m.Append(nil), inc: 1}, 0, func(out session.Outcome) { got = out })
+		if len(shard.skipped) != 1 || (shard.skipped[0].To > 0) != large || (got.Err != nil) != large {
+			t.Errorf("large %v: routing skips %v, and the pump gets %v", large, shard.skipped, got.Err)
+		}
 	}
 }

@@ -226,7 +226,11 @@ func (t *topicOrder) route(m *orderedMessage) {
 		m.complete(session.Outcome{Err: m.refused})
 		return
 	}
-	t.net.routeOrdered(&m.outgoing, m.complete)
+	done := m.complete
+	if m.unconfirmed {
+		done = func(session.Outcome) { m.complete(session.Outcome{Err: lane.ErrNoResult}) }
+	}
+	t.net.routeOrdered(&m.outgoing, done)
 }
 
 // nextLocked returns the next message to store or to route, or nil if none is ready.

@@ -45,7 +45,7 @@ func (pc *Carrier) UploadThrough(ctx context.Context, l *lane.Lane, id uint64, m
 			if err == nil && res.Code != command.OK {
 				err = fmt.Errorf("%w: part %d of a payload: %v", session.ErrUnavailable, index, res.Code)
 			}
-			if errors.Is(err, lane.ErrNoResult) { // applied so long ago that the result is forgotten
+			if errors.Is(err, lane.ErrNoResult) { // if the part was refused, the command that names the upload fails
 				err = nil
 			}
 			if err != nil {
