@@ -68,6 +68,13 @@ func TestPresenceExample(t *testing.T) {
 		return db.sql(`select concat_ws(' ', client, online, node, reason) from presence
 			where client like 'd/%' and now() - at between '-1 minute' and '1 hour' order by client`)
 	}
+	// Each shard applies the setting on its own, so try every client ID until its events arrive.
+	eventually(t, "[4]", func() any {
+		for _, id := range []string{"d/a+", "d/b#", "d/c", "d/d"} {
+			must(t, dial(2, id).Disconnect(t.Context(), mqtt.Success))
+		}
+		return db.sql(`select count(*)::text from presence where client like 'd/%'`)
+	})
 	must(t, dial(1, "d/a+").Disconnect(t.Context(), mqtt.Success))
 	dial(0, "d/b#")
 	dial(0, "d/c")
