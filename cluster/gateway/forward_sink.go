@@ -62,11 +62,13 @@ func (s *forwardSink) handle(from string, frame []byte) error {
 		if err != nil {
 			return wire.ErrMalformed
 		}
+		// A duplicate has its own upload. Claiming it lets the spool delete the file.
+		complete := s.payload == nil || s.payload(from, h.sourceInc, &m)
 		if f.origin.Shard != 0 && s.seenOrigin(f.origin.Shard, f.origin.Seq, f.origin.Low) {
 			continue
 		}
-		if s.payload != nil && !s.payload(from, h.sourceInc, &m) {
-			return wire.ErrMalformed // impossible: the source waits for the reply to each part
+		if !complete {
+			return wire.ErrMalformed // the source uploads every part first, so the upload must have expired
 		}
 		s.deliver(&f, &m)
 	}

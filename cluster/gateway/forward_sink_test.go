@@ -96,3 +96,28 @@ func TestForwardPositionBelongsToAnIncarnation(t *testing.T) {
 		t.Errorf("a late frame of the old stream: fresh %v, %v", fresh, err)
 	}
 }
+
+// A new leader uploads the payload again before it repeats an originated message. An upload that no message
+// claims keeps its file in the spool.
+func TestForwardSinkClaimsThePayloadOfADuplicate(t *testing.T) {
+	delivered := 0
+	s := newForwardSink(func() uint64 { return 9 }, func(*forwarded, *command.Message) { delivered++ })
+	unclaimed := map[string]bool{"n1": true, "n2": true} // the upload of n3 has expired
+	s.payload = func(from string, _ uint64, _ *command.Message) bool {
+		found := unclaimed[from]
+		delete(unclaimed, from)
+		return found
+	}
+	for _, leader := range []string{"n1", "n2", "n3"} {
+		frame := forwardFrame(9, 1, 1, outgoingOf("w", command.OriginKey{Shard: 2, Seq: 7, Low: 5}))
+		if err := s.handle(leader, frame); err != nil {
+			t.Fatalf("the frame of %s: %v", leader, err)
+		}
+	}
+	if delivered != 1 {
+		t.Errorf("delivered %d times, want 1", delivered)
+	}
+	if len(unclaimed) != 0 {
+		t.Errorf("unclaimed uploads: %v", unclaimed)
+	}
+}
