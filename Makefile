@@ -155,8 +155,9 @@ membership: ## from one node to five and back under traffic
 	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -timeout 60m -run '^TestMembership' ./integration/failover
 
 .PHONY: growth
-growth: ## from one shard on three nodes to eight shards on seven under traffic
+growth: ## from one shard on three nodes to eight shards on seven under traffic; 200 ephemeral gateways come and go
 	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -timeout 30m -run '^TestGrowth' ./integration/failover
+	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -timeout 30m -run '^TestEphemeralGatewaysLeaveNoState' ./integration/sim
 
 .PHONY: split-pause
 split-pause: ## the longest gap between acknowledgements while 100,000 sessions with 1 GB of queues are split

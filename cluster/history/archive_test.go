@@ -277,3 +277,15 @@ func TestThreePermanentNodesCollect(t *testing.T) {
 		t.Errorf("n3 collects from %v, and n4 from %v", third, fourth)
 	}
 }
+
+func TestArchiveForgetsAGatewayAfterADay(t *testing.T) {
+	const hour = 360 // samples
+	r := openRig(t, t.TempDir())
+	r.round(0, gateway(0))
+	for _, want := range []struct{ hours, cursors, copies int }{{1, 1, 1}, {2, 0, 1}, {24, 0, 1}, {25, 0, 0}} {
+		r.round(want.hours * hour)
+		if len(r.cursors) != want.cursors || len(r.copies) != want.copies {
+			t.Errorf("%d cursors and %d copies, want %+v", len(r.cursors), len(r.copies), want)
+		}
+	}
+}

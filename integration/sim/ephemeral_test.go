@@ -273,7 +273,11 @@ func (p *pool) checkNoTrace(stays *ephemeral) {
 			p.t.Errorf("the control group on %s has the members %v", n.ID(), members)
 		}
 		synctest.Wait()
-		if left := mapsWithKeys(n, func(key string) bool { return command.PoolOf(key) == "edge" && gone(key) }); len(left) > 0 {
+		left := mapsWithKeys(n, func(key string) bool { return command.PoolOf(key) == "edge" && gone(key) })
+		// The dashboard's charts outlive a gateway by a day. The tests of cluster/history cover their bound and expiry.
+		delete(left, "history.archive.copies")
+		delete(left, "history.archive.cursors")
+		if len(left) > 0 {
 			p.t.Errorf("%s still has entries for forgotten gateways: %v", n.ID(), left)
 		}
 		if len(mapsWithKeys(n, func(key string) bool { return key == stays.ID() })) == 0 {
