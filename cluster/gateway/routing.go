@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/lane"
 	"github.com/flotilla-mqtt/flotilla/cluster/lease"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 )
@@ -160,12 +161,18 @@ func (r *renewer) catchUp(limit time.Duration) bool {
 	}
 	ctx, cancel = context.WithTimeout(gw.Ctx, limit)
 	defer cancel()
-	gw.endOver(ctx, func(routing *group.Routing, shard uint32) bool {
+	affected := func(routing *group.Routing, shard uint32) bool {
 		for shard != 0 && !raised(shard) {
 			shard = routing.Parent(shard) // the floor may be from before a split
 		}
 		return shard != 0
-	})
+	}
+	// After a partition, the routes can arrive before the local replica knows its leader again.
+	for !gw.endOver(ctx, affected) {
+		if local.Sleep(ctx, lane.Retry) != nil {
+			break
+		}
+	}
 	r.checked = r.floors
 	return true
 }

@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -45,14 +46,16 @@ func (gw *Gateway) WatchTakeovers() {
 	}
 }
 
-// endOver closes each connection whose session has ended or has another owner, in the shards that match.
-func (gw *Gateway) endOver(ctx context.Context, match func(r *group.Routing, shard uint32) bool) {
+// endOver closes each connection whose session has ended or has another owner, in the shards that match. It
+// reports whether it could check all of them.
+func (gw *Gateway) endOver(ctx context.Context, match func(r *group.Routing, shard uint32) bool) bool {
 	routing, shards := gw.groups.Routing(), map[uint32][]command.SessionRef{}
 	gw.server.EachSession(func(ref command.SessionRef) {
 		if shard := routing.SessionShard(ref.SessionKey); match(routing, shard) {
 			shards[shard] = append(shards[shard], ref)
 		}
 	})
+	var failed atomic.Bool
 	var wg sync.WaitGroup // a shard without a leader must not delay the others
 	for shard, refs := range shards {
 		wg.Go(func() {
@@ -61,11 +64,13 @@ func (gw *Gateway) endOver(ctx context.Context, match func(r *group.Routing, sha
 				return err
 			})
 			if err != nil { // the next round asks again
+				failed.Store(true)
 				gw.Log.Debug("could not check the owners of local sessions", zap.Uint32("shard", shard), zap.Error(err))
 			}
 		})
 	}
 	wg.Wait()
+	return !failed.Load()
 }
 
 // endOverOf is endOver for the given connections, which a split may have spread over several shards. After an
