@@ -159,7 +159,11 @@ func TestTraceAcrossNodes(t *testing.T) {
 	}
 	received := make(chan []byte, 16)
 	pub := dial(0, "pub", false, nil)
-	clustertest.Subscribe(t, dial(1, "kept", false, func(_ *mqttc.Client, p *mqtt.Publish) { received <- bytes.Clone(p.Props) }), "t/#", 2)
+	clustertest.Subscribe(t, dial(1, "kept", false, func(_ *mqttc.Client, p *mqtt.Publish) {
+		if string(p.Topic) == "t/parent" { // the QoS 0 message may arrive first
+			received <- bytes.Clone(p.Props)
+		}
+	}), "t/#", 2)
 	clustertest.Subscribe(t, dial(2, "clean", true, nil), "t/#", 2)
 	clustertest.Subscribe(t, dial(2, "member", true, nil), "$share/g/t/#", 1)
 
