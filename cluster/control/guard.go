@@ -24,7 +24,8 @@ import (
 // quorum counts the voters of a shard in which a given node votes.
 type quorum struct {
 	voters, running int
-	others          int // dependable voters beside that node
+	others          int  // dependable voters beside that node
+	unknown         bool // the leader has not responded
 }
 
 // surveyShardsOf returns the members of the shards that are placed on a node. It retries for long enough to outlast
@@ -50,7 +51,7 @@ func (c *Control) quorums(ctx context.Context, v *state.ControlView, id string) 
 	v = placement.Without(v, v.Pending())
 	members, out := c.surveyShardsOf(ctx, v, id), map[uint32]quorum{}
 	for shard, nodes := range v.Placement {
-		q, votes := quorum{}, false
+		q, votes := quorum{unknown: members[shard] == nil}, false
 		for _, node := range nodes {
 			m := group.Member{ID: node, Voter: members[shard] == nil}
 			if i := slices.IndexFunc(members[shard], func(m group.Member) bool { return m.ID == node }); i >= 0 {
@@ -64,7 +65,7 @@ func (c *Control) quorums(ctx context.Context, v *state.ControlView, id string) 
 			if c.running(v, node) {
 				q.running++
 			}
-			if node != id && members[shard] != nil && c.groups.Dependable(v, m) {
+			if node != id && !q.unknown && c.groups.Dependable(v, m) {
 				q.others++
 			}
 		}
@@ -113,6 +114,8 @@ func (c *Control) guardRemoval(ctx context.Context, v *state.ControlView, id str
 		// The change needs a majority of the present voters. The remaining group needs a majority too.
 		if q.running < q.voters/2+1 || q.others < (q.voters-1)/2+1 && !spare(p, v.Placement[shard]) {
 			risky = append(risky, fmt.Sprintf("%d (%d of %d replicas are up, and %d of the others are fit and known to have caught up)", shard, q.running, q.voters, q.others))
+		} else if q.unknown {
+			risky = append(risky, fmt.Sprintf("%d (its leader has not responded)", shard))
 		}
 	}
 	if len(risky) > 0 {

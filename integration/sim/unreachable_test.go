@@ -2,6 +2,7 @@ package sim
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -30,6 +31,34 @@ func TestGuardsRefuseWithoutTheLeadersReply(t *testing.T) {
 			if r, ok := errors.AsType[*view.Refusal](err); !ok || r.Code != view.CodeQuorumAtRisk {
 				t.Errorf("the %s returned %v", what, err)
 			}
+		}
+	})
+}
+
+// A spare node does not make up for the missing reply.
+func TestRemovalWithASpareNeedsTheLeadersReply(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, o Options) {
+		o.Nodes, o.Shards = 4, 1
+		w := formedWithDefaults(t, o, nil)
+		var replicas []*machine
+		for _, m := range w.nodes {
+			if slices.Contains(w.running(m).Groups.View().Placement[1], m.id) {
+				replicas = append(replicas, m)
+			}
+		}
+		w.leads(t, 0, replicas[0])
+		n := w.running(replicas[0])
+		w.disableRemedies()
+		if _, err := n.ChangeSettings(t.Context(), map[string]string{"lease.lost_after": "1m"}, false); err != nil {
+			t.Fatal(err)
+		}
+		w.leads(t, 1, replicas[1])
+		time.Sleep(2 * time.Second)
+		w.failLink(replicas[0], replicas[1], true)
+		time.Sleep(5 * time.Second)
+		_, err := n.RemoveNode(t.Context(), replicas[2].id, "", true)
+		if r, ok := errors.AsType[*view.Refusal](err); !ok || r.Code != view.CodeQuorumAtRisk {
+			t.Errorf("the removal returned %v", err)
 		}
 	})
 }
