@@ -88,6 +88,8 @@ func runProbe(ctx context.Context, ad *admin, p *probe.Prober, st client.Status)
 	case len(nodes) == 0:
 		r.Error = "no node is ready for clients"
 		return r, nil
+	case ad.c.IsSet("server-name") && !slices.ContainsFunc(nodes, usesTLS):
+		return nil, usagef("--server-name needs TLS: pass --mqtts, or --broker with a TLS URL")
 	case len(shards) == 0:
 		r.Error = "the node does not report the slots of its shards; it may run an older version"
 		return r, nil
@@ -107,6 +109,11 @@ func runProbe(ctx context.Context, ad *admin, p *probe.Prober, st client.Status)
 		r.Results = append(r.Results, row)
 	}
 	return r, ctx.Err()
+}
+
+func usesTLS(n probe.Node) bool {
+	target, err := mqttc.ParseURL(n.URL)
+	return err == nil && target.Scheme != "mqtt" && target.Scheme != "ws"
 }
 
 // probeTenant returns the ID of the probe's tenant, on which the shard of a client ID depends.

@@ -104,6 +104,7 @@ auth: {chain: [{type: certificate}], acl: {file: acl.yaml, default: allow}}`)
 		{"--cacert ca.pem --server-name other.plant", exitFailed, "not other.plant"},
 		{trusted + " --cert pump.pem --key key.pem --topic probes", exitOK, "probe passed"},
 		{"--topic \xff", exitUsage, "UTF-8"},
+		{"--mqtts=false " + trusted, exitUsage, "--server-name needs TLS"},
 		{"--topic a/#", exitUsage, "wildcard"},
 	} {
 		out, code := n.command(t, "", strings.Fields("cluster health --timeout 60s --probe --mqtts "+c.args)...)
