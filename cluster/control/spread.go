@@ -50,7 +50,7 @@ func (r *reconciler) spreadLeaders(ctx context.Context, v *state.ControlView) {
 //
 // With away the present leader must give the shard up, so any node that answers will do.
 func (r *reconciler) fit(ctx context.Context, node string, away bool) bool {
-	if !away && !r.c.Fitness().Fit(node) {
+	if f := r.c.Fitness(); !away && (!f.Fit(node) || f.Partitioned(node)) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, group.InfoTimeout)

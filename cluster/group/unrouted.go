@@ -11,16 +11,16 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 )
 
-// unroutedLimit is how long an originated message waits for its leader's routing lease before another node leads.
+// unroutedLimit is how long an originated message waits for its leader's routing lease or link before another node leads.
 const unroutedLimit = 750 * time.Millisecond
 
 // watchUnrouted transfers the leadership if this node cannot route the shard's originated messages and another voter
-// can. QoS 2 and retained publishes on all nodes wait for these messages.
+// can. QoS 2 and retained publishes and shared subscriptions on all nodes wait for these messages.
 func (l *Lead) watchUnrouted(ctx context.Context) {
 	var oldest uint64
 	since := time.Now()
 	for local.Sleep(ctx, dutyEvery) == nil {
-		if low := l.State.OriginLow(); low != oldest || len(l.State.Origins(0, 1)) == 0 || l.gs.gateway.MayRoute() {
+		if low := l.State.OriginLow(); low != oldest || len(l.State.Origins(0, 1)) == 0 || l.gs.routingFault() == "" {
 			oldest, since = low, time.Now()
 		}
 		if time.Since(since) < unroutedLimit {
@@ -28,10 +28,14 @@ func (l *Lead) watchUnrouted(ctx context.Context) {
 		}
 		attempt, cancel := context.WithTimeout(ctx, TransferTimeout)
 		err := handTo(attempt, l.group, func(p *raftfsm.PeerStatus) bool {
-			if !l.gs.routesOn(attempt, p.ID) || l.gs.gateway.MayRoute() {
+			if !l.gs.routesOn(attempt, p.ID) {
 				return false
 			}
-			l.gs.Log.Info("transferring leadership: this node has no routing lease", zap.Uint32("group", l.Shard), zap.String("peer", p.ID))
+			fault, f := l.gs.routingFault(), l.gs.Fitness()
+			if fault == "" || fault == faultLink && (!f.Successor(p.ID) || f.Partitioned(p.ID)) {
+				return false
+			}
+			l.gs.Log.Info("transferring leadership: "+fault, zap.Uint32("group", l.Shard), zap.String("peer", p.ID))
 			return true
 		})
 		cancel()
@@ -39,6 +43,22 @@ func (l *Lead) watchUnrouted(ctx context.Context) {
 			l.gs.Log.Debug("leadership transfer failed", zap.Uint32("group", l.Shard), zap.Error(err))
 		}
 	}
+}
+
+const (
+	faultLease = "this node has no routing lease"
+	faultLink  = "a link of this node is down"
+)
+
+// routingFault returns what may keep this node from routing a message, or "".
+func (gs *Set) routingFault() string {
+	switch {
+	case !gs.gateway.MayRoute():
+		return faultLease
+	case gs.Fitness().Partitioned(gs.NodeID):
+		return faultLink
+	}
+	return ""
 }
 
 // routesOn reports whether another node confirms that it may route.

@@ -77,7 +77,7 @@ func Defs() []Def {
 		{Name: "split.auto", Key: KeySplitAuto, kind: kindBool, Changes: ChangesLive, absent: "false",
 			help: "Whether the cluster splits shards that are large or busy, and grows to two shards per store node."},
 		{Name: "failover.auto", Key: keyFailoverAuto, kind: kindBool, Changes: ChangesLive, absent: "true",
-			help: "Whether a node with a failing link, disk or CPU gives up its leaderships and clients. If false, health only reports it."},
+			help: "Whether a node with a failing link, disk or CPU gives up its leaderships and clients. If false, health reports it, and only a shard that cannot forward its messages changes its leader."},
 		{Name: "lease.renew", Key: KeyLeaseRenew, kind: kindMillis, min: 50, max: maxLeaseMS, Changes: ChangesLive,
 			help: "Maximum interval between a node's lease renewals."},
 		{Name: "lease.lost_after", Key: KeyLeaseLost, kind: kindMillis, min: 1000, max: maxLeaseMS, Changes: ChangesLive,

@@ -107,3 +107,26 @@ func TestFailoverAutoOffOnlyReports(t *testing.T) {
 		}
 	})
 }
+
+// The clients are on n1, which reaches both ends of the link. Some of the shares have their shard's leader at one
+// end, and the leader of their member's shard at the other.
+func TestSharesPassALinkWithoutRemedy_I16(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, o Options) {
+		w := withSpreadLeaders(t, o)
+		w.disableRemedies()
+		var members []*device
+		for i := range 24 {
+			members = append(members, mustDialDevice(t, w, w.nodes[0], fmt.Sprint("member", i), fmt.Sprint("$share/g", i, "/t")))
+		}
+		w.failLink(w.nodes[1], w.nodes[2], true)
+		if err := <-mustDialDevice(t, w, w.nodes[0], "p").publish(t, "t"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second)
+		for i, m := range members {
+			if !m.receives("t", time.Millisecond) {
+				t.Errorf("member %d has received nothing", i)
+			}
+		}
+	})
+}

@@ -42,6 +42,14 @@ func (r *Result) OwnSymptoms() []Symptom {
 	})
 }
 
+// Partitioned reports whether a node has a link that is down while both of its ends stay in service, because the
+// remedies are turned off or the cluster cannot afford one.
+func (r *Result) Partitioned(node string) bool {
+	return slices.ContainsFunc(r.Symptoms, func(s Symptom) bool {
+		return s.Cause == LinkDown && (s.Node == node || s.Peer == node) && r.Fit(s.Node) && r.Fit(s.Peer)
+	})
+}
+
 // Successor reports whether this node can transfer a leadership to another one.
 func (r *Result) Successor(node string) bool {
 	other := r.Reports[node]
