@@ -57,7 +57,7 @@ func (c *Conn) hold() error {
 		}
 		err := c.srv.lack()
 		switch {
-		case err == nil && waited && c.hungUp() && len(c.early) == 0: // if it has sent more, abandoned decides
+		case err == nil && waited && c.gaveUp():
 			return errGone
 		case err == nil:
 			return nil
@@ -91,7 +91,12 @@ func (c *Conn) abandoned() bool {
 	if tcp, ok := c.nc.(interface{ IdleTime() time.Duration }); ok {
 		age = max(age, tcp.IdleTime())
 	}
-	return age > abandonAfter && c.meta.device == nil && c.hungUp() && c.rd.CountAhead(mqtt.TypePublish, c.early) == 0
+	return age > abandonAfter && c.meta.device == nil && c.gaveUp()
+}
+
+// gaveUp reports whether the client has closed the connection without a PUBLISH.
+func (c *Conn) gaveUp() bool {
+	return c.hungUp() && c.rd.CountAhead(mqtt.TypePublish, c.early) == 0
 }
 
 // yieldPlace gives the place of a handshake to the next one if its session's shard is long in answering. As

@@ -197,3 +197,35 @@ func TestHeldConnectOfADeviceThatPublishesAndCloses(t *testing.T) {
 		}
 	})
 }
+
+func TestHeldConnectWithItsPublishInOneSegment(t *testing.T) {
+	lacking(t, func(r *rig, ready *atomic.Bool) {
+		near, far := sessiontest.Pipe(64 << 10)
+		device := sessiontest.NewClient(near, mqtt.V311)
+		device.MustSend(t, &mqtt.Connect{ClientID: "c"})
+		device.MustSend(t, pub("t", "x", 0, 0))
+		device.Close()
+		r.nodes[0].Server.Serve(far, session.Meta{AcceptedAt: time.Now()})
+		time.Sleep(time.Second)
+		ready.Store(true)
+		time.Sleep(time.Second)
+		if s, _ := r.cl.Session("c"); s.Epoch != 1 {
+			t.Errorf("the session had %d connections, want 1", s.Epoch)
+		}
+	})
+}
+
+func TestBrieflyHeldConnectGivenUpWithADisconnect_I15(t *testing.T) {
+	lacking(t, func(r *rig, ready *atomic.Bool) {
+		old := r.dial(mqtt.V311)
+		old.MustSend(t, &mqtt.Connect{ClientID: "c"})
+		time.Sleep(200 * time.Millisecond)
+		old.MustSend(t, &mqtt.Disconnect{})
+		old.Close()
+		ready.Store(true)
+		time.Sleep(time.Second)
+		if s, _ := r.cl.Session("c"); s.Epoch != 0 {
+			t.Errorf("the session had %d connections, want 0", s.Epoch)
+		}
+	})
+}
