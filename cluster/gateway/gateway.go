@@ -137,6 +137,9 @@ func (gw *Gateway) Follow(v *state.ControlView) {
 	gw.followSplits(v)
 	gw.followLimits()
 	gw.pruneForwards(v)
+	if v.Restore != nil {
+		gw.order.targets.reset()
+	}
 	for id, rec := range v.Nodes {
 		if !rec.Up {
 			gw.routes.Table.DropNode(id, rec.Incarnation)

@@ -23,10 +23,12 @@ type originTargets struct {
 // message is then forgotten.
 const maxRoutedOrigins = 128 << 10
 
-// routedOrigins lists the messages of one shard from its Low upwards.
+// routedOrigins lists the messages of one shard from its Low upwards, in the order in which they were routed. That
+// is not their sequence order, because a message can wait for its topic's shard or for its payload.
 type routedOrigins struct {
-	byTopic map[topicKey][]routedOrigin // in sequence order
-	order   []topicKey                  // one element for each message, oldest first
+	byTopic map[topicKey][]routedOrigin
+	order   []topicKey      // one element for each message, oldest first
+	listed  map[uint64]bool // by sequence
 }
 
 type routedOrigin struct {
@@ -36,7 +38,7 @@ type routedOrigin struct {
 }
 
 // note records a message, and returns the earlier ones of its topic. The caller must not change them.
-func (t *originTargets) note(o *outgoing) []routedOrigin {
+func (t *originTargets) note(o *outgoing, shards uint32) []routedOrigin {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.sources == nil {
@@ -44,23 +46,31 @@ func (t *originTargets) note(o *outgoing) []routedOrigin {
 	}
 	r := t.sources[o.origin.Shard]
 	if r == nil {
-		r = &routedOrigins{byTopic: map[topicKey][]routedOrigin{}}
+		r = &routedOrigins{byTopic: map[topicKey][]routedOrigin{}, listed: map[uint64]bool{}}
 		t.sources[o.origin.Shard] = r
 	}
 	r.dropBelow(o.origin.Low)
 	key := topicKey{tenant: o.tenant, topic: string(o.msg.Topic)}
 	earlier := r.byTopic[key]
-	if n := len(earlier); n > 0 && earlier[n-1].seq >= o.origin.Seq {
+	if r.listed[o.origin.Seq] {
 		return nil // a resend, which follows those of the earlier messages
 	}
-	r.byTopic[key] = append(earlier, routedOrigin{o.origin.Seq, o.routing.Shards(), o.match})
-	r.order = append(r.order, key)
+	r.byTopic[key] = append(earlier, routedOrigin{o.origin.Seq, shards, o.match})
+	r.order, r.listed[o.origin.Seq] = append(r.order, key), true
 	return earlier
+}
+
+// reset forgets all messages, because a restore may bring others with the same sequence numbers.
+func (t *originTargets) reset() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.sources = nil
 }
 
 func (r *routedOrigins) dropBelow(low uint64) {
 	for ; len(r.order) > 0; r.order = r.order[1:] {
-		switch list := r.byTopic[r.order[0]]; {
+		list := r.byTopic[r.order[0]]
+		switch {
 		case list[0].seq >= low && len(r.order) < maxRoutedOrigins:
 			return
 		case len(list) == 1:
@@ -68,13 +78,14 @@ func (r *routedOrigins) dropBelow(low uint64) {
 		default:
 			r.byTopic[r.order[0]] = list[1:]
 		}
+		delete(r.listed, list[0].seq)
 	}
 }
 
 // fenceNewTargets makes each new target of an originated message discard the earlier messages of the topic
 // that were not meant for it.
 func (gw *Gateway) fenceNewTargets(ctx context.Context, o *outgoing, p *pendingPublish) {
-	earlier := gw.order.targets.note(o)
+	earlier := gw.order.targets.note(o, o.routing.Shards())
 	if len(earlier) == 0 || earlier[len(earlier)-1].match == o.match {
 		return
 	}
