@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -29,20 +30,25 @@ func (gs *Set) LeaderOf(group uint32) string {
 	gs.mu.Lock()
 	hint := gs.hints[group]
 	gs.mu.Unlock()
-	if hint != "" {
+	if hint != "" && !gs.Fitness().LinkDownTo(hint) {
 		return hint
 	}
-	// Without a local replica or a hint, try any replica: it knows the leader.
+	// Without a local replica or a hint, try any replica: it knows the leader. A request across a broken
+	// link takes seconds to fail, so such a replica comes last.
 	v := gs.View()
 	nodes := v.Placement[group]
 	start := int(gs.asked.Add(1)) // begin with another replica each time
+	unreachable := ""
 	for i := range nodes {
 		id := nodes[(start+i)%len(nodes)]
 		if rec, ok := v.Nodes[id]; ok && rec.Up && id != gs.NodeID {
-			return id
+			if !gs.Fitness().LinkDownTo(id) {
+				return id
+			}
+			unreachable = cmp.Or(unreachable, id)
 		}
 	}
-	return ""
+	return unreachable
 }
 
 // Hint records the leader of a shard that another node has reported.

@@ -35,7 +35,13 @@ func (gs *Set) transferToFit(g *raftfsm.Group) {
 	defer cancel()
 	err := handTo(ctx, g, func(p *raftfsm.PeerStatus) bool { return gs.Fitness().Successor(p.ID) })
 	if errors.Is(err, raftfsm.ErrTransferFailed) {
-		err = handTo(ctx, g, func(p *raftfsm.PeerStatus) bool { return gs.Fitness().Fallback(p.ID) && p.LagEntries <= CaughtUpLag })
+		var voters []string
+		for _, p := range successors(g) {
+			voters = append(voters, p.ID)
+		}
+		err = handTo(ctx, g, func(p *raftfsm.PeerStatus) bool {
+			return gs.Fitness().Fallback(p.ID, voters) && p.LagEntries <= CaughtUpLag
+		})
 	}
 	if err != nil {
 		gs.Log.Debug("leadership transfer failed", zap.Uint32("group", g.ID()), zap.Error(err))

@@ -42,6 +42,13 @@ func (r *Result) OwnSymptoms() []Symptom {
 	})
 }
 
+// LinkDownTo reports whether the link between this node and another one is down.
+func (r *Result) LinkDownTo(node string) bool {
+	return slices.ContainsFunc(r.Symptoms, func(s Symptom) bool {
+		return s.Cause == LinkDown && s.Node == min(r.self, node) && s.Peer == max(r.self, node)
+	})
+}
+
 // Partitioned reports whether a node has a link that is down while both of its ends stay in service, because the
 // remedies are turned off or the cluster cannot afford one.
 func (r *Result) Partitioned(node string) bool {
@@ -57,14 +64,21 @@ func (r *Result) Successor(node string) bool {
 }
 
 // Fallback reports whether a node that is no Successor would still lead better than this one, because it is only
-// short of space or drained. It may also reach a fit node that this one cannot.
-func (r *Result) Fallback(node string) bool {
+// short of space or drained. It may also reach a fit voter that this one cannot.
+func (r *Result) Fallback(node string, voters []string) bool {
 	other := r.Reports[node]
 	if other == nil || r.Successor(node) || linkDown(r.Reports[r.self], other) {
 		return false
 	}
 	if v := other.Verdict; v.Level >= NotReady { // it only passes the leadership on, around the broken link
-		return r.Own.Level == OutOfService && r.Own.Cause == LinkDown && v.Cause != LinkDown && v.Cause != DiskStalled
+		reaches := func(id string) bool {
+			next := r.Reports[id]
+			return next != nil && next.Available && r.Fit(id) && !linkDown(other, next)
+		}
+		if v.Cause == LinkDown {
+			return r.Own.Cause == LinkDown && slices.ContainsFunc(voters, reaches) && !slices.ContainsFunc(voters, r.Successor)
+		}
+		return r.Own.Level == OutOfService && r.Own.Cause == LinkDown && v.Cause != DiskStalled
 	}
 	return r.Own.Level == OutOfService || r.Own.Level == NotReady && other.Available
 }
