@@ -174,10 +174,25 @@ func (r *ward) tornWrite() string {
 	})
 }
 
+// fileToDamage draws a file of a stopped node. For a table or manifest of the Raft log, it makes the next start
+// verify all entries. The node would otherwise find damage to older ones only after it has confirmed new entries,
+// when the test can no longer restore its disk (I25).
+func (r *ward) fileToDamage(n *harness.Node) (path string, size int64, err error) {
+	path, size, err = n.File(r.rng)
+	if err != nil || filepath.Base(filepath.Dir(path)) != "log" || filepath.Ext(path) == ".log" {
+		return path, size, err
+	}
+	groups, err := filepath.Glob(filepath.Join(n.DataDir, "groups", "*"))
+	for _, dir := range groups {
+		r.must(os.WriteFile(filepath.Join(dir, "verifying"), nil, 0o600))
+	}
+	return path, size, err
+}
+
 func (r *ward) flipBit() string {
 	v := r.any()
 	return r.damaged("bit flip", v, func() (string, error) {
-		path, size, err := v.File(r.rng)
+		path, size, err := r.fileToDamage(v)
 		if err != nil {
 			return "", err
 		}
@@ -189,7 +204,7 @@ func (r *ward) flipBit() string {
 func (r *ward) truncate() string {
 	v := r.any()
 	return r.damaged("truncated file", v, func() (string, error) {
-		path, size, err := v.File(r.rng)
+		path, size, err := r.fileToDamage(v)
 		if err != nil {
 			return "", err
 		}
