@@ -208,7 +208,11 @@ func (w *World) Crash(power bool, unsynced int, ms ...*machine) {
 			n.Kill()
 		}()
 	}
-	w.fault(fmt.Sprintf("crash %s power=%v unsynced=%d%%", strings.Join(names, " "), power, unsynced), names...)
+	what := "crash"
+	if len(ms) == 1 && strings.HasSuffix(ms[0].host, "-copy") {
+		what = "kill the copy of" // after a "crash", the checker takes the original's connections for dead
+	}
+	w.fault(fmt.Sprintf("%s %s power=%v unsynced=%d%%", what, strings.Join(names, " "), power, unsynced), names...)
 }
 
 // Stop ends a node politely, as SIGTERM does.
