@@ -147,6 +147,7 @@ func (c *Conn) refuseLongTopic(p *mqtt.Publish) bool {
 	if p.QoS > 0 && c.version == mqtt.V5 {
 		return c.refuse(p, mqtt.TopicNameInvalid)
 	}
+	c.srv.m.refused.WithLabelValues(refusalLabel(mqtt.TopicNameInvalid)).Inc()
 	c.end(cause{kind: closeProtocol, code: mqtt.TopicNameInvalid, msg: "topic name is too long or has too many levels"})
 	return false
 }

@@ -147,7 +147,7 @@ func (c *Conn) sendQueueLocked() {
 	}
 	for !c.queue.empty() && c.queueRoomLocked() && !c.passLocked() {
 		q := c.queue.front()
-		if c.revoked(q.m.Topic) {
+		if c.withheld(q.m.Topic) {
 			c.dropCopyLocked(dropDenied, q.m)
 			c.queue.pop()
 			continue

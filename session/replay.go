@@ -339,7 +339,7 @@ func (c *Conn) sendRetainedLocked(r *replay, m *command.Message) bool {
 		c.dropMessage(dropExpired, m)
 		return true
 	}
-	if c.revoked(m.Topic) {
+	if c.withheld(m.Topic) {
 		c.dropMessage(dropDenied, m)
 		return true
 	}

@@ -226,12 +226,6 @@ func (r *enforced) bar(id *Identity) Bar {
 	return r.Bar(id)
 }
 
-// revoked asks again for a message that was allowed when it began to wait in memory.
-func (c *Conn) revoked(topic []byte) bool {
-	r := c.srv.rights.Load()
-	return r != nil && !r.MayReceive(&c.ident, topic)
-}
-
 // Grant is what a token or a login service gives one connection. It is immutable.
 type Grant struct {
 	// Groups count beside those that the cluster has for the user. They are sorted.
