@@ -86,6 +86,9 @@ func (c *limitedCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
 	if key == "" {
 		key = e.Message
 	}
+	if key == "api.audit" && isAdminChange(fields) {
+		return c.Core.Write(e, renamed(fields))
+	}
 	pass, suppressed := c.limit.allow(key)
 	if !pass {
 		return nil
@@ -108,9 +111,18 @@ func withSuppressed(fields []zapcore.Field, n int) []zapcore.Field {
 	return fields
 }
 
-func eventOf(fields []zapcore.Field) string {
+// isAdminChange reports whether an audit line records a request that may have changed the cluster. Publishes and
+// rejected requests stay rate-limited, because any API key can cause a flood of them.
+func isAdminChange(fields []zapcore.Field) bool {
+	result := stringField(fields, "result")
+	return stringField(fields, "action") != "publish" && (result == "ok" || result == "failed")
+}
+
+func eventOf(fields []zapcore.Field) string { return stringField(fields, "event") }
+
+func stringField(fields []zapcore.Field, key string) string {
 	for _, f := range fields {
-		if f.Key == "event" && f.Type == zapcore.StringType {
+		if f.Key == key && f.Type == zapcore.StringType {
 			return f.String
 		}
 	}
