@@ -63,7 +63,7 @@ func printOne(ad *admin, raw []byte, name string) error {
 		return err
 	}
 	var object yaml.Node // keeps the order of the members
-	if err := yaml.Unmarshal(raw, &object); err != nil {
+	if err := yaml.Unmarshal([]byte(printableJSON(raw)), &object); err != nil {
 		return fmt.Errorf("decode the response: %w", err)
 	}
 	var rows [][]string

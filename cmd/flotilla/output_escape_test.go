@@ -34,3 +34,11 @@ func TestStructuredOutputEscapesControlCharacters(t *testing.T) {
 		}
 	}
 }
+
+func TestShowEscapesControlCharacters(t *testing.T) {
+	var out strings.Builder
+	err := printOne(&admin{app: &app{out: &out}, format: "table"}, []byte("{\"client\":\"a\u009fb\"}"), "")
+	if err != nil || !strings.Contains(out.String(), `a\u009fb`) {
+		t.Errorf("printed %q: %v", out.String(), err)
+	}
+}
