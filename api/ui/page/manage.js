@@ -46,7 +46,7 @@ export const removeSubscription = ({ client_id: id, filter }) => action("operato
 export function purge(id, queued) {
   const question = {
     title: ["Purge the queue of ", name(id), "?"], danger: true,
-    text: `This permanently deletes up to ${count(queued, "queued message")}. Messages in flight stay.`,
+    text: `This permanently deletes up to ${count(queued, "queued message")}, including any sent but not acknowledged.`,
     command: () => command("session purge", [id], { tenant: tenant() }),
     async run() {
       const answer = await send("DELETE", path`sessions/${id}/inbox`);
