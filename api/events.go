@@ -30,6 +30,23 @@ type eventsInput struct {
 	LastEventID string   `header:"Last-Event-ID" doc:"Resume after the event with this ID. Any node accepts it."`
 }
 
+// Resolve implements huma.Resolver.
+func (in *eventsInput) Resolve(ctx huma.Context) []error {
+	in.Type = eventTypes(ctx)
+	return nil
+}
+
+// eventTypes returns the items of all type parameters. huma reads only the first.
+func eventTypes(ctx huma.Context) (types []string) {
+	u := ctx.URL()
+	for _, list := range u.Query()["type"] {
+		if list != "" {
+			types = append(types, strings.Split(list, ",")...)
+		}
+	}
+	return types
+}
+
 // eventRoute streams events. It is registered with huma for the sake of the document; what
 // it writes is its own.
 func (s *Server) eventRoute(a huma.API) {

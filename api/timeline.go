@@ -54,6 +54,12 @@ type recentInput struct {
 	RangeParams
 }
 
+// Resolve implements huma.Resolver.
+func (in *recentInput) Resolve(ctx huma.Context) []error {
+	in.Type = eventTypes(ctx)
+	return nil
+}
+
 const pagingHelp = "One request searches for a few seconds at most, so a short or empty page may still have a " +
 	"next_cursor. Check missing_nodes and gaps before you conclude that something did not happen."
 
