@@ -42,9 +42,11 @@ func (r *Result) OwnSymptoms() []Symptom {
 	})
 }
 
-// LinkDownTo reports whether the link between this node and another one is down.
+// LinkDownTo reports whether the link between this node and another one is down right now. A symptom alone does
+// not show that, because it outlasts its fault.
 func (r *Result) LinkDownTo(node string) bool {
-	return slices.ContainsFunc(r.Symptoms, func(s Symptom) bool {
+	own, other := r.Reports[r.self], r.Reports[node]
+	return own != nil && other != nil && linkDown(own, other) && slices.ContainsFunc(r.Symptoms, func(s Symptom) bool {
 		return s.Cause == LinkDown && s.Node == min(r.self, node) && s.Peer == max(r.self, node)
 	})
 }
