@@ -67,6 +67,9 @@ func rollingUpgrade(t *testing.T, from string, splits bool) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--set", "settings.shards=3"}, Bin: from})
 	o := &operator{c: c}
 	fill(t, o)
+	// The whole stream waits for its reader, and a queue that is half full raises an alarm.
+	const streamLimit = "987654"
+	o.run(t, "settings", "set", "inbox.max_messages", streamLimit)
 	before := featureLevel(t, o)
 	reader := connect(t, c.Nodes[0], "stream-reader")
 	reader.subscribe(t, "stream", 1)
@@ -122,6 +125,10 @@ func rollingUpgrade(t *testing.T, from string, splits bool) {
 		return nil
 	})
 	t.Logf("%d messages were acknowledged during the upgrade", acknowledged)
+	if out := o.run(t, "settings", "ls", "-o", "json"); !strings.Contains(out, streamLimit) {
+		t.Errorf("inbox.max_messages has not survived the upgrade: %s", out)
+	}
+	o.run(t, "settings", "set", "inbox.max_messages", "5000") // as verify expects
 	o.key = filepath.Join(t.TempDir(), "admin.key")
 	key := strings.TrimSpace((&operator{c: c}).run(t, "apikey", "add", "root", "--role", "admin", "-q"))
 	if err := os.WriteFile(o.key, []byte(key), 0o600); err != nil {
