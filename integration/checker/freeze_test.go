@@ -8,20 +8,34 @@ import (
 	"runtime"
 	"sync"
 	"testing"
+	"time"
 )
+
+// watchedContext calls started when Watch waits for it, which is after Watch has read the clock.
+type watchedContext struct {
+	context.Context
+	started func()
+}
+
+func (c watchedContext) Done() <-chan struct{} {
+	c.started()
+	return c.Context.Done()
+}
 
 // TestWatch stops this very process for a while: the history says when, and that it was nobody else.
 func TestWatch(t *testing.T) {
 	rec := NewRecorder()
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
-	wg.Go(func() { rec.Watch(ctx) })
+	started := make(chan struct{})
+	wg.Go(func() { rec.Watch(watchedContext{ctx, sync.OnceFunc(func() { close(started) })}) })
+	<-started
 	from := rec.Now()
 	pid := os.Getpid()
 	if out, err := exec.Command("sh", "-c", fmt.Sprintf("kill -STOP %d; sleep 1.5; kill -CONT %d", pid, pid)).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	for rec.Len() == 0 && t.Context().Err() == nil {
+	for began := time.Now(); rec.Len() == 0 && time.Since(began) < time.Minute; {
 		runtime.Gosched()
 	}
 	cancel()
