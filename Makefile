@@ -28,7 +28,7 @@ SHORT        = $$($(GO) list ./... | grep -vE '/flotilla/(cluster|integration|cm
 # The concurrent packages; conformance runs whole nodes. Pebble's tag leaves out a C library that releases lack.
 RACE_PKGS   ?= ./transport ./transport/socket ./router ./session ./session/auth/... \
 	./cluster $(addprefix ./cluster/,event gateway lane origin payload peer route webhook) \
-	./internal/journal ./internal/recording ./cluster/internal/trace ./cmd/flotilla-connect/flow ./integration/conformance \
+	./internal/journal ./internal/journal/recording ./cluster/internal/trace ./cmd/flotilla-connect/flow ./integration/conformance \
 	$(addprefix ./internal/,quicport datagram sn snclient)
 # Pebble checks its invariants in race builds, so the tests that write much take minutes. These run concurrently.
 RACE_RAFT   ?= Simulation|Beside

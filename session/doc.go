@@ -13,7 +13,7 @@
 //   - The authentication and authorization hooks. Packages auth and acl have the built-in implementations.
 //   - Rechecking connections when permissions are revoked.
 //   - What MQTT-SN needs beyond MQTT: topic IDs, will updates, sleep and wake (Device), and publishes without a
-//     connection. Package internal/sn translates the packets.
+//     connection. Package internal/mqttsn/sn translates the packets.
 //   - Mapping errors to the reason codes of each protocol version.
 //
 // In this package, an inbox is a session queue stored in the cluster, and a share is a shared subscription.

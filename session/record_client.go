@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/internal/journal"
-	"github.com/flotilla-mqtt/flotilla/internal/recording"
+	"github.com/flotilla-mqtt/flotilla/internal/journal/recording"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 

@@ -2,7 +2,7 @@ package session
 
 import (
 	"github.com/flotilla-mqtt/flotilla/internal/journal"
-	"github.com/flotilla-mqtt/flotilla/internal/recording"
+	"github.com/flotilla-mqtt/flotilla/internal/journal/recording"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session/qos"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/flotilla-mqtt/flotilla/internal/journal"
-	"github.com/flotilla-mqtt/flotilla/internal/recording"
+	"github.com/flotilla-mqtt/flotilla/internal/journal/recording"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"

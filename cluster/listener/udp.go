@@ -7,9 +7,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
-	"github.com/flotilla-mqtt/flotilla/internal/datagram"
+	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/datagram"
+	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/sn"
 	"github.com/flotilla-mqtt/flotilla/internal/quicport"
-	"github.com/flotilla-mqtt/flotilla/internal/sn"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport"

@@ -18,9 +18,9 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
-	"github.com/flotilla-mqtt/flotilla/internal/datagram"
 	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
-	"github.com/flotilla-mqtt/flotilla/internal/snclient"
+	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/datagram"
+	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/snclient"
 	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
 

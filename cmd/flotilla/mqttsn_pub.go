@@ -10,7 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
-	"github.com/flotilla-mqtt/flotilla/internal/snclient"
+	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/snclient"
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
-	"github.com/flotilla-mqtt/flotilla/internal/datagram"
-	"github.com/flotilla-mqtt/flotilla/internal/snclient"
+	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/datagram"
+	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/snclient"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/internal/snclient"
+	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/snclient"
 )
 
 // nodeAnswering returns the endpoint of an admin API that has one response for every request.

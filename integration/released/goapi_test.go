@@ -45,7 +45,12 @@ func TestGoAPIIsKept(t *testing.T) {
 	for _, release := range releases() {
 		t.Run(release, func(t *testing.T) {
 			dir := filepath.Join("testdata", release, "go")
-			broken := api.breaks(readLines(t, filepath.Join(dir, "api.txt")), current)
+			released := readLines(t, filepath.Join(dir, "api.txt"))
+			for i, line := range released {
+				// No other module can import an internal package, so its path may change.
+				released[i] = strings.ReplaceAll(line, "internal/recording.", "internal/journal/recording.")
+			}
+			broken := api.breaks(released, current)
 			for _, line := range readLines(t, filepath.Join(dir, "exceptions.txt")) {
 				names, reason, _ := strings.Cut(line, ": ")
 				if reason == "" {

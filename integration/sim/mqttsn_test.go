@@ -12,7 +12,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/integration/checker"
 	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
-	"github.com/flotilla-mqtt/flotilla/internal/snclient"
+	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/snclient"
 	"github.com/flotilla-mqtt/flotilla/transport/transporttest"
 )
 

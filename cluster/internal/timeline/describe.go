@@ -12,7 +12,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/event"
 	"github.com/flotilla-mqtt/flotilla/internal/journal"
-	"github.com/flotilla-mqtt/flotilla/internal/recording"
+	"github.com/flotilla-mqtt/flotilla/internal/journal/recording"
 )
 
 func describeAll(entries []entry) []view.HistoryRecord {

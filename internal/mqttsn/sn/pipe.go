@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/internal/datagram"
+	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/datagram"
 	"github.com/flotilla-mqtt/flotilla/transport"
 	"github.com/flotilla-mqtt/flotilla/transport/socket"
 )

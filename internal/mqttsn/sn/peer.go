@@ -1,8 +1,8 @@
 package sn
 
 import (
-	"github.com/flotilla-mqtt/flotilla/internal/datagram"
 	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
+	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/datagram"
 )
 
 // peer is the place from which a device sends, and to which the gateway answers.
