@@ -2,12 +2,6 @@ package command
 
 import "slices"
 
-// The commands of the control group that concern who may use the admin API.
-const (
-	KindPutAPIKey  Kind = 74
-	KindDropAPIKey Kind = 75
-)
-
 // Role is what the bearer of an API key may do. A higher one may do all that a
 // lower one may. Numbers are append-only.
 type Role uint32

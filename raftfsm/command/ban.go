@@ -2,9 +2,6 @@ package command
 
 import "google.golang.org/protobuf/encoding/protowire"
 
-// KindEditBans is a command of the control group. It needs feature level 8, and no node may ignore it.
-const KindEditBans Kind = 82
-
 // The beginnings of the subject of a ban.
 const (
 	BanClient = "client:" // a client id

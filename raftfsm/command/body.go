@@ -5,9 +5,6 @@ import "io"
 // A payload that is too large for one command travels in parts: a node uploads them to a shard one by one, so
 // that the commands of others pass between them, and the message that follows names the upload.
 
-// KindPart is the command that brings a part of a payload.
-const KindPart Kind = 30
-
 const (
 	// PartSize is the length of all parts of a payload but the last, in bytes.
 	PartSize = 256 << 10

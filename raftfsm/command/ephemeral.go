@@ -2,12 +2,6 @@ package command
 
 import "strings"
 
-// The commands that forget an ephemeral gateway. Both need feature level 11, and no node may ignore them.
-const (
-	KindForgetLanes Kind = 40
-	KindForgetNode  Kind = 110
-)
-
 const (
 	// PoolSeparator stands between the pool and the random suffix in the ID of an ephemeral gateway. The CA
 	// issues no node certificate with this character.

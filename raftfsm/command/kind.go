@@ -6,167 +6,183 @@ import "strconv"
 // control group 64 and above.
 type Kind uint32
 
-// The commands of shards.
+// The commands of shards. The control group also applies KindTick and KindDropTenant. Number 15 is reserved.
 const (
-	KindPublish     Kind = 1
-	KindConnect     Kind = 2
-	KindDisconnect  Kind = 3
-	KindSubscribe   Kind = 4
-	KindUnsubscribe Kind = 5
-	KindAck         Kind = 6
-	KindReceive     Kind = 7
-	KindRelease     Kind = 8
-	KindOriginDone  Kind = 9
-	KindNodeLost    Kind = 10
-	KindTick        Kind = 11
-	KindEndSession  Kind = 12
-	KindCheckpoint  Kind = 13
-	KindConfigure   Kind = 14
-	// 15 is reserved for MarkFull.
+	KindPublish      Kind = 1
+	KindConnect      Kind = 2
+	KindDisconnect   Kind = 3
+	KindSubscribe    Kind = 4
+	KindUnsubscribe  Kind = 5
+	KindAck          Kind = 6
+	KindReceive      Kind = 7
+	KindRelease      Kind = 8
+	KindOriginDone   Kind = 9
+	KindNodeLost     Kind = 10
+	KindTick         Kind = 11
+	KindEndSession   Kind = 12
+	KindCheckpoint   Kind = 13
+	KindConfigure    Kind = 14
 	KindShareMember  Kind = 16
 	KindShareDeliver Kind = 17
 	KindShareSettle  Kind = 18
 	KindReplay       Kind = 19
+	KindRestore      Kind = 20
+	KindRestoreChunk Kind = 21
+	KindRecover      Kind = 22
+	KindGiveBack     Kind = 23
+	KindDropTenant   Kind = 24
 	KindEndShare     Kind = 25
-	// 20 and 21 are in restore.go, 22 is in recover.go, 23 in rule.go, 24 in tenant.go, 30 in body.go.
-	// 41 and 42 are in sn.go.
+	KindPart         Kind = 30
+	KindShardSplit   Kind = 32
+	KindSplitChunk   Kind = 33
+	KindFollow       Kind = 34
+	KindForgetLanes  Kind = 40
+	KindRegister     Kind = 41
+	KindSetWill      Kind = 42
 )
 
-// The commands of the control group; those of membership follow at 70, and those
-// of users and access rules at 78.
+// The commands of the control group.
 const (
-	KindForm      Kind = 64
-	KindNodeUp    Kind = 65
-	KindNodeDown  Kind = 66
-	KindNodeState Kind = 67
-	KindPlace     Kind = 68
-	KindSet       Kind = 69
+	KindForm           Kind = 64
+	KindNodeUp         Kind = 65
+	KindNodeDown       Kind = 66
+	KindNodeState      Kind = 67
+	KindPlace          Kind = 68
+	KindSet            Kind = 69
+	KindPutToken       Kind = 70
+	KindDropToken      Kind = 71
+	KindAdmit          Kind = 72
+	KindPutOperation   Kind = 73
+	KindPutAPIKey      Kind = 74
+	KindDropAPIKey     Kind = 75
+	KindRestoring      Kind = 76
+	KindRecoverControl Kind = 77
+	KindPutUsers       Kind = 78
+	KindDropUser       Kind = 79
+	KindEditRules      Kind = 80
+	KindPutTenant      Kind = 81
+	KindEditBans       Kind = 82
+	KindEditTopics     Kind = 83
+	KindPlanSplit      Kind = 100
+	KindCommitSplit    Kind = 101
+	KindAbortSplit     Kind = 102
+	KindEndSplit       Kind = 103
+	KindAdoptShards    Kind = 104
+	KindForgetNode     Kind = 110
 )
+
+// kindRow holds the properties of a kind.
+type kindRow struct {
+	name string
+	// level is the feature level that the cluster needs before a node may propose the kind.
+	level uint32
+	// key decodes the key that decides which half of a split shard applies a command. It is nil if the
+	// command addresses a whole group.
+	key     func(r *KeyReader, payload []byte) (Key, bool)
+	restore restorePolicy
+}
+
+// restorePolicy says what a shard does with a command while it is being restored.
+type restorePolicy uint8
+
+const (
+	// allowed is for the commands that maintain a shard, and for those of the control group, which has no lock.
+	allowed restorePolicy = iota
+	// onceLoaded is for the commands that other shards originate, because those shards may open first.
+	onceLoaded
+	// refused is for the requests of clients and operators.
+	refused
+)
+
+// kinds has one row for each kind, and is never modified. The rows have no field names, so that the compiler
+// rejects one that omits a column. The key and the restore policy of a released kind must not change, because
+// they determine how old logs are applied.
+var kinds = [...]kindRow{
+	// Name, feature level, key, during a restore.
+	KindPublish:      {"publish", 0, keyOfPublish, onceLoaded},
+	KindConnect:      {"connect", 0, keyOfConnect, refused},
+	KindDisconnect:   {"disconnect", 0, keyOfDisconnect, refused},
+	KindSubscribe:    {"subscribe", 0, keyOfSubscribe, refused},
+	KindUnsubscribe:  {"unsubscribe", 0, keyOfUnsubscribe, refused},
+	KindAck:          {"ack", 0, keyOfAck, refused},
+	KindReceive:      {"receive", 0, keyOfReceive, refused},
+	KindRelease:      {"release", 0, keyOfRelease, refused},
+	KindOriginDone:   {"origin-done", 0, nil, allowed},
+	KindNodeLost:     {"node-lost", 0, nil, allowed},
+	KindTick:         {"tick", 0, nil, allowed},
+	KindEndSession:   {"end-session", 0, keyOfEndSession, refused},
+	KindCheckpoint:   {"checkpoint", 0, nil, allowed},
+	KindConfigure:    {"configure", 0, nil, allowed},
+	KindShareMember:  {"share-member", 0, keyOfShareMember, onceLoaded},
+	KindShareDeliver: {"share-deliver", 0, keyOfShareDeliver, onceLoaded},
+	KindShareSettle:  {"share-settle", 0, keyOfShareSettle, onceLoaded},
+	KindReplay:       {"replay", 0, keyOfReplay, refused},
+	KindRestore:      {"restore", 0, nil, allowed},
+	KindRestoreChunk: {"restore-chunk", 0, nil, allowed},
+	KindRecover:      {"recover", 0, nil, allowed},
+	KindGiveBack:     {"give-back", 7, keyOfGiveBack, refused},
+	KindDropTenant:   {"drop-tenant", 8, nil, refused},
+	KindEndShare:     {"end-share", 8, keyOfEndShare, refused},
+	KindPart:         {"part", 6, nil, onceLoaded},
+	KindShardSplit:   {"shard-split", 11, nil, allowed},
+	KindSplitChunk:   {"split-chunk", 11, nil, allowed},
+	KindFollow:       {"follow", 11, nil, allowed},
+	KindForgetLanes:  {"forget-lanes", 11, nil, allowed},
+	// A restore leaves no valid epoch, so the next two change nothing while it runs.
+	KindRegister: {"register", 12, keyOfRegister, allowed},
+	KindSetWill:  {"set-will", 12, keyOfSetWill, allowed},
+
+	KindForm:           {"form", 0, nil, allowed},
+	KindNodeUp:         {"node-up", 0, nil, allowed},
+	KindNodeDown:       {"node-down", 0, nil, allowed},
+	KindNodeState:      {"node-state", 0, nil, allowed},
+	KindPlace:          {"place", 0, nil, allowed},
+	KindSet:            {"set", 0, nil, allowed},
+	KindPutToken:       {"put-token", 0, nil, allowed},
+	KindDropToken:      {"drop-token", 0, nil, allowed},
+	KindAdmit:          {"admit", 0, nil, allowed},
+	KindPutOperation:   {"put-operation", 0, nil, allowed},
+	KindPutAPIKey:      {"put-api-key", 0, nil, allowed},
+	KindDropAPIKey:     {"drop-api-key", 0, nil, allowed},
+	KindRestoring:      {"restoring", 0, nil, allowed},
+	KindRecoverControl: {"recover-control", 0, nil, allowed},
+	KindPutUsers:       {"put-users", 7, nil, allowed},
+	KindDropUser:       {"drop-user", 7, nil, allowed},
+	KindEditRules:      {"edit-rules", 7, nil, allowed},
+	KindPutTenant:      {"put-tenant", 8, nil, allowed},
+	KindEditBans:       {"edit-bans", 8, nil, allowed},
+	KindEditTopics:     {"edit-topics", 12, nil, allowed},
+	KindPlanSplit:      {"plan-split", 11, nil, allowed},
+	KindCommitSplit:    {"commit-split", 11, nil, allowed},
+	KindAbortSplit:     {"abort-split", 11, nil, allowed},
+	KindEndSplit:       {"end-split", 11, nil, allowed},
+	KindAdoptShards:    {"adopt-shards", 11, nil, allowed},
+	KindForgetNode:     {"forget-node", 11, nil, allowed},
+}
+
+// row returns the zero row for an unknown kind.
+func (k Kind) row() kindRow {
+	if k >= Kind(len(kinds)) {
+		return kindRow{}
+	}
+	return kinds[k]
+}
 
 // String names the kind.
 func (k Kind) String() string {
-	switch k {
-	case KindPublish:
-		return "publish"
-	case KindConnect:
-		return "connect"
-	case KindDisconnect:
-		return "disconnect"
-	case KindSubscribe:
-		return "subscribe"
-	case KindUnsubscribe:
-		return "unsubscribe"
-	case KindAck:
-		return "ack"
-	case KindReceive:
-		return "receive"
-	case KindRelease:
-		return "release"
-	case KindOriginDone:
-		return "origin-done"
-	case KindNodeLost:
-		return "node-lost"
-	case KindTick:
-		return "tick"
-	case KindEndSession:
-		return "end-session"
-	case KindCheckpoint:
-		return "checkpoint"
-	case KindConfigure:
-		return "configure"
-	case KindShareMember:
-		return "share-member"
-	case KindShareDeliver:
-		return "share-deliver"
-	case KindShareSettle:
-		return "share-settle"
-	case KindEndShare:
-		return "end-share"
-	case KindReplay:
-		return "replay"
-	case KindRestore:
-		return "restore"
-	case KindRestoreChunk:
-		return "restore-chunk"
-	case KindPart:
-		return "part"
-	case KindRecover:
-		return "recover"
-	case KindForgetLanes:
-		return "forget-lanes"
-	case KindGiveBack:
-		return "give-back"
-	case KindShardSplit:
-		return "shard-split"
-	case KindSplitChunk:
-		return "split-chunk"
-	case KindFollow:
-		return "follow"
-	case KindRegister:
-		return "register"
-	case KindSetWill:
-		return "set-will"
-	}
-	return k.controlName()
-}
-
-// controlName names a kind of the control group.
-func (k Kind) controlName() string {
-	switch k {
-	case KindRestoring:
-		return "restoring"
-	case KindRecoverControl:
-		return "recover-control"
-	case KindPlanSplit:
-		return "plan-split"
-	case KindCommitSplit:
-		return "commit-split"
-	case KindAbortSplit:
-		return "abort-split"
-	case KindEndSplit:
-		return "end-split"
-	case KindAdoptShards:
-		return "adopt-shards"
-	case KindForm:
-		return "form"
-	case KindNodeUp:
-		return "node-up"
-	case KindNodeDown:
-		return "node-down"
-	case KindForgetNode:
-		return "forget-node"
-	case KindNodeState:
-		return "node-state"
-	case KindPlace:
-		return "place"
-	case KindSet:
-		return "set"
-	case KindPutToken:
-		return "put-token"
-	case KindDropToken:
-		return "drop-token"
-	case KindAdmit:
-		return "admit"
-	case KindPutOperation:
-		return "put-operation"
-	case KindPutAPIKey:
-		return "put-api-key"
-	case KindDropAPIKey:
-		return "drop-api-key"
-	case KindPutUsers:
-		return "put-users"
-	case KindDropUser:
-		return "drop-user"
-	case KindEditRules:
-		return "edit-rules"
-	case KindPutTenant:
-		return "put-tenant"
-	case KindDropTenant:
-		return "drop-tenant"
-	case KindEditBans:
-		return "edit-bans"
-	case KindEditTopics:
-		return "edit-topics"
+	if name := k.row().name; name != "" {
+		return name
 	}
 	return "kind(" + strconv.FormatUint(uint64(k), 10) + ")"
+}
+
+// FeatureLevel returns the feature level that the cluster needs before a node may propose the kind. Individual
+// fields of the command may need a higher level.
+func (k Kind) FeatureLevel() uint32 { return k.row().level }
+
+// RefusedDuringRestore reports whether a shard that is being restored refuses the kind. loaded says that the
+// shard has loaded its part of the backup and waits to be opened.
+func (k Kind) RefusedDuringRestore(loaded bool) bool {
+	policy := k.row().restore
+	return policy == refused || policy == onceLoaded && !loaded
 }

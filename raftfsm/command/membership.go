@@ -1,13 +1,5 @@
 package command
 
-// The commands of the control group that concern who may join and what operators asked for.
-const (
-	KindPutToken     Kind = 70
-	KindDropToken    Kind = 71
-	KindAdmit        Kind = 72
-	KindPutOperation Kind = 73
-)
-
 // JoinToken is a permission to join, as the cluster keeps it: never the secret itself.
 type JoinToken struct {
 	// ID is shown to operators; it tells nothing of the secret.

@@ -2,9 +2,6 @@ package command
 
 import "math"
 
-// KindEditTopics is a command of the control group. It needs feature level 12, and no node may ignore it.
-const KindEditTopics Kind = 83
-
 // ClientIDLevel is the level of a predefined topic that stands for the client ID.
 const ClientIDLevel = "${clientid}"
 

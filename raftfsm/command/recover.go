@@ -4,12 +4,6 @@ package command
 // rolls groups back by what was lost, each by its own amount, so that what one shard knows of another may be
 // from a future that never was.
 
-// The kinds of recovery.
-const (
-	KindRecover        Kind = 22
-	KindRecoverControl Kind = 77
-)
-
 // Recover makes a shard fit for a past that the others may have seen more of. It raises the numbers that it
 // hands out above all that anybody has seen, gives every session a new epoch, and settles what is between
 // sessions and shares. Result OK.

@@ -3,12 +3,6 @@ package command
 // The commands that bring the state of a backup into a cluster. A shard gets its part as the records of its
 // store, in chunks through its log: every replica writes the same records at the same entries, whoever leads,
 // restarts or is caught up by a snapshot meanwhile. From RestoreBegin to RestoreOpen the shard serves nobody.
-const (
-	KindRestore      Kind = 20
-	KindRestoreChunk Kind = 21
-	// KindRestoring is a command of the control group.
-	KindRestoring Kind = 76
-)
 
 // RestoreStep says what a Restore command does.
 type RestoreStep uint32

@@ -1,11 +1,5 @@
 package command
 
-// The commands that concern access rules. They need feature level 7, and no node may ignore them.
-const (
-	KindGiveBack  Kind = 23 // of shards
-	KindEditRules Kind = 80 // of the control group
-)
-
 // Rule allows or denies the use of topics. A rule without users and groups is for everybody.
 type Rule struct {
 	// ID numbers the rule within its tenant. The machine sets it, and never gives a number twice.

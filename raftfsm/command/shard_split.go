@@ -5,11 +5,6 @@ import "google.golang.org/protobuf/encoding/protowire"
 // The commands with which a shard, the parent, splits into itself and a new shard, the child. They need
 // feature level 11, and are valid only in a leader's own batch. Each one names its attempt. Attempts increase
 // across the cluster, and a command of an attempt that has ended changes nothing.
-const (
-	KindShardSplit Kind = 32
-	KindSplitChunk Kind = 33
-	KindFollow     Kind = 34
-)
 
 // SlotRange is the slots from From up to, but not including, To. The zero value is the range of a shard that
 // has never split: such a shard owns every key that it is sent.

@@ -7,12 +7,6 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// The commands of MQTT-SN sessions. Both need feature level 12, and no node may ignore them.
-const (
-	KindRegister Kind = 41
-	KindSetWill  Kind = 42
-)
-
 // The limits of a session's topic IDs. Apply enforces them, so a change needs a feature level.
 const (
 	// MaxTopicIDs is how many topic IDs a session keeps.

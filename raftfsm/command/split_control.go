@@ -1,14 +1,5 @@
 package command
 
-// The commands with which the control group decides a shard split. They need feature level 11.
-const (
-	KindPlanSplit   Kind = 100
-	KindCommitSplit Kind = 101
-	KindAbortSplit  Kind = 102
-	KindEndSplit    Kind = 103
-	KindAdoptShards Kind = 104
-)
-
 // SplitPhase says whether a split is decided, and how.
 type SplitPhase uint32
 

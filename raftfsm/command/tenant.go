@@ -7,12 +7,6 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// The commands that concern tenants. They need feature level 8, and no node may ignore them.
-const (
-	KindDropTenant Kind = 24 // of shards and of the control group
-	KindPutTenant  Kind = 81 // of the control group
-)
-
 // DefaultTenant is the name of the tenant whose id is empty.
 const DefaultTenant = "default"
 

@@ -2,13 +2,6 @@ package command
 
 import "crypto/subtle"
 
-// The commands of the control group that change the users of MQTT. They need feature level 7, and no node
-// may ignore them.
-const (
-	KindPutUsers Kind = 78
-	KindDropUser Kind = 79
-)
-
 // User is a name with which clients log in. The record never holds a password, but it may hold a
 // pre-shared key.
 type User struct {

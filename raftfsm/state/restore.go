@@ -125,23 +125,6 @@ func (s *Shard) contentDigest() [16]byte {
 	return total.bytes()
 }
 
-// locked refuses a command while the shard is being restored. Staging refuses all that clients and other
-// shards ask for; a loaded shard takes what other shards originate, as those that were opened before it do.
-func (s *Shard) locked(k command.Kind) bool {
-	if s.restore == nil {
-		return false
-	}
-	switch k {
-	case command.KindConnect, command.KindDisconnect, command.KindSubscribe, command.KindUnsubscribe, command.KindReceive,
-		command.KindRelease, command.KindReplay, command.KindEndSession, command.KindAck, command.KindGiveBack,
-		command.KindDropTenant, command.KindEndShare:
-		return true
-	case command.KindPublish, command.KindPart, command.KindShareMember, command.KindShareDeliver, command.KindShareSettle:
-		return !s.restore.loaded
-	}
-	return false
-}
-
 // applyRestore takes a step.
 func (s *Shard) applyRestore(c *command.Restore) command.ResultCode {
 	r := s.restore

@@ -156,6 +156,7 @@ type scratch struct {
 	chunk       command.RestoreChunk
 	register    command.Register
 	setWill     command.SetWill
+	keys        command.KeyReader
 	results     command.ResultWriter
 }
 
@@ -298,7 +299,7 @@ func (s *Shard) applyCommand(index uint64, c *command.Command) error {
 		return err
 	}
 	w := &s.cmd.results
-	if s.locked(c.Kind) {
+	if s.restore != nil && c.Kind.RefusedDuringRestore(s.restore.loaded) {
 		w.Code(command.Full) // it stands for "not now", and never for an acknowledgement
 		return nil
 	}
@@ -359,7 +360,7 @@ func (s *Shard) applyCommand(index uint64, c *command.Command) error {
 		return plain(w, &s.cmd.chunk, c.Payload, s.applyRestoreChunk)
 	case command.KindRecover:
 		return plain(w, &command.Recover{}, c.Payload, s.applyRecover)
-	case command.KindRegister: // a restore needs no lock against these two: it leaves no valid epoch
+	case command.KindRegister:
 		return full(w, 0, &s.cmd.register, c.Payload, s.applyRegister)
 	case command.KindSetWill:
 		return plain(w, &s.cmd.setWill, c.Payload, s.applySetWill)
