@@ -243,6 +243,10 @@ type Outcome struct {
 	Reason string
 	// Err means that the outcome is unknown. The connection closes without an acknowledgement.
 	Err error
+	// Routed means that the backend sent the message to Targets shards and nodes. If there were none, Offline
+	// means that a session with a matching subscription was offline. Only the history and spans use them.
+	Routed, Offline bool
+	Targets         uint32
 }
 
 // DeliveryState is the progress of a delivery.
@@ -271,6 +275,8 @@ type Delivery struct {
 	ExpiresAt int64
 	// Shared means that a shared subscription can give the entry to another member; see Ack.TooLarge.
 	Shared bool
+	// Share is the shared subscription that assigned the entry, as $share/name/filter, if it is known.
+	Share string
 }
 
 // Page is a page of inbox entries.

@@ -5,6 +5,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/internal/journal/recording"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 	"github.com/flotilla-mqtt/flotilla/transport/socket"
 )
@@ -209,7 +210,7 @@ func (c *Conn) onDisconnect(d *mqtt.Disconnect) bool {
 	if c.beginSleep() {
 		return false
 	}
-	why := cause{kind: closeClient, msg: "DISCONNECT", withWill: d.Code != mqtt.NormalDisconnection}
+	why := cause{kind: closeClient, msg: recording.Disconnect(d), clientCode: d.Code, withWill: d.Code != mqtt.NormalDisconnection}
 	if d.HasSessionExpiry && c.version == mqtt.V5 {
 		if c.expiryS == 0 && d.SessionExpiry != 0 {
 			return c.protocolError("DISCONNECT sets a session expiry interval, but it was 0 in CONNECT") // v5:MQTT-3.1.2-23, 3.14.2.2.2

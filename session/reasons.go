@@ -34,7 +34,8 @@ const (
 type cause struct {
 	kind closeKind
 	// code is what a v5 client is told in DISCONNECT; Success for nothing.
-	code mqtt.ReasonCode
+	code       mqtt.ReasonCode
+	clientCode mqtt.ReasonCode // of the client's own DISCONNECT
 	// msg is for the client and the log, err for the log alone: what is behind
 	// it concerns nobody outside.
 	msg string

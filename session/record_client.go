@@ -74,7 +74,7 @@ func (c *Conn) recordConnected(at *Attached) {
 
 func (c *Conn) recordDisconnected(why *cause, sentence string) {
 	c.record(&journal.Record{
-		Kind: journal.Disconnected, Reason: why.kind.String(), Detail: sentence, Code: byte(why.code),
+		Kind: journal.Disconnected, Reason: why.kind.String(), Detail: sentence, Code: byte(max(why.code, why.clientCode)),
 		Flags: flagIf(c.durable, journal.Persistent), Duration: max(c.srv.cfg.Clock().Sub(c.connectedAt), 0),
 	})
 }

@@ -56,8 +56,8 @@ func (c *Conn) recordInboxDeliveryLocked(d *Delivery) {
 		return
 	}
 	rec := journal.Record{
-		Tenant: c.ident.Tenant, Client: c.ident.ClientID, QoS: d.QoS, Sequence: d.Seq,
-		Flags: flagIf(d.Retain, journal.Retain) | flagIf(d.Dup, journal.Duplicate),
+		Tenant: c.ident.Tenant, Client: c.ident.ClientID, QoS: d.QoS, Sequence: d.Seq, Share: d.Share,
+		Flags: flagIf(d.Retain, journal.Retain) | flagIf(d.Dup, journal.Duplicate) | flagIf(d.Shared || d.Share != "", journal.Shared),
 	}
 	if d.QoS > 0 {
 		rec.PacketID = qos.PacketID(d.Seq)
@@ -99,7 +99,7 @@ type fanoutRecords struct {
 
 // beginRecords decides how a fan-out whose subscriptions are matched is recorded.
 func (f *fanout) beginRecords(r *recording.Recorder, tenant string) {
-	if len(f.hits) > 0 && r.On(tenant, f.m.Topic) {
+	if r.On(tenant, f.m.Topic) {
 		f.records.each = len(f.hits) <= recording.FanOutLimit
 		f.records.summary = !f.records.each
 	}
@@ -108,7 +108,7 @@ func (f *fanout) beginRecords(r *recording.Recorder, tenant string) {
 // recordSent records a delivery. The caller holds c.mu if pid is not 0.
 func (f *fanout) recordSent(c *Conn, qos byte, pid uint16) {
 	if f.records.each {
-		rec := journal.Record{Tenant: c.ident.Tenant, Client: c.ident.ClientID, QoS: qos, PacketID: pid}
+		rec := journal.Record{Tenant: c.ident.Tenant, Client: c.ident.ClientID, QoS: qos, PacketID: pid, Flags: recording.CopyFlags(len(f.hits))}
 		c.srv.cfg.Recorder.Delivered(&rec, f.m, &c.recorded, false)
 	}
 }
@@ -116,7 +116,9 @@ func (f *fanout) recordSent(c *Conn, qos byte, pid uint16) {
 // recordQueued records that the message waits for space in the client's in-flight window.
 func (f *fanout) recordQueued(c *Conn, qos byte) {
 	if f.records.queued++; f.records.each {
-		c.srv.cfg.Recorder.Message(&journal.Record{Kind: journal.Queued, Tenant: c.ident.Tenant, Client: c.ident.ClientID, QoS: qos}, f.m)
+		c.srv.cfg.Recorder.Message(&journal.Record{
+			Kind: journal.Queued, Tenant: c.ident.Tenant, Client: c.ident.ClientID, QoS: qos, Flags: recording.CopyFlags(len(f.hits)),
+		}, f.m)
 	}
 }
 
@@ -124,6 +126,7 @@ func (f *fanout) recordDrop(c *Conn, why dropReason) {
 	if f.records.dropped[why]++; f.records.each {
 		c.srv.cfg.Recorder.Message(&journal.Record{
 			Kind: journal.Dropped, Tenant: c.ident.Tenant, Client: c.ident.ClientID, QoS: f.m.QoS, Reason: dropNames[why],
+			Flags: recording.CopyFlags(len(f.hits)),
 		}, f.m)
 	}
 }
@@ -134,13 +137,14 @@ func (f *fanout) drop(c *Conn, why dropReason) {
 	f.recordDrop(c, why)
 }
 
-// endRecords writes the summaries of a large fan-out.
+// endRecords writes the number of copies, and the summaries of a large fan-out.
 func (f *fanout) endRecords(r *recording.Recorder, tenant string) {
-	if !f.records.summary {
+	if !f.records.summary && !f.records.each {
 		return
 	}
+	copies := 0
 	write := func(kind journal.Kind, reason string, n int) {
-		if n > 0 {
+		if copies += n; n > 0 && f.records.summary {
 			r.Message(&journal.Record{Kind: kind, Tenant: tenant, QoS: f.m.QoS, Reason: reason, Flags: journal.Summary, Count: uint32(n)}, f.m)
 		}
 	}
@@ -149,16 +153,18 @@ func (f *fanout) endRecords(r *recording.Recorder, tenant string) {
 	for why, n := range f.records.dropped {
 		write(journal.Dropped, dropNames[why], n)
 	}
+	r.Matched(tenant, f.m, len(f.hits), copies)
 }
 
 // recordShared records a QoS 0 message of a shared subscription. c is the member that got it. If c is nil, no
 // member did, for the reason why.
-func (s *Server) recordShared(k shareKey, m *command.Message, c *Conn, why dropReason) {
+func (s *Server) recordShared(k shareKey, name string, m *command.Message, c *Conn, why dropReason) {
 	r := s.cfg.Recorder
 	if !r.On(k.tenant, m.Topic) {
 		return
 	}
-	rec := journal.Record{Kind: journal.Dropped, Tenant: k.tenant, Flags: journal.Shared, Reason: dropNames[why]}
+	rec := journal.Record{Kind: journal.Dropped, Tenant: k.tenant, Flags: journal.Shared | recording.CopyFlags(1), Reason: dropNames[why]}
+	rec.Share = name
 	if c != nil {
 		rec.Kind, rec.Client, rec.Reason = journal.Delivered, c.ident.ClientID, ""
 	}

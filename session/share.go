@@ -27,6 +27,7 @@ type shareKey struct{ tenant, name, filter string }
 
 // localShare are the members of one share on this node.
 type localShare struct {
+	name    string        // $share/name/filter
 	members []shareMember // guarded by shares.mu
 	turn    atomic.Uint32
 }
@@ -47,7 +48,7 @@ func (s *shares) add(k shareKey, m shareMember) {
 	defer s.mu.Unlock()
 	sh := s.m[k]
 	if sh == nil {
-		sh = &localShare{}
+		sh = &localShare{name: "$share/" + k.name + "/" + k.filter}
 		s.m[k] = sh
 	}
 	for i := range sh.members {
@@ -147,14 +148,14 @@ func (s *Server) deliverShare(f *fanout, k shareKey) bool {
 		}
 		switch m.push0(f) {
 		case sendOK:
-			s.recordShared(k, f.m, m.c, 0)
+			s.recordShared(k, sh.name, f.m, m.c, 0)
 			return true
 		case sendTooLarge: // v5:MQTT-3.1.2-25 allows the next member
 			drop = dropTooLarge
 		}
 	}
 	s.m.dropped[drop].Inc()
-	s.recordShared(k, f.m, nil, drop)
+	s.recordShared(k, sh.name, f.m, nil, drop)
 	return true
 }
 

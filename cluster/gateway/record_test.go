@@ -37,7 +37,7 @@ func (js journals) expect(t *testing.T, topic string, want ...string) (records [
 	t.Helper()
 	slices.Sort(want)
 	clustertest.WaitFor(t, 30*time.Second, fmt.Sprintf("the records %q of %s", want, topic), func() string {
-		records = js.query(t, journal.Query{Topic: topic, Kinds: journal.MessageKinds})
+		records = js.query(t, journal.Query{Topic: topic, Kinds: journal.MessageKinds &^ journal.TallyKinds})
 		var got []string
 		for _, r := range records {
 			if r.Reason == recording.Offline { // a client's DISCONNECT may not be committed yet

@@ -50,9 +50,14 @@ func appendRecord(b []byte, r *Record, at int64, topic string) []byte {
 		mask |= 1 << i
 		b = append(binary.AppendUvarint(b, uint64(len(s))), s...)
 	}
+	share := cut(r.Share, maxField)
+	if len(share) < len(r.Share) {
+		flags |= Truncated
+	}
 	numbers := [...]uint64{
 		uint64(r.QoS), uint64(r.Code), uint64(flags), uint64(r.Size), uint64(r.Count), uint64(r.Shard),
-		r.ID, r.Sequence, uint64(r.PacketID), uint64(r.Duration),
+		r.ID, r.Sequence, uint64(r.PacketID), uint64(r.Duration), uint64(r.Targets), uint64(r.Second),
+		uint64(len(share)),
 	}
 	for i := range numbers {
 		if n := numbers[i]; n != 0 {
@@ -60,6 +65,7 @@ func appendRecord(b []byte, r *Record, at int64, topic string) []byte {
 			b = binary.AppendUvarint(b, n)
 		}
 	}
+	b = append(b, share...) // its length is the last number
 	binary.LittleEndian.PutUint16(b[start:], uint16(len(b)-start))
 	b[start+11], b[start+12], b[start+13] = byte(mask), byte(mask>>8), byte(mask>>16)
 	return b
@@ -127,6 +133,7 @@ func decodeRecord(b []byte, r *Record) int {
 	r.QoS, r.Code, r.Flags = uint8(f.number()), uint8(f.number()), Flags(f.number())
 	r.Size, r.Count, r.Shard = uint32(f.number()), uint32(f.number()), uint32(f.number())
 	r.ID, r.Sequence, r.PacketID, r.Duration = f.number(), f.number(), uint16(f.number()), time.Duration(f.number())
+	r.Targets, r.Second, r.Share = uint32(f.number()), int64(f.number()), f.text()
 	if f.bad {
 		return 0
 	}

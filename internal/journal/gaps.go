@@ -17,7 +17,7 @@ const (
 
 // alike reports whether two gaps differ only in their times and counts.
 func (g *Gap) alike(other *Gap) bool {
-	return g.Cause == other.Cause && g.Kinds == other.Kinds && g.Noisy == other.Noisy
+	return g.Cause == other.Cause && g.Kinds == other.Kinds && g.Noisy == other.Noisy && g.NoJournal == other.NoJournal
 }
 
 func (g *Gap) absorb(other *Gap) {
@@ -66,6 +66,14 @@ func joinClosest(gaps []Gap) []Gap {
 	gaps[first].Kinds |= gaps[second].Kinds
 	gaps[first].absorb(&gaps[second])
 	return slices.Delete(gaps, second, second+1)
+}
+
+// NoteGap notes that records of the period before now may be missing, although the journal lost none.
+func (j *Journal) NoteGap(cause GapCause, kinds Kinds, period time.Duration) {
+	now := j.now()
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.gaps = addGap(j.gaps, Gap{From: now - int64(period), To: now, Cause: cause, Kinds: kinds}, maxStoredGaps)
 }
 
 // knownGaps returns a copy of the journal's gaps up to now.

@@ -38,6 +38,8 @@ type Config struct {
 	MaxAge time.Duration
 	// NoMessages turns message records off.
 	NoMessages bool
+	// NewNode means that the node has never run before, so the time before the journal is no gap.
+	NewNode bool
 	// DiskFree measures the free space of Dir's file system. The journal takes at most a quarter of the space
 	// above Reserve. If DiskFree is nil, only MaxSize applies.
 	DiskFree func() (int64, error)

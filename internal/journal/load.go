@@ -64,7 +64,9 @@ func (w *writer) load() {
 	case stateErr == nil:
 		w.noteDowntime(previous)
 	case len(found) == 0 && errors.Is(stateErr, fs.ErrNotExist):
-		w.note(Gap{To: w.started, Cause: GapNotRunning, Kinds: allKinds})
+		if !w.cfg.NewNode {
+			w.note(Gap{To: w.started, Cause: GapNotRunning, Kinds: allKinds, NoJournal: true})
+		}
 	default:
 		w.cfg.Logger.Warn("cannot read the journal's state file, so its earlier gaps are unknown", zap.Error(stateErr))
 		w.note(Gap{To: w.started, Cause: GapDamaged, Kinds: allKinds})

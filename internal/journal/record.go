@@ -23,12 +23,20 @@ const (
 // Message records describe messages, without their payloads. In a Published record, Client is the publisher.
 // In the others, Client is the subscriber, and Publisher is set if it is known.
 const (
-	Published    Kind = 16 // Reason is the outcome, empty if accepted; Count is the number of matching sessions
+	Published    Kind = 16 // Reason is the outcome, empty if accepted
 	Delivered    Kind = 17 // the node sent the message to the subscriber
 	Acknowledged Kind = 18 // the subscriber acknowledged the message
 	Dropped      Kind = 19 // Reason says why
 	Expired      Kind = 20 // the message expired before it was delivered
 	Queued       Kind = 21 // the message was appended to the subscriber's queue
+)
+
+// Tallies are message records that name no client. They let a reader check that it has found every copy of a
+// message. A target is a place where a message is matched: the sessions of a shard, the shared subscriptions of a
+// shard, the connections of a node, or one shared subscription for QoS 0.
+const (
+	Routed  Kind = 22 // a shard's leader sent the message to Targets targets on behalf of its publisher
+	Matched Kind = 23 // one target made Count copies of the message; see also OnlyCopy
 )
 
 // Other records.
@@ -75,6 +83,10 @@ func (k Kind) String() string {
 		return "expired"
 	case Queued:
 		return "queued"
+	case Routed:
+		return "routed"
+	case Matched:
+		return "matched"
 	case Event:
 		return "event"
 	case Omitted:
@@ -90,6 +102,7 @@ type Kinds uint64
 const (
 	ClientKinds  Kinds = 1<<16 - 1
 	MessageKinds Kinds = (1<<16 - 1) << 16
+	TallyKinds   Kinds = 1<<Routed | 1<<Matched
 
 	allKinds = ClientKinds | MessageKinds | 1<<Event | 1<<Omitted
 )
@@ -121,6 +134,10 @@ const (
 	Summary                          // the record stands for Count subscribers or messages
 	NoTenant                         // the record belongs to the cluster, so no tenant may see it
 	Truncated                        // the journal shortened a field that was too long
+	Tallied                          // the record is from a version that writes tallies, Share and Second
+	NewCopy                          // the record is the first of a copy that a target made
+	OnlyCopy                         // with NewCopy: the target made no other copy, and writes no Matched record
+	HasTargets                       // Targets is known, even if it is 0
 )
 
 // Record is one entry of the journal. Fields that are zero take no space on disk.
@@ -151,9 +168,15 @@ type Record struct {
 	Sequence uint64 `json:"sequence,omitempty"`
 	PacketID uint16 `json:"packet_id,omitempty"`
 	Size     uint32 `json:"size,omitempty"`  // of the payload, in bytes
-	Count    uint32 `json:"count,omitempty"` // see Published, Omitted and Summary
+	Count    uint32 `json:"count,omitempty"` // see Matched, Omitted and Summary
 	// Duration is how long the connection lasted, or how long the message waited.
 	Duration time.Duration `json:"duration,omitempty"`
+	// Share is the shared subscription, as $share/name/filter, for which Client got the message.
+	Share string `json:"share,omitempty"`
+	// Targets is the number of targets to which the message was sent. See Routed.
+	Targets uint32 `json:"targets,omitempty"`
+	// Second is the Unix time at which the messages in the summary of a busy topic were published.
+	Second int64 `json:"second,omitempty"`
 }
 
 // Time returns At as a time in UTC.
@@ -222,6 +245,8 @@ type Page struct {
 	TimedOut bool `json:"timed_out,omitempty"`
 	// Gaps are the periods within the time range of the query for which records may be missing, oldest first.
 	Gaps []Gap `json:"gaps,omitempty"`
+	// Tallied is set in the answer of a node whose records have the flag Tallied.
+	Tallied bool `json:"tallied,omitempty"`
 }
 
 // GapCause says why records are missing.
@@ -237,6 +262,7 @@ const (
 	GapDamaged    GapCause = "damaged"     // a file cannot be read
 	GapTrimmed    GapCause = "trimmed"     // the records were deleted because of the size or age limit
 	GapDisabled   GapCause = "disabled"    // the configuration turns these records off
+	GapNewLeader  GapCause = "new_leader"  // a shard dropped messages while no leader may have recorded that
 )
 
 // Gap is a period for which records may be missing.
@@ -249,6 +275,8 @@ type Gap struct {
 	Kinds Kinds `json:"kinds"`
 	// Noisy reports that only records of clients that exceeded their rate are missing.
 	Noisy bool `json:"noisy,omitempty"`
+	// NoJournal, with GapNotRunning, reports that the node may have run without a journal.
+	NoJournal bool `json:"no_journal,omitempty"`
 	// Count is the number of missing records of all tenants. It is 0 if that is unknown, and in the result of
 	// a query for one tenant.
 	Count uint64 `json:"count,omitempty"`

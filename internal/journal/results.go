@@ -78,8 +78,8 @@ func (p *results) Pop() any {
 	return nil
 }
 
-func (r *Record) texts() [9]*string {
-	return [...]*string{&r.Tenant, &r.Client, &r.Publisher, &r.Topic, &r.Reason, &r.Detail, &r.User, &r.Address, &r.Listener}
+func (r *Record) texts() [10]*string {
+	return [...]*string{&r.Tenant, &r.Client, &r.Publisher, &r.Topic, &r.Reason, &r.Detail, &r.User, &r.Address, &r.Listener, &r.Share}
 }
 
 func (r *Record) textBytes() (n int) {

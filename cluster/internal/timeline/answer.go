@@ -50,6 +50,8 @@ func (s *Service) answer(ctx context.Context, body []byte) ([]byte, error) {
 
 func (q *question) selects(r *journal.Record, node string) bool {
 	switch {
+	case journal.TallyKinds.Has(r.Kind):
+		return false
 	case q.Own && r.Kind == journal.Event:
 		return r.Reason != "session.resumed" // the record of the connect says so
 	case q.Own:

@@ -13,6 +13,8 @@ import (
 type Held struct {
 	names    []byte // the publisher, then the topic
 	topicAt  int
+	share    string
+	shared   journal.Flags
 	id       uint64
 	sequence uint64
 	size     uint32
@@ -30,7 +32,8 @@ func (h *Held) hold(m *command.Message, id uint64) {
 // describe fills rec and returns the topic. Both are valid until h is reused.
 func (h *Held) describe(rec *journal.Record) (topic []byte) {
 	rec.Publisher = unsafe.String(unsafe.SliceData(h.names), h.topicAt)
-	rec.ID, rec.Size, rec.QoS = h.id, h.size, h.qos
+	rec.ID, rec.Size, rec.QoS, rec.Share = h.id, h.size, h.qos, h.share
+	rec.Flags |= h.shared | journal.Tallied
 	return h.names[h.topicAt:]
 }
 
@@ -65,7 +68,7 @@ var (
 )
 
 // Delivered writes rec as a delivery of m and, if it has a packet ID, remembers it in f. ofMany selects
-// OneOfMany instead of Message.
+// OneOfMany instead of Message, except for a redelivery or a shared subscription, which do not widen the fan-out.
 func (r *Recorder) Delivered(rec *journal.Record, m *command.Message, f *InFlight, ofMany bool) {
 	rec.Kind = journal.Delivered
 	track := rec.PacketID != 0
@@ -73,7 +76,7 @@ func (r *Recorder) Delivered(rec *journal.Record, m *command.Message, f *InFligh
 		track, rec.Reason = false, Untracked
 	}
 	var written bool
-	if ofMany {
+	if ofMany && rec.Flags&(journal.Duplicate|journal.Shared) == 0 {
 		written = r.OneOfMany(rec, m)
 	} else {
 		written = r.Message(rec, m)
@@ -86,7 +89,7 @@ func (r *Recorder) Delivered(rec *journal.Record, m *command.Message, f *InFligh
 	}
 	h := heldPool.Get().(*Held)
 	h.hold(m, rec.ID)
-	h.qos, h.sequence = rec.QoS, rec.Sequence
+	h.qos, h.sequence, h.share, h.shared = rec.QoS, rec.Sequence, rec.Share, rec.Flags&journal.Shared
 	f.byPacketID[rec.PacketID] = h
 	f.bytes += len(h.names) + heldCost
 }

@@ -81,7 +81,7 @@ func (r *Recorder) Message(rec *journal.Record, m *command.Message) bool {
 	if rec.ID == 0 {
 		rec.ID = ID(m)
 	}
-	rec.Size = uint32(m.PayloadSize())
+	rec.Size, rec.Flags = uint32(m.PayloadSize()), rec.Flags|journal.Tallied
 	r.journal.AppendTopic(rec, m.Topic)
 	return true
 }
@@ -92,6 +92,21 @@ func (r *Recorder) OneOfMany(rec *journal.Record, m *command.Message) bool {
 	rec.Publisher, rec.ID, rec.Size = m.Publisher, ID(m), uint32(m.PayloadSize())
 	c := counted{key: r.keyOf(rec, rec.ID), limit: FanOutLimit, session: maphash.String(r.seed, rec.Client) | 1}
 	return r.fanOuts.admit(r.journal, c, rec, m.Topic) && r.Message(rec, m)
+}
+
+// CopyFlags returns the flags for the first record of each copy that a target makes for so many matches.
+func CopyFlags(matches int) journal.Flags {
+	if matches == 1 {
+		return journal.NewCopy | journal.OnlyCopy
+	}
+	return journal.NewCopy
+}
+
+// Matched records how many copies of m a node's fan-out made, unless the record of its only copy says so.
+func (r *Recorder) Matched(tenant string, m *command.Message, matches, copies int) {
+	if matches != 1 || copies != 1 {
+		r.Message(&journal.Record{Kind: journal.Matched, Tenant: tenant, Count: uint32(copies)}, m)
+	}
 }
 
 // Unnamed counts rec.Count messages of one session whose publishers and topics are unknown.
@@ -110,7 +125,10 @@ func (r *Recorder) Flush() {
 func (r *Recorder) admitStream(rec *journal.Record, topic []byte, publishedAt int64) bool {
 	h := maphash.Bytes(r.seed, topic)*mixer + maphash.String(r.seed, rec.Publisher)
 	if rec.Kind != journal.Published {
-		h = h*mixer + maphash.String(r.seed, rec.Client)
+		h = h*mixer + maphash.String(r.seed, rec.Client) + uint64(rec.Shard)<<16 + uint64(rec.Flags&(journal.Duplicate|journal.Shared))
+	}
+	if rec.Share != "" {
+		h = h*mixer + maphash.String(r.seed, rec.Share)
 	}
 	return r.streams.admit(r.journal, counted{key: r.keyOf(rec, h), second: publishedAt / 1000, limit: StreamLimit}, rec, topic)
 }

@@ -52,6 +52,7 @@ func (t *table) admit(j *journal.Journal, c counted, rec *journal.Record, topic 
 	default:
 		if admitted = false; s.summary == nil {
 			s.summary = newSummary(rec, topic, c.session != 0)
+			s.summary.Second = c.second
 			t.pending.Store(true)
 		}
 		s.summary.Count += max(rec.Count, 1)
@@ -67,7 +68,7 @@ func (t *table) admit(j *journal.Journal, c counted, rec *journal.Record, topic 
 // part of a network buffer.
 func newSummary(rec *journal.Record, topic []byte, fanOut bool) *journal.Record {
 	s := &journal.Record{
-		Kind: rec.Kind, QoS: rec.QoS, Code: rec.Code, Flags: rec.Flags&journal.Shared | journal.Summary,
+		Kind: rec.Kind, QoS: rec.QoS, Code: rec.Code, Flags: rec.Flags&journal.Shared | journal.Summary | journal.Tallied,
 		Tenant: strings.Clone(rec.Tenant), Publisher: strings.Clone(rec.Publisher), Topic: string(topic),
 		Reason: rec.Reason, Detail: rec.Detail,
 	}
