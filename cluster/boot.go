@@ -142,6 +142,10 @@ func (n *Node) keepLease() {
 	if !n.member.AwaitIn(n.Ctx) {
 		return
 	}
+	if !n.Cfg.Ephemeral {
+		n.Audit.CatchUp(n.Ctx)
+		n.Go(n.Audit.Follow)
+	}
 	n.limits.WatchDisk()
 	n.Go(n.gossip.Run)
 	n.Go(n.Groups.FollowFitness)

@@ -136,6 +136,7 @@ func start(cfg local.Config, proof transport.Proof) (*Node, error) {
 	n.Access.Start(n.server)
 	n.Go(n.member.AcceptPeers)
 	n.hooks.Start()
+	n.Go(n.Audit.Write)
 	n.Go(n.boot)
 	n.Go(n.logEvents)
 	return n, nil

@@ -60,6 +60,7 @@ func (n *Node) shutdown(ctx context.Context) {
 	n.Take(local.Retire)
 	n.lease.Drop()
 	n.Control.GiveLeaseBack(ctx)
+	_ = n.Audit.Flush(ctx) // its writer logs a failure
 	n.End(local.ErrStopped)
 	for _, l := range n.Groups.LedShards() {
 		l.Stop()

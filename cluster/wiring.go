@@ -82,7 +82,7 @@ func (n *Node) open(ident *form.Identity, proof transport.Proof) error {
 	} {
 		room.Register(&n.Peers.Questions)
 	}
-	return nil
+	return n.Audit.Load()
 }
 
 // openStores locks the data directory and returns its identity. It reads the identity again under the lock,

@@ -31,12 +31,12 @@ type NewAPIKey struct {
 	TTLSeconds int64    `json:"ttl_s,omitempty" minimum:"0" doc:"Lifetime in seconds. 0 means no expiry."`
 }
 
-// AuditEntry is a change that somebody asked for through the API.
+// AuditEntry records an administrative change, a read of payloads or secrets, or an attempt at either.
 type AuditEntry struct {
 	ID        string    `json:"id"`
 	At        time.Time `json:"at"`
 	Node      string    `json:"node" doc:"The node that received the request."`
-	Actor     string    `json:"actor" doc:"key:NAME, cert:NAME, bootstrap or anonymous."`
+	Actor     string    `json:"actor" doc:"key:NAME, cert:NAME, bootstrap or anonymous. local means that it did not come through the API."`
 	Role      string    `json:"role"`
 	Tenant    string    `json:"tenant,omitempty" doc:"The key's tenant, if it has one."`
 	Address   string    `json:"address"`
@@ -45,8 +45,9 @@ type AuditEntry struct {
 	Target    string    `json:"target" doc:"Path and query."`
 	Subject   string    `json:"subject,omitempty" doc:"Details that the path does not show, such as the name of a new key or the new values of settings."`
 	Operation string    `json:"operation,omitempty" doc:"ID of the operation that the request started."`
-	Status    int       `json:"status" doc:"HTTP status of the response."`
-	Result    string    `json:"result" enum:"ok,refused,denied,failed"`
+	Status    int       `json:"status" doc:"HTTP status of the response, or 0 if there is none."`
+	Result    string    `json:"result" enum:"ok,refused,denied,failed,unknown" doc:"unknown means that the request is still running, or that its node failed before it recorded the outcome."`
+	Class     string    `json:"class,omitempty" enum:"change,read,publish,rejected" doc:"Each class has its own retention limit."`
 }
 
 // JoinToken is a permission to join.

@@ -12,5 +12,6 @@ type List[T any] struct {
 	Items []T  `json:"items" nullable:"false"`
 	Meta  Meta `json:"meta"`
 
-	Missing []Unanswered `json:"missing,omitempty" doc:"Nodes that did not answer. Only a sorted or filtered list of clients has it."`
+	Missing []Unanswered  `json:"missing,omitempty" doc:"Nodes that did not answer. Only the audit log and a sorted or filtered list of clients have it."`
+	Expired []AuditExpiry `json:"expired,omitempty" doc:"Entries that the retention limits have deleted. Only the audit log has it."`
 }

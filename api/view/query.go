@@ -17,6 +17,8 @@ type Query struct {
 	Limit int
 	// Stale allows an answer from this node's own state, without a majority.
 	Stale bool
+	// Audit selects entries of the audit log.
+	Audit AuditFilter
 }
 
 // Page is a part of a list.
@@ -29,4 +31,6 @@ type Page[T any] struct {
 	Count int64
 	// Missing names the nodes whose items are not included.
 	Missing []Unanswered
+	// Expired names the audit entries that the retention limits have deleted.
+	Expired []AuditExpiry
 }

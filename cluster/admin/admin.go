@@ -10,6 +10,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/gateway"
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/health"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/audit"
 	"github.com/flotilla-mqtt/flotilla/cluster/lease"
 	"github.com/flotilla-mqtt/flotilla/cluster/limit"
 	"github.com/flotilla-mqtt/flotilla/cluster/listener"
@@ -58,7 +59,9 @@ type Admin struct {
 	health   *health.Monitor
 	events   *event.Log
 
-	audit auditRing
+	// Audit is this node's copy of the audit log. The node loads and runs it.
+	Audit *audit.Log
+
 	kicks kicks
 	scans chan struct{} // has a token for each pass over clients or sessions that is running
 }
@@ -70,6 +73,7 @@ func New(p Parts) *Admin {
 		lease: p.Lease, routes: p.Routes, limits: p.Limits, server: p.Server,
 		ports: p.Ports, sys: p.Sys, gateway: p.Gateway, payloads: p.Payloads,
 		retained: p.Retained, health: p.Health, events: p.Events,
+		Audit: audit.New(p.Groups.Node, p.Peers.Remote, p.Groups.View),
 		scans: make(chan struct{}, maxScans),
 	}
 }

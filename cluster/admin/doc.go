@@ -14,5 +14,5 @@
 //
 // # Lock order
 //
-// The locks of auditRing and kicks are never held together with another lock.
+// The lock of kicks is never held together with another lock.
 package admin

@@ -10,10 +10,10 @@ import (
 func (ad *Admin) Register(q *wire.Questions) {
 	ad.registerSelect(q)
 	ad.registerVerify(q)
+	ad.Audit.Register(q)
 	q.Handle(wire.AskChangeSession, ad.answerChangeSession)
 	q.Handle(wire.AskPlanPurge, ad.answerPlanPurge)
 	q.Handle(wire.AskShares, func(_ context.Context, d *wire.Dec) ([]byte, error) { return ad.answerShares(d) })
-	q.Handle(wire.AskAudit, func(_ context.Context, d *wire.Dec) ([]byte, error) { return ad.answerAudit(d.B) })
 	q.Handle(wire.AskDebug, func(ctx context.Context, _ *wire.Dec) ([]byte, error) { return ad.answerDebug(ctx) })
 	q.Handle(wire.AskEvents, func(ctx context.Context, d *wire.Dec) ([]byte, error) { return ad.answerEvents(ctx, d.B) })
 	q.Handle(wire.AskExplain, func(ctx context.Context, d *wire.Dec) ([]byte, error) { return ad.answerExplain(ctx, d.B) })

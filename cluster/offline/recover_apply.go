@@ -236,6 +236,7 @@ func (r *Recovery) Apply(ctx context.Context) (err error) {
 			}
 		}
 	}
+	defer func() { r.audit(err) }() // while the directories are still locked
 	for _, g := range r.shards {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)

@@ -126,6 +126,7 @@ func layers() map[string]int {
 
 		"internal/timerange":        0,
 		"cluster/internal/timeline": 7,
+		"cluster/internal/audit":    4,
 		"cluster/internal/fitness":  2,
 		"cluster/internal/gossip":   7,
 
@@ -228,7 +229,7 @@ func owners() map[string][]string {
 		"github.com/hashicorp/go-hclog":        {"raftfsm"},
 		"go.etcd.io/bbolt":                     {"raftfsm", "raftfsm/store"},
 		"github.com/cockroachdb/pebble":        {"raftfsm", "raftfsm/store"},
-		"github.com/cockroachdb/pebble/v2/vfs": {"raftfsm", "raftfsm/store", "cluster/backup", "cluster/local", "cluster/payload", "cmd/flotilla/internal/backupstore", "cmd/flotilla/internal/server", "integration/sim"},
+		"github.com/cockroachdb/pebble/v2/vfs": {"raftfsm", "raftfsm/store", "cluster/backup", "cluster/internal/audit", "cluster/local", "cluster/payload", "cmd/flotilla/internal/backupstore", "cmd/flotilla/internal/server", "integration/sim"},
 		"github.com/go-jose/go-jose":           {"session/auth/external"},
 		"github.com/minio/minio-go":            {"cmd/flotilla/internal/backupstore"},
 		"go.opentelemetry.io":                  {"cmd/flotilla/internal/telemetry"},

@@ -1,0 +1,262 @@
+package audit
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+const (
+	// maxCopies is the most copies that a request waits for.
+	maxCopies = 3
+	// olderEntries is how many entries a node of an older version keeps.
+	olderEntries = 1000
+)
+
+// position is a place in the order in which one process has received entries.
+type position struct {
+	Run string `json:"run"`
+	Seq uint64 `json:"seq"`
+}
+
+type pullRequest struct {
+	After position `json:"after"`
+	// Digest saves the transfer after a restart if both nodes have the same entries.
+	Digest uint64 `json:"digest"`
+}
+
+type pullReply struct {
+	Batch   batch    `json:"batch"`
+	Next    position `json:"next"`
+	Head    uint64   `json:"head"`
+	Trouble string   `json:"trouble,omitempty"`
+}
+
+// olderRequest is the body of wire.AskAudit, which lists the requests that one node has served.
+type olderRequest struct {
+	Before string `json:"before,omitempty"`
+	Limit  int    `json:"limit"`
+}
+
+// others returns the other members of the cluster, sorted by ID.
+func (l *Log) others() (permanent, ephemeral []*state.NodeInfo) {
+	nodes := l.control().Nodes
+	for _, id := range slices.Sorted(maps.Keys(nodes)) {
+		switch n := nodes[id]; {
+		case id == l.node.NodeID || n.State == command.NodeRemoved || n.Departed():
+		case command.Ephemeral(id):
+			ephemeral = append(ephemeral, n)
+		default:
+			permanent = append(permanent, n)
+		}
+	}
+	return permanent, ephemeral
+}
+
+// Commit records an entry and returns its ID once a majority of the permanent nodes, or maxCopies of them,
+// have fsynced it. If they cannot, it logs a warning and still returns: the request may be the one that
+// repairs the cluster. The other nodes then pull the entry later.
+func (l *Log) Commit(ctx context.Context, e view.AuditEntry) string {
+	e = l.Record(e)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	limit := timeout
+	if e.Result == view.AuditUnknown {
+		limit /= 2 // the request has not begun, and its caller's deadline is running
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
+	defer cancel()
+	others, _ := l.others()
+	members, pending, results := len(others), 0, make(chan error, len(others)+1)
+	for _, n := range slices.DeleteFunc(others, isDown) {
+		pending++
+		wg.Go(func() { results <- l.ask(ctx, n.ID, wire.AskAuditStore, &e, &struct{}{}) })
+	}
+	if !command.Ephemeral(l.node.NodeID) {
+		members++
+		pending++
+		wg.Go(func() { results <- l.Flush(ctx) })
+	}
+	copies, want := 0, min(members/2+1, maxCopies)
+	var failure error
+	for ; pending > 0 && copies < want; pending-- {
+		if err := <-results; err != nil {
+			failure = err
+		} else {
+			copies++
+		}
+	}
+	if copies < want && e.Result != view.AuditUnknown {
+		l.node.Log.Warn("an audit entry is not on enough disks yet", zap.String("event", "audit.under_replicated"),
+			zap.String("id", e.ID), zap.Int("copies", copies), zap.Int("wanted", want), zap.Error(failure))
+	}
+	return e.ID
+}
+
+func isDown(n *state.NodeInfo) bool { return !n.Up }
+
+// CatchUp copies the log from the permanent nodes that respond, if this node is new. The node calls it before
+// it registers, and so before it can replace another node.
+func (l *Log) CatchUp(ctx context.Context) {
+	if self := l.control().Nodes[l.node.NodeID]; self != nil && self.Incarnation != 0 {
+		return
+	}
+	permanent, _ := l.others()
+	l.pullAll(ctx, permanent)
+	_ = l.Flush(ctx) // Write reports a failure and retries
+}
+
+// Follow pulls from the other nodes in turn until the node stops.
+func (l *Log) Follow() {
+	for turn := 0; ; turn++ {
+		permanent, ephemeral := l.others()
+		for _, nodes := range [][]*state.NodeInfo{permanent, ephemeral} {
+			if nodes = slices.DeleteFunc(nodes, isDown); len(nodes) > 0 {
+				_ = l.pull(l.node.Ctx, nodes[turn%len(nodes)]) // its next turn retries
+			}
+		}
+		if local.Sleep(l.node.Ctx, interval) != nil {
+			return
+		}
+	}
+}
+
+// pullAll returns the nodes of which entries may still be missing.
+func (l *Log) pullAll(ctx context.Context, nodes []*state.NodeInfo) (missing []view.Unanswered) {
+	errs := make([]error, len(nodes))
+	var wg sync.WaitGroup
+	for i, n := range nodes {
+		wg.Go(func() { errs[i] = l.pull(ctx, n) })
+	}
+	wg.Wait()
+	for i, err := range errs {
+		if err != nil {
+			missing = append(missing, view.Unanswered{Node: nodes[i].ID, Reason: err.Error()})
+		}
+	}
+	return missing
+}
+
+// pull merges the entries that a node has at the time of the call.
+func (l *Log) pull(ctx context.Context, n *state.NodeInfo) error {
+	if isDown(n) {
+		return errDown
+	}
+	members := l.control().Nodes
+	for end := (position{}); ; {
+		l.mu.Lock()
+		maps.DeleteFunc(l.pulled, func(id string, _ position) bool { return members[id] == nil })
+		req := pullRequest{After: l.pulled[n.ID], Digest: l.set.digest}
+		l.mu.Unlock()
+		var reply pullReply
+		if err := l.ask(ctx, n.ID, wire.AskAuditPull, req, &reply); errors.Is(err, errOlder) {
+			return l.pullOlder(ctx, n.ID)
+		} else if err != nil {
+			return err
+		}
+		if end.Run != reply.Next.Run {
+			end = position{reply.Next.Run, reply.Head}
+		}
+		done := reply.Next.Seq >= end.Seq
+		l.mu.Lock()
+		l.set.merge(&reply.Batch)
+		l.pulled[n.ID] = reply.Next
+		if done && l.set.damaged && !reply.Batch.Damaged && !command.Ephemeral(n.ID) {
+			l.set.damaged, l.repaired = false, true
+		}
+		l.mu.Unlock()
+		if done && reply.Trouble != "" {
+			return errors.New(reply.Trouble)
+		} else if done {
+			return nil
+		}
+	}
+}
+
+// pullOlder copies the entries that a node of an older version has in memory, so they survive its upgrade.
+func (l *Log) pullOlder(ctx context.Context, node string) error {
+	var entries []view.AuditEntry
+	if err := l.ask(ctx, node, wire.AskAudit, olderRequest{Limit: olderEntries}, &entries); err != nil {
+		return err
+	}
+	for i := range entries {
+		l.Record(entries[i])
+	}
+	return errOlder
+}
+
+func (l *Log) ask(ctx context.Context, node string, question byte, req, reply any) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	raw, err := json.Marshal(req)
+	if err != nil {
+		return err
+	}
+	raw, err = l.call(ctx, node, question, raw)
+	if err != nil && strings.Contains(err.Error(), wire.ErrMalformed.Error()) {
+		return errOlder // it does not know the request
+	} else if err != nil {
+		return fmt.Errorf("the request to the node failed: %w", err)
+	}
+	return json.Unmarshal(raw, reply)
+}
+
+// Register adds the handlers for the requests of other nodes.
+func (l *Log) Register(q *wire.Questions) {
+	q.Handle(wire.AskAuditStore, handler(l.answerStore))
+	q.Handle(wire.AskAuditPull, handler(l.answerPull))
+	q.Handle(wire.AskAudit, handler(l.answerOlder))
+}
+
+func handler[Q, A any](answer func(context.Context, *Q) (A, error)) wire.Answer {
+	return func(ctx context.Context, d *wire.Dec) ([]byte, error) {
+		var req Q
+		if json.Unmarshal(d.B, &req) != nil {
+			return nil, wire.ErrMalformed
+		}
+		reply, err := answer(ctx, &req)
+		if err != nil {
+			return nil, err
+		}
+		return json.Marshal(reply)
+	}
+}
+
+func (l *Log) answerStore(ctx context.Context, e *view.AuditEntry) (struct{}, error) {
+	l.Record(*e)
+	return struct{}{}, l.Flush(ctx)
+}
+
+func (l *Log) answerPull(_ context.Context, req *pullRequest) (pullReply, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	after := req.After.Seq
+	if req.Digest == l.set.digest {
+		after = l.set.seq
+	} else if req.After.Run != l.run {
+		after = 0
+	}
+	b, next := l.set.since(after)
+	return pullReply{Batch: b, Next: position{l.run, next}, Head: l.set.seq, Trouble: l.trouble()}, nil
+}
+
+// answerOlder returns only this node's entries, because an older node concatenates the replies of all nodes.
+func (l *Log) answerOlder(_ context.Context, req *olderRequest) ([]view.AuditEntry, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	q := view.Query{After: req.Before, Limit: min(req.Limit, olderEntries+1), Audit: view.AuditFilter{Node: l.node.NodeID}}
+	return l.set.page(&q).Items, nil
+}
