@@ -11,6 +11,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/impact"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session"
@@ -255,6 +256,7 @@ func (a *app) aclRemove() *cli.Command {
 			if err != nil {
 				return err
 			}
+			ad.preview(ctx, func(ctx context.Context) impact.Lines { return impact.Rule(ctx, ad.api, id) })
 			if err := ad.confirm(fmt.Sprintf("Remove rule %d?", id)); err != nil {
 				return err
 			}

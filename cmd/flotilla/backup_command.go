@@ -19,6 +19,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/durable"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/backupstore"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/impact"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 )
 
@@ -329,6 +330,7 @@ func (a *app) restoreBackup(ctx context.Context, ad *admin) error {
 			return failf(exitGuard, "%v", err)
 		}
 	}
+	ad.preview(ctx, func(ctx context.Context) impact.Lines { return impact.Restore(ctx, ad.api) })
 	if err := ad.confirmOrWarn("Restore it into this cluster? No client is served until it is done."); err != nil {
 		return err
 	}

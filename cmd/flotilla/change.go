@@ -2,10 +2,14 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/impact"
 )
 
 // yesFlag belongs to commands that prompt for confirmation.
@@ -46,6 +50,21 @@ func (ad *admin) said(line string) error {
 	return err
 }
 
+// previewTimeout bounds all requests for the counts of one confirmation.
+const previewTimeout = 10 * time.Second
+
+// preview prints what a command deletes, if a confirmation prompt follows. For a script it makes no request.
+func (ad *admin) preview(ctx context.Context, describe func(context.Context) impact.Lines) {
+	if ad.c.Bool("yes") || !terminal(ad.app.in) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
+	defer cancel()
+	for _, line := range describe(ctx) {
+		_, _ = fmt.Fprintln(ad.app.errOut, printable(line))
+	}
+}
+
 // confirm prompts on a terminal, for a command that removes one named object. A script is not prompted.
 func (ad *admin) confirm(question string) error {
 	if !terminal(ad.app.in) {
@@ -76,7 +95,7 @@ func (ad *admin) insist(question string) error {
 			hint: "add --yes to confirm",
 		}
 	}
-	fmt.Fprintf(ad.app.errOut, "%s [y/N] ", question)
+	fmt.Fprintf(ad.app.errOut, "%s [y/N] ", printable(question))
 	line, _ := bufio.NewReader(ad.app.in).ReadString('\n') // no answer is a no
 	if s := strings.ToLower(strings.TrimSpace(line)); s != "y" && s != "yes" {
 		return failf(exitFailed, "nothing was changed")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/impact"
 )
 
 func (a *app) clientCommand() *cli.Command {
@@ -131,8 +132,11 @@ func (ad *admin) kickAll(ctx context.Context, req client.KickClients) error {
 	what := strings.Join(ad.c.StringSlice("filter"), ", ")
 	if ad.c.Bool("dry-run") {
 		q.Set("dry_run", "true")
-	} else if err := ad.confirmOrWarn(fmt.Sprintf("Disconnect all clients with %s?", what)); err != nil {
-		return err
+	} else {
+		ad.preview(ctx, func(ctx context.Context) impact.Lines { return impact.Kick(ctx, ad.api, req) })
+		if err := ad.confirmOrWarn(fmt.Sprintf("Disconnect all clients with %s?", what)); err != nil {
+			return err
+		}
 	}
 	raw, err := ad.api.Raw(ctx, http.MethodPost, client.PathKick, q, req)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/impact"
 )
 
 func (a *app) nodeCommand() *cli.Command {
@@ -102,6 +103,7 @@ func (a *app) memberCommands() []*cli.Command {
 
 func (ad *admin) remove(ctx context.Context, id, with string) error {
 	if !ad.c.Bool("dry-run") {
+		ad.preview(ctx, func(ctx context.Context) impact.Lines { return impact.Node(ctx, ad.api, id) })
 		if err := ad.confirmOrWarn(fmt.Sprintf("Permanently remove node %s from the cluster?", id)); err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/impact"
 )
 
 func (a *app) sessionCommand() *cli.Command {
@@ -57,6 +58,7 @@ func (a *app) sessionChanges() []*cli.Command {
 				"  flotilla session rm dev-7",
 			Action: a.call(1, 1, func(ctx context.Context, ad *admin) error {
 				id := ad.c.Args().First()
+				ad.preview(ctx, func(ctx context.Context) impact.Lines { return impact.Session(ctx, ad.api, id) })
 				if err := ad.confirm(fmt.Sprintf("Delete session %s and its queued messages?", id)); err != nil {
 					return err
 				}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/impact"
 )
 
 func (a *app) shareCommand() *cli.Command {
@@ -71,6 +72,9 @@ func (a *app) shareCommand() *cli.Command {
 
 func removeShare(ctx context.Context, ad *admin) error {
 	name, q := ad.c.Args().First(), url.Values{}
+	ad.preview(ctx, func(ctx context.Context) impact.Lines {
+		return impact.Share(ctx, ad.api, name, ad.c.String("filter"))
+	})
 	if err := ad.confirm(fmt.Sprintf("Delete shared subscription %s and its queued messages?", name)); err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/impact"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -82,7 +83,10 @@ func (a *app) subscriptionRemove() *cli.Command {
 			"  flotilla subscription rm dev-7 'firmware/v2/#'",
 		Action: a.call(2, 2, func(ctx context.Context, ad *admin) error {
 			id, filter := ad.c.Args().First(), ad.c.Args().Get(1)
-			if err := ad.confirm(printable(fmt.Sprintf("Unsubscribe %s from %s?", id, filter))); err != nil {
+			ad.preview(ctx, func(ctx context.Context) impact.Lines {
+				return impact.Unsubscribe(ctx, ad.api, id, filter)
+			})
+			if err := ad.confirm(fmt.Sprintf("Unsubscribe %s from %s?", id, filter)); err != nil {
 				return err
 			}
 			out, err := ad.api.RemoveSubscription(ctx, id, filter)
@@ -99,7 +103,8 @@ func (a *app) sessionPurge() *cli.Command {
 			"  flotilla session purge dev-7",
 		Action: a.call(1, 1, func(ctx context.Context, ad *admin) error {
 			id := ad.c.Args().First()
-			if err := ad.confirm(printable(fmt.Sprintf("Drop the queued messages of session %s?", id))); err != nil {
+			ad.preview(ctx, func(ctx context.Context) impact.Lines { return impact.Purge(ctx, ad.api, id) })
+			if err := ad.confirm(fmt.Sprintf("Drop the queued messages of session %s?", id)); err != nil {
 				return err
 			}
 			out, err := ad.api.PurgeInbox(ctx, id)

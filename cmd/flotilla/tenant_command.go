@@ -16,6 +16,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/impact"
 )
 
 // addTenantFlags gives --tenant to the commands that are about one tenant.
@@ -100,6 +101,9 @@ func (a *app) tenantCommand() *cli.Command {
 					"  flotilla tenant rm acme",
 				Action: a.call(1, 1, func(ctx context.Context, ad *admin) error {
 					question := "Remove tenant " + ad.c.Args().First() + " with its users, sessions and messages?"
+					ad.preview(ctx, func(ctx context.Context) impact.Lines {
+						return impact.Tenant(ctx, ad.api, ad.c.Args().First())
+					})
 					if err := ad.insist(question); err != nil {
 						return err
 					}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/impact"
 	"github.com/flotilla-mqtt/flotilla/session/auth"
 	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
@@ -217,6 +218,7 @@ func (a *app) userRemove() *cli.Command {
 			"  flotilla user rm ann",
 		Action: a.call(1, 1, func(ctx context.Context, ad *admin) error {
 			name := ad.c.Args().First()
+			ad.preview(ctx, func(ctx context.Context) impact.Lines { return impact.User(ctx, ad.api, name) })
 			if err := ad.confirm(fmt.Sprintf("Delete user %s and all of its sessions?", name)); err != nil {
 				return err
 			}

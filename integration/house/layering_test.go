@@ -144,6 +144,7 @@ func layers() map[string]int {
 		"cmd/flotilla/collector":             0,
 		"cmd/flotilla/sibling":               0,
 		"cmd/flotilla/internal/server":       14,
+		"cmd/flotilla/internal/impact":       14,
 		"cmd/flotilla/internal/spelling":     0,
 		"cmd/flotilla-connect/message":       15,
 		"cmd/flotilla-connect/rule":          16,
@@ -192,7 +193,7 @@ func testSupport() []string {
 func inRoom() map[string][]string {
 	return map[string][]string{
 		"api":                        {"api/client"},
-		"cmd/flotilla":               {"cmd/flotilla/bench", "cmd/flotilla/config", "cmd/flotilla/mqttc", "cmd/flotilla/internal/server", "internal/probe"},
+		"cmd/flotilla":               {"cmd/flotilla/bench", "cmd/flotilla/config", "cmd/flotilla/mqttc", "cmd/flotilla/internal/impact", "cmd/flotilla/internal/server", "internal/probe"},
 		"internal/probe":             {"cmd/flotilla/mqttc"},
 		"cmd/flotilla/bench":         {"cmd/flotilla/mqttc"},
 		"integration/device":         {"integration/harness", "cmd/flotilla/mqttc"},

@@ -1,0 +1,5 @@
+package impact
+
+import "errors"
+
+var errIncomplete = errors.New("the count is incomplete")
