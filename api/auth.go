@@ -29,6 +29,8 @@ type Access struct {
 	AllowAnonymous bool
 	// OpenMetrics leaves /metrics open to everybody.
 	OpenMetrics bool
+	// PublicNames shows client IDs and filters in open metrics, instead of their hashes.
+	PublicNames bool
 	// Bootstrap is the SHA-256 of a key that is an administrator's on this node
 	// alone; nil, or what it returns, for none.
 	Bootstrap func() []byte

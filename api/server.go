@@ -87,7 +87,7 @@ func NewServer(opt Options) (*Server, error) {
 	}
 	s.healthRoutes()
 	if opt.Gatherer != nil {
-		s.mux.Handle("GET /metrics", promhttp.HandlerFor(opt.Gatherer, promhttp.HandlerOpts{
+		s.mux.Handle("GET /metrics", promhttp.HandlerFor(servedMetrics(opt.Gatherer, opt.Access), promhttp.HandlerOpts{
 			ErrorLog: zapPrinter{s.lg}, ErrorHandling: promhttp.ContinueOnError,
 		}))
 	}

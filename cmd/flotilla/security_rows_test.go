@@ -21,6 +21,7 @@ func securityKeysTestedElsewhere() map[string]string {
 		"integration/security/join_token_test.go TestJoinTokenIsNoTicketForOthers": "join_token join_token_file",
 		"integration/security/webhook_test.go TestWebhooks":                        "webhooks.url webhooks.secret_file",
 		"cluster/access/proofs_test.go TestProofsReachEveryNode":                   "auth.private_verdicts",
+		"api/metrics_names_test.go TestOpenMetricsRevealNoClientIDOrFilter":        "admin.metrics_public_names",
 
 		"integration/recovery/scheduled_backup_test.go TestScheduledBackupToS3": `backup.target backup.s3.endpoint
 			backup.s3.ca backup.s3.access_key_id_file backup.s3.secret_access_key_file`,

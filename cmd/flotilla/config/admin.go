@@ -6,6 +6,7 @@ type Admin struct {
 	TLS              AdminTLS `key:"tls"`
 	Auth             []string `key:"auth" help:"Authentication methods for the admin API: api_key, mtls or both. If any is set, the API rejects unauthenticated requests."`
 	MetricsAuth      bool     `key:"metrics_auth" help:"Whether /metrics requires authentication when the rest of the admin API does."`
+	PublicNames      bool     `key:"metrics_public_names" help:"Show client IDs and shared subscriptions in /metrics even if admin.metrics_auth is false. Otherwise their labels are then hashes."`
 	BootstrapKeyFile string   `key:"bootstrap_key_file" reload:"file" help:"File with an API key, or its hash, that has the admin role on this node only. Use it to create the first API key."`
 }
 
