@@ -30,35 +30,35 @@ func (a *movingAddr) AddrPort() netip.AddrPort {
 // followMoves makes the connection follow its client's address, and end if the client moves to a banned one.
 // It must be called before the connection's goroutines start.
 func (c *Conn) followMoves() {
-	m, ok := c.nc.(mover)
+	m, ok := c.deps.nc.(mover)
 	if !ok {
 		return
 	}
-	first, peer := c.meta.Peer, &movingAddr{}
+	first, peer := c.params.meta.Peer, &movingAddr{}
 	peer.now.Store(&first)
-	c.meta.Peer = peer
+	c.params.meta.Peer = peer
 	m.OnMove(func(to net.Addr) {
 		peer.now.Store(&to)
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		// Until the greeting, the handshake owns c.ident and checks the address itself.
-		if r := c.srv.rights.Load(); r != nil && c.greeted && c.cause.kind == 0 {
-			if bar := c.barredBy(r); bar != NoBar {
-				c.closeLocked(bar.cause())
+		// Until the greeting, the handshake owns c.params.ident and checks the address itself.
+		if r := c.srv.rights.Load(); r != nil && c.life.connack != connackNone && !c.life.isClosing() {
+			if bar := c.params.barredBy(r); bar != NoBar {
+				c.life.closeLocked(bar.cause())
 			}
 		}
 	})
 }
 
 // barredBy says what keeps the client out, at the address of its login or at its current one.
-func (c *Conn) barredBy(r *enforced) Bar {
-	bar := r.Bar(&c.ident)
-	peer, moves := c.meta.Peer.(*movingAddr)
+func (cp *connParams) barredBy(r *enforced) Bar {
+	bar := r.Bar(&cp.ident)
+	peer, moves := cp.meta.Peer.(*movingAddr)
 	if bar != NoBar || !moves {
 		return bar
 	}
-	moved := Identity{Principal: c.ident.Principal, ClientID: c.ident.ClientID, Addr: peer.AddrPort().Addr().Unmap()}
-	if moved.Addr == c.ident.Addr {
+	moved := Identity{Principal: cp.ident.Principal, ClientID: cp.ident.ClientID, Addr: peer.AddrPort().Addr().Unmap()}
+	if moved.Addr == cp.ident.Addr {
 		return NoBar
 	}
 	return r.Bar(&moved)

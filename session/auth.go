@@ -10,8 +10,6 @@ import (
 	"net/netip"
 	"sync/atomic"
 
-	"go.uber.org/zap"
-
 	"github.com/flotilla-mqtt/flotilla/internal/journal/recording"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
@@ -144,7 +142,17 @@ var errLongUsername = ErrRefused(mqtt.BadUserNameOrPassword, "user name is too l
 // only if this node knows the newest users and rules.
 func (c *Conn) login(cn *mqtt.Connect, id string, ack *mqtt.Connack) error {
 	try := func() error {
-		if err := c.authenticate(cn, id, ack); err != nil {
+		cr := c.credentials()
+		cr.ClientID = id
+		verify := func() (Principal, error) {
+			if cn.AuthMethod != "" {
+				return c.enhanced(cn, cr, ack)
+			}
+			ctx, cancel := context.WithTimeout(c.life.ctx, c.srv.cfg.BackendTimeout)
+			defer cancel()
+			return c.srv.cfg.Authenticator.Authenticate(ctx, cr)
+		}
+		if err := c.srv.authenticate(&c.params.ident, cn, cr, verify); err != nil {
 			return err
 		}
 		return c.checkWill(cn.Will)
@@ -161,7 +169,7 @@ func (c *Conn) login(cn *mqtt.Connect, id string, ack *mqtt.Connack) error {
 	if code := connectCode(err); code != mqtt.BadUserNameOrPassword && code != mqtt.NotAuthorized {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, c.srv.cfg.BackendTimeout)
+	ctx, cancel := context.WithTimeout(c.life.ctx, c.srv.cfg.BackendTimeout)
 	defer cancel()
 	switch lack := source.CatchUp(ctx); {
 	case lack != nil:
@@ -176,48 +184,37 @@ func (c *Conn) login(cn *mqtt.Connect, id string, ack *mqtt.Connack) error {
 
 // credentials returns what the connection itself says about its client.
 func (c *Conn) credentials() *Credentials {
-	cr := &Credentials{
-		ClientID: c.ident.ClientID, Version: c.version, Peer: c.meta.Peer, Listener: c.meta.Listener,
-		Transport: c.meta.Transport, CommonName: c.meta.CommonName, CertifiedName: c.meta.CertifiedName,
-		Proven: c.meta.Proven,
-	}
-	cr.ListenerTenant = c.srv.cfg.ListenerTenants[c.meta.Listener]
-	if secure, ok := c.nc.(interface{ TLS() *tls.ConnectionState }); ok {
+	cr := c.params.credentials(&c.srv.cfg)
+	if secure, ok := c.deps.nc.(interface{ TLS() *tls.ConnectionState }); ok {
 		cr.TLS = secure.TLS()
 	}
 	return cr
 }
 
-// authenticate finds out who the client is and sets c.ident.
-func (c *Conn) authenticate(cn *mqtt.Connect, id string, ack *mqtt.Connack) error {
-	c.ident = Identity{ClientID: id}
-	c.ident.Addr = peerIP(c.meta.Peer)
-	cr := c.credentials()
+// authenticate sets id to the client that verify finds for cr, unless that client is barred.
+func (n *node) authenticate(id *Identity, cn *mqtt.Connect, cr *Credentials, verify func() (Principal, error)) error {
+	*id = Identity{ClientID: cr.ClientID, Addr: peerIP(cr.Peer)}
 	cr.Username, cr.HasUsername, cr.Password, cr.HasPassword = cn.Username, cn.HasUsername, cn.Password, cn.HasPassword
 	var p Principal
 	var err error
 	if len(cn.Username) > maxUsernameBytes {
 		err = errLongUsername
-	} else if r := c.srv.rights.Load(); r != nil && r.Bar(&Identity{Addr: c.ident.Addr}) == BarBanned {
+	} else if r := n.rights.Load(); r != nil && r.Bar(&Identity{Addr: id.Addr}) == BarBanned {
 		err = BarBanned.refusal() // before a password costs anything
-	} else if cn.AuthMethod != "" {
-		p, err = c.enhanced(cn, cr, ack)
 	} else {
-		ctx, cancel := context.WithTimeout(c.ctx, c.srv.cfg.BackendTimeout)
-		p, err = c.srv.cfg.Authenticator.Authenticate(ctx, cr)
-		cancel()
+		p, err = verify()
 	}
 	if err == nil && len(p.Username) > maxUsernameBytes {
 		err = errLongUsername
 	}
-	c.ident.Tenant = cr.Tenant // a refusal is an event of that tenant
+	id.Tenant = cr.Tenant // a refusal is an event of that tenant
 	if err == nil {
-		c.ident.Principal = p
-		err = c.srv.rights.Load().bar(&c.ident).refusal()
+		id.Principal = p
+		err = n.rights.Load().bar(id).refusal()
 	} else if len(cn.Username) <= maxUsernameBytes {
-		c.ident.Username = cr.refusedName()
+		id.Username = cr.refusedName()
 	}
-	c.srv.countAuth(cn, c.meta.Proven, err)
+	n.countAuth(cn, cr.Proven, err)
 	if err != nil {
 		return authError(err)
 	}
@@ -237,35 +234,13 @@ func (c *Credentials) refusedName() string {
 	return fmt.Sprintf("%.256s", recording.UserName(cmp.Or(c.Claimed, c.Username)))
 }
 
-// countAuth counts how an authentication ended.
-func (s *Server) countAuth(cn *mqtt.Connect, proven *Proven, err error) {
-	what := "anonymous"
-	switch {
-	case cn.AuthMethod != "":
-		what = "enhanced"
-	case proven.NamesUser():
-		what = "transport"
-	case cn.HasUsername || cn.HasPassword:
-		what = "password"
-	}
-	var r *RefusedError
-	how := "error"
-	switch {
-	case err == nil:
-		how = "ok"
-	case errors.As(err, &r), errors.Is(err, ErrBadCredentials), errors.Is(err, ErrNotAuthorized), errors.Is(err, ErrBadAuthMethod):
-		how = "denied"
-	}
-	s.m.auth.WithLabelValues(what, how).Inc()
-}
-
 // enhanced runs the exchange of an authentication method until it has succeeded.
 // The hook has its time for each step; the client has that to CONNECT for all.
 func (c *Conn) enhanced(cn *mqtt.Connect, cr *Credentials, ack *mqtt.Connack) (Principal, error) {
 	if c.srv.cfg.EnhancedAuth == nil { // v5:MQTT-4.12.0-1
 		return Principal{}, ErrBadAuthMethod
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, c.srv.cfg.BackendTimeout)
+	ctx, cancel := context.WithTimeout(c.life.ctx, c.srv.cfg.BackendTimeout)
 	ex, err := c.srv.cfg.EnhancedAuth.Begin(ctx, cn.AuthMethod, cr)
 	cancel()
 	if err != nil {
@@ -273,24 +248,24 @@ func (c *Conn) enhanced(cn *mqtt.Connect, cr *Credentials, ack *mqtt.Connack) (P
 	}
 	data := cn.AuthData
 	for {
-		ctx, cancel := context.WithTimeout(c.ctx, c.srv.cfg.BackendTimeout)
+		ctx, cancel := context.WithTimeout(c.life.ctx, c.srv.cfg.BackendTimeout)
 		reply, done, p, err := ex.Step(ctx, data)
 		cancel()
 		if err != nil {
 			return Principal{}, err
 		}
 		if done {
-			c.authMethod = cn.AuthMethod
+			c.params.authMethod = cn.AuthMethod
 			ack.AuthMethod, ack.AuthData = cn.AuthMethod, reply
 			return p, nil
 		}
 		// v5:MQTT-4.12.0-2
-		c.reply(&mqtt.Auth{Code: mqtt.ContinueAuthentication, AuthMethod: cn.AuthMethod, AuthData: reply})
-		pkt, err := c.rd.Next()
+		c.inbound.reply(&mqtt.Auth{Code: mqtt.ContinueAuthentication, AuthMethod: cn.AuthMethod, AuthData: reply})
+		pkt, err := c.reader.codec.Next()
 		if err != nil {
 			return Principal{}, err
 		}
-		c.traceIn(pkt)
+		c.countPacket(pkt)
 		if _, ok := pkt.(*mqtt.Disconnect); ok {
 			return Principal{}, errStopped
 		}
@@ -304,11 +279,11 @@ func (c *Conn) enhanced(cn *mqtt.Connect, cr *Credentials, ack *mqtt.Connack) (P
 
 // onAuth handles re-authentication on a live connection.
 func (c *Conn) onAuth(a *mqtt.Auth) bool {
-	if c.version != mqtt.V5 || c.authMethod == "" || a.AuthMethod != c.authMethod {
+	if c.params.version != mqtt.V5 || c.params.authMethod == "" || a.AuthMethod != c.params.authMethod {
 		// v5:MQTT-4.12.1-1, and AUTH without a method at CONNECT: v5:MQTT-4.12.0-7
 		return c.protocolError("the authentication method of AUTH does not match that of CONNECT")
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, c.srv.cfg.BackendTimeout)
+	ctx, cancel := context.WithTimeout(c.life.ctx, c.srv.cfg.BackendTimeout)
 	defer cancel()
 	switch a.Code {
 	case mqtt.ReAuthenticate:
@@ -316,21 +291,21 @@ func (c *Conn) onAuth(a *mqtt.Auth) bool {
 		if err != nil {
 			return c.authFailed(err)
 		}
-		c.auth = ex
+		c.reauth = ex
 	case mqtt.ContinueAuthentication:
-		if c.auth == nil {
+		if c.reauth == nil {
 			return c.protocolError("AUTH received while no authentication is in progress")
 		}
 	default:
 		return c.protocolError("AUTH has a reason code that only a server may send")
 	}
-	reply, done, p, err := c.auth.Step(ctx, a.AuthData)
+	reply, done, p, err := c.reauth.Step(ctx, a.AuthData)
 	if err != nil {
 		return c.authFailed(err)
 	}
 	code := mqtt.ContinueAuthentication
 	if done {
-		if p.Tenant != c.ident.Tenant || p.Username != c.ident.Username {
+		if p.Tenant != c.params.ident.Tenant || p.Username != c.params.ident.Username {
 			return c.authFailed(ErrRefused(mqtt.NotAuthorized, "re-authentication as a different user"))
 		}
 		if err := c.srv.rights.Load().bar(&Identity{Principal: p}).refusal(); err != nil {
@@ -339,9 +314,9 @@ func (c *Conn) onAuth(a *mqtt.Auth) bool {
 		if !c.renewGrant(p.Grant) {
 			return false
 		}
-		code, c.auth = mqtt.Success, nil
+		code, c.reauth = mqtt.Success, nil
 	}
-	return c.reply(&mqtt.Auth{Code: code, AuthMethod: c.authMethod, AuthData: reply})
+	return c.inbound.reply(&mqtt.Auth{Code: code, AuthMethod: c.params.authMethod, AuthData: reply})
 }
 
 func (c *Conn) authFailed(err error) bool { // v5:MQTT-4.12.1-2
@@ -353,56 +328,40 @@ func (c *Conn) authFailed(err error) bool { // v5:MQTT-4.12.1-2
 	if code := connectCode(err); code.ValidIn(mqtt.TypeDisconnect) {
 		why.code = code
 	}
-	c.close(why)
+	c.life.close(why)
 	return false
 }
 
 // MayPublish asks the rules for a topic, after its alias is resolved, and for a will again when it fires. What is below
 // $SYS is the broker's, but for the states of bridges. It counts and logs what is not allowed.
 func (s *Server) MayPublish(id *Identity, topic []byte, qos byte, retain bool) bool {
-	if !BrokerTopic(topic) && s.rulesAllow(id, topic, qos, retain) {
+	return s.mayPublish(id, topic, qos, retain)
+}
+
+func (n *node) mayPublish(id *Identity, topic []byte, qos byte, retain bool) bool {
+	if !BrokerTopic(topic) && n.rulesAllow(id, topic, qos, retain) {
 		return true
 	}
-	s.notAllowed(askPublish, id, string(topic))
+	n.notAllowed(askPublish, id, string(topic))
 	return false
 }
 
-func (s *Server) rulesAllow(id *Identity, topic []byte, qos byte, retain bool) bool {
-	if r := s.rights.Load(); r != nil {
+func (n *node) rulesAllow(id *Identity, topic []byte, qos byte, retain bool) bool {
+	if r := n.rights.Load(); r != nil {
 		return r.MayPublish(id, topic, qos, retain) || ownState(id, topic) && r.Bar(id) == NoBar
 	}
-	return ownState(id, topic) || s.cfg.Authorizer.MayPublish(id, topic, qos, retain)
-}
-
-// withheld reports whether the rules keep a message from the client.
-func (c *Conn) withheld(topic []byte) bool { return c.withheldBy(c.srv.rights.Load(), topic) }
-
-// withheldBy is withheld for the rights r, which may be nil.
-func (c *Conn) withheldBy(r *enforced, topic []byte) bool {
-	if r != nil {
-		return !r.MayReceive(&c.ident, topic)
-	}
-	return c.srv.checkReceive && !c.srv.cfg.Authorizer.MayReceive(&c.ident, topic)
+	return ownState(id, topic) || n.cfg.Authorizer.MayPublish(id, topic, qos, retain)
 }
 
 // maySubscribe asks the rules for a filter: for that of a share, what it matches.
 // r are the rights in force, or nil.
 func (c *Conn) maySubscribe(r *enforced, filter string, qos byte) bool {
 	inner := innerFilter(filter)
-	if r != nil && r.grants(&c.ident, filter) || r == nil && c.srv.cfg.Authorizer.MaySubscribe(&c.ident, inner, qos) {
+	if r != nil && r.grants(&c.params.ident, filter) || r == nil && c.srv.cfg.Authorizer.MaySubscribe(&c.params.ident, inner, qos) {
 		return true
 	}
-	c.traffic.denied.Add(1)
-	c.srv.notAllowed(askSubscribe, &c.ident, inner)
+	c.report.subscriptionDenied(inner)
 	return false
-}
-
-func (s *Server) notAllowed(ask int, id *Identity, topic string) {
-	s.m.notAllowed[ask].Inc()
-	s.reportDenied(ask, id, topic)
-	s.ev.log(zap.InfoLevel, evNotAllowed, "denied by ACL", tenantField(id),
-		zap.String("client", id.ClientID),
-		zap.String("user", id.Username), zap.String("action", askNames[ask]), zap.String("topic", topic))
 }
 
 // undecidedError is a login about which a backend could not decide. It has the effect of ErrUnavailable, but

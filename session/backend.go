@@ -315,3 +315,17 @@ type Ack struct {
 	// ClaimTo repeats Page.ClaimTo.
 	ClaimTo uint64
 }
+
+// PublishGate orders the publishes of one connection relative to the other connections of its client.
+type PublishGate interface {
+	// Pass blocks until the message may be handed to the Publisher. Only the connection's reader calls it. After
+	// an error the connection closes without an acknowledgement.
+	Pass(ctx context.Context, ref command.SessionRef, m *command.Message) error
+}
+
+// ReceiveConfirmer is an optional interface of a Publisher that routes a QoS 2 message before its PUBREC.
+type ReceiveConfirmer interface {
+	// ConfirmReceive calls done when the message that an earlier connection passed to Receive under this packet
+	// id may be acknowledged.
+	ConfirmReceive(ctx context.Context, ref command.SessionRef, pid uint16, done func(Outcome))
+}

@@ -19,23 +19,20 @@ type Closings interface {
 // confirmed, the connection is reset instead.
 func (c *Conn) settleClose() {
 	backend, ok := c.srv.be.Sessions.(Closings)
-	ref := c.ref
-	if d := c.meta.device; d != nil {
+	ref := c.params.ref
+	if d := c.params.meta.device; d != nil {
 		ref = d.ref // an empty wake has no other
 	}
 	if !ok || ref.Epoch == 0 {
 		return
 	}
-	c.mu.Lock()
-	kind := c.cause.kind
-	c.mu.Unlock()
-	switch {
+	switch kind := c.life.closeCause().kind; {
 	case kind == closeClient:
 		err := backend.AwaitDisconnect(c.srv.lifetime, ref)
-		if nc, ok := c.nc.(interface{ Reset() }); ok && err != nil {
+		if nc, ok := c.deps.nc.(interface{ Reset() }); ok && err != nil {
 			nc.Reset()
 		}
-	case kind == closeTakeover && !c.yielded.Load():
+	case kind == closeTakeover && !c.life.yielded.Load():
 		backend.Replaced(ref)
 	}
 }

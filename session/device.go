@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/internal/journal"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -78,7 +77,7 @@ func (d *Device) request(c *Conn, req *ConnectRequest) error {
 		return errors.Join(ErrUnavailable, err)
 	}
 	req.Device, req.Wake = true, d.opt.Wake
-	req.ExpiryS = max(uint32(c.lim.MaxSessionExpiry/time.Second), cleanDeviceExpiryS)
+	req.ExpiryS = max(uint32(c.params.lim.MaxSessionExpiry/time.Second), cleanDeviceExpiryS)
 	if req.CleanStart {
 		req.ExpiryS = cleanDeviceExpiryS
 	}
@@ -102,15 +101,15 @@ func (d *Device) attached(c *Conn, at *Attached) {
 // commit calls the backend for the connection's session.
 func (d *Device) commit(ctx context.Context, call func(context.Context, Devices) error) error {
 	c := d.conn.Load()
-	if c == nil || c.closing.Load() {
+	if c == nil || c.life.isClosing() {
 		return ErrUnavailable
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.srv.cfg.BackendTimeout)
 	defer cancel()
-	defer context.AfterFunc(c.ctx, cancel)()
+	defer context.AfterFunc(c.life.ctx, cancel)()
 	err := call(ctx, c.srv.be.Sessions.(Devices))
 	if errors.Is(err, ErrStale) {
-		c.close(causeOfError(err, "session was taken over by a newer connection"))
+		c.life.close(causeOfError(err, "session was taken over by a newer connection"))
 	}
 	return err
 }
@@ -131,9 +130,7 @@ func (d *Device) key() command.SessionKey {
 // Heard restarts the keep-alive timer, for a packet of the client that has no counterpart in MQTT.
 func (d *Device) Heard() {
 	if c := d.conn.Load(); c != nil {
-		if since := c.waitingSince.Load(); since != 0 {
-			c.waitingSince.CompareAndSwap(since, c.srv.now()+1)
-		}
+		c.keepAlive.Touch(c.srv.now())
 	}
 }
 
@@ -150,20 +147,8 @@ const (
 // Dropped counts and records a message that the server has written and the client does not get. The caller
 // acknowledges it with a failure code, unless it has QoS 0.
 func (d *Device) Dropped(why DeviceDrop) {
-	c := d.conn.Load()
-	if c == nil {
-		return
-	}
-	if why == DeviceTooLarge {
-		c.drop(dropTooLarge)
-	} else {
-		c.srv.CountDropped(string(why), 1)
-	}
-	if r := c.srv.cfg.Recorder; r.On(c.ident.Tenant, nil) {
-		r.Unnamed(&journal.Record{
-			Kind: journal.Dropped, Tenant: c.ident.Tenant, Client: c.ident.ClientID, Reason: string(why),
-			Flags: journal.Summary, Count: 1,
-		})
+	if c := d.conn.Load(); c != nil {
+		c.report.droppedByDevice(why)
 	}
 }
 
@@ -222,11 +207,11 @@ func (c *Conn) changedWill(message []byte, change func(*mqtt.Will) error) ([]byt
 	if err := change(&w); err != nil || w.Topic == "" {
 		return nil, err
 	}
-	if err := checkTopicName(c.lim, w.Topic); err != nil {
+	if err := checkTopicName(c.params.lim, w.Topic); err != nil {
 		return nil, err
 	}
 	if err := c.checkWill(&w); err != nil {
 		return nil, err
 	}
-	return c.will(&w).Message, nil
+	return c.params.will(&w).Message, nil
 }

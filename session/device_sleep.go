@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/internal/journal"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -92,7 +91,7 @@ func (d *Device) waking() bool { return d != nil && d.opt.Wake }
 // beginSleep ends the connection and returns true if a DISCONNECT stands for sleep. Publishes that await their
 // commit are acknowledged first.
 func (c *Conn) beginSleep() bool {
-	d := c.meta.device
+	d := c.params.meta.device
 	if d == nil {
 		return false
 	}
@@ -102,54 +101,33 @@ func (c *Conn) beginSleep() bool {
 		return false
 	}
 	why := causeOf(closeSleep, fmt.Sprint("the client asked to sleep for ", time.Duration(d.sleep.seconds)*time.Second))
-	if c.yielded.Load() {
-		c.closeLocked(why)
+	if c.life.yielded.Load() {
+		c.life.closeLocked(why)
 	} else {
-		c.endLocked(why)
+		c.inbound.endLocked(why)
 	}
 	return true
-}
-
-// wakeOverLocked reports whether the connection is a wake that must fetch nothing more.
-func (c *Conn) wakeOverLocked() bool {
-	d := c.meta.device
-	return d.waking() && (d.opt.Silent || d.wake.answered || c.cursor > d.wake.limit)
-}
-
-// answerWakeLocked writes the PINGRESP of a wake once its deliveries are acknowledged. It goes by the cursor,
-// because an empty page from a replica that lags proves nothing.
-func (c *Conn) answerWakeLocked() {
-	d := c.meta.device
-	if !d.waking() || d.opt.Silent || d.wake.answered || c.cause.kind != 0 || c.held || c.pumping || c.win.Len() > 0 {
-		return
-	}
-	if c.cursor > d.wake.limit || c.cursor > d.wake.end && !c.due && c.replays == nil {
-		d.wake.answered = true
-		c.appendLocked(&mqtt.Pingresp{})
-		c.flushLocked()
-	}
 }
 
 // serveEmptyWake serves a wake for which the shard had nothing to deliver. The connection does not own the
 // session, so it remains a handshake: it waits only for the DISCONNECT, for Config.ConnectTimeout at most.
 func (c *Conn) serveEmptyWake(ack *mqtt.Connack) {
-	if e, ok := c.nc.(interface{ Established() }); ok {
-		e.Established()
-	}
-	_ = c.nc.SetReadDeadline(time.Now().Add(c.srv.cfg.ConnectTimeout))
+	c.established()
+	_ = c.deps.nc.SetReadDeadline(time.Now().Add(c.srv.cfg.ConnectTimeout))
 	ack.SessionPresent = true
 	c.mu.Lock()
-	if c.cause.kind == 0 {
-		c.greeted = true
-		c.appendLocked(ack)
-		if !c.meta.device.opt.Silent {
-			c.appendLocked(&mqtt.Pingresp{})
+	if !c.life.isClosing() {
+		c.life.advanceLocked(connackHeld)
+		c.life.advanceLocked(connackQueued)
+		c.writer.appendLocked(ack)
+		if !c.params.meta.device.opt.Silent {
+			c.writer.appendLocked(&mqtt.Pingresp{})
 		}
-		c.flushLocked()
+		c.writer.flushLocked()
 	}
 	c.mu.Unlock()
-	for !c.closing.Load() {
-		p, err := c.rd.Next()
+	for !c.life.isClosing() {
+		p, err := c.reader.codec.Next()
 		if err != nil {
 			c.readFailed(err)
 			return
@@ -169,13 +147,13 @@ func (d *Device) leave(c *Conn, why cause, info DisconnectInfo) {
 	c.mu.Unlock()
 	if d.conn.Load() == nil {
 		if d.opt.Wake {
-			c.srv.m.wakes.WithLabelValues(wakeRefused).Inc()
+			c.report.wakeRefused()
 		}
 		return
 	}
 	finish := func(err error) {
 		if d.opt.Wake {
-			c.reportWake(why, &w, info.SleepS, err)
+			c.report.wakeEnded(why, &w, info.SleepS, err)
 		}
 		if sleep != nil {
 			sleep.done <- err
@@ -202,31 +180,10 @@ func (d *Device) leave(c *Conn, why cause, info DisconnectInfo) {
 // sleep unless the client itself has disconnected.
 func (d *Device) disconnect(c *Conn, why cause, info DisconnectInfo, empty bool) {
 	info.EndSleep = d.opt.Wake && why.kind == closeClient
-	if !d.opt.Wake && c.cleanStart {
+	if !d.opt.Wake && c.params.cleanStart {
 		info.HasExpiry, info.ExpiryS = true, 0
 	}
-	if (why.kind != closeTakeover || c.yielded.Load()) && (!empty || info.EndSleep) {
+	if (why.kind != closeTakeover || c.life.yielded.Load()) && (!empty || info.EndSleep) {
 		c.srv.be.Sessions.Disconnect(d.ref, info)
-	}
-}
-
-// reportWake counts a wake, and records it unless it has changed nothing. A fleet wakes far more often than it
-// connects, so a wake has at most one record and no event.
-func (c *Conn) reportWake(why cause, w *wake, sleepS uint32, err error) {
-	idle := w.empty || c.meta.device.opt.Silent
-	result, rec := wakeInterrupted, journal.Record{Kind: journal.Woke, Reason: why.kind.String(), Detail: why.msg}
-	switch {
-	case why.kind == closeClient:
-		result = wakeDisconnected
-	case err == nil && idle:
-		result = wakeEmpty
-	case err == nil:
-		result = wakeDelivered
-	case why.kind == closeSleep:
-		rec.Reason, rec.Detail = closeBackend.String(), "the cluster did not confirm the next sleep period"
-	}
-	c.srv.m.wakes.WithLabelValues(result).Inc()
-	if result != wakeEmpty || sleepS != w.sleepS {
-		c.record(&rec)
 	}
 }

@@ -59,7 +59,7 @@ func (d *Device) Register(ctx context.Context, name string) (uint16, error) {
 	if t.Known && !t.ByBroker {
 		return t.ID, nil
 	}
-	if err := checkTopicName(c.lim, name); err != nil {
+	if err := checkTopicName(c.params.lim, name); err != nil {
 		return 0, err
 	}
 	req := TopicRequest{Topic: name, New: t.ID == 0}

@@ -17,12 +17,12 @@ const drainTick = 100 * time.Millisecond
 func (c *Conn) sendAway(k closeKind, msg string) {
 	why := causeOf(k, msg)
 	if c.srv.cfg.Redirect != nil {
-		why.server = c.srv.cfg.Redirect(c.meta)
+		why.server = c.srv.cfg.Redirect(c.params.meta)
 	}
 	if why.server != "" {
 		why.code = mqtt.UseAnotherServer
 	}
-	c.end(why)
+	c.inbound.end(why)
 }
 
 // Drain turns new clients away and disconnects the others at rate per second, until
@@ -46,7 +46,7 @@ func (s *Server) Drain(ctx context.Context, rate int) error {
 			if credit < 1 {
 				break
 			}
-			if !c.closing.Load() && !c.leaving.Load() {
+			if !c.life.isEnding() {
 				credit--
 				c.sendAway(closeDrain, "node is drained")
 			}
@@ -86,7 +86,7 @@ func (s *Server) Stop(ctx context.Context) error {
 	for _, c := range all {
 		c.sendAway(closeShutdown, "node is stopping")
 	}
-	s.wheel.stop()
+	s.wheel.Stop()
 	done := make(chan struct{})
 	go func() {
 		s.wg.Wait()
@@ -98,7 +98,7 @@ func (s *Server) Stop(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 	for _, c := range all {
-		_ = c.nc.Close()
+		_ = c.deps.nc.Close()
 	}
 	<-done
 	return ctx.Err()

@@ -15,7 +15,7 @@ import (
 func TestDenialsCannotFloodTheEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		got := 0
-		s := &Server{start: time.Now(), ev: &events{tap: func(string, []zap.Field) { got++ }}}
+		s := &node{start: time.Now(), ev: &events{tap: func(string, []zap.Field) { got++ }}}
 		deny := func(tenant, client string, topics, want int) {
 			t.Helper()
 			got = 0
@@ -40,7 +40,7 @@ func TestDenialsCannotFloodTheEvents(t *testing.T) {
 func TestRejectedEventHidesTheErrorOfALoginService(t *testing.T) {
 	core, logs := observer.New(zap.InfoLevel)
 	var message string
-	s := &Server{m: newMetrics(nil), ev: &events{lg: zap.New(core), quota: map[event]*eventQuota{}}}
+	s := &node{m: newMetrics(nil), ev: &events{lg: zap.New(core), quota: map[event]*eventQuota{}}}
 	s.ev.tap = func(_ string, fields []zap.Field) {
 		for _, f := range fields {
 			if f.Key == "err" {
@@ -48,7 +48,7 @@ func TestRejectedEventHidesTheErrorOfALoginService(t *testing.T) {
 			}
 		}
 	}
-	s.rejected(&Conn{srv: s}, "unavailable", authError(errors.New("dial login.internal: refused")))
+	(&reporter{node: s, params: &connParams{}}).connectRefused("unavailable", authError(errors.New("dial login.internal: refused")))
 	if !strings.Contains(message, "could not be checked") || strings.Contains(message, "login.internal") {
 		t.Errorf("the event says %q", message)
 	}

@@ -57,11 +57,11 @@ func (c *Conn) hold() error {
 		}
 		err := c.srv.lack()
 		switch {
-		case err == nil && waited && c.gaveUp():
+		case err == nil && waited && c.reader.gaveUp():
 			return errGone
 		case err == nil:
 			return nil
-		case time.Now().After(end), !c.sleep(holdPoll):
+		case time.Now().After(end), !c.life.sleep(holdPoll):
 			return err
 		}
 	}
@@ -70,46 +70,15 @@ func (c *Conn) hold() error {
 // errGone ends a CONNECT whose client has not waited.
 var errGone = fmt.Errorf("%w: the client disconnected while its CONNECT was waiting", ErrUnavailable)
 
-// hungUp reports whether the client has closed the connection. It may have a newer one by now, which must keep
-// the session. What it has sent after its CONNECT is kept for the reader.
-func (c *Conn) hungUp() bool {
-	b := make([]byte, 1<<10)
-	for range probeReads {
-		_ = c.nc.SetReadDeadline(time.Now().Add(probeTime))
-		n, err := c.nc.Read(b)
-		if c.early = append(c.early, b[:n]...); err != nil {
-			return !isTimeout(err)
-		}
-	}
-	return false
-}
-
-// abandoned reports whether the client has given up a CONNECT that was delayed: by the node's startup, in the
-// listen backlog or by the login. A client that publishes and closes never meant to wait for its CONNACK.
-func (c *Conn) abandoned() bool {
-	age := time.Since(c.meta.AcceptedAt)
-	if tcp, ok := c.nc.(interface{ IdleTime() time.Duration }); ok {
-		age = max(age, tcp.IdleTime())
-	}
-	return age > abandonAfter && c.meta.device == nil && c.gaveUp()
-}
-
-// gaveUp reports whether the client has closed the connection without a PUBLISH.
-func (c *Conn) gaveUp() bool {
-	return c.hungUp() && c.rd.CountAhead(mqtt.TypePublish, c.early) == 0
-}
-
 // yieldPlace gives the place of a handshake to the next one if its session's shard is long in answering. As
 // many may wait so as there are places; one more closes. The function that it returns ends that.
 func (c *Conn) yieldPlace() (end func()) {
 	t := time.AfterFunc(placeTime, func() {
 		if !c.srv.yielded(c) {
-			c.close(cause{kind: closeRejected, msg: "too many clients are waiting for an unavailable shard"})
+			c.life.close(cause{kind: closeRejected, msg: "too many clients are waiting for an unavailable shard"})
 			return
 		}
-		if e, ok := c.nc.(interface{ Established() }); ok {
-			e.Established()
-		}
+		c.established()
 	})
 	return func() {
 		t.Stop()
@@ -136,6 +105,6 @@ func (s *Server) settled(c *Conn) {
 
 // turnAway ends a handshake for a reason that passes: without CONNACK.
 func (c *Conn) turnAway(err error) {
-	c.srv.rejected(c, rejectLabel(err), err)
-	c.close(cause{kind: closeRejected, msg: err.Error()})
+	c.report.connectRefused(rejectLabel(err), err)
+	c.life.close(cause{kind: closeRejected, msg: err.Error()})
 }

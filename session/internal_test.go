@@ -1,10 +1,8 @@
 package session
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"net"
 	"runtime"
 	"slices"
 	"testing"
@@ -14,70 +12,11 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
-	"pgregory.net/rapid"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session/qos"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
-
-// What goes in comes out, in order, whatever is taken, referenced or sealed.
-func TestOutboxKeepsOrder(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
-		pool := newChunkPool()
-		o := outbox{pool: pool}
-		var want, got []byte
-		write := func() {
-			b := o.take()
-			if b.one != nil {
-				got = append(got, b.one.b...)
-			}
-			for _, s := range b.segs {
-				got = append(got, s...)
-			}
-			b.release(pool)
-			o.written()
-		}
-		for i := range rapid.IntRange(1, 60).Draw(rt, "n") {
-			size := rapid.SampledFrom([]int{1, 10, 500, 3000, 9000, 20000}).Draw(rt, "size")
-			p := bytes.Repeat([]byte{byte(i)}, size)
-			want = append(want, p...)
-			if rapid.Bool().Draw(rt, "ref") {
-				o.ref(p)
-			} else {
-				o.commit(append(o.grow(size), p...))
-			}
-			if o.bytes != len(want)-len(got) {
-				rt.Fatalf("counts %d, holds %d", o.bytes, len(want)-len(got))
-			}
-			if rapid.Bool().Draw(rt, "write") {
-				write()
-			}
-		}
-		if o.pending() {
-			write()
-		}
-		if !bytes.Equal(want, got) || o.bytes != 0 || o.pending() {
-			rt.Fatalf("wrote %d bytes, want %d; %d left", len(got), len(want), o.bytes)
-		}
-	})
-}
-
-func TestOutboxDiscardKeepsWhatIsTaken(t *testing.T) {
-	o := outbox{pool: newChunkPool()}
-	o.commit(append(o.grow(3), "abc"...))
-	b := o.take()
-	o.commit(append(o.grow(3), "def"...))
-	o.ref(make([]byte, 5000))
-	o.discard()
-	if o.pending() || o.bytes != 3 || string(b.one.b) != "abc" {
-		t.Errorf("%v %d %q", o.pending(), o.bytes, b.one.b)
-	}
-	o.written()
-	if o.bytes != 0 {
-		t.Errorf("%d bytes", o.bytes)
-	}
-}
 
 // Every event is limited by itself, and what was left out is told.
 func TestEventsAreThrottled(t *testing.T) {
@@ -187,40 +126,6 @@ func TestConfigValidate(t *testing.T) {
 	}
 }
 
-// The wheel asks a connection when it may be late, however far that is, and
-// forgets it when told.
-func TestWheelTurns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := NewServer(DefaultConfig(), Backend{}, nil, nil)
-		var conns []*Conn
-		for i := range 400 { // 1 s to 400 s: more than one turn
-			a, b := net.Pipe()
-			defer func() { _ = a.Close() }()
-			c := &Conn{srv: s, nc: b, keepAlive: time.Duration(i+1) * time.Second, out: outbox{pool: s.chunks}, cancel: func() {}}
-			c.waitingSince.Store(1)
-			conns = append(conns, c)
-			s.wheel.add(c, int64(c.keepAlive*3/2))
-			s.wheel.add(c, 0) // already there
-		}
-		s.wheel.remove(conns[99])
-		s.wheel.remove(conns[99])
-		for i := range 2 * 400 {
-			time.Sleep(time.Second)
-			now := time.Duration(i+1) * time.Second
-			for k, c := range conns {
-				late := now - c.keepAlive*3/2
-				if k != 99 && late > wheelTick && !c.closing.Load() || late < 0 && c.closing.Load() {
-					t.Fatalf("after %v: keep-alive %v, closing %v", now, c.keepAlive, c.closing.Load())
-				}
-			}
-		}
-		synctest.Wait()
-		if conns[99].closing.Load() || s.wheel.count != 0 || s.wheel.running {
-			t.Errorf("%v, %d left, running %v", conns[99].closing.Load(), s.wheel.count, s.wheel.running)
-		}
-	})
-}
-
 func TestRemaining(t *testing.T) {
 	for _, tc := range []struct {
 		expiry uint32
@@ -239,30 +144,30 @@ func TestRemaining(t *testing.T) {
 
 // A completion that is called twice, against the contract, harms nobody.
 func TestCompletionCalledTwice(t *testing.T) {
-	s := NewServer(DefaultConfig(), Backend{}, nil, nil)
-	c := &Conn{srv: s, version: mqtt.V311, out: outbox{pool: s.chunks}, held: true, in: qos.NewInbound(10, 10)}
-	done := s.completion(c, c.acks.Add(owed{Ack: qos.Ack{Kind: qos.Puback, PacketID: 1}}), owed{Ack: qos.Ack{Kind: qos.Puback, PacketID: 1}})
+	c := newParts(t, mqtt.V311, 1)
+	in := &inbound{deps: &c.deps, writer: &c.writer}
+	in.attachLocked(nil)
+	done := in.completion(in.acks.Add(owed{Ack: qos.Ack{Kind: qos.Puback, PacketID: 1}}), owed{Ack: qos.Ack{Kind: qos.Puback, PacketID: 1}})
 	done(Outcome{})
 	done(Outcome{Err: ErrUnavailable})
-	if c.cause.kind != 0 || c.out.bytes != 4 {
-		t.Errorf("%+v, %d bytes", c.cause, c.out.bytes)
+	if c.life.isClosing() || c.writer.out.Len() != 4 {
+		t.Errorf("%+v, %d bytes", c.life.cause, c.writer.out.Len())
 	}
 }
 
 // TestNoDisconnectBeforeConnack: who loses the session before the CONNACK has left hears nothing.
 // v5:MQTT-3.14.0-1
 func TestNoDisconnectBeforeConnack(t *testing.T) {
-	s := NewServer(DefaultConfig(), Backend{}, nil, nil)
 	for _, welcomed := range []bool{false, true} {
-		nc, _ := net.Pipe()
-		c := &Conn{srv: s, nc: nc, version: mqtt.V5, out: outbox{pool: s.chunks}, cancel: func() {}, greeted: true, writing: true} // as if a writer were about to begin
-		c.appendLocked(&mqtt.Connack{})
+		c := newParts(t, mqtt.V5, 1)
+		c.life.advanceLocked(connackQueued)
+		c.writer.writing = true // as if the goroutine were about to begin
+		c.writer.appendLocked(&mqtt.Connack{})
 		if welcomed {
-			b, _ := c.takeBatch()
-			b.release(s.chunks)
+			c.writer.takeBatch()
 		}
-		c.close(causeOf(closeTakeover, "taken over"))
-		if _, more := c.takeBatch(); more != welcomed {
+		c.life.close(causeOf(closeTakeover, "taken over"))
+		if _, more := c.writer.takeBatch(); more != welcomed {
 			t.Errorf("CONNACK sent: %v, DISCONNECT: %v", welcomed, more)
 		}
 	}
@@ -272,24 +177,24 @@ func TestNoDisconnectBeforeConnack(t *testing.T) {
 func TestNobodyIsMissed_I27(t *testing.T) {
 	s := NewServer(DefaultConfig(), Backend{}, nil, nil)
 	attach := func(id string) *Conn {
-		c := &Conn{srv: s, ref: command.SessionRef{SessionKey: command.SessionKey{ClientID: id}, Epoch: 1}}
-		s.reg.begin(c.ref.SessionKey)
-		s.reg.attach(c.ref.SessionKey, c)
+		c := &Conn{srv: s, params: connParams{ref: command.SessionRef{SessionKey: command.SessionKey{ClientID: id}, Epoch: 1}}}
+		s.reg.begin(c.params.ref.SessionKey)
+		s.reg.attach(c.params.ref.SessionKey, c)
 		return c
 	}
 	for i := range 1000 {
 		attach(fmt.Sprint(i))
 	}
 	for i := range 2000 {
-		c := &Conn{srv: s, ref: command.SessionRef{SessionKey: command.SessionKey{ClientID: "c"}, Epoch: uint64(i + 1)}}
+		c := &Conn{srv: s, params: connParams{ref: command.SessionRef{SessionKey: command.SessionKey{ClientID: "c"}, Epoch: uint64(i + 1)}}}
 		s.handshakes[c] = struct{}{}
-		s.reg.begin(c.ref.SessionKey)
+		s.reg.begin(c.params.ref.SessionKey)
 		found := make(chan bool)
 		go func() { found <- slices.Contains(s.conns(), c) }()
 		for range i % 100 {
 			runtime.Gosched()
 		}
-		s.reg.attach(c.ref.SessionKey, c)
+		s.reg.attach(c.params.ref.SessionKey, c)
 		s.pendingDone(c)
 		if !<-found {
 			t.Fatalf("a connection was missed, try %d", i)
@@ -300,8 +205,8 @@ func TestNobodyIsMissed_I27(t *testing.T) {
 // TestLocalIDsMoveWithTheEpoch_I17: the packet ids of what belongs to the connection begin elsewhere than on the last one, also where the first such
 // message finds no room.
 func TestLocalIDsMoveWithTheEpoch_I17(t *testing.T) {
-	s := NewServer(DefaultConfig(), Backend{}, nil, nil)
-	c := &Conn{srv: s, version: mqtt.V311, out: outbox{pool: s.chunks}, durable: true, win: qos.NewWindow(1), ref: command.SessionRef{Epoch: 1}}
+	c := &newParts(t, mqtt.V311, 1).sender
+	c.params.durable = true
 	pid, err := c.win.Send(1, 1)
 	if err != nil {
 		t.Fatal(err)

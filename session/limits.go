@@ -63,7 +63,7 @@ func (s *Server) Limits() Limits { return *s.limits.Load() }
 func (s *Server) ListenerConnections() map[string]int {
 	out := map[string]int{}
 	for _, c := range s.reg.all() {
-		out[c.meta.Listener]++
+		out[c.params.meta.Listener]++
 	}
 	return out
 }
@@ -88,34 +88,6 @@ type Seat interface {
 	Leave()
 }
 
-// takeSeat takes a place in the client's tenant, and lowers the packet size to that of the tenant.
-func (c *Conn) takeSeat(ack *mqtt.Connack) (err error) {
-	if c.srv.cfg.Quotas == nil {
-		return nil
-	}
-	if c.seat, err = c.srv.cfg.Quotas.Enter(c.ctx, &c.ident); err != nil {
-		return err
-	}
-	if size := c.seat.Limits()[command.ClientPacketSize]; size != 0 && size < uint64(ack.MaximumPacketSize) {
-		ack.MaximumPacketSize = uint32(size)
-	}
-	return nil
-}
-
-func (c *Conn) leaveSeat() {
-	if c.seat != nil && !planted("place-never-freed") {
-		c.countPublished()
-		c.seat.Leave()
-	}
-}
-
-func (c *Conn) countPublished() {
-	if c.published > 0 {
-		c.seat.Count(c.published, c.publishedBytes)
-		c.published, c.publishedBytes = 0, 0
-	}
-}
-
 // subscriptionRoom returns how many new filters of these packets the session and its tenant may have.
 func (c *Conn) subscriptionRoom(packets []*mqtt.Subscribe) int {
 	fresh := 0
@@ -127,8 +99,8 @@ func (c *Conn) subscriptionRoom(packets []*mqtt.Subscribe) int {
 		}
 	}
 	room := min(fresh, c.srv.limits.Load().MaxSubscriptions-c.filters.Len())
-	if c.seat == nil || room <= 0 {
+	if c.inbound.seat == nil || room <= 0 {
 		return room
 	}
-	return c.seat.Subscribe(c.ctx, room)
+	return c.inbound.seat.Subscribe(c.life.ctx, room)
 }

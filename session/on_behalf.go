@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
@@ -35,18 +34,18 @@ func (s *Server) SubscribeClient(ctx context.Context, ref command.SessionRef, re
 	}
 	defer c.releaseFilters()
 	defer c.actFor(origin)()
-	sub, err := s.subscription(c.lim, req)
+	sub, err := s.subscription(c.params.lim, req)
 	if err != nil {
 		return Granted{}, err
 	}
-	if c.bridge {
+	if c.params.bridge {
 		sub.NoLocal, sub.RetainAsPublished = !isShare(sub.Filter), true
 	}
-	if err := s.Authorize(ctx, &c.ident, &sub); err != nil {
+	if err := s.Authorize(ctx, &c.params.ident, &sub); err != nil {
 		return Granted{}, err
 	}
 	packets := []*mqtt.Subscribe{{Filters: []mqtt.SubscribeFilter{req.SubscribeFilter}}}
-	if !c.reserveReplay(c.replayBudget(packets), &sub) {
+	if !c.reserveReplay(c.scheduler.replayBudget(packets), &sub) {
 		return Granted{}, ErrRefused(mqtt.QuotaExceeded, tooManyReplays)
 	}
 	if c.subscriptionRoom(packets) <= 0 && !c.filters.Has(sub.Filter) {
@@ -57,11 +56,11 @@ func (s *Server) SubscribeClient(ctx context.Context, ref command.SessionRef, re
 	if granted == nil {
 		return Granted{}, ErrStale
 	}
-	replays := c.subscribed(subs, granted)
-	if !c.beginReplays(replays) {
+	replays := c.scheduler.subscribed(subs, granted)
+	if !c.scheduler.beginReplays(replays) {
 		return Granted{}, ErrStale
 	}
-	c.releaseReplays(replays)
+	c.scheduler.releaseReplays(replays)
 	return granted[0], granted[0].Err()
 }
 
@@ -115,14 +114,14 @@ func (s *Server) SuspendDelivery(ctx context.Context, ref command.SessionRef, ch
 	defer c.releaseFilters()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(c.ctx, cancel)()
-	c.blockPump(true)
-	defer c.blockPump(false)
+	defer context.AfterFunc(c.life.ctx, cancel)()
+	c.scheduler.suspend(true)
+	defer c.scheduler.suspend(false)
 	var sentTo uint64
 	err = insist(ctx, func() error {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if sentTo = c.win.SentTo(); c.pumping {
+		if sentTo = c.sender.win.SentTo(); c.scheduler.pumping {
 			return context.DeadlineExceeded
 		}
 		return nil
@@ -131,45 +130,31 @@ func (s *Server) SuspendDelivery(ctx context.Context, ref command.SessionRef, ch
 		err = change(ctx, sentTo)
 	}
 	switch {
-	case err != nil && c.closing.Load():
+	case err != nil && c.life.isClosing():
 		return ErrStale
 	case errors.Is(err, ErrUnavailable):
-		c.close(causeOfError(err, "a change to the session queue could not be committed"))
+		c.life.close(causeOfError(err, "a change to the session queue could not be committed"))
 	}
 	return err
-}
-
-// blockPump makes the pump exit after its current page, or lets it run again. The caller has taken the filters,
-// so no review clears the flag in between. A pump that was waiting for a review finds that out again.
-func (c *Conn) blockPump(block bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.review.awaited = block
-	c.wantPumpLocked()
 }
 
 // borrow finds the connection of an epoch and takes its filters. The caller must release them. Unlike
 // takeFilters, it gives up when the connection closes, because the teardown keeps the filters.
 func (s *Server) borrow(ctx context.Context, ref command.SessionRef) (*Conn, error) {
 	c := s.reg.find(ref.SessionKey)
-	if c == nil || c.ref.Epoch != ref.Epoch {
+	if c == nil || c.params.ref.Epoch != ref.Epoch {
 		return nil, ErrStale
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.review.free == nil {
-		c.review.free = sync.NewCond(&c.mu)
-	}
 	defer context.AfterFunc(ctx, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.review.free.Broadcast()
+		c.life.broadcastLocked()
 	})()
-	for c.review.taken && c.cause.kind == 0 && ctx.Err() == nil {
-		c.review.free.Wait()
-	}
+	c.life.waitLocked(func() bool { return c.review.taken && !c.life.isClosing() && ctx.Err() == nil })
 	switch {
-	case c.cause.kind != 0:
+	case c.life.isClosing():
 		return nil, ErrStale
 	case ctx.Err() != nil:
 		return nil, ctx.Err()

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
+	"github.com/flotilla-mqtt/flotilla/session/internal/outbox"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -42,25 +43,21 @@ func isLost(content io.ReaderAt) bool {
 func (s *Server) DisconnectEvicted() {
 	for _, c := range s.reg.all() {
 		c.mu.Lock()
-		if c.out.hasLost() || c.queue.hasLost() {
-			c.closeLocked(causeOf(closeSlow, lostPayload))
+		if c.writer.out.HasContent(isLost) || c.scheduler.local.hasLost() {
+			c.life.closeLocked(causeOf(closeSlow, lostPayload))
 		}
 		c.mu.Unlock()
 	}
 }
 
-func (o *outbox) hasLost() bool {
-	return isLost(o.takenContent) || slices.ContainsFunc(o.before, func(b batch) bool { return isLost(b.content) })
-}
-
-func (p *pending) hasLost() bool {
+func (p *localQueue) hasLost() bool {
 	return slices.ContainsFunc(p.list[p.head:], func(q queued) bool { return isLost(q.m.Content) })
 }
 
 // validText reports whether a payload outside of memory is UTF-8. A discarded payload passes, so that the
 // backend refuses it for the true reason.
 func validText(content io.ReaderAt, size int) bool {
-	buf := make([]byte, min(size, pieceBytes))
+	buf := make([]byte, min(size, outbox.PieceBytes))
 	for off := 0; off < size; {
 		b := buf[:min(len(buf), size-off)]
 		if n, _ := content.ReadAt(b, int64(off)); n < len(b) {

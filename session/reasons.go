@@ -36,12 +36,6 @@ type cause struct {
 	// code is what a v5 client is told in DISCONNECT; Success for nothing.
 	code       mqtt.ReasonCode
 	clientCode mqtt.ReasonCode // of the client's own DISCONNECT
-	// msg is for the client and the log, err for the log alone: what is behind
-	// it concerns nobody outside.
-	msg string
-	err error
-	// server is where the client is sent instead (0x9C).
-	server string
 	// The client changed its session expiry at DISCONNECT.
 	hasExpiry bool
 	expiryS   uint32
@@ -50,6 +44,12 @@ type cause struct {
 	barred bool
 	// halfClosed says that the client has stopped sending, and may still read its acknowledgements.
 	halfClosed bool
+	// msg is for the client and the log, err for the log alone: what is behind
+	// it concerns nobody outside.
+	msg string
+	err error
+	// server is where the client is sent instead (0x9C).
+	server string
 }
 
 // causeOf returns the cause of a kind with its usual code.
@@ -57,39 +57,12 @@ func causeOf(k closeKind, msg string) cause { return cause{kind: k, code: k.code
 
 // String is the label of connections_closed_total and of the log.
 func (k closeKind) String() string {
-	switch k {
-	case closeClient:
-		return "client"
-	case closeNetwork:
-		return "network"
-	case closeProtocol:
-		return "protocol"
-	case closeKeepAlive:
-		return "keep_alive"
-	case closeTakeover:
-		return "takeover"
-	case closeAdmin:
-		return "admin"
-	case closeDrain:
-		return "drain"
-	case closeShutdown:
-		return "shutdown"
-	case closeSlow:
-		return "slow"
-	case closeBackend:
-		return "unavailable"
-	case closeRefused:
-		return "refused"
-	case closeAuth:
-		return "auth"
-	case closeRejected:
-		return "rejected"
-	case closePanic:
-		return "panic"
-	case closeSleep:
-		return "sleep"
-	}
-	return "open"
+	return [...]string{
+		"open", closeClient: "client", closeNetwork: "network", closeProtocol: "protocol", closeKeepAlive: "keep_alive",
+		closeTakeover: "takeover", closeAdmin: "admin", closeDrain: "drain", closeShutdown: "shutdown", closeSlow: "slow",
+		closeBackend: "unavailable", closeRefused: "refused", closeAuth: "auth", closeRejected: "rejected",
+		closePanic: "panic", closeSleep: "sleep",
+	}[k]
 }
 
 // code is the DISCONNECT code of a kind. Success sends none: what passes by itself (a drain, a stop, a

@@ -10,14 +10,14 @@ import (
 // that the listener or the identity selects. The client has sent no CONNECT, so it has no client ID, and identity
 // is only what it claims.
 func (s *Server) RefuseKey(meta Meta, identity string) {
-	c := &Conn{srv: s, meta: meta}
+	rp := &reporter{node: &s.node, params: &connParams{meta: meta}}
 	var u *command.User
 	if s.cfg.Directory != nil {
-		c.ident.Tenant, identity, u = s.cfg.Directory.FindIdentity(s.cfg.ListenerTenants[meta.Listener], identity)
+		rp.params.ident.Tenant, identity, u = s.cfg.Directory.FindIdentity(s.cfg.ListenerTenants[meta.Listener], identity)
 	}
-	c.ident.Username = (&Credentials{Username: identity}).refusedName()
-	s.m.auth.WithLabelValues("transport", "denied").Inc()
-	s.rejected(c, "auth", errors.New("the DTLS handshake failed: "+whyNoKey(u)))
+	rp.params.ident.Username = (&Credentials{Username: identity}).refusedName()
+	rp.keyRefused()
+	rp.connectRefused("auth", errors.New("the DTLS handshake failed: "+whyNoKey(u)))
 }
 
 // whyNoKey returns the cause of a failed handshake for the user that its identity names. u may be nil.

@@ -76,9 +76,9 @@ func (r *registry) attach(key command.SessionKey, c *Conn) (old *Conn, code mqtt
 	e := s.m[key]
 	e.pending--
 	switch {
-	case c.ref.Epoch <= e.kicked:
+	case c.params.ref.Epoch <= e.kicked:
 		code = e.kickCode
-	case e.live != nil && e.live.ref.Epoch > c.ref.Epoch:
+	case e.live != nil && e.live.params.ref.Epoch > c.params.ref.Epoch:
 		code = mqtt.SessionTakenOver
 	default:
 		old, e.live = e.live, c
@@ -132,7 +132,7 @@ func (r *registry) superseded(key command.SessionKey, epoch uint64, code mqtt.Re
 		e.kicked, e.kickCode = epoch, code
 		s.m[key] = e
 	}
-	if e.live != nil && e.live.ref.Epoch <= epoch {
+	if e.live != nil && e.live.params.ref.Epoch <= epoch {
 		return e.live
 	}
 	return nil
@@ -160,7 +160,7 @@ func (r *registry) page(tenant, after string, limit int) []*Conn {
 	if limit <= 0 {
 		return nil
 	}
-	byID := func(a, b *Conn) int { return strings.Compare(a.ref.ClientID, b.ref.ClientID) }
+	byID := func(a, b *Conn) int { return strings.Compare(a.params.ref.ClientID, b.params.ref.ClientID) }
 	var out []*Conn
 	bound := "" // ids at or above it cannot be in the page any more
 	for i := range r.shards {
@@ -175,11 +175,43 @@ func (r *registry) page(tenant, after string, limit int) []*Conn {
 				slices.SortFunc(out, byID)
 				clear(out[limit:])
 				out = out[:limit]
-				bound = out[limit-1].ref.ClientID
+				bound = out[limit-1].params.ref.ClientID
 			}
 		}
 		s.mu.Unlock()
 	}
 	slices.SortFunc(out, byID)
 	return out[:min(limit, len(out))]
+}
+
+// replace makes c the live connection of its session on this node. It reports the end of the previous
+// connection before c can report anything. It returns false if c is superseded already; c is closed then.
+func (r *registry) replace(c *Conn) bool {
+	c.report.presence.mu.Lock()
+	defer c.report.presence.mu.Unlock()
+	old, code := r.attach(c.params.ref.SessionKey, c)
+	if code != 0 {
+		c.life.close(causeOfCode(code, "session taken over while connecting"))
+		return false
+	}
+	if old != nil {
+		old.takenOver("local")
+	}
+	return true
+}
+
+// takenOver closes the connection that lost its session to another one, and reports its end. It does not wait
+// for the teardown, which a client that does not read can delay.
+func (c *Conn) takenOver(scope string) {
+	c.report.presence.mu.Lock()
+	defer c.report.presence.mu.Unlock()
+	if c.params.meta.device.waking() { // a client that repeats its PINGREQ or connects is no takeover worth an event
+		c.life.close(causeOf(closeTakeover, "the client connected or woke again"))
+	}
+	if !c.life.isClosing() {
+		c.report.takenOver(scope)
+		c.life.close(causeOf(closeTakeover, "another connection took over the session"))
+	}
+	why := c.life.closeCause()
+	c.report.disconnectedLocked(&why)
 }

@@ -34,12 +34,13 @@ func TestReplayChangesItsKindWhileItWaits(t *testing.T) {
 
 // The position of a replay is a topic in the session's record, so only few of many replays may have one.
 func TestFewReplaysHaveAPosition(t *testing.T) {
-	c := new(Conn)
+	sc := &newParts(t, 0, 1).scheduler
+	c := &sc.retained
 	for i := range 5000 {
-		c.addReplayLocked(&replay{sub: command.Subscription{Filter: strconv.Itoa(i)}, inbox: true})
+		c.add(&replay{sub: command.Subscription{Filter: strconv.Itoa(i)}, inbox: true})
 	}
 	c.replays.width = replayWidth
-	for begun := 0; c.replays != nil; c.replayed() {
+	for begun := 0; c.replays != nil; sc.replayed() {
 		c.replays.take(c.replays.first(replayToInbox))
 		for _, r := range c.replays.busy { // each has two pages
 			if r.after == "" {
@@ -47,7 +48,7 @@ func TestFewReplaysHaveAPosition(t *testing.T) {
 			} else {
 				r.next, begun = "", begun-1
 			}
-			c.pagedLocked(r)
+			c.advance(r)
 		}
 		if begun > 2*replayWidth {
 			t.Fatalf("%d replays have a position, want at most %d", begun, 2*replayWidth)

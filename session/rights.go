@@ -5,7 +5,6 @@ import (
 	"context"
 	"reflect"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -102,16 +101,13 @@ func (s *Server) IdentityOf(key command.SessionKey) *Identity {
 	if c == nil {
 		return nil
 	}
-	return &Identity{Principal: c.ident.Principal, ClientID: c.ident.ClientID, Addr: c.ident.Addr}
+	return &Identity{Principal: c.params.ident.Principal, ClientID: c.params.ident.ClientID, Addr: c.params.ident.Addr}
 }
 
 // review says how far a connection has been held against the rights. Conn.mu guards it.
 type review struct {
-	passed  *enforced  // the last rights that allowed the user and all filters
-	free    *sync.Cond // wakes the reader that waits for the filters
-	denied  []uint64   // the next Ack.Denied; the pump owns it
-	taken   bool       // a goroutine is changing Conn.filters
-	awaited bool       // the pump waits until the connection has passed
+	passed *enforced // the last rights that allowed the user and all filters
+	taken  bool      // a goroutine is changing Conn.filters
 }
 
 // takeFilters waits until the caller alone may use Conn.filters. That right is not a lock, because it lasts
@@ -119,12 +115,7 @@ type review struct {
 func (c *Conn) takeFilters() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.review.taken {
-		if c.review.free == nil {
-			c.review.free = sync.NewCond(&c.mu)
-		}
-		c.review.free.Wait()
-	}
+	c.life.waitLocked(func() bool { return c.review.taken })
 	c.review.taken = true
 }
 
@@ -133,9 +124,7 @@ func (c *Conn) releaseFilters() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.review.taken = false
-	if c.review.free != nil {
-		c.review.free.Broadcast()
-	}
+	c.life.broadcastLocked()
 	c.reviewLocked()
 }
 
@@ -143,38 +132,39 @@ func (c *Conn) releaseFilters() {
 func (c *Conn) reviewLocked() {
 	r := c.srv.rights.Load()
 	switch {
-	case r == c.review.passed || c.cause.kind != 0 || c.held: // a handshake looks by itself
+	case r == c.review.passed || c.life.isClosing() || c.life.holdsConnackLocked(): // a handshake looks by itself
 		return
-	case c.barredBy(r) != NoBar:
-		c.closeLocked(c.barredBy(r).cause())
+	case c.params.barredBy(r) != NoBar:
+		c.life.closeLocked(c.params.barredBy(r).cause())
 		return
 	case c.review.taken:
 		return
 	}
 	var lost []string
 	for f := range c.filters.All() {
-		if !r.grants(&c.ident, f) {
+		if !r.grants(&c.params.ident, f) {
 			lost = append(lost, f)
 		}
 	}
 	if len(lost) > 0 {
 		c.review.taken = true
-		c.startLocked()
+		c.life.startLocked()
 		go c.endFilters(lost)
 		return
 	}
 	c.review.passed = r
-	if c.review.awaited {
-		c.review.awaited = false
-		c.wantPumpLocked()
+	if c.scheduler.suspended {
+		c.scheduler.suspendLocked(false)
 	}
 }
 
+func (c *Conn) passedReviewLocked(r *enforced) bool { return r == c.review.passed }
+
 // endFilters ends subscriptions as an UNSUBSCRIBE does. MQTT has no packet that tells the client.
 func (c *Conn) endFilters(filters []string) {
-	defer c.ended()
+	defer c.life.exited()
 	defer c.releaseFilters()
-	defer c.guard("review")
+	defer c.deps.guard("review")
 	slices.Sort(filters)
 	for len(filters) > 0 {
 		n := part(len(filters), func(i int) string { return filters[i] })
@@ -183,34 +173,19 @@ func (c *Conn) endFilters(filters []string) {
 		}
 		for _, f := range filters[:n] {
 			c.removeLocal(f) // also after a code that refuses, or the next review would begin anew
-			c.srv.notAllowed(askSubscribe, &c.ident, f)
+			c.srv.notAllowed(askSubscribe, &c.params.ident, f)
 		}
 		filters = filters[n:]
 	}
-}
-
-// denyLocked deals with an inbox entry that the rights r withhold, and reports whether the entry is finished.
-// The entry waits until the connection has passed its review. So a disabled user keeps its inbox, and a
-// member leaves its share before it gives messages back.
-func (c *Conn) denyLocked(r *enforced, d *Delivery) (finished bool) {
-	if r != c.review.passed {
-		c.review.awaited = true
-		c.reviewLocked()
-		return false
-	}
-	// Only the shard knows whether the entry is of a share that the session has left.
-	if r != nil && (d.QoS < 2 || !d.Dup) { // v5:MQTT-4.8.2-5
-		c.review.denied = append(c.review.denied, d.Seq)
-	}
-	c.dropCopyLocked(dropDenied, &d.Msg)
-	return true
 }
 
 // rightsFor returns the rights by which a session is resumed. An ended subscription does not come back, so the
 // node first makes sure that it has not missed the rule which allows one.
 func (c *Conn) rightsFor(ctx context.Context, subs []command.Subscription) (*enforced, error) {
 	r, source := c.srv.rights.Load(), c.srv.cfg.RightsSource
-	denied := func(sub command.Subscription) bool { return !r.grants(&c.ident, router.CanonicalFilter(sub.Filter)) }
+	denied := func(sub command.Subscription) bool {
+		return !r.grants(&c.params.ident, router.CanonicalFilter(sub.Filter))
+	}
 	if r == nil || source == nil || !slices.ContainsFunc(subs, denied) {
 		return r, nil
 	}
@@ -244,27 +219,17 @@ type GrantedRules interface {
 	Decide(id *Identity, publish bool, subject []byte) command.Fallback
 }
 
-// endGrantLocked lets the connection end with a grant, in place of an earlier one.
-func (c *Conn) endGrantLocked(g *Grant) {
-	if c.grantTimer != nil {
-		c.grantTimer.Stop()
-	}
-	if g != nil && !g.Until.IsZero() && c.cause.kind == 0 {
-		c.grantTimer = time.AfterFunc(time.Until(g.Until), func() { c.end(causeOfGrant("the login has expired")) })
-	}
-}
-
 // renewGrant takes the grant of a re-authentication, and reports whether the connection goes on. Other rights
 // need a new connection, because subscriptions and will were judged by the old ones.
 func (c *Conn) renewGrant(g *Grant) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	old, next := cmp.Or(c.ident.Grant, &Grant{}), cmp.Or(g, &Grant{})
+	old, next := cmp.Or(c.params.ident.Grant, &Grant{}), cmp.Or(g, &Grant{})
 	if !slices.Equal(old.Groups, next.Groups) || !reflect.DeepEqual(old.Rules, next.Rules) {
-		c.closeLocked(causeOfGrant("the new token has different permissions: reconnect"))
+		c.life.closeLocked(causeOfGrant("the new token has different permissions: reconnect"))
 		return false
 	}
-	c.endGrantLocked(g)
+	c.life.expireGrantLocked(g, &c.inbound)
 	return true
 }
 
@@ -273,14 +238,14 @@ func causeOfGrant(msg string) cause {
 }
 
 // withGrant adds to an encoded will what the node that fires it must know of the client's grant.
-func (c *Conn) withGrant(will, topic []byte) []byte {
-	g := c.ident.Grant
+func (cp *connParams) withGrant(will, topic []byte) []byte {
+	g := cp.ident.Grant
 	if g == nil {
 		return will
 	}
 	kept := command.WillGrant{Groups: g.Groups, HasRules: g.Rules != nil, IssuedAt: max(g.IssuedAt.UnixMilli(), 0)}
 	if kept.HasRules {
-		kept.Verdict = g.Rules.Decide(&c.ident, true, topic)
+		kept.Verdict = g.Rules.Decide(&cp.ident, true, topic)
 	}
 	return kept.Append(will)
 }

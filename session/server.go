@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session/internal/keepalive"
 	"github.com/flotilla-mqtt/flotilla/session/internal/stats"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -33,44 +34,53 @@ type Meta struct {
 	device *Device
 }
 
+// node is the part of a Server that the components of a connection use.
+type node struct {
+	cfg        Config
+	be         Backend
+	confirmer  ReceiveConfirmer // nil unless the backend's Publisher implements it
+	limits     atomic.Pointer[Limits]
+	rights     atomic.Pointer[enforced] // nil until Enforce is called
+	authorizer Authorizer               // decides deliveries until then; nil if it allows everything
+	start      time.Time
+	slow       slowWatch
+
+	ev        *events
+	m         *metrics
+	drops     *dropLog
+	spans     *spans // nil without Config.Spans
+	topics    *stats.Topics
+	denials   recentDenials
+	packetTap atomic.Pointer[PacketTap] // nil unless a live trace runs
+}
+
+func (n *node) init(cfg Config, b Backend, lg *zap.Logger, reg prometheus.Registerer) {
+	n.cfg, n.be, n.ev, n.m, n.start = cfg, b, newEvents(lg), newMetrics(reg), time.Now()
+	if _, all := cfg.Authorizer.(AllowAll); !all {
+		n.authorizer = cfg.Authorizer
+	}
+	n.confirmer, _ = b.Publisher.(ReceiveConfirmer)
+	n.topics, n.drops, n.ev.tap = stats.NewTopics(n.now), newDropLog(n.m.droppedByName), cfg.Events
+	n.recordSpans()
+}
+
 // Server is the broker core of a node. All methods are safe for concurrent use.
 type Server struct {
-	cfg Config
-	be  Backend
-
-	confirmer ReceiveConfirmer // nil unless the backend's Publisher implements it
-
-	ev     *events
-	m      *metrics
-	drops  *dropLog
+	node
 	reg    *registry
 	local  *local
 	shares *shares
-	wheel  *wheel
-	spans  *spans // nil without Config.Spans
-	slow   slowWatch
-	topics *stats.Topics
-	limits atomic.Pointer[Limits]
-	rights atomic.Pointer[enforced] // nil until Enforce is called
-	start  time.Time
-	// checkReceive is false if nobody asks for rights at delivery.
-	checkReceive bool
+	wheel  *keepalive.Wheel
 	// verifies says that user names are verified, so that a session belongs to one.
 	verifies bool
 
-	denials     recentDenials
 	unconnected unconnectedRates
-
-	chunks      *chunkPool
-	completions *sync.Pool
 	fanouts     *sync.Pool
 	origins     sync.Map // of the changes that operators are making, by *Conn; see actFor
 
 	wg     sync.WaitGroup // readers and the wheel
 	live   atomic.Int64   // connections with a session
 	connID atomic.Uint64
-
-	packetTap atomic.Pointer[PacketTap] // nil unless a live trace runs
 
 	mu         sync.Mutex
 	handshakes map[*Conn]struct{} // guarded by mu: not attached yet
@@ -93,28 +103,20 @@ func NewServer(cfg Config, b Backend, lg *zap.Logger, reg prometheus.Registerer)
 		cfg.Authorizer = AllowAll{}
 	}
 	s := &Server{
-		cfg: cfg, be: b, ev: newEvents(lg), m: newMetrics(reg), reg: newRegistry(), local: newLocal(), shares: newShares(),
-		start: time.Now(), chunks: newChunkPool(), fanouts: newFanoutPool(), handshakes: make(map[*Conn]struct{}),
-		waiting: make(map[*Conn]struct{}),
+		reg: newRegistry(), local: newLocal(), shares: newShares(),
+		fanouts: newFanoutPool(), handshakes: make(map[*Conn]struct{}), waiting: make(map[*Conn]struct{}),
 	}
-	_, all := cfg.Authorizer.(AllowAll)
-	s.checkReceive = !all
-	_, all = cfg.Authenticator.(AllowAll)
+	s.init(cfg, b, lg, reg)
+	_, all := cfg.Authenticator.(AllowAll)
 	s.verifies = !all
-	s.completions = newCompletionPool(s)
-	s.confirmer, _ = b.Publisher.(ReceiveConfirmer)
-	s.recordSpans()
-	s.wheel = newWheel(s.now, &s.wg)
-	s.topics = stats.NewTopics(s.now)
-	s.drops = newDropLog(s.m.droppedByName)
-	s.ev.tap = cfg.Events
+	s.wheel = keepalive.NewWheel(s.now, &s.wg)
 	s.SetLimits(cfg.limits())
 	s.lifetime, s.abort = context.WithCancel(context.Background())
 	return s
 }
 
 // now is the monotonic time since the server began, in ns.
-func (s *Server) now() int64 { return int64(time.Since(s.start)) }
+func (n *node) now() int64 { return int64(time.Since(n.start)) }
 
 // Serve takes over a connection and returns at once; the server closes it.
 func (s *Server) Serve(nc net.Conn, meta Meta) {
@@ -128,31 +130,17 @@ func (s *Server) Serve(nc net.Conn, meta Meta) {
 	if meta.Peer == nil {
 		meta.Peer = nc.RemoteAddr()
 	}
-	lim := s.limits.Load()
-	c := &Conn{
-		srv: s, nc: nc, meta: meta, id: s.connID.Add(1), lim: lim,
-		out: outbox{pool: s.chunks},
-		mIn: s.m.bytesIn.WithLabelValues(meta.Listener), mOut: s.m.bytesOut.WithLabelValues(meta.Listener),
-	}
-	c.followMoves()
-	c.rd = mqtt.NewReader(activityReader{c}, lim.packet)
-	c.rd.SetMaxPacketSize(min(lim.MaxPacketSize, lim.packet.MaxConnectSize)) // until it is known who the client is
-	c.vec, _ = nc.(vectorWriter)
-	if w, ok := nc.(writeResumer); ok {
-		c.resumes = true
-		w.ResumeWrites(c.armWrite)
-	}
-	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c := newConn(s, nc, meta)
 	s.mu.Lock()
 	// The port counts handshakes of all listeners. It gives a place back a moment
 	// before this end does, and what it has let in must not fail here.
 	full := len(s.handshakes)-len(s.waiting) >= 2*s.cfg.PendingConnects
 	if s.stopped || full {
 		s.mu.Unlock()
-		c.cancel()
+		c.life.cancel()
 		_ = nc.Close()
 		if full {
-			s.m.rejected.WithLabelValues("pending").Inc()
+			c.report.turnedAway("pending")
 		}
 		return
 	}
@@ -179,22 +167,15 @@ func (s *Server) refusing() bool {
 // Wake says that a session has something new in its inbox. epoch is the one
 // that the machine knows; a connection with another one ignores it.
 func (s *Server) Wake(key command.SessionKey, epoch uint64) {
-	c := s.reg.find(key)
-	if c == nil || c.ref.Epoch != epoch {
-		return
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.due = true
-	if !c.held {
-		c.wantPumpLocked()
+	if c := s.reg.find(key); c != nil && c.params.ref.Epoch == epoch {
+		c.scheduler.wake()
 	}
 }
 
 // EachSession calls f for every session that is connected, in no order.
 func (s *Server) EachSession(f func(command.SessionRef)) {
 	for _, c := range s.reg.all() {
-		f(c.ref)
+		f(c.params.ref)
 	}
 }
 
@@ -207,10 +188,10 @@ func (s *Server) Kick(key command.SessionKey, epoch uint64, reason mqtt.ReasonCo
 		return false
 	}
 	if reason == mqtt.SessionTakenOver {
-		s.takenOver(c, "remote")
+		c.takenOver("remote")
 		return true
 	}
-	c.close(causeOfCode(reason, closedBecause(reason)))
+	c.life.close(causeOfCode(reason, closedBecause(reason)))
 	return true
 }
 
@@ -245,15 +226,9 @@ func (s *Server) conns() []*Conn {
 func (s *Server) CloseAll(reason mqtt.ReasonCode) int {
 	all := s.conns()
 	for _, c := range all {
-		c.close(causeOfCode(reason, closedBecause(reason)))
+		c.life.close(causeOfCode(reason, closedBecause(reason)))
 	}
 	return len(all)
-}
-
-// CountDropped adds to messages_dropped_total what the cluster dropped, so that
-// one metric holds all reasons.
-func (s *Server) CountDropped(reason string, n int) {
-	s.m.droppedByName.WithLabelValues(reason).Add(float64(n))
 }
 
 // Stats are counts of the moment.

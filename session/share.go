@@ -138,12 +138,12 @@ func (s *Server) deliverShare(f *fanout, k shareKey) bool {
 	drop := dropQoS0Slow
 	for i := range f.members {
 		m := &f.members[i]
-		if m.c.withheld(f.m.Topic) {
+		if m.c.deps.withheld(s.rights.Load(), f.m.Topic) {
 			drop = dropDenied
 			continue
 		}
 		f.ids = f.ids[:0]
-		if m.id != 0 && m.c.version == mqtt.V5 {
+		if m.id != 0 && m.c.params.version == mqtt.V5 {
 			f.ids = append(f.ids, m.id)
 		}
 		switch m.push0(f) {
@@ -163,7 +163,7 @@ func (s *Server) deliverShare(f *fanout, k shareKey) bool {
 func (m *shareMember) push0(f *fanout) sendResult {
 	plain := f.m
 	if !m.identify {
-		return m.c.push0(f, m.rap && plain.Retain)
+		return m.c.scheduler.push0(f, m.rap && plain.Retain)
 	}
 	named := *plain
 	named.TellUsername = m.username
@@ -172,7 +172,7 @@ func (m *shareMember) push0(f *fanout) sendResult {
 	clear(f.have[:]) // a packet that was encoded for one form does not serve the other
 	res := sendTooLarge
 	if !outgrown(f.packet(0, false)) {
-		res = m.c.push0(f, m.rap && plain.Retain)
+		res = m.c.scheduler.push0(f, m.rap && plain.Retain)
 	}
 	f.m = plain
 	clear(f.have[:])
@@ -183,11 +183,11 @@ func (m *shareMember) push0(f *fanout) sendResult {
 func outgrown(p *mqtt.Publish) bool { return mqtt.PublishSize(mqtt.V5, p) > mqtt.MaxRemaining }
 
 // passesOn reports whether an entry is too large for this client and may go to another member.
-func (c *Conn) passesOn(d *Delivery, p *mqtt.Publish) bool {
+func (s *sender) passesOn(d *Delivery, p *mqtt.Publish) bool {
 	if !d.Shared {
 		return false
 	}
-	return c.maxPacket != 0 && mqtt.PublishSize(c.version, p) > int(c.maxPacket) || d.Msg.Identify && outgrown(p)
+	return s.params.maxPacket != 0 && mqtt.PublishSize(s.params.version, p) > int(s.params.maxPacket) || d.Msg.Identify && outgrown(p)
 }
 
 // addShare makes c a member of a share on this node. It runs on the reader.
@@ -195,7 +195,7 @@ func (c *Conn) addShare(name, inner string, s *command.Subscription) {
 	c.filters.Add(s.Filter)
 	m := shareMember{c: c, id: s.ID, rap: s.RetainAsPublished, identify: s.Terms.Identify}
 	m.username = s.Terms.Username
-	c.srv.shares.add(shareKey{c.ident.Tenant, name, inner}, m)
+	c.srv.shares.add(shareKey{c.params.ident.Tenant, name, inner}, m)
 }
 
 // innerFilter is what a filter matches: that of a shared subscription without
@@ -220,7 +220,7 @@ func (c *Conn) upgradeFilters(ctx context.Context, old []command.Subscription, r
 		filter := router.CanonicalFilter(sub.Filter)
 		err := errors.Join(router.CheckFilter(filter, 0, 0), router.UnsupportedFilter(filter))
 		if err != nil {
-			c.logRefusedFilter(sub.Filter, err.Error())
+			c.report.logRefusedFilter(sub.Filter, err.Error())
 		} else if !c.filters.Has(filter) && c.maySubscribe(rights, filter, sub.QoS) {
 			shares = append(shares, command.Subscription{
 				Filter: filter, QoS: sub.QoS, RetainAsPublished: sub.RetainAsPublished, RetainHandling: 2, ID: sub.ID,
@@ -233,7 +233,7 @@ func (c *Conn) upgradeFilters(ctx context.Context, old []command.Subscription, r
 	}
 	for len(filters) > 0 {
 		n := part(len(filters), func(i int) string { return filters[i] })
-		if _, err := c.srv.be.Sessions.Unsubscribe(ctx, c.ref, filters[:n]); err != nil {
+		if _, err := c.srv.be.Sessions.Unsubscribe(ctx, c.params.ref, filters[:n]); err != nil {
 			return err
 		}
 		filters = filters[n:]
@@ -243,7 +243,7 @@ func (c *Conn) upgradeFilters(ctx context.Context, old []command.Subscription, r
 		return ErrUnavailable
 	}
 	for i := range refused {
-		c.logRefusedFilter(refused[i].Filter, "the cluster refused this shared subscription")
+		c.report.logRefusedFilter(refused[i].Filter, "the cluster refused this shared subscription")
 	}
 	return nil
 }
@@ -254,7 +254,7 @@ func (c *Conn) joinShares(subs []command.Subscription) (refused []command.Subscr
 	if granted == nil {
 		return nil, false
 	}
-	c.subscribed(subs, granted)
+	c.scheduler.subscribed(subs, granted)
 	for i := range granted {
 		if granted[i].Code > 2 {
 			refused = append(refused, subs[i])

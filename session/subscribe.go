@@ -4,9 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
-
-	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
@@ -28,7 +25,7 @@ func (c *Conn) onSubscribe(first *mqtt.Subscribe) bool {
 	packets := gather(c, first, func(p *mqtt.Subscribe) int { return len(p.Filters) })
 	for len(packets) > 0 {
 		if why := c.violation(packets[0]); why.kind != 0 {
-			c.end(why)
+			c.inbound.end(why)
 			return false
 		}
 		n := c.combinable(packets)
@@ -50,7 +47,7 @@ func (c *Conn) violation(p *mqtt.Subscribe) cause {
 		if p.Filters[i].NoLocal && isShare(filter) { // v5:MQTT-3.8.3-4
 			return causeOf(closeProtocol, "No Local on a shared subscription")
 		}
-		if c.version != mqtt.V31 {
+		if c.params.version != mqtt.V31 {
 			continue
 		}
 		if err := router.UnsupportedFilter(filter); err != nil { // its SUBACK could only report success
@@ -83,34 +80,34 @@ func (c *Conn) subscribeAll(packets []*mqtt.Subscribe) bool {
 	start := c.srv.now()
 	c.takeFilters()
 	defer c.releaseFilters()
-	c.flushAcks()
-	room, replays := c.subscriptionRoom(packets), c.replayBudget(packets)
+	c.sender.flushAcks()
+	room, replays := c.subscriptionRoom(packets), c.scheduler.replayBudget(packets)
 	requests := make([]request, len(packets))
 	var subs []command.Subscription
 	for i, p := range packets {
 		requests[i].Subscribe = p
 		subs = c.judge(&requests[i], subs, &room, replays)
 	}
-	if !c.awaitRetained() {
+	if !c.inbound.awaitRetained() {
 		return false
 	}
 	granted := c.subscribe(subs)
 	if granted == nil {
 		return false
 	}
-	fresh := c.subscribed(subs, granted)
-	if !c.beginReplays(fresh) {
+	fresh := c.scheduler.subscribed(subs, granted)
+	if !c.scheduler.beginReplays(fresh) {
 		return false
 	}
 	for i := range requests {
 		r := &requests[i]
-		c.srv.m.subAck.Observe(seconds(time.Duration(c.srv.now() - start)))
-		if !c.reply(c.suback(r, granted[:len(r.at)])) {
+		c.report.subscribeAnswered(start)
+		if !c.inbound.reply(c.suback(r, granted[:len(r.at)])) {
 			return false
 		}
 		granted = granted[len(r.at):]
 	}
-	c.releaseReplays(fresh) // after SUBACK, where clients look for retained messages
+	c.scheduler.releaseReplays(fresh) // after SUBACK, where clients look for retained messages
 	return true
 }
 
@@ -119,7 +116,7 @@ func (c *Conn) suback(r *request, granted []Granted) *mqtt.Suback {
 	ack := &mqtt.Suback{PacketID: r.PacketID, Codes: r.codes}
 	for i, g := range granted {
 		f := &r.Filters[r.at[i]]
-		ack.Codes[r.at[i]] = subscribeCode(g.Code, f.QoS, c.version)
+		ack.Codes[r.at[i]] = subscribeCode(g.Code, f.QoS, c.params.version)
 		if ack.UserProps == nil { // all shares of a packet have the same terms
 			ack.UserProps = terms.Properties(g.Terms)
 		}
@@ -127,10 +124,10 @@ func (c *Conn) suback(r *request, granted []Granted) *mqtt.Suback {
 			c.noteRefusal(r, f.Filter, g.Reason)
 		}
 	}
-	if ack.UserProps != nil && (!c.problemInfo || !c.fits(ack)) { // v5:MQTT-3.1.2-29, v5:MQTT-3.9.2-2
+	if ack.UserProps != nil && (!c.params.problemInfo || !c.params.fits(ack)) { // v5:MQTT-3.1.2-29, v5:MQTT-3.9.2-2
 		ack.UserProps = nil
 	}
-	if ack.ReasonString = r.reason; !c.problemInfo || !c.fits(ack) { // v5:MQTT-3.1.2-29, v5:MQTT-3.9.2-1
+	if ack.ReasonString = r.reason; !c.params.problemInfo || !c.params.fits(ack) { // v5:MQTT-3.1.2-29, v5:MQTT-3.9.2-1
 		ack.ReasonString = ""
 	}
 	return ack
@@ -140,13 +137,8 @@ func (c *Conn) suback(r *request, granted []Granted) *mqtt.Suback {
 func (c *Conn) noteRefusal(r *request, filter, reason string) {
 	if r.reason == "" {
 		r.reason = reason
-		c.logRefusedFilter(filter, reason)
+		c.report.logRefusedFilter(filter, reason)
 	}
-}
-
-func (c *Conn) logRefusedFilter(filter, reason string) {
-	c.srv.ev.log(zap.InfoLevel, evSubRefused, "subscription refused", tenantField(&c.ident),
-		zap.String("client", c.ident.ClientID), zap.String("filter", filter), zap.String("reason", reason))
 }
 
 // partFilters and partBytes bound how many filters of a packet are one command: others of the session's shard
@@ -171,7 +163,7 @@ func part(left int, filter func(int) string) int {
 func (c *Conn) subscribe(subs []command.Subscription) []Granted {
 	granted := make([]Granted, 0, len(subs))
 	if len(subs) > 0 {
-		c.holdReplays(subs)
+		c.scheduler.holdReplays(subs)
 	}
 	for len(granted) < len(subs) {
 		rest := subs[len(granted):]
@@ -189,7 +181,7 @@ func (c *Conn) subscribePart(subs []command.Subscription) []Granted {
 	fresh := make([]bool, len(subs))
 	for i := range subs {
 		// An MQTT-SN client may sleep, so even its QoS 0 subscriptions use the inbox.
-		subs[i].Inbox = subs[i].QoS == 0 && c.meta.device != nil && !isShare(subs[i].Filter)
+		subs[i].Inbox = subs[i].QoS == 0 && c.params.meta.device != nil && !isShare(subs[i].Filter)
 		if !c.filters.Has(subs[i].Filter) {
 			fresh[i] = true
 			c.addLocal(&subs[i], true)
@@ -199,7 +191,7 @@ func (c *Conn) subscribePart(subs []command.Subscription) []Granted {
 	}
 	granted, err := c.propose(subs)
 	if err != nil || len(granted) != len(subs) {
-		c.close(causeOfError(err, "SUBSCRIBE could not be committed"))
+		c.life.close(causeOfError(err, "SUBSCRIBE could not be committed"))
 		return nil
 	}
 	c.settle(subs, granted, fresh)
@@ -210,8 +202,8 @@ func (c *Conn) subscribePart(subs []command.Subscription) []Granted {
 // one of its filters exceeds a limit. Halving the command finds that filter and grants the others. That can
 // take hundreds of commits in sequence, so each has its own timeout.
 func (c *Conn) propose(subs []command.Subscription) ([]Granted, error) {
-	ctx, cancel := context.WithTimeout(c.ctx, c.srv.cfg.SubscribeTimeout)
-	granted, err := c.srv.be.Sessions.Subscribe(ctx, c.ref, subs)
+	ctx, cancel := context.WithTimeout(c.life.ctx, c.srv.cfg.SubscribeTimeout)
+	granted, err := c.srv.be.Sessions.Subscribe(ctx, c.params.ref, subs)
 	cancel()
 	var refused *RefusedError
 	if !errors.As(err, &refused) {
@@ -231,25 +223,25 @@ func (c *Conn) propose(subs []command.Subscription) ([]Granted, error) {
 // new filters the session may still have.
 func (c *Conn) judge(r *request, subs []command.Subscription, room *int, replays *replayBudget) []command.Subscription {
 	cfg := &c.srv.cfg
-	wanted, badTerms := terms.Parse(r.UserProps, c.lim.MaxSessionExpiry)
+	wanted, badTerms := terms.Parse(r.UserProps, c.params.lim.MaxSessionExpiry)
 	r.codes = make([]mqtt.ReasonCode, len(r.Filters))
 	asked := make(map[string]bool, len(r.Filters))
 	for i := range r.Filters {
 		f := &r.Filters[i]
-		filter, valid := c.storedFilter(f.Filter)
+		filter, valid := c.params.storedFilter(f.Filter)
 		_, inner, shared, _ := router.SplitShare(filter)
 		known := c.filters.Has(filter) || asked[filter]
 		sub := command.Subscription{
-			Filter: filter, QoS: min(f.QoS, c.lim.MaxQoS), NoLocal: f.NoLocal, RetainAsPublished: f.RetainAsPublished,
+			Filter: filter, QoS: min(f.QoS, c.params.lim.MaxQoS), NoLocal: f.NoLocal, RetainAsPublished: f.RetainAsPublished,
 			RetainHandling: f.RetainHandling, ID: r.SubscriptionID,
 		}
 		if shared {
 			sub.Terms = wanted
 		}
-		if c.bridge {
+		if c.params.bridge {
 			sub.NoLocal, sub.RetainAsPublished = !shared, true
 		}
-		if shared || !c.lim.RetainAvailable {
+		if shared || !c.params.lim.RetainAvailable {
 			sub.RetainHandling = 2 // no replay, whoever decides
 		}
 		code := mqtt.Success
@@ -275,8 +267,8 @@ func (c *Conn) judge(r *request, subs []command.Subscription, room *int, replays
 			c.noteRefusal(r, f.Filter, tooManyReplays)
 		}
 		if code.Failed() {
-			c.recordRefusedFilter(f.Filter, code, "")
-			r.codes[i] = subscribeCode(byte(code), f.QoS, c.version)
+			c.report.subscriptionRefused(f.Filter, code, "")
+			r.codes[i] = subscribeCode(byte(code), f.QoS, c.params.version)
 			continue
 		}
 		if !known {
@@ -311,18 +303,16 @@ func (c *Conn) settle(subs []command.Subscription, granted []Granted, fresh []bo
 			subs[i].QoS, subs[i].Inbox, subs[i].Terms = g.Code, g.Inbox, g.Terms
 			c.addLocal(&subs[i], false)
 			share = share || isShare(subs[i].Filter)
-			c.srv.reportSubscribed(c, subs[i].Filter, g.Code)
+			c.report.subscribed(subs[i].Filter, g.Code, c.origin())
 		default:
-			c.recordRefusedFilter(subs[i].Filter, mqtt.ReasonCode(g.Code), g.Reason)
+			c.report.subscriptionRefused(subs[i].Filter, mqtt.ReasonCode(g.Code), g.Reason)
 			if fresh[i] {
 				c.removeLocal(subs[i].Filter)
 			}
 		}
 	}
 	if share {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.pulls, c.due = true, true // a share fills the inbox of any session
+		c.scheduler.joinedShare()
 	}
 }
 
@@ -337,14 +327,14 @@ func (c *Conn) onUnsubscribe(first *mqtt.Unsubscribe) bool {
 	packets := gather(c, first, func(p *mqtt.Unsubscribe) int { return len(p.Filters) })
 	c.takeFilters()
 	defer c.releaseFilters()
-	c.flushAcks()
+	c.sender.flushAcks()
 	var codes []mqtt.ReasonCode
 	var filters []string
 	var at []int
 	for _, p := range packets {
 		for _, f := range p.Filters {
 			code := mqtt.TopicFilterInvalid
-			if filter, ok := c.storedFilter(f); ok {
+			if filter, ok := c.params.storedFilter(f); ok {
 				code, filters, at = mqtt.Success, append(filters, filter), append(at, len(codes))
 			}
 			codes = append(codes, code)
@@ -358,7 +348,7 @@ func (c *Conn) onUnsubscribe(first *mqtt.Unsubscribe) bool {
 		filters, at = filters[n:], at[n:]
 	}
 	for _, p := range packets {
-		if !c.reply(&mqtt.Unsuback{PacketID: p.PacketID, Codes: codes[:len(p.Filters)]}) {
+		if !c.inbound.reply(&mqtt.Unsuback{PacketID: p.PacketID, Codes: codes[:len(p.Filters)]}) {
 			return false
 		}
 		codes = codes[len(p.Filters):]
@@ -368,32 +358,32 @@ func (c *Conn) onUnsubscribe(first *mqtt.Unsubscribe) bool {
 
 // storedFilter returns a filter as the session stores it, and whether it is valid. The limit on its length
 // applies to what the client has sent.
-func (c *Conn) storedFilter(sent string) (filter string, ok bool) {
+func (cp *connParams) storedFilter(sent string) (filter string, ok bool) {
 	filter = router.CanonicalFilter(sent)
-	return filter, router.CheckFilter(filter, c.lim.MaxTopicBytes+len(filter)-len(sent), c.lim.MaxTopicLevels) == nil
+	return filter, router.CheckFilter(filter, cp.lim.MaxTopicBytes+len(filter)-len(sent), cp.lim.MaxTopicLevels) == nil
 }
 
 // unsubscribe removes filters, whose codes stand at their places in codes.
 func (c *Conn) unsubscribe(filters []string, at []int, codes []mqtt.ReasonCode) bool {
-	ctx, cancel := context.WithTimeout(c.ctx, c.srv.cfg.SubscribeTimeout)
+	ctx, cancel := context.WithTimeout(c.life.ctx, c.srv.cfg.SubscribeTimeout)
 	defer cancel()
 	for _, f := range filters {
 		c.openLocal(f)
 	}
-	res, err := c.srv.be.Sessions.Unsubscribe(ctx, c.ref, filters)
+	res, err := c.srv.be.Sessions.Unsubscribe(ctx, c.params.ref, filters)
 	if err != nil || len(res) != len(filters) {
-		c.close(causeOfError(err, "UNSUBSCRIBE could not be committed"))
+		c.life.close(causeOfError(err, "UNSUBSCRIBE could not be committed"))
 		return false
 	}
 	c.mu.Lock()
 	for _, f := range filters {
-		c.dropReplayLocked(f)
+		c.scheduler.retained.remove(f)
 	}
 	c.mu.Unlock()
 	for i, f := range filters {
 		codes[at[i]] = mqtt.ReasonCode(res[i])
 		if codes[at[i]] == mqtt.Success {
-			c.reportUnsubscribed(f)
+			c.report.unsubscribed(f, c.origin())
 		}
 		if res[i] < 0x80 {
 			c.removeLocal(f)

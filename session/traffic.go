@@ -1,20 +1,6 @@
 package session
 
-import (
-	"sync/atomic"
-	"time"
-
-	"github.com/flotilla-mqtt/flotilla/session/internal/stats"
-)
-
-// connTraffic holds the counters of a connection. Conn.mu guards them, except that the reader owns in.Pending.
-type connTraffic struct {
-	in, out stats.Meter
-	denied  atomic.Uint32
-	watched bool     // the connection is in the server's slowWatch
-	slow    bool     // it counts in flotilla_slow_consumers
-	backlog *backlog // nil unless the last check found unacknowledged messages
-}
+import "time"
 
 // Traffic describes the activity of a connection. "In" is what the client has sent. Messages are PUBLISH packets,
 // bytes are those of all packets, and rates are per second over the last 5 to 10 s.
@@ -29,45 +15,10 @@ type Traffic struct {
 	Slow bool
 }
 
-// countIn counts a batch of packets. It runs on the reader.
-func (s *Server) countIn(c *Conn, n int) {
-	c.mIn.Add(float64(n))
-	now := s.now()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.traffic.in.Add(now, n)
-}
-
-// countOut counts a write. The caller holds c.mu.
-func (s *Server) countOut(c *Conn, n int) {
-	c.mOut.Add(float64(n))
-	c.traffic.out.Add(s.now(), n)
-}
-
-// countInput counts what the reader has read so far. The reader calls it before it waits.
-func (c *Conn) countInput() {
-	if c.inBytes > 0 {
-		c.srv.countIn(c, c.inBytes)
-		c.inBytes = 0
-	}
-}
-
-func (c *Conn) trafficLocked() *Traffic {
-	t, now, wall := &c.traffic, c.srv.now(), c.srv.cfg.Clock()
-	age := wall.Sub(c.connectedAt)
-	in, out := t.in.Read(now, age), t.out.Read(now, age)
-	oldest := c.oldestUnackedLocked(now, wall)
-	return &Traffic{
-		MessagesIn: in.Messages, MessagesOut: out.Messages + uint64(t.out.Pending), BytesIn: in.Bytes, BytesOut: out.Bytes,
-		MessagesInRate: in.MessageRate, MessagesOutRate: out.MessageRate, BytesInRate: in.ByteRate, BytesOutRate: out.ByteRate,
-		Denied: uint64(t.denied.Load()), OldestUnacked: oldest, Slow: c.queue.slow || c.srv.overdue(oldest),
-	}
-}
-
 // EachClient calls f for the connected clients of a tenant, in no order, until f returns false.
 func (s *Server) EachClient(tenant string, f func(ClientInfo) bool) {
 	for _, c := range s.reg.all() {
-		if c.ref.Tenant == tenant && !f(c.info()) {
+		if c.params.ref.Tenant == tenant && !f(c.info()) {
 			return
 		}
 	}

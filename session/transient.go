@@ -7,6 +7,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
+	"github.com/flotilla-mqtt/flotilla/session/internal/outbox"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -60,10 +61,10 @@ func (c *Conn) addLocal(s *command.Subscription, open bool) {
 		return
 	}
 	c.filters.Add(s.Filter)
-	t := c.srv.local.tenant(c.ident.Tenant, true)
+	t := c.srv.local.tenant(c.params.ident.Tenant, true)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	_, existed := t.trie.Set(s.Filter, c.id, localSub{c: c, id: s.ID, qos: s.QoS, noLocal: s.NoLocal, rap: s.RetainAsPublished, inbox: s.QoS > 0 || s.Inbox, open: open})
+	_, existed := t.trie.Set(s.Filter, c.params.id, localSub{c: c, id: s.ID, qos: s.QoS, noLocal: s.NoLocal, rap: s.RetainAsPublished, inbox: s.QoS > 0 || s.Inbox, open: open})
 	if !existed {
 		c.localFilters++
 	}
@@ -71,24 +72,24 @@ func (c *Conn) addLocal(s *command.Subscription, open bool) {
 
 // queues tells whether a durable session gets from its inbox what a filter of its own matches.
 func (c *Conn) queues(filter string) bool {
-	if !c.durable || isShare(filter) {
+	if !c.params.durable || isShare(filter) {
 		return false
 	}
-	t := c.srv.local.tenant(c.ident.Tenant, true)
+	t := c.srv.local.tenant(c.params.ident.Tenant, true)
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	s, ok := t.trie.Get(filter, c.id)
+	s, ok := t.trie.Get(filter, c.params.id)
 	return ok && s.inbox
 }
 
 // openLocal opens a filter that the cluster is asked to remove.
 func (c *Conn) openLocal(filter string) {
-	t := c.srv.local.tenant(c.ident.Tenant, true)
+	t := c.srv.local.tenant(c.params.ident.Tenant, true)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if s, ok := t.trie.Get(filter, c.id); ok {
+	if s, ok := t.trie.Get(filter, c.params.id); ok {
 		s.open = true
-		t.trie.Set(filter, c.id, s)
+		t.trie.Set(filter, c.params.id, s)
 	}
 }
 
@@ -99,13 +100,13 @@ func (c *Conn) removeLocal(filter string) {
 	}
 	c.filters.Delete(filter)
 	if name, inner, shared, _ := router.SplitShare(filter); shared {
-		c.srv.shares.remove(shareKey{c.ident.Tenant, name, inner}, c)
+		c.srv.shares.remove(shareKey{c.params.ident.Tenant, name, inner}, c)
 		return
 	}
-	t := c.srv.local.tenant(c.ident.Tenant, true)
+	t := c.srv.local.tenant(c.params.ident.Tenant, true)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if _, ok := t.trie.Delete(filter, c.id); ok {
+	if _, ok := t.trie.Delete(filter, c.params.id); ok {
 		c.localFilters--
 	}
 }
@@ -169,7 +170,7 @@ func newFanoutPool() *sync.Pool {
 
 // add is called by the trie under its lock.
 func (f *fanout) add(key uint64, s localSub) {
-	if s.noLocal && s.c.ident.ClientID == f.m.Publisher { // v5:MQTT-3.8.3-3
+	if s.noLocal && s.c.params.ident.ClientID == f.m.Publisher { // v5:MQTT-3.8.3-3
 		return
 	}
 	f.multi = f.multi || s.c.localFilters > 1
@@ -185,7 +186,7 @@ func (f *fanout) reset() {
 	f.have = [4]bool{}
 	f.sent, f.records = [3]int{}, fanoutRecords{}
 	for i, b := range f.enc {
-		if cap(b) >= refBytes {
+		if cap(b) >= outbox.RefBytes {
 			f.enc[i] = nil // outboxes may still refer to it
 		}
 	}
@@ -240,7 +241,7 @@ func (s *Server) countFanout(f *fanout) {
 // subscriptions: one copy, with the highest QoS and all subscription ids.
 func (s *Server) deliverTo(f *fanout, hits []hit) {
 	c := hits[0].c
-	if c.durable && f.queued {
+	if c.params.durable && f.queued {
 		if hits = unqueued(hits); len(hits) == 0 {
 			return // its inbox has it
 		}
@@ -250,26 +251,26 @@ func (s *Server) deliverTo(f *fanout, hits []hit) {
 	for i := range hits {
 		best = max(best, hits[i].qos)
 		rap = rap || hits[i].rap
-		if hits[i].id != 0 && c.version == mqtt.V5 {
+		if hits[i].id != 0 && c.params.version == mqtt.V5 {
 			f.ids = append(f.ids, hits[i].id)
 		}
 	}
-	if r := s.rights.Load(); (r != nil || s.checkReceive) && c.withheldBy(r, f.m.Topic) {
-		f.drop(c, dropDenied)
+	if r := s.rights.Load(); c.deps.withheld(r, f.m.Topic) {
+		f.drop(&c.deps, dropDenied)
 		return
 	}
 	retain := rap && f.m.Retain // v5:MQTT-3.3.1-12, -13
 	if q := min(best, f.m.QoS); q > 0 {
-		c.push(f, q, retain)
+		c.scheduler.push(f, q, retain)
 		return
 	}
-	switch c.push0(f, retain) {
+	switch c.scheduler.push0(f, retain) {
 	case sendOK:
-		f.recordSent(c, 0, 0)
+		f.recordSent(&c.deps, 0, 0)
 	case sendFull:
-		f.drop(c, dropQoS0Slow)
+		f.drop(&c.deps, dropQoS0Slow)
 	case sendTooLarge:
-		f.drop(c, dropTooLarge)
+		f.drop(&c.deps, dropTooLarge)
 	}
 }
 
@@ -303,103 +304,10 @@ func (f *fanout) encoded(v mqtt.Version, retain bool) []byte {
 	if !f.have[i] {
 		p := f.packet(0, retain)
 		b := f.enc[i][:0]
-		if n := mqtt.PublishSize(v, p); n >= refBytes {
+		if n := mqtt.PublishSize(v, p); n >= outbox.RefBytes {
 			b = make([]byte, 0, n) // outboxes refer to it: it is never used again
 		}
 		f.enc[i], f.have[i] = mqtt.AppendPublish(b, v, p), true
 	}
 	return f.enc[i]
-}
-
-// push0 sends the message with QoS 0, unless the client does not keep up. The
-// zero result means that the connection is closing.
-func (c *Conn) push0(f *fanout, retain bool) (res sendResult) {
-	own := len(f.ids) > 0 || c.aliases || f.m.Content != nil
-	var b []byte
-	if !own {
-		b = f.encoded(c.version, retain)
-	}
-	defer c.guard("fan-out")
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	switch {
-	case c.cause.kind != 0:
-		return 0
-	case !c.room0Locked(len(f.m.Payload)), isLost(f.m.Content):
-		return sendFull
-	case own:
-		if !c.appendPublishLocked(f.packet(0, retain)) {
-			return sendTooLarge
-		}
-	case c.maxPacket != 0 && len(b) > int(c.maxPacket):
-		return sendTooLarge
-	case len(b) >= refBytes:
-		c.out.ref(b)
-	default:
-		c.out.commit(append(c.out.grow(len(b)), b...))
-	}
-	f.sent[0]++
-	c.spanFanoutLocked(f, 0, retain)
-	c.traffic.out.Pending++
-	c.traceShared(f, retain, own)
-	if f.m.Retain && (c.replays != nil || c.copies != nil) {
-		c.overtakenLocked(f.m)
-	}
-	c.flushLocked()
-	return sendOK
-}
-
-// outsideMost bounds what waits of payloads with QoS 0 that are not in memory, in bytes.
-const outsideMost = 64 << 20
-
-// room0Locked tells whether a message with QoS 0 may be added. One alone always may, but where something of a higher QoS waits for room:
-// a stream of QoS 0 that the client cannot keep up with would take what each write makes free, for as long as it lasts.
-func (c *Conn) room0Locked(n int) bool {
-	if c.out.outside > outsideMost {
-		return false
-	}
-	n += c.out.waiting() - c.out.outside
-	if n > c.srv.cfg.OutboxBytes/4 && c.starvedLocked() {
-		return false
-	}
-	return n <= c.srv.cfg.OutboxBytes || c.out.waiting() == 0
-}
-
-// push sends the message with QoS 1 or 2 to a session without inbox, or queues
-// it until the client's Receive Maximum has room.
-func (c *Conn) push(f *fanout, qos byte, retain bool) {
-	defer c.guard("fan-out")
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.cause.kind != 0 {
-		return
-	}
-	if f.m.Retain && (c.replays != nil || c.copies != nil) {
-		c.overtakenLocked(f.m)
-	}
-	if isLost(f.m.Content) {
-		f.drop(c, dropSlow)
-		c.closeLocked(causeOf(closeSlow, lostPayload))
-		return
-	}
-	c.ledger.entered++
-	if c.queue.empty() && c.queueRoomLocked() && !c.passLocked() && c.win.Free() > 0 {
-		switch c.sendCopyLocked(f.packet(qos, retain)) {
-		case sendOK:
-			f.sent[qos]++
-			c.spanFanoutLocked(f, qos, retain)
-			f.recordSent(c, qos, f.pub.PacketID)
-			c.flushLocked()
-			return
-		case sendTooLarge:
-			f.recordDrop(c, dropTooLarge)
-			return
-		}
-	}
-	if f.shared == nil {
-		f.shared = cloneMessage(f.m)
-	}
-	c.queue.add(queued{m: f.shared, qos: qos, retain: retain, ids: slices.Clone(f.ids), at: c.srv.now()})
-	f.recordQueued(c, qos)
-	c.checkQueueLocked()
 }

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"hash/maphash"
-	"net"
 	"net/netip"
 	"sync"
 	"time"
@@ -29,14 +28,6 @@ type UnconnectedPublish struct {
 	TLS *tls.ConnectionState
 }
 
-// handshakeOnly is the net.Conn of a sender without a connection. The login calls only its TLS method.
-type handshakeOnly struct {
-	net.Conn
-	state *tls.ConnectionState
-}
-
-func (h handshakeOnly) TLS() *tls.ConnectionState { return h.state }
-
 // PublishUnconnected publishes a message with QoS 0 for the user that meta logs in as. Bans, the ACL, limits
 // and quotas apply as on a connection, and the rate limits of a client apply to the sender's IP address. It
 // blocks while a lane is full, for Config.BackendTimeout at most. An error means that the message was dropped.
@@ -54,64 +45,66 @@ func (s *Server) PublishUnconnected(ctx context.Context, meta Meta, p Unconnecte
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.BackendTimeout)
 	defer cancel()
-	// This Conn is never served. It lets the login and the records share their code with connections.
-	c := &Conn{srv: s, nc: handshakeOnly{state: p.TLS}, meta: meta, lim: s.limits.Load(), version: mqtt.V5, ctx: ctx}
-	if err := c.authenticate(&mqtt.Connect{Version: mqtt.V5}, "", &mqtt.Connack{}); err != nil {
-		s.rejectUnconnected(c, err)
+	params := &connParams{meta: meta, lim: s.limits.Load(), version: mqtt.V5}
+	rp, cr := &reporter{node: &s.node, params: params}, params.credentials(&s.cfg)
+	cr.TLS = p.TLS
+	verify := func() (Principal, error) { return s.cfg.Authenticator.Authenticate(ctx, cr) }
+	if err := s.authenticate(&params.ident, &mqtt.Connect{Version: mqtt.V5}, cr, verify); err != nil {
+		s.rejectUnconnected(rp, err)
 		return err
 	}
-	s.m.pubReceived[0].Inc()
+	rp.publishReceived(0)
 	if p.Topic == "" {
-		p.Topic, _ = s.PredefinedTopic(c.ident.Tenant, "", p.PredefinedID)
+		p.Topic, _ = s.PredefinedTopic(params.ident.Tenant, "", p.PredefinedID)
 	}
 	packet := mqtt.Publish{Topic: []byte(p.Topic), Payload: p.Payload, Retain: p.Retain}
 	size := mqtt.PublishSize(mqtt.V5, &packet)
-	if code, label := c.admitUnconnected(&packet, size); code.Failed() {
+	if code, label := s.admitUnconnected(params, &packet, size); code.Failed() {
 		s.m.refused.WithLabelValues(label).Inc()
-		c.recordRefusedPublish(&packet, code, label)
+		rp.recordRefusedPublish(&packet, code, label)
 		return ErrRefused(code, recording.Explain(label))
 	}
-	s.topics.Count(c.ident.Tenant, packet.Topic, size)
-	s.be.Publisher.Publish(ctx, c.ident.Tenant, &command.Message{
-		Topic: packet.Topic, Payload: p.Payload, Retain: p.Retain, PublishedAt: s.cfg.Clock().UnixMilli(), Username: c.ident.Username,
+	s.topics.Count(params.ident.Tenant, packet.Topic, size)
+	s.be.Publisher.Publish(ctx, params.ident.Tenant, &command.Message{
+		Topic: packet.Topic, Payload: p.Payload, Retain: p.Retain, PublishedAt: s.cfg.Clock().UnixMilli(), Username: params.ident.Username,
 	}, nil)
 	return nil
 }
 
 // rejectUnconnected counts a refused login, and reports it within the limits of its address and its tenant. Every
 // datagram is a login, which neither the connect rate nor a delay slows down.
-func (s *Server) rejectUnconnected(c *Conn, err error) {
+func (s *Server) rejectUnconnected(rp *reporter, err error) {
 	label, now := rejectLabel(err), s.now()
-	addr := c.ident.Addr.As16()
+	addr := rp.params.ident.Addr.As16()
 	if s.unconnected.refusals.take(xxhash.Sum64(addr[:]), now, eventsPerClient) &&
-		s.ev.tenants.take(xxhash.Sum64String(string(evRejected)+c.ident.Tenant), now, eventsPerTenant) {
-		s.rejected(c, label, err)
+		s.ev.tenants.take(xxhash.Sum64String(string(evRejected)+rp.params.ident.Tenant), now, eventsPerTenant) {
+		rp.connectRefused(label, err)
 		return
 	}
-	s.m.rejected.WithLabelValues(label).Inc()
+	rp.turnedAway(label)
 }
 
 // admitUnconnected returns Success, or the code and the label of a refusal.
-func (c *Conn) admitUnconnected(p *mqtt.Publish, size int) (code mqtt.ReasonCode, label string) {
-	s, limits := c.srv, new([command.LimitCount]uint64)
+func (s *Server) admitUnconnected(params *connParams, p *mqtt.Publish, size int) (code mqtt.ReasonCode, label string) {
+	limits := new([command.LimitCount]uint64)
 	pacer, _ := s.cfg.Quotas.(Pacer)
 	if pacer != nil {
-		limits = pacer.TenantLimits(c.ident.Tenant)
+		limits = pacer.TenantLimits(params.ident.Tenant)
 	}
 	messageRate := lower(s.cfg.ClientMessages, limits[command.ClientMessages])
 	byteRate := lower(s.cfg.ClientBytes, limits[command.ClientBytes])
 	switch {
-	case checkTopicName(c.lim, string(p.Topic)) != nil, router.UnsupportedTopic(p.Topic) != nil:
+	case checkTopicName(params.lim, string(p.Topic)) != nil, router.UnsupportedTopic(p.Topic) != nil:
 		return mqtt.TopicNameInvalid, refusalLabel(mqtt.TopicNameInvalid)
-	case float64(size) > lower(float64(c.lim.MaxPacketSize), limits[command.ClientPacketSize]):
+	case float64(size) > lower(float64(params.lim.MaxPacketSize), limits[command.ClientPacketSize]):
 		return mqtt.PacketTooLarge, dropNames[dropTooLarge]
-	case p.Retain && !c.lim.RetainAvailable:
+	case p.Retain && !params.lim.RetainAvailable:
 		return mqtt.RetainNotSupported, refusalLabel(mqtt.RetainNotSupported)
-	case !s.MayPublish(&c.ident, p.Topic, 0, p.Retain):
+	case !s.MayPublish(&params.ident, p.Topic, 0, p.Retain):
 		return mqtt.NotAuthorized, refusalLabel(mqtt.NotAuthorized)
-	case !s.unconnected.take(&c.ident, size, messageRate, byteRate, s.now()):
+	case !s.unconnected.take(&params.ident, size, messageRate, byteRate, s.now()):
 		return mqtt.QuotaExceeded, recording.ClientRate
-	case pacer != nil && !pacer.Allow(c.ident.Tenant, size):
+	case pacer != nil && !pacer.Allow(params.ident.Tenant, size):
 		return mqtt.QuotaExceeded, recording.TenantRate
 	}
 	return mqtt.Success, ""

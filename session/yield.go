@@ -21,30 +21,19 @@ func (s *Server) Yield(ref command.SessionRef, local bool) (pending bool) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.begun || c.ref.Epoch != ref.Epoch {
-		return false
-	}
-	if c.cause.kind == 0 && c.ending.kind == 0 && c.waitingSince.Load() == 0 {
-		c.yieldsLocally = local
-		c.yielded.Store(true)
-		c.closeLocked(causeOf(closeTakeover, "another connection took over the session"))
-	}
-	if c.ending.kind == closeSleep {
-		c.closeLocked(c.ending) // the client no longer waits for the acknowledgements of its publishes
-	}
-	return c.yielded.Load() || c.cause.kind == closeClient || c.cause.kind == closeSleep
+	return c.life.connack >= connackQueued && c.params.ref.Epoch == ref.Epoch && c.life.yieldLocked(!c.keepAlive.Waiting(), local)
 }
 
 // readBacklog reads what a yielded connection has received. It runs on the reader.
 func (c *Conn) readBacklog() {
-	for waited := time.Duration(0); !c.inputEnded && (waited < backlogWait || c.rd.Ready()); {
-		reads := !c.rd.Ready()
+	for waited := time.Duration(0); !c.reader.inputEnded && (waited < backlogWait || c.reader.codec.Ready()); {
+		reads := !c.reader.codec.Ready()
 		if reads {
-			c.join() // the writer expires the read deadline when it ends
-			_ = c.nc.SetReadDeadline(time.Now().Add(backlogWait))
+			c.life.join() // the writer expires the read deadline when it ends
+			_ = c.deps.nc.SetReadDeadline(time.Now().Add(backlogWait))
 		}
 		began := time.Now()
-		p, err := c.rd.Next()
+		p, err := c.reader.codec.Next()
 		if err != nil {
 			break
 		}
@@ -53,15 +42,12 @@ func (c *Conn) readBacklog() {
 		}
 		c.handleBacklog(p)
 	}
-	c.join()
-	c.mu.Lock()
-	takenOver := c.cause.kind == closeTakeover
-	c.mu.Unlock()
-	switch {
-	case takenOver && c.yieldsLocally:
-		c.srv.countTakeover(c, "local")
+	c.life.join()
+	switch takenOver := c.life.closeCause().kind == closeTakeover; {
+	case takenOver && c.life.yieldsLocally:
+		c.report.takenOver("local")
 	case takenOver:
-		c.srv.countTakeover(c, "remote")
+		c.report.takenOver("remote")
 	}
 }
 

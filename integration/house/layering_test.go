@@ -29,6 +29,8 @@ func layers() map[string]int {
 		"session/qos":                0,
 		"session/internal/dynsec":    0,
 		"session/internal/stats":     0,
+		"session/internal/outbox":    0,
+		"session/internal/keepalive": 0,
 		"session/filterset":          0,
 		"cluster/durable":            0,
 		"raftfsm/command":            0,

@@ -25,57 +25,57 @@ type copies struct {
 	clamped bool
 }
 
-func (c *Conn) addCopyLocked(r *replay, m command.Message) {
-	if c.copies == nil {
-		c.copies = &copies{of: make(map[string][]*retainedCopy)}
+func (rs *retainedSource) addCopy(r *replay, m command.Message) {
+	if rs.copies == nil {
+		rs.copies = &copies{of: make(map[string][]*retainedCopy)}
 	}
-	c.copies.left++
-	c.copies.of[string(m.Topic)] = append(c.copies.of[string(m.Topic)], &retainedCopy{Message: &m, of: r})
+	rs.copies.left++
+	rs.copies.of[string(m.Topic)] = append(rs.copies.of[string(m.Topic)], &retainedCopy{Message: &m, of: r})
 }
 
-// forgetCopiesLocked stops waiting for the copies of a replay that fit.
-func (c *Conn) forgetCopiesLocked(r *replay, fits func(*command.Message) bool) {
-	if c.copies == nil {
+// forgetCopies stops waiting for the copies of a replay that fit.
+func (rs *retainedSource) forgetCopies(r *replay, fits func(*command.Message) bool) {
+	if rs.copies == nil {
 		return
 	}
-	byTopic := c.copies.of // c.copies is nil once the last copy is done, which may be before the page ends
+	byTopic := rs.copies.of // rs.copies is nil once the last copy is done, which may be before the page ends
 	for i := range r.page {
 		for _, old := range byTopic[string(r.page[i].Topic)] {
 			if old.of == r && fits(old.Message) {
-				c.copyDoneLocked(old)
+				rs.copyDone(old)
 			}
 		}
 	}
 }
 
-// copyDoneLocked stops waiting for a copy. With the last one c.copies becomes nil.
-func (c *Conn) copyDoneLocked(old *retainedCopy) {
-	if old.taken || c.copies == nil {
+// copyDone stops waiting for a copy. With the last one rs.copies becomes nil.
+func (rs *retainedSource) copyDone(old *retainedCopy) {
+	if old.taken || rs.copies == nil {
 		return
 	}
 	old.taken = true
-	if c.copies.left--; c.copies.left == 0 {
-		c.copies = nil
+	if rs.copies.left--; rs.copies.left == 0 {
+		rs.copies = nil
 	}
 }
 
 // copiesAckedLocked says that the client has acknowledged the pages so far, whatever else it has not: there
 // may always be hundreds of others. A copy that has expired, or was overtaken in the inbox, never comes:
 // after a while none is waited for.
-func (c *Conn) copiesAckedLocked() bool {
-	oldest, ok := c.win.Oldest()
-	return (c.copies == nil || c.srv.now()-c.copiedAt > int64(copiesWait)) && (!ok || oldest > c.copiedTo)
+func (sc *scheduler) copiesAckedLocked() bool {
+	oldest, ok := sc.sender.win.Oldest()
+	return (sc.retained.copies == nil || sc.now()-sc.retained.copiedAt > int64(copiesWait)) && (!ok || oldest > sc.retained.copiedTo)
 }
 
-// overtakenLocked drops the copy of a retained message that waits to be sent: the
+// overtake drops the copy of a retained message that waits to be sent: the
 // client gets a newer one live, and must not see the older one after it.
-func (c *Conn) overtakenLocked(m *command.Message) {
-	if c.replays != nil {
-		c.replays.open = slices.DeleteFunc(c.replays.open, func(r *replay) bool {
+func (rs *retainedSource) overtake(m *command.Message) {
+	if rs.replays != nil {
+		rs.replays.open = slices.DeleteFunc(rs.replays.open, func(r *replay) bool {
 			r.open = r.reading || r.paged
 			return !r.open
 		})
-		for _, r := range c.replays.open {
+		for _, r := range rs.replays.open {
 			if r.reading {
 				r.overtook = append(r.overtook, string(m.Topic))
 			}
@@ -87,24 +87,24 @@ func (c *Conn) overtakenLocked(m *command.Message) {
 			}
 		}
 	}
-	if c.copies != nil {
-		for _, old := range c.copies.of[string(m.Topic)] {
+	if rs.copies != nil {
+		for _, old := range rs.copies.of[string(m.Topic)] {
 			old.outdated = true
 		}
 	}
 }
 
-// takeCopyLocked looks at a message from the inbox that is about to be sent: false if it is a copy that was
+// takeCopy looks at a message from the inbox that is about to be sent: false if it is a copy that was
 // overtaken.
-func (c *Conn) takeCopyLocked(d *Delivery) bool {
+func (rs *retainedSource) takeCopy(d *Delivery) bool {
 	m := &d.Msg
-	if c.copies == nil {
+	if rs.copies == nil {
 		return true
 	}
-	for _, old := range c.copies.of[string(m.Topic)] {
+	for _, old := range rs.copies.of[string(m.Topic)] {
 		if old.PublishedAt == m.PublishedAt && bytes.Equal(old.Payload, m.Payload) && old.Body.Size == m.Body.Size {
-			c.copiedTo = max(c.copiedTo, d.Seq)
-			c.copyDoneLocked(old)
+			rs.copiedTo = max(rs.copiedTo, d.Seq)
+			rs.copyDone(old)
 			return !old.outdated
 		}
 	}

@@ -3,7 +3,6 @@ package session
 import (
 	"strconv"
 	"sync/atomic"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -79,25 +78,6 @@ const (
 	dirOut
 	dirs
 )
-
-// countInflightLocked brings what this connection adds to inflight_messages up to
-// date. It stands where both directions come by after each change.
-func (c *Conn) countInflightLocked() {
-	var n [dirs]int
-	if c.in != nil && !c.left {
-		n[dirIn] = c.in.InFlight()
-	}
-	if c.win != nil && !c.left {
-		n[dirOut] = c.win.Len()
-	}
-	c.watchLocked(n[dirOut])
-	for i := range n {
-		if d := n[i] - c.counted[i]; d != 0 {
-			c.srv.m.inflight[i].Add(int64(d))
-			c.counted[i] = n[i]
-		}
-	}
-}
 
 // buckets run from 100 µs to 10 s.
 func buckets() []float64 {
@@ -201,13 +181,13 @@ func (m *metrics) resolve(
 }
 
 // observeDelivery measures how long a message took to the outboxes of k clients.
-func (s *Server) observeDelivery(publishedAt int64, k int) {
-	age := s.cfg.Clock().UnixMilli() - publishedAt
+func (n *node) observeDelivery(publishedAt int64, k int) {
+	age := n.cfg.Clock().UnixMilli() - publishedAt
 	if publishedAt <= 0 || age < 0 {
 		return
 	}
 	for range k {
-		s.m.delivery.Observe(float64(age) / 1000)
+		n.m.delivery.Observe(float64(age) / 1000)
 	}
 }
 
@@ -239,4 +219,11 @@ func typeLabel(t mqtt.Type) string {
 	return string(b)
 }
 
-func seconds(d time.Duration) float64 { return d.Seconds() }
+// ledgerTotals are the sums of the ledgers of all closed connections.
+type ledgerTotals struct {
+	entered, completed, dropped prometheus.Counter
+}
+
+func (t *ledgerTotals) resolve(v *prometheus.CounterVec) {
+	t.entered, t.completed, t.dropped = v.WithLabelValues("entered"), v.WithLabelValues("completed"), v.WithLabelValues("dropped")
+}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/session/qos"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -70,79 +71,57 @@ type tracedLogin struct {
 	refusal  error
 }
 
-// traceLogin notes a CONNECT that has just been read.
-func (c *Conn) traceLogin(cn *mqtt.Connect) {
-	if c.srv.packetTap.Load() != nil {
-		c.tracedLogin = &tracedLogin{clientID: cn.ClientID, at: c.srv.cfg.Clock(), size: c.rd.Size()}
+// connectReceived notes a CONNECT that has just been read.
+func (rp *reporter) connectReceived(cn *mqtt.Connect, size int) {
+	rp.m.received[mqtt.TypeConnect].Inc()
+	rp.inBytes += size
+	if rp.packetTap.Load() != nil {
+		rp.tracedLogin = &tracedLogin{clientID: cn.ClientID, at: rp.cfg.Clock(), size: size}
 	}
 }
 
-// traceAdmitted reports the CONNECT and the packets that were held back. err is the outcome of admit.
-func (c *Conn) traceAdmitted(cn *mqtt.Connect, err error) {
-	login := c.tracedLogin
+// loginEnded reports the CONNECT and the packets that were held back. err is the outcome of admit.
+func (rp *reporter) loginEnded(cn *mqtt.Connect, err error) {
+	login := rp.tracedLogin
 	if login == nil {
 		return
 	}
 	login.ended, login.refusal = true, err
 	shown := *cn
-	shown.Password, shown.AuthData, shown.Username = nil, nil, c.ident.Username
+	shown.Password, shown.AuthData, shown.Username = nil, nil, rp.params.ident.Username
 	if err != nil && len(cn.Password) == 0 && cn.AuthMethod == "" {
 		shown.Username = "" // a user name without a password may be a token
 	}
-	c.observe(&TapEvent{At: login.at, Type: mqtt.TypeConnect, Size: login.size, Packet: &shown})
+	rp.observe(&TapEvent{At: login.at, Type: mqtt.TypeConnect, Size: login.size, Packet: &shown})
 	for i := range login.held {
-		c.observe(&login.held[i])
+		rp.observe(&login.held[i])
 	}
 	if login.held = nil; err == nil {
-		c.tracedLogin = nil
+		rp.tracedLogin = nil
 	}
 }
 
-// traceIn reports the packet that the reader has just read.
-func (c *Conn) traceIn(p mqtt.Packet) {
-	if c.srv.packetTap.Load() != nil {
-		c.observePacket(p, false, c.rd.Size())
-	}
-}
-
-// traceOut reports a packet of size bytes that was put into the outbox.
-func (c *Conn) traceOut(p mqtt.Packet, size int) {
-	if c.srv.packetTap.Load() != nil {
-		c.observePacket(p, true, size)
-	}
-}
-
-// tracePublish reports a PUBLISH that was put into the outbox. p has no topic if an alias replaces it.
-func (c *Conn) tracePublish(p *mqtt.Publish, topic []byte) {
-	if c.srv.packetTap.Load() != nil {
-		c.observePublish(p, topic)
+// publishSent reports a PUBLISH that was put into the outbox. p has no topic if an alias replaces it.
+func (rp *reporter) publishSent(p *mqtt.Publish, topic []byte) {
+	if rp.packetTap.Load() != nil {
+		rp.observePublish(p, topic)
 	}
 }
 
 // traceShared reports a QoS 0 message, unless it was encoded for this client alone and is reported already.
-func (c *Conn) traceShared(f *fanout, retain, own bool) {
-	if !own && c.srv.packetTap.Load() != nil {
-		c.observePublish(f.packet(0, retain), f.m.Topic)
-	}
-}
-
-// traceAck reports the acknowledgement that appendLabelledAckLocked adds.
-func (c *Conn) traceAck(t mqtt.Type, pid uint16, code mqtt.ReasonCode, label string) {
-	if c.srv.packetTap.Load() != nil {
-		c.observeAck(t, pid, code, label)
+func (rp *reporter) traceShared(f *fanout, retain, own bool) {
+	if !own && rp.packetTap.Load() != nil {
+		rp.observePublish(f.packet(0, retain), f.m.Topic)
 	}
 }
 
 // traceClose reports the end of the connection. It runs on the reader, after the writer has exited.
-func (c *Conn) traceClose() {
-	if c.srv.packetTap.Load() == nil {
+func (rp *reporter) traceClose(why *cause, unsent bool) {
+	if rp.packetTap.Load() == nil {
 		return
 	}
-	c.mu.Lock()
-	why, unsent := c.cause, c.greeted && !c.welcomed
-	c.mu.Unlock()
 	detail := why.msg
-	if login := c.tracedLogin; login != nil && login.refusal != nil {
+	if login := rp.tracedLogin; login != nil && login.refusal != nil {
 		detail = login.refusal.Error()
 		if errors.As(login.refusal, new(undecidedError)) { // the error of a login service may quote its request
 			detail = "the login could not be checked; the node's log has the error"
@@ -151,41 +130,24 @@ func (c *Conn) traceClose() {
 	if unsent {
 		detail += " (the CONNACK was not sent)"
 	}
-	c.observe(&TapEvent{Cause: why.kind.String(), Detail: detail})
+	rp.observe(&TapEvent{Cause: why.kind.String(), Detail: detail})
 }
 
-func (c *Conn) observePublish(p *mqtt.Publish, topic []byte) {
-	e := TapEvent{Type: mqtt.TypePublish, Out: true, Size: mqtt.PublishSize(c.version, p), Publish: *p}
+func (rp *reporter) observePublish(p *mqtt.Publish, topic []byte) {
+	e := TapEvent{Type: mqtt.TypePublish, Out: true, Size: mqtt.PublishSize(rp.params.version, p), Publish: *p}
 	e.Publish.Topic = topic
-	if c.version != mqtt.V5 { // older versions have no properties on the wire
+	if rp.params.version != mqtt.V5 { // older versions have no properties on the wire
 		e.Publish.Props, e.Publish.SubscriptionIDs, e.Publish.HasExpiry = nil, nil, false
 	}
-	c.observe(&e)
+	rp.observe(&e)
 }
 
-func (c *Conn) observeAck(t mqtt.Type, pid uint16, code mqtt.ReasonCode, label string) {
-	e := TapEvent{Type: t, Out: true, Ack: mqtt.Puback{PacketID: pid}}
-	if c.version == mqtt.V5 {
-		e.Ack.Code = code
-	}
-	var buf [8]byte
-	e.Size = len(mqtt.AppendAck(buf[:0], c.version, t, pid, e.Ack.Code))
-	if e.Ack.Code.Failed() {
-		e.Ack.ReasonString = c.reasonString(refusalText(code, label))
-	}
-	if s := e.Ack.ReasonString; s != "" { // the four types have the same layout, and all allow this code
-		b, _ := mqtt.Append(nil, c.version, &mqtt.Puback{PacketID: pid, Code: mqtt.UnspecifiedError, ReasonString: s})
-		e.Size = len(b)
-	}
-	c.observe(&e)
-}
-
-func (c *Conn) observePacket(p mqtt.Packet, out bool, size int) {
+func (rp *reporter) observePacket(p mqtt.Packet, out bool, size int, aliases *qos.AliasIn) {
 	e := TapEvent{Type: p.Type(), Out: out, Size: size}
 	switch p := p.(type) {
 	case *mqtt.Publish:
-		if e.Publish = *p; !out && len(p.Topic) == 0 && c.aliasIn != nil {
-			e.Publish.Topic, _ = c.aliasIn.Resolve(p.TopicAlias, nil) // onPublish refuses an unknown alias
+		if e.Publish = *p; !out && len(p.Topic) == 0 && aliases != nil {
+			e.Publish.Topic, _ = aliases.Resolve(p.TopicAlias, nil) // onPublish refuses an unknown alias
 		}
 	case *mqtt.Puback:
 		e.Ack = *p
@@ -208,25 +170,25 @@ func (c *Conn) observePacket(p mqtt.Packet, out bool, size int) {
 	default:
 		e.Packet = p
 	}
-	if login := c.tracedLogin; login != nil && !login.ended {
+	if login := rp.tracedLogin; login != nil && !login.ended {
 		if (e.Type == mqtt.TypeAuth || e.Type == mqtt.TypeDisconnect) && len(login.held) < maxHeldPackets {
-			login.held = append(login.held, TapEvent{At: c.srv.cfg.Clock(), Type: e.Type, Out: out, Size: size, Packet: e.Packet})
+			login.held = append(login.held, TapEvent{At: rp.cfg.Clock(), Type: e.Type, Out: out, Size: size, Packet: e.Packet})
 		}
 		return
 	}
-	c.observe(&e)
+	rp.observe(&e)
 }
 
 // observe completes e with what identifies the connection, and passes it to the tap.
-func (c *Conn) observe(e *TapEvent) {
-	tap := c.srv.packetTap.Load()
+func (rp *reporter) observe(e *TapEvent) {
+	tap := rp.packetTap.Load()
 	if tap == nil {
 		return
 	}
-	e.Conn, e.Tenant, e.ClientID = c.id, c.ident.Tenant, c.ident.ClientID
-	e.Peer, e.Listener, e.Transport = c.meta.Peer, c.meta.Listener, c.meta.Transport
-	if e.ClientID == "" && c.tracedLogin != nil {
-		e.ClientID = c.tracedLogin.clientID
+	e.Conn, e.Tenant, e.ClientID = rp.params.id, rp.params.ident.Tenant, rp.params.ident.ClientID
+	e.Peer, e.Listener, e.Transport = rp.params.meta.Peer, rp.params.meta.Listener, rp.params.meta.Transport
+	if e.ClientID == "" && rp.tracedLogin != nil {
+		e.ClientID = rp.tracedLogin.clientID
 	}
 	(*tap).Observe(*e)
 }

@@ -23,21 +23,21 @@ const (
 // timestamp, and an idle connection costs nothing. The timer runs only while there is such a connection.
 type slowWatch struct {
 	mu     sync.Mutex
-	conns  []*Conn // guarded by mu; at most one entry for each connection
-	timing bool    // guarded by mu: a timer will call check, or check is running
+	conns  []*scheduler // guarded by mu; at most one entry for each connection
+	timing bool         // guarded by mu: a timer will call check, or check is running
 }
 
 // backlog is what the checks know about the unacknowledged messages of a connection. Conn.mu guards it.
 type backlog struct {
 	inflight stats.Ages
 	// behindSince is the first of the checks in a row that found messages waiting in the inbox, in ns of
-	// Server.now, or 0. publishedAt is when the latest message that was sent from there was published.
+	// node.now, or 0. publishedAt is when the latest message that was sent from there was published.
 	behindSince, publishedAt int64
 	idle                     int
 	overdue                  bool
 }
 
-func (w *slowWatch) add(conns ...*Conn) {
+func (w *slowWatch) add(conns ...*scheduler) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.conns = append(w.conns, conns...)
@@ -52,37 +52,29 @@ func (w *slowWatch) check() {
 	conns := w.conns
 	w.conns = nil
 	w.mu.Unlock()
-	conns = slices.DeleteFunc(conns, func(c *Conn) bool { return !c.checkBacklog() })
+	conns = slices.DeleteFunc(conns, func(sc *scheduler) bool { return !sc.checkBacklog() })
 	w.mu.Lock()
 	w.timing = false
 	w.mu.Unlock()
 	w.add(conns...)
 }
 
-// watchLocked starts the checks of a connection that has messages in flight.
-func (c *Conn) watchLocked(inflight int) {
-	if inflight > 0 && !c.traffic.watched {
-		c.traffic.watched = true
-		c.srv.slow.add(c)
-	}
-}
-
 // checkBacklog updates the connection's backlog. It returns false if the connection needs no further check.
-func (c *Conn) checkBacklog() bool {
-	now := c.srv.now()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	defer c.countSlowLocked()
-	t, b := &c.traffic, c.traffic.backlog
-	waiting := c.win.Len() > 0 || !c.queue.empty()
-	behind := c.pulls && (c.due || c.pumping)
-	if c.cause.kind != 0 || !waiting && (!behind || b == nil || b.idle >= idleChecks) {
-		t.watched, t.backlog = false, nil
+func (sc *scheduler) checkBacklog() bool {
+	now := sc.now()
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	defer sc.countSlowLocked()
+	b := sc.backlog
+	waiting := sc.sender.win.Len() > 0 || !sc.local.empty()
+	behind := sc.inbox.exists && (sc.inbox.due || sc.pumping)
+	if sc.life.isClosing() || !waiting && (!behind || b == nil || b.idle >= idleChecks) {
+		sc.watched, sc.backlog = false, nil
 		return false
 	}
 	if b == nil {
 		b = new(backlog)
-		t.backlog = b
+		sc.backlog = b
 	}
 	if b.idle++; waiting {
 		b.idle = 0
@@ -92,31 +84,31 @@ func (c *Conn) checkBacklog() bool {
 	} else if b.behindSince == 0 {
 		b.behindSince = now
 	}
-	oldest, next := c.win.Progress()
+	oldest, next := sc.sender.win.Progress()
 	b.inflight.Observe(now, oldest, next)
-	b.overdue = c.srv.overdue(c.oldestUnackedLocked(now, c.srv.cfg.Clock()))
+	b.overdue = sc.overdue(sc.oldestUnackedLocked(now, sc.cfg.Clock()))
 	return true
 }
 
 // countDeliveryLocked counts an inbox entry that was added to the outbox.
-func (c *Conn) countDeliveryLocked(d *Delivery) {
-	c.traffic.out.Pending++
-	if b := c.traffic.backlog; b != nil && !d.Retain { // a retained message can be of any age
+func (sc *scheduler) countDeliveryLocked(d *Delivery) {
+	sc.report.out.Pending++
+	if b := sc.backlog; b != nil && !d.Retain { // a retained message can be of any age
 		b.publishedAt = d.Msg.PublishedAt
 	}
 }
 
 // oldestUnackedLocked returns how long the oldest unacknowledged message has waited. A client with a small window
 // can acknowledge promptly and still fall behind, so messages that wait for the window count, too.
-func (c *Conn) oldestUnackedLocked(now int64, wall time.Time) (age time.Duration) {
-	if !c.queue.empty() {
-		age = time.Duration(now - c.queue.front().at)
+func (sc *scheduler) oldestUnackedLocked(now int64, wall time.Time) (age time.Duration) {
+	if !sc.local.empty() {
+		age = time.Duration(now - sc.local.front().at)
 	}
-	b := c.traffic.backlog
+	b := sc.backlog
 	if b == nil {
 		return age
 	}
-	oldest, _ := c.win.Progress()
+	oldest, _ := sc.sender.win.Progress()
 	age = max(age, b.inflight.Oldest(now, oldest))
 	if b.behindSince != 0 && b.publishedAt > 0 {
 		// The first term excludes the time that the client was offline, and limits the effect of clock skew.
@@ -126,17 +118,12 @@ func (c *Conn) oldestUnackedLocked(now int64, wall time.Time) (age time.Duration
 }
 
 // overdue reports whether a client is slow if a message has waited that long.
-func (s *Server) overdue(age time.Duration) bool {
-	limit := s.limits.Load().SlowAfter
+func (n *node) overdue(age time.Duration) bool {
+	limit := n.limits.Load().SlowAfter
 	return limit > 0 && age >= limit
 }
 
 // countSlowLocked updates what this connection adds to flotilla_slow_consumers.
-func (c *Conn) countSlowLocked() {
-	t := &c.traffic
-	slow := c.cause.kind == 0 && (c.queue.slow || t.backlog != nil && t.backlog.overdue)
-	if slow != t.slow {
-		c.srv.m.slowConsumers.Add(int64(bit(slow) - bit(t.slow)))
-		t.slow = slow
-	}
+func (sc *scheduler) countSlowLocked() {
+	sc.report.slowLocked(sc.local.slow, !sc.life.isClosing() && (sc.local.slow || sc.backlog != nil && sc.backlog.overdue))
 }

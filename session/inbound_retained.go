@@ -12,20 +12,20 @@ type retaining struct {
 
 // untilRetained counts a retained publish as pending, and wraps done to clear it again. done is nil for QoS
 // 0.
-func (c *Conn) untilRetained(retain bool, done func(Outcome)) func(Outcome) {
+func (in *inbound) untilRetained(retain bool, done func(Outcome)) func(Outcome) {
 	if !retain {
 		return done
 	}
-	c.mu.Lock()
-	c.retaining.n++
-	c.mu.Unlock()
+	in.mu.Lock()
+	in.retaining.n++
+	in.mu.Unlock()
 	return func(o Outcome) {
 		if done != nil {
 			done(o)
 		}
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		r := &c.retaining
+		in.mu.Lock()
+		defer in.mu.Unlock()
+		r := &in.retaining
 		if r.n--; r.n == 0 && r.none != nil {
 			close(r.none)
 			r.none = nil
@@ -35,22 +35,22 @@ func (c *Conn) untilRetained(retain bool, done func(Outcome)) func(Outcome) {
 
 // awaitRetained waits until no retained publish is pending. If that takes too long, it closes the connection
 // and returns false.
-func (c *Conn) awaitRetained() bool {
-	c.mu.Lock()
-	if c.retaining.n == 0 {
-		c.mu.Unlock()
+func (in *inbound) awaitRetained() bool {
+	in.mu.Lock()
+	if in.retaining.n == 0 {
+		in.mu.Unlock()
 		return true
 	}
 	none := make(chan struct{})
-	c.retaining.none = none
-	c.mu.Unlock()
-	ctx, cancel := context.WithTimeout(c.ctx, c.srv.cfg.SubscribeTimeout)
+	in.retaining.none = none
+	in.mu.Unlock()
+	ctx, cancel := context.WithTimeout(in.life.ctx, in.cfg.SubscribeTimeout)
 	defer cancel()
 	select {
 	case <-none:
 		return true
 	case <-ctx.Done():
-		c.close(causeOfError(ctx.Err(), "a retained message before a SUBSCRIBE could not be committed"))
+		in.life.close(causeOfError(ctx.Err(), "a retained message before a SUBSCRIBE could not be committed"))
 		return false
 	}
 }

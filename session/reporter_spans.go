@@ -85,10 +85,10 @@ type waitingSpan struct {
 }
 
 // recordSpans turns spans on if the configuration has a recorder.
-func (s *Server) recordSpans() {
-	if s.cfg.Spans != nil {
-		s.spans = &spans{recorder: s.cfg.Spans, waiting: make(map[uint64][]*waitingSpan)}
-		s.be.Publisher = spanPublisher{Publisher: s.be.Publisher, recorder: s.cfg.Spans}
+func (n *node) recordSpans() {
+	if n.cfg.Spans != nil {
+		n.spans = &spans{recorder: n.cfg.Spans, waiting: make(map[uint64][]*waitingSpan)}
+		n.be.Publisher = spanPublisher{Publisher: n.be.Publisher, recorder: n.cfg.Spans}
 	}
 }
 
@@ -144,63 +144,49 @@ func endSpan(span PublishSpan, done func(Outcome)) func(Outcome) {
 }
 
 // spanRefused records a publish that never reaches the backend.
-func (c *Conn) spanRefused(p *mqtt.Publish, code mqtt.ReasonCode) {
-	if c.srv.spans == nil {
+func (rp *reporter) spanRefused(p *mqtt.Publish, code mqtt.ReasonCode) {
+	if rp.spans == nil {
 		return
 	}
 	m := &command.Message{
 		Topic: p.Topic, Payload: p.Payload, Props: p.Props, QoS: p.QoS, Retain: p.Retain,
-		Publisher: c.ident.ClientID, PublishedAt: c.srv.cfg.Clock().UnixMilli(),
+		Publisher: rp.params.ident.ClientID, PublishedAt: rp.cfg.Clock().UnixMilli(),
 	}
 	m.Body.Size = uint64(p.ContentSize)
-	if span := c.srv.spans.recorder.StartPublish(c.ident.Tenant, m); span != nil {
+	if span := rp.spans.recorder.StartPublish(rp.params.ident.Tenant, m); span != nil {
 		span.End(&Outcome{Code: code})
 	}
 }
 
 // spanSentLocked records that p, a copy of m, is in the outbox.
-func (c *Conn) spanSentLocked(m *command.Message, p *mqtt.Publish) {
-	if c.srv.spans != nil {
-		c.srv.spans.sent(c, m, p)
+func (rp *reporter) spanSentLocked(m *command.Message, p *mqtt.Publish) {
+	if rp.spans != nil {
+		rp.spans.sent(rp.params, m, p)
 	}
 }
 
 // spanInboxLocked is spanSentLocked for an inbox entry.
-func (c *Conn) spanInboxLocked(d *Delivery) {
-	if c.srv.spans != nil {
-		c.srv.spans.sent(c, &d.Msg, &mqtt.Publish{QoS: d.QoS, Retain: d.Retain, Dup: d.Dup, PacketID: qos.PacketID(d.Seq)})
+func (rp *reporter) spanInboxLocked(d *Delivery) {
+	if rp.spans != nil {
+		rp.spans.sent(rp.params, &d.Msg, &mqtt.Publish{QoS: d.QoS, Retain: d.Retain, Dup: d.Dup, PacketID: qos.PacketID(d.Seq)})
 	}
 }
 
 // spanFanoutLocked is spanSentLocked for a fan-out, which has counted this copy already. The recorder never
 // sees the later copies of a large fan-out.
-func (c *Conn) spanFanoutLocked(f *fanout, level byte, retain bool) {
-	if c.srv.spans != nil {
-		c.srv.spans.fannedOut(c, f, level, retain)
+func (rp *reporter) spanFanoutLocked(f *fanout, level byte, retain bool) {
+	if rp.spans != nil {
+		rp.spans.fannedOut(rp.params, f, level, retain)
 	}
 }
 
-// spanAcked ends the span of a delivery, if it has one, at the subscriber's PUBACK or PUBREC.
-func (c *Conn) spanAcked(packetID uint16, code mqtt.ReasonCode) {
-	if c.srv.spans != nil {
-		c.srv.spans.acked(c, packetID, code)
-	}
-}
-
-// spanClosed ends the spans that wait for a connection that has closed.
-func (c *Conn) spanClosed() {
-	if s := c.srv.spans; s != nil {
-		s.end(c.id, func(*waitingSpan) bool { return true }, DeliveryDisconnected, 0)
-	}
-}
-
-func (s *spans) fannedOut(c *Conn, f *fanout, level byte, retain bool) {
+func (s *spans) fannedOut(c *connParams, f *fanout, level byte, retain bool) {
 	if f.sent[0]+f.sent[1]+f.sent[2] <= MaxDeliverySpans {
 		s.sent(c, f.m, &mqtt.Publish{QoS: level, Retain: retain, PacketID: f.pub.PacketID})
 	}
 }
 
-func (s *spans) sent(c *Conn, m *command.Message, p *mqtt.Publish) {
+func (s *spans) sent(c *connParams, m *command.Message, p *mqtt.Publish) {
 	d := SpanDelivery{ClientID: c.ident.ClientID, QoS: p.QoS, Retain: p.Retain, Dup: p.Dup}
 	span := s.recorder.StartDelivery(c.ident.Tenant, m, d)
 	if span != nil && (p.QoS == 0 || !s.wait(c.id, p.PacketID, span)) {
@@ -227,12 +213,12 @@ func (s *spans) wait(conn uint64, packetID uint16, span DeliverySpan) bool {
 
 func (s *spans) hint(conn uint64) *atomic.Int32 { return &s.hints[conn%uint64(len(s.hints))] }
 
-func (s *spans) acked(c *Conn, packetID uint16, code mqtt.ReasonCode) {
+func (s *spans) acked(conn uint64, packetID uint16, code mqtt.ReasonCode) {
 	how := DeliveryAcknowledged
 	if code.Failed() {
 		how = DeliveryRejected
 	}
-	s.end(c.id, func(w *waitingSpan) bool { return w.packetID == packetID }, how, code)
+	s.end(conn, func(w *waitingSpan) bool { return w.packetID == packetID }, how, code)
 }
 
 // end ends the waiting spans of a connection that match.

@@ -12,9 +12,9 @@ import (
 // dropLog is what the log is told of dropped messages: the counters say how many, and one client stands for the
 // others. A dropped message costs an atomic load, never a line.
 type dropLog struct {
-	counts *prometheus.Registry              // messages_dropped_total alone, to be read
-	told   map[string]float64                // by reason; of the caller of LogDrops
-	whose  [dropReasons]atomic.Pointer[Conn] // who was first since the last line
+	counts *prometheus.Registry                  // messages_dropped_total alone, to be read
+	told   map[string]float64                    // by reason; of the caller of LogDrops
+	whose  [dropReasons]atomic.Pointer[Identity] // who was first since the last line
 }
 
 func newDropLog(c prometheus.Collector) *dropLog {
@@ -23,17 +23,17 @@ func newDropLog(c prometheus.Collector) *dropLog {
 	return l
 }
 
-func (l *dropLog) note(r dropReason, c *Conn) {
+func (l *dropLog) note(r dropReason, id *Identity) {
 	if l.whose[r].Load() == nil {
-		l.whose[r].Store(c)
+		l.whose[r].Store(id)
 	}
 }
 
 // client takes out who stands for a reason, "" if it was no connection of this node.
 func (l *dropLog) client(reason string) string {
 	if r := slices.Index(dropNames[:], reason); r > 0 {
-		if c := l.whose[r].Swap(nil); c != nil {
-			return c.ident.ClientID
+		if id := l.whose[r].Swap(nil); id != nil {
+			return id.ClientID
 		}
 	}
 	return ""

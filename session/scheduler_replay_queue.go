@@ -77,17 +77,17 @@ type replayBudget struct {
 
 // replayBudget reads the budget under one lock, because the pump may finish replays meanwhile. The caller has
 // taken the filters, so none can be added.
-func (c *Conn) replayBudget(packets []*mqtt.Subscribe) *replayBudget {
+func (sc *scheduler) replayBudget(packets []*mqtt.Subscribe) *replayBudget {
 	b := &replayBudget{bytes: maxPendingBytes, counted: map[string]bool{}}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.replays == nil {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	if sc.retained.replays == nil {
 		return b
 	}
-	b.bytes -= c.replays.bytes
+	b.bytes -= sc.retained.replays.bytes
 	for _, p := range packets {
 		for i := range p.Filters {
-			if filter := p.Filters[i].Filter; c.replays.find(filter).storedBytes() > 0 {
+			if filter := p.Filters[i].Filter; sc.retained.replays.find(filter).storedBytes() > 0 {
 				b.counted[filter] = true
 			}
 		}
@@ -97,7 +97,7 @@ func (c *Conn) replayBudget(packets []*mqtt.Subscribe) *replayBudget {
 
 // reserveReplay subtracts the replay of a subscription from a budget. It returns false if it does not fit.
 func (c *Conn) reserveReplay(b *replayBudget, sub *command.Subscription) bool {
-	if !c.durable || b.counted[sub.Filter] || !startsReplay(sub, c.filters.Has(sub.Filter)) {
+	if !c.params.durable || b.counted[sub.Filter] || !startsReplay(sub, c.filters.Has(sub.Filter)) {
 		return true
 	}
 	if pendingBytes(sub.Filter) > b.bytes {
@@ -178,44 +178,42 @@ func (q *replays) take(r *replay) {
 	}
 }
 
-// addReplayLocked adds a replay, in the place of an older one of its filter.
-func (c *Conn) addReplayLocked(r *replay) {
-	if c.replays == nil {
-		c.replays = &replays{of: make(map[string]*replay)}
+// add adds a replay, in the place of an older one of its filter.
+func (rs *retainedSource) add(r *replay) {
+	if rs.replays == nil {
+		rs.replays = &replays{of: make(map[string]*replay)}
 	}
-	c.replays.bytes += r.storedBytes() - c.replays.find(r.sub.Filter).storedBytes()
-	c.replays.of[r.sub.Filter] = r
-	c.replays.enqueue(r)
+	rs.replays.bytes += r.storedBytes() - rs.replays.find(r.sub.Filter).storedBytes()
+	rs.replays.of[r.sub.Filter] = r
+	rs.replays.enqueue(r)
 }
 
-// dropReplayLocked ends the replay of a filter.
-func (c *Conn) dropReplayLocked(filter string) {
-	if c.replays == nil {
+// remove ends the replay of a filter.
+func (rs *retainedSource) remove(filter string) {
+	if rs.replays == nil {
 		return
 	}
-	c.replays.bytes -= c.replays.find(filter).storedBytes()
-	delete(c.replays.of, filter)
-	if len(c.replays.of) == 0 && len(c.replays.busy) == 0 {
-		c.replays = nil // most connections never have one again
+	rs.replays.bytes -= rs.replays.find(filter).storedBytes()
+	delete(rs.replays.of, filter)
+	if len(rs.replays.of) == 0 && len(rs.replays.busy) == 0 {
+		rs.replays = nil // most connections never have one again
 	}
 }
 
 // replayed ends the use of replays by the pump.
-func (c *Conn) replayed() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	q := c.replays
+func (sc *scheduler) replayed() {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	q := sc.retained.replays
 	busy := q.busy
 	q.busy = nil
 	for _, r := range busy { // enqueue decides whether the next ones get their turn first
 		q.enqueue(r)
 	}
 	if len(q.of) == 0 {
-		c.replays = nil
+		sc.retained.replays = nil
 	}
-	if c.quiet != nil {
-		c.quiet.Broadcast()
-	}
+	sc.life.broadcastLocked()
 }
 
 // openLocked notes that a page is being read.

@@ -1,0 +1,258 @@
+package session
+
+import (
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
+	"github.com/flotilla-mqtt/flotilla/session/qos"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// inbound admits the client's publishes, and acknowledges them in order. The reader goroutine owns the fields of
+// the first group, and mu guards the others.
+type inbound struct {
+	*deps
+	writer  *writer
+	aliases *qos.AliasIn    // nil before MQTT 5
+	msg     command.Message // reused for each publish
+	// stored are the QoS 2 packet IDs that the cluster keeps for a session that was persistent until this connection.
+	stored                    map[uint16]struct{}
+	accepted                  bool // ids has grown since it was last reported
+	rateMessages, rateBytes   bucket
+	seat                      Seat // nil without Config.Quotas
+	published, publishedBytes int  // not yet counted by seat
+
+	acks      qos.AckRing[owed]
+	ids       *qos.Inbound
+	retaining retaining
+}
+
+// maxAwaitingReleaseBytes limits the total size of the messages that wait for PUBREL. It applies once there
+// are more than Config.MaxAwaitingRelease of them.
+const maxAwaitingReleaseBytes = 16 << 20
+
+// attachLocked takes over the unreleased QoS 2 packet IDs of earlier connections.
+func (in *inbound) attachLocked(resumed []uint16) {
+	limit := in.cfg.MaxAwaitingRelease
+	if lim := in.params.lim; in.params.version == mqtt.V5 {
+		// Never refuse a client within its Receive Maximum, which resets on reconnect.
+		limit = max(limit, int(lim.ReceiveMaximum)+2*len(resumed))
+		in.aliases = qos.NewAliasIn(lim.TopicAliasMaximum)
+	}
+	in.ids = qos.NewInbound(limit, maxAwaitingReleaseBytes)
+	in.ids.Resume(resumed)
+	if in.reportAcceptedLocked(); !in.params.durable && len(resumed) > 0 {
+		in.stored = make(map[uint16]struct{}, len(resumed))
+		for _, pid := range resumed {
+			in.stored[pid] = struct{}{}
+		}
+	}
+}
+
+func (in *inbound) reportAcceptedLocked() {
+	in.accepted = false
+	in.report.inflightLocked(dirIn, in.ids.InFlight())
+}
+
+func (in *inbound) closeLocked() {
+	in.acks = qos.AckRing[owed]{}
+	in.report.inflightLocked(dirIn, 0)
+}
+
+// publish checks a PUBLISH of size bytes, and passes it to the cluster. It returns false if the reader must stop.
+func (in *inbound) publish(p *mqtt.Publish, size int) bool {
+	if len(p.Topic) > 0 && router.CheckTopic(p.Topic, in.params.lim.MaxTopicBytes, in.params.lim.MaxTopicLevels) != nil {
+		return in.refuseLongTopic(p)
+	}
+	if why := in.checkPublish(p); why.kind != 0 {
+		in.end(why)
+		return false
+	}
+	if in.confirmResent(p) {
+		return true
+	}
+	if err := router.UnsupportedTopic(p.Topic); err != nil {
+		return in.unsupportedTopic(p, err)
+	}
+	if !in.mayPublish(&in.params.ident, p.Topic, p.QoS, p.Retain) {
+		return in.refuseUnauthorized(p)
+	}
+	if !validPayloadFormat(p.Props, p.Payload, p.Content, p.ContentSize) {
+		return in.refuseInvalidPayload(p)
+	}
+	in.topics.Count(in.params.ident.Tenant, p.Topic, size)
+	m := &in.msg
+	m.Topic, m.Payload, m.Props = p.Topic, p.Payload, p.Props
+	m.Content, m.Body.Size = p.Content, uint64(p.ContentSize)
+	if m.Content != nil {
+		defer func() { m.Content = nil }() // an idle connection must not keep the file of its last payload
+	}
+	m.QoS, m.Retain, m.HasExpiry, m.Expiry = p.QoS, p.Retain, p.HasExpiry, p.Expiry
+	m.PublishedAt = in.cfg.Clock().UnixMilli()
+	m.Publisher, m.Username, m.Epoch = in.params.ident.ClientID, in.params.ident.Username, in.params.ref.Epoch
+	if !in.passGate(m) {
+		return false
+	}
+	switch p.QoS {
+	case 0:
+		in.be.Publisher.Publish(in.life.ctx, in.params.ident.Tenant, m, in.untilRetained(m.Retain, nil))
+		return true
+	case 1:
+		done, ok := in.reserveAck(qos.Ack{Kind: qos.Puback, PacketID: p.PacketID}, 0)
+		if done != nil {
+			in.be.Publisher.Publish(in.life.ctx, in.params.ident.Tenant, m, in.untilRetained(m.Retain, done))
+		}
+		return ok
+	}
+	return in.onPublish2(p)
+}
+
+// onPublish2 handles an inbound QoS 2 PUBLISH. For a persistent session, the cluster keeps the packet id until
+// PUBREL, so that the client can finish the exchange on another node. For a clean session, only the
+// connection remembers the id.
+func (in *inbound) onPublish2(p *mqtt.Publish) bool {
+	kept := 0
+	if in.params.durable {
+		kept = len(p.Topic) + len(p.Payload) + p.ContentSize + len(p.Props)
+	}
+	done, ok := in.reserveAck(qos.Ack{Kind: qos.Pubrec, PacketID: p.PacketID}, kept)
+	if done != nil {
+		if in.params.durable {
+			in.be.Publisher.Receive(in.life.ctx, in.params.ref, p.PacketID, &in.msg, in.untilRetained(p.Retain, done))
+		} else {
+			in.be.Publisher.Publish(in.life.ctx, in.params.ident.Tenant, &in.msg, in.untilRetained(p.Retain, done))
+		}
+	}
+	return ok
+}
+
+// passGate reports whether the message may be published. Otherwise the connection is closing.
+func (in *inbound) passGate(m *command.Message) bool {
+	if in.params.gate == nil {
+		return true
+	}
+	err := in.params.gate.Pass(in.life.ctx, in.params.ref, m)
+	if err == nil {
+		return true
+	}
+	if m.QoS > 0 {
+		in.m.refused.WithLabelValues("no_leader").Inc()
+	}
+	in.life.close(causeOfError(err, "publish could not be committed"))
+	return false
+}
+
+// confirmResent handles a QoS 2 PUBLISH whose packet id the session holds from an earlier connection, and
+// reports whether p is one. The message is committed, so no permission or quota applies to it again. It may
+// still be on its way to the subscribers, so its PUBREC waits like the first one.
+func (in *inbound) confirmResent(p *mqtt.Publish) bool {
+	if p.QoS != 2 || in.confirmer == nil {
+		return false
+	}
+	in.mu.Lock()
+	if in.life.isClosing() || !in.ids.Resumed(p.PacketID) {
+		in.mu.Unlock()
+		return false
+	}
+	_, _ = in.ids.Publish(2, p.PacketID, 0) // an id that is held is never refused
+	in.accepted = true
+	a := owed{Ack: qos.Ack{Kind: qos.Pubrec, PacketID: p.PacketID}, at: in.now()}
+	done := in.completion(in.acks.Add(a), a)
+	in.mu.Unlock()
+	in.confirmer.ConfirmReceive(in.life.ctx, in.params.ref, p.PacketID, done)
+	return true
+}
+
+// onPubrel finishes an inbound QoS 2 message.
+func (in *inbound) onPubrel(pid uint16) bool {
+	a := owed{Ack: qos.Ack{Kind: qos.Pubcomp, PacketID: pid}, at: in.now()}
+	done := in.release(a)
+	if done != nil {
+		in.be.Publisher.Release(in.life.ctx, in.params.ref, pid, done)
+	}
+	return !in.life.isClosing() && in.waitAnswers()
+}
+
+// release reserves a slot for the PUBCOMP. done is nil if the cluster has nothing to release.
+func (in *inbound) release(a owed) (done func(Outcome)) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.life.isClosing() {
+		return nil
+	}
+	slot := in.acks.Add(a)
+	held := in.ids.Holds(a.PacketID)
+	_, stored := in.stored[a.PacketID]
+	delete(in.stored, a.PacketID)
+	if held && (in.params.durable || stored) {
+		return in.completion(slot, a)
+	}
+	if !held { // v5:MQTT-4.3.3-12: not an error, because the client may resend PUBREL
+		a.Code = byte(mqtt.PacketIdentifierNotFound)
+	}
+	if in.acks.Done(slot, a) {
+		in.sendAcksLocked()
+	}
+	return nil
+}
+
+// waitWindow blocks the reader while the client has the maximum number of publishes in flight. An MQTT 5
+// client that respects the Receive Maximum never waits here, unless it stops reading its acknowledgements.
+func (in *inbound) waitWindow() bool {
+	if in.params.version == mqtt.V5 {
+		return in.waitBelow(int(in.params.lim.ReceiveMaximum))
+	}
+	return in.waitBelow(in.cfg.PublishWindow)
+}
+
+// waitAnswers applies backpressure after a PUBREC or PUBREL. A client within its Receive Maximum never waits.
+func (in *inbound) waitAnswers() bool {
+	return in.waitBelow(max(in.cfg.PublishWindow, 2*int(in.params.lim.ReceiveMaximum)))
+}
+
+// waitBelow blocks the reader while limit acknowledgements are pending, or the client does not read its responses.
+// It returns false if the connection is closing.
+func (in *inbound) waitBelow(limit int) bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.life.waitLocked(func() bool {
+		return !in.life.isClosing() && (in.acks.Len() >= limit || in.writer.responsesFullLocked())
+	})
+	return !in.life.isClosing()
+}
+
+// reply adds a packet and starts the writer; false means that the connection
+// is closing.
+func (in *inbound) reply(p mqtt.Packet) bool {
+	in.mu.Lock()
+	full := false
+	if !in.life.isClosing() {
+		in.writer.appendLocked(p)
+		in.writer.flushLocked()
+		full = in.writer.responsesFullLocked()
+	}
+	in.mu.Unlock()
+	return !full || in.waitBelow(in.cfg.PublishWindow)
+}
+
+// end closes the connection once the client's earlier publishes are acknowledged, or after CloseTimeout. Otherwise
+// the client would resend them all on each connection, and fail again at the same packet.
+func (in *inbound) end(why cause) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.endLocked(why)
+}
+
+func (in *inbound) endLocked(why cause) {
+	if in.life.isEnding() {
+		return
+	}
+	in.life.lingerLocked() // unread input would reset the socket
+	if in.acks.Len() == 0 {
+		in.life.closeLocked(why)
+		return
+	}
+	in.life.deferCloseLocked(why, in.cfg.CloseTimeout)
+	_ = in.nc.SetReadDeadline(time.Unix(1, 0)) // the reader may be waiting for the client
+}

@@ -1,0 +1,2 @@
+// Package keepalive finds silent connections with one timer wheel, whose goroutine runs only while it has entries.
+package keepalive

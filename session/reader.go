@@ -1,0 +1,195 @@
+package session
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/session/internal/keepalive"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+	"github.com/flotilla-mqtt/flotilla/transport/socket"
+)
+
+// lostReadTimeout limits how long the reader keeps processing input after a write has failed. Without it, a
+// client that keeps sending faster than the reader consumes would keep the connection open.
+const lostReadTimeout = 30 * time.Second
+
+// activityBytes is the number of bytes of a partial packet that count as activity for the keep-alive.
+const activityBytes = 1 << 10
+
+// lingerTime is how long a client may take to read the final packets. Closing a socket with unread input resets it,
+// and they would be lost.
+const lingerTime = 200 * time.Millisecond
+
+// reader turns the input of the socket into packets. Only the reader goroutine uses it, so it needs no lock.
+type reader struct {
+	*deps
+	keepAlive     *keepalive.Entry
+	codec         *mqtt.Reader
+	early         []byte // read ahead of the codec; it precedes the input of the socket
+	readAheadAt   int64  // in ns of node.now
+	pingsAnswered int    // PINGREQ packets that were answered before the codec reached them
+	waited        int64  // ns spent waiting for input since a write failed
+	heard         int32  // bytes since the keep-alive was last restarted
+	inputEnded    bool   // a DISCONNECT has been read
+}
+
+func (rd *reader) init(d *deps, keepAlive *keepalive.Entry) {
+	lim := d.params.lim
+	rd.deps, rd.keepAlive, rd.codec = d, keepAlive, mqtt.NewReader(rd, lim.packet)
+	rd.codec.SetMaxPacketSize(min(lim.MaxPacketSize, lim.packet.MaxConnectSize)) // until the client has logged in
+}
+
+// Read is the codec's input. It restarts the keep-alive as bytes arrive: on a slow link, a large packet can take
+// longer than the keep-alive, and the client cannot send PINGREQ in the middle of it.
+func (rd *reader) Read(p []byte) (int, error) {
+	if len(rd.early) > 0 {
+		n := copy(p, rd.early)
+		if rd.early = rd.early[n:]; len(rd.early) == 0 {
+			rd.early = nil
+		}
+		return n, nil
+	}
+	n, err := rd.nc.Read(p)
+	if rd.heard += int32(n); rd.heard >= activityBytes {
+		rd.heard = 0
+		rd.keepAlive.Touch(rd.now())
+	}
+	return n, err
+}
+
+// next returns the next packet, and records the start of the wait for the keep-alive wheel.
+func (rd *reader) next() (mqtt.Packet, error) {
+	if rd.codec.Ready() {
+		return rd.codec.Next()
+	}
+	since := rd.now()
+	rd.keepAlive.BeginWait(since) // a parked reader resumes its earlier wait
+	p, err := rd.codec.Next()
+	if !errors.Is(err, socket.ErrQuiet) {
+		rd.keepAlive.EndWait()
+	}
+	if lost := rd.life.lost.Load(); lost != 0 {
+		rd.waited += rd.now() - max(since, lost)
+	}
+	return p, err
+}
+
+func (rd *reader) endInput() { rd.inputEnded = true }
+
+// limitWait sets the read deadline after a failed write. Time spent waiting counts toward CloseTimeout, even if
+// the client still sends. Time spent processing counts only toward lostReadTimeout.
+func (rd *reader) limitWait() {
+	if lost := rd.life.lost.Load(); lost != 0 && !rd.life.isClosing() {
+		left := min(rd.cfg.CloseTimeout-time.Duration(rd.waited), lostReadTimeout-time.Duration(rd.now()-lost))
+		_ = rd.nc.SetReadDeadline(time.Now().Add(left))
+	}
+}
+
+// drain discards the input of a closed connection while the client reads the final packets.
+func (rd *reader) drain() {
+	rd.mu.Lock()
+	linger := rd.life.linger && !rd.life.broken && rd.params.meta.device == nil // a device has no socket to reset
+	rd.mu.Unlock()
+	if !linger {
+		return
+	}
+	if cw, ok := rd.nc.(interface{ CloseWrite() error }); ok {
+		_ = cw.CloseWrite()
+	}
+	err := rd.nc.SetReadDeadline(time.Now().Add(min(lingerTime, rd.cfg.CloseTimeout)))
+	for buf := make([]byte, 512); err == nil; {
+		_, err = rd.nc.Read(buf)
+	}
+}
+
+// hungUp reports whether the client has closed the connection. It may have a newer one by now, which must keep
+// the session. What it has sent after its CONNECT is kept for the reader.
+func (rd *reader) hungUp() bool {
+	b := make([]byte, 1<<10)
+	for range probeReads {
+		_ = rd.nc.SetReadDeadline(time.Now().Add(probeTime))
+		n, err := rd.nc.Read(b)
+		if rd.early = append(rd.early, b[:n]...); err != nil {
+			return !isTimeout(err)
+		}
+	}
+	return false
+}
+
+// abandoned reports whether the client has given up a CONNECT that was delayed: by the node's startup, in the
+// listen backlog or by the login. A client that publishes and closes never meant to wait for its CONNACK.
+func (rd *reader) abandoned() bool {
+	age := time.Since(rd.params.meta.AcceptedAt)
+	if tcp, ok := rd.nc.(interface{ IdleTime() time.Duration }); ok {
+		age = max(age, tcp.IdleTime())
+	}
+	return age > abandonAfter && rd.params.meta.device == nil && rd.gaveUp()
+}
+
+// gaveUp reports whether the client has closed the connection without a PUBLISH.
+func (rd *reader) gaveUp() bool {
+	return rd.hungUp() && rd.codec.CountAhead(mqtt.TypePublish, rd.early) == 0
+}
+
+// A client that a rate limit slows down has its PINGREQ queued after its own publishes. Without a PINGRESP it
+// would reconnect and lose those of QoS 0. So a throttled reader reads ahead and answers the pings early.
+const (
+	// aheadBytes bounds what a throttled reader reads ahead. Beyond it TCP applies backpressure.
+	aheadBytes = 64 << 10
+	// aheadEvery is how often it does so. The shortest keep alive is a second.
+	aheadEvery = 500 * time.Millisecond
+)
+
+// answeringPings returns the result of wait, and answers pings while it lasts.
+func (rd *reader) answeringPings(wait func() bool, reply func(mqtt.Packet) bool) bool {
+	if rd.params.keepAliveTimeout() == 0 {
+		return wait()
+	}
+	if now := rd.now(); rd.readAheadAt == 0 || now-rd.readAheadAt > int64(aheadEvery) { // throttling begins
+		rd.readAheadAt = now + int64(aheadEvery)
+	}
+	done := make(chan bool, 1)
+	go func() {
+		ok := false
+		defer func() { done <- ok }()
+		defer rd.guard("throttle")
+		ok = wait()
+	}()
+	for {
+		select {
+		case ok := <-done:
+			return ok
+		case <-time.After(time.Duration(rd.readAheadAt - rd.now())):
+			rd.readAhead()
+			for n := rd.codec.CountAhead(mqtt.TypePingreq, rd.early); rd.pingsAnswered < n && reply(&mqtt.Pingresp{}); {
+				rd.pingsAnswered++
+			}
+			rd.readAheadAt = rd.now() + int64(aheadEvery)
+		}
+	}
+}
+
+// readAhead moves what the client has sent into rd.early. A read error comes again when the reader gets there.
+func (rd *reader) readAhead() {
+	_ = rd.nc.SetReadDeadline(time.Now().Add(probeTime))
+	for len(rd.early) < aheadBytes {
+		rd.early = slices.Grow(rd.early, 1<<10)
+		n, err := rd.nc.Read(rd.early[len(rd.early):min(cap(rd.early), aheadBytes)])
+		if rd.early = rd.early[:len(rd.early)+n]; err != nil {
+			break
+		}
+	}
+	rd.mu.Lock()
+	defer rd.mu.Unlock()
+	if !rd.life.isEnding() && rd.life.lost.Load() == 0 { // else a deadline must end the next read
+		_ = rd.nc.SetReadDeadline(time.Time{})
+	}
+}
+
+// takeAnsweredPing reports whether the PINGREQ that was just read has been answered ahead of its turn.
+func (rd *reader) takeAnsweredPing() bool {
+	answered := rd.pingsAnswered > 0
+	rd.pingsAnswered -= bit(answered)
+	return answered
+}

@@ -1,0 +1,251 @@
+package session
+
+import (
+	"errors"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+const (
+	// pullMessages and pullBytes limit the size of one inbox page.
+	pullMessages, pullBytes = 128, 256 << 10
+	// minRetryBackoff and maxRetryBackoff limit the delay after a failed read.
+	minRetryBackoff, maxRetryBackoff = 20 * time.Millisecond, time.Second
+	// turnTimeout is how long the local queue keeps an in-flight slot free while the pump fetches a page.
+	turnTimeout = time.Second
+	// packetIDWait is how long the pump waits when the next packet id belongs to an acknowledgement that is
+	// not yet committed. That happens only after 32,767 uncommitted acknowledgements.
+	packetIDWait = 5 * time.Millisecond
+)
+
+// reviewer checks a connection and its subscriptions against new permissions.
+type reviewer interface {
+	passedReviewLocked(r *enforced) bool
+	// reviewLocked starts a review, which ends the scheduler's suspension if the connection passes.
+	reviewLocked()
+}
+
+// scheduler decides which source of messages gets the next in-flight slot and the free space of the outbox. Its
+// goroutine, the pump, serves the two sources that read from the cluster. mu guards it.
+type scheduler struct {
+	*deps
+	sender    *sender
+	pumping   bool // the pump runs
+	suspended bool // the pump waits for a permission review or an operator's change
+	watched   bool // the node's slowWatch has this scheduler
+	local     localQueue
+	inbox     inboxSource
+	retained  retainedSource
+	backlog   *backlog // nil unless the last check found unacknowledged messages
+	reviewer  reviewer
+}
+
+func (sc *scheduler) attachLocked(at *Attached) {
+	sc.inbox.exists, sc.inbox.ahead = at.Durable || at.Present, uint64(at.Ahead)
+}
+
+// joinedShare notes a shared subscription, which gives any session an inbox.
+func (sc *scheduler) joinedShare() {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	sc.inbox.exists, sc.inbox.due = true, true
+}
+
+// wake notes that the inbox may have new entries.
+func (sc *scheduler) wake() {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	sc.wakeLocked()
+}
+
+func (sc *scheduler) wakeLocked() {
+	if sc.inbox.due = true; !sc.life.holdsConnackLocked() {
+		sc.wantPumpLocked()
+	}
+}
+
+// resumeLocked continues after an acknowledgement or a write has made space.
+func (sc *scheduler) resumeLocked() {
+	sc.sendQueueLocked()
+	sc.wantPumpLocked()
+}
+
+// suspend makes the pump exit after its current page, or lets it run again. The caller has taken the filters,
+// so no review clears the flag in between. A pump that was waiting for a review finds that out again.
+func (sc *scheduler) suspend(block bool) {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	sc.suspendLocked(block)
+}
+
+func (sc *scheduler) suspendLocked(block bool) {
+	sc.suspended = block
+	sc.wantPumpLocked()
+}
+
+// flushLocked follows each change of the in-flight window, and starts the writer.
+func (sc *scheduler) flushLocked() {
+	n := sc.sender.win.Len()
+	if sc.report.inflightLocked(dirOut, n); n > 0 && !sc.watched {
+		sc.watched = true
+		sc.slow.add(sc)
+	}
+	sc.sender.writer.flushLocked()
+}
+
+// wantPumpLocked starts the pump if it has messages to send and space for them, or must pause the inbox.
+func (sc *scheduler) wantPumpLocked() {
+	if sc.pumping || sc.life.isClosing() || !sc.pumpableLocked() && !sc.stalledLocked() {
+		sc.answerWakeLocked()
+		return
+	}
+	sc.pumping = true
+	sc.life.startLocked()
+	go sc.pumpLoop()
+}
+
+func (sc *scheduler) pumpableLocked() bool { return sc.pumpDueLocked() && sc.outboxSpaceLocked() > 0 }
+
+func (sc *scheduler) pumpDueLocked() bool {
+	return (sc.inbox.due && sc.inbox.exists || sc.nextReplayLocked(0, false) != nil) && !sc.sender.packetIDsExhausted && !sc.suspended && sc.sender.win.Free() > 0 &&
+		!sc.wakeOverLocked()
+}
+
+// starvedLocked reports whether a QoS 1 or 2 message is waiting only for space in the outbox.
+func (sc *scheduler) starvedLocked() bool {
+	return !sc.pumping && sc.pumpDueLocked() || !sc.local.empty() && sc.sender.win.Free() > 0
+}
+
+// outboxSpaceLocked returns the number of bytes that the pump may add to the outbox.
+func (sc *scheduler) outboxSpaceLocked() int {
+	return sc.cfg.OutboxBytes/2 - sc.sender.writer.out.Len()
+}
+
+// queueTurn is how often the local queue gets the last in-flight slot for each time that the pump gets it. The local
+// queue has priority because it is lost if it grows too long, while the cluster keeps the pump's messages.
+const queueTurn = 8
+
+// queueRoomLocked reports whether the outbox has space for the local queue, which leaves some to the pump unless it
+// is above its limit.
+func (sc *scheduler) queueRoomLocked() bool {
+	n, most := sc.sender.writer.out.Len(), sc.cfg.OutboxBytes
+	return n < most/4 || n < most && (sc.pumping || sc.local.slow || !sc.pumpDueLocked())
+}
+
+// lastSlotReservedLocked reports whether only one in-flight slot is free, and it is the turn of the pump.
+func (sc *scheduler) lastSlotReservedLocked() bool {
+	return sc.local.sent >= queueTurn && sc.sender.win.Free() == 1 && !sc.local.slow && (sc.pumping || sc.pumpDueLocked())
+}
+
+// endPumpTurn lets the local queue continue. A pump that found no free slot keeps its turn.
+func (sc *scheduler) endPumpTurn() {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	sc.local.sent = 0
+	if sc.inbox.missedTurn {
+		sc.local.sent, sc.inbox.missedTurn = queueTurn, false
+	}
+	sc.sendQueueLocked()
+}
+
+// pumpLoop is the delivery loop. It alternates between pages of retained messages and pages of the inbox, and
+// exits when it runs out of messages or space. An acknowledgement, a completed write or Wake restarts it. One
+// goroutine does both jobs, so a message that enters the inbox while a page is read is fetched after that
+// page.
+func (sc *scheduler) pumpLoop() {
+	defer sc.life.exited()
+	defer sc.guard("pump")
+	pause := time.Duration(0)
+	for turn := 0; ; turn++ {
+		replays, pull, ok := sc.pumpTask(turn)
+		if !ok {
+			return
+		}
+		var err error
+		wait := time.Duration(0)
+		switch {
+		case replays:
+			err = sc.pumpReplays()
+		case pull.pause:
+			sc.pauseInbox()
+		default:
+			wait, err = sc.pumpInbox(pull)
+		}
+		sc.endPumpTurn()
+		switch {
+		case errors.Is(err, ErrStale):
+			sc.life.close(causeOf(closeTakeover, "session was taken over by a newer connection"))
+		case err != nil:
+			pause = min(max(2*pause, minRetryBackoff), maxRetryBackoff)
+			wait = pause
+		default:
+			pause = 0
+		}
+		if wait > 0 {
+			sc.life.sleep(wait) // after a close, the next pumpTask ends the loop
+		}
+	}
+}
+
+// pumpTask returns the pump's next task. ok is false if the pump must exit.
+func (sc *scheduler) pumpTask(turn int) (replays bool, p pull, ok bool) {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	if sc.life.isClosing() || !sc.pumpableLocked() {
+		sc.pumping = !sc.life.isClosing() && sc.stalledLocked()
+		sc.answerWakeLocked()
+		return false, pull{pause: true}, sc.pumping
+	}
+	inbox := sc.inbox.due && sc.inbox.exists
+	if r := sc.nextReplayLocked(turn, inbox); r != nil {
+		sc.retained.replays.take(r)
+		return true, pull{}, true
+	}
+	sc.inbox.due = false // a Wake from now on sets it again
+	return false, pull{
+		cursor: sc.inbox.cursor, msgs: min(sc.sender.win.Free(), pullMessages), bytes: min(sc.outboxSpaceLocked(), pullBytes),
+		awaited: sc.local.sent >= queueTurn, resume: sc.resumeWindowLocked(),
+	}, true
+}
+
+// nextReplayLocked returns the replay whose turn it is, or nil. A replay through the inbox waits until the inbox has
+// nothing else to fetch, so that at most one page is queued there. The others alternate with the inbox.
+func (sc *scheduler) nextReplayLocked(turn int, inbox bool) *replay {
+	if sc.retained.replays == nil {
+		return nil
+	}
+	if r := sc.retained.replays.first(replayPaged); r != nil {
+		return r // read already: what is fetched before the rest of it is sent, or offered again, would be newer, and perhaps gone by then
+	}
+	var next *replay
+	if !inbox && (sc.retained.copies == nil || !sc.retained.copies.clamped) && (sc.sender.win.Len() < replayInflight || sc.copiesAckedLocked()) {
+		next = sc.retained.replays.first(replayToInbox)
+	}
+	if !inbox || turn%2 == 0 {
+		if r := sc.retained.replays.first(replayHere); r != nil && (next == nil || r.turn < next.turn) {
+			next = r
+		}
+	}
+	return next
+}
+
+// wakeOverLocked reports whether the connection is a wake that must fetch nothing more.
+func (sc *scheduler) wakeOverLocked() bool {
+	d := sc.params.meta.device
+	return d.waking() && (d.opt.Silent || d.wake.answered || sc.inbox.cursor > d.wake.limit)
+}
+
+// answerWakeLocked writes the PINGRESP of a wake once its deliveries are acknowledged. It goes by the cursor,
+// because an empty page from a replica that lags proves nothing.
+func (sc *scheduler) answerWakeLocked() {
+	d := sc.params.meta.device
+	if !d.waking() || d.opt.Silent || d.wake.answered || sc.life.isClosing() || sc.life.holdsConnackLocked() || sc.pumping || sc.sender.win.Len() > 0 {
+		return
+	}
+	if sc.inbox.cursor > d.wake.limit || sc.inbox.cursor > d.wake.end && !sc.inbox.due && sc.retained.replays == nil {
+		d.wake.answered = true
+		sc.sender.writer.appendLocked(&mqtt.Pingresp{})
+		sc.flushLocked()
+	}
+}

@@ -1,0 +1,346 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"math"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session/qos"
+	"github.com/flotilla-mqtt/flotilla/session/terms"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// inboxSource is the position of a connection in its session queue.
+type inboxSource struct {
+	exists         bool   // the session is persistent, was so until this CONNECT, or has a shared subscription
+	due            bool   // there may be an entry at cursor
+	missedTurn     bool   // the last in-flight slot was taken while the pump fetched a page
+	cursor         uint64 // the first sequence that was not fetched
+	ahead          uint64 // Attached.Ahead
+	reportedSentTo uint64 // the last Ack.SentTo that the pump proposed to stay within ahead
+	stall          stall
+}
+
+// pull holds the parameters of one inbox fetch.
+type pull struct {
+	cursor      uint64
+	msgs, bytes int
+	awaited     bool // the local queue keeps an in-flight slot free for this fetch
+	// pause pauses the inbox instead of fetching. resume, if not 0, is the window with which to resume it.
+	pause  bool
+	resume uint16
+}
+
+// fetch reads a page of the inbox. The shard's node may be unresponsive, so the local queue waits for at most
+// turnTimeout.
+func (sc *scheduler) fetch(p pull) (Page, error) {
+	if p.awaited {
+		defer time.AfterFunc(turnTimeout, sc.endPumpTurn).Stop()
+	}
+	if p.resume > 0 {
+		if err := sc.resumeInbox(p.resume); err != nil {
+			return Page{}, err
+		}
+	}
+	return sc.be.Inbox.Fetch(sc.life.ctx, sc.params.ref, p.cursor, p.msgs, p.bytes)
+}
+
+// pumpInbox sends one page of the inbox.
+func (sc *scheduler) pumpInbox(p pull) (wait time.Duration, err error) {
+	page, err := sc.fetch(p)
+	if err != nil {
+		sc.mu.Lock()
+		sc.inbox.due = true
+		sc.mu.Unlock()
+		return 0, err
+	}
+	now := page.Now
+	if now == 0 {
+		now = sc.cfg.Clock().UnixMilli()
+	}
+	ack, wait := sc.sendPage(&page, now)
+	sentTo := ack.SentTo
+	if len(ack.Done)+len(ack.TooLarge) > 0 {
+		// The client will not acknowledge these: they were expired, too large or denied, or had QoS 0.
+		sc.be.Inbox.Ack(sc.params.ref, ack, nil)
+	}
+	if sc.inbox.ahead > 0 && sentTo >= sc.inbox.reportedSentTo+max(1, sc.inbox.ahead/4) && !page.Clamped {
+		// Report progress early, so that the pump does not have to stop for the commit. Passing a callback
+		// makes the backend send the Ack immediately.
+		sc.inbox.reportedSentTo = sentTo
+		sc.be.Inbox.Ack(sc.params.ref, Ack{SentTo: sentTo}, func(error) {})
+	}
+	if page.Clamped && sc.sentAll(&page) {
+		// Every entry before Next was sent or dropped. Committing that allows the next entries to be sent.
+		sc.be.Inbox.Ack(sc.params.ref, Ack{SentTo: page.Next - 1, ClaimTo: page.ClaimTo}, sc.onSentToCommitted)
+	}
+	return wait, nil
+}
+
+// sentAll reports whether the whole page was processed.
+func (sc *scheduler) sentAll(page *Page) bool {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	return !sc.life.isClosing() && sc.inbox.cursor >= page.Next
+}
+
+// onSentToCommitted restarts the pump after its Ack.SentTo is committed.
+func (sc *scheduler) onSentToCommitted(err error) {
+	if err == nil { // a stale owner has nothing to send, and a new lease starts over
+		sc.wake()
+	}
+}
+
+// sendPage adds a page to the outbox. It returns the sequences that the client will not acknowledge, the
+// highest sequence sent, and how long to wait if no packet id is free.
+func (sc *scheduler) sendPage(page *Page, now int64) (ack Ack, wait time.Duration) {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	if sc.life.isClosing() {
+		return ack, 0
+	}
+	sc.inbox.cursor = max(sc.inbox.cursor, page.Next)
+	sc.inbox.due = sc.inbox.due || page.More
+	if sc.retained.copies != nil {
+		sc.retained.copies.clamped = page.Clamped
+	}
+	for i := range page.Deliveries {
+		d := &page.Deliveries[i]
+		if page.Floor > 0 && d.Seq >= page.Floor+qos.InboxIDs {
+			// This packet id belongs to an acknowledgement that is not yet committed. After a takeover, the
+			// old message could be resent with the same id (I17).
+			sc.inbox.cursor, sc.inbox.due = d.Seq, true
+			if oldest, ok := sc.sender.win.Oldest(); ok && oldest <= page.Floor {
+				sc.sender.packetIDsExhausted = true // the client has not acknowledged that id yet
+			} else {
+				wait = packetIDWait
+			}
+			break
+		}
+		stop, finished := sc.sendDeliveryLocked(d, now, &ack)
+		if stop {
+			sc.inbox.missedTurn = i == 0 && sc.sender.win.Free() == 0
+			sc.inbox.cursor, sc.inbox.due = d.Seq, true
+			break
+		}
+		if finished {
+			ack.Done = append(ack.Done, d.Seq)
+			sc.report.ledger.entered++
+		}
+	}
+	sc.flushLocked()
+	ack.SentTo = sc.sender.win.SentTo()
+	return ack, wait
+}
+
+// sendDeliveryLocked sends one inbox entry. stop means that the entry must wait. finished means that it is
+// complete without an acknowledgement from the client. An entry for another member is added to ack.TooLarge.
+func (sc *scheduler) sendDeliveryLocked(d *Delivery, now int64, ack *Ack) (stop, finished bool) {
+	if d.Dup || d.State == Received {
+		sc.retained.copiedTo = max(sc.retained.copiedTo, d.Seq) // an earlier connection may have sent it as part of a replay
+	}
+	if d.State == Received {
+		pid, err := sc.sender.win.Resume(d.Seq)
+		if err == nil {
+			sc.sender.writer.appendAckLocked(mqtt.TypePubrel, pid, mqtt.Success, "")
+		}
+		sc.sender.packetIDsExhausted = errors.Is(err, qos.ErrSpan)
+		return sc.sender.packetIDsExhausted, false
+	}
+	if d.Seq <= sc.sender.win.SentTo() {
+		return false, false // already sent on this connection
+	}
+	p := mqtt.Publish{Retain: d.Retain, QoS: d.QoS, Topic: d.Msg.Topic, Payload: d.Msg.Payload, Props: d.Msg.Props,
+		Content: d.Msg.Content, ContentSize: int(d.Msg.Body.Size)}
+	if sc.params.version == mqtt.V5 {
+		p.SubscriptionIDs = d.SubIDs
+		if d.Msg.Identify {
+			p.Props = terms.Identified(&d.Msg)
+		}
+	}
+	if d.ExpiresAt != 0 {
+		left := d.ExpiresAt - now
+		// A delivery that may have started must be completed. v5:MQTT-4.3.3-7, v5:MQTT-4.4.0-1
+		if left <= 0 && !d.Dup { // v5:MQTT-3.3.2-5
+			sc.report.dropCopyLocked(dropExpired, &d.Msg)
+			return false, true
+		}
+		p.HasExpiry = true
+		if left > 0 {
+			p.Expiry = wholeSeconds(time.Duration(left) * time.Millisecond) // v5:MQTT-3.3.2-6
+		}
+	}
+	if r := sc.rights.Load(); sc.withheld(r, d.Msg.Topic) {
+		finished = sc.denyLocked(r, d, ack)
+		return !finished, finished
+	}
+	if sc.sender.passesOn(d, &p) {
+		ack.TooLarge = append(ack.TooLarge, d.Seq)
+		return false, false
+	}
+	if d.Msg.Identify && outgrown(&p) {
+		sc.report.dropCopyLocked(dropTooLarge, &d.Msg)
+		return false, true
+	}
+	if d.Retain && !sc.retained.takeCopy(d) {
+		sc.report.ledger.completed++ // the client has a newer retained message
+		return false, true
+	}
+	if d.QoS == 0 {
+		sc.sendOnceLocked(d, &p)
+		return false, true
+	}
+	p.Dup, p.PacketID = d.Dup, qos.PacketID(d.Seq)
+	if planted("packet-id-moved") {
+		p.PacketID = qos.PacketID(d.Seq + sc.params.ref.Epoch)
+	}
+	if sc.params.maxPacket != 0 && mqtt.PublishSize(sc.params.version, &p) > int(sc.params.maxPacket) {
+		sc.report.dropCopyLocked(dropTooLarge, &d.Msg)
+		return false, true // v5:MQTT-3.1.2-25: as if it had been sent
+	}
+	if _, err := sc.sender.win.Send(d.Seq, d.QoS); err != nil {
+		sc.sender.packetIDsExhausted = errors.Is(err, qos.ErrSpan)
+		return true, false
+	}
+	sc.sender.writer.appendPublishLocked(&p)
+	sc.deliveredLocked(d)
+	return false, false
+}
+
+// denyLocked deals with an inbox entry that the rights r withhold, and reports whether the entry is finished.
+// The entry waits until the connection has passed its review. So a disabled user keeps its inbox, and a
+// member leaves its share before it gives messages back.
+func (sc *scheduler) denyLocked(r *enforced, d *Delivery, ack *Ack) (finished bool) {
+	if !sc.reviewer.passedReviewLocked(r) {
+		sc.suspended = true
+		sc.reviewer.reviewLocked()
+		return false
+	}
+	// Only the shard knows whether the entry is of a share that the session has left.
+	if r != nil && (d.QoS < 2 || !d.Dup) { // v5:MQTT-4.8.2-5
+		ack.Denied = append(ack.Denied, d.Seq)
+	}
+	sc.report.dropCopyLocked(dropDenied, &d.Msg)
+	return true
+}
+
+// sendOnceLocked sends a QoS 0 inbox entry at most once: it drops an entry that an earlier connection may
+// have sent.
+func (sc *scheduler) sendOnceLocked(d *Delivery, p *mqtt.Publish) {
+	sc.sender.win.Skip(d.Seq)
+	switch {
+	case d.Dup:
+		sc.report.dropCopyLocked(dropUncertain, &d.Msg)
+	case isLost(p.Content):
+		sc.report.dropCopyLocked(dropQoS0Slow, &d.Msg)
+	case !sc.sender.writer.appendPublishLocked(p):
+		sc.report.dropCopyLocked(dropTooLarge, &d.Msg)
+	default:
+		sc.report.ledger.completed++
+		sc.deliveredLocked(d)
+	}
+}
+
+// deliveredLocked counts and records an inbox entry that was added to the outbox.
+func (sc *scheduler) deliveredLocked(d *Delivery) {
+	sc.report.recordInboxDeliveryLocked(d)
+	sc.countDeliveryLocked(d)
+	sc.report.spanInboxLocked(d)
+	sc.m.pubDelivered[d.QoS].Inc()
+	sc.m.sent[mqtt.TypePublish].Inc()
+	if !d.Dup {
+		sc.observeDelivery(d.Msg.PublishedAt, 1)
+	}
+}
+
+// A shard never drops an inbox entry that the connection may have sent, and the connection may send thousands
+// ahead. For a client that stalls, the policy drop_oldest would find nothing to drop and lose the newest
+// messages. So a connection whose outbox stays full pauses its inbox.
+
+// stallAfter is how long the outbox must be full before the inbox is paused. Pausing and resuming cost one
+// commit each.
+const stallAfter = 100 * time.Millisecond
+
+// InboxPauser is an Inbox that a stalled connection can pause.
+type InboxPauser interface {
+	// PauseInbox promises that the connection sends no entry after sentTo until ResumeInbox has succeeded. It
+	// returns false if the inbox does not need the pause; ResumeInbox is then unnecessary.
+	PauseInbox(ctx context.Context, ref command.SessionRef, sentTo uint64) bool
+	// ResumeInbox lets the connection send window entries ahead again. After it Fetch returns no entry that was
+	// dropped during the pause. Errors: as for Sessions.
+	ResumeInbox(ctx context.Context, ref command.SessionRef, window uint16) error
+}
+
+// stall is the state of a connection whose outbox is too full for inbox entries. Conn.mu guards it.
+type stall struct {
+	since   int64 // ns of node.now; 0 if the pump has fetched since
+	waiting bool  // a timer will check again
+	handled bool  // the pump has requested the pause
+	paused  bool  // the inbox is, or may be, paused
+}
+
+// stalledLocked reports whether the pump should pause the inbox now. If it is too early, it starts a timer to
+// check again.
+func (sc *scheduler) stalledLocked() bool {
+	s := &sc.inbox.stall
+	if !sc.inbox.exists || s.handled || sc.outboxSpaceLocked() > 0 {
+		return false
+	}
+	now := max(sc.now(), 1)
+	if s.since == 0 {
+		s.since = now
+	}
+	left := stallAfter - time.Duration(now-s.since)
+	if left > 0 && !s.waiting {
+		s.waiting = true
+		time.AfterFunc(left, func() {
+			sc.mu.Lock()
+			defer sc.mu.Unlock()
+			s.waiting = false
+			sc.wantPumpLocked()
+		})
+	}
+	return left <= 0 && sc.inbox.due
+}
+
+// pauseInbox runs on the pump, so no page is fetched or sent meanwhile.
+func (sc *scheduler) pauseInbox() {
+	sc.mu.Lock()
+	sc.inbox.stall.handled = true
+	sentTo := sc.sender.win.SentTo()
+	sc.mu.Unlock()
+	if in, ok := sc.be.Inbox.(InboxPauser); ok && in.PauseInbox(sc.life.ctx, sc.params.ref, sentTo) {
+		sc.mu.Lock()
+		sc.inbox.stall.paused = true
+		sc.mu.Unlock()
+	}
+}
+
+// resumeWindowLocked ends a stall before a fetch. It returns the window with which the pump must resume the inbox
+// first, or 0.
+func (sc *scheduler) resumeWindowLocked() uint16 {
+	s := &sc.inbox.stall
+	s.since, s.handled = 0, false
+	switch {
+	case !s.paused:
+		return 0
+	case sc.inbox.ahead > 0:
+		return uint16(sc.inbox.ahead)
+	}
+	return uint16(min(sc.sender.win.Len()+sc.sender.win.Free(), math.MaxUint16))
+}
+
+// resumeInbox runs on the pump. After an error the next fetch tries again.
+func (sc *scheduler) resumeInbox(window uint16) error {
+	if in, ok := sc.be.Inbox.(InboxPauser); ok {
+		if err := in.ResumeInbox(sc.life.ctx, sc.params.ref, window); err != nil {
+			return err
+		}
+	}
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	sc.inbox.stall.paused = false
+	return nil
+}

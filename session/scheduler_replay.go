@@ -1,0 +1,349 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+const (
+	// replayMessages and replayBytes bound one page of retained messages. A
+	// read goes to every shard and waits for its quorum, so it must not be made
+	// for each free place of a small Receive Maximum; and a page is one command
+	// of the session's shard, which others wait behind.
+	replayMessages, replayBytes = 256, 64 << 10
+	// replayFirst is the first page, before the size of the messages is known.
+	replayFirst = 16
+	// replayCommand bounds a page for an inbox, of which one message may be larger: one command takes it, or refuses it, as a whole.
+	replayCommand = 256 << 10
+	// replayInflight is how much a client may have unacknowledged for its inbox to get
+	// another page before the last one is acknowledged: a Receive Maximum may be 65,535.
+	replayInflight = 256
+	// copiesWait is how long a page may take from its commit until the pump has fetched all of it.
+	copiesWait = time.Second
+)
+
+// retainedSource is the state of a connection's replays.
+type retainedSource struct {
+	replays     *replays // nil if there are none
+	copies      *copies  // of the last pages that went into the inbox, until they are sent
+	copiedAt    int64    // when the inbox took them, in ns of node.now
+	copiedTo    uint64   // the highest sequence of a copy that this or an earlier connection has sent
+	subscribing bool     // the outcome of a SUBSCRIBE is unknown
+}
+
+// replay sends the retained messages that match a subscription.
+type replay struct {
+	sub   command.Subscription
+	after string // where it stands
+	size  int    // average bytes of the messages so far
+	// inbox says that the session's shard keeps where it stands: pages become
+	// entries of the inbox. Else they are sent on this connection, and end with it.
+	inbox bool
+	held  bool // its subscription is being changed
+	// What replays know of it.
+	waits, open bool
+	turn        uint64
+
+	// horizon is where it ends in time: what is stored later arrives live.
+	horizon Horizon
+	// queued is from where on an earlier connection has left messages above QoS 0 to the inbox.
+	queued Horizon
+	// page is what was read and is not sent, or whose commit is not known.
+	page  []command.Message
+	next  string // where it stands behind page, "" at the end
+	paged bool   // page and next are set
+	at    int64  // when page was read, ns of node.now
+
+	reading  bool     // a page is being read
+	overtook []string // topics of which a newer message came live meanwhile
+	since    uint64   // what the inbox had when the page was read, see ReplayPage
+	refused  int      // how often the inbox had something newer than the page
+	unknown  bool     // the page was offered, and the inbox may have taken it
+}
+
+// pumpReplays brings the replays that the pump has taken forward, each by up to a page.
+func (sc *scheduler) pumpReplays() error {
+	defer sc.replayed()
+	sc.mu.Lock()
+	group := sc.retained.replays.busy
+	read, inbox := !group[0].paged, group[0].inbox
+	if read || inbox {
+		sc.local.sent = 0 // the cluster may take its time; the page is kept, so that it needs no place to wait for it
+		sc.sendQueueLocked()
+	}
+	if read && inbox {
+		sc.retained.copies = nil // all of them are sent: else others would have their turn
+	}
+	sc.mu.Unlock()
+	if read {
+		if err := sc.together(group, func(r *replay) error { return sc.readReplay(sc.life.ctx, r) }); err != nil {
+			return err
+		}
+		sc.mu.Lock()
+		sc.retained.replays.widen(group)
+		sc.mu.Unlock()
+	}
+	if inbox {
+		return sc.together(group, sc.replayToInbox)
+	}
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	for _, r := range group {
+		if !sc.replayHereLocked(r) {
+			break
+		}
+	}
+	return nil
+}
+
+// together calls fn for each replay at the same time, so that they share what they wait for: the rounds of a
+// quorum, and a commit.
+func (sc *scheduler) together(group []*replay, fn func(*replay) error) error {
+	if len(group) == 1 {
+		return fn(group[0])
+	}
+	errs := make([]error, len(group))
+	var wg sync.WaitGroup
+	for i, r := range group {
+		wg.Go(func() {
+			defer sc.guard("pump")
+			errs[i] = fn(r)
+		})
+	}
+	wg.Wait()
+	for _, err := range errs {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// rereads is how often a page is read again because newer messages came live.
+const rereads = 3
+
+// readReplay reads the next page of a replay. A message of which a newer one came live meanwhile is not sent behind
+// that: the page is read again, so that the client gets the newer one as the retained message that it asked for. If it
+// lies behind the horizon, or the topic changes faster than it can be read, the live one is all that the client gets.
+func (sc *scheduler) readReplay(ctx context.Context, r *replay) error {
+	for again := rereads; ; again-- {
+		sc.mu.Lock()
+		q := RetainedQuery{Tenant: sc.params.ident.Tenant, Filter: r.sub.Filter, After: r.after, Limit: r.limit(), Horizon: r.horizon, Queued: r.queued}
+		r.reading, r.overtook, r.since = true, nil, max(sc.inbox.cursor, 1)
+		if sc.retained.replays != nil {
+			sc.retained.replays.openLocked(r)
+		}
+		sc.mu.Unlock()
+		page, err := sc.be.Retained.Retained(ctx, q)
+		if stale := sc.pageRead(r, &page, err, again > 0); !stale {
+			return err
+		}
+	}
+}
+
+// pageRead takes a page for a replay; it is refused, if it may be, when it is stale.
+func (sc *scheduler) pageRead(r *replay, page *RetainedPage, err error, refuse bool) (stale bool) {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	r.reading = false
+	if err != nil {
+		return false
+	}
+	older := func(m command.Message) bool { return slices.Contains(r.overtook, string(m.Topic)) }
+	if len(r.overtook) > 0 && slices.ContainsFunc(page.Msgs, older) {
+		if refuse {
+			return true
+		}
+		page.Msgs = slices.DeleteFunc(page.Msgs, older)
+	}
+	r.page, r.next, r.paged, r.at, r.horizon = sc.wanted(r, page.Msgs), page.Next, true, sc.now(), page.Horizon
+	if !r.inbox {
+		return false
+	}
+	r.cut()
+	for i := range r.page {
+		if !r.sentHere(&r.page[i]) {
+			sc.retained.addCopy(r, r.page[i])
+		}
+	}
+	return false
+}
+
+// cut leaves of a page what one command takes.
+func (r *replay) cut() {
+	size := 0
+	for i := range r.page {
+		m := &r.page[i]
+		size += len(m.Topic) + m.PayloadSize() + len(m.Props) + len(m.Publisher) + 64
+		if i > 0 && size > replayCommand {
+			r.page, r.next = r.page[:i], string(r.page[i-1].Topic)
+			return
+		}
+	}
+}
+
+// limit is how many messages the next page may hold.
+func (r *replay) limit() int {
+	if r.size == 0 {
+		return replayFirst
+	}
+	return min(max(1, replayBytes/r.size), replayMessages)
+}
+
+// wanted leaves out what the client must not get, and learns the size of the rest.
+func (sc *scheduler) wanted(r *replay, msgs []command.Message) []command.Message {
+	sum := 0
+	for i := range msgs {
+		sum += len(msgs[i].Topic) + msgs[i].PayloadSize() + len(msgs[i].Props) + 16
+	}
+	if len(msgs) > 0 {
+		r.size = sum / len(msgs)
+	}
+	return slices.DeleteFunc(msgs, func(m command.Message) bool {
+		if r.sub.NoLocal && m.Publisher == sc.params.ident.ClientID {
+			return true
+		}
+		// A disabled user keeps the page for later. The rights are asked again before anything is sent.
+		if rights := sc.rights.Load(); sc.withheld(rights, m.Topic) && rights.bar(&sc.params.ident) == NoBar {
+			sc.report.dropMessage(dropDenied, &m)
+			return true
+		}
+		return false
+	})
+}
+
+// replayToInbox lets the session's shard take a page. If the outcome is not
+// known, the same page is offered again: the shard takes it once. If the inbox has
+// something newer than the page, the pump fetches that and then reads the page again. A page for which the disk
+// has no space is read again, too, so that the inbox is delivered meanwhile.
+func (sc *scheduler) replayToInbox(r *replay) error {
+	p := sc.pageToOffer(r)
+	err := sc.be.Inbox.Replay(sc.life.ctx, sc.params.ref, p)
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	noSpace := errors.Is(err, ErrNoSpace) && !r.unknown
+	if r.unknown = err != nil && !noSpace && !errors.Is(err, ErrOvertaken); r.unknown {
+		return err
+	}
+	if sc.life.isClosing() {
+		return nil
+	}
+	if err != nil {
+		sc.retained.forgetCopies(r, func(*command.Message) bool { return true })
+		if noSpace {
+			r.paged, r.page = false, nil
+			if d := sc.params.meta.device; d.waking() {
+				d.wake.limit = d.wake.end // the client cannot stay awake until there is space; a later wake replays
+			}
+			return err
+		}
+		r.refused, r.paged, r.page, sc.inbox.due = r.refused+1, false, nil, true
+		return nil
+	}
+	r.refused, sc.retained.copiedAt = 0, sc.now()
+	sc.inbox.due = sc.inbox.due || len(p.Msgs) > 0
+	going := sc.retained.replays.goesOn(r) // else unsubscribed meanwhile
+	for i := range r.page {
+		if going && r.sentHere(&r.page[i]) {
+			sc.sendRetainedLocked(r, &r.page[i])
+		}
+	}
+	r.page = nil
+	sc.retained.advance(r)
+	sc.flushLocked()
+	return nil
+}
+
+// pageToOffer returns what the inbox is to take of a page, and stops waiting for what has expired.
+func (sc *scheduler) pageToOffer(r *replay) ReplayPage {
+	sc.mu.Lock()
+	defer sc.mu.Unlock() // also in a panic: guard needs the lock to close the connection
+	p := ReplayPage{Filter: r.sub.Filter, After: r.after, Next: r.next, Last: r.next == "", Since: r.since, Leave: r.refused >= rereads}
+	for _, m := range r.page {
+		if !r.sentHere(&m) && sc.fresh(r, &m) {
+			p.Msgs = append(p.Msgs, m)
+		}
+	}
+	sc.retained.forgetCopies(r, func(m *command.Message) bool { left := *m; return !sc.fresh(r, &left) })
+	return p
+}
+
+// sentHere tells whether a message goes out on the connection: no inbox keeps what has QoS 0 in effect.
+func (r *replay) sentHere(m *command.Message) bool { return !r.inbox || min(m.QoS, r.sub.QoS) == 0 }
+
+// fresh takes the time since the read from what remains of a message's expiry,
+// and reports whether anything does.
+func (sc *scheduler) fresh(r *replay, m *command.Message) (ok bool) {
+	if !m.HasExpiry {
+		return true
+	}
+	m.Expiry, ok = remaining(m.Expiry, time.Duration(sc.now()-r.at))
+	return ok
+}
+
+// replayHereLocked sends what there is room for; false if that is not all.
+func (sc *scheduler) replayHereLocked(r *replay) bool {
+	if sc.life.isClosing() || !sc.retained.replays.goesOn(r) {
+		return true // unsubscribed or replaced meanwhile
+	}
+	for len(r.page) > 0 {
+		if sc.outboxSpaceLocked() <= 0 {
+			sc.flushLocked()
+			return false
+		}
+		if !sc.sendRetainedLocked(r, &r.page[0]) {
+			// It goes on when there is room; with room in the quota it is the
+			// packet ids that are missing.
+			sc.sender.packetIDsExhausted = sc.sender.win.Free() > 0
+			sc.flushLocked()
+			return false
+		}
+		r.page = r.page[1:]
+	}
+	sc.retained.advance(r)
+	sc.flushLocked()
+	return true
+}
+
+// advance moves a replay behind its page.
+func (rs *retainedSource) advance(r *replay) {
+	r.paged, r.after = false, r.next
+	if r.next == "" && rs.replays.goesOn(r) {
+		rs.remove(r.sub.Filter)
+	}
+}
+
+// sendRetainedLocked sends one retained message; false if there is no room.
+func (sc *scheduler) sendRetainedLocked(r *replay, m *command.Message) bool {
+	left := *m
+	if !sc.fresh(r, &left) {
+		sc.report.dropMessage(dropExpired, m)
+		return true
+	}
+	if sc.withheld(sc.rights.Load(), m.Topic) {
+		sc.report.dropMessage(dropDenied, m)
+		return true
+	}
+	p := mqtt.Publish{
+		QoS: min(m.QoS, r.sub.QoS), Retain: true, Topic: m.Topic, Payload: m.Payload, Props: m.Props, Content: m.Content, ContentSize: int(m.Body.Size),
+		HasExpiry: m.HasExpiry, Expiry: left.Expiry,
+	}
+	if r.sub.ID != 0 {
+		p.SubscriptionIDs = []uint32{r.sub.ID}
+	}
+	switch sc.report.recordSendLocked(sc.sender.sendLocalLocked(&p), &p, m) {
+	case sendFull:
+		return false
+	case sendOK:
+		sc.m.pubDelivered[p.QoS].Inc()
+		sc.report.spanSentLocked(m, &p)
+		sc.m.sent[mqtt.TypePublish].Inc()
+	}
+	return true
+}

@@ -1,0 +1,252 @@
+package session
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
+
+// HorizonStore is an Inbox that can store the horizon of a session's replays while its client is connected.
+type HorizonStore interface {
+	// StoreHorizon returns when the horizon is committed. It has the effect of DisconnectInfo.Queued. Errors: as
+	// for Sessions.
+	StoreHorizon(ctx context.Context, ref command.SessionRef, horizon Horizon) error
+}
+
+// firstPageTimeout is how long a SUBACK waits for a page of retained messages. After that it waits only for
+// the horizon, which is cheaper to read.
+const firstPageTimeout = time.Second
+
+// beginReplays gives new replays their horizon. Their subscriptions are in effect, so every later message
+// arrives live (I14). The SUBACK is not sent yet, so a message that is published in response to it arrives only
+// live, with RETAIN 0 (I2, v5:MQTT-3.3.1-12, v311:MQTT-3.3.1-9). If there is no horizon in time, beginReplays
+// closes the connection and returns false.
+func (sc *scheduler) beginReplays(fresh []*replay) bool {
+	if len(fresh) == 0 {
+		return true
+	}
+	limit, failOpen := sc.cfg.SubscribeTimeout, planted("suback-before-horizon")
+	if failOpen {
+		limit = time.Second
+	}
+	ctx, cancel := context.WithTimeout(sc.life.ctx, limit)
+	defer cancel()
+	if len(fresh) == 1 && sc.readFirstPage(ctx, fresh[0]) {
+		return true
+	}
+	err := sc.readHorizon(ctx, fresh)
+	if err == nil && !failOpen {
+		err = sc.storeHorizon(ctx, fresh)
+	}
+	if err != nil && !failOpen {
+		sc.life.close(causeOfError(err, "the retained messages for a SUBSCRIBE are unavailable"))
+		return false
+	}
+	return true
+}
+
+// readFirstPage tries to get the horizon together with the first page, which saves a round trip. A connection
+// with an inbox cannot do that, because its pump would send newer messages before the page.
+func (sc *scheduler) readFirstPage(ctx context.Context, r *replay) bool {
+	sc.mu.Lock()
+	pulls := sc.inbox.exists
+	sc.mu.Unlock()
+	if pulls {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, firstPageTimeout)
+	defer cancel()
+	return sc.readReplay(ctx, r) == nil
+}
+
+// readHorizon retries until the replays have their horizon, or ctx ends.
+func (sc *scheduler) readHorizon(ctx context.Context, fresh []*replay) error {
+	resumed := sc.resumedWithoutHorizon(fresh)
+	filters := make([]string, len(fresh)+len(resumed))
+	for i, r := range slices.Concat(fresh, resumed) {
+		filters[i] = r.sub.Filter
+	}
+	return insist(ctx, func() error {
+		horizon, err := sc.be.Retained.Horizon(ctx, sc.params.ident.Tenant, filters)
+		if err != nil {
+			return err
+		}
+		sc.mu.Lock()
+		defer sc.mu.Unlock()
+		for _, r := range fresh {
+			if r.horizon == nil { // a replay that continues keeps its horizon
+				r.horizon = horizon
+			}
+		}
+		for _, r := range resumed {
+			r.queued = horizon
+		}
+		return nil
+	})
+}
+
+// resumedWithoutHorizon returns the resumed replays that have no horizon yet, if a new replay has QoS 2. The
+// horizon that is then stored applies to them too, so it must cover their filters.
+func (sc *scheduler) resumedWithoutHorizon(fresh []*replay) (resumed []*replay) {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	if sc.retained.replays == nil || !slices.ContainsFunc(fresh, func(r *replay) bool { return r.inbox && r.sub.QoS == 2 }) {
+		return nil
+	}
+	for _, r := range sc.retained.replays.of {
+		if r.inbox && !r.held && r.queued == nil && r.horizon == nil { // the new replays are still held
+			resumed = append(resumed, r)
+		}
+	}
+	return resumed
+}
+
+// storeHorizon commits the horizon if a QoS 2 replay can outlive this connection. After a takeover or a node
+// failure, the next connection would otherwise replay messages that the inbox has received live (I2). QoS 1
+// permits that duplicate, and saves the commit.
+func (sc *scheduler) storeHorizon(ctx context.Context, fresh []*replay) error {
+	store, ok := sc.be.Inbox.(HorizonStore)
+	if !ok || !slices.ContainsFunc(fresh, func(r *replay) bool { return r.inbox }) {
+		return nil
+	}
+	if horizon := sc.qos2Horizon(); len(horizon) > 0 {
+		return store.StoreHorizon(ctx, sc.params.ref, horizon)
+	}
+	return nil
+}
+
+// qos2Horizon returns the horizon of the replays that the shard tracks, or nil if none of them has QoS 2.
+func (sc *scheduler) qos2Horizon() Horizon {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	if sc.retained.replays == nil {
+		return nil
+	}
+	for _, r := range sc.retained.replays.of {
+		if r.inbox && r.sub.QoS == 2 {
+			return sc.retained.queuedHorizon()
+		}
+	}
+	return nil
+}
+
+// holdReplays keeps the pump from the replays of subscriptions that are about to
+// be replaced, and waits for what it is doing: a page of the old subscription
+// must not arrive behind the new one.
+func (sc *scheduler) holdReplays(subs []command.Subscription) {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	sc.retained.subscribing = true
+	if sc.retained.replays == nil {
+		return
+	}
+	changed := make(map[string]bool, len(subs))
+	for i := range subs {
+		changed[subs[i].Filter] = true
+		if r := sc.retained.replays.find(subs[i].Filter); r != nil {
+			r.held = true
+		}
+	}
+	has := func(r *replay) bool { return changed[r.sub.Filter] }
+	sc.life.waitLocked(func() bool { // also for a replay whose subscription has ended
+		return sc.retained.replays != nil && slices.ContainsFunc(sc.retained.replays.busy, has) && !sc.life.isClosing()
+	})
+}
+
+// subscribed adds the replays of new subscriptions and returns them, still held. It also returns the replays that
+// continue with QoS 2, because they may have begun with QoS 1, which stores no horizon.
+func (sc *scheduler) subscribed(subs []command.Subscription, granted []Granted) (fresh []*replay) {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	sc.retained.subscribing = false
+	for i := range subs {
+		s, g := &subs[i], &granted[i]
+		if old := sc.retained.replays.find(s.Filter); old != nil {
+			if g.Code <= 2 {
+				old.sub = *s
+			}
+			if old.inbox && g.Code == 2 && !g.Replay && !sc.params.wantsRetained(s, g) {
+				fresh = append(fresh, old)
+				continue
+			}
+			old.held = false
+			sc.retained.replays.enqueue(old)
+		}
+		if !g.Replay && !sc.params.wantsRetained(s, g) {
+			continue
+		}
+		r := &replay{sub: *s, inbox: g.Replay, held: true}
+		sc.retained.add(r)
+		fresh = append(fresh, r)
+	}
+	return fresh
+}
+
+// releaseReplays lets the pump have them.
+func (sc *scheduler) releaseReplays(fresh []*replay) {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	for _, r := range fresh {
+		r.held = false
+		if sc.retained.replays != nil {
+			sc.retained.replays.enqueue(r)
+		}
+	}
+	sc.wantPumpLocked()
+}
+
+// wantsRetained reports whether a subscription asks for retained messages.
+// v5:MQTT-3.3.1-9, v5:MQTT-3.3.1-10, v5:MQTT-3.3.1-11
+func (cp *connParams) wantsRetained(s *command.Subscription, g *Granted) bool {
+	return cp.lim.RetainAvailable && g.Code <= 2 && !isShare(s.Filter) && // v5:MQTT-4.8.2: none for shares
+		(s.RetainHandling == 0 || s.RetainHandling == 1 && !g.Existed)
+}
+
+// queuedHorizon is from where on messages above QoS 0 have reached the inbox by each subscription whose replay
+// the session's shard remembers. They would come again as retained messages on the next connection. nil if
+// that is not known of all: of a SUBSCRIBE whose outcome is unknown, the shard may remember some that began
+// behind the others.
+func (rs *retainedSource) queuedHorizon() Horizon {
+	if rs.replays == nil || rs.subscribing {
+		return nil
+	}
+	all := make(Horizon)
+	for _, r := range rs.replays.of {
+		from := r.queued
+		if from == nil {
+			from = r.horizon
+		}
+		if r.inbox && from == nil {
+			return nil
+		}
+		for shard, id := range from {
+			if r.inbox {
+				all[shard] = max(all[shard], id)
+			}
+		}
+	}
+	return all
+}
+
+// The pause between two attempts of insist starts short, because a leadership transfer takes milliseconds. It
+// grows so that many waiting clients do not overload the healthy shards.
+const minInsistPause, maxInsistPause = 10 * time.Millisecond, 200 * time.Millisecond
+
+// insist calls fn until it succeeds or ctx ends: a shard may have no leader for a moment.
+func insist(ctx context.Context, fn func() error) error {
+	for pause := minInsistPause; ; pause = min(pause+pause/4, maxInsistPause) {
+		err := fn()
+		if err == nil {
+			return nil
+		}
+		t := time.NewTimer(pause)
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			t.Stop()
+			return err
+		}
+	}
+}
