@@ -136,9 +136,14 @@ func TestRemaining(t *testing.T) {
 		{10, 0, 10, true}, {10, 500 * time.Millisecond, 10, true}, {10, 501 * time.Millisecond, 9, true}, {10, time.Second, 9, true}, {10, 9999 * time.Millisecond, 1, true},
 		{10, 10 * time.Second, 0, false}, {0, 0, 0, false}, {10, -time.Hour, 10, true},
 	} {
-		if left, ok := remaining(tc.expiry, tc.waited); left != tc.left || ok != tc.ok {
-			t.Errorf("%d s after %v: %d %v, want %d %v", tc.expiry, tc.waited, left, ok, tc.left, tc.ok)
-		}
+		synctest.Test(t, func(t *testing.T) {
+			var o outgoing
+			o.init(&command.Message{HasExpiry: true, Expiry: tc.expiry}, 1, false, nil)
+			o.expireIn((&node{start: time.Now()}).lifeLeft(o.msg, -int64(tc.waited)))
+			if o.Expiry != tc.left || o.expired == tc.ok {
+				t.Errorf("%d s after %v: %d %v, want %d %v", tc.expiry, tc.waited, o.Expiry, !o.expired, tc.left, tc.ok)
+			}
+		})
 	}
 }
 
@@ -211,14 +216,15 @@ func TestLocalIDsMoveWithTheEpoch_I17(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if res := c.sendLocalLocked(&mqtt.Publish{Topic: []byte("t"), QoS: 2}); res != sendFull {
-		t.Fatal(res)
+	var m outgoing
+	m.init(&command.Message{Topic: []byte("t")}, 2, false, nil)
+	if blocked, _ := c.sendLocked(&m, nil); !blocked {
+		t.Fatal("sent into a full window")
 	}
 	if _, err := c.win.Puback(pid); err != nil {
 		t.Fatal(err)
 	}
-	m := &mqtt.Publish{Topic: []byte("t"), QoS: 2}
-	if res := c.sendLocalLocked(m); res != sendOK || m.PacketID == qos.FirstLocalID {
+	if blocked, res := c.sendLocked(&m, nil); blocked || res != 0 || m.PacketID == qos.FirstLocalID {
 		t.Errorf("%d, packet id %d", res, m.PacketID)
 	}
 }

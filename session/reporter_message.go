@@ -6,7 +6,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/internal/journal"
 	"github.com/flotilla-mqtt/flotilla/internal/journal/recording"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/session/qos"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -28,56 +27,103 @@ func (rp *reporter) recordRefusedPublish(p *mqtt.Publish, code mqtt.ReasonCode, 
 	r.Message(&rec, &m)
 }
 
-// dropKind returns the kind of record for a drop.
-func dropKind(why dropReason) journal.Kind {
-	if why == dropExpired {
-		return journal.Expired
+// LogRefusedPublish logs why a publish was refused, subject to the rate limit of that event. client is empty
+// for the HTTP API.
+func (s *Server) LogRefusedPublish(tenant, client, topic string, why error) {
+	s.logRefusedPublish(tenant, client, topic, why.Error())
+}
+
+func (n *node) logRefusedPublish(tenant, client, topic, why string) {
+	n.ev.log(zap.InfoLevel, evPubRefused, "publish refused", tenantField(&Identity{Principal: Principal{Tenant: tenant}}),
+		zap.String("client", client), zap.String("topic", topic), zap.String("reason", why))
+}
+
+// deliveredLocked reports a PUBLISH that is in the outbox.
+func (rp *reporter) deliveredLocked(o *outgoing) {
+	rp.out.Pending++
+	f := o.fanout
+	if f != nil {
+		f.report.sent[o.QoS]++
+	} else {
+		rp.countDelivered(o, o.QoS, 1)
 	}
-	return journal.Dropped
-}
-
-// recordDrop records that the client does not get a message.
-func (rp *reporter) recordDrop(why dropReason, m *command.Message) {
-	if r := rp.cfg.Recorder; r.On(rp.params.ident.Tenant, m.Topic) {
-		r.OneOfMany(&journal.Record{
-			Kind: dropKind(why), Tenant: rp.params.ident.Tenant, Client: rp.params.ident.ClientID, QoS: m.QoS, Reason: dropNames[why],
-		}, m)
+	if rp.records(o) {
+		rp.recordCopyLocked(journal.Delivered, o, 0)
+	}
+	if rp.spans != nil && (f == nil || f.report.delivered() <= MaxDeliverySpans) {
+		rp.spans.sent(rp.params, o.msg, &o.Publish)
 	}
 }
 
-// dropMessage counts and records a message that the client does not get.
-func (rp *reporter) dropMessage(why dropReason, m *command.Message) {
-	rp.drop(why)
-	rp.recordDrop(why, m)
-}
-
-// recordInboxDeliveryLocked records an inbox entry that was added to the outbox.
-func (rp *reporter) recordInboxDeliveryLocked(d *Delivery) {
-	r := rp.cfg.Recorder
-	if !r.On(rp.params.ident.Tenant, d.Msg.Topic) {
+func (n *node) countDelivered(o *outgoing, qos byte, copies int) {
+	n.m.pubDelivered[qos].Add(float64(copies))
+	n.m.sent[mqtt.TypePublish].Add(float64(copies))
+	if qos == 0 || o.Dup || o.replayed || o.msg.PublishedAt <= 0 {
 		return
 	}
-	rec := journal.Record{
-		Tenant: rp.params.ident.Tenant, Client: rp.params.ident.ClientID, QoS: d.QoS, Sequence: d.Seq, Share: d.Share,
-		Flags: flagIf(d.Retain, journal.Retain) | flagIf(d.Dup, journal.Duplicate) | flagIf(d.Shared || d.Share != "", journal.Shared),
+	for age := n.cfg.Clock().UnixMilli() - o.msg.PublishedAt; age >= 0 && copies > 0; copies-- {
+		n.m.delivery.Observe(float64(age) / 1000)
 	}
-	if d.QoS > 0 {
-		rec.PacketID = qos.PacketID(d.Seq)
-	}
-	r.Delivered(&rec, &d.Msg, &rp.recorded, true)
 }
 
-// recordSendLocked records the result of sendLocalLocked for a retained or a queued message, which it returns.
-func (rp *reporter) recordSendLocked(res sendResult, p *mqtt.Publish, m *command.Message) sendResult {
-	switch r := rp.cfg.Recorder; {
-	case res == sendTooLarge:
-		rp.recordDrop(dropTooLarge, m)
-	case res == sendOK && r.On(rp.params.ident.Tenant, m.Topic):
-		r.Delivered(&journal.Record{
-			Tenant: rp.params.ident.Tenant, Client: rp.params.ident.ClientID, QoS: p.QoS, PacketID: p.PacketID, Flags: flagIf(p.Retain, journal.Retain),
-		}, m, &rp.recorded, true)
+// queuedLocked reports that a fan-out has added a message to the local queue.
+func (rp *reporter) queuedLocked(o *outgoing) {
+	if o.fanout.report.queued++; rp.records(o) {
+		rp.recordCopyLocked(journal.Queued, o, 0)
 	}
-	return res
+}
+
+// droppedLocked reports that the client does not get a message.
+func (rp *reporter) droppedLocked(o *outgoing, why dropReason) {
+	rp.ledger.dropped += uint64(bit(o.QoS > 0 || o.entry != nil))
+	if rp.countDropped(why, 1); o.fanout != nil {
+		o.fanout.report.dropped[why]++
+	}
+	if rp.records(o) {
+		rp.recordCopyLocked(journal.Dropped, o, why)
+	}
+}
+
+func (rp *reporter) countDropped(why dropReason, n int) {
+	rp.m.dropped[why].Add(float64(n))
+	rp.dropCounts[why].Add(uint32(n))
+	rp.drops.note(why, &rp.params.ident)
+}
+
+// records reports whether a copy gets journal records of its own.
+func (rp *reporter) records(o *outgoing) bool {
+	if o.fanout != nil {
+		return o.fanout.report.each
+	}
+	return rp.cfg.Recorder.On(rp.params.ident.Tenant, o.msg.Topic)
+}
+
+// recordCopyLocked writes a record of a copy. The first record of a live copy says that the copy is new.
+func (rp *reporter) recordCopyLocked(kind journal.Kind, o *outgoing, why dropReason) {
+	r, id := rp.cfg.Recorder, &rp.params.ident
+	rec := journal.Record{Kind: kind, Tenant: id.Tenant, Client: id.ClientID, QoS: o.QoS, Reason: dropNames[why]}
+	switch d := o.entry; {
+	case d != nil:
+		rec.Sequence, rec.Share, rec.Flags = d.Seq, d.Share, flagIf(d.Shared || d.Share != "", journal.Shared)
+	case o.fanout != nil:
+		rec.Flags = recording.CopyFlags(len(o.fanout.hits))
+	case o.share != "":
+		rec.Share, rec.Flags = o.share, journal.Shared|recording.CopyFlags(1)
+	}
+	if kind == journal.Dropped {
+		if rec.QoS = o.msg.QoS; why == dropExpired {
+			rec.Kind = journal.Expired
+		}
+	}
+	switch {
+	case kind == journal.Delivered:
+		rec.PacketID, rec.Flags = o.PacketID, rec.Flags|flagIf(o.Retain, journal.Retain)|flagIf(o.Dup, journal.Duplicate)
+		r.Delivered(&rec, o.msg, &rp.recorded, o.fanout == nil)
+	case o.fanout == nil:
+		r.OneOfMany(&rec, o.msg)
+	default:
+		r.Message(&rec, o.msg)
+	}
 }
 
 // acknowledgedLocked records a PUBACK or a PUBREC.
@@ -95,90 +141,9 @@ func (rp *reporter) acknowledgedLocked(pid uint16, code mqtt.ReasonCode) {
 	rp.cfg.Recorder.Acknowledged(&rec, &rp.recorded)
 }
 
-// fanoutRecords says how one fan-out is recorded: for each session, or as a summary of the counts here.
-type fanoutRecords struct {
-	each, summary bool
-	queued        int
-	dropped       [dropReasons]int
-}
-
-// beginRecords decides how a fan-out whose subscriptions are matched is recorded.
-func (f *fanout) beginRecords(r *recording.Recorder, tenant string) {
-	if r.On(tenant, f.m.Topic) {
-		f.records.each = len(f.hits) <= recording.FanOutLimit
-		f.records.summary = !f.records.each
-	}
-}
-
-// recordSent records a delivery. The caller holds c.mu if pid is not 0.
-func (f *fanout) recordSent(c *deps, qos byte, pid uint16) {
-	if f.records.each {
-		rec := journal.Record{Tenant: c.params.ident.Tenant, Client: c.params.ident.ClientID, QoS: qos, PacketID: pid, Flags: recording.CopyFlags(len(f.hits))}
-		c.cfg.Recorder.Delivered(&rec, f.m, &c.report.recorded, false)
-	}
-}
-
-// recordQueued records that the message waits for space in the client's in-flight window.
-func (f *fanout) recordQueued(c *deps, qos byte) {
-	if f.records.queued++; f.records.each {
-		c.cfg.Recorder.Message(&journal.Record{
-			Kind: journal.Queued, Tenant: c.params.ident.Tenant, Client: c.params.ident.ClientID, QoS: qos, Flags: recording.CopyFlags(len(f.hits)),
-		}, f.m)
-	}
-}
-
-func (f *fanout) recordDrop(c *deps, why dropReason) {
-	if f.records.dropped[why]++; f.records.each {
-		c.cfg.Recorder.Message(&journal.Record{
-			Kind: journal.Dropped, Tenant: c.params.ident.Tenant, Client: c.params.ident.ClientID, QoS: f.m.QoS, Reason: dropNames[why],
-			Flags: recording.CopyFlags(len(f.hits)),
-		}, f.m)
-	}
-}
-
-// drop counts and records that a client does not get the message.
-func (f *fanout) drop(c *deps, why dropReason) {
-	c.report.drop(why)
-	f.recordDrop(c, why)
-}
-
-// endRecords writes the number of copies, and the summaries of a large fan-out.
-func (f *fanout) endRecords(r *recording.Recorder, tenant string) {
-	if !f.records.summary && !f.records.each {
-		return
-	}
-	copies := 0
-	write := func(kind journal.Kind, reason string, n int) {
-		if copies += n; n > 0 && f.records.summary {
-			r.Message(&journal.Record{Kind: kind, Tenant: tenant, QoS: f.m.QoS, Reason: reason, Flags: journal.Summary, Count: uint32(n)}, f.m)
-		}
-	}
-	write(journal.Delivered, "", f.sent[0]+f.sent[1]+f.sent[2])
-	write(journal.Queued, "", f.records.queued)
-	for why, n := range f.records.dropped {
-		write(journal.Dropped, dropNames[why], n)
-	}
-	r.Matched(tenant, f.m, len(f.hits), copies)
-}
-
-// recordShared records a QoS 0 message of a shared subscription. c is the member that got it. If c is nil, no
-// member did, for the reason why.
-func (s *Server) recordShared(k shareKey, name string, m *command.Message, c *Conn, why dropReason) {
-	r := s.cfg.Recorder
-	if !r.On(k.tenant, m.Topic) {
-		return
-	}
-	rec := journal.Record{Kind: journal.Dropped, Tenant: k.tenant, Flags: journal.Shared | recording.CopyFlags(1), Reason: dropNames[why]}
-	rec.Share = name
-	if c != nil {
-		rec.Kind, rec.Client, rec.Reason = journal.Delivered, c.params.ident.ClientID, ""
-	}
-	r.Message(&rec, m)
-}
-
 func (rp *reporter) droppedByDevice(why DeviceDrop) {
 	if why == DeviceTooLarge {
-		rp.drop(dropTooLarge)
+		rp.countDropped(dropTooLarge, 1)
 	} else {
 		rp.m.droppedByName.WithLabelValues(string(why)).Inc()
 	}
@@ -190,13 +155,59 @@ func (rp *reporter) droppedByDevice(why DeviceDrop) {
 	}
 }
 
-// drop counts a message that this client does not get.
-func (rp *reporter) drop(r dropReason) { rp.dropMany(r, 1) }
+// droppedByShare reports a QoS 0 message that no local member of a shared subscription has accepted.
+func (n *node) droppedByShare(tenant, share string, m *command.Message, why dropReason) {
+	n.m.dropped[why].Inc()
+	if r := n.cfg.Recorder; r.On(tenant, m.Topic) {
+		flags := journal.Shared | recording.CopyFlags(1)
+		r.Message(&journal.Record{Kind: journal.Dropped, Tenant: tenant, Share: share, Flags: flags, Reason: dropNames[why]}, m)
+	}
+}
 
-func (rp *reporter) dropMany(r dropReason, n int) {
-	rp.m.dropped[r].Add(float64(n))
-	rp.dropCounts[r].Add(uint32(n))
-	rp.drops.note(r, &rp.params.ident)
+// CountDropped adds to messages_dropped_total what the cluster dropped, so that
+// one metric holds all reasons.
+func (s *Server) CountDropped(reason string, n int) {
+	s.m.droppedByName.WithLabelValues(reason).Add(float64(n))
+}
+
+// fanoutReport counts the copies of one fan-out, so that it updates the metrics only once. The journal gets a
+// record for each copy, a summary of these counts, or nothing.
+type fanoutReport struct {
+	each, summary bool
+	sent          [3]int // by QoS
+	queued        int
+	dropped       [dropReasons]int
+}
+
+func (r *fanoutReport) delivered() int { return r.sent[0] + r.sent[1] + r.sent[2] }
+
+func (n *node) fanoutBegan(f *fanout, tenant string) {
+	if n.cfg.Recorder.On(tenant, f.out.Topic) {
+		f.report.each, f.report.summary = len(f.hits) <= recording.FanOutLimit, len(f.hits) > recording.FanOutLimit
+	}
+}
+
+func (n *node) fanoutEnded(f *fanout, tenant string) {
+	for level, copies := range f.report.sent {
+		if copies > 0 {
+			n.countDelivered(&f.out, byte(level), copies)
+		}
+	}
+	if !f.report.summary && !f.report.each {
+		return
+	}
+	r, m, copies := n.cfg.Recorder, f.out.msg, 0
+	write := func(kind journal.Kind, reason string, k int) {
+		if copies += k; k > 0 && f.report.summary {
+			r.Message(&journal.Record{Kind: kind, Tenant: tenant, QoS: m.QoS, Reason: reason, Flags: journal.Summary, Count: uint32(k)}, m)
+		}
+	}
+	write(journal.Delivered, "", f.report.delivered())
+	write(journal.Queued, "", f.report.queued)
+	for why, k := range f.report.dropped {
+		write(journal.Dropped, dropNames[why], k)
+	}
+	r.Matched(tenant, m, len(f.hits), copies)
 }
 
 // ledger accounts for the messages whose fate only the connection knows: those with QoS 1 or 2 that bypass the
@@ -206,32 +217,24 @@ type ledger struct {
 	entered, completed, dropped uint64
 }
 
-// dropCopyLocked is dropMessage for a message in the ledger.
-func (rp *reporter) dropCopyLocked(why dropReason, m *command.Message) {
-	rp.ledger.dropped++
-	rp.dropMessage(why, m)
+// enteredLocked adds a message to the ledger.
+func (rp *reporter) enteredLocked() { rp.ledger.entered++ }
+
+// finishedLocked reports an inbox entry that needs no acknowledgement. It is dropped unless why is 0.
+func (rp *reporter) finishedLocked(o *outgoing, why dropReason) {
+	if why == 0 {
+		rp.ledger.completed++
+	} else {
+		rp.droppedLocked(o, why)
+	}
 }
 
-func (rp *reporter) closeLedgerLocked() {
-	t := &rp.m.ledger
-	t.entered.Add(float64(rp.ledger.entered))
-	t.completed.Add(float64(rp.ledger.completed))
-	t.dropped.Add(float64(rp.ledger.dropped))
-}
-
-// CountDropped adds to messages_dropped_total what the cluster dropped, so that
-// one metric holds all reasons.
-func (s *Server) CountDropped(reason string, n int) {
-	s.m.droppedByName.WithLabelValues(reason).Add(float64(n))
-}
-
-// LogRefusedPublish logs why a publish was refused, subject to the rate limit of that event. client is empty
-// for the HTTP API.
-func (s *Server) LogRefusedPublish(tenant, client, topic string, why error) {
-	s.logRefusedPublish(tenant, client, topic, why.Error())
-}
-
-func (n *node) logRefusedPublish(tenant, client, topic, why string) {
-	n.ev.log(zap.InfoLevel, evPubRefused, "publish refused", tenantField(&Identity{Principal: Principal{Tenant: tenant}}),
-		zap.String("client", client), zap.String("topic", topic), zap.String("reason", why))
+// deliveriesEndedLocked closes the ledger with the final counts of the connection-scoped deliveries.
+func (rp *reporter) deliveriesEndedLocked(acknowledged uint64, unacknowledged int, why dropReason) {
+	if unacknowledged > 0 {
+		rp.countDropped(why, unacknowledged)
+	}
+	rp.m.ledger.entered.Add(float64(rp.ledger.entered))
+	rp.m.ledger.completed.Add(float64(rp.ledger.completed + acknowledged))
+	rp.m.ledger.dropped.Add(float64(rp.ledger.dropped + uint64(unacknowledged)))
 }

@@ -180,17 +180,6 @@ func (m *metrics) resolve(
 		"buffer for QoS 1 and 2, measured with wall clocks.").WithLabelValues()
 }
 
-// observeDelivery measures how long a message took to the outboxes of k clients.
-func (n *node) observeDelivery(publishedAt int64, k int) {
-	age := n.cfg.Clock().UnixMilli() - publishedAt
-	if publishedAt <= 0 || age < 0 {
-		return
-	}
-	for range k {
-		n.m.delivery.Observe(float64(age) / 1000)
-	}
-}
-
 // begin makes the series of the rare events, so that whoever asks for an increase sees the first one.
 func (m *metrics) begin() {
 	for v, labels := range map[*prometheus.CounterVec][]string{

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/session/qos"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -155,34 +154,6 @@ func (rp *reporter) spanRefused(p *mqtt.Publish, code mqtt.ReasonCode) {
 	m.Body.Size = uint64(p.ContentSize)
 	if span := rp.spans.recorder.StartPublish(rp.params.ident.Tenant, m); span != nil {
 		span.End(&Outcome{Code: code})
-	}
-}
-
-// spanSentLocked records that p, a copy of m, is in the outbox.
-func (rp *reporter) spanSentLocked(m *command.Message, p *mqtt.Publish) {
-	if rp.spans != nil {
-		rp.spans.sent(rp.params, m, p)
-	}
-}
-
-// spanInboxLocked is spanSentLocked for an inbox entry.
-func (rp *reporter) spanInboxLocked(d *Delivery) {
-	if rp.spans != nil {
-		rp.spans.sent(rp.params, &d.Msg, &mqtt.Publish{QoS: d.QoS, Retain: d.Retain, Dup: d.Dup, PacketID: qos.PacketID(d.Seq)})
-	}
-}
-
-// spanFanoutLocked is spanSentLocked for a fan-out, which has counted this copy already. The recorder never
-// sees the later copies of a large fan-out.
-func (rp *reporter) spanFanoutLocked(f *fanout, level byte, retain bool) {
-	if rp.spans != nil {
-		rp.spans.fannedOut(rp.params, f, level, retain)
-	}
-}
-
-func (s *spans) fannedOut(c *connParams, f *fanout, level byte, retain bool) {
-	if f.sent[0]+f.sent[1]+f.sent[2] <= MaxDeliverySpans {
-		s.sent(c, f.m, &mqtt.Publish{QoS: level, Retain: retain, PacketID: f.pub.PacketID})
 	}
 }
 

@@ -101,20 +101,6 @@ func (rp *reporter) loginEnded(cn *mqtt.Connect, err error) {
 	}
 }
 
-// publishSent reports a PUBLISH that was put into the outbox. p has no topic if an alias replaces it.
-func (rp *reporter) publishSent(p *mqtt.Publish, topic []byte) {
-	if rp.packetTap.Load() != nil {
-		rp.observePublish(p, topic)
-	}
-}
-
-// traceShared reports a QoS 0 message, unless it was encoded for this client alone and is reported already.
-func (rp *reporter) traceShared(f *fanout, retain, own bool) {
-	if !own && rp.packetTap.Load() != nil {
-		rp.observePublish(f.packet(0, retain), f.m.Topic)
-	}
-}
-
 // traceClose reports the end of the connection. It runs on the reader, after the writer has exited.
 func (rp *reporter) traceClose(why *cause, unsent bool) {
 	if rp.packetTap.Load() == nil {
@@ -131,6 +117,13 @@ func (rp *reporter) traceClose(why *cause, unsent bool) {
 		detail += " (the CONNACK was not sent)"
 	}
 	rp.observe(&TapEvent{Cause: why.kind.String(), Detail: detail})
+}
+
+// publishWritten traces a PUBLISH as it is encoded. p has no topic if an alias replaces it.
+func (rp *reporter) publishWritten(p *mqtt.Publish, topic []byte) {
+	if rp.packetTap.Load() != nil {
+		rp.observePublish(p, topic)
+	}
 }
 
 func (rp *reporter) observePublish(p *mqtt.Publish, topic []byte) {

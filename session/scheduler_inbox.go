@@ -2,7 +2,6 @@ package session
 
 import (
 	"context"
-	"errors"
 	"math"
 	"time"
 
@@ -112,22 +111,15 @@ func (sc *scheduler) sendPage(page *Page, now int64) (ack Ack, wait time.Duratio
 			// This packet id belongs to an acknowledgement that is not yet committed. After a takeover, the
 			// old message could be resent with the same id (I17).
 			sc.inbox.cursor, sc.inbox.due = d.Seq, true
-			if oldest, ok := sc.sender.win.Oldest(); ok && oldest <= page.Floor {
-				sc.sender.packetIDsExhausted = true // the client has not acknowledged that id yet
-			} else {
+			if !sc.sender.awaitAckLocked(page.Floor) {
 				wait = packetIDWait
 			}
 			break
 		}
-		stop, finished := sc.sendDeliveryLocked(d, now, &ack)
-		if stop {
+		if !sc.sendDeliveryLocked(d, now, &ack) {
 			sc.inbox.missedTurn = i == 0 && sc.sender.win.Free() == 0
 			sc.inbox.cursor, sc.inbox.due = d.Seq, true
 			break
-		}
-		if finished {
-			ack.Done = append(ack.Done, d.Seq)
-			sc.report.ledger.entered++
 		}
 	}
 	sc.flushLocked()
@@ -135,78 +127,48 @@ func (sc *scheduler) sendPage(page *Page, now int64) (ack Ack, wait time.Duratio
 	return ack, wait
 }
 
-// sendDeliveryLocked sends one inbox entry. stop means that the entry must wait. finished means that it is
-// complete without an acknowledgement from the client. An entry for another member is added to ack.TooLarge.
-func (sc *scheduler) sendDeliveryLocked(d *Delivery, now int64, ack *Ack) (stop, finished bool) {
+// sendDeliveryLocked offers an inbox entry to the sender, and returns false if the entry must wait. An entry that
+// the client will not acknowledge is added to ack.
+func (sc *scheduler) sendDeliveryLocked(d *Delivery, now int64, ack *Ack) bool {
 	if d.Dup || d.State == Received {
 		sc.retained.copiedTo = max(sc.retained.copiedTo, d.Seq) // an earlier connection may have sent it as part of a replay
 	}
 	if d.State == Received {
-		pid, err := sc.sender.win.Resume(d.Seq)
-		if err == nil {
-			sc.sender.writer.appendAckLocked(mqtt.TypePubrel, pid, mqtt.Success, "")
-		}
-		sc.sender.packetIDsExhausted = errors.Is(err, qos.ErrSpan)
-		return sc.sender.packetIDsExhausted, false
+		return !sc.sender.resendPubrelLocked(d.Seq)
 	}
 	if d.Seq <= sc.sender.win.SentTo() {
-		return false, false // already sent on this connection
+		return true // already sent on this connection
 	}
-	p := mqtt.Publish{Retain: d.Retain, QoS: d.QoS, Topic: d.Msg.Topic, Payload: d.Msg.Payload, Props: d.Msg.Props,
-		Content: d.Msg.Content, ContentSize: int(d.Msg.Body.Size)}
-	if sc.params.version == mqtt.V5 {
-		p.SubscriptionIDs = d.SubIDs
-		if d.Msg.Identify {
-			p.Props = terms.Identified(&d.Msg)
-		}
+	copied, rights := sc.retained.findCopy(d), sc.rights.Load()
+	o := outgoing{entry: d, replayed: copied != nil}
+	o.init(&d.Msg, d.QoS, d.Retain, d.SubIDs)
+	o.Dup, o.HasExpiry = d.Dup, d.ExpiresAt != 0
+	if o.expireIn(time.Duration(d.ExpiresAt-now) * time.Millisecond); d.Msg.Identify && sc.params.version == mqtt.V5 {
+		o.Props = terms.Identified(&d.Msg)
 	}
-	if d.ExpiresAt != 0 {
-		left := d.ExpiresAt - now
-		// A delivery that may have started must be completed. v5:MQTT-4.3.3-7, v5:MQTT-4.4.0-1
-		if left <= 0 && !d.Dup { // v5:MQTT-3.3.2-5
-			sc.report.dropCopyLocked(dropExpired, &d.Msg)
-			return false, true
-		}
-		p.HasExpiry = true
-		if left > 0 {
-			p.Expiry = wholeSeconds(time.Duration(left) * time.Millisecond) // v5:MQTT-3.3.2-6
-		}
+	outdated := copied != nil && copied.outdated // the client has a newer retained message
+	blocked, rejected := false, dropReason(0)
+	if !outdated {
+		blocked, rejected = sc.sender.sendLocked(&o, rights)
 	}
-	if r := sc.rights.Load(); sc.withheld(r, d.Msg.Topic) {
-		finished = sc.denyLocked(r, d, ack)
-		return !finished, finished
-	}
-	if sc.sender.passesOn(d, &p) {
+	switch {
+	case blocked, rejected == dropDenied && !sc.denyLocked(rights, d, ack):
+		return false
+	case rejected == dropTooLarge && d.Shared: // another member may accept it
 		ack.TooLarge = append(ack.TooLarge, d.Seq)
-		return false, false
+	case rejected != 0 || outdated || d.QoS == 0:
+		ack.Done = append(ack.Done, d.Seq)
+		sc.report.enteredLocked()
+		sc.report.finishedLocked(&o, rejected)
 	}
-	if d.Msg.Identify && outgrown(&p) {
-		sc.report.dropCopyLocked(dropTooLarge, &d.Msg)
-		return false, true
+	if copied != nil {
+		sc.retained.copiedTo = max(sc.retained.copiedTo, d.Seq)
+		sc.retained.copyDone(copied)
 	}
-	if d.Retain && !sc.retained.takeCopy(d) {
-		sc.report.ledger.completed++ // the client has a newer retained message
-		return false, true
+	if sc.backlog != nil && rejected == 0 && !d.Retain { // a retained message can be of any age
+		sc.backlog.publishedAt = d.Msg.PublishedAt
 	}
-	if d.QoS == 0 {
-		sc.sendOnceLocked(d, &p)
-		return false, true
-	}
-	p.Dup, p.PacketID = d.Dup, qos.PacketID(d.Seq)
-	if planted("packet-id-moved") {
-		p.PacketID = qos.PacketID(d.Seq + sc.params.ref.Epoch)
-	}
-	if sc.params.maxPacket != 0 && mqtt.PublishSize(sc.params.version, &p) > int(sc.params.maxPacket) {
-		sc.report.dropCopyLocked(dropTooLarge, &d.Msg)
-		return false, true // v5:MQTT-3.1.2-25: as if it had been sent
-	}
-	if _, err := sc.sender.win.Send(d.Seq, d.QoS); err != nil {
-		sc.sender.packetIDsExhausted = errors.Is(err, qos.ErrSpan)
-		return true, false
-	}
-	sc.sender.writer.appendPublishLocked(&p)
-	sc.deliveredLocked(d)
-	return false, false
+	return true
 }
 
 // denyLocked deals with an inbox entry that the rights r withhold, and reports whether the entry is finished.
@@ -222,37 +184,7 @@ func (sc *scheduler) denyLocked(r *enforced, d *Delivery, ack *Ack) (finished bo
 	if r != nil && (d.QoS < 2 || !d.Dup) { // v5:MQTT-4.8.2-5
 		ack.Denied = append(ack.Denied, d.Seq)
 	}
-	sc.report.dropCopyLocked(dropDenied, &d.Msg)
 	return true
-}
-
-// sendOnceLocked sends a QoS 0 inbox entry at most once: it drops an entry that an earlier connection may
-// have sent.
-func (sc *scheduler) sendOnceLocked(d *Delivery, p *mqtt.Publish) {
-	sc.sender.win.Skip(d.Seq)
-	switch {
-	case d.Dup:
-		sc.report.dropCopyLocked(dropUncertain, &d.Msg)
-	case isLost(p.Content):
-		sc.report.dropCopyLocked(dropQoS0Slow, &d.Msg)
-	case !sc.sender.writer.appendPublishLocked(p):
-		sc.report.dropCopyLocked(dropTooLarge, &d.Msg)
-	default:
-		sc.report.ledger.completed++
-		sc.deliveredLocked(d)
-	}
-}
-
-// deliveredLocked counts and records an inbox entry that was added to the outbox.
-func (sc *scheduler) deliveredLocked(d *Delivery) {
-	sc.report.recordInboxDeliveryLocked(d)
-	sc.countDeliveryLocked(d)
-	sc.report.spanInboxLocked(d)
-	sc.m.pubDelivered[d.QoS].Inc()
-	sc.m.sent[mqtt.TypePublish].Inc()
-	if !d.Dup {
-		sc.observeDelivery(d.Msg.PublishedAt, 1)
-	}
 }
 
 // A shard never drops an inbox entry that the connection may have sent, and the connection may send thousands

@@ -2,14 +2,11 @@ package session
 
 import (
 	"bytes"
-	"errors"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/session/internal/outbox"
-	"github.com/flotilla-mqtt/flotilla/session/qos"
-	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
 // queued is a message that waits for the Receive Maximum of a session without
@@ -67,20 +64,15 @@ func (sc *scheduler) endQueueLocked() {
 	if sc.life.cause.kind == closeSlow {
 		why = dropSlow
 	}
-	n := sc.local.len()
-	if sc.sender.win != nil {
-		n += sc.sender.win.UnacknowledgedLocal()
-		sc.report.ledger.completed += sc.sender.win.AcknowledgedLocal()
+	for ; !sc.local.empty(); sc.local.pop() {
+		o := outgoing{msg: sc.local.front().m}
+		o.QoS = sc.local.front().qos
+		sc.report.droppedLocked(&o, why)
 	}
-	if n > 0 {
-		sc.report.ledger.dropped += uint64(n)
-		sc.report.dropMany(why, n)
-		for _, q := range sc.local.list[sc.local.head:] {
-			sc.report.recordDrop(why, q.m)
-		}
+	if win := sc.sender.win; win != nil {
+		sc.report.deliveriesEndedLocked(win.AcknowledgedLocal(), win.UnacknowledgedLocal(), why)
 	}
 	sc.local = localQueue{}
-	sc.report.closeLedgerLocked()
 	sc.countSlowLocked()
 }
 
@@ -109,104 +101,42 @@ func (sc *scheduler) checkQueueLocked() {
 	}
 }
 
-// sendQueueLocked sends from the queue as far as the Receive Maximum and the
-// outbox have room. What the pump would send has its turn: a queue that is never
-// empty would take every place.
+// sendQueueLocked sends from the local queue while it is that queue's turn.
 func (sc *scheduler) sendQueueLocked() {
 	if sc.local.empty() || sc.life.isClosing() {
 		return
 	}
-	for !sc.local.empty() && sc.queueRoomLocked() && !sc.lastSlotReservedLocked() {
+	for ; !sc.local.empty() && sc.queueRoomLocked() && !sc.lastSlotReservedLocked(); sc.local.pop() {
 		q := sc.local.front()
-		if sc.withheld(sc.rights.Load(), q.m.Topic) {
-			sc.report.dropCopyLocked(dropDenied, q.m)
-			sc.local.pop()
-			continue
+		var o outgoing
+		o.init(q.m, q.qos, q.retain, q.ids)
+		o.expireIn(sc.lifeLeft(q.m, q.at))
+		if blocked, rejected := sc.sender.sendLocked(&o, sc.rights.Load()); blocked {
+			break
+		} else if rejected != 0 {
+			sc.report.droppedLocked(&o, rejected)
+		} else if !sc.pumping { // the queue does not wait for a pump whose reads fail
+			sc.local.sent = min(sc.local.sent+1, queueTurn)
 		}
-		p := mqtt.Publish{QoS: q.qos, Retain: q.retain, Topic: q.m.Topic, Payload: q.m.Payload, Props: q.m.Props, SubscriptionIDs: q.ids,
-			Content: q.m.Content, ContentSize: int(q.m.Body.Size)}
-		if q.m.HasExpiry {
-			left, ok := remaining(q.m.Expiry, time.Duration(sc.now()-q.at))
-			if !ok {
-				sc.report.dropCopyLocked(dropExpired, q.m)
-				sc.local.pop()
-				continue
-			}
-			p.HasExpiry, p.Expiry = true, left
-		}
-		switch sc.report.recordSendLocked(sc.sender.sendCopyLocked(&p), &p, q.m) {
-		case sendOK:
-			if !sc.pumping { // it does not wait for a pump that fails
-				sc.local.sent = min(sc.local.sent+1, queueTurn)
-			}
-			sc.m.pubDelivered[q.qos].Inc()
-			sc.m.sent[mqtt.TypePublish].Inc()
-			sc.observeDelivery(q.m.PublishedAt, 1)
-			sc.report.spanSentLocked(q.m, &p)
-		case sendFull:
-			sc.checkQueueLocked()
-			sc.flushLocked()
-			return
-		}
-		sc.local.pop()
 	}
 	sc.checkQueueLocked()
 	sc.flushLocked()
 }
 
-// remaining returns what is left of a message expiry interval after waited.
-func remaining(expiry uint32, waited time.Duration) (uint32, bool) {
-	left := time.Duration(expiry)*time.Second - max(waited, 0)
-	if left <= 0 {
-		return 0, false
+// lifeLeft returns the remaining expiry interval of a message that has waited since a time of node.now.
+func (n *node) lifeLeft(m *command.Message, since int64) time.Duration {
+	if !m.HasExpiry {
+		return math.MaxInt64
 	}
-	return wholeSeconds(left), true
+	return time.Duration(m.Expiry)*time.Second - time.Duration(max(n.now()-since, 0))
 }
 
-// wholeSeconds is what is left in the unit of the protocol: the nearest number,
-// but never 0 while something is left.
+// wholeSeconds rounds a remaining expiry interval to the nearest second. It returns 0 only if nothing is left.
 func wholeSeconds(left time.Duration) uint32 {
+	if left <= 0 {
+		return 0
+	}
 	return uint32(max((left+time.Second/2)/time.Second, 1))
-}
-
-// sendResult is what became of a connection-scoped delivery.
-type sendResult byte
-
-const (
-	sendOK       sendResult = iota + 1
-	sendFull                // no room in the Receive Maximum or among the packet ids
-	sendTooLarge            // above what the client accepts: dropped and counted
-)
-
-// sendLocalLocked sends a publish whose packet id belongs to the connection.
-func (s *sender) sendLocalLocked(p *mqtt.Publish) sendResult {
-	res := s.sendCopyLocked(p)
-	if p.QoS > 0 && res != sendFull {
-		s.report.ledger.entered++
-	}
-	return res
-}
-
-// sendCopyLocked is sendLocalLocked for a message that is in the ledger already.
-func (s *sender) sendCopyLocked(p *mqtt.Publish) sendResult {
-	if p.QoS > 0 {
-		s.spreadLocked()
-		pid, err := s.win.SendLocal(p.QoS)
-		if errors.Is(err, qos.ErrQuota) || errors.Is(err, qos.ErrSpan) {
-			return sendFull
-		}
-		p.PacketID = pid
-	}
-	if !s.writer.appendPublishLocked(p) {
-		if p.QoS > 0 {
-			s.win.Drop(p.PacketID)
-			s.report.ledger.dropped++
-		}
-		s.report.drop(dropTooLarge)
-		return sendTooLarge
-	}
-	s.report.out.Pending++
-	return sendOK
 }
 
 // cloneMessage copies a message whose slices are only lent.
@@ -216,13 +146,13 @@ func cloneMessage(m *command.Message) *command.Message {
 	return &n
 }
 
-// outsideMost bounds what waits of payloads with QoS 0 that are not in memory, in bytes.
-const outsideMost = 64 << 20
+// maxSpooledQoS0 is how many bytes of spooled payloads may wait before QoS 0 messages are dropped.
+const maxSpooledQoS0 = 64 << 20
 
-// room0Locked tells whether a message with QoS 0 may be added. One alone always may, but where something of a higher QoS waits for room:
-// a stream of QoS 0 that the client cannot keep up with would take what each write makes free, for as long as it lasts.
-func (sc *scheduler) room0Locked(n int) bool {
-	if sc.sender.writer.out.Spooled() > outsideMost {
+// roomForQoS0Locked reports whether the outbox has space for a QoS 0 payload of n bytes. An empty outbox accepts any
+// size. Messages with a higher QoS have priority, or a QoS 0 stream would take all the space that a write frees.
+func (sc *scheduler) roomForQoS0Locked(n int) bool {
+	if sc.sender.writer.out.Spooled() > maxSpooledQoS0 {
 		return false
 	}
 	n += sc.sender.writer.out.Waiting() - sc.sender.writer.out.Spooled()
@@ -232,79 +162,57 @@ func (sc *scheduler) room0Locked(n int) bool {
 	return n <= sc.cfg.OutboxBytes || sc.sender.writer.out.Waiting() == 0
 }
 
-// push0 sends the message with QoS 0, unless the client does not keep up. The
-// zero result means that the connection is closing.
-func (sc *scheduler) push0(f *fanout, retain bool) (res sendResult) {
-	own := len(f.ids) > 0 || sc.sender.writer.aliases != nil || f.m.Content != nil
-	var b []byte
-	if !own {
-		b = f.encoded(sc.params.version, retain)
-	}
-	defer sc.guard("fan-out")
-	sc.mu.Lock()
-	defer sc.mu.Unlock()
-	switch {
-	case sc.life.isClosing():
-		return 0
-	case !sc.room0Locked(len(f.m.Payload)), isLost(f.m.Content):
-		return sendFull
-	case own:
-		if !sc.sender.writer.appendPublishLocked(f.packet(0, retain)) {
-			return sendTooLarge
-		}
-	case sc.params.maxPacket != 0 && len(b) > int(sc.params.maxPacket):
-		return sendTooLarge
-	case len(b) >= outbox.RefBytes:
-		sc.sender.writer.out.Add(b)
-	default:
-		sc.sender.writer.out.Commit(append(sc.sender.writer.out.Grow(len(b)), b...))
-	}
-	f.sent[0]++
-	sc.report.spanFanoutLocked(f, 0, retain)
-	sc.report.out.Pending++
-	sc.report.traceShared(f, retain, own)
-	if f.m.Retain && (sc.retained.replays != nil || sc.retained.copies != nil) {
-		sc.retained.overtake(f.m)
-	}
-	sc.flushLocked()
-	return sendOK
-}
-
-// push sends the message with QoS 1 or 2 to a session without inbox, or queues
-// it until the client's Receive Maximum has room.
-func (sc *scheduler) push(f *fanout, qos byte, retain bool) {
+// push sends a live message that bypasses the inbox. Without space, it queues QoS 1 and 2, and rejects QoS 0. The
+// rejection of a fan-out's message is reported as a drop, while a shared subscription tries its next member.
+func (sc *scheduler) push(o *outgoing) (rejected dropReason) {
+	rejected = dropEnded // also after a panic
 	defer sc.guard("fan-out")
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
 	if sc.life.isClosing() {
-		return
+		return rejected
 	}
-	if f.m.Retain && (sc.retained.replays != nil || sc.retained.copies != nil) {
-		sc.retained.overtake(f.m)
-	}
-	if isLost(f.m.Content) {
-		f.drop(sc.deps, dropSlow)
-		sc.life.closeLocked(causeOf(closeSlow, lostPayload))
-		return
-	}
-	sc.report.ledger.entered++
-	if sc.local.empty() && sc.queueRoomLocked() && !sc.lastSlotReservedLocked() && sc.sender.win.Free() > 0 {
-		switch sc.sender.sendCopyLocked(f.packet(qos, retain)) {
-		case sendOK:
-			f.sent[qos]++
-			sc.report.spanFanoutLocked(f, qos, retain)
-			f.recordSent(sc.deps, qos, f.pub.PacketID)
-			sc.flushLocked()
-			return
-		case sendTooLarge:
-			f.recordDrop(sc.deps, dropTooLarge)
-			return
+	if rejected = sc.pushLocked(o); rejected == 0 {
+		if o.msg.Retain {
+			sc.retained.overtake(o.msg)
 		}
+	} else if o.fanout != nil {
+		sc.report.droppedLocked(o, rejected)
 	}
-	if f.shared == nil {
-		f.shared = cloneMessage(f.m)
+	return rejected
+}
+
+func (sc *scheduler) pushLocked(o *outgoing) (rejected dropReason) {
+	var blocked bool
+	if o.QoS == 0 {
+		blocked = !sc.roomForQoS0Locked(len(o.Payload))
+	} else {
+		sc.report.enteredLocked()
+		blocked = !sc.local.empty() || !sc.queueRoomLocked() || sc.lastSlotReservedLocked() || isLost(o.Content)
 	}
-	sc.local.add(queued{m: f.shared, qos: qos, retain: retain, ids: slices.Clone(f.ids), at: sc.now()})
-	f.recordQueued(sc.deps, qos)
-	sc.checkQueueLocked()
+	rights := sc.rights.Load()
+	if !blocked {
+		blocked, rejected = sc.sender.sendLocked(o, rights)
+	} else if sc.withheld(rights, o.Topic) { // a denied message must not fill the queue
+		return dropDenied
+	}
+	switch f := o.fanout; {
+	case !blocked && o.QoS == 0:
+		sc.sender.writer.flushLocked()
+	case !blocked:
+		sc.flushLocked()
+	case o.QoS == 0:
+		return dropQoS0Slow
+	case isLost(o.Content):
+		sc.life.closeLocked(causeOf(closeSlow, lostPayload))
+		return dropSlow
+	default:
+		if f.shared == nil {
+			f.shared = cloneMessage(f.out.msg)
+		}
+		sc.local.add(queued{m: f.shared, qos: o.QoS, retain: o.Retain, ids: slices.Clone(o.SubscriptionIDs), at: sc.now()})
+		sc.report.queuedLocked(o)
+		sc.checkQueueLocked()
+	}
+	return rejected
 }

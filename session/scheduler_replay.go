@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
 const (
@@ -211,7 +210,7 @@ func (sc *scheduler) wanted(r *replay, msgs []command.Message) []command.Message
 		}
 		// A disabled user keeps the page for later. The rights are asked again before anything is sent.
 		if rights := sc.rights.Load(); sc.withheld(rights, m.Topic) && rights.bar(&sc.params.ident) == NoBar {
-			sc.report.dropMessage(dropDenied, &m)
+			sc.report.droppedLocked(&outgoing{msg: &m}, dropDenied)
 			return true
 		}
 		return false
@@ -266,48 +265,32 @@ func (sc *scheduler) pageToOffer(r *replay) ReplayPage {
 	defer sc.mu.Unlock() // also in a panic: guard needs the lock to close the connection
 	p := ReplayPage{Filter: r.sub.Filter, After: r.after, Next: r.next, Last: r.next == "", Since: r.since, Leave: r.refused >= rereads}
 	for _, m := range r.page {
-		if !r.sentHere(&m) && sc.fresh(r, &m) {
+		if left := sc.lifeLeft(&m, r.at); !r.sentHere(&m) && left > 0 {
+			if m.HasExpiry {
+				m.Expiry = wholeSeconds(left)
+			}
 			p.Msgs = append(p.Msgs, m)
 		}
 	}
-	sc.retained.forgetCopies(r, func(m *command.Message) bool { left := *m; return !sc.fresh(r, &left) })
+	sc.retained.forgetCopies(r, func(m *command.Message) bool { return sc.lifeLeft(m, r.at) <= 0 })
 	return p
 }
 
 // sentHere tells whether a message goes out on the connection: no inbox keeps what has QoS 0 in effect.
 func (r *replay) sentHere(m *command.Message) bool { return !r.inbox || min(m.QoS, r.sub.QoS) == 0 }
 
-// fresh takes the time since the read from what remains of a message's expiry,
-// and reports whether anything does.
-func (sc *scheduler) fresh(r *replay, m *command.Message) (ok bool) {
-	if !m.HasExpiry {
-		return true
-	}
-	m.Expiry, ok = remaining(m.Expiry, time.Duration(sc.now()-r.at))
-	return ok
-}
-
 // replayHereLocked sends what there is room for; false if that is not all.
 func (sc *scheduler) replayHereLocked(r *replay) bool {
 	if sc.life.isClosing() || !sc.retained.replays.goesOn(r) {
 		return true // unsubscribed or replaced meanwhile
 	}
-	for len(r.page) > 0 {
-		if sc.outboxSpaceLocked() <= 0 {
-			sc.flushLocked()
+	defer sc.flushLocked()
+	for ; len(r.page) > 0; r.page = r.page[1:] {
+		if sc.outboxSpaceLocked() <= 0 || !sc.sendRetainedLocked(r, &r.page[0]) {
 			return false
 		}
-		if !sc.sendRetainedLocked(r, &r.page[0]) {
-			// It goes on when there is room; with room in the quota it is the
-			// packet ids that are missing.
-			sc.sender.packetIDsExhausted = sc.sender.win.Free() > 0
-			sc.flushLocked()
-			return false
-		}
-		r.page = r.page[1:]
 	}
 	sc.retained.advance(r)
-	sc.flushLocked()
 	return true
 }
 
@@ -319,31 +302,17 @@ func (rs *retainedSource) advance(r *replay) {
 	}
 }
 
-// sendRetainedLocked sends one retained message; false if there is no room.
+// sendRetainedLocked offers a retained message to the sender, and returns false if it must wait.
 func (sc *scheduler) sendRetainedLocked(r *replay, m *command.Message) bool {
-	left := *m
-	if !sc.fresh(r, &left) {
-		sc.report.dropMessage(dropExpired, m)
-		return true
+	o := outgoing{replayed: true}
+	o.init(m, min(m.QoS, r.sub.QoS), true, subscriptionIDs(&r.sub))
+	o.expireIn(sc.lifeLeft(m, r.at))
+	blocked, rejected := sc.sender.sendLocked(&o, sc.rights.Load())
+	if !blocked && o.QoS > 0 {
+		sc.report.enteredLocked()
 	}
-	if sc.withheld(sc.rights.Load(), m.Topic) {
-		sc.report.dropMessage(dropDenied, m)
-		return true
+	if rejected != 0 {
+		sc.report.droppedLocked(&o, rejected)
 	}
-	p := mqtt.Publish{
-		QoS: min(m.QoS, r.sub.QoS), Retain: true, Topic: m.Topic, Payload: m.Payload, Props: m.Props, Content: m.Content, ContentSize: int(m.Body.Size),
-		HasExpiry: m.HasExpiry, Expiry: left.Expiry,
-	}
-	if r.sub.ID != 0 {
-		p.SubscriptionIDs = []uint32{r.sub.ID}
-	}
-	switch sc.report.recordSendLocked(sc.sender.sendLocalLocked(&p), &p, m) {
-	case sendFull:
-		return false
-	case sendOK:
-		sc.m.pubDelivered[p.QoS].Inc()
-		sc.report.spanSentLocked(m, &p)
-		sc.m.sent[mqtt.TypePublish].Inc()
-	}
-	return true
+	return !blocked
 }

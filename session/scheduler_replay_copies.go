@@ -94,19 +94,15 @@ func (rs *retainedSource) overtake(m *command.Message) {
 	}
 }
 
-// takeCopy looks at a message from the inbox that is about to be sent: false if it is a copy that was
-// overtaken.
-func (rs *retainedSource) takeCopy(d *Delivery) bool {
-	m := &d.Msg
-	if rs.copies == nil {
-		return true
+// findCopy returns the retained message that an inbox entry is a copy of, or nil.
+func (rs *retainedSource) findCopy(d *Delivery) *retainedCopy {
+	if rs.copies == nil || !d.Retain || d.Shared {
+		return nil
 	}
-	for _, old := range rs.copies.of[string(m.Topic)] {
-		if old.PublishedAt == m.PublishedAt && bytes.Equal(old.Payload, m.Payload) && old.Body.Size == m.Body.Size {
-			rs.copiedTo = max(rs.copiedTo, d.Seq)
-			rs.copyDone(old)
-			return !old.outdated
+	for _, old := range rs.copies.of[string(d.Msg.Topic)] {
+		if m := &d.Msg; old.PublishedAt == m.PublishedAt && bytes.Equal(old.Payload, m.Payload) && old.Body.Size == m.Body.Size {
+			return old
 		}
 	}
-	return true
+	return nil
 }

@@ -90,14 +90,6 @@ func (sc *scheduler) checkBacklog() bool {
 	return true
 }
 
-// countDeliveryLocked counts an inbox entry that was added to the outbox.
-func (sc *scheduler) countDeliveryLocked(d *Delivery) {
-	sc.report.out.Pending++
-	if b := sc.backlog; b != nil && !d.Retain { // a retained message can be of any age
-		b.publishedAt = d.Msg.PublishedAt
-	}
-}
-
 // oldestUnackedLocked returns how long the oldest unacknowledged message has waited. A client with a small window
 // can acknowledge promptly and still fall behind, so messages that wait for the window count, too.
 func (sc *scheduler) oldestUnackedLocked(now int64, wall time.Time) (age time.Duration) {

@@ -2,7 +2,9 @@ package session
 
 import (
 	"errors"
+	"time"
 
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session/qos"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -37,6 +39,108 @@ func (s *sender) closeLocked() (sentTo uint64) {
 		return 0
 	}
 	return s.win.SentTo()
+}
+
+// outgoing is the copy of a message for one client.
+type outgoing struct {
+	mqtt.Publish
+	msg      *command.Message
+	expired  bool
+	replayed bool // a retained message for a new subscription
+	// At most one of these is set. The local queue and replays without an inbox set none.
+	entry  *Delivery
+	fanout *fanout
+	share  string // a shared subscription that offers a QoS 0 message
+}
+
+// init builds the PUBLISH of a zero outgoing. Before MQTT 5, the codec omits the properties.
+func (o *outgoing) init(m *command.Message, qos byte, retain bool, subscriptionIDs []uint32) {
+	o.msg, o.Publish = m, mqtt.Publish{
+		QoS: qos, Retain: retain, Topic: m.Topic, Payload: m.Payload, Content: m.Content, ContentSize: int(m.Body.Size),
+		Props: m.Props, SubscriptionIDs: subscriptionIDs, HasExpiry: m.HasExpiry, Expiry: m.Expiry,
+	}
+}
+
+// expireIn sets the remaining message expiry interval, if there is one. v5:MQTT-3.3.2-6
+func (o *outgoing) expireIn(left time.Duration) {
+	if o.HasExpiry {
+		o.Expiry, o.expired = wholeSeconds(left), left <= 0
+	}
+}
+
+// maxPublishBytes is the size of the largest packet that MQTT can encode. Added properties can exceed it.
+const maxPublishBytes = 5 + mqtt.MaxRemaining
+
+// sendLocked is the only way to send a PUBLISH. If the message is blocked, it needs an in-flight slot or a packet
+// ID. If it is rejected, its source decides whether that is a drop. In both cases, nothing was sent or reported.
+func (s *sender) sendLocked(o *outgoing, rights *enforced) (blocked bool, rejected dropReason) {
+	// A delivery that may have started must be completed. v5:MQTT-4.3.3-7, v5:MQTT-4.4.0-1
+	if o.expired && !o.Dup { // v5:MQTT-3.3.2-5
+		return false, dropExpired
+	}
+	if s.withheld(rights, o.Topic) {
+		return false, dropDenied
+	}
+	var encoded []byte
+	if o.fanout != nil && o.QoS == 0 && len(o.SubscriptionIDs) == 0 && o.Content == nil && s.writer.aliases == nil {
+		encoded = o.fanout.encoded(s.params.version)
+	}
+	size := len(encoded)
+	if size == 0 {
+		size = mqtt.PublishSize(s.params.version, &o.Publish)
+	}
+	switch {
+	case o.QoS > 0 && o.entry == nil && s.win.Free() == 0:
+		return true, 0
+	case !s.params.accepts(size) || size > maxPublishBytes: // v5:MQTT-3.1.2-25
+		return false, dropTooLarge
+	case (o.QoS > 0 || o.entry != nil) && !s.admitLocked(o):
+		return true, 0
+	case o.QoS == 0 && o.Dup: // at most once
+		return false, dropUncertain
+	case o.QoS == 0 && isLost(o.Content):
+		return false, dropQoS0Slow
+	}
+	s.writer.appendPublishLocked(&o.Publish, size, encoded)
+	s.report.deliveredLocked(o)
+	return false, 0
+}
+
+// admitLocked enters a message into the in-flight window, and sets its packet ID.
+func (s *sender) admitLocked(o *outgoing) bool {
+	var err error
+	switch {
+	case o.entry == nil:
+		s.spreadLocked()
+		o.PacketID, err = s.win.SendLocal(o.QoS)
+	case o.QoS == 0:
+		s.win.Skip(o.entry.Seq)
+	default:
+		if o.PacketID, err = s.win.Send(o.entry.Seq, o.QoS); planted("packet-id-moved") {
+			o.PacketID = qos.PacketID(o.entry.Seq + s.params.ref.Epoch)
+		}
+	}
+	if err != nil && (o.entry != nil || o.replayed) { // the pump would otherwise try again at once
+		s.packetIDsExhausted = errors.Is(err, qos.ErrSpan)
+	}
+	return err == nil
+}
+
+// resendPubrelLocked continues an inbox entry whose PUBREC an earlier connection has committed.
+func (s *sender) resendPubrelLocked(seq uint64) (blocked bool) {
+	pid, err := s.win.Resume(seq)
+	if err == nil {
+		s.writer.appendAckLocked(mqtt.TypePubrel, pid, mqtt.Success, "")
+	}
+	s.packetIDsExhausted = errors.Is(err, qos.ErrSpan)
+	return s.packetIDsExhausted
+}
+
+// awaitAckLocked makes the pump wait for the client if an inbox entry up to seq is in flight, and says so.
+func (s *sender) awaitAckLocked(seq uint64) bool {
+	oldest, ok := s.win.Oldest()
+	s.packetIDsExhausted = ok && oldest <= seq
+	return s.packetIDsExhausted
 }
 
 // withheld reports whether the ACL denies the client a message. r may be nil.

@@ -9,7 +9,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session/terms"
-	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
 // shareTries is how many members are offered a message before it is dropped.
@@ -34,7 +33,7 @@ type localShare struct {
 
 type shareMember struct {
 	c        *Conn
-	id       uint32
+	ids      []uint32 // its subscription identifier, if it has one
 	rap      bool
 	identify bool
 	username bool
@@ -99,13 +98,36 @@ func (s *shares) count() int {
 // valid during the call only. It does not block. false means that there is no
 // member here; the message is then lost unless the caller finds another node.
 func (s *Server) DeliverShare(tenant, name, filter string, m *command.Message) bool {
-	f := s.fanouts.Get().(*fanout)
-	f.m = m
-	found := s.deliverShare(f, shareKey{tenant, name, filter})
-	s.countFanout(f)
-	f.reset()
-	s.fanouts.Put(f)
-	return found
+	s.shares.mu.RLock()
+	sh := s.shares.m[shareKey{tenant, name, filter}]
+	if sh == nil {
+		s.shares.mu.RUnlock()
+		return false
+	}
+	members := make([]shareMember, 0, shareTries) // a copy, because the lock is a leaf
+	n := len(sh.members)
+	at := int(sh.next(s.limits.Load().ShareStrategy, tenant, m.Topic) % uint32(n))
+	for i := range min(n, shareTries) {
+		members = append(members, sh.members[(at+i)%n])
+	}
+	s.shares.mu.RUnlock()
+	drop := dropQoS0Slow
+	for _, member := range members {
+		o := outgoing{share: sh.name}
+		if o.init(m, 0, member.rap && m.Retain, member.ids); member.identify {
+			named := *m
+			named.TellUsername = member.username
+			o.Props = terms.Identified(&named)
+		}
+		switch rejected := member.c.scheduler.push(&o); rejected {
+		case 0:
+			return true
+		case dropDenied, dropTooLarge: // v5:MQTT-3.1.2-25 allows the next member
+			drop = rejected
+		}
+	}
+	s.droppedByShare(tenant, sh.name, m, drop)
+	return true
 }
 
 // next says where the message is offered first. Who is asked does not wait, whatever the strategy: the others follow.
@@ -119,81 +141,10 @@ func (sh *localShare) next(by command.ShareStrategy, tenant string, topic []byte
 	return sh.turn.Add(1)
 }
 
-// deliverShare offers the message to the members, beginning with the one whose
-// turn it is, until one takes it.
-func (s *Server) deliverShare(f *fanout, k shareKey) bool {
-	s.shares.mu.RLock()
-	sh := s.shares.m[k]
-	if sh == nil {
-		s.shares.mu.RUnlock()
-		return false
-	}
-	// Copied, since no lock is held while connections are used.
-	n := len(sh.members)
-	at := int(sh.next(s.limits.Load().ShareStrategy, k.tenant, f.m.Topic) % uint32(n))
-	for i := range min(n, shareTries) {
-		f.members = append(f.members, sh.members[(at+i)%n])
-	}
-	s.shares.mu.RUnlock()
-	drop := dropQoS0Slow
-	for i := range f.members {
-		m := &f.members[i]
-		if m.c.deps.withheld(s.rights.Load(), f.m.Topic) {
-			drop = dropDenied
-			continue
-		}
-		f.ids = f.ids[:0]
-		if m.id != 0 && m.c.params.version == mqtt.V5 {
-			f.ids = append(f.ids, m.id)
-		}
-		switch m.push0(f) {
-		case sendOK:
-			s.recordShared(k, sh.name, f.m, m.c, 0)
-			return true
-		case sendTooLarge: // v5:MQTT-3.1.2-25 allows the next member
-			drop = dropTooLarge
-		}
-	}
-	s.m.dropped[drop].Inc()
-	s.recordShared(k, sh.name, f.m, nil, drop)
-	return true
-}
-
-// push0 sends the message with QoS 0, in the form that the member has asked for.
-func (m *shareMember) push0(f *fanout) sendResult {
-	plain := f.m
-	if !m.identify {
-		return m.c.scheduler.push0(f, m.rap && plain.Retain)
-	}
-	named := *plain
-	named.TellUsername = m.username
-	named.Props = terms.Identified(&named)
-	f.m = &named
-	clear(f.have[:]) // a packet that was encoded for one form does not serve the other
-	res := sendTooLarge
-	if !outgrown(f.packet(0, false)) {
-		res = m.c.scheduler.push0(f, m.rap && plain.Retain)
-	}
-	f.m = plain
-	clear(f.have[:])
-	return res
-}
-
-// outgrown reports whether id and publisher have made a packet larger than MQTT can carry.
-func outgrown(p *mqtt.Publish) bool { return mqtt.PublishSize(mqtt.V5, p) > mqtt.MaxRemaining }
-
-// passesOn reports whether an entry is too large for this client and may go to another member.
-func (s *sender) passesOn(d *Delivery, p *mqtt.Publish) bool {
-	if !d.Shared {
-		return false
-	}
-	return s.params.maxPacket != 0 && mqtt.PublishSize(s.params.version, p) > int(s.params.maxPacket) || d.Msg.Identify && outgrown(p)
-}
-
 // addShare makes c a member of a share on this node. It runs on the reader.
 func (c *Conn) addShare(name, inner string, s *command.Subscription) {
 	c.filters.Add(s.Filter)
-	m := shareMember{c: c, id: s.ID, rap: s.RetainAsPublished, identify: s.Terms.Identify}
+	m := shareMember{c: c, ids: subscriptionIDs(s), rap: s.RetainAsPublished, identify: s.Terms.Identify}
 	m.username = s.Terms.Username
 	c.srv.shares.add(shareKey{c.params.ident.Tenant, name, inner}, m)
 }

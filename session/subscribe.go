@@ -391,3 +391,10 @@ func (c *Conn) unsubscribe(filters []string, at []int, codes []mqtt.ReasonCode) 
 	}
 	return true
 }
+
+func subscriptionIDs(s *command.Subscription) []uint32 {
+	if s.ID == 0 {
+		return nil
+	}
+	return []uint32{s.ID}
+}

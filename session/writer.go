@@ -266,29 +266,25 @@ func (w *writer) appendAckLocked(t mqtt.Type, pid uint16, code mqtt.ReasonCode, 
 	w.report.ackSent(t, pid, code, w.out.Len()-before)
 }
 
-// appendPublishLocked encodes p for this client, with an alias where the client
-// takes them. It adds nothing and returns false if p is larger than the client
-// accepts. It changes p.
-func (w *writer) appendPublishLocked(p *mqtt.Publish) bool {
-	n := mqtt.PublishSize(w.params.version, p)
-	if w.params.maxPacket != 0 && n > int(w.params.maxPacket) {
-		return false // v5:MQTT-3.1.2-25
+// appendPublishLocked adds p, which has size bytes. encoded is its encoding if that is shared by a fan-out.
+// Otherwise it is nil, and a topic alias is used if the client accepts one.
+func (w *writer) appendPublishLocked(p *mqtt.Publish, size int, encoded []byte) {
+	if encoded != nil {
+		w.out.Add(encoded)
+		w.report.publishWritten(p, p.Topic)
+		return
 	}
-	topic := p.Topic
-	const aliasBytes = 5 // the property, and lengths that may grow by a byte each
-	if w.aliases != nil && (w.params.maxPacket == 0 || n+aliasBytes <= int(w.params.maxPacket)) {
-		alias, known := w.aliases.Use(p.Topic)
-		p.TopicAlias = alias
-		if known {
+	const aliasBytes = 5 // the property, and two lengths that may grow by a byte each
+	topic, known := p.Topic, false
+	if size += aliasBytes; w.aliases != nil && w.params.accepts(size) && size <= maxPublishBytes {
+		if p.TopicAlias, known = w.aliases.Use(topic); known {
 			p.Topic = nil
 		}
 	}
-	n -= p.ContentSize
-	b := slices.Grow(w.out.Grow(n+aliasBytes), n+aliasBytes)
-	w.out.Commit(mqtt.AppendPublish(b, w.params.version, p))
-	w.report.publishSent(p, topic)
-	if p.Content != nil {
+	size -= p.ContentSize
+	w.out.Commit(mqtt.AppendPublish(slices.Grow(w.out.Grow(size), size), w.params.version, p))
+	w.report.publishWritten(p, topic)
+	if p.Topic, p.TopicAlias = topic, 0; p.Content != nil {
 		w.out.AddContent(p.Content, p.ContentSize)
 	}
-	return true
 }
