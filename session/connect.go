@@ -250,3 +250,12 @@ func (c *Conn) established() {
 		e.Established()
 	}
 }
+
+// unsupportedWill refuses a CONNECT whose will has an EMQX-specific topic.
+func (cp *connParams) unsupportedWill(err error) error {
+	code := mqtt.TopicNameInvalid
+	if cp.version != mqtt.V5 {
+		code = mqtt.NotAuthorized // the closest return code; without one the client would retry forever
+	}
+	return ErrRefused(code, "will: "+err.Error())
+}

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session/qos"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -62,85 +61,61 @@ func (in *inbound) closeLocked() {
 
 // publish checks a PUBLISH of size bytes, and passes it to the cluster. It returns false if the reader must stop.
 func (in *inbound) publish(p *mqtt.Publish, size int) bool {
-	if len(p.Topic) > 0 && router.CheckTopic(p.Topic, in.params.lim.MaxTopicBytes, in.params.lim.MaxTopicLevels) != nil {
-		return in.refuseLongTopic(p)
-	}
-	if why := in.checkPublish(p); why.kind != 0 {
-		in.end(why)
-		return false
+	if in.aliases != nil && (p.TopicAlias != 0 || len(p.Topic) == 0) {
+		// A refused topic replaces its alias too, or later messages would go to the previous topic. Of one that is
+		// too long, the alias keeps only enough to be refused again.
+		topic, err := in.aliases.Resolve(p.TopicAlias, p.Topic[:min(len(p.Topic), in.params.lim.MaxTopicBytes+1)])
+		if err != nil {
+			in.end(causeOfInput(err))
+			return false
+		}
+		if len(p.Topic) == 0 {
+			p.Topic = topic
+		}
 	}
 	if in.confirmResent(p) {
 		return true
 	}
-	if err := router.UnsupportedTopic(p.Topic); err != nil {
-		return in.unsupportedTopic(p, err)
-	}
-	if !in.mayPublish(&in.params.ident, p.Topic, p.QoS, p.Retain) {
-		return in.refuseUnauthorized(p)
-	}
-	if !validPayloadFormat(p.Props, p.Payload, p.Content, p.ContentSize) {
-		return in.refuseInvalidPayload(p)
-	}
-	in.topics.Count(in.params.ident.Tenant, p.Topic, size)
 	m := &in.msg
-	m.Topic, m.Payload, m.Props = p.Topic, p.Payload, p.Props
-	m.Content, m.Body.Size = p.Content, uint64(p.ContentSize)
-	if m.Content != nil {
+	if in.fillMessage(m, in.params, p); m.Content != nil {
 		defer func() { m.Content = nil }() // an idle connection must not keep the file of its last payload
 	}
+	if r := in.checkPublish(in.params, p); r != nil {
+		return in.refuse(p, r)
+	}
+	in.report.publishAdmitted(m, size)
+	if gate := in.params.gate; gate != nil {
+		if err := gate.Pass(in.life.ctx, in.params.ref, m); err != nil {
+			if m.QoS > 0 {
+				in.report.publishFailed(refusedNoLeader)
+			}
+			in.life.close(causeOfError(err, "publish could not be committed"))
+			return false
+		}
+	}
+	var done func(Outcome)
+	if p.QoS > 0 {
+		var ok bool
+		if done, ok = in.reserveAck(p, nil); done == nil {
+			return ok
+		}
+	}
+	// For a persistent session, the cluster keeps a QoS 2 packet ID until PUBREL, so that the client can finish
+	// the exchange on another node. For a clean session, only the connection remembers it.
+	if done = in.untilRetained(m.Retain, done); p.QoS == 2 && in.params.durable {
+		in.be.Publisher.Receive(in.life.ctx, in.params.ref, p.PacketID, m, done)
+	} else {
+		in.be.Publisher.Publish(in.life.ctx, in.params.ident.Tenant, m, done)
+	}
+	return true
+}
+
+// fillMessage sets m to the message of a PUBLISH, whose slices it shares.
+func (n *node) fillMessage(m *command.Message, from *connParams, p *mqtt.Publish) {
+	m.Topic, m.Payload, m.Props, m.Content, m.Body.Size = p.Topic, p.Payload, p.Props, p.Content, uint64(p.ContentSize)
 	m.QoS, m.Retain, m.HasExpiry, m.Expiry = p.QoS, p.Retain, p.HasExpiry, p.Expiry
-	m.PublishedAt = in.cfg.Clock().UnixMilli()
-	m.Publisher, m.Username, m.Epoch = in.params.ident.ClientID, in.params.ident.Username, in.params.ref.Epoch
-	if !in.passGate(m) {
-		return false
-	}
-	switch p.QoS {
-	case 0:
-		in.be.Publisher.Publish(in.life.ctx, in.params.ident.Tenant, m, in.untilRetained(m.Retain, nil))
-		return true
-	case 1:
-		done, ok := in.reserveAck(qos.Ack{Kind: qos.Puback, PacketID: p.PacketID}, 0)
-		if done != nil {
-			in.be.Publisher.Publish(in.life.ctx, in.params.ident.Tenant, m, in.untilRetained(m.Retain, done))
-		}
-		return ok
-	}
-	return in.onPublish2(p)
-}
-
-// onPublish2 handles an inbound QoS 2 PUBLISH. For a persistent session, the cluster keeps the packet id until
-// PUBREL, so that the client can finish the exchange on another node. For a clean session, only the
-// connection remembers the id.
-func (in *inbound) onPublish2(p *mqtt.Publish) bool {
-	kept := 0
-	if in.params.durable {
-		kept = len(p.Topic) + len(p.Payload) + p.ContentSize + len(p.Props)
-	}
-	done, ok := in.reserveAck(qos.Ack{Kind: qos.Pubrec, PacketID: p.PacketID}, kept)
-	if done != nil {
-		if in.params.durable {
-			in.be.Publisher.Receive(in.life.ctx, in.params.ref, p.PacketID, &in.msg, in.untilRetained(p.Retain, done))
-		} else {
-			in.be.Publisher.Publish(in.life.ctx, in.params.ident.Tenant, &in.msg, in.untilRetained(p.Retain, done))
-		}
-	}
-	return ok
-}
-
-// passGate reports whether the message may be published. Otherwise the connection is closing.
-func (in *inbound) passGate(m *command.Message) bool {
-	if in.params.gate == nil {
-		return true
-	}
-	err := in.params.gate.Pass(in.life.ctx, in.params.ref, m)
-	if err == nil {
-		return true
-	}
-	if m.QoS > 0 {
-		in.m.refused.WithLabelValues("no_leader").Inc()
-	}
-	in.life.close(causeOfError(err, "publish could not be committed"))
-	return false
+	m.Publisher, m.Username, m.Epoch = from.ident.ClientID, from.ident.Username, from.ref.Epoch
+	m.PublishedAt = n.cfg.Clock().UnixMilli()
 }
 
 // confirmResent handles a QoS 2 PUBLISH whose packet id the session holds from an earlier connection, and

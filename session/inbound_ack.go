@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -59,32 +60,34 @@ func ackType(k qos.AckKind) mqtt.Type {
 	return mqtt.TypePuback
 }
 
-// reserveAck registers an inbound QoS 1 or 2 publish and reserves a slot for its acknowledgement. size is the
-// number of bytes that are stored until PUBREL. done is nil if the publish must not be forwarded: either it
-// is a duplicate, or ok is false because the connection is closing or has too many unreleased messages.
-func (in *inbound) reserveAck(a qos.Ack, size int) (done func(Outcome), ok bool) {
-	level := byte(1)
-	if a.Kind == qos.Pubrec {
-		level = 2
+// reserveAck registers a QoS 1 or 2 publish, and reserves a slot for its acknowledgement. done is nil if the
+// publish must not be forwarded: it is refused or a duplicate, or ok is false because the connection is closing.
+func (in *inbound) reserveAck(p *mqtt.Publish, refused *refusal) (done func(Outcome), ok bool) {
+	o, stored := owed{Ack: qos.Ack{Kind: qos.Puback, PacketID: p.PacketID}, at: in.now()}, 0
+	if p.QoS == 2 {
+		if o.Kind = qos.Pubrec; in.params.durable && refused == nil {
+			stored = len(p.Topic) + len(p.Payload) + p.ContentSize + len(p.Props) // until PUBREL
+		}
 	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.life.isClosing() {
 		return nil, false
 	}
-	dup, err := in.ids.Publish(level, a.PacketID, size)
+	dup, err := in.ids.Publish(p.QoS, p.PacketID, stored)
 	if err != nil {
 		in.endLocked(causeOfInput(err))
 		return nil, false
 	}
 	in.accepted = true
-	o := owed{Ack: a, at: in.now()}
 	slot := in.acks.Add(o)
-	if !dup {
+	switch {
+	case dup: // this acknowledgement follows the original's, and is sent only if the packet ID is still held by then
+	case refused != nil:
+		o.Code, o.why = byte(refused.code), refused.label
+	default:
 		return in.completion(slot, o), true
 	}
-	// This is a duplicate: the original is stored or still in flight. This acknowledgement follows the
-	// original's, and is sent only if the packet id is still held by then.
 	if in.acks.Done(slot, o) {
 		in.sendAcksLocked()
 	}
@@ -95,8 +98,12 @@ func (in *inbound) reserveAck(a qos.Ack, size int) (done func(Outcome), ok bool)
 func (in *inbound) complete(slot qos.Slot, ow owed, o Outcome) {
 	defer in.guard("completion")
 	code, err := publishCode(o, ackType(ow.Kind))
-	if err != nil && ow.Kind != qos.Pubcomp && !errors.Is(err, ErrStale) && !errors.Is(err, context.Canceled) {
-		in.m.refused.WithLabelValues("no_leader").Inc()
+	switch {
+	case ow.Kind == qos.Pubcomp:
+	case code.Failed():
+		in.report.publishFailed(cmp.Or(o.Reason, refusalLabel(code)))
+	case err != nil && !errors.Is(err, ErrStale) && !errors.Is(err, context.Canceled):
+		in.report.publishFailed(refusedNoLeader)
 	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -128,17 +135,9 @@ func (in *inbound) sendAcksLocked() {
 			continue // a duplicate of a publish that has since been refused
 		}
 		in.ids.Acked(a.Ack)
-		if code.Failed() && a.Kind != qos.Pubcomp {
-			why := a.why
-			if why == "" {
-				why = refusalLabel(code)
-			}
-			in.m.refused.WithLabelValues(why).Inc()
-			if in.params.version != mqtt.V5 {
-				// 3.x has no negative acknowledgement.
-				in.life.closeLocked(cause{kind: closeRefused, msg: "publish refused: " + code.String()})
-				return
-			}
+		if code.Failed() && a.Kind != qos.Pubcomp && in.params.version != mqtt.V5 { // 3.x has no negative acknowledgement
+			in.life.closeLocked(cause{kind: closeRefused, msg: "publish refused: " + code.String()})
+			return
 		}
 		in.writer.appendAckLocked(ackType(a.Kind), a.PacketID, code, a.why)
 		in.report.publishAnswered(a.Kind, now-a.at)

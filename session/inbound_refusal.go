@@ -7,72 +7,55 @@ import (
 	"unicode/utf8"
 
 	"github.com/flotilla-mqtt/flotilla/router"
-	"github.com/flotilla-mqtt/flotilla/session/qos"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// checkPublish resolves the topic alias and checks the server limits that the codec does not know.
-func (in *inbound) checkPublish(p *mqtt.Publish) cause {
-	cfg := in.params.lim
-	if in.aliases != nil && (p.TopicAlias != 0 || len(p.Topic) == 0) {
-		topic, err := in.aliases.Resolve(p.TopicAlias, p.Topic)
-		if err != nil {
-			return causeOfInput(err)
-		}
-		p.Topic = topic
-	}
-	if p.QoS > cfg.MaxQoS { // v5:MQTT-3.2.2-11
-		return cause{kind: closeProtocol, code: mqtt.QoSNotSupported, msg: "QoS exceeds the maximum"}
-	}
-	if p.Retain && !cfg.RetainAvailable { // v5:MQTT-3.2.2-14
-		return cause{kind: closeProtocol, code: mqtt.RetainNotSupported, msg: "retained messages are not available"}
-	}
-	return cause{}
+// refusal is why a publish is not passed to the cluster.
+type refusal struct {
+	code  mqtt.ReasonCode
+	label string // as for Outcome.Reason
+	// closes and msg describe the close that follows if no acknowledgement can carry the code. closes is 0 for a
+	// denial, which has its own rules.
+	closes closeKind
+	msg    string
 }
 
-// refuseLongTopic refuses a publish whose topic exceeds the limits. If an acknowledgement can carry the
-// error, the connection stays open, because the client might resend the message after every reconnect.
-func (in *inbound) refuseLongTopic(p *mqtt.Publish) bool {
-	in.report.recordRefusedPublish(p, mqtt.TopicNameInvalid, refusalLabel(mqtt.TopicNameInvalid))
-	if p.QoS > 0 && in.params.version == mqtt.V5 {
-		return in.refuse(p, mqtt.TopicNameInvalid)
+// checkPublish returns why a publish is refused, or nil. Its topic alias is resolved.
+func (n *node) checkPublish(from *connParams, p *mqtt.Publish) *refusal {
+	switch lim, unsupported := from.lim, router.UnsupportedTopic(p.Topic); {
+	case router.CheckTopic(p.Topic, lim.MaxTopicBytes, lim.MaxTopicLevels) != nil:
+		return &refusal{code: mqtt.TopicNameInvalid, closes: closeProtocol, msg: "topic name is too long or has too many levels"}
+	case p.QoS > lim.MaxQoS: // v5:MQTT-3.2.2-11
+		return &refusal{code: mqtt.QoSNotSupported, closes: closeProtocol, msg: "QoS exceeds the maximum"}
+	case p.Retain && !lim.RetainAvailable: // v5:MQTT-3.2.2-14
+		return &refusal{code: mqtt.RetainNotSupported, closes: closeProtocol, msg: "retained messages are not available"}
+	case unsupported != nil:
+		return &refusal{code: mqtt.TopicNameInvalid, label: unsupportedLabel(unsupported), closes: closeRefused, msg: unsupported.Error()}
+	case !n.mayPublish(&from.ident, p.Topic, p.QoS, p.Retain):
+		return &refusal{code: mqtt.NotAuthorized}
+	case !validPayloadFormat(p.Props, p.Payload, p.Content, p.ContentSize): // v5:MQTT 3.3.2.3.2
+		return &refusal{code: mqtt.PayloadFormatInvalid, closes: closeProtocol, msg: "the payload is not valid UTF-8"}
 	}
-	in.m.refused.WithLabelValues(refusalLabel(mqtt.TopicNameInvalid)).Inc()
-	in.end(cause{kind: closeProtocol, code: mqtt.TopicNameInvalid, msg: "topic name is too long or has too many levels"})
-	return false
+	return nil
 }
 
-// refuseUnauthorized handles a publish that the client has no permission for. The message is discarded.
-func (in *inbound) refuseUnauthorized(p *mqtt.Publish) bool {
-	in.report.recordRefusedPublish(p, mqtt.NotAuthorized, refusalLabel(mqtt.NotAuthorized))
-	in.report.denied.Add(1)
-	if bar := in.rights.Load().bar(&in.params.ident); bar != NoBar { // unacknowledged, so the client keeps its message
+// refuse reports a refusal and answers it. The connection stays open if an acknowledgement can carry the code,
+// because the client might resend the message after every reconnect. It returns false if the reader must stop.
+func (in *inbound) refuse(p *mqtt.Publish, r *refusal) bool {
+	in.report.publishRefused(&in.msg, r)
+	switch bar := in.rights.Load().bar(&in.params.ident); {
+	case bar != NoBar: // without an acknowledgement, the client keeps its message
 		in.life.close(bar.cause())
 		return false
-	}
-	in.report.spanRefused(p, mqtt.NotAuthorized)
-	if p.QoS == 0 || in.params.version == mqtt.V31 { // other refusals are counted when they are acknowledged
-		in.m.refused.WithLabelValues("denied").Inc()
-	}
-	if p.QoS == 0 {
+	case r.closes != 0 && (p.QoS == 0 || in.params.version != mqtt.V5 || !r.code.ValidIn(mqtt.TypePuback)):
+		in.end(cause{kind: r.closes, code: r.code, msg: r.msg})
+		return false
+	case p.QoS == 0:
 		return true
+	case in.params.version == mqtt.V31:
+		r.code = mqtt.Success // v31:3.3: the client is not informed
 	}
-	return in.refuse(p, mqtt.NotAuthorized)
-}
-
-// refuse acknowledges a QoS 1 or 2 publish with an error code, without forwarding it.
-func (in *inbound) refuse(p *mqtt.Publish, code mqtt.ReasonCode) bool {
-	kind := qos.Puback
-	if p.QoS == 2 {
-		kind = qos.Pubrec
-	}
-	if in.params.version == mqtt.V31 && code == mqtt.NotAuthorized {
-		code = mqtt.Success // v31:3.3: the client is not informed
-	}
-	done, ok := in.reserveAck(qos.Ack{Kind: kind, PacketID: p.PacketID}, 0)
-	if done != nil {
-		done(Outcome{Code: code})
-	}
+	_, ok := in.reserveAck(p, r)
 	return ok
 }
 
@@ -89,20 +72,9 @@ func validPayloadFormat(props, payload []byte, content io.ReaderAt, size int) bo
 	return err == nil && (!text || utf8.Valid(payload) && validText(content, size))
 }
 
-// refuseInvalidPayload refuses a payload that does not match its Payload Format Indicator. With QoS 0, the
-// only way to report that is to disconnect. v5:MQTT 3.3.2.3.2
-func (in *inbound) refuseInvalidPayload(p *mqtt.Publish) bool {
-	in.report.recordRefusedPublish(p, mqtt.PayloadFormatInvalid, refusalLabel(mqtt.PayloadFormatInvalid))
-	if p.QoS == 0 {
-		in.m.refused.WithLabelValues(refusalLabel(mqtt.PayloadFormatInvalid)).Inc()
-		in.end(cause{kind: closeProtocol, code: mqtt.PayloadFormatInvalid, msg: "the payload is not valid UTF-8"})
-		return false
-	}
-	return in.refuse(p, mqtt.PayloadFormatInvalid)
-}
-
-// The labels in publish_refused_total of the topics that router.UnsupportedTopic refuses.
+// The labels in publish_refused_total of an unknown outcome, and of what router.UnsupportedTopic refuses.
 const (
+	refusedNoLeader  = "no_leader"
 	refusedDelayed   = "topic_delayed"
 	refusedExclusive = "topic_exclusive"
 	refusedQueue     = "topic_queue"
@@ -129,34 +101,4 @@ func refusalText(code mqtt.ReasonCode, label string) string {
 		return router.ErrQueueTopic.Error()
 	}
 	return code.String()
-}
-
-// unsupportedTopic refuses a publish to an EMQX-specific topic. If no acknowledgement can carry the refusal,
-// the connection closes.
-func (in *inbound) unsupportedTopic(p *mqtt.Publish, err error) bool {
-	in.logRefusedPublish(in.params.ident.Tenant, in.params.ident.ClientID, string(p.Topic), err.Error())
-	in.report.recordRefusedPublish(p, mqtt.TopicNameInvalid, unsupportedLabel(err))
-	if p.QoS == 0 || in.params.version != mqtt.V5 {
-		in.m.refused.WithLabelValues(unsupportedLabel(err)).Inc()
-		in.end(cause{kind: closeRefused, code: mqtt.TopicNameInvalid, msg: err.Error()})
-		return false
-	}
-	kind := qos.Puback
-	if p.QoS == 2 {
-		kind = qos.Pubrec
-	}
-	done, ok := in.reserveAck(qos.Ack{Kind: kind, PacketID: p.PacketID}, 0)
-	if done != nil {
-		done(Outcome{Code: mqtt.TopicNameInvalid, Reason: unsupportedLabel(err)})
-	}
-	return ok
-}
-
-// unsupportedWill refuses a CONNECT whose will has an EMQX-specific topic.
-func (cp *connParams) unsupportedWill(err error) error {
-	code := mqtt.TopicNameInvalid
-	if cp.version != mqtt.V5 {
-		code = mqtt.NotAuthorized // the closest return code; without one the client would retry forever
-	}
-	return ErrRefused(code, "will: "+err.Error())
 }

@@ -68,3 +68,18 @@ func TestLongTopicIsCountedOnce(t *testing.T) {
 		}
 	}
 }
+
+// A message with the alias of a refused topic must not go to the topic that the alias had before.
+func TestRefusedTopicReplacesItsAlias(t *testing.T) {
+	runCfg(t, func(c *session.Config) { c.MaxTopicBytes, c.ResponsePrefix = 8, "" }, func(r *rig) {
+		c := r.open(mqtt.V5, "p")
+		for i, topic := range []string{"short", "much/too/long", ""} {
+			p := pub(topic, "x", 1, uint16(i+1))
+			p.TopicAlias = 1
+			c.MustSend(t, p)
+			if code := expect[*mqtt.Puback](r, c).Code; (code == mqtt.TopicNameInvalid) != (i > 0) {
+				t.Errorf("topic %q: PUBACK %s", topic, code)
+			}
+		}
+	})
+}

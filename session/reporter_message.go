@@ -1,6 +1,8 @@
 package session
 
 import (
+	"cmp"
+
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/internal/journal"
@@ -9,22 +11,36 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// recordRefusedPublish records a publish that never reaches the backend, which records all others.
-func (rp *reporter) recordRefusedPublish(p *mqtt.Publish, code mqtt.ReasonCode, reason string) {
-	r := rp.cfg.Recorder
-	if !r.On(rp.params.ident.Tenant, nil) { // a client's attempt to publish to $SYS is recorded too
+func (rp *reporter) publishAdmitted(m *command.Message, size int) {
+	rp.topics.Count(rp.params.ident.Tenant, m.Topic, size)
+}
+
+// publishFailed counts a publish that the backend has refused or not confirmed. The backend records it.
+func (rp *reporter) publishFailed(label string) { rp.m.refused.WithLabelValues(label).Inc() }
+
+// publishRefused reports a publish that never reaches the backend.
+func (rp *reporter) publishRefused(m *command.Message, why *refusal) {
+	id, label, denied := &rp.params.ident, cmp.Or(why.label, refusalLabel(why.code)), why.code == mqtt.NotAuthorized
+	rp.publishFailed(label)
+	if rp.denied.Add(uint32(bit(denied))); why.closes == closeRefused {
+		rp.logRefusedPublish(id.Tenant, id.ClientID, string(m.Topic), why.msg)
+	}
+	if r := rp.cfg.Recorder; r.On(id.Tenant, nil) { // a client's attempt to publish to $SYS is recorded too
+		rec := journal.Record{
+			Kind: journal.Published, Tenant: id.Tenant, Client: id.ClientID, QoS: m.QoS, Code: byte(why.code),
+			Flags: flagIf(m.Retain, journal.Retain), Reason: label,
+		}
+		if denied {
+			rec.Detail = rp.explainDenial(id, true, m.Topic)
+		}
+		r.Message(&rec, m)
+	}
+	if rp.spans == nil {
 		return
 	}
-	m := command.Message{Topic: p.Topic, Payload: p.Payload, Publisher: rp.params.ident.ClientID, PublishedAt: rp.cfg.Clock().UnixMilli()}
-	m.Body.Size = uint64(p.ContentSize)
-	rec := journal.Record{
-		Kind: journal.Published, Tenant: rp.params.ident.Tenant, Client: rp.params.ident.ClientID, QoS: p.QoS, Code: byte(code),
-		Flags: flagIf(p.Retain, journal.Retain), Reason: reason,
+	if span := rp.spans.recorder.StartPublish(id.Tenant, m); span != nil {
+		span.End(&Outcome{Code: why.code, Reason: why.label})
 	}
-	if code == mqtt.NotAuthorized {
-		rec.Detail = rp.explainDenial(&rp.params.ident, true, p.Topic)
-	}
-	r.Message(&rec, &m)
 }
 
 // LogRefusedPublish logs why a publish was refused, subject to the rate limit of that event. client is empty

@@ -142,21 +142,6 @@ func endSpan(span PublishSpan, done func(Outcome)) func(Outcome) {
 	}
 }
 
-// spanRefused records a publish that never reaches the backend.
-func (rp *reporter) spanRefused(p *mqtt.Publish, code mqtt.ReasonCode) {
-	if rp.spans == nil {
-		return
-	}
-	m := &command.Message{
-		Topic: p.Topic, Payload: p.Payload, Props: p.Props, QoS: p.QoS, Retain: p.Retain,
-		Publisher: rp.params.ident.ClientID, PublishedAt: rp.cfg.Clock().UnixMilli(),
-	}
-	m.Body.Size = uint64(p.ContentSize)
-	if span := rp.spans.recorder.StartPublish(rp.params.ident.Tenant, m); span != nil {
-		span.End(&Outcome{Code: code})
-	}
-}
-
 func (s *spans) sent(c *connParams, m *command.Message, p *mqtt.Publish) {
 	d := SpanDelivery{ClientID: c.ident.ClientID, QoS: p.QoS, Retain: p.Retain, Dup: p.Dup}
 	span := s.recorder.StartDelivery(c.ident.Tenant, m, d)

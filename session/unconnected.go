@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -8,12 +9,12 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/flotilla-mqtt/flotilla/internal/journal/recording"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -59,15 +60,14 @@ func (s *Server) PublishUnconnected(ctx context.Context, meta Meta, p Unconnecte
 	}
 	packet := mqtt.Publish{Topic: []byte(p.Topic), Payload: p.Payload, Retain: p.Retain}
 	size := mqtt.PublishSize(mqtt.V5, &packet)
-	if code, label := s.admitUnconnected(params, &packet, size); code.Failed() {
-		s.m.refused.WithLabelValues(label).Inc()
-		rp.recordRefusedPublish(&packet, code, label)
-		return ErrRefused(code, recording.Explain(label))
+	var m command.Message
+	s.fillMessage(&m, params, &packet)
+	if r := s.admitUnconnected(params, &packet, size); r != nil {
+		rp.publishRefused(&m, r)
+		return ErrRefused(r.code, recording.Explain(cmp.Or(r.label, refusalLabel(r.code))))
 	}
-	s.topics.Count(params.ident.Tenant, packet.Topic, size)
-	s.be.Publisher.Publish(ctx, params.ident.Tenant, &command.Message{
-		Topic: packet.Topic, Payload: p.Payload, Retain: p.Retain, PublishedAt: s.cfg.Clock().UnixMilli(), Username: params.ident.Username,
-	}, nil)
+	rp.publishAdmitted(&m, size)
+	s.be.Publisher.Publish(ctx, params.ident.Tenant, &m, nil)
 	return nil
 }
 
@@ -84,8 +84,14 @@ func (s *Server) rejectUnconnected(rp *reporter, err error) {
 	rp.turnedAway(label)
 }
 
-// admitUnconnected returns Success, or the code and the label of a refusal.
-func (s *Server) admitUnconnected(params *connParams, p *mqtt.Publish, size int) (code mqtt.ReasonCode, label string) {
+// admitUnconnected adds to checkPublish what the codec and backpressure enforce on a connection.
+func (s *Server) admitUnconnected(params *connParams, p *mqtt.Publish, size int) *refusal {
+	if !utf8.Valid(p.Topic) {
+		return &refusal{code: mqtt.TopicNameInvalid}
+	}
+	if r := s.checkPublish(params, p); r != nil {
+		return r
+	}
 	limits := new([command.LimitCount]uint64)
 	pacer, _ := s.cfg.Quotas.(Pacer)
 	if pacer != nil {
@@ -94,20 +100,14 @@ func (s *Server) admitUnconnected(params *connParams, p *mqtt.Publish, size int)
 	messageRate := lower(s.cfg.ClientMessages, limits[command.ClientMessages])
 	byteRate := lower(s.cfg.ClientBytes, limits[command.ClientBytes])
 	switch {
-	case checkTopicName(params.lim, string(p.Topic)) != nil, router.UnsupportedTopic(p.Topic) != nil:
-		return mqtt.TopicNameInvalid, refusalLabel(mqtt.TopicNameInvalid)
 	case float64(size) > lower(float64(params.lim.MaxPacketSize), limits[command.ClientPacketSize]):
-		return mqtt.PacketTooLarge, dropNames[dropTooLarge]
-	case p.Retain && !params.lim.RetainAvailable:
-		return mqtt.RetainNotSupported, refusalLabel(mqtt.RetainNotSupported)
-	case !s.MayPublish(&params.ident, p.Topic, 0, p.Retain):
-		return mqtt.NotAuthorized, refusalLabel(mqtt.NotAuthorized)
+		return &refusal{code: mqtt.PacketTooLarge, label: dropNames[dropTooLarge]}
 	case !s.unconnected.take(&params.ident, size, messageRate, byteRate, s.now()):
-		return mqtt.QuotaExceeded, recording.ClientRate
+		return &refusal{code: mqtt.QuotaExceeded, label: recording.ClientRate}
 	case pacer != nil && !pacer.Allow(params.ident.Tenant, size):
-		return mqtt.QuotaExceeded, recording.TenantRate
+		return &refusal{code: mqtt.QuotaExceeded, label: recording.TenantRate}
 	}
-	return mqtt.Success, ""
+	return nil
 }
 
 // unconnectedSenders is the number of buckets in unconnectedRates.
