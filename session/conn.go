@@ -169,6 +169,8 @@ func (c *Conn) teardown() {
 	if attached {
 		// The connection stays registered until the backend has its disconnect, so that a takeover waits for that.
 		c.srv.reg.detach(c.params.ref.SessionKey, c)
+		c.report.flushInput(&c.mu)
+		c.srv.closedTraffic.Add(c.srv.now(), c.params.ref.Tenant, c.params.ref.ClientID, c.report.inputMeter(&c.mu), c.info)
 	}
 	c.settleClose()
 	c.reader.drain()

@@ -96,6 +96,12 @@ func (c *Conn) admit(cn *mqtt.Connect) (*mqtt.Connack, error) {
 	c.params.cleanStart, c.params.bridge = cn.CleanStart, cn.Bridge
 	c.params.setKeepAlive(cn, ack)
 	if err := c.hold(); err != nil { // before a password costs anything
+		c.params.ident.ClientID = id // for the client's history
+		if a, ok := cfg.Authenticator.(interface{ TenantOf(*Credentials) string }); ok {
+			cr := c.credentials()
+			cr.Username, cr.HasUsername = cn.Username, cn.HasUsername
+			c.params.ident.Tenant = a.TenantOf(cr)
+		}
 		return nil, err
 	}
 	if err := c.login(cn, id, ack); err != nil {

@@ -64,6 +64,12 @@ func (rp *reporter) flushInput(mu *sync.Mutex) {
 	}
 }
 
+func (rp *reporter) inputMeter(mu *sync.Mutex) stats.Meter {
+	mu.Lock()
+	defer mu.Unlock()
+	return rp.in
+}
+
 // packetSent reports a packet of size bytes that was put into the outbox.
 func (rp *reporter) packetSent(p mqtt.Packet, size int) {
 	rp.m.sent[p.Type()].Inc()

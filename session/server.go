@@ -74,9 +74,10 @@ type Server struct {
 	// verifies says that user names are verified, so that a session belongs to one.
 	verifies bool
 
-	unconnected unconnectedRates
-	fanouts     *sync.Pool
-	origins     sync.Map // of the changes that operators are making, by *Conn; see actFor
+	closedTraffic stats.Closed[ClientInfo]
+	unconnected   unconnectedRates
+	fanouts       *sync.Pool
+	origins       sync.Map // of the changes that operators are making, by *Conn; see actFor
 
 	wg     sync.WaitGroup // readers and the wheel
 	live   atomic.Int64   // connections with a session

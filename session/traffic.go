@@ -24,6 +24,12 @@ func (s *Server) EachClient(tenant string, f func(ClientInfo) bool) {
 	}
 }
 
+// EachClosedClient calls f for each client of a tenant that published recently over connections that are now
+// closed, with the last of them and their combined rates. It returns the period that the rates cover.
+func (s *Server) EachClosedClient(tenant string, f func(last ClientInfo, messageRate, byteRate float64)) time.Duration {
+	return s.closedTraffic.Each(s.now(), tenant, f)
+}
+
 // TopicRate is the estimated rate, per second, at which the clients of a node publish to a topic. The bytes are
 // those of the PUBLISH packets.
 type TopicRate struct {
