@@ -1,0 +1,51 @@
+package session
+
+import (
+	"testing"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session/qos"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// denyAll are rights that deny every delivery.
+type denyAll struct{ Rights }
+
+func (denyAll) MayReceive(*Identity, []byte) bool { return false }
+
+func TestSenderOutcomes(t *testing.T) {
+	for name, tc := range map[string]struct {
+		qos                byte
+		size               int
+		expired, dup, full bool
+		rights             *enforced
+		blocked            bool
+		rejected           dropReason
+	}{
+		"sent":               {qos: 1},
+		"expired":            {qos: 1, expired: true, rejected: dropExpired},
+		"expired redelivery": {qos: 2, expired: true, dup: true},
+		"denied":             {qos: 1, rights: &enforced{denyAll{}}, rejected: dropDenied},
+		"too large":          {qos: 1, size: 100, rejected: dropTooLarge},
+		"full window":        {qos: 1, full: true, blocked: true},
+		"QoS 0, full window": {full: true},
+		"QoS 0 redelivery":   {dup: true, rejected: dropUncertain},
+	} {
+		p := newParts(t, mqtt.V5, 1)
+		if p.params.maxPacket = 100; tc.full {
+			_, _ = p.sender.win.Send(1, 1)
+		}
+		o := outgoing{entry: &Delivery{Seq: 5}, expired: tc.expired}
+		o.init(&command.Message{Topic: []byte("t"), Payload: make([]byte, tc.size)}, tc.qos, false, nil)
+		o.Dup = tc.dup
+		blocked, rejected := p.sender.sendLocked(&o, tc.rights)
+		if blocked != tc.blocked || rejected != tc.rejected {
+			t.Errorf("%s: blocked %v, rejected %q", name, blocked, dropNames[rejected])
+		}
+		sent := !tc.blocked && tc.rejected == 0
+		_, inflight := p.sender.win.Lookup(qos.PacketID(5))
+		if sent != (p.writer.out.Len() > 0) || sent != (p.report.out.Pending == 1) || inflight != (sent && tc.qos > 0) {
+			t.Errorf("%s: %d bytes, %d reported, in flight %v", name, p.writer.out.Len(), p.report.out.Pending, inflight)
+		}
+	}
+}
