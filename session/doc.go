@@ -4,7 +4,6 @@
 // # Responsibilities
 //
 //   - The handshake: protocol versions, client ids, authentication and CONNACK.
-//   - One Conn per client, with a reader, an outbox (the send buffer) and a pump (the delivery loop).
 //   - The QoS 0, 1 and 2 flows in both directions, including flow control and ordering.
 //   - The trie of the filters of connected sessions, used for QoS 0 messages and clean sessions, and the
 //     local members of shared subscriptions.
@@ -18,6 +17,20 @@
 //
 // In this package, an inbox is a session queue stored in the cluster, and a share is a shared subscription.
 // Persistent sessions are called durable, and clean sessions transient.
+//
+// # Components of a connection
+//
+// Conn dispatches packets, and runs CONNECT, SUBSCRIBE and the teardown. The rest is in its components, each in the
+// files of its name. A component uses those after it in this list, and reaches the others only through an interface.
+//
+//   - reader turns the socket's input into packets, and updates the connection's keepalive.Entry.
+//   - inbound admits or refuses publishes, acknowledges them in order, and applies backpressure.
+//   - scheduler chooses among the inbox, the local queue and retained messages. Its goroutine is the pump.
+//   - sender is the only way to send a PUBLISH, and owns the in-flight window.
+//   - writer encodes packets into the outbox (the send buffer), and writes that to the socket.
+//   - lifecycle has the state of the CONNACK and of the close, and joins the goroutines.
+//   - reporter passes each fact to the metrics, the log, the events, the journal, live traces and spans.
+//   - connParams is what the CONNECT has established.
 //
 // # Out of scope
 //
@@ -43,7 +56,7 @@
 //
 // # Lock order
 //
-// Conn.presence.mu (the newer connection's first), then Conn.mu, then wheel.mu or slowWatch.mu. Server.mu,
+// presence.mu (the newer connection's first), then Conn.mu, then the wheel's lock or slowWatch.mu. Server.mu,
 // Device.mu and the locks of the registry, the trie and the shares are leaves, and are never held together with
 // Conn.mu. No lock is held across a blocking channel operation, a backend call, a hook or I/O. The exceptions
 // are Authorizer, Rights, Events and TryWrite, which must not block. Backend callbacks may run on any goroutine,
