@@ -14,8 +14,8 @@
 //
 // # Goroutines
 //
-// A status request starts one per remote node and joins them. One more measures the load until the node
-// stops.
+// A status request starts one per remote node and joins them. Two more measure the load and the consumer
+// lag until the node stops.
 //
 // # Lock order
 //

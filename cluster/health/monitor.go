@@ -8,6 +8,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/ask"
 	"github.com/flotilla-mqtt/flotilla/cluster/control"
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/backlog"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/load"
 	"github.com/flotilla-mqtt/flotilla/cluster/lease"
 	"github.com/flotilla-mqtt/flotilla/cluster/limit"
@@ -66,6 +67,7 @@ func New(p Parts) *Monitor {
 	}
 	mo.load = load.New(p.Peers, p.Groups, func() int { return p.Server.Stats().Connections })
 	mo.Go(mo.load.Run)
+	backlog.Start(p.Groups)
 	return mo
 }
 

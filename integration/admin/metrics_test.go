@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -97,7 +98,11 @@ func observed(t *testing.T) *harness.Cluster {
 	dir := t.TempDir()
 	cert, key := filepath.Join(dir, "server.pem"), filepath.Join(dir, "server.key")
 	harness.WriteCertificate(t, filepath.Join(dir, "ca.pem"), cert, key)
-	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--set", "tls.cert=" + cert, "--set", "tls.key=" + key, "--mqtts-addr", "127.0.0.1:0"}})
+	spans := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	t.Cleanup(spans.Close)
+	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{
+		"--set", "tls.cert=" + cert, "--set", "tls.key=" + key, "--mqtts-addr", "127.0.0.1:0", "--set", "otel.endpoint=" + spans.URL,
+	}})
 	harness.WaitLeaders(t, c)
 	var filters []mqtt.SubscribeFilter
 	for _, f := range []string{"seen/#", "seen/+/x", "$share/group/seen/#"} {
@@ -131,8 +136,8 @@ func observed(t *testing.T) *harness.Cluster {
 func TestMetrics(t *testing.T) {
 	harness.Long(t)
 	c := observed(t)
+	t.Run("sums", func(t *testing.T) { metricSums(t, c) }) // first, because it waits for the sampled metrics
 	t.Run("names", func(t *testing.T) { metricNames(t, c) })
-	t.Run("sums", func(t *testing.T) { metricSums(t, c) })
 	t.Run("promtool", func(t *testing.T) {
 		tool := promtool(t)
 		cmd := exec.CommandContext(t.Context(), tool, "check", "metrics")
@@ -194,6 +199,11 @@ func metricNames(t *testing.T, c *harness.Cluster) {
 		if f.kind != want {
 			t.Errorf("%s is a %s, its name says %s", name, f.kind, want)
 		}
+		// These name a fixed number of sessions, which the tests of cluster/internal/backlog check.
+		switch name {
+		case "flotilla_session_backlog_messages", "flotilla_session_backlog_bytes", "flotilla_session_oldest_message_age_seconds":
+			delete(f.labels, "client_id")
+		}
 		for _, secret := range []string{"client", "client_id", "topic", "user", "username"} {
 			if f.labels[secret] {
 				t.Errorf("%s has a label %s: its number has no bound", name, secret)
@@ -207,6 +217,8 @@ func metricSums(t *testing.T, c *harness.Cluster) {
 	for series, want := range map[string]float64{
 		`flotilla_sessions{state="connected"}`: 9, `flotilla_sessions{state="offline"}`: 3,
 		"flotilla_subscriptions": 3*3 + 3 + 3, "flotilla_shares": 1, "flotilla_retained_messages": 3, "flotilla_inbox_messages": 15,
+		`flotilla_session_backlog_messages{client_id="away-n1",state="offline",tenant="default"}`:      5,
+		`flotilla_share_connected_members{partition="0",share="$share/group/seen/#",tenant="default"}`: 3,
 	} {
 		harness.Wait(t, harness.Patience, fmt.Sprintf("the sum of %s to be %v", series, want), func(ctx context.Context) error {
 			m, err := c.Metrics(ctx)

@@ -1,0 +1,93 @@
+package backlog
+
+import (
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// queueGauges are the gauges that every named queue has.
+type queueGauges struct{ messages, bytes, age *prometheus.Desc }
+
+// collector reports the latest sample. It takes no lock and reads no store.
+type collector struct {
+	sampler *sampler
+	all     []*prometheus.Desc
+
+	share, session                            queueGauges
+	assigned, members                         *prometheus.Desc
+	omittedQueues, omittedMessages, sampleAge *prometheus.Desc
+}
+
+func newCollector(s *sampler) *collector {
+	c := &collector{sampler: s}
+	desc := func(name, help string, labels ...string) *prometheus.Desc {
+		d := prometheus.NewDesc("flotilla_"+name, help, labels, nil)
+		c.all = append(c.all, d)
+		return d
+	}
+	share := []string{"tenant", "share", "partition"}
+	session := []string{"tenant", "client_id", "state"}
+	c.share.messages = desc("share_backlog_messages",
+		"Messages of a shared subscription that wait or that a member has not acknowledged, in shards that this node leads.", share...)
+	c.share.bytes = desc("share_backlog_bytes", "Size of the backlog of a shared subscription.", share...)
+	c.share.age = desc("share_oldest_message_age_seconds",
+		"Age of the oldest message in the backlog of a shared subscription, or 0 if there is none.", share...)
+	c.assigned = desc("share_assigned_messages",
+		"Messages in the backlog of a shared subscription that members hold and have not acknowledged.", share...)
+	c.members = desc("share_connected_members",
+		"Connected members of a shared subscription. Each partition counts all of them.", share...)
+	c.session.messages = desc("session_backlog_messages",
+		"Waiting and unacknowledged messages of one of the largest session queues, in shards that this node leads.", session...)
+	c.session.bytes = desc("session_backlog_bytes", "Size of one of the largest session queues.", session...)
+	c.session.age = desc("session_oldest_message_age_seconds",
+		"Age of the oldest message in one of the largest session queues.", session...)
+	c.omittedQueues = desc("backlog_omitted_queues",
+		"Queues that have no backlog series of their own, by kind: share or session. Empty session queues are not counted.", "kind")
+	c.omittedMessages = desc("backlog_omitted_messages", "Messages in the queues that have no backlog series of their own.", "kind")
+	c.sampleAge = desc("backlog_sample_age_seconds", "Seconds since this node measured the backlogs that it reports.")
+	return c
+}
+
+// Describe implements prometheus.Collector.
+func (c *collector) Describe(ch chan<- *prometheus.Desc) {
+	for _, d := range c.all {
+		ch <- d
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (c *collector) Collect(ch chan<- prometheus.Metric) {
+	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
+		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
+	}
+	sa, led := c.sampler.last.Load(), c.sampler.led()
+	valid := make([]bool, len(sa.sources))
+	var shares, sessions total
+	for i, o := range sa.omitted {
+		if valid[i] = slices.Contains(led, sa.sources[i]); valid[i] {
+			shares = total{shares.queues + o.shares.queues, shares.messages + o.shares.messages}
+			sessions = total{sessions.queues + o.sessions.queues, sessions.messages + o.sessions.messages}
+		}
+	}
+	for kind, t := range map[string]total{"share": shares, "session": sessions} {
+		gauge(c.omittedQueues, float64(t.queues), kind)
+		gauge(c.omittedMessages, float64(t.messages), kind)
+	}
+	gauge(c.sampleAge, time.Since(sa.at).Seconds())
+	for i := range sa.queues {
+		q, gauges := &sa.queues[i], c.session
+		if !valid[q.shard] {
+			continue
+		}
+		if q.Share {
+			gauges = c.share
+			gauge(c.assigned, float64(q.Assigned), q.labels[:]...)
+			gauge(c.members, float64(q.Consumers), q.labels[:]...)
+		}
+		gauge(gauges.messages, float64(q.Messages), q.labels[:]...)
+		gauge(gauges.bytes, float64(q.Bytes), q.labels[:]...)
+		gauge(gauges.age, q.age.Round(time.Millisecond).Seconds(), q.labels[:]...)
+	}
+}

@@ -1,0 +1,23 @@
+// Package backlog exports consumer lag as metrics: the size of a queue and the age of its oldest message, for
+// shared subscriptions and the largest session queues.
+//
+//   - sampler.go: samples the shards that this node leads, and derives the ages.
+//   - ranking.go: selects the largest queues in bounded memory.
+//   - collector.go, label.go: the gauges and their label values.
+//
+// A sample visits every session. An index by size would avoid that, but every replica would have to update it for
+// each message. A scrape only reads the latest sample, and skips the shards that have since been split or have
+// changed their leader.
+//
+// # What it must not know
+//
+// HTTP and client connections. The package changes no state.
+//
+// # Goroutines
+//
+// [Start] starts one, which samples until the node stops.
+//
+// # Lock order
+//
+// The package has no locks. Each sample is published as an immutable value.
+package backlog
