@@ -141,6 +141,66 @@ groups:
           description: "A full queue refuses publishers or drops messages. flotilla share ls shows which one it is."
           runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/troubleshooting.md#a-queue-is-filling-up
 
+      - alert: FlotillaSlowConsumers
+        expr: sum by (job) (flotilla_slow_consumers) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Clients that do not acknowledge their messages in time: {{ $value }}"
+          description: "A message has waited for longer than mqtt.slow_after, or a send buffer is above its limit. flotilla top names the clients."
+          runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/troubleshooting.md#a-consumer-is-falling-behind
+
+      - alert: FlotillaShareLagging
+        # The range bridges the gap in the series while a shard changes its leader.
+        expr: max by (job, tenant, share) (max_over_time(flotilla_share_oldest_message_age_seconds[2m])) > 300
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The oldest message of {{ $labels.share }} in tenant {{ $labels.tenant }} has waited for {{ $value | humanizeDuration }}"
+          description: "Its members are offline, stuck or too few. flotilla share show lists them with the messages that they hold."
+          runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/troubleshooting.md#a-consumer-is-falling-behind
+
+      - alert: FlotillaSessionLagging
+        # A device that sleeps with a few queued messages is normal, so the backlog must be both old and large.
+        expr: >-
+          max by (job, tenant, client_id) (max_over_time(flotilla_session_oldest_message_age_seconds[2m])) > 300
+          and on (job, tenant, client_id) max_over_time(flotilla_session_backlog_messages[2m]) >= 1000
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The oldest message for client {{ $labels.client_id }} in tenant {{ $labels.tenant }} has waited for {{ $value | humanizeDuration }}"
+          description: "Its session queue holds at least 1,000 messages. flotilla session show says whether the client is connected."
+          runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/troubleshooting.md#a-consumer-is-falling-behind
+
+      - alert: FlotillaShareLagIncomplete
+        expr: flotilla_backlog_omitted_messages{kind="share"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not report the lag of some shared subscriptions"
+          description: "A node reports only its 1,000 largest queues, so FlotillaShareLagging cannot fire for the others. flotilla share ls lists all of them."
+          runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/troubleshooting.md#a-consumer-is-falling-behind
+
+      - alert: FlotillaJournalLosesRecords
+        # The wait is longer than the range, so that a single burst does not fire the alert.
+        expr: increase(flotilla_journal_records_dropped_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The journal of {{ $labels.instance }} keeps dropping records: {{ $labels.reason }}"
+          description: "Messages are not affected, but their history has gaps. Check the free space and the speed of the disk."
+          runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/journal.md#gaps
+
+      - alert: FlotillaSpansLost
+        # The reason rate_limit only means that otel.max_spans is in effect.
+        expr: increase(flotilla_otel_spans_dropped_total{reason!="rate_limit"}[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps dropping OpenTelemetry spans: {{ $labels.reason }}"
+          description: "Messages are not affected, but traces are incomplete. The receiver is down or slow; look for otel.export_failed in the log."
+          runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/opentelemetry.md#when-the-receiver-is-down-or-slow
+
       - alert: FlotillaDiskFullWithinADay
         expr: predict_linear(flotilla_disk_free_bytes[6h], 86400) < 0
         for: 30m

@@ -200,3 +200,87 @@ tests:
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="FlotillaGatewaySaturated",instance="n1"}', value: 1}
+  - name: a lagging shared subscription fires one alert, which survives a leader change and ends with the subscription
+    interval: 1m
+    input_series:
+      - {series: 'up{job="flotilla",instance="n1"}', values: '1x60'}
+      - {series: 'flotilla_share_oldest_message_age_seconds{job="flotilla",instance="n1",tenant="default",share="stuck",partition="0"}', values: '400+60x10 stale'}
+      - {series: 'flotilla_share_oldest_message_age_seconds{job="flotilla",instance="n1",tenant="default",share="stuck",partition="1"}', values: '400+60x10 stale'}
+      - {series: 'flotilla_share_oldest_message_age_seconds{job="flotilla",instance="n2",tenant="default",share="stuck",partition="0"}', values: '_x12 1120+60x8 stale'}
+      - {series: 'flotilla_share_oldest_message_age_seconds{job="flotilla",instance="n1",tenant="default",share="busy",partition="0"}', values: '2x60'}
+      - {series: 'flotilla_share_oldest_message_age_seconds{job="flotilla",instance="n1",tenant="default",share="spike",partition="0"}', values: '0x5 400 0x50'}
+    promql_expr_test:
+      - expr: count by (alertname, share, client_id, reason) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: count by (alertname, share, client_id, reason) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="FlotillaShareLagging",share="stuck"}', value: 1}
+      - expr: count by (alertname, share, client_id, reason) (ALERTS{alertstate="firing"})
+        eval_time: 13m
+        exp_samples:
+          - {labels: '{alertname="FlotillaShareLagging",share="stuck"}', value: 1}
+      - expr: count by (alertname, share, client_id, reason) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples: []
+  - name: a session queue must be both old and large
+    interval: 1m
+    input_series:
+      - {series: 'up{job="flotilla",instance="n1"}', values: '1x60'}
+      - {series: 'flotilla_session_oldest_message_age_seconds{job="flotilla",instance="n1",tenant="default",client_id="backend",state="offline"}', values: '900x60'}
+      - {series: 'flotilla_session_backlog_messages{job="flotilla",instance="n1",tenant="default",client_id="backend",state="offline"}', values: '5000x60'}
+      - {series: 'flotilla_session_oldest_message_age_seconds{job="flotilla",instance="n1",tenant="default",client_id="sleeper",state="offline"}', values: '9000x60'}
+      - {series: 'flotilla_session_backlog_messages{job="flotilla",instance="n1",tenant="default",client_id="sleeper",state="offline"}', values: '3x60'}
+      - {series: 'flotilla_session_oldest_message_age_seconds{job="flotilla",instance="n1",tenant="default",client_id="busy",state="connected"}', values: '4x60'}
+      - {series: 'flotilla_session_backlog_messages{job="flotilla",instance="n1",tenant="default",client_id="busy",state="connected"}', values: '5000x60'}
+    promql_expr_test:
+      - expr: count by (alertname, share, client_id, reason) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="FlotillaSessionLagging",client_id="backend"}', value: 1}
+  - name: consumers are slow briefly, and later stuck on two nodes
+    interval: 1m
+    input_series:
+      - {series: 'up{job="flotilla",instance="n1"}', values: '1x60'}
+      - {series: 'flotilla_slow_consumers{job="flotilla",instance="n1"}', values: '1x2 0x10 6x40'}
+      - {series: 'flotilla_slow_consumers{job="flotilla",instance="n2"}', values: '0x13 5x40'}
+    promql_expr_test:
+      - expr: count by (alertname, share, client_id, reason) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples: []
+      - expr: count by (alertname, share, client_id, reason) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count by (alertname, share, client_id, reason) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="FlotillaSlowConsumers"}', value: 1}
+  - name: omitted sessions are normal, but omitted shared subscriptions with messages are not
+    interval: 1m
+    input_series:
+      - {series: 'up{job="flotilla",instance="n1"}', values: '1x60'}
+      - {series: 'flotilla_backlog_omitted_messages{job="flotilla",instance="n1",kind="session"}', values: '500x60'}
+      - {series: 'flotilla_backlog_omitted_messages{job="flotilla",instance="n1",kind="share"}', values: '0x20 7x40'}
+    promql_expr_test:
+      - expr: count by (alertname, share, client_id, reason) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+      - expr: count by (alertname, share, client_id, reason) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="FlotillaShareLagIncomplete"}', value: 1}
+  - name: only a lasting and unintended loss of records or spans fires
+    interval: 1m
+    input_series:
+      - {series: 'up{job="flotilla",instance="n1"}', values: '1x60'}
+      - {series: 'flotilla_journal_records_dropped_total{job="flotilla",instance="n1",reason="disk_full"}', values: '0+5x60'}
+      - {series: 'flotilla_journal_records_dropped_total{job="flotilla",instance="n1",reason="overload"}', values: '0x27 900x30'}
+      - {series: 'flotilla_otel_spans_dropped_total{job="flotilla",instance="n1",reason="export_failed"}', values: '0+5x60'}
+      - {series: 'flotilla_otel_spans_dropped_total{job="flotilla",instance="n1",reason="rate_limit"}', values: '0+5x60'}
+    promql_expr_test:
+      - expr: count by (alertname, share, client_id, reason) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="FlotillaJournalLosesRecords",reason="disk_full"}', value: 1}
+          - {labels: '{alertname="FlotillaSpansLost",reason="export_failed"}', value: 1}
