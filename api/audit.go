@@ -12,6 +12,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/internal/timerange"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -23,18 +24,56 @@ const (
 	auditFailed  = "failed"
 )
 
-// subjectKey is the context key of what a request is about, where its path does not say it.
-type subjectKey struct{}
+// auditCommitter is an Auditor that can make an entry durable.
+type auditCommitter interface {
+	// CommitAudit waits, for a bounded time, until an entry is replicated, and returns its ID. An entry that
+	// has an ID replaces the one with that ID whose result is unknown.
+	CommitAudit(ctx context.Context, e view.AuditEntry) string
+}
 
-// withSubject makes room for a subject.
-func withSubject(r *http.Request) *http.Request {
-	return r.WithContext(context.WithValue(r.Context(), subjectKey{}, new(string)))
+// auditNote is what a running request knows of its audit entry.
+type auditNote struct {
+	subject string
+	// id and at are those of the announced entry, until it has an outcome.
+	id string
+	at time.Time
+}
+
+type auditNoteKey struct{}
+
+func withAuditNote(r *http.Request) *http.Request {
+	return r.WithContext(context.WithValue(r.Context(), auditNoteKey{}, &auditNote{}))
+}
+
+func auditNoteOf(ctx context.Context) *auditNote {
+	if note, ok := ctx.Value(auditNoteKey{}).(*auditNote); ok {
+		return note
+	}
+	return &auditNote{}
 }
 
 // about notes the subject of a request for the audit log: names, never secrets.
-func about(ctx context.Context, subject string) {
-	if held, ok := ctx.Value(subjectKey{}).(*string); ok {
-		*held = subject
+func about(ctx context.Context, subject string) { auditNoteOf(ctx).subject = subject }
+
+// auditEntry describes a request whose outcome is not known yet.
+func (s *Server) auditEntry(r *http.Request, row accessRow, c *caller) view.AuditEntry {
+	e := view.AuditEntry{
+		At: time.Now().UTC(), Node: s.opt.NodeID, Actor: c.Actor, Role: c.Role.String(), Address: c.Address,
+		Action: s.actions[row.pattern], Method: r.Method, Target: r.URL.RequestURI(), Result: view.AuditUnknown,
+	}
+	if c.Tenant != "" {
+		e.Tenant = command.TenantName(c.Tenant)
+	}
+	return e
+}
+
+// announce commits an entry before its request runs, so the request cannot take effect unrecorded if this
+// node fails. Publishes are too frequent to wait for that.
+func (s *Server) announce(r *http.Request, row accessRow, c *caller) {
+	e := s.auditEntry(r, row, c)
+	if node, ok := s.opt.Node.(auditCommitter); ok && view.AuditClassOf(&e) != view.AuditPublish {
+		note := auditNoteOf(r.Context())
+		note.id, note.at = node.CommitAudit(r.Context(), e), e.At
 	}
 }
 
@@ -53,23 +92,16 @@ func (s *Server) audit(r *http.Request, row accessRow, c *caller, rec *recorder)
 	case status >= 400:
 		result = auditRefused
 	}
-	operation := ""
+	e, note := s.auditEntry(r, row, c), auditNoteOf(r.Context())
+	e.Subject, e.Status, e.Result = note.subject, status, result
 	if to := rec.Header().Get("Location"); strings.HasPrefix(to, client.PathOperations+"/") {
-		operation = path.Base(to)
+		e.Operation = path.Base(to)
 	}
-	subject := ""
-	if held, ok := r.Context().Value(subjectKey{}).(*string); ok {
-		subject = *held
+	if note.id != "" {
+		e.ID, e.At, note.id = note.id, note.at, ""
 	}
-	tenant := ""
-	if c.Tenant != "" {
-		tenant = command.TenantName(c.Tenant)
-	}
-	s.keep(view.AuditEntry{
-		Tenant:  tenant,
-		Subject: subject, At: time.Now().UTC(), Node: s.opt.NodeID, Actor: c.Actor, Role: c.Role.String(), Address: c.Address, Action: s.actions[row.pattern],
-		Method: r.Method, Target: r.URL.RequestURI(), Operation: operation, Status: status, Result: result,
-	})
+	e.Class = view.AuditClassOf(&e)
+	s.keep(r.Context(), &e)
 }
 
 // auditDenied writes a change that the caller may not make to the audit log.
@@ -79,16 +111,47 @@ func (s *Server) auditDenied(r *http.Request, row accessRow, c *caller, status i
 	}
 }
 
-func (s *Server) keep(e view.AuditEntry) {
-	s.lg.Info("audit: API change request", eventField("api.audit"), zap.String("actor", e.Actor), zap.String("role", e.Role), zap.String("peer", e.Address),
-		zap.String("action", e.Action), zap.String("method", e.Method), zap.String("target", e.Target), zap.String("subject", e.Subject), opField(e.Operation), zap.Int("status", e.Status), zap.String("result", e.Result))
-	s.opt.Node.RecordAudit(e)
+// keep logs and stores an entry. Any key can cause a flood of publishes or denied requests, so those go to the
+// ordinary log and wait for no disk.
+func (s *Server) keep(ctx context.Context, e *view.AuditEntry) {
+	lg, guaranteed := s.lg, e.Class == view.AuditChange || e.Class == view.AuditRead
+	if guaranteed && s.opt.AuditLogger != nil {
+		lg = s.opt.AuditLogger
+	}
+	lg.Info("audit: API change request", eventField("api.audit"), zap.String("actor", e.Actor), zap.String("role", e.Role),
+		zap.String("peer", e.Address), zap.String("action", e.Action), zap.String("method", e.Method),
+		zap.String("target", e.Target), zap.String("subject", e.Subject), opField(e.Operation), zap.Int("status", e.Status),
+		zap.String("result", e.Result), zap.String("class", e.Class), zap.String("tenant", e.Tenant))
+	if node, ok := s.opt.Node.(auditCommitter); ok && (guaranteed || e.ID != "") {
+		node.CommitAudit(ctx, *e)
+	} else {
+		s.opt.Node.RecordAudit(*e)
+	}
+}
+
+type auditInput struct {
+	ListParams
+	Since  string `query:"since" maxLength:"64" doc:"Start of the time range: an RFC 3339 time, or a duration before now such as 15m."`
+	Until  string `query:"until" maxLength:"64" doc:"End of the time range, exclusive, in the same forms."`
+	Actor  string `query:"actor" maxLength:"1024" doc:"Return only the entries of this actor, such as key:root."`
+	Action string `query:"action" maxLength:"64" doc:"Return only the entries of this action, such as end-session."`
+	Class  string `query:"class" enum:"change,read,publish,rejected" doc:"Return only the entries of this class."`
+	Result string `query:"result" enum:"ok,refused,denied,failed,unknown" doc:"Return only the entries with this result."`
+	Search string `query:"search" maxLength:"1024" doc:"Return only the entries whose target or subject contains this text."`
 }
 
 func (s *Server) auditRoutes(a huma.API) {
-	answer(s, a, operation("list-audit", "/audit", "List recent changes made through the API, newest first. "+
-		"Each node keeps a limited number in memory", 422),
-		func(ctx context.Context, in *ListParams) (view.List[view.AuditEntry], error) {
-			return list(ctx, "audit", in, s.opt.Node.AuditLog, nil)
+	answer(s, a, operation("list-audit", "/audit", "List the audit log, newest first. "+
+		"The fields missing and expired say when the list may be incomplete", 422),
+		func(ctx context.Context, in *auditInput) (view.List[view.AuditEntry], error) {
+			since, until, err := timerange.Parse(in.Since, in.Until, time.Now())
+			if err != nil {
+				return view.List[view.AuditEntry]{}, view.Refuse(view.CodeInvalid, "%v", err)
+			}
+			return list(ctx, "audit", &in.ListParams, s.opt.Node.AuditLog, func(q *view.Query) {
+				q.Audit = view.AuditFilter{
+					Since: since, Until: until, Actor: in.Actor, Action: in.Action, Class: in.Class, Result: in.Result, Search: in.Search,
+				}
+			})
 		})
 }

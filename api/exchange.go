@@ -177,7 +177,8 @@ func selectFields(body any, fields []string) (any, error) {
 		Items   []json.RawMessage `json:"items"`
 		Meta    json.RawMessage   `json:"meta"`
 		Missing json.RawMessage   `json:"missing,omitempty"`
-	}{items, object["meta"], object["missing"]}, nil
+		Expired json.RawMessage   `json:"expired,omitempty"`
+	}{items, object["meta"], object["missing"], object["expired"]}, nil
 }
 
 // some writes the members in the order in which they were asked for. A member

@@ -119,10 +119,11 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, h http.Handler, p
 
 // change serves a request that changes something: Idempotency-Key first, because
 // a request that was carried out has changed what its If-Match names, then
-// If-Match, and in the end the audit log.
+// If-Match. The audit log gets the request before it runs, and its outcome before the response ends.
 func (s *Server) change(w http.ResponseWriter, r *http.Request, row accessRow, c *caller, h http.Handler) {
 	rec := &recorder{ResponseWriter: w}
-	r = withSubject(r)
+	r = withAuditNote(r)
+	s.announce(r, row, c)
 	defer func() {
 		v := recover()
 		if v != nil {

@@ -95,7 +95,7 @@ func list[T any](ctx context.Context, name string, in *ListParams,
 		return view.List[T]{}, err
 	}
 	out := view.List[T]{Items: filled(page.Items), Meta: view.Meta{Limit: in.Limit, NextCursor: encodeCursor(name, page.Next)}}
-	out.Missing = page.Missing
+	out.Missing, out.Expired = page.Missing, page.Expired
 	if in.Cursor == "" && page.Next == "" {
 		page.Count = int64(len(page.Items)) // that was all
 	}

@@ -160,8 +160,7 @@ type KeyAdmin interface {
 type Auditor interface {
 	// RecordAudit keeps an entry; it does not block. It gives it an id.
 	RecordAudit(e view.AuditEntry)
-	// AuditLog lists the entries of all nodes that are up, newest first. Each node keeps a bounded number of
-	// them in memory; the log of the process is for ever.
+	// AuditLog lists the entries that q.Audit selects, newest first.
 	AuditLog(ctx context.Context, q view.Query) (view.Page[view.AuditEntry], error)
 }
 

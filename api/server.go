@@ -49,6 +49,8 @@ type Options struct {
 	Registerer prometheus.Registerer
 	// Logger gets failures of the node. Nil: none.
 	Logger *zap.Logger
+	// AuditLogger gets a line for each administrative change and audited read, and should drop none. Nil: Logger.
+	AuditLogger *zap.Logger
 }
 
 const (

@@ -23,7 +23,7 @@ func (c *Client) APIKey(ctx context.Context, id string) (APIKey, error) {
 	return get[APIKey](ctx, c, One(PathAPIKeys, id))
 }
 
-// Audit lists the recent changes that were made through the API, newest first.
+// Audit lists the audit log, newest first. Missing and Expired say when the list may be incomplete.
 func (c *Client) Audit(ctx context.Context, o ListOptions) (List[AuditEntry], error) {
 	return listOf[AuditEntry](ctx, c, PathAudit, o, nil)
 }

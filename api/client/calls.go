@@ -92,6 +92,7 @@ func (c *Client) All(ctx context.Context, path string, query url.Values, limit i
 			return out, err
 		}
 		out.Items = append(out.Items, page.Items...)
+		out.Expired = page.Expired // a later page includes what an earlier one reported
 		for _, m := range page.Missing {
 			if !slices.Contains(out.Missing, m) {
 				out.Missing = append(out.Missing, m)

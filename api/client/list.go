@@ -28,7 +28,7 @@ func listOf[T any](ctx context.Context, c *Client, path string, o ListOptions, f
 		return List[T]{}, err
 	}
 	items, err := Items[T](raw)
-	return List[T]{Items: items, Meta: raw.Meta}, err
+	return List[T]{Items: items, Meta: raw.Meta, Missing: raw.Missing, Expired: raw.Expired}, err
 }
 
 // itemsOf returns all items of a short list.

@@ -88,6 +88,9 @@ func (ad *admin) selectLocally(ctx context.Context, path string, q url.Values, o
 	if err != nil {
 		return list, err
 	}
+	if path == client.PathAudit {
+		ad.warnOfAuditGaps(&list)
+	}
 	if list.Items, err = selectItems(list.Items, filters, optional); err != nil || by == "" {
 		return list, err
 	}

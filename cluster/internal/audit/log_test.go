@@ -277,3 +277,14 @@ func TestPagesKeepTheirOrderWhenTheClockGoesBack(t *testing.T) {
 		}
 	})
 }
+
+func TestACopyOfADamagedLogDoesNotRepairIt(t *testing.T) {
+	withCluster(t, "n1", func(c *testCluster) {
+		c.commit("n1", "/a")
+		c.logs["n1"].mu.Lock()
+		c.logs["n1"].set.damaged = true
+		c.logs["n1"].mu.Unlock()
+		c.start("n2").CatchUp(c.Context())
+		c.expect("n1", "/a:ok missing:n2 missing:n1")
+	})
+}

@@ -172,6 +172,9 @@ func (l *Log) pull(ctx context.Context, n *state.NodeInfo) error {
 		}
 		done := reply.Next.Seq >= end.Seq
 		l.mu.Lock()
+		if l.set.seq == 0 && reply.Batch.Damaged {
+			l.set.damaged = true // a new node has only what the damaged one has left
+		}
 		l.set.merge(&reply.Batch)
 		l.pulled[n.ID] = reply.Next
 		if done && l.set.damaged && !reply.Batch.Damaged && !command.Ephemeral(n.ID) {

@@ -2,12 +2,14 @@ package backupschedule
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	clusterbackup "github.com/flotilla-mqtt/flotilla/cluster/backup"
 	"github.com/flotilla-mqtt/flotilla/cluster/health"
@@ -81,6 +83,7 @@ func (n nodeSource) backup(ctx context.Context, create func(empty bool) (io.Writ
 	})
 	_ = w.Close()
 	<-done
+	n.node.CommitAudit(ctx, view.LocalAuditEntry(n.node.ID(), view.AuditRead, "scheduled-backup", "", errors.Join(err, checkErr)))
 	switch {
 	case err != nil:
 		return 0, err

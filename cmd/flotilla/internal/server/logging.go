@@ -33,7 +33,7 @@ func newLogger(w io.Writer, level, format string) (*zap.Logger, *logLevels, erro
 		encoder = zapcore.NewConsoleEncoder(enc)
 	}
 	sink := zapcore.Lock(zapcore.AddSync(w))
-	core := &limitedCore{Core: zapcore.NewCore(encoder, sink, levels), levels: levels, limit: &limiter{seen: map[string]*window{}, now: time.Now}}
+	core := &limitedCore{Core: zapcore.NewCore(encoder, sink, zapcore.DebugLevel), levels: levels, limit: &limiter{seen: map[string]*window{}, now: time.Now}}
 	return zap.New(core, zap.AddStacktrace(zapcore.DPanicLevel)), levels, nil
 }
 
@@ -58,6 +58,9 @@ type limitedCore struct {
 }
 
 var _ zapcore.Core = (*limitedCore)(nil)
+
+// Enabled applies the log levels. The wrapped core accepts every level.
+func (c *limitedCore) Enabled(l zapcore.Level) bool { return c.levels.Enabled(l) }
 
 // With keeps the event that all lines of a logger have in common.
 func (c *limitedCore) With(fields []zapcore.Field) zapcore.Core {
@@ -86,9 +89,6 @@ func (c *limitedCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
 	if key == "" {
 		key = e.Message
 	}
-	if key == "api.audit" && isAdminChange(fields) {
-		return c.Core.Write(e, renamed(fields))
-	}
 	pass, suppressed := c.limit.allow(key)
 	if !pass {
 		return nil
@@ -111,18 +111,20 @@ func withSuppressed(fields []zapcore.Field, n int) []zapcore.Field {
 	return fields
 }
 
-// isAdminChange reports whether an audit line records a request that may have changed the cluster. Publishes and
-// rejected requests stay rate-limited, because any API key can cause a flood of them.
-func isAdminChange(fields []zapcore.Field) bool {
-	result := stringField(fields, "result")
-	return stringField(fields, "action") != "publish" && (result == "ok" || result == "failed")
+// unfiltered returns a logger with the output and the fields of lg, to which neither the log level nor the rate
+// limit applies.
+func unfiltered(lg *zap.Logger) *zap.Logger {
+	return lg.WithOptions(zap.WrapCore(func(c zapcore.Core) zapcore.Core {
+		if limited, ok := c.(*limitedCore); ok {
+			return limited.Core
+		}
+		return c
+	}))
 }
 
-func eventOf(fields []zapcore.Field) string { return stringField(fields, "event") }
-
-func stringField(fields []zapcore.Field, key string) string {
+func eventOf(fields []zapcore.Field) string {
 	for _, f := range fields {
-		if f.Key == key && f.Type == zapcore.StringType {
+		if f.Key == "event" && f.Type == zapcore.StringType {
 			return f.String
 		}
 	}

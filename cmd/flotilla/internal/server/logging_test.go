@@ -70,25 +70,18 @@ func TestEventsAreLimited(t *testing.T) {
 	}
 }
 
-func TestAdministrativeChangesAreNotLimited(t *testing.T) {
-	for _, c := range []struct {
-		action, result string
-		want           int
-	}{
-		{"delete-session", "ok", 50}, {"delete-session", "failed", 50},
-		{"delete-session", "denied", maxPerSecond}, {"publish", "ok", maxPerSecond},
-	} {
-		var buf bytes.Buffer
-		lg := zap.New(&limitedCore{
-			levels: newLogLevels(zapcore.InfoLevel),
-			Core:   zapcore.NewCore(zapcore.NewJSONEncoder(zapcore.EncoderConfig{}), zapcore.AddSync(&buf), zap.InfoLevel),
-			limit:  &limiter{seen: map[string]*window{}, now: func() time.Time { return time.Unix(1000, 0) }},
-		})
-		for range 50 {
-			lg.Info("x", zap.String("event", "api.audit"), zap.String("action", c.action), zap.String("result", c.result))
-		}
-		if n := strings.Count(buf.String(), "\n"); n != c.want {
-			t.Errorf("%s, %s: %d lines, want %d", c.action, c.result, n, c.want)
-		}
+func TestUnfilteredLoggerIgnoresTheLevelAndTheRateLimit(t *testing.T) {
+	var buf bytes.Buffer
+	lg, _, err := newLogger(&buf, "error", "json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	lg = lg.With(zap.String("node", "n1"))
+	for range 500 {
+		lg.Info("hidden")
+		unfiltered(lg).Info("kept")
+	}
+	if n := strings.Count(buf.String(), `"kept","node":"n1"`); n != 500 || strings.Contains(buf.String(), "hidden") {
+		t.Errorf("%d of 500 lines: %.200s", n, &buf)
 	}
 }

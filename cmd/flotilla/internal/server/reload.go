@@ -9,6 +9,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
 // newReloadMetric is 1 until a reload fails: else only the log says that the old users and certificates stay.
@@ -42,15 +44,17 @@ func (p *process) watchReload(ctx context.Context) <-chan struct{} {
 			case <-ctx.Done():
 				return
 			case <-p.hangUps:
-				p.reload()
+				p.reload(ctx)
 			}
 		}
 	}()
 	return done
 }
 
-func (p *process) reload() {
-	if err := errors.Join(p.users.Reload(), p.node.ReloadTLS(), p.port.reload()); err != nil {
+func (p *process) reload(ctx context.Context) {
+	err := errors.Join(p.users.Reload(), p.node.ReloadTLS(), p.port.reload())
+	defer p.node.CommitAudit(ctx, view.LocalAuditEntry(p.node.ID(), view.AuditChange, "reload", "SIGHUP", err))
+	if err != nil {
 		p.reloaded.Set(0)
 		p.lg.Error("reload failed; files with errors keep their previous content", zap.String("event", "config.rejected"), zap.Error(err))
 		return

@@ -184,7 +184,7 @@ func (p *process) serveAPI(l net.Listener, cfg *cluster.Config, reg *prometheus.
 		Node: p.node, Users: p.node.Access, Rules: p.node.Access, Tenants: p.node.Access, Traces: p.node.Traces,
 		NodeID: p.node.ID(), Version: p.version, Gatherer: reg, Registerer: reg, Logger: p.lg.Named("api"), Access: p.port.access,
 		History: p.node.History, Members: p.node.MemberAddrs, ClusterID: p.node.ClusterID,
-		Timeline: p.node.Timeline, Devices: p.node.Access,
+		Timeline: p.node.Timeline, Devices: p.node.Access, AuditLogger: unfiltered(p.lg.Named("api")),
 	})
 	if err != nil {
 		return err

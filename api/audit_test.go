@@ -1,0 +1,70 @@
+package api
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+)
+
+type committingNode struct {
+	*fakeNode
+	commits chan string
+}
+
+func (n committingNode) CommitAudit(_ context.Context, e view.AuditEntry) string {
+	n.commits <- e.ID + ":" + e.Result
+	return "id"
+}
+
+func (n committingNode) AuditLog(ctx context.Context, q view.Query) (view.Page[view.AuditEntry], error) {
+	page, err := n.fakeNode.AuditLog(ctx, q)
+	page.Items = slices.DeleteFunc(page.Items, func(e view.AuditEntry) bool { return !q.Audit.Matches(&e) })
+	page.Expired = []view.AuditExpiry{{Class: view.AuditRead}}
+	return page, err
+}
+
+func TestChangesAndPayloadReadsAreCommittedBeforeAndAfterTheyRun(t *testing.T) {
+	n := committingNode{newFake(), make(chan string, 10)}
+	core, logs := observer.New(zap.InfoLevel)
+	url := serveWith(t, Options{Node: n, AuditLogger: zap.New(core)}) + base
+	call(t, "POST", url+"/messages", `{"topic":"a"}`, "Content-Type", "application/json")
+	call(t, "GET", url+"/retained", "")
+	if len(n.commits) != 0 || logs.Len() != 0 {
+		t.Fatal("a publish or a list was treated as a change")
+	}
+	for _, request := range []string{"POST /nodes/n3/drain", "GET /retained/a", "GET /sessions/a/inbox", "GET /sessions/a/inflight"} {
+		method, path, _ := strings.Cut(request, " ")
+		call(t, method, url+path, "")
+		if len(n.commits) != 2 || <-n.commits != ":unknown" || !strings.HasPrefix(<-n.commits, "id:") {
+			t.Fatalf("%s was not announced and then completed", request)
+		}
+	}
+	if logs.FilterField(zap.String("action", "drain-node")).Len() != 1 {
+		t.Errorf("the audit logger got %v", logs.All())
+	}
+}
+
+func TestAuditFilters(t *testing.T) {
+	n := committingNode{fakeNode: newFake()}
+	e := view.LocalAuditEntry("n1", view.AuditChange, "reload", "", nil)
+	e.Target = "/a%2Fb"
+	n.RecordAudit(e)
+	url := serveWith(t, Options{Node: n}) + base + "/audit?fields=action&"
+	const none = `"items":[]`
+	for query, want := range map[string]string{
+		"since=1h&actor=local&action=reload&class=change&result=ok&search=a/b": `"reload"`,
+
+		"since=2199-01-01T00:00:00Z": none, "until=1h": none, "actor=x": none, "action=x": none, "class=read": none,
+		"result=failed": none, "search=x": none, "since=soon": "is not a time", "limit=1": `"expired"`,
+	} {
+		if _, raw := call(t, "GET", url+query, ""); !strings.Contains(string(raw), want) {
+			t.Errorf("%s: %s, want %s", query, raw, want)
+		}
+	}
+}
