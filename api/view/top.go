@@ -7,6 +7,9 @@ const (
 	ClientUnknown = "unknown" // its node runs a version that does not measure clients
 )
 
+// ClientDisconnected is the state of a noisy client in Top whose connection has closed.
+const ClientDisconnected = "disconnected"
+
 // Connection returns c without its state and counters, which change while the connection lasts.
 func (c ClientInfo) Connection() ClientInfo {
 	return ClientInfo{
@@ -39,7 +42,7 @@ const (
 
 // Top lists the clients and topics of a tenant that cause the most load or delay.
 type Top struct {
-	NoisyClients  []ClientInfo `json:"noisy_clients" nullable:"false" doc:"Clients with the highest inbound rate."`
+	NoisyClients  []ClientInfo `json:"noisy_clients" nullable:"false" doc:"Clients with the highest inbound rate, including that of their closed connections. A client whose connection has closed has the state disconnected."`
 	BusyTopics    []BusyTopic  `json:"busy_topics" nullable:"false" doc:"Topics with the highest publish rate, estimated from a sample."`
 	SlowConsumers []ClientInfo `json:"slow_consumers" nullable:"false" doc:"Clients whose oldest unacknowledged message has waited longest."`
 	SlowAfterS    int64        `json:"slow_after_s" doc:"The setting mqtt.slow_after in seconds."`

@@ -32,17 +32,19 @@ type topPart struct {
 	Noisy  *rank.Part[view.ClientInfo] `json:"noisy"`
 	Slow   *rank.Part[view.ClientInfo] `json:"slow"`
 	Topics []view.BusyTopic            `json:"topics"`
+	// Coverage holds noisyClient.coverage by client ID. A missing entry means 1.
+	Coverage map[string]float64 `json:"coverage,omitempty"`
 }
 
 // rankings returns the empty lists of noisy clients and slow consumers.
-func (q topQuery) rankings() (noisy, slow *rank.Best[view.ClientInfo], err error) {
-	highest := func(field string) (*rank.Best[view.ClientInfo], error) {
-		return rank.Clients().Select(rank.Query{Selection: view.Selection{Sort: "-" + field}, Limit: q.Limit})
+func (q topQuery) rankings(noisyLimit int) (noisy, slow *rank.Best[view.ClientInfo], err error) {
+	highest := func(field string, limit int) (*rank.Best[view.ClientInfo], error) {
+		return rank.Clients().Select(rank.Query{Selection: view.Selection{Sort: "-" + field}, Limit: limit})
 	}
-	if noisy, err = highest(q.By + "_in_rate"); err != nil {
+	if noisy, err = highest(q.By+"_in_rate", noisyLimit); err != nil {
 		return nil, nil, err
 	}
-	slow, err = highest("oldest_unacked_s")
+	slow, err = highest("oldest_unacked_s", q.Limit)
 	return noisy, slow, err
 }
 
@@ -62,11 +64,11 @@ func (q topQuery) busiest(topics []view.BusyTopic, limit int) []view.BusyTopic {
 // view.TopByMessages or view.TopByBytes. It needs no quorum.
 func (ad *Admin) Top(ctx context.Context, limit int, by string) (view.Top, error) {
 	q := topQuery{Tenant: view.TenantOf(ctx), Limit: limit, By: by}
-	noisy, slow, err := q.rankings()
+	noisy, slow, err := q.rankings(limit)
 	if err != nil {
 		return view.Top{}, err
 	}
-	topics := map[string]view.BusyTopic{}
+	clients, topics := noisyClients{}, map[string]view.BusyTopic{}
 	missing := gatherNodes(ctx, ad, func(ctx context.Context, node string) (*topPart, error) {
 		if node == ad.NodeID {
 			return ad.localTop(ctx, q)
@@ -77,7 +79,7 @@ func (ad *Admin) Top(ctx context.Context, limit int, by string) (view.Top, error
 		}
 		return p, err
 	}, func(p *topPart) {
-		noisy.Merge(p.Noisy)
+		clients.addPart(p)
 		slow.Merge(p.Slow)
 		for _, t := range p.Topics {
 			t.MessagesRate = roundRate(t.MessagesRate + topics[t.Topic].MessagesRate)
@@ -85,6 +87,9 @@ func (ad *Admin) Top(ctx context.Context, limit int, by string) (view.Top, error
 			topics[t.Topic] = t
 		}
 	})
+	for _, c := range clients {
+		noisy.Offer(&c.ClientInfo)
+	}
 	return view.Top{
 		NoisyClients: noisy.Page().Items, SlowConsumers: slow.Page().Items,
 		BusyTopics: q.busiest(slices.Collect(maps.Values(topics)), limit),
@@ -93,13 +98,21 @@ func (ad *Admin) Top(ctx context.Context, limit int, by string) (view.Top, error
 }
 
 func (ad *Admin) localTop(ctx context.Context, q topQuery) (*topPart, error) {
-	noisy, slow, err := q.rankings()
+	noisy, slow, err := q.rankings(max(q.Limit, clientsPerNode))
 	if err != nil {
 		return nil, err
 	}
-	err = ad.scanClients(ctx, q.Tenant, func(c *view.ClientInfo) {
+	offer := func(c *view.ClientInfo) {
 		if c.MessagesInRate > 0 || q.By == view.TopByBytes && c.BytesInRate > 0 {
 			noisy.Offer(c)
+		}
+	}
+	closed, window := ad.closedClients(q.Tenant)
+	err = ad.scanClients(ctx, q.Tenant, func(c *view.ClientInfo) {
+		if _, reconnected := closed[c.ClientID]; reconnected {
+			closed.add(noisyClient{*c, ad.coverage(c, window)})
+		} else {
+			offer(c)
 		}
 		if c.OldestUnackedS > 0 || c.State == view.ClientSlow {
 			slow.Offer(c)
@@ -108,11 +121,21 @@ func (ad *Admin) localTop(ctx context.Context, q topQuery) (*topPart, error) {
 	if err != nil {
 		return nil, err
 	}
+	for _, c := range closed {
+		offer(&c.ClientInfo)
+	}
 	var topics []view.BusyTopic
 	for _, t := range ad.server.TopicRates(q.Tenant) {
 		topics = append(topics, view.BusyTopic{Topic: t.Topic, MessagesRate: t.MessageRate, BytesRate: t.ByteRate})
 	}
-	return &topPart{Noisy: noisy.Part(), Slow: slow.Part(), Topics: q.busiest(topics, topicsPerNode)}, nil
+	part := &topPart{Noisy: noisy.Part(), Slow: slow.Part(), Topics: q.busiest(topics, topicsPerNode)}
+	part.Coverage = map[string]float64{}
+	for _, c := range part.Noisy.Items {
+		if _, summed := closed[c.ClientID]; !summed {
+			part.Coverage[c.ClientID] = ad.coverage(&c, window)
+		}
+	}
+	return part, nil
 }
 
 func roundRate(rate float64) float64 { return math.Round(rate*100) / 100 }

@@ -81,3 +81,28 @@ func TestTopAndSelectionsSpanNodes(t *testing.T) {
 		t.Errorf("another tenant sees %+v, %v", p, err)
 	}
 }
+
+func TestTopIncludesClosedConnections(t *testing.T) {
+	store, gateway := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.Shards = 1 })
+	clustertest.WaitFor(t, time.Minute, "one entry for the closed connections on both nodes", func() string {
+		for _, n := range []*cluster.Node{store, gateway} { // repeated in case the window has passed
+			c := clustertest.Dial(t, n, "uploader", true, nil)
+			clustertest.Publish(t, c, "bulk", "x", 1)
+			_ = c.Close()
+		}
+		for {
+			top, err := store.Top(t.Context(), 10, view.TopByMessages)
+			if err != nil || len(top.NoisyClients) != 1 {
+				return fmt.Sprintf("%+v, %v", top, err)
+			}
+			if c := top.NoisyClients[0]; c.State == view.ClientDisconnected && c.Node == gateway.ID() {
+				return ""
+			}
+			time.Sleep(10 * time.Millisecond) // until the teardown, or the end of the window
+		}
+	})
+	top, err := store.Top(view.WithTenant(t.Context(), "1"), 10, view.TopByMessages)
+	if err != nil || len(top.NoisyClients) > 0 {
+		t.Errorf("another tenant sees %+v, %v", top, err)
+	}
+}

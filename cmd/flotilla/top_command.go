@@ -18,8 +18,8 @@ import (
 
 const topHelp = `The tables show the clients that publish the most, the topics that they publish to, and the
 clients whose oldest unacknowledged message has waited longest. Rates are per second over the
-last 5 to 10 s. The rates of topics are estimates from a sample. The other counters start at 0
-with each connection.
+last 5 to 10 s, and those of noisy clients include connections that have closed. The rates of
+topics are estimates from a sample. The other counters start at 0 with each connection.
 
   flotilla top
   flotilla top --by bytes --limit 20 --watch
@@ -135,6 +135,7 @@ func noisyColumns() []column[view.ClientInfo] {
 		{"MESSAGES", false, func(c view.ClientInfo) string { return fmt.Sprint(c.MessagesIn) }},
 		{"BYTES", false, func(c view.ClientInfo) string { return fmt.Sprint(c.BytesIn) }},
 		{"DENIED", false, func(c view.ClientInfo) string { return fmt.Sprint(c.Denied) }},
+		{"STATE", true, func(c view.ClientInfo) string { return c.State }},
 	}...)
 }
 
