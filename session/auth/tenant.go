@@ -86,6 +86,19 @@ func (ts Tenants) Begin(ctx context.Context, method string, c *session.Credentia
 	return l, nil
 }
 
+// TenantOf returns the ID of the tenant in which a login would be checked. It verifies nothing, and serves only
+// to attribute a connection that is rejected before its login.
+func (ts Tenants) TenantOf(c *session.Credentials) string {
+	if l, err := ts.locate(c, !c.Proven.NamesUser()); err == nil {
+		name := c.Username
+		if c.Proven.NamesUser() {
+			name = c.Proven.Name
+		}
+		l.takeName(name)
+	}
+	return c.Tenant
+}
+
 // location is what the clues of one login say.
 type location struct {
 	roster   *roster.Roster
