@@ -13,12 +13,22 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/internal/tracecontext"
 )
 
 // maxMessages is how many messages one request may publish.
 const maxMessages = 1000
 
-type messageInput struct{ Body messageBody }
+type messageInput struct {
+	Body  messageBody
+	trace tracecontext.Headers
+}
+
+// Resolve implements huma.Resolver. A header parameter would hold only the first of several values.
+func (in *messageInput) Resolve(hc huma.Context) []error {
+	hc.EachHeader(in.trace.Add)
+	return nil
+}
 
 // messageBody is a message, or a list of them. huma knows only that it is JSON: of a choice it would say no
 // more than that neither fits.
@@ -60,6 +70,7 @@ func (s *Server) messageRoutes(a huma.API) {
 	list := &huma.Schema{Type: huma.TypeArray, Items: one, MaxItems: &most}
 	list.PrecomputeMessages()
 	answer(s, a, op, func(ctx context.Context, in *messageInput) (publishedBody, error) {
+		ctx = in.trace.Attach(ctx)
 		raw := bytes.TrimSpace(in.Body.RawMessage)
 		if !bytes.HasPrefix(raw, []byte("[")) {
 			messages, err := decodeValid[view.Message](types, one, raw)

@@ -11,6 +11,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/limit"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/internal/tracecontext"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session"
@@ -27,7 +28,7 @@ func (ad *Admin) BeginPublish(ctx context.Context, m *view.Message) func() (view
 	if t := ad.groups.View().Roster.Tenant(view.TenantOf(ctx)); t != nil && t.Limits[command.ClientPacketSize] > 0 {
 		limits.MaxPacketSize = uint32(min(uint64(limits.MaxPacketSize), t.Limits[command.ClientPacketSize]))
 	}
-	msg, err := newMessage(&limits, m)
+	msg, err := ad.newTracedMessage(ctx, &limits, m)
 	if unsupported := router.UnsupportedTopic([]byte(m.Topic)); unsupported != nil {
 		ad.server.LogRefusedPublish(view.TenantOf(ctx), "", m.Topic, unsupported)
 	}
@@ -81,6 +82,23 @@ func (ad *Admin) published(o session.Outcome) (view.Published, error) {
 		err = view.ErrInvalid
 	}
 	return view.Published{}, fmt.Errorf("the publish was refused: %s (0x%02x): %w", o.Code, byte(o.Code), err)
+}
+
+// newTracedMessage is newMessage with the trace context of the request, if this node exports spans. The context
+// travels in user properties, because the nodes that deliver a message derive their spans from it. It is left
+// out if the message would be refused with it.
+func (ad *Admin) newTracedMessage(ctx context.Context, l *session.Limits, m *view.Message) (*command.Message, error) {
+	if ad.Cfg.Session.Spans == nil {
+		return newMessage(l, m)
+	}
+	if user, ok := tracecontext.Inject(ctx, m.Properties.User); ok {
+		traced := *m
+		traced.Properties.User = user
+		if msg, err := newMessage(l, &traced); err == nil {
+			return msg, nil
+		}
+	}
+	return newMessage(l, m)
 }
 
 // newMessage checks a message against the limits of clients and converts it. A refusal names the setting

@@ -127,6 +127,7 @@ func layers() map[string]int {
 		"integration/traffic":        14,
 
 		"internal/timerange":        0,
+		"internal/tracecontext":     0,
 		"cluster/internal/timeline": 7,
 		"cluster/internal/audit":    4,
 		"cluster/internal/fitness":  2,

@@ -6,12 +6,12 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/binary"
-	"encoding/hex"
 	"math/rand/v2"
 
 	"github.com/cespare/xxhash/v2"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/flotilla-mqtt/flotilla/internal/tracecontext"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
@@ -21,11 +21,8 @@ import (
 // TestIDsAreStable has an example.
 
 const (
-	traceparentKey, tracestateKey = "traceparent", "tracestate"
-	// traceparentBytes is the length of a traceparent of version 00.
-	traceparentBytes = 55
-	// maxTracestateBytes is what W3C Trace Context asks every participant to support.
-	maxTracestateBytes = 512
+	traceparentKey, tracestateKey = tracecontext.ParentKey, tracecontext.StateKey
+	maxTracestateBytes            = tracecontext.MaxStateBytes
 	// maxHashedPayload is smaller than the payloads that a node keeps in files.
 	maxHashedPayload = 64 << 10
 )
@@ -70,29 +67,10 @@ func parentOf(props []byte) (p parent, ok bool) {
 	return parseTraceparent(value)
 }
 
-// parseTraceparent follows section 3.2 of W3C Trace Context. A later version may append fields.
-func parseTraceparent(v []byte) (p parent, ok bool) {
-	if len(v) < traceparentBytes || v[2] != '-' || v[35] != '-' || v[52] != '-' {
-		return parent{}, false
-	}
-	var version, flags [1]byte
-	ok = lowerHex(version[:], v[:2]) && lowerHex(p.traceID[:], v[3:35]) && lowerHex(p.spanID[:], v[36:52]) &&
-		lowerHex(flags[:], v[53:55]) && version[0] != 0xff && p.traceID.IsValid() && p.spanID.IsValid()
-	if !ok || len(v) > traceparentBytes && (version[0] == 0 || v[traceparentBytes] != '-') {
-		return parent{}, false
-	}
-	p.flags = trace.TraceFlags(flags[0]) & (trace.FlagsSampled | trace.FlagsRandom)
-	return p, true
-}
-
-func lowerHex(dst, src []byte) bool {
-	for _, c := range src {
-		if 'A' <= c && c <= 'F' {
-			return false
-		}
-	}
-	_, err := hex.Decode(dst, src)
-	return err == nil
+func parseTraceparent(v []byte) (parent, bool) {
+	p, ok := tracecontext.ParseParent(v)
+	flags := trace.TraceFlags(p.Flags) & (trace.FlagsSampled | trace.FlagsRandom)
+	return parent{ids{traceID: p.TraceID, spanID: p.SpanID}, flags}, ok
 }
 
 // tracestateOf joins the tracestate properties of a message. It ignores them if they are invalid or too long.
