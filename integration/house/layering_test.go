@@ -132,6 +132,7 @@ func layers() map[string]int {
 		"cluster/internal/audit":    4,
 		"cluster/internal/fitness":  2,
 		"cluster/internal/gossip":   7,
+		"cluster/internal/backlog":  7,
 
 		"internal/mqttsn":          0,
 		"internal/mqttsn/snclient": 1,
