@@ -107,7 +107,8 @@ func (f *fanout) deliverTo(hits []hit) {
 			o.SubscriptionIDs = append(o.SubscriptionIDs, hits[i].id)
 		}
 	}
-	o.QoS, o.PacketID = min(best, o.msg.QoS), 0
+	// The previous subscriber leaves its packet ID in o, and also its topic alias if it panicked.
+	o.QoS, o.PacketID, o.Topic, o.TopicAlias = min(best, o.msg.QoS), 0, o.msg.Topic, 0
 	o.Retain = rap && o.msg.Retain // v5:MQTT-3.3.1-12, -13
 	c.scheduler.push(o)
 }

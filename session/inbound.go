@@ -64,7 +64,11 @@ func (in *inbound) publish(p *mqtt.Publish, size int) bool {
 	if in.aliases != nil && (p.TopicAlias != 0 || len(p.Topic) == 0) {
 		// A refused topic replaces its alias too, or later messages would go to the previous topic. Of one that is
 		// too long, the alias keeps only enough to be refused again.
-		topic, err := in.aliases.Resolve(p.TopicAlias, p.Topic[:min(len(p.Topic), in.params.lim.MaxTopicBytes+1)])
+		kept := p.Topic
+		if limit := in.params.lim.MaxTopicBytes; limit > 0 && len(kept) > limit {
+			kept = kept[:limit+1]
+		}
+		topic, err := in.aliases.Resolve(p.TopicAlias, kept)
 		if err != nil {
 			in.end(causeOfInput(err))
 			return false
