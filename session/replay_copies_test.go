@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/session/sessiontest"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -43,5 +44,13 @@ func TestLastCopyExpiresInMidPage(t *testing.T) {
 		r.cl.Set(func(f *sessiontest.Faults) { f.DropReplays = 0 })
 		c.ExpectPublish(r.T, "r/b", "rest")
 		c.ExpectNothing(r.T, time.Second)
+		var expired uint64
+		r.nodes[0].Server.EachClient("", func(ci session.ClientInfo) bool {
+			expired += ci.Dropped["expired"]
+			return true
+		})
+		if expired != 1 {
+			r.Errorf("%d messages were counted as expired, want 1", expired)
+		}
 	})
 }

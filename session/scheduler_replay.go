@@ -222,7 +222,7 @@ func (sc *scheduler) wanted(r *replay, msgs []command.Message) []command.Message
 // something newer than the page, the pump fetches that and then reads the page again. A page for which the disk
 // has no space is read again, too, so that the inbox is delivered meanwhile.
 func (sc *scheduler) replayToInbox(r *replay) error {
-	p := sc.pageToOffer(r)
+	p, expired := sc.pageToOffer(r)
 	err := sc.be.Inbox.Replay(sc.life.ctx, sc.params.ref, p)
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
@@ -245,6 +245,9 @@ func (sc *scheduler) replayToInbox(r *replay) error {
 		r.refused, r.paged, r.page, sc.inbox.due = r.refused+1, false, nil, true
 		return nil
 	}
+	for i := range expired { // only now, because a page may be offered many times
+		sc.report.droppedLocked(&outgoing{msg: &expired[i]}, dropExpired)
+	}
 	r.refused, sc.retained.copiedAt = 0, sc.now()
 	sc.inbox.due = sc.inbox.due || len(p.Msgs) > 0
 	going := sc.retained.replays.goesOn(r) // else unsubscribed meanwhile
@@ -259,13 +262,18 @@ func (sc *scheduler) replayToInbox(r *replay) error {
 	return nil
 }
 
-// pageToOffer returns what the inbox is to take of a page, and stops waiting for what has expired.
-func (sc *scheduler) pageToOffer(r *replay) ReplayPage {
+// pageToOffer returns the messages of a page that go to the inbox, and those that have expired since the page
+// was read. It stops waiting for the copies of the latter.
+func (sc *scheduler) pageToOffer(r *replay) (p ReplayPage, expired []command.Message) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock() // also in a panic: guard needs the lock to close the connection
-	p := ReplayPage{Filter: r.sub.Filter, After: r.after, Next: r.next, Last: r.next == "", Since: r.since, Leave: r.refused >= rereads}
+	p = ReplayPage{Filter: r.sub.Filter, After: r.after, Next: r.next, Last: r.next == "", Since: r.since, Leave: r.refused >= rereads}
 	for _, m := range r.page {
-		if left := sc.lifeLeft(&m, r.at); !r.sentHere(&m) && left > 0 {
+		switch left := sc.lifeLeft(&m, r.at); {
+		case r.sentHere(&m):
+		case left <= 0:
+			expired = append(expired, m)
+		default:
 			if m.HasExpiry {
 				m.Expiry = wholeSeconds(left)
 			}
@@ -273,7 +281,7 @@ func (sc *scheduler) pageToOffer(r *replay) ReplayPage {
 		}
 	}
 	sc.retained.forgetCopies(r, func(m *command.Message) bool { return sc.lifeLeft(m, r.at) <= 0 })
-	return p
+	return p, expired
 }
 
 // sentHere tells whether a message goes out on the connection: no inbox keeps what has QoS 0 in effect.
