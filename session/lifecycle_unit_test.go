@@ -70,3 +70,11 @@ func TestLifecycleBoundsADeferredCloseAndJoins(t *testing.T) {
 		}
 	})
 }
+
+// The writer also runs before the CONNACK, for AUTH packets.
+func TestLifecycleSkipsNoConnackState(t *testing.T) {
+	l, _ := newLifecycle(connackNone)
+	if l.advanceLocked(connackSent); l.connack != connackNone {
+		t.Errorf("the CONNACK state is %d", l.connack)
+	}
+}

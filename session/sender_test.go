@@ -43,9 +43,25 @@ func TestSenderOutcomes(t *testing.T) {
 			t.Errorf("%s: blocked %v, rejected %q", name, blocked, dropNames[rejected])
 		}
 		sent := !tc.blocked && tc.rejected == 0
+		if sent && p.sender.win.SentTo() != 5 {
+			t.Errorf("%s: sent up to sequence %d", name, p.sender.win.SentTo())
+		}
 		_, inflight := p.sender.win.Lookup(qos.PacketID(5))
 		if sent != (p.writer.out.Len() > 0) || sent != (p.report.out.Pending == 1) || inflight != (sent && tc.qos > 0) {
 			t.Errorf("%s: %d bytes, %d reported, in flight %v", name, p.writer.out.Len(), p.report.out.Pending, inflight)
 		}
+	}
+}
+
+func TestSenderWaitsForAPacketIDInUse(t *testing.T) {
+	p := newParts(t, mqtt.V5, 2)
+	pid, _ := p.sender.win.Send(1, 1)
+	o := outgoing{entry: &Delivery{Seq: 1 + qos.InboxIDs}}
+	o.init(&command.Message{Topic: []byte("t")}, 1, false, nil)
+	if blocked, _ := p.sender.sendLocked(&o, nil); !blocked || !p.sender.packetIDsExhausted {
+		t.Fatalf("blocked %v, packet IDs exhausted %v", blocked, p.sender.packetIDsExhausted)
+	}
+	if err := p.sender.onPuback(pid, mqtt.Success); err != nil || !p.sender.takeProgressLocked() || p.sender.packetIDsExhausted {
+		t.Errorf("after the PUBACK: error %v, packet IDs exhausted %v", err, p.sender.packetIDsExhausted)
 	}
 }

@@ -61,3 +61,15 @@ func TestWriterLeavesTheInputToTheReaderAfterAnError(t *testing.T) {
 		t.Errorf("closing %v, lost at %d, %d bytes left", p.life.isClosing(), p.life.lost.Load(), p.writer.out.Len())
 	}
 }
+
+func TestWriterDiscardsWaitingPacketsAtATakeover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newParts(t, mqtt.V311, 1)
+		p.life.connack = connackSent
+		p.writer.appendLocked(&mqtt.Pingresp{})
+		p.life.close(cause{kind: closeTakeover})
+		if p.life.join(); p.writes != 0 {
+			t.Errorf("%d writes after the takeover", p.writes)
+		}
+	})
+}

@@ -35,9 +35,11 @@ func TestWheelExpiresOnlySilentEntries(t *testing.T) {
 		w.Remove(&removed.Entry)
 		w.Remove(&removed.Entry)
 		busy.EndWait()
+		busy.Touch(0) // begins no wait
 		for range 800 {
 			time.Sleep(time.Second)
 			active.Touch(now())
+			clients[5].BeginWait(now()) // continues the first wait
 			for _, c := range clients {
 				late, silent := now()-int64(c.timeout), c != removed && c != busy && c != active
 				if got := c.expired.Load(); got && (late < 0 || !silent) || !got && silent && late > tick {

@@ -39,7 +39,8 @@ func TestOutboxKeepsOrder(t *testing.T) {
 		}
 		for i := range rapid.IntRange(1, 60).Draw(rt, "n") {
 			size := rapid.SampledFrom([]int{1, 10, 500, 3000, 9000, 20000, 70000}).Draw(rt, "size")
-			p := bytes.Repeat([]byte{byte(i)}, size)
+			// The period divides neither write size, so a wrong offset changes the bytes.
+			p := bytes.Repeat([]byte{byte(i), 0xfe, 0xff}, size/3+1)[:size]
 			want = append(want, p...)
 			switch rapid.IntRange(0, 2).Draw(rt, "how") {
 			case 0:
