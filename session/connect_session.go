@@ -111,8 +111,7 @@ func (c *Conn) attach(cn *mqtt.Connect, ack *mqtt.Connack) error {
 	return nil
 }
 
-// greet puts the CONNACK into the outbox, in front of everything, and holds it
-// there until what the session holds is routable.
+// greet prepares the components for the session, and holds the CONNACK in the outbox until the session is routable.
 func (c *Conn) greet(cn *mqtt.Connect, at *Attached, ack *mqtt.Connack, receiveMax uint16) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -176,7 +175,7 @@ func (c *Conn) restore(ctx context.Context, at *Attached, rights *enforced) erro
 	return nil
 }
 
-// begin lets the CONNACK go and starts delivery.
+// begin releases the CONNACK and starts delivery.
 func (c *Conn) begin() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

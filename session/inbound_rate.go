@@ -76,7 +76,7 @@ func (in *inbound) paceClient(bytes int) func() bool {
 	return func() bool { return in.life.sleep(delay) }
 }
 
-// takeSeat takes a place in the client's tenant, and lowers the packet size to that of the tenant.
+// takeSeat takes a connection slot of the client's tenant, and lowers the packet size to the tenant's limit.
 func (in *inbound) takeSeat(ack *mqtt.Connack) (err error) {
 	if in.cfg.Quotas == nil {
 		return nil

@@ -70,7 +70,7 @@ func (rp *reporter) inputMeter(mu *sync.Mutex) stats.Meter {
 	return rp.in
 }
 
-// packetSent reports a packet of size bytes that was put into the outbox.
+// packetSent reports a packet of size bytes that is in the outbox. For PUBLISH, see deliveredLocked.
 func (rp *reporter) packetSent(p mqtt.Packet, size int) {
 	rp.m.sent[p.Type()].Inc()
 	if rp.packetTap.Load() != nil {

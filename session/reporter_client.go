@@ -203,7 +203,7 @@ func (n *node) countAuth(cn *mqtt.Connect, proven *Proven, err error) {
 // turnedAway only counts a connection attempt that has failed.
 func (rp *reporter) turnedAway(label string) { rp.m.rejected.WithLabelValues(label).Inc() }
 
-// connectRefused counts and logs a handshake without a session.
+// connectRefused reports a handshake that ended without a session.
 func (rp *reporter) connectRefused(label string, err error) {
 	rp.turnedAway(label)
 	msg := err.Error()

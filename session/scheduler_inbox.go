@@ -171,9 +171,9 @@ func (sc *scheduler) sendDeliveryLocked(d *Delivery, now int64, ack *Ack) bool {
 	return true
 }
 
-// denyLocked deals with an inbox entry that the rights r withhold, and reports whether the entry is finished.
-// The entry waits until the connection has passed its review. So a disabled user keeps its inbox, and a
-// member leaves its share before it gives messages back.
+// denyLocked reports whether an inbox entry that the rights r deny may be dropped. The entry waits until the
+// connection has passed its review, so that a disabled user keeps its inbox, and a member leaves its shared
+// subscription before it returns messages.
 func (sc *scheduler) denyLocked(r *enforced, d *Delivery, ack *Ack) (finished bool) {
 	if !sc.reviewer.passedReviewLocked(r) {
 		sc.suspended = true

@@ -66,7 +66,7 @@ type replay struct {
 	unknown  bool     // the page was offered, and the inbox may have taken it
 }
 
-// pumpReplays brings the replays that the pump has taken forward, each by up to a page.
+// pumpReplays advances each replay that the pump has taken by up to one page.
 func (sc *scheduler) pumpReplays() error {
 	defer sc.replayed()
 	sc.mu.Lock()
@@ -101,8 +101,7 @@ func (sc *scheduler) pumpReplays() error {
 	return nil
 }
 
-// together calls fn for each replay at the same time, so that they share what they wait for: the rounds of a
-// quorum, and a commit.
+// together calls fn for all replays concurrently, so that they share quorum reads and commits.
 func (sc *scheduler) together(group []*replay, fn func(*replay) error) error {
 	if len(group) == 1 {
 		return fn(group[0])
@@ -127,9 +126,9 @@ func (sc *scheduler) together(group []*replay, fn func(*replay) error) error {
 // rereads is how often a page is read again because newer messages came live.
 const rereads = 3
 
-// readReplay reads the next page of a replay. A message of which a newer one came live meanwhile is not sent behind
-// that: the page is read again, so that the client gets the newer one as the retained message that it asked for. If it
-// lies behind the horizon, or the topic changes faster than it can be read, the live one is all that the client gets.
+// readReplay reads the next page of a replay. If a newer message on one of its topics was sent live meanwhile, it
+// reads the page again, so that the client gets the newer one as the retained message. If that one is after the
+// horizon, or the topic keeps changing, the client gets only the live message.
 func (sc *scheduler) readReplay(ctx context.Context, r *replay) error {
 	for again := rereads; ; again-- {
 		sc.mu.Lock()
@@ -146,7 +145,7 @@ func (sc *scheduler) readReplay(ctx context.Context, r *replay) error {
 	}
 }
 
-// pageRead takes a page for a replay; it is refused, if it may be, when it is stale.
+// pageRead stores a page in its replay, unless the page is stale and refuse is set.
 func (sc *scheduler) pageRead(r *replay, page *RetainedPage, err error, refuse bool) (stale bool) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
@@ -195,7 +194,7 @@ func (r *replay) limit() int {
 	return min(max(1, replayBytes/r.size), replayMessages)
 }
 
-// wanted leaves out what the client must not get, and learns the size of the rest.
+// wanted removes the messages that the client must not get, and updates the average message size.
 func (sc *scheduler) wanted(r *replay, msgs []command.Message) []command.Message {
 	sum := 0
 	for i := range msgs {
@@ -262,8 +261,7 @@ func (sc *scheduler) replayToInbox(r *replay) error {
 	return nil
 }
 
-// pageToOffer returns the messages of a page that go to the inbox, and those that have expired since the page
-// was read. It stops waiting for the copies of the latter.
+// pageToOffer returns the part of a page that goes into the inbox, without the messages that have expired.
 func (sc *scheduler) pageToOffer(r *replay) (p ReplayPage, expired []command.Message) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock() // also in a panic: guard needs the lock to close the connection
@@ -287,7 +285,7 @@ func (sc *scheduler) pageToOffer(r *replay) (p ReplayPage, expired []command.Mes
 // sentHere tells whether a message goes out on the connection: no inbox keeps what has QoS 0 in effect.
 func (r *replay) sentHere(m *command.Message) bool { return !r.inbox || min(m.QoS, r.sub.QoS) == 0 }
 
-// replayHereLocked sends what there is room for; false if that is not all.
+// replayHereLocked sends a page that bypasses the inbox. It returns false if part of it must wait.
 func (sc *scheduler) replayHereLocked(r *replay) bool {
 	if sc.life.isClosing() || !sc.retained.replays.goesOn(r) {
 		return true // unsubscribed or replaced meanwhile
@@ -302,7 +300,7 @@ func (sc *scheduler) replayHereLocked(r *replay) bool {
 	return true
 }
 
-// advance moves a replay behind its page.
+// advance moves a replay past its page, and removes it after the last one.
 func (rs *retainedSource) advance(r *replay) {
 	r.paged, r.after = false, r.next
 	if r.next == "" && rs.replays.goesOn(r) {

@@ -59,9 +59,8 @@ func (rs *retainedSource) copyDone(old *retainedCopy) {
 	}
 }
 
-// copiesAckedLocked says that the client has acknowledged the pages so far, whatever else it has not: there
-// may always be hundreds of others. A copy that has expired, or was overtaken in the inbox, never comes:
-// after a while none is waited for.
+// copiesAckedLocked reports whether the client has acknowledged the retained messages so far, whatever else is in
+// flight. A copy that expired or was replaced in the inbox never arrives, so it is awaited only for copiesWait.
 func (sc *scheduler) copiesAckedLocked() bool {
 	oldest, ok := sc.sender.win.Oldest()
 	return (sc.retained.copies == nil || sc.now()-sc.retained.copiedAt > int64(copiesWait)) && (!ok || oldest > sc.retained.copiedTo)

@@ -132,9 +132,8 @@ func (sc *scheduler) qos2Horizon() Horizon {
 	return nil
 }
 
-// holdReplays keeps the pump from the replays of subscriptions that are about to
-// be replaced, and waits for what it is doing: a page of the old subscription
-// must not arrive behind the new one.
+// holdReplays pauses the replays of subscriptions that are about to be replaced, and waits for their current pages,
+// which must not arrive after the new subscription.
 func (sc *scheduler) holdReplays(subs []command.Subscription) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
@@ -184,7 +183,7 @@ func (sc *scheduler) subscribed(subs []command.Subscription, granted []Granted) 
 	return fresh
 }
 
-// releaseReplays lets the pump have them.
+// releaseReplays passes held replays to the pump.
 func (sc *scheduler) releaseReplays(fresh []*replay) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
@@ -204,10 +203,8 @@ func (cp *connParams) wantsRetained(s *command.Subscription, g *Granted) bool {
 		(s.RetainHandling == 0 || s.RetainHandling == 1 && !g.Existed)
 }
 
-// queuedHorizon is from where on messages above QoS 0 have reached the inbox by each subscription whose replay
-// the session's shard remembers. They would come again as retained messages on the next connection. nil if
-// that is not known of all: of a SUBSCRIBE whose outcome is unknown, the shard may remember some that began
-// behind the others.
+// queuedHorizon returns DisconnectInfo.Queued. It is nil while the outcome of a SUBSCRIBE is unknown, because the
+// shard may then track replays that began later than the others.
 func (rs *retainedSource) queuedHorizon() Horizon {
 	if rs.replays == nil || rs.subscribing {
 		return nil
