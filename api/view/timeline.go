@@ -50,7 +50,7 @@ type HistoryGap struct {
 	From    time.Time `json:"from"`
 	To      time.Time `json:"to"`
 	Records string    `json:"records" doc:"The records that may be missing: client, message, event or all."`
-	Cause   string    `json:"cause" doc:"Stable name: not_running, crash, overload, disk_full, write_error, damaged, trimmed or disabled."`
+	Cause   string    `json:"cause" doc:"Stable name: not_running, crash, overload, disk_full, write_error, damaged, trimmed, disabled or new_leader."`
 	Reason  string    `json:"reason" doc:"Human-readable text. It may change between versions."`
 	Noisy   bool      `json:"noisy,omitempty" doc:"The gap concerns only clients that exceeded the journal's rate for one client."`
 	Lost    uint64    `json:"lost,omitempty" doc:"Number of missing records, if it is known."`
@@ -71,6 +71,7 @@ type HistoryRecord struct {
 	Topic     string    `json:"topic,omitempty" doc:"Topic name or topic filter."`
 	QoS       *int      `json:"qos,omitempty"`
 	Size      uint32    `json:"size,omitempty" doc:"Payload size in bytes."`
+	Share     string    `json:"share,omitempty" doc:"The shared subscription for which the client got the message."`
 	MessageID string    `json:"message_id,omitempty" doc:"Opaque. All records of one message have the same ID."`
 	Reason    string    `json:"reason,omitempty" doc:"Stable name of the cause, such as keep_alive. For an event, its type."`
 	Detail    string    `json:"detail,omitempty" doc:"The node's own description of the cause."`
@@ -90,15 +91,25 @@ type MessageHistory struct {
 	Coverage
 }
 
+// Recipient is what became of a message for one session or one shared subscription.
+type Recipient struct {
+	Client  string `json:"client,omitempty" doc:"Client ID. For a shared subscription, the member that decided the outcome, if any."`
+	Share   string `json:"share,omitempty" doc:"The shared subscription, as $share/name/filter."`
+	Outcome string `json:"outcome" doc:"Stable name, as for the message."`
+}
+
 // MessageFate is one publish and what became of it.
 type MessageFate struct {
-	Publish   HistoryRecord   `json:"publish"`
-	Outcome   string          `json:"outcome" doc:"Stable name: refused, no_subscriber, dropped, expired, unacknowledged, queued, delivered, acknowledged, summarized or unknown. With several subscribers, it is the first of these that applies to any."`
-	Cause     string          `json:"cause" doc:"What became of the message and why, in plain sentences. It may change between versions."`
-	Problem   bool            `json:"problem" doc:"The message did not reach all of its subscribers, or it had none."`
-	Uncertain bool            `json:"uncertain,omitempty" doc:"Records that would change the outcome may be missing."`
-	Matched   int             `json:"matched" doc:"Number of sessions that the records show for the message."`
-	Records   []HistoryRecord `json:"records" nullable:"false" doc:"What followed the publish, oldest first. It includes records after the end of the time range."`
+	Publish    HistoryRecord   `json:"publish"`
+	Outcome    string          `json:"outcome" doc:"Stable name: refused, no_subscriber, dropped, expired, unacknowledged, queued, delivered, acknowledged, summarized or unknown. With several subscribers, it is the first of these that applies to any. It is summarized if the journal only counted some of them."`
+	Cause      string          `json:"cause" doc:"What became of the message and why, in plain sentences. It may change between versions."`
+	Problem    bool            `json:"problem" doc:"The message did not reach all of its subscribers, or it had none."`
+	Uncertain  bool            `json:"uncertain,omitempty" doc:"Records that would change the outcome may be missing, so it is neither good nor bad."`
+	Doubt      string          `json:"doubt,omitempty" doc:"Why the outcome is uncertain. It may change between versions."`
+	Queues     *int            `json:"queues,omitempty" doc:"Number of session queues, shared subscriptions and connections that the publish reached. Absent if that is not fully recorded."`
+	Recipients []Recipient     `json:"recipients,omitempty" doc:"The outcome for each session and shared subscription that the records name, up to 100."`
+	Matched    int             `json:"matched" doc:"Number of sessions that the records show for the message."`
+	Records    []HistoryRecord `json:"records" nullable:"false" doc:"What followed the publish, oldest first. It includes records after the end of the time range."`
 }
 
 // The outcomes of a MessageFate.

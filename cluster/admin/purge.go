@@ -102,6 +102,7 @@ func (ad *Admin) recordPurge(c *sessionChange, purged, recorded uint64) {
 
 func (ad *Admin) recordPurged(c *sessionChange, r *journal.Record) {
 	r.Kind, r.Reason, r.Tenant, r.Client = journal.Dropped, local.DropPurged, c.Tenant, c.ClientID
+	r.Flags |= journal.Tallied
 	if ad.Journal.Messages() && !slices.Contains(setting.JournalExcludes(ad.groups.View()), command.TenantName(c.Tenant)) {
 		ad.Journal.Append(r)
 	}

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -78,22 +77,16 @@ func (gw *Gateway) forTarget(ctx context.Context, o *outgoing, t target) ([]byte
 	return c.raw, c.err
 }
 
-// rejectPayload completes a publish for which Divide failed. If the payload is too large for nodes of an
-// older version or for the free disk space, the outcome gives that reason.
-func (gw *Gateway) rejectPayload(m *command.Message, err error, done func(session.Outcome)) {
-	out := session.Outcome{Err: err}
+// payloadOutcome is the outcome of a publish for which Divide failed. It is a refusal if the payload is too large
+// for nodes of an older version or for the free disk space.
+func payloadOutcome(err error) session.Outcome {
 	switch {
 	case errors.Is(err, session.ErrTooLarge):
-		out = session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropTooLarge}
+		return session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropTooLarge}
 	case errors.Is(err, session.ErrNoSpace):
-		out = session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropDiskLow}
+		return session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropDiskLow}
 	}
-	if m.QoS == 0 {
-		gw.CountDropped(cmp.Or(out.Reason, local.DropTooLarge), 1)
-	}
-	if done != nil {
-		done(out)
-	}
+	return session.Outcome{Err: err, Reason: local.DropTooLarge}
 }
 
 // uploadRetained uploads the payload of a retained message to the shard of its topic.

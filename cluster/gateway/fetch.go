@@ -82,7 +82,7 @@ func (gw *Gateway) toPage(ref command.SessionRef, p *state.Page) (session.Page, 
 		d := &p.Deliveries[i]
 		out.Deliveries[i] = session.Delivery{
 			Seq: d.Seq, Msg: d.Msg, QoS: d.QoS, Retain: d.Retain, SubIDs: d.SubIDs,
-			State: session.DeliveryState(d.State), Dup: d.Dup, ExpiresAt: d.ExpiresAt, Shared: d.Shared,
+			State: session.DeliveryState(d.State), Dup: d.Dup, ExpiresAt: d.ExpiresAt, Shared: d.Shared, Share: d.Share,
 		}
 	}
 	return gw.attachPayloads(ref, out)
@@ -105,8 +105,12 @@ func (gw *Gateway) attachPayloads(ref command.SessionRef, p session.Page) (sessi
 	return p, nil
 }
 
+// fetchShareNames, added to the shard number of a request, asks for Delivery.Share. Older versions reject
+// further fields, but read only the low 32 bits of that number.
+const fetchShareNames = 1 << 32
+
 func appendFetch(b []byte, shard uint32, ref command.SessionRef, cursor uint64, maxMsgs, maxBytes int) []byte {
-	b = wire.Ref(wire.Uint(b, uint64(shard)), ref)
+	b = wire.Ref(wire.Uint(b, uint64(shard)|fetchShareNames), ref)
 	return wire.Uint(wire.Uint(wire.Uint(b, cursor), uint64(maxMsgs)), uint64(maxBytes))
 }
 
@@ -114,7 +118,8 @@ func appendFetch(b []byte, shard uint32, ref command.SessionRef, cursor uint64, 
 // older entries come from disk.
 func (gw *Gateway) HandleFetch(_ string, payload []byte, reply func([]byte, error)) {
 	d := wire.Dec{B: payload}
-	shard := uint32(d.Uint())
+	first := d.Uint()
+	shard, shareNames := uint32(first), first&fetchShareNames != 0
 	ref, cursor, maxMsgs, maxBytes := d.Ref(), d.Uint(), int(d.Uint()), int(d.Uint())
 	var generation uint32
 	if len(d.B) > 0 {
@@ -142,7 +147,7 @@ func (gw *Gateway) HandleFetch(_ string, payload []byte, reply func([]byte, erro
 		case err != nil:
 			reply([]byte{fetchRetry}, nil)
 		default:
-			reply(appendPage([]byte{fetchPage}, &p), nil)
+			reply(appendPage([]byte{fetchPage}, &p, shareNames), nil)
 		}
 	})
 }
@@ -152,9 +157,10 @@ const (
 	deliveryDup
 	deliveryReceived
 	deliveryShared
+	deliveryShareName // the name follows the message
 )
 
-func appendPage(b []byte, p *state.Page) []byte {
+func appendPage(b []byte, p *state.Page, shareNames bool) []byte {
 	b = wire.Uint(b, p.Next)
 	b = wire.Bool(b, p.More)
 	b = wire.Bool(b, p.Clamped)
@@ -173,6 +179,9 @@ func appendPage(b []byte, p *state.Page) []byte {
 		if d.Shared {
 			flags |= deliveryShared
 		}
+		if shareNames && d.Share != "" {
+			flags |= deliveryShareName
+		}
 		if d.State == state.Received {
 			flags |= deliveryReceived
 		}
@@ -185,6 +194,9 @@ func appendPage(b []byte, p *state.Page) []byte {
 			b = wire.Uint(b, uint64(id))
 		}
 		b = wire.Bytes(b, d.Msg.Append(nil))
+		if flags&deliveryShareName != 0 {
+			b = wire.Bytes(b, []byte(d.Share))
+		}
 	}
 	if p.ClaimTo != 0 { // only from feature level 14
 		b = wire.Uint(b, p.ClaimTo)
@@ -223,6 +235,9 @@ func (gw *Gateway) decodeFetched(shard uint32, ref command.SessionRef, cursor ui
 			return session.Page{}, wire.ErrMalformed
 		}
 		it.Msg = msg
+		if flags&deliveryShareName != 0 {
+			it.Share = string(d.Bytes())
+		}
 		p.Deliveries = append(p.Deliveries, it)
 	}
 	if len(d.B) > 0 {

@@ -65,20 +65,21 @@ type Gateway struct {
 	sysValues  SysValues
 	throttling func() bool
 
-	server    *session.Server
-	recorder  *recording.Recorder // nil without a journal
-	met       *metrics
-	order     *topicOrder
-	keyed     *keyedRoutes
-	sink      *forwardSink
-	turns     *shareTurns
-	sharers   *sharers
-	goodbyes  *goodbyes
-	gathering gathering
-	refetch   refetcher
-	demand    routingDemand
-	legacy    atomic.Bool // the last renewal was made below local.FeatureRoutingLease
-	buffers   sync.Pool   // *[]byte, encoded messages
+	server          *session.Server
+	recorder        *recording.Recorder // nil without a journal
+	met             *metrics
+	order           *topicOrder
+	keyed           *keyedRoutes
+	sink            *forwardSink
+	turns           *shareTurns
+	sharers         *sharers
+	goodbyes        *goodbyes
+	gathering       gathering
+	offlineSearched atomic.Int64 // see maxOfflineSearch
+	refetch         refetcher
+	demand          routingDemand
+	legacy          atomic.Bool // the last renewal was made below local.FeatureRoutingLease
+	buffers         sync.Pool   // *[]byte, encoded messages
 	// epochs holds the highest epoch that each shard has returned to this node.
 	epochs [local.MaxShards + 1]atomic.Uint64
 
@@ -134,6 +135,7 @@ func (gw *Gateway) Follow(v *state.ControlView) {
 	}
 	gw.recorder.Exclude(setting.JournalExcludes(v))
 	gw.recorder.Flush()
+	gw.offlineSearched.Store(0)
 	gw.followSplits(v)
 	gw.followLimits()
 	gw.pruneForwards(v)

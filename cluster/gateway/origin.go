@@ -8,7 +8,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/origin"
-	"github.com/flotilla-mqtt/flotilla/internal/journal"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
@@ -42,9 +41,7 @@ func (gw *Gateway) RouteOrigin(ctx context.Context, o *state.Originated, key com
 	retained := o.Message.Retain && !out.unstored
 	gw.setOriginID(&out)
 	gw.setOriginUsername(&out, o)
-	if done = gw.recordOrigin(o, done); o.Will {
-		gw.recordQoS0(&out, journal.Will)
-	}
+	done = gw.recordOrigin(o, done)
 	buf := gw.encode(&o.Message)
 	out.raw = *buf
 	switch {

@@ -11,7 +11,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/payload"
-	"github.com/flotilla-mqtt/flotilla/internal/journal/recording"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
@@ -68,18 +67,17 @@ func (o *outgoing) storedIn(shard uint32) bool {
 
 // Publish implements session.Publisher. It checks the limits, waits for the routing lease, looks up the
 // subscribers, and sends the message to their shards and nodes. A retained message is stored first: see
-// topicOrder. done may be nil for QoS 0.
+// topicOrder. done may be nil for QoS 0. Every path ends in publishReport.
 func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Message, done func(session.Outcome)) {
-	done = gw.recordOutcome(tenant, m, done)
+	awaited := done != nil
+	done = gw.reportOutcome(tenant, m, done)
 	v := gw.limits.Judge(ctx, tenant, m) // Judge may wait, so the lease is checked after it
 	if v.Refused(done) {
-		gw.recordUnrouted(tenant, m, recording.Unconfirmed)
 		return
 	}
 	divided, err := gw.payloads.Divide(m)
 	if err != nil {
-		gw.recordUnrouted(tenant, m, local.DropTooLarge)
-		gw.rejectPayload(m, err, done)
+		done(payloadOutcome(err))
 		return
 	}
 	m = divided
@@ -92,11 +90,7 @@ func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Messag
 		err = gw.keyed.admit(ctx, &out)
 	}
 	if err != nil {
-		gw.recordUnrouted(tenant, m, recording.Unconfirmed)
-		if done != nil {
-			done(session.Outcome{Err: err})
-		}
-		gw.countLost(&out, "no_leader")
+		done(unavailable(err))
 		return
 	}
 	routing, match := out.routing, out.match
@@ -108,22 +102,10 @@ func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Messag
 	}
 	buf := gw.encode(m)
 	out.msg, out.raw, out.queued = m, *buf, gw.queuesQoS0(tenant, m, match)
-	gw.recordQoS0(&out, 0)
 	gw.recordUnstored(&out, v.Reason())
 	limit := gw.groups.OutcomeLimit() + payload.TravelTime(m)
-	if m.QoS == 0 {
-		callerDone := done
-		if callerDone == nil { // no caller waits for the outcome
-			limit = 0
-		}
-		done = func(o session.Outcome) {
-			if errors.Is(o.Err, errOrderFull) {
-				gw.CountDropped("no_leader", 1)
-			}
-			if callerDone != nil {
-				callerDone(o)
-			}
-		}
+	if !awaited {
+		limit = 0
 	}
 	switch {
 	case m.QoS > 0 && gw.refuses(tenant, m, match):
@@ -134,8 +116,7 @@ func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Messag
 			err = gw.uploadRetained(ctx, &out)
 		}
 		if err != nil {
-			done(session.Outcome{Err: err})
-			gw.countLost(&out, "no_leader")
+			done(unavailable(err))
 			break
 		}
 		gw.order.add(&out, limit, done)
@@ -236,6 +217,8 @@ type pendingPublish struct {
 	left    atomic.Int32
 	refused atomic.Uint32 // reason code of a refusal, 0 = none
 	failed  atomic.Pointer[error]
+	targets uint32 // see session.Outcome
+	offline bool
 	done    func(session.Outcome)
 }
 
@@ -253,11 +236,13 @@ func (p *pendingPublish) partDone(res command.Result, err error) {
 	if p.left.Add(-1) > 0 {
 		return
 	}
+	out := session.Outcome{Routed: true, Targets: p.targets, Offline: p.offline}
 	if failed := p.failed.Load(); failed != nil {
-		p.done(session.Outcome{Err: *failed})
-		return
+		out.Err = *failed
+	} else {
+		out.Code = mqtt.ReasonCode(p.refused.Load())
 	}
-	p.done(session.Outcome{Code: mqtt.ReasonCode(p.refused.Load())})
+	p.done(out)
 }
 
 // storeError returns an error if a shard failed to store a message, which must then not be acknowledged. It

@@ -8,7 +8,6 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
-	"github.com/flotilla-mqtt/flotilla/internal/journal/recording"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/session"
@@ -69,9 +68,7 @@ func (g *publishGate) Pass(ctx context.Context, ref command.SessionRef, m *comma
 	if err == nil {
 		return nil
 	}
-	gw.recordOutcome(ref.Tenant, m, func(session.Outcome) {})(session.Outcome{Err: err})
-	gw.recordUnrouted(ref.Tenant, m, recording.Unconfirmed)
-	gw.countLost(&outgoing{tenant: ref.Tenant, msg: m}, "no_leader")
+	gw.reportOutcome(ref.Tenant, m, nil)(unavailable(err))
 	return fmt.Errorf("%w: %w", session.ErrUnavailable, err)
 }
 

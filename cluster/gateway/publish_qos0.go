@@ -28,11 +28,13 @@ func (gw *Gateway) publishQoS0(ctx context.Context, o *outgoing, done func(sessi
 
 // queueQoS0 also proposes a message to the session queues, if outgoing.queued is set.
 func (gw *Gateway) queueQoS0(ctx context.Context, o *outgoing, done func(session.Outcome)) {
+	targets := o.qos0Targets()
 	if !o.queued || len(o.match.Durable) == 0 {
-		done(session.Outcome{})
+		offline := targets == 0 && (!o.match.Empty() || gw.hasOfflineSubscriber(o))
+		done(session.Outcome{Routed: true, Targets: targets, Offline: offline})
 		return
 	}
-	p := &pendingPublish{done: done}
+	p := &pendingPublish{done: done, targets: targets}
 	if o.atMostOnce() {
 		p.done = func(out session.Outcome) {
 			if out.Err != nil {
@@ -48,6 +50,24 @@ func (gw *Gateway) queueQoS0(ctx context.Context, o *outgoing, done func(session
 		}
 	}
 	p.partDone(command.Result{}, nil)
+}
+
+// qos0Targets counts the nodes, shared subscriptions and shards to which a QoS 0 message is sent.
+func (o *outgoing) qos0Targets() (n uint32) {
+	for i := range o.match.Nodes {
+		if o.match.Nodes[i].Any {
+			n++
+		}
+	}
+	for i := range o.match.Groups {
+		if len(o.match.Groups[i].Nodes) > 0 {
+			n++
+		}
+	}
+	if o.queued {
+		n += uint32(len(o.match.Durable))
+	}
+	return n
 }
 
 // forwardResult is the result of forwardQoS0.

@@ -18,13 +18,13 @@ var _ session.ReceiveConfirmer = (*Gateway)(nil)
 // any node can complete the handshake (I19), and originates the message. The PUBREC waits until the session's
 // shard has routed it.
 func (gw *Gateway) Receive(ctx context.Context, ref command.SessionRef, pid uint16, m *command.Message, done func(session.Outcome)) {
-	done = gw.recordOutcome(ref.Tenant, m, done)
+	done = gw.reportOutcome(ref.Tenant, m, done)
 	if v := gw.limits.Judge(ctx, ref.Tenant, m); v.Refused(done) {
 		return
 	}
 	divided, err := gw.payloads.Divide(m)
 	if err != nil {
-		gw.rejectPayload(m, err, done)
+		done(payloadOutcome(err))
 		return
 	}
 	m = divided

@@ -2,56 +2,74 @@ package gateway
 
 import (
 	"cmp"
-	"slices"
+	"errors"
 	"sync"
 
 	"github.com/flotilla-mqtt/flotilla/internal/journal"
 	"github.com/flotilla-mqtt/flotilla/internal/journal/recording"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
-	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// recordedPublish records the outcome of a publish and passes it on. It is pooled together with its callback,
-// so a publish allocates neither.
-type recordedPublish struct {
-	recorder *recording.Recorder
-	tenant   string
-	flags    journal.Flags
-	held     recording.Held
-	done     func(session.Outcome)
-	callback func(session.Outcome) // finish, bound once
+// publishReport is the one place that reports the outcome of a client's publish: to the metrics, to the journal,
+// and to the caller, which ends the span and answers the client. It is pooled together with its callback, so a
+// publish allocates neither.
+type publishReport struct {
+	gw             *Gateway
+	tenant         string
+	flags          journal.Flags
+	qos0, recorded bool
+	held           recording.Held
+	done           func(session.Outcome)
+	callback       func(session.Outcome) // finish, bound once
 }
 
-var recordedPublishes sync.Pool
+var publishReports sync.Pool
 
-// recordOutcome returns a callback that records the outcome of a QoS 1 or 2 publish, and then calls done.
-func (gw *Gateway) recordOutcome(tenant string, m *command.Message, done func(session.Outcome)) func(session.Outcome) {
-	if m.QoS == 0 || !gw.recorder.On(tenant, m.Topic) {
-		return done
-	}
-	p, _ := recordedPublishes.Get().(*recordedPublish)
+// reportOutcome returns the callback for the outcome of a publish, which must be called once. done may be nil.
+func (gw *Gateway) reportOutcome(tenant string, m *command.Message, done func(session.Outcome)) func(session.Outcome) {
+	p, _ := publishReports.Get().(*publishReport)
 	if p == nil {
-		p = new(recordedPublish)
+		p = new(publishReport)
 		p.callback = p.finish
 	}
-	p.recorder, p.tenant, p.flags, p.done = gw.recorder, tenant, retainFlag(m), done
-	p.held.Hold(m)
+	p.gw, p.tenant, p.flags, p.qos0, p.done = gw, tenant, retainFlag(m), m.QoS == 0, done
+	if p.recorded = gw.recorder.On(tenant, m.Topic); p.recorded {
+		p.held.Hold(m)
+	}
 	return p.callback
 }
 
-func (p *recordedPublish) finish(o session.Outcome) {
-	rec := outcomeRecord(p.tenant, p.flags, o)
-	p.recorder.Published(&rec, &p.held)
+func (p *publishReport) finish(o session.Outcome) {
+	if errors.Is(o.Err, errOrderFull) {
+		o = unavailable(o.Err)
+	}
+	dropped := p.qos0 && o.Reason != "" // with a higher QoS, the publisher learns of the failure
+	if dropped {
+		p.gw.CountDropped(o.Reason, 1)
+	}
+	if p.recorded {
+		rec := outcomeRecord(p.tenant, p.flags, o)
+		if dropped {
+			rec.Reason = o.Reason
+		}
+		p.gw.recorder.Published(&rec, &p.held)
+	}
 	done := p.done
-	p.recorder, p.done = nil, nil
-	recordedPublishes.Put(p)
+	p.gw, p.done = nil, nil
+	publishReports.Put(p)
 	if done != nil {
 		done(o)
 	}
 }
+
+// unavailable is the outcome of a publish that the gateway gave up before it sent the message anywhere.
+func unavailable(err error) session.Outcome { return session.Outcome{Err: err, Reason: "no_leader"} }
+
+// FlushRecords writes the pending summaries to the journal.
+func (gw *Gateway) FlushRecords() { gw.recorder.Flush() }
 
 func retainFlag(m *command.Message) journal.Flags {
 	if m.Retain {
@@ -63,12 +81,18 @@ func retainFlag(m *command.Message) journal.Flags {
 // outcomeRecord returns the record of a publish without the description of its message.
 func outcomeRecord(tenant string, flags journal.Flags, o session.Outcome) journal.Record {
 	rec := journal.Record{Kind: journal.Published, Tenant: tenant, Flags: flags, Code: byte(o.Code), Reason: o.Reason}
+	if o.Routed {
+		rec.Flags, rec.Targets = flags|journal.HasTargets, o.Targets
+	}
 	switch {
 	case o.Err != nil:
 		rec.Reason, rec.Detail = recording.Unconfirmed, o.Err.Error()
-	case o.Code == mqtt.Success || o.Reason != "":
-	case o.Code == mqtt.NoMatchingSubscribers:
-		rec.Reason = recording.NoSubscriber
+	case o.Reason != "":
+	case o.Code == mqtt.NoMatchingSubscribers, o.Code == mqtt.Success && o.Routed && o.Targets == 0:
+		if rec.Reason = recording.NoSubscriber; o.Offline {
+			rec.Detail = "the matching subscribers were offline, and nothing is queued if the message or the subscription has QoS 0"
+		}
+	case o.Code == mqtt.Success:
 	case o.Code == mqtt.NotAuthorized:
 		rec.Reason = recording.Denied
 	case o.Code == mqtt.QuotaExceeded && flags&journal.Retain != 0: // the gateway's own refusals have a Reason
@@ -79,40 +103,10 @@ func outcomeRecord(tenant string, flags journal.Flags, o session.Outcome) journa
 	return rec
 }
 
-// recordQoS0 records a QoS 0 publish when it is matched, because no outcome follows.
-func (gw *Gateway) recordQoS0(o *outgoing, flags journal.Flags) {
-	m := o.msg
-	if m.QoS > 0 || !gw.recorder.On(o.tenant, m.Topic) {
-		return
-	}
-	rec := journal.Record{Kind: journal.Published, Tenant: o.tenant, Client: m.Publisher, Flags: flags | retainFlag(m)}
-	if !o.reachesQoS0() {
-		rec.Reason = recording.NoSubscriber
-		if !o.match.Empty() {
-			rec.Detail = "the matching sessions are offline, and the QoS 0 message was not queued for them"
-		}
-	}
-	gw.recorder.Message(&rec, m)
-}
-
 // recordUnstored records that a limit keeps a QoS 0 publish from being retained. Its subscribers still get it.
 func (gw *Gateway) recordUnstored(o *outgoing, reason string) {
 	if o.unstored && gw.recorder.On(o.tenant, o.msg.Topic) {
 		gw.recorder.Message(&journal.Record{Kind: journal.Dropped, Tenant: o.tenant, Flags: journal.Retain, Reason: reason}, o.msg)
-	}
-}
-
-// reachesQoS0 reports whether a QoS 0 message may have a recipient.
-func (o *outgoing) reachesQoS0() bool {
-	return o.partial || o.queued && len(o.match.Durable) > 0 ||
-		slices.ContainsFunc(o.match.Nodes, func(r router.NodeRoute) bool { return r.Any }) ||
-		slices.ContainsFunc(o.match.Groups, func(g router.ShareRoute) bool { return len(g.Nodes) > 0 })
-}
-
-// recordUnrouted records a QoS 0 publish that failed before it was matched.
-func (gw *Gateway) recordUnrouted(tenant string, m *command.Message, reason string) {
-	if m.QoS == 0 && gw.recorder.On(tenant, m.Topic) {
-		gw.recorder.Message(&journal.Record{Kind: journal.Published, Tenant: tenant, Client: m.Publisher, Flags: retainFlag(m), Reason: reason}, m)
 	}
 }
 
@@ -136,11 +130,10 @@ func (gw *Gateway) stampWill(o *state.Originated) {
 }
 
 // recordOrigin returns a callback that records the outcome of an originated message, and then calls done. A
-// will is recorded as a publish. A QoS 2 message was recorded when it arrived, before it was matched. Errors
+// will is recorded as a publish. For other messages, the publisher's gateway does that but lacks the targets. Errors
 // are not recorded, because the shard's leader tries again.
 func (gw *Gateway) recordOrigin(o *state.Originated, done func(session.Outcome)) func(session.Outcome) {
-	relayed := o.Flags&command.Relay != 0 // its publisher's gateway records the outcome
-	if relayed || o.Will && o.Message.QoS == 0 || !gw.recorder.On(o.Tenant, o.Message.Topic) {
+	if !gw.recorder.On(o.Tenant, o.Message.Topic) {
 		return done
 	}
 	tenant, will, m := o.Tenant, o.Will, o.Message // a shard never changes the bytes of a message
@@ -152,8 +145,8 @@ func (gw *Gateway) recordOrigin(o *state.Originated, done func(session.Outcome))
 		case will:
 			rec.Client, rec.Flags = m.Publisher, rec.Flags|journal.Will
 			gw.recorder.Message(&rec, &m)
-		case rec.Reason == recording.NoSubscriber:
-			rec.Kind = journal.Dropped
+		case out.Routed:
+			rec.Kind = journal.Routed
 			gw.recorder.Message(&rec, &m)
 		}
 		done(out)
@@ -167,4 +160,25 @@ func (gw *Gateway) recordDeniedWill(o *state.Originated) {
 		rec.Client, rec.QoS = m.Publisher, m.QoS
 		gw.recorder.Message(&rec, m)
 	}
+}
+
+// maxOfflineSearch limits the shards and subscriptions that hasOfflineSubscriber visits in a second.
+const maxOfflineSearch = 4096
+
+// hasOfflineSubscriber reports whether a message without targets is known to match an offline session. The QoS 0
+// subscription of such a session has no route, so only a replica on this node can tell.
+func (gw *Gateway) hasOfflineSubscriber(o *outgoing) bool {
+	if session.BrokerTopic(o.msg.Topic) {
+		return false
+	}
+	for shard := uint32(1); o.routing.Has(shard) && gw.offlineSearched.Load() < maxOfflineSearch; shard++ {
+		n := 0
+		if r := gw.groups.ServingReplica(shard); r != nil {
+			n = r.State.OfflineMatches(o.tenant, o.msg.Topic)
+		}
+		if gw.offlineSearched.Add(int64(1 + n)); n > 0 {
+			return true
+		}
+	}
+	return false
 }

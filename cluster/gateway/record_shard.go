@@ -20,6 +20,10 @@ func (gw *Gateway) Watches(shard uint32) bool {
 
 // See implements state.Witness.
 func (gw *Gateway) See(f *state.Fate) {
+	if f.Kind == state.FateUnwatched {
+		gw.Journal.NoteGap(journal.GapNewLeader, journal.KindsOf(journal.Dropped, journal.Expired), state.UnwatchedPeriod)
+		return
+	}
 	var topic []byte
 	if f.Message != nil {
 		topic = f.Message.Topic
@@ -29,7 +33,7 @@ func (gw *Gateway) See(f *state.Fate) {
 	}
 	rec := journal.Record{
 		Kind: journal.Dropped, Tenant: f.Key.Tenant, Client: f.Key.ClientID, Shard: f.Shard, Sequence: f.Seq,
-		Count: uint32(min(f.Count, math.MaxUint32)), Flags: journal.Persistent,
+		Count: uint32(min(f.Count, math.MaxUint32)), Flags: journal.Persistent, Share: f.Share,
 	}
 	if f.Shared {
 		rec.Flags = journal.Shared
@@ -37,7 +41,12 @@ func (gw *Gateway) See(f *state.Fate) {
 	if f.Count > 0 {
 		rec.Flags |= journal.Summary
 	}
+	if f.Matches > 0 {
+		rec.Flags |= recording.CopyFlags(f.Matches)
+	}
 	switch f.Kind {
+	case state.FateMatched:
+		rec.Kind, rec.Flags = journal.Matched, 0
 	case state.FateQueued:
 		if rec.Kind = journal.Queued; f.Offline {
 			rec.Reason = recording.Offline
@@ -59,7 +68,7 @@ func (gw *Gateway) See(f *state.Fate) {
 		gw.recorder.Unnamed(&rec)
 		return
 	}
-	if rec.QoS = f.Message.QoS; f.Kind == state.FateQueued { // the shard has summarized a large fan-out
+	if rec.QoS = f.Message.QoS; f.Kind == state.FateQueued || f.Kind == state.FateMatched { // the shard has summarized a large fan-out
 		gw.recorder.Message(&rec, f.Message)
 	} else {
 		gw.recorder.OneOfMany(&rec, f.Message)

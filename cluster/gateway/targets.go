@@ -28,7 +28,9 @@ func (gw *Gateway) routeMatched(ctx context.Context, o *outgoing, done func(sess
 		return
 	}
 	if o.relayed {
-		done(o.relayOutcome())
+		out := o.relayOutcome()
+		out.Offline = out.Code == mqtt.NoMatchingSubscribers && gw.hasOfflineSubscriber(o)
+		done(out)
 		return
 	}
 	gw.uploadAll(ctx, o)
@@ -55,7 +57,8 @@ func (gw *Gateway) routeMatched(ctx context.Context, o *outgoing, done func(sess
 			gw.routeToNode(ctx, r, o, p)
 		}
 	}
-	if subscribers == 0 {
+	if p.targets = uint32(subscribers); subscribers == 0 {
+		p.offline = gw.hasOfflineSubscriber(o)
 		p.refused.CompareAndSwap(0, uint32(mqtt.NoMatchingSubscribers))
 	}
 	p.partDone(command.Result{}, nil)

@@ -2,6 +2,7 @@ package local
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -54,8 +55,9 @@ func (l *Node) NewJournal() {
 	if !c.Enabled {
 		return
 	}
+	_, err := os.Stat(filepath.Join(l.Cfg.DataDir, "node.json")) // the first start saves it later
 	l.Journal = journal.New(journal.Config{
-		Dir: l.journalDir(), MaxSize: c.MaxSize, MaxAge: c.MaxAge, NoMessages: !c.Messages,
+		Dir: l.journalDir(), MaxSize: c.MaxSize, MaxAge: c.MaxAge, NoMessages: !c.Messages, NewNode: os.IsNotExist(err),
 		// The journal is gone before the node considers its disk tight, a quarter above disk_free_min.
 		DiskFree: l.journalDiskFree, Reserve: least + least/4,
 		Clock: l.Cfg.Clock, Logger: l.Log, Registerer: l.Cfg.Registerer,

@@ -278,6 +278,9 @@ func (ad *admin) printFate(m *view.MessageFate) error {
 	} else {
 		what += fmt.Sprintf(", %d B", p.Size)
 	}
+	if m.Uncertain {
+		what += " (outcome uncertain)"
+	}
 	if err := ad.printRecord("", &p, m.Outcome, what); err != nil || ad.format == "name" {
 		return err
 	}

@@ -16,7 +16,9 @@ type matcher struct {
 	index     uint64 // Raft log index of the entry being applied
 	publisher string
 	list      []match
-	single    map[uint32]*[]uint32 // cached single-identifier lists, shared by inbox entries
+	// routed means that a route leads the message to this shard, even if it enters no queue.
+	routed bool
+	single map[uint32]*[]uint32 // cached single-identifier lists, shared by inbox entries
 }
 
 type match struct {
@@ -31,6 +33,7 @@ type match struct {
 func (s *Shard) onMatch(_ uint64, u *sub) {
 	mt := &s.matcher
 	ss := u.sess
+	mt.routed = mt.routed || u.bits.queues()
 	if u.bits&subNoLocal != 0 && mt.publisher == ss.key.ClientID { // v5:MQTT-3.8.3-3
 		return
 	}
@@ -117,6 +120,7 @@ func (s *Shard) applyPublish(p *command.Publish) command.ResultCode {
 	msg.large = large
 	msg.refs++ // held until the end of the command
 	code := command.NoMatch
+	s.matcher.routed = !retain && !relay // those come to the shard of their topic without a route
 	needBytes := uint64(math.MaxUint64)
 	if p.Flags&command.DropFew != 0 {
 		needBytes = msg.size()
@@ -158,15 +162,15 @@ func (s *Shard) publishToInboxes(t *tenant, m *command.Message, msg *message, ne
 	mt.publisher = m.Publisher
 	mt.list = mt.list[:0]
 	t.match(m.Topic, mt.fn)
-	found, summarized := false, uint64(0)
+	mt.list = slices.DeleteFunc(mt.list, func(h match) bool {
+		return !h.queues || h.qos == 0 && h.ss.owner == nil && !h.ss.sleeping() // an offline session gets no QoS 0, unless it sleeps
+	})
+	s.witnessMatches(t, len(mt.list), mt.routed)
+	found, summarized := len(mt.list) > 0, uint64(0)
 	var toEnd []*session
 	for i := range mt.list {
 		h := &mt.list[i]
 		ss := h.ss
-		if !h.queues || h.qos == 0 && ss.owner == nil && !ss.sleeping() { // an offline session gets no QoS 0, unless it sleeps
-			continue
-		}
-		found = true
 		s.ledger.entered++
 		if ss.full && min(h.qos, m.QoS) == 0 && s.settings.InboxOverflow != command.OverflowDropOldest { // QoS 0 cannot be refused
 			s.dropped.InboxFull++

@@ -42,7 +42,8 @@ type fetched struct {
 	body      []byte
 	shared    uint64 // id of the record that the body is still to be read from
 	expiresAt int64
-	held      bool // see Delivery.Shared
+	held      bool   // see Delivery.Shared
+	share     string // see Delivery.Share
 }
 
 // fetchAttempts bounds how often a read starts again because the ground moved.
@@ -166,6 +167,7 @@ func (f *fetch) hot(b *inbox) {
 			continue
 		}
 		it := fetched{seq: seq, bits: e.bits & logicalBits, ids: e.idList(), held: f.s.canPassOn(b, seq, e.bits.qos())}
+		it.share = shareOf(b.holds, seq)
 		if e.msg != nil {
 			it.body, it.expiresAt = e.msg.body, e.msg.expiresAt
 		}
@@ -282,7 +284,7 @@ func (f *fetch) recheck() (fetchStep, error) {
 	f.limit = min(f.limit, b.sendLimit(ss)) // an unclaimed entry may have arrived during the read
 	keep := f.items[:0]
 	for _, it := range f.items {
-		it.held = f.s.canPassOn(b, it.seq, it.bits.qos())
+		it.held, it.share = f.s.canPassOn(b, it.seq, it.bits.qos()), shareOf(b.holds, it.seq)
 		switch {
 		case it.seq < b.floor || b.dead.contains(it.seq):
 			continue
@@ -321,7 +323,7 @@ func (f *fetch) finish() (Page, error) {
 			d.State = Received
 			continue
 		}
-		d.Shared = it.held
+		d.Shared, d.Share = it.held, it.share
 		if err := d.Msg.Decode(it.body); err != nil {
 			return Page{}, fmt.Errorf("fetch entry %d: %w", it.seq, err)
 		}

@@ -80,3 +80,20 @@ func (s *Shard) Away(tenant string, topic []byte) int {
 	slices.Sort(sids) // a session may match by several filters
 	return len(slices.Compact(sids))
 }
+
+// OfflineMatches counts the subscriptions of offline sessions that match a topic. It never waits, and returns 0
+// while the shard applies an entry.
+func (s *Shard) OfflineMatches(tenant string, topic []byte) (n int) {
+	if !s.mu.TryRLock() {
+		return 0
+	}
+	defer s.mu.RUnlock()
+	if t := s.tenants[tenant]; t != nil {
+		t.match(topic, func(_ uint64, u *sub) {
+			if u.sess.owner == nil {
+				n++
+			}
+		})
+	}
+	return n
+}

@@ -29,6 +29,8 @@ type Delivery struct {
 	ExpiresAt int64
 	// Shared means that a shared subscription can give the entry to another member (GiveBack.TooLarge).
 	Shared bool
+	// Share is the shared subscription that assigned the entry, as $share/name/filter, or "".
+	Share string
 }
 
 // Page is a run of inbox entries.

@@ -22,6 +22,7 @@ func (s *Shard) publishToShares(t *tenant, m *command.Message, msg *message, roo
 	})
 	slices.SortFunc(list, compareSID) // the trie visits them in no defined order
 	s.shareHits = list
+	s.witnessMatches(t, len(list), false)
 	for _, ss := range list {
 		s.ledger.entered++
 		if ss.full && (s.shedsEvent(ss, m) || !s.makeShareRoom(ss, room, keepParked)) {

@@ -248,7 +248,7 @@ func (s *Shard) settleAll(ss *session) uint64 {
 		s.tellReturned(ss, h, returned, false)
 	}
 	holds := b.holds
-	b.holds = nil
+	b.holds, s.witness.settled = nil, holds
 	s.originateSettles()
 	s.leaveLeft(ss, holds)
 	return n

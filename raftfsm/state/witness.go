@@ -1,6 +1,11 @@
 package state
 
-import "github.com/flotilla-mqtt/flotilla/raftfsm/command"
+import (
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
+)
 
 // Witness is told what a shard does with messages. It cannot influence the shard. The shard calls it on the
 // apply goroutine while it holds its lock, so a Witness must not block or call the shard.
@@ -23,7 +28,13 @@ const (
 	FateRetainedFull                       // it was not retained because of a limit
 	FateShareUncertain                     // it has QoS 2, and may have been sent to a member whose session has ended
 	FateTooLarge                           // no member of its shared subscription accepts a packet of its size
+	FateMatched                            // it matched Count sessions, or Count shared subscriptions; not reported if Count is 1
+	FateUnwatched                          // the shard dropped messages within UnwatchedPeriod before the witness began to watch
 )
+
+// UnwatchedPeriod is how far back a shard reports drops to a witness that begins to watch. It covers the last
+// entries of the previous leader, which that leader may never have applied.
+const UnwatchedPeriod = 30 * time.Second
 
 // Fate is what happened to a message in a session queue or a shared queue.
 type Fate struct {
@@ -39,6 +50,10 @@ type Fate struct {
 	Seq uint64
 	// Count is 0 for a known message in one queue.
 	Count uint64
+	// Matches is set if the message is being published. It is the Count of FateMatched.
+	Matches int
+	// Share is the shared subscription that assigned the message to the session, if any.
+	Share string
 }
 
 const (
@@ -57,11 +72,49 @@ type witnessing struct {
 	message command.Message
 	second  int64 // of the group's clock, in which reads were counted
 	reads   int
+	matches int // see Fate.Matches
+	// unwatchedAt is the group's clock at the last drop that the witness did not watch, or 0.
+	unwatchedAt int64
+	// settled are the holds of the session that is ending.
+	settled []hold
 }
 
 // beginWitness asks the witness about the next entry. A child of a split only repeats what its parent did.
 func (s *Shard) beginWitness(child bool) {
 	s.witness.on = s.opts.Witness != nil && !child && s.opts.Witness.Watches(s.id)
+	if w := &s.witness; w.on && w.unwatchedAt != 0 {
+		if s.clock-w.unwatchedAt <= UnwatchedPeriod.Milliseconds() {
+			s.tellWitness(Fate{Kind: FateUnwatched})
+		}
+		w.unwatchedAt = 0
+	}
+}
+
+// watchesDrop reports whether the witness sees a drop, and otherwise notes its time.
+func (s *Shard) watchesDrop() bool {
+	if !s.witness.on {
+		s.witness.unwatchedAt = s.clock
+	}
+	return s.witness.on
+}
+
+// witnessMatches reports how many queues the message that is being published has matched. It reports 0 only if
+// the gateway counts on an answer, which expected says.
+func (s *Shard) witnessMatches(t *tenant, n int, expected bool) {
+	if s.witness.matches = n; n > 1 || n == 0 && expected {
+		s.witnessTenant(FateMatched, t, uint64(n))
+	}
+}
+
+// shareOf returns the shared subscription that assigned an entry to a session, or "".
+func shareOf(holds []hold, seq uint64) string {
+	for i := range holds {
+		if _, ok := holds[i].find(seq); ok {
+			filter, _ := router.CutPartition(holds[i].filter)
+			return filter
+		}
+	}
+	return ""
 }
 
 func (s *Shard) tellWitness(f Fate) {
@@ -79,7 +132,7 @@ func queueFate(kind FateKind, ss *session) Fate {
 func (s *Shard) witnessPublish(kind FateKind, ss *session, seq uint64) {
 	if s.witness.on {
 		f := queueFate(kind, ss)
-		f.Message, f.Seq = &s.cmd.message, seq
+		f.Message, f.Seq, f.Matches = &s.cmd.message, seq, s.witness.matches
 		s.tellWitness(f)
 	}
 }
@@ -93,8 +146,10 @@ func (s *Shard) witnessTenant(kind FateKind, t *tenant, queues uint64) {
 
 // witnessEntry reports a queue entry that is about to be removed.
 func (s *Shard) witnessEntry(kind FateKind, ss *session, seq uint64) {
-	if s.witness.on {
-		s.witnessBody(queueFate(kind, ss), seq, s.bodyForWitness(ss, seq))
+	if s.watchesDrop() {
+		f := queueFate(kind, ss)
+		f.Share = shareOf(ss.box.holds, seq)
+		s.witnessBody(f, seq, s.bodyForWitness(ss, seq))
 	}
 }
 
@@ -117,15 +172,17 @@ func (s *Shard) witnessBody(f Fate, seq uint64, body []byte) {
 }
 
 // witnessEnd reports the messages that are lost with a queue. kept is the number of others, which return to a
-// shared subscription or are with its members. If there are any, the lost ones are only counted.
+// shared subscription or are with its members. In the latter case, the lost ones are only counted.
 func (s *Shard) witnessEnd(ss *session, kept uint64) {
-	if !s.witness.on || ss.box == nil {
+	settled := s.witness.settled
+	s.witness.settled = nil
+	if ss.box == nil || ss.box.count == ss.box.received+kept || !s.watchesDrop() {
 		return
 	}
 	f, b := queueFate(FateSessionEnded, ss), ss.box
 	lost := b.count - b.received - kept
-	for seq := b.floor; kept == 0 && lost > 0 && seq < min(b.next, b.floor+witnessEnded); seq++ {
-		if body := s.bodyForWitness(ss, seq); body != nil {
+	for seq := b.floor; (kept == 0 || ss.share == nil) && lost > 0 && seq < min(b.next, b.floor+witnessEnded); seq++ {
+		if body := s.bodyForWitness(ss, seq); body != nil && shareOf(settled, seq) == "" {
 			s.witnessBody(f, seq, body)
 			lost--
 		}

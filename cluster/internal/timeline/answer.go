@@ -1,6 +1,7 @@
 package timeline
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/internal/journal"
+	"github.com/flotilla-mqtt/flotilla/internal/journal/recording"
 )
 
 // question is the body of wire.AskJournal. A record must meet all conditions that are set.
@@ -19,6 +21,8 @@ type question struct {
 	Own bool `json:"own,omitempty"`
 	// IDs are message IDs in ascending order.
 	IDs []uint64 `json:"ids,omitempty"`
+	// Tallies adds the tallies of these messages, and the summaries of busy topics that may include them.
+	Tallies bool `json:"tallies,omitempty"`
 	// Queues selects the records about unidentified messages in the queues of these clients, in ascending order.
 	Queues []string `json:"queues,omitempty"`
 	// Events selects the records that stand for events.
@@ -39,19 +43,26 @@ func (s *Service) answer(ctx context.Context, body []byte) ([]byte, error) {
 		return json.Marshal(journal.Page{More: true, TimedOut: true})
 	}
 	defer s.searches.release()
+	s.Flush()
 	q.Query.Client = string(q.Client)
 	q.Query.Match = func(r *journal.Record) bool { return q.selects(r, s.nodeID) }
 	page, err := s.journal.Query(ctx, q.Query)
 	if err != nil {
 		return nil, err
 	}
+	page.Tallied = true
 	return json.Marshal(page)
 }
 
 func (q *question) selects(r *journal.Record, node string) bool {
 	switch {
-	case journal.TallyKinds.Has(r.Kind):
+	case journal.TallyKinds.Has(r.Kind) && !q.Tallies:
 		return false
+	case q.Tallies && r.ID == 0:
+		_, found := slices.BinarySearchFunc(q.IDs, r.Second, func(id uint64, second int64) int {
+			return cmp.Compare(recording.PublishedAt(id).Unix(), second)
+		})
+		return r.Topic != "" && (found || r.Second == 0)
 	case q.Own && r.Kind == journal.Event:
 		return r.Reason != "session.resumed" // the record of the connect says so
 	case q.Own:

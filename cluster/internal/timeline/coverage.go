@@ -17,7 +17,7 @@ const departedBudget = 300 * time.Millisecond
 // coverage describes a page.
 func (r *request) coverage(ctx context.Context, c cursor, page *result) view.Coverage {
 	if c.After.isStart() {
-		r.noteDeparted(ctx, c.Since)
+		r.noteDeparted(ctx, c, page)
 	}
 	slices.SortFunc(r.missing, func(a, b view.MissingNode) int { return strings.Compare(a.Node, b.Node) })
 	out := view.Coverage{
@@ -33,23 +33,32 @@ func (r *request) coverage(ctx context.Context, c cursor, page *result) view.Cov
 	return out
 }
 
-// noteDeparted names the nodes that left the cluster after a time, because their journals left with them.
+// departures returns a gap for each node that left the cluster after a time, because its journal left with it.
 // The control group does not keep the time of a removal, but this node's journal has the event.
-func (r *request) noteDeparted(ctx context.Context, since time.Time) {
+func (r *request) departures(ctx context.Context, since time.Time) (gaps []nodeGap) {
 	ctx, cancel := context.WithTimeout(ctx, departedBudget)
 	defer cancel()
 	page, err := r.journal.Query(ctx, journal.Query{
-		Kinds: journal.KindsOf(journal.Event), Since: since,
+		Kinds: journal.KindsOf(journal.Event), Since: since, Descending: true,
 		Match: func(r *journal.Record) bool { return r.Reason == "node.removed" || r.Reason == "node.forgotten" },
 	})
 	if err != nil {
-		return // the search of the same journal has failed too, and has named this node
+		return nil // the search of the same journal has failed too, and has named this node
 	}
 	for i := range page.Records {
-		node := eventOf(&page.Records[i], r.nodeID).Node
-		named := slices.ContainsFunc(r.missing, func(m view.MissingNode) bool { return m.Node == node })
-		if !named && !slices.Contains(r.nodes, node) {
-			r.missing = append(r.missing, view.MissingNode{Node: node, Reason: "the node has left the cluster"})
+		e := &page.Records[i]
+		gaps = append(gaps, nodeGap{journal.Gap{To: e.At, Cause: journal.GapNotRunning, NoJournal: true}, eventOf(e, r.nodeID).Node})
+	}
+	return gaps
+}
+
+// noteDeparted names the nodes that left the cluster after a time. One that has joined again gets a gap instead.
+func (r *request) noteDeparted(ctx context.Context, c cursor, page *result) {
+	for _, g := range r.departures(ctx, c.Since) {
+		if slices.Contains(r.nodes, g.node) {
+			page.gaps = append(page.gaps, g)
+		} else if !slices.ContainsFunc(r.missing, func(m view.MissingNode) bool { return m.Node == g.node }) {
+			r.missing = append(r.missing, view.MissingNode{Node: g.node, Reason: "the node has left the cluster"})
 		}
 	}
 }
@@ -65,7 +74,7 @@ func (s *Service) noteExclusion(c *view.Coverage, tenantID string) {
 }
 
 // lossy reports whether things may have happened on the node during the gap. A stopped node does nothing.
-func (g *nodeGap) lossy() bool { return g.Cause != journal.GapNotRunning }
+func (g *nodeGap) lossy() bool { return g.Cause != journal.GapNotRunning || g.NoJournal }
 
 // describe converts a gap. An end that is open becomes the end of the time range.
 func (g *nodeGap) describe(since, until time.Time) view.HistoryGap {
@@ -110,6 +119,8 @@ func gapReason(cause journal.GapCause) string {
 		return "a journal file is damaged"
 	case journal.GapTrimmed:
 		return "the journal deleted records because of its size or age limit"
+	case journal.GapNewLeader:
+		return "the node took over a shard whose last drops may not have been recorded"
 	case journal.GapDisabled:
 		return "the node's configuration turns these records off"
 	}

@@ -28,7 +28,7 @@ func describe(e *entry) view.HistoryRecord {
 	out := view.HistoryRecord{
 		At: e.Time(), Node: e.node, Kind: e.Kind.String(), Client: e.Client, Publisher: e.Publisher, User: e.User,
 		Peer: e.Address, Listener: e.Listener, Topic: e.Topic, Size: e.Size, Reason: e.Reason, Detail: e.Detail,
-		Count: e.Count,
+		Count: e.Count, Share: e.Share,
 	}
 	if e.Kind.IsMessage() || e.Kind == journal.Subscribed {
 		out.QoS = new(int(e.QoS))
@@ -61,6 +61,9 @@ func eventText(e *entry) (text string, problem bool) {
 	return sentence(text), problem
 }
 
+// firstErrorCode is the lowest MQTT reason code that means a failure.
+const firstErrorCode = 0x80
+
 func clientText(r *journal.Record) (text string, problem bool) {
 	why := cmp.Or(r.Detail, r.Reason)
 	switch r.Kind {
@@ -84,7 +87,7 @@ func clientText(r *journal.Record) (text string, problem bool) {
 	case journal.Throttled:
 		return because("Throttled", why), true
 	case journal.Disconnected:
-		return disconnectText(r), !endedByClient(r)
+		return disconnectText(r), !endedByClient(r) || r.Code >= firstErrorCode
 	case journal.Woke:
 		if endedByClient(r) {
 			return because("Woke"+origin(r), r.Detail), false
@@ -132,6 +135,9 @@ func messageText(r *journal.Record) (text string, problem bool) {
 	}
 	if r.Client == "" && (!summary || r.ID == 0) {
 		who = "the subscribers"
+	}
+	if r.Share != "" {
+		who += " of " + word(r.Share)
 	}
 	if r.Topic != "" {
 		what += " on " + word(r.Topic)
@@ -190,9 +196,14 @@ func publishText(r *journal.Record) (text string, problem bool) {
 	return text + " " + explain(r), r.Reason != recording.NoSubscriber || r.Flags&journal.Retain == 0
 }
 
+// noMatch allows for the subscriptions that have no route, which the publisher's node may not know.
+const noMatch = "No subscription matched the topic, not counting QoS 0 subscriptions without a connection."
+
 // explain says in sentences why a message was refused or dropped.
 func explain(r *journal.Record) string {
 	switch {
+	case r.Detail == "" && r.Reason == recording.NoSubscriber:
+		return noMatch
 	case r.Detail == "":
 		return sentence(recording.Explain(r.Reason))
 	case r.Reason == recording.Denied || r.Reason == recording.NoSubscriber: // the detail says it more precisely

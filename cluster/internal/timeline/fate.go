@@ -2,7 +2,6 @@ package timeline
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -26,131 +25,6 @@ func refused(r *journal.Record) bool {
 	return r.Reason != "" && r.Reason != recording.NoSubscriber && r.Reason != recording.Unconfirmed
 }
 
-// subscriber is what the records say about one session that a message was meant for. It does not depend on
-// their order, because they come from nodes whose clocks differ.
-type subscriber struct {
-	client                         string
-	queued, delivered, acked, lost *entry
-	// queueLoss is a loss of unidentified messages from the session's queue.
-	queueLoss *entry
-}
-
-func (s *subscriber) expectsAck() bool {
-	return s.delivered != nil && s.delivered.QoS > 0 && s.delivered.Reason != recording.Untracked
-}
-
-func (s *subscriber) settled() bool {
-	return s.acked != nil || s.lost != nil || s.delivered != nil && !s.expectsAck()
-}
-
-func isShare(client string) bool { return strings.HasPrefix(client, "$share/") }
-
-// subscribers groups the records by session. A shared subscription that has passed the message on is
-// represented by its member.
-func (st *story) subscribers() []*subscriber {
-	var all []*subscriber
-	byClient := map[string]*subscriber{}
-	for i := range st.records {
-		e := &st.records[i]
-		if e.Client == "" {
-			continue
-		}
-		s := byClient[e.Client]
-		if s == nil {
-			s = &subscriber{client: e.Client}
-			byClient[e.Client], all = s, append(all, s)
-		}
-		switch {
-		case e.ID == 0:
-			s.queueLoss = e
-		case e.Kind == journal.Queued:
-			s.queued = e
-		case e.Kind == journal.Delivered:
-			s.delivered = cmp.Or(s.delivered, e)
-		case e.Kind == journal.Acknowledged:
-			s.acked = e
-		case e.Kind == journal.Dropped || e.Kind == journal.Expired:
-			s.lost = e
-		}
-	}
-	members := 0
-	for _, s := range all {
-		// Only the member of a shared subscription gets a message from its queue without a record of the queueing.
-		if s.queued == nil && s.delivered != nil && s.delivered.Sequence != 0 {
-			members++
-		}
-	}
-	waits := func(s *subscriber) bool { return isShare(s.client) && !s.settled() }
-	// The records do not say which subscription a member belongs to, so only their numbers can be compared.
-	if others := slices.DeleteFunc(slices.Clone(all), waits); len(all)-len(others) <= members {
-		return others
-	}
-	return all
-}
-
-// settled reports whether later records cannot change the outcome.
-func (st *story) settled() bool {
-	if len(st.records) == 0 {
-		return st.publish.Reason == recording.NoSubscriber
-	}
-	summarized := slices.ContainsFunc(st.records, func(e entry) bool { return e.Client == "" && e.Kind == journal.Queued })
-	return !summarized && !slices.ContainsFunc(st.subscribers(), func(s *subscriber) bool { return !s.settled() })
-}
-
-// finding is an outcome for some subscribers.
-type finding struct {
-	outcome string
-	// before and after surround the names of the subscribers. If after is empty, before stands alone.
-	before, after string
-	problem       bool
-	// inferred means that the finding rests on the absence of a record.
-	inferred bool
-}
-
-func (s *subscriber) finding(twins bool, now time.Time) finding {
-	var f finding
-	switch {
-	case s.acked != nil && (s.lost == nil || !twins):
-		if s.acked.Reason != "" {
-			return finding{view.OutcomeDropped, "Delivered to ", fmt.Sprintf(" and rejected with reason code 0x%02X.", s.acked.Code), true, false}
-		}
-		return finding{view.OutcomeAcknowledged, "Delivered to ", " and acknowledged.", false, false}
-	case s.lost != nil && s.expectsAck() && !twins:
-		return finding{view.OutcomeUnacknowledged, "Delivered to ", " and never acknowledged, then discarded. " + explain(&s.lost.Record), true, true}
-	case s.lost != nil:
-		return lossOf(s.lost)
-	case s.expectsAck() && now.Sub(s.delivered.Time()) < patience:
-		f = finding{view.OutcomeUnacknowledged, "Delivered to ", " and not acknowledged yet.", false, true}
-	case s.expectsAck():
-		f = finding{view.OutcomeUnacknowledged, "Delivered to ", " and never acknowledged.", true, true}
-	case s.delivered != nil && s.delivered.QoS == 0:
-		return finding{view.OutcomeDelivered, "Delivered to ", " with QoS 0, which has no acknowledgement.", false, false}
-	case s.delivered != nil:
-		return finding{view.OutcomeDelivered, "Delivered to ", ". Too many messages were in flight to record the acknowledgement.", false, false}
-	case s.queued != nil && s.queued.Reason == recording.Offline:
-		f = finding{view.OutcomeQueued, "Queued for ", " while offline, and not delivered since.", false, true}
-	default:
-		f = finding{view.OutcomeQueued, "Queued for ", " and not delivered since.", false, true}
-	}
-	if s.queueLoss != nil {
-		f.after += " That queue later lost messages, which may include this one. " + explain(&s.queueLoss.Record)
-		f.problem = true
-	}
-	return f
-}
-
-func lossOf(e *entry) finding {
-	switch {
-	case e.Kind == journal.Expired:
-		return finding{view.OutcomeExpired, "Expired before it was delivered to ", ".", true, false}
-	case e.Reason == recording.NoSubscriber:
-		return finding{view.OutcomeNoSubscriber, "No subscription matched the topic.", "", true, false}
-	case e.Reason == recording.RetainedFull || e.Flags&journal.Retain != 0:
-		return finding{view.OutcomeDropped, "Not retained. " + explain(&e.Record), "", true, false}
-	}
-	return finding{view.OutcomeDropped, "Dropped for ", ". " + explain(&e.Record), true, false}
-}
-
 // verdict collects the findings of one message.
 type verdict struct {
 	findings []finding
@@ -158,39 +32,35 @@ type verdict struct {
 	unnamed  map[finding]int
 }
 
-func (v *verdict) add(f finding, client string, unnamed int) {
+func (v *verdict) add(f finding, name string, unnamed int) {
 	if !slices.Contains(v.findings, f) {
 		v.findings = append(v.findings, f)
 	}
-	if client != "" {
-		v.named[f] = append(v.named[f], word(client))
+	if name != "" {
+		v.named[f] = append(v.named[f], name)
 	}
 	v.unnamed[f] += unnamed
 }
 
-// addSummaries adds the records that name no subscriber, and returns how many sessions they stand for.
-func (v *verdict) addSummaries(records []entry) (sessions int) {
+// addUnnamed adds the records that name no recipient, and returns how many sessions their summaries show.
+func (v *verdict) addUnnamed(records []entry) (sessions int) {
 	var queued, delivered, lost int
 	for i := range records {
 		switch e := &records[i]; {
-		case e.Client != "":
+		case queueOf(e).name != "":
 		case e.Kind == journal.Queued:
 			queued += int(e.Count)
-		case e.Kind == journal.Delivered && e.Flags&journal.Duplicate == 0:
+		case e.Kind == journal.Delivered:
 			delivered += int(e.Count)
 		case e.Kind == journal.Dropped || e.Kind == journal.Expired:
 			lost += int(e.Count)
 			v.add(lossOf(e), "", int(e.Count))
 		}
 	}
-	const summarized = ", which the journal counts but does not follow one by one."
 	if delivered > 0 {
-		v.add(finding{view.OutcomeDelivered, "Delivered to ", summarized, false, false}, "", delivered)
+		v.add(finding{view.OutcomeSummarized, "The journal counts deliveries to ", ", without names or acknowledgements.", false, false}, "", delivered)
 	}
-	if waiting := queued - delivered - lost; waiting > 0 {
-		v.add(finding{view.OutcomeQueued, "Queued for ", summarized, false, true}, "", waiting)
-	}
-	return max(queued, delivered+lost)
+	return max(queued, delivered, lost)
 }
 
 func (v *verdict) sentences(f finding) string {
@@ -218,7 +88,7 @@ func (v *verdict) sentences(f finding) string {
 func severity(f finding) int {
 	return slices.Index([]string{
 		view.OutcomeNoSubscriber, view.OutcomeDropped, view.OutcomeExpired, view.OutcomeUnacknowledged,
-		view.OutcomeQueued, view.OutcomeDelivered, view.OutcomeAcknowledged,
+		view.OutcomeQueued, view.OutcomeSummarized, view.OutcomeDelivered, view.OutcomeAcknowledged,
 	}, f.outcome)
 }
 
@@ -226,95 +96,86 @@ func severity(f finding) int {
 func (st *story) fate(d *doubts, now time.Time) view.MessageFate {
 	slices.SortStableFunc(st.records, func(a, b entry) int { return a.position().compare(b.position(), false) })
 	out := view.MessageFate{Publish: describe(&st.publish), Records: describeAll(st.records[:min(len(st.records), maxRecords)])}
-	inferred := st.judgePublish(&out)
-	if out.Outcome == "" {
-		inferred = st.judgeDeliveries(&out, now)
-	}
-	if st.twins > 0 && len(st.records) > 0 {
-		out.Cause += fmt.Sprintf(" These records also cover %s of the same millisecond.", counted(st.twins, "identical message"))
-		out.Uncertain = true
-	}
-	// Missing records can also hide a subscriber, but only a conclusion from their absence is called into doubt.
-	if why := d.about(st.publish.At); inferred && why != "" {
-		out.Cause += " This is uncertain, because " + why + "."
-		out.Uncertain = true
+	switch p := &st.publish.Record; {
+	case refused(p):
+		out.Outcome, out.Cause, out.Problem = view.OutcomeRefused, "The node refused the publish. "+explain(p), true
+	case p.Flags&journal.Summary == 0:
+		st.conclude(&out, d, now)
+	case p.Reason == recording.NoSubscriber:
+		out.Outcome, out.Cause = view.OutcomeSummarized, explain(p)+" "+tooFast
+	case p.Reason == recording.Unconfirmed:
+		out.Outcome, out.Cause, out.Problem = view.OutcomeSummarized, explain(p)+" "+tooFast, true
+	default:
+		out.Outcome, out.Cause = view.OutcomeSummarized, "The node accepted them. "+tooFast
 	}
 	return out
 }
 
-// judgePublish sets the outcome if the record of the publish decides it.
-func (st *story) judgePublish(out *view.MessageFate) (inferred bool) {
-	p := &st.publish.Record
-	switch {
-	case refused(p):
-		out.Outcome, out.Cause, out.Problem = view.OutcomeRefused, "The node refused the publish. "+explain(p), true
-	case p.Reason == recording.NoSubscriber && len(st.records) == 0:
-		out.Outcome, out.Problem = view.OutcomeNoSubscriber, p.Flags&journal.Retain == 0
-		if out.Cause = sentence(cmp.Or(p.Detail, "no subscription matched the topic")); !out.Problem {
-			out.Cause += " The publish only changed the retained message."
-		}
-	case p.Reason == recording.Unconfirmed && len(st.records) == 0:
-		out.Outcome, out.Cause, out.Problem = view.OutcomeUnknown, explain(p)+" No delivery is recorded.", true
-		return true
-	case p.Flags&journal.Summary != 0:
-		out.Outcome = view.OutcomeSummarized
-		out.Cause = "The node accepted them. They came too fast for the journal to follow one by one."
-	case len(st.records) == 0:
-		out.Outcome, out.Cause = view.OutcomeUnknown, "The node accepted the message, but no delivery is recorded."
-		return true
-	}
-	return false
-}
+const tooFast = "They came too fast for the journal to follow one by one."
 
-// judgeDeliveries sets the outcome from the records that followed the publish.
-func (st *story) judgeDeliveries(out *view.MessageFate, now time.Time) (inferred bool) {
+// conclude sets the outcome of one message from the records that followed its publish.
+func (st *story) conclude(out *view.MessageFate, d *doubts, now time.Time) {
 	v := verdict{named: map[finding][]string{}, unnamed: map[finding]int{}}
-	subscribers := st.subscribers()
-	for _, s := range subscribers {
-		v.add(s.finding(st.twins > 0, now), s.client, 0)
+	recipients, summarized := st.recipients(), st.summarized()
+	unnamed := v.addUnnamed(st.records)
+	for _, r := range recipients {
+		f := r.finding(st.twins > 0, now)
+		if summarized && f.inferred {
+			f = notFollowed()
+		}
+		described, name := r.describe(f.outcome)
+		if v.add(f, name, 0); len(out.Recipients) < maxRecords {
+			out.Recipients = append(out.Recipients, described)
+		}
 	}
-	out.Matched = len(subscribers) + v.addSummaries(st.records)
-	slices.SortStableFunc(v.findings, func(a, b finding) int { return cmp.Compare(severity(a), severity(b)) })
+	copies, known := st.copies()
+	if out.Matched = max(len(recipients), unnamed); known {
+		out.Queues, out.Matched = &copies, max(out.Matched, copies)
+	}
+	out.Doubt = st.doubt(d, recipients)
+	out.Uncertain = out.Doubt != ""
 	var text []string
 	if st.publish.Reason == recording.Unconfirmed {
 		text = append(text, explain(&st.publish.Record))
 	}
+	if summarized {
+		out.Outcome = view.OutcomeSummarized
+		text = append(text, "The message had too many subscribers, or its topic was too busy, for the journal to follow it to its end.")
+	} else if len(v.findings) == 0 {
+		v.add(st.withoutRecipients(known && copies == 0), "", 0)
+	}
+	slices.SortStableFunc(v.findings, func(a, b finding) int { return cmp.Compare(severity(a), severity(b)) })
 	for _, f := range v.findings {
 		text = append(text, v.sentences(f))
 		out.Outcome = cmp.Or(out.Outcome, f.outcome)
-		out.Problem, inferred = out.Problem || f.problem, inferred || f.inferred
+		out.Problem = out.Problem || f.problem && (!f.inferred || !out.Uncertain)
 	}
-	out.Outcome, out.Cause = cmp.Or(out.Outcome, view.OutcomeUnknown), strings.Join(text, " ")
-	return inferred
+	if out.Uncertain {
+		text = append(text, "This is uncertain, because "+out.Doubt+".")
+	}
+	out.Cause = strings.Join(text, " ")
 }
 
-// doubts are the reasons why records that followed a publish may not have been found.
-type doubts struct {
-	missing    []view.MissingNode
-	gaps       []nodeGap
-	unfinished bool // a search ran out of time or room
-	excluded   bool // the tenant's messages are no longer recorded
-}
-
-func (d *doubts) note(found *result) {
-	d.gaps = append(d.gaps, found.gaps...)
-	d.unfinished = d.unfinished || found.next != nil
-}
-
-// about returns a reason to doubt the records after a time, or "".
-func (d *doubts) about(at int64) string {
+// withoutRecipients is the finding for a message whose records name nobody. none means that it had no copies.
+func (st *story) withoutRecipients(none bool) finding {
+	p := &st.publish.Record
 	switch {
-	case len(d.missing) > 0:
-		return "the records of " + d.missing[0].Node + " are missing"
-	case d.unfinished:
-		return "the search did not finish: ask for fewer messages"
-	case d.excluded:
-		return "the messages of this tenant are no longer recorded"
+	case none || p.Reason == recording.NoSubscriber:
+	case p.Reason == recording.Unconfirmed:
+		return finding{view.OutcomeUnknown, "No delivery is recorded.", "", true, false}
+	default:
+		return finding{view.OutcomeUnknown, "The node accepted the message, but no delivery is recorded.", "", false, true}
 	}
-	for i := range d.gaps {
-		if g := &d.gaps[i]; g.lossy() && (g.To == 0 || g.To >= at) {
-			return "the journal of " + g.node + " has a gap after the publish"
+	text := "No subscription took the message: those that matched had just ended, were offline with QoS 0, or had No Local set."
+	for _, e := range append(slices.Clone(st.tallies), st.publish) {
+		if e.Reason == recording.NoSubscriber {
+			if text = explain(&e.Record); e.Detail != "" {
+				break
+			}
 		}
 	}
-	return ""
+	if st.retained() {
+		text += " The publish only changed the retained message."
+	}
+	return finding{view.OutcomeNoSubscriber, text, "", !st.retained(), false}
 }

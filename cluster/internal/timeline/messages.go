@@ -56,9 +56,10 @@ func (s *Service) MessageHistory(ctx context.Context, f view.HistoryFilter) (vie
 			page.gaps = append(page.gaps, g)
 		}
 	}
+	doubts.gaps = append(doubts.gaps, r.departures(ctx, c.Since.Add(-nearby))...)
+	doubts.missing, doubts.older, doubts.excluded = slices.Clone(r.missing), r.older, s.excluded(tenant)
 	out := view.MessageHistory{Messages: make([]view.MessageFate, len(stories)), Coverage: r.coverage(ctx, c, &page)}
 	s.noteExclusion(&out.Coverage, tenant)
-	doubts.missing, doubts.excluded = r.missing, s.excluded(tenant)
 	for i, st := range stories {
 		out.Messages[i] = st.fate(&doubts, s.now())
 	}
@@ -69,6 +70,9 @@ func (s *Service) MessageHistory(ctx context.Context, f view.HistoryFilter) (vie
 type story struct {
 	publish entry
 	records []entry
+	tallies []entry
+	// busy means that a summary of a busy topic may stand for some records of the message.
+	busy bool
 	// twins counts the other publishes on the page that have the same message ID.
 	twins int
 }
@@ -105,6 +109,7 @@ func (r *request) follow(ctx context.Context, q question, stories []*story) (d d
 		}
 	}
 	q.Query.Descending, q.Query.Kinds = false, journal.MessageKinds&^journal.KindsOf(journal.Published)
+	q.Tallies = true
 	for _, window := range [][2]time.Time{{first.Add(-nearby), last.Add(nearby)}, {last.Add(nearby), {}}} {
 		q.Query.Since, q.Query.Until, q.IDs = window[0], window[1], idsOf(open)
 		found := r.collect(ctx, q, maxFollowers)
@@ -114,7 +119,7 @@ func (r *request) follow(ctx context.Context, q question, stories []*story) (d d
 			return d
 		}
 	}
-	r.followQueues(ctx, q.Query.Tenant, first, open, &d)
+	r.followQueues(ctx, q.Query.Tenant, first.Add(-nearby), open, &d)
 	return d
 }
 
@@ -135,13 +140,47 @@ func attach(stories []*story, found []entry) {
 	}
 	for i := range found {
 		e := &found[i]
-		for _, st := range byID[e.ID] {
+		candidates := byID[e.ID]
+		if e.ID == 0 {
+			candidates = stories
+		}
+		for _, st := range candidates {
 			// An ID contains only a short hash, so two messages of the same millisecond can share it.
 			if e.Topic == st.publish.Topic && e.Publisher == st.publish.Publisher {
-				st.records = append(st.records, *e)
+				st.add(e)
 			}
 		}
 	}
+}
+
+func (st *story) add(e *entry) {
+	switch {
+	case e.ID == 0: // the summaries of older versions do not say which second they cover
+		st.busy = st.busy || e.Second == recording.PublishedAt(st.publish.ID).Unix() || e.Second == 0 && st.mayPrecede(e.node, e.At)
+	case journal.TallyKinds.Has(e.Kind):
+		st.tallies = append(st.tallies, *e)
+	default:
+		st.records = append(st.records, *e)
+	}
+}
+
+// mayPrecede reports whether the message may have been published before a time on a node's clock.
+func (st *story) mayPrecede(node string, at int64) bool {
+	published := min(st.publish.At, recording.PublishedAt(st.publish.ID).UnixNano())
+	if node != st.publish.node {
+		published -= int64(nearby)
+	}
+	return published <= at
+}
+
+// mayHaveLost reports whether a loss of unidentified messages from a queue may include this message.
+func (st *story) mayHaveLost(loss *entry) bool {
+	for i := range st.records {
+		if e := &st.records[i]; e.Kind == journal.Queued && e.Client == loss.Client && e.node == loss.node {
+			return e.At <= loss.At+int64(time.Millisecond) // the journal may advance a time stamp to keep it unique
+		}
+	}
+	return st.mayPrecede(loss.node, loss.At)
 }
 
 // maxQueues limits the client IDs in one question.
@@ -153,14 +192,14 @@ func (r *request) followQueues(ctx context.Context, tenant *string, since time.T
 	waiting := map[string][]*story{}
 	q := question{Query: journal.Query{Tenant: tenant, Since: since, Kinds: journal.KindsOf(journal.Dropped, journal.Expired)}}
 	for _, st := range open {
-		for _, sub := range st.subscribers() {
-			if sub.settled() {
+		for _, sub := range st.recipients() {
+			if sub.served() || sub.lost != nil {
 				continue
 			}
-			if waiting[sub.client] == nil {
-				q.Queues = append(q.Queues, sub.client)
+			if waiting[sub.name] == nil {
+				q.Queues = append(q.Queues, sub.name)
 			}
-			waiting[sub.client] = append(waiting[sub.client], st)
+			waiting[sub.name] = append(waiting[sub.name], st)
 		}
 	}
 	switch {
@@ -176,10 +215,11 @@ func (r *request) followQueues(ctx context.Context, tenant *string, since time.T
 	d.unfinished = d.unfinished || found.next != nil
 	for _, e := range found.entries {
 		waiting[e.Client] = slices.DeleteFunc(waiting[e.Client], func(st *story) bool {
-			if e.At >= st.publish.At {
+			lost := st.mayHaveLost(&e)
+			if lost {
 				st.records = append(st.records, e) // the first such record is enough
 			}
-			return e.At >= st.publish.At
+			return lost
 		})
 	}
 }

@@ -57,6 +57,7 @@ type request struct {
 	*Service
 	nodes   []string
 	missing []view.MissingNode
+	older   string // a node that answered, but writes no tallies
 }
 
 func (s *Service) newRequest() *request {
@@ -98,6 +99,9 @@ func (r *request) search(ctx context.Context, q question, after position) result
 		}
 		answered = append(answered, node)
 		page := &pages[i]
+		if !page.Tallied {
+			r.older = node
+		}
 		for k := range page.Records {
 			all.entries = append(all.entries, entry{page.Records[k], node})
 		}

@@ -33,6 +33,9 @@ type member struct{ id, absent string }
 
 // Service queries the journals of all nodes, and answers their queries of this node's journal.
 type Service struct {
+	// Flush writes the summaries that the node has not added to its journal yet. Set it before Register.
+	Flush func()
+
 	nodeID   string
 	journal  *journal.Journal
 	recent   Recent
@@ -60,7 +63,7 @@ func New(peers *ask.Peers, groups *group.Set, recent Recent) *Service {
 
 func newService(nodeID string, j *journal.Journal) *Service {
 	return &Service{
-		nodeID: nodeID, journal: j, requests: make(semaphore, maxRequests),
+		Flush: func() {}, nodeID: nodeID, journal: j, requests: make(semaphore, maxRequests),
 		tenantRequests: make(semaphore, maxRequests/2), searches: make(semaphore, maxSearches),
 	}
 }

@@ -30,7 +30,7 @@ func newRig(t *testing.T) *rig {
 	t.Helper()
 	r := &rig{nodes: map[string]*Service{}}
 	for _, id := range []string{"n1", "n2", "n3"} {
-		j := journal.Open(journal.Config{Dir: t.TempDir()})
+		j := journal.Open(journal.Config{Dir: t.TempDir(), NewNode: true})
 		t.Cleanup(j.Close)
 		r.nodes[id] = newService(id, j)
 	}

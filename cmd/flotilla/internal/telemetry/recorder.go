@@ -166,7 +166,11 @@ func (s *publishSpan) End(o *session.Outcome) {
 	case o.Code.Failed():
 		fail(s.span, "refused", cmp.Or(o.Reason, o.Code.String()))
 	case o.Code == mqtt.NoMatchingSubscribers:
-		s.span.SetAttributes(attrOutcome.String("no_subscribers"))
+		outcome := "no_subscribers"
+		if o.Offline {
+			outcome = "subscribers_offline"
+		}
+		s.span.SetAttributes(attrOutcome.String(outcome))
 		if routed = cmp.Or(routed, &now); !s.retained {
 			routed = nil // nothing was stored
 		}
