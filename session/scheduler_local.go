@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -143,6 +144,7 @@ func wholeSeconds(left time.Duration) uint32 {
 func cloneMessage(m *command.Message) *command.Message {
 	n := *m
 	n.Topic, n.Payload, n.Props = bytes.Clone(m.Topic), bytes.Clone(m.Payload), bytes.Clone(m.Props)
+	n.Publisher, n.Username = strings.Clone(m.Publisher), strings.Clone(m.Username) // they may be part of a forwarded frame
 	return &n
 }
 
