@@ -162,16 +162,7 @@ func (c *Conn) restore(ctx context.Context, at *Attached, rights *enforced) erro
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.review.passed = rights
-	for i := range at.Replays {
-		r := &at.Replays[i]
-		if c.filters.Has(r.Sub.Filter) { // else it is denied
-			queued, ok := at.QueuedByFilter[r.Sub.Filter]
-			if !ok {
-				queued = at.Queued
-			}
-			c.scheduler.retained.add(&replay{sub: r.Sub, after: r.After, inbox: true, queued: queued})
-		}
-	}
+	c.scheduler.resumeReplaysLocked(at, &c.filters)
 	return nil
 }
 

@@ -95,19 +95,6 @@ func (sc *scheduler) replayBudget(packets []*mqtt.Subscribe) *replayBudget {
 	return b
 }
 
-// reserveReplay subtracts the replay of a subscription from a budget. It returns false if it does not fit.
-func (c *Conn) reserveReplay(b *replayBudget, sub *command.Subscription) bool {
-	if !c.params.durable || b.counted[sub.Filter] || !startsReplay(sub, c.filters.Has(sub.Filter)) {
-		return true
-	}
-	if pendingBytes(sub.Filter) > b.bytes {
-		return false
-	}
-	b.bytes -= pendingBytes(sub.Filter)
-	b.counted[sub.Filter] = true
-	return true
-}
-
 func (r *replay) kind() int {
 	switch {
 	case r.paged:

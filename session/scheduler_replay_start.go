@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session/filterset"
 )
 
 // HorizonStore is an Inbox that can store the horizon of a session's replays while its client is connected.
@@ -181,6 +182,28 @@ func (sc *scheduler) subscribed(subs []command.Subscription, granted []Granted) 
 		fresh = append(fresh, r)
 	}
 	return fresh
+}
+
+// resumeReplaysLocked continues the replays of an earlier connection, for the filters that are still allowed.
+func (sc *scheduler) resumeReplaysLocked(at *Attached, allowed *filterset.Set) {
+	for i := range at.Replays {
+		if r := &at.Replays[i]; allowed.Has(r.Sub.Filter) {
+			queued, ok := at.QueuedByFilter[r.Sub.Filter]
+			if !ok {
+				queued = at.Queued
+			}
+			sc.retained.add(&replay{sub: r.Sub, after: r.After, inbox: true, queued: queued})
+		}
+	}
+}
+
+// unsubscribed ends the replays of filters.
+func (sc *scheduler) unsubscribed(filters []string) {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	for _, f := range filters {
+		sc.retained.remove(f)
+	}
 }
 
 // releaseReplays passes held replays to the pump.

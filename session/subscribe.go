@@ -375,11 +375,7 @@ func (c *Conn) unsubscribe(filters []string, at []int, codes []mqtt.ReasonCode) 
 		c.life.close(causeOfError(err, "UNSUBSCRIBE could not be committed"))
 		return false
 	}
-	c.mu.Lock()
-	for _, f := range filters {
-		c.scheduler.retained.remove(f)
-	}
-	c.mu.Unlock()
+	c.scheduler.unsubscribed(filters)
 	for i, f := range filters {
 		codes[at[i]] = mqtt.ReasonCode(res[i])
 		if codes[at[i]] == mqtt.Success {
@@ -397,4 +393,17 @@ func subscriptionIDs(s *command.Subscription) []uint32 {
 		return nil
 	}
 	return []uint32{s.ID}
+}
+
+// reserveReplay subtracts the replay of a subscription from a budget. It returns false if it does not fit.
+func (c *Conn) reserveReplay(b *replayBudget, sub *command.Subscription) bool {
+	if !c.params.durable || b.counted[sub.Filter] || !startsReplay(sub, c.filters.Has(sub.Filter)) {
+		return true
+	}
+	if pendingBytes(sub.Filter) > b.bytes {
+		return false
+	}
+	b.bytes -= pendingBytes(sub.Filter)
+	b.counted[sub.Filter] = true
+	return true
 }
