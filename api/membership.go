@@ -91,6 +91,7 @@ func (s *Server) memberRoutes(a huma.API) {
 	answer(s, a, verb("transfer-group", http.MethodPost, "/groups/{id}/transfer", "Transfer the leadership "+
 		"of a Raft group"),
 		func(ctx context.Context, in *groupTransfer) (Done, error) {
+			aboutBody(ctx, "", in.Body)
 			return Done{}, s.opt.Node.TransferLeader(ctx, in.ID, in.Body.To)
 		})
 	answer(s, a, operation("list-operations", "/operations", "List long-running operations, newest first"),
@@ -159,6 +160,7 @@ type poolTokens interface {
 }
 
 func (s *Server) createToken(ctx context.Context, in *tokenInput) (view.JoinToken, error) {
+	aboutBody(ctx, "", in.Body)
 	ttl := time.Duration(in.Body.TTLSeconds) * time.Second
 	pools, supported := s.opt.Node.(poolTokens)
 	switch {

@@ -82,6 +82,7 @@ func (s *Server) observeRoutes(a huma.API) {
 		if name == rootLogger {
 			name = ""
 		}
+		aboutBody(ctx, "", in.Body)
 		all, err := n.SetLogger(ctx, in.Node, name, in.Body.Level)
 		return view.List[view.Logger]{Items: filled(all), Meta: view.Meta{Limit: len(all)}}, err
 	})
@@ -110,6 +111,7 @@ func (s *Server) observeRoutes(a huma.API) {
 				return view.Operation{}, fmt.Errorf("reason_code %d is not a DISCONNECT reason code: use 128 "+
 					"to 162: %w", c, view.ErrInvalid)
 			}
+			aboutBody(ctx, "", in.Body)
 			return n.KickClients(ctx, in.Body, in.DryRun)
 		})
 }
