@@ -5,6 +5,7 @@ import { tenant } from "./address.js";
 import { get, list, may, path, send } from "./api.js";
 import { h } from "./dom.js";
 import { command, moment, words } from "./format.js";
+import { cleanSessions, disallowed, sharedMessages, userCounts } from "./impact.js";
 import { searchable } from "./lists.js";
 import { live } from "./live.js";
 import { card, facts, filtered, heading, joined, name, note, row, said, state, table } from "./parts.js";
@@ -34,7 +35,8 @@ function changeUser(u) {
   });
   return action("admin", "Change", {
     title: ["Change the user ", name(u.name), "?"],
-    text: "A disabled user loses all permissions but keeps its sessions. A new password disconnects no clients.",
+    text: "A new password disconnects no clients. Disabling the user disconnects them all." + cleanSessions +
+      " A change of groups deletes the subscriptions and queued messages that are no longer allowed.",
     fields: [
       groupsField(u.groups.join(", ")),
       ["State", { name: "state", value: u.state, options: ["active", "disabled"] }],
@@ -48,7 +50,9 @@ function changeUser(u) {
 
 const removeUser = u => action("admin", "Remove", {
   title: ["Remove the user ", name(u.name), "?"], danger: true,
-  text: "This disconnects its clients and deletes its sessions with all queued messages.",
+  text: "This permanently deletes the user and its sessions with all queued and unacknowledged messages. " +
+    "Its clients are disconnected without their wills. Retained messages and ACL rules are kept." + sharedMessages,
+  counts: () => userCounts(u.name),
   command: () => command("user rm", [u.name], { tenant: tenant() }),
   run: () => send("DELETE", path`users/${u.name}`),
   done: "User removed.",
@@ -84,7 +88,8 @@ function addRule(now) {
   const effects = ["allow", "deny"].flatMap(e => ["all", "publish", "subscribe"].map(what => `${e} ${what}`));
   return action("admin", "Add a rule", {
     title: "Add a rule?",
-    text: "The rule applies immediately, even to connected clients. Without users or groups it applies to all.",
+    text: "The rule applies immediately, even to connected clients. Without users or groups it applies to all." +
+      disallowed,
     fields: [
       ["Effect", { name: "effect", options: effects }],
       ["Topic filters, one per line", { name: "topics", tag: "textarea", required: true }],
@@ -105,7 +110,7 @@ function addRule(now) {
 
 const changeDefault = now => action("admin", "Change the default", {
   title: "Change the default?",
-  text: "The default action applies when no rule matches. A change also affects connected clients.",
+  text: "The default action applies when no rule matches. A change also affects connected clients." + disallowed,
   fields: [defaultField(now.default)],
   command: v => command("acl apply", [], { ...v, tenant: tenant() }),
   run: v => send("PATCH", "acls", {}, v),
@@ -114,7 +119,7 @@ const changeDefault = now => action("admin", "Change the default", {
 
 const removeRule = r => action("admin", "Remove", {
   title: `Remove rule ${r.id}?`, danger: true,
-  text: ["Later rules or the default action will then decide access to ", names(r.topics), "."],
+  text: ["Later rules or the default action will then decide access to ", names(r.topics), ".", disallowed],
   command: () => command("acl rm", [String(r.id)], { tenant: tenant() }),
   run: () => send("DELETE", path`acls/${r.id}`),
   done: "Rule removed.",

@@ -2,6 +2,7 @@
 
 import { may } from "./api.js";
 import { byID, fill, h } from "./dom.js";
+import { showCounts } from "./impact.js";
 import { loadAll } from "./live.js";
 import { field, note, problem, soft, valuesOf } from "./parts.js";
 
@@ -9,6 +10,7 @@ import { field, note, problem, soft, valuesOf } from "./parts.js";
  * A button for those who have the role, and nothing for the others. The question has:
  *   title, text      what is asked, and what follows from it
  *   danger           it cannot be undone
+ *   counts()         promises of how much it affects, by label
  *   fields           [label, attributes] of what is to be typed
  *   check()          a dry run; it returns what to show, or throws the refusal of a guard
  *   command(values)  the command line
@@ -27,7 +29,7 @@ async function ask(label, q) {
   const title = h("h2", { id: "question" }, [q.title]);
   const oninput = () => fill(line, q.command(valuesOf(form)));
   const form = h("form.stack", { oninput, onsubmit }, title, h("p", [q.text]),
-    q.fields?.map(f => field(...f)), outcome,
+    q.counts && showCounts(q.counts()), q.fields?.map(f => field(...f)), outcome,
     h("div", soft("Equivalent command"), line), h("div.row.end", no, yes));
   const dialog = h("dialog", { "aria-labelledby": "question", onclose: () => dialog.remove() }, form);
 

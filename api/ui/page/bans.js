@@ -4,6 +4,7 @@ import { action } from "./action.js";
 import { tenant } from "./address.js";
 import { may, path, send } from "./api.js";
 import { command, moment } from "./format.js";
+import { cleanSessions, connectionCounts } from "./impact.js";
 import { paged } from "./lists.js";
 import { card, heading, name } from "./parts.js";
 
@@ -11,9 +12,10 @@ import { card, heading, name } from "./parts.js";
 export const ban = (label, subject) => action("admin", label, {
   title: subject ? ["Ban ", name(subject), "?"] : "Add a ban?",
   text: [
-    "Matching clients are disconnected without their wills and cannot log in. Their sessions are kept.",
+    "Matching clients are disconnected without their wills and cannot log in.", cleanSessions,
     !subject && " A network ban in the default tenant applies to all tenants.",
   ],
+  counts: subject?.startsWith("client:") && (() => connectionCounts(subject.replace("client:", "client_id="))),
   fields: [
     ...subject ? [] : [["Subject: client:ID, user:NAME or addr:NETWORK", { name: "who", required: true }]],
     ["Duration in hours", { name: "hours", type: "number", min: 1, placeholder: "permanent" }],

@@ -3,11 +3,13 @@
 import { action } from "./action.js";
 import { tenant } from "./address.js";
 import { get, may, path, send } from "./api.js";
+import { auditedRead } from "./audit.js";
 import { ban } from "./bans.js";
 import { clientState, counters } from "./counters.js";
 import { h } from "./dom.js";
 import { recent } from "./events.js";
 import { clientProtocol, command, count, duration, moment, none, number, since, size } from "./format.js";
+import { sessionCounts, sharedMessages } from "./impact.js";
 import { paged, subscriptionColumns } from "./lists.js";
 import { live } from "./live.js";
 import { addSubscription, purge, removeSubscription } from "./manage.js";
@@ -23,21 +25,21 @@ const never = 2 ** 32 - 1, inboxShown = 10;
 const disconnect = (id, session) => action("operator", "Disconnect", {
   title: ["Disconnect ", name(id), "?"],
   text: [
-    session?.durable ? "Its session and queue are kept. " : "Its clean session is discarded. ",
+    session?.expiry_s ? "Its session and queue are kept. "
+      : `A clean session is deleted with its subscriptions and undelivered messages.${sharedMessages} `,
     session?.will && "This triggers its will. ", "The client may reconnect immediately.",
   ],
+  counts: !session?.expiry_s && (() => sessionCounts(id)),
   command: () => command("client kick", [id], { tenant: tenant() }),
   run: () => send("DELETE", path`clients/${id}`),
   done: "Client disconnected.",
 });
 
-const endSession = (id, session) => action("operator", "Delete session", {
+const endSession = id => action("operator", "Delete session", {
   title: ["Delete the session of ", name(id), "?"], danger: true,
-  text: [
-    `This permanently deletes ${count(session.subscriptions, "subscription")} and `,
-    `${count(session.inbox_depth, "queued message")}. `,
-    session.connected && "The client will be disconnected.",
-  ],
+  text: "This permanently deletes the session with its subscriptions and all queued and unacknowledged messages. " +
+    "The client is disconnected, and a pending will is published. Retained messages are kept." + sharedMessages,
+  counts: () => sessionCounts(id),
   command: () => command("session rm", [id], { tenant: tenant() }),
   run: () => send("DELETE", path`sessions/${id}`),
   done: "Session deleted.",
@@ -104,21 +106,19 @@ async function diagnose(id, topic) {
     bullets(doubts));
 }
 
-/** Shows the head of an inbox. Payloads may be large, so they are read again only after a change. */
+/** Shows the length of a session queue, and its oldest messages on request. */
 function inbox(id) {
-  let seen, items;
-  return async ({ session: s, room }) => {
-    if (!s) return soft("There is no session, or its shard is unavailable.");
-    if (!s.inbox_depth) return soft("The queue is empty.");
-    const now = String([s.inbox_depth, s.oldest_message_at, s.connected, room]);
-    if (now !== seen) ({ items } = await get(path`sessions/${id}/inbox`, { limit: inboxShown }));
-    seen = now;
-    return [table(items, [
+  const oldest = auditedRead("Show messages", path`sessions/${id}/inbox`, { limit: inboxShown }, ({ items }) => [
+    table(items, [
       ["Topic", m => topicLink(m.topic)], ["Payload", m => payload64(m.payload_base64, 120)],
       ["State", m => m.state, "tight"], ["Size", m => size(m.payload_bytes), "n minor"],
       ["Published", m => moment(m.published_at), "n minor"],
-    ]), s.inbox_depth > items.length && soft(`The oldest ${items.length} of ${number(s.inbox_depth)}.`),
-    row(purge(id, s.inbox_depth))];
+    ]), soft(`The oldest ${count(items.length, "message")}.`),
+  ]);
+  return ({ session: s }) => {
+    if (!s) return soft("There is no session, or its shard is unavailable.");
+    if (!s.inbox_depth) return soft("The queue is empty.");
+    return [h("div.heading", h("p", count(s.inbox_depth, "queued message")), purge(id)), oldest()];
   };
 }
 
@@ -128,7 +128,7 @@ export function client({ id, cursor }) {
   return [
     heading(["Client ", name(id, 128)], explained(e => row(clientState(e.client),
       e.client && disconnect(id, e.session), ban("Ban", "client:" + id),
-      e.session && endSession(id, e.session)))),
+      e.session && endSession(id)))),
     explained(summary),
     columns(
       card("Subscriptions", paged("subscriptions", { client: id, cursor },

@@ -5,7 +5,8 @@ import { changed, tenant, to } from "./address.js";
 import { get, list, path, send } from "./api.js";
 import { slowMembers } from "./counters.js";
 import { h } from "./dom.js";
-import { command, count, duration, moment, none, number, size } from "./format.js";
+import { command, duration, moment, none, number, size } from "./format.js";
+import { shareCounts } from "./impact.js";
 import { live } from "./live.js";
 import {
   card, clientLink, facts, figures, filtered, heading, link, name, nodeLink, note, soft, state, table,
@@ -17,7 +18,7 @@ const pageSize = 50;
 const before = new Map();
 
 /** One page of a list. A search is costly, so it is not repeated by the clock. */
-export function paged(route, query, cols, { searching, empty } = {}) {
+export function paged(route, query, cols, { searching, empty, warn } = {}) {
   const { cursor = "" } = query, address = location.hash;
   const step = (text, at) => h("a", { href: changed({ cursor: at }) }, text);
   const read = at => list(route, { ...query, cursor: at, limit: pageSize });
@@ -30,7 +31,7 @@ export function paged(route, query, cols, { searching, empty } = {}) {
     if (next) before.set(route + next, cursor);
     return [
       page.stale && note("warn", "Part of the cluster is unreachable. This list may be stale or incomplete."),
-      unanswered(page.missing),
+      unanswered(page.missing), warn?.(page),
       table(items, cols, searching ? "No matches." : empty),
       (cursor || next) && h("div.heading",
         soft(number(items.length), all > items.length ? ` of about ${number(all)}` : " on this page"),
@@ -67,7 +68,8 @@ export const shares = () => [
 
 const dropQueue = s => action("operator", "Delete queue", {
   title: ["Delete the queue of ", name(s.name), "?"], danger: true,
-  text: `This permanently deletes the shared subscription and ${count(s.queue, "queued message")}.`,
+  text: "This permanently deletes the shared subscription and its queue.",
+  counts: () => shareCounts(s),
   command: () => command("share rm", [s.name], { filter: s.filter, tenant: tenant() }),
   async run() {
     const answer = await send("DELETE", path`shares/${s.name}`, { filter: s.filter });

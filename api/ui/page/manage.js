@@ -4,6 +4,7 @@ import { action } from "./action.js";
 import { tenant } from "./address.js";
 import { path, send } from "./api.js";
 import { command, count } from "./format.js";
+import { lastMember, memberCounts, queueCounts } from "./impact.js";
 import { name } from "./parts.js";
 
 /** @typedef {{filter?: string, qos?: string}} Values the fields of the dialog */
@@ -27,12 +28,15 @@ export const addSubscription = id => action("operator", "Add subscription", {
 });
 
 /**
- * @param {{client_id: string, filter: string}} subscription
+ * @param {{client_id: string, filter: string, share: string}} subscription
  * @returns {Element | false}
  */
-export const removeSubscription = ({ client_id: id, filter }) => action("operator", "Remove", {
+export const removeSubscription = ({ client_id: id, filter, share }) => action("operator", "Remove", {
   title: ["Unsubscribe ", name(id), " from ", name(filter), "?"],
-  text: "The client is not notified, and may subscribe again. Messages that are already queued stay.",
+  text: "This deletes one subscription. The client is not notified, and may subscribe again. " + (share
+    ? "It keeps the messages that it may already have been sent." + lastMember
+    : "Messages that are already queued are kept."),
+  danger: Boolean(share), counts: share && (() => memberCounts(id, share, filter)),
   command: () => command("subscription rm", [id, filter], { tenant: tenant() }),
   run: () => send("DELETE", path`sessions/${id}/subscriptions`, { filter }),
   done: "Subscription removed.",
@@ -40,17 +44,20 @@ export const removeSubscription = ({ client_id: id, filter }) => action("operato
 
 /**
  * @param {string} id a client ID
- * @param {number} queued how many messages its session queue has
  * @returns {Element | false}
  */
-export function purge(id, queued) {
+export function purge(id) {
   const question = {
     title: ["Purge the queue of ", name(id), "?"], danger: true,
-    text: `This permanently deletes up to ${count(queued, "queued message")}, including any sent but not acknowledged.`,
+    text: "This permanently deletes the queued messages, including those that were sent but not acknowledged. " +
+      "Messages of shared subscriptions, QoS 2 handshakes and in-flight payloads of 512 KiB or more remain. " +
+      "The session, its subscriptions and its connection are kept.",
+    counts: () => queueCounts(id),
     command: () => command("session purge", [id], { tenant: tenant() }),
     async run() {
       const answer = await send("DELETE", path`sessions/${id}/inbox`);
-      question.done = `Purged ${count(answer.purged, "message")}; ${answer.remaining} left in the queue.`;
+      question.done = `Purged ${count(answer.purged, "message")}; ${answer.remaining} left in the queue.` +
+        (answer.more ? " The purge timed out. Repeat it to delete the rest." : "");
       return answer;
     },
     done: "",

@@ -5,6 +5,7 @@ import { get, list, may, path, send } from "./api.js";
 import { h } from "./dom.js";
 import { latest } from "./events.js";
 import { command, count, moment, none, number, since, size } from "./format.js";
+import { cleanSessions, nodeCounts } from "./impact.js";
 import { answers, groupTable, stateOf } from "./health.js";
 import { live } from "./live.js";
 import {
@@ -24,8 +25,9 @@ const guarded = (method, route) => ({
 
 const drain = n => action("operator", "Drain", {
   title: ["Drain ", name(n.id), "?"],
-  text: `The node disconnects ${count(n.clients, "client")} and transfers its Raft leaderships. ` +
-    "It keeps its replicas and accepts no clients until you undrain it.",
+  text: "The node disconnects its clients and transfers its Raft leaderships. " +
+    "It keeps its replicas and accepts no clients until you undrain it." + cleanSessions,
+  counts: () => nodeCounts(n.id),
   fields: [["Clients per second",
     { name: "rate", type: "number", min: 1, placeholder: "the node's drain.rate" }]],
   command: ({ rate }) => command("node drain", [n.id], { rate, wait: true }),
@@ -43,7 +45,8 @@ const undrain = n => action("operator", "Undrain", {
 
 const remove = n => action("admin", "Remove", {
   title: ["Remove ", name(n.id), " permanently?"], danger: true,
-  text: "This disconnects its clients and moves its replicas. Its data directory can never rejoin.",
+  text: "This disconnects its clients and moves its replicas. Its data directory can never rejoin." + cleanSessions,
+  counts: () => nodeCounts(n.id),
   command: () => command("node remove", [n.id], { wait: true }),
   ...guarded("DELETE", path`nodes/${n.id}`),
   done: "Removal started.",

@@ -4,6 +4,7 @@ import { rules, users } from "./access.js";
 import { announce } from "./action.js";
 import { here, to } from "./address.js";
 import { caller, get, greet, key, learn, may, setKey } from "./api.js";
+import { audit } from "./audit.js";
 import { bans } from "./bans.js";
 import { capacity } from "./capacity.js";
 import { client } from "./client.js";
@@ -19,6 +20,7 @@ import { badge, card, field, heading, name, note, problem, soft, valuesOf } from
 import { settings } from "./settings.js";
 import { clients, sessions } from "./sorted.js";
 import { chooser, oneTenant, tenants } from "./tenants.js";
+import { messageHistory } from "./timeline.js";
 import { retained, topics } from "./topics.js";
 import { endTryout, tryout } from "./tryout.js";
 
@@ -37,12 +39,14 @@ function pages() {
     ["Messaging", "shares", shares, "Shared subscriptions"], ["Messaging", "share", share, ""],
     ["Messaging", "topics", topics, "Topics"],
     ["Messaging", "retained", retained, "Retained"],
+    ["Messaging", "history", messageHistory, "Message history"],
     [wide ? "Cluster" : "Messaging", "events", events, "Events"],
     ["Messaging", "try", tryout, "MQTT client", may("operator")],
     ["Access", "users", users, "Users"],
     ["Access", "rules", rules, "ACL"],
     ["Access", "bans", bans, "Bans"],
     ["Access", "tenants", tenants, "Tenants"], ["Access", "tenant", oneTenant, ""],
+    ["Access", "audit", audit, "Audit log", wide && may("admin")],
   ].flatMap(([section, id, build, title, allowed = true]) => allowed ? { section, id, build, title } : []);
 }
 

@@ -4,6 +4,7 @@ import { action } from "./action.js";
 import { here, tenant, to } from "./address.js";
 import { caller, get, path, send } from "./api.js";
 import { command, count, none, number, size, words } from "./format.js";
+import { cleanSessions, connectionCounts, tenantCounts } from "./impact.js";
 import { paged } from "./lists.js";
 import { live } from "./live.js";
 import { card, facts, field, heading, joined, link, name, row, state, table } from "./parts.js";
@@ -64,7 +65,9 @@ const setRouteKey = t => clusterAction("Change route key", {
 
 const suspend = t => clusterAction("Suspend", {
   title: ["Suspend ", name(t.name), "?"],
-  text: `This disconnects ${count(t.usage.connections, "client")} and blocks logins. No data is deleted.`,
+  text: "This disconnects its clients, triggers their wills and blocks logins." + cleanSessions +
+    " Sessions and messages continue to expire.",
+  counts: () => connectionCounts("connected=true", { tenant: t.name }),
   command: () => command("tenant suspend", [t.name]),
   run: () => patch(t, { suspended: true }),
   done: "Tenant suspended.",
@@ -80,8 +83,9 @@ const resume = t => clusterAction("Resume", {
 
 const remove = t => clusterAction("Remove", {
   title: ["Remove ", name(t.name), " and all its data?"], danger: true,
-  text: `This deletes its users and ACL rules, ${count(t.usage.sessions, "session")} and ` +
-    `${count(t.usage.retained, "retained message")}. Only a backup can restore them.`,
+  text: "This deletes its users, API keys, ACL rules, bans, predefined topics, sessions and messages. " +
+    "Its clients are disconnected without their wills. Only a backup can restore the data.",
+  counts: () => tenantCounts(t.name),
   fields: [["Type the tenant's name", { name: "again", required: true }]],
   command: () => command("tenant rm", [t.name]),
   async run({ again }) {

@@ -3,13 +3,14 @@
 import { action } from "./action.js";
 import { tenant, to } from "./address.js";
 import { get, list, may, path, send } from "./api.js";
+import { auditedRead } from "./audit.js";
 import { fill, h } from "./dom.js";
 import { command, moment, number, size } from "./format.js";
 import { paged, subscriptionColumns } from "./lists.js";
 import { live } from "./live.js";
 import {
-  bullets, card, facts, filtered, heading, joined, name, nodeLink, note, payload64, problem, row, said, soft,
-  table, topicLink,
+  bullets, card, facts, filtered, heading, joined, link, name, nodeLink, note, payload64, problem, row, said,
+  soft, table, topicLink,
 } from "./parts.js";
 
 /** Fills a list with one level of the tree. A branch is read whenever it is opened. */
@@ -47,7 +48,8 @@ async function level(ul, prefix, choose, cursor) {
 
 const deleteRetained = (topic, tree) => action("operator", "Delete", {
   title: ["Delete the retained message of ", name(topic), "?"], danger: true,
-  text: "New subscribers receive no retained message for this topic until a client publishes another.",
+  text: "This permanently deletes one retained message. Copies that are already queued for a session are kept. " +
+    "Current subscribers receive an empty message.",
   command: () => command("retained rm", [topic], { tenant: tenant() }),
   async run() {
     const answer = await send("DELETE", "retained", { filter: topic });
@@ -57,21 +59,25 @@ const deleteRetained = (topic, tree) => action("operator", "Delete", {
   done: "Retained message deleted.",
 });
 
-async function kept(m, tree) {
-  const whole = may("operator") && m.payload_bytes <= 1 << 20 && await get(path`retained/${m.topic}`);
+/** @type {(topic: string) => () => unknown} */
+const retainedPayload = topic => auditedRead("Show payload", path`retained/${topic}`, {}, whole => [
+  whole.properties && facts({ "Properties": name(JSON.stringify(whole.properties), 600) }),
+  h("div.block", { tabindex: 0 }, payload64(whole.payload_base64, 8192)),
+]);
+
+function kept(m, tree, payload) {
   return [
     facts({
       "Size": size(m.payload_bytes), "QoS": m.qos, "Stored": moment(m.stored_at),
       "Expires": m.expires_at ? moment(m.expires_at) : "never",
-      "Properties": whole.properties && name(JSON.stringify(whole.properties), 600),
     }),
-    whole ? h("div.block", { tabindex: 0 }, payload64(whole.payload_base64, 8192))
+    may("operator") && m.payload_bytes <= 1 << 20 ? payload()
       : soft("Payloads of up to 1 MiB are shown to operators."),
     row(deleteRetained(m.topic, tree)),
   ];
 }
 
-async function explain(topic, user, tree) {
+async function explain(topic, user, tree, payload) {
   if (/[+#]/.test(topic)) return note("warn", "This is a filter. A topic cannot contain + or #.");
   const e = await get(path`explain/topic/${topic}`, { user });
   return [
@@ -92,7 +98,7 @@ async function explain(topic, user, tree) {
       ["Full queues", s => number(s.full), "n"],
     ]),
     h("h3", "Retained message"),
-    e.retained ? await kept(e.retained, tree) : soft("None."),
+    e.retained ? kept(e.retained, tree, payload) : soft("None."),
   ];
 }
 
@@ -100,7 +106,8 @@ export function topics() {
   const tree = h("ul.tree");
   const [form, result] = filtered([["Topic", { name: "topic" }], ["As user (optional)", { name: "user" }]],
     ({ topic, user, cursor }) => !topic ? soft("Type a topic, or choose one in the tree.") : [
-      live(() => explain(topic, user, tree), 5),
+      h("p", link("history", { topic }, "Message history of this topic")),
+      live(explain.bind(null, topic, user, tree, retainedPayload(topic)), 5),
       h("h3", "Subscribers"),
       paged("subscriptions", { match: topic, cursor }, subscriptionColumns, { searching: true }),
     ]);

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { after } from "node:test";
 import axe from "axe-core";
 import {
-  api, card, confirm, dialog, follow, job, open, page, paste, press, rowOf, sees, type, until,
+  api, card, confirm, counted, dialog, follow, job, open, page, paste, press, rowOf, sees, type, until,
 } from "./operator.js";
 import { browser, scene, settled } from "./scene.js";
 
@@ -52,12 +52,32 @@ job("follow the messages of a client that has no session", async () => {
   await inspect("timeline");
   await choose("Show", "Published messages");
   await sees("no subscriber", rowOf("nobody/odd<img"));
-  await sees(/^acknowledged$/, rowOf("readings/1"));
+  await sees(/^acknowledged( \(uncertain\))?$/, rowOf("readings/1"));
   await timeline.locator("tr", { hasText: "readings/1" }).locator("summary").click();
   await sees("billing-1", timeline.locator("li"));
   await inspect("outcomes", { audit: true });
   await type("Until", "2020-01-01T03:30", timeline);
   await sees("Nothing was recorded.", timeline);
+});
+
+job("follow the messages of a topic", async () => {
+  await open("topics", { topic: "plant/1/state" });
+  await follow("Message history of this topic");
+  await sees("plant-gateway", rowOf("plant/1/state"));
+  await type("Topic or filter", "plant/#");
+  await rowOf("plant/4/temperature").locator("summary").click();
+  await sees("archive", rowOf("plant/4/temperature").locator("li"));
+  await inspect("history");
+});
+
+job("an uncertain or summarized outcome is not green", async () => {
+  const real = await api("history/messages?topic=readings/1");
+  const messages = [{}, { uncertain: true }, { outcome: "summarized" }, { outcome: "dropped", problem: true, uncertain: true }]
+    .map(fate => ({ ...real.messages[0], outcome: "acknowledged", problem: false, uncertain: false, ...fate }));
+  await page.route(/history\/messages/, route => route.fulfill({ json: { ...real, messages } }));
+  await open("history", { topic: "readings/1" }).finally(() => page.unrouteAll());
+  assert.deepEqual(await page.locator("main .badge").evaluateAll(all => all.map(b => `${b.classList[1]} ${b.textContent}`)),
+    ["good acknowledged", "plain acknowledged (uncertain)", "plain summarized", "plain dropped (uncertain)"]);
 });
 
 job("page through a long timeline", async () => {
@@ -152,6 +172,90 @@ job("subscribe, unsubscribe and purge on behalf of a client", async () => {
   await sees("The queue is empty.");
 });
 
+/**
+ * Opens a confirmation, checks its counts and cancels it.
+ * @param {string} label of its button
+ * @param {Record<string, number | string>} counts
+ * @param {string} name of its screenshot
+ */
+async function preview(label, counts, name) {
+  await press(label);
+  await counted(counts);
+  const folder = process.env.FLOTILLA_SCREENSHOTS;
+  if (folder) await dialog.screenshot({ path: `${folder}/confirm-${name}.png` });
+  await press("Cancel", dialog);
+}
+
+job("a confirmation counts what it deletes", async () => {
+  await open("client", { id: "line-display" });
+  await preview("Purge queue", { "Queued messages": 4, "Of these, sent but not acknowledged": 2 }, "purge");
+  await open("client", { id: "meter-00001" });
+  await preview("Ban", { "Connected clients": 1, "Clean sessions": 1 }, "ban");
+  await preview("Disconnect", { "Subscriptions": 0 }, "disconnect");
+  await open("node", { id: "n3" });
+  await preview("Drain", { "Replicas": 9 }, "drain");
+  await api("tenants", "POST", { name: "acme" });
+  for (const name of ["ann", "bob"]) await api("users?tenant=acme", "POST", { name, generate: true });
+  await api("messages?tenant=acme", "POST", { topic: "door", payload: "shut", qos: 1, retain: true });
+  await until(async () => (await (await fetch(scene.nodes[0].url + "/api/v1/tenants/acme")).json()).usage?.retained);
+  await open("tenant", { id: "acme" });
+  await preview("Remove", { "Users": 2, "Sessions": 0, "Retained messages": 1 }, "tenant");
+  await preview("Suspend", { "Connected clients": 0 }, "suspend");
+  await open("users", { tenant: "acme", q: "ann" });
+  await preview("Remove", { "Sessions": 0, "Queued messages": 0, "Shared subscriptions deleted": 0 }, "user");
+});
+
+job("removing the last member of a shared subscription announces the loss of its queue", async () => {
+  for (const filter of ["$share/night/jobs/#", "$share/billing/readings/#"]) {
+    await api("sessions/archive/subscriptions", "POST", { filter, qos: 1 });
+  }
+  for (const topic of ["jobs/1", "jobs/2"]) await api("messages", "POST", { topic, payload: "x", qos: 1 });
+  const lost = { "Shared subscriptions deleted": 1, "Messages in their queues": 2 };
+  await open("client", { id: "archive" });
+  await preview("Delete session", lost, "session");
+  await press("Remove", card("Subscriptions").locator("tr", { hasText: "night" }));
+  await counted(lost);
+  await confirm("Remove", "flotilla subscription rm archive '$share/night/jobs/#'");
+  await until(async () => (await api("shares/night")).status === 404);
+});
+
+job("counts that cannot be read do not block the action", async () => {
+  await page.route(/v1\/(sessions|shares)/, route => route.request().method() === "GET" ? route.abort() : route.continue());
+  await press("Delete session");
+  await counted({ "Queued messages": "unknown", "Shared subscriptions deleted": "unknown" }).finally(() => page.unrouteAll());
+  await confirm("Delete session", "flotilla session rm archive");
+  assert.equal((await api("sessions/archive")).status, 404);
+});
+
+job("the audit log has the changes, and only the payload reads that the operator requested", async () => {
+  await open("topics", { topic: "plant/1/state" });
+  await open("client", { id: "line-display" });
+  await press("Show messages");
+  await sees("celsius", card("Session queue"));
+  await inspect("queue");
+  await api("sessions/" + encodeURIComponent(vanished), "DELETE");
+  await follow("Audit log");
+  await sees("/sessions/archive", rowOf("end-session"));
+  await sees("(dry run)", rowOf("drain-node"));
+  await inspect("audit", { audit: true });
+  await open("audit", { class: "read" });
+  assert.equal((await firstCells()).length, 1);
+  await sees("sessions/line-display/inbox");
+});
+
+job("an incomplete audit log says so", async () => {
+  const [entry] = (await api("audit")).items;
+  const json = {
+    items: [{ ...entry, result: "unknown", status: 0 }], meta: {}, missing: [{ node: "n3", reason: "it is down" }],
+    expired: [{ class: "change", callers: "admin", until: entry.at }],
+  };
+  await page.route(/v1\/audit/, route => route.fulfill({ json }));
+  await open("audit", { result: "unknown" }).finally(() => page.unrouteAll());
+  await sees("Data from 1 node is missing");
+  await sees("deleted by retention");
+  assert.equal(await page.locator("main .good").count(), 0);
+});
+
 job("a dead node keeps its charts, and the timeline names it", async () => {
   await until(async () => (await api("history?span=10m&node=n3")).points.length > 0);
   process.kill(scene.nodes[2].pid, "SIGKILL");
@@ -164,4 +268,7 @@ job("a dead node keeps its charts, and the timeline names it", async () => {
   await open("client", { id: vanished });
   await sees("n3", timeline.locator(".note", { hasText: "Incomplete." }));
   await inspect("incomplete");
+  await open("history", { topic: "plant/#" });
+  await sees("n3", page.locator(".note", { hasText: "Incomplete." }));
+  await inspect("history-incomplete");
 });

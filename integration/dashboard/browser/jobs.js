@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { after } from "node:test";
 import axe from "axe-core";
 import {
-  api, card, confirm, dialog, follow, gone, job, keys, makeKey, open, page, paste, press, rowOf, sees, signIn,
-  type, until,
+  api, card, confirm, counted, dialog, follow, gone, job, keys, makeKey, open, page, paste, press, rowOf,
+  sees, signIn, type, until,
 } from "./operator.js";
 import { browser, scene } from "./scene.js";
 
@@ -31,6 +31,7 @@ job("find a client among all, and disconnect it", async () => {
 
 job("see why a message did not arrive", async () => {
   await open("client", { id: "line-display" });
+  await press("Show messages");
   await sees('{"celsius": 24.5}', card("Session queue"));
   await type("Topic of the message", "plant/1/state");
   await sees("None of its subscriptions matches");
@@ -44,7 +45,7 @@ job("end a session", async () => {
   await open("sessions", { q: "archive" });
   await follow("archive");
   await press("Delete session");
-  await sees("1 subscription and 8 queued messages", dialog);
+  await counted({ "Subscriptions": 1, "Queued messages": 8, "Shared subscriptions deleted": 0 });
   await confirm("Delete session", "flotilla session rm archive");
   await gone("sessions/archive");
   // A scrape makes the shard's leader count the drops now. The job that reads the last hour wants them.
@@ -80,6 +81,10 @@ job("hostile client ids, topics and payloads stay text", async () => {
   ];
   for (const [view, params] of views) {
     await open(view, params);
+    if (["topics", "client"].includes(view)) {
+      await press(view === "topics" ? "Show payload" : "Show messages");
+      await sees("As read at");
+    }
     const text = await page.textContent("main");
     assert.match(text, /odd<img src=x onerror=|oddWWW|-odd \\u202e/, view);
     assert.doesNotMatch(text, /\u202e/, view);
@@ -106,6 +111,7 @@ job("drop a queue that has outlived its members", async () => {
   await sees("round_robin");
   await sees("60 min");
   await press("Delete queue");
+  await counted({ "Queued messages": 0 });
   await confirm("Delete queue", "flotilla share rm kept --filter 'orders/#'");
   await gone("shares/kept");
 });
@@ -114,6 +120,7 @@ job("open the tree of topics, and delete a retained message", async () => {
   await open("topics");
   for (const level of ["plant", "3"]) await page.locator("summary", { hasText: level }).click();
   await follow("temperature");
+  await press("Show payload");
   await sees('{"celsius": 23.5}');
   await sees("line-display");
   await press("Delete");
@@ -245,6 +252,7 @@ job("a viewer finds no button", async () => {
   await signIn(await makeKey("viewer", "viewer"));
   const menu = await menuViews();
   assert.ok(menu.length > 10);
+  assert.doesNotMatch(String(menu), /audit/);
   for (const [view, params] of [
     ...menu, ["node", { id: "n2" }], ["client", { id: "line-display" }],
     ["topics", { topic: "plant/1/state" }], ["share", { id: "billing" }], ["tenant", { id: "acme" }],
@@ -258,7 +266,8 @@ job("a tenant's key sees its tenant, and nothing else", async () => {
   await signIn(await makeKey("depot", "admin", ["tenant:acme"]));
   assert.equal(await page.locator("button").count(), 0); // on the page of its own quotas
   let seen = "";
-  for (const [view, params] of [...await menuViews(), ["clients", { q: "e" }], ["users", { q: "1" }]]) {
+  const searches = [["clients", { q: "e" }], ["users", { q: "1" }], ["history", { topic: "#" }]];
+  for (const [view, params] of [...await menuViews(), ...searches]) {
     await open(view, params);
     assert.deepEqual(await page.locator(".note[role=alert]").allTextContents(), [], view);
     seen += await page.textContent("main");

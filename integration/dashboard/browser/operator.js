@@ -40,6 +40,17 @@ export const press = (name, where = page) => where.getByRole("button", { name, e
 export const follow = (name, where = page) => where.getByRole("link", { name, exact: true }).first().click();
 export const type = (label, text, where = page) => where.getByLabel(label).fill(text);
 
+/**
+ * Checks the counts of the open confirmation.
+ * @param {Record<string, number | string>} want by label
+ */
+export async function counted(want) {
+  await dialog.locator(".counts", { hasNotText: "counting" }).waitFor();
+  const got = Object.fromEntries(await dialog.locator(".counts dl > div")
+    .evaluateAll(rows => rows.map(r => [...r.children].map(cell => cell.textContent))));
+  for (const [label, n] of Object.entries(want)) assert.equal(got[label], String(n), label);
+}
+
 /** Says yes to the open question, which must show this command. */
 export async function confirm(label, command) {
   assert.equal(await dialog.locator("code").textContent(), command);

@@ -18,6 +18,7 @@ job("the redirects stay below the path, and the page asks for a key", async () =
 job("open a topic with slashes", async () => {
   await open("topics", { topic: "/plant//7/temp" });
   await sees("This topic has subscribers.");
+  await press("Show payload");
   await sees("21.5 degrees");
 });
 
