@@ -126,9 +126,11 @@ func Rule(ctx context.Context, api *client.Client, id uint64) Lines {
 // APIKey describes the revocation of an API key.
 func APIKey(ctx context.Context, api *client.Client, name string) Lines {
 	k, err := api.APIKey(ctx, name)
+	keys, keysErr := api.APIKeys(ctx, client.ListOptions{})
 	return Lines{
 		"This permanently deletes one API key. Everything that was created with it is kept.",
-		figure("Role", k.Role, err),
+		"Revoking the last key can reopen the admin API to anonymous callers.",
+		figure("Role", k.Role, err), figure("API keys, including this one", total(keys), keysErr),
 	}
 }
 
