@@ -20,7 +20,7 @@ func (gw *Gateway) Watches(shard uint32) bool {
 
 // See implements state.Witness.
 func (gw *Gateway) See(f *state.Fate) {
-	if f.Kind == state.FateUnwatched {
+	if f.Kind == state.FateUnwatched && f.Key.ClientID == "" {
 		gw.Journal.NoteGap(journal.GapNewLeader, journal.KindsOf(journal.Dropped, journal.Expired), state.UnwatchedPeriod)
 		return
 	}
@@ -45,6 +45,10 @@ func (gw *Gateway) See(f *state.Fate) {
 		rec.Flags |= recording.CopyFlags(f.Matches)
 	}
 	switch f.Kind {
+	case state.FateUnwatched:
+		rec.Kind = journal.Unwatched
+		gw.Journal.Append(&rec)
+		return
 	case state.FateMatched:
 		rec.Kind, rec.Flags = journal.Matched, 0
 	case state.FateQueued:

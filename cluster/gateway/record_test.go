@@ -215,7 +215,7 @@ func TestShardRecordsDropsOnce(t *testing.T) {
 	crashed := time.Now()
 	n = clustertest.Start(t, cfg)
 	clustertest.WaitReady(t, n)
-	if again := (journals{n}).query(t, journal.Query{Since: crashed, Kinds: journal.MessageKinds}); len(again) > 0 {
+	if again := (journals{n}).query(t, journal.Query{Since: crashed, Kinds: journal.MessageKinds &^ journal.KindsOf(journal.Unwatched)}); len(again) > 0 {
 		t.Errorf("the replay recorded %+v", again)
 	}
 }

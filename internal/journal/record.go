@@ -31,12 +31,15 @@ const (
 	Queued       Kind = 21 // the message was appended to the subscriber's queue
 )
 
-// Tallies are message records that name no client. They let a reader check that it has found every copy of a
+// Tallies are message records that users do not see. They let a reader check that it has found every copy of a
 // message. A target is a place where a message is matched: the sessions of a shard, the shared subscriptions of a
 // shard, the connections of a node, or one shared subscription for QoS 0.
 const (
 	Routed  Kind = 22 // a shard's leader sent the message to Targets targets on behalf of its publisher
 	Matched Kind = 23 // one target made Count copies of the message; see also OnlyCopy
+	// Unwatched says that the queue of Client dropped messages up to Sequence shortly before its shard got a new
+	// leader. The previous leader may not have recorded that.
+	Unwatched Kind = 24
 )
 
 // Other records.
@@ -87,6 +90,8 @@ func (k Kind) String() string {
 		return "routed"
 	case Matched:
 		return "matched"
+	case Unwatched:
+		return "unwatched"
 	case Event:
 		return "event"
 	case Omitted:
@@ -102,7 +107,7 @@ type Kinds uint64
 const (
 	ClientKinds  Kinds = 1<<16 - 1
 	MessageKinds Kinds = (1<<16 - 1) << 16
-	TallyKinds   Kinds = 1<<Routed | 1<<Matched
+	TallyKinds   Kinds = 1<<Routed | 1<<Matched | 1<<Unwatched
 
 	allKinds = ClientKinds | MessageKinds | 1<<Event | 1<<Omitted
 )

@@ -1,8 +1,6 @@
 package state
 
 import (
-	"time"
-
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
 )
@@ -29,12 +27,8 @@ const (
 	FateShareUncertain                     // it has QoS 2, and may have been sent to a member whose session has ended
 	FateTooLarge                           // no member of its shared subscription accepts a packet of its size
 	FateMatched                            // it matched Count sessions, or Count shared subscriptions; not reported if Count is 1
-	FateUnwatched                          // the shard dropped messages within UnwatchedPeriod before the witness began to watch
+	FateUnwatched                          // before the witness watched, the queue dropped messages up to Seq; any queue, if Key is empty
 )
-
-// UnwatchedPeriod is how far back a shard reports drops to a witness that begins to watch. It covers the last
-// entries of the previous leader, which that leader may never have applied.
-const UnwatchedPeriod = 30 * time.Second
 
 // Fate is what happened to a message in a session queue or a shared queue.
 type Fate struct {
@@ -67,14 +61,13 @@ const (
 
 // witnessing is a shard's scratch space for its Witness. It is not part of the replicated state.
 type witnessing struct {
-	on      bool // the witness watches the current entry
-	fate    Fate
-	message command.Message
-	second  int64 // of the group's clock, in which reads were counted
-	reads   int
-	matches int // see Fate.Matches
-	// unwatchedAt is the group's clock at the last drop that the witness did not watch, or 0.
-	unwatchedAt int64
+	on        bool // the witness watches the current entry
+	fate      Fate
+	message   command.Message
+	second    int64 // of the group's clock, in which reads were counted
+	reads     int
+	matches   int // see Fate.Matches
+	unwatched unwatchedDrops
 	// settled are the holds of the session that is ending.
 	settled []hold
 }
@@ -82,20 +75,9 @@ type witnessing struct {
 // beginWitness asks the witness about the next entry. A child of a split only repeats what its parent did.
 func (s *Shard) beginWitness(child bool) {
 	s.witness.on = s.opts.Witness != nil && !child && s.opts.Witness.Watches(s.id)
-	if w := &s.witness; w.on && w.unwatchedAt != 0 {
-		if s.clock-w.unwatchedAt <= UnwatchedPeriod.Milliseconds() {
-			s.tellWitness(Fate{Kind: FateUnwatched})
-		}
-		w.unwatchedAt = 0
+	if s.witness.on && s.witness.unwatched.newest != 0 {
+		s.witness.unwatched.report(s.clock, s.tellWitness)
 	}
-}
-
-// watchesDrop reports whether the witness sees a drop, and otherwise notes its time.
-func (s *Shard) watchesDrop() bool {
-	if !s.witness.on {
-		s.witness.unwatchedAt = s.clock
-	}
-	return s.witness.on
 }
 
 // witnessMatches reports how many queues the message that is being published has matched. It reports 0 only if
@@ -146,7 +128,7 @@ func (s *Shard) witnessTenant(kind FateKind, t *tenant, queues uint64) {
 
 // witnessEntry reports a queue entry that is about to be removed.
 func (s *Shard) witnessEntry(kind FateKind, ss *session, seq uint64) {
-	if s.watchesDrop() {
+	if s.watchesDrop(ss, seq) {
 		f := queueFate(kind, ss)
 		f.Share = shareOf(ss.box.holds, seq)
 		s.witnessBody(f, seq, s.bodyForWitness(ss, seq))
@@ -176,7 +158,7 @@ func (s *Shard) witnessBody(f Fate, seq uint64, body []byte) {
 func (s *Shard) witnessEnd(ss *session, kept uint64) {
 	settled := s.witness.settled
 	s.witness.settled = nil
-	if ss.box == nil || ss.box.count == ss.box.received+kept || !s.watchesDrop() {
+	if ss.box == nil || ss.box.count == ss.box.received+kept || !s.watchesDrop(ss, ss.box.next) {
 		return
 	}
 	f, b := queueFate(FateSessionEnded, ss), ss.box

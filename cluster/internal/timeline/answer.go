@@ -58,7 +58,7 @@ func (q *question) selects(r *journal.Record, node string) bool {
 	switch {
 	case journal.TallyKinds.Has(r.Kind) && !q.Tallies:
 		return false
-	case q.Tallies && r.ID == 0:
+	case q.Tallies && len(q.IDs) > 0 && r.ID == 0:
 		_, found := slices.BinarySearchFunc(q.IDs, r.Second, func(id uint64, second int64) int {
 			return cmp.Compare(recording.PublishedAt(id).Unix(), second)
 		})

@@ -72,6 +72,8 @@ func (st *story) doubt(d *doubts, recipients []*recipient) string {
 		return ""
 	case why != "" || st.summarized():
 		return why
+	case st.unwatched:
+		return "its queue dropped messages while the shard changed its leader"
 	}
 	for _, r := range recipients {
 		if why := r.doubt(); why != "" {
@@ -107,7 +109,7 @@ func (d *doubts) about(st *story) string {
 	}
 	for i := range d.gaps {
 		if g := &d.gaps[i]; g.lossy() && (g.To == 0 || st.mayPrecede(g.node, g.To)) {
-			return "the journal of " + g.node + " has a gap near or after the publish"
+			return "the journal of " + g.node + " has a gap near or after the publish (" + string(g.Cause) + ")"
 		}
 	}
 	if d.older != "" {

@@ -154,6 +154,14 @@ func TestIncompleteRecordsAreUncertain(t *testing.T) {
 	})
 }
 
+func TestDropsBetweenLeaders(t *testing.T) {
+	queued := message(journal.Queued, "sub", only, func(r *journal.Record) { r.Sequence = 5 })
+	for upTo, uncertain := range map[uint64]bool{4: false, 5: true} {
+		unwatched := journal.Record{Kind: journal.Unwatched, Client: "sub", Sequence: upTo}
+		checkFates(t, uncertain, []fateCase{{publish(targets(1)), records{queued}, records{unwatched}, 1, "queued:"}})
+	}
+}
+
 func TestGoodOutcomeWhileNodeIsDown(t *testing.T) {
 	for _, c := range []struct {
 		publish   journal.Record

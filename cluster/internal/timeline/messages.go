@@ -73,6 +73,8 @@ type story struct {
 	tallies []entry
 	// busy means that a summary of a busy topic may stand for some records of the message.
 	busy bool
+	// unwatched means that a queue in which the message seems to wait may have dropped it without a record.
+	unwatched bool
 	// twins counts the other publishes on the page that have the same message ID.
 	twins int
 }
@@ -176,7 +178,11 @@ func (st *story) mayPrecede(node string, at int64) bool {
 // mayHaveLost reports whether a loss of unidentified messages from a queue may include this message.
 func (st *story) mayHaveLost(loss *entry) bool {
 	for i := range st.records {
-		if e := &st.records[i]; e.Kind == journal.Queued && e.Client == loss.Client && e.node == loss.node {
+		switch e := &st.records[i]; {
+		case e.Kind != journal.Queued || e.Client != loss.Client:
+		case loss.Kind == journal.Unwatched && e.Sequence > loss.Sequence:
+			return false
+		case e.node == loss.node:
 			return e.At <= loss.At+int64(time.Millisecond) // the journal may advance a time stamp to keep it unique
 		}
 	}
@@ -190,7 +196,8 @@ const maxQueues = 500
 // queue records only the number of its messages.
 func (r *request) followQueues(ctx context.Context, tenant *string, since time.Time, open []*story, d *doubts) {
 	waiting := map[string][]*story{}
-	q := question{Query: journal.Query{Tenant: tenant, Since: since, Kinds: journal.KindsOf(journal.Dropped, journal.Expired)}}
+	kinds := journal.KindsOf(journal.Dropped, journal.Expired, journal.Unwatched)
+	q := question{Query: journal.Query{Tenant: tenant, Since: since, Kinds: kinds}, Tallies: true}
 	for _, st := range open {
 		for _, sub := range st.recipients() {
 			if sub.served() || sub.lost != nil {
@@ -216,6 +223,10 @@ func (r *request) followQueues(ctx context.Context, tenant *string, since time.T
 	for _, e := range found.entries {
 		waiting[e.Client] = slices.DeleteFunc(waiting[e.Client], func(st *story) bool {
 			lost := st.mayHaveLost(&e)
+			if e.Kind == journal.Unwatched {
+				st.unwatched = st.unwatched || lost
+				return false
+			}
 			if lost {
 				st.records = append(st.records, e) // the first such record is enough
 			}
