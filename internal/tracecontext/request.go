@@ -2,6 +2,7 @@ package tracecontext
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -14,6 +15,8 @@ const (
 	maxMembers    = 32
 	// longMember is the length above which a member is among the first to be removed from a long tracestate.
 	longMember = 128
+	// knownFlags are the sampled and random flags. Version 00 requires all others to be zero.
+	knownFlags = 0x03
 )
 
 // member matches a key and a value of printable ASCII characters other than "," and "=".
@@ -40,10 +43,12 @@ func (h *Headers) Attach(ctx context.Context) context.Context {
 	if len(h.parents) != 1 {
 		return ctx
 	}
-	if _, ok := ParseParent([]byte(h.parents[0])); !ok {
+	p, ok := ParseParent([]byte(h.parents[0]))
+	if !ok {
 		return ctx
 	}
-	properties := map[string]string{ParentKey: "00" + h.parents[0][2:parentBytes]} // downgrades a later version
+	// A later version is downgraded.
+	properties := map[string]string{ParentKey: fmt.Sprintf("00-%x-%x-%02x", p.TraceID, p.SpanID, p.Flags&knownFlags)}
 	if state := joinState(h.states); state != "" {
 		properties[StateKey] = state
 	}
@@ -63,6 +68,13 @@ func joinState(headers []string) string {
 		}
 		members = append(members, m)
 	}
+	seen := map[string]bool{}
+	members = slices.DeleteFunc(members, func(m string) bool { // the first member with a key is the newest
+		key, _, _ := strings.Cut(m, "=")
+		repeated := seen[key]
+		seen[key] = true
+		return repeated
+	})
 	for _, longerThan := range []int{longMember, 0} {
 		for i := len(members) - 1; i >= 0 && len(strings.Join(members, ",")) > MaxStateBytes; i-- {
 			if len(members[i]) > longerThan {

@@ -18,6 +18,8 @@ func TestHeaders(t *testing.T) {
 		"long members first": {valid, "a" + long + ",b" + long + ",c=1", valid, "a" + long + ",c=1"},
 		"then from the end":  {valid, four + ",e" + short, valid, four},
 		"later version":      {"01" + valid[2:] + "-more", "a=1", valid, "a=1"},
+		"unknown flags":      {"01" + valid[2:53] + "ff", "", valid[:53] + "03", ""},
+		"repeated key":       {valid, "a=1,ab=2\na=3", valid, "a=1,ab=2"},
 		"repeated parent":    {valid + "\n" + valid, "a=1", "", ""},
 		"uppercase parent":   {strings.ToUpper(valid), "a=1", "", ""},
 		"empty parent":       {"", "a=1", "", ""},
