@@ -146,6 +146,10 @@ sim: ## 10,000 seeds of simulated clusters, as many at a time as there are CPUs 
 	$(GO) test -c -o bin/sim.test ./integration/sim
 	cd integration/sim && GOGC=$${GOGC:-400} FLOTILLA_SIM_SEEDS=$${FLOTILLA_SIM_SEEDS:-10000} ../../bin/sim.test -test.timeout 24h -test.run '^TestSeeds$$'
 
+.PHONY: sim-history
+sim-history: ## 200 seeds that compare the message history's verdicts with what the clients saw; prints the totals
+	cd integration/sim && GOGC=$${GOGC:-400} FLOTILLA_SIM_SEEDS=$${FLOTILLA_SIM_SEEDS:-200} $(GO) test -vet=off -timeout 2h -run '^TestHistoryVerdicts$$'
+
 .PHONY: planted
 planted: ## each planted bug must be caught by the suites
 	FLOTILLA_PLANTED_ALL=1 $(GO) test -v -count=1 -timeout 120m -run '^TestPlanted' ./integration/planted
