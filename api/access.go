@@ -63,6 +63,8 @@ const (
 	takesTenant
 	// tenantKeys routes are open to the keys of a tenant. All others answer them 403.
 	tenantKeys
+	// repairs marks the routes that repair or rescue a cluster. They run even if their audit entry cannot be stored.
+	repairs
 
 	forTenants = takesTenant | tenantKeys
 )
@@ -87,25 +89,25 @@ func tenantRows() []accessRow {
 		{"DELETE /api/v1/clients/{id}", RoleOperator, forTenants},
 		{"GET /api/v1/sessions", RoleViewer, forTenants},
 		{"GET /api/v1/sessions/{id}", RoleViewer, forTenants},
-		{"DELETE /api/v1/sessions/{id}", RoleOperator, forTenants},
+		{"DELETE /api/v1/sessions/{id}", RoleOperator, forTenants | repairs},
 		{"GET /api/v1/sessions/{id}/inbox", RoleOperator, audited | forTenants},
-		{"DELETE /api/v1/sessions/{id}/inbox", RoleOperator, forTenants},
+		{"DELETE /api/v1/sessions/{id}/inbox", RoleOperator, forTenants | repairs},
 		{"POST /api/v1/sessions/{id}/subscriptions", RoleOperator, forTenants},
 		{"DELETE /api/v1/sessions/{id}/subscriptions", RoleOperator, forTenants},
 		{"GET /api/v1/sessions/{id}/inflight", RoleOperator, audited | forTenants},
 		{"GET /api/v1/subscriptions", RoleViewer, forTenants},
 		{"GET /api/v1/shares", RoleViewer, forTenants},
 		{"GET /api/v1/shares/{id}", RoleViewer, forTenants},
-		{"DELETE /api/v1/shares/{id}", RoleOperator, forTenants},
+		{"DELETE /api/v1/shares/{id}", RoleOperator, forTenants | repairs},
 		{"GET /api/v1/retained", RoleViewer, forTenants},
 		{"GET /api/v1/retained/{id}", RoleOperator, audited | forTenants},
-		{"DELETE /api/v1/retained", RoleOperator, forTenants},
+		{"DELETE /api/v1/retained", RoleOperator, forTenants | repairs},
 		{"POST /api/v1/messages", RoleOperator, forTenants},
 		{"GET /api/v1/trace", RoleOperator, audited | forTenants},
 		{"GET /api/v1/apikeys", RoleAdmin, forTenants},
 		{"GET /api/v1/apikeys/{id}", RoleAdmin, forTenants},
 		{"POST /api/v1/apikeys", RoleAdmin, keyed | forTenants},
-		{"DELETE /api/v1/apikeys/{id}", RoleAdmin, forTenants},
+		{"DELETE /api/v1/apikeys/{id}", RoleAdmin, forTenants | repairs},
 		{"GET /api/v1/users", RoleViewer, forTenants},
 		{"GET /api/v1/users/{id}", RoleViewer, forTenants},
 		{"POST /api/v1/users", RoleAdmin, forTenants},
@@ -165,28 +167,29 @@ func clusterRows() []accessRow {
 		{"GET /api/v1/status", RoleViewer, 0},
 		{"GET /api/v1/nodes", RoleViewer, 0}, {"GET /api/v1/nodes/{id}", RoleViewer, 0},
 		{"GET /api/v1/nodes/{id}/safe-to-stop", RoleViewer, 0},
-		{"POST /api/v1/nodes/{id}/drain", RoleOperator, 0}, {"POST /api/v1/nodes/{id}/undrain", RoleOperator, 0},
-		{"DELETE /api/v1/nodes/{id}", RoleAdmin, 0}, {"POST /api/v1/nodes/{id}/replace/{with}", RoleAdmin, 0},
+		{"POST /api/v1/nodes/{id}/drain", RoleOperator, repairs}, {"POST /api/v1/nodes/{id}/undrain", RoleOperator, repairs},
+		{"DELETE /api/v1/nodes/{id}", RoleAdmin, repairs}, {"POST /api/v1/nodes/{id}/replace/{with}", RoleAdmin, repairs},
 		{"GET /api/v1/groups", RoleViewer, 0}, {"GET /api/v1/groups/{id}", RoleViewer, 0},
-		{"POST /api/v1/groups/{id}/transfer", RoleOperator, 0}, {"POST /api/v1/rebalance", RoleOperator, 0},
+		{"POST /api/v1/groups/{id}/transfer", RoleOperator, repairs}, {"POST /api/v1/rebalance", RoleOperator, repairs},
 		{"POST /api/v1/groups/{id}/split", RoleAdmin, 0}, {"POST /api/v1/grow", RoleAdmin, 0},
 		{"GET /api/v1/operations", RoleViewer, 0}, {"GET /api/v1/operations/{id}", RoleViewer, 0},
-		{"DELETE /api/v1/operations/{id}", RoleOperator, 0},
+		{"DELETE /api/v1/operations/{id}", RoleOperator, repairs},
 
 		{"GET /api/v1/alarms", RoleViewer, 0}, {"GET /api/v1/capacity", RoleViewer, 0},
-		{"GET /api/v1/backup", RoleAdmin, keyed | audited}, {"POST /api/v1/restore", RoleAdmin, keyed},
-		{"POST /api/v1/verify", RoleOperator, 0}, {"GET /api/v1/debug/nodes/{id}", RoleAdmin, keyed | audited},
+		{"GET /api/v1/backup", RoleAdmin, keyed | audited | repairs}, {"POST /api/v1/restore", RoleAdmin, keyed},
+		{"POST /api/v1/verify", RoleOperator, repairs}, {"GET /api/v1/debug/nodes/{id}", RoleAdmin, keyed | audited | repairs},
 
-		{"GET /api/v1/join-tokens", RoleOperator, 0}, {"POST /api/v1/join-tokens", RoleAdmin, 0},
+		{"GET /api/v1/join-tokens", RoleOperator, 0}, {"POST /api/v1/join-tokens", RoleAdmin, repairs},
 		{"DELETE /api/v1/join-tokens/{id}", RoleAdmin, 0},
 		{"GET /api/v1/audit", RoleAdmin, 0},
 		{"POST /api/v1/tenants", RoleAdmin, 0},
 		{"PATCH /api/v1/tenants/{id}", RoleAdmin, 0}, {"DELETE /api/v1/tenants/{id}", RoleAdmin, 0},
 
-		{"GET /api/v1/settings", RoleViewer, 0}, {"PATCH /api/v1/settings", RoleAdmin, 0},
-		{"GET /api/v1/loggers", RoleViewer, 0}, {"PUT /api/v1/loggers/{name}", RoleOperator, 0},
+		{"GET /api/v1/settings", RoleViewer, 0}, {"PATCH /api/v1/settings", RoleAdmin, repairs},
+		{"GET /api/v1/loggers", RoleViewer, 0}, {"PUT /api/v1/loggers/{name}", RoleOperator, repairs},
 		{"GET /api/v1/listeners", RoleViewer, 0},
-		{"POST /api/v1/listeners/{node}/{name}/pause", RoleOperator, 0}, {"POST /api/v1/listeners/{node}/{name}/resume", RoleOperator, 0},
+		{"POST /api/v1/listeners/{node}/{name}/pause", RoleOperator, repairs},
+		{"POST /api/v1/listeners/{node}/{name}/resume", RoleOperator, repairs},
 	}
 }
 

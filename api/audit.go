@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"path"
@@ -29,11 +30,15 @@ type auditCommitter interface {
 	// CommitAudit waits, for a bounded time, until an entry is replicated, and returns its ID. An entry that
 	// has an ID replaces the one with that ID whose result is unknown.
 	CommitAudit(ctx context.Context, e view.AuditEntry) string
+	// RequireAudit is CommitAudit, but also returns an error if too few nodes store the entry.
+	RequireAudit(ctx context.Context, e view.AuditEntry) (string, error)
 }
 
 // auditNote is what a running request knows of its audit entry.
 type auditNote struct {
 	subject string
+	// class and result are set if the status would misstate whether the request had an effect.
+	class, result string
 	// id and at are those of the announced entry, until it has an outcome.
 	id string
 	at time.Time
@@ -68,13 +73,28 @@ func (s *Server) auditEntry(r *http.Request, row accessRow, c *caller) view.Audi
 }
 
 // announce commits an entry before its request runs, so the request cannot take effect unrecorded if this
-// node fails. Publishes are too frequent to wait for that.
-func (s *Server) announce(r *http.Request, row accessRow, c *caller) {
-	e := s.auditEntry(r, row, c)
-	if node, ok := s.opt.Node.(auditCommitter); ok && view.AuditClassOf(&e) != view.AuditPublish {
-		note := auditNoteOf(r.Context())
-		note.id, note.at = node.CommitAudit(r.Context(), e), e.At
+// node fails. Publishes are too frequent to wait for that. If it returns a problem, the request must not run.
+func (s *Server) announce(r *http.Request, row accessRow, c *caller) *problem {
+	e, note := s.auditEntry(r, row, c), auditNoteOf(r.Context())
+	node, ok := s.opt.Node.(auditCommitter)
+	if !ok || view.AuditClassOf(&e) == view.AuditPublish {
+		return nil
 	}
+	note.at = e.At
+	if row.flags&repairs != 0 && c.Tenant == "" {
+		note.id = node.CommitAudit(r.Context(), e)
+		return nil
+	}
+	var err error
+	if note.id, err = node.RequireAudit(r.Context(), e); err == nil {
+		return nil
+	}
+	note.class, note.result = view.AuditRejected, auditRefused
+	p := newProblem(http.StatusServiceUnavailable, view.CodeNoLeader,
+		"the request did not run, because the audit log has no quorum: "+err.Error())
+	p.Hints = []string{"flotilla audit ls names the nodes that do not respond or cannot write"}
+	p.RetryAfterMS = retryAfter.Milliseconds()
+	return p
 }
 
 // audit writes a request to the audit log.
@@ -93,7 +113,7 @@ func (s *Server) audit(r *http.Request, row accessRow, c *caller, rec *recorder)
 		result = auditRefused
 	}
 	e, note := s.auditEntry(r, row, c), auditNoteOf(r.Context())
-	e.Subject, e.Status, e.Result = note.subject, status, result
+	e.Subject, e.Status, e.Class, e.Result = note.subject, status, note.class, cmp.Or(note.result, result)
 	if to := rec.Header().Get("Location"); strings.HasPrefix(to, client.PathOperations+"/") {
 		e.Operation = path.Base(to)
 	}
@@ -107,6 +127,8 @@ func (s *Server) audit(r *http.Request, row accessRow, c *caller, rec *recorder)
 // auditDenied writes a change that the caller may not make to the audit log.
 func (s *Server) auditDenied(r *http.Request, row accessRow, c *caller, status int) {
 	if changes(r.Method) || row.flags&(audited|keyed) != 0 {
+		r = withAuditNote(r)
+		auditNoteOf(r.Context()).class = view.AuditRejected // also with 503, for a key that cannot be confirmed
 		s.audit(r, row, c, &recorder{ResponseWriter: &statusProbe{header: http.Header{}}, status: status})
 	}
 }

@@ -2,6 +2,8 @@ package api
 
 import (
 	"context"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -66,5 +68,65 @@ func TestAuditFilters(t *testing.T) {
 		if _, raw := call(t, "GET", url+query, ""); !strings.Contains(string(raw), want) {
 			t.Errorf("%s: %s, want %s", query, raw, want)
 		}
+	}
+}
+
+// unauditedNode cannot store audit entries.
+type unauditedNode struct{ committingNode }
+
+func (unauditedNode) RequireAudit(context.Context, view.AuditEntry) (string, error) {
+	return "id", context.DeadlineExceeded
+}
+
+func (n committingNode) RequireAudit(ctx context.Context, e view.AuditEntry) (string, error) {
+	return n.CommitAudit(ctx, e), nil
+}
+
+func TestOnlyRepairsRunWithoutAnAuditEntry(t *testing.T) {
+	n := unauditedNode{committingNode{newFake(), make(chan string, 10)}}
+	url := serveWith(t, Options{Node: n}) + base
+	for request, refused := range map[string]bool{
+		"POST /apikeys": true, "GET /retained/a": true, "DELETE /users/a": true,
+		"POST /nodes/n3/drain": false, "DELETE /sessions/a": false, "POST /messages": false,
+	} {
+		method, path, _ := strings.Cut(request, " ")
+		_, raw := call(t, method, url+path, "")
+		last := ""
+		for len(n.commits) > 0 {
+			last = <-n.commits
+		}
+		if strings.Contains(string(raw), "audit log") != refused || refused && last != "id:refused" {
+			t.Errorf("%s: %s, audited as %q", request, raw, last)
+		}
+	}
+}
+
+// fullUsers stops an import after it has added some users.
+type fullUsers struct{ UserAdmin }
+
+func (fullUsers) ImportUsers(context.Context, view.UserImport) (view.ImportedUsers, error) {
+	return view.ImportedUsers{}, &view.ImportError{
+		Progress: view.ImportProgress{Added: 500}, Err: view.Refuse(view.CodeLimitExceeded, "too many users"),
+	}
+}
+
+func TestTheClassSaysWhetherARequestHadAnEffect(t *testing.T) {
+	core, logs := observer.New(zap.InfoLevel)
+	s, err := NewServer(Options{
+		Node: newFake(), Users: fullUsers{fakeRoster{}}, Rules: fakeRoster{}, Tenants: fakeTenants{}, Devices: fakeDevices{},
+		AuditLogger: zap.New(core),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, base+"/users/import", strings.NewReader(`{"users":[]}`))
+	r.Header.Set("Content-Type", "application/json")
+	w := httptest.NewRecorder()
+	s.change(w, r, accessRow{}, &caller{}, nil)
+	if len(logs.TakeAll()) != 1 || w.Code != http.StatusTooManyRequests {
+		t.Errorf("a partial import with the status %d is not a change", w.Code)
+	}
+	if s.auditDenied(r, accessRow{}, &caller{}, http.StatusServiceUnavailable); logs.Len() != 0 {
+		t.Error("a request with an unconfirmed key is a change")
 	}
 }

@@ -52,7 +52,7 @@ func (s *Server) deviceRoutes(a huma.API) {
 		func(ctx context.Context, in *bodyInput[view.PSKImport]) (view.ImportedUsers, error) {
 			about(ctx, fmt.Sprintf("%d keys replace=%v dry_run=%v", len(in.Body.Keys), in.Body.Replace, in.Body.DryRun))
 			out, err := devices.ImportPSKs(ctx, in.Body)
-			return out, s.withImportProgress(err)
+			return out, s.withImportProgress(ctx, err)
 		})
 	deviceRoute(s, a, operation("list-predefined-topics", "/sn/topics", "List the predefined MQTT-SN topics"),
 		func(ctx context.Context, in *ListParams) (view.List[view.PredefinedTopic], error) {

@@ -123,7 +123,6 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, h http.Handler, p
 func (s *Server) change(w http.ResponseWriter, r *http.Request, row accessRow, c *caller, h http.Handler) {
 	rec := &recorder{ResponseWriter: w}
 	r = withAuditNote(r)
-	s.announce(r, row, c)
 	defer func() {
 		v := recover()
 		if v != nil {
@@ -134,6 +133,10 @@ func (s *Server) change(w http.ResponseWriter, r *http.Request, row accessRow, c
 			panic(v) // answered by recovered
 		}
 	}()
+	if p := s.announce(r, row, c); p != nil {
+		s.refuse(rec, r, p)
+		return
+	}
 	if key := r.Header.Get(headerIdempotency); key != "" && r.Method == http.MethodPost {
 		s.once(rec, r, c, key)
 		return

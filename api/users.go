@@ -96,15 +96,19 @@ func (s *Server) userRoutes(a huma.API) {
 		func(ctx context.Context, in *bodyInput[view.UserImport]) (view.ImportedUsers, error) {
 			about(ctx, fmt.Sprintf("%d users replace=%v dry_run=%v", len(in.Body.Users), in.Body.Replace, in.Body.DryRun))
 			out, err := users.ImportUsers(ctx, in.Body)
-			return out, s.withImportProgress(err)
+			return out, s.withImportProgress(ctx, err)
 		})
 }
 
 // withImportProgress adds what a failed import has stored to its problem.
-func (s *Server) withImportProgress(err error) error {
+func (s *Server) withImportProgress(ctx context.Context, err error) error {
 	stopped, ok := errors.AsType[*view.ImportError](err)
 	if !ok {
 		return err
+	}
+	if done := stopped.Progress; done.Added+done.Replaced+done.Unknown > 0 {
+		note := auditNoteOf(ctx)
+		note.class, note.result = view.AuditChange, auditFailed
 	}
 	err = s.problemFor("import-users", err)
 	if p, ok := errors.AsType[*problem](err); ok {

@@ -18,6 +18,12 @@ func (ad *Admin) CommitAudit(ctx context.Context, e view.AuditEntry) string {
 	return ad.Audit.Commit(ctx, e)
 }
 
+// RequireAudit is CommitAudit for a request that has not begun. If too few nodes store the entry, it returns the
+// ID with an error, and the request must not run.
+func (ad *Admin) RequireAudit(ctx context.Context, e view.AuditEntry) (string, error) {
+	return ad.Audit.Require(ctx, e)
+}
+
 // AuditLog lists the entries that q.Audit selects, newest first. It needs no quorum. The page names the nodes
 // that may have further entries.
 func (ad *Admin) AuditLog(ctx context.Context, q view.Query) (view.Page[view.AuditEntry], error) {

@@ -74,6 +74,8 @@ type admin struct {
 	// Of what is drawn on a terminal by way of a buffer: with colours, and so wide.
 	painted bool
 	columns int
+	// auditGaps are the gaps of the previous list, which --watch does not repeat.
+	auditGaps map[string]bool
 }
 
 // admin builds the client from the common flags.

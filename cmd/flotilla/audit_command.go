@@ -74,14 +74,18 @@ func auditResult(e client.AuditEntry) string {
 
 // warnOfAuditGaps says why a list of audit entries may be incomplete.
 func (ad *admin) warnOfAuditGaps(list *client.List[json.RawMessage]) {
-	if ad.c.Bool("watch") {
-		return // every poll would repeat the warnings
+	known := ad.auditGaps
+	ad.auditGaps = map[string]bool{}
+	report := func(gap, text string) {
+		if ad.auditGaps[gap] = true; !known[gap] {
+			warn(ad.app.errOut, "%s", printable(text))
+		}
 	}
 	for _, m := range list.Missing {
-		warn(ad.app.errOut, "%s", printable("entries of "+m.Node+" may be missing: "+m.Reason))
+		report(m.Node, "entries of "+m.Node+" may be missing: "+m.Reason)
 	}
 	for _, x := range list.Expired {
-		warn(ad.app.errOut, "%s entries of %s callers have expired up to %s", printable(x.Class), printable(x.Callers),
+		report(x.Class+"/"+x.Callers, x.Class+" entries of "+x.Callers+" callers have expired up to "+
 			x.Until.Format(time.RFC3339))
 	}
 }

@@ -246,6 +246,14 @@ groups:
           description: "SUBACKs for this shard are delayed. flotilla status shows unreachable nodes."
           runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/troubleshooting.md#alerts
 
+      - alert: FlotillaAuditFailing
+        expr: increase(flotilla_audit_failures_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} failed to store audit entries: {{ $labels.reason }}"
+          description: "flotilla audit ls names the nodes that do not respond or cannot write."
+          runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/troubleshooting.md#alerts
+
       - alert: FlotillaCertificateEnds
         expr: flotilla_tls_certificate_not_after_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}

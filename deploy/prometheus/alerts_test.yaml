@@ -284,3 +284,14 @@ tests:
         exp_samples:
           - {labels: '{alertname="FlotillaJournalLosesRecords",reason="disk_full"}', value: 1}
           - {labels: '{alertname="FlotillaSpansLost",reason="export_failed"}', value: 1}
+  - name: one under-replicated audit entry fires
+    interval: 1m
+    input_series:
+      - {series: 'up{job="flotilla",instance="n1"}', values: '1x20'}
+      - {series: 'flotilla_audit_failures_total{job="flotilla",instance="n1",reason="refused"}', values: '0x20'}
+      - {series: 'flotilla_audit_failures_total{job="flotilla",instance="n1",reason="under_replicated"}', values: '0x5 1x15'}
+    promql_expr_test:
+      - expr: count by (alertname, reason) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="FlotillaAuditFailing",reason="under_replicated"}', value: 1}

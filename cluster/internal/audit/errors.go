@@ -9,3 +9,5 @@ var (
 	errDamaged = errors.New("a part of the node's audit file was damaged, and no other node has replaced it")
 	errNoSpace = errors.New("not enough free disk space")
 )
+
+var errTooFewCopies = errors.New("too few nodes stored the entry")

@@ -61,6 +61,12 @@ func (f *file) load(s *set) error {
 // oversized reports whether the file should be rewritten, given the size of the set.
 func (f *file) oversized(live int) bool { return f.size > 2*max(int64(live), f.compacted)+fileSlack }
 
+// lost reports whether the file was deleted or truncated, for example by logrotate.
+func (f *file) lost() bool {
+	info, err := f.fs.Stat(f.path())
+	return f.size > 0 && errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() < f.size
+}
+
 func (f *file) append(batches []batch) error {
 	out, err := f.fs.OpenReadWrite(f.path(), "audit")
 	if err != nil {

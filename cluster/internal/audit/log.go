@@ -4,11 +4,13 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"maps"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
@@ -30,12 +32,13 @@ type Caller func(ctx context.Context, node string, question byte, body []byte) (
 
 // Log is a node's copy of the audit log. Its methods are safe for concurrent use.
 type Log struct {
-	node    *local.Node
-	call    Caller
-	control func() *state.ControlView
-	run     string // identifies this process
-	file    file   // only Write uses it after Load
-	wake    chan struct{}
+	node     *local.Node
+	call     Caller
+	control  func() *state.ControlView
+	run      string // identifies this process
+	file     file   // only Write uses it after Load
+	wake     chan struct{}
+	failures *prometheus.CounterVec
 
 	mu sync.Mutex
 	// mu guards the fields below.
@@ -52,6 +55,7 @@ func New(node *local.Node, call Caller, control func() *state.ControlView) *Log 
 	return &Log{
 		node: node, call: call, control: control, run: rand.Text()[:8], file: file{fs: node.FS(), dir: node.Cfg.DataDir},
 		wake: make(chan struct{}, 1), set: newSet(), pulled: map[string]position{}, written: make(chan struct{}),
+		failures: newFailures(node.Cfg.Registerer),
 	}
 }
 
@@ -81,7 +85,14 @@ func (l *Log) Record(e view.AuditEntry) view.AuditEntry {
 	return e
 }
 
-func clip(s string) string { return strings.Clone(strings.ToValidUTF8(s[:min(len(s), maxText)], "?")) }
+// clip removes the middle of a long text, because the end of a target names the tenant.
+func clip(s string) string {
+	if len(s) > maxText {
+		const gap, tail = "...", 200
+		s = s[:maxText-len(gap)-tail] + gap + s[len(s)-tail:]
+	}
+	return strings.Clone(strings.ToValidUTF8(s, "?"))
+}
 
 // List pulls from all nodes, and then lists the selected entries, newest first.
 func (l *Log) List(ctx context.Context, q *view.Query) view.Page[view.AuditEntry] {
@@ -153,20 +164,25 @@ func (l *Log) Write() {
 		if err != nil && !failing {
 			l.node.Log.Error("cannot write the audit log", zap.String("event", "audit.write_failed"), zap.Error(err))
 		}
-		failing = err != nil
+		if failing = err != nil; failing {
+			l.failures.WithLabelValues(reasonWriteFailed).Inc()
+		}
 	}
 }
 
 func (l *Log) save() (err error) {
+	lost := l.file.lost()
 	l.mu.Lock()
 	seq, write, repaired := l.saved, l.file.append, l.repaired
-	if repaired || l.file.oversized(l.set.bytes) {
+	if lost || repaired || l.file.oversized(l.set.bytes) {
 		seq, write = 0, l.file.rewrite
 	}
 	var batches []batch
 	for seq < l.set.seq {
 		var b batch
-		b, seq = l.set.since(seq)
+		from := seq
+		b, seq = l.set.since(from)
+		maps.DeleteFunc(b.Cutoffs, func(_ string, c cutoff) bool { return c.seq < from }) // the file has them
 		batches = append(batches, b)
 	}
 	l.mu.Unlock()

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -24,6 +25,9 @@ const (
 	maxCopies = 3
 	// olderEntries is how many entries a node of an older version keeps.
 	olderEntries = 1000
+	// requireTimeout bounds Require, and retryPause separates its attempts.
+	requireTimeout = 5 * time.Second
+	retryPause     = 250 * time.Millisecond
 )
 
 // position is a place in the order in which one process has received entries.
@@ -67,43 +71,83 @@ func (l *Log) others() (permanent, ephemeral []*state.NodeInfo) {
 }
 
 // Commit records an entry and returns its ID once a majority of the permanent nodes, or maxCopies of them,
-// have fsynced it. If they cannot, it logs a warning and still returns: the request may be the one that
-// repairs the cluster. The other nodes then pull the entry later.
+// have fsynced it. If they cannot, it reports that and still returns, so it is for outcomes and for requests that
+// repair the cluster. The other nodes then pull the entry later.
 func (l *Log) Commit(ctx context.Context, e view.AuditEntry) string {
 	e = l.Record(e)
-	var wg sync.WaitGroup
-	defer wg.Wait()
 	limit := timeout
 	if e.Result == view.AuditUnknown {
 		limit /= 2 // the request has not begun, and its caller's deadline is running
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()
-	others, _ := l.others()
-	members, pending, results := len(others), 0, make(chan error, len(others)+1)
-	for _, n := range slices.DeleteFunc(others, isDown) {
-		pending++
-		wg.Go(func() { results <- l.ask(ctx, n.ID, wire.AskAuditStore, &e, &struct{}{}) })
-	}
-	if !command.Ephemeral(l.node.NodeID) {
-		members++
-		pending++
-		wg.Go(func() { results <- l.Flush(ctx) })
-	}
-	copies, want := 0, min(members/2+1, maxCopies)
-	var failure error
-	for ; pending > 0 && copies < want; pending-- {
-		if err := <-results; err != nil {
-			failure = err
-		} else {
-			copies++
-		}
-	}
-	if copies < want && e.Result != view.AuditUnknown {
+	if p := l.push(ctx, &e); p.copies < quorum(p.members) && e.Result != view.AuditUnknown {
+		l.failures.WithLabelValues(reasonUnderReplicated).Inc()
 		l.node.Log.Warn("an audit entry is not on enough disks yet", zap.String("event", "audit.under_replicated"),
-			zap.String("id", e.ID), zap.Int("copies", copies), zap.Int("wanted", want), zap.Error(failure))
+			zap.String("id", e.ID), zap.Int("copies", p.copies), zap.Int("wanted", quorum(p.members)), zap.Error(p.failure))
 	}
 	return e.ID
+}
+
+// Require records the entry of a request that has not begun, and returns its ID. It also returns an error if too
+// few nodes store the entry. The request must not run then.
+func (l *Log) Require(ctx context.Context, e view.AuditEntry) (string, error) {
+	e = l.Record(e)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requireTimeout)
+	defer cancel()
+	for {
+		// Nodes that are marked down or run an older version must not stop a cluster that has a quorum.
+		p := l.push(ctx, &e)
+		want := quorum(p.up)
+		if e.Class == view.AuditRead {
+			want = 1 // stale reads and traces work without a quorum
+		}
+		if p.copies+p.older >= want {
+			return e.ID, nil
+		}
+		if local.Sleep(ctx, retryPause) != nil {
+			l.failures.WithLabelValues(reasonRefused).Inc()
+			return e.ID, fmt.Errorf("%w: it needs %d", errTooFewCopies, want)
+		}
+	}
+}
+
+func quorum(nodes int) int { return min(nodes/2+1, maxCopies) }
+
+// pushed counts the permanent nodes by their part in a push.
+type pushed struct {
+	members, up, copies, older int
+	failure                    error
+}
+
+// push sends an entry to the permanent nodes, and waits until a quorum has fsynced it or every call has ended.
+func (l *Log) push(ctx context.Context, e *view.AuditEntry) pushed {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	others, _ := l.others()
+	p, results := pushed{members: len(others)}, make(chan error, len(others)+1)
+	for _, n := range slices.DeleteFunc(others, isDown) {
+		p.up++
+		wg.Go(func() { results <- l.ask(ctx, n.ID, wire.AskAuditStore, e, &struct{}{}) })
+	}
+	if !command.Ephemeral(l.node.NodeID) {
+		p.members++
+		p.up++
+		wg.Go(func() { results <- l.Flush(ctx) })
+	}
+	for pending := p.up; pending > 0 && p.copies < quorum(p.members); pending-- {
+		switch err := <-results; {
+		case err == nil:
+			p.copies++
+		case errors.Is(err, errOlder):
+			p.older, p.failure = p.older+1, err
+		default:
+			p.failure = err
+		}
+	}
+	return p
 }
 
 func isDown(n *state.NodeInfo) bool { return !n.Up }
@@ -121,6 +165,8 @@ func (l *Log) CatchUp(ctx context.Context) {
 
 // Follow pulls from the other nodes in turn until the node stops.
 func (l *Log) Follow() {
+	// In a rolling upgrade, an older node may restart and lose its entries before its turn.
+	l.pullAll(l.node.Ctx, slices.Concat(l.others()))
 	for turn := 0; ; turn++ {
 		permanent, ephemeral := l.others()
 		for _, nodes := range [][]*state.NodeInfo{permanent, ephemeral} {

@@ -19,9 +19,19 @@ const (
 	batchBytes = 256 << 10
 )
 
-// poolOf names the entries that share a retention limit with e, as CLASS/CALLERS. Requests without an outcome
-// have pools of their own, so one that is refused later has not displaced a change in the meantime.
-func poolOf(e *view.AuditEntry) (name string, limit int) {
+// poolOf names the entries that expire in order with e. Each tenant has its own pools of changes and reads,
+// named GROUP:TENANT.
+func poolOf(e *view.AuditEntry) string {
+	group, _ := groupOf(e)
+	if e.Tenant != "" && (e.Class == view.AuditChange || e.Class == view.AuditRead) {
+		return group + ":" + e.Tenant
+	}
+	return group
+}
+
+// groupOf names the entries that share a retention limit with e, as CLASS/CALLERS. Requests without an outcome
+// have groups of their own, so one that is refused later has not displaced a change in the meantime.
+func groupOf(e *view.AuditEntry) (name string, limit int) {
 	callers := "operator"
 	if e.Tenant != "" {
 		callers = "tenant"
@@ -54,8 +64,9 @@ func hashOf(e *view.AuditEntry) uint64 {
 
 // cutoff has the highest ID and the latest time of the entries that were deleted from a pool.
 type cutoff struct {
-	ID string    `json:"id"`
-	At time.Time `json:"at"`
+	ID  string    `json:"id"`
+	At  time.Time `json:"at"`
+	seq uint64    // the position of the set when the cutoff last changed
 }
 
 // batch is a part of a set, on disk or on the wire.
@@ -72,6 +83,7 @@ type item struct {
 }
 
 type pool struct {
+	group string
 	items []*item // sorted by ID
 	bytes int
 }
@@ -85,16 +97,17 @@ type set struct {
 	byID    map[string]*item
 	pools   map[string]*pool
 	cutoffs map[string]cutoff
-	arrived []*item // sorted by seq
-	seq     uint64  // counts the arrivals in this process
-	digest  uint64  // equal for sets with the same entries
-	newest  string  // the highest ID
+	used    map[string]int // bytes by group
+	arrived []*item        // sorted by seq
+	seq     uint64         // counts the arrivals in this process
+	digest  uint64         // equal for sets with the same entries
+	newest  string         // the highest ID
 	bytes   int
 	damaged bool
 }
 
 func newSet() *set {
-	return &set{byID: map[string]*item{}, pools: map[string]*pool{}, cutoffs: map[string]cutoff{}}
+	return &set{byID: map[string]*item{}, pools: map[string]*pool{}, cutoffs: map[string]cutoff{}, used: map[string]int{}}
 }
 
 func (s *set) merge(b *batch) {
@@ -116,14 +129,15 @@ func (s *set) add(e *view.AuditEntry) {
 		}
 		s.remove(old)
 	}
-	name, limit := poolOf(e)
+	name := poolOf(e)
+	group, limit := groupOf(e)
 	if e.ID <= s.cutoffs[name].ID {
-		s.cut(name, cutoff{e.ID, e.At})
+		s.cut(name, cutoff{ID: e.ID, At: e.At})
 		return
 	}
 	p := s.pools[name]
 	if p == nil {
-		p = &pool{}
+		p = &pool{group: group}
 		s.pools[name] = p
 	}
 	s.seq++
@@ -131,26 +145,40 @@ func (s *set) add(e *view.AuditEntry) {
 	s.byID[e.ID], s.arrived, s.newest = it, append(s.arrived, it), max(s.newest, e.ID)
 	p.items = slices.Insert(p.items, p.index(e.ID), it)
 	p.bytes += sizeOf(e)
+	s.used[group] += sizeOf(e)
 	s.bytes += sizeOf(e)
 	s.digest ^= hashOf(e)
-	for p.bytes > limit {
-		oldest := p.items[0].entry
-		s.cut(name, cutoff{oldest.ID, oldest.At})
+	for s.used[group] > limit {
+		oldest := s.largest(group).items[0].entry
+		s.cut(poolOf(oldest), cutoff{ID: oldest.ID, At: oldest.At})
 	}
 	if len(s.arrived) > 2*len(s.byID) {
 		s.arrived = slices.DeleteFunc(s.arrived, func(it *item) bool { return it.entry == nil })
 	}
 }
 
+// largest returns the pool of a group that has the most bytes. Among equal ones, every node chooses the same.
+func (s *set) largest(group string) *pool {
+	best, bestName := &pool{}, ""
+	for name, p := range s.pools {
+		if p.group == group && (p.bytes > best.bytes || p.bytes == best.bytes && name < bestName) {
+			best, bestName = p, name
+		}
+	}
+	return best
+}
+
 // cut raises the cutoff of a pool, and deletes the entries up to it.
 func (s *set) cut(name string, c cutoff) {
 	old := s.cutoffs[name]
-	c = cutoff{max(c.ID, old.ID), later(c.At, old.At)}
+	c = cutoff{ID: max(c.ID, old.ID), At: later(c.At, old.At), seq: s.seq}
 	for p := s.pools[name]; p != nil && len(p.items) > 0 && p.items[0].entry.ID <= c.ID; {
 		c.At = later(c.At, p.items[0].entry.At)
 		s.remove(p.items[0])
 	}
-	s.cutoffs[name] = c
+	if c.ID != old.ID || !c.At.Equal(old.At) {
+		s.cutoffs[name] = c
+	}
 }
 
 func later(a, b time.Time) time.Time {
@@ -162,14 +190,18 @@ func later(a, b time.Time) time.Time {
 
 func (s *set) remove(it *item) {
 	e := it.entry
-	name, _ := poolOf(e)
+	name := poolOf(e)
 	p := s.pools[name]
 	if i := p.index(e.ID); i == 0 {
 		p.items = p.items[1:]
 	} else {
 		p.items = slices.Delete(p.items, i, i+1)
 	}
+	if len(p.items) == 0 {
+		delete(s.pools, name)
+	}
 	p.bytes -= sizeOf(e)
+	s.used[p.group] -= sizeOf(e)
 	s.bytes -= sizeOf(e)
 	s.digest ^= hashOf(e)
 	delete(s.byID, e.ID)
@@ -214,11 +246,17 @@ func (s *set) page(q *view.Query) view.Page[view.AuditEntry] {
 	return page
 }
 
-// expired names the pools that have deleted entries which f may select.
+// expired names the groups that have deleted entries which f may select.
 func (s *set) expired(f *view.AuditFilter) (out []view.AuditExpiry) {
-	for _, name := range slices.Sorted(maps.Keys(s.cutoffs)) {
-		class, callers, _ := strings.Cut(strings.TrimSuffix(name, "/"+view.AuditUnknown), "/")
-		if at := s.cutoffs[name].At; !at.Before(f.Since) && (f.Class == "" || f.Class == class) {
+	until := map[string]time.Time{}
+	for name, c := range s.cutoffs {
+		group, _, _ := strings.Cut(name, ":")
+		group = strings.TrimSuffix(group, "/"+view.AuditUnknown)
+		until[group] = later(until[group], c.At)
+	}
+	for _, group := range slices.Sorted(maps.Keys(until)) {
+		class, callers, _ := strings.Cut(group, "/")
+		if at := until[group]; !at.Before(f.Since) && (f.Class == "" || f.Class == class) {
 			out = append(out, view.AuditExpiry{Class: class, Callers: callers, Until: at})
 		}
 	}
