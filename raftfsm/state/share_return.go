@@ -3,6 +3,7 @@ package state
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
@@ -113,10 +114,15 @@ func (s *Shard) dropReturned(c *command.ShareSettle) {
 	n := rangeSet(c.Returned).size()
 	s.ledger.in += n
 	s.dropped.SessionEnded += n
-	if n > 0 && s.witness.on {
-		filter, _ := router.CutPartition(c.Filter)
-		key := command.SessionKey{Tenant: c.Member.Tenant, ClientID: filter}
+	if n == 0 || s.opts.Witness == nil {
+		return
+	}
+	filter, _ := router.CutPartition(c.Filter)
+	key := command.SessionKey{Tenant: strings.Clone(c.Member.Tenant), ClientID: strings.Clone(filter)}
+	if s.witness.on {
 		s.tellWitness(Fate{Kind: FateSessionEnded, Key: key, Shared: true, Count: n})
+	} else {
+		s.witness.unwatched.add(key, c.Returned[len(c.Returned)-1].To, s.clock)
 	}
 }
 
