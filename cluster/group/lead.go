@@ -110,6 +110,7 @@ func (gs *Set) onShardLeader(r *Replica, leading bool, term uint64) {
 	gs.Log.Debug("became leader of a shard", zap.Uint32("group", r.ID), zap.Uint64("term", term))
 	l := gs.startLead(r, term)
 	gs.leads[r.ID].Store(l)
+	r.State.ReportUnwatched()
 	l.Origins.Wake() // entries applied between startLead and Store did not wake the pump
 	for _, l := range gs.Lanes() {
 		if l.Shard == r.ID {

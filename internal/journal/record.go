@@ -252,6 +252,8 @@ type Page struct {
 	Gaps []Gap `json:"gaps,omitempty"`
 	// Tallied is set in the answer of a node whose records have the flag Tallied.
 	Tallied bool `json:"tallied,omitempty"`
+	// Led lists the shards whose queues the answering node records, because it leads them.
+	Led []uint32 `json:"led,omitempty"`
 }
 
 // GapCause says why records are missing.

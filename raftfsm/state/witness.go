@@ -5,8 +5,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
-// Witness is told what a shard does with messages. It cannot influence the shard. The shard calls it on the
-// apply goroutine while it holds its lock, so a Witness must not block or call the shard.
+// Witness is told what a shard does with messages. It cannot influence the shard. The shard calls it while
+// it holds its lock, so a Witness must not block or call the shard.
 type Witness interface {
 	// Watches reports whether the witness wants to see the entry that the shard is about to apply.
 	Watches(shard uint32) bool

@@ -28,6 +28,14 @@ type unwatchedDrop struct {
 	at  int64
 }
 
+// ReportUnwatched tells the witness about the recent drops that it did not watch. A new leader calls it, because
+// an idle shard may not apply another entry for seconds.
+func (s *Shard) ReportUnwatched() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.beginWitness(false)
+}
+
 // watchesDrop reports whether the witness sees the drop of an entry, and otherwise remembers it.
 func (s *Shard) watchesDrop(ss *session, seq uint64) bool {
 	if !s.witness.on && s.opts.Witness != nil {

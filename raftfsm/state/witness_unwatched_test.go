@@ -22,3 +22,18 @@ func TestUnwatchedDropsAreRecentAndBounded(t *testing.T) {
 	}
 	u.report(now, func(f Fate) { t.Errorf("%+v is reported twice", f) })
 }
+
+type leaderWitness struct{ seen []Fate }
+
+func (*leaderWitness) Watches(uint32) bool { return true }
+func (w *leaderWitness) See(f *Fate)       { w.seen = append(w.seen, *f) }
+
+func TestUnwatchedDropsAreReportedWithoutAnEntry(t *testing.T) {
+	w := &leaderWitness{}
+	s := &Shard{opts: Options{Witness: w}}
+	s.witness.unwatched.add(command.SessionKey{ClientID: "c"}, 7, 1)
+	s.ReportUnwatched()
+	if len(w.seen) != 1 || w.seen[0].Kind != FateUnwatched || w.seen[0].Seq != 7 {
+		t.Errorf("got %+v", w.seen)
+	}
+}

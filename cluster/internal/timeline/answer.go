@@ -44,13 +44,14 @@ func (s *Service) answer(ctx context.Context, body []byte) ([]byte, error) {
 	}
 	defer s.searches.release()
 	s.Flush()
+	led := s.led() // before the search, which must find what a new leader has recorded
 	q.Query.Client = string(q.Client)
 	q.Query.Match = func(r *journal.Record) bool { return q.selects(r, s.nodeID) }
 	page, err := s.journal.Query(ctx, q.Query)
 	if err != nil {
 		return nil, err
 	}
-	page.Tallied = true
+	page.Tallied, page.Led = true, led
 	return json.Marshal(page)
 }
 

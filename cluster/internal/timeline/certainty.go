@@ -79,6 +79,9 @@ func (st *story) doubt(d *doubts, recipients []*recipient) string {
 		if why := r.doubt(); why != "" {
 			return why
 		}
+		if q := r.queued; q != nil && q.Shard != 0 && !d.led[q.Shard] && !r.served() && r.lost == nil && len(r.attempts) == 0 {
+			return "the shard of its queue has no leader, which would have recorded a drop"
+		}
 	}
 	return st.unaccounted(recipients)
 }
@@ -87,9 +90,10 @@ func (st *story) doubt(d *doubts, recipients []*recipient) string {
 type doubts struct {
 	missing    []view.MissingNode
 	gaps       []nodeGap
-	older      string // a node that writes no tallies
-	unfinished bool   // a search ran out of time or room
-	excluded   bool   // the tenant's messages are no longer recorded
+	led        map[uint32]bool // the shards whose leaders answered
+	older      string          // a node that writes no tallies
+	unfinished bool            // a search ran out of time or room
+	excluded   bool            // the tenant's messages are no longer recorded
 }
 
 func (d *doubts) note(found *result) {

@@ -162,6 +162,13 @@ func TestDropsBetweenLeaders(t *testing.T) {
 	}
 }
 
+func TestQueuedIsUncertainWithoutALeader(t *testing.T) {
+	for shard, uncertain := range map[uint32]bool{1: false, 2: true} { // only shard 1 has a leader
+		queued := message(journal.Queued, "sub", only, func(r *journal.Record) { r.Shard = shard })
+		checkFates(t, uncertain, []fateCase{{publish(targets(1)), records{queued}, nil, 1, "queued:"}})
+	}
+}
+
 func TestGoodOutcomeWhileNodeIsDown(t *testing.T) {
 	for _, c := range []struct {
 		publish   journal.Record

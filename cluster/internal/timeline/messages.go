@@ -48,6 +48,7 @@ func (s *Service) MessageHistory(ctx context.Context, f view.HistoryFilter) (vie
 	page := r.search(ctx, q, c.After)
 	stories := newStories(page.entries)
 	doubts := r.follow(ctx, q, stories)
+	doubts.led = r.led
 
 	// A gap after the time range matters too, because it may hide a delivery or an acknowledgement.
 	for _, g := range doubts.gaps {

@@ -57,7 +57,8 @@ type request struct {
 	*Service
 	nodes   []string
 	missing []view.MissingNode
-	older   string // a node that answered, but writes no tallies
+	older   string          // a node that answered, but writes no tallies
+	led     map[uint32]bool // the shards whose leaders answered the latest search
 }
 
 func (s *Service) newRequest() *request {
@@ -91,6 +92,7 @@ func (r *request) search(ctx context.Context, q question, after position) result
 
 	var all result
 	var answered []string
+	r.led = map[uint32]bool{}
 	descending := q.Query.Descending
 	for i, node := range r.nodes {
 		if errs[i] != nil {
@@ -99,6 +101,9 @@ func (r *request) search(ctx context.Context, q question, after position) result
 		}
 		answered = append(answered, node)
 		page := &pages[i]
+		for _, shard := range page.Led {
+			r.led[shard] = true
+		}
 		if !page.Tallied {
 			r.older = node
 		}

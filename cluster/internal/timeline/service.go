@@ -40,6 +40,7 @@ type Service struct {
 	journal  *journal.Journal
 	recent   Recent
 	now      func() time.Time
+	led      func() []uint32 // the shards that this node leads
 	members  func() []member
 	ask      func(ctx context.Context, node string, body []byte) ([]byte, error)
 	excluded func(tenantID string) bool // whether the tenant's messages are not recorded
@@ -52,6 +53,12 @@ func New(peers *ask.Peers, groups *group.Set, recent Recent) *Service {
 	s := newService(peers.NodeID, peers.Journal)
 	s.recent, s.now = recent, peers.Cfg.Clock
 	s.members = func() []member { return membersOf(peers, groups) }
+	s.led = func() (shards []uint32) {
+		for _, l := range groups.LedShards() {
+			shards = append(shards, l.Shard)
+		}
+		return shards
+	}
 	s.ask = func(ctx context.Context, node string, body []byte) ([]byte, error) {
 		return peers.Ask(ctx, node, wire.AskJournal, body)
 	}

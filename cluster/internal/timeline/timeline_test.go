@@ -33,6 +33,7 @@ func newRig(t *testing.T) *rig {
 		j := journal.Open(journal.Config{Dir: t.TempDir(), NewNode: true})
 		t.Cleanup(j.Close)
 		r.nodes[id] = newService(id, j)
+		r.nodes[id].led = func() []uint32 { return []uint32{1} }
 	}
 	r.Service, r.start = r.nodes["n1"], time.Now()
 	r.now = func() time.Time { return r.start.Add(2 * time.Hour) }
