@@ -148,7 +148,7 @@ sim: ## 10,000 seeds of simulated clusters, as many at a time as there are CPUs 
 
 .PHONY: sim-history
 sim-history: ## 200 seeds that compare the message history's verdicts with what the clients saw; prints the totals
-	cd integration/sim && GOGC=$${GOGC:-400} FLOTILLA_SIM_SEEDS=$${FLOTILLA_SIM_SEEDS:-200} $(GO) test -vet=off -timeout 2h -run '^TestHistoryVerdicts$$'
+	cd integration/sim && GOGC=$${GOGC:-400} GOMEMLIMIT=$${GOMEMLIMIT:-6GiB} FLOTILLA_SIM_SEEDS=$${FLOTILLA_SIM_SEEDS:-200} $(GO) test -vet=off -timeout 2h -run '^TestHistoryVerdicts$$'
 
 .PHONY: planted
 planted: ## each planted bug must be caught by the suites
