@@ -29,7 +29,7 @@ SHORT        = $$($(GO) list ./... | grep -vE '/flotilla/(cluster|integration|cm
 RACE_PKGS   ?= ./transport ./transport/socket ./router ./session ./session/auth/... \
 	./cluster $(addprefix ./cluster/,event gateway lane origin payload peer route webhook) \
 	./internal/journal ./internal/journal/recording ./cluster/internal/trace ./cmd/flotilla-connect/flow ./integration/conformance \
-	$(addprefix ./internal/,quicport datagram sn snclient)
+	./cluster/internal/audit ./cluster/internal/backlog ./internal/quicport $(addprefix ./internal/mqttsn/,datagram sn snclient)
 # Pebble checks its invariants in race builds, so the tests that write much take minutes. These run concurrently.
 RACE_RAFT   ?= Simulation|Beside
 RACE         = CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -tags pebblegozstd
