@@ -13,23 +13,24 @@ import (
 // Conn is one client connection. It dispatches packets, and runs CONNECT, SUBSCRIBE and the teardown. The package
 // documentation describes its components.
 type Conn struct {
-	mu        sync.Mutex // the lock of all components; a method whose name ends in Locked needs it
-	deps      deps
-	params    connParams
-	life      lifecycle
-	report    reporter
-	writer    writer
-	sender    sender
-	scheduler scheduler
-	inbound   inbound
-	reader    reader
-	keepAlive keepalive.Entry
+	// A large fan-out is limited by cache misses, so the fields that it reads are adjacent, here and in the components.
+	deps         deps
+	localFilters int // guarded by tenantTrie.mu: filters in the trie
+	params       connParams
+	life         lifecycle
+	report       reporter
+	scheduler    scheduler
+	mu           sync.Mutex // the lock of all components; a method whose name ends in Locked needs it
+	writer       writer
+	sender       sender
+	inbound      inbound
+	reader       reader
+	keepAlive    keepalive.Entry
 
-	srv          *Server
-	filters      filterset.Set // see takeFilters
-	localFilters int           // guarded by tenantTrie.mu: filters in the trie
-	review       review
-	reauth       AuthExchange // nil unless a re-authentication is in progress
+	srv     *Server
+	filters filterset.Set // see takeFilters
+	review  review
+	reauth  AuthExchange // nil unless a re-authentication is in progress
 }
 
 // deps is what all components above the lifecycle and the reporter depend on. They share it, because a Conn
@@ -50,7 +51,7 @@ func newConn(s *Server, nc net.Conn, meta Meta) *Conn {
 	c.report.init(&s.node, &c.params)
 	c.writer.init(&c.deps, c)
 	c.sender = sender{deps: &c.deps, writer: &c.writer}
-	c.scheduler = scheduler{deps: &c.deps, sender: &c.sender, reviewer: c}
+	c.scheduler = scheduler{deps: &c.deps, sender: &c.sender, writer: &c.writer, reviewer: c}
 	c.inbound = inbound{deps: &c.deps, writer: &c.writer}
 	c.reader.init(&c.deps, &c.keepAlive)
 	c.followMoves()

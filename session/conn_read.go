@@ -171,15 +171,20 @@ func (c *Conn) onPublish(p *mqtt.Publish) bool {
 	}
 	c.report.publishReceived(p.QoS)
 	in, size := &c.inbound, c.reader.codec.Size()
-	return (p.QoS == 0 || in.waitWindow()) && c.throttle(in.paceClient(size)) && c.throttle(in.paceTenant(size)) && in.publish(p, size)
+	if p.QoS > 0 && !in.waitWindow() {
+		return false
+	}
+	if wait := in.paceClient(size); wait != nil && !c.throttle(wait) {
+		return false
+	}
+	if wait := in.paceTenant(size); wait != nil && !c.throttle(wait) {
+		return false
+	}
+	return in.publish(p, size)
 }
 
-// throttle waits for a rate limit unless wait is nil, so that TCP slows the client down. It returns false if the
-// connection is closing.
+// throttle waits for a rate limit, so that TCP slows the client down. It returns false if the connection is closing.
 func (c *Conn) throttle(wait func() bool) bool {
-	if wait == nil {
-		return true
-	}
 	c.flushInput()
 	return c.reader.answeringPings(wait, c.inbound.reply)
 }

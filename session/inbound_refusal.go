@@ -20,10 +20,11 @@ type refusal struct {
 	msg    string
 }
 
-// checkPublish returns why a publish is refused, or nil. Its topic alias is resolved.
+// checkPublish returns why a publish is refused, or nil. Its topic must be resolved and well-formed.
 func (n *node) checkPublish(from *connParams, p *mqtt.Publish) *refusal {
 	switch lim, unsupported := from.lim, router.UnsupportedTopic(p.Topic); {
-	case router.CheckTopic(p.Topic, lim.MaxTopicBytes, lim.MaxTopicLevels) != nil:
+	case len(p.Topic) >= min(lim.MaxTopicBytes, lim.MaxTopicLevels) && // a shorter topic exceeds neither limit
+		router.CheckTopic(p.Topic, lim.MaxTopicBytes, lim.MaxTopicLevels) != nil:
 		return &refusal{code: mqtt.TopicNameInvalid, closes: closeProtocol, msg: "topic name is too long or has too many levels"}
 	case p.QoS > lim.MaxQoS: // v5:MQTT-3.2.2-11
 		return &refusal{code: mqtt.QoSNotSupported, closes: closeProtocol, msg: "QoS exceeds the maximum"}

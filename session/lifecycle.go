@@ -30,19 +30,19 @@ type lifecycle struct {
 	yielded       atomic.Bool // Server.Yield has closed the connection; yieldsLocally is set before
 	yieldsLocally bool
 	connack       connackState
-	broken        bool         // nothing more may be written
-	linger        bool         // the client needs time to read the final packets
-	lost          atomic.Int64 // when a write failed, in ns of node.now, or 0
+	broken        bool       // nothing more may be written
+	linger        bool       // the client needs time to read the final packets
+	changed       *sync.Cond // nil until a goroutine waits
 
 	mu                     *sync.Mutex
 	writer                 finalWriter
 	ctx                    context.Context // ends at the close
 	cancel                 context.CancelFunc
+	lost                   atomic.Int64 // when a write failed, in ns of node.now, or 0
 	cause                  cause
 	deferred               *cause // applies once the client has its acknowledgements
 	deferTimer, grantTimer *time.Timer
-	goroutines             int        // other than the reader
-	changed                *sync.Cond // nil until a goroutine waits
+	goroutines             int // other than the reader; it changes often, so it is apart from the flags
 }
 
 func (l *lifecycle) init(mu *sync.Mutex, w finalWriter) {

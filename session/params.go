@@ -9,7 +9,6 @@ import (
 
 // connParams describes a connection. The handshake sets it, and it is immutable once the session is attached.
 type connParams struct {
-	ident       Identity
 	version     mqtt.Version
 	durable     bool // the session outlives the connection
 	cleanStart  bool
@@ -20,6 +19,7 @@ type connParams struct {
 	maxPacket   uint32 // the client's Maximum Packet Size, or 0
 	id          uint64 // unique within the process
 	meta        Meta
+	ident       Identity
 	lim         *Limits // at the time of the accept
 	ref         command.SessionRef
 	incarnation uint64 // of the node, when it attached the session

@@ -37,7 +37,7 @@ func newParts(t *testing.T, v mqtt.Version, receiveMaximum uint16) *parts {
 	p.report.init(n, &p.params)
 	p.writer.init(&p.deps, p)
 	p.sender = sender{deps: &p.deps, writer: &p.writer}
-	p.scheduler = scheduler{deps: &p.deps, sender: &p.sender, reviewer: p}
+	p.scheduler = scheduler{deps: &p.deps, sender: &p.sender, writer: &p.writer, reviewer: p}
 	p.sender.attachLocked(receiveMaximum)
 	p.life.advanceLocked(connackHeld)
 	t.Cleanup(func() {

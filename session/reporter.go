@@ -19,7 +19,7 @@ import (
 // spans. It has one method for each fact, however many of them want it.
 type reporter struct {
 	*node
-	params *connParams
+	mOut prometheus.Counter
 
 	// Conn.mu guards these, except that the reader goroutine owns in.Pending.
 	out, in                  stats.Meter
@@ -28,10 +28,11 @@ type reporter struct {
 	recorded                 recording.InFlight // deliveries whose acknowledgement goes into the journal
 	ledger                   ledger
 
+	params     *connParams
+	mIn        prometheus.Counter
 	denied     atomic.Uint32
 	dropCounts [dropReasons]atomic.Uint32
 	presence   presence
-	mIn, mOut  prometheus.Counter
 
 	// The reader goroutine owns these.
 	opened            bool         // the connection counts as open
@@ -85,9 +86,9 @@ func (rp *reporter) ackSent(t mqtt.Type, pid uint16, code mqtt.ReasonCode, size 
 	}
 }
 
-func (rp *reporter) writtenLocked(bytes int) {
+func (rp *reporter) writtenLocked(bytes int, now int64) {
 	rp.mOut.Add(float64(bytes))
-	rp.out.Add(rp.now(), bytes)
+	rp.out.Add(now, bytes)
 }
 
 func (rp *reporter) publishReceived(qos byte) {

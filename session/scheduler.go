@@ -31,6 +31,7 @@ type reviewer interface {
 type scheduler struct {
 	*deps
 	sender    *sender
+	writer    *writer
 	pumping   bool // the pump runs
 	suspended bool // the pump waits for a permission review or an operator's change
 	watched   bool // the node's slowWatch has this scheduler
@@ -91,7 +92,7 @@ func (sc *scheduler) flushLocked() {
 		sc.watched = true
 		sc.slow.add(sc)
 	}
-	sc.sender.writer.flushLocked()
+	sc.writer.flushLocked()
 }
 
 // wantPumpLocked starts the pump if it has messages to send and space for them, or must pause the inbox.
@@ -119,7 +120,7 @@ func (sc *scheduler) starvedLocked() bool {
 
 // outboxSpaceLocked returns the number of bytes that the pump may add to the outbox.
 func (sc *scheduler) outboxSpaceLocked() int {
-	return sc.cfg.OutboxBytes/2 - sc.sender.writer.out.Len()
+	return sc.cfg.OutboxBytes/2 - sc.writer.out.Len()
 }
 
 // queueTurn is how often the local queue gets the last in-flight slot for each time that the pump gets it. The local
@@ -129,7 +130,7 @@ const queueTurn = 8
 // queueRoomLocked reports whether the outbox has space for the local queue, which leaves some to the pump unless it
 // is above its limit.
 func (sc *scheduler) queueRoomLocked() bool {
-	n, most := sc.sender.writer.out.Len(), sc.cfg.OutboxBytes
+	n, most := sc.writer.out.Len(), sc.cfg.OutboxBytes
 	return n < most/4 || n < most && (sc.pumping || sc.local.slow || !sc.pumpDueLocked())
 }
 
@@ -245,7 +246,7 @@ func (sc *scheduler) answerWakeLocked() {
 	}
 	if sc.inbox.cursor > d.wake.limit || sc.inbox.cursor > d.wake.end && !sc.inbox.due && sc.retained.replays == nil {
 		d.wake.answered = true
-		sc.sender.writer.appendLocked(&mqtt.Pingresp{})
+		sc.writer.appendLocked(&mqtt.Pingresp{})
 		sc.flushLocked()
 	}
 }

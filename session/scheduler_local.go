@@ -154,14 +154,14 @@ const maxSpooledQoS0 = 64 << 20
 // roomForQoS0Locked reports whether the outbox has space for a QoS 0 payload of n bytes. An empty outbox accepts any
 // size. Messages with a higher QoS have priority, or a QoS 0 stream would take all the space that a write frees.
 func (sc *scheduler) roomForQoS0Locked(n int) bool {
-	if sc.sender.writer.out.Spooled() > maxSpooledQoS0 {
+	if sc.writer.out.Spooled() > maxSpooledQoS0 {
 		return false
 	}
-	n += sc.sender.writer.out.Waiting() - sc.sender.writer.out.Spooled()
+	n += sc.writer.out.Waiting() - sc.writer.out.Spooled()
 	if n > sc.cfg.OutboxBytes/4 && sc.starvedLocked() {
 		return false
 	}
-	return n <= sc.cfg.OutboxBytes || sc.sender.writer.out.Waiting() == 0
+	return n <= sc.cfg.OutboxBytes || sc.writer.out.Waiting() == 0
 }
 
 // push sends a live message that bypasses the inbox. Without space, it queues QoS 1 and 2, and rejects QoS 0. The
@@ -200,7 +200,7 @@ func (sc *scheduler) pushLocked(o *outgoing) (rejected dropReason) {
 	}
 	switch f := o.fanout; {
 	case !blocked && o.QoS == 0:
-		sc.sender.writer.flushLocked()
+		sc.writer.flushLocked()
 	case !blocked:
 		sc.flushLocked()
 	case o.QoS == 0:

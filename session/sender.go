@@ -228,7 +228,7 @@ func (s *sender) takeProgressLocked() bool {
 	}
 	if s.progress, s.packetIDsExhausted = false, false; s.writer.writing {
 		// A client that acknowledges is reading, even if its receive buffer hides that from TCP for minutes.
-		s.writer.extendDeadlineLocked()
+		s.writer.extendDeadlineLocked(s.now())
 	}
 	return true
 }

@@ -9,7 +9,6 @@ import (
 	"net/netip"
 	"sync"
 	"time"
-	"unicode/utf8"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -86,7 +85,7 @@ func (s *Server) rejectUnconnected(rp *reporter, err error) {
 
 // admitUnconnected adds to checkPublish what the codec and backpressure enforce on a connection.
 func (s *Server) admitUnconnected(params *connParams, p *mqtt.Publish, size int) *refusal {
-	if !utf8.Valid(p.Topic) {
+	if checkTopicName(params.lim, string(p.Topic)) != nil {
 		return &refusal{code: mqtt.TopicNameInvalid}
 	}
 	if r := s.checkPublish(params, p); r != nil {

@@ -92,7 +92,7 @@ func (w *writer) tryPingresp() bool {
 	if n == 0 {
 		return false
 	}
-	w.report.writtenLocked(n)
+	w.report.writtenLocked(n, w.now())
 	w.report.packetSent(&mqtt.Pingresp{}, len(pingresp))
 	if n < len(pingresp) {
 		w.out.Add(pingresp[n:])
@@ -123,19 +123,20 @@ func (w *writer) flushLocked() {
 func (w *writer) run() {
 	defer w.life.exited()
 	defer w.guard("writer")
-	for {
-		b, ok := w.takeBatch()
-		if !ok {
-			return
-		}
-		w.afterWrite(b.Write(w.nc, w))
+	for b, ok := w.takeBatch(); ok; {
+		b, ok = w.afterWrite(b.Write(w.nc, w))
 	}
 }
 
 // takeBatch returns what is to be written; false ends the writer.
 func (w *writer) takeBatch() (outbox.Batch, bool) {
+	now := w.now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	return w.takeBatchLocked(now)
+}
+
+func (w *writer) takeBatchLocked(now int64) (outbox.Batch, bool) {
 	if w.life.broken || w.life.holdsConnackLocked() || w.out.Waiting() == 0 {
 		w.writing = false
 		if w.life.isClosing() {
@@ -145,23 +146,27 @@ func (w *writer) takeBatch() (outbox.Batch, bool) {
 		return outbox.Batch{}, false
 	}
 	w.life.advanceLocked(connackSent)
+	w.extendDeadlineLocked(now)
 	return w.out.Take(), true
 }
 
-func (w *writer) afterWrite(err error) {
+// afterWrite completes a write, and takes the next batch under the same lock.
+func (w *writer) afterWrite(err error) (outbox.Batch, bool) {
+	now := w.now() // outside the lock, for which a fan-out may wait
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.report.writtenLocked(w.out.Written())
+	w.report.writtenLocked(w.out.Written(), now)
 	if err != nil {
-		if w.discardLocked(); w.life.writeFailedLocked(err, w.now()) {
+		if w.discardLocked(); w.life.writeFailedLocked(err, now) {
 			_ = w.nc.SetReadDeadline(time.Now().Add(w.cfg.CloseTimeout))
 		}
 	}
 	w.listener.writtenLocked()
+	return w.takeBatchLocked(now)
 }
 
-// BeforeWrite implements outbox.Pacer.
-func (w *writer) BeforeWrite() { w.extendDeadline() }
+// BetweenWrites implements outbox.Pacer.
+func (w *writer) BetweenWrites() { w.extendDeadline() }
 
 // Retry implements outbox.Pacer. A write that times out after some progress continues, here or in a writeResumer.
 func (w *writer) Retry(err error) bool {
@@ -173,14 +178,14 @@ func (w *writer) Retry(err error) bool {
 func (w *writer) extendDeadline() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.extendDeadlineLocked()
+	return w.extendDeadlineLocked(w.now())
 }
 
-func (w *writer) extendDeadlineLocked() bool {
+func (w *writer) extendDeadlineLocked(now int64) bool {
 	if w.life.isClosing() {
 		return false
 	}
-	if t, now := w.cfg.WriteTimeout, w.now(); w.writeUntil-now < int64(t) {
+	if t := w.cfg.WriteTimeout; w.writeUntil-now < int64(t) {
 		w.writeUntil = now + int64(t+t/2)
 		_ = w.nc.SetWriteDeadline(time.Now().Add(t + t/2))
 	}

@@ -8,7 +8,7 @@ import (
 
 // An inbox's floor rises with its first entry. What is finished before the first one leaves a hole in the
 // store that no command looks at again, and the floor stays below it. Packet ids are counted from the floor
-// (session/pump.go), so a reader that is far ahead of it looks where it really is: otherwise it would wait
+// (session/scheduler_inbox.go), so a reader that is far ahead of it looks where it really is: otherwise it would wait
 // for ids that are long free.
 
 // farAhead is how far ahead of the floor a reader looks: half of the packet ids, so that it never waits.

@@ -150,8 +150,8 @@ type Batch struct {
 
 // Pacer controls the writes of a batch.
 type Pacer interface {
-	// BeforeWrite is called before each write.
-	BeforeWrite()
+	// BetweenWrites is called before each write but the first.
+	BetweenWrites()
 	// Retry reports whether to continue after a write that made progress and then failed.
 	Retry(err error) bool
 }
@@ -169,14 +169,14 @@ func (b *Batch) Write(w io.Writer, p Pacer) error {
 		if n, err := b.content.ReadAt(buf, int64(off)); n < len(buf) {
 			return fmt.Errorf("read the payload of a message: %w", err)
 		}
+		p.BetweenWrites()
 		err = (&Batch{one: &chunk{b: buf}}).writeBuffers(w, p)
 	}
 	return err
 }
 
 func (b *Batch) writeBuffers(w io.Writer, p Pacer) error {
-	for {
-		p.BeforeWrite()
+	for ; ; p.BetweenWrites() {
 		n, err := b.writePiece(w)
 		if err == nil && len(b.segs) == 0 || err != nil && (n == 0 || !p.Retry(err)) {
 			return err

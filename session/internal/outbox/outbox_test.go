@@ -22,7 +22,7 @@ func (s *slowSocket) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-func (*slowSocket) BeforeWrite()     {}
+func (*slowSocket) BetweenWrites()   {}
 func (*slowSocket) Retry(error) bool { return true }
 
 func TestOutboxKeepsOrder(t *testing.T) {
