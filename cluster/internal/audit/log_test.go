@@ -288,3 +288,38 @@ func TestACopyOfADamagedLogDoesNotRepairIt(t *testing.T) {
 		c.expect("n1", "/a:ok missing:n2 missing:n1")
 	})
 }
+
+func TestANewNodeRetriesUntilItsCopyIsOnDisk(t *testing.T) {
+	for _, fault := range []string{"link", "disk"} {
+		withCluster(t, "n1", func(c *testCluster) {
+			c.commit("n1", "/a")
+			l := c.start("n2")
+			peer, _ := c.members.Load("n1")
+			disk := c.disks["n2"]
+			if disk.full.Store(fault == "disk"); fault == "link" {
+				c.members.Store("n1", nil)
+			}
+			repair := time.AfterFunc(time.Minute, func() { c.members.Store("n1", peer); disk.full.Store(false) })
+			defer repair.Stop()
+			l.CatchUp(c.Context())
+			c.crash("n1", "n2")
+			c.start("n2")
+			c.expect("n2", "/a:ok missing:n1")
+		})
+	}
+}
+
+func TestOneSilentNodeDoesNotStopAJoin(t *testing.T) {
+	withCluster(t, "n1 n2 n3", func(c *testCluster) {
+		c.crash("n3")
+		c.must(c.start("n4").copyLog(c.Context()))
+	})
+}
+
+func TestARejectedRequestIsNoSignOfAnOlderVersion(t *testing.T) {
+	withCluster(t, "n1 n2", func(c *testCluster) {
+		if err := c.logs["n1"].ask(c.Context(), "n2", wire.AskAuditStore, "no entry", nil); err == nil || errors.Is(err, errOlder) {
+			c.Errorf("got %v, want a decoding error", err)
+		}
+	})
+}

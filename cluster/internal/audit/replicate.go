@@ -28,6 +28,8 @@ const (
 	// requireTimeout bounds Require, and retryPause separates its attempts.
 	requireTimeout = 5 * time.Second
 	retryPause     = 250 * time.Millisecond
+	// attemptsPerWarning limits the log lines of CatchUp.
+	attemptsPerWarning = 40
 )
 
 // position is a place in the order in which one process has received entries.
@@ -152,16 +154,40 @@ func (l *Log) push(ctx context.Context, e *view.AuditEntry) pushed {
 
 func isDown(n *state.NodeInfo) bool { return !n.Up }
 
-// CatchUp copies the log from the permanent nodes that respond, if this node is new. The node calls it before
-// it registers, and so before it can replace another node.
+// CatchUp copies the log if this node is new, and returns when the copy is fsynced or ctx ends. The node calls it
+// before it registers, and so before it can replace another node.
 func (l *Log) CatchUp(ctx context.Context) {
 	if self := l.control().Nodes[l.node.NodeID]; self != nil && self.Incarnation != 0 {
 		return
 	}
-	permanent, _ := l.others()
-	l.pullAll(ctx, permanent)
-	_ = l.Flush(ctx) // Write reports a failure and retries
+	for attempt := 0; ; attempt++ {
+		err := l.copyLog(ctx)
+		if err == nil || local.Sleep(ctx, retryPause) != nil {
+			return
+		}
+		if attempt%attemptsPerWarning == 0 {
+			l.node.Log.Warn("the node cannot join until it has copied the audit log", zap.String("event", "audit.copy_failed"), zap.Error(err))
+		}
+	}
 }
+
+// copyLog pulls from so many of the nodes that are up that every quorum of them is represented.
+func (l *Log) copyLog(ctx context.Context) error {
+	permanent, _ := l.others()
+	up := slices.DeleteFunc(permanent, isDown)
+	failed := slices.DeleteFunc(l.pullEach(ctx, up), func(err error) bool {
+		return err == nil || errors.Is(err, errOlder) || errors.As(err, new(peerTroubleError))
+	})
+	if len(failed) >= quorum(len(up)) {
+		return errors.Join(failed...)
+	}
+	return l.Flush(ctx)
+}
+
+// peerTroubleError means that a node has sent all its entries, and reports a fault of its audit file.
+type peerTroubleError string
+
+func (e peerTroubleError) Error() string { return string(e) }
 
 // Follow pulls from the other nodes in turn until the node stops.
 func (l *Log) Follow() {
@@ -180,15 +206,19 @@ func (l *Log) Follow() {
 	}
 }
 
-// pullAll returns the nodes of which entries may still be missing.
-func (l *Log) pullAll(ctx context.Context, nodes []*state.NodeInfo) (missing []view.Unanswered) {
+func (l *Log) pullEach(ctx context.Context, nodes []*state.NodeInfo) []error {
 	errs := make([]error, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {
 		wg.Go(func() { errs[i] = l.pull(ctx, n) })
 	}
 	wg.Wait()
-	for i, err := range errs {
+	return errs
+}
+
+// pullAll returns the nodes of which entries may still be missing.
+func (l *Log) pullAll(ctx context.Context, nodes []*state.NodeInfo) (missing []view.Unanswered) {
+	for i, err := range l.pullEach(ctx, nodes) {
 		if err != nil {
 			missing = append(missing, view.Unanswered{Node: nodes[i].ID, Reason: err.Error()})
 		}
@@ -228,7 +258,7 @@ func (l *Log) pull(ctx context.Context, n *state.NodeInfo) error {
 		}
 		l.mu.Unlock()
 		if done && reply.Trouble != "" {
-			return errors.New(reply.Trouble)
+			return peerTroubleError(reply.Trouble)
 		} else if done {
 			return nil
 		}
@@ -273,8 +303,8 @@ func (l *Log) Register(q *wire.Questions) {
 func handler[Q, A any](answer func(context.Context, *Q) (A, error)) wire.Answer {
 	return func(ctx context.Context, d *wire.Dec) ([]byte, error) {
 		var req Q
-		if json.Unmarshal(d.B, &req) != nil {
-			return nil, wire.ErrMalformed
+		if err := json.Unmarshal(d.B, &req); err != nil {
+			return nil, fmt.Errorf("decode the audit request: %w", err) // wire.ErrMalformed would mean an older version
 		}
 		reply, err := answer(ctx, &req)
 		if err != nil {
