@@ -243,11 +243,22 @@ type Outcome struct {
 	Reason string
 	// Err means that the outcome is unknown. The connection closes without an acknowledgement.
 	Err error
-	// Routed means that the backend sent the message to Targets shards and nodes. If there were none, Offline
-	// means that a session with a matching subscription was offline. Only the history and spans use them.
-	Routed, Offline bool
-	Targets         uint32
+	// Routed means that the backend sent the message to Targets shards and nodes. If there were none, NoTargets
+	// says why. Only the history and spans use them.
+	Routed    bool
+	NoTargets NoTargets
+	Targets   uint32
 }
+
+// NoTargets is the cause of a message going to no shard and no node.
+type NoTargets uint8
+
+// The causes. CauseUnknown stands for either of the other two.
+const (
+	CauseUnknown NoTargets = iota
+	NoSubscription
+	SubscribersOffline
+)
 
 // DeliveryState is the progress of a delivery.
 type DeliveryState byte

@@ -58,4 +58,13 @@ func TestHistoryRecordsWhatItNeeds(t *testing.T) {
 		clustertest.Publish(t, pub, "cmd", "x", 1)
 		return lackOfFate(t, store, "cmd", "0 no_subscriber: The matching subscribers were offline")
 	})
+	clustertest.WaitFor(t, 30*time.Second, "a topic without subscriptions", func() string {
+		clustertest.Publish(t, pub, "nobody", "x", 1)
+		return lackOfFate(t, store, "nobody", "0 no_subscriber: No subscription matched")
+	})
+	remote := dialOptions(t, gateway, mqttc.Options{ClientID: "remote"})
+	clustertest.WaitFor(t, 30*time.Second, "no claim from a node without replicas", func() string {
+		clustertest.Publish(t, remote, "cmd", "x", 1)
+		return lackOfFate(t, store, "cmd", "It is unknown whether an offline session")
+	})
 }

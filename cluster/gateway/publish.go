@@ -214,12 +214,12 @@ func (gw *Gateway) encode(m *command.Message) *[]byte {
 
 // pendingPublish collects the results from all targets of a publish.
 type pendingPublish struct {
-	left    atomic.Int32
-	refused atomic.Uint32 // reason code of a refusal, 0 = none
-	failed  atomic.Pointer[error]
-	targets uint32 // see session.Outcome
-	offline bool
-	done    func(session.Outcome)
+	left      atomic.Int32
+	refused   atomic.Uint32 // reason code of a refusal, 0 = none
+	failed    atomic.Pointer[error]
+	targets   uint32 // see session.Outcome
+	noTargets session.NoTargets
+	done      func(session.Outcome)
 }
 
 // partDone records the result from one target. The last result calls done.
@@ -236,7 +236,7 @@ func (p *pendingPublish) partDone(res command.Result, err error) {
 	if p.left.Add(-1) > 0 {
 		return
 	}
-	out := session.Outcome{Routed: true, Targets: p.targets, Offline: p.offline}
+	out := session.Outcome{Routed: true, Targets: p.targets, NoTargets: p.noTargets}
 	if failed := p.failed.Load(); failed != nil {
 		out.Err = *failed
 	} else {

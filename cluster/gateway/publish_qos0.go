@@ -30,8 +30,13 @@ func (gw *Gateway) publishQoS0(ctx context.Context, o *outgoing, done func(sessi
 func (gw *Gateway) queueQoS0(ctx context.Context, o *outgoing, done func(session.Outcome)) {
 	targets := o.qos0Targets()
 	if !o.queued || len(o.match.Durable) == 0 {
-		offline := targets == 0 && (!o.match.Empty() || gw.hasOfflineSubscriber(o))
-		done(session.Outcome{Routed: true, Targets: targets, Offline: offline})
+		out := session.Outcome{Routed: true, Targets: targets}
+		if o.match.Empty() {
+			out.NoTargets = gw.whyNoTargets(o)
+		} else if targets == 0 {
+			out.NoTargets = session.SubscribersOffline
+		}
+		done(out)
 		return
 	}
 	p := &pendingPublish{done: done, targets: targets}

@@ -89,7 +89,10 @@ func outcomeRecord(tenant string, flags journal.Flags, o session.Outcome) journa
 		rec.Reason, rec.Detail = recording.Unconfirmed, o.Err.Error()
 	case o.Reason != "":
 	case o.Code == mqtt.NoMatchingSubscribers, o.Code == mqtt.Success && o.Routed && o.Targets == 0:
-		if rec.Reason = recording.NoSubscriber; o.Offline {
+		switch rec.Reason = recording.NoSubscriber; o.NoTargets {
+		case session.NoSubscription:
+			rec.Detail = "no subscription matched the topic"
+		case session.SubscribersOffline:
 			rec.Detail = "the matching subscribers were offline, and nothing is queued if the message or the subscription has QoS 0"
 		}
 	case o.Code == mqtt.Success:
@@ -162,23 +165,30 @@ func (gw *Gateway) recordDeniedWill(o *state.Originated) {
 	}
 }
 
-// maxOfflineSearch limits the shards and subscriptions that hasOfflineSubscriber visits in a second.
+// maxOfflineSearch limits the shards and subscriptions that whyNoTargets visits in a second.
 const maxOfflineSearch = 4096
 
-// hasOfflineSubscriber reports whether a message without targets is known to match an offline session. The QoS 0
-// subscription of such a session has no route, so only a replica on this node can tell.
-func (gw *Gateway) hasOfflineSubscriber(o *outgoing) bool {
+// whyNoTargets looks for offline sessions that match a message without targets. The QoS 0 subscription of such a
+// session has no route, so only a replica on this node can tell.
+func (gw *Gateway) whyNoTargets(o *outgoing) session.NoTargets {
 	if session.BrokerTopic(o.msg.Topic) {
-		return false
+		return session.CauseUnknown
 	}
-	for shard := uint32(1); o.routing.Has(shard) && gw.offlineSearched.Load() < maxOfflineSearch; shard++ {
-		n := 0
+	cause := session.NoSubscription
+	for shard := uint32(1); o.routing.Has(shard); shard++ {
+		if gw.offlineSearched.Load() >= maxOfflineSearch {
+			return session.CauseUnknown
+		}
+		all, offline, ok := 0, 0, false
 		if r := gw.groups.ServingReplica(shard); r != nil {
-			n = r.State.OfflineMatches(o.tenant, o.msg.Topic)
+			all, offline, ok = r.State.CountMatches(o.tenant, o.msg.Topic)
 		}
-		if gw.offlineSearched.Add(int64(1 + n)); n > 0 {
-			return true
+		if gw.offlineSearched.Add(int64(1 + all)); offline > 0 {
+			return session.SubscribersOffline
+		}
+		if !ok || all > 0 { // a client may have connected since the message was routed
+			cause = session.CauseUnknown
 		}
 	}
-	return false
+	return cause
 }

@@ -29,7 +29,9 @@ func (gw *Gateway) routeMatched(ctx context.Context, o *outgoing, done func(sess
 	}
 	if o.relayed {
 		out := o.relayOutcome()
-		out.Offline = out.Code == mqtt.NoMatchingSubscribers && gw.hasOfflineSubscriber(o)
+		if out.Code == mqtt.NoMatchingSubscribers {
+			out.NoTargets = gw.whyNoTargets(o)
+		}
 		done(out)
 		return
 	}
@@ -58,7 +60,7 @@ func (gw *Gateway) routeMatched(ctx context.Context, o *outgoing, done func(sess
 		}
 	}
 	if p.targets = uint32(subscribers); subscribers == 0 {
-		p.offline = gw.hasOfflineSubscriber(o)
+		p.noTargets = gw.whyNoTargets(o)
 		p.refused.CompareAndSwap(0, uint32(mqtt.NoMatchingSubscribers))
 	}
 	p.partDone(command.Result{}, nil)

@@ -106,6 +106,9 @@ func stageMessages(t *testing.T, n1, n2 *harness.Node) {
 	for _, topic := range []string{"mute/a", "good/a", "secret/a", "nobody/a", "full/0", "full/1", "full/2"} {
 		meter.MustPublish(t, topic, "21.5", 1)
 	}
+	for range 4 { // a node looks for offline sessions only while no shard applies an entry
+		meter.MustPublish(t, "nobody/a", "21.5", 1)
+	}
 }
 
 func stageClients(t *testing.T, n1, n2, n3 *harness.Node) {

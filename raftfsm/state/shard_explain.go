@@ -81,19 +81,19 @@ func (s *Shard) Away(tenant string, topic []byte) int {
 	return len(slices.Compact(sids))
 }
 
-// OfflineMatches counts the subscriptions of offline sessions that match a topic. It never waits, and returns 0
-// while the shard applies an entry.
-func (s *Shard) OfflineMatches(tenant string, topic []byte) (n int) {
+// CountMatches counts the subscriptions that match a topic, and those of offline sessions among them. It never
+// waits: ok is false while the shard applies an entry.
+func (s *Shard) CountMatches(tenant string, topic []byte) (all, offline int, ok bool) {
 	if !s.mu.TryRLock() {
-		return 0
+		return 0, 0, false
 	}
 	defer s.mu.RUnlock()
 	if t := s.tenants[tenant]; t != nil {
 		t.match(topic, func(_ uint64, u *sub) {
-			if u.sess.owner == nil {
-				n++
+			if all++; u.sess.owner == nil {
+				offline++
 			}
 		})
 	}
-	return n
+	return all, offline, true
 }

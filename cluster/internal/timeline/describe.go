@@ -197,7 +197,7 @@ func publishText(r *journal.Record) (text string, problem bool) {
 }
 
 // noMatch allows for the subscriptions that have no route, which the publisher's node may not know.
-const noMatch = "No subscription matched the topic, not counting QoS 0 subscriptions without a connection."
+const noMatch = "The message had no recipient. It is unknown whether an offline session had a matching QoS 0 subscription."
 
 // explain says in sentences why a message was refused or dropped.
 func explain(r *journal.Record) string {

@@ -109,9 +109,9 @@ func TestFates(t *testing.T) {
 	checkFates(t, false, []fateCase{
 		{publish(reason(recording.Denied)), nil, nil, 0, "refused: The node refused the publish. The ACL denies it."},
 		{none, records{unstored}, nil, 0, "dropped: Not retained. A node was low on disk space."},
-		{none, nil, nil, 0, "no_subscriber: No subscription matched"},
+		{none, nil, nil, 0, "no_subscriber: The message had no recipient. It is unknown"},
 		{one, records{matched(0)}, nil, 0, "no_subscriber: No subscription took"},
-		{publish(), records{message(journal.Routed, "", reason(recording.NoSubscriber))}, nil, 0, "no_subscriber: No subscription matched"},
+		{publish(), records{message(journal.Routed, "", reason(recording.NoSubscriber))}, nil, 0, "no_subscriber: The message had no recipient. It is unknown"},
 		{publish(targets(1), reason(recording.Unconfirmed)), records{queued, delivered, acked}, nil, 1, "no acknowledgement. Delivered to sub and acknowledged."},
 		{one, records{acked, delivered, queued}, nil, 1, "acknowledged: Delivered to sub and acknowledged."},
 		{one, records{queued}, records{delivered, acked}, 1, "acknowledged: Delivered to sub and acknowledged."},

@@ -167,7 +167,7 @@ func (s *publishSpan) End(o *session.Outcome) {
 		fail(s.span, "refused", cmp.Or(o.Reason, o.Code.String()))
 	case o.Code == mqtt.NoMatchingSubscribers:
 		outcome := "no_subscribers"
-		if o.Offline {
+		if o.NoTargets == session.SubscribersOffline {
 			outcome = "subscribers_offline"
 		}
 		s.span.SetAttributes(attrOutcome.String(outcome))
