@@ -41,6 +41,7 @@ type testCluster struct {
 	logs    map[string]*Log
 	disks   map[string]*testDisk
 	members sync.Map // *wire.Questions by node, nil after a crash
+	down    sync.Map // the nodes whose leases have expired
 }
 
 func withCluster(t *testing.T, ids string, test func(c *testCluster)) {
@@ -66,6 +67,9 @@ func (c *testCluster) view() *state.ControlView {
 	for key := range c.members.Range {
 		id := fmt.Sprint(key)
 		v.Nodes[id] = &state.NodeInfo{Node: command.Node{ID: id}, Up: true}
+		if _, down := c.down.Load(id); down {
+			v.Nodes[id].Up, v.Nodes[id].Incarnation = false, 1
+		}
 	}
 	return v
 }
@@ -307,6 +311,15 @@ func TestANewNodeRetriesUntilItsCopyIsOnDisk(t *testing.T) {
 			c.expect("n2", "/a:ok missing:n1")
 		})
 	}
+}
+
+func TestANewNodeCopiesFromNodesThatAreMarkedDown(t *testing.T) {
+	withCluster(t, "n1", func(c *testCluster) {
+		c.commit("n1", "/a")
+		c.down.Store("n1", true)
+		c.start("n2").CatchUp(c.Context())
+		c.expect("n2", "/a:ok missing:n1")
+	})
 }
 
 func TestOneSilentNodeDoesNotStopAJoin(t *testing.T) {

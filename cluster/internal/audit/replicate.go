@@ -171,14 +171,18 @@ func (l *Log) CatchUp(ctx context.Context) {
 	}
 }
 
-// copyLog pulls from so many of the nodes that are up that every quorum of them is represented.
+// copyLog pulls from so many of the nodes that are up that every quorum of them is represented. After an outage
+// all may be marked down, and it asks them anyway.
 func (l *Log) copyLog(ctx context.Context) error {
-	permanent, _ := l.others()
-	up := slices.DeleteFunc(permanent, isDown)
-	failed := slices.DeleteFunc(l.pullEach(ctx, up), func(err error) bool {
+	sources, _ := l.others()
+	hasServed := func(n *state.NodeInfo) bool { return n.Incarnation != 0 }
+	if up := slices.DeleteFunc(slices.Clone(sources), isDown); len(up) > 0 || !slices.ContainsFunc(sources, hasServed) {
+		sources = up
+	}
+	failed := slices.DeleteFunc(eachNode(ctx, sources, l.pull), func(err error) bool {
 		return err == nil || errors.Is(err, errOlder) || errors.As(err, new(peerTroubleError))
 	})
-	if len(failed) >= quorum(len(up)) {
+	if len(failed) >= quorum(len(sources)) {
 		return errors.Join(failed...)
 	}
 	return l.Flush(ctx)
@@ -206,11 +210,11 @@ func (l *Log) Follow() {
 	}
 }
 
-func (l *Log) pullEach(ctx context.Context, nodes []*state.NodeInfo) []error {
+func eachNode(ctx context.Context, nodes []*state.NodeInfo, do func(context.Context, *state.NodeInfo) error) []error {
 	errs := make([]error, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {
-		wg.Go(func() { errs[i] = l.pull(ctx, n) })
+		wg.Go(func() { errs[i] = do(ctx, n) })
 	}
 	wg.Wait()
 	return errs
@@ -218,7 +222,7 @@ func (l *Log) pullEach(ctx context.Context, nodes []*state.NodeInfo) []error {
 
 // pullAll returns the nodes of which entries may still be missing.
 func (l *Log) pullAll(ctx context.Context, nodes []*state.NodeInfo) (missing []view.Unanswered) {
-	for i, err := range l.pullEach(ctx, nodes) {
+	for i, err := range eachNode(ctx, nodes, l.pullIfUp) {
 		if err != nil {
 			missing = append(missing, view.Unanswered{Node: nodes[i].ID, Reason: err.Error()})
 		}
@@ -226,11 +230,15 @@ func (l *Log) pullAll(ctx context.Context, nodes []*state.NodeInfo) (missing []v
 	return missing
 }
 
-// pull merges the entries that a node has at the time of the call.
-func (l *Log) pull(ctx context.Context, n *state.NodeInfo) error {
+func (l *Log) pullIfUp(ctx context.Context, n *state.NodeInfo) error {
 	if isDown(n) {
 		return errDown
 	}
+	return l.pull(ctx, n)
+}
+
+// pull merges the entries that a node has at the time of the call.
+func (l *Log) pull(ctx context.Context, n *state.NodeInfo) error {
 	members := l.control().Nodes
 	for end := (position{}); ; {
 		l.mu.Lock()
