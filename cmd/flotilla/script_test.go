@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/http/httptest"
 	"os"
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -17,6 +17,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api"
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/harness"
 )
 
 func TestMain(m *testing.M) {
@@ -26,6 +27,7 @@ func TestMain(m *testing.M) {
 // TestScripts runs the command line as a user does, against an API of paper
 // and, in the scripts that say so, real nodes.
 func TestScripts(t *testing.T) {
+	var choosing sync.Mutex // scripts that choose ports at the same time would get no consecutive ones
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata/script",
 		Setup: func(env *testscript.Env) error {
@@ -33,6 +35,8 @@ func TestScripts(t *testing.T) {
 			for k, v := range map[string]string{"API": healthy, "DEGRADED": degraded, "HEADLESS": headless, "ADMIN": strings.TrimPrefix(healthy, "http://")} {
 				env.Setenv(k, v)
 			}
+			choosing.Lock()
+			defer choosing.Unlock()
 			ports := freePorts(t, 12)
 			for i, p := range ports {
 				env.Setenv("PORT"+strconv.Itoa(i), strconv.Itoa(p))
@@ -95,31 +99,18 @@ func polls(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Fatalf("no output matched %q within %s", args[0], devPatience)
 }
 
-// freePorts finds a run of n ports that are free now, as dev needs.
-func freePorts(t *testing.T, n int) []int {
+// freePorts returns n consecutive ports, as dev needs. They stay free until the script uses them.
+func freePorts(t *testing.T, n int) (ports []int) {
 	t.Helper()
-	for range 100 {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
+	for range 1000 {
+		port, err := harness.FreePort()
 		if err != nil {
 			t.Fatal(err)
 		}
-		first := l.Addr().(*net.TCPAddr).Port
-		held := []net.Listener{l}
-		for i := 1; i < n; i++ {
-			l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", first+i))
-			if err != nil {
-				break
-			}
-			held = append(held, l)
+		if len(ports) > 0 && port != ports[len(ports)-1]+1 {
+			ports = nil
 		}
-		for _, l := range held {
-			_ = l.Close()
-		}
-		if len(held) == n {
-			ports := make([]int, n)
-			for i := range ports {
-				ports[i] = first + i
-			}
+		if ports = append(ports, port); len(ports) == n {
 			return ports
 		}
 	}
