@@ -42,16 +42,28 @@ func isHeader(line string) bool {
 		(strings.Contains(line, "user_id") || strings.Contains(line, "username") || strings.Contains(line, "password"))
 }
 
+// csvHeader reads the first line, and returns a reader for the rest. The separator is the first one with which
+// that line names the column user_id, so the passwords below it have no influence on the choice.
+func csvHeader(text []byte) (*csv.Reader, []string, error) {
+	for _, separator := range ",;\t" {
+		r := csv.NewReader(bytes.NewReader(text))
+		r.Comma = separator
+		r.TrimLeadingSpace = separator != '\t' // it would also skip the tab that ends an empty cell
+
+		titles, _ := r.Read() // after an error, user_id is missing or the rows have the wrong number of fields
+		if columns, err := columnNames(titles); err != nil || slices.Contains(columns, "user_id") {
+			return r, columns, err
+		}
+	}
+	return nil, nil, errors.New("the first line must name the columns, separated by commas, semicolons or tabs: " +
+		"user_id,password_hash,salt")
+}
+
 func csvRows(text []byte) (table, error) {
 	t := table{unused: map[string]bool{}}
-	r := csv.NewReader(bytes.NewReader(text))
-	r.TrimLeadingSpace = true
-	titles, _ := r.Read() // after an error, user_id is missing or the rows have the wrong number of fields
-	columns, err := columnNames(titles)
+	r, columns, err := csvHeader(text)
 	if err != nil {
 		return t, err
-	} else if !slices.Contains(columns, "user_id") {
-		return t, errors.New("the first line must name the columns, separated by commas: user_id,password_hash,salt")
 	}
 	lines := bytes.Split(text, []byte("\n"))
 	for {

@@ -55,6 +55,13 @@ func TestImportUsesOrNamesEverything(t *testing.T) {
 		{"user_id,password,Password\nann,a,b", none, "error: it has two columns named password"},
 		{"user_id,password,password_hash\nann,x," + bcrypted, none, "[ann] [] [the column password is not used"},
 
+		{"user_id;password;note, free\r\nann;secret;a,b\r\n;;\r\n", none, `[ann] [] [these columns are not imported: ["note, free"]]`},
+		{"\"password\"; \"user_id\"\n\"secret\"; \"ann\"", none, clean},
+		{"user_id\tsalt\tpassword\tnamespace\nann\t\t secret \t\n\t\t\t\n", none, clean},
+		{"user_id\tpassword\nann\t\" secret\"", none, "[!ann] [] []"},
+		{"user_id,\tpassword\nann,\tsecret\nbob,a;b;c", none, "[ann !bob] [] []"},
+		{"user_id;password\nann,secret", none, "[] [line 2: wrong number of fields]"},
+
 		{namespaces, none, `error: it has users in the namespaces ["acme" "beta"]`},
 		{`[{"user_id":"ann","password":"x","namespace":"acme"}]`, none, "error: it has users in the namespaces"},
 		{namespaces, ImportOptions{Namespace: new("acme")}, `[ann] [] [the users of the namespaces ["" "beta"] are skipped]`},
