@@ -72,6 +72,8 @@ type Journal struct {
 	end     sync.Once
 	aborted atomic.Bool
 
+	noTallies atomic.Bool // see OmitTallies
+
 	stripes [stripes]stripe
 
 	mu       sync.Mutex

@@ -40,7 +40,7 @@ func (st *story) unaccounted(recipients []*recipient) string {
 	}
 	switch n, known := st.copies(); {
 	case older(st.publish) || slices.ContainsFunc(st.records, older):
-		return "an older version wrote some of the records"
+		return "some of the records have the format of an older version"
 	case !known || n != st.count(journal.NewCopy),
 		!st.retained() && slices.ContainsFunc(recipients, func(r *recipient) bool { return !r.matched }):
 		return "the records do not account for every copy of the message"
