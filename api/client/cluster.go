@@ -39,6 +39,11 @@ func (c *Client) TransferLeader(ctx context.Context, group uint32, to string) er
 	return c.do(ctx, http.MethodPost, path, nil, map[string]string{"to": to})
 }
 
+// FinalizeUpgrade raises a held feature level. Older versions cannot start in the cluster afterwards.
+func (c *Client) FinalizeUpgrade(ctx context.Context, dryRun bool) (view.Finalized, error) {
+	return call[view.Finalized](ctx, c, http.MethodPost, "/api/v1/finalize", dry(dryRun), nil)
+}
+
 // Rebalance starts to spread the replicas evenly. Follow it with Operation.
 func (c *Client) Rebalance(ctx context.Context, dryRun bool) (Operation, error) {
 	return call[Operation](ctx, c, http.MethodPost, "/api/v1/rebalance", dry(dryRun), nil)

@@ -14,6 +14,14 @@ type Status struct {
 	Groups       []Group  `json:"groups" nullable:"false"`
 
 	ZoneTolerance *ZoneTolerance `json:"zone_tolerance,omitempty" doc:"Absent if no node has a zone."`
+
+	FeatureLevelHeld bool `json:"feature_level_held,omitempty" doc:"The feature level does not rise until the upgrade is finalized."`
+}
+
+// Finalized is the result of finalizing an upgrade. The levels are equal if there was nothing to do.
+type Finalized struct {
+	From int `json:"from" doc:"Feature level before the request."`
+	To   int `json:"to" doc:"Feature level of the running version."`
 }
 
 // ZoneTolerance says whether the cluster would keep serving if one zone failed now. Nodes that do not answer
@@ -53,6 +61,8 @@ type Node struct {
 
 	MessagesReceived *uint64 `json:"messages_received,omitempty" doc:"PUBLISH packets from clients since the node started."`
 	MessagesSent     *uint64 `json:"messages_sent,omitempty" doc:"PUBLISH packets to clients since the node started."`
+
+	MaxFeatureLevel int `json:"max_feature_level,omitempty" doc:"Highest feature level that the node supports. Absent if it does not respond, or runs a version without the hold."`
 }
 
 // Group is one Raft group. Leader is nil when none is known.

@@ -125,6 +125,9 @@ func (c *Control) guardRemoval(ctx context.Context, v *state.ControlView, id str
 	if err := c.guardControl(v, id); err != nil {
 		return nil, err
 	}
+	if err := guardHold(v, id); err != nil {
+		return nil, err
+	}
 	if placement.HasRole(v.Nodes[id].Roles, local.RoleStore) && left < int(v.Replicas) {
 		warnings = append(warnings, fmt.Sprintf("only %d nodes remain for %d replicas per shard: until a node joins, each shard has %d", left, v.Replicas, left))
 	}

@@ -47,6 +47,11 @@ func (c *Control) RequestLeases(ctx context.Context, rec command.Node, req lease
 	}
 	if req.Incarnation != 0 {
 		c.unreleased.Store(req.Incarnation)
+	} else {
+		var err error
+		if rec.FeatureLevel, err = c.levelToRegister(ctx, rec.FeatureLevel); err != nil {
+			return lease.Grant{}, err
+		}
 	}
 	leader := c.groups.LeaderOf(0)
 	switch leader {

@@ -195,7 +195,7 @@ func settingsHere(v *state.ControlView, cmds [][]byte) [][]byte {
 			continue
 		}
 		d := setting.ByKey(set.Key)
-		own := strings.HasPrefix(set.Key, setting.FormedPrefix) || strings.HasPrefix(set.Key, setting.LeasePrefix)
+		own := setting.Internal(set.Key) || strings.HasPrefix(set.Key, setting.LeasePrefix)
 		if own || d.Changes == setting.ChangesNever || v.Settings[set.Key] == set.Value {
 			continue
 		}

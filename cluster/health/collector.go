@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
+	"github.com/flotilla-mqtt/flotilla/cluster/setting"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
@@ -52,6 +53,8 @@ func newCollector(mo *Monitor) *collector {
 	desc("node_state", "1 for the node's current state.", "state")
 	desc("disk_free_bytes", "Free space on the file system of the data directory.")
 	desc("build_info", "Always 1. The labels identify the build.", "version", "commit", "go")
+	desc("feature_level", "Feature level of the cluster, as this node knows it.")
+	desc("feature_level_held", "1 while the feature level is held until an upgrade is finalized.")
 	desc("awaiting_release_messages",
 		"Inbound QoS 2 messages that wait for PUBREL, in shards that this node leads.")
 	// These totals are gauges, because the series of a shard move with its leadership.
@@ -158,6 +161,12 @@ func (c *collector) node(gauge func(name string, v float64, labels ...string)) {
 	}
 	collectFitness(gauge, mo.Fitness())
 	gauge("build_info", 1, mo.Cfg.Version, buildCommit(), runtime.Version())
+	v, held := mo.groups.View(), 0.0
+	if setting.Held(v) {
+		held = 1
+	}
+	gauge("feature_level", float64(v.FeatureLevel))
+	gauge("feature_level_held", held)
 }
 
 // buildCommit is the revision that the program was built from, "" if unknown.

@@ -13,6 +13,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/placement"
+	"github.com/flotilla-mqtt/flotilla/cluster/setting"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -44,6 +45,8 @@ type LocalStatus struct {
 	FollowerLags map[string]raftfsm.Lag `json:"follower_lags,omitempty"`
 
 	Backup *BackupReport `json:"backup,omitempty"`
+
+	MaxFeatureLevel int `json:"max_feature_level,omitempty"`
 }
 
 // LocalStatus returns the status of this node and its replicas, without asking another node.
@@ -57,6 +60,7 @@ func (mo *Monitor) LocalStatus() LocalStatus {
 	}
 	mo.describe(&s)
 	s.Backup = mo.backupReport()
+	s.MaxFeatureLevel = local.KnownFeatureLevel
 	return s
 }
 
@@ -112,6 +116,10 @@ func (mo *Monitor) Status(ctx context.Context) view.Status {
 	s.Hints = slices.Concat(authHints(answers), backupHints(answers), loadHints(answers))
 	s.ZoneTolerance = zoneTolerance(&s, func(n view.Node) bool { return alive(n, answers[n.ID]) })
 	s.Hints = append(s.Hints, toleranceHints(&s, int(v.Replicas))...)
+	if s.FeatureLevelHeld = setting.Held(v); s.FeatureLevelHeld {
+		s.Hints = append(s.Hints, fmt.Sprintf("the feature level is held at %d: finish the upgrade with "+
+			"flotilla cluster finalize, or roll back", v.FeatureLevel))
+	}
 	return s
 }
 
@@ -133,6 +141,7 @@ func (mo *Monitor) nodeStatus(rec *state.NodeInfo, answers map[string]*LocalStat
 		out.Sessions, out.LagEntries, out.DiskFreeBytes, out.StartedAt = a.Sessions, a.LagEntries, a.DiskFreeBytes, a.StartedAt
 		s.Reasons = append(s.Reasons, a.Reasons...)
 		out.MessagesReceived, out.MessagesSent = a.MessagesReceived, a.MessagesSent
+		out.MaxFeatureLevel = a.MaxFeatureLevel
 		switch {
 		case out.Ephemeral: // it may come and go at any time
 		case rec.State == command.NodeDrained: // an operator wants this state

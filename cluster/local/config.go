@@ -45,6 +45,8 @@ type Config struct {
 	// Ephemeral makes each process a new gateway, which the cluster forgets when it is gone. NodeID then names
 	// its pool, and the process uses a new directory below DataDir.
 	Ephemeral bool
+	// HoldFeatureLevel keeps an upgraded cluster at its feature level until the upgrade is finalized.
+	HoldFeatureLevel bool
 	// Zone is a failure domain; replicas of a shard are spread over zones.
 	Zone string
 

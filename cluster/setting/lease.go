@@ -28,7 +28,8 @@ const (
 
 // Internal reports whether a key is a record of the cluster rather than a setting.
 func Internal(key string) bool {
-	return strings.HasPrefix(key, FormedPrefix) || strings.HasPrefix(key, floorPrefix) || key == KeyLostBound || key == KeyRoutingBound
+	return strings.HasPrefix(key, FormedPrefix) || strings.HasPrefix(key, floorPrefix) ||
+		key == KeyLostBound || key == KeyRoutingBound || key == keyHeldLevel
 }
 
 // LeaseRouting returns how long a routing lease lasts. Below its feature level it is as long as the node

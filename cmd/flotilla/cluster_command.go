@@ -26,7 +26,7 @@ func (a *app) clusterCommand() *cli.Command {
 				"With --probe, the exit code is 1 if a probe fails, and 3 if its login or topic is refused.\n\n" +
 				"  flotilla cluster health --wait 60s\n  flotilla cluster health --probe --username monitor --password-file monitor.txt",
 			Action: a.call(0, 0, a.health),
-		}, a.capacityCommand(), a.backupCommand(), a.restoreCommand(), a.verifyCommand(), a.recoverCommand(), a.tokenCommand(), a.caCommand()},
+		}, a.capacityCommand(), a.backupCommand(), a.restoreCommand(), a.verifyCommand(), a.recoverCommand(), a.finalizeCommand(), a.tokenCommand(), a.caCommand()},
 	}
 }
 

@@ -110,6 +110,7 @@ func samples() []sample {
 		{"part", KindPart, AppendPart(nil, &part), part, decoded[Part]},
 		{"form", KindForm, AppendForm(nil, &form), form, decoded[Form]},
 		{"node-up", KindNodeUp, AppendNodeUp(nil, &up), up, decoded[NodeUp]},
+		{"raise-level", KindRaiseLevel, AppendRaiseLevel(nil, &RaiseLevel{Level: 15}), RaiseLevel{Level: 15}, decoded[RaiseLevel]},
 		{"node-down", KindNodeDown, AppendNodeDown(nil, &down), down, decoded[NodeDown]},
 		{"node-state", KindNodeState, AppendSetNodeState(nil, &st), st, decoded[SetNodeState]},
 		{"place", KindPlace, AppendPlace(nil, &place), place, decoded[Place]},

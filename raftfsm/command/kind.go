@@ -69,6 +69,7 @@ const (
 	KindEndSplit       Kind = 103
 	KindAdoptShards    Kind = 104
 	KindForgetNode     Kind = 110
+	KindRaiseLevel     Kind = 120
 )
 
 // kindRow holds the properties of a kind.
@@ -158,6 +159,8 @@ var kinds = [...]kindRow{
 	KindEndSplit:       {"end-split", 11, nil, allowed},
 	KindAdoptShards:    {"adopt-shards", 11, nil, allowed},
 	KindForgetNode:     {"forget-node", 11, nil, allowed},
+	// It is proposed below the level that it sets, once every node has confirmed that it supports that level.
+	KindRaiseLevel: {"raise-level", 13, nil, allowed},
 }
 
 // row returns the zero row for an unknown kind.

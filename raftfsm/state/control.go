@@ -176,6 +176,8 @@ func (c *Control) applyCommand(index uint64, cmd *command.Command) error {
 		return plain(w, &command.NodeDown{}, cmd.Payload, c.applyNodeDown)
 	case command.KindForgetNode:
 		return plain(w, &command.ForgetNode{}, cmd.Payload, c.applyForgetNode)
+	case command.KindRaiseLevel:
+		return plain(w, &command.RaiseLevel{}, cmd.Payload, c.applyRaiseLevel)
 	case command.KindNodeState:
 		return plain(w, &command.SetNodeState{}, cmd.Payload, c.applyNodeState)
 	case command.KindPlace:
@@ -403,6 +405,13 @@ func (c *Control) observe(ms int64) {
 		ms = max(ms, c.clock)
 	}
 	c.clock = ms
+}
+
+func (c *Control) applyRaiseLevel(r *command.RaiseLevel) command.ResultCode {
+	if r.Level > c.current().FeatureLevel {
+		c.edit().FeatureLevel = r.Level
+	}
+	return command.OK
 }
 
 // featureLevel is what every node that was not removed supports. An ephemeral gateway counts while it is up.

@@ -27,6 +27,8 @@ type Config struct {
 	LogLevel        string   `key:"log_level" flag:"log-level" arg:"LEVEL" oneof:"debug info warn error" help:"Lowest level to log: debug, info, warn or error."`
 	LogFormat       string   `key:"log_format" flag:"log-format" arg:"FORMAT" oneof:"auto console json" help:"Log format: console, json, or auto, which selects console on a terminal and json otherwise."`
 
+	HoldFeatureLevel bool `key:"hold_feature_level" help:"Keep the cluster at its feature level after an upgrade, so that you can roll back until you run flotilla cluster finalize. Prefer the environment variable, because older versions reject the key in a file."`
+
 	TLS       TLS        `key:"tls"`
 	Cluster   Cluster    `key:"cluster"`
 	WebSocket WebSocket  `key:"websocket"`

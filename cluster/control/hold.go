@@ -1,0 +1,59 @@
+package control
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+// oldestRollbackLevel is the level of the oldest release that is tested to open what this version has written.
+const oldestRollbackLevel = 13
+
+// levelToRegister returns the feature level with which this node registers: the cluster's level during a hold,
+// and otherwise the supported one. If the node is configured to hold the level, it commits the hold first.
+func (c *Control) levelToRegister(ctx context.Context, supported uint32) (uint32, error) {
+	if c.groups.View().FeatureLevel >= supported {
+		return supported, nil
+	}
+	if err := c.groups.Barrier(ctx); err != nil { // a stale view could lack the hold
+		return 0, err
+	}
+	v := c.groups.View()
+	switch {
+	case v.FeatureLevel == 0, v.FeatureLevel >= supported: // a new cluster, or one that is fully upgraded
+		return supported, nil
+	case setting.Held(v):
+		return v.FeatureLevel, nil
+	case !c.Cfg.HoldFeatureLevel:
+		return supported, nil
+	case v.FeatureLevel < oldestRollbackLevel:
+		err := fmt.Errorf("%w: hold_feature_level needs feature level %d or higher, and the cluster has %d: "+
+			"take a backup and upgrade without the hold", local.ErrConfig, oldestRollbackLevel, v.FeatureLevel)
+		c.Fail(err)
+		return 0, err
+	}
+	// An older leader rejects a settings request for a key that it does not know, but commits an encoded command.
+	_, err := c.CommitRoster(ctx, command.AppendSet(nil, &command.Set{Setting: setting.Hold(v)}))
+	return v.FeatureLevel, err
+}
+
+// guardHold refuses a removal that would raise a held level. That is possible only if all other nodes were
+// upgraded before the hold began.
+func guardHold(v *state.ControlView, id string) error {
+	if !setting.Held(v) {
+		return nil
+	}
+	for _, n := range v.Nodes {
+		stays := n.ID != id && n.State != command.NodeRemoved && n.State != command.NodeRemoving && !command.Ephemeral(n.ID)
+		if stays && n.FeatureLevel <= v.FeatureLevel {
+			return nil
+		}
+	}
+	return view.Refuse(view.CodeConflict, "only node %s holds the cluster at feature level %d: restart or add "+
+		"another node first, or run flotilla cluster finalize", id, v.FeatureLevel)
+}
