@@ -19,12 +19,15 @@ const (
 
 // Main is connect.yaml.
 type Main struct {
+	// The Flotilla cluster.
 	Cluster Broker `yaml:"cluster"`
-	// Instance tells apart the processes that share the work. Default: the host name.
+	// The name of this instance, by default the host name. Each instance that runs the same connectors needs a
+	// different one.
 	Instance string `yaml:"instance"`
-	// AdminAddr serves status, metrics and readiness, unless it is none.
+	// Serves `/status`, `/metrics`, `/readyz` and `/livez` without authentication, and handles `skip`. `none`
+	// disables it.
 	AdminAddr string `yaml:"admin_addr"`
-	// SessionExpiry is how long an instance that is gone holds messages. Default 30s.
+	// How long messages stay assigned to a disconnected instance before other instances get them.
 	SessionExpiry Duration `yaml:"session_expiry"`
 
 	Connectors []*Connector `yaml:"-"`
@@ -32,32 +35,46 @@ type Main struct {
 
 // Connector is one source, one rule and one target.
 type Connector struct {
-	// Name names the queue. Default: the name of the file.
-	Name    string          `yaml:"name"`
-	From    From            `yaml:"from"`
-	Payload rule.Format     `yaml:"payload"`
-	Where   *rule.Condition `yaml:"where"`
-	To      To              `yaml:"to"`
+	// The connector's name, by default that of its file. Each topic filter gets the queue
+	// `$share/connector-NAME/FILTER`.
+	Name string `yaml:"name"`
+	// A list of topic filters in the cluster, or another source. A message that matches two filters is processed
+	// twice.
+	From From `yaml:"from"`
+	// How rules decode the payload: json, text, bytes, cbor, msgpack, protobuf or sparkplug.
+	Payload rule.Format `yaml:"payload"`
+	// The connector skips messages that do not meet this condition.
+	Where *rule.Condition `yaml:"where"`
+	// One target. For two targets, define two connectors.
+	To To `yaml:"to"`
 
 	Decoding `yaml:",inline"`
 
-	// Leave names former filters whose queues may end, with what waits in them.
+	// Former filters whose queues the connector deletes, with the messages in them.
 	Leave []string `yaml:"leave"`
-	// Retained copies retained messages first, and keeps the flag of later ones.
+	// Sends the source's existing retained messages to the target at each start, and preserves the retain flag of
+	// later messages. Needs one session and one instance, because the copy could overwrite a newer value that
+	// another one has stored.
 	Retained bool `yaml:"retained"`
-	// Sessions work side by side, each with a window and a connection to the target.
-	Sessions int    `yaml:"sessions"`
+	// The number of parallel MQTT sessions, 1 to 64. Each has its own connection to the target, and limits its
+	// in-flight window to 512 unacknowledged messages with Receive Maximum, even if the cluster would allow more.
+	Sessions int `yaml:"sessions"`
+	// How messages are distributed among sessions and instances: hash_topic, round_robin or sticky.
 	Strategy string `yaml:"strategy"`
-	// Partitions is the number of queues for each filter. 0 leaves it to the cluster.
+	// The number of queues for each filter, 1 to 64. If unset, the cluster's `share.partitions`.
 	Partitions int `yaml:"partitions"`
-	// Keep is how long the queue outlives the last instance.
-	Keep  Duration `yaml:"keep"`
-	Batch Batch    `yaml:"batch"`
-	// Timeout bounds one attempt to store a batch.
+	// How long the cluster keeps the queue when no instance is running. It is capped at `mqtt.max_session_expiry`.
+	Keep Duration `yaml:"keep"`
+	// A batch consists of the messages that arrived while the previous batch was being written.
+	Batch Batch `yaml:"batch"`
+	// The timeout for one attempt to write a batch.
 	Timeout Duration `yaml:"timeout"`
-	// MaxDeadPerMinute stops the connector at more dead letters, if most messages fail. 0 is no limit.
+	// The connector stops if it produces more dead letters than this within a minute, while the target stores
+	// fewer messages than this. It keeps running if all the dead letters have the same topic and it has stored a
+	// message from another topic in the last minute. 0 means no limit.
 	MaxDeadPerMinute int `yaml:"max_dead_per_minute"`
-	// DeadDir takes the dead letters that are too large for the cluster.
+	// A directory for dead letters that are too large for the cluster. They are saved in the format of the `file`
+	// target, without the reason. The `dead` commands do not read this directory.
 	DeadDir string `yaml:"dead_dir"`
 
 	Main *Main  `yaml:"-"`
@@ -68,9 +85,11 @@ type Connector struct {
 
 // Batch bounds what is stored at a time.
 type Batch struct {
-	Messages int  `yaml:"messages"`
-	Bytes    Size `yaml:"bytes"`
-	// Wait is how long a batch that is not full waits for more.
+	// The maximum number of messages in a batch, and of `each` items in one request. At most 512.
+	Messages int `yaml:"messages"`
+	// The maximum size of a batch.
+	Bytes Size `yaml:"bytes"`
+	// How long to wait for a batch to fill, for targets that charge per request. If unset, there is no wait.
 	Wait Duration `yaml:"wait"`
 }
 

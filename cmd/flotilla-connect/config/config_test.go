@@ -1,12 +1,10 @@
 package config
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -34,12 +32,9 @@ func keysOf(t reflect.Type, prefix string) (keys []string) {
 // TestKeysAreKept: a file that was written for an earlier version must load. So testdata/keys.txt only grows.
 func TestKeysAreKept(t *testing.T) {
 	listed, err := os.ReadFile("testdata/keys.txt")
-	manual, errManual := os.ReadFile("../../../docs/connect.md")
-	targets, errTargets := os.ReadFile("../../../docs/connect-targets.md")
-	if err := errors.Join(err, errManual, errTargets); err != nil {
+	if err != nil {
 		t.Fatal(err)
 	}
-	manual = append(manual, targets...)
 	kept := strings.Fields(string(listed))
 	now := append(keysOf(reflect.TypeFor[Main](), "main:"),
 		keysOf(reflect.TypeFor[Connector](), "connector:")...)
@@ -51,10 +46,6 @@ func TestKeysAreKept(t *testing.T) {
 	for _, key := range now {
 		if !slices.Contains(kept, key) {
 			t.Errorf("add to testdata/keys.txt: %s", key)
-		}
-		last := key[strings.LastIndexAny(key, ".:")+1:]
-		if !regexp.MustCompile("[`.]" + last + "[`.]").Match(manual) {
-			t.Errorf("docs/connect.md lacks %s", key)
 		}
 	}
 }

@@ -12,13 +12,18 @@ import (
 
 // MySQL makes a row of each message, in MySQL or MariaDB. The key tls switches TLS on.
 type MySQL struct {
+	// The server, as `mysql://HOST:PORT/DATABASE`. The default port is 3306.
 	URL   string `yaml:"url"`
 	Login `yaml:",inline"`
+	// TABLE or DATABASE.TABLE, which must already exist. The connector refuses non-transactional engines such as
+	// MyISAM.
 	Table *rule.Value `yaml:"table"`
-	Row   Values      `yaml:"row"`
-	// Conflict names the columns of the unique key that identifies a message.
+	// A value for each column. `nil` becomes NULL.
+	Row Values `yaml:"row"`
+	// The columns of the unique key that identifies a message.
 	Conflict []string `yaml:"conflict"`
-	Upsert   *Upsert  `yaml:"upsert"`
+	// Keeps only the newest row for each key in `conflict`.
+	Upsert *Upsert `yaml:"upsert"`
 
 	Addr     string `yaml:"-"`
 	Database string `yaml:"-"`

@@ -11,13 +11,18 @@ import (
 
 // OAuth2 gets access tokens by the client credentials grant (RFC 6749, 4.4).
 type OAuth2 struct {
-	TokenURL         string   `yaml:"token_url"`
-	ClientID         string   `yaml:"client_id"`
-	ClientSecretFile string   `yaml:"client_secret_file"`
-	Scopes           []string `yaml:"scopes"`
-	// Params are further parameters of the token request, such as audience.
+	// The token endpoint. The connector does not follow redirects.
+	TokenURL string `yaml:"token_url"`
+	// The client ID. The connector sends the credentials with HTTP Basic authentication, and in the form body if
+	// that fails.
+	ClientID string `yaml:"client_id"`
+	// A file with the client secret.
+	ClientSecretFile string `yaml:"client_secret_file"`
+	// The scopes to request.
+	Scopes []string `yaml:"scopes"`
+	// Additional parameters for the token request, such as `audience` or `resource`.
 	Params map[string]string `yaml:"params"`
-	// TLS is for the token endpoint, which may have another CA than the target.
+	// The TLS settings for the token endpoint. The target's own `tls` does not apply to it.
 	TLS *TLS `yaml:"tls"`
 
 	ClientSecret string `yaml:"-"`

@@ -16,13 +16,20 @@ import (
 
 // Decoding has the keys of a connector that say how a payload becomes records.
 type Decoding struct {
-	// Decompress is gzip, or empty.
-	Decompress      string    `yaml:"decompress"`
-	MaxDecompressed Size      `yaml:"max_decompressed"`
-	Protobuf        *Protobuf `yaml:"protobuf"`
-	// RequestRebirth sends a command to a Sparkplug edge node whose data needs a birth certificate.
+	// With `gzip`, the connector decompresses every payload before decoding it. A payload that is not gzip becomes
+	// a dead letter.
+	Decompress string `yaml:"decompress"`
+	// The maximum size of a decompressed payload, including Sparkplug B payloads. A batch can hold
+	// `batch.messages` payloads of this size.
+	MaxDecompressed Size `yaml:"max_decompressed"`
+	// The schema for `payload: protobuf`.
+	Protobuf *Protobuf `yaml:"protobuf"`
+	// After Sparkplug data with an unknown alias, publishes `Node Control/Rebirth` to `spBv1.0/GROUP/NCMD/NODE`
+	// and logs `connector.rebirth_requested`. If data keeps arriving without a birth certificate, the connector
+	// repeats the request after 5 seconds, and doubles that interval up to 5 minutes.
 	RequestRebirth bool `yaml:"request_rebirth"`
-	// Each is a list. The target gets a record for each of its items.
+	// A list of up to 10,000 items. The target gets one record for each. Together, the items get four times the
+	// evaluation budget of a single expression.
 	Each *rule.Value `yaml:"each"`
 
 	Decoder *rule.Decoder `yaml:"-"`
@@ -30,11 +37,15 @@ type Decoding struct {
 
 // Protobuf names the message type of the payloads.
 type Protobuf struct {
-	Schema  string `yaml:"schema"`
+	// A `.proto` file; `protoc` is not needed. The connector reloads when this file or one of its imports changes.
+	Schema string `yaml:"schema"`
+	// The fully qualified name of a message type in that file or its imports, such as `example.Report`.
 	Message string `yaml:"message"`
-	// ImportPaths are searched after the folder of the schema.
-	ImportPaths   []string `yaml:"import_paths"`
-	IgnoreUnknown bool     `yaml:"ignore_unknown"`
+	// Directories to search for imports, after the schema's own directory. `google/protobuf` is built in.
+	ImportPaths []string `yaml:"import_paths"`
+	// Skips fields that are not in the schema. By default, an unknown field makes the message a dead letter, so
+	// that no data is dropped silently.
+	IgnoreUnknown bool `yaml:"ignore_unknown"`
 }
 
 func (c *Connector) checkPayload(k *checker) {

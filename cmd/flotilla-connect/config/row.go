@@ -7,7 +7,9 @@ import (
 
 // Upsert keeps one row for each value of the key in conflict: that of the newest message.
 type Upsert struct {
-	// Version names the columns that order the messages of a key, the most significant one first.
+	// The columns that determine which of two messages with the same key is newer, most significant first. With
+	// equal versions, the first message wins. A message with `nil` in its key or version becomes a dead letter. An
+	// existing row whose version is NULL is always replaced.
 	Version []string `yaml:"version"`
 }
 

@@ -17,9 +17,12 @@ import (
 
 // Login is how a connector proves itself to a server, and which server it trusts.
 type Login struct {
-	Username     string `yaml:"username"`
+	// The user name.
+	Username string `yaml:"username"`
+	// A file with the password.
 	PasswordFile string `yaml:"password_file"`
-	TLS          *TLS   `yaml:"tls"`
+	// The TLS settings. For Kafka and MySQL, `tls: {}` enables TLS.
+	TLS *TLS `yaml:"tls"`
 
 	Password []byte `yaml:"-"`
 	// TLSConfig is nil without the key tls.
@@ -28,9 +31,14 @@ type Login struct {
 
 // TLS names the files of a connection. Without CAFile the system's authorities count.
 type TLS struct {
-	CAFile     string `yaml:"ca"`
-	CertFile   string `yaml:"cert"`
-	KeyFile    string `yaml:"key"`
+	// A file with the CAs that verify the server, instead of the system's CAs.
+	CAFile string `yaml:"ca"`
+	// A file with the client certificate, followed by its intermediates. With a client certificate, the server may
+	// renegotiate TLS 1.2 once, which some Azure services do.
+	CertFile string `yaml:"cert"`
+	// A file with the private key. The connector reloads when the certificate or the key changes.
+	KeyFile string `yaml:"key"`
+	// The name that the server's certificate must contain.
 	ServerName string `yaml:"server_name"`
 }
 
@@ -61,13 +69,17 @@ func (l *Login) check(k *checker, key string) {
 
 // Broker is an MQTT broker or cluster.
 type Broker struct {
-	// URL has an address for each node, with commas between them.
+	// A comma-separated list of node URLs with the scheme mqtt, mqtts, ws or wss.
 	URL   string `yaml:"url"`
 	Login `yaml:",inline"`
-	// Name marks the messages that have passed the broker. For the default, see nameBrokers.
-	Name    string `yaml:"name"`
+	// Identifies the broker for loop prevention. The default is derived from the instance name, the broker's
+	// address and the names of the bridge connectors that use it. When it changes, messages that are in flight or
+	// retained can loop back once.
+	Name string `yaml:"name"`
+	// The MQTT version, 5 or 3.1.1. If unset, 5, which the cluster requires.
 	Version string `yaml:"version"`
-	// ALPN is the application protocol that the TLS handshake offers.
+	// The protocol to offer in the TLS handshake, such as `x-amzn-mqtt-ca` for AWS on port 443. Needs an mqtts
+	// URL.
 	ALPN string `yaml:"alpn"`
 
 	URLs  []string `yaml:"-"`
@@ -111,11 +123,15 @@ func (b *Broker) check(k *checker, key string) {
 
 // Kafka is a cluster of Kafka. The key tls switches TLS on.
 type Kafka struct {
+	// The HOST:PORT addresses. `check --online` connects to every address that the brokers advertise, and reports
+	// those that are unreachable.
 	Brokers []string `yaml:"brokers"`
 	Login   `yaml:",inline"`
-	SASL    string `yaml:"sasl"`
-	// OAuth2 and SASLExtensions are for the mechanism oauthbearer.
-	OAuth2         *OAuth2           `yaml:"oauth2"`
+	// The SASL mechanism: plain, scram-sha-256, scram-sha-512 or oauthbearer.
+	SASL string `yaml:"sasl"`
+	// Obtains the tokens for oauthbearer.
+	OAuth2 *OAuth2 `yaml:"oauth2"`
+	// The SASL extensions for oauthbearer, which Confluent Cloud requires.
 	SASLExtensions map[string]string `yaml:"sasl_extensions"`
 }
 
@@ -151,7 +167,9 @@ func CheckKafkaTopic(name string) error {
 
 // Web is an HTTP server.
 type Web struct {
-	URL     string `yaml:"url"`
+	// The server's URL.
+	URL string `yaml:"url"`
+	// A file with the URL, instead of `url`.
 	URLFile string `yaml:"url_file"`
 	Login   `yaml:",inline"`
 

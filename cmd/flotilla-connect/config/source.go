@@ -11,7 +11,9 @@ import (
 
 // From is a list of filters of the cluster, or another source.
 type From struct {
-	MQTT  *FromMQTT  `yaml:"mqtt"`
+	// Reads from an MQTT broker.
+	MQTT *FromMQTT `yaml:"mqtt"`
+	// Reads from Kafka as a consumer group.
 	Kafka *FromKafka `yaml:"kafka"`
 	// Filters are those of the cluster, or the topics of MQTT.
 	Filters []string `yaml:"-"`
@@ -20,18 +22,22 @@ type From struct {
 // FromMQTT reads another broker.
 type FromMQTT struct {
 	Broker `yaml:",inline"`
+	// The topic filters. To remove one, change this key while the connector is running, or list it in `leave`.
 	Topics []string `yaml:"topics"`
-	// Share subscribes as to the cluster. Without it there is one session for all instances.
+	// Uses a shared subscription. Otherwise the source is a single persistent session with a 30-day expiry, and
+	// only one instance may run it.
 	Share bool `yaml:"share"`
-	// ClientID replaces the client id that is made from the connector's name.
+	// A fixed client ID, which needs one session and one instance. `check --online` does not use it.
 	ClientID string `yaml:"client_id"`
 }
 
 // FromKafka reads Kafka as a consumer group.
 type FromKafka struct {
-	Kafka  `yaml:",inline"`
+	Kafka `yaml:",inline"`
+	// The Kafka topics.
 	Topics []string `yaml:"topics"`
-	Group  string   `yaml:"group"`
+	// The consumer group, by default `connector-NAME`. A new group starts at the oldest record.
+	Group string `yaml:"group"`
 }
 
 // UnmarshalYAML has the form of the method that keeps the decoder strict about unknown keys.

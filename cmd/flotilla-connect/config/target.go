@@ -16,15 +16,24 @@ import (
 
 // To has exactly one target.
 type To struct {
-	Postgres *Postgres  `yaml:"postgres"`
-	MySQL    *MySQL     `yaml:"mysql"`
-	HTTP     *HTTP      `yaml:"http"`
-	Kafka    *ToKafka   `yaml:"kafka"`
-	Influx   *Influx    `yaml:"influx"`
-	File     *File      `yaml:"file"`
-	MQTT     *ToMQTT    `yaml:"mqtt"`
-	Cluster  *ToCluster `yaml:"cluster"`
-	None     *None      `yaml:"none"`
+	// Inserts rows into PostgreSQL.
+	Postgres *Postgres `yaml:"postgres"`
+	// Inserts rows into MySQL or MariaDB.
+	MySQL *MySQL `yaml:"mysql"`
+	// Sends HTTP requests.
+	HTTP *HTTP `yaml:"http"`
+	// Produces Kafka records.
+	Kafka *ToKafka `yaml:"kafka"`
+	// Writes points to InfluxDB.
+	Influx *Influx `yaml:"influx"`
+	// Appends JSON lines to files.
+	File *File `yaml:"file"`
+	// Publishes to another broker.
+	MQTT *ToMQTT `yaml:"mqtt"`
+	// Republishes to the Flotilla cluster.
+	Cluster *ToCluster `yaml:"cluster"`
+	// Discards all messages.
+	None *None `yaml:"none"`
 }
 
 // target is the keys of one kind of target.
@@ -71,13 +80,21 @@ func (*None) values() []*rule.Value { return nil }
 
 // Postgres makes a row of each message.
 type Postgres struct {
-	URL     string      `yaml:"url"`
-	URLFile string      `yaml:"url_file"`
-	Table   *rule.Value `yaml:"table"`
-	Row     Values      `yaml:"row"`
-	// Conflict names the columns of the unique key that identifies a message.
+	// The server, as `postgres://USER:PASSWORD@HOST/DATABASE?sslmode=verify-full`. libpq's `sslrootcert`,
+	// `sslcert` and `sslkey` also work.
+	URL string `yaml:"url"`
+	// A file with the URL, instead of `url`.
+	URLFile string `yaml:"url_file"`
+	// TABLE or SCHEMA.TABLE, which must already exist. Names are case-sensitive.
+	Table *rule.Value `yaml:"table"`
+	// A value for each column. `nil` becomes NULL, and the server converts other values to the column's type. In
+	// `json` and `jsonb`, `nan` and `inf` become `null`. `jsonb` cannot hold `\u0000`, which becomes U+FFFD.
+	Row Values `yaml:"row"`
+	// The columns of the unique key that identifies a message, such as `[device, at]`. For an upsert, the key must
+	// not be deferrable or partial.
 	Conflict []string `yaml:"conflict"`
-	Upsert   *Upsert  `yaml:"upsert"`
+	// Keeps only the newest row for each key in `conflict`.
+	Upsert *Upsert `yaml:"upsert"`
 }
 
 func (p *Postgres) values() []*rule.Value { return p.Row.and(p.Table) }
@@ -90,30 +107,41 @@ func (p *Postgres) check(k *checker) {
 
 // HTTP sends a request for each message or batch.
 type HTTP struct {
-	Web        `yaml:",inline"`
+	Web `yaml:",inline"`
+	// A file with a bearer token.
 	BearerFile string `yaml:"bearer_file"`
-	Method     string `yaml:"method"`
-	// Path is put behind the path of the URL.
+	// POST, PUT or PATCH.
+	Method string `yaml:"method"`
+	// Text to append to the URL's path. A `?` in it is percent-encoded.
 	Path *rule.Value `yaml:"path"`
-	// Query is added to the query of the URL.
-	Query   Values `yaml:"query"`
+	// Parameters to add to the URL's query string, such as `{device: "=levels[1]"}`.
+	Query Values `yaml:"query"`
+	// The request's headers. A request that is neither batched nor a CloudEvent also carries the percent-encoded
+	// headers `flotilla-id` and `flotilla-topic`.
 	Headers Values `yaml:"headers"`
-	// HeaderFiles names a file for each header whose value is a secret.
+	// A file for each header whose value is a secret.
 	HeaderFiles map[string]string `yaml:"header_files"`
-	Body        *rule.Value       `yaml:"body"`
-	Batched     bool              `yaml:"batched"`
-	CloudEvents *CloudEvents      `yaml:"cloudevents"`
-	// AcceptHTML takes a web page with a status of 2xx for success.
+	// Replaces the payload. A string is sent unchanged unless the request is batched, and any other value as JSON.
+	Body *rule.Value `yaml:"body"`
+	// Sends each batch as one JSON array, whose elements have the format of the `file` target's lines.
+	Batched bool `yaml:"batched"`
+	// Sends CloudEvents, whose subject is the topic.
+	CloudEvents *CloudEvents `yaml:"cloudevents"`
+	// Treats a 2xx response that contains an HTML page as success.
 	AcceptHTML bool `yaml:"accept_html"`
-	// AcceptStatus names further statuses that mean success.
-	AcceptStatus []int   `yaml:"accept_status"`
-	OAuth2       *OAuth2 `yaml:"oauth2"`
+	// Additional status codes that mean success, such as `[302]` for Google Apps Script.
+	AcceptStatus []int `yaml:"accept_status"`
+	// Obtains tokens with the client credentials grant.
+	OAuth2 *OAuth2 `yaml:"oauth2"`
 }
 
 // CloudEvents wraps messages as CloudEvents 1.0.
 type CloudEvents struct {
-	Mode   string      `yaml:"mode"`
-	Type   *rule.Value `yaml:"type"`
+	// The content mode: binary, structured or batched.
+	Mode string `yaml:"mode"`
+	// The event's type.
+	Type *rule.Value `yaml:"type"`
+	// The event's source, by default `/flotilla/NAME`. It is percent-encoded where a URI requires it.
 	Source *rule.Value `yaml:"source"`
 }
 
@@ -160,23 +188,41 @@ func (h *HTTP) check(k *checker) {
 
 // Influx makes a point of each message. Database is for version 1, Bucket for the later ones.
 type Influx struct {
-	Web             `yaml:",inline"`
-	Database        string      `yaml:"database"`
-	RetentionPolicy string      `yaml:"retention_policy"`
-	Org             string      `yaml:"org"`
-	Bucket          string      `yaml:"bucket"`
-	TokenFile       string      `yaml:"token_file"`
-	Measurement     *rule.Value `yaml:"measurement"`
-	Tags            Values      `yaml:"tags"`
-	Fields          Values      `yaml:"fields"`
-	// AllFields is a map whose members become fields, without those in Except.
+	Web `yaml:",inline"`
+	// The database, for InfluxDB 1.
+	Database string `yaml:"database"`
+	// The retention policy, for InfluxDB 1.
+	RetentionPolicy string `yaml:"retention_policy"`
+	// The organization, for InfluxDB 2 and 3.
+	Org string `yaml:"org"`
+	// The bucket, for InfluxDB 2 and 3.
+	Bucket string `yaml:"bucket"`
+	// A file with the token, for InfluxDB 2 and 3.
+	TokenFile string `yaml:"token_file"`
+	// The point's measurement.
+	Measurement *rule.Value `yaml:"measurement"`
+	// The point's tags. Values that are `nil` are omitted.
+	Tags Values `yaml:"tags"`
+	// The point's fields, which add to or override those of `all_fields`. Values that are `nil` are omitted. A
+	// point needs at least one field.
+	Fields Values `yaml:"fields"`
+	// A map, such as `=payload` or `=item`, whose values become fields unless they are `nil`. Nested names are
+	// joined with `_`, so `{"ENERGY": {"Power": [5, 7]}}` produces `ENERGY_Power_0` and `ENERGY_Power_1`.
+	// `except`, `integers` and `floats` take these flattened names. A message becomes a dead letter if two values
+	// flatten to the same name, a field is named `time`, a value is binary, a name is longer than 256 bytes, or
+	// there are more than 10,000 fields.
 	AllFields *rule.Value `yaml:"all_fields"`
-	Except    []string    `yaml:"except"`
-	// Integers names the fields whose numbers are not written as floats.
+	// Names to omit from `all_fields`, including everything nested under them.
+	Except []string `yaml:"except"`
+	// The fields to write as integers. All other numbers are written as floats. An integer that would lose
+	// precision as a float makes the message a dead letter.
 	Integers []string `yaml:"integers"`
-	// Floats names the fields that must be numbers.
-	Floats []string    `yaml:"floats"`
-	Time   *rule.Value `yaml:"time"`
+	// The fields that must be numeric. `"21.5"` is converted, and `"n/a"` makes the message a dead letter instead
+	// of creating a string field.
+	Floats []string `yaml:"floats"`
+	// A time, or an RFC 3339 string with a time zone. It defaults to the message's time, with nanoseconds derived
+	// from its ID, so the `each` items of one message do not overwrite each other.
+	Time *rule.Value `yaml:"time"`
 }
 
 func (x *Influx) values() []*rule.Value {
@@ -207,13 +253,20 @@ func (x *Influx) check(k *checker) {
 // ToKafka makes a record of each message.
 type ToKafka struct {
 	Kafka `yaml:",inline"`
+	// The Kafka topic, which is created if the brokers allow auto-creation. For a topic from an expression, the
+	// connector waits up to 15 s for it to appear, but no longer than half of `timeout`.
 	Topic *rule.Value `yaml:"topic"`
-	Key   *rule.Value `yaml:"key"`
-	Body  *rule.Value `yaml:"body"`
-	// Time is the timestamp of a record. Without it, a record has the time at which it is sent.
+	// The record's key, by default the MQTT topic.
+	Key *rule.Value `yaml:"key"`
+	// The record's value, by default the payload. A string is sent unchanged, and any other value as JSON.
+	Body *rule.Value `yaml:"body"`
+	// The record's timestamp, such as `=time`. If it is unset or `nil`, the send time is used. Kafka's retention
+	// uses this timestamp: an old record may be deleted immediately, and a future one keeps its segment from being
+	// deleted. If the topic rejects the timestamp, the message becomes a dead letter.
 	Time *rule.Value `yaml:"time"`
-	// MaxBytes is max.message.bytes of the Kafka topics.
-	MaxBytes    Size   `yaml:"max_bytes"`
+	// The maximum record size.
+	MaxBytes Size `yaml:"max_bytes"`
+	// The codec: none, gzip, snappy, lz4 or zstd. Azure Event Hubs requires `none`.
 	Compression string `yaml:"compression"`
 }
 
@@ -235,12 +288,17 @@ func (t *ToKafka) check(k *checker) {
 
 // File writes a line of JSON for each message.
 type File struct {
+	// The directory for the files, which are named `NAME-TIME-RANDOM.jsonl`.
 	Dir string `yaml:"dir"`
-	// Path is a folder below Dir.
-	Path     *rule.Value `yaml:"path"`
-	Body     *rule.Value `yaml:"body"`
-	MaxBytes Size        `yaml:"max_bytes"`
-	MaxAge   Duration    `yaml:"max_age"`
+	// A subdirectory of `dir`.
+	Path *rule.Value `yaml:"path"`
+	// The whole line. It is always encoded as JSON, so a string is quoted. The default is an object with `id`,
+	// `time`, `topic`, `client`, `user`, and either `payload` or `payload_base64`.
+	Body *rule.Value `yaml:"body"`
+	// The size at which the connector starts a new file.
+	MaxBytes Size `yaml:"max_bytes"`
+	// The age at which the connector starts a new file.
+	MaxAge Duration `yaml:"max_age"`
 }
 
 func (f *File) values() []*rule.Value { return []*rule.Value{f.Path, f.Body} }
@@ -253,9 +311,14 @@ func (f *File) check(k *checker) {
 
 // Publish is what a broker gets. Each key that is not set stays as it is in the message.
 type Publish struct {
-	Topic  *rule.Value `yaml:"topic"`
-	Body   *rule.Value `yaml:"body"`
-	Retain *bool       `yaml:"retain"`
+	// The topic, by default the original one.
+	Topic *rule.Value `yaml:"topic"`
+	// Replaces the payload. A string is sent unchanged, and any other value as JSON.
+	Body *rule.Value `yaml:"body"`
+	// Sets or clears the retain flag. If unset, the message keeps the flag that the connector received. If the
+	// broker does not support retained messages, `true` puts the connector into the state `refused`, and with the
+	// key unset each message that has the flag becomes a dead letter.
+	Retain *bool `yaml:"retain"`
 }
 
 func (p *Publish) values() []*rule.Value { return []*rule.Value{p.Topic, p.Body} }
@@ -270,9 +333,12 @@ func (p *Publish) check(k *checker, key string) {
 type ToMQTT struct {
 	Broker  `yaml:",inline"`
 	Publish `yaml:",inline"`
-	// MaxBytes is the largest packet, for a broker that does not tell. 0 is no limit.
+	// A larger packet becomes a dead letter. Set this for MQTT 3.1.1, where a broker closes the connection without
+	// giving a reason.
 	MaxBytes Size `yaml:"max_bytes"`
-	// ClientID replaces the random client id.
+	// A fixed client ID instead of a random one. A broker allows one connection per client ID, so this needs one
+	// session, one instance, and different IDs for the two directions of a bridge. `check --online` and `dead
+	// replay` log in with it, which briefly disconnects a running connector.
 	ClientID string `yaml:"client_id"`
 }
 
@@ -284,7 +350,10 @@ func (t *ToMQTT) check(k *checker) {
 // ToCluster publishes to the cluster, at once or after a delay.
 type ToCluster struct {
 	Publish `yaml:",inline"`
-	Delay   Duration `yaml:"delay"`
+	// Delays the publish by whole seconds, at most `mqtt.max_session_expiry`. A delayed message is limited to 56
+	// KiB and may be published out of order. Until it is due, it is the will of a temporary session, which counts
+	// toward the tenant's `quota.sessions` but is not one of the connector's `sessions`.
+	Delay Duration `yaml:"delay"`
 }
 
 func (t *ToCluster) check(k *checker) {
