@@ -11,13 +11,17 @@ import (
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 )
 
-// TestUsersManual runs the commands of docs/users.md, and compares what they print. A block that begins with
-// "# NAME" is a file.
+// TestUsersManual runs the commands of the pages on access control, and compares what they print. Each page
+// continues with the node that the previous one left. A block that begins with "# NAME" is a file.
 func TestUsersManual(t *testing.T) {
 	harness.Long(t)
-	page, err := os.ReadFile("../../docs/users.md")
-	if err != nil {
-		t.Fatal(err)
+	var page []byte
+	for _, name := range []string{"users", "acl", "users-import", "mosquitto-access", "tenants"} {
+		text, err := os.ReadFile("../../docs/" + name + ".md")
+		if err != nil {
+			t.Fatal(err)
+		}
+		page = append(page, text...)
 	}
 	dir := t.TempDir()
 	for _, m := range regexp.MustCompile("(?s)```(?:yaml|text)\n# (\\S+)\n(.*?)```").FindAllSubmatch(page, -1) {
