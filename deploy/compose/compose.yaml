@@ -2,8 +2,14 @@
 # All ports are published on the host's loopback address only.
 name: flotilla
 
+# The nodes and cli share one image, so that cli can read the backups of upgraded nodes. Only n1 builds it, because
+# parallel builds of one image name can collide.
+x-image: &image
+  image: ${COMPOSE_PROJECT_NAME:-flotilla}-n1
+  pull_policy: never
+
 x-node: &node
-  build: ../..
+  <<: *image
   depends_on:
     setup: {condition: service_completed_successfully}
   restart: unless-stopped
@@ -14,6 +20,7 @@ x-node: &node
 
 x-environment: &environment
   FLOTILLA_CONFIG: /etc/flotilla/flotilla.yaml
+  FLOTILLA_HOLD_FEATURE_LEVEL: ${FLOTILLA_HOLD_FEATURE_LEVEL:-false}   # set it in .env; see docs/upgrade.md
 
 services:
   # Creates the CA, the certificates, the join token and the admin key on the first start.
@@ -31,6 +38,7 @@ services:
 
   n1:
     <<: *node
+    build: ../..
     environment: {<<: *environment, FLOTILLA_ADVERTISE_ADDR: "n1:7400"}
     ports: ["127.0.0.1:1883:1883", "127.0.0.1:8080:8080"]
     volumes:
@@ -56,7 +64,7 @@ services:
 
   # The command line with the admin key: docker compose run --rm cli status
   cli:
-    build: ../..
+    <<: *image
     profiles: [cli]
     command: [status]
     healthcheck: {disable: true}

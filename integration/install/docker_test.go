@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"os"
 	"os/exec"
 	"regexp"
 	"strings"
@@ -66,7 +67,9 @@ func TestDockerRun(t *testing.T) {
 type service struct {
 	Command     []string
 	Environment map[string]string
-	Build       struct{ Target string }
+	Image       string
+	PullPolicy  string `json:"pull_policy"`
+	Build       struct{ Context, Target string }
 	Ports       []struct {
 		HostIP    string `json:"host_ip"`
 		Published string
@@ -75,8 +78,8 @@ type service struct {
 	Volumes []struct{ Type, Source, Target string }
 }
 
-// composeProject returns a container for each service of the compose file, with its volumes mounted.
-func composeProject(t *testing.T) (map[string]service, map[string]*container) {
+// composeConfig returns the compose file as JSON, as Docker Compose resolves it.
+func composeConfig(t *testing.T) string {
 	t.Helper()
 	command := []string{"docker", "compose"}
 	if exec.CommandContext(t.Context(), "docker", "compose", "version").Run() != nil {
@@ -84,8 +87,14 @@ func composeProject(t *testing.T) (map[string]service, map[string]*container) {
 		command = []string{"docker-compose"}
 	}
 	command = append(command, "-f", "../../deploy/compose/compose.yaml", "--profile", "cli", "config", "--format", "json")
+	return mustOutput(t, exec.CommandContext(t.Context(), command[0], command[1:]...))
+}
+
+// composeProject returns a container for each service of the compose file, with its volumes mounted.
+func composeProject(t *testing.T) (map[string]service, map[string]*container) {
+	t.Helper()
 	var project struct{ Services map[string]service }
-	must(t, json.Unmarshal([]byte(mustOutput(t, exec.CommandContext(t.Context(), command[0], command[1:]...))), &project))
+	must(t, json.Unmarshal([]byte(composeConfig(t)), &project))
 
 	net, volumes, containers := newNetwork(t), map[string]string{}, map[string]*container{}
 	for name, s := range project.Services {
@@ -172,5 +181,75 @@ func scrapesNodes(t *testing.T, c *container) {
 			}
 			return err
 		})
+	}
+}
+
+func TestComposeUpgradesCLIWithNodes(t *testing.T) {
+	t.Parallel()
+	services, _ := composeProject(t)
+	for _, name := range []string{"n1", "n2", "n3", "cli"} {
+		s := services[name]
+		if s.Image == "" || s.Image != services["n1"].Image || s.PullPolicy != "never" {
+			t.Errorf("%s has the image %q with pull policy %q, want the local image of n1", name, s.Image, s.PullPolicy)
+		}
+		if builds := s.Build.Context != ""; builds != (name == "n1") {
+			t.Errorf("%s builds the image: %t, want only n1 to build it", name, builds)
+		}
+	}
+}
+
+func TestComposeSetupKeepsLFOnWindows(t *testing.T) {
+	t.Parallel()
+	need(t, "git")
+	git := exec.CommandContext(t.Context(), "sh", "-c",
+		"git init -q && git add . && rm setup.sh && git -c core.autocrlf=true checkout setup.sh")
+	git.Dir, git.Env = t.TempDir(), []string{"PATH=" + os.Getenv("PATH")}
+	write(t, git.Dir+"/.gitattributes", read(t, "../../.gitattributes"))
+	script := write(t, git.Dir+"/setup.sh", read(t, "../../deploy/compose/setup.sh"))
+	mustOutput(t, git)
+	if strings.Contains(read(t, script), "\r") {
+		t.Error("Git for Windows checks setup.sh out with CRLF")
+	}
+}
+
+func TestComposeSetupReplacesNode(t *testing.T) {
+	t.Parallel()
+	harness.Long(t)
+	dir, path := t.TempDir(), pathWithFlotilla(t)
+	for _, volume := range []string{"ca", "admin", "n1", "n2", "n3"} {
+		must(t, os.Mkdir(dir+"/"+volume, 0o700))
+	}
+	setup := func(stdin, args string) error {
+		cmd := exec.CommandContext(t.Context(), "sh", append([]string{"../../deploy/compose/setup.sh", dir}, strings.Fields(args)...)...)
+		cmd.Env, cmd.Stdin = []string{path}, strings.NewReader(stdin)
+		_, err := output(cmd)
+		return err
+	}
+	secrets := func() string { return read(t, dir+"/n3/node.pem") + read(t, dir+"/n3/join.token") }
+	must(t, setup("", ""))
+	before := secrets()
+	for args, stdin := range map[string]string{
+		"replace n3=n3b":        "",
+		"replace n3=n3c":        "no endpoint is reachable",
+		"replace":               "token",
+		"replace n3":            "token",
+		"replace n3=n1":         "token",
+		"replace n3=n3/../n1":   "token",
+		"replace n3=n3b n4=n4b": "token",
+		"rename n3=n3b":         "token",
+	} {
+		if setup(stdin, args) == nil {
+			t.Errorf("%s succeeds with the input %q", args, stdin)
+		}
+	}
+	must(t, setup("", ""))
+	if secrets() != before {
+		t.Error("a rejected command has changed the secrets")
+	}
+	for _, args := range []string{"replace n3=n3b", "", "renew"} {
+		must(t, setup("token\n", args))
+		if secrets() != read(t, dir+"/ca/n3b/node.pem")+"token\n" {
+			t.Errorf("after %q, n3 lacks the certificate of n3b or the new token", args)
+		}
 	}
 }
