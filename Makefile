@@ -315,6 +315,18 @@ packages: build build-connect ## deb and rpm in dist/ (nfpm by go run, where it 
 packages-test: ## deb, rpm, systemd unit and StatefulSet, tried out
 	FLOTILLA_PACKAGES=1 $(GO) test -v -count=1 -timeout 30m -run '^Test(Packages|StatefulSet)' ./integration/install
 
+.PHONY: image-test
+image-test: ## build and run the Dockerfile's images (needs root, buildah, busybox-static, curl, jq and mosquitto-clients)
+	FLOTILLA_DEPLOY=1 $(GO) test -vet=off -v -count=1 -timeout 45m -run '^TestImage$$' ./integration/install
+
+.PHONY: compose-test
+compose-test: ## the Compose runbooks (needs root, docker-compose, busybox-static, socat, jq and mosquitto-clients)
+	PATH="$(CURDIR)/bin/tools/path:$$PATH" FLOTILLA_DEPLOY=1 \
+		$(GO) test -vet=off -v -count=1 -timeout 45m -run '^TestComposeRunbooks$$' ./integration/install
+
+.PHONY: deploy-test
+deploy-test: image-test compose-test packages-test kubernetes-test ## run all deployment files and their runbooks (needs root)
+
 .PHONY: screenshots
 screenshots: ## pictures of /ui in bin/screenshots, after ten minutes of traffic
 	FLOTILLA_SCREENSHOTS=$(CURDIR)/bin/screenshots \
