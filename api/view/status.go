@@ -16,6 +16,8 @@ type Status struct {
 	ZoneTolerance *ZoneTolerance `json:"zone_tolerance,omitempty" doc:"Absent if no node has a zone."`
 
 	FeatureLevelHeld bool `json:"feature_level_held,omitempty" doc:"The feature level does not rise until the upgrade is finalized."`
+
+	BootstrapID string `json:"bootstrap_id,omitempty" doc:"Distinguishes clusters that were bootstrapped with the same cluster ID. It is part of the names of scheduled backups."`
 }
 
 // Finalized is the result of finalizing an upgrade. The levels are equal if there was nothing to do.

@@ -112,6 +112,7 @@ func (mo *Monitor) Status(ctx context.Context) view.Status {
 	if r := v.Restore; r != nil {
 		s.Reasons = append(s.Reasons, restoreReason(v, r))
 	}
+	s.BootstrapID = v.Settings[setting.FormedPrefix+"bootstrap_id"]
 	s.Healthy = len(s.Reasons) == 0
 	s.Hints = slices.Concat(authHints(answers), backupHints(answers), loadHints(answers))
 	s.ZoneTolerance = zoneTolerance(&s, func(n view.Node) bool { return alive(n, answers[n.ID]) })

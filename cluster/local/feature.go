@@ -2,7 +2,7 @@ package local
 
 // KnownFeatureLevel is the highest feature level that this program supports. The cluster uses a level once
 // every node supports it, and never goes back below it. Level 5 is that of the first released program.
-const KnownFeatureLevel = 14
+const KnownFeatureLevel = 15
 
 const (
 	// FeatureRetainedFence: a publish names the epoch of its publisher.
@@ -108,4 +108,6 @@ const (
 	// FeatureGuarantees lets a shard finish the operations that it has committed, and account for every queued
 	// message. An older replica would apply the same commands differently.
 	FeatureGuarantees = 14
+
+	// From level 15 on, the control log may contain the command that ends a hold (command.RaiseLevel).
 )
