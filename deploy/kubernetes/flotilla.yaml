@@ -1,7 +1,7 @@
 # Three nodes in a StatefulSet, for use without Helm. MQTT clients need no login here; the admin API needs a key.
 # No image is published: build one, push it to your registry and put its name in place of flotilla:latest.
 #
-#   deploy/kubernetes/secrets.sh flotilla 3 | kubectl apply -f -     # for a new cluster only
+#   deploy/kubernetes/secrets.sh --init flotilla 3 | kubectl create --save-config -f -     # for a new cluster only
 #   kubectl apply -f deploy/kubernetes/flotilla.yaml
 #
 # docs/kubernetes.md covers monitoring, scaling and certificate renewal. Run `flotilla node remove` before you
@@ -26,6 +26,7 @@ apiVersion: v1
 kind: Service
 metadata: {name: flotilla-admin}
 spec:
+  publishNotReadyAddresses: true   # the dashboard stays reachable without a quorum
   selector: {app: flotilla}
   ports: [{name: admin, port: 8080}]
 ---
@@ -67,7 +68,8 @@ spec:
           args:
             - start
             - --bootstrap-expect=3
-            - --join=flotilla-peers:7400
+            # Keep these three names when you scale, so that added pods can only join.
+            - --join=flotilla-0.flotilla-peers:7400,flotilla-1.flotilla-peers:7400,flotilla-2.flotilla-peers:7400
             - --join-token-file=/etc/flotilla/join/token
             - --cluster-addr=0.0.0.0:7400
             - --advertise-addr=$(POD_NAME).flotilla-peers:7400

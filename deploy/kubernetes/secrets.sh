@@ -4,12 +4,13 @@ set -eu
 
 usage() {
   cat >&2 <<'END'
-usage: secrets.sh [--dir DIR] [--renew] [--replace POD] NAME REPLICAS | kubectl apply -f -
+usage: secrets.sh [--dir DIR] [--init] [--renew] [--replace POD] NAME REPLICAS | kubectl apply -f -
 
 Prints the Secrets NAME-cluster-tls, NAME-join and NAME-admin for the StatefulSet NAME. The CA, the certificates,
-the join token and the admin key are kept in DIR. A later run creates only what is missing.
+the join token and the admin key are kept in DIR. A later run creates only missing certificates.
 
   --dir DIR      default: ./flotilla-secrets; use one directory for each cluster
+  --init         for a NEW cluster: create the CA, the token and the key, unless DIR has them
   --renew        renew all certificates, keeping the node IDs
   --replace POD  give POD a new node ID, after its node was removed or its volume was lost
 END
@@ -17,11 +18,12 @@ END
 }
 fail() { echo "secrets.sh: $1" >&2 && exit 2; }
 
-dir=flotilla-secrets renew='' replace=''
+dir=flotilla-secrets init='' renew='' replace=''
 while [ $# -gt 2 ]; do
   case $1 in
     --dir) dir=$2 && shift ;;
     --replace) [ -z "$replace" ] || fail "replace one pod at a time"; replace=$2 && shift ;;
+    --init) init=yes ;;
     --renew) renew=yes ;;
     *) usage ;;
   esac
@@ -32,6 +34,12 @@ name=$1 replicas=$2
 case $name in '' | [!a-z]* | *[!a-z0-9-]*) usage ;; esac
 case $replicas in '' | 0* | *[!0-9]*) usage ;; esac
 for tool in flotilla kubectl; do command -v $tool >/dev/null || fail "$tool is not on the PATH"; done
+
+# New credentials would lock the nodes of a running cluster out.
+for file in ca/ca.pem join.token admin.key; do
+  [ -n "$init" ] || [ -s "$dir/$file" ] ||
+    fail "$dir/$file is missing or empty; pass the cluster's directory with --dir, or --init for a NEW cluster"
+done
 
 # DIR/pods/POD holds the current node ID of a pod.
 [ -z "$replace" ] || [ -s "$dir/pods/$replace" ] || fail "$dir has no certificate for the pod $replace"

@@ -38,7 +38,7 @@ func TestChartValues(t *testing.T) {
 		t.Fatal("no values files: ", err)
 	}
 	k := newKubelet(t)
-	secrets := mustOutput(t, k.secretsScript("flotilla", "1"))
+	secrets := mustOutput(t, k.secretsScript("--init", "flotilla", "1"))
 	for i, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			t.Parallel()
@@ -52,7 +52,7 @@ func TestChartValues(t *testing.T) {
 			k.addSecret("flotilla-s3", map[string]string{"access-key-id": "id", "secret-access-key": "secret"})
 			c, _ := k.prepareNode(0, "a")
 			c.checkConfig()
-			// With seven addresses the node also checks that bootstrap_expect is a majority of them.
+			// The node also checks that bootstrap_expect is a majority of the addresses in join.
 			c.localizeFile("/etc/flotilla/config/flotilla.yaml")
 			mustOutput(t, c.command(t.Context(), harness.Binary(t), "config", "check", "/etc/flotilla/config/flotilla.yaml"))
 		})
@@ -102,12 +102,38 @@ func TestChartRejects(t *testing.T) {
 		udp + "quic,config.listeners[0].addr=0.0.0.0:1883":    "in use",
 		udp + "mqtt-sn,config.listeners[0].addr=0.0.0.0:1884": "needs networks",
 
+		"mqtt.service.ports.mqtts=443":                   "no port mqtts",
+		"mqtt.service.ports.mqtts=1883,mqtt.tlsSecret=a": "in use",
+		"mqtt.service.nodePorts.mqtt=30883":              "NodePort",
+		"mqtt.service.loadBalancerIP=192.0.2.1":          "LoadBalancer",
+		"recovery.confirm=true":                          "survivors",
+		"enabled=false":                                  "parent chart",
+
 		s3 + "credentials=web_identity":                       "sts_endpoint",
 		s3 + "credentials=instance_role,backup.s3Secret=keys": "does not use",
 	} {
 		cmd := template(t, "minimal.yaml", "1.35.0", "--set", set)
 		if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), want) {
 			t.Errorf("--set %s: want an error with %q, got %v: %.300s", set, want, err, out)
+		}
+	}
+}
+
+func TestChartOptions(t *testing.T) {
+	t.Parallel()
+	const balancer = "mqtt.service.type=LoadBalancer,mqtt.service."
+	for _, c := range []struct{ set, want string }{
+		{"enabled=true,replicas=1", "join_token_file"},
+		{"replicas=7", `bootstrap_expect: 3\n(?s:.*)join:(\s+- flotilla-[012]\.\S+){3}\s+join_token_file`},
+		{"bootstrap=false", `join:\s+- flotilla-peers`},
+		{"holdFeatureLevel=true", "FLOTILLA_HOLD_FEATURE_LEVEL"},
+		{"recovery.survivors={0,3}", `(?s)replicas: 0.*--dry-run.*data-flotilla-0.*data-flotilla-3`},
+		{"config.listeners[0].name=a,config.listeners[0].addr=0.0.0.0:443", "ip_unprivileged_port_start"},
+		{balancer + "ports.mqtt=443,mqtt.service.nodePorts.mqtt=30883", "port: 443, targetPort: mqtt.*nodePort: 30883"},
+		{balancer + "loadBalancerClass=a,mqtt.service.ipFamilyPolicy=PreferDualStack", `Class: "a"\s+ipFamilyPolicy: "Prefer`},
+	} {
+		if !regexp.MustCompile(c.want).MatchString(mustOutput(t, template(t, "minimal.yaml", "1.35.0", "--set", c.set))) {
+			t.Errorf("--set %s does not render %s", c.set, c.want)
 		}
 	}
 }
@@ -147,7 +173,8 @@ func TestChartKnowsEveryKey(t *testing.T) {
 	var keys map[string]any
 	must(t, yaml.Unmarshal([]byte(hostCLI(t, "A=").run(t, "config", "dump")), &keys))
 	owned := strings.Fields(`version node_id data_dir mqtt_addr mqtts_addr cluster_addr admin_addr advertise_addr join
-		join_token join_token_file bootstrap_expect role ephemeral zone allow_anonymous insecure_cluster cluster`)
+		join_token join_token_file bootstrap_expect role ephemeral zone allow_anonymous insecure_cluster cluster
+		hold_feature_level`)
 	for key := range keys {
 		if schema.Properties.Config.Properties[key] == nil && !slices.Contains(owned, key) {
 			t.Errorf("values.schema.json rejects config.%s", key)
@@ -170,8 +197,8 @@ func TestChartUpgrade(t *testing.T) {
 		t.Error("the chart renders a Secret, or a ClusterRole that Kubernetes 1.35 does not need")
 	}
 	before := spec(installed)
-	if !reflect.DeepEqual(spec(render("--set", "replicas=5"))["template"], before["template"]) {
-		t.Error("scaling to five nodes restarts the pods")
+	if !reflect.DeepEqual(spec(render("--set", "replicas=7"))["template"], before["template"]) {
+		t.Error("scaling to seven nodes restarts the pods")
 	}
 	if reflect.DeepEqual(spec(render("--set", "config.log_level=debug"))["template"], before["template"]) {
 		t.Error("a changed configuration does not restart the pods")
@@ -203,7 +230,7 @@ func TestChartCluster(t *testing.T) {
 	harness.Long(t)
 	k := newKubelet(t)
 	k.apply(mustOutput(t, template(t, "production.yaml", "1.34.0")))
-	k.apply(mustOutput(t, k.secretsScript("flotilla", "3")))
+	k.apply(mustOutput(t, k.secretsScript("--init", "flotilla", "3")))
 	ca := k.addTLSSecret("mqtt-tls")
 	pods := []pod{k.startNode(0, "a"), k.startNode(1, "b"), k.startNode(2, "")}
 	for _, p := range pods {
@@ -266,7 +293,7 @@ func TestChartScaling(t *testing.T) {
 		k.apply(mustOutput(t, k.secretsScript(append(flags, "flotilla", replicas)...)))
 		k.apply(mustOutput(t, template(t, "minimal.yaml", "1.35.0", "--set", "replicas="+replicas)))
 	}
-	scale("3")
+	scale("3", "--init")
 	pods := []pod{k.startNode(0, "a"), k.startNode(1, "b"), k.startNode(2, "c")}
 	admin, nodes := k.admin(), map[string]string{"flotilla-0": "a", "flotilla-1": "b", "flotilla-2": "c"}
 	admin.waitNodes(t, nodes)

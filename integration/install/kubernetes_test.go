@@ -41,6 +41,7 @@ func checkConventions(t *testing.T, all objects) {
 		"CPU and memory are requested":  node.Resources.Requests["cpu"] != nil && node.Resources.Requests["memory"] != nil,
 		"the restricted policy is met":  spec.SecurityContext.RunAsNonRoot && spec.SecurityContext.SeccompProfile.Type == "RuntimeDefault",
 		"the admin port has a Service":  all["Service/flotilla-admin"].selects(set),
+		"admins reach unready pods":     all["Service/flotilla-admin"].Spec.PublishNotReadyAddresses,
 		"the MQTT ports have a Service": all["Service/flotilla"].selects(set) || all["Service/flotilla"].selects(all["Deployment/flotilla-gateways"]),
 	} {
 		if !holds {
@@ -76,7 +77,7 @@ func TestStatefulSet(t *testing.T) {
 	harness.Long(t)
 	k := newKubelet(t)
 	k.zoneLabel = true
-	k.apply(mustOutput(t, k.secretsScript("flotilla", "3")))
+	k.apply(mustOutput(t, k.secretsScript("--init", "flotilla", "3")))
 	k.apply(manifest)
 	for _, p := range []pod{k.startNode(0, "a"), k.startNode(1, "b"), k.startNode(2, "")} {
 		p.passes(p.spec.ReadinessProbe)
@@ -92,11 +93,15 @@ func TestStatefulSet(t *testing.T) {
 func TestSecretsScript(t *testing.T) {
 	t.Parallel()
 	k := newKubelet(t)
+	if out, err := output(k.secretsScript("flotilla", "5")); err == nil || out != "" {
+		t.Fatalf("secrets.sh without a CA or --init: %v, and it printed %d bytes", err, len(out))
+	}
 	var before map[string]string
 	for _, step := range []struct{ args, changed string }{
-		{"flotilla 1", "ca.pem flotilla-0.key flotilla-0.pem hash token"},
+		{"--init flotilla 1", "ca.pem flotilla-0.key flotilla-0.pem hash token"},
 		{"flotilla 2", "flotilla-1.key flotilla-1.pem"},
 		{"flotilla 1", ""},
+		{"--init flotilla 2", ""},
 		{"--replace flotilla-1 flotilla 2", "flotilla-1.key flotilla-1.pem"},
 		{"--renew flotilla 2", "flotilla-0.key flotilla-0.pem flotilla-1.key flotilla-1.pem"},
 	} {

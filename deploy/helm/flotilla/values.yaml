@@ -1,8 +1,22 @@
-# docs/kubernetes.md explains these values. values.schema.json rejects any others.
+# docs/kubernetes-install.md explains these values. values.schema.json rejects any others.
 
 # The number of nodes: 1 for a trial, otherwise 3 or more. Before you lower it, run `flotilla node remove` for
 # the pods that will be deleted.
 replicas: 3
+
+# true: pods 0 to 2 create a cluster if all their volumes are empty, and other pods join through them.
+# false: an empty pod only joins, through any pod. A change restarts the pods.
+bootstrap: true
+
+# Keeps an upgrade reversible until `flotilla cluster finalize`: see docs/upgrade.md.
+holdFeatureLevel: false
+
+# Recovery from a lost quorum: see docs/kubernetes-recovery.md.
+recovery:
+  # The numbers of all pods whose volumes survive. Setting this STOPS ALL NODES and runs the Job NAME-plan.
+  survivors: []
+  # Runs the Job NAME-recover instead, which removes all other nodes for good.
+  confirm: false
 
 # Replaces the generated name: RELEASE-flotilla, or RELEASE if that contains "flotilla". Set it before you install.
 fullnameOverride: ""
@@ -33,12 +47,23 @@ mqtt:
   plaintext: true
   # A Secret with tls.crt and tls.key. It enables MQTT and WebSocket over TLS on port 8883.
   tlsSecret: ""
+  # Keeps new connections away, as a restore requires. The Services keep their addresses, but select no pod.
+  suspended: false
   service:
     type: ClusterIP
+    # Port numbers by name: mqtt, mqtts or listener-PORT. For example, {mqtts: 443}.
+    ports: {}
+    nodePorts: {}
+    loadBalancerClass: ""
+    loadBalancerIP: ""
+    # SingleStack, PreferDualStack or RequireDualStack.
+    ipFamilyPolicy: ""
+    ipFamilies: []
     annotations: {}
     externalTrafficPolicy: ""
     loadBalancerSourceRanges: []
   # The Service NAME-udp. It exists only if config.listeners has a QUIC or MQTT-SN listener.
+  # It takes the keys of `service`, and its ports are named udp-PORT.
   udpService:
     type: ClusterIP
     annotations: {}

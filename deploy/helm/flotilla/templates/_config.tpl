@@ -5,15 +5,18 @@
   "mqtt_addr" (ternary "0.0.0.0:1883" "none" .Values.mqtt.plaintext)
   "cluster_addr" "0.0.0.0:7400"
   "admin_addr" "0.0.0.0:8080"
+  "join_token_file" "/etc/flotilla/join/token"
   "admin" (dict "bootstrap_key_file" "/etc/flotilla/admin/hash")
   "cluster" (dict "tls" (dict
     "ca" "/etc/flotilla/tls/ca.pem" "cert" "/etc/flotilla/tls/node.pem" "key" "/etc/flotilla/tls/node.key")) -}}
-{{- if gt (int .Values.replicas) 1 -}}
-  {{- /* Nodes refuse to bootstrap unless bootstrap_expect is a majority of the addresses behind join. Members
-  and joining nodes ignore it. It is 3 for up to five replicas, so scaling in that range restarts no pod. */ -}}
-  {{- $_ := set $own "bootstrap_expect" (max 3 (add1 (div .Values.replicas 2))) -}}
-  {{- $_ = set $own "join" (list (printf "%s-peers.%s.svc:7400" (include "flotilla.name" .) .Release.Namespace)) -}}
-  {{- $_ = set $own "join_token_file" "/etc/flotilla/join/token" -}}
+{{- $name := include "flotilla.name" . -}}
+{{- $peers := printf "%s-peers.%s.svc:7400" $name .Release.Namespace -}}
+{{- if eq (toString .Values.bootstrap) "false" -}}
+  {{- $_ := set $own "join" (list $peers) -}}
+{{- else if gt (int .Values.replicas) 1 -}}
+  {{- /* Only the first three pods can bootstrap, and only together, so added pods never form a second cluster. */ -}}
+  {{- $_ := set $own "bootstrap_expect" 3 -}}
+  {{- $_ = set $own "join" (list (print $name "-0." $peers) (print $name "-1." $peers) (print $name "-2." $peers)) -}}
 {{- end -}}
 {{- if .Values.mqtt.tlsSecret -}}
   {{- $_ := set $own "mqtts_addr" "0.0.0.0:8883" -}}

@@ -20,7 +20,9 @@ app.kubernetes.io/component: gateway
 {{/* The pods that take clients. Without a component the selector also matches the connectors, but Kubernetes
 skips pods that lack the named target port. */}}
 {{- define "flotilla.clients.selector" -}}
-{{- if not .Values.gateways.enabled -}}
+{{- if .Values.mqtt.suspended -}}
+{{ set (include "flotilla.selector" . | fromYaml) "app.kubernetes.io/component" "suspended" | toYaml }}
+{{- else if not .Values.gateways.enabled -}}
 {{ include "flotilla.selector" . }}
 {{- else if .Values.gateways.exclusive -}}
 {{ include "flotilla.gateways.selector" . }}
@@ -49,6 +51,18 @@ name: {{ include "flotilla.name" $root }}{{ last . }}
 namespace: {{ $root.Release.Namespace | quote }}
 labels:
   {{- include "flotilla.labels" $root | nindent 2 }}
+{{- end }}
+
+{{/* The security context of a pod that takes clients. Kubernetes counts the sysctl among the safe ones. */}}
+{{- define "flotilla.podSecurity" -}}
+{{- $context := deepCopy .Values.podSecurityContext -}}
+{{- $sysctl := dict "name" "net.ipv4.ip_unprivileged_port_start" "value" "0" -}}
+{{- range .Values.config.listeners -}}
+  {{- if and (lt (splitList ":" .addr | last | int) 1024) (not (contains $sysctl.name (toJson $context))) -}}
+    {{- $_ := set $context "sysctls" (append ($context.sysctls | default list) $sysctl) -}}
+  {{- end -}}
+{{- end -}}
+{{- toJson $context -}}
 {{- end }}
 
 {{- define "flotilla.containerSecurity" -}}

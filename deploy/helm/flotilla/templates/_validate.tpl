@@ -7,6 +7,12 @@
 {{- if not (regexMatch "^[a-z]([-a-z0-9]*[a-z0-9])?$" (include "flotilla.name" .)) -}}
   {{- fail "the release name is not a valid name for a Service; set fullnameOverride" -}}
 {{- end -}}
+{{- if and ($v.recovery).confirm (not $v.recovery.survivors) -}}
+  {{- fail "recovery.confirm needs recovery.survivors" -}}
+{{- end -}}
+{{- if and .Chart.IsRoot (eq (toString $v.enabled) "false") -}}
+  {{- fail "enabled: false works only as the condition of a parent chart" -}}
+{{- end -}}
 {{- $ports := include "flotilla.clientPorts" . | fromYaml | values -}}
 {{- if not $ports -}}
   {{- fail "clients have no port: set mqtt.plaintext or mqtt.tlsSecret, or add a TCP listener to config.listeners" -}}
@@ -24,23 +30,17 @@
 {{- end -}}
 {{- $udp := $v.mqtt.udpService | default dict -}}
 {{- $udpType := $udp.type | default "ClusterIP" -}}
-{{- if and (or (ne $udpType "ClusterIP") $udp.annotations) (not (include "flotilla.udpPorts" . | fromYaml)) -}}
+{{- if and (or (ne $udpType "ClusterIP") (omit $udp "type" | values | compact)) (not (include "flotilla.udpPorts" . | fromYaml)) -}}
   {{- fail "mqtt.udpService needs a listener with the protocol quic or mqtt-sn in config.listeners" -}}
 {{- end -}}
 {{- if and $udp.externalTrafficPolicy (eq $udpType "ClusterIP") -}}
   {{- fail "mqtt.udpService.externalTrafficPolicy needs the type LoadBalancer or NodePort" -}}
-{{- end -}}
-{{- if and $udp.loadBalancerSourceRanges (ne $udpType "LoadBalancer") -}}
-  {{- fail "mqtt.udpService.loadBalancerSourceRanges needs the type LoadBalancer" -}}
 {{- end -}}
 {{- if not (or (dig "auth" "chain" list $v.config) (dig "auth" "allow_anonymous" false $v.config)) -}}
   {{- fail "config.auth: set chain, or set allow_anonymous to true" -}}
 {{- end -}}
 {{- if and $v.mqtt.service.externalTrafficPolicy (eq $v.mqtt.service.type "ClusterIP") -}}
   {{- fail "mqtt.service.externalTrafficPolicy needs the type LoadBalancer or NodePort" -}}
-{{- end -}}
-{{- if and $v.mqtt.service.loadBalancerSourceRanges (ne $v.mqtt.service.type "LoadBalancer") -}}
-  {{- fail "mqtt.service.loadBalancerSourceRanges needs the type LoadBalancer" -}}
 {{- end -}}
 {{- if and (dig "admin" "tls" dict $v.config) (not $v.admin.tlsSecret) -}}
   {{- fail "config.admin.tls needs admin.tlsSecret" -}}

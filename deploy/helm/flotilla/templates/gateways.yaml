@@ -33,7 +33,7 @@ spec:
       # Service links would set FLOTILLA_* variables, which the node reads as configuration.
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
-      securityContext: {{ toJson .Values.podSecurityContext }}
+      securityContext: {{ include "flotilla.podSecurity" . }}
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{ toJson . }}
       {{- end }}

@@ -20,19 +20,12 @@ metadata:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  type: {{ .Values.mqtt.service.type }}
+  {{- include "flotilla.service" (list "service" .Values.mqtt.service (include "flotilla.clientPorts" . | fromYaml) "appProtocol: tcp") | nindent 2 }}
   {{- with .Values.mqtt.service.externalTrafficPolicy }}
   externalTrafficPolicy: {{ . }}
   {{- end }}
-  {{- with .Values.mqtt.service.loadBalancerSourceRanges }}
-  loadBalancerSourceRanges: {{ toJson . }}
-  {{- end }}
   selector:
     {{- include "flotilla.clients.selector" . | nindent 4 }}
-  ports:
-    {{- range $name, $port := include "flotilla.clientPorts" . | fromYaml }}
-    - {name: {{ $name }}, port: {{ $port }}, targetPort: {{ $name }}, appProtocol: tcp}
-    {{- end }}
 {{- with include "flotilla.udpPorts" . | fromYaml }}
 {{- $udp := $.Values.mqtt.udpService | default dict }}
 ---
@@ -46,20 +39,13 @@ metadata:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  type: {{ $udp.type | default "ClusterIP" }}
+  {{- include "flotilla.service" (list "udpService" $udp . "protocol: UDP") | nindent 2 }}
   {{- if ne ($udp.type | default "ClusterIP") "ClusterIP" }}
   # Cluster hides the source addresses, which the networks of a listener and address bans rely on.
   externalTrafficPolicy: {{ $udp.externalTrafficPolicy | default "Local" }}
   {{- end }}
-  {{- with $udp.loadBalancerSourceRanges }}
-  loadBalancerSourceRanges: {{ toJson . }}
-  {{- end }}
   selector:
     {{- include "flotilla.clients.selector" $ | nindent 4 }}
-  ports:
-    {{- range $name, $port := . }}
-    - {name: {{ $name }}, port: {{ $port }}, targetPort: {{ $name }}, protocol: UDP}
-    {{- end }}
 {{- end }}
 ---
 # The admin port has its own Service, so that a load balancer for clients does not expose it.
@@ -68,6 +54,8 @@ kind: Service
 metadata:
   {{- include "flotilla.metadata" (list . "-admin") | nindent 2 }}
 spec:
+  # Without a quorum no pod is ready, and that is when operators need the dashboard.
+  publishNotReadyAddresses: true
   selector:
     {{- include "flotilla.selector" . | nindent 4 }}
   ports:

@@ -8,7 +8,7 @@ metadata:
   {{- include "flotilla.metadata" (list . "") | nindent 2 }}
 spec:
   serviceName: {{ $name }}-peers
-  replicas: {{ .Values.replicas }}
+  replicas: {{ if (.Values.recovery).survivors }}0{{ else }}{{ .Values.replicas }}{{ end }}
   # No pod is ready without a quorum, so the pods must start together.
   podManagementPolicy: Parallel
   minReadySeconds: 15
@@ -28,7 +28,7 @@ spec:
       # Service links would set FLOTILLA_* variables, which the node reads as configuration.
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
-      securityContext: {{ toJson .Values.podSecurityContext }}
+      securityContext: {{ include "flotilla.podSecurity" . }}
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{ toJson . }}
       {{- end }}
@@ -101,6 +101,9 @@ spec:
             - {name: POD_ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
             # The space matters on a host without a zone: the node rejects an empty variable, but ignores spaces.
             - {name: FLOTILLA_ZONE, value: "$(POD_ZONE) "}
+            {{- end }}
+            {{- if .Values.holdFeatureLevel }}
+            - {name: FLOTILLA_HOLD_FEATURE_LEVEL, value: "true"}
             {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
