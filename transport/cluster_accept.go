@@ -28,6 +28,7 @@ func (p *ClusterPort) greet(mc *cmux.MuxConn, t *tracked) {
 		return
 	}
 	info := PeerInfo{NodeID: pre.from, ClusterID: pre.cluster, Kind: pre.kind, Group: pre.group, Addr: t.RemoteAddr(), Verified: p.tls != nil, Run: pre.run}
+	info.BootstrapID = pre.bootstrap
 	queue, err := p.admit(pre, info, t)
 	if err != nil {
 		p.refuse(t, pre, err)
@@ -48,7 +49,7 @@ func (p *ClusterPort) greet(mc *cmux.MuxConn, t *tracked) {
 // admit decides about a caller. If there is no error, a place in the returned
 // queue is reserved, and the connection is in the sets that it belongs to.
 func (p *ClusterPort) admit(pre preamble, info PeerInfo, t *tracked) (*handoff, error) {
-	if err := p.identify(pre, t); err != nil {
+	if err := p.identify(pre, info, t); err != nil {
 		return nil, err
 	}
 	// It is counted before it is judged: whoever changes the judgement finds and closes what was let in by
@@ -77,7 +78,7 @@ func (p *ClusterPort) admit(pre preamble, info PeerInfo, t *tracked) (*handoff, 
 }
 
 // identify checks who calls and whom.
-func (p *ClusterPort) identify(pre preamble, t *tracked) error {
+func (p *ClusterPort) identify(pre preamble, info PeerInfo, t *tracked) error {
 	ours := p.cfg.ClusterID()
 	join := pre.kind == KindJoin
 	switch {
@@ -93,6 +94,9 @@ func (p *ClusterPort) identify(pre preamble, t *tracked) error {
 			}
 			return err
 		}
+	}
+	if err := p.cfg.CheckBootstrap(info, false); err != nil {
+		return err
 	}
 	switch {
 	case !join && ours == "":
@@ -174,6 +178,7 @@ func (p *ClusterPort) expel(nodeID string, conns []*tracked) {
 func (p *ClusterPort) welcome(t *tracked, pre preamble) error {
 	_ = t.raw.SetWriteDeadline(t.deadline)
 	a := answer{version: preambleVersion, kind: pre.kind, status: StatusOK, node: p.cfg.NodeID, cluster: p.cfg.ClusterID(), run: p.cfg.Run}
+	a.bootstrap = p.cfg.BootstrapID()
 	if _, err := t.Conn.Write(appendAnswer(nil, a)); err != nil {
 		return fmt.Errorf("respond to preamble: %w", err)
 	}
@@ -197,6 +202,7 @@ func (p *ClusterPort) refuse(t *tracked, pre preamble, cause error) {
 	a := answer{version: preambleVersion, kind: pre.kind, status: status}
 	if status != StatusCertificate { // a caller without a proof learns nothing
 		a.node, a.cluster, a.message, a.run = p.cfg.NodeID, p.cfg.ClusterID(), cause.Error(), p.cfg.Run
+		a.bootstrap = p.cfg.BootstrapID()
 	}
 	_ = t.raw.SetWriteDeadline(t.deadline)
 	_, _ = t.Conn.Write(appendAnswer(nil, a)) // it is closed either way

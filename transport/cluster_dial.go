@@ -60,6 +60,7 @@ func (p *ClusterPort) dialNode(ctx context.Context, nodeID string, kind Kind, gr
 // dial connects, and completes the preamble.
 func (p *ClusterPort) dial(ctx context.Context, addr string, pre preamble) (*tracked, PeerInfo, error) {
 	pre.version, pre.cluster, pre.from, pre.run = preambleVersion, p.cfg.ClusterID(), p.cfg.NodeID, p.cfg.Run
+	pre.bootstrap = p.cfg.BootstrapID()
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.HandshakeTimeout)
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
@@ -114,6 +115,13 @@ func (p *ClusterPort) introduce(ctx context.Context, t *tracked, pre preamble) (
 	if err != nil {
 		return PeerInfo{}, err
 	}
+	info := PeerInfo{
+		NodeID: a.node, ClusterID: a.cluster, BootstrapID: a.bootstrap, Run: a.run,
+		Kind: pre.kind, Group: pre.group, Addr: t.RemoteAddr(),
+	}
+	if err := p.cfg.CheckBootstrap(info, true); err != nil {
+		return PeerInfo{}, err
+	}
 	if a.status != StatusOK {
 		return PeerInfo{}, &RefusedError{Status: a.status, NodeID: a.node, ClusterID: a.cluster, Message: a.message}
 	}
@@ -130,7 +138,8 @@ func (p *ClusterPort) introduce(ctx context.Context, t *tracked, pre preamble) (
 			return PeerInfo{}, err
 		}
 	}
-	return PeerInfo{NodeID: a.node, ClusterID: a.cluster, Kind: pre.kind, Group: pre.group, Addr: t.RemoteAddr(), Verified: p.tls != nil, Run: a.run}, nil
+	info.Verified = p.tls != nil
+	return info, nil
 }
 
 // proveServer checks the certificate of the called node, once its id is known.

@@ -55,6 +55,8 @@ type PeerInfo struct {
 	Verified bool
 	// Run is which process of the node it is, "" if it is of a release that does not say so.
 	Run string
+	// BootstrapID distinguishes clusters with the same ClusterID. It is "" if the node has not sent one.
+	BootstrapID string
 }
 
 // ClusterConfig configures a [ClusterPort].
@@ -70,6 +72,11 @@ type ClusterConfig struct {
 	// ClusterID returns this node's cluster, "" until it is in one. It is
 	// called for every connection, from any goroutine.
 	ClusterID func() string
+	// BootstrapID returns what peers see as PeerInfo.BootstrapID. nil sends none.
+	BootstrapID func() string
+	// CheckBootstrap is called on both sides of every handshake, even if the peer is then refused or has refused
+	// this node. An error closes the connection. It must not block. nil accepts all peers.
+	CheckBootstrap func(peer PeerInfo, dialled bool) error
 	// TLS makes the port mutual TLS 1.3. It needs Certificates (or both
 	// GetCertificate and GetClientCertificate), ClientCAs and RootCAs. nil is
 	// plain TCP: whoever reaches the port may then claim any identity.
@@ -136,6 +143,12 @@ func (c *ClusterConfig) prepare() error {
 	}
 	if c.Trust == nil {
 		c.Trust = func(PeerInfo) error { return nil }
+	}
+	if c.BootstrapID == nil {
+		c.BootstrapID = func() string { return "" }
+	}
+	if c.CheckBootstrap == nil {
+		c.CheckBootstrap = func(PeerInfo, bool) error { return nil }
 	}
 	if c.Refusal == nil {
 		c.Refusal = func(string, *RefusedError) {}

@@ -25,16 +25,16 @@ const (
 	MaxIDBytes      = 128
 	maxMessageBytes = 255
 	// maxPreambleBody bounds the declared length. It leaves room for members
-	// that later nodes append; ours are at most 4 + 4*(1+128) bytes.
+	// that later nodes append; ours are at most 4 + 5*(1+128) bytes.
 	maxPreambleBody = 1024
 )
 
 // preamble is what the dialling side says first:
 //
-//	magic[3] kind version length(u16) | group(u32) cluster from to run
+//	magic[3] kind version length(u16) | group(u32) cluster from to run bootstrap
 //
 // Integers are big-endian, texts are a length byte and the bytes. What follows
-// in the body is from a later node and is ignored. Earlier nodes end before run.
+// in the body is from a later node and is ignored. Earlier nodes end before run or bootstrap.
 type preamble struct {
 	version byte
 	kind    Kind
@@ -43,11 +43,13 @@ type preamble struct {
 	from    string
 	to      string // "" with KindJoin: whoever is there
 	run     string // which process of the node this is
+
+	bootstrap string
 }
 
 // answer is what the accepting side says then:
 //
-//	magic[3] kind|0x80 version status length(u16) | node cluster message run
+//	magic[3] kind|0x80 version status length(u16) | node cluster message run bootstrap
 type answer struct {
 	version byte
 	kind    Kind
@@ -56,6 +58,8 @@ type answer struct {
 	cluster string
 	message string
 	run     string
+
+	bootstrap string
 }
 
 func appendPreamble(dst []byte, p preamble) []byte {
@@ -65,9 +69,7 @@ func appendPreamble(dst []byte, p preamble) []byte {
 	dst = appendText(dst, p.cluster, MaxIDBytes)
 	dst = appendText(dst, p.from, MaxIDBytes)
 	dst = appendText(dst, p.to, MaxIDBytes)
-	if p.run != "" {
-		dst = appendText(dst, p.run, MaxIDBytes)
-	}
+	dst = appendOptional(dst, p.run, p.bootstrap)
 	binary.BigEndian.PutUint16(dst[body-2:], uint16(len(dst)-body))
 	return dst
 }
@@ -78,10 +80,19 @@ func appendAnswer(dst []byte, a answer) []byte {
 	dst = appendText(dst, a.node, MaxIDBytes)
 	dst = appendText(dst, a.cluster, MaxIDBytes)
 	dst = appendText(dst, a.message, maxMessageBytes)
-	if a.run != "" {
-		dst = appendText(dst, a.run, MaxIDBytes)
-	}
+	dst = appendOptional(dst, a.run, a.bootstrap)
 	binary.BigEndian.PutUint16(dst[body-2:], uint16(len(dst)-body))
+	return dst
+}
+
+// appendOptional appends the fields that earlier nodes omit, up to the last one that is set.
+func appendOptional(dst []byte, run, bootstrap string) []byte {
+	if run != "" || bootstrap != "" {
+		dst = appendText(dst, run, MaxIDBytes)
+	}
+	if bootstrap != "" {
+		dst = appendText(dst, bootstrap, MaxIDBytes)
+	}
 	return dst
 }
 
@@ -111,8 +122,8 @@ func readPreamble(r io.Reader) (preamble, error) {
 		return p, fmt.Errorf("%w: body of %d bytes", ErrPreamble, len(body))
 	}
 	p.group, body = binary.BigEndian.Uint32(body), body[4:]
-	for _, dst := range []*string{&p.cluster, &p.from, &p.to, &p.run} {
-		if dst == &p.run && len(body) == 0 {
+	for _, dst := range []*string{&p.cluster, &p.from, &p.to, &p.run, &p.bootstrap} {
+		if (dst == &p.run || dst == &p.bootstrap) && len(body) == 0 {
 			break // an earlier node
 		}
 		if *dst, body, err = cutText(body); err != nil {
@@ -139,16 +150,16 @@ func readAnswer(r io.Reader) (answer, error) {
 	if err != nil {
 		return a, err
 	}
-	for _, dst := range []*string{&a.node, &a.cluster, &a.message, &a.run} {
-		if dst == &a.run && len(body) == 0 {
+	for _, dst := range []*string{&a.node, &a.cluster, &a.message, &a.run, &a.bootstrap} {
+		if (dst == &a.run || dst == &a.bootstrap) && len(body) == 0 {
 			break // an earlier node
 		}
 		if *dst, body, err = cutText(body); err != nil {
 			return a, err
 		}
 	}
-	if !ValidID(a.node) || !ValidID(a.cluster) || !ValidID(a.run) {
-		return a, fmt.Errorf("%w: invalid ids %q, %q, %q", ErrPreamble, a.node, a.cluster, a.run)
+	if !ValidID(a.node) || !ValidID(a.cluster) || !ValidID(a.run) || !ValidID(a.bootstrap) {
+		return a, fmt.Errorf("%w: invalid ids %q, %q, %q, %q", ErrPreamble, a.node, a.cluster, a.run, a.bootstrap)
 	}
 	return a, nil
 }

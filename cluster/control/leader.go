@@ -100,7 +100,8 @@ func (c *Control) form(l *leader) {
 	nodes := c.member.Agreement().Nodes()
 	s := c.Cfg.Settings
 	body := command.AppendForm(nil, &command.Form{
-		ClusterID: c.member.Agreement().ClusterID, Nodes: nodes, Shards: uint32(s.Shards), Replicas: uint32(s.Replicas), Settings: setting.FormedWith(&c.Cfg),
+		ClusterID: c.member.Agreement().ClusterID, Nodes: nodes, Shards: uint32(s.Shards), Replicas: uint32(s.Replicas),
+		Settings: append(setting.FormedWith(&c.Cfg), form.NewBootstrapID().Setting()),
 	})
 	for i, replicas := range placement.Initial(nodes, s.Shards, s.Replicas) {
 		body = command.AppendPlace(body, &command.Place{Shard: uint32(i + 1), Replicas: replicas, Founding: true})

@@ -96,6 +96,7 @@ func (r *reconciler) round(ctx context.Context, v *state.ControlView) {
 	if g == nil {
 		return
 	}
+	r.step("completing the bootstrap", "", r.completeBootstrap(ctx))
 	r.controlMembers(ctx, g, v)
 	r.joining(ctx, v)
 	if len(v.Placement) == 0 {

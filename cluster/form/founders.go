@@ -88,11 +88,18 @@ func isOwn(c *local.Config, addr string) bool {
 	return local.HostOf(addr) != "" && !strings.HasSuffix(addr, ":0") && (addr == c.AdvertiseAddr || addr == c.ClusterAddr)
 }
 
-// AppendSecret adds the command that keeps the founders' secret as a join token.
+// keySecretStored is the internal setting that keeps a revoked secret from being stored again.
+const keySecretStored = "formed.join_stored"
+
+// SecretStored reports whether a cluster with these settings has applied the commands of AppendSecret.
+func SecretStored(settings map[string]string) bool { return settings[keySecretStored] != "" }
+
+// AppendSecret adds the commands that keep the founders' secret as a join token.
 func AppendSecret(c *local.Config, dst []byte) []byte {
-	if c.JoinToken == "" || c.BootstrapExpect <= 1 {
+	if c.JoinToken == "" {
 		return dst
 	}
+	dst = command.AppendSet(dst, &command.Set{Setting: command.Setting{Key: keySecretStored, Value: "true"}})
 	sum := sha256.Sum256([]byte(c.JoinToken))
 	return command.AppendPutToken(dst, &command.PutToken{Token: command.JoinToken{ID: tokenID(sum[:]), Hash: sum[:], Uses: foundersUses}})
 }

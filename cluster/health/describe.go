@@ -41,6 +41,7 @@ func (mo *Monitor) describe(s *LocalStatus) {
 	}
 	s.Alarms = append(mo.limits.Alarms(), mo.ports.Alarms()...)
 	s.Reasons = append(s.Reasons, mo.member.TwinReasons()...)
+	s.Reasons = append(s.Reasons, mo.member.BootstrapReasons()...)
 	for _, a := range s.Alarms {
 		s.Reasons = append(s.Reasons, fmt.Sprintf("node %s: alarm %s: %s", mo.NodeID, a.Name, a.Detail))
 	}

@@ -59,6 +59,7 @@ func (me *Self) AskToReturn() {
 		me.entry.enter() // there is nobody to ask
 	}
 	me.Go(c.run)
+	me.Go(me.watchBootstrap)
 }
 
 // AwaitIn waits until this process may take part. It returns false if ctx ends first.

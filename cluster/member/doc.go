@@ -4,7 +4,7 @@
 //   - comeback.go: the rejoin check, in which this process checks with its peers before it votes.
 //   - returning.go: the peers' side of that check.
 //   - addresses.go: the addresses that peers have announced.
-//   - removed.go, recovery.go, other_cluster.go: nodes that do not belong to this cluster.
+//   - removed.go, recovery.go, other_cluster.go, other_bootstrap.go: nodes that do not belong to this cluster.
 //   - waiting.go: the status text of a node that is waiting for others.
 //
 // The package knows nothing about clients and does not change the membership. Package control admits and
@@ -13,7 +13,7 @@
 // # Goroutines
 //
 // Each accepted link or hello connection has one goroutine. Another one runs the rejoin check, and starts and
-// joins one goroutine per address.
+// joins one goroutine per address. A third does the same to look for other bootstraps.
 //
 // # Locks
 //

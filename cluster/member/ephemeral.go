@@ -1,6 +1,7 @@
 package member
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -35,6 +36,10 @@ func (me *Self) askIfForgotten() {
 		for _, addr := range form.Distinct(addrs) {
 			peer, err := form.HelloDialer(me.DialHello).Say(me.Ctx, addr, say)
 			if me.endIfRemoved(err) {
+				return
+			}
+			if errors.Is(err, errOtherBootstrap) {
+				me.Fail(fmt.Errorf("%w: the cluster at %s was bootstrapped again: restart the gateway, and it joins with a new ID", local.ErrForgotten, addr))
 				return
 			}
 			if err != nil || peer.Agreed.Cluster() != me.ClusterID() {

@@ -43,6 +43,7 @@ type Self struct {
 	known      *processes
 	roll       rollCall
 	recoveries recoveries
+	bootstraps bootstraps
 }
 
 // Open binds the cluster port. Only hellos pass it until the other nodes have let this process in.
@@ -52,6 +53,7 @@ func Open(peers *ask.Peers, groups *group.Set, host *raftfsm.Host, held *lease.L
 	me := &Self{
 		Node: groups.Node, peers: peers, groups: groups, host: host, lease: held, ident: ident, proof: proof,
 		entry: newEntry(), known: newProcesses(),
+		bootstraps: bootstraps{own: form.LoadBootstrapID(groups.Cfg.DataDir, ident), conflicts: map[string]conflict{}},
 	}
 	cfg := &me.Cfg
 	me.Hellos = &form.HelloServer{Secret: cfg.JoinToken, Recollect: me.recollect}
@@ -62,6 +64,7 @@ func Open(peers *ask.Peers, groups *group.Set, host *raftfsm.Host, held *lease.L
 	}
 	me.Port, err = transport.OpenClusterPort(transport.ClusterConfig{
 		Network: cfg.Network, Addr: cfg.ClusterAddr, NodeID: me.NodeID, ClusterID: me.ClusterID,
+		BootstrapID: func() string { return string(me.BootstrapID()) }, CheckBootstrap: me.checkBootstrap,
 		TLS: cfg.ClusterTLS, TLSFiles: cfg.ClusterTLSFiles,
 		Resolve: me.resolve, Admit: me.admitPeer,
 		Run: me.entry.run, Trust: me.trustRun, Refusal: me.entry.refusedBy,
@@ -80,11 +83,11 @@ func (me *Self) Form() error {
 	if !me.ident.Formed {
 		f := &form.Formation{
 			Cfg: &me.Cfg, Identity: me.ident, Self: me.Member, Log: me.Log,
-			Seeds: form.NewSeeds(&me.Cfg, me.Log), ClusterID: me.proof.ClusterID, Dial: me.DialHello,
+			Seeds: form.NewSeeds(&me.Cfg, me.Log), ClusterID: me.proof.ClusterID,
 			VoterOrder: placement.VoterOrder,
 		}
 		me.Hellos.Set(f.Hello())
-		if err := f.Run(me.Ctx, me.Hellos); err != nil {
+		if err := me.runFormation(f); err != nil {
 			return err
 		}
 		me.formed.Store(true)

@@ -210,6 +210,9 @@ func (r *Recovery) openDirs(dirs []string) error {
 			return fmt.Errorf("%w: %s belongs to cluster %s, but %s belongs to cluster %s", local.ErrIdentity, dir, d.ident.ClusterID(), first.dir, first.ident.ClusterID())
 		}
 		for _, other := range r.dirs[:len(r.dirs)-1] {
+			if form.LoadBootstrapID(dir, d.ident).Conflicts(form.LoadBootstrapID(other.dir, other.ident)) {
+				return fmt.Errorf("%w: %s and %s belong to different bootstraps of their cluster ID: omit one of them", local.ErrIdentity, other.dir, dir)
+			}
 			if other.ident.NodeID == d.ident.NodeID {
 				return fmt.Errorf("%w: %s and %s both belong to node %s", local.ErrIdentity, other.dir, dir, d.ident.NodeID)
 			}
