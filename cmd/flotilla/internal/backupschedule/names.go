@@ -12,6 +12,8 @@ import (
 const (
 	timeLayout  = "20060102T150405Z"
 	emptyMarker = "-empty"
+	// encryptedSuffix ends the name of an encrypted backup.
+	encryptedSuffix = ".age"
 	// maxSkew is how far in the future a backup may be dated and still count. Without this limit, one backup
 	// from a node with a wrong clock would suspend the schedule until that date.
 	maxSkew = 5 * time.Minute
@@ -21,13 +23,24 @@ const (
 type backup struct {
 	backupstore.File
 	began time.Time
-	empty bool // the cluster had no sessions, retained messages or shared subscriptions
+	empty bool // the cluster had no data
 }
 
 func namePrefix(clusterID string) string { return "scheduled-" + url.QueryEscape(clusterID) + "-" }
 
-func fileName(clusterID string, began time.Time, empty bool) string {
-	name := namePrefix(clusterID) + began.UTC().Format(timeLayout)
+// owner identifies the cluster that has written a backup.
+type owner struct {
+	cluster string
+	// bootstrap is "" until an upgraded cluster has its bootstrap ID.
+	bootstrap string
+}
+
+// fileName puts the bootstrap ID after the time, so that the names of one cluster ID sort by age.
+func fileName(o owner, began time.Time, empty bool) string {
+	name := namePrefix(o.cluster) + began.UTC().Format(timeLayout)
+	if o.bootstrap != "" {
+		name += "-" + o.bootstrap
+	}
 	if empty {
 		name += emptyMarker
 	}
@@ -35,13 +48,15 @@ func fileName(clusterID string, began time.Time, empty bool) string {
 }
 
 // ownBackups returns the scheduled backups of a cluster, newest first, without those dated in the future.
-func ownBackups(files []backupstore.File, clusterID string, now time.Time) []backup {
+func ownBackups(files []backupstore.File, o owner, now time.Time) []backup {
 	var own []backup
 	for _, f := range files {
-		stamp := strings.TrimSuffix(strings.TrimPrefix(f.Name, namePrefix(clusterID)), backupstore.Suffix)
+		name := strings.TrimSuffix(f.Name, encryptedSuffix)
+		stamp := strings.TrimSuffix(strings.TrimPrefix(name, namePrefix(o.cluster)), backupstore.Suffix)
 		stamp, empty := strings.CutSuffix(stamp, emptyMarker)
+		stamp, _, _ = strings.Cut(stamp, "-")
 		began, err := time.Parse(timeLayout, stamp)
-		if err == nil && f.Name == fileName(clusterID, began, empty) && !began.After(now.Add(maxSkew)) {
+		if err == nil && name == fileName(o, began, empty) && !began.After(now.Add(maxSkew)) {
 			own = append(own, backup{File: f, began: began, empty: empty})
 		}
 	}
@@ -51,8 +66,8 @@ func ownBackups(files []backupstore.File, clusterID string, now time.Time) []bac
 
 // expired returns the backups that retention deletes after taken has succeeded. own is sorted newest first.
 //
-// Empty backups and others are counted separately. A cluster that was rebuilt with its old certificates has
-// its old ID, and must not replace the backups that it is about to be restored from.
+// Empty backups and others are counted separately, so that a cluster that was emptied by mistake keeps its
+// backups with data.
 func expired(own []backup, taken backup, keep int) []backup {
 	if keep == 0 {
 		return nil

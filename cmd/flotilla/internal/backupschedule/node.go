@@ -12,9 +12,11 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	clusterbackup "github.com/flotilla-mqtt/flotilla/cluster/backup"
+	"github.com/flotilla-mqtt/flotilla/cluster/form"
 	"github.com/flotilla-mqtt/flotilla/cluster/health"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
 // stopWait bounds the wait for the scheduler to stop. A write to a dead NFS mount cannot be interrupted.
@@ -49,7 +51,14 @@ type nodeSource struct {
 	stopping <-chan struct{}
 }
 
-func (n nodeSource) clusterID() string { return n.node.Groups.View().ClusterID }
+func (n nodeSource) owner() owner {
+	v := n.node.Groups.View()
+	o := owner{cluster: v.ClusterID}
+	if id := form.BootstrapIDOf(v.Settings); id.Complete() {
+		o.bootstrap = string(id)
+	}
+	return o
+}
 
 func (n nodeSource) available() bool {
 	select {
@@ -78,7 +87,7 @@ func (n nodeSource) backup(ctx context.Context, create func(empty bool) (io.Writ
 		r.CloseWithError(checkErr)
 	}()
 	err := n.node.WriteBackup(ctx, func(h *raftfsm.BackupHeader) (io.Writer, error) {
-		file, err := create(isEmpty(h))
+		file, err := create(isEmpty(h, n.node.Groups.View()))
 		return io.MultiWriter(file, w), err
 	})
 	_ = w.Close()
@@ -93,11 +102,13 @@ func (n nodeSource) backup(ctx context.Context, create func(empty bool) (io.Writ
 	return checked.Bytes, nil
 }
 
-func isEmpty(h *raftfsm.BackupHeader) bool {
+// isEmpty reports whether a restore would bring back nothing but settings.
+func isEmpty(h *raftfsm.BackupHeader, v *state.ControlView) bool {
 	for _, g := range h.Groups {
 		if g.Sessions+g.Retained+g.Shares > 0 {
 			return false
 		}
 	}
-	return true
+	// The users are counted first, because there may be too many to encode.
+	return len(v.APIKeys) == 0 && v.Roster.UserCount() == 0 && len(v.Roster.RestoreCommands()) == 0
 }

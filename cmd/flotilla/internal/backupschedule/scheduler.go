@@ -32,6 +32,8 @@ type schedule struct {
 	Interval, Offset, Timeout time.Duration
 	// Keep is the number of backups that retention keeps, or 0 for all.
 	Keep int
+	// NameSuffix is appended to the name of each backup. It is "" or encryptedSuffix.
+	NameSuffix string
 	// Open returns the store, and a function that releases it. It is called for every attempt, so that new
 	// credentials take effect without a restart.
 	Open func() (backupstore.Store, func(), error)
@@ -39,8 +41,8 @@ type schedule struct {
 
 // source is what a scheduler needs from its node.
 type source interface {
-	// clusterID returns "" until the cluster is bootstrapped.
-	clusterID() string
+	// owner returns the zero value until the cluster is bootstrapped.
+	owner() owner
 	// available reports whether the node is in contact with a quorum, and no restore or split is in progress.
 	available() bool
 	// peers returns the reports of the other nodes, and whether every node that is up has answered.
@@ -59,6 +61,7 @@ type scheduler struct {
 	// Only the goroutine of run uses these.
 	listed      bool // the first listing of the target was attempted
 	silentSince time.Time
+	firstTaken  time.Time // when the first backup of this process began
 
 	mu        sync.Mutex
 	last      time.Time // when the newest known backup began
@@ -90,7 +93,7 @@ func (s *scheduler) run(ctx context.Context) {
 
 // step takes a backup if one is due and it is this node's turn.
 func (s *scheduler) step(ctx context.Context) {
-	if s.src.clusterID() == "" {
+	if s.src.owner().cluster == "" {
 		return
 	}
 	if !s.listed {
@@ -184,16 +187,16 @@ func (s *scheduler) withStore(ctx context.Context, fn func(context.Context, back
 	s.log.Error("scheduled backup failed", zap.String("event", "backup.failed"), zap.String("reason", err.Error()))
 }
 
-func (s *scheduler) list(ctx context.Context, store backupstore.Store) ([]backup, error) {
+func (s *scheduler) list(ctx context.Context, store backupstore.Store, o owner) ([]backup, error) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	files, err := store.List(ctx)
-	return ownBackups(files, s.src.clusterID(), time.Now()), err
+	return ownBackups(files, o, time.Now()), err
 }
 
 // refresh learns the newest backup in the target.
 func (s *scheduler) refresh(ctx context.Context, store backupstore.Store) error {
-	own, err := s.list(ctx, store)
+	own, err := s.list(ctx, store, s.src.owner())
 	if len(own) > 0 {
 		s.learn(own[0].began, own[0].Bytes)
 	}
@@ -208,7 +211,7 @@ func (s *scheduler) attempt(ctx context.Context, store backupstore.Store) error 
 	}
 	cleanup, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	if err := store.DeletePartial(cleanup, namePrefix(s.src.clusterID())); err != nil {
+	if err := store.DeletePartial(cleanup, namePrefix(s.src.owner().cluster)); err != nil {
 		s.log.Warn("cannot remove the remains of interrupted backups", zap.Error(err))
 	}
 	start := time.Now()
@@ -223,8 +226,20 @@ func (s *scheduler) attempt(ctx context.Context, store backupstore.Store) error 
 	s.log.Info("scheduled backup completed", zap.String("event", "backup.completed"), zap.String("file", taken.Name),
 		zap.Int64("bytes", taken.Bytes), zap.Duration("took", time.Since(start)))
 
-	own, err := s.list(ctx, store)
+	return s.deleteExpired(ctx, store, taken)
+}
+
+// deleteExpired applies retention after taken has succeeded.
+func (s *scheduler) deleteExpired(ctx context.Context, store backupstore.Store, taken backup) error {
+	if s.firstTaken.IsZero() {
+		s.firstTaken = taken.began
+	}
+	o := s.src.owner()
+	own, err := s.list(ctx, store, o)
 	for _, b := range expired(own, taken, s.cfg.Keep) {
+		if o.bootstrap == "" && b.began.Before(s.firstTaken) {
+			break // it may be from an earlier bootstrap
+		}
 		if failed := store.Delete(ctx, b.Name); err == nil { // one locked file must not keep the others
 			err = failed
 		}
@@ -239,7 +254,7 @@ func (s *scheduler) take(ctx context.Context, store backupstore.Store) (b backup
 	b.began = time.Now().Truncate(time.Second)
 	var upload backupstore.Upload
 	b.Bytes, err = s.src.backup(ctx, func(empty bool) (_ io.Writer, err error) {
-		b.Name, b.empty = fileName(s.src.clusterID(), b.began, empty), empty
+		b.Name, b.empty = fileName(s.src.owner(), b.began, empty)+s.cfg.NameSuffix, empty
 		upload, err = store.Create(ctx, b.Name)
 		return upload, err
 	})

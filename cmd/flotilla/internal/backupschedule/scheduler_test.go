@@ -23,6 +23,8 @@ import (
 // hourly and take a minute.
 type world struct {
 	t *testing.T
+	// bootstrap changes only while no node runs.
+	bootstrap string
 
 	mu     sync.Mutex
 	nodes  map[string]*scheduler
@@ -34,7 +36,7 @@ type world struct {
 
 func inWorld(t *testing.T, test func(w *world)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, nodes: map[string]*scheduler{}, stops: map[string]func(){}, faults: map[string]func() error{}}
+		w := &world{t: t, bootstrap: "1a", nodes: map[string]*scheduler{}, stops: map[string]func(){}, faults: map[string]func() error{}}
 		test(w)
 		for id := range w.stops {
 			w.stop(id)
@@ -93,8 +95,8 @@ type fakeNode struct {
 	id string
 }
 
-func (fakeNode) clusterID() string { return "c1" }
-func (fakeNode) available() bool   { return true }
+func (n fakeNode) owner() owner  { return owner{"c1", n.w.bootstrap} }
+func (fakeNode) available() bool { return true }
 
 func (n fakeNode) peers(context.Context) (map[string]health.BackupReport, bool) {
 	n.w.mu.Lock()
@@ -228,7 +230,7 @@ func TestStuckAndSilentNodesDelayButDoNotPrevent(t *testing.T) {
 
 func TestBackupFromTheFutureIsIgnored(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "scheduled-c1-20300101T000000Z.backup"), nil, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "scheduled-c1-20300101T000000Z-1a.backup"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	inWorld(t, func(w *world) {
@@ -237,14 +239,33 @@ func TestBackupFromTheFutureIsIgnored(t *testing.T) {
 	})
 }
 
+func TestRetentionSparesOtherBootstraps(t *testing.T) {
+	for name, tc := range map[string]struct{ before, after string }{
+		"rebuilt": {"1a", "1b"}, "upgraded": {"", "0b"}, "upgraded node under an older leader": {"", ""},
+	} {
+		dir := t.TempDir()
+		inWorld(t, func(w *world) {
+			for _, w.bootstrap = range []string{tc.before, tc.after} {
+				w.start(dir, "n1")
+				time.Sleep(5 * time.Hour)
+				w.stop("n1")
+			}
+		})
+		if got := hoursIn(t, dir); got != "03 04 08 09" {
+			t.Errorf("%s: the target contains %s, want the last two backups of each", name, got)
+		}
+	}
+}
+
 func TestRetention(t *testing.T) {
 	day := func(d int) time.Time { return time.Date(2026, 1, d, 0, 0, 0, 0, time.UTC) }
+	c1 := owner{"c1", "1a"}
 	var files []backupstore.File
 	for _, name := range []string{
-		"monday.backup", "20260101T000000Z.backup", "flotilla-20260101T000000Z.backup", fileName("c2", day(1), false),
-		fileName("c1-b", day(1), false), "scheduled-c1-20260101T000000Z-copy.backup", fileName("c1", day(31), false),
-		fileName("c1", day(1), true), fileName("c1", day(2), false), fileName("c1", day(3), false),
-		fileName("c1", day(4), true), fileName("c1", day(5), false),
+		"monday.backup", "20260101T000000Z.backup", "flotilla-20260101T000000Z.backup", fileName(owner{"c2", "1a"}, day(1), false),
+		fileName(owner{"c1-b", "1a"}, day(1), false), "scheduled-c1-20260101T000000Z-copy.backup", fileName(c1, day(31), false),
+		fileName(c1, day(1), true), fileName(c1, day(2), false) + encryptedSuffix, fileName(c1, day(3), false),
+		fileName(c1, day(4), true), fileName(c1, day(5), false),
 	} {
 		files = append(files, backupstore.File{Name: name})
 	}
@@ -254,7 +275,7 @@ func TestRetention(t *testing.T) {
 		want  string // days
 	}{{0, false, ""}, {1, false, "54321"}, {3, false, "21"}, {5, false, ""}, {1, true, "41"}, {2, true, "1"}} {
 		got := ""
-		for _, b := range expired(ownBackups(files, "c1", day(6)), backup{began: day(6), empty: tc.empty}, tc.keep) {
+		for _, b := range expired(ownBackups(files, c1, day(6)), backup{began: day(6), empty: tc.empty}, tc.keep) {
 			got += b.began.Format("2")
 		}
 		if got != tc.want {
