@@ -37,12 +37,12 @@ const referenceNotes = `
 - ~mqtt.client_events~: see [Presence](../presence.md).
 - ~inbox.overflow~: see [Session queues](../clients.md#session-queues).
 - ~inbox.qos0_offline~: while it is on, persistent sessions receive QoS 0 messages only after they are committed.
-- ~share.strategy~: a shared subscription can [set its own](../clients.md#shared-subscription-options). QoS 0
+- ~share.strategy~: a shared subscription can [set its own](../shared-subscriptions.md#options). QoS 0
   messages never wait for a member, so they may go to a different member than QoS 1 and 2 messages.
 - ~share.return_after~: QoS 2 messages always stay with the member to which they were sent.
-- ~share.kept_overflow~: a [persistent shared subscription](../clients.md#shared-subscription-options) is one
+- ~share.kept_overflow~: a [persistent shared subscription](../shared-subscriptions.md#options) is one
   whose queue outlives its members.
-- ~share.partitions~: see [Partitions](../clients.md#partitions). A value above 1 needs feature level 11.
+- ~share.partitions~: see [Partitions](../shared-subscriptions.md#partitions). A value above 1 needs feature level 11.
 - ~journal.exclude_tenants~: no configuration file has this key. See [What the journal records](../records.md).
 
 ## Clusters that were bootstrapped by an older version

@@ -23,12 +23,14 @@ func find(t *testing.T, path, pattern string) (found []string) {
 // TestExemptionsAreDocumented checks that the checker and the manual have the same rows, and that each
 // exemption has a history that uses it.
 func TestExemptionsAreDocumented(t *testing.T) {
-	documented := slices.DeleteFunc(find(t, "../../docs/reliability.md", `(?m)^\| ([EDU]\d+) \|`), func(name string) bool {
+	const tableRow = `(?m)^\| ([EDU]\d+) \|`
+	rows := append(find(t, "../../docs/reliability.md", tableRow), find(t, "../../docs/duplicates.md", tableRow)...)
+	documented := slices.DeleteFunc(rows, func(name string) bool {
 		return slices.Contains([]string{"E5", "E6", "E10", "E11"}, name) // the checker reports these as losses
 	})
 	coded := find(t, "exemption.go", `row = "(\w+)"`)
 	if len(coded) == 0 || !slices.Equal(coded, documented) {
-		t.Errorf("the checker excuses %v, but docs/reliability.md grants %v", coded, documented)
+		t.Errorf("the checker excuses %v, but the manual grants %v", coded, documented)
 	}
 	for _, name := range coded {
 		if !slices.ContainsFunc(borderCases(), func(c borderCase) bool { return c.want == name }) {
