@@ -31,6 +31,12 @@ for target in "$@"; do
     -ldflags "-s -w -X main.version=$version" -o "$stage/$name/" "${programs[@]}"
   [ "$out" != - ] || continue
   cp "$root"/{LICENSE,README.md,CHANGELOG.md} "$stage/$name/"
+  if [ "$os" = linux ]; then
+    mkdir "$stage/$name/systemd"
+    for unit in "$root"/deploy/systemd/*.service; do
+      sed 's|=/usr/bin/|=/usr/local/bin/|' "$unit" >"$stage/$name/systemd/${unit##*/}"
+    done
+  fi
   if [ "$os" = windows ]; then
     archives+=("$name.zip")
     (cd "$stage" && zip -qrX "$name.zip" "$name")

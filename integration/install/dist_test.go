@@ -40,6 +40,11 @@ func TestDistArchives(t *testing.T) {
 	if got := mustOutput(t, check); got != want {
 		t.Errorf("got:\n%swant:\n%s", got, want)
 	}
+	unit := mustOutput(t, exec.CommandContext(t.Context(), "tar", "-xzOf", dir+"/flotilla_v1.2_linux_arm.tar.gz",
+		"flotilla_v1.2_linux_arm/systemd/flotilla.service"))
+	if !strings.Contains(unit, "\nExecStart=/usr/local/bin/flotilla start") {
+		t.Errorf("the unit does not start the binary where the manual installs it:\n%s", unit)
+	}
 	if zip := read(t, dir+"/flotilla_v1.2_windows_amd64.zip"); !strings.Contains(zip, "LICENSE") || strings.Contains(zip, "amd64/flotilla-connect") {
 		t.Error("the Windows archive must have the license, and no flotilla-connect")
 	}
