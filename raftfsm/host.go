@@ -109,7 +109,7 @@ func (h *Host) openDir() error {
 	}
 	lock, err := h.fs.Lock(h.fs.PathJoin(h.cfg.Dir, lockFile))
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrLocked, err)
+		return store.OpenError(ErrLocked, err)
 	}
 	h.lock = lock
 	err = h.checkOwner()
@@ -156,11 +156,11 @@ func (h *Host) openDatabases() error {
 	h.logDB, err = store.OpenLogDB(h.fs, h.fs.PathJoin(h.cfg.Dir, logDir), h.cfg.SyncInterval, h.cfg.OpenFiles,
 		&h.logTables, h.fst, h.lg)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrCorrupt, err)
+		return store.OpenError(ErrCorrupt, err)
 	}
 	db, err := store.OpenStateDB(h.fs, h.fs.PathJoin(h.cfg.Dir, stateDir), h.cfg.OpenFiles, h.fst, h.lg)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrCorrupt, err)
+		return store.OpenError(ErrCorrupt, err)
 	}
 	h.state = store.NewStateDB(db, h.fst, h.wd)
 	return h.fst.Err()

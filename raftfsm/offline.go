@@ -77,7 +77,7 @@ func lockExisting(dir string) (io.Closer, error) {
 	}
 	lock, err := vfs.Default.Lock(path)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", ErrLocked, dir, err)
+		return nil, store.OpenError(ErrLocked, fmt.Errorf("%s: %w", dir, err))
 	}
 	return lock, nil
 }
@@ -89,7 +89,7 @@ func (o *Offline) openDatabases(lg *zap.Logger) error {
 		path := o.fs.PathJoin(o.dir, name)
 		db, err := pebble.Open(path, opt)
 		if err != nil {
-			return nil, fmt.Errorf("%w: database %s: %w", ErrCorrupt, path, err)
+			return nil, store.OpenError(ErrCorrupt, fmt.Errorf("database %s: %w", path, err))
 		}
 		return db, nil
 	}
@@ -160,7 +160,7 @@ func (o *Offline) Group(id uint32, control bool) (*OfflineGroup, error) {
 	dir := o.fs.PathJoin(o.dir, groupsDir, strconv.FormatUint(uint64(id), 10))
 	path := o.fs.PathJoin(dir, store.BoltFile)
 	if _, err := o.fs.Stat(path); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
+		return nil, store.OpenError(ErrCorrupt, err)
 	}
 	if err := store.CheckBolt(path); err != nil {
 		return nil, fmt.Errorf("group %d: %w", id, err)

@@ -235,7 +235,7 @@ func (f *Formation) refuseFormed(seen map[string]Hello) error {
 	for _, id := range slices.Sorted(maps.Keys(seen)) {
 		p := seen[id]
 		if p.Formed && p.Agreed != nil && p.Agreed.has(f.Identity.NodeID) {
-			return fmt.Errorf("%w: node %s is an initial member of cluster %s, but this data directory is empty, so its disk was lost. Start it with a different --node-id", local.ErrIdentity, f.Identity.NodeID, p.Agreed.ClusterID)
+			return fmt.Errorf("%w: node %s is an initial member of cluster %s, but this data directory is empty: check --data-dir and that the volume is mounted. If its disk was lost, start it with a different --node-id", local.ErrIdentity, f.Identity.NodeID, p.Agreed.ClusterID)
 		}
 	}
 	return nil

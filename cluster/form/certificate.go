@@ -35,10 +35,10 @@ func (id *Identity) CheckCertificate(p transport.Proof, dir string) error {
 	case p == (transport.Proof{}):
 		return nil
 	case id.NodeID != p.NodeID:
-		return fmt.Errorf("%w: %s belongs to node %s, but the certificate is for node %s: use the directory's own certificate (flotilla cluster ca issue %s), or an empty directory",
+		return fmt.Errorf("%w: %s belongs to node %s, but the certificate is for node %s: use the directory's own certificate (flotilla cluster ca issue %s), or correct --data-dir",
 			local.ErrIdentity, dir, id.NodeID, p.NodeID, id.NodeID)
 	case id.ClusterID() != "" && id.ClusterID() != p.ClusterID:
-		return fmt.Errorf("%w: %s belongs to cluster %s, but the certificate is for cluster %s: create a CA for this cluster with flotilla cluster ca init --cluster-id %s",
+		return fmt.Errorf("%w: %s belongs to cluster %s, but the certificate is for cluster %s: install the original certificates. Only if there are none, create a CA for all nodes with flotilla cluster ca init --cluster-id %s",
 			local.ErrIdentity, dir, id.ClusterID(), p.ClusterID, id.ClusterID())
 	}
 	return nil

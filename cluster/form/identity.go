@@ -97,7 +97,7 @@ func Load(dir, wantID string) (*Identity, error) {
 	raw, err := os.ReadFile(IdentityPath(dir))
 	if errors.Is(err, fs.ErrNotExist) {
 		if entries, err := os.ReadDir(dir); err == nil && wasUsed(entries) {
-			return nil, fmt.Errorf("%w: %s holds data but no node.json: restore the file, or start with an empty directory as a new node", local.ErrIdentity, dir)
+			return nil, fmt.Errorf("%w: %s holds data but no node.json: check --data-dir, or restore the file", local.ErrIdentity, dir)
 		}
 		id := &Identity{Format: identityFormat, NodeID: wantID, Slots: router.Slots}
 		if id.NodeID == "" {
@@ -110,7 +110,7 @@ func Load(dir, wantID string) (*Identity, error) {
 	}
 	id := new(Identity)
 	if err := json.Unmarshal(raw, id); err != nil || id.NodeID == "" {
-		return nil, fmt.Errorf("%w: %s is damaged (%w): a node must not vote without a known identity; replace the node", local.ErrIdentity, IdentityPath(dir), err)
+		return nil, fmt.Errorf("%w: %s is damaged (%w): a node must not vote without a known identity; restore the file, or replace the node while the others have a quorum", local.ErrIdentity, IdentityPath(dir), err)
 	}
 	switch {
 	case id.Format > identityFormat:
@@ -118,7 +118,7 @@ func Load(dir, wantID string) (*Identity, error) {
 	case id.Slots != router.Slots:
 		return nil, fmt.Errorf("%w: %s was created with %d slots, but this version uses %d", local.ErrIdentity, dir, id.Slots, router.Slots)
 	case wantID != "" && wantID != id.NodeID:
-		return nil, fmt.Errorf("%w: %s belongs to node %s, not %s: omit --node-id or use another --data-dir", local.ErrIdentity, dir, id.NodeID, wantID)
+		return nil, fmt.Errorf("%w: %s belongs to node %s, not %s: omit --node-id or correct --data-dir", local.ErrIdentity, dir, id.NodeID, wantID)
 	}
 	return id, nil
 }

@@ -196,7 +196,7 @@ func (c *comeback) judge(answers map[string]*heard) bool {
 				why = "it is a copy of the directory of the process at " + a.Known.Twin + ", which is still running"
 			}
 			me.Fail(fmt.Errorf("%w: %s of node %s lacks data that the node acknowledged earlier, according to node %s (%s): %s. It must not vote. "+
-				"If node %s is not running elsewhere, replace it: run flotilla node remove %s, and start with an empty directory and a different --node-id",
+				"If node %s is not running elsewhere and the others have a quorum, replace it: run flotilla node remove %s, and start with an empty directory and a different --node-id",
 				local.ErrIdentity, me.Cfg.DataDir, me.NodeID, id, lack, why, me.NodeID, me.NodeID))
 			return false
 		}

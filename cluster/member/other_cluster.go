@@ -42,7 +42,7 @@ func (me *Self) RefuseOtherCluster() error {
 		}
 		alone = true
 		if err == nil && info.ClusterID != "" && v.Nodes[info.NodeID] == nil {
-			return fmt.Errorf("%w: node %s bootstrapped its own cluster %s, but --join points to node %s at %s, which is in another cluster. To join that cluster, delete %s with all its data and start again. To stay a single node, omit --join",
+			return fmt.Errorf("%w: node %s bootstrapped its own cluster %s, but --join points to node %s at %s, which is in another cluster. To keep serving its data, omit --join. To join that cluster without the data, move %s aside and start again",
 				local.ErrIdentity, me.NodeID, v.ClusterID, info.NodeID, addr, me.Cfg.DataDir)
 		}
 	}

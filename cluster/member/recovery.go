@@ -86,7 +86,7 @@ func (me *Self) outlives(r *transport.RefusedError) bool {
 		me.Log.Warn("could not save the record of a recovery, it will be created again after a restart", zap.Error(err))
 	}
 	me.Log.Error("a node was recovered while this cluster was still running: it now forms a separate cluster, and this cluster ignores the removals that it reports. "+
-		"Stop it, delete its data directory, remove it with flotilla node remove, and let it join as a new node",
+		"Stop it, move its data directory aside, remove it with flotilla node remove, and let it join as a new node",
 		zap.String("event", "guard.refused"), zap.String("reason", "recovered_alone"), zap.String("peer", r.NodeID), zap.String("recovery", id))
 	return true
 }

@@ -62,7 +62,7 @@ func (me *Self) endIfRemoved(err error) bool {
 	if me.proof.NodeID != "" {
 		other = ", with a certificate for a different ID (flotilla cluster ca issue)"
 	}
-	me.Fail(fmt.Errorf("%w: node %s was removed from cluster %s, according to node %s, and its ID cannot be reused: delete %s, or start with another --data-dir, to join as a new node%s",
+	me.Fail(fmt.Errorf("%w: node %s was removed from cluster %s, according to node %s, and its ID cannot be reused: move %s aside, or start with another --data-dir, to join as a new node%s",
 		local.ErrIdentity, me.NodeID, r.ClusterID, r.NodeID, me.Cfg.DataDir, other))
 	return true
 }

@@ -223,7 +223,9 @@ func (r *Recovery) openDirs(dirs []string) error {
 
 // openRecoverDir opens one directory, with its identity and its replicas.
 func openRecoverDir(dir string, lg *zap.Logger) (_ *recoverDir, err error) {
-	if _, err := os.Stat(form.IdentityPath(dir)); err != nil {
+	if _, err := os.Stat(form.IdentityPath(dir)); errors.Is(err, os.ErrPermission) {
+		return nil, err
+	} else if err != nil {
 		return nil, fmt.Errorf("%w: %s is not a node's data directory: %w", raftfsm.ErrNoData, dir, err)
 	}
 	d := &recoverDir{dir: dir, groups: map[uint32]*raftfsm.OfflineGroup{}}

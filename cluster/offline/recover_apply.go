@@ -212,6 +212,13 @@ func (r *Recovery) Apply(ctx context.Context) (err error) {
 	if err := r.Close(); err != nil {
 		return err
 	}
+	for _, d := range r.dirs {
+		restore, refused := keepOwner(d.dir)
+		if refused != nil {
+			return refused
+		}
+		defer func() { err = errors.Join(err, restore()) }() // after the databases are closed
+	}
 	opened := map[*recoverDir]*openedDir{}
 	defer func() {
 		for _, o := range opened {

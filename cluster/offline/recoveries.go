@@ -28,10 +28,10 @@ func LoadRecoveries(dir string) (r Recoveries, err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return r, nil
 	}
-	if err == nil {
-		err = json.Unmarshal(raw, &r)
-	}
 	if err != nil {
+		return r, fmt.Errorf("read recoveries: %w", err)
+	}
+	if err := json.Unmarshal(raw, &r); err != nil {
 		return r, fmt.Errorf("%w: %s: %w", local.ErrIdentity, recoveriesPath(dir), err)
 	}
 	return r, nil

@@ -24,6 +24,7 @@ func TestFatalCode(t *testing.T) {
 		{fmt.Errorf("%w: %w", raftfsm.ErrFailStop, syscall.ENOSPC), exitDisk},
 		{fmt.Errorf("%w: %w", raftfsm.ErrFailStop, raftfsm.ErrStalled), exitDisk},
 		{fmt.Errorf("%w: removed", cluster.ErrIdentity), exitIdentity},
+		{fmt.Errorf("%w: %w", raftfsm.ErrFailStop, syscall.EACCES), exitFailed},
 		{raftfsm.ErrIdentity, exitIdentity},
 	} {
 		if got := fatalCode(c.err); got != c.want {
@@ -41,7 +42,12 @@ func TestStartErrorSaysWhatToDo(t *testing.T) {
 		{fmt.Errorf("%w: data directory: %w", cluster.ErrConfig, syscall.EROFS), "--data-dir"},
 		{fmt.Errorf("data directory: %w", syscall.EACCES), "--data-dir"},
 		{raftfsm.ErrLocked, "another node is running"},
-		{&net.OpError{Op: "listen", Net: "tcp", Err: syscall.EACCES}, ""},
+		{&net.OpError{Op: "listen", Net: "tcp", Err: syscall.EACCES}, "CAP_NET_BIND_SERVICE"},
+		{&net.OpError{Op: "listen", Net: "tcp", Err: syscall.EINVAL}, ""},
+		{fmt.Errorf("%w: %w", raftfsm.ErrCorrupt, syscall.EACCES), "chown"},
+		{fmt.Errorf("%w: %w", raftfsm.ErrLocked, syscall.EROFS), "ReadWritePaths"},
+		{fmt.Errorf("%w: %w", raftfsm.ErrCorrupt, syscall.EMFILE), ""},
+		{cluster.ErrIdentity, "keep the data directory"},
 	} {
 		var coded *codedError
 		if !errors.As(startError(c.err), &coded) || c.want == "" != (coded.hint == "") || !strings.Contains(coded.hint, c.want) {

@@ -9,11 +9,13 @@ import (
 	"io"
 	"io/fs"
 	"strings"
+	"syscall"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/offline"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/server"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 )
 
@@ -27,8 +29,9 @@ then resets each Raft group to its most recent surviving replica. A group withou
 surviving replica restarts empty. The command permanently removes all other nodes and
 revokes all join tokens.
 
-Afterwards, delete the data of the removed nodes, whose IDs can never be used again. Start
-the surviving nodes, and add new ones with flotilla start --join.
+Run it as root or as the node's user; the files keep their owner. Afterwards, start the
+surviving nodes, and add new ones with new IDs and a new join token. The removed nodes can
+never rejoin.
 
   flotilla cluster recover --data-dir /var/lib/flotilla --dry-run
   flotilla cluster recover --data-dir /var/lib/flotilla
@@ -129,6 +132,10 @@ func offlineError(err error) error {
 		e.code = exitGuard
 	case errors.Is(err, cluster.ErrConfig):
 		e.code = exitUsage
+	case denied(err):
+		e.hint = "run the command as root, or as the owner of the data directory"
+	case server.IsDiskFull(err), errors.Is(err, syscall.EROFS):
+		e.hint = "the data directory must be writable and have free space"
 	case errors.Is(err, raftfsm.ErrLocked):
 		e.code, e.hint = exitGuard, "a node is running in this directory: stop it first"
 	case errors.Is(err, raftfsm.ErrNoData), errors.Is(err, fs.ErrNotExist):
@@ -206,8 +213,8 @@ func printPlan(w io.Writer, p *offline.RecoverPlan) error {
 
 func printAfter(w io.Writer, p *offline.RecoverPlan) {
 	fmt.Fprintf(w, "recovered. Start the surviving nodes as usual, then add nodes with flotilla start "+
-		"--join, each with a new --data-dir and a new node ID\n")
+		"--join, each with a new --data-dir, a new node ID and a new join token\n")
 	if len(p.Removed) > 0 {
-		fmt.Fprintf(w, "delete the data of %s: these nodes can never rejoin\n", strings.Join(p.Removed, ", "))
+		fmt.Fprintf(w, "do not start %s again: these nodes can never rejoin\n", strings.Join(p.Removed, ", "))
 	}
 }

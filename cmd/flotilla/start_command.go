@@ -2,8 +2,10 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"os"
+	"strings"
 	"syscall"
 
 	"github.com/urfave/cli/v2"
@@ -34,8 +36,15 @@ previous content. SIGTERM and SIGINT transfer Raft leadership, disconnect the cl
 stop the node, which remains a cluster member. A second signal exits immediately, which is
 as safe as a crash. An ephemeral gateway leaves the cluster when it stops.
 
-Do not restart a node that exited with code 9 (its data directory must not be used) or 10
-(storage failure). Its log explains what to do.`
+A restart alone does not help after exit code 9 (the data directory, certificate, token or
+version does not match) or 10 (storage failure). Keep the data directory, and read the log.`
+
+const (
+	accessHint = "this is not a sign of damaged data: check --data-dir, and give the node's user access to that path " +
+		"(with the packages: chown -R flotilla: /var/lib/flotilla /etc/flotilla)"
+	lowPortHint = "a port below 1024 needs CAP_NET_BIND_SERVICE: under systemd, add it to both " +
+		"AmbientCapabilities= and CapabilityBoundingSet="
+)
 
 func (a *app) startCommand() *cli.Command {
 	return &cli.Command{
@@ -48,12 +57,19 @@ func (a *app) start(c *cli.Context) error {
 	err := server.Run(c.Context, server.Options{
 		Load:    func() (config.Result, error) { return loadConfig(c) },
 		Version: version, Log: a.errOut, Terminal: terminal(a.errOut),
-		Fatal: func(err error) { os.Exit(supervised(fatalCode(err), err)) },
+		Fatal: func(err error) {
+			if denied(err) {
+				fmt.Fprintln(a.errOut, "flotilla:", accessHint)
+			}
+			os.Exit(supervised(fatalCode(err), err))
+		},
 	})
 	var failed *server.StartError
 	switch {
 	case errors.As(err, &failed):
 		return startError(failed.Err)
+	case errors.Is(err, server.ErrAdminAddr) && denied(err):
+		return &codedError{code: exitUsage, err: err, hint: lowPortHint}
 	case errors.Is(err, server.ErrAdminAddr):
 		return &codedError{
 			code: exitUsage, passing: true, err: err,
@@ -69,7 +85,7 @@ func fatalCode(err error) int {
 	switch {
 	case errors.Is(err, raftfsm.ErrStalled), server.IsDiskFull(err):
 		return exitDisk
-	case errors.Is(err, cluster.ErrForgotten):
+	case errors.Is(err, cluster.ErrForgotten), denied(err):
 		return exitFailed
 	case errors.Is(err, cluster.ErrIdentity), errors.Is(err, raftfsm.ErrIdentity):
 		return exitIdentity
@@ -80,7 +96,17 @@ func fatalCode(err error) int {
 	}
 }
 
-// startError classifies why a node did not start.
+// denied reports whether err is a permission error. It also compares text, because bbolt and Pebble do not always
+// wrap the errors of the system.
+func denied(err error) bool {
+	if errors.Is(err, raftfsm.ErrLocked) {
+		return false // some file systems report a held lock as EACCES
+	}
+	return errors.Is(err, os.ErrPermission) || strings.Contains(err.Error(), syscall.EACCES.Error())
+}
+
+// startError classifies why a node did not start. The storage layer reports most failures to open a database as
+// corruption, so the causes that say nothing about the data come first.
 func startError(err error) error {
 	e := &codedError{code: exitFailed, err: err}
 	switch {
@@ -88,15 +114,16 @@ func startError(err error) error {
 		e.code, e.hint = exitDisk, "the data is intact: free disk space, and start the node again"
 	case errors.Is(err, cluster.ErrConfig), errors.Is(err, session.ErrConfig):
 		e.code = exitUsage
+	case denied(err), errors.Is(err, syscall.EROFS), errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE),
+		errors.Is(err, syscall.ENOMEM):
 	case errors.Is(err, cluster.ErrIdentity), errors.Is(err, raftfsm.ErrIdentity):
 		e.code = exitIdentity
-		e.hint = "a node whose disk was lost or replaced needs a new data directory and a new node id"
+		e.hint = "keep the data directory: docs/troubleshooting.md#a-node-does-not-start has the remedy for each cause"
 	case errors.Is(err, raftfsm.ErrStalled):
 		e.code, e.hint = exitDisk, "the data is intact: check the disk, and start the node again"
 	case errors.Is(err, raftfsm.ErrCorrupt), errors.Is(err, raftfsm.ErrFailStop):
 		e.code = exitFailStop
-		e.hint = "the stored data is corrupt: keep the directory, and start the node with a new directory " +
-			"and a new node id"
+		e.hint = "the stored data is corrupt or unreadable: keep the directory and check the disk, then see docs/recovery.md"
 	case errors.Is(err, raftfsm.ErrLocked):
 		e.hint = "another node is running in this data directory: stop it, or choose another directory " +
 			"with --data-dir"
@@ -108,12 +135,16 @@ func startError(err error) error {
 	case e.hint != "":
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		e.hint = "this machine does not have that IP address: use one of its addresses, or 0.0.0.0 for all of them"
+	case port != nil && port.Op == "listen" && denied(err):
+		e.hint, e.passing = lowPortHint, false
 	case errors.As(err, &port) && !errors.Is(err, syscall.EADDRINUSE): // the message has the address and the reason
 	case errors.Is(err, syscall.EADDRINUSE):
 		e.hint = "the port is in use: stop the other process, or choose another address with --mqtt-addr, " +
 			"--mqtts-addr or --cluster-addr"
-	case errors.Is(err, syscall.EROFS), errors.Is(err, syscall.EACCES), errors.Is(err, syscall.ENOTDIR):
-		e.hint = "set --data-dir to a directory that this user can write to"
+	case denied(err):
+		e.hint = accessHint
+	case errors.Is(err, syscall.EROFS), errors.Is(err, syscall.ENOTDIR):
+		e.hint = "--data-dir must be a writable directory: check its mount, and under systemd ReadWritePaths="
 	}
 	return e
 }

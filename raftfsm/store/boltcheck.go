@@ -45,7 +45,7 @@ func CheckBolt(path string) error {
 		err = walkBolt(f)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %s: %w", ErrCorrupt, BoltFile, err)
+		return OpenError(ErrCorrupt, fmt.Errorf("%s: %w", BoltFile, err))
 	}
 	return nil
 }

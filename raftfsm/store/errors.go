@@ -1,6 +1,10 @@
 package store
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+)
 
 var (
 	// ErrClosed says that the group or the host is closed.
@@ -24,3 +28,13 @@ var (
 	// errSuperseded refuses a snapshot that is older than the one that is there.
 	errSuperseded = errors.New("a newer snapshot has been installed")
 )
+
+// OpenError wraps the failure to open a file in the sentinel kind, unless access to the file was denied, which says
+// nothing about its contents or about other processes.
+func OpenError(kind, err error) error {
+	var path *fs.PathError
+	if errors.As(err, &path) && errors.Is(path, fs.ErrPermission) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", kind, err)
+}

@@ -1,0 +1,80 @@
+//go:build unix
+
+package offline
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"syscall"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/form"
+)
+
+// keepOwner returns a function that hands the files of this process's user in dir to the node's user. It fails if
+// the process is not allowed to do so.
+func keepOwner(dir string) (restore func() error, err error) {
+	// A volume can belong to root although the node does not run as root, so node.json decides. If root has
+	// rewritten that file, the directory does.
+	for _, path := range []string{form.IdentityPath(dir), dir} {
+		var st syscall.Stat_t
+		if err := syscall.Stat(path, &st); err != nil {
+			return nil, fmt.Errorf("find the owner of %s: %w", path, err)
+		}
+		uid, gid := int(st.Uid), int(st.Gid)
+		if uid == 0 {
+			continue
+		}
+		if uid == os.Geteuid() {
+			break
+		}
+		if err := mayChown(path); err != nil {
+			return nil, fmt.Errorf("nothing was changed, because user %d owns %s and could not read the new files: %w", uid, dir, err)
+		}
+		return func() error { return handOver(dir, uid, gid) }, nil
+	}
+	return func() error { return nil }, nil
+}
+
+// mayChown sets the owner that the file has already, which needs the same privilege as handOver.
+func mayChown(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	var st syscall.Stat_t
+	if err := syscall.Fstat(int(f.Fd()), &st); err != nil {
+		return err
+	}
+	return f.Chown(int(st.Uid), int(st.Gid))
+}
+
+// handOver follows no symbolic link and skips hard links, so that it gives away no file outside dir.
+func handOver(dir string, uid, gid int) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	err = fs.WalkDir(root.FS(), ".", func(path string, d fs.DirEntry, err error) error {
+		if err != nil || path == "." {
+			return err
+		}
+		if path == "lost+found" && d.IsDir() {
+			return fs.SkipDir
+		}
+		info, err := root.Lstat(path)
+		if err != nil {
+			return err
+		}
+		if st, ok := info.Sys().(*syscall.Stat_t); ok && int(st.Uid) == os.Geteuid() && (d.IsDir() || st.Nlink == 1) {
+			return root.Lchown(path, uid, gid)
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("restore the owner (chown -R %d:%d %s): %w", uid, gid, dir, err)
+	}
+	return nil
+}
