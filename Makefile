@@ -230,8 +230,10 @@ programs: ## Node-RED, and a web page in Chromium, through restarts of their nod
 	./.ci/run programs
 
 .PHONY: netns
-netns: build ## the operators' manual in network namespaces: docs/operations.md is run, and its output written again (needs root)
-	FLOTILLA_NETNS=write $(GO) test -v -count=1 -timeout 30m -run '^TestOperationsManual$$' ./integration/docs
+netns: build ## run the pages on setup, operations, upgrades and recovery with the deb; NETNS=run keeps their output (needs root)
+	ARCH=$$($(GO) env GOARCH) VERSION=$(PACKAGE_VERSION) $(NFPM) package --config deploy/packages/nfpm.yaml --target bin/netns.deb
+	FLOTILLA_NETNS=$(or $(NETNS),write) FLOTILLA_NETNS_DEB=$(CURDIR)/bin/netns.deb \
+		$(GO) test -v -count=1 -timeout 30m -run '^TestOperationsManual$$' ./integration/docs
 
 ##@ Benchmarks
 
@@ -325,7 +327,8 @@ compose-test: ## the Compose runbooks (needs root, docker-compose, busybox-stati
 		$(GO) test -vet=off -v -count=1 -timeout 45m -run '^TestComposeRunbooks$$' ./integration/install
 
 .PHONY: deploy-test
-deploy-test: image-test compose-test packages-test kubernetes-test ## run all deployment files and their runbooks (needs root)
+deploy-test: NETNS = run
+deploy-test: image-test compose-test packages-test netns kubernetes-test ## run all deployment files and their runbooks (needs root)
 
 .PHONY: screenshots
 screenshots: ## pictures of /ui in bin/screenshots, after ten minutes of traffic

@@ -18,10 +18,10 @@ import (
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 )
 
-// TestOperationsManual runs the console blocks of the pages on setting up, operating, upgrading and repairing a
-// cluster, each command on the machine that its prompt names. The machines are network namespaces with their own
-// files. With FLOTILLA_NETNS=run every command must succeed; with write (`make netns`) the test also writes the
-// output into the pages. It needs root, iproute2, openssl and jq.
+// TestOperationsManual runs the console blocks of the pages on setting up, operating, upgrading and recovering a
+// cluster, each command as root on the machine that its prompt names. The machines are namespaces in which the deb
+// FLOTILLA_NETNS_DEB is installed, and the nodes run as the unit's user. With FLOTILLA_NETNS=run every command must
+// succeed; with write (`make netns`) the test also updates the output that the pages show.
 func TestOperationsManual(t *testing.T) {
 	mode := os.Getenv("FLOTILLA_NETNS")
 	if mode == "" {
@@ -30,14 +30,17 @@ func TestOperationsManual(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("network namespaces need root")
 	}
-	for _, tool := range []string{"ip", "unshare", "nsenter", "bash", "openssl", "jq"} {
+	for _, tool := range []string{"ip", "unshare", "nsenter", "bash", "openssl", "jq", "dpkg", "setpriv"} {
 		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("%s is missing: install iproute2, util-linux, openssl and jq", tool)
+			t.Skipf("%s is missing: install iproute2, util-linux, openssl, jq and dpkg", tool)
 		}
+	}
+	if _, err := os.Stat("/var/lib/flotilla"); err == nil {
+		t.Skip("/var/lib/flotilla exists: this machine has a node of its own")
 	}
 	l := newLab(t)
 	// Each page continues with the cluster that the previous one left.
-	for _, name := range []string{"cluster", "operations", "upgrade", "troubleshooting"} {
+	for _, name := range []string{"cluster", "operations", "upgrade", "recovery"} {
 		path := "../../docs/" + name + ".md"
 		text, err := os.ReadFile(path)
 		if err != nil {
@@ -53,36 +56,29 @@ func TestOperationsManual(t *testing.T) {
 			}
 		}
 	}
+	for heading := range l.hidden {
+		t.Errorf("the steps before %q did not run: no page has that heading", heading)
+	}
 }
 
 // lab is a row of machines on one switch.
 type lab struct {
 	dir    string
 	prefix string
-	pids   map[string]int // of the process that holds a machine's namespaces
+	pids   map[string]int    // of the process that holds a machine's namespaces
+	hidden map[string]string // the hiddenSteps that have not run yet
 }
 
 // machines of the manual and their addresses, from the range for documentation.
 func machines() map[string]string {
 	return map[string]string{
-		"ops": "192.0.2.10", "n1": "192.0.2.11", "n2": "192.0.2.12", "n3": "192.0.2.13", "n4": "192.0.2.14", "n5": "192.0.2.15",
+		"ops": "192.0.2.10", "n1": "192.0.2.11", "n2": "192.0.2.12", "n3": "192.0.2.13", "n4": "192.0.2.14",
 	}
 }
 
-// places are the folders that every machine has for itself.
-func places() []string { return []string{"/etc/flotilla", "/var/lib/flotilla", "/usr/local/bin"} }
-
 func newLab(t *testing.T) *lab {
 	t.Helper()
-	l := &lab{dir: t.TempDir(), prefix: fmt.Sprintf("fl%d-", os.Getpid()%10000), pids: map[string]int{}}
-	for _, p := range places() {
-		if _, err := os.Stat(p); errors.Is(err, os.ErrNotExist) {
-			if err := os.MkdirAll(p, 0o755); err != nil {
-				t.Skipf("%s: %v", p, err)
-			}
-			t.Cleanup(func() { _ = os.Remove(p) }) // only a mount point, empty
-		}
-	}
+	l := &lab{dir: t.TempDir(), prefix: fmt.Sprintf("fl%d-", os.Getpid()%10000), pids: map[string]int{}, hidden: hiddenSteps()}
 	l.build(t)
 	l.run(t, "ip", "netns", "add", l.prefix+"sw")
 	t.Cleanup(func() { _ = exec.Command("ip", "netns", "del", l.prefix+"sw").Run() })
@@ -94,19 +90,12 @@ func newLab(t *testing.T) *lab {
 	return l
 }
 
-// build makes the program twice: the second one is the next version.
+// build compiles the version to which the manual upgrades.
 func (l *lab) build(t *testing.T) {
-	for _, v := range []string{"0.1.0", "0.2.0"} {
-		out := filepath.Join(l.dir, "flotilla-"+v)
-		if dir := os.Getenv("FLOTILLA_NETNS_BUILDS"); dir != "" { // built before
-			copyFile(t, filepath.Join(dir, "flotilla-"+v), out)
-			continue
-		}
-		cmd := exec.Command("go", "build", "-ldflags", "-X main.version="+v, "-o", out, "./cmd/flotilla")
-		cmd.Dir = "../.."
-		if b, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("build: %v\n%s", err, b)
-		}
+	cmd := exec.Command("go", "build", "-ldflags", "-X main.version=0.2.0", "-o", l.dir+"/flotilla-0.2.0", "./cmd/flotilla")
+	cmd.Dir = "../.."
+	if b, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("build: %v\n%s", err, b)
 	}
 }
 
@@ -119,7 +108,7 @@ func (l *lab) run(t *testing.T, args ...string) {
 
 // machine makes one: a network namespace on the switch, and folders of its own.
 func (l *lab) machine(t *testing.T, name, addr string) {
-	ns, root := l.prefix+name, filepath.Join(l.dir, name)
+	ns := l.prefix + name
 	l.run(t, "ip", "netns", "add", ns)
 	t.Cleanup(func() { _ = exec.Command("ip", "netns", "del", ns).Run() })
 	l.run(t, "ip", "link", "add", "eth0", "netns", ns, "type", "veth", "peer", "name", "p-"+name, "netns", l.prefix+"sw")
@@ -127,91 +116,39 @@ func (l *lab) machine(t *testing.T, name, addr string) {
 	l.run(t, "ip", "-n", ns, "addr", "add", addr+"/24", "dev", "eth0")
 	l.run(t, "ip", "-n", ns, "link", "set", "eth0", "up")
 	l.run(t, "ip", "-n", ns, "link", "set", "lo", "up")
-	script := "set -e\n"
-	for _, p := range append(places(), "/home", "/run") {
-		if err := os.MkdirAll(root+p, 0o755); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, p := range places() {
-		script += fmt.Sprintf("mount --bind %s%s %s\n", root, p, p)
-	}
-	l.tools(t, root)
-	script += "hostname " + name + "\nexec sleep infinity\n"
+	script := fmt.Sprintf("LAB=%q NAME=%s\n", l.dir, name) + bootMachine
 	cmd := exec.Command("ip", "netns", "exec", ns, "unshare", "-m", "-u", "--propagation", "private", "bash", "-c", script)
+	cmd.Stderr = os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	l.pids[name] = cmd.Process.Pid
+	t.Cleanup(func() {
+		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
+		_ = cmd.Wait()
+	})
 	harness.Wait(t, harness.Patience, "machine "+name+" to stand", func(ctx context.Context) error {
 		if out, err := l.shell(ctx, name, "hostname"); err != nil || strings.TrimSpace(out) != name {
 			return fmt.Errorf("its name is %q: %v", out, err)
 		}
 		return nil
 	})
-	t.Cleanup(func() {
-		_, _ = l.shell(context.Background(), name, "poweroff")
-		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
-		_ = cmd.Wait()
-	})
-}
-
-// tools gives a machine the program, and stand-ins for what a machine with systemd has.
-func (l *lab) tools(t *testing.T, root string) {
-	bin := root + "/usr/local/bin/"
-	copyFile(t, filepath.Join(l.dir, "flotilla-0.1.0"), bin+"flotilla")
-	copyFile(t, filepath.Join(l.dir, "flotilla-0.2.0"), filepath.Join(root, "home", "flotilla-0.2.0"))
-	for name, text := range map[string]string{
-		"systemctl": standInSystemctl, "scp": standInScp, "poweroff": standInPoweroff,
-	} {
-		text = "#!/bin/bash\nLAB=" + l.dir + " RUN=" + root + "/run\n" + text
-		if err := os.WriteFile(bin+name, []byte(text), 0o755); err != nil {
+	for tool, text := range standIns() {
+		path := filepath.Join(l.dir, name, "proc/root/usr/local/bin", tool)
+		if err := os.WriteFile(path, fmt.Appendf(nil, "#!/bin/bash\nLAB=%q\n%s", l.dir, text), 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
-}
-
-func copyFile(t *testing.T, from, to string) {
-	t.Helper()
-	b, err := os.ReadFile(from)
-	if err == nil {
-		err = os.WriteFile(to, b, 0o755)
-	}
-	if err != nil {
-		t.Fatal(err)
+	t.Cleanup(func() {
+		if log, _ := l.shell(context.Background(), name, "crash; tail -n 20 /run/log"); t.Failed() {
+			t.Logf("the log of %s:\n%s", name, log)
+		}
+	})
+	if out, err := l.shell(t.Context(), name, fmt.Sprintf("dpkg -i %q", os.Getenv("FLOTILLA_NETNS_DEB"))); err != nil {
+		t.Fatalf("install FLOTILLA_NETNS_DEB: %v\n%s", err, out)
 	}
 }
-
-// Stand-ins: a namespace has no systemd and no ssh. They do what the unit of deploy/systemd does: start waits
-// until the node is ready, unless --no-block is given; stop is SIGTERM.
-const (
-	standInSystemctl = `
-start() {
-  FLOTILLA_DATA_DIR=/var/lib/flotilla setsid flotilla start --config /etc/flotilla/flotilla.yaml --log-format console >>$RUN/log 2>&1 </dev/null &
-  echo $! >$RUN/pid
-}
-stop() { kill -TERM $(cat $RUN/pid) 2>/dev/null || return 0; tail --pid=$(cat $RUN/pid) -f /dev/null; }
-ready() {
-  for i in $(seq 600); do
-    flotilla check ready -q >/dev/null 2>&1 && return 0
-    kill -0 $(cat $RUN/pid) 2>/dev/null || { echo "Job for flotilla.service failed. See journalctl -u flotilla." >&2; return 1; }
-    sleep 0.1
-  done
-  return 1
-}
-block=1; verbs=()
-for a in "$@"; do if [ "$a" = --no-block ]; then block=0; else verbs+=("$a"); fi; done
-case ${verbs[0]} in
-  start) start; if [ $block = 1 ]; then ready; fi ;;
-  stop) stop ;;
-  restart) stop; start; ready ;;
-  reload) kill -HUP $(cat $RUN/pid) ;;
-esac
-`
-	standInScp      = "shift; src=\"$1\"; host=\"${2%%:*}\"; cp -r \"$src\" \"$LAB/$host${2#*:}\"\n"
-	standInPoweroff = "[ -f $RUN/pid ] && kill -KILL $(cat $RUN/pid) 2>/dev/null; ip link set eth0 down; exit 0\n"
-)
 
 // shell runs a command on a machine, in its home.
 func (l *lab) shell(ctx context.Context, machine, command string) (string, error) {
@@ -229,7 +166,7 @@ func (l *lab) shell(ctx context.Context, machine, command string) (string, error
 	return out.String(), err
 }
 
-var promptLine = regexp.MustCompile(`^(ops|n[1-5])# (.*)$`)
+var promptLine = regexp.MustCompile(`^(ops|n[1-4])# (.*)$`)
 
 // play runs the console blocks and returns the document with what was printed.
 func (l *lab) play(t *testing.T, lines []string) (doc []string, failed bool) {
@@ -237,6 +174,15 @@ func (l *lab) play(t *testing.T, lines []string) (doc []string, failed bool) {
 	for i := 0; i < len(lines); i++ {
 		line := lines[i]
 		switch {
+		case l.hidden[line] != "":
+			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+			out, err := l.shell(ctx, "ops", hiddenPrelude+l.hidden[line])
+			cancel()
+			if err != nil {
+				t.Errorf("the steps before %q: %v\n%s", line, err, out)
+				return doc, true
+			}
+			delete(l.hidden, line)
 		case strings.HasPrefix(line, "```"):
 			inside = line == "```console"
 		case inside && promptLine.MatchString(line):
@@ -252,6 +198,9 @@ func (l *lab) play(t *testing.T, lines []string) (doc []string, failed bool) {
 					}
 				}
 			}
+			if strings.HasPrefix(m[2], "flotilla cluster recover") {
+				command[0] += " <cluster-id" // the operator's answer to the prompt
+			}
 			here = m[1]
 			start := time.Now()
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -262,7 +211,8 @@ func (l *lab) play(t *testing.T, lines []string) (doc []string, failed bool) {
 				t.Errorf("line %d: %s# %s: %v", i+1, here, m[2], err)
 				return doc, true
 			}
-			if out = strings.TrimRight(strings.ReplaceAll(out, l.dir, ""), "\n"); out != "" {
+			shown := lines[i+1] != "```" && !promptLine.MatchString(lines[i+1])
+			if out = strings.TrimRight(strings.ReplaceAll(out, l.dir, ""), "\n"); shown && out != "" {
 				doc = append(doc, strings.Split(out, "\n")...)
 			}
 			continue
