@@ -117,8 +117,13 @@ func TestBackupRestores(t *testing.T) {
 func TestWriteData(t *testing.T) {
 	dir := writes(t)
 	c := harness.New(t, harness.Options{Nodes: 3, ClusterAddrs: clusterAddrs(), Flags: loginFlags("--set", "settings.shards=3", "--set", "raft.snapshot_after=16KiB")})
+	c.Nodes[0].Use(harness.ReleasedBinary(t, thirdRelease))
 	c.StartAll(t)
 	o := &operator{c: c}
+	restartWith(t, harness.Binary(t), c.Nodes[0], holdVariable)
+	c.WaitHealthy(t, patience)
+	o.expectLevel(t, heldLevel, true)
+	o.run(t, "cluster", "finalize", "-y")
 	fourth := c.Add(t)
 	fourth.Start(t)
 	o.run(t, "node", "remove", "n4", "-y", "--wait")

@@ -27,6 +27,11 @@
 // testdata/v8 has format 8, which a cluster writes at feature level 14. It adds the ledgers, a routed QoS 2 message
 // that awaits its PUBREL, a claimed message of a shared subscription, and a cancelled will.
 //
+// testdata/v9 has format 9, which a cluster writes at feature level 15. One node began on 6dec7db, so the control
+// log has a hold of the feature level and the command that ended it.
+//
+// TestRollback checks the other direction: 6dec7db must read all that this version writes during a hold.
+//
 // Never regenerate these files. A version with a new format adds its own directory: build that version and
 // run
 //
