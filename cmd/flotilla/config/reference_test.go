@@ -72,6 +72,7 @@ func TestReferenceIsCurrent(t *testing.T) {
 			reference.Header("Key", "Type", "Default", "Description", "Changes apply", "Variable, flag"), tables[title])
 	}
 	reference.Check(t, "configuration.md", page)
+	checkChartSchema(t)
 }
 
 // withItems inserts the keys of a list's items after the list.
