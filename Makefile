@@ -326,6 +326,15 @@ compose-test: ## the Compose runbooks (needs root, docker-compose, busybox-stati
 	PATH="$(CURDIR)/bin/tools/path:$$PATH" FLOTILLA_DEPLOY=1 \
 		$(GO) test -vet=off -v -count=1 -timeout 45m -run '^TestComposeRunbooks$$' ./integration/install
 
+.PHONY: kubernetes-test kubernetes-up
+kubernetes-test: ## the chart and its runbooks on a real control plane (needs root; ten minutes)
+kubernetes-up: ## keep that control plane running, for use through bin/kubernetes-shell
+kubernetes-test kubernetes-up: build
+	. .ci/tools.sh; for tool in helm kubectl etcd kube-{apiserver,controller-manager,scheduler}; do conda_tool $$tool; done
+	PATH="$(CURDIR)/bin/tools/path:$$PATH:/usr/sbin" FLOTILLA_KUBERNETES=$(@:kubernetes-%=%) \
+		FLOTILLA_BIN=$${FLOTILLA_BIN:-$(CURDIR)/bin/flotilla} $(GO) test -exec 'unshare --net --mount --pid --kill-child' \
+		-vet=off -v -count=1 -timeout $(if $(filter %-up,$@),0,45m) -run '^TestKubernetes$$' ./integration/install
+
 .PHONY: deploy-test
 deploy-test: NETNS = run
 deploy-test: image-test compose-test packages-test netns kubernetes-test ## run all deployment files and their runbooks (needs root)

@@ -28,6 +28,8 @@ conda_tool() {
   case $1 in
     helm) package=kubernetes-helm=4.2.0 what="Helm 3 or 4" ;;
     kubectl) package=kubernetes-client=1.34.3 what="kubectl 1.27 or later" ;;
+    etcd) package=etcd=3.4.16 what="etcd 3" ;;
+    kube-apiserver | kube-controller-manager | kube-scheduler) package=kubernetes-server=1.34.3 what="the Kubernetes server binaries" ;;
     docker-compose) package=docker-compose=5.5.1 what="Docker Compose 2 or later (the tests need no engine)" ;;
     weed) package=seaweedfs=4.18 what="SeaweedFS" ;;
   esac

@@ -157,7 +157,7 @@ func (c *container) localizeFile(path string) {
 	c.t.Helper()
 	text := c.localize(read(c.t, c.root+path))
 	// The node accepts a list as text with commas, but not such a text as the single item of a list.
-	text = strings.Replace(text, "join:\n- ", "join: ", 1)
+	text = regexp.MustCompile(`join:\n- (.*,)`).ReplaceAllString(text, "join: $1")
 	must(c.t, os.Remove(c.root+path))
 	write(c.t, c.root+path, text)
 }

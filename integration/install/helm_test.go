@@ -59,10 +59,11 @@ func TestChartValues(t *testing.T) {
 	}
 }
 
-// TestChartManual renders the values that docs/kubernetes.md shows.
+// TestChartManual renders the values that the manual shows.
 func TestChartManual(t *testing.T) {
 	t.Parallel()
-	blocks := regexp.MustCompile("(?s)```yaml\n( *# values.yaml\n.*?)```").FindAllStringSubmatch(read(t, "../../docs/kubernetes.md"), -1)
+	pages := read(t, "../../docs/kubernetes-install.md") + read(t, "../../docs/kubernetes.md")
+	blocks := regexp.MustCompile("(?s)```yaml\n( *# values.yaml\n.*?)```").FindAllStringSubmatch(pages, -1)
 	if len(blocks) == 0 {
 		t.Fatal("the page shows no values")
 	}
@@ -107,6 +108,9 @@ func TestChartRejects(t *testing.T) {
 		"mqtt.service.nodePorts.mqtt=30883":              "NodePort",
 		"mqtt.service.loadBalancerIP=192.0.2.1":          "LoadBalancer",
 		"recovery.confirm=true":                          "survivors",
+		"config.limits.conect_timeout=1s":                "conect_timeout",
+		"config.auth.chain[0].typ=builtin":               "typ",
+		"config.auth.chain[0].type=buildin":              "buildin",
 		"enabled=false":                                  "parent chart",
 
 		s3 + "credentials=web_identity":                       "sts_endpoint",

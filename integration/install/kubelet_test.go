@@ -62,6 +62,7 @@ type podSpec struct {
 }
 
 type containerSpec struct {
+	Name          string
 	Command, Args []string
 	Env           []struct {
 		Name, Value string
