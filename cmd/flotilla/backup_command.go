@@ -9,17 +9,15 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/flotilla-mqtt/flotilla/api/client"
-	"github.com/flotilla-mqtt/flotilla/cluster/backup"
 	"github.com/flotilla-mqtt/flotilla/cluster/durable"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/backupstore"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/impact"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 )
 
@@ -27,40 +25,26 @@ const backupHelp = `A backup contains sessions with their subscriptions, wills a
 retained messages, users, ACL rules, tenants, settings and API keys, with a consistent snapshot of each shard.
 The cluster keeps serving clients. FILE is a path, - for standard output, or s3://BUCKET/KEY; it appears
 only when the backup is complete. For scheduled backups, see the backup section of the node configuration.
+If FLOTILLA_CONFIG names such a file, its backup.s3 and backup.encryption keys are the defaults of the flags.
 
   flotilla cluster backup monday.backup
   flotilla cluster backup --check monday.backup
+  flotilla cluster backup monday.backup.age --recipients-file backup.pub
+  flotilla cluster backup --check monday.backup.age --identity backup.key
   flotilla cluster backup - | ssh vault 'cat > monday.backup'
   flotilla cluster backup s3://backups/monday.backup --s3-endpoint https://s3.example.net
   flotilla cluster backup --list /var/backups/flotilla`
 
-const restoreHelp = `The cluster must be empty, and bootstrapped with the same settings.shards as the one that was backed up.
-If that cluster has split shards since, this one repeats the splits first. FILE is a path or s3://BUCKET/KEY.
-No node serves clients until the restore is complete; clients then resume their sessions with their old
-client IDs.
-
-Sessions come back disconnected, and their expiry interval continues where it stopped. The wills of clients
-that were connected are published as if their node had died. If the node that received the file dies, it
-resumes the restore when it restarts. You can also repeat the command, or use flotilla operation cancel.
-
-  flotilla cluster restore monday.backup --wait
-  flotilla cluster restore s3://backups/monday.backup --s3-endpoint https://s3.example.net --wait`
-
 func (a *app) backupCommand() *cli.Command {
 	return &cli.Command{
 		Name: "backup", Usage: "back up the cluster to a file or to S3; verify and list backups", ArgsUsage: "FILE",
-		Flags: slices.Concat(commonFlags(), s3Flags(), []cli.Flag{
-			&cli.BoolFlag{Name: "check", Usage: "verify FILE and print what it contains; needs no cluster"},
-			&cli.BoolFlag{Name: "list", Usage: "list the backups in a directory or under s3://BUCKET/PREFIX; needs no cluster"},
+		Flags: slices.Concat(commonFlags(), s3Flags(), encryptionFlags(), []cli.Flag{
+			identityFlag(),
+			&cli.BoolFlag{Name: "check", Usage: "verify FILE (- for standard input) and print what it contains; needs no cluster"},
+			&cli.BoolFlag{Name: "list", Usage: "list the *.backup and *.backup.age files in a directory or under " +
+				"s3://BUCKET/PREFIX, oldest first; needs no cluster"},
 		}),
 		Description: backupHelp, Action: a.call(1, 1, a.backup),
-	}
-}
-
-func (a *app) restoreCommand() *cli.Command {
-	return &cli.Command{
-		Name: "restore", Usage: "restore a backup into an empty cluster", ArgsUsage: "FILE",
-		Flags: append(changeFlags(), s3Flags()...), Description: restoreHelp, Action: a.call(1, 1, a.restoreBackup),
 	}
 }
 
@@ -122,18 +106,32 @@ func (a *app) backup(ctx context.Context, ad *admin) error {
 	if err := checkLocation(name); err != nil {
 		return err
 	}
+	if err := checkEncryptionFlags(ad.c); err != nil {
+		return err
+	}
 	if ad.c.Bool("list") {
 		return ad.listBackups(ctx, name)
 	}
 	if ad.c.Bool("check") {
-		b, err := ad.checkFile(ctx, name)
+		source, err := ad.backupSource(ctx, name)
 		if err != nil {
 			return err
 		}
-		return ad.printBackup(a.out, name, b)
+		b, err := source.check(ctx)
+		if err != nil {
+			return err
+		}
+		return ad.printBackup(a.out, source.name, b)
+	}
+	keys, err := ad.recipients()
+	if err != nil {
+		return err
+	}
+	if len(keys) == 0 && strings.HasSuffix(name, backupstore.EncryptedSuffix) {
+		warn(a.errOut, "%s will not be encrypted: give a public key with --recipient", name)
 	}
 	if name == "-" {
-		b, err := ad.fetchBackup(ctx, a.out)
+		b, err := ad.fetchBackup(ctx, a.out, keys)
 		if err != nil {
 			return err
 		}
@@ -143,7 +141,7 @@ func (a *app) backup(ctx context.Context, ad *admin) error {
 	if backupstore.IsS3(name) {
 		write = ad.backupToS3
 	}
-	b, err := write(ctx, name)
+	b, err := write(ctx, name, keys)
 	if err != nil {
 		return err
 	}
@@ -156,13 +154,13 @@ const maxLinks = 40
 // backupTo writes a backup to a file, which appears under its name when it is complete. It replaces the
 // target of a symbolic link, not the link. It writes directly to a pipe or a device such as /dev/null, because
 // replacing one would break its other users.
-func (ad *admin) backupTo(ctx context.Context, name string) (*raftfsm.Backup, error) {
+func (ad *admin) backupTo(ctx context.Context, name string, keys backupstore.Recipients) (*verifiedBackup, error) {
 	if st, err := os.Stat(name); err == nil && !st.Mode().IsRegular() {
 		f, err := os.OpenFile(name, os.O_WRONLY, 0)
 		if err != nil {
 			return nil, fmt.Errorf("write the backup: %w", err)
 		}
-		b, err := ad.fetchBackup(ctx, f)
+		b, err := ad.fetchBackup(ctx, f, keys)
 		return b, errors.Join(err, f.Close())
 	}
 	for range maxLinks { // the target of a link need not exist
@@ -179,7 +177,7 @@ func (ad *admin) backupTo(ctx context.Context, name string) (*raftfsm.Backup, er
 	if err != nil {
 		return nil, fmt.Errorf("write the backup: %w", err)
 	}
-	b, err := ad.fetchBackup(ctx, f)
+	b, err := ad.fetchBackup(ctx, f, keys)
 	if err == nil {
 		err = f.Sync()
 	}
@@ -192,8 +190,25 @@ func (ad *admin) backupTo(ctx context.Context, name string) (*raftfsm.Backup, er
 	return b, err
 }
 
-// fetchBackup copies a backup to w and verifies it while it is copied.
-func (ad *admin) fetchBackup(ctx context.Context, w io.Writer) (*raftfsm.Backup, error) {
+// targetWriter keeps the error of a write, which the API client reports as an interrupted download.
+type targetWriter struct {
+	w   io.Writer
+	err error
+}
+
+// Write implements io.Writer.
+func (t *targetWriter) Write(p []byte) (n int, _ error) {
+	n, t.err = t.w.Write(p)
+	return n, t.err
+}
+
+// fetchBackup copies a backup to w, encrypted if there are keys, and verifies it while it is copied.
+func (ad *admin) fetchBackup(ctx context.Context, w io.Writer, keys backupstore.Recipients) (*verifiedBackup, error) {
+	file, err := keys.Encrypt(w)
+	if err != nil {
+		return nil, fmt.Errorf("write the backup: %w", err)
+	}
+	target := &targetWriter{w: file}
 	type outcome struct {
 		b   *raftfsm.Backup
 		err error
@@ -206,45 +221,33 @@ func (ad *admin) fetchBackup(ctx context.Context, w io.Writer) (*raftfsm.Backup,
 		checked <- outcome{b, err}
 	}()
 	progress := ad.count("backup:", 0)
-	err := ad.api.Backup(ctx, io.MultiWriter(w, progress, pw))
+	err = ad.api.Backup(ctx, io.MultiWriter(target, progress, pw))
 	_ = pw.Close() // of a pipe: never fails
 	progress.end()
 	o := <-checked
 	switch {
+	case target.err != nil:
+		return nil, target.err
 	case err != nil:
 		return nil, err
 	case o.err != nil:
 		return nil, failf(exitServer, "the node sent an invalid backup: %v", o.err)
 	}
-	return o.b, nil
-}
-
-func (ad *admin) checkFile(ctx context.Context, name string) (*raftfsm.Backup, error) {
-	f, size, err := ad.openBackup(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	progress := ad.count("verify:", size)
-	b, err := raftfsm.CheckBackup(f, func(n int) { progress.n.Add(int64(n)) })
-	progress.end()
-	if err != nil {
-		return nil, failf(exitFailed, "%s: %v", name, err)
-	}
-	return b, nil
+	return &verifiedBackup{o.b, len(keys) > 0}, file.Close()
 }
 
 // printBackup prints a summary of a backup.
-func (ad *admin) printBackup(out io.Writer, name string, b *raftfsm.Backup) error {
+func (ad *admin) printBackup(out io.Writer, name string, b *verifiedBackup) error {
 	if ad.c.Bool("quiet") {
 		return nil
 	}
 	if out == ad.app.out && (ad.format == "json" || ad.format == "yaml") {
 		raw, err := json.Marshal(struct {
-			ID    string               `json:"id"`
-			Bytes int64                `json:"bytes"`
-			Head  raftfsm.BackupHeader `json:"backup"`
-		}{b.ID, b.Bytes, b.Header})
+			ID        string               `json:"id"`
+			Bytes     int64                `json:"bytes"`
+			Head      raftfsm.BackupHeader `json:"backup"`
+			Encrypted bool                 `json:"encrypted"`
+		}{b.ID, b.Bytes, b.Header, b.encrypted})
 		if err != nil {
 			return fmt.Errorf("encode the summary of the backup: %w", err)
 		}
@@ -258,6 +261,9 @@ func (ad *admin) printBackup(out io.Writer, name string, b *raftfsm.Backup) erro
 	h := b.Header
 	_, err := fmt.Fprintf(out, "%s: cluster %s, %s, %d shards, %s\n  %d sessions, %d subscriptions, %d queued messages, %d shared subscriptions, %d retained messages, %d in flight\n",
 		name, h.ClusterID, h.CreatedAt.Format(time.RFC3339), h.Shards, config.Size(b.Bytes&^1023), sum.Sessions, sum.Subscriptions, sum.Messages, sum.Shares, sum.Retained, sum.Originated)
+	if b.encrypted && err == nil {
+		_, err = fmt.Fprintln(out, "  encrypted with age")
+	}
 	if len(h.Ranges) > 0 && err == nil {
 		_, err = fmt.Fprintf(out, "  restore it into a cluster with settings.shards: %d, which then repeats the splits\n", h.BootstrapShards())
 	}
@@ -269,83 +275,4 @@ func (ad *admin) printBackup(out io.Writer, name string, b *raftfsm.Backup) erro
 		}
 	}
 	return err
-}
-
-// fitsHere checks that the cluster is reachable, compatible with the backup, and empty.
-func (ad *admin) fitsHere(ctx context.Context, b *raftfsm.Backup) error {
-	st, err := ad.api.Status(ctx)
-	if err != nil {
-		return err
-	}
-	var parents []uint32
-	for _, g := range st.Groups {
-		if g.Kind == "shard" {
-			parents = append(parents, g.Parent)
-		}
-	}
-	if err := b.Header.CheckShards(parents); err != nil {
-		return failf(exitGuard, "%v", err)
-	}
-	if err := backup.CheckLevel(b, uint32(st.FeatureLevel)); err != nil {
-		return failf(exitGuard, "%v", err)
-	}
-	for _, path := range []string{client.PathSessions, client.PathRetained} {
-		list, err := ad.api.All(ctx, path, nil, 1)
-		if err != nil {
-			return err
-		}
-		if len(list.Items) > 0 {
-			return failf(exitGuard, "this cluster is not empty: %s", string(list.Items[0]))
-		}
-	}
-	return nil
-}
-
-func (a *app) restoreBackup(ctx context.Context, ad *admin) error {
-	name := ad.c.Args().First()
-	if err := checkLocation(name); err != nil {
-		return err
-	}
-	b, err := ad.checkFile(ctx, name)
-	if err != nil {
-		return err
-	}
-	if ad.format != "json" && ad.format != "yaml" {
-		if err := ad.printBackup(a.errOut, name, b); err != nil {
-			return err
-		}
-	}
-	if ad.c.Bool("dry-run") {
-		if err := ad.fitsHere(ctx, b); err != nil {
-			return err
-		}
-		return ad.said("the backup is intact and can be restored into this cluster; nothing was changed")
-	}
-	if b.LargeRecord != "" { // an older node would accept the file, and then retry the record for ever
-		st, err := ad.api.Status(ctx)
-		if err != nil {
-			return err
-		}
-		if err := backup.CheckLevel(b, uint32(st.FeatureLevel)); err != nil {
-			return failf(exitGuard, "%v", err)
-		}
-	}
-	ad.preview(ctx, func(ctx context.Context) impact.Lines { return impact.Restore(ctx, ad.api) })
-	if err := ad.confirmOrWarn("Restore it into this cluster? No client is served until it is done."); err != nil {
-		return err
-	}
-	progress := ad.count("upload:", b.Bytes)
-	op, err := ad.api.Restore(ctx, b.Bytes, func() (io.ReadCloser, error) {
-		f, _, err := ad.openBackup(ctx, name)
-		if err != nil {
-			return nil, err
-		}
-		progress.n.Store(0)
-		return struct {
-			io.Reader
-			io.Closer
-		}{io.TeeReader(f, progress), f}, nil
-	})
-	progress.end()
-	return ad.operation(ctx, op, err, "backup restored: clients are served", "the restore is in progress")
 }

@@ -6,39 +6,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/urfave/cli/v2"
-
 	"github.com/flotilla-mqtt/flotilla/api/client"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/backupstore"
-	"github.com/flotilla-mqtt/flotilla/raftfsm"
 )
-
-// s3Flag is the flag for a key below backup.s3.
-func s3Flag(key string) string { return "s3-" + strings.ReplaceAll(key, "_", "-") }
-
-// s3Flags read the same variables as a node, so that the commands work unchanged in a node's container.
-func s3Flags() (flags []cli.Flag) {
-	for _, f := range [][2]string{
-		{"endpoint", "`URL` of the S3 service (or AWS_ENDPOINT_URL)"},
-		{"region", "`REGION`: region of the bucket (or AWS_REGION)"},
-		{"addressing", "`STYLE`: style of bucket URLs: auto, path or virtual"},
-		{"ca", "`FILE`: CA certificates that verify the S3 service (PEM)"},
-		{"credentials", "`SOURCE`: source of the keys: static (default), web_identity or instance_role"},
-		{"access_key_id_file", "`FILE`: file that contains the access key ID (or AWS_ACCESS_KEY_ID)"},
-		{"secret_access_key_file", "`FILE`: file that contains the secret key (or AWS_SECRET_ACCESS_KEY)"},
-		{"sts_endpoint", "`URL` of the token service, for web_identity"},
-	} {
-		flags = append(flags, &cli.StringFlag{Name: s3Flag(f[0]), Usage: f[1], EnvVars: []string{config.EnvName("backup.s3." + f[0])}})
-	}
-	return flags
-}
 
 // checkLocation keeps a URL of another kind from being taken for a path.
 func checkLocation(name string) error {
@@ -49,12 +23,7 @@ func checkLocation(name string) error {
 }
 
 func (ad *admin) openS3(target string) (*backupstore.S3, error) {
-	get := func(key string) string { return ad.c.String(s3Flag(key)) }
-	store, err := backupstore.OpenS3(target, backupstore.S3Options{
-		Endpoint: get("endpoint"), Region: get("region"), Addressing: get("addressing"), CA: get("ca"),
-		Credentials: get("credentials"), STSEndpoint: get("sts_endpoint"),
-		AccessKeyIDFile: get("access_key_id_file"), SecretAccessKeyFile: get("secret_access_key_file"),
-	})
+	store, err := backupstore.OpenS3(target, s3Options(ad.c, ad.ownBackupConfig().S3))
 	if bad, ok := errors.AsType[*backupstore.OptionError](err); ok {
 		return nil, usagef("--%s: %w", s3Flag(bad.Key), bad.Err)
 	} else if err != nil {
@@ -76,27 +45,8 @@ func (ad *admin) openS3Object(url string) (*backupstore.S3, string, error) {
 	return store, key, err
 }
 
-// openBackup opens a local file or an S3 object. The size is 0 if it is not known.
-func (ad *admin) openBackup(ctx context.Context, name string) (io.ReadCloser, int64, error) {
-	if backupstore.IsS3(name) {
-		store, key, err := ad.openS3Object(name)
-		if err != nil {
-			return nil, 0, err
-		}
-		return store.Open(ctx, key)
-	}
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, 0, err
-	}
-	if st, err := f.Stat(); err == nil {
-		return f, st.Size(), nil
-	}
-	return f, 0, nil
-}
-
 // backupToS3 streams a backup from the cluster to S3, and completes the object only after verifying it.
-func (ad *admin) backupToS3(ctx context.Context, url string) (*raftfsm.Backup, error) {
+func (ad *admin) backupToS3(ctx context.Context, url string, keys backupstore.Recipients) (*verifiedBackup, error) {
 	store, key, err := ad.openS3Object(url)
 	if err != nil {
 		return nil, err
@@ -107,7 +57,7 @@ func (ad *admin) backupToS3(ctx context.Context, url string) (*raftfsm.Backup, e
 		return nil, err
 	}
 	defer upload.Abort()
-	b, err := ad.fetchBackup(ctx, upload)
+	b, err := ad.fetchBackup(ctx, upload, keys)
 	if err != nil {
 		return nil, err
 	}

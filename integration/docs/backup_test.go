@@ -2,6 +2,7 @@ package docs
 
 import (
 	"fmt"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -28,16 +29,19 @@ new_cluster
 flotilla pub -t state -m kept -q 1 -r
 `
 
-// TestBackupPage takes the backups of docs/backup.md, and restores them from a file, from S3 and over TLS.
+// TestBackupPage takes the backups of docs/backup.md, and restores them from a file, from age, from S3 and over TLS.
 func TestBackupPage(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
+	if _, err := exec.LookPath("age"); err != nil {
+		harness.Need(t, fmt.Errorf("age is not installed: %w", err))
+	}
 	s3, certs := harness.StartS3(t), t.TempDir()
 	harness.WriteCertificate(t, filepath.Join(certs, "admin-ca.pem"), filepath.Join(certs, "admin.pem"), filepath.Join(certs, "admin.key"))
 	env := fmt.Sprintf("unset ${!AWS_@}\nexport CERTS=%q FLOTILLA_BACKUP_S3_CA=%q AWS_ENDPOINT_URL=%s AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s",
 		certs, s3.CA, s3.URL, harness.S3AccessKey, harness.S3SecretKey)
 	out := page{path: "docs/backup.md", prelude: env + backupSteps}.run(t)
-	for _, line := range []string{"s3: kept", "file: kept", "tls: kept", " ./monday.backup", " s3://backups/flotilla/monday.backup"} {
+	for _, line := range []string{"age: kept", "s3: kept", "file: kept", "tls: kept", " ./monday.backup", " s3://backups/flotilla/monday.backup"} {
 		if !strings.Contains(out, line+"\n") {
 			t.Errorf("the page did not print %q", line)
 		}

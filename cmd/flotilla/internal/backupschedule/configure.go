@@ -42,6 +42,24 @@ func Check(r *config.Result) error {
 
 // configure returns the schedule of a configuration that has a backup target.
 func configure(c *config.Config) schedule {
+	out := configureTarget(c)
+	keys := backupstore.EncryptionOptions(c.Backup.Encryption)
+	if keys == (backupstore.EncryptionOptions{}) {
+		return out
+	}
+	openTarget := out.Open
+	out.Open = func() (backupstore.Store, func(), error) {
+		to, err := keys.Read()
+		if err != nil {
+			return nil, nil, fmt.Errorf("backup.encryption.%w", err)
+		}
+		store, release, err := openTarget()
+		return backupstore.Encrypted{Store: store, To: to}, release, err
+	}
+	return out
+}
+
+func configureTarget(c *config.Config) schedule {
 	b := c.Backup
 	out := schedule{
 		Target: b.Target, Keep: b.Keep,

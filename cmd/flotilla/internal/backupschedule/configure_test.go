@@ -21,6 +21,12 @@ func TestConfigurationMistakes(t *testing.T) {
 		{"backup.target=https://id:hunter2@127.0.0.1/x", "must be a directory or s3://"},
 		{"backup.target=s3://id:hunter2@bucket", "must be a directory or s3://"},
 		{"backup.target=s3://bucket backup.s3.endpoint=https://id:hunter2@127.0.0.1", "must not contain a user"},
+		{"backup.encryption.recipient=age1x", "backup.target is not set"},
+		{"backup.target=. backup.encryption.recipient=hunter2", "backup.encryption.recipient: line 1 is not a public key"},
+		{"backup.target=. backup.encryption.recipient=AGE-SECRET-KEY-1hunter2", "contains a private key"},
+		{"backup.target=. backup.encryption.recipients_file=missing", "backup.encryption.recipients_file: "},
+		{"backup.target=. backup.s3.sse=s3", "backup.s3 has no effect"},
+		{s3 + "backup.s3.sse=s3 backup.s3.sse_kms_key_id=k", "backup.s3.sse_kms_key_id: has no effect"},
 		{s3 + "backup.s3.ca=ca.pem", "backup.s3.ca: has no effect"},
 		{s3 + "backup.s3.access_key_id_file=missing", "backup.s3.access_key_id_file: "},
 	} {

@@ -39,7 +39,7 @@ func (d *Dir) List(context.Context) ([]File, error) {
 	}
 	var files []File
 	for _, e := range entries {
-		if !strings.HasSuffix(e.Name(), Suffix) {
+		if !isBackupName(e.Name()) {
 			continue
 		}
 		info, err := os.Stat(filepath.Join(d.Path, e.Name()))

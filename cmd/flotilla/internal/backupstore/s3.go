@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 )
 
 const (
@@ -34,6 +35,7 @@ type S3 struct {
 	http           *http.Client
 	bucket, prefix string
 	partSize       int
+	sse            encrypt.ServerSide // nil leaves the encryption to the bucket
 	secrets        []string
 }
 
@@ -64,7 +66,7 @@ func (s *S3) List(ctx context.Context) ([]File, error) {
 		if o.Err != nil {
 			return nil, s.failed("list", "", o.Err)
 		}
-		if name := strings.TrimPrefix(o.Key, s.prefix); strings.HasSuffix(name, Suffix) {
+		if name := strings.TrimPrefix(o.Key, s.prefix); isBackupName(name) {
 			files = append(files, File{Name: name, Bytes: o.Size, Modified: o.LastModified.UTC()})
 		}
 	}
@@ -141,7 +143,9 @@ func (u *s3Upload) sendPart() (err error) {
 		return fmt.Errorf("the backup is larger than the limit of %d GiB", int64(maxParts)*int64(cap(u.buf))>>30)
 	}
 	if u.id == "" {
-		if u.id, err = u.s.core.NewMultipartUpload(u.ctx, u.s.bucket, u.key(), minio.PutObjectOptions{}); err != nil {
+		// S3 takes the encryption headers with this request, and rejects them on the parts.
+		opts := minio.PutObjectOptions{ServerSideEncryption: u.s.sse}
+		if u.id, err = u.s.core.NewMultipartUpload(u.ctx, u.s.bucket, u.key(), opts); err != nil {
 			return err
 		}
 	}
@@ -161,7 +165,7 @@ func (u *s3Upload) Commit() error {
 	if u.id == "" {
 		m, s := u.checksums()
 		_, err := u.s.core.PutObject(u.ctx, u.s.bucket, u.key(), bytes.NewReader(u.buf), int64(len(u.buf)), m, s,
-			minio.PutObjectOptions{DisableContentSha256: true})
+			minio.PutObjectOptions{DisableContentSha256: true, ServerSideEncryption: u.s.sse})
 		return u.s.failed("write", u.name, err)
 	}
 	err := u.sendPart()

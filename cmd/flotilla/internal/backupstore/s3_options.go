@@ -13,6 +13,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/flotilla-mqtt/flotilla/transport/outbound"
@@ -36,11 +37,12 @@ type S3Options struct {
 	Endpoint, Region, Addressing, CA     string
 	Credentials, STSEndpoint             string
 	AccessKeyIDFile, SecretAccessKeyFile string
+	SSE, SSEKMSKeyID                     string
 }
 
 // OptionError is an invalid or missing option.
 type OptionError struct {
-	Key string // the name below backup.s3, such as sts_endpoint
+	Key string // the name below backup.s3 or backup.encryption, such as sts_endpoint
 	Err error
 }
 
@@ -95,6 +97,9 @@ func OpenS3(target string, o S3Options) (*S3, error) {
 		return nil, err
 	}
 	s := &S3{bucket: bucket, prefix: prefix, http: client, partSize: partSize}
+	if s.sse, err = o.serverSideEncryption(); err != nil {
+		return nil, err
+	}
 	creds, err := s.credentials(&o)
 	if err != nil {
 		return nil, err
@@ -115,9 +120,28 @@ func OpenS3(target string, o S3Options) (*S3, error) {
 	return s, nil
 }
 
+func (o *S3Options) serverSideEncryption() (encrypt.ServerSide, error) {
+	switch {
+	case o.SSE == "kms":
+		return encrypt.NewSSEKMS(o.SSEKMSKeyID, nil)
+	case o.SSEKMSKeyID != "":
+		return nil, badOption("sse_kms_key_id", "has no effect unless sse is kms")
+	case o.SSE == "s3":
+		return encrypt.NewSSE(), nil
+	case o.SSE == "" || o.SSE == "none":
+		return nil, nil
+	}
+	return nil, badOption("sse", "%q is not one of none, s3, kms", o.SSE)
+}
+
+// EndpointFromEnv returns the service that the AWS variables name, or "".
+func EndpointFromEnv() string {
+	return cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
+}
+
 // endpoint has no default, so that keys and data go only to a service that the operator has named.
 func (o *S3Options) endpoint() (*url.URL, error) {
-	text := cmp.Or(o.Endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
+	text := cmp.Or(o.Endpoint, EndpointFromEnv())
 	if text == "" {
 		return nil, badOption("endpoint", "not set: give the URL of the service, such as "+
 			"https://s3.eu-central-1.amazonaws.com, here or in AWS_ENDPOINT_URL")

@@ -120,3 +120,35 @@ func TestCancelledUploadIsAborted(t *testing.T) {
 		t.Errorf("requests: %s", got)
 	}
 }
+
+// TestServerSideEncryptionHeaders: only the request that creates an object or an upload may have the headers.
+func TestServerSideEncryptionHeaders(t *testing.T) {
+	clearAWS(t)
+	key := fileWith(t, "key")
+	for _, tc := range []struct{ sse, kmsKey, want string }{
+		{"none", "", ""}, {"s3", "", "AES256"}, {"kms", "", "aws:kms"}, {"kms", "/key", "aws:kms/key"},
+	} {
+		service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			want, reply := tc.want, "<InitiateMultipartUploadResult><UploadId>1</UploadId></InitiateMultipartUploadResult>"
+			if r.URL.Query().Has("uploadId") {
+				want, reply = "", "<CompleteMultipartUploadResult><Bucket>bucket</Bucket></CompleteMultipartUploadResult>"
+			}
+			const header = "X-Amz-Server-Side-Encryption"
+			if got := r.Header.Get(header) + r.Header.Get(header+"-Aws-Kms-Key-Id"); got != want {
+				t.Errorf("%s %s: got %q, want %q", r.Method, r.URL, got, want)
+			}
+			_, _ = io.WriteString(w, reply)
+		}))
+		t.Cleanup(service.Close)
+		s := must(OpenS3("s3://bucket", S3Options{
+			Endpoint: service.URL, Region: "test", AccessKeyIDFile: key, SecretAccessKeyFile: key, SSE: tc.sse, SSEKMSKeyID: tc.kmsKey,
+		}))
+		t.Cleanup(s.Close)
+		s.partSize = 4
+		for _, content := range []string{"one", "three parts"} {
+			u := must(s.Create(t.Context(), "x"))
+			must(io.WriteString(u, content))
+			must(0, u.Commit())
+		}
+	}
+}

@@ -7,8 +7,15 @@ import (
 	"time"
 )
 
-// Suffix ends the names that List returns.
-const Suffix = ".backup"
+// The names that List returns end in Suffix, which EncryptedSuffix may follow.
+const (
+	Suffix          = ".backup"
+	EncryptedSuffix = ".age"
+)
+
+func isBackupName(name string) bool {
+	return strings.HasSuffix(strings.TrimSuffix(name, EncryptedSuffix), Suffix)
+}
 
 // File is a complete backup in a store.
 type File struct {
@@ -19,7 +26,7 @@ type File struct {
 
 // Store is a directory, or a prefix in a bucket.
 type Store interface {
-	// List returns the files whose names end in Suffix, in no particular order.
+	// List returns the files that are named like backups, in no particular order.
 	List(ctx context.Context) ([]File, error)
 	// Create starts a file. The caller must call Commit or Abort. ctx applies to the whole upload.
 	Create(ctx context.Context, name string) (Upload, error)

@@ -1,0 +1,205 @@
+package main
+
+import (
+	"context"
+	"io"
+	"slices"
+	"sync/atomic"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/flotilla-mqtt/flotilla/api/client"
+	"github.com/flotilla-mqtt/flotilla/cluster/backup"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/impact"
+	"github.com/flotilla-mqtt/flotilla/raftfsm"
+)
+
+const restoreHelp = `The cluster must be empty, and bootstrapped with the same settings.shards as the one that was backed up.
+If that cluster has split shards since, this one repeats the splits first. FILE is a path, - for standard input,
+or s3://BUCKET/KEY. No node serves clients until the restore is complete; clients then resume their sessions
+with their old client IDs.
+
+Sessions come back disconnected, and their expiry interval continues where it stopped. The wills of clients
+that were connected are published as if their node had died. If the node that received the file dies, it
+resumes the restore when it restarts. You can also repeat the command, or use flotilla operation cancel.
+
+  flotilla cluster restore monday.backup --wait
+  flotilla cluster restore monday.backup.age --identity backup.key --wait
+  ssh vault cat monday.backup | flotilla cluster restore - --yes --wait
+  flotilla cluster restore s3://backups/monday.backup --s3-endpoint https://s3.example.net --wait`
+
+func (a *app) restoreCommand() *cli.Command {
+	return &cli.Command{
+		Name: "restore", Usage: "restore a backup into an empty cluster", ArgsUsage: "FILE",
+		Flags:       slices.Concat(changeFlags(), s3Flags(), []cli.Flag{identityFlag()}),
+		Description: restoreHelp, Action: a.call(1, 1, a.restoreBackup),
+	}
+}
+
+func (a *app) restoreBackup(ctx context.Context, ad *admin) error {
+	name := ad.c.Args().First()
+	if err := checkLocation(name); err != nil {
+		return err
+	}
+	source, err := ad.backupSource(ctx, name)
+	if err != nil {
+		return err
+	}
+	if ad.c.Bool("dry-run") {
+		b, err := source.check(ctx)
+		if err == nil {
+			err = ad.acceptBackup(ctx, source, b)
+		}
+		if err == nil {
+			err = ad.fitsHere(ctx, b.Backup)
+		}
+		if err != nil {
+			return err
+		}
+		return ad.said("the backup is intact and can be restored into this cluster; nothing was changed")
+	}
+	upload := ad.uploadFile
+	if source.pipe {
+		upload = ad.uploadPipe
+	}
+	op, err := upload(ctx, source)
+	return ad.operation(ctx, op, err, "backup restored: clients are served", "the restore is in progress")
+}
+
+// uploadFile reads a backup twice: to verify it, and after the confirmation to send it.
+func (ad *admin) uploadFile(ctx context.Context, source *backupSource) (client.Operation, error) {
+	b, err := source.check(ctx)
+	if err == nil {
+		err = ad.acceptBackup(ctx, source, b)
+	}
+	if err == nil {
+		err = ad.confirmRestore(ctx)
+	}
+	if err != nil {
+		return client.Operation{}, err
+	}
+	progress := ad.count("upload:", b.Bytes)
+	defer progress.end()
+	return ad.api.Restore(ctx, b.Bytes, func() (io.ReadCloser, error) {
+		r, err := source.open(ctx)
+		if err != nil {
+			return nil, err
+		}
+		progress.n.Store(0)
+		return struct {
+			io.Reader
+			io.Closer
+		}{io.TeeReader(r, progress), r}, nil
+	})
+}
+
+// uploadPipe verifies a backup while it sends it, and so needs no temporary file. It completes the request only
+// after all checks have passed. The node discards an incomplete upload.
+func (ad *admin) uploadPipe(ctx context.Context, source *backupSource) (client.Operation, error) {
+	if err := ad.confirmRestore(ctx); err != nil {
+		return client.Operation{}, err
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	r, err := source.open(ctx)
+	if err != nil {
+		return client.Operation{}, err
+	}
+	defer r.Close()
+	body, w := io.Pipe()
+	progress := ad.count("upload:", 0)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		b, err := r.verify(io.MultiWriter(w, progress))
+		if progress.end(); err == nil {
+			err = ad.acceptBackup(ctx, source, b)
+		}
+		if err != nil {
+			cancel(err) // Restore returns the cause
+		}
+		w.CloseWithError(err)
+	}()
+	once := &singleUseBody{r: body}
+	op, err := ad.api.Restore(ctx, -1, once.open)
+	cancel(nil)
+	_ = body.Close() // closing a pipe never fails
+	<-done
+	return op, err
+}
+
+// singleUseBody is a request body that can go to the next endpoint only while none of it has been read.
+type singleUseBody struct {
+	r    io.Reader
+	used atomic.Bool
+}
+
+func (b *singleUseBody) open() (io.ReadCloser, error) {
+	if b.used.Load() {
+		return nil, failf(exitUnreachable, "the connection to the node was lost, and a pipe cannot be read twice: "+
+			"run the command again, unless flotilla operation ls shows the restore")
+	}
+	return io.NopCloser(b), nil
+}
+
+// Read implements io.Reader.
+func (b *singleUseBody) Read(p []byte) (int, error) {
+	b.used.Store(true)
+	return b.r.Read(p)
+}
+
+func (ad *admin) confirmRestore(ctx context.Context) error {
+	ad.preview(ctx, func(ctx context.Context) impact.Lines { return impact.Restore(ctx, ad.api) })
+	return ad.confirmOrWarn("Restore it into this cluster? No client is served until it is done.")
+}
+
+// acceptBackup prints the summary of a backup, and refuses a large record that the cluster cannot restore. An
+// older node would accept the file, and then retry the record for ever.
+func (ad *admin) acceptBackup(ctx context.Context, source *backupSource, b *verifiedBackup) error {
+	if !ad.structured() {
+		if err := ad.printBackup(ad.app.errOut, source.name, b); err != nil {
+			return err
+		}
+	}
+	if b.LargeRecord == "" {
+		return nil
+	}
+	st, err := ad.api.Status(ctx)
+	if err != nil {
+		return err
+	}
+	if err := backup.CheckLevel(b.Backup, uint32(st.FeatureLevel)); err != nil {
+		return failf(exitGuard, "%v", err)
+	}
+	return nil
+}
+
+// fitsHere checks that the cluster is reachable, compatible with the backup, and empty.
+func (ad *admin) fitsHere(ctx context.Context, b *raftfsm.Backup) error {
+	st, err := ad.api.Status(ctx)
+	if err != nil {
+		return err
+	}
+	var parents []uint32
+	for _, g := range st.Groups {
+		if g.Kind == "shard" {
+			parents = append(parents, g.Parent)
+		}
+	}
+	if err := b.Header.CheckShards(parents); err != nil {
+		return failf(exitGuard, "%v", err)
+	}
+	if err := backup.CheckLevel(b, uint32(st.FeatureLevel)); err != nil {
+		return failf(exitGuard, "%v", err)
+	}
+	for _, path := range []string{client.PathSessions, client.PathRetained} {
+		list, err := ad.api.All(ctx, path, nil, 1)
+		if err != nil {
+			return err
+		}
+		if len(list.Items) > 0 {
+			return failf(exitGuard, "this cluster is not empty: %s", string(list.Items[0]))
+		}
+	}
+	return nil
+}
