@@ -105,6 +105,7 @@ func (mo *Monitor) Status(ctx context.Context) view.Status {
 	case s.ClusterID != "":
 		s.Reasons = append(s.Reasons, "this node has had no contact with its cluster since it started: it is "+
 			"waiting for a quorum")
+		s.Reasons = append(s.Reasons, mo.member.BootstrapReasons()...)
 	default:
 		s.Reasons = append(s.Reasons, "the cluster is not bootstrapped yet: this node is waiting for the "+
 			"other initial members")
