@@ -237,6 +237,7 @@ func owners() map[string][]string {
 		"github.com/cockroachdb/pebble/v2/vfs": {"raftfsm", "raftfsm/store", "cluster/backup", "cluster/internal/audit", "cluster/local", "cluster/payload", "cmd/flotilla/internal/backupstore", "cmd/flotilla/internal/server", "integration/sim"},
 		"github.com/go-jose/go-jose":           {"session/auth/external"},
 		"github.com/minio/minio-go":            {"cmd/flotilla/internal/backupstore"},
+		"filippo.io/age":                       {"cmd/flotilla/internal/backupstore"},
 		"go.opentelemetry.io":                  {"cmd/flotilla/internal/telemetry"},
 		"github.com/quic-go":                   {"internal/quicport"},
 		"github.com/pion":                      {"internal/mqttsn/datagram"},

@@ -47,6 +47,7 @@ func configure(c *config.Config) schedule {
 	if keys == (backupstore.EncryptionOptions{}) {
 		return out
 	}
+	out.NameSuffix = backupstore.EncryptedSuffix
 	openTarget := out.Open
 	out.Open = func() (backupstore.Store, func(), error) {
 		to, err := keys.Read()

@@ -12,8 +12,6 @@ import (
 const (
 	timeLayout  = "20060102T150405Z"
 	emptyMarker = "-empty"
-	// encryptedSuffix ends the name of an encrypted backup.
-	encryptedSuffix = ".age"
 	// maxSkew is how far in the future a backup may be dated and still count. Without this limit, one backup
 	// from a node with a wrong clock would suspend the schedule until that date.
 	maxSkew = 5 * time.Minute
@@ -51,7 +49,7 @@ func fileName(o owner, began time.Time, empty bool) string {
 func ownBackups(files []backupstore.File, o owner, now time.Time) []backup {
 	var own []backup
 	for _, f := range files {
-		name := strings.TrimSuffix(f.Name, encryptedSuffix)
+		name := strings.TrimSuffix(f.Name, backupstore.EncryptedSuffix)
 		stamp := strings.TrimSuffix(strings.TrimPrefix(name, namePrefix(o.cluster)), backupstore.Suffix)
 		stamp, empty := strings.CutSuffix(stamp, emptyMarker)
 		stamp, _, _ = strings.Cut(stamp, "-")

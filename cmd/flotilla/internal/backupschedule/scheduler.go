@@ -32,7 +32,7 @@ type schedule struct {
 	Interval, Offset, Timeout time.Duration
 	// Keep is the number of backups that retention keeps, or 0 for all.
 	Keep int
-	// NameSuffix is appended to the name of each backup. It is "" or encryptedSuffix.
+	// NameSuffix is appended to the name of each backup. It is "" or backupstore.EncryptedSuffix.
 	NameSuffix string
 	// Open returns the store, and a function that releases it. It is called for every attempt, so that new
 	// credentials take effect without a restart.
@@ -265,5 +265,7 @@ func (s *scheduler) take(ctx context.Context, store backupstore.Store) (b backup
 	if err != nil {
 		return b, err
 	}
-	return b, upload.Commit()
+	err = upload.Commit()
+	b.Bytes = backupstore.StoredBytes(upload, b.Bytes)
+	return b, err
 }

@@ -264,7 +264,7 @@ func TestRetention(t *testing.T) {
 	for _, name := range []string{
 		"monday.backup", "20260101T000000Z.backup", "flotilla-20260101T000000Z.backup", fileName(owner{"c2", "1a"}, day(1), false),
 		fileName(owner{"c1-b", "1a"}, day(1), false), "scheduled-c1-20260101T000000Z-copy.backup", fileName(c1, day(31), false),
-		fileName(c1, day(1), true), fileName(c1, day(2), false) + encryptedSuffix, fileName(c1, day(3), false),
+		fileName(c1, day(1), true), fileName(c1, day(2), false) + backupstore.EncryptedSuffix, fileName(c1, day(3), false),
 		fileName(c1, day(4), true), fileName(c1, day(5), false),
 	} {
 		files = append(files, backupstore.File{Name: name})
