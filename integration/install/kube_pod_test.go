@@ -158,7 +158,11 @@ func (p *hostedPod) containerArgs(c containerSpec, volumes map[string]string) []
 	}
 	ids := p.Spec.SecurityContext
 	user := fmt.Sprintf("%d:%d", cmp.Or(ids.RunAsUser, imageUser), cmp.Or(ids.RunAsGroup, imageUser))
-	args := []string{p.dir + "/root", user, fmt.Sprint(ids.FSGroup), p.hosts.binary, "/image/flotilla"}
+	binary := p.hosts.dir + "/images/" + c.Image[strings.LastIndex(c.Image, ":")+1:]
+	if _, err := os.Stat(binary); err != nil {
+		binary = p.hosts.binary
+	}
+	args := []string{p.dir + "/root", user, fmt.Sprint(ids.FSGroup), binary, "/image/flotilla"}
 	for _, m := range c.VolumeMounts {
 		args = append(args, filepath.Join(volumes[m.Name], m.SubPath, expand(m.SubPathExpr)), m.MountPath)
 	}

@@ -62,7 +62,7 @@ type podSpec struct {
 }
 
 type containerSpec struct {
-	Name          string
+	Name, Image   string
 	Command, Args []string
 	Env           []struct {
 		Name, Value string
