@@ -66,7 +66,7 @@ func ImportWith(text []byte, opt ImportOptions) (*Imported, error) {
 	if err != nil {
 		return im, err
 	}
-	first, _, _ := bytes.Cut(bytes.TrimSpace(text), []byte("\n"))
+	first, csvText := firstLine(text), blankPreamble(text)
 	inside, list := bytes.CutPrefix(bytes.TrimSpace(text), []byte("["))
 	inside = bytes.TrimSpace(inside)
 	switch {
@@ -74,8 +74,8 @@ func ImportWith(text []byte, opt ImportOptions) (*Imported, error) {
 		err = im.readTable(text, jsonRows)
 	case dynsec.IsObject(text):
 		err = im.readDynamicSecurity(text)
-	case isHeader(string(first)):
-		err = im.readTable(text, csvRows)
+	case isHeader(string(firstLine(csvText))):
+		err = im.readTable(csvText, csvRows)
 	case !bytes.Contains(text, []byte(":")) && len(first) > 0 && first[0] != '#':
 		err = errFormat
 	default:
@@ -89,6 +89,11 @@ func ImportWith(text []byte, opt ImportOptions) (*Imported, error) {
 	}
 	im.warnOfUnusedOptions()
 	return im, err
+}
+
+func firstLine(text []byte) []byte {
+	first, _, _ := bytes.Cut(bytes.TrimSpace(text), []byte("\n"))
+	return first
 }
 
 func (o *ImportOptions) normalize() error {

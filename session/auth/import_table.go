@@ -42,6 +42,22 @@ func isHeader(line string) bool {
 		(strings.Contains(line, "user_id") || strings.Contains(line, "username") || strings.Contains(line, "password"))
 }
 
+// blankPreamble empties what a spreadsheet may have above the header: rows of empty cells, and the line sep=;
+// that tells Excel the separator. The line numbers stay the same.
+func blankPreamble(text []byte) []byte {
+	var blank []byte
+	for line := range bytes.Lines(text) {
+		if rest := bytes.Trim(line, ",;\t\" \r\n"); len(rest) > 0 && !bytes.EqualFold(rest, []byte("sep=")) {
+			break
+		}
+		blank, text = append(blank, '\n'), text[len(line):]
+	}
+	if blank == nil {
+		return text
+	}
+	return append(blank, text...)
+}
+
 // csvHeader reads the first line, and returns a reader for the rest. The separator is the first one with which
 // that line names the column user_id, so the passwords below it have no influence on the choice.
 func csvHeader(text []byte) (*csv.Reader, []string, error) {

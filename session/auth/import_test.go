@@ -60,6 +60,8 @@ func TestImportUsesOrNamesEverything(t *testing.T) {
 		{"user_id\tsalt\tpassword\tnamespace\nann\t\t secret \t\n\t\t\t\n", none, clean},
 		{"user_id\tpassword\nann\t\" secret\"", none, "[!ann] [] []"},
 		{"user_id,\tpassword\nann,\tsecret\nbob,a;b;c", none, "[ann !bob] [] []"},
+		{"sep=;\r\nuser_id;password\r\nann;secret\r\nbob\r\n", none, "[ann] [line 4: wrong number of fields]"},
+		{";;\r\nuser_id;password;salt\r\nann;secret;\r\n", none, clean},
 		{"user_id;password\nann,secret", none, "[] [line 2: wrong number of fields]"},
 
 		{namespaces, none, `error: it has users in the namespaces ["acme" "beta"]`},
