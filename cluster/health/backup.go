@@ -2,6 +2,7 @@ package health
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -18,6 +19,8 @@ type BackupReport struct {
 	Candidate bool `json:"candidate,omitempty"`
 	// Busy means that the node is listing the target or taking a backup.
 	Busy bool `json:"busy,omitempty"`
+	// Encrypts means that the node has backup.encryption.
+	Encrypts bool `json:"encrypts,omitempty"`
 	// Warnings become hints in the cluster's status.
 	Warnings []string `json:"warnings,omitempty"`
 }
@@ -52,9 +55,19 @@ func (mo *Monitor) backupReport() *BackupReport {
 // backupHints returns the distinct warnings of all nodes. They are hints and do not make the cluster
 // unhealthy, because a rolling restart that waits for health must not depend on the backup target.
 func backupHints(answers map[string]*LocalStatus) (hints []string) {
+	encrypted := map[string]bool{}
+	for _, answer := range answers {
+		if answer.Backup != nil && answer.Backup.Encrypts {
+			encrypted[answer.Backup.Target] = true
+		}
+	}
 	for _, id := range slices.Sorted(maps.Keys(answers)) {
 		if answers[id].Backup == nil {
 			continue
+		}
+		if r := answers[id].Backup; encrypted[r.Target] && !r.Encrypts {
+			hints = append(hints, fmt.Sprintf("node %s does not encrypt its backups to %s, although other nodes do: "+
+				"give it the same version and backup.encryption", id, r.Target))
 		}
 		for _, warning := range answers[id].Backup.Warnings {
 			if !slices.Contains(hints, warning) {

@@ -123,7 +123,8 @@ func (a *app) backup(ctx context.Context, ad *admin) error {
 		}
 		return ad.printBackup(a.out, source.name, b)
 	}
-	keys, err := ad.recipients()
+	own := ad.backupDefaults()
+	keys, err := ad.recipients(own)
 	if err != nil {
 		return err
 	}
@@ -131,17 +132,22 @@ func (a *app) backup(ctx context.Context, ad *admin) error {
 		warn(a.errOut, "%s will not be encrypted: give a public key with --recipient", name)
 	}
 	if name == "-" {
+		if terminal(a.out) {
+			return usagef("standard output is a terminal, which would damage the backup: redirect it, and run a " +
+				"container without a TTY")
+		}
 		b, err := ad.fetchBackup(ctx, a.out, keys)
 		if err != nil {
 			return err
 		}
 		return ad.printBackup(a.errOut, "stdout", b)
 	}
-	write := ad.backupTo
+	var b *verifiedBackup
 	if backupstore.IsS3(name) {
-		write = ad.backupToS3
+		b, err = ad.backupToS3(ctx, name, own, keys)
+	} else {
+		b, err = ad.backupTo(ctx, name, keys)
 	}
-	b, err := write(ctx, name, keys)
 	if err != nil {
 		return err
 	}

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"errors"
 	"os"
+	"regexp"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/backupstore"
+	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
 
 // s3Flag is the flag for a key below backup.s3.
@@ -47,15 +49,46 @@ func identityFlag() cli.Flag {
 		"standard input; may be repeated"}
 }
 
-// ownBackupConfig returns the backup section of the node that the environment configures. It uses what it can
-// read of an invalid configuration, which the node's own flags may complete.
-func (ad *admin) ownBackupConfig() config.Backup {
+// maxConfigFile is the size above which a node refuses its configuration file.
+const maxConfigFile = 4 << 20
+
+// backupDefaults is the backup section of the node that the environment configures. It has what could be read
+// of an invalid configuration, which the node's own flags may complete.
+type backupDefaults struct {
+	config.Backup
+	file    string
+	invalid error
+}
+
+func (ad *admin) backupDefaults() backupDefaults {
 	file := os.Getenv("FLOTILLA_CONFIG")
 	r, err := config.Load(config.Input{File: file, Env: os.Environ()})
+	d := backupDefaults{Backup: r.Config.Backup, file: file}
 	if err != nil && file != "" {
+		d.invalid = err
 		warn(ad.app.errOut, "backup.s3 and backup.encryption of %s may not apply: %v", file, err)
 	}
-	return r.Config.Backup
+	for _, warning := range r.Warnings {
+		if strings.Contains(warning, config.EnvName("backup.encryption")) {
+			warn(ad.app.errOut, "%s", warning)
+		}
+	}
+	return d
+}
+
+// refuseIfMentioned returns an error if the file is unreadable, or invalid with a word that starts with the
+// pattern outside its comment lines. Scripts rely on other invalid files not preventing a backup.
+func (d backupDefaults) refuseIfMentioned(pattern string) error {
+	if d.invalid == nil {
+		return nil
+	}
+	word := regexp.MustCompile(`(?im)^\s*([^#\s].*)?\b(` + pattern + `)`)
+	text, err := textfile.Read(d.file, maxConfigFile)
+	if errors.Is(err, os.ErrNotExist) || err == nil && !word.Match(text) {
+		return nil
+	}
+	return usagef("no backup was written, because %s may ask for encryption: correct the error above, or unset "+
+		"FLOTILLA_CONFIG", d.file)
 }
 
 // s3Options completes the flags with a node's backup.s3 section, unless they name another service, to which
@@ -92,7 +125,7 @@ func s3Options(c *cli.Context, own config.BackupS3) backupstore.S3Options {
 }
 
 // recipients returns the public keys that the flags name, or else those of backup.encryption.
-func (ad *admin) recipients() (backupstore.Recipients, error) {
+func (ad *admin) recipients(own backupDefaults) (backupstore.Recipients, error) {
 	if ad.c.IsSet("recipient") || ad.c.IsSet("recipients-file") {
 		to, err := backupstore.ReadRecipients(ad.c.StringSlice("recipient"), ad.c.StringSlice("recipients-file"))
 		if bad, ok := errors.AsType[*backupstore.OptionError](err); ok {
@@ -105,9 +138,12 @@ func (ad *admin) recipients() (backupstore.Recipients, error) {
 			return nil, usagef("%s is empty: set a value or omit it", config.EnvName(key))
 		}
 	}
-	to, err := backupstore.EncryptionOptions(ad.ownBackupConfig().Encryption).Read()
+	to, err := backupstore.EncryptionOptions(own.Encryption).Read()
 	if err != nil {
 		return nil, usagef("backup.encryption.%w", err)
+	}
+	if len(to) == 0 {
+		return nil, own.refuseIfMentioned("encrypt|recipient")
 	}
 	return to, nil
 }

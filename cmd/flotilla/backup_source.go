@@ -46,15 +46,13 @@ func (s *backupSource) addIdentities(ctx context.Context, file string) (err erro
 	case strings.Contains(file, "AGE-SECRET-KEY-"):
 		return errors.New("give the name of the key file, not the key")
 	case file != "-":
-		text, err = textfile.Read(file, backupstore.MaxAgeKeyFile)
+		text, err = textfile.Bytes(file, backupstore.MaxAgeKeyFile)
 	case s.stdin:
 		return errors.New("the key and the backup cannot both come from standard input")
 	default:
 		in := interruptible(ctx, io.NopCloser(s.ad.app.in))
 		defer in.Close()
-		if text, err = io.ReadAll(io.LimitReader(in, backupstore.MaxAgeKeyFile)); err == nil {
-			text, err = textfile.Decode(text)
-		}
+		text, err = io.ReadAll(io.LimitReader(in, backupstore.MaxAgeKeyFile))
 	}
 	if err != nil {
 		return err
@@ -87,7 +85,7 @@ func (s *backupSource) openStored(ctx context.Context) (io.ReadCloser, int64, er
 		return interruptible(ctx, io.NopCloser(s.ad.app.in)), 0, nil
 	}
 	if backupstore.IsS3(s.name) {
-		store, key, err := s.ad.openS3Object(s.name)
+		store, key, err := s.ad.openS3Object(s.name, s.ad.backupDefaults())
 		if err != nil {
 			return nil, 0, err
 		}

@@ -22,8 +22,8 @@ func checkLocation(name string) error {
 	return nil
 }
 
-func (ad *admin) openS3(target string) (*backupstore.S3, error) {
-	store, err := backupstore.OpenS3(target, s3Options(ad.c, ad.ownBackupConfig().S3))
+func (ad *admin) openS3(target string, own backupDefaults) (*backupstore.S3, error) {
+	store, err := backupstore.OpenS3(target, s3Options(ad.c, own.S3))
 	if bad, ok := errors.AsType[*backupstore.OptionError](err); ok {
 		return nil, usagef("--%s: %w", s3Flag(bad.Key), bad.Err)
 	} else if err != nil {
@@ -33,7 +33,7 @@ func (ad *admin) openS3(target string) (*backupstore.S3, error) {
 }
 
 // openS3Object returns the bucket of s3://BUCKET/KEY, and the key.
-func (ad *admin) openS3Object(url string) (*backupstore.S3, string, error) {
+func (ad *admin) openS3Object(url string, own backupDefaults) (*backupstore.S3, string, error) {
 	bucket, key, err := backupstore.ParseS3(url)
 	if err != nil {
 		return nil, "", usagef("%w", err)
@@ -41,13 +41,20 @@ func (ad *admin) openS3Object(url string) (*backupstore.S3, string, error) {
 	if key == "" || strings.HasSuffix(key, "/") {
 		return nil, "", usagef("%s names no file: use s3://BUCKET/KEY, for example s3://%s/%smonday.backup", url, bucket, key)
 	}
-	store, err := ad.openS3("s3://" + bucket)
+	store, err := ad.openS3("s3://"+bucket, own)
 	return store, key, err
 }
 
 // backupToS3 streams a backup from the cluster to S3, and completes the object only after verifying it.
-func (ad *admin) backupToS3(ctx context.Context, url string, keys backupstore.Recipients) (*verifiedBackup, error) {
-	store, key, err := ad.openS3Object(url)
+func (ad *admin) backupToS3(
+	ctx context.Context, url string, own backupDefaults, keys backupstore.Recipients,
+) (*verifiedBackup, error) {
+	if ad.c.String(s3Flag("sse")) == "" && own.S3.SSE != "s3" && own.S3.SSE != "kms" {
+		if err := own.refuseIfMentioned("sse"); err != nil {
+			return nil, err
+		}
+	}
+	store, key, err := ad.openS3Object(url, own)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +78,7 @@ func (ad *admin) listBackups(ctx context.Context, target string) error {
 	}
 	var store backupstore.Store = &backupstore.Dir{Path: target}
 	if backupstore.IsS3(target) {
-		s3, err := ad.openS3(target)
+		s3, err := ad.openS3(target, ad.backupDefaults())
 		if err != nil {
 			return err
 		}

@@ -18,9 +18,10 @@ func (s *scheduler) report() health.BackupReport {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := health.BackupReport{Target: s.cfg.Target, Last: s.last, LastBytes: s.lastBytes, Busy: now.Before(s.busyUntil)}
+	r.Encrypts = s.cfg.encrypts()
 	// A node that hangs in an attempt past its timeout must not keep the others waiting.
 	stuck := s.working && !r.Busy
-	r.Candidate = available && !stuck && s.dueLocked(now) && now.Sub(s.failedAt) >= s.delay
+	r.Candidate = available && !stuck && !s.yields && s.dueLocked(now) && now.Sub(s.failedAt) >= s.delay
 	if s.failure != nil {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("node %s: scheduled backup failed at %s: %v",
 			s.nodeID, s.failedAt.UTC().Format(time.RFC3339), s.failure))

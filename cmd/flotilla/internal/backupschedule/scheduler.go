@@ -39,6 +39,8 @@ type schedule struct {
 	Open func() (backupstore.Store, func(), error)
 }
 
+func (c schedule) encrypts() bool { return c.NameSuffix == backupstore.EncryptedSuffix }
+
 // source is what a scheduler needs from its node.
 type source interface {
 	// owner returns the zero value until the cluster is bootstrapped.
@@ -66,6 +68,7 @@ type scheduler struct {
 	mu        sync.Mutex
 	last      time.Time // when the newest known backup began
 	lastBytes int64
+	yields    bool      // another node encrypts its backups, and this one does not
 	working   bool      // this node is using the target
 	busyUntil time.Time // the other nodes wait for it until then
 	failure   error     // of the last attempt
@@ -133,13 +136,17 @@ func (s *scheduler) dueLocked(now time.Time) bool {
 // myTurn learns from the other nodes' reports, and decides whether this node takes the backup now.
 func (s *scheduler) myTurn(ctx context.Context) bool {
 	reports, complete := s.src.peers(ctx)
-	mine := true
+	mine, peerEncrypts := true, false
 	for id, r := range reports {
 		if r.Target == s.cfg.Target {
 			s.learn(r.Last, r.LastBytes)
 			mine = mine && !r.Busy && (!r.Candidate || s.nodeID < id)
+			peerEncrypts = peerEncrypts || r.Encrypts
 		}
 	}
+	s.mu.Lock()
+	s.yields = peerEncrypts && !s.cfg.encrypts()
+	s.mu.Unlock()
 	switch {
 	case complete || !s.due():
 		s.silentSince = time.Time{}
@@ -211,7 +218,8 @@ func (s *scheduler) attempt(ctx context.Context, store backupstore.Store) error 
 	}
 	cleanup, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	if err := store.DeletePartial(cleanup, namePrefix(s.src.owner().cluster)); err != nil {
+	o := s.src.owner()
+	if err := store.DeletePartial(cleanup, namePrefix(o.cluster), o.abandoned); err != nil {
 		s.log.Warn("cannot remove the remains of interrupted backups", zap.Error(err))
 	}
 	start := time.Now()

@@ -25,6 +25,7 @@ type world struct {
 	t *testing.T
 	// bootstrap changes only while no node runs.
 	bootstrap string
+	suffix    string // of the nodes that start next
 
 	mu     sync.Mutex
 	nodes  map[string]*scheduler
@@ -55,7 +56,7 @@ func (w *world) start(dir string, ids ...string) {
 	defer w.mu.Unlock()
 	for _, id := range ids {
 		s := newScheduler(schedule{
-			Target: "t", Interval: time.Hour, Offset: 20 * time.Minute, Timeout: 10 * time.Minute, Keep: 2,
+			Target: "t", Interval: time.Hour, Offset: 20 * time.Minute, Timeout: 10 * time.Minute, Keep: 2, NameSuffix: w.suffix,
 			Open: func() (backupstore.Store, func(), error) { return &backupstore.Dir{Path: dir}, func() {}, nil },
 		}, id, fakeNode{w, id}, zap.NewNop())
 		ctx, cancel := context.WithCancel(w.t.Context())
@@ -254,6 +255,52 @@ func TestRetentionSparesOtherBootstraps(t *testing.T) {
 		if got := hoursIn(t, dir); got != "03 04 08 09" {
 			t.Errorf("%s: the target contains %s, want the last two backups of each", name, got)
 		}
+	}
+}
+
+func TestCleanupSparesUploadsOfOtherBootstraps(t *testing.T) {
+	dir := &backupstore.Dir{Path: t.TempDir()}
+	inWorld(t, func(w *world) {
+		spared := map[string]bool{
+			"scheduled-c1-19991231T235900Z-1a.backup.age": false,
+			"scheduled-c1-19991231T235900Z-1b.backup.age": true,
+			"scheduled-c1-19991231T235900Z.backup":        true,
+			"scheduled-c1-19991229T000000Z-1b.backup":     false,
+			"scheduled-c1-b-19991229T000000Z-1a.backup":   true,
+		}
+		uploads := map[string]backupstore.Upload{}
+		for name := range spared {
+			var err error
+			if uploads[name], err = dir.Create(w.t.Context(), name); err != nil {
+				w.t.Fatal(err)
+			}
+		}
+		w.start(dir.Path, "n1")
+		w.expectAt("00:10:00", "n1@00:00")
+		for name, want := range spared {
+			if err := uploads[name].Commit(); (err == nil) != want {
+				w.t.Errorf("%s: spared should be %v, but its commit returns %v", name, want, err)
+			}
+		}
+	})
+}
+
+func TestNodeWithoutEncryptionYields(t *testing.T) {
+	dir := t.TempDir()
+	inWorld(t, func(w *world) {
+		w.suffix = backupstore.EncryptedSuffix
+		w.start(dir, "n2")
+		w.suffix = ""
+		w.start(dir, "n1")
+		w.expectAt("00:30:00", "n2@00:00 n2@00:20")
+		w.locked(func() { w.faults["n2"] = func() error { return errors.New("disk full") } })
+		w.expectAt("01:22:00", "n2@01:20 n2@01:21")
+		w.stop("n2")
+		w.start(dir, "n2") // the operator turns encryption off
+		time.Sleep(5 * time.Minute)
+	})
+	if got := hoursIn(t, dir); got != "00 01" {
+		t.Errorf("the target contains %s", got)
 	}
 }
 

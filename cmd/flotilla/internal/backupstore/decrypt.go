@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"filippo.io/age"
@@ -17,11 +18,25 @@ import (
 // ageMagic starts an age file that has no ASCII armor.
 const ageMagic = "age-encryption.org/"
 
+// maxArmorIndent is how much white space age accepts before the armor.
+const maxArmorIndent = 1024
+
+func isArmored(start []byte) bool {
+	return bytes.HasPrefix(bytes.TrimSpace(start), []byte(armor.Header))
+}
+
 // Identities are the private keys that may open a backup.
 type Identities []age.Identity
 
 // ParseIdentities parses a file that age-keygen wrote. Its errors never quote the text.
-func ParseIdentities(text []byte) (Identities, error) {
+func ParseIdentities(saved []byte) (Identities, error) {
+	if isArmored(saved) || bytes.HasPrefix(saved, []byte(ageMagic)) {
+		return nil, errors.New("the key file is itself encrypted: pipe it through age -d")
+	}
+	text, err := textfile.Decode(saved)
+	if err != nil {
+		return nil, err
+	}
 	var all Identities
 	for n, line := range textfile.Lines(text) {
 		if line == "" || line[0] == '#' {
@@ -43,11 +58,11 @@ func ParseIdentities(text []byte) (Identities, error) {
 // the name. The reader of an encrypted file returns io.EOF only if the file is complete and unchanged.
 func (ids Identities) Decrypt(file io.Reader) (content io.Reader, encrypted bool, err error) {
 	buffered := bufio.NewReader(file)
-	start, err := buffered.Peek(len(armor.Header))
+	start, err := buffered.Peek(maxArmorIndent + len(armor.Header))
 	switch {
 	case err != nil && !errors.Is(err, io.EOF):
 		return nil, false, err
-	case string(start) == armor.Header:
+	case isArmored(start):
 		file = armor.NewReader(buffered)
 	case bytes.HasPrefix(start, []byte(ageMagic)):
 		file = buffered
@@ -58,7 +73,10 @@ func (ids Identities) Decrypt(file io.Reader) (content io.Reader, encrypted bool
 		return nil, true, ErrNoIdentity
 	}
 	content, err = age.Decrypt(file, ids...)
-	if _, wrong := errors.AsType[*age.NoIdentityMatchError](err); wrong {
+	if mismatch, wrong := errors.AsType[*age.NoIdentityMatchError](err); wrong {
+		if slices.Contains(mismatch.StanzaTypes, "scrypt") {
+			return nil, true, errors.New("the backup is encrypted with a passphrase: pipe it through age -d")
+		}
 		return nil, true, ErrWrongIdentity
 	} else if err != nil {
 		return nil, true, fmt.Errorf("the file is damaged or truncated: %w", err)

@@ -63,10 +63,12 @@ func (d *Dir) Delete(_ context.Context, name string) error {
 }
 
 // DeletePartial implements Store.
-func (d *Dir) DeletePartial(ctx context.Context, prefix string) error {
+func (d *Dir) DeletePartial(ctx context.Context, prefix string, abandoned func(name string) bool) error {
 	entries, err := os.ReadDir(d.Path)
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), "."+prefix) && strings.HasSuffix(e.Name(), partialSuffix) {
+		name, partial := strings.CutSuffix(e.Name(), partialSuffix)
+		name = strings.TrimSuffix(name, filepath.Ext(name)) // the random part
+		if partial && strings.HasPrefix(name, "."+prefix) && abandoned(name[1:]) {
 			err = errors.Join(err, d.Delete(ctx, e.Name()))
 		}
 	}

@@ -28,7 +28,7 @@ func TestDirShowsOnlyCompleteFiles(t *testing.T) {
 	must(0, uploads["a-done"].Commit())
 	uploads["a-done"].Abort()
 	uploads["a-aborted"].Abort()
-	must(0, d.DeletePartial(t.Context(), "a-"))
+	must(0, d.DeletePartial(t.Context(), "a-", func(string) bool { return true }))
 	must(0, uploads["b-running"].Commit())
 	if left := must(os.ReadDir(d.Path)); len(left) != 2 || len(must(d.List(t.Context()))) != 2 {
 		t.Errorf("the directory contains %v", left)

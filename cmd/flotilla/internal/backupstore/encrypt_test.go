@@ -39,12 +39,27 @@ func TestEncryptedStore(t *testing.T) {
 		t.Errorf("listed %v, want one file of %d bytes", files, StoredBytes(u, int64(len(content))))
 	}
 	var armored bytes.Buffer
+	armored.WriteString("\r\n") // age allows white space before the armor
 	w := armor.NewWriter(&armored)
 	must(w.Write(onlyFile()))
 	must(0, w.Close())
 	for key, file := range map[age.Identity][]byte{first: onlyFile(), second: armored.Bytes()} {
 		if got, err := decrypted(key, file); err != nil || !bytes.Equal(got, content) {
 			t.Errorf("decrypted %d of %d bytes: %v", len(got), len(content), err)
+		}
+	}
+}
+
+func TestPassphrasesAreLeftToAge(t *testing.T) {
+	passphrase := must(age.NewScryptRecipient("passphrase"))
+	passphrase.SetWorkFactor(1)
+	var file bytes.Buffer
+	must(0, must(age.Encrypt(&file, passphrase)).Close())
+	_, asKey := ParseIdentities(file.Bytes())
+	_, asBackup := decrypted(must(age.GenerateX25519Identity()), file.Bytes())
+	for _, err := range []error{asKey, asBackup} {
+		if err == nil || !strings.Contains(err.Error(), "age -d") {
+			t.Errorf("got %v, want the advice to use age -d", err)
 		}
 	}
 }

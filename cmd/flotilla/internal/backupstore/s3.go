@@ -89,10 +89,10 @@ func (s *S3) Delete(ctx context.Context, name string) error {
 }
 
 // DeletePartial implements Store. It handles one page of uploads; the next call handles the rest.
-func (s *S3) DeletePartial(ctx context.Context, prefix string) error {
+func (s *S3) DeletePartial(ctx context.Context, prefix string, abandoned func(name string) bool) error {
 	page, err := s.core.ListMultipartUploads(ctx, s.bucket, s.prefix+prefix, "", "", "", 1000)
 	for _, u := range page.Uploads {
-		if strings.HasPrefix(u.Key, s.prefix+prefix) {
+		if strings.HasPrefix(u.Key, s.prefix+prefix) && abandoned(u.Key[len(s.prefix):]) {
 			err = errors.Join(err, s.core.AbortMultipartUpload(ctx, s.bucket, u.Key, u.UploadID))
 		}
 	}

@@ -32,8 +32,8 @@ type Store interface {
 	Create(ctx context.Context, name string) (Upload, error)
 	// Delete removes a file. A file that does not exist is not an error.
 	Delete(ctx context.Context, name string) error
-	// DeletePartial removes what interrupted uploads have left behind, if their names start with prefix.
-	DeletePartial(ctx context.Context, prefix string) error
+	// DeletePartial removes the incomplete uploads whose names start with prefix and satisfy abandoned.
+	DeletePartial(ctx context.Context, prefix string, abandoned func(name string) bool) error
 }
 
 // Upload is a file that is being written.
