@@ -267,6 +267,9 @@ func (ad *admin) printBackup(out io.Writer, name string, b *verifiedBackup) erro
 	h := b.Header
 	_, err := fmt.Fprintf(out, "%s: cluster %s, %s, %d shards, %s\n  %d sessions, %d subscriptions, %d queued messages, %d shared subscriptions, %d retained messages, %d in flight\n",
 		name, h.ClusterID, h.CreatedAt.Format(time.RFC3339), h.Shards, config.Size(b.Bytes&^1023), sum.Sessions, sum.Subscriptions, sum.Messages, sum.Shares, sum.Retained, sum.Originated)
+	if ad.c.Bool("check") && err == nil {
+		_, err = fmt.Fprintf(out, "  taken at feature level %d\n", h.FeatureLevel)
+	}
 	if b.encrypted && err == nil {
 		_, err = fmt.Fprintln(out, "  encrypted with age")
 	}

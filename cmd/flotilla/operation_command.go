@@ -143,6 +143,10 @@ func (ad *admin) await(ctx context.Context, op client.Operation) (client.Operati
 			op, answered = next, time.Now()
 		case errors.As(err, &refused) && refused.Status == http.StatusNotFound && time.Since(answered) > leftAfter:
 			return op, failf(exitFailed, "operation %s no longer exists: the node that ran it has stopped", op.ID)
+		case op.Kind == "restore" && errors.As(err, &refused) && refused.Code == client.CodeUnauthenticated &&
+			ad.c.String("token-file") == "":
+			return op, failf(exitAuth, "the restore continues, but the admin API now requires one of the backup's API "+
+				"keys; to see the result: flotilla operation show %s --token-file FILE", op.ID)
 		case leaves && errors.Is(err, client.ErrUnreachable) && time.Since(answered) > leftAfter:
 			return op, failf(exitTimeout, "no endpoint responds; node %s exits once it is removed, so "+
 				"check on another node: flotilla operation show %s --endpoint URL", op.Node, op.ID)
