@@ -24,7 +24,7 @@ func TestFatalCode(t *testing.T) {
 		{fmt.Errorf("%w: %w", raftfsm.ErrFailStop, syscall.ENOSPC), exitDisk},
 		{fmt.Errorf("%w: %w", raftfsm.ErrFailStop, raftfsm.ErrStalled), exitDisk},
 		{fmt.Errorf("%w: removed", cluster.ErrIdentity), exitIdentity},
-		{fmt.Errorf("%w: %w", raftfsm.ErrFailStop, syscall.EACCES), exitFailed},
+		{fmt.Errorf("%w: %w", raftfsm.ErrFailStop, syscall.EACCES), exitFailStop},
 		{raftfsm.ErrIdentity, exitIdentity},
 	} {
 		if got := fatalCode(c.err); got != c.want {

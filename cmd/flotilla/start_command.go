@@ -85,7 +85,7 @@ func fatalCode(err error) int {
 	switch {
 	case errors.Is(err, raftfsm.ErrStalled), server.IsDiskFull(err):
 		return exitDisk
-	case errors.Is(err, cluster.ErrForgotten), denied(err):
+	case errors.Is(err, cluster.ErrForgotten):
 		return exitFailed
 	case errors.Is(err, cluster.ErrIdentity), errors.Is(err, raftfsm.ErrIdentity):
 		return exitIdentity
@@ -109,6 +109,7 @@ func denied(err error) bool {
 // corruption, so the causes that say nothing about the data come first.
 func startError(err error) error {
 	e := &codedError{code: exitFailed, err: err}
+	storage := errors.Is(err, raftfsm.ErrCorrupt) || errors.Is(err, raftfsm.ErrFailStop)
 	switch {
 	case server.IsDiskFull(err):
 		e.code, e.hint = exitDisk, "the data is intact: free disk space, and start the node again"
@@ -116,12 +117,15 @@ func startError(err error) error {
 		e.code = exitUsage
 	case denied(err), errors.Is(err, syscall.EROFS), errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE),
 		errors.Is(err, syscall.ENOMEM):
+		if storage {
+			e.code = exitFailStop
+		}
 	case errors.Is(err, cluster.ErrIdentity), errors.Is(err, raftfsm.ErrIdentity):
 		e.code = exitIdentity
 		e.hint = "keep the data directory: docs/troubleshooting.md#a-node-does-not-start has the remedy for each cause"
 	case errors.Is(err, raftfsm.ErrStalled):
 		e.code, e.hint = exitDisk, "the data is intact: check the disk, and start the node again"
-	case errors.Is(err, raftfsm.ErrCorrupt), errors.Is(err, raftfsm.ErrFailStop):
+	case storage:
 		e.code = exitFailStop
 		e.hint = "the stored data is corrupt or unreadable: keep the directory and check the disk, then see docs/recovery.md"
 	case errors.Is(err, raftfsm.ErrLocked):

@@ -19,7 +19,7 @@ node() {
     --mqtt-addr 127.0.0.1:188$1 --cluster-addr 127.0.0.1:740$1 --admin-addr 127.0.0.1:808$1 \
     --bootstrap-expect 2 --join 127.0.0.1:7400,127.0.0.1:7401 --set settings.shards=1
 }
-fails() { code=0; ("${@:2}") >said 2>&1 || code=$?; tail -n 3 said; [ $code = 1 ] && grep -q "$1" said; }
+fails() { code=0; ("${@:3}") >said 2>&1 || code=$?; tail -n 3 said; [ $code = $1 ] && grep -q "$2" said; }
 contents() { find $1 -type f -exec cksum {} + | sort; }
 for i in 0 1; do install -d -o 65532 -g 65532 -m 750 d$i; node $i 2>log$i & done
 ./flotilla cluster health --wait 60s
@@ -35,13 +35,14 @@ touch outside; ln -s ../outside d0/symbolic; ln outside d0/hard
 
 # Another user is refused, even with permission to write.
 chmod -R a+rwX d1; before=$(contents d1)
-fails 'nothing was changed' setpriv --reuid 65531 --regid 65531 --clear-groups \
+fails 1 'nothing was changed' setpriv --reuid 65531 --regid 65531 --clear-groups \
   ./flotilla cluster recover --data-dir d1 --yes-i-lose-data
 [ "$before" = "$(contents d1)" ]
 
 for path in d0/{node.json,recoveries.json,LOCK,log,state} $(find d0 -name '*.db'); do
   chown root: $path; chmod o= $path
-  fails 'chown -R' node 0
+  case $path in *.json | */LOCK) want=1 ;; *) want=10 ;; esac # 10 is a storage failure
+  fails $want 'chown -R' node 0
   if grep -E 'corrupt|in use|new (data )?directory' said; then exit 1; fi
   chown 65532:65532 $path
 done

@@ -30,11 +30,14 @@ var (
 )
 
 // OpenError wraps the failure to open a file in the sentinel kind, unless access to the file was denied, which says
-// nothing about its contents or about other processes.
+// nothing about its contents or about other processes. A database that cannot be opened is still a storage failure.
 func OpenError(kind, err error) error {
 	var path *fs.PathError
 	if errors.As(err, &path) && errors.Is(path, fs.ErrPermission) {
-		return err
+		if !errors.Is(kind, ErrCorrupt) {
+			return err
+		}
+		kind = ErrFailStop
 	}
 	return fmt.Errorf("%w: %w", kind, err)
 }
