@@ -126,6 +126,7 @@ func TestPackagesDeb(t *testing.T) {
 		_ = os.RemoveAll(data)
 		_ = os.RemoveAll("/etc/flotilla")
 	})
+	run(t, nil, "groupadd", "--system", "--force", "flotilla") // as configuration management may have done
 	run(t, nil, "dpkg", "-i", buildPackage(t, "deb", "1.2.3"))
 	installed(t)
 	verifyUnit(t)
@@ -145,6 +146,8 @@ func TestPackagesDeb(t *testing.T) {
 		t.Errorf("the upgrade changed the configuration: %s", b)
 	}
 	serve(t, unit)
+	must(t, os.Remove("/etc/flotilla/flotilla.yaml")) // dpkg does not bring it back
+	run(t, nil, "dpkg", "-i", buildPackage(t, "deb", "1.2.5"))
 	run(t, nil, "dpkg", "--purge", "flotilla")
 	after := snapshotOf(t, data)
 	if _, err := os.Stat("/usr/bin/flotilla"); err == nil {

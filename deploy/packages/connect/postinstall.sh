@@ -1,8 +1,9 @@
 #!/bin/sh
 set -e
 # The broker package creates the same user, because both programs read /etc/flotilla.
+getent group flotilla >/dev/null || groupadd --system flotilla
 if ! getent passwd flotilla >/dev/null; then
-  useradd --system --user-group --home-dir /var/lib/flotilla --shell /usr/sbin/nologin flotilla
+  useradd --system --gid flotilla --home-dir /var/lib/flotilla --shell /usr/sbin/nologin flotilla
 fi
 chgrp flotilla /etc/flotilla /etc/flotilla/connect.d
 chmod 0750 /etc/flotilla
