@@ -2,14 +2,8 @@
 # All ports are published on the host's loopback address only.
 name: flotilla
 
-# The nodes and cli share one image, so that cli can read the backups of upgraded nodes. Only n1 builds it, because
-# parallel builds of one image name can collide.
-x-image: &image
-  image: ${COMPOSE_PROJECT_NAME:-flotilla}-n1
-  pull_policy: never
-
 x-node: &node
-  <<: *image
+  build: ../..
   depends_on:
     setup: {condition: service_completed_successfully}
   restart: unless-stopped
@@ -20,7 +14,9 @@ x-node: &node
 
 x-environment: &environment
   FLOTILLA_CONFIG: /etc/flotilla/flotilla.yaml
+  # Newer keys belong here: during an upgrade, old nodes reject them in flotilla.yaml but ignore them as variables.
   FLOTILLA_HOLD_FEATURE_LEVEL: ${FLOTILLA_HOLD_FEATURE_LEVEL:-false}   # set it in .env; see docs/upgrade.md
+  FLOTILLA_ADMIN_METRICS_PUBLIC_NAMES: "true"   # remove this if others can reach the admin port
 
 services:
   # Creates the CA, the certificates, the join token and the admin key on the first start.
@@ -38,7 +34,9 @@ services:
 
   n1:
     <<: *node
-    build: ../..
+    # Building n1 also upgrades cli, which must be able to read the nodes' backups. The nodes keep separate image
+    # names, because parallel builds of one name can collide.
+    build: {context: ../.., tags: ["${COMPOSE_PROJECT_NAME:-flotilla}-cli"]}
     environment: {<<: *environment, FLOTILLA_ADVERTISE_ADDR: "n1:7400"}
     ports: ["127.0.0.1:1883:1883", "127.0.0.1:8080:8080"]
     volumes:
@@ -64,7 +62,7 @@ services:
 
   # The command line with the admin key: docker compose run --rm cli status
   cli:
-    <<: *image
+    build: ../..
     profiles: [cli]
     command: [status]
     healthcheck: {disable: true}

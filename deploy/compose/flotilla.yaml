@@ -16,4 +16,3 @@ auth:
 admin:
   bootstrap_key_file: /etc/flotilla/secrets/admin.hash
   metrics_auth: false   # Prometheus reads /metrics without an API key
-  metrics_public_names: true   # remove this if others can reach the admin port

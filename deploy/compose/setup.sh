@@ -8,6 +8,7 @@ shift
 umask 077
 services="n1 n2 n3"
 action=${1:-}
+no_ca="the volume ca does not hold the cluster's CA: see docs/docker-recovery.md#the-ca-is-lost"
 
 fail() {
   echo "setup.sh: $*" >&2
@@ -16,7 +17,7 @@ fail() {
 
 # A node has the name of its service until it is replaced, because a cluster never admits an ID twice.
 node_id() {
-  if [ -s "ca/$1.id" ]; then cat "ca/$1.id"; else echo "$1"; fi
+  cat "ca/$1.id" 2>/dev/null || cat "$1/node.id" 2>/dev/null || echo "$1"
 }
 
 # issue omits the command's advice on installing the files, which this script does itself.
@@ -31,7 +32,7 @@ issue_missing() {
 
 replace() {
   [ $# -gt 0 ] || fail "replace needs SERVICE=ID, such as n3=n3b"
-  [ -e ca/ca.pem ] || fail "the volume ca does not hold the cluster's CA"
+  [ -e ca/ca.pem ] || fail "$no_ca"
   token=$(cat)
   case $token in "" | *[[:space:]]*) fail "standard input must be the output of flotilla cluster token create" ;; esac
   for pair; do
@@ -53,7 +54,15 @@ case $action in
   *) fail "unknown action $action: use renew or replace" ;;
 esac
 
-[ -e ca/ca.pem ] || flotilla cluster ca init --dir ca
+# A new CA has another cluster ID, so existing nodes could not start with its certificates.
+if ! [ -e ca/ca.pem ]; then
+  if ls n?/node.pem >/dev/null 2>&1; then
+    [ -z "$action" ] || fail "$no_ca"
+    echo "setup.sh: keeping the nodes' secrets, but $no_ca" >&2
+    exit 0
+  fi
+  flotilla cluster ca init --dir ca
+fi
 [ -s ca/join.token ] || flotilla cluster token generate >ca/join.token
 [ -s admin/admin.key ] || flotilla apikey generate >admin/admin.key
 
@@ -61,6 +70,7 @@ for service in $services; do
   id=$(node_id $service)
   if [ "$action" = renew ]; then issue "$id"; else issue_missing "$id"; fi
   cp ca/ca.pem "ca/$id/node.pem" "ca/$id/node.key" ca/join.token $service/
+  echo "$id" >$service/node.id
   flotilla apikey hash admin/admin.key >$service/admin.hash
 done
 

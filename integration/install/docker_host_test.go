@@ -113,6 +113,14 @@ func TestComposeRunbooks(t *testing.T) {
 			runbook("Restore a backup"),
 			"members n1 n2 n3b; publish 101 200; receive 1885 200",
 		},
+		"lost CA after a replacement": {
+			"lose n3",
+			runbook("A node is lost"),
+			"docker compose down; docker volume rm --force flotilla_ca flotilla_admin; docker compose up -d",
+			"docker compose up -d --no-deps --wait n1 n2 n3; publish 101 200",
+			runbook("The CA is lost"),
+			"members n1 n2 n3b; receive 1885 200",
+		},
 		"restore on a new host": {
 			backup, `lose n1 n2 n3; docker compose down; rm -r "${ENGINE:?}"/volumes/*`,
 			runbook("Restore a backup"),

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -68,9 +69,11 @@ type service struct {
 	Command     []string
 	Environment map[string]string
 	Image       string
-	PullPolicy  string `json:"pull_policy"`
-	Build       struct{ Context, Target string }
-	Ports       []struct {
+	Build       struct {
+		Context, Target string
+		Tags            []string
+	}
+	Ports []struct {
 		HostIP    string `json:"host_ip"`
 		Published string
 		Target    int
@@ -188,13 +191,12 @@ func TestComposeUpgradesCLIWithNodes(t *testing.T) {
 	t.Parallel()
 	services, _ := composeProject(t)
 	for _, name := range []string{"n1", "n2", "n3", "cli"} {
-		s := services[name]
-		if s.Image == "" || s.Image != services["n1"].Image || s.PullPolicy != "never" {
-			t.Errorf("%s has the image %q with pull policy %q, want the local image of n1", name, s.Image, s.PullPolicy)
+		if s := services[name]; s.Build.Context == "" || s.Image != "" {
+			t.Errorf("docker compose build %s does not build an image with the default name: %+v", name, s)
 		}
-		if builds := s.Build.Context != ""; builds != (name == "n1") {
-			t.Errorf("%s builds the image: %t, want only n1 to build it", name, builds)
-		}
+	}
+	if tags := services["n1"].Build.Tags; !slices.Contains(tags, "flotilla-cli") {
+		t.Errorf("building n1 does not replace the image of cli: its tags are %q", tags)
 	}
 }
 
@@ -251,5 +253,13 @@ func TestComposeSetupReplacesNode(t *testing.T) {
 		if secrets() != read(t, dir+"/ca/n3b/node.pem")+"token\n" {
 			t.Errorf("after %q, n3 lacks the certificate of n3b or the new token", args)
 		}
+	}
+
+	before = secrets()
+	must(t, os.RemoveAll(dir+"/ca"))
+	must(t, os.Mkdir(dir+"/ca", 0o700))
+	must(t, setup("", ""))
+	if setup("", "renew") == nil || secrets() != before {
+		t.Error("without the CA, renew succeeds or the secrets change")
 	}
 }
