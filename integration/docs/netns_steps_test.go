@@ -73,6 +73,7 @@ func hiddenSteps() map[string]string {
 send before
 lose_disk n3
 until ssh n1 flotilla node ls | grep '^n3 *down'; do sleep 1; done
+if ssh n3 systemctl start flotilla; then exit 1; fi # the machine boots with its new disk
 exits 8 cluster health
 exits 8 node remove n2 -y
 send after`,
