@@ -1,7 +1,7 @@
 # Three nodes in a StatefulSet, for use without Helm. MQTT clients need no login here; the admin API needs a key.
 # No image is published: build one, push it to your registry and put its name in place of flotilla:latest.
 #
-#   deploy/kubernetes/secrets.sh --init flotilla 3 | kubectl create --save-config -f -     # for a new cluster only
+#   deploy/kubernetes/secrets.sh flotilla 3 | kubectl apply -f -     # for a new cluster only
 #   kubectl apply -f deploy/kubernetes/flotilla.yaml
 #
 # docs/kubernetes.md covers monitoring, scaling and certificate renewal. Run `flotilla node remove` before you

@@ -63,7 +63,7 @@ func TestChartGateways(t *testing.T) {
 	harness.Long(t)
 	k := newKubelet(t)
 	k.apply(mustOutput(t, template(t, "gateways.yaml", "1.35.0", "--set", "replicas=1")))
-	k.apply(mustOutput(t, k.secretsScript("--init", "flotilla", "1")))
+	k.apply(mustOutput(t, k.secretsScript("flotilla", "1")))
 	node := k.startNode(0, "")
 	node.passes(node.spec.ReadinessProbe)
 	admin := k.admin()

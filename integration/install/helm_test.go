@@ -38,7 +38,7 @@ func TestChartValues(t *testing.T) {
 		t.Fatal("no values files: ", err)
 	}
 	k := newKubelet(t)
-	secrets := mustOutput(t, k.secretsScript("--init", "flotilla", "1"))
+	secrets := mustOutput(t, k.secretsScript("flotilla", "1"))
 	for i, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			t.Parallel()
@@ -75,6 +75,7 @@ func TestChartManual(t *testing.T) {
 func TestChartRejects(t *testing.T) {
 	t.Parallel()
 	const s3 = "config.backup.target=s3://backups,config.backup.s3.endpoint=https://s3.example.net,config.backup.s3."
+	const encryption = "config.backup.target=/backups,backup.claim=a,config.backup.encryption."
 	const udp = "config.listeners[0].name=a,config.listeners[0].protocol="
 	for set, want := range map[string]string{
 		"replicaCount=3":                           "replicaCount",
@@ -111,12 +112,18 @@ func TestChartRejects(t *testing.T) {
 		"config.limits.conect_timeout=1s":                "conect_timeout",
 		"config.auth.chain[0].typ=builtin":               "typ",
 		"config.auth.chain[0].type=buildin":              "buildin",
+		"recovery.survivors={0}":                         "helm rollback",
+		"config.limits.connect_rate=null":                "connect_rate",
+		"config.auth.acl.default=false":                  "acl",
 		"enabled=false":                                  "parent chart",
 
 		s3 + "credentials=web_identity":                       "sts_endpoint",
 		s3 + "credentials=instance_role,backup.s3Secret=keys": "does not use",
+
+		encryption + "recipient=AGE-SECRET-KEY-1A": "public key",
+		encryption + "recipients_file=backup.pub":  "extraVolumeMounts",
 	} {
-		cmd := template(t, "minimal.yaml", "1.35.0", "--set", set)
+		cmd := template(t, "minimal.yaml", "1.35.0", "--is-upgrade", "--set", set)
 		if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), want) {
 			t.Errorf("--set %s: want an error with %q, got %v: %.300s", set, want, err, out)
 		}
@@ -132,6 +139,7 @@ func TestChartOptions(t *testing.T) {
 		{"bootstrap=false", `join:\s+- flotilla-peers`},
 		{"holdFeatureLevel=true", "FLOTILLA_HOLD_FEATURE_LEVEL"},
 		{"recovery.survivors={0,3}", `(?s)replicas: 0.*--dry-run.*data-flotilla-0.*data-flotilla-3`},
+		{"recovery.survivors={0},podAnnotations.a=b", `(?s)kind: Job.*istio.io/inject":"false".*"a":"b"`},
 		{"config.listeners[0].name=a,config.listeners[0].addr=0.0.0.0:443", "ip_unprivileged_port_start"},
 		{balancer + "ports.mqtt=443,mqtt.service.nodePorts.mqtt=30883", "port: 443, targetPort: mqtt.*nodePort: 30883"},
 		{balancer + "loadBalancerClass=a,mqtt.service.ipFamilyPolicy=PreferDualStack", `Class: "a"\s+ipFamilyPolicy: "Prefer`},
@@ -234,7 +242,7 @@ func TestChartCluster(t *testing.T) {
 	harness.Long(t)
 	k := newKubelet(t)
 	k.apply(mustOutput(t, template(t, "production.yaml", "1.34.0")))
-	k.apply(mustOutput(t, k.secretsScript("--init", "flotilla", "3")))
+	k.apply(mustOutput(t, k.secretsScript("flotilla", "3")))
 	ca := k.addTLSSecret("mqtt-tls")
 	pods := []pod{k.startNode(0, "a"), k.startNode(1, "b"), k.startNode(2, "")}
 	for _, p := range pods {
@@ -297,7 +305,7 @@ func TestChartScaling(t *testing.T) {
 		k.apply(mustOutput(t, k.secretsScript(append(flags, "flotilla", replicas)...)))
 		k.apply(mustOutput(t, template(t, "minimal.yaml", "1.35.0", "--set", "replicas="+replicas)))
 	}
-	scale("3", "--init")
+	scale("3")
 	pods := []pod{k.startNode(0, "a"), k.startNode(1, "b"), k.startNode(2, "c")}
 	admin, nodes := k.admin(), map[string]string{"flotilla-0": "a", "flotilla-1": "b", "flotilla-2": "c"}
 	admin.waitNodes(t, nodes)

@@ -25,7 +25,7 @@ func TestKubernetes(t *testing.T) {
 		t.Fatal("this test needs the namespaces that make kubernetes-test creates")
 	}
 	t.Setenv("FLOTILLA_CI", "1")
-	need(t, "helm", "kubectl", "etcd", "kube-apiserver", "ip", "nsenter", "openssl", "curl", "socat", "mosquitto_sub")
+	need(t, "helm", "kubectl", "etcd", "kube-apiserver", "ip", "nsenter", "openssl", "curl", "socat", "mosquitto_sub", "age-keygen")
 	outerPID, err := os.Readlink("/proc/self") // still the machine's /proc
 	must(t, err)
 	repo, err := filepath.Abs("../..")

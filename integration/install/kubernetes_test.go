@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -77,7 +78,7 @@ func TestStatefulSet(t *testing.T) {
 	harness.Long(t)
 	k := newKubelet(t)
 	k.zoneLabel = true
-	k.apply(mustOutput(t, k.secretsScript("--init", "flotilla", "3")))
+	k.apply(mustOutput(t, k.secretsScript("flotilla", "3")))
 	k.apply(manifest)
 	for _, p := range []pod{k.startNode(0, "a"), k.startNode(1, "b"), k.startNode(2, "")} {
 		p.passes(p.spec.ReadinessProbe)
@@ -93,27 +94,37 @@ func TestStatefulSet(t *testing.T) {
 func TestSecretsScript(t *testing.T) {
 	t.Parallel()
 	k := newKubelet(t)
-	if out, err := output(k.secretsScript("flotilla", "5")); err == nil || out != "" {
-		t.Fatalf("secrets.sh without a CA or --init: %v, and it printed %d bytes", err, len(out))
+	if out, err := output(k.secretsScript("--existing", "flotilla", "5")); err == nil || out != "" {
+		t.Fatalf("secrets.sh --existing without a CA: %v, and it printed %d bytes", err, len(out))
 	}
 	var before map[string]string
 	for _, step := range []struct{ args, changed string }{
-		{"--init flotilla 1", "ca.pem flotilla-0.key flotilla-0.pem hash token"},
+		{"flotilla 1", "ca.pem flotilla-0.key flotilla-0.pem hash token type"},
 		{"flotilla 2", "flotilla-1.key flotilla-1.pem"},
 		{"flotilla 1", ""},
-		{"--init flotilla 2", ""},
+		{"--existing flotilla 2", ""},
 		{"--replace flotilla-1 flotilla 2", "flotilla-1.key flotilla-1.pem"},
 		{"--renew flotilla 2", "flotilla-0.key flotilla-0.pem flotilla-1.key flotilla-1.pem"},
 	} {
 		now := map[string]string{}
 		for _, secret := range parse(t, mustOutput(t, k.secretsScript(strings.Fields(step.args)...))) {
 			maps.Copy(now, secret.Data)
+			now["type"], _ = secret.raw["type"].(string)
 		}
 		changed := slices.DeleteFunc(slices.Sorted(maps.Keys(now)), func(key string) bool { return now[key] == before[key] })
 		if got := strings.Join(changed, " "); got != step.changed || len(now) < len(before) {
 			t.Errorf("secrets.sh %s: %d entries, changed %q, want %q", step.args, len(now), got, step.changed)
 		}
 		before = now
+	}
+	for name, secret := range parse(t, mustOutput(t, newKubelet(t).secretsScript("flotilla", "1"))) {
+		if kind := secret.raw["type"]; kind == nil || kind == before["type"] {
+			t.Errorf("%s of a new CA has the type %v, so it can overwrite that of a running cluster", name, kind)
+		}
+	}
+	must(t, os.Remove(k.secrets+"/secret-type"))
+	if strings.Contains(mustOutput(t, k.secretsScript("flotilla", "2")), "\ntype:") {
+		t.Error("the Secrets of a directory from an earlier version change their immutable type")
 	}
 	if id := read(t, k.secrets+"/pods/flotilla-1"); id != "flotilla-1-2\n" {
 		t.Errorf("the replaced pod has the node ID %q", id)

@@ -73,8 +73,8 @@ func leafSchema(all []leaf, l leaf, indent string) string {
 		if l.tag.Get("unset") == "true" {
 			words = append(words, "")
 		}
-		// Unlike an enum, a pattern admits an unquoted number such as 1.3.
-		return fmt.Sprintf(`"pattern": "^(%s)$"`, strings.Join(words, "|"))
+		// Unlike an enum, a pattern admits an unquoted number such as 1.3. Helm reads an unquoted off as false.
+		return fmt.Sprintf(`"type": ["string", "number"], "pattern": "^(%s)$"`, strings.Join(words, "|"))
 	}
-	return ""
+	return `"$ref": "#/definitions/notNull"`
 }

@@ -11,11 +11,11 @@ bootstrap: true
 # Keeps an upgrade reversible until `flotilla cluster finalize`: see docs/upgrade.md.
 holdFeatureLevel: false
 
-# Recovery from a lost quorum: see docs/kubernetes-recovery.md.
+# Only for `helm template`, to render the Job that recovers from a lost quorum: see docs/kubernetes-recovery.md.
 recovery:
-  # The numbers of all pods whose volumes survive. Setting this STOPS ALL NODES and runs the Job NAME-plan.
+  # The numbers of all pods whose volumes survive. Renders the Job NAME-plan, and a StatefulSet WITHOUT PODS.
   survivors: []
-  # Runs the Job NAME-recover instead, which removes all other nodes for good.
+  # Renders the Job NAME-recover instead, which removes all other nodes for good.
   confirm: false
 
 # Replaces the generated name: RELEASE-flotilla, or RELEASE if that contains "flotilla". Set it before you install.
@@ -46,6 +46,7 @@ mqtt:
   # MQTT and WebSocket without TLS on port 1883.
   plaintext: true
   # A Secret with tls.crt and tls.key. It enables MQTT and WebSocket over TLS on port 8883.
+  # `kubectl create secret tls` and cert-manager create such Secrets.
   tlsSecret: ""
   # Keeps new connections away, as a restore requires. The Services keep their addresses, but select no pod.
   suspended: false
@@ -72,7 +73,7 @@ mqtt:
     loadBalancerSourceRanges: []
 
 admin:
-  # A Secret with tls.crt and tls.key. It switches port 8080 to HTTPS.
+  # A Secret with tls.crt and tls.key. It switches port 8080 to HTTPS. Without it, the nodes log a warning.
   tlsSecret: ""
 
 # What the scheduled backups in config.backup need.
@@ -132,7 +133,8 @@ priorityClassName: ""
 podLabels: {}
 podAnnotations: {}
 serviceAccountAnnotations: {}
-# On OpenShift, set runAsUser, runAsGroup and fsGroup to null.
+# On OpenShift, set runAsUser, runAsGroup and fsGroup to null. For a subchart, pass them with -f, because Helm can
+# ignore a null in the values.yaml of the parent.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532

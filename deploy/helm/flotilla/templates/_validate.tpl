@@ -10,6 +10,9 @@
 {{- if and ($v.recovery).confirm (not $v.recovery.survivors) -}}
   {{- fail "recovery.confirm needs recovery.survivors" -}}
 {{- end -}}
+{{- if and ($v.recovery).survivors .Release.IsUpgrade -}}
+  {{- fail "recovery.survivors is only for helm template, because helm rollback would repeat the recovery: see docs/kubernetes-recovery.md" -}}
+{{- end -}}
 {{- if and .Chart.IsRoot (eq (toString $v.enabled) "false") -}}
   {{- fail "enabled: false works only as the condition of a parent chart" -}}
 {{- end -}}
@@ -62,6 +65,14 @@
   {{- end -}}
   {{- if and (eq ($s3.credentials | default "static") "static") (not $v.backup.s3Secret) (not $s3.access_key_id_file) -}}
     {{- fail "set backup.s3Secret, or config.backup.s3.credentials" -}}
+  {{- end -}}
+{{- end -}}
+{{- with dig "backup" "encryption" dict $v.config -}}
+  {{- if and .recipient (not (hasPrefix "age1" (toString .recipient))) -}}
+    {{- fail "config.backup.encryption.recipient must be a public key (age1...), which age-keygen -y prints" -}}
+  {{- end -}}
+  {{- if and .recipients_file (not (hasPrefix "/" (toString .recipients_file))) -}}
+    {{- fail "config.backup.encryption.recipients_file must be an absolute path in the pod: see extraVolumeMounts" -}}
   {{- end -}}
 {{- end -}}
 {{- $credentials := dig "backup" "s3" "credentials" "static" $v.config -}}

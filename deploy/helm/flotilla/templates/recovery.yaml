@@ -9,7 +9,9 @@ spec:
   backoffLimit: 0
   template:
     metadata:
-      labels: {{ toJson $v.podLabels }}
+      # The Job would never finish beside the sidecar of a service mesh.
+      labels: {{ merge (dict "sidecar.istio.io/inject" "false") $v.podLabels | toJson }}
+      annotations: {{ merge (dict "linkerd.io/inject" "disabled") $v.podAnnotations | toJson }}
     spec:
       restartPolicy: Never
       automountServiceAccountToken: false

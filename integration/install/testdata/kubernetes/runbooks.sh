@@ -35,9 +35,22 @@ lose() {
 no_clients() { ! grep -q ' flotilla.flotilla.svc' /etc/hosts; }
 replicas() { sed -i "s/^replicas:.*/replicas: $1/" values.yaml; }
 
-printf 'image: {repository: flotilla, tag: test}\nreplicas: 1\nconfig: {settings: {shards: 2}}\n' >values.yaml
+printf 'image: {repository: flotilla, tag: test}\nreplicas: 1\nconfig:\n  settings: {shards: 2}\n' >values.yaml
 follow INSTALL
+age-keygen -o backup.key
+kubectl create -f - <<END
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: backups}
+spec: {accessModes: [ReadWriteMany], resources: {requests: {storage: 1Gi}}}
+END
+cat >>values.yaml <<END
+  backup: {target: /backups, interval: 15s, keep: 0, encryption: {recipient: $(age-keygen -y backup.key)}}
+backup: {claim: backups}
+END
 kubectl label namespace flotilla pod-security.kubernetes.io/enforce=restricted
+deploy/kubernetes/secrets.sh --dir elsewhere flotilla 1 | kubectl apply -f - &>overwrite.txt || true
+[ "$(grep -c 'field is immutable' overwrite.txt)" = 3 ]
 queue grown
 replicas 3
 follow SCALE_UP
@@ -59,7 +72,11 @@ follow LOST_QUORUM
 check recovered 'flotilla-0 flotilla-1-2 flotilla-2-3'
 
 queue restored
-flotilla cluster backup monday.backup
+# The next scheduled backup may have begun before these messages, so take the one after it.
+backups=volumes/$(kubectl get pvc backups -o 'jsonpath={.spec.volumeName}')
+touch queued
+second_backup() { find "$backups" -name 'scheduled-*.age' -newer queued | sort | sed -n 2p | grep .; }
+cp "$(retry second_backup)" monday.backup.age
 RESTORE=${RESTORE/flotilla cluster restore/no_clients; flotilla cluster restore}
 follow RESTORE
 forward flotilla-0 8080
