@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/setting"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -16,7 +18,10 @@ import (
 // supports the level, because a node that is down may have been rolled back. A repeated call changes nothing.
 func (ad *Admin) FinalizeUpgrade(ctx context.Context, dryRun bool) (view.Finalized, error) {
 	if err := ad.groups.Barrier(ctx); err != nil {
-		return view.Finalized{}, fmt.Errorf("%w: %w", local.ErrNoLeader, err)
+		if !errors.Is(err, local.ErrNoLeader) {
+			err = fmt.Errorf("%w: %w", local.ErrNoLeader, err)
+		}
+		return view.Finalized{}, err
 	}
 	status := ad.health.Status(ctx)
 	out := view.Finalized{From: status.FeatureLevel, To: local.KnownFeatureLevel}
@@ -27,11 +32,14 @@ func (ad *Admin) FinalizeUpgrade(ctx context.Context, dryRun bool) (view.Finaliz
 		return view.Finalized{}, view.Refuse(view.CodeConflict, "cannot finalize the upgrade, because %s: "+
 			"start every node with the new version, or remove it", strings.Join(problems, ", and "))
 	}
-	if dryRun || out.From == out.To {
+	if dryRun {
 		return out, nil
 	}
-	raise := command.AppendRaiseLevel(nil, &command.RaiseLevel{Level: local.KnownFeatureLevel})
-	if _, err := ad.control.CommitRoster(ctx, raise); err != nil {
+	cmd := command.AppendRaiseLevel(nil, &command.RaiseLevel{Level: local.KnownFeatureLevel})
+	if out.From == out.To { // a later version has left the hold, and was rolled back
+		cmd = command.AppendSet(nil, &command.Set{Setting: setting.NoHold()})
+	}
+	if _, err := ad.control.CommitRoster(ctx, cmd); err != nil {
 		return view.Finalized{}, err
 	}
 	ad.Log.Info("upgrade finalized", zap.Int("feature_level", out.To))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -46,6 +47,10 @@ func (c *Control) answerJoiner(h *form.Hello) form.Hello {
 			return reply
 		}
 		rec.FeatureLevel = e.FeatureLevel
+	} else if level := c.groups.View().FeatureLevel; level >= local.FeatureFinalize && h.FeatureLevel < level {
+		reply.Refused = fmt.Sprintf("the cluster uses feature level %d, which this version does not support: "+
+			"start this node with the release that the other nodes run", level)
+		return reply
 	}
 	req := memberRequest{Do: memberAdmit, Admit: &rec}
 	if h.Token != "" {
@@ -124,7 +129,7 @@ func (c *Control) admit(ctx context.Context, l *leader, req memberRequest) error
 		if rec := c.groups.View().Nodes[id]; rec != nil && rec.State == command.NodeRemoved {
 			return view.Refuse(view.CodeConflict, "node %s was removed from this cluster and its ID cannot be reused: start with an empty directory and a different --node-id", id)
 		}
-		return view.Refuse(view.CodeConflict, "the ID %s belongs to a member of this cluster: if its disk was lost, remove it (flotilla node remove %s) and start with a different --node-id", id, id)
+		return view.Refuse(view.CodeConflict, "the ID %s belongs to a member of this cluster: if its disk was lost, remove it (flotilla node remove %s), move this data directory aside, and start with a different --node-id", id, id)
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"go.uber.org/zap"
+
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/setting"
@@ -36,24 +38,37 @@ func (c *Control) levelToRegister(ctx context.Context, supported uint32) (uint32
 			"take a backup and upgrade without the hold", local.ErrConfig, oldestRollbackLevel, v.FeatureLevel)
 		c.Fail(err)
 		return 0, err
+	case c.Cfg.Ephemeral && !anotherNodeHolds(v, c.NodeID): // the level would rise when the gateways restart
+		err := fmt.Errorf("%w: only ephemeral gateways keep the cluster at feature level %d: "+
+			"restart a permanent node with hold_feature_level first", local.ErrConfig, v.FeatureLevel)
+		c.Fail(err)
+		return 0, err
 	}
 	// An older leader rejects a settings request for a key that it does not know, but commits an encoded command.
 	_, err := c.CommitRoster(ctx, command.AppendSet(nil, &command.Set{Setting: setting.Hold(v)}))
+	if err == nil {
+		c.Log.Info("holding the feature level until the upgrade is finalized", zap.Uint32("feature_level", v.FeatureLevel))
+	}
 	return v.FeatureLevel, err
 }
 
 // guardHold refuses a removal that would raise a held level. That is possible only if all other nodes were
 // upgraded before the hold began.
 func guardHold(v *state.ControlView, id string) error {
-	if !setting.Held(v) {
+	if !setting.Held(v) || anotherNodeHolds(v, id) {
 		return nil
-	}
-	for _, n := range v.Nodes {
-		stays := n.ID != id && n.State != command.NodeRemoved && n.State != command.NodeRemoving && !command.Ephemeral(n.ID)
-		if stays && n.FeatureLevel <= v.FeatureLevel {
-			return nil
-		}
 	}
 	return view.Refuse(view.CodeConflict, "only node %s holds the cluster at feature level %d: restart or add "+
 		"another node first, or run flotilla cluster finalize", id, v.FeatureLevel)
+}
+
+// anotherNodeHolds reports whether a permanent node other than id keeps the level from rising.
+func anotherNodeHolds(v *state.ControlView, id string) bool {
+	for _, n := range v.Nodes {
+		stays := n.ID != id && n.State != command.NodeRemoved && n.State != command.NodeRemoving && !command.Ephemeral(n.ID)
+		if stays && n.FeatureLevel <= v.FeatureLevel {
+			return true
+		}
+	}
+	return false
 }

@@ -44,6 +44,9 @@ type Hello struct {
 	Token    string `json:"token,omitempty"`
 	Admitted bool   `json:"admitted,omitempty"`
 	Refused  string `json:"refused,omitempty"`
+	// FeatureLevel is the highest level that a joining node supports, or 0 below local.FeatureFinalize. An answer
+	// must not have it, because an older release could not verify the proof.
+	FeatureLevel uint32 `json:"feature_level,omitempty"`
 	// Ephemeral is the request of an ephemeral gateway. Besides the answers to Joining, it can get Wait, the
 	// reason why it must ask again later, or Forgotten.
 	Ephemeral *Ephemeral `json:"ephemeral,omitempty"`
@@ -235,7 +238,7 @@ func (f *Formation) refuseFormed(seen map[string]Hello) error {
 	for _, id := range slices.Sorted(maps.Keys(seen)) {
 		p := seen[id]
 		if p.Formed && p.Agreed != nil && p.Agreed.has(f.Identity.NodeID) {
-			return fmt.Errorf("%w: node %s is an initial member of cluster %s, but this data directory is empty: check --data-dir and that the volume is mounted. If its disk was lost, start it with a different --node-id", local.ErrIdentity, f.Identity.NodeID, p.Agreed.ClusterID)
+			return fmt.Errorf("%w: node %s is an initial member of cluster %s, but this data directory is empty: check --data-dir and that the volume is mounted. If its disk was lost, move this directory aside and start it with a different --node-id, or with a certificate for a different ID", local.ErrIdentity, f.Identity.NodeID, p.Agreed.ClusterID)
 		}
 	}
 	return nil

@@ -243,6 +243,7 @@ func TestIdentityRefusals_I25(t *testing.T) {
 		{"data without identity", "log", "x", ""},
 		{"damaged", "node.json", "{", ""},
 		{"newer format", "node.json", `{"format":99,"node_id":"a","slots":4096}`, ""},
+		{"newer feature level", "node.json", `{"format":1,"node_id":"a","slots":4096,"feature_level":999}`, ""},
 		{"other slot count", "node.json", `{"format":1,"node_id":"a","slots":1024}`, ""},
 		{"other node", "node.json", `{"format":1,"node_id":"a","slots":4096}`, "b"},
 	} {

@@ -21,6 +21,10 @@ import (
 // directory. A program refuses a newer version than its own.
 const identityFormat = 1
 
+// FormatFinalized replaces identityFormat when an upgrade is finalized. The layout is the same. It stops a release
+// that ignores Identity.FeatureLevel, which would report the command that ended the hold as damaged storage.
+const FormatFinalized = 2
+
 // Identity is node.json: it says to which node a data directory belongs. It is the first file that a node
 // writes and the first that it reads (guard G6). A directory without it is empty, and has no vote to cast.
 type Identity struct {
@@ -44,6 +48,8 @@ type Identity struct {
 	Settings map[string]string `json:"settings,omitempty"`
 	// Groups is the highest Raft group that a split has added, or 0. Shards does not count those.
 	Groups uint32 `json:"groups,omitempty"`
+	// FeatureLevel is the highest level that this node has seen its cluster use. Older releases drop it.
+	FeatureLevel uint32 `json:"feature_level,omitempty"`
 }
 
 // Agreement is the list of members that form a cluster, and its id.
@@ -113,8 +119,10 @@ func Load(dir, wantID string) (*Identity, error) {
 		return nil, fmt.Errorf("%w: %s is damaged (%w): a node must not vote without a known identity; restore the file, or replace the node while the others have a quorum", local.ErrIdentity, IdentityPath(dir), err)
 	}
 	switch {
-	case id.Format > identityFormat:
-		return nil, fmt.Errorf("%w: %s has format %d, but this version supports %d: use a newer version", local.ErrIdentity, dir, id.Format, identityFormat)
+	case id.Format > FormatFinalized:
+		return nil, fmt.Errorf("%w: %s has format %d, but this version supports %d: use a newer version", local.ErrIdentity, dir, id.Format, FormatFinalized)
+	case id.FeatureLevel > local.KnownFeatureLevel:
+		return nil, fmt.Errorf("%w: %s uses feature level %d, but this version supports only %d: use a newer version", local.ErrIdentity, dir, id.FeatureLevel, local.KnownFeatureLevel)
 	case id.Slots != router.Slots:
 		return nil, fmt.Errorf("%w: %s was created with %d slots, but this version uses %d", local.ErrIdentity, dir, id.Slots, router.Slots)
 	case wantID != "" && wantID != id.NodeID:

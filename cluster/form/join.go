@@ -52,7 +52,7 @@ func (f *Formation) join(ctx context.Context, h *HelloServer) error {
 // joinAt asks one member to let this node in. It reports whether the member did.
 func (f *Formation) joinAt(ctx context.Context, addr string) (bool, error) {
 	say := f.Hello()
-	say.Joining, say.Token = true, f.Cfg.JoinToken
+	say.Joining, say.Token, say.FeatureLevel = true, f.Cfg.JoinToken, local.KnownFeatureLevel
 	if f.Cfg.Ephemeral {
 		say.Joining, say.Ephemeral = false, &Ephemeral{FeatureLevel: local.KnownFeatureLevel}
 	}

@@ -130,7 +130,6 @@ func (gw *Gateway) Register(q *wire.Questions) {
 // Follow closes the forward lanes to processes that are gone, and wakes the sessions whose shards have no
 // local replica. It is called on every change of the control group, and every second.
 func (gw *Gateway) Follow(v *state.ControlView) {
-	gw.Journal.OmitTallies(v.FeatureLevel != 0 && v.FeatureLevel < local.FeatureGuarantees) // 0 during a bootstrap
 	if v.FeatureLevel >= local.FeatureRoutingLease && gw.legacy.Load() {
 		gw.demand.renewNow() // failover is slow until the long routing lease is replaced
 	}

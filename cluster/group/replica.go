@@ -35,6 +35,8 @@ func (gs *Set) ReopenShards() error {
 	if gs.ident.Shards == 0 {
 		return nil
 	}
+	gs.rememberLevel(gs.View())
+	gs.fitJournal()
 	v := &state.ControlView{Shards: gs.ident.Shards, Settings: gs.ident.Settings}
 	var ids []uint32
 	for _, id := range gs.host.Groups() {
@@ -98,6 +100,7 @@ func (gs *Set) rememberShards(v *state.ControlView) error {
 
 // OpenShards opens the replicas that the control group has placed here.
 func (gs *Set) OpenShards(v *state.ControlView) {
+	gs.rememberLevel(v)
 	if err := gs.rememberShards(v); err != nil {
 		gs.Fail(err)
 		return

@@ -109,5 +109,7 @@ const (
 	// message. An older replica would apply the same commands differently.
 	FeatureGuarantees = 14
 
-	// From level 15 on, the control log may contain the command that ends a hold (command.RaiseLevel).
+	// FeatureFinalize lets the control log contain the command that ends a hold (command.RaiseLevel). From this
+	// level on, every joining node states the level that it supports.
+	FeatureFinalize = 15
 )

@@ -83,6 +83,7 @@ func (r *Recovery) compose() error {
 	if _, ok := r.view.Running(); ok {
 		p.Settled.Operations = 1
 	}
+	hold := r.holdCommands()
 	unknown, incarnation := r.composeShards()
 	p.Removed = append(p.Removed, unknown...)
 	p.Removed, p.Warnings = notNil(p.Removed), notNil(p.Warnings)
@@ -93,7 +94,7 @@ func (r *Recovery) compose() error {
 		}
 		g.mach = nil // it may be large
 	}
-	return r.composeControl(survivors, unknown, incarnation)
+	return r.composeControl(hold, survivors, unknown, incarnation)
 }
 
 // composeShards makes the shards' entries, of what all of them know of each other. It returns nodes that the
@@ -145,8 +146,8 @@ func (r *Recovery) composeShards() (unknown []string, incarnation uint64) {
 	return unknown, incarnation
 }
 
-func (r *Recovery) composeControl(survivors, unknown []string, incarnation uint64) error {
-	cmds := command.AppendRecoverControl(nil, &command.RecoverControl{
+func (r *Recovery) composeControl(hold [][]byte, survivors, unknown []string, incarnation uint64) error {
+	cmds := command.AppendRecoverControl(slices.Concat(hold...), &command.RecoverControl{
 		Survivors: survivors, Removed: unknown, Incarnation: incarnation, Reason: "aborted by flotilla cluster recover",
 	})
 	remap := r.remapCommands()
@@ -164,7 +165,7 @@ func (r *Recovery) composeControl(survivors, unknown []string, incarnation uint6
 	if err != nil {
 		return fmt.Errorf("the control group cannot be recovered: %w", err)
 	}
-	rs, err := command.DecodeResults(results[0].Results, 1+len(remap)+len(r.shards))
+	rs, err := command.DecodeResults(results[0].Results, len(hold)+1+len(remap)+len(r.shards))
 	if err != nil {
 		return err
 	}

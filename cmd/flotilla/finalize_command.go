@@ -27,6 +27,10 @@ func finalize(ctx context.Context, ad *admin) error {
 	line := "would raise " + change
 	if levels.From == levels.To {
 		line = fmt.Sprintf("the cluster already has feature level %d", levels.To)
+		// After a rollback to this version, the cluster still has a hold, which this call ends.
+		if _, err := ad.api.FinalizeUpgrade(ctx, ad.c.Bool("dry-run")); err != nil {
+			return err
+		}
 	} else if !ad.c.Bool("dry-run") {
 		if err := ad.insist("Raise " + change + "? You cannot return to the old version afterwards."); err != nil {
 			return err

@@ -219,7 +219,7 @@ func (f *fortress) tokens(t *testing.T) {
 		defer raw.Close()
 		conn := tls.Client(raw, as(issued(t, f.authority, node)))
 		_ = conn.SetDeadline(time.Now().Add(harness.Standstill))
-		hello, _ := json.Marshal(map[string]any{"self": map[string]any{"id": claim, "addr": "127.0.0.1:1", "roles": []string{"gateway"}}, "joining": true, "token": secret})
+		hello, _ := json.Marshal(map[string]any{"self": map[string]any{"id": claim, "addr": "127.0.0.1:1", "roles": []string{"gateway"}}, "joining": true, "feature_level": 999, "token": secret})
 		if _, err := conn.Write(append(preambleOf(kindJoin, 0, "", node, ""), append(hello, '\n')...)); err != nil {
 			t.Fatal(err)
 		}

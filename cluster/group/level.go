@@ -1,0 +1,29 @@
+package group
+
+import (
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/form"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+// rememberLevel copies a new feature level to node.json. After a crash, the shards open and elect leaders before
+// the control group has replayed its log.
+func (gs *Set) rememberLevel(v *state.ControlView) {
+	if v.FeatureLevel <= gs.ident.FeatureLevel {
+		return
+	}
+	gs.ident.FeatureLevel = v.FeatureLevel
+	gs.fitJournal()
+	if setting.WasHeld(v) && v.FeatureLevel >= local.FeatureFinalize {
+		gs.ident.Format = form.FormatFinalized
+	}
+	if err := gs.ident.Save(gs.Cfg.DataDir); err != nil {
+		gs.Log.Warn("could not save the feature level, it will be read from the control group after a restart", zap.Error(err))
+	}
+}
+
+// fitJournal keeps the journal readable for the versions to which this node can still be rolled back.
+func (gs *Set) fitJournal() { gs.Journal.OmitTallies(gs.ident.FeatureLevel < local.FeatureGuarantees) }
