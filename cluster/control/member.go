@@ -107,11 +107,7 @@ func (c *Control) judge(ctx context.Context, req memberRequest) (memberReply, er
 	case memberToken:
 		return c.makeToken(ctx, l, req)
 	case memberRevoke:
-		code, err := l.commit(ctx, command.AppendDropToken(nil, &command.DropToken{ID: req.ID}))
-		if err == nil && code == command.NoMatch {
-			err = view.Refuse(view.CodeNotFound, "there is no join token %s", req.ID)
-		}
-		return memberReply{}, err
+		return memberReply{}, c.dropToken(ctx, l, req.ID)
 	case memberDrain, memberDrained, memberUndrain, memberRemove, memberRebalance, memberCancel:
 		return c.changeMember(ctx, l, req)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/form"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -73,7 +74,7 @@ func (c *Control) makeToken(ctx context.Context, l *leader, req memberRequest) (
 	if req.TTL > 0 {
 		t.ExpiresAt = c.Now() + req.TTL.Milliseconds()
 	}
-	code, err := l.commit(ctx, command.AppendPutToken(nil, &command.PutToken{Token: t}))
+	code, err := l.commit(ctx, form.MarkSecretStored(command.AppendPutToken(nil, &command.PutToken{Token: t})))
 	if err != nil {
 		return memberReply{}, err
 	}
@@ -82,6 +83,18 @@ func (c *Control) makeToken(ctx context.Context, l *leader, req memberRequest) (
 	}
 	st := tokenStatus(&t)
 	return memberReply{Token: &st}, nil
+}
+
+func (c *Control) dropToken(ctx context.Context, l *leader, id string) error {
+	cmd := command.AppendDropToken(nil, &command.DropToken{ID: id})
+	if c.groups.View().Tokens[id] != nil { // an older version may have created it
+		cmd = form.MarkSecretStored(cmd)
+	}
+	code, err := l.commit(ctx, cmd)
+	if err == nil && code == command.NoMatch {
+		err = view.Refuse(view.CodeNotFound, "there is no join token %s", id)
+	}
+	return err
 }
 
 func tokenStatus(t *command.JoinToken) view.JoinToken {

@@ -91,15 +91,20 @@ func isOwn(c *local.Config, addr string) bool {
 // keySecretStored is the internal setting that keeps a revoked secret from being stored again.
 const keySecretStored = "formed.join_stored"
 
-// SecretStored reports whether a cluster with these settings has applied the commands of AppendSecret.
+// SecretStored reports whether a cluster with these settings has applied the command of MarkSecretStored.
 func SecretStored(settings map[string]string) bool { return settings[keySecretStored] != "" }
+
+// MarkSecretStored adds the command after which the cluster takes no join token from a node's configuration.
+func MarkSecretStored(dst []byte) []byte {
+	return command.AppendSet(dst, &command.Set{Setting: command.Setting{Key: keySecretStored, Value: "true"}})
+}
 
 // AppendSecret adds the commands that keep the founders' secret as a join token.
 func AppendSecret(c *local.Config, dst []byte) []byte {
 	if c.JoinToken == "" {
 		return dst
 	}
-	dst = command.AppendSet(dst, &command.Set{Setting: command.Setting{Key: keySecretStored, Value: "true"}})
+	dst = MarkSecretStored(dst)
 	sum := sha256.Sum256([]byte(c.JoinToken))
 	return command.AppendPutToken(dst, &command.PutToken{Token: command.JoinToken{ID: tokenID(sum[:]), Hash: sum[:], Uses: foundersUses}})
 }
