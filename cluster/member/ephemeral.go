@@ -33,14 +33,14 @@ func (me *Self) askIfForgotten() {
 				addrs = append(addrs, rec.ClusterAddr)
 			}
 		}
+		rebuilt, ownResponds := "", false
 		for _, addr := range form.Distinct(addrs) {
 			peer, err := form.HelloDialer(me.DialHello).Say(me.Ctx, addr, say)
 			if me.endIfRemoved(err) {
 				return
 			}
 			if errors.Is(err, errOtherBootstrap) {
-				me.Fail(fmt.Errorf("%w: the cluster at %s was bootstrapped again: restart the gateway, and it joins with a new ID", local.ErrForgotten, addr))
-				return
+				rebuilt = addr
 			}
 			if err != nil || peer.Agreed.Cluster() != me.ClusterID() {
 				continue
@@ -49,9 +49,14 @@ func (me *Self) askIfForgotten() {
 				me.Fail(fmt.Errorf("%w, according to node %s: restart it, and it joins with a new ID", local.ErrForgotten, peer.Self.ID))
 				return
 			}
+			ownResponds = ownResponds || peer.Admitted || !command.Ephemeral(peer.Self.ID)
 			if peer.Admitted {
 				break
 			}
+		}
+		if rebuilt != "" && !ownResponds { // otherwise a restart could take the clients to a stray node
+			me.Fail(fmt.Errorf("%w: the cluster at %s was bootstrapped again: restart the gateway, and it joins with a new ID", local.ErrForgotten, rebuilt))
+			return
 		}
 	}
 }

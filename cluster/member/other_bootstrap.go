@@ -31,6 +31,15 @@ var (
 	errNoBootstrapID  = fmt.Errorf("%w: an initial member does not know its bootstrap ID yet", transport.ErrNotFormed)
 )
 
+// otherBootstrapError is errOtherBootstrap from a permanent node.
+type otherBootstrapError struct{ peer transport.PeerInfo }
+
+// Error implements error.
+func (*otherBootstrapError) Error() string { return errOtherBootstrap.Error() }
+
+// Unwrap returns the sentinel.
+func (*otherBootstrapError) Unwrap() error { return errOtherBootstrap }
+
 // bootstraps is what a node knows of its own bootstrap and of others with the same cluster ID.
 type bootstraps struct {
 	mu sync.Mutex
@@ -110,7 +119,7 @@ func (me *Self) checkBootstrap(p transport.PeerInfo, dialled bool) error {
 	if me.bootstraps.note(p.NodeID, reason) {
 		me.Log.Error(reason, zap.String("event", "guard.refused"), zap.String("reason", "other_bootstrap"), zap.String("peer", p.NodeID))
 	}
-	return errOtherBootstrap
+	return &otherBootstrapError{peer: p}
 }
 
 // learn protects an initial member until the first log entry tells it the bootstrap ID. It takes the ID from

@@ -1,6 +1,8 @@
 package member_test
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -23,7 +25,11 @@ func oneAuthority(t *testing.T) func(*cluster.Config) {
 	}
 	return func(cfg *cluster.Config) {
 		dir := t.TempDir()
-		issued, err := a.Issue(cfg.NodeID, ca.NodeLife)
+		name := cfg.NodeID
+		if cfg.Ephemeral {
+			name = transport.PoolIdentity(name)
+		}
+		issued, err := a.Issue(name, ca.NodeLife)
 		if err == nil {
 			err = a.SaveNode(dir, issued, false)
 		}
@@ -50,15 +56,9 @@ func waitConflict(t *testing.T, n *cluster.Node, peer string) {
 }
 
 func TestClustersWithDifferentMembersReportEachOther(t *testing.T) {
-	certify := oneAuthority(t)
-	one, two := clustertest.MemberConfig(t, "a"), clustertest.MemberConfig(t, "b")
-	certify(&one)
-	certify(&two)
-	a, b := clustertest.Start(t, one), clustertest.Start(t, two)
-	defer a.Kill()
-	clustertest.WaitReady(t, a, b)
+	a, b, two := twoBootstraps(t)
 	clustertest.Stop(t, b)
-	two.Join, two.BootstrapExpect = []string{one.ClusterAddr, two.ClusterAddr}, 2
+	two.Join, two.BootstrapExpect = []string{a.Addrs().Cluster, two.ClusterAddr}, 2
 	b = clustertest.Start(t, two)
 	defer b.Kill()
 	waitConflict(t, a, "b")
@@ -141,4 +141,104 @@ func TestSingleNodeStoresItsJoinTokenOnce(t *testing.T) {
 		}
 		clustertest.WaitPlaced(t, n, 3)
 	}
+}
+
+func TestRevokedTokenInTheConfigurationStaysRevoked(t *testing.T) {
+	cfg := clustertest.MemberConfig(t, "a")
+	n := clustertest.Start(t, cfg)
+	clustertest.WaitReady(t, n)
+	token, err := n.CreateToken(t.Context(), 1, time.Hour)
+	if err == nil {
+		err = n.RevokeToken(t.Context(), token.ID)
+	}
+	clustertest.Stop(t, n)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg.JoinToken = token.Token
+	n, _ = clustertest.StartCounted(t, cfg)
+	time.Sleep(time.Second) // several rounds of the control leader
+	if got := n.Tokens(); len(got) > 0 {
+		t.Errorf("the revoked token is back: %+v", got)
+	}
+}
+
+// twoBootstraps starts two single nodes with the same cluster ID, and returns the configuration of the second.
+func twoBootstraps(t *testing.T) (a, b *cluster.Node, cfg cluster.Config) {
+	certify := oneAuthority(t)
+	one, two := clustertest.MemberConfig(t, "a"), clustertest.MemberConfig(t, "b")
+	certify(&one)
+	certify(&two)
+	a, _ = clustertest.StartCounted(t, one)
+	b, _ = clustertest.StartCounted(t, two)
+	return a, b, two
+}
+
+func TestSingleNodeThatJoinsAnotherBootstrapExits(t *testing.T) {
+	a, b, cfg := twoBootstraps(t)
+	clustertest.Stop(t, b)
+	cfg.Join = []string{a.Addrs().Cluster}
+	cfg.Fatal = func(error) {}
+	b = clustertest.Start(t, cfg)
+	defer b.Kill()
+	waitFailure(t, b, cluster.ErrIdentity)
+}
+
+func waitFailure(t *testing.T, n *cluster.Node, want error) {
+	t.Helper()
+	clustertest.WaitFor(t, 30*time.Second, n.ID()+" to exit", func() string {
+		if err := n.Failure(); !errors.Is(err, want) {
+			return fmt.Sprint("its error is ", err)
+		}
+		return ""
+	})
+}
+
+func TestGatewayLeavesOnlyAClusterThatIsGone(t *testing.T) {
+	t.Parallel()
+	certify := oneAuthority(t)
+	nodes, cfgs := clustertest.Form(t, 2, certify)
+	cfg := clustertest.MemberConfig(t, "edge", nodes...)
+	cfg.Roles, cfg.Ephemeral = []string{cluster.RoleGateway}, true
+	cfg.Fatal = func(error) {}
+	certify(&cfg)
+	gateway := clustertest.Start(t, cfg)
+	defer gateway.Kill()
+	clustertest.WaitReady(t, gateway)
+
+	nodes[0].Kill()
+	defer nodes[1].Kill()
+	stray := cfgs[0]
+	stray.DataDir, stray.Join, stray.BootstrapExpect = t.TempDir(), nil, 0
+	clustertest.StartCounted(t, stray)
+	clustertest.WaitFor(t, time.Minute, "the gateway to lose its lease", func() string {
+		if gateway.Incarnation.Load() != 0 {
+			return "it has one"
+		}
+		return ""
+	})
+	time.Sleep(2 * time.Second) // it checks its membership every second
+	if err := gateway.Failure(); err != nil {
+		t.Fatalf("a stray node has stopped the gateway: %v", err)
+	}
+	nodes[1].Kill()
+	waitFailure(t, gateway, cluster.ErrForgotten)
+}
+
+func TestFirstNodeOfAGrownClusterRestartsWithJoin(t *testing.T) {
+	t.Parallel()
+	cfg := clustertest.MemberConfig(t, "a")
+	cfg.Settings.Shards = 1
+	a, _ := clustertest.StartCounted(t, cfg)
+	clustertest.Stop(t, a) // the stored state now has one member
+	a, _ = clustertest.StartCounted(t, cfg)
+	b, _ := clustertest.StartCounted(t, clustertest.MemberConfig(t, "b", a))
+	defer b.Kill()
+	c, _ := clustertest.StartCounted(t, clustertest.MemberConfig(t, "c", a))
+	defer c.Kill()
+	clustertest.WaitPlaced(t, a, 3)
+	a.Kill()
+	cfg.Join = []string{b.Addrs().Cluster}
+	a, _ = clustertest.StartCounted(t, cfg)
+	a.Kill()
 }

@@ -2,6 +2,7 @@ package member
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -29,6 +30,9 @@ func (me *Self) RefuseOtherCluster() error {
 	if me.ident.Joined || len(me.Cfg.Join) == 0 || me.Cfg.BootstrapExpect > 0 {
 		return nil
 	}
+	if len(me.groups.Group(0).Members()) > 1 { // after a crash, only the log may have the nodes that joined
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(me.Ctx, askOthersFor)
 	defer cancel()
 	alone := false
@@ -36,6 +40,12 @@ func (me *Self) RefuseOtherCluster() error {
 		conn, info, err := me.Port.DialPeer(ctx, addr, transport.KindJoin)
 		if err == nil {
 			_ = conn.Close() // the handshake has told which node is there
+		}
+		var other *otherBootstrapError
+		if errors.As(err, &other) {
+			info, err = other.peer, nil
+		} else if info.ClusterID == v.ClusterID && info.BootstrapID != "" {
+			continue // it belongs to this bootstrap, so it was admitted just before the crash
 		}
 		if info.NodeID == me.NodeID {
 			continue

@@ -119,6 +119,11 @@ func waitsForFounders(self string, expect int, heard map[string]answered) string
 	case len(here) < expect:
 		text += fmt.Sprintf("; %d missing, and --join lists no other address: list all initial members on every node", expect-len(here))
 	}
+	for _, addr := range slices.Sorted(maps.Keys(heard)) {
+		if a := heard[addr]; a.cluster != "" {
+			return text + "; " + a.node + " is already in a cluster, which admits new nodes only while it has a quorum"
+		}
+	}
 	if !listed && len(here) >= expect {
 		text += "; their member list omits this node: its address must be in --join on every node"
 	}

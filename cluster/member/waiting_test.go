@@ -39,6 +39,10 @@ func TestWaitingNamesWhoIsMissing(t *testing.T) {
 			[]string{"2 of 2", "its address must be in --join on every node"},
 		},
 		{
+			"a survivor without a quorum", func(me *Self) { me.Cfg.BootstrapExpect = 2 }, map[string]transport.PeerInfo{"b:1": node("n2", "c1")},
+			[]string{"n2 is already in a cluster"},
+		},
+		{
 			"only itself", func(*Self) {}, map[string]transport.PeerInfo{"a:1": node("n1", "")},
 			[]string{"no cluster member has admitted this node yet: a:1 (this node itself)"},
 		},
