@@ -128,7 +128,7 @@ func (a *app) backup(ctx context.Context, ad *admin) error {
 	if err != nil {
 		return err
 	}
-	if len(keys) == 0 && strings.HasSuffix(name, backupstore.EncryptedSuffix) {
+	if len(keys) == 0 && (own.invalid != nil || strings.HasSuffix(name, backupstore.EncryptedSuffix)) {
 		warn(a.errOut, "%s will not be encrypted: give a public key with --recipient", name)
 	}
 	if name == "-" {

@@ -76,19 +76,18 @@ func (ad *admin) backupDefaults() backupDefaults {
 	return d
 }
 
-// refuseIfMentioned returns an error if the file is unreadable, or invalid with a word that starts with the
-// pattern outside its comment lines. Scripts rely on other invalid files not preventing a backup.
+// refuseIfMentioned returns an error if the file is invalid and has a word that starts with the pattern outside
+// its comment lines. Scripts rely on other invalid files, and unreadable ones, not preventing a backup.
 func (d backupDefaults) refuseIfMentioned(pattern string) error {
 	if d.invalid == nil {
 		return nil
 	}
 	word := regexp.MustCompile(`(?im)^\s*([^#\s].*)?\b(` + pattern + `)`)
-	text, err := textfile.Read(d.file, maxConfigFile)
-	if errors.Is(err, os.ErrNotExist) || err == nil && !word.Match(text) {
-		return nil
+	if text, err := textfile.Read(d.file, maxConfigFile); err == nil && word.Match(text) {
+		return usagef("no backup was written, because %s may ask for encryption: correct the error above, or unset "+
+			"FLOTILLA_CONFIG", d.file)
 	}
-	return usagef("no backup was written, because %s may ask for encryption: correct the error above, or unset "+
-		"FLOTILLA_CONFIG", d.file)
+	return nil
 }
 
 // s3Options completes the flags with a node's backup.s3 section, unless they name another service, to which
