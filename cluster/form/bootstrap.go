@@ -137,6 +137,9 @@ func (f *Formation) Run(ctx context.Context, h *HelloServer) error {
 				return f.join(ctx, h) // there is a cluster: this node is late, or an addition
 			}
 		}
+		if f.findsSurvivor(ctx, seen) {
+			return f.join(ctx, h)
+		}
 		if n := len(seen) + 1; n != lastReport {
 			lastReport = n
 			f.Log.Info("waiting for the initial members to bootstrap the cluster", zap.String("event", "node.joining"), zap.Int("seen", n), zap.Int("expect", f.Cfg.BootstrapExpect), zap.Bool("listed", f.listed))

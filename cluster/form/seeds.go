@@ -37,10 +37,12 @@ type candidates struct {
 }
 
 // Lookup looks up the addresses of every name.
-func (s *Seeds) Lookup(ctx context.Context) candidates {
+func (s *Seeds) Lookup(ctx context.Context) candidates { return s.lookupNames(ctx, s.join) }
+
+func (s *Seeds) lookupNames(ctx context.Context, names []string) candidates {
 	var seen candidates
 	var counted []string
-	for _, name := range s.join {
+	for _, name := range names {
 		found, err := s.find(ctx, name)
 		var dns *net.DNSError
 		if err != nil && !(errors.As(err, &dns) && dns.IsNotFound) { // a name without addresses has no nodes

@@ -40,6 +40,8 @@ type Config struct {
 	JoinToken string
 	// BootstrapExpect is how many empty nodes form a cluster together, 0 for none.
 	BootstrapExpect int
+	// BootstrapGuard lists further cluster addresses. If one is in a cluster, the node joins instead of bootstrapping.
+	BootstrapGuard []string
 	// Roles are "gateway", "store" or both.
 	Roles []string
 	// Ephemeral makes each process a new gateway, which the cluster forgets when it is gone. NodeID then names

@@ -86,6 +86,24 @@ func TestDiskOfAnEarlierBootstrapTakesNoPart(t *testing.T) {
 	}
 }
 
+func TestInitialMembersDoNotBootstrapBesideASurvivor(t *testing.T) {
+	nodes, cfgs := clustertest.Form(t, 3, oneAuthority(t))
+	defer nodes[2].Kill()
+	nodes[0].Kill()
+	nodes[1].Kill()
+	for i, cfg := range cfgs[:2] {
+		cfg.DataDir, cfg.BootstrapExpect = t.TempDir(), 2
+		cfg.Join, cfg.BootstrapGuard = []string{cfgs[0].ClusterAddr, cfgs[1].ClusterAddr}, []string{cfgs[2].ClusterAddr}
+		nodes[i] = clustertest.Start(t, cfg)
+		t.Cleanup(nodes[i].Kill)
+	}
+	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+		if nodes[0].Groups.Group(0) != nil {
+			t.Fatal("the empty nodes have bootstrapped a second cluster")
+		}
+	}
+}
+
 func TestClusterWithoutBootstrapIDGetsOne(t *testing.T) {
 	cfg := clustertest.MemberConfig(t, "a")
 	n := clustertest.Start(t, cfg)

@@ -12,7 +12,8 @@ const keysThatAdmitNobody = `version node_id data_dir advertise_addr join bootst
 	log_format listeners.name listeners.advertise webhooks.events limits. raft. drain. placement. settings.
 	otel.sample_ratio otel.max_spans otel.service_name
 	journal. listeners.quic. listeners.sn.retry listeners.sn.retries listeners.sn.max_datagram listeners.sn.gateway_id
-	backup.interval backup.offset backup.keep backup.timeout backup.s3.region backup.s3.addressing`
+	backup.interval backup.offset backup.keep backup.timeout backup.s3.region backup.s3.addressing
+	bootstrap_guard hold_feature_level`
 
 // securityKeysTestedElsewhere has the keys whose effect needs several nodes or a receiver, by file and test.
 func securityKeysTestedElsewhere() map[string]string {

@@ -83,6 +83,7 @@ spec:
           # Do not set --node-id: a pod that lost its volume needs a new ID. The certificate determines the ID.
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: FLOTILLA_BOOTSTRAP_GUARD, value: "flotilla-peers:7400"}   # no bootstrap beside a pod with data
             # Kubernetes 1.35 and later copy this label from the host. Without it the node has no zone. The space
             # matters then: the node rejects an empty variable, but ignores spaces.
             - {name: POD_ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}

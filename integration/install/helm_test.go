@@ -136,6 +136,7 @@ func TestChartOptions(t *testing.T) {
 	for _, c := range []struct{ set, want string }{
 		{"enabled=true,replicas=1", "join_token_file"},
 		{"replicas=7", `bootstrap_expect: 3\n(?s:.*)join:(\s+- flotilla-[012]\.\S+){3}\s+join_token_file`},
+		{"replicas=5", `FLOTILLA_BOOTSTRAP_GUARD.*flotilla-peers`},
 		{"bootstrap=false", `join:\s+- flotilla-peers`},
 		{"holdFeatureLevel=true", "FLOTILLA_HOLD_FEATURE_LEVEL"},
 		{"recovery.survivors={0,3}", `(?s)replicas: 0.*--dry-run.*data-flotilla-0.*data-flotilla-3`},
@@ -186,7 +187,7 @@ func TestChartKnowsEveryKey(t *testing.T) {
 	must(t, yaml.Unmarshal([]byte(hostCLI(t, "A=").run(t, "config", "dump")), &keys))
 	owned := strings.Fields(`version node_id data_dir mqtt_addr mqtts_addr cluster_addr admin_addr advertise_addr join
 		join_token join_token_file bootstrap_expect role ephemeral zone allow_anonymous insecure_cluster cluster
-		hold_feature_level`)
+		hold_feature_level bootstrap_guard`)
 	for key := range keys {
 		if schema.Properties.Config.Properties[key] == nil && !slices.Contains(owned, key) {
 			t.Errorf("values.schema.json rejects config.%s", key)

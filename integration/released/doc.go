@@ -28,7 +28,7 @@
 // that awaits its PUBREL, a claimed message of a shared subscription, and a cancelled will.
 //
 // testdata/v9 has format 9, which a cluster writes at feature level 15. One node began on 6dec7db, so the control
-// log has a hold of the feature level and the command that ended it.
+// log has a hold of the feature level and the command that ended it, and node.json has format 2.
 //
 // TestRollback checks the other direction: 6dec7db must read all that this version writes during a hold.
 //

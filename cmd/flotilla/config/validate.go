@@ -107,6 +107,14 @@ func (c *Config) checkFormation(bad badFn) {
 	if n > 1 && len(c.Join) == 0 {
 		bad("--bootstrap-expect %d needs --join with the cluster addresses of the initial members", n)
 	}
+	if len(c.BootstrapGuard) > 0 && len(c.Join) == 0 {
+		bad("bootstrap_guard needs --join, without which the node always creates a one-node cluster")
+	}
+	for _, addr := range c.BootstrapGuard {
+		if _, port, err := net.SplitHostPort(addr); err != nil || port == "" {
+			bad("bootstrap_guard %q is not HOST:PORT, for example n4.example.net:7400", addr)
+		}
+	}
 	if c.JoinToken != "" && c.JoinTokenFile != "" {
 		bad("join_token and join_token_file are both set: keep only join_token_file")
 	}

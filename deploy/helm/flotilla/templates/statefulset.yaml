@@ -102,6 +102,10 @@ spec:
             # The space matters on a host without a zone: the node rejects an empty variable, but ignores spaces.
             - {name: FLOTILLA_ZONE, value: "$(POD_ZONE) "}
             {{- end }}
+            {{- if and (gt (int .Values.replicas) 1) (ne (toString .Values.bootstrap) "false") }}
+            {{- /* A variable, because an older image would reject the key in the file. */}}
+            - {name: FLOTILLA_BOOTSTRAP_GUARD, value: "{{ $name }}-peers.{{ .Release.Namespace }}.svc:7400"}
+            {{- end }}
             {{- if .Values.holdFeatureLevel }}
             - {name: FLOTILLA_HOLD_FEATURE_LEVEL, value: "true"}
             {{- end }}

@@ -86,3 +86,11 @@ queue five
 replicas 5
 follow SCALE_UP
 check five 'flotilla-0 flotilla-1-2 flotilla-2-3 flotilla-3 flotilla-4'
+
+# The initial members must not start an empty cluster beside the added pods, even if they may bootstrap.
+helm upgrade flotilla deploy/helm/flotilla -f values.yaml --set bootstrap=true
+kubectl rollout status statefulset flotilla --timeout 10m
+lose flotilla-0 flotilla-1 flotilla-2
+guarded() { kubectl logs flotilla-0 | grep 'not bootstrapping'; }
+retry guarded
+retry no_clients
