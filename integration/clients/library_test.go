@@ -153,12 +153,17 @@ func libWill(t *testing.T, l clientLibrary, pub, sub string, qos byte) {
 	topic := clientName(t, "w")
 	watcher := l.open(t, libDial{url: pub, id: clientName(t, "watch")})
 	watcher.subscribe(t, topic+"/#", 2)
+	// Until the will has reached the late subscriber's node, a new shard leader may still deliver it there live.
+	neighbor := l.open(t, libDial{url: sub, id: clientName(t, "nei")})
+	neighbor.subscribe(t, topic+"/#", 2)
 	l.open(t, libDial{url: sub, id: clientName(t, "pol"), will: &libMessage{topic: topic + "/polite", payload: "no", qos: qos}}).disconnect(t)
 	l.open(t, libDial{url: sub, id: clientName(t, "cra"), will: &libMessage{topic: topic + "/crashed", payload: "gone", qos: qos, retain: true}}).kill()
 	want := libMessage{topic: topic + "/crashed", payload: "gone", qos: qos}
 	if got := libReceive(t, watcher, 1)[0]; got != want {
 		t.Errorf("will: got %+v, want %+v", got, want)
 	}
+	libPayloads(t, neighbor, "gone")
+	neighbor.disconnect(t)
 	late := l.open(t, libDial{url: sub, id: clientName(t, "late")})
 	late.subscribe(t, topic+"/crashed", 2)
 	want.retain = true
