@@ -2,7 +2,7 @@ package local
 
 // KnownFeatureLevel is the highest feature level that this program supports. The cluster uses a level once
 // every node supports it, and never goes back below it. Level 5 is that of the first released program.
-const KnownFeatureLevel = 15
+const KnownFeatureLevel = 16
 
 const (
 	// FeatureRetainedFence: a publish names the epoch of its publisher.
@@ -112,4 +112,9 @@ const (
 	// FeatureFinalize lets the control log contain the command that ends a hold (command.RaiseLevel). From this
 	// level on, every joining node states the level that it supports.
 	FeatureFinalize = 15
+
+	// FeatureBlobFiles lets the databases of a node store large values in blob files, which needs a newer format.
+	FeatureBlobFiles = 16
+	// FeatureBroadcastLog lets a shard store a message once for many offline sessions.
+	FeatureBroadcastLog = 16
 )
