@@ -132,6 +132,8 @@ func benchFlags(def bench.Config, publishers, subscribers, topics int) []cli.Fla
 		&cli.IntFlag{Name: "subscribers", Value: subscribers, Usage: "`N`: number of subscribers"},
 		&cli.IntFlag{Name: "topics", Value: topics, Usage: "`N`: number of topics"},
 		&cli.IntFlag{Name: "size", Value: def.Size, Usage: "`BYTES`: payload size, at least 28"},
+		&cli.StringFlag{Name: "payload", Value: bench.PayloadText, Usage: "`KIND`: payload after the first 28 bytes: " +
+			"text (repetitive), json (like telemetry) or random (incompressible)"},
 		&cli.IntFlag{Name: "window", Value: def.Window, Usage: "`N`: QoS 1 and 2 publishes in flight per publisher"},
 		&cli.IntFlag{Name: "receive-maximum", Usage: "`N`: Receive Maximum of each subscriber (MQTT 5); 0 " +
 			"means 65535"},
@@ -210,6 +212,7 @@ func (a *app) benchConfig(c *cli.Context) (bench.Config, error) {
 	}
 	cfg.Publishers, cfg.Subscribers, cfg.Topics = c.Int("publishers"), c.Int("subscribers"), c.Int("topics")
 	cfg.Size, cfg.Window, cfg.Count = c.Int("size"), c.Int("window"), c.Uint64("count")
+	cfg.Payload = c.String("payload")
 	cfg.Sources, cfg.Connecting, cfg.Partitions = c.Int("sources"), c.Int("connecting"), c.Int("partitions")
 	if n := c.Int("receive-maximum"); n < 0 || n > 65535 {
 		return cfg, usagef("--receive-maximum %d: use 0 to 65535", n)

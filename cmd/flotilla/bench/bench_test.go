@@ -581,3 +581,21 @@ func TestPacesAreSpread(t *testing.T) {
 		}
 	}
 }
+
+func TestManyPublishersKeepTheRateFromTheStart(t *testing.T) {
+	const rate = 1000
+	began := time.Now()
+	for _, publishers := range []uint64{100, 1000, 5000} {
+		for _, elapsed := range []time.Duration{10 * time.Millisecond, time.Second, 3 * time.Second} {
+			got := 0
+			for i := range publishers {
+				p := sharedPace(began, rate, i, publishers)
+				n, _ := p.due(began.Add(elapsed))
+				got += n
+			}
+			if want := int(rate * elapsed / time.Second); got != want {
+				t.Errorf("%d publishers send %d messages in %s, want %d", publishers, got, elapsed, want)
+			}
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
@@ -28,6 +29,8 @@ type Config struct {
 	QoS byte
 	// Size of a payload in bytes, at least 28.
 	Size int
+	// Payload is PayloadText, PayloadRandom or PayloadJSON. Empty: PayloadText.
+	Payload string
 	// Window is the most QoS 1 and 2 publishes in flight per publisher.
 	Window int
 	// Rate is messages a second of all publishers together. 0: as fast as it goes.
@@ -107,6 +110,9 @@ func (c *Config) Validate() error {
 	}
 	if c.Size < headerBytes || c.Size > 1<<28 {
 		bad("--size is %d: it must be %d bytes at least, for sequence and time", c.Size, headerBytes)
+	}
+	if !slices.Contains([]string{"", PayloadText, PayloadRandom, PayloadJSON}, c.Payload) {
+		bad("--payload is %q: it must be text, random or json", c.Payload)
 	}
 	if c.Window < 1 || c.Window > 65535 {
 		bad("--window is %d: it must be 1 to 65535", c.Window)

@@ -65,6 +65,12 @@ type pace struct {
 	sent  float64 // to begin with a part of a message: as much later comes the first one
 }
 
+// sharedPace returns the pace of publisher i of n that share a rate. They take turns from the start of the run,
+// so that their messages do not arrive in bursts. Message k of the run is due after (k + 1/2) / rate seconds.
+func sharedPace(began time.Time, rate int, i, n uint64) pace {
+	return pace{began: began, rate: float64(rate) / float64(n), sent: (float64(i)+0.5)/float64(n) - 1}
+}
+
 // due is how many messages may go now, and if none, how long to wait.
 func (p *pace) due(now time.Time) (n int, sleep time.Duration) {
 	if p.rate == 0 {
@@ -83,9 +89,7 @@ const batch = 64
 // publish sends at a pace until ctx ends or limit messages are out (0: no limit).
 func (b *publisher) publish(ctx context.Context, p pace, limit uint64) {
 	payload := make([]byte, b.plan.Size)
-	for i := headerBytes; i < len(payload); i++ {
-		payload[i] = 'a' + byte(i%26)
-	}
+	renew := newBody(b.plan.Payload, payload[headerBytes:])
 	pub := mqtt.Publish{QoS: b.plan.QoS, Retain: b.plan.Retain, Payload: payload}
 	turn, total := 0, uint64(0)
 	for ctx.Err() == nil && (limit == 0 || total < limit) {
@@ -98,6 +102,7 @@ func (b *publisher) publish(ctx context.Context, p pace, limit uint64) {
 			if limit > 0 && total == limit {
 				return
 			}
+			renew()
 			if !b.one(ctx, &pub, turn) {
 				break
 			}

@@ -182,8 +182,7 @@ func (r *run) publishAll(ctx context.Context, began time.Time) {
 		if r.Count > 0 && limit == 0 {
 			return
 		}
-		// Each begins at its own moment: else all messages of a moment would meet, and a rate be that of bursts.
-		b.publish(ctx, pace{began: time.Now(), rate: float64(r.Rate) / float64(n), sent: float64(i) / float64(n)}, limit)
+		b.publish(ctx, sharedPace(began, r.Rate, i, n), limit)
 	})
 	if len(r.pubs) == 0 {
 		<-ctx.Done()
