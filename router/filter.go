@@ -67,7 +67,17 @@ func checkLevels(filter string) (levels int, err error) {
 // HasWildcard reports whether a valid plain filter has a wildcard. A filter
 // without one matches exactly the topic that it spells.
 func HasWildcard(filter string) bool {
-	return strings.ContainsAny(filter, "+#")
+	return indexWildcard(filter) >= 0
+}
+
+// indexWildcard returns the position of the first wildcard, or -1. Unlike strings.IndexAny, strings.IndexByte
+// is vectorized.
+func indexWildcard(filter string) int {
+	plus, hash := strings.IndexByte(filter, '+'), strings.IndexByte(filter, '#')
+	if plus < 0 || hash < 0 {
+		return max(plus, hash)
+	}
+	return min(plus, hash)
 }
 
 // Matches reports whether a valid plain filter matches a valid topic name. It
@@ -105,7 +115,7 @@ func Matches(filter string, topic []byte) bool {
 // wildcard, as bytes that every matching topic starts with. It bounds a scan
 // over sorted topics. The parent of "a/#" matches too, so its prefix is "a".
 func LiteralPrefix(filter string) string {
-	i := strings.IndexAny(filter, "+#")
+	i := indexWildcard(filter)
 	if i < 0 {
 		return filter
 	}

@@ -2,7 +2,6 @@ package router
 
 import (
 	"hash/maphash"
-	"strings"
 	"sync/atomic"
 )
 
@@ -38,8 +37,8 @@ const (
 // raise notes that the record of a filter has changed. The caller holds the
 // table's lock for writing.
 func (s *stamps) raise(tenant uint64, filter string) {
-	switch wild := strings.IndexAny(filter, "+#"); {
-	case wild < 0:
+	switch {
+	case !HasWildcard(filter):
 		s.count(tenant, stampTopic, maphash.String(s.seed, filter)).Add(1)
 	case filter[0] == '+' || filter[0] == '#':
 		s.count(tenant, stampTenant, 0).Add(1)

@@ -51,6 +51,10 @@ const root = 0
 // keepTrie is how many nodes an empty trie may keep the memory of.
 const keepTrie = pageSize
 
+// doubleLabels is the size up to which the label buffer doubles. Beyond it, append adds a quarter each time,
+// which wastes less memory but copies every byte four times.
+const doubleLabels = 4 << 20
+
 // NewTrie returns an empty Trie.
 func NewTrie[V any]() *Trie[V] {
 	t := &Trie[V]{seed: maphash.MakeSeed()}
@@ -332,6 +336,9 @@ func (t *Trie[V]) grow(size int) uint32 {
 	if uint64(len(t.labels))+uint64(size) > math.MaxUint32 {
 		panic("router: the topic levels in a trie exceed 4 GiB")
 	}
+	if need := len(t.labels) + size; need > cap(t.labels) && need <= doubleLabels {
+		t.labels = append(make([]byte, 0, max(need, 2*len(t.labels))), t.labels...)
+	}
 	t.live += size
 	return uint32(len(t.labels))
 }
@@ -373,6 +380,9 @@ func firstOf(label []byte) []byte { return label[:levelEnd(label, 0)] }
 // first levels are equal, have in common.
 func commonLevels(label []byte, levels string) int {
 	i, n := 0, min(len(label), len(levels))
+	if string(label[:n]) == levels[:n] { // always so for a known filter, and much faster than the loop
+		i = n
+	}
 	for i < n && label[i] == levels[i] {
 		i++
 	}
