@@ -108,7 +108,7 @@ func (gs *Set) decodeBatchReply(shard uint32, resp []byte) (command.BatchResult,
 		if d.Bad {
 			return res, 0, wire.ErrMalformed
 		}
-		err := res.Decode(append([]byte(nil), d.B...)) // results outlive the frame
+		err := res.Decode(d.B)
 		return res, index, err
 	case batchNotLeader:
 		gs.Hint(shard, string(resp[1:]))

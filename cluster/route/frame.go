@@ -1,6 +1,8 @@
 package route
 
 import (
+	"slices"
+
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/router"
 )
@@ -24,8 +26,16 @@ const (
 	nodeTransient
 )
 
+// recordOverhead covers the lengths and flags of a record, which recordSize leaves out.
+const recordOverhead = 8
+
 // AppendFrame appends the encoding of a frame to b.
 func AppendFrame(b []byte, f *Frame) []byte {
+	size := 0
+	for i := range f.Changes {
+		size += recordSize(&f.Changes[i]) + recordOverhead
+	}
+	b = slices.Grow(b, size)
 	flags := f.Seq << seqShift
 	if f.Reset {
 		flags |= flagReset

@@ -44,7 +44,7 @@ func (w *ResultWriter) Add(r *Result) {
 	w.flush()
 	w.n++
 	start := len(w.buf)
-	w.buf = r.append(w.buf)
+	w.buf = r.append(slices.Grow(w.buf, r.filterBytes()))
 	size := len(w.buf) - start
 	head := uint64(size)<<1 | 1
 	extra := protowire.SizeVarint(head)
@@ -143,6 +143,18 @@ func DecodeResults(b []byte, limit int) ([]Result, error) {
 		}
 		out = append(out, r)
 	}
+}
+
+// filterBytes estimates the encoded size of the subscriptions and replays, which can take megabytes.
+func (r *Result) filterBytes() (n int) {
+	const overhead = 16
+	for i := range r.Subs {
+		n += len(r.Subs[i].Filter) + overhead
+	}
+	for i := range r.Replays {
+		n += len(r.Replays[i].Filter) + overhead
+	}
+	return n
 }
 
 func (r *Result) plain() bool {
