@@ -41,11 +41,17 @@ func Backlog(ctx context.Context, cfg Config) (*Report, error) {
 	r.publishAll(ctx, began)
 	r.each(func(b *publisher) { b.settle(ctx) })
 	settled := time.Since(began)
+	if cfg.OnFilled != nil {
+		cfg.OnFilled()
+	}
 
 	r.enter("draining")
 	drained, replay, err := r.drain(ctx, subs)
 	if err != nil {
 		return nil, err
+	}
+	if cfg.OnDrained != nil {
+		cfg.OnDrained()
 	}
 	for _, b := range r.pubs {
 		_ = b.client.Load().Close() // its counters are this goroutine's from here on

@@ -76,7 +76,7 @@ func (l *link) close(ctx context.Context) {
 		return
 	}
 	_ = c.Disconnect(ctx, mqtt.Success) // the run is over either way
-	if !l.plan.Durable {
+	if !l.plan.Durable || l.plan.KeepSessions {
 		return
 	}
 	opt := l.opt

@@ -46,6 +46,8 @@ type Config struct {
 	// Durable gives all clients sessions that outlive their connections, which
 	// are ended when the run is over.
 	Durable bool
+	// KeepSessions leaves these sessions on the broker instead.
+	KeepSessions bool
 	// Retain sets the flag on publishes.
 	Retain bool
 	// ReceiveMaximum of subscribers (MQTT 5). 0: 65,535.
@@ -72,6 +74,9 @@ type Config struct {
 	Prefix string
 	// Progress is called about once a second. Nil: never.
 	Progress func(Progress)
+	// OnFilled and OnDrained are called by Backlog when publishing is over and when the subscribers have stopped
+	// receiving. The run waits for them, and their time counts for neither rate. Both may be nil.
+	OnFilled, OnDrained func()
 	// Log is called for what is worth a line, such as a lost connection. Nil: never.
 	Log func(string)
 }
