@@ -265,6 +265,10 @@ bench-restart: build ## time to the first acknowledgement after kill -9 of all n
 bench-compare: build ## throughput and idle CPU against the binary OLD=PATH (bench-out/compare.md; 90 seconds)
 	bash cmd/flotilla/bench/compare.sh bench-out
 
+.PHONY: bench-offline
+bench-offline: build ## backlogs and broadcasts, beside OLD=PATH, nats-server and RabbitMQ (bench-out/offline.md; many hours in full)
+	bash cmd/flotilla/bench/offline.sh bench-out
+
 .PHONY: bench-scale
 bench-scale: build ## throughput before and after growing from three to seven nodes (bench-out/scale.md; root, four minutes)
 	bash cmd/flotilla/bench/scale.sh bench-out

@@ -141,8 +141,9 @@ func layers() map[string]int {
 		"internal/mqttsn/sn":       3,
 		"internal/probe":           14,
 
-		"cmd/flotilla/bench/internal/slow":   0,
-		"cmd/flotilla/bench/internal/outage": 15,
+		"cmd/flotilla/bench/internal/slow":    0,
+		"cmd/flotilla/bench/internal/outage":  15,
+		"cmd/flotilla/bench/internal/offline": 15,
 
 		// The second program lies above the broker, so the broker can import no part of it.
 		"cmd/flotilla/collector":             0,
