@@ -177,6 +177,8 @@ func layers() map[string]int {
 		"cmd/flotilla-connect/internal/decode":      15,
 		"cmd/flotilla-connect/internal/each":        19,
 		"cmd/flotilla-connect/internal/connecttest": 21,
+
+		"raftfsm/state/internal/msglog": 0,
 	}
 }
 
