@@ -219,7 +219,8 @@ func (s *ShardSettings) Append(dst []byte) []byte {
 	dst = putBool(dst, 17, s.WillIDs)
 	dst = putBool(dst, 18, s.ClientEvents)
 	dst = putUint(dst, 19, s.MaxKeptResults)
-	return putBool(dst, 20, s.Guarantees)
+	dst = putBool(dst, 20, s.Guarantees)
+	return putUint(dst, 21, uint64(s.BroadcastThreshold))
 }
 
 // Decode reads what Append wrote.
@@ -268,6 +269,8 @@ func (s *ShardSettings) Decode(b []byte) error {
 			s.MaxKeptResults = f.uint()
 		case 20:
 			s.Guarantees = f.bool()
+		case 21:
+			s.BroadcastThreshold = f.u32()
 		}
 	}
 	return f.err("shard settings")

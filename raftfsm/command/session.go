@@ -364,6 +364,9 @@ type ShardSettings struct {
 	MaxKeptResults uint64
 	// Guarantees switches on the rules of feature level 14.
 	Guarantees bool
+	// BroadcastThreshold is the number of persistent subscribers of a filter from which the offline ones share a
+	// broadcast log. 0 means never. It needs CountDrops and feature level 16.
+	BroadcastThreshold uint32
 }
 
 // Configure replaces the settings of a shard. Result OK.

@@ -35,7 +35,10 @@ func (s *Shard) applyAck(a *command.Ack) command.ResultCode {
 		b.resetDrop() // it has skipped the old window, which a replica that restarts would not do
 		s.markDirty(ss)
 	}
-	pending := b.count - b.received
+	pending := b.pending()
+	if b.logged != nil {
+		s.ackLogged(ss, a)
+	}
 	for _, r := range a.Done {
 		// A range may claim any size; only what the inbox can hold is visited.
 		for seq := max(r.From, b.floor); seq <= r.To && seq < b.next; seq++ {
@@ -47,9 +50,11 @@ func (s *Shard) applyAck(a *command.Ack) command.ResultCode {
 			s.receive(ss, seq)
 		}
 	}
-	s.ledger.completed += pending - (b.count - b.received)
+	s.ledger.completed += pending - b.pending()
 	if ss.full {
 		s.checkFull(ss)
+	} else if ss.filling {
+		s.checkFilling(ss)
 	}
 	return command.OK
 }

@@ -11,11 +11,13 @@ import (
 // matcher collects the sessions that match a publish. Each appears once, with the highest granted QoS and the
 // identifiers of all its matching subscriptions.
 type matcher struct {
-	fn        func(key uint64, u *sub)
-	round     uint64 // counts publishes
-	index     uint64 // Raft log index of the entry being applied
-	publisher string
-	list      []match
+	fn         func(key uint64, u *sub)
+	round      uint64 // counts publishes
+	index      uint64 // Raft log index of the entry being applied
+	publisher  string
+	list       []match
+	logs       []*broadcastLog // see matchLogs
+	unattached []*session      // see attachMatched
 	// routed means that a route leads the message to this shard, even if it enters no queue.
 	routed bool
 	single map[uint32]*[]uint32 // cached single-identifier lists, shared by inbox entries
@@ -31,7 +33,13 @@ type match struct {
 }
 
 func (s *Shard) onMatch(_ uint64, u *sub) {
-	mt := &s.matcher
+	s.matcher.add(u)
+	if ss := u.sess; ss.owner == nil && !ss.full && s.popular(u) {
+		s.matcher.unattached = append(s.matcher.unattached, ss)
+	}
+}
+
+func (mt *matcher) add(u *sub) {
 	ss := u.sess
 	mt.routed = mt.routed || u.bits.queues()
 	if u.bits&subNoLocal != 0 && mt.publisher == ss.key.ClientID { // v5:MQTT-3.8.3-3
@@ -39,19 +47,31 @@ func (s *Shard) onMatch(_ uint64, u *sub) {
 	}
 	if ss.matched != mt.round {
 		ss.matched, ss.matchPos = mt.round, len(mt.list)
-		mt.list = append(mt.list, match{ss: ss, qos: u.bits.qos(), queues: u.bits.queues(), retain: u.bits&subRAP != 0, id: u.id})
-		return
+		mt.list = append(mt.list, match{ss: ss})
 	}
-	m := &mt.list[ss.matchPos]
-	m.qos, m.queues = max(m.qos, u.bits.qos()), m.queues || u.bits.queues()
-	m.retain = m.retain || u.bits&subRAP != 0
+	mt.list[ss.matchPos].add(u.bits, u.id)
+}
+
+// add combines the options of one more subscription.
+func (m *match) add(bits subBits, id uint32) {
+	m.qos, m.queues = max(m.qos, bits.qos()), m.queues || bits.queues()
+	m.retain = m.retain || bits&subRAP != 0
 	switch {
-	case u.id == 0:
+	case id == 0:
 	case m.id == 0:
-		m.id = u.id
+		m.id = id
 	default:
-		m.more = append(m.more, u.id)
+		m.more = append(m.more, id)
 	}
+}
+
+// bits returns the flags of the entry for a message.
+func (m *match) bits(msg *command.Message) entryBits {
+	bits := qosBits(min(m.qos, msg.QoS))
+	if m.retain && msg.Retain {
+		bits |= bitRetain
+	}
+	return bits
 }
 
 // ids returns the sorted subscription identifiers of a match, or nil if it has none. The trie visits
@@ -161,12 +181,20 @@ func (s *Shard) publishToInboxes(t *tenant, m *command.Message, msg *message, ne
 	mt.round++
 	mt.publisher = m.Publisher
 	mt.list = mt.list[:0]
-	t.match(m.Topic, mt.fn)
+	t.matchOwn(m.Topic, mt.fn)
+	inLogs := 0
+	if len(t.logs) > 0 {
+		inLogs = s.matchLogs(t, m)
+	}
 	mt.list = slices.DeleteFunc(mt.list, func(h match) bool {
 		return !h.queues || h.qos == 0 && h.ss.owner == nil && !h.ss.sleeping() // an offline session gets no QoS 0, unless it sleeps
 	})
-	s.witnessMatches(t, len(mt.list), mt.routed)
-	found, summarized := len(mt.list) > 0, uint64(0)
+	matches, summarized := len(mt.list)+inLogs, uint64(0)
+	s.witnessMatches(t, matches, mt.routed)
+	s.appendToLogs(m, msg)
+	if matches > witnessFanOut {
+		summarized = uint64(inLogs)
+	}
 	var toEnd []*session
 	for i := range mt.list {
 		h := &mt.list[i]
@@ -184,11 +212,7 @@ func (s *Shard) publishToInboxes(t *tenant, m *command.Message, msg *message, ne
 		if ss.full && !s.applyOverflowPolicy(ss, needBytes, &toEnd) || planted("overflow-silent") && ss.box.count > 20 {
 			continue
 		}
-		bits := qosBits(min(h.qos, m.QoS))
-		if h.retain && m.Retain {
-			bits |= bitRetain
-		}
-		if seq := s.appendEntry(ss, msg, bits, mt.ids(h)); len(mt.list) <= witnessFanOut {
+		if seq := s.appendEntry(ss, msg, h.bits(m), mt.ids(h)); matches <= witnessFanOut {
 			s.witnessPublish(FateQueued, ss, seq)
 		} else {
 			summarized++
@@ -205,7 +229,10 @@ func (s *Shard) publishToInboxes(t *tenant, m *command.Message, msg *message, ne
 		s.kick(ss, KickOverflow)
 		s.endSession(ss)
 	}
-	return found
+	if len(mt.unattached) > 0 {
+		s.attachMatched()
+	}
+	return matches > 0
 }
 
 // applyOverflowPolicy handles a session whose inbox is full, and reports whether to queue the message. It
@@ -213,7 +240,7 @@ func (s *Shard) publishToInboxes(t *tenant, m *command.Message, msg *message, ne
 func (s *Shard) applyOverflowPolicy(ss *session, needBytes uint64, toEnd *[]*session) bool {
 	switch s.settings.InboxOverflow {
 	case command.OverflowDropOldest:
-		for n, startBytes := 0, ss.box.bytes; s.mustDropMore(ss, n, startBytes, needBytes); n++ {
+		for n, startBytes := 0, ss.box.size().Bytes; s.mustDropMore(ss, n, startBytes, needBytes); n++ {
 			dropped, err := s.dropOldest(ss)
 			if err != nil {
 				s.fatal = err
@@ -249,20 +276,21 @@ const maxDrops = 64
 // freed fewer than needBytes. Without that cap, the first publish after a limit is lowered could block the
 // shard while it drops a million messages.
 func (s *Shard) mustDropMore(ss *session, n int, startBytes, needBytes uint64) bool {
-	return s.inboxLimit(ss) && (n < maxDrops || startBytes-ss.box.bytes < needBytes)
+	return s.inboxLimit(ss) && (n < maxDrops || startBytes-ss.box.size().Bytes < needBytes)
 }
 
 // dropOldest removes the oldest entry that has certainly not been sent, and reports whether there was one. It
 // skips entries assigned by a shared subscription, which only that subscription may drop.
 func (s *Shard) dropOldest(ss *session) (bool, error) {
 	b := ss.box
-	from := max(b.dropFrom, b.floor, b.perhapsSent(ss)+1)
-	if from < b.hot && b.coldLive() > 0 {
+	unsent := b.perhapsSent(ss) + 1
+	from, inLog := max(b.dropFrom, b.floor, unsent), b.firstLogged(unsent)
+	if from < min(b.hot, inLog) && b.coldLive() > 0 {
 		c, ok, err := s.oldestCold(ss, from)
 		if err != nil {
 			return false, err
 		}
-		if ok {
+		if ok && c.seq < inLog {
 			s.witnessEntry(FateInboxFull, ss, c.seq)
 			s.cold[coldKey{ss.sid, c.seq}] = c
 			s.removeCold(ss, c.seq)
@@ -271,7 +299,7 @@ func (s *Shard) dropOldest(ss *session) (bool, error) {
 			return true, nil
 		}
 	}
-	for seq := max(from, b.hot); seq < b.next; seq++ {
+	for seq := max(from, b.hot); seq < min(b.next, inLog); seq++ {
 		if e := b.at(seq); e.bits&bitLive != 0 && e.bits&bitReceived == 0 && !b.held(seq) {
 			s.witnessEntry(FateInboxFull, ss, seq)
 			s.finish(ss, seq)
@@ -279,7 +307,13 @@ func (s *Shard) dropOldest(ss *session) (bool, error) {
 			return true, nil
 		}
 	}
-	return false, nil
+	if inLog == noSeq {
+		return false, nil
+	}
+	s.witnessEntry(FateInboxFull, ss, inLog)
+	s.removeSpans(ss, unsent, inLog+1) // the others have expired
+	s.trimSpans(ss)
+	return true, nil
 }
 
 // wake records the effect that a connected session has new entries to fetch.

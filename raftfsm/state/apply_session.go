@@ -36,6 +36,7 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 	var prev command.Owner
 	cancelled := s.cancelledBy(ss, c)
 	if ss != nil {
+		s.detach(ss)
 		s.announceEnd(ss, reasonTakeover, c.ConnectedAt)
 		s.supersedeSN(ss, c)
 		prev = s.supersede(ss, c.CleanStart, c.DueWill)
@@ -266,6 +267,7 @@ func (s *Shard) disconnect(ss *session) {
 
 // startOffline starts the timers of a session without an owner: its sleep, or else its expiry and its will.
 func (s *Shard) startOffline(ss *session) {
+	s.attach(ss)
 	if ss.sleeping() {
 		s.startSleep(ss)
 		return
@@ -339,6 +341,7 @@ func (s *Shard) applyEndSession(e *command.EndSession) command.ResultCode {
 // fires now; inbound QoS 2 messages, which were acknowledged with PUBREC, are
 // released rather than lost (I1).
 func (s *Shard) endSession(ss *session) {
+	s.detach(ss)
 	if ss.durable {
 		s.fx.lapsed = append(s.fx.lapsed, Lapsed{Key: ss.key, Expired: ss.owner == nil && ss.expiresAt != 0 && ss.expiresAt <= s.clock})
 	}
@@ -371,7 +374,10 @@ func (s *Shard) endInbox(ss *session, kept uint64) {
 	if b == nil {
 		return
 	}
-	s.dropped.SessionEnded += b.count - b.received - kept
+	s.dropped.SessionEnded += b.pending() - kept
+	if b.logged != nil {
+		s.finishLogged(ss, 0, noSeq)
+	}
 	s.sum.subSum(b.sum)
 	s.inboxMessages -= b.count
 	s.inboxReceived -= b.received

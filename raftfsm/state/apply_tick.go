@@ -27,6 +27,7 @@ func (s *Shard) applyTick(c *command.Tick) command.ResultCode {
 		limit = math.MaxInt
 	}
 	s.expireEntries(limit, c.Rules)
+	s.expireLogs()
 	s.assignLeft()
 	s.expireSessions(limit, c)
 	s.expireOrigins(limit)

@@ -52,6 +52,9 @@ func fold(h, v uint64) uint64 {
 // recordHash hashes a record of a kind; different kinds never look alike.
 func recordHash(kind byte, b []byte) uint64 { return fold(xxhash.Sum64(b), uint64(kind)) }
 
+// stringHash is recordHash for a string.
+func stringHash(kind byte, s string) uint64 { return fold(xxhash.Sum64String(s), uint64(kind)) }
+
 // messageHash is the part of a record's hash that a message contributes.
 func messageHash(body []byte, expiresAt int64) uint64 {
 	return fold(xxhash.Sum64(body), uint64(expiresAt))

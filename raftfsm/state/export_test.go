@@ -3,6 +3,8 @@ package state
 import (
 	"encoding/binary"
 	"fmt"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/internal/msglog"
 )
 
 // Audit checks that the records of a store that was just written back fit
@@ -35,6 +37,9 @@ func Audit(st Store) error {
 		return nil
 	})
 	if err == nil {
+		err = eachOf(st, keySegment, eachLogEntry(func(e msglog.Entry) { refs[e.Message]++ }))
+	}
+	if err == nil {
 		err = eachOf(st, keyRetained, func(_, v []byte) error {
 			var r retained
 			err := r.read(v, nil)
@@ -65,6 +70,19 @@ func Audit(st Store) error {
 	return auditCounts(st, refs)
 }
 
+func eachLogEntry(fn func(msglog.Entry)) func(k, v []byte) error {
+	return func(k, v []byte) error {
+		seg, err := decodeSegment(k, v)
+		if err != nil {
+			return err
+		}
+		for _, e := range seg.Entries {
+			fn(e)
+		}
+		return nil
+	}
+}
+
 // auditBodies checks that each payload in parts has as many holders as its record says, or an upload, and
 // that no part is left of others.
 func auditBodies(st Store) error {
@@ -86,6 +104,11 @@ func auditBodies(st Store) error {
 			}
 			return err
 		},
+		keySegment: eachLogEntry(func(e msglog.Entry) {
+			if e.Payload != 0 {
+				refs[e.Payload]++
+			}
+		}),
 		keyRetained: func(_, v []byte) error {
 			var r retained
 			err := r.read(v, s.bodies.byID)
@@ -241,3 +264,16 @@ func DueInboxes(s *Shard, limit int) int {
 
 // ExpiringRetained is how many places the order of retained messages by expiry has.
 func ExpiringRetained(s *Shard) int { return len(s.expiring) }
+
+// LoggedCopies counts the queue entries that are in broadcast logs, one by one.
+func LoggedCopies(s *Shard) (n uint64) {
+	for _, ss := range s.bySID() {
+		if b := ss.box; b != nil && b.logged != nil {
+			for range b.loggedIn(0, noSeq) {
+				n++
+			}
+			n += b.logged.received.size()
+		}
+	}
+	return n
+}

@@ -77,6 +77,9 @@ type inbox struct {
 	// widerTo is the last entry that a connection with a larger limit may have sent.
 	maxPacket uint32
 	widerTo   uint64
+	// logged is the part of the queue that is in broadcast logs, or nil. count, bytes, received, sum and all fields
+	// below leave it out, and next leaves out its open span. See size, pending and end.
+	logged *logged
 
 	// Where things are.
 	floor uint64 // everything below is gone; may be too low while there are cold entries
@@ -118,6 +121,20 @@ func (b *inbox) push(e entry) uint64 {
 	*b.at(seq) = e
 	b.hotLive++
 	return seq
+}
+
+// skip leaves the next n sequences to a span.
+func (b *inbox) skip(n uint64) {
+	if b.hot == b.next {
+		b.next += n
+		b.hot = b.next
+		b.trim()
+		return
+	}
+	for range n { // only until the next write-back, which empties the ring of an attached session
+		b.push(entry{})
+		b.hotLive--
+	}
 }
 
 func (b *inbox) resize(size int) {

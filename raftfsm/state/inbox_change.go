@@ -6,6 +6,9 @@ package state
 // appendEntry queues a message and returns its sequence.
 func (s *Shard) appendEntry(ss *session, m *message, bits entryBits, ids *[]uint32) uint64 {
 	b := ss.box
+	if ss.attachedTo() != nil {
+		s.interruptSpan(ss)
+	}
 	m.refs++
 	s.holdBody(m.large)
 	e := entry{msg: m, ids: ids, bits: bits | bitLive}
@@ -187,7 +190,8 @@ func (s *Shard) dropHot(ss *session, e *entry) {
 // inboxLimit reports whether an inbox has reached a limit.
 func (s *Shard) inboxLimit(ss *session) bool {
 	messages, bytes := s.limitsOf(ss)
-	return messages != 0 && ss.box.count >= messages || bytes != 0 && ss.box.bytes >= bytes
+	size := ss.box.size()
+	return messages != 0 && size.Count >= messages || bytes != 0 && size.Bytes >= bytes
 }
 
 // inboxRoom reports whether an inbox that was full has room again: an eighth of
@@ -195,7 +199,8 @@ func (s *Shard) inboxLimit(ss *session) bool {
 func (s *Shard) inboxRoom(ss *session) bool {
 	messages, bytes := s.limitsOf(ss)
 	below := func(have, limit uint64) bool { return limit == 0 || have < limit-limit/8 }
-	return below(ss.box.count, messages) && below(ss.box.bytes, bytes)
+	size := ss.box.size()
+	return below(size.Count, messages) && below(size.Bytes, bytes)
 }
 
 // checkFull keeps the marks of a session whose inbox is full or becomes so.
@@ -205,6 +210,7 @@ func (s *Shard) checkFull(ss *session) {
 	case !ss.full && s.inboxLimit(ss):
 		ss.full = true
 		s.fullSessions++
+		s.detach(ss) // the overflow policy decides about each further message
 	case ss.full && s.inboxRoom(ss):
 		ss.full = false
 		s.fullSessions--

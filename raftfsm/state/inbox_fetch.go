@@ -13,6 +13,7 @@ import (
 type fetch struct {
 	s        *Shard
 	ref      command.SessionRef
+	cursor   uint64
 	maxMsgs  int
 	maxBytes int
 	peek     bool // there is no limit
@@ -28,6 +29,7 @@ type fetch struct {
 	dupTo             uint64
 	limit             uint64 // nothing beyond may be sent yet
 	clamped           bool   // and there is something
+	loggedFloor       uint64 // the floor of the part that is in broadcast logs
 
 	items []fetched
 	bytes int
@@ -41,10 +43,13 @@ type fetched struct {
 	ids       []uint32
 	body      []byte
 	shared    uint64 // id of the record that the body is still to be read from
+	unread    int    // the size of that message
 	expiresAt int64
 	held      bool   // see Delivery.Shared
 	share     string // see Delivery.Share
 }
+
+func (it *fetched) size() int { return len(it.body) + it.unread }
 
 // fetchAttempts bounds how often a read starts again because the ground moved.
 const fetchAttempts = 100
@@ -79,17 +84,18 @@ func (s *Shard) read(what *fetch, cursor uint64) (Page, error) {
 	for range fetchAttempts {
 		f := new(fetch)
 		*f = *what
-		f.s, f.next = s, cursor
+		f.s, f.cursor, f.next, f.loggedFloor = s, cursor, cursor, noSeq
 		step, err := f.run()
 		if err != nil {
 			return Page{}, err
 		}
 		if step == fetchDone {
-			if f.page.Next > f.page.Floor+farAhead {
+			if f.page.Next > f.page.Floor+farAhead && f.page.Floor < f.loggedFloor {
 				if err := f.lookUpFloor(); err != nil {
 					return Page{}, err
 				}
 			}
+			f.page.Floor = min(f.page.Floor, f.loggedFloor)
 			return f.finish()
 		}
 	}
@@ -108,6 +114,9 @@ func (f *fetch) run() (fetchStep, error) {
 		f.s.mu.RLock()
 		step, err = f.recheck()
 		f.s.mu.RUnlock()
+	}
+	if step == fetchDone && f.loggedFloor != noSeq {
+		return f.readLogged()
 	}
 	return step, err
 }
@@ -151,6 +160,7 @@ func (f *fetch) plan() (fetchStep, error) {
 		return fetchCold, nil
 	}
 	f.hot(b)
+	f.mergeLogged(b)
 	return fetchDone, nil
 }
 
@@ -185,11 +195,11 @@ func (f *fetch) add(it *fetched) bool {
 		f.clamped = true
 		return false
 	}
-	if len(f.items) > 0 && (len(f.items) >= f.maxMsgs || f.bytes+len(it.body) > f.maxBytes) {
+	if len(f.items) > 0 && (len(f.items) >= f.maxMsgs || f.bytes+it.size() > f.maxBytes) {
 		return false
 	}
 	f.items = append(f.items, *it)
-	f.bytes += len(it.body)
+	f.bytes += it.size()
 	return true
 }
 
@@ -237,12 +247,10 @@ func (f *fetch) takeCold(k, v []byte) (bool, error) {
 		it.body = append([]byte(nil), body...)
 	}
 	if it.shared != 0 {
-		f.bytes += int(c.size) // its body comes later
+		it.unread = int(c.size)
 	}
 	if !f.add(&it) {
-		if f.clamped {
-			f.next = seq
-		}
+		f.next = seq
 		return false, nil
 	}
 	f.next = seq + 1
@@ -256,16 +264,14 @@ func (f *fetch) readShared() (bool, error) {
 		if it.shared == 0 {
 			continue
 		}
-		v, err := f.store.Get(keyU64(nil, keyMessage, it.shared))
+		body, err := readMessage(f.store, it.shared)
 		if errors.Is(err, ErrNotFound) {
 			return false, nil
 		}
 		if err != nil {
-			return false, fmt.Errorf("fetch message %d: %w", it.shared, err)
+			return false, err
 		}
-		r := recordReader{b: v}
-		r.int() // the expiry time
-		it.body, it.shared = r.rest(), 0
+		it.body, it.shared, it.unread = body, 0, 0
 	}
 	return true, nil
 }
@@ -297,16 +303,16 @@ func (f *fetch) recheck() (fetchStep, error) {
 	switch {
 	case f.clamped:
 		f.page = Page{Next: f.next, Clamped: true, ClaimTo: b.claimTo(), Floor: b.lowest(), Now: f.clock}
-		return fetchDone, nil
 	case f.next >= f.end:
 		// Without a write-back in between, nothing that lives became cold.
 		f.hot(b)
-		return fetchDone, nil
 	case len(f.items) > 0:
 		f.page = Page{Next: f.next, More: true, Floor: b.lowest(), Now: f.clock}
-		return fetchDone, nil
+	default:
+		return fetchCold, nil
 	}
-	return fetchCold, nil
+	f.mergeLogged(b)
+	return fetchDone, nil
 }
 
 // finish decodes the messages, without mu.

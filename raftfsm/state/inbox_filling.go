@@ -34,9 +34,9 @@ const fillingFilters = 3
 // an eighth below that. It is no part of the state.
 func (s *Shard) checkFilling(ss *session) {
 	messages, bytes := s.limitsOf(ss)
+	size := ss.box.size()
 	above := func(eighths uint64) bool {
-		b := ss.box
-		return messages != 0 && b.count*8 >= messages*eighths || bytes != 0 && b.bytes >= bytes/8*eighths
+		return messages != 0 && size.Count*8 >= messages*eighths || bytes != 0 && size.Bytes >= bytes/8*eighths
 	}
 	switch {
 	case !ss.filling && above(4):
@@ -45,6 +45,7 @@ func (s *Shard) checkFilling(ss *session) {
 	case ss.filling && !above(3):
 		s.notFilling(ss)
 	}
+	s.narrowRoom(ss)
 }
 
 func (s *Shard) notFilling(ss *session) {
@@ -77,8 +78,8 @@ func (s *Shard) Filling(limit int) (list []Filling, all int) {
 		}
 	}
 	for _, at := range top {
-		ss := at.ss
-		f := Filling{Key: ss.publicKey(), Share: ss.share != nil, Messages: ss.box.count, Bytes: ss.box.bytes, Percent: at.percent, Full: ss.full, Connected: ss.active()}
+		ss, size := at.ss, at.ss.box.size()
+		f := Filling{Key: ss.publicKey(), Share: ss.share != nil, Messages: size.Count, Bytes: size.Bytes, Percent: at.percent, Full: ss.full, Connected: ss.active()}
 		if ss.share != nil {
 			f.Filters, f.Partitions = []string{ss.share.route.filter}, int(ss.share.part.Count)
 			if ss.share.keepS != 0 {
@@ -108,5 +109,6 @@ func (s *Shard) percentFull(ss *session) int {
 		return int(min(float64(have)*100/float64(limit), 1e6))
 	}
 	messages, bytes := s.limitsOf(ss)
-	return max(of(ss.box.count, messages), of(ss.box.bytes, bytes))
+	size := ss.box.size()
+	return max(of(size.Count, messages), of(size.Bytes, bytes))
 }

@@ -25,7 +25,7 @@ func (s *Shard) Refuses(tenant string, topic []byte, publisher string) (command.
 	}
 	var found *session
 	if s.inboxesRefuse() {
-		t.match(topic, func(_ uint64, u *sub) {
+		t.matchOwn(topic, func(_ uint64, u *sub) { // a full session is never attached
 			except, full := u.full()
 			if full && (except == "" || except != publisher) && (found == nil || u.sess.sid < found.sid) {
 				found = u.sess

@@ -89,5 +89,5 @@ func (s *Shard) beginPurge(q *PurgeQuery) (plan PurgePlan, sentTo uint64, shared
 			shared[it.seq] = true
 		}
 	}
-	return PurgePlan{Next: q.From, Until: min(until, b.next), Remaining: b.count}, max(b.sentTo, q.SentTo), shared, nil
+	return PurgePlan{Next: q.From, Until: min(until, b.end()), Remaining: b.size().Count}, max(b.sentTo, q.SentTo), shared, nil
 }

@@ -97,6 +97,11 @@ func (r *run) seqs(ref command.SessionRef, what string) []command.Range {
 // result that machines must give.
 func (r *run) command() ([]byte, command.Result) {
 	code := func(c command.ResultCode) command.Result { return command.Result{Code: c} }
+	if len(r.planned) > 0 {
+		next := r.planned[0]
+		r.planned = r.planned[1:]
+		return next()
+	}
 	if r.sn && rapid.Bool().Draw(r.t, "MQTT-SN") {
 		return r.snCommand()
 	}
@@ -194,6 +199,26 @@ func (r *run) command() ([]byte, command.Result) {
 		r.m.originDone(c)
 		return command.AppendOriginDone(nil, c), code(command.OK)
 	}
+}
+
+// planDevice plans a session that subscribes to a common and a random filter, and goes offline.
+func (r *run) planDevice(client string) {
+	ref := command.SessionRef{SessionKey: key(client)}
+	r.planned = append(r.planned, func() ([]byte, command.Result) {
+		c := r.connect()
+		c.Key, c.ExpiryS = ref.SessionKey, 200
+		res := r.m.connectAny(c)
+		ref.Epoch = res.Epoch
+		r.refs = append(r.refs, ref)
+		return command.AppendConnect(nil, c), res
+	}, func() ([]byte, command.Result) {
+		c := &command.Subscribe{Ref: ref, Subs: append(filters(2, "a/#"), filters(1, r.pick("filter", filterPool))...)}
+		c.Subs[0].NoLocal = rapid.Bool().Draw(r.t, "no local")
+		return command.AppendSubscribe(nil, c), r.m.subscribe(c)
+	}, func() ([]byte, command.Result) {
+		d := &command.Disconnect{Ref: ref, Reason: command.DisconnectNormal}
+		return command.AppendDisconnect(nil, d), command.Result{Code: r.m.disconnectCmd(d)}
+	})
 }
 
 func (r *run) connect() *command.Connect {

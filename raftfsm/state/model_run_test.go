@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -38,6 +39,8 @@ type run struct {
 	refs  []command.SessionRef // epochs that were given out, old ones too
 	pubs  int
 	sn    bool // half of the commands are those of MQTT-SN
+	// planned are commands that come before the random ones.
+	planned []func() ([]byte, command.Result)
 }
 
 type machineUnderTest struct {
@@ -49,7 +52,18 @@ type machineUnderTest struct {
 	crash  bool
 }
 
-func runModel(t *rapid.T) {
+// TestModelWithBroadcastLogs starts with offline sessions that share filters. The model has no logs.
+func TestModelWithBroadcastLogs(t *testing.T) {
+	entries := 0
+	rapid.Check(t, func(t *rapid.T) { entries += runHistory(t, true).all[0].s.Stats().BroadcastEntries })
+	if entries == 0 {
+		t.Error("no history has used a broadcast log")
+	}
+}
+
+func runModel(t *rapid.T) { runHistory(t, false) }
+
+func runHistory(t *rapid.T, fleet bool) *run {
 	set := command.ShardSettings{
 		InboxMaxMessages:    rapid.SampledFrom([]uint64{0, 3, 8}).Draw(t, "max messages"),
 		InboxMaxBytes:       rapid.SampledFrom([]uint64{0, 0, 150}).Draw(t, "max bytes"),
@@ -60,8 +74,14 @@ func runModel(t *rapid.T) {
 		CountDrops:          rapid.Bool().Draw(t, "count drops"),
 		Guarantees:          rapid.Bool().Draw(t, "guarantees"),
 	}
+	if fleet {
+		set.CountDrops, set.BroadcastThreshold = true, rapid.Uint32Range(1, 3).Draw(t, "broadcast threshold")
+	}
 	r := &run{t: t, m: newModel(set), now: 1_000_000, sn: rapid.Bool().Draw(t, "MQTT-SN")}
 	r.m.limit = rapid.SampledFrom([]int{1, 2, 3, 1000}).Draw(t, "tick items")
+	if fleet { // which entries a Tick leaves for the next one depends on where they are stored
+		r.m.limit = 1000
+	}
 	for i, name := range []string{"memory", "write-back", "restart"} {
 		o := state.Options{Settings: set}
 		if i > 0 {
@@ -76,13 +96,19 @@ func runModel(t *rapid.T) {
 		}
 		r.all = append(r.all, mu)
 	}
-	for range rapid.IntRange(1, 80).Draw(t, "entries") {
+	if fleet {
+		for _, client := range clientPool {
+			r.planDevice(client)
+		}
+	}
+	for range len(r.planned) + rapid.IntRange(1, 80).Draw(t, "entries") {
 		r.step()
 		if rapid.IntRange(0, 30).Draw(t, "restore") == 0 {
 			r.restore()
 		}
 	}
 	r.audit()
+	return r
 }
 
 // limits gives a machine those of the model.
@@ -214,7 +240,7 @@ func (r *run) compare() {
 	routes := r.m.routes()
 	for _, mu := range r.all {
 		r.compareSessions(mu)
-		if _, got := mu.s.Routes(); gocmp.Diff(routes, got, cmpopts.EquateEmpty()) != "" {
+		if _, got := mu.s.Routes(); difference(routes, got) != "" {
 			r.t.Fatalf("%s: routes (-model +machine):\n%s", mu.name, gocmp.Diff(routes, got, cmpopts.EquateEmpty()))
 		}
 		r.compareOrigins(mu)
@@ -257,7 +283,7 @@ func (r *run) compareSessions(mu *machineUnderTest) {
 		}
 		want := r.m.deliveries(s)
 		got := fetchAllRapid(r.t, mu.s, ref)
-		if d := gocmp.Diff(want, got, cmpopts.EquateEmpty()); d != "" {
+		if d := difference(want, got); d != "" {
 			r.t.Fatalf("%s: inbox of %v (-model +machine):\n%s", mu.name, ref, d)
 		}
 		in, ok := mu.s.Session(ref.SessionKey)
@@ -276,6 +302,14 @@ func (r *run) compareSessions(mu *machineUnderTest) {
 	if _, err := mu.s.Fetch(command.SessionRef{SessionKey: key("a"), Epoch: r.m.epoch + 1}, 0, 1, 1); !errors.Is(err, state.ErrNotYet) {
 		r.t.Fatalf("%s: fetch of a future epoch: %v", mu.name, err)
 	}
+}
+
+// difference is gocmp.Diff, which is slow, with a shortcut for identical values.
+func difference(want, got any) string {
+	if reflect.DeepEqual(want, got) {
+		return ""
+	}
+	return gocmp.Diff(want, got, cmpopts.EquateEmpty())
 }
 
 func fetchAllRapid(t *rapid.T, s *state.Shard, ref command.SessionRef) []state.Delivery {
@@ -351,7 +385,7 @@ func (r *run) compareRetained(mu *machineUnderTest, tenant, filter string) {
 			break
 		}
 	}
-	if d := gocmp.Diff(want, got, cmpopts.EquateEmpty()); d != "" {
-		r.t.Fatalf("%s: retained %s (-model +machine):\n%s", mu.name, filter, d)
+	if !slices.Equal(want, got) {
+		r.t.Fatalf("%s: retained %s (-model +machine):\n%s", mu.name, filter, gocmp.Diff(want, got))
 	}
 }

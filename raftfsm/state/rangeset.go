@@ -92,6 +92,25 @@ func (s *rangeSet) remove(seq uint64) bool {
 	return true
 }
 
+// cut removes the numbers in [from, to), and returns them.
+func (s *rangeSet) cut(from, to uint64) (removed rangeSet) {
+	rs := *s
+	lo := rs.find(from)
+	hi, rest := lo, make(rangeSet, 0, 2)
+	for ; from < to && hi < len(rs) && rs[hi].From < to; hi++ {
+		r := rs[hi]
+		removed = append(removed, command.Range{From: max(r.From, from), To: min(r.To, to-1)})
+		if r.From < from {
+			rest = append(rest, command.Range{From: r.From, To: from - 1})
+		}
+		if r.To >= to {
+			rest = append(rest, command.Range{From: to, To: r.To})
+		}
+	}
+	*s = slices.Replace(rs, lo, hi, rest...)
+	return removed
+}
+
 // dropBelow removes all numbers below low.
 func (s *rangeSet) dropBelow(low uint64) {
 	rs := *s

@@ -195,6 +195,21 @@ func (s *Shard) retainedSince(ss *session, since uint64) (topics map[string]bool
 	if since == 0 {
 		return nil
 	}
+	topics = make(map[string]bool)
+	note := func(body []byte) {
+		var m command.Message
+		if err := m.Decode(body); err == nil && m.Retain {
+			topics[string(m.Topic)] = true
+		}
+	}
+	for _, e := range b.loggedIn(since, noSeq) {
+		body, err := s.loggedBody(e)
+		if err != nil {
+			s.fatal = err
+			return nil
+		}
+		note(body)
+	}
 	for seq := max(since, b.floor); seq < b.next && s.fatal == nil; seq++ {
 		if !s.isQueued(ss, seq) {
 			continue
@@ -204,13 +219,7 @@ func (s *Shard) retainedSince(ss *session, since uint64) (topics map[string]bool
 			s.fatal = err
 			return nil
 		}
-		var m command.Message
-		if err := m.Decode(msg.body); err == nil && m.Retain {
-			if topics == nil {
-				topics = make(map[string]bool)
-			}
-			topics[string(m.Topic)] = true
-		}
+		note(msg.body)
 		s.release(msg)
 	}
 	return topics

@@ -171,7 +171,8 @@ func (s *Shard) find(key command.SessionKey) *session {
 	return t.session(key.ClientID)
 }
 
-// current is the session of a reference, if the reference is not outdated (I9).
+// current is the session of a reference, if the reference is not outdated (I9). It detaches the session, so that
+// the command may change its queue and its subscriptions.
 func (s *Shard) current(ref *command.SessionRef) (*session, command.ResultCode) {
 	t := s.tenantOf(ref.Tenant)
 	if t == nil {
@@ -184,6 +185,7 @@ func (s *Shard) current(ref *command.SessionRef) (*session, command.ResultCode) 
 	if ss.epoch != ref.Epoch && !planted("epoch-unchecked") {
 		return nil, command.StaleEpoch
 	}
+	s.detach(ss)
 	return ss, command.OK
 }
 

@@ -25,11 +25,12 @@ const (
 	recCancelled = 1 << 14
 	recOwnMarks  = 1 << 15
 	recMaxPacket = 1 << 16
+	recLogged    = 1 << 17
 )
 
 // appendLogical writes what replicas agree on: bits, sid, epoch, owner, token,
 // version, receive maximum, connected at, user name, expiry, wills, replays, what it lost,
-// when it gives back, marks of the replays, MQTT-SN state, inbox counters, what belongs to shares.
+// when it gives back, marks of the replays, MQTT-SN state, inbox counters, what belongs to shares, spans.
 func (ss *session) appendLogical(dst []byte) []byte {
 	if ss.share != nil {
 		return ss.appendShare(dst)
@@ -56,6 +57,7 @@ func (ss *session) appendLogical(dst []byte) []byte {
 	set(ss.sn != nil, recSN)
 	set(ss.box != nil && ss.box.unclaimed != 0, recUnclaimed)
 	set(ss.box != nil && ss.box.maxPacket != 0, recMaxPacket)
+	set(ss.box != nil && ss.box.logged != nil, recLogged)
 	set(ss.cancelled != nil, recCancelled)
 	dst = putUvarint(dst, bits)
 	dst = putUvarint(putUvarint(dst, ss.sid), ss.epoch)
@@ -115,6 +117,9 @@ func (b *inbox) appendLogical(dst []byte) []byte {
 	if b.maxPacket != 0 {
 		dst = putUvarint(putUvarint(dst, uint64(b.maxPacket)), b.widerTo)
 	}
+	if b.logged != nil {
+		dst = b.logged.append(dst)
+	}
 	return dst
 }
 
@@ -129,7 +134,7 @@ func (ss *session) append(dst []byte) []byte {
 }
 
 // read fills a session from its record. All of its inbox is cold.
-func (ss *session) read(v []byte) (ownerKey, error) {
+func (ss *session) read(v []byte, logs map[uint64]*broadcastLog) (ownerKey, error) {
 	var key ownerKey
 	r := recordReader{b: v}
 	bits := r.uint()
@@ -184,6 +189,9 @@ func (ss *session) read(v []byte) (ownerKey, error) {
 		}
 		if bits&recMaxPacket != 0 {
 			b.maxPacket, b.widerTo = r.u32(), r.uint()
+		}
+		if bits&recLogged != 0 {
+			b.logged = r.logged(logs)
 		}
 		ss.box = b
 		if err := b.readTail(&r); err != nil {

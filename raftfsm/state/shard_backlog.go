@@ -68,7 +68,7 @@ func (s *Shard) appendBacklogs(page []Backlog, shares bool, after *command.Sessi
 		}
 		return 1
 	}, func(ss *session) bool {
-		if shares || ss.box != nil && ss.box.count > 0 {
+		if shares || ss.box != nil && ss.box.size().Count > 0 {
 			page = append(page, ss.backlog())
 		}
 		if visited++; visited == backlogStep {
@@ -80,7 +80,8 @@ func (s *Shard) appendBacklogs(page []Backlog, shares bool, after *command.Sessi
 }
 
 func (ss *session) backlog() Backlog {
-	b := Backlog{Number: ss.sid, Key: ss.key, Messages: ss.box.count, Bytes: ss.box.bytes}
+	size := ss.box.size()
+	b := Backlog{Number: ss.sid, Key: ss.key, Messages: size.Count, Bytes: size.Bytes}
 	if sh := ss.share; sh != nil {
 		b.Share, b.Assigned, b.Consumers = true, sh.assigned, len(sh.online)
 	} else if ss.owner != nil {
@@ -110,26 +111,26 @@ func (s *Shard) QueueHead(number, from uint64) (QueueHead, error) {
 		return QueueHead{}, nil
 	}
 	b := ss.box
-	head := b.hotHead()
+	store, head, inLogs := s.store, b.hotHead(), s.loggedHeadOf(b)
 	from = max(from, b.lowest())
 	if b.coldLive() == 0 || from >= b.hot {
 		s.mu.RUnlock()
-		return head, nil
+		return inLogs.merge(store, head)
 	}
-	store, to, dead := s.store, b.hot, slices.Clone(b.dead)
+	to, dead, received := b.hot, slices.Clone(b.dead), slices.Clone(b.recv)
 	s.mu.RUnlock()
 
-	cold, err := coldHead(store, number, from, to, dead)
+	cold, err := coldHead(store, number, from, to, dead, received)
 	if err != nil {
 		return QueueHead{}, fmt.Errorf("read the front of queue %d: %w", number, err)
 	}
 	head.First, head.PublishedAt = cmp.Or(cold.First, head.First), cmp.Or(cold.PublishedAt, head.PublishedAt)
-	return head, nil
+	return inLogs.merge(store, head)
 }
 
 // hotHead returns the front of the entries that are in memory.
 func (b *inbox) hotHead() QueueHead {
-	head := QueueHead{Next: b.next}
+	head := QueueHead{Next: b.end()}
 	for seq, left := b.hot, headEntries; seq < b.next && left > 0 && head.PublishedAt == 0; seq++ {
 		e := b.at(seq)
 		if e.bits&bitLive == 0 {
@@ -145,7 +146,7 @@ func (b *inbox) hotHead() QueueHead {
 }
 
 // coldHead returns the front of the stored entries in [from, to) that are not dead.
-func coldHead(store Store, sid, from, to uint64, dead rangeSet) (head QueueHead, err error) {
+func coldHead(store Store, sid, from, to uint64, dead, received rangeSet) (head QueueHead, err error) {
 	var bad error
 	var shared uint64
 	left := headEntries
@@ -156,7 +157,7 @@ func coldHead(store Store, sid, from, to uint64, dead rangeSet) (head QueueHead,
 		}
 		head.First = cmp.Or(head.First, seq)
 		c, body, err := readEntry(seq, v)
-		if bad = err; c.bits&bitRetain == 0 {
+		if bad = err; c.bits&bitRetain == 0 && !received.contains(seq) {
 			shared, head.PublishedAt = c.shared, publishTime(body)
 		}
 		left--
@@ -165,15 +166,13 @@ func coldHead(store Store, sid, from, to uint64, dead rangeSet) (head QueueHead,
 	if err = errors.Join(err, bad); err != nil || shared == 0 {
 		return head, err
 	}
-	v, err := store.Get(keyU64(nil, keyMessage, shared))
+	body, err := readMessage(store, shared)
 	if errors.Is(err, ErrNotFound) { // the entry was acknowledged during the read
 		return head, nil
 	} else if err != nil {
 		return head, err
 	}
-	r := recordReader{b: v}
-	r.int() // the expiry time
-	head.PublishedAt = publishTime(r.rest())
+	head.PublishedAt = publishTime(body)
 	return head, nil
 }
 

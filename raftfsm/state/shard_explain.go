@@ -71,14 +71,20 @@ func (s *Shard) Away(tenant string, topic []byte) int {
 	if t == nil {
 		return 0
 	}
+	attached, logs := 0, map[*broadcastLog]bool{}
+	t.matchLogged(topic, func(_ uint64, u *logSub) {
+		if !logs[u.log] {
+			attached, logs[u.log] = attached+len(u.log.attached), true
+		}
+	})
 	var sids []uint64
-	t.match(topic, func(_ uint64, u *sub) {
-		if u.sess.owner == nil && (u.bits.qos() > 0 || u.bits.queues() && u.sess.sleeping()) {
+	t.matchOwn(topic, func(_ uint64, u *sub) {
+		if u.sess.owner == nil && !logs[u.sess.attachedTo()] && (u.bits.qos() > 0 || u.bits.queues() && u.sess.sleeping()) {
 			sids = append(sids, u.sess.sid)
 		}
 	})
 	slices.Sort(sids) // a session may match by several filters
-	return len(slices.Compact(sids))
+	return attached + len(slices.Compact(sids))
 }
 
 // CountMatches counts the subscriptions that match a topic, and those of offline sessions among them. It never
@@ -89,7 +95,9 @@ func (s *Shard) CountMatches(tenant string, topic []byte) (all, offline int, ok 
 	}
 	defer s.mu.RUnlock()
 	if t := s.tenants[tenant]; t != nil {
-		t.match(topic, func(_ uint64, u *sub) {
+		t.matchLogged(topic, func(_ uint64, u *logSub) { offline += len(u.log.attached) })
+		all = offline
+		t.matchOwn(topic, func(_ uint64, u *sub) {
 			if all++; u.sess.owner == nil {
 				offline++
 			}

@@ -18,7 +18,7 @@ func (s *Shard) NextDue() int64 {
 	if s.restore != nil || s.split.Phase != Serving {
 		return due
 	}
-	for _, t := range [...]int64{s.timers.first(), s.expiries.first(), s.coldExpiry, s.origins.expiry, s.expiring.first()} {
+	for _, t := range [...]int64{s.timers.first(), s.expiries.first(), s.coldExpiry, s.logs.expiry, s.origins.expiry, s.expiring.first()} {
 		if t != 0 && (due == 0 || t < due) {
 			due = t
 		}
@@ -56,6 +56,7 @@ func (s *Shard) Session(key command.SessionKey) (SessionInfo, bool) {
 	if ss.drops != nil {
 		in.Dropped = ss.drops.SessionDrops
 	}
+	in.Dropped.Expired += ss.box.expiredInSpans()
 	for i := range ss.inbound {
 		in.AwaitingRelease = append(in.AwaitingRelease, ss.inbound[i].pid)
 	}
@@ -87,7 +88,8 @@ func (ss *session) info() SessionInfo {
 		in.ExpiresAt = ss.sn.sleepUntil + int64(ss.expiryS)*1000
 	}
 	if b := ss.box; b != nil {
-		in.InboxMessages, in.InboxBytes, in.InboxReceived, in.SentTo = b.count, b.bytes, b.received, b.sentTo
+		size := b.size()
+		in.InboxMessages, in.InboxBytes, in.InboxReceived, in.SentTo = size.Count, size.Bytes, size.Count-b.pending(), b.sentTo
 	}
 	return in
 }
@@ -246,6 +248,7 @@ func (s *Shard) Stats() Stats {
 		InboxMessages: s.inboxMessages, InboxBytes: s.inboxBytes, FullSessions: s.fullSessions,
 		Originated: s.origins.live, Inbound: s.inboundCount, Dropped: s.dropped, SessionsExpired: s.sessionsExpired,
 		HotBytes: s.hotBytes, HotMessages: int64(s.hotEntries), DirtyBytes: s.dirtyBytes, Sleeping: s.sleepers,
+		BroadcastEntries: s.logs.set.Entries(),
 	}
 	for _, o := range s.owners {
 		st.Connected += len(o.sessions)

@@ -158,6 +158,8 @@ type Stats struct {
 	SessionsExpired uint64
 	// Sleeping counts the MQTT-SN sessions that are asleep or awake.
 	Sleeping int
+	// BroadcastEntries counts the entries of broadcast logs. InboxMessages counts each once for every session.
+	BroadcastEntries int
 	// Of this replica alone:
 	HotBytes, HotMessages, DirtyBytes int64
 }

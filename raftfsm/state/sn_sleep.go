@@ -118,7 +118,7 @@ func (s *Shard) applyWake(c *command.Connect) command.Result {
 		s.noteReplaced(ss)
 		s.loseConnection(ss, true)
 	}
-	empty := ss.box.count == 0 && len(ss.replays) == 0
+	empty := ss.box.size().Count == 0 && len(ss.replays) == 0
 	if !empty || prev.Epoch != 0 {
 		s.lastEpoch++
 		ss.epoch = s.lastEpoch
@@ -128,6 +128,7 @@ func (s *Shard) applyWake(c *command.Connect) command.Result {
 		sn := &command.SNResult{SleepS: ss.sn.sleepS, Asleep: true}
 		return command.Result{Code: command.OK, Epoch: ss.epoch, Present: true, ExpiryS: ss.expiryS, Prev: prev, SN: sn}
 	}
+	s.detach(ss)
 	ss.token, ss.receiveMax = c.Token, c.ReceiveMax
 	ss.sn.sleepUntil = 0
 	s.countRoutes(ss, -1)

@@ -291,7 +291,7 @@ func (s *Shard) resume() {
 	s.fx.origins = true
 	for _, o := range s.owners {
 		for _, ss := range o.sessions {
-			if ss.box != nil && ss.box.count > 0 {
+			if ss.box != nil && ss.box.size().Count > 0 {
 				s.wake(ss)
 			}
 		}

@@ -119,6 +119,7 @@ func (s *Shard) dropForeign() {
 
 // dropSession is endSession for a session that lives on in the other half, and has left the sorted list.
 func (s *Shard) dropSession(ss *session) {
+	s.detach(ss)
 	if ss.will != nil && planted("cut-fires-wills") {
 		s.fireWill(ss)
 	}

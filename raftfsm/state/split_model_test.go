@@ -28,7 +28,9 @@ func TestSplitsAgainstUnsplitShard_I36_I37(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			set := command.ShardSettings{ClientEvents: seed%2 == 0, WillIDs: true, CountDrops: true, ShareReturnS: 20}
 			set.Guarantees = seed%4 != 3
-			whole, parts := newSplitWorld(t, seed, set), newSplitWorld(t, seed, set)
+			whole := newSplitWorld(t, seed, set)
+			set.BroadcastThreshold = uint32(seed % 3)
+			parts := newSplitWorld(t, seed, set)
 			for step := range uint64(300) {
 				parts.disturb()
 				want := clientStep(whole, rand.New(rand.NewPCG(seed, step)), step)

@@ -280,7 +280,7 @@ func (w *splitWorld) checkReplicas() {
 		if n := state.Uploads(sh.s); n != 0 {
 			w.t.Fatalf("shard %d has %d uploads that no message will claim", sh.s.ID(), n)
 		}
-		if have, want := uint64(sh.st.Count("I")), sh.s.Stats().InboxMessages; have != want {
+		if have, want := uint64(sh.st.Count("I"))+state.LoggedCopies(sh.s), sh.s.Stats().InboxMessages; have != want {
 			w.t.Fatalf("shard %d stores %d inbox entries and owns %d", sh.s.ID(), have, want)
 		}
 	}

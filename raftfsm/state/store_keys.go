@@ -12,6 +12,8 @@ import "encoding/binary"
 //	K sid                 topic IDs of an MQTT-SN session (sn_topics.go)
 //	I sid seq             inbox entry; holds the message if it is its only holder
 //	X expiry sid seq      index of inbox entries that expire (unix ms)
+//	B id                  broadcast log: tenant, next position, checksum, subscriptions
+//	A id position         segment of a broadcast log; each entry refers to P (internal/msglog)
 //	P id                  message with several holders
 //	C id                  how many records refer to it
 //	Q sid packet-id       inbound QoS 2 message

@@ -58,6 +58,8 @@ func (s *Shard) loadSteps() []loadStep {
 	return []loadStep{
 		{"lane", keyLane, s.loadLane},
 		{"payload", keyBody, s.loadBody},
+		{"broadcast log", keyLog, s.loadLog},
+		{"broadcast log segment", keySegment, s.loadSegment},
 		{"session", keySession, s.loadSession},
 		{"share", keyShare, s.loadShare},
 		{"subscription", keySub, s.loadSub},
@@ -167,6 +169,9 @@ func (s *Shard) derive() error {
 			if b.count == 0 {
 				b.floor = b.hot
 			}
+			if err := s.deriveLogged(ss); err != nil {
+				return err
+			}
 			s.checkFilling(ss)
 		}
 		if ss.full {
@@ -180,6 +185,9 @@ func (s *Shard) derive() error {
 		s.rehashList = append(s.rehashList, ss)
 	}
 	s.rehash()
+	if err := s.deriveLogs(); err != nil {
+		return err
+	}
 	done := keyX(nil, s.expiryDone.at, s.expiryDone.sid, s.expiryDone.seq)
 	return s.store.Iterate(append(done, 0), []byte{keyExpiry + 1}, func(k, _ []byte) bool {
 		if len(k) > 8 {
@@ -211,7 +219,7 @@ func (s *Shard) resetRecords() {
 	s.sources = make(map[uint32]*source)
 	s.origins, s.expiring, s.ancestors, s.leftovers = originList{}, nil, nil, nil
 	s.authors, s.replaced = newAuthors(), replacedConns{}
-	s.bodies = newBodies()
+	s.bodies, s.logs = newBodies(), newBroadcasts()
 	s.timers, s.expiries = timers{at: lifeTimer}, timers{at: expiryTimer}
 	s.sum = sum{}
 	s.inboxMessages, s.inboxBytes, s.retainedBytes = 0, 0, 0
@@ -238,7 +246,7 @@ func (s *Shard) loadSession(k, v []byte) error {
 	}
 	t := s.makeTenant(key.Tenant)
 	ss := &session{key: command.SessionKey{Tenant: t.name, ClientID: key.ClientID}, tenant: t, inStore: true}
-	owner, err := ss.read(v)
+	owner, err := ss.read(v, s.logs.byID)
 	if err != nil {
 		return err
 	}
@@ -261,7 +269,7 @@ func (s *Shard) loadSub(k, v []byte) error {
 	s.subscriptions++
 	ss.tenant.subscriptions++
 	ss.subs = append(ss.subs, u) // keys come in the order of filters
-	if ss.durable && u.route != nil {
+	if ss.durable && u.route != nil && !ss.attachedTo().has(u.filter) {
 		ss.tenant.trie.Set(u.filter, ss.sid, u)
 	}
 	s.sum.add(u.hash())

@@ -20,7 +20,7 @@ func CheckStored(id uint32, st Store) (index uint64, damage []string, err error)
 		return 0, nil, err
 	}
 	c := &storedCheck{s: s, messages: map[uint64]storedMessage{}}
-	for _, step := range []func() error{c.readMessages, c.checkInboxes, c.checkRetained, c.checkBodies} {
+	for _, step := range []func() error{c.readMessages, c.checkInboxes, c.checkLogs, c.checkRetained, c.checkBodies} {
 		if err := step(); err != nil {
 			return s.applied, c.damage, err
 		}
@@ -85,6 +85,19 @@ func (c *storedCheck) checkInboxes() error {
 		}
 		if have != b.sum || count != b.count || bytes != b.bytes || received != b.received {
 			c.fault("the session queue of %s does not match its record: found %d messages (%d bytes), expected %d (%d bytes), or the content differs", nameOf(ss), count, bytes, b.count, b.bytes)
+		}
+	}
+	return nil
+}
+
+// checkLogs checks the messages of the broadcast logs. Load has checked their entries.
+func (c *storedCheck) checkLogs() error {
+	for _, id := range slices.Sorted(maps.Keys(c.s.logs.byID)) {
+		l := c.s.logs.byID[id]
+		for pos, e := range l.Scan(0, l.Next()) {
+			if c.messages[e.Message] != (storedMessage{e.Hash, e.Bytes}) {
+				c.fault("message %d of the broadcast log of %s is missing or corrupt", pos, l.subs[0].filter)
+			}
 		}
 	}
 	return nil

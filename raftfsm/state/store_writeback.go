@@ -31,7 +31,7 @@ func (s *Shard) WriteBack() error {
 		s.removeLeftovers(leftoversPerWriteBack)
 		s.mu.Unlock()
 	}
-	if !s.changed && len(s.sweeps)+len(s.newSweeps) == 0 {
+	if !s.changed && len(s.sweeps)+len(s.newSweeps)+s.logs.set.Freed() == 0 {
 		return nil
 	}
 	s.mu.Lock()
@@ -76,6 +76,7 @@ func (w *writer) build() error {
 		}
 	}
 	w.retained()
+	w.broadcasts()
 	w.authors()
 	w.origins()
 	w.forgottenLanes()
@@ -240,6 +241,7 @@ func (s *Shard) finishWriteBack(w *writer) {
 	s.dirtyBytes, s.logBytes = 0, 0
 	s.ops.reset()
 	s.cleanBodies()
+	s.cleanCache()
 	clear(s.unrefs)
 	if w.firstExpiry != 0 && (s.coldExpiry == 0 || w.firstExpiry < s.coldExpiry) {
 		s.coldExpiry = w.firstExpiry
@@ -297,6 +299,8 @@ func (s *Shard) cleanInbox(ss *session, b *inbox) {
 	b.dead, b.recv = nil, nil
 	b.resetPeek()
 	switch {
+	case ss.attachedTo() != nil:
+		s.evictInbox(ss, 0) // see inbox.skip
 	case !ss.active():
 		s.evictInbox(ss, uint64(s.opts.HotOffline))
 	case uint64(b.hotLen()) > 4*b.hotLive+uint64(s.opts.HotOffline):

@@ -13,6 +13,10 @@ type tenant struct {
 	sessions map[string]*session
 	// trie holds the subscriptions of durable sessions: what publishes append to.
 	trie *router.Trie[*sub]
+	// logs holds the broadcast logs that have attached sessions, by key. logTrie holds their subscriptions, and is
+	// nil until there is one.
+	logs    map[string]*broadcastLog
+	logTrie *router.Trie[*logSub]
 	// routes holds a record per filter of any session or share.
 	routes   map[string]*route
 	retained *ordered[*retained]
@@ -43,6 +47,23 @@ func (t *tenant) routeCount() int { return len(t.routes) - t.leftRoutes }
 
 // match calls fn for each subscription of a persistent session that matches a topic.
 func (t *tenant) match(topic []byte, fn func(sid uint64, u *sub)) {
+	t.matchOwn(topic, fn)
+	t.matchLogged(topic, func(_ uint64, u *logSub) {
+		for _, ss := range u.log.attached {
+			fn(ss.sid, ss.subOf(u.filter))
+		}
+	})
+}
+
+// matchLogged calls fn for each subscription of a broadcast log that matches a topic.
+func (t *tenant) matchLogged(topic []byte, fn func(id uint64, u *logSub)) {
+	if len(t.logs) > 0 {
+		t.logTrie.Match(topic, fn)
+	}
+}
+
+// matchOwn is match without the subscriptions that a broadcast log has taken over.
+func (t *tenant) matchOwn(topic []byte, fn func(sid uint64, u *sub)) {
 	if t.leftSessions == 0 {
 		t.trie.Match(topic, fn)
 		return

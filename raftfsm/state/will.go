@@ -57,7 +57,7 @@ func (s *Shard) needsHandOver(ss *session) bool {
 	if !s.settings.Guarantees || ss.owner == nil {
 		return false
 	}
-	return ss.cancelled != nil || ss.box != nil && ss.box.count > 0 && !planted("takeover-overtakes-ack")
+	return ss.cancelled != nil || ss.box != nil && ss.box.size().Count > 0 && !planted("takeover-overtakes-ack")
 }
 
 // WillInFlight is a will that is due, but that not all of its targets have confirmed.

@@ -2,6 +2,7 @@ package state
 
 import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/internal/msglog"
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
@@ -158,12 +159,12 @@ func (s *Shard) witnessBody(f Fate, seq uint64, body []byte) {
 func (s *Shard) witnessEnd(ss *session, kept uint64) {
 	settled := s.witness.settled
 	s.witness.settled = nil
-	if ss.box == nil || ss.box.count == ss.box.received+kept || !s.watchesDrop(ss, ss.box.next) {
+	if ss.box == nil || ss.box.pending() == kept || !s.watchesDrop(ss, ss.box.next) {
 		return
 	}
 	f, b := queueFate(FateSessionEnded, ss), ss.box
-	lost := b.count - b.received - kept
-	for seq := b.floor; (kept == 0 || ss.share == nil) && lost > 0 && seq < min(b.next, b.floor+witnessEnded); seq++ {
+	lost, floor := b.pending()-kept, min(b.floor, b.loggedFloor())
+	for seq := floor; (kept == 0 || ss.share == nil) && lost > 0 && seq < min(b.next, floor+witnessEnded); seq++ {
 		if body := s.bodyForWitness(ss, seq); body != nil && shareOf(settled, seq) == "" {
 			s.witnessBody(f, seq, body)
 			lost--
@@ -177,7 +178,10 @@ func (s *Shard) witnessEnd(ss *session, kept uint64) {
 // bodyForWitness returns the encoded message of a queue entry, or nil if it is not available. Only some
 // replicas call it, so it must change no state or cache, and it ignores errors of the store.
 func (s *Shard) bodyForWitness(ss *session, seq uint64) []byte {
-	b, w := ss.box, &s.witness
+	b := ss.box
+	for _, e := range b.loggedIn(seq, seq+1) {
+		return s.loggedForWitness(e)
+	}
 	switch {
 	case seq >= b.next:
 		return nil
@@ -189,27 +193,40 @@ func (s *Shard) bodyForWitness(ss *session, seq uint64) []byte {
 	case b.dead.contains(seq) || b.recv.contains(seq):
 		return nil
 	}
+	return s.readForWitness(func() ([]byte, error) {
+		v, err := s.store.Get(keyU64s(nil, keyEntry, ss.sid, seq))
+		if err != nil {
+			return nil, err
+		}
+		c, body, err := readEntry(seq, v)
+		if err == nil && c.shared != 0 {
+			return readMessage(s.store, c.shared)
+		}
+		return body, err
+	})
+}
+
+// loggedForWitness is bodyForWitness for the entry of a broadcast log.
+func (s *Shard) loggedForWitness(e *msglog.Entry) []byte {
+	if body := s.logs.cache.bodies[e.Message]; body != nil {
+		return body
+	}
+	return s.readForWitness(func() ([]byte, error) { return readMessage(s.store, e.Message) })
+}
+
+// readForWitness returns the message that read finds, or nil if it fails or witnessReads are used up.
+func (s *Shard) readForWitness(read func() ([]byte, error)) []byte {
+	w := &s.witness
 	if second := s.clock / 1000; second != w.second {
 		w.second, w.reads = second, 0
 	}
 	if w.reads >= witnessReads {
 		return nil
 	}
-	w.reads++
-	v, err := s.store.Get(keyU64s(nil, keyEntry, ss.sid, seq))
+	body, err := read()
+	w.reads += 1 + len(body)>>13 // a large message costs as much as several small ones
 	if err != nil {
 		return nil
 	}
-	c, body, err := readEntry(seq, v)
-	if err == nil && c.shared != 0 {
-		v, err = s.store.Get(keyU64(nil, keyMessage, c.shared))
-		r := recordReader{b: v}
-		r.int() // the expiry time
-		body = r.rest()
-	}
-	if err != nil {
-		return nil
-	}
-	w.reads += len(body) >> 13 // a large message costs as much as several small ones
 	return body
 }

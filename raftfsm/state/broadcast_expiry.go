@@ -1,0 +1,98 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/internal/msglog"
+)
+
+// visitsPerTickItem is how many sessions a Tick visits for expired log entries in place of one other item. A visit
+// reads and writes no record. visitsPerEntry is what finding and marking an entry counts for.
+const (
+	visitsPerTickItem = 4
+	visitsPerEntry    = 16
+)
+
+// expires notes the expiry time of an entry, which may be 0.
+func (bs *broadcasts) expires(at int64) {
+	if at != 0 && (bs.expiry == 0 || at < bs.expiry) {
+		bs.expiry = at
+	}
+}
+
+// nextExpiry returns the time at which the log's next entry expires, or 0.
+func (l *broadcastLog) nextExpiry() int64 {
+	if _, e := l.NextExpiry(); e != nil {
+		return e.ExpiresAt
+	}
+	return 0
+}
+
+// expireLogs expires entries of broadcast logs, beginning with the log that has waited longest.
+func (s *Shard) expireLogs() {
+	if s.logs.expiry == 0 || s.logs.expiry > s.clock {
+		return
+	}
+	s.logs.expiry = 0
+	var due []dueEntry // sid is the ID of a log
+	for id, l := range s.logs.byID {
+		if at := l.nextExpiry(); at != 0 && at <= s.clock {
+			due = append(due, dueEntry{at: at, sid: id})
+		} else {
+			s.logs.expires(at)
+		}
+	}
+	slices.SortFunc(due, dueEntry.compare)
+	budget := s.tickItems * visitsPerTickItem
+	for _, d := range due {
+		l := s.logs.byID[d.sid]
+		for pos, e := l.NextExpiry(); budget > 0 && e != nil && e.ExpiresAt <= s.clock; pos, e = l.NextExpiry() {
+			budget -= visitsPerEntry + s.expireLogged(l, pos, e)
+		}
+		s.logs.expires(l.nextExpiry())
+	}
+}
+
+// expireLogged does for all sessions that have an entry what expireEntry does for one. It returns the number of
+// spans that it has visited. Their order changes no state.
+func (s *Shard) expireLogged(l *broadcastLog, pos uint64, e *msglog.Entry) (visits int) {
+	var body []byte
+	if s.witness.on {
+		body = s.loggedForWitness(e)
+	}
+	var dropped uint64
+	visit := func(ss *session, sp span) {
+		if visits++; sp.log != l || pos < sp.pos || pos >= sp.pos+sp.n {
+			return
+		}
+		q, seq := ss.box.logged, sp.seq+pos-sp.pos
+		if seq <= ss.box.perhapsSent(ss) {
+			q.kept.add(seq)
+			s.markDirty(ss)
+			return
+		}
+		dropped++
+		q.size = q.size.Minus(e.Size())
+		if s.watchesDrop(ss, seq) {
+			s.witnessBody(queueFate(FateExpired, ss), seq, body)
+		}
+		if ss.full {
+			s.checkFull(ss)
+		} else if ss.filling {
+			s.checkFilling(ss)
+		}
+	}
+	for _, ss := range l.attached {
+		visit(ss, ss.box.openSpan())
+	}
+	for ss := range l.holders {
+		for _, sp := range ss.box.logged.spans {
+			visit(ss, sp)
+		}
+	}
+	s.dropped.Expired += dropped
+	s.countRemoved(l.tenant, e.Size().Times(dropped))
+	l.Expire(pos, dropped)
+	s.touchLog(l)
+	return visits
+}
