@@ -39,6 +39,7 @@ func newCollector(mo *Monitor) *collector {
 	desc("originated_messages",
 		"Wills, and QoS 2 messages after their PUBREL, that have not reached the subscribers' shards yet.")
 	desc("state_hot_bytes", "Bytes of session queues that this node's replicas keep in memory.")
+	desc("broadcast_log_entries", "Entries in the broadcast logs of this node's replicas. Each queues one message for many offline sessions.")
 	desc("state_dirty_bytes",
 		"Bytes of state that this node's replicas have not flushed to the state database yet.")
 	desc("inbox_full_sessions", "Sessions whose queue is full, in shards that this node leads.")
@@ -83,6 +84,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	var fullest float64
 	for _, r := range c.mo.groups.Replicas() {
 		st := r.State.Stats()
+		local.BroadcastEntries += st.BroadcastEntries
 		local.HotBytes += st.HotBytes
 		local.DirtyBytes += st.DirtyBytes
 		l := c.mo.groups.Leading(r.ID)
@@ -112,6 +114,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	gauge("inbox_full_sessions", float64(led.FullSessions))
 	gauge("awaiting_release_messages", float64(led.Inbound))
 	gauge("state_hot_bytes", float64(local.HotBytes))
+	gauge("broadcast_log_entries", float64(local.BroadcastEntries))
 	gauge("state_dirty_bytes", float64(local.DirtyBytes))
 	ready := 0.0
 	if c.mo.ready() {

@@ -89,6 +89,8 @@ func (d *Def) Supported(v *state.ControlView, stored string) error {
 		level = local.FeatureSplits
 	case d.Key == keySharePartitions && stored != "1":
 		level = local.FeatureSharePartitions
+	case d.Key == keyBroadcastThreshold && stored != "0" && stored != defaultBroadcastThreshold:
+		level = local.FeatureBroadcastLog
 	case strings.HasPrefix(d.Key, LeasePrefix):
 		level = local.FeatureRoutingLease
 	}

@@ -50,6 +50,9 @@ const (
 	// keySlowAfterS is the age at which a consumer counts as slow. No configuration file has it.
 	keySlowAfterS = "mqtt.slow_after_s"
 
+	// keyBroadcastThreshold is command.ShardSettings.BroadcastThreshold. No configuration file has it.
+	keyBroadcastThreshold = "inbox.broadcast_threshold"
+
 	// KeyLeaseRouting is the length of the routing lease.
 	KeyLeaseRouting = "lease.routing_ms"
 )
@@ -57,6 +60,9 @@ const (
 // shareReturnAbsent is the value of share.return_after, in seconds, for a
 // cluster that was formed without this setting.
 const shareReturnAbsent = "30"
+
+// defaultBroadcastThreshold is the value of inbox.broadcast_threshold until it is set.
+const defaultBroadcastThreshold = "64"
 
 // FormedPrefix begins the keys that keep the value with which the cluster was formed,
 // once a setting has been changed. The machines of the shards begin with that value,
@@ -148,6 +154,10 @@ func Current(v *state.ControlView) command.ShardSettings {
 	}
 	if v.FeatureLevel >= local.FeatureKeptResults {
 		s.MaxKeptResults = maxKeptResults
+	}
+	if v.FeatureLevel >= local.FeatureBroadcastLog {
+		threshold, _ := strconv.ParseUint(cmp.Or(v.Settings[keyBroadcastThreshold], defaultBroadcastThreshold), 10, 32)
+		s.BroadcastThreshold = uint32(threshold)
 	}
 	s.Guarantees = v.FeatureLevel >= local.FeatureGuarantees
 	s.ClientEvents = v.FeatureLevel >= local.FeatureClientEvents && v.Settings[keyClientEvents] == "true"

@@ -121,6 +121,8 @@ func Defs() []Def {
 			help: "What happens when a session queue is full."},
 		{Name: "inbox.qos0_offline", Key: KeyInboxQoS0Offline, kind: kindBool, Changes: ChangesLive, shard: true,
 			help: "Whether QoS 0 messages are queued for offline persistent sessions."},
+		{Name: "inbox.broadcast_threshold", Key: keyBroadcastThreshold, kind: kindNumber, max: math.MaxInt32, Changes: ChangesLive, absent: defaultBroadcastThreshold,
+			help: "Persistent subscribers that a filter needs in one shard before its messages are queued once for all offline ones. 0 disables this."},
 		{Name: "retained.max_messages", Key: KeyRetainedMax, kind: kindNumber, max: 1 << 40, Changes: ChangesLive, shard: true,
 			help: "Maximum retained messages per tenant. 0 means no limit."},
 		{Name: "retained.max_payload", Key: KeyRetainedPayload, kind: kindBytes, max: 256 << 20, Changes: ChangesLive, shard: true,
