@@ -70,8 +70,8 @@ type HostConfig struct {
 	// PeerAsSlow reports whether the disk of another node is about as slow as one that has been blocked for so long.
 	// A stalled leader does not resign in favour of such nodes. It must not block, and may be nil.
 	PeerAsSlow func(node string, blocked time.Duration) bool
-	// OpenFiles bounds the table files that each of the two databases keeps open; default 1000. Below 74 it
-	// counts as 74.
+	// OpenFiles bounds the tables and blob files that each of the two databases keeps open; default 1000. Below
+	// 74 it counts as 74.
 	OpenFiles int
 	// LogCacheBytes bounds the newest entries of one group that are kept in memory, and those that wait for
 	// its machine there; default 8 MiB.

@@ -74,6 +74,8 @@ func kind(path string) string {
 	switch {
 	case strings.HasSuffix(base, ".sst"):
 		return dir + "/*.sst"
+	case strings.HasSuffix(base, ".blob"):
+		return dir + "/*.blob"
 	case strings.HasSuffix(base, ".log"):
 		return dir + "/*.log"
 	case strings.HasPrefix(base, "MANIFEST"), strings.HasPrefix(base, "OPTIONS"), strings.HasPrefix(base, "marker"):
@@ -95,6 +97,8 @@ func TestDamage(t *testing.T) {
 		if err := n.Group(1).Snapshot(testCtx(t)); err != nil {
 			t.Fatal(err)
 		}
+		c.Kill(0, 100, rng)
+		c.Start(0) // moves the log from the WAL to tables and blob files
 		fill(t, c, 1, "b", 40)
 		c.WaitEqual(1)
 		c.Kill(0, 100, rng)
@@ -118,6 +122,11 @@ func TestDamage(t *testing.T) {
 			got := tally[kind(path)]
 			got[outcome(t, c, rng)]++
 			tally[kind(path)] = got
+		}
+		for _, k := range []string{"log/*.blob", "state/*.blob"} {
+			if tally[k][0]+tally[k][1] == 0 {
+				t.Errorf("no damage to %s was noticed", k)
+			}
 		}
 		for _, k := range sortedKeys(tally) {
 			t.Logf("%-14s refused %d, ended %d, unharmed %d", k, tally[k][0], tally[k][1], tally[k][2])

@@ -207,12 +207,14 @@ func OpenTestHost(fs vfs.FS) (*TestHost, error) {
 		h.wd.Close()
 		return nil, err
 	}
-	db, err := store.OpenStateDB(fs, "state", 0, h.fst, zap.NewNop())
+	h.state, err = store.OpenState(fs, "state", 0, h.fst, h.wd, zap.NewNop())
 	if err != nil {
 		h.wd.Close()
 		return nil, errors.Join(err, h.LogDB.Close())
 	}
-	h.state = store.NewStateDB(db, h.fst, h.wd)
+	if err := errors.Join(store.EnableBlobFiles(h.LogDB), store.EnableBlobFiles(h.state.DB)); err != nil {
+		return nil, errors.Join(err, h.Close())
+	}
 	return h, nil
 }
 

@@ -56,8 +56,12 @@ func TestG5StorageErrorEndsNode(t *testing.T) {
 		"log fsync": func(op errorfs.Op) bool {
 			return (op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData) && strings.Contains(op.Path, "/log/")
 		},
-		"tail":  func(op errorfs.Op) bool { return isWrite(op) && strings.HasSuffix(op.Path, "/tail") },
-		"state": func(op errorfs.Op) bool { return isWrite(op) && strings.Contains(op.Path, "/state/") },
+		"tail":       func(op errorfs.Op) bool { return isWrite(op) && strings.HasSuffix(op.Path, "/tail") },
+		"state":      func(op errorfs.Op) bool { return isWrite(op) && strings.Contains(op.Path, "/state/") },
+		"blob write": func(op errorfs.Op) bool { return op.Kind == errorfs.OpFileWrite && strings.HasSuffix(op.Path, ".blob") },
+		"blob fsync": func(op errorfs.Op) bool {
+			return op.Kind == errorfs.OpFileSyncData && strings.HasSuffix(op.Path, ".blob")
+		},
 		"marker": func(op errorfs.Op) bool {
 			return isWrite(op) && strings.HasSuffix(op.Path, "/snapshot.tmp")
 		},

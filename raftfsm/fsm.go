@@ -215,7 +215,7 @@ func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 		k.Local = true
 		return nil
 	}
-	if err := s.g.h.state.Flush(); err != nil {
+	if err := s.g.h.state.FlushPaced(s.g.flushInterval(), s.g.ending); err != nil {
 		return err
 	}
 	k.Local = true

@@ -46,6 +46,7 @@ type Group struct {
 
 	replay        replayDebt  // owned by raft's FSM goroutine
 	checkpointDue atomic.Bool // a restart of the node would replay too much
+	checkpointing atomic.Bool // the current snapshot is a checkpoint
 	snapshotDue   atomic.Bool // so many entries were applied that a snapshot is due
 
 	unverifiedBefore atomic.Uint64 // the entries before this index have not been read since the start; 0 = none

@@ -158,12 +158,26 @@ func (h *Host) openDatabases() error {
 	if err != nil {
 		return store.OpenError(ErrCorrupt, err)
 	}
-	db, err := store.OpenStateDB(h.fs, h.fs.PathJoin(h.cfg.Dir, stateDir), h.cfg.OpenFiles, h.fst, h.lg)
+	h.state, err = store.OpenState(h.fs, h.fs.PathJoin(h.cfg.Dir, stateDir), h.cfg.OpenFiles, h.fst, h.wd, h.lg)
 	if err != nil {
 		return store.OpenError(ErrCorrupt, err)
 	}
-	h.state = store.NewStateDB(db, h.fst, h.wd)
 	return h.fst.Err()
+}
+
+// EnableBlobFiles makes both databases store large values in blob files, also after a restart. It changes their
+// format for good, so call it only when the node can no longer be rolled back. A repeated call completes one that a
+// crash has interrupted. Calls must not overlap. A storage error stops the node.
+func (h *Host) EnableBlobFiles() {
+	if h.state.Enter() != nil {
+		return // closed
+	}
+	defer h.state.Exit()
+	for _, db := range []*pebble.DB{h.logDB, h.state.DB} {
+		if err := store.EnableBlobFiles(db); err != nil {
+			h.fst.Fail(fmt.Errorf("enable blob files: %w", err))
+		}
+	}
 }
 
 // sharedLog returns a group's part of the shared log.

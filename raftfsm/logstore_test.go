@@ -399,6 +399,12 @@ func TestLogDetectsDamage(t *testing.T) {
 // TestLogCrashImages holds random logs against a model over power losses: what was acknowledged is
 // there, and nothing else but a deleted prefix whose deletion was not synced.
 func TestLogCrashImages(t *testing.T) {
+	var blobFiles uint64
+	defer func() {
+		if blobFiles == 0 {
+			t.Error("no image had a blob file")
+		}
+	}()
 	rapid.Check(t, func(rt *rapid.T) {
 		seed := rapid.Uint64().Draw(rt, "seed")
 		rng := rand.New(rand.NewPCG(seed, 1))
@@ -419,7 +425,7 @@ func TestLogCrashImages(t *testing.T) {
 			switch rapid.IntRange(0, 5).Draw(rt, "op") {
 			default:
 				n := uint64(rapid.IntRange(1, 6).Draw(rt, "n"))
-				add := entries(last+1, last+n, term, rapid.IntRange(0, 300).Draw(rt, "size"))
+				add := entries(last+1, last+n, term, rapid.IntRange(0, 2000).Draw(rt, "size"))
 				if err := l.StoreLogs(add); err != nil {
 					rt.Fatal(err)
 				}
@@ -448,6 +454,7 @@ func TestLogCrashImages(t *testing.T) {
 				}
 				first = to + 1
 			case 5:
+				blobFiles += h.LogDB.Metrics().BlobFiles.LiveCount
 				fs = fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: rapid.IntRange(0, 100).Draw(rt, "unsynced"), RNG: rng})
 				_ = h.Close()
 				if h, err = raftfsm.OpenTestHost(fs); err != nil {

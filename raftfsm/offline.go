@@ -88,6 +88,11 @@ func (o *Offline) openDatabases(lg *zap.Logger) error {
 		opt.ReadOnly, opt.DisableWAL = true, !withWAL
 		path := o.fs.PathJoin(o.dir, name)
 		db, err := pebble.Open(path, opt)
+		if err == nil {
+			if err = store.CheckBlobFiles(db, o.fs, path); err != nil {
+				err = errors.Join(err, db.Close())
+			}
+		}
 		if err != nil {
 			return nil, store.OpenError(ErrCorrupt, fmt.Errorf("database %s: %w", path, err))
 		}

@@ -14,6 +14,8 @@ import (
 const (
 	// entryCost is what replaying an entry costs beside its data, expressed in bytes of data.
 	entryCost = 512
+	// checkpointInterval is the least time between two flushes for checkpoints.
+	checkpointInterval = 250 * time.Millisecond
 	// verifyDelay leaves the CPU to elections and reconnecting clients before older entries are verified.
 	verifyDelay = 10 * time.Second
 	// verifyFile exists in a group's directory while its older entries are being verified. If the node finds damage
@@ -56,8 +58,19 @@ func (g *Group) needsCheckpoint() bool {
 
 // checkpoint takes a snapshot that truncates nothing. A restart then begins to replay after it.
 func (g *Group) checkpoint() error {
+	g.checkpointing.Store(true)
+	defer g.checkpointing.Store(false)
 	_, err := g.snapshotKeeping(math.MaxUint32)
 	return err
+}
+
+// flushInterval is how long after the node's last flush the current snapshot may begin its own. No caller waits
+// for a checkpoint, so it can wait for those of other groups. A lower ReplayBytes shortens the wait in proportion.
+func (g *Group) flushInterval() time.Duration {
+	if !g.checkpointing.Load() {
+		return 0
+	}
+	return checkpointInterval * time.Duration(min(g.cfg.ReplayBytes, defaultReplayBytes)) / defaultReplayBytes
 }
 
 // loadLog reads the entries that a restart needs.

@@ -123,7 +123,7 @@ func (s *sim) load(rng *rand.Rand) {
 				continue
 			}
 			for range 1 + rng.IntN(6) {
-				s.propose(group, g, fmt.Sprintf("%c entry %d %s", 'a'+rng.IntN(26), i, strings.Repeat("x", rng.IntN(400))))
+				s.propose(group, g, fmt.Sprintf("%c entry %d %s", 'a'+rng.IntN(26), i, strings.Repeat("x", rng.IntN(800))))
 			}
 		}
 	}

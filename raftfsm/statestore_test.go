@@ -118,7 +118,8 @@ func TestStateCrashImages(t *testing.T) {
 			switch rapid.IntRange(0, 6).Draw(rt, "op") {
 			default:
 				index++
-				if _, err := m.Apply(index, 1, []byte(fmt.Sprintf("%c entry %d", rune('a'+rng.IntN(20)), index))); err != nil {
+				entry := fmt.Appendf(nil, "%c entry %*d", rune('a'+rng.IntN(20)), rng.IntN(1000), index) // half go to blob files
+				if _, err := m.Apply(index, 1, entry); err != nil {
 					rt.Fatal(err)
 				}
 				note()

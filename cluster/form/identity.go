@@ -21,8 +21,9 @@ import (
 // directory. A program refuses a newer version than its own.
 const identityFormat = 1
 
-// FormatFinalized replaces identityFormat when an upgrade is finalized. The layout is the same. It stops a release
-// that ignores Identity.FeatureLevel, which would report the command that ended the hold as damaged storage.
+// FormatFinalized replaces identityFormat when an upgrade is finalized, and from local.FeatureBlobFiles on. The
+// layout is the same. It stops a release that ignores Identity.FeatureLevel, which would open databases of a newer
+// format, or report the command that ended the hold as damaged storage.
 const FormatFinalized = 2
 
 // Identity is node.json: it says to which node a data directory belongs. It is the first file that a node

@@ -9,18 +9,28 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// rememberLevel copies a new feature level to node.json. After a crash, the shards open and elect leaders before
-// the control group has replayed its log.
+// rememberLevel saves a new feature level, and then lets the databases use it. In that order, node.json always
+// stops an older version before it opens a database of a newer format.
 func (gs *Set) rememberLevel(v *state.ControlView) {
-	if v.FeatureLevel <= gs.ident.FeatureLevel {
+	gs.saveLevel(v)
+	if gs.ident.FeatureLevel >= local.FeatureBlobFiles && !gs.levelUnsaved {
+		gs.host.EnableBlobFiles()
+	}
+}
+
+// saveLevel copies a new feature level to node.json. After a crash, the shards open and elect leaders before
+// the control group has replayed its log.
+func (gs *Set) saveLevel(v *state.ControlView) {
+	if v.FeatureLevel <= gs.ident.FeatureLevel && !gs.levelUnsaved {
 		return
 	}
 	gs.ident.FeatureLevel = v.FeatureLevel
 	gs.fitJournal()
-	if setting.WasHeld(v) && v.FeatureLevel >= local.FeatureFinalize {
+	if setting.WasHeld(v) && v.FeatureLevel >= local.FeatureFinalize || v.FeatureLevel >= local.FeatureBlobFiles {
 		gs.ident.Format = form.FormatFinalized
 	}
-	if err := gs.ident.Save(gs.Cfg.DataDir); err != nil {
+	err := gs.ident.Save(gs.Cfg.DataDir)
+	if gs.levelUnsaved = err != nil; gs.levelUnsaved {
 		gs.Log.Warn("could not save the feature level, it will be read from the control group after a restart", zap.Error(err))
 	}
 }

@@ -54,6 +54,7 @@ type Set struct {
 	peers         *ask.Peers
 	host          *raftfsm.Host
 	ident         *form.Identity
+	levelUnsaved  bool // node.json lacks the feature level in ident
 	observer      Observer
 	port          *transport.ClusterPort
 	gateway       Gateway

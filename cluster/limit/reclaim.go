@@ -133,8 +133,8 @@ func (l *Guard) reclaimReplica(r *group.Replica, d *deletions, s space) error {
 	switch keep, trim := s.trim(r.Group.LogBytes(), r.Group.LagBytes()); {
 	case trim:
 		err = r.Group.TrimLog(l.Ctx, keep, s.step)
-	case due:
-		err = r.Group.Snapshot(l.Ctx)
+	case due: // an idle log would keep the space of the entries that the snapshot truncates
+		err = r.Group.TrimLog(l.Ctx, r.Group.LogBytes(), s.step)
 	}
 	if err != nil || !due {
 		return err

@@ -19,10 +19,10 @@ func randomBytes(n int) []byte {
 	return b
 }
 
-// tableBytes is the size of the tables of both databases.
+// tableBytes is the size of the tables and blob files of both databases.
 func tableBytes(dir string) (total int64) {
 	_ = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error { // files come and go
-		if err == nil && strings.HasSuffix(path, ".sst") {
+		if err == nil && (strings.HasSuffix(path, ".sst") || strings.HasSuffix(path, ".blob")) {
 			if info, err := d.Info(); err == nil {
 				total += info.Size()
 			}

@@ -140,6 +140,9 @@ func (c *Cluster) TryStart(i int) error {
 	if err != nil {
 		return err
 	}
+	if i%2 == 0 { // the others keep the older format, so that the tests cover both
+		h.EnableBlobFiles()
+	}
 	if c.o.NoTrunk == nil || !c.o.NoTrunk(i) {
 		var layer raftfsm.Layer = c.Net.Layer(n.ID, raftfsm.TrunkGroup)
 		if c.o.Trunk != nil {

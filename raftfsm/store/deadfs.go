@@ -19,7 +19,7 @@ type DeadFS struct {
 	vfs.FS
 	Dead   func() bool
 	Synced func(path string, d time.Duration)
-	// Fail makes the host dead when the creation, a write or an fsync of a WAL fails. nil: the database gets the error.
+	// Fail makes the host dead when a WAL or a blob file cannot be written. nil: the database gets the error.
 	Fail func(error)
 
 	lastWALSync atomic.Int64 // how long the last fsync of a WAL file took
@@ -136,14 +136,28 @@ func (f *deadFile) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// failsHost stops the host if err is an error of a WAL, and reports whether it did. Pebble must not see such an
-// error: it panics in the next append, which may come before anybody has waited for the failed one.
+// failsHost stops the host if err is an error of a WAL or a blob file, and reports whether it did. Pebble must not
+// see such an error. It panics in the next append to the WAL, which may come before anybody has waited for the failed
+// one, and it panics when it cannot finish a blob file.
 func (f *DeadFS) failsHost(name string, err error) bool {
-	if err == nil || f.Fail == nil || !strings.HasSuffix(name, ".log") {
+	switch {
+	case err == nil || f.Fail == nil:
+		return false
+	case strings.HasSuffix(name, ".log"):
+		f.Fail(fmt.Errorf("write the Raft log: %w", err))
+	case strings.HasSuffix(name, blobSuffix):
+		f.Fail(fmt.Errorf("write a blob file: %w", err))
+	default:
 		return false
 	}
-	f.Fail(fmt.Errorf("write the Raft log: %w", err))
 	return true
+}
+
+func (f *deadFile) Close() error {
+	if err := f.File.Close(); !f.fs.failsHost(f.name, err) {
+		return err
+	}
+	return nil
 }
 
 func (f *deadFile) WriteAt(p []byte, off int64) (int, error) {
@@ -163,6 +177,9 @@ func (f *deadFile) SyncData() error { return f.sync(f.File.SyncData) }
 
 func (f *deadFile) SyncTo(n int64) (full bool, err error) {
 	err = f.fs.change(func() (err error) { full, err = f.File.SyncTo(n); return err })
+	if f.fs.failsHost(f.name, err) {
+		return false, nil
+	}
 	return full, err
 }
 

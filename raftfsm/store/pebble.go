@@ -13,10 +13,18 @@ import (
 const (
 	// logMemTable decides what an almost idle log takes: Pebble reserves a tenth more than that for each file
 	// of its WAL from the beginning, and keeps up to seven of them, five to write into again.
-	logMemTable   = 16 << 20
-	stateMemTable = 32 << 20
+	logMemTable = 16 << 20
+	// stateMemTable leaves half of stateCache for blocks: Pebble charges two memtables to the cache.
+	stateMemTable = 16 << 20
 	logBlockCache = 8 << 20
 	stateCache    = 64 << 20
+	// logBlock and stateFlushBlock are the block sizes of flushes, and thus the size of each write to a blob file. A
+	// point read loads a whole block, so compactions of the state and its indexes use stateBlock.
+	logBlock        = 64 << 10
+	stateFlushBlock = 16 << 10
+	stateBlock      = 4 << 10
+	// flushFile is the size of a flushed table together with its blob file. Each file costs an fsync.
+	flushFile = 8 << 20
 	// logBaseLevel keeps the logs in one level of tables. A log only grows at its end, so each further level
 	// would copy its entries once more before a snapshot deletes them.
 	logBaseLevel = 4 << 30
@@ -34,12 +42,13 @@ func OpenLogDB(fs vfs.FS, dir string, syncInterval time.Duration, files int, tab
 	o.MaxOpenFiles = files
 	o.MemTableSize = logMemTable
 	o.CacheSize = logBlockCache
+	o.Levels[0].BlockSize = logBlock
 	o.LBaseMaxBytes = logBaseLevel
 	o.Experimental.SpanPolicyFunc = tables.end
 	if syncInterval > 0 {
 		o.WALMinSyncInterval = func() time.Duration { return syncPause(fs, syncInterval) }
 	}
-	db, err := pebble.Open(dir, o)
+	db, err := (&blobPolicy{fst: fst}).open(dir, o)
 	if err != nil {
 		return nil, fmt.Errorf("open log database: %w", err)
 	}
@@ -55,34 +64,48 @@ func syncPause(fs vfs.FS, interval time.Duration) time.Duration {
 	return interval
 }
 
-// OpenStateDB opens the state database. It has no WAL: the Raft logs are its redo log.
-func OpenStateDB(fs vfs.FS, dir string, files int, fst *FailStop, lg *zap.Logger) (*pebble.DB, error) {
+// OpenState opens the state database. It has no WAL: the Raft logs are its redo log.
+func OpenState(fs vfs.FS, dir string, files int, fst *FailStop, wd *Watchdog, lg *zap.Logger) (*StateDB, error) {
+	s := NewStateDB(nil, fst, wd)
 	o := BaseOptions(fs, fst, lg.Named("state"))
 	o.MaxOpenFiles = files
 	o.MemTableSize = stateMemTable
 	o.CacheSize = stateCache
 	o.DisableWAL = true
+	o.Levels[0].BlockSize, o.Levels[0].IndexBlockSize = stateFlushBlock, stateBlock
+	o.Levels[1].BlockSize = stateBlock // the lower levels inherit it
 	for i := range o.Levels {
 		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 	}
-	db, err := pebble.Open(dir, o)
-	if err != nil {
+	var err error
+	if s.DB, err = s.blobs.open(dir, o); err != nil {
 		return nil, fmt.Errorf("open state database: %w", err)
 	}
-	return db, nil
+	return s, nil
+}
+
+// OpenStateDB is OpenState for a caller that needs only the Pebble database.
+func OpenStateDB(fs vfs.FS, dir string, files int, fst *FailStop, lg *zap.Logger) (*pebble.DB, error) {
+	s, err := OpenState(fs, dir, files, fst, nil, lg)
+	if err != nil {
+		return nil, err
+	}
+	return s.DB, nil
 }
 
 // BaseOptions are the options of both databases.
 func BaseOptions(fs vfs.FS, fst *FailStop, lg *zap.Logger) *pebble.Options {
 	o := &pebble.Options{
-		FS:                          fs,
-		FormatMajorVersion:          pebble.FormatTableFormatV6,
+		FS:                          blobFS{FS: fs, fst: fst},
+		FormatMajorVersion:          pebble.FormatTableFormatV6, // until EnableBlobFiles
 		MemTableStopWritesThreshold: 4,
 		L0CompactionThreshold:       4,
 		L0StopWritesThreshold:       1000,
 		CompactionConcurrencyRange:  func() (lower, upper int) { return 1, 2 },
 		Logger:                      pebbleLogger{lg: lg.Sugar(), fst: fst},
 	}
+	o.TargetFileSizes[0] = flushFile
+	o.TargetFileSizes[1] = 4 << 20 // the default, which keeps the steps of a compaction small on a full disk
 	o.EventListener = &pebble.EventListener{
 		BackgroundError: func(err error) { fst.Fail(fmt.Errorf("database background task: %w", err)) },
 		DataCorruption: func(info pebble.DataCorruptionInfo) {

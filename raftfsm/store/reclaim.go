@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -11,7 +12,7 @@ import (
 // Pebble frees the space of deleted records in compactions, and only new writes start those. A node with a full
 // disk refuses writes, so it must ask for the compactions.
 
-// DiskBytes estimates the space that the tables of a group's state take.
+// DiskBytes estimates the space that a group's state takes in tables and blob files.
 func (s *StateDB) DiskBytes(group uint32) (int64, error) {
 	if err := s.Enter(); err != nil {
 		return 0, err
@@ -21,7 +22,8 @@ func (s *StateDB) DiskBytes(group uint32) (int64, error) {
 	return int64(n), err
 }
 
-// Compact frees the space of what was deleted from a group's state, about step bytes of tables at a time.
+// Compact frees the space of what was deleted from a group's state, about step bytes at a time. Blob files that
+// still hold other values are rewritten in the background, one at a time.
 func (s *StateDB) Compact(ctx context.Context, group uint32, step int64) error {
 	return s.compact(ctx, s.DB, statePrefix(group, 0), groupEnd(group), step)
 }
@@ -59,6 +61,12 @@ func (s *StateDB) compactStep(ctx context.Context, db *pebble.DB, lo, hi []byte,
 	if err != nil {
 		return nil, err
 	}
+	if err := addBlobSizes(db, levels); err != nil {
+		return nil, err
+	}
+	if db == s.DB {
+		s.blobs.lastReclaim.Store(new(time.Now()))
+	}
 	end := stepEnd(levels, lo, hi, step)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -71,6 +79,21 @@ func (s *StateDB) compactStep(ctx context.Context, db *pebble.DB, lo, hi []byte,
 		err = <-done
 	}
 	return end, err
+}
+
+// addBlobSizes makes the size of each table include its values in blob files, which a compaction may rewrite too.
+// Pebble estimates them only for all levels together, so the result can be too high.
+func addBlobSizes(db *pebble.DB, levels [][]pebble.SSTableInfo) (err error) {
+	for _, tables := range levels[1:] {
+		for i := range tables {
+			if t := &tables[i]; len(t.GetBlobReferenceFiles()) > 0 {
+				if t.Size, err = db.EstimateDiskUsage(t.Smallest.UserKey, t.Largest.UserKey); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
 }
 
 // stepEnd returns the first key after lo at which some level has more than step bytes of tables before it, or hi.

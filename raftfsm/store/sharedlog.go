@@ -100,7 +100,7 @@ func (s *SharedLog) Get(index uint64, log *raft.Log) error {
 		return err
 	}
 	v = append([]byte(nil), v...)
-	if err := closer.Close(); err != nil {
+	if err := closer.Close(); err != nil { // only Close reports that a blob file could not be read
 		return err
 	}
 	return GetEntry(key, v, log)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"sync"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -27,15 +28,26 @@ type StateDB struct {
 	fst *FailStop
 	wd  *Watchdog
 
-	mu      sync.Mutex
-	readers int
-	closed  bool
-	drained chan struct{}
+	blobs   blobPolicy
+	batches sync.Pool // of *pebble.Batch; Pebble's own pool drops buffers above 1 MiB
+
+	flushing    chan struct{} // capacity 1: held during a flush; guards flushesDone
+	flushesDone uint64        // the number of the last completed flush
+
+	mu           sync.Mutex
+	readers      int
+	closed       bool
+	drained      chan struct{}
+	flushesBegun uint64
+	lastFlush    time.Time // when it began
 }
 
 // NewStateDB puts the gate before an open database.
 func NewStateDB(db *pebble.DB, fst *FailStop, wd *Watchdog) *StateDB {
-	return &StateDB{DB: db, fst: fst, wd: wd, drained: make(chan struct{})}
+	return &StateDB{
+		DB: db, fst: fst, wd: wd, blobs: blobPolicy{fst: fst},
+		flushing: make(chan struct{}, 1), drained: make(chan struct{}),
+	}
 }
 
 // Enter admits a user of the database; Exit must follow if it returns nil.
@@ -72,26 +84,6 @@ func (s *StateDB) Shut() {
 	if wait {
 		<-s.drained
 	}
-}
-
-// Flush makes everything written so far durable. It gives up when the node dies.
-func (s *StateDB) Flush() error {
-	if err := s.Enter(); err != nil {
-		return err
-	}
-	defer s.Exit()
-	flushed, err := s.DB.AsyncFlush()
-	if err != nil {
-		return fmt.Errorf("flush state database: %w", err)
-	}
-	select {
-	case <-flushed:
-	case <-s.fst.deadCh:
-	}
-	if s.fst.IsDead() { // then it only seems to be durable
-		return s.fst.refusal()
-	}
-	return nil
 }
 
 // StateMeta is the record that says which generation of a group counts.
@@ -229,7 +221,7 @@ func (t *MachineStore) Get(key []byte) ([]byte, error) {
 		return nil, t.broken("read", err)
 	}
 	v = append(make([]byte, 0, len(v)), v...)
-	if err := closer.Close(); err != nil {
+	if err := closer.Close(); err != nil { // only Close reports that a blob file could not be read
 		return nil, t.broken("read", err)
 	}
 	return v, nil
@@ -265,7 +257,13 @@ func (t *MachineStore) Iterate(lower, upper []byte, fn func(k, v []byte) bool) e
 }
 
 // NewBatch implements Store.
-func (t *MachineStore) NewBatch() state.Batch { return &stateBatch{t: t, b: t.s.DB.NewBatch()} }
+func (t *MachineStore) NewBatch() state.Batch {
+	b, ok := t.s.batches.Get().(*pebble.Batch)
+	if !ok {
+		b = t.s.DB.NewBatch(pebble.WithMaxRetainedSizeBytes(stateMemTable / 2))
+	}
+	return &stateBatch{t: t, b: b}
+}
 
 // Key is the key in the database of a machine's key.
 func (t *MachineStore) Key(k []byte) []byte {
@@ -344,5 +342,7 @@ func (b *stateBatch) Commit() error {
 	if err != nil {
 		return b.t.broken("write", err)
 	}
-	return b.b.Close()
+	b.b.Reset()
+	b.t.s.batches.Put(b.b)
+	return nil
 }
