@@ -288,11 +288,16 @@ func (s *Shard) finishWriteBack(w *writer) {
 // retainedHot is the size up to which a retained message may stay in memory, in bytes.
 const retainedHot = 1 << 10
 
+// backlogFrom is how many bytes in one write-back show that an offline session is building a backlog. Its client
+// will read from the store anyway, so copies of the newest messages are not worth their cost.
+const backlogFrom = 256 << 10
+
 // cleanInbox settles what stays in memory of an inbox that was just written.
 func (s *Shard) cleanInbox(ss *session, b *inbox) {
-	for seq := b.stored; seq < b.next; seq++ {
+	first, written, dirty := b.stored, 0, s.dirtyBytes
+	for seq := first; seq < b.next; seq++ {
 		if e := b.at(seq); e.msg != nil {
-			e.msg.settle()
+			written += len(e.msg.body)
 		}
 	}
 	b.stored = b.next
@@ -301,11 +306,19 @@ func (s *Shard) cleanInbox(ss *session, b *inbox) {
 	switch {
 	case ss.attachedTo() != nil:
 		s.evictInbox(ss, 0) // see inbox.skip
+	case !ss.active() && written >= backlogFrom:
+		s.evictInbox(ss, 0)
 	case !ss.active():
 		s.evictInbox(ss, uint64(s.opts.HotOffline))
 	case uint64(b.hotLen()) > 4*b.hotLive+uint64(s.opts.HotOffline):
 		// A few that nobody finishes hold the places of all that was dropped or expired behind them.
 		s.evictInbox(ss, b.hotLive)
+	}
+	s.dirtyBytes = dirty // release has subtracted the evicted messages, which are clean but not settled
+	for seq := max(first, b.hot); seq < b.next; seq++ {
+		if e := b.at(seq); e.msg != nil {
+			e.msg.settle()
+		}
 	}
 	b.fit()
 }
