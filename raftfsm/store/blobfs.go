@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -16,7 +17,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-const blobSuffix = ".blob"
+const (
+	blobSuffix = ".blob"
+	// blobWriteBytes is the size of a write to a blob file. Pebble would make a system call for every block.
+	blobWriteBytes = 128 << 10
+)
 
 // blobFS finds damage in blob files before Pebble does, and stops the node. Pebble 2.1 panics, also in its own
 // goroutines, when it tries to report a missing file, a corrupt footer, or a corrupt block during a rewrite.
@@ -46,8 +51,27 @@ func (fs blobFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	return f, nil
 }
 
+// Create implements vfs.FS. It buffers the writes to a blob file.
+func (fs blobFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	file, err := fs.FS.Create(name, category)
+	if err != nil || !strings.HasSuffix(name, blobSuffix) {
+		return file, err
+	}
+	return &blobWriter{File: file, buf: bufio.NewWriterSize(file, blobWriteBytes)}, nil
+}
+
 // Unwrap implements vfs.FS.
 func (fs blobFS) Unwrap() vfs.FS { return fs.FS }
+
+// blobWriter is a blob file that is being written. Pebble syncs it before it uses it.
+type blobWriter struct {
+	vfs.File
+	buf *bufio.Writer
+}
+
+func (w *blobWriter) Write(p []byte) (int, error) { return w.buf.Write(p) }
+func (w *blobWriter) Sync() error                 { return errors.Join(w.buf.Flush(), w.File.Sync()) }
+func (w *blobWriter) SyncData() error             { return errors.Join(w.buf.Flush(), w.File.SyncData()) }
 
 // blobFile is a blob file that is open for reading.
 type blobFile struct {

@@ -18,11 +18,8 @@ const (
 	stateMemTable = 16 << 20
 	logBlockCache = 8 << 20
 	stateCache    = 64 << 20
-	// logBlock and stateFlushBlock are the block sizes of flushes, and thus the size of each write to a blob file. A
-	// point read loads a whole block, so compactions of the state and its indexes use stateBlock.
-	logBlock        = 64 << 10
-	stateFlushBlock = 16 << 10
-	stateBlock      = 4 << 10
+	// logBlock is large because logs are read in sequence. The state keeps the default of 4 KiB for point reads.
+	logBlock = 64 << 10
 	// flushFile is the size of a flushed table together with its blob file. Each file costs an fsync.
 	flushFile = 8 << 20
 	// logBaseLevel keeps the logs in one level of tables. A log only grows at its end, so each further level
@@ -72,8 +69,6 @@ func OpenState(fs vfs.FS, dir string, files int, fst *FailStop, wd *Watchdog, lg
 	o.MemTableSize = stateMemTable
 	o.CacheSize = stateCache
 	o.DisableWAL = true
-	o.Levels[0].BlockSize, o.Levels[0].IndexBlockSize = stateFlushBlock, stateBlock
-	o.Levels[1].BlockSize = stateBlock // the lower levels inherit it
 	for i := range o.Levels {
 		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 	}
