@@ -79,7 +79,7 @@ type Gateway struct {
 	refetch         refetcher
 	demand          routingDemand
 	legacy          atomic.Bool // the last renewal was made below local.FeatureRoutingLease
-	buffers         sync.Pool   // *[]byte, encoded messages
+	buffers         sync.Pool   // *[]byte, encoded messages and route frames
 	// epochs holds the highest epoch that each shard has returned to this node.
 	epochs [local.MaxShards + 1]atomic.Uint64
 

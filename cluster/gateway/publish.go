@@ -204,12 +204,17 @@ func (gw *Gateway) queuesQoS0(tenant string, m *command.Message, match *router.M
 
 // encode puts a message into a pooled buffer. Lanes copy from it.
 func (gw *Gateway) encode(m *command.Message) *[]byte {
-	buf, _ := gw.buffers.Get().(*[]byte)
-	if buf == nil {
-		buf = new([]byte)
-	}
+	buf := gw.buffer()
 	*buf = m.Append((*buf)[:0])
 	return buf
+}
+
+// buffer takes a buffer from the pool.
+func (gw *Gateway) buffer() *[]byte {
+	if buf, ok := gw.buffers.Get().(*[]byte); ok {
+		return buf
+	}
+	return new([]byte)
 }
 
 // pendingPublish collects the results from all targets of a publish.

@@ -47,7 +47,10 @@ func (gw *Gateway) SendRoutes(node string, f route.Frame, done func(error)) {
 		gw.routes.Receive(&f, done)
 		return
 	}
-	gw.peers.Links.Call(node, peer.KindRouteChanges, route.AppendFrame(nil, &f), func(_ []byte, err error) { done(err) })
+	buf := gw.buffer()
+	*buf = route.AppendFrame((*buf)[:0], &f)
+	gw.peers.Links.Call(node, peer.KindRouteChanges, *buf, func(_ []byte, err error) { done(err) })
+	gw.buffers.Put(buf)
 }
 
 // HandleRoutes applies a frame of route changes from a shard's leader, and confirms it.
