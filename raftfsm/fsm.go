@@ -33,6 +33,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	g := f.g
 	none := make([]any, len(logs))
 	start := time.Now()
+	var writing time.Duration
 	for _, l := range logs {
 		if g.isDead() {
 			return none
@@ -61,9 +62,10 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 			g.cfg.OnTerm()
 		}
 		f.term = l.Term
+		writing += f.writeBack()
 	}
-	g.batchApplied(len(logs), time.Since(start))
-	f.writeBack()
+	g.batchApplied(len(logs), time.Since(start)-writing)
+	f.boundReplay()
 	g.metrics.applyTime.Add(int64(time.Since(start)))
 	g.peers.announce()
 	select {
@@ -73,9 +75,8 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	return none
 }
 
-// writeBack writes dirty state to the state database before it grows large. It also requests a snapshot or a
-// checkpoint from the compact goroutine, to bound the replay after a restart.
-func (f *fsm) writeBack() {
+// boundReplay requests a snapshot or a checkpoint from the compact goroutine, to bound the replay after a restart.
+func (f *fsm) boundReplay() {
 	g := f.g
 	switch {
 	case g.replay.entries >= g.cfg.ReplayEntries:
@@ -86,12 +87,20 @@ func (f *fsm) writeBack() {
 		g.clearReplayDebt()
 		g.checkpointDue.Store(true)
 	}
+}
+
+// writeBack writes dirty state to the state database before it grows large, and returns how long that took. It
+// runs after each entry, because a batch of entries can hold many times WriteBackBytes.
+func (f *fsm) writeBack() time.Duration {
+	g := f.g
 	if g.cfg.Machine.DirtyBytes() < g.cfg.WriteBackBytes {
-		return
+		return 0
 	}
+	start := time.Now()
 	if err := g.cfg.Machine.WriteBack(); err != nil {
 		g.h.fst.Fail(fmt.Errorf("write back group %d: %w", g.cfg.ID, err))
 	}
+	return time.Since(start)
 }
 
 // Snapshot implements raft.FSM. It writes the state machine back to the state database. Persist flushes that
