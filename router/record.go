@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 	"strings"
+	"sync/atomic"
 )
 
 // RouteChange is the full record of one filter in one shard; it replaces the
@@ -14,6 +15,8 @@ type RouteChange struct {
 	Durable        bool        // a durable session has it with QoS 1 or 2, connected or not
 	Nodes          []NodeRoute // nodes with connected subscribers
 	Groups         []ShareGroup
+	// FanOut is the number of connected sessions that queue the matching messages, rounded by RoundFanOut.
+	FanOut uint32
 }
 
 // NodeRoute says what a node's connected subscribers of a filter need.
@@ -42,6 +45,7 @@ type ShareNode struct {
 // equal ones are one: 10^6 filters have some dozens of different records.
 type record struct {
 	durable bool
+	fanOut  uint32
 	nodes   []NodeRoute  // sorted by node; neither empty routes nor a node twice
 	groups  []ShareGroup // sorted by name, each with nodes like those above
 	refs    int
@@ -50,7 +54,7 @@ type record struct {
 
 // change returns the record as the RouteChange that it came from.
 func (r *record) change(tenant, filter string) RouteChange {
-	c := RouteChange{Tenant: tenant, Filter: filter, Durable: r.durable, Nodes: copied(r.nodes)}
+	c := RouteChange{Tenant: tenant, Filter: filter, Durable: r.durable, Nodes: copied(r.nodes), FanOut: r.fanOut}
 	for _, g := range r.groups {
 		c.Groups = append(c.Groups, ShareGroup{g.Name, copied(g.Nodes)})
 	}
@@ -81,6 +85,8 @@ type records struct {
 	nodes  []NodeRoute  // scratch
 	groups []ShareGroup // scratch
 	key    []byte       // scratch
+
+	withFanOut atomic.Int32 // the number of records that have a fan-out; read without a lock
 }
 
 // intern returns the record of c and counts a reference to it, or nil if c
@@ -97,10 +103,13 @@ func (rs *records) intern(c *RouteChange) *record {
 	}
 	sortNodes(rs.nodes)
 	rs.mergeGroups(c.Groups)
-	rs.spellKey(c.Durable)
+	rs.spellKey(c.Durable, c.FanOut)
 	r := rs.byKey[string(rs.key)]
 	if r == nil {
 		r = &record{durable: c.Durable, nodes: copied(rs.nodes), groups: copied(rs.groups), key: string(rs.key)}
+		if r.fanOut = c.FanOut; r.fanOut > 0 {
+			rs.withFanOut.Add(1)
+		}
 		for i := range r.nodes { // a change may be a view of a received frame
 			r.nodes[i].Node = strings.Clone(r.nodes[i].Node)
 		}
@@ -143,8 +152,8 @@ func (rs *records) mergeGroups(groups []ShareGroup) {
 }
 
 // spellKey writes what is gathered as a key that no other record has.
-func (rs *records) spellKey(durable bool) {
-	b := append(rs.key[:0], bit(durable))
+func (rs *records) spellKey(durable bool, fanOut uint32) {
+	b := binary.AppendUvarint(append(rs.key[:0], bit(durable)), uint64(fanOut))
 	name := func(s string) { b = append(binary.AppendUvarint(b, uint64(len(s))), s...) }
 	b = binary.AppendUvarint(b, uint64(len(rs.nodes)))
 	for _, n := range rs.nodes {
@@ -168,6 +177,9 @@ func (rs *records) spellKey(durable bool) {
 func (rs *records) drop(r *record) {
 	if r.refs--; r.refs == 0 {
 		delete(rs.byKey, r.key)
+		if r.fanOut > 0 {
+			rs.withFanOut.Add(-1)
+		}
 	}
 }
 

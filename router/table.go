@@ -22,6 +22,8 @@ type Match struct {
 	Nodes   []NodeRoute // nodes with connected subscribers, by name; each once
 	// Groups are the shares, by shard, name and filter.
 	Groups []ShareRoute
+	// FanOut is the sum of RouteChange.FanOut over the matching routes.
+	FanOut uint64
 }
 
 // ShareRoute is a share that a publish matches; of several partitions, the one that takes the topic. Nodes are
@@ -278,7 +280,7 @@ func (t *Table) compute(tenant string, topic []byte) (m *Match, known bool) {
 	}
 	slices.Sort(g.durable)
 	sortNodes(g.nodes)
-	m = &Match{Durable: copied(g.durable), Nodes: copied(g.nodes), Groups: g.groups}
+	m = &Match{Durable: copied(g.durable), Nodes: copied(g.nodes), Groups: g.groups, FanOut: g.fanOut}
 	slices.SortFunc(m.Groups, func(a, b ShareRoute) int {
 		return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Filter, b.Filter))
 	})
@@ -299,6 +301,7 @@ type gather struct {
 	nodes   []NodeRoute
 	groups  []ShareRoute // shares are few: these are not on the stack
 	last    *record
+	fanOut  uint64
 	bufs    struct {
 		durable [16]uint32
 		nodes   [8]NodeRoute
@@ -309,6 +312,7 @@ func (g *gather) add(shard uint32, r *record, dead map[string]uint64) {
 	if r.durable && !slices.Contains(g.durable, shard) {
 		g.durable = append(g.durable, shard)
 	}
+	g.fanOut += uint64(r.fanOut)
 	if r == g.last { // most records of a topic are the same one
 		return
 	}

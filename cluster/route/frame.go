@@ -26,6 +26,9 @@ const (
 	nodeTransient
 )
 
+// fanOutShift places RouteChange.FanOut above the flags of a change, where older gateways ignore it.
+const fanOutShift = 8
+
 // recordOverhead covers the lengths and flags of a record, which recordSize leaves out.
 const recordOverhead = 8
 
@@ -68,7 +71,7 @@ func AppendFrame(b []byte, f *Frame) []byte {
 }
 
 func appendChange(b []byte, c *router.RouteChange) []byte {
-	flags := uint64(0)
+	flags := uint64(c.FanOut) << fanOutShift
 	if c.Durable {
 		flags |= changeDurable
 	}
@@ -133,7 +136,7 @@ func DecodeFrame(b []byte) (Frame, error) {
 func decodeChange(d *wire.Dec) router.RouteChange {
 	c := router.RouteChange{Tenant: d.String(), Filter: d.String()}
 	flags := d.Uint()
-	c.Durable = flags&changeDurable != 0
+	c.Durable, c.FanOut = flags&changeDurable != 0, uint32(flags>>fanOutShift)
 	for range d.Count() {
 		r := router.NodeRoute{Node: d.String(), Incarnation: d.Uint()}
 		flags := d.Uint()

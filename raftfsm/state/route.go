@@ -111,6 +111,11 @@ func (r *route) view() []router.NodeRoute {
 
 func (r *route) record() router.RouteChange {
 	c := router.RouteChange{Tenant: r.tenant.name, Filter: r.filter, Durable: r.durable > 0, Nodes: r.view()}
+	var connected int32
+	for _, rn := range r.nodes {
+		connected += rn.any - rn.transient
+	}
+	c.FanOut = router.RoundFanOut(uint32(connected))
 	for _, ss := range r.groups {
 		c.Groups = append(c.Groups, ss.share.group())
 	}
@@ -134,7 +139,8 @@ func (s *Shard) routeChanges() []router.RouteChange {
 		if t.r.subs == 0 && len(t.r.groups) == 0 {
 			delete(t.r.tenant.routes, t.r.filter)
 		}
-		if now.Durable != t.was.Durable || !slices.Equal(now.Nodes, t.was.Nodes) || !slices.EqualFunc(now.Groups, t.was.Groups, sameGroup) {
+		if now.Durable != t.was.Durable || now.FanOut != t.was.FanOut ||
+			!slices.Equal(now.Nodes, t.was.Nodes) || !slices.EqualFunc(now.Groups, t.was.Groups, sameGroup) {
 			out = append(out, now)
 		}
 	}
