@@ -163,8 +163,8 @@ func (c *Conn) checkAck(err error) bool {
 	return false
 }
 
-// onPublish blocks only for backpressure: while the client has too many publishes in flight, a rate limit applies,
-// or a lane is full.
+// onPublish blocks only for backpressure: while the client has too many publishes or too much work in flight, a
+// rate limit applies, or a lane is full.
 func (c *Conn) onPublish(p *mqtt.Publish) bool {
 	if p.QoS > 2 {
 		return c.protocolError("PUBLISH with QoS 3")
@@ -172,6 +172,9 @@ func (c *Conn) onPublish(p *mqtt.Publish) bool {
 	c.report.publishReceived(p.QoS)
 	in, size := &c.inbound, c.reader.codec.Size()
 	if p.QoS > 0 && !in.waitWindow() {
+		return false
+	}
+	if in.mustWaitForBudget() && !c.throttle(in.waitBudget) {
 		return false
 	}
 	if wait := in.paceClient(size); wait != nil && !c.throttle(wait) {
@@ -183,7 +186,8 @@ func (c *Conn) onPublish(p *mqtt.Publish) bool {
 	return in.publish(p, size)
 }
 
-// throttle waits for a rate limit, so that TCP slows the client down. It returns false if the connection is closing.
+// throttle waits for a rate limit or the work budget, so that TCP slows the client down. It returns false if
+// the connection is closing.
 func (c *Conn) throttle(wait func() bool) bool {
 	c.flushInput()
 	return c.reader.answeringPings(wait, c.inbound.reply)

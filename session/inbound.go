@@ -18,6 +18,7 @@ type inbound struct {
 	// stored are the QoS 2 packet IDs that the cluster keeps for a session that was persistent until this connection.
 	stored                    map[uint16]struct{}
 	accepted                  bool // ids has grown since it was last reported
+	overBudget                bool // the budget was exhausted when the reader last looked
 	rateMessages, rateBytes   bucket
 	seat                      Seat // nil without Config.Quotas
 	published, publishedBytes int  // not yet counted by seat
@@ -25,6 +26,7 @@ type inbound struct {
 	acks      qos.AckRing[owed]
 	ids       *qos.Inbound
 	retaining retaining
+	budget    workBudget
 }
 
 // maxAwaitingReleaseBytes limits the total size of the messages that wait for PUBREL. It applies once there
@@ -98,11 +100,13 @@ func (in *inbound) publish(p *mqtt.Publish, size int) bool {
 		}
 	}
 	var done func(Outcome)
-	if p.QoS > 0 {
+	if work := in.workOf(m, size); p.QoS > 0 {
 		var ok bool
-		if done, ok = in.reserveAck(p, nil); done == nil {
+		if done, ok = in.reserveAck(p, work, nil); done == nil {
 			return ok
 		}
+	} else if work > 0 {
+		done = in.chargeQoS0(work)
 	}
 	// For a persistent session, the cluster keeps a QoS 2 packet ID until PUBREL, so that the client can finish
 	// the exchange on another node. For a clean session, only the connection remembers it.

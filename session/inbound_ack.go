@@ -13,8 +13,9 @@ import (
 // owed is an acknowledgement that the client waits for.
 type owed struct {
 	qos.Ack
-	at  int64  // when its packet came, ns of node.now
-	why string // Outcome.Reason
+	work int32  // charged to the budget until the outcome is known
+	at   int64  // when its packet came, ns of node.now
+	why  string // Outcome.Reason
 }
 
 // completion returns the outcome of one publish to its connection. It is pooled together with the callback
@@ -62,7 +63,7 @@ func ackType(k qos.AckKind) mqtt.Type {
 
 // reserveAck registers a QoS 1 or 2 publish, and reserves a slot for its acknowledgement. done is nil if the
 // publish must not be forwarded: it is refused or a duplicate, or ok is false because the connection is closing.
-func (in *inbound) reserveAck(p *mqtt.Publish, refused *refusal) (done func(Outcome), ok bool) {
+func (in *inbound) reserveAck(p *mqtt.Publish, work int32, refused *refusal) (done func(Outcome), ok bool) {
 	o, stored := owed{Ack: qos.Ack{Kind: qos.Puback, PacketID: p.PacketID}, at: in.now()}, 0
 	if p.QoS == 2 {
 		if o.Kind = qos.Pubrec; in.params.durable && refused == nil {
@@ -86,6 +87,8 @@ func (in *inbound) reserveAck(p *mqtt.Publish, refused *refusal) (done func(Outc
 	case refused != nil:
 		o.Code, o.why = byte(refused.code), refused.label
 	default:
+		o.work = work
+		in.chargeLocked(work)
 		return in.completion(slot, o), true
 	}
 	if in.acks.Done(slot, o) {
@@ -114,6 +117,9 @@ func (in *inbound) complete(slot qos.Slot, ow owed, o Outcome) {
 		// Never acknowledge a message that may not be stored. The client resends it on its next connection.
 		in.life.closeLocked(causeOfError(err, "publish could not be committed"))
 		return
+	}
+	if ow.work > 0 {
+		in.releaseLocked(ow.work, ow.at)
 	}
 	ow.Code, ow.why = byte(code), o.Reason
 	if in.acks.Done(slot, ow) {

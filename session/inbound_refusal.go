@@ -56,7 +56,7 @@ func (in *inbound) refuse(p *mqtt.Publish, r *refusal) bool {
 	case in.params.version == mqtt.V31:
 		r.code = mqtt.Success // v31:3.3: the client is not informed
 	}
-	_, ok := in.reserveAck(p, r)
+	_, ok := in.reserveAck(p, 0, r)
 	return ok
 }
 

@@ -10,8 +10,8 @@ type retaining struct {
 	none chan struct{} // closed when n is 0; nil if nobody waits
 }
 
-// untilRetained counts a retained publish as pending, and wraps done to clear it again. done is nil for QoS
-// 0.
+// untilRetained counts a retained publish as pending, and wraps done to clear it again. done may be nil
+// for QoS 0.
 func (in *inbound) untilRetained(retain bool, done func(Outcome)) func(Outcome) {
 	if !retain {
 		return done

@@ -38,6 +38,7 @@ type Meta struct {
 type node struct {
 	cfg        Config
 	be         Backend
+	estimator  FanOutEstimator  // nil unless the backend's Publisher implements it
 	confirmer  ReceiveConfirmer // nil unless the backend's Publisher implements it
 	limits     atomic.Pointer[Limits]
 	rights     atomic.Pointer[enforced] // nil until Enforce is called
@@ -59,6 +60,7 @@ func (n *node) init(cfg Config, b Backend, lg *zap.Logger, reg prometheus.Regist
 	if _, all := cfg.Authorizer.(AllowAll); !all {
 		n.authorizer = cfg.Authorizer
 	}
+	n.estimator, _ = b.Publisher.(FanOutEstimator)
 	n.confirmer, _ = b.Publisher.(ReceiveConfirmer)
 	n.topics, n.drops, n.ev.tap = stats.NewTopics(n.now), newDropLog(n.m.droppedByName), cfg.Events
 	n.recordSpans()

@@ -30,6 +30,8 @@ var (
 	_ session.Retained  = (*Gateway)(nil)
 	_ group.Gateway     = (*Gateway)(nil)
 	_ origin.LaneNode   = (*Gateway)(nil)
+
+	_ session.FanOutEstimator = (*Gateway)(nil)
 )
 
 // SysValues returns up to most $SYS values whose topics match filter and sort after the topic after, and the

@@ -126,6 +126,14 @@ func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Messag
 	gw.buffers.Put(buf)
 }
 
+// FanOut implements session.FanOutEstimator.
+func (gw *Gateway) FanOut(tenant string, m *command.Message) uint64 {
+	if m.QoS == 0 && !gw.limits.QueuesQoS0() {
+		return 0
+	}
+	return gw.routes.Table.FanOut(tenant, m.Topic)
+}
+
 // needsID reports whether a publish gets a message ID. It does if any shared subscription matches, because a
 // member that requests IDs may join while the message is queued.
 func (gw *Gateway) needsID(match *router.Match) bool {

@@ -1,0 +1,119 @@
+package session
+
+import (
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
+
+// The work of a publish is measured in bytes: its size, plus deliveryWork for each session that it is queued for.
+const (
+	deliveryWork = 16
+	// maxSizeWork limits the size that counts, so that large messages are still pipelined.
+	maxSizeWork = minBudget / 4
+	// minBudget is what a lane keeps in flight, so more would only wait there. maxBudget is a lane's capacity.
+	minBudget, maxBudget = 1 << 20, 8 << 20
+	// An outcome that takes less than fastestCommit involved no shard. One that takes more than slowestCommit
+	// counts as queued, even if the burst has seen no faster one.
+	fastestCommit, slowestCommit = time.Millisecond, 200 * time.Millisecond
+)
+
+// FanOutEstimator is an optional interface of a Publisher. It enables the work budget.
+type FanOutEstimator interface {
+	// FanOut estimates the number of connected sessions for which a message will be queued. It does not block.
+	FanOut(tenant string, m *command.Message) uint64
+}
+
+// workBudget limits the work that one connection has in flight, because other clients wait for it in the lanes,
+// the Raft logs and the state machines. The connection's mutex guards it.
+type workBudget struct {
+	used    int32
+	extra   int32         // the budget beyond minBudget
+	fastest time.Duration // the lowest latency of this burst; 0 outside a burst
+}
+
+func (b *workBudget) exhausted() bool { return b.used >= minBudget+b.extra }
+
+// charge adds the work of a publish. A burst begins when that exhausts the budget.
+func (b *workBudget) charge(work int32) {
+	if b.used += work; b.fastest == 0 && b.exhausted() {
+		b.fastest = slowestCommit
+	}
+}
+
+// release returns the work of a publish. During a burst, the budget grows while that adds little latency, as on
+// slow disks and long links, and shrinks when publishes queue up.
+func (b *workBudget) release(work int32, latency time.Duration) {
+	b.used -= work
+	if b.fastest == 0 || latency < fastestCommit {
+		return
+	}
+	if b.fastest = min(b.fastest, latency); latency < min(b.fastest*2, slowestCommit) {
+		b.extra = min(b.extra+work/2, maxBudget-minBudget)
+	} else {
+		b.extra = max(b.extra-work/2, 0)
+	}
+}
+
+// workOf returns the work of a message, or 0 if the budget does not apply to it.
+func (in *inbound) workOf(m *command.Message, size int) int32 {
+	if in.estimator == nil {
+		return 0
+	}
+	sessions := in.estimator.FanOut(in.params.ident.Tenant, m)
+	if m.QoS == 0 { // its client may reconnect without waiting, and a takeover discards unread publishes
+		size = 0
+	}
+	return int32(min(uint64(min(size, maxSizeWork))+sessions*deliveryWork, maxBudget))
+}
+
+// chargeLocked adds a publish to the budget. It runs on the reader.
+func (in *inbound) chargeLocked(work int32) {
+	if in.budget.used == 0 && !in.overBudget { // the client has paused, so its burst is over
+		in.budget = workBudget{}
+	}
+	in.budget.charge(work)
+	in.overBudget = in.budget.exhausted()
+}
+
+// releaseLocked removes a publish that arrived at the given time from the budget.
+func (in *inbound) releaseLocked(work int32, at int64) {
+	if in.budget.fastest == 0 { // the reader is not waiting, and the latency is not needed
+		in.budget.release(work, 0)
+		return
+	}
+	in.budget.release(work, time.Duration(in.now()-at))
+	in.life.broadcastLocked()
+}
+
+// chargeQoS0 adds a QoS 0 publish to the budget, and returns the callback for its outcome.
+func (in *inbound) chargeQoS0(work int32) func(Outcome) {
+	at := in.now()
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.chargeLocked(work)
+	return func(Outcome) {
+		in.mu.Lock()
+		defer in.mu.Unlock()
+		in.releaseLocked(work, at)
+	}
+}
+
+// mustWaitForBudget reports whether the reader has to call waitBudget before the next publish.
+func (in *inbound) mustWaitForBudget() bool {
+	if !in.overBudget {
+		return false
+	}
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.overBudget = in.budget.exhausted()
+	return in.overBudget
+}
+
+// waitBudget blocks while the budget is exhausted. It returns false if the connection is closing.
+func (in *inbound) waitBudget() bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.life.waitLocked(func() bool { return !in.life.isClosing() && in.budget.exhausted() })
+	return !in.life.isClosing()
+}

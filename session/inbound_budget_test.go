@@ -1,0 +1,118 @@
+package session_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/session/sessiontest"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// fleetBackend reports so many subscribers of the topic "fleet" that four publishes exhaust a work budget.
+type fleetBackend struct{ *sessiontest.Node }
+
+func (fleetBackend) FanOut(_ string, m *command.Message) uint64 {
+	if string(m.Topic) == "fleet" {
+		return 16 << 10
+	}
+	return 0
+}
+
+// openBudgeted connects a client to a server with work budgets, whose backend holds back all outcomes.
+func (r *rig) openBudgeted() *sessiontest.Client {
+	n := r.nodes[0]
+	backend := session.Backend{Sessions: n, Publisher: fleetBackend{n}, Inbox: n, Retained: n}
+	n.Server = session.NewServer(session.DefaultConfig(), backend, nil, nil)
+	c := n.DialPipe(mqtt.V311, 4<<20)
+	c.Connect(r.T, &mqtt.Connect{ClientID: "burst", KeepAlive: 60})
+	r.cl.Set(func(f *sessiontest.Faults) { f.Hold = true })
+	return c
+}
+
+// burst sends n copies of a publish, and returns the number of publishes that the backend then holds.
+func (r *rig) burst(c *sessiontest.Client, p mqtt.Publish, n uint16) int {
+	for i := range n {
+		if p.QoS > 0 {
+			p.PacketID = i + 1
+		}
+		c.MustSend(r.T, &p)
+	}
+	settle()
+	return len(r.cl.Held())
+}
+
+// commitAfter completes the held publishes after a delay, and returns the number that follow them.
+func (r *rig) commitAfter(delay time.Duration) int {
+	time.Sleep(delay)
+	for range r.cl.Held() {
+		r.cl.Release(0)
+	}
+	settle()
+	return len(r.cl.Held())
+}
+
+func TestWorkBudgetLimitsPublishesInFlight(t *testing.T) {
+	large := strings.Repeat("x", 64<<10)
+	for name, tc := range map[string]struct {
+		publish *mqtt.Publish
+		want    int
+	}{
+		"ordinary":       {pub("t", "x", 1, 0), 40},
+		"large":          {pub("t", large, 1, 0), 16},
+		"retained QoS 0": {&mqtt.Publish{Topic: []byte("t"), Payload: []byte(large), Retain: true}, 40},
+		"fan-out QoS 0":  {pub("fleet", "x", 0, 0), 4},
+		"fan-out QoS 1":  {pub("fleet", "x", 1, 0), 4},
+		"fan-out QoS 2":  {pub("fleet", "x", 2, 0), 4},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(r *rig) {
+				held := r.burst(r.openBudgeted(), *tc.publish, 40)
+				for left := 40; left > 0; left, held = left-held, r.commitAfter(0) {
+					if want := min(left, tc.want); held != want {
+						r.Fatalf("%d publishes are in flight, want %d", held, want)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestWorkBudgetDelaysNeitherPingsNorOtherClients(t *testing.T) {
+	run(t, func(r *rig) {
+		c := r.openBudgeted()
+		r.burst(c, *pub("fleet", "x", 1, 0), 40)
+		if held := r.burst(r.open(mqtt.V5, "other"), *pub("fleet", "x", 1, 0), 1); held != 5 {
+			t.Errorf("%d publishes are in flight, want 4 of the burst and 1 of the other client", held)
+		}
+		c.MustSend(t, &mqtt.Pingreq{})
+		expect[*mqtt.Pingresp](r, c)
+	})
+}
+
+func TestWorkBudgetFollowsLatency(t *testing.T) {
+	run(t, func(r *rig) {
+		c, p := r.openBudgeted(), *pub("fleet", "x", 1, 0)
+		r.burst(c, p, 600)
+		for _, phase := range []struct {
+			latency time.Duration
+			want    int
+		}{{40 * time.Millisecond, 32}, {100 * time.Millisecond, 4}, {40 * time.Millisecond, 32}} {
+			held := 0
+			for range 8 {
+				held = r.commitAfter(phase.latency)
+			}
+			if held != phase.want {
+				t.Errorf("%d publishes are in flight at a latency of %v, want %d", held, phase.latency, phase.want)
+			}
+		}
+		for len(r.cl.Held()) > 0 {
+			r.commitAfter(40 * time.Millisecond)
+		}
+		if held := r.burst(c, p, 40); held != 4 {
+			t.Errorf("the next burst begins with %d publishes, want 4", held)
+		}
+	})
+}
