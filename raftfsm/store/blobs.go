@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -88,6 +89,9 @@ func CheckBlobFiles(db *pebble.DB, fs vfs.FS, dir string) (err error) {
 	for file := range version.BlobFiles.All() {
 		path := fs.PathJoin(dir, file.Physical.FileNum.String()+blobSuffix)
 		info, err := fs.Stat(path)
+		if oserror.IsNotExist(err) { // not wrapped, because callers would take it for a missing data directory
+			return fmt.Errorf("%s is missing", path)
+		}
 		if err != nil {
 			return err
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -21,7 +22,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-const blobRecords, blobRecordBytes = 40, 2000
+const blobRecords, blobRecordBytes = 40, 8000
 
 // blobRig is a state database that holds blobRecords large values.
 type blobRig struct {
@@ -152,7 +153,7 @@ func TestOpenRefusesAnIncompleteBlobFile(t *testing.T) {
 		r.damage(blobDamages()[name])
 		noError(t, SyncDir(fs, "state"))
 		_, err := OpenStateDB(fs.CrashClone(vfs.CrashCloneCfg{}), "state", 100, r.fst, zap.NewNop())
-		if err == nil || !strings.Contains(err.Error(), blobSuffix) {
+		if err == nil || errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), blobSuffix) {
 			t.Errorf("%s: got %v, want an error that names the file", name, err)
 		}
 	}

@@ -18,8 +18,12 @@ const (
 	stateMemTable = 16 << 20
 	logBlockCache = 8 << 20
 	stateCache    = 64 << 20
-	// logBlock is large because logs are read in sequence. The state keeps the default of 4 KiB for point reads.
+	// logBlock is large because logs are read in sequence.
 	logBlock = 64 << 10
+	// stateFlushBlock applies to the flushes of the state, and thus to its blob files, which a drain reads in
+	// sequence. A point read loads a whole block, so indexes and compacted tables use stateBlock.
+	stateFlushBlock = 32 << 10
+	stateBlock      = 4 << 10
 	// flushFile is the size of a flushed table together with its blob file. Each file costs an fsync.
 	flushFile = 8 << 20
 	// logBaseLevel keeps the logs in one level of tables. A log only grows at its end, so each further level
@@ -69,6 +73,8 @@ func OpenState(fs vfs.FS, dir string, files int, fst *FailStop, wd *Watchdog, lg
 	o.MemTableSize = stateMemTable
 	o.CacheSize = stateCache
 	o.DisableWAL = true
+	o.Levels[0].BlockSize, o.Levels[0].IndexBlockSize = stateFlushBlock, stateBlock
+	o.Levels[1].BlockSize = stateBlock // the lower levels inherit it
 	for i := range o.Levels {
 		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 	}
