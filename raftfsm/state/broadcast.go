@@ -10,9 +10,10 @@ import (
 
 // The bounds of broadcast logs. Beyond each, sessions get entries of their own. All replicas must use the same values.
 const (
-	maxLogFilters = 32      // of one log
-	maxLogEntries = 1 << 20 // of all logs of a shard; each takes 56 bytes of memory
-	maxSpans      = 64      // a session with this many is not attached
+	maxLogFilters     = 32      // of one log
+	maxLogFilterBytes = 256     // of one filter
+	maxLogEntries     = 1 << 20 // of all logs of a shard; each takes 60 bytes of memory
+	maxSpans          = 64      // a session with this many is not attached
 )
 
 // broadcastLog queues messages once for all offline sessions that have the same popular subscriptions. While a
@@ -25,8 +26,8 @@ type broadcastLog struct {
 	// attached are the sessions that get new entries, in no defined order. A log that has lost the last one never
 	// gets another.
 	attached []*session
-	// holders counts the closed spans of each session.
-	holders map[*session]int
+	// holders has the first sequences of the closed spans of each session, in order.
+	holders map[*session][]uint64
 	// room is at most what can be appended before an attached queue is half full or full. It is not logical state.
 	room msglog.Size
 
@@ -89,7 +90,8 @@ func (ss *session) subOf(filter string) *sub {
 // popular reports whether a subscription belongs in a log while its session is offline.
 func (s *Shard) popular(u *sub) bool {
 	threshold := s.settings.BroadcastThreshold
-	return threshold != 0 && u.bits.qos() > 0 && u.route != nil && uint32(u.route.durable) >= threshold
+	return threshold != 0 && u.bits.qos() > 0 && u.route != nil && uint32(u.route.durable) >= threshold &&
+		len(u.filter) <= maxLogFilterBytes
 }
 
 // sessionsPerLog is the number of sessions from which a log is worth its cost.
@@ -156,7 +158,7 @@ func (s *Shard) logFor(t *tenant, subs []*sub, perLog int) *broadcastLog {
 }
 
 func (s *Shard) openLog(t *tenant, id, next uint64, key []byte) *broadcastLog {
-	l := &broadcastLog{Log: s.logs.set.Open(id, next), tenant: t, key: string(key), holders: make(map[*session]int)}
+	l := &broadcastLog{Log: s.logs.set.Open(id, next), tenant: t, key: string(key), holders: make(map[*session][]uint64)}
 	for r := (recordReader{b: key}); len(r.b) > 0; {
 		l.subs = append(l.subs, logSub{log: l, filter: r.string(), bits: subBits(r.uint()), id: r.u32()})
 	}

@@ -57,12 +57,12 @@ func (s *Shard) expireLogs() {
 // spans that it has visited. Their order changes no state.
 func (s *Shard) expireLogged(l *broadcastLog, pos uint64, e *msglog.Entry) (visits int) {
 	var body []byte
-	if s.witness.on {
+	if s.witness.on && l.Held(pos) {
 		body = s.loggedForWitness(e)
 	}
 	var dropped uint64
 	visit := func(ss *session, sp span) {
-		if visits++; sp.log != l || pos < sp.pos || pos >= sp.pos+sp.n {
+		if visits++; pos < sp.pos || pos >= sp.pos+sp.n {
 			return
 		}
 		q, seq := ss.box.logged, sp.seq+pos-sp.pos
@@ -86,9 +86,7 @@ func (s *Shard) expireLogged(l *broadcastLog, pos uint64, e *msglog.Entry) (visi
 		visit(ss, ss.box.openSpan())
 	}
 	for ss := range l.holders {
-		for _, sp := range ss.box.logged.spans {
-			visit(ss, sp)
-		}
+		visit(ss, l.spanNear(ss, pos))
 	}
 	s.dropped.Expired += dropped
 	s.countRemoved(l.tenant, e.Size().Times(dropped))

@@ -153,13 +153,19 @@ func (s *Shard) narrowRoom(ss *session) {
 	l.room.Count, l.room.Bytes = min(l.room.Count, left(size.Count, messages)), min(l.room.Bytes, left(size.Bytes, bytes))
 }
 
+// subsPerAttempt is how many subscriptions attachMatched visits for each queued message, on average.
+const subsPerAttempt = 16
+
 // attachMatched attaches the offline sessions that a publish has matched by a popular subscription of their own.
 // They went offline before the filter was popular, or were detached since.
 func (s *Shard) attachMatched() {
 	mt := &s.matcher
 	slices.SortFunc(mt.unattached, compareSID) // the order decides which logs are created
 	for _, ss := range slices.Compact(mt.unattached) {
-		s.attach(ss)
+		// An attempt visits all subscriptions and may fail each time, so a session with many makes fewer attempts.
+		if ss.box.end()%uint64(1+len(ss.subs)/subsPerAttempt) == 0 {
+			s.attach(ss)
+		}
 	}
 	mt.unattached = slices.Delete(mt.unattached, 0, len(mt.unattached))
 }

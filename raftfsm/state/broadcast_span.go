@@ -148,7 +148,7 @@ func (s *Shard) closeSpan(ss *session) {
 	}
 	b.logged.pos += sp.n
 	b.logged.spans = append(b.logged.spans, sp)
-	sp.log.holders[ss]++
+	sp.log.holders[ss] = append(sp.log.holders[ss], sp.seq)
 	b.skip(sp.n)
 	s.markDirty(ss)
 }
@@ -173,24 +173,28 @@ func (s *Shard) trimSpans(ss *session) {
 	}
 }
 
+// spanNear returns the only closed span of a holder that can contain a position.
+func (l *broadcastLog) spanNear(ss *session, pos uint64) span {
+	q, starts := ss.box.logged, l.holders[ss]
+	at := func(i int) span { return q.spans[q.find(starts[i])] }
+	return at(sort.Search(len(starts)-1, func(i int) bool { return at(i+1).pos > pos }))
+}
+
 // removeSpans removes the sequences in [from, to) from the closed spans.
 func (s *Shard) removeSpans(ss *session, from, to uint64) {
 	q := ss.box.logged
 	lo := q.find(from)
 	hi, rest := lo, make([]span, 0, 2)
 	for ; from < to && hi < len(q.spans) && q.spans[hi].seq < to; hi++ {
-		sp := q.spans[hi]
+		sp, starts := q.spans[hi], make([]uint64, 0, 2)
 		s.releaseSpan(ss, sp.within(from, to))
 		for _, part := range [...]span{sp.within(0, from), sp.within(to, noSeq)} {
 			if part.n > 0 {
-				rest = append(rest, part)
-				sp.log.holders[ss]++
+				rest, starts = append(rest, part), append(starts, part.seq)
 			}
 		}
-		if sp.log.holders[ss]--; sp.log.holders[ss] == 0 {
-			delete(sp.log.holders, ss)
-			s.deleteIfUnused(sp.log)
-		}
+		sp.log.replaceStart(ss, sp.seq, starts)
+		s.deleteIfUnused(sp.log)
 	}
 	if hi == lo {
 		return
@@ -199,6 +203,19 @@ func (s *Shard) removeSpans(ss *session, from, to uint64) {
 	s.markDirty(ss)
 	if ss.filling {
 		s.checkFilling(ss)
+	}
+}
+
+// replaceStart replaces a span of a holder with what is left of it.
+func (l *broadcastLog) replaceStart(ss *session, start uint64, left []uint64) {
+	starts := l.holders[ss]
+	switch i, _ := slices.BinarySearch(starts, start); {
+	case i > 0 || len(left) > 0:
+		l.holders[ss] = slices.Replace(starts, i, i+1, left...)
+	case len(starts) > 1:
+		l.holders[ss] = starts[1:] // without a copy, so that removing all takes linear time
+	default:
+		delete(l.holders, ss)
 	}
 }
 

@@ -12,10 +12,10 @@ const (
 	keySegment = 'A'
 )
 
-// sweepSegments is how many freed segments one write-back deletes.
+// sweepSegments is how many segments one write-back sweeps.
 const sweepSegments = 64
 
-// broadcasts writes the logs that have changed, and deletes some freed segments.
+// broadcasts writes the logs that have changed, and deletes some of what no session needs.
 func (w *writer) broadcasts() {
 	s := w.s
 	for _, m := range s.logs.cache.unwritten {
@@ -29,20 +29,17 @@ func (w *writer) broadcasts() {
 		}
 	}
 	s.logs.dirty = nil
+	s.mu.Lock() // other goroutines read entries and call Sweeping
+	unused, freed := s.logs.set.Sweep(sweepSegments)
+	s.mu.Unlock()
 	for _, seg := range s.logs.set.TakeDirty() {
 		w.set(keyU64s(w.key[:0], keySegment, seg.Log, seg.First), seg.Append(w.val[:0]))
 	}
-	if s.logs.set.Freed() == 0 {
-		return
-	}
-	s.mu.Lock() // other goroutines call Sweeping
-	freed := s.logs.set.TakeFreed(sweepSegments)
-	s.mu.Unlock()
 	for _, seg := range freed {
 		w.b.Delete(keyU64s(w.key[:0], keySegment, seg.Log, seg.First))
-		for _, e := range seg.Entries {
-			w.sweepEntry(0, &coldEntry{size: e.Bytes, shared: e.Message, large: e.Payload})
-		}
+	}
+	for _, e := range unused {
+		w.sweepEntry(0, &coldEntry{size: e.Bytes, shared: e.Message, large: e.Payload})
 	}
 }
 
@@ -115,7 +112,7 @@ func (s *Shard) deriveLogged(ss *session) error {
 		return nil
 	}
 	for _, sp := range q.spans {
-		sp.log.holders[ss]++
+		sp.log.holders[ss] = append(sp.log.holders[ss], sp.seq)
 		q.size = q.size.Plus(sp.log.Hold(sp.pos, sp.pos+sp.n, false))
 		for i := q.kept.find(sp.seq); i < len(q.kept) && q.kept[i].From < sp.end(); i++ {
 			kept := sp.within(q.kept[i].From, q.kept[i].To+1)

@@ -77,7 +77,9 @@ func eachLogEntry(fn func(msglog.Entry)) func(k, v []byte) error {
 			return err
 		}
 		for _, e := range seg.Entries {
-			fn(e)
+			if e.Message != 0 {
+				fn(e)
+			}
 		}
 		return nil
 	}

@@ -14,12 +14,12 @@ const (
 	sweepSeek = 8
 )
 
-// Sweeping reports whether inboxes of ended sessions or freed log segments are still in the store, or leftovers of
+// Sweeping reports whether inboxes of ended sessions or unused log entries are still in the store, or leftovers of
 // a cut in memory. Each WriteBack deletes a part, even if it has nothing else to write.
 func (s *Shard) Sweeping() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return len(s.sweeps)+len(s.newSweeps)+len(s.leftovers)+s.logs.set.Freed() > 0
+	return len(s.sweeps)+len(s.newSweeps)+len(s.leftovers)+s.logs.set.Unswept() > 0
 }
 
 // DeletedBytes estimates how many bytes of messages this replica has deleted from its store since the process

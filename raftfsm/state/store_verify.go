@@ -95,7 +95,7 @@ func (c *storedCheck) checkLogs() error {
 	for _, id := range slices.Sorted(maps.Keys(c.s.logs.byID)) {
 		l := c.s.logs.byID[id]
 		for pos, e := range l.Scan(0, l.Next()) {
-			if c.messages[e.Message] != (storedMessage{e.Hash, e.Bytes}) {
+			if (e.Message != 0 || l.Held(pos)) && c.messages[e.Message] != (storedMessage{e.Hash, e.Bytes}) {
 				c.fault("message %d of the broadcast log of %s is missing or corrupt", pos, l.subs[0].filter)
 			}
 		}

@@ -31,7 +31,7 @@ func (s *Shard) WriteBack() error {
 		s.removeLeftovers(leftoversPerWriteBack)
 		s.mu.Unlock()
 	}
-	if !s.changed && len(s.sweeps)+len(s.newSweeps)+s.logs.set.Freed() == 0 {
+	if !s.changed && len(s.sweeps)+len(s.newSweeps)+s.logs.set.Unswept() == 0 {
 		return nil
 	}
 	s.mu.Lock()

@@ -47,6 +47,8 @@ func (l *Log) Append(e Entry, copies uint64) {
 	seg := l.segments[len(l.segments)-1]
 	l.sum += seg.add(e)
 	seg.copies += copies
+	seg.extra[l.next-seg.First] += int32(copies)
+	seg.margin = 0
 	l.next++
 	l.appended = l.appended.Plus(e.Size())
 	l.set.entries++
@@ -78,11 +80,18 @@ func (l *Log) Scan(from, to uint64) iter.Seq2[uint64, *Entry] {
 	}
 }
 
+// Held reports whether a consumer has a copy of an entry that Scan has yielded.
+func (l *Log) Held(pos uint64) bool {
+	lo, _ := l.overlap(pos, pos+1)
+	seg := l.segments[lo]
+	return seg.copiesOf(int(pos-seg.First)) > 0
+}
+
 // Hold takes one copy of each entry in [from, to) whose field Expired has the given value, and returns their size.
 func (l *Log) Hold(from, to uint64, expired bool) (total Size) {
 	lo, hi := l.overlap(from, to)
 	for _, seg := range l.segments[lo:hi] {
-		size := seg.measure(from, to, expired)
+		size := seg.count(from, to, expired, 1)
 		seg.copies += size.Count
 		total = total.Plus(size)
 	}
@@ -93,7 +102,8 @@ func (l *Log) Hold(from, to uint64, expired bool) (total Size) {
 func (l *Log) Release(from, to uint64, expired bool) (total Size) {
 	lo, hi := l.overlap(from, to)
 	for _, seg := range l.segments[lo:hi] {
-		size := seg.measure(from, to, expired)
+		size := seg.count(from, to, expired, -1)
+		seg.margin--
 		seg.copies -= size.Count
 		total = total.Plus(size)
 	}
@@ -101,10 +111,13 @@ func (l *Log) Release(from, to uint64, expired bool) (total Size) {
 	return total
 }
 
-// free frees the segments without copies in a range of indexes.
+// free frees the segments without copies in a range of indexes, and notes which of the others need a sweep.
 func (l *Log) free(lo, hi int) {
 	kept := slices.DeleteFunc(l.segments[lo:hi], func(seg *Segment) bool {
 		if seg.copies > 0 {
+			if seg.margin <= 0 && seg.findUnused() {
+				l.set.Discard(seg)
+			}
 			return false
 		}
 		l.sum -= seg.sum
@@ -135,6 +148,8 @@ func (l *Log) Expire(pos, released uint64) {
 	seg := l.segments[lo]
 	l.sum += seg.expire(pos)
 	seg.copies -= released
+	seg.extra[pos-seg.First] -= int32(released)
+	seg.margin = 0
 	l.set.touch(seg)
 	l.free(lo, hi)
 }

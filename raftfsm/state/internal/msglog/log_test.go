@@ -19,6 +19,7 @@ type world struct {
 	store   map[uint64][]byte
 	entries []msglog.Entry
 	holds   [2][]bool
+	swept   map[uint64]int // by message
 }
 
 func (w *world) append(t *rapid.T) {
@@ -70,11 +71,25 @@ func (w *world) expire(t *rapid.T) {
 }
 
 func (w *world) flush(deletions int) {
+	unused, freed := w.set.Sweep(deletions)
+	for _, e := range unused {
+		w.swept[e.Message]++
+	}
 	for _, seg := range w.set.TakeDirty() {
 		w.store[seg.First] = seg.Append(nil)
 	}
-	for _, seg := range w.set.TakeFreed(deletions) {
+	for _, seg := range freed {
 		delete(w.store, seg.First)
+	}
+}
+
+// sweep checks that exactly the messages without copies are released, each once.
+func (w *world) sweep(t *rapid.T) {
+	w.flush(w.set.Unswept())
+	for pos, e := range w.entries {
+		if held, n := w.holds[0][pos] || w.holds[1][pos], w.swept[e.Message]; n > 1 || held != (n == 0) {
+			t.Fatalf("entry %d (held: %v) was swept %d times", pos, held, n)
+		}
 	}
 }
 
@@ -114,12 +129,14 @@ func (w *world) restart(t *rapid.T) {
 
 func TestLogAgainstList(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := &world{set: new(msglog.Set), store: map[uint64][]byte{}}
+		w := &world{set: new(msglog.Set), store: map[uint64][]byte{}, swept: map[uint64]int{}}
 		w.log = w.set.Open(1, 0)
-		t.Repeat(map[string]func(*rapid.T){"append": w.append, "release": w.release, "expire": w.expire, "restart": w.restart})
+		t.Repeat(map[string]func(*rapid.T){
+			"append": w.append, "release": w.release, "expire": w.expire, "restart": w.restart, "sweep": w.sweep,
+		})
 		w.restart(t)
 		w.eachCopy(w.log.Release)
-		if w.flush(w.set.Freed()); len(w.store) != 0 || w.set.Entries() != 0 || w.log.Sum() != 0 {
+		if w.flush(w.set.Unswept()); len(w.store) != 0 || w.set.Entries() != 0 || w.log.Sum() != 0 {
 			t.Fatalf("%d records and %d entries are left without copies", len(w.store), w.set.Entries())
 		}
 	})

@@ -7,8 +7,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// A segment has at most segmentEntries entries, and at most segmentBytes of messages unless it has only one. That
-// bounds what a single copy keeps from being freed. All replicas must use the same values.
+// A segment has at most segmentEntries entries, and at most segmentBytes of messages unless it has only one. All
+// replicas must use the same values.
 const (
 	segmentEntries = 128
 	segmentBytes   = 1 << 20
@@ -20,7 +20,7 @@ var ErrMalformed = errors.New("malformed log segment")
 // Entry describes a message.
 type Entry struct {
 	// Message is the number under which the caller stores the message, and Payload that of its payload, if the
-	// payload is stored separately.
+	// payload is stored separately. Message is 0 once Set.Sweep has returned the entry.
 	Message, Payload uint64
 	Hash, Bytes      uint64
 	// ExpiresAt is in unix ms, or 0 for never.
@@ -70,12 +70,13 @@ type Segment struct {
 	Log, First uint64
 	Entries    []Entry
 
+	counts
 	bytes    uint64 // of all entries
 	live     Size   // of those that have not expired
-	copies   uint64
 	sum      uint64
 	expiring int // 1 + the index of the live entry that expires first, or 0
 	dirty    bool
+	unswept  bool // in Set.unswept
 }
 
 func (s *Segment) end() uint64 { return s.First + uint64(len(s.Entries)) }
@@ -92,7 +93,7 @@ func (s *Segment) add(e Entry) uint64 {
 	if !e.Expired {
 		s.live = s.live.Plus(e.Size())
 	}
-	s.Entries = append(s.Entries, e)
+	s.Entries, s.extra = append(s.Entries, e), append(s.extra, -s.whole)
 	s.noteExpiry(len(s.Entries) - 1)
 	return change
 }
@@ -109,6 +110,7 @@ func (s *Segment) expire(pos uint64) uint64 {
 	e := &s.Entries[pos-s.First]
 	before := e.checksum(pos)
 	e.Expired = true
+	s.extra[pos-s.First] += s.whole
 	change := e.checksum(pos) - before
 	s.sum += change
 	s.live = s.live.Minus(e.Size())
@@ -117,19 +119,6 @@ func (s *Segment) expire(pos uint64) uint64 {
 		s.noteExpiry(i)
 	}
 	return change
-}
-
-// measure returns the size of the expired or of the live entries in [from, to).
-func (s *Segment) measure(from, to uint64, expired bool) (size Size) {
-	if !expired && from <= s.First && to >= s.end() {
-		return s.live
-	}
-	for pos := max(from, s.First); pos < min(to, s.end()); pos++ {
-		if e := &s.Entries[pos-s.First]; e.Expired == expired {
-			size = size.Plus(e.Size())
-		}
-	}
-	return size
 }
 
 // Append encodes the segment's record. Each entry is a sequence of varints: message, payload, hash, bytes, expiry

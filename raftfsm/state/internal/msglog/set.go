@@ -4,8 +4,8 @@ import "slices"
 
 // Set tracks what the logs of one store need written and deleted. The zero value is empty.
 type Set struct {
-	entries      int
-	dirty, freed []*Segment
+	entries        int
+	dirty, unswept []*Segment
 }
 
 // Open returns a log without segments, whose next entry gets the position next.
@@ -32,15 +32,30 @@ func (s *Set) TakeDirty() []*Segment {
 	return dirty
 }
 
-// Discard frees a stored segment that belongs to no log.
-func (s *Set) Discard(seg *Segment) { s.freed = append(s.freed, seg) }
+// Discard leaves the entries of a segment that have no copies to Sweep. Callers use it for a stored segment that
+// belongs to no log.
+func (s *Set) Discard(seg *Segment) {
+	if !seg.unswept {
+		seg.unswept = true
+		s.unswept = append(s.unswept, seg)
+	}
+}
 
-// Freed returns the number of segments whose records are still to be deleted.
-func (s *Set) Freed() int { return len(s.freed) }
+// Unswept returns the number of segments that wait for Sweep.
+func (s *Set) Unswept() int { return len(s.unswept) }
 
-// TakeFreed returns up to limit of those segments. The caller writes the dirty ones before it deletes these.
-func (s *Set) TakeFreed(limit int) []*Segment {
-	taken := slices.Clone(s.freed[:min(limit, len(s.freed))])
-	s.freed = slices.Delete(s.freed, 0, len(taken))
-	return taken
+// Sweep handles up to limit segments. It returns the entries whose messages are no longer needed, and the freed
+// segments. In one batch, the caller releases those messages, writes the dirty segments and then deletes the freed ones.
+func (s *Set) Sweep(limit int) (unused []Entry, freed []*Segment) {
+	n := min(limit, len(s.unswept))
+	for _, seg := range s.unswept[:n] {
+		unused, seg.unswept = seg.takeUnused(unused), false
+		if seg.copies == 0 {
+			freed = append(freed, seg)
+		} else {
+			s.touch(seg)
+		}
+	}
+	s.unswept = slices.Delete(s.unswept, 0, n)
+	return unused, freed
 }
