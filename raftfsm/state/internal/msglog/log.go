@@ -1,6 +1,7 @@
 package msglog
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 	"sort"
@@ -23,6 +24,7 @@ type Log struct {
 	set      *Set
 	id, next uint64
 	segments []*Segment // by position, with gaps where segments were freed
+	expiring []*Segment // those with an entry that will expire, by its time and then by position
 	appended Size
 	sum      uint64
 }
@@ -46,6 +48,7 @@ func (l *Log) Append(e Entry, copies uint64) {
 	}
 	seg := l.segments[len(l.segments)-1]
 	l.sum += seg.add(e)
+	l.schedule(seg, seg.nextExpiry())
 	seg.copies += copies
 	seg.extra[l.next-seg.First] += int32(copies)
 	seg.margin = 0
@@ -121,6 +124,7 @@ func (l *Log) free(lo, hi int) {
 			return false
 		}
 		l.sum -= seg.sum
+		l.schedule(seg, 0)
 		l.set.entries -= len(seg.Entries)
 		l.set.Discard(seg)
 		return true
@@ -130,15 +134,31 @@ func (l *Log) free(lo, hi int) {
 
 // NextExpiry returns the entry that expires first among those that are not marked yet, or nil.
 func (l *Log) NextExpiry() (pos uint64, e *Entry) {
-	for _, seg := range l.segments {
-		if seg.expiring == 0 {
-			continue
-		}
-		if c := &seg.Entries[seg.expiring-1]; e == nil || c.ExpiresAt < e.ExpiresAt {
-			pos, e = seg.First+uint64(seg.expiring-1), c
-		}
+	if len(l.expiring) == 0 {
+		return 0, nil
 	}
-	return pos, e
+	seg := l.expiring[0]
+	return seg.First + uint64(seg.expiring-1), &seg.Entries[seg.expiring-1]
+}
+
+// schedule moves a segment to its place in Log.expiring, or removes it if at is 0.
+func (l *Log) schedule(seg *Segment, at int64) {
+	if at == seg.scheduled {
+		return
+	}
+	place := func() int {
+		i, _ := slices.BinarySearchFunc(l.expiring, seg, func(a, b *Segment) int {
+			return cmp.Or(cmp.Compare(a.scheduled, b.scheduled), cmp.Compare(a.First, b.First))
+		})
+		return i
+	}
+	if seg.scheduled != 0 {
+		i := place()
+		l.expiring = slices.Delete(l.expiring, i, i+1)
+	}
+	if seg.scheduled = at; at != 0 {
+		l.expiring = slices.Insert(l.expiring, place(), seg)
+	}
 }
 
 // Expire marks the entry that NextExpiry has returned, and releases some of its copies. Consumers that keep theirs
@@ -147,6 +167,7 @@ func (l *Log) Expire(pos, released uint64) {
 	lo, hi := l.overlap(pos, pos+1)
 	seg := l.segments[lo]
 	l.sum += seg.expire(pos)
+	l.schedule(seg, seg.nextExpiry())
 	seg.copies -= released
 	seg.extra[pos-seg.First] -= int32(released)
 	seg.margin = 0
@@ -158,6 +179,7 @@ func (l *Log) Expire(pos, released uint64) {
 func (l *Log) Load(seg *Segment) {
 	l.segments = append(l.segments, seg)
 	l.sum += seg.sum
+	l.schedule(seg, seg.nextExpiry())
 	l.set.entries += len(seg.Entries)
 }
 

@@ -155,6 +155,19 @@ func TestOneCopyKeepsOneSegment(t *testing.T) {
 	}
 }
 
+func BenchmarkExpireInLongLog(b *testing.B) {
+	log := new(msglog.Set).Open(1, 0)
+	add := func() { log.Append(msglog.Entry{ExpiresAt: int64(1 + log.Next())}, 1) }
+	for range 1 << 20 {
+		add()
+	}
+	for b.Loop() {
+		pos, _ := log.NextExpiry()
+		log.Expire(pos, 1)
+		add()
+	}
+}
+
 func TestTruncatedSegment(t *testing.T) {
 	set := new(msglog.Set)
 	set.Open(1, 0).Append(msglog.Entry{Message: 1, Hash: 1 << 60, IDs: &[]uint32{300}}, 1)

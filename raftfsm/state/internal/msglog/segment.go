@@ -71,12 +71,13 @@ type Segment struct {
 	Entries    []Entry
 
 	counts
-	bytes    uint64 // of all entries
-	live     Size   // of those that have not expired
-	sum      uint64
-	expiring int // 1 + the index of the live entry that expires first, or 0
-	dirty    bool
-	unswept  bool // in Set.unswept
+	bytes     uint64 // of all entries
+	live      Size   // of those that have not expired
+	sum       uint64
+	expiring  int   // 1 + the index of the live entry that expires first, or 0
+	scheduled int64 // its time in Log.expiring, or 0
+	dirty     bool
+	unswept   bool // in Set.unswept
 }
 
 func (s *Segment) end() uint64 { return s.First + uint64(len(s.Entries)) }
@@ -96,6 +97,13 @@ func (s *Segment) add(e Entry) uint64 {
 	s.Entries, s.extra = append(s.Entries, e), append(s.extra, -s.whole)
 	s.noteExpiry(len(s.Entries) - 1)
 	return change
+}
+
+func (s *Segment) nextExpiry() int64 {
+	if s.expiring == 0 {
+		return 0
+	}
+	return s.Entries[s.expiring-1].ExpiresAt
 }
 
 func (s *Segment) noteExpiry(i int) {
