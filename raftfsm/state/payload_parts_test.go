@@ -164,13 +164,15 @@ func TestLostUploads(t *testing.T) {
 // at different times.
 func TestLargePayloadsModel(t *testing.T) {
 	for seed := range uint64(8) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { playPayloads(t, rand.New(rand.NewPCG(seed, 1))) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { playPayloads(t, rand.New(rand.NewPCG(seed, 1)), false) })
+		t.Run(fmt.Sprint(seed, " with logs"), func(t *testing.T) { playPayloads(t, rand.New(rand.NewPCG(seed, 2)), true) })
 	}
 }
 
-func playPayloads(t *testing.T, rng *rand.Rand) {
-	r := newRig(t, state.Options{HotBytes: 1, HotOffline: 1})
-	twin := newRig(t, state.Options{})
+func playPayloads(t *testing.T, rng *rand.Rand, logs bool) {
+	set := command.ShardSettings{CountDrops: logs, BroadcastThreshold: 1}
+	r := newRig(t, state.Options{Settings: set, HotBytes: 1, HotOffline: 1})
+	twin := newRig(t, state.Options{Settings: set})
 	up := &uploader{r: r, node: "n1", inc: 1}
 	want := map[string][]byte{} // by topic, which each message has for its own
 	clients := []string{"a", "b", "c"}
@@ -183,6 +185,9 @@ func playPayloads(t *testing.T, rng *rand.Rand) {
 		case !on:
 			refs[who] = r.connect(who, func(c *command.Connect) { c.ExpiryS = 100 })
 			r.do(sub(refs[who], filters(byte(1+rng.IntN(2)), "t/#")...))
+			if logs && who != "a" {
+				r.do(disc(refs[who], command.DisconnectNormal, 0))
+			}
 		case op < 5:
 			topic := fmt.Sprint("t/", step)
 			size := 1 + rng.IntN(500)
