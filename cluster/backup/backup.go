@@ -70,8 +70,9 @@ func (bm *Manager) WriteBackup(ctx context.Context, create func(*raftfsm.BackupH
 	if err := bm.checkNoSplitSince(ctx, v); err != nil {
 		return err
 	}
+	level := bm.groups.View().FeatureLevel // if it has risen since v, the captures may have records of the new level
 	h := &raftfsm.BackupHeader{
-		ClusterID: v.ClusterID, CreatedAt: time.Now().UTC(), Version: bm.Cfg.Version, FeatureLevel: v.FeatureLevel,
+		ClusterID: v.ClusterID, CreatedAt: time.Now().UTC(), Version: bm.Cfg.Version, FeatureLevel: level,
 		Shards: v.Shards, Slots: router.Slots, SlotHash: slotHash, SlotMap: slotMapSum(v), Ranges: rangesOf(v),
 	}
 	for _, c := range cut {
