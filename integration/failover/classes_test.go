@@ -181,16 +181,24 @@ func runClass(t *testing.T, c *harness.Cluster, class faultClass, seed uint64, r
 	for _, n := range c.Nodes {
 		revive(t, n)
 	}
+	added := planBroadcasts(t, c, &p, seed/1000%2 == 0) // the seeds of the classes are 1000 apart
 	r := &ward{class: class, rig: &rig{t: t, c: c, rng: rand.New(rand.NewPCG(seed, 9)), tr: traffic.Start(t, traffic.Endpoints(c), seed, p)}}
 	faults, checkTwins := 0, startTwins(t, c)
 	machine, probing := harness.WatchMachine(t), startProbes(t, c, probeInterval/time.Duration(len(c.Nodes)))
-	for range rounds {
+	absent := r.tr.Subscribers[len(p.Subscribers)-added:]
+	for round := range rounds {
 		r.mustRun()
+		if added > 0 && round%2 == 0 {
+			r.leaveToLogs(absent)
+		}
 		faults++
 		what := class.injure(r)
 		took := r.heal()
 		r.tr.Fault("", "healed")
 		probing.waitServed(t)
+		for _, s := range absent {
+			s.Back()
+		}
 		t.Logf("%s %s: whole again after %v, %d acknowledged so far", class.id, what, took.Round(time.Millisecond), r.tr.Acked())
 		harness.Pause(t.Context(), time.Duration(r.rng.Int64N(int64(time.Second))))
 	}

@@ -114,6 +114,8 @@ func bugs() []bug {
 			by: []simRun{directed("TestSNSleepSurvivesItsNode_I40")}},
 		{name: "packet-id-moved", does: "a message has another packet id after each takeover", by: []simRun{directed("TestWithoutFaults"), seeds()}},
 		{name: "overflow-silent", does: "an inbox drops what is beyond its limit, and says nothing", by: []simRun{directed("TestSnapshots"), seeds()}},
+		{name: "broadcast-span-short", does: "a session that returns loses its newest message in a broadcast log",
+			by: []simRun{directed("TestBroadcastLogs")}},
 		{name: "restore-into-a-copy", does: "a snapshot that was installed does not reach the machine", by: []simRun{directed("TestSnapshots")}},
 		{name: "snapshot-without-tail", does: "a snapshot lacks what was still in memory", by: []simRun{directed("TestSnapshots")}},
 		{name: "log-cut-before-flush", does: "the log is cut before the state is on disk", by: []simRun{directed("TestSnapshots")}},

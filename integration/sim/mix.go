@@ -29,6 +29,8 @@ type mix struct {
 	pace time.Duration
 	// shareReturn is the setting share.return_after, if it is not 0.
 	shareReturn time.Duration
+	// broadcastThreshold is the setting inbox.broadcast_threshold, if it is not 0. It adds offline sessions.
+	broadcastThreshold int
 	// scenarios add clients to the basic workload.
 	scenarios []func(*Workload)
 }
@@ -81,6 +83,7 @@ func vary(o Options) Options {
 		m.shareReturn = shortShareReturn
 	}
 	m.reportOnly = o.Seed/20%2 == 1
+	m.broadcastThreshold = []int{0, 0, 1, 2}[rng.IntN(4)]
 	o.mix = m
 	return o
 }

@@ -64,7 +64,7 @@ func (l *Workload) runUntilLost() ([]byte, error) {
 			w.Hub.SetDelay("host-"+name, m.id, time.Duration(i)*30*time.Millisecond, linkDelay)
 		}
 	}
-	l.subs = []*subscriber{w.newSubscriber("s-all", "q/#", 2), w.newSubscriber("m-1", crewFilter, 2)}
+	l.subs = append(w.newFleet(), w.newSubscriber("s-all", "q/#", 2), w.newSubscriber("m-1", crewFilter, 2))
 	operator := w.newClient("operator")
 	l.Start()
 	defer l.Finish()

@@ -31,6 +31,9 @@ func TestSeeds(t *testing.T) {
 		} else {
 			w.Run(o.mix.duration)
 		}
+		if n := o.mix.broadcastThreshold; n != 0 {
+			t.Logf("seed %d: broadcast threshold %d, logs used: %v", o.Seed, n, w.usedLogs.Load())
+		}
 		return report(t, w)
 	})
 }

@@ -129,6 +129,8 @@ type subscriber struct {
 	twin bool
 	// life is the longest time for which it keeps a connection. With 0 it stays, and sends no fences.
 	life time.Duration
+	// absence is the longest time for which it stays offline between two connections.
+	absence time.Duration
 	// hasty: it subscribes, unsubscribes, disconnects or takes its session over directly after an acknowledgement.
 	hasty bool
 	// script, if set, runs first on each connection.
@@ -168,6 +170,9 @@ func (s *subscriber) run(settle, stop <-chan struct{}) {
 			s.goodbye(mc)
 		default:
 			s.end(mc)
+		}
+		if s.absence > 0 {
+			s.stayAway(settle)
 		}
 	}
 }

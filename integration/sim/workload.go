@@ -65,6 +65,7 @@ func NewWorkload(w *World) *Workload {
 	l.subs[2].receiveMax = 3
 	l.subs = append(l.subs, w.newCrew()...)
 	l.subs = append(l.subs, w.newSubscriber("s-will", willFilter, 2))
+	l.subs = append(l.subs, w.newFleet()...)
 	l.probers = []*prober{w.newProber("probe")}
 	l.pubs = append(l.pubs, w.newWriters()...)
 	l.readers = []*reader{w.newReader("r-1"), w.newReader("r-2")}

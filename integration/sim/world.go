@@ -100,6 +100,7 @@ type World struct {
 	refusals  atomic.Int64 // disks that the others have refused
 	nodeLost  atomic.Bool  // a node has failed for good, so it is pointless to wait long for the cluster
 	forming   atomic.Bool  // the nodes start for the first time, which is no fault
+	usedLogs  atomic.Bool  // a broadcast log was seen to have entries
 
 	nodes []*machine
 	// lanes has a place for each episode of faults that may run beside another.
@@ -234,21 +235,27 @@ func (w *World) form() error {
 	if w.opt.mix.reportOnly {
 		w.disableRemedies()
 	}
+	if n := w.opt.mix.broadcastThreshold; n != 0 {
+		w.changeSetting("inbox.broadcast_threshold", fmt.Sprint(n))
+	}
 	return w.until(readyLimit, w.shardsAtLevel)
 }
 
 // disableRemedies keeps unfit nodes in service. The guarantees must hold without the remedies too.
-func (w *World) disableRemedies() {
+func (w *World) disableRemedies() { w.changeSetting("failover.auto", "false") }
+
+// changeSetting tries until a cluster setting is changed.
+func (w *World) changeSetting(name, value string) {
 	err := w.until(readyLimit, func() error {
 		nodes := w.runningNodes()
 		if len(nodes) == 0 {
 			return errDead
 		}
-		_, err := nodes[0].ChangeSettings(nodes[0].Ctx, map[string]string{"failover.auto": "false"}, false)
+		_, err := nodes[0].ChangeSettings(nodes[0].Ctx, map[string]string{name: value}, false)
 		return err
 	})
 	if err != nil {
-		w.Failf("turn failover.auto off: %v", err)
+		w.Failf("set %s: %v", name, err)
 	}
 }
 

@@ -214,6 +214,9 @@ func (s *Shard) detach(ss *session) {
 	}
 	s.markDirty(ss)
 	s.deleteIfUnused(l)
+	if planted("broadcast-span-short") {
+		s.removeSpans(ss, ss.box.next-1, noSeq)
+	}
 	s.trimSpans(ss)
 }
 
