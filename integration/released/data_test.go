@@ -68,6 +68,7 @@ func TestStoredDataOpens(t *testing.T) {
 			verifyGrowth(t, o, dir)
 			verifyDevices(t, o, dir)
 			verifyLedger(t, o, dir)
+			verifyBroadcasts(t, o, dir)
 			if hasLargeRecord(dir) {
 				verifyLargeRecord(t, o, filepath.Join(dir, "cluster.backup"))
 			}
@@ -105,6 +106,7 @@ func TestBackupRestores(t *testing.T) {
 			verifyGrowth(t, o, dir)
 			verifyDevices(t, o, dir)
 			verifyLedger(t, o, dir)
+			verifyBroadcasts(t, o, dir)
 			if hasLargeRecord(dir) {
 				verifyLargeRecord(t, o, filepath.Join(dir, "cluster.backup"))
 			}
@@ -143,6 +145,7 @@ func TestWriteData(t *testing.T) {
 	fillDevices(t, o)
 	fillLargeRecord(t, o)
 	fillLedger(t, o)
+	fillBroadcasts(t, o)
 	fillGrowth(t, o)
 	c.Nodes[1].Stop(t)
 	c.Nodes[1].Start(t)

@@ -30,6 +30,9 @@
 // testdata/v9 has format 9, which a cluster writes at feature level 15. One node began on 6dec7db, so the control
 // log has a hold of the feature level and the command that ended it, and node.json has format 2.
 //
+// testdata/v10 has format 10, which a cluster writes at feature level 16. It adds blob files, and broadcast logs with
+// expired entries, which both splits have copied.
+//
 // TestRollback checks the other direction: 6dec7db must read all that this version writes during a hold.
 //
 // Never regenerate these files. A version with a new format adds its own directory: build that version and
