@@ -44,6 +44,7 @@ type scheduler struct {
 
 func (sc *scheduler) attachLocked(at *Attached) {
 	sc.inbox.exists, sc.inbox.ahead = at.Durable || at.Present, uint64(at.Ahead)
+	sc.inbox.behind = at.Present
 }
 
 // joinedShare notes a shared subscription, which gives any session an inbox.
@@ -103,6 +104,7 @@ func (sc *scheduler) wantPumpLocked() {
 	}
 	sc.pumping = true
 	sc.life.startLocked()
+	sc.pacer.pumps.Add(1)
 	go sc.pumpLoop()
 }
 
@@ -156,6 +158,7 @@ func (sc *scheduler) endPumpTurn() {
 // page.
 func (sc *scheduler) pumpLoop() {
 	defer sc.life.exited()
+	defer sc.pacer.pumps.Add(-1)
 	defer sc.guard("pump")
 	pause := time.Duration(0)
 	for turn := 0; ; turn++ {
@@ -206,7 +209,7 @@ func (sc *scheduler) pumpTask(turn int) (replays bool, p pull, ok bool) {
 	sc.inbox.due = false // a Wake from now on sets it again
 	return false, pull{
 		cursor: sc.inbox.cursor, msgs: min(sc.sender.win.Free(), pullMessages), bytes: min(sc.outboxSpaceLocked(), pullBytes),
-		awaited: sc.local.sent >= queueTurn, resume: sc.resumeWindowLocked(),
+		awaited: sc.local.sent >= queueTurn, resume: sc.resumeWindowLocked(), behind: sc.inbox.behind,
 	}, true
 }
 

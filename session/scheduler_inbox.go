@@ -15,6 +15,7 @@ import (
 type inboxSource struct {
 	exists         bool   // the session is persistent, was so until this CONNECT, or has a shared subscription
 	due            bool   // there may be an entry at cursor
+	behind         bool   // the session was just resumed, or the last page did not reach the end of the queue
 	missedTurn     bool   // the last in-flight slot was taken while the pump fetched a page
 	cursor         uint64 // the first sequence that was not fetched
 	ahead          uint64 // Attached.Ahead
@@ -26,6 +27,7 @@ type inboxSource struct {
 type pull struct {
 	cursor      uint64
 	msgs, bytes int
+	behind      bool // see inboxSource
 	awaited     bool // the local queue keeps an in-flight slot free for this fetch
 	// pause pauses the inbox instead of fetching. resume, if not 0, is the window with which to resume it.
 	pause  bool
@@ -37,6 +39,9 @@ type pull struct {
 func (sc *scheduler) fetch(p pull) (Page, error) {
 	if p.awaited {
 		defer time.AfterFunc(turnTimeout, sc.endPumpTurn).Stop()
+	}
+	if p.behind {
+		sc.pacer.wait()
 	}
 	if p.resume > 0 {
 		if err := sc.resumeInbox(p.resume); err != nil {
@@ -101,7 +106,7 @@ func (sc *scheduler) sendPage(page *Page, now int64) (ack Ack, wait time.Duratio
 		return ack, 0
 	}
 	sc.inbox.cursor = max(sc.inbox.cursor, page.Next)
-	sc.inbox.due = sc.inbox.due || page.More
+	sc.inbox.due, sc.inbox.behind = sc.inbox.due || page.More, page.More
 	if sc.retained.copies != nil {
 		sc.retained.copies.clamped = page.Clamped
 	}

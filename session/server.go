@@ -45,6 +45,7 @@ type node struct {
 	authorizer Authorizer               // decides deliveries until then; nil if it allows everything
 	start      time.Time
 	slow       slowWatch
+	pacer      pacer
 
 	ev        *events
 	m         *metrics
@@ -57,6 +58,7 @@ type node struct {
 
 func (n *node) init(cfg Config, b Backend, lg *zap.Logger, reg prometheus.Registerer) {
 	n.cfg, n.be, n.ev, n.m, n.start = cfg, b, newEvents(lg), newMetrics(reg), time.Now()
+	n.pacer.init()
 	if _, all := cfg.Authorizer.(AllowAll); !all {
 		n.authorizer = cfg.Authorizer
 	}
