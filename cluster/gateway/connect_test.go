@@ -16,7 +16,7 @@ import (
 // TestManyLongFilters: the answer to a CONNECT has all subscriptions of the session, and may be longer than a
 // frame between nodes. The client gets it, and the gateway's next client of that shard is let in, too.
 func TestManyLongFilters(t *testing.T) {
-	_, gateway := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.Shards = 1 })
+	store, gateway := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.Shards = 1 })
 	big := clustertest.Dial(t, gateway, "big", false, nil)
 	for i := range 70 { // 4.4 MB
 		filters := make([]mqtt.SubscribeFilter, 64)
@@ -33,6 +33,13 @@ func TestManyLongFilters(t *testing.T) {
 	if err := big.Disconnect(t.Context(), mqtt.Success); err != nil {
 		t.Fatal(err)
 	}
+	// With the race detector, 4.4 MB of route changes take seconds, which must not count against the CONNECT.
+	clustertest.WaitFor(t, 20*time.Second, "the disconnect", func() string {
+		if store.Groups.Replica(1).State.Stats().Connected > 0 || store.Groups.Leading(1).FeedLag() > 0 {
+			return "it has not reached all route tables"
+		}
+		return ""
+	})
 	if c := clustertest.Dial(t, gateway, "big", false, nil); !c.Connack().SessionPresent {
 		t.Error("the session is gone")
 	}
