@@ -403,6 +403,7 @@ func (s *Shard) endInbox(ss *session, kept uint64) {
 		s.newSweeps = append(s.newSweeps, ss.sid)
 		s.ops.add(storeOp{key: keyU64(s.ops.keySpace(9), keySwept, ss.sid), value: []byte{}})
 	}
+	s.summaries -= len(b.summaries)
 	ss.box = nil
 }
 

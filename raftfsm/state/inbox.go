@@ -97,6 +97,9 @@ type inbox struct {
 	peek      []coldEntry // head of the cold part, for drop_oldest
 	peekEnd   uint64      // peek was read up to here
 	dropFrom  uint64      // drop_oldest has nothing to drop below; of a share: from cursor to here, nothing waits
+
+	summaries    []summary // by sequence
+	summariesCut int       // how many were removed from the front of their array
 }
 
 func newInbox() *inbox { return &inbox{next: 1, floor: 1, hot: 1, stored: 1} }

@@ -167,6 +167,7 @@ func (s *Shard) forgetStored(ss *session, c *coldEntry) {
 
 // unstore gives up what a stored entry held beside its own record.
 func (s *Shard) unstore(ss *session, c *coldEntry) {
+	s.dropSummary(ss.box, c.seq)
 	s.noteDeleted(c.size, c.large != 0)
 	if c.shared != 0 {
 		s.unrefs[c.shared]--

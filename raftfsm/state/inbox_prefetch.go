@@ -94,7 +94,7 @@ func (s *Shard) prefetchRanges(ss *session, lists ...[]command.Range) error {
 	for _, list := range lists {
 		for _, r := range list {
 			from, to := max(r.From, b.floor), min(r.To, b.hot-1)
-			if from > to {
+			if from = s.prefetchSummaries(ss, from, to); from > to {
 				continue
 			}
 			err := s.readCold(ss.sid, from, to+1, func(c coldEntry) bool {

@@ -78,6 +78,7 @@ type Shard struct {
 	hotList    hotList
 	hotBytes   int64
 	hotEntries int
+	summaries  int // of all inboxes
 	freeMsgs   []*message
 	filling    map[*session]struct{} // inboxes that are half full, see checkFilling
 	// coldExpiry is at or below the earliest expiry in the store's index that no

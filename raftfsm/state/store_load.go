@@ -224,7 +224,7 @@ func (s *Shard) resetRecords() {
 	s.sum = sum{}
 	s.inboxMessages, s.inboxBytes, s.retainedBytes = 0, 0, 0
 	s.retainedCount, s.durables, s.fullSessions, s.subscriptions, s.inboundCount = 0, 0, 0, 0, 0
-	s.sleepers, s.inboxReceived = 0, 0
+	s.sleepers, s.inboxReceived, s.summaries = 0, 0, 0
 	s.dirtyList, s.rehashList, s.retainedList, s.ops = nil, nil, nil, storeOps{}
 	s.unrefs = make(map[uint64]int64)
 	s.dirtyBytes, s.logBytes, s.sweeps, s.newSweeps, s.changed = 0, 0, nil, nil, false

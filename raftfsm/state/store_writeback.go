@@ -347,6 +347,7 @@ func (s *Shard) evictInbox(ss *session, keep uint64) {
 	b := ss.box
 	for b.next-b.hot > keep {
 		if e := &b.ring[b.head]; e.bits&bitLive != 0 {
+			s.summarize(b, b.hot, e)
 			s.dropHot(ss, e)
 		}
 		b.popFront()

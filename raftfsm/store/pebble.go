@@ -73,6 +73,7 @@ func OpenState(fs vfs.FS, dir string, files int, fst *FailStop, wd *Watchdog, lg
 	o.MemTableSize = stateMemTable
 	o.CacheSize = stateCache
 	o.DisableWAL = true
+	o.L0CompactionThreshold = 8 // every flush spans all groups, so each compaction rewrites the keys of the whole next level
 	o.Levels[0].BlockSize, o.Levels[0].IndexBlockSize = stateFlushBlock, stateBlock
 	o.Levels[1].BlockSize = stateBlock // the lower levels inherit it
 	for i := range o.Levels {

@@ -1,0 +1,60 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+)
+
+// maxSummaries bounds the summaries of a shard to 8 MiB.
+const maxSummaries = 1 << 18
+
+// summary is what an Ack needs of a cold entry with an inline message. Without it, every replica reads and hashes the
+// message only to delete it. Summaries are a cache of the store that belongs to the apply goroutine.
+type summary struct {
+	seq, hash uint64
+	expiresAt int64
+	size      uint32 // 0 once the record has changed
+	bits      entryBits
+}
+
+func (b *inbox) findSummary(seq uint64) (int, bool) {
+	return slices.BinarySearchFunc(b.summaries, seq, func(m summary, seq uint64) int { return cmp.Compare(m.seq, seq) })
+}
+
+// summarize remembers a clean entry that is becoming cold.
+func (s *Shard) summarize(b *inbox, seq uint64, e *entry) {
+	if m := e.msg; m != nil && !m.shared && e.ids == nil && s.summaries < maxSummaries {
+		b.summaries = append(b.summaries, summary{seq, m.hash, m.expiresAt, uint32(len(m.body)), e.bits & logicalBits})
+		s.summaries++
+	}
+}
+
+// dropSummary forgets an entry whose record is about to change.
+func (s *Shard) dropSummary(b *inbox, seq uint64) {
+	i, ok := b.findSummary(seq)
+	if !ok {
+		return
+	}
+	b.summaries[i].size = 0
+	for len(b.summaries) > 0 && b.summaries[0].size == 0 {
+		b.summaries = b.summaries[1:]
+		s.summaries--
+		b.summariesCut++
+	}
+	if b.summariesCut > len(b.summaries) { // frees the front of the array
+		b.summaries, b.summariesCut = append([]summary(nil), b.summaries...), 0
+	}
+}
+
+// prefetchSummaries prefetches the entries in [from, to] up to the first that has no summary, and returns its sequence.
+func (s *Shard) prefetchSummaries(ss *session, from, to uint64) uint64 {
+	i, _ := ss.box.findSummary(from)
+	for _, m := range ss.box.summaries[i:] {
+		if m.seq != from || from > to || m.size == 0 {
+			break
+		}
+		s.cold[coldKey{ss.sid, from}] = coldEntry{seq: from, bits: m.bits, size: uint64(m.size), msgHash: m.hash, expiresAt: m.expiresAt}
+		from++
+	}
+	return from
+}
