@@ -97,3 +97,37 @@ func TestDeletionsFreeAFullDisk(t *testing.T) {
 	clustertest.Subscribe(t, clustertest.Dial(t, n, "reader", true, in.OnMessage), "#", 1)
 	in.WaitFor(t, "kept=x")
 }
+
+// TestStartOnAFullDiskFreesEarlierDeletions: the count of deleted bytes does not survive a restart.
+func TestStartOnAFullDiskFreesEarlierDeletions(t *testing.T) {
+	var g gauges
+	dir := t.TempDir()
+	cfg := clustertest.Config(t, dir)
+	cfg.Limits, cfg.Settings.Shards = g.config(), 1
+	n := clustertest.Start(t, cfg)
+	t.Cleanup(func() { clustertest.Stop(t, n) })
+	clustertest.WaitReady(t, n)
+	pub, payload := clustertest.Dial(t, n, "pub", true, nil), randomBytes(100<<10)
+	retain := func(every int, payload []byte) {
+		t.Helper()
+		for i := 0; i < 32; i += every {
+			clustertest.Send(t, pub, mqtt.Publish{Topic: fmt.Append(nil, "t/", i), Payload: payload, QoS: 1, Retain: true})
+		}
+		if err := n.Groups.Replica(1).Group.Snapshot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	retain(1, payload)
+	retain(8, nil) // too little for Pebble to rewrite a blob file by itself
+	pub.Abort()
+	clustertest.Stop(t, n)
+
+	g.disk.Store(999)
+	n = clustertest.Start(t, cfg)
+	clustertest.WaitFor(t, 30*time.Second, "the space to be free", func() string {
+		if size := tableBytes(filepath.Join(dir, "state")); size < 28*100<<10 || size > 30*100<<10 {
+			return fmt.Sprint(size, " bytes of state")
+		}
+		return ""
+	})
+}

@@ -25,7 +25,10 @@ func (s *StateDB) DiskBytes(group uint32) (int64, error) {
 // Compact frees the space of what was deleted from a group's state, about step bytes at a time. Blob files that
 // still hold other values are rewritten in the background, one at a time.
 func (s *StateDB) Compact(ctx context.Context, group uint32, step int64) error {
-	return s.compact(ctx, s.DB, statePrefix(group, 0), groupEnd(group), step)
+	if err := s.compact(ctx, s.DB, statePrefix(group, 0), groupEnd(group), step); err != nil {
+		return err
+	}
+	return s.Flush() // Pebble looks for rewrites only after a flush or a compaction, and there may have been none
 }
 
 // CompactLog frees the space of the deleted entries below first. It is a method of the state database because
