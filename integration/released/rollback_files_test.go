@@ -22,7 +22,7 @@ func heldFiles() *regexp.Regexp {
 	return regexp.MustCompile(`^(` + strings.Join([]string{
 		// The release writes these too. Pebble's format version cannot be lowered once it was raised.
 		`LOCK`, `apikeys\.json`, `node\.json`, `peers`, `raftfsm`, `charts/samples`, `dropped/\d+`, `payloads/.*`,
-		`groups/\d+/(raft\.db|tail|snapshot)`, `journal/(state|[a-z-]+\d+\.journal)`,
+		`groups/\d+/(raft\.db|tail|snapshot|verifying)`, `journal/(state|[a-z-]+\d+\.journal)`,
 		`(log|state)/(LOCK|\d+\.(log|sst)|(MANIFEST|OPTIONS)-\d+|marker\.manifest\..*|marker\.format-version\.\d+\.021)`,
 		// The release ignores these.
 		`audit\.log`, `bootstrap-id`, `dropped/\d+\.end`,

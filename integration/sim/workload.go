@@ -52,7 +52,9 @@ func NewWorkload(w *World) *Workload {
 	for i := range 2 {
 		for qos := byte(1); qos <= 2; qos++ {
 			name := fmt.Sprintf("p%d-%d", qos, i+1)
-			l.pubs = append(l.pubs, w.newPublisher(name, topicName("q", qos, name), qos, pace))
+			p := w.newPublisher(name, topicName("q", qos, name), qos, pace)
+			p.padding = i * 512 // large enough for blob files
+			l.pubs = append(l.pubs, p)
 		}
 	}
 	if w.opt.LargePayloads {
