@@ -90,6 +90,9 @@ func (r *ward) serveWithout(invariant, what string, victims []*harness.Node) str
 		}
 		return err
 	})
+	for _, s := range r.tr.Subscribers {
+		s.Back() // see leaveToLogs
+	}
 	acked, now := map[*traffic.Person]uint64{}, r.tr.Rec.Now()
 	for _, p := range r.tr.Publishers {
 		acked[p] = p.Acked()
