@@ -68,7 +68,10 @@ type Def struct {
 }
 
 // Defs returns all cluster settings, in the order in which they are listed.
-func Defs() []Def {
+func Defs() []Def { return append(serviceDefs(), storageDefs()...) }
+
+// serviceDefs returns the settings of the cluster and of its connections.
+func serviceDefs() []Def {
 	return []Def{
 		{Name: "shards", kind: kindNumber, Changes: ChangesNever,
 			help: "Number of shards. flotilla group split and flotilla group grow increase it."},
@@ -113,6 +116,12 @@ func Defs() []Def {
 			help: "Maximum time that a session is kept after its client disconnects."},
 		{Name: "mqtt.client_events", Key: keyClientEvents, kind: kindBool, Changes: ChangesLive, absent: "false",
 			help: "Whether connects and disconnects are published to $SYS/clients/CLIENT."},
+	}
+}
+
+// storageDefs returns the settings of queues, retained messages and the journal.
+func storageDefs() []Def {
+	return []Def{
 		{Name: "inbox.max_messages", Key: KeyInboxMessages, kind: kindNumber, min: 1, max: math.MaxInt32, Changes: ChangesLive, shard: true,
 			help: "Maximum messages in one session queue."},
 		{Name: "inbox.max_bytes", Key: KeyInboxBytes, kind: kindBytes, min: 1024, max: 1 << 40, Changes: ChangesLive, shard: true,
