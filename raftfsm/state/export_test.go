@@ -279,3 +279,6 @@ func LoggedCopies(s *Shard) (n uint64) {
 	}
 	return n
 }
+
+// Summaries is how much of maxSummaries is in use.
+func Summaries(s *Shard) int { return s.summaries }

@@ -98,8 +98,8 @@ type inbox struct {
 	peekEnd   uint64      // peek was read up to here
 	dropFrom  uint64      // drop_oldest has nothing to drop below; of a share: from cursor to here, nothing waits
 
-	summaries    []summary // by sequence
-	summariesCut int       // how many were removed from the front of their array
+	summaries      []summary // by sequence
+	staleSummaries int       // how many of them have the size 0
 }
 
 func newInbox() *inbox { return &inbox{next: 1, floor: 1, hot: 1, stored: 1} }

@@ -32,17 +32,14 @@ func (s *Shard) summarize(b *inbox, seq uint64, e *entry) {
 // dropSummary forgets an entry whose record is about to change.
 func (s *Shard) dropSummary(b *inbox, seq uint64) {
 	i, ok := b.findSummary(seq)
-	if !ok {
+	if !ok || b.summaries[i].size == 0 {
 		return
 	}
 	b.summaries[i].size = 0
-	for len(b.summaries) > 0 && b.summaries[0].size == 0 {
-		b.summaries = b.summaries[1:]
-		s.summaries--
-		b.summariesCut++
-	}
-	if b.summariesCut > len(b.summaries) { // frees the front of the array
-		b.summaries, b.summariesCut = append([]summary(nil), b.summaries...), 0
+	if b.staleSummaries++; 2*b.staleSummaries >= len(b.summaries) {
+		live := slices.DeleteFunc(b.summaries, func(m summary) bool { return m.size == 0 })
+		s.summaries -= len(b.summaries) - len(live)
+		b.summaries, b.staleSummaries = append([]summary(nil), live...), 0 // the copy frees the larger array
 	}
 }
 
