@@ -32,6 +32,9 @@ func offlineFleet(t tester, devices int) (*rig, []command.SessionRef) {
 func (r *rig) changedRecords(fn func()) int {
 	before := slices.Sorted(slices.Values(r.st.Dump()))
 	fn()
+	if n := r.s.DirtyBytes(); n > 32<<10 { // the comparison misses records that are rewritten unchanged
+		r.t.Fatalf("%d bytes wait for the write-back", n)
+	}
 	r.writeBack()
 	return len(slices.DeleteFunc(r.st.Dump(), func(record string) bool {
 		_, same := slices.BinarySearch(before, record)

@@ -91,6 +91,11 @@ func (w *world) sweep(t *rapid.T) {
 			t.Fatalf("entry %d (held: %v) was swept %d times", pos, held, n)
 		}
 	}
+	for pos := range w.log.Scan(0, w.log.Next()) {
+		if want := w.holds[0][pos] || w.holds[1][pos]; w.log.Held(pos) != want {
+			t.Fatalf("Held(%d) is not %v", pos, want)
+		}
+	}
 }
 
 func (w *world) eachCopy(fn func(from, to uint64, expired bool) msglog.Size) {
