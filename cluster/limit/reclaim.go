@@ -65,7 +65,7 @@ func (s space) trim(size, lag int64) (keep int64, due bool) {
 type deletions struct {
 	checked, flushed, compacted uint64
 	ongoing                     bool
-	unknown                     bool   // the replica was opened on a tight disk, and may hold earlier deletions
+	unknown                     bool   // the replica may hold deletions from before it was opened
 	wiped                       uint64 // the last aborted attempt of a split whose copy was freed
 }
 
@@ -73,13 +73,13 @@ type deletions struct {
 // pause, because a busy shard flushes and compacts by itself.
 func (d *deletions) needSnapshot(s space) bool {
 	n := int64(d.checked - d.flushed)
-	return d.unknown || n >= reclaimFrom && !d.ongoing || n >= s.log/2 || s.tight && n >= reclaimTightFrom
+	return n >= reclaimFrom && !d.ongoing || n >= s.log/2 || s.tight && (d.unknown || n >= reclaimTightFrom)
 }
 
 // needCompaction reports whether enough of a state of size bytes was deleted for a compaction.
 func (d *deletions) needCompaction(s space, size int64) bool {
 	n := int64(d.checked - d.compacted)
-	return d.unknown || n >= size/compactShare || n >= size/compactTightShare && (s.tight || n >= s.log/2)
+	return s.tight && d.unknown || n >= size/compactShare || n >= size/compactTightShare && (s.tight || n >= s.log/2)
 }
 
 // reclaim gives disk space back until the node stops. It serves the replica with the most to give first, and
@@ -96,7 +96,11 @@ func (l *Guard) reclaim() {
 		maps.DeleteFunc(known, func(r *group.Replica, _ *deletions) bool { return !slices.Contains(replicas, r) })
 		gain := make(map[*group.Replica]int64, len(replicas))
 		for _, r := range replicas {
-			d := cmp.Or(known[r], &deletions{unknown: s.tight})
+			d := known[r]
+			if d == nil {
+				size, err := r.Group.StateBytes()
+				d = &deletions{unknown: s.tight || err != nil || size >= reclaimTightFrom}
+			}
 			deleted := r.State.DeletedBytes()
 			known[r], d.checked, d.ongoing = d, deleted, deleted-d.checked >= deletingFrom
 			gain[r] = int64(deleted-d.flushed) + max(0, r.Group.LogBytes()-s.log/2)

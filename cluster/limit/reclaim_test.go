@@ -98,8 +98,14 @@ func TestDeletionsFreeAFullDisk(t *testing.T) {
 	in.WaitFor(t, "kept=x")
 }
 
-// TestStartOnAFullDiskFreesEarlierDeletions: the count of deleted bytes does not survive a restart.
-func TestStartOnAFullDiskFreesEarlierDeletions(t *testing.T) {
+// TestFullDiskFreesDeletionsFromBeforeARestart: the count of deleted bytes does not survive a restart.
+func TestFullDiskFreesDeletionsFromBeforeARestart(t *testing.T) {
+	t.Run("full at the start", func(t *testing.T) { restartAfterDeletions(t, 999) })
+	t.Run("full later", func(t *testing.T) { restartAfterDeletions(t, 1<<40) })
+}
+
+func restartAfterDeletions(t *testing.T, freeAtStart int64) {
+	t.Helper()
 	var g gauges
 	dir := t.TempDir()
 	cfg := clustertest.Config(t, dir)
@@ -122,8 +128,11 @@ func TestStartOnAFullDiskFreesEarlierDeletions(t *testing.T) {
 	pub.Abort()
 	clustertest.Stop(t, n)
 
-	g.disk.Store(999)
+	g.disk.Store(freeAtStart)
 	n = clustertest.Start(t, cfg)
+	clustertest.WaitReady(t, n)
+	g.seen(t, &g.diskLooks)
+	g.disk.Store(999)
 	clustertest.WaitFor(t, 30*time.Second, "the space to be free", func() string {
 		if size := tableBytes(filepath.Join(dir, "state")); size < 28*100<<10 || size > 30*100<<10 {
 			return fmt.Sprint(size, " bytes of state")
