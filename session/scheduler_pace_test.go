@@ -34,3 +34,20 @@ func TestPacerKeepsTheRunQueueShort(t *testing.T) {
 		t.Errorf("another goroutine ran %d times during %d pages", turns, fleet)
 	}
 }
+
+// HoldPacer takes all turns, and makes the next pump the one that crowds the server.
+func HoldPacer(s *Server) (release func()) {
+	s.pacer.pumps.Add(crowdedPumps - 1)
+	for range cap(s.pacer.turns) {
+		s.pacer.turns <- struct{}{}
+	}
+	return sync.OnceFunc(func() {
+		s.pacer.pumps.Add(1 - crowdedPumps)
+		for range cap(s.pacer.turns) {
+			<-s.pacer.turns
+		}
+	})
+}
+
+// Pumps returns the number of pumps that the pacer counts.
+func Pumps(s *Server) int32 { return s.pacer.pumps.Load() }
