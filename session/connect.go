@@ -33,8 +33,10 @@ func (c *Conn) handshake() bool {
 	c.report.connectReceived(cn, c.reader.codec.Size())
 	ack, err := c.admit(cn)
 	c.report.loginEnded(cn, err)
-	if err == nil && c.reader.abandoned() {
-		err = errGone
+	if err == nil {
+		if c.awaitBurst(); c.reader.abandoned() {
+			err = errGone
+		}
 	}
 	if err == nil {
 		err = c.attach(cn, ack)

@@ -19,6 +19,7 @@ type inbound struct {
 	stored                    map[uint16]struct{}
 	accepted                  bool // ids has grown since it was last reported
 	overBudget                bool // the budget was exhausted when the reader last looked
+	chargedQoS0               bool // the budget has counted a QoS 0 publish; mu guards it
 	rateMessages, rateBytes   bucket
 	seat                      Seat // nil without Config.Quotas
 	published, publishedBytes int  // not yet counted by seat

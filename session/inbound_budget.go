@@ -92,6 +92,7 @@ func (in *inbound) chargeQoS0(work int32) func(Outcome) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.chargeLocked(work)
+	in.chargedQoS0 = true
 	return func(Outcome) {
 		in.mu.Lock()
 		defer in.mu.Unlock()
@@ -116,4 +117,30 @@ func (in *inbound) waitBudget() bool {
 	defer in.mu.Unlock()
 	in.life.waitLocked(func() bool { return !in.life.isClosing() && in.budget.exhausted() })
 	return !in.life.isClosing()
+}
+
+// qos0Burst reports whether the budget has slowed down a connection with queued QoS 0 publishes, and whether the
+// connection is still working on its input.
+func (c *Conn) qos0Burst() (throttled, busy bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	b := &c.inbound.budget
+	return c.inbound.chargedQoS0 && b.fastest != 0, !c.life.isEnding() && (b.used > 0 || !c.keepAlive.Waiting())
+}
+
+// awaitBurst delays a CONNECT, for BackendTimeout at most, while the client's previous connection on this node is in
+// a QoS 0 burst. The takeover would discard the unread publishes, and the client does not resend them.
+func (c *Conn) awaitBurst() {
+	old := c.srv.reg.find(command.SessionKey{Tenant: c.params.ident.Tenant, ClientID: c.params.ident.ClientID})
+	if old == nil {
+		return
+	}
+	throttled, busy := old.qos0Burst()
+	if !throttled {
+		return
+	}
+	defer c.yieldPlace()()
+	for end := time.Now().Add(c.srv.cfg.BackendTimeout); busy && time.Now().Before(end) && c.life.sleep(holdPoll); {
+		_, busy = old.qos0Burst()
+	}
 }

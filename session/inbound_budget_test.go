@@ -116,3 +116,32 @@ func TestWorkBudgetFollowsLatency(t *testing.T) {
 		}
 	})
 }
+
+func TestReconnectWaitsForAQoS0Burst(t *testing.T) {
+	run(t, func(r *rig) {
+		old, next := r.openBudgeted(), r.dial(mqtt.V311)
+		published := r.burst(old, *pub("fleet", "x", 0, 0), 40)
+		old.MustSend(r.T, &mqtt.Disconnect{})
+		next.MustSend(r.T, &mqtt.Connect{Version: mqtt.V311, ClientID: "burst"})
+		for range 10 {
+			published += r.commitAfter(300 * time.Millisecond)
+		}
+		if published != 40 {
+			r.Errorf("%d of 40 messages were published", published)
+		}
+		expect[*mqtt.Connack](r, next)
+	})
+}
+
+func TestStuckBurstCannotPreventItsTakeover(t *testing.T) {
+	for qos, limit := range []time.Duration{6 * time.Second, time.Second} {
+		run(t, func(r *rig) {
+			r.burst(r.openBudgeted(), *pub("fleet", "x", byte(qos), 0), 40)
+			next := r.dial(mqtt.V311)
+			next.MustSend(r.T, &mqtt.Connect{Version: mqtt.V311, ClientID: "burst"})
+			if _, err := next.RecvWithin(limit); err != nil {
+				r.Errorf("QoS %d: no CONNACK within %v: %v", qos, limit, err)
+			}
+		})
+	}
+}
