@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -106,6 +107,8 @@ type scriptConn struct {
 	wrote  atomic.Int64
 	writes atomic.Int64
 	onEOF  func()
+
+	deadline atomic.Pointer[time.Time] // of the next read
 }
 
 func newScript(r io.Reader) *scriptConn { return &scriptConn{script: r, done: make(chan struct{})} }
@@ -119,6 +122,13 @@ func (c *scriptConn) Read(p []byte) (int, error) {
 		c.script = nil
 		if c.onEOF != nil {
 			c.onEOF()
+		}
+	}
+	if t := c.deadline.Load(); t != nil && !t.IsZero() {
+		select {
+		case <-time.After(time.Until(*t)):
+			return 0, os.ErrDeadlineExceeded
+		case <-c.done:
 		}
 	}
 	<-c.done
@@ -141,6 +151,7 @@ func (c *scriptConn) SetReadDeadline(t time.Time) error {
 	if t.Unix() == 1 { // the server's way to end a read
 		return c.Close()
 	}
+	c.deadline.Store(&t)
 	return nil
 }
 
@@ -221,7 +232,11 @@ func subscribers(tb testing.TB, s *session.Server, n int, v mqtt.Version) []*scr
 			&mqtt.Connect{Version: v, ClientID: fmt.Sprint("s", i), CleanStart: true, KeepAlive: 600},
 			&mqtt.Subscribe{PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: "sensor/+/temperature"}}})})
 		out = append(out, c)
-		s.Serve(c, session.Meta{Listener: "bench", Transport: "tcp"})
+		meta := session.Meta{Listener: "bench", Transport: "tcp"}
+		if i == 0 { // as on a busy machine: the server probes whether a delayed client has hung up
+			meta.AcceptedAt = time.Now().Add(-time.Second)
+		}
+		s.Serve(c, meta)
 		if i%500 == 499 {
 			waitFor(tb, "handshakes", func() bool { return s.Stats().Pending == 0 })
 		}

@@ -290,6 +290,7 @@ func TestClientMaximumPacketSize_v5_MQTT_3_1_2_24_MQTT_3_1_2_25(t *testing.T) {
 			}
 			p.MustSend(t, pub("t", "small", 1, 2))
 			s.ExpectPublish(t, "t", "small")
+			settle() // the pump sends a page before it acknowledges what it skipped
 			if in, _ := r.cl.Session("s"); durable && len(in.Inbox) != 1 {
 				t.Errorf("inbox %v: what is too large must leave it", in.Inbox)
 			}
