@@ -153,6 +153,7 @@ func (s *Shard) logFor(t *tenant, subs []*sub, perLog int) *broadcastLog {
 	}
 	s.lastSID++
 	l := s.openLog(t, s.lastSID, 0, key)
+	l.resetRoom()
 	s.touchLog(l)
 	return l
 }

@@ -103,8 +103,8 @@ func (s *Shard) appendToLog(l *broadcastLog, m *command.Message, msg *message, c
 	s.touchLog(l)
 	s.ledger.entered += copies
 	s.countQueued(l.tenant, e.Size().Times(copies))
-	// Until the next write-back empties its ring, a dirty session may need a tombstone for this entry.
-	s.dirtyBytes += entryCost + tombstoneCost*int64(min(len(l.attached), len(s.dirtyList)))
+	// Until the next write-back empties its ring, a dirty session with a hot entry may need a tombstone for this one.
+	s.dirtyBytes += entryCost + tombstoneCost*int64(min(len(l.attached), len(s.dirtyList), s.hotEntries))
 
 	if s.witness.on && s.witness.matches <= witnessFanOut {
 		for _, ss := range l.attached {
@@ -123,7 +123,7 @@ func (s *Shard) appendToLog(l *broadcastLog, m *command.Message, msg *message, c
 // checkAttached compares the queues that got the last entry with their limits, and computes the log's room again.
 // Unless a queue has become full it changes no logical state, so replicas may call it for different entries.
 func (s *Shard) checkAttached(l *broadcastLog) {
-	l.room = msglog.Size{Count: math.MaxUint64, Bytes: math.MaxUint64}
+	l.resetRoom()
 	for i := len(l.attached) - 1; i >= 0; i-- { // backwards, because a full session is detached
 		if ss := l.attached[i]; ss.box.logged.pos < l.Next() {
 			s.checkFull(ss)
@@ -131,6 +131,11 @@ func (s *Shard) checkAttached(l *broadcastLog) {
 			s.narrowRoom(ss)
 		}
 	}
+}
+
+// resetRoom gives a log unlimited room. narrowRoom must follow for each attached session.
+func (l *broadcastLog) resetRoom() {
+	l.room = msglog.Size{Count: math.MaxUint64, Bytes: math.MaxUint64}
 }
 
 // narrowRoom lowers the room of a session's log, if it has one, to that of the session.

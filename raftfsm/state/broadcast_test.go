@@ -60,6 +60,20 @@ func TestBroadcastChangesNoSession(t *testing.T) {
 	}
 }
 
+// A write-back that a broadcast causes would run in all shards at the same time.
+func TestBroadcastDoesNotHastenTheWriteBackOfIdleSessions(t *testing.T) {
+	const devices = 1000
+	r, refs := offlineFleet(t, devices)
+	for _, ref := range refs {
+		r.do(disc(r.connect(ref.ClientID), command.DisconnectNormal, 0))
+	}
+	before := r.s.DirtyBytes()
+	r.do(pub("all/x", "reboot", 1))
+	if added := r.s.DirtyBytes() - before; added > devices {
+		t.Errorf("one broadcast counts as %d dirty bytes", added)
+	}
+}
+
 func TestSpansOfASessionAreBounded(t *testing.T) {
 	r, refs := offlineFleet(t, 200)
 	for i := range 300 {
