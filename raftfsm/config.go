@@ -112,6 +112,8 @@ type GroupConfig struct {
 	// checkpoints. The default is 8 MiB, or SnapshotBytes if that is less. ReplayEntries is the number of entries
 	// after which a group takes a snapshot however small they are; default 20,000.
 	ReplayBytes, ReplayEntries int
+	// ReplayCost returns how much an entry counts towards ReplayBytes. If it is nil, that is the entry's size.
+	ReplayCost func(entry []byte) int
 	// MaxInflightBytes bounds proposals without an answer; default 32 MiB. At least one is admitted.
 	MaxInflightBytes int
 	// MaxEntryBytes caps one entry; default 4 MiB. Merging callers stay within 512 KiB.

@@ -54,7 +54,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 			}
 		}
 		g.applied.set(l.Index)
-		g.addReplayDebt(len(l.Data))
+		g.addReplayDebt(l.Data)
 		if seq, ok := g.proposals.ownSeq(l.Extensions); ok && !g.isDead() {
 			g.proposals.applied(seq, results, l.Index, l.Term)
 		}

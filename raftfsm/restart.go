@@ -30,7 +30,11 @@ type replayDebt struct {
 }
 
 // addReplayDebt counts an applied entry.
-func (g *Group) addReplayDebt(size int) {
+func (g *Group) addReplayDebt(entry []byte) {
+	size := len(entry)
+	if g.cfg.ReplayCost != nil {
+		size = g.cfg.ReplayCost(entry)
+	}
 	g.replay.entries++
 	if !g.cfg.Control { // the control group takes a snapshot every few megabytes anyway
 		g.replay.cost += int64(size + entryCost)

@@ -10,6 +10,7 @@
 //   - placement.go, handover.go: adding and removing replicas, and transferring leadership.
 //   - lag.go: the lag of followers, and when they count as caught up.
 //   - clock.go: the clock of a shard.
+//   - replay.go: what an entry counts towards a checkpoint.
 //
 // The package knows nothing about client connections and makes no control-plane decisions. It notifies higher
 // layers through Observer and Gateway.

@@ -138,7 +138,8 @@ func (gs *Set) openShard(id uint32, v *state.ControlView) error {
 			<-opened
 			gs.onLeader(r, leading, term)
 		},
-		OnTerm: func() { gs.resendLane(id) },
+		OnTerm:     func() { gs.resendLane(id) },
+		ReplayCost: replayCost,
 	})
 	r.Group = g
 	close(opened)
