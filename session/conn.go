@@ -164,7 +164,7 @@ func (c *Conn) teardown() {
 	}
 	c.life.join()
 	if c.life.yielded.Load() {
-		c.readBacklog()
+		c.finishYield()
 	}
 	c.leave(attached)
 	if attached {
@@ -174,6 +174,9 @@ func (c *Conn) teardown() {
 		c.srv.closedTraffic.Add(c.srv.now(), c.params.ref.Tenant, c.params.ref.ClientID, c.report.inputMeter(&c.mu), c.info)
 	}
 	c.settleClose()
+	if c.reader.discarded && !c.life.yielded.Load() {
+		c.readBacklog() // to count the rest of the burst
+	}
 	c.reader.drain()
 }
 

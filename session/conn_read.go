@@ -25,7 +25,7 @@ func (c *Conn) readLoop() (quiet bool) {
 		}
 		p, err := c.reader.next()
 		if c.life.isEnding() {
-			if err == nil && c.life.yielded.Load() {
+			if err == nil {
 				c.handleBacklog(p)
 			}
 			return false
@@ -170,7 +170,18 @@ func (c *Conn) onPublish(p *mqtt.Publish) bool {
 		return c.protocolError("PUBLISH with QoS 3")
 	}
 	c.report.publishReceived(p.QoS)
-	in, size := &c.inbound, c.reader.codec.Size()
+	size := c.reader.codec.Size()
+	if !c.awaitCapacity(p, size) {
+		c.handleBacklog(p)
+		return false
+	}
+	return c.inbound.publish(p, size)
+}
+
+// awaitCapacity waits for the window, the work budget and the rate limits. It returns false if the connection is
+// closing.
+func (c *Conn) awaitCapacity(p *mqtt.Publish, size int) bool {
+	in := &c.inbound
 	if p.QoS > 0 && !in.waitWindow() {
 		return false
 	}
@@ -180,10 +191,8 @@ func (c *Conn) onPublish(p *mqtt.Publish) bool {
 	if wait := in.paceClient(size); wait != nil && !c.throttle(wait) {
 		return false
 	}
-	if wait := in.paceTenant(size); wait != nil && !c.throttle(wait) {
-		return false
-	}
-	return in.publish(p, size)
+	wait := in.paceTenant(size)
+	return wait == nil || c.throttle(wait)
 }
 
 // throttle waits for a rate limit or the work budget, so that TCP slows the client down. It returns false if

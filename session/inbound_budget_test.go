@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/session/sessiontest"
@@ -25,7 +27,7 @@ func (fleetBackend) FanOut(_ string, m *command.Message) uint64 {
 func (r *rig) openBudgeted() *sessiontest.Client {
 	n := r.nodes[0]
 	backend := session.Backend{Sessions: n, Publisher: fleetBackend{n}, Inbox: n, Retained: n}
-	n.Server = session.NewServer(session.DefaultConfig(), backend, nil, nil)
+	n.Server = session.NewServer(session.DefaultConfig(), backend, nil, r.reg)
 	c := n.DialPipe(mqtt.V311, 4<<20)
 	c.Connect(r.T, &mqtt.Connect{ClientID: "burst", KeepAlive: 60})
 	r.cl.Set(func(f *sessiontest.Faults) { f.Hold = true })
@@ -143,5 +145,27 @@ func TestStuckBurstCannotPreventItsTakeover(t *testing.T) {
 				r.Errorf("QoS %d: no CONNACK within %v: %v", qos, limit, err)
 			}
 		})
+	}
+}
+
+func TestTakeoverCountsTheRestOfAQoS0Burst(t *testing.T) {
+	for _, yield := range []bool{false, true} {
+		for qos, want := range []float64{36, 0} {
+			run(t, func(r *rig) {
+				reg := prometheus.NewRegistry()
+				r.reg = reg
+				r.burst(r.openBudgeted(), *pub("fleet", "x", byte(qos), 0), 40)
+				if server, key := r.nodes[0].Server, (command.SessionKey{ClientID: "burst"}); yield {
+					info, _ := server.Client(key)
+					server.Yield(command.SessionRef{SessionKey: key, Epoch: info.Epoch}, false)
+				} else {
+					r.dial(mqtt.V311).MustSend(r.T, &mqtt.Connect{Version: mqtt.V311, ClientID: "burst"})
+				}
+				time.Sleep(10 * time.Second)
+				if got := labelled(r.T, reg, "flotilla_messages_dropped_total")["taken_over"]; got != want {
+					r.Errorf("QoS %d, yield %v: %v messages count as dropped, want %v", qos, yield, got, want)
+				}
+			})
+		}
 	}
 }

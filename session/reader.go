@@ -32,6 +32,7 @@ type reader struct {
 	waited        int64  // ns spent waiting for input since a write failed
 	heard         int32  // bytes since the keep-alive was last restarted
 	inputEnded    bool   // a DISCONNECT has been read
+	discarded     bool   // a takeover has discarded a QoS 0 publish
 }
 
 func (rd *reader) init(d *deps, keepAlive *keepalive.Entry) {

@@ -18,6 +18,9 @@ func (rp *reporter) publishAdmitted(m *command.Message, size int) {
 // publishFailed counts a publish that the backend has refused or not confirmed. The backend records it.
 func (rp *reporter) publishFailed(label string) { rp.m.refused.WithLabelValues(label).Inc() }
 
+// droppedByTakeover counts a QoS 0 publish that was still unprocessed when its connection lost the session.
+func (rp *reporter) droppedByTakeover() { rp.m.droppedByName.WithLabelValues("taken_over").Inc() }
+
 // publishRefused reports a publish that never reaches the backend.
 func (rp *reporter) publishRefused(m *command.Message, why *refusal) {
 	id, label, denied := &rp.params.ident, cmp.Or(why.label, refusalLabel(why.code)), why.code == mqtt.NotAuthorized

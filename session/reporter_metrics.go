@@ -169,6 +169,7 @@ func (m *metrics) resolve(
 		"share_uncertain (QoS 2, and possibly sent to a member of a shared subscription whose session then ended); "+
 		"share_unreached (QoS 0, and no member could be reached); no_leader (QoS 0, and a shard was unavailable); "+
 		"purged (an operator purged the session queue); device_rejected (by an MQTT-SN client); "+
+		"taken_over (QoS 0, and still unread when another connection took over the publisher's session); "+
 		"no_topic_id (an MQTT-SN session had no room for another topic ID).", "reason")
 	for r := dropExpired; r < dropReasons; r++ {
 		m.dropped[r] = m.droppedByName.WithLabelValues(dropNames[r])

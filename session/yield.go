@@ -24,7 +24,7 @@ func (s *Server) Yield(ref command.SessionRef, local bool) (pending bool) {
 	return c.life.connack >= connackQueued && c.params.ref.Epoch == ref.Epoch && c.life.yieldLocked(!c.keepAlive.Waiting(), local)
 }
 
-// readBacklog reads what a yielded connection has received. It runs on the reader.
+// readBacklog passes what a closed connection has received to handleBacklog. It runs on the reader.
 func (c *Conn) readBacklog() {
 	for waited := time.Duration(0); !c.reader.inputEnded && (waited < backlogWait || c.reader.codec.Ready()); {
 		reads := !c.reader.codec.Ready()
@@ -42,6 +42,11 @@ func (c *Conn) readBacklog() {
 		}
 		c.handleBacklog(p)
 	}
+}
+
+// finishYield reads the backlog of a yielded connection, and counts the takeover unless a DISCONNECT preceded it.
+func (c *Conn) finishYield() {
+	c.readBacklog()
 	c.life.join()
 	switch takenOver := c.life.closeCause().kind == closeTakeover; {
 	case takenOver && c.life.yieldsLocally:
@@ -51,12 +56,19 @@ func (c *Conn) readBacklog() {
 	}
 }
 
-// handleBacklog handles an acknowledgement of a delivery or a DISCONNECT. Other packets remain unanswered, like
-// the unread input of any closed connection.
+// handleBacklog handles a packet that was read after the close. A yielded connection still accepts acknowledgements
+// and DISCONNECT. A QoS 0 publish that a takeover discards is counted, because the client does not resend it.
 func (c *Conn) handleBacklog(p mqtt.Packet) {
-	switch p.(type) {
+	switch p := p.(type) {
 	case *mqtt.Puback, *mqtt.Pubrec, *mqtt.Pubcomp, *mqtt.Disconnect:
-		c.countPacket(p)
-		c.handle(p)
+		if c.life.yielded.Load() {
+			c.countPacket(p)
+			c.handle(p)
+		}
+	case *mqtt.Publish:
+		if p.QoS == 0 && c.life.closeCause().kind == closeTakeover {
+			c.reader.discarded = true
+			c.report.droppedByTakeover()
+		}
 	}
 }
