@@ -91,7 +91,8 @@ type Report struct {
 	Space Space
 	// InReserve means that the disk is so full that the node pauses the replicas that no quorum needs.
 	InReserve bool
-	// Scheduling is by how much the node's timers are late. Working means that it gets a good part of a core.
+	// Scheduling is by how much the node's timers are late, plus the wait in its run queue. Working means that it
+	// gets a good part of a core.
 	Scheduling Latency
 	Working    bool
 	// Pauses is how often the process has recently been frozen.

@@ -1,6 +1,8 @@
 package gossip
 
 import (
+	"context"
+	"runtime"
 	"sync"
 	"time"
 
@@ -59,7 +61,7 @@ func New(peers *ask.Peers, groups *group.Set, starts uint64, sources ...Source) 
 
 // Run reports and decides until the node stops.
 func (a *Agent) Run() {
-	for slept := time.Now(); local.Sleep(a.Ctx, fitness.Interval) == nil; slept = time.Now() {
+	for slept := time.Now(); awaitRound(a.Ctx) == nil; slept = time.Now() {
 		elapsed, v := time.Since(slept), a.groups.View()
 		a.own = a.measure(elapsed)
 		c := a.cluster(v)
@@ -72,6 +74,14 @@ func (a *Agent) Run() {
 		a.store(received{report: a.own, encoded: a.own.Append(nil), made: time.Now()})
 		a.sendProbes(v, c.Reports)
 	}
+}
+
+// awaitRound sleeps for one interval and then passes through the run queue. A timer lets its goroutine skip that
+// queue, but probes wait in it, so a busy node would otherwise look like a slow link.
+func awaitRound(ctx context.Context) error {
+	err := local.Sleep(ctx, fitness.Interval)
+	runtime.Gosched()
+	return err
 }
 
 func average(mean, sample time.Duration) time.Duration { return mean + (sample-mean)/meanSamples }
