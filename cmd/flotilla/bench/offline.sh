@@ -90,7 +90,10 @@ finish_run() { # EXIT_CODE
 	if [ ${#loads[@]} -gt 0 ]; then record <"$work/figures"; fi # what a failed load has measured
 	if (($1)); then
 		printf 'failed\t%s\n' "$(tail -n 1 "$work/stderr")" | record
-		tail -n 100 "$work/stderr" "$work"/*.log >"$out/offline-$table-$size-$amount-$name-$round.log" || true
+		{
+			tail -n 100 "$work/stderr" "$work"/*.log
+			for log in "$work"/*.log; do grep -E '"level":"(warn|error)"' "$log" | tail -n 100; done
+		} >"$out/offline-$table-$size-$amount-$name-$round.log" || true
 	fi
 	stop_broker
 	rm -rf "$work"
