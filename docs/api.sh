@@ -19,8 +19,12 @@ call() {
   [ -z "${FLOTILLA_TOKEN_FILE:-}" ] || args+=(-H "Authorization: Bearer $(cat "$FLOTILLA_TOKEN_FILE")")
   [ -z "${3:-}" ] || args+=(-H 'Content-Type: application/json' -d "$3")
   local out status
-  out=$(curl "${args[@]}" "$url$2")
-  status=${out##*$'\n'} out=${out%$'\n'*}
+  for _ in {1..10}; do # a read gets 503 while the leader changes, as it may in a drain
+    out=$(curl "${args[@]}" "$url$2") || exit
+    status=${out##*$'\n'} out=${out%$'\n'*}
+    [ "$1 $status" = "GET 503" ] || break
+    sleep 0.5
+  done
   if [ "$status" -ge 400 ]; then
     jq -r '"\(.code): \(.detail)"' <<<"$out" >&2
     exit 1
@@ -40,6 +44,7 @@ case ${1:-} in
     id=$(call POST "/nodes/$(segment "$2")/drain" | jq -r .id)
     while op=$(call GET "/operations/$(segment "$id")") && [ "$(jq -r .state <<<"$op")" = running ]; do sleep 0.2; done
     jq -r '"\(.kind) of \(.node): \(.state)"' <<<"$op"
+    [ "$(jq -r .state <<<"$op")" = done ]
     ;;
   retained) call GET "/retained/$(segment "$2")" | jq -j '.payload_base64 | @base64d' ;;
   key) call POST /apikeys "$(jq -nc --arg n "$2" --arg r "$3" '{name: $n, role: $r}')" | jq -r .key ;;

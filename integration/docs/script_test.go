@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/integration/device"
@@ -17,7 +20,7 @@ import (
 
 // script is docs/api.sh as an operator runs it.
 type script struct {
-	node  *harness.Node
+	url   string
 	token string // file with an API key
 }
 
@@ -27,7 +30,7 @@ func (s *script) run(t testing.TB, args ...string) (out, problem string, code in
 	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, filepath.Join("..", "..", "docs", "api.sh"), args...)
-	cmd.Env = append(os.Environ(), "FLOTILLA_URL=http://"+s.node.AdminAddr(), "FLOTILLA_TOKEN_FILE="+s.token)
+	cmd.Env = append(os.Environ(), "FLOTILLA_URL="+s.url, "FLOTILLA_TOKEN_FILE="+s.token)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	if err := cmd.Run(); err != nil && cmd.ProcessState == nil {
@@ -56,18 +59,49 @@ func (s *script) does(t testing.TB, want string, args ...string) {
 	}
 }
 
-// TestScriptOfTheAPI runs every task of docs/api.sh.
-func TestScriptOfTheAPI(t *testing.T) {
-	harness.Long(t)
+func needScriptTools(t *testing.T) {
+	t.Helper()
 	for _, tool := range []string{"bash", "curl", "jq"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			harness.Need(t, fmt.Errorf("docs/api.sh needs %s: %w", tool, err))
 		}
 	}
+}
+
+// TestScriptFollowsADrain answers the first poll with each status, and later ones with the operation's last state.
+func TestScriptFollowsADrain(t *testing.T) {
+	needScriptTools(t)
+	for _, c := range []struct {
+		status     int
+		state, out string
+		code       int
+	}{
+		{http.StatusServiceUnavailable, "done", "drain of n2: done", 0},
+		{http.StatusNotFound, "done", "", 1},
+		{http.StatusOK, "failed", "drain of n2: failed", 1},
+	} {
+		var polls atomic.Int32
+		api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodGet && polls.Add(1) == 1 {
+				w.WriteHeader(c.status)
+			}
+			_, _ = fmt.Fprintf(w, `{"id": "op", "kind": "drain", "node": "n2", "state": %q}`, c.state)
+		}))
+		t.Cleanup(api.Close)
+		if out, _, code := (&script{url: api.URL}).run(t, "drain", "n2"); out != c.out || code != c.code {
+			t.Errorf("status %d: printed %q with exit code %d, want %q and %d", c.status, out, code, c.out, c.code)
+		}
+	}
+}
+
+// TestScriptOfTheAPI runs every task of docs/api.sh.
+func TestScriptOfTheAPI(t *testing.T) {
+	harness.Long(t)
+	needScriptTools(t)
 	c := harness.Start(t, harness.Options{Nodes: 2})
 	n1, n2 := c.Nodes[0], c.Nodes[1]
 	c.WaitHealthy(t, harness.Patience)
-	s := &script{node: n1}
+	s := &script{url: "http://" + n1.AdminAddr()}
 	if out, problem, code := s.run(t); code != 2 || out != "" || !strings.Contains(problem, "unkey NAME") || strings.Contains(problem, "set -") {
 		t.Errorf("without a task: exit code %d, %q %q", code, out, problem)
 	}
