@@ -13,7 +13,7 @@ const (
 // Operation is something that takes long: it goes on by itself, also after a change of leader.
 type Operation struct {
 	ID        string    `json:"id" doc:"Empty for a dry run"`
-	Kind      string    `json:"kind" doc:"remove, drain, replace, rebalance, split, grow, restore or kick"`
+	Kind      string    `json:"kind" doc:"remove, drain, replace, rebalance, split, grow, restore, kick or backfill"`
 	Node      string    `json:"node,omitempty"`
 	With      string    `json:"with,omitempty" doc:"The replacement node."`
 	State     string    `json:"state" doc:"running, done, failed or cancelled; empty for a dry run"`

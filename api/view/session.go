@@ -110,6 +110,8 @@ type Share struct {
 
 	Partitions int          `json:"partitions,omitempty" doc:"Number of queues. The other figures are their sums, and shard is that of the first."`
 	Queues     []ShareQueue `json:"queues,omitempty" doc:"The partitions, if there are several."`
+
+	Declared *DeclaredQueue `json:"declared,omitempty" doc:"Present for a declared queue, which exists until it is deleted."`
 }
 
 // ShareQueue is one partition of a shared subscription.

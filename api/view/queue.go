@@ -1,0 +1,63 @@
+package view
+
+import "time"
+
+// QueueOptions are the options of a declared queue.
+type QueueOptions struct {
+	AckTimeoutS        uint32 `json:"ack_timeout_s" required:"false" maximum:"4294967295" doc:"Seconds after which an unacknowledged message is taken from its member. 0 means never."`
+	DeliveryLimit      uint32 `json:"delivery_limit" required:"false" maximum:"4294967295" doc:"Failed deliveries after which a message becomes a dead letter. 0 means no limit."`
+	DeadLetterExpired  bool   `json:"dead_letter_expired" required:"false" doc:"Keep expired messages as dead letters."`
+	DeadLetterOverflow bool   `json:"dead_letter_overflow" required:"false" doc:"Keep the messages that a full queue would drop as dead letters."`
+	DedupWindowS       uint32 `json:"dedup_window_s" required:"false" maximum:"4294967295" doc:"Seconds in which a repeated flotilla-id on a topic is queued only once. 0 turns this off."`
+}
+
+// NewQueue is the body of POST /shares. It declares a shared subscription that exists without members.
+type NewQueue struct {
+	Name       string `json:"name" minLength:"1" maxLength:"65535"`
+	Filter     string `json:"filter" minLength:"1" maxLength:"65535" doc:"Topic filter without the $share/NAME/ prefix."`
+	Partitions int    `json:"partitions,omitempty" minimum:"0" maximum:"64" doc:"Number of partitions, or 0 for the default. It cannot be changed."`
+	Strategy   string `json:"strategy,omitempty" enum:"round_robin,sticky,hash_topic" doc:"How members are chosen for QoS 1 and 2."`
+	QueueOptions
+}
+
+// QueueChange is the body of PATCH /shares/{id}. A nil field keeps its value.
+type QueueChange struct {
+	Strategy           *string `json:"strategy,omitempty" enum:"round_robin,sticky,hash_topic"`
+	AckTimeoutS        *uint32 `json:"ack_timeout_s,omitempty" maximum:"4294967295" doc:"0 removes the timeout."`
+	DeliveryLimit      *uint32 `json:"delivery_limit,omitempty" maximum:"4294967295" doc:"0 removes the limit."`
+	DeadLetterExpired  *bool   `json:"dead_letter_expired,omitempty"`
+	DeadLetterOverflow *bool   `json:"dead_letter_overflow,omitempty"`
+	DedupWindowS       *uint32 `json:"dedup_window_s,omitempty" maximum:"4294967295" doc:"0 turns deduplication off."`
+}
+
+// DeclaredQueue has the options and counters that only a declared shared subscription has.
+type DeclaredQueue struct {
+	QueueOptions
+	DeadLetters     uint64 `json:"dead_letters"`
+	DeadLetterBytes uint64 `json:"dead_letter_bytes"`
+	Duplicates      uint64 `json:"duplicates" doc:"Publishes that deduplication has left out."`
+}
+
+// QueueRef names the queue of a shared subscription or, with Dead, its dead letters.
+type QueueRef struct {
+	Name, Filter string
+	Dead         bool
+}
+
+// QueueMessage is a queued message or a dead letter of a shared subscription.
+type QueueMessage struct {
+	ID        string     `json:"id" doc:"Opaque ID for removing or retrying the message."`
+	Partition int        `json:"partition"`
+	State     string     `json:"state" doc:"queued, assigned or dead"`
+	Member    string     `json:"member,omitempty" doc:"Client ID of the member that the message is assigned to."`
+	Failures  uint32     `json:"failures" doc:"Failed deliveries."`
+	Reason    string     `json:"reason,omitempty" doc:"Why the message is a dead letter."`
+	ExpiresAt *time.Time `json:"expires_at" nullable:"true"`
+	StoredMessage
+}
+
+// QueueResult says how many messages of a shared subscription were removed or retried.
+type QueueResult struct {
+	Messages uint64 `json:"messages"`
+	More     bool   `json:"more,omitempty" doc:"Time or space ran out before all messages were handled: repeat the request."`
+}
