@@ -2,7 +2,7 @@ package local
 
 // KnownFeatureLevel is the highest feature level that this program supports. The cluster uses a level once
 // every node supports it, and never goes back below it. Level 5 is that of the first released program.
-const KnownFeatureLevel = 16
+const KnownFeatureLevel = 17
 
 const (
 	// FeatureRetainedFence: a publish names the epoch of its publisher.
@@ -117,4 +117,7 @@ const (
 	FeatureBlobFiles = 16
 	// FeatureBroadcastLog lets a shard store a message once for many offline sessions.
 	FeatureBroadcastLog = 16
+
+	// FeatureStreams enables streams, backfills, declared queues, delayed messages and deduplication.
+	FeatureStreams = 17
 )

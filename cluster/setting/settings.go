@@ -53,6 +53,10 @@ const (
 	// keyBroadcastThreshold is command.ShardSettings.BroadcastThreshold. No configuration file has it.
 	keyBroadcastThreshold = "inbox.broadcast_threshold"
 
+	// The limits on delayed messages. No configuration file has them.
+	keyDelayedMessages = "delayed.max_messages"
+	keyDelayedBytes    = "delayed.max_bytes"
+
 	// KeyLeaseRouting is the length of the routing lease.
 	KeyLeaseRouting = "lease.routing_ms"
 )
@@ -63,6 +67,9 @@ const shareReturnAbsent = "30"
 
 // defaultBroadcastThreshold is the value of inbox.broadcast_threshold until it is set.
 const defaultBroadcastThreshold = "64"
+
+// The limits on delayed messages until they are set.
+const defaultDelayedMessages, defaultDelayedBytes = "2000000", "1073741824"
 
 // FormedPrefix begins the keys that keep the value with which the cluster was formed,
 // once a setting has been changed. The machines of the shards begin with that value,
@@ -158,6 +165,10 @@ func Current(v *state.ControlView) command.ShardSettings {
 	if v.FeatureLevel >= local.FeatureBroadcastLog {
 		threshold, _ := strconv.ParseUint(cmp.Or(v.Settings[keyBroadcastThreshold], defaultBroadcastThreshold), 10, 32)
 		s.BroadcastThreshold = uint32(threshold)
+	}
+	if s.Streams = v.FeatureLevel >= local.FeatureStreams; s.Streams {
+		s.DelayedMaxMessages, _ = strconv.ParseUint(cmp.Or(v.Settings[keyDelayedMessages], defaultDelayedMessages), 10, 64)
+		s.DelayedMaxBytes, _ = strconv.ParseUint(cmp.Or(v.Settings[keyDelayedBytes], defaultDelayedBytes), 10, 64)
 	}
 	s.Guarantees = v.FeatureLevel >= local.FeatureGuarantees
 	s.ClientEvents = v.FeatureLevel >= local.FeatureClientEvents && v.Settings[keyClientEvents] == "true"

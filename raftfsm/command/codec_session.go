@@ -248,7 +248,8 @@ func AppendSubscription(dst []byte, s *Subscription) []byte {
 	dst = putUint(dst, 6, uint64(s.Terms.KeepS))
 	dst = putUint(dst, 7, uint64(s.Terms.Strategy))
 	dst = putBool(dst, 8, s.Terms.Username)
-	return putUint(dst, 9, uint64(s.Terms.Partitions))
+	dst = putUint(dst, 9, uint64(s.Terms.Partitions))
+	return putString(dst, 10, s.Cursor)
 }
 
 // DecodeSubscription reads what AppendSubscription wrote. It aliases b.
@@ -283,6 +284,8 @@ func DecodeSubscription(b []byte) (Subscription, error) {
 			s.Terms.Username = f.bool()
 		case 9:
 			s.Terms.Partitions = uint16(f.max(1<<16 - 1))
+		case 10:
+			s.Cursor = f.string()
 		}
 	}
 	return s, f.err("subscription")

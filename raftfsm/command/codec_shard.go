@@ -220,7 +220,10 @@ func (s *ShardSettings) Append(dst []byte) []byte {
 	dst = putBool(dst, 18, s.ClientEvents)
 	dst = putUint(dst, 19, s.MaxKeptResults)
 	dst = putBool(dst, 20, s.Guarantees)
-	return putUint(dst, 21, uint64(s.BroadcastThreshold))
+	dst = putUint(dst, 21, uint64(s.BroadcastThreshold))
+	dst = putBool(dst, 22, s.Streams)
+	dst = putUint(dst, 23, s.DelayedMaxMessages)
+	return putUint(dst, 24, s.DelayedMaxBytes)
 }
 
 // Decode reads what Append wrote.
@@ -271,6 +274,12 @@ func (s *ShardSettings) Decode(b []byte) error {
 			s.Guarantees = f.bool()
 		case 21:
 			s.BroadcastThreshold = f.u32()
+		case 22:
+			s.Streams = f.bool()
+		case 23:
+			s.DelayedMaxMessages = f.uint()
+		case 24:
+			s.DelayedMaxBytes = f.uint()
 		}
 	}
 	return f.err("shard settings")

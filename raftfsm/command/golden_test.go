@@ -116,7 +116,7 @@ func samples() []sample {
 		{"place", KindPlace, AppendPlace(nil, &place), place, decoded[Place]},
 		{"set", KindSet, AppendSet(nil, &set), set, decoded[Set]},
 	}, slices.Concat(shardSplitSamples(), splitControlSamples(), ephemeralSamples(), membershipSamples(),
-		keySamples(), restoreSamples(), recoverSamples(), termsSamples(), accessSamples(), snSamples())...)
+		keySamples(), restoreSamples(), recoverSamples(), termsSamples(), accessSamples(), snSamples(), streamSamples())...)
 }
 
 func golden(t *testing.T, name string, got []byte) {
@@ -273,7 +273,7 @@ func TestEntryGolden(t *testing.T) {
 	count := 0
 	for _, s := range samples() {
 		if s.kind > KindConfigure && s.kind < KindForm || s.kind > KindSet ||
-			strings.HasSuffix(s.name, "-terms") || strings.HasSuffix(s.name, "-sn") {
+			strings.HasSuffix(s.name, "-terms") || strings.HasSuffix(s.name, "-sn") || strings.HasSuffix(s.name, "-streams") {
 			continue // younger than the golden entry
 		}
 		cmds = append(cmds, s.bytes...)

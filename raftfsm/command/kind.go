@@ -39,6 +39,8 @@ const (
 	KindForgetLanes  Kind = 40
 	KindRegister     Kind = 41
 	KindSetWill      Kind = 42
+	KindStream       Kind = 43
+	KindSetCursor    Kind = 44
 )
 
 // The commands of the control group.
@@ -129,6 +131,8 @@ var kinds = [...]kindRow{
 	KindSplitChunk:   {"split-chunk", 11, nil, allowed},
 	KindFollow:       {"follow", 11, nil, allowed},
 	KindForgetLanes:  {"forget-lanes", 11, nil, allowed},
+	KindStream:       {"stream", 17, keyOfStream, onceLoaded},
+	KindSetCursor:    {"set-cursor", 17, keyOfSetCursor, refused},
 	// A restore leaves no valid epoch, so the next two change nothing while it runs.
 	KindRegister: {"register", 12, keyOfRegister, allowed},
 	KindSetWill:  {"set-will", 12, keyOfSetWill, allowed},

@@ -46,11 +46,15 @@ func sessionKey(k SessionKey, message []byte) Key {
 	return Key{Tenant: k.Tenant, Name: k.ClientID, Message: message}
 }
 
-// keyOfPublish returns the topic of a message that the shard retains or relays. Other messages have no key,
-// because each half of a split shard delivers them to its own sessions.
+// keyOfPublish returns the topic of a message that the shard retains or relays, or the queue of a backfill. Other
+// messages have no key, because each half of a split shard delivers them to its own sessions.
 func keyOfPublish(r *KeyReader, b []byte) (Key, bool) {
 	p, m := &r.publish, &r.message
-	if p.Decode(b) != nil || p.Flags&(ToRetained|Relay) == 0 || m.Decode(p.Message) != nil {
+	err := p.Decode(b)
+	if err == nil && p.Share != "" {
+		return Key{Tenant: p.Tenant, Name: p.Share, Message: p.Message}, true
+	}
+	if err != nil || p.Flags&(ToRetained|Relay) == 0 || m.Decode(p.Message) != nil {
 		return Key{}, false
 	}
 	key := Key{Tenant: p.Tenant, Name: alias(m.Topic), IsTopic: true, Message: p.Message}

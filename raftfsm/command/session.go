@@ -22,6 +22,9 @@ type Publish struct {
 	// client has sent the message over another gateway, and newer ones behind it. 0,
 	// as in older logs: whatever comes last stays.
 	Epoch uint64
+	// Share, if set, is the key of the only shared queue that gets the message. The results are then OK, NoMatch, or
+	// Full if the queue is half full. Admitted skips that check, and other flags are ignored. It needs feature level 17.
+	Share string
 }
 
 // PublishFlags say which kinds of targets a shard has for a message.
@@ -47,6 +50,8 @@ const (
 	// Admitted exempts a message from the shard's limits on retained messages, from feature level 14. A gateway has
 	// checked the limits, and the publish can no longer be refused.
 	Admitted PublishFlags = 1 << 11
+	// Delayed marks an originated message whose delay has passed. Its key has the topic instead of a client ID.
+	Delayed PublishFlags = 1 << 12
 )
 
 // Will is what a session publishes when its connection ends badly.
@@ -190,6 +195,9 @@ type Subscription struct {
 	Inbox bool
 	// Terms are for a shared filter only. The session keeps Identify, and the share keeps the others.
 	Terms ShareTerms
+	// Cursor is the position of a stream's reader, which shards only store. A Subscribe without one keeps the stored
+	// cursor. It needs feature level 17.
+	Cursor string
 }
 
 // Subscribe adds or replaces subscriptions. Result OK: Codes (the granted QoS,
@@ -367,6 +375,10 @@ type ShardSettings struct {
 	// BroadcastThreshold is the number of persistent subscribers of a filter from which the offline ones share a
 	// broadcast log. 0 means never. It needs CountDrops and feature level 16.
 	BroadcastThreshold uint32
+	// Streams switches on the rules of feature level 17.
+	Streams bool
+	// DelayedMaxMessages and DelayedMaxBytes limit each partition of a tenant's delayed messages.
+	DelayedMaxMessages, DelayedMaxBytes uint64
 }
 
 // Configure replaces the settings of a shard. Result OK.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
 )
 
 // matcher collects the sessions that match a publish. Each appears once, with the highest granted QoS and the
@@ -113,8 +114,14 @@ func (s *Shard) applyPublish(p *command.Publish) command.ResultCode {
 	if p.Origin.Shard != 0 && !s.takeOrigin(&p.Origin) {
 		return command.Duplicate
 	}
+	if p.Share != "" {
+		return s.backfill(p, raw, large)
+	}
 	t := s.tenantOf(p.Tenant)
 	retain := p.Flags&command.ToRetained != 0 && m.Retain
+	if retain && s.settings.Streams && router.IsDelayed(m.Topic) {
+		retain = false // not before it is due
+	}
 	if retain && p.Epoch != 0 && !s.admitEpoch(p, m) {
 		return command.StaleEpoch // not delivered: a newer connection has resent it, or its will has replaced it
 	}
@@ -149,6 +156,9 @@ func (s *Shard) applyPublish(p *command.Publish) command.ResultCode {
 		code = command.OK
 	}
 	if p.Flags&command.ToShares != 0 && m.QoS > 0 && t.shareTrie != nil && s.publishToShares(t, m, msg, needBytes, p.Flags&command.KeepParked != 0) {
+		code = command.OK
+	}
+	if p.Flags&command.ToShares != 0 && len(t.streams) > 0 && s.publishToStreams(t, m, msg) {
 		code = command.OK
 	}
 	if retain {

@@ -35,7 +35,7 @@ func (s *Shard) applySubscribe(c *command.Subscribe) command.Result {
 		return command.Result{Code: code}
 	}
 	for i := range c.Subs {
-		if !validFilter(c.Subs[i].Filter) {
+		if !validFilter(c.Subs[i].Filter) || len(c.Subs[i].Cursor) > command.MaxCursorBytes {
 			return command.Result{Code: command.Invalid}
 		}
 	}
@@ -83,6 +83,7 @@ func (s *Shard) subscribe(ss *session, c *command.Subscription, room uint16, par
 		ss.subs = slices.Insert(ss.subs, at, u)
 	}
 	u.bits, u.id = bitsOf(c)|subBits(u.partitions())<<subPartitions, c.ID
+	u.setCursor(c.Cursor)
 	u.dirty = true
 	ss.subsNew = true
 	if ss.durable && !existed && u.route != nil {
@@ -154,6 +155,7 @@ func (s *Shard) forgetSub(u *sub) {
 	s.subscriptions--
 	ss.tenant.subscriptions--
 	s.sum.sub(u.hash())
+	delete(ss.tenant.cursors, u)
 	if u.route != nil {
 		s.touchRoute(u.route)
 		u.route.subs--
@@ -171,6 +173,9 @@ func (u *sub) hash() uint64 {
 	h = fold(fold(h, uint64(u.bits)), uint64(u.id))
 	if u.route == nil {
 		h = fold(h, u.fence)
+	}
+	if cursor := u.cursor(); cursor != "" {
+		h = fold(h, stringHash(keySub, cursor))
 	}
 	return h
 }

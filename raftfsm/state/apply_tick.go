@@ -26,6 +26,7 @@ func (s *Shard) applyTick(c *command.Tick) command.ResultCode {
 	if c.Rules < 2 {
 		limit = math.MaxInt
 	}
+	s.expiredAt = s.clock
 	s.expireEntries(limit, c.Rules)
 	s.expireLogs()
 	s.assignLeft()
@@ -47,8 +48,12 @@ func (s *Shard) expireSessions(limit int, c *command.Tick) {
 		due = append(due, ss)
 	}
 	slices.SortFunc(due, compareSID)
-	returned := 0
+	returned, trim := 0, trimBudget{entries: limit, bytes: trimBytes}
 	for _, ss := range due {
+		if ss.isStream() {
+			s.trimStream(ss, &trim)
+			continue
+		}
 		if ss.share != nil { // a kept queue has no other timer
 			s.endShare(ss)
 			continue
@@ -102,7 +107,7 @@ func (s *Shard) expireEntries(limit int, rules uint32) {
 	}
 	last, left := s.expiryDone, true
 loop:
-	for n := 0; n < limit; n++ {
+	for n := 0; n < limit && s.fatal == nil; n++ {
 		for len(cold.list) == 0 && cold.more {
 			// More than the prefetch found, as something of it is gone by now.
 			if s.fatal = s.readDue(s.clock, limit); s.fatal != nil {
@@ -125,13 +130,19 @@ loop:
 			last, left = dueEntry{at: s.clock, sid: math.MaxUint64, seq: math.MaxUint64}, false
 			break loop
 		}
+		if ss := s.byID[d.sid]; ss.isDelayed() && s.holdsDelayed() {
+			if d.seq >= ss.box.hot {
+				ss.box.expiresHot(d.at)
+			}
+			break
+		}
 		s.expireEntry(s.byID[d.sid], d.seq, rules)
 		last = d
 	}
 	if s.coldExpiry != 0 {
 		s.coldExpiry = cold.next
 		if left { // for the next Tick
-			s.coldExpiry = last.at
+			s.coldExpiry = max(1, last.at)
 		}
 	}
 	if rules >= 2 {
@@ -288,6 +299,10 @@ func (s *Shard) readInto(sid, seq uint64) error {
 // sends it knows whether it was sent. Older rules ended it, and told the client at
 // QoS 2 to release a packet id.
 func (s *Shard) expireEntry(ss *session, seq uint64, rules uint32) {
+	if ss.isDelayed() {
+		s.releaseDelayed(ss, seq)
+		return
+	}
 	if ss.share != nil {
 		s.dropped.Expired++
 		s.witnessEntry(FateExpired, ss, seq)

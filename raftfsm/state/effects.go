@@ -13,6 +13,8 @@ type Effects struct {
 	Index uint64
 	// Wakes are connected sessions that have something new to pull.
 	Wakes []Wake
+	// Streams are the partitions that have new messages, or were created or deleted. Their IDs are 0.
+	Streams []StreamRef
 	// Routes are the full records of filters whose record changed.
 	Routes []router.RouteChange
 	// Kicks are connections that no longer own their session.
@@ -51,7 +53,7 @@ type Lapsed struct {
 // Empty reports that nothing has to be done.
 func (e *Effects) Empty() bool {
 	return len(e.Wakes) == 0 && len(e.Routes) == 0 && len(e.Kicks) == 0 && !e.Origins && len(e.Full) == 0 && len(e.Ended) == 0 &&
-		len(e.Lost) == 0 && !e.Split
+		len(e.Lost) == 0 && len(e.Streams) == 0 && !e.Split
 }
 
 // Wake names a connected session that has something new in its inbox.

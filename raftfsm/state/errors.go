@@ -10,6 +10,8 @@ var (
 	ErrNotFound = errors.New("key not found in the state store")
 	// ErrStaleEpoch means that the session has another owner by now, or is gone.
 	ErrStaleEpoch = errors.New("the session has a newer epoch or has ended")
+	// ErrNoStream means that this replica has no such partition. It may lag behind its creation.
+	ErrNoStream = errors.New("no such stream")
 	// ErrNotYet means that this replica has not applied that epoch yet.
 	ErrNotYet = errors.New("this replica has not applied that epoch yet")
 	// ErrCorrupt means that the state store holds what this program cannot have written.

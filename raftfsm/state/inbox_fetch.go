@@ -13,6 +13,7 @@ import (
 type fetch struct {
 	s        *Shard
 	ref      command.SessionRef
+	stream   *StreamRef // if set, it is read instead of ref
 	cursor   uint64
 	maxMsgs  int
 	maxBytes int
@@ -90,7 +91,7 @@ func (s *Shard) read(what *fetch, cursor uint64) (Page, error) {
 			return Page{}, err
 		}
 		if step == fetchDone {
-			if f.page.Next > f.page.Floor+farAhead && f.page.Floor < f.loggedFloor {
+			if f.stream == nil && f.page.Next > f.page.Floor+farAhead && f.page.Floor < f.loggedFloor {
 				if err := f.lookUpFloor(); err != nil {
 					return Page{}, err
 				}
@@ -124,6 +125,9 @@ func (f *fetch) run() (fetchStep, error) {
 // session is the session that the reference means. It needs mu.
 func (f *fetch) session() (*session, error) {
 	s := f.s
+	if f.stream != nil {
+		return s.servedStream(f.stream)
+	}
 	ss := s.find(f.ref.SessionKey)
 	if s.split.Phase.Child() || ss == nil && !s.answersFor(f.ref.SessionKey) {
 		return nil, ErrNotServing

@@ -39,7 +39,7 @@ func (s *Shard) checkFilling(ss *session) {
 		return messages != 0 && size.Count*8 >= messages*eighths || bytes != 0 && size.Bytes >= bytes/8*eighths
 	}
 	switch {
-	case !ss.filling && above(4):
+	case !ss.filling && above(4) && !ss.isStream():
 		ss.filling = true
 		s.filling[ss] = struct{}{}
 	case ss.filling && !above(3):

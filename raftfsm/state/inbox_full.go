@@ -39,6 +39,13 @@ func (s *Shard) Refuses(tenant string, topic []byte, publisher string) (command.
 			}
 		})
 	}
+	if len(t.streams) > 0 {
+		t.streamTrie.Match(topic, func(_ uint64, ss *session) {
+			if ss.full && ss.share.part.Takes(topic) {
+				found = ss
+			}
+		})
+	}
 	if found == nil {
 		return command.SessionKey{}, false
 	}
@@ -99,6 +106,11 @@ func (s *Shard) FullFilters(limit int) []FullFilter {
 			if s.shareRefuses(ss) && len(out) < limit {
 				out = append(out, FullFilter{Tenant: ss.key.Tenant, Filter: ss.share.route.filter, Except: ss.share.part.Mark("")})
 			}
+		}
+	}
+	for ss := range s.streams.all {
+		if ss.full && len(out) < limit {
+			out = append(out, FullFilter{Tenant: ss.key.Tenant, Filter: ss.share.route.filter, Except: ss.share.part.Mark("")})
 		}
 	}
 	return out

@@ -57,7 +57,8 @@ func (s *Shard) openLedger() {
 }
 
 func (s *Shard) queuedCopies() uint64 {
-	n := s.inboxMessages - s.inboxReceived
+	streamed, _ := s.inStreams()
+	n := s.inboxMessages - s.inboxReceived - streamed
 	for _, chunk := range s.shares.chunks {
 		for _, ss := range chunk {
 			n -= ss.share.assigned

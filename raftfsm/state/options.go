@@ -49,8 +49,13 @@ func (o Options) withDefaults() Options {
 // limits of their shared subscription evenly.
 func (s *Shard) limitsOf(ss *session) (messages, bytes uint64) {
 	set := &s.settings
-	if ss.share == nil {
+	switch {
+	case ss.share == nil:
 		return set.InboxMaxMessages, set.InboxMaxBytes
+	case ss.isDelayed():
+		return set.DelayedMaxMessages, set.DelayedMaxBytes
+	case ss.isStream():
+		return 0, 0
 	}
 	messages, bytes = cmp.Or(set.ShareMaxMessages, set.InboxMaxMessages), cmp.Or(set.ShareMaxBytes, set.InboxMaxBytes)
 	return perPartition(messages, ss.share.part.Count), perPartition(bytes, ss.share.part.Count)

@@ -110,3 +110,6 @@ func (o *ordered[T]) ascend(at func(T) int, fn func(T) bool) {
 		i = 0
 	}
 }
+
+// all yields the items in order.
+func (o *ordered[T]) all(yield func(T) bool) { o.ascend(func(T) int { return 1 }, yield) }

@@ -41,7 +41,9 @@ type originList struct {
 }
 
 // retains tells whether it is a message that a client has released to be retained.
-func (o *originated) retains() bool { return !o.will && o.flags&command.ToRetained != 0 }
+func (o *originated) retains() bool {
+	return !o.will && o.flags&(command.ToRetained|command.Delayed) == command.ToRetained
+}
 
 // pendingWills are those of one client: how many, and the last.
 type pendingWills struct {

@@ -68,6 +68,12 @@ func appendCommand(dst, cmd, body []byte, expiresAt, clock int64, key command.Or
 		return dst // cannot be: this machine encoded it
 	}
 	switch c.Kind {
+	case command.KindStream:
+		var st command.Stream
+		if st.Decode(c.Payload) == nil {
+			st.Origin = key
+			return command.AppendStream(dst, &st)
+		}
 	case command.KindShareMember:
 		var m command.ShareMember
 		if m.Decode(c.Payload) == nil {

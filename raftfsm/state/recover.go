@@ -25,6 +25,7 @@ func (s *Shard) applyRecover(c *command.Recover) command.ResultCode {
 	s.dropAuthors()
 	s.dropUploads()
 	s.clearLaneFence()
+	s.forkStreams(0)
 	if c.ForgetPacketIDs {
 		s.forgetPacketIDs()
 	}

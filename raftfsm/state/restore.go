@@ -57,7 +57,7 @@ func (r *restoring) read(v []byte) error {
 func restorable(kind byte) bool {
 	switch kind {
 	case keySession, keyShare, keySub, keyInbound, keyOrigin, keySource, keyRetained, keySwept, keyEntry, keyExpiry, keyMessage, keyCount, keyBody, keyPart,
-		keyAncestor, keyTopics, keyLog, keySegment:
+		keyAncestor, keyTopics, keyLog, keySegment, keyStream, keyDedup:
 		return true
 	}
 	return false
@@ -104,7 +104,7 @@ func (s *Shard) Blank() bool {
 }
 
 func (s *Shard) blank() bool {
-	return s.sessions.n == 0 && s.shares.n == 0 && s.retainedCount == 0 && s.origins.live == 0
+	return s.sessions.n == 0 && s.shares.n == 0 && s.streams.n == 0 && s.retainedCount == 0 && s.origins.live == 0
 }
 
 // ContentDigest is a hash of what a backup brings back: everything but lanes, authors and the meta record.
@@ -288,6 +288,7 @@ func (s *Shard) loadRestored(c *command.Restore) command.ResultCode {
 	// The settings of the backup arrive later, and a connection that was announced needs its end now.
 	s.settings.ClientEvents = s.settings.ClientEvents || announced
 	s.sever(s.clock-was, c.TellLeft)
+	s.forkStreams(s.clock - was)
 	s.settings = own.settings
 	return command.OK
 }

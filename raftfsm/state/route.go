@@ -47,6 +47,15 @@ func (s *Shard) routeOf(t *tenant, filter string) *route {
 	return r
 }
 
+// addGroup adds a share or a stream to the route of its filter.
+func (s *Shard) addGroup(ss *session, filter string) {
+	sh := ss.share
+	sh.route = s.routeOf(ss.tenant, filter)
+	s.touchRoute(sh.route)
+	at, _ := slices.BinarySearchFunc(sh.route.groups, sh.name, func(o *session, n string) int { return strings.Compare(o.share.name, n) })
+	sh.route.groups = slices.Insert(sh.route.groups, at, ss)
+}
+
 func (s *Shard) touchRoute(r *route) {
 	if r.touched {
 		return

@@ -141,7 +141,7 @@ func (u *sub) command() command.Subscription {
 	return command.Subscription{
 		Filter: u.filter, QoS: u.bits.qos(), NoLocal: u.bits&subNoLocal != 0,
 		RetainAsPublished: u.bits&subRAP != 0, RetainHandling: byte(u.bits>>subHandling) & 3, ID: u.id, Inbox: u.bits&subInbox != 0,
-		Terms: command.ShareTerms{Identify: u.bits&subIdentify != 0, Username: u.bits&subUsername != 0},
+		Terms: command.ShareTerms{Identify: u.bits&subIdentify != 0, Username: u.bits&subUsername != 0}, Cursor: u.cursor(),
 	}
 }
 
@@ -213,6 +213,7 @@ func (s *Shard) unregister(ss *session) {
 // retire takes a session or share that is gone off all lists.
 func (s *Shard) retire(ss *session) {
 	s.retireSN(ss)
+	s.forgetIDs(ss)
 	s.timers.remove(ss)
 	s.expiries.remove(ss)
 	s.notFilling(ss)

@@ -32,6 +32,9 @@ const (
 // version, receive maximum, connected at, user name, expiry, wills, replays, what it lost,
 // when it gives back, marks of the replays, MQTT-SN state, inbox counters, what belongs to shares, spans.
 func (ss *session) appendLogical(dst []byte) []byte {
+	if ss.isStream() {
+		return ss.appendStream(dst)
+	}
 	if ss.share != nil {
 		return ss.appendShare(dst)
 	}

@@ -39,6 +39,7 @@ type Shard struct {
 	logs     broadcasts
 	deleted  atomic.Uint64 // see DeletedBytes
 	shares   *ordered[*session]
+	streams  *ordered[*session]
 
 	split     splitState
 	ancestors []ancestor
@@ -84,7 +85,8 @@ type Shard struct {
 	// coldExpiry is at or below the earliest expiry in the store's index that no
 	// Tick has handled, 0 for none.
 	coldExpiry int64
-	tickItems  int // how many things of a kind one Tick handles
+	expiredAt  int64 // the clock at the last Tick
+	tickItems  int   // how many things of a kind one Tick handles
 
 	authorLimits authorLimits
 
@@ -170,6 +172,7 @@ type effectsInProgress struct {
 	ended   []command.SessionKey
 	lapsed  []Lapsed
 	lost    []Lost
+	streams []StreamRef
 	origins bool
 }
 
@@ -362,6 +365,18 @@ func (s *Shard) applyCommand(index uint64, c *command.Command) error {
 		return plain(w, &s.cmd.chunk, c.Payload, s.applyRestoreChunk)
 	case command.KindRecover:
 		return plain(w, &command.Recover{}, c.Payload, s.applyRecover)
+	}
+	return s.applyExtension(index, c)
+}
+
+// applyExtension applies the commands of features beyond MQTT itself.
+func (s *Shard) applyExtension(index uint64, c *command.Command) error {
+	w := &s.cmd.results
+	switch c.Kind {
+	case command.KindStream:
+		return full(w, index, &command.Stream{}, c.Payload, s.applyStream)
+	case command.KindSetCursor:
+		return plain(w, &command.SetCursor{}, c.Payload, s.applySetCursor)
 	case command.KindRegister:
 		return full(w, 0, &s.cmd.register, c.Payload, s.applyRegister)
 	case command.KindSetWill:
@@ -406,7 +421,7 @@ func full[T any, P decoder[T]](w *command.ResultWriter, index uint64, c P, paylo
 // takeEffects ends an entry: what it did to the world, in a defined order.
 func (s *Shard) takeEffects(index uint64) Effects {
 	fx := Effects{Index: index, Origins: s.fx.origins && s.restore == nil}
-	fx.Routes, fx.Lost = s.routeChanges(), s.fx.lost
+	fx.Routes, fx.Lost, fx.Streams = s.routeChanges(), s.fx.lost, s.fx.streams
 	if len(s.fx.wakes) > 0 {
 		slices.SortFunc(s.fx.wakes, compareSID)
 		fx.Wakes = make([]Wake, 0, len(s.fx.wakes))
@@ -467,6 +482,9 @@ func (s *Shard) applyConfigure(c *command.Configure) command.ResultCode {
 			}
 			s.followSettings(ss, &was)
 		}
+	}
+	for ss := range s.streams.all {
+		s.checkFull(ss)
 	}
 	for _, chunk := range s.shares.chunks {
 		for _, ss := range chunk {

@@ -18,7 +18,11 @@ func (s *Shard) NextDue() int64 {
 	if s.restore != nil || s.split.Phase != Serving {
 		return due
 	}
-	for _, t := range [...]int64{s.timers.first(), s.expiries.first(), s.coldExpiry, s.logs.expiry, s.origins.expiry, s.expiring.first()} {
+	hot, cold := s.expiries.first(), s.coldExpiry
+	if s.streams.n > 0 && s.holdsDelayed() {
+		hot, cold = 0, s.expiredAt+delayedRetry
+	}
+	for _, t := range [...]int64{s.timers.first(), hot, cold, s.logs.expiry, s.origins.expiry, s.expiring.first()} {
 		if t != 0 && (due == 0 || t < due) {
 			due = t
 		}
@@ -242,10 +246,11 @@ func (s *Shard) Stats() Stats {
 	if s.split.Phase.Child() { // its parent reports the same state
 		return Stats{HotBytes: s.hotBytes, HotMessages: int64(s.hotEntries), DirtyBytes: s.dirtyBytes}
 	}
+	streamed, streamedBytes := s.inStreams()
 	st := Stats{
 		Sessions: s.sessions.n, Shares: s.countShares(), Durable: s.durables, Subscriptions: s.subscriptions,
 		RetainedMessages: s.retainedCount, RetainedBytes: s.retainedBytes,
-		InboxMessages: s.inboxMessages, InboxBytes: s.inboxBytes, FullSessions: s.fullSessions,
+		InboxMessages: s.inboxMessages - streamed, InboxBytes: s.inboxBytes - streamedBytes, FullSessions: s.fullSessions,
 		Originated: s.origins.live, Inbound: s.inboundCount, Dropped: s.dropped, SessionsExpired: s.sessionsExpired,
 		HotBytes: s.hotBytes, HotMessages: int64(s.hotEntries), DirtyBytes: s.dirtyBytes, Sleeping: s.sleepers,
 		BroadcastEntries: s.logs.set.Entries(),

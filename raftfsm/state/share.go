@@ -15,8 +15,10 @@ const keyShare = 'H'
 // is waiting, or assigned to one member; it leaves the queue when that member's
 // shard says that it is done, or when it expires or is dropped while it waits.
 type share struct {
-	name string // as routes show it: marked with the partition
-	part router.Partition
+	name   string // as routes show it: marked with the partition
+	part   router.Partition
+	stream *stream      // nil for a shared subscription
+	dedup  *dedupWindow // nil until it has an ID
 	// open means that the home has opened this partition, which then lasts until the home closes it.
 	open bool
 	// cursor: what waits at or above was never assigned. Below, back waits: it was
@@ -100,10 +102,8 @@ func (s *Shard) registerShare(ss *session) {
 		t.partitions++
 	}
 	name, inner, _, _ := router.SplitShare(filter)
-	sh.name, sh.route = sh.part.Mark(name), s.routeOf(t, inner)
-	s.touchRoute(sh.route)
-	at, _ := slices.BinarySearchFunc(sh.route.groups, sh.name, func(o *session, n string) int { return strings.Compare(o.share.name, n) })
-	sh.route.groups = slices.Insert(sh.route.groups, at, ss)
+	sh.name = sh.part.Mark(name)
+	s.addGroup(ss, inner)
 	if t.shares == nil {
 		t.shares, t.shareTrie = make(map[string]*session), router.NewTrie[*session]()
 	}

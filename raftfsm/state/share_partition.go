@@ -209,6 +209,8 @@ func isGated(cmd []byte) bool {
 		return false
 	}
 	switch c.Kind {
+	case command.KindStream:
+		return true
 	case command.KindShareDeliver:
 		var d command.ShareDeliver
 		return d.Decode(c.Payload) == nil && d.Partitions != 0

@@ -96,6 +96,9 @@ func (s *Shard) dropForeign() {
 	for _, ss := range s.shares.extract(foreign) {
 		s.forgetShare(ss) // the other half keeps it, so its partitions stay open
 	}
+	for _, ss := range s.streams.extract(foreign) {
+		s.forgetStream(ss)
+	}
 	s.sweepReplaced(func(key command.SessionKey, _ command.Owner) bool { return !s.owns(key.Tenant, key.ClientID) })
 	s.routeChanges() // the leader sends a new dump in their place
 	moved := s.sessions.extract(func(ss *session) bool {

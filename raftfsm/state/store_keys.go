@@ -27,6 +27,8 @@ import "encoding/binary"
 //	E                     generation, slot range and progress of a split (split.go)
 //	G shard               ancestor: the origin sequences that were inherited from it
 //	H tenant 0 filter     share, with the counters of its queue (an inbox) and its members
+//	s tenant 0 key        partition of a stream, with the counters of its inbox
+//	d sid number          ID that a stream or a declared queue remembers for deduplication
 //	f length key offset   fragment of a large record, until a restore or a split loads it (internal/fragment)
 //
 // The control machine uses M, N node, G shard (placement), K setting, F shard (placed by

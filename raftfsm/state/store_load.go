@@ -62,6 +62,8 @@ func (s *Shard) loadSteps() []loadStep {
 		{"broadcast log segment", keySegment, s.loadSegment},
 		{"session", keySession, s.loadSession},
 		{"share", keyShare, s.loadShare},
+		{"stream", keyStream, s.loadStream},
+		{"message ID", keyDedup, s.loadID},
 		{"subscription", keySub, s.loadSub},
 		{"topic IDs", keyTopics, s.loadTopics},
 		{"inbound message", keyInbound, s.loadInbound},
@@ -209,7 +211,7 @@ func (s *Shard) reset() {
 
 // resetRecords empties all but the scratch space of the entry that is being applied.
 func (s *Shard) resetRecords() {
-	s.shares = newOrdered(compareSessions)
+	s.shares, s.streams = newOrdered(compareSessions), newOrdered(compareSessions)
 	s.meta = meta{settings: s.opts.Settings}
 	s.tenants = make(map[string]*tenant)
 	s.byID = make(map[uint64]*session)
@@ -266,6 +268,7 @@ func (s *Shard) loadSub(k, v []byte) error {
 	r := recordReader{b: v}
 	u := s.newSub(ss, string(k[9:]))
 	u.bits, u.id, u.fence, u.inStore = subBits(r.uint()), r.u32(), r.uint(), true
+	u.setCursor(r.string())
 	s.subscriptions++
 	ss.tenant.subscriptions++
 	ss.subs = append(ss.subs, u) // keys come in the order of filters

@@ -104,6 +104,9 @@ func (c *storedCheck) checkLogs() error {
 }
 
 func nameOf(ss *session) string {
+	if ss.isStream() {
+		return fmt.Sprintf("partition %d of %s", ss.share.part.Index, ss.publicKey().ClientID)
+	}
 	if ss.share != nil {
 		return "share " + ss.key.ClientID
 	}

@@ -125,7 +125,9 @@ func (w *writer) set(k, v []byte) {
 // session writes a session with everything of it that the store lacks.
 func (w *writer) session(ss *session) {
 	kind := byte(keySession)
-	if ss.share != nil {
+	if ss.isStream() {
+		kind = keyStream
+	} else if ss.share != nil {
 		kind = keyShare
 	}
 	w.set(keyPair(w.key[:0], kind, ss.key.Tenant, ss.key.ClientID), ss.append(w.val[:0]))
@@ -137,7 +139,9 @@ func (w *writer) session(ss *session) {
 			if u.dirty {
 				u.dirty, u.inStore = false, true
 				v := putUvarint(putUvarint(w.val[:0], uint64(u.bits)), uint64(u.id))
-				if u.route == nil {
+				if cursor := u.cursor(); cursor != "" {
+					v = putBlob(putUvarint(v, u.fence), cursor)
+				} else if u.route == nil {
 					v = putUvarint(v, u.fence)
 				}
 				w.set(keySubOf(w.key[:0], ss.sid, u.filter), v)
@@ -306,7 +310,7 @@ func (s *Shard) cleanInbox(ss *session, b *inbox) {
 	switch {
 	case ss.attachedTo() != nil:
 		s.evictInbox(ss, 0) // see inbox.skip
-	case !ss.active() && written >= backlogFrom:
+	case !ss.active() && written >= backlogFrom, ss.isDelayed():
 		s.evictInbox(ss, 0)
 	case !ss.active():
 		s.evictInbox(ss, uint64(s.opts.HotOffline))

@@ -26,6 +26,10 @@ type tenant struct {
 	shareTrie *router.Trie[*session]
 	// partitions counts the shares whose shared subscription is counted at its home.
 	partitions int
+	// streams and streamTrie are the same for the partitions of streams, and cursors has the positions of readers.
+	streams    map[string]*session
+	streamTrie *router.Trie[*session]
+	cursors    map[*sub]string
 	// leftSessions and leftRoutes count the leftovers of a cut in sessions and routes. See Shard.leftovers.
 	leftSessions, leftRoutes int
 
@@ -105,7 +109,7 @@ func (s *Shard) makeTenant(name string) *tenant {
 }
 
 // Usage is what a tenant has in a shard. It follows from the state, and is no part of it. InboxBytes
-// includes the queues of shares, the QoS 2 messages that wait for their PUBREL, and MQTT-SN topic IDs.
+// includes streams, the queues of shares, the QoS 2 messages that wait for their PUBREL, and MQTT-SN topic IDs.
 type Usage struct {
 	Connections, Sessions, Subscriptions, Shares, InboxBytes, Retained, RetainedBytes uint64
 }
@@ -141,7 +145,7 @@ func (s *Shard) Tenants() (ids []string) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for id, t := range s.tenants {
-		if t.sessionCount()+len(t.shares)+t.retained.n > 0 {
+		if t.sessionCount()+len(t.shares)+len(t.streams)+t.retained.n > 0 {
 			ids = append(ids, id)
 		}
 	}
@@ -163,6 +167,9 @@ func (s *Shard) applyDropTenant(c *command.DropTenant) command.ResultCode {
 	}
 	for _, ss := range t.first(s.shares) {
 		s.endShare(ss)
+	}
+	for _, ss := range t.first(s.streams) {
+		s.endStream(ss)
 	}
 	for _, ss := range t.first(s.sessions) {
 		ss.will = nil

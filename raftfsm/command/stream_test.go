@@ -1,0 +1,20 @@
+package command
+
+func streamSamples() []sample {
+	ref := SessionRef{SessionKey: SessionKey{Tenant: "t", ClientID: "c"}, Epoch: 300}
+	stream := Stream{
+		Tenant: "t", Key: "$stream/s", Op: StreamOpen, Offset: 9, Timeline: 2, Origin: OriginKey{Shard: 1, Seq: 5, Low: 4},
+		Config: StreamConfig{ID: 1 << 63, Filter: "a/#", Partitions: 4, MaxAgeS: 60, MaxBytes: 1 << 40, DedupS: 30, CreatedAt: 1_700_000_000_000},
+	}
+	cursor := SetCursor{Ref: ref, Filter: "$stream/s", Cursor: "\x01\x00"}
+	subscribe := Subscribe{Ref: ref, Subs: []Subscription{{Filter: "$stream/s", QoS: 1, Cursor: "\x01\x00"}}}
+	backfill := Publish{Tenant: "t", Message: []byte("message"), Share: "$share/g/a"}
+	configure := Configure{Settings: ShardSettings{Streams: true, DelayedMaxMessages: 7, DelayedMaxBytes: 8}}
+	return []sample{
+		{"stream", KindStream, AppendStream(nil, &stream), stream, decoded[Stream]},
+		{"set-cursor", KindSetCursor, AppendSetCursor(nil, &cursor), cursor, decoded[SetCursor]},
+		{"subscribe-streams", KindSubscribe, AppendSubscribe(nil, &subscribe), subscribe, decoded[Subscribe]},
+		{"publish-streams", KindPublish, AppendPublish(nil, &backfill), backfill, decoded[Publish]},
+		{"configure-streams", KindConfigure, AppendConfigure(nil, &configure), configure, decoded[Configure]},
+	}
+}

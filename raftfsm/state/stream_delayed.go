@@ -1,0 +1,82 @@
+package state
+
+import (
+	"strings"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
+)
+
+const (
+	// maxDelayedBacklog is the size of the unconfirmed originated messages from which due messages stay on disk.
+	maxDelayedBacklog = 16 << 20
+	// delayedRetry is the number of ms between the Ticks that look for expired entries meanwhile.
+	delayedRetry = 250
+)
+
+// delay stores a message until it is due. The extra millisecond makes up for the truncation of the clock.
+func (s *Shard) delay(ss *session, m *command.Message, msg *message) {
+	seconds, _, err := router.SplitDelayed(m.Topic)
+	if err != nil {
+		return // a will from a version in which this was an ordinary topic
+	}
+	if ss.full && m.QoS == 0 { // gateways refuse only QoS 1 and 2
+		s.ledger.entered++
+		s.dropped.InboxFull++
+		return
+	}
+	if planted("delayed-early") {
+		seconds /= 2
+	}
+	s.appendExpiring(ss, msg, s.clock+int64(seconds)*1000+1, qosBits(m.QoS), ss.share.stream.stamp(0, s.clock, m.PublishedAt))
+}
+
+func (s *Shard) holdsDelayed() bool { return s.origins.bytes >= maxDelayedBacklog }
+
+// releaseDelayed removes a due message and originates it under its real topic.
+func (s *Shard) releaseDelayed(ss *session, seq uint64) {
+	stored, err := s.queued(ss, seq)
+	if err != nil {
+		s.fatal = err
+		return
+	}
+	if st := ss.share.stream; seq < st.restoredTo { // all of them are queued again, which keeps their order
+		c := s.cold[coldKey{ss.sid, seq}] // a restored entry is cold
+		times, early := timesOf(c.ids), st.clockError(&c)
+		times.stored += early
+		s.appendExpiring(ss, stored, max(s.clock+1, c.expiresAt+early), c.bits, times.ids())
+	} else {
+		s.originateDelayed(ss.key.Tenant, stored)
+	}
+	s.remove(ss, seq)
+	s.release(stored)
+	s.checkFull(ss)
+}
+
+func (s *Shard) originateDelayed(tenant string, stored *message) {
+	m, _ := command.DecodeMessage(stored.body) // both were checked before the message was stored
+	seconds, topic, _ := router.SplitDelayed(m.Topic)
+	m.Topic, m.PublishedAt = topic, m.PublishedAt+int64(seconds)*1000
+	msg := s.newMessage(m.Append(make([]byte, 0, m.Size())), s.expiryOf(&m))
+	msg.large = stored.large
+	flags := command.ToInboxes | command.Delayed
+	if m.Retain {
+		flags |= command.ToRetained
+	}
+	s.lastOrigin++
+	// The topic takes the place of the client ID, as in relay.
+	key := command.SessionKey{Tenant: tenant, ClientID: string(topic)}
+	s.addOrigin(&originated{seq: s.lastOrigin, key: key, username: strings.Clone(m.Username), msg: msg, flags: flags})
+}
+
+func (s *Shard) cancelDelayed(ss *session, seq uint64) command.ResultCode {
+	if seq < ss.box.hot {
+		s.fatal = s.readInto(ss.sid, seq)
+	}
+	if !s.remove(ss, seq) {
+		return command.NoMatch
+	}
+	ss.share.stream.cancelled++
+	s.checkFull(ss)
+	return command.OK
+}

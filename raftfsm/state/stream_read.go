@@ -1,0 +1,171 @@
+package state
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
+)
+
+// StreamRef names a partition of a stream.
+type StreamRef struct {
+	Tenant, Key string
+	// ID is StreamConfig.ID, or 0 for whichever stream has the key.
+	ID uint64
+}
+
+// StreamPosition is the place of a message in a partition. Offsets count from 1. The offset 0 means the oldest
+// message, whichever that is when it is read.
+type StreamPosition struct {
+	Timeline uint32
+	Offset   uint64
+}
+
+// StreamView describes a partition of a stream.
+type StreamView struct {
+	StreamRef
+	Name      string
+	Partition router.Partition
+	Config    command.StreamConfig
+	// First is the position of the oldest message, except for delayed messages. End is that of the next one.
+	First, End      StreamPosition
+	Messages, Bytes uint64
+	// Duplicates counts the publishes that deduplication has left out, and Cancelled the cancelled delayed messages.
+	Duplicates, Cancelled uint64
+	// LastAt is the latest publish time in unix ms, or 0.
+	LastAt int64
+	// SortedFrom is the offset from which no message is over a minute older than an earlier one.
+	SortedFrom uint64
+}
+
+// StreamPage is a run of a partition's messages.
+type StreamPage struct {
+	// Messages have Seq (the offset), Msg and QoS. ExpiresAt is set only for a delayed message, and is its due time.
+	Messages []Delivery
+	// Gap counts the messages between the requested position and this page that retention has removed.
+	Gap uint64
+	// Next is where to continue, and has the timeline of Messages. More says that there is a message already.
+	Next StreamPosition
+	More bool
+	// Now is the group's clock.
+	Now int64
+}
+
+// Streams lists this shard's partitions by tenant and key, after the given one. It includes delayed messages.
+func (s *Shard) Streams(after StreamRef, limit int) (list []StreamView) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if s.split.Phase.Child() {
+		return nil
+	}
+	key := command.SessionKey{Tenant: after.Tenant, ClientID: after.Key}
+	s.streams.ascend(func(ss *session) int { return compareKeys(ss.key, key) }, func(ss *session) bool {
+		if ss.key != key && len(list) < limit {
+			list = append(list, ss.streamView())
+		}
+		return len(list) < limit
+	})
+	return list
+}
+
+// Stream describes a partition. Errors: ErrNoStream, ErrNotServing.
+func (s *Shard) Stream(ref StreamRef) (StreamView, error) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	ss, err := s.servedStream(&ref)
+	if err != nil {
+		return StreamView{}, err
+	}
+	return ss.streamView(), nil
+}
+
+func (ss *session) streamView() StreamView {
+	st, b := ss.share.stream, ss.box
+	v := StreamView{
+		StreamRef: StreamRef{Tenant: ss.key.Tenant, Key: ss.key.ClientID, ID: st.ID},
+		Name:      strings.TrimPrefix(ss.publicKey().ClientID, router.StreamPrefix), Partition: ss.share.part, Config: st.StreamConfig,
+		First: StreamPosition{st.timeline(), b.next - b.count}, End: StreamPosition{st.timeline(), b.next},
+		Messages: b.count, Bytes: b.bytes, Duplicates: st.duplicates, Cancelled: st.cancelled,
+	}
+	if n := len(st.runs); n > 0 {
+		v.LastAt, v.SortedFrom = st.runs[n-1].latest, max(st.runs[n-1].first, st.unsortedTo)
+	}
+	return v
+}
+
+// servedStream finds a partition for a reader. It needs mu.
+func (s *Shard) servedStream(ref *StreamRef) (*session, error) {
+	if s.restore != nil || !s.answersFor(command.SessionKey{Tenant: ref.Tenant, ClientID: ref.Key}) {
+		return nil, ErrNotServing
+	}
+	if t := s.tenants[ref.Tenant]; t != nil {
+		if ss := t.streams[ref.Key]; ss != nil && (ref.ID == 0 || ref.ID == ss.share.stream.ID) {
+			return ss, nil
+		}
+	}
+	return nil, ErrNoStream
+}
+
+// ReadStream returns at most maxMsgs messages of about maxBytes, but at least one if there is one. A replica that
+// lags behind the position returns an empty page. Errors: those of Stream, ErrReloaded, or one of the store.
+func (s *Shard) ReadStream(ref StreamRef, from StreamPosition, maxMsgs, maxBytes int) (StreamPage, error) {
+	s.mu.RLock()
+	ss, err := s.servedStream(&ref)
+	if err != nil || from.Timeline > ss.share.stream.timeline() {
+		defer s.mu.RUnlock()
+		return StreamPage{Next: from, Now: s.clock}, err
+	}
+	st := ss.share.stream
+	for _, end := range st.forks[from.Timeline:] {
+		from.Offset = min(from.Offset, end)
+	}
+	from.Timeline, ref.ID = st.timeline(), st.ID
+	s.mu.RUnlock()
+
+	p, err := s.read(&fetch{stream: &ref, maxMsgs: max(1, maxMsgs), maxBytes: max(1, maxBytes), peek: true}, from.Offset)
+	if err != nil {
+		return StreamPage{}, err
+	}
+	for i := range p.Deliveries {
+		p.Deliveries[i].SubIDs = nil // see entryTimes
+	}
+	page := StreamPage{Messages: p.Deliveries, Next: StreamPosition{from.Timeline, p.Next}, More: p.More, Now: p.Now}
+	if from.Offset != 0 && !st.delayed {
+		page.Gap = p.Next - from.Offset - uint64(len(p.Deliveries))
+	}
+	return page, nil
+}
+
+// SeekStream returns the position of the first message that was published at or after a time in unix ms, or the
+// end. Some later messages may be older, because gateways have different clocks. Errors are those of ReadStream.
+func (s *Shard) SeekStream(ref StreamRef, at int64) (StreamPosition, error) {
+	s.mu.RLock()
+	ss, err := s.servedStream(&ref)
+	if err != nil {
+		s.mu.RUnlock()
+		return StreamPosition{}, err
+	}
+	v, runs := ss.streamView(), ss.share.stream.runs
+	lo, hi := v.End.Offset, v.End.Offset
+	if i := slices.IndexFunc(runs, func(r timeRun) bool { return r.latest >= at }); i >= 0 {
+		if lo = max(runs[i].first, v.First.Offset); i+1 < len(runs) {
+			hi = runs[i+1].first
+		}
+	}
+	s.mu.RUnlock()
+
+	for lo < hi {
+		mid := lo + (hi-lo)/2
+		p, err := s.read(&fetch{stream: &v.StreamRef, maxMsgs: 1, maxBytes: 1, peek: true}, mid)
+		if err != nil {
+			return StreamPosition{}, err
+		}
+		if len(p.Deliveries) > 0 && p.Deliveries[0].Seq == mid && timesOf(p.Deliveries[0].SubIDs).latest >= at {
+			hi = mid
+		} else {
+			lo = mid + 1
+		}
+	}
+	return StreamPosition{v.End.Timeline, lo}, nil
+}

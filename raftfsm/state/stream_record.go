@@ -1,0 +1,59 @@
+package state
+
+import (
+	"fmt"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
+
+// keyStream is the kind of a partition's record: s tenant 0 key.
+const keyStream = 's'
+
+// appendStream writes the part of a partition's record that replicas agree on.
+func (ss *session) appendStream(dst []byte) []byte {
+	st, b := ss.share.stream, ss.box
+	dst = putFlag(putBlob(dst, st.Append(nil)), ss.full)
+	for _, v := range [...]uint64{
+		ss.sid, b.next, b.count, b.bytes, uint64(ss.expiresAt), st.unsortedTo,
+		st.restoredTo, uint64(st.clockJump), st.duplicates, st.cancelled,
+	} {
+		dst = putUvarint(dst, v)
+	}
+	dst = putUvarint(dst, uint64(len(st.forks)))
+	for _, end := range st.forks {
+		dst = putUvarint(dst, end)
+	}
+	dst = putUvarint(dst, uint64(len(st.runs)))
+	for _, run := range st.runs {
+		dst = putUvarint(putUvarint(dst, run.first), uint64(run.latest))
+	}
+	return dst
+}
+
+func (s *Shard) loadStream(k, v []byte) error {
+	key, err := splitKey(k)
+	if err != nil {
+		return err
+	}
+	r := recordReader{b: v}
+	var config command.StreamConfig
+	if config.Decode(r.blob()) != nil || !validStream(key.ClientID, &config) {
+		return fmt.Errorf("stream %q: %w", key.ClientID, ErrCorrupt)
+	}
+	ss := newStream(s.makeTenant(key.Tenant), key.ClientID, &config)
+	st, b := ss.share.stream, ss.box
+	ss.inStore, ss.full, ss.sid = true, r.flag(), r.uint()
+	b.next, b.count, b.bytes, ss.expiresAt, st.unsortedTo = r.uint(), r.uint(), r.uint(), r.int(), r.uint()
+	st.restoredTo, st.clockJump, st.duplicates, st.cancelled = r.uint(), r.int(), r.uint(), r.uint()
+	for n := r.uint(); n > 0 && len(r.b) > 0; n-- {
+		st.forks = append(st.forks, r.uint())
+	}
+	for n := r.uint(); n > 0 && len(r.b) > 0; n-- {
+		st.runs = append(st.runs, timeRun{first: r.uint(), latest: r.int()})
+	}
+	if err := b.readTail(&r); err != nil {
+		return err
+	}
+	s.registerStream(ss)
+	return r.err("stream")
+}

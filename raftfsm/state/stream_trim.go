@@ -1,0 +1,69 @@
+package state
+
+import "fmt"
+
+const (
+	// trimBytes bounds the messages that one Tick removes from streams, because it reads them under the lock.
+	trimBytes = 16 << 20
+	// trimDelay is how many ms a message outlives its retention, so that a busy stream needs one Tick a second.
+	trimDelay = 1000
+)
+
+// trimBudget is what a command may still remove.
+type trimBudget struct {
+	entries int
+	bytes   int64
+}
+
+// overMaxBytes reports whether a partition is too large. Its newest message stays, whatever its size.
+func (ss *session) overMaxBytes() bool {
+	limit := perPartition(ss.share.stream.MaxBytes, ss.share.part.Count)
+	return limit != 0 && ss.box.bytes > limit && ss.box.count > 1
+}
+
+// trimStream removes the messages whose retention has ended, and sets the timer for the next trim.
+func (s *Shard) trimStream(ss *session, budget *trimBudget) {
+	st, b := ss.share.stream, ss.box
+	for ss.expiresAt = 0; b.count > 0 && (st.MaxAgeS != 0 || ss.overMaxBytes()); {
+		if budget.entries <= 0 {
+			ss.expiresAt = s.clock
+			break
+		}
+		c, err := s.oldestOfStream(ss)
+		if err != nil {
+			s.fatal = err
+			return
+		}
+		if end := timesOf(c.ids).stored + st.clockError(&c) + int64(st.MaxAgeS)*1000; end > s.clock && !ss.overMaxBytes() {
+			ss.expiresAt = end + trimDelay
+			break
+		}
+		if budget.bytes <= 0 {
+			ss.expiresAt = s.clock
+			break
+		}
+		budget.entries--
+		budget.bytes -= int64(c.size)
+		s.cold[coldKey{ss.sid, c.seq}] = c
+		s.remove(ss, c.seq)
+		delete(s.cold, coldKey{ss.sid, c.seq})
+	}
+	for len(st.runs) > 1 && st.runs[1].first <= b.next-b.count {
+		st.runs = st.runs[1:]
+	}
+	s.updateLife(ss)
+	s.markDirty(ss)
+}
+
+func (s *Shard) oldestOfStream(ss *session) (coldEntry, error) {
+	b := ss.box
+	first := b.next - b.count
+	if first >= b.hot {
+		return b.at(first).asCold(first), nil
+	}
+	c, _, err := s.oldestCold(ss, first)
+	if err == nil && c.seq != first {
+		err = fmt.Errorf("message %d of %s: %w", first, nameOf(ss), ErrCorrupt)
+	}
+	return c, err
+}
