@@ -1,6 +1,7 @@
 package state
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -8,6 +9,10 @@ import (
 
 // cursor returns the position of a stream's reader, or "". Few subscriptions have one, so it is no field of sub.
 func (u *sub) cursor() string { return u.sess.tenant.cursors[u] }
+
+func (ss *session) hasCursor() bool {
+	return ss.durable && len(ss.tenant.cursors) > 0 && slices.ContainsFunc(ss.subs, func(u *sub) bool { return u.cursor() != "" })
+}
 
 // setCursor ignores an empty cursor. The caller updates the digest.
 func (u *sub) setCursor(cursor string) {

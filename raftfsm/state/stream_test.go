@@ -132,6 +132,7 @@ func TestStreamCursorLastsAsLongAsItsSubscription(t *testing.T) {
 	r.checkStore()
 	r.restart()
 	r.one(command.OK, sub(ref, filters(1, "$stream/s")...))
+	r.one(command.Occupied, conn("c", func(c *command.Connect) { c.AskFirst = true }))
 	if res := r.one(command.OK, conn("c")); res.Subs[0].Cursor != "moved" {
 		t.Errorf("resumed with %+v", res.Subs)
 	}
