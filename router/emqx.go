@@ -20,8 +20,12 @@ const (
 // These errors tell a client that was written for EMQX why a topic or a filter is refused. Accepting it would
 // acknowledge something that never happens.
 var (
-	// ErrDelayed refuses topics and filters below $delayed/.
-	ErrDelayed = errors.New("delayed publishes ($delayed/) are not supported")
+	// ErrDelayed refuses wills and filters below $delayed/.
+	ErrDelayed = errors.New("$delayed/ is only for publishes: subscribe to the real topic, and delay a will with the Will Delay Interval")
+	// ErrStreamTopic refuses topics below $stream/, and shared subscriptions to them.
+	ErrStreamTopic = errors.New("$stream/ starts a subscription to a stream: it cannot start a topic or be shared")
+	// ErrForeignPrefix refuses EMQX's unnamed streams and queues, and the ordered shares of BifroMQ.
+	ErrForeignPrefix = errors.New("$s/, $q/ and $oshare/ are not supported: use $stream/NAME or $share/NAME/FILTER")
 	// ErrExclusive refuses topics and filters below $exclusive/.
 	ErrExclusive = errors.New("exclusive subscriptions ($exclusive/) are not supported")
 	// ErrQueueTopic refuses topics below $queue/, and shared subscriptions to them.
@@ -39,7 +43,20 @@ func CanonicalFilter(filter string) string {
 	return filter
 }
 
-// UnsupportedTopic returns why nothing may be published to a valid topic name, or nil.
+// PublishTarget returns the topic that the subscribers of a publish see, which is TOPIC for $delayed/SECONDS/TOPIC.
+// The error says why nothing may be published there.
+func PublishTarget(topic []byte) ([]byte, error) {
+	if !IsDelayed(topic) {
+		return topic, UnsupportedTopic(topic)
+	}
+	_, target, err := SplitDelayed(topic)
+	if err != nil {
+		return topic, err
+	}
+	return target, UnsupportedTopic(target)
+}
+
+// UnsupportedTopic returns why no message can have a valid topic name, or nil. See also PublishTarget.
 func UnsupportedTopic(topic []byte) error {
 	switch {
 	case len(topic) == 0 || topic[0] != '$':
@@ -50,12 +67,20 @@ func UnsupportedTopic(topic []byte) error {
 		return ErrExclusive
 	case bytes.HasPrefix(topic, []byte(queuePrefix)):
 		return ErrQueueTopic
+	case bytes.HasPrefix(topic, []byte(StreamPrefix)):
+		return ErrStreamTopic
+	case bytes.HasPrefix(topic, []byte("$s/")), bytes.HasPrefix(topic, []byte("$q/")), bytes.HasPrefix(topic, []byte("$oshare/")):
+		return ErrForeignPrefix
 	}
 	return nil
 }
 
 // UnsupportedFilter returns why a canonical filter can never match a message, or nil.
 func UnsupportedFilter(filter string) error {
+	if IsStream(filter) {
+		_, err := SplitStream(filter)
+		return err
+	}
 	_, inner, _, _ := SplitShare(filter)
 	if rest, ok := strings.CutPrefix(inner, brokersPrefix); ok {
 		if _, below, _ := strings.Cut(rest, "/"); strings.HasPrefix(below, "clients/") {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/internal/journal/recording"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -356,12 +357,21 @@ func (n *node) rulesAllow(id *Identity, topic []byte, qos byte, retain bool) boo
 // maySubscribe asks the rules for a filter: for that of a share, what it matches.
 // r are the rights in force, or nil.
 func (c *Conn) maySubscribe(r *enforced, filter string, qos byte) bool {
-	inner := innerFilter(filter)
-	if r != nil && r.grants(&c.params.ident, filter) || r == nil && c.srv.cfg.Authorizer.MaySubscribe(&c.params.ident, inner, qos) {
+	if c.srv.allowsFilter(r, &c.params.ident, filter, qos) {
 		return true
 	}
-	c.report.subscriptionDenied(inner)
+	subject, _ := router.ACLSubject(filter)
+	c.report.subscriptionDenied(subject)
 	return false
+}
+
+// allowsFilter is maySubscribe without the report of a denial.
+func (n *node) allowsFilter(r *enforced, id *Identity, filter string, qos byte) bool {
+	if r != nil {
+		return r.grants(id, filter)
+	}
+	subject, _ := router.ACLSubject(filter)
+	return n.cfg.Authorizer.MaySubscribe(id, subject, qos)
 }
 
 // undecidedError is a login about which a backend could not decide. It has the effect of ErrUnavailable, but

@@ -2,14 +2,9 @@ package session
 
 import (
 	"context"
-	"errors"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
-
-// ErrNoStream means that a stream certainly does not exist, or that another one has taken its name. A replica
-// that may lag is no proof of this.
-var ErrNoStream = errors.New("no such stream")
 
 // Streams is an optional interface of an Inbox that gives access to streams. Its methods return the errors of
 // Sessions, or ErrNoStream. With it, Sessions.Subscribe stores Subscription.Cursor, and Connect returns it.

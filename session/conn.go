@@ -37,11 +37,12 @@ type Conn struct {
 // above 2,040 bytes would enter the next allocation size class.
 type deps struct {
 	*node
-	mu     *sync.Mutex
-	nc     net.Conn
-	params *connParams
-	life   *lifecycle
-	report *reporter
+	mu      *sync.Mutex
+	nc      net.Conn
+	params  *connParams
+	life    *lifecycle
+	report  *reporter
+	streams *streamSource // guarded by mu; nil before the first stream subscription
 }
 
 func newConn(s *Server, nc net.Conn, meta Meta) *Conn {
@@ -185,12 +186,16 @@ func (c *Conn) leave(attached bool) {
 	c.mu.Lock()
 	why, connack := c.life.cause, c.life.connack
 	queued := c.scheduler.retained.queuedHorizon()
+	cursors := c.scheduler.endStreamsLocked()
 	c.scheduler.endQueueLocked()
 	sentTo := c.sender.closeLocked()
 	c.inbound.closeLocked()
 	c.writer.discardLocked()
 	c.mu.Unlock()
 	c.sender.flushAcks()
+	for _, last := range cursors {
+		c.srv.streamer.SetCursor(c.params.ref, last.filter, last.cursor, func(error) {}) // the Disconnect confirms it
+	}
 	info := DisconnectInfo{Reason: why.reason(), HasExpiry: why.hasExpiry, ExpiryS: why.expiryS, SentTo: sentTo, Queued: queued}
 	info.Cause = why.kind.String()
 	if why.kind == closeTakeover && c.life.yielded.Load() { // it still owns the session, and the takeover may yet fail

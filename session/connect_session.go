@@ -139,7 +139,7 @@ func (c *Conn) restore(ctx context.Context, at *Attached, rights *enforced) erro
 	var old []command.Subscription
 	for i := range at.Subs {
 		sub := &at.Subs[i]
-		if outdated(sub.Filter) {
+		if outdated(sub.Filter) || lacksCursor(sub) {
 			old = append(old, *sub)
 			continue
 		}
@@ -176,6 +176,7 @@ func (c *Conn) begin() {
 	c.life.advanceLocked(connackQueued)
 	c.writer.flushLocked()
 	c.life.expireGrantLocked(c.params.ident.Grant, &c.inbound)
+	c.scheduler.startStreamsLocked()
 	if c.scheduler.inbox.exists {
 		c.scheduler.wakeLocked()
 	}

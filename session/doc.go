@@ -8,6 +8,7 @@
 //   - The trie of the filters of connected sessions, used for QoS 0 messages and clean sessions, and the
 //     local members of shared subscriptions.
 //   - Sending retained messages to new subscriptions (a replay), and pacing it.
+//   - Reading streams for their subscribers, and storing their cursors.
 //   - Session takeover within the node, keep-alive, slow consumers and draining.
 //   - The authentication and authorization hooks. Packages auth and acl have the built-in implementations.
 //   - Rechecking connections when permissions are revoked.
@@ -25,7 +26,7 @@
 //
 //   - reader turns the socket's input into packets, and updates the connection's keepalive.Entry.
 //   - inbound admits or refuses publishes, acknowledges them in order, and applies backpressure.
-//   - scheduler chooses among the inbox, the local queue and retained messages. Its goroutine is the pump.
+//   - scheduler chooses among the inbox, the local queue, streams and retained messages. Its goroutine is the pump.
 //   - sender is the only way to send a PUBLISH, and owns the in-flight window.
 //   - writer encodes packets into the outbox (the send buffer), and writes that to the socket.
 //   - lifecycle has the state of the CONNACK and of the close, and joins the goroutines.
@@ -35,7 +36,7 @@
 // # Out of scope
 //
 // The package knows nothing about Raft, shards, other nodes or HTTP. It reaches the cluster only through the
-// interfaces in backend.go and backend_device.go, which package cluster/gateway implements.
+// interfaces in the backend*.go files, which package cluster/gateway implements.
 //
 // # Goroutines
 //
@@ -44,8 +45,10 @@
 //   - The reader: one per connection, unless the client is idle. It decodes and handles packets, and tears
 //     the connection down.
 //   - The writer: one per connection while its outbox has data.
-//   - The pump: one per connection while the inbox, the local queue or a replay has messages and the
+//   - The pump: one per connection while the inbox, the local queue, a stream or a replay has messages and the
 //     in-flight window has space.
+//   - One for each read of a stream's partition: four per connection, plus those that are overdue.
+//   - One per connection while the cursors of its streams move.
 //   - One per connection while it removes subscriptions that the ACL no longer allows.
 //   - One per connection that waits for a rate limit while the reader answers pings. The reader waits for it
 //     to exit.

@@ -67,10 +67,10 @@ func TestStoredFiltersOfEMQXAreUpgradedOnResume(t *testing.T) {
 }
 
 func TestUnsupportedPrefixesAreRefused(t *testing.T) {
-	for _, prefix := range []string{"$delayed/", "$exclusive/", "$queue/"} {
+	for _, prefix := range []string{"$delayed/", "$exclusive/", "$queue/", "$stream/", "$oshare/"} {
 		var log eventLog
 		runCfg(t, log.tap, func(r *rig) {
-			topic := prefix + "5/t"
+			topic := prefix + "x/t"
 			explains := func(what string, code, want mqtt.ReasonCode, reason string) {
 				if code != want || !strings.Contains(reason, prefix) {
 					r.Errorf("%s %s: %s, %q", what, topic, code, reason)

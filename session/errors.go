@@ -15,6 +15,9 @@ var (
 	ErrStale = errors.New("session was taken over by a newer connection")
 	// ErrOvertaken means that a page of a replay is older than what has come live since it was read.
 	ErrOvertaken = errors.New("a newer message has arrived")
+	// ErrNoStream means that a stream certainly does not exist, or that another one has taken its name. A replica
+	// that may lag is no proof of this.
+	ErrNoStream = errors.New("no such stream")
 	// ErrNotAuthorized means that a hook refused the action.
 	ErrNotAuthorized = errors.New("not authorized")
 	// ErrBadCredentials means that user name or password are wrong.
@@ -24,6 +27,8 @@ var (
 	// ErrConfig means that a Config cannot be used.
 	ErrConfig = errors.New("session configuration")
 
+	// errNoCursor ends a stored subscription; see lacksCursor.
+	errNoCursor = errors.New("this subscription is older than streams: subscribe again to read the stream")
 	// errStopped ends what waits when the connection or the server ends.
 	errStopped = errors.New("connection is closing")
 )

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session/qos"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -89,6 +90,15 @@ func (in *inbound) publish(p *mqtt.Publish, size int) bool {
 	}
 	if r := in.checkPublish(in.params, p); r != nil {
 		return in.refuse(p, r)
+	}
+	if router.IsDelayed(p.Topic) {
+		if r, err := in.prepareDelayed(in.life.ctx, in.params.ident.Tenant); r != nil {
+			return in.refuse(p, r)
+		} else if err != nil {
+			in.report.publishFailed(refusedNoLeader)
+			in.end(causeOfError(err, "delayed publish could not be committed"))
+			return false
+		}
 	}
 	in.report.publishAdmitted(m, size)
 	if gate := in.params.gate; gate != nil {

@@ -22,9 +22,11 @@ type refusal struct {
 
 // checkPublish returns why a publish is refused, or nil. Its topic must be resolved and well-formed.
 func (n *node) checkPublish(from *connParams, p *mqtt.Publish) *refusal {
-	switch lim, unsupported := from.lim, router.UnsupportedTopic(p.Topic); {
+	target, unsupported := router.PublishTarget(p.Topic)
+	switch lim := from.lim; {
 	case len(p.Topic) >= min(lim.MaxTopicBytes, lim.MaxTopicLevels) && // a shorter topic exceeds neither limit
-		router.CheckTopic(p.Topic, lim.MaxTopicBytes, lim.MaxTopicLevels) != nil:
+		// The length includes $delayed/SECONDS/, because a topic alias truncates a topic that is too long.
+		(lim.MaxTopicBytes > 0 && len(p.Topic) > lim.MaxTopicBytes || router.CheckTopic(target, 0, lim.MaxTopicLevels) != nil):
 		return &refusal{code: mqtt.TopicNameInvalid, closes: closeProtocol, msg: "topic name is too long or has too many levels"}
 	case p.QoS > lim.MaxQoS: // v5:MQTT-3.2.2-11
 		return &refusal{code: mqtt.QoSNotSupported, closes: closeProtocol, msg: "QoS exceeds the maximum"}
@@ -32,7 +34,7 @@ func (n *node) checkPublish(from *connParams, p *mqtt.Publish) *refusal {
 		return &refusal{code: mqtt.RetainNotSupported, closes: closeProtocol, msg: "retained messages are not available"}
 	case unsupported != nil:
 		return &refusal{code: mqtt.TopicNameInvalid, label: unsupportedLabel(unsupported), closes: closeRefused, msg: unsupported.Error()}
-	case !n.mayPublish(&from.ident, p.Topic, p.QoS, p.Retain):
+	case !n.mayPublish(&from.ident, target, p.QoS, p.Retain):
 		return &refusal{code: mqtt.NotAuthorized}
 	case !validPayloadFormat(p.Props, p.Payload, p.Content, p.ContentSize): // v5:MQTT 3.3.2.3.2
 		return &refusal{code: mqtt.PayloadFormatInvalid, closes: closeProtocol, msg: "the payload is not valid UTF-8"}
@@ -73,20 +75,27 @@ func validPayloadFormat(props, payload []byte, content io.ReaderAt, size int) bo
 	return err == nil && (!text || utf8.Valid(payload) && validText(content, size))
 }
 
-// The labels in publish_refused_total of an unknown outcome, and of what router.UnsupportedTopic refuses.
+// The labels in publish_refused_total of an unknown outcome, and of what router.PublishTarget and a Delayer refuse.
 const (
 	refusedNoLeader  = "no_leader"
 	refusedDelayed   = "topic_delayed"
 	refusedExclusive = "topic_exclusive"
 	refusedQueue     = "topic_queue"
+	refusedStream    = "topic_stream"
+	refusedForeign   = "topic_foreign"
+	refusedNoDelays  = "delayed_unavailable"
 )
 
 func unsupportedLabel(err error) string {
 	switch {
-	case errors.Is(err, router.ErrDelayed):
+	case errors.Is(err, router.ErrDelay):
 		return refusedDelayed
 	case errors.Is(err, router.ErrExclusive):
 		return refusedExclusive
+	case errors.Is(err, router.ErrStreamTopic):
+		return refusedStream
+	case errors.Is(err, router.ErrForeignPrefix):
+		return refusedForeign
 	}
 	return refusedQueue
 }
@@ -95,7 +104,13 @@ func unsupportedLabel(err error) string {
 func refusalText(code mqtt.ReasonCode, label string) string {
 	switch label {
 	case refusedDelayed:
-		return router.ErrDelayed.Error()
+		return router.ErrDelay.Error()
+	case refusedStream:
+		return router.ErrStreamTopic.Error()
+	case refusedForeign:
+		return router.ErrForeignPrefix.Error()
+	case refusedNoDelays:
+		return "delayed publishes are not available until the cluster's upgrade is complete"
 	case refusedExclusive:
 		return router.ErrExclusive.Error()
 	case refusedQueue:

@@ -44,6 +44,13 @@ func (s *Server) SubscribeClient(ctx context.Context, ref command.SessionRef, re
 	if err := s.Authorize(ctx, &c.params.ident, &sub); err != nil {
 		return Granted{}, err
 	}
+	if router.IsStream(sub.Filter) {
+		if refused := c.openStream(&sub, nil, new(int)); c.life.isClosing() {
+			return Granted{}, ErrStale
+		} else if refused != nil {
+			return Granted{}, refused
+		}
+	}
 	packets := []*mqtt.Subscribe{{Filters: []mqtt.SubscribeFilter{req.SubscribeFilter}}}
 	if !c.reserveReplay(c.scheduler.replayBudget(packets), &sub) {
 		return Granted{}, ErrRefused(mqtt.QuotaExceeded, tooManyReplays)
@@ -166,6 +173,9 @@ func (s *Server) borrow(ctx context.Context, ref command.SessionRef) (*Conn, err
 // Subscription checks a request against the current limits, for a client that is offline. It returns the
 // subscription to store, or a *RefusedError.
 func (s *Server) Subscription(req *SubscribeRequest) (command.Subscription, error) {
+	if router.IsStream(req.Filter) {
+		return command.Subscription{}, ErrRefused(mqtt.ImplementationSpecificError, "only a connected client can be subscribed to a stream")
+	}
 	return s.subscription(s.limits.Load(), req)
 }
 
@@ -210,12 +220,7 @@ func (s *Server) subscription(lim *Limits, req *SubscribeRequest) (command.Subsc
 // Authorize returns a *RefusedError if the ACL denies a client a subscription. Before it does, it makes sure
 // that this node has the latest rules, because the operator may just have changed them through another node.
 func (s *Server) Authorize(ctx context.Context, id *Identity, sub *command.Subscription) error {
-	allowed := func() bool {
-		if r := s.rights.Load(); r != nil {
-			return r.grants(id, sub.Filter)
-		}
-		return s.cfg.Authorizer.MaySubscribe(id, innerFilter(sub.Filter), sub.QoS)
-	}
+	allowed := func() bool { return s.allowsFilter(s.rights.Load(), id, sub.Filter, sub.QoS) }
 	if allowed() {
 		return nil
 	}

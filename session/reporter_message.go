@@ -2,12 +2,14 @@ package session
 
 import (
 	"cmp"
+	"math"
 
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/internal/journal"
 	"github.com/flotilla-mqtt/flotilla/internal/journal/recording"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -34,7 +36,8 @@ func (rp *reporter) publishRefused(m *command.Message, why *refusal) {
 			Flags: flagIf(m.Retain, journal.Retain), Reason: label,
 		}
 		if denied {
-			rec.Detail = rp.explainDenial(id, true, m.Topic)
+			target, _ := router.PublishTarget(m.Topic)
+			rec.Detail = rp.explainDenial(id, true, target)
 		}
 		r.Message(&rec, m)
 	}
@@ -170,6 +173,18 @@ func (rp *reporter) droppedByDevice(why DeviceDrop) {
 		r.Unnamed(&journal.Record{
 			Kind: journal.Dropped, Tenant: rp.params.ident.Tenant, Client: rp.params.ident.ClientID, Reason: string(why),
 			Flags: journal.Summary, Count: 1,
+		})
+	}
+}
+
+// streamGap reports that retention has overtaken a stream subscription by n messages.
+func (rp *reporter) streamGap(filter string, n uint64) {
+	count := int(min(n, math.MaxInt32))
+	rp.countDropped(dropStreamGap, count)
+	if r, id := rp.cfg.Recorder, &rp.params.ident; r.On(id.Tenant, nil) {
+		r.Unnamed(&journal.Record{
+			Kind: journal.Dropped, Tenant: id.Tenant, Client: id.ClientID, Reason: dropNames[dropStreamGap], Detail: filter,
+			Flags: journal.Summary, Count: uint32(count),
 		})
 	}
 }

@@ -20,13 +20,14 @@ const (
 	dropUncertain                       // QoS 0 from an inbox, and an earlier connection may have sent it
 	dropSlow                            // it waited for a client that was disconnected as slow, in a session that ended with that
 	dropEnded                           // it waited in a session that ended with its connection
+	dropStreamGap                       // retention removed it from a stream before the client read it
 	dropReasons
 )
 
 // dropNames are the labels of the reasons.
 var dropNames = [dropReasons]string{
 	dropExpired: "expired", dropQoS0Slow: "qos0_slow", dropTooLarge: "too_large", dropDenied: "denied", dropUncertain: "uncertain",
-	dropSlow: "slow", dropEnded: "session_ended",
+	dropSlow: "slow", dropEnded: "session_ended", dropStreamGap: "stream_gap",
 }
 
 // metrics are all metrics of the room. Labels are resolved once: the hot paths
@@ -170,6 +171,7 @@ func (m *metrics) resolve(
 		"share_unreached (QoS 0, and no member could be reached); no_leader (QoS 0, and a shard was unavailable); "+
 		"purged (an operator purged the session queue); device_rejected (by an MQTT-SN client); "+
 		"taken_over (QoS 0, and still unread when another connection took over the publisher's session); "+
+		"stream_gap (retention removed it from a stream before a subscriber read it); "+
 		"no_topic_id (an MQTT-SN session had no room for another topic ID).", "reason")
 	for r := dropExpired; r < dropReasons; r++ {
 		m.dropped[r] = m.droppedByName.WithLabelValues(dropNames[r])

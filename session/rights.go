@@ -77,9 +77,10 @@ type RightsSource interface {
 type enforced struct{ Rights }
 
 // grants reports whether a client may have a filter. A share always needs a rule: a member that may read
-// nothing would take messages away from the others.
+// nothing would take messages away from the others. So does a stream, which reveals the past.
 func (r *enforced) grants(id *Identity, filter string) bool {
-	return !isShare(filter) && r.AnyFilter(id) || r.MaySubscribe(id, innerFilter(filter), 0)
+	subject, needsRule := router.ACLSubject(filter)
+	return !needsRule && r.AnyFilter(id) || r.MaySubscribe(id, subject, 0)
 }
 
 // Enforce makes r decide in place of Config.Authorizer, from the next publish and delivery on.

@@ -27,7 +27,7 @@ type reviewer interface {
 }
 
 // scheduler decides which source of messages gets the next in-flight slot and the free space of the outbox. Its
-// goroutine, the pump, serves the two sources that read from the cluster. mu guards it.
+// goroutine, the pump, serves the sources that read from the cluster. mu guards it.
 type scheduler struct {
 	*deps
 	sender    *sender
@@ -111,8 +111,13 @@ func (sc *scheduler) wantPumpLocked() {
 func (sc *scheduler) pumpableLocked() bool { return sc.pumpDueLocked() && sc.outboxSpaceLocked() > 0 }
 
 func (sc *scheduler) pumpDueLocked() bool {
-	return (sc.inbox.due && sc.inbox.exists || sc.nextReplayLocked(0, false) != nil) && !sc.sender.packetIDsExhausted && !sc.suspended && sc.sender.win.Free() > 0 &&
+	return (sc.fetchDueLocked() || sc.streams.hasPage()) && !sc.sender.packetIDsExhausted && !sc.suspended && sc.sender.win.Free() > 0 &&
 		!sc.wakeOverLocked()
+}
+
+// fetchDueLocked reports whether the inbox or a replay has work for the pump.
+func (sc *scheduler) fetchDueLocked() bool {
+	return sc.inbox.due && sc.inbox.exists || sc.nextReplayLocked(0, false) != nil
 }
 
 // starvedLocked reports whether a QoS 1 or 2 message is waiting only for space in the outbox.
@@ -169,6 +174,11 @@ func (sc *scheduler) pumpLoop() {
 		var err error
 		wait := time.Duration(0)
 		switch {
+		case pull.streams:
+			sc.pumpStreams()
+			sc.endPumpTurn()
+			turn-- // the other sources keep their alternation and their backoff
+			continue
 		case replays:
 			err = sc.pumpReplays()
 		case pull.pause:
@@ -200,6 +210,9 @@ func (sc *scheduler) pumpTask(turn int) (replays bool, p pull, ok bool) {
 		sc.pumping = !sc.life.isClosing() && sc.stalledLocked()
 		sc.answerWakeLocked()
 		return false, pull{pause: true}, sc.pumping
+	}
+	if sc.streamTurnLocked() {
+		return false, pull{streams: true}, true
 	}
 	inbox := sc.inbox.due && sc.inbox.exists
 	if r := sc.nextReplayLocked(turn, inbox); r != nil {

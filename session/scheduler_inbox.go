@@ -29,6 +29,7 @@ type pull struct {
 	msgs, bytes int
 	behind      bool // see inboxSource
 	awaited     bool // the local queue keeps an in-flight slot free for this fetch
+	streams     bool // send a page of a stream instead of fetching
 	// pause pauses the inbox instead of fetching. resume, if not 0, is the window with which to resume it.
 	pause  bool
 	resume uint16

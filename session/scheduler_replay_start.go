@@ -203,10 +203,14 @@ func (sc *scheduler) unsubscribed(filters []string) {
 	defer sc.mu.Unlock()
 	for _, f := range filters {
 		sc.retained.remove(f)
+		sc.streams.remove(f)
+	}
+	if sc.streams != nil {
+		sc.startReadsLocked() // in place of the pages that were removed
 	}
 }
 
-// releaseReplays passes held replays to the pump.
+// releaseReplays passes held replays to the pump, and starts new stream readers.
 func (sc *scheduler) releaseReplays(fresh []*replay) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
@@ -216,6 +220,7 @@ func (sc *scheduler) releaseReplays(fresh []*replay) {
 			sc.retained.replays.enqueue(r)
 		}
 	}
+	sc.startStreamsLocked()
 	sc.wantPumpLocked()
 }
 

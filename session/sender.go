@@ -46,8 +46,8 @@ type outgoing struct {
 	mqtt.Publish
 	msg      *command.Message
 	expired  bool
-	replayed bool // a retained message for a new subscription
-	// At most one of these is set. The local queue and replays without an inbox set none.
+	replayed bool // a retained message for a new subscription, or a message of a stream
+	// At most one of these is set. The local queue, streams and replays without an inbox set none.
 	entry  *Delivery
 	fanout *fanout
 	share  string // a shared subscription that offers a QoS 0 message
@@ -175,7 +175,9 @@ func (s *sender) onPuback(pid uint16, code mqtt.ReasonCode) error {
 	d, err := s.win.Puback(pid)
 	if err == nil {
 		s.report.acknowledgedLocked(pid, code)
-		s.completed(d)
+		if s.completed(d); s.streams != nil {
+			s.streamAckedLocked(pid)
+		}
 	}
 	return err
 }

@@ -40,6 +40,8 @@ type node struct {
 	be         Backend
 	estimator  FanOutEstimator  // nil unless the backend's Publisher implements it
 	confirmer  ReceiveConfirmer // nil unless the backend's Publisher implements it
+	delayer    Delayer          // nil unless the backend's Publisher implements it
+	streamer   Streams          // nil unless the backend's Inbox implements it
 	limits     atomic.Pointer[Limits]
 	rights     atomic.Pointer[enforced] // nil until Enforce is called
 	authorizer Authorizer               // decides deliveries until then; nil if it allows everything
@@ -64,6 +66,8 @@ func (n *node) init(cfg Config, b Backend, lg *zap.Logger, reg prometheus.Regist
 	}
 	n.estimator, _ = b.Publisher.(FanOutEstimator)
 	n.confirmer, _ = b.Publisher.(ReceiveConfirmer)
+	n.delayer, _ = b.Publisher.(Delayer)
+	n.streamer, _ = b.Inbox.(Streams)
 	n.topics, n.drops, n.ev.tap = stats.NewTopics(n.now), newDropLog(n.m.droppedByName), cfg.Events
 	n.recordSpans()
 }

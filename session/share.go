@@ -170,6 +170,9 @@ func (c *Conn) upgradeFilters(ctx context.Context, old []command.Subscription, r
 		filters = append(filters, sub.Filter)
 		filter := router.CanonicalFilter(sub.Filter)
 		err := errors.Join(router.CheckFilter(filter, 0, 0), router.UnsupportedFilter(filter))
+		if err == nil && router.IsStream(filter) {
+			err = errNoCursor
+		}
 		if err != nil {
 			c.report.logRefusedFilter(sub.Filter, err.Error())
 		} else if !c.filters.Has(filter) && c.maySubscribe(rights, filter, sub.QoS) {

@@ -84,11 +84,12 @@ func (c *Conn) subscribeAll(packets []*mqtt.Subscribe) bool {
 	room, replays := c.subscriptionRoom(packets), c.scheduler.replayBudget(packets)
 	requests := make([]request, len(packets))
 	var subs []command.Subscription
+	streams := 0
 	for i, p := range packets {
 		requests[i].Subscribe = p
-		subs = c.judge(&requests[i], subs, &room, replays)
+		subs = c.judge(&requests[i], subs, &room, &streams, replays)
 	}
-	if !c.inbound.awaitRetained() {
+	if c.life.isEnding() || !c.inbound.awaitRetained() {
 		return false
 	}
 	granted := c.subscribe(subs)
@@ -220,8 +221,8 @@ func (c *Conn) propose(subs []command.Subscription) ([]Granted, error) {
 }
 
 // judge sets the codes of the filters that this node refuses, and appends the others to subs. room is how many
-// new filters the session may still have.
-func (c *Conn) judge(r *request, subs []command.Subscription, room *int, replays *replayBudget) []command.Subscription {
+// new filters the session may still have, and streams counts the new stream subscriptions.
+func (c *Conn) judge(r *request, subs []command.Subscription, room, streams *int, replays *replayBudget) []command.Subscription {
 	cfg := &c.srv.cfg
 	wanted, badTerms := terms.Parse(r.UserProps, c.params.lim.MaxSessionExpiry)
 	r.codes = make([]mqtt.ReasonCode, len(r.Filters))
@@ -241,10 +242,10 @@ func (c *Conn) judge(r *request, subs []command.Subscription, room *int, replays
 		if c.params.bridge {
 			sub.NoLocal, sub.RetainAsPublished = !shared, true
 		}
-		if shared || !c.params.lim.RetainAvailable {
+		if shared || router.IsStream(filter) || !c.params.lim.RetainAvailable {
 			sub.RetainHandling = 2 // no replay, whoever decides
 		}
-		code := mqtt.Success
+		code, detail := mqtt.Success, ""
 		switch unsupported := router.UnsupportedFilter(filter); {
 		case !valid:
 			code = mqtt.TopicFilterInvalid
@@ -265,9 +266,11 @@ func (c *Conn) judge(r *request, subs []command.Subscription, room *int, replays
 		case !c.reserveReplay(replays, &sub):
 			code = mqtt.QuotaExceeded
 			c.noteRefusal(r, f.Filter, tooManyReplays)
+		case router.IsStream(filter):
+			code, detail = c.judgeStream(r, &sub, streams)
 		}
 		if code.Failed() {
-			c.report.subscriptionRefused(f.Filter, code, "")
+			c.report.subscriptionRefused(f.Filter, code, detail)
 			r.codes[i] = subscribeCode(byte(code), f.QoS, c.params.version)
 			continue
 		}

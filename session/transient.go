@@ -56,6 +56,9 @@ func (c *Conn) addLocal(s *command.Subscription, open bool) {
 		c.addShare(name, inner, s)
 		return
 	}
+	if router.IsStream(s.Filter) && !open {
+		c.scheduler.addStream(s, c) // in the trie, the filter is counted but matches nothing
+	}
 	c.filters.Add(s.Filter)
 	t := c.srv.local.tenant(c.params.ident.Tenant, true)
 	t.mu.Lock()

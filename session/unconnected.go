@@ -14,6 +14,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/internal/journal/recording"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -61,7 +62,15 @@ func (s *Server) PublishUnconnected(ctx context.Context, meta Meta, p Unconnecte
 	size := mqtt.PublishSize(mqtt.V5, &packet)
 	var m command.Message
 	s.fillMessage(&m, params, &packet)
-	if r := s.admitUnconnected(params, &packet, size); r != nil {
+	r := s.admitUnconnected(params, &packet, size)
+	if r == nil && router.IsDelayed(m.Topic) {
+		var err error
+		if r, err = s.prepareDelayed(ctx, params.ident.Tenant); err != nil {
+			rp.publishFailed(refusedNoLeader)
+			return err
+		}
+	}
+	if r != nil {
 		rp.publishRefused(&m, r)
 		return ErrRefused(r.code, recording.Explain(cmp.Or(r.label, refusalLabel(r.code))))
 	}

@@ -128,13 +128,7 @@ func oneNameCluster(t *testing.T) (*harness.Cluster, string) {
 // startHabits runs MQTT.js clients until the test ends, and returns how many are connected.
 func startHabits(t *testing.T, port string, count int) *atomic.Int64 {
 	t.Helper()
-	dir := "mqttjs"
-	if _, err := exec.LookPath("node"); err != nil {
-		harness.Need(t, fmt.Errorf("MQTT.js needs Node.js: %w", err))
-	}
-	if _, err := os.Stat(filepath.Join(dir, "node_modules", "mqtt", "package.json")); err != nil {
-		harness.Need(t, fmt.Errorf("MQTT.js is not installed: run npm ci in integration/clients/mqttjs (%w)", err))
-	}
+	dir := needMQTTJS(t)
 	cmd := exec.Command("node", filepath.Join(dir, "habits.mjs"), "--port", port, "--clients", strconv.Itoa(count),
 		"--addresses", "127.0.0.1,127.0.0.2,127.0.0.3")
 	cmd.Stderr = os.Stderr

@@ -123,9 +123,8 @@ func runScript(t *testing.T, least int, name string, args ...string) {
 	}
 }
 
-// pahoPythonChecks needs Debian's python3-paho-mqtt; the first Python that has it runs the script.
-func pahoPythonChecks(t *testing.T, s *clientSite) {
-	python := ""
+// needPaho returns the first Python that has Debian's python3-paho-mqtt.
+func needPaho(t *testing.T) (python string) {
 	for _, p := range []string{"/usr/bin/python3", "python3"} {
 		if exec.Command(p, "-c", "import paho.mqtt.subscribeoptions").Run() == nil {
 			python = p
@@ -135,12 +134,16 @@ func pahoPythonChecks(t *testing.T, s *clientSite) {
 	if python == "" {
 		harness.Need(t, fmt.Errorf("no Python 3 has the Paho client (Debian: python3-paho-mqtt)"))
 	}
-	runScript(t, 52, python, filepath.Join("python", "check.py"),
+	return python
+}
+
+func pahoPythonChecks(t *testing.T, s *clientSite) {
+	runScript(t, 52, needPaho(t), filepath.Join("python", "check.py"),
 		"--pub", s.pub.MQTTAddr(), "--sub", s.sub.MQTTAddr(), "--tls", s.subTLS, "--ca", s.caFile)
 }
 
-// mqttJSChecks runs everything over TCP and over WebSocket, and what a transport must carry inside TLS, too.
-func mqttJSChecks(t *testing.T, s *clientSite) {
+// needMQTTJS returns the directory of the scripts for MQTT.js.
+func needMQTTJS(t *testing.T) string {
 	dir := "mqttjs"
 	if _, err := exec.LookPath("node"); err != nil {
 		harness.Need(t, fmt.Errorf("MQTT.js needs Node.js: %w", err))
@@ -148,7 +151,12 @@ func mqttJSChecks(t *testing.T, s *clientSite) {
 	if _, err := os.Stat(filepath.Join(dir, "node_modules", "mqtt", "package.json")); err != nil {
 		harness.Need(t, fmt.Errorf("MQTT.js is not installed: run npm ci in integration/clients/mqttjs (%w)", err))
 	}
-	script := filepath.Join(dir, "check.mjs")
+	return dir
+}
+
+// mqttJSChecks runs everything over TCP and over WebSocket, and what a transport must carry inside TLS, too.
+func mqttJSChecks(t *testing.T, s *clientSite) {
+	script := filepath.Join(needMQTTJS(t), "check.mjs")
 	check := func(name, scheme, path, pub, sub string, least int, only string) clientCheck {
 		return clientCheck{name, func(t *testing.T) {
 			runScript(t, least, "node", script, "--pub", scheme+"://"+pub+path, "--sub", scheme+"://"+sub+path, "--ca", s.caFile, "--only", only)

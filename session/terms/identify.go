@@ -3,6 +3,7 @@ package terms
 import (
 	"encoding/binary"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -36,23 +37,11 @@ func NthID(ms int64, n uint64) command.MessageID { return command.NewMessageID(m
 // publisher ever follows Client, so the position proves to a member that the broker wrote the name.
 func Identified(m *command.Message) []byte {
 	out := make([]byte, 0, len(m.Props)+len(m.Publisher)+len(m.Username)+addedBytes)
-	id := ""
-	_ = mqtt.ReadProps(m.Props, func(p mqtt.Property) bool { // they were checked when they were published
-		switch {
-		case p.ID == mqtt.PropPayloadFormat:
-			out = append(out, byte(p.ID), byte(p.Num))
-		case p.ID != mqtt.PropUser:
-			out = appendSized(append(out, byte(p.ID)), p.Value)
-		case string(p.Key) == ID:
-			if id == "" {
-				id = string(p.Value)
-			}
-		case m.TellUsername && string(p.Key) == Username:
-		case string(p.Key) != Client:
-			out = appendUser(out, p.Key, p.Value)
-		}
-		return true
-	})
+	reserved := []string{Client, Username}
+	if !m.TellUsername {
+		reserved = reserved[:1]
+	}
+	out, id := appendPublished(out, m.Props, reserved...)
 	switch {
 	case id != "":
 	case m.ID.IsZero(): // QoS 0 from a gateway that learns of the feature level a moment later
@@ -65,6 +54,27 @@ func Identified(m *command.Message) []byte {
 		out = appendUser(out, Username, sendable(m.Username))
 	}
 	return out
+}
+
+// appendPublished adds a publisher's properties without ID and the reserved user properties. It returns the first
+// ID that is not empty.
+func appendPublished(dst, props []byte, reserved ...string) (out []byte, id string) {
+	_ = mqtt.ReadProps(props, func(p mqtt.Property) bool { // they were checked when they were published
+		switch {
+		case p.ID == mqtt.PropPayloadFormat:
+			dst = append(dst, byte(p.ID), byte(p.Num))
+		case p.ID != mqtt.PropUser:
+			dst = appendSized(append(dst, byte(p.ID)), p.Value)
+		case string(p.Key) == ID:
+			if id == "" {
+				id = string(p.Value)
+			}
+		case !slices.Contains(reserved, string(p.Key)):
+			dst = appendUser(dst, p.Key, p.Value)
+		}
+		return true
+	})
+	return dst, id
 }
 
 // sendable returns "" for a name that is no MQTT string, as one from a token or a certificate may be. The

@@ -131,7 +131,7 @@ func (c *conn) filterOf(t mqttsn.TopicType, name string, id uint16) (string, mqt
 // namesOneTopic reports whether a SUBACK tells the topic ID for a filter.
 func namesOneTopic(filter string) bool {
 	_, _, shared, _ := router.SplitShare(router.CanonicalFilter(filter))
-	return !shared && !router.HasWildcard(filter)
+	return !shared && !router.IsStream(filter) && !router.HasWildcard(filter)
 }
 
 // subscribe commits the topic ID before the subscription, so that a refusal of either leaves no subscription.

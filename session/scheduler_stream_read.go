@@ -1,0 +1,120 @@
+package session
+
+import (
+	"errors"
+	"slices"
+	"time"
+)
+
+const (
+	// streamPages is how many pages of streams a connection reads ahead. Overdue reads can add as many again.
+	streamPages = 4
+	// streamPageMessages limits a page, together with pullBytes.
+	streamPageMessages = 256
+	// streamReadOverdue is when a read stops counting toward streamPages, so that other partitions can be read.
+	streamReadOverdue = 100 * time.Millisecond
+)
+
+// streamPartition is the progress of a reader in one partition.
+type streamPartition struct {
+	reader  *streamReader
+	index   int
+	next    streamPlace // the first message that was neither sent nor skipped
+	page    StreamPage  // the rest of what was read
+	busy    bool        // it waits for a read, is being read, or has a page
+	woken   bool        // since its last read began
+	backoff time.Duration
+}
+
+// wakePartitionLocked notes that a partition may have new messages.
+func (sc *scheduler) wakePartitionLocked(p *streamPartition) {
+	if p.woken = true; !p.busy && p.reader.ctx.Err() == nil {
+		p.busy, sc.streams.due = true, append(sc.streams.due, p)
+		sc.startReadsLocked()
+	}
+}
+
+// startReadsLocked starts as many reads as there is space for pages.
+func (sc *scheduler) startReadsLocked() {
+	for s := sc.streams; len(s.due) > 0 && s.reading+len(s.ready) < streamPages && !sc.life.isClosing(); s.reading++ {
+		p, r := s.due[0], s.due[0].reader
+		s.due, p.woken = slices.Delete(s.due, 0, 1), false
+		sc.life.startLocked()
+		go sc.readPartition(p, p.page.More, StreamQuery{
+			Tenant: sc.params.ident.Tenant, Name: r.Name, ID: r.id, Partition: p.index, Partitions: len(r.partitions),
+			From: p.next.StreamPosition, MaxMsgs: streamPageMessages, MaxBytes: pullBytes,
+		})
+	}
+}
+
+// readPartition is the goroutine of one read. The pump does not read, because it would wait for a partition
+// that is unavailable.
+func (sc *scheduler) readPartition(p *streamPartition, behind bool, q StreamQuery) {
+	defer sc.life.exited()
+	defer sc.guard("stream")
+	sc.pacer.pumps.Add(1)
+	defer sc.pacer.pumps.Add(-1)
+	if behind {
+		sc.pacer.wait()
+	}
+	counted := 1
+	release := func() {
+		sc.mu.Lock()
+		defer sc.mu.Unlock()
+		sc.streams.reading -= counted
+		counted = 0
+		sc.startReadsLocked()
+	}
+	defer release()
+	defer time.AfterFunc(streamReadOverdue, release).Stop()
+	page, err := sc.streamer.ReadStream(p.reader.ctx, q, func() {
+		sc.mu.Lock()
+		defer sc.mu.Unlock()
+		sc.wakePartitionLocked(p)
+	})
+	if errors.Is(err, ErrNoStream) {
+		sc.streams.owner.streamDeleted(p.reader)
+		return
+	}
+	sc.takePage(p, &page, err)
+}
+
+// takePage passes the result of a read to the pump, or arranges for another read.
+func (sc *scheduler) takePage(p *streamPartition, page *StreamPage, err error) {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	s := sc.streams
+	switch {
+	case p.reader.ctx.Err() != nil:
+		return
+	case err != nil || len(page.Messages) > 0 && len(s.ready) >= 2*streamPages:
+		p.backoff = min(max(2*p.backoff, minRetryBackoff), maxRetryBackoff)
+		time.AfterFunc(p.backoff, func() {
+			sc.mu.Lock()
+			defer sc.mu.Unlock()
+			p.busy = false
+			sc.wakePartitionLocked(p)
+		})
+		return
+	case page.Gap > 0:
+		p.next.gap += page.Gap
+		sc.report.streamGap(p.reader.sub.Filter, page.Gap)
+		sc.cursorMovedLocked()
+	}
+	if p.page, p.backoff = *page, 0; len(page.Messages) == 0 {
+		sc.finishPageLocked(p)
+		return
+	}
+	p.next.StreamPosition = StreamPosition{Timeline: page.Next.Timeline, Offset: page.Messages[0].Seq}
+	s.ready = append(s.ready, p)
+	sc.wantPumpLocked()
+}
+
+// finishPageLocked continues after the last message of a page.
+func (sc *scheduler) finishPageLocked(p *streamPartition) {
+	p.next.StreamPosition, p.page.Messages, p.busy = p.page.Next, nil, false
+	if p.page.More || p.woken {
+		sc.wakePartitionLocked(p)
+	}
+	sc.startReadsLocked()
+}

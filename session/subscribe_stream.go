@@ -1,0 +1,134 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
+	"github.com/flotilla-mqtt/flotilla/session/terms"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+const (
+	// maxStreamReaders limits the stream subscriptions of a session. Each reads all of its stream, and has a
+	// cursor in the session's record.
+	maxStreamReaders = 16
+	// maxOffsetAhead allows for a client's clock. A later offset is a mistake, such as a time in nanoseconds.
+	maxOffsetAhead = time.Hour
+)
+
+// openStream completes a subscription to a stream. A new one gets its cursor and is counted in opened, which
+// holds those that are not granted yet. The caller has taken the filters. If the cluster is unavailable,
+// openStream also closes the connection, so that the client tries again.
+func (c *Conn) openStream(sub *command.Subscription, props []mqtt.UserProperty, opened *int) *RefusedError {
+	sub.QoS, sub.RetainHandling = min(sub.QoS, 1), 2
+	f, _ := router.SplitStream(sub.Filter)
+	start, err := streamStart(f.Offset, props, c.srv.cfg.Clock())
+	readers, saving := c.scheduler.streamState()
+	switch {
+	case c.srv.streamer == nil:
+		return &RefusedError{Code: mqtt.ImplementationSpecificError, Msg: "streams are not available"}
+	case c.params.meta.device != nil:
+		return &RefusedError{Code: mqtt.TopicFilterInvalid, Msg: "MQTT-SN clients cannot read streams"}
+	case err != nil:
+		return &RefusedError{Code: mqtt.ImplementationSpecificError, Msg: err.Error()}
+	case c.filters.Has(sub.Filter):
+		return nil // it keeps its cursor
+	case readers+*opened >= maxStreamReaders:
+		return &RefusedError{Code: mqtt.QuotaExceeded, Msg: fmt.Sprintf("a session can have %d stream subscriptions", maxStreamReaders)}
+	}
+	ctx, cancel := context.WithTimeout(c.life.ctx, c.srv.cfg.SubscribeTimeout)
+	defer cancel()
+	at, err := c.srv.streamer.OpenStream(ctx, c.params.ident.Tenant, f.Name, start)
+	if err == nil && saving != nil { // the cursor of an earlier subscription to this filter must not replace the new one
+		select {
+		case <-saving:
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+	}
+	var refused *RefusedError
+	switch {
+	case errors.As(err, &refused):
+		return refused
+	case errors.Is(err, ErrNoStream):
+		return &RefusedError{Code: mqtt.TopicFilterInvalid, Msg: "there is no stream " + f.Name}
+	case err != nil:
+		const why = "the stream is unavailable"
+		c.life.close(causeOfError(err, why))
+		return &RefusedError{Code: mqtt.UnspecifiedError, Msg: why}
+	}
+	places := make([]streamPlace, len(at.Positions))
+	for i, p := range at.Positions {
+		places[i].StreamPosition = p
+	}
+	sub.Cursor = encodeCursor(at.ID, places)
+	*opened++
+	return nil
+}
+
+// judgeStream is openStream for a filter of a SUBSCRIBE.
+func (c *Conn) judgeStream(r *request, sub *command.Subscription, opened *int) (code mqtt.ReasonCode, reason string) {
+	refused := c.openStream(sub, r.UserProps, opened)
+	if refused == nil {
+		return mqtt.Success, ""
+	}
+	c.noteRefusal(r, sub.Filter, refused.Msg)
+	if c.params.version == mqtt.V31 { // its SUBACK could only report success
+		c.inbound.end(cause{kind: closeRefused, msg: refused.Msg})
+	}
+	return refused.Code, refused.Msg
+}
+
+// streamStart returns the start for Streams.OpenStream. An offset in the filter overrides the user property, which
+// applies to all filters of a packet.
+func streamStart(inFilter string, props []mqtt.UserProperty, now time.Time) (int64, error) {
+	offset := router.OffsetLatest
+	for _, p := range props {
+		if p.Key == terms.StreamOffset {
+			offset = p.Value
+		}
+	}
+	if err := router.CheckStreamOffset(offset); err != nil {
+		return 0, err
+	}
+	switch offset = cmp.Or(inFilter, offset); offset {
+	case router.OffsetEarliest:
+		return StreamEarliest, nil
+	case router.OffsetLatest:
+		return StreamLatest, nil
+	}
+	micros, err := strconv.ParseInt(offset, 10, 64)
+	if micros > now.Add(maxOffsetAhead).UnixMicro() {
+		return 0, errors.New("the stream offset is in the future: its unit is Unix microseconds")
+	}
+	return micros / 1000, err
+}
+
+// streamDeleted ends the subscription of a reader, and then the connection, because only a DISCONNECT can tell the
+// client. A subscription that stayed would close every later connection too.
+func (c *Conn) streamDeleted(r *streamReader) {
+	if _, err := c.srv.borrow(r.ctx, c.params.ref); err != nil {
+		return // the subscription or the connection has ended
+	}
+	defer c.releaseFilters()
+	if c.unsubscribe([]string{r.sub.Filter}, []int{0}, make([]mqtt.ReasonCode, 1)) {
+		why := "the stream " + r.Name + " was deleted, and the subscription has ended"
+		c.report.logRefusedFilter(r.sub.Filter, why)
+		c.inbound.end(cause{kind: closeAdmin, code: mqtt.TopicFilterInvalid, msg: why})
+	}
+}
+
+// lacksCursor reports whether an earlier version has stored $stream/... as a plain filter.
+func lacksCursor(sub *command.Subscription) bool {
+	if !router.IsStream(sub.Filter) {
+		return false
+	}
+	_, places := decodeCursor(sub.Cursor)
+	return places == nil
+}
