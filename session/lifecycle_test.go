@@ -499,3 +499,17 @@ func TestPendingConnectIsClosed(t *testing.T) {
 		})
 	})
 }
+
+// A worker must reconnect, which some clients do not after a DISCONNECT.
+func TestAckTimeoutClosesWithoutDisconnect(t *testing.T) {
+	runStream(t, func(r *rig, b *streamBackend) {
+		c := r.open(mqtt.V5, "c")
+		ref := r.currentRef("c")
+		b.Server.Kick(ref.SessionKey, ref.Epoch, mqtt.MaximumConnectTime)
+		c.ExpectClosed(r.T)
+		settle()
+		if closed := labelled(r.T, b.metrics, "flotilla_connections_closed_total"); closed["ack_timeout"] != 1 {
+			r.Errorf("closed: %v", closed)
+		}
+	})
+}

@@ -13,21 +13,22 @@ type closeKind byte
 
 // The kinds. The zero value means that the connection is not closing.
 const (
-	closeClient    closeKind = iota + 1 // DISCONNECT
-	closeNetwork                        // the stream ended or failed
-	closeProtocol                       // the client broke the protocol or a limit
-	closeKeepAlive                      // the client was silent for 1.5 times its keep-alive
-	closeTakeover                       // another connection has the session
-	closeAdmin                          // an operator closed it
-	closeDrain                          // the node is drained
-	closeShutdown                       // the node stops
-	closeSlow                           // the client does not take what is sent to it
-	closeBackend                        // an outcome is unknown, or the cluster is unavailable
-	closeRefused                        // a refusal that the version cannot express
-	closeAuth                           // re-authentication failed, or the user is barred
-	closeRejected                       // the handshake was refused
-	closePanic                          // a bug in this package
-	closeSleep                          // an MQTT-SN client goes to sleep
+	closeClient     closeKind = iota + 1 // DISCONNECT
+	closeNetwork                         // the stream ended or failed
+	closeProtocol                        // the client broke the protocol or a limit
+	closeKeepAlive                       // the client was silent for 1.5 times its keep-alive
+	closeTakeover                        // another connection has the session
+	closeAdmin                           // an operator closed it
+	closeDrain                           // the node is drained
+	closeShutdown                        // the node stops
+	closeSlow                            // the client does not take what is sent to it
+	closeBackend                         // an outcome is unknown, or the cluster is unavailable
+	closeRefused                         // a refusal that the version cannot express
+	closeAuth                            // re-authentication failed, or the user is barred
+	closeRejected                        // the handshake was refused
+	closeAckTimeout                      // a declared queue's acknowledgement timeout has passed
+	closePanic                           // a bug in this package
+	closeSleep                           // an MQTT-SN client goes to sleep
 )
 
 // cause is why a connection closes.
@@ -55,13 +56,13 @@ type cause struct {
 // causeOf returns the cause of a kind with its usual code.
 func causeOf(k closeKind, msg string) cause { return cause{kind: k, code: k.code(), msg: msg} }
 
-// String is the label of connections_closed_total and of the log.
+// String is the label of connections_closed_total and of the log. Shards read it as DisconnectInfo.Cause.
 func (k closeKind) String() string {
 	return [...]string{
 		"open", closeClient: "client", closeNetwork: "network", closeProtocol: "protocol", closeKeepAlive: "keep_alive",
 		closeTakeover: "takeover", closeAdmin: "admin", closeDrain: "drain", closeShutdown: "shutdown", closeSlow: "slow",
 		closeBackend: "unavailable", closeRefused: "refused", closeAuth: "auth", closeRejected: "rejected",
-		closePanic: "panic", closeSleep: "sleep",
+		closePanic: "panic", closeSleep: "sleep", closeAckTimeout: "ack_timeout",
 	}[k]
 }
 
@@ -120,6 +121,8 @@ func causeOfCode(code mqtt.ReasonCode, msg string) cause {
 	switch code {
 	case mqtt.SessionTakenOver:
 		c.kind = closeTakeover
+	case mqtt.MaximumConnectTime:
+		c.kind, c.code = closeAckTimeout, closeAckTimeout.code()
 	case mqtt.ServerShuttingDown:
 		c.kind, c.code = closeShutdown, closeShutdown.code()
 	case mqtt.ServerBusy, mqtt.ServerUnavailable, mqtt.ImplementationSpecificError:
@@ -137,6 +140,8 @@ func closedBecause(code mqtt.ReasonCode) string {
 		return "an operator closed the connection or ended the session"
 	case mqtt.QuotaExceeded:
 		return "the session ended because its queue was full"
+	case mqtt.MaximumConnectTime:
+		return "the client did not acknowledge a message within its queue's timeout"
 	case mqtt.ServerUnavailable:
 		return "the node lost its lease, or the cluster is restoring a backup"
 	}

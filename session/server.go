@@ -189,7 +189,8 @@ func (s *Server) EachSession(f func(command.SessionRef)) {
 }
 
 // Kick closes the connection of a session whose epoch is at most epoch, with
-// reason: SessionTakenOver or AdministrativeAction. It reports whether there
+// reason: SessionTakenOver, AdministrativeAction, or MaximumConnectTime for the
+// acknowledgement timeout of a declared queue. It reports whether there
 // was one. A CONNECT under way that gets such an epoch is closed, too.
 func (s *Server) Kick(key command.SessionKey, epoch uint64, reason mqtt.ReasonCode) bool {
 	c := s.reg.superseded(key, epoch, reason)
