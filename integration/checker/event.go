@@ -88,6 +88,11 @@ type Event struct {
 	Exception string `json:"exception,omitempty"`
 	Count     uint32 `json:"count,omitempty"`
 
+	// WrongClock marks a restore before or during which the wall clock of a node was wrong.
+	WrongClock bool `json:"wrongclock,omitempty"`
+	// Stream is set exactly for the kinds of stream_event.go.
+	Stream *StreamFields `json:"stream,omitempty"`
+
 	// Props is a digest of the properties. An MQTT 5 packet without properties has a digest too, so Props is
 	// empty only if the client cannot see or does not record them.
 	Props string `json:"props,omitempty"`

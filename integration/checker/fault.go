@@ -22,7 +22,10 @@ type outage struct {
 }
 
 // rollback is a restore. It may undo whatever happened between the start of the backup and at.
-type rollback struct{ backup, at int64 }
+type rollback struct {
+	backup, at int64
+	wrongClock bool
+}
 
 // timeline holds the faults and restores of a history, each in the order of their start.
 type timeline struct {
@@ -46,7 +49,7 @@ func newTimeline(events []Event, standstill int64) timeline {
 			}
 			open = nil
 		case e.Kind == Restore:
-			t.rollbacks = append(t.rollbacks, rollback{backup, e.T})
+			t.rollbacks = append(t.rollbacks, rollback{backup, e.T, e.WrongClock})
 			fallthrough
 		case e.Kind == Fault, e.Kind == Frozen:
 			if e.End == 0 {

@@ -23,6 +23,8 @@ type index struct {
 	frozen  []*Event
 	reads   []*Event
 	dropped []*Event
+	// streamEvents have an index of their own.
+	streamEvents []*Event
 	// matching caches the subscriptions of a client that match a topic, interest the clients that have any.
 	matching map[matchKey][]*subscription
 	interest map[string][]int32
@@ -149,6 +151,10 @@ func (x *index) client(name string) *client {
 func (x *index) add(e *Event) error {
 	if e.End != 0 && e.End < e.T {
 		return fmt.Errorf("history: %s of %s returned at %d before it was invoked at %d", e.Kind, e.Client, e.End, e.T)
+	}
+	if e.Stream != nil {
+		x.streamEvents = append(x.streamEvents, e)
+		return nil
 	}
 	switch e.Kind {
 	case Publish:

@@ -60,6 +60,7 @@ type Report struct {
 	Forbidden   int            // publishes and subscriptions that were tried after their revocation
 	Frozen      time.Duration  // in which the clients could do nothing: no limit of time counts it
 	Undrained   []string       // sessions with durable subscriptions that never drained: I1 says nothing of them
+	Streams     StreamCounts
 }
 
 // Check reads a history and holds it against the rules. The error is a history that cannot be one.
@@ -81,6 +82,9 @@ func CheckSlow(events []Event, standstill time.Duration) (*Report, error) {
 	w.checkLoss()
 	x.checkShares(r, w.seen)
 	x.checkDropped(r)
+	if err := x.checkStreams(r); err != nil {
+		return nil, err
+	}
 	return r, nil
 }
 
@@ -116,6 +120,9 @@ func (r *Report) String() string {
 	}
 	if r.Wills+r.Reads > 0 {
 		fmt.Fprintf(&b, "; %d wills judged, %d retained reads", r.Wills, r.Reads)
+	}
+	if r.Streams != (StreamCounts{}) {
+		fmt.Fprintf(&b, "; streams and queues %+v", r.Streams)
 	}
 	if len(r.Exemptions) > 0 {
 		fmt.Fprintf(&b, "; exemptions by row of docs/reliability.md %v", r.Exemptions)

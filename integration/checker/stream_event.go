@@ -1,0 +1,71 @@
+package checker
+
+// These kinds describe streams, declared queues and delayed messages. Only the rules I42 to I47 read them.
+// Publisher, Topic and Seq identify a message. The End of a delivery is when the client acknowledged it, or 0.
+const (
+	// StreamCreated has the filter in Topic and the maximum age in Keep.
+	StreamCreated Kind = "stream-created"
+	// QueueCreated has the filter in Topic and the delivery limit in Count. Clean says that the queue is deleted
+	// before the end of the run.
+	QueueCreated Kind = "queue-created"
+	// Produced is a publish of a persistent session, under its real topic. Count is the number of resends.
+	Produced Kind = "produced"
+	// ReaderStarted lasts from a client's first SUBSCRIBE to a stream until a SUBACK. Topic is its filter.
+	ReaderStarted Kind = "reader-started"
+	// Replayed is a delivery from a stream. Count is the gap that it announces.
+	Replayed Kind = "replayed"
+	// ReaderLeft means that the broker has closed a reader's connection after a DISCONNECT.
+	ReaderLeft Kind = "reader-left"
+	// ReaderDrained means that a reader has had the time to reach the end of its stream.
+	ReaderDrained Kind = "reader-drained"
+	// Assigned is a delivery from a queue. Err is set if the worker crashed or hung on this job.
+	Assigned Kind = "assigned"
+	// Queued is a message that is in a queue at the end of the run, or before the queue is deleted.
+	Queued Kind = "queued"
+	// DeadLetter is a message that is a dead letter at the end of the run. Count is its number of failures.
+	DeadLetter Kind = "dead-letter"
+	// Released is the delivery of a delayed message to a persistent session that subscribes to all of them.
+	Released Kind = "released"
+	// Cancelled is a request to cancel a delayed message. Without an End, its outcome is unknown.
+	Cancelled Kind = "cancelled"
+	// Backfilled is a backfill that has completed, or failed with Err.
+	Backfilled Kind = "backfilled"
+)
+
+// Earliest and Latest are the values of StreamFields.From that are not times.
+const Earliest, Latest = 0, -1
+
+// StreamFields are the additional fields of the kinds above.
+type StreamFields struct {
+	Name  string `json:"name,omitempty"` // of the stream
+	Queue string `json:"queue,omitempty"`
+	// Dedup says that a stream or a queue has a deduplication window that covers the whole run.
+	Dedup bool `json:"dedup,omitempty"`
+
+	// ID is the flotilla-id of a message, and Delay its delay in seconds.
+	ID    string `json:"id,omitempty"`
+	Delay uint32 `json:"delay,omitempty"`
+
+	Partition int    `json:"part,omitempty"`
+	Position  uint64 `json:"pos,omitempty"`
+	// Time is the publish time by the broker's clock. From is where a reader or a backfill starts, and a backfill
+	// ends before To. All are Unix microseconds.
+	Time int64 `json:"time,omitempty"`
+	From int64 `json:"from,omitempty"`
+	To   int64 `json:"to,omitempty"`
+}
+
+// StreamCounts says how many cases the rules I42 to I47 have checked.
+type StreamCounts struct {
+	Stored       int // messages that had to be in a stream, and were
+	Deduplicated int // those of them whose ID was published more than once
+	Resumed      int // times that a reader continued in a partition on another node
+	Seeks        int // times that a reader started in the middle of a partition
+	Gaps         int // announced gaps
+	Done         int // finished jobs
+	Reassigned   int // those of them on which a worker had failed
+	Dead         int // dead letters
+	Delayed      int // delayed messages that arrived
+	Cancelled    int // delayed messages that were cancelled
+	Backfilled   int // messages that only a backfill can have queued
+}
