@@ -38,8 +38,8 @@ func TestASlowMemberOfAQueueHoldsOnlyItsWindow(t *testing.T) {
 		fast.MustSend(t, &mqtt.Puback{PacketID: sessiontest.Expect[*mqtt.Publish](t, fast).PacketID})
 	}
 
-	_, err := node.BeginPublish(t.Context(), &view.Message{Topic: "$delayed/5/jobs", QoS: 1})()
+	_, err := node.BeginPublish(t.Context(), &view.Message{Topic: "$exclusive/jobs", QoS: 1})()
 	if err == nil || !strings.Contains(err.Error(), "not supported") {
-		t.Errorf("a delayed publish by the HTTP API: %v", err)
+		t.Errorf("a publish to $exclusive/ by the HTTP API: %v", err)
 	}
 }

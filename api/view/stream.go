@@ -8,7 +8,7 @@ type NewStream struct {
 	Filter       string `json:"filter" minLength:"1" maxLength:"65535" doc:"Topic filter of the messages to store. It cannot be changed."`
 	MaxAgeS      uint32 `json:"max_age_s" maximum:"4294967295" doc:"Seconds that a message is kept. 0 means no limit."`
 	MaxBytes     uint64 `json:"max_bytes,omitempty" doc:"Size above which the oldest messages are removed, divided evenly among the partitions. 0 means no limit."`
-	Partitions   int    `json:"partitions,omitempty" minimum:"0" maximum:"64" doc:"Number of partitions, or 0 for the default. It cannot be changed."`
+	Partitions   int    `json:"partitions,omitempty" minimum:"0" maximum:"64" doc:"Number of partitions, 1 by default. It cannot be changed."`
 	DedupWindowS uint32 `json:"dedup_window_s,omitempty" maximum:"4294967295" doc:"Seconds in which a repeated flotilla-id on a topic is stored only once. 0 turns this off."`
 }
 
@@ -54,7 +54,7 @@ type StoredMessage struct {
 	MessageID     string     `json:"message_id,omitempty" doc:"The flotilla-id that subscribers receive."`
 	PublishedAt   *time.Time `json:"published_at" nullable:"true"`
 	PayloadBytes  int        `json:"payload_bytes"`
-	PayloadBase64 string     `json:"payload_base64"`
+	PayloadBase64 string     `json:"payload_base64" doc:"Empty if the payload is too large for a response."`
 	Properties    Properties `json:"properties,omitzero"`
 }
 

@@ -27,10 +27,11 @@ func (k *Keeper) Judge(ctx context.Context, q view.AccessQuestion, stale bool) (
 	action, subject, shared, err := acl.Subscribe, q.Topic, false, router.CheckTopic([]byte(q.Topic), 0, 0)
 	switch q.Action {
 	case view.ActionPublish:
-		action = acl.Publish
+		target, _ := router.PublishTarget([]byte(q.Topic)) // explain topic reports an unsupported one
+		action, subject = acl.Publish, string(target)
 	case view.ActionSubscribe:
 		err = router.CheckFilter(q.Topic, 0, 0)
-		_, subject, shared, _ = router.SplitShare(router.CanonicalFilter(q.Topic))
+		subject, shared = router.ACLSubject(router.CanonicalFilter(q.Topic))
 	}
 	if err != nil {
 		return view.AccessVerdict{}, invalid(err)

@@ -8,10 +8,12 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/limit"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/setting"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
@@ -135,6 +137,10 @@ func (ad *Admin) ExplainTopic(ctx context.Context, topic string) (view.TopicExpl
 			}
 		}
 		for _, g := range groups {
+			if name, ok := strings.CutPrefix(g.Name, router.StreamPrefix); ok {
+				because(e.Shard, streamRole(name))
+				continue
+			}
 			f.Shares = append(f.Shares, g.Name)
 			because(e.Shard, "share")
 			out.Shares = append(out.Shares, explainedShare(e.Shard, e.Change.Filter, &g))
@@ -157,6 +163,13 @@ func (ad *Admin) ExplainTopic(ctx context.Context, topic string) (view.TopicExpl
 	}
 	out.Refused = append(out.Refused, ad.refusals(ctx, topic, out.Shards)...)
 	return out, nil
+}
+
+func streamRole(name string) string {
+	if name == router.DelayedStream {
+		return "delayed"
+	}
+	return "stream " + name
 }
 
 func explainedShare(shard uint32, filter string, g *router.ShareGroup) view.ExplainedShare {
@@ -199,10 +212,14 @@ func (ad *Admin) refusals(ctx context.Context, topic string, shards []view.Expla
 	if err := router.CheckTopic([]byte(topic), lim.MaxTopicBytes, lim.MaxTopicLevels); err != nil {
 		out = append(out, "the topic is not valid: "+err.Error())
 	}
-	if err := router.UnsupportedTopic([]byte(topic)); err != nil {
+	target, err := router.PublishTarget([]byte(topic))
+	if err == nil && router.IsDelayed([]byte(topic)) {
+		err = refuseAs(view.CodeConflict, ad.gateway.NeedStreams("delayed publishes"))
+	}
+	if err != nil {
 		out = append(out, err.Error())
 	}
-	if session.BrokerTopic([]byte(topic)) {
+	if session.BrokerTopic(target) {
 		out = append(out, "topics under $SYS are reserved for the broker")
 	}
 	switch {
@@ -231,8 +248,8 @@ func (ad *Admin) refusals(ctx context.Context, topic string, shards []view.Expla
 		}
 		if r := ad.groups.Replica(s.Shard); r != nil {
 			if key, full := r.State.Refuses(view.TenantOf(ctx), []byte(topic), ""); full {
-				out = append(out, fmt.Sprintf("the session queue of %q in shard %d is full: QoS 1 and 2 "+
-					"publishes are refused with 0x97", key.ClientID, s.Shard))
+				out = append(out, fmt.Sprintf("%s in shard %d is full: QoS 1 and 2 "+
+					"publishes are refused with 0x97", limit.QueueName(key), s.Shard))
 			}
 		}
 	}

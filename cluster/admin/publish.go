@@ -29,8 +29,11 @@ func (ad *Admin) BeginPublish(ctx context.Context, m *view.Message) func() (view
 		limits.MaxPacketSize = uint32(min(uint64(limits.MaxPacketSize), t.Limits[command.ClientPacketSize]))
 	}
 	msg, err := ad.newTracedMessage(ctx, &limits, m)
-	if unsupported := router.UnsupportedTopic([]byte(m.Topic)); unsupported != nil {
+	if _, unsupported := router.PublishTarget([]byte(m.Topic)); unsupported != nil {
 		ad.server.LogRefusedPublish(view.TenantOf(ctx), "", m.Topic, unsupported)
+	}
+	if err == nil && router.IsDelayed(msg.Topic) {
+		err = refuseAs(view.CodeConflict, ad.gateway.PrepareDelayed(ctx, view.TenantOf(ctx)))
 	}
 	if err == nil {
 		err = ad.limits.Quotas.Pace(ctx, view.TenantOf(ctx), len(msg.Topic)+len(msg.Props)+len(msg.Payload))
@@ -110,7 +113,8 @@ func newMessage(l *session.Limits, m *view.Message) (*command.Message, error) {
 	if err := router.CheckTopic([]byte(m.Topic), l.MaxTopicBytes, l.MaxTopicLevels); err != nil {
 		return bad("topic %q: %v", m.Topic, err)
 	}
-	if err := router.UnsupportedTopic([]byte(m.Topic)); err != nil {
+	target, err := router.PublishTarget([]byte(m.Topic))
+	if err != nil {
 		return bad("topic %q: %v", m.Topic, err)
 	}
 	payload := []byte(m.Payload)
@@ -127,7 +131,7 @@ func newMessage(l *session.Limits, m *view.Message) (*command.Message, error) {
 	packet := mqtt.Publish{Topic: []byte(m.Topic), Payload: payload, QoS: m.QoS, Props: props, HasExpiry: m.Properties.ExpiryS != nil}
 	size := mqtt.PublishSize(mqtt.V5, &packet)
 	switch {
-	case session.BrokerTopic([]byte(m.Topic)):
+	case session.BrokerTopic(target):
 		return bad("topic %q is reserved for the broker", m.Topic)
 	case m.QoS > l.MaxQoS:
 		return bad("qos is %d: the setting mqtt.max_qos allows at most %d", m.QoS, l.MaxQoS)

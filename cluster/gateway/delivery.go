@@ -16,6 +16,9 @@ func (gw *Gateway) Applied(shard uint32, e *state.Effects) {
 	if l != nil {
 		gw.recordLost(e)
 	}
+	for _, ref := range e.Streams {
+		gw.streams.Wake(ref)
+	}
 	for i := range e.Wakes {
 		w := &e.Wakes[i]
 		if w.Node == gw.NodeID {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/ask"
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/stream"
 	"github.com/flotilla-mqtt/flotilla/cluster/lease"
 	"github.com/flotilla-mqtt/flotilla/cluster/limit"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
@@ -88,6 +89,11 @@ type Gateway struct {
 	ownerChecks *rounds[uint32, struct{}] // by shard
 	lapseChecks *rounds[string, lapse]    // by node
 
+	streams      *stream.Reader
+	cursors      pendingCursors
+	delayedOpens *rounds[string, struct{}] // by tenant
+	delayedReady sync.Map                  // the tenants for which such a round has succeeded
+
 	mu sync.Mutex
 	// forwards are the streams to other nodes, by their id. The map is copied on write, under mu.
 	forwards atomic.Pointer[map[string]*forwardTarget]
@@ -103,6 +109,7 @@ func New(p Parts, cfg session.Config, reg prometheus.Registerer) *Gateway {
 	}
 	gw.demand.wake = make(chan struct{}, 1)
 	gw.ownerChecks, gw.lapseChecks = newRounds(gw.Go, gw.checkOwners), newRounds(gw.Go, gw.checkLapse)
+	gw.streams, gw.delayedOpens = stream.New(gw.groups, gw.payloads), newRounds(gw.Go, gw.openDelayed)
 	gw.met = newMetrics(gw.Cfg.Registerer)
 	gw.forwards.Store(&map[string]*forwardTarget{})
 	gw.order, gw.keyed = newTopicOrder(gw), newKeyedRoutes(gw)
@@ -126,6 +133,7 @@ func (gw *Gateway) Server() *session.Server { return gw.server }
 func (gw *Gateway) Register(q *wire.Questions) {
 	gw.registerTakeover(q)
 	gw.keyed.register(q)
+	gw.streams.Register(q)
 	q.Handle(wire.AskOver, gw.answerOver)
 }
 

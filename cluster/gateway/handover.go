@@ -109,7 +109,7 @@ func (gw *Gateway) answerHandOver(ctx context.Context, d *wire.Dec) ([]byte, err
 	if routing == nil {
 		return nil, session.ErrUnavailable // this process has just started
 	}
-	var cmds [][]byte
+	cmds := gw.cursors.encode(ref)
 	for _, ack := range routing.SessionLane(ref.SessionKey).PendingAcks(ref) {
 		cmds = append(cmds, command.AppendAck(nil, &ack))
 	}

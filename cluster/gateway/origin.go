@@ -28,7 +28,8 @@ func (gw *Gateway) RouteOrigin(ctx context.Context, o *state.Originated, key com
 	if o.Message.Body.Size != 0 {
 		o.Message.Content = gw.payloads.Content(o.Shard, &o.Message)
 	}
-	out := outgoing{tenant: o.Tenant, msg: &o.Message, origin: key, inc: inc, admitted: !o.Will && o.Message.QoS == 2}
+	out := outgoing{tenant: o.Tenant, msg: &o.Message, origin: key, inc: inc}
+	out.admitted = !o.Will && o.Message.QoS == 2 && o.Flags&command.Delayed == 0
 	out.routing, out.match, out.partial = gw.lookup(o.Tenant, o.Message.Topic)
 	if o.Message.Body.Size != 0 && (out.partial || slices.ContainsFunc(out.match.Nodes, gw.deliversHere)) {
 		// The shard drops the payload once the message is routed, which may be before a connection has sent it.
@@ -38,6 +39,7 @@ func (gw *Gateway) RouteOrigin(ctx context.Context, o *state.Originated, key com
 		}
 	}
 	out.queued, out.unstored = gw.queuesQoS0(o.Tenant, &o.Message, out.match), o.Flags&command.ToRetained == 0
+	gw.prepareForStreams(&out)
 	retained := o.Message.Retain && !out.unstored
 	gw.setOriginID(&out)
 	gw.setOriginUsername(&out, o)
@@ -67,7 +69,11 @@ func (gw *Gateway) deliversHere(r router.NodeRoute) bool { return r.Transient &&
 func (gw *Gateway) mayFire(o *state.Originated) bool {
 	id := session.Identity{Principal: session.Principal{Tenant: o.Tenant, Username: o.Username}, ClientID: o.Key.ClientID}
 	id.Grant, id.Absent = session.GrantOfWill(o.Grant), true
-	return gw.server.MayPublish(&id, o.Message.Topic, o.Message.QoS, o.Message.Retain)
+	topic := o.Message.Topic
+	if _, target, err := router.SplitDelayed(topic); err == nil { // an older version has accepted this will
+		topic = target
+	}
+	return gw.server.MayPublish(&id, topic, o.Message.QoS, o.Message.Retain)
 }
 
 // deliveredHere reports whether an originated message has already been delivered on this node.

@@ -37,6 +37,8 @@ type outgoing struct {
 	uploads map[target]uploadResult
 	// unstored means that the message must not be retained, even if its Retain flag is set.
 	unstored bool
+	// unstreamed means that a limit keeps a QoS 0 message out of the streams that it matches.
+	unstreamed bool
 	// admitted means that the message passed the limits before its session's shard committed it.
 	admitted bool
 	// stored holds the slots of the shard that has already retained the message and queued it for its own
@@ -71,7 +73,7 @@ func (o *outgoing) storedIn(shard uint32) bool {
 func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Message, done func(session.Outcome)) {
 	awaited := done != nil
 	done = gw.reportOutcome(tenant, m, done)
-	v := gw.limits.Judge(ctx, tenant, m) // Judge may wait, so the lease is checked after it
+	m, v := gw.checkLimits(ctx, tenant, m) // this may wait, so the lease is checked after it
 	if v.Refused(done) {
 		return
 	}
@@ -103,11 +105,14 @@ func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Messag
 	buf := gw.encode(m)
 	out.msg, out.raw, out.queued = m, *buf, gw.queuesQoS0(tenant, m, match)
 	gw.recordUnstored(&out, v.Reason())
+	refused := gw.admitToStreams(&out)
 	limit := gw.groups.OutcomeLimit() + payload.TravelTime(m)
 	if !awaited {
 		limit = 0
 	}
 	switch {
+	case refused != nil:
+		done(*refused)
 	case m.QoS > 0 && gw.refuses(tenant, m, match):
 		done(session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropInboxFull})
 	case m.Retain && !out.unstored:
@@ -134,8 +139,8 @@ func (gw *Gateway) FanOut(tenant string, m *command.Message) uint64 {
 	return gw.routes.Table.FanOut(tenant, m.Topic)
 }
 
-// needsID reports whether a publish gets a message ID. It does if any shared subscription matches, because a
-// member that requests IDs may join while the message is queued.
+// needsID reports whether a publish gets a message ID. It does if any stream or shared subscription matches,
+// because a member that requests IDs may join while the message is queued.
 func (gw *Gateway) needsID(match *router.Match) bool {
 	return len(match.Shares) > 0 && gw.groups.View().FeatureLevel >= local.FeatureShareTerms
 }
@@ -230,9 +235,20 @@ type pendingPublish struct {
 	left      atomic.Int32
 	refused   atomic.Uint32 // reason code of a refusal, 0 = none
 	failed    atomic.Pointer[error]
-	targets   uint32 // see session.Outcome
+	unmatched atomic.Bool // it is a delayed message that no shard has stored yet
+	targets   uint32      // see session.Outcome
 	noTargets session.NoTargets
 	done      func(session.Outcome)
+}
+
+// newPending returns a pendingPublish with one part, which the caller completes after it has started the others.
+func newPending(o *outgoing, done func(session.Outcome)) *pendingPublish {
+	p := &pendingPublish{done: done}
+	p.left.Store(1)
+	if o.inc == 0 && router.IsDelayed(o.msg.Topic) {
+		p.unmatched.Store(true)
+	}
+	return p
 }
 
 // partDone records the result from one target. The last result calls done.
@@ -241,6 +257,8 @@ func (p *pendingPublish) partDone(res command.Result, err error) {
 		err = storeError(res.Code)
 	}
 	switch {
+	case err == nil && res.Code == command.OK:
+		p.unmatched.Store(false)
 	case err != nil:
 		p.failed.CompareAndSwap(nil, &err)
 	case res.Code == command.Full:
@@ -252,6 +270,8 @@ func (p *pendingPublish) partDone(res command.Result, err error) {
 	out := session.Outcome{Routed: true, Targets: p.targets, NoTargets: p.noTargets}
 	if failed := p.failed.Load(); failed != nil {
 		out.Err = *failed
+	} else if p.unmatched.Load() {
+		out.Err = errDelayedUnrouted
 	} else {
 		out.Code = mqtt.ReasonCode(p.refused.Load())
 	}

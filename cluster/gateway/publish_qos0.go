@@ -26,20 +26,29 @@ func (gw *Gateway) publishQoS0(ctx context.Context, o *outgoing, done func(sessi
 	gw.queueQoS0(ctx, o, done)
 }
 
-// queueQoS0 also proposes a message to the session queues, if outgoing.queued is set.
+// queueQoS0 also proposes a message to its streams, and to the session queues if outgoing.queued is set.
 func (gw *Gateway) queueQoS0(ctx context.Context, o *outgoing, done func(session.Outcome)) {
-	targets := o.qos0Targets()
-	if !o.queued || len(o.match.Durable) == 0 {
+	targets, streams := o.qos0Targets(), gw.offerToStreams(ctx, o)
+	var durable []uint32
+	if o.queued {
+		durable = o.match.Durable
+	}
+	if len(durable)+len(streams) == 0 {
 		out := session.Outcome{Routed: true, Targets: targets}
 		if o.match.Empty() {
 			out.NoTargets = gw.whyNoTargets(o)
+		} else if targets == 0 && o.matchesStream() {
+			out.NoTargets = session.OnlyStreams
 		} else if targets == 0 {
 			out.NoTargets = session.SubscribersOffline
 		}
 		done(out)
 		return
 	}
-	p := &pendingPublish{done: done, targets: targets}
+	p := newPending(o, done)
+	if p.targets = targets; targets == 0 {
+		p.noTargets = session.OnlyStreams
+	}
 	if o.atMostOnce() {
 		p.done = func(out session.Outcome) {
 			if out.Err != nil {
@@ -48,10 +57,14 @@ func (gw *Gateway) queueQoS0(ctx context.Context, o *outgoing, done func(session
 			done(out)
 		}
 	}
-	p.left.Store(1) // held by this function until all parts are started
-	for _, shard := range o.match.Durable {
+	for len(durable)+len(streams) > 0 { // one command for each shard, which applies an origin key only once
+		var shard uint32
+		var flags command.PublishFlags
+		if shard, flags, durable, streams = nextShard(durable, streams); flags&command.ToInboxes != 0 {
+			flags |= command.ToInboxesQoS0
+		}
 		if !o.storedIn(shard) {
-			gw.routeToShard(ctx, shard, o, command.ToInboxes|command.ToInboxesQoS0, p)
+			gw.routeToShard(ctx, shard, o, flags, p)
 		}
 	}
 	p.partDone(command.Result{}, nil)
@@ -173,6 +186,9 @@ func (gw *Gateway) publishToShares(ctx context.Context, o *outgoing) {
 	}
 	for i := range o.match.Groups {
 		g := &o.match.Groups[i]
+		if router.IsStream(g.Name) {
+			continue
+		}
 		at := pickNode(g.Nodes, gw.shareTurn(o, g))
 		if at == nil {
 			continue // no member is connected, and QoS 0 is not queued

@@ -19,7 +19,7 @@ var _ session.ReceiveConfirmer = (*Gateway)(nil)
 // shard has routed it.
 func (gw *Gateway) Receive(ctx context.Context, ref command.SessionRef, pid uint16, m *command.Message, done func(session.Outcome)) {
 	done = gw.reportOutcome(ref.Tenant, m, done)
-	if v := gw.limits.Judge(ctx, ref.Tenant, m); v.Refused(done) {
+	if _, v := gw.checkLimits(ctx, ref.Tenant, m); v.Refused(done) {
 		return
 	}
 	divided, err := gw.payloads.Divide(m)
@@ -38,6 +38,10 @@ func (gw *Gateway) Receive(ctx context.Context, ref command.SessionRef, pid uint
 	}
 	if gw.limits.Quotas.InboxesFull(ref.Tenant) || gw.refuses(ref.Tenant, m, out.match) {
 		done(session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropInboxFull})
+		return
+	}
+	if refused := gw.admitToStreams(&out); refused != nil {
+		done(*refused)
 		return
 	}
 	if m.Body.Size != 0 && !gw.Serves() {

@@ -88,6 +88,8 @@ func outcomeRecord(tenant string, flags journal.Flags, o session.Outcome) journa
 	case o.Err != nil:
 		rec.Reason, rec.Detail = recording.Unconfirmed, o.Err.Error()
 	case o.Reason != "":
+	case o.Code == mqtt.Success && o.NoTargets == session.OnlyStreams:
+		rec.Detail = recording.Streamed
 	case o.Code == mqtt.NoMatchingSubscribers, o.Code == mqtt.Success && o.Routed && o.Targets == 0:
 		switch rec.Reason = recording.NoSubscriber; o.NoTargets {
 		case session.NoSubscription:

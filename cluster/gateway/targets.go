@@ -36,8 +36,7 @@ func (gw *Gateway) routeMatched(ctx context.Context, o *outgoing, done func(sess
 		return
 	}
 	gw.uploadAll(ctx, o)
-	p := &pendingPublish{done: done}
-	p.left.Store(1) // held by this function until all parts are started
+	p := newPending(o, done)
 	if o.full {
 		p.refused.Store(uint32(mqtt.QuotaExceeded))
 	}
@@ -59,9 +58,11 @@ func (gw *Gateway) routeMatched(ctx context.Context, o *outgoing, done func(sess
 			gw.routeToNode(ctx, r, o, p)
 		}
 	}
-	if p.targets = uint32(subscribers); subscribers == 0 {
+	if p.targets = uint32(subscribers) - o.streamOnlyShards(); subscribers == 0 {
 		p.noTargets = gw.whyNoTargets(o)
 		p.refused.CompareAndSwap(0, uint32(mqtt.NoMatchingSubscribers))
+	} else if p.targets == 0 {
+		p.noTargets = session.OnlyStreams
 	}
 	p.partDone(command.Result{}, nil)
 }
@@ -157,6 +158,9 @@ func (gw *Gateway) storeNow(o *outgoing, done lane.DoneFn) error {
 	flags := command.ToRetained | command.ToInboxes | command.ToShares
 	if o.queued {
 		flags |= command.ToInboxesQoS0
+	}
+	if o.unstreamed {
+		flags &^= command.ToShares
 	}
 	if o.admitted {
 		flags |= command.Admitted

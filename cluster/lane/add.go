@@ -105,6 +105,14 @@ func (l *Lane) TryAdd(encode func(dst []byte) []byte) bool {
 // Offer is like TryAdd, but first waits briefly for capacity. It does not wait if an earlier call timed out
 // and no capacity has been freed since.
 func (l *Lane) Offer(ctx context.Context, encode func(dst []byte) []byte) bool {
+	return l.OfferWith(ctx, encode, nil, true)
+}
+
+// OfferWith is Offer with a callback, or TryAdd with one if mayWait is false.
+func (l *Lane) OfferWith(ctx context.Context, encode func(dst []byte) []byte, done DoneFn, mayWait bool) bool {
+	if !mayWait {
+		return l.addNow(encode, done, maxBytes)
+	}
 	l.Mu.Lock()
 	if l.bytes >= maxBytes && l.inc != 0 {
 		if l.stuck || l.awaitSpaceLocked(ctx, offerTimeout) != nil {
@@ -117,7 +125,7 @@ func (l *Lane) Offer(ctx context.Context, encode func(dst []byte) []byte) bool {
 		l.Mu.Unlock()
 		return false
 	}
-	l.appendUnlock(encode, nil)
+	l.appendUnlock(encode, done)
 	return true
 }
 

@@ -20,16 +20,29 @@ func (l *Guard) Refuses(shard uint32, tenant string, m *command.Message) bool {
 	if r := l.groups.ServingReplica(shard); r != nil {
 		key, full := r.State.Refuses(tenant, m.Topic, m.Publisher)
 		if full {
-			l.refused.note(fmt.Sprintf("the session queue of %q", key.ClientID)+ofTenant(tenant), m.Publisher, time.Now())
+			l.refused.note(QueueName(key)+ofTenant(tenant), m.Publisher, time.Now())
 		}
 		return full
 	}
 	filter, full := l.full.refuses(shard, tenant, m.Topic, m.Publisher)
 	if full {
 		inbox := fmt.Sprintf("a session queue in shard %d that receives %q", shard, filter)
+		if filter == router.DelayedFilter {
+			inbox = delayedQueue
+		}
 		l.refused.note(inbox+ofTenant(tenant), m.Publisher, time.Now())
 	}
 	return full
+}
+
+const delayedQueue = "the queue of delayed messages"
+
+// QueueName describes the queue that state.Shard.Refuses has returned.
+func QueueName(key command.SessionKey) string {
+	if key.ClientID == router.StreamKey(router.DelayedStream) {
+		return delayedQueue
+	}
+	return fmt.Sprintf("the session queue of %q", key.ClientID)
 }
 
 // fullFilters holds the filters of full inboxes, as the leaders of shards have reported them.

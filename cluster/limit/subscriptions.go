@@ -46,6 +46,15 @@ func (l *Guard) AdmitShares(tenant string, subs []command.Subscription) error {
 	return nil
 }
 
+// AdmitStream is AdmitShares and AdmitPatterns for a new stream.
+func (l *Guard) AdmitStream(tenant, filter string, partitions int) error {
+	if len(l.routes.Table.Shares(tenant, filter))+partitions > sharesOfFilter {
+		return session.ErrRefused(mqtt.QuotaExceeded, fmt.Sprintf(
+			"the streams and shared subscriptions of one filter can have at most %d partitions", sharesOfFilter))
+	}
+	return l.AdmitPatterns(tenant, []command.Subscription{{Filter: filter}})
+}
+
 func nameBytes(names map[string]bool) (sum int) {
 	for name := range names {
 		sum += len(name)

@@ -29,6 +29,11 @@ func (pc *Carrier) RetainedContent(tenant string, m *command.Message) command.Co
 	return pc.contentAt(router.SlotBytes(tenant, m.Topic), m)
 }
 
+// PartitionContent is like RetainedContent for a message in the partition with the given key.
+func (pc *Carrier) PartitionContent(tenant, key string, m *command.Message) command.Content {
+	return pc.contentAt(router.KeySlot(tenant, key), m)
+}
+
 func (pc *Carrier) content(shard uint32, m *command.Message) *shardContent {
 	return &shardContent{pc: pc, shard: shard, id: m.Body.ID, pace: courtesy{heard: &pc.groups.SmallEntries}}
 }

@@ -1,0 +1,85 @@
+package gateway
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/limit"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
+	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+var _ session.Delayer = (*Gateway)(nil)
+
+// errDelayedUnrouted fails a delayed publish that no partition has taken.
+var errDelayedUnrouted = fmt.Errorf("%w: the queue of delayed messages is not ready", local.ErrNoLeader)
+
+// PrepareDelayed implements session.Delayer. The routes on this node are not enough, because another node may
+// route a will or a QoS 2 message. So each process waits once until all gateways have them.
+func (gw *Gateway) PrepareDelayed(ctx context.Context, tenant string) error {
+	if _, ready := gw.delayedReady.Load(tenant); ready &&
+		gw.routes.Table.Partitions(tenant, router.DelayedFilter, router.StreamKey(router.DelayedStream)) > 0 {
+		return nil
+	}
+	if err := gw.NeedStreams("delayed publishes"); err != nil {
+		return err
+	}
+	gw.delayedReady.Delete(tenant)
+	if _, err := gw.delayedOpens.join(ctx, tenant); err != nil {
+		return fmt.Errorf("%w: create the queue of delayed messages: %w", session.ErrUnavailable, err)
+	}
+	return nil
+}
+
+// openDelayed is the request of Gateway.delayedOpens.
+func (gw *Gateway) openDelayed(tenant string, _ []command.SessionRef) (struct{}, error) {
+	ctx, cancel := context.WithTimeout(gw.Ctx, gw.groups.OutcomeLimit())
+	defer cancel()
+	config := command.StreamConfig{Filter: router.DelayedFilter, Partitions: router.DelayedPartitions}
+	_, err := gw.CreateStream(ctx, tenant, router.DelayedStream, config)
+	if err == nil {
+		err = gw.awaitRouting(ctx) // the shards do not wait for a gateway without a routing lease
+	}
+	if err == nil {
+		gw.delayedReady.Store(tenant, nil)
+	}
+	return struct{}{}, err
+}
+
+// checkLimits is limit.Guard.Judge, but checks a delayed message against the retained message of its real topic.
+// It returns the message to publish.
+func (gw *Gateway) checkLimits(ctx context.Context, tenant string, m *command.Message) (*command.Message, limit.Verdict) {
+	if !m.Retain || !router.IsDelayed(m.Topic) {
+		return m, gw.limits.Judge(ctx, tenant, m)
+	}
+	due := *m
+	_, topic, err := router.SplitDelayed(m.Topic)
+	due.Topic, due.Retain = topic, err == nil && m.PayloadSize() > 0 // a deletion frees no space yet
+	v := gw.limits.Judge(ctx, tenant, &due)
+	if v.Unstored {
+		due.Topic, due.Retain = m.Topic, false
+		return &due, v
+	}
+	return m, v
+}
+
+// admitDelayed is admitToStreams for a delayed message.
+func (gw *Gateway) admitDelayed(o *outgoing) *session.Outcome {
+	o.unstored = true // until it is due
+	switch _, _, err := router.SplitDelayed(o.msg.Topic); {
+	case err != nil:
+		return &session.Outcome{Code: mqtt.TopicNameInvalid}
+	case !o.matchesStream():
+		gw.delayedReady.Delete(o.tenant)
+		return &session.Outcome{Err: errDelayedUnrouted, Reason: "no_leader"}
+	case o.msg.QoS > 0: // the ordinary checks apply
+	case gw.limits.DiskLow():
+		return &session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropDiskLow}
+	case gw.refuses(o.tenant, o.msg, o.match):
+		return &session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropInboxFull}
+	}
+	return nil
+}

@@ -1,0 +1,71 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/stream"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+var _ session.Streams = (*Gateway)(nil)
+
+// Streams returns this node's reader of streams.
+func (gw *Gateway) Streams() *stream.Reader { return gw.streams }
+
+// OpenStream implements session.Streams.
+func (gw *Gateway) OpenStream(ctx context.Context, tenant, name string, start int64) (session.StreamCursor, error) {
+	if err := gw.NeedStreams("streams"); err != nil {
+		return session.StreamCursor{}, err
+	}
+	home, err := gw.streams.Home(ctx, tenant, name)
+	if err != nil {
+		return session.StreamCursor{}, streamError(err)
+	}
+	positions, err := stream.Gather(int(home.Config.Partitions), func(i int) (session.StreamPosition, error) {
+		ref := stream.Ref(tenant, name, &home.Config, i)
+		if start >= 0 {
+			at, err := gw.streams.Seek(ctx, ref, start)
+			return session.StreamPosition(at), err
+		}
+		v, err := gw.streams.Partition(ctx, ref)
+		if start == session.StreamEarliest {
+			return session.StreamPosition(v.First), err
+		}
+		return session.StreamPosition(v.End), err
+	})
+	return session.StreamCursor{ID: home.ID, Positions: positions}, streamError(err)
+}
+
+// ReadStream implements session.Streams.
+func (gw *Gateway) ReadStream(ctx context.Context, q session.StreamQuery, wake func()) (session.StreamPage, error) {
+	ref := stream.Ref(q.Tenant, q.Name, &command.StreamConfig{ID: q.ID, Partitions: uint16(q.Partitions)}, q.Partition)
+	p, err := gw.streams.Poll(ctx, ref, state.StreamPosition(q.From), q.MaxMsgs, q.MaxBytes, wake)
+	if err != nil {
+		return session.StreamPage{}, streamError(err)
+	}
+	page := session.StreamPage{Messages: make([]session.Delivery, len(p.Messages)), Gap: p.Gap, Next: session.StreamPosition(p.Next), More: p.More}
+	for i := range p.Messages {
+		d := &p.Messages[i]
+		// Retention does not wait for readers, so it could remove a large payload in the middle of its packet.
+		if err := gw.payloads.Keep(&d.Msg); err != nil {
+			return session.StreamPage{}, streamError(err)
+		}
+		page.Messages[i] = session.Delivery{Seq: d.Seq, Msg: d.Msg, QoS: d.QoS}
+	}
+	return page, nil
+}
+
+// streamError translates an error for package session.
+func streamError(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, state.ErrNoStream):
+		return session.ErrNoStream
+	}
+	return fmt.Errorf("%w: %w", session.ErrUnavailable, err)
+}
