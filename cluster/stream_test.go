@@ -14,6 +14,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
+	"github.com/flotilla-mqtt/flotilla/internal/journal/recording"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -82,7 +83,7 @@ func TestStreamStoresEveryKindOfPublishOnce(t *testing.T) {
 		c.Abort()
 		want = append(want, topic+"/will 4")
 	}
-	eventuallyEqual(t, "the stream's size", len(want), func() int { return int(succeeds(store.StreamOf(ctx, "s", false))(t).Messages) })
+	eventuallyEqual(t, "the stream's size", len(want), func() int { return int(succeeds(store.StreamOf(ctx, "s"))(t).Messages) })
 	var got []string
 	ids := map[string]bool{}
 	for _, m := range readStream(t, gateway, view.TimeRange{From: began}, "") {
@@ -161,7 +162,7 @@ func followPartition(ctx context.Context, n *cluster.Node, q session.StreamQuery
 }
 
 func TestStreamAdministration(t *testing.T) {
-	n, _ := clustertest.StartCounted(t, clustertest.Config(t, t.TempDir()))
+	n, reg := clustertest.StartCounted(t, clustertest.Config(t, t.TempDir()))
 	ctx, s := t.Context(), view.NewStream{Name: "s", Filter: "t/#", Partitions: 3, MaxAgeS: 60}
 	succeeds(n.CreateStream(ctx, s))(t)
 	succeeds(n.CreateStream(ctx, s))(t)
@@ -183,17 +184,31 @@ func TestStreamAdministration(t *testing.T) {
 	if len(all) != 20 || len(part) != 2 || part[0].MessageID != all[6].MessageID || part[1].MessageID != all[11].MessageID {
 		t.Errorf("the range has %+v of %d messages", part, len(all))
 	}
+	eventuallyEqual(t, "the journal's detail", recording.Streamed, func() string {
+		if h := succeeds(n.Timeline.MessageHistory(ctx, view.HistoryFilter{Topic: "t/0"}))(t); len(h.Messages) > 0 {
+			return h.Messages[0].Publish.Detail
+		}
+		return ""
+	})
 	first, tiny := succeeds(n.StreamMessages(ctx, "s", view.TimeRange{}, view.Query{Limit: 1}))(t), uint64(1)
 	if got := succeeds(n.ChangeStream(ctx, "s", view.StreamChange{MaxBytes: &tiny}))(t); got.MaxAgeS != 60 || got.MaxBytes != 1 {
 		t.Errorf("changed to %+v", got)
 	}
-	eventuallyEqual(t, "the trim", true, func() bool { return succeeds(n.StreamOf(ctx, "s", false))(t).Messages <= 3 })
+	eventuallyEqual(t, "the trim", true, func() bool { return succeeds(n.StreamOf(ctx, "s"))(t).Messages <= 3 })
 	seen := uint64(1)
 	for _, m := range succeeds(n.StreamMessages(ctx, "s", view.TimeRange{}, view.Query{Limit: 9, After: first.Next}))(t).Items {
 		seen += 1 + m.Gap
 	}
-	if seen != 20 {
-		t.Errorf("messages and gaps add up to %d", seen)
+	appended := 0.0
+	for _, family := range succeeds(reg.Gather())(t) {
+		for _, m := range family.GetMetric() {
+			if family.GetName() == "flotilla_stream_appended_total" {
+				appended += m.GetCounter().GetValue()
+			}
+		}
+	}
+	if seen != 20 || appended != 20 {
+		t.Errorf("messages and gaps add up to %d, and the metric to %v", seen, appended)
 	}
 	for i := range 99 {
 		succeeds(n.CreateStream(ctx, view.NewStream{Name: fmt.Sprint(i), Filter: "u", Partitions: 2}))(t)
@@ -225,7 +240,7 @@ func TestStreamsObeyDiskAndQuota(t *testing.T) {
 		}
 		succeeds(n.CreateStream(ctx, view.NewStream{Name: "s", Filter: "t"}))(t)
 		eventuallyEqual(t, "the refusal", true, func() bool { return publish("t", 1, false) != nil })
-		before := succeeds(n.StreamOf(ctx, "s", false))(t).Messages
+		before := succeeds(n.StreamOf(ctx, "s"))(t).Messages
 		succeeds(0, publish("t", 0, false))(t)
 		if got := clustertest.Counter(t, reg, "flotilla_messages_dropped_total", reason); got != 1 {
 			t.Errorf("%v drops for %s", got, reason)

@@ -37,7 +37,7 @@ func (ad *Admin) CreateStream(ctx context.Context, in view.NewStream) (view.Stre
 	if err != nil {
 		return view.Stream{}, err
 	}
-	s, err := ad.StreamOf(ctx, in.Name, false)
+	s, err := ad.StreamOf(ctx, in.Name)
 	has := view.NewStream{
 		Name: s.Name, Filter: s.Filter, Partitions: s.Partitions, MaxAgeS: s.MaxAgeS, MaxBytes: s.MaxBytes, DedupWindowS: s.DedupWindowS,
 	}
@@ -127,7 +127,7 @@ func (ad *Admin) StreamList(ctx context.Context, q view.Query) (view.Page[view.S
 }
 
 // StreamOf describes a stream. It always asks the leaders of its partitions.
-func (ad *Admin) StreamOf(ctx context.Context, name string, _ bool) (view.Stream, error) {
+func (ad *Admin) StreamOf(ctx context.Context, name string) (view.Stream, error) {
 	parts, err := ad.streamPartitions(ctx, name)
 	if err != nil {
 		return view.Stream{}, err
@@ -175,7 +175,7 @@ func (ad *Admin) ChangeStream(ctx context.Context, name string, change view.Stre
 	if err := ad.editStream(ctx, name, command.StreamUpdate, change); err != nil {
 		return view.Stream{}, err
 	}
-	return ad.StreamOf(ctx, name, false)
+	return ad.StreamOf(ctx, name)
 }
 
 // DeleteStream deletes a stream with its messages.
