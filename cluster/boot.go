@@ -110,6 +110,7 @@ func (n *Node) followControl() {
 		n.Groups.OpenShards(v)
 		n.Gateway.Follow(v)
 		n.Manager.FollowRestore()
+		n.Admin.FollowBackfills()
 		n.Control.NoteKeys(v)
 		n.member.ExpelRemoved()
 		n.dropForgotten()

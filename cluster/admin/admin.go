@@ -11,6 +11,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/health"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/audit"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/backfill"
 	"github.com/flotilla-mqtt/flotilla/cluster/lease"
 	"github.com/flotilla-mqtt/flotilla/cluster/limit"
 	"github.com/flotilla-mqtt/flotilla/cluster/listener"
@@ -62,13 +63,15 @@ type Admin struct {
 	// Audit is this node's copy of the audit log. The node loads and runs it.
 	Audit *audit.Log
 
+	backfills *backfill.Service
+
 	kicks kicks
 	scans chan struct{} // has a token for each pass over clients or sessions that is running
 }
 
 // New returns an Admin.
 func New(p Parts) *Admin {
-	return &Admin{
+	ad := &Admin{
 		Node: p.Groups.Node, peers: p.Peers, groups: p.Groups, control: p.Control,
 		lease: p.Lease, routes: p.Routes, limits: p.Limits, server: p.Server,
 		ports: p.Ports, sys: p.Sys, gateway: p.Gateway, payloads: p.Payloads,
@@ -76,6 +79,8 @@ func New(p Parts) *Admin {
 		Audit: audit.New(p.Groups.Node, p.Peers.Remote, p.Groups.View),
 		scans: make(chan struct{}, maxScans),
 	}
+	ad.backfills = ad.newBackfills()
+	return ad
 }
 
 // counts returns about how long the lists are for the tenant of ctx.

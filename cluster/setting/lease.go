@@ -26,10 +26,13 @@ const (
 	floorPrefix = LeasePrefix + "floor."
 )
 
+// BackfillPrefix begins the keys of the records of cluster/internal/backfill.
+const BackfillPrefix = "backfill."
+
 // Internal reports whether a key is a record of the cluster rather than a setting.
 func Internal(key string) bool {
 	return strings.HasPrefix(key, FormedPrefix) || strings.HasPrefix(key, floorPrefix) ||
-		key == KeyLostBound || key == KeyRoutingBound || key == keyHeldLevel
+		key == KeyLostBound || key == KeyRoutingBound || key == keyHeldLevel || strings.HasPrefix(key, BackfillPrefix)
 }
 
 // LeaseRouting returns how long a routing lease lasts. Below its feature level it is as long as the node

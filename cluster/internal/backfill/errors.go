@@ -1,0 +1,24 @@
+package backfill
+
+import "errors"
+
+// failure is an error that ends a backfill. After any other error it waits and tries again.
+type failure string
+
+func (f failure) Error() string { return string(f) }
+
+const (
+	errStreamGone  failure = "the stream was deleted"
+	errQueueGone   failure = "the shared subscription was deleted"
+	errOvertaken   failure = "the stream's retention removed messages before they were queued: extend it, or start at a later time"
+	errPayloadGone failure = "a message was removed from the stream before its payload was copied"
+	errRecovered   failure = "the stream was recovered, and may have lost messages of the range"
+)
+
+var (
+	errHalfFull = errors.New("the queue is half full")
+	errQuota    = errors.New("the tenant has reached quota.inbox_bytes")
+	errDisk     = errors.New("disk space is low")
+	errMemory   = errors.New("memory is low")
+	errLagging  = errors.New("a replica of the stream is catching up")
+)
