@@ -225,6 +225,7 @@ func TestStreamAdministration(t *testing.T) {
 func TestStreamsObeyDiskAndQuota(t *testing.T) {
 	var used atomic.Int64
 	cfg := clustertest.Config(t, t.TempDir())
+	cfg.Settings.Shards = 1 // the command that retains a message could also append it
 	cfg.Limits.DiskFreeMin = 1 << 30
 	cfg.Limits.DiskFree = func() (int64, error) { return 1<<40 - used.Load(), nil }
 	n, reg := clustertest.StartCounted(t, cfg)
