@@ -31,7 +31,7 @@ func (f *fields) origin(o *OriginKey) {
 
 // AppendShareMember adds the command. Fields: 1 tenant, 2 filter, 3 client id,
 // 4 event, 5 epoch, 6 node, 7 incarnation, 8 room, 9 subscription, 10 origin, 11 share,
-// 12 held, 13 partitions.
+// 12 held, 13 partitions, 14 declared, 15 options.
 func AppendShareMember(dst []byte, c *ShareMember) []byte {
 	dst, mark := begin(dst, KindShareMember)
 	dst = putString(dst, 1, c.Member.Tenant)
@@ -52,6 +52,8 @@ func AppendShareMember(dst []byte, c *ShareMember) []byte {
 	dst = putUint(dst, 11, c.Share)
 	dst = appendRanges(dst, 12, c.Held)
 	dst = putUint(dst, 13, uint64(c.Partitions))
+	dst = putBool(dst, 14, c.Declared)
+	dst = putBytes(dst, 15, c.Options.Append(nil))
 	return closeAt(dst, mark)
 }
 
@@ -91,13 +93,18 @@ func (c *ShareMember) Decode(b []byte) error {
 			c.Held = f.ranges(c.Held[:0])
 		case 13:
 			c.Partitions = uint16(f.max(1<<16 - 1))
+		case 14:
+			c.Declared = f.bool()
+		case 15:
+			f.queueOptions(&c.Options)
 		}
 	}
 	return f.err("share-member")
 }
 
 // AppendShareDeliver adds the command. Fields: 1 tenant, 2 client id, 3 filter,
-// 4 share, 5 seq, 6 message, 7 expiry, 8 origin, 9 fence, 10 partitions, 11 room, 12 recall.
+// 4 share, 5 seq, 6 message, 7 expiry, 8 origin, 9 fence, 10 partitions, 11 room, 12 recall,
+// 13 options, 14 suspect, 15 reconfigure.
 func AppendShareDeliver(dst []byte, c *ShareDeliver) []byte {
 	dst, mark := begin(dst, KindShareDeliver)
 	dst = putString(dst, 1, c.Key.Tenant)
@@ -112,6 +119,9 @@ func AppendShareDeliver(dst []byte, c *ShareDeliver) []byte {
 	dst = putUint(dst, 10, uint64(c.Partitions))
 	dst = putUint(dst, 11, uint64(c.Room))
 	dst = putBool(dst, 12, c.Recall)
+	dst = putBytes(dst, 13, c.Options.Append(nil))
+	dst = putBool(dst, 14, c.Suspect)
+	dst = putBool(dst, 15, c.Reconfigure)
 	return closeAt(dst, mark)
 }
 
@@ -145,13 +155,20 @@ func (c *ShareDeliver) Decode(b []byte) error {
 			c.Room = uint16(f.max(1<<16 - 1))
 		case 12:
 			c.Recall = f.bool()
+		case 13:
+			f.queueOptions(&c.Options)
+		case 14:
+			c.Suspect = f.bool()
+		case 15:
+			c.Reconfigure = f.bool()
 		}
 	}
 	return f.err("share-deliver")
 }
 
 // AppendShareSettle adds the command. Fields: 1 tenant, 2 filter, 3 client id,
-// 4 share, 5 done, 7 origin, 8 returned, 9 too large, 10 offer. 6 is reserved.
+// 4 share, 5 done, 7 origin, 8 returned, 9 too large, 10 offer, 11 suspects, 12 failed, 13 failure.
+// 6 is reserved.
 func AppendShareSettle(dst []byte, c *ShareSettle) []byte {
 	dst, mark := begin(dst, KindShareSettle)
 	dst = putString(dst, 1, c.Member.Tenant)
@@ -163,6 +180,9 @@ func AppendShareSettle(dst []byte, c *ShareSettle) []byte {
 	dst = appendRanges(dst, 8, c.Returned)
 	dst = putBool(dst, 9, c.TooLarge)
 	dst = putBool(dst, 10, c.Offer)
+	dst = appendRanges(dst, 11, c.Suspects)
+	dst = putUint(dst, 12, c.Failed)
+	dst = putUint(dst, 13, uint64(c.Failure))
 	return closeAt(dst, mark)
 }
 
@@ -190,6 +210,12 @@ func (c *ShareSettle) Decode(b []byte) error {
 			c.TooLarge = f.bool()
 		case 10:
 			c.Offer = f.bool()
+		case 11:
+			c.Suspects = f.ranges(nil)
+		case 12:
+			c.Failed = f.uint()
+		case 13:
+			c.Failure = Failure(f.u32())
 		}
 	}
 	return f.err("share-settle")

@@ -41,6 +41,7 @@ const (
 	KindSetWill      Kind = 42
 	KindStream       Kind = 43
 	KindSetCursor    Kind = 44
+	KindQueue        Kind = 45
 )
 
 // The commands of the control group.
@@ -133,6 +134,7 @@ var kinds = [...]kindRow{
 	KindForgetLanes:  {"forget-lanes", 11, nil, allowed},
 	KindStream:       {"stream", 17, keyOfStream, onceLoaded},
 	KindSetCursor:    {"set-cursor", 17, keyOfSetCursor, refused},
+	KindQueue:        {"queue", 17, keyOfQueue, refused},
 	// A restore leaves no valid epoch, so the next two change nothing while it runs.
 	KindRegister: {"register", 12, keyOfRegister, allowed},
 	KindSetWill:  {"set-will", 12, keyOfSetWill, allowed},

@@ -158,8 +158,8 @@ type Disconnect struct {
 	// Marks are from where on retained messages have reached the inbox, for all replays that the session has
 	// not finished. Without, as in older logs, the next connection gets them twice.
 	Marks []Mark
-	// Cause and At are the reason and the time, in unix ms, of the client event. They change nothing without
-	// ShardSettings.ClientEvents.
+	// Cause and At are the reason and the time, in unix ms, of the client event. Cause also tells declared
+	// queues whether the client has failed.
 	Cause string
 	At    int64
 

@@ -76,6 +76,9 @@ type ShareMember struct {
 	Origin OriginKey
 	// Partitions is the number of partitions that the member knows of, or 0 for one queue.
 	Partitions uint16
+	// Declared, in ShareOpen and ShareAdopt, marks a declared queue with these Options. It needs feature level 17.
+	Declared bool
+	Options  QueueOptions
 }
 
 // ShareDeliver gives a message of a share to a member, in the member's shard.
@@ -100,6 +103,15 @@ type ShareDeliver struct {
 	// Recall also takes the place of the message. It answers ShareSettle.Offer: the queue still exists. It needs
 	// feature level 14.
 	Recall bool
+
+	// The fields below need feature level 17.
+
+	// Options are those of a declared queue.
+	Options QueueOptions
+	// Suspect means that the message must be alone in flight.
+	Suspect bool
+	// Reconfigure takes the place of the message: Options apply to the messages that the member already has.
+	Reconfigure bool
 }
 
 // ShareSettle tells a share which messages a member is done with.
@@ -120,6 +132,14 @@ type ShareSettle struct {
 	TooLarge bool
 	// Offer asks whether the queue can take back the messages of a member that stays disconnected.
 	Offer bool
+
+	// The fields below need feature level 17. A command with Suspects settles nothing.
+
+	// Suspects are the messages that were in flight when the member's connection failed.
+	Suspects []Range
+	// Failed is the suspect that the member was presumably working on, or 0. Failure says how it failed.
+	Failed  uint64
+	Failure Failure
 }
 
 // ShareTerms are what a member asks for when it subscribes.

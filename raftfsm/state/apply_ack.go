@@ -51,6 +51,9 @@ func (s *Shard) applyAck(a *command.Ack) command.ResultCode {
 		}
 	}
 	s.ledger.completed += pending - b.pending()
+	if b.watch != nil && pending > b.pending() {
+		s.noteProgress(ss, a)
+	}
 	if ss.full {
 		s.checkFull(ss)
 	} else if ss.filling {

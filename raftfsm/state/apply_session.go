@@ -72,6 +72,7 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 	s.announceConnect(ss)
 	if ss.box != nil {
 		s.attachInbox(ss.box, c.MaxPacket)
+		s.restartWatch(ss)
 		ss.box.resetDrop()
 		// The answer to Connect may reach the new owner before its own replica has
 		// applied it: what it could not fetch then, it fetches now.
@@ -234,6 +235,7 @@ func (s *Shard) applyDisconnect(d *command.Disconnect) command.ResultCode {
 	if d.TellLeft && ss.expiryS != 0 { // a session that ends tells them itself
 		s.giveBackLeft(ss)
 	}
+	s.reportFailure(ss, d)
 	s.disconnect(ss)
 	return command.OK
 }

@@ -54,6 +54,10 @@ func (s *Shard) expireSessions(limit int, c *command.Tick) {
 			s.trimStream(ss, &trim)
 			continue
 		}
+		if ss.share != nil && ss.share.queue != nil {
+			s.endRest(ss)
+			continue
+		}
 		if ss.share != nil { // a kept queue has no other timer
 			s.endShare(ss)
 			continue
@@ -73,6 +77,9 @@ func (s *Shard) expireSessions(limit int, c *command.Tick) {
 		}
 		if ss.returnAt != 0 && ss.returnAt <= s.clock && returned < limit { // else the next Tick does it
 			returned += s.returnHeld(ss)
+		}
+		if due := ss.ackDue(); due != 0 && due <= s.clock && returned < limit {
+			returned += s.timeOut(ss)
 		}
 		s.updateLife(ss)
 	}
@@ -136,7 +143,11 @@ loop:
 			}
 			break
 		}
-		s.expireEntry(s.byID[d.sid], d.seq, rules)
+		if ss := s.byID[d.sid]; ss.share != nil && !ss.isStream() {
+			n += s.expireWaiting(ss, d.seq)
+		} else {
+			s.expireEntry(ss, d.seq, rules)
+		}
 		last = d
 	}
 	if s.coldExpiry != 0 {
@@ -303,12 +314,6 @@ func (s *Shard) expireEntry(ss *session, seq uint64, rules uint32) {
 		s.releaseDelayed(ss, seq)
 		return
 	}
-	if ss.share != nil {
-		s.dropped.Expired++
-		s.witnessEntry(FateExpired, ss, seq)
-		s.dropWaiting(ss, seq)
-		return
-	}
 	perhaps := seq <= ss.box.perhapsSent(ss)
 	if perhaps && rules >= 2 {
 		return
@@ -319,6 +324,7 @@ func (s *Shard) expireEntry(ss *session, seq uint64, rules uint32) {
 	if !perhaps || !s.receive(ss, seq) {
 		s.finish(ss, seq)
 	}
+	s.rewatch(ss)
 	if ss.full {
 		s.checkFull(ss)
 	}

@@ -71,6 +71,8 @@ const (
 	KickTakeover KickReason = 1 // another connection took the session (v5: 0x8E)
 	KickEnded    KickReason = 2 // an operator ended the session (v5: 0x98)
 	KickOverflow KickReason = 3 // the overflow policy ended the session (v5: 0x97)
+	// KickAckTimeout leaves the session with the connection, which must close and propose its Disconnect.
+	KickAckTimeout KickReason = 4
 )
 
 // Kick names a connection that no longer owns its session.

@@ -10,6 +10,8 @@ var (
 	ErrNotFound = errors.New("key not found in the state store")
 	// ErrStaleEpoch means that the session has another owner by now, or is gone.
 	ErrStaleEpoch = errors.New("the session has a newer epoch or has ended")
+	// ErrNoQueue means that a shared queue does not exist, or has no dead letters because it is not declared.
+	ErrNoQueue = errors.New("no such queue")
 	// ErrNoStream means that this replica has no such partition. It may lag behind its creation.
 	ErrNoStream = errors.New("no such stream")
 	// ErrNotYet means that this replica has not applied that epoch yet.

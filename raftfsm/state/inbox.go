@@ -71,6 +71,7 @@ type inbox struct {
 	dupTo    uint64 // what was perhaps sent on an earlier connection
 	sum      sum    // of the entries' record hashes
 	holds    []hold // which entries belong to shares
+	watch    *watch // nil until it gets a message of a queue with a timeout or a delivery limit
 	// unclaimed is the first QoS 2 entry of a share that the connection has not claimed, or 0.
 	unclaimed uint64
 	// maxPacket is the Maximum Packet Size of the last connection of a persistent session, or 0. If it is set,

@@ -14,6 +14,7 @@ type fetch struct {
 	s        *Shard
 	ref      command.SessionRef
 	stream   *StreamRef // if set, it is read instead of ref
+	queue    *QueueRef  // the same
 	cursor   uint64
 	maxMsgs  int
 	maxBytes int
@@ -30,6 +31,7 @@ type fetch struct {
 	dupTo             uint64
 	limit             uint64 // nothing beyond may be sent yet
 	clamped           bool   // and there is something
+	isolated          bool   // the limit is that of a suspect, which no commit of SentTo raises
 	loggedFloor       uint64 // the floor of the part that is in broadcast logs
 
 	items []fetched
@@ -91,7 +93,7 @@ func (s *Shard) read(what *fetch, cursor uint64) (Page, error) {
 			return Page{}, err
 		}
 		if step == fetchDone {
-			if f.stream == nil && f.page.Next > f.page.Floor+farAhead && f.page.Floor < f.loggedFloor {
+			if f.stream == nil && f.queue == nil && f.page.Next > f.page.Floor+farAhead && f.page.Floor < f.loggedFloor {
 				if err := f.lookUpFloor(); err != nil {
 					return Page{}, err
 				}
@@ -128,6 +130,9 @@ func (f *fetch) session() (*session, error) {
 	if f.stream != nil {
 		return s.servedStream(f.stream)
 	}
+	if f.queue != nil {
+		return s.servedQueue(f.queue)
+	}
 	ss := s.find(f.ref.SessionKey)
 	if s.split.Phase.Child() || ss == nil && !s.answersFor(f.ref.SessionKey) {
 		return nil, ErrNotServing
@@ -158,6 +163,7 @@ func (f *fetch) plan() (fetchStep, error) {
 	}
 	f.next = max(f.next, b.lowest())
 	f.end, f.dupTo, f.limit = b.hot, b.dupTo, b.sendLimit(ss)
+	f.isolate(b)
 	if f.next < b.hot && b.coldLive() > 0 {
 		f.dead = append(rangeSet(nil), b.dead[b.dead.find(f.next):]...)
 		f.recv = append(rangeSet(nil), b.recv[b.recv.find(f.next):]...)
@@ -292,6 +298,7 @@ func (f *fetch) recheck() (fetchStep, error) {
 		return fetchRestart, nil
 	}
 	f.limit = min(f.limit, b.sendLimit(ss)) // an unclaimed entry may have arrived during the read
+	f.isolate(b)
 	keep := f.items[:0]
 	for _, it := range f.items {
 		it.held, it.share = f.s.canPassOn(b, it.seq, it.bits.qos()), shareOf(b.holds, it.seq)
@@ -322,6 +329,7 @@ func (f *fetch) recheck() (fetchStep, error) {
 // finish decodes the messages, without mu.
 func (f *fetch) finish() (Page, error) {
 	p := f.page
+	p.Clamped = p.Clamped && !f.isolated
 	if len(f.items) > 0 {
 		p.Deliveries = make([]Delivery, len(f.items))
 	}

@@ -123,5 +123,5 @@ func (s *Shard) inboxesRefuse() bool {
 
 // shareRefuses tells whether the queue of a share turns publishes away now.
 func (s *Shard) shareRefuses(ss *session) bool {
-	return ss.full && s.overflowOf(ss) == command.OverflowRefuse
+	return ss.shareFull() && s.overflowOf(ss) == command.OverflowRefuse
 }

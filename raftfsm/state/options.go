@@ -63,6 +63,12 @@ func (s *Shard) limitsOf(ss *session) (messages, bytes uint64) {
 
 // overflowOf returns what the queue of a share does when it is full.
 func (s *Shard) overflowOf(ss *session) command.Overflow {
+	if q := ss.share.queue; ss.share.dead || q != nil && q.dead.full {
+		return command.OverflowRefuse
+	}
+	if ss.share.options().DeadLetterOverflow {
+		return command.OverflowDropOldest
+	}
 	if ss.share.keepS != 0 {
 		return cmp.Or(s.settings.KeptOverflow, command.OverflowRefuse)
 	}

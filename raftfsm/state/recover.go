@@ -78,6 +78,7 @@ func (s *Shard) settleForRecovery(ss *session) {
 		}
 	}
 	b.holds = nil
+	s.rewatch(ss)
 	s.originateSettles()
 }
 

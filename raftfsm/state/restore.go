@@ -57,7 +57,7 @@ func (r *restoring) read(v []byte) error {
 func restorable(kind byte) bool {
 	switch kind {
 	case keySession, keyShare, keySub, keyInbound, keyOrigin, keySource, keyRetained, keySwept, keyEntry, keyExpiry, keyMessage, keyCount, keyBody, keyPart,
-		keyAncestor, keyTopics, keyLog, keySegment, keyStream, keyDedup:
+		keyAncestor, keyTopics, keyLog, keySegment, keyStream, keyDedup, keyDead:
 		return true
 	}
 	return false

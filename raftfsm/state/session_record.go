@@ -26,6 +26,7 @@ const (
 	recOwnMarks  = 1 << 15
 	recMaxPacket = 1 << 16
 	recLogged    = 1 << 17
+	recWatch     = 1 << 18
 )
 
 // appendLogical writes what replicas agree on: bits, sid, epoch, owner, token,
@@ -34,6 +35,9 @@ const (
 func (ss *session) appendLogical(dst []byte) []byte {
 	if ss.isStream() {
 		return ss.appendStream(dst)
+	}
+	if ss.isDead() {
+		return ss.appendDead(dst)
 	}
 	if ss.share != nil {
 		return ss.appendShare(dst)
@@ -61,6 +65,7 @@ func (ss *session) appendLogical(dst []byte) []byte {
 	set(ss.box != nil && ss.box.unclaimed != 0, recUnclaimed)
 	set(ss.box != nil && ss.box.maxPacket != 0, recMaxPacket)
 	set(ss.box != nil && ss.box.logged != nil, recLogged)
+	set(ss.box != nil && ss.box.watch != nil, recWatch)
 	set(ss.cancelled != nil, recCancelled)
 	dst = putUvarint(dst, bits)
 	dst = putUvarint(putUvarint(dst, ss.sid), ss.epoch)
@@ -122,6 +127,9 @@ func (b *inbox) appendLogical(dst []byte) []byte {
 	}
 	if b.logged != nil {
 		dst = b.logged.append(dst)
+	}
+	if b.watch != nil {
+		dst = b.appendWatch(dst)
 	}
 	return dst
 }
@@ -195,6 +203,9 @@ func (ss *session) read(v []byte, logs map[uint64]*broadcastLog) (ownerKey, erro
 		}
 		if bits&recLogged != 0 {
 			b.logged = r.logged(logs)
+		}
+		if bits&recWatch != 0 {
+			r.watch(b)
 		}
 		ss.box = b
 		if err := b.readTail(&r); err != nil {

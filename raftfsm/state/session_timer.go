@@ -31,6 +31,9 @@ func (s *Shard) updateLife(ss *session) {
 	if at := ss.returnAt; at != 0 && (due == 0 || at < due) {
 		due = at
 	}
+	if at := ss.ackDue(); at != 0 && (due == 0 || at < due) {
+		due = at
+	}
 	s.timers.update(ss, due)
 }
 

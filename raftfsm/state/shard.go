@@ -375,6 +375,8 @@ func (s *Shard) applyExtension(index uint64, c *command.Command) error {
 	switch c.Kind {
 	case command.KindStream:
 		return full(w, index, &command.Stream{}, c.Payload, s.applyStream)
+	case command.KindQueue:
+		return full(w, index, &command.Queue{}, c.Payload, s.applyQueue)
 	case command.KindSetCursor:
 		return plain(w, &command.SetCursor{}, c.Payload, s.applySetCursor)
 	case command.KindRegister:
@@ -489,6 +491,9 @@ func (s *Shard) applyConfigure(c *command.Configure) command.ResultCode {
 	for _, chunk := range s.shares.chunks {
 		for _, ss := range chunk {
 			s.checkFull(ss)
+			if q := ss.share.queue; q != nil {
+				s.checkFull(q.dead)
+			}
 			if c.KeepParked && len(ss.share.ready) == 0 {
 				continue // nothing can be given away, and what is parked would be let go without a note for the store
 			}

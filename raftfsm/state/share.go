@@ -19,6 +19,8 @@ type share struct {
 	part   router.Partition
 	stream *stream      // nil for a shared subscription
 	dedup  *dedupWindow // nil until it has an ID
+	queue  *declared    // nil unless it is a declared queue
+	dead   bool         // it holds the dead letters of a declared queue
 	// open means that the home has opened this partition, which then lasts until the home closes it.
 	open bool
 	// cursor: what waits at or above was never assigned. Below, back waits: it was
@@ -60,6 +62,7 @@ type member struct {
 	parked      rangeSet // waits for this one, see ShareHashTopic and fitMember
 	tooLarge    uint64   // the smallest packetSize that its last connection has refused, or 0
 	pos         int      // in ready, 1-based
+	proven      bool     // its connection has finished a message of this declared queue
 }
 
 // isAssigned reports whether a member has a message that is in the queue.
@@ -117,7 +120,7 @@ func (s *Shard) registerShare(ss *session) {
 // The home passes the terms on to its partitions, so that members who disagree cannot make them differ.
 func (s *Shard) takeTerms(ss *session, terms command.ShareTerms, created bool) {
 	sh := ss.share
-	if sh.part.Index > 0 {
+	if sh.part.Index > 0 || sh.queue != nil {
 		return
 	}
 	keepS, strategy := sh.keepS, sh.strategy
@@ -166,6 +169,7 @@ func (s *Shard) applyEndShare(c *command.EndShare) command.ResultCode {
 func (s *Shard) endShare(ss *session) {
 	s.tellOthers(ss, ss.share.part.Count, command.ShareClose)
 	s.witnessEnd(ss, ss.share.assigned)
+	s.undeclare(ss)
 	s.forgetShare(ss)
 }
 
@@ -181,6 +185,7 @@ func (s *Shard) forgetShare(ss *session) {
 	delete(t.shares, ss.key.ClientID)
 	delete(s.byID, ss.sid)
 	s.shares.remove(ss)
+	s.forgetDead(ss)
 	s.endInbox(ss, sh.assigned)
 	s.retire(ss)
 	if ss.inStore {
@@ -250,6 +255,7 @@ func (s *Shard) memberEvent(ss *session, c *command.ShareMember, created bool) {
 	}
 	if m.epoch != c.Epoch {
 		sh.setSizeLimit(m, 0)
+		m.proven = false
 	}
 	m.epoch, m.fence = c.Epoch, c.Origin.Seq
 	s.takeBack(ss, m, c)
@@ -395,7 +401,12 @@ func (s *Shard) applyShareSettle(c *command.ShareSettle) command.ResultCode {
 		return command.OK
 	}
 	m := ss.share.members[at]
+	if len(c.Suspects) > 0 {
+		s.noteFailure(ss, m, c)
+		return command.OK
+	}
 	for _, num := range m.take(c.Done) {
+		ss.share.queue.finish(m, num)
 		ss.share.assigned--
 		s.remove(ss, num)
 	}
@@ -417,6 +428,9 @@ func (s *Shard) requeue(ss *session, num uint64) {
 	sh := ss.share
 	sh.back.add(num)
 	s.ledger.in++
+	if sh.queue != nil && s.requeueFailed(ss, num) {
+		return
+	}
 	expiresAt := int64(0)
 	if num >= ss.box.hot {
 		expiresAt = ss.box.at(num).msg.expiresAt
@@ -430,9 +444,7 @@ func (s *Shard) requeue(ss *session, num uint64) {
 		}
 	}
 	if expiresAt != 0 && expiresAt <= s.clock { // ticks left it to its member
-		s.dropped.Expired++
-		s.witnessEntry(FateExpired, ss, num)
-		s.dropWaiting(ss, num)
+		s.expireWaiting(ss, num)
 	}
 }
 
@@ -440,6 +452,7 @@ func (s *Shard) requeue(ss *session, num uint64) {
 func (s *Shard) dropWaiting(ss *session, num uint64) {
 	sh := ss.share
 	sh.back.remove(num)
+	sh.queue.forget(num)
 	if sh.parked > 0 {
 		for _, m := range sh.members {
 			if m.parked.remove(num) {

@@ -24,8 +24,11 @@ func (s *Shard) publishToShares(t *tenant, m *command.Message, msg *message, roo
 	s.shareHits = list
 	s.witnessMatches(t, len(list), false)
 	for _, ss := range list {
+		if s.isDuplicate(ss, m) {
+			continue
+		}
 		s.ledger.entered++
-		if ss.full && (s.shedsEvent(ss, m) || !s.makeShareRoom(ss, room, keepParked)) {
+		if ss.shareFull() && (s.shedsEvent(ss, m) || !s.makeShareRoom(ss, room, keepParked)) {
 			continue
 		}
 		s.witnessPublish(FateQueued, ss, s.appendEntry(ss, msg, 0, nil))
@@ -48,8 +51,15 @@ func (s *Shard) makeShareRoom(ss *session, room uint64, keepParked bool) bool {
 		ss.share.unpark(ss.share.members...)
 	}
 	for n, was := 0, ss.box.bytes; s.mustDropMore(ss, n, was, room); n++ {
-		s.dropped.InboxFull++
 		num, ok := s.longestWaiting(ss)
+		if ss.share.options().DeadLetterOverflow {
+			if !ok || s.fatal != nil {
+				break // the members' windows bound the excess
+			}
+			s.deadLetter(ss, num, DeadOverflow)
+			continue
+		}
+		s.dropped.InboxFull++
 		if !ok { // all that is queued is with members: the new one goes
 			s.witnessPublish(FateInboxFull, ss, 0)
 			return false
@@ -92,6 +102,9 @@ func (s *Shard) assignLeft() {
 // is back.
 func (s *Shard) assignBehind(ss *session, most *int) {
 	sh := ss.share
+	if sh.queue != nil {
+		defer s.planRest(ss)
+	}
 	if sh.parked > 0 {
 		if s.strategyOf(sh) != command.ShareHashTopic && !sh.hasSizeLimit() {
 			sh.unpark(sh.members...)
@@ -99,7 +112,7 @@ func (s *Shard) assignBehind(ss *session, most *int) {
 		s.assignParked(ss)
 	}
 	for len(sh.ready) > 0 && s.fatal == nil {
-		num, ok := s.nextWaiting(ss)
+		num, ok := s.nextAssignable(ss)
 		if !ok {
 			return
 		}
@@ -109,18 +122,18 @@ func (s *Shard) assignBehind(ss *session, most *int) {
 			return
 		}
 		if msg.expiresAt != 0 && msg.expiresAt <= s.clock {
-			if *most == 0 && s.settings.FewExpired {
+			if *most <= 0 && s.settings.FewExpired {
 				s.release(msg)
 				return
 			}
-			*most--
-			s.dropped.Expired++
-			s.witnessEntry(FateExpired, ss, num)
-			s.dropWaiting(ss, num)
+			*most -= 1 + s.expireWaiting(ss, num)
 			s.release(msg)
 			continue
 		}
-		m := s.chooseMember(sh, msg)
+		m := sh.memberForFailed(num)
+		if m == nil {
+			m = s.chooseMember(sh, msg)
+		}
 		if m.tooLarge != 0 {
 			m, _ = s.fitMember(sh, m, msg)
 			s.markDirty(ss) // the sticky member may have changed, even if the message has to wait
@@ -219,9 +232,7 @@ func (s *Shard) giveParked(ss *session, from, to *member) {
 		return
 	}
 	if msg.expiresAt != 0 && msg.expiresAt <= s.clock {
-		s.dropped.Expired++
-		s.witnessEntry(FateExpired, ss, num)
-		s.dropWaiting(ss, num)
+		s.expireWaiting(ss, num)
 	} else {
 		from.parked.remove(num)
 		ss.share.parked--
@@ -230,11 +241,11 @@ func (s *Shard) giveParked(ss *session, from, to *member) {
 	s.release(msg)
 }
 
-// nextWaiting is the number of the message that is to be assigned next.
-func (s *Shard) nextWaiting(ss *session) (uint64, bool) {
+// nextAssignable is the number of the message that is to be assigned next.
+func (s *Shard) nextAssignable(ss *session) (uint64, bool) {
 	sh, b := ss.share, ss.box
-	if len(sh.back) > 0 {
-		return sh.back[0].From, true
+	if num, ok := sh.firstReturned(); ok {
+		return num, true
 	}
 	if b.count == sh.assigned+sh.parked {
 		return 0, false
@@ -276,7 +287,7 @@ func (s *Shard) longestWaiting(ss *session) (num uint64, ok bool) {
 	if ok {
 		return num, true
 	}
-	return s.nextWaiting(ss)
+	return s.nextAssignable(ss)
 }
 
 // queued is a message of the queue; the caller holds it. One that is cold is read
@@ -354,6 +365,9 @@ func (s *Shard) give(ss *session, m *member, num uint64, msg *message) {
 	s.ledger.out++
 	sh.ready.update(m, m.ready())
 	d := command.ShareDeliver{Key: command.SessionKey{Tenant: ss.key.Tenant, ClientID: m.client}, Filter: ss.key.ClientID, Share: ss.sid, Seq: num, Fence: m.fence}
+	if q := sh.queue; q != nil {
+		d.Options, d.Suspect = q.QueueOptions, q.suspects.contains(num)
+	}
 	s.encoded = command.AppendShareDeliver(s.encoded[:0], &d)
 	s.originateCommand(ss.key.Tenant, m.client, bytes.Clone(s.encoded), msg)
 	s.markDirty(ss)

@@ -23,9 +23,10 @@ const maxShareRoom = 128
 // hold lists which entries of an inbox belong to a share. A share that ended and
 // began anew has another number. Shares keep holds short, see maxShareRoom.
 type hold struct {
-	filter string // the key of the share
-	share  uint64
-	items  []held // sorted
+	filter  string // the key of the share
+	share   uint64
+	items   []held               // sorted
+	options command.QueueOptions // stored with inbox.watch
 }
 
 // held is an entry that belongs to a share.
@@ -166,6 +167,7 @@ func (s *Shard) removeHeld(ss *session, tooLarge bool, which func(h *hold, it he
 		s.tellReturned(ss, h, returned, tooLarge)
 	}
 	b.dropEmpty()
+	s.rewatch(ss)
 	if ss.full {
 		s.checkFull(ss)
 	}
@@ -333,6 +335,9 @@ func (s *Shard) applyShareDeliver(c *command.ShareDeliver) command.ResultCode {
 	if c.Partitions != 0 {
 		return s.applyPartitions(c)
 	}
+	if c.Reconfigure {
+		return s.applyReconfigure(c)
+	}
 	if c.Recall {
 		return s.applyRecall(c)
 	}
@@ -356,6 +361,9 @@ func (s *Shard) applyShareDeliver(c *command.ShareDeliver) command.ResultCode {
 		return command.OK
 	}
 	qos := min(m.QoS, u.bits.qos())
+	if c.Options.Watched() {
+		qos = min(qos, 1)
+	}
 	bits := qosBits(qos)
 	if m.Retain && u.bits&subRAP != 0 {
 		bits |= bitRetain
@@ -365,7 +373,7 @@ func (s *Shard) applyShareDeliver(c *command.ShareDeliver) command.ResultCode {
 		ids = s.matcher.ids(&match{id: u.id})
 	}
 	expiresAt := int64(0)
-	if c.ExpiryMS != 0 {
+	if c.ExpiryMS != 0 && !c.Options.DeadLetterExpired { // only the queue can make a dead letter
 		expiresAt = s.clock + int64(min(c.ExpiryMS, 1<<52))
 	}
 	if u.bits&subIdentify != 0 {
@@ -377,6 +385,7 @@ func (s *Shard) applyShareDeliver(c *command.ShareDeliver) command.ResultCode {
 	msg.refs++
 	seq := s.appendEntry(ss, msg, bits, ids)
 	ss.box.hold(c.Filter, c.Share, held{seq: seq, num: c.Seq, qos: qos})
+	s.watchHold(ss, c)
 	s.ledger.in++
 	// Once a QoS 2 message may have been sent, no other member may get it. The connection must therefore commit an
 	// Ack before it sends the message, which a failed node cannot do.

@@ -152,6 +152,7 @@ func (s *Shard) tellPartition(from *session, key string, event command.ShareEven
 	sh := from.share
 	c := command.ShareMember{Filter: key, Member: command.SessionKey{Tenant: from.key.Tenant}, Event: event}
 	c.Sub.Terms = command.ShareTerms{HasKeep: true, KeepS: sh.keepS, Strategy: sh.strategy, Partitions: sh.part.Count}
+	c.Declared, c.Options = sh.queue != nil, sh.options()
 	s.originateCommand(from.key.Tenant, key, command.AppendShareMember(nil, &c), nil)
 }
 
@@ -169,6 +170,9 @@ func (s *Shard) tellOthers(ss *session, count uint16, event command.ShareEvent) 
 func (s *Shard) applyPartitionEvent(t *tenant, ss *session, c *command.ShareMember) {
 	terms := c.Sub.Terms
 	switch {
+	case c.Declared && c.Event != command.ShareClose:
+		s.followDeclaration(t, ss, c)
+	case c.Event == command.ShareOpen && ss != nil && ss.share.queue != nil: // its ShareAdopt will declare the home again
 	case c.Event == command.ShareOpen:
 		if ss == nil {
 			ss = s.makeShare(t, c.Filter, 0)
@@ -177,6 +181,7 @@ func (s *Shard) applyPartitionEvent(t *tenant, ss *session, c *command.ShareMemb
 		s.markDirty(ss)
 		s.assign(ss)
 	case c.Event == command.ShareClose && ss != nil:
+		s.undeclare(ss)
 		ss.share.open, ss.share.keepS = false, 0
 		s.markDirty(ss)
 		if ss.share.present == 0 { // otherwise they are leaving, or belong to a successor that will open it

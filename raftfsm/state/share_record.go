@@ -8,11 +8,12 @@ import (
 
 // Bits of a share's record.
 const (
-	shareFull  = 1 << 0
-	shareTerms = 1 << 1 // keep, strategy and the time of the end follow the bits
-	shareHome  = 1 << 2 // the number of partitions follows the terms
-	shareOpen  = 1 << 3
-	shareSizes = 1 << 4 // each member ends with its tooLarge
+	shareFull     = 1 << 0
+	shareTerms    = 1 << 1 // keep, strategy and the time of the end follow the bits
+	shareHome     = 1 << 2 // the number of partitions follows the terms
+	shareOpen     = 1 << 3
+	shareSizes    = 1 << 4 // each member ends with its tooLarge
+	shareDeclared = 1 << 5 // appendDeclared follows the members
 )
 
 // appendShare writes what replicas agree on of a share: bits, terms, partitions, sid, next, count,
@@ -26,6 +27,9 @@ func (ss *session) appendShare(dst []byte) []byte {
 	}
 	if sh.hasSizeLimit() {
 		bits |= shareSizes
+	}
+	if sh.queue != nil {
+		bits |= shareDeclared
 	}
 	if sh.open {
 		bits |= shareOpen
@@ -55,6 +59,9 @@ func (ss *session) appendShare(dst []byte) []byte {
 		if bits&shareSizes != 0 {
 			dst = putUvarint(dst, m.tooLarge)
 		}
+	}
+	if sh.queue != nil {
+		dst = ss.appendDeclared(dst)
 	}
 	return dst
 }
@@ -90,6 +97,9 @@ func (s *Shard) loadShare(k, v []byte) error {
 			m.tooLarge = r.uint()
 		}
 		sh.addLoaded(m)
+	}
+	if bits&shareDeclared != 0 {
+		r.declared(ss)
 	}
 	if err := ss.box.readTail(&r); err != nil {
 		return err

@@ -27,6 +27,8 @@ type ShareView struct {
 	ExpiresAt int64
 	// Members are sorted by client id.
 	Members []ShareMemberView
+	// Declared is nil unless it is a declared queue.
+	Declared *DeclaredView
 }
 
 // Cursor is what Shares goes on after.
@@ -68,17 +70,21 @@ func (s *Shard) Shares(after string, limit int) []ShareView {
 	return out
 }
 
-// FullestShare returns the largest part of its limits that the queue of any share has reached.
+// FullestShare returns the largest part of its limits that the queue or the dead letters of any share have reached.
 func (s *Shard) FullestShare() (part float64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	s.shares.ascend(func(*session) int { return 1 }, func(ss *session) bool {
 		messages, bytes := s.limitsOf(ss)
+		size := ss.box.size()
+		if q := ss.share.queue; q != nil {
+			size.Count, size.Bytes = max(size.Count, q.dead.box.count), max(size.Bytes, q.dead.box.bytes)
+		}
 		if messages > 0 {
-			part = max(part, float64(ss.box.count)/float64(messages))
+			part = max(part, float64(size.Count)/float64(messages))
 		}
 		if bytes > 0 {
-			part = max(part, float64(ss.box.bytes)/float64(bytes))
+			part = max(part, float64(size.Bytes)/float64(bytes))
 		}
 		return true
 	})
@@ -88,7 +94,7 @@ func (s *Shard) FullestShare() (part float64) {
 func (s *Shard) shareView(ss *session) ShareView {
 	sh := ss.share
 	v := ShareView{Tenant: ss.key.Tenant, Filter: ss.key.ClientID, Queue: ss.box.count, QueueBytes: ss.box.bytes, Assigned: sh.assigned}
-	v.Partition = sh.part
+	v.Partition, v.Declared = sh.part, sh.queue.view()
 	v.Number, v.Strategy, v.KeepS, v.ExpiresAt = ss.sid, s.strategyOf(sh), sh.keepS, ss.expiresAt
 	for _, m := range sh.members {
 		v.Members = append(v.Members, ShareMemberView{

@@ -27,6 +27,7 @@ import "encoding/binary"
 //	E                     generation, slot range and progress of a split (split.go)
 //	G shard               ancestor: the origin sequences that were inherited from it
 //	H tenant 0 filter     share, with the counters of its queue (an inbox) and its members
+//	q tenant 0 filter     dead letters of a declared queue: the counters of their inbox
 //	s tenant 0 key        partition of a stream, with the counters of its inbox
 //	d sid number          ID that a stream or a declared queue remembers for deduplication
 //	f length key offset   fragment of a large record, until a restore or a split loads it (internal/fragment)

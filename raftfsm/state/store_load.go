@@ -62,6 +62,7 @@ func (s *Shard) loadSteps() []loadStep {
 		{"broadcast log segment", keySegment, s.loadSegment},
 		{"session", keySession, s.loadSession},
 		{"share", keyShare, s.loadShare},
+		{"dead letters", keyDead, s.loadDead},
 		{"stream", keyStream, s.loadStream},
 		{"message ID", keyDedup, s.loadID},
 		{"subscription", keySub, s.loadSub},
@@ -161,6 +162,9 @@ func (s *Shard) loaded() error {
 // derive counts what was read, and makes what follows from it.
 func (s *Shard) derive() error {
 	for _, ss := range s.bySID() {
+		if ss.share != nil && ss.share.queue != nil && ss.share.queue.dead == nil {
+			return fmt.Errorf("%s has no record of its dead letters: %w", nameOf(ss), ErrCorrupt)
+		}
 		s.countRoutes(ss, 1)
 		if b := ss.box; b != nil {
 			s.inboxMessages += b.count

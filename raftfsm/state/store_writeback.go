@@ -125,9 +125,12 @@ func (w *writer) set(k, v []byte) {
 // session writes a session with everything of it that the store lacks.
 func (w *writer) session(ss *session) {
 	kind := byte(keySession)
-	if ss.isStream() {
+	switch {
+	case ss.isStream():
 		kind = keyStream
-	} else if ss.share != nil {
+	case ss.isDead():
+		kind = keyDead
+	case ss.share != nil:
 		kind = keyShare
 	}
 	w.set(keyPair(w.key[:0], kind, ss.key.Tenant, ss.key.ClientID), ss.append(w.val[:0]))

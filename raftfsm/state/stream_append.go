@@ -123,5 +123,5 @@ func (s *Shard) backfill(p *command.Publish, raw []byte, large *body) command.Re
 // halfFull reports whether a backfill must wait. The other half of a queue is left to publishers.
 func (s *Shard) halfFull(ss *session) bool {
 	messages, bytes := s.limitsOf(ss)
-	return ss.full || messages > 0 && 2*ss.box.count >= messages || bytes > 0 && 2*ss.box.bytes >= bytes
+	return ss.shareFull() || messages > 0 && 2*ss.box.count >= messages || bytes > 0 && 2*ss.box.bytes >= bytes
 }

@@ -29,6 +29,9 @@ const (
 	FateTooLarge                           // no member of its shared subscription accepts a packet of its size
 	FateMatched                            // it matched Count sessions, or Count shared subscriptions; not reported if Count is 1
 	FateUnwatched                          // before the witness watched, the queue dropped messages up to Seq; any queue, if Key is empty
+	FateDeadLetter                         // it became a dead letter
+	FateRemoved                            // an operator removed it from a shared queue or from its dead letters
+	FateDuplicate                          // a declared queue has seen its ID before
 )
 
 // Fate is what happened to a message in a session queue or a shared queue.

@@ -1,0 +1,146 @@
+package command
+
+// QueueOp selects what a Queue command does.
+type QueueOp uint32
+
+// The operations of Queue. The first two go to the home, and the others to a partition.
+const (
+	// QueueDeclare returns Occupied if the queue is declared with other options, and NotEmpty if it exists with
+	// another number of partitions.
+	QueueDeclare QueueOp = 1
+	QueueChange  QueueOp = 2
+	// QueueRemove and QueueRemoveDead delete messages. They skip assigned ones, or return Occupied if Seq is one.
+	QueueRemove     QueueOp = 3
+	QueueRemoveDead QueueOp = 4
+	// QueueRetry moves dead letters to the end of the queue. It returns Occupied if the queue is full.
+	QueueRetry QueueOp = 5
+)
+
+// QueueOptions are the options of a declared queue. 0 turns one off.
+type QueueOptions struct {
+	AckTimeoutS        uint32
+	DeliveryLimit      uint32
+	DeadLetterExpired  bool
+	DeadLetterOverflow bool
+	DedupWindowS       uint32
+}
+
+// Watched reports whether the queue needs to know how its members fail.
+func (o QueueOptions) Watched() bool { return o.AckTimeoutS != 0 || o.DeliveryLimit != 0 }
+
+// Queue declares or changes a queue, or handles its messages for an operator.
+// Results: OK, with Index and Gate; NoMatch (no such queue or message); NotEmpty (repeat the command to reach Until);
+// Overtaken (see Previous); Invalid; and those of the operation. Result.Dropped counts the messages that it handled.
+type Queue struct {
+	Tenant string
+	// Key is the whole filter, or the key of a partition.
+	Key string
+	Op  QueueOp
+	// Options replace the queue's. QueueChange requires that these equal Previous, so that no change is lost.
+	Options, Previous QueueOptions
+	// Strategy 0 keeps the current one.
+	Strategy   ShareStrategy
+	Partitions uint16
+	// Inbox is the number of the queue or of its dead letters, so that a late command spares a successor.
+	Inbox uint64
+	// Seq selects one message. If it is 0, the command selects all messages below Until.
+	Seq, Until uint64
+}
+
+// Failure describes how a member's connection ended with unacknowledged messages.
+type Failure uint32
+
+// The flags of a Failure.
+const (
+	FailedAlone  Failure = 1 // no other message was in flight
+	FailedProven Failure = 2 // the connection had acknowledged a shared message
+	FailedHung   Failure = 4 // the broker closed the connection, because the client did not respond
+)
+
+// Append adds the options. Records use the same encoding.
+func (o *QueueOptions) Append(dst []byte) []byte {
+	dst = putUint(dst, 1, uint64(o.AckTimeoutS))
+	dst = putUint(dst, 2, uint64(o.DeliveryLimit))
+	dst = putBool(dst, 3, o.DeadLetterExpired)
+	dst = putBool(dst, 4, o.DeadLetterOverflow)
+	return putUint(dst, 5, uint64(o.DedupWindowS))
+}
+
+// Decode reads what Append wrote.
+func (o *QueueOptions) Decode(b []byte) error {
+	*o = QueueOptions{}
+	f := fields{b: b}
+	for f.next() {
+		switch f.num {
+		case 1:
+			o.AckTimeoutS = f.u32()
+		case 2:
+			o.DeliveryLimit = f.u32()
+		case 3:
+			o.DeadLetterExpired = f.bool()
+		case 4:
+			o.DeadLetterOverflow = f.bool()
+		case 5:
+			o.DedupWindowS = f.u32()
+		}
+	}
+	return f.err("queue options")
+}
+
+func (f *fields) queueOptions(o *QueueOptions) {
+	if o.Decode(f.bytes()) != nil {
+		f.bad = true
+	}
+}
+
+// AppendQueue adds the command.
+func AppendQueue(dst []byte, c *Queue) []byte {
+	dst, mark := begin(dst, KindQueue)
+	dst = putString(dst, 1, c.Tenant)
+	dst = putString(dst, 2, c.Key)
+	dst = putUint(dst, 3, uint64(c.Op))
+	dst = putBytes(dst, 4, c.Options.Append(nil))
+	dst = putBytes(dst, 5, c.Previous.Append(nil))
+	dst = putUint(dst, 6, uint64(c.Strategy))
+	dst = putUint(dst, 7, uint64(c.Partitions))
+	dst = putUint(dst, 8, c.Inbox)
+	dst = putUint(dst, 9, c.Seq)
+	return closeAt(putUint(dst, 10, c.Until), mark)
+}
+
+// Decode reads the payload of a queue command. It aliases b.
+func (c *Queue) Decode(b []byte) error {
+	*c = Queue{}
+	f := fields{b: b}
+	for f.next() {
+		switch f.num {
+		case 1:
+			c.Tenant = f.string()
+		case 2:
+			c.Key = f.string()
+		case 3:
+			c.Op = QueueOp(f.u32())
+		case 4:
+			f.queueOptions(&c.Options)
+		case 5:
+			f.queueOptions(&c.Previous)
+		case 6:
+			c.Strategy = ShareStrategy(f.u32())
+		case 7:
+			c.Partitions = uint16(f.max(1<<16 - 1))
+		case 8:
+			c.Inbox = f.uint()
+		case 9:
+			c.Seq = f.uint()
+		case 10:
+			c.Until = f.uint()
+		}
+	}
+	return f.err("queue")
+}
+
+func keyOfQueue(_ *KeyReader, b []byte) (Key, bool) {
+	var c Queue
+	err := c.Decode(b)
+	return Key{Tenant: c.Tenant, Name: c.Key}, err == nil
+}

@@ -1,0 +1,18 @@
+package command
+
+func queueSamples() []sample {
+	o := QueueOptions{AckTimeoutS: 30, DeliveryLimit: 3, DeadLetterExpired: true, DeadLetterOverflow: true, DedupWindowS: 600}
+	queue := Queue{
+		Tenant: "t", Key: "$share/g/a", Op: QueueChange, Options: o, Previous: QueueOptions{DeliveryLimit: 5},
+		Strategy: ShareSticky, Partitions: 4, Inbox: 7, Seq: 8, Until: 9,
+	}
+	member := ShareMember{Filter: queue.Key, Event: ShareOpen, Declared: true, Options: o}
+	deliver := ShareDeliver{Filter: queue.Key, Options: o, Suspect: true, Reconfigure: true}
+	settle := ShareSettle{Filter: queue.Key, Suspects: []Range{{From: 3, To: 5}}, Failed: 3, Failure: FailedHung}
+	return []sample{
+		{"queue", KindQueue, AppendQueue(nil, &queue), queue, decoded[Queue]},
+		{"share-member-declared", KindShareMember, AppendShareMember(nil, &member), member, decoded[ShareMember]},
+		{"share-deliver-declared", KindShareDeliver, AppendShareDeliver(nil, &deliver), deliver, decoded[ShareDeliver]},
+		{"share-settle-declared", KindShareSettle, AppendShareSettle(nil, &settle), settle, decoded[ShareSettle]},
+	}
+}

@@ -1,0 +1,135 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
+
+// restMS is how long a member must have had free capacity before it gets a resting message.
+const restMS = 1000
+
+// noteFailure records a member's report. The messages stay assigned until the member returns them.
+func (s *Shard) noteFailure(ss *session, m *member, c *command.ShareSettle) {
+	sh, q := ss.share, ss.share.queue
+	if q == nil {
+		return
+	}
+	for _, r := range m.assigned {
+		for num := r.From; num <= r.To && q.DeliveryLimit != 0; num++ {
+			if rangeSet(c.Suspects).contains(num) {
+				q.suspects.add(num)
+			}
+		}
+	}
+	s.setOffline(ss, m)
+	s.markDirty(ss)
+	if !m.assigned.contains(c.Failed) {
+		return
+	}
+	q.failed.add(c.Failed)
+	if c.Failure&command.FailedAlone == 0 {
+		return
+	}
+	if c.Failure&command.FailedProven == 0 {
+		untested := uint64(len(q.failures)) < ss.box.count
+		if c.Failure&command.FailedHung != 0 && untested || slices.ContainsFunc(sh.online, func(o *member) bool { return o.proven }) {
+			return
+		}
+	}
+	q.failures[c.Failed]++
+}
+
+// requeueFailed lets a returned message rest if it has failed. It returns true if it became a dead letter instead.
+func (s *Shard) requeueFailed(ss *session, num uint64) bool {
+	q := ss.share.queue
+	if q.DeliveryLimit != 0 && q.failures[num] >= q.DeliveryLimit {
+		s.deadLetter(ss, num, DeadDeliveryLimit)
+		return true
+	}
+	if q.failed.contains(num) {
+		q.resting.add(num)
+	}
+	return false
+}
+
+// finish records that a member has acknowledged a message. q may be nil.
+func (q *declared) finish(m *member, num uint64) {
+	if q != nil {
+		m.proven = true
+		q.forget(num)
+		q.resume()
+	}
+}
+
+// forget removes a message from all sets. q may be nil.
+func (q *declared) forget(num uint64) {
+	if q != nil {
+		q.suspects.remove(num)
+		q.failed.remove(num)
+		q.resting.remove(num)
+		delete(q.failures, num)
+	}
+}
+
+// resume ends the rest of one message. They take turns, so that a bad one cannot starve the others.
+func (q *declared) resume() {
+	if len(q.resting) == 0 {
+		return
+	}
+	if i := q.resting.find(q.resumed + 1); i < len(q.resting) {
+		q.resumed = max(q.resumed+1, q.resting[i].From)
+	} else {
+		q.resumed = q.resting[0].From
+	}
+	q.resting.remove(q.resumed)
+}
+
+// planRest runs the timer while messages rest and a member has free capacity.
+func (s *Shard) planRest(ss *session) {
+	wanted := len(ss.share.queue.resting) > 0 && len(ss.share.ready) > 0
+	if wanted == (ss.returnAt != 0) {
+		return
+	}
+	if ss.returnAt = 0; wanted {
+		ss.returnAt = s.clock + restMS
+	}
+	s.updateLife(ss)
+	s.markDirty(ss)
+}
+
+func (s *Shard) endRest(ss *session) {
+	if ss.returnAt = 0; len(ss.share.ready) > 0 {
+		ss.share.queue.resume()
+	}
+	s.markDirty(ss)
+	s.assign(ss)
+}
+
+// firstReturned returns the oldest message that has come back and does not rest.
+func (sh *share) firstReturned() (uint64, bool) {
+	for _, r := range sh.back {
+		if q := sh.queue; q != nil && q.resting.contains(r.From) {
+			r.From = q.resting[q.resting.find(r.From)].To + 1
+		}
+		if r.From <= r.To {
+			return r.From, true
+		}
+	}
+	return 0, false
+}
+
+// memberForFailed chooses among the members with free capacity, or returns nil if the message has not failed.
+// It ignores the strategy, which might choose the same broken worker every time.
+func (sh *share) memberForFailed(num uint64) *member {
+	if sh.queue == nil || !sh.queue.failed.contains(num) {
+		return nil
+	}
+	best := sh.ready[0]
+	for _, m := range sh.ready {
+		if m.proven && (!best.proven || m.turn < best.turn) {
+			best = m
+		}
+	}
+	return best
+}

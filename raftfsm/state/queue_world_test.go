@@ -1,0 +1,147 @@
+package state_test
+
+import (
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+// jobWorker crashes or hangs at a job whose payload says so. A hung worker hangs at every job.
+type jobWorker struct {
+	w            *world
+	ref          command.SessionRef
+	expiryS      uint32
+	window       uint16
+	hung         bool
+	sentTo       uint64
+	hangingSince int64
+}
+
+func (k *jobWorker) step(outcome map[string]string) {
+	sh := k.w.shardOf(k.ref.ClientID)
+	if in, ok := sh.mach().Session(k.ref.SessionKey); !ok || !in.Connected {
+		k.sentTo, k.hangingSince = 0, 0
+		k.ref.Epoch = sh.apply(conn(k.ref.ClientID, func(c *command.Connect) {
+			c.ExpiryS, c.ReceiveMax, c.Incarnation = k.expiryS, k.window, k.w.nodeInc["n1"]
+		}))[0].Epoch
+		sh.apply(sub(k.ref, filters(2, jobQueue)...))
+	}
+	page, err := sh.mach().Fetch(k.ref, 0, int(k.window), 1<<20)
+	if err != nil {
+		k.w.t.Fatal(err)
+	}
+	if len(page.Deliveries) == 0 {
+		sh.apply(ack(k.ref, page.Next-1))
+		return
+	}
+	k.sentTo = max(k.sentTo, page.Deliveries[len(page.Deliveries)-1].Seq)
+	switch job := string(page.Deliveries[0].Msg.Payload); {
+	case k.hangingSince != 0:
+		if k.w.now >= k.hangingSince+3000 {
+			sh.apply(closedBy(k.ref, "ack_timeout", k.sentTo))
+		}
+	case k.hung || strings.HasPrefix(job, "hang"):
+		k.hangingSince = k.w.now
+	case strings.HasPrefix(job, "crash"):
+		sh.apply(closedBy(k.ref, "network", k.sentTo))
+	default:
+		outcome[job] = "done"
+		sh.apply(ack(k.ref, k.sentTo, page.Deliveries[0].Seq))
+	}
+}
+
+// Every good job is done and every bad one becomes a dead letter, through restarts, node failures and restores.
+func TestQueueJobsAreDoneOrDead(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		w := newWorld(t, 2, command.ShardSettings{Guarantees: true, Streams: true, FewExpired: true})
+		w.shardOf(jobQueue).apply(queueCmd(command.Queue{
+			Op: command.QueueDeclare, Partitions: uint16(w.draw("partitions", 4)), Strategy: command.ShareStrategy(w.draw("strategy", 4)),
+			Options: command.QueueOptions{AckTimeoutS: 3, DeliveryLimit: uint32(1 + w.draw("limit", 2))},
+		}))
+		w.carry()
+		var workers []*jobWorker
+		for i := range 1 + w.draw("workers", 3) {
+			workers = append(workers, &jobWorker{
+				w: w, ref: command.SessionRef{SessionKey: key(fmt.Sprint("w", i))}, hung: i == 1,
+				expiryS: uint32(3600 * w.draw("persistent", 2)), window: uint16(1 + w.draw("window", 5)),
+			})
+		}
+		want, got := map[string]string{}, map[string]string{}
+		submit := func(kind, outcome string) {
+			job := fmt.Sprint(kind, len(want))
+			want[job] = outcome
+			for _, sh := range w.shards {
+				sh.apply(toStreams("job/"+job, job, func(m *command.Message) { m.QoS = 2 }))
+			}
+		}
+		for range 6 {
+			kind := w.draw("job", 5)
+			submit([]string{"ok", "ok", "ok", "crash", "hang"}[kind], []string{"done", "dead"}[kind/3])
+		}
+		for round := 1; w.collectDead(got) > 0; round++ {
+			switch fault := w.draw("fault", 12); {
+			case round > 1000:
+				t.Fatalf("no end: got %v, want %v", got, want)
+			case round%40 == 0: // only a worker that has done a job can show that another one hangs
+				submit("ok", "done")
+			case round < 20 && fault == 10:
+				w.kill("n1")
+				w.carry()
+			case round < 20 && fault == 11:
+				w.guarantees = true
+				w.restore()
+			}
+			for _, k := range workers {
+				k.step(got)
+			}
+			w.carry()
+			w.tick(1000)
+		}
+		if !maps.Equal(got, want) {
+			t.Fatalf("got %v, want %v", got, want)
+		}
+	})
+}
+
+// carry is settle without the check that no message waits beside an idle member, which a resting one does.
+func (w *world) carry() {
+	for again := true; again; {
+		again = false
+		for _, sh := range w.shards {
+			for len(sh.lost) > 0 {
+				sh.hearOfLoss()
+			}
+			for _, to := range w.shards {
+				again = sh.pump(to) || again
+			}
+		}
+	}
+	for _, sh := range w.shards {
+		sh.tellDone()
+	}
+	w.checkHolds()
+	checkTransfers(w.t, w.shards[0].mach(), w.shards[1].mach())
+}
+
+// collectDead notes the dead letters, and returns how many jobs are still queued.
+func (w *world) collectDead(outcome map[string]string) (queued uint64) {
+	for _, sh := range w.shards {
+		for _, v := range sh.mach().Shares("", 100) {
+			page, err := sh.reps[1].ReadQueue(state.QueueRef{Key: v.Filter, Dead: true}, 0, 100, 1<<20)
+			if err != nil {
+				w.t.Fatal(err)
+			}
+			for _, e := range page.Entries {
+				outcome[string(e.Msg.Payload)] = "dead"
+			}
+			queued += v.Queue
+		}
+	}
+	return queued
+}
