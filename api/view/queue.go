@@ -7,7 +7,7 @@ type QueueOptions struct {
 	AckTimeoutS        uint32 `json:"ack_timeout_s" required:"false" maximum:"4294967295" doc:"Seconds after which an unacknowledged message is taken from its member. 0 means never."`
 	DeliveryLimit      uint32 `json:"delivery_limit" required:"false" maximum:"4294967295" doc:"Failed deliveries after which a message becomes a dead letter. 0 means no limit."`
 	DeadLetterExpired  bool   `json:"dead_letter_expired" required:"false" doc:"Keep expired messages as dead letters."`
-	DeadLetterOverflow bool   `json:"dead_letter_overflow" required:"false" doc:"Keep the messages that a full queue would drop as dead letters."`
+	DeadLetterOverflow bool   `json:"dead_letter_overflow" required:"false" doc:"Move the oldest messages of a full queue to the dead letters."`
 	DedupWindowS       uint32 `json:"dedup_window_s" required:"false" maximum:"4294967295" doc:"Seconds in which a repeated flotilla-id on a topic is queued only once. 0 turns this off."`
 }
 
@@ -51,7 +51,7 @@ type QueueMessage struct {
 	State     string     `json:"state" doc:"queued, assigned or dead"`
 	Member    string     `json:"member,omitempty" doc:"Client ID of the member that the message is assigned to."`
 	Failures  uint32     `json:"failures" doc:"Failed deliveries."`
-	Reason    string     `json:"reason,omitempty" doc:"Why the message is a dead letter."`
+	Reason    string     `json:"reason,omitempty" doc:"Why the message is a dead letter: delivery_limit, expired or overflow."`
 	ExpiresAt *time.Time `json:"expires_at" nullable:"true"`
 	StoredMessage
 }

@@ -34,6 +34,11 @@ func (ad *Admin) addPartitions(ctx context.Context, home *view.Share) error {
 		home.Queue += part.Queue
 		home.QueueBytes += part.QueueBytes
 		home.Assigned += part.Assigned
+		if sum, d := home.Declared, part.Declared; sum != nil && d != nil {
+			sum.DeadLetters += d.DeadLetters
+			sum.DeadLetterBytes += d.DeadLetterBytes
+			sum.Duplicates += d.Duplicates
+		}
 		home.Members = addMembers(home.Members, part.Members)
 	}
 	return nil

@@ -54,6 +54,8 @@ func kickCode(r state.KickReason) mqtt.ReasonCode {
 	switch r {
 	case state.KickEnded:
 		return mqtt.AdministrativeAction
+	case state.KickAckTimeout:
+		return mqtt.MaximumConnectTime
 	case state.KickOverflow:
 		return mqtt.QuotaExceeded
 	default:

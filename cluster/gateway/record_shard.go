@@ -65,6 +65,12 @@ func (gw *Gateway) See(f *state.Fate) {
 		rec.Reason = local.DropShareUncertain
 	case state.FateTooLarge:
 		rec.Reason = local.DropTooLarge
+	case state.FateDeadLetter:
+		rec.Reason = recording.DeadLetter
+	case state.FateDuplicate:
+		rec.Reason = recording.RepeatedID
+	case state.FateRemoved:
+		rec.Reason = local.DropPurged
 	case state.FateRetainedFull:
 		rec.Reason, rec.Flags = recording.RetainedFull, journal.Retain
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
-// streamReport describes the commands of streams and of their readers.
+// streamReport describes the commands of streams, their readers and declared queues.
 func streamReport(r *CommandReport, c *command.Command) error {
 	switch c.Kind {
 	case command.KindStream:
@@ -23,6 +23,17 @@ func streamReport(r *CommandReport, c *command.Command) error {
 		home, p := router.CutPartition(v.Key)
 		r.ref(&command.SessionRef{SessionKey: command.SessionKey{Tenant: v.Tenant}})
 		r.Topic, r.Detail = v.Config.Filter, fmt.Sprintf("%s partition %d of %s", op, p.Index, home)
+	case command.KindQueue:
+		var v command.Queue
+		if err := v.Decode(c.Payload); err != nil {
+			return err
+		}
+		r.ref(&command.SessionRef{SessionKey: command.SessionKey{Tenant: v.Tenant}})
+		r.Topic, _ = router.CutPartition(v.Key)
+		r.Detail = map[command.QueueOp]string{
+			command.QueueDeclare: "declare", command.QueueChange: "change", command.QueueRemove: "remove messages",
+			command.QueueRemoveDead: "remove dead letters", command.QueueRetry: "retry dead letters",
+		}[v.Op]
 	case command.KindSetCursor:
 		var v command.SetCursor
 		if err := v.Decode(c.Payload); err != nil {

@@ -37,6 +37,11 @@ func shareStatus(shard uint32, v *state.ShareView) view.Share {
 		Members: []view.ShareMember{},
 	}
 	out.Partitions = int(v.Partition.Count)
+	if d := v.Declared; d != nil {
+		out.Declared = &view.DeclaredQueue{
+			QueueOptions: view.QueueOptions(d.Options), DeadLetters: d.DeadLetters, DeadLetterBytes: d.DeadLetterBytes, Duplicates: d.Duplicates,
+		}
+	}
 	filter, _ := router.CutPartition(v.Filter)
 	if name, inner, shared, err := router.SplitShare(filter); err == nil && shared {
 		out.Name, out.Filter = name, inner

@@ -2,6 +2,8 @@ package recording
 
 // Reasons in records. The labels of the metrics for dropped messages and refused publishes are reasons too.
 const (
+	DeadLetter   = "dead_letter"
+	RepeatedID   = "repeated_id"
 	NoSubscriber = "no_subscriber" // no subscription matches the topic
 	Denied       = "denied"        // the ACL denies the publish or the delivery
 	Unconfirmed  = "unconfirmed"   // the outcome of a publish is unknown
@@ -33,8 +35,11 @@ var explanations = map[string]string{
 	NodeLost:          "the client's node failed",
 	ClientRate:        "the client exceeded its rate limit",
 	TenantRate:        "the tenant exceeded its rate limit",
+	DeadLetter:        "it became a dead letter, which an operator can retry",
+	RepeatedID:        "the queue had already stored a message with this topic and flotilla-id",
+	"stream_gap":      "retention removed it from the stream before the client read it",
 	"disk_low":        "a node was low on disk space",
-	"purged":          "an operator purged the session queue",
+	"purged":          "an operator purged the queue or removed the message",
 	"device_rejected": "the MQTT-SN client rejected the message or its topic",
 	"no_topic_id":     "the MQTT-SN session had no room for another topic ID",
 	"too_large":       "the packet exceeded a size limit",
@@ -45,10 +50,14 @@ var explanations = map[string]string{
 	"share_uncertain": "the member's session ended after this QoS 2 message may have been sent to it",
 	"share_unreached": "no member of the shared subscription could be reached",
 	"topic_invalid":   "the topic is too long or has too many levels",
-	"topic_delayed":   "delayed publishes are not supported",
+	"topic_delayed":   "a delayed publish needs the topic $delayed/SECONDS/TOPIC",
+	"topic_stream":    "a topic cannot begin with $stream/",
+	"topic_foreign":   "the prefixes $s/, $q/ and $oshare/ are not supported",
 	"topic_exclusive": "a topic cannot begin with $exclusive/",
 	"topic_queue":     "a topic cannot begin with $queue/",
 	"payload_format":  "the payload is declared as UTF-8 but is not valid UTF-8",
+
+	"delayed_unavailable": "delayed publishes need a completed upgrade",
 }
 
 // Explain returns a clause that explains a reason, or the reason itself if it is unknown.
