@@ -78,7 +78,33 @@ type accessRow struct {
 
 // accessTable is the one place that says who may call what. Every route has a
 // row: a server with a route that has none is not made.
-func accessTable() []accessRow { return append(clusterRows(), tenantRows()...) }
+func accessTable() []accessRow { return slices.Concat(clusterRows(), tenantRows(), streamRows()) }
+
+// streamRows are the routes of a tenant's streams, declared queues and delayed messages. Those that free disk space
+// are repairs.
+func streamRows() []accessRow {
+	return []accessRow{
+		{"GET /api/v1/streams", RoleViewer, forTenants},
+		{"GET /api/v1/streams/{id}", RoleViewer, forTenants},
+		{"POST /api/v1/streams", RoleAdmin, forTenants},
+		{"PATCH /api/v1/streams/{id}", RoleAdmin, forTenants | repairs},
+		{"DELETE /api/v1/streams/{id}", RoleAdmin, forTenants | repairs},
+		{"GET /api/v1/streams/{id}/messages", RoleOperator, forTenants | audited},
+		{"POST /api/v1/streams/{id}/backfill", RoleOperator, forTenants},
+		{"GET /api/v1/backfills", RoleViewer, forTenants},
+		{"GET /api/v1/backfills/{id}", RoleViewer, forTenants},
+		{"DELETE /api/v1/backfills/{id}", RoleOperator, forTenants | repairs},
+		{"GET /api/v1/delayed", RoleOperator, forTenants | audited},
+		{"DELETE /api/v1/delayed/{id}", RoleOperator, forTenants | repairs},
+		{"POST /api/v1/shares", RoleOperator, forTenants},
+		{"PATCH /api/v1/shares/{id}", RoleOperator, forTenants},
+		{"GET /api/v1/shares/{id}/messages", RoleOperator, forTenants | audited},
+		{"DELETE /api/v1/shares/{id}/messages", RoleOperator, forTenants | repairs},
+		{"DELETE /api/v1/shares/{id}/messages/{message}", RoleOperator, forTenants | repairs},
+		{"POST /api/v1/shares/{id}/retry", RoleOperator, forTenants},
+		{"POST /api/v1/shares/{id}/retry/{message}", RoleOperator, forTenants},
+	}
+}
 
 // tenantRows are the routes that are about one tenant.
 func tenantRows() []accessRow {

@@ -51,14 +51,17 @@ func documentID(op *huma.Operation, path string) {
 		}
 		p.Description = map[string]string{
 			"apikeys":     "ID or name of the API key.",
+			"backfills":   "Backfill ID.",
 			"bans":        "Subject of the ban, such as client:pump-7.",
 			"clients":     "Client ID.",
 			"debug":       "Node ID.",
+			"delayed":     "The id of a listed delayed message.",
 			"join-tokens": "ID of the join token, not its secret.",
 			"nodes":       "Node ID.",
 			"operations":  "Operation ID.",
 			"retained":    "Topic of the retained message.",
 			"sessions":    "Client ID.",
+			"streams":     "Stream name.",
 			"tenants":     "Tenant name.",
 			"users":       "User name.",
 		}[resource]

@@ -118,7 +118,7 @@ func groupOf(v any) (uint32, bool) {
 		return o.Shard, true
 	case view.Group:
 		return o.ID, true
-	case view.Node, view.Operation, view.APIKey, view.User:
+	case view.Node, view.Operation, view.Backfill, view.APIKey, view.User:
 		return 0, true
 	}
 	return 0, false

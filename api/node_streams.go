@@ -15,7 +15,7 @@ type StreamAdmin interface {
 	// CreateStream returns when every node stores matching messages in the stream.
 	CreateStream(ctx context.Context, in view.NewStream) (view.Stream, error)
 	StreamList(ctx context.Context, q view.Query) (view.Page[view.Stream], error)
-	StreamOf(ctx context.Context, name string, stale bool) (view.Stream, error)
+	StreamOf(ctx context.Context, name string) (view.Stream, error)
 	ChangeStream(ctx context.Context, name string, change view.StreamChange) (view.Stream, error)
 	DeleteStream(ctx context.Context, name string) error
 	// StreamMessages reads the messages in a range whose topics match q.Filter, oldest first.

@@ -52,8 +52,16 @@ func etagOf(v any) string {
 	case view.APIKey:
 		o.LastUsedAt = nil
 		v = o
+	case view.Stream:
+		o.Messages, o.Bytes, o.Duplicates, o.LastAt, o.PartitionList = 0, 0, 0, nil, nil
+		v = o
+	case view.Backfill:
+		v = view.Backfill{ID: o.ID, State: o.State}
 	case view.Share:
-		o.Queue, o.QueueBytes, o.Assigned = 0, 0, 0
+		o.Queue, o.QueueBytes, o.Assigned, o.Queues = 0, 0, 0, nil
+		if o.Declared != nil {
+			o.Declared = &view.DeclaredQueue{QueueOptions: o.Declared.QueueOptions}
+		}
 		o.Members = slices.Clone(o.Members)
 		for i := range o.Members {
 			o.Members[i].Assigned = 0
@@ -85,6 +93,9 @@ func (s *Server) precondition(r *http.Request) *problem {
 		}
 	}
 	object.RawQuery = ""
+	if strings.HasPrefix(object.Path, base+"/shares/") { // the filter is part of a share's identity
+		object.RawQuery = url.Values{"filter": r.URL.Query()["filter"]}.Encode()
+	}
 	get := r.Clone(r.Context())
 	get.Method, get.URL, get.Body, get.ContentLength = http.MethodGet, &object, http.NoBody, 0
 	if _, pattern := s.mux.Handler(get); !strings.HasSuffix(pattern, "}") {

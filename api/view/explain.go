@@ -5,7 +5,7 @@ type TopicExplanation struct {
 	Topic   string             `json:"topic"`
 	Node    string             `json:"node" doc:"The responding node."`
 	Filters []ExplainedFilter  `json:"filters" nullable:"false" doc:"Matching topic filters."`
-	Shards  []ExplainedShard   `json:"shards" nullable:"false" doc:"Shards that hold a matching session queue, a matching shared subscription or the retained message."`
+	Shards  []ExplainedShard   `json:"shards" nullable:"false" doc:"Shards that hold a matching session queue, a matching shared subscription or stream, or the retained message."`
 	Nodes   []string           `json:"nodes" nullable:"false" doc:"Nodes with connected subscribers."`
 	Shares  []ExplainedShare   `json:"shares" nullable:"false"`
 	Durable int                `json:"durable_sessions" doc:"Persistent sessions that would queue a QoS 1 or 2 publish."`
@@ -32,7 +32,7 @@ type ExplainedFilter struct {
 type ExplainedShard struct {
 	Shard    uint32   `json:"shard"`
 	Leader   *string  `json:"leader" nullable:"true" doc:"Null if no leader is reachable."`
-	Why      []string `json:"why" nullable:"false" doc:"The shard's roles: inboxes, share or retained."`
+	Why      []string `json:"why" nullable:"false" doc:"The shard's roles: inboxes, share, retained, delayed, or stream NAME."`
 	Sessions int      `json:"sessions" doc:"Matching persistent sessions."`
 	Online   int      `json:"connected"`
 	Full     int      `json:"full" doc:"Matching sessions whose queue is full."`

@@ -55,9 +55,14 @@ func (a *app) aclTest(c *cli.Context) error {
 	switch c.String("action") {
 	case "publish":
 		err = router.CheckTopic([]byte(topic), 0, 0)
+		if err == nil && router.IsDelayed([]byte(topic)) {
+			var target []byte
+			target, err = router.PublishTarget([]byte(topic))
+			topic = string(target)
+		}
 	case "subscribe":
 		what, err = acl.Subscribe, router.CheckFilter(topic, 0, 0)
-		_, topic, _, _ = router.SplitShare(router.CanonicalFilter(topic))
+		topic, _ = router.ACLSubject(router.CanonicalFilter(topic))
 	default:
 		return usagef("--action must be publish or subscribe")
 	}

@@ -31,14 +31,19 @@ func completables() map[string]completable {
 	nodes, groups := completable{path: client.PathNodes, field: "id"}, completable{path: client.PathGroups, field: "id"}
 	sessions, operations := completable{path: client.PathSessions, field: "client_id"}, completable{path: client.PathOperations, field: "id"}
 	clients := completable{path: client.PathClients, field: "client_id"}
+	shares, streams := completable{path: client.PathShares, field: "name"}, completable{path: client.PathStreams, field: "name"}
+	backfills := completable{path: client.PathBackfills, field: "id"}
 	return map[string]completable{
 		"node show": nodes, "node drain": nodes, "node undrain": nodes, "node remove": nodes, "node replace": nodes, "node safe-to-stop": nodes,
 		"group show": groups, "group transfer": groups, "operation show": operations, "operation cancel": operations,
 		"client show": clients, "client kick": clients, "explain client": sessions,
 		"session show": sessions, "session inbox": sessions, "session rm": sessions,
 		"session purge": sessions, "subscription add": sessions, "subscription rm": sessions,
-		"share rm":   {path: client.PathShares, field: "name"},
-		"share show": {path: client.PathShares, field: "name"}, "retained get": {path: client.PathRetained, field: "topic"}, "retained rm": {path: client.PathRetained, field: "topic"},
+		"share rm": shares, "share show": shares, "share set": shares, "share messages": shares,
+		"share remove": shares, "share purge": shares, "share retry": shares,
+		"stream show": streams, "stream set": streams, "stream read": streams, "stream rm": streams, "stream backfill": streams,
+		"backfill show": backfills, "backfill cancel": backfills,
+		"retained get": {path: client.PathRetained, field: "topic"}, "retained rm": {path: client.PathRetained, field: "topic"},
 		"cluster token revoke": {path: client.PathJoinTokens, field: "id"}, "settings set": {path: client.PathSettings, field: "key"}, "settings get": {path: client.PathSettings, field: "key"},
 		"log level": {path: client.PathLoggers, field: "name", suffix: "="},
 	}

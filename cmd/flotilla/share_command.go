@@ -39,19 +39,19 @@ func (a *app) shareCommand() *cli.Command {
 			{"STRATEGY", true, func(s client.Share) string { return cmp.Or(s.Strategy, "-") }},
 			{"KEEP", true, keptFor},
 			{"EXPIRES", true, func(s client.Share) string { return since(s.ExpiresAt) }},
+			{"DEAD", true, deadLettersCell},
 		})
 	ls.Description = "ONLINE counts the connected members. QUEUE counts all unacknowledged messages, and ASSIGNED\n" +
 		"counts those that have been handed to a member. With -o wide, KEEP is how long a persistent\n" +
-		"shared subscription is kept without members. The figures are sums over all partitions.\n\n" +
+		"shared subscription is kept without members. The figures are sums over all partitions.\n" +
+		"With -o wide, DEAD counts the dead letters of a declared queue.\n\n" +
 		"  flotilla share ls --sort -queue    # longest queues first\n" +
 		"  flotilla share ls --name workers -o json"
 	return &cli.Command{
-		Name: "share", Usage: "list, inspect and delete shared subscriptions", Category: categoryLook,
-		Subcommands: []*cli.Command{ls, {
+		Name: "share", Usage: "manage shared subscriptions, work queues and dead letters", Category: categoryLook,
+		Subcommands: append([]*cli.Command{ls, {
 			Name: "show", Usage: "show a shared subscription and its members", ArgsUsage: "NAME",
-			Flags: showFlags(
-				&cli.StringFlag{Name: "filter", Usage: "`FILTER`: topic filter, if several shared " +
-					"subscriptions have this name"},
+			Flags: showFlags(shareFilterFlag(),
 				&cli.BoolFlag{Name: "no-headers", Usage: "omit the header row"}),
 			Description: "WINDOW is the number of messages that a member may have in flight, and ASSIGNED is the\n" +
 				"number that it has now.\n\n" +
@@ -59,14 +59,12 @@ func (a *app) shareCommand() *cli.Command {
 			Action: a.call(1, 1, a.showShare),
 		}, {
 			Name: "rm", Usage: "delete a persistent shared subscription that has no members", ArgsUsage: "NAME",
-			Flags: append(commonFlags(), yesFlag(),
-				&cli.StringFlag{Name: "filter", Usage: "`FILTER`: topic filter, if several shared " +
-					"subscriptions have this name"}),
-			Description: "The broker discards the queued messages. It refuses to delete a shared subscription that has\n" +
-				"members, so delete their sessions first.\n\n" +
+			Flags: append(commonFlags(), yesFlag(), shareFilterFlag()),
+			Description: "The broker discards the queued messages and dead letters. It refuses to delete a shared\n" +
+				"subscription that has members, so delete their sessions first.\n\n" +
 				"  flotilla share rm workers --filter 'jobs/#'",
 			Action: a.call(1, 1, removeShare),
-		}},
+		}}, a.queueCommands()...),
 	}
 }
 
@@ -123,6 +121,9 @@ func (a *app) showShare(ctx context.Context, ad *admin) error {
 	}
 	fmt.Fprintf(a.out, "shared subscription %s on %s in %s: %d messages queued, %d of them assigned "+
 		"to members\n\n", printable(s.Name), printable(s.Filter), where, s.Queue, s.Assigned)
+	if err := printDeclared(ad, &s); err != nil {
+		return err
+	}
 	if len(s.Queues) > 0 {
 		if err := printQueues(ad, s.Queues); err != nil {
 			return err

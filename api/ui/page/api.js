@@ -7,7 +7,7 @@ const answerWithin = 15000, greetWithin = 4000;
 const keyItem = "flotilla-key", roles = ["viewer", "operator", "admin"];
 const home = new URL(".", location.href).href; // a proxy may have put a path in front
 const ofTenants =
-  /^(clients|sessions|subscriptions|shares|retained|explain|events|users|acls|bans|topics|search|top|history\/)\b/;
+  /^(clients|sessions|subscriptions|shares|streams|retained|explain|events|users|acls|bans|topics|search|top|history\/)\b/;
 
 let base = home, others = [], leaving = new AbortController();
 /** A nonce, and what the cluster with this id answers to it. */
@@ -85,7 +85,7 @@ export async function list(route, query) {
   try {
     return await get(route, query);
   } catch (err) {
-    if (![502, 503].includes(err.status)) throw err;
+    if (![502, 503].includes(err.status) || route === "streams") throw err; // streams have no stale list
     return { ...await get(route, { ...query, consistency: "stale" }), stale: true };
   }
 }

@@ -107,9 +107,14 @@ export const sessionCounts = id => ({
 export const memberCounts = (id, name, wholeFilter) =>
   desertedCounts(deserted([id], { name, filter: wholeFilter.slice(`$share/${name}/`.length) }));
 
-/** @type {(share: Share) => Counts} */
-export const shareCounts = ({ name, filter }) =>
-  ({ "Queued messages": get(path`shares/${name}`, { filter }).then((/** @type {Share} */ s) => s.queue) });
+/** @type {(share: Share & {declared?: object}) => Counts} */
+export function shareCounts({ name, filter, declared }) {
+  /** @type {Promise<Share & {declared: {dead_letters: number}}>} */
+  const now = get(path`shares/${name}`, { filter });
+  return {
+    "Queued messages": now.then(s => s.queue), ...declared && { "Dead letters": now.then(s => s.declared.dead_letters) },
+  };
+}
 
 /**
  * @param {string} user

@@ -12,6 +12,7 @@ import {
   card, clientLink, facts, figures, filtered, heading, link, name, nodeLink, note, soft, state, table,
 } from "./parts.js";
 import { unanswered } from "./range.js";
+import { seconds, withUnit } from "./units.js";
 
 const pageSize = 50;
 /** The cursor of the page before, by list and cursor. The API pages forward only. */
@@ -62,7 +63,7 @@ export const shares = () => [
   searchable("shares", "name or filter", [
     ["Name", s => shareLink(s.name, s.filter, s.name)], ["Filter", s => name(s.filter)],
     ["Members online", s => `${s.members.filter(m => m.online).length} of ${s.members.length}`, "n minor"],
-    ["Queue", s => number(s.queue), "n"],
+    ["Queue", s => number(s.queue), "n"], ["Dead letters", s => number(s.declared?.dead_letters), "n"],
   ], "No shared subscriptions. A client creates one by subscribing to $share/NAME/FILTER."),
 ];
 
@@ -79,6 +80,15 @@ const dropQueue = s => action("operator", "Delete queue", {
   done: "Queue deleted.",
 });
 
+/** @param {Record<string, any>} d the options of a declared queue */
+const queueOptions = d => ({
+  "Acknowledgement timeout": d.ack_timeout_s ? withUnit(d.ack_timeout_s, seconds) : "none",
+  "Delivery limit": d.delivery_limit || "none",
+  "Expired messages": d.dead_letter_expired && "become dead letters",
+  "Overflowing messages": d.dead_letter_overflow && "become dead letters",
+  "Deduplication window": d.dedup_window_s ? withUnit(d.dedup_window_s, seconds) : "off",
+});
+
 export const share = ({ id, filter }) => [
   heading(["Shared subscription ", name(id)], name(filter)),
   live(async () => {
@@ -88,13 +98,16 @@ export const share = ({ id, filter }) => [
       online.every(m => m.assigned >= m.room) && note("warn", online.length
         ? "Every member's in-flight window is full. Delivery resumes when they acknowledge messages."
         : "No member is connected. QoS 1 and 2 messages are queued."),
+      s.declared?.dead_letters > 0 && note("warn", h("p", "This queue has dead letters. To inspect them:"),
+        h("code.block", command("share messages", [s.name], { filter: s.filter, dead: true, tenant: tenant() }))),
       figures({
         "Queued messages": number(s.queue), "Queue size": size(s.queue_bytes),
-        "Assigned to members": number(s.assigned),
+        "Assigned to members": number(s.assigned), "Dead letters": s.declared && number(s.declared.dead_letters),
         ...(s.queues ? { "Partitions": s.partitions } : { "Shard": s.shard }),
       }),
       card("", facts({
-        "Strategy": s.strategy, "Kept without members": duration(s.keep_s ?? 0),
+        "Strategy": s.strategy, "Kept without members": s.declared ? "until deleted" : duration(s.keep_s ?? 0),
+        ...s.declared && queueOptions(s.declared),
         "Expires": s.expires_at && moment(s.expires_at),
       }), !s.members.length && h("div.row", dropQueue(s))),
       card("Members", table(s.members, [

@@ -19,6 +19,7 @@ import { overview } from "./overview.js";
 import { badge, card, field, heading, name, note, problem, soft, valuesOf } from "./parts.js";
 import { settings } from "./settings.js";
 import { clients, sessions } from "./sorted.js";
+import { stream, streams } from "./streams.js";
 import { chooser, oneTenant, tenants } from "./tenants.js";
 import { messageHistory } from "./timeline.js";
 import { retained, topics } from "./topics.js";
@@ -37,6 +38,7 @@ function pages() {
     ["Messaging", "top", topPage, "Top"],
     ["Messaging", "subscriptions", subscriptions, "Subscriptions"],
     ["Messaging", "shares", shares, "Shared subscriptions"], ["Messaging", "share", share, ""],
+    ["Messaging", "streams", streams, "Streams"], ["Messaging", "stream", stream, ""],
     ["Messaging", "topics", topics, "Topics"],
     ["Messaging", "retained", retained, "Retained"],
     ["Messaging", "history", messageHistory, "Message history"],

@@ -83,7 +83,7 @@ const resume = t => clusterAction("Resume", {
 
 const remove = t => clusterAction("Remove", {
   title: ["Remove ", name(t.name), " and all its data?"], danger: true,
-  text: "This deletes its users, API keys, ACL rules, bans, predefined topics, sessions and messages. " +
+  text: "This deletes its users, API keys, ACL rules, bans, predefined topics, sessions, streams and messages. " +
     "Its clients are disconnected without their wills. Only a backup can restore the data.",
   counts: () => tenantCounts(t.name),
   fields: [["Type the tenant's name", { name: "again", required: true }]],

@@ -43,10 +43,33 @@ func total[T any](list view.List[T]) string {
 // Share describes the deletion of a shared subscription.
 func Share(ctx context.Context, api *client.Client, name, filter string) Lines {
 	s, err := api.Share(ctx, name, filter)
-	return Lines{
+	lines := Lines{
 		"This permanently deletes the shared subscription and its queue. It is refused while there are members.",
 		figure("Queued messages", s.Queue, err), figure("Members", len(s.Members), err),
 	}
+	if s.Declared != nil {
+		lines = append(lines, figure("Dead letters", s.Declared.DeadLetters, err))
+	}
+	return lines
+}
+
+// PurgeQueue describes the deletion of the queued messages or the dead letters of a shared subscription.
+func PurgeQueue(ctx context.Context, api *client.Client, ref view.QueueRef) Lines {
+	s, err := api.Share(ctx, ref.Name, ref.Filter)
+	if !ref.Dead {
+		return Lines{"This permanently deletes the queued messages. Dead letters are kept.", figure("Queued messages", s.Queue, err)}
+	}
+	var dead uint64
+	if s.Declared != nil {
+		dead = s.Declared.DeadLetters
+	}
+	return Lines{"This permanently deletes the dead letters. Queued messages are kept.", figure("Dead letters", dead, err)}
+}
+
+// Stream describes the deletion of a stream.
+func Stream(ctx context.Context, api *client.Client, name string) Lines {
+	s, err := api.Stream(ctx, name)
+	return Lines{"This permanently deletes the stream and its messages.", figure("Stored messages", s.Messages, err)}
 }
 
 // Retained describes the deletion of the retained messages that match a filter.
@@ -73,7 +96,7 @@ func Tenant(ctx context.Context, api *client.Client, name string) Lines {
 	users, usersErr := api.All(ctx, client.PathUsers, url.Values{"tenant": {name}}, 1)
 	u, err := usage(ctx, api, name)
 	return Lines{
-		"This deletes the tenant's users, API keys, ACL rules, bans, predefined topics, sessions and messages.",
+		"This deletes the tenant's users, API keys, ACL rules, bans, predefined topics, sessions, streams and messages.",
 		"Its clients are disconnected without their wills. Only a backup can restore the data.",
 		figure("Users", total(users), usersErr), figure("Sessions", u.Sessions, err),
 		figure("Shared subscriptions", u.Shares, err), figure("Queued bytes", u.InboxBytes, err),

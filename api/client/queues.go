@@ -1,0 +1,71 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+)
+
+// DeclareQueue creates a shared subscription that exists without members. DeleteShare deletes it.
+func (c *Client) DeclareQueue(ctx context.Context, in view.NewQueue) (Share, error) {
+	return call[Share](ctx, c, http.MethodPost, PathShares, nil, in)
+}
+
+// ChangeQueue changes the options of a declared queue. Here and in the other methods for queues, the filter may
+// be empty if the name is unique.
+func (c *Client) ChangeQueue(ctx context.Context, name, filter string, change view.QueueChange) (Share, error) {
+	return call[Share](ctx, c, http.MethodPatch, One(PathShares, name), params("filter", filter), change)
+}
+
+// QueueMessages lists the queued messages or the dead letters of a shared subscription.
+func (c *Client) QueueMessages(ctx context.Context, ref view.QueueRef, o ListOptions) (List[view.QueueMessage], error) {
+	path, q := queueTarget(ref)
+	return listOf[view.QueueMessage](ctx, c, path, o, q)
+}
+
+// RemoveQueueMessage drops one queued message or dead letter.
+func (c *Client) RemoveQueueMessage(ctx context.Context, ref view.QueueRef, id string) error {
+	path, q := queueTarget(ref)
+	return c.do(ctx, http.MethodDelete, One(path, id), q, nil)
+}
+
+// PurgeQueue drops the queued messages or the dead letters. It repeats the request while that makes progress.
+// After an error, the result counts the messages of the earlier requests.
+func (c *Client) PurgeQueue(ctx context.Context, ref view.QueueRef) (view.QueueResult, error) {
+	path, q := queueTarget(ref)
+	return c.repeatWhileMore(ctx, http.MethodDelete, path, q)
+}
+
+// RetryDeadLetter moves one dead letter back into its queue.
+func (c *Client) RetryDeadLetter(ctx context.Context, name, filter, id string) (view.QueueResult, error) {
+	return call[view.QueueResult](ctx, c, http.MethodPost, One(One(PathShares, name)+"/retry", id), params("filter", filter), nil)
+}
+
+// RetryDeadLetters moves all dead letters back into their queue. It repeats the request as PurgeQueue does.
+func (c *Client) RetryDeadLetters(ctx context.Context, name, filter string) (view.QueueResult, error) {
+	return c.repeatWhileMore(ctx, http.MethodPost, One(PathShares, name)+"/retry", params("filter", filter))
+}
+
+func queueTarget(ref view.QueueRef) (string, url.Values) {
+	q := params("filter", ref.Filter)
+	if ref.Dead {
+		q.Set("dead", "true")
+	}
+	return One(PathShares, ref.Name) + "/messages", q
+}
+
+func (c *Client) repeatWhileMore(ctx context.Context, method, path string, q url.Values) (total view.QueueResult, _ error) {
+	for {
+		part, err := call[view.QueueResult](ctx, c, method, path, q, nil)
+		if err != nil {
+			return total, err
+		}
+		more := part.More && part.Messages > 0
+		part.Messages += total.Messages
+		if total = part; !more {
+			return total, nil
+		}
+	}
+}

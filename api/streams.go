@@ -1,0 +1,154 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/internal/timerange"
+)
+
+// messagePages ends the description of each list of stored messages.
+const messagePages = "A page can be short or empty although another one follows. Each request is written to the audit log."
+
+type streamBodyInput[T any] struct {
+	ID   string `path:"id" maxLength:"128"`
+	Body T
+}
+
+type streamMessagesInput struct {
+	ID string `path:"id" maxLength:"128"`
+	PageParams
+	Filter string `query:"filter" maxLength:"65535" doc:"Return only topics that match this filter."`
+	Since  string `query:"since" maxLength:"64" doc:"Earliest publish time: an RFC 3339 time, or a duration before now such as 15m."`
+	Until  string `query:"until" maxLength:"64" doc:"End of the time range, exclusive."`
+}
+
+type delayedInput struct {
+	PageParams
+	Filter string `query:"filter" maxLength:"65535" doc:"Return only messages whose real topic matches this filter."`
+}
+
+// optionalRoute is answer for a route that needs Options.Node to implement N.
+func optionalRoute[N, I, O any](s *Server, a huma.API, op huma.Operation, fn func(context.Context, N, *I) (O, error)) {
+	answer(s, a, op, func(ctx context.Context, in *I) (none O, _ error) {
+		n, ok := s.opt.Node.(N)
+		if !ok {
+			return none, newProblem(http.StatusNotImplemented, view.CodeNotImplemented, "this node does not implement "+op.OperationID)
+		}
+		return fn(ctx, n, in)
+	})
+}
+
+func (s *Server) streamRoutes(a huma.API) {
+	optionalRoute(s, a, operation("list-streams", "/streams", "List streams"),
+		func(ctx context.Context, n StreamAdmin, in *PageParams) (view.List[view.Stream], error) {
+			return list(ctx, "streams", &ListParams{PageParams: *in}, n.StreamList, nil)
+		})
+	optionalRoute(s, a, operation("get-stream", "/streams/{id}", "Get a stream with its partitions", 404),
+		func(ctx context.Context, n StreamAdmin, in *byID) (view.Stream, error) {
+			return n.StreamOf(ctx, in.ID)
+		})
+	create := changing(http.MethodPost, "create-stream", "/streams", "Create a stream", 507)
+	create.Description = "After the response, every matching QoS 1 or 2 message is in the stream before its publisher is acknowledged."
+	optionalRoute(s, a, create, func(ctx context.Context, n StreamAdmin, in *bodyInput[view.NewStream]) (view.Stream, error) {
+		aboutBody(ctx, "", in.Body)
+		return n.CreateStream(ctx, in.Body)
+	})
+	change := changing(http.MethodPatch, "change-stream", "/streams/{id}", "Change the retention or deduplication of a stream", 404)
+	change.Description = "Omitted fields keep their values. A lower limit deletes the messages beyond it."
+	optionalRoute(s, a, change, func(ctx context.Context, n StreamAdmin, in *streamBodyInput[view.StreamChange]) (view.Stream, error) {
+		aboutBody(ctx, "", in.Body)
+		return n.ChangeStream(ctx, in.ID, in.Body)
+	})
+	optionalRoute(s, a, deletion("delete-stream", "/streams/{id}", "Delete a stream and its messages", 404, 409),
+		func(ctx context.Context, n StreamAdmin, in *byID) (Done, error) {
+			return Done{}, n.DeleteStream(ctx, in.ID)
+		})
+	read := operation("read-stream", "/streams/{id}/messages", "Read the messages of a stream, oldest first", 404)
+	read.Description = messagePages
+	optionalRoute(s, a, read, readStream)
+}
+
+func readStream(ctx context.Context, n StreamAdmin, in *streamMessagesInput) (view.List[view.StreamMessage], error) {
+	from, to, err := timerange.Parse(in.Since, in.Until, time.Now())
+	if err != nil {
+		return view.List[view.StreamMessage]{}, fmt.Errorf("%w: %w", err, view.ErrInvalid)
+	}
+	return list(ctx, "streams/"+in.ID, &ListParams{PageParams: in.PageParams}, func(ctx context.Context, q view.Query) (view.Page[view.StreamMessage], error) {
+		return n.StreamMessages(ctx, in.ID, view.TimeRange{From: from, To: to}, q)
+	}, func(q *view.Query) { q.Filter = in.Filter })
+}
+
+func (s *Server) backfillRoutes(a huma.API) {
+	start := changing(http.MethodPost, "start-backfill", "/streams/{id}/backfill", "Replay a time range of a stream into a shared subscription", 404)
+	start.DefaultStatus = http.StatusAccepted
+	start.Description = "The messages keep their IDs. Follow the progress at /backfills/{id}."
+	optionalRoute(s, a, start, func(ctx context.Context, n BackfillAdmin, in *streamBodyInput[view.BackfillRequest]) (view.Backfill, error) {
+		aboutBody(ctx, "", in.Body)
+		if err := s.completeFilter(ctx, in.Body.Share, &in.Body.Filter); err != nil {
+			return view.Backfill{}, err
+		}
+		return n.StartBackfill(ctx, in.ID, in.Body)
+	})
+	optionalRoute(s, a, operation("list-backfills", "/backfills", "List backfills, newest first"),
+		func(ctx context.Context, n BackfillAdmin, in *PageParams) (view.List[view.Backfill], error) {
+			all, err := n.Backfills(ctx)
+			if err != nil {
+				return view.List[view.Backfill]{}, err
+			}
+			return slicePage("backfills", all, in)
+		})
+	optionalRoute(s, a, operation("get-backfill", "/backfills/{id}", "Get the progress of a backfill", 404),
+		func(ctx context.Context, n BackfillAdmin, in *byID) (view.Backfill, error) {
+			return n.Backfill(ctx, in.ID)
+		})
+	cancel := deletion("cancel-backfill", "/backfills/{id}", "Cancel a backfill", 404)
+	cancel.Description = "Messages that are already queued stay. A backfill that has finished keeps its state."
+	optionalRoute(s, a, cancel, func(ctx context.Context, n BackfillAdmin, in *byID) (view.Backfill, error) {
+		return n.CancelBackfill(ctx, in.ID)
+	})
+}
+
+func (s *Server) delayedRoutes(a huma.API) {
+	ls := operation("list-delayed", "/delayed", "List delayed messages, with their payloads")
+	ls.Description = messagePages
+	optionalRoute(s, a, ls, func(ctx context.Context, n DelayedAdmin, in *delayedInput) (view.List[view.DelayedMessage], error) {
+		return list(ctx, "delayed", &ListParams{PageParams: in.PageParams}, n.DelayedMessages, func(q *view.Query) { q.Filter = in.Filter })
+	})
+	cancel := deletion("cancel-delayed", "/delayed/{id}", "Cancel a delayed message", 404, 409)
+	cancel.Description = "The response is 404 if the message has already been published or cancelled."
+	optionalRoute(s, a, cancel, func(ctx context.Context, n DelayedAdmin, in *byID) (Done, error) {
+		return Done{}, n.CancelDelayed(ctx, in.ID)
+	})
+}
+
+func storedExample() view.StoredMessage {
+	return view.StoredMessage{
+		Topic: exampleTopic, QoS: 1, PublishedAt: new(exampleTime()), PayloadBytes: len(exampleText), PayloadBase64: exampleBase64,
+	}
+}
+
+func streamExamples() []any {
+	const week = 7 * 24 * 3600
+	at := exampleTime()
+	return []any{
+		view.NewStream{Name: "plant", Filter: "plant/#", MaxAgeS: week},
+		view.StreamChange{MaxBytes: new(uint64(10 << 30))},
+		view.Stream{
+			Name: "plant", Filter: "plant/#", MaxAgeS: week, Partitions: 1, CreatedAt: at, Messages: 3, Bytes: 288, LastAt: &at,
+			PartitionList: []view.StreamPartition{{Shard: 1, Messages: 3, Bytes: 288, FirstPosition: 1, NextPosition: 4}},
+		},
+		view.StreamMessage{Position: 1, StoredMessage: storedExample()},
+		view.DelayedMessage{ID: "3-17", DueAt: at.Add(time.Hour), StoredMessage: storedExample()},
+		view.BackfillRequest{Share: "workers", Filter: exampleFilter, From: &at},
+		view.Backfill{
+			ID: "op-1772366400000-9c1f", Stream: "plant", Share: "workers", Filter: exampleFilter, From: &at,
+			State: view.OperationRunning, Read: 2, Total: 3, Queued: 2, StartedAt: at, UpdatedAt: at,
+		},
+	}
+}

@@ -1,0 +1,213 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/flotilla-mqtt/flotilla/api/client"
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/impact"
+)
+
+// queueCommands are the subcommands of share for declared queues and their messages.
+func (a *app) queueCommands() []*cli.Command {
+	dead := func() cli.Flag {
+		return &cli.BoolFlag{Name: "dead", Usage: "select the dead letters instead of the queue"}
+	}
+	return []*cli.Command{{
+		Name: "create", Usage: "declare a queue: a shared subscription that exists without members", ArgsUsage: "NAME",
+		Flags: queueFlags(&cli.StringFlag{Name: "filter", Usage: "`FILTER`: topic filter, without the $share/NAME/ prefix"}, partitionsFlag()),
+		Description: "Once the command returns, matching QoS 1 and 2 messages are queued until a worker takes\n" +
+			"them. Workers subscribe to $share/NAME/FILTER. Only flotilla share rm deletes the queue.\n\n" +
+			"  flotilla share create workers --filter 'jobs/#' --ack-timeout 30s --delivery-limit 3",
+		Action: a.call(1, 1, declareQueue),
+	}, {
+		Name: "set", Usage: "change the options of a declared queue", ArgsUsage: "NAME", Flags: queueFlags(shareFilterFlag()),
+		Description: "Omitted options keep their values.\n\n" +
+			"  flotilla share set workers --delivery-limit 5 --dead-letter-expired=false",
+		Action: a.call(1, 1, changeQueue),
+	}, {
+		Name: "messages", Usage: "list the queued messages or dead letters", ArgsUsage: "NAME",
+		Flags:       messageListFlags(shareFilterFlag(), dead(), staleFlag()),
+		Description: "The messages stay where they are.\n" + payloadHelp + "  flotilla share messages workers --dead",
+		Action:      a.call(1, 1, listQueue),
+	}, {
+		Name: "remove", Usage: "drop one queued message or dead letter", ArgsUsage: "NAME ID",
+		Flags:       append(commonFlags(), shareFilterFlag(), dead(), yesFlag()),
+		Description: "flotilla share messages shows the ID. To delete the shared subscription, use flotilla share rm.",
+		Action:      a.call(2, 2, removeQueueMessage),
+	}, {
+		Name: "purge", Usage: "drop the queued messages or dead letters", ArgsUsage: "NAME",
+		Flags: append(commonFlags(), shareFilterFlag(), dead(), yesFlag()),
+		Description: "The shared subscription and its members stay. A script must pass --yes.\n\n" +
+			"  flotilla share purge workers --dead",
+		Action: a.call(1, 1, purgeQueue),
+	}, {
+		Name: "retry", Usage: "move dead letters back into the queue", ArgsUsage: "NAME [ID]",
+		Flags: append(commonFlags(), shareFilterFlag()),
+		Description: "Without an ID, the command retries all dead letters. It exits with 1 if some do not fit.\n\n" +
+			"  flotilla share retry workers",
+		Action: a.call(1, 2, retryDeadLetters),
+	}}
+}
+
+func queueFlags(extra ...cli.Flag) []cli.Flag {
+	return slices.Concat(commonFlags(), extra, []cli.Flag{
+		&cli.StringFlag{Name: "strategy", Usage: "`STRATEGY`: how to choose a member: round_robin, sticky or hash_topic"},
+		&cli.StringFlag{Name: "ack-timeout", Usage: "`TIME`: how long a member may take to acknowledge a message; 0 means no limit"},
+		&cli.Uint64Flag{Name: "delivery-limit", Usage: "`N`: failed deliveries after which a message becomes a dead letter; 0 means no limit"},
+		&cli.BoolFlag{Name: "dead-letter-expired", Usage: "keep expired messages as dead letters"},
+		&cli.BoolFlag{Name: "dead-letter-overflow", Usage: "keep the messages that a full queue would drop as dead letters"},
+		dedupFlag(),
+	})
+}
+
+func (r *optionReader) queueChange() view.QueueChange {
+	return view.QueueChange{
+		Strategy: nilIfZero(r.text("strategy")), AckTimeoutS: r.seconds("ack-timeout"), DeliveryLimit: r.number("delivery-limit"),
+		DeadLetterExpired: r.boolean("dead-letter-expired"), DeadLetterOverflow: r.boolean("dead-letter-overflow"),
+		DedupWindowS: r.seconds("dedup-window"),
+	}
+}
+
+func (r *optionReader) queue() view.QueueRef {
+	return view.QueueRef{Name: r.argument(0), Filter: r.text("filter"), Dead: r.c.Bool("dead")}
+}
+
+func declareQueue(ctx context.Context, ad *admin) error {
+	r := optionReader{c: ad.c}
+	r.require("filter")
+	ref, o := r.queue(), r.queueChange()
+	if r.err != nil {
+		return r.err
+	}
+	out, err := ad.api.DeclareQueue(ctx, view.NewQueue{
+		Name: ref.Name, Filter: ref.Filter, Partitions: ad.c.Int("partitions"), Strategy: orZero(o.Strategy),
+		QueueOptions: view.QueueOptions{
+			AckTimeoutS: orZero(o.AckTimeoutS), DeliveryLimit: orZero(o.DeliveryLimit), DedupWindowS: orZero(o.DedupWindowS),
+			DeadLetterExpired: orZero(o.DeadLetterExpired), DeadLetterOverflow: orZero(o.DeadLetterOverflow),
+		},
+	})
+	return ad.changedSession(out, err, "share/"+ref.Name+" created")
+}
+
+func changeQueue(ctx context.Context, ad *admin) error {
+	r := optionReader{c: ad.c}
+	ref, change := r.queue(), r.queueChange()
+	if change == (view.QueueChange{}) {
+		r.failf("nothing to change: pass an option, such as --delivery-limit")
+	}
+	if r.err != nil {
+		return r.err
+	}
+	out, err := ad.api.ChangeQueue(ctx, ref.Name, ref.Filter, change)
+	return ad.changedSession(out, err, "share/"+ref.Name+" changed")
+}
+
+func listQueue(ctx context.Context, ad *admin) error {
+	r := optionReader{c: ad.c}
+	ref := r.queue()
+	if r.err != nil {
+		return r.err
+	}
+	q := url.Values{}
+	setQuery(ad.c, q, "filter", "dead")
+	return messageList[view.QueueMessage]{
+		name:   func(m view.QueueMessage) string { return "message/" + m.ID },
+		stored: func(m view.QueueMessage) view.StoredMessage { return m.StoredMessage },
+		columns: []column[view.QueueMessage]{
+			{"ID", false, func(m view.QueueMessage) string { return m.ID }},
+			{"STATE", ref.Dead, func(m view.QueueMessage) string { return m.State }},
+			{"REASON", !ref.Dead, func(m view.QueueMessage) string { return dash(m.Reason) }},
+			{"MEMBER", true, func(m view.QueueMessage) string { return dash(m.Member) }},
+			{"FAILURES", false, func(m view.QueueMessage) string { return fmt.Sprint(m.Failures) }},
+			{"PUBLISHED", false, func(m view.QueueMessage) string { return since(m.PublishedAt) }},
+			{"EXPIRES", true, func(m view.QueueMessage) string { return since(m.ExpiresAt) }},
+		},
+	}.print(ctx, ad, client.One(client.PathShares, ref.Name)+"/messages", q)
+}
+
+func removeQueueMessage(ctx context.Context, ad *admin) error {
+	r := optionReader{c: ad.c}
+	ref, id := r.queue(), r.argument(1)
+	if r.err != nil {
+		return r.err
+	}
+	if err := ad.confirm(fmt.Sprintf("Drop message %s of shared subscription %s?", id, ref.Name)); err != nil {
+		return err
+	}
+	return ad.changed(nil, ad.api.RemoveQueueMessage(ctx, ref, id), "message/"+id+" removed")
+}
+
+func purgeQueue(ctx context.Context, ad *admin) error {
+	r := optionReader{c: ad.c}
+	ref := r.queue()
+	if r.err != nil {
+		return r.err
+	}
+	ad.preview(ctx, func(ctx context.Context) impact.Lines { return impact.PurgeQueue(ctx, ad.api, ref) })
+	if err := ad.insist(fmt.Sprintf("Drop these messages of shared subscription %s?", ref.Name)); err != nil {
+		return err
+	}
+	out, err := ad.api.PurgeQueue(ctx, ref)
+	return ad.changedQueue(out, err, "dropped")
+}
+
+func retryDeadLetters(ctx context.Context, ad *admin) error {
+	r := optionReader{c: ad.c}
+	ref, id := r.queue(), ""
+	if ad.c.NArg() > 1 {
+		id = r.argument(1)
+	}
+	if r.err != nil {
+		return r.err
+	}
+	if id == "" {
+		out, err := ad.api.RetryDeadLetters(ctx, ref.Name, ref.Filter)
+		return ad.changedQueue(out, err, "retried")
+	}
+	out, err := ad.api.RetryDeadLetter(ctx, ref.Name, ref.Filter, id)
+	return ad.changedQueue(out, err, "retried")
+}
+
+// changedQueue prints the result of a purge or a retry, and fails if it is incomplete.
+func (ad *admin) changedQueue(out view.QueueResult, err error, verb string) error {
+	if err != nil && out.Messages > 0 {
+		return fmt.Errorf("%d %s, then: %w", out.Messages, verb, err)
+	}
+	err = ad.changedSession(out, err, fmt.Sprintf("share/%s: %d %s", ad.c.Args().First(), out.Messages, verb))
+	if err == nil && out.More {
+		return failf(exitFailed, "the other messages cannot be %s now: repeat the command later", verb)
+	}
+	return err
+}
+
+// printDeclared prints the part of share show that only a declared queue has.
+func printDeclared(ad *admin, s *view.Share) error {
+	d := s.Declared
+	if d == nil {
+		return nil
+	}
+	return writeRows(ad.app.out, [][]string{
+		{"DEAD-LETTERS", fmt.Sprintf("%d (%d bytes)", d.DeadLetters, d.DeadLetterBytes)},
+		{"STRATEGY", s.Strategy},
+		{"ACK-TIMEOUT", secondsCell(d.AckTimeoutS)},
+		{"DELIVERY-LIMIT", limitCell(d.DeliveryLimit)},
+		{"DEAD-LETTER-EXPIRED", fmt.Sprint(d.DeadLetterExpired)},
+		{"DEAD-LETTER-OVERFLOW", fmt.Sprint(d.DeadLetterOverflow)},
+		{"DEDUP-WINDOW", secondsCell(d.DedupWindowS)},
+		{"DUPLICATES", fmt.Sprint(d.Duplicates)},
+		nil,
+	})
+}
+
+func deadLettersCell(s view.Share) string {
+	if s.Declared == nil {
+		return "-"
+	}
+	return fmt.Sprint(s.Declared.DeadLetters)
+}
