@@ -132,3 +132,13 @@ func TestQueueSurvivesRestoreAndSplit(t *testing.T) {
 		t.Errorf("ledgers %+v and %+v", a, b)
 	}
 }
+
+func TestQueueIsDeclaredAgainAfterARecoveryLosesItsHome(t *testing.T) {
+	r, options := newStreamRig(t), command.QueueOptions{DeliveryLimit: 3}
+	open := command.ShareMember{Filter: router.Partition{Index: 1, Count: 2}.Key(jobQueue), Event: command.ShareOpen, Declared: true, Options: options}
+	r.routed(command.AppendShareMember(nil, &open), command.AppendRecover(nil, &command.Recover{}))
+	page, err := r.s.ReadQueue(state.QueueRef{Key: jobQueue, Dead: true}, 0, 0, 0)
+	if err != nil || page.Share.Declared.Options != options || page.Share.Partition.Count != 2 {
+		t.Fatalf("home %+v, %v", page.Share, err)
+	}
+}

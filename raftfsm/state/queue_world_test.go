@@ -145,3 +145,42 @@ func (w *world) collectDead(outcome map[string]string) (queued uint64) {
 	}
 	return queued
 }
+
+// The world compares a replica in memory with one that restarts, and checks the ledger, after every command.
+func TestQueueOperationsDoNotDependOnStorage(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		w := newWorld(t, 2, command.ShardSettings{Guarantees: true, Streams: true, FewExpired: true, ShareMaxMessages: 4})
+		sh := w.shardOf(jobQueue)
+		k := &jobWorker{w: w, ref: command.SessionRef{SessionKey: key("w")}, window: 2, expiryS: uint32(5 * w.draw("persistent", 2))}
+		options := command.QueueOptions{DeliveryLimit: 1, DeadLetterExpired: true, DeadLetterOverflow: true, DedupWindowS: 2}
+		sh.apply(queueCmd(command.Queue{Op: command.QueueDeclare, Options: options}))
+		for range 60 {
+			switch w.draw("step", 8) {
+			case 0, 1, 2:
+				job := []string{"ok", "crash", "hang"}[w.draw("job", 3)]
+				sh.apply(toStreams("job", job, expiry(uint32(w.draw("expiry", 9))), withPublisherID(fmt.Sprint(w.draw("ID", 20)))))
+			case 3:
+				k.step(map[string]string{})
+			case 4:
+				w.carry()
+			case 5:
+				w.tick(1500)
+			case 6:
+				op := command.QueueRemove + command.QueueOp(w.draw("operation", 3))
+				page, _ := sh.mach().ReadQueue(state.QueueRef{Key: jobQueue, Dead: op != command.QueueRemove}, 0, 0, 0)
+				sh.apply(queueCmd(command.Queue{Op: op, Inbox: page.Inbox, Seq: uint64(w.draw("message", int(page.End))), Until: page.End}))
+			default:
+				was := options
+				options.AckTimeoutS, options.DeliveryLimit = uint32(w.draw("timeout", 3)), uint32(w.draw("limit", 3))
+				sh.apply(queueCmd(command.Queue{Op: command.QueueChange, Options: options, Previous: was}))
+			}
+		}
+		w.carry()
+		for _, sh := range w.shards {
+			(&rig{t: t, s: sh.reps[1], st: sh.st}).checkStore()
+			if d := sh.mach().Ledger().Dropped; d != (state.Dropped{}) {
+				t.Fatalf("dropped %+v", d)
+			}
+		}
+	})
+}
