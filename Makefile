@@ -269,6 +269,10 @@ bench-compare: build ## throughput and idle CPU against the binary OLD=PATH (ben
 bench-offline: build ## backlogs and broadcasts, beside OLD=PATH, nats-server and RabbitMQ (bench-out/offline.md; many hours in full)
 	bash cmd/flotilla/bench/offline.sh bench-out
 
+.PHONY: bench-streams
+bench-streams: build ## streams beside a session queue and JetStream, and delayed messages (bench-out/streams.md)
+	bash cmd/flotilla/bench/streams.sh bench-out
+
 .PHONY: bench-scale
 bench-scale: build ## throughput before and after growing from three to seven nodes (bench-out/scale.md; root, four minutes)
 	bash cmd/flotilla/bench/scale.sh bench-out

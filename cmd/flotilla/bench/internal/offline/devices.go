@@ -56,15 +56,19 @@ func subscribed(ctx context.Context, o mqttc.Options, filter string) (*mqttc.Cli
 	if err != nil {
 		return nil, err
 	}
-	codes, err := c.Subscribe(ctx, mqtt.SubscribeFilter{Filter: filter, QoS: 1})
-	if err == nil && (len(codes) != 1 || codes[0] != 1) {
-		err = fmt.Errorf("the SUBACK for %s has the codes %v", filter, codes)
-	}
-	if err != nil {
+	if err := subscribe(ctx, c, filter); err != nil {
 		_ = c.Close() // It cannot fail.
 		return nil, err
 	}
 	return c, nil
+}
+
+func subscribe(ctx context.Context, c *mqttc.Client, filter string) error {
+	codes, err := c.Subscribe(ctx, mqtt.SubscribeFilter{Filter: filter, QoS: 1})
+	if err == nil && (len(codes) != 1 || codes[0] != 1) {
+		err = fmt.Errorf("the SUBACK for %s has the codes %v", filter, codes)
+	}
+	return err
 }
 
 // eachDevice calls fn for n devices on a number of goroutines, and stops at the first error.
