@@ -30,6 +30,9 @@ type Backlog struct {
 	Assigned uint64
 	// Consumers is the number of connected clients that read the queue.
 	Consumers int
+	// Declared is set for a declared queue. Its DeadLetters are not part of Messages or Bytes.
+	Declared    bool
+	DeadLetters uint64
 }
 
 // Backlogs yields every shared subscription, and every session that has queued messages. It holds the lock for
@@ -84,6 +87,9 @@ func (ss *session) backlog() Backlog {
 	b := Backlog{Number: ss.sid, Key: ss.key, Messages: size.Count, Bytes: size.Bytes}
 	if sh := ss.share; sh != nil {
 		b.Share, b.Assigned, b.Consumers = true, sh.assigned, len(sh.online)
+		if sh.queue != nil {
+			b.Declared, b.DeadLetters = true, sh.queue.dead.box.size().Count
+		}
 	} else if ss.owner != nil {
 		b.Consumers = 1
 	}

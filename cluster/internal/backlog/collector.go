@@ -17,6 +17,7 @@ type collector struct {
 
 	share, session                            queueGauges
 	assigned, members                         *prometheus.Desc
+	deadLetters, omittedDeadLetters           *prometheus.Desc
 	omittedQueues, omittedMessages, sampleAge *prometheus.Desc
 }
 
@@ -38,6 +39,8 @@ func newCollector(s *sampler) *collector {
 		"Messages in the backlog of a shared subscription that members hold and have not acknowledged.", share...)
 	c.members = desc("share_connected_members",
 		"Connected members of a shared subscription. Each partition counts all of them.", share...)
+	c.deadLetters = desc("share_dead_letters",
+		"Dead letters of a declared queue, in shards that this node leads. They are not part of its backlog.", share...)
 	c.session.messages = desc("session_backlog_messages",
 		"Waiting and unacknowledged messages of one of the largest session queues, in shards that this node leads.", session...)
 	c.session.bytes = desc("session_backlog_bytes", "Size of one of the largest session queues.", session...)
@@ -46,6 +49,8 @@ func newCollector(s *sampler) *collector {
 	c.omittedQueues = desc("backlog_omitted_queues",
 		"Queues that have no backlog series of their own, by kind: share or session. Empty session queues are not counted.", "kind")
 	c.omittedMessages = desc("backlog_omitted_messages", "Messages in the queues that have no backlog series of their own.", "kind")
+	c.omittedDeadLetters = desc("backlog_omitted_dead_letters",
+		"Dead letters of the declared queues that have no series of their own.")
 	c.sampleAge = desc("backlog_sample_age_seconds", "Seconds since this node measured the backlogs that it reports.")
 	return c
 }
@@ -65,16 +70,19 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	sa, led := c.sampler.last.Load(), c.sampler.led()
 	valid := make([]bool, len(sa.sources))
 	var shares, sessions total
+	var deadLetters uint64
 	for i, o := range sa.omitted {
 		if valid[i] = slices.Contains(led, sa.sources[i]); valid[i] {
 			shares = total{shares.queues + o.shares.queues, shares.messages + o.shares.messages}
 			sessions = total{sessions.queues + o.sessions.queues, sessions.messages + o.sessions.messages}
+			deadLetters += o.deadLetters
 		}
 	}
 	for kind, t := range map[string]total{"share": shares, "session": sessions} {
 		gauge(c.omittedQueues, float64(t.queues), kind)
 		gauge(c.omittedMessages, float64(t.messages), kind)
 	}
+	gauge(c.omittedDeadLetters, float64(deadLetters))
 	gauge(c.sampleAge, time.Since(sa.at).Seconds())
 	for i := range sa.queues {
 		q, gauges := &sa.queues[i], c.session
@@ -85,6 +93,9 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 			gauges = c.share
 			gauge(c.assigned, float64(q.Assigned), q.labels[:]...)
 			gauge(c.members, float64(q.Consumers), q.labels[:]...)
+		}
+		if q.Declared {
+			gauge(c.deadLetters, float64(q.DeadLetters), q.labels[:]...)
 		}
 		gauge(gauges.messages, float64(q.Messages), q.labels[:]...)
 		gauge(gauges.bytes, float64(q.Bytes), q.labels[:]...)

@@ -1,5 +1,5 @@
 // Package backlog exports consumer lag as metrics: the size of a queue and the age of its oldest message, for
-// shared subscriptions and the largest session queues.
+// shared subscriptions and the largest session queues. It also reports the dead letters of declared queues.
 //
 //   - sampler.go: samples the shards that this node leads, and derives the ages.
 //   - ranking.go: selects the largest queues in bounded memory.

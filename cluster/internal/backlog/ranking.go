@@ -13,8 +13,10 @@ type ranking struct {
 }
 
 // compareQueues puts the larger queue first. Ties have a fixed order, so that their series do not alternate.
+// Dead letters count, because the queue that has them is often empty.
 func compareQueues(a, b queue) int {
-	return cmp.Or(cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Number, b.Number), cmp.Compare(a.shard, b.shard))
+	return cmp.Or(cmp.Compare(b.Messages+b.DeadLetters, a.Messages+a.DeadLetters),
+		cmp.Compare(a.Number, b.Number), cmp.Compare(a.shard, b.shard))
 }
 
 func (r *ranking) offer(q queue) {

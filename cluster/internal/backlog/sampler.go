@@ -56,7 +56,10 @@ type queue struct {
 type total struct{ queues, messages uint64 }
 
 // omitted adds up the queues of a shard that have no series.
-type omitted struct{ shares, sessions total }
+type omitted struct {
+	shares, sessions total
+	deadLetters      uint64
+}
 
 func (o *omitted) of(b *state.Backlog) *total {
 	if b.Share {
@@ -135,6 +138,7 @@ func (sa *sample) rank() []queue {
 			t := sa.omitted[i].of(&b)
 			t.queues++
 			t.messages += b.Messages
+			sa.omitted[i].deadLetters += b.DeadLetters
 			r := &offline
 			if b.Share {
 				r = &shares
@@ -170,6 +174,7 @@ func (s *sampler) describe(ctx context.Context, sa *sample, queues []queue) {
 		t := sa.omitted[q.shard].of(&q.Backlog)
 		t.queues--
 		t.messages -= q.Messages
+		sa.omitted[q.shard].deadLetters -= q.DeadLetters
 		sa.queues = append(sa.queues, q)
 	}
 	s.seen = seen

@@ -75,7 +75,7 @@ func (r *rig) change(wait time.Duration, edit func(*content)) {
 	time.Sleep(wait)
 }
 
-// want checks the number and the sum of a metric's series that have the given label value.
+// want checks the number and the sum of a metric's series that have the given label value, or no labels.
 func (r *rig) want(name, label string, series int, sum float64) {
 	r.t.Helper()
 	families, err := r.reg.Gather()
@@ -85,6 +85,9 @@ func (r *rig) want(name, label string, series int, sum float64) {
 	n, got := 0, 0.0
 	for _, f := range families {
 		for _, m := range f.GetMetric() {
+			if f.GetName() == "flotilla_"+name && len(m.GetLabel()) == 0 {
+				n, got = n+1, got+m.GetGauge().GetValue()
+			}
 			for _, l := range m.GetLabel() {
 				if len(l.GetValue()) > maxName+17 {
 					r.t.Fatalf("a label has %d bytes", len(l.GetValue()))
@@ -123,6 +126,23 @@ func TestOnlyTheLargestQueuesAreNamedAndTheRestIsCounted(t *testing.T) {
 		r.want("backlog_omitted_messages", "session", 1, 2981*2980/2)
 		r.change(0, func(c *content) { c.term = 0 })
 		r.want("backlog_omitted_messages", "session", 1, 0)
+	})
+}
+
+func TestDeadLettersAreNamedOrCounted(t *testing.T) {
+	queues := []state.Backlog{queueOf(jobs, 5000, 1)} // not declared
+	for i := range uint64(maxShares + 3) {
+		q := queueOf(jobs+strconv.FormatUint(i, 10), 0, 0)
+		q.Declared, q.DeadLetters = true, i
+		queues = append(queues, q)
+	}
+	withRig(t, queues, func(r *rig) {
+		r.want("share_dead_letters", "default", 999, (4+1002)*999/2)
+		r.want("backlog_omitted_dead_letters", "", 1, 1+2+3)
+		r.change(0, func(c *content) { c.term = 0 })
+		r.want("backlog_omitted_dead_letters", "", 1, 0)
+		r.change(checkEvery, func(c *content) { c.term, c.queues = 2, c.queues[:2] })
+		r.want("share_dead_letters", "default", 1, 0)
 	})
 }
 
