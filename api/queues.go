@@ -36,7 +36,7 @@ type queueChangeInput struct {
 
 type queueMessagesInput struct {
 	QueueParams
-	ListParams
+	PageParams
 }
 
 type queueMessageInput struct {
@@ -54,11 +54,7 @@ func (s *Server) completeFilter(ctx context.Context, name string, filter *string
 	if *filter != "" {
 		return nil
 	}
-	in := oneShareInput{ID: name}
-	if exchangeOf(ctx).stale {
-		in.Consistency = "stale"
-	}
-	share, err := s.share(ctx, &in)
+	share, err := s.share(ctx, &oneShareInput{ID: name})
 	*filter = share.Filter
 	return err
 }
@@ -102,7 +98,7 @@ func (s *Server) queueRoutes(a huma.API) {
 	queueRoute(s, a, read, func(ctx context.Context, n QueueAdmin, in *queueMessagesInput) (view.List[view.QueueMessage], error) {
 		// A name and a filter can be too long for a cursor, so the cursor names its queue by a hash.
 		queue := sha256.Sum256(fmt.Appendf(nil, "%s/%s/%t", in.ID, in.Filter, in.Dead))
-		return list(ctx, fmt.Sprintf("shares/%x", queue[:8]), &in.ListParams, func(ctx context.Context, q view.Query) (view.Page[view.QueueMessage], error) {
+		return list(ctx, fmt.Sprintf("shares/%x", queue[:8]), &ListParams{PageParams: in.PageParams}, func(ctx context.Context, q view.Query) (view.Page[view.QueueMessage], error) {
 			return n.QueueMessages(ctx, in.ref(), q)
 		}, nil)
 	})
@@ -128,7 +124,7 @@ func queueExamples() []any {
 	return []any{
 		view.NewQueue{Name: "workers", Filter: exampleFilter, QueueOptions: view.QueueOptions{AckTimeoutS: 30, DeliveryLimit: 3}},
 		view.QueueChange{DeliveryLimit: new(uint32(5))},
-		view.QueueMessage{ID: "0-17", State: view.StateQueued, StoredMessage: storedExample()},
+		view.QueueMessage{ID: "0-4-17", State: view.StateQueued, StoredMessage: storedExample()},
 		view.QueueResult{Messages: 1},
 	}
 }

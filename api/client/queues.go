@@ -22,6 +22,7 @@ func (c *Client) ChangeQueue(ctx context.Context, name, filter string, change vi
 // QueueMessages lists the queued messages or the dead letters of a shared subscription.
 func (c *Client) QueueMessages(ctx context.Context, ref view.QueueRef, o ListOptions) (List[view.QueueMessage], error) {
 	path, q := queueTarget(ref)
+	o.Stale = false // this list always needs a quorum
 	return listOf[view.QueueMessage](ctx, c, path, o, q)
 }
 

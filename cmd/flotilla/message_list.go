@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
-	"maps"
 	"math"
 	"net/url"
 	"unicode/utf8"
@@ -37,7 +36,6 @@ type messageList[T any] struct {
 }
 
 func (l messageList[T]) print(ctx context.Context, ad *admin, path string, q url.Values) error {
-	maps.Copy(q, ad.query())
 	list, err := ad.list(ctx, path, q, nil)
 	if err != nil {
 		return err

@@ -22,7 +22,8 @@ func (a *app) queueCommands() []*cli.Command {
 		Name: "create", Usage: "declare a queue: a shared subscription that exists without members", ArgsUsage: "NAME",
 		Flags: queueFlags(&cli.StringFlag{Name: "filter", Usage: "`FILTER`: topic filter, without the $share/NAME/ prefix"}, partitionsFlag()),
 		Description: "Once the command returns, matching QoS 1 and 2 messages are queued until a worker takes\n" +
-			"them. Workers subscribe to $share/NAME/FILTER. Only flotilla share rm deletes the queue.\n\n" +
+			"them. Workers subscribe to $share/NAME/FILTER. Only flotilla share rm deletes the queue.\n" +
+			"An existing shared subscription becomes a declared queue, and keeps its messages.\n\n" +
 			"  flotilla share create workers --filter 'jobs/#' --ack-timeout 30s --delivery-limit 3",
 		Action: a.call(1, 1, declareQueue),
 	}, {
@@ -32,7 +33,7 @@ func (a *app) queueCommands() []*cli.Command {
 		Action: a.call(1, 1, changeQueue),
 	}, {
 		Name: "messages", Usage: "list the queued messages or dead letters", ArgsUsage: "NAME",
-		Flags:       messageListFlags(shareFilterFlag(), dead(), staleFlag()),
+		Flags:       messageListFlags(shareFilterFlag(), dead()),
 		Description: "The messages stay where they are.\n" + payloadHelp + "  flotilla share messages workers --dead",
 		Action:      a.call(1, 1, listQueue),
 	}, {
@@ -61,7 +62,7 @@ func queueFlags(extra ...cli.Flag) []cli.Flag {
 		&cli.StringFlag{Name: "ack-timeout", Usage: "`TIME`: how long a member may take to acknowledge a message; 0 means no limit"},
 		&cli.Uint64Flag{Name: "delivery-limit", Usage: "`N`: failed deliveries after which a message becomes a dead letter; 0 means no limit"},
 		&cli.BoolFlag{Name: "dead-letter-expired", Usage: "keep expired messages as dead letters"},
-		&cli.BoolFlag{Name: "dead-letter-overflow", Usage: "keep the messages that a full queue would drop as dead letters"},
+		&cli.BoolFlag{Name: "dead-letter-overflow", Usage: "move the oldest messages of a full queue to the dead letters"},
 		dedupFlag(),
 	})
 }
