@@ -111,15 +111,16 @@ func (e *estate) furnish(tenant string, names ...string) (clients []*device.Devi
 
 // inventory is all that the API shows of a tenant.
 func (e *estate) inventory(tenant string) (text string) {
-	const lists = "users acls bans clients sessions subscriptions retained retained/same shares/same"
+	const lists = "users acls bans clients sessions subscriptions retained retained/same shares/same " +
+		"streams streams/1/messages backfills delayed shares/1 shares/1/messages"
 	for list := range strings.FieldsSeq(lists) {
 		text += e.must("GET", "/"+list+"?tenant="+tenant, "")
 	}
 	return changesWithTime.ReplaceAllString(text, "") + e.must("GET", "/apikeys?fields=name&tenant="+tenant, "")
 }
 
-// changesWithTime matches the fields of an idle client that change although nobody touches it.
-var changesWithTime = regexp.MustCompile(`,"(\w+_rate|bytes_in|bytes_out|oldest_unacked_s)":[^,}]*|"state":"(ok|slow)"`)
+// changesWithTime matches the fields of an idle client or a delayed message that change although nobody touches it.
+var changesWithTime = regexp.MustCompile(`,"(\w+_rate|bytes_in|bytes_out|oldest_unacked_s|due_at)":[^,}]*|"state":"(ok|slow)"`)
 
 // secret stands in all that belongs to the neighbours.
 const secret = "secret"
@@ -135,6 +136,7 @@ func TestATenantsKeyOnEveryRoute(t *testing.T) {
 	e := &estate{T: t, c: harness.Start(t, harness.Options{Nodes: 3, Flags: flags})}
 	e.root = e.key("/apikeys", "root")
 	e.key("/apikeys", secret)
+	e.must("PATCH", "/settings", `{"mqtt.slow_after":"1h"}`) // the neighbours acknowledge nothing during the walk
 	e.must("POST", "/tenants", `{"name":"acme"}`)
 	e.must("POST", "/tenants", `{"name":"`+secret+`"}`)
 	key := e.key("/apikeys?tenant=acme", "walker")
@@ -143,13 +145,16 @@ func TestATenantsKeyOnEveryRoute(t *testing.T) {
 	// In the order of ids, one neighbour comes before acme and one behind it.
 	neighbours := slices.Concat(e.furnish("default", secret, "same"), e.furnish(secret, secret, "same"))
 	e.furnish("acme", "own", "same")
-	before := e.inventory("default") + e.inventory(secret)
 	_, metrics := e.call(e.root, "GET", "/metrics", "")
 	for _, tenant := range []string{"default", "acme", secret} {
 		if line := `flotilla_tenant_messages_total{tenant="` + tenant + `"} 2` + "\n"; !strings.Contains(metrics, line) {
 			t.Errorf("the metrics lack %s", line)
 		}
 	}
+	e.furnishStreams("default", secret)
+	e.furnishStreams(secret, secret)
+	e.furnishStreams("acme", "own")
+	before := e.inventory("default") + e.inventory(secret)
 	e.walk(key)
 	if after := e.inventory("default") + e.inventory(secret); after != before {
 		t.Errorf("the neighbours had\n%s\nand have\n%s", before, after)
@@ -194,10 +199,13 @@ func (e *estate) walk(key string) {
 			e.Errorf("%s %s %s: %d %s", method, path, body, status, text)
 		}
 	}
-	// The parts of a session come first, while the session exists.
+	// The parts of a session or a queue come first, while it exists, and one message comes before all of them.
 	patterns := slices.Sorted(maps.Keys(document.Paths))
-	isPart := func(pattern string) bool { return strings.Contains(pattern, "/sessions/{id}/") }
+	isPart := func(pattern string) bool {
+		return strings.Contains(pattern, "/sessions/{id}/") || strings.Contains(pattern, "/shares/{id}/")
+	}
 	parts := slices.DeleteFunc(slices.Clone(patterns), func(pattern string) bool { return !isPart(pattern) })
+	slices.SortStableFunc(parts, func(a, b string) int { return strings.Count(b, "/") - strings.Count(a, "/") })
 	patterns = append(parts, slices.DeleteFunc(patterns, isPart)...)
 	for _, method := range []string{"GET", "POST", "PATCH", "DELETE", "PUT"} {
 		for _, pattern := range patterns {
@@ -228,7 +236,7 @@ func (e *estate) try(key, method, pattern, body string) {
 		"DELETE /api/v1/sessions/{id}/subscriptions": "?filter=$share/added/same",
 		"GET /api/v1/history/client":                 "?client=same", "GET /api/v1/history/messages": "?topic=same",
 	}[method+" "+pattern]
-	if strings.HasSuffix(pattern, "/messages") {
+	if pattern == "/api/v1/messages" {
 		body = `{"topic":"same","payload":"own","qos":1,"retain":true}`
 	}
 	if method == "POST" && strings.HasSuffix(pattern, "/subscriptions") {
@@ -240,6 +248,10 @@ func (e *estate) try(key, method, pattern, body string) {
 	if strings.HasSuffix(pattern, "/trace") {
 		pattern += "?address=127.0.0.1&duration_s=1"
 	}
+	if strings.HasSuffix(pattern, "/backfill") {
+		body = `{"share":"1"}`
+	}
+	pattern = e.withListedID(key, method, pattern)
 	works := false
 	for _, id := range []string{"same", "own", "acme", "1", "meter-7", "tokens:same", secret, secret + ":same"} {
 		path := pathParameter.ReplaceAllString(pattern, id)
