@@ -184,6 +184,7 @@ func runClass(t *testing.T, c *harness.Cluster, class faultClass, seed uint64, r
 	added := planBroadcasts(t, c, &p, seed/1000%2 == 0) // the seeds of the classes are 1000 apart
 	r := &ward{class: class, rig: &rig{t: t, c: c, rng: rand.New(rand.NewPCG(seed, 9)), tr: traffic.Start(t, traffic.Endpoints(c), seed, p)}}
 	faults, checkTwins := 0, startTwins(t, c)
+	finishStreams := startStreams(t, c, r.tr.Rec, p.Name, seed)
 	machine, probing := harness.WatchMachine(t), startProbes(t, c, probeInterval/time.Duration(len(c.Nodes)))
 	absent := r.tr.Subscribers[len(p.Subscribers)-added:]
 	for round := range rounds {
@@ -203,6 +204,7 @@ func runClass(t *testing.T, c *harness.Cluster, class faultClass, seed uint64, r
 		harness.Pause(t.Context(), time.Duration(r.rng.Int64N(int64(time.Second))))
 	}
 	probing.check(t, machine)
+	finishStreams()
 	report := r.tr.Drain(90 * time.Second)
 	checkTwins()
 	c.WaitAgreement(t, harness.Patience)

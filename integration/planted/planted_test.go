@@ -53,7 +53,7 @@ func seeds() simRun { return simRun{test: "TestSeeds", first: 1, last: 20} }
 
 // bugs lists all injected bugs. TestReliabilityTable writes them to integration/FAULTS.md.
 func bugs() []bug {
-	return append([]bug{
+	return slices.Concat([]bug{
 		{name: "ack-before-commit", does: "PUBACK when the message is in the lane", by: []simRun{directed("TestPowerLossAfterAck")}},
 		{name: "log-unsynced", does: "no fsync of the shared log", by: []simRun{directed("TestPowerLossAfterAck")}},
 		{name: "vote-unsynced", does: "no fsync of votes", by: []simRun{directed("TestPowerLossAfterAck"), directed("TestCrashAfterVote")}},
@@ -130,7 +130,7 @@ func bugs() []bug {
 		{name: "peer-forgets", does: "a node does not remember what another one has confirmed, whose disk is older when it comes back", by: []simRun{directed("TestOlderDisk"), seeds()}},
 		{name: "run-unchecked", does: "nobody looks whether a node runs already when a copy of it asks to be let in", by: []simRun{directed("TestCopyBesideOriginal"), seeds()}},
 		{name: "replay-applied-again", does: "entries that were applied are applied again after a restart", by: []simRun{directed("TestSnapshots"), seeds()}},
-	}, guaranteeBugs()...)
+	}, guaranteeBugs(), streamBugs())
 }
 
 // pauseBug needs real processes, so it is not in the list above.

@@ -230,6 +230,7 @@ func (f *faults) wrongClock() {
 func (w *World) skewOne(rng *rand.Rand) {
 	if rng.IntN(2) == 0 {
 		w.nodes[rng.IntN(len(w.nodes))].skew.Store(drawSkew(rng))
+		w.skewed.Store(true)
 	}
 }
 

@@ -31,6 +31,8 @@ type mix struct {
 	shareReturn time.Duration
 	// broadcastThreshold is the setting inbox.broadcast_threshold, if it is not 0. It adds offline sessions.
 	broadcastThreshold int
+	// streams adds the workload of streams, declared queues and delayed messages.
+	streams bool
 	// scenarios add clients to the basic workload.
 	scenarios []func(*Workload)
 }
@@ -84,6 +86,7 @@ func vary(o Options) Options {
 	}
 	m.reportOnly = o.Seed/20%2 == 1
 	m.broadcastThreshold = []int{0, 0, 1, 2}[rng.IntN(4)]
+	m.streams = o.Seed%11 != 2 && o.Seed%11 != 7 // some runs of every kind cover a cluster that has none
 	o.mix = m
 	return o
 }

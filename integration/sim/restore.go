@@ -32,7 +32,10 @@ func (w *World) runRestore(dir string) *World {
 		next.Close(false)
 		return next
 	}
-	w.rec.Add(checker.Event{Kind: checker.Restore, T: begin, End: w.hist.now()})
+	w.rec.Add(checker.Event{Kind: checker.Restore, T: begin, End: w.hist.now(), WrongClock: w.skewed.Load()})
+	if next.streams = w.streams; next.streams != nil {
+		next.streams.Resume(w.tb.Context(), next.streamCluster())
+	}
 
 	resumed := next.emptyWorkload()
 	resumed.pubs, resumed.subs = l.pubs, l.subs
@@ -66,8 +69,14 @@ func (l *Workload) runUntilLost() ([]byte, error) {
 	}
 	l.subs = append(w.newFleet(), w.newSubscriber("s-all", "q/#", 2), w.newSubscriber("m-1", crewFilter, 2))
 	operator := w.newClient("operator")
+	if w.startStreams(); w.streams != nil {
+		time.Sleep(2 * time.Second) // so that the backup has cursors and dead letters
+	}
 	l.Start()
 	defer l.Finish()
+	if w.streams != nil {
+		defer w.streams.Stop()
+	}
 	operator.pause(nil, 500*time.Millisecond, 2*time.Second)
 	var b bytes.Buffer
 	begin := w.hist.now()

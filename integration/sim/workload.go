@@ -181,7 +181,7 @@ func (l *Workload) inboxes() error {
 			return err
 		}
 		for _, s := range shares.Items {
-			if s.Queue != 0 {
+			if s.Queue != 0 && !strings.HasPrefix(s.Name, streamsName) { // that workload checks its own queues
 				return fmt.Errorf("%s: share %s of %s has %d messages, members %+v", m.id, s.Name, s.Filter, s.Queue, s.Members)
 			}
 		}
@@ -211,6 +211,7 @@ func (w *World) Run(duration time.Duration) {
 	if w.opt.ClientEvents {
 		l.events = w.watchEvents()
 	}
+	w.startStreams()
 	l.Start()
 	if duration > 0 {
 		w.disturb(time.Now().Add(duration))
@@ -256,7 +257,10 @@ func (w *World) finish(l *Workload) {
 	if err := w.until(readyLimit, w.splits.atRest); err != nil {
 		w.Failf("I36: the shards do not come to match the slot map: %v", err)
 	}
+	var streams sync.WaitGroup
+	streams.Go(w.finishStreams)
 	l.Finish()
+	streams.Wait()
 	w.checkLedger()
 	w.rec.Add(checker.Event{Kind: checker.Dropped, T: w.hist.now(), Exception: "E8", Count: uint32(w.shareDiscards())})
 	if err := w.Equal(); err != nil {

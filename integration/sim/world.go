@@ -20,6 +20,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/integration/checker"
+	"github.com/flotilla-mqtt/flotilla/integration/internal/streamload"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/raftfsmtest"
 	"github.com/flotilla-mqtt/flotilla/transport/transporttest"
 )
@@ -94,12 +95,15 @@ type World struct {
 	lead   *leaders
 	votes  *votes
 	splits *splits
+	// streams is nil unless the run has that workload.
+	streams *streamload.Load
 	// lastFault is when the last fault began or ended, by hist; 0: none has.
 	lastFault atomic.Int64
 	unhealed  atomic.Bool  // the history has a fault that is not over
 	refusals  atomic.Int64 // disks that the others have refused
 	nodeLost  atomic.Bool  // a node has failed for good, so it is pointless to wait long for the cluster
 	forming   atomic.Bool  // the nodes start for the first time, which is no fault
+	skewed    atomic.Bool  // a wall clock was wrong from the start
 	usedLogs  atomic.Bool  // a broadcast log was seen to have entries
 
 	nodes []*machine

@@ -1,0 +1,59 @@
+package sim
+
+import (
+	"context"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/integration/internal/streamload"
+)
+
+// streamsName starts the names of the stream workload's clients and queues.
+const streamsName = "streams"
+
+// startStreams starts the workload of streams, declared queues and delayed messages, if the run has one.
+func (w *World) startStreams() {
+	if !w.opt.mix.streams {
+		return
+	}
+	opt := streamload.Options{Name: streamsName, Seed: w.opt.Seed, Pace: 2 * time.Second, Patience: drainLimit, Now: w.hist.now}
+	if w.opt.mix.restore { // the backup is taken early
+		opt.Pace = 700 * time.Millisecond
+	}
+	var err error
+	if w.streams, err = streamload.Start(w.tb.Context(), w.streamCluster(), opt); err != nil {
+		w.Failf("I27: the stream workload does not start: %v", err)
+	}
+}
+
+func (w *World) finishStreams() {
+	if w.streams == nil {
+		return
+	}
+	if err := w.streams.Finish(w.tb.Context(), w.rec); err != nil {
+		w.Failf("streams: %v", err)
+	}
+}
+
+func (w *World) streamCluster() streamload.Cluster {
+	host := w.Hub.Node("host-" + w.newClient(streamsName).name)
+	var c streamload.Cluster
+	for _, m := range w.nodes {
+		c.Nodes = append(c.Nodes, m.id)
+	}
+	c.Dial = func(ctx context.Context, node string) (net.Conn, error) { return host.Dial(ctx, node+":1883") }
+	c.Admin = func(ctx context.Context, node string, call func(context.Context, streamload.Admin) error) error {
+		m := w.nodes[slices.Index(c.Nodes, node)]
+		n := w.running(m)
+		if n == nil {
+			return errDead
+		}
+		err := call(ctx, n)
+		if w.running(m) != n { // a crashed process sends no answer
+			return errDead
+		}
+		return err
+	}
+	return c
+}
