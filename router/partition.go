@@ -100,7 +100,7 @@ func choosePartitions(groups []ShareRoute, topic []byte) []ShareRoute {
 	chosen := make([]ShareRoute, 0, len(counts)) // the cache keeps the result, so it must be small
 	for _, g := range groups {
 		name, p := CutPartition(g.Name)
-		if count, known := counts[share{name, g.Filter}]; (!known || count == p.Count) && p.Takes(topic) {
+		if count, known := counts[share{name, g.Filter}]; (!known || count == p.Count) && p.TakesFor(name, topic) {
 			g.Name = name
 			chosen = append(chosen, g)
 		}

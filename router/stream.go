@@ -61,3 +61,12 @@ func SplitDelayed(topic []byte) (seconds uint32, target []byte, err error) {
 	}
 	return uint32(n), target, nil
 }
+
+// TakesFor is Takes for a partition whose route has the given name or key. Delayed messages are divided by their real
+// topics, so that a shard that is late cannot reorder those of one topic.
+func (p Partition) TakesFor(name string, topic []byte) bool {
+	if strings.HasPrefix(name, StreamPrefix+DelayedStream) {
+		_, topic, _ = SplitDelayed(topic)
+	}
+	return p.Takes(topic)
+}

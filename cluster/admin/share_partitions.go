@@ -67,7 +67,7 @@ func addMembers(sum, members []view.ShareMember) []view.ShareMember {
 // takingGroups returns the shares of a route that take a topic, under their plain names.
 func takingGroups(groups []router.ShareGroup, topic string) (out []router.ShareGroup) {
 	for _, g := range groups {
-		if name, p := router.CutPartition(g.Name); p.Takes([]byte(topic)) {
+		if name, p := router.CutPartition(g.Name); p.TakesFor(name, []byte(topic)) {
 			out = append(out, router.ShareGroup{Name: name, Nodes: g.Nodes})
 		}
 	}

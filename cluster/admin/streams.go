@@ -195,7 +195,9 @@ func (ad *Admin) editStream(ctx context.Context, name string, op command.StreamO
 	c.MaxAgeS = *cmp.Or(change.MaxAgeS, &c.MaxAgeS)
 	c.MaxBytes = *cmp.Or(change.MaxBytes, &c.MaxBytes)
 	c.DedupS = *cmp.Or(change.DedupWindowS, &c.DedupS)
-	changed, err := ad.gateway.ChangeStream(ctx, &command.Stream{Tenant: home.Tenant, Key: home.Key, Op: op, Config: c})
+	cmd := command.Stream{Tenant: home.Tenant, Key: home.Key, Op: op, Config: c}
+	cmd.Keep.MaxAge, cmd.Keep.MaxBytes, cmd.Keep.Dedup = change.MaxAgeS == nil, change.MaxBytes == nil, change.DedupWindowS == nil
+	changed, err := ad.gateway.ChangeStream(ctx, &cmd)
 	if err == nil && !changed {
 		err = state.ErrNoStream
 	}

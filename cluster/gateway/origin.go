@@ -39,7 +39,7 @@ func (gw *Gateway) RouteOrigin(ctx context.Context, o *state.Originated, key com
 		}
 	}
 	out.queued, out.unstored = gw.queuesQoS0(o.Tenant, &o.Message, out.match), o.Flags&command.ToRetained == 0
-	gw.prepareForStreams(&out)
+	gw.prepareForStreams(&out, o.Flags)
 	retained := o.Message.Retain && !out.unstored
 	gw.setOriginID(&out)
 	gw.setOriginUsername(&out, o)

@@ -39,6 +39,10 @@ type outgoing struct {
 	unstored bool
 	// unstreamed means that a limit keeps a QoS 0 message out of the streams that it matches.
 	unstreamed bool
+	// expired means that an originated message goes only to its streams.
+	expired bool
+	// outlivesExpiry gives a relayed message the flag command.Streamed.
+	outlivesExpiry bool
 	// admitted means that the message passed the limits before its session's shard committed it.
 	admitted bool
 	// stored holds the slots of the shard that has already retained the message and queued it for its own
@@ -105,6 +109,7 @@ func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Messag
 	buf := gw.encode(m)
 	out.msg, out.raw, out.queued = m, *buf, gw.queuesQoS0(tenant, m, match)
 	gw.recordUnstored(&out, v.Reason())
+	out.outlivesExpiry = m.HasExpiry && out.matchesStream()
 	refused := gw.admitToStreams(&out)
 	limit := gw.groups.OutcomeLimit() + payload.TravelTime(m)
 	if !awaited {

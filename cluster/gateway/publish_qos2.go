@@ -28,6 +28,7 @@ func (gw *Gateway) Receive(ctx context.Context, ref command.SessionRef, pid uint
 		return
 	}
 	m = divided
+	mayLackStream := m.HasExpiry && gw.hasStreams() && !gw.MayRoute() // the routes may be outdated
 	// A publish cannot be rejected after PUBREC, and the message uses storage even if it has no subscribers.
 	out := outgoing{tenant: ref.Tenant, msg: m}
 	if out.routing, out.match, out.partial = gw.lookup(ref.Tenant, m.Topic); out.partial {
@@ -62,7 +63,7 @@ func (gw *Gateway) Receive(ctx context.Context, ref command.SessionRef, pid uint
 		done(session.Outcome{Err: err})
 		return
 	}
-	cmd := command.Receive{Ref: ref, PacketID: pid, Message: raw}
+	cmd := command.Receive{Ref: ref, PacketID: pid, Message: raw, Streamed: mayLackStream || m.HasExpiry && out.matchesStream()}
 	added := gw.handshake(ctx, l, func(dst []byte) []byte { return command.AppendReceive(dst, &cmd) },
 		gw.whenRouted(l, payload.TravelTime(m), done))
 	if !added {

@@ -18,6 +18,18 @@ func (o *outgoing) matchesStream() bool {
 	return slices.ContainsFunc(o.match.Groups, func(g router.ShareRoute) bool { return router.IsStream(g.Name) })
 }
 
+// streamsOf returns a match without its subscribers.
+func streamsOf(match *router.Match) *router.Match {
+	var streams router.Match
+	for _, g := range match.Groups {
+		if router.IsStream(g.Name) {
+			streams.Groups, streams.Shares = append(streams.Groups, g), append(streams.Shares, g.Shard)
+		}
+	}
+	streams.Shares = slices.Compact(streams.Shares)
+	return &streams
+}
+
 // streamOnlyShards counts the shards of the match whose groups are all streams. The journal does not follow a
 // message into a stream, so it must not expect a record from them.
 func (o *outgoing) streamOnlyShards() (n uint32) {
@@ -56,10 +68,14 @@ func (gw *Gateway) admitToStreams(o *outgoing) *session.Outcome {
 }
 
 // prepareForStreams is admitToStreams for an originated message, which cannot be refused.
-func (gw *Gateway) prepareForStreams(o *outgoing) {
+func (gw *Gateway) prepareForStreams(o *outgoing, flags command.PublishFlags) {
 	streamed := o.matchesStream()
-	if streamed && o.msg.PublishedAt == 0 { // a will
-		o.msg.PublishedAt = gw.Now()
+	// A will has no publish time. A delayed message is late after an outage, and a search by time must find it.
+	if streamed && (o.msg.PublishedAt == 0 || flags&command.Delayed != 0) {
+		o.msg.PublishedAt = max(o.msg.PublishedAt, gw.Now())
+	}
+	if flags&command.OnlyStreams != 0 {
+		o.expired, o.unstored = true, true
 	}
 	if router.IsDelayed(o.msg.Topic) && gw.hasStreams() {
 		if o.unstored = true; !streamed { // the tenant was removed, or a recovery has lost the partition

@@ -36,6 +36,9 @@ func (gw *Gateway) AdmitStream(ctx context.Context, tenant, filter string, parti
 // partitions of the stream that has the name.
 func (gw *Gateway) CreateStream(ctx context.Context, tenant, name string, c command.StreamConfig) (created bool, err error) {
 	c.ID, c.CreatedAt = max(1, rand.Uint64()), gw.Now()
+	if name == router.DelayedStream {
+		c.ID = 1 // if a recovery has lost the home, another ID would replace the surviving partitions
+	}
 	return gw.ChangeStream(ctx, &command.Stream{Tenant: tenant, Key: router.StreamKey(name), Op: command.StreamCreate, Config: c})
 }
 

@@ -23,6 +23,9 @@ func (gw *Gateway) route(ctx context.Context, o *outgoing, done func(session.Out
 
 // routeMatched is route for a message whose match is complete.
 func (gw *Gateway) routeMatched(ctx context.Context, o *outgoing, done func(session.Outcome)) {
+	if o.expired {
+		o.match = streamsOf(o.match)
+	}
 	if o.msg.QoS == 0 {
 		gw.publishQoS0(ctx, o, done)
 		return
@@ -89,6 +92,9 @@ func (gw *Gateway) routeToShard(ctx context.Context, shard uint32, o *outgoing, 
 	if local.Planted("ack-before-commit") && o.inc == 0 {
 		p.partDone(command.Result{}, nil)
 		stored = func(command.Result, uint64, error) {}
+	}
+	if o.expired {
+		flags |= command.OnlyStreams
 	}
 	cmd := command.Publish{Tenant: o.tenant, Message: raw, Flags: gw.withFeatureFlags(flags), Origin: o.origin}
 	encode := func(dst []byte) []byte { return command.AppendPublish(dst, &cmd) }
@@ -167,6 +173,9 @@ func (gw *Gateway) storeNow(o *outgoing, done lane.DoneFn) error {
 	}
 	if o.relayed {
 		flags |= command.Relay
+		if o.outlivesExpiry {
+			flags |= command.Streamed
+		}
 		done = gw.afterRelay(o, o.routing.Lane(shard), done)
 	}
 	err := gw.storeRetained(o, flags, func(res command.Result, index uint64, err error) {

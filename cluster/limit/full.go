@@ -94,7 +94,7 @@ func (b *fullFilters) refuses(shard uint32, tenant string, topic []byte, publish
 		return "", false
 	}
 	s.tenants[tenant].Match(topic, func(_ uint64, f state.FullFilter) {
-		if _, p := router.CutPartition(f.Except); p.Takes(topic) && (f.Except == "" || f.Except != publisher) {
+		if name, p := router.CutPartition(f.Except); p.TakesFor(name, topic) && (f.Except == "" || f.Except != publisher) {
 			filter, full = f.Filter, true
 		}
 	})

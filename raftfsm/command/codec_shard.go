@@ -6,6 +6,7 @@ func AppendReceive(dst []byte, r *Receive) []byte {
 	dst = putRef(dst, &r.Ref)
 	dst = putUint(dst, 4, uint64(r.PacketID))
 	dst = putBytes(dst, 5, r.Message)
+	dst = putBool(dst, 6, r.Streamed)
 	return closeAt(dst, mark)
 }
 
@@ -19,6 +20,8 @@ func (r *Receive) Decode(b []byte) error {
 			r.PacketID = uint16(f.max(1<<16 - 1))
 		case 5:
 			r.Message = f.bytes()
+		case 6:
+			r.Streamed = f.bool()
 		default:
 			f.ref(&r.Ref)
 		}

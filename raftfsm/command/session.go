@@ -51,7 +51,12 @@ const (
 	// checked the limits, and the publish can no longer be refused.
 	Admitted PublishFlags = 1 << 11
 	// Delayed marks an originated message whose delay has passed. Its key has the topic instead of a client ID.
-	Delayed PublishFlags = 1 << 12
+	Delayed PublishFlags = 1 << 13
+	// Streamed marks a relayed or originated message that a stream may match. If it expires before it is routed, it
+	// gets OnlyStreams instead of being dropped. Both need feature level 17.
+	Streamed PublishFlags = 1 << 14
+	// OnlyStreams limits ToShares to streams.
+	OnlyStreams PublishFlags = 1 << 15
 )
 
 // Will is what a session publishes when its connection ends badly.
@@ -248,6 +253,8 @@ type Receive struct {
 	PacketID uint16
 	// Message is an encoded Message.
 	Message []byte
+	// Streamed originates the message with the flag of that name.
+	Streamed bool
 }
 
 // Release frees a packet id, and originates the message if it is still stored.

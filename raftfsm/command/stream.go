@@ -6,7 +6,7 @@ type StreamOp uint32
 // The operations of Stream. Gateways propose the first four, and shards originate the others.
 const (
 	StreamCreate StreamOp = 1 // to the home: OK, or Occupied if it exists with another ID
-	StreamUpdate StreamOp = 2 // to the home: replace MaxAgeS, MaxBytes and DedupS
+	StreamUpdate StreamOp = 2 // to the home: replace MaxAgeS, MaxBytes and DedupS, except for Keep
 	StreamDelete StreamOp = 3 // to the home
 	StreamCancel StreamOp = 4 // to a partition of the delayed messages: remove the one at Offset
 	StreamOpen   StreamOp = 5 // from the home: exist with this configuration
@@ -42,6 +42,8 @@ type Stream struct {
 	// Timeline counts the restores and recoveries that the sending partition has seen.
 	Timeline uint32
 	Origin   OriginKey
+	// Keep names the limits that StreamUpdate leaves unchanged, so that it cannot undo a concurrent update.
+	Keep struct{ MaxAge, MaxBytes, Dedup bool }
 }
 
 // MaxCursorBytes is the maximum length of Subscription.Cursor.
@@ -99,7 +101,10 @@ func AppendStream(dst []byte, c *Stream) []byte {
 	dst = putBytes(dst, 4, c.Config.Append(nil))
 	dst = putUint(dst, 5, c.Offset)
 	dst = putUint(dst, 6, uint64(c.Timeline))
-	return closeAt(putOrigin(dst, 7, &c.Origin), mark)
+	dst = putOrigin(dst, 7, &c.Origin)
+	dst = putBool(dst, 8, c.Keep.MaxAge)
+	dst = putBool(dst, 9, c.Keep.MaxBytes)
+	return closeAt(putBool(dst, 10, c.Keep.Dedup), mark)
 }
 
 // Decode reads the payload of a stream command. It aliases b.
@@ -124,6 +129,12 @@ func (c *Stream) Decode(b []byte) error {
 			c.Timeline = uint32(f.max(1<<16 - 1))
 		case 7:
 			f.origin(&c.Origin)
+		case 8:
+			c.Keep.MaxAge = f.bool()
+		case 9:
+			c.Keep.MaxBytes = f.bool()
+		case 10:
+			c.Keep.Dedup = f.bool()
 		}
 	}
 	return f.err("stream")

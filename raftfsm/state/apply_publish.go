@@ -155,7 +155,8 @@ func (s *Shard) applyPublish(p *command.Publish) command.ResultCode {
 	if p.Flags&command.ToInboxes != 0 && (m.QoS > 0 || p.Flags&command.ToInboxesQoS0 != 0) && s.publishToInboxes(t, m, msg, needBytes) {
 		code = command.OK
 	}
-	if p.Flags&command.ToShares != 0 && m.QoS > 0 && t.shareTrie != nil && s.publishToShares(t, m, msg, needBytes, p.Flags&command.KeepParked != 0) {
+	toQueues := p.Flags&(command.ToShares|command.OnlyStreams) == command.ToShares
+	if toQueues && m.QoS > 0 && t.shareTrie != nil && s.publishToShares(t, m, msg, needBytes, p.Flags&command.KeepParked != 0) {
 		code = command.OK
 	}
 	if p.Flags&command.ToShares != 0 && len(t.streams) > 0 && s.publishToStreams(t, m, msg) {
@@ -168,7 +169,7 @@ func (s *Shard) applyPublish(p *command.Publish) command.ResultCode {
 		}
 	}
 	if relay {
-		s.relay(p.Tenant, m, msg)
+		s.relay(p, m, msg)
 		code = command.OK
 	}
 	s.release(msg)

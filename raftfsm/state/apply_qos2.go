@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
 )
 
 // inbound is the packet id of a QoS 2 publish that waits for its PUBREL. A session keeps them in the order of
@@ -41,6 +42,9 @@ func (s *Shard) applyReceive(c *command.Receive) command.Result {
 	if s.routesAtReceive() && s.origins.fullFor(m) {
 		return command.Result{Code: command.Full}
 	}
+	if c.Streamed && router.IsDelayed(m.Topic) {
+		m.HasExpiry = false // the interval stays in raw, and starts when the message is due
+	}
 	s.lastOrder++
 	in := inbound{pid: c.PacketID, order: s.lastOrder, msg: s.newMessage(raw, s.expiryOf(m))}
 	in.msg.large = large
@@ -50,7 +54,9 @@ func (s *Shard) applyReceive(c *command.Receive) command.Result {
 	ss.tenant.inboxBytes += in.msg.size()
 	s.sum.add(in.hash(ss.sid))
 	if s.routesAtReceive() {
-		s.originateInbound(ss, &in)
+		if s.originateInbound(ss, &in); c.Streamed {
+			s.flagOrigin(s.origins.pending(in.origin), command.Streamed)
+		}
 	}
 	ss.inbound = append(ss.inbound, in)
 	s.markDirty(ss)

@@ -50,12 +50,16 @@ func (s *Shard) expireSessions(limit int, c *command.Tick) {
 	slices.SortFunc(due, compareSID)
 	returned, trim := 0, trimBudget{entries: limit, bytes: trimBytes}
 	for _, ss := range due {
+		trim.entries -= s.expireIDs(ss, trim.entries)
 		if ss.isStream() {
 			s.trimStream(ss, &trim)
 			continue
 		}
 		if ss.share != nil && ss.share.queue != nil {
-			s.endRest(ss)
+			if ss.returnAt != 0 && ss.returnAt <= s.clock {
+				s.endRest(ss)
+			}
+			s.updateLife(ss)
 			continue
 		}
 		if ss.share != nil { // a kept queue has no other timer
@@ -112,7 +116,7 @@ func (s *Shard) expireEntries(limit int, rules uint32) {
 	if !cold.read { // nothing cold was due, or it is the entry's second Tick
 		*cold = dueScan{list: cold.list[:0], pos: s.expiryDone, more: s.coldExpiry != 0 && s.coldExpiry <= s.clock, next: s.coldExpiry}
 	}
-	last, left := s.expiryDone, true
+	last, left, maxBacklog := s.expiryDone, true, s.delayedLimit()
 loop:
 	for n := 0; n < limit && s.fatal == nil; n++ {
 		for len(cold.list) == 0 && cold.more {
@@ -137,7 +141,7 @@ loop:
 			last, left = dueEntry{at: s.clock, sid: math.MaxUint64, seq: math.MaxUint64}, false
 			break loop
 		}
-		if ss := s.byID[d.sid]; ss.isDelayed() && s.holdsDelayed() {
+		if ss := s.byID[d.sid]; ss.isDelayed() && s.origins.bytes >= maxBacklog {
 			if d.seq >= ss.box.hot {
 				ss.box.expiresHot(d.at)
 			}

@@ -11,9 +11,11 @@ import (
 // keyDedup is the kind of the record of a remembered ID: d sid number.
 const keyDedup = 'd'
 
-// maxDedupIDs is how many IDs a stream or a declared queue remembers. Its partitions divide them evenly. They take
-// about 80 MB.
+// maxDedupIDs is how many IDs a stream or a declared queue remembers. Its partitions divide them evenly.
 const maxDedupIDs = 1_000_000
+
+// dedupIDBytes is about the memory of one ID. It counts toward the tenant's quota.
+const dedupIDBytes = 80
 
 // dedupWindow has the IDs that a partition has stored recently.
 type dedupWindow struct {
@@ -36,13 +38,13 @@ func (id *seenID) digest(sid uint64) uint64 {
 	return fold(fold(recordHash(keyDedup, id.hash[:]), uint64(id.at)), sid)
 }
 
-// publisherID returns the first user property flotilla-id of a message.
+// publisherID returns the first user property flotilla-id of a message that is not empty.
 func publisherID(m *command.Message) (id []byte) {
 	_ = mqtt.ReadProps(m.Props, func(p mqtt.Property) bool { // the gateway has validated them
 		if p.ID == mqtt.PropUser && string(p.Key) == "flotilla-id" {
 			id = p.Value
 		}
-		return id == nil
+		return len(id) == 0
 	})
 	return id
 }
@@ -64,13 +66,51 @@ func (s *Shard) isRepeated(ss *session, m *command.Message, windowS uint32) bool
 	if at, ok := w.seenAt[id.hash]; ok && at >= oldest {
 		return true
 	}
-	s.ops.add(storeOp{key: keyU64s(s.ops.keySpace(17), keyDedup, ss.sid, w.first+uint64(len(w.list))), value: id.record()})
-	s.rememberID(ss, id)
+	s.storeID(ss, id)
 	limit := perPartition(maxDedupIDs, ss.share.part.Count)
 	for n := 0; n < maxDrops && (w.list[0].at < oldest || uint64(len(w.list)) > limit); n++ {
 		s.forgetOldestID(ss)
 	}
+	s.updateLife(ss)
 	return false
+}
+
+// idsEnd returns the end of the window of a partition's oldest ID, or 0 if it has none.
+func (ss *session) idsEnd() int64 {
+	sh := ss.share
+	if sh == nil || sh.dedup == nil {
+		return 0
+	}
+	windowS := sh.options().DedupWindowS
+	if sh.stream != nil {
+		windowS = sh.stream.DedupS
+	}
+	return sh.dedup.list[0].at + int64(windowS)*1000
+}
+
+// expireIDs forgets up to limit IDs whose window has ended, and returns their number.
+func (s *Shard) expireIDs(ss *session, limit int) (n int) {
+	for ; n < limit && ss.idsEnd() != 0 && ss.idsEnd() < s.clock; n++ {
+		s.forgetOldestID(ss)
+	}
+	return n
+}
+
+// postponeIDs keeps a restore from ending their windows. It advances the clock by all earlier outages too.
+func (s *Shard) postponeIDs(ss *session, ms int64) {
+	if w := ss.share.dedup; w != nil {
+		s.forgetIDs(ss)
+		for _, id := range w.list {
+			s.storeID(ss, seenID{hash: id.hash, at: id.at + ms})
+		}
+		s.updateLife(ss)
+	}
+}
+
+func (s *Shard) storeID(ss *session, id seenID) {
+	w := ss.share.window()
+	s.ops.add(storeOp{key: keyU64s(s.ops.keySpace(17), keyDedup, ss.sid, w.first+uint64(len(w.list))), value: id.record()})
+	s.rememberID(ss, id)
 }
 
 func (sh *share) window() *dedupWindow {
@@ -83,6 +123,7 @@ func (sh *share) window() *dedupWindow {
 func (s *Shard) rememberID(ss *session, id seenID) {
 	w := ss.share.window()
 	w.list, w.seenAt[id.hash] = append(w.list, id), id.at
+	ss.tenant.inboxBytes += dedupIDBytes
 	w.sum.add(id.digest(ss.sid))
 	s.sum.add(id.digest(ss.sid))
 }
@@ -96,12 +137,16 @@ func (s *Shard) forgetOldestID(ss *session) {
 	w.sum.sub(id.digest(ss.sid))
 	s.sum.sub(id.digest(ss.sid))
 	s.ops.delete(keyU64s(s.ops.keySpace(17), keyDedup, ss.sid, w.first))
-	w.first, w.list = w.first+1, w.list[1:]
+	ss.tenant.inboxBytes -= dedupIDBytes
+	if w.first, w.list = w.first+1, w.list[1:]; len(w.list) == 0 {
+		ss.share.dedup = nil
+	}
 }
 
 // forgetIDs deletes all IDs that a partition remembers.
 func (s *Shard) forgetIDs(ss *session) {
 	if ss.share != nil && ss.share.dedup != nil {
+		ss.tenant.inboxBytes -= dedupIDBytes * uint64(len(ss.share.dedup.list))
 		s.sum.subSum(ss.share.dedup.sum)
 		s.ops.add(storeOp{key: keyU64(nil, keyDedup, ss.sid), hi: keyU64(nil, keyDedup, ss.sid+1)})
 		ss.share.dedup = nil

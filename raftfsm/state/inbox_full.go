@@ -41,7 +41,7 @@ func (s *Shard) Refuses(tenant string, topic []byte, publisher string) (command.
 	}
 	if len(t.streams) > 0 {
 		t.streamTrie.Match(topic, func(_ uint64, ss *session) {
-			if ss.full && ss.share.part.Takes(topic) {
+			if ss.full && ss.share.part.TakesFor(ss.share.name, topic) {
 				found = ss
 			}
 		})
@@ -110,7 +110,7 @@ func (s *Shard) FullFilters(limit int) []FullFilter {
 	}
 	for ss := range s.streams.all {
 		if ss.full && len(out) < limit {
-			out = append(out, FullFilter{Tenant: ss.key.Tenant, Filter: ss.share.route.filter, Except: ss.share.part.Mark("")})
+			out = append(out, FullFilter{Tenant: ss.key.Tenant, Filter: ss.share.route.filter, Except: ss.share.name})
 		}
 	}
 	return out

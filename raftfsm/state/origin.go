@@ -71,6 +71,16 @@ func (s *Shard) addOrigin(o *originated) {
 	s.fx.origins = true
 }
 
+// flagOrigin adds a flag to a pending message.
+func (s *Shard) flagOrigin(o *originated, flag command.PublishFlags) {
+	s.sum.sub(o.hash())
+	o.flags |= flag
+	s.sum.add(o.hash())
+	if o.inStore {
+		s.ops.add(storeOp{key: keyU64(nil, keyOrigin, o.seq), value: o.append(nil)})
+	}
+}
+
 // fireWill publishes a session's will, once.
 func (s *Shard) fireWill(ss *session) {
 	w := ss.will
@@ -121,7 +131,7 @@ func (l *originList) add(o *originated) {
 // expiresAt is when it is dropped, 0 for never. A command never is: what it carries
 // expires where it goes.
 func (o *originated) expiresAt() int64 {
-	if o.done || o.cmd != nil {
+	if o.done || o.cmd != nil || o.flags&command.OnlyStreams != 0 {
 		return 0
 	}
 	return o.msg.expiresAt
@@ -231,7 +241,11 @@ func (s *Shard) expireOrigins(limit int) {
 			n++
 			s.dropped.OriginExpired++
 			s.witnessOrigin(o)
-			s.dropOrigin(o)
+			if o.flags&command.Streamed != 0 {
+				s.flagOrigin(o, command.OnlyStreams)
+			} else {
+				s.dropOrigin(o)
+			}
 		case l.expiry == 0 || at < l.expiry:
 			l.expiry = at
 		}

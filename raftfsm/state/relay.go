@@ -50,10 +50,10 @@ func (s *Shard) refusesRelay(t *tenant, m *command.Message, retain bool) bool {
 // relay originates a message that this shard has already queued for its own subscribers, so that its leader
 // routes it to all others (I14). The topic takes the place of the client ID, because the leader keeps the
 // order of entries with the same key.
-func (s *Shard) relay(tenant string, m *command.Message, msg *message) {
+func (s *Shard) relay(p *command.Publish, m *command.Message, msg *message) {
 	s.lastOrigin++
-	key := command.SessionKey{Tenant: strings.Clone(tenant), ClientID: string(m.Topic)}
-	s.addOrigin(&originated{seq: s.lastOrigin, key: key, msg: msg, flags: command.ToInboxes | command.Relay})
+	key := command.SessionKey{Tenant: strings.Clone(p.Tenant), ClientID: string(m.Topic)}
+	s.addOrigin(&originated{seq: s.lastOrigin, key: key, msg: msg, flags: command.ToInboxes | command.Relay | p.Flags&command.Streamed})
 	// After a split, each half routes the message to the other one, which must recognize it.
 	s.takeOrigin(&command.OriginKey{Shard: s.actingID(), Seq: s.lastOrigin, Low: s.origins.list[0].seq})
 }

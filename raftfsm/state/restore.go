@@ -320,6 +320,7 @@ func (s *Shard) sever(pause int64, tellLeft bool) {
 			s.fx.full = append(s.fx.full, FullChange{Key: ss.publicKey(), Full: true})
 		}
 		if sh := ss.share; sh != nil {
+			s.postponeIDs(ss, pause)
 			for len(sh.online) > 0 {
 				s.setOffline(ss, sh.online[0])
 			}

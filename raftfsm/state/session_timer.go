@@ -34,6 +34,9 @@ func (s *Shard) updateLife(ss *session) {
 	if at := ss.ackDue(); at != 0 && (due == 0 || at < due) {
 		due = at
 	}
+	if end := ss.idsEnd(); end != 0 && (due == 0 || end+trimDelay < due) {
+		due = end + trimDelay
+	}
 	s.timers.update(ss, due)
 }
 

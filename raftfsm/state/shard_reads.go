@@ -253,7 +253,7 @@ func (s *Shard) Stats() Stats {
 		InboxMessages: s.inboxMessages - streamed, InboxBytes: s.inboxBytes - streamedBytes, FullSessions: s.fullSessions,
 		Originated: s.origins.live, Inbound: s.inboundCount, Dropped: s.dropped, SessionsExpired: s.sessionsExpired,
 		HotBytes: s.hotBytes, HotMessages: int64(s.hotEntries), DirtyBytes: s.dirtyBytes, Sleeping: s.sleepers,
-		BroadcastEntries: s.logs.set.Entries(),
+		BroadcastEntries: s.logs.set.Entries(), StreamMessages: streamed, StreamBytes: streamedBytes,
 	}
 	for _, o := range s.owners {
 		st.Connected += len(o.sessions)

@@ -150,6 +150,7 @@ type Stats struct {
 	RetainedMessages             int
 	RetainedBytes                uint64
 	InboxMessages, InboxBytes    uint64
+	StreamMessages, StreamBytes  uint64 // including delayed messages
 	FullSessions                 int
 	Originated                   int
 	Inbound                      int // inbound QoS 2 messages

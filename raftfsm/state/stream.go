@@ -68,7 +68,7 @@ func (s *Shard) changeStream(c *command.Stream) command.ResultCode {
 	case ss == nil || ss.share.stream.ID != c.Config.ID:
 		return command.NoMatch
 	case c.Op == command.StreamUpdate && !ss.isDelayed():
-		s.setRetention(ss, &c.Config)
+		s.updateStream(ss, c)
 	case c.Op == command.StreamDelete, c.Op == command.StreamClose:
 		s.endStream(ss)
 	case c.Op == command.StreamCancel && ss.isDelayed():
@@ -137,6 +137,20 @@ func (s *Shard) registerStream(ss *session) {
 	t.streamTrie.Set(ss.share.route.filter, ss.sid, ss)
 	s.byID[ss.sid] = ss
 	s.streams.insert(ss)
+}
+
+func (s *Shard) updateStream(ss *session, c *command.Stream) {
+	old, config := ss.share.stream, c.Config
+	if c.Keep.MaxAge {
+		config.MaxAgeS = old.MaxAgeS
+	}
+	if c.Keep.MaxBytes {
+		config.MaxBytes = old.MaxBytes
+	}
+	if c.Keep.Dedup {
+		config.DedupS = old.DedupS
+	}
+	s.setRetention(ss, &config)
 }
 
 // setRetention takes the changeable part of a configuration, and passes it on if ss is a home.

@@ -67,7 +67,7 @@ func (st *stream) clockError(c *coldEntry) int64 {
 func (s *Shard) publishToStreams(t *tenant, m *command.Message, msg *message) bool {
 	list := s.shareHits[:0]
 	t.streamTrie.Match(m.Topic, func(_ uint64, ss *session) {
-		if ss.share.part.Takes(m.Topic) {
+		if ss.share.part.TakesFor(ss.share.name, m.Topic) {
 			list = append(list, ss)
 		}
 	})

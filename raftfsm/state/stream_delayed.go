@@ -8,8 +8,11 @@ import (
 )
 
 const (
-	// maxDelayedBacklog is the size of the unconfirmed originated messages from which due messages stay on disk.
-	maxDelayedBacklog = 16 << 20
+	// delayedBacklog is the size of the unconfirmed originated messages from which a Tick releases only delayedStep
+	// bytes of due messages. Releasing none would let one unavailable target stop the messages for all others.
+	delayedBacklog, delayedStep = 16 << 20, 256 << 10
+	// maxDelayedBacklog is the size from which all of them stay on disk. It leaves space for client events.
+	maxDelayedBacklog = maxEventBacklog/2 - delayedBacklog
 	// delayedRetry is the number of ms between the Ticks that look for expired entries meanwhile.
 	delayedRetry = 250
 )
@@ -31,7 +34,12 @@ func (s *Shard) delay(ss *session, m *command.Message, msg *message) {
 	s.appendExpiring(ss, msg, s.clock+int64(seconds)*1000+1, qosBits(m.QoS), ss.share.stream.stamp(0, s.clock, m.PublishedAt))
 }
 
-func (s *Shard) holdsDelayed() bool { return s.origins.bytes >= maxDelayedBacklog }
+func (s *Shard) holdsDelayed() bool { return s.origins.bytes >= delayedBacklog }
+
+// delayedLimit returns the size of the unconfirmed originated messages at which this Tick releases no more.
+func (s *Shard) delayedLimit() int64 {
+	return min(max(delayedBacklog, s.origins.bytes+delayedStep), maxDelayedBacklog)
+}
 
 // releaseDelayed removes a due message and originates it under its real topic.
 func (s *Shard) releaseDelayed(ss *session, seq uint64) {
@@ -59,7 +67,7 @@ func (s *Shard) originateDelayed(tenant string, stored *message) {
 	m.Topic, m.PublishedAt = topic, m.PublishedAt+int64(seconds)*1000
 	msg := s.newMessage(m.Append(make([]byte, 0, m.Size())), s.expiryOf(&m))
 	msg.large = stored.large
-	flags := command.ToInboxes | command.Delayed
+	flags := command.ToInboxes | command.Delayed | command.Streamed
 	if m.Retain {
 		flags |= command.ToRetained
 	}

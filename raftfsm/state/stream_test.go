@@ -217,6 +217,21 @@ func TestDelayedMessagesWaitForTheirTargets(t *testing.T) {
 	}
 }
 
+func TestDelayedMessagesPassThoseOfAnUnavailableTarget(t *testing.T) {
+	r := newStreamRig(t)
+	r.createDelayed()
+	for range 45 {
+		r.one(command.OK, toStreams("$delayed/1/stuck", strings.Repeat("x", 400<<10)))
+	}
+	r.one(command.OK, toStreams("$delayed/2/other", "x"))
+	for range 12 {
+		r.passTime(250)
+	}
+	if n := r.s.Stats().Originated; n != 46 {
+		t.Errorf("published %d of 46", n)
+	}
+}
+
 func TestDelayedAndStreamDeadlinesAreNotEarlyAfterARestore(t *testing.T) {
 	r := newStreamRig(t)
 	r.createDelayed()

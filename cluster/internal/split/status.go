@@ -154,7 +154,7 @@ func (d *Driver) replicated(t *group.Tenure) uint64 {
 
 func sizeOf(t *group.Tenure) Size {
 	st := t.State.Stats()
-	bytes := int64(st.InboxBytes+st.RetainedBytes+st.InboxMessages*messageBytes) +
+	bytes := int64(st.InboxBytes+st.StreamBytes+st.RetainedBytes+(st.InboxMessages+st.StreamMessages)*messageBytes) +
 		int64(st.Sessions)*sessionBytes + int64(st.Subscriptions)*subscriptionBytes
 	// InboxBytes counts a payload once for each queue that refers to it, but the store holds it once.
 	if stored, err := t.Group.StateBytes(); err == nil {

@@ -42,6 +42,9 @@ type found struct {
 // ask sends a request to the leader of a partition until it gets a reply.
 func (r *Reader) ask(ctx context.Context, q byte, req request) (resp []byte, err error) {
 	if !r.enabled() {
+		if req.Ref.ID != 0 { // the stream has existed, so this node's view of the feature level lags
+			return nil, local.ErrNoLeader
+		}
 		return nil, state.ErrNoStream
 	}
 	home := req.Ref
