@@ -51,7 +51,7 @@ type QueueMessage struct {
 	State     string     `json:"state" doc:"queued, assigned or dead"`
 	Member    string     `json:"member,omitempty" doc:"Client ID of the member that the message is assigned to."`
 	Failures  uint32     `json:"failures" doc:"Failed deliveries."`
-	Reason    string     `json:"reason,omitempty" doc:"Why the message is a dead letter: delivery_limit, expired or overflow."`
+	Reason    string     `json:"reason,omitempty" doc:"Why the message is a dead letter: delivery_limit, expired, overflow, too_large or denied."`
 	ExpiresAt *time.Time `json:"expires_at" nullable:"true"`
 	StoredMessage
 }

@@ -55,6 +55,8 @@ const (
 	FailedAlone  Failure = 1 // no other message was in flight
 	FailedProven Failure = 2 // the connection had acknowledged a shared message
 	FailedHung   Failure = 4 // the broker closed the connection, because the client did not respond
+	// FailedDenied is used alone, with ShareSettle.Returned: the member stays connected, but may not read them.
+	FailedDenied Failure = 8
 )
 
 // Append adds the options. Records use the same encoding.

@@ -53,6 +53,8 @@ func (s *Shard) applyAck(a *command.Ack) command.ResultCode {
 	s.ledger.completed += pending - b.pending()
 	if b.watch != nil && pending > b.pending() {
 		s.noteProgress(ss, a)
+	} else if b.watch != nil && len(b.watch.suspects) > 0 {
+		s.rewatch(ss) // after a PUBCOMP, or past dropped entries, a suspect may be the oldest
 	}
 	if ss.full {
 		s.checkFull(ss)

@@ -12,6 +12,8 @@ type Filling struct {
 	Key command.SessionKey
 	// Share says that Key.ClientID is the whole filter of a share.
 	Share bool
+	// Dead marks the dead letters of a declared queue, and DeadLetterOverflow a queue that overflows into them.
+	Dead, DeadLetterOverflow bool
 	// Partitions is the number of queues of a partitioned shared subscription. The figures are those of one.
 	Partitions int
 	// KeptOverflow is the policy of a queue that outlives its members, 0 for all others.
@@ -82,6 +84,7 @@ func (s *Shard) Filling(limit int) (list []Filling, all int) {
 		f := Filling{Key: ss.publicKey(), Share: ss.share != nil, Messages: size.Count, Bytes: size.Bytes, Percent: at.percent, Full: ss.full, Connected: ss.active()}
 		if ss.share != nil {
 			f.Filters, f.Partitions = []string{ss.share.route.filter}, int(ss.share.part.Count)
+			f.Dead, f.DeadLetterOverflow = ss.share.dead, ss.share.options().DeadLetterOverflow
 			if ss.share.keepS != 0 {
 				f.KeptOverflow = s.overflowOf(ss)
 			}

@@ -11,11 +11,16 @@ const (
 	DeadDeliveryLimit DeadReason = 1
 	DeadExpired       DeadReason = 2
 	DeadOverflow      DeadReason = 3
+	DeadTooLarge      DeadReason = 4
+	DeadDenied        DeadReason = 5
 )
 
 // String is the name of the reason in the admin API, or "" for none.
 func (r DeadReason) String() string {
-	return map[DeadReason]string{DeadDeliveryLimit: "delivery_limit", DeadExpired: "expired", DeadOverflow: "overflow"}[r]
+	return map[DeadReason]string{
+		DeadDeliveryLimit: "delivery_limit", DeadExpired: "expired", DeadOverflow: "overflow",
+		DeadTooLarge: "too_large", DeadDenied: "denied",
+	}[r]
 }
 
 const (

@@ -6,12 +6,18 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
-// restMS is how long a member must have had free capacity before it gets a resting message.
-const restMS = 1000
+const (
+	// restMS is how long a member must have had free capacity before it gets a resting message.
+	restMS = 1000
+	// busyRestMS replaces it while only unproven members are free and another is busy, and probably healthy.
+	busyRestMS = 30_000
+	// maxResting bounds the failed messages in a partition's record. Beyond it, old ones are tried before new ones.
+	maxResting = 1024
+)
 
 // noteFailure records a member's report. The messages stay assigned until the member returns them.
 func (s *Shard) noteFailure(ss *session, m *member, c *command.ShareSettle) {
-	sh, q := ss.share, ss.share.queue
+	q := ss.share.queue
 	if q == nil {
 		return
 	}
@@ -33,11 +39,23 @@ func (s *Shard) noteFailure(ss *session, m *member, c *command.ShareSettle) {
 	}
 	if c.Failure&command.FailedProven == 0 {
 		untested := uint64(len(q.failures)) < ss.box.count
-		if c.Failure&command.FailedHung != 0 && untested || slices.ContainsFunc(sh.online, func(o *member) bool { return o.proven }) {
+		if c.Failure&command.FailedHung != 0 && untested || s.provenCanTake(ss, c.Failed) {
 			return
 		}
 	}
 	q.failures[c.Failed]++
+}
+
+// provenCanTake reports whether a proven member is connected that has not refused a message of this one's size.
+func (s *Shard) provenCanTake(ss *session, num uint64) bool {
+	msg, err := s.queued(ss, num)
+	if err != nil {
+		s.fatal = err
+		return false
+	}
+	defer s.release(msg)
+	size, _ := packetSize(msg)
+	return slices.ContainsFunc(ss.share.online, func(m *member) bool { return m.proven && m.accepts(size) })
 }
 
 // requeueFailed lets a returned message rest if it has failed. It returns true if it became a dead letter instead.
@@ -48,6 +66,9 @@ func (s *Shard) requeueFailed(ss *session, num uint64) bool {
 		return true
 	}
 	if q.failed.contains(num) {
+		if q.resting.size() >= maxResting {
+			q.resume()
+		}
 		q.resting.add(num)
 	}
 	return false
@@ -87,13 +108,17 @@ func (q *declared) resume() {
 
 // planRest runs the timer while messages rest and a member has free capacity.
 func (s *Shard) planRest(ss *session) {
-	wanted := len(ss.share.queue.resting) > 0 && len(ss.share.ready) > 0
-	if wanted == (ss.returnAt != 0) {
+	sh, due := ss.share, s.clock+restMS
+	switch {
+	case len(sh.queue.resting) == 0 || len(sh.ready) == 0:
+		due = 0
+	case len(sh.ready) < len(sh.online) && !slices.ContainsFunc(sh.ready, func(m *member) bool { return m.proven }):
+		due = s.clock + busyRestMS
+	}
+	if due == ss.returnAt || ss.returnAt != 0 && ss.returnAt < due {
 		return
 	}
-	if ss.returnAt = 0; wanted {
-		ss.returnAt = s.clock + restMS
-	}
+	ss.returnAt = due
 	s.updateLife(ss)
 	s.markDirty(ss)
 }

@@ -75,7 +75,7 @@ func (r *recordReader) queueOptions() (o command.QueueOptions) {
 func (b *inbox) appendWatch(dst []byte) []byte {
 	w := b.watch
 	dst = putUvarint(putUvarint(putRanges(dst, w.suspects), w.timed), uint64(w.due))
-	dst = putUvarint(putFlag(putFlag(dst, w.overdue), w.proven), w.oldest)
+	dst = putUvarint(putFlag(putFlag(putFlag(dst, w.overdue), w.renewed), w.proven), w.oldest)
 	for i := range b.holds {
 		dst = putBlob(dst, b.holds[i].options.Append(nil))
 	}
@@ -83,7 +83,10 @@ func (b *inbox) appendWatch(dst []byte) []byte {
 }
 
 func (r *recordReader) watch(b *inbox) {
-	b.watch = &watch{suspects: r.ranges(), timed: r.uint(), due: r.int(), overdue: r.flag(), proven: r.flag(), oldest: r.uint()}
+	b.watch = &watch{
+		suspects: r.ranges(), timed: r.uint(), due: r.int(),
+		overdue: r.flag(), renewed: r.flag(), proven: r.flag(), oldest: r.uint(),
+	}
 	for i := range b.holds {
 		b.holds[i].options = r.queueOptions()
 	}

@@ -96,6 +96,9 @@ func TestQueueFullOfDeadLettersLosesNothing(t *testing.T) {
 	wantRefusal(false)
 	r.submit("d", "e") // e was in flight
 	r.wantQueued(true, "a0expired", "b0overflow")
+	if list, _ := r.s.Filling(2); len(list) != 2 || !list[0].DeadLetterOverflow || !list[1].Dead {
+		t.Errorf("filling: %+v", list)
+	}
 	r.takeQueued(command.QueueRetry, 0, command.Occupied, 0)
 	r.takeQueued(command.QueueRemove, 0, command.OK, 3)
 	wantRefusal(true)

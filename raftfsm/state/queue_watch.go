@@ -8,8 +8,9 @@ type watch struct {
 	timed    uint64   // the oldest entry that has a timeout, or 0
 	due      int64    // its deadline
 	overdue  bool     // the gateway was asked to close the connection
+	renewed  bool     // a new connection has moved the deadline
 	proven   bool     // the connection has acknowledged a shared message
-	oldest   uint64   // the oldest shared entry, or noSeq
+	oldest   uint64   // no entry is older; it is updated only while there are suspects
 }
 
 const (
@@ -75,29 +76,36 @@ func (s *Shard) rewatch(ss *session) {
 	for len(w.suspects) > 0 && !b.held(w.suspects[0].From) {
 		w.suspects.remove(w.suspects[0].From)
 	}
+	if len(w.suspects) > 0 && w.oldest < w.suspects[0].From {
+		w.oldest = s.nextEntry(ss, w.oldest)
+	}
 	timed, due := uint64(0), int64(0)
-	w.oldest = noSeq
 	for i := range b.holds {
 		h := &b.holds[i]
 		first := h.items[0]
-		w.oldest = min(w.oldest, first.seq)
 		if h.options.AckTimeoutS != 0 && (timed == 0 || first.seq < timed) {
 			timed, due = first.seq, s.clock+int64(h.options.AckTimeoutS)*1000
 		}
 	}
 	if timed != w.timed || timed == 0 {
-		w.timed, w.due, w.overdue = timed, due, false
+		w.timed, w.due, w.overdue, w.renewed = timed, due, false, false
 		s.updateLife(ss)
 	}
 	s.markDirty(ss)
 }
 
-// restartWatch gives a new connection the whole timeout.
+// restartWatch gives a new connection the whole timeout, but only once for a message. Otherwise a worker that keeps
+// reconnecting would hold its messages forever.
 func (s *Shard) restartWatch(ss *session) {
-	if w := ss.box.watch; w != nil {
-		w.timed, w.proven = 0, false
-		s.rewatch(ss)
+	w := ss.box.watch
+	if w == nil {
+		return
 	}
+	if !w.renewed || w.overdue || w.due == 0 { // a QoS 2 entry stays after its timeout
+		w.timed = 0
+	}
+	s.rewatch(ss)
+	w.renewed, w.proven = true, false
 }
 
 // noteProgress follows an Ack. A client that works through earlier entries has not reached the timed one yet.
@@ -110,7 +118,7 @@ func (s *Shard) noteProgress(ss *session, a *command.Ack) {
 	s.rewatch(ss)
 }
 
-// isolate ends a page before the first suspect or, once that is the oldest shared entry, after it.
+// isolate ends a page before the first suspect or, once that is the oldest entry, after it.
 func (f *fetch) isolate(b *inbox) {
 	if b.watch == nil || len(b.watch.suspects) == 0 {
 		return

@@ -69,7 +69,9 @@ func (s *Shard) settleForRecovery(ss *session) {
 	}
 	sent := b.perhapsSent(ss)
 	s.giveBack(ss, func(h *hold, it held) bool {
-		return ss.isMemberOf(h.filter) && it.seq > sent
+		// A clean session would take its messages with it, and a watched queue must still see them fail.
+		atRisk := s.settings.Streams && ss.expiryS == 0 || h.options.Watched()
+		return ss.isMemberOf(h.filter) && it.seq > sent || atRisk && it.movable()
 	})
 	for i := range b.holds {
 		h := &b.holds[i]

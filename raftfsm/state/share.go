@@ -220,6 +220,9 @@ func (s *Shard) applyShareMember(c *command.ShareMember) command.Result {
 	switch {
 	case c.Event == command.ShareBarrier:
 		r.Gate = s.lastOrigin
+		if !created && ss.share.options().Watched() {
+			r.Codes = []byte{1} // the highest QoS that a SUBACK may grant
+		}
 		return r
 	case !ofMember:
 		s.applyPartitionEvent(t, ss, c)
@@ -417,7 +420,8 @@ func (s *Shard) applyShareSettle(c *command.ShareSettle) command.ResultCode {
 	if ss.full {
 		s.checkFull(ss)
 	}
-	if len(c.Returned) == 0 || c.TooLarge || m.left { // otherwise the member's event follows, and may take it offline
+	// After any other return, the member's event follows, and may take it offline.
+	if len(c.Returned) == 0 || c.TooLarge || c.Failure == command.FailedDenied || m.left {
 		s.assign(ss)
 	}
 	return command.OK

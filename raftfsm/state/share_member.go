@@ -136,11 +136,11 @@ func (s *Shard) settleHeld(ss *session, seq uint64) {
 // giveBack takes the held entries that which names out of the inbox. The event that
 // follows tells the share what is left; the rest it gives to others.
 func (s *Shard) giveBack(ss *session, which func(h *hold, it held) bool) {
-	s.removeHeld(ss, false, which)
+	s.removeHeld(ss, returnUndelivered, which)
 }
 
-// removeHeld is giveBack with the reason for ShareSettle.TooLarge.
-func (s *Shard) removeHeld(ss *session, tooLarge bool, which func(h *hold, it held) bool) {
+// removeHeld is giveBack with a reason.
+func (s *Shard) removeHeld(ss *session, why returnReason, which func(h *hold, it held) bool) {
 	b := ss.box
 	if b == nil || len(b.holds) == 0 {
 		return
@@ -164,7 +164,7 @@ func (s *Shard) removeHeld(ss *session, tooLarge bool, which func(h *hold, it he
 			returned.add(it.num)
 		}
 		h.items = keep
-		s.tellReturned(ss, h, returned, tooLarge)
+		s.tellReturned(ss, h, returned, why)
 	}
 	b.dropEmpty()
 	s.rewatch(ss)
@@ -196,19 +196,20 @@ func (s *Shard) giveBackLeft(ss *session) {
 }
 
 // applyGiveBack gives back entries that the rules kept from a client. A share of which the session is still
-// a member gets none: it would hand them to the same member again.
+// a member gets none: it would hand them to the same member again. A watched queue keeps them as dead letters.
 func (s *Shard) applyGiveBack(c *command.GiveBack) command.ResultCode {
 	ss, code := s.current(&c.Ref)
 	if code != command.OK {
 		return code
 	}
 	if c.TooLarge {
-		s.removeHeld(ss, true, func(_ *hold, it held) bool { return rangeSet(c.Seqs).contains(it.seq) })
+		s.removeHeld(ss, returnTooLarge, func(_ *hold, it held) bool { return rangeSet(c.Seqs).contains(it.seq) })
 		return command.OK
 	}
 	s.giveBackTelling(ss, func(h *hold, it held) bool {
 		return !ss.isMemberOf(h.filter) && slices.ContainsFunc(c.Seqs, func(r command.Range) bool { return r.From <= it.seq && it.seq <= r.To })
 	})
+	s.removeHeld(ss, returnDenied, func(h *hold, it held) bool { return h.options.Watched() && rangeSet(c.Seqs).contains(it.seq) })
 	return command.OK
 }
 
@@ -247,7 +248,7 @@ func (s *Shard) settleAll(ss *session) uint64 {
 			}
 			n++
 		}
-		s.tellReturned(ss, h, returned, false)
+		s.tellReturned(ss, h, returned, returnUndelivered)
 	}
 	holds := b.holds
 	b.holds, s.witness.settled = nil, holds

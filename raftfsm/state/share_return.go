@@ -79,14 +79,26 @@ func (s *Shard) applyRecall(c *command.ShareDeliver) command.ResultCode {
 	return command.OK
 }
 
+// returnReason says why a member returns messages.
+type returnReason byte
+
+const (
+	returnUndelivered returnReason = iota
+	returnTooLarge
+	returnDenied
+)
+
 // tellReturned lists for a share the messages that have left a member's inbox undelivered. The member's event only
 // lists what remains, from which the shard of a deleted share could not count the loss.
-func (s *Shard) tellReturned(ss *session, h *hold, returned rangeSet, tooLarge bool) {
-	if len(returned) == 0 || !s.settings.Guarantees && !tooLarge {
+func (s *Shard) tellReturned(ss *session, h *hold, returned rangeSet, why returnReason) {
+	if len(returned) == 0 || !s.settings.Guarantees && why == returnUndelivered {
 		return
 	}
 	s.ledger.out += returned.size()
-	c := command.ShareSettle{Filter: h.filter, Member: ss.key, Share: h.share, Returned: returned, TooLarge: tooLarge}
+	c := command.ShareSettle{Filter: h.filter, Member: ss.key, Share: h.share, Returned: returned, TooLarge: why == returnTooLarge}
+	if why == returnDenied {
+		c.Failure = command.FailedDenied
+	}
 	s.originateCommand(ss.key.Tenant, h.filter, command.AppendShareSettle(nil, &c), nil)
 }
 
@@ -98,9 +110,13 @@ func (s *Shard) takeReturned(ss *session, m *member, c *command.ShareSettle) {
 	}
 	for _, num := range nums {
 		ss.share.assigned--
-		if c.TooLarge {
+		switch {
+		case c.TooLarge:
 			s.requeueTooLarge(ss, m, num)
-		} else {
+		case c.Failure == command.FailedDenied && ss.share.queue != nil:
+			s.ledger.in++
+			s.deadLetter(ss, num, DeadDenied)
+		default:
 			s.requeue(ss, num)
 		}
 		if s.fatal != nil {

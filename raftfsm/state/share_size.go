@@ -105,7 +105,7 @@ func (sh *share) nextBySize() (from, to *member) {
 }
 
 // requeueTooLarge handles a message that a member has refused. It is dropped if no other member can take it
-// (v5:MQTT-3.1.2-25).
+// (v5:MQTT-3.1.2-25), or becomes a dead letter of a declared queue.
 func (s *Shard) requeueTooLarge(ss *session, m *member, num uint64) {
 	msg, err := s.queued(ss, num)
 	if err != nil {
@@ -121,6 +121,10 @@ func (s *Shard) requeueTooLarge(ss *session, m *member, num uint64) {
 		return
 	}
 	s.ledger.in++
+	if ss.share.queue != nil {
+		s.deadLetter(ss, num, DeadTooLarge)
+		return
+	}
 	s.dropped.TooLarge++
 	s.witnessEntry(FateTooLarge, ss, num)
 	s.dropWaiting(ss, num)

@@ -135,6 +135,7 @@ func (s *Shard) applyWake(c *command.Connect) command.Result {
 	s.setOwner(ss, ownerKey{c.Node, c.Incarnation})
 	s.countRoutes(ss, 1)
 	s.attachInbox(ss.box, c.MaxPacket)
+	s.restartWatch(ss)
 	ss.box.resetDrop()
 	s.wake(ss)
 	s.updateLife(ss)
