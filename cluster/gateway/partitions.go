@@ -26,6 +26,9 @@ const maxExtraPartitions = 1024
 // Subscribe implements session.Sessions.
 func (gw *Gateway) Subscribe(ctx context.Context, ref command.SessionRef, subs []command.Subscription) ([]session.Granted, error) {
 	planned, err := gw.planPartitions(ctx, ref.Tenant, subs)
+	if err == nil {
+		err = gw.limitQueueQoS(ctx, ref.Tenant, planned)
+	}
 	if err != nil {
 		return nil, err
 	}

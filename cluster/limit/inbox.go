@@ -58,7 +58,7 @@ func fillingDetail(list []state.Filling, all int, policy command.Overflow) strin
 	for len(list) > 0 && len(out) < namedInboxes {
 		f, queues := list[0], 1
 		list = slices.DeleteFunc(list[1:], func(o state.Filling) bool {
-			if f.Partitions == 0 || !o.Share || o.Key != f.Key {
+			if f.Partitions == 0 || !o.Share || o.Key != f.Key || o.Dead != f.Dead {
 				return false
 			}
 			f.Messages, f.Bytes, f.Full, queues = f.Messages+o.Messages, f.Bytes+o.Bytes, f.Full || o.Full, queues+1
@@ -79,7 +79,9 @@ func fillingSentence(f *state.Filling, partitions int, policy command.Overflow) 
 		what = "the queue of shared subscription"
 	}
 	who := ofTenant(f.Key.Tenant)
-	if !f.Connected {
+	if f.Dead {
+		what = "the dead-letter queue of shared subscription"
+	} else if !f.Connected {
 		who += ", which has no connected client,"
 	}
 	holds := fmt.Sprintf("%d messages, %s", f.Messages, mebibytes(int64(f.Bytes)))
@@ -92,6 +94,8 @@ func fillingSentence(f *state.Filling, partitions int, policy command.Overflow) 
 		then = "its session is deleted"
 	case policy == command.OverflowRefuse:
 		then = "QoS 1 and 2 publishes to " + quoted(f.Filters, f.Others > 0) + " are refused for all publishers"
+	case f.DeadLetterOverflow:
+		then = "its oldest messages become dead letters"
 	}
 	if f.Full {
 		return fmt.Sprintf("%s %q%s is full (%s): %s", what, f.Key.ClientID, who, holds, then)

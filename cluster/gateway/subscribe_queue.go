@@ -1,0 +1,46 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+// limitQueueQoS lowers the QoS of subscriptions to what their declared queues deliver, so that the SUBACK promises no
+// more. It costs a commit for each existing shared subscription that is requested with QoS 2.
+func (gw *Gateway) limitQueueQoS(ctx context.Context, tenant string, subs []command.Subscription) error {
+	var wg sync.WaitGroup
+	var errs []error
+	for i := range subs {
+		sub := &subs[i]
+		if sub.QoS < 2 || !isShared(*sub) || gw.groups.View().FeatureLevel < local.FeatureStreams || gw.partitionsOf(tenant, sub.Filter) == 0 {
+			continue
+		}
+		if errs == nil {
+			errs = make([]error, len(subs))
+		}
+		failed := &errs[i]
+		wg.Go(func() { *failed = gw.askQueueQoS(ctx, tenant, sub) })
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+func (gw *Gateway) askQueueQoS(ctx context.Context, tenant string, sub *command.Subscription) error {
+	cmd := command.ShareMember{Filter: sub.Filter, Member: command.SessionKey{Tenant: tenant}, Event: command.ShareBarrier}
+	encode := func(dst []byte) []byte { return command.AppendShareMember(dst, &cmd) }
+	res, _, err := gw.ProposeThrough(ctx, gw.LaneOf(tenant, sub.Filter), encode, nil)
+	switch {
+	case err != nil:
+		return err
+	case res.Code != command.OK:
+		return session.ErrUnavailable
+	case len(res.Codes) == 1:
+		sub.QoS = res.Codes[0]
+	}
+	return nil
+}
