@@ -116,6 +116,15 @@ func refusalCode(code mqtt.ReasonCode) int {
 	return exitFailed
 }
 
+// brokerRefused reports a failed acknowledgement, with its Reason String if that adds anything.
+func brokerRefused(what string, code mqtt.ReasonCode, reason string) error {
+	var detail string
+	if reason != "" && reason != code.String() {
+		detail = ": " + printable(reason)
+	}
+	return failf(refusalCode(code), "the broker refused %s: %s (0x%02x)%s", what, code, byte(code), detail)
+}
+
 func problemCode(p *client.Problem) int {
 	switch {
 	case p.Status == 401 || p.Status == 403:

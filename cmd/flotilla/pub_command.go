@@ -239,7 +239,7 @@ func (p *pubRun) settle(ctx context.Context, c *mqttc.Client) error {
 
 func (p *pubRun) result() error {
 	if a := p.refusal.Load(); a != nil {
-		return failf(refusalCode(a.Code), "the broker refused the message: %s (0x%02x)", a.Code, byte(a.Code))
+		return brokerRefused("the message", a.Code, a.Reason)
 	}
 	if n := p.unmatched.Load(); n > 0 {
 		fmt.Fprintf(p.app.errOut, "flotilla: no subscription matched %d of %d messages\n", n, p.acked.Load())

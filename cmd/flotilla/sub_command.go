@@ -248,13 +248,13 @@ func (s *subRun) subscribe(ctx context.Context, c *mqttc.Client) error {
 			filters[i].RetainHandling = max(filters[i].RetainHandling, 1)
 		}
 	}
-	codes, err := c.Subscribe(ctx, filters...)
+	ack, err := c.SubscribeAnswer(ctx, &mqtt.Subscribe{Filters: filters})
 	if err != nil {
 		return err
 	}
-	for i, code := range codes {
+	for i, code := range ack.Codes {
 		if code.Failed() {
-			return failf(refusalCode(code), "the broker refused the filter %s: %s (0x%02x)", filters[i].Filter, code, byte(code))
+			return brokerRefused("the filter "+filters[i].Filter, code, ack.ReasonString)
 		}
 	}
 	return nil

@@ -90,6 +90,8 @@ type Ack struct {
 	Token uint64
 	// Code is mqtt.Success before MQTT 5.
 	Code mqtt.ReasonCode
+	// Reason is the server's Reason String, if any.
+	Reason string
 	// Payload is a copy of the payload if the server refused the publish.
 	Payload []byte
 }

@@ -80,11 +80,11 @@ func (c *Client) handle(p mqtt.Packet) error {
 	case *mqtt.Publish:
 		return c.onPublish(p)
 	case *mqtt.Puback:
-		c.onEnd(p.PacketID, 1, p.Code)
+		c.onEnd(p.PacketID, 1, p.Code, p.ReasonString)
 	case *mqtt.Pubrec:
 		c.onPubrec(p)
 	case *mqtt.Pubcomp:
-		c.onEnd(p.PacketID, 2, p.Code)
+		c.onEnd(p.PacketID, 2, p.Code, p.ReasonString)
 	case *mqtt.Pubrel:
 		c.onPubrel(p)
 	case *mqtt.Suback:
@@ -150,14 +150,14 @@ func (c *Client) resolve(p *mqtt.Publish) error {
 }
 
 // onEnd handles PUBACK and PUBCOMP. One that nobody waits for is ignored.
-func (c *Client) onEnd(id uint16, qos byte, code mqtt.ReasonCode) {
+func (c *Client) onEnd(id uint16, qos byte, code mqtt.ReasonCode, reason string) {
 	c.s.mu.Lock()
 	f := c.s.flights[id]
 	if f == nil || f.request || f.pub.QoS != qos {
 		c.s.mu.Unlock()
 		return
 	}
-	a := Ack{PacketID: id, QoS: qos, Token: f.token, Code: code}
+	a := Ack{PacketID: id, QoS: qos, Token: f.token, Code: code, Reason: reason}
 	if code.Failed() {
 		a.Payload = append([]byte(nil), f.pub.Payload...)
 	}
@@ -177,7 +177,7 @@ func (c *Client) onEnd(id uint16, qos byte, code mqtt.ReasonCode) {
 // onPubrec answers with PUBREL, or ends the publish if the server refused it.
 func (c *Client) onPubrec(p *mqtt.Pubrec) {
 	if p.Code.Failed() {
-		c.onEnd(p.PacketID, 2, p.Code)
+		c.onEnd(p.PacketID, 2, p.Code, p.ReasonString)
 		return
 	}
 	code := mqtt.Success
