@@ -186,7 +186,7 @@ func readStream(ctx context.Context, ad *admin) error {
 func removeStream(ctx context.Context, ad *admin) error {
 	name := ad.c.Args().First()
 	ad.preview(ctx, func(ctx context.Context) impact.Lines { return impact.Stream(ctx, ad.api, name) })
-	if err := ad.confirm(fmt.Sprintf("Delete stream %s and its messages?", name)); err != nil {
+	if err := ad.insist(fmt.Sprintf("Delete stream %s and its messages?", name)); err != nil {
 		return err
 	}
 	return ad.changed(nil, ad.api.DeleteStream(ctx, name), "stream/"+name+" removed")

@@ -77,7 +77,8 @@ func TestStreamAndQueueCommands(t *testing.T) {
 		c.expect("stream read plant --until 1h --no-headers", 0, `^$`)
 		c.expect("stream read plant --filter plant/1 -o json", 0, `"payload_base64": "b25l"`)
 		c.expect("explain topic plant/1", 0, "stream plant")
-		c.expect("stream rm plant", 0, "removed")
+		c.expect("stream rm plant", 2, "--yes")
+		c.expect("stream rm plant --yes", 0, "removed")
 		c.expect("stream read plant", 4, "plant")
 	})
 	t.Run("delayed", func(t *testing.T) {
