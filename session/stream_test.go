@@ -216,6 +216,22 @@ func TestStreamPermissionIsRevoked(t *testing.T) {
 	})
 }
 
+func TestStreamOffsetUnderItsOlderName(t *testing.T) {
+	runStream(t, func(r *rig, b *streamBackend) {
+		older := mqtt.UserProperty{Key: "$stream.start-from", Value: "earliest"}
+		for want, props := range map[int64][]mqtt.UserProperty{
+			session.StreamEarliest: {older},
+			0:                      {{Key: "stream-offset", Value: "0"}, older},
+		} {
+			c := r.open(mqtt.V5, "c")
+			c.MustSend(r.T, &mqtt.Subscribe{PacketID: 1, UserProps: props, Filters: []mqtt.SubscribeFilter{{Filter: "$stream/s"}}})
+			if ack := expect[*mqtt.Suback](r, c); ack.Codes[0].Failed() || b.start != want {
+				r.Errorf("%v: %+v, from %d", props, ack, b.start)
+			}
+		}
+	})
+}
+
 func TestStreamRefusals(t *testing.T) {
 	runStream(t, func(r *rig, b *streamBackend) {
 		c := r.open(mqtt.V5, "c")
@@ -230,6 +246,7 @@ func TestStreamRefusals(t *testing.T) {
 		for _, tc := range [][3]string{
 			{"0", "$stream/none", "no stream"}, {"0", "$stream/#", "name"}, {"0", "$stream/$delayed", "name"},
 			{"0", "$stream/s@", "offset"}, {"-1", "$stream/s", "offset"}, {"946684800000000000", "$stream/s", "future"},
+			{"946684800", "$stream/s", "too small"}, {"946684800000", "$stream/s", "too small"}, {"0", "$stream/s@2", "too small"},
 			{"0", "$stream/s/", "empty"}, {"0", "$share/g/$stream/s", "shared"}, {"0", "$stream/s/$share/g/t", "shared"},
 			{"0", "$delayed/5/t", "real topic"}, {"0", "$s/0/t", "$s/"}, {"0", "$q/t", "$q/"}, {"0", "$oshare/g/t", "$oshare/"},
 		} {
@@ -242,7 +259,7 @@ func TestStreamRefusals(t *testing.T) {
 			filters = append(filters, "$stream/s/"+sprint(i))
 		}
 		ask("latest", fromStart)
-		if ack := ask("5999", filters...); slices.Index(ack.Codes, mqtt.QuotaExceeded) != 15 || b.start != 5 {
+		if ack := ask("946684800005999", filters...); slices.Index(ack.Codes, mqtt.QuotaExceeded) != 15 || b.start != 946684800005 {
 			r.Errorf("%+v, from %d ms", ack, b.start)
 		}
 		c = r.open(mqtt.V31, "old")

@@ -20,6 +20,11 @@ const (
 	maxStreamReaders = 16
 	// maxOffsetAhead allows for a client's clock. A later offset is a mistake, such as a time in nanoseconds.
 	maxOffsetAhead = time.Hour
+	// minOffset is in 1973. A smaller offset other than 0 is a position, or a time in seconds or milliseconds, and
+	// would replay the whole stream by mistake.
+	minOffset = 1e14
+	// olderOffsetProperty is another name that EMQX accepts if terms.StreamOffset is absent.
+	olderOffsetProperty = "$stream.start-from"
 )
 
 // openStream completes a subscription to a stream. A new one gets its cursor and is counted in opened, which
@@ -89,9 +94,11 @@ func (c *Conn) judgeStream(r *request, sub *command.Subscription, opened *int) (
 // applies to all filters of a packet.
 func streamStart(inFilter string, props []mqtt.UserProperty, now time.Time) (int64, error) {
 	offset := router.OffsetLatest
-	for _, p := range props {
-		if p.Key == terms.StreamOffset {
-			offset = p.Value
+	for _, key := range []string{olderOffsetProperty, terms.StreamOffset} {
+		for _, p := range props {
+			if p.Key == key {
+				offset = p.Value
+			}
 		}
 	}
 	if err := router.CheckStreamOffset(offset); err != nil {
@@ -106,6 +113,9 @@ func streamStart(inFilter string, props []mqtt.UserProperty, now time.Time) (int
 	micros, err := strconv.ParseInt(offset, 10, 64)
 	if micros > now.Add(maxOffsetAhead).UnixMicro() {
 		return 0, errors.New("the stream offset is in the future: its unit is Unix microseconds")
+	}
+	if micros > 0 && micros < minOffset {
+		return 0, errors.New("the stream offset is too small: use earliest, or a time in Unix microseconds")
 	}
 	return micros / 1000, err
 }
