@@ -23,7 +23,7 @@ type Publish struct {
 	// as in older logs: whatever comes last stays.
 	Epoch uint64
 	// Share, if set, is the key of the only shared queue that gets the message. The results are then OK, NoMatch, or
-	// Full if the queue is half full. Admitted skips that check, and other flags are ignored. It needs feature level 17.
+	// Full if the queue is a quarter full. Admitted skips that check, and other flags are ignored. It needs feature level 17.
 	Share string
 }
 

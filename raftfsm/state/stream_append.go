@@ -108,7 +108,7 @@ func (s *Shard) backfill(p *command.Publish, raw []byte, large *body) command.Re
 	switch {
 	case ss == nil:
 		return command.NoMatch
-	case p.Flags&command.Admitted == 0 && s.halfFull(ss):
+	case p.Flags&command.Admitted == 0 && s.quarterFull(ss):
 		return command.Full
 	}
 	msg := s.newMessage(raw, s.expiryOf(&s.cmd.message))
@@ -120,8 +120,8 @@ func (s *Shard) backfill(p *command.Publish, raw []byte, large *body) command.Re
 	return command.OK
 }
 
-// halfFull reports whether a backfill must wait. The other half of a queue is left to publishers.
-func (s *Shard) halfFull(ss *session) bool {
+// quarterFull reports whether a backfill must wait. It thus stays below the alarm for a filling queue.
+func (s *Shard) quarterFull(ss *session) bool {
 	messages, bytes := s.limitsOf(ss)
-	return ss.shareFull() || messages > 0 && 2*ss.box.count >= messages || bytes > 0 && 2*ss.box.bytes >= bytes
+	return ss.shareFull() || messages > 0 && 4*ss.box.count >= messages || bytes > 0 && 4*ss.box.bytes >= bytes
 }

@@ -122,8 +122,8 @@ func TestRangeArrivesInOrderAfterASplitAndALostLeader(t *testing.T) {
 	req := s.queue("q")
 	req.From, req.To = from, to
 	id := s.start(req)
-	if b := s.await(id, "running: the queue is half full"); b.Read == 0 || b.Queued > 60 {
-		t.Fatalf("want a checkpoint, and a quarter of the queue free: %+v", b)
+	if b := s.await(id, "running: the queue is a quarter full"); b.Read == 0 || b.Queued > 30 {
+		t.Fatalf("want a checkpoint, and a queue below the alarm: %+v", b)
 	}
 	plan, err := s.Grow(t.Context(), 2, view.SplitOptions{AcceptPause: true})
 	s.must(plan, err)
@@ -183,7 +183,7 @@ func TestWaitsLimitsAndFailures(t *testing.T) {
 		t.Errorf("another tenant cancels: %v", err)
 	}
 	for _, id := range ids {
-		s.await(id, "running: the queue is half full")
+		s.await(id, "running: the queue is a quarter full")
 	}
 	s.must(s.CancelOperation(ctx, ids["cancelled"]))
 	s.must(nil, clustertest.Dial(t, s.Node, "deleted", true, nil).Close())

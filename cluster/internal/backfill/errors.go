@@ -16,7 +16,7 @@ const (
 )
 
 var (
-	errHalfFull = errors.New("the queue is half full")
+	errQuarterFull = errors.New("the queue is a quarter full")
 	errQuota    = errors.New("the tenant has reached quota.inbox_bytes")
 	errDisk     = errors.New("disk space is low")
 	errMemory   = errors.New("memory is low")

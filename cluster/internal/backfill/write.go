@@ -17,7 +17,7 @@ import (
 type target struct {
 	router.Partition
 	pending []command.Message // of the current page
-	refused bool              // the last attempt found the queue half full
+	refused bool              // the last attempt found the queue a quarter full
 }
 
 // write sends one window to each target.
@@ -53,18 +53,18 @@ func (w *worker) writeWindow(ctx context.Context, t *target) error {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
 		q, _, err := w.FindQueue(ctx, w.rec.Tenant, t.Key(w.rec.queue()))
-		if err != nil || 2*q.Queue >= maxMessages || 2*q.QueueBytes >= maxBytes {
-			return cmp.Or(err, errHalfFull)
+		if err != nil || 4*q.Queue >= maxMessages || 4*q.QueueBytes >= maxBytes {
+			return cmp.Or(err, errQuarterFull)
 		}
 	}
 	n, bytes := 1, uint64(t.pending[0].Size())+t.pending[0].Body.Size
-	for ; n < len(t.pending) && uint64(n) < maxMessages/4 && t.pending[n].Body.Size == 0; n++ {
-		if bytes += uint64(t.pending[n].Size()); bytes > maxBytes/4 {
+	for ; n < len(t.pending) && uint64(n) < maxMessages/8 && t.pending[n].Body.Size == 0; n++ {
+		if bytes += uint64(t.pending[n].Size()); bytes > maxBytes/8 {
 			break
 		}
 	}
 	err := w.send(ctx, t, 1, 0)
-	if t.refused = errors.Is(err, errHalfFull); err != nil {
+	if t.refused = errors.Is(err, errQuarterFull); err != nil {
 		return err
 	}
 	return w.send(ctx, t, n-1, command.Admitted)
@@ -118,7 +118,7 @@ func errorOf(code command.ResultCode) error {
 	case command.OK:
 		return nil
 	case command.Full:
-		return errHalfFull
+		return errQuarterFull
 	default: // A partition may not exist yet. verify notices a deletion.
 		return fmt.Errorf("a partition of the queue is unavailable: %v", code)
 	}
