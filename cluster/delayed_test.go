@@ -39,10 +39,11 @@ func TestDelayedMessagesArePublishedOrCancelled(t *testing.T) {
 		if time.Until(m.DueAt).Round(10*time.Minute) != time.Hour || !m.Retain {
 			t.Errorf("%s is due at %v, retain %v", m.Topic, m.DueAt, m.Retain)
 		}
+		wantRefusal(t, store.CancelDelayed(ctx, m.ID[:len(m.ID)-1]+"1"), "no delayed message") // of another tenant
 		succeeds(0, gateway.CancelDelayed(ctx, m.ID))(t)
 		wantRefusal(t, store.CancelDelayed(ctx, m.ID), "no delayed message")
 	}
-	wantRefusal(t, store.CancelDelayed(ctx, "9-0-1"), "not the ID")
+	wantRefusal(t, store.CancelDelayed(ctx, "9-0-1-00000000"), "not the ID")
 	if left := succeeds(store.DelayedMessages(ctx, view.Query{Limit: 20}))(t); len(waiting) != 6 || left.Count != 0 {
 		t.Errorf("%d were waiting, and %d are left", len(waiting), left.Count)
 	}

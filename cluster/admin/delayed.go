@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/stream"
@@ -13,9 +14,13 @@ import (
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
-// delayedID has the partition, the timeline and the offset. The timeline keeps an ID from before a restore from
-// cancelling another message.
-const delayedID = "%d-%d-%d"
+// delayedID has the partition, the timeline, the offset and a checksum of the tenant. An ID from before a restore, or
+// from another tenant, therefore cancels no other message.
+const delayedID = "%d-%d-%d-%08x"
+
+func tenantChecksum(ctx context.Context) uint32 {
+	return crc32.ChecksumIEEE([]byte(view.TenantOf(ctx)))
+}
 
 // DelayedMessages lists the delayed messages whose real topics match q.Filter, in the order of their arrival.
 func (ad *Admin) DelayedMessages(ctx context.Context, q view.Query) (page view.Page[view.DelayedMessage], _ error) {
@@ -48,7 +53,7 @@ func (ad *Admin) DelayedMessages(ctx context.Context, q view.Query) (page view.P
 			return false, nil
 		}
 		page.Items = append(page.Items, view.DelayedMessage{
-			ID:    fmt.Sprintf(delayedID, p.Partition.Index, p.next.Timeline, d.Seq),
+			ID:    fmt.Sprintf(delayedID, p.Partition.Index, p.next.Timeline, d.Seq, tenantChecksum(ctx)),
 			DueAt: *dateOf(max(1, d.ExpiresAt), p.page.Now, ad.Now()), Retain: d.Msg.Retain, StoredMessage: m,
 		})
 		return true, err
@@ -59,15 +64,16 @@ func (ad *Admin) DelayedMessages(ctx context.Context, q view.Query) (page view.P
 // CancelDelayed removes a delayed message. It succeeds only if the message will never be published.
 func (ad *Admin) CancelDelayed(ctx context.Context, id string) error {
 	var partition uint16
+	var tenant uint32
 	var at state.StreamPosition
-	_, err := fmt.Sscanf(id, delayedID, &partition, &at.Timeline, &at.Offset)
-	if err != nil || id != fmt.Sprintf(delayedID, partition, at.Timeline, at.Offset) || partition >= router.DelayedPartitions {
+	_, err := fmt.Sscanf(id, delayedID, &partition, &at.Timeline, &at.Offset, &tenant)
+	if err != nil || id != fmt.Sprintf(delayedID, partition, at.Timeline, at.Offset, tenant) || partition >= router.DelayedPartitions {
 		return view.Refuse(view.CodeInvalid, "%q is not the ID of a delayed message: flotilla delayed ls shows the IDs", id)
 	}
 	ref := stream.Ref(view.TenantOf(ctx), router.DelayedStream, &command.StreamConfig{Partitions: router.DelayedPartitions}, int(partition))
 	p, err := ad.gateway.Streams().Partition(ctx, ref)
 	cancelled := false
-	if err == nil && at.Timeline == p.End.Timeline && at.Offset > 0 && at.Offset < p.End.Offset {
+	if err == nil && tenant == tenantChecksum(ctx) && at.Timeline == p.End.Timeline && at.Offset > 0 && at.Offset < p.End.Offset {
 		cancelled, err = ad.gateway.ChangeStream(ctx, &command.Stream{
 			Tenant: p.Tenant, Key: p.Key, Op: command.StreamCancel, Config: p.Config, Offset: at.Offset,
 		})
