@@ -20,15 +20,15 @@ const (
 	DelayedFilter = delayedPrefix + "#"
 	// DelayedPartitions is the number of partitions of DelayedStream.
 	DelayedPartitions = 8
-	// MaxDelayS is the longest delay in seconds, about 49 days.
-	MaxDelayS = 4294967
+	// MaxDelayS is the longest delay in seconds, about 497 days.
+	MaxDelayS = 42949669
 )
 
 var (
 	// ErrStreamName refuses the name of a stream.
 	ErrStreamName = errors.New("a stream name has 1 to 128 letters, digits, dots, hyphens or underscores, and not only dots")
 	// ErrDelay refuses a malformed topic below $delayed/.
-	ErrDelay = errors.New("a delayed publish needs the topic $delayed/SECONDS/TOPIC, with 0 to 4294967 seconds")
+	ErrDelay = errors.New("a delayed publish needs the topic $delayed/SECONDS/TOPIC, with 0 to 42949669 seconds")
 )
 
 // CheckStreamName returns ErrStreamName unless operators and clients may use the name.

@@ -8,8 +8,8 @@ import (
 
 func TestSplitDelayed(t *testing.T) {
 	for topic, want := range map[string]string{
-		"$delayed/5/a/b": "5 a/b", "$delayed/0//": "0 /", "$delayed/4294967/a": "4294967 a",
-		"$delayed/4294968/a": "", "$delayed/-1/a": "", "$delayed/1.5/a": "", "$delayed//a": "", "$delayed/5": "",
+		"$delayed/5/a/b": "5 a/b", "$delayed/0//": "0 /", "$delayed/42949669/a": "42949669 a",
+		"$delayed/42949670/a": "", "$delayed/-1/a": "", "$delayed/1.5/a": "", "$delayed//a": "", "$delayed/5": "",
 		"$delayed/5/": "", "$delayed/5/$delayed/5/a": "", "5/a": "",
 	} {
 		got := ""
