@@ -69,6 +69,7 @@ func TestStoredDataOpens(t *testing.T) {
 			verifyDevices(t, o, dir)
 			verifyLedger(t, o, dir)
 			verifyBroadcasts(t, o, dir)
+			verifyStreams(t, o, dir)
 			if hasLargeRecord(dir) {
 				verifyLargeRecord(t, o, filepath.Join(dir, "cluster.backup"))
 			}
@@ -107,6 +108,7 @@ func TestBackupRestores(t *testing.T) {
 			verifyDevices(t, o, dir)
 			verifyLedger(t, o, dir)
 			verifyBroadcasts(t, o, dir)
+			verifyStreams(t, o, dir)
 			if hasLargeRecord(dir) {
 				verifyLargeRecord(t, o, filepath.Join(dir, "cluster.backup"))
 			}
@@ -146,6 +148,7 @@ func TestWriteData(t *testing.T) {
 	fillLargeRecord(t, o)
 	fillLedger(t, o)
 	fillBroadcasts(t, o)
+	fillStreams(t, o)
 	fillGrowth(t, o)
 	c.Nodes[1].Stop(t)
 	c.Nodes[1].Start(t)

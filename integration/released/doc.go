@@ -33,6 +33,9 @@
 // testdata/v10 has format 10, which a cluster writes at feature level 16. It adds blob files, and broadcast logs with
 // expired entries, which both splits have copied.
 //
+// testdata/v11 has format 11, which a cluster writes at feature level 17. It adds a partitioned stream with a reader's
+// cursor and IDs for deduplication, a delayed message, and a declared queue with a dead letter.
+//
 // TestRollback checks the other direction: 6dec7db must read all that this version writes during a hold.
 //
 // Never regenerate these files. A version with a new format adds its own directory: build that version and
