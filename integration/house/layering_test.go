@@ -179,6 +179,10 @@ func layers() map[string]int {
 		"cmd/flotilla-connect/internal/connecttest": 21,
 
 		"raftfsm/state/internal/msglog": 0,
+
+		"cluster/internal/stream":         8,
+		"cluster/internal/backfill":       9,
+		"integration/internal/streamload": 14,
 	}
 }
 
@@ -189,7 +193,7 @@ func testSupport() []string {
 		"integration", "integration/admin", "integration/checker", "integration/clients", "integration/conformance", "integration/delivery",
 		"integration/device", "integration/docs", "integration/failover", "integration/harness", "integration/house", "integration/install",
 		"integration/limits", "integration/planted", "integration/programs", "integration/recovery", "integration/released", "integration/security", "integration/sim",
-		"integration/tap", "integration/traffic", "integration/dashboard", "integration/connect",
+		"integration/tap", "integration/traffic", "integration/dashboard", "integration/connect", "integration/internal/streamload",
 		"transport/mqtt/mqtttest", "internal/reference",
 		"transport/transporttest", "raftfsm/state/statetest", "session/sessiontest", "raftfsm/raftfsmtest",
 		"cluster/clustertest", "cluster/group/grouptest", "cmd/flotilla-connect/internal/connecttest",
@@ -206,7 +210,7 @@ func inRoom() map[string][]string {
 		"integration/device":         {"integration/harness", "cmd/flotilla/mqttc"},
 		"integration/traffic":        {"integration/checker", "integration/device", "integration/harness", "integration/tap", "cmd/flotilla/mqttc"},
 		"integration/tap":            {"integration/checker"},
-		"integration/sim":            {"integration/checker", "cmd/flotilla/mqttc"},
+		"integration/sim":            {"integration/checker", "integration/internal/streamload", "cmd/flotilla/mqttc"},
 		"transport/mqtt/mqtttest":    {"transport/mqtt"},
 		"transport/pemfile":          {"transport/textfile"},
 		"transport/transporttest":    {"transport"},
@@ -223,6 +227,7 @@ func inRoom() map[string][]string {
 		"cmd/flotilla/internal/server": {"cmd/flotilla/config", "cmd/flotilla/internal/backupschedule"},
 
 		"cmd/flotilla/internal/backupschedule": {"cmd/flotilla/config"},
+		"integration/internal/streamload":      {"integration/checker", "cmd/flotilla/mqttc"},
 	}
 }
 
