@@ -17,8 +17,8 @@ const (
 
 var (
 	errQuarterFull = errors.New("the queue is a quarter full")
-	errQuota    = errors.New("the tenant has reached quota.inbox_bytes")
-	errDisk     = errors.New("disk space is low")
-	errMemory   = errors.New("memory is low")
-	errLagging  = errors.New("a replica of the stream is catching up")
+	errQuota       = errors.New("the tenant has reached quota.inbox_bytes")
+	errDisk        = errors.New("disk space is low")
+	errMemory      = errors.New("memory is low")
+	errLagging     = errors.New("a replica of the stream is catching up")
 )
