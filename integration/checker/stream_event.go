@@ -33,7 +33,10 @@ const (
 )
 
 // Earliest and Latest are the values of StreamFields.From that are not times.
-const Earliest, Latest = 0, -1
+const (
+	Earliest = 0
+	Latest   = -1
+)
 
 // StreamFields are the additional fields of the kinds above.
 type StreamFields struct {
