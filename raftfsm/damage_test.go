@@ -6,6 +6,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"sort"
 	"strings"
@@ -87,10 +88,20 @@ func kind(path string) string {
 // TestDamage flips bits, cuts ends and empties files of a stopped node, in every file that it has: it
 // refuses to start, or ends, or is the same replica as before. It never goes on with less than it has
 // acknowledged.
+//
+// A rewrite that reads a damaged blob file blocks until the process exits, so the test has a process of its own.
 func TestDamage(t *testing.T) {
+	if os.Getenv("FLOTILLA_TEST_DAMAGE") == "" {
+		child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestDamage$", "-test.v", "-test.timeout=10m")
+		child.Env = append(os.Environ(), "FLOTILLA_TEST_DAMAGE=1")
+		out, err := child.CombinedOutput()
+		if t.Logf("%s", out); err != nil {
+			t.Fatal(err)
+		}
+		return
+	}
 	synctest.Test(t, func(t *testing.T) {
 		c := raftfsmtest.NewCluster(t, raftfsmtest.Options{Group: small})
-		defer c.Close()
 		rng := rand.New(rand.NewPCG(5, 5))
 		fill(t, c, 1, "a", 150)
 		n := c.Nodes[0]
@@ -130,6 +141,9 @@ func TestDamage(t *testing.T) {
 		}
 		for _, k := range sortedKeys(tally) {
 			t.Logf("%-14s refused %d, ended %d, unharmed %d", k, tally[k][0], tally[k][1], tally[k][2])
+		}
+		if c.Close(); !t.Failed() {
+			os.Exit(0)
 		}
 	})
 }
