@@ -20,8 +20,8 @@ func TestRetainedWithoutALeader(t *testing.T) {
 	n2 := clustertest.Start(t, cfg)
 	defer clustertest.Stop(t, n2)
 	clustertest.WaitReady(t, n2)
-	n2.Groups.Hint(1, "nobody")
-	if _, err := n2.RetainedList(t.Context(), view.Query{Limit: 10}); !errors.Is(err, cluster.ErrNoLeader) {
+	clustertest.Stop(t, n1)
+	if _, err := n2.RetainedList(t.Context(), view.Query{Filter: "#", Limit: 10, Stale: true}); !errors.Is(err, cluster.ErrNoLeader) {
 		t.Errorf("a shard whose leader does not answer: %v", err)
 	}
 }
