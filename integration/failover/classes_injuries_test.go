@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strconv"
 	"syscall"
 	"time"
 	"unsafe"
@@ -393,15 +394,28 @@ func (r *ward) starve() string {
 	r.must(v.Kill())
 	if r.rng.IntN(2) == 0 {
 		r.must(v.LaunchWith("GOMEMLIMIT=64MiB", "GOGC=10"))
+		r.must(v.Ready(r.t.Context(), harness.HealTimeout))
 	} else {
 		r.must(v.LaunchWith("GOMAXPROCS=1"))
-		r.must(syscall.Setpriority(syscall.PRIO_PROCESS, v.Pid(), 15))
+		r.must(v.Ready(r.t.Context(), harness.HealTimeout))
+		r.must(renice(v.Pid(), 15)) // on a busy machine it now stalls for seconds, and could never catch up
 	}
-	r.must(v.Ready(r.t.Context(), harness.HealTimeout))
 	r.wait(time.Second, 4*time.Second)
 	r.must(v.Kill())
 	r.must(v.Launch())
 	return said
+}
+
+// renice changes the priority of all threads of a process.
+func renice(pid, priority int) error {
+	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
+	for _, thread := range threads {
+		id, _ := strconv.Atoi(thread.Name())
+		if err := syscall.Setpriority(syscall.PRIO_PROCESS, id, priority); err != nil && !errors.Is(err, syscall.ESRCH) {
+			return err
+		}
+	}
+	return err
 }
 
 // composite hurts in two ways at a time.
