@@ -10,7 +10,12 @@ func streamSamples() []sample {
 	subscribe := Subscribe{Ref: ref, Subs: []Subscription{{Filter: "$stream/s", QoS: 1, Cursor: "\x01\x00"}}}
 	backfill := Publish{Tenant: "t", Message: []byte("message"), Share: "$share/g/a"}
 	configure := Configure{Settings: ShardSettings{Streams: true, DelayedMaxMessages: 7, DelayedMaxBytes: 8}}
+	update := Stream{Tenant: "t", Key: "$stream/s", Op: StreamUpdate, Config: stream.Config}
+	update.Keep.MaxAge, update.Keep.MaxBytes, update.Keep.Dedup = true, true, true
+	receive := Receive{Ref: ref, PacketID: 7, Message: []byte("message"), Streamed: true}
 	return []sample{
+		{"stream-update", KindStream, AppendStream(nil, &update), update, decoded[Stream]},
+		{"receive-streams", KindReceive, AppendReceive(nil, &receive), receive, decoded[Receive]},
 		{"stream", KindStream, AppendStream(nil, &stream), stream, decoded[Stream]},
 		{"set-cursor", KindSetCursor, AppendSetCursor(nil, &cursor), cursor, decoded[SetCursor]},
 		{"subscribe-streams", KindSubscribe, AppendSubscribe(nil, &subscribe), subscribe, decoded[Subscribe]},
