@@ -18,6 +18,7 @@ type declared struct {
 	suspects rangeSet          // they must be alone in flight
 	failed   rangeSet          // they rest whenever they come back
 	resting  rangeSet          // they are in share.back, but are not assigned
+	retests  rangeSet          // they rest until a member connects, to be its first message
 	failures map[uint64]uint32 // those that count toward the delivery limit
 	resumed  uint64            // the message whose rest ended last
 }

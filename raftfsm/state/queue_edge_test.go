@@ -105,3 +105,21 @@ func TestQueueBoundsItsFailedJobs(t *testing.T) {
 		t.Errorf("the record lists %d failed jobs: %v", failed, err)
 	}
 }
+
+func TestQueueConfirmsADisconnectWithANewConnection(t *testing.T) {
+	r := newQueueRig(t, command.QueueOptions{DeliveryLimit: 1})
+	first, second, third := r.worker("first"), r.worker("second"), r.worker("third")
+	r.submit("a", "b", "c")
+	r.routed(ack(first, 1, 1), ack(second, 1, 1), ack(third, 1, 1))
+	r.submit("bad")
+	r.routed(closedBy(first, "client", r.wantJobs(first, "bad")))
+	r.wantKicks(1000, 0)
+	r.routed(closedBy(second, "client", r.wantJobs(second, "bad")))
+	r.submit("d")
+	r.routed(ack(third, 2, r.wantJobs(third, "d")))
+	r.wantJobs(third)
+	r.wantQueued(false, "bad0")
+	first = r.worker("first")
+	r.routed(closedBy(first, "client", r.wantJobs(first, "bad")))
+	r.wantQueued(true, "bad1delivery_limit")
+}

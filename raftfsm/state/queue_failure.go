@@ -30,20 +30,27 @@ func (s *Shard) noteFailure(ss *session, m *member, c *command.ShareSettle) {
 	}
 	s.setOffline(ss, m)
 	s.markDirty(ss)
-	if !m.assigned.contains(c.Failed) {
-		return
+	if m.assigned.contains(c.Failed) {
+		s.countFailure(ss, c.Failed, c.Failure)
 	}
-	q.failed.add(c.Failed)
-	if c.Failure&command.FailedAlone == 0 {
-		return
-	}
-	if c.Failure&command.FailedProven == 0 {
-		untested := uint64(len(q.failures)) < ss.box.count
-		if c.Failure&command.FailedHung != 0 && untested || s.provenCanTake(ss, c.Failed) {
-			return
+}
+
+// countFailure decides whether the failure of a message counts toward the delivery limit.
+func (s *Shard) countFailure(ss *session, num uint64, f command.Failure) {
+	q := ss.share.queue
+	repeated, retested := !q.failed.add(num), q.retests.remove(num)
+	switch {
+	case f&command.FailedAlone == 0:
+	case f&command.FailedLeft != 0:
+		if repeated {
+			q.retests.add(num)
 		}
+	case f&command.FailedProven != 0, retested && f&command.FailedHung == 0:
+		q.failures[num]++
+	case f&command.FailedHung != 0 && uint64(len(q.failures)) < ss.box.count: // other messages can test the member
+	case !s.provenCanTake(ss, num):
+		q.failures[num]++
 	}
-	q.failures[c.Failed]++
 }
 
 // provenCanTake reports whether a proven member is connected that has not refused a message of this one's size.
@@ -67,7 +74,7 @@ func (s *Shard) requeueFailed(ss *session, num uint64) bool {
 	}
 	if q.failed.contains(num) {
 		if q.resting.size() >= maxResting {
-			q.resume()
+			q.resume(anyMessage)
 		}
 		q.resting.add(num)
 	}
@@ -79,7 +86,7 @@ func (q *declared) finish(m *member, num uint64) {
 	if q != nil {
 		m.proven = true
 		q.forget(num)
-		q.resume()
+		q.resume(func(num uint64) bool { return !q.retests.contains(num) })
 	}
 }
 
@@ -89,22 +96,27 @@ func (q *declared) forget(num uint64) {
 		q.suspects.remove(num)
 		q.failed.remove(num)
 		q.resting.remove(num)
+		q.retests.remove(num)
 		delete(q.failures, num)
 	}
 }
 
-// resume ends the rest of one message. They take turns, so that a bad one cannot starve the others.
-func (q *declared) resume() {
-	if len(q.resting) == 0 {
-		return
+// resume ends the rest of one wanted message. They take turns, so that a bad one cannot starve the others.
+func (q *declared) resume(wanted func(num uint64) bool) {
+	for _, from := range [...]uint64{q.resumed + 1, 0} {
+		for _, r := range q.resting[q.resting.find(from):] {
+			for num := max(from, r.From); num <= r.To; num++ {
+				if wanted(num) {
+					q.resumed = num
+					q.resting.remove(num)
+					return
+				}
+			}
+		}
 	}
-	if i := q.resting.find(q.resumed + 1); i < len(q.resting) {
-		q.resumed = max(q.resumed+1, q.resting[i].From)
-	} else {
-		q.resumed = q.resting[0].From
-	}
-	q.resting.remove(q.resumed)
 }
+
+func anyMessage(uint64) bool { return true }
 
 // planRest runs the timer while messages rest and a member has free capacity.
 func (s *Shard) planRest(ss *session) {
@@ -125,7 +137,7 @@ func (s *Shard) planRest(ss *session) {
 
 func (s *Shard) endRest(ss *session) {
 	if ss.returnAt = 0; len(ss.share.ready) > 0 {
-		ss.share.queue.resume()
+		ss.share.queue.resume(anyMessage)
 	}
 	s.markDirty(ss)
 	s.assign(ss)
@@ -150,9 +162,9 @@ func (sh *share) memberForFailed(num uint64) *member {
 	if sh.queue == nil || !sh.queue.failed.contains(num) {
 		return nil
 	}
-	best := sh.ready[0]
+	best, proven := sh.ready[0], !sh.queue.retests.contains(num)
 	for _, m := range sh.ready {
-		if m.proven && (!best.proven || m.turn < best.turn) {
+		if m.proven == proven && (best.proven != proven || m.turn < best.turn) {
 			best = m
 		}
 	}

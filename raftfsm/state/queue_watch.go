@@ -147,6 +147,9 @@ func (w *watch) failure(cause string) (f command.Failure, failed bool) {
 	if w.proven {
 		f = command.FailedProven
 	}
+	if w.proven && cause == "client" {
+		f |= command.FailedLeft
+	}
 	switch cause {
 	case "client", "protocol", reasonNetwork: // many workers send DISCONNECT while they exit on an error
 		return f, true

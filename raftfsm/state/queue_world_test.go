@@ -12,13 +12,14 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// jobWorker crashes or hangs at a job whose payload says so. A hung worker hangs at every job.
+// jobWorker crashes, hangs or sends DISCONNECT at a job whose payload says so. A hung worker hangs at every job.
 type jobWorker struct {
 	w            *world
 	ref          command.SessionRef
 	expiryS      uint32
 	window       uint16
 	hung         bool
+	quota, done  int // it sends DISCONNECT after quota jobs, unless that is 0
 	sentTo       uint64
 	hangingSince int64
 }
@@ -26,7 +27,7 @@ type jobWorker struct {
 func (k *jobWorker) step(outcome map[string]string) {
 	sh := k.w.shardOf(k.ref.ClientID)
 	if in, ok := sh.mach().Session(k.ref.SessionKey); !ok || !in.Connected {
-		k.sentTo, k.hangingSince = 0, 0
+		k.sentTo, k.hangingSince, k.done = 0, 0, 0
 		k.ref.Epoch = sh.apply(conn(k.ref.ClientID, func(c *command.Connect) {
 			c.ExpiryS, c.ReceiveMax, c.Incarnation = k.expiryS, k.window, k.w.nodeInc["n1"]
 		}))[0].Epoch
@@ -46,12 +47,14 @@ func (k *jobWorker) step(outcome map[string]string) {
 		if k.w.now >= k.hangingSince+3000 {
 			sh.apply(closedBy(k.ref, "ack_timeout", k.sentTo))
 		}
+	case !k.hung && (k.quota > 0 && k.done == k.quota || strings.HasPrefix(job, "exit")):
+		sh.apply(closedBy(k.ref, "client", k.sentTo))
 	case k.hung || strings.HasPrefix(job, "hang"):
 		k.hangingSince = k.w.now
 	case strings.HasPrefix(job, "crash"):
 		sh.apply(closedBy(k.ref, "network", k.sentTo))
 	default:
-		outcome[job] = "done"
+		outcome[job], k.done = "done", k.done+1
 		sh.apply(ack(k.ref, k.sentTo, page.Deliveries[0].Seq))
 	}
 }
@@ -66,9 +69,13 @@ func TestQueueJobsAreDoneOrDead(t *testing.T) {
 		}))
 		w.carry()
 		var workers []*jobWorker
+		kinds, quota := []string{"ok", "ok", "ok", "crash", "exit", "hang"}, w.draw("quota", 3)
+		if quota > 0 { // a hang counts only on a connection that has done a job and would do another
+			kinds = kinds[:5]
+		}
 		for i := range 1 + w.draw("workers", 3) {
 			workers = append(workers, &jobWorker{
-				w: w, ref: command.SessionRef{SessionKey: key(fmt.Sprint("w", i))}, hung: i == 1,
+				w: w, ref: command.SessionRef{SessionKey: key(fmt.Sprint("w", i))}, hung: i == 1, quota: quota,
 				expiryS: uint32(3600 * w.draw("persistent", 2)), window: uint16(1 + w.draw("window", 5)),
 			})
 		}
@@ -81,8 +88,8 @@ func TestQueueJobsAreDoneOrDead(t *testing.T) {
 			}
 		}
 		for range 6 {
-			kind := w.draw("job", 5)
-			submit([]string{"ok", "ok", "ok", "crash", "hang"}[kind], []string{"done", "dead"}[kind/3])
+			kind := w.draw("job", len(kinds))
+			submit(kinds[kind], []string{"done", "dead"}[kind/3])
 		}
 		for round := 1; w.collectDead(got) > 0; round++ {
 			switch fault := w.draw("fault", 12); {

@@ -14,6 +14,7 @@ const (
 	shareOpen     = 1 << 3
 	shareSizes    = 1 << 4 // each member ends with its tooLarge
 	shareDeclared = 1 << 5 // appendDeclared follows the members
+	shareRetests  = 1 << 6 // declared.retests follows that
 )
 
 // appendShare writes what replicas agree on of a share: bits, terms, partitions, sid, next, count,
@@ -30,6 +31,9 @@ func (ss *session) appendShare(dst []byte) []byte {
 	}
 	if sh.queue != nil {
 		bits |= shareDeclared
+		if len(sh.queue.retests) > 0 {
+			bits |= shareRetests
+		}
 	}
 	if sh.open {
 		bits |= shareOpen
@@ -62,6 +66,9 @@ func (ss *session) appendShare(dst []byte) []byte {
 	}
 	if sh.queue != nil {
 		dst = ss.appendDeclared(dst)
+	}
+	if bits&shareRetests != 0 {
+		dst = putRanges(dst, sh.queue.retests)
 	}
 	return dst
 }
@@ -99,7 +106,9 @@ func (s *Shard) loadShare(k, v []byte) error {
 		sh.addLoaded(m)
 	}
 	if bits&shareDeclared != 0 {
-		r.declared(ss)
+		if r.declared(ss); bits&shareRetests != 0 {
+			sh.queue.retests = r.ranges()
+		}
 	}
 	if err := ss.box.readTail(&r); err != nil {
 		return err
