@@ -124,3 +124,26 @@ func LiteralPrefix(filter string) string {
 	}
 	return filter[:i]
 }
+
+// Overlap reports whether some topic matches both filters.
+func Overlap(a, b string) bool {
+	wild := func(f string) bool { return strings.HasPrefix(f, "+") || strings.HasPrefix(f, "#") }
+	if wild(a) && strings.HasPrefix(b, "$") || wild(b) && strings.HasPrefix(a, "$") {
+		return false
+	}
+	for {
+		x, restA, moreA := strings.Cut(a, "/")
+		y, restB, moreB := strings.Cut(b, "/")
+		switch {
+		case x == "#" || y == "#":
+			return true
+		case x != y && x != "+" && y != "+":
+			return false
+		case !moreA:
+			return !moreB || restB == "#"
+		case !moreB:
+			return restA == "#"
+		}
+		a, b = restA, restB
+	}
+}

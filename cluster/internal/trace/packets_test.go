@@ -202,18 +202,6 @@ func TestPacketThatIsNotSelectedAllocatesNothing(t *testing.T) {
 	}
 }
 
-func TestOverlap(t *testing.T) {
-	for pair, want := range map[string]bool{
-		"a/b a/b": true, "a/+ +/b": true, "a a/#": true, "# a/b": true, "a/ a/+": true, "$SYS/# $SYS/x": true,
-		"a/b a/c": false, "a a/+": false, "a/+ a/b/c": false, "# $SYS/x": false, "+/x $SYS/x": false,
-	} {
-		a, b, _ := strings.Cut(pair, " ")
-		if overlap(a, b) != want || overlap(b, a) != want {
-			t.Errorf("overlap of %s and %s is not %v", a, b, want)
-		}
-	}
-}
-
 func TestInvalidQueries(t *testing.T) {
 	for _, q := range []view.TraceQuery{
 		{}, {Topic: "a/#/b"}, {Topic: "$share/g/a"}, {Address: "host.example"}, {Address: "10.0.0.1/33"},

@@ -3,7 +3,6 @@ package trace
 import (
 	"fmt"
 	"net/netip"
-	"strings"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/router"
@@ -85,27 +84,4 @@ func plainFilter(filter string) string {
 		return inner
 	}
 	return filter
-}
-
-// overlap reports whether some topic matches both filters.
-func overlap(a, b string) bool {
-	wild := func(f string) bool { return strings.HasPrefix(f, "+") || strings.HasPrefix(f, "#") }
-	if wild(a) && strings.HasPrefix(b, "$") || wild(b) && strings.HasPrefix(a, "$") {
-		return false
-	}
-	for {
-		x, restA, moreA := strings.Cut(a, "/")
-		y, restB, moreB := strings.Cut(b, "/")
-		switch {
-		case x == "#" || y == "#":
-			return true
-		case x != y && x != "+" && y != "+":
-			return false
-		case !moreA:
-			return !moreB || restB == "#"
-		case !moreB:
-			return restA == "#"
-		}
-		a, b = restA, restB
-	}
 }

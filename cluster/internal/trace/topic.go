@@ -30,7 +30,7 @@ type exchanges struct {
 
 // selects reports whether e concerns filter. overflow means that its acknowledgements cannot be followed.
 func (x *exchanges) selects(filter string, e *session.TapEvent) (selected, overflow bool) {
-	overlaps := func(f string) bool { return overlap(filter, plainFilter(f)) }
+	overlaps := func(f string) bool { return router.Overlap(filter, plainFilter(f)) }
 	var id uint16
 	switch e.Type {
 	case 0:
