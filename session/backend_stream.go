@@ -44,6 +44,8 @@ type StreamPosition struct {
 type StreamCursor struct {
 	// ID tells the stream from others that had its name.
 	ID uint64
+	// Filter is the stream's topic filter.
+	Filter string
 	// Positions has the next message of each partition.
 	Positions []StreamPosition
 }

@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -191,6 +192,8 @@ func (sc *scheduler) sendStreamPageLocked(p *streamPartition, rights *enforced) 
 		if sc.params.version == mqtt.V5 {
 			props = terms.AppendStreamed(props[:0], m, p.index, d.Seq, p.next.gap)
 			o.Props = props
+		} else if p.next.gap > p.told {
+			sc.tellGapLocked(p)
 		}
 		switch blocked, rejected := sc.sender.sendLocked(&o, rights); {
 		case blocked:
@@ -204,6 +207,16 @@ func (sc *scheduler) sendStreamPageLocked(p *streamPartition, rights *enforced) 
 		case o.QoS > 0:
 			sc.streams.unacked[o.PacketID] = streamDelivery{p, p.next}
 		}
-		p.next.gap = 0
+		p.next.gap, p.told = 0, 0
 	}
+}
+
+// tellGapLocked replaces the user property stream-gap for MQTT 3. QoS 0 is enough, because the cursor keeps the gap
+// until the following message is acknowledged.
+func (sc *scheduler) tellGapLocked(p *streamPartition) {
+	sc.sender.writer.appendLocked(&mqtt.Publish{
+		Topic:   []byte("$SYS/streams/" + p.reader.Name + "/gap"),
+		Payload: fmt.Appendf(nil, `{"partition":%d,"missed":%d}`, p.index, p.next.gap-p.told),
+	})
+	p.told = p.next.gap
 }

@@ -23,6 +23,7 @@ type streamPartition struct {
 	page    StreamPage  // the rest of what was read
 	busy    bool        // it waits for a read, is being read, or has a page
 	woken   bool        // since its last read began
+	told    uint64      // the part of next.gap that an MQTT 3 client was told of
 	backoff time.Duration
 }
 

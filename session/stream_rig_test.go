@@ -71,7 +71,7 @@ func (b *streamBackend) add(partition, n int, m command.Message) {
 func (b *streamBackend) OpenStream(_ context.Context, _, name string, start int64) (session.StreamCursor, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	at := session.StreamCursor{ID: b.id}
+	at := session.StreamCursor{ID: b.id, Filter: "#"}
 	if b.start = start; name != "s" {
 		return at, session.ErrNoStream
 	}

@@ -101,6 +101,20 @@ func TestStreamGapIsToldUntilAcknowledged(t *testing.T) {
 	})
 }
 
+func TestStreamGapIsAMessageInMQTT3(t *testing.T) {
+	runStream(t, func(r *rig, b *streamBackend) {
+		b.add(0, 5, onTopic("t"))
+		b.removed = 3
+		c, _ := r.durable(mqtt.V311, "c")
+		c.Subscribe(r.T, 1, fromStart)
+		c.ExpectPublish(r.T, "$SYS/streams/s/gap", `{"partition":0,"missed":3}`)
+		time.Sleep(time.Second)
+		c, _ = r.durable(mqtt.V311, "c")
+		c.ExpectPublish(r.T, "$SYS/streams/s/gap", `{"partition":0,"missed":3}`)
+		r.consume(c, 4, 5)
+	})
+}
+
 func TestStreamSharesTheWindowAndLimitsItsReads(t *testing.T) {
 	runStream(t, func(r *rig, b *streamBackend) {
 		for i := range b.partitions {
@@ -248,6 +262,7 @@ func TestStreamRefusals(t *testing.T) {
 			{"0", "$stream/s@", "offset"}, {"-1", "$stream/s", "offset"}, {"946684800000000000", "$stream/s", "future"},
 			{"946684800", "$stream/s", "too small"}, {"946684800000", "$stream/s", "too small"}, {"0", "$stream/s@2", "too small"},
 			{"0", "$stream/s/", "empty"}, {"0", "$share/g/$stream/s", "shared"}, {"0", "$stream/s/$share/g/t", "shared"},
+			{"0", "$stream/s/$SYS/t", "matches none"},
 			{"0", "$delayed/5/t", "real topic"}, {"0", "$s/0/t", "$s/"}, {"0", "$q/t", "$q/"}, {"0", "$oshare/g/t", "$oshare/"},
 		} {
 			if ack := ask(tc[0], tc[1]); !ack.Codes[0].Failed() || !strings.Contains(ack.ReasonString, tc[2]) {

@@ -67,6 +67,8 @@ func (c *Conn) openStream(sub *command.Subscription, props []mqtt.UserProperty, 
 		const why = "the stream is unavailable"
 		c.life.close(causeOfError(err, why))
 		return &RefusedError{Code: mqtt.UnspecifiedError, Msg: why}
+	case f.Filter != "" && !router.Overlap(f.Filter, at.Filter):
+		return &RefusedError{Code: mqtt.TopicFilterInvalid, Msg: "the filter matches none of the stream's topics, which are " + at.Filter}
 	}
 	places := make([]streamPlace, len(at.Positions))
 	for i, p := range at.Positions {

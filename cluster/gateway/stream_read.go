@@ -37,7 +37,7 @@ func (gw *Gateway) OpenStream(ctx context.Context, tenant, name string, start in
 		}
 		return session.StreamPosition(v.End), err
 	})
-	return session.StreamCursor{ID: home.ID, Positions: positions}, streamError(err)
+	return session.StreamCursor{ID: home.ID, Filter: home.Config.Filter, Positions: positions}, streamError(err)
 }
 
 // ReadStream implements session.Streams.
