@@ -161,7 +161,8 @@ func (st *story) withoutRecipients(none bool) finding {
 	p := &st.publish.Record
 	switch {
 	case p.Detail == recording.Streamed, slices.ContainsFunc(st.tallies, func(e entry) bool { return e.Detail == recording.Streamed }):
-		return finding{view.OutcomeQueued, "The message went to a stream or is delayed. The journal does not follow it from there.", "", false, false}
+		return finding{view.OutcomeQueued, "The message went to a stream, which may have left it out as a duplicate, or is delayed. " +
+			"The journal does not follow it from there.", "", false, false}
 	case none || p.Reason == recording.NoSubscriber:
 	case p.Reason == recording.Unconfirmed:
 		return finding{view.OutcomeUnknown, "No delivery is recorded.", "", true, false}
