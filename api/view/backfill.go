@@ -24,6 +24,8 @@ type Backfill struct {
 	Read      uint64     `json:"read" doc:"Messages of the stream that have been read."`
 	Total     uint64     `json:"total" doc:"Messages to read."`
 	Queued    uint64     `json:"queued" doc:"Messages that matched the filter and the range, and were queued."`
+	Skipped   uint64     `json:"skipped,omitempty" doc:"The oldest messages, which retention removed while the backfill started."`
+	Truncated bool       `json:"truncated,omitempty" doc:"The range starts before the oldest stored message, and retention has removed older ones."`
 	StartedAt time.Time  `json:"started_at"`
 	UpdatedAt time.Time  `json:"updated_at"`
 }

@@ -35,7 +35,13 @@ func (ad *Admin) StartBackfill(ctx context.Context, name string, req view.Backfi
 	if err := ad.checkBackfill(name, &req); err != nil {
 		return view.Backfill{}, err
 	}
+	if err := ad.awaitControl(ctx); err != nil {
+		return view.Backfill{}, err
+	}
 	parts, err := ad.gateway.Streams().Describe(ctx, view.TenantOf(ctx), name)
+	if err == nil && !router.Overlap(req.Filter, parts[0].Config.Filter) {
+		err = view.Refuse(view.CodeInvalid, "the filter %q matches none of the stream's topics, which are %q", req.Filter, parts[0].Config.Filter)
+	}
 	var r *backfill.Record
 	if err == nil {
 		b := view.Backfill{Stream: name, Share: req.Share, Filter: req.Filter, From: req.From, To: req.To}

@@ -43,9 +43,9 @@ func (a *app) backfillCommand() *cli.Command {
 			{"READ", false, func(b view.Backfill) string { return fmt.Sprintf("%d/%d", b.Read, b.Total) }},
 			{"QUEUED", false, func(b view.Backfill) string { return fmt.Sprint(b.Queued) }},
 			{"STARTED", true, func(b view.Backfill) string { return since(&b.StartedAt) }},
-			{"REASON", false, func(b view.Backfill) string { return cmp.Or(b.Error, b.Waiting, "-") }},
+			{"REASON", false, func(b view.Backfill) string { return cmp.Or(backfillReason(&b), "-") }},
 		})
-	ls.Description = "REASON says why a backfill is waiting or has failed.\n\n  flotilla backfill ls --watch"
+	ls.Description = "REASON says why a backfill is waiting, has failed or may be incomplete.\n\n  flotilla backfill ls --watch"
 	show := a.showCommand("backfill", client.PathBackfills)
 	show.Flags = commonFlags()
 	return &cli.Command{
@@ -65,9 +65,20 @@ func (a *app) backfillCommand() *cli.Command {
 	}
 }
 
+func backfillReason(b *view.Backfill) string {
+	switch why := cmp.Or(b.Error, b.Waiting); {
+	case why == "" && b.Truncated:
+		return "retention may have removed the start of the range"
+	case why == "" && b.Skipped > 0:
+		return fmt.Sprintf("retention removed the %d oldest messages first", b.Skipped)
+	default:
+		return why
+	}
+}
+
 func backfillLine(b *view.Backfill) string {
 	line := fmt.Sprintf("backfill/%s %s: %d of %d messages read, %d queued", b.ID, b.State, b.Read, b.Total, b.Queued)
-	if why := cmp.Or(b.Error, b.Waiting); why != "" {
+	if why := backfillReason(b); why != "" {
 		line += "; " + printable(why)
 	}
 	return line

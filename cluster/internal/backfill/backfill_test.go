@@ -141,7 +141,7 @@ func TestRangeArrivesInOrderAfterASplitAndALostLeader(t *testing.T) {
 			got[topic] = append(got[topic], m)
 		}
 	})
-	if b := s.await(id, "done"); b.Read != b.Total || b.Queued < 400 {
+	if b := s.await(id, "done"); b.Read != b.Total || b.Queued < 400 || b.Truncated {
 		t.Errorf("wrong progress: %+v", b)
 	}
 	clustertest.WaitFor(t, 30*time.Second, "exactly the range", func() string {
@@ -173,6 +173,7 @@ func TestWaitsLimitsAndFailures(t *testing.T) {
 		"already copying": {Share: "orphan", Filter: filter},
 		"not found":       {Share: "unknown", Filter: filter},
 		"not the name":    {Share: "orphan/t", Filter: "+/yes"},
+		"matches none":    {Share: "fifth", Filter: "other/#"},
 		"before its end":  {Share: "fifth", Filter: filter, From: boundary(), To: &time.Time{}},
 	} {
 		if _, err := s.StartBackfill(ctx, "s", req); !strings.Contains(fmt.Sprint(err), reason) {
@@ -201,6 +202,9 @@ func TestWaitsLimitsAndFailures(t *testing.T) {
 	})
 	s.drain("overtaken", nil)
 	s.await(ids["overtaken"], "failed: the stream's retention")
+	if b := s.await(s.start(view.BackfillRequest{Share: "fifth", Filter: filter, From: new(time.Unix(1, 0))}), "done"); !b.Truncated {
+		t.Errorf("the removed range is not reported: %+v", b)
+	}
 	diskUsed.Store(1<<40 - 1<<29)
 	s.await(ids["orphan"], "running: disk space is low")
 	s.must(nil, s.DeleteStream(ctx, "s"))

@@ -20,5 +20,6 @@ var (
 	errQuota       = errors.New("the tenant has reached quota.inbox_bytes")
 	errDisk        = errors.New("disk space is low")
 	errMemory      = errors.New("memory is low")
+	errNoAnswer    = errors.New("a shard of the queue does not answer")
 	errLagging     = errors.New("a replica of the stream is catching up")
 )

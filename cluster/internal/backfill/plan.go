@@ -63,6 +63,7 @@ func (s *Service) plan(ctx context.Context, r *Record, p *state.StreamView) (spa
 		sp.Next = max(sp.Next, at.Offset)
 	}
 	sp.Oldest = sp.Next == p.First.Offset
+	r.Truncated = r.Truncated || r.From != nil && sp.Oldest && p.First.Offset > 1
 	if r.To != nil {
 		at, err := s.Streams.Seek(ctx, p.StreamRef, r.To.Add(maxDisorder).UnixMilli())
 		if err != nil {

@@ -68,7 +68,9 @@ func (w *worker) run(ctx context.Context) {
 		case err == nil, w.rec.Queued > queued:
 			w.rec.Waiting, pause = "", minPause
 		default:
-			w.rec.Waiting = err.Error()
+			if w.rec.Waiting = err.Error(); time.Since(checked) >= requestTimeout { // verify keeps failing
+				_ = w.checkpoint(ctx)
+			}
 			_ = local.Sleep(ctx, pause) // The loop checks ctx.
 			pause = min(2*pause, maxPause)
 		}
@@ -162,6 +164,7 @@ func (w *worker) loadPage(ctx context.Context) error {
 	}
 	gap := min(page.Gap, sp.End-sp.Next)
 	sp.Next, sp.Oldest, w.rec.Total = sp.Next+gap, false, w.rec.Total-gap
+	w.rec.Skipped += gap
 	w.pageEnd = min(page.Next.Offset, sp.End)
 	for i := range page.Messages {
 		if m := page.Messages[i].Msg; page.Messages[i].Seq < sp.End && w.rec.includes(&m) {

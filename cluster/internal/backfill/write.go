@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"sync"
+	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/origin"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -17,7 +18,7 @@ import (
 type target struct {
 	router.Partition
 	pending []command.Message // of the current page
-	refused bool              // the last attempt found the queue a quarter full
+	fits    bool              // the last attempt found space in the queue
 }
 
 // write sends one window to each target.
@@ -37,11 +38,29 @@ func (w *worker) write(ctx context.Context) error {
 			wg.Go(func() { errs[i] = w.writeWindow(ctx, &w.targets[i]) })
 		}
 	}
-	wg.Wait()
+	w.awaitWindows(ctx, &wg)
 	for i := range w.targets {
 		w.rec.Queued += uint64(before[i] - len(w.targets[i].pending))
 	}
 	return cmp.Or(errs...)
+}
+
+// awaitWindows waits for the targets, and tells the operator if that takes long.
+func (w *worker) awaitWindows(ctx context.Context, wg *sync.WaitGroup) {
+	written := make(chan struct{})
+	go func() {
+		wg.Wait()
+		close(written)
+	}()
+	for {
+		select {
+		case <-written:
+			return
+		case <-time.After(requestTimeout):
+			w.rec.Waiting = errNoAnswer.Error()
+			_ = w.checkpoint(ctx) // The next turn repeats it.
+		}
+	}
 }
 
 // writeWindow sends one message that the queue may refuse, and then some that it must accept.
@@ -49,7 +68,9 @@ func (w *worker) writeWindow(ctx context.Context, t *target) error {
 	set := w.Limits.ShardSettings(w.Groups.View())
 	maxMessages := max(1, cmp.Or(set.ShareMaxMessages, set.InboxMaxMessages, math.MaxUint64)/uint64(t.Count))
 	maxBytes := max(1, cmp.Or(set.ShareMaxBytes, set.InboxMaxBytes, math.MaxUint64)/uint64(t.Count))
-	if t.refused { // A read is cheaper than another refusal, which takes a commit and maybe an upload.
+	// A read is cheaper than a refusal, which takes a commit and maybe an upload. It also applies a limit that has
+	// just been lowered, and has not reached the shard yet.
+	if !t.fits {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
 		q, _, err := w.FindQueue(ctx, w.rec.Tenant, t.Key(w.rec.queue()))
@@ -64,7 +85,7 @@ func (w *worker) writeWindow(ctx context.Context, t *target) error {
 		}
 	}
 	err := w.send(ctx, t, 1, 0)
-	if t.refused = errors.Is(err, errQuarterFull); err != nil {
+	if t.fits = !errors.Is(err, errQuarterFull); err != nil {
 		return err
 	}
 	return w.send(ctx, t, n-1, command.Admitted)
