@@ -148,8 +148,16 @@ func (m *measurement) timeSeeks(ctx context.Context, from time.Time, span time.D
 	return 1000 * times[seeks/2].Seconds(), nil
 }
 
-// delayed measures the memory of messages that are due in a day.
+// delayed measures the memory of messages that are due in a day. The first batch also fills the storage engine's
+// buffers, as any load does, so only the second one shows what the messages cost.
 func (m *measurement) delayed(ctx context.Context) error {
+	if err := m.delayBatch(ctx, "first batch: "); err != nil {
+		return err
+	}
+	return m.delayBatch(ctx, "second batch: ")
+}
+
+func (m *measurement) delayBatch(ctx context.Context, title string) error {
 	if _, err := m.settle(); err != nil {
 		return err
 	}
@@ -161,7 +169,7 @@ func (m *measurement) delayed(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	result(appendTitle, rep.RateIn)
+	result(title+appendTitle, rep.RateIn)
 	after, err := m.settle()
 	if err != nil {
 		return err
@@ -170,7 +178,7 @@ func (m *measurement) delayed(ctx context.Context) error {
 	for i, u := range after {
 		held = max(held, u.resident-before[i].resident)
 	}
-	result("memory added per node once settled, MB", held/megabyte)
-	result("memory added per node at the peak, MB", costBetween(before, after).added/megabyte)
+	result(title+"memory added per node once settled, MB", held/megabyte)
+	result(title+"memory added per node at the peak, MB", costBetween(before, after).added/megabyte)
 	return nil
 }
