@@ -1,6 +1,7 @@
 package backfill_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -15,6 +16,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/backfill"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -100,6 +102,18 @@ func (s *site) await(id, want string) (b view.Backfill) {
 func (s *site) drain(name string, onMessage func(*mqttc.Client, *mqtt.Publish)) {
 	c := clustertest.Dial(s.t, s.Node, name, false, onMessage)
 	s.t.Cleanup(func() { _ = c.Close() })
+}
+
+// expire lets retention empty the stream.
+func (s *site) expire() {
+	age := uint32(1)
+	s.must(s.ChangeStream(s.t.Context(), "s", view.StreamChange{MaxAgeS: &age}))
+	clustertest.WaitFor(s.t, 30*time.Second, "retention", func() string {
+		if st, err := s.StreamOf(s.t.Context(), "s"); err != nil || st.Messages > 0 {
+			return fmt.Sprint(st, err)
+		}
+		return ""
+	})
 }
 
 // boundary returns a time after all earlier publishes, and not after any later one.
@@ -192,14 +206,7 @@ func TestWaitsLimitsAndFailures(t *testing.T) {
 	var received atomic.Int64
 	s.drain("cancelled", func(*mqttc.Client, *mqtt.Publish) { received.Add(1) })
 
-	age := uint32(1)
-	s.must(s.ChangeStream(ctx, "s", view.StreamChange{MaxAgeS: &age}))
-	clustertest.WaitFor(t, 30*time.Second, "retention", func() string {
-		if st, err := s.StreamOf(ctx, "s"); err != nil || st.Messages > 0 {
-			return fmt.Sprint(st, err)
-		}
-		return ""
-	})
+	s.expire()
 	s.drain("overtaken", nil)
 	s.await(ids["overtaken"], "failed: the stream's retention")
 	if b := s.await(s.start(view.BackfillRequest{Share: "fifth", Filter: filter, From: new(time.Unix(1, 0))}), "done"); !b.Truncated {
@@ -211,5 +218,48 @@ func TestWaitsLimitsAndFailures(t *testing.T) {
 	s.await(ids["orphan"], "failed: the stream was deleted")
 	if s.await(ids["cancelled"], "cancelled"); received.Load() > 60 {
 		t.Errorf("a cancelled backfill has queued %d messages", received.Load())
+	}
+}
+
+func TestRetentionDuringTheStartIsReported(t *testing.T) {
+	t.Parallel()
+	nodes, _ := clustertest.Form(t, 1, func(c *cluster.Config) { c.Settings.Shards = 1 })
+	s := newSite(t, nodes[0], 1)
+	s.publish("yes", 5, 0)
+	s.queue("q")
+	service := backfill.Service{
+		Groups: s.Groups, Control: s.Control, Streams: s.Gateway.Streams(),
+		FindQueue: func(context.Context, string, string) (view.Share, uint64, error) {
+			return view.Share{}, s.Groups.ServingReplica(1).State.Shares("", 1)[0].Number, nil
+		},
+	}
+	parts, err := service.Streams.Describe(t.Context(), "", "s")
+	s.must(parts, err)
+	s.expire()
+	run := func(from *time.Time) view.Backfill {
+		r, err := service.Start(t.Context(), &view.Backfill{Stream: "s", Share: "q", Filter: filter, From: from}, parts)
+		s.must(r, err)
+		return s.await(r.ID, "done")
+	}
+	if b := run(nil); b.Skipped != 5 || b.Total != 0 {
+		t.Errorf("want 5 skipped messages: %+v", b)
+	}
+	if b := run(new(time.Unix(1, 0))); !b.Truncated {
+		t.Errorf("the removed range is not reported: %+v", b)
+	}
+}
+
+func TestSilentShardIsReported(t *testing.T) {
+	t.Parallel()
+	nodes, _ := clustertest.Form(t, 1, func(c *cluster.Config) { c.Settings.Shards = 1 })
+	s := newSite(t, nodes[0], 1)
+	s.publish("yes", 5, 0)
+	req := s.queue("q")
+	release := clustertest.HoldLane(s.Node, 1)
+	id := s.start(req)
+	s.await(id, "running: a shard of the queue does not answer")
+	release()
+	if b := s.await(id, "done"); b.Queued != 5 || b.Waiting != "" {
+		t.Errorf("wrong outcome: %+v", b)
 	}
 }

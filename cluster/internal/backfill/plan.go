@@ -63,7 +63,15 @@ func (s *Service) plan(ctx context.Context, r *Record, p *state.StreamView) (spa
 		sp.Next = max(sp.Next, at.Offset)
 	}
 	sp.Oldest = sp.Next == p.First.Offset
-	r.Truncated = r.Truncated || r.From != nil && sp.Oldest && p.First.Offset > 1
+	if r.From != nil && sp.Next > 1 { // Retention may have passed p.First by now.
+		before, err := s.Streams.ReadLeader(ctx, p.StreamRef, state.StreamPosition{Timeline: sp.Timeline, Offset: sp.Next - 1}, 1, 1)
+		if err != nil {
+			return sp, err
+		}
+		if before.Gap > 0 {
+			sp.Oldest, r.Truncated = true, true
+		}
+	}
 	if r.To != nil {
 		at, err := s.Streams.Seek(ctx, p.StreamRef, r.To.Add(maxDisorder).UnixMilli())
 		if err != nil {
