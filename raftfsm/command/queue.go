@@ -57,7 +57,7 @@ const (
 	FailedHung   Failure = 4 // the broker closed the connection, because the client did not respond
 	// FailedDenied is used alone, with ShareSettle.Returned: the member stays connected, but may not read them.
 	FailedDenied Failure = 8
-	// FailedLeft is a DISCONNECT of a proven connection, whose worker may simply have finished.
+	// FailedLeft is a DISCONNECT. With FailedProven, the worker may simply have finished.
 	FailedLeft Failure = 16
 )
 

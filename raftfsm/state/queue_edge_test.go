@@ -123,3 +123,19 @@ func TestQueueConfirmsADisconnectWithANewConnection(t *testing.T) {
 	r.routed(closedBy(first, "client", r.wantJobs(first, "bad")))
 	r.wantQueued(true, "bad1delivery_limit")
 }
+
+func TestQueueRetestIgnoresTheCrashOfABrokenWorker(t *testing.T) {
+	r := newQueueRig(t, command.QueueOptions{DeliveryLimit: 1})
+	first, second, third := r.worker("first"), r.worker("second"), r.worker("third")
+	r.submit("a", "b", "c")
+	r.routed(ack(first, 1, 1), ack(second, 1, 1), ack(third, 1, 1))
+	r.submit("good")
+	r.routed(closedBy(first, "client", r.wantJobs(first, "good")))
+	r.wantKicks(1000, 0)
+	r.routed(closedBy(second, "client", r.wantJobs(second, "good")))
+	broken := r.worker("broken")
+	r.routed(closedBy(broken, "network", r.wantJobs(broken, "good")))
+	r.wantQueued(false, "good0")
+	r.wantKicks(1000, 0)
+	r.wantJobs(third, "good")
+}

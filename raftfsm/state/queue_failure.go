@@ -39,13 +39,14 @@ func (s *Shard) noteFailure(ss *session, m *member, c *command.ShareSettle) {
 func (s *Shard) countFailure(ss *session, num uint64, f command.Failure) {
 	q := ss.share.queue
 	repeated, retested := !q.failed.add(num), q.retests.remove(num)
+	proven, left := f&command.FailedProven != 0, f&command.FailedLeft != 0
 	switch {
 	case f&command.FailedAlone == 0:
-	case f&command.FailedLeft != 0:
+	case proven && left:
 		if repeated {
 			q.retests.add(num)
 		}
-	case f&command.FailedProven != 0, retested && f&command.FailedHung == 0:
+	case proven, retested && left:
 		q.failures[num]++
 	case f&command.FailedHung != 0 && uint64(len(q.failures)) < ss.box.count: // other messages can test the member
 	case !s.provenCanTake(ss, num):

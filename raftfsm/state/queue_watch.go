@@ -147,7 +147,7 @@ func (w *watch) failure(cause string) (f command.Failure, failed bool) {
 	if w.proven {
 		f = command.FailedProven
 	}
-	if w.proven && cause == "client" {
+	if cause == "client" {
 		f |= command.FailedLeft
 	}
 	switch cause {
