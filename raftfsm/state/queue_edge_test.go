@@ -139,3 +139,20 @@ func TestQueueRetestIgnoresTheCrashOfABrokenWorker(t *testing.T) {
 	r.wantKicks(1000, 0)
 	r.wantJobs(third, "good")
 }
+
+func TestQueueRetestWaitsForTheBacklogOfAPartitionedQueue(t *testing.T) {
+	r := newStreamRig(t)
+	r.routed(queueCmd(command.Queue{Op: command.QueueDeclare, Partitions: 2, Options: command.QueueOptions{DeliveryLimit: 1}}))
+	first, second := r.worker("first"), r.worker("second")
+	r.submit("a", "b")
+	r.routed(ack(first, 1, 1), ack(second, 1, 1))
+	r.submit("bad")
+	r.routed(closedBy(first, "client", r.wantJobs(first, "bad")))
+	r.wantKicks(1000, 0)
+	r.routed(closedBy(second, "client", r.wantJobs(second, "bad")))
+	r.submit(slices.Repeat([]string{"c"}, 65)...)
+	page, err := r.s.Fetch(r.worker("third"), 0, 1, 1<<20)
+	if err != nil || len(page.Deliveries) != 1 || string(page.Deliveries[0].Msg.Payload) != "c" {
+		t.Errorf("got %+v, %v, want the backlog first", page, err)
+	}
+}

@@ -13,6 +13,8 @@ const (
 	busyRestMS = 30_000
 	// maxResting bounds the failed messages in a partition's record. Beyond it, old ones are tried before new ones.
 	maxResting = 1024
+	// retestBacklog is the number of waiting messages above which a partition postpones its retests.
+	retestBacklog = 64
 )
 
 // noteFailure records a member's report. The messages stay assigned until the member returns them.
@@ -118,6 +120,16 @@ func (q *declared) resume(wanted func(num uint64) bool) {
 }
 
 func anyMessage(uint64) bool { return true }
+
+// startRetest resumes a message for a new connection. During a backlog, the messages of other partitions would
+// arrive first, and a bad one would stop one worker after another without a counted failure.
+func (ss *session) startRetest(m *member) {
+	sh, q := ss.share, ss.share.queue
+	backlog := sh.part.Count > 1 && ss.box.count+m.count > sh.assigned+q.resting.size()+retestBacklog
+	if !m.proven && !backlog {
+		q.resume(q.retests.contains)
+	}
+}
 
 // planRest runs the timer while messages rest and a member has free capacity.
 func (s *Shard) planRest(ss *session) {

@@ -338,8 +338,8 @@ func (s *Shard) setOnline(ss *session, m *member, c *command.ShareMember) {
 		sh.unpark(sh.members...) // topics may have another member now
 		sh.online = slices.Insert(sh.online, at, m)
 	}
-	if q := sh.queue; q != nil && !m.proven {
-		q.resume(q.retests.contains)
+	if sh.queue != nil {
+		ss.startRetest(m)
 	}
 	sh.ready.update(m, m.ready())
 }
