@@ -212,7 +212,7 @@ func (sc *scheduler) sendStreamPageLocked(p *streamPartition, rights *enforced) 
 }
 
 // tellGapLocked replaces the user property stream-gap for MQTT 3. QoS 0 is enough, because the cursor keeps the gap
-// until the following message is acknowledged.
+// until the following message is acknowledged. The permission on the stream covers it.
 func (sc *scheduler) tellGapLocked(p *streamPartition) {
 	sc.sender.writer.appendLocked(&mqtt.Publish{
 		Topic:   []byte("$SYS/streams/" + p.reader.Name + "/gap"),

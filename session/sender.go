@@ -71,7 +71,7 @@ func (o *outgoing) expireIn(left time.Duration) {
 // maxPublishBytes is the size of the largest packet that MQTT can encode. Added properties can exceed it.
 const maxPublishBytes = 5 + mqtt.MaxRemaining
 
-// sendLocked is the only way to send a PUBLISH. If the message is blocked, it needs an in-flight slot or a packet
+// sendLocked is the only way to send a published message. If the message is blocked, it needs an in-flight slot or a packet
 // ID. If it is rejected, its source decides whether that is a drop. In both cases, nothing was sent or reported.
 func (s *sender) sendLocked(o *outgoing, rights *enforced) (blocked bool, rejected dropReason) {
 	// A delivery that may have started must be completed. v5:MQTT-4.3.3-7, v5:MQTT-4.4.0-1
