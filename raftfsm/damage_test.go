@@ -104,13 +104,16 @@ func TestDamage(t *testing.T) {
 		c := raftfsmtest.NewCluster(t, raftfsmtest.Options{Group: small})
 		rng := rand.New(rand.NewPCG(5, 5))
 		fill(t, c, 1, "a", 150)
+		c.WaitEqual(1)
 		n := c.Nodes[0]
 		if err := n.Group(1).Snapshot(testCtx(t)); err != nil {
 			t.Fatal(err)
 		}
+		fill(t, c, 1, "live", 20) // nothing reads a blob file that holds only compacted entries
+		c.WaitEqual(1)
 		c.Kill(0, 100, rng)
 		c.Start(0) // moves the log from the WAL to tables and blob files
-		fill(t, c, 1, "b", 40)
+		fill(t, c, 1, "b", 20)
 		c.WaitEqual(1)
 		c.Kill(0, 100, rng)
 		disk := n.Disk
