@@ -157,12 +157,6 @@ func (s *Shard) applyCommand(index uint64, c *command.Command) error {
 		return plain(w, &command.EndShare{}, c.Payload, s.applyEndShare)
 	case command.KindReplay:
 		return plain(w, &s.cmd.replay, c.Payload, s.applyCountedReplay)
-	case command.KindRestore:
-		return plain(w, &s.cmd.restore, c.Payload, s.applyRestore)
-	case command.KindRestoreChunk:
-		return plain(w, &s.cmd.chunk, c.Payload, s.applyRestoreChunk)
-	case command.KindRecover:
-		return plain(w, &command.Recover{}, c.Payload, s.applyRecover)
 	}
 	return s.applyExtension(index, c)
 }
@@ -171,6 +165,12 @@ func (s *Shard) applyCommand(index uint64, c *command.Command) error {
 func (s *Shard) applyExtension(index uint64, c *command.Command) error {
 	w := &s.cmd.results
 	switch c.Kind {
+	case command.KindRestore:
+		return plain(w, &s.cmd.restore, c.Payload, s.applyRestore)
+	case command.KindRestoreChunk:
+		return plain(w, &s.cmd.chunk, c.Payload, s.applyRestoreChunk)
+	case command.KindRecover:
+		return plain(w, &command.Recover{}, c.Payload, s.applyRecover)
 	case command.KindStream:
 		return full(w, index, &command.Stream{}, c.Payload, s.applyStream)
 	case command.KindQueue:
