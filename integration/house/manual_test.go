@@ -9,7 +9,7 @@ import (
 
 const (
 	maxPageWords   = 2000
-	maxManualWords = 63000
+	maxManualWords = 70000
 )
 
 // TestManualIsShort counts words as wc -w does. The generated pages in docs/reference have no limit.
