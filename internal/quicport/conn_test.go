@@ -141,7 +141,7 @@ func TestADisconnectDirectlyBeforeConnectionCloseSuppressesTheWill(t *testing.T)
 func TestARestartedNodeResetsItsFormerClients(t *testing.T) {
 	simulate(t, func(r *rig) { r.cfg.QUIC.ResetKey = &[32]byte{1} }, func(t *testing.T, r *rig) {
 		d := r.connect(&mqtt.Connect{ClientID: "car"})
-		time.Sleep(10 * time.Second) // no acknowledgement or MTU probe is due any more
+		time.Sleep(10 * time.Second) // no acknowledgement is due any more
 		r.hub.Cut("broker", "device")
 		r.close()
 		r.open()

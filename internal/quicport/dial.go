@@ -101,7 +101,7 @@ func DialPacket(ctx context.Context, socket net.PacketConn, remote net.Addr, cfg
 	c := &ClientConn{endpoint: &quic.Transport{Conn: socket}, done: make(chan struct{})}
 	var err error
 	c.qc, err = c.endpoint.Dial(ctx, remote, clientTLS(cfg), &quic.Config{
-		Versions: []quic.Version{quic.Version1}, InitialPacketSize: firstPacketSize,
+		Versions: []quic.Version{quic.Version1}, InitialPacketSize: packetSize, DisablePathMTUDiscovery: true,
 		MaxIdleTimeout: clientIdleTimeout, KeepAlivePeriod: clientIdleTimeout,
 		MaxIncomingStreams: -1, MaxIncomingUniStreams: -1,
 	})

@@ -20,9 +20,9 @@ const Transport = "quic"
 const (
 	// maxStreams is how many streams a client may have open, including the control stream.
 	maxStreams = 16
-	// firstPacketSize is the size of datagrams until path MTU discovery has found a larger one. The 1280 bytes that
-	// quic-go starts with do not fit through a tunnel with an MTU of 1280.
-	firstPacketSize = minInitial
+	// packetSize is the size of the largest datagram that the port and the dialer send. Every QUIC path carries it.
+	// Path MTU discovery is off, because quic-go keeps a discovered size when the path stops carrying it.
+	packetSize = minInitial
 	// A stream's receive window starts at initialWindow, and grows to maxWindow while the session keeps up.
 	initialWindow = 64 << 10
 	maxWindow     = 256 << 10
@@ -96,7 +96,7 @@ func handshakeTLS(cfg *tls.Config) *tls.Config {
 
 func serverConfig(cfg *transport.ClientConfig) *quic.Config {
 	return &quic.Config{
-		Versions: []quic.Version{quic.Version1}, InitialPacketSize: firstPacketSize,
+		Versions: []quic.Version{quic.Version1}, InitialPacketSize: packetSize, DisablePathMTUDiscovery: true,
 		// A replayed CONNECT could take over a session, publish its will or erase its queue.
 		Allow0RTT: false,
 		// quic-go allows twice this time for the whole handshake.
