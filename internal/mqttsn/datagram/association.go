@@ -14,6 +14,9 @@ import (
 )
 
 const (
+	// stageTimeouts is how many handshake timeouts a device has to return its cookie, and again to finish the
+	// handshake. With the timer of RFC 7925 it retransmits after 9 s and 27 s, which both fit into the default.
+	stageTimeouts = 3
 	// unusedLife is how long an association lives if no client connects over it.
 	unusedLife = time.Minute
 	// releasedLife is how long it lives after its last client has disconnected.
@@ -82,6 +85,7 @@ type association struct {
 	credit   int // bytes that may go to an unverified address
 	cookie   []byte
 	overhead int
+	plainSeq uint32 // the number of plaintext records that were queued
 	nextSeq  uint64 // above the sequence number of every encrypted record that was sent
 	ticket   *transport.Ticket
 	used     bool // Hold or Keep was called
@@ -101,7 +105,7 @@ func newAssociation(t *table, number uint64, from path, random [32]byte) *associ
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.pipe = newPipe(a)
-	a.expireInLocked(t.base.Config().HandshakeTimeout)
+	a.expireInLocked(stageTimeouts * t.base.Config().HandshakeTimeout)
 	return a
 }
 
@@ -129,7 +133,13 @@ func (a *association) push(r record, from path) string {
 	if a.stage == stageHello {
 		a.credit += len(r.raw)
 	}
-	a.queue = append(a.queue, packet{bytes.Clone(r.raw), from})
+	data := bytes.Clone(r.raw)
+	if r.epoch == 0 {
+		// Some modems repeat a flight with its old record numbers, which pion/dtls would ignore as a replay.
+		renumber(data, a.plainSeq)
+		a.plainSeq++
+	}
+	a.queue = append(a.queue, packet{data, from})
 	a.queued += len(r.raw)
 	a.wakeLocked()
 	return ""

@@ -71,7 +71,7 @@ func TestNoCertificateIsSentBeforeTheCookieReturns(t *testing.T) {
 	})
 }
 
-// On a slow link, one lost datagram can delay the cookie beyond the handshake timeout.
+// On a slow link, several lost datagrams can delay the cookie beyond the handshake timeout.
 func TestLateCookieGetsAnAlert(t *testing.T) {
 	bubble(t, withKeys, func(s *site) {
 		out, socket := s.tap("node", "device"), s.socket("device", ":0")
@@ -270,5 +270,27 @@ func FuzzRecords(f *testing.F) {
 				s.t.Fatalf("%d bytes came in and %d went out, and %d associations are left", in, out.bytes(), s.associations())
 			}
 		})
+	})
+}
+
+func TestStatelessAnswersRepeatTheRecordNumber(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openSite(t, limits{hellos: 1, idle: 1}, withKeys)
+		s.inject(s.socket("other", ":0"), clientHello(1))
+		pass(helloGrace)
+		s.inject(s.socket("other", ":0"), clientHello(2)) // the eviction signals a flood
+		out, socket, first := s.tap("node", "device"), s.socket("device", ":0"), clientHello(3)
+		renumber(first, 7)
+		s.inject(socket, first)
+		cookie := cookieOf(out.last())
+		s.inject(socket, secondHello(3, cookie))
+		body := append([]byte{0xfe, 0xfd, 16}, cookie...)
+		want := [][]byte{
+			plainRecord(typeHandshake, 7, fragment(messageHelloVerifyRequest, len(body), 0, 0, body)),
+			plainRecord(typeAlert, 1, []byte{2, 80}),
+		}
+		if !slices.EqualFunc(out.all(), want, bytes.Equal) {
+			t.Fatalf("the answers are %x, want %x", out.all(), want)
+		}
 	})
 }

@@ -12,6 +12,14 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
 
+// The handshake obeys SNConfig.MaxDatagram between these bounds. The lower one holds an unfragmented
+// HelloVerifyRequest or Finished, which the pipe inspects. The upper one avoids IP fragmentation on a listener that
+// allows large messages.
+const (
+	minHandshakeDatagram = 128
+	maxHandshakeDatagram = 1200
+)
+
 // accept is the goroutine of a new association. It runs the handshake, and then serves.
 func (a *association) accept() {
 	t := a.table
@@ -38,7 +46,9 @@ func (a *association) accept() {
 
 func (a *association) serverOptions() []dtls.ServerOption {
 	t := a.table
+	size := min(max(t.base.Config().SN.MaxDatagram, minHandshakeDatagram), maxHandshakeDatagram)
 	options := []dtls.ServerOption{
+		dtls.WithMTU(size - recordHeader - handshakeHeader), // pion/dtls adds the headers to a fragment of this size
 		dtls.WithLoggerFactory(t.logs),
 		dtls.WithConnectionIDGenerator(func() []byte { return t.newConnectionID(a) }),
 	}
@@ -77,10 +87,6 @@ func (a *association) lookUpKey(identity []byte) ([]byte, error) {
 	}
 	a.proof.PSKIdentity, a.proof.key, a.proof.serial = string(identity), credential.Key, credential.Serial
 	a.proof.Proven = credential.Proven
-	// Finished follows in the same flight. With a wrong key it does not decrypt, and DTLS discards it silently.
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.expireInLocked(a.table.base.Config().HandshakeTimeout)
 	return credential.Key, nil
 }
 
@@ -100,7 +106,7 @@ func (a *association) verified(ticket *transport.Ticket) bool {
 		return false
 	}
 	a.stage, a.ticket, a.cookie, a.budget = stageHandshake, ticket, nil, cfg.PreConnectMax
-	a.expireInLocked(2 * cfg.HandshakeTimeout) // long flights, slow links, and devices that compute for seconds
+	a.expireInLocked(stageTimeouts * cfg.HandshakeTimeout)
 	return true
 }
 

@@ -2,11 +2,10 @@ package datagram
 
 import (
 	"container/list"
-	"crypto/hmac"
-	"crypto/sha256"
-	"fmt"
 	"net/netip"
 	"time"
+
+	"github.com/pion/dtls/v3/pkg/protocol/alert"
 )
 
 const (
@@ -17,8 +16,6 @@ const (
 	helloGrace = 2 * time.Second
 	// floodMemory is how long the port assumes a flood after it has evicted one.
 	floodMemory = 10 * time.Second
-	// cookieLife is how long a stateless cookie is valid at least.
-	cookieLife = time.Minute
 	// maxPasses bounds the addresses that hold passes, and passesPerAddress the passes of each.
 	maxPasses        = 1 << 14
 	passesPerAddress = 64
@@ -81,7 +78,7 @@ func (t *table) begin(r record, h hello, from path) string {
 		flood := now.Before(t.lobby.floodUntil)
 		t.mu.Unlock()
 		if flood {
-			t.answer(r, from, typeHandshake, helloVerifyRequest(t.lobby.cookie(h, from, now)))
+			t.answer(r, from, helloVerifyRequest(t.lobby.cookie(h, from, now)))
 		}
 		return dropHandshakes
 	}
@@ -124,10 +121,8 @@ func (t *table) verify(a *association) string {
 // or its handshake may have expired or been evicted. The alert makes the device start again without waiting for a
 // timeout. An address that has an association gets it only during a flood, and never for a duplicate.
 func (t *table) answerStray(r record, h hello, from path) string {
-	const fatal, internalError = 2, 80
 	now := time.Now()
-	valid := hmac.Equal(h.cookie, t.lobby.cookie(h, from, now)) ||
-		hmac.Equal(h.cookie, t.lobby.cookie(h, from, now.Add(-cookieLife)))
+	valid := t.lobby.issued(h, from, now)
 	t.mu.Lock()
 	if valid {
 		t.lobby.grantPass(from.remote.Addr())
@@ -137,17 +132,12 @@ func (t *table) answerStray(r record, h hello, from path) string {
 	t.mu.Unlock()
 	duplicate := old != nil && old.random == h.random
 	if valid || unknown || flood && !duplicate {
-		t.answer(r, from, typeAlert, []byte{fatal, internalError})
+		t.answer(r, from, &alert.Alert{Level: alert.Fatal, Description: alert.InternalError})
 	}
 	if valid {
 		return dropHandshakes
 	}
 	return dropCookie
-}
-
-// answer replies to the first fragment of a ClientHello, which is longer than both possible answers.
-func (t *table) answer(r record, to path, kind uint8, body []byte) {
-	_ = t.socket.send(r.answer(kind, body), to) // counted, and the device retransmits
 }
 
 // place returns the queue for a new handshake, or nil if there is no room. It may evict another handshake.
@@ -202,18 +192,4 @@ func (l *lobby) grantPass(ip netip.Addr) {
 		l.passes = map[netip.Addr]int{}
 	}
 	l.passes[ip] = min(l.passes[ip]+1, passesPerAddress)
-}
-
-// cookie returns the stateless cookie of RFC 6347, section 4.2.1. It earns a pass and nothing else: every
-// handshake still goes through the cookie exchange of pion/dtls.
-func (l *lobby) cookie(h hello, from path, now time.Time) []byte {
-	mac := hmac.New(sha256.New, l.secret)
-	_, _ = fmt.Fprintf(mac, "%d %s %x", now.Truncate(cookieLife).Unix(), from, h.random)
-	return mac.Sum(nil)[:16]
-}
-
-func helloVerifyRequest(cookie []byte) []byte {
-	n := byte(len(cookie))
-	header := []byte{messageHelloVerifyRequest, 0, 0, n + 3, 0, 0, 0, 0, 0, 0, 0, n + 3}
-	return append(append(header, version12>>8, version12&0xff, n), cookie...)
 }

@@ -42,11 +42,12 @@ type connectionID [8]byte
 
 // record is one DTLS record. Its slices point into the datagram.
 type record struct {
-	raw   []byte // with the header
-	body  []byte
-	kind  uint8
-	epoch uint16
-	cid   connectionID // with typeConnectionID
+	raw      []byte // with the header
+	body     []byte
+	kind     uint8
+	epoch    uint16
+	sequence uint64
+	cid      connectionID // with typeConnectionID
 }
 
 // nextRecord cuts the first record from a datagram. It is false for anything that DTLS 1.2 without
@@ -55,7 +56,7 @@ func nextRecord(datagram []byte) (r record, rest []byte, ok bool) {
 	s := cryptobyte.String(datagram)
 	var version uint16
 	var body cryptobyte.String
-	if !s.ReadUint8(&r.kind) || !s.ReadUint16(&version) || !s.ReadUint16(&r.epoch) || !s.Skip(6) ||
+	if !s.ReadUint8(&r.kind) || !s.ReadUint16(&version) || !s.ReadUint16(&r.epoch) || !s.ReadUint48(&r.sequence) ||
 		r.kind == typeConnectionID && !s.CopyBytes(r.cid[:]) || !s.ReadUint16LengthPrefixed(&body) {
 		return record{}, nil, false
 	}
@@ -130,10 +131,7 @@ func encryptedPart(datagram []byte) (sequence uint64, size int, ok bool) {
 	return 0, 0, false
 }
 
-// answer returns a plaintext record with the sequence number of r, as a server without state must send it.
-func (r record) answer(kind uint8, body []byte) []byte {
-	out := binary.BigEndian.AppendUint16([]byte{kind}, version12)
-	out = append(out, r.raw[3:11]...)
-	out = binary.BigEndian.AppendUint16(out, uint16(len(body)))
-	return append(out, body...)
+// renumber sets the sequence number of a plaintext record. No MAC and no transcript covers that number.
+func renumber(raw []byte, sequence uint32) {
+	binary.BigEndian.PutUint64(raw[3:], uint64(sequence)) // the upper two bytes are the epoch, 0
 }
