@@ -112,7 +112,7 @@ func (d *decoder) end() {
 // code reads a reason code of MQTT 5 that a packet of type t may carry.
 func (d *decoder) code(t Type) ReasonCode {
 	c := ReasonCode(d.u8())
-	if d.err == nil && !c.ValidIn(t) {
+	if d.err == nil && !c.ValidIn(t) && (!c.Failed() || !d.lim.AnyFailureCode) {
 		d.fail(protocolError(d.v, codeRule(t), "reason code is not valid for this packet type"))
 	}
 	return c

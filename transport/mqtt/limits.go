@@ -37,6 +37,9 @@ type Limits struct {
 	SpoolFrom int
 	// MaxWhole is the most that is kept in memory of one packet, in bytes. Default: MaxPacketSize.
 	MaxWhole uint32
+	// AnyFailureCode lets a client read a reason code of 0x80 or more that MQTT 5 does not allow in its packet,
+	// except in SUBACK and UNSUBACK. mosquitto sends Packet too large in a PUBACK.
+	AnyFailureCode bool
 	// Buffers lends larger read buffers to connections that are busy. All
 	// readers of a server should share one; nil gives each reader its own.
 	Buffers *BufferPool
