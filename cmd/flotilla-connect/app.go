@@ -22,7 +22,7 @@ A message is acknowledged only after its target has stored it.
 usage: flotilla connect COMMAND [flags]
 
   run [FILE...]               run connectors; reload on SIGHUP or when a file changes
-  check [FILE...]             validate the files; --online also connects to each source and target
+  check [FILE...]             validate the files; --online also verifies sources, targets and dead letters
   test FILE...                print what the targets would receive for sample messages on standard input
   status                      show an instance's connectors; exit with 1 unless all are running
   skip NAME                   turn a running connector's oldest message into a dead letter if it is failing
@@ -37,6 +37,7 @@ flags:
   --config FILE, -c           connect.yaml (default ` + config.DefaultPath + `, or $FLOTILLA_CONNECT_CONFIG)
   --instance NAME             run: a unique name for this process (default: the host name)
   --admin-addr HOST:PORT      run, status, skip: the admin address (default ` + config.DefaultAdminAddr + `)
+  --takeover                  check --online: log in with a target's client_id, disconnecting its connector
   --count N                   skip: the maximum number of messages to skip (default 1)
   --output FORMAT, -o         status, dead ls: text or json
 
@@ -56,6 +57,7 @@ type app struct {
 	output      string
 	count       int
 	online, yes bool
+	takeover    bool
 }
 
 type command struct {
@@ -68,7 +70,7 @@ func (a *app) commands() map[string]command {
 	const many = math.MaxInt
 	return map[string]command{
 		"run":         {a.serve, 0, many, []string{"instance", "admin-addr"}},
-		"check":       {a.check, 0, many, []string{"online"}},
+		"check":       {a.check, 0, many, []string{"online", "takeover"}},
 		"test":        {a.dryRun, 1, many, nil},
 		"status":      {a.status, 0, 0, []string{"admin-addr", "output", "o"}},
 		"skip":        {a.skip, 1, 1, []string{"admin-addr", "count"}},
@@ -136,6 +138,7 @@ func (a *app) parse(args []string) (words, given []string, err error) {
 	set.StringVar(&a.loader.AdminAddr, "admin-addr", "", "")
 	set.IntVar(&a.count, "count", 1, "")
 	set.BoolVar(&a.online, "online", false, "")
+	set.BoolVar(&a.takeover, "takeover", false, "")
 	set.BoolVar(&a.yes, "yes", false, "")
 	for err = set.Parse(args); err == nil && set.NArg() > 0; err = set.Parse(set.Args()[1:]) {
 		words = append(words, set.Arg(0))

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/service"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink/broker"
 )
 
 func (a *app) warn(c loaded) {
@@ -17,17 +19,18 @@ func (a *app) warn(c loaded) {
 
 // check reads all that run would read.
 func (a *app) check(ctx context.Context, files []string) error {
+	if a.takeover {
+		if !a.online {
+			return usage(errors.New("--takeover needs --online"))
+		}
+		ctx = broker.WithTakeover(ctx)
+	}
 	all, problems := a.load(files)
 	for _, c := range all {
 		a.warn(c)
 		if a.online {
-			if warner, ok := c.sink.(sink.Warner); ok {
-				warner.OnWarning(func(text string) { _, _ = fmt.Fprintf(a.errOut, "warning: %s: %s\n", c.File, text) })
-			}
-			err := service.Probe(ctx, c.Connector, c.sink)
-			c.sink.Close()
-			if err != nil {
-				problems = errors.Join(problems, fmt.Errorf("%s: %w", c.Name, err))
+			if err := a.probe(ctx, c); err != nil {
+				problems = errors.Join(problems, connectorError{c.Name, err})
 				continue
 			}
 		}
@@ -35,3 +38,25 @@ func (a *app) check(ctx context.Context, files []string) error {
 	}
 	return problems
 }
+
+func (a *app) probe(ctx context.Context, c loaded) error {
+	defer c.sink.Close()
+	warn := func(text string) { fmt.Fprintf(a.errOut, "warning: %s: %s\n", c.File, text) }
+	if warner, ok := c.sink.(sink.Warner); ok {
+		warner.OnWarning(warn)
+	}
+	ctx = sink.OnUnverified(ctx, func(text string) { fmt.Fprintf(a.errOut, "%s: not verified: %s\n", c.Name, text) })
+	return service.Probe(sink.OnAdvice(ctx, warn), c.Connector, c.sink)
+}
+
+// connectorError names its connector on each line.
+type connectorError struct {
+	name string
+	err  error
+}
+
+func (e connectorError) Error() string {
+	return e.name + ": " + strings.ReplaceAll(e.err.Error(), "\n", "\n"+e.name+": ")
+}
+
+func (e connectorError) Unwrap() error { return e.err }

@@ -64,7 +64,7 @@ func TestWhatTargetsGet(t *testing.T) {
 		{hook + "headers: {x: =payload.s}}}", object, "dead letter: the header x"},
 		{hook + "path: =payload}}", `"payload": "../admin"`, "dead letter: the path"},
 		{influx + "tags: {o: =topic, x: =payload.x}, fields: {f: =payload.t, i: =payload.t, s: =payload.s, " +
-			"b: true}, integers: [i], time: =time}}", object,
+			"b: true}, integers: [i], time: =time.UTC()}}", object,
 			strconv.Quote(`m,o=a/ä\ b b=true,f=20,i=20i,s="a\"` + "\n" + `b" 1767323045006000000`)},
 		{influx + "tags: {o: =payload.s}, fields: {f: 1}}}", object, "dead letter: the line protocol"},
 		{influx + "fields: {f: =payload.x}}}", object, "dead letter: all fields are nil"},
@@ -180,7 +180,7 @@ func TestInflux2WithClientCertificate(t *testing.T) {
 	server.StartTLS()
 	defer server.Close()
 	const to = "{influx: {url: %q, org: o, bucket: b, token_file: secret, measurement: m, " +
-		"fields: {v: =payload}, time: =time, tls: {%s}}}"
+		"fields: {v: =payload}, time: =time.UTC(), tls: {%s}}}"
 	if err := storer(t, to, server.URL, "")("7"); fate(err) != "refused" {
 		t.Fatalf("an unknown authority: %v", err)
 	}

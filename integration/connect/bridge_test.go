@@ -127,3 +127,58 @@ func TestKafkaOffsets(t *testing.T) {
 	s.connector("in", "{from: {kafka: {brokers: [%q], topics: [odrers]}}, to: none}", addr)
 	contains(t, s.launch("a").expect("in", "refused", 0, 0).Error, "odrers is missing")
 }
+
+// TestBridgeCopiesRetainedMessagesOnce: a restart copies only the messages of a new filter.
+func TestBridgeCopiesRetainedMessagesOnce(t *testing.T) {
+	node, s := oneNode(t)
+	here, there := node.MQTTAddr(), startMosquitto(t, "")
+	send(t, mqttc.Options{URL: here}, retained("a/valve", "open"), retained("a/alarm", "on"), retained("b/fan", "on"))
+	run := func(filters string, copies int) {
+		s.connector("down", "{from: [%s], to: {mqtt: {url: %q}}, retained: true}", filters, there)
+		in, live := s.start("a"), watch(t, at(there), "a/live")
+		publish(t, here, "a/live", "1") // it follows the copy
+		eventually(t, "[a/live=1]", live)
+		in.expect("down", "running", copies+1, 0)
+		in.end(syscall.SIGTERM)
+	}
+	run("a/#", 2)
+	send(t, mqttc.Options{URL: there}, retained("a/valve", "closed"), retained("a/alarm", ""))
+	run("a/#, b/#", 1)
+	eventually(t, "[a/valve=closed b/fan=on]", watch(t, at(there), "#"))
+}
+
+func TestBridgeToABrokerWithASizeLimit(t *testing.T) {
+	node, s := oneNode(t)
+	s.connector("down", "{from: a, to: {mqtt: {url: %q}}}", startMosquitto(t, "message_size_limit 100\n"))
+	in := s.start("a")
+	publish(t, node.MQTTAddr(), "a", strings.Repeat("x", 200), "small")
+	in.expect("down", "running", 1, 1)
+	contains(t, s.command(0, "dead", "ls", "down"), "too large", "200 bytes")
+}
+
+func TestKafkaReportsDeletedRecords(t *testing.T) {
+	_, s := oneNode(t)
+	brokers, way := startKafkaCluster(t, kfake.SeedTopics(1, "orders"))
+	produce := func(client *kgo.Client) {
+		must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
+	}
+	plain, transactional := kafkaClient(t, way.Addr()), kafkaClient(t, way.Addr(), kgo.TransactionalID("t"))
+	must(t, transactional.BeginTransaction())
+	produce(transactional)
+	must(t, transactional.EndTransaction(t.Context(), kgo.TryCommit)) // its marker is no message
+	produce(plain)
+	s.connector("in", "{from: {kafka: {brokers: [%q], topics: [orders]}}, to: none}", way.Addr())
+	in := s.start("a")
+	in.expect("in", "running", 2, 0)
+	in.end(syscall.SIGTERM)
+	for range 5 {
+		produce(plain)
+	}
+	must(t, brokers.DeleteRecords("orders", 0, 8))
+	in = s.start("a")
+	eventually(t, "true", func() any { return strings.Contains(in.log.String(), "connector.missed") })
+	produce(plain)
+	if r := in.expect("in", "running", 1, 0); r.Missed != 5 {
+		t.Errorf("%d missed, want 5", r.Missed)
+	}
+}

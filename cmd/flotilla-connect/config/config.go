@@ -52,9 +52,9 @@ type Connector struct {
 
 	// Former filters whose queues the connector deletes, with the messages in them.
 	Leave []string `yaml:"leave"`
-	// Sends the source's existing retained messages to the target at each start, and preserves the retain flag of
-	// later messages. Needs one session and one instance, because the copy could overwrite a newer value that
-	// another one has stored.
+	// Sends the source's existing retained messages to the target, and preserves the retain flag of later ones.
+	// The copy is made once for each queue if the target is a broker or the source is unshared, and otherwise at
+	// each start. Needs one session and one instance, because the copy could overwrite another one's newer value.
 	Retained bool `yaml:"retained"`
 	// The number of parallel MQTT sessions, 1 to 64. Each has its own connection to the target, and limits its
 	// in-flight window to 512 unacknowledged messages with Receive Maximum, even if the cluster would allow more.

@@ -220,8 +220,8 @@ type Influx struct {
 	// The fields that must be numeric. `"21.5"` is converted, and `"n/a"` makes the message a dead letter instead
 	// of creating a string field.
 	Floats []string `yaml:"floats"`
-	// A time, or an RFC 3339 string with a time zone. It defaults to the message's time, with nanoseconds derived
-	// from its ID, so the `each` items of one message do not overwrite each other.
+	// A time, or an RFC 3339 string with a time zone. The default, `=time`, gets nanoseconds derived
+	// from the message's ID, so the points of one millisecond and the `each` items do not overwrite each other.
 	Time *rule.Value `yaml:"time"`
 }
 
@@ -337,8 +337,8 @@ type ToMQTT struct {
 	// giving a reason.
 	MaxBytes Size `yaml:"max_bytes"`
 	// A fixed client ID instead of a random one. A broker allows one connection per client ID, so this needs one
-	// session, one instance, and different IDs for the two directions of a bridge. `check --online` and `dead
-	// replay` log in with it, which briefly disconnects a running connector.
+	// session, one instance, and different IDs for the two directions of a bridge. `dead replay` and `check
+	// --online --takeover` log in with it, which briefly disconnects a running connector.
 	ClientID string `yaml:"client_id"`
 }
 

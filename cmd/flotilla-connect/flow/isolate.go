@@ -57,7 +57,9 @@ func (s *suspicion) fail(err error) {
 }
 
 // temporary reports whether an error usually passes, or is repaired, without a change of the message.
-func temporary(err error) bool { return errors.As(err, new(*sink.BusyError)) || sink.IsRefusal(err) }
+func temporary(err error) bool {
+	return errors.As(err, new(*sink.BusyError)) || sink.IsRefusal(err) && !sink.IsAmbiguous(err)
+}
 
 // patient reports whether an error gets longPatience. A series of bad messages is waited for only once.
 func (d *delivery) patient(err error) bool {

@@ -199,6 +199,7 @@ func TestOnlyBadMessagesBecomeDeadLetters(t *testing.T) {
 		"a series":         {500, 1000, burst, errUnknown, 5 * time.Minute},
 		"busy for ever":    {500, 1000, oneIn(100), errBusy, 15 * time.Minute},
 		"refused for ever": {500, 1000, oneIn(100), sink.Refuse(errUnknown), 15 * time.Minute},
+		"ambiguous":        {1, 1000, oneIn(100), sink.Ambiguous(errUnknown), 2 * time.Minute},
 		"timeout":          {500, 100, oneIn(100), context.DeadlineExceeded, time.Hour},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -213,7 +214,7 @@ func TestOnlyBadMessagesBecomeDeadLetters(t *testing.T) {
 
 func TestOutageCausesNoDeadLetter(t *testing.T) {
 	for name, err := range map[string]error{
-		"unknown": errUnknown, "busy": errBusy, "refused": sink.Refuse(errUnknown),
+		"unknown": errUnknown, "busy": errBusy, "refused": sink.Refuse(errUnknown), "ambiguous": sink.Ambiguous(errUnknown),
 		"unreachable": sink.Unreachable(errUnknown), "timeout": context.DeadlineExceeded,
 	} {
 		for _, outage := range []time.Duration{2 * time.Minute, 3 * time.Hour} {

@@ -95,6 +95,7 @@ func (s *Session) Run(ctx context.Context) {
 // connection serves one connection to the source, and returns why it has ended.
 func (s *Session) connection(ctx context.Context) error {
 	w := NewWindow(s.Counters)
+	w.log = s.Log
 	defer w.abandon()
 	feed, err := s.Source.Open(ctx, w)
 	if err != nil {

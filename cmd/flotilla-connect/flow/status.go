@@ -36,6 +36,8 @@ type Counters struct {
 	Repeated atomic.Int64
 	// SessionsLost counts the reconnects at which the source had forgotten the session and its queue.
 	SessionsLost atomic.Int64
+	// Missed counts the messages that the source deleted before the connector had read them.
+	Missed atomic.Int64
 	// Dropped counts messages of QoS 0 that found no room, or whose connection ended.
 	Dropped atomic.Int64
 	// Failures counts the attempts that found the source or the target away or refusing.

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
 )
@@ -27,6 +29,7 @@ var ErrRenew = errors.New("the source is reconnecting")
 // Window holds the messages of one connection from their arrival to their acknowledgement.
 type Window struct {
 	counters *Counters
+	log      *zap.Logger
 	ended    chan struct{}
 
 	mu       sync.Mutex
@@ -39,7 +42,7 @@ type Window struct {
 
 // NewWindow returns an empty window.
 func NewWindow(counters *Counters) *Window {
-	return &Window{counters: counters, ended: make(chan struct{})}
+	return &Window{counters: counters, log: zap.NewNop(), ended: make(chan struct{})}
 }
 
 // Put adds a message without waiting. It returns what the window holds then.
@@ -69,6 +72,13 @@ func (w *Window) End(reason error) {
 
 // SessionLost counts a connection whose source has forgotten the messages that waited for the connector.
 func (w *Window) SessionLost() { w.counters.SessionsLost.Add(1) }
+
+// Missed counts and logs messages that the source deleted before the connector had read them.
+func (w *Window) Missed(count int64, where ...zap.Field) {
+	w.counters.Missed.Add(count)
+	w.log.With(where...).Warn("the source deleted messages that the connector had not read: check its retention",
+		zap.String("event", "connector.missed"), zap.Int64("count", count))
+}
 
 // WaitRoom is for a source that asks for messages. It returns how many fit.
 func (w *Window) WaitRoom(ctx context.Context) (room int, err error) {

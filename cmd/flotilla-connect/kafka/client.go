@@ -60,16 +60,6 @@ func dialWith(
 	return client, nil
 }
 
-// Probe logs in, and connects to each address that the brokers advertise.
-func Probe(ctx context.Context, keys *config.Kafka) error {
-	client, err := dial(ctx, keys)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	return probeAdvertised(ctx, client)
-}
-
 // classify is for errors that no message is to blame for.
 func classify(err error) error {
 	err = fmt.Errorf("kafka: %w", err)

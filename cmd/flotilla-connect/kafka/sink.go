@@ -171,9 +171,6 @@ func (s *Sink) produce(ctx context.Context, batch []*sink.Record, patient bool) 
 	return cmp.Or(failed, rejected)
 }
 
-// Probe logs in.
-func (s *Sink) Probe(ctx context.Context) error { return Probe(ctx, &s.keys.Kafka) }
-
 // Close ends the producer.
 func (s *Sink) Close() {
 	if s.client != nil {

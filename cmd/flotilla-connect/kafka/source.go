@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/flow"
@@ -28,25 +29,40 @@ const minGroupSession = 6 * time.Second
 const topicWait = 5 * time.Second
 
 // Source is a member of a consumer group. It commits an offset only after the message is acknowledged.
-type Source struct{ connector *config.Connector }
+type Source struct {
+	connector *config.Connector
+	gaps      *gaps
+}
 
 var _ flow.Source = Source{}
 
 // NewSource makes a session of a connector that reads Kafka.
-func NewSource(c *config.Connector) Source { return Source{c} }
+func NewSource(c *config.Connector) Source {
+	return Source{c, &gaps{positions: map[partition]position{}}}
+}
+
+func (s Source) groupSession() time.Duration {
+	return max(time.Duration(s.connector.Main.SessionExpiry), minGroupSession)
+}
 
 type feed struct {
 	client  *kgo.Client
+	gaps    *gaps
 	stop    context.CancelFunc
 	polling sync.WaitGroup
 }
 
 // Open joins the group. A new group begins at the oldest record.
 func (s Source) Open(ctx context.Context, w *flow.Window) (flow.Feed, error) {
-	keys, session := s.connector.From.Kafka, max(time.Duration(s.connector.Main.SessionExpiry), minGroupSession)
+	keys, session := s.connector.From.Kafka, s.groupSession()
+	assigned := func(ctx context.Context, client *kgo.Client, committed *kmsg.OffsetFetchResponse) error {
+		s.gaps.assigned(ctx, client, w, committed)
+		return nil
+	}
 	client, err := dial(ctx, &keys.Kafka, kgo.ConsumerGroup(keys.Group), kgo.ConsumeTopics(keys.Topics...),
 		kgo.AutoCommitMarks(), kgo.AutoCommitInterval(time.Second), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxBytes(8<<20),
+		kgo.OnOffsetsFetched(assigned), kgo.KeepControlRecords(),
 		kgo.SessionTimeout(session), kgo.RebalanceTimeout(session), kgo.HeartbeatInterval(time.Second))
 	if err != nil {
 		return nil, err
@@ -55,7 +71,7 @@ func (s Source) Open(ctx context.Context, w *flow.Window) (flow.Feed, error) {
 		client.Close()
 		return nil, err
 	}
-	f := &feed{client: client}
+	f := &feed{client: client, gaps: s.gaps}
 	ctx, f.stop = context.WithCancel(ctx)
 	f.polling.Go(func() { w.End(f.poll(ctx, w)) })
 	return f, nil
@@ -70,7 +86,12 @@ func (f *feed) poll(ctx context.Context, w *flow.Window) error {
 		round, cancel := context.WithTimeout(ctx, answerWait)
 		fetches := f.client.PollRecords(round, room)
 		cancel()
-		fetches.EachRecord(func(r *kgo.Record) { w.Put(messageOf(r)) })
+		fetches.EachPartition(func(p kgo.FetchTopicPartition) { f.gaps.fetched(w, p) })
+		fetches.EachRecord(func(r *kgo.Record) {
+			if !r.Attrs.IsControl() { // a transaction marker is fetched only so that its offset is no gap
+				w.Put(messageOf(r))
+			}
+		})
 		if err = fetches.Err(); errors.Is(err, context.DeadlineExceeded) {
 			err = f.client.Ping(ctx) // it tells a quiet topic from a cluster that is away
 		}

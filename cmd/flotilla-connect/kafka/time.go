@@ -10,10 +10,17 @@ import (
 // timestamp evaluates the key time. The library replaces a zero result with the time of sending.
 func timestamp(key *rule.Value, in *rule.Input) (time.Time, error) {
 	v, err := key.Eval(in)
+	if err != nil {
+		return time.Time{}, err
+	}
+	return asTimestamp(v)
+}
+
+func asTimestamp(v any) (time.Time, error) {
 	at, isTime := v.(time.Time)
 	switch {
-	case err != nil || v == nil:
-		return time.Time{}, err
+	case v == nil:
+		return time.Time{}, nil
 	case !isTime:
 		return time.Time{}, fmt.Errorf("time is %T: use time, date(TEXT) or fromUnix(SECONDS)", v)
 	case at.Unix() < 0 || at.Year() > lastYear:

@@ -29,6 +29,7 @@ const (
 // first.
 func Dial(ctx context.Context, b *config.Broker, opt mqttc.Options) (c *mqttc.Client, err error) {
 	opt.Username, opt.Password, opt.TLS = b.Username, b.Password, b.TLSConfig
+	opt.Limits.AnyFailureCode = true
 	opt.KeepAlive = min(cmp.Or(opt.KeepAlive, keepAlive), keepAlive)
 	opt.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 		return (&net.Dialer{Timeout: reachWait}).DialContext(ctx, "tcp", addr)
@@ -81,9 +82,15 @@ func Leave(c *mqttc.Client, code mqtt.ReasonCode) {
 	_ = c.Disconnect(ctx, code) // what does not arrive is repeated
 }
 
+// Visit logs in with a random client id and without a lasting session, so it takes over no other connection.
+func Visit(ctx context.Context, b *config.Broker, group string, opt mqttc.Options) (*mqttc.Client, error) {
+	opt.ClientID, opt.Clean = passingID(group), true
+	return Dial(ctx, b, opt)
+}
+
 // Probe logs in and leaves.
 func Probe(ctx context.Context, b *config.Broker, group string) error {
-	c, err := Dial(ctx, b, mqttc.Options{ClientID: passingID(group), Clean: true})
+	c, err := Visit(ctx, b, group, mqttc.Options{})
 	if err == nil {
 		Leave(c, mqtt.Success)
 	}

@@ -127,6 +127,8 @@ func Failure(p *mqtt.Publish, code mqtt.ReasonCode) error {
 	}
 	err := fmt.Errorf("publish to %.200s: %s (0x%02x)", p.Topic, code, byte(code))
 	switch {
+	case code == mqtt.PacketTooLarge:
+		return sink.Reject(fmt.Errorf("%w: the payload has %d bytes", err, len(p.Payload)))
 	case blamesMessage(code):
 		return sink.Reject(err)
 	case code == mqtt.NotAuthorized:

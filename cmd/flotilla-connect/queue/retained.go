@@ -26,7 +26,7 @@ type retainedFeed struct {
 	watcher sync.WaitGroup
 }
 
-func (s *Source) openRetained(ctx context.Context, w *flow.Window) (_ flow.Feed, err error) {
+func (s *Source) openRetained(ctx context.Context, w *flow.Window, filters []string) (_ flow.Feed, err error) {
 	f := &retainedFeed{}
 	ctx, f.stop = context.WithCancel(ctx)
 	onMessage := func(c *mqttc.Client, p *mqtt.Publish) {
@@ -47,7 +47,7 @@ func (s *Source) openRetained(ctx context.Context, w *flow.Window) (_ flow.Feed,
 		f.stop()
 		return nil, err
 	}
-	for _, filter := range s.connector.From.Filters {
+	for _, filter := range filters {
 		if _, err := link.Subscribe(ctx, f.client, mqtt.SubscribeFilter{Filter: filter, QoS: 1}); err != nil {
 			f.Close()
 			return nil, err

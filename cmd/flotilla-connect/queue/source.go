@@ -44,6 +44,8 @@ type Source struct {
 	connected  bool // once at least
 	hadSession bool // the broker has made a session for this source
 
+	copies copyRecord // Open and then feed.tend use it
+
 	mu     sync.Mutex
 	size   int             // of the window; 0 is the full one
 	former map[string]bool // filters
@@ -109,8 +111,15 @@ func (s *Source) Open(ctx context.Context, w *flow.Window) (flow.Feed, error) {
 		}
 	}
 	if s.mustCopy {
-		return s.openRetained(ctx, w)
+		filters, err := s.uncopied(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if s.mustCopy = len(filters) > 0; s.mustCopy {
+			return s.openRetained(ctx, w, filters)
+		}
 	}
+	s.recordCopy(ctx)
 	f := &feed{Source: s, window: w, renew: make(chan struct{}, 1)}
 	opt := mqttc.Options{ClientID: s.clientID, SessionExpiry: longSession, OnMessage: f.onMessage}
 	if expiry := s.connector.Main.SessionExpiry; s.terms.keep {

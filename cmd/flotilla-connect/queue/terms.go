@@ -48,6 +48,20 @@ func (s *Source) agree(ctx context.Context) error {
 		return err
 	}
 	defer link.Leave(c, mqtt.Success)
+	if err := s.negotiate(ctx, c); err != nil {
+		return err
+	}
+	if !s.terms.identify {
+		s.lg.Warn("the broker assigns no message ids, so a redelivered message may get a new id",
+			zap.String("event", "connector.no_ids"))
+	}
+	s.agreed = true
+	s.copies.learn(s.connector.Keep, s.terms.keep, c.Connack())
+	return nil
+}
+
+// negotiate subscribes, and refuses a broker whose terms are not enough for the connector.
+func (s *Source) negotiate(ctx context.Context, c *mqttc.Client) (err error) {
 	if s.terms, err = s.join(ctx, c); err != nil {
 		return err
 	}
@@ -61,11 +75,7 @@ func (s *Source) agree(ctx context.Context) error {
 	case !s.terms.strategy && keys.Sessions > 1 && keys.Strategy != "round_robin":
 		return sink.Refuse(errors.New("the broker cannot pin each topic to one session: " +
 			"set sessions to 1, or strategy to round_robin"))
-	case !s.terms.identify:
-		s.lg.Warn("the broker assigns no message ids, so a redelivered message may get a new id",
-			zap.String("event", "connector.no_ids"))
 	}
-	s.agreed = true
 	return nil
 }
 
@@ -149,6 +159,7 @@ func (f *feed) tend(ctx context.Context) error {
 		if time.Since(began) > smallWindowLasts && f.restoreWindow() {
 			return flow.ErrRenew
 		}
+		f.recordCopy(ctx)
 		if f.connector.From.Shared() {
 			if err := f.subscribeAll(ctx); err != nil {
 				return err

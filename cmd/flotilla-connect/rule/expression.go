@@ -24,6 +24,7 @@ type expression struct {
 	line    int // in its file
 	program *vm.Program
 	names   names
+	isTime  bool // the result, as far as the compiler knows
 }
 
 // names collects the identifiers of an expression.
@@ -39,13 +40,14 @@ func (n names) Visit(node *ast.Node) {
 func compile(source string, line int, checks ...expr.Option) (*expression, error) {
 	e := &expression{source: strings.TrimSpace(source), line: line, names: names{}}
 	base := append(language(), expr.Patch(findShadowed(e.source)))
-	_, err := expr.Compile(e.source, slices.Concat(base, checks, []expr.Option{expr.Patch(e.names)})...)
+	typed, err := expr.Compile(e.source, slices.Concat(base, checks, []expr.Option{expr.Patch(e.names)})...)
 	switch {
 	case e.names["now"]:
 		err = errors.New("a rule has no clock: use time, the time of the message")
 	case e.names["$env"]:
 		err = errors.New("$env is not available: use the names themselves")
 	case err == nil:
+		e.isTime = typed.Node().Type() == reflect.TypeFor[time.Time]()
 		e.program, err = expr.Compile(e.source, slices.Concat(base, metered())...)
 	}
 	if err != nil {

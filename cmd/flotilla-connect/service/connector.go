@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"go.uber.org/zap"
 
@@ -17,7 +16,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/internal/each"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/internal/mysql"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/kafka"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/link"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/queue"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
@@ -63,24 +61,6 @@ func newTarget(c *config.Connector) (sink.Sink, error) {
 	default:
 		return broker.New(c), nil
 	}
-}
-
-// Probe reaches the source and the target of a connector. It makes no queue and stores nothing.
-func Probe(ctx context.Context, c *config.Connector, to sink.Sink) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(c.Timeout))
-	defer cancel()
-	if from := c.SourceBroker(); from != nil {
-		err = link.Probe(ctx, from, c.Group())
-		if keys := c.From.MQTT; keys != nil && keys.ClientID != "" && err != nil {
-			err = fmt.Errorf("%w (the check does not use client_id, to leave its session alone)", err)
-		}
-	} else {
-		err = kafka.Probe(ctx, &c.From.Kafka.Kafka)
-	}
-	if err != nil {
-		return fmt.Errorf("source: %w", err)
-	}
-	return to.Probe(ctx)
 }
 
 // Replay gives the dead letters of a connector to its rule and its target. What fails again stays a dead

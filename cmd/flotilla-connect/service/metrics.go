@@ -45,6 +45,7 @@ func (s *Service) collect(out chan<- prometheus.Metric) {
 			float64(r.Repeated), own)
 		emit("sessions_lost_total", "Reconnects at which the source had lost the session.", float64(r.SessionsLost),
 			own)
+		emit("missed_total", "Kafka offsets that were deleted before the connector read them.", float64(r.Missed), own)
 		emit("filtered_total", "Messages skipped by the where condition.", float64(r.Filtered), own)
 		emit("looped_total", "Messages skipped because they had already passed through the target broker.",
 			float64(r.Looped), own)

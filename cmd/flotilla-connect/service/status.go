@@ -39,6 +39,7 @@ type Row struct {
 	// Repeated counts those of the stored messages that the target had already.
 	Repeated     int64    `json:"repeated"`
 	SessionsLost int64    `json:"sessions_lost"`
+	Missed       int64    `json:"missed"`
 	Emptying     []string `json:"emptying,omitempty"`
 	Error        string   `json:"error,omitempty"`
 
@@ -92,7 +93,7 @@ func (s *Service) status() Status {
 			Held: now.Held, WindowFull: now.Full, Emptying: c.former(), Error: now.Error,
 			Stored: t.Stored.Load(), Filtered: t.Filtered.Load(), Looped: t.Looped.Load(), Dead: t.Dead.Load(),
 			Dropped: t.Dropped.Load(), Failures: t.Failures.Load(), latency: t.latency,
-			Repeated: t.Repeated.Load(), SessionsLost: t.SessionsLost.Load(),
+			Repeated: t.Repeated.Load(), SessionsLost: t.SessionsLost.Load(), Missed: t.Missed.Load(),
 		})
 	}
 	return status

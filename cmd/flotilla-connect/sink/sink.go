@@ -16,7 +16,7 @@ type Sink interface {
 	Render(in *rule.Input) (any, error)
 	// Store returns nil when every record is durable or marked as rejected.
 	Store(ctx context.Context, batch []*Record) error
-	// Probe reaches the target and stores nothing.
+	// Probe verifies what can be known without a message, and passes the rest to Unverified. It stores nothing.
 	Probe(ctx context.Context) error
 	Close()
 }

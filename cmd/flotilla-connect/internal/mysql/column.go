@@ -52,6 +52,7 @@ type column struct {
 	// size and scale are the numbers of the type. The scale is -1 if there is none.
 	size, scale int
 	notNull     bool
+	serial      bool // AUTO_INCREMENT replaces NULL
 	value       *rule.Value
 }
 

@@ -195,19 +195,6 @@ func durabilityWarning(settings map[string]string) string {
 		strings.Join(weak, " and ") + " to 1"
 }
 
-// Probe logs in, and checks the table, its columns, its keys and the permissions.
-func (s *Sink) Probe(ctx context.Context) error {
-	if err := s.connect(ctx); err != nil {
-		return err
-	}
-	name, constant := s.keys.Table.Constant()
-	if !constant {
-		return s.classify(s.checkDurability(ctx))
-	}
-	_, err := s.loadTable(ctx, name)
-	return s.classify(err)
-}
-
 // Close ends the connection, and with it an open transaction.
 func (s *Sink) Close() {
 	if s.conn != nil {

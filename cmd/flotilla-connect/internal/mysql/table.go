@@ -42,6 +42,7 @@ func (s *Sink) loadTable(ctx context.Context, name string) (*table, error) {
 		}
 		c := newColumn(i, name, described[at][1], s.keys.Row[name])
 		c.notNull = described[at][2] == "NO"
+		c.serial = slices.Contains(described[at][3:], "auto_increment")
 		t.columns = append(t.columns, c)
 	}
 	engines, err := s.conn.query(ctx, `select engine from information_schema.tables

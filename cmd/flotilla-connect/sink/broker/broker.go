@@ -237,11 +237,5 @@ func (s *Sink) publish(ctx context.Context, batch []*sink.Record) error {
 	return cmp.Or(err, failed)
 }
 
-// Probe logs in and checks what the broker announces.
-func (s *Sink) Probe(ctx context.Context) error {
-	defer s.Close()
-	return s.connect(ctx)
-}
-
 // Close ends the connection.
 func (s *Sink) Close() { s.publisher.Close() }

@@ -57,10 +57,17 @@ func (s *Sink) bequeath(ctx context.Context, p *mqtt.Publish) error {
 	if err != nil {
 		return &sink.BusyError{Err: err} // not Unreachable: the CONNECT carries the message
 	}
-	if granted := c.Connack(); granted.HasSessionExpiry && granted.SessionExpiry < s.delay {
+	if err := s.checkDelay(c.Connack()); err != nil {
 		link.Leave(c, mqtt.Success)
-		return sink.Refuse(fmt.Errorf("the delay is above mqtt.max_session_expiry, %d s", granted.SessionExpiry))
+		return err
 	}
 	link.Leave(c, mqtt.DisconnectWithWill)
+	return nil
+}
+
+func (s *Sink) checkDelay(granted mqtt.Connack) error {
+	if granted.HasSessionExpiry && granted.SessionExpiry < s.delay {
+		return sink.Refuse(fmt.Errorf("the delay is above mqtt.max_session_expiry, %d s", granted.SessionExpiry))
+	}
 	return nil
 }

@@ -55,9 +55,8 @@ func (s *Sink) Render(in *rule.Input) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	dots := slices.Contains(strings.Split(filepath.ToSlash(folder), "/"), "..")
-	if folder != "" && (dots || !filepath.IsLocal(folder) || strings.ContainsFunc(folder, unicode.IsControl)) {
-		return nil, fmt.Errorf("the path %q is not a subdirectory of dir", folder)
+	if err := checkFolder(folder); err != nil {
+		return nil, err
 	}
 	body, err := s.keys.Body.Body(in)
 	if err != nil {
@@ -65,6 +64,14 @@ func (s *Sink) Render(in *rule.Input) (any, error) {
 	}
 	line, err := sink.Element(in, s.keys.Body != nil, body)
 	return &entry{Path: folder, Line: line}, err
+}
+
+func checkFolder(folder string) error {
+	dots := slices.Contains(strings.Split(filepath.ToSlash(folder), "/"), "..")
+	if folder != "" && (dots || !filepath.IsLocal(folder) || strings.ContainsFunc(folder, unicode.IsControl)) {
+		return fmt.Errorf("the path %q is not a subdirectory of dir", folder)
+	}
+	return nil
 }
 
 // Store appends to the file of each folder.
@@ -154,14 +161,26 @@ func (s *Sink) create(folder string) (*file, error) {
 	return f, nil
 }
 
-// Probe makes a file in the directory, or in its nearest parent that exists, and removes the file.
-func (s *Sink) Probe(context.Context) error {
-	for dir := s.keys.Dir; ; dir = filepath.Dir(dir) {
+// Probe writes a file in the folder, or in its nearest parent that exists, and removes the file.
+func (s *Sink) Probe(ctx context.Context) error {
+	folder, constant := s.keys.Path.Constant()
+	if err := checkFolder(folder); err != nil {
+		return err
+	}
+	if s.keys.Path != nil && !constant {
+		sink.Unverified(ctx, "the subdirectories of %s, because path is an expression", s.keys.Dir)
+	}
+	for dir := filepath.Join(s.keys.Dir, folder); ; dir = filepath.Dir(dir) {
 		f, err := os.CreateTemp(dir, ".probe")
 		if err == nil {
-			return errors.Join(f.Close(), os.Remove(f.Name()))
+			if os.Geteuid() == 0 {
+				sink.Unverified(ctx, "whether a user other than root may write to %s", dir)
+			}
+			_, err = f.WriteString("\n") // a full disk may still take an empty file
+			return errors.Join(err, f.Sync(), f.Close(), os.Remove(f.Name()))
 		}
-		if !errors.Is(err, fs.ErrNotExist) || dir == filepath.Dir(dir) {
+		// A name that exists nevertheless may be a dangling link, in whose place no folder can be made.
+		if _, absent := os.Lstat(dir); absent == nil || !errors.Is(err, fs.ErrNotExist) || dir == filepath.Dir(dir) {
 			return err
 		}
 	}

@@ -181,15 +181,6 @@ func (s *Sink) classify(err error) error {
 	}
 }
 
-// Probe logs in and inserts no rows, which needs the table, its columns and the right.
-func (s *Sink) Probe(ctx context.Context) error {
-	table, constant := s.keys.Table.Constant()
-	if err := s.connect(ctx); err != nil || !constant {
-		return err
-	}
-	return s.classify(s.storeTable(ctx, table, nil))
-}
-
 // Close ends the connection.
 func (s *Sink) Close() {
 	if s.conn != nil {

@@ -3,6 +3,7 @@ package web
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -23,6 +24,8 @@ type Hook struct {
 	server
 	hook      *config.HTTP
 	connector string
+	// accepted is the path of the last request that the server has accepted.
+	accepted string
 }
 
 var _ sink.Sink = (*Hook)(nil)
@@ -51,6 +54,10 @@ func NewHook(keys *config.HTTP, connector string) *Hook {
 	h := &Hook{server: newServer(&keys.Web), hook: keys, connector: connector}
 	h.acceptHTML, h.path, h.accepts = keys.AcceptHTML, keys.Path, h.acceptsStatus
 	h.tokens = oauth.New(keys.OAuth2)
+	h.varies = computed(keys.Path)
+	for _, values := range []config.Values{keys.Query, keys.Headers} {
+		h.varies = h.varies || slices.ContainsFunc(slices.Collect(maps.Values(values)), computed)
+	}
 	return h
 }
 
@@ -169,6 +176,23 @@ func (h *Hook) Store(ctx context.Context, batch []*sink.Record) error {
 }
 
 func (h *Hook) post(ctx context.Context, r *request) error {
+	err := h.send(ctx, h.hook.Method, h.address(r), r.header, r.body)
+	if err == nil {
+		h.accepted = r.path
+	} else if sink.IsAmbiguous(err) && h.anonymous() && h.accepted != "" && h.accepted != r.path {
+		return sink.Reject(err)
+	}
+	return err
+}
+
+// anonymous reports whether only the path can hold a credential, so that no shared one can have expired.
+func (h *Hook) anonymous() bool {
+	k := h.hook
+	return k.Username+k.URLFile+k.Base.RawQuery == "" && k.Base.User == nil && k.OAuth2 == nil &&
+		len(k.Secrets)+len(k.Headers)+len(k.Query) == 0 && (k.TLSConfig == nil || len(k.TLSConfig.Certificates) == 0)
+}
+
+func (h *Hook) address(r *request) string {
 	to := h.hook.Base
 	if r.path != "" {
 		// The URL stays as it is written: %2F is no slash.
@@ -179,5 +203,5 @@ func (h *Hook) post(ctx context.Context, r *request) error {
 	if r.query != "" {
 		to.RawQuery = strings.TrimPrefix(to.RawQuery+"&"+r.query, "&")
 	}
-	return h.send(ctx, h.hook.Method, to.String(), r.header, r.body)
+	return to.String()
 }

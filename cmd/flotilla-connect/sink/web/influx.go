@@ -1,13 +1,11 @@
 package web
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -25,6 +23,8 @@ type Influx struct {
 	tags, fields []string
 	// written says that the server has accepted a write, so that it knows the organization and the bucket.
 	written bool
+	// partial is the URL for the partial writes of version 3. It is empty if the server is known to have none.
+	partial string
 }
 
 var _ sink.Sink = (*Influx)(nil)
@@ -48,7 +48,7 @@ func NewInflux(keys *config.Influx) *Influx {
 		server: newServer(&keys.Web), point: keys, write: to.String(),
 		tags: keys.Tags.Names(), fields: keys.Fields.Names(),
 	}
-	x.explains = true
+	x.explains, x.partial = true, partialURL(keys)
 	return x
 }
 
@@ -82,18 +82,25 @@ func (x *Influx) Render(in *rule.Input) (any, error) {
 }
 
 func (x *Influx) timeOf(in *rule.Input) (time.Time, error) {
-	if x.point.Time == nil {
+	if x.point.Time == nil || x.point.Time.Expression() == "time" {
 		// Two points of one series and time would become one.
 		return in.Time.Add(in.Fraction()), nil
 	}
 	v, err := x.point.Time.Eval(in)
+	if err != nil {
+		return time.Time{}, err
+	}
+	return asTime(v)
+}
+
+func asTime(v any) (time.Time, error) {
 	switch v := v.(type) {
 	case time.Time:
 		return v, nil
 	case string:
 		return parseTime(v)
 	default:
-		return time.Time{}, cmp.Or(err, fmt.Errorf("time is %T: use a time, RFC 3339 or fromUnix(SECONDS)", v))
+		return time.Time{}, fmt.Errorf("time is %T: use a time, RFC 3339 or fromUnix(SECONDS)", v)
 	}
 }
 
@@ -129,11 +136,7 @@ func parseTime(text string) (time.Time, error) {
 
 // Store writes all lines. After a partial write the good ones are written again, which changes nothing.
 func (x *Influx) Store(ctx context.Context, batch []*sink.Record) error {
-	var body []byte
-	for _, r := range batch {
-		body = append(append(body, r.Data.(string)...), '\n')
-	}
-	err := x.post(ctx, body)
+	err := x.post(ctx, lines(batch...))
 	x.written = x.written || err == nil
 	if sink.IsRejection(err) && !x.written {
 		// If a write without points fails in the same way, no point is to blame.
@@ -141,24 +144,21 @@ func (x *Influx) Store(ctx context.Context, batch []*sink.Record) error {
 			return sink.Refuse(err)
 		}
 	}
+	if sink.IsRejection(err) && len(batch) > 1 && x.partial != "" {
+		return x.storeGoodLines(ctx, batch, err)
+	}
 	return err
 }
 
-func (x *Influx) post(ctx context.Context, body []byte) error {
-	return x.send(ctx, http.MethodPost, x.write, map[string]string{"content-type": "text/plain"}, body)
+func lines(batch ...*sink.Record) (body []byte) {
+	for _, r := range batch {
+		body = append(append(body, r.Data.(string)...), '\n')
+	}
+	return body
 }
 
-// missingOrg finds the complaint of version 2 about a write without an organization.
-var missingOrg = regexp.MustCompile(`(?i): 400 .*\borg(id|anization)?\b`)
+func plainText() map[string]string { return map[string]string{"content-type": "text/plain"} }
 
-// Probe writes no lines, which needs the database and the permission. Later versions reject the empty body.
-func (x *Influx) Probe(ctx context.Context) error {
-	switch err := x.post(ctx, nil); {
-	case !sink.IsRejection(err):
-		return err
-	case missingOrg.MatchString(err.Error()):
-		return sink.Refuse(err)
-	default:
-		return nil
-	}
+func (x *Influx) post(ctx context.Context, body []byte) error {
+	return x.send(ctx, http.MethodPost, x.write, plainText(), body)
 }

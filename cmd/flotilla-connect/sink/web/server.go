@@ -38,6 +38,8 @@ type server struct {
 	accepts func(*http.Response) bool
 	// path is nil unless the rule adds one.
 	path *rule.Value
+	// varies says that messages choose a part of the URL or a header, which may be a device's own credential.
+	varies bool
 	// tokens is nil without OAuth2.
 	tokens *oauth.Tokens
 	// unauthorized counts the requests in a row that have ended with 401.
@@ -60,6 +62,17 @@ func newServer(keys *config.Web) server {
 }
 
 func (s *server) send(ctx context.Context, method, to string, header map[string]string, body []byte) error {
+	res, answer, err := s.exchange(ctx, method, to, header, body)
+	if err != nil {
+		return err
+	}
+	return s.judge(res, answer)
+}
+
+// exchange returns a response, whose body is closed, and the start of that body.
+func (s *server) exchange(
+	ctx context.Context, method, to string, header map[string]string, body []byte,
+) (*http.Response, []byte, error) {
 	began := time.Now()
 	res, err := s.do(ctx, method, to, header, body)
 	if err == nil && s.discardsToken(res.StatusCode, began) {
@@ -67,7 +80,7 @@ func (s *server) send(ctx context.Context, method, to string, header map[string]
 		res, err = s.do(ctx, method, to, header, body)
 	}
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	defer res.Body.Close()
 	if s.unauthorized++; res.StatusCode != http.StatusUnauthorized {
@@ -75,12 +88,12 @@ func (s *server) send(ctx context.Context, method, to string, header map[string]
 	}
 	answer, err := io.ReadAll(io.LimitReader(res.Body, maxAnswerBytes))
 	if err != nil {
-		return fmt.Errorf("%s: %d: %w", s.name, res.StatusCode, err)
+		return nil, nil, fmt.Errorf("%s: %d: %w", s.name, res.StatusCode, err)
 	}
 	if token, ok := strings.CutPrefix(res.Request.Header.Get("Authorization"), "Bearer "); ok && token != "" {
 		answer = bytes.ReplaceAll(answer, []byte(token), []byte("[token]")) // the error quotes the reply
 	}
-	return s.judge(res, answer)
+	return res, answer, nil
 }
 
 // discardsToken reports whether a request should be repeated with a new token, because the cached one may
@@ -155,11 +168,19 @@ func (s *server) judge(res *http.Response, answer []byte) error {
 		return err
 	case slices.Contains([]int{400, 409, 413, 414, 415, 422, 431}, code):
 		return sink.Reject(err)
-	case s.path != nil && (code == 403 || code == 404 || code == 410):
-		return sink.Misdirected(s.path, err)
+	case computed(s.path) && (code == 403 || code == 404 || code == 410):
+		return sink.Reject(err)
+	case s.varies && (code == 401 || code == 403 || code == 404 || code == 410):
+		return sink.Ambiguous(err)
 	default:
 		return sink.Refuse(err)
 	}
+}
+
+// computed reports whether a key is set, and is not a constant.
+func computed(v *rule.Value) bool {
+	_, constant := v.Constant()
+	return v != nil && !constant
 }
 
 // retryAfter reads the seconds or the date of Retry-After (RFC 9110, 10.2.3). It returns 0 if there is none.
@@ -174,15 +195,6 @@ func retryAfter(res *http.Response) time.Duration {
 	}
 	seconds, _ := strconv.ParseUint(text, 10, 16) // 0 if it is no number, the maximum if it is too large
 	return time.Duration(seconds) * time.Second
-}
-
-// Probe sends OPTIONS, which changes nothing. Any answer shows that the server is there.
-func (s *server) Probe(ctx context.Context) error {
-	res, err := s.do(ctx, http.MethodOptions, s.keys.URL, nil, nil)
-	if err != nil {
-		return err
-	}
-	return res.Body.Close()
 }
 
 // Close ends the connections.

@@ -149,7 +149,7 @@ func TestErrorsHideTheQuery(t *testing.T) {
 
 func TestInfluxWritesOneLineForEachMessage(t *testing.T) {
 	server := serve(t, accept)
-	x := influx(t, server.URL, "database: d, tags: {k: 'a b'}, fields: {v: =payload}, time: =time")
+	x := influx(t, server.URL, "database: d, tags: {k: 'a b'}, fields: {v: =payload}, time: =time.UTC()")
 	const want = "/write?db=d m,k=a\\ b v=20 1000000000\nm,k=a\\ b v=\"x\" 1000000000\n"
 	if got, err := connecttest.Store(t, x, "20", `"x"`); got != "stored stored" || server.received() != want {
 		t.Errorf("%s after %q: %v", got, server.received(), err)
@@ -257,5 +257,29 @@ func TestServerErrorOfInfluxIsTemporary(t *testing.T) {
 	_, err := connecttest.Store(t, influx(t, server.URL, "database: d, fields: {v: 1}"), "1")
 	if !errors.As(err, new(*sink.BusyError)) {
 		t.Errorf("got %#v", err)
+	}
+}
+
+func TestUnauthorizedPathOfOneDevice(t *testing.T) {
+	url := serve(t, statusOfBody).URL
+	for keys, want := range map[string]string{
+		"path: =payload":                      "stored dead false",
+		"path: =payload, headers: {x-key: k}": "stored refused true", // the key may have expired
+		"query: {token: =payload}":            "stored refused true",
+		"path: in":                            "stored refused false",
+	} {
+		got, err := connecttest.Store(t, hook(t, url, keys), "200", "401")
+		if got = fmt.Sprint(got, " ", sink.IsAmbiguous(err)); got != want {
+			t.Errorf("%s: %s, want %s", keys, got, want)
+		}
+	}
+}
+
+func TestExplicitTimeKeepsABurstApart(t *testing.T) {
+	const keys = "database: d, fields: {v: 1}"
+	explicit := connecttest.Records(t, influx(t, "http://influx.invalid", keys+", time: =time"), "1", "2")
+	absent := connecttest.Records(t, influx(t, "http://influx.invalid", keys), "1")
+	if explicit[0].Data == explicit[1].Data || explicit[0].Data != absent[0].Data {
+		t.Errorf("%s and %s; by default %s", explicit[0].Data, explicit[1].Data, absent[0].Data)
 	}
 }

@@ -1,0 +1,26 @@
+package broker
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/internal/connecttest"
+)
+
+func TestProbeUsesTheClientIDOnlyOnRequest(t *testing.T) {
+	site := connecttest.StartBroker(t, connecttest.Script{})
+	s := bridge(t, site.URL, "client_id: fixed")
+	connecttest.Probe(t, s.Probe, "ok.*--takeover.*permission to publish")
+	err := s.Probe(WithTakeover(t.Context()))
+	if ids := site.ClientIDs(); err != nil || slices.Index(ids, "fixed") != 1 || len(site.Published()) > 0 {
+		t.Errorf("logins %s, %d publishes: %v", ids, len(site.Published()), err)
+	}
+}
+
+func TestProbeSparesTheTopicsOfAnotherBroker(t *testing.T) {
+	other := connecttest.StartBroker(t, connecttest.Script{})
+	connecttest.Probe(t, New(connecttest.Load(t, other.URL, "{from: a, to: cluster}")).Probe, "ok.*not Flotilla")
+	if all := other.Published(); len(all) != 1 || all[0].Topic == "a" {
+		t.Errorf("published %v", all)
+	}
+}
