@@ -2,7 +2,7 @@ package local
 
 // KnownFeatureLevel is the highest feature level that this program supports. The cluster uses a level once
 // every node supports it, and never goes back below it. Level 5 is that of the first released program.
-const KnownFeatureLevel = 17
+const KnownFeatureLevel = 18
 
 const (
 	// FeatureRetainedFence: a publish names the epoch of its publisher.
@@ -120,4 +120,10 @@ const (
 
 	// FeatureStreams enables streams, backfills, declared queues, delayed messages and deduplication.
 	FeatureStreams = 17
+
+	// FeatureSeparateCopies lets a session queue a message once for each Subscription Identifier. An older replica
+	// would queue it once.
+	FeatureSeparateCopies = 18
+	// FeatureTopicIDSkip lets the topic IDs of an MQTT-SN session start above 1.
+	FeatureTopicIDSkip = 18
 )
