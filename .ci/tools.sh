@@ -31,6 +31,7 @@ conda_tool() {
     etcd) package=etcd=3.4.16 what="etcd 3" ;;
     kube-apiserver | kube-controller-manager | kube-scheduler) package=kubernetes-server=1.34.3 what="the Kubernetes server binaries" ;;
     docker-compose) package=docker-compose=5.5.1 what="Docker Compose 2 or later (the tests need no engine)" ;;
+    mongod) package=mongodb=8.0.23 what="MongoDB 6 or later" ;;
     weed) package=seaweedfs=4.18 what="SeaweedFS" ;;
   esac
   local dir=$PWD/bin/tools/$1-${package#*=}

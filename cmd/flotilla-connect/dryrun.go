@@ -67,6 +67,8 @@ func (a *app) try(c loaded, m *message.Message) error {
 	filters := c.From.Filters
 	if c.From.Kafka != nil {
 		filters = c.From.Kafka.Topics
+	} else if c.From.AMQP != nil {
+		filters = []string{c.From.AMQP.Queue}
 	}
 	if !slices.ContainsFunc(filters, func(f string) bool { return router.Matches(f, []byte(m.Topic)) }) {
 		return errOtherTopic

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"os"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,7 +15,7 @@ import (
 
 // TestBench measures each target in turn on one cluster of three nodes: first the time from publish to stored
 // at 1,000 messages a second, then the rate from the first publish of a burst until its last message is
-// stored.
+// stored. The CPU time per message of that burst shows whether the connector or the server is the limit.
 func TestBench(t *testing.T) {
 	seconds := harness.EnvInt(t, "FLOTILLA_CONNECT_BENCH", 0)
 	if seconds == 0 {
@@ -24,10 +25,11 @@ func TestBench(t *testing.T) {
 	sessions, load := harness.EnvInt(t, "FLOTILLA_CONNECT_SESSIONS", 1), harness.Load()
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	harness.WaitLeaders(t, c)
-	table := "| to | aim/s | stored/s | of none | idle % | p50 ms | p99 ms | lost | repeated |\n" +
-		"|---|---|---|---|---|---|---|---|---|\n"
+	table := "| to | aim/s | stored/s | of none | idle % | connector µs | server µs | p50 ms | p99 ms | lost | " +
+		"repeated |\n|---|---|---|---|---|---|---|---|---|---|---|\n"
 	var bare float64
-	names := chosen(t, "postgres", "http", "http-batched", "kafka", "influx", "file", "mqtt", "cluster")
+	names := chosen(t, "postgres", "clickhouse", "mongodb", "amqp",
+		"http", "http-batched", "kafka", "influx", "file", "mqtt", "cluster")
 	for _, name := range append([]string{"none"}, names...) {
 		t.Run(name, func(t *testing.T) {
 			l, s := newLane(t, name, c, mqttStream(t, name, addrs(c)...)), newSetup(t, addrs(c)...)
@@ -47,19 +49,40 @@ func TestBench(t *testing.T) {
 			before := in.metrics()
 			pass(1000, 750*seconds)
 			after := in.metrics()
-			shares := harness.ProcessorShares()
+			shares, ours, theirs := harness.ProcessorShares(), cpuMeter(t, in.process), cpuMeter(t, l.server)
 			rate := pass(math.MaxInt32, aim*seconds)
 			idle, _ := shares()
+			cost := ours(aim*seconds) + " | " + theirs(aim*seconds)
 			goal, fate := "", "|"
 			if bare = cmp.Or(bare, rate); name != "none" {
 				v := l.settle(t, in)
 				goal, fate = fmt.Sprint(aim), fmt.Sprint(v.lost, " | ", v.repeated)
 			}
-			table += fmt.Sprintf("| %s | %s | %.0f | %.2f | %.0f | ≤ %.0f | ≤ %.0f | %s |\n", name, goal, rate,
-				rate/bare, 100*idle, 1000*quantile(before, after, 0.5), 1000*quantile(before, after, 0.99), fate)
+			table += fmt.Sprintf("| %s | %s | %.0f | %.2f | %.0f | %s | ≤ %.0f | ≤ %.0f | %s |\n", name, goal, rate,
+				rate/bare, 100*idle, cost, 1000*quantile(before, after, 0.5), 1000*quantile(before, after, 0.99), fate)
 		})
 	}
 	t.Logf("three nodes, %d bytes, sessions: %d, load before %.1f\n%s", payloadBytes, sessions, load, table)
+}
+
+// cpuMeter returns a function for the microseconds of CPU time per message that a process, which may be nil, uses
+// from now on.
+func cpuMeter(t *testing.T, p *process) func(messages int) string {
+	if p == nil {
+		return func(int) string { return "" }
+	}
+	used := func() int {
+		const microsPerTick = 10_000
+		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
+		must(t, err)
+		_, afterName, _ := strings.Cut(string(stat), ") ")
+		var user, system int
+		_, err = fmt.Sscan(strings.Join(strings.Fields(afterName)[11:], " "), &user, &system)
+		must(t, err)
+		return (user + system) * microsPerTick
+	}
+	before := used()
+	return func(messages int) string { return strconv.Itoa((used() - before) / messages) }
 }
 
 // quantile is the bound of the bucket that holds a share of the messages between two scrapes.

@@ -1,5 +1,5 @@
-// Package connect tests flotilla-connect against real targets: PostgreSQL, MariaDB, InfluxDB, mosquitto and
-// another Flotilla cluster. It uses kfake in place of Kafka.
+// Package connect tests flotilla-connect against real targets: PostgreSQL, MariaDB, ClickHouse, MongoDB,
+// InfluxDB, RabbitMQ, mosquitto and another Flotilla cluster. It uses kfake in place of Kafka.
 //
 // These environment variables configure the tests:
 //

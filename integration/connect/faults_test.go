@@ -159,8 +159,12 @@ func TestFaults(t *testing.T) {
 	})
 	common, streams := mqttStream(t, "in", addrs(c)...), map[*stream]bool{}
 	var victims []*victim
-	for i, name := range chosen(t, "postgres", "http", "http-batched", "kafka", "influx", "file", "mqtt",
-		"mariadb", "cluster", "from-mqtt", "from-kafka", "from-events") {
+	names := []string{"postgres", "http", "http-batched", "kafka", "influx", "file", "mqtt",
+		"mariadb", "cluster", "from-mqtt", "from-kafka", "from-events"}
+	if os.Getenv("FLOTILLA_CONNECT_SECONDS")+os.Getenv("FLOTILLA_CONNECT_TARGETS") != "" {
+		names = append(names, killLanes()...) // otherwise TestKillsWithBadMessages covers them
+	}
+	for i, name := range chosen(t, names...) {
 		v := &victim{lane: newLane(t, name, c, common), rng: rand.New(rand.NewPCG(seed, uint64(i)))}
 		s := newSetup(t, v.nodes...)
 		v.path = s.connector(name, "%s", v.file(2))

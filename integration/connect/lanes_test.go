@@ -42,6 +42,10 @@ type lane struct {
 	crash func(context.Context) error
 	read  func(context.Context) ([]arrival, error)
 	seen  list[arrival]
+	// rejecting is the key to with a rule for which poisoned numbers fail. Only killLanes have it.
+	rejecting string
+	// server, if set, is the target's only process.
+	server *process
 	// describe, if set, returns the source's view of the connector, for a failure.
 	describe func(context.Context) string
 }
@@ -73,6 +77,14 @@ func newLane(t *testing.T, name string, c *harness.Cluster, common *stream) *lan
 		l.toPostgres(t)
 	case "mariadb":
 		l.toMariaDB(t)
+	case "clickhouse":
+		l.toClickHouse(t)
+	case "mongodb":
+		l.toMongoDB(t)
+	case "amqp":
+		l.toAMQP(t)
+	case "from-amqp":
+		l.fromAMQP(t)
 	case "http", "http-batched":
 		l.toHTTP(t)
 	case "kafka":

@@ -126,7 +126,7 @@ func (p *process) run(t *testing.T) *process {
 
 // start tries again if the process ends: a server may find the remains of the one that was killed.
 func (p *process) start(ctx context.Context) error {
-	return harness.Until(ctx, harness.Patience, "the start of "+p.argv[0], func(ctx context.Context) error {
+	return harness.Until(ctx, 3*harness.Patience, "the start of "+p.argv[0], func(ctx context.Context) error {
 		if !p.running() {
 			cmd, done := exec.Command(p.argv[0], p.argv[1:]...), make(chan struct{})
 			cmd.Env, cmd.Stdout, cmd.Stderr, cmd.Dir = p.env, &p.log, &p.log, "/"

@@ -172,6 +172,9 @@ func layers() map[string]int {
 		"cmd/flotilla/internal/backupschedule": 14,
 		"cmd/flotilla/internal/telemetry":      13,
 
+		"cmd/flotilla-connect/internal/amqp":        19,
+		"cmd/flotilla-connect/internal/clickhouse":  19,
+		"cmd/flotilla-connect/internal/mongodb":     19,
 		"cmd/flotilla-connect/internal/mysql":       19,
 		"cmd/flotilla-connect/internal/oauth":       18,
 		"cmd/flotilla-connect/internal/decode":      15,
@@ -269,6 +272,8 @@ func owners() map[string][]string {
 		"github.com/google/uuid":             {"cmd/flotilla-connect/message"},
 		"github.com/jackc":                   {"cmd/flotilla-connect/sink/postgres"},
 		"github.com/go-sql-driver/mysql":     {"cmd/flotilla-connect/internal/mysql"},
+		"github.com/rabbitmq/amqp091-go":     {"cmd/flotilla-connect/internal/amqp"},
+		"go.mongodb.org/mongo-driver":        {"cmd/flotilla-connect/internal/mongodb"},
 		"golang.org/x/oauth2":                {"cmd/flotilla-connect/internal/oauth"},
 		"github.com/twmb/franz-go":           {"cmd/flotilla-connect/kafka"},
 		"github.com/twmb/franz-go/pkg/kfake": nil,

@@ -107,10 +107,10 @@ func (c *Connector) Group() string { return "connector-" + c.Name }
 // DeadTopic begins the topics of the connector's dead letters.
 func (c *Connector) DeadTopic() string { return "$dead/" + c.Name }
 
-// SourceBroker is the broker that the connector reads, nil for Kafka.
+// SourceBroker is the broker that the connector reads, nil for Kafka and AMQP.
 func (c *Connector) SourceBroker() *Broker {
 	switch {
-	case c.From.Kafka != nil:
+	case c.From.Kafka != nil, c.From.AMQP != nil:
 		return nil
 	case c.From.MQTT != nil:
 		return &c.From.MQTT.Broker
@@ -181,7 +181,7 @@ func (c *Connector) check(k *checker) {
 	c.checkClientIDs(k)
 	targets := c.To.given()
 	if k.need(len(targets) == 1,
-		"to: give one of postgres, mysql, http, kafka, influx, file, mqtt, cluster, none") {
+		"to: give one of postgres, mysql, clickhouse, mongodb, amqp, http, kafka, influx, file, mqtt, cluster, none") {
 		targets[0].check(k)
 		c.checkNames(k)
 		k.need(c.From.Shared() || !c.Uses("client"), "client: this source does not identify the publisher")

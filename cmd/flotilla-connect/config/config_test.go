@@ -122,6 +122,16 @@ func TestWrongFiles(t *testing.T) {
 			"is a constant"},
 		{to + "{mqtt: {url: 'mqtts://h', tls: {ca: secret}}}", "tls.ca"},
 		{to + "{kafka: {brokers: [h], topic: t}}", "HOST:PORT"},
+		{to + "{amqp: {url: 'amqp://h, amqp://i/v', username: u, password_file: secret, exchange: e}}", ""},
+		{to + "{amqp: {url: 'amqp://u:p@h'}}", "use username"},
+		{to + "{amqp: {url: 'amqp://h', tls: {}}}", "needs amqps"},
+		{to + "{amqp: {url: 'amqp://h', routing_key: ''}}", "give exchange"},
+		{to + "{amqp: {url: 'amqp://h', exchange: =topic}}", "cannot be an expression"},
+		{"from: {amqp: {url: 'amqp://h', queue: 'a#'}}\nto: none", "without + and #"},
+		{"from: {amqp: {url: 'amqp://h', queue: a}}\nto: none\nwhere: qos > 0", "AMQP has no QoS"},
+		{to + "{mongodb: {url: 'mongodb://h', database: d, collection: c, document: {_id: 1}}}", "sets _id"},
+		{to + "{mongodb: {url: 'mongodb://h', database: local}}", "does not replicate"},
+		{to + "{clickhouse: {url: 'http://h?wait_for_async_insert=0'}}", "cannot have parameters"},
 		{to + "{cluster: {delay: 1500ms}}", "whole seconds"},
 	} {
 		_, err := loaderOf(t, c[0]).Load()

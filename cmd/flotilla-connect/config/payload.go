@@ -78,8 +78,9 @@ func (c *Connector) checkPayload(k *checker) {
 func (c *Connector) checkNames(k *checker) {
 	k.need(c.Retained || !c.Uses("retain"), "retain: the source clears the flag unless retained is true")
 	k.need(c.From.Kafka == nil || !c.Uses("qos"), "qos: Kafka has no QoS")
+	k.need(c.From.AMQP == nil || !c.Uses("qos"), "qos: AMQP has no QoS")
 	k.need(c.From.Shared() || !c.Uses("username"), "username: this source does not identify the publisher")
-	old := c.From.Kafka != nil || c.From.MQTT != nil && c.From.MQTT.Old()
+	old := c.From.Kafka != nil || c.From.AMQP != nil || c.From.MQTT != nil && c.From.MQTT.Old()
 	k.need(!old || !c.Uses("properties"), "properties: this source has no MQTT 5 properties")
 	_, constant := c.Each.Constant()
 	k.need(!constant, "each: give a list, or an expression that begins with =")

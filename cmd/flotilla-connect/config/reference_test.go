@@ -45,11 +45,14 @@ func keySections(t *testing.T) []keySection {
 	web.check(k)
 	kafka.check(k)
 	file.check(k)
+	clickHouse := &ClickHouse{}
+	clickHouse.check(k)
 	instance.Instance, instance.Cluster.Name, file.Dir = "", "", "" // these depend on the machine
 	return []keySection{
 		{"Instance", instance}, {"Connector", connector},
-		{"MQTT source", &FromMQTT{}}, {"Kafka source", &FromKafka{}},
+		{"MQTT source", &FromMQTT{}}, {"Kafka source", &FromKafka{}}, {"AMQP source", &FromAMQP{}},
 		{"PostgreSQL target", &Postgres{}}, {"MySQL target", &MySQL{}}, {"HTTP target", web},
+		{"ClickHouse target", clickHouse}, {"MongoDB target", &MongoDB{}}, {"AMQP target", &ToAMQP{}},
 		{"Kafka target", kafka}, {"InfluxDB target", &Influx{}}, {"File target", file},
 		{"MQTT target", &ToMQTT{}}, {"Cluster target", &ToCluster{}},
 		{"TLS", &TLS{}}, {"OAuth2", &OAuth2{}},

@@ -21,7 +21,7 @@ type Login struct {
 	Username string `yaml:"username"`
 	// A file with the password.
 	PasswordFile string `yaml:"password_file"`
-	// The TLS settings. For Kafka and MySQL, `tls: {}` enables TLS.
+	// The TLS settings. For Kafka, MySQL and MongoDB, `tls: {}` enables TLS.
 	TLS *TLS `yaml:"tls"`
 
 	Password []byte `yaml:"-"`

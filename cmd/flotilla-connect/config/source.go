@@ -15,6 +15,8 @@ type From struct {
 	MQTT *FromMQTT `yaml:"mqtt"`
 	// Reads from Kafka as a consumer group.
 	Kafka *FromKafka `yaml:"kafka"`
+	// Consumes a queue of RabbitMQ, or of another broker for AMQP 0-9-1.
+	AMQP *FromAMQP `yaml:"amqp"`
 	// Filters are those of the cluster, or the topics of MQTT.
 	Filters []string `yaml:"-"`
 }
@@ -59,10 +61,16 @@ func (f *From) UnmarshalYAML(decode func(any) error) error {
 }
 
 // Shared reports whether the source is a shared subscription.
-func (f *From) Shared() bool { return f.Kafka == nil && (f.MQTT == nil || f.MQTT.Share) }
+func (f *From) Shared() bool {
+	return f.Kafka == nil && f.AMQP == nil && (f.MQTT == nil || f.MQTT.Share)
+}
 
 func (c *Connector) checkSource(k *checker) {
 	f := &c.From
+	if f.AMQP != nil {
+		c.checkAMQPSource(k)
+		return
+	}
 	if f.Kafka != nil {
 		k.need(f.MQTT == nil, "from: give one source")
 		k.need(!c.Retained, "retained: Kafka has no retained messages")

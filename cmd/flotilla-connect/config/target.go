@@ -20,6 +20,12 @@ type To struct {
 	Postgres *Postgres `yaml:"postgres"`
 	// Inserts rows into MySQL or MariaDB.
 	MySQL *MySQL `yaml:"mysql"`
+	// Inserts rows into ClickHouse.
+	ClickHouse *ClickHouse `yaml:"clickhouse"`
+	// Inserts documents into MongoDB.
+	MongoDB *MongoDB `yaml:"mongodb"`
+	// Publishes to RabbitMQ, or another broker for AMQP 0-9-1.
+	AMQP *ToAMQP `yaml:"amqp"`
 	// Sends HTTP requests.
 	HTTP *HTTP `yaml:"http"`
 	// Produces Kafka records.
@@ -60,7 +66,10 @@ func (t *To) UnmarshalYAML(decode func(any) error) error {
 }
 
 func (t *To) given() []target {
-	all := []target{t.Postgres, t.MySQL, t.HTTP, t.Kafka, t.Influx, t.File, t.MQTT, t.Cluster, t.None}
+	all := []target{
+		t.Postgres, t.MySQL, t.ClickHouse, t.MongoDB, t.AMQP,
+		t.HTTP, t.Kafka, t.Influx, t.File, t.MQTT, t.Cluster, t.None,
+	}
 	return slices.DeleteFunc(all, func(t target) bool { return reflect.ValueOf(t).IsNil() })
 }
 

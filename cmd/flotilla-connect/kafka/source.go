@@ -2,14 +2,10 @@ package kafka
 
 import (
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -19,7 +15,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/flow"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
-	"github.com/flotilla-mqtt/flotilla/router"
 )
 
 // minGroupSession is the shortest session that Kafka grants by default.
@@ -124,25 +119,12 @@ func messageOf(r *kgo.Record) *message.Message {
 	m := &message.Message{Topic: r.Topic, Payload: r.Value, Time: time.Now().UTC(), Receipt: r}
 	m.SetID(message.FixedID(r.Timestamp, fmt.Sprintf("%s %d", r.Topic, r.Partition), r.Offset))
 	for _, h := range r.Headers {
-		if h.Key != message.PropID && h.Key != message.PropClient {
-			addProperty(m, h.Key, h.Value)
-		}
+		m.AddHeader(h.Key, h.Value)
 	}
 	if r.Key != nil {
-		addProperty(m, "key", r.Key)
+		m.AddHeader("key", r.Key)
 	}
 	return m
-}
-
-// addProperty writes binary values as base64. It leaves out what MQTT has no room for.
-func addProperty(m *message.Message, name string, value []byte) {
-	name, text := message.Line(name), string(value)
-	if !utf8.ValidString(text) || strings.ContainsFunc(text, unicode.IsControl) {
-		name, text = name+"_base64", base64.StdEncoding.EncodeToString(value)
-	}
-	if len(text) <= router.MaxStringBytes {
-		m.Add(name, text)
-	}
 }
 
 func (f *feed) Ack(batch []*message.Message) {

@@ -13,7 +13,10 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/dead"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/flow"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/internal/amqp"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/internal/clickhouse"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/internal/each"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/internal/mongodb"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/internal/mysql"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/kafka"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
@@ -48,6 +51,16 @@ func newTarget(c *config.Connector) (sink.Sink, error) {
 			return nil, fmt.Errorf("%s: %w", c.File, err)
 		}
 		return s, nil
+	case to.MongoDB != nil:
+		s, err := mongodb.New(to.MongoDB)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", c.File, err)
+		}
+		return s, nil
+	case to.ClickHouse != nil:
+		return clickhouse.New(to.ClickHouse), nil
+	case to.AMQP != nil:
+		return amqp.NewSink(to.AMQP), nil
 	case to.HTTP != nil:
 		return web.NewHook(to.HTTP, c.Name), nil
 	case to.Influx != nil:
@@ -134,6 +147,8 @@ func newConnector(keys *config.Connector, before *connector, lg *zap.Logger) (*c
 		}
 		if keys.From.Kafka != nil {
 			s.Source = kafka.NewSource(keys)
+		} else if keys.From.AMQP != nil {
+			s.Source = amqp.NewSource(keys.From.AMQP)
 		} else {
 			source := queue.New(keys, n, filters, c.lg)
 			if before != nil && n < len(before.sessions) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/dead"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/internal/amqp"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/kafka"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/link"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/queue"
@@ -42,6 +43,8 @@ func probeSource(ctx context.Context, c *config.Connector) error {
 	switch {
 	case c.From.Kafka != nil:
 		return kafka.NewSource(c).Probe(ctx)
+	case c.From.AMQP != nil:
+		return amqp.Probe(ctx, c.From.AMQP)
 	default:
 		return queue.Probe(ctx, c)
 	}

@@ -1,0 +1,60 @@
+package clickhouse
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strconv"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+)
+
+var errNil = errors.New("the value is nil: use a Nullable column, or give a default with ??")
+
+var (
+	// Values that cannot be parsed or converted, division by zero, throwIf, a constraint.
+	rowErrors = []int{6, 25, 26, 27, 38, 41, 69, 70, 72, 117, 130, 131, 190, 321, 349, 376, 407, 467, 675, 676, 691,
+		153, 395, 469}
+	// Missing or computed column (five), an engine without inserts, missing table, missing privilege.
+	tableErrors = []int{8, 10, 16, 44, 47, 48, 60, 497}
+	// Missing database, unknown setting, read-only user, login (five), forbidden database, settings constraint.
+	setupErrors = []int{81, 115, 164, 192, 193, 194, 195, 516, 291, 452}
+	// Disk (three), timeout, quota, too many queries, network (three), Keeper (two), read-only replica, too many
+	// parts, quorum (three).
+	outageErrors = []int{75, 76, 243, 159, 201, 202, 209, 210, 279, 225, 999, 242, 252, 285, 286, 319}
+)
+
+const memoryLimit = 241
+
+var codePattern = regexp.MustCompile(`Code: (\d+)`)
+
+// failure classifies a response by ClickHouse's error code. The status says little: most errors have 500, and
+// one that occurs after the headers were sent has 200.
+func (s *Sink) failure(res *http.Response, body []byte) error {
+	code, _ := strconv.Atoi(res.Header.Get(exceptionHeader)) // old servers do not send it
+	if at := codePattern.FindSubmatchIndex(body); at != nil && code == 0 {
+		code, _ = strconv.Atoi(string(body[at[2]:at[3]]))
+		body = body[at[0]:]
+	}
+	status := res.StatusCode
+	err := fmt.Errorf("%s: %d %s", s.keys.Base.Host, status, message.Line(string(body)))
+	switch {
+	case slices.Contains(rowErrors, code), status == http.StatusRequestEntityTooLarge:
+		return sink.Reject(err)
+	case slices.Contains(tableErrors, code):
+		return sink.Misdirected(s.keys.Table, err)
+	case slices.Contains(setupErrors, code):
+		return sink.Refuse(err)
+	case slices.Contains(outageErrors, code):
+		return sink.Outage(err)
+	case code != 0 && code != memoryLimit:
+		return err
+	case code == memoryLimit, status >= 500, status == http.StatusRequestTimeout, status == http.StatusTooManyRequests:
+		return &sink.BusyError{Err: err}
+	default:
+		return sink.Refuse(fmt.Errorf("not a reply of ClickHouse's HTTP interface: %w", err))
+	}
+}

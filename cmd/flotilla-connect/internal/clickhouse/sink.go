@@ -1,0 +1,168 @@
+package clickhouse
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/rule"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+)
+
+// schemaLasts is how long the settings and the columns of tables are cached.
+const schemaLasts = 10 * time.Second
+
+// Sink is one client of a ClickHouse server.
+type Sink struct {
+	keys    *config.ClickHouse
+	columns []string
+	client  *http.Client
+	warn    func(string)
+	warned  bool
+
+	settings url.Values // nil before the login
+	tables   map[string]*table
+	cleared  time.Time
+}
+
+var (
+	_ sink.Sink   = (*Sink)(nil)
+	_ sink.Warner = (*Sink)(nil)
+)
+
+type row struct {
+	table   string
+	columns []string
+	values  []any
+}
+
+func (r *row) MarshalJSON() ([]byte, error) {
+	values := map[string]any{}
+	for i, name := range r.columns {
+		rule.Embed(values, name, r.values[i])
+	}
+	return rule.JSON(map[string]any{"table": r.table, "row": values})
+}
+
+// New does not connect yet.
+func New(keys *config.ClickHouse) *Sink {
+	return &Sink{keys: keys, columns: keys.Row.Names(), client: newClient(&keys.Web), warn: func(string) {}}
+}
+
+// OnWarning sets the function that learns of a table without fsync.
+func (s *Sink) OnWarning(warn func(string)) { s.warn = warn }
+
+// Render evaluates the table and the columns.
+func (s *Sink) Render(in *rule.Input) (_ any, err error) {
+	r := &row{columns: s.columns, values: make([]any, len(s.columns))}
+	if r.table, err = s.keys.Table.Name(in, ""); err != nil {
+		return nil, err
+	}
+	if r.table == "" || r.table != message.Line(r.table) {
+		return nil, fmt.Errorf("%.80q cannot be the name of a table", r.table)
+	}
+	for i, name := range s.columns {
+		if r.values[i], err = s.keys.Row[name].Eval(in); err != nil {
+			return nil, err
+		}
+	}
+	return r, nil
+}
+
+// Store sends one insert for each table.
+func (s *Sink) Store(ctx context.Context, batch []*sink.Record) error {
+	if time.Since(s.cleared) > schemaLasts {
+		s.clearCache()
+	}
+	if err := s.connect(ctx); err != nil {
+		if sink.IsRejection(err) { // no message has been sent yet
+			err = sink.Refuse(err)
+		}
+		return sink.Unreachable(err)
+	}
+	tables := map[string][]*sink.Record{}
+	for _, r := range batch {
+		name := r.Data.(*row).table
+		tables[name] = append(tables[name], r)
+	}
+	for name, records := range tables {
+		if err := s.storeTable(ctx, name, records); err != nil {
+			if delete(s.tables, name); !sink.IsRejection(err) {
+				s.Close() // the next attempt tells an unreachable server from a failing insert
+			}
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Sink) storeTable(ctx context.Context, name string, records []*sink.Record) (err error) {
+	t, cached := s.tables[name]
+	if !cached {
+		if t, err = s.loadTable(ctx, name); err != nil {
+			return err
+		}
+		s.tables[name] = t
+	}
+	var lines []byte
+	for _, r := range records {
+		if lines, err = t.appendRow(lines, r.Data.(*row).values); err != nil && cached { // the column may have changed
+			delete(s.tables, name)
+			return s.storeTable(ctx, name, records)
+		} else if err != nil {
+			r.Rejected = sink.Reject(err)
+		}
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	if err := s.insert(ctx, t, lines); err != nil {
+		return err
+	}
+	for _, r := range records {
+		r.Stored = r.Rejected == nil
+	}
+	return nil
+}
+
+// Probe checks the login, the table, its engine and its columns. An insert without rows checks the privileges
+// and the settings.
+func (s *Sink) Probe(ctx context.Context) error {
+	if err := s.connect(ctx); err != nil {
+		return err
+	}
+	name, constant := s.keys.Table.Constant()
+	if !constant {
+		sink.Unverified(ctx, "the table, because its name is an expression")
+		return nil
+	}
+	t, err := s.loadTable(ctx, name)
+	if err != nil {
+		return err
+	}
+	problems := s.insert(ctx, t, nil)
+	for _, c := range t.columns {
+		if c.unchecked {
+			sink.Unverified(ctx, "the column %s, because only the server can convert a value to %s", c.name, c.kind)
+		}
+		if v, known := s.keys.Row[c.name].Example(); known {
+			if _, err := c.appendField(nil, v); err != nil {
+				problems = errors.Join(problems, sink.Refuse(err))
+			}
+		}
+	}
+	return problems
+}
+
+func (s *Sink) clearCache() { s.settings, s.tables, s.cleared = nil, map[string]*table{}, time.Now() }
+
+// Close ends the connections.
+func (s *Sink) Close() {
+	s.clearCache()
+	s.client.CloseIdleConnections()
+}

@@ -1,0 +1,90 @@
+package clickhouse
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+)
+
+// table has the columns that the rule fills, in the order of Sink.columns.
+type table struct {
+	insert  string
+	columns []*column
+}
+
+func (s *Sink) loadTable(ctx context.Context, name string) (*table, error) {
+	described, err := s.query(ctx, "DESCRIBE TABLE "+quote("`", name))
+	if err != nil {
+		return nil, err
+	}
+	t, quoted := &table{}, make([]string, len(s.columns))
+	for i, wanted := range s.columns {
+		at := slices.IndexFunc(described, func(row map[string]string) bool { return row["name"] == wanted })
+		if at < 0 {
+			return nil, sink.Misdirected(s.keys.Table, fmt.Errorf("the table %s has no column %s", name, wanted))
+		}
+		c := newColumn(wanted, described[at]["type"], s.keys.Row[wanted])
+		t.columns, quoted[i] = append(t.columns, c), quote("`", wanted)
+	}
+	t.insert = fmt.Sprintf("INSERT INTO %s (%s) FORMAT JSONEachRow", quote("`", name), strings.Join(quoted, ", "))
+	return t, s.checkEngine(ctx, name)
+}
+
+// checkEngine refuses a table that would lose its rows at a restart.
+func (s *Sink) checkEngine(ctx context.Context, name string) error {
+	rows, err := s.query(ctx, "SELECT engine, engine_full, toString(length(dependencies_table)) AS views "+
+		"FROM system.tables WHERE database = "+quote("'", s.keys.Database)+" AND name = "+quote("'", name))
+	if err != nil {
+		return err
+	}
+	if len(rows) == 0 {
+		return sink.Misdirected(s.keys.Table, fmt.Errorf("the table %s is not in system.tables", name))
+	}
+	switch engine := rows[0]["engine"]; {
+	case engine == "Memory", engine == "Buffer", engine == "Null" && rows[0]["views"] == "0":
+		return sink.Misdirected(s.keys.Table,
+			fmt.Errorf("the table %s has the engine %s, which does not write an insert to disk", name, engine))
+	case !strings.HasSuffix(engine, "MergeTree"):
+		sink.Unverified(ctx, "whether the rows are durable, because the table has the engine %s", engine)
+	case strings.HasPrefix(engine, "Shared"): // ClickHouse Cloud writes to object storage
+	case !s.warned && !s.syncs(ctx, rows[0]["engine_full"]):
+		s.warned = true
+		s.warn("a power failure of the ClickHouse host can lose acknowledged messages: set fsync_after_insert and " +
+			"fsync_part_directory to 1 for the table " + name)
+	}
+	return nil
+}
+
+var fsyncPattern = regexp.MustCompile(`\b(fsync_\w+) = '?(\w+)`)
+
+// syncs reports whether the table's definition or the server's defaults enable fsync.
+func (s *Sink) syncs(ctx context.Context, definition string) bool {
+	on := map[string]bool{}
+	// A user who may not read the defaults gets the warning.
+	defaults, _ := s.query(ctx, "SELECT name, value FROM system.merge_tree_settings WHERE name LIKE 'fsync%'")
+	for _, row := range defaults {
+		on[row["name"]] = row["value"] == "1"
+	}
+	for _, match := range fsyncPattern.FindAllStringSubmatch(definition, -1) {
+		on[match[1]] = match[2] == "1" || match[2] == "true"
+	}
+	return on["fsync_after_insert"] && on["fsync_part_directory"]
+}
+
+// appendRow appends one line, or nothing if a value does not fit its column.
+func (t *table) appendRow(lines []byte, values []any) (_ []byte, err error) {
+	b := append(lines, '{')
+	for i, c := range t.columns {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		if b, err = c.appendField(b, values[i]); err != nil {
+			return lines, err
+		}
+	}
+	return append(b, "}\n"...), nil
+}

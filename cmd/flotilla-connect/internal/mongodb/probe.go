@@ -1,0 +1,135 @@
+package mongodb
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+)
+
+// Probe checks the login, the primary, the privileges and the collection.
+func (s *Sink) Probe(ctx context.Context) error {
+	if err := s.connect(ctx); err != nil {
+		return err
+	}
+	var hello struct {
+		Primary bool `bson:"isWritablePrimary"`
+	}
+	if err := s.db.RunCommand(ctx, bson.M{"hello": 1}).Decode(&hello); err != nil {
+		return err
+	}
+	if !hello.Primary {
+		return sink.Refuse(errors.New("the server is not the primary: list the members of the replica set in url"))
+	}
+	name, _ := s.keys.Collection.Constant()
+	if err := s.probePrivileges(ctx, name); err != nil {
+		return err
+	}
+	return s.probeCollection(ctx, name)
+}
+
+type privilege struct {
+	Resource struct {
+		// An empty name matches all. Both are nil for resources such as the cluster.
+		DB, Collection *string
+		Any            bool `bson:"anyResource"`
+	}
+	Actions []string
+}
+
+// probePrivileges accepts a privilege on any collection if the name is empty.
+func (s *Sink) probePrivileges(ctx context.Context, name string) error {
+	var status struct {
+		Info struct {
+			Users      []bson.Raw  `bson:"authenticatedUsers"`
+			Privileges []privilege `bson:"authenticatedUserPrivileges"`
+		} `bson:"authInfo"`
+	}
+	command := bson.D{{Key: "connectionStatus", Value: 1}, {Key: "showPrivileges", Value: true}}
+	if err := s.db.RunCommand(ctx, command).Decode(&status); err != nil {
+		return err
+	}
+	matches := func(granted *string, name string) bool {
+		return granted != nil && (*granted == "" || name == "" || *granted == name)
+	}
+	may := func(action string) bool {
+		return slices.ContainsFunc(status.Info.Privileges, func(p privilege) bool {
+			return (slices.Contains(p.Actions, action) || slices.Contains(p.Actions, "anyAction")) &&
+				(p.Resource.Any || matches(p.Resource.DB, s.keys.Database) && matches(p.Resource.Collection, name))
+		})
+	}
+	switch {
+	case len(status.Info.Users) == 0: // probeCollection fails if the server requires a login
+	case !may("insert"):
+		return sink.Refuse(fmt.Errorf("the user lacks the privilege insert on %s.%s", s.keys.Database, name))
+	case !may("find"):
+		sink.Advise(ctx,
+			"without the privilege find, a redelivered message that violates a unique index becomes a dead letter")
+	}
+	return nil
+}
+
+func (s *Sink) probeCollection(ctx context.Context, name string) error {
+	found, err := s.db.ListCollectionSpecifications(ctx, bson.M{"name": name})
+	restricted := hasCode(err, unauthorized)
+	if restricted {
+		found, err = s.db.ListCollectionSpecifications(ctx, bson.M{"name": name},
+			options.ListCollections().SetNameOnly(true).SetAuthorizedCollections(true))
+	}
+	switch {
+	case err != nil:
+		return classifyLogin(err)
+	case name == "":
+		sink.Unverified(ctx, "the collection, because its name is an expression")
+	case len(found) == 0:
+		sink.Advise(ctx, "the collection %s.%s does not exist, so the first message creates it", s.keys.Database, name)
+	case found[0].Type == "view":
+		return sink.Refuse(fmt.Errorf("%s is a view, not a collection", name))
+	case restricted:
+		sink.Unverified(ctx, "the collection's options, because the user lacks the privilege listCollections")
+	default:
+		return s.probeOptions(ctx, found[0].Options)
+	}
+	return nil
+}
+
+// probeOptions looks for fields that the collection requires and the rule does not provide.
+func (s *Sink) probeOptions(ctx context.Context, raw bson.Raw) error {
+	var o struct {
+		TimeSeries struct {
+			Field string `bson:"timeField"`
+		}
+		Validator *struct {
+			Schema struct{ Required []string } `bson:"$jsonSchema"`
+		}
+		Level  string `bson:"validationLevel"`
+		Action string `bson:"validationAction"`
+	}
+	if err := bson.Unmarshal(raw, &o); err != nil {
+		return fmt.Errorf("read the collection's options: %w", err)
+	}
+	var required []string
+	if o.Validator != nil && o.Level != "off" && o.Action != "warn" {
+		sink.Unverified(ctx, "whether the values pass the collection's validator, because they depend on the message")
+		required = o.Validator.Schema.Required
+	}
+	if o.TimeSeries.Field != "" {
+		sink.Advise(ctx, "a time series collection has no unique _id, so a redelivered message is stored again")
+		required = append(required, o.TimeSeries.Field)
+	}
+	for _, name := range required {
+		if name == "_id" || slices.Contains(s.fields, name) {
+			continue
+		}
+		if s.keys.AllFields == nil {
+			return sink.Refuse(fmt.Errorf("the collection requires the field %s, which document lacks", name))
+		}
+		sink.Unverified(ctx, "whether all_fields provides the required field %s", name)
+	}
+	return nil
+}

@@ -1,0 +1,128 @@
+package mongodb
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+)
+
+// maxCommandBytes keeps the driver from splitting an insert. If it does, a write error in a later part hides
+// the write concern error of an earlier one.
+const maxCommandBytes = 8 << 20
+
+// Sink is one client of a MongoDB deployment.
+type Sink struct {
+	keys   *config.MongoDB
+	fields []string
+	db     *mongo.Database
+}
+
+var _ sink.Sink = (*Sink)(nil)
+
+// New checks the name of the collection, and the URL unless that needs DNS. It does not connect yet.
+func New(keys *config.MongoDB) (*Sink, error) {
+	s := &Sink{keys: keys, fields: keys.Document.Names()}
+	if name, constant := keys.Collection.Constant(); constant {
+		if err := s.checkCollection(name); err != nil {
+			return nil, fmt.Errorf("to.mongodb.collection: %w", err)
+		}
+	}
+	skippedPassword := keys.PasswordFile != "" && keys.Password == nil // in a dry run
+	if strings.HasPrefix(keys.URL, "mongodb://") && !skippedPassword {
+		if _, err := clientOptions(keys); err != nil {
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+// Store inserts the documents of each collection.
+func (s *Sink) Store(ctx context.Context, batch []*sink.Record) error {
+	if err := s.connect(ctx); err != nil {
+		return sink.Unreachable(err)
+	}
+	for len(batch) > 0 {
+		var command, rest []*sink.Record
+		name, size := batch[0].Data.(*document).collection, 0
+		for i, r := range batch {
+			d := r.Data.(*document)
+			if d.collection == name {
+				size += len(d.encoded)
+			}
+			if i == 0 || d.collection == name && size <= maxCommandBytes {
+				command = append(command, r)
+			} else {
+				rest = append(rest, r)
+			}
+		}
+		if err := s.insert(ctx, s.db.Collection(name), command); err != nil {
+			if !sink.IsRejection(err) {
+				s.Close() // the next attempt tells an unreachable server from a failing write
+			}
+			return err
+		}
+		batch = rest
+	}
+	return nil
+}
+
+// insert marks no record unless the write concern is satisfied. That includes duplicates, whose original may
+// not have reached a majority either.
+func (s *Sink) insert(ctx context.Context, to *mongo.Collection, records []*sink.Record) (failed error) {
+	documents := make([]bson.Raw, len(records))
+	for i, r := range records {
+		documents[i] = r.Data.(*document).encoded
+	}
+	_, err := to.InsertMany(ctx, documents, options.InsertMany().SetOrdered(false))
+	reply, _ := errors.AsType[mongo.BulkWriteException](err)
+	if reply.WriteConcernError != nil {
+		return sink.Outage(fmt.Errorf("a majority has not confirmed the write: %w", reply.WriteConcernError))
+	}
+	if err != nil && len(reply.WriteErrors) == 0 {
+		return s.classify(err)
+	}
+	results := map[int]mongo.WriteError{}
+	for _, e := range reply.WriteErrors {
+		if !hasCode(e.WriteError, documentErrors...) { // the server may have skipped the later documents
+			return s.classify(e.WriteError)
+		}
+		results[e.Index] = e.WriteError
+	}
+	for i, r := range records {
+		switch e, bad := results[i]; {
+		case !bad:
+			r.Stored = true
+		case e.Code == duplicateKey:
+			err := checkDuplicate(ctx, to, r.Data.(*document).id, e)
+			r.Repeated, failed = err == nil, cmp.Or(failed, r.Mark(err))
+		default:
+			r.Rejected = sink.Reject(e)
+		}
+	}
+	return failed
+}
+
+// checkDuplicate returns nil if the collection has this message. The server reports only one violated index, and
+// a redelivered message violates all unique ones.
+func checkDuplicate(ctx context.Context, in *mongo.Collection, id string, conflict mongo.WriteError) error {
+	if existing, _ := conflict.Raw.Lookup("keyValue", "_id").StringValueOK(); existing == id {
+		return nil
+	}
+	switch err := in.FindOne(ctx, bson.M{"_id": id}, options.FindOne().SetProjection(bson.M{"_id": 1})).Err(); {
+	case err == nil:
+		return nil
+	case errors.Is(err, mongo.ErrNoDocuments), hasCode(err, unauthorized):
+		return sink.Reject(conflict)
+	default:
+		return sink.Outage(fmt.Errorf("look for a duplicate: %w", err))
+	}
+}
