@@ -132,6 +132,9 @@ type ConnectRequest struct {
 	Device, Wake bool
 	// MaxPacket is the client's Maximum Packet Size, or 0.
 	MaxPacket uint32
+	// ShareWindow is ReceiveMax if the operator has chosen it, and otherwise 0. It can raise the number of messages
+	// that a shared subscription assigns to the client at a time.
+	ShareWindow uint16
 }
 
 // Attached is the session state that Connect returns.

@@ -1,6 +1,10 @@
 package session
 
-import "bytes"
+import (
+	"bytes"
+
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
 
 // BridgeStates begins the topics below $SYS where clients speak: $SYS/broker/connection/ID/state says whether
 // the bridge ID is connected. A mosquitto that is a bridge publishes there and has its will there, unless it
@@ -33,4 +37,19 @@ func ownState(id *Identity, topic []byte) bool {
 	}
 	bridge, ok := bridgeOf(topic)
 	return ok && string(bridge) == id.ClientID
+}
+
+// bridgeQoS2 is mosquitto's default for max_inflight_messages. While that many QoS 2 messages await their PUBREL, it
+// acknowledges further messages and discards them. Before MQTT 5, it cannot announce this limit.
+const bridgeQoS2 = 20
+
+// isBridge reports whether a CONNECT comes from a bridge. With MQTT 5 or "try_private false", mosquitto does not set
+// the bridge flag, but its will still shows what it is.
+func (cp *connParams) isBridge(cn *mqtt.Connect) bool {
+	if cn.Will != nil {
+		if _, ok := bridgeOf([]byte(cn.Will.Topic)); ok {
+			return true
+		}
+	}
+	return cn.Bridge || cp.lim.BridgeClients.has(&cp.ident)
 }

@@ -109,6 +109,7 @@ func (c *Conn) admit(cn *mqtt.Connect) (*mqtt.Connack, error) {
 	if err := c.login(cn, id, ack); err != nil {
 		return nil, err
 	}
+	c.params.applyClientLists(ack)
 	return ack, c.inbound.takeSeat(ack)
 }
 

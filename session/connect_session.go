@@ -28,7 +28,7 @@ func (c *Conn) connectRequest(cn *mqtt.Connect) (ConnectRequest, error) {
 		req.ReceiveMax = 65535
 	}
 	if cn.Version != mqtt.V5 && c.params.lim.MaxInflight != 0 {
-		req.ReceiveMax = c.params.lim.MaxInflight
+		req.ReceiveMax, req.ShareWindow = c.params.lim.MaxInflight, c.params.lim.MaxInflight
 	}
 	if cn.Will != nil {
 		req.Will = c.params.will(cn.Will)
@@ -107,6 +107,9 @@ func (c *Conn) attach(cn *mqtt.Connect, ack *mqtt.Connack) error {
 	s.live.Add(1)
 	c.established()
 	c.report.connected(&at)
+	if cn.Version == mqtt.V5 && !cn.CleanStart && cn.SessionExpiry == 0 && c.params.isBridge(cn) {
+		c.report.hint(hintBridgeExpiry)
+	}
 	c.begin()
 	return nil
 }
@@ -118,6 +121,9 @@ func (c *Conn) greet(cn *mqtt.Connect, at *Attached, ack *mqtt.Connack, receiveM
 	c.scheduler.attachLocked(at)
 	c.inbound.attachLocked(at.AwaitingRelease)
 	c.sender.attachLocked(receiveMax)
+	if cn.Version != mqtt.V5 && c.params.isBridge(cn) {
+		c.sender.win.LimitQoS2(bridgeQoS2)
+	}
 	c.writer.attachLocked(cn.TopicAliasMaximum)
 	if c.life.isClosing() {
 		return

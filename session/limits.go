@@ -28,6 +28,10 @@ type Limits struct {
 	// SlowAfter is how long a message may stay unacknowledged before its client is reported as slow. 0 means
 	// never. A change applies to all connections at once.
 	SlowAfter time.Duration
+	// NoTopicAliases are the clients for which TopicAliasMaximum is 0.
+	NoTopicAliases ClientList
+	// BridgeClients are treated as mosquitto bridges even if their CONNECT does not show it.
+	BridgeClients ClientList
 
 	packet mqtt.Limits // what the codec holds a client to
 }

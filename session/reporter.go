@@ -31,6 +31,7 @@ type reporter struct {
 	params     *connParams
 	mIn        prometheus.Counter
 	denied     atomic.Uint32
+	hinted     atomic.Uint32 // one bit for each hint
 	dropCounts [dropReasons]atomic.Uint32
 	presence   presence
 

@@ -2,7 +2,6 @@ package session
 
 import (
 	"context"
-	"math"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -267,7 +266,7 @@ func (sc *scheduler) resumeWindowLocked() uint16 {
 	case sc.inbox.ahead > 0:
 		return uint16(sc.inbox.ahead)
 	}
-	return uint16(min(sc.sender.win.Len()+sc.sender.win.Free(), math.MaxUint16))
+	return sc.sender.win.Limit()
 }
 
 // resumeInbox runs on the pump. After an error the next fetch tries again.

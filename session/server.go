@@ -55,6 +55,7 @@ type node struct {
 	spans     *spans // nil without Config.Spans
 	topics    *stats.Topics
 	denials   recentDenials
+	hints     recentHints
 	packetTap atomic.Pointer[PacketTap] // nil unless a live trace runs
 }
 

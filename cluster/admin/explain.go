@@ -43,6 +43,7 @@ type explainAnswer struct {
 	User     string         `json:"user,omitempty"`
 	Version  byte           `json:"version,omitempty"`
 	Last     *view.Event    `json:"last,omitempty"`
+	Hints    []string       `json:"hints,omitempty"`
 }
 
 func (ad *Admin) answerExplain(_ context.Context, body []byte) ([]byte, error) {
@@ -63,6 +64,7 @@ func (ad *Admin) localExplain(q *explainQuery) (*explainAnswer, error) {
 		if e, ok := ad.events.Clients.Latest(q.Tenant, q.Client); ok {
 			a.Last = &e
 		}
+		a.Hints = ad.server.Hints(sessionKey(q.Tenant, q.Client))
 	}
 	if q.Shard == 0 {
 		return a, nil
@@ -279,7 +281,8 @@ func (ad *Admin) ExplainClient(ctx context.Context, id string) (view.ClientExpla
 	out.Shard = ad.groups.SessionShard(sessionKey(view.TenantOf(ctx), id))
 	out.Replicas = slices.Clone(ad.groups.View().Placement[out.Shard])
 	out.Leader = ad.knownLeader(ctx, out.Shard)
-	out.Last = ad.lastEvent(ctx, id)
+	var hints []string
+	out.Last, hints = ad.lastEventAndHints(ctx, id)
 	s, ok, err := ad.sessionOf(ctx, id, false)
 	if err != nil {
 		out.Reasons = append(out.Reasons, fmt.Sprintf("shard %d is unavailable, so no client can connect "+
@@ -301,7 +304,7 @@ func (ad *Admin) ExplainClient(ctx context.Context, id string) (view.ClientExpla
 			out.Room = max(cmp.Or(c.ReceiveMax, a.Window)-c.Inflight, 0)
 		}
 	}
-	out.Reasons = append(out.Reasons, ad.clientReasons(&out)...)
+	out.Reasons = slices.Concat(ad.clientReasons(&out), hints)
 	return out, nil
 }
 
@@ -355,18 +358,23 @@ func (ad *Admin) clientReasons(e *view.ClientExplanation) (out []string) {
 	return out
 }
 
-// lastEvent is the newest event of a client that any node remembers.
-func (ad *Admin) lastEvent(ctx context.Context, id string) (last *view.Event) {
+// lastEventAndHints returns the newest event of a client that any node remembers, and the hints of all nodes.
+func (ad *Admin) lastEventAndHints(ctx context.Context, id string) (last *view.Event, hints []string) {
 	ctx, cancel := context.WithTimeout(ctx, ask.Brief)
 	defer cancel()
 	newest := time.UnixMilli(math.MinInt32)
 	ad.eachNodeUp(func(node string) func() {
 		a, err := ad.askExplainOf(ctx, node, explainQuery{Client: id})
 		return func() {
-			if err == nil && a.Last != nil && a.Last.At.After(newest) {
+			if err != nil {
+				return
+			}
+			hints = append(hints, a.Hints...)
+			if a.Last != nil && a.Last.At.After(newest) {
 				newest, last = a.Last.At, a.Last
 			}
 		}
 	})
-	return last
+	slices.Sort(hints)
+	return last, slices.Compact(hints)
 }

@@ -41,7 +41,8 @@ func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (ses
 	cmd := command.Connect{
 		Key: req.Key, Node: gw.NodeID, Incarnation: gw.Incarnation.Load(), Token: req.Token,
 		CleanStart: req.CleanStart, ExpiryS: req.ExpiryS, ReceiveMax: ahead,
-		Version: byte(req.Version), Username: req.Username, SameUser: req.SameUser, ConnectedAt: req.ConnectedAt, ShareRoom: shareRoom,
+		Version: byte(req.Version), Username: req.Username, SameUser: req.SameUser, ConnectedAt: req.ConnectedAt,
+		ShareRoom: min(max(req.ShareWindow, shareRoom), fastShareRoom),
 	}
 	cmd.SN, cmd.Wake, cmd.MaxPacket = req.Device, req.Wake, req.MaxPacket
 	if req.Will != nil {
@@ -69,6 +70,7 @@ func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (ses
 	if ahead < req.ReceiveMax {
 		at.Ahead = ahead
 	}
+	gw.sharers.setRoom(at.Ref, cmd.ShareRoom)
 	gw.sharers.note(at.Ref, res.Subs)
 	gate.shard, gate.durable = routing.SessionLane(req.Key).Answerer(&res.Result).Shard, at.Durable
 	gate.prev, at.Gate = gw.replace(req.Key, &res.Result), gate

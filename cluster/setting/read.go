@@ -135,6 +135,7 @@ func Limits(c *local.Config, v *state.ControlView) session.Limits {
 		MaxSessionExpiry: time.Duration(num(keySessionExpiryS)) * time.Second,
 		MaxInflight:      uint16(num(keyMaxInflight)), TCPKeepAlive: time.Duration(num(keyTCPProbeS)) * time.Second,
 		ShareStrategy: Current(v).ShareStrategy, SlowAfter: time.Duration(slowAfterS) * time.Second,
+		NoTopicAliases: clientList(v, keyNoAliases), BridgeClients: clientList(v, keyBridgeClients),
 	}
 }
 

@@ -81,6 +81,8 @@ func allowedValues(d *Def) string {
 		return reference.Code(strings.Join(d.words, "`, `"))
 	case d.kind == kindTenants:
 		return "tenant names"
+	case d.kind == kindClients:
+		return "[clients](../configuration.md#settings-for-some-clients)"
 	case d.Name == "shards":
 		return fmt.Sprintf("1 to %d", local.MaxBootstrapShards)
 	case d.Name == "replicas":

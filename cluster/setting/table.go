@@ -35,6 +35,7 @@ const (
 	kindBool
 	kindWord    // one of the words of the setting
 	kindTenants // a comma-separated list of tenant names
+	kindClients // a session.ClientList
 )
 
 func (k valueKind) String() string {
@@ -47,7 +48,7 @@ func (k valueKind) String() string {
 		return "bool"
 	case kindWord:
 		return "word"
-	case kindTenants:
+	case kindTenants, kindClients:
 		return "list"
 	default:
 		return "number"
@@ -101,6 +102,10 @@ func serviceDefs() []Def {
 			help: "Time that a message may stay unacknowledged before its client is reported as slow. 0 disables the check."},
 		{Name: "mqtt.topic_alias_maximum", Key: keyAliases, kind: kindNumber, max: 65535, Changes: ChangesConnections,
 			help: "Maximum topic aliases per client."},
+		{Name: "mqtt.no_topic_aliases", Key: keyNoAliases, kind: kindClients, Changes: ChangesConnections, absent: noClients,
+			help: "Clients that are offered no topic aliases, such as those that use Paho Java."},
+		{Name: "mqtt.bridge_clients", Key: keyBridgeClients, kind: kindClients, Changes: ChangesConnections, absent: noClients,
+			help: "Mosquitto bridges that cannot be recognized. Before MQTT 5, a bridge gets at most 20 QoS 2 messages at a time."},
 		{Name: "mqtt.max_keepalive", Key: KeyKeepAliveS, kind: kindSeconds, max: 65535, Changes: ChangesConnections,
 			help: "Server Keep Alive for MQTT 5 clients that request a longer one or none. 0 means no limit."},
 		{Name: "mqtt.tcp_keepalive", Key: keyTCPProbeS, kind: kindSeconds, max: uint64(session.MaxTCPKeepAlive / time.Second),
@@ -202,6 +207,8 @@ func (d *Def) parse(s string) (string, error) {
 		return s, nil
 	case kindTenants:
 		return parseTenants(s)
+	case kindClients:
+		return parseClients(s)
 	case kindBytes:
 		var size int64
 		size, err = bytesize.Parse(s)
@@ -232,7 +239,7 @@ func (d *Def) parse(s string) (string, error) {
 // Format is the inverse of Parse. It uses the largest unit that fits.
 func (d *Def) Format(stored string) string {
 	n, err := strconv.ParseUint(stored, 10, 63)
-	if err != nil || d.kind == kindTenants {
+	if err != nil || d.kind == kindTenants || d.kind == kindClients {
 		return stored
 	}
 	units := []unit{{"", 1}}

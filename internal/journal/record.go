@@ -18,6 +18,7 @@ const (
 	Throttled    Kind = 6 // a rate limit or a quota slowed the client down
 	Disconnected Kind = 7 // Reason is the short cause and Detail the full sentence
 	Woke         Kind = 8 // an MQTT-SN client was awake; Reason and Detail say how that ended, as in Disconnected
+	Hint         Kind = 9 // the client may need a setting; Reason names the cause, and Detail adds the remedy
 )
 
 // Message records describe messages, without their payloads. In a Published record, Client is the publisher.
@@ -74,6 +75,8 @@ func (k Kind) String() string {
 		return "disconnected"
 	case Woke:
 		return "woke"
+	case Hint:
+		return "hint"
 	case Published:
 		return "published"
 	case Delivered:

@@ -38,11 +38,12 @@ type Delivery struct {
 // A Window belongs to one network connection; the quota starts full with each.
 // v5:MQTT-4.9.0-1
 type Window struct {
-	limit  int
-	sentTo uint64
-	inbox  flight
-	local  IDs
-	acked  uint64 // see AcknowledgedLocal
+	limit         uint16
+	qos2, maxQoS2 uint16 // see LimitQoS2; the packet IDs bound the count
+	sentTo        uint64
+	inbox         flight
+	local         IDs
+	acked         uint64 // see AcknowledgedLocal
 }
 
 // NewWindow returns an empty Window. limit is the client's Receive Maximum;
@@ -51,8 +52,14 @@ func NewWindow(limit uint16) *Window {
 	if limit == 0 {
 		limit = 65535
 	}
-	return &Window{limit: int(limit)}
+	return &Window{limit: limit}
 }
+
+// LimitQoS2 makes the window count as full, for QoS 1 too, while n QoS 2 deliveries are in flight. 0 means no limit.
+func (w *Window) LimitQoS2(n uint16) { w.maxQoS2 = n }
+
+// Limit returns the client's Receive Maximum.
+func (w *Window) Limit() uint16 { return w.limit }
 
 // Len returns the number of deliveries in flight, of both kinds.
 func (w *Window) Len() int { return w.inbox.n + w.local.Len() }
@@ -77,8 +84,15 @@ func (w *Window) countAck(d Delivery) {
 	}
 }
 
-// Free returns how many more QoS 1 and 2 publishes may be sent now.
-func (w *Window) Free() int { return max(0, w.limit-w.Len()) }
+// Free returns how many more QoS 1 and 2 publishes may be sent now. With LimitQoS2, the first QoS 2 delivery can
+// lower it by more than one.
+func (w *Window) Free() int {
+	free := int(w.limit) - w.Len()
+	if w.maxQoS2 > 0 && w.qos2 > 0 {
+		free = min(free, int(w.maxQoS2)-int(w.qos2))
+	}
+	return max(0, free)
+}
 
 // Send admits the inbox delivery seq with its effective QoS, 1 or 2, and
 // returns its packet id. It fails with ErrQuota, with ErrSpan while the id is
@@ -111,6 +125,9 @@ func (w *Window) admit(seq uint64, b byte) (uint16, error) {
 		return 0, ErrSpan
 	}
 	w.inbox.put(seq, b)
+	if b>>4 == 2 {
+		w.qos2++
+	}
 	w.sentTo = seq
 	return PacketID(seq), nil
 }
@@ -121,7 +138,10 @@ func (w *Window) SendLocal(qos byte) (pid uint16, err error) {
 	if w.Free() == 0 {
 		return 0, ErrQuota
 	}
-	return w.local.take(pack(qos, Sent))
+	if pid, err = w.local.take(pack(qos, Sent)); err == nil && qos == 2 {
+		w.qos2++
+	}
+	return pid, err
 }
 
 // Lookup returns what is in flight under a packet id.
@@ -154,7 +174,7 @@ func (w *Window) finish(pid uint16, qos byte, s State) (Delivery, error) {
 	if d.QoS != qos || d.State != s {
 		return d, ErrWrongAck
 	}
-	f.del(seq)
+	w.remove(f, seq)
 	w.countAck(d)
 	return d, nil
 }
@@ -174,7 +194,7 @@ func (w *Window) Pubrec(pid uint16, failed bool) (Delivery, error) {
 	case d.QoS != 2, failed && d.State == Received:
 		return d, ErrWrongAck
 	case failed:
-		f.del(seq)
+		w.remove(f, seq)
 	default:
 		f.set(seq, pack(2, Received))
 	}
@@ -188,9 +208,16 @@ func (w *Window) Pubrec(pid uint16, failed bool) (Delivery, error) {
 func (w *Window) Drop(pid uint16) bool {
 	f, seq, ok := w.find(pid)
 	if ok {
-		f.del(seq)
+		w.remove(f, seq)
 	}
 	return ok
+}
+
+func (w *Window) remove(f *flight, seq uint64) {
+	if f.at(seq)>>4 == 2 {
+		w.qos2--
+	}
+	f.del(seq)
 }
 
 // Oldest returns the lowest inbox sequence in flight, and false if there is none.

@@ -86,6 +86,8 @@ func clientText(r *journal.Record) (text string, problem bool) {
 		return because("Tried to "+r.Reason+" to "+word(r.Topic), cmp.Or(r.Detail, "denied")), true
 	case journal.Throttled:
 		return because("Throttled", why), true
+	case journal.Hint:
+		return sentence(why), true
 	case journal.Disconnected:
 		return disconnectText(r), !endedByClient(r) || r.Code >= firstErrorCode
 	case journal.Woke:

@@ -1,0 +1,44 @@
+package session
+
+import (
+	"strings"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// ClientList selects clients by comma-separated patterns. A pattern is a client ID, or one of client:ID, user:NAME and
+// tenant:NAME. A final * matches any ending. The empty list selects no client.
+type ClientList string
+
+func (l ClientList) has(id *Identity) bool {
+	if l == "" {
+		return false
+	}
+	for pattern := range strings.SplitSeq(string(l), ",") {
+		name := id.ClientID
+		if rest, ok := strings.CutPrefix(pattern, "user:"); ok {
+			pattern, name = rest, id.Username
+		} else if rest, ok := strings.CutPrefix(pattern, "tenant:"); ok {
+			pattern, name = rest, command.TenantName(id.Tenant)
+		} else {
+			pattern = strings.TrimPrefix(pattern, "client:")
+		}
+		if prefix, wild := strings.CutSuffix(pattern, "*"); name != "" && (name == pattern || wild && strings.HasPrefix(name, prefix)) {
+			return true
+		}
+	}
+	return false
+}
+
+// applyClientLists applies the settings that select the client. It runs after the login, which decides the identity.
+func (cp *connParams) applyClientLists(ack *mqtt.Connack) {
+	if cp.version != mqtt.V5 || cp.meta.device != nil {
+		return
+	}
+	if cp.lim.NoTopicAliases.has(&cp.ident) {
+		own := *cp.lim
+		own.TopicAliasMaximum, ack.TopicAliasMaximum = 0, 0
+		cp.lim = &own
+	}
+}
