@@ -135,6 +135,8 @@ type ConnectRequest struct {
 	// ShareWindow is ReceiveMax if the operator has chosen it, and otherwise 0. It can raise the number of messages
 	// that a shared subscription assigns to the client at a time.
 	ShareWindow uint16
+	// SeparateCopies asks for one inbox entry for each Subscription Identifier that a message matches.
+	SeparateCopies bool
 }
 
 // Attached is the session state that Connect returns.

@@ -36,6 +36,7 @@ func (cp *connParams) applyClientLists(ack *mqtt.Connack) {
 	if cp.version != mqtt.V5 || cp.meta.device != nil {
 		return
 	}
+	cp.separate = cp.lim.CopyPerSubscription.has(&cp.ident)
 	if cp.lim.NoTopicAliases.has(&cp.ident) {
 		own := *cp.lim
 		own.TopicAliasMaximum, ack.TopicAliasMaximum = 0, 0

@@ -23,6 +23,7 @@ func (c *Conn) connectRequest(cn *mqtt.Connect) (ConnectRequest, error) {
 		Token: randomToken(), CleanStart: cn.CleanStart, ExpiryS: c.params.expiry(cn),
 		ReceiveMax: cn.ReceiveMaximum, Version: cn.Version, Username: c.params.ident.Username,
 		ConnectedAt: s.cfg.Clock().UnixMilli(), SameUser: s.verifies, MaxPacket: c.params.maxPacket,
+		SeparateCopies: c.params.separate,
 	}
 	if req.ReceiveMax == 0 {
 		req.ReceiveMax = 65535

@@ -89,8 +89,7 @@ func (s *Server) deliver(tenant string, m *command.Message, queued bool) int {
 	return n
 }
 
-// deliverTo hands the message to one session, of which hits are the matching
-// subscriptions: one copy, with the highest QoS and all subscription ids.
+// deliverTo hands the message to one session, of which hits are the matching subscriptions.
 func (f *fanout) deliverTo(hits []hit) {
 	c := hits[0].c
 	if c.params.durable && f.queued {
@@ -98,6 +97,22 @@ func (f *fanout) deliverTo(hits []hit) {
 			return // its inbox has it
 		}
 	}
+	if c.params.separate {
+		slices.SortFunc(hits, func(a, b hit) int { return cmp.Compare(a.id, b.id) })
+		for range command.MaxCopies - 1 {
+			n := slices.IndexFunc(hits, func(h hit) bool { return h.id != hits[0].id })
+			if n < 0 {
+				break
+			}
+			f.pushCopy(c, hits[:n])
+			hits = hits[n:]
+		}
+	}
+	f.pushCopy(c, hits)
+}
+
+// pushCopy sends one copy, with the highest QoS and all identifiers of the subscriptions.
+func (f *fanout) pushCopy(c *Conn, hits []hit) {
 	o, best, rap := &f.out, byte(0), false
 	o.SubscriptionIDs = o.SubscriptionIDs[:0]
 	for i := range hits {

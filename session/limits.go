@@ -32,6 +32,8 @@ type Limits struct {
 	NoTopicAliases ClientList
 	// BridgeClients are treated as mosquitto bridges even if their CONNECT does not show it.
 	BridgeClients ClientList
+	// CopyPerSubscription are the clients that get one copy of a message for each matching Subscription Identifier.
+	CopyPerSubscription ClientList
 
 	packet mqtt.Limits // what the codec holds a client to
 }

@@ -14,6 +14,7 @@ type connParams struct {
 	cleanStart  bool
 	bridge      bool // a bridge before MQTT 5: it cannot ask for No Local and Retain As Published, and gets both
 	problemInfo bool // the client accepts reason strings
+	separate    bool // see Limits.CopyPerSubscription
 	keepAliveS  uint16
 	expiryS     uint32
 	maxPacket   uint32 // the client's Maximum Packet Size, or 0

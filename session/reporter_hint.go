@@ -21,6 +21,7 @@ type hint byte
 
 const (
 	hintStaleAlias hint = iota
+	hintSeveralIDs
 	hintBridgeExpiry
 	hintKinds
 )
@@ -31,6 +32,9 @@ func (h hint) describe() (reason, text string) {
 	case hintStaleAlias:
 		return "stale_topic_alias", "the client used a topic alias that its connection had not set, as Paho Java does when " +
 			"it resends a message: add the client to the setting mqtt.no_topic_aliases, and restart it without its stored messages"
+	case hintSeveralIDs:
+		return "several_subscription_ids", "overlapping filters gave the client a message with several Subscription Identifiers, " +
+			"which Node-RED discards: if it misses messages, add it to the setting mqtt.copy_per_subscription and reconnect it"
 	default:
 		return "bridge_session_expiry", "the bridge connected with MQTT 5 and no session expiry, so nothing is queued while it " +
 			"is away: in mosquitto, set bridge_protocol_version mqttv311 or, from version 2.1, bridge_session_expiry_interval"
@@ -71,6 +75,19 @@ func (rp *reporter) hint(h hint) {
 	reason, text := h.describe()
 	rp.ev.log(zap.InfoLevel, evHint, text, rp.fields(zap.String("reason", reason))...)
 	rp.record(&journal.Record{Kind: journal.Hint, Reason: reason, Detail: text})
+}
+
+// hintOnceLocked reports a hint once per connection. A goroutine does it, because the log may block.
+func (d *deps) hintOnceLocked(h hint) {
+	if d.life.isClosing() || d.report.hinted.Or(1<<h)&(1<<h) != 0 {
+		return
+	}
+	d.life.startLocked()
+	go func() {
+		defer d.life.exited()
+		defer d.guard("hint")
+		d.report.hint(h)
+	}()
 }
 
 // Hints returns the known causes for which a client may not work, each with its remedy. They are those of its

@@ -103,6 +103,9 @@ func (s *sender) sendLocked(o *outgoing, rights *enforced) (blocked bool, reject
 	}
 	s.writer.appendPublishLocked(&o.Publish, size, encoded)
 	s.report.deliveredLocked(o)
+	if len(o.SubscriptionIDs) > 1 && !s.params.separate && s.params.version == mqtt.V5 && s.params.meta.device == nil {
+		s.hintOnceLocked(hintSeveralIDs)
+	}
 	return false, 0
 }
 

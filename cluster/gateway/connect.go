@@ -45,6 +45,7 @@ func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (ses
 		ShareRoom: min(max(req.ShareWindow, shareRoom), fastShareRoom),
 	}
 	cmd.SN, cmd.Wake, cmd.MaxPacket = req.Device, req.Wake, req.MaxPacket
+	cmd.SeparateCopies = req.SeparateCopies && gw.groups.View().FeatureLevel >= local.FeatureSeparateCopies
 	if req.Will != nil {
 		cmd.HasWill, cmd.Will = true, *req.Will
 	}

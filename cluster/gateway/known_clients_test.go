@@ -3,6 +3,7 @@ package gateway_test
 import (
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -91,4 +92,66 @@ func TestMaxInflightRaisesAMembersWindow(t *testing.T) {
 		}
 		c.ExpectNothing(t, 100*time.Millisecond)
 	}
+}
+
+func expectCopy(t *testing.T, c *sessiontest.Client, ids ...uint32) *mqtt.Publish {
+	t.Helper()
+	p := c.ExpectPublish(t, "a/b", "x")
+	if slices.Sort(p.SubscriptionIDs); !slices.Equal(p.SubscriptionIDs, ids) || p.QoS != 2 {
+		t.Fatalf("got the identifiers %v with QoS %d, want %v", p.SubscriptionIDs, p.QoS, ids)
+	}
+	return p
+}
+
+// completeCopy also shows that no other copy exceeds a Receive Maximum of 1, because it would precede the PUBREL.
+func completeCopy(t *testing.T, c *sessiontest.Client, p *mqtt.Publish) {
+	t.Helper()
+	c.MustSend(t, &mqtt.Pubrec{PacketID: p.PacketID})
+	c.MustSend(t, &mqtt.Pubcomp{PacketID: sessiontest.Expect[*mqtt.Pubrel](t, c).PacketID})
+}
+
+func TestSeparateCopiesArriveOnceAcrossAFailover(t *testing.T) {
+	nodes, _ := clustertest.Form(t, 3, func(c *cluster.Config) { c.Settings.Shards = 1 })
+	setForClients(t, "mqtt.copy_per_subscription", "red-*", nodes...)
+	leader := max(0, slices.IndexFunc(nodes, func(n *cluster.Node) bool { return len(n.Groups.LedShards()) > 0 }))
+	first, second := nodes[leader], nodes[(leader+1)%3]
+	open := func(n *cluster.Node, id string, expiry uint32) *sessiontest.Client {
+		c, ack := connectRaw(t, n, mqtt.V5, &mqtt.Connect{ClientID: id, HasSessionExpiry: true, SessionExpiry: expiry, ReceiveMaximum: 1})
+		for i, filter := range []string{"a/b", "#", "a/+"} {
+			if !ack.SessionPresent {
+				c.MustSend(t, &mqtt.Subscribe{PacketID: 1, SubscriptionID: uint32(i + 1), Filters: []mqtt.SubscribeFilter{{Filter: filter, QoS: 2}}})
+				sessiontest.Expect[*mqtt.Suback](t, c)
+			}
+		}
+		return c
+	}
+	other, clean, c := open(first, "other", 600), open(first, "red-clean", 0), open(first, "red-kept", 600)
+	source := clustertest.Dial(t, second, "source", true, nil)
+	defer source.Abort()
+	clustertest.Publish(t, source, "a/b", "x", 2)
+	expectCopy(t, other, 1, 2, 3)
+	awaitHint(t, second, "other", "mqtt.copy_per_subscription")
+	for id := range uint32(3) {
+		completeCopy(t, clean, expectCopy(t, clean, id+1))
+	}
+
+	completeCopy(t, c, expectCopy(t, c, 1))
+	pid := expectCopy(t, c, 2).PacketID
+	c.MustSend(t, &mqtt.Pubrec{PacketID: pid})
+	sessiontest.Expect[*mqtt.Pubrel](t, c)
+	first.Kill()
+	clustertest.WaitFor(t, time.Minute, "the failover", func() string {
+		if second.Groups.View().Nodes[first.NodeID].Up {
+			return "the node still counts as up"
+		}
+		return ""
+	})
+	clustertest.WaitReady(t, second)
+	c = open(second, "red-kept", 600)
+	if got := sessiontest.Expect[*mqtt.Pubrel](t, c).PacketID; got != pid {
+		t.Fatalf("PUBREL %d, want %d", got, pid)
+	}
+	c.MustSend(t, &mqtt.Pubcomp{PacketID: pid})
+	completeCopy(t, c, expectCopy(t, c, 3))
+	c.ExpectNothing(t, 100*time.Millisecond)
 }

@@ -13,6 +13,7 @@ import (
 
 // These settings select clients. No configuration file has them.
 const (
+	keyCopies        = "mqtt.copy_per_subscription"
 	keyNoAliases     = "mqtt.no_topic_aliases"
 	keyBridgeClients = "mqtt.bridge_clients"
 )

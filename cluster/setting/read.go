@@ -85,6 +85,8 @@ func (d *Def) Supported(v *state.ControlView, stored string) error {
 	switch {
 	case d.Key == keyClientEvents && stored == "true":
 		level = local.FeatureClientEvents
+	case d.Key == keyCopies && stored != noClients:
+		level = local.FeatureSeparateCopies
 	case d.Key == KeySplitAuto && stored == "true":
 		level = local.FeatureSplits
 	case d.Key == keySharePartitions && stored != "1":
@@ -136,6 +138,7 @@ func Limits(c *local.Config, v *state.ControlView) session.Limits {
 		MaxInflight:      uint16(num(keyMaxInflight)), TCPKeepAlive: time.Duration(num(keyTCPProbeS)) * time.Second,
 		ShareStrategy: Current(v).ShareStrategy, SlowAfter: time.Duration(slowAfterS) * time.Second,
 		NoTopicAliases: clientList(v, keyNoAliases), BridgeClients: clientList(v, keyBridgeClients),
+		CopyPerSubscription: clientList(v, keyCopies),
 	}
 }
 

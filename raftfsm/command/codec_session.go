@@ -64,6 +64,7 @@ func AppendConnect(dst []byte, c *Connect) []byte {
 	dst = putBool(dst, 23, c.DropWill)
 	dst = putBool(dst, 24, c.Wake)
 	dst = putUint(dst, 25, uint64(c.MaxPacket))
+	dst = putBool(dst, 26, c.SeparateCopies)
 	return closeAt(dst, mark)
 }
 
@@ -131,6 +132,8 @@ func (c *Connect) Decode(b []byte) error {
 			c.Wake = f.bool()
 		case 25:
 			c.MaxPacket = f.u32()
+		case 26:
+			c.SeparateCopies = f.bool()
 		}
 	}
 	return f.err("connect")

@@ -119,6 +119,9 @@ type Connect struct {
 	DueWill bool
 	// MaxPacket is the client's Maximum Packet Size, or 0. Shards use it from feature level 14.
 	MaxPacket uint32
+	// SeparateCopies queues a message once for each Subscription Identifier that it matches, until the session's next
+	// Connect. It needs feature level 18.
+	SeparateCopies bool
 
 	// The fields below need feature level 12.
 
@@ -395,3 +398,7 @@ type Configure struct {
 	// what is parked wait for anybody, and replicas that started again did not know.
 	KeepParked bool
 }
+
+// MaxCopies bounds the copies of one message for a session with Connect.SeparateCopies. The last copy has all
+// remaining identifiers. All replicas must use the same value.
+const MaxCopies = 32

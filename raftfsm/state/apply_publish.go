@@ -19,6 +19,7 @@ type matcher struct {
 	list       []match
 	logs       []*broadcastLog // see matchLogs
 	unattached []*session      // see attachMatched
+	separate   []*sub          // see separateCopies
 	// routed means that a route leads the message to this shard, even if it enters no queue.
 	routed bool
 	single map[uint32]*[]uint32 // cached single-identifier lists, shared by inbox entries
@@ -51,6 +52,9 @@ func (mt *matcher) add(u *sub) {
 		mt.list = append(mt.list, match{ss: ss})
 	}
 	mt.list[ss.matchPos].add(u.bits, u.id)
+	if ss.separate {
+		mt.separate = append(mt.separate, u)
+	}
 }
 
 // add combines the options of one more subscription.
@@ -197,6 +201,9 @@ func (s *Shard) publishToInboxes(t *tenant, m *command.Message, msg *message, ne
 	if len(t.logs) > 0 {
 		inLogs = s.matchLogs(t, m)
 	}
+	if len(mt.separate) > 0 {
+		mt.separateCopies()
+	}
 	mt.list = slices.DeleteFunc(mt.list, func(h match) bool {
 		return !h.queues || h.qos == 0 && h.ss.owner == nil && !h.ss.sleeping() // an offline session gets no QoS 0, unless it sleeps
 	})
@@ -235,7 +242,7 @@ func (s *Shard) publishToInboxes(t *tenant, m *command.Message, msg *message, ne
 	}
 	mt.publisher = ""
 	slices.SortFunc(toEnd, compareSID)
-	for _, ss := range toEnd {
+	for _, ss := range slices.Compact(toEnd) {
 		s.announceEnd(ss, reasonOverflow, max(s.clock, m.PublishedAt))
 		s.kick(ss, KickOverflow)
 		s.endSession(ss)

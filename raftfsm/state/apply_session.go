@@ -54,7 +54,7 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 	s.lastEpoch++
 	ss.epoch = s.lastEpoch
 	ss.token, ss.version, ss.receiveMax, ss.connectedAt = c.Token, c.Version, c.ReceiveMax, c.ConnectedAt
-	ss.username = strings.Clone(c.Username)
+	ss.username, ss.separate = strings.Clone(c.Username), c.SeparateCopies
 	ss.expiryS, ss.expiresAt = expiry, 0
 	ss.will = nil
 	if c.HasWill {

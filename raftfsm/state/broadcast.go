@@ -91,7 +91,7 @@ func (ss *session) subOf(filter string) *sub {
 func (s *Shard) popular(u *sub) bool {
 	threshold := s.settings.BroadcastThreshold
 	return threshold != 0 && u.bits.qos() > 0 && u.route != nil && uint32(u.route.durable) >= threshold &&
-		len(u.filter) <= maxLogFilterBytes
+		len(u.filter) <= maxLogFilterBytes && !u.sess.separate
 }
 
 // sessionsPerLog is the number of sessions from which a log is worth its cost.

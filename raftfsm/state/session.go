@@ -35,6 +35,7 @@ type session struct {
 	username    string
 	receiveMax  uint16
 	version     byte
+	separate    bool // see command.Connect.SeparateCopies
 
 	durable   bool // outlives its connection
 	full      bool

@@ -27,6 +27,7 @@ const (
 	recMaxPacket = 1 << 16
 	recLogged    = 1 << 17
 	recWatch     = 1 << 18
+	recSeparate  = 1 << 19
 )
 
 // appendLogical writes what replicas agree on: bits, sid, epoch, owner, token,
@@ -50,6 +51,7 @@ func (ss *session) appendLogical(dst []byte) []byte {
 	}
 	set(ss.durable, recDurable)
 	set(ss.full, recFull)
+	set(ss.separate, recSeparate)
 	set(ss.owner != nil, recConnected)
 	set(ss.will != nil, recWill)
 	set(ss.box != nil, recInbox)
@@ -149,7 +151,7 @@ func (ss *session) read(v []byte, logs map[uint64]*broadcastLog) (ownerKey, erro
 	var key ownerKey
 	r := recordReader{b: v}
 	bits := r.uint()
-	ss.durable, ss.full = bits&recDurable != 0, bits&recFull != 0
+	ss.durable, ss.full, ss.separate = bits&recDurable != 0, bits&recFull != 0, bits&recSeparate != 0
 	ss.sid, ss.epoch = r.uint(), r.uint()
 	if bits&recConnected != 0 {
 		key.node, key.incarnation = r.string(), r.uint()

@@ -1,0 +1,28 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
+
+// separateCopies replaces the match of each session with command.Connect.SeparateCopies by one for each Subscription
+// Identifier, in ascending order. If one subscription uses the inbox, all copies do, because the gateway then sends none.
+func (mt *matcher) separateCopies() {
+	slices.SortFunc(mt.separate, func(a, b *sub) int { return cmp.Or(compareSID(a.sess, b.sess), cmp.Compare(a.id, b.id)) })
+	at, copies := 0, 0
+	for i, u := range mt.separate {
+		empty := match{ss: u.sess, queues: mt.list[u.sess.matchPos].queues}
+		switch {
+		case i == 0 || u.sess != mt.separate[i-1].sess:
+			at, copies = u.sess.matchPos, 1
+			mt.list[at] = empty
+		case u.id != mt.separate[i-1].id && copies < command.MaxCopies:
+			at, copies = len(mt.list), copies+1
+			mt.list = append(mt.list, empty)
+		}
+		mt.list[at].add(u.bits, u.id)
+	}
+	mt.separate = slices.Delete(mt.separate, 0, len(mt.separate))
+}

@@ -1,0 +1,65 @@
+package state_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+func separateCopies(c *command.Connect) { c.SeparateCopies = true }
+
+func overlappingSubs() []command.Subscription {
+	return []command.Subscription{
+		{Filter: "#", QoS: 2, ID: 3}, {Filter: "a/#", QoS: 1, ID: 2}, {Filter: "+/b", ID: 2}, {Filter: "a/b", ID: 1},
+	}
+}
+
+func TestSeparateCopiesLastUntilTheNextConnect(t *testing.T) {
+	r := newRig(t, state.Options{HotBytes: 1, HotOffline: 1, Settings: command.ShardSettings{BroadcastThreshold: 1, CountDrops: true}})
+	refs := []command.SessionRef{r.connect("a", separateCopies), r.connect("b", separateCopies)}
+	r.do(sub(refs[0], overlappingSubs()...), sub(refs[1], overlappingSubs()...), pub("a/b", "online", 2))
+	r.do(disc(refs[0], command.DisconnectNormal, 0), disc(refs[1], command.DisconnectNormal, 0))
+	r.writeBack()
+	r.restart()
+	r.do(pub("a/b", "offline", 2))
+	refs = []command.SessionRef{r.connect("a"), r.connect("b")}
+	r.do(pub("a/b", "off", 2))
+	want := []string{
+		"1 a/b=online q0 [1]", "2 a/b=online q1 [2]", "3 a/b=online q2 [3]",
+		"4 a/b=offline q1 [2]", "5 a/b=offline q2 [3]", "6 a/b=off q2 [1 2 3]",
+	}
+	for _, ref := range refs {
+		if got := shows(r.fetch(ref)); !slices.Equal(got, want) {
+			t.Errorf("%s has %q, want %q", ref.ClientID, got, want)
+		}
+	}
+}
+
+func TestSeparateCopiesAreBoundedAndShareTheirMessage(t *testing.T) {
+	r := newRig(t, state.Options{HotBytes: 1, HotOffline: 1})
+	ref, payload := r.connect("c", separateCopies), strings.Repeat("x", 8192)
+	for i := range command.MaxCopies + 1 {
+		r.do(sub(ref, command.Subscription{Filter: strings.Repeat("a/", i) + "#", QoS: 1, ID: uint32(i + 1)}))
+	}
+	r.do(pub(strings.Repeat("a/", 40), payload, 1))
+	for seq := uint64(1); seq < command.MaxCopies; seq++ {
+		r.do(ack(ref, seq, seq))
+		r.writeBack()
+		r.restart()
+	}
+	if got := r.fetch(ref); len(got) != 1 || fmt.Sprint(got[0].SubIDs) != "[32 33]" || string(got[0].Msg.Payload) != payload {
+		t.Errorf("the inbox has %.100q", shows(got))
+	}
+}
+
+func TestSeparateCopiesEndAFullSessionOnce(t *testing.T) {
+	r := newRig(t, state.Options{Settings: command.ShardSettings{InboxMaxMessages: 1, InboxOverflow: command.OverflowEndSession}})
+	r.do(sub(r.connect("c", separateCopies), overlappingSubs()...), pub("a/b", "x", 2))
+	if st := r.s.Stats(); st.Sessions != 0 || st.Subscriptions != 0 || st.InboxMessages != 0 {
+		t.Errorf("%+v", st)
+	}
+}
