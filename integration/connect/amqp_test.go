@@ -48,6 +48,11 @@ func TestAMQP(t *testing.T) {
 		}
 		d.store("dead", strings.Repeat("x", 100_001))
 		d.storeMessages("dead stored", wide, fixedMessage("2"))
+		many := fixedMessage("3")
+		for _, name := range numbers(0, 8200) {
+			many.Add(name, "")
+		}
+		d.storeMessages("dead", many)
 
 		for reason, login := range map[string][2]string{
 			"ACCESS_REFUSED": {url, "idle"}, "password": {url, "unknown"}, "vhost": {url + "/other", "flotilla"},
@@ -58,6 +63,27 @@ func TestAMQP(t *testing.T) {
 		absent, _ := freeAddr(t)
 		directTarget(t, s.keys("amqp://"+absent+","+url, "flotilla", "routing_key: q")).
 			check(false, absent).store("stored", "1")
+	})
+
+	t.Run("stream", func(t *testing.T) {
+		setup.t = t
+		setup.connector("c", "from: %s\nto: none", s.keys(url, "flotilla", "queue: stream"))
+		contains(t, setup.command(3, "check", "--online"), "is a stream")
+		contains(t, setup.launch("a").expect("c", "refused", 0, 0).Error, "is a stream")
+	})
+
+	t.Run("unreadable headers", func(t *testing.T) {
+		setup.t = t
+		deep := amqp091.Table{}
+		for range 40 {
+			deep = amqp091.Table{"a": deep}
+		}
+		must(t, s.publish(t.Context(), "limited",
+			[]amqp091.Publishing{{Headers: deep}, {Body: []byte("good")}}, func(int) {}))
+		setup.connector("c", "from: %s\nto: {cluster: {topic: after}}", s.keys(url, "flotilla", "queue: limited"))
+		seen, in := watch(t, at(node.MQTTAddr()), "after"), setup.start("a")
+		eventually(t, "[after=good]", seen)
+		in.end(os.Interrupt)
 	})
 
 	t.Run("source", func(t *testing.T) {

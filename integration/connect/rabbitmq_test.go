@@ -30,6 +30,9 @@ const rabbitDefinitions = `{
 "topic_permissions": [{"user": "flotilla", "vhost": "/", "exchange": "amq.topic", "write": "^a", "read": ".*"}],
 "queues": [
   {"name": "q", "vhost": "/", "durable": true, "auto_delete": false, "arguments": {"x-queue-type": "quorum"}},
+  {"name": "stream", "vhost": "/", "durable": true, "auto_delete": false, "arguments": {"x-queue-type": "stream"}},
+  {"name": "limited", "vhost": "/", "durable": true, "auto_delete": false,
+   "arguments": {"x-queue-type": "quorum", "x-delivery-limit": 3}},
   {"name": "classic", "vhost": "/", "durable": true, "auto_delete": false, "arguments": {}},
   {"name": "small", "vhost": "/", "durable": true, "auto_delete": false,
    "arguments": {"x-max-length": 1, "x-overflow": "reject-publish"}}],

@@ -89,6 +89,8 @@ func (c *conn) openChannel() error {
 	return err
 }
 
+func (c *conn) isRabbitMQ() bool { return c.client.Properties["product"] == "RabbitMQ" }
+
 // limit closes the socket when ctx ends, unless release is called first. Nothing else interrupts the library.
 func (c *conn) limit(ctx context.Context) (release func() bool) {
 	return context.AfterFunc(ctx, func() { _ = c.socket.Close() })

@@ -12,6 +12,7 @@ import (
 var (
 	errNacked    = errors.New("the broker did not accept the message: a queue may be full or unavailable")
 	errCancelled = errors.New("the broker cancelled the consumer: the queue may have been deleted")
+	errStream    = errors.New("the queue is a stream, whose consumers miss messages while they are disconnected")
 )
 
 func replyCode(err error) int {
@@ -26,8 +27,22 @@ func forbidsKey(err error) bool {
 	return replyCode(err) == amqp091.AccessRefused && strings.Contains(err.Error(), "access to topic")
 }
 
+// isStream recognizes RabbitMQ's reply to a consumer priority, which only streams do not support.
+func isStream(err error) bool {
+	return replyCode(err) == amqp091.PreconditionFailed && strings.Contains(err.Error(), "type rabbit_stream_queue")
+}
+
+// unreadable reports whether the library has closed the connection because it could not parse a frame.
+func unreadable(err error) bool {
+	return replyCode(err) == amqp091.FrameError && (strings.Contains(err.Error(), amqp091.ErrSyntax.Reason) ||
+		strings.Contains(err.Error(), amqp091.ErrFrameTooLarge.Reason))
+}
+
 // classify refuses what an operator must repair.
 func classify(err error) error {
+	if isStream(err) {
+		return sink.Refuse(errStream)
+	}
 	switch replyCode(err) {
 	case amqp091.AccessRefused, amqp091.NotFound, amqp091.NotAllowed, amqp091.ResourceLocked:
 		return sink.Refuse(err)

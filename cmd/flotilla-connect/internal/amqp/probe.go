@@ -89,14 +89,14 @@ func Probe(ctx context.Context, keys *config.FromAMQP) error {
 		if err := c.findQueue(ctx, keys.Queue); err != nil {
 			return err
 		}
-		sink.Unverified(ctx, "the queue's type and delivery limit, because AMQP does not report them")
-		if c.client.Properties["product"] != "RabbitMQ" {
+		sink.Unverified(ctx, "the queue's delivery limit, because AMQP does not report it")
+		if !c.isRabbitMQ() {
 			sink.Unverified(ctx, "the permission to consume, because that would take a message")
 			return nil
 		}
 		// RabbitMQ checks the permission before the arguments, and an invalid one keeps it from delivering.
 		_, err := c.channel.Consume(keys.Queue, "", false, false, false, false, amqp091.Table{"x-priority": "check"})
-		if replyCode(err) == amqp091.PreconditionFailed {
+		if replyCode(err) == amqp091.PreconditionFailed && !isStream(err) {
 			return nil
 		}
 		return err

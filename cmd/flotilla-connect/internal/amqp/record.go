@@ -15,6 +15,8 @@ const (
 	maxShortString = 255
 	// fixedHeaderBytes covers the framing and all properties except the headers.
 	fixedHeaderBytes = 1024
+	// maxHeaders leaves room for the broker's own. The library closes a connection that receives more than 8,192.
+	maxHeaders = 8000
 )
 
 type record struct {
@@ -59,6 +61,9 @@ func (s *Sink) Render(in *rule.Input) (any, error) {
 		}
 		err = cmp.Or(err, checkShort("the name of a user property", p.Key))
 		r.header(p.Key, p.Value)
+	}
+	if len(r.Headers) > maxHeaders {
+		return nil, fmt.Errorf("the message needs more than %d AMQP headers", maxHeaders)
 	}
 	return r, err
 }

@@ -2,10 +2,12 @@ package amqp
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rabbitmq/amqp091-go"
@@ -17,17 +19,23 @@ import (
 )
 
 // Source consumes a queue. It acknowledges a message only after the target has stored it.
-type Source struct{ keys *config.FromAMQP }
+type Source struct {
+	keys *config.FromAMQP
+	// singly counts the messages that are still to be fetched one at a time. An unreadable message ends the
+	// connection, so all that are prefetched with it would reach the queue's delivery limit together.
+	singly *atomic.Int64
+}
 
 var _ flow.Source = Source{}
 
 // NewSource does not connect yet.
-func NewSource(keys *config.FromAMQP) Source { return Source{keys} }
+func NewSource(keys *config.FromAMQP) Source { return Source{keys, new(atomic.Int64)} }
 
 type feed struct {
 	conn    *conn
 	window  *flow.Window
 	reading sync.WaitGroup
+	singly  *atomic.Int64 // nil with the full prefetch count
 }
 
 // Open starts a consumer whose prefetch count is the size of the window.
@@ -39,21 +47,32 @@ func (s Source) Open(ctx context.Context, w *flow.Window) (flow.Feed, error) {
 	setup, cancel := context.WithTimeout(ctx, replyWait)
 	defer cancel()
 	defer c.limit(setup)()
+	f, prefetch, arguments := &feed{conn: c, window: w}, flow.WindowSize, amqp091.Table{}
+	if s.singly.Load() > 0 {
+		f.singly, prefetch = s.singly, 1
+	}
+	if c.isRabbitMQ() {
+		arguments["x-priority"] = 0 // this is the default, but a stream rejects it
+	}
 	var deliveries <-chan amqp091.Delivery
-	if err = c.channel.Qos(flow.WindowSize, 0, false); err == nil {
+	if err = c.channel.Qos(prefetch, 0, false); err == nil {
 		const autoAck = false
-		deliveries, err = c.channel.Consume(s.keys.Queue, "", autoAck, false, false, false, nil)
+		deliveries, err = c.channel.Consume(s.keys.Queue, "", autoAck, false, false, false, arguments)
 	}
 	if err != nil {
 		c.close()
 		return nil, classify(err)
 	}
-	f := &feed{conn: c, window: w}
 	f.reading.Go(func() {
 		for d := range deliveries {
 			w.Put(messageOf(s.keys.Queue, &d))
 		}
-		w.End(classify(c.cause(ctx, errCancelled)))
+		err := c.cause(ctx, errCancelled)
+		if unreadable(err) {
+			s.singly.Store(flow.WindowSize)
+			err = fmt.Errorf("a message has unreadable headers; if this persists, remove the queue's first one: %w", err)
+		}
+		w.End(classify(err))
 	})
 	return f, nil
 }
@@ -95,6 +114,8 @@ func (f *feed) Ack(batch []*message.Message) {
 	const andEarlier = true
 	if err := f.conn.channel.Ack(batch[len(batch)-1].Receipt.(uint64), andEarlier); err != nil {
 		f.window.End(err)
+	} else if f.singly != nil && f.singly.Add(-1) <= 0 {
+		f.window.End(flow.ErrRenew)
 	}
 }
 
