@@ -12,6 +12,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/rule"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 )
 
@@ -119,6 +121,57 @@ func TestMongoDB(t *testing.T) {
 		d := to(t, "collection: unique, all_fields: =payload").check(true)
 		d.store("stored", `{"n": 1}`)
 		d.store("repeated dead stored", `{"n": 1}`, `{"n": 1, "other": true}`, `{"n": 2}`)
+	})
+
+	t.Run("IDs of publishers", func(t *testing.T) {
+		first, otherTopic, otherPayload := fixedMessage("1"), fixedMessage("1"), fixedMessage("2")
+		first.ID, otherTopic.ID, otherPayload.ID, otherTopic.Topic = "7", "7", "7", "c"
+		to(t, "collection: ids, document: {n: =payload}").
+			storeMessages("stored stored stored repeated", first, otherTopic, otherPayload, first)
+	})
+
+	t.Run("long doubles", func(t *testing.T) {
+		s.command(t, "plant", `{"create": "doubles", "validator": {"n": {"$type": "double"}}}`)
+		to(t, "collection: doubles, document: {n: =payload}").store("stored stored dead",
+			"0.10000000000000001", fmt.Sprintf("%.60f", -21.3), "0.10000000000000000001")
+	})
+
+	t.Run("indexes", func(t *testing.T) {
+		s.command(t, "plant", `{"createIndexes": "places", "indexes": [{"key": {"p": "2d"}, "name": "p"},
+			{"key": {"h": "hashed"}, "name": "h"}]}`)
+		to(t, "collection: places, all_fields: =payload").
+			store("dead dead dead stored", `{"p": [999, 1]}`, `{"p": [null, null]}`, `{"h": [1]}`, `{"p": [1, 1]}`)
+
+		s.command(t, "plant", `{"create": "buckets", "timeseries": {"timeField": "at", "metaField": "m"}}`)
+		s.command(t, "plant", `{"createIndexes": "buckets", "indexes": [{"key": {"p": "2dsphere"}, "name": "p"}]}`)
+		d := to(t, "collection: buckets, all_fields: =payload, document: {at: =time}")
+		var batch []*sink.Record
+		for _, payload := range []string{`{"m": 1, "p": [1, 1]}`, `{"m": 2, "p": [999, 1]}`, `{"m": 2, "p": [1, 1]}`} {
+			data, err := d.Render(rule.NewInput(fixedMessage(payload), rule.FormatJSON))
+			must(t, err)
+			batch = append(batch, &sink.Record{Data: data})
+		}
+		if err := d.Store(t.Context(), batch); !sink.IsRejection(err) || !batch[0].Stored || batch[2].Settled() {
+			t.Errorf("the failed bucket must stay open, and the other one be stored: %v", err)
+		}
+	})
+
+	t.Run("check of rules that cannot work", func(t *testing.T) {
+		s.command(t, "plant", `{"create": "dated", "timeseries": {"timeField": "at"}}`)
+		to(t, "collection: dated, document: {at: =time.Unix()}").check(false, "must be a date")
+		to(t, "collection: dated, all_fields: =payload").check(true, "must be a date")
+		s.command(t, "plant", `{"createIndexes": "keyed", "indexes": [{"key": {"a.b": 1}, "name": "k", "unique": true},
+			{"key": {"c": 1}, "name": "c", "unique": true, "sparse": true}]}`)
+		to(t, "collection: keyed, document: {n: =payload}").check(false, "unique index k")
+		to(t, "collection: keyed, document: {a: =payload}").check(true)
+		s.command(t, "plant",
+			`{"create": "typed", "validator": {"$jsonSchema": {"properties": {"_id": {"bsonType": "objectId"}}}}}`)
+		to(t, "collection: typed, document: {n: 1}").check(false, "objectId")
+		directTarget(t, "{mongodb: {url: 'mongodb://root:secret@"+s.addr+"', database: Plant, collection: c, "+
+			"document: {n: 1}}}").check(false, "only in case")
+		s.command(t, "admin", `{"configureFailPoint": "failCommand", "mode": {"times": 1}, "data": {
+			"appName": "flotilla-connect", "failCommands": ["find"], "errorCode": 50}}`)
+		to(t, "collection: c, document: {n: 1}").check(false, "majority")
 	})
 
 	t.Run("check", func(t *testing.T) {

@@ -18,7 +18,7 @@ type MongoDB struct {
 	Database string `yaml:"database"`
 	// The collection. MongoDB creates a missing one, so restrict the names that an expression can yield.
 	Collection *rule.Value `yaml:"collection"`
-	// The document's fields, which add to or override those of `all_fields`. `_id` is always the message ID.
+	// The document's fields, which add to or override those of `all_fields`. `_id` comes from the message ID.
 	Document Values `yaml:"document"`
 	// A map, such as `=payload` or `=item`, whose entries become fields. If it has `_id`, the message becomes a
 	// dead letter.

@@ -1,17 +1,20 @@
 package mongodb
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/rule"
 )
 
@@ -43,9 +46,24 @@ func (s *Sink) checkCollection(name string) error {
 	return nil
 }
 
+// documentID extends an ID that is not a UUIDv7. It may be a device's counter, and a different message with the
+// same number must not pass for a redelivery.
+func (s *Sink) documentID(m *message.Message) string {
+	if _, unique := message.TimeOf(m.ID); unique {
+		return m.ID
+	}
+	if !sameSlice(m.Payload, s.hashed) { // the items of each share one payload
+		s.hashed, s.hash = m.Payload, sha256.Sum256(m.Payload)
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %x", m.Client, m.Topic, s.hash))
+	return fmt.Sprintf("%s:%x", m.ID, sum[:12])
+}
+
+func sameSlice(a, b []byte) bool { return len(a) > 0 && len(a) == len(b) && &a[0] == &b[0] }
+
 // Render encodes the document.
 func (s *Sink) Render(in *rule.Input) (_ any, err error) {
-	d := &document{id: in.ID}
+	d := &document{id: s.documentID(in.Message)}
 	if d.collection, err = s.keys.Collection.Name(in, ""); err != nil {
 		return nil, err
 	}
@@ -61,7 +79,7 @@ func (s *Sink) Render(in *rule.Input) (_ any, err error) {
 			return nil, err
 		}
 	}
-	all, err := appendFields(bson.D{{Key: "_id", Value: in.ID}}, fields, 1)
+	all, err := appendFields(bson.D{{Key: "_id", Value: d.id}}, fields, 1)
 	if err != nil {
 		return nil, err
 	}
@@ -125,6 +143,9 @@ func convert(v any, depth int) (_ any, err error) {
 		if n, err := v.Int64(); err == nil { // an int has only 32 bits on some platforms
 			return n, nil
 		}
+		if f, ok := printedDouble(v); ok {
+			return f, nil
+		}
 		return decimal(string(v))
 	case rule.Raw:
 		if decoded, err := v.Decode(); err == nil {
@@ -146,6 +167,17 @@ func convert(v any, depth int) (_ any, err error) {
 		}
 		return convert(rule.Raw(text), depth)
 	}
+}
+
+// printedDouble recognizes a double with more digits than it needs, such as 0.10000000000000001 from C's %.17g.
+func printedDouble(n json.Number) (float64, bool) {
+	digits := func(text string) string {
+		mantissa, _, _ := strings.Cut(strings.ToLower(text), "e")
+		return strings.TrimLeft(strings.Replace(mantissa, ".", "", 1), "-0")
+	}
+	f, err := n.Float64()
+	given := digits(string(n))
+	return f, err == nil && !rule.IsInteger(n) && given == digits(strconv.FormatFloat(f, 'e', len(given)-1, 64))
 }
 
 // decimal bounds the digits and the exponent, and so the work of the parser.

@@ -22,10 +22,14 @@ const (
 
 var (
 	// Bad value, type, nesting, field name (three), shard key, validator, parallel arrays, size, unique index,
-	// geo index, text index (two), index key size.
+	// geo index, text index (two), index key size, 2d index (four), hashed index.
 	documentErrors = []int{
 		2, 14, tooDeep, 52, 56, 57, 61, 121, 171, tooLarge, duplicateKey, 16755, 17261, 17262, 17280,
+		13026, 13027, 13068, 16804, 16766,
 	}
+	// Geo index (three) and an indexed array in a time series. The server also reports these for the good documents
+	// of the same bucket.
+	bucketErrors = []int{167551, 183493, 183934, 5930501}
 	// Permission, invalid name, a view.
 	collectionErrors = []int{unauthorized, 73, 166}
 	// Unknown user, failed login, unknown mechanism, any error of Atlas, a database name in another case.

@@ -3,6 +3,7 @@ package mongodb
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"strings"
@@ -24,6 +25,9 @@ type Sink struct {
 	keys   *config.MongoDB
 	fields []string
 	db     *mongo.Database
+	// hashed is the payload that documentID has hashed last.
+	hashed []byte
+	hash   [sha256.Size]byte
 }
 
 var _ sink.Sink = (*Sink)(nil)
@@ -92,8 +96,8 @@ func (s *Sink) insert(ctx context.Context, to *mongo.Collection, records []*sink
 	}
 	results := map[int]mongo.WriteError{}
 	for _, e := range reply.WriteErrors {
-		if !hasCode(e.WriteError, documentErrors...) { // the server may have skipped the later documents
-			return s.classify(e.WriteError)
+		if !hasCode(e.WriteError, documentErrors...) && !hasCode(e.WriteError, bucketErrors...) {
+			return s.classify(e.WriteError) // the server may have skipped the later documents
 		}
 		results[e.Index] = e.WriteError
 	}
@@ -104,6 +108,8 @@ func (s *Sink) insert(ctx context.Context, to *mongo.Collection, records []*sink
 		case e.Code == duplicateKey:
 			err := checkDuplicate(ctx, to, r.Data.(*document).id, e)
 			r.Repeated, failed = err == nil, cmp.Or(failed, r.Mark(err))
+		case hasCode(e, bucketErrors...):
+			failed = cmp.Or(failed, sink.Reject(e)) // the flow splits the records that stay open
 		default:
 			r.Rejected = sink.Reject(e)
 		}
