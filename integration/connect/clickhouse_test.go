@@ -100,6 +100,8 @@ func TestClickHouse(t *testing.T) {
 			{"Int8", "-128", `"-128"`, "-129", "128"},
 			{"UInt64", "18446744073709551615", "18446744073709551615", "18446744073709551616", "1e999999999"},
 			{"Float32", "21.5", "21.5", "16777217", "1e39"},
+			{"Float64", "15008753", "15008753"},
+			{"Tuple(Int8, Int8)", "(1,2)", "[1, 2]", "[1, 300]", "[1]", `"x"`},
 			{"Decimal(5, 2)", "-999.25", "-999.25", "1000", "1.005"},
 			{"Nullable(Int8)", `\N`, "null", "300"},
 			{"String", `"\\\0\né`, `"\"\\\u0000\né"`, "null"},
@@ -109,7 +111,8 @@ func TestClickHouse(t *testing.T) {
 			{"Date", "2026-07-01", `"2026-07-01"`, `"2026-02-30"`},
 			{"Array(UInt8)", "[1,2]", "[1, 2]", "[256]", "[null]", "1", "null"},
 		} {
-			s.sql(t, "CREATE TABLE v%d (v %s) ENGINE = MergeTree ORDER BY tuple()", i, c[0])
+			// This server cannot read a table whose only column is a tuple.
+			s.sql(t, "CREATE TABLE v%d (v %s, other UInt8) ENGINE = MergeTree ORDER BY tuple()", i, c[0])
 			var payloads []string
 			for _, v := range c[2:] {
 				payloads = append(payloads, `{"v": `+v+"}")
@@ -127,7 +130,7 @@ func TestClickHouse(t *testing.T) {
 			"t": "MergeTree ORDER BY v", "memory": "Memory", "void": "Null", "spread": "Distributed(down, default, t)",
 			"buffer": "Buffer(default, t, 1, 10, 100, 10, 100, 1000, 10000)",
 		} {
-			s.sql(t, "CREATE TABLE %s (v String, id UUID, pair Tuple(Int8, Int8), size MATERIALIZED length(v)) "+
+			s.sql(t, "CREATE TABLE %s (v String, id UUID, size MATERIALIZED length(v)) "+
 				"ENGINE = %s", name, engine)
 		}
 		for keys, reason := range map[string]string{
@@ -139,7 +142,10 @@ func TestClickHouse(t *testing.T) {
 		to(t, "table: t, row: {w: 1}").check(false, "no column w").store("refused", "1")
 		to(t, "table: t, row: {size: 1}").check(false, "size").store("refused", "1")
 		to(t, "table: t, row: {id: =time}").check(false, "not a UUID")
-		to(t, "table: t, row: {pair: =payload}").check(true, "only the server").store("dead", `"x"`)
+		s.sql(t, "CREATE TABLE sums (v AggregateFunction(sum, Int8)) ENGINE = MergeTree ORDER BY tuple()")
+		to(t, "table: sums, row: {v: =payload}").check(true, "only the server").store("dead", "[]")
+		s.sql(t, "CREATE TABLE latest (grid String, id UUID) ENGINE = ReplacingMergeTree ORDER BY grid")
+		to(t, "table: latest, row: {grid: =topic, id: =id}").check(true, "keeps only one")
 		to(t, "table: =payload, row: {v: 1}").check(true, "expression").store("dead", "t` \\")
 		to(t, "table: spread, row: {v: 1}").store("outage", "1")
 		for user, reason := range map[string]string{"reader": "readonly", "unknown": "unknown"} {

@@ -40,7 +40,7 @@ var integerType = regexp.MustCompile(`^(U?)Int(8|16|32|64|128|256)$`)
 
 func (c *column) encoderOf(kind string) encoder {
 	base, arguments, _ := strings.Cut(strings.TrimSuffix(kind, ")"), "(")
-	first, second, _ := strings.Cut(arguments, ", ")
+	first, second := cutArgument(arguments)
 	size, _ := strconv.Atoi(first) // 0 if the type has no such number
 	scale, _ := strconv.Atoi(second)
 	if match := integerType.FindStringSubmatch(base); match != nil {
@@ -57,9 +57,11 @@ func (c *column) encoderOf(kind string) encoder {
 	case "Array":
 		return array(c.encoderOf(arguments))
 	case "Map":
-		if !strings.Contains(first, "(") || strings.HasSuffix(first, ")") { // the key's type has no comma
-			return mapOf(c.encoderOf(first), c.encoderOf(second))
-		}
+		return mapOf(c.encoderOf(first), c.encoderOf(second))
+	case "Tuple":
+		return c.tupleOf(arguments).encode
+	case "Point":
+		return c.tupleOf("Float64, Float64").encode
 	case "String", "FixedString":
 		return c.asWritten(fromText(sizedString(size)))
 	case "Enum8", "Enum16":

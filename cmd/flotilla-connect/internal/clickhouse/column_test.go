@@ -21,6 +21,13 @@ func TestNewerTypes(t *testing.T) {
 		{"SimpleAggregateFunction(max, UInt8)", "256", ""},
 		{"JSON", `{"a": [1]}`, `{"a":[1]}`},
 		{"IPv4", "null", ""},
+		{"Tuple(\n    a UInt8,\n    `b, c` Nullable(Decimal(3, 1)))", `{"a": "1"}`, `{"a":1,"b, c":null}`},
+		{"Tuple(a UInt8)", `{"a": 300}`, ""},
+		{"Tuple(a UInt8)", `{"a": 1, "b": 2}`, ""},
+		{"Tuple(a UInt8, b String)", `{"a": 1}`, ""},
+		{"Tuple(Enum8('a), ' = 1), Decimal(3, 1))", `["a), ", 2]`, `["a), ",2.0]`},
+		{"Map(Enum8('a' = 1, 'b' = 2), UInt8)", `{"a": 256}`, ""},
+		{"Point", "[null, 1]", ""},
 	} {
 		v, err := rule.Raw(c[1]).Decode()
 		if err != nil {

@@ -1,6 +1,7 @@
 package clickhouse
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"net/http"
@@ -17,17 +18,29 @@ var errNil = errors.New("the value is nil: use a Nullable column, or give a defa
 var (
 	// Values that cannot be parsed or converted, division by zero, throwIf, a constraint.
 	rowErrors = []int{6, 25, 26, 27, 38, 41, 69, 70, 72, 117, 130, 131, 190, 321, 349, 376, 407, 467, 675, 676, 691,
-		153, 395, 469}
+		441, 632, 153, 395, 469}
 	// Missing or computed column (five), an engine without inserts, missing table, missing privilege.
 	tableErrors = []int{8, 10, 16, 44, 47, 48, 60, 497}
 	// Missing database, unknown setting, read-only user, login (five), forbidden database, settings constraint.
 	setupErrors = []int{81, 115, 164, 192, 193, 194, 195, 516, 291, 452}
 	// Disk (three), timeout, quota, too many queries, network (three), Keeper (two), read-only replica, too many
-	// parts, quorum (three).
-	outageErrors = []int{75, 76, 243, 159, 201, 202, 209, 210, 279, 225, 999, 242, 252, 285, 286, 319}
+	// parts, quorum (three), object storage, lock timeout, overload (four).
+	outageErrors = []int{75, 76, 243, 159, 201, 202, 209, 210, 279, 225, 999, 242, 252, 285, 286, 319,
+		499, 473, 439, 574, 692, 745}
 )
 
-const memoryLimit = 241
+const (
+	earlyEnd     = 32
+	memoryLimit  = 241
+	tooManyParts = 252
+)
+
+// blamesRows reports whether the rows caused an error, so that the flow must split the batch. Two codes also
+// occur in an outage, and only their text differs.
+func blamesRows(code int, text []byte) bool {
+	return slices.Contains(rowErrors, code) || code == earlyEnd && bytes.Contains(text, []byte("Cannot parse")) ||
+		code == tooManyParts && bytes.Contains(text, []byte("Too many partitions"))
+}
 
 var codePattern = regexp.MustCompile(`Code: (\d+)`)
 
@@ -42,7 +55,7 @@ func (s *Sink) failure(res *http.Response, body []byte) error {
 	status := res.StatusCode
 	err := fmt.Errorf("%s: %d %s", s.keys.Base.Host, status, message.Line(string(body)))
 	switch {
-	case slices.Contains(rowErrors, code), status == http.StatusRequestEntityTooLarge:
+	case blamesRows(code, body), status == http.StatusRequestEntityTooLarge:
 		return sink.Reject(err)
 	case slices.Contains(tableErrors, code):
 		return sink.Misdirected(s.keys.Table, err)

@@ -45,6 +45,9 @@ func TestOnlyAnEmptyReplyIsSuccess(t *testing.T) {
 		{200, "Content-Type", "text/html", "<html>Log in</html>", "refused"},
 		{302, "Location", "/", "", "refused"},
 		{500, exceptionHeader, "497", "Not enough privileges", "refused"},
+		{500, exceptionHeader, "252", "Too many partitions for single INSERT block", "dead"},
+		{500, exceptionHeader, "32", "Attempt to read after eof: Cannot parse Int32 from String", "dead"},
+		{500, exceptionHeader, "32", "Attempt to read after eof: while receiving packet", "retry"},
 		{502, "Server", "proxy", "", "retry"},
 	} {
 		s := currentServer(t, func(w http.ResponseWriter, _ *http.Request) {

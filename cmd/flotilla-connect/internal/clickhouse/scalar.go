@@ -147,6 +147,8 @@ func float(bits int) encoder {
 			return nil, fmt.Errorf("%.40s is out of range", text)
 		case !exact && !strings.ContainsAny(text, ".eE"):
 			return nil, fmt.Errorf("%.40s would be rounded", text)
+		case n.IsInt() && math.Abs(f) < 1e18: // older servers read 1.5008753e7 as 15008753.000000002
+			return strconv.AppendFloat(b, f, 'f', 0, bits), nil
 		}
 		return strconv.AppendFloat(b, f, 'g', -1, bits), nil
 	})

@@ -36,13 +36,18 @@ func (s *Sink) loadTable(ctx context.Context, name string) (*table, error) {
 
 // checkEngine refuses a table that would lose its rows at a restart.
 func (s *Sink) checkEngine(ctx context.Context, name string) error {
-	rows, err := s.query(ctx, "SELECT engine, engine_full, toString(length(dependencies_table)) AS views "+
-		"FROM system.tables WHERE database = "+quote("'", s.keys.Database)+" AND name = "+quote("'", name))
+	rows, err := s.query(ctx, "SELECT engine, engine_full, sorting_key, "+
+		"toString(length(dependencies_table)) AS views FROM system.tables "+
+		"WHERE database = "+quote("'", s.keys.Database)+" AND name = "+quote("'", name))
 	if err != nil {
 		return err
 	}
 	if len(rows) == 0 {
 		return sink.Misdirected(s.keys.Table, fmt.Errorf("the table %s is not in system.tables", name))
+	}
+	if key := rows[0]["sorting_key"]; strings.HasSuffix(rows[0]["engine"], "ReplacingMergeTree") && !s.hasID(key) {
+		sink.Advise(ctx, "the table %s keeps only one of the messages with the same (%s): to keep all, "+
+			"add a column with =id to its sorting key", name, key)
 	}
 	switch engine := rows[0]["engine"]; {
 	case engine == "Memory", engine == "Buffer", engine == "Null" && rows[0]["views"] == "0":
@@ -57,6 +62,15 @@ func (s *Sink) checkEngine(ctx context.Context, name string) error {
 			"fsync_part_directory to 1 for the table " + name)
 	}
 	return nil
+}
+
+var namePattern = regexp.MustCompile(`\w+|` + quotedName)
+
+// hasID reports whether a sorting key includes a column that the rule fills with the message ID.
+func (s *Sink) hasID(key string) bool {
+	return slices.ContainsFunc(namePattern.FindAllString(key, -1), func(name string) bool {
+		return s.keys.Row[unquoteName.Replace(name)].Uses("id")
+	})
 }
 
 var fsyncPattern = regexp.MustCompile(`\b(fsync_\w+) = '?(\w+)`)
