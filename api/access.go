@@ -152,6 +152,7 @@ func tenantRows() []accessRow {
 		{"PUT /api/v1/acls", RoleAdmin, forTenants},
 		{"PATCH /api/v1/acls", RoleAdmin, forTenants},
 		{"DELETE /api/v1/acls/{id}", RoleAdmin, forTenants},
+		{"DELETE /api/v1/authorizer/cache", RoleOperator, forTenants},
 		{"GET /api/v1/events", RoleViewer, forTenants},
 		{"GET /api/v1/events/recent", RoleViewer, forTenants},
 		{"GET /api/v1/history/client", RoleViewer, forTenants},

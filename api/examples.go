@@ -192,6 +192,7 @@ func userExamples() []any {
 		view.RuleList{Revision: 7, RuleOptions: options, Rules: []view.Rule{rule}},
 		view.NewRule{Rule: wanted, RuleOptions: options},
 		view.ChangedRules{Count: 1, RuleOptions: options, Rollout: rollout},
+		view.ClearedAnswers{Answers: 12, Nodes: []string{"n1", "n2", "n3"}},
 		view.AccessVerdict{Action: view.ActionPublish, Topic: exampleTopic, By: "default", Reason: "denied: no rule matches"},
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -21,6 +22,9 @@ const pathRules = "/acls"
 
 // explainedFilters is how many subscriptions the explanation of a client judges.
 const explainedFilters = 100
+
+// explainWait is how long an explanation keeps calling the HTTP authorizer.
+const explainWait = 2 * time.Second
 
 type bodyInput[T any] struct{ Body T }
 
@@ -60,6 +64,8 @@ type judgeInput struct {
 	Client string `query:"client" maxLength:"65535" doc:"Client ID, for rules whose topics contain it."`
 	Action string `query:"action" required:"true" enum:"publish,subscribe,receive" doc:"The action to test."`
 	Topic  string `query:"topic" required:"true" maxLength:"65535" doc:"A topic, or the topic filter of a subscription."`
+	QoS    uint8  `query:"qos" maximum:"2" doc:"QoS, for the HTTP authorizer."`
+	Retain bool   `query:"retain" doc:"Retain flag of a publish, for the HTTP authorizer."`
 }
 
 // changing is an operation whose body may hold a whole list.
@@ -140,6 +146,7 @@ func changeSubject(c *view.UserChange) string {
 }
 
 func (s *Server) ruleRoutes(a huma.API) {
+	s.authorizerRoutes(a)
 	rules := s.opt.Rules
 	answer(s, a, operation("list-rules", pathRules, "List the cluster's ACL rules in evaluation order"),
 		func(ctx context.Context, in *ObjectParams) (view.RuleList, error) {
@@ -176,6 +183,7 @@ func (s *Server) ruleRoutes(a huma.API) {
 		"topic, and which rule decides"),
 		func(ctx context.Context, in *judgeInput) (view.AccessVerdict, error) {
 			q := view.AccessQuestion{User: in.User, ClientID: in.Client, Action: in.Action, Topic: in.Topic}
+			q.QoS, q.Retain = in.QoS, in.Retain
 			return rules.Judge(ctx, q, in.Consistency == "stale")
 		})
 }
@@ -207,14 +215,14 @@ func (s *Server) explainClient(ctx context.Context, in *explainClientInput) (vie
 	}
 	questions := topicQuestions(in.Topic)
 	if w := e.Session.Will; w != nil {
-		questions = append(questions, view.AccessQuestion{Action: view.ActionPublish, Topic: w.Topic})
+		questions = append(questions, view.AccessQuestion{Action: view.ActionPublish, Topic: w.Topic, QoS: w.QoS, Retain: w.Retain})
 	}
 	subs, err := s.opt.Node.Subscriptions(ctx, view.Query{Client: in.ID, Limit: explainedFilters})
 	if err != nil {
 		e.Reasons = append(e.Reasons, "its subscriptions cannot be read now")
 	}
 	for _, sub := range subs.Items {
-		questions = append(questions, view.AccessQuestion{Action: view.ActionSubscribe, Topic: sub.Filter})
+		questions = append(questions, view.AccessQuestion{Action: view.ActionSubscribe, Topic: sub.Filter, QoS: sub.QoS})
 	}
 	if e.Client != nil {
 		for i := range questions {
@@ -235,8 +243,9 @@ func topicQuestions(topic string) []view.AccessQuestion {
 // judgeAll answers from what this node knows, because an explanation must work without a majority.
 func (s *Server) judgeAll(ctx context.Context, user, client string, questions []view.AccessQuestion,
 ) (verdicts []view.AccessVerdict, err error) {
+	start := time.Now()
 	for _, q := range questions {
-		q.User, q.ClientID = user, client
+		q.User, q.ClientID, q.SkipAuthorizer = user, client, time.Since(start) > explainWait
 		v, err := s.opt.Rules.Judge(ctx, q, true)
 		if err != nil {
 			return nil, err

@@ -20,6 +20,10 @@ func (fakeRoster) Rollout(context.Context) (r view.Rollout, _ error)            
 func (fakeRoster) Covering(context.Context, string) []string                           { return nil }
 func (fakeRoster) Restricts() bool                                                     { return false }
 
+func (fakeRoster) ClearAuthorizer(context.Context, string, string) (view.ClearedAnswers, error) {
+	return view.ClearedAnswers{Nodes: []string{}}, nil
+}
+
 func (fakeRoster) ChangeUser(context.Context, string, view.UserChange) (u view.ChangedUser, _ error) {
 	return
 }

@@ -81,6 +81,8 @@ type Identity struct {
 	Absent bool
 	// Memo belongs to the Rights in force. They keep there what concerns this client.
 	Memo atomic.Value
+
+	permits *permits // nil unless Config.Delegate serves the client
 }
 
 // Authorizer decides what a client may do. It is called for every publish
@@ -156,6 +158,9 @@ func (c *Conn) login(cn *mqtt.Connect, id string, ack *mqtt.Connack) error {
 		if err := c.srv.authenticate(&c.params.ident, cn, cr, verify); err != nil {
 			return err
 		}
+		if p := c.params.ident.permits; p != nil {
+			p.conn = c
+		}
 		return c.checkWill(cn.Will)
 	}
 	source := c.srv.cfg.RightsSource
@@ -193,14 +198,14 @@ func (c *Conn) credentials() *Credentials {
 }
 
 // authenticate sets id to the client that verify finds for cr, unless that client is barred.
-func (n *node) authenticate(id *Identity, cn *mqtt.Connect, cr *Credentials, verify func() (Principal, error)) error {
+func (s *Server) authenticate(id *Identity, cn *mqtt.Connect, cr *Credentials, verify func() (Principal, error)) error {
 	*id = Identity{ClientID: cr.ClientID, Addr: peerIP(cr.Peer)}
 	cr.Username, cr.HasUsername, cr.Password, cr.HasPassword = cn.Username, cn.HasUsername, cn.Password, cn.HasPassword
 	var p Principal
 	var err error
 	if len(cn.Username) > maxUsernameBytes {
 		err = errLongUsername
-	} else if r := n.rights.Load(); r != nil && r.Bar(&Identity{Addr: id.Addr}) == BarBanned {
+	} else if r := s.rights.Load(); r != nil && r.Bar(&Identity{Addr: id.Addr}) == BarBanned {
 		err = BarBanned.refusal() // before a password costs anything
 	} else {
 		p, err = verify()
@@ -211,14 +216,15 @@ func (n *node) authenticate(id *Identity, cn *mqtt.Connect, cr *Credentials, ver
 	id.Tenant = cr.Tenant // a refusal is an event of that tenant
 	if err == nil {
 		id.Principal = p
-		err = n.rights.Load().bar(id).refusal()
+		err = s.rights.Load().bar(id).refusal()
 	} else if len(cn.Username) <= maxUsernameBytes {
 		id.Username = cr.refusedName()
 	}
-	n.countAuth(cn, cr.Proven, err)
+	s.countAuth(cn, cr.Proven, err)
 	if err != nil {
 		return authError(err)
 	}
+	id.permits = s.newPermits(id, cr)
 	return nil
 }
 
@@ -354,10 +360,25 @@ func (n *node) rulesAllow(id *Identity, topic []byte, qos byte, retain bool) boo
 	return ownState(id, topic) || n.cfg.Authorizer.MayPublish(id, topic, qos, retain)
 }
 
-// maySubscribe asks the rules for a filter: for that of a share, what it matches.
-// r are the rights in force, or nil.
-func (c *Conn) maySubscribe(r *enforced, filter string, qos byte) bool {
-	if c.srv.allowsFilter(r, &c.params.ident, filter, qos) {
+// maySubscribe authorizes a filter of a SUBSCRIBE. If the authorizer fails it ends the connection, because
+// clients do not repeat a subscription that a SUBACK has refused.
+func (c *Conn) maySubscribe(filter string, qos byte) bool {
+	if c.life.isEnding() {
+		return false
+	}
+	allowed, err := c.srv.authorizeFilter(c.life.ctx, &c.params.ident, filter, qos)
+	if err != nil {
+		c.inbound.end(causeOfError(err, "the authorizer could not decide a subscription"))
+	} else if !allowed {
+		subject, _ := router.ACLSubject(filter)
+		c.report.subscriptionDenied(subject)
+	}
+	return allowed
+}
+
+// mayResume authorizes a stored subscription. r are the rights from rightsFor.
+func (c *Conn) mayResume(r *enforced, filter string, qos byte) bool {
+	if c.keeps(r, filter, qos) {
 		return true
 	}
 	subject, _ := router.ACLSubject(filter)
@@ -365,7 +386,13 @@ func (c *Conn) maySubscribe(r *enforced, filter string, qos byte) bool {
 	return false
 }
 
-// allowsFilter is maySubscribe without the report of a denial.
+func (c *Conn) keeps(r *enforced, filter string, qos byte) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.deps.keepsLocked(r, filter, qos)
+}
+
+// allowsFilter asks the rules for a filter: for that of a share, what it matches. r may be nil.
 func (n *node) allowsFilter(r *enforced, id *Identity, filter string, qos byte) bool {
 	if r != nil {
 		return r.grants(id, filter)

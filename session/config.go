@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/flotilla-mqtt/flotilla/internal/authorizer"
 	"github.com/flotilla-mqtt/flotilla/internal/journal/recording"
 )
 
@@ -115,6 +116,8 @@ type Config struct {
 	Authenticator Authenticator
 	// Authorizer decides what a client may do. Default AllowAll.
 	Authorizer Authorizer
+	// Delegate decides what no rule of the cluster's Rights decides. Default nil: the ACL's default does.
+	Delegate *authorizer.Cache
 	// RightsSource is asked before a login is refused. Default nil: every refusal is final.
 	RightsSource RightsSource
 	// Directory has the pre-shared keys and the predefined topics. Default nil: there are none.

@@ -190,6 +190,7 @@ func (c *Conn) leave(attached bool) {
 	c.scheduler.endQueueLocked()
 	sentTo := c.sender.closeLocked()
 	c.inbound.closeLocked()
+	c.params.ident.permits.closeLocked()
 	c.writer.discardLocked()
 	c.mu.Unlock()
 	c.sender.flushAcks()

@@ -238,10 +238,7 @@ func (c *Conn) checkWill(w *mqtt.Will) error {
 	if !validPayloadFormat(w.Props, w.Payload, nil, 0) {
 		return ErrRefused(mqtt.PayloadFormatInvalid, "the will payload is not valid UTF-8")
 	}
-	if !c.srv.MayPublish(&c.params.ident, []byte(w.Topic), w.QoS, w.Retain) {
-		return ErrRefused(mqtt.NotAuthorized, "not authorized to publish the will")
-	}
-	return nil
+	return c.authorizeWill(w)
 }
 
 // will encodes a will for the session's shard.

@@ -150,7 +150,7 @@ func (c *Conn) restore(ctx context.Context, at *Attached, rights *enforced) erro
 			old = append(old, *sub)
 			continue
 		}
-		if !c.maySubscribe(rights, sub.Filter, sub.QoS) {
+		if !c.mayResume(rights, sub.Filter, sub.QoS) {
 			denied = append(denied, sub.Filter)
 			continue
 		}

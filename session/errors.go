@@ -52,3 +52,8 @@ func (e *RefusedError) Error() string {
 
 // ErrRefused returns a *RefusedError.
 func ErrRefused(code mqtt.ReasonCode, msg string) error { return &RefusedError{Code: code, Msg: msg} }
+
+var (
+	errAuthorizerCrowded = errors.New("too many clients are waiting for the authorizer")
+	errAuthorizerPending = errors.New("the authorizer has not responded yet")
+)

@@ -34,9 +34,11 @@ func (n *node) checkPublish(from *connParams, p *mqtt.Publish) *refusal {
 		return &refusal{code: mqtt.RetainNotSupported, closes: closeProtocol, msg: "retained messages are not available"}
 	case unsupported != nil:
 		return &refusal{code: mqtt.TopicNameInvalid, label: unsupportedLabel(unsupported), closes: closeRefused, msg: unsupported.Error()}
-	case !n.mayPublish(&from.ident, target, p.QoS, p.Retain):
-		return &refusal{code: mqtt.NotAuthorized}
-	case !validPayloadFormat(p.Props, p.Payload, p.Content, p.ContentSize): // v5:MQTT 3.3.2.3.2
+	}
+	if r := n.authorizePublish(&from.ident, target, p.QoS, p.Retain); r != nil {
+		return r
+	}
+	if !validPayloadFormat(p.Props, p.Payload, p.Content, p.ContentSize) { // v5:MQTT 3.3.2.3.2
 		return &refusal{code: mqtt.PayloadFormatInvalid, closes: closeProtocol, msg: "the payload is not valid UTF-8"}
 	}
 	return nil
@@ -55,6 +57,9 @@ func (in *inbound) refuse(p *mqtt.Publish, r *refusal) bool {
 		return false
 	case p.QoS == 0:
 		return true
+	case r.label == authorizerUnavailable: // any acknowledgement would make the client discard its message
+		in.end(causeOf(closeBackend, "the authorizer could not decide a publish"))
+		return false
 	case in.params.version == mqtt.V31:
 		r.code = mqtt.Success // v31:3.3: the client is not informed
 	}

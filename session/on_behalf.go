@@ -220,17 +220,18 @@ func (s *Server) subscription(lim *Limits, req *SubscribeRequest) (command.Subsc
 // Authorize returns a *RefusedError if the ACL denies a client a subscription. Before it does, it makes sure
 // that this node has the latest rules, because the operator may just have changed them through another node.
 func (s *Server) Authorize(ctx context.Context, id *Identity, sub *command.Subscription) error {
-	allowed := func() bool { return s.allowsFilter(s.rights.Load(), id, sub.Filter, sub.QoS) }
-	if allowed() {
-		return nil
+	if id.permits == nil { // the client is offline, or has no authorizer
+		id = &Identity{Principal: id.Principal, ClientID: id.ClientID, Addr: id.Addr, permits: s.newPermits(id, nil)}
 	}
-	if source := s.cfg.RightsSource; source != nil {
+	allowed, err := s.authorizeFilter(ctx, id, sub.Filter, sub.QoS)
+	if source := s.cfg.RightsSource; source != nil && !allowed {
 		if err := source.CatchUp(ctx); err != nil {
 			return fmt.Errorf("read the latest ACL rules: %w", err)
 		}
-		if allowed() {
-			return nil
-		}
+		allowed, err = s.authorizeFilter(ctx, id, sub.Filter, sub.QoS)
+	}
+	if err != nil || allowed {
+		return err
 	}
 	if bar := s.rights.Load().bar(id); bar != NoBar {
 		return ErrRefused(mqtt.NotAuthorized, bar.String())

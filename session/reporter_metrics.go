@@ -13,21 +13,22 @@ import (
 type dropReason byte
 
 const (
-	dropExpired   dropReason = iota + 1 // the message expired while it waited
-	dropQoS0Slow                        // QoS 0, and the client's outbox is full
-	dropTooLarge                        // above the client's Maximum Packet Size
-	dropDenied                          // the client may not read the topic any more
-	dropUncertain                       // QoS 0 from an inbox, and an earlier connection may have sent it
-	dropSlow                            // it waited for a client that was disconnected as slow, in a session that ended with that
-	dropEnded                           // it waited in a session that ended with its connection
-	dropStreamGap                       // retention removed it from a stream before the client read it
+	dropExpired    dropReason = iota + 1 // the message expired while it waited
+	dropQoS0Slow                         // QoS 0, and the client's outbox is full
+	dropTooLarge                         // above the client's Maximum Packet Size
+	dropDenied                           // the client may not read the topic any more
+	dropUncertain                        // QoS 0 from an inbox, and an earlier connection may have sent it
+	dropSlow                             // it waited for a client that was disconnected as slow, in a session that ended with that
+	dropEnded                            // it waited in a session that ended with its connection
+	dropStreamGap                        // retention removed it from a stream before the client read it
+	dropAuthorizer                       // QoS 0, and the authorizer has not confirmed the subscription
 	dropReasons
 )
 
 // dropNames are the labels of the reasons.
 var dropNames = [dropReasons]string{
 	dropExpired: "expired", dropQoS0Slow: "qos0_slow", dropTooLarge: "too_large", dropDenied: "denied", dropUncertain: "uncertain",
-	dropSlow: "slow", dropEnded: "session_ended", dropStreamGap: "stream_gap",
+	dropSlow: "slow", dropEnded: "session_ended", dropStreamGap: "stream_gap", dropAuthorizer: authorizerUnavailable,
 }
 
 // metrics are all metrics of the room. Labels are resolved once: the hot paths
@@ -169,6 +170,7 @@ func (m *metrics) resolve(
 		"connection may have sent); session_ended (still unacknowledged when its session or shared subscription ended); "+
 		"share_uncertain (QoS 2, and possibly sent to a member of a shared subscription whose session then ended); "+
 		"share_unreached (QoS 0, and no member could be reached); no_leader (QoS 0, and a shard was unavailable); "+
+		"authorizer_unavailable (QoS 0, while the HTTP authorizer has not confirmed the subscription); "+
 		"purged (an operator purged the session queue); device_rejected (by an MQTT-SN client); "+
 		"taken_over (QoS 0, and still unread when another connection took over the publisher's session); "+
 		"stream_gap (retention removed it from a stream before a subscriber read it); "+

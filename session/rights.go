@@ -74,7 +74,10 @@ type RightsSource interface {
 }
 
 // enforced gives one revision of the rights an address, which connections compare.
-type enforced struct{ Rights }
+type enforced struct {
+	Rights
+	delegator delegator // nil unless Rights implements it
+}
 
 // grants reports whether a client may have a filter. A share always needs a rule: a member that may read
 // nothing would take messages away from the others. So does a stream, which reveals the past.
@@ -84,7 +87,10 @@ func (r *enforced) grants(id *Identity, filter string) bool {
 }
 
 // Enforce makes r decide in place of Config.Authorizer, from the next publish and delivery on.
-func (s *Server) Enforce(r Rights) { s.rights.Store(&enforced{r}) }
+func (s *Server) Enforce(r Rights) {
+	d, _ := r.(delegator)
+	s.rights.Store(&enforced{Rights: r, delegator: d})
+}
 
 // Review holds all connections against the rights in force. It closes those of barred users, and begins to
 // end the filters that are no longer allowed.
@@ -102,7 +108,8 @@ func (s *Server) IdentityOf(key command.SessionKey) *Identity {
 	if c == nil {
 		return nil
 	}
-	return &Identity{Principal: c.params.ident.Principal, ClientID: c.params.ident.ClientID, Addr: c.params.ident.Addr}
+	id := &c.params.ident
+	return &Identity{Principal: id.Principal, ClientID: id.ClientID, Addr: id.Addr, permits: id.permits}
 }
 
 // review says how far a connection has been held against the rights. Conn.mu guards it.
@@ -125,6 +132,7 @@ func (c *Conn) releaseFilters() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.review.taken = false
+	c.params.ident.permits.filtersReleasedLocked()
 	c.life.broadcastLocked()
 	c.reviewLocked()
 }
@@ -143,7 +151,7 @@ func (c *Conn) reviewLocked() {
 	}
 	var lost []string
 	for f := range c.filters.All() {
-		if !r.grants(&c.params.ident, f) {
+		if !c.deps.keepsLocked(r, f, 0) {
 			lost = append(lost, f)
 		}
 	}
@@ -154,6 +162,7 @@ func (c *Conn) reviewLocked() {
 		return
 	}
 	c.review.passed = r
+	c.params.ident.permits.rulesChangedLocked(r)
 	if c.scheduler.suspended {
 		c.scheduler.suspendLocked(false)
 	}
@@ -183,9 +192,12 @@ func (c *Conn) endFilters(filters []string) {
 // rightsFor returns the rights by which a session is resumed. An ended subscription does not come back, so the
 // node first makes sure that it has not missed the rule which allows one.
 func (c *Conn) rightsFor(ctx context.Context, subs []command.Subscription) (*enforced, error) {
+	if p := c.params.ident.permits; p != nil && len(subs) > 0 {
+		p.askStored(ctx, subs)
+	}
 	r, source := c.srv.rights.Load(), c.srv.cfg.RightsSource
 	denied := func(sub command.Subscription) bool {
-		return !r.grants(&c.params.ident, router.CanonicalFilter(sub.Filter))
+		return !c.keeps(r, router.CanonicalFilter(sub.Filter), sub.QoS)
 	}
 	if r == nil || source == nil || !slices.ContainsFunc(subs, denied) {
 		return r, nil
@@ -238,14 +250,23 @@ func causeOfGrant(msg string) cause {
 	return cause{kind: closeAuth, code: mqtt.MaximumConnectTime, msg: msg}
 }
 
-// withGrant adds to an encoded will what the node that fires it must know of the client's grant.
+// neverRevoked is the time of issue, in unix ms, for a client without a token. No revocation of tokens is later.
+const neverRevoked = 1 << 48
+
+// withGrant adds to an encoded will what the node that fires it must know of the client's grant, and the
+// authorizer's permission.
 func (cp *connParams) withGrant(will, topic []byte) []byte {
-	g := cp.ident.Grant
-	if g == nil {
+	g, authorized := cp.ident.Grant, cp.ident.permits.allowsWill()
+	if g == nil && !authorized {
 		return will
 	}
+	if g == nil {
+		g = &Grant{IssuedAt: time.UnixMilli(neverRevoked)}
+	}
 	kept := command.WillGrant{Groups: g.Groups, HasRules: g.Rules != nil, IssuedAt: max(g.IssuedAt.UnixMilli(), 0)}
-	if kept.HasRules {
+	if authorized {
+		kept.HasRules, kept.Verdict = true, command.FallbackAllow
+	} else if kept.HasRules {
 		kept.Verdict = g.Rules.Decide(&cp.ident, true, topic)
 	}
 	return kept.Append(will)

@@ -112,7 +112,7 @@ func (sc *scheduler) pumpableLocked() bool { return sc.pumpDueLocked() && sc.out
 
 func (sc *scheduler) pumpDueLocked() bool {
 	return (sc.fetchDueLocked() || sc.streams.hasPage()) && !sc.sender.packetIDsExhausted && !sc.suspended && sc.sender.win.Free() > 0 &&
-		!sc.wakeOverLocked()
+		!sc.wakeOverLocked() && !sc.params.ident.permits.holdsPumpLocked()
 }
 
 // fetchDueLocked reports whether the inbox or a replay has work for the pump.

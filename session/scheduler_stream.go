@@ -164,11 +164,11 @@ func (sc *scheduler) mayReadLocked(r *streamReader, rights *enforced) bool {
 		sc.reviewer.reviewLocked()
 		return false
 	}
-	if !sc.allowsFilter(rights, &sc.params.ident, r.sub.Filter, r.sub.QoS) { // a rules file changes without a review
+	if !sc.keepsLocked(rights, r.sub.Filter, r.sub.QoS) { // a rules file changes without a review
 		sc.life.closeLocked(causeOf(closeAuth, "no longer authorized to read the stream "+r.Name))
 		return false
 	}
-	return true
+	return !sc.params.ident.permits.holdsStreamLocked(rights, r.sub.Filter)
 }
 
 // sendStreamPageLocked removes messages from a partition's page until one must wait.
@@ -186,7 +186,7 @@ func (sc *scheduler) sendStreamPageLocked(p *streamPartition, rights *enforced) 
 		if sc.outboxSpaceLocked() <= 0 {
 			return
 		}
-		o = outgoing{replayed: true}
+		o = outgoing{replayed: true, streamed: true}
 		o.init(m, r.sub.QoS, r.sub.RetainAsPublished && m.Retain, ids)
 		o.HasExpiry, o.Expiry = false, 0 // only retention removes a message from a stream
 		if sc.params.version == mqtt.V5 {

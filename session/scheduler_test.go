@@ -56,7 +56,7 @@ func TestSchedulerSharesTheLastSlot(t *testing.T) {
 }
 
 func TestSchedulerKeepsADeniedEntryUntilTheReview(t *testing.T) {
-	p, inbox, rights := newParts(t, mqtt.V5, 1), &endlessInbox{}, &enforced{denyAll{}}
+	p, inbox, rights := newParts(t, mqtt.V5, 1), &endlessInbox{}, &enforced{Rights: denyAll{}}
 	p.deps.be.Inbox = inbox
 	p.deps.rights.Store(rights)
 	p.scheduler.joinedShare()

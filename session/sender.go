@@ -47,6 +47,7 @@ type outgoing struct {
 	msg      *command.Message
 	expired  bool
 	replayed bool // a retained message for a new subscription, or a message of a stream
+	streamed bool // a message of a stream
 	// At most one of these is set. The local queue, streams and replays without an inbox set none.
 	entry  *Delivery
 	fanout *fanout
@@ -71,15 +72,16 @@ func (o *outgoing) expireIn(left time.Duration) {
 // maxPublishBytes is the size of the largest packet that MQTT can encode. Added properties can exceed it.
 const maxPublishBytes = 5 + mqtt.MaxRemaining
 
-// sendLocked is the only way to send a published message. If the message is blocked, it needs an in-flight slot or a packet
-// ID. If it is rejected, its source decides whether that is a drop. In both cases, nothing was sent or reported.
+// sendLocked is the only way to send a published message. If the message is blocked, it needs an in-flight slot, a packet
+// ID or an answer of the authorizer.
+// If it is rejected, its source decides whether that is a drop. In both cases, nothing was sent or reported.
 func (s *sender) sendLocked(o *outgoing, rights *enforced) (blocked bool, rejected dropReason) {
 	// A delivery that may have started must be completed. v5:MQTT-4.3.3-7, v5:MQTT-4.4.0-1
 	if o.expired && !o.Dup { // v5:MQTT-3.3.2-5
 		return false, dropExpired
 	}
-	if s.withheld(rights, o.Topic) {
-		return false, dropDenied
+	if blocked, rejected = s.authorizeLocked(o, rights); blocked || rejected != 0 {
+		return blocked, rejected
 	}
 	var encoded []byte
 	if o.fanout != nil && o.QoS == 0 && len(o.SubscriptionIDs) == 0 && o.Content == nil && s.writer.aliases == nil {
@@ -146,13 +148,13 @@ func (s *sender) awaitAckLocked(seq uint64) bool {
 	return s.packetIDsExhausted
 }
 
-// withheld reports whether the ACL denies the client a message. r may be nil.
+// withheld reports whether the ACL denies the client a message, whatever the authorizer says. r may be nil.
 func (d *deps) withheld(r *enforced, topic []byte) bool {
 	acl := d.authorizer
 	if r != nil {
 		acl = r.Rights
 	}
-	return acl != nil && !acl.MayReceive(&d.params.ident, topic)
+	return acl != nil && !r.delegates(&d.params.ident, false, topic) && !acl.MayReceive(&d.params.ident, topic)
 }
 
 // spreadLocked starts the connection-scoped packet IDs of a persistent session at another offset in each epoch. A

@@ -25,7 +25,7 @@ func TestSenderOutcomes(t *testing.T) {
 		"sent":               {qos: 1},
 		"expired":            {qos: 1, expired: true, rejected: dropExpired},
 		"expired redelivery": {qos: 2, expired: true, dup: true},
-		"denied":             {qos: 1, rights: &enforced{denyAll{}}, rejected: dropDenied},
+		"denied":             {qos: 1, rights: &enforced{Rights: denyAll{}}, rejected: dropDenied},
 		"too large":          {qos: 1, size: 100, rejected: dropTooLarge},
 		"full window":        {qos: 1, full: true, blocked: true},
 		"QoS 0, full window": {full: true},

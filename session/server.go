@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
+	"github.com/flotilla-mqtt/flotilla/internal/authorizer"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session/internal/keepalive"
 	"github.com/flotilla-mqtt/flotilla/session/internal/stats"
@@ -85,6 +86,7 @@ type Server struct {
 
 	closedTraffic stats.Closed[ClientInfo]
 	unconnected   unconnectedRates
+	load          authorizerLoad
 	fanouts       *sync.Pool
 	origins       sync.Map // of the changes that operators are making, by *Conn; see actFor
 
@@ -117,6 +119,8 @@ func NewServer(cfg Config, b Backend, lg *zap.Logger, reg prometheus.Registerer)
 		fanouts: newFanoutPool(), handshakes: make(map[*Conn]struct{}), waiting: make(map[*Conn]struct{}),
 	}
 	s.init(cfg, b, lg, reg)
+	s.load.rechecks = make(chan struct{}, maxRechecks)
+	authorizer.Register(reg, cfg.Delegate)
 	_, all := cfg.Authenticator.(AllowAll)
 	s.verifies = !all
 	s.wheel = keepalive.NewWheel(s.now, &s.wg)

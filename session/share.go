@@ -122,7 +122,7 @@ func (s *Server) DeliverShare(tenant, name, filter string, m *command.Message) b
 		switch rejected := member.c.scheduler.push(&o); rejected {
 		case 0:
 			return true
-		case dropDenied, dropTooLarge: // v5:MQTT-3.1.2-25 allows the next member
+		case dropDenied, dropAuthorizer, dropTooLarge: // v5:MQTT-3.1.2-25 allows the next member
 			drop = rejected
 		}
 	}
@@ -175,7 +175,7 @@ func (c *Conn) upgradeFilters(ctx context.Context, old []command.Subscription, r
 		}
 		if err != nil {
 			c.report.logRefusedFilter(sub.Filter, err.Error())
-		} else if !c.filters.Has(filter) && c.maySubscribe(rights, filter, sub.QoS) {
+		} else if !c.filters.Has(filter) && c.mayResume(rights, filter, sub.QoS) {
 			shares = append(shares, command.Subscription{
 				Filter: filter, QoS: sub.QoS, RetainAsPublished: sub.RetainAsPublished, RetainHandling: 2, ID: sub.ID,
 			})

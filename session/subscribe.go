@@ -256,7 +256,7 @@ func (c *Conn) judge(r *request, subs []command.Subscription, room, streams *int
 			code = mqtt.SharedSubscriptionsNotSupported
 		case !cfg.WildcardAvailable && router.HasWildcard(inner):
 			code = mqtt.WildcardSubscriptionsNotSupported
-		case !c.maySubscribe(c.srv.rights.Load(), filter, f.QoS):
+		case !c.maySubscribe(filter, f.QoS):
 			code = mqtt.NotAuthorized
 		case shared && badTerms != nil:
 			code = mqtt.ImplementationSpecificError

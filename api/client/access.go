@@ -132,3 +132,12 @@ func (c *Client) CreateBan(ctx context.Context, b view.NewBan) (view.ChangedBan,
 func (c *Client) DeleteBan(ctx context.Context, subject string) (view.ChangedBan, error) {
 	return call[view.ChangedBan](ctx, c, http.MethodDelete, One(PathBans, subject), nil, nil)
 }
+
+// PathAuthorizerCache is the route that clears the cached answers of the HTTP authorizer.
+const PathAuthorizerCache = "/api/v1/authorizer/cache"
+
+// ClearAuthorizerCache clears the cached answers of the HTTP authorizer on all nodes. An empty user or clientID
+// matches all clients of the tenant.
+func (c *Client) ClearAuthorizerCache(ctx context.Context, user, clientID string) (view.ClearedAnswers, error) {
+	return call[view.ClearedAnswers](ctx, c, http.MethodDelete, PathAuthorizerCache, params("user", user, "client", clientID), nil)
+}

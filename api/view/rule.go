@@ -51,6 +51,9 @@ type AccessQuestion struct {
 	User, ClientID, Action, Topic string
 	// Node, if it is set, has the client connected, and knows what its token has brought.
 	Node string
+	// QoS and Retain matter only to the HTTP authorizer. SkipAuthorizer leaves undecided what no rule decides.
+	QoS                    byte
+	Retain, SkipAuthorizer bool
 }
 
 // AccessVerdict says whether something is allowed, and what has decided.
@@ -58,7 +61,7 @@ type AccessVerdict struct {
 	Action  string `json:"action" enum:"publish,subscribe,receive"`
 	Topic   string `json:"topic"`
 	Allowed bool   `json:"allowed"`
-	By      string `json:"by" enum:"user,cluster,file,default,filters,broker,error,login"`
+	By      string `json:"by" enum:"user,cluster,file,default,filters,broker,error,login,authorizer"`
 	Rule    *Rule  `json:"rule,omitempty"`
 	Line    int    `json:"line,omitempty" doc:"Line number of the rule in the responding node's ACL file."`
 	Reason  string `json:"reason" doc:"The result as a sentence."`

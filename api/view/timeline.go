@@ -60,7 +60,7 @@ type HistoryGap struct {
 type HistoryRecord struct {
 	At        time.Time `json:"at" doc:"When it happened, by the clock of the node."`
 	Node      string    `json:"node" doc:"The node that recorded it."`
-	Kind      string    `json:"kind" doc:"Stable name: connected, rejected, subscribed, unsubscribed, denied, throttled, disconnected, woke, published, queued, delivered, acknowledged, dropped, expired, event or omitted. Later versions may add others."`
+	Kind      string    `json:"kind" doc:"Stable name: connected, rejected, subscribed, unsubscribed, denied, throttled, disconnected, woke, hint, published, queued, delivered, acknowledged, dropped, expired, event or omitted. Later versions may add others."`
 	Text      string    `json:"text" doc:"What happened, in plain sentences. It may change between versions."`
 	Problem   bool      `json:"problem,omitempty" doc:"Something failed, was refused or was lost."`
 	Client    string    `json:"client,omitempty" doc:"Client ID. For a message that is queued, delivered, acknowledged, dropped or expired, it is the subscriber."`

@@ -14,6 +14,9 @@ func (k *Keeper) ExplainDenial(id *session.Identity, publish bool, subject []byt
 		action = acl.Publish
 	}
 	policy := k.current.Load().policy
+	if delegated, _ := policy.Delegates(id, publish, subject); delegated {
+		return "denied: no rule matches, and the authorizer did not allow it"
+	}
 	v := policy.Judge(id, action, subject)
 	switch {
 	case v.Allowed: // the rules have just changed, or another Authorizer has decided

@@ -10,6 +10,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/internal/authorizer"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/roster"
 	"github.com/flotilla-mqtt/flotilla/session"
@@ -36,6 +37,8 @@ type Keeper struct {
 	builtin  bool         // clients of this node log in as users of the cluster
 	external bool         // or by the word of another system
 	guard    *guess.Guard // nil unless nodes tell each other which passwords were right
+
+	delegate *authorizer.Cache // nil without an authorizer
 
 	mu      sync.Mutex // held while current is replaced
 	current atomic.Pointer[revision]
@@ -83,7 +86,11 @@ func New(node *local.Node, host Host, cfg *session.Config) *Keeper {
 		node: node, host: host, rehashes: make(chan command.User, maxRehashes),
 		changed: make(signal, 1), reviewDue: make(signal, 1), removalDue: make(signal, 1),
 	}
-	k.current.Store(&revision{policy: acl.NewPolicy(cfg.Authorizer), over: make(chan struct{})})
+	policy := acl.NewPolicy(cfg.Authorizer)
+	if k.delegate = cfg.Delegate; k.delegate != nil {
+		policy = policy.Delegating(k.delegate.Serves)
+	}
+	k.current.Store(&revision{policy: policy, over: make(chan struct{})})
 	cfg.RightsSource, cfg.Directory = k, k
 	if chain, ok := cfg.Authenticator.(*auth.Chain); ok {
 		k.builtin = chain.HasBuiltin()
@@ -102,12 +109,14 @@ func (k *Keeper) Register(q *wire.Questions) {
 	q.Handle(wire.AskEndUser, k.answerEndUser)
 	q.Handle(wire.AskJudge, k.answerJudge)
 	q.Handle(wire.AskProofs, k.answerProofs)
+	q.Handle(wire.AskClearAuthorizer, k.answerClearAuthorizer)
 }
 
 // Start begins to hold the connections to the users and rules.
 func (k *Keeper) Start(conns Connections) {
 	k.conns = conns
 	k.startExternals()
+	k.startAuthorizer()
 	k.node.Go(k.follow)
 	k.node.Go(k.reviewConnections)
 	k.node.Go(k.finishRemovals)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -176,6 +177,16 @@ func TestChangesOfRules(t *testing.T) {
 		list, _ := k.Rules(ctx, false)
 		if out, err := k.ReplaceRules(ctx, list, nil); out.Count != 10 || out.Revision != list.Revision {
 			t.Errorf("ten rules at once, and the same list again: %+v, %v", out, err)
+		}
+	})
+}
+
+func TestClearingTheAuthorizerNamesASilentNode(t *testing.T) {
+	onPaper(t, local.FeatureRoster, func(t *testing.T, h *paperHost, k *Keeper) {
+		h.silent.Store(true)
+		out, err := k.ClearAuthorizer(t.Context(), "", "")
+		if codeOf(out, err) != view.CodeNodeUnreachable || !strings.Contains(err.Error(), "n2") {
+			t.Errorf("%+v, %v", out, err)
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/placement"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/internal/authorizer"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/roster"
 )
 
@@ -88,6 +89,9 @@ func (k *Keeper) RenewLease(ctx context.Context, incarnation uint64, renew func(
 	}
 	k.owed.Store(revision)
 	if incarnation == 0 {
+		if k.delegate != nil { // ClearAuthorizer skips a node without a lease
+			k.delegate.Clear(func(authorizer.Client) bool { return true })
+		}
 		err = k.reach(ctx, revision)
 	}
 	return got, err

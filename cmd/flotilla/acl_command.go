@@ -20,8 +20,8 @@ import (
 )
 
 const aclTestHelp = `The command prints the rule that decides, and exits with 0 if access is allowed or 1 if it
-is denied. The node evaluates the cluster's rules and its own auth.acl.file. With --file,
-the command evaluates only that file, offline, for a user without groups.
+is denied. The node evaluates the cluster's rules, its auth.acl.file and its authorizer.
+With --file, the command evaluates only that file, offline, for a user without groups.
 
 A subscription can be allowed even if some topics that it matches are denied. The broker
 does not deliver messages on those topics.
@@ -32,7 +32,7 @@ does not deliver messages on those topics.
 func (a *app) aclCommand() *cli.Command {
 	return &cli.Command{
 		Name: "acl", Usage: "manage ACL rules, which authorize publishing and subscribing", Category: categoryAccess,
-		Subcommands: []*cli.Command{a.aclList(), a.aclAdd(), a.aclRemove(), a.aclApply(), a.aclImport(), {
+		Subcommands: []*cli.Command{a.aclList(), a.aclAdd(), a.aclRemove(), a.aclApply(), a.aclImport(), a.aclClearCache(), {
 			Name: "test", Usage: "check whether a client may publish or subscribe to a topic", Description: aclTestHelp,
 			Flags: showFlags(
 				&cli.StringFlag{Name: "file", Usage: "`FILE`: evaluate this ACL file instead of querying the cluster"},
@@ -41,6 +41,8 @@ func (a *app) aclCommand() *cli.Command {
 				&cli.StringFlag{Name: "client", Usage: "`ID`: client ID, for rules that contain ${clientid}"},
 				&cli.StringFlag{Name: "action", Usage: "`ACTION`: publish or subscribe"},
 				&cli.StringFlag{Name: "topic", Usage: "`TOPIC`: topic name, or topic filter for subscribe"},
+				&cli.UintFlag{Name: "qos", Usage: "`QOS`: 0, 1 or 2, for the HTTP authorizer"},
+				&cli.BoolFlag{Name: "retain", Usage: "test a retained publish, for the HTTP authorizer"},
 				&cli.StringFlag{Name: "default", Usage: "`ACTION`: with --file, the action when no rule " +
 					"matches: deny or allow", Value: "deny"},
 			),
@@ -104,6 +106,11 @@ func (a *app) askRules(ctx context.Context, ad *admin) error {
 	}
 	q := ad.query()
 	setQuery(ad.c, q, "user", "client", "action", "topic")
+	for _, name := range []string{"qos", "retain"} {
+		if ad.c.IsSet(name) { // older nodes do not know them
+			q.Set(name, fmt.Sprint(ad.c.Value(name)))
+		}
+	}
 	var v view.AccessVerdict
 	raw, err := ad.exchange(ctx, http.MethodGet, client.PathRules+"/test", q, nil, &v)
 	if err := ad.changed(raw, err, v.Reason); err != nil || v.Allowed {

@@ -31,6 +31,7 @@ func layers() map[string]int {
 		"session/internal/stats":     0,
 		"session/internal/outbox":    0,
 		"session/internal/keepalive": 0,
+		"internal/authorizer":        0,
 		"session/filterset":          0,
 		"cluster/durable":            0,
 		"raftfsm/command":            0,

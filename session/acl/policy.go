@@ -18,6 +18,8 @@ type Policy struct {
 	bans   *bans
 	node   session.Authorizer
 	file   *File // node, if that is a file
+	// delegated reports whether an authorizer decides for a tenant where no rule matches. It may be nil.
+	delegated func(tenant string) bool
 }
 
 var _ session.Rights = (*Policy)(nil)
@@ -30,6 +32,29 @@ func NewPolicy(node session.Authorizer) *Policy {
 	}
 	file, _ := node.(*File)
 	return &Policy{empty: &compiled{List: &roster.List{}, rules: newRules(0)}, node: node, file: file}
+}
+
+// Delegating returns the policy of a node whose authorizer serves some tenants. Their default denies unless it is
+// set to allow.
+func (p *Policy) Delegating(serves func(tenant string) bool) *Policy {
+	next := *p
+	next.delegated = serves
+	return &next
+}
+
+// Delegates reports whether the authorizer decides a publish, or else a filter or a delivery. If it does not,
+// allowed is the verdict of Judge.
+func (p *Policy) Delegates(id *session.Identity, publish bool, subject []byte) (delegated, allowed bool) {
+	s, action := p.standing(id), Subscribe
+	if s.delegatesAll {
+		return true, false
+	}
+	if publish {
+		action = Publish
+	}
+	v := p.Judge(id, action, subject)
+	delegated = s.delegates && v.By == ByDefault
+	return delegated, v.Allowed && !delegated
 }
 
 // With returns the policy for another revision. It compiles only the rules that are new.
@@ -104,6 +129,8 @@ type standing struct {
 	list          *compiled
 	bar           session.Bar
 	cluster, file runs
+	// delegates means that an authorizer serves the client, and delegatesAll that nothing can precede it.
+	delegates, delegatesAll bool
 }
 
 func (p *Policy) standing(id *session.Identity) *standing {
@@ -128,6 +155,9 @@ func (p *Policy) standing(id *session.Identity) *standing {
 	if reading != nil {
 		s.file = reading.concerning(id.Username, groups)
 	}
+	s.delegates = p.delegated != nil && p.delegated(id.Tenant)
+	s.delegatesAll = s.delegates && s.bar == session.NoBar && s.list.broken == nil && len(s.cluster)+len(s.file) == 0 &&
+		(id.Grant == nil || id.Grant.Rules == nil)
 	id.Memo.Store(s)
 	return s
 }
@@ -186,7 +216,7 @@ func (p *Policy) Judge(id *session.Identity, a Action, subject []byte) Verdict {
 	case p.file != nil:
 		v.Allowed = p.file.allow && subject[0] != '$'
 	default:
-		v.Allowed = !brought // a list of permissions would mean nothing where everything is allowed
+		v.Allowed = !brought && !s.delegates // a list of permissions would mean nothing where everything is allowed
 	}
 	return v
 }

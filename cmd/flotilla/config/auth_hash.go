@@ -11,8 +11,11 @@ import (
 // Hash lets nodes compare their auth sections. It covers only what a dump shows, so nobody can try secrets
 // against it. Keys that are not set are left out, so a version with more keys comes to the same hash.
 func (a *Auth) Hash() string {
-	h := sha256.New()
-	describeKeys(h, "", reflect.ValueOf(a).Elem())
+	h, set := sha256.New(), *a
+	if set.Authorizer.URL == "" {
+		set.Authorizer = Authorizer{} // without its defaults
+	}
+	describeKeys(h, "", reflect.ValueOf(&set).Elem())
 	return hex.EncodeToString(h.Sum(nil)[:16])
 }
 

@@ -106,11 +106,30 @@ func (u URL) plaintext() bool { return strings.HasPrefix(strings.ToLower(string(
 // Fields is a mapping whose keys the operator chooses. Its values may have placeholders.
 type Fields map[string]string
 
+// parse reads the YAML mapping of a variable or of --set.
+func (f *Fields) parse(text string) error {
+	var doc yaml.Node
+	if yaml.Unmarshal([]byte(text), &doc) != nil || len(doc.Content) != 1 {
+		return f.read(&yaml.Node{})
+	}
+	return f.read(doc.Content[0])
+}
+
 func (f *Fields) read(n *yaml.Node) error {
+	*f = nil // a later source replaces an earlier one
 	if n.Kind != yaml.MappingNode || n.Decode((*map[string]string)(f)) != nil {
 		return errors.New("must map each name to a string, for example {user: \"${username}\"}")
 	}
+	if len(*f) == 0 {
+		*f = nil
+	}
 	return nil
+}
+
+// String implements fmt.Stringer. It hides what a dump hides.
+func (f Fields) String() string {
+	text, _ := yaml.Marshal(f.dump("")) // scalars can always be encoded
+	return strings.TrimSpace(string(text))
 }
 
 // dump hides each value that is more than placeholders, because it may be the key to the service.

@@ -96,6 +96,8 @@ type Auth struct {
 	PrivateVerdicts bool      `key:"private_verdicts" help:"Do not share the results of password verification with other nodes. A client that moves to another node is then verified again."`
 	Chain           []Backend `key:"chain" help:"Authentication backends, which the node tries in order. Without any, the node accepts every client."`
 	ACL             ACL       `key:"acl"`
+
+	Authorizer Authorizer `key:"authorizer"`
 }
 
 // ACL says what a client may do with a topic.
@@ -239,6 +241,7 @@ func Default() Config {
 			ConnectTimeout: Duration(10 * time.Second), PendingConnects: 1000,
 			MemoryHighWatermark: Watermark{Percent: 80}, DiskFreeMin: 1 << 30,
 		},
+		Auth:    Auth{Authorizer: defaultAuthorizer()},
 		Journal: defaultJournal(),
 		Raft: Raft{
 			Heartbeat: Duration(time.Second), MinSyncInterval: Duration(500 * time.Microsecond),

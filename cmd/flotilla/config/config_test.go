@@ -220,6 +220,7 @@ settings:
 		Name: "lb", Addr: "0.0.0.0:1884", ProxyProtocol: "v2", TrustedProxies: []string{"10.0.0.0/8"}, Advertise: "mqtt.example.net:1883",
 	}}
 	want.Auth = Auth{Chain: []Backend{{Type: "file", Path: "users.conf"}}, ACL: ACL{Default: "deny", File: "/etc/flotilla/acl.yaml"}}
+	want.Auth.Authorizer = defaultAuthorizer()
 	want.Cluster.TLS = ClusterTLS{CA: "cluster-ca.pem", Cert: "node.pem", Key: "node.key"}
 	got := r.Config
 	got.WebSocket.Origins = nil // an empty list

@@ -108,6 +108,9 @@ func (l leaf) setText(text string) error {
 }
 
 func (l leaf) parse(text string) error {
+	if f, ok := l.value.Addr().Interface().(*Fields); ok {
+		return f.parse(text)
+	}
 	if !isStructs(l) {
 		if err := plainText(l, text); err != nil {
 			return err

@@ -227,6 +227,7 @@ func (c *Config) checkAuth(bad badFn) {
 				"tls.client_ca and tls.client_auth", i)
 		}
 	}
+	c.Auth.Authorizer.check(bad)
 	switch acl := &c.Auth.ACL; {
 	case acl.File == "" && acl.Default != "":
 		bad("auth.acl.default is set, but there are no ACL rules: set auth.acl.file")

@@ -57,7 +57,8 @@ var explanations = map[string]string{
 	"topic_queue":     "a topic cannot begin with $queue/",
 	"payload_format":  "the payload is declared as UTF-8 but is not valid UTF-8",
 
-	"delayed_unavailable": "delayed publishes need a completed upgrade",
+	"authorizer_unavailable": "the HTTP authorizer was unavailable",
+	"delayed_unavailable":    "delayed publishes need a completed upgrade",
 }
 
 // Explain returns a clause that explains a reason, or the reason itself if it is unknown.

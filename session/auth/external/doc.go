@@ -1,6 +1,6 @@
 // Package external provides the auth.Chain backends that delegate authentication to another system. JWT
 // validates tokens from an identity provider, and Hook calls an HTTP service. Both give the client a
-// session.Grant.
+// session.Grant. Authorizer calls an HTTP service about publishes and subscriptions.
 //
 // A backend that cannot decide returns an error that is not a refusal. The connection then closes without a
 // CONNACK, so the client is not admitted but keeps retrying. DESIGN.md explains the design.

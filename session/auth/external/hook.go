@@ -151,14 +151,19 @@ func (h *Hook) ask(ctx context.Context, req *request) (response, error) {
 		return response{}, err
 	}
 	defer h.places.free()
-	ctx, cancel := context.WithTimeout(ctx, h.cfg.Timeout)
+	return h.service.ask(ctx, &h.cfg, req)
+}
+
+// ask sends a request with the timeout and the authorization of cfg.
+func (s *service) ask(ctx context.Context, cfg *HookConfig, req *request) (response, error) {
+	ctx, cancel := context.WithTimeout(ctx, cfg.Timeout)
 	defer cancel()
-	if h.cfg.Authorization != "" {
-		req.header.Set("Authorization", h.cfg.Authorization)
+	if cfg.Authorization != "" {
+		req.header.Set("Authorization", cfg.Authorization)
 	}
 	if req.header["Idempotency-Key"] == nil {
 		// With the empty key, net/http retries when the service has just closed an idle connection.
 		req.header["Idempotency-Key"] = nil
 	}
-	return h.service.call(ctx, req, maxAnswerBytes)
+	return s.call(ctx, req, maxAnswerBytes)
 }

@@ -38,39 +38,55 @@ func (r *request) fingerprint() []byte {
 	return text
 }
 
-// template makes the request for a login.
+// template makes the requests to a service.
 type template struct {
 	url, path string
 	header    http.Header
 	fields    map[string]string
 	get, form bool
+	text      string // all parts that may have placeholders
 }
 
 // newTemplate checks what a Hook sends. Its errors begin with the key that is wrong.
 func newTemplate(cfg *HookConfig, parsed *url.URL) (*template, error) {
+	t, err := parseTemplate(cfg, parsed, []string{"username", "password", "clientid"}, loginValues(&session.Credentials{}))
+	if err == nil && !t.sends("${username}") {
+		return nil, errors.New("body: no field contains ${username}, so a client could take any name")
+	}
+	return t, err
+}
+
+// parseTemplate checks that a request has only the placeholders of values. fields are those of the default body.
+func parseTemplate(cfg *HookConfig, parsed *url.URL, fields, values []string) (*template, error) {
 	t := &template{url: cfg.URL, path: parsed.Path, header: http.Header{}, fields: cfg.Body, get: cfg.Get}
 	if len(t.fields) == 0 {
-		t.fields = map[string]string{"username": "${username}", "password": "${password}", "clientid": "${clientid}"}
+		t.fields = map[string]string{}
+		for _, name := range fields {
+			t.fields[name] = "${" + name + "}"
+		}
 	}
 	t.url, _, _ = strings.Cut(t.url, "#") // no server sees a fragment
 	if err := t.setHeaders(cfg); err != nil {
 		return nil, fmt.Errorf("headers: %w", err)
 	}
-	named := false
+	var known []string
+	for pair := range slices.Chunk(values, 2) {
+		known = append(known, pair[0])
+	}
 	for key, texts := range map[string]map[string]string{"body": t.fields, "headers": cfg.Headers, "url": {"it": t.url}} {
 		for field, text := range texts {
-			named = named || strings.Contains(text, "${username}")
-			if strings.Contains(placeholders(&session.Credentials{}, verbatim).Replace(text), "${") {
-				return nil, fmt.Errorf("%s: %s has an unknown placeholder: use ${username}, ${password}, ${clientid}, "+
-					"${tenant}, ${peerhost}, ${peerport}, ${listener}, ${cert_common_name} or ${cert_subject}", key, field)
+			t.text += text + " "
+			if strings.Contains(replacer(values, verbatim).Replace(text), "${") {
+				return nil, fmt.Errorf("%s: %s has an unknown placeholder: use %s or %s", key, field,
+					strings.Join(known[:len(known)-1], ", "), known[len(known)-1])
 			}
 		}
 	}
-	if !named {
-		return nil, errors.New("body: no field contains ${username}, so a client could take any name")
-	}
 	return t, nil
 }
+
+// sends reports whether any part of the request has a placeholder.
+func (t *template) sends(placeholder string) bool { return strings.Contains(t.text, placeholder) }
 
 func (t *template) setHeaders(cfg *HookConfig) error {
 	for name, value := range cfg.Headers {
@@ -108,11 +124,16 @@ func (t *template) fill(c *session.Credentials) (*request, error) {
 	if !utf8.Valid(c.Password) { // JSON would make one text of many such passwords
 		return nil, auth.Decline("the password is not UTF-8")
 	}
-	r := &request{method: http.MethodPost, url: placeholders(c, escapeURL).Replace(t.url), header: http.Header{}}
-	if u, err := url.Parse(r.url); err != nil || !t.samePlace(u.Path) {
+	return t.render(loginValues(c), t.path)
+}
+
+// render replaces the placeholders. The path of the result must have the segments of path.
+func (t *template) render(values []string, path string) (*request, error) {
+	r := &request{method: http.MethodPost, url: replacer(values, escapeURL).Replace(t.url), header: http.Header{}}
+	if u, err := url.Parse(r.url); err != nil || !samePlace(path, u.Path) {
 		return nil, auth.Decline("the credentials would change the path of the URL")
 	}
-	plain := placeholders(c, verbatim)
+	plain := replacer(values, verbatim)
 	for name := range t.header {
 		value := plain.Replace(t.header.Get(name))
 		// HTTP drops the spaces around a value, so the service would check another name than the client gets.
@@ -141,8 +162,8 @@ func (t *template) fill(c *session.Credentials) (*request, error) {
 
 // samePlace reports whether a path with its placeholders replaced still leads to the configured endpoint.
 // Servers and proxies decode slashes, and resolve dot segments and empty ones.
-func (t *template) samePlace(path string) bool {
-	want, got := strings.Split(t.path, "/"), strings.Split(path, "/")
+func samePlace(pattern, path string) bool {
+	want, got := strings.Split(pattern, "/"), strings.Split(path, "/")
 	return slices.EqualFunc(want, got, func(configured, filled string) bool {
 		return configured == filled || strings.Trim(filled, ".") != "" && !strings.ContainsAny(filled, `\;`)
 	})
@@ -153,7 +174,8 @@ func verbatim(text string) string { return text }
 // escapeURL escapes a text for a path or a query.
 func escapeURL(text string) string { return strings.ReplaceAll(url.QueryEscape(text), "+", "%20") }
 
-func placeholders(c *session.Credentials, escape func(string) string) *strings.Replacer {
+// loginValues returns each placeholder, followed by its value.
+func loginValues(c *session.Credentials) []string {
 	var host, port, subject string
 	if c.Peer != nil {
 		host, port, _ = net.SplitHostPort(c.Peer.String())
@@ -161,11 +183,15 @@ func placeholders(c *session.Credentials, escape func(string) string) *strings.R
 	if c.TLS != nil && len(c.TLS.VerifiedChains) > 0 {
 		subject = c.TLS.VerifiedChains[0][0].Subject.String()
 	}
-	pairs := []string{
+	return []string{
 		"${username}", c.Username, "${password}", string(c.Password), "${clientid}", c.ClientID,
 		"${tenant}", command.TenantName(c.Tenant), "${peerhost}", host, "${peerport}", port,
 		"${listener}", c.Listener, "${cert_common_name}", c.CommonName, "${cert_subject}", subject,
 	}
+}
+
+func replacer(values []string, escape func(string) string) *strings.Replacer {
+	pairs := slices.Clone(values)
 	for i := 1; i < len(pairs); i += 2 {
 		pairs[i] = escape(pairs[i])
 	}

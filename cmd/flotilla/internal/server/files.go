@@ -29,6 +29,9 @@ func admitUsers(c *config.Config, s *session.Config) (*Users, error) {
 		return nil, err
 	}
 	authenticate(s, chain)
+	if s.Delegate, err = openAuthorizer(&c.Auth.Authorizer); err != nil {
+		return nil, configErrorf("auth.authorizer.%w", err)
+	}
 	return known, known.authorize(s, &c.Auth.ACL)
 }
 
@@ -89,22 +92,31 @@ func (u *Users) openBackend(c *config.Config, i int, places external.Places) (_ 
 }
 
 func openHook(b *config.Backend, roots *x509.CertPool, places external.Places) (auth.Backend, error) {
+	cfg, err := hookConfig(b)
+	if err != nil {
+		return nil, err
+	}
+	cfg.Roots = roots
+	return external.NewHook(cfg, places)
+}
+
+func hookConfig(b *config.Backend) (external.HookConfig, error) {
 	cfg := external.HookConfig{
-		URL: string(b.URL), Roots: roots, Body: b.Body, Headers: b.Headers, Tenant: b.Tenant, Prefix: b.Prefix,
+		URL: string(b.URL), Body: b.Body, Headers: b.Headers, Tenant: b.Tenant, Prefix: b.Prefix,
 		Get: b.Method == "get", StatusDecides: b.Response == "emqx4",
 		Timeout: time.Duration(b.Timeout), Cache: time.Duration(b.Cache), Stale: time.Duration(b.Stale),
 	}
 	if b.AuthorizationFile != "" {
 		text, err := textfile.Read(b.AuthorizationFile, 16<<10)
 		if err != nil {
-			return nil, fmt.Errorf("authorization_file: %w", err)
+			return cfg, fmt.Errorf("authorization_file: %w", err)
 		}
 		cfg.Authorization = strings.TrimSpace(string(text))
 		if cfg.Authorization == "" || strings.ContainsFunc(cfg.Authorization, unicode.IsControl) {
-			return nil, errors.New("authorization_file: the file must contain one line, for example: Bearer SECRET")
+			return cfg, errors.New("authorization_file: the file must contain one line, for example: Bearer SECRET")
 		}
 	}
-	return external.NewHook(cfg, places)
+	return cfg, nil
 }
 
 // Reload reads all files again. A file with an error keeps its previous content.
@@ -186,6 +198,9 @@ func CheckFiles(r *config.Result) error {
 	if c.Auth.ACL.File != "" {
 		_, err := openRules(&c.Auth.ACL)
 		check("auth.acl.file", err)
+	}
+	if _, err := openAuthorizer(&c.Auth.Authorizer); err != nil {
+		errs = append(errs, fmt.Errorf("%w: auth.authorizer.%w", config.ErrInvalid, err))
 	}
 	if _, err := webhooks(c); err != nil {
 		errs = append(errs, err)

@@ -1,0 +1,246 @@
+package session
+
+import (
+	"context"
+	"maps"
+	"sync/atomic"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/internal/authorizer"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
+)
+
+const (
+	// resumeWait is how long the CONNACK of a resumed session waits for the answers about its subscriptions.
+	resumeWait = time.Second
+	// willKey is the key of the will in permits.held. No filter is empty.
+	willKey = ""
+)
+
+// permits has the authorizer's answers about the subscriptions and the will of one connection. A delivery uses
+// the answer for its subscription, so it needs no request. Conn.mu guards the fields of the second group.
+type permits struct {
+	srv    *Server
+	conn   *Conn // nil for a client without a connection
+	view   *authorizer.View
+	clears atomic.Uint32 // how often an operator has cleared the client's answers
+
+	held     map[string]*permit // by filter
+	last     *permit            // the one that allowed the last delivery, or nil
+	waiting  bool               // a message waits for an answer, so the pump does not run
+	wanted   string             // its topic, if no subscription covers that
+	checking bool               // recheck runs
+	reported bool               // the history says that messages wait
+	due      time.Time          // when the timer fires; zero if it does not
+	timer    *time.Timer
+}
+
+// permit is a question with its answer. The answer is zero while a rule decides. A permit is immutable.
+type permit struct {
+	authorizer.Question
+	authorizer.Answer
+	clears uint32 // permits.clears before the request
+}
+
+func (p *permits) ask(ctx context.Context, q authorizer.Question) *permit {
+	clears := p.clears.Load()
+	return &permit{Question: q, Answer: p.view.Ask(ctx, q), clears: clears}
+}
+
+// setLocked replaces a permit, or removes it if next is nil, and schedules its recheck.
+func (p *permits) setLocked(key string, next *permit) {
+	if p.last = nil; next == nil {
+		delete(p.held, key)
+		return
+	}
+	if p.held == nil {
+		p.held = map[string]*permit{}
+	}
+	p.held[key] = next
+	switch {
+	case next.Until.IsZero():
+	case next.clears != p.clears.Load():
+		p.suspendLocked(key)
+	default:
+		p.scheduleLocked(next.Until)
+	}
+}
+
+// pruneLocked forgets the permits of filters that the session no longer has. Nobody may have taken the filters.
+func (p *permits) pruneLocked() {
+	p.last = nil
+	maps.DeleteFunc(p.held, func(key string, _ *permit) bool { return key != willKey && !p.conn.filters.Has(key) })
+}
+
+// askFilter returns the permit for a filter. It makes no request if a rule decides.
+func (p *permits) askFilter(ctx context.Context, id *Identity, filter string, qos byte) *permit {
+	subject, _ := router.ACLSubject(filter)
+	q := authorizer.Question{Topic: subject, QoS: qos}
+	if !p.srv.rights.Load().delegates(id, false, []byte(subject)) {
+		return &permit{Question: q}
+	}
+	return p.ask(ctx, q)
+}
+
+// grantsWith is grants for a client with a permit for the filter, which may be nil. Only a decision takes a
+// subscription away, so an unknown result keeps it.
+func (r *enforced) grantsWith(held *permit, id *Identity, filter string) bool {
+	if held == nil || held.Result == authorizer.Ignore || !r.delegates(id, false, []byte(held.Topic)) {
+		return r.grants(id, filter)
+	}
+	return held.Result != authorizer.Deny
+}
+
+// authorizeFilter decides a new subscription, and may wait for the authorizer. After an error nothing is decided.
+func (s *Server) authorizeFilter(ctx context.Context, id *Identity, filter string, qos byte) (bool, error) {
+	p := id.permits
+	if p == nil {
+		return s.allowsFilter(s.rights.Load(), id, filter, qos), nil
+	}
+	next := p.askFilter(ctx, id, filter, qos)
+	if next.Err != nil || !s.rights.Load().grantsWith(next, id, filter) {
+		return false, next.Err
+	}
+	if c := p.conn; c != nil {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		p.setLocked(filter, next)
+		p.resumeLocked()
+	}
+	return true, nil
+}
+
+// askStored gets the permits of a resumed session. Those that take too long are left to recheck.
+func (p *permits) askStored(ctx context.Context, subs []command.Subscription) {
+	ctx, release := p.srv.handshakeContext(ctx, resumeWait)
+	defer release()
+	for i := range subs {
+		filter := router.CanonicalFilter(subs[i].Filter)
+		if router.CheckFilter(filter, 0, 0) != nil {
+			continue // see upgradeFilters
+		}
+		next := p.askFilter(ctx, &p.conn.params.ident, filter, subs[i].QoS)
+		if next.Err != nil && ctx.Err() != nil {
+			next.Answer = authorizer.Answer{Until: time.Now()}
+		}
+		p.conn.mu.Lock()
+		p.setLocked(filter, next)
+		p.conn.mu.Unlock()
+	}
+}
+
+// keepsLocked reports whether a session may keep a subscription. r may be nil.
+func (d *deps) keepsLocked(r *enforced, filter string, qos byte) bool {
+	id := &d.params.ident
+	if id.permits == nil {
+		return d.allowsFilter(r, id, filter, qos)
+	}
+	return r.grantsWith(id.permits.held[filter], id, filter)
+}
+
+// coveringLocked returns the most permissive permit whose filter matches a topic, or nil.
+func (p *permits) coveringLocked(topic []byte) (best *permit) {
+	if p.last != nil && (p.last.Topic == string(topic) || router.Matches(p.last.Topic, topic)) {
+		return p.last
+	}
+	if exact := p.held[string(topic)]; exact != nil && exact.Result == authorizer.Allow && exact.Topic == string(topic) {
+		p.last = exact
+		return exact
+	}
+	for _, held := range p.held {
+		switch {
+		case held.Publish || !router.Matches(held.Topic, topic):
+		case held.Result == authorizer.Allow:
+			p.last = held
+			return held
+		case !p.delegated(p.srv.rights.Load(), held): // a rule decides the filter, but not this topic
+		case best == nil || best.Result == authorizer.Deny || held.Result == authorizer.Unknown:
+			best = held
+		}
+	}
+	return best
+}
+
+// authorizeLocked decides a delivery, with the results of sendLocked. A message that can wait for the authorizer
+// is blocked. r may be nil.
+func (s *sender) authorizeLocked(o *outgoing, r *enforced) (blocked bool, rejected dropReason) {
+	id := &s.params.ident
+	var delegated, allowed bool
+	if id.permits == nil {
+		allowed = !s.withheld(r, o.Topic)
+	} else if delegated, allowed = r.delegator.Delegates(id, false, o.Topic); delegated {
+		switch id.permits.deliveryLocked(o) {
+		case authorizer.Unknown:
+			if o.canWait() {
+				return true, 0
+			}
+			return false, dropAuthorizer
+		case authorizer.Ignore:
+			allowed = r.MayReceive(id, o.Topic)
+		case authorizer.Allow:
+			allowed = true
+		}
+	}
+	if !allowed {
+		return false, dropDenied
+	}
+	return false, 0
+}
+
+// canWait reports whether the source of a message offers it again after it was blocked.
+func (o *outgoing) canWait() bool { return o.QoS > 0 || o.entry != nil || o.replayed }
+
+// deliveryLocked returns the authorizer's result for a delivery, and arranges a request if that is unknown. A
+// message of a stream or of an ended subscription has no permit, so its topic counts as the filter.
+func (p *permits) deliveryLocked(o *outgoing) (result authorizer.Result) {
+	held := p.coveringLocked(o.Topic)
+	if held != nil && (held.Result == authorizer.Allow || !o.streamed) {
+		if result = held.Result; result == authorizer.Unknown {
+			p.awaitLocked(held, o.canWait())
+		}
+		return result
+	}
+	if result = p.view.Cached(false, o.Topic, 0, false); result == authorizer.Unknown {
+		if p.waiting = p.waiting || o.canWait(); p.wanted == "" {
+			p.wanted = string(o.Topic)
+			p.scheduleLocked(time.Now())
+		}
+	}
+	return result
+}
+
+// awaitLocked makes sure that a permit without a result is rechecked. With wait, the pump stops until then.
+func (p *permits) awaitLocked(held *permit, wait bool) {
+	if p.waiting = p.waiting || wait; held.Until.IsZero() { // the rule that decided is gone
+		p.scheduleLocked(time.Now())
+	}
+}
+
+// holdsStreamLocked reports whether the reader of a stream must wait for the authorizer. p may be nil.
+func (p *permits) holdsStreamLocked(r *enforced, filter string) bool {
+	if p == nil {
+		return false
+	}
+	held := p.held[filter]
+	if held == nil || held.Result != authorizer.Unknown || !p.delegated(r, held) {
+		return false
+	}
+	p.awaitLocked(held, true)
+	return true
+}
+
+func (p *permits) delegated(r *enforced, held *permit) bool {
+	return r.delegates(&p.conn.params.ident, held.Publish, []byte(held.Topic))
+}
+
+// holdsPumpLocked reports whether a message waits for the authorizer. p may be nil.
+func (p *permits) holdsPumpLocked() bool { return p != nil && p.waiting }
+
+// resumeLocked offers the waiting messages again.
+func (p *permits) resumeLocked() {
+	if p.waiting {
+		p.waiting = false
+		p.conn.scheduler.resumeLocked()
+	}
+}

@@ -1,0 +1,227 @@
+package session
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/internal/authorizer"
+	"github.com/flotilla-mqtt/flotilla/internal/journal"
+)
+
+const (
+	// recheckTimeout bounds one pass over the permits of a connection, and so how long an expired one applies.
+	recheckTimeout = 30 * time.Second
+	// recheckSpread is the most that is added to the delay after a failure, so that clients do not retry together.
+	recheckSpread = 2 * time.Second
+	// clearWait is how long cleared permits still apply while they are rechecked, and clearPoll is how often
+	// ClearAuthorizer looks whether that is done.
+	clearWait, clearPoll = 2 * time.Second, 10 * time.Millisecond
+)
+
+// scheduleLocked makes recheck run at a time, unless it runs earlier.
+func (p *permits) scheduleLocked(at time.Time) {
+	if p.conn.life.isClosing() || !p.due.IsZero() && !at.Before(p.due) {
+		return
+	}
+	p.due = at
+	p.armLocked()
+}
+
+// armLocked sets the timer. The end of a handshake or of a recheck calls it again.
+func (p *permits) armLocked() {
+	switch life := &p.conn.life; {
+	case p.due.IsZero() || p.checking || life.connack < connackQueued || life.isClosing():
+	case p.timer == nil:
+		p.timer = time.AfterFunc(time.Until(p.due), p.recheck)
+	default:
+		p.timer.Reset(time.Until(p.due))
+	}
+}
+
+// filtersReleasedLocked follows the handshake and each change of the subscriptions. p may be nil.
+func (p *permits) filtersReleasedLocked() {
+	if p == nil {
+		return
+	}
+	if len(p.held) > 2*p.conn.filters.Len()+16 {
+		p.pruneLocked()
+		p.resumeLocked()
+	}
+	p.armLocked()
+}
+
+// rulesChangedLocked rechecks the filters for which a rule has come or gone. p may be nil.
+func (p *permits) rulesChangedLocked(r *enforced) {
+	if p == nil {
+		return
+	}
+	for _, held := range p.held {
+		if p.waiting || held.Until.IsZero() && p.delegated(r, held) {
+			p.scheduleLocked(time.Now())
+			return
+		}
+	}
+}
+
+// closeLocked stops the timer of a closed connection. p may be nil.
+func (p *permits) closeLocked() {
+	if p != nil && p.timer != nil {
+		p.timer.Stop()
+	}
+}
+
+// recheck renews the permits that have expired or were cleared, and asks about the topic of a waiting message.
+func (p *permits) recheck() {
+	c := p.conn
+	due, wanted, ok := p.beginRecheck()
+	if !ok {
+		return
+	}
+	defer c.life.exited()
+	defer c.deps.guard("authorizer")
+	ctx, cancel := context.WithTimeout(c.life.ctx, recheckTimeout)
+	defer cancel()
+	var failure error
+	for key, old := range due {
+		next := p.askInBackground(ctx, old.Question)
+		if p.renew(key, old, next); next.Err != nil && key != willKey {
+			failure = next.Err
+		}
+	}
+	var topic *permit
+	if wanted != "" {
+		topic = p.askInBackground(ctx, authorizer.Question{Topic: wanted})
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if topic != nil && topic.Err != nil {
+		failure = topic.Err
+		p.scheduleLocked(topic.Until)
+	}
+	if topic != nil && (topic.Err == nil || !p.waiting) {
+		p.wanted = ""
+	}
+	if failure != nil && !p.reported && !c.life.isClosing() {
+		c.report.record(&journal.Record{
+			Kind: journal.Throttled, Reason: authorizerUnavailable, Detail: "deliveries wait: " + failure.Error(),
+		})
+	}
+	p.checking, p.reported = false, failure != nil || p.reported && len(due) == 0
+	p.armLocked()
+	p.resumeLocked()
+}
+
+// beginRecheck returns the work of recheck, and schedules the other permits.
+func (p *permits) beginRecheck() (due map[string]*permit, wanted string, ok bool) {
+	c := p.conn
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p.checking || c.life.isClosing() {
+		return nil, "", false
+	}
+	c.life.startLocked()
+	if p.checking, p.due = true, (time.Time{}); !c.review.taken {
+		p.pruneLocked()
+	}
+	due = map[string]*permit{}
+	r, now := c.srv.rights.Load(), time.Now()
+	for key, held := range p.held {
+		switch {
+		case !p.delegated(r, held):
+			p.setLocked(key, &permit{Question: held.Question})
+		case held.Until.After(now) && held.clears == p.clears.Load():
+			p.scheduleLocked(held.Until)
+		default:
+			due[key] = held
+		}
+	}
+	return due, p.wanted, true
+}
+
+func (p *permits) askInBackground(ctx context.Context, q authorizer.Question) *permit {
+	select {
+	case p.srv.load.rechecks <- struct{}{}:
+		defer func() { <-p.srv.load.rechecks }()
+	case <-ctx.Done(): // only the cache can answer
+	}
+	next := p.ask(ctx, q)
+	if next.Err != nil {
+		next.Until = next.Until.Add(rand.N(recheckSpread))
+	}
+	return next
+}
+
+// renew replaces a permit, and ends what the new one does not allow.
+func (p *permits) renew(key string, old, next *permit) {
+	c := p.conn
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now := p.held[key]; now == nil || now.Question != old.Question || now != old && now.Result != authorizer.Unknown {
+		return // the client has changed its subscription or its will meanwhile
+	}
+	p.setLocked(key, next)
+	r, id := c.srv.rights.Load(), &c.params.ident
+	switch {
+	case next.Result == authorizer.Unknown || next.clears != p.clears.Load():
+		return
+	case next.Result == authorizer.Allow || !p.delegated(r, next):
+	case key == willKey && (next.Result == authorizer.Deny || !r.MayPublish(id, []byte(next.Topic), next.QoS, next.Retain)):
+		why := causeOf(closeAuth, "no longer authorized to publish the will")
+		why.barred = true
+		c.life.closeLocked(why)
+	case key != willKey && !r.grantsWith(next, id, key):
+		c.review.passed = nil
+		c.reviewLocked()
+	}
+	p.resumeLocked()
+}
+
+// suspendLocked makes the messages of a subscription wait for a new answer. A will stays as it is until then.
+func (p *permits) suspendLocked(key string) {
+	if key != willKey {
+		p.last, p.held[key] = nil, &permit{Question: p.held[key].Question}
+	}
+	p.scheduleLocked(time.Now())
+}
+
+// settle reports whether no cleared permit applies any more. With force, it suspends those that do.
+func (p *permits) settle(force bool) bool {
+	p.conn.mu.Lock()
+	defer p.conn.mu.Unlock()
+	for key, held := range p.held {
+		switch {
+		case held.Result == authorizer.Unknown || held.clears == p.clears.Load() || p.conn.life.isClosing():
+		case force:
+			p.suspendLocked(key)
+		default:
+			return false
+		}
+	}
+	return true
+}
+
+// ClearAuthorizer removes the authorizer's cached answers for some clients, and returns their number. When it
+// returns, this node accepts no publish or subscription and delivers nothing on the basis of an earlier answer.
+func (s *Server) ClearAuthorizer(ctx context.Context, scope authorizer.Scope) int {
+	n := s.cfg.Delegate.Clear(scope.Has)
+	var cleared []*permits
+	for _, c := range s.reg.all() {
+		if p := c.params.ident.permits; p != nil && scope.Has(p.view.Client()) {
+			c.mu.Lock()
+			if p.clears.Add(1); len(p.held) > 0 {
+				cleared = append(cleared, p)
+				p.scheduleLocked(time.Now())
+			}
+			c.mu.Unlock()
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, clearWait)
+	defer cancel()
+	for _, p := range cleared {
+		for !p.settle(ctx.Err() != nil) {
+			time.Sleep(clearPoll)
+		}
+	}
+	return n
+}
