@@ -103,6 +103,8 @@ type process struct {
 	ready     func(context.Context) error
 	// quit lets it free what a kill would leave behind.
 	quit os.Signal
+	// ownSession makes Linux schedule it as a group of its own. Otherwise Erlang starves beside busy processes.
+	ownSession bool
 
 	log  harness.Output
 	cmd  *exec.Cmd
@@ -130,7 +132,7 @@ func (p *process) start(ctx context.Context) error {
 		if !p.running() {
 			cmd, done := exec.Command(p.argv[0], p.argv[1:]...), make(chan struct{})
 			cmd.Env, cmd.Stdout, cmd.Stderr, cmd.Dir = p.env, &p.log, &p.log, "/"
-			cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Credential: p.user}
+			cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Credential: p.user, Setsid: p.ownSession}
 			if err := cmd.Start(); err != nil {
 				return harness.Never(err)
 			}

@@ -57,7 +57,7 @@ func startEPMD(t *testing.T) (port string) {
 
 func startRabbitMQ(t *testing.T) *rabbitMQ {
 	server := tool(t, "/usr/lib/rabbitmq/bin/rabbitmq-server", "rabbitmq-server") // the one on the PATH changes the user
-	s := &rabbitMQ{dir: t.TempDir(), process: &process{argv: []string{server}}}
+	s := &rabbitMQ{dir: t.TempDir(), process: &process{argv: []string{server}, ownSession: true}}
 	s.addr, _ = freeAddr(t)
 	s.tlsAddr, _ = freeAddr(t)
 	write(t, s.dir+"/password", "secret\n")
