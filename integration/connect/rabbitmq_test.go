@@ -126,7 +126,11 @@ func (s *rabbitMQ) drain(ctx context.Context, queue string) (all []amqp091.Deliv
 			if d.Type == "end" { // later messages return to the queue
 				return errors.Join(d.Ack(true), ch.Close())
 			}
-			all = append(all, d)
+			if all = append(all, d); len(all)%500 == 0 { // a quorum queue stops at 2,000 unacknowledged messages
+				if err := d.Ack(true); err != nil {
+					return err
+				}
+			}
 		}
 		return amqp091.ErrClosed
 	})
