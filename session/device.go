@@ -28,6 +28,9 @@ type DeviceOptions struct {
 	// Silent, with Wake, delivers nothing and writes no PINGRESP. It serves a sleeping client that only
 	// changes its sleep duration or disconnects.
 	Silent bool
+	// ReportsSends means that the caller passes each PUBLISH that it reads to Device.Send or Device.Discard, in
+	// order. Otherwise a message counts as sent when the server writes it.
+	ReportsSends bool
 }
 
 // Device is the part of an MQTT-SN connection that MQTT has no packets for: topic IDs, will updates and sleep.
@@ -41,9 +44,10 @@ type Device struct {
 	// ref is constant once conn is set. After an empty wake the Conn has no epoch, but ref does.
 	ref command.SessionRef
 
-	wake  wake          // guarded by Conn.mu
-	sleep *sleepRequest // guarded by Conn.mu
-	ended bool          // guarded by Conn.mu
+	wake   wake          // guarded by Conn.mu
+	sleep  *sleepRequest // guarded by Conn.mu
+	unsent unsent        // guarded by Conn.mu
+	ended  bool          // guarded by Conn.mu
 
 	mu       sync.Mutex
 	topics   []command.TopicID // guarded by mu
@@ -144,7 +148,17 @@ const (
 	DeviceNoTopicID DeviceDrop = "no_topic_id"     // the session has no room for another topic ID
 )
 
-// Dropped counts and records a message that the server has written and the client does not get. The caller
+func (why DeviceDrop) reason() dropReason {
+	switch why {
+	case DeviceTooLarge:
+		return dropTooLarge
+	case DeviceNoTopicID:
+		return dropNoTopicID
+	}
+	return dropDeviceRejected
+}
+
+// Dropped counts and records a message that counts as sent, and that the client has not accepted. The caller
 // acknowledges it with a failure code, unless it has QoS 0.
 func (d *Device) Dropped(why DeviceDrop) {
 	if c := d.conn.Load(); c != nil {

@@ -48,6 +48,20 @@ func (d *Device) PredefinedID(name string) (id uint16, ok bool) {
 	return c.srv.PredefinedID(d.ref.Tenant, d.ref.ClientID, name)
 }
 
+// SubscriptionID returns the identifier of the session's subscription with a filter that is not shared, and
+// whether there is such a subscription. A gateway may set identifiers even if the server offers none to clients.
+func (d *Device) SubscriptionID(filter string) (id uint32, subscribed bool) {
+	c := d.conn.Load()
+	if c == nil {
+		return 0, false
+	}
+	t := c.srv.local.tenant(d.ref.Tenant, true)
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	sub, subscribed := t.trie.Get(filter, c.params.id)
+	return sub.id, subscribed
+}
+
 // Register returns the committed ID of a topic that the client has named in a REGISTER or a SUBSCRIBE. The ID
 // counts as known, and is never evicted.
 func (d *Device) Register(ctx context.Context, name string) (uint16, error) {

@@ -88,7 +88,7 @@ func (n *node) countDelivered(o *outgoing, qos byte, copies int) {
 	}
 }
 
-// queuedLocked reports that a fan-out has added a message to the local queue.
+// queuedLocked reports that a fan-out has added a message to the local queue, or passed it to an MQTT-SN gateway.
 func (rp *reporter) queuedLocked(o *outgoing) {
 	if o.fanout.report.queued++; rp.records(o) {
 		rp.recordCopyLocked(journal.Queued, o, 0)
@@ -136,6 +136,9 @@ func (rp *reporter) recordCopyLocked(kind journal.Kind, o *outgoing, why dropRea
 		if rec.QoS = o.msg.QoS; why == dropExpired {
 			rec.Kind = journal.Expired
 		}
+		if why == dropTooLarge && rp.params.meta.device != nil {
+			rec.Detail = "sn.max_datagram of the listener " + rp.params.meta.Listener
+		}
 	}
 	switch {
 	case kind == journal.Delivered:
@@ -164,11 +167,7 @@ func (rp *reporter) acknowledgedLocked(pid uint16, code mqtt.ReasonCode) {
 }
 
 func (rp *reporter) droppedByDevice(why DeviceDrop) {
-	if why == DeviceTooLarge {
-		rp.countDropped(dropTooLarge, 1)
-	} else {
-		rp.m.droppedByName.WithLabelValues(string(why)).Inc()
-	}
+	rp.countDropped(why.reason(), 1)
 	if r := rp.cfg.Recorder; r.On(rp.params.ident.Tenant, nil) {
 		r.Unnamed(&journal.Record{
 			Kind: journal.Dropped, Tenant: rp.params.ident.Tenant, Client: rp.params.ident.ClientID, Reason: string(why),

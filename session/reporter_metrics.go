@@ -13,15 +13,17 @@ import (
 type dropReason byte
 
 const (
-	dropExpired    dropReason = iota + 1 // the message expired while it waited
-	dropQoS0Slow                         // QoS 0, and the client's outbox is full
-	dropTooLarge                         // above the client's Maximum Packet Size
-	dropDenied                           // the client may not read the topic any more
-	dropUncertain                        // QoS 0 from an inbox, and an earlier connection may have sent it
-	dropSlow                             // it waited for a client that was disconnected as slow, in a session that ended with that
-	dropEnded                            // it waited in a session that ended with its connection
-	dropStreamGap                        // retention removed it from a stream before the client read it
-	dropAuthorizer                       // QoS 0, and the authorizer has not confirmed the subscription
+	dropExpired        dropReason = iota + 1 // the message expired while it waited
+	dropQoS0Slow                             // QoS 0, and the client's outbox is full
+	dropTooLarge                             // above the client's Maximum Packet Size
+	dropDenied                               // the client may not read the topic any more
+	dropUncertain                            // QoS 0 from an inbox, and an earlier connection may have sent it
+	dropSlow                                 // it waited for a client that was disconnected as slow, in a session that ended with that
+	dropEnded                                // it waited in a session that ended with its connection
+	dropStreamGap                            // retention removed it from a stream before the client read it
+	dropAuthorizer                           // QoS 0, and the authorizer has not confirmed the subscription
+	dropDeviceRejected                       // an MQTT-SN client rejected it or its topic
+	dropNoTopicID                            // an MQTT-SN session has no room for its topic
 	dropReasons
 )
 
@@ -29,6 +31,7 @@ const (
 var dropNames = [dropReasons]string{
 	dropExpired: "expired", dropQoS0Slow: "qos0_slow", dropTooLarge: "too_large", dropDenied: "denied", dropUncertain: "uncertain",
 	dropSlow: "slow", dropEnded: "session_ended", dropStreamGap: "stream_gap", dropAuthorizer: authorizerUnavailable,
+	dropDeviceRejected: string(DeviceRefused), dropNoTopicID: string(DeviceNoTopicID),
 }
 
 // metrics are all metrics of the room. Labels are resolved once: the hot paths

@@ -127,7 +127,7 @@ func (sc *scheduler) starvedLocked() bool {
 
 // outboxSpaceLocked returns the number of bytes that the pump may add to the outbox.
 func (sc *scheduler) outboxSpaceLocked() int {
-	return sc.cfg.OutboxBytes/2 - sc.writer.out.Len()
+	return sc.cfg.OutboxBytes/2 - sc.writer.out.Len() - sc.unsent().size()
 }
 
 // queueTurn is how often the local queue gets the last in-flight slot for each time that the pump gets it. The local

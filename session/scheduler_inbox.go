@@ -78,7 +78,7 @@ func (sc *scheduler) pumpInbox(p pull) (wait time.Duration, err error) {
 	}
 	if page.Clamped && sc.sentAll(&page) {
 		// Every entry before Next was sent or dropped. Committing that allows the next entries to be sent.
-		sc.be.Inbox.Ack(sc.params.ref, Ack{SentTo: page.Next - 1, ClaimTo: page.ClaimTo}, sc.onSentToCommitted)
+		sc.ackWhenSent(Ack{SentTo: page.Next - 1, ClaimTo: page.ClaimTo})
 	}
 	return wait, nil
 }
@@ -128,7 +128,7 @@ func (sc *scheduler) sendPage(page *Page, now int64) (ack Ack, wait time.Duratio
 		}
 	}
 	sc.flushLocked()
-	ack.SentTo = sc.sender.win.SentTo()
+	ack.SentTo = sc.sender.sentToLocked()
 	return ack, wait
 }
 
@@ -147,7 +147,9 @@ func (sc *scheduler) sendDeliveryLocked(d *Delivery, now int64, ack *Ack) bool {
 	copied, rights := sc.retained.findCopy(d), sc.rights.Load()
 	o := outgoing{entry: d, replayed: copied != nil}
 	o.init(&d.Msg, d.QoS, d.Retain, d.SubIDs)
-	o.Dup, o.HasExpiry = d.Dup, d.ExpiresAt != 0
+	// An MQTT-SN gateway finishes a QoS 0 entry when it sends it, so one that is still queued counts as unsent.
+	untilSent := d.QoS == 0 && sc.unsent() != nil
+	o.Dup, o.HasExpiry = d.Dup && !untilSent, d.ExpiresAt != 0
 	if o.expireIn(time.Duration(d.ExpiresAt-now) * time.Millisecond); d.Msg.Identify && sc.params.version == mqtt.V5 {
 		o.Props = terms.Identified(&d.Msg)
 	}
@@ -159,12 +161,8 @@ func (sc *scheduler) sendDeliveryLocked(d *Delivery, now int64, ack *Ack) bool {
 	switch {
 	case blocked, rejected == dropDenied && !sc.denyLocked(rights, d, ack):
 		return false
-	case rejected == dropTooLarge && d.Shared: // another member may accept it
-		ack.TooLarge = append(ack.TooLarge, d.Seq)
-	case rejected != 0 || outdated || d.QoS == 0:
-		ack.Done = append(ack.Done, d.Seq)
-		sc.report.enteredLocked()
-		sc.report.finishedLocked(&o, rejected)
+	case rejected != 0 || outdated || d.QoS == 0 && !untilSent:
+		sc.finishEntryLocked(&o, rejected, ack)
 	}
 	if copied != nil {
 		sc.retained.copiedTo = max(sc.retained.copiedTo, d.Seq)
@@ -174,6 +172,17 @@ func (sc *scheduler) sendDeliveryLocked(d *Delivery, now int64, ack *Ack) bool {
 		sc.backlog.publishedAt = d.Msg.PublishedAt
 	}
 	return true
+}
+
+// finishEntryLocked adds an inbox entry that the client will not acknowledge to ack.
+func (sc *scheduler) finishEntryLocked(o *outgoing, rejected dropReason, ack *Ack) {
+	if rejected == dropTooLarge && o.entry.Shared { // another member may accept it
+		ack.TooLarge = append(ack.TooLarge, o.entry.Seq)
+		return
+	}
+	ack.Done = append(ack.Done, o.entry.Seq)
+	sc.report.enteredLocked()
+	sc.report.finishedLocked(o, rejected)
 }
 
 // denyLocked reports whether an inbox entry that the rights r deny may be dropped. The entry waits until the

@@ -157,11 +157,12 @@ func (sc *scheduler) roomForQoS0Locked(n int) bool {
 	if sc.writer.out.Spooled() > maxSpooledQoS0 {
 		return false
 	}
-	n += sc.writer.out.Waiting() - sc.writer.out.Spooled()
+	waiting := sc.writer.out.Waiting() + sc.unsent().size()
+	n += waiting - sc.writer.out.Spooled()
 	if n > sc.cfg.OutboxBytes/4 && sc.starvedLocked() {
 		return false
 	}
-	return n <= sc.cfg.OutboxBytes || sc.writer.out.Waiting() == 0
+	return n <= sc.cfg.OutboxBytes || waiting == 0
 }
 
 // push sends a live message that bypasses the inbox. Without space, it queues QoS 1 and 2, and rejects QoS 0. The

@@ -38,7 +38,9 @@ func (s *sender) closeLocked() (sentTo uint64) {
 	if s.win == nil {
 		return 0
 	}
-	return s.win.SentTo()
+	sentTo = s.sentToLocked()
+	s.endUnsentLocked()
+	return sentTo
 }
 
 // outgoing is the copy of a message for one client.
@@ -104,7 +106,11 @@ func (s *sender) sendLocked(o *outgoing, rights *enforced) (blocked bool, reject
 		return false, dropQoS0Slow
 	}
 	s.writer.appendPublishLocked(&o.Publish, size, encoded)
-	s.report.deliveredLocked(o)
+	if u := s.unsent(); u == nil {
+		s.report.deliveredLocked(o)
+	} else if u.add(o); o.fanout != nil {
+		s.report.queuedLocked(o)
+	}
 	if len(o.SubscriptionIDs) > 1 && !s.params.separate && s.params.version == mqtt.V5 && s.params.meta.device == nil {
 		s.hintOnceLocked(hintSeveralIDs)
 	}
@@ -246,7 +252,7 @@ func (s *sender) flushAcks() {
 		return
 	}
 	s.mu.Lock()
-	ack := Ack{SentTo: s.win.SentTo(), Done: s.done, Received: s.received}
+	ack := Ack{SentTo: s.sentToLocked(), Done: s.done, Received: s.received}
 	s.mu.Unlock()
 	var committed func(error)
 	if slots := s.relSlots; len(slots) > 0 {

@@ -39,7 +39,7 @@ func (c *Conn) onSubscribe(first *mqtt.Subscribe) bool {
 
 // violation returns why a SUBSCRIBE ends its connection, or the zero cause.
 func (c *Conn) violation(p *mqtt.Subscribe) cause {
-	if p.SubscriptionID != 0 && !c.srv.cfg.SubscriptionIDsAvailable { // v5:MQTT 3.8.2.1.2
+	if p.SubscriptionID != 0 && !c.srv.cfg.SubscriptionIDsAvailable && c.params.meta.device == nil { // v5:MQTT 3.8.2.1.2
 		return cause{kind: closeProtocol, code: mqtt.SubscriptionIdentifiersNotSupported, msg: "subscription identifiers are not available"}
 	}
 	for i := range p.Filters {

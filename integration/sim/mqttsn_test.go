@@ -40,7 +40,11 @@ func TestMQTTSNUnderFaults(t *testing.T) {
 		for _, d := range subs {
 			d.subscribe()
 		}
+		restless := w.newRestlessDevices(topicName("q", 2, "+"), topicName("q", 2, "p2"))
 		l.Start()
+		for _, d := range restless {
+			l.rest.Go(func() { d.run(l.leave) })
+		}
 		for _, d := range subs {
 			l.rest.Go(func() { d.receive(l.leave) })
 		}
@@ -210,7 +214,7 @@ func (d *snDevice) receive(leave <-chan struct{}) {
 		}
 		if !asleep || !last && d.rng.IntN(4) == 0 {
 			if asleep = false; d.connect() {
-				d.pause(d.sn.Lost(), 100*time.Millisecond, 2*time.Second)
+				d.pause(d.sn.Lost(), 0, d.between(0, 2*time.Second))
 				asleep = d.rng.IntN(4) > 0 && d.ok(d.sn.Sleep(context.Background(), time.Minute))
 			}
 			continue

@@ -49,7 +49,7 @@ func (d *device) connect(p *mqttsn.Connect) {
 	if c == nil {
 		return
 	}
-	d.g.sleepers.forget(d.key())
+	d.forgetSleeper()
 	if p.Will {
 		c.send(&mqttsn.WillTopicReq{})
 	} else {
@@ -144,6 +144,7 @@ func (c *conn) start(opt session.DeviceOptions) {
 	}
 	c.ticket.Accepted(c.link.Transport())
 	c.phase, c.pipe = connecting, &pipe{link: c.link, ticket: c.ticket, changed: c.device.poke, in: data}
+	opt.ReportsSends = true
 	c.session = c.g.srv.ServeDevice(c.pipe, c.g.meta(c.link), opt)
 }
 

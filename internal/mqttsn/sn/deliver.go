@@ -38,6 +38,8 @@ type outbound struct {
 	bytes int
 	// unlearning says that a commit is in progress for the topic ID of a rejected QoS 0 message.
 	unlearning bool
+	// stopped says that the server or the link is closing, so the remaining messages stay unsent.
+	stopped bool
 	attempt
 }
 
@@ -49,6 +51,7 @@ type attempt struct {
 	due        time.Duration
 	retries    int
 	committing bool
+	published  bool // the PUBLISH was sent at least once
 	invalid    int  // how often the device has rejected the topic ID
 	rejected   bool // the device has answered "not supported" once
 }
@@ -64,7 +67,7 @@ func (c *conn) queueDelivery(m delivery) {
 
 // deliver sends queued messages until one has to wait.
 func (c *conn) deliver() {
-	for o := &c.out; c.phase == connected && len(o.queue) > 0 && o.due == 0 && !o.committing; {
+	for o := &c.out; c.phase == connected && len(o.queue) > 0 && o.due == 0 && !o.committing && !o.stopped; {
 		switch m := &o.queue[0]; {
 		case m.release:
 			c.transmit(&mqttsn.Pubrel{MsgID: m.id})
@@ -84,11 +87,10 @@ func (c *conn) offer(m *delivery) {
 	switch limit := c.g.cfg.MaxDatagram; {
 	case !c.fits(p, limit), !named && !c.fits(&mqttsn.Register{TopicName: m.topic}, limit):
 		c.discard(session.DeviceTooLarge)
-	case named && m.qos == 0:
-		c.send(p)
-		c.delivered()
-	case named:
+	case named && c.out.published:
 		c.transmit(p)
+	case named:
+		c.publish(p)
 	case p.TopicID != 0:
 		// With the topic ID as the message ID, even a REGACK from an earlier connection is about this topic.
 		c.transmit(&mqttsn.Register{TopicID: p.TopicID, MsgID: p.TopicID, TopicName: m.topic})
@@ -101,6 +103,19 @@ func (c *conn) offer(m *delivery) {
 	}
 }
 
+// publish sends a message for the first time, which is when the server counts it as delivered.
+func (c *conn) publish(p *mqttsn.Publish) {
+	switch {
+	case !c.session.Send(func() bool { return c.send(p) }):
+		c.out.stopped = true
+	case p.QoS == 0:
+		c.delivered()
+	default:
+		c.out.published = true
+		c.expectAnswer(p)
+	}
+}
+
 // topicID returns how a PUBLISH names a topic. If named is false, the device needs a REGISTER first, and id is
 // the session's ID for the topic, or 0.
 func (c *conn) topicID(topic string) (t mqttsn.TopicType, id uint16, named bool) {
@@ -110,7 +125,7 @@ func (c *conn) topicID(topic string) (t mqttsn.TopicType, id uint16, named bool)
 	if id, known := c.session.TopicID(topic); id != 0 || c.out.invalid > 0 {
 		return mqttsn.TopicNormal, id, known
 	}
-	if id, ok := c.session.PredefinedID(topic); ok {
+	if id, ok := c.storedPredefinedID(topic); ok {
 		return mqttsn.TopicPredefined, id, true
 	}
 	if id, ok := mqttsn.ShortID(topic); ok {
@@ -135,9 +150,13 @@ func (c *conn) commitTopic(call func(context.Context) error) {
 
 // transmit sends a packet that the device must answer.
 func (c *conn) transmit(p mqttsn.Packet) {
+	c.expectAnswer(p)
+	c.send(p)
+}
+
+func (c *conn) expectAnswer(p mqttsn.Packet) {
 	o := &c.out
 	o.sent, o.sentAt, o.due, o.retries = p, c.g.now(), c.g.now()+c.g.cfg.Retry, 0
-	c.send(p)
 }
 
 // retry handles the end of outbound.due.
@@ -183,6 +202,12 @@ func (c *conn) delivered() {
 
 // discard gives up the first delivery and counts it, so that it does not block the later ones.
 func (c *conn) discard(why session.DeviceDrop) {
+	if o := &c.out; !o.published {
+		if o.stopped = !c.session.Discard(why); !o.stopped {
+			c.delivered()
+		}
+		return
+	}
 	c.session.Dropped(why)
 	switch m := &c.out.queue[0]; m.qos {
 	case 1:

@@ -130,7 +130,8 @@ func TestDeviceThatLacksAPredefinedIDGetsARegister(t *testing.T) {
 	for _, qos := range []mqttsn.QoS{0, 1} {
 		run(t, func(w *world) {
 			l := w.connect("a")
-			l.subscribe("down/#", qos, 0)
+			l.subscribePredefined(8, qos)
+			l.ask(hello("a"), &mqttsn.Connack{}) // with other firmware
 			w.publish("down/a", "x", byte(qos))
 			id := uint16(qos) * first
 			l.expect(as(mqttsn.TopicPredefined, message(8, qos, id, "x")))

@@ -55,10 +55,11 @@ type Gateway struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // counts the entries of devices, and the goroutines that wait for the server
 
-	mu        sync.Mutex
-	closed    bool
-	devices   map[peerKey]*device
-	forwarded map[datagram.Key]map[*device]struct{} // the devices behind each forwarder
+	mu         sync.Mutex
+	closed     bool
+	devices    map[peerKey]*device
+	forwarded  map[datagram.Key]map[*device]struct{} // the devices behind each forwarder
+	associated map[peerKey]string                    // the client ID that sleeps on each DTLS association
 }
 
 var _ datagram.Handler = (*Gateway)(nil)
@@ -74,6 +75,7 @@ func New(cfg Config) *Gateway {
 		},
 		seed: maphash.MakeSeed(), start: time.Now(), retransmissions: newRetransmissions(port.Registerer),
 		devices: make(map[peerKey]*device), forwarded: make(map[datagram.Key]map[*device]struct{}),
+		associated: make(map[peerKey]string),
 	}
 	g.sleepers.lifetime, g.rejected.lifetime = g.patience, rejectEvery
 	g.ctx, g.cancel = context.WithCancel(context.Background())
@@ -162,8 +164,10 @@ func (g *Gateway) Closed(link datagram.Link) {
 	key := link.Key()
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	delete(g.associated, peerKey{link: key})
 	if d := g.devices[peerKey{link: key}]; d != nil {
 		d.stop(errLinkClosed)
+		d.post(d.forgetSleeper) // a sleep may be completing
 	}
 	for d := range g.forwarded[key] {
 		d.stop(errLinkClosed)

@@ -229,6 +229,7 @@ type link struct {
 	sent   [][]byte
 	holds  int
 	kept   time.Duration
+	err    error // makes Send fail
 }
 
 // dial returns a plain link from a new address.
@@ -272,9 +273,13 @@ func (l *link) Transport() string {
 
 func (l *link) Overhead() int { return min(int(l.key.Association), 1) * 30 }
 
-func (l *link) Send(data []byte) error {
-	l.locked(func() { l.sent = append(l.sent, bytes.Clone(data)) })
-	return nil
+func (l *link) Send(data []byte) (err error) {
+	l.locked(func() {
+		if err = l.err; err == nil {
+			l.sent = append(l.sent, bytes.Clone(data))
+		}
+	})
+	return err
 }
 
 func (l *link) encode(p mqttsn.Packet) []byte {

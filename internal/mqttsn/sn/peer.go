@@ -1,6 +1,9 @@
 package sn
 
 import (
+	"errors"
+	"net"
+
 	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
 	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/datagram"
 )
@@ -31,11 +34,14 @@ func (p peer) encode(packet mqttsn.Packet) ([]byte, error) {
 	return mqttsn.Encode(packet)
 }
 
-// send sends a packet. A failure is the same as a loss in the network, which the protocol must survive anyway.
-func (p peer) send(packet mqttsn.Packet) {
-	if data, err := p.encode(packet); err == nil {
-		_ = p.link.Send(data)
+// send sends a packet, and returns false if the link has ended. Any other failure is the same as a loss in the
+// network, which the protocol must survive anyway.
+func (p peer) send(packet mqttsn.Packet) bool {
+	data, err := p.encode(packet)
+	if err == nil {
+		err = p.link.Send(data)
 	}
+	return !errors.Is(err, datagram.ErrClosed) && !errors.Is(err, net.ErrClosed)
 }
 
 // fits reports whether the datagram of a packet has at most limit bytes.

@@ -86,7 +86,7 @@ func TestTopicWithTwoPredefinedIDs(t *testing.T) {
 		l.expect(as(mqttsn.TopicPredefined, message(9, 0, 0, "x")))
 		w.cl.SetPredefined("", 9, "down/b")
 		w.publish("down/a", "y", 0)
-		l.expect(as(mqttsn.TopicPredefined, message(8, 0, 0, "y")))
+		l.expect(introduction(1, "down/a"))
 	})
 }
 

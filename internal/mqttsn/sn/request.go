@@ -139,10 +139,13 @@ func (c *conn) subscribe(p *mqttsn.Subscribe) {
 	r := &c.requests
 	forward := func(id uint16, code mqttsn.ReturnCode) {
 		r.topicID = id
-		filter := mqtt.SubscribeFilter{Filter: r.filter, QoS: byte(max(p.QoS, 0))}
+		request := &mqtt.Subscribe{
+			PacketID: packetID(p.MsgID), SubscriptionID: subscriptionID(p.TopicType, p.TopicID),
+			Filters: []mqtt.SubscribeFilter{{Filter: r.filter, QoS: byte(max(p.QoS, 0))}},
+		}
 		if code != mqttsn.Accepted {
 			c.reply(&mqttsn.Suback{MsgID: p.MsgID, Code: code})
-		} else if !c.forward(&mqtt.Subscribe{PacketID: packetID(p.MsgID), Filters: []mqtt.SubscribeFilter{filter}}) {
+		} else if !c.forward(request) {
 			c.onServerSuback(mqtt.TopicFilterInvalid)
 		}
 	}

@@ -43,7 +43,7 @@ func (d *device) beginWake(clientID string, goodbye *mqttsn.Disconnect) {
 
 // refuseWake tells a device that has no sleeping session to connect again.
 func (c *conn) refuseWake() {
-	c.g.sleepers.forget(c.key())
+	c.forgetSleeper()
 	if !c.resume() && (c.goodbye == nil || c.goodbye.Duration == 0) {
 		c.send(&mqttsn.Disconnect{})
 	}
@@ -105,7 +105,7 @@ func (c *conn) onDisconnect(p *mqttsn.Disconnect) {
 }
 
 // leave sends DISCONNECT to the server. The session sleeps if sleepS is not 0, or if the answer ends a wake.
-// Deliveries that the device has not acknowledged stay in the session's queue.
+// Messages that were not sent, or that the device must still acknowledge, stay in the session's queue.
 func (c *conn) leave(sleepS uint16, answer mqttsn.Packet) {
 	if _, endsWake := answer.(*mqttsn.Pingresp); endsWake || sleepS > 0 {
 		c.slept = c.session.Sleep(sleepS)
@@ -123,7 +123,7 @@ func (c *conn) leave(sleepS uint16, answer mqttsn.Packet) {
 // left answers the device after the server has closed a connection that was leaving.
 func (c *conn) left() {
 	if c.slept == nil {
-		c.g.sleepers.forget(c.key())
+		c.forgetSleeper()
 		c.finish(true)
 		return
 	}
@@ -153,6 +153,9 @@ func (c *conn) finish(confirm bool) {
 
 func (c *conn) remember(asleep bool) {
 	c.g.sleepers.put(c.key(), sleeper{clientID: c.clientID, asleep: asleep}, c.g.now())
+	if asleep {
+		c.associate(c.clientID)
+	}
 }
 
 // postpone keeps a packet that begins a new connection until this one has ended, if the device has asked for

@@ -249,3 +249,38 @@ func TestDTLSAssociationOutlivesTheSleep(t *testing.T) {
 		equal(w.tb, "holds", l.holds, 0)
 	})
 }
+
+func TestDTLSAssociationIdentifiesItsSleeper(t *testing.T) {
+	run(t, func(w *world) {
+		l := w.dialDTLS().connectWithWill("a", 0)
+		l.subscribe("down", 0, 1)
+		l.sleep(100)
+		w.publish("down", "x", 1)
+		w.pass(2 * minPatience)
+		l.sleep(500)
+		l.ask(message(1, 0, 0, "not connected"), &mqttsn.Disconnect{})
+		l.ask(&mqttsn.Disconnect{}) // an echo
+		w.wantAsleep(500)
+		w.pass(2 * minPatience)
+		l.ask(&mqttsn.Pingreq{}, message(1, 0, 0, "x"), &mqttsn.Pingresp{})
+		w.pass(2 * minPatience)
+		l.ask(&mqttsn.Disconnect{}, &mqttsn.Disconnect{})
+		w.wantAsleep(0)
+		w.pass(time.Hour)
+		w.watched()
+
+		l.connectWithWill("a", 0).sleep(100)
+		w.g.Closed(l)
+		equal(w.tb, "client IDs of associations", len(w.g.associated), 0)
+	})
+}
+
+func TestPlainAddressDoesNotIdentifyASleeper(t *testing.T) {
+	run(t, func(w *world) {
+		l := w.sleeper()
+		w.pass(2 * minPatience)
+		l.ask(&mqttsn.Disconnect{Duration: 500})
+		l.ask(&mqttsn.Pingreq{}, &mqttsn.Disconnect{})
+		w.wantAsleep(100)
+	})
+}

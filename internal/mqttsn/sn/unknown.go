@@ -1,6 +1,7 @@
 package sn
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
@@ -23,13 +24,20 @@ func (d *device) handleUnknown(p mqttsn.Packet) {
 		d.connect(p)
 		return
 	case *mqttsn.Pingreq:
-		if p.ClientID != "" {
-			d.beginWake(p.ClientID, nil)
+		if clientID := cmp.Or(p.ClientID, d.associatedSleeper()); clientID != "" {
+			d.beginWake(clientID, nil)
 			return
 		}
 	case *mqttsn.Disconnect:
+		if _, told := g.rejected.get(d.key(), g.now()); told && p.Duration == 0 {
+			break // it may only echo the gateway's DISCONNECT, which must not end a sleep
+		}
 		if slept {
 			d.beginWake(last.clientID, p)
+			return
+		}
+		if clientID := d.associatedSleeper(); clientID != "" {
+			d.beginWake(clientID, p)
 			return
 		}
 		silent = p.Duration > 0
