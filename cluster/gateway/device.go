@@ -2,6 +2,8 @@ package gateway
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
@@ -28,6 +30,9 @@ func (gw *Gateway) RegisterTopic(ctx context.Context, ref command.SessionRef, re
 		return 0, nil, fmt.Errorf("%w: the tenant has reached quota.inbox_bytes", session.ErrUnavailable)
 	}
 	cmd := command.Register{Ref: ref, Topic: req.Topic, ByBroker: req.ByBroker}
+	if gw.groups.View().FeatureLevel >= local.FeatureTopicIDSkip {
+		cmd.Skip = topicIDSkip(ref.SessionKey)
+	}
 	res, err := gw.commitDevice(ctx, ref, func(dst []byte) []byte { return command.AppendRegister(dst, &cmd) })
 	switch {
 	case res.Code == command.Full:
@@ -38,6 +43,13 @@ func (gw *Gateway) RegisterTopic(ctx context.Context, ref command.SessionRef, re
 		return 0, nil, session.ErrUnavailable
 	}
 	return res.SN.TopicID, res.SN.Forgotten, nil
+}
+
+// topicIDSkip spreads the first topic IDs of sessions over the lower half of the range. A device to which a NAT
+// has given the port of another then finds its IDs refused, instead of publishing on the other's topics.
+func topicIDSkip(key command.SessionKey) uint16 {
+	sum := sha256.Sum256([]byte(key.Tenant + "\x00" + key.ClientID))
+	return binary.BigEndian.Uint16(sum[:]) / 2
 }
 
 // MarkTopic implements session.Devices.

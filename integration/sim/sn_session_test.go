@@ -62,6 +62,18 @@ func TestSNTopicIDSurvivesItsNode_I39(t *testing.T) {
 	})
 }
 
+func TestSNTopicIDOfAnotherDeviceIsRefused(t *testing.T) {
+	withDevices(t, func(r *deviceRun) {
+		a, b := r.device("a", r.nodes[0]), r.device("b", r.nodes[0])
+		a.connect(true)
+		b.connect(true)
+		id := a.register("up/a")
+		b.register("up/b")
+		a.socket = b.socket // a NAT has reused the port
+		a.ask(&mqttsn.Publish{QoS: 1, TopicID: id, MsgID: 9}, &mqttsn.Puback{TopicID: id, MsgID: 9, Code: mqttsn.InvalidTopicID})
+	})
+}
+
 func TestSNSleepSurvivesItsNode_I40(t *testing.T) {
 	withDevices(t, func(r *deviceRun) {
 		r.watch("will/#")

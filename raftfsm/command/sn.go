@@ -42,6 +42,8 @@ type Register struct {
 	ByBroker bool
 	// Known are IDs that the client has acknowledged, and Unknown are IDs that it has rejected.
 	Known, Unknown []uint16
+	// Skip is how many IDs to leave out if Topic is the session's first. It needs feature level 18.
+	Skip uint16
 }
 
 // SetWill replaces the will of an MQTT-SN connection, and the will that its session keeps.
@@ -71,12 +73,13 @@ type SNResult struct {
 	Forgotten []uint16
 }
 
-// AppendRegister adds the command. Fields: reference, 4 topic, 5 by broker, 6 known, 7 unknown.
+// AppendRegister adds the command. Fields: reference, 4 topic, 5 by broker, 6 known, 7 unknown, 8 skip.
 func AppendRegister(dst []byte, r *Register) []byte {
 	dst, mark := begin(dst, KindRegister)
 	dst = putString(putRef(dst, &r.Ref), 4, r.Topic)
 	dst = putBool(dst, 5, r.ByBroker)
-	return closeAt(putIDs(putIDs(dst, 6, r.Known), 7, r.Unknown), mark)
+	dst = putIDs(putIDs(dst, 6, r.Known), 7, r.Unknown)
+	return closeAt(putUint(dst, 8, uint64(r.Skip)), mark)
 }
 
 // Decode reads the payload of a register command. It aliases b.
@@ -93,6 +96,8 @@ func (r *Register) Decode(b []byte) error {
 			r.Known = f.packetIDs(r.Known)
 		case 7:
 			r.Unknown = f.packetIDs(r.Unknown)
+		case 8:
+			r.Skip = uint16(f.max(LastTopicID))
 		default:
 			f.ref(&r.Ref)
 		}

@@ -9,12 +9,14 @@ import (
 func snSamples() []sample {
 	ref := SessionRef{SessionKey: SessionKey{Tenant: "t", ClientID: "c"}, Epoch: 300}
 	register := Register{Ref: ref, Topic: "a/b", ByBroker: true, Known: []uint16{1, LastTopicID}, Unknown: []uint16{2}}
+	first := Register{Ref: ref, Topic: "a/b", Skip: 32767}
 	will := SetWill{Ref: ref, Message: []byte("message")}
 	connect := Connect{Key: ref.SessionKey, Node: "n1", SN: true, DropWill: true, Wake: true}
 	sleep := Disconnect{Ref: ref, SleepS: 65535, EndSleep: true}
 	tick := Tick{Rules: TickRules, At: 1_700_000_000_000}
 	return []sample{
 		{"register", KindRegister, AppendRegister(nil, &register), register, decoded[Register]},
+		{"register-skip", KindRegister, AppendRegister(nil, &first), first, decoded[Register]},
 		{"set-will", KindSetWill, AppendSetWill(nil, &will), will, decoded[SetWill]},
 		{"connect-sn", KindConnect, AppendConnect(nil, &connect), connect, decoded[Connect]},
 		{"disconnect-sn", KindDisconnect, AppendDisconnect(nil, &sleep), sleep, decoded[Disconnect]},

@@ -119,6 +119,9 @@ func (s *Shard) applyRegister(c *command.Register) command.Result {
 	s.editTopics(ss, func() {
 		n.topics.mark(c.Known, c.Unknown)
 		if isNew {
+			if len(n.topics) == 0 && int(n.lastID)+int(c.Skip)+command.MaxTopicIDs <= command.LastTopicID {
+				n.lastID += c.Skip
+			}
 			n.lastID++
 			n.topics = n.topics.with(n.lastID, c.Topic, evicted)
 		}

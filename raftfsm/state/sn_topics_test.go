@@ -117,3 +117,25 @@ func TestSleepersMoveWithASplit(t *testing.T) {
 		r.wantWills("gone")
 	}
 }
+
+func TestOnlyTheFirstTopicIDSkips(t *testing.T) {
+	r := newRig(t, state.Options{})
+	r.connect("recovered", viaSN)
+	r.one(command.OK, recoverCmd(command.Recover{}))
+	for _, c := range []struct {
+		client, topic string
+		skip, id      uint16
+	}{
+		{"old", "a", 0, 1}, {"old", "a", 500, 1}, {"old", "b", 500, 2},
+		{"new", "a", 500, 501}, {"new", "b", 500, 502}, {"new", "c", 0, 503},
+		{"recovered", "a", 500, 501 + command.MaxTopicIDs}, // its client may hold the ID 501
+		{"too far", "a", command.LastTopicID, 1},
+	} {
+		cmd := command.Register{Ref: r.connect(c.client, viaSN), Topic: c.topic, Skip: c.skip}
+		if got := r.one(command.OK, command.AppendRegister(nil, &cmd)).SN.TopicID; got != c.id {
+			t.Errorf("%+v: got the ID %d", c, got)
+		}
+		r.writeBack()
+		r.restart()
+	}
+}
