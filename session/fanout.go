@@ -21,6 +21,8 @@ type fanout struct {
 	enc    [4][]byte
 	shared *command.Message // the copy for the local queues
 	report fanoutReport
+	// hasRoom is the last client with separate copies whose outbox had space for the message.
+	hasRoom *scheduler
 }
 
 type hit struct {
@@ -49,7 +51,7 @@ func (f *fanout) reset() {
 	clear(f.hits)
 	ids := f.out.SubscriptionIDs
 	f.hits, f.multi, f.shared, f.out, f.report = f.hits[:0], false, nil, outgoing{}, fanoutReport{}
-	f.out.SubscriptionIDs = ids
+	f.out.SubscriptionIDs, f.hasRoom = ids, nil
 	for i, b := range f.enc {
 		if f.enc[i] = b[:0]; cap(b) >= outbox.RefBytes {
 			f.enc[i] = nil // outboxes may still refer to it

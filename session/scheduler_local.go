@@ -165,6 +165,16 @@ func (sc *scheduler) roomForQoS0Locked(n int) bool {
 	return n <= sc.cfg.OutboxBytes || waiting == 0
 }
 
+// admitsCopiesLocked reports whether the outbox had space for this or an earlier copy of a fan-out's message. The
+// first copy of a large message would otherwise displace the others, even for a client that keeps up.
+func (sc *scheduler) admitsCopiesLocked(o *outgoing) bool {
+	f := o.fanout
+	if f != nil && sc.roomForQoS0Locked(len(o.Payload)) {
+		f.hasRoom = sc
+	}
+	return f != nil && f.hasRoom == sc
+}
+
 // push sends a live message that bypasses the inbox. Without space, it queues QoS 1 and 2, and rejects QoS 0. The
 // rejection of a fan-out's message is reported as a drop, while a shared subscription tries its next member.
 func (sc *scheduler) push(o *outgoing) (rejected dropReason) {
@@ -187,8 +197,9 @@ func (sc *scheduler) push(o *outgoing) (rejected dropReason) {
 
 func (sc *scheduler) pushLocked(o *outgoing) (rejected dropReason) {
 	var blocked bool
+	admitted := sc.params.separate && sc.admitsCopiesLocked(o)
 	if o.QoS == 0 {
-		blocked = !sc.roomForQoS0Locked(len(o.Payload))
+		blocked = !admitted && !sc.roomForQoS0Locked(len(o.Payload))
 	} else {
 		sc.report.enteredLocked()
 		blocked = !sc.local.empty() || !sc.queueRoomLocked() || sc.lastSlotReservedLocked() || isLost(o.Content)
