@@ -265,9 +265,11 @@ func (c *conn) fromServer(p mqtt.Packet) {
 	case *mqtt.Connack:
 		c.onServerConnack(p)
 	case *mqtt.Publish:
-		c.queueDelivery(delivery{
-			topic: string(p.Topic), data: bytes.Clone(p.Payload), id: p.PacketID, qos: p.QoS, retain: p.Retain, dup: p.Dup,
-		})
+		m := delivery{topic: string(p.Topic), data: bytes.Clone(p.Payload), id: p.PacketID, qos: p.QoS, retain: p.Retain, dup: p.Dup}
+		if len(p.SubscriptionIDs) > 0 { // a device's wildcard subscriptions have none
+			m.subscription = p.SubscriptionIDs[0]
+		}
+		c.queueDelivery(m)
 	case *mqtt.Pubrel:
 		c.queueDelivery(delivery{id: p.PacketID, release: true})
 	case *mqtt.Puback:

@@ -26,6 +26,7 @@ const (
 type delivery struct {
 	topic                string
 	data                 []byte
+	subscription         uint32 // the identifier of a subscription that matched, or 0
 	id                   uint16
 	qos                  byte
 	retain, dup, release bool

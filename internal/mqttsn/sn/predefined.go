@@ -19,8 +19,12 @@ func subscriptionID(t mqttsn.TopicType, id uint16) uint32 {
 
 // storedPredefinedID returns the predefined ID with which the session has subscribed to an unregistered topic.
 func (c *conn) storedPredefinedID(topic string) (uint16, bool) {
-	switch id, subscribed := c.session.SubscriptionID(topic); {
-	case !subscribed || id >= byShortName:
+	id, subscribed := c.session.SubscriptionID(topic)
+	if !subscribed { // the message may have been queued before an UNSUBSCRIBE
+		id = c.out.queue[0].subscription
+	}
+	switch {
+	case !subscribed && id == 0, id >= byShortName:
 		return 0, false
 	case id == 0: // an older node stores no identifier, and its device may accept no other kind of ID
 		return c.session.PredefinedID(topic)
