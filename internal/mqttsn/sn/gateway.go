@@ -49,6 +49,7 @@ type Gateway struct {
 
 	sleepers    recent[sleeper]  // peers that have just gone to sleep
 	rejected    recent[struct{}] // peers that have just been sent DISCONNECT
+	echoes      recent[struct{}] // sleeping peers that may still echo a DISCONNECT
 	unconnected unconnected
 
 	ctx    context.Context // ends with Close
@@ -77,7 +78,7 @@ func New(cfg Config) *Gateway {
 		devices: make(map[peerKey]*device), forwarded: make(map[datagram.Key]map[*device]struct{}),
 		associated: make(map[peerKey]string),
 	}
-	g.sleepers.lifetime, g.rejected.lifetime = g.patience, rejectEvery
+	g.sleepers.lifetime, g.echoes.lifetime, g.rejected.lifetime = g.patience, g.patience, rejectEvery
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	return g
 }

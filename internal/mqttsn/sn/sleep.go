@@ -153,6 +153,7 @@ func (c *conn) finish(confirm bool) {
 
 func (c *conn) remember(asleep bool) {
 	c.g.sleepers.put(c.key(), sleeper{clientID: c.clientID, asleep: asleep}, c.g.now())
+	c.g.echoes.forget(c.key())
 	if asleep {
 		c.associate(c.clientID)
 	}

@@ -259,7 +259,8 @@ func TestDTLSAssociationIdentifiesItsSleeper(t *testing.T) {
 		w.pass(2 * minPatience)
 		l.sleep(500)
 		l.ask(message(1, 0, 0, "not connected"), &mqttsn.Disconnect{})
-		l.ask(&mqttsn.Disconnect{}) // an echo
+		w.pass(11 * time.Second)
+		l.ask(&mqttsn.Disconnect{}) // an echo on a slow link
 		w.wantAsleep(500)
 		w.pass(2 * minPatience)
 		l.ask(&mqttsn.Pingreq{}, message(1, 0, 0, "x"), &mqttsn.Pingresp{})

@@ -29,8 +29,9 @@ func (d *device) handleUnknown(p mqttsn.Packet) {
 			return
 		}
 	case *mqttsn.Disconnect:
-		if _, told := g.rejected.get(d.key(), g.now()); told && p.Duration == 0 {
-			break // it may only echo the gateway's DISCONNECT, which must not end a sleep
+		if p.Duration == 0 && d.takeEcho() {
+			silent = true
+			break
 		}
 		if slept {
 			d.beginWake(last.clientID, p)
@@ -48,6 +49,19 @@ func (d *device) handleUnknown(p mqttsn.Packet) {
 	}
 	g.port.Drop(dropUnknownPeer)
 	if !silent && g.rejected.add(d.key(), struct{}{}, g.now()) {
+		if slept || d.associatedSleeper() != "" {
+			g.echoes.put(d.key(), struct{}{}, g.now())
+		}
 		d.send(&mqttsn.Disconnect{})
 	}
+}
+
+// takeEcho reports whether a DISCONNECT may only echo the gateway's own, and so must not end a sleep. A device that
+// does sign off repeats its unanswered packet.
+func (d *device) takeEcho() bool {
+	g := d.g
+	_, justSent := g.rejected.get(d.key(), g.now())
+	_, expected := g.echoes.get(d.key(), g.now())
+	g.echoes.forget(d.key())
+	return justSent || expected
 }
