@@ -17,6 +17,7 @@ import (
 // without any ACL. Each iteration measures both, in alternating order, and the result is the median. The target is
 // 0.95. Run it with -benchtime 7x.
 func BenchmarkAuthorizer(b *testing.B) {
+	const pairs = 16
 	var requests atomic.Int64
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		requests.Add(1)
@@ -31,8 +32,8 @@ func BenchmarkAuthorizer(b *testing.B) {
 		b.Run(fmt.Sprint("qos", qos), func(b *testing.B) {
 			rate := func(n *harness.Node) float64 {
 				cfg := bench.DefaultConfig()
-				cfg.URLs, cfg.Prefix, cfg.QoS, cfg.Durable = []string{n.MQTTAddr()}, "warm", qos, qos > 0
-				cfg.Publishers, cfg.Subscribers, cfg.Topics = 16, 16, 16
+				cfg.URLs, cfg.QoS, cfg.Durable = []string{n.MQTTAddr()}, qos, qos > 0
+				cfg.Publishers, cfg.Subscribers, cfg.Topics = pairs, pairs, pairs
 				cfg.Duration, cfg.Drain = 2*time.Second, time.Second
 				r, err := bench.PubSub(b.Context(), "pubsub", cfg)
 				if err != nil || r.Received == 0 || r.Refused > 0 {
@@ -40,10 +41,9 @@ func BenchmarkAuthorizer(b *testing.B) {
 				}
 				return r.RateOut
 			}
-			cold := requests.Load()
 			rate(nodes[0])
 			rate(nodes[1])
-			warm := requests.Load()
+			requests.Store(0)
 			var ratios []float64
 			for first := 0; b.Loop(); first = 1 - first {
 				var rates [2]float64
@@ -52,8 +52,9 @@ func BenchmarkAuthorizer(b *testing.B) {
 				b.Logf("%.0f messages/s without the authorizer, %.0f with it", rates[0], rates[1])
 				ratios = append(ratios, rates[1]/rates[0])
 			}
-			if warm == 0 || requests.Load() != warm {
-				b.Fatalf("%d requests to warm the cache, and %d after that", warm-cold, requests.Load()-warm)
+			// Each round has new client IDs, so it includes the first request of each client.
+			if got, want := int(requests.Load()), 2*pairs*len(ratios); got != want {
+				b.Fatalf("%d requests to the authorizer, want %d", got, want)
 			}
 			slices.Sort(ratios)
 			b.ReportMetric(ratios[len(ratios)/2], "ratio")

@@ -66,10 +66,11 @@ func TestAuthorizer(t *testing.T) {
 	r.with(ann, "receive", func(context.Context) error { return unless(ann.has("queued")) })
 	r.with(ann, "publish", func(ctx context.Context) error { return ann.publish(ctx, "b", "cached", false) })
 
+	prints("allowed by the authorizer", "acl", "test", "--user", "ann", "--action", "publish", "--topic", "b", "--qos", "1")
 	result.Store("ignore") // the ACL has no default, which would allow without an authorizer
-	prints("denied: no rule matches, and the authorizer ignores it", "acl", "test", "--user", "ann", "--action", "publish", "--topic", "b")
+	prints("denied: no rule matches, and the authorizer ignores it", "explain", "topic", "b", "--user", "ann")
 	result.Store("deny")
-	prints("denied by the authorizer", "acl", "test", "--user", "ann", "--action", "publish", "--topic", "b", "--qos", "1")
+	prints("denied by the authorizer", "explain", "topic", "b", "--user", "ann")
 	if err := ann.node.Pause(); err != nil {
 		t.Fatal(err)
 	}
