@@ -46,7 +46,8 @@ func (a *app) probe(ctx context.Context, c loaded) error {
 		warner.OnWarning(warn)
 	}
 	ctx = sink.OnUnverified(ctx, func(text string) { fmt.Fprintf(a.errOut, "%s: not verified: %s\n", c.Name, text) })
-	return service.Probe(sink.OnAdvice(ctx, warn), c.Connector, c.sink)
+	ctx = sink.OnAdvice(ctx, func(text string) { warn(c.Name + ": " + text) }) // a file may have several connectors
+	return service.Probe(ctx, c.Connector, c.sink)
 }
 
 // connectorError names its connector on each line.

@@ -20,7 +20,7 @@ func TestCheckOfTheCluster(t *testing.T) {
 	node, s := oneNode(t)
 	harness.MustCommand(t, node, "settings", "set", "mqtt.max_session_expiry", "1h")
 	harness.MustCommand(t, node, "acl", "apply", "--default", "deny", s.file("acl.yaml", `rules:
-  - {allow: all, topics: ["in/#", "out/#", "$dead/c/#", "$connect/c/#", "$dead/plain/#"]}
+  - {allow: all, topics: ["in/#", "out/#", "$dead/c/#", "$connect/c/#", "$dead/plain/#", "$connect/mute/#"]}
   - {allow: subscribe, topics: ["$dead/mute/#"]}
   - {allow: publish, topics: ["$dead/deaf/#"]}
 `))
@@ -30,16 +30,17 @@ func TestCheckOfTheCluster(t *testing.T) {
 	s.check(0, good, "c: ok")
 	s.check(3, "{from: secret, to: {cluster: {topic: closed}}}", "c: source: subscribe", "c: target: publish to closed")
 	s.check(3, `{from: in/1, to: {cluster: {topic: '="x/" + topic'}}}`, "publish to x/in/1")
+	s.check(0, `{from: [in/1, in/2], to: {cluster: {topic: '=topic == "in/1" ? "out/1" : "x"'}}}`, "in/2 would become")
 	s.check(0, `{from: in/+, to: {cluster: {topic: '="x/" + topic'}}}`, "warning", "x/in/example")
 	s.check(0, "{from: in/1, partitions: 2, to: {cluster: {topic: =payload.to, delay: 1m}}}",
 		"c: not verified: target: the permission")
 	s.check(3, "{from: in/1, to: {cluster: {topic: out/1, delay: 2h}}}", "max_session_expiry")
-	s.check(3, "{name: mute, from: in/1, to: none}", "dead letters: publish")
-	s.check(3, "{name: deaf, from: in/1, to: none}", "dead letters: subscribe")
+	s.check(0, "{name: mute, from: in/1, to: none}", "will block", "dead letters: publish")
+	s.check(0, "{name: deaf, from: in/1, to: none}", "will block", "dead letters: subscribe")
 	s.check(0, "{name: plain, from: in/1, to: none}", "warning", "$connect/plain/")
-	s.check(1, "{from: in/1, dead_dir: acl.yaml, to: {file: {dir: ., path: acl.yaml}}}", "c: dead_dir:", "c: target:")
+	s.check(1, "{from: in/1, dead_dir: acl.yaml, to: {file: {dir: ., path: acl.yaml}}}", "dead_dir:", "c: target:")
 	site := startMosquitto(t, "retain_available false\n")
-	s.check(3, fmt.Sprintf("{from: in/1, retained: true, to: {mqtt: {url: %q}}}", site), "does not support retained")
+	s.check(0, fmt.Sprintf("{from: in/1, retained: true, to: {mqtt: {url: %q}}}", site), "does not support retained")
 	s.check(3, fmt.Sprintf("{from: {mqtt: {url: %q, topics: [a], share: true}}, where: client != '', to: none}", site),
 		"the rule uses id or client")
 
@@ -63,6 +64,9 @@ func TestCheckOfPostgres(t *testing.T) {
 	_, s := oneNode(t)
 	db := startPostgres(t)
 	db.sql("create user writer password 'secret'")
+	db.sql("create domain recent as timestamptz check (value between now() - interval '1 minute' and now())")
+	db.sql("create schema hidden")
+	db.sql("create domain hidden.amount as int")
 	db.sql("create table fired (n int)")
 	db.sql(`create function fire() returns trigger language plpgsql security definer
 		as 'begin insert into fired values (1); return new; end'`)
@@ -78,11 +82,17 @@ func TestCheckOfPostgres(t *testing.T) {
 		{"(v int)" + trigger + "statement execute function fire()", "v: 1", 0, "no unique key"},
 		{"(v int, n serial)", "v: 1", 3, "USAGE on the sequence t_n_seq"},
 		{"(v bigint)", "v: =time", 3, "column v (bigint)"},
-		{"(v varchar(20))", "v: =id", 3, "too long"},
+		{"(v varchar(20))", "v: =id", 0, "too long"},
+		{"(v varchar(2))", "v: abc", 3, "too long"},
+		{"(v recent)", "v: =time", 0, "the domain recent"},
+		{"(v hidden.amount)", "v: 1", 0, "the domain hidden.amount"},
+		{"(v int, site text not null) partition by range (v); create table part partition of t default; " +
+			"create trigger f before insert on part for each row execute function fire()", "v: 1", 0, "the triggers"},
 		{"(v int) partition by range (v)", "v: 1", 3, "no partition"},
 		{"(v int); alter table t enable row level security", "v: 1", 3, "no policy"},
 		{"(v int); alter table t enable row level security; create policy p on t using (true)", "v: 1", 0, "policies"},
 		{"(v int); alter table t set unlogged", "v: 1", 0, "can lose acknowledged messages"},
+		{"(v int); revoke select on pg_policy from public", "v: 1", 0, "the definition of the table"},
 	} {
 		db.sql("do $$ begin drop table if exists t; create table t " + c.table + "; grant insert on t to writer; end $$")
 		s.check(c.code, fmt.Sprintf("{from: a, to: {postgres: {url: %q, table: t, row: {%s}}}}",
@@ -103,7 +113,7 @@ func TestCheckOfInflux(t *testing.T) {
 	s.check(0, connector("database: plant"), "come from the message")
 	storeTemperatures(t, sinkOfFile(t, connector("database: plant, integers: [v]")), 20)
 	s.check(0, connector("database: plant, integers: [v]"))
-	s.check(3, connector("database: plant, retention_policy: autogen"), "v of m has the type integer")
+	s.check(0, connector("database: plant, retention_policy: autogen"), "warning", "v of m has the type integer")
 	s.check(3, connector("database: plant, time: =time.Unix()"), "time is int")
 	s.check(3, connector("database: absent"), "database not found")
 	s.check(1, connector("database: plant, retention_policy: absent"), "retention policy not found")

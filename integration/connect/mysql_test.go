@@ -100,7 +100,7 @@ func mysqlTellsConflictsApart(t *testing.T, db *mariaDB) {
 }
 
 func mysqlUpserts(t *testing.T, db *mariaDB) {
-	db.sql("create table u (k int primary key, version int, id varchar(36) unique)")
+	db.sql("create table u (k int primary key, version int, id varchar(9) unique)")
 	db.sql("insert into u values (9, null, 'seed')")
 	checkUpserts(t, db.sink(t, "flotilla", "table: u, "+upsertKeys),
 		func() []string { return db.sql("select id from u order by k") })
@@ -147,7 +147,7 @@ func mysqlUpsertsWithoutDeadlocks(t *testing.T, db *mariaDB) {
 }
 
 func mysqlChecks(t *testing.T, db *mariaDB) {
-	db.sql("create table k (id varchar(36) primary key)")
+	db.sql("create table k (id varchar(9) primary key)")
 	db.sql("create table old (id text) engine MyISAM")
 	db.sql("create table typed (must int not null, at datetime, s char(5), d decimal(4,1))")
 	db.sql("create user writer identified by 'secret'")
@@ -161,11 +161,10 @@ func mysqlChecks(t *testing.T, db *mariaDB) {
 		{"flotilla", "table: old, row: {id: =id}", "no transactions"},
 		{"flotilla", "table: typed, row: {s: =topic}", "'must' doesn't have a default"},
 		{"flotilla", "table: typed, row: {must: 1, at: =time}", "column at (datetime)"},
-		{"flotilla", "table: typed, row: {must: 1, s: =id}", "too long"},
+		{"flotilla", "table: typed, row: {must: 1, s: abcdef}", "too long"},
 		{"flotilla", "table: typed, row: {must: 1, d: 1000}", "out of range"},
 		{"flotilla", "table: typed, row: {must: =time.UnixMilli()}", "out of range"},
 		{"flotilla", "table: typed, row: {must: =fromUnix(payload)}", "not a number"},
-		{"flotilla", "table: typed, row: {must: null}", "NOT NULL"},
 	} {
 		if err := db.sink(t, c.user, c.keys).Probe(t.Context()); !sink.IsRefusal(err) {
 			t.Errorf("%+v: %v", c, err)
@@ -174,6 +173,10 @@ func mysqlChecks(t *testing.T, db *mariaDB) {
 		}
 	}
 
+	var advice string
+	advised := sink.OnAdvice(t.Context(), func(text string) { advice += text })
+	must(t, db.sink(t, "flotilla", "table: typed, row: {must: null, s: =id}").Probe(advised))
+	contains(t, advice, "NOT NULL", "too long")
 	for _, at := range []string{`=time.Truncate(duration("1s"))`, "=fromUnix(payload)"} {
 		must(t, db.sink(t, "flotilla", "table: typed, row: {must: -1, d: 999.5, at: '"+at+"'}").Probe(t.Context()))
 	}

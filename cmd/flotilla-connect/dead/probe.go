@@ -22,7 +22,7 @@ func Probe(ctx context.Context, connector *config.Connector) error {
 	// The filter must match no real letter: Keep takes any subscriber for the session that stores them.
 	_, err = link.Subscribe(ctx, c, mqtt.SubscribeFilter{Filter: connector.DeadTopic() + "/$check/#", QoS: 1})
 	if err == nil {
-		err = link.ProbePublish(ctx, c, connector.DeadTopic()+"/-")
+		err = link.ProbePublish(ctx, c, connector.Name, connector.DeadTopic()+"/-")
 	}
 	if sink.IsRefusal(err) {
 		return fmt.Errorf("%w (the connector must publish and subscribe to %s/#)", err, connector.DeadTopic())

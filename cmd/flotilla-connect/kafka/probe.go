@@ -72,11 +72,26 @@ func (s *Sink) probeTopic(ctx context.Context, client *kgo.Client) error {
 	if err != nil {
 		sink.Unverified(ctx, "min.insync.replicas of %s, which Kafka does not show to this user", name)
 	}
-	for _, p := range topic.Partitions {
-		if len(p.ISR) < least {
-			return fmt.Errorf("kafka: partition %d of %s has %d in-sync replicas, and min.insync.replicas is %d",
-				p.Partition, name, len(p.ISR), least)
+	return probePartitions(ctx, name, topic.Partitions, least)
+}
+
+// probePartitions fails only if no partition is available, because the connector's keys may avoid the others.
+func probePartitions(ctx context.Context, name string, all []kmsg.MetadataResponseTopicPartition, least int) error {
+	var down []error
+	for _, p := range all {
+		if p.Leader < 0 {
+			down = append(down, fmt.Errorf("kafka: partition %d of %s has no leader", p.Partition, name))
+		} else if len(p.ISR) < least && len(p.ISR) > 0 { // a service without replicas may list none
+			down = append(down, fmt.Errorf("kafka: partition %d of %s has %d in-sync replicas, and min.insync.replicas is %d",
+				p.Partition, name, len(p.ISR), least))
 		}
+	}
+	switch len(down) {
+	case 0:
+	case len(all):
+		return down[0]
+	default:
+		sink.Advise(ctx, "%d of %d partitions are unavailable: %v", len(down), len(all), down[0])
 	}
 	return nil
 }
@@ -86,8 +101,10 @@ func (s Source) Probe(ctx context.Context) error {
 	keys := s.connector.From.Kafka
 	return probe(ctx, &keys.Kafka, func(client *kgo.Client) (problems error) {
 		for _, name := range keys.Topics {
-			_, err := describeTopic(ctx, client, name, kmsg.ACLOperationRead)
-			if is(err, kerr.UnknownTopicOrPartition) {
+			topic, err := describeTopic(ctx, client, name, kmsg.ACLOperationRead)
+			if err == nil {
+				err = probePartitions(ctx, name, topic.Partitions, 0)
+			} else if is(err, kerr.UnknownTopicOrPartition) {
 				err = sink.Refuse(fmt.Errorf("kafka: the topic %s is missing", name))
 			}
 			problems = errors.Join(problems, err)
@@ -104,8 +121,12 @@ func probeGroup(ctx context.Context, client *kgo.Client, name string) error {
 	if err == nil && len(reply.Groups) == 1 {
 		operations, err = reply.Groups[0].AuthorizedOperations, kerr.ErrorForCode(reply.Groups[0].ErrorCode)
 	}
-	if err != nil && !is(err, kerr.GroupIDNotFound) {
+	if is(err, kerr.GroupAuthorizationFailed) {
 		return classify(fmt.Errorf("group %s: %w", name, err))
+	}
+	if err != nil && !is(err, kerr.GroupIDNotFound) { // a consumer never sends this request
+		sink.Unverified(ctx, "the group %s: %v", name, err)
+		return nil
 	}
 	return permitted(ctx, operations, kmsg.ACLOperationRead, "the group "+name)
 }
@@ -121,7 +142,7 @@ func (s Source) probeSession(ctx context.Context, client *kgo.Client) error {
 	return nil
 }
 
-// describeTopic fails unless the topic exists, permits an operation, and has a leader for each partition.
+// describeTopic fails unless the topic exists and permits an operation.
 func describeTopic(
 	ctx context.Context, client *kgo.Client, name string, needed kmsg.ACLOperation,
 ) (*kmsg.MetadataResponseTopic, error) {
@@ -138,11 +159,6 @@ func describeTopic(
 	topic := &reply.Topics[0]
 	if err := kerr.ErrorForCode(topic.ErrorCode); err != nil {
 		return nil, classify(fmt.Errorf("topic %s: %w", name, err))
-	}
-	for _, p := range topic.Partitions {
-		if p.Leader < 0 {
-			return nil, fmt.Errorf("kafka: partition %d of %s has no leader", p.Partition, name)
-		}
 	}
 	return topic, permitted(ctx, topic.AuthorizedOperations, needed, "the topic "+name)
 }

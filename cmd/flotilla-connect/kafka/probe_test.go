@@ -1,9 +1,11 @@
 package kafka
 
 import (
+	"context"
 	"fmt"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -55,4 +57,23 @@ func TestProbeReadsTheSettingsOfTheBrokers(t *testing.T) {
 	connecttest.Probe(t, newSink(t, addr, "topic: new").Probe, "refused.*new is missing")
 	source := NewSource(connecttest.Load(t, "", "{from: {kafka: {brokers: [%q], topics: [known]}}, to: none}", addr))
 	connecttest.Probe(t, source.Probe, "refused.*session_expiry of 3m20s")
+}
+
+func TestProbeOfAServiceThatDescribesNoGroups(t *testing.T) {
+	c := kfake.MustCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "in"))
+	defer c.Close()
+	c.ControlKey(int16(kmsg.DescribeGroups), func(request kmsg.Request) (kmsg.Response, error, bool) {
+		reply := request.ResponseKind().(*kmsg.DescribeGroupsResponse)
+		reply.Groups = []kmsg.DescribeGroupsResponseGroup{{Group: "g", ErrorCode: kerr.InvalidRequest.Code}}
+		return reply, nil, true
+	})
+	const file = "{from: {kafka: {brokers: [%q], topics: [in], group: g}}, to: none}"
+	connecttest.Probe(t, NewSource(connecttest.Load(t, "", file, c.ListenAddrs()[0])).Probe, "ok.*INVALID_REQUEST")
+}
+
+func TestProbeWarnsOfOneUnavailablePartition(t *testing.T) {
+	all := []kmsg.MetadataResponseTopicPartition{{Leader: -1}, {Partition: 1, ISR: []int32{0}}}
+	for least, want := range map[int]string{1: "ok.*warning: 1 of 2", 2: "retry.*no leader"} {
+		connecttest.Probe(t, func(ctx context.Context) error { return probePartitions(ctx, "t", all, least) }, want)
+	}
 }

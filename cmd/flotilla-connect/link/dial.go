@@ -100,6 +100,14 @@ func Probe(ctx context.Context, b *config.Broker, group string) error {
 // passingID is the client id of a connection that keeps no session.
 func passingID(group string) string { return fmt.Sprintf("%s.%016x", group, rand.Uint64()) }
 
+// SubackError is a SUBACK that grants no subscription.
+type SubackError struct {
+	Codes  []mqtt.ReasonCode
+	Reason string
+}
+
+func (e *SubackError) Error() string { return fmt.Sprintf("%v %s", e.Codes, e.Reason) }
+
 // Subscribe asks for one filter and returns the user properties of SUBACK. Less than the QoS that was asked
 // for is a refusal.
 func Subscribe(
@@ -112,7 +120,7 @@ func Subscribe(
 	case err != nil:
 		return nil, fmt.Errorf("subscribe to %s: %w", f.Filter, err)
 	case len(ack.Codes) != 1 || ack.Codes[0].Failed():
-		return nil, sink.Refuse(fmt.Errorf("subscribe to %s: %v %s", f.Filter, ack.Codes, ack.ReasonString))
+		return nil, sink.Refuse(fmt.Errorf("subscribe to %s: %w", f.Filter, &SubackError{ack.Codes, ack.ReasonString}))
 	case byte(ack.Codes[0]) < f.QoS:
 		return nil, sink.Refuse(fmt.Errorf("subscribe to %s: the broker grants QoS 0 only", f.Filter))
 	}

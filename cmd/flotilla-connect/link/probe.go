@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"sync"
+	"syscall"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
@@ -12,11 +14,11 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// ProbeNodes logs in at each node of a broker that has several. A node that is down is only reported, because
+// ProbeNodes logs in at each node of a broker that has several. A node that fails is only reported, because
 // the connector uses the others.
-func ProbeNodes(ctx context.Context, b *config.Broker, group string) (refusals error) {
+func ProbeNodes(ctx context.Context, b *config.Broker, group string) {
 	if len(b.URLs) < 2 {
-		return nil
+		return
 	}
 	failures := make([]error, len(b.URLs))
 	var probes sync.WaitGroup
@@ -28,34 +30,41 @@ func ProbeNodes(ctx context.Context, b *config.Broker, group string) (refusals e
 	probes.Wait()
 	for _, err := range failures {
 		if sink.IsRefusal(err) {
-			refusals = errors.Join(refusals, err)
+			sink.Advise(ctx, "the connector cannot use the node %v", err)
 		} else if err != nil {
 			sink.Unverified(ctx, "the node %v", err)
 		}
 	}
-	return refusals
+}
+
+// MayBlameClientID reports whether a failed login might succeed with another client ID. Hubs that tie the ID to
+// the credentials use various reason codes, or just close the connection.
+func MayBlameClientID(err error) bool {
+	if refused, ok := errors.AsType[*mqttc.RefusedError](sink.CauseOfRefusal(err)); ok {
+		return refused.Code != mqtt.UnsupportedProtocolVersion
+	}
+	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
 }
 
 // ProbePublish tests the permission to publish to a topic of the Flotilla cluster. It sends a payload that is
 // declared as UTF-8 but is not: a node checks the topic and the ACL first, and then refuses the payload.
-func ProbePublish(ctx context.Context, c *mqttc.Client, topic string) error {
+func ProbePublish(ctx context.Context, c *mqttc.Client, connector, topic string) error {
 	text := mqtt.MessageProps{PayloadIsUTF8: true}
 	props, err := text.Append(nil)
 	if err != nil {
 		return err
 	}
-	// Another broker may deliver such a payload, so the first one goes to a topic that nothing reads.
-	p := &mqtt.Publish{QoS: 1, Topic: []byte("$connect/$check"), Payload: []byte{0xff}, Props: props}
+	// Another broker may deliver such a payload, so it must first refuse one on a topic that nothing reads.
+	trial := "$connect/" + connector + "/$check/payload"
+	p := &mqtt.Publish{QoS: 1, Topic: []byte(trial), Payload: []byte{0xff}, Props: props}
 	ack, err := c.Publish(ctx, p)
-	if err == nil && !ack.Code.Failed() {
-		sink.Unverified(ctx, "the permission to publish to %s, because the cluster is not Flotilla", topic)
-		return nil
+	if err != nil || ack.Code != mqtt.PayloadFormatInvalid {
+		sink.Unverified(ctx, "the permission to publish to %s, because the cluster denies %s or is not Flotilla",
+			topic, trial)
+		return ctx.Err()
 	}
-	if err == nil {
-		p = &mqtt.Publish{QoS: 1, Topic: []byte(topic), Payload: p.Payload, Props: props}
-		ack, err = c.Publish(ctx, p)
-	}
-	if err != nil {
+	p = &mqtt.Publish{QoS: 1, Topic: []byte(topic), Payload: p.Payload, Props: props}
+	if ack, err = c.Publish(ctx, p); err != nil {
 		return fmt.Errorf("publish to %s: %w", topic, err)
 	}
 	if ack.Code == mqtt.PayloadFormatInvalid {

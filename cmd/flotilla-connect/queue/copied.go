@@ -52,18 +52,27 @@ func (s *Source) recordsCopies() bool {
 func (s *Source) recordTopic() string { return s.notePrefix() + "retained" }
 
 // copyID changes when the messages of a filter come from another broker, or go to another broker or topic.
+// The user name counts, because it selects the tenant.
 func (s *Source) copyID(filter string) string {
 	_, publish := s.connector.TargetBroker()
 	topic, _ := publish.Topic.Constant()
 	from, to := cmp.Or(s.connector.From.MQTT, &config.FromMQTT{}), cmp.Or(s.connector.To.MQTT, &config.ToMQTT{})
-	parts := []string{filter, from.URL, to.URL, topic, publish.Topic.Expression()}
+	parts := []string{filter, from.URL, from.Username, to.URL, to.Username, topic, publish.Topic.Expression()}
 	return fmt.Sprintf("%016x", xxhash.Sum64String(strings.Join(parts, "\x00")))
 }
 
 // uncopied returns the filters whose retained messages the target still needs.
 func (s *Source) uncopied(ctx context.Context) ([]string, error) {
 	filters := slices.Clone(s.connector.From.Filters)
-	if !s.recordsCopies() || s.copies.newQueue {
+	if !s.recordsCopies() {
+		return filters, nil
+	}
+	if s.copies.newQueue {
+		// After a restart during this copy, the record of the former queue would claim that it is finished.
+		s.copies.due = time.Time{}
+		if err := s.writeRecord(ctx, nil); err != nil && ctx.Err() == nil {
+			s.warnOfRecord(err)
+		}
 		return filters, nil
 	}
 	record, err := s.readRecord(ctx)
@@ -107,18 +116,19 @@ func (s *Source) recordCopy(ctx context.Context) {
 	if !s.recordsCopies() || time.Now().Before(s.copies.due) {
 		return
 	}
-	if err := s.writeRecord(ctx); err == nil {
+	if err := s.writeRecord(ctx, s.connector.From.Filters); err == nil {
 		s.copies.due = time.Now().Add(min(recordEvery, time.Duration(s.copies.lifetime)*time.Second/10))
 	} else if ctx.Err() == nil {
 		s.warnOfRecord(err)
 	}
 }
 
-func (s *Source) writeRecord(ctx context.Context) error {
+// writeRecord deletes the record if there are no filters.
+func (s *Source) writeRecord(ctx context.Context, filters []string) error {
 	ctx, cancel := context.WithTimeout(ctx, link.Patience)
 	defer cancel()
 	p := &mqtt.Publish{Topic: []byte(s.recordTopic()), QoS: 1, Retain: true, HasExpiry: true, Expiry: s.copies.lifetime}
-	for _, filter := range s.connector.From.Filters {
+	for _, filter := range filters {
 		p.Payload = fmt.Appendln(p.Payload, s.copyID(filter))
 	}
 	publisher := link.NewPublisher(&s.connector.Main.Cluster, s.connector.Group())

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 
 	"go.uber.org/zap"
 
@@ -46,24 +47,39 @@ func Probe(ctx context.Context, connector *config.Connector) error {
 		return New(connector, 0, nil, zap.NewNop()).probeNotes(ctx, c)
 	}
 	sink.Unverified(ctx, "whether the broker keeps the session, and delivers all that it lets the user subscribe to")
-	return link.ProbeNodes(ctx, &from.Broker, connector.Group())
+	link.ProbeNodes(ctx, &from.Broker, connector.Group())
+	return nil
 }
 
-func probeFilters(ctx context.Context, c *mqttc.Client, trial config.Connector) error {
+func probeFilters(ctx context.Context, c *mqttc.Client, trial config.Connector) (err error) {
 	trial.Name, trial.Keep, trial.Retained = fmt.Sprintf("%s.check.%08x", trial.Name, rand.Uint32()), 0, false
 	s := New(&trial, 0, nil, zap.NewNop())
-	if !trial.From.Shared() {
-		_, err := s.join(ctx, c)
+	if trial.From.Shared() {
+		err = s.negotiate(ctx, c)
+	} else {
+		_, err = s.join(ctx, c)
+	}
+	switch suback, refused := errors.AsType[*link.SubackError](sink.CauseOfRefusal(err)); {
+	case refused && slices.Contains(suback.Codes, mqtt.QuotaExceeded):
+		sink.Advise(ctx, "the source is at a limit, so the connector works only if its queues exist: %v", err)
+	case trial.From.MQTT != nil && (refused && mayBeACL(suback.Codes) || err != nil && c.Err() != nil):
+		sink.Advise(ctx, "the source will refuse the connector, unless its ACL names the client ID or share: %v", err)
+	default:
 		return err
 	}
-	return s.negotiate(ctx, c)
+	return nil
+}
+
+// mayBeACL includes the only failure code of MQTT 3.1.1.
+func mayBeACL(codes []mqtt.ReasonCode) bool {
+	return slices.Contains(codes, mqtt.NotAuthorized) || slices.Contains(codes, mqtt.UnspecifiedError)
 }
 
 // probeNotes only warns of a missing permission, because the connector runs without it.
 func (s *Source) probeNotes(ctx context.Context, c *mqttc.Client) error {
 	_, err := link.Subscribe(ctx, c, mqtt.SubscribeFilter{Filter: s.notePrefix() + "+", RetainHandling: retainedNever})
 	if err == nil {
-		err = link.ProbePublish(ctx, c, s.recordTopic())
+		err = link.ProbePublish(ctx, c, s.connector.Name, s.recordTopic())
 	}
 	if err == nil && c.Connack().RetainUnavailable {
 		err = sink.Refuse(errors.New("the cluster has retained messages disabled"))

@@ -119,7 +119,9 @@ func (s *Source) Open(ctx context.Context, w *flow.Window) (flow.Feed, error) {
 			return s.openRetained(ctx, w, filters)
 		}
 	}
-	s.recordCopy(ctx)
+	if s.copies.due.IsZero() { // only a connected feed renews the record, which must not outlive the queue
+		s.recordCopy(ctx)
+	}
 	f := &feed{Source: s, window: w, renew: make(chan struct{}, 1)}
 	opt := mqttc.Options{ClientID: s.clientID, SessionExpiry: longSession, OnMessage: f.onMessage}
 	if expiry := s.connector.Main.SessionExpiry; s.terms.keep {
@@ -134,6 +136,7 @@ func (s *Source) Open(ctx context.Context, w *flow.Window) (flow.Feed, error) {
 		w.SessionLost()
 		s.lg.Warn("the source broker lost the session and its queued messages: check that it persists sessions",
 			zap.String("event", "connector.session_lost"), zap.String("client_id", s.clientID))
+		s.mustCopy, s.copies.newQueue = s.recordsCopies(), true
 	}
 	s.hadSession = true
 	ctx, f.stop = context.WithCancel(ctx)
@@ -142,6 +145,11 @@ func (s *Source) Open(ctx context.Context, w *flow.Window) (flow.Feed, error) {
 		return nil, err
 	}
 	s.connected = true
+	if s.mustCopy { // the new queue exists now, so newer values will follow the copy
+		s.hadSession = false // otherwise a broker that keeps no sessions would cause endless copies
+		w.End(flow.ErrRenew)
+		return f, nil
+	}
 	f.workers.Go(func() { w.End(f.tend(ctx)) })
 	f.workers.Go(func() { w.End(f.tendFormer(ctx)) })
 	return f, nil

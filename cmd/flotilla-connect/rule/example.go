@@ -31,3 +31,8 @@ func (v *Value) Example() (example any, known bool) {
 	example, err := v.Eval(NewInput(m, FormatJSON))
 	return example, err == nil
 }
+
+// ExampleMayDiffer reports whether publishers can make the results unlike the Example, as with IDs of their own.
+func (v *Value) ExampleMayDiffer() bool {
+	return slices.ContainsFunc([]string{"id", "qos", "retain"}, v.Uses)
+}

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,27 +17,38 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink/jsonl"
 )
 
-// Probe verifies the source, the target and the dead letters of a connector, and returns the problems of all of
-// them. It stores nothing and does not disturb the connector. See sink.OnUnverified and sink.OnAdvice.
+// Probe verifies the source, the target and the dead letters of a connector, and returns what is certain to
+// fail. It stores nothing and does not disturb the connector. See sink.OnUnverified and sink.OnAdvice.
 func Probe(ctx context.Context, c *config.Connector, to sink.Sink) (problems error) {
-	verify := func(part string, probe func(context.Context) error) bool {
-		limited, cancel := context.WithTimeout(ctx, time.Duration(c.Timeout))
+	verify := func(part string, broker *config.Broker, probe func(context.Context) error) error {
+		limit := time.Duration(c.Timeout)
+		if broker != nil { // a probe logs in up to twice, and may try the silent nodes first
+			limit += 2 * link.Patience * time.Duration(len(broker.URLs)-1)
+		}
+		limited, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 		err := probe(sink.OnUnverified(limited, func(text string) { sink.Unverified(ctx, "%s: %s", part, text) }))
 		if err != nil {
-			problems = errors.Join(problems, fmt.Errorf("%s: %w", part, err))
+			return fmt.Errorf("%s: %w", part, err)
 		}
-		return err == nil
+		return nil
 	}
-	verify("source", func(ctx context.Context) error { return probeSource(ctx, c) })
-	verify("target", to.Probe)
-	if verify("dead letters", func(ctx context.Context) error { return dead.Probe(ctx, c) }) {
-		verify("cluster", func(ctx context.Context) error { return link.ProbeNodes(ctx, &c.Main.Cluster, c.Group()) })
+	cluster := &c.Main.Cluster
+	target, _ := c.TargetBroker()
+	problems = errors.Join(
+		verify("source", c.SourceBroker(), func(ctx context.Context) error { return probeSource(ctx, c) }),
+		verify("target", target, to.Probe))
+	if err := verify("dead letters", cluster, func(ctx context.Context) error { return dead.Probe(ctx, c) }); err != nil {
+		sink.Advise(ctx, "the first bad message will block the connector: %v", err)
+	} else {
+		link.ProbeNodes(ctx, cluster, c.Group())
 	}
 	if c.DeadDir != "" {
-		verify("dead_dir", jsonl.New(&config.File{Dir: c.DeadDir}, c.Name).Probe)
+		if err := verify("dead_dir", nil, jsonl.New(&config.File{Dir: c.DeadDir}, c.Name).Probe); err != nil {
+			sink.Advise(ctx, "an oversized dead letter will block the connector: %v", err)
+		}
 	}
-	return problems
+	return cmp.Or(problems, ctx.Err())
 }
 
 func probeSource(ctx context.Context, c *config.Connector) error {

@@ -73,6 +73,12 @@ func IsRefusal(err error) bool {
 	return errors.As(err, new(refusal)) || errors.As(err, new(*tls.CertificateVerificationError))
 }
 
+// CauseOfRefusal returns the error that was passed to Refuse, or nil if there is none.
+func CauseOfRefusal(err error) error {
+	r, _ := errors.AsType[refusal](err)
+	return r.error
+}
+
 type unreachable struct{ error }
 
 func (u unreachable) Unwrap() error { return u.error }

@@ -27,9 +27,18 @@ func (s *Sink) Probe(ctx context.Context) (problems error) {
 	}
 	var unknown []string
 	for _, c := range t.columns {
-		if v, known := c.value.Example(); !known {
+		v, known := c.value.Example()
+		if !known {
 			unknown = append(unknown, fmt.Sprintf("%s (%s)", c.name, c.kind))
-		} else if err := c.holds(v); err != nil {
+			continue
+		}
+		switch err := c.holds(v); {
+		case err == nil:
+		case c.value.ExampleMayDiffer():
+			sink.Advise(ctx, "column %s (%s) cannot hold the value of a typical message: %v", c.name, c.kind, err)
+		case v == nil: // the server does not show its triggers to every user
+			sink.Advise(ctx, "column %s (%s) needs a trigger or an automatic value: %v", c.name, c.kind, err)
+		default:
 			problems = errors.Join(problems, s.unfit("column %s (%s): %w", c.name, c.kind, err))
 		}
 	}

@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -33,8 +32,10 @@ func (s *Sink) Probe(ctx context.Context) error {
 	err := visitor.connect(ctx)
 	if visitor.publisher.ClientID != s.publisher.ClientID {
 		const hint = "--takeover uses client_id, but disconnects a running connector"
-		if err != nil {
-			return fmt.Errorf("%w (with a random client ID; %s)", err, hint)
+		if link.MayBlameClientID(err) {
+			sink.Advise(ctx, "the target admits only client_id, or the credentials are wrong: %v", err)
+			sink.Unverified(ctx, "the login; %s", hint)
+			return nil
 		}
 		sink.Unverified(ctx, "the client ID; %s", hint)
 	}
@@ -42,19 +43,21 @@ func (s *Sink) Probe(ctx context.Context) error {
 		return err
 	}
 	connack, err := visitor.publisher.Connect(ctx)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case connack.RetainUnavailable && s.connector.Retained && s.keys.Retain == nil:
-		return sink.Refuse(fmt.Errorf("retained: %s does not support retained messages", s.broker.URL))
-	case s.connector.To.Cluster != nil:
+	}
+	if connack.RetainUnavailable && s.connector.Retained && s.keys.Retain == nil {
+		sink.Advise(ctx, "%s does not support retained messages, so they will become dead letters", s.broker.URL)
+	}
+	visitor.Close() // the user may have only one connection left
+	if s.connector.To.Cluster != nil {
 		return s.probeCluster(ctx)
 	}
 	sink.Unverified(ctx, "the permission to publish and the size limit, which only a message can test")
-	if s.publisher.ClientID != "" {
-		return nil
+	if s.publisher.ClientID == "" {
+		link.ProbeNodes(ctx, s.broker, s.connector.Group())
 	}
-	return link.ProbeNodes(ctx, s.broker, s.connector.Group())
+	return nil
 }
 
 func (s *Sink) probeCluster(ctx context.Context) error {
@@ -70,7 +73,7 @@ func (s *Sink) probeCluster(ctx context.Context) error {
 		return err
 	}
 	if topic, constant := s.keys.Topic.Constant(); constant {
-		return link.ProbePublish(ctx, c, topic)
+		return link.ProbePublish(ctx, c, s.connector.Name, topic)
 	}
 	filters := s.connector.From.Filters
 	if from := s.connector.From.Kafka; from != nil {
@@ -84,24 +87,24 @@ func (s *Sink) probeCluster(ctx context.Context) error {
 		return nil
 	}
 	for _, filter := range filters {
-		err = errors.Join(err, s.probeFilter(ctx, c, filter))
+		err = errors.Join(err, s.probeFilter(ctx, c, filter, len(filters) == 1))
 	}
 	return err
 }
 
 // probeFilter tests the topic that the rule computes for a message of a filter. With a wildcard, a denial is no
-// failure, because the ACL may list the real devices.
-func (s *Sink) probeFilter(ctx context.Context, c *mqttc.Client, filter string) error {
+// failure, because the ACL may list the real devices. Nor is it one if another filter may work.
+func (s *Sink) probeFilter(ctx context.Context, c *mqttc.Client, filter string, only bool) error {
 	sample := strings.NewReplacer("+", "example", "#", "example").Replace(filter)
 	topic, err := s.keys.Topic.Name(rule.NewInput(&message.Message{Topic: sample}, s.connector.Payload), sample)
 	if err == nil {
 		err = router.CheckTopic([]byte(topic), 0, 0)
 	}
 	if err == nil {
-		err = link.ProbePublish(ctx, c, topic)
+		err = link.ProbePublish(ctx, c, s.connector.Name, topic)
 	}
 	switch {
-	case sample == filter || c.Err() != nil || ctx.Err() != nil:
+	case sample == filter && (err == nil || only) || c.Err() != nil || ctx.Err() != nil:
 		return err
 	case err != nil:
 		sink.Advise(ctx, "a message of %s would become a dead letter: %v", sample, err)

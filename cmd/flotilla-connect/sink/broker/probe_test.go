@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/internal/connecttest"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
 func TestProbeUsesTheClientIDOnlyOnRequest(t *testing.T) {
@@ -22,5 +23,29 @@ func TestProbeSparesTheTopicsOfAnotherBroker(t *testing.T) {
 	connecttest.Probe(t, New(connecttest.Load(t, other.URL, "{from: a, to: cluster}")).Probe, "ok.*not Flotilla")
 	if all := other.Published(); len(all) != 1 || all[0].Topic == "a" {
 		t.Errorf("published %v", all)
+	}
+}
+
+func TestProbeSparesTheTopicsOfAnotherBrokerWithAnACL(t *testing.T) {
+	other := connecttest.StartBroker(t, connecttest.Pubacks(map[string]mqtt.ReasonCode{"\xff": mqtt.NotAuthorized}))
+	connecttest.Probe(t, New(connecttest.Load(t, other.URL, "{from: a, to: cluster}")).Probe, "ok.*not Flotilla")
+	if all := other.Published(); len(all) != 1 || all[0].Topic == "a" {
+		t.Errorf("published %v", all)
+	}
+}
+
+func TestProbeOfAHubThatAdmitsOneClientID(t *testing.T) {
+	for _, reply := range []mqtt.Packet{&mqtt.Connack{Code: mqtt.NotAuthorized}, nil} {
+		hub := connecttest.StartBroker(t, connecttest.Script{Reply: func(p mqtt.Packet) []mqtt.Packet {
+			if p, ok := p.(*mqtt.Connect); ok && p.ClientID != "fixed" {
+				return []mqtt.Packet{reply}
+			}
+			return nil
+		}})
+		connecttest.Probe(t, bridge(t, hub.URL, "client_id: fixed").Probe, "ok.*warning.*not verified: the login")
+		connecttest.Probe(t, bridge(t, hub.URL, "").Probe, "(refused|retry)")
+		if bridge(t, hub.URL, "client_id: wrong").Probe(WithTakeover(t.Context())) == nil {
+			t.Error("--takeover has passed a wrong client ID")
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
 )
@@ -35,10 +36,11 @@ type column struct {
 
 // describeTable selects the fields of table. The bits 7 of tgtype mean BEFORE INSERT FOR EACH ROW.
 const describeTable = `select
-	relkind not in ('r', 'p') or exists (select from pg_trigger
-		where tgrelid = c.oid and tgtype & 7 = 7 and tgenabled <> 'D'),
+	relkind not in ('r', 'p') or relhasrules or exists (select from pg_trigger
+		where tgtype & 7 = 7 and tgenabled <> 'D' and tgrelid in (with recursive tree(id) as (select c.oid
+			union select inhrelid from pg_inherits join tree on inhparent = id) select id from tree)),
 	relkind <> 'r' or relhastriggers or relhasrules or relchecks > 0 or row_security_active(c.oid),
-	relkind = 'p' and not exists (select from pg_inherits where inhparent = c.oid),
+	relkind = 'p' and not relhasrules and not exists (select from pg_inherits where inhparent = c.oid),
 	row_security_active(c.oid) and not exists (select from pg_policy, unnest(polroles) as grantee
 		where polrelid = c.oid and polpermissive and polcmd in ('a', '*') and
 		case when grantee = 0 then true else pg_has_role(grantee, 'usage') end),
@@ -46,8 +48,8 @@ const describeTable = `select
 	from pg_class c where oid = $1::text::regclass`
 
 type table struct {
-	// Rewrites says that a trigger or a view may fill columns, and Inspects that the server may reject a row
-	// whose values fit their columns.
+	// Rewrites says that a trigger, a rule or a view may change a row, and Inspects that the server may reject
+	// a row whose values fit their columns.
 	Rewrites, Inspects              bool
 	NoPartition, NoPolicy, Volatile bool
 }
@@ -91,10 +93,10 @@ func (s *Sink) probeTable(ctx context.Context, in *insert) error {
 	t, err := pgx.CollectOneRow(rows, pgx.RowToStructByPos[table])
 	switch {
 	case err != nil:
-		return err
+		return s.unreadable(ctx, err)
 	case t.NoPartition:
 		return sink.Refuse(fmt.Errorf("%s has no partition", in.table))
-	case t.NoPolicy:
+	case t.NoPolicy && !t.Rewrites:
 		return sink.Refuse(fmt.Errorf("%s has row-level security, and no policy lets this user insert", in.table))
 	case t.Inspects:
 		sink.Unverified(ctx, "the triggers, constraints, policies or partitions of %s, which only a row can test",
@@ -105,7 +107,7 @@ func (s *Sink) probeTable(ctx context.Context, in *insert) error {
 	}
 	keys, err := readKeys(ctx, s.conn, keysOfTable, in.table)
 	if err != nil {
-		return err
+		return s.unreadable(ctx, err)
 	}
 	if !slices.ContainsFunc(keys, s.identifies) {
 		sink.Advise(ctx, "no unique key of %s identifies a message, so a duplicate may not be recognized", in.table)
@@ -113,11 +115,20 @@ func (s *Sink) probeTable(ctx context.Context, in *insert) error {
 	return s.probeColumns(ctx, in, t)
 }
 
+// unreadable tolerates a catalog that is restricted, or that belongs to another database with this protocol.
+func (s *Sink) unreadable(ctx context.Context, err error) error {
+	if s.conn.IsClosed() {
+		return err
+	}
+	sink.Unverified(ctx, "the definition of the table: %v", err)
+	return nil
+}
+
 func (s *Sink) probeColumns(ctx context.Context, in *insert, t table) (problems error) {
 	rows, _ := s.conn.Query(ctx, describeColumns, in.table) // the rows report the error
 	columns, err := pgx.CollectRows(rows, pgx.RowToStructByPos[column])
 	if err != nil {
-		return err
+		return s.unreadable(ctx, err)
 	}
 	var unknown []string
 	for _, c := range columns {
@@ -135,7 +146,9 @@ func (s *Sink) probeColumns(ctx context.Context, in *insert, t table) (problems 
 		case c.NotNull && !t.Rewrites && (index >= 0 || !c.HasDefault):
 			unfit = errors.New("it is NOT NULL, and row gives it no value")
 		}
-		if unfit != nil {
+		if unfit != nil && index >= 0 && s.keys.Row[c.Name].ExampleMayDiffer() {
+			sink.Advise(ctx, "column %s (%s) cannot hold the value of a typical message: %v", c.Name, c.Type, unfit)
+		} else if unfit != nil {
 			problems = errors.Join(problems, sink.Refuse(fmt.Errorf("column %s (%s): %w", c.Name, c.Type, unfit)))
 		}
 	}
@@ -156,5 +169,13 @@ func (s *Sink) holds(ctx context.Context, in *insert, c column, index int, v any
 		return fmt.Errorf("%.40q is too long", text)
 	}
 	_, err = s.conn.Exec(ctx, "select $1::text::"+c.Type, text)
+	// Only this cast needs USAGE on the schema of a domain, and a domain may accept only recent times.
+	const checkViolation = "23514"
+	_, constant := s.keys.Row[c.Name].Constant()
+	if answer, ok := errors.AsType[*pgconn.PgError](err); ok &&
+		(answer.Code == insufficientPrivilege || answer.Code == checkViolation && !constant) {
+		sink.Unverified(ctx, "the domain %s of the column %s", c.Type, c.Name)
+		return nil
+	}
 	return err
 }

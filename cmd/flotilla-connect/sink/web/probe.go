@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
@@ -19,7 +17,7 @@ import (
 )
 
 // Probe sends OPTIONS, which changes nothing, with the constant parts of a request. Many servers have no route
-// for that method, so only the statuses that do not depend on the method count as failures.
+// for that method, and pass it to a login page or a default backend, so only a proxy's 407 is a failure.
 func (h *Hook) Probe(ctx context.Context) error {
 	r, query := &request{header: constants(h.hook.Headers)}, url.Values{}
 	for name, text := range constants(h.hook.Query) {
@@ -32,10 +30,12 @@ func (h *Hook) Probe(ctx context.Context) error {
 		return err
 	}
 	code := res.StatusCode
-	if slices.Contains([]int{407, 502, 503, 504}, code) || !h.varies && (code == 401 || code/100 == 3) {
-		if err := h.judge(res, answer); err != nil {
-			return err
-		}
+	switch err := h.judge(res, answer); {
+	case err == nil:
+	case code == http.StatusProxyAuthRequired:
+		return err
+	case slices.Contains([]int{502, 503, 504}, code) || !h.varies && (code == 401 || code/100 == 3):
+		sink.Advise(ctx, "a %s may fail as OPTIONS did: %v", h.hook.Method, err)
 	}
 	sink.Unverified(ctx, "the path, the credentials and the body, which only a %s can test (OPTIONS got %d)",
 		h.hook.Method, code)
@@ -71,31 +71,32 @@ func (x *Influx) Probe(ctx context.Context) error {
 			return sink.Refuse(err)
 		}
 	}
-	return x.probeFields(ctx)
+	x.probeFields(ctx)
+	return nil
 }
 
-func (x *Influx) probeFields(ctx context.Context) (problems error) {
+// probeFields only warns, because a new shard accepts a new type, and messages may omit a field.
+func (x *Influx) probeFields(ctx context.Context) {
 	measurement, constant := x.point.Measurement.Constant()
 	if !constant {
 		sink.Unverified(ctx, "the types of existing fields, because the measurement is an expression")
-		return nil
+		return
 	}
 	existing, ok := x.fieldTypes(ctx, measurement)
 	if !ok {
 		sink.Unverified(ctx, "the types of existing fields, which the server does not show to this user")
-		return nil
+		return
 	}
 	for _, name := range slices.Sorted(maps.Keys(existing)) {
 		written := x.typesOf(name)
 		fits := func(kind string) bool { return slices.Contains(written, kind) }
 		if written != nil && !slices.ContainsFunc(existing[name], fits) {
-			problems = errors.Join(problems, sink.Refuse(fmt.Errorf(
+			sink.Advise(ctx,
 				"the field %s of %s has the type %s, but the connector writes %s (see integers and floats)",
-				name, measurement, existing[name][0], strings.Join(written, " or "))))
+				name, measurement, existing[name][0], strings.Join(written, " or "))
 		}
 	}
 	sink.Unverified(ctx, "the types of values that come from the message")
-	return problems
 }
 
 // typesOf returns the types that the connector can give to a field, or nil if its file does not name the field.

@@ -9,7 +9,8 @@ import (
 
 func TestProbeOfAWebhook(t *testing.T) {
 	for _, c := range [][3]string{
-		{"401", "path: in", "refused.*401"}, {"308", "", "refused.*redirect"}, {"502", "", "retry.*502"},
+		{"401", "path: in", "ok.*warning.*401"}, {"308", "", "ok.*warning.*redirect"},
+		{"502", "", "ok.*warning.*502"}, {"407", "", "refused.*407"},
 		{"401", "path: =topic", "ok.*OPTIONS got 401"}, {"405", "", "ok.*only a POST"},
 	} {
 		server := serve(t, func(w http.ResponseWriter, _ string) { statusOfBody(w, c[0]) })
