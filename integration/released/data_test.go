@@ -70,6 +70,7 @@ func TestStoredDataOpens(t *testing.T) {
 			verifyLedger(t, o, dir)
 			verifyBroadcasts(t, o, dir)
 			verifyStreams(t, o, dir)
+			verifyCopies(t, o, dir)
 			if hasLargeRecord(dir) {
 				verifyLargeRecord(t, o, filepath.Join(dir, "cluster.backup"))
 			}
@@ -109,6 +110,7 @@ func TestBackupRestores(t *testing.T) {
 			verifyLedger(t, o, dir)
 			verifyBroadcasts(t, o, dir)
 			verifyStreams(t, o, dir)
+			verifyCopies(t, o, dir)
 			if hasLargeRecord(dir) {
 				verifyLargeRecord(t, o, filepath.Join(dir, "cluster.backup"))
 			}
@@ -149,6 +151,7 @@ func TestWriteData(t *testing.T) {
 	fillLedger(t, o)
 	fillBroadcasts(t, o)
 	fillStreams(t, o)
+	fillCopies(t, o)
 	fillGrowth(t, o)
 	c.Nodes[1].Stop(t)
 	c.Nodes[1].Start(t)

@@ -36,6 +36,9 @@
 // testdata/v11 has format 11, which a cluster writes at feature level 17. It adds a partitioned stream with a reader's
 // cursor and IDs for deduplication, a delayed message, and a declared queue with a dead letter.
 //
+// testdata/v12 has format 12, which a cluster writes at feature level 18. It adds a session that gets one copy of a
+// message for each Subscription Identifier.
+//
 // TestRollback checks the other direction: 6dec7db must read all that this version writes during a hold.
 //
 // Never regenerate these files. A version with a new format adds its own directory: build that version and

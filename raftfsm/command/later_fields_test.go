@@ -70,6 +70,7 @@ func TestLaterConnect(t *testing.T) {
 	for name, want := range map[string]Connect{
 		"connect-ask-first": {Key: SessionKey{ClientID: "c"}, Node: "n1", AskFirst: true},
 		"connect-ask-end":   {Key: SessionKey{ClientID: "c"}, Node: "n1", AskFirst: true, AskEnd: true},
+		"connect-copies":    {Key: SessionKey{ClientID: "c"}, Node: "n1", SeparateCopies: true},
 		"connect-due-will":  {Key: SessionKey{ClientID: "c"}, Node: "n1", DueWill: true},
 	} {
 		b := AppendConnect(nil, &want)
