@@ -25,12 +25,13 @@ func TestSeparateCopiesLastUntilTheNextConnect(t *testing.T) {
 	r.do(disc(refs[0], command.DisconnectNormal, 0), disc(refs[1], command.DisconnectNormal, 0))
 	r.writeBack()
 	r.restart()
-	r.do(pub("a/b", "offline", 2))
+	r.do(pub("a/b", "offline", 2), pub("a/c", "again", 2)) // only popular filters match a/c
 	refs = []command.SessionRef{r.connect("a"), r.connect("b")}
 	r.do(pub("a/b", "off", 2))
 	want := []string{
 		"1 a/b=online q0 [1]", "2 a/b=online q1 [2]", "3 a/b=online q2 [3]",
-		"4 a/b=offline q1 [2]", "5 a/b=offline q2 [3]", "6 a/b=off q2 [1 2 3]",
+		"4 a/b=offline q1 [2]", "5 a/b=offline q2 [3]", "6 a/c=again q1 [2]", "7 a/c=again q2 [3]",
+		"8 a/b=off q2 [1 2 3]",
 	}
 	for _, ref := range refs {
 		if got := shows(r.fetch(ref)); !slices.Equal(got, want) {
@@ -59,7 +60,7 @@ func TestSeparateCopiesAreBoundedAndShareTheirMessage(t *testing.T) {
 func TestSeparateCopiesEndAFullSessionOnce(t *testing.T) {
 	r := newRig(t, state.Options{Settings: command.ShardSettings{InboxMaxMessages: 1, InboxOverflow: command.OverflowEndSession}})
 	r.do(sub(r.connect("c", separateCopies), overlappingSubs()...), pub("a/b", "x", 2))
-	if st := r.s.Stats(); st.Sessions != 0 || st.Subscriptions != 0 || st.InboxMessages != 0 {
-		t.Errorf("%+v", st)
+	if st := r.s.Stats(); st.Sessions != 0 || st.Subscriptions != 0 || st.InboxMessages != 0 || len(r.fx.Lapsed) != 1 {
+		t.Errorf("it ended %d times, and left %+v", len(r.fx.Lapsed), st)
 	}
 }
