@@ -37,7 +37,6 @@ flags:
   --config FILE, -c           connect.yaml (default ` + config.DefaultPath + `, or $FLOTILLA_CONNECT_CONFIG)
   --instance NAME             run: a unique name for this process (default: the host name)
   --admin-addr HOST:PORT      run, status, skip: the admin address (default ` + config.DefaultAdminAddr + `)
-  --takeover                  check --online: log in with a target's client_id, disconnecting its connector
   --count N                   skip: the maximum number of messages to skip (default 1)
   --output FORMAT, -o         status, dead ls: text or json
 
@@ -57,7 +56,6 @@ type app struct {
 	output      string
 	count       int
 	online, yes bool
-	takeover    bool
 }
 
 type command struct {
@@ -70,7 +68,7 @@ func (a *app) commands() map[string]command {
 	const many = math.MaxInt
 	return map[string]command{
 		"run":         {a.serve, 0, many, []string{"instance", "admin-addr"}},
-		"check":       {a.check, 0, many, []string{"online", "takeover"}},
+		"check":       {a.check, 0, many, []string{"online"}},
 		"test":        {a.dryRun, 1, many, nil},
 		"status":      {a.status, 0, 0, []string{"admin-addr", "output", "o"}},
 		"skip":        {a.skip, 1, 1, []string{"admin-addr", "count"}},
@@ -138,7 +136,6 @@ func (a *app) parse(args []string) (words, given []string, err error) {
 	set.StringVar(&a.loader.AdminAddr, "admin-addr", "", "")
 	set.IntVar(&a.count, "count", 1, "")
 	set.BoolVar(&a.online, "online", false, "")
-	set.BoolVar(&a.takeover, "takeover", false, "")
 	set.BoolVar(&a.yes, "yes", false, "")
 	for err = set.Parse(args); err == nil && set.NArg() > 0; err = set.Parse(set.Args()[1:]) {
 		words = append(words, set.Arg(0))

@@ -8,7 +8,6 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/service"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink/broker"
 )
 
 func (a *app) warn(c loaded) {
@@ -19,12 +18,6 @@ func (a *app) warn(c loaded) {
 
 // check reads all that run would read.
 func (a *app) check(ctx context.Context, files []string) error {
-	if a.takeover {
-		if !a.online {
-			return usage(errors.New("--takeover needs --online"))
-		}
-		ctx = broker.WithTakeover(ctx)
-	}
 	all, problems := a.load(files)
 	for _, c := range all {
 		a.warn(c)

@@ -347,7 +347,7 @@ type ToMQTT struct {
 	MaxBytes Size `yaml:"max_bytes"`
 	// A fixed client ID instead of a random one. A broker allows one connection per client ID, so this needs one
 	// session, one instance, and different IDs for the two directions of a bridge. `dead replay` and `check
-	// --online --takeover` log in with it, which briefly disconnects a running connector.
+	// --online` may log in with it, which briefly disconnects a running connector.
 	ClientID string `yaml:"client_id"`
 }
 

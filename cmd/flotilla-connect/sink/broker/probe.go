@@ -15,29 +15,18 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-type takeoverKey struct{}
-
-// WithTakeover returns a context in which Probe logs in with client_id, and so disconnects a running connector.
-func WithTakeover(ctx context.Context) context.Context {
-	return context.WithValue(ctx, takeoverKey{}, true)
-}
-
 // Probe logs in and checks what the broker announces. In the cluster, it also checks the ACL.
 func (s *Sink) Probe(ctx context.Context) error {
 	visitor := New(s.connector)
 	defer visitor.Close()
-	if ctx.Value(takeoverKey{}) == nil {
-		visitor.publisher.ClientID = ""
-	}
+	visitor.publisher.ClientID = "" // client_id would disconnect a running connector, so it is the last resort
 	err := visitor.connect(ctx)
-	if visitor.publisher.ClientID != s.publisher.ClientID {
-		const hint = "--takeover uses client_id, but disconnects a running connector"
-		if link.MayBlameClientID(err) {
-			sink.Advise(ctx, "the target admits only client_id, or the credentials are wrong: %v", err)
-			sink.Unverified(ctx, "the login; %s", hint)
-			return nil
-		}
-		sink.Unverified(ctx, "the client ID; %s", hint)
+	if id := s.publisher.ClientID; id != "" && link.MayBlameClientID(err) {
+		visitor = New(s.connector)
+		defer visitor.Close()
+		err = visitor.connect(ctx)
+	} else if id != "" {
+		sink.Unverified(ctx, "the client ID, because using it would disconnect a running connector")
 	}
 	if err != nil {
 		return err

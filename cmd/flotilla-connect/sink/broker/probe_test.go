@@ -8,13 +8,12 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-func TestProbeUsesTheClientIDOnlyOnRequest(t *testing.T) {
+func TestProbeAvoidsTheClientID(t *testing.T) {
 	site := connecttest.StartBroker(t, connecttest.Script{})
 	s := bridge(t, site.URL, "client_id: fixed")
-	connecttest.Probe(t, s.Probe, "ok.*--takeover.*permission to publish")
-	err := s.Probe(WithTakeover(t.Context()))
-	if ids := site.ClientIDs(); err != nil || slices.Index(ids, "fixed") != 1 || len(site.Published()) > 0 {
-		t.Errorf("logins %s, %d publishes: %v", ids, len(site.Published()), err)
+	connecttest.Probe(t, s.Probe, "ok.*the client ID.*permission to publish")
+	if ids := site.ClientIDs(); slices.Contains(ids, "fixed") || len(site.Published()) > 0 {
+		t.Errorf("logins %s, %d publishes", ids, len(site.Published()))
 	}
 }
 
@@ -42,10 +41,8 @@ func TestProbeOfAHubThatAdmitsOneClientID(t *testing.T) {
 			}
 			return nil
 		}})
-		connecttest.Probe(t, bridge(t, hub.URL, "client_id: fixed").Probe, "ok.*warning.*not verified: the login")
+		connecttest.Probe(t, bridge(t, hub.URL, "client_id: fixed").Probe, "ok")
 		connecttest.Probe(t, bridge(t, hub.URL, "").Probe, "(refused|retry)")
-		if bridge(t, hub.URL, "client_id: wrong").Probe(WithTakeover(t.Context())) == nil {
-			t.Error("--takeover has passed a wrong client ID")
-		}
+		connecttest.Probe(t, bridge(t, hub.URL, "client_id: wrong").Probe, "(refused|retry)")
 	}
 }
