@@ -366,7 +366,7 @@ func (c *Conn) maySubscribe(filter string, qos byte) bool {
 	if c.life.isEnding() {
 		return false
 	}
-	allowed, err := c.srv.authorizeFilter(c.life.ctx, &c.params.ident, filter, qos)
+	allowed, err := c.authorizeSubscribe(filter, qos)
 	if err != nil {
 		c.inbound.end(causeOfError(err, "the authorizer could not decide a subscription"))
 	} else if !allowed {

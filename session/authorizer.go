@@ -108,6 +108,19 @@ func (p *permits) askPublish(q authorizer.Question) (result authorizer.Result) {
 	return result
 }
 
+// authorizeSubscribe is authorizeFilter for the client's reader, which still answers pings.
+func (c *Conn) authorizeSubscribe(filter string, qos byte) (bool, error) {
+	if c.params.ident.permits == nil {
+		return c.srv.authorizeFilter(c.life.ctx, &c.params.ident, filter, qos)
+	}
+	var err error
+	allowed := c.throttle(func() (ok bool) {
+		ok, err = c.srv.authorizeFilter(c.life.ctx, &c.params.ident, filter, qos)
+		return ok
+	})
+	return allowed, err
+}
+
 // askUnconnected waits briefly, and not at all while several requests are overdue. A late answer is cached for
 // the sender's next publish.
 func (p *permits) askUnconnected(q authorizer.Question) authorizer.Result {
@@ -151,11 +164,11 @@ func (s *Server) handshakeContext(ctx context.Context, limit time.Duration) (_ c
 // authorizeWill returns a refusal if a client may not publish its will, or another error if that is unknown.
 func (c *Conn) authorizeWill(w *mqtt.Will) error {
 	id, topic, result := &c.params.ident, []byte(w.Topic), authorizer.Ignore
-	var will *permit
+	will := &permit{Question: authorizer.Question{Publish: true, Topic: w.Topic, QoS: w.QoS, Retain: w.Retain}}
 	if c.srv.rights.Load().delegates(id, true, topic) {
 		ctx, release := c.srv.handshakeContext(c.life.ctx, c.srv.cfg.BackendTimeout)
 		defer release()
-		will = id.permits.ask(ctx, authorizer.Question{Publish: true, Topic: w.Topic, QoS: w.QoS, Retain: w.Retain})
+		will = id.permits.ask(ctx, will.Question)
 		if result = will.Result; result == authorizer.Unknown {
 			return undecidedError{will.Err}
 		}

@@ -125,9 +125,19 @@ func (p *permits) askStored(ctx context.Context, subs []command.Subscription) {
 			next.Answer = authorizer.Answer{Until: time.Now()}
 		}
 		p.conn.mu.Lock()
-		p.setLocked(filter, next)
+		p.setLocked(filter, p.forExisting(next))
 		p.conn.mu.Unlock()
 	}
+}
+
+// forExisting turns an unclear answer that would end a subscription into a failure.
+func (p *permits) forExisting(next *permit) *permit {
+	if !next.Unclear || next.Publish || p.srv.rights.Load().MaySubscribe(&p.conn.params.ident, next.Topic, next.QoS) {
+		return next
+	}
+	failed := *next
+	failed.Answer = authorizer.Answer{Until: time.Now().Add(recheckSpread), Err: errAuthorizerUnclear}
+	return &failed
 }
 
 // keepsLocked reports whether a session may keep a subscription. r may be nil.
@@ -236,6 +246,9 @@ func (p *permits) delegated(r *enforced, held *permit) bool {
 
 // holdsPumpLocked reports whether a message waits for the authorizer. p may be nil.
 func (p *permits) holdsPumpLocked() bool { return p != nil && p.waiting }
+
+// inOutageLocked reports whether a message waits although a recheck has ended. p may be nil.
+func (p *permits) inOutageLocked() bool { return p.holdsPumpLocked() && p.reported }
 
 // resumeLocked offers the waiting messages again.
 func (p *permits) resumeLocked() {

@@ -39,6 +39,20 @@ func (p *permits) armLocked() {
 	}
 }
 
+// registered makes up for a ClearAuthorizer that came after the will was allowed, but too early to find the
+// connection. It also notices that a rule has gone meanwhile. p may be nil.
+func (p *permits) registered() {
+	if p == nil {
+		return
+	}
+	p.conn.mu.Lock()
+	defer p.conn.mu.Unlock()
+	if w := p.held[willKey]; w != nil && p.view.Cached(true, []byte(w.Topic), w.QoS, w.Retain) != w.Result {
+		p.setLocked(willKey, &permit{Question: w.Question})
+	}
+	p.rulesChangedLocked(p.srv.rights.Load())
+}
+
 // filtersReleasedLocked follows the handshake and each change of the subscriptions. p may be nil.
 func (p *permits) filtersReleasedLocked() {
 	if p == nil {
@@ -84,7 +98,7 @@ func (p *permits) recheck() {
 	defer cancel()
 	var failure error
 	for key, old := range due {
-		next := p.askInBackground(ctx, old.Question)
+		next := p.forExisting(p.askInBackground(ctx, old.Question))
 		if p.renew(key, old, next); next.Err != nil && key != willKey {
 			failure = next.Err
 		}

@@ -55,5 +55,6 @@ func ErrRefused(code mqtt.ReasonCode, msg string) error { return &RefusedError{C
 
 var (
 	errAuthorizerCrowded = errors.New("too many clients are waiting for the authorizer")
+	errAuthorizerUnclear = errors.New("the authorizer responded without a result")
 	errAuthorizerPending = errors.New("the authorizer has not responded yet")
 )

@@ -192,6 +192,7 @@ func (c *Conn) endFilters(filters []string) {
 // rightsFor returns the rights by which a session is resumed. An ended subscription does not come back, so the
 // node first makes sure that it has not missed the rule which allows one.
 func (c *Conn) rightsFor(ctx context.Context, subs []command.Subscription) (*enforced, error) {
+	c.params.ident.permits.registered()
 	if p := c.params.ident.permits; p != nil && len(subs) > 0 {
 		p.askStored(ctx, subs)
 	}

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/internal/authorizer"
@@ -36,13 +37,16 @@ type platform struct {
 	asked   []string
 }
 
-func newPlatform(t *testing.T, ttl time.Duration) *platform {
+func newPlatform(t *testing.T, ttl time.Duration, edits ...func(*cluster.Config)) *platform {
 	t.Parallel()
 	p := &platform{rig: &rig{TB: t, cfg: clustertest.Config(t, t.TempDir())}}
 	p.results = map[string]authorizer.Result{"": authorizer.Allow}
 	p.cfg.Settings.Shards, p.cfg.Logger = 1, zap.NewNop()
 	p.cfg.Session.Authenticator = &auth.Chain{Backends: []auth.Backend{&auth.Builtin{}}, AllowAnonymous: true}
 	p.cfg.Session.Delegate = authorizer.New(p, authorizer.Limits{TTL: ttl})
+	for _, edit := range edits {
+		edit(&p.cfg)
+	}
 	p.n, p.cfg.Registerer = clustertest.StartCounted(t, p.cfg)
 	p.add("ann", "staff")
 	p.setRules("deny")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"container/list"
 	"context"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -96,12 +97,16 @@ func (c *Cache) removeLocked(e *entry) {
 
 // request calls the service, and stores its answer. ok is false if Clear has invalidated that meanwhile.
 func (c *Cache) request(ctx context.Context, k key) (a Answer, ok bool) {
+	k.Topic = strings.Clone(k.Topic) // it may be a small part of a long filter
 	e, start := &entry{key: k}, time.Now()
 	c.mu.Lock()
 	c.requests[e] = struct{}{}
 	c.mu.Unlock()
 	if e.Err = context.Cause(ctx); e.Err == nil {
 		e.Result, e.Err = c.Decide(ctx, k.client.Value(), k.Question)
+	}
+	if e.Result == Unclear {
+		e.Result, e.Unclear = Ignore, true
 	}
 	abandoned := e.Err != nil && ctx.Err() != nil // this says nothing about the service
 	if !abandoned {
@@ -116,8 +121,8 @@ func (c *Cache) request(ctx context.Context, k key) (a Answer, ok bool) {
 	case e.Err == nil:
 		e.Until, e.staleUntil = now.Add(c.limits.TTL), now.Add(c.limits.TTL+c.limits.Stale)
 	case old != nil && old.Err == nil && now.Before(old.staleUntil):
-		e.Answer = Answer{Result: old.Result, Until: now.Add(min(staleRetryAfter, c.limits.TTL, old.staleUntil.Sub(now)))}
-		e.staleUntil = old.staleUntil
+		e.Answer, e.staleUntil = old.Answer, old.staleUntil
+		e.Until = now.Add(min(staleRetryAfter, c.limits.TTL, old.staleUntil.Sub(now)))
 	default:
 		e.Until, e.staleUntil = now.Add(retryAfter), now.Add(retryAfter)
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"unsafe"
 )
 
 type fakeService struct {
@@ -93,5 +94,13 @@ func TestAFullCacheEvictsTheOldest(t *testing.T) {
 	}
 	if len(c.entries) != 9 || v.Cached(false, []byte("91"), 0, false) != Allow {
 		t.Errorf("%d entries with %d bytes", len(c.entries), c.bytes)
+	}
+}
+
+func TestAnEntryKeepsOnlyTheBytesThatItCounts(t *testing.T) {
+	c, topic := New(&fakeService{result: Allow}, Limits{}), "$share/group/topic"[13:]
+	c.For(Client{}).Ask(t.Context(), Question{Topic: topic})
+	if unsafe.StringData(c.order.Front().Value.(*entry).Topic) == unsafe.StringData(topic) {
+		t.Error("the entry keeps the whole filter in memory")
 	}
 }

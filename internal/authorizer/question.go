@@ -33,16 +33,19 @@ const (
 	Unknown Result = iota // the service has failed, or was not called yet
 	Allow
 	Deny
-	Ignore // the ACL's default decides
+	Unclear // the response has no result; a Cache returns Ignore, with Answer.Unclear
+	Ignore  // the ACL's default decides
 )
 
 // String returns the label of the result in metrics.
-func (r Result) String() string { return [...]string{"error", "allow", "deny", "ignore"}[r] }
+func (r Result) String() string { return [...]string{"error", "allow", "deny", "ignore", "ignore"}[r] }
 
 // Answer is a result, and the time until which it applies.
 type Answer struct {
 	Result Result
-	Until  time.Time
+	// Unclear marks an Ignore that may be an error message, and so must not end a subscription.
+	Unclear bool
+	Until   time.Time
 	// Err says why the result is Unknown.
 	Err error
 }

@@ -155,13 +155,13 @@ func (a *Authorizer) judge(r response, user string) (authorizer.Result, error) {
 		return authorizer.Unknown, errors.New("it responded with status 401 (check authorization_file)")
 	case status == http.StatusNotFound, status == http.StatusMethodNotAllowed, status == http.StatusUnsupportedMediaType:
 		return authorizer.Unknown, fmt.Errorf("it responded with status %d (check url, method and headers)", status)
-	case status > http.StatusNotFound && isHTML(r.body):
+	case (status > http.StatusNotFound || !emqx4) && isHTML(r.body):
 	case emqx4:
 		return authorizer.Deny, nil
 	default:
 		a.notices.warn(eventIgnored, user, fmt.Sprintf("the authorizer responded with status %d and no valid result, "+
-			"so the ACL's default decides", status))
-		return authorizer.Ignore, nil
+			"so the ACL's default decides, but removes no subscription", status))
+		return authorizer.Unclear, nil
 	}
 	return authorizer.Unknown, fmt.Errorf("it responded with status %d", status)
 }

@@ -23,6 +23,7 @@ func TestAuthorizerResponses(t *testing.T) {
 		{204, ``, "allow", "deny"}, {302, ``, "error", "error"}, {401, ``, "error", "deny"},
 		{403, `{"result":"allow"}`, "ignore", "deny"}, {404, `404 page not found`, "error", "error"},
 		{404, `{"result":"deny"}`, "deny", "deny"}, {429, ``, "error", "error"}, {500, `{"result":"deny"}`, "error", "error"},
+		{403, `<html>`, "error", "deny"}, {400, `<html>`, "error", "deny"},
 	} {
 		for emqx4, want := range map[bool]string{false: c.emqx5, true: c.emqx4} {
 			a := &Authorizer{cfg: HookConfig{StatusDecides: emqx4}}
