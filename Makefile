@@ -226,8 +226,12 @@ monitoring: ## metrics, alert rules and dashboard against the real Prometheus
 	FLOTILLA_MONITORING=1 $(GO) test -v -count=1 -timeout 30m -run '^Test(Prometheus|Metrics|Dashboard|Alert)' ./integration/admin
 
 .PHONY: programs
-programs: ## Node-RED, and a web page in Chromium, through restarts of their node; installs what is missing, if it may
+programs: ## Node-RED, the C client libraries and a web page in Chromium, through outages of their node; installs what is missing, if it may
 	./.ci/run programs
+
+.PHONY: compatibility
+compatibility: ## like programs, but writes the results to docs/compatibility.md instead of comparing them
+	FLOTILLA_COMPATIBILITY=write ./.ci/run programs
 
 .PHONY: netns
 netns: build ## run the pages on setup, operations, upgrades and recovery with the deb; NETNS=run keeps their output (needs root)

@@ -17,22 +17,20 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
+func needMosquittoBroker(t *testing.T) string {
+	t.Helper()
+	bin, err := exec.LookPath("mosquitto")
+	if err != nil {
+		bin, err = exec.LookPath("/usr/sbin/mosquitto")
+	}
+	harness.Need(t, err)
+	return bin
+}
+
 // startMosquitto runs a mosquitto with a configuration until the test ends, and returns its address.
 func startMosquitto(t *testing.T, bridge string) string {
 	t.Helper()
-	bin := ""
-	for _, path := range []string{"mosquitto", "/usr/sbin/mosquitto"} {
-		if found, err := exec.LookPath(path); err == nil {
-			bin = found
-			break
-		}
-	}
-	if bin == "" {
-		if os.Getenv("FLOTILLA_CI") != "" {
-			t.Fatal("mosquitto is not installed")
-		}
-		t.Skip("mosquitto is not installed")
-	}
+	bin := needMosquittoBroker(t)
 	port, err := harness.FreePort()
 	if err != nil {
 		t.Fatal(err)
