@@ -130,7 +130,7 @@ func (p *permits) askStored(ctx context.Context, subs []command.Subscription) {
 	}
 }
 
-// forExisting turns an unclear answer that would end a subscription into a failure.
+// forExisting turns an unclear answer that would end a subscription, or drop a message, into a failure.
 func (p *permits) forExisting(next *permit) *permit {
 	if !next.Unclear || next.Publish || p.srv.rights.Load().MaySubscribe(&p.conn.params.ident, next.Topic, next.QoS) {
 		return next
@@ -211,7 +211,11 @@ func (p *permits) deliveryLocked(o *outgoing) (result authorizer.Result) {
 		}
 		return result
 	}
-	if result = p.view.Cached(false, o.Topic, 0, false); result == authorizer.Unknown {
+	answer := p.view.CachedAnswer(false, o.Topic, 0, false)
+	if answer.Unclear {
+		answer = p.forExisting(&permit{Question: authorizer.Question{Topic: string(o.Topic)}, Answer: answer}).Answer
+	}
+	if result = answer.Result; result == authorizer.Unknown {
 		if p.waiting = p.waiting || o.canWait(); p.wanted == "" {
 			p.wanted = string(o.Topic)
 			p.scheduleLocked(time.Now())

@@ -105,7 +105,7 @@ func (p *permits) recheck() {
 	}
 	var topic *permit
 	if wanted != "" {
-		topic = p.askInBackground(ctx, authorizer.Question{Topic: wanted})
+		topic = p.forExisting(p.askInBackground(ctx, authorizer.Question{Topic: wanted}))
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -25,9 +25,10 @@ import (
 func TestAuthorizerRevokesNothingWithoutAResult(t *testing.T) {
 	for _, status := range []int32{http.StatusForbidden, http.StatusOK} {
 		t.Run(fmt.Sprint(status), func(t *testing.T) {
-			var current atomic.Int32
+			var current, requests atomic.Int32
 			current.Store(http.StatusNoContent)
 			s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				requests.Add(1)
 				w.WriteHeader(int(current.Load()))
 				fmt.Fprint(w, `{"message":"error"}`)
 			}))
@@ -40,7 +41,13 @@ func TestAuthorizerRevokesNothingWithoutAResult(t *testing.T) {
 			ann, connected := p.subscriber("ann", "a/#")
 			away, resumed := p.subscriber("ann.away", "a/#")
 			p.disconnect(away, "ann.away")
+			p.must(p.n.CreateStream(t.Context(), view.NewStream{Name: "s", Filter: "b/#"}))
+			_, streamed := p.subscriber("ann.stream", "$stream/s")
 			current.Store(status)
+			before := requests.Load()
+			clustertest.Publish(t, p.staff, "b/1", "y", 1)
+			p.until("a request about the stream's topic", func() bool { return requests.Load() > before })
+			streamed.WaitFor(t)
 			p.clear()
 			clustertest.Publish(t, p.staff, "a/1", "x", 1)
 			p.dial("ann.away", mqttc.Options{OnMessage: resumed.OnMessage})
@@ -53,6 +60,7 @@ func TestAuthorizerRevokesNothingWithoutAResult(t *testing.T) {
 			p.clear()
 			connected.WaitFor(t, "a/1=x")
 			resumed.WaitFor(t, "a/1=x")
+			streamed.WaitFor(t, "b/1=y")
 		})
 	}
 }

@@ -169,18 +169,23 @@ func (v *View) Client() Client { return v.client.Value() }
 
 // Cached returns the result for a question without calling the service. It does not allocate.
 func (v *View) Cached(publish bool, topic []byte, qos byte, retain bool) Result {
+	return v.CachedAnswer(publish, topic, qos, retain).Result
+}
+
+// CachedAnswer is Cached with the whole answer.
+func (v *View) CachedAnswer(publish bool, topic []byte, qos byte, retain bool) Answer {
 	e := v.last.Load()
 	if e != nil && e.Topic == string(topic) && e.QoS == qos && e.Publish == publish && e.Retain == retain && e.applies() {
-		return e.Result
+		return e.Answer
 	}
 	v.cache.mu.RLock()
 	e = v.cache.entries[key{v.client, Question{string(topic), qos, publish, retain}}]
 	v.cache.mu.RUnlock()
 	if !e.applies() {
-		return Unknown
+		return Answer{}
 	}
 	v.last.Store(e)
-	return e.Result
+	return e.Answer
 }
 
 // Ask returns the cached answer, or else calls the service. Once ctx has ended, it uses only the cache.
