@@ -98,14 +98,20 @@ func TestMosquittoBridge(t *testing.T) {
 			fromHere, fromThere := device.Connect(t, n2, "from-here"), device.Connect(t, n2, "from-there", at(there))
 			harness.Wait(t, harness.Patience, "the bridge to be connected", func(context.Context) error {
 				fromThere.MustPublish(t, "line/probe", "probe", 1)
-				if copies(here)["probe"] == 0 {
-					return fmt.Errorf("nothing has come over it")
+				fromHere.MustPublish(t, "line/probe", "probe back", 1) // The bridge publishes before its SUBACK.
+				if copies(here)["probe"] == 0 || copies(far)["probe back"] == 0 {
+					return fmt.Errorf("no probe has crossed it in each direction")
 				}
 				return nil
 			})
 			const each = 40
 			for i := range 2 * each {
 				if i == each {
+					// Without a persistent session, a message that the node has not sent yet dies with it.
+					sent := func() bool { return durable || copies(far)[fmt.Sprintf("here-%d", i-1)] > 0 }
+					if err := await(t.Context(), "the first half to cross the bridge", sent); err != nil {
+						t.Fatal(err)
+					}
 					if err := n1.Kill(); err != nil {
 						t.Fatal(err)
 					}
@@ -129,7 +135,7 @@ func TestMosquittoBridge(t *testing.T) {
 			})
 			for _, b := range []*device.Device{here, far} {
 				for p, n := range copies(b) {
-					if n > 2 && p != "probe" { // QoS 1 may repeat what was under way when the node died
+					if n > 2 && !strings.HasPrefix(p, "probe") { // QoS 1 may repeat what was under way when the node died
 						t.Errorf("%s got %s %d times: it goes round", b.ClientID(), p, n)
 					}
 				}
