@@ -33,7 +33,7 @@ type attempt struct {
 	listener, server, cert string
 	editTLS                func(*tls.Config)
 	proxyHeader            string
-	user, password         string
+	id, user, password     string
 	token                  func(*fixture) string
 	topic                  string
 	// get is a path that is requested over HTTP in place of a CONNECT, with header.
@@ -66,7 +66,7 @@ func TestSecurityKeysTakeEffect(t *testing.T) {
 			}
 			for i, a := range s.attempts {
 				requireKeysSet(t, &loaded, a.keys)
-				n.check(t, fmt.Sprint("client-", i), &a)
+				n.check(t, cmp.Or(a.id, fmt.Sprint("client-", i)), &a)
 			}
 		})
 	}

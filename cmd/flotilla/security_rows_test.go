@@ -3,6 +3,7 @@ package main
 import (
 	"crypto/tls"
 	"net/http"
+	"time"
 
 	jose "github.com/go-jose/go-jose/v4"
 )
@@ -35,7 +36,7 @@ func securityKeysTestedElsewhere() map[string]string {
 }
 
 func securityScenarios() []scenario {
-	return []scenario{listenerScenario(), certificateScenario(), tokenScenario(), serviceScenario(), adminScenario()}
+	return append(authorizerScenarios(), listenerScenario(), certificateScenario(), tokenScenario(), serviceScenario(), adminScenario())
 }
 
 func tls12(suites ...uint16) func(*tls.Config) {
@@ -204,6 +205,38 @@ auth:
 	}}
 }
 
+func authorizerScenarios() []scenario {
+	const common = `
+auth:
+  allow_anonymous: true
+  chain: [{type: file, path: users}]
+  acl: {file: acl.yaml, default: allow}
+  authorizer: {url: SERVER/acl, ca: service-ca.pem, method: get, response: emqx4, authorization_file: authorization,
+    body: {p: "${topic}", action: "${action}"}, headers: {X-Port: "${listener}"}, `
+	expireInOutage := func(n *testNode) {
+		n.outage.Store(true)
+		<-time.After(time.Second)
+	}
+	endOutage := func(n *testNode) { n.outage.Store(false) }
+	return []scenario{
+		{"authorizer", common + "cache: 1s, stale: 1h}", []attempt{
+			{
+				keys: `auth.authorizer.url auth.authorizer.ca auth.authorizer.method auth.authorizer.headers
+					auth.authorizer.authorization_file auth.authorizer.body`,
+				id: "pump", topic: "served", want: "default/",
+			},
+			{keys: "auth.authorizer.stale", before: expireInOutage, id: "pump", topic: "served", want: "default/"},
+			{keys: "auth.authorizer.response", before: endOutage, want: "denied"},
+		}},
+		{"authorizer with a short cache", common + "cache: 1s}", []attempt{
+			{id: "pump", topic: "served", want: "default/"},
+			{keys: "auth.authorizer.cache", before: expireInOutage, id: "pump", topic: "served", want: "denied"},
+			{before: endOutage, want: "denied"},
+		}},
+		{"authorizer of another tenant", common + "tenants: [acme]}", []attempt{{keys: "auth.authorizer.tenants", want: "default/"}}},
+	}
+}
+
 func adminScenario() scenario {
 	const admin, b, api = "admin", "broker", "/api/v1/nodes"
 	return scenario{"admin", `
@@ -303,6 +336,8 @@ func securityVerdicts() []verdict {
 		{"", service + "ca: ca.pem}]}", exitOK, "ca has no effect"},
 		{"", service + "headers: {Content-Type: text/xml}}]}", exitUsage, "headers: the Content-Type must be"},
 		{"auth.chain.timeout", service + "timeout: 5s}]}", exitUsage, "at most 4s"},
+		{"auth.authorizer.timeout", "auth: {authorizer: {url: SERVER, timeout: 5s}}", exitUsage, "at most 4s"},
+		{"auth.authorizer.cache_size", "auth: {authorizer: {url: SERVER, cache_size: 1KiB}}", exitUsage, "at least 1MiB"},
 		{"webhooks.ca", "webhooks: [{url: 'https://127.0.0.1:1', ca: missing.pem}]", exitUsage, "webhooks[0].ca"},
 		{"otel.headers", "otel: {endpoint: 'https://127.0.0.1:1', headers: 'a b'}", exitUsage, "otel.headers: header 1"},
 		{"", "otel: {endpoint: 'http://127.0.0.1:1', ca: ca.pem}", exitUsage, "otel.ca has no effect"},
