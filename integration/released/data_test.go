@@ -146,7 +146,7 @@ func TestWriteData(t *testing.T) {
 	}
 	fillTenants(t, o)
 	fillPayloads(t, o)
-	fillDevices(t, o)
+	check(t, os.WriteFile(filepath.Join(dir, upIDFile), fillDevices(t, o), 0o600))
 	fillLargeRecord(t, o)
 	fillLedger(t, o)
 	fillBroadcasts(t, o)

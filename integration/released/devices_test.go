@@ -3,6 +3,7 @@ package released
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -22,9 +23,19 @@ import (
 const (
 	snAddr   = "127.71.0.3:7472"
 	dtlsAddr = "127.71.0.3:7473"
-	// upID is the topic ID of own/up in the sleeper's session.
-	upID = 1
+	// upIDFile has the topic ID of own/up in the sleeper's session. In a sample without the file, that is 1.
+	upIDFile = "topic-id.txt"
 )
+
+func upID(t *testing.T, dir string) (id uint16) {
+	text, err := os.ReadFile(filepath.Join(dir, upIDFile))
+	if errors.Is(err, os.ErrNotExist) {
+		return 1
+	}
+	_, malformed := fmt.Sscan(string(text), &id)
+	check(t, err, malformed)
+	return id
+}
 
 // openSN restarts the third node with MQTT-SN listeners.
 func openSN(t *testing.T, o *operator) {
@@ -68,8 +79,9 @@ func check(t *testing.T, errs ...error) {
 	}
 }
 
-// fillDevices leaves a sleeper with a queued message, and a disconnected session with a kept will.
-func fillDevices(t *testing.T, o *operator) {
+// fillDevices leaves a sleeper with a queued message, and a disconnected session with a kept will. It returns
+// the content of upIDFile.
+func fillDevices(t *testing.T, o *operator) []byte {
 	o.run(t, "user", "add", "pump", "--group", "ops", "--psk-file", keyFile(t), "--tenant", "acme")
 	o.run(t, "sn", "topic", "set", "7", "own/${clientid}/level", "--tenant", "acme")
 	openSN(t, o)
@@ -80,16 +92,16 @@ func fillDevices(t *testing.T, o *operator) {
 		ClientID: "sleeper", Will: &snclient.Will{Topic: "own/will", Payload: []byte("overslept"), QoS: 1},
 	})
 	check(t, sleeper.Connect(ctx))
-	if id, err := sleeper.Register(ctx, "own/up"); err != nil || id != upID {
-		t.Fatalf("topic ID %d, %v", id, err)
-	}
-	_, err := sleeper.Subscribe(ctx, "own/down/#", 1)
+	id, err := sleeper.Register(ctx, "own/up")
+	check(t, err)
+	_, err = sleeper.Subscribe(ctx, "own/down/#", 1)
 	check(t, err, sleeper.Sleep(ctx, snclient.MaxDuration))
 
 	away := dialSN(t, snclient.Options{ClientID: "away", Will: &snclient.Will{Topic: "own/will", QoS: 1}})
 	check(t, away.Connect(ctx), away.UpdateWillMessage(ctx, []byte("kept")))
 	check(t, away.Publish(ctx, snclient.Message{Topic: "own/down/1", Payload: []byte("queued"), QoS: 1}))
 	check(t, away.Disconnect(ctx))
+	return fmt.Appendln(nil, id)
 }
 
 func verifyDevices(t *testing.T, o *operator, dir string) {
@@ -110,7 +122,7 @@ func verifyDevices(t *testing.T, o *operator, dir string) {
 	if m := <-queued; m.Topic != "own/down/1" || string(m.Payload) != "queued" {
 		t.Errorf("the sleeper got %+v", m)
 	}
-	check(t, sleeper.Connect(ctx), sleeper.Publish(ctx, snclient.Message{TopicID: upID, Payload: []byte("old ID"), QoS: 1}))
+	check(t, sleeper.Connect(ctx), sleeper.Publish(ctx, snclient.Message{TopicID: upID(t, dir), Payload: []byte("old ID"), QoS: 1}))
 
 	check(t, dialSN(t, snclient.Options{ClientID: "away"}).Connect(ctx))
 	o.run(t, "session", "rm", "away", "-y", "--tenant", "acme") // this publishes the will
