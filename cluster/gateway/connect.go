@@ -71,7 +71,7 @@ func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (ses
 	if ahead < req.ReceiveMax {
 		at.Ahead = ahead
 	}
-	gw.sharers.setRoom(at.Ref, cmd.ShareRoom)
+	gw.sharers.setWindow(at.Ref, cmd.ShareRoom)
 	gw.sharers.note(at.Ref, res.Subs)
 	gate.shard, gate.durable = routing.SessionLane(req.Key).Answerer(&res.Result).Shard, at.Durable
 	gate.prev, at.Gate = gw.replace(req.Key, &res.Result), gate

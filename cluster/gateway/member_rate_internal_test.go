@@ -49,13 +49,13 @@ func TestFastMemberIsAnnouncedAgainAfterSubscribe(t *testing.T) {
 
 func TestSlowMemberReturnsToItsOwnWindow(t *testing.T) {
 	s, ref := newSharers(), command.SessionRef{Epoch: 1}
-	s.setRoom(ref, 1000)
+	s.setWindow(ref, 1000)
 	s.note(ref, []command.Subscription{{Filter: "$share/g/t"}})
 	s.members[ref.SessionKey].rate.fast = true
 	if window := s.countAcks(ref, 1); window != 1000 {
 		t.Errorf("the window became %d", window)
 	}
-	if s.drop(ref); s.room(ref) != shareRoom {
+	if s.drop(ref); s.window(ref) != shareRoom {
 		t.Error("the window outlives its connection")
 	}
 }

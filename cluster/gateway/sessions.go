@@ -28,7 +28,7 @@ func (gw *Gateway) subscribe(ctx context.Context, ref command.SessionRef, subs [
 		return nil, err
 	}
 	subs = supported(subs, gw.groups.View().FeatureLevel)
-	cmd := command.Subscribe{Ref: ref, Subs: subs, Replay: true, ShareRoom: gw.sharers.room(ref)}
+	cmd := command.Subscribe{Ref: ref, Subs: subs, Replay: true, ShareRoom: gw.sharers.window(ref)}
 	l := gw.sessionLane(ref.SessionKey)
 	res, index, err := gw.ProposeThrough(ctx, l, func(dst []byte) []byte { return command.AppendSubscribe(dst, &cmd) }, nil)
 	if err != nil {

@@ -17,8 +17,8 @@ type sharers struct {
 	mu      sync.RWMutex
 	members map[command.SessionKey]*sharer // guarded by mu
 
-	// rooms has the window of each connection, member or not, for which mqtt.max_inflight raises shareRoom.
-	rooms sync.Map // command.SessionRef to uint16
+	// windows has the window of each connection, member or not, for which mqtt.max_inflight raises shareRoom.
+	windows sync.Map // command.SessionRef to uint16
 }
 
 // sharer is the newest connection of a session.
@@ -51,21 +51,21 @@ func (s *sharers) note(ref command.SessionRef, subs []command.Subscription) {
 	}
 }
 
-// setRoom sets the window that a connection has as a member, unless it is fast.
-func (s *sharers) setRoom(ref command.SessionRef, room uint16) {
-	if room != shareRoom {
-		s.rooms.Store(ref, room)
+// setWindow sets the window that a connection has as a member, unless it is fast.
+func (s *sharers) setWindow(ref command.SessionRef, window uint16) {
+	if window != shareRoom {
+		s.windows.Store(ref, window)
 	}
 }
 
-func (s *sharers) room(ref command.SessionRef) uint16 {
-	v, _ := s.rooms.Load(ref)
-	room, _ := v.(uint16)
-	return max(room, shareRoom)
+func (s *sharers) window(ref command.SessionRef) uint16 {
+	v, _ := s.windows.Load(ref)
+	window, _ := v.(uint16)
+	return max(window, shareRoom)
 }
 
 func (s *sharers) drop(ref command.SessionRef) {
-	s.rooms.Delete(ref)
+	s.windows.Delete(ref)
 	if s.count.Load() == 0 {
 		return
 	}
@@ -98,7 +98,7 @@ func (s *sharers) countAcks(ref command.SessionRef, acks int) (window uint16) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if window = m.rate.count(time.Now(), acks); window == shareRoom {
-		return s.room(ref)
+		return s.window(ref)
 	}
 	return window
 }
