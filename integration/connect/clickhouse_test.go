@@ -125,6 +125,19 @@ func TestClickHouse(t *testing.T) {
 		}
 	})
 
+	t.Run("failing view", func(t *testing.T) {
+		s.sql(t, "CREATE TABLE raw (v String, twice DEFAULT concat(v, v)) ENGINE = MergeTree ORDER BY v")
+		s.sql(t, "CREATE MATERIALIZED VIEW parsed ENGINE = MergeTree ORDER BY n AS "+
+			"SELECT toFloat64(twice) AS n FROM default.raw")
+		d := to(t, "table: raw, row: {v: =payload}").check(true)
+		d.store("dead dead", "1", "x") // the flow splits a rejected batch
+		d.store("stored", "1")
+		d.store("dead", "x")
+		if got := s.sql(t, "SELECT v FROM raw") + " " + s.sql(t, "SELECT n FROM parsed"); got != "1 11" {
+			t.Errorf("the table and the view hold %q, want 1 and 11", got)
+		}
+	})
+
 	t.Run("tables", func(t *testing.T) {
 		for name, engine := range map[string]string{
 			"t": "MergeTree ORDER BY v", "memory": "Memory", "void": "Null", "spread": "Distributed(down, default, t)",

@@ -47,9 +47,11 @@ func (s *Sink) connect(ctx context.Context) error {
 
 func (s *Sink) insert(ctx context.Context, t *table, rows []byte) error {
 	params := maps.Clone(s.settings)
-	params.Set("query", t.insert)
+	params.Set("query", "INSERT INTO "+quote("`", t.name)+t.format)
 	if params.Has(tokenSetting) {
 		params.Set(tokenSetting, rand.Text())
 	}
-	return s.post(ctx, params, rows, func(reply []byte) bool { return len(reply) == 0 })
+	return s.post(ctx, params, rows, isEmpty)
 }
+
+func isEmpty(reply []byte) bool { return len(reply) == 0 }

@@ -121,6 +121,9 @@ func (s *Sink) storeTable(ctx context.Context, name string, records []*sink.Reco
 	if len(lines) == 0 {
 		return nil
 	}
+	if err := s.tryViews(ctx, t, lines); sink.IsRejection(err) { // after another error, the insert decides
+		return err
+	}
 	if err := s.insert(ctx, t, lines); err != nil {
 		return err
 	}
@@ -146,6 +149,10 @@ func (s *Sink) Probe(ctx context.Context) error {
 		return err
 	}
 	problems := s.insert(ctx, t, nil)
+	if err := s.tryViews(ctx, t, nil); err != nil {
+		sink.Advise(ctx, "a row that fails in a materialized view will duplicate others, because the views cannot "+
+			"be tried first: %v", err)
+	}
 	for _, c := range t.columns {
 		if c.unchecked {
 			sink.Unverified(ctx, "the column %s, because only the server can convert a value to %s", c.name, c.kind)

@@ -12,8 +12,12 @@ import (
 
 // table has the columns that the rule fills, in the order of Sink.columns.
 type table struct {
-	insert  string
+	name    string
+	format  string // the part of an insert that follows the name
 	columns []*column
+	// views and createTrial are the statements of tryViews.
+	views       []string
+	createTrial string
 }
 
 func (s *Sink) loadTable(ctx context.Context, name string) (*table, error) {
@@ -21,7 +25,7 @@ func (s *Sink) loadTable(ctx context.Context, name string) (*table, error) {
 	if err != nil {
 		return nil, err
 	}
-	t, quoted := &table{}, make([]string, len(s.columns))
+	t, quoted := &table{name: name}, make([]string, len(s.columns))
 	for i, wanted := range s.columns {
 		at := slices.IndexFunc(described, func(row map[string]string) bool { return row["name"] == wanted })
 		if at < 0 {
@@ -30,28 +34,33 @@ func (s *Sink) loadTable(ctx context.Context, name string) (*table, error) {
 		c := newColumn(wanted, described[at]["type"], s.keys.Row[wanted])
 		t.columns, quoted[i] = append(t.columns, c), quote("`", wanted)
 	}
-	t.insert = fmt.Sprintf("INSERT INTO %s (%s) FORMAT JSONEachRow", quote("`", name), strings.Join(quoted, ", "))
-	return t, s.checkEngine(ctx, name)
+	t.format = " (" + strings.Join(quoted, ", ") + ") FORMAT JSONEachRow"
+	hasViews, err := s.checkEngine(ctx, name)
+	if err == nil && hasViews {
+		t.views, t.createTrial = s.loadViews(ctx, name), trialDefinition(described)
+	}
+	return t, err
 }
 
 // checkEngine refuses a table that would lose its rows at a restart.
-func (s *Sink) checkEngine(ctx context.Context, name string) error {
+func (s *Sink) checkEngine(ctx context.Context, name string) (hasViews bool, err error) {
 	rows, err := s.query(ctx, "SELECT engine, engine_full, sorting_key, "+
 		"toString(length(dependencies_table)) AS views FROM system.tables "+
 		"WHERE database = "+quote("'", s.keys.Database)+" AND name = "+quote("'", name))
 	if err != nil {
-		return err
+		return false, err
 	}
 	if len(rows) == 0 {
-		return sink.Misdirected(s.keys.Table, fmt.Errorf("the table %s is not in system.tables", name))
+		return false, sink.Misdirected(s.keys.Table, fmt.Errorf("the table %s is not in system.tables", name))
 	}
 	if key := rows[0]["sorting_key"]; strings.HasSuffix(rows[0]["engine"], "ReplacingMergeTree") && !s.hasID(key) {
 		sink.Advise(ctx, "the table %s keeps only one of the messages with the same (%s): to keep all, "+
 			"add a column with =id to its sorting key", name, key)
 	}
+	hasViews = rows[0]["views"] != "0"
 	switch engine := rows[0]["engine"]; {
-	case engine == "Memory", engine == "Buffer", engine == "Null" && rows[0]["views"] == "0":
-		return sink.Misdirected(s.keys.Table,
+	case engine == "Memory", engine == "Buffer", engine == "Null" && !hasViews:
+		return false, sink.Misdirected(s.keys.Table,
 			fmt.Errorf("the table %s has the engine %s, which does not write an insert to disk", name, engine))
 	case !strings.HasSuffix(engine, "MergeTree"):
 		sink.Unverified(ctx, "whether the rows are durable, because the table has the engine %s", engine)
@@ -61,7 +70,7 @@ func (s *Sink) checkEngine(ctx context.Context, name string) error {
 		s.warn("a power failure of the ClickHouse host can lose acknowledged messages: set fsync_after_insert and " +
 			"fsync_part_directory to 1 for the table " + name)
 	}
-	return nil
+	return hasViews, nil
 }
 
 var namePattern = regexp.MustCompile(`\w+|` + quotedName)
