@@ -78,12 +78,18 @@ func TestAMQP(t *testing.T) {
 		for range 40 {
 			deep = amqp091.Table{"a": deep}
 		}
-		must(t, s.publish(t.Context(), "limited",
-			[]amqp091.Publishing{{Headers: deep}, {Body: []byte("good")}}, func(int) {}))
-		setup.connector("c", "from: %s\nto: {cluster: {topic: after}}", s.keys(url, "flotilla", "queue: limited"))
+		must(t, s.publish(t.Context(), "classic", []amqp091.Publishing{
+			{Headers: deep, Body: []byte("deep")},
+			{Headers: amqp091.Table{"a": make([]any, 8193)}, Body: []byte("long")},
+			{Body: []byte("good")},
+		}, func(int) {}))
+		setup.connector("c", "from: %s\nto: {cluster: {topic: after}}",
+			s.keys("amqps://"+s.tlsAddr, "flotilla", "queue: classic, tls: {ca: "+s.dir+"/ca.pem}"))
 		seen, in := watch(t, at(node.MQTTAddr()), "after"), setup.start("a")
 		eventually(t, "[after=good]", seen)
+		in.expect("c", "running", 1, 2)
 		in.end(os.Interrupt)
+		contains(t, setup.command(0, "dead", "ls", "c"), "AMQP headers")
 	})
 
 	t.Run("source", func(t *testing.T) {

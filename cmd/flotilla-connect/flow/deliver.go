@@ -37,6 +37,9 @@ func Render(c *config.Connector, to sink.Sink, m *message.Message) (any, error) 
 	if guard, ok := to.(loopGuard); ok && guard.Passed(m) {
 		return nil, ErrLooped
 	}
+	if m.Damage != nil {
+		return nil, m.Damage
+	}
 	in := c.Decoder.Input(m, c.Payload)
 	if holds, err := c.Where.Holds(in); !holds {
 		return nil, cmp.Or(err, ErrFiltered)

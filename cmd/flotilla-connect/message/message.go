@@ -39,6 +39,10 @@ type Message struct {
 	// Username is the publisher's user name, if the source vouches for it.
 	Username string
 
+	// Damage says why the source could not read all of the message, which then becomes a dead letter. A replay
+	// delivers what is left.
+	Damage error
+
 	// Receipt is what the source needs to acknowledge the message. It is nil for QoS 0.
 	Receipt any
 }

@@ -1,11 +1,14 @@
 package amqp
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,6 +22,9 @@ const (
 	// replyWait limits the login at one node, and each request of a source.
 	replyWait = 10 * time.Second
 	closeWait = 2 * time.Second
+	heartbeat = 10 * time.Second
+	// maxFrameBytes is RabbitMQ's default. The broker may negotiate less.
+	maxFrameBytes = 128 << 10
 )
 
 // conn is a connection with one channel.
@@ -47,21 +53,15 @@ func dial(ctx context.Context, keys *config.AMQP) (_ *conn, failures error) {
 func dialNode(ctx context.Context, keys *config.AMQP, url string) (_ *conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, replyWait)
 	defer cancel()
-	var login amqp091.Authentication = &amqp091.ExternalAuth{}
-	if keys.Username != "" {
-		login = &amqp091.PlainAuth{Username: keys.Username, Password: string(keys.Password)}
-	}
 	c, release := &conn{}, func() bool { return true }
-	c.client, err = amqp091.DialConfig(url, amqp091.Config{
-		SASL: []amqp091.Authentication{login}, TLSClientConfig: keys.TLSConfig.Clone(),
-		Properties: amqp091.Table{"connection_name": "flotilla-connect"},
-		Dial: func(network, addr string) (_ net.Conn, err error) {
-			if c.socket, err = new(net.Dialer).DialContext(ctx, network, addr); err == nil {
-				release = c.limit(ctx)
-			}
-			return c.socket, err
-		},
-	})
+	uri, err := amqp091.ParseURI(url)
+	if err == nil {
+		c.socket, err = new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(uri.Host, strconv.Itoa(uri.Port)))
+	}
+	if err == nil {
+		release = c.limit(ctx)
+		err = c.logIn(ctx, keys, &uri)
+	}
 	if err == nil {
 		err = c.openChannel()
 	}
@@ -78,6 +78,33 @@ func dialNode(ctx context.Context, keys *config.AMQP, url string) (_ *conn, err 
 		}
 	})
 	return c, nil
+}
+
+// logIn does not use the library's dialer, which would put TLS between the screen and the frames.
+func (c *conn) logIn(ctx context.Context, keys *config.AMQP, uri *amqp091.URI) (err error) {
+	socket := c.socket
+	if uri.Scheme == "amqps" {
+		settings := cmp.Or(keys.TLSConfig.Clone(), &tls.Config{})
+		settings.ServerName = cmp.Or(settings.ServerName, uri.Host)
+		secure := tls.Client(socket, settings)
+		if err := secure.HandshakeContext(ctx); err != nil {
+			return err
+		}
+		socket = secure
+	}
+	var login amqp091.Authentication = &amqp091.ExternalAuth{}
+	if keys.Username != "" {
+		login = &amqp091.PlainAuth{Username: keys.Username, Password: string(keys.Password)}
+	}
+	screened := newScreen(socket)
+	c.client, err = amqp091.Open(screened, amqp091.Config{
+		SASL: []amqp091.Authentication{login}, Vhost: uri.Vhost, Locale: "en_US", Heartbeat: heartbeat,
+		FrameSize: maxFrameBytes, Properties: amqp091.Table{"connection_name": "flotilla-connect"},
+	})
+	if err == nil {
+		screened.frameBytes.Store(int64(c.client.Config.FrameSize))
+	}
+	return err
 }
 
 // openChannel also replaces a channel that the broker has closed to report an error.

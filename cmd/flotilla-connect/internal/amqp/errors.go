@@ -13,6 +13,7 @@ var (
 	errNacked    = errors.New("the broker did not accept the message: a queue may be full or unavailable")
 	errCancelled = errors.New("the broker cancelled the consumer: the queue may have been deleted")
 	errStream    = errors.New("the queue is a stream, whose consumers miss messages while they are disconnected")
+	errHeaders   = errors.New("the AMQP headers are too large, nested too deeply or malformed, and have been removed")
 )
 
 func replyCode(err error) int {
@@ -30,12 +31,6 @@ func forbidsKey(err error) bool {
 // isStream recognizes RabbitMQ's reply to a consumer priority, which only streams do not support.
 func isStream(err error) bool {
 	return replyCode(err) == amqp091.PreconditionFailed && strings.Contains(err.Error(), "type rabbit_stream_queue")
-}
-
-// unreadable reports whether the library has closed the connection because it could not parse a frame.
-func unreadable(err error) bool {
-	return replyCode(err) == amqp091.FrameError && (strings.Contains(err.Error(), amqp091.ErrSyntax.Reason) ||
-		strings.Contains(err.Error(), amqp091.ErrFrameTooLarge.Reason))
 }
 
 // classify refuses what an operator must repair.

@@ -15,7 +15,7 @@ const (
 	maxShortString = 255
 	// fixedHeaderBytes covers the framing and all properties except the headers.
 	fixedHeaderBytes = 1024
-	// maxHeaders leaves room for the broker's own. The library closes a connection that receives more than 8,192.
+	// maxHeaders leaves room for the broker's own. A consumer with this library reads at most maxEntries.
 	maxHeaders = 8000
 )
 

@@ -2,12 +2,10 @@ package amqp
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/rabbitmq/amqp091-go"
@@ -21,21 +19,17 @@ import (
 // Source consumes a queue. It acknowledges a message only after the target has stored it.
 type Source struct {
 	keys *config.FromAMQP
-	// singly counts the messages that are still to be fetched one at a time. An unreadable message ends the
-	// connection, so all that are prefetched with it would reach the queue's delivery limit together.
-	singly *atomic.Int64
 }
 
 var _ flow.Source = Source{}
 
 // NewSource does not connect yet.
-func NewSource(keys *config.FromAMQP) Source { return Source{keys, new(atomic.Int64)} }
+func NewSource(keys *config.FromAMQP) Source { return Source{keys} }
 
 type feed struct {
 	conn    *conn
 	window  *flow.Window
 	reading sync.WaitGroup
-	singly  *atomic.Int64 // nil with the full prefetch count
 }
 
 // Open starts a consumer whose prefetch count is the size of the window.
@@ -47,15 +41,12 @@ func (s Source) Open(ctx context.Context, w *flow.Window) (flow.Feed, error) {
 	setup, cancel := context.WithTimeout(ctx, replyWait)
 	defer cancel()
 	defer c.limit(setup)()
-	f, prefetch, arguments := &feed{conn: c, window: w}, flow.WindowSize, amqp091.Table{}
-	if s.singly.Load() > 0 {
-		f.singly, prefetch = s.singly, 1
-	}
+	f, arguments := &feed{conn: c, window: w}, amqp091.Table{}
 	if c.isRabbitMQ() {
 		arguments["x-priority"] = 0 // this is the default, but a stream rejects it
 	}
 	var deliveries <-chan amqp091.Delivery
-	if err = c.channel.Qos(prefetch, 0, false); err == nil {
+	if err = c.channel.Qos(flow.WindowSize, 0, false); err == nil {
 		const autoAck = false
 		deliveries, err = c.channel.Consume(s.keys.Queue, "", autoAck, false, false, false, arguments)
 	}
@@ -67,12 +58,7 @@ func (s Source) Open(ctx context.Context, w *flow.Window) (flow.Feed, error) {
 		for d := range deliveries {
 			w.Put(messageOf(s.keys.Queue, &d))
 		}
-		err := c.cause(ctx, errCancelled)
-		if unreadable(err) {
-			s.singly.Store(flow.WindowSize)
-			err = fmt.Errorf("a message has unreadable headers; if this persists, remove the queue's first one: %w", err)
-		}
-		w.End(classify(err))
+		w.End(classify(c.cause(ctx, errCancelled)))
 	})
 	return f, nil
 }
@@ -86,6 +72,9 @@ func messageOf(queue string, d *amqp091.Delivery) *message.Message {
 		id = message.NewID()
 	}
 	m.SetID(id)
+	if _, removed := d.Headers[unreadableHeader]; removed {
+		m.Damage, d.Headers = errHeaders, nil
+	}
 	for _, name := range slices.Sorted(maps.Keys(d.Headers)) {
 		if text, err := rule.Text(d.Headers[name]); err == nil { // NaN has no text
 			m.AddHeader(name, text)
@@ -114,8 +103,6 @@ func (f *feed) Ack(batch []*message.Message) {
 	const andEarlier = true
 	if err := f.conn.channel.Ack(batch[len(batch)-1].Receipt.(uint64), andEarlier); err != nil {
 		f.window.End(err)
-	} else if f.singly != nil && f.singly.Add(-1) <= 0 {
-		f.window.End(flow.ErrRenew)
 	}
 }
 
