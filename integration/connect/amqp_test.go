@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/rabbitmq/amqp091-go"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
+	"github.com/flotilla-mqtt/flotilla/integration/harness"
 )
 
 func TestAMQP(t *testing.T) {
@@ -122,4 +124,35 @@ func TestAMQP(t *testing.T) {
 			t.Errorf("%d messages were not acknowledged, error %v", len(all), err)
 		}
 	})
+}
+
+func TestAMQPWaitsForTheNodeOfAClassicQueue(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
+	s := startRabbitMQ(t)
+	home := startRabbitNode(t, "home", s.epmd, s.cookie, "cluster_formation.classic_config.nodes.1 = rabbit@localhost")
+	must(t, home.channel(t.Context(), func(ch *amqp091.Channel) error {
+		const durable = true
+		_, err := ch.QueueDeclare("remote", durable, false, false, false, nil)
+		return cmp.Or(err, ch.QueueBind("remote", "key", "amq.direct", false, nil))
+	}))
+	url := "amqp://" + s.addr
+	byName := directTarget(t, s.keys(url, "flotilla", "routing_key: =payload"))
+	byBinding := directTarget(t,
+		s.keys(url+",amqp://"+home.addr, "flotilla", "exchange: amq.direct, routing_key: =payload"))
+	byName.store("stored dead", "remote", "nowhere")
+	byBinding.store("stored dead", "key", "nowhere")
+	byBinding.Close() // it may be connected to either node
+
+	home.end(os.Kill)
+	eventually(t, "true", func() any {
+		err := s.channel(t.Context(), func(ch *amqp091.Channel) error {
+			_, err := ch.QueueDeclarePassive("remote", false, false, false, false, nil)
+			return err
+		})
+		return strings.Contains(fmt.Sprint(err), "is down")
+	})
+	byName.store("outage stored", "remote", "classic")
+	byName.store("dead dead stored", "nowhere", "classic\n", "classic")
+	byBinding.store("outage", "key")
 }

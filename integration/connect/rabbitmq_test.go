@@ -2,6 +2,7 @@ package connect
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net"
@@ -19,20 +20,20 @@ import (
 type rabbitMQ struct {
 	*process
 	addr, tlsAddr, dir string
+	// epmd and cookie are what another node needs to join.
+	epmd, cookie string
 }
 
 const rabbitDefinitions = `{
 "vhosts": [{"name": "/"}],
 "users": [{"name": "flotilla", "password": "secret", "tags": ""}, {"name": "idle", "password": "secret", "tags": ""}],
 "permissions": [
-  {"user": "flotilla", "vhost": "/", "configure": "^$", "write": ".*", "read": ".*"},
+  {"user": "flotilla", "vhost": "/", "configure": "^remote$", "write": ".*", "read": ".*"},
   {"user": "idle", "vhost": "/", "configure": "^$", "write": "^$", "read": "^$"}],
 "topic_permissions": [{"user": "flotilla", "vhost": "/", "exchange": "amq.topic", "write": "^a", "read": ".*"}],
 "queues": [
   {"name": "q", "vhost": "/", "durable": true, "auto_delete": false, "arguments": {"x-queue-type": "quorum"}},
   {"name": "stream", "vhost": "/", "durable": true, "auto_delete": false, "arguments": {"x-queue-type": "stream"}},
-  {"name": "limited", "vhost": "/", "durable": true, "auto_delete": false,
-   "arguments": {"x-queue-type": "quorum", "x-delivery-limit": 3}},
   {"name": "classic", "vhost": "/", "durable": true, "auto_delete": false, "arguments": {}},
   {"name": "small", "vhost": "/", "durable": true, "auto_delete": false,
    "arguments": {"x-max-length": 1, "x-overflow": "reject-publish"}}],
@@ -56,27 +57,33 @@ func startEPMD(t *testing.T) (port string) {
 }
 
 func startRabbitMQ(t *testing.T) *rabbitMQ {
+	definitions := write(t, t.TempDir()+"/definitions.json", rabbitDefinitions)
+	return startRabbitNode(t, "rabbit", startEPMD(t), rand.Text(), "load_definitions = "+definitions)
+}
+
+// startRabbitNode needs a setting that loads the definitions or names a cluster that has them.
+func startRabbitNode(t *testing.T, name, epmd, cookie, setting string) *rabbitMQ {
 	server := tool(t, "/usr/lib/rabbitmq/bin/rabbitmq-server", "rabbitmq-server") // the one on the PATH changes the user
-	s := &rabbitMQ{dir: t.TempDir(), process: &process{argv: []string{server}, ownSession: true}}
+	s := &rabbitMQ{dir: t.TempDir(), epmd: epmd, cookie: cookie, process: &process{argv: []string{server}, ownSession: true}}
 	s.addr, _ = freeAddr(t)
 	s.tlsAddr, _ = freeAddr(t)
 	write(t, s.dir+"/password", "secret\n")
-	write(t, s.dir+"/definitions.json", rabbitDefinitions)
+	must(t, os.WriteFile(s.dir+"/.erlang.cookie", []byte(cookie), 0o400))
 	harness.WriteCertificate(t, s.dir+"/ca.pem", s.dir+"/cert.pem", s.dir+"/key.pem")
 	settings := write(t, s.dir+"/rabbitmq.conf", fmt.Sprintf(`listeners.tcp.1 = %s
 listeners.ssl.1 = %s
 ssl_options.certfile = %[3]s/cert.pem
 ssl_options.keyfile = %[3]s/key.pem
-load_definitions = %[3]s/definitions.json
 max_message_size = 100000
-`, s.addr, s.tlsAddr, s.dir))
+%[4]s
+`, s.addr, s.tlsAddr, s.dir, setting))
 	s.env = []string{
 		"PATH=" + os.Getenv("PATH"), "HOME=" + s.dir, "LANG=C.UTF-8", "ERL_CRASH_DUMP_SECONDS=0",
 		"RUNNING_UNDER_SYSTEMD=true", // the script replaces itself with the server, so a kill reaches it
-		"ERL_EPMD_PORT=" + startEPMD(t), "ERL_EPMD_ADDRESS=127.0.0.1",
+		"ERL_EPMD_PORT=" + epmd, "ERL_EPMD_ADDRESS=127.0.0.1",
 		"ERL_FLAGS=-start_epmd false -kernel inet_dist_use_interface {127,0,0,1}",
 		// A node that already has its name skips RabbitMQ's port check, which listens on all interfaces.
-		"RABBITMQ_NODENAME=rabbit@localhost", "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-sname rabbit@localhost",
+		"RABBITMQ_NODENAME=" + name + "@localhost", "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-sname " + name + "@localhost",
 		"RABBITMQ_CONFIG_FILE=" + settings, "RABBITMQ_CONF_ENV_FILE=" + s.dir + "/none",
 		"RABBITMQ_SCHEDULER_BIND_TYPE=u", // by default, all servers would be pinned to the same cores
 		"RABBITMQ_ENABLED_PLUGINS_FILE=" + write(t, s.dir+"/plugins", "[].\n"),

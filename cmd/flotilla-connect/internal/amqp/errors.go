@@ -33,6 +33,13 @@ func isStream(err error) bool {
 	return replyCode(err) == amqp091.PreconditionFailed && strings.Contains(err.Error(), "type rabbit_stream_queue")
 }
 
+// homeIsDown recognizes RabbitMQ's reply for a durable classic queue whose node is down. A queue that does not exist
+// has the same code.
+func homeIsDown(err error) bool {
+	reply, ok := errors.AsType[*amqp091.Error](err)
+	return ok && strings.HasPrefix(reply.Reason, "NOT_FOUND - home node")
+}
+
 // classify refuses what an operator must repair.
 func classify(err error) error {
 	if isStream(err) {

@@ -51,14 +51,63 @@ func (s *Sink) Store(ctx context.Context, batch []*sink.Record) error {
 	}
 	defer s.conn.limit(ctx)()
 	for records := range slices.Chunk(batch, maxUnconfirmed) {
-		confirmed, failed := s.publish(ctx, records)
-		unroutable := s.mark(confirmed)
-		if failed != nil {
-			failed = s.classify(s.conn.cause(ctx, failed))
-			s.Close() // a late return must not be attributed to the next batch
+		// A queue may come back between a return and the search for an outage, so the first return proves nothing.
+		returned, err := s.attempt(ctx, records)
+		if err == nil && len(returned) > 0 {
+			returned, err = s.attempt(ctx, returned)
 		}
-		if err := cmp.Or(failed, unroutable); err != nil {
+		if err != nil {
 			return err
+		}
+		for _, r := range returned {
+			err = cmp.Or(err, r.Mark(sink.Misdirected(s.keys.RoutingKey,
+				fmt.Errorf("exchange %q has no queue for the routing key %q", s.keys.Exchange, r.Data.(*record).key))))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// attempt returns the records that were unroutable although no outage can be found.
+func (s *Sink) attempt(ctx context.Context, records []*sink.Record) (returned []*sink.Record, err error) {
+	confirmed, failed := s.publish(ctx, records)
+	returned = s.mark(confirmed)
+	if failed != nil {
+		failed = s.classify(s.conn.cause(ctx, failed))
+		s.Close() // a late return must not be attributed to the next batch
+		return nil, failed
+	}
+	if err := s.findOutage(ctx, returned); err != nil {
+		return nil, sink.Outage(fmt.Errorf("a message is unroutable, but its queue may only be down: %w", err))
+	}
+	return returned, nil
+}
+
+// findOutage is needed because RabbitMQ 3 routes as if a classic queue did not exist while its node is down.
+func (s *Sink) findOutage(ctx context.Context, returned []*sink.Record) error {
+	if s.keys.Exchange != "" { // AMQP cannot list bindings, so the queue could be on any node
+		if len(returned) == 0 || len(s.keys.URLs) == 1 {
+			return nil
+		}
+		return probeNodes(ctx, &s.keys.AMQP, func(*conn) error { return nil })
+	}
+	checked := map[string]bool{}
+	for _, r := range returned {
+		queue := r.Data.(*record).key
+		if checked[queue] {
+			continue
+		}
+		checked[queue] = true
+		channel, err := s.conn.client.Channel() // the broker closes it if the queue is missing
+		if err != nil {
+			return err
+		}
+		_, err = channel.QueueDeclarePassive(queue, false, false, false, false, nil)
+		_ = channel.Close()
+		if homeIsDown(err) || s.conn.client.IsClosed() {
+			return cmp.Or(err, error(amqp091.ErrClosed))
 		}
 	}
 	return nil
@@ -89,20 +138,22 @@ func (s *Sink) publish(ctx context.Context, records []*sink.Record) (confirmed [
 	return confirmed, failed
 }
 
-// mark settles confirmed records. The broker also confirms an unroutable message, but returns it first. A return
-// has no sequence number, so it counts against every record with its ID and routing key.
-func (s *Sink) mark(confirmed []*sink.Record) (refusal error) {
-	returned := map[[2]string]error{}
+// mark settles the confirmed records that were not returned. The broker also confirms an unroutable message, but
+// returns it first. A return has no sequence number, so it counts against every record with its ID and routing key.
+func (s *Sink) mark(confirmed []*sink.Record) (returned []*sink.Record) {
+	unroutable := map[[2]string]bool{}
 	for len(s.returns) > 0 {
 		r := <-s.returns
-		returned[[2]string{r.MessageId, r.RoutingKey}] = sink.Misdirected(s.keys.RoutingKey,
-			fmt.Errorf("exchange %q has no queue for the routing key %q: %s", r.Exchange, r.RoutingKey, r.ReplyText))
+		unroutable[[2]string{r.MessageId, r.RoutingKey}] = true
 	}
 	for _, r := range confirmed {
-		sent := r.Data.(*record)
-		refusal = cmp.Or(refusal, r.Mark(returned[[2]string{sent.MessageId, sent.key}]))
+		if sent := r.Data.(*record); unroutable[[2]string{sent.MessageId, sent.key}] {
+			returned = append(returned, r)
+		} else {
+			r.Stored = true
+		}
 	}
-	return refusal
+	return returned
 }
 
 func (s *Sink) classify(err error) error {
