@@ -64,7 +64,8 @@ func startRabbitMQ(t *testing.T) *rabbitMQ {
 // startRabbitNode needs a setting that loads the definitions or names a cluster that has them.
 func startRabbitNode(t *testing.T, name, epmd, cookie, setting string) *rabbitMQ {
 	server := tool(t, "/usr/lib/rabbitmq/bin/rabbitmq-server", "rabbitmq-server") // the one on the PATH changes the user
-	s := &rabbitMQ{dir: t.TempDir(), epmd: epmd, cookie: cookie, process: &process{argv: []string{server}, ownSession: true}}
+	s := &rabbitMQ{dir: t.TempDir(), epmd: epmd, cookie: cookie}
+	s.process = &process{argv: []string{server}, ownSession: true}
 	s.addr, _ = freeAddr(t)
 	s.tlsAddr, _ = freeAddr(t)
 	write(t, s.dir+"/password", "secret\n")

@@ -35,12 +35,13 @@ func screened(stream io.Reader) ([]byte, error) {
 
 func TestScreenRemovesOnlyUnreadableHeaders(t *testing.T) {
 	fullFrame := 10_000 - len(delivery("\x01aS"+long(""))) + 9
+	scalars := "Vt1b1B1s12u12I1234i1234f1234D12345l12345678d12345678T12345678x" + long("1")
 	for name, c := range map[string]struct {
 		headers  string
 		readable bool
 	}{
 		"empty":        {"", true},
-		"every kind":   {"\x00A" + long("Vt1b1B1s12u12I1234i1234f1234D12345l12345678d12345678T12345678x"+long("1")), true},
+		"every kind":   {"\x00A" + long(scalars), true},
 		"deepest":      {nested(32), true},
 		"too deep":     {nested(33), false},
 		"longest":      {"\x01aA" + long(strings.Repeat("V", 8192)), true},
