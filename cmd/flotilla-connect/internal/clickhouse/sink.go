@@ -35,20 +35,6 @@ var (
 	_ sink.Warner = (*Sink)(nil)
 )
 
-type row struct {
-	table   string
-	columns []string
-	values  []any
-}
-
-func (r *row) MarshalJSON() ([]byte, error) {
-	values := map[string]any{}
-	for i, name := range r.columns {
-		rule.Embed(values, name, r.values[i])
-	}
-	return rule.JSON(map[string]any{"table": r.table, "row": values})
-}
-
 // New does not connect yet.
 func New(keys *config.ClickHouse) *Sink {
 	return &Sink{keys: keys, columns: keys.Row.Names(), client: newClient(&keys.Web), warn: func(string) {}}
@@ -59,19 +45,14 @@ func (s *Sink) OnWarning(warn func(string)) { s.warn = warn }
 
 // Render evaluates the table and the columns.
 func (s *Sink) Render(in *rule.Input) (_ any, err error) {
-	r := &row{columns: s.columns, values: make([]any, len(s.columns))}
-	if r.table, err = s.keys.Table.Name(in, ""); err != nil {
+	r := &sink.Row{Columns: s.columns}
+	if r.Table, err = s.keys.Table.Name(in, ""); err != nil {
 		return nil, err
 	}
-	if r.table == "" || r.table != message.Line(r.table) {
-		return nil, fmt.Errorf("%.80q cannot be the name of a table", r.table)
+	if r.Table == "" || r.Table != message.Line(r.Table) {
+		return nil, fmt.Errorf("%.80q cannot be the name of a table", r.Table)
 	}
-	for i, name := range s.columns {
-		if r.values[i], err = s.keys.Row[name].Eval(in); err != nil {
-			return nil, err
-		}
-	}
-	return r, nil
+	return r, r.Fill(in, s.keys.Row)
 }
 
 // Store sends one insert for each table.
@@ -85,12 +66,7 @@ func (s *Sink) Store(ctx context.Context, batch []*sink.Record) error {
 		}
 		return sink.Unreachable(err)
 	}
-	tables := map[string][]*sink.Record{}
-	for _, r := range batch {
-		name := r.Data.(*row).table
-		tables[name] = append(tables[name], r)
-	}
-	for name, records := range tables {
+	for name, records := range sink.ByTable(batch) {
 		if err := s.storeTable(ctx, name, records); err != nil {
 			if delete(s.tables, name); !sink.IsRejection(err) {
 				s.Close() // the next attempt tells an unreachable server from a failing insert
@@ -111,7 +87,8 @@ func (s *Sink) storeTable(ctx context.Context, name string, records []*sink.Reco
 	}
 	var lines []byte
 	for _, r := range records {
-		if lines, err = t.appendRow(lines, r.Data.(*row).values); err != nil && cached { // the column may have changed
+		lines, err = t.appendRow(lines, r.Data.(*sink.Row).Values)
+		if err != nil && cached { // the column may have changed
 			delete(s.tables, name)
 			return s.storeTable(ctx, name, records)
 		} else if err != nil {

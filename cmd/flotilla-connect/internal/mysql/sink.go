@@ -31,20 +31,6 @@ var (
 	_ sink.Warner = (*Sink)(nil)
 )
 
-type row struct {
-	table   string
-	columns []string
-	values  []any
-}
-
-func (r *row) MarshalJSON() ([]byte, error) {
-	values := map[string]any{}
-	for i, name := range r.columns {
-		rule.Embed(values, name, r.values[i])
-	}
-	return rule.JSON(map[string]any{"table": r.table, "row": values})
-}
-
 // New checks the names of the table and the columns. It does not connect yet.
 func New(keys *config.MySQL) (*Sink, error) {
 	s := &Sink{keys: keys, columns: keys.Row.Names(), warn: func(string) {}}
@@ -83,18 +69,18 @@ func (s *Sink) OnWarning(warn func(string)) { s.warn = warn }
 
 // Render evaluates the table and the columns.
 func (s *Sink) Render(in *rule.Input) (_ any, err error) {
-	r := &row{columns: s.columns, values: make([]any, len(s.columns))}
-	if r.table, err = s.keys.Table.Name(in, ""); err != nil {
+	r := &sink.Row{Columns: s.columns}
+	if r.Table, err = s.keys.Table.Name(in, ""); err != nil {
 		return nil, err
 	}
-	if _, _, err = s.splitTable(r.table); err != nil {
+	if _, _, err = s.splitTable(r.Table); err != nil {
+		return nil, err
+	}
+	if err = r.Fill(in, s.keys.Row); err != nil {
 		return nil, err
 	}
 	for i, name := range s.columns {
-		if r.values[i], err = s.keys.Row[name].Eval(in); err != nil {
-			return nil, err
-		}
-		if err = s.keys.Upsert.CheckValue(s.keys.Conflict, name, r.values[i]); err != nil {
+		if err = s.keys.Upsert.CheckValue(s.keys.Conflict, name, r.Values[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -106,12 +92,7 @@ func (s *Sink) Store(ctx context.Context, batch []*sink.Record) error {
 	if err := s.connect(ctx); err != nil {
 		return sink.Unreachable(err)
 	}
-	tables := map[string][]*sink.Record{}
-	for _, r := range batch {
-		name := r.Data.(*row).table
-		tables[name] = append(tables[name], r)
-	}
-	for name, records := range tables {
+	for name, records := range sink.ByTable(batch) {
 		if err := s.classify(s.storeTable(ctx, name, records)); err != nil {
 			delete(s.tables, name)
 			if !sink.IsRejection(err) || s.conn.exec(ctx, "rollback") != nil {
@@ -135,7 +116,7 @@ func (s *Sink) storeTable(ctx context.Context, name string, records []*sink.Reco
 	}
 	writes := make([]*write, len(records))
 	for i, r := range records {
-		writes[i] = t.convert(r.Data.(*row))
+		writes[i] = t.convert(r.Data.(*sink.Row))
 		if writes[i].rejected != nil && cached { // a column may have become wider
 			delete(s.tables, name)
 			return s.storeTable(ctx, name, records)

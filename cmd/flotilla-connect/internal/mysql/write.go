@@ -24,10 +24,10 @@ const (
 	statementOverhead = 1024
 )
 
-func (t *table) convert(r *row) *write {
+func (t *table) convert(r *sink.Row) *write {
 	w := &write{args: make([]any, len(t.columns))}
 	for i, c := range t.columns {
-		arg, err := c.convert(r.values[i])
+		arg, err := c.convert(r.Values[i])
 		if err != nil {
 			return &write{rejected: sink.Reject(fmt.Errorf("column %s (%s): %w", c.name, c.kind, err))}
 		}

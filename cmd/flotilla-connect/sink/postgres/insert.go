@@ -116,13 +116,13 @@ func (in *insert) arrays(records []*sink.Record) ([]any, error) {
 	for column, kind := range in.types {
 		texts := make([]*string, len(records))
 		for i, record := range records {
-			r := record.Data.(*row)
-			if r.values[column] == nil {
+			r := record.Data.(*sink.Row)
+			if r.Values[column] == nil {
 				continue
 			}
-			text, err := literal(r.values[column], kind)
+			text, err := literal(r.Values[column], kind)
 			if err != nil {
-				return nil, sink.Reject(fmt.Errorf("column %s: %w", r.columns[column], err))
+				return nil, sink.Reject(fmt.Errorf("column %s: %w", r.Columns[column], err))
 			}
 			text = cmp.Or(in.written[column], text)
 			texts[i] = &text

@@ -28,20 +28,6 @@ type Sink struct {
 
 var _ sink.Sink = (*Sink)(nil)
 
-type row struct {
-	table   string
-	columns []string
-	values  []any
-}
-
-func (r *row) MarshalJSON() ([]byte, error) {
-	values := map[string]any{}
-	for i, name := range r.columns {
-		rule.Embed(values, name, r.values[i])
-	}
-	return rule.JSON(map[string]any{"table": r.table, "row": values})
-}
-
 // New checks the URL.
 func New(keys *config.Postgres) (*Sink, error) {
 	server, err := pgx.ParseConfig(keys.URL)
@@ -62,18 +48,18 @@ func New(keys *config.Postgres) (*Sink, error) {
 
 // Render evaluates the table and the columns.
 func (s *Sink) Render(in *rule.Input) (_ any, err error) {
-	r := &row{columns: s.columns, values: make([]any, len(s.columns))}
-	if r.table, err = s.keys.Table.Name(in, ""); err != nil {
+	r := &sink.Row{Columns: s.columns}
+	if r.Table, err = s.keys.Table.Name(in, ""); err != nil {
 		return nil, err
 	}
-	if _, err = quoteTable(r.table); err != nil {
+	if _, err = quoteTable(r.Table); err != nil {
+		return nil, err
+	}
+	if err = r.Fill(in, s.keys.Row); err != nil {
 		return nil, err
 	}
 	for i, name := range s.columns {
-		if r.values[i], err = s.keys.Row[name].Eval(in); err != nil {
-			return nil, err
-		}
-		if err = s.keys.Upsert.CheckValue(s.keys.Conflict, name, r.values[i]); err != nil {
+		if err = s.keys.Upsert.CheckValue(s.keys.Conflict, name, r.Values[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -85,12 +71,7 @@ func (s *Sink) Store(ctx context.Context, batch []*sink.Record) error {
 	if err := s.connect(ctx); err != nil {
 		return sink.Unreachable(err)
 	}
-	tables := map[string][]*sink.Record{}
-	for _, r := range batch {
-		name := r.Data.(*row).table
-		tables[name] = append(tables[name], r)
-	}
-	for name, records := range tables {
+	for name, records := range sink.ByTable(batch) {
 		_, known := s.inserts[name]
 		err := s.classify(s.storeTable(ctx, name, records))
 		if known && (sink.IsRejection(err) || sink.IsRefusal(err)) {
