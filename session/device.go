@@ -31,6 +31,9 @@ type DeviceOptions struct {
 	// ReportsSends means that the caller passes each PUBLISH that it reads to Device.Send or Device.Discard, in
 	// order. Otherwise a message counts as sent when the server writes it.
 	ReportsSends bool
+	// MaxPayload and MaxTopic are the longest payload and topic name that fit into a datagram, in bytes. A shared
+	// subscription prefers another member for a QoS 0 message that exceeds one of them.
+	MaxPayload, MaxTopic int
 }
 
 // Device is the part of an MQTT-SN connection that MQTT has no packets for: topic IDs, will updates and sleep.
@@ -100,6 +103,12 @@ func (d *Device) attached(c *Conn, at *Attached) {
 		c.mu.Unlock()
 	}
 	d.conn.Store(c)
+}
+
+// carries reports whether a message fits into the client's datagrams, even if its topic needs a REGISTER. d may
+// be nil.
+func (d *Device) carries(m *command.Message) bool {
+	return d == nil || int(m.PayloadSize()) <= d.opt.MaxPayload && len(m.Topic) <= d.opt.MaxTopic
 }
 
 // commit calls the backend for the connection's session.

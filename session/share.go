@@ -33,6 +33,7 @@ type localShare struct {
 
 type shareMember struct {
 	c        *Conn
+	device   *Device  // nil unless it is an MQTT-SN client
 	ids      []uint32 // its subscription identifier, if it has one
 	rap      bool
 	identify bool
@@ -107,8 +108,13 @@ func (s *Server) DeliverShare(tenant, name, filter string, m *command.Message) b
 	members := make([]shareMember, 0, shareTries) // a copy, because the lock is a leaf
 	n := len(sh.members)
 	at := int(sh.next(s.limits.Load().ShareStrategy, tenant, m.Topic) % uint32(n))
-	for i := range min(n, shareTries) {
-		members = append(members, sh.members[(at+i)%n])
+	for i := 0; i < n && len(members) < shareTries; i++ {
+		if member := sh.members[(at+i)%n]; member.device.carries(m) {
+			members = append(members, member)
+		}
+	}
+	if len(members) == 0 { // the device may need no REGISTER, and its history otherwise explains the drop
+		members = append(members, sh.members[at])
 	}
 	s.shares.mu.RUnlock()
 	drop := dropQoS0Slow
@@ -145,7 +151,7 @@ func (sh *localShare) next(by command.ShareStrategy, tenant string, topic []byte
 func (c *Conn) addShare(name, inner string, s *command.Subscription) {
 	c.filters.Add(s.Filter)
 	m := shareMember{c: c, ids: subscriptionIDs(s), rap: s.RetainAsPublished, identify: s.Terms.Identify}
-	m.username = s.Terms.Username
+	m.username, m.device = s.Terms.Username, c.params.meta.device
 	c.srv.shares.add(shareKey{c.params.ident.Tenant, name, inner}, m)
 }
 

@@ -86,7 +86,7 @@ func (c *conn) offer(m *delivery) {
 	var named bool
 	p.TopicType, p.TopicID, named = c.topicID(m.topic)
 	switch limit := c.g.cfg.MaxDatagram; {
-	case !c.fits(p, limit), !named && !c.fits(&mqttsn.Register{TopicName: m.topic}, limit):
+	case len(m.data) > c.room(publishHeader, limit), !named && len(m.topic) > c.room(registerHeader, limit):
 		c.discard(session.DeviceTooLarge)
 	case named && c.out.published:
 		c.transmit(p)

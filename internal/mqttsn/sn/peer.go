@@ -2,6 +2,7 @@ package sn
 
 import (
 	"errors"
+	"math"
 	"net"
 
 	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
@@ -44,8 +45,21 @@ func (p peer) send(packet mqttsn.Packet) bool {
 	return !errors.Is(err, datagram.ErrClosed) && !errors.Is(err, net.ErrClosed)
 }
 
-// fits reports whether the datagram of a packet has at most limit bytes.
-func (p peer) fits(packet mqttsn.Packet, limit int) bool {
-	data, err := p.encode(packet)
-	return err == nil && len(data)+p.link.Overhead() <= limit
+// The sizes of packets without their data or topic name, and with a length field of one byte.
+const (
+	publishHeader     = 7
+	registerHeader    = 6
+	encapsulateHeader = 3
+)
+
+// room returns how many bytes can follow a packet's header in a datagram of at most limit bytes.
+func (p peer) room(header, limit int) int {
+	limit -= p.link.Overhead()
+	if p.forwarded {
+		limit -= encapsulateHeader + len(p.node)
+	}
+	if limit > math.MaxUint8 { // a longer packet has a length field of three bytes
+		limit = max(min(limit, mqttsn.MaxPacket)-2, math.MaxUint8)
+	}
+	return limit - header
 }
