@@ -38,6 +38,10 @@ func (s *Server) SubscribeClient(ctx context.Context, ref command.SessionRef, re
 	if err != nil {
 		return Granted{}, err
 	}
+	if d := c.params.meta.device; d != nil {
+		stored, replaces := d.SubscriptionID(sub.Filter)
+		IdentifyForDevice(&sub, stored, replaces)
+	}
 	if c.params.bridge {
 		sub.NoLocal, sub.RetainAsPublished = !isShare(sub.Filter), true
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/internal/journal"
@@ -59,6 +60,18 @@ func (p *sessionPage) hasFilter(filter string) bool {
 	return len(p.Subs) > 0 && slices.ContainsFunc(p.Subs[0], func(s view.Subscription) bool { return s.Filter == filter })
 }
 
+// subscriptionID returns the identifier of a subscription of the only session of a page, or 0. The page may come from
+// an older node, which reports it only among the options.
+func (p *sessionPage) subscriptionID(filter string) uint32 {
+	for _, s := range slices.Concat(p.Subs...) {
+		if _, text, ok := strings.Cut(s.Options, "id="); ok && s.Filter == filter {
+			id, _ := strconv.ParseUint(text, 10, 32) // it is the last option
+			return uint32(id)
+		}
+	}
+	return 0
+}
+
 // subscribeOffline subscribes the only session of p, which has no connection. The shard remembers that the
 // subscription needs its retained messages, and the next connection sends them.
 func (ad *Admin) subscribeOffline(ctx context.Context, c *sessionChange, p *sessionPage) (changeResult, error) {
@@ -84,6 +97,7 @@ func (ad *Admin) subscribeOffline(ctx context.Context, c *sessionChange, p *sess
 	}
 	if _, _, shared, _ := router.SplitShare(sub.Filter); !shared && p.Items[0].SN != nil {
 		sub.Inbox = sub.QoS == 0 // as for the MQTT-SN client's own SUBSCRIBE
+		session.IdentifyForDevice(&sub, p.subscriptionID(sub.Filter), p.hasFilter(sub.Filter))
 	}
 	g, err := ad.gateway.SubscribeOffline(ctx, c.ref(), sub)
 	if err != nil {

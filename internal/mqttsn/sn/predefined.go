@@ -1,9 +1,9 @@
 package sn
 
-import "github.com/flotilla-mqtt/flotilla/internal/mqttsn"
-
-// byShortName is the identifier of a subscription to a short name. No predefined ID is that high.
-const byShortName = 1 << 16
+import (
+	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
+	"github.com/flotilla-mqtt/flotilla/session"
+)
 
 // subscriptionID returns the MQTT subscription identifier by which the session remembers how its device has named
 // a topic. A subscription by name needs none, because it registers the topic.
@@ -12,7 +12,7 @@ func subscriptionID(t mqttsn.TopicType, id uint16) uint32 {
 	case mqttsn.TopicPredefined:
 		return uint32(id)
 	case mqttsn.TopicShort:
-		return byShortName
+		return session.NoPredefinedID
 	}
 	return 0
 }
@@ -24,7 +24,7 @@ func (c *conn) storedPredefinedID(topic string) (uint16, bool) {
 		id = c.out.queue[0].subscription
 	}
 	switch {
-	case !subscribed && id == 0, id >= byShortName:
+	case !subscribed && id == 0, id >= session.NoPredefinedID:
 		return 0, false
 	case id == 0: // an older node stores no identifier, and its device may accept no other kind of ID
 		return c.session.PredefinedID(topic)
