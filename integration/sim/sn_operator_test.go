@@ -11,7 +11,8 @@ import (
 func TestSNOperatorSubscriptionUsesOnlyKnownTopicIDs(t *testing.T) {
 	const predefined = 60001
 	withDevices(t, func(r *deviceRun) {
-		r.must(r.admin().Access.SetPredefinedTopic(r.t.Context(), view.PredefinedTopic{ID: predefined, Topic: "down/${clientid}"}))
+		topic := view.PredefinedTopic{ID: predefined, Topic: "down/${clientid}"}
+		r.must(r.admin().Access.SetPredefinedTopic(r.t.Context(), topic))
 		for _, asleep := range []bool{false, true} {
 			for _, known := range []string{"no", "subscribed", "stated"} {
 				d := r.device(fmt.Sprint(known, "-", asleep), r.nodes[2])

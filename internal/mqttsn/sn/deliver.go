@@ -123,16 +123,17 @@ func (c *conn) topicID(topic string) (t mqttsn.TopicType, id uint16, named bool)
 	if f, ok := c.subscribedAs(topic); ok {
 		return f.kind, f.id, true
 	}
-	if id, known := c.session.TopicID(topic); id != 0 || c.out.invalid > 0 {
+	id, known := c.session.TopicID(topic)
+	if known || c.out.invalid > 0 || id != 0 && c.out.queue[0].qos == 0 {
 		return mqttsn.TopicNormal, id, known
 	}
-	if id, ok := c.storedPredefinedID(topic); ok {
-		return mqttsn.TopicPredefined, id, true
+	if predefined, ok := c.storedPredefinedID(topic, id != 0); ok {
+		return mqttsn.TopicPredefined, predefined, true
 	}
-	if id, ok := mqttsn.ShortID(topic); ok {
-		return mqttsn.TopicShort, id, true
+	if short, ok := mqttsn.ShortID(topic); ok && id == 0 {
+		return mqttsn.TopicShort, short, true
 	}
-	return mqttsn.TopicNormal, 0, false
+	return mqttsn.TopicNormal, id, false
 }
 
 // commitTopic holds the first delivery back until call has committed a change to its topic ID.

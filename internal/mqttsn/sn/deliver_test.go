@@ -141,6 +141,11 @@ func TestDeviceThatLacksAPredefinedIDGetsARegister(t *testing.T) {
 			}
 			l.expect(introduction(1, "down/a"))
 			l.ask(&mqttsn.Regack{TopicID: 1, MsgID: 1}, message(1, qos, id, "x"))
+			if qos == 0 { // it must not lose another message on each connection
+				l.ask(hello("a"), &mqttsn.Connack{})
+				w.publish("down/a", "x", 0)
+				l.expect(introduction(1, "down/a"))
+			}
 		})
 	}
 }

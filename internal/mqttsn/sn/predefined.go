@@ -17,14 +17,14 @@ func subscriptionID(t mqttsn.TopicType, id uint16) uint32 {
 	return 0
 }
 
-// storedPredefinedID returns the predefined ID with which the session has subscribed to an unregistered topic.
-func (c *conn) storedPredefinedID(topic string) (uint16, bool) {
+// storedPredefinedID returns the predefined ID with which the session has subscribed to a topic.
+func (c *conn) storedPredefinedID(topic string, registered bool) (uint16, bool) {
 	id, subscribed := c.session.SubscriptionID(topic)
 	if !subscribed { // the message may have been queued before an UNSUBSCRIBE
 		id = c.out.queue[0].subscription
 	}
 	switch {
-	case !subscribed && id == 0, id >= session.NoPredefinedID:
+	case id == 0 && (registered || !subscribed), id >= session.NoPredefinedID:
 		return 0, false
 	case id == 0: // an older node stores no identifier, and its device may accept no other kind of ID
 		return c.session.PredefinedID(topic)

@@ -53,3 +53,18 @@ func TestOlderSubscriptionKeepsItsPredefinedID(t *testing.T) {
 		l.expect(p)
 	})
 }
+
+// A device that has only predefined IDs ignores REGISTER, which would block its queue at every wake.
+func TestPredefinedIDOutranksUnansweredRegister(t *testing.T) {
+	run(t, func(w *world) {
+		l := w.connect("a")
+		l.subscribe("down/#", 1, 0)
+		w.publish("down/a", "x", 1)
+		l.expect(introduction(1, "down/a"))
+		p := as(mqttsn.TopicPredefined, message(8, 1, first, "x"))
+		l.ask(&mqttsn.Subscribe{MsgID: 5, QoS: 1, TopicType: mqttsn.TopicPredefined, TopicID: 8},
+			&mqttsn.Suback{MsgID: 5, QoS: 1, TopicID: 8}, p)
+		l.sleep(100)
+		w.dial().ask(wakeOf("a"), dup(p))
+	})
+}
