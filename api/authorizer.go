@@ -21,8 +21,8 @@ type clearAuthorizerInput struct {
 
 func (s *Server) authorizerRoutes(a huma.API) {
 	answer(s, a, deletion("clear-authorizer-cache", "/authorizer/cache", "Clear the cached answers of the HTTP "+
-		"authorizer on all nodes, and recheck subscriptions. Fails if a running node does not confirm",
-		http.StatusNotImplemented, http.StatusBadGateway),
+		"authorizer on all nodes, and recheck subscriptions and wills. Fails if a running node does not confirm, or "+
+		"a will gets no new answer", http.StatusConflict, http.StatusNotImplemented, http.StatusBadGateway),
 		func(ctx context.Context, in *clearAuthorizerInput) (view.ClearedAnswers, error) {
 			rules, ok := s.opt.Rules.(authorizerClearer)
 			if !ok {

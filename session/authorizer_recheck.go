@@ -199,26 +199,35 @@ func (p *permits) suspendLocked(key string) {
 	p.scheduleLocked(time.Now())
 }
 
-// settle reports whether no cleared permit applies any more. With force, it suspends those that do.
+// settle reports whether no cleared permit applies any more. With force, it suspends those of subscriptions. A
+// will cannot be suspended, because its permission is stored with the session: only a new answer settles it.
 func (p *permits) settle(force bool) bool {
 	p.conn.mu.Lock()
 	defer p.conn.mu.Unlock()
+	if p.conn.life.isClosing() {
+		return true
+	}
+	settled := true
 	for key, held := range p.held {
+		answered, current := held.Result != authorizer.Unknown, held.clears == p.clears.Load()
 		switch {
-		case held.Result == authorizer.Unknown || held.clears == p.clears.Load() || p.conn.life.isClosing():
+		case key == willKey:
+			settled = settled && (answered && current || !p.delegated(p.srv.rights.Load(), held))
+		case !answered || current:
 		case force:
 			p.suspendLocked(key)
 		default:
 			return false
 		}
 	}
-	return true
+	return settled
 }
 
 // ClearAuthorizer removes the authorizer's cached answers for some clients, and returns their number. When it
 // returns, this node accepts no publish or subscription and delivers nothing on the basis of an earlier answer.
-func (s *Server) ClearAuthorizer(ctx context.Context, scope authorizer.Scope) int {
-	n := s.cfg.Delegate.Clear(scope.Has)
+// wills counts the connected clients whose will keeps its permission, because it has no new answer yet.
+func (s *Server) ClearAuthorizer(ctx context.Context, scope authorizer.Scope) (answers, wills int) {
+	answers = s.cfg.Delegate.Clear(scope.Has)
 	var cleared []*permits
 	for _, c := range s.reg.all() {
 		if p := c.params.ident.permits; p != nil && scope.Has(p.view.Client()) {
@@ -233,9 +242,12 @@ func (s *Server) ClearAuthorizer(ctx context.Context, scope authorizer.Scope) in
 	ctx, cancel := context.WithTimeout(ctx, clearWait)
 	defer cancel()
 	for _, p := range cleared {
-		for !p.settle(ctx.Err() != nil) {
+		for ctx.Err() == nil && !p.settle(false) {
 			time.Sleep(clearPoll)
 		}
+		if !p.settle(true) {
+			wills++
+		}
 	}
-	return n
+	return answers, wills
 }

@@ -23,7 +23,7 @@ const clearTimeout = 4 * time.Second
 
 // authorizing is implemented by Connections that use session.Config.Delegate.
 type authorizing interface {
-	ClearAuthorizer(ctx context.Context, scope authorizer.Scope) int
+	ClearAuthorizer(ctx context.Context, scope authorizer.Scope) (answers, wills int)
 	AskAuthorizer(ctx context.Context, id *session.Identity, filter string, q authorizer.Question) (authorizer.Result, error)
 }
 
@@ -44,8 +44,9 @@ func (k *Keeper) startAuthorizer() {
 }
 
 // ClearAuthorizer removes the authorizer's cached answers for the caller's tenant from all nodes. user and client
-// narrow that unless they are empty. It fails if a node with a lease does not confirm. The other nodes have no
-// clients, and empty their caches when they get a new lease.
+// narrow that unless they are empty. It fails if a node with a lease does not confirm, or if the will of a
+// connected client has no new answer. The other nodes have no clients, and empty their caches when they get a new
+// lease.
 func (k *Keeper) ClearAuthorizer(ctx context.Context, user, client string) (view.ClearedAnswers, error) {
 	out := view.ClearedAnswers{Nodes: []string{}}
 	r, err := k.read(ctx, false)
@@ -67,16 +68,24 @@ func (k *Keeper) ClearAuthorizer(ctx context.Context, user, client string) (view
 	}
 	wg.Wait()
 	var missed []string
+	var wills uint64
 	for i, id := range nodes {
 		if errs[i] != nil {
 			missed = append(missed, id)
 		} else if len(answers[i]) > 0 {
-			out.Nodes, out.Answers = append(out.Nodes, id), out.Answers+(&wire.Dec{B: answers[i]}).Uint()
+			d := wire.Dec{B: answers[i]}
+			out.Nodes, out.Answers = append(out.Nodes, id), out.Answers+d.Uint()
+			wills += d.Uint()
 		}
 	}
 	if missed != nil {
 		return out, view.Refuse(view.CodeNodeUnreachable, "cached answers may still apply on %s, which did not "+
 			"respond or runs an older version: repeat the request", strings.Join(missed, ", "))
+	}
+	if wills > 0 {
+		return out, view.Refuse(view.CodeConflict, "the cache is cleared, but the authorizer has not answered about "+
+			"all wills (wills that keep their permission: %d). The rechecks continue. To confirm a revocation, "+
+			"repeat the request for that user or client", wills)
 	}
 	return out, nil
 }
@@ -90,7 +99,8 @@ func (k *Keeper) answerClearAuthorizer(ctx context.Context, d *wire.Dec) ([]byte
 	if !ok || k.delegate == nil || !k.delegate.Serves(scope.Tenant) {
 		return nil, nil
 	}
-	return wire.Uint(nil, uint64(conns.ClearAuthorizer(ctx, scope))), nil
+	answers, wills := conns.ClearAuthorizer(ctx, scope)
+	return wire.Uint(wire.Uint(nil, uint64(answers)), uint64(wills)), nil
 }
 
 // judgeDelegated returns the authorizer's verdict on a question that no rule decides. fallback is that of the ACL.

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"runtime/debug"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -72,6 +73,30 @@ func TestAuthorizerTakesOverAWillFromARule(t *testing.T) {
 	ann := p.dial("ann", mqttc.Options{Will: &mqtt.Will{Topic: "will"}})
 	p.setRules("allow")
 	p.until("the revocation", func() bool { return ann.Err() != nil })
+}
+
+func TestClearingTheAuthorizerFailsWhileAWillKeepsItsPermission(t *testing.T) {
+	for name, outage := range map[string]authorizer.Result{"fails": authorizer.Unknown, "hangs": hangs} {
+		t.Run(name, func(t *testing.T) {
+			p := newPlatform(t, time.Hour)
+			p.setRules("deny", view.Rule{Allow: "publish", Topics: []string{"by-rule"}})
+			p.dial("ann.1", mqttc.Options{Will: &mqtt.Will{Topic: "will"}})
+			p.dial("ann.2", mqttc.Options{Will: &mqtt.Will{Topic: "by-rule"}})
+			p.answer("", outage)
+			for range 2 {
+				_, err := p.n.Access.ClearAuthorizer(t.Context(), "", "")
+				if err == nil || !strings.Contains(err.Error(), "wills that keep their permission: 1") {
+					t.Fatal(err)
+				}
+			}
+			p.must(p.n.Access.ClearAuthorizer(t.Context(), "", "ann.2"))
+			p.answer("", authorizer.Allow)
+			p.until("a successful clear", func() bool {
+				_, err := p.n.Access.ClearAuthorizer(t.Context(), "", "")
+				return err == nil
+			})
+		})
+	}
 }
 
 func TestAuthorizerIsClearedDuringAHandshake(t *testing.T) {

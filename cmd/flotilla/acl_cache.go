@@ -20,7 +20,7 @@ func (a *app) aclClearCache() *cli.Command {
 			&cli.StringFlag{Name: "user", Usage: "`NAME`: clear only the answers for this user"},
 			&cli.StringFlag{Name: "client", Usage: "`ID`: clear only the answers for this client ID"}),
 		Description: "The nodes also recheck the subscriptions and wills of connected clients. The command applies\n" +
-			"to one tenant, and fails if a running node does not confirm.\n\n" +
+			"to one tenant, and fails if a running node does not confirm or a will gets no new answer.\n\n" +
 			"  flotilla acl clear-cache --user ann",
 		Action: a.call(0, 0, func(ctx context.Context, ad *admin) error {
 			q := url.Values{}
