@@ -245,6 +245,10 @@ netns: build ## run the pages on setup, operations, upgrades and recovery with t
 bench: ## each benchmark, BENCHTIME rounds (default 1x, so that none rots)
 	$(GO) test -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) -timeout 20m $(PKGS)
 
+.PHONY: bench-figures
+bench-figures: build ## the figures of docs/performance.md and docs/scale.md (bench-out/figures; root, one hour)
+	bash cmd/flotilla/bench/figures.sh bench-out
+
 .PHONY: bench-peers
 bench-peers: build ## this broker, mosquitto, nats-server and RabbitMQ in one run (bench-out/table.md)
 	bash cmd/flotilla/bench/peers.sh bench-out
@@ -280,6 +284,10 @@ bench-streams: build ## streams beside a session queue and JetStream, and delaye
 .PHONY: bench-scale
 bench-scale: build ## throughput before and after growing from three to seven nodes (bench-out/scale.md; root, four minutes)
 	bash cmd/flotilla/bench/scale.sh bench-out
+
+.PHONY: bench-costs
+bench-costs: build ## CPU time, network bytes and disk bytes per message (bench-out/costs.md; one minute)
+	bash cmd/flotilla/bench/costs.sh bench-out
 
 .PHONY: bench-users
 bench-users: ## logins, changes, memory and start time with 100,000 and a million users (one minute, 2 GiB)
