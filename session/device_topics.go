@@ -62,23 +62,6 @@ func (d *Device) SubscriptionID(filter string) (id uint32, subscribed bool) {
 	return sub.id, subscribed
 }
 
-// NoPredefinedID is the identifier of an MQTT-SN client's subscription whose messages must not use a predefined
-// topic ID. No predefined ID is that high.
-const NoPredefinedID = 1 << 16
-
-// IdentifyForDevice sets the identifier of a subscription that an operator makes for an MQTT-SN client, unless the
-// operator has chosen one. A gateway reads it as the predefined ID that the client knows, so a replacement keeps
-// the stored identifier. Without any, the gateway would assume that the client knows the topic's lowest ID.
-func IdentifyForDevice(sub *command.Subscription, stored uint32, replaces bool) {
-	switch {
-	case sub.ID != 0, isShare(sub.Filter), router.IsStream(sub.Filter), router.HasWildcard(sub.Filter):
-	case replaces:
-		sub.ID = stored
-	default:
-		sub.ID = NoPredefinedID
-	}
-}
-
 // Register returns the committed ID of a topic that the client has named in a REGISTER or a SUBSCRIBE. The ID
 // counts as known, and is never evicted.
 func (d *Device) Register(ctx context.Context, name string) (uint16, error) {

@@ -38,9 +38,8 @@ func (s *Server) SubscribeClient(ctx context.Context, ref command.SessionRef, re
 	if err != nil {
 		return Granted{}, err
 	}
-	if d := c.params.meta.device; d != nil {
-		stored, replaces := d.SubscriptionID(sub.Filter)
-		IdentifyForDevice(&sub, stored, replaces)
+	if d := c.params.meta.device; d != nil && sub.ID == 0 { // the stored one names the predefined ID that it knows
+		sub.ID, _ = d.SubscriptionID(sub.Filter)
 	}
 	if c.params.bridge {
 		sub.NoLocal, sub.RetainAsPublished = !isShare(sub.Filter), true

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -97,7 +98,9 @@ func (ad *Admin) subscribeOffline(ctx context.Context, c *sessionChange, p *sess
 	}
 	if _, _, shared, _ := router.SplitShare(sub.Filter); !shared && p.Items[0].SN != nil {
 		sub.Inbox = sub.QoS == 0 // as for the MQTT-SN client's own SUBSCRIBE
-		session.IdentifyForDevice(&sub, p.subscriptionID(sub.Filter), p.hasFilter(sub.Filter))
+
+		// The stored identifier names the predefined ID that the client knows.
+		sub.ID = cmp.Or(sub.ID, p.subscriptionID(sub.Filter))
 	}
 	g, err := ad.gateway.SubscribeOffline(ctx, c.ref(), sub)
 	if err != nil {
