@@ -11,8 +11,8 @@ cd "$(dirname "$0")/../../.."
 out=$(realpath -m "${1:-bench-out}")
 export FLOTILLA=${FLOTILLA:-$PWD/bin/flotilla}
 export FLOTILLA_BIN=$FLOTILLA
-all="latency peers peers-slow failover failover-peers restart backlog broadcast streams costs authorizer journal
-	connectors devices idle scale split"
+all="latency authorizer peers peers-slow failover restart backlog broadcast streams costs journal connectors devices
+	idle scale failover-peers split"
 
 script() { bash "cmd/flotilla/bench/$1.sh" "$out/${2:-}"; } # NAME [SUBFOLDER]
 benchmark() { go test -vet=off -run '^$' -bench "^Benchmark$1\$" -benchtime "$2" "$3"; } # NAME ROUNDS PACKAGE
@@ -25,15 +25,16 @@ journal() {
 
 measure() { # NAME
 	case $1 in
-	latency | costs | idle | scale) script "$1" ;;
-	peers) SHAPES="production qos1 qos0 rate500 connect" script peers ;;
+	latency) ROUND_TRIPS=0 script latency ;;
+	costs | idle | scale) script "$1" ;;
+	peers) BROKERS="flotilla mosquitto nats" SHAPES="production qos1 qos0 rate500 connect" script peers ;;
 	peers-slow) FSYNC_DELAY=2 BROKERS="flotilla nats-always rabbitmq" SHAPES="production qos1" script peers ;;
 	failover) BROKERS=flotilla script failover ;;
 	failover-peers) BROKERS="nats-always rabbitmq" ROUNDS=1 script failover ;;
 	restart) CASES="empty saturated" script restart ;;
-	backlog) BROKERS="flotilla nats" TABLES=backlog SIZES=4096 MEGABYTES=1000 ROUNDS=1 script offline backlog ;;
+	backlog) BROKERS="flotilla nats" TABLES=backlog SIZES=4096 MEGABYTES=500 ROUNDS=1 script offline backlog ;;
 	broadcast) BROKERS=flotilla TABLES=broadcast SIZES=100 ROUNDS=1 script offline broadcast ;;
-	streams) MESSAGES=300000 ROUNDS=1 script streams ;;
+	streams) MESSAGES=200000 ROUNDS=1 script streams ;;
 	authorizer) benchmark Authorizer 15x ./integration/security ;;
 	journal) journal ;;
 	connectors) make --no-print-directory bench-connect ;;
