@@ -89,7 +89,7 @@ func (sc *scheduler) pumpReplays() error {
 		sc.mu.Unlock()
 	}
 	if inbox {
-		return sc.together(group, sc.replayToInbox)
+		return sc.together(sc.disjoint(group), sc.replayToInbox)
 	}
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
@@ -233,15 +233,14 @@ func (sc *scheduler) replayToInbox(r *replay) error {
 		return nil
 	}
 	if err != nil {
-		sc.retained.forgetCopies(r, func(*command.Message) bool { return true })
+		sc.retained.discardPage(r)
 		if noSpace {
-			r.paged, r.page = false, nil
 			if d := sc.params.meta.device; d.waking() {
 				d.wake.limit = d.wake.end // the client cannot stay awake until there is space; a later wake replays
 			}
 			return err
 		}
-		r.refused, r.paged, r.page, sc.inbox.due = r.refused+1, false, nil, true
+		r.refused, sc.inbox.due = r.refused+1, true
 		return nil
 	}
 	for i := range expired { // only now, because a page may be offered many times

@@ -48,6 +48,39 @@ func (rs *retainedSource) forgetCopies(r *replay, fits func(*command.Message) bo
 	}
 }
 
+// discardPage makes a replay read its page again.
+func (rs *retainedSource) discardPage(r *replay) {
+	rs.forgetCopies(r, func(*command.Message) bool { return true })
+	r.paged, r.page = false, nil
+}
+
+// disjoint returns the replays whose pages share no topic with an earlier page of the group, and discards the other
+// pages. The shard would take one filter's copy for a newer message, and in the end leave out that of the next.
+func (sc *scheduler) disjoint(group []*replay) (offered []*replay) {
+	if len(group) == 1 {
+		return group
+	}
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	topics := map[string]bool{}
+	for _, r := range group {
+		if !r.unknown && slices.ContainsFunc(r.page, func(m command.Message) bool { return !r.sentHere(&m) && topics[string(m.Topic)] }) {
+			sc.retained.discardPage(r)
+			continue
+		}
+		for i := range r.page {
+			if !r.sentHere(&r.page[i]) {
+				topics[string(r.page[i].Topic)] = true
+			}
+		}
+		offered = append(offered, r)
+	}
+	if len(offered) < len(group) {
+		sc.retained.replays.width = len(offered) // a wider group would read more pages in vain
+	}
+	return offered
+}
+
 // copyDone stops waiting for a copy. With the last one rs.copies becomes nil.
 func (rs *retainedSource) copyDone(old *retainedCopy) {
 	if old.taken || rs.copies == nil {
@@ -93,15 +126,18 @@ func (rs *retainedSource) overtake(m *command.Message) {
 	}
 }
 
-// findCopy returns the retained message that an inbox entry is a copy of, or nil.
-func (rs *retainedSource) findCopy(d *Delivery) *retainedCopy {
+// findCopy returns the retained message that an inbox entry is a copy of, or nil. Among those of overlapping
+// filters, it prefers one that is still awaited.
+func (rs *retainedSource) findCopy(d *Delivery) (found *retainedCopy) {
 	if rs.copies == nil || !d.Retain || d.Shared {
 		return nil
 	}
 	for _, old := range rs.copies.of[string(d.Msg.Topic)] {
 		if m := &d.Msg; old.PublishedAt == m.PublishedAt && bytes.Equal(old.Payload, m.Payload) && old.Body.Size == m.Body.Size {
-			return old
+			if found = old; !old.taken {
+				break
+			}
 		}
 	}
-	return nil
+	return found
 }
