@@ -64,3 +64,49 @@ func TestSeparateCopiesEndAFullSessionOnce(t *testing.T) {
 		t.Errorf("it ended %d times, and left %+v", len(r.fx.Lapsed), st)
 	}
 }
+
+// The sessions share the stored payload, and each is at another step with each of its copies.
+func TestSeparateCopiesSurviveASplitAndARestore_I36(t *testing.T) {
+	parent, large := newRig(t, state.Options{HotBytes: 1, HotOffline: 1}), strings.Repeat("x", 8192)
+	var refs []command.SessionRef
+	for _, slots := range []command.SlotRange{lowerHalf, upperHalf} {
+		ref := parent.connect(nameIn(slots, "c"), separateCopies)
+		for i, filter := range []string{"a/b", "#", "a/+"} {
+			parent.do(sub(ref, command.Subscription{Filter: filter, QoS: 2, ID: uint32(i + 1)}))
+		}
+		refs = append(refs, ref)
+	}
+	parent.do(pub("a/b", large, 2))
+	d := startSplit(parent, newChild(parent), 1)
+	for _, ref := range refs {
+		parent.do(ack(ref, 2, 1), recv(ref, 2, 2))
+	}
+	parent.do(pub("a/c", "during", 2))
+	d.freeze()
+	d.child.one(command.OK, d.cutTo(1, upperHalf))
+	parent.one(command.OK, d.cutTo(1, lowerHalf))
+	d.child.now = parent.now
+	want := []string{
+		"2 received", "3 a/b=" + large + " q2 [3]", "4 a/c=during q2 [2]", "5 a/c=during q2 [3]", "6 a/c=after q2 [2]", "7 a/c=after q2 [3]",
+	}
+	for i, half := range []*rig{parent, d.child} {
+		half.checkStore()
+		half.reload()
+		b, restored := backupOf(t, half.s, half.st), newRig(t, half.opts)
+		b.stage(restored, 3)
+		restored.writeBack()
+		restored.do(b.load(), step(command.RestoreOpen))
+		for name, r := range map[string]*rig{"split": half, "restore": restored} {
+			r.do(pub("a/c", "after", 2))
+			r.checkStore()
+			ref := r.connect(refs[i].ClientID, separateCopies)
+			got := shows(r.fetch(ref))
+			for n := range got {
+				got[n] = strings.Replace(got[n], " dup", "", 1)
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("after the %s, %s has %.40q", name, ref.ClientID, got)
+			}
+		}
+	}
+}
