@@ -132,8 +132,8 @@ type ConnectRequest struct {
 	Device, Wake bool
 	// MaxPacket is the client's Maximum Packet Size, or 0.
 	MaxPacket uint32
-	// ShareWindow is ReceiveMax if the operator has chosen it, and otherwise 0. It can raise the number of messages
-	// that a shared subscription assigns to the client at a time.
+	// ShareWindow is Limits.MaxInflight, and for MQTT 5 at most a Receive Maximum below the default, or else 0. It can
+	// raise the number of messages that a shared subscription assigns to the client at a time.
 	ShareWindow uint16
 	// SeparateCopies asks for one inbox entry for each Subscription Identifier that a message matches.
 	SeparateCopies bool
@@ -166,6 +166,9 @@ type Attached struct {
 	// Ahead is the number of entries that Fetch returns beyond the last Ack.SentTo, if that limit is below
 	// the Receive Maximum. Otherwise it is 0.
 	Ahead uint16
+	// ShareWindow is the number of messages that a shared subscription assigns to the client at a time, unless it
+	// is fast or has a lower Receive Maximum. 0 means unknown.
+	ShareWindow uint16
 	// Dropped is the number of messages that were dropped from the full inbox since the client was last
 	// notified. MQTT 5 clients receive it in CONNACK.
 	Dropped uint64

@@ -30,6 +30,8 @@ func (c *Conn) connectRequest(cn *mqtt.Connect) (ConnectRequest, error) {
 	}
 	if cn.Version != mqtt.V5 && c.params.lim.MaxInflight != 0 {
 		req.ReceiveMax, req.ShareWindow = c.params.lim.MaxInflight, c.params.lim.MaxInflight
+	} else if req.ReceiveMax < 65535 {
+		req.ShareWindow = min(c.params.lim.MaxInflight, req.ReceiveMax)
 	}
 	if cn.Will != nil {
 		req.Will = c.params.will(cn.Will)

@@ -74,7 +74,7 @@ func (in *inbound) publish(p *mqtt.Publish, size int) bool {
 		}
 		topic, err := in.aliases.Resolve(p.TopicAlias, kept)
 		if err != nil {
-			if len(p.Topic) == 0 && p.TopicAlias != 0 {
+			if p.TopicAlias != 0 {
 				in.report.hint(hintStaleAlias)
 			}
 			in.end(causeOfInput(err))

@@ -22,6 +22,7 @@ type hint byte
 const (
 	hintStaleAlias hint = iota
 	hintSeveralIDs
+	hintShareWindow
 	hintBridgeExpiry
 	hintKinds
 )
@@ -30,11 +31,16 @@ const (
 func (h hint) describe() (reason, text string) {
 	switch h {
 	case hintStaleAlias:
-		return "stale_topic_alias", "the client used a topic alias that its connection had not set, as Paho Java does when " +
-			"it resends a message: add the client to the setting mqtt.no_topic_aliases, and restart it without its stored messages"
+		return "stale_topic_alias", "the client used a topic alias that is not valid on its connection: if its library " +
+			"chooses aliases, as Paho Java does, add the client to the setting mqtt.no_topic_aliases and restart it without its " +
+			"stored messages; an application that chooses them must set them again after each reconnect"
 	case hintSeveralIDs:
 		return "several_subscription_ids", "overlapping filters gave the client a message with several Subscription Identifiers, " +
 			"which Node-RED discards: if it misses messages, add it to the setting mqtt.copy_per_subscription and reconnect it"
+	case hintShareWindow:
+		return "share_window_full", "the client held as many unacknowledged messages as a shared subscription assigns to it: " +
+			"if it acknowledges in batches, as Telegraf does, set mqtt.max_inflight (and with MQTT 5 its Receive " +
+			"Maximum) to its batch size, at most 4096, and reconnect it"
 	default:
 		return "bridge_session_expiry", "the bridge connected with MQTT 5 and no session expiry, so nothing is queued while it " +
 			"is away: in mosquitto, set bridge_protocol_version mqttv311 or, from version 2.1, bridge_session_expiry_interval"

@@ -44,7 +44,7 @@ type scheduler struct {
 
 func (sc *scheduler) attachLocked(at *Attached) {
 	sc.inbox.exists, sc.inbox.ahead = at.Durable || at.Present, uint64(at.Ahead)
-	sc.inbox.behind = at.Present
+	sc.inbox.behind, sc.inbox.shareWindow = at.Present, at.ShareWindow
 }
 
 // joinedShare notes a shared subscription, which gives any session an inbox.

@@ -16,6 +16,8 @@ type inboxSource struct {
 	due            bool   // there may be an entry at cursor
 	behind         bool   // the session was just resumed, or the last page did not reach the end of the queue
 	missedTurn     bool   // the last in-flight slot was taken while the pump fetched a page
+	shared         bool   // a shared subscription has assigned an entry to this connection
+	shareWindow    uint16 // Attached.ShareWindow
 	cursor         uint64 // the first sequence that was not fetched
 	ahead          uint64 // Attached.Ahead
 	reportedSentTo uint64 // the last Ack.SentTo that the pump proposed to stay within ahead
@@ -144,6 +146,7 @@ func (sc *scheduler) sendDeliveryLocked(d *Delivery, now int64, ack *Ack) bool {
 	if d.Seq <= sc.sender.win.SentTo() {
 		return true // already sent on this connection
 	}
+	sc.inbox.shared = sc.inbox.shared || d.Shared
 	copied, rights := sc.retained.findCopy(d), sc.rights.Load()
 	o := outgoing{entry: d, replayed: copied != nil}
 	o.init(&d.Msg, d.QoS, d.Retain, d.SubIDs)

@@ -87,7 +87,16 @@ func (sc *scheduler) checkBacklog() bool {
 	oldest, next := sc.sender.win.Progress()
 	b.inflight.Observe(now, oldest, next)
 	b.overdue = sc.overdue(sc.oldestUnackedLocked(now, sc.cfg.Clock()))
+	if sc.shareWindowFullLocked() && b.inflight.Oldest(now, oldest) >= slowCheckEvery {
+		sc.hintOnceLocked(hintShareWindow)
+	}
 	return true
+}
+
+// shareWindowFullLocked reports whether a member would accept more messages than its shared subscription assigns.
+func (sc *scheduler) shareWindowFullLocked() bool {
+	win, most := sc.sender.win, int(sc.inbox.shareWindow)
+	return sc.inbox.shared && most > 0 && win.Len() >= most && win.Free() > 0
 }
 
 // oldestUnackedLocked returns how long the oldest unacknowledged message has waited. A client with a small window

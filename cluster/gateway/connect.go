@@ -44,8 +44,7 @@ func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (ses
 		Version: byte(req.Version), Username: req.Username, SameUser: req.SameUser, ConnectedAt: req.ConnectedAt,
 		ShareRoom: min(max(req.ShareWindow, shareRoom), fastShareRoom),
 	}
-	cmd.SN, cmd.Wake, cmd.MaxPacket = req.Device, req.Wake, req.MaxPacket
-	cmd.SeparateCopies = req.SeparateCopies && gw.groups.View().FeatureLevel >= local.FeatureSeparateCopies
+	cmd.SN, cmd.Wake, cmd.MaxPacket, cmd.SeparateCopies = req.Device, req.Wake, req.MaxPacket, req.SeparateCopies
 	if req.Will != nil {
 		cmd.HasWill, cmd.Will = true, *req.Will
 	}
@@ -64,7 +63,7 @@ func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (ses
 		Replays: pendingReplays(res.Subs, res.Replays), Durable: cmd.ExpiryS != 0 || res.Present && cmd.KeepInbox,
 		Queued: horizonOf(res.Marks), QueuedByFilter: horizonsOf(res.ReplayMarks),
 	}
-	at.Dropped, at.Incarnation, at.Device = res.Dropped, cmd.Incarnation, res.SN
+	at.Dropped, at.Incarnation, at.Device, at.ShareWindow = res.Dropped, cmd.Incarnation, res.SN, cmd.ShareRoom
 	if res.SN != nil && res.SN.Asleep {
 		return at, nil
 	}
@@ -168,6 +167,7 @@ func (gw *Gateway) takeSession(ctx context.Context, routing *group.Routing, c *c
 	askFirst := gw.groups.View().FeatureLevel >= local.FeatureAskFirst
 	c.AskFirst = askFirst
 	c.AskEnd = gw.groups.View().FeatureLevel >= local.FeatureAskEnd
+	c.SeparateCopies = c.SeparateCopies && gw.groups.View().FeatureLevel >= local.FeatureSeparateCopies
 	giveUp := func(res command.Result) { // nobody waits any more
 		if res.Code == command.OK {
 			ref := command.SessionRef{SessionKey: c.Key, Epoch: res.Epoch}

@@ -49,7 +49,8 @@ func awaitHint(t *testing.T, n *cluster.Node, client, setting string) {
 		if e, err := n.ExplainClient(t.Context(), client); !strings.Contains(fmt.Sprint(e.Reasons), setting) {
 			return fmt.Sprint("explanation: ", e.Reasons, err)
 		}
-		if h, err := n.Timeline.ClientHistory(t.Context(), view.HistoryFilter{Client: client}); !strings.Contains(fmt.Sprint(h.Records), setting) {
+		filter := view.HistoryFilter{Client: client, NoMessages: true}
+		if h, err := n.Timeline.ClientHistory(t.Context(), filter); !strings.Contains(fmt.Sprint(h.Records), setting) {
 			return fmt.Sprint("history: ", h.Records, err)
 		}
 		return ""
@@ -68,20 +69,26 @@ func TestStaleAliasNamesItsSetting(t *testing.T) {
 			t.Errorf("%s is offered %d aliases", id, ack.TopicAliasMaximum)
 		}
 	}
+	c, _ = connectRaw(t, gateway, mqtt.V5, &mqtt.Connect{ClientID: "java2"}) // it has stored the message that set an alias
+	c.MustSend(t, &mqtt.Publish{Topic: []byte("t"), TopicAlias: 1, QoS: 1, PacketID: 1, Dup: true})
+	c.ExpectDisconnect(t, mqtt.TopicAliasInvalid)
+	awaitHint(t, store, "java2", "without its stored messages")
 }
 
 func TestMaxInflightRaisesAMembersWindow(t *testing.T) {
 	_, n := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.Shards = 1 })
 	setForClients(t, "mqtt.max_inflight", "600", n)
-	join := func(v mqtt.Version, id string) *sessiontest.Client {
-		c, ack := connectRaw(t, n, v, &mqtt.Connect{ClientID: id})
+	join := func(v mqtt.Version, id string, receiveMax uint16) *sessiontest.Client {
+		c, ack := connectRaw(t, n, v, &mqtt.Connect{ClientID: id, ReceiveMaximum: receiveMax})
 		if !ack.SessionPresent {
 			c.Subscribe(t, 1, "$share/"+id+"/t")
 		}
 		return c
 	}
-	join(mqtt.V311, "resumed").Close()
-	windows := map[*sessiontest.Client]int{join(mqtt.V311, "new"): 600, join(mqtt.V311, "resumed"): 600, join(mqtt.V5, "v5"): 512}
+	join(mqtt.V311, "resumed", 0).Close()
+	windows := map[*sessiontest.Client]int{
+		join(mqtt.V311, "new", 0): 600, join(mqtt.V311, "resumed", 0): 600, join(mqtt.V5, "v5", 0): 512, join(mqtt.V5, "batch", 1000): 600,
+	}
 	source, _ := connectRaw(t, n, mqtt.V5, &mqtt.Connect{CleanStart: true})
 	for i := range uint16(700) {
 		source.MustSend(t, &mqtt.Publish{Topic: []byte("t"), QoS: 1, PacketID: i + 1})
@@ -92,6 +99,7 @@ func TestMaxInflightRaisesAMembersWindow(t *testing.T) {
 		}
 		c.ExpectNothing(t, 100*time.Millisecond)
 	}
+	awaitHint(t, n, "v5", "mqtt.max_inflight")
 }
 
 func expectCopy(t *testing.T, c *sessiontest.Client, ids ...uint32) *mqtt.Publish {
