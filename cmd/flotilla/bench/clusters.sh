@@ -193,5 +193,5 @@ start_rabbitmq() {
 		done
 	done
 	set_urls
-	version=3.1.1 # Debian's version supports no later one
+	version=3.1.1 # releases before 3.13 support no later one
 }
