@@ -60,12 +60,12 @@ func (n *Node) bootSteps() error {
 	n.Go(n.Groups.WatchReplicas)
 	n.Go(n.splits.Run)
 	n.Go(n.keepLease)
-	n.Go(func() { n.limits.FollowSettings(n.server.SetLimits) })
+	n.Go(n.limits.FollowSettings)
 	n.Go(n.Gateway.WatchTakeovers)
 	if err := n.until(n.Gateway.Serves); err != nil {
 		return err
 	}
-	n.server.SetLimits(setting.Limits(&n.Cfg, n.Groups.View())) // FollowSettings may not have run yet
+	n.server.SetLimits(setting.Limits(&n.Cfg, n.Groups.View())) // followControl may not have run yet
 	n.serve()
 	return nil
 }
@@ -105,6 +105,7 @@ func (n *Node) followControl() {
 			n.Fail(err)
 			return
 		}
+		n.server.SetLimits(setting.Limits(&n.Cfg, v))
 		n.ports.FitShards(int(max(v.Shards, v.Pending())))
 		n.ports.FollowLevel(v.FeatureLevel)
 		n.Groups.OpenShards(v)
