@@ -17,6 +17,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/raftfsmtest"
+	"github.com/flotilla-mqtt/flotilla/transport/transporttest"
 )
 
 // machine is one node: what survives its process is the disk and the name.
@@ -150,7 +151,7 @@ func (w *World) Start(m *machine) {
 	w.Hub.PowerOn(m.host)
 	n, err := cluster.Start(context.Background(), w.config(m, gen))
 	w.mu.Lock()
-	crashed := m.gen != gen
+	crashed := m.gen != gen || errors.Is(err, transporttest.ErrDead) // Crash cuts the network before it counts
 	if !crashed && err == nil {
 		m.node = n
 	}
