@@ -29,11 +29,11 @@ type decided[A any] interface {
 	refusal() **view.Refusal
 }
 
-// decideWait is how long a decision waits for a control leader. An election or a hand-over takes much less.
+// decideWait is how long a decision waits for a leader. An election or a leadership transfer takes much less.
 const decideWait = 3 * time.Second
 
 // decide has the control leader judge a request, on this node or another. It retries for up to decideWait
-// while the request has reached no leader.
+// while a leader is missing.
 //
 // A refusal is a *view.Refusal. After local.ErrNoLeader the outcome is unknown, and the caller must ask
 // again.
@@ -46,8 +46,13 @@ func decide[Q, A any, P decided[A]](ctx context.Context, c *Control, q byte, req
 	}
 }
 
-// nobodyDecided reports whether an error of decideOnce means that the question reached no leader.
+// nobodyDecided reports whether an error of decideOnce means that a missing leader prevented the decision: that of
+// the control group, or that of a shard which the control leader had to ask. Nothing was committed in either case.
 func nobodyDecided(err error) bool {
+	var refusal *view.Refusal
+	if errors.As(err, &refusal) {
+		return refusal.Code == view.CodeNoLeader
+	}
 	var remote *peer.RemoteError
 	return errors.Is(err, errNotControlLeader) || errors.As(err, &remote) && strings.HasSuffix(remote.Message, errNotControlLeader.Error())
 }

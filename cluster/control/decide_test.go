@@ -99,6 +99,7 @@ func TestDecideWaits(t *testing.T) {
 		{local.ErrNoLeader, false},
 		{peer.ErrLinkDown, false}, // the question may have arrived
 		{view.Refuse(view.CodeOperationInProgress, "wait"), false},
+		{view.Refuse(view.CodeNoLeader, "the leader of shard 1 does not respond"), true},
 		{fmt.Errorf("%w: %w", local.ErrNoLeader, errNotControlLeader), true},
 		{fmt.Errorf("ask: %w", &peer.RemoteError{Message: "no leader: " + errNotControlLeader.Error()}), true},
 		{fmt.Errorf("ask: %w", &peer.RemoteError{Message: "replica is not the leader of the group"}), false},

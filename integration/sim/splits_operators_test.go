@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
@@ -28,6 +29,29 @@ func TestSplitAuto(t *testing.T) {
 		}
 		w.Close(false)
 		report(t, w)
+	})
+}
+
+// The cluster moves leaderships by itself, for example after a restart. A request that meets such a transfer must
+// not be refused, whichever node receives it.
+func TestSplitRequestDuringLeadershipTransfer(t *testing.T) {
+	bubble(t, 11, func(t *testing.T, o Options) {
+		w := withSpreadLeaders(t, o)
+		for i := range 3 * len(w.nodes) {
+			asked, successor := w.nodes[i/len(w.nodes)], w.nodes[(i+1)%len(w.nodes)]
+			transferred := make(chan struct{})
+			go func() {
+				defer close(transferred)
+				w.leadFrom(successor, 1)
+			}()
+			for ; !isClosed(transferred); time.Sleep(time.Millisecond) {
+				if _, err := w.running(asked).SplitShard(t.Context(), 1, view.SplitOptions{DryRun: true}); err != nil {
+					t.Errorf("a request to %s during the transfer to %s: %v", asked.id, successor.id, err)
+					<-transferred
+				}
+			}
+			w.leads(t, 1, successor)
+		}
 	})
 }
 
