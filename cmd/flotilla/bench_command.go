@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"runtime/debug"
 	"strings"
 	"time"
@@ -70,6 +71,7 @@ func (a *app) benchCommand() *cli.Command {
 					"a local port. One source address has about 28,000 ports, so use --sources to connect from\n"+
 					"several loopback addresses.\n\n"+
 					"  flotilla bench idle --subscribers 15000 --durable --keep-alive 60s --duration 60s --sources 2", 0, 1000, 1, bench.Idle),
+			a.benchReconnectCommand(),
 			a.benchTableCommand(),
 		},
 	}
@@ -177,14 +179,7 @@ func (a *app) bench(c *cli.Context, fn func(context.Context, bench.Config) (*ben
 	if err != nil {
 		return err
 	}
-	if format == "json" {
-		enc := json.NewEncoder(a.out)
-		enc.SetIndent("", "  ")
-		err = enc.Encode(rep)
-	} else {
-		err = rep.Print(a.out)
-	}
-	if err != nil {
+	if err := a.printBenchReport(format, rep); err != nil {
 		return err
 	}
 	if c.Context.Err() != nil {
@@ -219,12 +214,8 @@ func (a *app) benchConfig(c *cli.Context) (bench.Config, error) {
 	}
 	cfg.ReceiveMaximum = uint16(c.Int("receive-maximum"))
 	cfg.Durable, cfg.Retain = c.Bool("durable"), c.Bool("retain")
-	rate := c.String("rate")
-	if last := rate[max(len(rate)-1, 0):]; last >= "0" && last <= "9" && rate != "0" {
-		rate += "/s"
-	}
-	if cfg.Rate, err = config.ParseRate(rate); err != nil {
-		return cfg, usagef("--rate: %w", err)
+	if cfg.Rate, err = benchRate(c, "rate"); err != nil {
+		return cfg, err
 	}
 	for flag, at := range map[string]*time.Duration{"duration": &cfg.Duration, "warmup": &cfg.Warmup, "drain": &cfg.Drain, "keep-alive": &cfg.KeepAlive} {
 		if *at, err = timeFlag(c, flag); err != nil {
@@ -255,4 +246,26 @@ func (a *app) benchProgress(c *cli.Context, cfg *bench.Config) {
 			fmt.Fprintln(a.errOut, line)
 		}
 	}
+}
+
+// benchRate reads a rate flag, in which a plain number means per second.
+func benchRate(c *cli.Context, flag string) (int, error) {
+	text := c.String(flag)
+	if last := text[max(len(text)-1, 0):]; last >= "0" && last <= "9" && text != "0" {
+		text += "/s"
+	}
+	rate, err := config.ParseRate(text)
+	if err != nil {
+		return 0, usagef("--%s: %w", flag, err)
+	}
+	return rate, nil
+}
+
+func (a *app) printBenchReport(format string, rep interface{ Print(io.Writer) error }) error {
+	if format != "json" {
+		return rep.Print(a.out)
+	}
+	enc := json.NewEncoder(a.out)
+	enc.SetIndent("", "  ")
+	return enc.Encode(rep)
 }

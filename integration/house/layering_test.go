@@ -172,6 +172,7 @@ func layers() map[string]int {
 		"cmd/flotilla/internal/backupstore":    13,
 		"cmd/flotilla/internal/backupschedule": 14,
 		"cmd/flotilla/internal/telemetry":      13,
+		"cmd/flotilla/internal/reconnect":      14,
 
 		"cmd/flotilla-connect/internal/amqp":        19,
 		"cmd/flotilla-connect/internal/clickhouse":  19,
@@ -208,7 +209,7 @@ func testSupport() []string {
 func inRoom() map[string][]string {
 	return map[string][]string{
 		"api":                        {"api/client"},
-		"cmd/flotilla":               {"cmd/flotilla/bench", "cmd/flotilla/config", "cmd/flotilla/mqttc", "cmd/flotilla/internal/impact", "cmd/flotilla/internal/server", "internal/probe"},
+		"cmd/flotilla":               {"cmd/flotilla/bench", "cmd/flotilla/config", "cmd/flotilla/mqttc", "cmd/flotilla/internal/impact", "cmd/flotilla/internal/reconnect", "cmd/flotilla/internal/server", "internal/probe"},
 		"internal/probe":             {"cmd/flotilla/mqttc"},
 		"cmd/flotilla/bench":         {"cmd/flotilla/mqttc"},
 		"integration/device":         {"integration/harness", "cmd/flotilla/mqttc"},
@@ -231,6 +232,7 @@ func inRoom() map[string][]string {
 		"cmd/flotilla/internal/server": {"cmd/flotilla/config", "cmd/flotilla/internal/backupschedule"},
 
 		"cmd/flotilla/internal/backupschedule": {"cmd/flotilla/config"},
+		"cmd/flotilla/internal/reconnect":      {"cmd/flotilla/mqttc"},
 		"integration/internal/streamload":      {"integration/checker", "cmd/flotilla/mqttc"},
 	}
 }

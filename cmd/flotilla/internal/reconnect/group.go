@@ -1,0 +1,124 @@
+package reconnect
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
+)
+
+// ack is an acknowledged telemetry message. All times count from the start of the run.
+type ack struct {
+	Sent, At    time.Duration
+	Device, Seq uint32
+	Broker      uint16
+	Resent      bool // it was first sent on an earlier connection, and Sent is not set
+}
+
+// change records that a device became ready, or that a ready device lost its connection.
+type change struct {
+	At             time.Duration
+	Device, Broker int
+	Ready          bool
+	Reason         string
+}
+
+// sample is what a group has observed since the previous poll.
+type sample struct {
+	Acks                         []ack
+	Changes                      []change
+	Failures                     []string
+	Attempts, Rejected, InFlight int
+}
+
+// poller controls a group in this process or in a child.
+type poller interface {
+	// poll sets the telemetry interval of each device, where 0 stops the telemetry.
+	poll(interval time.Duration) (sample, error)
+	stop()
+}
+
+// group runs the devices of one process.
+type group struct {
+	*scenario
+	start    time.Time
+	devices  []*device
+	interval atomic.Int64
+	inFlight atomic.Int64
+	cancel   context.CancelFunc
+	running  sync.WaitGroup
+
+	mu     sync.Mutex
+	sample sample
+}
+
+// startGroup starts the devices whose number modulo s.Processes is index.
+func startGroup(ctx context.Context, s *scenario, index int, start time.Time) *group {
+	now := time.Now() // A time from another process has no monotonic reading, so start is derived from this one.
+	g := &group{scenario: s, start: now.Add(start.Sub(now))}
+	ctx, g.cancel = context.WithCancel(ctx)
+	g.interval.Store(int64(s.Interval))
+	for n := index; n < s.Devices; n += s.Processes {
+		id := s.deviceID(n)
+		d := &device{
+			group: g, number: n, id: id, topic: []byte("telemetry/" + id), session: mqttc.NewSession(),
+			arrived: make(chan struct{}, 1), sent: map[uint32]time.Duration{},
+		}
+		g.devices = append(g.devices, d)
+		g.running.Go(func() { d.run(ctx) })
+	}
+	g.running.Go(func() { g.sendTelemetry(ctx) })
+	return g
+}
+
+// sendTelemetry visits the devices in a fixed random order, once per interval. This costs much less than a
+// timer per device when most ticks find a full window.
+func (g *group) sendTelemetry(ctx context.Context) {
+	const step, maxCatchUp = 5 * time.Millisecond, time.Second
+	cancelled, cancel := context.WithCancel(ctx)
+	cancel()
+	order, payload := rand.Perm(len(g.devices)), make([]byte, g.Size)
+	next, due, last := 0, 0.0, g.now()
+	for sleep(ctx, step) {
+		now := g.now()
+		if interval := g.interval.Load(); interval > 0 {
+			rounds := float64(min(now-last, maxCatchUp)) / float64(interval)
+			due += min(rounds, float64(g.Window)) * float64(len(order))
+		}
+		for last = now; due >= 1; due-- {
+			g.devices[order[next]].tick(cancelled, payload)
+			next = (next + 1) % len(order)
+		}
+	}
+}
+
+func (g *group) now() time.Duration { return time.Since(g.start) }
+
+func (g *group) record(update func(*sample)) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	update(&g.sample)
+}
+
+func (g *group) recordChange(c change) {
+	c.At = g.now()
+	g.record(func(s *sample) { s.Changes = append(s.Changes, c) })
+}
+
+func (g *group) poll(interval time.Duration) (sample, error) {
+	g.interval.Store(int64(interval))
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	s := g.sample
+	g.sample = sample{}
+	s.InFlight = int(g.inFlight.Load())
+	return s, nil
+}
+
+func (g *group) stop() {
+	g.cancel()
+	g.running.Wait()
+}

@@ -1,0 +1,111 @@
+package reconnect
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// workers consume the telemetry through one shared subscription, with persistent sessions.
+type workers struct {
+	*scenario
+	topicPrefix []byte
+	cancel      context.CancelFunc
+	running     sync.WaitGroup
+
+	delivered, duplicates, disconnects atomic.Int64
+
+	mu   sync.Mutex
+	seen map[uint64]uint64 // a sparse bit set of payload headers
+}
+
+func startWorkers(ctx context.Context, s *scenario) (*workers, error) {
+	w := &workers{scenario: s, topicPrefix: []byte("telemetry/" + s.Prefix + "-"), seen: map[uint64]uint64{}}
+	ctx, w.cancel = context.WithCancel(ctx)
+	for n := range s.Workers {
+		c, err := w.join(ctx, n, n)
+		if err != nil {
+			w.stop()
+			return nil, fmt.Errorf("worker %d: %w", n, err)
+		}
+		w.running.Go(func() { w.run(ctx, n, c) })
+	}
+	return w, nil
+}
+
+func (w *workers) filter() string { return "$share/" + w.Prefix + "/telemetry/#" }
+
+func (w *workers) join(ctx context.Context, n, broker int) (*mqttc.Client, error) {
+	opt := w.options(fmt.Sprintf("%s-w%d", w.Prefix, n), 0, broker)
+	opt.Clean, opt.SessionExpiry, opt.OnMessage = false, sessionExpiry, w.onMessage
+	return w.connect(ctx, opt, w.filter())
+}
+
+func (w *workers) run(ctx context.Context, n int, c *mqttc.Client) {
+	for broker := n; ; {
+		select {
+		case <-ctx.Done():
+			w.leave(ctx, c)
+			return
+		case <-c.Done():
+		}
+		_ = c.Close()
+		w.disconnects.Add(1)
+		for c = nil; c == nil; {
+			if !sleep(ctx, time.Second) {
+				return
+			}
+			broker = w.otherBroker(broker)
+			c, _ = w.join(ctx, n, broker) // The loop retries.
+		}
+	}
+}
+
+// leave unsubscribes, so that the broker does not queue the telemetry of later runs for this worker.
+func (w *workers) leave(ctx context.Context, c *mqttc.Client) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
+	defer cancel()
+	_, _ = c.Unsubscribe(ctx, w.filter()) // If this fails, the subscription expires with the session.
+	disconnect(ctx, c)
+}
+
+func (w *workers) onMessage(_ *mqttc.Client, p *mqtt.Publish) {
+	if len(p.Payload) < headerSize || !bytes.HasPrefix(p.Topic, w.topicPrefix) {
+		return
+	}
+	key := binary.BigEndian.Uint64(p.Payload)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.hasLocked(key) {
+		w.duplicates.Add(1)
+		return
+	}
+	w.seen[key/64] |= 1 << (key % 64)
+	w.delivered.Add(1)
+}
+
+func (w *workers) hasLocked(key uint64) bool { return w.seen[key/64]&(1<<(key%64)) != 0 }
+
+// missing counts the acknowledged messages that no worker has received.
+func (w *workers) missing(acks []ack) (n int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, a := range acks {
+		if !w.hasLocked(uint64(a.Device)<<32 | uint64(a.Seq)) {
+			n++
+		}
+	}
+	return n
+}
+
+func (w *workers) stop() {
+	w.cancel()
+	w.running.Wait()
+}
