@@ -265,6 +265,10 @@ bench-latency: build ## latency and throughput on slow disks and links (bench-ou
 bench-failover: build ## how long clients wait after a crash or freeze, also with nats-server and RabbitMQ (bench-out/failover.md)
 	bash cmd/flotilla/bench/failover.sh bench-out
 
+.PHONY: bench-reconnect
+bench-reconnect: build ## a whole fleet connects, loses nodes and overloads the cluster; ROWS=REGEXP selects rows (bench-out/reconnect.md)
+	bash cmd/flotilla/bench/reconnect.sh bench-out
+
 .PHONY: bench-restart
 bench-restart: build ## time to the first acknowledgement after kill -9 of all nodes (bench-out/restart.md; 90 seconds)
 	bash cmd/flotilla/bench/restart.sh bench-out

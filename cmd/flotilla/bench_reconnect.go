@@ -22,6 +22,9 @@ fleet/cmd, and retains "online" on status/ID. It is then ready, and publishes to
 timer, all at QoS 1. After a failure it retries on another address. Workers share the telemetry.
 In --username, {n} is replaced by the device's number, starting at 0.
 
+With --hold stdin, the fleet runs until the input is closed. Each input line names the fault that
+follows. An empty line waits until all devices are ready again and checks their retained status.
+
 The command exits with 1 if a device does not become ready, if its retained status does not end as
 "online", or if an acknowledged message reaches no worker. Use a test broker: the retained messages
 and the sessions remain after the run.
@@ -49,8 +52,7 @@ func (a *app) benchReconnectCommand() *cli.Command {
 			&cli.IntFlag{Name: "window", Value: 16, Usage: "`N`: messages in flight per device; a device with a full window skips messages"},
 			&cli.StringFlag{Name: "load", Value: "0", Usage: "`RATE`: total telemetry rate to offer for --load-time once all devices are ready"},
 			&cli.StringFlag{Name: "load-time", Value: "15s", Usage: "`TIME`: duration of --load"},
-			&cli.StringFlag{Name: "hold", Value: "0", Usage: "`TIME`: how long to keep the ready fleet running while you inject faults; " +
-				"stdin holds until the input is closed, and each input line names the next fault"},
+			&cli.StringFlag{Name: "hold", Value: "0", Usage: "`TIME`: how long to keep the ready fleet running while you inject faults, or stdin"},
 			&cli.StringFlag{Name: "timeout", Value: "2m", Usage: "`TIME`: how long to wait until all devices are ready or latency is normal"},
 			&cli.StringFlag{Name: "drain", Value: "10s", Usage: "`TIME`: fail the final checks after this long without progress"},
 			&cli.IntFlag{Name: "processes", Usage: "`N`: number of processes; 0 uses as many as the file descriptor limit requires"},

@@ -118,14 +118,16 @@ leaders_are_even() { # NODES
 }
 
 start_mosquitto() {
+	local port=18621
+	if [ -n "${BASE_PORT:-}" ]; then port=$((BASE_PORT + 41)); fi
 	broker=mosquitto
-	need_free 18621
-	printf '%s\n' 'listener 18621 127.0.0.1' 'allow_anonymous true' 'max_queued_messages 0' \
+	need_free $port
+	printf '%s\n' "listener $port 127.0.0.1" 'allow_anonymous true' 'max_queued_messages 0' \
 		'max_inflight_messages 0' 'persistence false' >"$work/mosquitto.conf"
 	mosquitto -c "$work/mosquitto.conf" >"$work/mosquitto.log" 2>&1 &
 	pids+=($!)
-	reachable 127.0.0.1:18621
-	urls=mqtt://127.0.0.1:18621
+	reachable 127.0.0.1:$port
+	urls=mqtt://127.0.0.1:$port
 	version=5
 }
 

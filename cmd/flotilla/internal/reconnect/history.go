@@ -12,13 +12,15 @@ const waveGap = 2 * time.Second
 
 // history holds the observations of all groups.
 type history struct {
-	devices  int
-	urls     []string
-	acks     []ack
-	changes  []change
-	faults   []span // named by the caller; only the start is set
-	failures map[string]int
-	readyAt  []int // by broker
+	devices     int
+	urls        []string
+	acks        []ack
+	changes     []change
+	workerDrops []change
+	faults      []span // named by the caller; the end is 0 unless the caller has set it
+	failures    map[string]int
+	readyAt     []int    // by broker
+	wrongStatus []string // the topics that failed a status check
 
 	ready, attempts, dropped, rejected int
 }
@@ -61,6 +63,8 @@ func (h *history) summarize(rep *Report, end time.Duration) {
 	slices.SortStableFunc(h.changes, func(a, b change) int { return cmp.Compare(a.At, b.At) })
 	rep.Ready, rep.Attempts, rep.Dropped, rep.Failures = h.ready, h.attempts, h.dropped, h.failures
 	rep.Acked, rep.Rejected = len(h.acks), h.rejected
+	wrong := slices.Compact(slices.Sorted(slices.Values(h.wrongStatus)))
+	rep.NotOnline, rep.NotOnlineExamples = len(wrong), wrong[:min(len(wrong), 5)]
 	spans := h.spans(end)
 	rep.ReadySeconds = spans[0].to.Seconds()
 	rep.Connect = h.experience(spans[0], nil)
@@ -70,8 +74,8 @@ func (h *history) summarize(rep *Report, end time.Duration) {
 	}
 }
 
-// spans returns the period of the first connect, followed by the waves. A named wave lasts until the next one.
-// Before the first name, a wave lasts from a disconnect until all devices are ready again.
+// spans returns the period of the first connect, followed by the waves. Before the first named wave,
+// a wave lasts from a disconnect until all devices are ready again.
 func (h *history) spans(end time.Duration) []span {
 	spans, ready := []span{{to: end}}, 0
 	for _, c := range h.changes {
@@ -91,9 +95,10 @@ func (h *history) spans(end time.Duration) []span {
 		}
 	}
 	for i, s := range h.faults {
-		if s.to = end; i+1 < len(h.faults) {
+		if s.to == 0 && i+1 < len(h.faults) {
 			s.to = h.faults[i+1].from
 		}
+		s.to = cmp.Or(s.to, end)
 		spans = append(spans, s)
 	}
 	return spans
@@ -132,7 +137,7 @@ func (h *history) experience(s span, moved map[int]bool) Experience {
 		puback := latencyOf(h.acks, func(a ack) bool { return int(a.Broker) == i && counts(a) })
 		e.Brokers = append(e.Brokers, Broker{URL: url, Puback: puback})
 	}
-	for _, c := range h.changes {
+	for _, c := range slices.Concat(h.changes, h.workerDrops) {
 		if !c.Ready && c.At >= s.from && c.At <= s.to {
 			e.Disconnects++
 			e.Brokers[c.Broker].Disconnects++

@@ -47,7 +47,7 @@ type Latency struct {
 	Max   float64 `json:"max_ms"`
 }
 
-// Experience is the service that ready devices received during a period.
+// Experience is the service that ready devices received during a period. Disconnects include those of workers.
 type Experience struct {
 	Disconnects int      `json:"disconnects"`
 	Puback      Latency  `json:"puback"`

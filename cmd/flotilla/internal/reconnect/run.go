@@ -19,6 +19,7 @@ type Env struct {
 	// Child returns a command that calls Serve with its standard input and output.
 	Child func() *exec.Cmd
 	// Faults, if not nil, replaces Config.Hold. Each name starts a wave, and closing the channel ends the hold.
+	// An empty name ends the wave once all devices are ready, and checks their retained statuses.
 	Faults <-chan string
 }
 
@@ -103,9 +104,10 @@ func (r *runner) measure(ctx context.Context) *Report {
 			r.check(ctx, rep)
 		}
 	}
+	r.workerDrops = r.workers.disconnects(r.start)
 	r.summarize(rep, r.now())
 	rep.Delivered, rep.Duplicates = r.workers.delivered.Load(), r.workers.duplicates.Load()
-	rep.WorkerDisconnects = r.workers.disconnects.Load()
+	rep.WorkerDisconnects = len(r.workerDrops)
 	return rep
 }
 
@@ -157,15 +159,41 @@ func (r *runner) hold(ctx context.Context) {
 	r.wait(ctx, "hold", forever, func() bool {
 		select {
 		case name, open := <-r.env.Faults:
-			// The name arrived at some time after the previous poll.
-			if open {
-				r.faults = append(r.faults, span{name: name, from: r.now() - pollInterval})
+			if !open {
+				return true
 			}
-			return !open
+			if name == "" {
+				return !r.endWave(ctx)
+			}
+			// The name arrived at some time after the previous poll.
+			r.faults = append(r.faults, span{name: name, from: r.now() - pollInterval})
 		default:
-			return false
 		}
+		return false
 	})
+}
+
+// endWave waits until all devices are ready, and reports whether they are. It checks the retained statuses now,
+// because the next fault would make the devices publish them again.
+func (r *runner) endWave(ctx context.Context) bool {
+	if !r.wait(ctx, "settle", r.Timeout, r.allReady) {
+		return false
+	}
+	if len(r.faults) > 0 {
+		r.faults[len(r.faults)-1].to = r.now()
+	}
+	wrong := r.checkStatus(ctx)
+	fmt.Fprintf(r.env.Progress, "%ds check not_online=%d\n", r.now()/time.Second, wrong)
+	return true
+}
+
+func (r *runner) checkStatus(ctx context.Context) int {
+	topics, err := r.notOnline(ctx)
+	if err != nil {
+		r.failures["status check: "+reason(err)]++
+	}
+	r.wrongStatus = append(r.wrongStatus, topics...)
+	return len(topics)
 }
 
 // overload measures the normal latency, offers the load, and waits until the latency is normal again.
@@ -219,10 +247,6 @@ func (r *runner) check(ctx context.Context, rep *Report) {
 		}
 	}
 	rep.Lost, rep.Unacknowledged = r.workers.missing(r.acks), r.inFlight
-	topics, err := r.notOnline(ctx)
-	if err != nil {
-		r.failures["status check: "+reason(err)]++
-	}
-	rep.NotOnline, rep.NotOnlineExamples = len(topics), topics[:min(len(topics), 5)]
+	r.checkStatus(ctx)
 	rep.Checked = ctx.Err() == nil
 }

@@ -20,10 +20,16 @@ type workers struct {
 	cancel      context.CancelFunc
 	running     sync.WaitGroup
 
-	delivered, duplicates, disconnects atomic.Int64
+	delivered, duplicates atomic.Int64
 
-	mu   sync.Mutex
-	seen map[uint64]uint64 // a sparse bit set of payload headers
+	mu    sync.Mutex
+	seen  map[uint64]uint64 // a sparse bit set of payload headers
+	drops []workerDrop
+}
+
+type workerDrop struct {
+	at     time.Time
+	broker int
 }
 
 func startWorkers(ctx context.Context, s *scenario) (*workers, error) {
@@ -57,7 +63,9 @@ func (w *workers) run(ctx context.Context, n int, c *mqttc.Client) {
 		case <-c.Done():
 		}
 		_ = c.Close()
-		w.disconnects.Add(1)
+		w.mu.Lock()
+		w.drops = append(w.drops, workerDrop{time.Now(), broker % len(w.URLs)})
+		w.mu.Unlock()
 		for c = nil; c == nil; {
 			if !sleep(ctx, time.Second) {
 				return
@@ -103,6 +111,16 @@ func (w *workers) missing(acks []ack) (n int) {
 		}
 	}
 	return n
+}
+
+// disconnects returns the lost connections of the workers, with times that count from start.
+func (w *workers) disconnects(start time.Time) (changes []change) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, drop := range w.drops {
+		changes = append(changes, change{At: drop.at.Sub(start), Broker: drop.broker})
+	}
+	return changes
 }
 
 func (w *workers) stop() {
