@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sort"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 const (
@@ -20,6 +22,8 @@ type Lag struct {
 	Bytes   int64  `json:"bytes"`
 	// Age is for how long this leader has known the oldest of the entries as committed.
 	Age time.Duration `json:"age"`
+	// Stuck is the part of Age in which the follower has appended nothing. Only the leader's node knows it.
+	Stuck time.Duration `json:"-"`
 	// Silent means that the follower has not replied for two heartbeat timeouts.
 	Silent bool `json:"silent"`
 }
@@ -69,6 +73,7 @@ func (g *Group) Lags() map[string]Lag {
 		uncommitted := g.log.BytesAfter(commit)
 		lag := Lag{Entries: commit - match, Age: p.sampleAge(match, commit), Silent: p.silent(s.ID, 2*g.cfg.Heartbeat)}
 		if match < commit {
+			lag.Stuck = min(lag.Age, p.sampleProgress(s.ID))
 			lag.Bytes = max(0, g.log.BytesAfter(match)-uncommitted)
 			if first == 0 || match+1 < first {
 				lag.Bytes += g.snaps.StreamBytes()
@@ -77,6 +82,20 @@ func (g *Group) Lags() map[string]Lag {
 		out[string(s.ID)] = lag
 	}
 	return out
+}
+
+// sampleProgress returns the time since a call first saw the follower's present match index.
+func (p *peers) sampleProgress(id raft.ServerID) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	q := p.known[id]
+	if q == nil {
+		return time.Since(p.since)
+	}
+	if q.progress.at.IsZero() || q.match != q.progress.index {
+		q.progress = commitSample{q.match, time.Now()}
+	}
+	return time.Since(q.progress.at)
 }
 
 func (p *peers) sampleAge(match, commit uint64) time.Duration {

@@ -39,6 +39,8 @@ type peer struct {
 	sending   bool      // a courier is under way
 	again     bool      // and has to go once more
 	pipeline  *pipeline // nil while raft sends the entries itself (ahead.go)
+
+	progress commitSample // see sampleProgress
 }
 
 func newPeers(g *Group) *peers { return &peers{g: g, known: map[raft.ServerID]*peer{}} }

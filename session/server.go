@@ -267,6 +267,9 @@ func (s *Server) Stats() Stats {
 	return st
 }
 
+// Connections returns Stats().Connections without taking a lock.
+func (s *Server) Connections() int { return int(s.live.Load()) }
+
 // ClientInfo describes a connected client.
 type ClientInfo struct {
 	Tenant, ClientID, Username string

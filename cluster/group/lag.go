@@ -62,7 +62,10 @@ func (gs *Set) VoterLags() map[string]raftfsm.Lag {
 		for node, lag := range g.Lags() {
 			if lag.Entries > 0 && slices.Contains(g.Members(), raftfsm.Member{ID: node, Voter: true}) {
 				sum := out[node]
-				out[node] = raftfsm.Lag{Entries: sum.Entries + lag.Entries, Bytes: sum.Bytes + lag.Bytes, Age: max(sum.Age, lag.Age)}
+				out[node] = raftfsm.Lag{
+					Entries: sum.Entries + lag.Entries, Bytes: sum.Bytes + lag.Bytes,
+					Age: max(sum.Age, lag.Age), Stuck: max(sum.Stuck, lag.Stuck),
+				}
 			}
 		}
 	}
@@ -73,6 +76,8 @@ func (gs *Set) VoterLags() map[string]raftfsm.Lag {
 func (gs *Set) ReportLags(r *fitness.Report) {
 	lags := gs.VoterLags()
 	for _, node := range slices.Sorted(maps.Keys(lags)) {
-		r.Lags = append(r.Lags, fitness.Lag{Node: node, Bytes: lags[node].Bytes, Age: lags[node].Age})
+		lag := lags[node]
+		advancing := lag.Stuck < fitness.StuckLeases*gs.LeaseLength()
+		r.Lags = append(r.Lags, fitness.Lag{Node: node, Bytes: lag.Bytes, Age: lag.Age, Advancing: advancing})
 	}
 }

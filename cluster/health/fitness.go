@@ -5,9 +5,11 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/fitness"
 )
 
-// ReportAvailability adds to a fitness report whether this node would serve if it were fit.
+// ReportAvailability adds to a fitness report whether this node would serve if it were fit, and whether it has
+// clients.
 func (mo *Monitor) ReportAvailability(r *fitness.Report) {
 	r.Available = mo.Phase().Serving() && !mo.Phase().Away() && mo.behind() == 0
+	r.NoClients = mo.server.Connections() == 0
 }
 
 // fitnessCheck is the part of readiness that the fitness model decides.

@@ -72,8 +72,8 @@ func (p *pool) await(what string, limit time.Duration, lack func() error) {
 	}
 }
 
-// start starts a gateway on each host at the same time, and waits until all of them are ready.
-func (p *pool) start(hosts ...string) []*ephemeral {
+// launch starts a gateway on each host at the same time.
+func (p *pool) launch(hosts ...string) []*ephemeral {
 	p.t.Helper()
 	first := len(p.started)
 	for _, host := range hosts {
@@ -89,10 +89,17 @@ func (p *pool) start(hosts ...string) []*ephemeral {
 		}
 		p.started = append(p.started, g)
 	}
-	for _, g := range p.started[first:] {
+	return p.started[first:]
+}
+
+// start launches gateways, and waits until all of them are ready.
+func (p *pool) start(hosts ...string) []*ephemeral {
+	p.t.Helper()
+	gateways := p.launch(hosts...)
+	for _, g := range gateways {
 		p.await(g.ID()+" to be ready", readyLimit, g.unready)
 	}
-	return p.started[first:]
+	return gateways
 }
 
 func (g *ephemeral) unready() error {

@@ -287,7 +287,7 @@ func TestSlowClusterDisconnectsNobody(t *testing.T) {
 				t.Errorf("acknowledgements paused for %v", gap)
 			}
 		}
-		c.disableRemedies() // only one node is slow, so it would go out of service
+		c.disableRemedies() // only one node is slow, so it would lose its leaderships
 		for _, m := range c.nodes[:2] {
 			c.Hub.SetDelay(c.gateway.id, m.id, 600*time.Millisecond, 0)
 		}

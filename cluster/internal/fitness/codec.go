@@ -23,7 +23,14 @@ func (r *Report) Append(b []byte) []byte {
 	for _, l := range r.Lags {
 		b = wire.Uint(wire.Uint(wire.Bytes(b, l.Node), uint64(l.Bytes)), uint64(l.Age))
 	}
-	return wire.Uint(wire.Bool(b, r.InReserve), r.Pauses)
+	b = wire.Bool(wire.Uint(wire.Bool(b, r.InReserve), r.Pauses), r.NoClients)
+	for _, l := range r.Links {
+		b = wire.Bytes(wire.Uint(b, uint64(l.Previous)), l.Newcomer)
+	}
+	for _, l := range r.Lags {
+		b = wire.Bool(b, l.Advancing)
+	}
+	return b
 }
 
 // DecodeReport decodes a report. It ignores trailing bytes, so that a later release can add fields.
@@ -43,6 +50,15 @@ func DecodeReport(b []byte) (*Report, error) {
 		r.Lags = append(r.Lags, Lag{Node: d.String(), Bytes: int64(d.Uint()), Age: time.Duration(d.Uint())})
 	}
 	r.InReserve, r.Pauses = d.Bool(), d.Uint()
+	if len(d.B) > 0 { // the report of an older release ends here
+		r.NoClients = d.Bool()
+		for i := range r.Links {
+			r.Links[i].Previous, r.Links[i].Newcomer = time.Duration(d.Uint()), d.String()
+		}
+		for i := range r.Lags {
+			r.Lags[i].Advancing = d.Bool()
+		}
+	}
 	if d.Bad {
 		return nil, wire.ErrMalformed
 	}

@@ -115,15 +115,15 @@ func TestVerdicts(t *testing.T) {
 		"to a dead node":            {3, 0, []fault{cut("n1", "n3"), dead("n3")}, ""},
 		"the only link":             {2, 0, []fault{cut("n1", "n2")}, ""},
 		"between gateways":          {3, 2, []fault{cut("n4", "n5")}, "n5 out_of_service link_down;"},
-		"a lossy link":              {3, 0, []fault{link("n1", Link{Peer: "n3", Delay: half})}, "n3 out_of_service link_slow;"},
-		"a link full of publishes":  {3, 0, []fault{link("n1", Link{"n3", 4 * half, true})}, "n3 not_ready link_slow;"},
+		"a lossy link":              {3, 0, []fault{link("n1", Link{Peer: "n3", Delay: half})}, "n3 not_ready link_slow;"},
+		"a link full of publishes":  {3, 0, []fault{link("n1", Link{Peer: "n3", Delay: 4 * half, Loaded: true})}, "n3 not_ready link_slow;"},
 		"a slow disk":               {3, 0, []fault{fsync("n1", half)}, "n1 not_ready disk_slow;"},
 		"which the quorum needs":    {3, 0, []fault{fsync("n1", half), dead("n3")}, ""},
 		"two slow disks":            {3, 0, []fault{fsync("n1", half), fsync("n2", half)}, ""},
 		"a stalled disk":            {3, 0, []fault{fsync("n2", time.Minute)}, "n2 out_of_service disk_stalled;"},
 		"a small disk":              {3, 0, []fault{space("n1", 1)}, "n1 follower_only disk_short;"},
 		"a full disk":               {3, 0, []fault{space("n1", SpaceFull)}, "n1 out_of_service disk_low;"},
-		"a starved node":            {3, 0, []fault{late("n1", false)}, "n1 out_of_service cpu_starved;"},
+		"a starved node":            {3, 0, []fault{late("n1", false)}, "n1 not_ready cpu_starved;"},
 		"a busy node":               {3, 0, []fault{late("n1", true), link("n2", Link{Peer: "n1", Delay: half})}, ""},
 		"lag in a common stall": {3, 0, []fault{
 			lag("n1", "n3", time.Minute), fsync("n1", time.Minute), fsync("n2", time.Minute), fsync("n3", time.Minute),
@@ -153,8 +153,8 @@ func TestAFaultShorterThanTheNodeLeaseDisconnectsNobody(t *testing.T) {
 
 func TestAPauseInTheLoadOfALinkDisconnectsNobody(t *testing.T) {
 	w := newWorld(3, 0)
-	w.run(time.Minute, link("n1", Link{"n3", 2 * SlowLink, true}))
-	w.run(time.Second, link("n1", Link{"n3", 2 * SlowLink, false}))
+	w.run(time.Minute, link("n1", Link{Peer: "n3", Delay: 2 * SlowLink, Loaded: true}))
+	w.run(time.Second, link("n1", Link{Peer: "n3", Delay: 2 * SlowLink}))
 	w.expect(t, "n3 not_ready link_slow;")
 }
 
@@ -204,7 +204,7 @@ func (w *world) randomFault(rng *rand.Rand) fault {
 	a, b := w.nodes[i], w.nodes[(i+1+rng.IntN(len(w.nodes)-1))%len(w.nodes)]
 	all := []fault{
 		cut(a, b), cut(a, b), link(a, Link{Peer: b, Delay: 2 * SlowLink}), dead(a), fsync(a, time.Second), fsync(a, time.Minute),
-		space(a, 1), space(a, SpaceFull), late(a, false), lag(a, b, time.Minute),
+		space(a, 1), space(a, SpaceFull), late(a, false), lag(a, b, time.Minute), unreached(a, b, a),
 	}
 	return all[rng.IntN(len(all))]
 }
@@ -270,12 +270,17 @@ func TestReportEncoding(t *testing.T) {
 	want := &Report{
 		Node: "n1", Start: 1, Seq: 2, Verdict: Verdict{NotReady, DiskSlow, "slow"}, Available: true, Working: true, InReserve: true,
 		Fsync: Latency{3, 4}, Free: 5, Space: 2, Scheduling: Latency{6, 7}, LinkDelay: 8, Pauses: 12,
-		Links: []Link{{"n2", 9, true}}, Lags: []Lag{{"n3", 10, 11}},
+		Links: []Link{{"n2", 9, true, 13, "n1"}}, Lags: []Lag{{"n3", 10, 11, true}}, NoClients: true,
 	}
 	b := want.Append(nil)
+	const older = "\x02n1\x01\x02\x02\x09disk_slow\x04slow\x01\x00\x01\x05\x02\x03\x04\x06\x07\x08" +
+		"\x01\x02n2\x09\x01\x01\x02n3\x0a\x0b\x01\x0c"
+	if string(b) != older+"\x01\x0d\x02n1\x01" {
+		t.Errorf("%q does not extend the encoding of the older release", b)
+	}
 	for end := range b {
-		if _, err := DecodeReport(b[:end]); err == nil {
-			t.Errorf("%d of %d bytes were accepted", end, len(b))
+		if _, err := DecodeReport(b[:end]); (err == nil) != (end == len(older)) {
+			t.Errorf("decoding %d of %d bytes returned %v", end, len(b), err)
 		}
 	}
 	if got, err := DecodeReport(append(b, "a later field"...)); err != nil || !reflect.DeepEqual(got, want) {
@@ -285,9 +290,9 @@ func TestReportEncoding(t *testing.T) {
 
 func TestALargeLagIsNotWaitedForTwice(t *testing.T) {
 	for l, want := range map[Lag]string{
-		{"n3", 32 << 20, farBehind / 2}: "n3 not_ready replica_lag;",
-		{"n3", 32 << 20, farBehind / 4}: "",
-		{"n3", 1 << 20, farBehind}:      "",
+		{"n3", 32 << 20, farBehind / 2, true}: "n3 not_ready replica_lag;",
+		{"n3", 32 << 20, farBehind / 4, true}: "",
+		{"n3", 1 << 20, farBehind, true}:      "",
 	} {
 		w := newWorld(3, 0)
 		w.run(Interval, func(r map[string]*Report) { r["n1"].Lags = []Lag{l} })
@@ -295,7 +300,7 @@ func TestALargeLagIsNotWaitedForTwice(t *testing.T) {
 	}
 	for _, cause := range []fault{late("n3", true), fsync("n3", slowFsync)} {
 		w := newWorld(3, 0)
-		w.run(Interval, cause, func(r map[string]*Report) { r["n1"].Lags = []Lag{{"n3", 32 << 20, farBehind}} })
+		w.run(Interval, cause, func(r map[string]*Report) { r["n1"].Lags = []Lag{{"n3", 32 << 20, farBehind, true}} })
 		w.expect(t, "")
 	}
 }

@@ -19,23 +19,18 @@ const (
 	settleTime = 4 * time.Second
 )
 
-// subject identifies an episode. A slow disk that stalls, or a slow link that breaks, continues its episode.
+// subject identifies an episode. A slow disk that stalls continues its episode. A slow link that breaks starts
+// another one, so that the time in which it was only slow does not count towards a disconnect.
 type subject struct {
 	cause      Cause
 	node, peer string
-	// pauses keeps the long episode of repeated pauses apart, in which one late timer would disconnect clients.
-	pauses bool
 }
 
 func (s *Symptom) subject() subject {
-	k := subject{s.Cause, s.Node, s.Peer, s.Cause == CPUStarved && s.remedy == NotReady}
-	switch s.Cause {
-	case LinkSlow:
-		k.cause = LinkDown
-	case DiskSlow:
-		k.cause = DiskStalled
+	if s.Cause == DiskSlow {
+		return subject{DiskStalled, s.Node, s.Peer}
 	}
-	return k
+	return subject{s.Cause, s.Node, s.Peer}
 }
 
 // episode is a symptom that keeps being seen.
@@ -79,7 +74,11 @@ func (s *State) observe(c *Cluster) {
 			continue
 		}
 		if symptom.Cause.isSpace() || settled(k.node) && settled(k.peer) {
-			episodes[k] = s.episodes[k].with(symptom, s.clock)
+			e := s.episodes[k].with(symptom, s.clock)
+			if slow, ok := s.episodes[subject{LinkSlow, k.node, k.peer}]; ok && k.cause == LinkDown && e.samples == 1 {
+				e.first = max(slow.first, s.clock-silentLink) // the silence began as a delay
+			}
+			episodes[k] = e
 		}
 	}
 	for k, e := range s.episodes {
@@ -96,19 +95,20 @@ func (e episode) with(s Symptom, now time.Duration) episode {
 	if e.samples == 0 || e.remedy == Fit && s.remedy != Fit {
 		e = episode{first: now}
 	}
-	if s.Peer != "" && e.remedy == NotReady { // the time under load does not count towards a disconnect
-		e.first = max(e.first, now-confirmAfter)
-	}
-	if e.Cause == LinkDown { // each phase of a flapping link begins as a delay
-		s.Cause, s.Detail = e.Cause, e.Detail
-	}
+	s.newcomer = cmp.Or(s.newcomer, e.newcomer) // the episode outlasts the first reply
 	e.Symptom, e.last, e.samples, e.credit = s, now, e.samples+1, min(e.credit+sampleCredit, maxCredit)
 	return e
 }
 
-// sortedEpisodes returns the episodes in the same order on every node.
+// sortedEpisodes returns the episodes in the same order on every node. A link that is down is not also slow.
 func (s *State) sortedEpisodes() []episode {
-	return slices.SortedFunc(maps.Values(s.episodes), func(a, b episode) int {
+	episodes := maps.Clone(s.episodes)
+	for k, e := range s.episodes {
+		if k.cause == LinkDown && e.confirmed() {
+			delete(episodes, subject{LinkSlow, k.node, k.peer})
+		}
+	}
+	return slices.SortedFunc(maps.Values(episodes), func(a, b episode) int {
 		return cmp.Or(cmp.Compare(b.remedy, a.remedy), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Peer, b.Peer), cmp.Compare(a.Cause, b.Cause))
 	})
 }

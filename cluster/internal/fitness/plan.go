@@ -41,9 +41,11 @@ func (p *plan) outages(episodes []episode) (count int) {
 func planKeeping(c *Cluster, episodes []episode, keep func(node string) bool) *plan {
 	p := &plan{Cluster: c, verdicts: map[string]Verdict{}, blamed: map[string]*episode{}, badLinks: map[string]int{}}
 	var nodes, links, gatewayLinks, minor []*episode
+	counted := map[[2]string]bool{}
 	for i := range episodes {
 		e := &episodes[i]
-		if e.Peer != "" {
+		if link := [2]string{e.Node, e.Peer}; e.Peer != "" && e.newcomer == "" && !counted[link] {
+			counted[link] = true
 			p.badLinks[e.Node]++
 			p.badLinks[e.Peer]++
 		}
@@ -73,7 +75,7 @@ func planKeeping(c *Cluster, episodes []episode, keep func(node string) bool) *p
 // keepVerdicts begins with the verdicts that are in force, so that a remedy does not move between nodes.
 func (p *plan) keepVerdicts(keep func(node string) bool) {
 	for _, id := range slices.Sorted(maps.Keys(p.Reports)) {
-		if v := p.Reports[id].Verdict; v.Level >= NotReady && keep(id) && p.affords(id, v) {
+		if v := p.Reports[id].Verdict; v.Level >= NotReady && keep(id) && p.affords(id, v, false) {
 			p.verdicts[id] = v
 		}
 	}
@@ -84,7 +86,9 @@ func (p *plan) remedy(episodes []*episode) (all bool) {
 	all = true
 	for _, e := range episodes {
 		v, ends := e.verdict(p.LostAfter), p.ends(e)
-		i := slices.IndexFunc(ends, func(id string) bool { return p.verdicts[id].Level >= NotReady || p.affords(id, v) })
+		i := slices.IndexFunc(ends, func(id string) bool {
+			return p.verdicts[id].Level >= NotReady || p.affords(id, v, p.yieldsToVoter(e, id))
+		})
 		if i < 0 {
 			all = false
 			continue
@@ -105,8 +109,19 @@ func (p *plan) ends(e *episode) []string {
 	if e.Peer == "" {
 		return []string{e.Node}
 	}
+	if e.newcomer != "" {
+		member := e.otherEnd(e.newcomer)
+		switch fault := p.blamed[member]; {
+		case fault != nil && fault.remedy == OutOfService:
+			return []string{member}
+		case p.Gateways[member]:
+			return []string{e.newcomer}
+		}
+		return []string{e.newcomer, member} // the member has no clients to lose
+	}
 	a, b := p.Reports[e.Node], p.Reports[e.Peer]
 	if cmp.Or(
+		spare(p.yieldsToVoter(e, b.Node), p.yieldsToVoter(e, a.Node)),
 		cmp.Compare(p.verdicts[a.Node].Level, p.verdicts[b.Node].Level),
 		cmp.Compare(p.badLinks[a.Node], p.badLinks[b.Node]),
 		spare(a.LeadsControl, b.LeadsControl), // the other end loses its lease anyway
@@ -116,6 +131,21 @@ func (p *plan) ends(e *episode) []string {
 		return []string{e.Node, e.Peer}
 	}
 	return []string{e.Peer, e.Node}
+}
+
+func (e *episode) otherEnd(node string) string {
+	if node == e.Node {
+		return e.Peer
+	}
+	return e.Node
+}
+
+// yieldsToVoter reports whether a node has a broken link to a voter, and much less to lose: it is the newcomer, or
+// it has neither votes nor clients while the voter has clients.
+func (p *plan) yieldsToVoter(e *episode, node string) bool {
+	other := e.otherEnd(node)
+	return e.Cause == LinkDown && p.votes(other) &&
+		(node == e.newcomer || !p.votes(node) && p.Reports[node].NoClients && !p.Reports[other].NoClients)
 }
 
 // spare compares two nodes so that the one with a property is the worse choice.
@@ -130,10 +160,14 @@ func spare(a, b bool) int {
 }
 
 // affords reports whether each group of a node keeps a possible leader, and half of the gateways stay ready.
-// If a voter has an outage, one ready gateway is enough, because clients fail without the remedy.
-func (p *plan) affords(node string, v Verdict) bool {
+// If the node has an outage, and is a voter or yields to one, one ready gateway is enough, because clients fail
+// without the remedy.
+func (p *plan) affords(node string, v Verdict, yields bool) bool {
 	if p.Reports[node].Legacy {
 		return false
+	}
+	if v.Cause == LinkSlow && !p.othersSuffice(node, func(*Report) bool { return true }) {
+		return false // commits wait for this node wherever the leaders are
 	}
 	for _, voters := range p.Groups {
 		if slices.Contains(voters, node) && !slices.ContainsFunc(voters, func(id string) bool { return id != node && p.canLead(id, voters) }) {
@@ -152,7 +186,7 @@ func (p *plan) affords(node string, v Verdict) bool {
 			}
 		}
 	}
-	return 2*ready >= running || ready > 0 && v.Cause.isOutage() && p.votes(node)
+	return 2*ready >= running || ready > 0 && v.Cause.isOutage() && (yields || p.votes(node))
 }
 
 func (p *plan) canLead(node string, voters []string) bool {

@@ -63,6 +63,11 @@ type Link struct {
 	Delay time.Duration
 	// Loaded means that the link carries so much client traffic that its own queue may cause the delay.
 	Loaded bool
+	// Previous is the delay of the previous reply. A link that is always this late is slow, not down.
+	Previous time.Duration
+	// Newcomer is set until the peer has replied to this process. It names the reporting node if the peer was a
+	// member when the process registered, and otherwise the peer.
+	Newcomer string
 }
 
 // Lag is how far a voter is behind in the groups that the reporting node leads.
@@ -71,6 +76,8 @@ type Lag struct {
 	Bytes int64
 	// Age is that of the oldest entry that the voter lacks.
 	Age time.Duration
+	// Advancing means that each lagging replica has appended entries within the last StuckLeases node leases.
+	Advancing bool
 }
 
 // Report is what a node tells the others about itself.
@@ -85,6 +92,8 @@ type Report struct {
 	// Available means that the node has started and caught up, and is neither drained nor stopping.
 	Available    bool
 	LeadsControl bool
+	// NoClients means that no client is connected.
+	NoClients bool
 
 	Fsync Latency
 	Free  int64

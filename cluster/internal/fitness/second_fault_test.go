@@ -18,7 +18,7 @@ func TestARecoveredNodeMakesWayForAFaultyOne(t *testing.T) {
 		"n1 out_of_service link_down;":    cut("n1", "n2"),
 	} {
 		w := newWorld(3, 0)
-		w.run(10*time.Second, late("n3", false))
+		w.run(10*time.Second, lag("n2", "n3", time.Minute))
 		w.run(10*time.Second, second)
 		w.expect(t, want)
 	}

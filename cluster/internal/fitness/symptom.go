@@ -1,6 +1,7 @@
 package fitness
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,12 +11,21 @@ import (
 // SlowLink is the delay from which a link is reported. It is below TCP's shortest retransmission timeout.
 const SlowLink = 150 * time.Millisecond
 
+// A node cannot deliver to its clients if one of its replicas has appended nothing for StuckLeases node leases, or
+// is staleLeases node leases behind.
+const (
+	StuckLeases = 2
+	staleLeases = 12
+)
+
 const (
 	silentLink  = time.Second
 	slowFsync   = 100 * time.Millisecond
 	stalledDisk = 2 * time.Second
 	lateTimer   = 25 * time.Millisecond
 	farBehind   = 2 * time.Second
+	// maxExpectedDelay limits how much longer than silentLink a slow link or a busy node may take to reply.
+	maxExpectedDelay = 4 * time.Second
 	// largeLag is the number of bytes from which a lag counts at half of farBehind, and without confirmation.
 	largeLag = 16 << 20
 	// outlier is how many times slower than the others a node or link must be. At most one sample in eight can
@@ -32,6 +42,8 @@ type Symptom struct {
 	remedy Level
 	// certain means that one sample confirms the symptom.
 	certain bool
+	// newcomer is the end of a link that has never reached the other one, if there is such an end.
+	newcomer string
 }
 
 // symptoms returns the faults that the reports show at this moment, in a fixed order.
@@ -41,7 +53,7 @@ func (c *Cluster) symptoms() (out []Symptom) {
 		out = append(append(out, c.diskSymptoms(r)...), c.pauseSymptoms(r)...)
 		if late := r.Scheduling.Now; late >= lateTimer && !r.Working &&
 			c.othersSuffice(id, func(o *Report) bool { return !o.Legacy && o.Scheduling.below(late) }) {
-			out = append(out, Symptom{Cause: CPUStarved, Node: id, remedy: OutOfService,
+			out = append(out, Symptom{Cause: CPUStarved, Node: id, remedy: NotReady,
 				Detail: fmt.Sprintf("%s gets too little CPU time: its timers are %v late", id, rounded(late))})
 		}
 		out = append(append(out, c.linkSymptoms(r)...), c.lagSymptoms(r)...)
@@ -96,7 +108,7 @@ func (c *Cluster) diskSymptoms(r *Report) (out []Symptom) {
 		}
 		add(DiskStalled, remedy, func(o *Report) bool { return o.Fsync.below(took) },
 			fmt.Sprintf("a write to the disk of %s has been blocked for %v", r.Node, rounded(took)))
-	case took >= slowFsync:
+	case took >= slowFsync+r.cpuDelay():
 		add(DiskSlow, NotReady, func(o *Report) bool { return !o.Legacy && o.Fsync.below(took) },
 			fmt.Sprintf("an fsync on %s takes %v", r.Node, rounded(took)))
 	}
@@ -121,12 +133,28 @@ func (r *Report) linkTo(peer string) Link {
 	return Link{}
 }
 
-// overloaded reports whether the node is late because of its own work, which would only move to another node.
-func (r *Report) overloaded() bool { return r.Working && r.Scheduling.Mean >= lateTimer }
+// busy reports whether the node waits for CPU time, because of its own work, a quota or other processes.
+func (r *Report) busy() bool { return r.Scheduling.Mean >= lateTimer }
 
+// cpuDelay returns how much of a measured delay the node's wait for CPU time can explain. A probe or an fsync passes
+// through the run queue several times.
+func (r *Report) cpuDelay() time.Duration { return outlier * max(r.Scheduling.Now, r.Scheduling.Mean) }
+
+// linkDown reports whether a reply in either direction is silentLink later than expected.
 func linkDown(a, b *Report) bool {
+	silent := func(l Link) bool {
+		return l.Delay >= silentLink+min(l.Previous+a.cpuDelay()+b.cpuDelay(), maxExpectedDelay)
+	}
 	out, back := a.linkTo(b.Node), b.linkTo(a.Node)
-	return max(out.Delay, back.Delay) >= silentLink && !out.Loaded && !back.Loaded
+	return (silent(out) || silent(back)) && !out.Loaded && !back.Loaded
+}
+
+// newcomer returns the newcomer that the two directions of a link name, or "" if they disagree.
+func newcomer(out, back Link) string {
+	if out.Newcomer != "" && back.Newcomer != "" && out.Newcomer != back.Newcomer {
+		return ""
+	}
+	return cmp.Or(out.Newcomer, back.Newcomer)
 }
 
 // linkSymptoms ignores a peer without a report: it is dead or cut off from all, and its lease will expire.
@@ -136,18 +164,16 @@ func (c *Cluster) linkSymptoms(r *Report) (out []Symptom) {
 		if peer == nil || peer.Legacy {
 			continue
 		}
-		s := Symptom{Node: min(r.Node, l.Peer), Peer: max(r.Node, l.Peer), remedy: OutOfService}
+		s := Symptom{Node: min(r.Node, l.Peer), Peer: max(r.Node, l.Peer), newcomer: newcomer(l, peer.linkTo(r.Node))}
 		switch {
 		case linkDown(r, peer):
-			s.Cause, s.Detail = LinkDown, fmt.Sprintf("the link between %s and %s is down", s.Node, s.Peer)
-		case l.Delay < outlier*min(r.LinkDelay, peer.LinkDelay) || r.overloaded() || peer.overloaded():
+			s.Cause, s.remedy = LinkDown, OutOfService
+			s.Detail = fmt.Sprintf("the link between %s and %s is down", s.Node, s.Peer)
+		case r.busy(), peer.busy(), l.Delay < r.cpuDelay()+peer.cpuDelay()+outlier*min(r.LinkDelay, peer.LinkDelay):
 			continue
 		default:
-			s.Cause = LinkSlow
+			s.Cause, s.remedy = LinkSlow, NotReady
 			s.Detail = fmt.Sprintf("the link between %s and %s is congested or loses packets: replies are %v late", s.Node, s.Peer, rounded(l.Delay))
-			if l.Loaded || peer.linkTo(r.Node).Loaded {
-				s.remedy = NotReady // its clients would take the load with them
-			}
 		}
 		out = append(out, s)
 	}
@@ -162,7 +188,7 @@ func (c *Cluster) lagSymptoms(leader *Report) (out []Symptom) {
 			continue
 		}
 		// A node that is only busy, or whose disk has just paused, gets the time to catch up.
-		large := l.Bytes >= largeLag && l.Age >= farBehind/2 && !r.overloaded() && max(r.Fsync.Now, r.Fsync.Mean) < slowFsync
+		large := l.Bytes >= largeLag && l.Age >= farBehind/2 && !r.busy() && max(r.Fsync.Now, r.Fsync.Mean) < slowFsync
 		if l.Age < farBehind && !large {
 			continue
 		}
@@ -171,8 +197,11 @@ func (c *Cluster) lagSymptoms(leader *Report) (out []Symptom) {
 		}
 		s := Symptom{Cause: ReplicaLag, Node: l.Node, remedy: NotReady, certain: large,
 			Detail: fmt.Sprintf("the replicas on %s are %v and %d KiB behind %s", l.Node, rounded(l.Age), l.Bytes>>10, leader.Node)}
-		if l.Age >= 2*c.LostAfter {
+		switch {
+		case l.Age >= staleLeases*c.LostAfter, l.Age >= StuckLeases*c.LostAfter && !l.Advancing:
 			s.remedy = OutOfService
+		case r.busy() && !c.othersSuffice(r.Node, func(o *Report) bool { return !o.busy() }):
+			s.remedy = Fit // its leaderships would only make the next node lag
 		}
 		out = append(out, s)
 	}

@@ -45,10 +45,14 @@ type Agent struct {
 	pauses fitness.Pauses
 	// leaderSilent is how long this node has had no report of a control leader.
 	leaderSilent time.Duration
+	// registered is set once the view has shown the registration of this process.
+	registered bool
 
 	mu      sync.Mutex
 	reports map[string]received
 	probes  map[string]*probe
+	// newcomers has fitness.Link.Newcomer for each member. Unlike a probe, an entry outlasts the peer's downtime.
+	newcomers map[string]string
 }
 
 // New returns an Agent. starts is how often the node has started.
@@ -56,6 +60,7 @@ func New(peers *ask.Peers, groups *group.Set, starts uint64, sources ...Source) 
 	return &Agent{
 		Node: peers.Node, peers: peers, groups: groups, sources: sources,
 		own: &fitness.Report{Start: starts}, reports: map[string]received{}, probes: map[string]*probe{},
+		newcomers: map[string]string{},
 	}
 }
 
@@ -63,6 +68,7 @@ func New(peers *ask.Peers, groups *group.Set, starts uint64, sources ...Source) 
 func (a *Agent) Run() {
 	for slept := time.Now(); awaitRound(a.Ctx) == nil; slept = time.Now() {
 		elapsed, v := time.Since(slept), a.groups.View()
+		a.noteMembers(v)
 		a.own = a.measure(elapsed)
 		c := a.cluster(v)
 		var res *fitness.Result

@@ -25,7 +25,7 @@ const (
 	// probeTimeout exceeds the time after which a silent link is closed.
 	probeTimeout = 10 * time.Second
 	// baseWindow is how long a shortest round trip is remembered. A longer route then becomes the normal one.
-	baseWindow = 10 * time.Minute
+	baseWindow = time.Minute
 	// A link counts as loaded for loadedFor after it has carried loadedBytes in one round.
 	loadedBytes = 128 << 10
 	loadedFor   = 3 * time.Second
@@ -38,6 +38,8 @@ type probe struct {
 	waiting time.Time
 	// delay is that of a reply in this round.
 	delay, mean time.Duration
+	// latest is the delay of the latest reply, and previous is what latest was when the last request was sent.
+	latest, previous time.Duration
 	// base and nextBase are the shortest round trips since the last but one and the last change of window.
 	base, nextBase time.Duration
 	window         time.Time
@@ -52,7 +54,7 @@ func (p *probe) replied(rtt time.Duration) {
 	}
 	p.base, p.nextBase = min(p.base, rtt), min(p.nextBase, rtt)
 	p.delay, p.waiting = max(rtt, time.Since(p.waiting))-p.base, time.Time{}
-	p.mean = average(p.mean, rtt-p.base)
+	p.mean, p.latest = average(p.mean, rtt-p.base), rtt-p.base
 }
 
 // measureLinks adds the late links to a report.
@@ -75,13 +77,36 @@ func (a *Agent) measureLinks(r *fitness.Report) {
 		}
 		if p.delay >= fitness.SlowLink {
 			p.late = time.Now()
-			r.Links = append(r.Links, fitness.Link{Peer: s.Node, Delay: p.delay, Loaded: time.Since(p.loaded) < loadedFor})
+			r.Links = append(r.Links, fitness.Link{
+				Peer: s.Node, Delay: p.delay, Loaded: time.Since(p.loaded) < loadedFor,
+				Previous: p.previous, Newcomer: a.newcomers[s.Node],
+			})
 		}
 		p.bytes, p.delay, means = total, 0, append(means, p.mean)
 	}
 	if len(means) > 0 {
 		slices.Sort(means)
 		r.LinkDelay = means[(len(means)-1)/2]
+	}
+}
+
+// noteMembers records for each new peer whether it or this process came later. Until the view has the registration
+// of this process, every node in it came earlier.
+func (a *Agent) noteMembers(v *state.ControlView) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	maps.DeleteFunc(a.newcomers, func(id, _ string) bool { return v.Nodes[id] == nil })
+	for id := range v.Nodes {
+		switch _, known := a.newcomers[id]; {
+		case known:
+		case a.registered:
+			a.newcomers[id] = id
+		default:
+			a.newcomers[id] = a.NodeID
+		}
+	}
+	if own := v.Nodes[a.NodeID]; own != nil && own.Up && own.Incarnation == a.Incarnation.Load() {
+		a.registered = true
 	}
 }
 
@@ -114,7 +139,7 @@ func (a *Agent) sendProbes(v *state.ControlView, recent map[string]*fitness.Repo
 			continue
 		}
 		if p.inFlight = true; p.waiting.IsZero() {
-			p.waiting = time.Now()
+			p.waiting, p.previous = time.Now(), p.latest
 		}
 		a.Go(func() { a.exchange(v.Nodes[id], p, body) })
 	}
@@ -137,5 +162,6 @@ func (a *Agent) exchange(node *state.NodeInfo, p *probe, body []byte) {
 	defer a.mu.Unlock()
 	if p.inFlight = false; err == nil {
 		p.replied(time.Since(sent))
+		a.newcomers[node.ID] = ""
 	}
 }

@@ -84,8 +84,6 @@ bootstrap() { # NODES SHARDS
 	done
 	"$bin" cluster health --wait 60s -e "$admin" >/dev/null ||
 		die "the nodes have not come up:"$'\n'"$(tail -n 10 "$work"/flotilla?.log)"
-	# Under their quotas the nodes reply late, which raises link_slow and would take one out of service.
-	"$bin" settings set failover.auto false -e "$admin" >/dev/null
 }
 
 api() { curl -fsS --max-time 20 "$admin/api/v1/$1"; }
