@@ -29,7 +29,7 @@ type Report struct {
 	Rejected          int   `json:"rejected"`
 	Delivered         int64 `json:"delivered"`
 	Duplicates        int64 `json:"duplicates"`
-	WorkerDisconnects int64 `json:"worker_disconnects"`
+	WorkerDisconnects int   `json:"worker_disconnects"`
 
 	// Checked is true if the final checks ran, which set the remaining fields.
 	Checked           bool     `json:"checked"`

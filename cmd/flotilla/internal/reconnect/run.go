@@ -167,6 +167,7 @@ func (r *runner) hold(ctx context.Context) {
 			}
 			// The name arrived at some time after the previous poll.
 			r.faults = append(r.faults, span{name: name, from: r.now() - pollInterval})
+			fmt.Fprintf(r.env.Progress, "%ds fault %q\n", r.now()/time.Second, name)
 		default:
 		}
 		return false
