@@ -17,12 +17,10 @@ func (p *Pump) answered(seq uint64, err error) {
 	p.mu.Lock()
 	full := p.fullLocked()
 	p.answeredLocked(seq, err)
-	ready := p.readyLocked()
 	// Most answers give the pump nothing to do: it reports by a timer.
-	wake := full && !p.fullLocked() || p.confirmed == 1 || p.confirmed == reportMax || p.failed && p.underWay == 0
+	wake := full && !p.fullLocked() || len(p.confirmed) == 1 || len(p.confirmed) == reportMax || p.failed && p.underWay == 0
 	wake = wake || p.urgent && p.reports < maxReports
 	p.mu.Unlock()
-	release(ready, nil)
 	if wake {
 		p.Wake()
 	}
@@ -40,6 +38,7 @@ func (p *Pump) answeredLocked(seq uint64, err error) {
 	it := &p.items[i]
 	p.uncountLocked(it)
 	if err != nil {
+		p.failures++
 		if it.state = stateFailed; !p.failed {
 			p.failed, p.retryAt = true, time.Now().Add(lane.Retry)
 		}
@@ -50,13 +49,11 @@ func (p *Pump) answeredLocked(seq uint64, err error) {
 
 func (p *Pump) confirmLocked(i int) {
 	seq := p.items[i].seq
-	p.items[i].state = stateConfirmed
+	p.queueReportLocked(&p.items[i])
+	p.items[i].release()
 	p.urgent = p.urgent || p.items[i].retained != nil
 	if !p.needsReportLocked(&p.items[i]) {
 		p.notifyLocked(seq)
-	}
-	if p.confirmed++; p.confirmed == 1 {
-		p.confirmedSince = time.Now()
 	}
 	for p.open < len(p.items) && p.items[p.open].state >= stateConfirmed {
 		p.open++
@@ -114,13 +111,16 @@ func (p *Pump) passGate(ctx context.Context, target uint32) bool {
 // from the list is done: it has expired, or an earlier leader had told the machine that it was confirmed.
 func (p *Pump) noteRead(seq uint64) {
 	p.mu.Lock()
-	for i := p.open; !p.failed && i < len(p.items) && p.items[i].seq <= seq; i++ {
+	for i := p.open; !p.failed && p.failures > 0 && i < len(p.items) && p.items[i].seq <= seq; i++ {
 		if p.items[i].state == stateFailed {
+			p.failures--
 			p.confirmLocked(i)
 		}
 	}
 	p.read = max(p.read, seq)
-	ready := p.readyLocked()
+	for len(p.waiters) > 0 && p.waiters[0].seq <= p.read {
+		close(p.waiters[0].done)
+		p.waiters = p.waiters[1:]
+	}
 	p.mu.Unlock()
-	release(ready, nil)
 }

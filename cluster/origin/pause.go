@@ -72,7 +72,7 @@ func (p *Pump) Paused() bool {
 // Resume ends a pause. It returns true if the pump was paused for all of the time since Pause returned.
 func (p *Pump) Resume(token string) bool {
 	p.mu.Lock()
-	held := p.pause.active() && p.pause.token == token && p.pause.seen && !p.ended
+	held := p.pause.active() && p.pause.token == token && p.pause.seen && !p.hasEnded()
 	if p.pause.token == token {
 		p.pause = pause{}
 	}

@@ -43,6 +43,7 @@ type Pump struct {
 	node    Node
 	tell    func(cmds []byte, done func(error)) // puts commands into the shard's own log
 	wake    chan struct{}                       // capacity 1
+	ended   chan struct{}                       // closed when Run returns
 
 	// Owned by the pump's goroutine.
 	cursor  uint64 // highest sequence that was sent
@@ -62,17 +63,17 @@ type Pump struct {
 	bytes     int
 	overdue   overdue
 	failed    bool // a lane was reset: send again
+	failures  int  // how many of items are in stateFailed
 	retryAt   time.Time
 	read      uint64 // everything up to here was read from the machine at least once
 	gated     []uint64
 	gates     map[uint32]*gate
-	waiters   []waiter
+	waiters   []waiter                      // by sequence
 	lastRelay map[command.SessionKey]uint64 // by topic: the newest relayed message that is not forgotten
 	watchers  map[uint64]chan struct{}      // by sequence: the calls of WaitRouted
-	ended     bool
-	pause     pause // of a backup
+	pause     pause                         // of a backup
 
-	confirmed      int // how many are confirmed and not reported to the machine
+	confirmed      []uint64 // the entries that are confirmed and not reported to the machine
 	confirmedSince time.Time
 	urgent         bool // one of them is a retained publish
 	reports        int  // how many OriginDone commands are in flight
@@ -115,6 +116,7 @@ type item struct {
 	overdue  bool
 	sentAt   time.Time
 	retained *retainedItem // nil unless the entry is a retained or relayed publish
+	done     chan struct{} // closed at the confirmation; nil until a caller waits for that
 }
 
 // itemState says how far the pump is with an entry. The values are in the order
@@ -129,11 +131,10 @@ const (
 	stateForgotten // the machine has forgotten it
 )
 
-// waiter waits until all gated commands up to seq are confirmed, or, with one, until the entry seq is.
+// waiter waits until the pump has read the entries up to seq.
 type waiter struct {
 	seq  uint64
-	one  bool
-	done chan error
+	done chan struct{}
 }
 
 // gate gathers the commands that wait for the routes of one target shard.
@@ -144,7 +145,10 @@ type gate struct {
 
 // NewPump makes the pump of a shard's leader. tell puts commands into the shard's own log.
 func NewPump(shard uint32, mach Source, net Node, tell func([]byte, func(error))) *Pump {
-	return &Pump{shard: shard, machine: mach, node: net, tell: tell, wake: make(chan struct{}, 1), gates: map[uint32]*gate{}, queues: keyQueues{spawn: net.Go}}
+	return &Pump{
+		shard: shard, machine: mach, node: net, tell: tell, wake: make(chan struct{}, 1), ended: make(chan struct{}),
+		gates: map[uint32]*gate{}, queues: keyQueues{spawn: net.Go},
+	}
 }
 
 // Wake tells the pump that there may be something to send.
@@ -157,7 +161,7 @@ func (p *Pump) Wake() {
 
 // Run sends and reports until ctx ends, which it does with the leadership.
 func (p *Pump) Run(ctx context.Context) {
-	defer p.end()
+	defer close(p.ended)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -221,8 +225,11 @@ func (p *Pump) begin() bool {
 	low := p.machine.OriginLow()
 	if _, known := p.findLocked(low); low <= p.high && !known {
 		// The machine has an entry again that is older than what was sent: a restore brought it back.
-		p.items, p.open, p.forgotten, p.gated = nil, 0, 0, nil
-		p.underWay, p.bytes, p.confirmed, p.lastRelay, p.overdue = 0, 0, 0, nil, overdue{}
+		for i := range p.items {
+			p.items[i].release() // the restore has dropped the entry
+		}
+		p.items, p.open, p.forgotten, p.failures, p.gated = nil, 0, 0, 0, nil
+		p.underWay, p.bytes, p.confirmed, p.lastRelay, p.overdue = 0, 0, nil, nil, overdue{}
 		p.cursor, p.high, p.read, p.heldUpTo = low-1, low-1, low-1, 0
 	}
 	if p.pause.notice() {
@@ -255,8 +262,8 @@ func (p *Pump) room() (room int, asked uint64) {
 	if p.failed || p.pause.active() || p.bytes >= windowBytes || len(p.items)-p.open >= maxSpan {
 		return 0, 0
 	}
-	for _, w := range p.waiters {
-		asked = max(asked, w.seq)
+	if n := len(p.waiters); n > 0 {
+		asked = p.waiters[n-1].seq
 	}
 	if h, ok := p.machine.(history); ok && asked > 0 {
 		asked = min(asked, h.LastOrigin())

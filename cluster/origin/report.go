@@ -9,27 +9,35 @@ import (
 
 // How a pump tells its machine what every target has confirmed, and then forgets these entries itself.
 
+// queueReportLocked marks an entry as confirmed, and adds it to the next report.
+func (p *Pump) queueReportLocked(it *item) {
+	it.state = stateConfirmed
+	if p.confirmed = append(p.confirmed, it.seq); len(p.confirmed) == 1 {
+		p.confirmedSince = time.Now()
+	}
+}
+
 // report tells the machine which entries are confirmed, once there are enough of them
 // or the first one has waited long enough. It returns how long the others may wait.
 func (p *Pump) report() time.Duration {
 	p.mu.Lock()
-	if p.reports >= maxReports || p.reports > 0 && !p.urgent || p.confirmed == 0 || p.pause.active() {
+	if p.reports >= maxReports || p.reports > 0 && !p.urgent || len(p.confirmed) == 0 || p.pause.active() {
 		p.mu.Unlock()
 		return 0
 	}
-	if age := time.Since(p.confirmedSince); age < reportEvery && p.confirmed < reportMax && !p.urgent {
+	if age := time.Since(p.confirmedSince); age < reportEvery && len(p.confirmed) < reportMax && !p.urgent {
 		p.mu.Unlock()
 		return reportEvery - age
 	}
 	var done []command.Range
-	for i := range p.items {
-		if p.items[i].state == stateConfirmed {
-			p.items[i].state = stateReported
-			done = command.AppendSeq(done, p.items[i].seq)
-		}
+	slices.Sort(p.confirmed)
+	for _, seq := range p.confirmed {
+		i, _ := p.findLocked(seq)
+		p.items[i].state = stateReported
+		done = command.AppendSeq(done, seq)
 	}
 	p.reports++
-	p.confirmed, p.urgent = 0, false
+	p.confirmed, p.urgent = p.confirmed[:0], false
 	p.mu.Unlock()
 	p.tell(command.AppendOriginDone(nil, &command.OriginDone{Seqs: done}), func(err error) { p.reported(done, err) })
 	return 0
@@ -39,24 +47,17 @@ func (p *Pump) report() time.Duration {
 func (p *Pump) reported(seqs []command.Range, err error) {
 	p.mu.Lock()
 	p.reports--
-	for i := range p.items {
-		for len(seqs) > 0 && seqs[0].To < p.items[i].seq {
-			seqs = seqs[1:]
-		}
-		if len(seqs) == 0 {
-			break
-		}
-		switch {
-		case p.items[i].state != stateReported || p.items[i].seq < seqs[0].From:
-		case err == nil:
-			p.items[i].state = stateForgotten
-			p.forgotten++
-			p.untrackRetainedLocked(&p.items[i])
-			p.notifyLocked(p.items[i].seq)
-		default:
-			p.items[i].state = stateConfirmed
-			if p.confirmed++; p.confirmed == 1 {
-				p.confirmedSince = time.Now()
+	for _, r := range seqs {
+		for i, _ := p.findLocked(r.From); i < len(p.items) && p.items[i].seq <= r.To; i++ {
+			switch it := &p.items[i]; {
+			case it.state != stateReported:
+			case err == nil:
+				it.state = stateForgotten
+				p.forgotten++
+				p.untrackRetainedLocked(it)
+				p.notifyLocked(it.seq)
+			default:
+				p.queueReportLocked(it)
 			}
 		}
 	}

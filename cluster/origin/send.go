@@ -125,6 +125,7 @@ func (p *Pump) start(o *state.Originated, size int) bool {
 			p.gated = append(p.gated, seq)
 		}
 	case p.items[i].state == stateFailed:
+		p.failures--
 		p.items[i].state, p.items[i].bytes = stateSent, size
 	default:
 		return false

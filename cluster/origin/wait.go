@@ -1,6 +1,7 @@
 package origin
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -13,83 +14,118 @@ import (
 // Wait returns when every gated command up to seq is confirmed. A SUBACK waits
 // for this, and for the routes of its own shard.
 func (p *Pump) Wait(ctx context.Context, seq uint64) error {
-	return p.await(ctx, waiter{seq: seq, done: make(chan error, 1)})
+	if p.machine.OriginLow() > seq {
+		return nil
+	}
+	err := p.awaitRead(ctx, seq)
+	for err == nil {
+		last, ok := p.lastGated(seq)
+		if !ok {
+			break
+		}
+		err = p.awaitConfirmed(ctx, last)
+	}
+	return err
 }
 
 // WaitOne returns when the entry with this sequence is confirmed, or dropped.
 func (p *Pump) WaitOne(ctx context.Context, seq uint64) error {
-	return p.await(ctx, waiter{seq: seq, one: true, done: make(chan error, 1)})
-}
-
-func (p *Pump) await(ctx context.Context, w waiter) error {
-	if p.machine.OriginLow() > w.seq {
+	if p.machine.OriginLow() > seq {
 		return nil
 	}
+	if err := p.awaitRead(ctx, seq); err != nil {
+		return err
+	}
+	return p.awaitConfirmed(ctx, seq)
+}
+
+// lastGated returns the last unconfirmed gated command up to seq.
+func (p *Pump) lastGated(seq uint64) (uint64, bool) {
 	p.mu.Lock()
-	if p.ended {
-		p.mu.Unlock()
+	defer p.mu.Unlock()
+	if n, _ := slices.BinarySearch(p.gated, seq+1); n > 0 {
+		return p.gated[n-1], true
+	}
+	return 0, false
+}
+
+// awaitRead returns when the pump has read the machine's entries up to seq.
+func (p *Pump) awaitRead(ctx context.Context, seq uint64) error {
+	if p.hasEnded() {
 		return local.ErrNoLeader
 	}
-	p.waiters = append(p.waiters, w)
-	ready := p.readyLocked()
-	p.mu.Unlock()
-	release(ready, nil)
-	p.Wake()
-	select {
-	case err := <-w.done:
-		return err
-	case <-ctx.Done():
-		p.forget(w)
-		return context.Cause(ctx)
+	p.mu.Lock()
+	if seq <= p.read {
+		p.mu.Unlock()
+		return nil
 	}
+	w := waiter{seq: seq, done: make(chan struct{})}
+	p.waiters = slices.Insert(p.waiters, p.waitersBelowLocked(seq+1), w)
+	p.mu.Unlock()
+	p.Wake()
+	err := p.await(ctx, w.done)
+	if err != nil {
+		p.forget(w)
+	}
+	return err
+}
+
+// waitersBelowLocked returns the number of waiters with a lower sequence than seq.
+func (p *Pump) waitersBelowLocked(seq uint64) int {
+	n, _ := slices.BinarySearchFunc(p.waiters, seq, func(w waiter, seq uint64) int { return cmp.Compare(w.seq, seq) })
+	return n
 }
 
 func (p *Pump) forget(w waiter) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.waiters = slices.DeleteFunc(p.waiters, func(o waiter) bool { return o.done == w.done })
+	from := p.waitersBelowLocked(w.seq)
+	if i := slices.Index(p.waiters[from:], w); i >= 0 {
+		p.waiters = slices.Delete(p.waiters, from+i, from+i+1)
+	}
 }
 
-// readyLocked takes out the waiters that need not wait any more.
-func (p *Pump) readyLocked() (ready []waiter) {
-	if len(p.waiters) == 0 {
+// awaitConfirmed waits for an entry that the pump has read.
+func (p *Pump) awaitConfirmed(ctx context.Context, seq uint64) error {
+	p.mu.Lock()
+	i, ok := p.findLocked(seq)
+	if !ok || p.items[i].state >= stateConfirmed {
+		p.mu.Unlock()
 		return nil
 	}
-	rest := p.waiters[:0]
-	for _, w := range p.waiters {
-		if p.doneLocked(w) {
-			ready = append(ready, w)
-		} else {
-			rest = append(rest, w)
-		}
+	if p.items[i].done == nil {
+		p.items[i].done = make(chan struct{})
 	}
-	p.waiters = rest
-	return ready
-}
-
-func (p *Pump) doneLocked(w waiter) bool {
-	switch {
-	case w.seq > p.read:
-		return false
-	case w.one:
-		i, ok := p.findLocked(w.seq)
-		return !ok || p.items[i].state >= stateConfirmed
-	}
-	return len(p.gated) == 0 || p.gated[0] > w.seq
-}
-
-func release(ready []waiter, err error) {
-	for _, w := range ready {
-		w.done <- err
-	}
-}
-
-// end answers the waiters with an error, so that they ask the next leader.
-func (p *Pump) end() {
-	p.mu.Lock()
-	p.ended = true
-	waiters := p.waiters
-	p.waiters = nil
+	done := p.items[i].done
 	p.mu.Unlock()
-	release(waiters, local.ErrNoLeader)
+	return p.await(ctx, done)
+}
+
+// await fails when the leadership ends, so that the caller asks the next leader.
+func (p *Pump) await(ctx context.Context, done <-chan struct{}) error {
+	select {
+	case <-done:
+		return nil
+	case <-p.ended:
+		return local.ErrNoLeader
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func (p *Pump) hasEnded() bool {
+	select {
+	case <-p.ended:
+		return true
+	default:
+		return false
+	}
+}
+
+// release ends the waits for an entry.
+func (it *item) release() {
+	if it.done != nil {
+		close(it.done)
+		it.done = nil
+	}
 }
