@@ -1,7 +1,9 @@
 package raftfsm
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -92,11 +94,9 @@ func (p *peers) ask(term uint64) (*reader, error) {
 func (p *peers) leave(rd *reader) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for i, r := range p.readers {
-		if r == rd {
-			p.readers = append(p.readers[:i], p.readers[i+1:]...)
-			return
-		}
+	byRound := func(r *reader, round uint64) int { return cmp.Compare(r.round, round) }
+	if i, ok := slices.BinarySearchFunc(p.readers, rd.round, byRound); ok {
+		p.readers = slices.Delete(p.readers, i, i+1)
 	}
 }
 
@@ -114,25 +114,33 @@ func (p *peers) confirm(q *peer, round uint64) {
 }
 
 // settleLocked answers the readers whose round a majority of the voters has confirmed.
+// The readers are sorted by round, so it stops at the first one that must wait.
 func (p *peers) settleLocked(members raft.Configuration) {
-	waiting := p.readers[:0]
-	for _, rd := range p.readers {
-		voters, confirmed := 0, 0
-		for _, s := range members.Servers {
-			if s.Suffrage != raft.Voter {
-				continue
-			}
-			voters++
-			if q := p.known[s.ID]; s.ID == p.g.self() || q != nil && p.term == rd.term && q.confirmed >= rd.round {
-				confirmed++
-			}
-		}
-		if confirmed > voters/2 {
+	for len(p.readers) > 0 {
+		switch rd := p.readers[0]; {
+		case rd.term != p.term:
+			rd.finish(ErrNotLeader)
+		case p.confirmedLocked(members, rd.round):
 			rd.finish(nil)
+		default:
+			return
+		}
+		p.readers[0] = nil
+		p.readers = p.readers[1:]
+	}
+}
+
+// confirmedLocked reports whether a majority of the voters has confirmed a round.
+func (p *peers) confirmedLocked(members raft.Configuration, round uint64) bool {
+	voters, confirmed := 0, 0
+	for _, s := range members.Servers {
+		if s.Suffrage != raft.Voter {
 			continue
 		}
-		waiting = append(waiting, rd)
+		voters++
+		if q := p.known[s.ID]; s.ID == p.g.self() || q != nil && q.confirmed >= round {
+			confirmed++
+		}
 	}
-	clear(p.readers[len(waiting):])
-	p.readers = waiting
+	return confirmed > voters/2
 }
