@@ -24,7 +24,7 @@ func (gw *Gateway) Applied(shard uint32, e *state.Effects) {
 		if w.Node == gw.NodeID {
 			gw.server.Wake(w.Key, w.Epoch)
 		} else if l != nil && !l.Applies(w.Node) {
-			// If the frame is lost, wakeRemote wakes the session later.
+			// If the frame is lost, pollQueues on that node wakes the session later.
 			_ = gw.peers.Links.Send(w.Node, peer.KindWake, wire.Ref(nil, command.SessionRef{SessionKey: w.Key, Epoch: w.Epoch}))
 		}
 	}
@@ -61,15 +61,6 @@ func kickCode(r state.KickReason) mqtt.ReasonCode {
 	default:
 		return mqtt.SessionTakenOver
 	}
-}
-
-// wakeRemote wakes every connected session whose shard has no replica here. It runs at least once a second. A
-// wake-up that is lost with a link therefore delays a message by a second at most.
-func (gw *Gateway) wakeRemote() {
-	if gw.groups.ServesAll() {
-		return
-	}
-	gw.wakeSessions(func(shard uint32) bool { return gw.groups.ServingReplica(shard) == nil })
 }
 
 // wakeSessions wakes the connected sessions of the matching shards. That includes clean sessions, because any

@@ -14,6 +14,7 @@
 //   - relay.go, origin_wait.go, origin_targets.go: publishes that a shard routes, and their acknowledgements.
 //   - origin.go: wills and other messages that originate in a shard.
 //   - delivery.go, fetch.go, retained.go, replay.go: delivering messages from a shard to a subscriber.
+//   - wake.go: recovering from lost wake-ups and failed fetches.
 //   - switch.go: adopting a new slot map after a split.
 //
 // The package knows nothing about MQTT packets, control-plane decisions or the admin API.
@@ -21,8 +22,8 @@
 // # Goroutines
 //
 // KeepLeases and WatchTakeovers each run on one goroutine, and so does each forward lane. Short-lived
-// goroutines transfer large payloads, answer a fetch, check for takeovers or delay a PUBREC. Most work runs
-// on the goroutines of connections, lanes and state machines.
+// goroutines transfer large payloads, answer a fetch, poll a shard, check for takeovers or delay a PUBREC.
+// Most work runs on the goroutines of connections, lanes and state machines.
 //
 // # Locks
 //

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/peer"
@@ -31,7 +32,7 @@ func (gw *Gateway) Fetch(ctx context.Context, ref command.SessionRef, cursor uin
 		p, err := fetchFrom(r, routing.Generation(shard), ref, cursor, maxMsgs, maxBytes)
 		switch {
 		case errors.Is(err, group.ErrMoved):
-			return gw.fetchLater(ref, cursor)
+			return gw.fetchLater(ref, cursor, refetchRefused)
 		case errors.Is(err, state.ErrNotYet), errors.Is(err, state.ErrReloaded):
 			return session.Page{Next: cursor}, nil // apply wakes the session when there is something
 		case errors.Is(err, state.ErrStaleEpoch):
@@ -43,7 +44,7 @@ func (gw *Gateway) Fetch(ctx context.Context, ref command.SessionRef, cursor uin
 	}
 	leader := gw.groups.LeaderOf(shard)
 	if leader == "" || leader == gw.NodeID {
-		return session.Page{Next: cursor}, nil // wakeRemote tries again
+		return gw.fetchLater(ref, cursor, refetchFailed)
 	}
 	ctx, done := gw.groups.UntilNewLeader(ctx, shard, leader)
 	defer done()
@@ -54,7 +55,7 @@ func (gw *Gateway) Fetch(ctx context.Context, ref command.SessionRef, cursor uin
 	resp, err := gw.peers.Links.CallWait(ctx, leader, peer.KindFetch, request)
 	if err != nil {
 		gw.groups.Hint(shard, "")
-		return session.Page{Next: cursor}, nil // wakeRemote tries again
+		return gw.fetchLater(ref, cursor, refetchFailed)
 	}
 	return gw.decodeFetched(shard, ref, cursor, resp)
 }
@@ -69,9 +70,9 @@ func fetchFrom(r *group.Replica, generation uint32, ref command.SessionRef, curs
 	return p, err
 }
 
-// fetchLater returns an empty page, and wakes the session again soon.
-func (gw *Gateway) fetchLater(ref command.SessionRef, cursor uint64) (session.Page, error) {
-	gw.refetch.add(ref, func(key command.SessionKey, epoch uint64) { gw.server.Wake(key, epoch) })
+// fetchLater returns an empty page, and wakes the session again within delay.
+func (gw *Gateway) fetchLater(ref command.SessionRef, cursor uint64, delay time.Duration) (session.Page, error) {
+	gw.refetch.add(ref, delay, func(key command.SessionKey, epoch uint64) { gw.server.Wake(key, epoch) })
 	return session.Page{Next: cursor}, nil
 }
 
@@ -212,10 +213,10 @@ func (gw *Gateway) decodeFetched(shard uint32, ref command.SessionRef, cursor ui
 	case fetchStale:
 		return session.Page{}, session.ErrStale
 	case fetchMoved:
-		return gw.fetchLater(ref, cursor)
+		return gw.fetchLater(ref, cursor, refetchRefused)
 	case fetchRetry:
 		gw.groups.Hint(shard, string(resp[1:]))
-		return session.Page{Next: cursor}, nil
+		return gw.fetchLater(ref, cursor, refetchFailed)
 	}
 	d := wire.Dec{B: resp[1:]}
 	p := session.Page{Next: d.Uint(), More: d.Bool(), Clamped: d.Bool(), Floor: d.Uint(), Now: int64(d.Uint())}

@@ -85,6 +85,8 @@ type Gateway struct {
 	buffers         sync.Pool   // *[]byte, encoded messages and route frames
 	// epochs holds the highest epoch that each shard has returned to this node.
 	epochs [local.MaxShards + 1]atomic.Uint64
+	// polling is set for the shards to which pollQueues has a request in flight.
+	polling [local.MaxShards + 1]atomic.Bool
 
 	ownerChecks *rounds[uint32, struct{}] // by shard
 	lapseChecks *rounds[string, lapse]    // by node
@@ -134,10 +136,11 @@ func (gw *Gateway) Register(q *wire.Questions) {
 	gw.registerTakeover(q)
 	gw.keyed.register(q)
 	gw.streams.Register(q)
+	q.Handle(wire.AskQueueEnds, gw.answerQueueEnds)
 	q.Handle(wire.AskOver, gw.answerOver)
 }
 
-// Follow closes the forward lanes to processes that are gone, and wakes the sessions whose shards have no
+// Follow closes the forward lanes to processes that are gone, and polls the shards that have no
 // local replica. It is called on every change of the control group, and every second.
 func (gw *Gateway) Follow(v *state.ControlView) {
 	if v.FeatureLevel >= local.FeatureRoutingLease && gw.legacy.Load() {
@@ -163,5 +166,5 @@ func (gw *Gateway) Follow(v *state.ControlView) {
 		}
 	}
 	gw.met.routes.Set(float64(gw.routes.Table.Len()))
-	gw.wakeRemote()
+	gw.pollQueues()
 }

@@ -1,13 +1,9 @@
 package gateway
 
 import (
-	"sync"
-	"time"
-
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
-	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
@@ -35,32 +31,4 @@ func (gw *Gateway) switchTo(next *group.Routing) {
 		gw.wakeSessions(func(shard uint32) bool { return !old.Has(shard) })
 		gw.endOver(gw.Ctx, moved)
 	})
-}
-
-// refetchAfter is how long a session waits before it repeats a fetch that its shard has refused.
-const refetchAfter = 50 * time.Millisecond
-
-// refetcher wakes the sessions whose fetch was refused during a split. No entry may follow that would wake them.
-// It holds each connection at most once. The zero value is ready.
-type refetcher struct {
-	mu   sync.Mutex
-	refs map[command.SessionRef]struct{} // guarded by mu; nil while no timer runs
-}
-
-func (f *refetcher) add(ref command.SessionRef, wake func(command.SessionKey, uint64)) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.refs == nil {
-		f.refs = map[command.SessionRef]struct{}{}
-		time.AfterFunc(refetchAfter, func() {
-			f.mu.Lock()
-			refs := f.refs
-			f.refs = nil
-			f.mu.Unlock()
-			for ref := range refs {
-				wake(ref.SessionKey, ref.Epoch)
-			}
-		})
-	}
-	f.refs[ref] = struct{}{}
 }

@@ -18,7 +18,7 @@ import (
 
 // A node learns from an effect of the shard's machine that a connection has lost its session. A node without
 // a replica gets the effect as one message from the leader, which may be lost with the link or the leader. A
-// connection with an inbox finds out at its next fetch. Any other would live as long as its client. So the
+// connection with an inbox finds out at its next fetch. An idle one would live as long as its client. So the
 // node regularly asks whether its connections still own their sessions. This only frees the socket: the epoch
 // and publishGate keep a replaced connection from having any effect (I9).
 
