@@ -28,14 +28,14 @@ func (gw *Gateway) PrepareDelayed(ctx context.Context, tenant string) error {
 		return err
 	}
 	gw.delayedReady.Delete(tenant)
-	if _, err := gw.delayedOpens.join(ctx, tenant); err != nil {
+	if _, err := gw.delayedOpens.Join(tenant).Wait(ctx); err != nil {
 		return fmt.Errorf("%w: create the queue of delayed messages: %w", session.ErrUnavailable, err)
 	}
 	return nil
 }
 
 // openDelayed is the request of Gateway.delayedOpens.
-func (gw *Gateway) openDelayed(tenant string, _ []command.SessionRef) (struct{}, error) {
+func (gw *Gateway) openDelayed(tenant string, _ []struct{}) (struct{}, error) {
 	ctx, cancel := context.WithTimeout(gw.Ctx, gw.groups.OutcomeLimit())
 	defer cancel()
 	config := command.StreamConfig{Filter: router.DelayedFilter, Partitions: router.DelayedPartitions}

@@ -4,7 +4,7 @@
 //     leases.
 //   - connect.go, handover.go, goodbye.go, takeover.go: attaching a connection to its session, and session
 //     takeover.
-//   - publish_gate.go, predecessor.go, wills.go, rounds.go: ordering a connection's publishes after the earlier
+//   - publish_gate.go, predecessor.go, wills.go: ordering a connection's publishes after the earlier
 //     connections of its client.
 //   - sessions.go, gate.go: subscriptions, acknowledgements, and the conditions that delay a SUBACK or
 //     CONNACK.

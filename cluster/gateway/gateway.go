@@ -8,6 +8,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/ask"
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/rounds"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/stream"
 	"github.com/flotilla-mqtt/flotilla/cluster/lease"
 	"github.com/flotilla-mqtt/flotilla/cluster/limit"
@@ -88,13 +89,13 @@ type Gateway struct {
 	// polling is set for the shards to which pollQueues has a request in flight.
 	polling [local.MaxShards + 1]atomic.Bool
 
-	ownerChecks *rounds[uint32, struct{}] // by shard
-	lapseChecks *rounds[string, lapse]    // by node
+	ownerChecks *rounds.Group[uint32, command.SessionRef, struct{}] // by shard
+	lapseChecks *rounds.Group[string, struct{}, lapse]              // by node
 
 	streams      *stream.Reader
 	cursors      pendingCursors
-	delayedOpens *rounds[string, struct{}] // by tenant
-	delayedReady sync.Map                  // the tenants for which such a round has succeeded
+	delayedOpens *rounds.Group[string, struct{}, struct{}] // by tenant
+	delayedReady sync.Map                                  // the tenants for which such a round has succeeded
 
 	mu sync.Mutex
 	// forwards are the streams to other nodes, by their id. The map is copied on write, under mu.
@@ -110,8 +111,8 @@ func New(p Parts, cfg session.Config, reg prometheus.Registerer) *Gateway {
 		turns: newShareTurns(), sharers: newSharers(), goodbyes: newGoodbyes(),
 	}
 	gw.demand.wake = make(chan struct{}, 1)
-	gw.ownerChecks, gw.lapseChecks = newRounds(gw.Go, gw.checkOwners), newRounds(gw.Go, gw.checkLapse)
-	gw.streams, gw.delayedOpens = stream.New(gw.groups, gw.payloads), newRounds(gw.Go, gw.openDelayed)
+	gw.ownerChecks, gw.lapseChecks = rounds.New(gw.Go, gw.checkOwners), rounds.New(gw.Go, gw.checkLapse)
+	gw.streams, gw.delayedOpens = stream.New(gw.groups, gw.payloads), rounds.New(gw.Go, gw.openDelayed)
 	gw.met = newMetrics(gw.Cfg.Registerer)
 	gw.forwards.Store(&map[string]*forwardTarget{})
 	gw.order, gw.keyed = newTopicOrder(gw), newKeyedRoutes(gw)

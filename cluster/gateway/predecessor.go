@@ -129,7 +129,7 @@ type lapse struct{ expired, overdue bool }
 // awaitLapse returns nil when the control leader's reply about a node is enough, or when the process is gone.
 func (gw *Gateway) awaitLapse(ctx context.Context, o command.Owner, enough func(lapse) bool) error {
 	for !gw.isGone(o) {
-		if l, err := gw.lapseChecks.join(ctx, o.Node); err == nil && enough(l) {
+		if l, err := gw.lapseChecks.Join(o.Node).Wait(ctx); err == nil && enough(l) {
 			break
 		}
 		if err := local.Sleep(ctx, lapsePoll); err != nil {
@@ -140,7 +140,7 @@ func (gw *Gateway) awaitLapse(ctx context.Context, o command.Owner, enough func(
 }
 
 // checkLapse is the request of Gateway.lapseChecks.
-func (gw *Gateway) checkLapse(node string, _ []command.SessionRef) (lapse, error) {
+func (gw *Gateway) checkLapse(node string, _ []struct{}) (lapse, error) {
 	ctx, cancel := context.WithTimeout(gw.Ctx, ask.Brief)
 	defer cancel()
 	resp, err := gw.groups.AskLeader(ctx, 0, wire.AskLapse, wire.Bytes(nil, node))

@@ -126,7 +126,7 @@ func (gw *Gateway) confirmOwner(ctx context.Context, ref command.SessionRef) err
 	ctx, cancel := context.WithTimeout(ctx, gw.groups.OutcomeLimit())
 	defer cancel()
 	for {
-		_, err := gw.ownerChecks.join(ctx, gw.groups.SessionShard(ref.SessionKey), ref)
+		_, err := gw.ownerChecks.Join(gw.groups.SessionShard(ref.SessionKey), ref).Wait(ctx)
 		if err == nil {
 			return ctx.Err()
 		}

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/ask"
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/rounds"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
@@ -19,11 +19,15 @@ import (
 type Reader struct {
 	*local.Node
 	groups *group.Set
+	// barriers lets concurrent reads of a shard share one read index.
+	barriers *rounds.Group[uint32, struct{}, uint64]
 }
 
 // New returns a Reader.
 func New(_ *ask.Peers, groups *group.Set) *Reader {
-	return &Reader{Node: groups.Node, groups: groups}
+	rr := &Reader{Node: groups.Node, groups: groups}
+	rr.barriers = rounds.New(rr.Go, rr.readIndex)
+	return rr
 }
 
 // Register names the question that a Reader answers.
@@ -134,15 +138,15 @@ func (rr *Reader) pages(ctx context.Context, routing *group.Routing, shards []ui
 	stale bool,
 ) ([]state.RetainedPage, session.Horizon, error) {
 	pages, errs := make([]state.RetainedPage, len(shards)), make([]error, len(shards))
-	var wg sync.WaitGroup
+	reads := make([]pendingRead, len(shards))
 	for i, shard := range shards {
-		wg.Go(func() {
-			part := state.RetainedQuery{Tenant: q.Tenant, Filter: q.Filter, After: q.After, Limit: q.Limit}
-			part.Horizon, part.Queued = routing.Inherited(q.Horizon, shard), routing.Inherited(q.Queued, shard)
-			pages[i], errs[i] = rr.read(ctx, routing, shard, part, stale)
-		})
+		part := state.RetainedQuery{Tenant: q.Tenant, Filter: q.Filter, After: q.After, Limit: q.Limit}
+		part.Horizon, part.Queued = routing.Inherited(q.Horizon, shard), routing.Inherited(q.Queued, shard)
+		reads[i] = rr.begin(ctx, routing, shard, part, stale)
 	}
-	wg.Wait()
+	for i, read := range reads {
+		pages[i], errs[i] = read()
+	}
 	horizon := q.Horizon
 	if horizon == nil {
 		horizon = make(session.Horizon, len(shards))

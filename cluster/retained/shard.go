@@ -3,6 +3,7 @@ package retained
 import (
 	"context"
 	"fmt"
+	"sync"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
@@ -12,13 +13,42 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// readReplica reads the local replica if it serves the generation. Unless stale is set, the replica first applies
+// readIndex is the request of Reader.barriers.
+func (rr *Reader) readIndex(shard uint32, _ []struct{}) (uint64, error) {
+	ctx, cancel := context.WithTimeout(rr.Ctx, rr.groups.OutcomeLimit())
+	defer cancel()
+	return rr.groups.ReadIndex(ctx, shard)
+}
+
+// pendingRead waits for the result of a read that has begun. It must be called once.
+type pendingRead func() (state.RetainedPage, error)
+
+// begin starts to read one shard: the local replica if there is one, and the leader otherwise.
+func (rr *Reader) begin(ctx context.Context, routing *group.Routing, shard uint32, q state.RetainedQuery, stale bool) pendingRead {
+	if r := rr.groups.ServingReplica(shard); r != nil {
+		return rr.beginLocal(ctx, r, routing.Generation(shard), q, stale)
+	}
+	read := sync.OnceValues(func() (state.RetainedPage, error) { return rr.readRemote(ctx, routing, shard, q) })
+	rr.Go(func() { _, _ = read() }) // the caller gets the result
+	return read
+}
+
+// beginLocal reads the local replica if it serves the generation. Unless stale is set, the replica first applies
 // what was committed before the call.
-func (rr *Reader) readReplica(ctx context.Context, r *group.Replica, generation uint32, q state.RetainedQuery,
-	stale bool,
-) (page state.RetainedPage, err error) {
-	if !stale {
-		index, err := rr.groups.ReadIndex(ctx, r.ID)
+func (rr *Reader) beginLocal(ctx context.Context, r *group.Replica, generation uint32, q state.RetainedQuery, stale bool) pendingRead {
+	read := func() (page state.RetainedPage, err error) {
+		err = group.Guard(r.State, generation, func() error {
+			page, err = r.Retained(q)
+			return err
+		})
+		return page, err
+	}
+	if stale {
+		return read
+	}
+	barrier := rr.barriers.Join(r.ID)
+	return func() (state.RetainedPage, error) {
+		index, err := barrier.Wait(ctx)
 		if local.Planted("retained-read-stale") {
 			return state.RetainedPage{}, nil
 		}
@@ -28,19 +58,12 @@ func (rr *Reader) readReplica(ctx context.Context, r *group.Replica, generation 
 		if err != nil {
 			return state.RetainedPage{}, fmt.Errorf("%w: %w", local.ErrNoLeader, err)
 		}
+		return read()
 	}
-	err = group.Guard(r.State, generation, func() error {
-		page, err = r.Retained(q)
-		return err
-	})
-	return page, err
 }
 
-// read reads one shard: the local replica if there is one, and the leader otherwise.
-func (rr *Reader) read(ctx context.Context, routing *group.Routing, shard uint32, q state.RetainedQuery, stale bool) (state.RetainedPage, error) {
-	if r := rr.groups.ServingReplica(shard); r != nil {
-		return rr.readReplica(ctx, r, routing.Generation(shard), q, stale)
-	}
+// readRemote reads a shard at its leader.
+func (rr *Reader) readRemote(ctx context.Context, routing *group.Routing, shard uint32, q state.RetainedQuery) (state.RetainedPage, error) {
 	leader := rr.groups.LeaderOf(shard)
 	if leader == "" || leader == rr.NodeID {
 		return state.RetainedPage{}, local.ErrNoLeader
@@ -82,7 +105,7 @@ func (rr *Reader) answerRetained(ctx context.Context, d *wire.Dec) ([]byte, erro
 	if r == nil {
 		return nil, local.ErrNoLeader
 	}
-	page, err := rr.readReplica(ctx, r, group.Expected(ctx), q, false)
+	page, err := rr.beginLocal(ctx, r, group.Expected(ctx), q, false)()
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +156,7 @@ func (rr *Reader) Has(ctx context.Context, tenant string, topic []byte) (bool, e
 	var page state.RetainedPage
 	err := rr.groups.Read(ctx, func(r *group.Routing) (err error) {
 		q := state.RetainedQuery{Tenant: tenant, Filter: string(topic), Limit: 1}
-		page, err = rr.read(ctx, r, r.TopicShard(tenant, topic), q, true)
+		page, err = rr.begin(ctx, r, r.TopicShard(tenant, topic), q, true)()
 		return err
 	})
 	return len(page.Items) > 0, err

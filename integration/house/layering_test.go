@@ -134,6 +134,7 @@ func layers() map[string]int {
 		"cluster/internal/fitness":  2,
 		"cluster/internal/gossip":   7,
 		"cluster/internal/backlog":  7,
+		"cluster/internal/rounds":   0,
 
 		"internal/mqttsn":          0,
 		"internal/mqttsn/snclient": 1,
