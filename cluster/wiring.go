@@ -127,6 +127,7 @@ func (n *Node) openGateway(payloads *payload.Carrier, reader *retained.Reader) (
 	})
 	cfg := n.Cfg.Session
 	cfg.Events, cfg.Clock, cfg.Quotas = n.events.SessionEvent, n.Cfg.Clock, n.limits.Quotas
+	cfg.Admission = n.Admission
 	if cfg.Redirect == nil {
 		cfg.Redirect = func(m session.Meta) string { return n.Sys.Redirect(m) }
 	}

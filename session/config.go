@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/flotilla-mqtt/flotilla/internal/admission"
 	"github.com/flotilla-mqtt/flotilla/internal/authorizer"
 	"github.com/flotilla-mqtt/flotilla/internal/journal/recording"
 )
@@ -145,6 +146,8 @@ type Config struct {
 	// Lack says why this node can serve no client at the moment. A CONNECT is
 	// held while it does. It must not block. Default nil, and a nil error: it can.
 	Lack func() error
+	// Admission makes clients wait while the node is overloaded. Default nil: no client waits.
+	Admission *admission.Controller
 }
 
 // DefaultConfig returns the defaults.

@@ -17,6 +17,7 @@ const flushEvery = 128
 // readLoop handles packets until the connection closes or the client becomes idle.
 func (c *Conn) readLoop() (quiet bool) {
 	defer c.deps.guard("reader")
+	defer c.inbound.endTurn()
 	n := 0
 	for {
 		if n++; !c.reader.codec.Ready() || n >= flushEvery {
@@ -118,9 +119,9 @@ func (c *Conn) handle(p mqtt.Packet) bool {
 	case *mqtt.Pingreq:
 		return c.params.meta.device.waking() || c.onPingreq() // a PINGRESP would end the wake
 	case *mqtt.Subscribe:
-		return c.aside(func() bool { return c.onSubscribe(p) })
+		return c.changeSubscriptions(func() bool { return c.onSubscribe(p) })
 	case *mqtt.Unsubscribe:
-		return c.aside(func() bool { return c.onUnsubscribe(p) })
+		return c.changeSubscriptions(func() bool { return c.onUnsubscribe(p) })
 	case *mqtt.Disconnect:
 		return c.onDisconnect(p)
 	case *mqtt.Auth:
@@ -178,8 +179,8 @@ func (c *Conn) onPublish(p *mqtt.Publish) bool {
 	return c.inbound.publish(p, size)
 }
 
-// awaitCapacity waits for the window, the work budget and the rate limits. It returns false if the connection is
-// closing.
+// awaitCapacity waits for the window, the work budget, the rate limits and admission. It returns false if the
+// connection is closing.
 func (c *Conn) awaitCapacity(p *mqtt.Publish, size int) bool {
 	in := &c.inbound
 	if p.QoS > 0 && !in.waitWindow() {
@@ -191,12 +192,14 @@ func (c *Conn) awaitCapacity(p *mqtt.Publish, size int) bool {
 	if wait := in.paceClient(size); wait != nil && !c.throttle(wait) {
 		return false
 	}
-	wait := in.paceTenant(size)
-	return wait == nil || c.throttle(wait)
+	if wait := in.paceTenant(size); wait != nil && !c.throttle(wait) {
+		return false
+	}
+	return c.admitPublish(p, size)
 }
 
-// throttle waits for a rate limit or the work budget, so that TCP slows the client down. It returns false if
-// the connection is closing.
+// throttle waits for a rate limit, the work budget or admission, so that TCP slows the client down. It returns
+// false if the connection is closing.
 func (c *Conn) throttle(wait func() bool) bool {
 	c.flushInput()
 	return c.reader.answeringPings(wait, c.inbound.reply)
@@ -205,6 +208,7 @@ func (c *Conn) throttle(wait func() bool) bool {
 // flushInput passes on the counters and acknowledgements that the reader has collected.
 func (c *Conn) flushInput() {
 	c.report.flushInput(&c.mu)
+	c.inbound.endTurn()
 	c.inbound.countPublished()
 	c.sender.flushAcks()
 }

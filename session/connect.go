@@ -31,6 +31,7 @@ func (c *Conn) handshake() bool {
 	}
 	c.setVersion(cn.Version)
 	c.report.connectReceived(cn, c.reader.codec.Size())
+	defer c.inbound.endTurn()
 	ack, err := c.admit(cn)
 	c.report.loginEnded(cn, err)
 	if err == nil {
@@ -97,13 +98,11 @@ func (c *Conn) admit(cn *mqtt.Connect) (*mqtt.Connack, error) {
 	}
 	c.params.cleanStart, c.params.bridge = cn.CleanStart, cn.Bridge
 	c.params.setKeepAlive(cn, ack)
-	if err := c.hold(); err != nil { // before a password costs anything
-		c.params.ident.ClientID = id // for the client's history
-		if a, ok := cfg.Authenticator.(interface{ TenantOf(*Credentials) string }); ok {
-			cr := c.credentials()
-			cr.Username, cr.HasUsername = cn.Username, cn.HasUsername
-			c.params.ident.Tenant = a.TenantOf(cr)
-		}
+	if err = c.hold(); err == nil { // both precede the cost of a password
+		err = c.admitConnect(cn)
+	}
+	if err != nil {
+		c.params.ident.ClientID, c.params.ident.Tenant = id, c.claimedTenant(cn) // for the client's history
 		return nil, err
 	}
 	if err := c.login(cn, id, ack); err != nil {
@@ -190,6 +189,9 @@ func rejectLabel(err error) string {
 	var e *mqtt.Error
 	if errors.As(err, &e) {
 		return "malformed"
+	}
+	if errors.Is(err, errOverloaded) {
+		return "overloaded"
 	}
 	switch connectCode(err) {
 	case mqtt.ClientIdentifierNotValid:

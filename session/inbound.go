@@ -3,6 +3,7 @@ package session
 import (
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/internal/admission"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session/qos"
@@ -24,6 +25,8 @@ type inbound struct {
 	rateMessages, rateBytes   bucket
 	seat                      Seat // nil without Config.Quotas
 	published, publishedBytes int  // not yet counted by seat
+	rate                      admission.Rate
+	turn                      admission.Ticket // the work that the reader may start
 
 	acks      qos.AckRing[owed]
 	ids       *qos.Inbound

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/flotilla-mqtt/flotilla/internal/admission"
 	"github.com/flotilla-mqtt/flotilla/session/qos"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -13,9 +14,10 @@ import (
 // owed is an acknowledgement that the client waits for.
 type owed struct {
 	qos.Ack
-	work int32  // charged to the budget until the outcome is known
-	at   int64  // when its packet came, ns of node.now
-	why  string // Outcome.Reason
+	work   int32  // charged to the budget until the outcome is known
+	at     int64  // when its packet came, ns of node.now
+	why    string // Outcome.Reason
+	ticket admission.Ticket
 }
 
 // completion returns the outcome of one publish to its connection. It is pooled together with the callback
@@ -87,7 +89,7 @@ func (in *inbound) reserveAck(p *mqtt.Publish, work int32, refused *refusal) (do
 	case refused != nil:
 		o.Code, o.why = byte(refused.code), refused.label
 	default:
-		o.work = work
+		o.work, o.ticket = work, in.takeTicket(work, o.at)
 		in.chargeLocked(work)
 		return in.completion(slot, o), true
 	}
@@ -100,6 +102,7 @@ func (in *inbound) reserveAck(p *mqtt.Publish, work int32, refused *refusal) (do
 // complete is called by the backend, on any goroutine.
 func (in *inbound) complete(slot qos.Slot, ow owed, o Outcome) {
 	defer in.guard("completion")
+	in.cfg.Admission.Release(&ow.ticket)
 	code, err := publishCode(o, ackType(ow.Kind))
 	switch {
 	case ow.Kind == qos.Pubcomp:

@@ -107,6 +107,16 @@ func (rd *reader) drain() {
 // hungUp reports whether the client has closed the connection. It may have a newer one by now, which must keep
 // the session. What it has sent after its CONNECT is kept for the reader.
 func (rd *reader) hungUp() bool {
+	if p, ok := rd.nc.(interface{ Probing(on bool) }); ok {
+		p.Probing(true)
+		defer p.Probing(false)
+	}
+	defer func() { // an AUTH exchange may follow
+		if rd.mu.Lock(); !rd.life.isClosing() {
+			_ = rd.nc.SetReadDeadline(rd.params.meta.AcceptedAt.Add(rd.cfg.ConnectTimeout))
+		}
+		rd.mu.Unlock()
+	}()
 	b := make([]byte, 1<<10)
 	for range probeReads {
 		_ = rd.nc.SetReadDeadline(time.Now().Add(probeTime))

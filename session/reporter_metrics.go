@@ -193,7 +193,7 @@ func (m *metrics) begin() {
 	for v, labels := range map[*prometheus.CounterVec][]string{
 		m.takeovers: {"local", "remote"},
 		m.wakes:     {wakeEmpty, wakeDelivered, wakeInterrupted, wakeDisconnected, wakeRefused},
-		m.rejected:  {"auth", "client_id", "limit", "malformed", "network", "pending", "refused", "timeout", "unavailable"},
+		m.rejected:  {"auth", "client_id", "limit", "malformed", "network", "overloaded", "pending", "refused", "timeout", "unavailable"},
 		m.refused:   {"denied", "disk_low", "inbox_full", "no_leader", "retained_full", "too_large"},
 	} {
 		for _, l := range labels {

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/flotilla-mqtt/flotilla/internal/admission"
 )
 
 // AdmissionConfig configures an [Admission]. The zero value has the defaults.
@@ -21,6 +23,8 @@ type AdmissionConfig struct {
 	// ConnectBurst is how many may come at once after a pause. Default: those
 	// of one second.
 	ConnectBurst int
+	// Overload decides whether connections that have waited long in the accept queue are closed. nil: never.
+	Overload *admission.Controller
 }
 
 // How long a client may have kept the node waiting before its place in the

@@ -121,6 +121,10 @@ func (c *Conn) HandshakeDeadline() time.Time { return c.t.deadline }
 // the pending ones, and there is no more limit to the bytes that it may send.
 func (c *Conn) Established() { c.t.release() }
 
+// Probing says whether reads only check that the client is still connected. The client does not keep the node
+// waiting during such a read, so it is not evicted.
+func (c *Conn) Probing(on bool) { c.t.probing.Store(on) }
+
 // AllowParking lets Read return socket.ErrQuiet while there is no read deadline. Park must follow that error.
 func (c *Conn) AllowParking() { c.port.poller.Adopt(c.t.raw) }
 

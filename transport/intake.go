@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/flotilla-mqtt/flotilla/internal/admission"
 	"github.com/flotilla-mqtt/flotilla/transport/socket"
 )
 
@@ -121,6 +122,11 @@ func (in *intake) take(raw net.Conn) {
 	t.patience.Store(int64(evictPlain))
 	if in.prepare != nil {
 		t.patience.Store(int64(evictSlow))
+	}
+	if in.adm.cfg.Overload.Shedding() && socket.IdleTime(raw) > admission.ShortWait { // before TLS costs anything
+		in.reject(t, reasonOverloaded, nil)
+		t.kill()
+		return
 	}
 	if t.entered = in.adm.enter(); !t.entered {
 		in.reject(t, reasonTooMany, nil)

@@ -15,6 +15,7 @@ const (
 	reasonFirstByte     = "first_byte"     // neither of the protocols of the port
 	reasonPreamble      = "preamble"       // malformed preamble
 	reasonTooMany       = "too_many"       // connection limit
+	reasonOverloaded    = "overloaded"     // waited so long in the accept queue that its client would give up
 	reasonRate          = "connect_rate"   // a UDP peer above the connect rate
 	reasonPending       = "pending"        // a UDP peer for which no pending place is free
 	reasonHTTP          = "http"           // an HTTP request that is no WebSocket upgrade to MQTT

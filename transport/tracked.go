@@ -46,6 +46,7 @@ type tracked struct {
 	received atomic.Int64 // bytes
 	since    atomic.Int64 // Admission.clock at the begin of the read under way; 0: none
 	waited   atomic.Int64 // ns in reads that ended
+	probing  atomic.Bool  // see Conn.Probing
 	overrun  atomic.Bool  // more bytes came than are read before CONNECT
 
 	mu     sync.Mutex
@@ -121,7 +122,7 @@ func (t *tracked) overdue(now int64) (time.Duration, bool) {
 		grace = time.Duration(t.patience.Load())
 	}
 	since := t.since.Load()
-	return time.Duration(t.waited.Load()+now-since) - grace, since != 0
+	return time.Duration(t.waited.Load()+now-since) - grace, since != 0 && !t.probing.Load()
 }
 
 // release ends the handshake: reads are free, and the pending place is given

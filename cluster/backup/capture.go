@@ -133,6 +133,7 @@ func (bm *Manager) dropCapture(id string) {
 // readCapture returns a flag that says whether more follows, and then the next bytes of a capture. With most
 // 0 it only keeps the capture alive.
 func (bm *Manager) readCapture(id string, most int) ([]byte, error) {
+	defer bm.Admission.Yield(bm.Ctx, time.Now())
 	bm.captures.mu.Lock()
 	h := bm.captures.list[id]
 	bm.captures.mu.Unlock()

@@ -18,6 +18,9 @@ const (
 	// acknowledges at least half as many in each period.
 	fastAcks   = 1024
 	ratePeriod = 500 * time.Millisecond
+	// congestedWeight multiplies the acknowledgements on a congested node. Its commits are so slow that no member
+	// could become fast with shareRoom.
+	congestedWeight = 4
 )
 
 // memberRate measures how fast a connection acknowledges messages. The zero value is a slow member.
@@ -52,6 +55,9 @@ func (r *memberRate) count(now time.Time, acks int) (window uint16) {
 func (gw *Gateway) resizeMember(l *lane.Lane, ref command.SessionRef, acks int) {
 	if gw.groups.View().FeatureLevel < local.FeatureShareResize {
 		return
+	}
+	if gw.Admission.Congested() {
+		acks *= congestedWeight
 	}
 	if window := gw.sharers.countAcks(ref, acks); window != 0 {
 		l.Push(func(dst []byte) []byte { return command.AppendAck(dst, &command.Ack{Ref: ref, ShareRoom: window}) }, nil)

@@ -10,6 +10,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/backlog"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/load"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/overload"
 	"github.com/flotilla-mqtt/flotilla/cluster/lease"
 	"github.com/flotilla-mqtt/flotilla/cluster/limit"
 	"github.com/flotilla-mqtt/flotilla/cluster/listener"
@@ -50,6 +51,8 @@ type Monitor struct {
 	member  *member.Self
 	load    *load.Meter
 
+	overload *overload.Monitor
+
 	caughtUp atomic.Bool // see behind
 
 	backupReporter atomic.Pointer[func() BackupReport]
@@ -67,6 +70,8 @@ func New(p Parts) *Monitor {
 	}
 	mo.load = load.New(p.Peers, p.Groups, func() int { return p.Server.Stats().Connections })
 	mo.Go(mo.load.Run)
+	mo.overload = overload.New(mo.Node, p.Groups.Lanes)
+	mo.Go(mo.overload.Run)
 	backlog.Start(p.Groups)
 	return mo
 }

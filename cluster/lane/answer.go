@@ -26,7 +26,11 @@ func (l *Lane) onReply(b *Batch, gen uint64, res command.BatchResult, index uint
 		return // the batch was sent twice, applied once, and both attempts were answered
 	}
 	b.applied = true
-	l.pace.replied(time.Since(b.sentAt))
+	latency := time.Since(b.sentAt)
+	l.pace.replied(latency)
+	if gen == l.gen { // otherwise sentAt may be that of a later attempt
+		l.delay.Observe(latency, b.count)
+	}
 	l.retireLocked()
 	dones, acks := b.dones, b.ackOrder
 	if b.expired { // the callers timed out; some now need to undo their command

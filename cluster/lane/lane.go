@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/internal/admission"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -127,6 +128,8 @@ type Lane struct {
 	ackCount   int           // number of pending acknowledgements
 	urgentAck  bool          // a caller waits until an acknowledgement is committed
 	pace       pacer
+	delay      admission.CommitDelay
+	congested  bool    // see SetCongested
 	heirs      []*Lane // set once the lane has forked
 }
 
@@ -210,6 +213,21 @@ func (l *Lane) Run(ctx context.Context) { l.RunUntil(ctx, local.ErrStopped) }
 
 // Fail fails all pending commands with why, and closes the lane to new commands.
 func (l *Lane) Fail(why error) { l.Reset(0, why) }
+
+// SampleDelay returns how long the lane's batches have waited in queues since the previous call.
+func (l *Lane) SampleDelay() admission.Sample {
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	return l.delay.Sample(len(l.sent) > 0)
+}
+
+// SetCongested says whether commands queue up on this node. A batch that is not full then waits for the previous
+// reply, because fewer and larger batches cost less.
+func (l *Lane) SetCongested(congested bool) {
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	l.congested = congested
+}
 
 // Queued returns the size of the commands in the lane.
 func (l *Lane) Queued() int {

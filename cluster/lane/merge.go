@@ -43,6 +43,8 @@ type Merger struct {
 	clock    func() int64 // unix ms, stamped into entries
 	entryMax int
 	wake     chan struct{} // capacity 1
+	// Congested has the effect of Lane.SetCongested on entries. It is set before Run, and may be nil.
+	Congested func() bool
 
 	mu        sync.Mutex
 	Queue     []waitingBatch
@@ -133,6 +135,8 @@ func (m *Merger) waitLocked(now time.Time) (wait time.Duration, timed bool) {
 		return 0, false
 	case m.inFlight == 0 || m.inFlight < mergeFullInFlight && m.bytes >= BatchBytes:
 		return 0, true
+	case m.Congested != nil && m.Congested():
+		return 0, false
 	}
 	return m.pace.pauseLeft(now, m.commands, m.bytes+m.sentBytes)
 }

@@ -91,7 +91,7 @@ func (l *Lane) nextLocked(now time.Time) (*Batch, uint64, time.Duration) {
 // waits for a reply.
 func (l *Lane) openWaitLocked(now time.Time) (wait time.Duration, timed bool) {
 	commands := len(l.Open.dones) + len(l.Open.acks)
-	if commands == 0 {
+	if commands == 0 || l.congested && len(l.sent) > 0 {
 		return 0, false
 	}
 	if len(l.sent) >= eagerBatches {

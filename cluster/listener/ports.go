@@ -43,7 +43,7 @@ type port interface {
 
 // Open binds all client ports. Their connections go to server, from AcceptAll on.
 func Open(node *local.Node, server *session.Server) (*Ports, error) {
-	ps := &Ports{Node: node, server: server, admission: newAdmission(&node.Cfg)}
+	ps := &Ports{Node: node, server: server, admission: newAdmission(node)}
 	ps.FitShards(node.Cfg.Settings.Shards)
 	if err := ps.bind(); err != nil {
 		ps.Close()
@@ -130,9 +130,11 @@ func (p *tcpPort) serve() {
 
 // newAdmission bounds the connections of all client ports together. Its bound is a little above the session
 // server's, because the server can tell a client why it is refused.
-func newAdmission(cfg *local.Config) *transport.Admission {
+func newAdmission(node *local.Node) *transport.Admission {
+	cfg := &node.Cfg
 	return transport.NewAdmission(transport.AdmissionConfig{
 		MaxConnections: withMargin(cfg.Session.MaxConnections), PendingMax: cfg.Session.PendingConnects, ConnectRate: cfg.ConnectRate,
+		Overload: node.Admission,
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/fitness"
+	"github.com/flotilla-mqtt/flotilla/internal/admission"
 	"github.com/flotilla-mqtt/flotilla/internal/journal"
 )
 
@@ -24,6 +25,8 @@ type Node struct {
 	Incarnation atomic.Uint64
 	// Journal is the history on this node's disk. It is nil if it is off, and its methods accept that.
 	Journal *journal.Journal
+	// Admission decides when the node starts the work of clients and background tasks.
+	Admission *admission.Controller
 
 	cancel  context.CancelCauseFunc
 	wg      sync.WaitGroup
@@ -39,7 +42,7 @@ type Node struct {
 
 // New begins the life of a node. fail is called with an error after which the node must not go on.
 func New(id string, cfg Config, lg *zap.Logger, fail func(error)) *Node {
-	l := &Node{NodeID: id, Cfg: cfg, Log: lg, fail: fail}
+	l := &Node{NodeID: id, Cfg: cfg, Log: lg, fail: fail, Admission: admission.New()}
 	l.Ctx, l.cancel = context.WithCancelCause(context.Background())
 	return l
 }

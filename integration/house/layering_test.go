@@ -135,6 +135,8 @@ func layers() map[string]int {
 		"cluster/internal/gossip":   7,
 		"cluster/internal/backlog":  7,
 		"cluster/internal/rounds":   0,
+		"cluster/internal/overload": 5,
+		"internal/admission":        0,
 
 		"internal/mqttsn":          0,
 		"internal/mqttsn/snclient": 1,

@@ -58,7 +58,9 @@ func (w *worker) run(ctx context.Context) {
 		}
 		queued := w.rec.Queued
 		if err == nil {
+			began := time.Now()
 			err = w.step(ctx)
+			w.Groups.Admission.Yield(ctx, began)
 		}
 		var fatal failure
 		switch {

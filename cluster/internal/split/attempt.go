@@ -135,6 +135,7 @@ func (a *attempt) sendChunk(ctx context.Context, chunk []byte) error {
 	if chunk == nil {
 		return nil
 	}
+	defer a.groups.Admission.Yield(ctx, time.Now())
 	if _, err := a.send(ctx, childPatience, chunk); err != nil {
 		return err
 	}

@@ -1,0 +1,250 @@
+package admission
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+const ms = time.Millisecond
+
+// fill acquires tickets until the window of a class is full.
+func fill(c *Controller, class Class) (held []Ticket) {
+	for {
+		t, ok := c.TryAcquire(class, 1)
+		if !ok {
+			return held
+		}
+		held = append(held, t)
+	}
+}
+
+// capacity returns how much a class admits without waiting.
+func capacity(c *Controller, class Class) int {
+	held := fill(c, class)
+	for i := range held {
+		c.Release(&held[i])
+	}
+	return len(held)
+}
+
+// enqueue lets a client wait, and sends its name when it is admitted.
+func enqueue(t *testing.T, c *Controller, class Class, tenant, name string, admitted chan<- string) {
+	go func() {
+		if _, err := c.Acquire(t.Context(), class, tenant, 1); err == nil && admitted != nil {
+			admitted <- name
+		}
+	}()
+	synctest.Wait()
+}
+
+func TestTenantsTakeTurnsAndTheirClientsKeepTheirOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, admitted := New(), make(chan string, 5)
+		held := fill(c, Connect)
+		for _, name := range []string{"a1", "a2", "a3", "b1", "b2"} {
+			enqueue(t, c, Connect, name[:1], name, admitted)
+		}
+		var got []string
+		for i := range 5 {
+			c.Release(&held[i])
+			if _, ok := c.TryAcquire(Connect, 1); ok {
+				t.Fatal("a new client overtook the queue")
+			}
+			got = append(got, <-admitted)
+		}
+		if want := []string{"a1", "b1", "a2", "b2", "a3"}; !slices.Equal(got, want) {
+			t.Errorf("admitted %v, want %v", got, want)
+		}
+	})
+}
+
+func TestCancelledWaitTakesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := New()
+		held := fill(c, Connect)
+		ctx, cancel := context.WithTimeout(t.Context(), ms)
+		defer cancel()
+		if _, err := c.Acquire(ctx, Connect, "", 1); !errors.Is(err, context.DeadlineExceeded) {
+			t.Fatalf("got %v, want a timeout", err)
+		}
+		c.Release(&held[0])
+		for range 100 { // admitted and cancelled at once
+			ticket, _ := c.Acquire(ctx, Connect, "", 1)
+			c.Release(&ticket)
+		}
+		if got := capacity(c, Connect); got != 1 {
+			t.Errorf("capacity %d, want 1", got)
+		}
+	})
+}
+
+func TestStuckWorkStopsCounting(t *testing.T) {
+	c := New()
+	held := fill(c, Publish)
+	for range ticketTicks {
+		c.Adjust(time.Second)
+	}
+	before := capacity(c, Publish)
+	for i := range held {
+		c.Release(&held[i])
+	}
+	if after := capacity(c, Publish); before != len(held) || after != len(held) {
+		t.Errorf("capacity %d while stuck and %d after its release, want %d", before, after, len(held))
+	}
+}
+
+func TestSplitKeepsTheTotal(t *testing.T) {
+	c := New()
+	all := capacity(c, Publish)
+	turn, _ := c.TryAcquire(Publish, 16)
+	small, large := c.Split(&turn, 10), c.Split(&turn, 100)
+	if got := all - capacity(c, Publish); got != 110 || !turn.Empty() {
+		t.Errorf("%d in flight and %+v left, want 110 and nothing", got, turn)
+	}
+	c.Release(&small)
+	c.Release(&large)
+	if got := capacity(c, Publish); got != all {
+		t.Errorf("capacity %d, want %d", got, all)
+	}
+}
+
+func TestDelaySlowsQuietClientsLastAndStopsNobody(t *testing.T) {
+	c := New()
+	saturate := func(delay time.Duration) (sizes [Classes]int) {
+		for range 25 {
+			c.Adjust(delay)
+			for class := range Classes {
+				sizes[class] = capacity(c, class)
+			}
+		}
+		return sizes
+	}
+	fast, slow := saturate(0), saturate(TargetDelay+ms)
+	for range 200 {
+		c.Adjust(0)
+	}
+	for class := range Classes {
+		p := class.policy()
+		want := [3]int{p.ceiling, p.floor, p.initial}
+		if class == Publish {
+			want[1] = p.ceiling
+		}
+		if got := [3]int{fast[class], slow[class], capacity(c, class)}; got != want {
+			t.Errorf("%v without delay, with delay and after a pause: got %v, want %v", class, got, want)
+		}
+	}
+}
+
+func TestConnectsYieldToClientsThatAreAlreadyConnected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := New()
+		for range 1000 {
+			enqueue(t, c, Subscribe, "", "", nil)
+		}
+		if got, want := capacity(c, Connect), Connect.policy().reserve; got != want {
+			t.Errorf("capacity %d, want %d", got, want)
+		}
+	})
+}
+
+// TestWindowFindsTheCapacity offers unlimited load to a model of a shard for ten minutes.
+func TestWindowFindsTheCapacity(t *testing.T) {
+	for name, shard := range map[string]struct {
+		rate float64
+		idle time.Duration
+	}{"small": {10_000, 2 * ms}, "large": {500_000, 2 * ms}, "slow disk": {50_000, 20 * ms}, "distant": {50_000, 200 * ms}} {
+		c, done, slowest := New(), 0.0, time.Duration(0)
+		w := &c.windows[BusyPublish]
+		var d CommitDelay
+		d.Observe(shard.idle, 1)
+		const ticks = 6000
+		for range ticks {
+			latency := max(shard.idle, time.Duration(float64(w.limit)/shard.rate*float64(time.Second)))
+			done, slowest = done+float64(w.limit)/latency.Seconds()/ticks, max(slowest, latency)
+			d.Observe(latency, w.limit)
+			w.peak = w.limit
+			c.Adjust(d.Sample(true).Delay)
+		}
+		if limit := 3*shard.idle + 200*ms; done < 0.9*shard.rate || slowest > limit {
+			t.Errorf("%s: %.0f/s with a latency of up to %v, want %.0f/s and at most %v", name, done, slowest, shard.rate, limit)
+		}
+	}
+}
+
+func TestLongerRouteIsLearned(t *testing.T) {
+	var d CommitDelay
+	d.Observe(2*ms, 1)
+	d.Sample(true)
+	d.Observe(220*ms, 1)
+	if got := d.Sample(true).Delay; got != 216*ms {
+		t.Errorf("delay %v at first, want 216ms", got)
+	}
+	var last Sample
+	for range relearnTicks {
+		d.Observe(220*ms, 1)
+		last = d.Sample(true)
+	}
+	if last.Delay != 0 {
+		t.Errorf("delay %v in the end, want 0", last.Delay)
+	}
+}
+
+func TestShardWithoutLeaderIsNotOverloaded(t *testing.T) {
+	var d CommitDelay
+	d.Observe(3*time.Second, 1)
+	for range staleTicks + 1 {
+		if d.Sample(true).Delay == 0 {
+			t.Fatal("the delay was forgotten between two slow commits")
+		}
+	}
+	if got := d.Sample(true); got != (Sample{}) {
+		t.Errorf("got %+v, want no delay", got)
+	}
+}
+
+func TestCombineWeighsShardsByTheirCommands(t *testing.T) {
+	for want, shards := range map[time.Duration][]Sample{
+		90 * ms: {{0, 10}, {100 * ms, 90}},
+		10 * ms: {{0, 9999}, {100 * ms, 1}},
+	} {
+		if got, slowest := Combine(shards); got != want || slowest != 1 {
+			t.Errorf("%v: got %v and shard %d, want %v and 1", shards, got, slowest, want)
+		}
+	}
+}
+
+func TestRate(t *testing.T) {
+	var r Rate
+	now := time.Duration(0)
+	send := func(n int, interval time.Duration) Class {
+		for range n {
+			now += interval
+			r.Add(now, 1)
+		}
+		return r.Class(now)
+	}
+	got := []Class{send(1000, 100*ms), send(15, 0), send(100_000, ms), send(1, 3*time.Second)}
+	if want := []Class{Publish, Publish, BusyPublish, Publish}; !slices.Equal(got, want) {
+		t.Errorf("steady, burst, flood, pause: got %v, want %v", got, want)
+	}
+}
+
+func TestBackgroundWorkYieldsOnlyDuringCongestion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := New()
+		pause := func(step time.Duration) time.Duration {
+			now := time.Now()
+			c.Yield(t.Context(), now.Add(-step))
+			return time.Since(now)
+		}
+		idle := pause(10 * ms)
+		c.Adjust(time.Second)
+		if got, want := []time.Duration{idle, pause(10 * ms), pause(time.Hour)}, []time.Duration{0, 30 * ms, maxYield}; !slices.Equal(got, want) {
+			t.Errorf("pauses %v, want %v", got, want)
+		}
+	})
+}

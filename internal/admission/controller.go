@@ -1,0 +1,148 @@
+package admission
+
+import (
+	"context"
+	"math"
+	"sync/atomic"
+	"time"
+)
+
+// Tick is the interval between two calls of Controller.Adjust.
+const Tick = 100 * time.Millisecond
+
+// Class is a kind of work. Lower values have priority. Leases, Raft, health probes, keep-alives, acknowledgements
+// and deliveries have no class, because they never wait.
+type Class uint8
+
+const (
+	// Publish is a publish of a quiet client.
+	Publish Class = iota
+	// BusyPublish is a publish of a busy client. See Rate.
+	BusyPublish
+	// Subscribe is a SUBSCRIBE or an UNSUBSCRIBE.
+	Subscribe
+	// Connect is a CONNECT, including its login.
+	Connect
+	// Classes is the number of classes.
+	Classes
+)
+
+// policy has the sizes of a class's window.
+type policy struct {
+	name string
+	// reserve applies while clients of a higher class wait. The floor is what still fills the batches of a node.
+	reserve, floor, initial, ceiling int
+	target                           time.Duration // the delay above which the window shrinks
+}
+
+func (c Class) policy() policy {
+	return [Classes]policy{
+		Publish:     {"publish", 0, 512, 512, 16 << 10, 100 * time.Millisecond},
+		BusyPublish: {"busy_publish", 128, 384, 1024, 64 << 10, TargetDelay},
+		Subscribe:   {"subscribe", 64, 256, 256, 1024, TargetDelay},
+		Connect:     {"connect", 16, 128, 128, 1024, TargetDelay},
+	}[c]
+}
+
+// TargetDelay is the queueing delay above which a node admits less work.
+const TargetDelay = 40 * time.Millisecond
+
+// String returns the label of the class in metrics.
+func (c Class) String() string { return c.policy().name }
+
+// Controller is the admission control of one node. A nil Controller admits everything immediately.
+type Controller struct {
+	windows [Classes]window
+	// impatient and congested count down the ticks since a client gave up, and since the delay exceeded its target.
+	impatient, congested atomic.Int32
+}
+
+// New returns a Controller. The caller must call Adjust once per Tick.
+func New() *Controller {
+	c := &Controller{}
+	for class := range Classes {
+		c.windows[class] = window{class: class, higher: c.windows[:class], limit: class.policy().initial, tenants: map[string]*tenantQueue{}}
+	}
+	return c
+}
+
+func clampCost(cost int) uint16 { return uint16(min(max(cost, 1), math.MaxUint16)) }
+
+// TryAcquire admits work if it need not wait. A small packet has the cost 1.
+func (c *Controller) TryAcquire(class Class, cost int) (Ticket, bool) {
+	if c == nil {
+		return Ticket{}, true
+	}
+	return c.windows[class].tryAcquire(clampCost(cost))
+}
+
+// Acquire waits until work is admitted. It fails only when ctx is done.
+func (c *Controller) Acquire(ctx context.Context, class Class, tenant string, cost int) (Ticket, error) {
+	if c == nil {
+		return Ticket{}, nil
+	}
+	return c.windows[class].acquire(ctx, tenant, clampCost(cost))
+}
+
+// Split moves a part of a ticket to a new one. It never waits: what the ticket lacks is added to the work in flight.
+func (c *Controller) Split(t *Ticket, cost int) Ticket {
+	part := *t
+	switch part.cost = clampCost(cost); {
+	case c == nil:
+		return Ticket{}
+	case part.cost <= t.cost:
+		t.cost -= part.cost
+	default:
+		part = c.windows[t.class].charge(part.cost)
+		c.Release(t)
+	}
+	return part
+}
+
+// Release ends the work of a ticket, and empties it.
+func (c *Controller) Release(t *Ticket) {
+	if !t.Empty() {
+		c.windows[t.class].release(*t)
+		t.cost = 0
+	}
+}
+
+// Adjust adapts the windows to the time that admitted work currently spends in queues. It returns the number of
+// waiting clients in each class.
+func (c *Controller) Adjust(delay time.Duration) (waiting [Classes]int) {
+	countDown(&c.impatient)
+	if countDown(&c.congested); delay > TargetDelay {
+		c.congested.Store(congestedTicks)
+	}
+	for class := range Classes {
+		waiting[class] = c.windows[class].advance(delay > class.policy().target)
+	}
+	return waiting
+}
+
+func countDown(ticks *atomic.Int32) {
+	if ticks.Load() > 0 {
+		ticks.Add(-1)
+	}
+}
+
+// congestedTicks spans the time in which a window that has shrunk grows back.
+const congestedTicks = 20
+
+// Congested reports whether the delay has recently exceeded its target.
+func (c *Controller) Congested() bool { return c != nil && c.congested.Load() > 0 }
+
+// maxYield keeps a pause of background work well below the timeouts of its requests.
+const maxYield = 500 * time.Millisecond
+
+// Yield pauses background work after a step that began at the given time, if the node is congested. The work keeps
+// at least a quarter of its speed.
+func (c *Controller) Yield(ctx context.Context, began time.Time) {
+	if !c.Congested() {
+		return
+	}
+	select {
+	case <-time.After(min(3*time.Since(began), maxYield)):
+	case <-ctx.Done():
+	}
+}

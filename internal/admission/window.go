@@ -1,0 +1,167 @@
+package admission
+
+import (
+	"container/list"
+	"context"
+	"sync"
+	"sync/atomic"
+)
+
+// ticketTicks is the number of ticks for which a ticket counts. Work that takes longer waits for a failed shard, a
+// frozen node or a login service, and must not keep other work out.
+const ticketTicks = 8
+
+// Ticket stands for admitted work. The zero value stands for none.
+type Ticket struct {
+	tick  uint32
+	cost  uint16
+	class Class
+}
+
+// Empty reports whether nothing is left of the ticket.
+func (t Ticket) Empty() bool { return t.cost == 0 }
+
+// window limits the work in flight of one class. Tenants take turns, and the clients of a tenant are admitted in
+// the order of their arrival. A connection waits at most once, so the number of connections bounds the queue.
+type window struct {
+	class   Class
+	higher  []window     // of the classes that have priority
+	waiting atomic.Int32 // changed under mu
+
+	mu      sync.Mutex
+	limit   int
+	used    int
+	byTick  [ticketTicks]int // used, by the tick of admission
+	tick    uint32
+	peak    int // of used during this tick
+	tenants map[string]*tenantQueue
+	turns   list.List // of *tenantQueue
+}
+
+type tenantQueue struct {
+	name    string
+	waiters list.List // of *waiter
+	turn    *list.Element
+}
+
+type waiter struct {
+	cost     uint16
+	ticket   Ticket // set before admitted is closed
+	admitted chan struct{}
+}
+
+func (w *window) tryAcquire(cost uint16) (Ticket, bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.waiting.Load() > 0 || w.fullLocked() {
+		return Ticket{}, false
+	}
+	return w.chargeLocked(cost), true
+}
+
+func (w *window) fullLocked() bool {
+	for i := range w.higher {
+		if w.higher[i].waiting.Load() > 0 {
+			return w.used >= w.class.policy().reserve
+		}
+	}
+	return w.used >= w.limit
+}
+
+func (w *window) charge(cost uint16) Ticket {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.chargeLocked(cost)
+}
+
+func (w *window) chargeLocked(cost uint16) Ticket {
+	w.used += int(cost)
+	w.byTick[w.tick%ticketTicks] += int(cost)
+	w.peak = max(w.peak, w.used)
+	return Ticket{tick: w.tick, cost: cost, class: w.class}
+}
+
+func (w *window) acquire(ctx context.Context, tenant string, cost uint16) (Ticket, error) {
+	me := &waiter{cost: cost, admitted: make(chan struct{})}
+	w.mu.Lock()
+	q := w.tenants[tenant]
+	if q == nil {
+		q = &tenantQueue{name: tenant}
+		q.turn, w.tenants[tenant] = w.turns.PushBack(q), q
+	}
+	position := q.waiters.PushBack(me)
+	w.waiting.Add(1)
+	w.admitLocked()
+	w.mu.Unlock()
+
+	select {
+	case <-me.admitted:
+		return me.ticket, nil
+	case <-ctx.Done():
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if me.ticket.Empty() {
+		w.removeLocked(q, position)
+	} else {
+		w.releaseLocked(me.ticket)
+	}
+	return Ticket{}, context.Cause(ctx)
+}
+
+func (w *window) release(t Ticket) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.releaseLocked(t)
+}
+
+func (w *window) releaseLocked(t Ticket) {
+	if w.tick-t.tick < ticketTicks {
+		w.used -= int(t.cost)
+		w.byTick[t.tick%ticketTicks] -= int(t.cost)
+		w.admitLocked()
+	}
+}
+
+// admitLocked admits waiting clients until the window is full. The last one may exceed the limit, so that work of
+// any size can run.
+func (w *window) admitLocked() {
+	for w.waiting.Load() > 0 && !w.fullLocked() {
+		q := w.turns.Front().Value.(*tenantQueue)
+		w.turns.MoveToBack(q.turn)
+		next := w.removeLocked(q, q.waiters.Front())
+		next.ticket = w.chargeLocked(next.cost)
+		close(next.admitted)
+	}
+}
+
+func (w *window) removeLocked(q *tenantQueue, position *list.Element) *waiter {
+	removed := q.waiters.Remove(position).(*waiter)
+	w.waiting.Add(-1)
+	if q.waiters.Len() == 0 {
+		w.turns.Remove(q.turn)
+		delete(w.tenants, q.name)
+	}
+	return removed
+}
+
+// advance ends a tick, and returns the number of clients that still wait.
+func (w *window) advance(shrink bool) (waiting int) {
+	p := w.class.policy()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch {
+	case shrink:
+		w.limit = max(w.limit*3/4, p.floor)
+	case w.peak >= w.limit:
+		w.limit = min(w.limit*5/4, p.ceiling)
+	default: // a window that is not in use proves nothing about the next burst
+		w.limit = max(min(w.limit, 2*w.peak), w.limit*15/16, min(w.limit*5/4, p.initial))
+	}
+	w.tick++
+	w.used -= w.byTick[w.tick%ticketTicks]
+	w.byTick[w.tick%ticketTicks] = 0
+	w.admitLocked()
+	w.peak = w.used
+	return int(w.waiting.Load())
+}

@@ -1,0 +1,100 @@
+package session
+
+import (
+	"context"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/internal/admission"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+const (
+	// turnCost is how many buffered publishes a connection may start each time that it is admitted. Their
+	// acknowledgements then share a write.
+	turnCost = 16
+	// workPerCost converts the work of a publish to its cost in admission control.
+	workPerCost = 4 << 10
+)
+
+func costOf(work int32) int { return 1 + int(work)/workPerCost }
+
+// errOverloaded closes a connection without a CONNACK, so that its client retries.
+var errOverloaded = ErrRefused(mqtt.ServerBusy, "the node is overloaded")
+
+// admitConnect waits until the node may start the login and the commit of a CONNECT.
+func (c *Conn) admitConnect(cn *mqtt.Connect) (err error) {
+	cfg, ok := &c.srv.cfg, false
+	if c.inbound.turn, ok = cfg.Admission.TryAcquire(admission.Connect, 1); ok {
+		return nil
+	}
+	limit := cfg.BackendTimeout
+	if cfg.Admission.Shedding() {
+		limit = admission.ShortWait
+	}
+	ctx, cancel := context.WithTimeout(c.life.ctx, limit)
+	defer cancel()
+	c.inbound.turn, err = cfg.Admission.Acquire(ctx, admission.Connect, c.claimedTenant(cn), 1)
+	switch {
+	case c.reader.abandoned():
+		cfg.Admission.GaveUp()
+		return errGone
+	case err != nil:
+		return errOverloaded
+	}
+	return c.hold() // the node may have begun to drain
+}
+
+// claimedTenant returns the tenant that a CONNECT names. The client has not proved it yet.
+func (c *Conn) claimedTenant(cn *mqtt.Connect) string {
+	a, ok := c.srv.cfg.Authenticator.(interface{ TenantOf(*Credentials) string })
+	if !ok {
+		return ""
+	}
+	cr := c.credentials()
+	cr.Username, cr.HasUsername = cn.Username, cn.HasUsername
+	return a.TenantOf(cr)
+}
+
+// awaitTurn waits for admission, and answers pings meanwhile. It has no timeout, because overload must not close a
+// connection. It returns false if the connection is closing.
+func (c *Conn) awaitTurn(class admission.Class, cost int) (ok bool) {
+	in := &c.inbound
+	if in.turn, ok = in.cfg.Admission.TryAcquire(class, cost); ok {
+		return true
+	}
+	return c.throttle(func() bool {
+		var err error
+		in.turn, err = in.cfg.Admission.Acquire(c.life.ctx, class, c.params.ident.Tenant, cost)
+		return err == nil && !c.life.isEnding()
+	})
+}
+
+// endTurn returns the admitted work that the reader has finished or not used.
+func (in *inbound) endTurn() { in.cfg.Admission.Release(&in.turn) }
+
+// changeSubscriptions handles a SUBSCRIBE or an UNSUBSCRIBE once it is admitted.
+func (c *Conn) changeSubscriptions(handle func() bool) bool {
+	c.inbound.endTurn()
+	defer c.inbound.endTurn()
+	return c.awaitTurn(admission.Subscribe, 1) && c.aside(handle)
+}
+
+// admitPublish waits for the connection's next turn, if it has used up the last one.
+func (c *Conn) admitPublish(p *mqtt.Publish, size int) bool {
+	in := &c.inbound
+	if p.QoS == 0 || !in.turn.Empty() || in.cfg.Admission == nil {
+		return true
+	}
+	in.msg.Topic, in.msg.QoS = p.Topic, p.QoS
+	cost := costOf(in.workOf(&in.msg, size))
+	if c.reader.codec.Ready() {
+		cost = max(cost, turnCost)
+	}
+	return c.awaitTurn(in.rate.Class(time.Duration(in.now())), cost)
+}
+
+// takeTicket moves the cost of a publish from the connection's turn to a ticket that lasts until its outcome.
+func (in *inbound) takeTicket(work int32, now int64) admission.Ticket {
+	in.rate.Add(time.Duration(now), costOf(work))
+	return in.cfg.Admission.Split(&in.turn, costOf(work))
+}
