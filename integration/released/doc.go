@@ -37,7 +37,8 @@
 // cursor and IDs for deduplication, a delayed message, and a declared queue with a dead letter.
 //
 // testdata/v12 has format 12, which a cluster writes at feature level 18. It adds a session that gets one copy of a
-// message for each Subscription Identifier.
+// message for each Subscription Identifier. The fourth release, 709b90a, writes this format, and testdata/709b90a
+// has its interface lists.
 //
 // TestRollback checks the other direction: 6dec7db must read all that this version writes during a hold.
 //
@@ -48,9 +49,11 @@
 //
 // For each released commit, testdata/COMMIT/go/api.txt lists the exported API of all importable packages (for
 // 871af6d, of those that docs/go.md supports), and exceptions.txt lists the names that could not be kept, with the
-// reason. To add a release, list it in releases and TestInterfaceIsKept, unpack its source and run
+// reason. To add a release, list it in releases, unpack its source and run
 //
 //	FLOTILLA_SOURCE=/path/to/source FLOTILLA_RELEASED=testdata/COMMIT/go go test -run TestWriteGoAPI ./integration/released
+//
+// Write its interface lists with TestWriteInterface in the unpacked source, because the events are read from there.
 //
 // testdata/embedder is a program written for the first release. Do not change it to make a test pass.
 //

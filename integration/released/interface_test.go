@@ -48,7 +48,9 @@ func offered(t *testing.T) map[string]set {
 func TestInterfaceIsKept(t *testing.T) {
 	dataOnly := []string{"v4", "v5", "v6", "v7", "v8", "v9", "v10", "v11", "v12"} // the lists of a release are under its commit
 	dirs := slices.DeleteFunc(versions(t), func(dir string) bool { return slices.Contains(dataOnly, filepath.Base(dir)) })
-	dirs = append(dirs, filepath.Join("testdata", secondRelease), filepath.Join("testdata", thirdRelease))
+	for _, release := range releases()[1:] { // the lists of the first release are in v1
+		dirs = append(dirs, filepath.Join("testdata", release))
+	}
 	now := offered(t)
 	for _, dir := range dirs {
 		for list, have := range now {

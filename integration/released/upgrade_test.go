@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
@@ -21,9 +22,10 @@ const (
 	firstRelease  = "871af6d"
 	secondRelease = "2a1f041"
 	thirdRelease  = "6dec7db"
+	fourthRelease = "709b90a"
 )
 
-func releases() []string { return []string{firstRelease, secondRelease, thirdRelease} }
+func releases() []string { return []string{firstRelease, secondRelease, thirdRelease, fourthRelease} }
 
 // stream publishes numbers to one topic, each until it is acknowledged, over whichever node takes it.
 func stream(ctx context.Context, nodes []*harness.Node) (acknowledged int) {
@@ -50,7 +52,7 @@ func stream(ctx context.Context, nodes []*harness.Node) (acknowledged int) {
 
 // TestRollingUpgrade: three nodes of each release get this program, one after the other, while messages flow.
 // Nothing that was acknowledged is missing or out of order, what was stored before is whole, and then the
-// cluster raises its feature level. A mixed cluster splits shards only if the release can.
+// cluster reaches the current feature level. A mixed cluster splits shards only if the release can.
 func TestRollingUpgrade(t *testing.T) {
 	harness.Long(t)
 	for _, release := range releases() {
@@ -70,7 +72,6 @@ func rollingUpgrade(t *testing.T, from string, splits bool) {
 	// The whole stream waits for its reader, and a queue that is half full raises an alarm.
 	const streamLimit = "987654"
 	o.run(t, "settings", "set", "inbox.max_messages", streamLimit)
-	before := featureLevel(t, o)
 	reader := connect(t, c.Nodes[0], "stream-reader")
 	reader.subscribe(t, "stream", 1)
 	_ = reader.Close()
@@ -99,8 +100,8 @@ func rollingUpgrade(t *testing.T, from string, splits bool) {
 	if acknowledged == 0 {
 		t.Fatal("nothing was acknowledged during the upgrade")
 	}
-	harness.Wait(t, patience, "a higher feature level", func(context.Context) error {
-		if now := featureLevel(t, o); now <= before {
+	harness.Wait(t, patience, "the current feature level", func(context.Context) error {
+		if now := featureLevel(t, o); now != int(local.KnownFeatureLevel) {
 			return fmt.Errorf("it is %d", now)
 		}
 		return nil
