@@ -129,7 +129,7 @@ trace: ## write TRACEABILITY.md again from the statements and the names of the t
 
 .PHONY: faults
 faults: ## every fault class, then the long fault runs; the report is left in faults-out/ (an hour or more)
-	FLOTILLA_FAULTS=1 $(GO) test -v -count=1 -timeout 180m -run '^Test(FaultClasses|Failover|Partition|FiveNodes|SharesUnderKills)$$' ./integration/failover
+	FLOTILLA_FAULTS=1 $(GO) test -v -count=1 -timeout 180m -run '^Test(FaultClasses|Failover|Partition|FiveNodes|SharesUnderKills|FleetUnderFaults)$$' ./integration/failover
 
 .PHONY: partial-failures
 partial-failures: ## the matrix of failing links, disks and CPUs; CELLS=REGEXP selects cells, JOBS=N run at a time (an hour; needs root)
