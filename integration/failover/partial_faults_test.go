@@ -31,6 +31,8 @@ type partialFault struct {
 	mayExit bool
 	// bulk adds 1.5 MB/s of load, and tmpfs gives each node a small volume.
 	bulk, tmpfs bool
+	// subackWait is how long a SUBACK on any node waits for the victim, which keeps its clients and so its routes.
+	subackWait time.Duration
 }
 
 func partialFaults() []partialFault {
@@ -43,7 +45,7 @@ func partialFaults() []partialFault {
 		{name: "disk-slow", inject: diskOrder("slow 500ms")},
 		{name: "disk-stalled", mayExit: true, inject: diskOrder(harness.DiskStall)},
 		{name: "disk-full", mayExit: true, tmpfs: true, inject: fillDisk},
-		{name: "cpu-starved", inject: starveCPU},
+		{name: "cpu-starved", subackWait: 100 * time.Millisecond, inject: starveCPU},
 	}
 }
 

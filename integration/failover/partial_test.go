@@ -274,8 +274,8 @@ func (c *cell) checkProbes(baseline []sample, p *probes, began time.Time) (slow 
 	if 100*succeeded < 99*total {
 		c.missed("%s probes through ready nodes succeeded after %v, want 99 %%; the last failure: %v", c.row.succeeded, remedyTime, last)
 	}
-	if slow = !c.short && median > 3*healthy; slow {
-		c.missed("the median probe took %v, want at most three times %v", median, healthy)
+	if slow = !c.short && median > 3*healthy+c.fault.subackWait; slow {
+		c.missed("the median probe took %v, want at most three times %v plus %v", median, healthy, c.fault.subackWait)
 	}
 	return slow
 }
