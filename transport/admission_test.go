@@ -251,6 +251,24 @@ func TestWaitingForTheOwnerIsNotHeldAgainstAClient(t *testing.T) {
 	})
 }
 
+func TestProbedClientIsNotEvicted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, hub, reg := memoryPort(t, func(c *ClientConfig) { c.PendingMax = 1 })
+		defer p.Close()
+		for range 2 {
+			mustWrite(t, dialRaw(t, hub.Node("x"), p.Addr()), "\x10CONNECT")
+		}
+		a := mustAccept(t, p)
+		mustRead(t, a, "\x10CONNECT")
+		a.Probing(true)
+		_ = a.SetReadDeadline(time.Now().Add(2 * time.Second)) // as on a node whose run queue is long
+		_, _ = a.Read(make([]byte, 1))
+		if n := rejected(t, reg, reasonEvicted); n != 0 {
+			t.Errorf("%v evicted, want 0", n)
+		}
+	})
+}
+
 // Who gives up before there is a place for it, takes none.
 func TestClosedWhileWaitingForAPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

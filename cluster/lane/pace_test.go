@@ -18,6 +18,8 @@ type slowGroup struct {
 	*Merger
 	commit           time.Duration
 	batches, entries atomic.Int64
+
+	congestedLane, congestedMerger bool
 }
 
 func (*slowGroup) IsLeader() bool { return true }
@@ -38,6 +40,8 @@ func playRate(t *testing.T, g *slowGroup, perSecond, total int) time.Duration {
 	l, ctx, stop := runLane(t, g, time.Hour)
 	defer stop()
 	l.Whole = true
+	l.SetCongested(g.congestedLane)
+	g.Congested = func() bool { return g.congestedMerger }
 	go g.Run(ctx)
 	latencies := make([]time.Duration, total)
 	var all sync.WaitGroup
@@ -76,6 +80,19 @@ func TestHeavyLoadMakesLargeBatches(t *testing.T) {
 			t.Errorf("%d batches and %d entries in the time of %d commits", batches, entries, commits)
 		}
 	})
+}
+
+func TestCongestionEndsPipelining(t *testing.T) {
+	for name, g := range map[string]*slowGroup{"lane": {congestedLane: true}, "merger": {congestedMerger: true}} {
+		synctest.Test(t, func(t *testing.T) {
+			g.commit = 50 * time.Millisecond
+			began := time.Now()
+			playRate(t, g, 300, 300)
+			if got, want := g.entries.Load(), int64(time.Since(began)/g.commit); got > want {
+				t.Errorf("%s: %d entries, want at most %d", name, got, want)
+			}
+		})
+	}
 }
 
 // frozenLeader keeps the batches that it gets, until the shard has a new leader.

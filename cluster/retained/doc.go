@@ -6,7 +6,7 @@
 //
 // # Goroutines
 //
-// A read starts one goroutine per shard and joins them.
+// A read starts one goroutine for each shard without a local replica. One per shard requests the read indexes.
 //
 // # Locks
 //

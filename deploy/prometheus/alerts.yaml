@@ -219,6 +219,19 @@ groups:
           description: "Run flotilla alarm ls for details."
           runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/troubleshooting.md#alerts
 
+      - alert: FlotillaOverloaded
+        expr: avg_over_time(flotilla_overloaded[5m]) > 0.5
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is overloaded"
+          description: >-
+            {{ with printf "sum(flotilla_admission_waiting_clients{instance='%s'})" $labels.instance | query }}{{ . | first | value }}{{ end }}
+            clients are waiting. Work queues longest for:
+            {{ with printf "topk(1, flotilla_admission_delay_seconds{instance='%s'})" $labels.instance | query }}{{ . | first | label "cause" }}{{ end }}.
+            Run flotilla alarm ls for details.
+          runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/overload.md#recognize-overload
+
       - alert: FlotillaGatewaySaturated
         expr: flotilla_gateway_utilization > 0.95
         for: 5m

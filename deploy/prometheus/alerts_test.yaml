@@ -295,3 +295,21 @@ tests:
         eval_time: 10m
         exp_samples:
           - {labels: '{alertname="FlotillaAuditFailing",reason="under_replicated"}', value: 1}
+  - name: a lasting overload alerts, and a reconnecting fleet does not
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_overloaded{job="flotilla",instance="n1"}', values: '1x10'}
+      - {series: 'flotilla_overloaded{job="flotilla",instance="n2"}', values: '0x6 1 1 0 0'}
+      - {series: 'flotilla_admission_waiting_clients{job="flotilla",instance="n1",class="connect"}', values: '800x10'}
+      - {series: 'flotilla_admission_waiting_clients{job="flotilla",instance="n1",class="publish"}', values: '50x10'}
+      - {series: 'flotilla_admission_delay_seconds{job="flotilla",instance="n1",cause="cpu"}', values: '0.01x10'}
+      - {series: 'flotilla_admission_delay_seconds{job="flotilla",instance="n1",cause="commit"}', values: '0.1x10'}
+    alert_rule_test:
+      - alertname: FlotillaOverloaded
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla, instance: n1}
+            exp_annotations:
+              summary: n1 is overloaded
+              description: "850 clients are waiting. Work queues longest for: commit. Run flotilla alarm ls for details."
+              runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/overload.md#recognize-overload

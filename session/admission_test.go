@@ -1,0 +1,126 @@
+package session_test
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/internal/admission"
+	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/session/sessiontest"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// admitting is a node with admission control, whose windows change only when a test fills them.
+type admitting struct {
+	*rig
+	control *admission.Controller
+	logins  atomic.Int32
+}
+
+func (a *admitting) Authenticate(context.Context, *session.Credentials) (session.Principal, error) {
+	a.logins.Add(1)
+	return session.Principal{}, nil
+}
+
+func runAdmitting(t *testing.T, fn func(a *admitting)) {
+	a := &admitting{control: admission.New()}
+	runCfg(t, func(c *session.Config) { c.Admission, c.Authenticator = a.control, a }, func(r *rig) {
+		a.rig = r
+		fn(a)
+	})
+}
+
+func (a *admitting) overload(class admission.Class) (end func()) {
+	ticket, _ := a.control.TryAcquire(class, 1<<15)
+	return func() {
+		a.control.Release(&ticket)
+		settle()
+	}
+}
+
+func (a *admitting) sendConnect(id string) *sessiontest.Client {
+	c := a.dial(mqtt.V311)
+	c.MustSend(a.T, &mqtt.Connect{ClientID: id, CleanStart: true, KeepAlive: 2})
+	return c
+}
+
+func TestConnectWaitsBeforeItsLogin(t *testing.T) {
+	runAdmitting(t, func(a *admitting) {
+		end := a.overload(admission.Connect)
+		late := a.sendConnect("late")
+		late.ExpectNothing(a.T, 4*time.Second)
+		patient, gone := a.sendConnect("patient"), a.sendConnect("gone")
+		time.Sleep(2 * time.Second)
+		late.ExpectClosed(a.T)
+		gone.Close()
+		if a.logins.Load() != 0 || a.control.Shedding() {
+			t.Errorf("%d logins and shedding %v during the wait, want neither", a.logins.Load(), a.control.Shedding())
+		}
+		end()
+		expect[*mqtt.Connack](a.rig, patient)
+		if a.logins.Load() != 1 || !a.control.Shedding() {
+			t.Errorf("%d logins and shedding %v after a client gave up, want 1 and true", a.logins.Load(), a.control.Shedding())
+		}
+
+		a.overload(admission.Connect)
+		began := time.Now()
+		if a.sendConnect("next").ExpectClosed(a.T); time.Since(began) > 2*time.Second {
+			t.Errorf("closed after %v, want about %v", time.Since(began), admission.ShortWait)
+		}
+	})
+}
+
+func TestOverloadDelaysAConnectionButKeepsItAlive(t *testing.T) {
+	for class, tc := range map[admission.Class]struct {
+		request mqtt.Packet
+		reply   mqtt.Type
+	}{
+		admission.Publish:   {pub("t", "x", 1, 1), mqtt.TypePuback},
+		admission.Subscribe: {&mqtt.Subscribe{PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: "u"}}}, mqtt.TypeSuback},
+	} {
+		runAdmitting(t, func(a *admitting) {
+			c := a.sendConnect("device")
+			expect[*mqtt.Connack](a.rig, c)
+			end := a.overload(class)
+			c.MustSend(a.T, tc.request)
+			for range 60 {
+				time.Sleep(time.Second)
+				c.MustSend(a.T, &mqtt.Pingreq{})
+				expect[*mqtt.Pingresp](a.rig, c)
+			}
+			end()
+			if got := c.MustRecv(a.T).Type(); got != tc.reply {
+				t.Errorf("got %v, want %v", got, tc.reply)
+			}
+		})
+	}
+}
+
+func TestBusyPublisherWaitsAndAQuietOneDoesNot(t *testing.T) {
+	runAdmitting(t, func(a *admitting) {
+		busy, quiet := a.open(mqtt.V311, "busy"), a.open(mqtt.V311, "quiet")
+		end := a.overload(admission.BusyPublish)
+		a.burst(busy, *pub("t", "x", 1, 0), 200)
+		quiet.MustSend(a.T, pub("t", "x", 1, 1))
+		expect[*mqtt.Puback](a.rig, quiet)
+		if got := a.cl.Published(); got > 50 {
+			t.Errorf("%d publishes were started, want only a short burst", got)
+		}
+		if end(); a.cl.Published() != 201 {
+			t.Errorf("%d publishes after the overload, want 201", a.cl.Published())
+		}
+	})
+}
+
+func TestFinishedWorkLeavesItsWindow(t *testing.T) {
+	runAdmitting(t, func(a *admitting) {
+		for i := range 600 { // more than any window holds
+			c := a.open(mqtt.V311, sprint(i))
+			c.Subscribe(a.T, 1, "u")
+			c.MustSend(a.T, pub("t", "x", 1, 1), &mqtt.Pingreq{})
+			c.Until(a.T, func(p mqtt.Packet) bool { return p.Type() == mqtt.TypePuback })
+		}
+	})
+}
