@@ -82,7 +82,11 @@ func (c *Conn) changeSubscriptions(handle func() bool) bool {
 // admitPublish waits for the connection's next turn, if it has used up the last one.
 func (c *Conn) admitPublish(p *mqtt.Publish, size int) bool {
 	in := &c.inbound
-	if p.QoS == 0 || !in.turn.Empty() || in.cfg.Admission == nil {
+	if p.QoS == 0 && !in.floodsRetained(p) {
+		c.paceQoS0()
+		return true
+	}
+	if !in.turn.Empty() || in.cfg.Admission == nil {
 		return true
 	}
 	in.msg.Topic, in.msg.QoS = p.Topic, p.QoS
@@ -91,6 +95,22 @@ func (c *Conn) admitPublish(p *mqtt.Publish, size int) bool {
 		cost = max(cost, turnCost)
 	}
 	return c.awaitTurn(in.rate.Class(time.Duration(in.now())), cost)
+}
+
+// floodsRetained reports whether a QoS 0 publish needs admission, because it adds a commit to congested shards. Others
+// do not wait for a shard, because their client may reconnect at once, and a takeover discards unread publishes.
+func (in *inbound) floodsRetained(p *mqtt.Publish) bool {
+	return p.Retain && in.cfg.Admission.Congested() && in.rate.Class(time.Duration(in.now())) == admission.BusyPublish
+}
+
+// paceQoS0 makes a busy client with buffered input share the CPU.
+func (c *Conn) paceQoS0() {
+	in := &c.inbound
+	now := time.Duration(in.now())
+	if in.rate.Add(now, 1); c.reader.codec.Buffered() > 0 && now-in.pacedAt > admission.PaceInterval && in.rate.Class(now) == admission.BusyPublish {
+		in.cfg.Admission.Pace()
+		in.pacedAt = time.Duration(in.now())
+	}
 }
 
 // takeTicket moves the cost of a publish from the connection's turn to a ticket that lasts until its outcome.

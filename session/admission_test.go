@@ -114,6 +114,26 @@ func TestBusyPublisherWaitsAndAQuietOneDoesNot(t *testing.T) {
 	})
 }
 
+func TestOnlyRetainedQoS0WaitsForCongestedShards(t *testing.T) {
+	runAdmitting(t, func(a *admitting) {
+		c := a.open(mqtt.V311, "busy")
+		send := func(retain bool) int {
+			before := a.cl.Published()
+			a.burst(c, mqtt.Publish{Topic: []byte("t"), Payload: []byte("x"), Retain: retain}, 2000)
+			return a.cl.Published() - before
+		}
+		end := a.overload(admission.BusyPublish)
+		calm := send(true)
+		a.control.Adjust(time.Second)
+		if got, want := [3]int{calm, send(false), send(true)}, [3]int{2000, 2000, 0}; got != want {
+			t.Errorf("retained without congestion, then plain and retained with it: got %v, want %v", got, want)
+		}
+		if end(); a.cl.Published() != 6000 {
+			t.Errorf("%d publishes after the overload, want 6000", a.cl.Published())
+		}
+	})
+}
+
 func TestFinishedWorkLeavesItsWindow(t *testing.T) {
 	runAdmitting(t, func(a *admitting) {
 		for i := range 600 { // more than any window holds

@@ -22,11 +22,13 @@ type inbound struct {
 	accepted                  bool // ids has grown since it was last reported
 	overBudget                bool // the budget was exhausted when the reader last looked
 	chargedQoS0               bool // the budget has counted a QoS 0 publish; mu guards it
+	admittedQoS0              bool // the last of those needed admission; mu guards it
 	rateMessages, rateBytes   bucket
 	seat                      Seat // nil without Config.Quotas
 	published, publishedBytes int  // not yet counted by seat
 	rate                      admission.Rate
 	turn                      admission.Ticket // the work that the reader may start
+	pacedAt                   time.Duration    // see paceQoS0
 
 	acks      qos.AckRing[owed]
 	ids       *qos.Inbound
@@ -122,8 +124,8 @@ func (in *inbound) publish(p *mqtt.Publish, size int) bool {
 		if done, ok = in.reserveAck(p, work, nil); done == nil {
 			return ok
 		}
-	} else if work > 0 {
-		done = in.chargeQoS0(work)
+	} else if admitted := m.Retain && !in.turn.Empty(); admitted || work > 0 {
+		done = in.chargeQoS0(work, admitted)
 	}
 	// For a persistent session, the cluster keeps a QoS 2 packet ID until PUBREL, so that the client can finish
 	// the exchange on another node. For a clean session, only the connection remembers it.

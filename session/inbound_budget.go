@@ -3,6 +3,7 @@ package session
 import (
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/internal/admission"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -86,14 +87,19 @@ func (in *inbound) releaseLocked(work int32, at int64) {
 	in.life.broadcastLocked()
 }
 
-// chargeQoS0 adds a QoS 0 publish to the budget, and returns the callback for its outcome.
-func (in *inbound) chargeQoS0(work int32) func(Outcome) {
-	at := in.now()
+// chargeQoS0 adds a QoS 0 publish to the budget, and returns the callback for its outcome. If the publish was
+// admitted, it also takes a ticket.
+func (in *inbound) chargeQoS0(work int32, admitted bool) func(Outcome) {
+	at, ticket := in.now(), admission.Ticket{}
+	if admitted {
+		ticket = in.takeTicket(work, at)
+	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.chargeLocked(work)
-	in.chargedQoS0 = true
+	in.chargedQoS0, in.admittedQoS0 = true, admitted
 	return func(Outcome) {
+		in.cfg.Admission.Release(&ticket)
 		in.mu.Lock()
 		defer in.mu.Unlock()
 		in.releaseLocked(work, at)
@@ -119,13 +125,13 @@ func (in *inbound) waitBudget() bool {
 	return !in.life.isClosing()
 }
 
-// qos0Burst reports whether the budget has slowed down a connection with queued QoS 0 publishes, and whether the
-// connection is still working on its input.
+// qos0Burst reports whether the budget or admission control has slowed down a connection's QoS 0 publishes, and
+// whether the connection is still working on its input.
 func (c *Conn) qos0Burst() (throttled, busy bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	b := &c.inbound.budget
-	return c.inbound.chargedQoS0 && b.fastest != 0, !c.life.isEnding() && (b.used > 0 || !c.keepAlive.Waiting())
+	return c.inbound.admittedQoS0 || c.inbound.chargedQoS0 && b.fastest != 0, !c.life.isEnding() && (b.used > 0 || !c.keepAlive.Waiting())
 }
 
 // awaitBurst delays a CONNECT, for BackendTimeout at most, while the client's previous connection on this node is in

@@ -23,7 +23,8 @@ type AdmissionConfig struct {
 	// ConnectBurst is how many may come at once after a pause. Default: those
 	// of one second.
 	ConnectBurst int
-	// Overload decides whether connections that have waited long in the accept queue are closed. nil: never.
+	// Overload paces TLS handshakes, and decides whether connections that have waited long in the accept queue
+	// are closed. It may be nil.
 	Overload *admission.Controller
 }
 

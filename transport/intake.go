@@ -149,6 +149,7 @@ func (in *intake) take(raw net.Conn) {
 		return
 	}
 	in.wg.Go(func() {
+		in.adm.cfg.Overload.Pace()
 		if err := in.prepare(t); err != nil {
 			in.reject(t, reasonOf(t, reasonIn(err, reasonTLS)), err)
 			in.lg.Debug("PROXY or TLS handshake failed", zap.Stringer("peer", raw.RemoteAddr()), zap.Error(err))

@@ -23,6 +23,10 @@ const (
 	fetchMoved byte = 4 // the shard is being split
 )
 
+// maxRemoteFetches limits the fetches in flight to one shard's leader. A broadcast wakes a whole fleet, whose
+// requests would otherwise queue in front of the publishes on the same link.
+const maxRemoteFetches = 64
+
 // Fetch implements session.Inbox. It reads from the local replica if there is one, and from the shard leader
 // otherwise.
 func (gw *Gateway) Fetch(ctx context.Context, ref command.SessionRef, cursor uint64, maxMsgs, maxBytes int) (session.Page, error) {
@@ -41,6 +45,12 @@ func (gw *Gateway) Fetch(ctx context.Context, ref command.SessionRef, cursor uin
 			return session.Page{}, fmt.Errorf("%w: %w", session.ErrUnavailable, err)
 		}
 		return gw.toPage(ref, &p)
+	}
+	select {
+	case gw.fetches[shard] <- struct{}{}:
+		defer func() { <-gw.fetches[shard] }()
+	case <-ctx.Done():
+		return gw.fetchLater(ref, cursor, refetchFailed)
 	}
 	leader := gw.groups.LeaderOf(shard)
 	if leader == "" || leader == gw.NodeID {

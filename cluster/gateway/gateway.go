@@ -84,6 +84,8 @@ type Gateway struct {
 	demand          routingDemand
 	legacy          atomic.Bool // the last renewal was made below local.FeatureRoutingLease
 	buffers         sync.Pool   // *[]byte, encoded messages and route frames
+	// fetches has a semaphore for each shard; see maxRemoteFetches.
+	fetches [local.MaxShards + 1]chan struct{}
 	// epochs holds the highest epoch that each shard has returned to this node.
 	epochs [local.MaxShards + 1]atomic.Uint64
 	// polling is set for the shards to which pollQueues has a request in flight.
@@ -109,6 +111,9 @@ func New(p Parts, cfg session.Config, reg prometheus.Registerer) *Gateway {
 		routes: p.Routes, limits: p.Limits, payloads: p.Payloads, retained: p.Retained,
 		sysValues: p.SysValues, throttling: p.Throttling,
 		turns: newShareTurns(), sharers: newSharers(), goodbyes: newGoodbyes(),
+	}
+	for shard := range gw.fetches {
+		gw.fetches[shard] = make(chan struct{}, maxRemoteFetches)
 	}
 	gw.demand.wake = make(chan struct{}, 1)
 	gw.ownerChecks, gw.lapseChecks = rounds.New(gw.Go, gw.checkOwners), rounds.New(gw.Go, gw.checkLapse)

@@ -3,6 +3,7 @@ package admission
 import (
 	"context"
 	"math"
+	"runtime"
 	"sync/atomic"
 	"time"
 )
@@ -52,14 +53,15 @@ func (c Class) String() string { return c.policy().name }
 
 // Controller is the admission control of one node. A nil Controller admits everything immediately.
 type Controller struct {
-	windows [Classes]window
+	windows  [Classes]window
+	runnable chan struct{} // a semaphore; see Pace
 	// impatient and congested count down the ticks since a client gave up, and since the delay exceeded its target.
 	impatient, congested atomic.Int32
 }
 
 // New returns a Controller. The caller must call Adjust once per Tick.
 func New() *Controller {
-	c := &Controller{}
+	c := &Controller{runnable: make(chan struct{}, pacedPerCore*runtime.GOMAXPROCS(0))}
 	for class := range Classes {
 		c.windows[class] = window{class: class, higher: c.windows[:class], limit: class.policy().initial, tenants: map[string]*tenantQueue{}}
 	}
@@ -131,6 +133,22 @@ const congestedTicks = 20
 
 // Congested reports whether the delay has recently exceeded its target.
 func (c *Controller) Congested() bool { return c != nil && c.congested.Load() > 0 }
+
+// pacedPerCore is how many callers of Pace may be in the run queue for each core.
+const pacedPerCore = 4
+
+// PaceInterval is about how long a caller of Pace may run before it calls it again.
+const PaceInterval = 2 * time.Millisecond
+
+// Pace precedes work that needs only the CPU, and keeps thousands of its callers out of the run queue. Its wait
+// depends on no shard and no client.
+func (c *Controller) Pace() {
+	if c != nil {
+		c.runnable <- struct{}{}
+		runtime.Gosched()
+		<-c.runnable
+	}
+}
 
 // maxYield keeps a pause of background work well below the timeouts of its requests.
 const maxYield = 500 * time.Millisecond
