@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/internal/admission"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -14,6 +15,8 @@ const (
 	turnCost = 16
 	// workPerCost converts the work of a publish to its cost in admission control.
 	workPerCost = 4 << 10
+	// deliveryCheck is how often a waiting busy publisher checks whether it owes acknowledgements.
+	deliveryCheck = 250 * time.Millisecond
 )
 
 func costOf(work int32) int { return 1 + int(work)/workPerCost }
@@ -21,11 +24,29 @@ func costOf(work int32) int { return 1 + int(work)/workPerCost }
 // errOverloaded closes a connection without a CONNACK, so that its client retries.
 var errOverloaded = ErrRefused(mqtt.ServerBusy, "the node is overloaded")
 
+// Epochs is an optional interface of Sessions. It keeps a CONNECT that has waited for admission from replacing a
+// connection that its client has made in the meantime.
+type Epochs interface {
+	// KnownEpoch returns the highest epoch that this node knows in the shard of a session. It does not block.
+	KnownEpoch(key command.SessionKey) uint64
+}
+
+// Arrival is what a node knew about a session when its CONNECT began to wait. It is zero if there was no wait.
+type Arrival struct {
+	Key   command.SessionKey
+	Epoch uint64
+	At    time.Time
+}
+
 // admitConnect waits until the node may start the login and the commit of a CONNECT.
-func (c *Conn) admitConnect(cn *mqtt.Connect) (err error) {
+func (c *Conn) admitConnect(cn *mqtt.Connect, arrival *Arrival) (err error) {
 	cfg, ok := &c.srv.cfg, false
 	if c.inbound.turn, ok = cfg.Admission.TryAcquire(admission.Connect, 1); ok {
 		return nil
+	}
+	key := command.SessionKey{Tenant: c.claimedTenant(cn), ClientID: cn.ClientID}
+	if e, ok := c.srv.be.Sessions.(Epochs); ok {
+		*arrival = Arrival{Key: key, Epoch: e.KnownEpoch(key), At: time.Now()}
 	}
 	limit := cfg.BackendTimeout
 	if cfg.Admission.Shedding() {
@@ -33,7 +54,7 @@ func (c *Conn) admitConnect(cn *mqtt.Connect) (err error) {
 	}
 	ctx, cancel := context.WithTimeout(c.life.ctx, limit)
 	defer cancel()
-	c.inbound.turn, err = cfg.Admission.Acquire(ctx, admission.Connect, c.claimedTenant(cn), 1)
+	c.inbound.turn, err = cfg.Admission.Acquire(ctx, admission.Connect, key.Tenant, 1)
 	switch {
 	case c.reader.abandoned():
 		cfg.Admission.GaveUp()
@@ -62,10 +83,43 @@ func (c *Conn) awaitTurn(class admission.Class, cost int) (ok bool) {
 	if in.turn, ok = in.cfg.Admission.TryAcquire(class, cost); ok {
 		return true
 	}
-	return c.throttle(func() bool {
+	if class == admission.BusyPublish && c.owesAcks() {
+		return c.awaitTurn(admission.Publish, cost)
+	}
+	ctx, cancel := context.WithCancel(c.life.ctx)
+	defer cancel()
+	if class == admission.BusyPublish {
+		c.cancelWhenAcksAreOwed(ctx, cancel)
+	}
+	began := in.now()
+	ok = c.throttle(func() bool {
 		var err error
-		in.turn, err = in.cfg.Admission.Acquire(c.life.ctx, class, c.params.ident.Tenant, cost)
-		return err == nil && !c.life.isEnding()
+		in.turn, err = in.cfg.Admission.Acquire(ctx, class, c.params.ident.Tenant, cost)
+		return err == nil
+	})
+	if lost := c.life.lost.Load(); lost != 0 { // the wait does not count toward lostReadTimeout
+		c.life.lost.Add(in.now() - max(began, lost))
+	}
+	return !c.life.isEnding() && (ok || c.awaitTurn(admission.Publish, cost))
+}
+
+// owesAcks reports whether the client has unacknowledged deliveries. Their acknowledgements follow its waiting
+// publish in the same stream, so that publish gets the highest class.
+func (c *Conn) owesAcks() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.sender.win.Len() > 0
+}
+
+func (c *Conn) cancelWhenAcksAreOwed(ctx context.Context, cancel func()) {
+	time.AfterFunc(deliveryCheck, func() {
+		switch {
+		case ctx.Err() != nil:
+		case c.owesAcks():
+			cancel()
+		default:
+			c.cancelWhenAcksAreOwed(ctx, cancel)
+		}
 	})
 }
 
@@ -91,7 +145,7 @@ func (c *Conn) admitPublish(p *mqtt.Publish, size int) bool {
 	}
 	in.msg.Topic, in.msg.QoS = p.Topic, p.QoS
 	cost := costOf(in.workOf(&in.msg, size))
-	if c.reader.codec.Ready() {
+	if c.reader.hasInput() {
 		cost = max(cost, turnCost)
 	}
 	return c.awaitTurn(in.rate.Class(time.Duration(in.now())), cost)
@@ -107,7 +161,7 @@ func (in *inbound) floodsRetained(p *mqtt.Publish) bool {
 func (c *Conn) paceQoS0() {
 	in := &c.inbound
 	now := time.Duration(in.now())
-	if in.rate.Add(now, 1); c.reader.codec.Buffered() > 0 && now-in.pacedAt > admission.PaceInterval && in.rate.Class(now) == admission.BusyPublish {
+	if in.rate.Add(now, 1); c.reader.hasInput() && now-in.pacedAt > admission.PaceInterval && in.rate.Class(now) == admission.BusyPublish {
 		in.cfg.Admission.Pace()
 		in.pacedAt = time.Duration(in.now())
 	}

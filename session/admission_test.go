@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/internal/admission"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/session/sessiontest"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
@@ -111,6 +112,42 @@ func TestBusyPublisherWaitsAndAQuietOneDoesNot(t *testing.T) {
 		if end(); a.cl.Published() != 201 {
 			t.Errorf("%d publishes after the overload, want 201", a.cl.Published())
 		}
+	})
+}
+
+func TestWorkerIsNotHeldUpByItsResults(t *testing.T) {
+	runAdmitting(t, func(a *admitting) {
+		c, _ := a.durableMax(mqtt.V5, "worker", 1)
+		c.Subscribe(a.T, 1, "job")
+		a.overload(admission.BusyPublish)
+		for i := range uint16(100) {
+			a.cl.Publish(command.Message{Topic: []byte("job"), QoS: 1})
+			c.Until(a.T, func(p mqtt.Packet) bool {
+				job, ok := p.(*mqtt.Publish)
+				if ok {
+					c.MustSend(a.T, &mqtt.Puback{PacketID: job.PacketID}, pub("result", "x", 1, i+1))
+				}
+				return ok
+			})
+			settle()
+		}
+	})
+}
+
+func TestDisconnectBehindALongWaitCancelsTheWill(t *testing.T) {
+	runAdmitting(t, func(a *admitting) {
+		watcher, c := a.dial(mqtt.V311), a.nodes[0].DialPipe(mqtt.V311, 1<<20)
+		watcher.Connect(a.T, &mqtt.Connect{ClientID: "watcher", CleanStart: true})
+		watcher.Subscribe(a.T, 0, "will")
+		c.Connect(a.T, &mqtt.Connect{ClientID: "c", CleanStart: true, Will: &mqtt.Will{Topic: "will"}})
+		endQuiet, endBusy := a.overload(admission.Publish), a.overload(admission.BusyPublish)
+		a.burst(c, *pub("t", string(make([]byte, 3000)), 1, 0), 200)
+		c.MustSend(a.T, &mqtt.Disconnect{})
+		c.Close()
+		endQuiet() // the first PUBACK fails
+		time.Sleep(time.Minute)
+		endBusy()
+		watcher.ExpectNothing(a.T, time.Minute)
 	})
 }
 

@@ -137,6 +137,8 @@ type ConnectRequest struct {
 	ShareWindow uint16
 	// SeparateCopies asks for one inbox entry for each Subscription Identifier that a message matches.
 	SeparateCopies bool
+	// Arrival makes the CONNECT fail if the session has got a newer connection during its wait for admission.
+	Arrival Arrival
 }
 
 // Attached is the session state that Connect returns.

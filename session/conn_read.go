@@ -68,6 +68,9 @@ func gather[P mqtt.Packet](c *Conn, first P, filters func(P) int) []P {
 
 // beforeWait flushes the counters and acknowledgements collected so far, because the next read may block.
 func (c *Conn) beforeWait() {
+	if !c.reader.hasInput() {
+		c.inbound.endTurn()
+	}
 	c.flushInput()
 	c.reader.limitWait()
 	if !c.sender.progress && !c.inbound.accepted {
@@ -201,14 +204,14 @@ func (c *Conn) awaitCapacity(p *mqtt.Publish, size int) bool {
 // throttle waits for a rate limit, the work budget or admission, so that TCP slows the client down. It returns
 // false if the connection is closing.
 func (c *Conn) throttle(wait func() bool) bool {
-	c.flushInput()
+	c.inbound.endTurn()
+	c.beforeWait()
 	return c.reader.answeringPings(wait, c.inbound.reply)
 }
 
 // flushInput passes on the counters and acknowledgements that the reader has collected.
 func (c *Conn) flushInput() {
 	c.report.flushInput(&c.mu)
-	c.inbound.endTurn()
 	c.inbound.countPublished()
 	c.sender.flushAcks()
 }

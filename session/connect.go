@@ -32,7 +32,8 @@ func (c *Conn) handshake() bool {
 	c.setVersion(cn.Version)
 	c.report.connectReceived(cn, c.reader.codec.Size())
 	defer c.inbound.endTurn()
-	ack, err := c.admit(cn)
+	var arrival Arrival
+	ack, err := c.admit(cn, &arrival)
 	c.report.loginEnded(cn, err)
 	if err == nil {
 		if c.awaitBurst(); c.reader.abandoned() {
@@ -40,7 +41,7 @@ func (c *Conn) handshake() bool {
 		}
 	}
 	if err == nil {
-		err = c.attach(cn, ack)
+		err = c.attach(cn, ack, arrival)
 	}
 	if err != nil {
 		if code := connectCode(err); passes(code) {
@@ -69,7 +70,7 @@ func (c *Conn) setVersion(v mqtt.Version) {
 
 // admit checks what can be checked without the cluster and returns the CONNACK
 // to be. What will not change is refused at once, whatever the node lacks at the moment.
-func (c *Conn) admit(cn *mqtt.Connect) (*mqtt.Connack, error) {
+func (c *Conn) admit(cn *mqtt.Connect, arrival *Arrival) (*mqtt.Connack, error) {
 	cfg := &c.srv.cfg
 	c.params.problemInfo = cn.RequestProblemInfo
 	c.params.maxPacket = min(cn.MaximumPacketSize, math.MaxInt32) // must fit a 32-bit int
@@ -99,7 +100,7 @@ func (c *Conn) admit(cn *mqtt.Connect) (*mqtt.Connack, error) {
 	c.params.cleanStart, c.params.bridge = cn.CleanStart, cn.Bridge
 	c.params.setKeepAlive(cn, ack)
 	if err = c.hold(); err == nil { // both precede the cost of a password
-		err = c.admitConnect(cn)
+		err = c.admitConnect(cn, arrival)
 	}
 	if err != nil {
 		c.params.ident.ClientID, c.params.ident.Tenant = id, c.claimedTenant(cn) // for the client's history

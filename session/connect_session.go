@@ -47,7 +47,7 @@ func randomToken() uint64 {
 }
 
 // attach asks the cluster for the session and makes this its live connection.
-func (c *Conn) attach(cn *mqtt.Connect, ack *mqtt.Connack) error {
+func (c *Conn) attach(cn *mqtt.Connect, ack *mqtt.Connack, arrival Arrival) error {
 	s := c.srv
 	ctx, cancel := context.WithTimeout(c.life.ctx, s.cfg.BackendTimeout)
 	defer cancel()
@@ -55,6 +55,7 @@ func (c *Conn) attach(cn *mqtt.Connect, ack *mqtt.Connack) error {
 	if err != nil {
 		return err
 	}
+	req.Arrival = arrival
 	s.reg.begin(req.Key)
 	settled := c.yieldPlace()
 	at, err := s.be.Sessions.Connect(ctx, req)

@@ -76,6 +76,9 @@ func (rd *reader) next() (mqtt.Packet, error) {
 	return p, err
 }
 
+// hasInput reports whether at least a part of another packet has been read.
+func (rd *reader) hasInput() bool { return rd.codec.Buffered() > 0 || len(rd.early) > 0 }
+
 func (rd *reader) endInput() { rd.inputEnded = true }
 
 // limitWait sets the read deadline after a failed write. Time spent waiting counts toward CloseTimeout, even if

@@ -50,7 +50,7 @@ func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (ses
 	}
 	routing := gw.groups.Routing()
 	gate := &publishGate{gw: gw, lapses: gw.demand.lapses.Load()}
-	res, err := gw.takeSession(ctx, routing, &cmd)
+	res, err := gw.takeSession(ctx, routing, &cmd, req.Arrival)
 	if err != nil {
 		return session.Attached{}, err
 	}
@@ -157,12 +157,15 @@ func (gw *Gateway) disconnect(ref command.SessionRef, info session.DisconnectInf
 // A lane repeats a command until the shard has applied it. By then the client may have given up, connected
 // through another gateway, subscribed, and had messages acknowledged for it. So the command says which epochs
 // this gateway knew. If the session has a newer connection, the command changes nothing. That also covers the
-// time in which it waits for other CONNECTs (gather.go).
-func (gw *Gateway) takeSession(ctx context.Context, routing *group.Routing, c *command.Connect) (res connectResult, err error) {
+// time in which it waits for admission, and for other CONNECTs (gather.go).
+func (gw *Gateway) takeSession(ctx context.Context, routing *group.Routing, c *command.Connect, arrival session.Arrival) (res connectResult, err error) {
 	l := routing.SessionLane(c.Key)
-	asked, fenced := time.Now(), gw.groups.View().FeatureLevel >= local.FeatureConnectSince
+	if arrival.Key != c.Key {
+		arrival = session.Arrival{Epoch: gw.KnownEpoch(c.Key), At: time.Now()}
+	}
+	fenced := gw.groups.View().FeatureLevel >= local.FeatureConnectSince
 	if fenced {
-		c.Since, c.KeepInbox, c.Released, c.DueWill = gw.knownEpoch(c.Key)+1, true, true, true
+		c.Since, c.KeepInbox, c.Released, c.DueWill = arrival.Epoch+1, true, true, true
 	}
 	askFirst := gw.groups.View().FeatureLevel >= local.FeatureAskFirst
 	c.AskFirst = askFirst
@@ -191,7 +194,7 @@ func (gw *Gateway) takeSession(ctx context.Context, routing *group.Routing, c *c
 			continue
 		}
 		gw.noteEpoch(l.Answerer(&res.Result).Shard, res.Epoch)
-		if !fenced || res.Code != command.StaleEpoch || time.Since(asked) > connectPatience {
+		if !fenced || res.Code != command.StaleEpoch || time.Since(arrival.At) > connectPatience {
 			return res, nil
 		}
 		c.Since, c.AskFirst = res.Epoch+1, askFirst
@@ -207,9 +210,9 @@ func (gw *Gateway) lack() error {
 	return gw.limits.AdmitClient()
 }
 
-// knownEpoch is the highest epoch that this node has heard of in the shard of a session. After a split the
-// halves count separately, so a higher epoch from the other half must not be used.
-func (gw *Gateway) knownEpoch(key command.SessionKey) uint64 {
+// KnownEpoch implements session.Epochs. After a split the halves count separately, so a higher epoch from the
+// other half must not be used.
+func (gw *Gateway) KnownEpoch(key command.SessionKey) uint64 {
 	for {
 		routing := gw.groups.Routing()
 		shard := routing.SessionShard(key)

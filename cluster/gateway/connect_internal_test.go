@@ -9,6 +9,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/route"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session"
 )
 
 // TestConnectFlagsNeedTheirLevels: a Connect asks before it takes a session over, and requests separate copies, from
@@ -25,7 +26,7 @@ func TestConnectFlagsNeedTheirLevels(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel() // nobody sends what the lane holds
 		cmd := &command.Connect{Key: command.SessionKey{ClientID: "c"}, Node: "n1", SeparateCopies: true}
-		if _, err := gw.takeSession(ctx, gw.groups.Routing(), cmd); err == nil {
+		if _, err := gw.takeSession(ctx, gw.groups.Routing(), cmd, session.Arrival{}); err == nil {
 			t.Fatal("connected without a shard")
 		}
 		var got command.Connect

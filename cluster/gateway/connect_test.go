@@ -3,6 +3,8 @@ package gateway_test
 import (
 	"context"
 	"fmt"
+	"io"
+	"net"
 	"strings"
 	"sync"
 	"testing"
@@ -10,6 +12,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
+	"github.com/flotilla-mqtt/flotilla/internal/admission"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -44,6 +47,33 @@ func TestManyLongFilters(t *testing.T) {
 		t.Error("the session is gone")
 	}
 	clustertest.Dial(t, gateway, "another", true, nil)
+}
+
+// The client gives up a queued CONNECT and connects to another node, but the first node never sees its close.
+func TestQueuedConnectLeavesANewerConnection_I15(t *testing.T) {
+	store, gateway := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.Shards = 1 })
+	overload, end := context.WithCancel(t.Context())
+	defer end()
+	store.Admission.TryAcquire(admission.Connect, 1<<15)
+	for range 10 { // each of them fills the window until its ticket expires
+		store.Go(func() { _, _ = store.Admission.Acquire(overload, admission.Connect, "", 1<<15) })
+	}
+	stale, err := net.Dial("tcp", store.Addrs().MQTT)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stale.Close()
+	if _, err := stale.Write([]byte("\x10\x0d\x00\x04MQTT\x04\x02\x00\x00\x00\x01c")); err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(time.Second) // the client's timeout
+	newer := clustertest.Dial(t, gateway, "c", false, nil)
+	end()
+	_ = stale.SetReadDeadline(time.Now().Add(10 * time.Second))
+	if reply, err := io.ReadAll(stale); len(reply) > 0 || err != nil {
+		t.Errorf("the queued CONNECT got % x and %v, want a close without a CONNACK", reply, err)
+	}
+	clustertest.Subscribe(t, newer, "still/connected", 1)
 }
 
 // Clients beyond the first second's worth come 50 ms apart. Without the wait each would have its own entry.

@@ -33,6 +33,7 @@ var (
 	_ group.Gateway     = (*Gateway)(nil)
 	_ origin.LaneNode   = (*Gateway)(nil)
 
+	_ session.Epochs          = (*Gateway)(nil)
 	_ session.FanOutEstimator = (*Gateway)(nil)
 )
 

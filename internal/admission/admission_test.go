@@ -97,6 +97,17 @@ func TestStuckWorkStopsCounting(t *testing.T) {
 	}
 }
 
+func TestFailedShardDelaysQuietClientsOnlyBriefly(t *testing.T) {
+	c, stuck := New(), 0
+	for range 5 {
+		stuck += len(fill(c, Publish))
+		c.Adjust(0)
+	}
+	if stuck < 8000 {
+		t.Errorf("%d publishes admitted in half a second, want 8000", stuck)
+	}
+}
+
 func TestSplitKeepsTheTotal(t *testing.T) {
 	c := New()
 	all := capacity(c, Publish)

@@ -117,7 +117,7 @@ func (c *Controller) Adjust(delay time.Duration) (waiting [Classes]int) {
 		c.congested.Store(congestedTicks)
 	}
 	for class := range Classes {
-		waiting[class] = c.windows[class].advance(delay > class.policy().target)
+		waiting[class] = c.windows[class].advance(delay > class.policy().target, c.Congested())
 	}
 	return waiting
 }

@@ -146,13 +146,15 @@ func (w *window) removeLocked(q *tenantQueue, position *list.Element) *waiter {
 }
 
 // advance ends a tick, and returns the number of clients that still wait.
-func (w *window) advance(shrink bool) (waiting int) {
+func (w *window) advance(shrink, congested bool) (waiting int) {
 	p := w.class.policy()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
 	case shrink:
 		w.limit = max(w.limit*3/4, p.floor)
+	case w.peak >= w.limit && w.class == Publish && !congested: // its tickets wait for a shard without a leader
+		w.limit = min(w.limit*2, p.ceiling)
 	case w.peak >= w.limit:
 		w.limit = min(w.limit*5/4, p.ceiling)
 	default: // a window that is not in use proves nothing about the next burst
