@@ -281,6 +281,10 @@ bench-compare: build ## throughput and idle CPU against the binary OLD=PATH (ben
 bench-offline: build ## backlogs and broadcasts, beside OLD=PATH, nats-server and RabbitMQ (bench-out/offline.md; many hours in full)
 	bash cmd/flotilla/bench/offline.sh bench-out
 
+.PHONY: bench-memory
+bench-memory: build ## nodes with 512 MiB under a backlog of 5 GB and 2,000 stalled readers (bench-out/memory.md)
+	bash cmd/flotilla/bench/memory.sh bench-out
+
 .PHONY: bench-streams
 bench-streams: build ## streams beside a session queue and JetStream, and delayed messages (bench-out/streams.md)
 	bash cmd/flotilla/bench/streams.sh bench-out

@@ -22,6 +22,7 @@ type measurement struct {
 	urls    []string
 	version mqtt.Version
 	payload string
+	source  string
 
 	size, megabytes                 int
 	sessions, returning, connecting int
@@ -54,17 +55,18 @@ func run(ctx context.Context) error {
 	flag.IntVar(&m.messages, "messages", 1_000_000, "messages of growth and delayed")
 	flag.DurationVar(&m.duration, "duration", 4*time.Second, "how long session, stream and jetstream publish")
 	flag.BoolVar(&m.appendOnly, "append-only", false, "session and stream do not read their messages")
+	flag.StringVar(&m.source, "source", "queue", "what stalled readers read: stream, queue, retained or clean")
 	flag.Parse()
 	m.pids, m.urls = strings.Split(*pids, ","), strings.Split(*urls, ",")
 	m.version = map[string]mqtt.Version{"5": mqtt.V5, "3.1.1": mqtt.V311}[*version]
 	m.returning = min(m.returning, m.sessions)
 	measure := map[string]func(context.Context) error{
-		"backlog": m.backlog, "connected": m.connected, "broadcast": m.broadcast,
+		"backlog": m.backlog, "connected": m.connected, "broadcast": m.broadcast, "spread": m.spread, "stalled": m.stalled,
 		"session": m.session, "stream": m.stream, "jetstream": m.jetStream, "growth": m.growth, "delayed": m.delayed,
 	}[flag.Arg(0)]
 	if measure == nil || flag.NArg() != 1 || *pids == "" || *urls == "" || m.version == 0 {
 		return errors.New("usage: offline -pids PID,... -urls URL,... [-mqtt-version 5|3.1.1] " +
-			"backlog|connected|broadcast|session|stream|jetstream|growth|delayed")
+			"backlog|connected|broadcast|session|stream|jetstream|growth|delayed|spread|stalled")
 	}
 	if min(m.size, m.megabytes, m.returning, m.connecting) < 1 {
 		return errors.New("all numbers must be above 0")
