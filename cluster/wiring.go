@@ -97,7 +97,7 @@ func (n *Node) openStores(ident *form.Identity) (*form.Identity, error) {
 	n.host, err = raftfsm.OpenHost(raftfsm.HostConfig{
 		Dir: n.Cfg.DataDir, NodeID: n.NodeID, FS: n.Cfg.FS, Stable: n.Cfg.Stable,
 		SyncInterval: n.Cfg.Raft.MinSyncInterval, OpenFiles: n.Cfg.Raft.OpenFiles,
-		WatchdogTimeout: n.Cfg.Raft.DiskStallTimeout, PeerAsSlow: n.peerAsSlow,
+		WatchdogTimeout: n.Cfg.Raft.DiskStallTimeout, PeerAsSlow: n.peerAsSlow, Memory: n.Memory,
 		Fatal: n.Fail, Logger: n.Log, Registerer: n.Cfg.Registerer,
 	})
 	if err != nil {

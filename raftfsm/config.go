@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
+	"github.com/flotilla-mqtt/flotilla/internal/resource"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/store"
 )
 
@@ -76,6 +77,8 @@ type HostConfig struct {
 	// LogCacheBytes bounds the newest entries of one group that are kept in memory, and those that wait for
 	// its machine there; default 8 MiB.
 	LogCacheBytes int
+	// Memory sizes the databases, and may lower LogCacheBytes and each group's WriteBackBytes. nil is no limit.
+	Memory *resource.Budget
 	// Logger may be nil.
 	Logger *zap.Logger
 	// Registerer takes the metrics; nil registers none.

@@ -93,7 +93,7 @@ func (f *fsm) boundReplay() {
 // runs after each entry, because a batch of entries can hold many times WriteBackBytes.
 func (f *fsm) writeBack() time.Duration {
 	g := f.g
-	if g.cfg.Machine.DirtyBytes() < g.cfg.WriteBackBytes {
+	if g.cfg.Machine.DirtyBytes() < g.writeBackBytes() {
 		return 0
 	}
 	start := time.Now()

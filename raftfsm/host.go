@@ -153,12 +153,13 @@ func (h *Host) checkOwner() error {
 func (h *Host) openDatabases() error {
 	var err error
 	h.logGate = store.NewWriteGate()
-	h.logDB, err = store.OpenLogDB(h.fs, h.fs.PathJoin(h.cfg.Dir, logDir), h.cfg.SyncInterval, h.cfg.OpenFiles,
+	sizes := store.Sizes{MemTable: h.cfg.Memory.MemTable()}
+	h.logDB, err = sizes.OpenLogDB(h.fs, h.fs.PathJoin(h.cfg.Dir, logDir), h.cfg.SyncInterval, h.cfg.OpenFiles,
 		&h.logTables, h.fst, h.lg)
 	if err != nil {
 		return store.OpenError(ErrCorrupt, err)
 	}
-	h.state, err = store.OpenState(h.fs, h.fs.PathJoin(h.cfg.Dir, stateDir), h.cfg.OpenFiles, h.fst, h.wd, h.lg)
+	h.state, err = sizes.OpenState(h.fs, h.fs.PathJoin(h.cfg.Dir, stateDir), h.cfg.OpenFiles, h.fst, h.wd, h.lg)
 	if err != nil {
 		return store.OpenError(ErrCorrupt, err)
 	}
@@ -217,6 +218,7 @@ func (h *Host) OpenGroup(cfg GroupConfig) (*Group, error) {
 	closed := h.closed
 	if !taken && !closed {
 		h.groups[cfg.ID] = nil
+		h.cfg.Memory.SetReplicas(len(h.groups))
 		h.opening.Add(1)
 		defer h.opening.Done()
 	}
@@ -258,6 +260,7 @@ func (h *Host) forget(g *Group) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.groups, g.cfg.ID)
+	h.cfg.Memory.SetReplicas(len(h.groups))
 }
 
 // Groups lists the groups that have state in the data directory.

@@ -52,6 +52,7 @@ func (g *Group) openStores(dir string, stable StableLog) error {
 		backend = &store.ControlLog{Group: g.cfg.ID, Store: stable}
 	}
 	g.log = store.NewLog(g.cfg.ID, backend, h.cfg.LogCacheBytes, h.fst, h.wd)
+	g.log.CacheLimit = h.logCacheBytes
 	g.log.Dead, g.log.Fence, g.log.Boundary, g.log.Stored = g.isDead, g.fence, g.boundary, g.proposals.stored
 	g.log.Observe = func(d time.Duration) { g.metrics.appended.Observe(d.Seconds()) }
 	g.stable.Observe = func(d time.Duration) { h.fsynced("stable", d) }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -231,7 +232,7 @@ func (t *serialTransport) complete(req *raft.AppendEntriesRequest) error {
 			req.Entries[i] = l
 		}
 		if n += store.EntrySize(l); n > maxAppendBytes && i > 0 {
-			req.Entries = req.Entries[:i]
+			req.Entries = slices.Clone(req.Entries[:i]) // frees the others while this message is in flight
 			return nil
 		}
 	}

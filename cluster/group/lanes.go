@@ -22,12 +22,14 @@ func (gs *Set) OpenLanes(v *state.ControlView) {
 	for id := uint32(1); id <= v.Shards; id++ {
 		l := lane.New(id, gs.NodeID, gs, lane.SealBatch, giveUp, gs.LaneMetrics)
 		l.Bind(r.Generation(id), r.Slots(id))
-		l.Stale = gs.fenced.Store
+		l.Stale, l.Capacity = gs.fenced.Store, gs.laneCapacity
 		r.lanes[id] = l
 		gs.LaneMetrics.Watch(id)
 	}
 	gs.routing.Store(r)
 }
+
+func (gs *Set) laneCapacity() int { return gs.Memory.Lane(int(gs.Routing().Shards())) }
 
 // RunLanes starts the goroutines of the lanes, which run until the node stops.
 func (gs *Set) RunLanes() {

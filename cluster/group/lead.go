@@ -134,6 +134,7 @@ func (gs *Set) startLead(r *Replica, term uint64) *Lead {
 		wake:  make(chan struct{}, 1), waiting: make(chan struct{}, 1), lostAt: map[ownerKey]time.Time{},
 	}
 	l.merge.Congested = gs.Admission.Congested
+	l.merge.Capacity = gs.Memory.Merger
 	l.Origins = origin.NewPump(r.ID, r.State, gs.gateway, l.proposeThen)
 	l.feed = route.NewFeed(r.ID, term, r.State.Applied(), gs.gateway, r.State.UnsortedRoutes, gs.Log)
 	l.feed.Current, l.feed.Local = l.feedGeneration, gs.NodeID

@@ -39,7 +39,7 @@ func (l *Lane) AddLate(ctx context.Context, encode func(dst []byte) []byte, done
 func (l *Lane) awaitSpaceLocked(ctx context.Context, timeout time.Duration) error {
 	limit := time.NewTimer(timeout)
 	defer limit.Stop()
-	for l.bytes >= maxBytes && l.inc != 0 {
+	for l.bytes >= l.Capacity() && l.inc != 0 {
 		space := l.space
 		l.Mu.Unlock()
 		var err error
@@ -89,7 +89,7 @@ func (l *Lane) Room(ctx context.Context) error {
 }
 
 func (l *Lane) roomLocked(ctx context.Context) error {
-	if l.bytes >= maxBytes && l.inc != 0 {
+	if l.bytes >= l.Capacity() && l.inc != 0 {
 		if err := l.awaitSpaceLocked(ctx, l.giveUpAfter); err != nil {
 			return err
 		}
@@ -99,7 +99,7 @@ func (l *Lane) roomLocked(ctx context.Context) error {
 
 // TryAdd adds a command that may be lost. It reports false if the lane is full.
 func (l *Lane) TryAdd(encode func(dst []byte) []byte) bool {
-	return l.addNow(encode, nil, maxBytes)
+	return l.addNow(encode, nil, l.Capacity())
 }
 
 // Offer is like TryAdd, but first waits briefly for capacity. It does not wait if an earlier call timed out
@@ -111,10 +111,10 @@ func (l *Lane) Offer(ctx context.Context, encode func(dst []byte) []byte) bool {
 // OfferWith is Offer with a callback, or TryAdd with one if mayWait is false.
 func (l *Lane) OfferWith(ctx context.Context, encode func(dst []byte) []byte, done DoneFn, mayWait bool) bool {
 	if !mayWait {
-		return l.addNow(encode, done, maxBytes)
+		return l.addNow(encode, done, l.Capacity())
 	}
 	l.Mu.Lock()
-	if l.bytes >= maxBytes && l.inc != 0 {
+	if l.bytes >= l.Capacity() && l.inc != 0 {
 		if l.stuck || l.awaitSpaceLocked(ctx, offerTimeout) != nil {
 			l.stuck = true
 			l.Mu.Unlock()

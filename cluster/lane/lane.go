@@ -70,7 +70,7 @@ type Batch struct {
 	seq       uint64
 	Body      []byte // encoded commands
 	sealed    []byte // header + body, set when first sent
-	size      int    // size of the commands, counted against maxBytes
+	size      int    // size of the commands, counted against Capacity
 	count     int    // number of commands, set when first sent
 	dones     []DoneFn
 	createdAt time.Time
@@ -103,6 +103,8 @@ type Lane struct {
 	// Stale is called when the shard replies that it considers this incarnation of the node lost. It may be
 	// nil.
 	Stale func(incarnation uint64)
+	// Capacity returns the bytes at which the lane is full. It must not block. The default is maxBytes.
+	Capacity func() int
 	// Whole means that the receiver confirms a batch as a whole, without a result per command.
 	Whole bool
 	// giveUpAfter is how long a caller waits for an outcome (I26).
@@ -139,7 +141,7 @@ func New(shard uint32, node string, s Sender, seal sealFn, giveUp time.Duration,
 	return &Lane{
 		Shard: shard, node: node, sender: s, seal: seal, met: m, giveUpAfter: giveUp,
 		wake: make(chan struct{}, 1), changed: make(chan struct{}, 1), turn: make(chan struct{}, maxParts),
-		space: make(chan struct{}), Open: new(Batch),
+		space: make(chan struct{}), Open: new(Batch), Capacity: func() int { return maxBytes },
 	}
 }
 

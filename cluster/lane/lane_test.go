@@ -417,6 +417,7 @@ func TestLaneRoom(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	l := &Lane{space: make(chan struct{}), Open: new(Batch), inc: 1, wake: make(chan struct{}, 1), giveUpAfter: time.Hour}
+	l.Capacity = func() int { return maxBytes }
 	if err := l.Room(ctx); err != nil {
 		t.Fatal(err)
 	}

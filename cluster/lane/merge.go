@@ -42,6 +42,7 @@ type Merger struct {
 	Group    proposer
 	clock    func() int64 // unix ms, stamped into entries
 	entryMax int
+	Capacity func() int    // of Queue in bytes; the default is mergeMaxBytes
 	wake     chan struct{} // capacity 1
 	// Congested has the effect of Lane.SetCongested on entries. It is set before Run, and may be nil.
 	Congested func() bool
@@ -61,7 +62,10 @@ type Merger struct {
 // entryMax limits the total size of the batches in one entry.
 func NewMerger(node string, g proposer, clock func() int64, entryMax int) *Merger {
 	// Proposal IDs must not repeat after a restart, or an old entry would complete a new proposal.
-	return &Merger{node: node, Group: g, clock: clock, entryMax: entryMax, nextID: uint64(clock()) << 20, wake: make(chan struct{}, 1)}
+	return &Merger{
+		node: node, Group: g, clock: clock, entryMax: entryMax, nextID: uint64(clock()) << 20, wake: make(chan struct{}, 1),
+		Capacity: func() int { return mergeMaxBytes },
+	}
 }
 
 // Submit queues one batch and takes ownership of it. It calls done exactly once, even if the merger is
@@ -73,7 +77,7 @@ func (m *Merger) Submit(batch []byte, done func(command.BatchResult, uint64, err
 	}
 	count := countCommands(batch)
 	m.mu.Lock()
-	if m.closed || m.bytes > mergeMaxBytes {
+	if m.closed || m.bytes > m.Capacity() {
 		m.mu.Unlock()
 		done(command.BatchResult{}, 0, raftfsm.ErrBusy)
 		return

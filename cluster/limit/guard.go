@@ -45,6 +45,9 @@ type Guard struct {
 	// temporary returns the bytes of files that the node gives up when its databases need the space.
 	temporary func() int64
 
+	pressure   pressure
+	memoryFull atomic.Bool // see AdmitClient
+
 	watchingDisk atomic.Bool
 	inReserve    atomic.Bool
 	fullDisks    fullDisks // owned by checkDisk
@@ -101,9 +104,10 @@ func (l *Guard) LastDiskFree() int64 { return l.disk.level.Load() }
 // QueuesQoS0 reports whether inboxes take messages of QoS 0.
 func (l *Guard) QueuesQoS0() bool { return l.qos0Offline.Load() }
 
-// AdmitClient refuses new clients while the memory is short.
+// AdmitClient refuses new clients if the memory keeps growing although publishers are paused. Until then,
+// consumers can connect and drain their queues.
 func (l *Guard) AdmitClient() error {
-	if !l.memory.active.Load() {
+	if !l.memoryFull.Load() {
 		return nil
 	}
 	return session.ErrRefused(mqtt.QuotaExceeded, "the node is low on memory")

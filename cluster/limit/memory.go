@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"fmt"
 	"runtime"
 	runtimemetrics "runtime/metrics"
 	"time"
@@ -10,10 +11,73 @@ import (
 // refuse clients.
 const memoryGCEvery = 2 * time.Second
 
+const (
+	// trimTime is how long the replicas get to empty their caches before publishers are paused.
+	trimTime = 500 * time.Millisecond
+	// pressureHold is how long the caches stay empty after the memory was last near the watermark.
+	pressureHold = 30 * time.Second
+)
+
+// pressure is a period in which the caches are kept empty. The watch goroutine owns it.
+type pressure struct {
+	began, until time.Time
+	trimming     bool // no measurement has seen the empty caches yet
+}
+
+// lookAtMemory reacts in three steps. Near the watermark it empties the caches. Above it, it pauses publishers.
+// Connections need memory too, so a sixteenth above the watermark it also refuses new clients.
+func (l *Guard) lookAtMemory(now time.Time) {
+	high := l.Cfg.Limits.MemoryHigh
+	if high <= 0 {
+		return
+	}
+	measure, p := l.Cfg.Limits.MemoryUsed, &l.pressure
+	if measure == nil {
+		measure = l.memory.meter.used
+	}
+	if p.trimming && now.Sub(p.began) >= trimTime {
+		p.trimming, l.memory.meter.stale = false, true
+	}
+	used := measure(high)
+	near := used >= high-high/10
+	l.followPressure(near, now)
+	l.memoryFull.Store(used > high+high/16 && !p.trimming)
+	// The alarm ends a tenth below the mark, so that it does not flap.
+	if l.memory.set(used > high && !p.trimming, !near, now) {
+		l.pause(l.memory.active.Load())
+		l.report(&l.memory, fmt.Sprintf("%s of memory is in use and the high watermark is %s: "+
+			"the caches are empty and publishers are paused", mebibytes(used), mebibytes(high)))
+	}
+}
+
+// followPressure keeps the caches empty while the memory is near the watermark, and for pressureHold afterwards.
+func (l *Guard) followPressure(near bool, now time.Time) {
+	p := &l.pressure
+	if near {
+		p.until = now.Add(pressureHold)
+	}
+	switch on := now.Before(p.until); {
+	case on == l.Memory.Pressure():
+	case on:
+		p.began, p.trimming = now, true
+		l.Memory.SetPressure(true)
+		l.met.pressure.Set(1)
+		for id := range l.groups.View().Shards {
+			if r := l.groups.Replica(id + 1); r != nil {
+				r.Group.TrimCaches()
+			}
+		}
+	default:
+		l.Memory.SetPressure(false)
+		l.met.pressure.Set(0)
+	}
+}
+
 // memoryMeter measures the memory of this process. It belongs to one goroutine.
 type memoryMeter struct {
 	collected time.Time
 	cycles    uint64
+	stale     bool // memory was freed after the last collection
 	samples   []runtimemetrics.Sample
 }
 
@@ -44,10 +108,10 @@ func (m *memoryMeter) used(high int64) int64 {
 	if most < high-high/10 {
 		return most
 	}
-	if now := time.Now(); m.value(memCycles) == m.cycles && now.Sub(m.collected) >= memoryGCEvery {
+	if now := time.Now(); m.stale || m.value(memCycles) == m.cycles && now.Sub(m.collected) >= memoryGCEvery {
 		runtime.GC()
 		most = m.read()
-		m.collected = time.Now()
+		m.collected, m.stale = time.Now(), false
 	}
 	if c := m.value(memCycles); c != m.cycles {
 		m.cycles, m.collected = c, time.Now()

@@ -6,6 +6,8 @@ import "github.com/prometheus/client_golang/prometheus"
 type limitMetrics struct {
 	paused prometheus.Gauge     // publishes that wait for memory
 	active *prometheus.GaugeVec // alarms
+
+	pressure prometheus.Gauge
 }
 
 func newLimitMetrics(reg prometheus.Registerer) *limitMetrics {
@@ -13,11 +15,15 @@ func newLimitMetrics(reg prometheus.Registerer) *limitMetrics {
 		paused: prometheus.NewGauge(prometheus.GaugeOpts{Name: "flotilla_publishers_paused", Help: "Connections that the node has stopped reading because memory is low (backpressure)."}),
 		active: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "flotilla_alarm_active", Help: "1 while the alarm is active on this node."}, []string{"name"}),
 	}
+	m.pressure = prometheus.NewGauge(prometheus.GaugeOpts{
+		Name: "flotilla_memory_pressure",
+		Help: "1 while the node keeps its caches empty because its memory is near the high watermark.",
+	})
 	for _, name := range []string{alarmMemory, AlarmDisk, alarmFilling, alarmRefusing, alarmShort} {
 		m.alarm(name, false)
 	}
 	if reg != nil {
-		reg.MustRegister(m.paused, m.active)
+		reg.MustRegister(m.paused, m.active, m.pressure)
 	}
 	return m
 }

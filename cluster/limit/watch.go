@@ -45,21 +45,4 @@ func (l *Guard) look(now time.Time) {
 	l.lookAtInboxes(now)
 }
 
-func (l *Guard) lookAtMemory(now time.Time) {
-	high := l.Cfg.Limits.MemoryHigh
-	if high <= 0 {
-		return
-	}
-	measure := l.Cfg.Limits.MemoryUsed
-	if measure == nil {
-		measure = l.memory.meter.used
-	}
-	used := measure(high)
-	// The alarm ends a tenth below the mark, so that it does not flap.
-	if l.memory.set(used > high, used < high-high/10, now) {
-		l.pause(l.memory.active.Load())
-		l.report(&l.memory, fmt.Sprintf("%s of memory is in use and the high watermark is %s: publishers are paused and new clients are refused", mebibytes(used), mebibytes(high)))
-	}
-}
-
 func mebibytes(n int64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }

@@ -164,8 +164,8 @@ type MembershipConfig struct {
 
 // LimitsConfig protects a node from running out of memory and disk.
 type LimitsConfig struct {
-	// MemoryHigh is the memory in bytes above which publishers are not read and
-	// new clients refused. 0 (default): no limit.
+	// MemoryHigh is the memory in bytes from which the node sizes its caches and buffers, and above which
+	// publishers are not read. 0 (default): no limit.
 	MemoryHigh int64
 	// DiskFreeMin is the free space in bytes below which publishes that would
 	// be stored are refused. 0 (default): no limit.

@@ -12,6 +12,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/fitness"
 	"github.com/flotilla-mqtt/flotilla/internal/admission"
 	"github.com/flotilla-mqtt/flotilla/internal/journal"
+	"github.com/flotilla-mqtt/flotilla/internal/resource"
 )
 
 // Node is what the packages of a node share.
@@ -27,6 +28,8 @@ type Node struct {
 	Journal *journal.Journal
 	// Admission decides when the node starts the work of clients and background tasks.
 	Admission *admission.Controller
+	// Memory sizes the caches and buffers. It is nil without a memory limit, and its methods accept that.
+	Memory *resource.Budget
 
 	cancel  context.CancelCauseFunc
 	wg      sync.WaitGroup
@@ -43,6 +46,7 @@ type Node struct {
 // New begins the life of a node. fail is called with an error after which the node must not go on.
 func New(id string, cfg Config, lg *zap.Logger, fail func(error)) *Node {
 	l := &Node{NodeID: id, Cfg: cfg, Log: lg, fail: fail, Admission: admission.New()}
+	l.Memory = resource.NewBudget(cfg.Limits.MemoryHigh)
 	l.Ctx, l.cancel = context.WithCancelCause(context.Background())
 	return l
 }

@@ -43,12 +43,16 @@ func (s *Shard) cleanCache() {
 		s.release(m)
 	}
 	c.unwritten = nil
-	for ; c.bytes > cachedBytes; c.written = c.written[1:] {
-		c.bytes -= entryCost + len(c.bodies[c.written[0]])
-		delete(c.bodies, c.written[0])
-	}
 	if len(s.logs.byID) == 0 {
 		*c = messageCache{}
+	}
+}
+
+// trim evicts the oldest written messages above a limit in bytes.
+func (c *messageCache) trim(limit int) {
+	for ; c.bytes > limit; c.written = c.written[1:] {
+		c.bytes -= entryCost + len(c.bodies[c.written[0]])
+		delete(c.bodies, c.written[0])
 	}
 }
 

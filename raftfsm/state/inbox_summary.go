@@ -23,7 +23,7 @@ func (b *inbox) findSummary(seq uint64) (int, bool) {
 
 // summarize remembers a clean entry that is becoming cold.
 func (s *Shard) summarize(b *inbox, seq uint64, e *entry) {
-	if m := e.msg; m != nil && !m.shared && e.ids == nil && s.summaries < maxSummaries {
+	if m := e.msg; m != nil && !m.shared && e.ids == nil && s.summaries < s.opts.scaled(maxSummaries) {
 		b.summaries = append(b.summaries, summary{seq, m.hash, m.expiresAt, uint32(len(m.body)), e.bits & logicalBits})
 		s.summaries++
 	}

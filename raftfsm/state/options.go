@@ -11,6 +11,8 @@ type Options struct {
 	// HotBytes bounds the clean inbox entries that stay in memory after a
 	// WriteBack. Default 64 MiB.
 	HotBytes int64
+	// CacheLimit returns what the node's memory budget currently allows in place of HotBytes. It may be nil.
+	CacheLimit func() int
 	// HotOffline bounds how many of them a session without a connection keeps, and how many places
 	// of entries that are gone any session does, beside those of what lives. Default 1,024.
 	HotOffline int
@@ -43,6 +45,19 @@ func (o Options) withDefaults() Options {
 	}
 	o.activity = new(activity)
 	return o
+}
+
+// hotLimit returns the current limit of the message cache.
+func (o *Options) hotLimit() int64 {
+	if o.CacheLimit == nil {
+		return o.HotBytes
+	}
+	return min(o.HotBytes, int64(o.CacheLimit()))
+}
+
+// scaled reduces the size of a smaller cache as far as the memory budget reduces the message cache.
+func (o *Options) scaled(size int) int {
+	return int(float64(size) * float64(o.hotLimit()) / float64(o.HotBytes))
 }
 
 // limitsOf returns the limits of an inbox or of the queue of a share. 0 is no limit. Partitions divide the

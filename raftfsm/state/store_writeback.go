@@ -32,6 +32,9 @@ func (s *Shard) WriteBack() error {
 		s.mu.Unlock()
 	}
 	if !s.changed && len(s.sweeps)+len(s.newSweeps)+s.logs.set.Unswept() == 0 {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.evict() // the budget may have shrunk
 		return nil
 	}
 	s.mu.Lock()
@@ -277,7 +280,7 @@ func (s *Shard) finishWriteBack(w *writer) {
 	for _, r := range s.retainedList {
 		if m := r.msg; m != nil {
 			m.settle()
-			if len(m.body) > retainedHot || s.hotBytes > s.opts.HotBytes/2 {
+			if len(m.body) > retainedHot || s.hotBytes > s.opts.hotLimit()/2 {
 				r.msg = nil
 				s.release(m)
 			}
@@ -333,10 +336,12 @@ func (s *Shard) cleanInbox(ss *session, b *inbox) {
 // evict frees clean entries until the budget is kept, those of inboxes without a
 // connection first, those appended to longest ago first.
 func (s *Shard) evict() {
-	if s.hotBytes <= s.opts.HotBytes {
+	s.logs.cache.trim(s.opts.scaled(cachedBytes))
+	limit := s.opts.hotLimit()
+	if s.hotBytes <= limit {
 		return
 	}
-	target := s.opts.HotBytes - s.opts.HotBytes/4
+	target := limit - limit/4
 	for _, connected := range [...]bool{false, true} {
 		for ss := s.hotList.oldest; ss != nil && s.hotBytes > target; {
 			next := ss.newer

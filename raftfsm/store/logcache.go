@@ -18,7 +18,11 @@ type logCache struct {
 func (c *logCache) add(log raft.Log) {
 	c.logs = append(c.logs, log)
 	c.bytes += EntrySize(&log)
-	for c.bytes > c.maxBytes && len(c.logs)-c.head > 1 {
+	c.trim(c.maxBytes)
+}
+
+func (c *logCache) trim(limit int) {
+	for c.bytes > limit && len(c.logs)-c.head > 1 {
 		c.bytes -= EntrySize(&c.logs[c.head])
 		c.logs[c.head] = raft.Log{}
 		c.head++

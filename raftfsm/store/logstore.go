@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,7 +46,9 @@ type Log struct {
 	// entry only in the log. Without Boundary, a follower whose log starts after its snapshot would fall back
 	// to an older snapshot and forget entries that it has acknowledged.
 	Boundary func(index uint64) (term uint64, ok bool)
-	grown    chan struct{}
+	// CacheLimit returns what the memory budget currently allows for the cache, and again for a WaitingLog.
+	CacheLimit func() int
+	grown      chan struct{}
 
 	logBytes atomic.Int64
 
@@ -74,9 +77,10 @@ func NewLog(group uint32, backend Backend, cacheBytes int, fst *FailStop, wd *Wa
 		Fence:  func() FenceMarks { return FenceMarks{} },
 		Dead:   fst.IsDead,
 		Stored: func([]*raft.Log) {}, Ahead: func([]*raft.Log) {}, Observe: func(time.Duration) {},
-		Boundary: func(uint64) (uint64, bool) { return 0, false },
-		grown:    make(chan struct{}, 1),
-		cache:    logCache{maxBytes: cacheBytes},
+		Boundary:   func(uint64) (uint64, bool) { return 0, false },
+		CacheLimit: func() int { return math.MaxInt },
+		grown:      make(chan struct{}, 1),
+		cache:      logCache{maxBytes: cacheBytes},
 	}
 }
 
@@ -98,8 +102,16 @@ func (l *Log) addLocked(log *raft.Log, size int) {
 	}
 	l.last = log.Index
 	l.cache.add(*log)
+	l.cache.trim(l.CacheLimit())
 	l.sizes.add(log.Index, size)
 	l.logBytes.Store(l.sizes.bytes())
+}
+
+// TrimCache reduces the cache to CacheLimit.
+func (l *Log) TrimCache() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.cache.trim(l.CacheLimit())
 }
 
 // FirstIndex implements raft.LogStore.

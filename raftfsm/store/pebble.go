@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -13,11 +14,12 @@ import (
 const (
 	// logMemTable decides what an almost idle log takes: Pebble reserves a tenth more than that for each file
 	// of its WAL from the beginning, and keeps up to seven of them, five to write into again.
-	logMemTable = 16 << 20
-	// stateMemTable leaves half of stateCache for blocks: Pebble charges two memtables to the cache.
+	logMemTable   = 16 << 20
 	stateMemTable = 16 << 20
 	logBlockCache = 8 << 20
-	stateCache    = 64 << 20
+	// stateCacheTables is the size of the state's cache in memtables. Pebble charges two of them to the cache, which
+	// leaves half of it for blocks.
+	stateCacheTables = 4
 	// logBlock is large because logs are read in sequence.
 	logBlock = 64 << 10
 	// stateFlushBlock applies to the flushes of the state, and thus to its blob files, which a drain reads in
@@ -30,18 +32,36 @@ const (
 	// would copy its entries once more before a snapshot deletes them.
 	logBaseLevel = 4 << 30
 	// WriteBatchBytes is where a large write is cut into several batches, below the size at which
-	// Pebble turns a batch into a flushable of its own: half a memtable.
+	// Pebble turns a batch into a flushable of its own: half a memtable of the default size.
 	WriteBatchBytes = 4 << 20
 )
 
+// Sizes opens the databases with a given amount of memory. The zero value has the default sizes.
+type Sizes struct {
+	// MemTable is the size of each memtable in bytes. The block cache of the state grows with it.
+	MemTable int
+}
+
+// OpenLogDB is Sizes.OpenLogDB with the default sizes.
+func OpenLogDB(fs vfs.FS, dir string, syncInterval time.Duration, files int, tables *LogTables,
+	fst *FailStop, lg *zap.Logger,
+) (*pebble.DB, error) {
+	return Sizes{}.OpenLogDB(fs, dir, syncInterval, files, tables, fst, lg)
+}
+
+// OpenState is Sizes.OpenState with the default sizes.
+func OpenState(fs vfs.FS, dir string, files int, fst *FailStop, wd *Watchdog, lg *zap.Logger) (*StateDB, error) {
+	return Sizes{}.OpenState(fs, dir, files, fst, wd, lg)
+}
+
 // OpenLogDB opens the log that all groups share. The WAL is on; its sync chunks let a reader tell a
 // torn tail from corruption. The log pauses for syncInterval after each fsync, unless the disk is slow.
-func OpenLogDB(fs vfs.FS, dir string, syncInterval time.Duration, files int, tables *LogTables,
+func (z Sizes) OpenLogDB(fs vfs.FS, dir string, syncInterval time.Duration, files int, tables *LogTables,
 	fst *FailStop, lg *zap.Logger,
 ) (*pebble.DB, error) {
 	o := BaseOptions(fs, fst, lg.Named("log"))
 	o.MaxOpenFiles = files
-	o.MemTableSize = logMemTable
+	o.MemTableSize = uint64(cmp.Or(z.MemTable, logMemTable))
 	o.CacheSize = logBlockCache
 	o.Levels[0].BlockSize = logBlock
 	o.LBaseMaxBytes = logBaseLevel
@@ -66,12 +86,14 @@ func syncPause(fs vfs.FS, interval time.Duration) time.Duration {
 }
 
 // OpenState opens the state database. It has no WAL: the Raft logs are its redo log.
-func OpenState(fs vfs.FS, dir string, files int, fst *FailStop, wd *Watchdog, lg *zap.Logger) (*StateDB, error) {
+func (z Sizes) OpenState(fs vfs.FS, dir string, files int, fst *FailStop, wd *Watchdog,
+	lg *zap.Logger,
+) (*StateDB, error) {
 	s := NewStateDB(nil, fst, wd)
 	o := BaseOptions(fs, fst, lg.Named("state"))
 	o.MaxOpenFiles = files
-	o.MemTableSize = stateMemTable
-	o.CacheSize = stateCache
+	o.MemTableSize = uint64(cmp.Or(z.MemTable, stateMemTable))
+	o.CacheSize = stateCacheTables * int64(o.MemTableSize)
 	o.DisableWAL = true
 	o.L0CompactionThreshold = 8 // every flush spans all groups, so each compaction rewrites the keys of the whole next level
 	o.Levels[0].BlockSize, o.Levels[0].IndexBlockSize = stateFlushBlock, stateBlock

@@ -28,7 +28,8 @@ func isFetchedLater(log *raft.Log) bool { return len(log.Data) == 1 && &log.Data
 // which reads here, too, has the rest put in by its transport.
 func (l WaitingLog) GetLog(index uint64, log *raft.Log) error {
 	err := l.Log.GetLog(index, log)
-	if err == nil && log.Type == raft.LogCommand && len(log.Data) > 0 && l.bytesBetween(l.Applied(), index) > l.Most {
+	most := min(l.Most, int64(l.CacheLimit()))
+	if err == nil && log.Type == raft.LogCommand && len(log.Data) > 0 && l.bytesBetween(l.Applied(), index) > most {
 		log.Data = fetchLater
 	}
 	return err

@@ -1,0 +1,86 @@
+package resource
+
+import "sync/atomic"
+
+const kib, mib = 1 << 10, 1 << 20
+
+// Budget divides the memory of a node among its caches and buffers. Each kind gets a fixed fraction, which the
+// shards share evenly. A size also has a minimum that it needs to work, and a maximum above which more memory gains
+// nothing. A nil Budget has no limit, and returns the maximums. All methods are safe for concurrent use.
+type Budget struct {
+	total    int64
+	replicas atomic.Int64
+	pressure atomic.Bool
+}
+
+// NewBudget returns a budget of total bytes, or nil if total is not positive.
+func NewBudget(total int64) *Budget {
+	if total <= 0 {
+		return nil
+	}
+	return &Budget{total: total}
+}
+
+// SetReplicas sets the number of replicas that share the budget.
+func (b *Budget) SetReplicas(n int) {
+	if b != nil {
+		b.replicas.Store(int64(n))
+	}
+}
+
+// SetPressure reduces the caches to their minimum, or restores their size.
+func (b *Budget) SetPressure(on bool) {
+	if b != nil {
+		b.pressure.Store(on)
+	}
+}
+
+// Pressure reports whether the caches are reduced to their minimum.
+func (b *Budget) Pressure() bool { return b != nil && b.pressure.Load() }
+
+// MessageCache returns the bytes of stored messages that one replica keeps in memory.
+func (b *Budget) MessageCache() int { return b.cache(10, 0, 64*mib) }
+
+// LogCache returns the bytes of Raft entries that one replica keeps in memory.
+func (b *Budget) LogCache() int { return b.cache(12, 128*kib, 8*mib) }
+
+// WriteBack returns the bytes of changed state at which one replica writes it back.
+func (b *Budget) WriteBack() int { return b.cache(32, 128*kib, 8*mib) }
+
+// MemTable returns the size of a memtable. The two databases need about ten times that, with their block cache.
+func (b *Budget) MemTable() int { return b.part(48, 4*mib, 16*mib) &^ (mib - 1) }
+
+// Lane returns the capacity of the lane to one of the cluster's shards.
+func (b *Budget) Lane(shards int) int { return b.part(16*int64(max(shards, 1)), 256*kib, 8*mib) }
+
+// Merger returns the bytes of batches that may wait on the leader of one shard.
+func (b *Budget) Merger() int { return b.perReplica(16, 2*mib, 64*mib) }
+
+// Deliveries returns the bytes that all connections may hold for their clients, or 0 if there is no limit.
+func (b *Budget) Deliveries() int64 {
+	if b == nil {
+		return 0
+	}
+	return max(b.total/3, 16*mib)
+}
+
+func (b *Budget) cache(divisor int64, least, most int) int {
+	if b.Pressure() {
+		return least
+	}
+	return b.perReplica(divisor, least, most)
+}
+
+func (b *Budget) perReplica(divisor int64, least, most int) int {
+	if b == nil {
+		return most
+	}
+	return b.part(divisor*max(b.replicas.Load(), 1), least, most)
+}
+
+func (b *Budget) part(divisor int64, least, most int) int {
+	if b == nil {
+		return most
+	}
+	return int(min(max(b.total/divisor, int64(least)), int64(most)))
+}
