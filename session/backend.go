@@ -94,6 +94,8 @@ type RetainedQuery struct {
 	Horizon        Horizon
 	// Queued excludes QoS 1 and 2 messages after this cutoff, because the session's inbox already has them.
 	Queued Horizon
+	// MaxBytes limits a page of more than one message. 0 is no limit.
+	MaxBytes int
 }
 
 // RetainedPage is the result of a RetainedQuery, in topic order.

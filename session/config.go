@@ -110,6 +110,9 @@ type Config struct {
 	QueueMessages, QueueBytes int
 	SlowTimeout               time.Duration
 
+	// DeliveryBytes limits the messages that all connections together hold for their clients. Default 0 = no limit.
+	DeliveryBytes int64
+
 	// Spool makes room for a payload that is too large for memory. Default nil: all stay in memory.
 	Spool func() (Spool, error)
 
@@ -220,6 +223,9 @@ func (c *Config) Validate() error {
 	}
 	if !(c.ClientMessages >= 0) || !(c.ClientBytes >= 0) {
 		bad("client rates are %v messages and %v bytes: they must not be negative", c.ClientMessages, c.ClientBytes)
+	}
+	if c.DeliveryBytes < 0 {
+		bad("delivery_bytes is %d: it must not be negative", c.DeliveryBytes)
 	}
 	if c.MaxConnections < 0 {
 		bad("connections is %d: it must not be negative", c.MaxConnections)

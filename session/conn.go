@@ -70,6 +70,7 @@ func (d *deps) guard(where string) {
 // writtenLocked resumes what waits for space in the outbox.
 func (c *Conn) writtenLocked() {
 	c.life.broadcastLocked()
+	c.scheduler.settleLocked()
 	if !c.life.broken && c.scheduler.outboxSpaceLocked() > 0 {
 		c.scheduler.resumeLocked()
 	}

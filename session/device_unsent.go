@@ -29,7 +29,7 @@ func (o *outgoing) unsentBytes() int {
 
 // add keeps what the reporter needs of a message, which the caller only lends.
 func (u *unsent) add(o *outgoing) {
-	kept := &outgoing{msg: cloneMessage(o.msg), replayed: o.replayed, share: o.share}
+	kept := &outgoing{msg: &cloneMessage(o.msg).Message, replayed: o.replayed, share: o.share}
 	kept.QoS, kept.PacketID, kept.Retain, kept.Dup = o.QoS, o.PacketID, o.Retain, o.Dup
 	if d := o.entry; d != nil {
 		kept.entry = &Delivery{Seq: d.Seq, Share: d.Share, Shared: d.Shared}

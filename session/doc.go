@@ -57,12 +57,13 @@
 //
 // Two timers run once a second and end by themselves, so Stop does not wait for them: the check for slow
 // consumers while a connection has unacknowledged messages, and the sampler of topics while the load is high.
+// A third one checks the connections that hold delivery memory (memory.go).
 //
 // # Lock order
 //
-// presence.mu (the newer connection's first), then Conn.mu, then the wheel's lock or slowWatch.mu. Server.mu,
+// presence.mu (the newer connection's first), then Conn.mu, then the wheel's lock or connWatch.mu. Server.mu,
 // Device.mu and the locks of the registry, the trie and the shares are leaves, and are never held together with
 // Conn.mu. No lock is held across a blocking channel operation, a backend call, a hook or I/O. The exceptions
 // are Authorizer, Rights, Events and TryWrite, which must not block. Backend callbacks may run on any goroutine,
-// and take only Conn.mu.
+// and take only Conn.mu. The locks of the memory pools are leaves that may be taken under Conn.mu.
 package session

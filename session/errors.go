@@ -58,3 +58,6 @@ var (
 	errAuthorizerUnclear = errors.New("the authorizer responded without a result")
 	errAuthorizerPending = errors.New("the authorizer has not responded yet")
 )
+
+// errNoMemory means that a page was discarded for lack of memory, and must be read again later.
+var errNoMemory = errors.New("no memory for the page")

@@ -18,9 +18,10 @@ type fanout struct {
 	queued bool // inboxes have the message
 	match  func(key uint64, s localSub)
 	// enc are the QoS 0 packets without subscription identifiers, by protocol version and retain flag.
-	enc    [4][]byte
-	shared *command.Message // the copy for the local queues
-	report fanoutReport
+	enc      [4][]byte
+	encBytes [4]*sharedBytes // of the packets that outboxes refer to
+	shared   *sharedMessage  // see clone
+	report   fanoutReport
 	// hasRoom is the last client with separate copies whose outbox had space for the message.
 	hasRoom *scheduler
 }
@@ -54,7 +55,7 @@ func (f *fanout) reset() {
 	f.out.SubscriptionIDs, f.hasRoom = ids, nil
 	for i, b := range f.enc {
 		if f.enc[i] = b[:0]; cap(b) >= outbox.RefBytes {
-			f.enc[i] = nil // outboxes may still refer to it
+			f.enc[i], f.encBytes[i] = nil, nil // outboxes may still refer to it
 		}
 	}
 }
@@ -146,11 +147,23 @@ func unqueued(hits []hit) []hit {
 	return hits[:n]
 }
 
-// encoded returns the QoS 0 packet that all clients of a version share.
-func (f *fanout) encoded(v mqtt.Version) []byte {
-	b := &f.enc[bit(v == mqtt.V5)*2+bit(f.out.Retain)]
+// encoded returns the QoS 0 packet that all clients of a version share. It has no sharedBytes if outboxes copy it.
+func (f *fanout) encoded(v mqtt.Version) ([]byte, *sharedBytes) {
+	i := bit(v == mqtt.V5)*2 + bit(f.out.Retain)
+	b := &f.enc[i]
 	if p := &f.out.Publish; len(*b) == 0 {
 		*b = mqtt.AppendPublish(slices.Grow(*b, mqtt.PublishSize(v, p)), v, p)
+		if len(*b) >= outbox.RefBytes {
+			f.encBytes[i] = &sharedBytes{size: len(*b)}
+		}
 	}
-	return *b
+	return *b, f.encBytes[i]
+}
+
+// clone returns the copy of the message that local queues and outboxes may keep.
+func (f *fanout) clone() *sharedMessage {
+	if f.shared == nil {
+		f.shared = cloneMessage(f.out.msg)
+	}
+	return f.shared
 }

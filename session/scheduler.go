@@ -34,7 +34,7 @@ type scheduler struct {
 	writer    *writer
 	pumping   bool // the pump runs
 	suspended bool // the pump waits for a permission review or an operator's change
-	watched   bool // the node's slowWatch has this scheduler
+	watched   bool // node.slow has this scheduler
 	local     localQueue
 	inbox     inboxSource
 	retained  retainedSource
@@ -70,6 +70,9 @@ func (sc *scheduler) wakeLocked() {
 // resumeLocked continues after an acknowledgement or a write has made space.
 func (sc *scheduler) resumeLocked() {
 	sc.sendQueueLocked()
+	if sc.streams != nil {
+		sc.startReadsLocked()
+	}
 	sc.wantPumpLocked()
 }
 
@@ -94,6 +97,7 @@ func (sc *scheduler) flushLocked() {
 		sc.slow.add(sc)
 	}
 	sc.writer.flushLocked()
+	sc.settleLocked()
 }
 
 // wantPumpLocked starts the pump if it has messages to send and space for them, or must pause the inbox.
@@ -127,7 +131,7 @@ func (sc *scheduler) starvedLocked() bool {
 
 // outboxSpaceLocked returns the number of bytes that the pump may add to the outbox.
 func (sc *scheduler) outboxSpaceLocked() int {
-	return sc.cfg.OutboxBytes/2 - sc.writer.out.Len() - sc.unsent().size()
+	return sc.outboxLimit()/2 - sc.writer.out.Len() - sc.unsent().size()
 }
 
 // queueTurn is how often the local queue gets the last in-flight slot for each time that the pump gets it. The local
@@ -137,7 +141,7 @@ const queueTurn = 8
 // queueRoomLocked reports whether the outbox has space for the local queue, which leaves some to the pump unless it
 // is above its limit.
 func (sc *scheduler) queueRoomLocked() bool {
-	n, most := sc.writer.out.Len(), sc.cfg.OutboxBytes
+	n, most := sc.writer.out.Len(), sc.outboxLimit()
 	return n < most/4 || n < most && (sc.pumping || sc.local.slow || !sc.pumpDueLocked())
 }
 
@@ -216,12 +220,16 @@ func (sc *scheduler) pumpTask(turn int) (replays bool, p pull, ok bool) {
 	}
 	inbox := sc.inbox.due && sc.inbox.exists
 	if r := sc.nextReplayLocked(turn, inbox); r != nil {
-		sc.retained.replays.take(r)
+		if sc.memory.scarce() {
+			sc.retained.replays.takeUpTo(r, 1) // only a single read can wait for memory
+		} else {
+			sc.retained.replays.take(r)
+		}
 		return true, pull{}, true
 	}
 	sc.inbox.due = false // a Wake from now on sets it again
 	return false, pull{
-		cursor: sc.inbox.cursor, msgs: min(sc.sender.win.Free(), pullMessages), bytes: min(sc.outboxSpaceLocked(), pullBytes),
+		cursor: sc.inbox.cursor, msgs: min(sc.sender.win.Free(), pullMessages), bytes: max(sc.outboxSpaceLocked(), 1),
 		awaited: sc.local.sent >= queueTurn, resume: sc.resumeWindowLocked(), behind: sc.inbox.behind,
 	}, true
 }

@@ -38,7 +38,7 @@ type pull struct {
 
 // fetch reads a page of the inbox. The shard's node may be unresponsive, so the local queue waits for at most
 // turnTimeout.
-func (sc *scheduler) fetch(p pull) (Page, error) {
+func (sc *scheduler) fetch(p pull) (Page, grant, error) {
 	if p.awaited {
 		defer time.AfterFunc(turnTimeout, sc.endPumpTurn).Stop()
 	}
@@ -47,15 +47,19 @@ func (sc *scheduler) fetch(p pull) (Page, error) {
 	}
 	if p.resume > 0 {
 		if err := sc.resumeInbox(p.resume); err != nil {
-			return Page{}, err
+			return Page{}, grant{}, err
 		}
 	}
-	return sc.be.Inbox.Fetch(sc.life.ctx, sc.params.ref, p.cursor, p.msgs, p.bytes)
+	return readPage(sc.life.ctx, sc, func() bool { return true }, func() (Page, int, error) {
+		page, err := sc.be.Inbox.Fetch(sc.life.ctx, sc.params.ref, p.cursor, p.msgs, min(p.bytes, sc.pageLimit()))
+		return page, deliveryBytes(page.Deliveries), err
+	})
 }
 
 // pumpInbox sends one page of the inbox.
 func (sc *scheduler) pumpInbox(p pull) (wait time.Duration, err error) {
-	page, err := sc.fetch(p)
+	page, memory, err := sc.fetch(p)
+	defer memory.release()
 	if err != nil {
 		sc.mu.Lock()
 		sc.inbox.due = true

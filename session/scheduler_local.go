@@ -13,7 +13,7 @@ import (
 // queued is a message that waits for the Receive Maximum of a session without
 // inbox.
 type queued struct {
-	m      *command.Message // shared between sessions
+	m      *sharedMessage
 	qos    byte
 	retain bool
 	ids    []uint32
@@ -28,18 +28,18 @@ func (q *queued) cost() int {
 // localQueue holds the QoS 1 and 2 messages that bypass the inbox and wait for an in-flight slot.
 type localQueue struct {
 	list  []queued
-	head  int
 	bytes int
 	over  int64 // since when it exceeds its limit, or 0
-	sent  int32 // messages sent since the pump's last turn, up to queueTurn
-	slow  bool  // set at the limit, and cleared at half of it
+	head  int32
+	sent  int8 // messages sent since the pump's last turn, up to queueTurn
+	slow  bool // set at the limit, and cleared at half of it
 }
 
-func (p *localQueue) empty() bool { return p.head == len(p.list) }
-func (p *localQueue) len() int    { return len(p.list) - p.head }
+func (p *localQueue) empty() bool { return p.len() == 0 }
+func (p *localQueue) len() int    { return len(p.list) - int(p.head) }
 
 func (p *localQueue) add(q queued) {
-	if p.head > 64 && p.head*2 > len(p.list) {
+	if p.head > 64 && int(p.head)*2 > len(p.list) {
 		n := copy(p.list, p.list[p.head:])
 		clear(p.list[n:])
 		p.list, p.head = p.list[:n], 0
@@ -53,7 +53,7 @@ func (p *localQueue) front() *queued { return &p.list[p.head] }
 func (p *localQueue) pop() {
 	p.bytes -= p.list[p.head].cost()
 	p.list[p.head] = queued{}
-	if p.head++; p.head == len(p.list) {
+	if p.head++; p.empty() {
 		p.list, p.head = nil, 0
 	}
 }
@@ -65,16 +65,25 @@ func (sc *scheduler) endQueueLocked() {
 	if sc.life.cause.kind == closeSlow {
 		why = dropSlow
 	}
-	for ; !sc.local.empty(); sc.local.pop() {
-		o := outgoing{msg: sc.local.front().m}
-		o.QoS = sc.local.front().qos
-		sc.report.droppedLocked(&o, why)
-	}
+	sc.dropQueueLocked(why)
 	if win := sc.sender.win; win != nil {
 		sc.report.deliveriesEndedLocked(win.AcknowledgedLocal(), win.UnacknowledgedLocal(), why)
 	}
 	sc.local = localQueue{}
 	sc.countSlowLocked()
+}
+
+func (sc *scheduler) dropQueueLocked(why dropReason) {
+	for ; !sc.local.empty(); sc.popLocked() {
+		o := outgoing{msg: &sc.local.front().m.Message}
+		o.QoS = sc.local.front().qos
+		sc.report.droppedLocked(&o, why)
+	}
+}
+
+func (sc *scheduler) popLocked() {
+	sc.memory.release(&sc.local.front().m.sharedBytes)
+	sc.local.pop()
 }
 
 // checkQueueLocked marks the client as slow above the limit, and disconnects it if that lasts. Dropping messages
@@ -107,11 +116,11 @@ func (sc *scheduler) sendQueueLocked() {
 	if sc.local.empty() || sc.life.isClosing() {
 		return
 	}
-	for ; !sc.local.empty() && sc.queueRoomLocked() && !sc.lastSlotReservedLocked(); sc.local.pop() {
+	for ; !sc.local.empty() && sc.queueRoomLocked() && !sc.lastSlotReservedLocked(); sc.popLocked() {
 		q := sc.local.front()
-		var o outgoing
-		o.init(q.m, q.qos, q.retain, q.ids)
-		o.expireIn(sc.lifeLeft(q.m, q.at))
+		o := outgoing{shared: q.m}
+		o.init(&q.m.Message, q.qos, q.retain, q.ids)
+		o.expireIn(sc.lifeLeft(&q.m.Message, q.at))
 		if blocked, rejected := sc.sender.sendLocked(&o, sc.rights.Load()); blocked {
 			break
 		} else if rejected != 0 {
@@ -141,8 +150,9 @@ func wholeSeconds(left time.Duration) uint32 {
 }
 
 // cloneMessage copies a message whose slices are only lent.
-func cloneMessage(m *command.Message) *command.Message {
-	n := *m
+func cloneMessage(m *command.Message) *sharedMessage {
+	n := sharedMessage{Message: *m}
+	n.size = messageBytes(m) + pagedBytes
 	n.Topic, n.Payload, n.Props = bytes.Clone(m.Topic), bytes.Clone(m.Payload), bytes.Clone(m.Props)
 	n.Publisher, n.Username = strings.Clone(m.Publisher), strings.Clone(m.Username) // they may be part of a forwarded frame
 	return &n
@@ -159,7 +169,11 @@ func (sc *scheduler) roomForQoS0Locked(n int) bool {
 	}
 	waiting := sc.writer.out.Waiting() + sc.unsent().size()
 	n += waiting - sc.writer.out.Spooled()
-	if n > sc.cfg.OutboxBytes/4 && sc.starvedLocked() {
+	limit := sc.outboxLimit()
+	if limit < sc.cfg.OutboxBytes && n > limit && sc.writer.blockedLocked(sc.now()) >= stallAfter {
+		return false
+	}
+	if n > limit/4 && sc.starvedLocked() {
 		return false
 	}
 	return n <= sc.cfg.OutboxBytes || waiting == 0
@@ -213,6 +227,7 @@ func (sc *scheduler) pushLocked(o *outgoing) (rejected dropReason) {
 	switch f := o.fanout; {
 	case !blocked && o.QoS == 0:
 		sc.writer.flushLocked()
+		sc.settleLocked()
 	case !blocked:
 		sc.flushLocked()
 	case o.QoS == 0:
@@ -221,10 +236,9 @@ func (sc *scheduler) pushLocked(o *outgoing) (rejected dropReason) {
 		sc.life.closeLocked(causeOf(closeSlow, lostPayload))
 		return dropSlow
 	default:
-		if f.shared == nil {
-			f.shared = cloneMessage(f.out.msg)
-		}
+		sc.memory.retain(&f.clone().sharedBytes)
 		sc.local.add(queued{m: f.shared, qos: o.QoS, retain: o.Retain, ids: slices.Clone(o.SubscriptionIDs), at: sc.now()})
+		sc.settleLocked()
 		sc.report.queuedLocked(o)
 		sc.checkQueueLocked()
 	}

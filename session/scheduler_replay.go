@@ -23,6 +23,9 @@ const (
 	// replayInflight is how much a client may have unacknowledged for its inbox to get
 	// another page before the last one is acknowledged: a Receive Maximum may be 65,535.
 	replayInflight = 256
+	// commitCopies is how often a page is in memory on its way into an inbox: as the page, the command, the lane's
+	// batch, the Raft entry, and the writes to the log and the state.
+	commitCopies = 6
 	// copiesWait is how long a page may take from its commit until the pump has fetched all of it.
 	copiesWait = time.Second
 )
@@ -56,6 +59,7 @@ type replay struct {
 	// page is what was read and is not sent, or whose commit is not known.
 	page  []command.Message
 	next  string // where it stands behind page, "" at the end
+	bytes int    // the memory of page
 	paged bool   // page and next are set
 	at    int64  // when page was read, ns of node.now
 
@@ -81,7 +85,7 @@ func (sc *scheduler) pumpReplays() error {
 	}
 	sc.mu.Unlock()
 	if read {
-		if err := sc.together(group, func(r *replay) error { return sc.readReplay(sc.life.ctx, r) }); err != nil {
+		if err := sc.together(group, func(r *replay) error { return sc.readReplay(sc.life.ctx, r, len(group) == 1) }); err != nil {
 			return err
 		}
 		sc.mu.Lock()
@@ -128,21 +132,48 @@ const rereads = 3
 
 // readReplay reads the next page of a replay. If a newer message on one of its topics was sent live meanwhile, it
 // reads the page again, so that the client gets the newer one as the retained message. If that one is after the
-// horizon, or the topic keeps changing, the client gets only the live message.
-func (sc *scheduler) readReplay(ctx context.Context, r *replay) error {
-	for again := rereads; ; again-- {
+// horizon, or the topic keeps changing, the client gets only the live message. A replay that is read together
+// with others must not wait for memory, because their pages hold some.
+func (sc *scheduler) readReplay(ctx context.Context, r *replay, mayWait bool) error {
+	read := func() (RetainedPage, int, error) { return sc.readRetained(ctx, r) }
+	discarded := func() bool {
 		sc.mu.Lock()
-		q := RetainedQuery{Tenant: sc.params.ident.Tenant, Filter: r.sub.Filter, After: r.after, Limit: r.limit(), Horizon: r.horizon, Queued: r.queued}
-		r.reading, r.overtook, r.since = true, nil, max(sc.inbox.cursor, 1)
-		if sc.retained.replays != nil {
-			sc.retained.replays.openLocked(r)
-		}
-		sc.mu.Unlock()
-		page, err := sc.be.Retained.Retained(ctx, q)
-		if stale := sc.pageRead(r, &page, err, again > 0); !stale {
+		defer sc.mu.Unlock()
+		r.reading = false // or overtook would grow during the wait
+		return mayWait
+	}
+	for again := rereads; ; again-- {
+		page, memory, err := readPage(ctx, sc, discarded, read)
+		stale := sc.pageRead(r, &page, err, again > 0)
+		if memory.release(); !stale {
 			return err
 		}
 	}
+}
+
+// readRetained returns the next page of a replay, and its size.
+func (sc *scheduler) readRetained(ctx context.Context, r *replay) (page RetainedPage, size int, err error) {
+	sc.mu.Lock()
+	q := RetainedQuery{Tenant: sc.params.ident.Tenant, Filter: r.sub.Filter, After: r.after, Limit: r.limit(), Horizon: r.horizon, Queued: r.queued}
+	r.reading, r.overtook, r.since = true, nil, max(sc.inbox.cursor, 1)
+	if sc.retained.replays != nil {
+		sc.retained.replays.openLocked(r)
+	}
+	sc.mu.Unlock()
+	q.MaxBytes = sc.pageLimit()
+	page, err = sc.be.Retained.Retained(ctx, q)
+	return page, r.memoryOf(page.Msgs), err
+}
+
+// memoryOf returns the memory that a page needs. A small page counts once, so that it never waits.
+func (r *replay) memoryOf(page []command.Message) (n int) {
+	for i := range page {
+		n += messageBytes(&page[i])
+	}
+	if r.inbox && n > smallPage {
+		n *= commitCopies
+	}
+	return n
 }
 
 // pageRead stores a page in its replay, unless the page is stale and refuse is set.
@@ -161,7 +192,8 @@ func (sc *scheduler) pageRead(r *replay, page *RetainedPage, err error, refuse b
 		page.Msgs = slices.DeleteFunc(page.Msgs, older)
 	}
 	r.page, r.next, r.paged, r.at, r.horizon = sc.wanted(r, page.Msgs), page.Next, true, sc.now(), page.Horizon
-	if !r.inbox {
+	r.bytes = r.memoryOf(r.page) + len(r.page)*pagedBytes
+	if sc.settleLocked(); !r.inbox {
 		return false
 	}
 	r.cut()
@@ -254,7 +286,6 @@ func (sc *scheduler) replayToInbox(r *replay) error {
 			sc.sendRetainedLocked(r, &r.page[i])
 		}
 	}
-	r.page = nil
 	sc.retained.advance(r)
 	sc.flushLocked()
 	return nil
@@ -294,6 +325,7 @@ func (sc *scheduler) replayHereLocked(r *replay) bool {
 		if sc.outboxSpaceLocked() <= 0 || !sc.sendRetainedLocked(r, &r.page[0]) {
 			return false
 		}
+		r.after = string(r.page[0].Topic) // in case the rest of the page is discarded
 	}
 	sc.retained.advance(r)
 	return true
@@ -301,7 +333,7 @@ func (sc *scheduler) replayHereLocked(r *replay) bool {
 
 // advance moves a replay past its page, and removes it after the last one.
 func (rs *retainedSource) advance(r *replay) {
-	r.paged, r.after = false, r.next
+	r.page, r.paged, r.after = nil, false, r.next
 	if r.next == "" && rs.replays.goesOn(r) {
 		rs.remove(r.sub.Filter)
 	}

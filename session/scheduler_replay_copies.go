@@ -2,6 +2,7 @@ package session
 
 import (
 	"bytes"
+	"hash/maphash"
 	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -10,16 +11,18 @@ import (
 // retainedCopy is on its way through the inbox. What comes live with QoS 0 goes past that, and may overtake
 // it.
 type retainedCopy struct {
-	*command.Message
-	of       *replay
-	outdated bool
-	taken    bool // it has come out of the inbox
+	*command.Message // without its content, which a stalled client would keep in memory
+	payloadHash      uint64
+	of               *replay
+	outdated         bool
+	taken            bool // it has come out of the inbox
 }
 
 // copies are the retained messages that went into the inbox together.
 type copies struct {
 	of   map[string][]*retainedCopy // by topic
-	left int                        // those that have not come out
+	seed maphash.Seed
+	left int // those that have not come out
 	// clamped means that the inbox withholds entries until an acknowledgement is committed. The next page must
 	// wait, because reading it forgets which of these copies are outdated.
 	clamped bool
@@ -27,10 +30,13 @@ type copies struct {
 
 func (rs *retainedSource) addCopy(r *replay, m command.Message) {
 	if rs.copies == nil {
-		rs.copies = &copies{of: make(map[string][]*retainedCopy)}
+		rs.copies = &copies{of: make(map[string][]*retainedCopy), seed: maphash.MakeSeed()}
 	}
 	rs.copies.left++
-	rs.copies.of[string(m.Topic)] = append(rs.copies.of[string(m.Topic)], &retainedCopy{Message: &m, of: r})
+	rs.copies.of[string(m.Topic)] = append(rs.copies.of[string(m.Topic)], &retainedCopy{
+		Message:     &command.Message{PublishedAt: m.PublishedAt, HasExpiry: m.HasExpiry, Expiry: m.Expiry, Body: m.Body},
+		payloadHash: maphash.Bytes(rs.copies.seed, m.Payload), of: r,
+	})
 }
 
 // forgetCopies stops waiting for the copies of a replay that fit.
@@ -102,20 +108,14 @@ func (sc *scheduler) copiesAckedLocked() bool {
 // overtake drops the copy of a retained message that waits to be sent: the
 // client gets a newer one live, and must not see the older one after it.
 func (rs *retainedSource) overtake(m *command.Message) {
-	if rs.replays != nil {
-		rs.replays.open = slices.DeleteFunc(rs.replays.open, func(r *replay) bool {
-			r.open = r.reading || r.paged
-			return !r.open
-		})
-		for _, r := range rs.replays.open {
-			if r.reading {
-				r.overtook = append(r.overtook, string(m.Topic))
-			}
-			for i := range r.page {
-				if bytes.Equal(r.page[i].Topic, m.Topic) && r.sentHere(&r.page[i]) {
-					r.page = slices.Delete(r.page, i, i+1)
-					break
-				}
+	for _, r := range rs.replays.opened() {
+		if r.reading {
+			r.overtook = append(r.overtook, string(m.Topic))
+		}
+		for i := range r.page {
+			if bytes.Equal(r.page[i].Topic, m.Topic) && r.sentHere(&r.page[i]) {
+				r.page = slices.Delete(r.page, i, i+1)
+				break
 			}
 		}
 	}
@@ -133,7 +133,8 @@ func (rs *retainedSource) findCopy(d *Delivery) (found *retainedCopy) {
 		return nil
 	}
 	for _, old := range rs.copies.of[string(d.Msg.Topic)] {
-		if m := &d.Msg; old.PublishedAt == m.PublishedAt && bytes.Equal(old.Payload, m.Payload) && old.Body.Size == m.Body.Size {
+		if m := &d.Msg; old.PublishedAt == m.PublishedAt && old.Body.Size == m.Body.Size &&
+			old.payloadHash == maphash.Bytes(rs.copies.seed, m.Payload) {
 			if found = old; !old.taken {
 				break
 			}

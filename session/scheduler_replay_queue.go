@@ -156,9 +156,10 @@ func (q *replays) pop(kind int) {
 }
 
 // take gives the pump a replay, and those behind it that can be served together with it.
-func (q *replays) take(r *replay) {
+func (q *replays) take(r *replay) { q.takeUpTo(r, max(q.width, replayFirst)) }
+
+func (q *replays) takeUpTo(r *replay, most int) {
 	kind := r.kind()
-	most := max(q.width, replayFirst)
 	for next := r; next != nil && next.inbox == r.inbox && len(q.busy) < most; next = q.first(kind) {
 		q.pop(kind)
 		q.busy = append(q.busy, next)
@@ -209,6 +210,18 @@ func (q *replays) openLocked(r *replay) {
 		r.open = true
 		q.open = append(q.open, r)
 	}
+}
+
+// opened returns the replays that are being read or have a page. q may be nil.
+func (q *replays) opened() []*replay {
+	if q == nil {
+		return nil
+	}
+	q.open = slices.DeleteFunc(q.open, func(r *replay) bool {
+		r.open = r.reading || r.paged
+		return !r.open
+	})
+	return q.open
 }
 
 // widen learns from a page of each of some replays how many can be taken at once.

@@ -54,12 +54,12 @@ func (sc *scheduler) readFirstPage(ctx context.Context, r *replay) bool {
 	sc.mu.Lock()
 	pulls := sc.inbox.exists
 	sc.mu.Unlock()
-	if pulls {
+	if pulls || sc.memory.scarce() { // the SUBACK must not wait for memory
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, firstPageTimeout)
 	defer cancel()
-	return sc.readReplay(ctx, r) == nil
+	return sc.readReplay(ctx, r, false) == nil
 }
 
 // readHorizon retries until the replays have their horizon, or ctx ends.

@@ -19,9 +19,12 @@ const (
 	idleChecks = 3
 )
 
-// slowWatch periodically checks the connections that have unacknowledged messages. A message therefore needs no
+// connWatch periodically checks the connections that were added to it. A message therefore needs no
 // timestamp, and an idle connection costs nothing. The timer runs only while there is such a connection.
-type slowWatch struct {
+type connWatch struct {
+	every time.Duration
+	visit func(*scheduler) (again bool)
+
 	mu     sync.Mutex
 	conns  []*scheduler // guarded by mu; at most one entry for each connection
 	timing bool         // guarded by mu: a timer will call check, or check is running
@@ -37,22 +40,22 @@ type backlog struct {
 	overdue                  bool
 }
 
-func (w *slowWatch) add(conns ...*scheduler) {
+func (w *connWatch) add(conns ...*scheduler) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.conns = append(w.conns, conns...)
 	if !w.timing && len(w.conns) > 0 {
 		w.timing = true
-		time.AfterFunc(slowCheckEvery, w.check)
+		time.AfterFunc(w.every, w.check)
 	}
 }
 
-func (w *slowWatch) check() {
+func (w *connWatch) check() {
 	w.mu.Lock()
 	conns := w.conns
 	w.conns = nil
 	w.mu.Unlock()
-	conns = slices.DeleteFunc(conns, func(sc *scheduler) bool { return !sc.checkBacklog() })
+	conns = slices.DeleteFunc(conns, func(sc *scheduler) bool { return !w.visit(sc) })
 	w.mu.Lock()
 	w.timing = false
 	w.mu.Unlock()

@@ -21,6 +21,7 @@ type streamSource struct {
 	due     []*streamPartition // wait for a read, in turn
 	reading int                // reads that are not overdue
 	ready   []*streamPartition // have a page for the pump, in turn
+	waiting bool               // a read waits for memory
 	yields  bool               // the pump's other sources have the next turn
 	unacked map[uint16]streamDelivery
 

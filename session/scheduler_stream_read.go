@@ -21,6 +21,7 @@ type streamPartition struct {
 	index   int
 	next    streamPlace // the first message that was neither sent nor skipped
 	page    StreamPage  // the rest of what was read
+	bytes   int         // the memory of page
 	busy    bool        // it waits for a read, is being read, or has a page
 	woken   bool        // since its last read began
 	told    uint64      // the part of next.gap that an MQTT 3 client was told of
@@ -37,15 +38,54 @@ func (sc *scheduler) wakePartitionLocked(p *streamPartition) {
 
 // startReadsLocked starts as many reads as there is space for pages.
 func (sc *scheduler) startReadsLocked() {
-	for s := sc.streams; len(s.due) > 0 && s.reading+len(s.ready) < streamPages && !sc.life.isClosing(); s.reading++ {
+	for s := sc.streams; len(s.due) > 0 && s.reading+len(s.ready) < sc.readAheadLocked() && !sc.life.isClosing(); s.reading++ {
 		p, r := s.due[0], s.due[0].reader
 		s.due, p.woken = slices.Delete(s.due, 0, 1), false
 		sc.life.startLocked()
 		go sc.readPartition(p, p.page.More, StreamQuery{
 			Tenant: sc.params.ident.Tenant, Name: r.Name, ID: r.id, Partition: p.index, Partitions: len(r.partitions),
-			From: p.next.StreamPosition, MaxMsgs: streamPageMessages, MaxBytes: pullBytes,
+			From: p.next.StreamPosition, MaxMsgs: streamPageMessages,
 		})
 	}
+}
+
+// readAheadLocked returns how many pages the connection may have. While memory is scarce, it reads only what it can
+// send at once.
+func (sc *scheduler) readAheadLocked() int {
+	switch {
+	case !sc.memory.scarce():
+		return streamPages
+	case sc.streams.waiting || sc.outboxSpaceLocked() <= 0 || sc.sender.win.Free() == 0:
+		return 0
+	}
+	return 1
+}
+
+// readStream reads a page within the memory budget. Only one read of a connection waits for memory.
+func (sc *scheduler) readStream(p *streamPartition, q StreamQuery) (StreamPage, grant, error) {
+	waits := false
+	mayWait := func() bool {
+		sc.mu.Lock()
+		defer sc.mu.Unlock()
+		waits, sc.streams.waiting = !sc.streams.waiting, true
+		return waits
+	}
+	defer func() {
+		if waits {
+			sc.mu.Lock()
+			defer sc.mu.Unlock()
+			sc.streams.waiting = false
+		}
+	}()
+	return readPage(p.reader.ctx, sc, mayWait, func() (StreamPage, int, error) {
+		q.MaxBytes = sc.pageLimit()
+		page, err := sc.streamer.ReadStream(p.reader.ctx, q, func() {
+			sc.mu.Lock()
+			defer sc.mu.Unlock()
+			sc.wakePartitionLocked(p)
+		})
+		return page, deliveryBytes(page.Messages), err
+	})
 }
 
 // readPartition is the goroutine of one read. The pump does not read, because it would wait for a partition
@@ -68,11 +108,8 @@ func (sc *scheduler) readPartition(p *streamPartition, behind bool, q StreamQuer
 	}
 	defer release()
 	defer time.AfterFunc(streamReadOverdue, release).Stop()
-	page, err := sc.streamer.ReadStream(p.reader.ctx, q, func() {
-		sc.mu.Lock()
-		defer sc.mu.Unlock()
-		sc.wakePartitionLocked(p)
-	})
+	page, memory, err := sc.readStream(p, q)
+	defer memory.release()
 	if errors.Is(err, ErrNoStream) {
 		sc.streams.owner.streamDeleted(p.reader)
 		return
@@ -107,7 +144,8 @@ func (sc *scheduler) takePage(p *streamPartition, page *StreamPage, err error) {
 		return
 	}
 	p.next.StreamPosition = StreamPosition{Timeline: page.Next.Timeline, Offset: page.Messages[0].Seq}
-	s.ready = append(s.ready, p)
+	s.ready, p.bytes = append(s.ready, p), deliveryBytes(page.Messages)+len(page.Messages)*pagedBytes
+	sc.settleLocked()
 	sc.wantPumpLocked()
 }
 

@@ -35,7 +35,7 @@ func TestSchedulerSharesTheLastSlot(t *testing.T) {
 		for range queued {
 			o := outgoing{fanout: new(fanout)}
 			o.init(&command.Message{Topic: []byte("t")}, 1, false, nil)
-			o.fanout.shared = o.msg
+			o.fanout.shared = cloneMessage(o.msg)
 			p.scheduler.push(&o)
 		}
 		for i, local := 0, uint16(qos.FirstLocalID); i < rounds*(queueTurn+1); i++ {

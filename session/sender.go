@@ -16,8 +16,9 @@ type sender struct {
 	writer             *writer
 	win                *qos.Window // nil until the session is attached
 	rels               qos.AckRing[release]
-	spread             bool // see spreadLocked
-	packetIDsExhausted bool // the pump waits for an acknowledgement
+	ackedAt            uint32 // the last acknowledgement, in ms of node.now, or 0; it wraps around
+	spread             bool   // see spreadLocked
+	packetIDsExhausted bool   // the pump waits for an acknowledgement
 
 	progress       bool       // the client has acknowledged something since takeProgressLocked
 	done, received []uint64   // for the next Ack to the cluster
@@ -47,6 +48,7 @@ func (s *sender) closeLocked() (sentTo uint64) {
 type outgoing struct {
 	mqtt.Publish
 	msg      *command.Message
+	shared   *sharedMessage // msg, if it is from the local queue
 	expired  bool
 	replayed bool // a retained message for a new subscription, or a message of a stream
 	streamed bool // a message of a stream
@@ -62,6 +64,17 @@ func (o *outgoing) init(m *command.Message, qos byte, retain bool, subscriptionI
 		QoS: qos, Retain: retain, Topic: m.Topic, Payload: m.Payload, Content: m.Content, ContentSize: int(m.Body.Size),
 		Props: m.Props, SubscriptionIDs: subscriptionIDs, HasExpiry: m.HasExpiry, Expiry: m.Expiry,
 	}
+}
+
+// sharedPayload returns the message whose payload the outbox should refer to, or nil if it should copy the payload.
+func (o *outgoing) sharedPayload() *sharedMessage {
+	switch {
+	case len(o.Payload) < smallPage:
+		return nil
+	case o.fanout != nil:
+		return o.fanout.clone()
+	}
+	return o.shared
 }
 
 // expireIn sets the remaining message expiry interval, if there is one. v5:MQTT-3.3.2-6
@@ -86,8 +99,9 @@ func (s *sender) sendLocked(o *outgoing, rights *enforced) (blocked bool, reject
 		return blocked, rejected
 	}
 	var encoded []byte
+	var encodedBytes *sharedBytes
 	if o.fanout != nil && o.QoS == 0 && len(o.SubscriptionIDs) == 0 && o.Content == nil && s.writer.aliases == nil {
-		encoded = o.fanout.encoded(s.params.version)
+		encoded, encodedBytes = o.fanout.encoded(s.params.version)
 	}
 	size := len(encoded)
 	if size == 0 {
@@ -105,7 +119,12 @@ func (s *sender) sendLocked(o *outgoing, rights *enforced) (blocked bool, reject
 	case o.QoS == 0 && isLost(o.Content):
 		return false, dropQoS0Slow
 	}
-	s.writer.appendPublishLocked(&o.Publish, size, encoded)
+	if encoded != nil {
+		s.writer.addSharedLocked(encoded, encodedBytes)
+		s.report.publishWritten(&o.Publish, o.Topic)
+	} else {
+		s.writer.appendPublishLocked(&o.Publish, size, o.sharedPayload())
+	}
 	if u := s.unsent(); u == nil {
 		s.report.deliveredLocked(o)
 	} else if u.add(o); o.fanout != nil {
@@ -239,11 +258,18 @@ func (s *sender) takeProgressLocked() bool {
 	if !s.progress {
 		return false
 	}
+	now := s.now()
+	s.ackedAt = max(uint32(now/1e6), 1)
 	if s.progress, s.packetIDsExhausted = false, false; s.writer.writing {
 		// A client that acknowledges is reading, even if its receive buffer hides that from TCP for minutes.
-		s.writer.extendDeadlineLocked(s.now())
+		s.writer.extendDeadlineLocked(now)
 	}
 	return true
+}
+
+// ackedRecentlyLocked reports whether the client has acknowledged a message within idleAfter.
+func (s *sender) ackedRecentlyLocked(now int64) bool {
+	return s.ackedAt != 0 && time.Duration(max(uint32(now/1e6), 1)-s.ackedAt)*time.Millisecond < idleAfter
 }
 
 // flushAcks passes the client's acknowledgements to the cluster in one call. It runs on the reader.

@@ -47,7 +47,8 @@ type node struct {
 	rights     atomic.Pointer[enforced] // nil until Enforce is called
 	authorizer Authorizer               // decides deliveries until then; nil if it allows everything
 	start      time.Time
-	slow       slowWatch
+	slow       connWatch // of the connections with unacknowledged messages
+	memory     deliveryMemory
 	pacer      pacer
 
 	ev        *events
@@ -63,6 +64,8 @@ type node struct {
 func (n *node) init(cfg Config, b Backend, lg *zap.Logger, reg prometheus.Registerer) {
 	n.cfg, n.be, n.ev, n.m, n.start = cfg, b, newEvents(lg), newMetrics(reg), time.Now()
 	n.pacer.init()
+	n.slow.every, n.slow.visit = slowCheckEvery, (*scheduler).checkBacklog
+	n.memory.init(cfg.DeliveryBytes, reg)
 	if _, all := cfg.Authorizer.(AllowAll); !all {
 		n.authorizer = cfg.Authorizer
 	}

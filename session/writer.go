@@ -37,7 +37,8 @@ type writer struct {
 	writing    bool          // the goroutine runs
 	resumes    bool          // the socket is a writeResumer
 	out        outbox.Outbox
-	writeUntil int64 // the write deadline, in ns of node.now
+	account    *account // nil while the connection holds no delivery memory
+	writeUntil int64    // the write deadline, in ns of node.now
 	writeFn    func()
 	listener   writeListener
 }
@@ -155,7 +156,9 @@ func (w *writer) afterWrite(err error) (outbox.Batch, bool) {
 	now := w.now() // outside the lock, for which a fan-out may wait
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.report.writtenLocked(w.out.Written(), now)
+	n := w.out.Written()
+	w.report.writtenLocked(n, now)
+	w.releaseSharedLocked(n)
 	if err != nil {
 		if w.discardLocked(); w.life.writeFailedLocked(err, now) {
 			_ = w.nc.SetReadDeadline(time.Now().Add(w.cfg.CloseTimeout))
@@ -185,11 +188,28 @@ func (w *writer) extendDeadlineLocked(now int64) bool {
 	if w.life.isClosing() {
 		return false
 	}
+	if w.account != nil {
+		w.account.movedAt = now
+	}
 	if t := w.cfg.WriteTimeout; w.writeUntil-now < int64(t) {
 		w.writeUntil = now + int64(t+t/2)
 		_ = w.nc.SetWriteDeadline(time.Now().Add(t + t/2))
 	}
 	return true
+}
+
+// blockedLocked returns how long the current write has made no progress, or 0 if none holds delivery memory.
+func (w *writer) blockedLocked(now int64) time.Duration {
+	if w.account == nil || w.out.Len() == w.out.Waiting() {
+		return 0
+	}
+	return time.Duration(now - w.account.movedAt)
+}
+
+// expireWriteLocked lets the current write time out now. It continues if the client has taken any of its bytes.
+func (w *writer) expireWriteLocked() {
+	w.writeUntil = 0
+	_ = w.nc.SetWriteDeadline(time.Now())
 }
 
 // responsesFullLocked reports whether the client has stopped reading its responses. Deliveries alone cannot reach
@@ -271,14 +291,9 @@ func (w *writer) appendAckLocked(t mqtt.Type, pid uint16, code mqtt.ReasonCode, 
 	w.report.ackSent(t, pid, code, w.out.Len()-before)
 }
 
-// appendPublishLocked adds p, which has size bytes. encoded is its encoding if that is shared by a fan-out.
-// Otherwise it is nil, and a topic alias is used if the client accepts one.
-func (w *writer) appendPublishLocked(p *mqtt.Publish, size int, encoded []byte) {
-	if encoded != nil {
-		w.out.Add(encoded)
-		w.report.publishWritten(p, p.Topic)
-		return
-	}
+// appendPublishLocked adds p, which has size bytes. It uses a topic alias if the client accepts one. If shared is
+// not nil, the outbox refers to its payload instead of copying that of p.
+func (w *writer) appendPublishLocked(p *mqtt.Publish, size int, shared *sharedMessage) {
 	const aliasBytes = 5 // the property, and two lengths that may grow by a byte each
 	topic, known := p.Topic, false
 	if size += aliasBytes; w.aliases != nil && w.params.accepts(size) && size <= maxPublishBytes {
@@ -286,8 +301,16 @@ func (w *writer) appendPublishLocked(p *mqtt.Publish, size int, encoded []byte) 
 			p.Topic = nil
 		}
 	}
-	size -= p.ContentSize
-	w.out.Commit(mqtt.AppendPublish(slices.Grow(w.out.Grow(size), size), w.params.version, p))
+	head := p
+	if shared != nil {
+		head = new(*p)
+		head.Payload, head.ContentSize = nil, len(p.Payload)
+	}
+	size -= head.ContentSize
+	w.out.Commit(mqtt.AppendPublish(slices.Grow(w.out.Grow(size), size), w.params.version, head))
+	if shared != nil {
+		w.addSharedLocked(shared.Payload, &shared.sharedBytes)
+	}
 	w.report.publishWritten(p, topic)
 	if p.Topic, p.TopicAlias = topic, 0; p.Content != nil {
 		w.out.AddContent(p.Content, p.ContentSize)

@@ -59,7 +59,7 @@ func TestMemoryHighStopsPublishersAndNewClients(t *testing.T) {
 	cfg.Limits = g.config()
 	n, reg := clustertest.StartCounted(t, cfg)
 	pub, sub := clustertest.Dial(t, n, "pub", true, nil), clustertest.Dial(t, n, "sub", true, nil)
-	g.memory.Store(1001)
+	g.memory.Store(1063) // more than a sixteenth above the mark
 	waitAlarm(t, n, "memory_high", true)
 
 	_, err := mqttc.Dial(t.Context(), mqttc.Options{URL: "mqtt://" + n.Addrs().MQTT, ClientID: "new", Clean: true})

@@ -107,14 +107,52 @@ func (rr *Reader) Page(ctx context.Context, q *session.RetainedQuery, stale bool
 			return 1
 		})
 	}
-	end = min(end, q.Limit)
-	switch {
-	case end == len(all) && cut == "":
-		return all, "", horizon, nil
-	case end == 0:
-		return nil, "", horizon, nil
+	end, next := fitting(all[:min(end, q.Limit)], q.MaxBytes), ""
+	if end > 0 && (end < len(all) || cut != "") {
+		next = string(all[end-1].Msg.Topic)
 	}
-	return all[:end], string(all[end-1].Msg.Topic), horizon, nil
+	all, err = rr.load(ctx, all[:end], session.RetainedQuery{Tenant: q.Tenant, Limit: 1, Horizon: horizon, Queued: q.Queued})
+	return all, next, horizon, err
+}
+
+// fitting returns how many messages fit into maxBytes, where 0 is no limit. The first one always does.
+func fitting(page []Message, maxBytes int) int {
+	size := 0
+	for i := range page {
+		m := &page[i].Msg
+		if size += max(page[i].Unread, len(m.Topic)+len(m.Payload)+len(m.Props)); i > 0 && maxBytes > 0 && size > maxBytes {
+			return i
+		}
+	}
+	return len(page)
+}
+
+// load reads the messages that the local replicas have left in the store, now that the merge has chosen them.
+// Those replicas have just caught up, so this needs no quorum round. A message that was replaced or deleted
+// meanwhile is left out, as on any later page: the change is after the horizon, and arrives live.
+func (rr *Reader) load(ctx context.Context, page []Message, q session.RetainedQuery) ([]Message, error) {
+	loaded := page[:0]
+	for _, m := range page {
+		if m.Unread == 0 {
+			loaded = append(loaded, m)
+			continue
+		}
+		var one state.RetainedPage
+		err := rr.groups.Read(ctx, func(r *group.Routing) (err error) {
+			shard := r.TopicShard(q.Tenant, m.Msg.Topic)
+			part := state.RetainedQuery{Tenant: q.Tenant, Filter: string(m.Msg.Topic), Limit: q.Limit}
+			part.Horizon, part.Queued = r.Inherited(q.Horizon, shard), r.Inherited(q.Queued, shard)
+			one, err = rr.begin(ctx, r, shard, part, true)()
+			return err
+		})
+		if err != nil {
+			return nil, fmt.Errorf("read a retained message: %w", err)
+		}
+		if len(one.Items) > 0 {
+			loaded = append(loaded, Message{one.Items[0], one.Now})
+		}
+	}
+	return loaded, nil
 }
 
 // shareOfPage returns how many messages to ask of each shard. Topics are spread by hash, so 1.5 times the
@@ -142,6 +180,7 @@ func (rr *Reader) pages(ctx context.Context, routing *group.Routing, shards []ui
 	for i, shard := range shards {
 		part := state.RetainedQuery{Tenant: q.Tenant, Filter: q.Filter, After: q.After, Limit: q.Limit}
 		part.Horizon, part.Queued = routing.Inherited(q.Horizon, shard), routing.Inherited(q.Queued, shard)
+		part.Lazy = q.MaxBytes > 0 && strings.ContainsAny(q.Filter, "+#")
 		reads[i] = rr.begin(ctx, routing, shard, part, stale)
 	}
 	for i, read := range reads {

@@ -1,5 +1,6 @@
 // Package resource measures the CPU time and the memory that this process uses, and finds the limits that its
-// cgroups (versions 1 and 2), the Go runtime and the machine set. Budget divides the memory of a node.
+// cgroups (versions 1 and 2), the Go runtime and the machine set. Budget divides the memory of a node, and Pool
+// counts the use of one part.
 //
-// It imports no other package of the broker. It starts no goroutines and has no locks.
+// It imports no other package of the broker. It starts no goroutines. Pool.mu is its only lock.
 package resource

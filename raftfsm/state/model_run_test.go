@@ -87,6 +87,9 @@ func runHistory(t *rapid.T, fleet bool) *run {
 		if i > 0 {
 			o.HotBytes = rapid.SampledFrom([]int64{1, 1000, 0}).Draw(t, "hot bytes")
 			o.HotOffline = rapid.SampledFrom([]int{1, 2, 0}).Draw(t, "hot offline")
+			if calls := 0; rapid.Bool().Draw(t, "changing budget") {
+				o.CacheLimit = func() int { calls++; return calls % 3 << 20 }
+			}
 		}
 		mu := &machineUnderTest{name: name, st: statetest.NewMemStore(), opts: o, writes: i > 0, crash: i > 1}
 		mu.s = state.NewShard(7, o)

@@ -19,6 +19,8 @@ type RetainedQuery struct {
 	// Queued: messages above QoS 0 that the shard took from there on have reached the inbox of who asks. They
 	// are in the page as expired, so that it is known where the next one begins. 0: none has.
 	Queued uint64
+	// Lazy leaves large messages in the store; see RetainedInfo.Unread.
+	Lazy bool
 }
 
 // RetainedPage is the answer.
@@ -140,6 +142,8 @@ func (q *retainedQuery) take(r *retained) bool {
 	h := retainedHit{id: r.id, info: RetainedInfo{StoredAt: r.storedAt, ExpiresAt: r.expiresAt}}
 	if r.msg != nil {
 		h.body = r.msg.body
+	} else if q.Lazy && r.size > retainedHot && r.large == nil {
+		h.info.Msg.Topic, h.info.Unread = []byte(r.topic), int(r.size)
 	}
 	q.hits = append(q.hits, h)
 	return true
@@ -201,7 +205,7 @@ func levelAt(s string, i int) (string, int) {
 func (q *retainedQuery) readCold() (bool, error) {
 	for i := range q.hits {
 		h := &q.hits[i]
-		if h.body != nil {
+		if h.body != nil || h.info.Unread > 0 {
 			continue
 		}
 		v, err := q.store.Get(keyU64(nil, keyMessage, h.id))
@@ -228,7 +232,9 @@ func (q *retainedQuery) readCold() (bool, error) {
 func (q *retainedQuery) decode() ([]RetainedInfo, error) {
 	out := make([]RetainedInfo, len(q.hits))
 	for i := range q.hits {
-		out[i] = q.hits[i].info
+		if out[i] = q.hits[i].info; out[i].Unread > 0 {
+			continue
+		}
 		m, err := command.DecodeMessage(q.hits[i].body)
 		if err != nil {
 			return nil, fmt.Errorf("read retained message: %w", err)

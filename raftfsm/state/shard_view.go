@@ -94,6 +94,8 @@ type RetainedInfo struct {
 	Msg command.Message
 	// StoredAt and ExpiresAt are in unix ms of the group's clock; 0: never expires.
 	StoredAt, ExpiresAt int64
+	// Unread is the size of a message that RetainedQuery.Lazy has left in the store. Msg then has only its topic.
+	Unread int
 }
 
 // Originated is something that the shard originated and that is not yet

@@ -129,7 +129,7 @@ type Limits struct {
 	Connections         Count     `key:"connections" help:"Maximum number of MQTT connections on this node. With auto, the node uses the file descriptors that it does not need itself, up to 90% of the limit. QUIC and MQTT-SN clients need no file descriptor, so a node with such a listener accepts a higher number."`
 	ConnectTimeout      Duration  `key:"connect_timeout" help:"Time that a new connection has to complete the TLS handshake and send CONNECT."`
 	PendingConnects     int       `key:"pending_connects" help:"Maximum number of connection handshakes in progress. Further connections wait."`
-	MemoryHighWatermark Watermark `key:"memory_high_watermark" help:"Memory use above which the node applies backpressure: it stops reading from publishers and accepts no new clients. A percentage refers to GOMEMLIMIT if it is set, and otherwise to the lower of the cgroup limit and the machine's memory."`
+	MemoryHighWatermark Watermark `key:"memory_high_watermark" help:"Memory budget from which the node sizes its caches and buffers. Near it the node empties its caches, and above it the node stops reading from publishers. A percentage refers to GOMEMLIMIT if it is set, and otherwise to the lower of the cgroup limit and the machine's memory."`
 	ConnectRate         Rate      `key:"connect_rate" help:"Maximum number of new MQTT connections per second on this node. 0 means no limit."`
 	DiskFreeMin         Size      `key:"disk_free_min" help:"Minimum free disk space. Publishes are refused if no majority of a group has it. Unless set, it is at most 1/16 of the volume."`
 
