@@ -55,11 +55,11 @@ func (c *Conn) admitConnect(cn *mqtt.Connect, arrival *Arrival) (err error) {
 	ctx, cancel := context.WithTimeout(c.life.ctx, limit)
 	defer cancel()
 	c.inbound.turn, err = cfg.Admission.Acquire(ctx, admission.Connect, key.Tenant, 1)
-	switch {
-	case c.reader.abandoned():
+	gaveUp := c.reader.abandoned()
+	if gaveUp {
 		cfg.Admission.GaveUp()
-		return errGone
-	case err != nil:
+	}
+	if gaveUp || err != nil {
 		return errOverloaded
 	}
 	return c.hold() // the node may have begun to drain
@@ -92,11 +92,14 @@ func (c *Conn) awaitTurn(class admission.Class, cost int) (ok bool) {
 		c.cancelWhenAcksAreOwed(ctx, cancel)
 	}
 	began := in.now()
+	c.reader.overloaded = true
 	ok = c.throttle(func() bool {
 		var err error
 		in.turn, err = in.cfg.Admission.Acquire(ctx, class, c.params.ident.Tenant, cost)
 		return err == nil
 	})
+	c.reader.overloaded = false
+	in.rate.Waited(time.Duration(in.now()), c.reader.codec.CountAhead(mqtt.TypePublish, c.reader.early))
 	if lost := c.life.lost.Load(); lost != 0 { // the wait does not count toward lostReadTimeout
 		c.life.lost.Add(in.now() - max(began, lost))
 	}

@@ -115,6 +115,36 @@ func TestBusyPublisherWaitsAndAQuietOneDoesNot(t *testing.T) {
 	})
 }
 
+func TestPingBehindALongBacklogIsAnswered(t *testing.T) {
+	runAdmitting(t, func(a *admitting) {
+		c := a.nodes[0].DialPipe(mqtt.V311, 1<<20)
+		c.Connect(a.T, &mqtt.Connect{ClientID: "c", CleanStart: true, KeepAlive: 6})
+		a.overload(admission.Publish)
+		large := *pub("t", string(make([]byte, 4<<10)), 1, 0)
+		a.burst(c, large, 5)
+		c.ExpectNothing(a.T, 5*time.Second)
+		a.burst(c, large, 60)
+		c.MustSend(a.T, &mqtt.Pingreq{})
+		if p, err := c.RecvWithin(3 * time.Second); err != nil || p.Type() != mqtt.TypePingresp {
+			t.Errorf("got %v and %v, want a PINGRESP within half of the keep-alive", p, err)
+		}
+	})
+}
+
+func TestClientWithABacklogIsBusyHoweverSlowlyItIsAdmitted(t *testing.T) {
+	runAdmitting(t, func(a *admitting) {
+		c := a.dial(mqtt.V311)
+		c.Connect(a.T, &mqtt.Connect{ClientID: "c", CleanStart: true, KeepAlive: 60})
+		end := a.overload(admission.Publish)
+		a.overload(admission.BusyPublish)
+		a.burst(c, *pub("t", "x", 1, 0), 19)
+		time.Sleep(5 * time.Second)
+		if end(); a.cl.Published() > 16 {
+			t.Errorf("%d publishes were started, want at most one turn", a.cl.Published())
+		}
+	})
+}
+
 func TestWorkerIsNotHeldUpByItsResults(t *testing.T) {
 	runAdmitting(t, func(a *admitting) {
 		c, _ := a.durableMax(mqtt.V5, "worker", 1)

@@ -33,6 +33,8 @@ type reader struct {
 	heard         int32  // bytes since the keep-alive was last restarted
 	inputEnded    bool   // a DISCONNECT has been read
 	discarded     bool   // a takeover has discarded a QoS 0 publish
+	overloaded    bool   // it waits for admission
+	fullReads     uint8  // see mayHidePing
 }
 
 func (rd *reader) init(d *deps, keepAlive *keepalive.Entry) {
@@ -179,9 +181,27 @@ func (rd *reader) answeringPings(wait func() bool, reply func(mqtt.Packet) bool)
 			for n := rd.codec.CountAhead(mqtt.TypePingreq, rd.early); rd.pingsAnswered < n && reply(&mqtt.Pingresp{}); {
 				rd.pingsAnswered++
 			}
+			if rd.mayHidePing() {
+				reply(&mqtt.Pingresp{})
+			}
 			rd.readAheadAt = rd.now() + int64(aheadEvery)
 		}
 	}
+}
+
+// mayHidePing returns true each time that overload has kept the read-ahead full for a third of the keep-alive, or
+// for 10 s. A PINGREQ may be further back, and its client would close the connection without a PINGRESP.
+func (rd *reader) mayHidePing() bool {
+	if !rd.overloaded || len(rd.early) < aheadBytes || rd.params.meta.device != nil {
+		rd.fullReads = 0
+		return false
+	}
+	rd.fullReads++
+	due := time.Duration(rd.fullReads)*aheadEvery >= min(time.Duration(rd.params.keepAliveS)*time.Second/3, 10*time.Second)
+	if due {
+		rd.fullReads = 0
+	}
+	return due
 }
 
 // readAhead moves what the client has sent into rd.early. A read error comes again when the reader gets there.

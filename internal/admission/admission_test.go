@@ -62,6 +62,20 @@ func TestTenantsTakeTurnsAndTheirClientsKeepTheirOrder(t *testing.T) {
 	})
 }
 
+func TestBusyClientNeverOvertakesAQuietOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, admitted := New(), make(chan string, 2)
+		held := fill(c, Publish)
+		enqueue(t, c, Publish, "", "quiet", admitted)
+		enqueue(t, c, BusyPublish, "", "busy", admitted)
+		for i, want := range []string{"quiet", "busy"} {
+			if c.Release(&held[i]); <-admitted != want {
+				t.Errorf("client %d is not the %s one", i+1, want)
+			}
+		}
+	})
+}
+
 func TestCancelledWaitTakesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := New()

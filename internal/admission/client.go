@@ -19,6 +19,17 @@ func (r *Rate) Add(now time.Duration, cost int) {
 	r.until = min(max(r.until, now)+time.Duration(cost)*quietInterval, now+2*quietBurst)
 }
 
+// busyBacklog is the number of publishes that only a busy client accumulates during one wait.
+const busyBacklog = 8
+
+// Waited records how many publishes a client has waiting behind the one that was just admitted. Add alone would
+// take a client for quiet once overload has slowed it down enough.
+func (r *Rate) Waited(now time.Duration, backlog int) {
+	if backlog >= busyBacklog {
+		r.until = now + 2*quietBurst
+	}
+}
+
 // Class returns the class of the client's next publish.
 func (r *Rate) Class(now time.Duration) Class {
 	if r.until-now >= quietBurst {
@@ -29,7 +40,7 @@ func (r *Rate) Class(now time.Duration) Class {
 
 const (
 	// ShortWait is how long a new connection may wait in one queue while clients give up. It passes two queues,
-	// and common clients wait at least 5 s.
+	// and most clients wait at least 5 s.
 	ShortWait = 1500 * time.Millisecond
 	// impatientTicks is how long one client that gave up keeps the queues short.
 	impatientTicks = 300

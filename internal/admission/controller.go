@@ -75,6 +75,9 @@ func (c *Controller) TryAcquire(class Class, cost int) (Ticket, bool) {
 	if c == nil {
 		return Ticket{}, true
 	}
+	if c.wouldOvertake(class) {
+		return Ticket{}, false
+	}
 	return c.windows[class].tryAcquire(clampCost(cost))
 }
 
@@ -83,7 +86,19 @@ func (c *Controller) Acquire(ctx context.Context, class Class, tenant string, co
 	if c == nil {
 		return Ticket{}, nil
 	}
+	if c.wouldOvertake(class) {
+		passed, err := c.windows[Publish].acquire(ctx, tenant, 1)
+		if c.Release(&passed); err != nil {
+			return Ticket{}, err
+		}
+	}
 	return c.windows[class].acquire(ctx, tenant, clampCost(cost))
+}
+
+// wouldOvertake reports whether a busy client must first pass the queue of the quiet ones. A few busy clients would
+// otherwise have their reserve to themselves, and wait less than those.
+func (c *Controller) wouldOvertake(class Class) bool {
+	return class == BusyPublish && c.windows[Publish].waiting.Load() > 0
 }
 
 // Split moves a part of a ticket to a new one. It never waits: what the ticket lacks is added to the work in flight.

@@ -41,9 +41,9 @@ type delays struct {
 
 func (d delays) String() string {
 	if d.cpu >= d.commit {
-		return fmt.Sprintf("work queues for %v for this node's CPU", d.cpu.Round(time.Millisecond))
+		return fmt.Sprintf("work queues %v for this node's CPU", d.cpu.Round(time.Millisecond))
 	}
-	return fmt.Sprintf("commits queue for %v, longest in shard %d", d.commit.Round(time.Millisecond), d.shard)
+	return fmt.Sprintf("commits queue %v, longest in shard %d", d.commit.Round(time.Millisecond), d.shard)
 }
 
 // New returns a Monitor. lanes returns the node's current lanes to the shards.
@@ -98,8 +98,9 @@ func (m *Monitor) update(d delays) {
 // raise raises the alarm, or updates its figures.
 func (m *Monitor) raise(waiting [admission.Classes]int) {
 	a := &view.Alarm{Name: Alarm, Node: m.node.NodeID, Since: time.UnixMilli(m.node.Now()).UTC()}
-	a.Detail = fmt.Sprintf("%v; clients waiting: %d to connect, %d to subscribe, %d to publish", m.cause,
-		waiting[admission.Connect], waiting[admission.Subscribe], waiting[admission.Publish]+waiting[admission.BusyPublish])
+	connect, subscribe, publish := waiting[admission.Connect], waiting[admission.Subscribe], waiting[admission.Publish]+waiting[admission.BusyPublish]
+	a.Detail = fmt.Sprintf("%d clients wait; %v (to connect: %d, to subscribe: %d, to publish: %d)",
+		connect+subscribe+publish, m.cause, connect, subscribe, publish)
 	if active := m.alarm.Load(); active != nil {
 		a.Since = active.Since
 	} else {

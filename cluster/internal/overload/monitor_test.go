@@ -35,7 +35,7 @@ func TestAlarmNamesTheCauseAndTheWaitingClients(t *testing.T) {
 		if got := detailAfter(alarmTicks-1, slow); got != "" {
 			t.Errorf("a short burst raised the alarm %q", got)
 		}
-		want := "commits queue for 200ms, longest in shard 3; clients waiting: 6 to connect, 0 to subscribe, 0 to publish"
+		want := "6 clients wait; commits queue 200ms, longest in shard 3 (to connect: 6, to subscribe: 0, to publish: 0)"
 		if got := detailAfter(1, slow); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
