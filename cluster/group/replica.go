@@ -128,7 +128,7 @@ func (gs *Set) openShard(id uint32, v *state.ControlView) error {
 	witness, _ := gs.gateway.(state.Witness)
 	mach := state.NewShard(id, state.Options{
 		Settings: setting.Formed(v), Meter: newApplyMeter(gs.applyDuration), Witness: witness, SweepTimer: sweepTimer,
-		CacheLimit: gs.Memory.MessageCache,
+		CacheLimit: gs.Memory.MessageCache, AdmitRead: gs.Memory.AdmitRead,
 	})
 	r := &Replica{ID: id, State: mach, clock: &clock{wall: gs.Now}, child: id > v.BootstrapShards(), cut: make(chan struct{}, 1)}
 	opened := make(chan struct{})

@@ -4,6 +4,10 @@ import "sync/atomic"
 
 const kib, mib = 1 << 10, 1 << 20
 
+// readBytes is what one read of the state database can hold. Its iterator pins a block of each overlapping table,
+// outside the block cache, and a long backlog has dozens of those.
+const readBytes = 2 * mib
+
 // Budget divides the memory of a node among its caches and buffers. Each kind gets a fixed fraction, which the
 // shards share evenly. A size also has a minimum that it needs to work, and a maximum above which more memory gains
 // nothing. A nil Budget has no limit, and returns the maximums. All methods are safe for concurrent use.
@@ -11,6 +15,7 @@ type Budget struct {
 	total    int64
 	replicas atomic.Int64
 	pressure atomic.Bool
+	reads    chan struct{} // a semaphore
 }
 
 // NewBudget returns a budget of total bytes, or nil if total is not positive.
@@ -18,7 +23,16 @@ func NewBudget(total int64) *Budget {
 	if total <= 0 {
 		return nil
 	}
-	return &Budget{total: total}
+	return &Budget{total: total, reads: make(chan struct{}, min(max(total/16/readBytes, 4), 1024))}
+}
+
+// AdmitRead blocks until there is memory for one more read of the state database. The caller must call done.
+func (b *Budget) AdmitRead() (done func()) {
+	if b == nil {
+		return func() {}
+	}
+	b.reads <- struct{}{}
+	return func() { <-b.reads }
 }
 
 // SetReplicas sets the number of replicas that share the budget.

@@ -109,6 +109,13 @@ func (f *fetch) run() (fetchStep, error) {
 	f.s.mu.RLock()
 	step, err := f.plan()
 	f.s.mu.RUnlock()
+	if admit := f.s.opts.AdmitRead; step == fetchCold && admit != nil {
+		defer admit()()
+		f.s.mu.RLock()
+		f.next = f.cursor
+		step, err = f.plan() // a write-back during the wait would otherwise restart the read
+		f.s.mu.RUnlock()
+	}
 	for step == fetchCold && err == nil {
 		var ok bool
 		if ok, err = f.readCold(); err != nil || !ok {

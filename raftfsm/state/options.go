@@ -13,6 +13,9 @@ type Options struct {
 	HotBytes int64
 	// CacheLimit returns what the node's memory budget currently allows in place of HotBytes. It may be nil.
 	CacheLimit func() int
+	// AdmitRead blocks until a reader may read a page of a queue or a stream from the store. The reader then calls
+	// done. It may be nil.
+	AdmitRead func() (done func())
 	// HotOffline bounds how many of them a session without a connection keeps, and how many places
 	// of entries that are gone any session does, beside those of what lives. Default 1,024.
 	HotOffline int

@@ -26,3 +26,24 @@ func TestIdleShardFollowsALowerCacheLimit(t *testing.T) {
 		t.Error("the eviction has changed the state")
 	}
 }
+
+func TestOnlyReadsFromTheStoreWaitForAdmission(t *testing.T) {
+	var r *rig
+	admitted, done := 0, 0
+	r = newRig(t, state.Options{HotBytes: 1, AdmitRead: func() func() {
+		admitted++
+		r.one(command.OK, pub("x", "during the wait", 1))
+		r.writeBack()
+		return func() { done++ }
+	}})
+	c := r.connect("c")
+	r.one(command.OK, sub(c, filters(1, "x")...))
+	r.one(command.OK, pub("x", "p", 1))
+	for want := range 2 {
+		page, err := r.s.Fetch(c, 0, 10, 1<<20)
+		if err != nil || len(page.Deliveries) != want+1 || admitted != want || done != want {
+			t.Fatalf("%d messages, %d reads admitted, %d done: %v", len(page.Deliveries), admitted, done, err)
+		}
+		r.writeBack()
+	}
+}
