@@ -28,14 +28,12 @@ func (m *deliveryMemory) init(bytes int64, reg prometheus.Registerer) {
 	if reg == nil {
 		return
 	}
-	gauge := func(name, help string, value func() int64) {
-		opts := prometheus.GaugeOpts{Name: name, Help: help}
-		reg.MustRegister(prometheus.NewGaugeFunc(opts, func() float64 { return float64(value()) }))
-	}
-	gauge("flotilla_delivery_memory_bytes", "Bytes of the memory budget that hold messages for connected clients.",
-		func() int64 { return m.buffers.Used() + m.reserve.Used() + m.live.Used() })
-	gauge("flotilla_deliveries_waiting", "Reads of stored messages that wait because other clients hold the memory "+
-		"for deliveries.", m.buffers.Waiting)
+	reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "flotilla_delivery_memory_bytes", Help: "Bytes of the memory budget that hold messages for connected clients.",
+	}, func() float64 { return float64(m.buffers.Used() + m.reserve.Used() + m.live.Used()) }))
+	reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "flotilla_deliveries_waiting", Help: "Reads of stored messages that wait because other clients hold the memory for deliveries.",
+	}, func() float64 { return float64(m.buffers.Waiting()) }))
 }
 
 func (m *deliveryMemory) limited() bool { return m.buffers.Limit > 0 }
