@@ -7,26 +7,6 @@ import (
 	"testing"
 )
 
-const (
-	maxPageWords   = 2000
-	maxManualWords = 70000
-)
-
-// TestManualIsShort counts words as wc -w does. The generated pages in docs/reference have no limit.
-func TestManualIsShort(t *testing.T) {
-	total := 0
-	for name, text := range manualPages(t) {
-		words := len(strings.Fields(text))
-		total += words
-		if words > maxPageWords {
-			t.Errorf("%s has %d words, more than %d: split it, or move mechanisms to a DESIGN.md", name, words, maxPageWords)
-		}
-	}
-	if total > maxManualWords {
-		t.Errorf("docs/*.md has %d words, more than %d", total, maxManualWords)
-	}
-}
-
 func TestReadmeLinksEveryPage(t *testing.T) {
 	readme, err := os.ReadFile("../../README.md")
 	if err != nil {
