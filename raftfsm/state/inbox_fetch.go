@@ -112,7 +112,7 @@ func (f *fetch) run() (fetchStep, error) {
 	if admit := f.s.opts.AdmitRead; step == fetchCold && admit != nil {
 		defer admit()()
 		f.s.mu.RLock()
-		f.next = f.cursor
+		f.next, f.isolated = f.cursor, false
 		step, err = f.plan() // a write-back during the wait would otherwise restart the read
 		f.s.mu.RUnlock()
 	}

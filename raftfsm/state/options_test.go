@@ -47,3 +47,25 @@ func TestOnlyReadsFromTheStoreWaitForAdmission(t *testing.T) {
 		r.writeBack()
 	}
 }
+
+func TestFetchDuringAnIdleEvictionSkipsNothing_I1(t *testing.T) {
+	limit := 0
+	r := newRig(t, state.Options{CacheLimit: func() int { return limit }})
+	slow := &slowStore{MemStore: r.st}
+	if err := r.s.Load(slow); err != nil {
+		t.Fatal(err)
+	}
+	c := r.connect("c")
+	r.one(command.OK, sub(c, filters(1, "x")...))
+	for range 2 { // three entries on disk, then three that are also cached
+		for range 3 {
+			r.one(command.OK, pub("x", "p", 1))
+		}
+		r.writeBack()
+		limit = 1 << 20
+	}
+	slow.between = func() { limit = 0; r.writeBack() }
+	if got := fetchAll(t, r.s, c, 100); len(got) != 6 {
+		t.Fatalf("got %d messages, want 6", len(got))
+	}
+}

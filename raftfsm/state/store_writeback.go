@@ -34,7 +34,8 @@ func (s *Shard) WriteBack() error {
 	if !s.changed && len(s.sweeps)+len(s.newSweeps)+s.logs.set.Unswept() == 0 {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.evict() // the budget may have shrunk
+		s.writeBacks++ // a fetch in progress must notice that entries have left the cache
+		s.evict()      // the budget may have shrunk
 		return nil
 	}
 	s.mu.Lock()
