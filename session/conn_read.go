@@ -206,6 +206,8 @@ func (c *Conn) awaitCapacity(p *mqtt.Publish, size int) bool {
 func (c *Conn) throttle(wait func() bool) bool {
 	c.inbound.endTurn()
 	c.beforeWait()
+	c.scheduler.setThrottled(true)
+	defer c.scheduler.setThrottled(false)
 	return c.reader.answeringPings(wait, c.inbound.reply)
 }
 

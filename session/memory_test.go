@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/flotilla-mqtt/flotilla/internal/admission"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/session/sessiontest"
@@ -179,4 +180,27 @@ func TestMemoryOfCleanSessionsIsBounded(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestWaitForAdmissionIsNotIdleness(t *testing.T) {
+	runStream(t, func(r *rig, b *streamBackend) {
+		cfg := session.DefaultConfig()
+		cfg.DeliveryBytes, cfg.Admission, b.metrics = deliveryBytes, admission.New(), prometheus.NewRegistry()
+		b.Server = session.NewServer(cfg, session.Backend{Sessions: b, Publisher: b, Inbox: b, Retained: b}, nil, b.metrics)
+		defer func() { _ = b.Server.Stop(r.Context()); time.Sleep(time.Second) }()
+		c := b.DialPipe(mqtt.V5, 1<<20)
+		c.Connect(r.T, &mqtt.Connect{ClientID: "c", CleanStart: true, ReceiveMaximum: 1})
+		c.Subscribe(r.T, 1, "large/#")
+		cfg.Admission.TryAcquire(admission.Publish, 1<<15)
+		c.MustSend(r.T, pub("result", "x", 1, 1))
+		settle()
+		for i := range 9 {
+			r.cl.Publish(largeMessage("large", i))
+		}
+		r.take(c, largeMessage("large", 0))
+		time.Sleep(2 * time.Second)
+		if labelled(r.T, b.metrics, "flotilla_connections_closed_total")["slow"] != 0 {
+			r.Error("a client that acknowledged every delivery was closed")
+		}
+	})
 }

@@ -35,6 +35,7 @@ type scheduler struct {
 	pumping   bool // the pump runs
 	suspended bool // the pump waits for a permission review or an operator's change
 	watched   bool // node.slow has this scheduler
+	throttled bool // the reader waits, so acknowledgements may be unread
 	local     localQueue
 	inbox     inboxSource
 	retained  retainedSource

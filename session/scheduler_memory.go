@@ -155,10 +155,16 @@ func (sc *scheduler) checkMemory() bool {
 	return w.account != nil
 }
 
+func (sc *scheduler) setThrottled(on bool) {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	sc.throttled = on
+}
+
 func (sc *scheduler) reclaimLocked(now int64) {
 	m, w := &sc.memory, sc.writer
 	blocked := w.blockedLocked(now)
-	idle := !sc.sender.ackedRecentlyLocked(now) && (blocked >= idleAfter || !w.writing)
+	idle := !sc.sender.ackedRecentlyLocked(now) && (blocked >= idleAfter || !w.writing && !sc.throttled)
 	if idle {
 		sc.discardPagesLocked()
 	}
