@@ -28,6 +28,6 @@ func atLevel(t *testing.T, level uint32) (*Gateway, *lane.Lane) {
 	t.Helper()
 	groups := grouptest.AtLevel(t, level)
 	gw := &Gateway{Node: groups.Node, groups: groups, throttling: func() bool { return false }}
-	gw.keyed = newKeyedRoutes(gw)
+	gw.keyed, gw.fetches[1] = newKeyedRoutes(gw), make(chan struct{}, maxRemoteFetches)
 	return gw, groups.Lane(1)
 }
