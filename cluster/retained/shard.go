@@ -28,9 +28,14 @@ func (rr *Reader) begin(ctx context.Context, routing *group.Routing, shard uint3
 	if r := rr.groups.ServingReplica(shard); r != nil {
 		return rr.beginLocal(ctx, r, routing.Generation(shard), q, stale)
 	}
-	read := sync.OnceValues(func() (state.RetainedPage, error) { return rr.readRemote(ctx, routing, shard, q) })
-	rr.Go(func() { _, _ = read() }) // the caller gets the result
-	return read
+	var page state.RetainedPage
+	var err error
+	var wg sync.WaitGroup
+	wg.Go(func() { page, err = rr.readRemote(ctx, routing, shard, q) })
+	return func() (state.RetainedPage, error) {
+		wg.Wait()
+		return page, err
+	}
 }
 
 // beginLocal reads the local replica if it serves the generation. Unless stale is set, the replica first applies
