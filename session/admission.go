@@ -139,9 +139,10 @@ func (c *Conn) changeSubscriptions(handle func() bool) bool {
 // admitPublish waits for the connection's next turn, if it has used up the last one.
 func (c *Conn) admitPublish(p *mqtt.Publish, size int) bool {
 	in := &c.inbound
-	if p.QoS == 0 && !in.floodsRetained(p) {
-		c.paceQoS0()
-		return true
+	if p.QoS == 0 {
+		if c.paceQoS0(); !in.floodsRetained(p) {
+			return true
+		}
 	}
 	if !in.turn.Empty() || in.cfg.Admission == nil {
 		return true
@@ -154,10 +155,10 @@ func (c *Conn) admitPublish(p *mqtt.Publish, size int) bool {
 	return c.awaitTurn(in.rate.Class(time.Duration(in.now())), cost)
 }
 
-// floodsRetained reports whether a QoS 0 publish needs admission, because it adds a commit to congested shards. Others
+// floodsRetained reports whether a QoS 0 publish needs admission, because it is one of many commits. Others
 // do not wait for a shard, because their client may reconnect at once, and a takeover discards unread publishes.
 func (in *inbound) floodsRetained(p *mqtt.Publish) bool {
-	return p.Retain && in.cfg.Admission.Congested() && in.rate.Class(time.Duration(in.now())) == admission.BusyPublish
+	return p.Retain && in.rate.Class(time.Duration(in.now())) == admission.BusyPublish
 }
 
 // paceQoS0 makes a busy client with buffered input share the CPU.

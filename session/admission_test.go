@@ -181,7 +181,7 @@ func TestDisconnectBehindALongWaitCancelsTheWill(t *testing.T) {
 	})
 }
 
-func TestOnlyRetainedQoS0WaitsForCongestedShards(t *testing.T) {
+func TestOnlyRetainedQoS0WaitsForAdmission(t *testing.T) {
 	runAdmitting(t, func(a *admitting) {
 		c := a.open(mqtt.V311, "busy")
 		send := func(retain bool) int {
@@ -190,13 +190,11 @@ func TestOnlyRetainedQoS0WaitsForCongestedShards(t *testing.T) {
 			return a.cl.Published() - before
 		}
 		end := a.overload(admission.BusyPublish)
-		calm := send(true)
-		a.control.Adjust(time.Second)
-		if got, want := [3]int{calm, send(false), send(true)}, [3]int{2000, 2000, 0}; got != want {
-			t.Errorf("retained without congestion, then plain and retained with it: got %v, want %v", got, want)
+		if plain, retained := send(false), send(true); plain != 2000 || retained != 0 {
+			t.Errorf("%d plain and %d retained publishes were started, want 2000 and 0", plain, retained)
 		}
-		if end(); a.cl.Published() != 6000 {
-			t.Errorf("%d publishes after the overload, want 6000", a.cl.Published())
+		if end(); a.cl.Published() != 4000 {
+			t.Errorf("%d publishes after the overload, want 4000", a.cl.Published())
 		}
 	})
 }
