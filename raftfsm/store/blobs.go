@@ -15,8 +15,9 @@ import (
 const (
 	// minBlobValue is the size from which a flush writes a value to a blob file.
 	minBlobValue = 512
-	// maxBlobDepth is how many overlapping blob files a table may refer to before a compaction merges them.
-	maxBlobDepth = 100
+	// maxBlobDepth is how many overlapping blob files a table may refer to before a compaction merges them. It
+	// exceeds the depth that L0 can reach, so compactions that have fallen behind still move only keys.
+	maxBlobDepth = 2000
 	// maxGarbage is the fraction of deleted values in all blob files above which Pebble rewrites the emptiest ones.
 	maxGarbage = 0.2
 	// reclaimGarbage replaces maxGarbage for reclaimPeriod after a compaction that was requested to free space.
