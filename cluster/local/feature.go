@@ -2,7 +2,7 @@ package local
 
 // KnownFeatureLevel is the highest feature level that this program supports. The cluster uses a level once
 // every node supports it, and never goes back below it. Level 5 is that of the first released program.
-const KnownFeatureLevel = 18
+const KnownFeatureLevel = 19
 
 const (
 	// FeatureRetainedFence: a publish names the epoch of its publisher.
@@ -126,4 +126,7 @@ const (
 	FeatureSeparateCopies = 18
 	// FeatureTopicIDSkip lets the topic IDs of an MQTT-SN session start above 1.
 	FeatureTopicIDSkip = 18
+
+	// FeatureLevelInShards lets the settings of a shard contain the feature level, which selects its rules.
+	FeatureLevelInShards = 19
 )

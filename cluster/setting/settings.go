@@ -170,6 +170,9 @@ func Current(v *state.ControlView) command.ShardSettings {
 		s.DelayedMaxMessages, _ = strconv.ParseUint(cmp.Or(v.Settings[keyDelayedMessages], defaultDelayedMessages), 10, 64)
 		s.DelayedMaxBytes, _ = strconv.ParseUint(cmp.Or(v.Settings[keyDelayedBytes], defaultDelayedBytes), 10, 64)
 	}
+	if v.FeatureLevel >= local.FeatureLevelInShards {
+		s.FeatureLevel = v.FeatureLevel
+	}
 	s.Guarantees = v.FeatureLevel >= local.FeatureGuarantees
 	s.ClientEvents = v.FeatureLevel >= local.FeatureClientEvents && v.Settings[keyClientEvents] == "true"
 	return s

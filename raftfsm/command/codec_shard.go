@@ -226,7 +226,8 @@ func (s *ShardSettings) Append(dst []byte) []byte {
 	dst = putUint(dst, 21, uint64(s.BroadcastThreshold))
 	dst = putBool(dst, 22, s.Streams)
 	dst = putUint(dst, 23, s.DelayedMaxMessages)
-	return putUint(dst, 24, s.DelayedMaxBytes)
+	dst = putUint(dst, 24, s.DelayedMaxBytes)
+	return putUint(dst, 25, uint64(s.FeatureLevel))
 }
 
 // Decode reads what Append wrote.
@@ -283,6 +284,8 @@ func (s *ShardSettings) Decode(b []byte) error {
 			s.DelayedMaxMessages = f.uint()
 		case 24:
 			s.DelayedMaxBytes = f.uint()
+		case 25:
+			s.FeatureLevel = f.u32()
 		}
 	}
 	return f.err("shard settings")

@@ -389,6 +389,8 @@ type ShardSettings struct {
 	Streams bool
 	// DelayedMaxMessages and DelayedMaxBytes limit each partition of a tenant's delayed messages.
 	DelayedMaxMessages, DelayedMaxBytes uint64
+	// FeatureLevel is that of the cluster, or 0 below level 19.
+	FeatureLevel uint32
 }
 
 // Configure replaces the settings of a shard. Result OK.
