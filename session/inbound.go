@@ -118,13 +118,14 @@ func (in *inbound) publish(p *mqtt.Publish, size int) bool {
 			return false
 		}
 	}
+	in.retaining.choosePath(m)
 	var done func(Outcome)
 	if work := in.workOf(m, size); p.QoS > 0 {
 		var ok bool
 		if done, ok = in.reserveAck(p, work, nil); done == nil {
 			return ok
 		}
-	} else if admitted := m.Retain && !in.turn.Empty(); admitted || work > 0 {
+	} else if admitted := m.ViaShard && !in.turn.Empty(); admitted || work > 0 {
 		done = in.chargeQoS0(work, admitted)
 	}
 	// For a persistent session, the cluster keeps a QoS 2 packet ID until PUBREL, so that the client can finish

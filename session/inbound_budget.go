@@ -62,7 +62,10 @@ func (in *inbound) workOf(m *command.Message, size int) int32 {
 		return 0
 	}
 	sessions := in.estimator.FanOut(in.params.ident.Tenant, m)
-	if m.QoS == 0 { // its client may reconnect without waiting, and a takeover discards unread publishes
+	switch { // a QoS 0 publisher may reconnect without waiting, and a takeover discards unread publishes
+	case m.ViaShard: // it stays in memory until it is routed, so it gets the largest budget
+		size /= maxBudget / minBudget
+	case m.QoS == 0:
 		size = 0
 	}
 	return int32(min(uint64(min(size, maxSizeWork))+sessions*deliveryWork, maxBudget))

@@ -1,13 +1,18 @@
 package session
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // retaining counts a client's retained publishes that are not yet stored. A message that precedes a SUBSCRIBE
 // on the same connection must reach that subscription with RETAIN 1. It must therefore be stored, and its
 // subscribers matched, before the subscription begins.
 type retaining struct {
-	n    int
-	none chan struct{} // closed when n is 0; nil if nobody waits
+	n int32
+	// The reader owns these two. See choosePath.
+	direct   uint32 // a Bloom filter of the topics on which QoS 0 messages were forwarded directly
+	viaShard *shardTopics
 }
 
 // untilRetained counts a retained publish as pending, and wraps done to clear it again. done may be nil
@@ -25,10 +30,8 @@ func (in *inbound) untilRetained(retain bool, done func(Outcome)) func(Outcome) 
 		}
 		in.mu.Lock()
 		defer in.mu.Unlock()
-		r := &in.retaining
-		if r.n--; r.n == 0 && r.none != nil {
-			close(r.none)
-			r.none = nil
+		if in.retaining.n--; in.retaining.n == 0 {
+			in.life.broadcastLocked()
 		}
 	}
 }
@@ -37,20 +40,14 @@ func (in *inbound) untilRetained(retain bool, done func(Outcome)) func(Outcome) 
 // and returns false.
 func (in *inbound) awaitRetained() bool {
 	in.mu.Lock()
+	defer in.mu.Unlock()
 	if in.retaining.n == 0 {
-		in.mu.Unlock()
 		return true
 	}
-	none := make(chan struct{})
-	in.retaining.none = none
-	in.mu.Unlock()
-	ctx, cancel := context.WithTimeout(in.life.ctx, in.cfg.SubscribeTimeout)
-	defer cancel()
-	select {
-	case <-none:
-		return true
-	case <-ctx.Done():
-		in.life.close(causeOfError(ctx.Err(), "a retained message before a SUBSCRIBE could not be committed"))
-		return false
-	}
+	timeout := time.AfterFunc(in.cfg.SubscribeTimeout, func() {
+		in.life.close(causeOfError(context.DeadlineExceeded, "a retained message before a SUBSCRIBE could not be committed"))
+	})
+	defer timeout.Stop()
+	in.life.waitLocked(func() bool { return !in.life.isClosing() && in.retaining.n > 0 })
+	return !in.life.isClosing()
 }

@@ -16,8 +16,10 @@ type queued struct {
 	m      *sharedMessage
 	qos    byte
 	retain bool
-	ids    []uint32
-	at     int64 // when it came, ns of node.now
+	// ordered is a Bloom filter of the topics of the retained messages that have been queued up to this one.
+	ordered uint32
+	ids     []uint32
+	at      int64 // when it came, ns of node.now
 }
 
 // cost is what a queued message counts for. A payload on the disk counts for a 64th.
@@ -25,7 +27,8 @@ func (q *queued) cost() int {
 	return len(q.m.Topic) + len(q.m.Payload) + len(q.m.Props) + 64 + int(q.m.Body.Size/64)
 }
 
-// localQueue holds the QoS 1 and 2 messages that bypass the inbox and wait for an in-flight slot.
+// localQueue holds the QoS 1 and 2 messages that bypass the inbox and wait for an in-flight slot. It also
+// holds the QoS 0 messages that must not overtake a retained one.
 type localQueue struct {
 	list  []queued
 	bytes int
@@ -38,7 +41,18 @@ type localQueue struct {
 func (p *localQueue) empty() bool { return p.len() == 0 }
 func (p *localQueue) len() int    { return len(p.list) - int(p.head) }
 
+// mayHoldRetained reports whether a retained message of the topic may have been queued since the queue was last empty.
+func (p *localQueue) mayHoldRetained(topic []byte) bool {
+	return !p.empty() && p.list[len(p.list)-1].ordered&topicBit(topicHash(topic)) != 0
+}
+
 func (p *localQueue) add(q queued) {
+	if !p.empty() {
+		q.ordered = p.list[len(p.list)-1].ordered
+	}
+	if q.m.Retain {
+		q.ordered |= topicBit(topicHash(q.m.Topic))
+	}
 	if p.head > 64 && int(p.head)*2 > len(p.list) {
 		n := copy(p.list, p.list[p.head:])
 		clear(p.list[n:])
@@ -86,6 +100,10 @@ func (sc *scheduler) popLocked() {
 	sc.local.pop()
 }
 
+func (sc *scheduler) queueHalfEmptyLocked() bool {
+	return sc.local.len() <= sc.cfg.QueueMessages/2 && sc.local.bytes <= sc.cfg.QueueBytes/2
+}
+
 // checkQueueLocked marks the client as slow above the limit, and disconnects it if that lasts. Dropping messages
 // would break their QoS, and blocking would let one subscriber stall its publishers.
 func (sc *scheduler) checkQueueLocked() {
@@ -93,7 +111,7 @@ func (sc *scheduler) checkQueueLocked() {
 	q := &sc.local
 	if q.len() <= cfg.QueueMessages && q.bytes <= cfg.QueueBytes {
 		q.over = 0
-		if q.slow && q.len() <= cfg.QueueMessages/2 && q.bytes <= cfg.QueueBytes/2 {
+		if q.slow && sc.queueHalfEmptyLocked() {
 			q.slow = false
 			sc.countSlowLocked()
 		}
@@ -210,10 +228,11 @@ func (sc *scheduler) push(o *outgoing) (rejected dropReason) {
 }
 
 func (sc *scheduler) pushLocked(o *outgoing) (rejected dropReason) {
-	var blocked bool
+	var blocked, follows bool
 	admitted := sc.params.separate && sc.admitsCopiesLocked(o)
 	if o.QoS == 0 {
-		blocked = !admitted && !sc.roomForQoS0Locked(len(o.Payload))
+		follows = o.fanout != nil && sc.local.mayHoldRetained(o.Topic)
+		blocked = follows || !admitted && !sc.roomForQoS0Locked(len(o.Payload))
 	} else {
 		sc.report.enteredLocked()
 		blocked = !sc.local.empty() || !sc.queueRoomLocked() || sc.lastSlotReservedLocked() || isLost(o.Content)
@@ -230,7 +249,7 @@ func (sc *scheduler) pushLocked(o *outgoing) (rejected dropReason) {
 		sc.settleLocked()
 	case !blocked:
 		sc.flushLocked()
-	case o.QoS == 0:
+	case o.QoS == 0 && (!follows || isLost(o.Content) || !sc.queueHalfEmptyLocked()):
 		return dropQoS0Slow
 	case isLost(o.Content):
 		sc.life.closeLocked(causeOf(closeSlow, lostPayload))

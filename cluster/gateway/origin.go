@@ -18,27 +18,62 @@ import (
 // RouteOrigin implements origin.Node. It routes an originated message through the lanes of incarnation inc.
 // No client waits for it, so it has no timeout. done reports whether every target has the message.
 func (gw *Gateway) RouteOrigin(ctx context.Context, o *state.Originated, key command.OriginKey, inc uint64, done func(session.Outcome)) {
+	gw.routeOrigin(ctx, o, outgoing{origin: key, inc: inc}, done)
+}
+
+var _ origin.RelayNode = (*Gateway)(nil)
+
+// HandOver implements origin.RelayNode.
+func (gw *Gateway) HandOver(ctx context.Context, o *state.Originated, key command.OriginKey, inc uint64, stored func(session.Outcome), routed func()) {
+	handedOver := func(shard uint32, seq uint64) { gw.awaitRelay(ctx, shard, seq, routed) }
+	gw.routeOrigin(ctx, o, outgoing{origin: key, inc: inc, handedOver: handedOver}, stored)
+}
+
+// awaitRelay calls routed when a shard has routed a message, unless ctx ends first. It does not block.
+func (gw *Gateway) awaitRelay(ctx context.Context, shard uint32, seq uint64, routed func()) {
+	if seq == 0 {
+		routed()
+		return
+	}
+	gw.awaitOrigin(shard, seq, gw.groups.OutcomeLimit(), func(err error) {
+		if err == nil {
+			routed()
+		} else if ctx.Err() == nil && gw.Ctx.Err() == nil {
+			gw.awaitRelay(ctx, shard, seq, routed)
+		}
+	})
+}
+
+func (gw *Gateway) routeOrigin(ctx context.Context, o *state.Originated, out outgoing, done func(session.Outcome)) {
 	gw.stampWill(o)
 	if o.Will && !local.Planted("revocation-forgets-wills") && !gw.mayFire(o) {
 		gw.CountDropped("denied", 1)
-		gw.recordDeniedWill(o)
+		if gw.recordDeniedWill(o); out.handedOver != nil {
+			out.handedOver(0, 0)
+		}
 		done(session.Outcome{Code: mqtt.NotAuthorized})
 		return
 	}
 	if o.Message.Body.Size != 0 {
 		o.Message.Content = gw.payloads.Content(o.Shard, &o.Message)
 	}
-	out := outgoing{tenant: o.Tenant, msg: &o.Message, origin: key, inc: inc}
+	out.tenant, out.msg = o.Tenant, &o.Message
+	out.mayRelay, out.relaying = o.Flags&command.HandOver != 0, o.Flags&command.Relay != 0
+	out.outlivesExpiry, out.unstreamed = o.Flags&command.Streamed != 0, o.Flags&command.Unstreamed != 0
 	out.admitted = !o.Will && o.Message.QoS == 2 && o.Flags&command.Delayed == 0
 	out.routing, out.match, out.partial = gw.lookup(o.Tenant, o.Message.Topic)
-	if o.Message.Body.Size != 0 && (out.partial || slices.ContainsFunc(out.match.Nodes, gw.deliversHere)) {
+	if o.Message.Body.Size != 0 && !out.mayRelay && (out.partial || o.Message.QoS == 0 || slices.ContainsFunc(out.match.Nodes, gw.deliversHere)) {
 		// The shard drops the payload once the message is routed, which may be before a connection has sent it.
 		if err := gw.payloads.Keep(&o.Message); err != nil {
 			done(session.Outcome{Err: err})
 			return
 		}
 	}
-	out.queued, out.unstored = gw.queuesQoS0(o.Tenant, &o.Message, out.match), o.Flags&command.ToRetained == 0
+	if out.unstored = o.Flags&command.ToRetained == 0; out.relaying {
+		out.queued, out.onlyConnected = o.Message.QoS == 0, o.Flags&command.ToInboxesQoS0 == 0
+	} else {
+		out.queued = gw.queuesQoS0(o.Tenant, &o.Message, out.match)
+	}
 	gw.prepareForStreams(&out, o.Flags)
 	retained := o.Message.Retain && !out.unstored
 	gw.setOriginID(&out)
@@ -47,17 +82,17 @@ func (gw *Gateway) RouteOrigin(ctx context.Context, o *state.Originated, key com
 	buf := gw.encode(&o.Message)
 	out.raw = *buf
 	switch {
-	case o.Flags&command.Relay != 0:
+	case out.relaying:
 		out.skipRelayingShard(o.Shard)
 		gw.route(ctx, &out, done)
-	case retained:
+	case retained, out.mayRelay:
 		if err := gw.uploadRetained(ctx, &out); err != nil {
 			done(session.Outcome{Err: err})
 			break
 		}
 		gw.order.add(&out, 0, done)
 	case !gw.order.addIfBusy(&out, 0, done):
-		gw.route(ctx, &out, done)
+		gw.route(ctx, &out, gw.order.direct.track(&out, done))
 	}
 	gw.buffers.Put(buf)
 }
@@ -101,6 +136,8 @@ func (o *outgoing) retainedOrigin(res command.Result, err error) (command.Result
 	switch {
 	case !errors.Is(err, lane.ErrNoResult):
 		return originResult(res, err)
+	case o.relayed: // the next attempt learns what to wait for
+		o.unconfirmed, o.handedOver = true, nil
 	case o.msg.Body.Size != 0:
 		o.unconfirmed = true
 	default:

@@ -35,6 +35,8 @@ type routedOrigin struct {
 	seq    uint64
 	shards uint32 // identifies the slot map to which match refers
 	match  *router.Match
+	// unqueued means that the message has gone to no session queue, and qos0 that it has gone to no shared queue.
+	unqueued, qos0 bool
 }
 
 // note records a message, and returns the earlier ones of its topic. The caller must not change them.
@@ -55,7 +57,8 @@ func (t *originTargets) note(o *outgoing, shards uint32) []routedOrigin {
 	if r.listed[o.origin.Seq] {
 		return nil // a resend, which follows those of the earlier messages
 	}
-	r.byTopic[key] = append(earlier, routedOrigin{o.origin.Seq, shards, o.match})
+	qos0 := o.msg.QoS == 0
+	r.byTopic[key] = append(earlier, routedOrigin{o.origin.Seq, shards, o.match, qos0 && o.queueShards() == nil, qos0})
 	r.order, r.listed[o.origin.Seq] = append(r.order, key), true
 	return earlier
 }
@@ -89,10 +92,14 @@ func (gw *Gateway) fenceNewTargets(ctx context.Context, o *outgoing, p *pendingP
 	if len(earlier) == 0 || earlier[len(earlier)-1].match == o.match {
 		return
 	}
-	for _, shard := range slices.Concat(o.match.Durable, o.match.Shares) {
+	shards := o.queueShards()
+	if o.msg.QoS > 0 {
+		shards = slices.Concat(o.match.Durable, o.match.Shares)
+	}
+	for _, shard := range shards {
 		missed := func(e routedOrigin) bool {
 			return e.shards == o.routing.Shards() && !o.storedIn(shard) &&
-				!slices.Contains(e.match.Durable, shard) && !slices.Contains(e.match.Shares, shard)
+				(e.unqueued || !slices.Contains(e.match.Durable, shard)) && (e.qos0 || !slices.Contains(e.match.Shares, shard))
 		}
 		for _, fence := range o.fences(earlier, missed) {
 			gw.routeToShard(ctx, shard, fence, 0, p)

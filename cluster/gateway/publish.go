@@ -33,6 +33,8 @@ type outgoing struct {
 	// receives it either from its queue or through its connection, never both. The choice must not depend on
 	// when the client connects or disconnects.
 	queued bool
+	// onlyConnected limits queued to the sessions that are connected.
+	onlyConnected bool
 	// uploads holds the encoded message for each target, if the payload is transferred separately.
 	uploads map[target]uploadResult
 	// unstored means that the message must not be retained, even if its Retain flag is set.
@@ -58,6 +60,14 @@ type outgoing struct {
 	partial bool
 	// mayRelay means that topicOrder may leave the routing to the topic's shard, and relayed that it has.
 	mayRelay, relayed bool
+	// committed means that the topic's shard has the relayed message, so this gateway can no longer lose it.
+	committed bool
+	// relaying means that this node routes the message for the shard of its topic.
+	relaying bool
+	// forwards collects the confirmations of such a message if it has QoS 0.
+	forwards *pendingPublish
+	// handedOver is called with the relayed entry that an originated message has become, or with 0 if none is pending.
+	handedOver func(shard uint32, seq uint64)
 	// keyOnly means that the target records the origin key and delivers nothing. See originTargets.
 	keyOnly bool
 }
@@ -90,7 +100,7 @@ func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Messag
 	if !local.Planted("lease-unchecked-after-pause") {
 		err = gw.awaitRouting(ctx)
 	}
-	out := outgoing{tenant: tenant, msg: m, unstored: v.Unstored, mayRelay: gw.mayRelay(m)}
+	out := outgoing{tenant: tenant, msg: m, unstored: v.Unstored, mayRelay: gw.mayRelay(m, v.Unstored)}
 	if err == nil {
 		out.routing, out.match, out.partial = gw.match(tenant, m)
 		err = gw.keyed.admit(ctx, &out)
@@ -120,7 +130,7 @@ func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Messag
 		done(*refused)
 	case m.QoS > 0 && gw.refuses(tenant, m, match):
 		done(session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropInboxFull})
-	case m.Retain && !out.unstored:
+	case m.Retain && !out.unstored, m.QoS == 0 && out.mayRelay:
 		err := routing.Lane(routing.TopicShard(tenant, m.Topic)).Room(ctx)
 		if err == nil {
 			err = gw.uploadRetained(ctx, &out)
@@ -128,6 +138,9 @@ func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Messag
 		if err != nil {
 			done(unavailable(err))
 			break
+		}
+		if m.AfterDirect && out.mayRelay {
+			gw.sendBarrier(ctx, &out)
 		}
 		gw.order.add(&out, limit, done)
 	case !gw.order.addIfBusy(&out, limit, done):
@@ -138,7 +151,7 @@ func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Messag
 
 // FanOut implements session.FanOutEstimator.
 func (gw *Gateway) FanOut(tenant string, m *command.Message) uint64 {
-	if m.QoS == 0 && !gw.limits.QueuesQoS0() {
+	if m.QoS == 0 && !m.ViaShard && !gw.limits.QueuesQoS0() {
 		return 0
 	}
 	return gw.routes.Table.FanOut(tenant, m.Topic)
@@ -181,7 +194,7 @@ func (gw *Gateway) setOriginID(o *outgoing) {
 
 // countLost counts an abandoned message as dropped, unless its publisher will resend it.
 func (gw *Gateway) countLost(o *outgoing, reason string) {
-	if o.atMostOnce() {
+	if o.atMostOnce() && !o.committed && !o.keyOnly {
 		gw.dropMessage(o.tenant, o.msg, reason)
 	}
 }

@@ -14,6 +14,15 @@ import (
 // publishQoS0 routes a message without Raft. It sends one frame to each node that has a matching connected
 // subscriber or was picked for a shared subscription.
 func (gw *Gateway) publishQoS0(ctx context.Context, o *outgoing, done func(session.Outcome)) {
+	if o.keyOnly {
+		gw.routeBarrier(ctx, o, done)
+		return
+	}
+	if o.relaying {
+		o.forwards = newPending(o, done)
+		gw.fenceNewTargets(ctx, o, o.forwards)
+		done = o.forwards.finishWith
+	}
 	if len(o.match.Groups) > 0 {
 		gw.publishToShares(ctx, o)
 	} else {
@@ -26,12 +35,26 @@ func (gw *Gateway) publishQoS0(ctx context.Context, o *outgoing, done func(sessi
 	gw.queueQoS0(ctx, o, done)
 }
 
+// finishWith completes the caller's part with the outcome of a QoS 0 message.
+func (p *pendingPublish) finishWith(out session.Outcome) {
+	p.targets, p.noTargets = out.Targets, out.NoTargets
+	p.partDone(command.Result{}, out.Err)
+}
+
+// queueShards returns the shards whose session queues get a QoS 0 message.
+func (o *outgoing) queueShards() []uint32 {
+	if !o.queued || o.onlyConnected && len(o.match.Nodes) == 0 {
+		return nil
+	}
+	return o.match.Durable
+}
+
 // queueQoS0 also proposes a message to its streams, and to the session queues if outgoing.queued is set.
 func (gw *Gateway) queueQoS0(ctx context.Context, o *outgoing, done func(session.Outcome)) {
 	targets, streams := o.qos0Targets(), gw.offerToStreams(ctx, o)
-	var durable []uint32
-	if o.queued {
-		durable = o.match.Durable
+	durable, toInboxes := o.queueShards(), command.ToInboxesQoS0
+	if o.onlyConnected {
+		toInboxes = command.ToConnected
 	}
 	if len(durable)+len(streams) == 0 {
 		out := session.Outcome{Routed: true, Targets: targets}
@@ -61,7 +84,7 @@ func (gw *Gateway) queueQoS0(ctx context.Context, o *outgoing, done func(session
 		var shard uint32
 		var flags command.PublishFlags
 		if shard, flags, durable, streams = nextShard(durable, streams); flags&command.ToInboxes != 0 {
-			flags |= command.ToInboxesQoS0
+			flags |= toInboxes
 		}
 		if !o.storedIn(shard) {
 			gw.routeToShard(ctx, shard, o, flags, p)
@@ -82,10 +105,7 @@ func (o *outgoing) qos0Targets() (n uint32) {
 			n++
 		}
 	}
-	if o.queued {
-		n += uint32(len(o.match.Durable))
-	}
-	return n
+	return n + uint32(len(o.queueShards()))
 }
 
 // forwardResult is the result of forwardQoS0.
@@ -112,22 +132,29 @@ func (gw *Gateway) forwardQoS0(ctx context.Context, node string, inc uint64, o *
 		return forwardOK
 	}
 	l, err := gw.forwardLane(node, inc)
-	switch {
-	case err != nil:
-		return forwardFull
-	case l == nil:
+	if l == nil && err == nil {
 		return forwardGone
 	}
-	raw, err := gw.forTarget(ctx, o, target{node: node})
-	if err != nil {
-		return forwardFull
+	var raw []byte
+	if err == nil {
+		raw, err = gw.forTarget(ctx, o, target{node: node})
 	}
 	encode := func(dst []byte) []byte { return appendForward(dst, o, raw, plain, picks) }
-	if o.origin.Shard != 0 || o.ordered { // the origin pump and lane callbacks must not block
+	switch p := o.forwards; {
+	case p != nil: // after an error, the pump sends the message again
+		if p.left.Add(1); err == nil {
+			err = l.AddKept(o.inc, encode, p.confirmed)
+		}
+		if err != nil {
+			p.confirmed(command.Result{}, 0, err)
+		}
+	case err != nil:
+		return forwardFull
+	case o.origin.Shard != 0 || o.ordered: // the origin pump and lane callbacks must not block
 		if !l.TryAdd(encode) {
 			return forwardFull
 		}
-	} else if !l.Offer(ctx, encode) {
+	case !l.Offer(ctx, encode):
 		return forwardFull
 	}
 	return forwardOK

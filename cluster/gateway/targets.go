@@ -26,16 +26,16 @@ func (gw *Gateway) routeMatched(ctx context.Context, o *outgoing, done func(sess
 	if o.expired {
 		o.match = streamsOf(o.match)
 	}
-	if o.msg.QoS == 0 {
-		gw.publishQoS0(ctx, o, done)
-		return
-	}
 	if o.relayed {
 		out := o.relayOutcome()
 		if out.Code == mqtt.NoMatchingSubscribers {
 			out.NoTargets = gw.whyNoTargets(o)
 		}
 		done(out)
+		return
+	}
+	if o.msg.QoS == 0 {
+		gw.publishQoS0(ctx, o, done)
 		return
 	}
 	gw.uploadAll(ctx, o)
@@ -172,10 +172,7 @@ func (gw *Gateway) storeNow(o *outgoing, done lane.DoneFn) error {
 		flags |= command.Admitted
 	}
 	if o.relayed {
-		flags |= command.Relay
-		if o.outlivesExpiry {
-			flags |= command.Streamed
-		}
+		flags = o.relayFlags(flags)
 		done = gw.afterRelay(o, o.routing.Lane(shard), done)
 	}
 	err := gw.storeRetained(o, flags, func(res command.Result, index uint64, err error) {

@@ -60,6 +60,7 @@ type orderRouter interface {
 	// MayRoute reports whether the routing lease is valid. If not, awaitOrdered blocks until o may be routed.
 	MayRoute() bool
 	awaitOrdered(o *outgoing) error
+	countLost(o *outgoing, reason string)
 	Go(fn func())
 }
 
@@ -303,14 +304,21 @@ func (t *topicOrder) delaysRelayLocked(key topicKey, q *topicQueue, m *orderedMe
 		return true
 	}
 	m.delayed = t.direct.delays(&m.outgoing, func(err error) {
-		if err != nil {
+		if err != nil && !m.atMostOnce() {
 			t.withdraw(key, q, m, err)
 			return
+		}
+		if err != nil {
+			m.dropRetainedUpload()
+			t.net.countLost(&m.outgoing, "no_leader")
 		}
 		t.mu.Lock()
 		if m.delayed = false; m.stage != orderWaiting {
 			t.mu.Unlock()
 			return
+		}
+		if err != nil {
+			m.stage, m.refused = orderStored, err
 		}
 		t.runLocked(key, q)
 	})
@@ -345,7 +353,7 @@ func (t *topicOrder) withdraw(key topicKey, q *topicQueue, m *orderedMessage, er
 
 // stored handles the result from the topic's shard. After an error the later messages in the queue fail too;
 // otherwise they would overtake the failed message, which its publisher resends. A client's QoS 0 message is
-// never resent, so it is still routed to its subscribers.
+// never resent, so it is still routed to its subscribers, unless the shard may have relayed it.
 func (t *topicOrder) stored(key topicKey, q *topicQueue, m *orderedMessage, res command.Result, err error) {
 	t.mu.Lock()
 	if m.stage != orderStoring {
@@ -353,6 +361,9 @@ func (t *topicOrder) stored(key topicKey, q *topicQueue, m *orderedMessage, res 
 		return
 	}
 	m.stage, m.full, m.refused = orderStored, res.Code == command.Full, storeError(res.Code)
+	if err != nil && m.relayed {
+		m.refused = err
+	}
 	if err == nil || m.atMostOnce() {
 		t.runLocked(key, q)
 		return

@@ -337,3 +337,4 @@ type leased struct{}
 func (leased) MayRoute() bool { return true }
 
 func (leased) awaitOrdered(*outgoing) error { return nil }
+func (leased) countLost(*outgoing, string)  {}

@@ -44,6 +44,11 @@ func (p *Pump) answeredLocked(seq uint64, err error) {
 		}
 		return
 	}
+	if it.relaying {
+		it.state = stateHandedOver
+		p.advanceLocked()
+		return
+	}
 	p.confirmLocked(i)
 }
 
@@ -55,9 +60,7 @@ func (p *Pump) confirmLocked(i int) {
 	if !p.needsReportLocked(&p.items[i]) {
 		p.notifyLocked(seq)
 	}
-	for p.open < len(p.items) && p.items[p.open].state >= stateConfirmed {
-		p.open++
-	}
+	p.advanceLocked()
 	if len(p.gated) > 0 {
 		if i, ok := slices.BinarySearch(p.gated, seq); ok {
 			p.gated = slices.Delete(p.gated, i, i+1)

@@ -57,7 +57,7 @@ type Pump struct {
 	mu        sync.Mutex
 	items     []item // by sequence: entries that were read and not forgotten
 	high      uint64 // the highest sequence that was ever in items; a lower one that is missing there is done
-	open      int    // the first of items that is not confirmed
+	open      int    // the first of items that is neither confirmed nor handed over
 	forgotten int    // how many of items the machine has forgotten
 	underWay  int    // how many are under way, and their bytes
 	bytes     int
@@ -114,6 +114,7 @@ type item struct {
 	bytes    int
 	state    itemState
 	overdue  bool
+	relaying bool // see setRelaying
 	sentAt   time.Time
 	retained *retainedItem // nil unless the entry is a retained or relayed publish
 	done     chan struct{} // closed at the confirmation; nil until a caller waits for that
@@ -126,6 +127,7 @@ type itemState byte
 const (
 	stateSent itemState = iota + 1
 	stateFailed
+	stateHandedOver // the shard of its topic has it, and has yet to route it
 	stateConfirmed
 	stateReported  // OriginDone is proposed
 	stateForgotten // the machine has forgotten it

@@ -78,7 +78,5 @@ func (p *Pump) compactLocked() {
 	}
 	p.items = slices.DeleteFunc(p.items, func(it item) bool { return it.state == stateForgotten })
 	p.forgotten, p.open = 0, 0
-	for p.open < len(p.items) && p.items[p.open].state >= stateConfirmed {
-		p.open++
-	}
+	p.advanceLocked()
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
-	"github.com/flotilla-mqtt/flotilla/session"
 )
 
 // How a pump sends an entry: a message goes to all subscribers of its topic, and a command to its shard.
@@ -52,7 +51,7 @@ func (p *Pump) send(ctx context.Context, o *state.Originated) bool {
 	inc := p.inc
 	if o.Command == nil {
 		p.inOrder(ctx, o.Key, o.Seq, o.Message.Body.Size != 0, func(answer func(error)) {
-			p.node.RouteOrigin(ctx, o, key, inc, func(out session.Outcome) { answer(out.Err) })
+			p.route(ctx, o, key, inc, answer)
 		})
 		return true
 	}

@@ -59,7 +59,7 @@ func (p *Pump) routed(seqs []uint64) []bool {
 
 // retainedItem is what decides when a retained or relayed publish may be acknowledged.
 type retainedItem struct {
-	exactlyOnce    bool
+	noDuplicate    bool
 	topic          command.SessionKey
 	previous, next uint64 // the adjacent relayed messages of the topic, or 0
 }
@@ -72,15 +72,18 @@ func (p *Pump) needsReportLocked(it *item) bool {
 		return false
 	}
 	i, ok := p.findLocked(it.retained.previous)
-	return it.retained.exactlyOnce || ok && p.items[i].state != stateForgotten
+	return it.retained.noDuplicate || ok && p.items[i].state != stateForgotten
 }
 
 func (p *Pump) trackRetainedLocked(o *state.Originated) *retainedItem {
+	if o.Flags&command.HandOver != 0 && !o.Will {
+		return &retainedItem{} // an early report lets the next message take the direct path
+	}
 	relayed := o.Flags&command.Relay != 0
 	if !relayed && (!o.Message.Retain || o.Will) {
 		return nil
 	}
-	r := &retainedItem{exactlyOnce: o.Message.QoS == 2}
+	r := &retainedItem{noDuplicate: o.Message.QoS != 1}
 	if relayed {
 		if p.lastRelay == nil {
 			p.lastRelay = map[command.SessionKey]uint64{}

@@ -38,6 +38,9 @@ type Message struct {
 	KeepUsername bool
 	// TellUsername, with Identify, marks the copy for a member that has also asked for Username.
 	TellUsername bool
+	// ViaShard sends a QoS 0 message through the shard of its topic, even if it is not retained. AfterDirect means that
+	// its connection's previous one on the topic may have been forwarded directly. Neither is part of the encoding.
+	ViaShard, AfterDirect bool
 	// Epoch is that of the publisher's connection, 0 if there is none. It is no part of the
 	// encoding: a command that needs it carries it (Publish).
 	Epoch uint64

@@ -44,6 +44,12 @@ const (
 	// DropFew: an inbox or share that is far above its limits, as they were lowered, comes down over several
 	// publishes. Without, as in older logs, the next one drops all that is too much.
 	DropFew PublishFlags = 32
+	// HandOver marks an originated message that the shard of its topic relays. It needs feature level 19, as do the next two.
+	HandOver PublishFlags = 1 << 6
+	// ToConnected is ToInboxesQoS0 for connected sessions only. It keeps a retained QoS 0 message in order with the others.
+	ToConnected PublishFlags = 1 << 7
+	// Unstreamed marks a relayed QoS 0 message that a limit keeps out of the streams.
+	Unstreamed PublishFlags = 1 << 8
 	// Relay makes the shard of the topic originate the message for the subscribers elsewhere. The result is OK
 	// with Gate, or Full if a limit refuses the whole publish. It needs feature level 14.
 	Relay PublishFlags = 1 << 10

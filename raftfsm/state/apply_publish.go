@@ -144,7 +144,7 @@ func (s *Shard) applyPublish(p *command.Publish) command.ResultCode {
 		}
 		return command.NoMatch
 	}
-	if relay && s.refusesRelay(t, m, retain) {
+	if relay && p.Origin.Shard == 0 && s.refusesRelay(t, m, retain) { // a hand-over counts against the limit of its source
 		return command.Full
 	}
 	msg := s.newMessage(raw, s.expiryOf(m))
@@ -156,7 +156,8 @@ func (s *Shard) applyPublish(p *command.Publish) command.ResultCode {
 	if p.Flags&command.DropFew != 0 {
 		needBytes = msg.size()
 	}
-	if p.Flags&command.ToInboxes != 0 && (m.QoS > 0 || p.Flags&command.ToInboxesQoS0 != 0) && s.publishToInboxes(t, m, msg, needBytes) {
+	toOffline := m.QoS > 0 || p.Flags&command.ToInboxesQoS0 != 0
+	if p.Flags&command.ToInboxes != 0 && (toOffline || p.Flags&command.ToConnected != 0) && s.publishToInboxes(t, m, msg, needBytes, toOffline) {
 		code = command.OK
 	}
 	toQueues := p.Flags&(command.ToShares|command.OnlyStreams) == command.ToShares
@@ -191,21 +192,21 @@ func (s *Shard) expiryOf(m *command.Message) int64 {
 
 // publishToInboxes appends msg to every matching inbox, and reports whether there was one. For needBytes, see
 // mustDropMore.
-func (s *Shard) publishToInboxes(t *tenant, m *command.Message, msg *message, needBytes uint64) bool {
+func (s *Shard) publishToInboxes(t *tenant, m *command.Message, msg *message, needBytes uint64, toOffline bool) bool {
 	mt := &s.matcher
 	mt.round++
 	mt.publisher = m.Publisher
 	mt.list = mt.list[:0]
 	t.matchOwn(m.Topic, mt.fn)
 	inLogs := 0
-	if len(t.logs) > 0 {
+	if len(t.logs) > 0 && toOffline {
 		inLogs = s.matchLogs(t, m)
 	}
 	if len(mt.separate) > 0 {
 		mt.separateCopies()
 	}
 	mt.list = slices.DeleteFunc(mt.list, func(h match) bool {
-		return !h.queues || h.qos == 0 && h.ss.owner == nil && !h.ss.sleeping() // an offline session gets no QoS 0, unless it sleeps
+		return !h.queues || h.ss.owner == nil && (!toOffline || h.qos == 0 && !h.ss.sleeping()) // an offline session gets no QoS 0, unless it sleeps
 	})
 	matches, summarized := len(mt.list)+inLogs, uint64(0)
 	s.witnessMatches(t, matches, mt.routed)
@@ -218,7 +219,8 @@ func (s *Shard) publishToInboxes(t *tenant, m *command.Message, msg *message, ne
 		h := &mt.list[i]
 		ss := h.ss
 		s.ledger.entered++
-		if ss.full && min(h.qos, m.QoS) == 0 && s.settings.InboxOverflow != command.OverflowDropOldest { // QoS 0 cannot be refused
+		if !toOffline && !s.hasRoomForQoS0(ss, msg) ||
+			ss.full && min(h.qos, m.QoS) == 0 && s.settings.InboxOverflow != command.OverflowDropOldest { // QoS 0 cannot be refused
 			s.dropped.InboxFull++
 			s.lost(ss).InboxFull++
 			s.witnessPublish(FateInboxFull, ss, 0)

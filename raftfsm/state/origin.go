@@ -18,7 +18,8 @@ type originated struct {
 	msg      *message // nil for a command without one
 	flags    command.PublishFlags
 	will     bool
-	cmd      []byte // encoded, without message and origin key; nil for a message
+	cmd      []byte             // encoded, without message and origin key; nil for a message
+	source   *command.OriginKey // of a relayed message that a shard has handed over
 	inStore  bool
 	done     bool
 }
@@ -37,7 +38,8 @@ type originList struct {
 	// wills has the wills of each client among them.
 	wills map[command.SessionKey]pendingWills
 	// released are the messages among them that each client has released, and that are to be retained.
-	released map[command.SessionKey][]uint64
+	released  map[command.SessionKey][]uint64
+	handOvers handOvers
 }
 
 // retains tells whether it is a message that a client has released to be retained.
@@ -55,8 +57,8 @@ type pendingWills struct {
 func (s *Shard) originate(ss *session, m *message, isWill bool) {
 	s.lastOrigin++
 	o := &originated{seq: s.lastOrigin, key: ss.key, username: ss.username, msg: m, flags: command.ToInboxes, will: isWill}
-	if decoded, err := command.DecodeMessage(m.body); err == nil && decoded.Retain {
-		o.flags |= command.ToRetained
+	if decoded, err := command.DecodeMessage(m.body); err == nil {
+		o.flags |= s.originFlags(ss.key, &decoded)
 	}
 	s.addOrigin(o)
 }
@@ -109,6 +111,7 @@ func (s *Shard) fireWill(ss *session) {
 func (l *originList) add(o *originated) {
 	l.list = append(l.list, o)
 	l.live++
+	l.handOvers.add(o)
 	l.bytes += o.backlogCost()
 	l.partBytes += o.partBytes()
 	if o.will {
@@ -164,6 +167,7 @@ func (s *Shard) dropOrigin(o *originated) {
 		return
 	}
 	s.sum.sub(o.hash())
+	s.origins.handOvers.remove(o)
 	s.origins.bytes -= o.backlogCost()
 	s.origins.partBytes -= o.partBytes()
 	if o.inStore {
@@ -261,6 +265,9 @@ func (o *originated) hash() uint64 {
 	if o.cmd != nil {
 		h = fold(h, recordHash(keyOrigin, o.cmd))
 	}
+	if o.source != nil {
+		h = fold(fold(h, uint64(o.source.Shard)), o.source.Seq)
+	}
 	h = fold(h, uint64(o.flags))
 	if o.will {
 		h = fold(h, 1)
@@ -270,17 +277,21 @@ func (o *originated) hash() uint64 {
 	return fold(h, recordHash(keySession, []byte(o.key.ClientID)))
 }
 
-// Bits in the record of an originated command, beside those of PublishFlags.
+// Bits in the record of an originated entry, beside those of PublishFlags.
 const (
 	originCommand = 1 << 16 // the command follows the user name
 	originMessage = 1 << 17 // it carries a message
+	originSource  = 1 << 18 // the shard and sequence number of the source follow the user name
 )
 
 // append writes the record: flags, will, expiry, tenant, client id (or filter), user
-// name, the command if there is one, and the message up to the end.
+// name, the source or the command if there is one, and the message up to the end.
 func (o *originated) append(dst []byte) []byte {
 	flags := uint64(o.flags)
 	var expiresAt int64
+	if o.source != nil {
+		flags |= originSource
+	}
 	if o.cmd != nil {
 		flags |= originCommand
 	}
@@ -293,6 +304,9 @@ func (o *originated) append(dst []byte) []byte {
 	dst = putFlag(putUvarint(dst, flags), o.will)
 	dst = putUvarint(dst, uint64(expiresAt))
 	dst = putBlob(putBlob(putBlob(dst, o.key.Tenant), o.key.ClientID), o.username)
+	if o.source != nil {
+		dst = putUvarint(putUvarint(dst, uint64(o.source.Shard)), o.source.Seq)
+	}
 	if o.cmd != nil {
 		dst = putBlob(dst, o.cmd)
 	}
@@ -308,10 +322,14 @@ func (s *Shard) loadOrigin(k, v []byte) error {
 	}
 	r := recordReader{b: v}
 	flags := r.uint()
-	o := &originated{seq: beUint64(k[1:]), flags: command.PublishFlags(flags &^ (originCommand | originMessage)), will: r.flag(), inStore: true}
+	o := &originated{seq: beUint64(k[1:]), flags: command.PublishFlags(flags &^ (originCommand | originMessage | originSource))}
+	o.will, o.inStore = r.flag(), true
 	expiresAt := r.int()
 	o.key = command.SessionKey{Tenant: r.string(), ClientID: r.string()}
 	o.username = r.string()
+	if flags&originSource != 0 {
+		o.source = &command.OriginKey{Shard: r.u32(), Seq: r.uint()}
+	}
 	if flags&originCommand != 0 {
 		o.cmd = slices.Clone(r.blob())
 	}

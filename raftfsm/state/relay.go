@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/internal/msglog"
 )
 
 // maxOriginBacklog is the size of the unconfirmed originated messages at which a shard refuses publishes that
@@ -31,20 +32,39 @@ func (s *Shard) publish(w *command.ResultWriter, payload []byte) error {
 	if err := p.Decode(payload); err != nil {
 		return err
 	}
-	code := s.applyPublish(p)
-	if p.Flags&command.Relay != 0 && code == command.OK {
+	switch code, relay := s.applyPublish(p), p.Flags&command.Relay != 0; {
+	case relay && code == command.OK:
 		w.Add(&command.Result{Code: code, Gate: s.lastOrigin})
-	} else {
+	case relay && code == command.Duplicate:
+		w.Add(&command.Result{Code: code, Gate: s.origins.handOvers.relaying[*sourceOf(p)]})
+	default:
 		w.Code(code)
 	}
 	return nil
 }
 
 // refusesRelay reports whether a message to be relayed exceeds a limit. The check precedes every change, so
-// that no subscriber receives a publish that is refused.
+// that no subscriber receives a publish that is refused. A QoS 0 message that cannot be retained is still delivered.
 func (s *Shard) refusesRelay(t *tenant, m *command.Message, retain bool) bool {
 	return s.origins.fullFor(m) ||
-		retain && m.PayloadSize() > 0 && s.exceedsRetained(t, m, t.findRetained(string(m.Topic)))
+		retain && m.QoS > 0 && m.PayloadSize() > 0 && s.exceedsRetained(t, m, t.findRetained(string(m.Topic)))
+}
+
+// relayedFlags are the flags of a Publish that its relayed message keeps.
+const relayedFlags = command.Relay | command.Streamed | command.OnlyStreams | command.Unstreamed | command.ToInboxesQoS0
+
+// maxQoS0Backlog is the size of a session queue from which it takes no message with the flag command.ToConnected.
+const maxQoS0Backlog = 64 << 20
+
+// hasRoomForQoS0 reports whether a session takes such a message. Half of its limits is reserved for acknowledged ones.
+func (s *Shard) hasRoomForQoS0(ss *session, msg *message) bool {
+	messages, bytes := s.limitsOf(ss)
+	var size msglog.Size
+	if ss.box != nil {
+		size = ss.box.size()
+	}
+	return !ss.full && size.Bytes < maxQoS0Backlog && (messages == 0 || 2*size.Count < messages) &&
+		(bytes == 0 || size.Bytes+msg.size() <= bytes/2)
 }
 
 // relay originates a message that this shard has already queued for its own subscribers, so that its leader
@@ -53,7 +73,11 @@ func (s *Shard) refusesRelay(t *tenant, m *command.Message, retain bool) bool {
 func (s *Shard) relay(p *command.Publish, m *command.Message, msg *message) {
 	s.lastOrigin++
 	key := command.SessionKey{Tenant: strings.Clone(p.Tenant), ClientID: string(m.Topic)}
-	s.addOrigin(&originated{seq: s.lastOrigin, key: key, msg: msg, flags: command.ToInboxes | command.Relay | p.Flags&command.Streamed})
+	o := &originated{seq: s.lastOrigin, key: key, msg: msg, flags: command.ToInboxes | p.Flags&relayedFlags}
+	if p.Origin.Shard != 0 {
+		o.source = sourceOf(p)
+	}
+	s.addOrigin(o)
 	// After a split, each half routes the message to the other one, which must recognize it.
 	s.takeOrigin(&command.OriginKey{Shard: s.actingID(), Seq: s.lastOrigin, Low: s.origins.list[0].seq})
 }

@@ -67,13 +67,10 @@ func (s *Shard) originateDelayed(tenant string, stored *message) {
 	m.Topic, m.PublishedAt = topic, m.PublishedAt+int64(seconds)*1000
 	msg := s.newMessage(m.Append(make([]byte, 0, m.Size())), s.expiryOf(&m))
 	msg.large = stored.large
-	flags := command.ToInboxes | command.Delayed | command.Streamed
-	if m.Retain {
-		flags |= command.ToRetained
-	}
 	s.lastOrigin++
 	// The topic takes the place of the client ID, as in relay.
 	key := command.SessionKey{Tenant: tenant, ClientID: string(topic)}
+	flags := command.ToInboxes | command.Delayed | command.Streamed | s.originFlags(key, &m)
 	s.addOrigin(&originated{seq: s.lastOrigin, key: key, username: strings.Clone(m.Username), msg: msg, flags: flags})
 }
 
