@@ -24,20 +24,6 @@ func costOf(work int32) int { return 1 + int(work)/workPerCost }
 // errOverloaded closes a connection without a CONNACK, so that its client retries.
 var errOverloaded = ErrRefused(mqtt.ServerBusy, "the node is overloaded")
 
-// Epochs is an optional interface of Sessions. It keeps a CONNECT that has waited for admission from replacing a
-// connection that its client has made in the meantime.
-type Epochs interface {
-	// KnownEpoch returns the highest epoch that this node knows in the shard of a session. It does not block.
-	KnownEpoch(key command.SessionKey) uint64
-}
-
-// Arrival is what a node knew about a session when its CONNECT began to wait. It is zero if there was no wait.
-type Arrival struct {
-	Key   command.SessionKey
-	Epoch uint64
-	At    time.Time
-}
-
 // admitConnect waits until the node may start the login and the commit of a CONNECT.
 func (c *Conn) admitConnect(cn *mqtt.Connect, arrival *Arrival) (err error) {
 	cfg, ok := &c.srv.cfg, false
@@ -45,9 +31,7 @@ func (c *Conn) admitConnect(cn *mqtt.Connect, arrival *Arrival) (err error) {
 		return nil
 	}
 	key := command.SessionKey{Tenant: c.claimedTenant(cn), ClientID: cn.ClientID}
-	if e, ok := c.srv.be.Sessions.(Epochs); ok {
-		*arrival = Arrival{Key: key, Epoch: e.KnownEpoch(key), At: time.Now()}
-	}
+	c.noteArrival(key, arrival)
 	limit := cfg.BackendTimeout
 	if cfg.Admission.Shedding() {
 		limit = admission.ShortWait

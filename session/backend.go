@@ -139,7 +139,7 @@ type ConnectRequest struct {
 	ShareWindow uint16
 	// SeparateCopies asks for one inbox entry for each Subscription Identifier that a message matches.
 	SeparateCopies bool
-	// Arrival makes the CONNECT fail if the session has got a newer connection during its wait for admission.
+	// Arrival makes the CONNECT fail if its client has made a newer connection while it waited.
 	Arrival Arrival
 }
 

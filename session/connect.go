@@ -36,12 +36,12 @@ func (c *Conn) handshake() bool {
 	ack, err := c.admit(cn, &arrival)
 	c.report.loginEnded(cn, err)
 	if err == nil {
-		if c.awaitBurst(); c.reader.abandoned() {
-			err = errGone
-		}
+		c.awaitBurst()
+		err = c.completeArrival(&arrival)
 	}
 	if err == nil {
 		err = c.attach(cn, ack, arrival)
+		c.reader.discarded = errors.Is(err, ErrStale) && c.reader.hasInput() // the teardown counts it
 	}
 	if err != nil {
 		if code := connectCode(err); passes(code) {

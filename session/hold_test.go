@@ -141,7 +141,7 @@ type backlogged struct {
 	idle time.Duration
 }
 
-func (b backlogged) IdleTime() time.Duration { return b.idle }
+func (b backlogged) Waited() (time.Duration, bool) { return b.idle, false }
 
 func TestAbandonedConnectTakesNoSession_I15(t *testing.T) {
 	for name, tc := range map[string]struct {

@@ -109,45 +109,6 @@ func (rd *reader) drain() {
 	}
 }
 
-// hungUp reports whether the client has closed the connection. It may have a newer one by now, which must keep
-// the session. What it has sent after its CONNECT is kept for the reader.
-func (rd *reader) hungUp() bool {
-	if p, ok := rd.nc.(interface{ Probing(on bool) }); ok {
-		p.Probing(true)
-		defer p.Probing(false)
-	}
-	defer func() { // an AUTH exchange may follow
-		if rd.mu.Lock(); !rd.life.isClosing() {
-			_ = rd.nc.SetReadDeadline(rd.params.meta.AcceptedAt.Add(rd.cfg.ConnectTimeout))
-		}
-		rd.mu.Unlock()
-	}()
-	b := make([]byte, 1<<10)
-	for range probeReads {
-		_ = rd.nc.SetReadDeadline(time.Now().Add(probeTime))
-		n, err := rd.nc.Read(b)
-		if rd.early = append(rd.early, b[:n]...); err != nil {
-			return !isTimeout(err)
-		}
-	}
-	return false
-}
-
-// abandoned reports whether the client has given up a CONNECT that was delayed: by the node's startup, in the
-// listen backlog or by the login. A client that publishes and closes never meant to wait for its CONNACK.
-func (rd *reader) abandoned() bool {
-	age := time.Since(rd.params.meta.AcceptedAt)
-	if tcp, ok := rd.nc.(interface{ IdleTime() time.Duration }); ok {
-		age = max(age, tcp.IdleTime())
-	}
-	return age > abandonAfter && rd.params.meta.device == nil && rd.gaveUp()
-}
-
-// gaveUp reports whether the client has closed the connection without a PUBLISH.
-func (rd *reader) gaveUp() bool {
-	return rd.hungUp() && rd.codec.CountAhead(mqtt.TypePublish, rd.early) == 0
-}
-
 // A client that a rate limit slows down has its PINGREQ queued after its own publishes. Without a PINGRESP it
 // would reconnect and lose those of QoS 0. So a throttled reader reads ahead and answers the pings early.
 const (

@@ -66,7 +66,7 @@ func (c *Conn) handleBacklog(p mqtt.Packet) {
 			c.handle(p)
 		}
 	case *mqtt.Publish:
-		if p.QoS == 0 && c.life.closeCause().kind == closeTakeover {
+		if p.QoS == 0 && (c.reader.discarded || c.life.closeCause().kind == closeTakeover) {
 			c.reader.discarded = true
 			c.report.droppedByTakeover()
 		}

@@ -113,6 +113,15 @@ func (c *Conn) AcceptedAt() time.Time { return c.t.deadline.Add(-c.port.cfg.Hand
 // is 0 if the operating system does not report it.
 func (c *Conn) IdleTime() time.Duration { return socket.IdleTime(c.t.raw) }
 
+// Waited returns a lower bound for the age of the connection, including any time in the listen backlog, and whether
+// the client has closed it, even if input is unread. Both are zero if the network does not report them.
+func (c *Conn) Waited() (age time.Duration, closed bool) {
+	if w, ok := c.t.raw.(interface{ Waited() (time.Duration, bool) }); ok {
+		return w.Waited()
+	}
+	return socket.Waited(c.t.raw)
+}
+
 // HandshakeDeadline is when the handshake, CONNECT included, must be over. The
 // read deadline stands at it until the owner sets another.
 func (c *Conn) HandshakeDeadline() time.Time { return c.t.deadline }

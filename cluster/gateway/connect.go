@@ -157,7 +157,8 @@ func (gw *Gateway) disconnect(ref command.SessionRef, info session.DisconnectInf
 // A lane repeats a command until the shard has applied it. By then the client may have given up, connected
 // through another gateway, subscribed, and had messages acknowledged for it. So the command says which epochs
 // this gateway knew. If the session has a newer connection, the command changes nothing. That also covers the
-// time in which it waits for admission, and for other CONNECTs (gather.go).
+// time in which it waits for admission, and for other CONNECTs (gather.go). If the client may have left even
+// earlier, the command states no epoch, and is repeated only if the client's latest connection is older.
 func (gw *Gateway) takeSession(ctx context.Context, routing *group.Routing, c *command.Connect, arrival session.Arrival) (res connectResult, err error) {
 	l := routing.SessionLane(c.Key)
 	if arrival.Key != c.Key {
@@ -166,6 +167,13 @@ func (gw *Gateway) takeSession(ctx context.Context, routing *group.Routing, c *c
 	fenced := gw.groups.View().FeatureLevel >= local.FeatureConnectSince
 	if fenced {
 		c.Since, c.KeepInbox, c.Released, c.DueWill = arrival.Epoch+1, true, true, true
+	}
+	ordered := gw.groups.View().FeatureLevel >= local.FeatureConnectOrder && arrival.Client != nil &&
+		!local.Planted("abandoned-connect-takes-over")
+	if ordered {
+		if c.AgeMS = uint32(time.Since(arrival.Opened).Milliseconds()); arrival.Left {
+			c.Since = 1
+		}
 	}
 	askFirst := gw.groups.View().FeatureLevel >= local.FeatureAskFirst
 	c.AskFirst = askFirst
@@ -194,11 +202,21 @@ func (gw *Gateway) takeSession(ctx context.Context, routing *group.Routing, c *c
 			continue
 		}
 		gw.noteEpoch(l.Answerer(&res.Result).Shard, res.Epoch)
-		if !fenced || res.Code != command.StaleEpoch || time.Since(arrival.At) > connectPatience {
+		if !fenced || res.Code != command.StaleEpoch || !mayReplace(&arrival, ordered, res.AgeMS) {
 			return res, nil
 		}
 		c.Since, c.AskFirst = res.Epoch+1, askFirst
 	}
+}
+
+// mayReplace reports whether a CONNECT may replace a connection that it did not know of, and that was opened at least
+// ageMS ago. It may if that connection is older, or if its own client is certainly still waiting.
+func mayReplace(a *session.Arrival, ordered bool, ageMS uint32) bool {
+	waiting := time.Since(a.At) <= connectPatience
+	if !ordered {
+		return waiting
+	}
+	return time.Duration(ageMS)*time.Millisecond > time.Since(a.Opened) || waiting && !a.Left && !a.Client.MayHaveLeft()
 }
 
 // lack says why no client can be served here at the moment: no lease, a partial view of the routes, a restore

@@ -161,14 +161,14 @@ func (r *Result) plain() bool {
 	return r.Epoch == 0 && !r.Present && r.ExpiryS == 0 && r.Prev == (Owner{}) && len(r.Subs) == 0 &&
 		len(r.AwaitingRelease) == 0 && r.Index == 0 && len(r.Codes) == 0 && len(r.Existed) == 0 && r.Incarnation == 0 &&
 		r.Gate == 0 && len(r.Replays) == 0 && len(r.Releases) == 0 && r.Dropped == 0 && len(r.Marks) == 0 &&
-		r.SN == nil && len(r.Earlier) == 0
+		r.SN == nil && len(r.Earlier) == 0 && r.AgeMS == 0
 }
 
 // append writes a full result: 1 code, 2 epoch, 3 present, 4 expiry, 5 previous
 // owner {1 node, 2 incarnation, 3 epoch}, 6 subscription (repeated), 7 packet ids,
 // 8 index, 9 codes, 10 existed, 11 incarnation, 12 gate, 13 replay (repeated)
 // {1 filter, 2 after, 3 marks}, 14 released messages, 15 dropped, 16 marks, 17 MQTT-SN,
-// 18 earlier owner (repeated).
+// 18 earlier owner (repeated), 19 age.
 func (r *Result) append(dst []byte) []byte {
 	dst = putUint(dst, 1, uint64(r.Code))
 	dst = putUint(dst, 2, r.Epoch)
@@ -180,6 +180,7 @@ func (r *Result) append(dst []byte) []byte {
 	for _, o := range r.Earlier {
 		dst = putOwner(dst, 18, o)
 	}
+	dst = putUint(dst, 19, uint64(r.AgeMS))
 	for i := range r.Subs {
 		var m int
 		dst, m = openField(dst, 6)
@@ -279,6 +280,8 @@ func (r *Result) decode(b []byte) error {
 			var o Owner
 			f.prev(&o)
 			r.Earlier = append(r.Earlier, o)
+		case 19:
+			r.AgeMS = f.u32()
 		}
 	}
 	return f.err("result")

@@ -65,6 +65,7 @@ func AppendConnect(dst []byte, c *Connect) []byte {
 	dst = putBool(dst, 24, c.Wake)
 	dst = putUint(dst, 25, uint64(c.MaxPacket))
 	dst = putBool(dst, 26, c.SeparateCopies)
+	dst = putUint(dst, 27, uint64(c.AgeMS))
 	return closeAt(dst, mark)
 }
 
@@ -134,6 +135,8 @@ func (c *Connect) Decode(b []byte) error {
 			c.MaxPacket = f.u32()
 		case 26:
 			c.SeparateCopies = f.bool()
+		case 27:
+			c.AgeMS = f.u32()
 		}
 	}
 	return f.err("connect")

@@ -102,6 +102,8 @@ type Result struct {
 	// Earlier are older connections of the client that may still be open, at most one for each node other than
 	// that of Prev. Of Connect, from feature level 14.
 	Earlier []Owner
+	// AgeMS is the least time since the client opened its latest connection. Of a Connect that gets StaleEpoch.
+	AgeMS uint32
 	// Replays are retained messages that the inbox is still to get. Of Subscribe, too.
 	Replays []PendingReplay
 	// Marks are those of the last Disconnect, if they hold for all of Replays. Of Connect.

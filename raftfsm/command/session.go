@@ -128,6 +128,9 @@ type Connect struct {
 	// SeparateCopies queues a message once for each Subscription Identifier that it matches, until the session's next
 	// Connect. It needs feature level 18.
 	SeparateCopies bool
+	// AgeMS is how long before ConnectedAt the client opened the connection. It needs feature level 19, from which
+	// Since also applies to a recent connection whose session has ended, and StaleEpoch comes with Result.AgeMS.
+	AgeMS uint32
 
 	// The fields below need feature level 12.
 

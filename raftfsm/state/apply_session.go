@@ -27,8 +27,8 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 	if c.SameUser && ss != nil && ss.username != c.Username {
 		return command.Result{Code: command.WrongUser}
 	}
-	if c.Since != 0 && ss != nil && ss.epoch >= c.Since {
-		return command.Result{Code: command.StaleEpoch, Epoch: s.lastEpoch}
+	if res, stale := s.overtaken(ss, c); stale {
+		return res
 	}
 	if c.AskFirst && ss != nil && !ss.sleeping() && (ss.losesWill(c) || c.AskEnd && ss.mayBeEnding(c) || s.needsHandOver(ss)) {
 		return command.Result{Code: command.Occupied, Prev: ss.connection()}
@@ -51,8 +51,7 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 	} else {
 		ss = s.newSession(t, c.Key.ClientID, expiry > 0)
 	}
-	s.lastEpoch++
-	ss.epoch = s.lastEpoch
+	ss.epoch = s.nextEpoch(c)
 	ss.token, ss.version, ss.receiveMax, ss.connectedAt = c.Token, c.Version, c.ReceiveMax, c.ConnectedAt
 	ss.username, ss.separate = strings.Clone(c.Username), c.SeparateCopies
 	ss.expiryS, ss.expiresAt = expiry, 0

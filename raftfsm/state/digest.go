@@ -38,6 +38,7 @@ func (s *Shard) stateSum() sum {
 	}
 	total.addSum(s.authors.sum)
 	total.addSum(s.replaced.sum)
+	total.addSum(s.opened.sum)
 	total.addSum(s.uploadsSum())
 	if s.restore != nil {
 		total.add(recordHash(keyRestore, s.restore.append(buf[:0])))

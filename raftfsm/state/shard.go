@@ -35,6 +35,7 @@ type Shard struct {
 	expiring expiryHeap // retained messages
 	authors  authors
 	replaced replacedConns
+	opened   openedRing
 	bodies   bodies
 	logs     broadcasts
 	deleted  atomic.Uint64 // see DeletedBytes

@@ -120,8 +120,7 @@ func (s *Shard) applyWake(c *command.Connect) command.Result {
 	}
 	empty := ss.box.size().Count == 0 && len(ss.replays) == 0
 	if !empty || prev.Epoch != 0 {
-		s.lastEpoch++
-		ss.epoch = s.lastEpoch
+		ss.epoch = s.nextEpoch(c)
 	}
 	if empty {
 		s.startSleep(ss)

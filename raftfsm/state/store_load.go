@@ -74,6 +74,7 @@ func (s *Shard) loadSteps() []loadStep {
 		{"retained message", keyRetained, s.loadRetained},
 		{"author", keyAuthor, s.loadAuthor},
 		{"replaced connection", keyReplaced, s.loadReplaced},
+		{"recent connection", keyOpened, s.loadOpened},
 		{"swept inbox", keySwept, s.loadSwept},
 	}
 }
@@ -224,7 +225,7 @@ func (s *Shard) resetRecords() {
 	s.lanes = make(map[string]*lane)
 	s.sources = make(map[uint32]*source)
 	s.origins, s.expiring, s.ancestors, s.leftovers = originList{}, nil, nil, nil
-	s.authors, s.replaced = newAuthors(), replacedConns{}
+	s.authors, s.replaced, s.opened = newAuthors(), replacedConns{}, openedRing{}
 	s.bodies, s.logs = newBodies(), newBroadcasts()
 	s.timers, s.expiries = timers{at: lifeTimer}, timers{at: expiryTimer}
 	s.sum = sum{}

@@ -137,6 +137,7 @@ type conn struct {
 	peer          *conn
 	in, out       *stream
 	rd, wd        *deadline
+	opened        time.Time
 
 	mu     sync.Mutex
 	cause  error // why the connection is over, nil while it is not
@@ -149,8 +150,14 @@ type conn struct {
 var _ net.Conn = (*conn)(nil)
 
 func newConn(h *Hub, hs *host, local, remote addr) *conn {
-	return &conn{hub: h, host: hs, local: local, remote: remote, rd: newDeadline(), wd: newDeadline(), done: make(chan struct{})}
+	return &conn{
+		hub: h, host: hs, local: local, remote: remote, rd: newDeadline(), wd: newDeadline(),
+		opened: time.Now(), done: make(chan struct{}),
+	}
 }
+
+// Waited returns the age of the connection, and whether the other side's close has arrived.
+func (c *conn) Waited() (time.Duration, bool) { return time.Since(c.opened), c.in.over() }
 
 func (c *conn) opErr(op string, err error) error {
 	return &net.OpError{Op: op, Net: "tcp", Source: c.local, Addr: c.remote, Err: err}

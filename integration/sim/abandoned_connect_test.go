@@ -1,0 +1,99 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
+	"github.com/flotilla-mqtt/flotilla/session/sessiontest"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// sendDelayed sends a CONNECT and further packets without waiting. The node reads them after Hub.HealAll.
+func sendDelayed(t *testing.T, w *World, m *machine, id string, packets ...mqtt.Packet) *sessiontest.Client {
+	nc, err := w.Hub.Node("delayed-"+id).Dial(t.Context(), m.id+":1883")
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.Hub.Cut("delayed-"+id, m.id)
+	c := sessiontest.NewClient(nc, mqtt.V311)
+	t.Cleanup(func() { c.Close() })
+	c.MustSend(t, &mqtt.Connect{ClientID: id, CleanStart: true, Will: &mqtt.Will{Topic: "will/" + id, QoS: 1}})
+	c.MustSend(t, packets...)
+	return c
+}
+
+func retainOf(id, value string) *mqtt.Publish {
+	return &mqtt.Publish{Topic: []byte("value/" + id), Payload: []byte(value), Retain: true}
+}
+
+// visit makes a clean session, and ends it.
+func visit(t *testing.T, w *World, m *machine, id string) {
+	mc, err := mqttc.Dial(t.Context(), mqttc.Options{ClientID: id, Clean: true, Dial: func(ctx context.Context, _ string) (net.Conn, error) {
+		return w.Hub.Node("host-"+id).Dial(ctx, m.id+":1883")
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = mc.Close() // it never fails
+}
+
+func TestAbandonedConnectReplacesNothing_I9_I13_I15(t *testing.T) {
+	bubble(t, 902, func(t *testing.T, o Options) {
+		w := formed(t, o)
+		watcher := mustDialDevice(t, w, w.nodes[0], "watcher", "value/#", "will/#")
+		large := strings.Repeat("x", 100<<10)
+		for i := range 2 {
+			id := func(name string) string { return fmt.Sprint(name, i) }
+			sendDelayed(t, w, w.nodes[i], id("small"), retainOf(id("small"), "old")).Close()
+			sendDelayed(t, w, w.nodes[i], id("ended"), retainOf(id("ended"), "old"), &mqtt.Disconnect{}).Close()
+			sendDelayed(t, w, w.nodes[i], id("large"), retainOf(id("large"), large)) // its close is stuck behind the payload
+		}
+		time.Sleep(200 * time.Millisecond)
+		working := map[string]*device{}
+		for _, id := range []string{"small0", "small1", "large0", "large1"} {
+			working[id] = mustDialDevice(t, w, w.nodes[0], id)
+		}
+		visit(t, w, w.nodes[0], "ended0")
+		visit(t, w, w.nodes[0], "ended1")
+		time.Sleep(time.Second)
+		w.Hub.HealAll()
+		time.Sleep(3 * time.Second)
+		for id, d := range working {
+			if isClosed(d.Done()) {
+				t.Errorf("the newer connection of %s was closed", id)
+			}
+		}
+		for len(watcher.got) > 0 {
+			t.Errorf("a message was published to %s", <-watcher.got)
+		}
+		w.Close(true)
+	})
+}
+
+func TestLateConnectThatIsTheNewestPublishes(t *testing.T) {
+	bubble(t, 903, func(t *testing.T, o Options) {
+		w := formed(t, o)
+		watcher := mustDialDevice(t, w, w.nodes[0], "watcher", "value/#")
+		for i := range 2 {
+			visit(t, w, w.nodes[i], fmt.Sprint("ended", i))
+			mustDialDevice(t, w, w.nodes[i], fmt.Sprint("connected", i))
+		}
+		time.Sleep(300 * time.Millisecond)
+		ids := []string{"new", "ended0", "ended1", "connected0", "connected1"}
+		for _, id := range ids {
+			sendDelayed(t, w, w.nodes[0], id, retainOf(id, "v"), &mqtt.Disconnect{}).Close()
+		}
+		time.Sleep(2 * time.Second)
+		w.Hub.HealAll()
+		time.Sleep(3 * time.Second)
+		if len(watcher.got) != len(ids) {
+			t.Errorf("%d of %d messages arrived", len(watcher.got), len(ids))
+		}
+		w.Close(true)
+	})
+}
