@@ -236,7 +236,8 @@ func (sc *scheduler) pumpTask(turn int) (replays bool, p pull, ok bool) {
 }
 
 // nextReplayLocked returns the replay whose turn it is, or nil. A replay through the inbox waits until the inbox has
-// nothing else to fetch, so that at most one page is queued there. The others alternate with the inbox.
+// nothing else to fetch, not even withheld entries. So at most one page is queued there, and the shard takes no
+// older value for a newer one. The others alternate with the inbox.
 func (sc *scheduler) nextReplayLocked(turn int, inbox bool) *replay {
 	if sc.retained.replays == nil {
 		return nil
@@ -245,7 +246,7 @@ func (sc *scheduler) nextReplayLocked(turn int, inbox bool) *replay {
 		return r // read already: what is fetched before the rest of it is sent, or offered again, would be newer, and perhaps gone by then
 	}
 	var next *replay
-	if !inbox && (sc.retained.copies == nil || !sc.retained.copies.clamped) && (sc.sender.win.Len() < replayInflight || sc.copiesAckedLocked()) {
+	if !inbox && sc.inbox.rest != restWithheld && (sc.sender.win.Len() < replayInflight || sc.copiesAckedLocked()) {
 		next = sc.retained.replays.first(replayToInbox)
 	}
 	if !inbox || turn%2 == 0 {

@@ -12,16 +12,36 @@ import (
 
 // inboxSource is the position of a connection in its session queue.
 type inboxSource struct {
-	exists         bool   // the session is persistent, was so until this CONNECT, or has a shared subscription
-	due            bool   // there may be an entry at cursor
-	behind         bool   // the session was just resumed, or the last page did not reach the end of the queue
-	missedTurn     bool   // the last in-flight slot was taken while the pump fetched a page
-	shared         bool   // a shared subscription has assigned an entry to this connection
+	exists         bool // the session is persistent, was so until this CONNECT, or has a shared subscription
+	due            bool // there may be an entry at cursor
+	behind         bool // the session was just resumed, or the last page did not reach the end of the queue
+	missedTurn     bool // the last in-flight slot was taken while the pump fetched a page
+	shared         bool // a shared subscription has assigned an entry to this connection
+	rest           inboxRest
 	shareWindow    uint16 // Attached.ShareWindow
 	cursor         uint64 // the first sequence that was not fetched
 	ahead          uint64 // Attached.Ahead
 	reportedSentTo uint64 // the last Ack.SentTo that the pump proposed to stay within ahead
 	stall          stall
+}
+
+// inboxRest is what the last page showed of the entries after it.
+type inboxRest byte
+
+const (
+	restUnknown  inboxRest = iota // there are more entries, or no replica has answered
+	restWithheld                  // see Page.Clamped
+	restEmpty
+)
+
+func restAfter(page *Page) inboxRest {
+	switch {
+	case page.Clamped:
+		return restWithheld
+	case page.More || page.Floor == 0:
+		return restUnknown
+	}
+	return restEmpty
 }
 
 // pull holds the parameters of one inbox fetch.
@@ -113,8 +133,8 @@ func (sc *scheduler) sendPage(page *Page, now int64) (ack Ack, wait time.Duratio
 	}
 	sc.inbox.cursor = max(sc.inbox.cursor, page.Next)
 	sc.inbox.due, sc.inbox.behind = sc.inbox.due || page.More, page.More
-	if sc.retained.copies != nil {
-		sc.retained.copies.clamped = page.Clamped
+	if sc.inbox.rest = restAfter(page); planted("backlog-hides-retained") && sc.retained.copies == nil {
+		sc.inbox.rest = restEmpty
 	}
 	for i := range page.Deliveries {
 		d := &page.Deliveries[i]

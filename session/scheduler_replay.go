@@ -295,7 +295,9 @@ func (sc *scheduler) replayToInbox(r *replay) error {
 func (sc *scheduler) pageToOffer(r *replay) (p ReplayPage, expired []command.Message) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock() // also in a panic: guard needs the lock to close the connection
-	p = ReplayPage{Filter: r.sub.Filter, After: r.after, Next: r.next, Last: r.next == "", Since: r.since, Leave: r.refused >= rereads}
+	p = ReplayPage{Filter: r.sub.Filter, After: r.after, Next: r.next, Last: r.next == "", Since: r.since}
+	// An entry after r.since is certainly newer only if the backlog ends there, and no shared subscription adds its own.
+	p.Leave = r.refused >= rereads && sc.inbox.rest == restEmpty && !sc.inbox.shared
 	for _, m := range r.page {
 		switch left := sc.lifeLeft(&m, r.at); {
 		case r.sentHere(&m):

@@ -23,9 +23,6 @@ type copies struct {
 	of   map[string][]*retainedCopy // by topic
 	seed maphash.Seed
 	left int // those that have not come out
-	// clamped means that the inbox withholds entries until an acknowledgement is committed. The next page must
-	// wait, because reading it forgets which of these copies are outdated.
-	clamped bool
 }
 
 func (rs *retainedSource) addCopy(r *replay, m command.Message) {
