@@ -48,7 +48,8 @@ type Publisher interface {
 	// message is stored and its subscribers have been matched.
 	Publish(ctx context.Context, tenant string, m *command.Message, done func(Outcome))
 	// Receive takes over an inbound QoS 2 message of a persistent session, and records its packet id. If the id
-	// is already recorded, Receive ignores the message and reports success. See also ReceiveConfirmer.
+	// is already recorded, Receive ignores the message and reports success, unless m.Fingerprint shows that it
+	// is another message. See also ReceiveConfirmer.
 	Receive(ctx context.Context, ref command.SessionRef, pid uint16, m *command.Message, done func(Outcome))
 	// Release frees a packet id, and publishes its message unless Receive has done so. For an unknown id,
 	// Outcome.Code is PacketIdentifierNotFound.
@@ -161,6 +162,8 @@ type Attached struct {
 	// AwaitingRelease are the packet ids of inbound QoS 2 messages that are
 	// stored and wait for PUBREL.
 	AwaitingRelease []uint16
+	// Fingerprints is empty, or has the Message.Fingerprint for each of AwaitingRelease. 0 means unknown.
+	Fingerprints []uint64
 	// Replays are the replays that an earlier connection did not finish.
 	Replays []Replay
 	// Queued is the previous connection's DisconnectInfo.Queued, or nil if it is unknown.

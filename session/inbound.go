@@ -17,8 +17,8 @@ type inbound struct {
 	writer  *writer
 	aliases *qos.AliasIn    // nil before MQTT 5
 	msg     command.Message // reused for each publish
-	// stored are the QoS 2 packet IDs that the cluster keeps for a session that was persistent until this connection.
-	stored                    map[uint16]struct{}
+	// lastReceived is the packet ID of the last message that went to Publisher.Receive, or 0 after its PUBREL.
+	lastReceived              uint16
 	accepted                  bool // ids has grown since it was last reported
 	overBudget                bool // the budget was exhausted when the reader last looked
 	chargedQoS0               bool // the budget has counted a QoS 0 publish; mu guards it
@@ -41,7 +41,7 @@ type inbound struct {
 const maxAwaitingReleaseBytes = 16 << 20
 
 // attachLocked takes over the unreleased QoS 2 packet IDs of earlier connections.
-func (in *inbound) attachLocked(resumed []uint16) {
+func (in *inbound) attachLocked(resumed []uint16, fingerprints ...uint64) {
 	limit := in.cfg.MaxAwaitingRelease
 	if lim := in.params.lim; in.params.version == mqtt.V5 {
 		// Never refuse a client within its Receive Maximum, which resets on reconnect.
@@ -50,12 +50,10 @@ func (in *inbound) attachLocked(resumed []uint16) {
 	}
 	in.ids = qos.NewInbound(limit, maxAwaitingReleaseBytes)
 	in.ids.Resume(resumed)
-	if in.reportAcceptedLocked(); !in.params.durable && len(resumed) > 0 {
-		in.stored = make(map[uint16]struct{}, len(resumed))
-		for _, pid := range resumed {
-			in.stored[pid] = struct{}{}
-		}
+	for i := range min(len(resumed), len(fingerprints)) {
+		in.ids.SetFingerprint(resumed[i], fingerprints[i])
 	}
+	in.reportAcceptedLocked()
 }
 
 func (in *inbound) reportAcceptedLocked() {
@@ -88,6 +86,9 @@ func (in *inbound) publish(p *mqtt.Publish, size int) bool {
 		if len(p.Topic) == 0 {
 			p.Topic = topic
 		}
+	}
+	if in.msg.Fingerprint, in.msg.Follows = 0, 0; p.QoS == 2 && !in.identify(p) {
+		return false
 	}
 	if in.confirmResent(p) {
 		return true
@@ -131,11 +132,21 @@ func (in *inbound) publish(p *mqtt.Publish, size int) bool {
 	// For a persistent session, the cluster keeps a QoS 2 packet ID until PUBREL, so that the client can finish
 	// the exchange on another node. For a clean session, only the connection remembers it.
 	if done = in.untilRetained(m.Retain, done); p.QoS == 2 && in.params.durable {
-		in.be.Publisher.Receive(in.life.ctx, in.params.ref, p.PacketID, m, done)
+		in.receive(p.PacketID, m, done)
 	} else {
 		in.be.Publisher.Publish(in.life.ctx, in.params.ident.Tenant, m, done)
 	}
 	return true
+}
+
+// receive passes on a QoS 2 message of a persistent session. Before MQTT 5 the client resends a refused message, so
+// the shard must also refuse those that are already on their way behind it (I4).
+func (in *inbound) receive(pid uint16, m *command.Message, done func(Outcome)) {
+	if in.params.version != mqtt.V5 && in.lastReceived != pid && !planted("publish-after-refusal") {
+		m.Follows = in.lastReceived
+	}
+	in.lastReceived = pid
+	in.be.Publisher.Receive(in.life.ctx, in.params.ref, pid, m, done)
 }
 
 // fillMessage sets m to the message of a PUBLISH, whose slices it shares.
@@ -170,6 +181,9 @@ func (in *inbound) confirmResent(p *mqtt.Publish) bool {
 // onPubrel finishes an inbound QoS 2 message.
 func (in *inbound) onPubrel(pid uint16) bool {
 	a := owed{Ack: qos.Ack{Kind: qos.Pubcomp, PacketID: pid}, at: in.now()}
+	if in.lastReceived == pid {
+		in.lastReceived = 0
+	}
 	done := in.release(a)
 	if done != nil {
 		in.be.Publisher.Release(in.life.ctx, in.params.ref, pid, done)
@@ -186,9 +200,7 @@ func (in *inbound) release(a owed) (done func(Outcome)) {
 	}
 	slot := in.acks.Add(a)
 	held := in.ids.Holds(a.PacketID)
-	_, stored := in.stored[a.PacketID]
-	delete(in.stored, a.PacketID)
-	if held && (in.params.durable || stored) {
+	if held && (in.params.durable || in.ids.Inherited(a.PacketID)) { // the session may have been persistent until now
 		return in.completion(slot, a)
 	}
 	if !held { // v5:MQTT-4.3.3-12: not an error, because the client may resend PUBREL

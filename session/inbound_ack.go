@@ -74,13 +74,16 @@ func (in *inbound) reserveAck(p *mqtt.Publish, work int32, refused *refusal) (do
 	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.life.isClosing() {
+	if in.life.isEnding() {
 		return nil, false
 	}
 	dup, err := in.ids.Publish(p.QoS, p.PacketID, stored)
 	if err != nil {
 		in.endLocked(causeOfInput(err))
 		return nil, false
+	}
+	if p.QoS == 2 && !dup {
+		in.ids.SetFingerprint(p.PacketID, in.msg.Fingerprint)
 	}
 	in.accepted = true
 	slot := in.acks.Add(o)
@@ -93,9 +96,7 @@ func (in *inbound) reserveAck(p *mqtt.Publish, work int32, refused *refusal) (do
 		in.chargeLocked(work)
 		return in.completion(slot, o), true
 	}
-	if in.acks.Done(slot, o) {
-		in.sendAcksLocked()
-	}
+	in.answerLocked(slot, o)
 	return nil, true
 }
 
@@ -125,9 +126,27 @@ func (in *inbound) complete(slot qos.Slot, ow owed, o Outcome) {
 		in.releaseLocked(ow.work, ow.at)
 	}
 	ow.Code, ow.why = byte(code), o.Reason
-	if in.acks.Done(slot, ow) {
+	in.answerLocked(slot, ow)
+}
+
+// answerLocked completes an acknowledgement. A refusal that will close the connection stops the reader at once,
+// because the client resends the message, and no later one may overtake it (I4).
+func (in *inbound) answerLocked(slot qos.Slot, o owed) {
+	if in.acks.Done(slot, o) {
 		in.sendAcksLocked()
 	}
+	if in.closesFor(o.Ack) && !planted("publish-after-refusal") {
+		in.endLocked(causeOfRefusal(o.Ack))
+	}
+}
+
+// closesFor reports whether a is a refusal that cannot be sent, because MQTT 3 has no negative acknowledgement.
+func (in *inbound) closesFor(a qos.Ack) bool {
+	return mqtt.ReasonCode(a.Code).Failed() && a.Kind != qos.Pubcomp && in.params.version != mqtt.V5
+}
+
+func causeOfRefusal(a qos.Ack) cause {
+	return cause{kind: closeRefused, msg: "publish refused: " + mqtt.ReasonCode(a.Code).String()}
 }
 
 // sendAcksLocked sends the completed acknowledgements at the head of the ring, which keeps them in the order
@@ -144,8 +163,8 @@ func (in *inbound) sendAcksLocked() {
 			continue // a duplicate of a publish that has since been refused
 		}
 		in.ids.Acked(a.Ack)
-		if code.Failed() && a.Kind != qos.Pubcomp && in.params.version != mqtt.V5 { // 3.x has no negative acknowledgement
-			in.life.closeLocked(cause{kind: closeRefused, msg: "publish refused: " + code.String()})
+		if in.closesFor(a.Ack) {
+			in.life.closeLocked(causeOfRefusal(a.Ack))
 			return
 		}
 		in.writer.appendAckLocked(ackType(a.Kind), a.PacketID, code, a.why)

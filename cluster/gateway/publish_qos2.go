@@ -64,6 +64,7 @@ func (gw *Gateway) Receive(ctx context.Context, ref command.SessionRef, pid uint
 		return
 	}
 	cmd := command.Receive{Ref: ref, PacketID: pid, Message: raw, Streamed: mayLackStream || m.HasExpiry && out.matchesStream()}
+	cmd.Fingerprint, cmd.Follows = m.Fingerprint, m.Follows // every replica ignores them below feature level 19
 	added := gw.handshake(ctx, l, func(dst []byte) []byte { return command.AppendReceive(dst, &cmd) },
 		gw.whenRouted(l, payload.TravelTime(m), done))
 	if !added {
@@ -71,8 +72,8 @@ func (gw *Gateway) Receive(ctx context.Context, ref command.SessionRef, pid uint
 	}
 }
 
-// ConfirmReceive implements session.ReceiveConfirmer. The shard answers a Receive of a packet id that it holds
-// without looking at the message, so the command has none.
+// ConfirmReceive implements session.ReceiveConfirmer. The shard takes a Receive without a fingerprint for a
+// retransmission if it holds the packet ID, so the command needs no message.
 func (gw *Gateway) ConfirmReceive(ctx context.Context, ref command.SessionRef, pid uint16, done func(session.Outcome)) {
 	cmd := command.Receive{Ref: ref, PacketID: pid}
 	l := gw.sessionLane(ref.SessionKey)

@@ -161,14 +161,14 @@ func (r *Result) plain() bool {
 	return r.Epoch == 0 && !r.Present && r.ExpiryS == 0 && r.Prev == (Owner{}) && len(r.Subs) == 0 &&
 		len(r.AwaitingRelease) == 0 && r.Index == 0 && len(r.Codes) == 0 && len(r.Existed) == 0 && r.Incarnation == 0 &&
 		r.Gate == 0 && len(r.Replays) == 0 && len(r.Releases) == 0 && r.Dropped == 0 && len(r.Marks) == 0 &&
-		r.SN == nil && len(r.Earlier) == 0 && r.AgeMS == 0
+		r.SN == nil && len(r.Earlier) == 0 && r.AgeMS == 0 && len(r.Fingerprints) == 0
 }
 
 // append writes a full result: 1 code, 2 epoch, 3 present, 4 expiry, 5 previous
 // owner {1 node, 2 incarnation, 3 epoch}, 6 subscription (repeated), 7 packet ids,
 // 8 index, 9 codes, 10 existed, 11 incarnation, 12 gate, 13 replay (repeated)
 // {1 filter, 2 after, 3 marks}, 14 released messages, 15 dropped, 16 marks, 17 MQTT-SN,
-// 18 earlier owner (repeated), 19 age.
+// 18 earlier owner (repeated), 19 age, 20 fingerprints.
 func (r *Result) append(dst []byte) []byte {
 	dst = putUint(dst, 1, uint64(r.Code))
 	dst = putUint(dst, 2, r.Epoch)
@@ -212,14 +212,8 @@ func (r *Result) append(dst []byte) []byte {
 		dst = putMarks(dst, 3, r.ReplayMarks[r.Replays[i].Filter])
 		dst = closeAt(dst, m)
 	}
-	if len(r.Releases) > 0 {
-		var m int
-		dst, m = openField(dst, 14)
-		for _, seq := range r.Releases {
-			dst = protowire.AppendVarint(dst, seq)
-		}
-		dst = closeAt(dst, m)
-	}
+	dst = putVarints(dst, 14, r.Releases)
+	dst = putVarints(dst, 20, r.Fingerprints)
 	return putSN(putMarks(putUint(dst, 15, r.Dropped), 16, r.Marks), 17, r.SN)
 }
 
@@ -262,14 +256,7 @@ func (r *Result) decode(b []byte) error {
 		case 13:
 			f.pendingReplay(r)
 		case 14:
-			for b := f.bytes(); len(b) > 0; {
-				seq, n := protowire.ConsumeVarint(b)
-				if n < 0 {
-					f.bad = true
-					break
-				}
-				r.Releases, b = append(r.Releases, seq), b[n:]
-			}
+			r.Releases = f.varints(r.Releases)
 		case 15:
 			r.Dropped = f.uint()
 		case 16:
@@ -282,6 +269,8 @@ func (r *Result) decode(b []byte) error {
 			r.Earlier = append(r.Earlier, o)
 		case 19:
 			r.AgeMS = f.u32()
+		case 20:
+			r.Fingerprints = f.varints(r.Fingerprints)
 		}
 	}
 	return f.err("result")
@@ -342,6 +331,29 @@ func (f *fields) packetIDs(dst []uint16) []uint16 {
 		}
 		dst = append(dst, uint16(v))
 		b = b[n:]
+	}
+	return dst
+}
+
+func putVarints(dst []byte, num protowire.Number, values []uint64) []byte {
+	if len(values) == 0 {
+		return dst
+	}
+	dst, m := openField(dst, num)
+	for _, v := range values {
+		dst = protowire.AppendVarint(dst, v)
+	}
+	return closeAt(dst, m)
+}
+
+func (f *fields) varints(dst []uint64) []uint64 {
+	for b := f.bytes(); len(b) > 0; {
+		v, n := protowire.ConsumeVarint(b)
+		if n < 0 {
+			f.bad = true
+			break
+		}
+		dst, b = append(dst, v), b[n:]
 	}
 	return dst
 }

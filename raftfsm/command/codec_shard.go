@@ -1,12 +1,14 @@
 package command
 
-// AppendReceive adds the command. Fields: reference, 4 packet id, 5 message.
+// AppendReceive adds the command. Fields: reference, 4 packet id, 5 message, 6 streamed, 7 fingerprint, 8 follows.
 func AppendReceive(dst []byte, r *Receive) []byte {
 	dst, mark := begin(dst, KindReceive)
 	dst = putRef(dst, &r.Ref)
 	dst = putUint(dst, 4, uint64(r.PacketID))
 	dst = putBytes(dst, 5, r.Message)
 	dst = putBool(dst, 6, r.Streamed)
+	dst = putUint(dst, 7, r.Fingerprint)
+	dst = putUint(dst, 8, uint64(r.Follows))
 	return closeAt(dst, mark)
 }
 
@@ -22,6 +24,10 @@ func (r *Receive) Decode(b []byte) error {
 			r.Message = f.bytes()
 		case 6:
 			r.Streamed = f.bool()
+		case 7:
+			r.Fingerprint = f.uint()
+		case 8:
+			r.Follows = uint16(f.max(1<<16 - 1))
 		default:
 			f.ref(&r.Ref)
 		}

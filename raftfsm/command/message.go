@@ -41,6 +41,9 @@ type Message struct {
 	// ViaShard sends a QoS 0 message through the shard of its topic, even if it is not retained. AfterDirect means that
 	// its connection's previous one on the topic may have been forwarded directly. Neither is part of the encoding.
 	ViaShard, AfterDirect bool
+	// Follows and Fingerprint are the fields of Receive for a client's QoS 2 message. They are no part of the encoding.
+	Follows     uint16
+	Fingerprint uint64
 	// Epoch is that of the publisher's connection, 0 if there is none. It is no part of the
 	// encoding: a command that needs it carries it (Publish).
 	Epoch uint64

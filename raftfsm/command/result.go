@@ -99,6 +99,8 @@ type Result struct {
 	Prev            Owner
 	Subs            []Subscription
 	AwaitingRelease []uint16
+	// Fingerprints has the Receive.Fingerprint for each of AwaitingRelease, from feature level 19.
+	Fingerprints []uint64
 	// Earlier are older connections of the client that may still be open, at most one for each node other than
 	// that of Prev. Of Connect, from feature level 14.
 	Earlier []Owner

@@ -267,6 +267,12 @@ type Receive struct {
 	Message []byte
 	// Streamed originates the message with the flag of that name.
 	Streamed bool
+	// Fingerprint is a hash of the message's content, or 0 if it is unknown. From feature level 19, the message is
+	// new if the session holds its packet ID with another fingerprint.
+	Fingerprint uint64
+	// Follows is the packet ID of an unreleased message that this one must not overtake, or 0. From feature level
+	// 19, the result is Full if the session does not hold that ID.
+	Follows uint16
 }
 
 // Release frees a packet id, and originates the message if it is still stored.

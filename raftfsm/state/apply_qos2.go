@@ -3,11 +3,18 @@ package state
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
 )
+
+// featureFingerprints is the feature level from which a shard applies Receive.Fingerprint and Receive.Follows.
+const featureFingerprints = 19
+
+// fingerprintTag precedes the fingerprint in the record of a packet ID. No encoded message begins with it.
+const fingerprintTag = 0
 
 // inbound is the packet id of a QoS 2 publish that waits for its PUBREL. A session keeps them in the order of
 // their arrival.
@@ -19,6 +26,8 @@ type inbound struct {
 	// msg is the message that the PUBREL will originate.
 	origin uint64
 	msg    *message
+	// fingerprint is 0 for an ID that was recorded without one. Every message then counts as its retransmission.
+	fingerprint uint64
 }
 
 // applyReceive originates an inbound QoS 2 message and records its packet id (I2, I19).
@@ -33,20 +42,26 @@ func (s *Shard) applyReceive(c *command.Receive) command.Result {
 	if code != command.OK {
 		return command.Result{Code: code}
 	}
+	if s.settings.FeatureLevel < featureFingerprints || !s.routesAtReceive() {
+		c.Fingerprint, c.Follows = 0, 0
+	}
 	if i := ss.findInbound(c.PacketID); i >= 0 {
-		return command.Result{Code: command.Duplicate, Gate: ss.inbound[i].origin}
+		if held := &ss.inbound[i]; held.fingerprint == c.Fingerprint || held.fingerprint == 0 || c.Fingerprint == 0 {
+			return command.Result{Code: command.Duplicate, Gate: held.origin}
+		}
+		s.freePacketID(ss, i) // also if the new message is refused, which the next Follows must see
 	}
 	if err != nil || c.PacketID == 0 || len(m.Topic) == 0 || bytes.IndexByte(m.Topic, 0) >= 0 {
 		return command.Result{Code: command.Invalid}
 	}
-	if s.routesAtReceive() && s.origins.fullFor(m) {
+	if s.routesAtReceive() && s.origins.fullFor(m) || c.Follows != 0 && ss.findInbound(c.Follows) < 0 {
 		return command.Result{Code: command.Full}
 	}
 	if c.Streamed && router.IsDelayed(m.Topic) {
 		m.HasExpiry = false // the interval stays in raw, and starts when the message is due
 	}
 	s.lastOrder++
-	in := inbound{pid: c.PacketID, order: s.lastOrder, msg: s.newMessage(raw, s.expiryOf(m))}
+	in := inbound{pid: c.PacketID, order: s.lastOrder, msg: s.newMessage(raw, s.expiryOf(m)), fingerprint: c.Fingerprint}
 	in.msg.large = large
 	s.holdBody(large)
 	in.msg.refs++
@@ -82,13 +97,18 @@ func (s *Shard) applyRelease(c *command.Release) command.Result {
 	if o := s.origins.pending(in.origin); c.Gate && o != nil && o.retains() {
 		r.Gate = in.origin // its PUBREC was sent below feature level 14, and has not waited for it
 	}
-	s.dropInbound(ss, in)
+	s.freePacketID(ss, i)
+	return r
+}
+
+// freePacketID removes the i-th packet ID of a session. Its message must have been originated.
+func (s *Shard) freePacketID(ss *session, i int) {
+	s.dropInbound(ss, &ss.inbound[i])
 	ss.inbound = slices.Delete(ss.inbound, i, i+1)
 	if len(ss.inbound) == 0 {
 		ss.inbound = nil
 	}
 	s.markDirty(ss)
-	return r
 }
 
 // releaseAll frees all packet ids of a session. Messages that are still stored are originated, because a PUBREC
@@ -150,7 +170,7 @@ func (s *Shard) originateInbound(ss *session, in *inbound) {
 		s.originate(ss, in.msg, false)
 	}
 	s.dropInbound(ss, in)
-	*in = inbound{pid: in.pid, order: in.order, origin: s.lastOrigin}
+	*in = inbound{pid: in.pid, order: in.order, origin: s.lastOrigin, fingerprint: in.fingerprint}
 	s.inboundCount++
 	s.sum.add(in.hash(ss.sid))
 }
@@ -175,17 +195,24 @@ func (ss *session) findInbound(pid uint16) int {
 
 func (in *inbound) hash(sid uint64) uint64 {
 	h := fold(fold(fold(keyInbound, sid), uint64(in.pid)), in.order)
+	if in.fingerprint != 0 {
+		h = fold(h, in.fingerprint)
+	}
 	if in.msg == nil {
 		return fold(h, in.origin)
 	}
 	return fold(h, in.msg.hash)
 }
 
-// append writes the record: the order, followed either by the origin sequence, or by the expiry and the message.
+// append writes the record: the order, followed either by the origin sequence and an optional fingerprint, or by
+// the expiry and the message.
 func (in *inbound) append(dst []byte) []byte {
 	dst = putUvarint(dst, in.order)
 	if in.msg == nil {
-		return putUvarint(dst, in.origin)
+		if dst = putUvarint(dst, in.origin); in.fingerprint != 0 {
+			dst = binary.BigEndian.AppendUint64(append(dst, fingerprintTag), in.fingerprint)
+		}
+		return dst
 	}
 	return append(putUvarint(dst, uint64(in.msg.expiresAt)), in.msg.body...)
 }

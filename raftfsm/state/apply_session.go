@@ -95,6 +95,9 @@ func (s *Shard) attached(ss *session, c *command.Connect, present bool, prev com
 	}
 	for i := range ss.inbound {
 		r.AwaitingRelease = append(r.AwaitingRelease, ss.inbound[i].pid)
+		if s.settings.FeatureLevel >= featureFingerprints {
+			r.Fingerprints = append(r.Fingerprints, ss.inbound[i].fingerprint)
+		}
 	}
 	for _, p := range ss.replays {
 		r.Replays = append(r.Replays, command.PendingReplay{Filter: p.filter, After: p.after})

@@ -294,9 +294,12 @@ func (s *Shard) loadInbound(k, v []byte) error {
 	}
 	r := recordReader{b: v}
 	in := inbound{pid: uint16(binary.BigEndian.Uint64(k[9:])), order: r.uint(), inStore: true}
-	if n, body := r.uint(), r.rest(); len(body) == 0 {
+	switch n, body := r.uint(), r.rest(); {
+	case len(body) == 0:
 		in.origin = n
-	} else {
+	case len(body) == 9 && body[0] == fingerprintTag:
+		in.origin, in.fingerprint = n, binary.BigEndian.Uint64(body[1:])
+	default:
 		in.msg = s.loadMessage(0, append([]byte(nil), body...), int64(n), false)
 		in.msg.large = s.bodyOf(in.msg.body)
 		in.msg.refs++

@@ -103,6 +103,16 @@ func (r *AckRing[T]) Pop() (v T, ok bool) {
 	return v, true
 }
 
+// ContainsFunc reports whether an acknowledgement that has not been popped satisfies match.
+func (r *AckRing[T]) ContainsFunc(match func(*T) bool) bool {
+	for s := r.head; s < r.tail; s++ {
+		if match(&r.at(s).v) {
+			return true
+		}
+	}
+	return false
+}
+
 // Len returns the number of acknowledgements that were added and not popped.
 func (r *AckRing[T]) Len() int { return int(r.tail - r.head) }
 

@@ -17,8 +17,10 @@ type Inbound struct {
 }
 
 type inbound struct {
-	counted bool // in qos2
-	size    int32
+	counted     bool // in qos2
+	inherited   bool // from an earlier connection
+	size        int32
+	fingerprint uint64 // of the message; 0 if it is unknown
 }
 
 // NewInbound returns an empty Inbound. A session may hold few QoS 2 ids open whatever their messages are, and
@@ -31,7 +33,7 @@ func NewInbound(few, bytes int) *Inbound { return &Inbound{few: few, most: bytes
 func (in *Inbound) Resume(pids []uint16) {
 	for _, pid := range pids {
 		if _, ok := in.ids[pid]; !ok {
-			in.set(pid, inbound{})
+			in.set(pid, inbound{inherited: true})
 		}
 	}
 }
@@ -51,7 +53,8 @@ func (in *Inbound) Publish(qos byte, pid uint16, size int) (dup bool, err error)
 	if !held && len(in.ids) >= in.few && in.bytes+size > in.most {
 		return false, ErrTooManyIDs
 	}
-	in.set(pid, inbound{counted: true, size: int32(size)})
+	id.counted, id.size = true, int32(size)
+	in.set(pid, id)
 	in.qos2++
 	in.bytes += size
 	return held, nil
@@ -66,13 +69,32 @@ func (in *Inbound) Acked(a Ack) {
 	case a.Kind == Puback:
 		in.qos1 = max(0, in.qos1-1)
 	case a.Kind == Pubcomp, a.Kind == Pubrec && a.Code >= 0x80:
-		if id := in.ids[a.PacketID]; id.counted {
-			in.qos2--
-			in.bytes -= int(id.size)
-		}
-		delete(in.ids, a.PacketID)
+		in.Free(a.PacketID)
 	}
 }
+
+// Free forgets a QoS 2 id.
+func (in *Inbound) Free(pid uint16) {
+	if id := in.ids[pid]; id.counted {
+		in.qos2--
+		in.bytes -= int(id.size)
+	}
+	delete(in.ids, pid)
+}
+
+// SetFingerprint records a hash of the message for which a QoS 2 id is held.
+func (in *Inbound) SetFingerprint(pid uint16, fingerprint uint64) {
+	if id, held := in.ids[pid]; held {
+		id.fingerprint = fingerprint
+		in.ids[pid] = id
+	}
+}
+
+// Fingerprint returns what SetFingerprint has recorded for a held id, or else 0.
+func (in *Inbound) Fingerprint(pid uint16) uint64 { return in.ids[pid].fingerprint }
+
+// Inherited reports whether a QoS 2 id has been held since Resume.
+func (in *Inbound) Inherited(pid uint16) bool { return in.ids[pid].inherited }
 
 // Holds reports whether a QoS 2 id is not released yet.
 func (in *Inbound) Holds(pid uint16) bool {

@@ -157,13 +157,17 @@ func (n *Node) Publish(ctx context.Context, tenant string, m *command.Message, d
 func (n *Node) Receive(ctx context.Context, ref command.SessionRef, pid uint16, m *command.Message, done func(session.Outcome)) {
 	out, stop := n.gate(ctx, m.QoS)
 	if !stop {
+		var replaced command.Message
 		n.cl.mu.Lock()
 		if s := n.cl.current(ref); s == nil {
 			out.Err = session.ErrStale
-		} else if _, ok := s.inbound[pid]; !ok {
-			s.inbound[pid] = clone(m)
+		} else if old, ok := s.inbound[pid]; !ok || old.Fingerprint != m.Fingerprint {
+			replaced, s.inbound[pid] = old, clone(m)
 		}
 		n.cl.mu.Unlock()
+		if replaced.Topic != nil {
+			n.cl.route(ref.Tenant, &replaced)
+		}
 	}
 	n.cl.answer("receive", pid, out, done)
 }

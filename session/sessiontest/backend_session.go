@@ -78,6 +78,9 @@ func (s *state) attached() session.Attached {
 		at.Subs = append(at.Subs, s.subs[f])
 	}
 	at.AwaitingRelease = slices.Sorted(maps.Keys(s.inbound))
+	for _, pid := range at.AwaitingRelease {
+		at.Fingerprints = append(at.Fingerprints, s.inbound[pid].Fingerprint)
+	}
 	return at
 }
 

@@ -1,0 +1,81 @@
+package session_test
+
+import (
+	"testing"
+
+	"github.com/flotilla-mqtt/flotilla/session/sessiontest"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+func TestHeldPacketIDWithOtherContent_I1_I19(t *testing.T) {
+	both(t, func(t *testing.T, v mqtt.Version, durable bool) {
+		run(t, func(r *rig) {
+			s, p := r.open(mqtt.V5, "s"), r.client(v, "p", durable)
+			s.Subscribe(r.T, 1, "t")
+			for i, payload := range []string{"a", "b", "b", "b", "c"} {
+				if durable && i >= 3 {
+					p.Close()
+					settle()
+					p = r.client(v, "p", true)
+				}
+				p.MustSend(r.T, pub("other", "QoS 1", 1, 5), pub("t", payload, 2, 5))
+				expect[*mqtt.Puback](r, p)
+				expect[*mqtt.Pubrec](r, p)
+			}
+			r.cl.Set(func(f *sessiontest.Faults) { f.Hold = true })
+			p.MustSend(r.T, &mqtt.Pubrel{PacketID: 5}, pub("t", "d", 2, 5), &mqtt.Pubrel{PacketID: 5})
+			settle()
+			r.cl.ReleaseAll()
+			expect[*mqtt.Pubcomp](r, p)
+			expect[*mqtt.Pubrec](r, p)
+			expect[*mqtt.Pubcomp](r, p)
+			for _, payload := range []string{"a", "b", "c", "d"} {
+				s.ExpectPublish(r.T, "t", payload)
+			}
+			s.ExpectNothing(r.T, sessiontest.Wait)
+		})
+	})
+}
+
+func TestHeldPacketIDSkipsNoCheck(t *testing.T) {
+	run(t, func(r *rig) {
+		p := r.client(mqtt.V5, "p", true)
+		p.MustSend(r.T, pub("t", "a", 2, 1), pub("t", "a", 2, 2))
+		expect[*mqtt.Pubrec](r, p)
+		expect[*mqtt.Pubrec](r, p)
+		p.Close()
+		settle()
+		p = r.client(mqtt.V5, "p", true)
+		r.cl.Set(func(f *sessiontest.Faults) { f.Refuse = mqtt.QuotaExceeded })
+		p.MustSend(r.T, pub("t", "a", 2, 1), pub("t", "b", 2, 1), pub("$SYS/t", "a", 2, 2))
+		for _, want := range []mqtt.ReasonCode{mqtt.Success, mqtt.QuotaExceeded, mqtt.NotAuthorized} {
+			if a := expect[*mqtt.Pubrec](r, p); a.Code != want {
+				r.Errorf("PUBREC %s, want %s", a.Code, want)
+			}
+		}
+	})
+}
+
+func TestNothingIsAcceptedAfterAClosingRefusal_I4(t *testing.T) {
+	for _, topic := range []string{"full", "$SYS/denied"} {
+		for qos := range byte(3) {
+			run(t, func(r *rig) {
+				p := r.open(mqtt.V311, "p")
+				send := func(faults sessiontest.Faults, m *mqtt.Publish) {
+					r.cl.Set(func(f *sessiontest.Faults) { *f = faults })
+					p.MustSend(r.T, m)
+					settle()
+				}
+				send(sessiontest.Faults{Hold: true}, pub("t", "slow", 1, 1))
+				send(sessiontest.Faults{Refuse: mqtt.QuotaExceeded}, pub(topic, "refused", 2, 2))
+				send(sessiontest.Faults{}, pub("t", "later", qos, 3*uint16(qos)))
+				r.cl.ReleaseAll()
+				expect[*mqtt.Puback](r, p)
+				p.ExpectClosed(r.T)
+				if n := r.cl.Published(); n != 1 {
+					r.Errorf("%s, QoS %d: %d messages were published, want 1", topic, qos, n)
+				}
+			})
+		}
+	}
+}
