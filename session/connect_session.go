@@ -123,7 +123,7 @@ func (c *Conn) greet(cn *mqtt.Connect, at *Attached, ack *mqtt.Connack, receiveM
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.scheduler.attachLocked(at)
-	c.inbound.attachLocked(at.AwaitingRelease)
+	c.inbound.attachLocked(at.AwaitingRelease, at.Fingerprints...)
 	c.sender.attachLocked(receiveMax)
 	if cn.Version != mqtt.V5 && c.params.isBridge(cn) {
 		c.sender.win.LimitQoS2(bridgeQoS2)
