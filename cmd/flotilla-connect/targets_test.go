@@ -172,7 +172,8 @@ func TestInflux2WithClientCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := make(chan string, 1)
-	server := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		defer w.WriteHeader(http.StatusNoContent)
 		body, _ := io.ReadAll(r.Body)
 		got <- fmt.Sprintf("%s %s %s", r.URL, r.Header.Get("Authorization"), body)
 	}))

@@ -110,3 +110,21 @@ func (d direct) check(ok bool, parts ...string) direct {
 	contains(d.t, fmt.Sprint(err, notes), parts...)
 	return d
 }
+
+// counted is a message with a publisher's own ID, so its time is the second of its arrival.
+func counted(payload string, arrived int64) *message.Message {
+	return &message.Message{Topic: "a/b", ID: "7", Payload: []byte(payload), Time: time.Unix(arrived, 0).UTC()}
+}
+
+// checkOnlyEqualRowsRepeat takes column types, each with a value and a different one.
+func checkOnlyEqualRowsRepeat(t *testing.T, sql func(string) []string, open func(keys string) sink.Sink, cases [][3]string) {
+	for n, c := range cases {
+		t.Run(c[0], func(t *testing.T) {
+			table := fmt.Sprint("equal", n)
+			sql("create table " + table + " (id varchar(9) primary key, at timestamp(3) null, v " + c[0] + ")")
+			d := direct{open("table: " + table + ", row: {id: =id, at: =time, v: '=payload[0]'}"), t}
+			d.storeMessages("stored", counted("["+c[1]+"]", 1))
+			d.storeMessages("repeated dead", counted("["+c[1]+"]", 2), counted("["+c[2]+"]", 1))
+		})
+	}
+}

@@ -130,6 +130,23 @@ func TestMongoDB(t *testing.T) {
 			storeMessages("stored stored stored repeated", first, otherTopic, otherPayload, first)
 	})
 
+	t.Run("different documents of one message", func(t *testing.T) {
+		// This is the document that 709b90a writes for the first rule.
+		s.command(t, "plant", `{"insert": "both", "documents": [{"_id": "`+fixedMessage("1").ID+`", "kind": "a", "n": 1}]}`)
+		a := to(t, "collection: both, document: {kind: a, n: =payload}")
+		b := to(t, "collection: both, document: {kind: b, n: =payload}")
+		b.store("stored stored repeated", "1", "2", "1")
+		a.store("repeated stored", "1", "2")
+		a.store("repeated repeated", "1", "2")
+		b.store("repeated repeated", "1", "2")
+		contains(t, s.command(t, "plant", `{"count": "both"}`).Lookup("n").String(), `"4"`)
+		for _, kind := range []string{"a", "b"} {
+			d := to(t, "collection: late, all_fields: '={at: time, n: payload}', document: {in: [{s: =time.Unix(), k: "+kind+"}]}")
+			d.storeMessages("stored", counted("1", 1))
+			d.storeMessages("repeated", counted("1", 2))
+		}
+	})
+
 	t.Run("long doubles", func(t *testing.T) {
 		s.command(t, "plant", `{"create": "doubles", "validator": {"n": {"$type": "double"}}}`)
 		to(t, "collection: doubles, document: {n: =payload}").store("stored stored dead",
@@ -187,6 +204,7 @@ func TestMongoDB(t *testing.T) {
 		to(t, "collection: series, document: {at: =time}").check(true, "stored again").store("stored", "1")
 		const keys = "collection: strict, document: {n: 1}"
 		directTarget(t, s.target(s.addr, "appender", keys)).check(true, "find").store("stored repeated", "1", "1")
+		directTarget(t, s.target(s.addr, "appender", "collection: strict, document: {n: 2}")).store("dead", "1")
 		directTarget(t, s.target(s.addr, "reader", keys)).check(false, "privilege insert").store("refused", "1")
 		directTarget(t, s.target(s.addr, "unknown", keys)).check(false, "Authentication").store("refused", "1")
 		directTarget(t, "{mongodb: {url: 'mongodb://"+s.addr+"', database: plant, "+keys+"}}").

@@ -93,6 +93,13 @@ func mysqlTellsConflictsApart(t *testing.T, db *mariaDB) {
 			t.Errorf("%+v: %s, rows %s", c, got, rows)
 		}
 	}
+	checkOnlyEqualRowsRepeat(t, db.sql, func(keys string) sink.Sink { return db.sink(t, "flotilla", keys) }, [][3]string{
+		{"int", "null", "0"}, {"decimal(5,2)", "1.5", "1.51"}, {"float", "0.1", "0.2"}, {"float(5,2)", "0.1", "0.11"},
+		{"double", "0.1", "0.2"}, {"char(4)", `"a "`, `"A"`}, {"text character set latin1", `"é"`, `"e"`},
+		{"json", `{"a":1}`, `{"a":2}`}, {"blob", `"a"`, "null"}, {"set('a','b')", `"b,a"`, `"a"`}, {"bit(4)", "5", "4"},
+		{"enum('a','b')", `"b"`, `"a"`}, {"time", `"12:00"`, `"12:01"`}, {"date", `"2026-07-01"`, `"2026-07-02"`},
+		{"longtext", `"` + strings.Repeat("'", 700000) + `"`, `""`},
+	})
 	routed := db.sink(t, "flotilla", "table: =id, row: {id: =id, v: =payload}")
 	if got := outcomes(t, routed, "absent=1") + " " + outcomes(t, routed, "c0=1"); got != "dead stored" {
 		t.Errorf("tables that messages chose: %s", got)

@@ -69,6 +69,7 @@ func TestPostgresStoresWhatWasSent(t *testing.T) {
 		{"id text primary key, v int", "", "writer", "a=1 b=1 a=1", "stored stored repeated"},
 		{"id text primary key deferrable, v int", "", "writer", "a=1 a=1 b=1", "stored repeated stored"},
 		{"id text, v int, unique (id) include (v)", "conflict: [id]", "writer", "a=1 a=2", "stored repeated"},
+		{"id text primary key, v int", "", "writer", "a=1 a=2", "stored dead"},
 		// A sequence that lags after an import.
 		{"n serial primary key, id text unique, v int); insert into T select generate_series(1, 2", "", "flotilla",
 			"a=1 b=1 b=1", "dead stored repeated"},
@@ -92,6 +93,15 @@ func TestPostgresStoresWhatWasSent(t *testing.T) {
 			t.Errorf("%+v: %s, rows %s", c, got, rows)
 		}
 	}
+
+	checkOnlyEqualRowsRepeat(t, db.sql, func(keys string) sink.Sink { return postgresSink(t, postgresURL(db.addr), keys) },
+		[][3]string{
+			{"int", "null", "0"}, {"numeric(5,2)", "1.005", "1.02"}, {"real", "0.1", "0.2"}, {"char(4)", `"a "`, `"A"`},
+			{"json", `{"a":1}`, `{"a":2}`}, {"numeric(3,1)[]", "[1]", "[2]"}, {"bytea", `"a"`, "null"},
+			{"timestamptz(0)", `"2026-07-01T12:00:00.7Z"`, `"2026-07-01T12:00:00Z"`},
+		})
+	direct{postgresSink(t, strings.Replace(postgresURL(db.addr), "flotilla", "writer", 1), "table: t0, row: {id: =id}"), t}.
+		check(true, "without SELECT")
 
 	db.sql("create table exact (n numeric, version varchar(9), j jsonb)")
 	to := postgresSink(t, postgresURL(db.addr), "table: exact, row: {n: =payload.n, version: 2.10, j: =payload}")

@@ -19,8 +19,7 @@ func (v *Value) Expression() string {
 // of id, time, qos and retain, and for any expression that gives a time.
 func (v *Value) Example() (example any, known bool) {
 	midnight := time.Date(2026, time.July, 1, 0, 0, 0, 0, time.UTC)
-	chosen := []string{"topic", "levels", "payload", "client", "user", "username", "properties", "item", "index"}
-	if slices.ContainsFunc(chosen, v.Uses) {
+	if v.usesContent() {
 		if v.code != nil && v.code.isTime {
 			return midnight, true // the precision is unknown, and this time needs none
 		}
@@ -35,4 +34,10 @@ func (v *Value) Example() (example any, known bool) {
 // ExampleMayDiffer reports whether publishers can make the results unlike the Example, as with IDs of their own.
 func (v *Value) ExampleMayDiffer() bool {
 	return slices.ContainsFunc([]string{"id", "qos", "retain"}, v.Uses)
+}
+
+// usesContent reports whether the value depends on what a publisher has sent, or on who the publisher is.
+func (v *Value) usesContent() bool {
+	chosen := []string{"topic", "levels", "payload", "client", "user", "username", "properties", "item", "index"}
+	return slices.ContainsFunc(chosen, v.Uses)
 }

@@ -7,6 +7,8 @@ type Row struct {
 	Table   string
 	Columns []string
 	Values  []any
+	// Arrival lists the columns that differ between the deliveries of a message; see rule.Value.MaskArrival.
+	Arrival []string
 }
 
 // Fill evaluates each column.
@@ -15,6 +17,9 @@ func (r *Row) Fill(in *rule.Input, values map[string]*rule.Value) (err error) {
 	for i, name := range r.Columns {
 		if r.Values[i], err = values[name].Eval(in); err != nil {
 			return err
+		}
+		if _, varies := values[name].MaskArrival(in, r.Values[i]).(rule.Arrival); varies {
+			r.Arrival = append(r.Arrival, name)
 		}
 	}
 	return nil

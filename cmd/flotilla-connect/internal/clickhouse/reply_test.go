@@ -15,6 +15,7 @@ import (
 // currentServer imitates what Debian's old server cannot show in integration/connect.
 func currentServer(t *testing.T, insert http.HandlerFunc) *Sink {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(serverHeader, "test")
 		switch body, _ := io.ReadAll(r.Body); {
 		case r.URL.Query().Has("query"):
 			insert(w, r)
@@ -58,6 +59,13 @@ func TestOnlyAnEmptyReplyIsSuccess(t *testing.T) {
 		if got, err := connecttest.Store(t, s, "1"); got != c.want {
 			t.Errorf("%+v: got %s: %v", c, got, err)
 		}
+	}
+}
+
+func TestEmptyReplyOfAProxyIsNoSuccess(t *testing.T) {
+	s := currentServer(t, func(w http.ResponseWriter, _ *http.Request) { w.Header().Del(serverHeader) })
+	if got, err := connecttest.Store(t, s, "1"); got != "retry" {
+		t.Errorf("got %s: %v", got, err)
 	}
 }
 

@@ -13,10 +13,12 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
 )
 
 const (
 	exceptionHeader = "X-ClickHouse-Exception-Code"
+	serverHeader    = "X-ClickHouse-Server-Display-Name"
 	maxReplyBytes   = 8 << 20
 )
 
@@ -60,6 +62,12 @@ func (s *Sink) post(ctx context.Context, params url.Values, body []byte, expecte
 	}
 	if err != nil || res.StatusCode != http.StatusOK || res.Header.Get(exceptionHeader) != "" || !expected(reply) {
 		return s.failure(res, reply)
+	}
+	// A proxy that has lost its route can send an empty 200 too. Other proxies always remove the header.
+	if named := res.Header.Values(serverHeader) != nil; len(reply) > 0 {
+		s.named = named
+	} else if s.named && !named {
+		return sink.Outage(fmt.Errorf("%s: status 200, but the response is not from ClickHouse", to.Host))
 	}
 	return nil
 }

@@ -28,6 +28,8 @@ type Sink struct {
 	settings url.Values // nil before the login
 	tables   map[string]*table
 	cleared  time.Time
+	// named says that the last result of a query came with serverHeader.
+	named bool
 }
 
 var (

@@ -28,6 +28,10 @@ const (
 type document struct {
 	collection, id string
 	encoded        bson.Raw
+	// pattern is what all deliveries of the message share: the document, with undefined for each rule.Arrival.
+	pattern bson.Raw
+	// variant says that the id includes a hash of the pattern.
+	variant bool
 }
 
 func (d *document) MarshalJSON() ([]byte, error) {
@@ -74,19 +78,39 @@ func (s *Sink) Render(in *rule.Input) (_ any, err error) {
 	if err != nil {
 		return nil, err
 	}
+	var masked map[string]any
+	if _, fixed := message.TimeOf(in.ID); !fixed {
+		masked = maps.Clone(s.keys.AllFields.MaskArrival(in, fields).(map[string]any))
+	}
 	for _, name := range s.fields {
 		if fields[name], err = s.keys.Document[name].Eval(in); err != nil {
 			return nil, err
 		}
+		if masked != nil {
+			masked[name] = s.keys.Document[name].MaskArrival(in, fields[name])
+		}
 	}
-	all, err := appendFields(bson.D{{Key: "_id", Value: d.id}}, fields, 1)
+	d.encoded, err = encode(d.id, fields)
+	if d.pattern = d.encoded; err == nil && masked != nil {
+		d.pattern, err = encode(d.id, masked)
+	}
+	return d, err
+}
+
+func encode(id string, fields map[string]any) (bson.Raw, error) {
+	all, err := appendFields(bson.D{{Key: "_id", Value: id}}, fields, 1)
 	if err != nil {
 		return nil, err
 	}
-	if d.encoded, err = bson.Marshal(all); len(d.encoded) > maxDocumentBytes {
-		return nil, fmt.Errorf("the document has %d bytes, and MongoDB's limit is 16 MiB", len(d.encoded))
+	return marshal(all)
+}
+
+func marshal(fields bson.D) (bson.Raw, error) {
+	encoded, err := bson.Marshal(fields)
+	if len(encoded) > maxDocumentBytes {
+		return nil, fmt.Errorf("the document has %d bytes, and MongoDB's limit is 16 MiB", len(encoded))
 	}
-	return d, err
+	return encoded, err
 }
 
 // allFields returns a map that the caller may change.
@@ -134,6 +158,8 @@ func convert(v any, depth int) (_ any, err error) {
 	switch v := v.(type) {
 	case nil, bool, int, int64, float64, []byte, time.Time:
 		return v, nil
+	case rule.Arrival:
+		return bson.Undefined{}, nil
 	case string:
 		if !utf8.ValidString(v) {
 			return []byte(v), nil

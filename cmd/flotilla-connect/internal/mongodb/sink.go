@@ -101,34 +101,22 @@ func (s *Sink) insert(ctx context.Context, to *mongo.Collection, records []*sink
 		}
 		results[e.Index] = e.WriteError
 	}
+	var conflicts []conflict
+	inserted := map[string]bson.Raw{}
 	for i, r := range records {
+		d := r.Data.(*document)
 		switch e, bad := results[i]; {
 		case !bad:
-			r.Stored = true
+			r.Stored, inserted[d.id] = true, d.encoded
+		case e.Code == duplicateKey && d.matches(inserted[d.id]):
+			r.Stored, r.Repeated = true, true
 		case e.Code == duplicateKey:
-			err := checkDuplicate(ctx, to, r.Data.(*document).id, e)
-			r.Repeated, failed = err == nil, cmp.Or(failed, r.Mark(err))
+			conflicts = append(conflicts, conflict{r, e})
 		case hasCode(e, bucketErrors...):
 			failed = cmp.Or(failed, sink.Reject(e)) // the flow splits the records that stay open
 		default:
 			r.Rejected = sink.Reject(e)
 		}
 	}
-	return failed
-}
-
-// checkDuplicate returns nil if the collection has this message. The server reports only one violated index, and
-// a redelivered message violates all unique ones.
-func checkDuplicate(ctx context.Context, in *mongo.Collection, id string, conflict mongo.WriteError) error {
-	if existing, _ := conflict.Raw.Lookup("keyValue", "_id").StringValueOK(); existing == id {
-		return nil
-	}
-	switch err := in.FindOne(ctx, bson.M{"_id": id}, options.FindOne().SetProjection(bson.M{"_id": 1})).Err(); {
-	case err == nil:
-		return nil
-	case errors.Is(err, mongo.ErrNoDocuments), hasCode(err, unauthorized):
-		return sink.Reject(conflict)
-	default:
-		return sink.Outage(fmt.Errorf("look for a duplicate: %w", err))
-	}
+	return cmp.Or(s.settleConflicts(ctx, to, conflicts), failed)
 }

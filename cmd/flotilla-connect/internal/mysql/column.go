@@ -82,6 +82,34 @@ func (c *column) operand() string {
 	}
 }
 
+// equals returns the condition that the column has what an INSERT makes of a parameter.
+func (c *column) equals(arg any) (test string, args []any) {
+	name := quote(c.name)
+	switch text, _ := arg.(string); {
+	case c.serial && arg == nil:
+		return "true", nil
+	case arg == nil:
+		return name + " is null", nil
+	case c.base == "set": // the server sorts the members
+		test = "bit_count(" + name + " + 0) = ?"
+		members := slices.Compact(slices.Sorted(strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' })))
+		args = []any{len(members)}
+		for _, member := range members {
+			test, args = test+" and find_in_set(?, "+name+")", append(args, member)
+		}
+		return test, args
+	case c.class == classJSON:
+		return name + " = cast(? as json)", []any{arg}
+	case c.class == classText:
+		if c.base == "char" {
+			text = strings.TrimRight(text, " ")
+		}
+		return "cast(convert(" + name + " using utf8mb4) as binary) = cast(? as binary)", []any{text}
+	default:
+		return name + " = " + c.operand(), []any{arg}
+	}
+}
+
 // convert returns the parameter for a value, or an error if the column would hold another value.
 func (c *column) convert(v any) (any, error) {
 	if v == nil {

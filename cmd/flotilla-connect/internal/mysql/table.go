@@ -17,6 +17,8 @@ type table struct {
 	columns []*column
 	// ownKeys are the unique keys that identify a message, each with those of its columns that the row sets.
 	ownKeys [][]*column
+	// compared are the columns in which a duplicate equals the stored row: all, unless conflict is set.
+	compared []*column
 	// version is nil without upsert.
 	version []*column
 	loaded  time.Time
@@ -94,13 +96,17 @@ func (s *Sink) loadKeys(ctx context.Context, t *table) error {
 	if len(s.keys.Conflict) > 0 && len(t.ownKeys) == 0 {
 		return s.unfit("conflict: %s has no unique key of %s", t.name, strings.Join(s.keys.Conflict, ", "))
 	}
+	if len(s.keys.Conflict) == 0 {
+		t.compared = t.columns
+	}
 	if s.keys.Upsert != nil {
 		t.version = t.named(s.keys.Upsert.Version)
 	}
 	return nil
 }
 
-// identifies reports whether a row with the same key is the same message. The key has size columns in all.
+// identifies reports whether a key is the one in conflict or, without conflict, is made from the message ID. The
+// key has size columns in all.
 func (s *Sink) identifies(key []*column, size int) bool {
 	if len(s.keys.Conflict) == 0 {
 		return slices.ContainsFunc(key, func(c *column) bool { return s.keys.Row[c.name].Uses("id") })
@@ -115,7 +121,8 @@ func (t *table) checkPermissions(ctx context.Context) error {
 	statements := []string{fmt.Sprintf("insert into %s (%s) select null%s from dual where false",
 		t.name, list(t.columns, "%s"), strings.Repeat(", null", len(t.columns)-1))}
 	for _, key := range t.ownKeys {
-		statements = append(statements, fmt.Sprintf("select %s from %s where false", list(key, "%s"), t.name))
+		read := list(slices.Concat(key, t.compared), "%s")
+		statements = append(statements, fmt.Sprintf("select %s from %s where false", read, t.name))
 	}
 	if t.version != nil {
 		statements = append(statements,

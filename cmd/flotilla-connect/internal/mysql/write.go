@@ -12,6 +12,7 @@ import (
 // write is a row in the form of its table, and what has become of it in the open transaction.
 type write struct {
 	args     []any
+	arrival  []string // see sink.Row
 	bytes    int
 	rejected error
 	repeated bool
@@ -25,7 +26,7 @@ const (
 )
 
 func (t *table) convert(r *sink.Row) *write {
-	w := &write{args: make([]any, len(t.columns))}
+	w := &write{args: make([]any, len(t.columns)), arrival: r.Arrival}
 	for i, c := range t.columns {
 		arg, err := c.convert(r.Values[i])
 		if err != nil {
@@ -100,7 +101,7 @@ func (t *table) insertAll(ctx context.Context, writes []*write) error {
 	return nil
 }
 
-// settleConflict marks a row as repeated if the table has its own key, and else as rejected. The error cannot
+// settleConflict marks a row as repeated if the table has it already, and else as rejected. The error cannot
 // decide that: it names only one of the violated keys, which may belong to a table that a trigger writes.
 func (t *table) settleConflict(ctx context.Context, w *write, conflict error) error {
 	for _, key := range t.ownKeys {
@@ -109,17 +110,25 @@ func (t *table) settleConflict(ctx context.Context, w *write, conflict error) er
 			return err
 		}
 	}
-	if t.version == nil {
+	if len(t.compared) > 0 && len(t.ownKeys) > 0 {
+		conflict = fmt.Errorf("%w; a different row has that key", conflict)
+	} else if t.version == nil {
 		conflict = fmt.Errorf("%w; if that key identifies a message, name it in conflict", conflict)
 	}
 	w.rejected = sink.Reject(conflict)
 	return nil
 }
 
-// lockRow reports whether the table has a row with the key of a write. A locking read also sees what another
-// session has committed during this transaction.
+// lockRow reports whether the table has a row with the key and the compared values of a write. A locking read
+// also sees what another session has committed during this transaction.
 func (t *table) lockRow(ctx context.Context, key []*column, w *write, mode string) (bool, error) {
 	where, args := matching(key, w)
+	for _, c := range t.compared {
+		if !slices.Contains(key, c) && !slices.Contains(w.arrival, c.name) {
+			test, operands := c.equals(w.args[c.index])
+			where, args = where+" and "+test, append(args, operands...)
+		}
+	}
 	rows, err := t.conn.query(ctx, "select 1 from "+t.name+" where "+where+" limit 1 "+mode, args...)
 	return len(rows) > 0, err
 }

@@ -21,8 +21,9 @@ import (
 const typesLast = 10 * time.Second
 
 // columnTypes names types without their length. A cast to varchar(5) would cut a longer text in silence,
-// while the assignment to the column refuses it.
-const columnTypes = `select attname::text, format_type(coalesce(nullif(typbasetype, 0), atttypid), -1)
+// while the assignment to the column refuses it. The second name has the length.
+const columnTypes = `select attname::text, format_type(coalesce(nullif(typbasetype, 0), atttypid), -1),
+	format_type(coalesce(nullif(typbasetype, 0), atttypid), greatest(atttypmod, typtypmod))
 	from pg_attribute join pg_type on pg_type.oid = atttypid
 	where attrelid = $1::text::regclass and attnum > 0 and not attisdropped`
 
@@ -31,6 +32,8 @@ type insert struct {
 	table string // quoted
 	sql   string
 	types []string
+	// sizedTypes round a value as its column does, for comparisons.
+	sizedTypes []string
 	// written has the constants of text columns as the file has them, by column.
 	written map[int]string
 	skips   bool // rows that conflict
@@ -58,11 +61,11 @@ func (s *Sink) newInsert(ctx context.Context, table string) (*insert, error) {
 	if err != nil {
 		return nil, err
 	}
-	var name, kind string
-	kinds := map[string]string{}
+	var name, kind, sized string
+	kinds, sizedKinds := map[string]string{}, map[string]string{}
 	rows, _ := s.conn.Query(ctx, columnTypes, quoted) // the rows report the error
-	_, err = pgx.ForEachRow(rows, []any{&name, &kind}, func() error {
-		kinds[name] = kind
+	_, err = pgx.ForEachRow(rows, []any{&name, &kind, &sized}, func() error {
+		kinds[name], sizedKinds[name] = kind, sized
 		return nil
 	})
 	if err != nil {
@@ -77,6 +80,7 @@ func (s *Sink) newInsert(ctx context.Context, table string) (*insert, error) {
 		// The server says best that a column is missing.
 		name, kind := pgx.Identifier{column}.Sanitize(), cmp.Or(kinds[column], "text")
 		in.types, names, casts = append(in.types, kind), append(names, name), append(casts, name+"::"+kind)
+		in.sizedTypes = append(in.sizedTypes, sizedKinds[column])
 		arrays = append(arrays, fmt.Sprintf("$%d::text[]", i+1))
 		if text, constant := s.keys.Row[column].Constant(); constant && slices.Contains(textTypes, kind) {
 			in.written[i] = text

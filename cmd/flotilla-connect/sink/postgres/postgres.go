@@ -97,7 +97,7 @@ func (s *Sink) storeTable(ctx context.Context, table string, records []*sink.Rec
 		}
 		s.inserts[table] = statement
 	}
-	err := s.insertRows(ctx, statement, slices.DeleteFunc(slices.Clone(records), (*sink.Record).Settled))
+	err := s.insertRows(ctx, statement, slices.DeleteFunc(slices.Clone(records), (*sink.Record).Settled), nil)
 	answer, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok || answer.Code != insufficientPrivilege && !slices.Contains(unclearCodes, answer.Code) {
 		return err

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/rule"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
 )
@@ -23,6 +25,8 @@ type Influx struct {
 	tags, fields []string
 	// written says that the server has accepted a write, so that it knows the organization and the bucket.
 	written bool
+	// parses says that the server has rejected an invalid line; see post.
+	parses bool
 	// partial is the URL for the partial writes of version 3. It is empty if the server is known to have none.
 	partial string
 }
@@ -159,6 +163,25 @@ func lines(batch ...*sink.Record) (body []byte) {
 
 func plainText() map[string]string { return map[string]string{"content-type": "text/plain"} }
 
+// post writes lines. InfluxDB confirms them with 204. Some compatible servers send 200, but so does a proxy that has no
+// route, so any other success counts only if it has no text and the server rejects an invalid line.
 func (x *Influx) post(ctx context.Context, body []byte) error {
-	return x.send(ctx, http.MethodPost, x.write, plainText(), body)
+	res, answer, err := x.exchange(ctx, http.MethodPost, x.write, plainText(), body)
+	if err != nil {
+		return err
+	}
+	if err := x.judge(res, answer); err != nil || res.StatusCode == http.StatusNoContent {
+		return err
+	}
+	if text := message.Line(string(answer)); text != "" { // it may report a partial write
+		return fmt.Errorf("%s: %d instead of 204: %s", x.name, res.StatusCode, text)
+	}
+	if x.parses {
+		return nil
+	}
+	err = x.send(ctx, http.MethodPost, x.write, plainText(), []byte("flotilla-check\n"))
+	if x.parses = sink.IsRejection(err); x.parses {
+		return nil
+	}
+	return cmp.Or(err, sink.Refuse(fmt.Errorf("%s: %d even for an invalid line, so this is not InfluxDB", x.name, res.StatusCode)))
 }

@@ -29,6 +29,8 @@ func TestInfluxConfirmsTheBadLinesThatVersion3Names(t *testing.T) {
 				http.Error(w, c.answer, c.status)
 			} else if body, _ := io.ReadAll(r.Body); bytes.Contains(body, []byte("n/a")) {
 				http.Error(w, "wrong type", http.StatusBadRequest)
+			} else {
+				w.WriteHeader(http.StatusNoContent)
 			}
 		}))
 		t.Cleanup(server.Close)

@@ -52,7 +52,7 @@ func statusOfBody(w http.ResponseWriter, body string) {
 	w.WriteHeader(status)
 }
 
-func accept(http.ResponseWriter, string) {}
+func accept(w http.ResponseWriter, _ string) { w.WriteHeader(http.StatusNoContent) }
 
 func hook(t *testing.T, url, keys string) *Hook {
 	c := connecttest.Load(t, "", "{from: a, to: {http: {url: %q, %s}}}", url, keys)
@@ -153,6 +153,24 @@ func TestInfluxWritesOneLineForEachMessage(t *testing.T) {
 	const want = "/write?db=d m,k=a\\ b v=20 1000000000\nm,k=a\\ b v=\"x\" 1000000000\n"
 	if got, err := connecttest.Store(t, x, "20", `"x"`); got != "stored stored" || server.received() != want {
 		t.Errorf("%s after %q: %v", got, server.received(), err)
+	}
+}
+
+func TestStatus200AloneIsNoWriteToInflux(t *testing.T) {
+	for _, c := range []struct {
+		text           string
+		parses, stored bool
+	}{{"", false, false}, {"maintenance", false, false}, {"partial write", true, false}, {"", true, true}} {
+		server := serve(t, func(w http.ResponseWriter, body string) {
+			if c.parses && !strings.Contains(body, "=") {
+				w.WriteHeader(http.StatusBadRequest)
+			}
+			_, _ = io.WriteString(w, c.text)
+		})
+		x := influx(t, server.URL, "database: d, fields: {v: =payload}")
+		if err := x.Store(t.Context(), connecttest.Records(t, x, "1")); (err == nil) != c.stored || sink.IsRejection(err) {
+			t.Errorf("%+v: %v", c, err)
+		}
 	}
 }
 
