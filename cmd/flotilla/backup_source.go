@@ -159,6 +159,8 @@ func (r *backupReader) verify(w io.Writer) (*verifiedBackup, error) {
 	s := r.source
 	b, err := raftfsm.CheckBackup(io.TeeReader(r, w), nil)
 	switch {
+	case errors.Is(r.failure, backupstore.ErrDownload):
+		return nil, failf(exitFailed, "%v", r.failure)
 	case r.failure != nil:
 		return nil, failf(exitFailed, "%s: the backup is truncated, damaged or unreadable: %v", s.name, r.failure)
 	case err != nil:

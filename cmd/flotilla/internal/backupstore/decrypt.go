@@ -78,6 +78,8 @@ func (ids Identities) Decrypt(file io.Reader) (content io.Reader, encrypted bool
 			return nil, true, errors.New("the backup is encrypted with a passphrase: pipe it through age -d")
 		}
 		return nil, true, ErrWrongIdentity
+	} else if errors.Is(err, ErrDownload) {
+		return nil, true, err
 	} else if err != nil {
 		return nil, true, fmt.Errorf("the file is damaged or truncated: %w", err)
 	}

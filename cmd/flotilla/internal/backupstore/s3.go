@@ -2,6 +2,7 @@ package backupstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/md5"
 	"crypto/sha256"
@@ -9,7 +10,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"strings"
 	"time"
@@ -62,26 +62,27 @@ func (s *S3) failed(action, name string, err error) error {
 // List implements Store.
 func (s *S3) List(ctx context.Context) ([]File, error) {
 	var files []File
-	for o := range s.core.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: s.prefix}) {
-		if o.Err != nil {
-			return nil, s.failed("list", "", o.Err)
+	err := retry(ctx, func() error {
+		files = nil
+		for o := range s.core.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: s.prefix}) {
+			if o.Err != nil {
+				return o.Err
+			}
+			if name := strings.TrimPrefix(o.Key, s.prefix); isBackupName(name) {
+				files = append(files, File{Name: name, Bytes: o.Size, Modified: o.LastModified.UTC()})
+			}
 		}
-		if name := strings.TrimPrefix(o.Key, s.prefix); isBackupName(name) {
-			files = append(files, File{Name: name, Bytes: o.Size, Modified: o.LastModified.UTC()})
-		}
+		return ctx.Err() // the iterator stops silently when ctx is done
+	})
+	if err != nil {
+		return nil, s.failed("list", "", err)
 	}
-	return files, s.failed("list", "", ctx.Err()) // the iterator stops silently when ctx is done
-}
-
-// Open returns the content of a file and its size.
-func (s *S3) Open(ctx context.Context, name string) (io.ReadCloser, int64, error) {
-	body, info, _, err := s.core.GetObject(ctx, s.bucket, s.prefix+name, minio.GetObjectOptions{})
-	return body, info.Size, s.failed("read", name, err)
+	return files, nil
 }
 
 // Delete implements Store.
 func (s *S3) Delete(ctx context.Context, name string) error {
-	err := s.core.RemoveObject(ctx, s.bucket, s.prefix+name, minio.RemoveObjectOptions{})
+	err := retry(ctx, func() error { return s.core.RemoveObject(ctx, s.bucket, s.prefix+name, minio.RemoveObjectOptions{}) })
 	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
 		return nil
 	}
@@ -145,14 +146,22 @@ func (u *s3Upload) sendPart() (err error) {
 	if u.id == "" {
 		// S3 takes the encryption headers with this request, and rejects them on the parts.
 		opts := minio.PutObjectOptions{ServerSideEncryption: u.s.sse}
-		if u.id, err = u.s.core.NewMultipartUpload(u.ctx, u.s.bucket, u.key(), opts); err != nil {
+		err = retry(u.ctx, func() (err error) {
+			u.id, err = u.s.core.NewMultipartUpload(u.ctx, u.s.bucket, u.key(), opts)
 			return err
+		})
+		if err != nil || u.id == "" {
+			return cmp.Or(err, errNotS3)
 		}
 	}
 	opts := minio.PutObjectPartOptions{DisableContentSha256: true} // no chunked signature: not all services have it
 	opts.Md5Base64, opts.Sha256Hex = u.checksums()
 	number := len(u.parts) + 1
-	part, err := u.s.core.PutObjectPart(u.ctx, u.s.bucket, u.key(), u.id, number, bytes.NewReader(u.buf), int64(len(u.buf)), opts)
+	var part minio.ObjectPart
+	err = retry(u.ctx, func() (err error) {
+		part, err = u.s.core.PutObjectPart(u.ctx, u.s.bucket, u.key(), u.id, number, bytes.NewReader(u.buf), int64(len(u.buf)), opts)
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -164,13 +173,19 @@ func (u *s3Upload) sendPart() (err error) {
 func (u *s3Upload) Commit() error {
 	if u.id == "" {
 		m, s := u.checksums()
-		_, err := u.s.core.PutObject(u.ctx, u.s.bucket, u.key(), bytes.NewReader(u.buf), int64(len(u.buf)), m, s,
-			minio.PutObjectOptions{DisableContentSha256: true, ServerSideEncryption: u.s.sse})
+		err := retry(u.ctx, func() error {
+			_, err := u.s.core.PutObject(u.ctx, u.s.bucket, u.key(), bytes.NewReader(u.buf), int64(len(u.buf)), m, s,
+				minio.PutObjectOptions{DisableContentSha256: true, ServerSideEncryption: u.s.sse})
+			return err
+		})
 		return u.s.failed("write", u.name, err)
 	}
 	err := u.sendPart()
 	if err == nil {
-		_, err = u.s.core.CompleteMultipartUpload(u.ctx, u.s.bucket, u.key(), u.id, u.parts, minio.PutObjectOptions{})
+		err = retry(u.ctx, func() error { // the library fails unless the response names the bucket
+			_, err := u.s.core.CompleteMultipartUpload(u.ctx, u.s.bucket, u.key(), u.id, u.parts, minio.PutObjectOptions{})
+			return err
+		})
 	}
 	if err == nil {
 		u.id = ""

@@ -23,8 +23,9 @@ import (
 
 const (
 	s3Scheme = "s3://"
-	// s3Attempts is how often the client sends a request before it gives up.
-	s3Attempts = 4
+	// s3Attempts is how often the library sends a request within one attempt of retry. It needs the second
+	// to follow a bucket to its region.
+	s3Attempts = 2
 	// responseTimeout bounds the wait for the headers of a response, after the request has been sent.
 	responseTimeout = 2 * time.Minute
 	// credentialsTimeout bounds a request for temporary credentials.
@@ -108,7 +109,7 @@ func OpenS3(target string, o S3Options) (*S3, error) {
 	// so it must not override an endpoint in another one.
 	region := cmp.Or(o.Region, s3utils.GetRegionFromURL(*endpoint), os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
 	s.core, err = minio.NewCore(endpoint.Host, &minio.Options{
-		Creds: creds, Secure: endpoint.Scheme == "https", Transport: client.Transport, BucketLookup: lookup,
+		Creds: creds, Secure: endpoint.Scheme == "https", Transport: s3Transport{client}, BucketLookup: lookup,
 		Region: region, MaxRetries: s3Attempts,
 	})
 	if err != nil {
@@ -170,6 +171,7 @@ func (o *S3Options) httpClient(endpoint *url.URL) (*http.Client, error) {
 	client := outbound.NewClient(roots)
 	if t, ok := client.Transport.(*http.Transport); ok {
 		t.ResponseHeaderTimeout, t.DisableCompression = responseTimeout, true
+		limitWrites(t)
 	}
 	return client, nil
 }

@@ -96,6 +96,8 @@ func TestCancelledUploadIsAborted(t *testing.T) {
 		switch r.Method {
 		case http.MethodPost:
 			_, _ = io.WriteString(w, "<InitiateMultipartUploadResult><UploadId>1</UploadId></InitiateMultipartUploadResult>")
+		case http.MethodPut:
+			w.Header().Set("ETag", `"1"`)
 		case http.MethodDelete:
 			w.WriteHeader(http.StatusNoContent)
 		}
@@ -137,7 +139,9 @@ func TestServerSideEncryptionHeaders(t *testing.T) {
 			if got := r.Header.Get(header) + r.Header.Get(header+"-Aws-Kms-Key-Id"); got != want {
 				t.Errorf("%s %s: got %q, want %q", r.Method, r.URL, got, want)
 			}
-			_, _ = io.WriteString(w, reply)
+			if w.Header().Set("ETag", `"1"`); r.Method == http.MethodPost {
+				_, _ = io.WriteString(w, reply)
+			}
 		}))
 		t.Cleanup(service.Close)
 		s := must(OpenS3("s3://bucket", S3Options{
