@@ -13,6 +13,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/form"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/internal/fileowner"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
@@ -214,9 +215,9 @@ func (r *Recovery) Apply(ctx context.Context) (err error) {
 		return err
 	}
 	for _, d := range r.dirs {
-		restore, refused := keepOwner(d.dir)
+		restore, refused := fileowner.Keep(form.IdentityPath(d.dir))
 		if refused != nil {
-			return refused
+			return fmt.Errorf("nothing was changed: %w", refused)
 		}
 		defer func() { err = errors.Join(err, restore()) }() // after the databases are closed
 	}

@@ -15,7 +15,7 @@ const ownerSteps = `
 chmod 755 . ..; cp "$BINARY" flotilla
 export FLOTILLA_DRAIN_LB_DELAY=0s
 node() {
-  exec setpriv --reuid 65532 --regid 65532 --clear-groups ./flotilla start --node-id n$1 --data-dir d$1 \
+  exec setpriv --reuid ${2:-65532} --regid ${2:-65532} --clear-groups ./flotilla start --node-id n$1 --data-dir d$1 \
     --mqtt-addr 127.0.0.1:188$1 --cluster-addr 127.0.0.1:740$1 --admin-addr 127.0.0.1:808$1 \
     --bootstrap-expect 2 --join 127.0.0.1:7400,127.0.0.1:7401 --set settings.shards=1
 }
@@ -45,6 +45,15 @@ for path in d0/{node.json,recoveries.json,LOCK,log,state} $(find d0 -name '*.db'
   fails $want 'chown -R' node 0
   if grep -E 'corrupt|in use|new (data )?directory' said; then exit 1; fi
   chown 65532:65532 $path
+done
+
+# A node that root runs still opens root's files. It creates none, even if it is killed, and hands them over at a stop.
+chown root: d0/LOCK; chmod 600 d0/LOCK
+for step in KILL:d0/LOCK TERM:; do
+  node 0 0 2>log0 &
+  until ./flotilla check ready -q; do kill -0 $!; sleep 0.1; done
+  kill -${step%:*} $!; wait
+  [ "$(find d0 ! -user 65532 -o ! -group 65532)" = "${step#*:}" ]
 done
 node 0 2>log0 &
 until ./flotilla check ready -q; do kill -0 $!; sleep 0.1; done

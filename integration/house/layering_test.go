@@ -127,6 +127,7 @@ func layers() map[string]int {
 		"integration/tap":            14,
 		"integration/traffic":        14,
 
+		"internal/fileowner":        0,
 		"internal/timerange":        0,
 		"internal/tracecontext":     0,
 		"cluster/internal/timeline": 7,

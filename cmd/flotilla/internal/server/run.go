@@ -64,6 +64,7 @@ func Run(ctx context.Context, o Options) error {
 	if err := checkAndWarn(&loaded, lg); err != nil {
 		return err // before anything is created
 	}
+	defer keepOwner(cfg.DataDir, lg)()
 	limitMemory()
 	sup := newSupervisor(lg, os.Getenv)
 	if !prepareVolume(ctx, &loaded, sup) {

@@ -1,24 +1,35 @@
 //go:build unix
 
-package offline
+package fileowner
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"syscall"
-
-	"github.com/flotilla-mqtt/flotilla/cluster/form"
 )
 
-// keepOwner returns a function that hands the files of this process's user in dir to the node's user. It fails if
-// the process is not allowed to do so.
-func keepOwner(dir string) (restore func() error, err error) {
+// Keep returns a function that hands the files of this process's user to the node's user, in the directory of the
+// node's identity file. It fails if the process is not allowed to do so.
+func Keep(identity string) (restore func() error, err error) {
+	return keep(identity, func(int, int) error { return nil })
+}
+
+// Adopt is Keep for a process that works in only one directory. Where the system allows it, the process creates all
+// files as the node's user from now on, so that a crash leaves none behind that this user cannot open.
+func Adopt(identity string) (restore func() error, err error) { return keep(identity, createAs) }
+
+func keep(identity string, prepare func(uid, gid int) error) (restore func() error, err error) {
 	// A volume can belong to root although the node does not run as root, so node.json decides. If root has
-	// rewritten that file, the directory does.
-	for _, path := range []string{form.IdentityPath(dir), dir} {
+	// rewritten that file, or there is none yet, the directory does.
+	dir := filepath.Dir(identity)
+	for _, path := range []string{identity, dir} {
 		var st syscall.Stat_t
-		if err := syscall.Stat(path, &st); err != nil {
+		if err := syscall.Stat(path, &st); errors.Is(err, fs.ErrNotExist) {
+			continue
+		} else if err != nil {
 			return nil, fmt.Errorf("find the owner of %s: %w", path, err)
 		}
 		uid, gid := int(st.Uid), int(st.Gid)
@@ -28,8 +39,11 @@ func keepOwner(dir string) (restore func() error, err error) {
 		if uid == os.Geteuid() {
 			break
 		}
-		if err := mayChown(path); err != nil {
-			return nil, fmt.Errorf("nothing was changed, because user %d owns %s and could not read the new files: %w", uid, dir, err)
+		if err = mayChown(path); err == nil {
+			err = prepare(uid, gid)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("user %d owns %s and could not read the new files: %w", uid, dir, err)
 		}
 		return func() error { return handOver(dir, uid, gid) }, nil
 	}
