@@ -14,8 +14,12 @@ const maxOriginBacklog = maxEventBacklog + 128<<20
 // maxOriginPartBytes is the same limit for payloads in parts. It refuses only further messages with such a payload.
 const maxOriginPartBytes = 4 << 30
 
-// fullFor reports whether the backlog is too large to take a client's message.
+// fullFor reports whether the backlog is too large to take a client's message. QoS 0 publishers do not stop for an
+// unavailable target, so they get less of it, or other clients' QoS 2 and retained publishes would be refused.
 func (l *originList) fullFor(m *command.Message) bool {
+	if m.QoS == 0 {
+		return l.bytes >= (maxEventBacklog+maxOriginBacklog)/2 || m.Body.Size != 0 && l.partBytes >= maxOriginPartBytes/2
+	}
 	return l.bytes >= maxOriginBacklog || m.Body.Size != 0 && l.partBytes >= maxOriginPartBytes
 }
 
