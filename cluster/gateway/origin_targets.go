@@ -39,6 +39,11 @@ type routedOrigin struct {
 	unqueued, qos0 bool
 }
 
+// covers reports whether the message is known to have gone to every target of o.
+func (e routedOrigin) covers(o *outgoing) bool {
+	return e.match == o.match && (!e.qos0 || o.msg.QoS == 0 && e.unqueued == (o.queueShards() == nil))
+}
+
 // note records a message, and returns the earlier ones of its topic. The caller must not change them.
 func (t *originTargets) note(o *outgoing, shards uint32) []routedOrigin {
 	t.mu.Lock()
@@ -89,7 +94,7 @@ func (r *routedOrigins) dropBelow(low uint64) {
 // that were not meant for it.
 func (gw *Gateway) fenceNewTargets(ctx context.Context, o *outgoing, p *pendingPublish) {
 	earlier := gw.order.targets.note(o, o.routing.Shards())
-	if len(earlier) == 0 || earlier[len(earlier)-1].match == o.match {
+	if len(earlier) == 0 || earlier[len(earlier)-1].covers(o) {
 		return
 	}
 	shards := o.queueShards()

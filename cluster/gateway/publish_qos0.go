@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"hash/maphash"
+	"math/rand/v2"
 	"slices"
 	"sync/atomic"
 
@@ -27,7 +28,7 @@ func (gw *Gateway) publishQoS0(ctx context.Context, o *outgoing, done func(sessi
 		gw.publishToShares(ctx, o)
 	} else {
 		for i := range o.match.Nodes {
-			if r := &o.match.Nodes[i]; r.Any && gw.forwardQoS0(ctx, r.Node, r.Incarnation, o, true, nil) == forwardFull {
+			if r := &o.match.Nodes[i]; o.forwardsTo(r) && gw.forwardQoS0(ctx, r.Node, r.Incarnation, o, true, nil) == forwardFull {
 				gw.dropMessage(o.tenant, o.msg, "qos0_slow")
 			}
 		}
@@ -39,6 +40,12 @@ func (gw *Gateway) publishQoS0(ctx context.Context, o *outgoing, done func(sessi
 func (p *pendingPublish) finishWith(out session.Outcome) {
 	p.targets, p.noTargets = out.Targets, out.NoTargets
 	p.partDone(command.Result{}, out.Err)
+}
+
+// forwardsTo reports whether a QoS 0 message is forwarded to a node's non-shared subscribers. A relay waits for its
+// forwards, so it skips a node whose subscribers all get the message from their queues.
+func (o *outgoing) forwardsTo(r *router.NodeRoute) bool {
+	return r.Any && (r.Transient || !o.relaying)
 }
 
 // queueShards returns the shards whose session queues get a QoS 0 message.
@@ -96,7 +103,7 @@ func (gw *Gateway) queueQoS0(ctx context.Context, o *outgoing, done func(session
 // qos0Targets counts the nodes, shared subscriptions and shards to which a QoS 0 message is sent.
 func (o *outgoing) qos0Targets() (n uint32) {
 	for i := range o.match.Nodes {
-		if o.match.Nodes[i].Any {
+		if o.forwardsTo(&o.match.Nodes[i]) {
 			n++
 		}
 	}
@@ -207,7 +214,7 @@ func (gw *Gateway) addPick(hops []hop, at *router.ShareNode, g *router.ShareRout
 func (gw *Gateway) publishToShares(ctx context.Context, o *outgoing) {
 	hops := make([]hop, 0, 8)
 	for _, r := range o.match.Nodes {
-		if r.Any {
+		if o.forwardsTo(&r) {
 			hops = append(hops, hop{node: r.Node, inc: r.Incarnation, plain: true})
 		}
 	}
@@ -266,6 +273,9 @@ func (gw *Gateway) shareTurn(o *outgoing, g *router.ShareRoute) uint32 {
 		return 0
 	case command.ShareHashTopic:
 		return uint32(router.SlotBytes(o.tenant, o.msg.Topic))
+	}
+	if o.relaying { // hashed, because topics that take turns in a shard would each stay with one node
+		return uint32(rand.NewPCG(o.origin.Seq, o.origin.Seq).Uint64())
 	}
 	if o.origin.Shard != 0 {
 		return uint32(o.origin.Seq) // a resend by another leader picks the same node

@@ -52,7 +52,31 @@ func (p *Pump) answeredLocked(seq uint64, err error) {
 	p.confirmLocked(i)
 }
 
+// confirmLocked confirms an entry that all its targets have. The relayed messages of a topic can have different
+// targets, but are confirmed in order. Otherwise a resend could give a new subscriber only an older value (I14).
 func (p *Pump) confirmLocked(i int) {
+	if r := p.items[i].retained; r != nil {
+		if k, ok := p.findLocked(r.previous); ok && p.items[k].state < stateConfirmed {
+			p.items[i].state = stateFollowing
+			return
+		}
+	}
+	for ok := true; ok; i, ok = p.followerLocked(i) {
+		p.confirmOneLocked(i)
+	}
+}
+
+// followerLocked finds the next relayed message of an entry's topic, if it waits only for that entry.
+func (p *Pump) followerLocked(i int) (int, bool) {
+	r := p.items[i].retained
+	if r == nil {
+		return 0, false
+	}
+	k, ok := p.findLocked(r.next)
+	return k, ok && p.items[k].state == stateFollowing
+}
+
+func (p *Pump) confirmOneLocked(i int) {
 	seq := p.items[i].seq
 	p.queueReportLocked(&p.items[i])
 	p.items[i].release()

@@ -127,6 +127,7 @@ type itemState byte
 const (
 	stateSent itemState = iota + 1
 	stateFailed
+	stateFollowing  // its targets have it, but the previous relayed message of its topic is not confirmed
 	stateHandedOver // the shard of its topic has it, and has yet to route it
 	stateConfirmed
 	stateReported  // OriginDone is proposed

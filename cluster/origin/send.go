@@ -126,6 +126,10 @@ func (p *Pump) start(o *state.Originated, size int) bool {
 	case p.items[i].state == stateFailed:
 		p.failures--
 		p.items[i].state, p.items[i].bytes = stateSent, size
+		if k, ok := p.followerLocked(i); ok { // a new subscriber needs the later values too
+			p.failures++
+			p.items[k].state = stateFailed
+		}
 	default:
 		return false
 	}
