@@ -54,6 +54,9 @@ type BackupHeader struct {
 	Groups       []BackupGroup `json:"groups"`
 	// Ranges describes every shard, starting with shard 1. It is empty if no shard was ever split.
 	Ranges []BackupRange `json:"ranges,omitempty"`
+	// MedianDateMS is the median of the nodes' wall clocks in unix ms, or 0 in an older backup. Unlike CreatedAt,
+	// it does not depend on the clock of one node.
+	MedianDateMS int64 `json:"median_date_ms,omitempty"`
 }
 
 // BackupRange is the place of a shard in the slot map, and its history.

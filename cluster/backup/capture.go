@@ -62,7 +62,10 @@ func (bm *Manager) capture(ctx context.Context, group uint32) (*captureInfo, err
 	}
 	if group > 0 {
 		r := bm.groups.Replica(group)
-		describe = func() { describeShard(&info.Group, r.State) }
+		describe = func() {
+			describeShard(&info.Group, r.State)
+			info.Group.ClockMS = r.Now() // an idle shard's last entry may be old
+		}
 	}
 	c, err := g.Capture(ctx, describe)
 	if err != nil {
@@ -84,7 +87,7 @@ func (bm *Manager) capture(ctx context.Context, group uint32) (*captureInfo, err
 func describeShard(g *raftfsm.BackupGroup, mach *state.Shard) {
 	_, d := mach.Digest()
 	content, st := mach.ContentDigest(), mach.Stats()
-	g.Kind, g.Digest, g.Content, g.ClockMS = "shard", hex.EncodeToString(d[:]), hex.EncodeToString(content[:]), mach.Clock()
+	g.Kind, g.Digest, g.Content = "shard", hex.EncodeToString(d[:]), hex.EncodeToString(content[:])
 	g.Sessions, g.Subscriptions, g.Shares, g.Messages = st.Sessions, st.Subscriptions, st.Shares, st.InboxMessages
 	g.Retained, g.Originated, g.Inbound = st.RetainedMessages, st.Originated, st.Inbound
 }

@@ -4,6 +4,7 @@
 //   - backup.go runs on the node that writes a backup, and capture.go on the leaders that take the snapshots.
 //   - restore.go checks and starts a restore, spool.go stores its file, and restore_fill.go loads the shards.
 //   - splits.go keeps backups apart from splits, and repeats the splits of a backup before it is restored.
+//   - date.go determines the age of a backup.
 //   - questions.go registers the RPCs between these nodes.
 //
 // # What it must not know
@@ -16,7 +17,7 @@
 //
 // Each capture has a goroutine that releases it when it is idle, and each backup has one that keeps its
 // captures alive. A restore has three: they fill the shards, report progress and open the shards. A step that
-// applies to all shards starts one goroutine per shard and waits for them.
+// applies to all shards or nodes starts one goroutine for each and waits for them.
 //
 // # Lock order
 //

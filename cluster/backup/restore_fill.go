@@ -222,11 +222,13 @@ func (bm *Manager) fillShard(ctx context.Context, r *command.Restoring, b *raftf
 	if err != nil {
 		return err
 	}
-	_, err = bm.restoreStep(ctx, shard, &command.Restore{
+	load := &command.Restore{
 		Step: command.RestoreLoad, ID: r.ID, Meta: d.Meta, Records: d.Records, Sum: d.Sum, Digest: digest,
 		KeepOrigin: bm.groups.View().FeatureLevel >= local.FeatureRestoreOrigin, TellLeft: bm.groups.View().FeatureLevel >= local.FeatureConnectSince,
 		ForgetPacketIDs: bm.groups.View().FeatureLevel >= local.FeatureGuarantees,
-	})
+	}
+	bm.setDates(ctx, load, &b.Header, group)
+	_, err = bm.restoreStep(ctx, shard, load)
 	return err
 }
 

@@ -123,6 +123,7 @@ func (gs *Set) onShardLeader(r *Replica, leading bool, term uint64) {
 // earlier leaders committed.
 func (gs *Set) startLead(r *Replica, term uint64) *Lead {
 	r.clock.lead(term)
+	gs.confirmQuorum(r)
 	now := r.clock.now
 	if local.Planted("clock-wall") {
 		now = gs.Now

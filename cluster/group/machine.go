@@ -51,7 +51,9 @@ func (m *shardMachine) Load(st raftfsm.Store) error {
 	if err := m.Shard.Load(machineStore{st}); err != nil {
 		return err
 	}
-	if ms := m.Shard.Clock(); ms != 0 {
+	if ms := m.Shard.Clock(); m.ClockStopped() {
+		m.clock.stop(ms)
+	} else if ms != 0 {
 		m.clock.load(ms)
 	}
 	if m.gs.Phase().Serving() {
@@ -70,9 +72,12 @@ func (m *shardMachine) Apply(index, term uint64, entry []byte) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if wasCopy || m.IsCopy() {
+	switch {
+	case wasCopy || m.IsCopy():
 		m.followParent(before)
-	} else {
+	case m.ClockStopped():
+		m.clock.stop(m.Clock())
+	default:
 		m.clock.observe(term, m.Shard.Clock())
 	}
 	if effects.Cut {

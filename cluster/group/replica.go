@@ -130,7 +130,8 @@ func (gs *Set) openShard(id uint32, v *state.ControlView) error {
 		Settings: setting.Formed(v), Meter: newApplyMeter(gs.applyDuration), Witness: witness, SweepTimer: sweepTimer,
 		CacheLimit: gs.Memory.MessageCache, AdmitRead: gs.Memory.AdmitRead,
 	})
-	r := &Replica{ID: id, State: mach, clock: &clock{wall: gs.Now}, child: id > v.BootstrapShards(), cut: make(chan struct{}, 1)}
+	r := &Replica{ID: id, State: mach, child: id > v.BootstrapShards(), cut: make(chan struct{}, 1)}
+	r.clock = &clock{wall: gs.Now, maxGap: max(minOutage, gs.Cfg.Raft.Heartbeat)}
 	opened := make(chan struct{})
 	g, err := gs.host.OpenGroup(raftfsm.GroupConfig{
 		ID: id, Machine: &shardMachine{Shard: mach, gs: gs, id: id, clock: r.clock, cut: r.cut}, Layer: gs.port.GroupLayer(id), Bootstrap: members,
@@ -149,6 +150,7 @@ func (gs *Set) openShard(id uint32, v *state.ControlView) error {
 	}
 	r.installing.Store(!r.votes(gs.NodeID))
 	gs.replicas[id].Store(r)
+	gs.startClocks.Do(func() { gs.Go(gs.runClocks) })
 	if r.installing.Load() {
 		gs.Go(func() { gs.awaitVote(r) })
 	}

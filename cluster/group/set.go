@@ -75,6 +75,8 @@ type Set struct {
 
 	mu    sync.Mutex
 	hints map[uint32]string // guarded by mu: shard leaders as reported by other nodes
+
+	startClocks sync.Once // with the first replica of a shard
 }
 
 // New returns a Set without replicas. Attach must be called before the first one is opened.

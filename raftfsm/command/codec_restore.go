@@ -1,7 +1,7 @@
 package command
 
 // AppendRestore adds the command. Fields: 1 step, 2 attempt, 3 meta record, 4 records, 5 sum, 6 digest, 7
-// keep origin, 8 tell left, 9 ordered, 10 forget packet ids.
+// keep origin, 8 tell left, 9 ordered, 10 forget packet ids, 11 at, 12 backup at, 13 backup clock.
 func AppendRestore(dst []byte, c *Restore) []byte {
 	dst, mark := begin(dst, KindRestore)
 	dst = putUint(dst, 1, uint64(c.Step))
@@ -16,6 +16,9 @@ func AppendRestore(dst []byte, c *Restore) []byte {
 	dst = putBool(dst, 8, c.TellLeft)
 	dst = putBool(dst, 9, c.Ordered)
 	dst = putBool(dst, 10, c.ForgetPacketIDs)
+	dst = putUint(dst, 11, uint64(c.At))
+	dst = putUint(dst, 12, uint64(c.BackupAt))
+	dst = putUint(dst, 13, uint64(c.BackupClock))
 	return closeAt(dst, mark)
 }
 
@@ -45,6 +48,12 @@ func (c *Restore) Decode(b []byte) error {
 			c.Ordered = f.bool()
 		case 10:
 			c.ForgetPacketIDs = f.bool()
+		case 11:
+			c.At = int64(f.uint())
+		case 12:
+			c.BackupAt = int64(f.uint())
+		case 13:
+			c.BackupClock = int64(f.uint())
 		}
 	}
 	return f.err("restore")

@@ -126,6 +126,7 @@ func TestLaterRestore(t *testing.T) {
 		"restore-keep-origin": {Step: RestoreLoad, ID: "op-1", Records: 3, KeepOrigin: true},
 		"restore-tell-left":   {Step: RestoreLoad, ID: "op-1", Records: 3, TellLeft: true},
 		"restore-forget-ids":  {Step: RestoreLoad, ID: "op-1", Records: 3, ForgetPacketIDs: true},
+		"restore-dates":       {Step: RestoreLoad, ID: "op-1", At: 3, BackupAt: 2, BackupClock: 1},
 		"restore-ordered":     {Step: RestoreClear, ID: "op-1", Ordered: true},
 	} {
 		b := AppendRestore(nil, &want)

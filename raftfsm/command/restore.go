@@ -54,6 +54,10 @@ type Restore struct {
 	Ordered bool
 	// ForgetPacketIDs makes load free the packet ids of inbound QoS 2 messages. It needs feature level 14.
 	ForgetPacketIDs bool
+	// At and BackupAt are the dates of the load and of the backup, and BackupClock is the shard's clock at the
+	// backup, all in unix ms. Load sets the clock to BackupClock plus the time between the dates. They need feature
+	// level 19. If At is 0, the shard takes the later of its own clock and the backup's.
+	At, BackupAt, BackupClock int64
 }
 
 // RestoreChunk brings records. Results: OK; Duplicate; Invalid (another attempt, or not the next chunk).

@@ -96,7 +96,7 @@ func (s *Shard) expireIDs(ss *session, limit int) (n int) {
 	return n
 }
 
-// postponeIDs keeps a restore from ending their windows. It advances the clock by all earlier outages too.
+// postponeIDs keeps a restore from ending their windows, because no publisher could repeat a message meanwhile.
 func (s *Shard) postponeIDs(ss *session, ms int64) {
 	if w := ss.share.dedup; w != nil {
 		s.forgetIDs(ss)

@@ -11,8 +11,8 @@
 //
 // # Time
 //
-// A group's clock is the highest timestamp of any applied entry, so it never goes backwards. A proposer
-// should stamp entries with the value of Clock() when it became leader, plus the monotonic time since then.
+// A shard's clock is the highest timestamp of any applied entry. Only a restore can set it back (see
+// Shard.ClockStopped). A proposer stamps entries with Clock() plus the monotonic time with a quorum since then.
 // It uses the wall clock only while Clock() is 0. A wrong wall clock on one node then has no effect (I12).
 // Only a Tick command acts on time, and NextDue reports when to propose the next one.
 //

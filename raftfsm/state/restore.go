@@ -15,7 +15,8 @@ import (
 // makes state of all of them at one entry; from then on it is a machine like any other that has no owners,
 // and it originates nothing before it is opened, since other shards may not be whole yet.
 
-// keyRestore is the record of a restore under way: format, attempt, phase, next chunk, records, their sum.
+// keyRestore is the record of a restore under way: format, attempt, phase, next chunk, records, their sum,
+// and a 1 if the clock is stopped.
 const keyRestore = 'Y'
 
 // formatRestoring stands in the meta record meanwhile, so that a program that knows nothing of restores does
@@ -29,12 +30,18 @@ type restoring struct {
 	next    uint64
 	records uint64
 	sum     sum
+
+	clockStopped bool // see Shard.ClockStopped
 }
 
 func (r *restoring) append(dst []byte) []byte {
 	dst = putFlag(putBlob(putUvarint(dst, 1), r.id), r.loaded)
 	dst = putUvarint(putUvarint(dst, r.next), r.records)
-	return appendU64(appendU64(dst, r.sum.lo), r.sum.hi)
+	dst = appendU64(appendU64(dst, r.sum.lo), r.sum.hi)
+	if r.clockStopped {
+		dst = append(dst, 1)
+	}
+	return dst
 }
 
 func (r *restoring) read(v []byte) error {
@@ -48,6 +55,7 @@ func (r *restoring) read(v []byte) error {
 		rd.bad = true
 	} else {
 		r.sum = sum{lo: beUint64(rd.b), hi: beUint64(rd.b[8:])}
+		r.clockStopped = len(rd.b) > 16 && rd.b[16] == 1
 	}
 	return rd.err("restore")
 }
@@ -273,9 +281,9 @@ func (s *Shard) loadRestored(c *command.Restore) command.ResultCode {
 	if !s.settings.Guarantees { // the backup has no ledger
 		s.openLedger()
 	}
-	was, announced := s.clock, s.settings.ClientEvents
+	announced := s.settings.ClientEvents
 	s.applied, s.check, s.settings = own.applied, own.check, own.settings
-	s.clock = max(own.clock, was)
+	pause, jump := s.restoreClock(c, own.clock)
 	s.lastEpoch = max(own.lastEpoch, s.lastEpoch)
 	if c.KeepOrigin { // gateways and the leader's pump remember what this shard has originated before: no number comes again
 		s.lastOrigin = max(own.lastOrigin, s.lastOrigin)
@@ -287,8 +295,8 @@ func (s *Shard) loadRestored(c *command.Restore) command.ResultCode {
 	}
 	// The settings of the backup arrive later, and a connection that was announced needs its end now.
 	s.settings.ClientEvents = s.settings.ClientEvents || announced
-	s.sever(s.clock-was, c.TellLeft)
-	s.forkStreams(s.clock - was)
+	s.sever(c, pause)
+	s.forkStreams(jump)
 	s.settings = own.settings
 	return command.OK
 }
@@ -314,7 +322,7 @@ func (s *Shard) readRestored(c *command.Restore) error {
 // sever ends all connections, as the loss of every node would, and raises all epochs. The time that passed
 // between the backup and now counts for no session: its client had nothing to come back to. Messages expire
 // when they said they would.
-func (s *Shard) sever(pause int64, tellLeft bool) {
+func (s *Shard) sever(c *command.Restore, pause int64) {
 	for _, ss := range s.bySID() {
 		if ss.full {
 			s.fx.full = append(s.fx.full, FullChange{Key: ss.publicKey(), Full: true})
@@ -331,19 +339,17 @@ func (s *Shard) sever(pause int64, tellLeft bool) {
 			s.markDirty(ss)
 			continue
 		}
-		s.announceEnd(ss, reasonNodeLost, 0) // with the epoch under which it connected
+		s.announceEnd(ss, reasonNodeLost, c.At) // with the epoch under which it connected
 		s.lastEpoch++
 		ss.epoch, ss.token = s.lastEpoch, 0
-		if w := ss.will; w != nil {
-			w.lag = max(0, w.lag-pause) // the clock has caught up
-		}
-		if ss.sn != nil {
-			ss.sn.lag = max(0, ss.sn.lag-pause)
+		s.restoreLag(ss, c.At, pause)
+		if c.At != 0 && ss.ackDue() != 0 {
+			ss.box.watch.due += pause
 		}
 		s.rewindSN(ss)
 		s.markDirty(ss)
 		if ss.owner != nil {
-			s.loseConnection(ss, tellLeft)
+			s.loseConnection(ss, c.TellLeft)
 			continue
 		}
 		if ss.expiresAt != 0 {

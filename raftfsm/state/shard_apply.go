@@ -22,8 +22,8 @@ func (s *Shard) Apply(index uint64, entry []byte) ([]command.BatchResult, Effect
 	}
 	s.tapEntry(index, entry)
 	clock, was := max(s.clock, e.Time), service(s.service.Load())
-	if was.phase().Child() {
-		clock = s.clock // only the parent's entries tell a child the time (I12)
+	if was.phase().Child() || s.ClockStopped() {
+		clock = s.clock // only the parent tells a child the time, and only the backup a restored shard (I12)
 	}
 	if err := s.prefetch(e, clock); err != nil {
 		return nil, Effects{}, fmt.Errorf("prefetch for entry %d: %w", index, err)

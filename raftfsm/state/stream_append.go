@@ -53,8 +53,8 @@ func (st *stream) stamp(seq uint64, clock, publishedAt int64) *[]uint32 {
 	return st.times
 }
 
-// clockError returns how much too early an entry's time is after a restore. The old cluster's clock was behind by
-// all its outages, and that of the new one is not.
+// clockError returns how much too early an entry's time is after a restore below feature level 19. Such a
+// restore advances the clock by all outages of the old cluster too.
 func (st *stream) clockError(c *coldEntry) int64 {
 	if c.seq >= st.restoredTo {
 		return 0

@@ -1,0 +1,61 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
+
+// medianDate returns the lower and the upper median of the wall clocks of the nodes that answer, in unix ms. A
+// backup takes the upper one and a restore the lower one, so that in doubt the backup seems younger (I12).
+func (bm *Manager) medianDate(ctx context.Context) (lower, upper int64) {
+	ctx, cancel := context.WithTimeout(ctx, max(time.Second, bm.Cfg.Raft.Heartbeat))
+	defer cancel()
+	others := group.GatewaysUp(bm.groups.View())
+	delete(others, bm.NodeID)
+	answers := make(chan int64, len(others))
+	for id := range others {
+		go func() { answers <- bm.dateOf(ctx, id) }()
+	}
+	dates := []int64{bm.Now()}
+	for range others {
+		if ms := <-answers; ms != 0 {
+			dates = append(dates, ms)
+		}
+	}
+	slices.Sort(dates)
+	return dates[(len(dates)-1)/2], dates[len(dates)/2]
+}
+
+// dateOf returns the wall clock of another node in unix ms, or 0 if the node does not tell it.
+func (bm *Manager) dateOf(ctx context.Context, node string) int64 {
+	raw, err := bm.peers.Remote(ctx, node, wire.AskSys, nil)
+	if err != nil {
+		return 0
+	}
+	sample, err := ask.Decode[struct {
+		NowMS int64 `json:"now_ms"`
+	}](raw)
+	if err != nil {
+		return 0
+	}
+	return sample.NowMS
+}
+
+// setDates gives a load command the times from which the shard computes its clock.
+func (bm *Manager) setDates(ctx context.Context, c *command.Restore, h *raftfsm.BackupHeader, g *raftfsm.BackupGroup) {
+	if bm.groups.View().FeatureLevel < local.FeatureShardTime || local.Planted("restore-jumps-clock") {
+		return
+	}
+	c.At, _ = bm.medianDate(ctx)
+	// An older backup has only the date of one node. If the shard's clock was ahead of it, that date may be wrong.
+	c.BackupAt, c.BackupClock = cmp.Or(h.MedianDateMS, max(h.CreatedAt.UnixMilli(), g.ClockMS)), g.ClockMS
+}
