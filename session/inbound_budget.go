@@ -10,6 +10,8 @@ import (
 // The work of a publish is measured in bytes: its size, plus deliveryWork for each session that it is queued for.
 const (
 	deliveryWork = 16
+	// relayOverhead is about the memory that a relayed message needs beside its bytes.
+	relayOverhead = 512
 	// maxSizeWork limits the size that counts, so that large messages are still pipelined.
 	maxSizeWork = minBudget / 4
 	// minBudget is what a lane keeps in flight, so more would only wait there. maxBudget is a lane's capacity.
@@ -64,7 +66,7 @@ func (in *inbound) workOf(m *command.Message, size int) int32 {
 	sessions := in.estimator.FanOut(in.params.ident.Tenant, m)
 	switch { // a QoS 0 publisher may reconnect without waiting, and a takeover discards unread publishes
 	case m.ViaShard: // it stays in memory until it is routed, so it gets the largest budget
-		size /= maxBudget / minBudget
+		size = (size + relayOverhead) / (maxBudget / minBudget)
 	case m.QoS == 0:
 		size = 0
 	}

@@ -128,3 +128,22 @@ func TestNextConnectionDoesNotOvertakeARelayedWill_I15(t *testing.T) {
 		s.expect(s.sub, "offline", "online")
 	})
 }
+
+func TestLateQoS0KeepsTheValueOfTheNextConnection_I13(t *testing.T) {
+	inRelayScene(t, func(s *relayScene) {
+		clustertest.Subscribe(s.t, s.dial(s.gateway, s.nameIn(2, "lost"), 3600).Client, s.topic, 1)
+		id := s.nameIn(1, "pub")
+		pub := s.dial(s.source, id, 0)
+		s.w.Crash(false, 0, s.gateway)
+		time.Sleep(2 * time.Second)
+		s.send(pub, 0, "plain", 0, false)
+		s.send(pub, 0, "old", 0, true)
+		s.expect(pub)
+		_ = pub.Close()
+		pub = s.dial(s.other, id, 0)
+		s.send(pub, 1, "new", 1, true)
+		s.expect(pub, "puback 1 0")
+		time.Sleep(8 * time.Second)
+		s.expect(s.subscriber("reader", 0), "new")
+	})
+}
