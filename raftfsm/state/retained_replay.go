@@ -166,7 +166,7 @@ func (s *Shard) applyReplay(c *command.Replay) command.ResultCode {
 	}
 	var newer map[string]bool
 	if len(c.Messages) > 0 { // else it changes nothing, and a long inbox takes seconds to read
-		newer = s.retainedSince(ss, c.Since)
+		newer = s.queuedRetained(ss, c.Since)
 	}
 	if len(newer) > 0 && !c.Leave && slices.ContainsFunc(c.Messages, func(body []byte) bool { return newer[topicOf(body)] }) {
 		return command.Overtaken
@@ -187,10 +187,10 @@ func (s *Shard) applyReplay(c *command.Replay) command.ResultCode {
 	return command.OK
 }
 
-// retainedSince are the topics of retained messages that an inbox has got from a sequence on and that it
+// queuedRetained are the topics of retained messages that an inbox has got from a sequence on and that it
 // still holds. What its client has finished since is not among them: its gateway sends an acknowledgement
 // behind the page that it offers.
-func (s *Shard) retainedSince(ss *session, since uint64) (topics map[string]bool) {
+func (s *Shard) queuedRetained(ss *session, since uint64) (topics map[string]bool) {
 	b := ss.box
 	if since == 0 {
 		return nil
