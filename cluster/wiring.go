@@ -26,6 +26,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/member"
 	"github.com/flotilla-mqtt/flotilla/cluster/payload"
 	"github.com/flotilla-mqtt/flotilla/cluster/peer"
+	"github.com/flotilla-mqtt/flotilla/cluster/placement"
 	"github.com/flotilla-mqtt/flotilla/cluster/retained"
 	"github.com/flotilla-mqtt/flotilla/cluster/sys"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
@@ -50,7 +51,9 @@ func (n *Node) open(ident *form.Identity, proof transport.Proof) error {
 		return err
 	}
 	n.host.OpenTrunk(n.member.Port.GroupLayer(raftfsm.TrunkGroup))
-	n.host.WatchLeaders(func() bool { return n.Groups.View().FeatureLevel >= local.FeatureEarlyElections })
+	polls := func() bool { return n.Groups.View().FeatureLevel >= local.FeatureEarlyElections }
+	n.host.WatchLeaders(polls)
+	n.host.KeepTrunks(polls, n.fellowStores)
 	n.Control = control.Open(n.Peers, n.Groups, n.member)
 	n.splits = split.New(n.Peers, n.Groups, control.SplitDecider{Control: n.Control})
 	n.member.Hellos.Admit = n.Control.AdmitJoiner
@@ -112,6 +115,19 @@ func (n *Node) openStores(ident *form.Identity) (*form.Identity, error) {
 		return ident, form.MarkEphemeral(n.Cfg.DataDir)
 	}
 	return ident, nil
+}
+
+// fellowStores returns the running stores if this node is one, because a move can give any two of them a common group.
+func (n *Node) fellowStores() (ids []string) {
+	if !placement.HasRole(n.Cfg.Roles, local.RoleStore) {
+		return nil
+	}
+	for id, rec := range n.Groups.View().Nodes {
+		if rec.Up && placement.HasRole(rec.Roles, local.RoleStore) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 func (n *Node) reportFsync(r *fitness.Report) { r.Fsync.Now = n.host.SampleFsync() }

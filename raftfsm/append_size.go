@@ -1,12 +1,11 @@
 package raftfsm
 
 import (
+	"cmp"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/flotilla-mqtt/flotilla/raftfsm/store"
 )
 
 const (
@@ -25,14 +24,7 @@ type appendSizes struct {
 func (a *appendSizes) send(id raft.ServerID, req *raft.AppendEntriesRequest, call func() error) error {
 	stored, _ := a.limits.Load(id)
 	limit, limited := stored.(int)
-	size := 0
-	for i, l := range req.Entries {
-		if limited && i > 0 && size+store.EntrySize(l) > limit {
-			req.Entries = req.Entries[:i]
-			break
-		}
-		size += store.EntrySize(l)
-	}
+	size := trimBytes(req, cmp.Or(limit, maxAppendBytes))
 	began := time.Now()
 	err := call()
 	switch slow := time.Since(began) >= slowAppend; {

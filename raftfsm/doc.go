@@ -30,7 +30,8 @@
 //
 // A trunk has one goroutine that accepts, one per dial in progress and per outgoing stream, and for each
 // incoming stream one plus two per group. A leader has one per pipelined message, a follower one per
-// AppendEntries on the group's own stream, and a log one while it has unsynced appends.
+// AppendEntries on the group's own stream, and a log one while it has unsynced appends. KeepTrunks has one,
+// and one per ping. A group has one that accepts its streams, and a tunnel one per request in flight.
 //
 // # Locks
 //

@@ -52,6 +52,8 @@ type Group struct {
 	unverifiedBefore atomic.Uint64 // the entries before this index have not been read since the start; 0 = none
 	verifyPath       string
 
+	waiting atomic.Pointer[commitSample] // see sampleWait
+
 	proposals *proposals
 	applied   appliedIndex
 	events    leaderEvents

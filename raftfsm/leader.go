@@ -21,6 +21,7 @@ func (g *Group) watchLeadership() {
 	for {
 		select {
 		case <-again.C:
+			g.sampleWait()
 			g.proposals.retryBarrier()
 			if wedge.look(g) {
 				g.replaceRaft()

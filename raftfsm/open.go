@@ -113,18 +113,20 @@ func (g *Group) startRaft() error {
 	lg := g.h.raftLg.With("group", g.cfg.ID)
 	g.layer = newGatedLayer(g.cfg.Layer, g.h.cfg.NodeID, 2*g.cfg.Heartbeat, g.isDead)
 	g.h.fst.Register(g.layer)
-	g.trans = newSerialTransport(networkConfig(g.layer, rpcTimeout(g.cfg.Heartbeat), lg))
+	streams := newGroupStreams(g.layer)
+	g.trans = newSerialTransport(networkConfig(streams, rpcTimeout(g.cfg.Heartbeat), lg))
 	g.trans.heard, g.trans.voted = g.received, g.heardVote
 	g.trans.replicated, g.trans.whole = g.peers.replicated, g.log.Whole
 	g.trans.replied, g.trans.hold, g.trans.carry, g.trans.answer = g.peers.replied, g.hold, g.peers.carry, g.peers.answerAhead
-	g.trans.inTerm = g.inTerm
+	g.trans.inTerm, g.trans.streams, g.trans.extend = g.inTerm, streams, g.extend
 	g.trans.openInbox()
 	if trunk := g.h.trunk.Load(); trunk != nil {
 		g.trans.trunk = trunk.join(&trunkEnd{
 			group: g.cfg.ID, inbox: g.trans.inbox, heard: g.received, dead: g.isDead, log: g.log,
 			patience: rpcTimeout(g.cfg.Heartbeat), dial: 2 * g.cfg.Heartbeat,
-			poll: g.answerPoll,
+			poll: g.answerPoll, streams: streams,
 		})
+		streams.trunk = g.trans.trunk
 	}
 	g.trans.beat = g.awaitBeat
 	g.log.Ahead, g.log.Async = g.peers.sendAhead, g.appendsAsync
@@ -142,6 +144,7 @@ func (g *Group) startRaft() error {
 		g.h.fst.Unregister(g.layer)
 		return errors.Join(fmt.Errorf("start raft: %w", err), ignoreClosed(g.trans.Close()))
 	}
+	g.spawn(streams.listen)
 	g.spawn(func() { g.trans.forward(g.stop) })
 	if g.cfg.Alone && g.mayVote() {
 		g.electAlone()
@@ -223,7 +226,8 @@ func (g *Group) bootstrap(conf *raft.Config) error {
 // it need not be short; it bounds how long a connection into a partition is held.
 func rpcTimeout(heartbeat time.Duration) time.Duration { return 5 * heartbeat }
 
-// maxAppendEntries bounds entries per AppendEntries and per fsync of a leader.
+// maxAppendEntries bounds the entries that raft loads for one AppendEntries (see extend), and those of a
+// leader's fsync.
 const maxAppendEntries = 64
 
 // raftConfig is the configuration of every group; a test holds its pins.

@@ -55,6 +55,10 @@ type serialTransport struct {
 	voted func(id raft.ServerID, term uint64)
 	// trunk carries what is small. nil: the group's own streams do.
 	trunk *trunkEnd
+	// streams knows whether a node can be dialled. nil: every node can.
+	streams *groupStreams
+	// extend adds entries for a follower that is catching up. It may be nil.
+	extend func(id raft.ServerID, req *raft.AppendEntriesRequest)
 	// log says when entries are durable (durable.go). nil: they always are.
 	log *store.Log
 	// beat delays a heartbeat to the next beat of the node. nil: none is delayed.
@@ -180,7 +184,16 @@ func (t *serialTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress,
 	if err := t.complete(req); err != nil {
 		return err
 	}
-	send := func() error { return t.sizes.send(id, req, func() error { return t.entries(id, req, resp) }) }
+	if t.extend != nil {
+		t.extend(id, req)
+	}
+	send := func() error {
+		err := t.sizes.send(id, req, func() error { return t.entries(id, req, resp) })
+		if err != nil && len(req.Entries) > maxAppendEntries { // the message may be held for as long as a node is down
+			req.Entries = slices.Clone(req.Entries[:maxAppendEntries])
+		}
+		return err
+	}
 	var err error
 	if isHeartbeat(req) {
 		req, err = t.heartbeat(id, req, resp)
@@ -259,10 +272,13 @@ func (t *serialTransport) heartbeat(id raft.ServerID,
 
 // entries sends AppendEntries, with or without entries.
 func (t *serialTransport) entries(id raft.ServerID, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if !fitsTrunk(req) && t.streams.trunkOnly(id) {
+		trimBytes(req, maxTrunkEntries) // only a larger entry needs a tunnel
+	}
 	if err := t.checkOutgoing(req); err != nil {
 		return err
 	}
-	stream := func() error { return t.NetworkTransport.AppendEntries(id, raft.ServerAddress(id), req, resp) }
+	stream := func() error { return t.NetworkTransport.AppendEntries(id, t.streams.address(id), req, resp) }
 	if !fitsTrunk(req) {
 		return stream()
 	}
@@ -281,7 +297,7 @@ func (t *serialTransport) viaTrunk(id raft.ServerID, kind frameKind, req, resp a
 
 // InstallSnapshot implements raft.Transport. A snapshot is a stream, which cannot be sent again: a
 // heartbeat finds out first whether there is somebody to send it to, and whether the term is still current.
-func (t *serialTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
+func (t *serialTransport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress,
 	args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	if t.hold != nil {
 		ping := raft.AppendEntriesRequest{RPCHeader: args.RPCHeader, Term: args.Term}
@@ -292,7 +308,8 @@ func (t *serialTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAd
 			return err
 		}
 	}
-	err := t.NetworkTransport.InstallSnapshot(id, target, args, resp, data)
+	t.streams.recheck(id) // a tunnel is slow, so a snapshot must not take one because of a fault that is over
+	err := t.NetworkTransport.InstallSnapshot(id, t.streams.address(id), args, resp, data)
 	if err == nil && resp.Success && t.replicated != nil {
 		t.replicated(id, args.Term, args.LastLogIndex)
 	}

@@ -95,6 +95,8 @@ type trunkEnd struct {
 	heard func(command any)
 	// poll answers a poll before an early election. It may be nil.
 	poll func(*pollRequest) pollResponse
+	// streams accepts the tunnels of other replicas. It may be nil.
+	streams *groupStreams
 	// dead says that nothing which the stores say may leave any more.
 	dead func() bool
 	// log says when a reply may leave (durable.go). nil: at once.
@@ -179,12 +181,15 @@ func (t *trunk) accept() {
 // serve answers the requests that come on one stream.
 func (t *trunk) serve(c net.Conn) {
 	s := &trunkServer{t: t, out: &frameWriter{conn: c, patience: trunkPatience}, queues: map[uint32]chan trunkRequest{}}
-	s.terms = map[uint32]uint64{}
+	s.terms, s.tunnels = map[uint32]uint64{}, map[uint64]*tunnelExit{}
 	err := s.read(c)
 	_ = c.Close()
 	t.detector.streamClosed(s.from)
 	for _, q := range s.queues {
 		close(q)
+	}
+	for _, x := range s.tunnels {
+		_ = x.near.Close()
 	}
 	switch {
 	case errors.Is(err, errFrame): // another program, or a defect of one side: the node that sent it dials anew

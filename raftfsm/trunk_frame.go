@@ -36,6 +36,7 @@ const (
 	frameAnswer  // to any of them
 	frameRefusal // an error's text, instead of an answer
 	framePoll    // before an early election; older versions close a stream that carries one
+	frameTunnel  // a tunnel's ID, an operation and its data; sent only to a peer that has agreed to a ping
 )
 
 // errFrame says that a stream carries something else than frames.
@@ -110,6 +111,8 @@ func appendBody(b []byte, group uint32, body any) []byte {
 		b = appendBytes(appendUvarints(b, m.term), []byte(m.leader))
 	case *pollResponse:
 		b = append(appendUvarints(b, m.lastTerm, m.lastIndex), flag(m.agrees), flag(m.canStart))
+	case *tunnelRequest:
+		b = appendBytes(append(appendUvarints(b, m.id), byte(m.op)), m.data)
 	case string:
 		b = append(b, m...)
 	}
@@ -206,6 +209,8 @@ func (f rawFrame) request() (any, error) {
 		m = &raft.TimeoutNowRequest{RPCHeader: p.header()}
 	case framePoll:
 		m = &pollRequest{term: p.uvarint(), leader: string(p.bytes())}
+	case frameTunnel:
+		m = &tunnelRequest{id: p.uvarint(), op: tunnelOp(p.byte()), data: p.bytes()}
 	default:
 		return nil, fmt.Errorf("%w: kind %d is not a request", errFrame, f.kind)
 	}
@@ -222,6 +227,8 @@ func (f rawFrame) answer(into any) error {
 	}
 	p := parser{b: f.bytes}
 	switch m := into.(type) {
+	case *[]byte:
+		*m, p.b = p.b, nil
 	case *raft.AppendEntriesResponse:
 		*m = p.appendReply().AppendEntriesResponse
 	case *appendReply:

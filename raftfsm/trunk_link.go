@@ -2,7 +2,6 @@ package raftfsm
 
 import (
 	"bufio"
-	"errors"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -15,6 +14,8 @@ import (
 type trunkLink struct {
 	t    *trunk
 	node string
+
+	keeping atomic.Bool // keep is running
 
 	mu      sync.Mutex
 	current *trunkStream
@@ -71,8 +72,6 @@ func (l *trunkLink) stream(e *trunkEnd) (*trunkStream, error) {
 // connect dials, and tells those who wait.
 func (l *trunkLink) connect(d *trunkDial, timeout time.Duration) {
 	c, err := l.t.layer.Dial(raft.ServerAddress(l.node), timeout)
-	var refusal interface{ Refused() bool }
-	refused := errors.As(err, &refusal) && refusal.Refused()
 	if err == nil {
 		d.stream = newTrunkStream(c)
 		if !l.t.attend(d.stream.read) {
@@ -85,7 +84,7 @@ func (l *trunkLink) connect(d *trunkDial, timeout time.Duration) {
 	switch {
 	case err == nil:
 		l.current = d.stream
-	case refused:
+	case isRefusal(err):
 		l.without = time.Now().Add(withoutTrunk)
 		err = errNoTrunk
 	}
@@ -110,6 +109,12 @@ type trunkStream struct {
 	conn  net.Conn
 	out   frameWriter
 	heard atomic.Uint64 // how many answers were read
+
+	heardAtKeep uint64        // owned by trunkLink.keep
+	tunnels     atomic.Bool   // the peer accepts tunnels
+	lastTunnel  atomic.Uint64 // the ID of the newest tunnel
+	undialable  atomic.Bool   // the last dial of a group's own stream to the peer has failed
+	redialling  atomic.Bool   // see groupStreams.trunkOnly
 
 	mu    sync.Mutex
 	calls map[uint64]*trunkCall

@@ -18,11 +18,12 @@ const (
 // trunkServer is the end of a stream that another node has dialled. Each group has a goroutine, so that
 // one whose store is slow keeps the others' messages from nobody, and those of one group stay in order.
 type trunkServer struct {
-	t      *trunk
-	out    *frameWriter
-	queues map[uint32]chan trunkRequest // owned by read
-	terms  map[uint32]uint64            // the newest term in which the sender led each group; owned by read
-	from   *liveness                    // of the node that has dialled; nil before its first request
+	t       *trunk
+	out     *frameWriter
+	queues  map[uint32]chan trunkRequest // owned by read
+	terms   map[uint32]uint64            // the newest term in which the sender led each group; owned by read
+	tunnels map[uint64]*tunnelExit       // owned by read
+	from    *liveness                    // of the node that has dialled; nil before its first request
 }
 
 type trunkRequest struct {
@@ -42,9 +43,12 @@ func (s *trunkServer) read(c net.Conn) error {
 		if err != nil {
 			return err
 		}
-		if req, ok := m.(*pollRequest); ok {
+		switch req := m.(type) {
+		case *pollRequest:
 			err = s.answerPoll(f, req)
-		} else {
+		case *tunnelRequest:
+			err = s.serveTunnel(f, req)
+		default:
 			s.noteSender(m)
 			s.noteLeader(f.group, m)
 			err = s.hand(f, m)
@@ -66,6 +70,9 @@ func (s *trunkServer) noteSender(request any) {
 }
 
 func (s *trunkServer) answerPoll(f rawFrame, req *pollRequest) error {
+	if f.group == TrunkGroup { // a ping: see trunkLink.keep
+		return s.out.send(frame{kind: frameAnswer, group: f.group, number: f.number, body: &pollResponse{agrees: true}})
+	}
 	e := s.t.end(f.group)
 	if e == nil || e.poll == nil {
 		return s.refuse(f.group, f.number, "no replica of this group")

@@ -29,10 +29,16 @@ func isFetchedLater(log *raft.Log) bool { return len(log.Data) == 1 && &log.Data
 func (l WaitingLog) GetLog(index uint64, log *raft.Log) error {
 	err := l.Log.GetLog(index, log)
 	most := min(l.Most, int64(l.CacheLimit()))
-	if err == nil && log.Type == raft.LogCommand && len(log.Data) > 0 && l.bytesBetween(l.Applied(), index) > most {
+	if err != nil || log.Type != raft.LogCommand || len(log.Data) == 0 {
+		return err
+	}
+	// For a lagging follower raft loads 64 entries of any size, although a message carries only a few large ones.
+	applied := l.Applied()
+	lagging := int64(len(log.Data)) > most/64 && l.bytesBetween(index, applied) > most
+	if lagging || l.bytesBetween(applied, index) > most {
 		log.Data = fetchLater
 	}
-	return err
+	return nil
 }
 
 // Whole returns an entry with its data.
