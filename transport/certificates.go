@@ -44,6 +44,7 @@ type tlsSet struct {
 	client *tls.Config       // how a cluster port dials; nil on a client port
 	leaf   *x509.Certificate // the one that is served; its dates alone decide
 	others []other           // the rest of the files
+	expiry time.Time         // when new connections begin to fail
 	// revocations is nil for a port without a file of them.
 	revocations *pemfile.Revocations
 }
@@ -139,6 +140,9 @@ func (c *certificates) reload() error {
 
 func (c *certificates) take(set *tlsSet, sum [sha256.Size]byte) {
 	c.sum, c.badSum, c.warned = sum, [sha256.Size]byte{}, time.Time{}
+	if set.expiry.IsZero() {
+		set.expiry = set.ends(c.files.name(), time.Now())
+	}
 	c.set.Store(set)
 	c.metrics.notAfter.Set(float64(set.ends(c.files.name(), time.Now()).Unix()))
 }

@@ -64,7 +64,8 @@ func (p *ClusterPort) dial(ctx context.Context, addr string, pre preamble) (*tra
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.HandshakeTimeout)
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
-	raw, err := p.cfg.Network.Dial(ctx, addr)
+	// A hello asks who is at a name, so it must learn that the name is gone. Other dials verify whom they reach.
+	raw, err := p.names.dial(ctx, addr, pre.kind == KindJoin)
 	if err != nil {
 		return nil, PeerInfo{}, p.dialErr(err)
 	}

@@ -69,7 +69,8 @@ func (f *clusterFiles) parse(texts [][]byte) (*tlsSet, error) {
 	}
 	f.proof = proof
 	conf := &tls.Config{Certificates: []tls.Certificate{cert}, ClientCAs: pool, RootCAs: pool}
-	return &tlsSet{server: serverTLS(conf), client: conf, leaf: cert.Leaf, others: others}, nil
+	expiry := lastValid(cert.Leaf, pool, others)
+	return &tlsSet{server: serverTLS(conf), client: conf, leaf: cert.Leaf, others: others, expiry: expiry}, nil
 }
 
 // prove finds out whose certificate it is, and whether others will see it so.

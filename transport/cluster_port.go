@@ -180,6 +180,7 @@ type ClusterPort struct {
 	tls     *clusterTLS // nil on a plain port
 	in      *intake
 	peers   *handoff
+	names   *names
 	metrics *portMetrics
 	lg      *zap.Logger
 	// refusals writes few lines of each reason, so that a flood of one does not hide the others.
@@ -214,6 +215,7 @@ func OpenClusterPort(cfg ClusterConfig) (*ClusterPort, error) {
 	p := &ClusterPort{
 		cfg: cfg, tls: secure, peers: newHandoff(peerBacklog), metrics: m, lg: lg, refusals: throttled(named, refusalLines), ctx: ctx, cancel: cancel,
 		in:     newIntake(root, cfg.HandshakeTimeout, adm, m, lg),
+		names:  &names{network: cfg.Network, ctx: ctx, latest: map[string]*lookup{}},
 		layers: map[uint32]*GroupLayer{}, perPeer: peerConns{}, dialled: peerConns{},
 	}
 	p.in.turnedAway = p.turnedAway
@@ -316,5 +318,6 @@ func (p *ClusterPort) Close() error {
 		_ = l.Close()
 	}
 	p.in.join()
+	p.names.join()
 	return err
 }

@@ -37,7 +37,8 @@
 // its certificate files. A client port also has the loop of http.Server and, from its first idle client until
 // Close, the goroutine of its socket.Poller. A connection has one goroutine until it is handed to its owner
 // (briefly two, while cmux passes it on), and none afterwards. Close stops and waits for all of them, and
-// closes every tracked connection, including those already handed over.
+// closes every tracked connection, including those already handed over. The cluster port also has one goroutine
+// per host name that it is looking up (names.go).
 //
 // # Locks
 //

@@ -6,8 +6,10 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/transport"
 	"go.uber.org/zap"
 )
 
@@ -19,11 +21,24 @@ type Seeds struct {
 	lg     *zap.Logger
 	// failing are the names whose last lookup failed. Each failure is reported once, not at every try.
 	failing map[string]bool
+	// extra is added to the timeout of a lookup. It grows with each timeout, unless lookups continue in the background.
+	extra      time.Duration
+	background bool
 }
 
 // NewSeeds returns the addresses of --join in c.
 func NewSeeds(c *local.Config, lg *zap.Logger) *Seeds {
 	return &Seeds{join: c.Join, lookup: c.Network.Lookup, lg: lg}
+}
+
+// maxExtraLookup lets the resolver work through dead name servers, each of which takes it 5 s.
+const maxExtraLookup = time.Minute
+
+// Through makes s use the port's lookups, which fall back on the last good addresses. A bootstrap must not use them,
+// because it counts the current addresses.
+func (s *Seeds) Through(port *transport.ClusterPort) *Seeds {
+	s.lookup, s.background = port.Lookup, true
+	return s
 }
 
 // candidates are the addresses that a lookup of the seeds found.
@@ -57,9 +72,12 @@ func (s *Seeds) lookupNames(ctx context.Context, names []string) candidates {
 
 // find looks up one name.
 func (s *Seeds) find(ctx context.Context, name string) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, HelloTimeout)
+	ctx, cancel := context.WithTimeout(ctx, HelloTimeout+s.extra)
 	defer cancel()
 	found, err := s.lookup(ctx, name)
+	if deadline, _ := ctx.Deadline(); !s.background && !time.Now().Before(deadline) {
+		s.extra = min(2*s.extra+2*HelloTimeout, maxExtraLookup)
+	}
 	if err != nil && !s.failing[name] {
 		s.lg.Warn("cannot resolve an address in --join, retrying", zap.String("event", "node.joining"), zap.String("addr", name), zap.Error(err))
 	}

@@ -54,7 +54,7 @@ func (me *Self) AskToReturn() {
 		me.entry.enter()
 		return
 	}
-	c := &comeback{me: me, seeds: form.NewSeeds(&me.Cfg, me.Log), begun: time.Now(), met: map[string]bool{}}
+	c := &comeback{me: me, seeds: form.NewSeeds(&me.Cfg, me.Log).Through(me.Port), begun: time.Now(), met: map[string]bool{}}
 	if len(c.others()) == 0 {
 		me.entry.enter() // there is nobody to ask
 	}

@@ -21,7 +21,7 @@ var errUnknownGateway = fmt.Errorf("%w: this node does not know that ephemeral g
 // askIfForgotten ends an ephemeral gateway that the cluster has forgotten. Such a process has lost its lease,
 // and no leader replicates to it any more. It runs until the node stops.
 func (me *Self) askIfForgotten() {
-	seeds := form.NewSeeds(&me.Cfg, me.Log)
+	seeds := form.NewSeeds(&me.Cfg, me.Log).Through(me.Port)
 	say := form.Hello{Self: me.Member, Formed: true, Ephemeral: &form.Ephemeral{Check: true}}
 	for local.Sleep(me.Ctx, askForgottenEvery) == nil {
 		if me.Incarnation.Load() != 0 || me.Phase().Stopping() {

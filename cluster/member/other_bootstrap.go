@@ -181,7 +181,8 @@ func (me *Self) watchBootstrap() {
 	if me.proof.ClusterID == "" {
 		return
 	}
-	seeds := form.NewSeeds(&me.Cfg, zap.NewNop()) // a member's --join may have names that no longer exist
+	// A member's --join may have names that no longer exist.
+	seeds := form.NewSeeds(&me.Cfg, zap.NewNop()).Through(me.Port)
 	for me.Ctx.Err() == nil {
 		me.probeSeeds(seeds)
 		_ = local.Sleep(me.Ctx, probeSeedsEvery)

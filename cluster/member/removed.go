@@ -23,7 +23,7 @@ func (me *Self) AskIfRemoved() {
 		me.askIfForgotten()
 		return
 	}
-	seeds := form.NewSeeds(&me.Cfg, me.Log)
+	seeds := form.NewSeeds(&me.Cfg, me.Log).Through(me.Port)
 	for told := false; local.Sleep(me.Ctx, askRemovedEvery) == nil && me.Incarnation.Load() == 0; told = true {
 		if !told {
 			me.Log.Info("no contact with the cluster yet: checking with the other nodes whether this node was removed", zap.String("event", "node.joining"), zap.String("cluster_id", me.ClusterID()))
