@@ -14,7 +14,8 @@ import (
 )
 
 // SafeToStop says whether a node can be stopped now, or why not. Each group must keep a fit, caught-up majority
-// without the node, and another node must accept clients. An unknown node gives a *view.Refusal.
+// without the node, another node must accept clients, and the node must be able to rejoin.
+// An unknown node gives a *view.Refusal.
 func (ad *Admin) SafeToStop(ctx context.Context, id string) (view.SafeToStop, error) {
 	reasons := []string{}
 	v := ad.groups.View()
@@ -22,15 +23,25 @@ func (ad *Admin) SafeToStop(ctx context.Context, id string) (view.SafeToStop, er
 	if rec == nil || rec.State == command.NodeRemoved {
 		return view.SafeToStop{Reasons: reasons}, view.Refuse(view.CodeNotFound, "there is no node %s in this cluster", id)
 	}
-	if placement.HasRole(rec.Roles, local.RoleGateway) && !ad.groups.OtherGatewayReady(v, id) {
+	if reasons = ad.neededFor(ctx, rec); len(reasons) == 0 {
+		obstacles := ad.health.RestartObstacles(ctx, id)
+		reasons = append(ad.neededFor(ctx, rec), obstacles...) // again, because seconds may have passed
+	}
+	return view.SafeToStop{Safe: len(reasons) == 0, Reasons: reasons}, nil
+}
+
+// neededFor returns the reasons why the cluster cannot do without a node now.
+func (ad *Admin) neededFor(ctx context.Context, rec *state.NodeInfo) []string {
+	reasons, v := []string{}, ad.groups.View()
+	if placement.HasRole(rec.Roles, local.RoleGateway) && !ad.groups.OtherGatewayReady(v, rec.ID) {
 		reasons = append(reasons, "no other running node accepts clients")
 	}
 	for shard := uint32(0); shard <= v.Shards; shard++ {
-		if why := ad.unsafeWithout(ctx, v, shard, id); why != "" {
+		if why := ad.unsafeWithout(ctx, v, shard, rec.ID); why != "" {
 			reasons = append(reasons, why)
 		}
 	}
-	return view.SafeToStop{Safe: len(reasons) == 0, Reasons: reasons}, nil
+	return reasons
 }
 
 // unsafeWithout says why a group needs a node, "" if it does not.

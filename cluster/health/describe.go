@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/placement"
@@ -39,13 +40,14 @@ func (mo *Monitor) describe(s *LocalStatus) {
 		s.AuthHash = mo.Cfg.AuthHash
 		s.AuthWarning = auth.Unenforced(mo.NodeID, mo.Cfg.Session.Authenticator, &mo.groups.View().Roster)
 	}
-	s.Alarms = append(mo.limits.Alarms(), mo.ports.Alarms()...)
+	expired, expiring := mo.certificateAlarms()
+	s.Alarms = slices.Concat(mo.limits.Alarms(), mo.ports.Alarms(), expired, mo.commitAlarms())
 	s.Reasons = append(s.Reasons, mo.member.TwinReasons()...)
 	s.Reasons = append(s.Reasons, mo.member.BootstrapReasons()...)
 	for _, a := range s.Alarms {
 		s.Reasons = append(s.Reasons, fmt.Sprintf("node %s: alarm %s: %s", mo.NodeID, a.Name, a.Detail))
 	}
-	s.Alarms = append(s.Alarms, mo.overload.Alarms()...)
+	s.Alarms = slices.Concat(s.Alarms, expiring, mo.overload.Alarms())
 	s.Alarms = append(s.Alarms, mo.load.Alarms()...)    // no reasons: see loadHints
 	s.Alarms = append(s.Alarms, mo.Fitness().Alarms...) // each node derives their reasons itself
 }

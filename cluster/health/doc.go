@@ -2,6 +2,8 @@
 //
 //   - probes.go, node_checks.go: the checks of /livez, /startupz and /readyz, and extra checks for operators.
 //   - status.go, describe.go, hints.go: the status of all nodes and Raft groups.
+//   - alarms.go: expiring certificates, and groups that cannot commit.
+//   - restart.go: whether a node could rejoin after a restart.
 //   - tolerance.go: whether the cluster survives the loss of a zone or a node.
 //   - consistency.go: how fresh this node's responses are.
 //   - capacity.go: the load of the cluster, which cluster/internal/load measures.
@@ -10,12 +12,12 @@
 // # What it must not know
 //
 // HTTP. The package only reads from other packages, except that a scrape updates two of their metrics:
-// dropped messages and route feed lag.
+// dropped messages and route feed lag. The check before a restart also reloads the certificate files.
 //
 // # Goroutines
 //
 // A status request starts one per remote node and joins them. Two more measure the load and the consumer
-// lag until the node stops.
+// lag until the node stops, and one announces alarms.
 //
 // # Lock order
 //

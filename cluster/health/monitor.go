@@ -72,6 +72,7 @@ func New(p Parts) *Monitor {
 	mo.Go(mo.load.Run)
 	mo.overload = overload.New(mo.Node, p.Groups.Lanes)
 	mo.Go(mo.overload.Run)
+	mo.Go(mo.announceAlarms)
 	backlog.Start(p.Groups)
 	return mo
 }
@@ -79,6 +80,9 @@ func New(p Parts) *Monitor {
 // Register names the questions that a Monitor answers.
 func (mo *Monitor) Register(q *wire.Questions) {
 	mo.load.Register(q)
+	q.Handle(wire.AskRestart, func(ctx context.Context, _ *wire.Dec) ([]byte, error) {
+		return json.Marshal(mo.ownObstacles(ctx))
+	})
 	q.Handle(wire.AskStatus, func(context.Context, *wire.Dec) ([]byte, error) {
 		return json.Marshal(mo.LocalStatus())
 	})

@@ -48,6 +48,9 @@ func clockCheck(behind map[string]time.Duration) view.Check {
 }
 
 func (mo *Monitor) peersCheck() view.Check {
+	if end := mo.member.Port.CertificateExpiry(); !end.IsZero() && time.Now().After(end) {
+		return check("peers", false, "the node certificate or its CA has expired")
+	}
 	for _, s := range mo.Fitness().OwnSymptoms() {
 		if s.Peer != "" {
 			return check("peers", false, s.Detail)
@@ -68,6 +71,9 @@ func (mo *Monitor) peersCheck() view.Check {
 
 // majorityCheck looks at the control group, by the lease, and at the shards that have a replica here.
 func (mo *Monitor) majorityCheck() view.Check {
+	if stuck := mo.commitAlarms(); len(stuck) > 0 {
+		return check("majority", false, stuck[0].Detail)
+	}
 	var lost []string
 	if !mo.lease.Held() {
 		lost = append(lost, "0")

@@ -38,6 +38,7 @@ type port interface {
 	Addr() net.Addr
 	ReloadTLS() error
 	CRLExpired() (since time.Time, expired bool)
+	CertificateExpiry() time.Time
 	Close() error
 }
 
