@@ -34,13 +34,13 @@ func (s *Shard) admitEpoch(p *command.Publish, m *command.Message) bool {
 		return false
 	}
 	if m.QoS == 0 && p.Flags&command.Relay != 0 {
-		return s.takeAuthor(client, p.Epoch) || !s.retainedSince(client, m.Topic)
+		return s.takeAuthor(client, p.Epoch) || !s.mayBeFromSuccessor(client, m.Topic)
 	}
 	return m.QoS == 0 || s.takeAuthor(client, p.Epoch) // no later connection resends QoS 0
 }
 
-// retainedSince reports whether the value of a topic may come from the client's latest connection.
-func (s *Shard) retainedSince(client command.SessionKey, topic []byte) bool {
+// mayBeFromSuccessor reports whether the value of a topic may come from the client's latest connection.
+func (s *Shard) mayBeFromSuccessor(client command.SessionKey, topic []byte) bool {
 	t := s.tenantOf(client.Tenant)
 	if t == nil {
 		return false
