@@ -36,6 +36,7 @@ type Shard struct {
 	authors  authors
 	replaced replacedConns
 	opened   openedRing
+	skipWork skipWork
 	bodies   bodies
 	logs     broadcasts
 	deleted  atomic.Uint64 // see DeletedBytes

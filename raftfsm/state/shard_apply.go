@@ -45,7 +45,7 @@ func (s *Shard) Apply(index uint64, entry []byte) ([]command.BatchResult, Effect
 func (s *Shard) applyEntry(index uint64, clock int64, e *command.Entry) ([]command.BatchResult, error) {
 	s.clock = clock
 	s.changed = true
-	s.matcher.index = index
+	s.matcher.index, s.skipWork.items = index, 0
 	var results []command.BatchResult
 	for {
 		ok, err := e.Next(&s.cmd.batch)

@@ -18,6 +18,9 @@ func (s *Shard) NextDue() int64 {
 	if s.restore != nil || s.split.Phase != Serving {
 		return due
 	}
+	if s.skipWork.unfinished {
+		due = s.clock
+	}
 	hot, cold := s.expiries.first(), s.coldExpiry
 	if s.streams.n > 0 && s.holdsDelayed() {
 		hot, cold = 0, s.expiredAt+delayedRetry

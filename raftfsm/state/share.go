@@ -25,11 +25,12 @@ type share struct {
 	open bool
 	// cursor: what waits at or above was never assigned. Below, back waits: it was
 	// given back, and goes first; what members have parked waits, too; everything else
-	// there is assigned.
+	// there is assigned or skipped.
 	cursor   uint64
 	back     rangeSet
 	assigned uint64
 	parked   uint64
+	skipped  skipped
 
 	members []*member          // sorted by client id
 	present int                // those that have not left
@@ -69,6 +70,9 @@ type member struct {
 func (sh *share) isAssigned(num uint64) bool {
 	if num >= sh.cursor || sh.back.contains(num) {
 		return false
+	}
+	if sh.skipped.low != 0 {
+		return slices.ContainsFunc(sh.members, func(m *member) bool { return m.assigned.contains(num) })
 	}
 	return sh.parked == 0 || !slices.ContainsFunc(sh.members, func(m *member) bool { return m.parked.contains(num) })
 }

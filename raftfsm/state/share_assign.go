@@ -84,6 +84,7 @@ func (s *Shard) assign(ss *session) {
 // assignLeft goes on in shares that had more expired messages in front than were dropped at once. They do not
 // wait until Ticks have come to them: what expired earlier elsewhere may be millions.
 func (s *Shard) assignLeft() {
+	s.skipWork.unfinished = false
 	if !s.settings.FewExpired {
 		return
 	}
@@ -112,6 +113,7 @@ func (s *Shard) assignBehind(ss *session, most *int) {
 		s.assignParked(ss)
 	}
 	for len(sh.ready) > 0 && s.fatal == nil {
+		s.offerSkipped(ss)
 		num, ok := s.nextAssignable(ss)
 		if !ok {
 			return
@@ -141,6 +143,8 @@ func (s *Shard) assignBehind(ss *session, most *int) {
 		switch {
 		case m.pos > 0:
 			s.give(ss, m, num, msg)
+		case m.node == "" && s.settings.FeatureLevel >= levelShareSkip:
+			ok = s.skip(ss, num, msg)
 		case sh.mayPark(m):
 			sh.park(m, num)
 			s.markDirty(ss)
@@ -159,7 +163,7 @@ const maxParked = 4096
 
 // maxParkedOffline replaces maxParked for a message that fits only a disconnected member, which may stay away for
 // days. At the bound the whole queue waits, because parked messages are listed in the share's record and are
-// read again when the members change.
+// read again when the members change. It applies only below levelShareSkip.
 const maxParkedOffline = 1 << 17
 
 // mayPark reports whether another message may wait for a member. Messages that wait for disconnected members do
@@ -180,13 +184,18 @@ func (sh *share) mayPark(m *member) bool {
 	return parked < maxParked
 }
 
-// park lets a message wait for a member that has no room.
-func (sh *share) park(m *member, num uint64) {
+// pass moves the front of the queue past a waiting message.
+func (sh *share) pass(num uint64) {
 	if num >= sh.cursor {
 		sh.cursor = num + 1
 	} else {
 		sh.back.remove(num)
 	}
+}
+
+// park lets a message wait for a member that has no room.
+func (sh *share) park(m *member, num uint64) {
+	sh.pass(num)
 	m.parked.add(num)
 	sh.parked++
 }
@@ -274,7 +283,8 @@ func (s *Shard) nextAssignable(ss *session) (uint64, bool) {
 // longestWaiting is the oldest message that no member has, parked or not.
 func (s *Shard) longestWaiting(ss *session) (num uint64, ok bool) {
 	sh := ss.share
-	if len(sh.back) > 0 {
+	num, ok = s.nextSkipped(ss, 0)
+	if len(sh.back) > 0 && (!ok || sh.back[0].From < num) {
 		num, ok = sh.back[0].From, true
 	}
 	if sh.parked > 0 {
@@ -352,11 +362,7 @@ func (s *Shard) chooseMember(sh *share, msg *message) *member {
 // give assigns a message to a member.
 func (s *Shard) give(ss *session, m *member, num uint64, msg *message) {
 	sh := ss.share
-	if num >= sh.cursor {
-		sh.cursor = num + 1
-	} else {
-		sh.back.remove(num)
-	}
+	sh.pass(num)
 	sh.turn++
 	m.turn = sh.turn
 	m.assigned.add(num)

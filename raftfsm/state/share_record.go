@@ -15,6 +15,7 @@ const (
 	shareSizes    = 1 << 4 // each member ends with its tooLarge
 	shareDeclared = 1 << 5 // appendDeclared follows the members
 	shareRetests  = 1 << 6 // declared.retests follows that
+	shareSkipped  = 1 << 7 // skipped.fields follow that
 )
 
 // appendShare writes what replicas agree on of a share: bits, terms, partitions, sid, next, count,
@@ -34,6 +35,9 @@ func (ss *session) appendShare(dst []byte) []byte {
 		if len(sh.queue.retests) > 0 {
 			bits |= shareRetests
 		}
+	}
+	if sh.skipped.low != 0 {
+		bits |= shareSkipped
 	}
 	if sh.open {
 		bits |= shareOpen
@@ -69,6 +73,11 @@ func (ss *session) appendShare(dst []byte) []byte {
 	}
 	if bits&shareRetests != 0 {
 		dst = putRanges(dst, sh.queue.retests)
+	}
+	if bits&shareSkipped != 0 {
+		for _, f := range sh.skipped.fields() {
+			dst = putUvarint(dst, *f)
+		}
 	}
 	return dst
 }
@@ -109,6 +118,14 @@ func (s *Shard) loadShare(k, v []byte) error {
 		if r.declared(ss); bits&shareRetests != 0 {
 			sh.queue.retests = r.ranges()
 		}
+	}
+	if bits&shareSkipped != 0 {
+		for _, f := range sh.skipped.fields() {
+			*f = r.uint()
+		}
+	}
+	if bits&(shareSkipped|shareSizes) != 0 && s.settings.FeatureLevel >= levelShareSkip {
+		s.skipWork.unfinished = true
 	}
 	if err := ss.box.readTail(&r); err != nil {
 		return err

@@ -226,6 +226,7 @@ func (s *Shard) resetRecords() {
 	s.sources = make(map[uint32]*source)
 	s.origins, s.expiring, s.ancestors, s.leftovers = originList{}, nil, nil, nil
 	s.authors, s.replaced, s.opened = newAuthors(), replacedConns{}, openedRing{}
+	s.skipWork = skipWork{}
 	s.bodies, s.logs = newBodies(), newBroadcasts()
 	s.timers, s.expiries = timers{at: lifeTimer}, timers{at: expiryTimer}
 	s.sum = sum{}

@@ -1,0 +1,122 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+)
+
+// levelShareSkip is the feature level from which a share skips the messages that fit only disconnected members.
+const levelShareSkip = 19
+
+// skipped describes the messages that a share has skipped. They are the entries from low to share.cursor that are
+// neither returned, parked nor assigned, so their number needs no bound.
+type skipped struct {
+	low  uint64 // 0 if there are none
+	scan uint64 // the next entry to offer again
+	// all covers the sizes of all skipped messages, and scanned those below scan.
+	all, scanned sizeRange
+}
+
+// sizeRange is a range of packet sizes, without to. The zero value is empty.
+type sizeRange struct{ from, to uint64 }
+
+func (r *sizeRange) add(size uint64) {
+	r.from, r.to = min(cmp.Or(r.from, size), size), max(r.to, size+1)
+}
+
+func (r sizeRange) covers(o sizeRange) bool { return o.to == 0 || r.from <= o.from && o.to <= r.to }
+
+// fields returns what the share's record stores.
+func (k *skipped) fields() [6]*uint64 {
+	return [...]*uint64{&k.low, &k.scan, &k.all.from, &k.all.to, &k.scanned.from, &k.scanned.to}
+}
+
+// skipWork limits how many messages one log entry skips.
+type skipWork struct {
+	items int
+	// unfinished makes the leader propose a Tick. It has no effect on the replicated state.
+	unfinished bool
+}
+
+// maySkip reports whether this log entry has done at most so many items of work. If not, a Tick continues.
+func (s *Shard) maySkip(most int) bool {
+	w := &s.skipWork
+	w.unfinished = w.unfinished || w.items > most
+	return w.items <= most
+}
+
+// skip passes over a waiting message that fits only disconnected members. It returns false if a Tick has to do that.
+func (s *Shard) skip(ss *session, num uint64, msg *message) bool {
+	if !s.maySkip(s.tickItems) {
+		return false
+	}
+	s.skipWork.items += 1 + len(msg.body)/itemBytes
+	k := &ss.share.skipped
+	size, _ := packetSize(msg)
+	ss.share.pass(num)
+	k.low = min(cmp.Or(k.low, num), num)
+	k.all.add(size)
+	k.scanned.add(size)
+	s.markDirty(ss)
+	return true
+}
+
+// offlineSizes returns the sizes that fit only disconnected members.
+func (sh *share) offlineSizes() (r sizeRange) {
+	for _, m := range sh.members {
+		if m.node != "" {
+			r.from = max(r.from, m.sizeLimit())
+		} else if !m.left {
+			r.to = max(r.to, m.sizeLimit())
+		}
+	}
+	return r
+}
+
+// offerSkipped returns the next skipped message to the front of the queue, if the members have changed so that it
+// may not have to wait any more. It leaves half of the entry's work to newer messages.
+func (s *Shard) offerSkipped(ss *session) {
+	sh, k := ss.share, &ss.share.skipped
+	if k.low == 0 {
+		return
+	}
+	waiting := sh.offlineSizes()
+	if waiting.covers(k.all) || !s.maySkip(s.tickItems/2) {
+		return
+	}
+	s.markDirty(ss)
+	if !waiting.covers(k.scanned) {
+		k.scan, k.scanned = 0, sizeRange{}
+	}
+	if first, ok := sh.firstReturned(); ok && first < max(k.scan, k.low) {
+		return
+	}
+	if num, ok := s.nextSkipped(ss, k.scan); ok {
+		sh.back.add(num)
+		if k.scan = num + 1; k.low == num {
+			k.low++
+		}
+	} else {
+		k.all = k.scanned
+	}
+}
+
+// nextSkipped returns the first skipped message from a number on.
+func (s *Shard) nextSkipped(ss *session, from uint64) (num uint64, ok bool) {
+	sh, k := ss.share, &ss.share.skipped
+	if k.low == 0 {
+		return 0, false
+	}
+	listed := func(m *member) bool { return m.assigned.contains(num) || m.parked.contains(num) }
+	num = s.nextEntry(ss, max(from, k.low))
+	for num < sh.cursor && (sh.back.contains(num) || slices.ContainsFunc(sh.members, listed)) {
+		num = s.nextEntry(ss, num+1)
+	}
+	if ok = num < sh.cursor; from <= k.low {
+		if k.low = num; !ok {
+			*k = skipped{}
+		}
+		s.markDirty(ss)
+	}
+	return num, ok
+}
