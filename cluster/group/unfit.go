@@ -12,11 +12,11 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 )
 
-// FollowFitness transfers every leadership that this node has or wins while it is unfit. It runs until the node
-// stops. The node still stands for election, because it may be the only voter that can win.
+// FollowFitness transfers every leadership that this node has or wins while it is unfit or must follow. It runs
+// until the node stops. The node still stands for election, because it may be the only voter that can win.
 func (gs *Set) FollowFitness() {
 	for local.Sleep(gs.Ctx, fitness.Interval/2) == nil {
-		if gs.Fitness().Fit(gs.NodeID) {
+		if f := gs.Fitness(); f.Fit(gs.NodeID) && !f.MustFollow(gs.NodeID) {
 			continue
 		}
 		var transfers sync.WaitGroup
@@ -33,12 +33,18 @@ func (gs *Set) FollowFitness() {
 func (gs *Set) transferToFit(g *raftfsm.Group) {
 	ctx, cancel := context.WithTimeout(gs.Ctx, 2*TransferTimeout)
 	defer cancel()
-	err := handTo(ctx, g, func(p *raftfsm.PeerStatus) bool { return gs.Fitness().Successor(p.ID) })
-	if errors.Is(err, raftfsm.ErrTransferFailed) {
-		var voters []string
-		for _, p := range successors(g) {
-			voters = append(voters, p.ID)
+	var voters []string
+	for _, p := range successors(g) {
+		voters = append(voters, p.ID)
+	}
+	f := gs.Fitness()
+	err := handTo(ctx, g, func(p *raftfsm.PeerStatus) bool {
+		if f.MustFollow(gs.NodeID) {
+			return f.NextLeader(p.ID, voters)
 		}
+		return gs.Fitness().Successor(p.ID)
+	})
+	if errors.Is(err, raftfsm.ErrTransferFailed) {
 		err = handTo(ctx, g, func(p *raftfsm.PeerStatus) bool {
 			return gs.Fitness().Fallback(p.ID, voters) && p.LagEntries <= CaughtUpLag
 		})

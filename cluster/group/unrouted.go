@@ -32,7 +32,7 @@ func (l *Lead) watchUnrouted(ctx context.Context) {
 				return false
 			}
 			fault, f := l.gs.routingFault(), l.gs.Fitness()
-			if fault == "" || fault == faultLink && (!f.Successor(p.ID) || f.Partitioned(p.ID)) {
+			if fault == "" || f.MustFollow(p.ID) || fault == faultLink && (!f.Successor(p.ID) || f.Partitioned(p.ID)) {
 				return false
 			}
 			l.gs.Log.Info("transferring leadership: "+fault, zap.Uint32("group", l.Shard), zap.String("peer", p.ID))

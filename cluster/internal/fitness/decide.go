@@ -38,6 +38,7 @@ func Decide(s State, c *Cluster, elapsed time.Duration) (State, *Result) {
 		}
 	}
 	if c.ReportOnly {
+		res.leaders = planLeaders(c, res.Symptoms)
 		return s, res
 	}
 	p, was := newPlan(c, episodes), c.Reports[c.Self].Verdict

@@ -9,7 +9,8 @@ import (
 
 // Result is a node's current knowledge of the cluster's fitness. The zero value knows of no fault.
 type Result struct {
-	self string
+	self    string
+	leaders *leaderPlan // nil unless the remedies are off and a group needs it
 	// Own is the verdict about this node.
 	Own Verdict
 	// Symptoms are the confirmed faults of all nodes and links, with or without a remedy.
