@@ -41,7 +41,7 @@ func (c *Conn) handshake() bool {
 	}
 	if err == nil {
 		err = c.attach(cn, ack, arrival)
-		c.reader.discarded = errors.Is(err, ErrStale) && c.reader.hasInput() // the teardown counts it
+		c.discardIfReplaced(err, ack.MaximumPacketSize)
 	}
 	if err != nil {
 		if code := connectCode(err); passes(code) {

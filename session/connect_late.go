@@ -1,6 +1,9 @@
 package session
 
 import (
+	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -10,6 +13,9 @@ import (
 // lateAfter is the age from which a CONNECT on a closed socket must prove that it is its client's newest. Below it,
 // the latency of a commit would make a device that publishes and closes in a loop fail that proof.
 const lateAfter = 100 * time.Millisecond
+
+// olderWait limits how long a CONNECT waits for older connections that its client has closed.
+const olderWait = 3 * time.Second
 
 // Epochs is an optional interface of Sessions. It keeps a CONNECT that has waited from replacing a connection that
 // its client has made in the meantime.
@@ -41,14 +47,91 @@ func (c *Conn) noteArrival(key command.SessionKey, a *Arrival) {
 // completeArrival follows the login. It reads the epoch before it probes the socket, because the node can pause in
 // between.
 func (c *Conn) completeArrival(a *Arrival) error {
-	rd := &c.reader
-	c.noteArrival(command.SessionKey{Tenant: c.params.ident.Tenant, ClientID: c.params.ident.ClientID}, a)
+	rd, key := &c.reader, command.SessionKey{Tenant: c.params.ident.Tenant, ClientID: c.params.ident.ClientID}
+	c.noteArrival(key, a)
 	opened, closed := rd.socketState()
-	a.Opened, a.Left, a.Client = opened, rd.leftLate(opened, closed), rd
-	if a.Left && rd.abandoned() {
+	left := rd.leftLate(opened, closed)
+	if left && rd.abandoned() {
 		return errGone
 	}
+	if c.awaitOlder(key, opened, left && (closed || rd.hungUp())) {
+		*a = Arrival{}
+		c.noteArrival(key, a)
+		left = left || rd.MayHaveLeft()
+	}
+	a.Opened, a.Left, a.Client = opened, left, rd
 	return nil
+}
+
+// lateConn is a connection that its client closed before the node executed its CONNECT.
+type lateConn struct {
+	opened time.Time
+	done   <-chan struct{}
+}
+
+// awaitOlder lets the client's older, closed connections to this node finish, and reports whether it has waited. A
+// device that publishes and closes leaves several in the listen backlog, and the newest would discard the others.
+// No guarantee depends on the wait, so the CONNECT proceeds after olderWait.
+func (c *Conn) awaitOlder(key command.SessionKey, opened time.Time, closed bool) (waited bool) {
+	s := c.srv.reg.shard(key)
+	if closed {
+		s.addLate(c.life.ctx, key, opened)
+		c.life.sleep(min(time.Since(opened)/4, holdPoll*5/4)) // the others may be held, or still logging in
+	}
+	older := s.lateBefore(key, opened)
+	if older == nil {
+		return closed
+	}
+	c.inbound.endTurn() // the older ones need admission for their publishes
+	defer c.yieldPlace()()
+	ctx, cancel := context.WithTimeout(c.life.ctx, olderWait)
+	defer cancel()
+	for ; older != nil && ctx.Err() == nil; older = s.lateBefore(key, opened) {
+		select {
+		case <-older.done:
+		case <-ctx.Done():
+		}
+	}
+	return true
+}
+
+// addLate lists a connection until ctx is done.
+func (s *registryShard) addLate(ctx context.Context, key command.SessionKey, opened time.Time) {
+	done := make(chan struct{})
+	l := &lateConn{opened, done}
+	s.mu.Lock()
+	s.late[key] = append(s.late[key], l)
+	s.mu.Unlock()
+	context.AfterFunc(ctx, func() {
+		defer close(done)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.late[key] = slices.DeleteFunc(s.late[key], func(o *lateConn) bool { return o == l }); len(s.late[key]) == 0 {
+			delete(s.late, key)
+		}
+	})
+}
+
+// lateBefore returns the client's newest listed connection that was opened before a time, or nil.
+func (s *registryShard) lateBefore(key command.SessionKey, opened time.Time) (newest *lateConn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, l := range s.late[key] {
+		if l.opened.Before(opened) && (newest == nil || l.opened.After(newest.opened)) {
+			newest = l
+		}
+	}
+	return newest
+}
+
+// discardIfReplaced makes the teardown count the QoS 0 publishes that follow a CONNECT which has lost its session to
+// another connection. err is the result of attach.
+func (c *Conn) discardIfReplaced(err error, maxPacket uint32) {
+	if c.reader.hasInput() && (errors.Is(err, ErrStale) || c.life.isClosing() && c.life.closeCause().kind == closeTakeover) {
+		c.reader.discarded = true
+		c.reader.codec.SetMaxPacketSize(maxPacket)
+		c.established()
+	}
 }
 
 // socketState returns when the client opened the connection, and whether the kernel has seen it close.
@@ -79,8 +162,12 @@ func (rd *reader) abandoned() bool {
 
 // gaveUp reports whether the client has closed the connection without a PUBLISH.
 func (rd *reader) gaveUp() bool {
+	return rd.hungUp() && rd.codec.CountAhead(mqtt.TypePublish, rd.early) == 0
+}
+
+func (rd *reader) hungUp() bool {
 	err := rd.probe()
-	return err != nil && !isTimeout(err) && rd.codec.CountAhead(mqtt.TypePublish, rd.early) == 0
+	return err != nil && !isTimeout(err)
 }
 
 // probe looks for the end of the client's input, and keeps what it reads for the codec. It returns a timeout if

@@ -23,6 +23,8 @@ type registry struct {
 type registryShard struct {
 	mu sync.Mutex
 	m  map[command.SessionKey]registryEntry // guarded by mu
+	// late is guarded by mu. It has at most one entry per connection; see Conn.awaitOlder.
+	late map[command.SessionKey][]*lateConn
 }
 
 // registryEntry exists while there is a live connection or a pending CONNECT.
@@ -39,6 +41,7 @@ func newRegistry() *registry {
 	r := &registry{seed: maphash.MakeSeed()}
 	for i := range r.shards {
 		r.shards[i].m = make(map[command.SessionKey]registryEntry)
+		r.shards[i].late = make(map[command.SessionKey][]*lateConn)
 	}
 	return r
 }

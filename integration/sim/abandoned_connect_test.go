@@ -15,11 +15,12 @@ import (
 
 // sendDelayed sends a CONNECT and further packets without waiting. The node reads them after Hub.HealAll.
 func sendDelayed(t *testing.T, w *World, m *machine, id string, packets ...mqtt.Packet) *sessiontest.Client {
-	nc, err := w.Hub.Node("delayed-"+id).Dial(t.Context(), m.id+":1883")
+	host := fmt.Sprint(id, "-", time.Now().UnixMilli())
+	nc, err := w.Hub.Node(host).Dial(t.Context(), m.id+":1883")
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.Hub.Cut("delayed-"+id, m.id)
+	w.Hub.Cut(host, m.id)
 	c := sessiontest.NewClient(nc, mqtt.V311)
 	t.Cleanup(func() { c.Close() })
 	c.MustSend(t, &mqtt.Connect{ClientID: id, CleanStart: true, Will: &mqtt.Will{Topic: "will/" + id, QoS: 1}})
@@ -84,9 +85,10 @@ func TestLateConnectThatIsTheNewestPublishes(t *testing.T) {
 			mustDialDevice(t, w, w.nodes[i], fmt.Sprint("connected", i))
 		}
 		time.Sleep(300 * time.Millisecond)
-		ids := []string{"new", "ended0", "ended1", "connected0", "connected1"}
+		ids := []string{"new", "ended0", "ended1", "connected0", "connected1", "again", "again", "again", "again"}
 		for _, id := range ids {
 			sendDelayed(t, w, w.nodes[0], id, retainOf(id, "v"), &mqtt.Disconnect{}).Close()
+			time.Sleep(100 * time.Millisecond)
 		}
 		time.Sleep(2 * time.Second)
 		w.Hub.HealAll()
