@@ -75,7 +75,7 @@ func TestTimeOfARestore(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		old.again(w.nodes...)
 		w.skewFirst(-maxSkew)
-		n, life := w.running(w.nodes[0]), uint32(50)
+		n, life := w.running(w.nodes[0]), uint32(60)
 		sessionEnd, messageEnd := old.lend("c", 15*time.Second)(), time.Now().Add(time.Duration(life)*time.Second)
 		m := view.Message{Topic: "r", Payload: "x", QoS: 1, Retain: true, Properties: view.Properties{ExpiryS: &life}}
 		_, err := n.BeginPublish(t.Context(), &m)()
