@@ -69,15 +69,15 @@ func (gw *Gateway) checkLimits(ctx context.Context, tenant string, m *command.Me
 // admitDelayed is admitToStreams for a delayed message.
 func (gw *Gateway) admitDelayed(o *outgoing) *session.Outcome {
 	o.unstored = true // until it is due
-	switch _, _, err := router.SplitDelayed(o.msg.Topic); {
+	switch _, target, err := router.SplitDelayed(o.msg.Topic); {
 	case err != nil:
 		return &session.Outcome{Code: mqtt.TopicNameInvalid}
 	case !o.matchesStream():
 		gw.delayedReady.Delete(o.tenant)
 		return &session.Outcome{Err: errDelayedUnrouted, Reason: "no_leader"}
-	case o.msg.QoS > 0: // the ordinary checks apply
-	case gw.limits.DiskLow():
+	case gw.limits.NoSpaceInStreams(o.tenant, o.msg.Topic), gw.limits.NoSpaceFor(o.tenant, target):
 		return &session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropDiskLow}
+	case o.msg.QoS > 0: // the ordinary checks apply
 	case gw.refuses(o.tenant, o.msg, o.match):
 		return &session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropInboxFull}
 	}

@@ -216,7 +216,7 @@ func (gw *Gateway) queuesQoS0(tenant string, m *command.Message, match *router.M
 	reason := local.DropDiskLow
 	if len(match.Durable) > 0 && gw.limits.Quotas.InboxesFull(tenant) {
 		reason = "inbox_full"
-	} else if !gw.limits.DiskLow() {
+	} else if !gw.limits.NoSpaceInQueues(tenant, m.Topic) {
 		return true
 	}
 	missed := 0

@@ -57,7 +57,7 @@ func (gw *Gateway) admitToStreams(o *outgoing) *session.Outcome {
 		return nil
 	}
 	switch o.unstreamed = true; {
-	case gw.limits.DiskLow():
+	case gw.limits.NoSpaceInStreams(o.tenant, o.msg.Topic):
 		gw.dropMessage(o.tenant, o.msg, local.DropDiskLow)
 	case gw.limits.Quotas.InboxesFull(o.tenant):
 		gw.dropMessage(o.tenant, o.msg, local.DropInboxFull)

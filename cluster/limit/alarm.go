@@ -18,7 +18,7 @@ const (
 	// refused publishes on this node.
 	alarmFilling  = "inbox_filling"
 	alarmRefusing = "inbox_refuses"
-	// alarmShort means that the disk has so little room that inboxes are kept short.
+	// alarmShort means that the free space is below four times disk_free_min.
 	alarmShort = "disk_short"
 )
 

@@ -30,11 +30,13 @@ func (l *Guard) WatchDisk() {
 		}
 	})
 	l.Go(l.reclaim)
+	l.Go(l.watchShortage)
 }
 
 // ReportSpace adds the last measurement of the disk to a fitness report.
 func (l *Guard) ReportSpace(r *fitness.Report) {
 	r.Free, r.Space, r.InReserve = l.LastDiskFree(), l.grade(), l.inReserve.Load()
+	r.Spared, r.Refusals = r.Space-min(r.Space, fitness.Space(l.squeeze.found.Load().shrink)), l.ownRefusals()
 }
 
 func (l *Guard) grade() fitness.Space {
@@ -54,16 +56,22 @@ func (l *Guard) checkDisk(now time.Time) {
 	limited := err == nil && least > 0
 	changed := limited && l.disk.set(free < least, free >= least+least/10, now)
 	if limited && stores {
-		l.lookAtRoom(free+l.temporary(), least, now)
+		usable := free + l.temporary()
+		l.squeeze.free.Store(usable)
+		l.squeeze.steps.Store(stepsAt(usable, least, l.squeeze.steps.Load()))
 	}
 	v, res := l.groups.View(), l.Fitness()
 	l.fullDisks.update(v, res.Reports)
 	l.fullDisks[l.NodeID] = l.disk.active.Load()
 	groupFull := l.anyGroupFull(v)
 	l.diskLow.Store(groupFull || l.lowDisks.any(v, now))
-	if changed {
-		l.report(&l.disk, fmt.Sprintf("%s of disk space is free and disk_free_min is %s: publishes that would be stored "+
-			"are refused unless every group has a majority with space", mebibytes(free), mebibytes(least)))
+	l.followRefusals(res.Reports)
+	if changed || l.disk.active.Load() {
+		detail := fmt.Sprintf("%s of disk space is free and disk_free_min is %s: publishes that would be stored are refused "+
+			"unless every group has a majority with space%s", mebibytes(free), mebibytes(least), l.squeeze.found.Load().causes)
+		if l.disk.detail.Store(&detail); changed {
+			l.report(&l.disk, detail)
+		}
 	}
 	l.tell(stores && l.disk.active.Load() && groupFull && v.FeatureLevel < local.FeatureGuarantees, now)
 	l.inReserve.Store(limited && free < least/reserveShare)

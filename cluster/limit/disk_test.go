@@ -74,10 +74,16 @@ func TestQueuesShrinkOnlyForAMajority(t *testing.T) {
 	} {
 		v, reports := replicasWith(grades)
 		v.Settings = map[string]string{setting.KeyInboxOverflow: "drop_oldest", setting.KeyInboxBytes: "1073741824"}
-		l.squeeze.steps.Store(int32(reports["a"].Space))
+		l.squeeze.found.Store(&finding{shrink: int32(reports["a"].Space)})
 		l.SetFitness(&fitness.Result{Reports: reports})
 		if got, want := l.SettingsOf(v, 1).InboxMaxBytes, uint64(1<<30)>>(2*steps); got != want {
 			t.Errorf("%s: the limit is %d, want %d", grades, got, want)
+		}
+		for _, r := range reports {
+			r.Spared = r.Space
+		}
+		if got := l.SettingsOf(v, 1).InboxMaxBytes; len(grades) > 1 && got != 1<<30 {
+			t.Errorf("%s: the limit is %d although streams fill the other disks", grades, got)
 		}
 	}
 }

@@ -71,6 +71,7 @@ func New(peers *ask.Peers, groups *group.Set, routes *route.Table, reader *retai
 	l.temporary = func() int64 { return 0 }
 	l.memory.name, l.disk.name, l.filling.name, l.refusing.name = alarmMemory, AlarmDisk, alarmFilling, alarmRefusing
 	l.squeeze.short.name = alarmShort
+	l.squeeze.found.Store(&finding{})
 	return l
 }
 
@@ -146,7 +147,7 @@ func (l *Guard) Judge(ctx context.Context, tenant string, m *command.Message) Ve
 	if m.QoS == 0 && !m.Retain {
 		return Verdict{}
 	}
-	if l.diskLow.Load() && !l.deletes(ctx, tenant, m) {
+	if l.lacksSpace(ctx, tenant, m) {
 		return l.refuse(m, local.DropDiskLow)
 	}
 	if m.Retain && m.PayloadSize() > 0 {

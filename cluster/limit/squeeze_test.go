@@ -3,7 +3,6 @@ package limit
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/group/grouptest"
 	"github.com/flotilla-mqtt/flotilla/cluster/setting"
@@ -17,16 +16,14 @@ func TestInboxesShrinkBeforeTheDiskIsFull(t *testing.T) {
 		command.Setting{Key: setting.KeyInboxOverflow, Value: "drop_oldest"},
 		command.Setting{Key: setting.KeyInboxBytes, Value: fmt.Sprint(4 * gib)})
 	l := New(nil, groups, nil, nil, nil)
+	s := shortage{least: gib, queuesGrew: true}
 	for i, c := range []struct{ free, most int64 }{
 		{5 * gib, 4 * gib}, {4 * gib, 4 * gib}, {4*gib - 1, gib}, {4*gib + gib/8, gib}, {4*gib + gib/4, 4 * gib},
 		{2 * gib, gib / 4}, {gib, gib / 16}, {0, gib / 16}, {2*gib + gib/8, gib / 16}, {3*gib + gib/2, gib}, {9 * gib, 4 * gib},
 	} {
-		l.lookAtRoom(c.free, gib, time.Now())
+		l.squeeze.found.Store(s.decide(nil, 1, c.free))
 		if got := l.ShardSettings(l.groups.View()).InboxMaxBytes; got != uint64(c.most) {
 			t.Errorf("%d: with %d free, inboxes hold %d, want %d", i, c.free, got, c.most)
-		}
-		if raised := l.squeeze.short.active.Load(); raised != (c.most < 4*gib) {
-			t.Errorf("%d: the alarm is raised: %v", i, raised)
 		}
 	}
 	for _, c := range []struct{ set, want command.ShardSettings }{

@@ -6,7 +6,7 @@ import "github.com/flotilla-mqtt/flotilla/raftfsm/command"
 // the shards 1 to shards. It is for a message whose subscribers are not known yet, and counts no refusal.
 func (l *Guard) MayTurnAway(shards uint32, tenant string, m *command.Message) bool {
 	if m.QoS == 0 {
-		return l.QueuesQoS0() && (l.DiskLow() || l.Quotas.AtInboxQuota(tenant))
+		return l.QueuesQoS0() && (l.NoSpaceInQueues(tenant, m.Topic) || l.Quotas.AtInboxQuota(tenant))
 	}
 	if l.Quotas.AtInboxQuota(tenant) {
 		return true

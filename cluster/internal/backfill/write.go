@@ -24,7 +24,7 @@ type target struct {
 // write sends one window to each target.
 func (w *worker) write(ctx context.Context) error {
 	switch {
-	case w.Limits.DiskLow():
+	case w.Limits.DiskLow(), w.Limits.QueueFillsDisk(w.rec.Tenant):
 		return errDisk
 	case w.Limits.MemoryShort():
 		return errMemory

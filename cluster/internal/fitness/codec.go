@@ -30,6 +30,10 @@ func (r *Report) Append(b []byte) []byte {
 	for _, l := range r.Lags {
 		b = wire.Bool(b, l.Advancing)
 	}
+	b = wire.Uint(wire.Uint(b, uint64(r.Spared)), uint64(len(r.Refusals)))
+	for _, f := range r.Refusals {
+		b = wire.Bool(wire.Bytes(wire.Bytes(b, f.Tenant), f.Filter), f.Stream)
+	}
 	return b
 }
 
@@ -57,6 +61,12 @@ func DecodeReport(b []byte) (*Report, error) {
 		}
 		for i := range r.Lags {
 			r.Lags[i].Advancing = d.Bool()
+		}
+	}
+	if len(d.B) > 0 { // a release before feature level 19 ends here
+		r.Spared = Space(min(d.Uint(), uint64(SpaceFull)))
+		for range d.Count() {
+			r.Refusals = append(r.Refusals, Refusal{Tenant: d.String(), Filter: d.String(), Stream: d.Bool()})
 		}
 	}
 	if d.Bad {

@@ -56,6 +56,14 @@ type Space uint8
 // SpaceFull is the worst grade.
 const SpaceFull Space = 4
 
+// Refusal describes publishes that fill a disk.
+type Refusal struct {
+	// An empty Filter stands for the tenant's new retained messages.
+	Tenant, Filter string
+	// Stream means that Filter is that of a stream or of the delayed messages, and not that of a queue.
+	Stream bool
+}
+
 // Link is a slow or broken link from the reporting node.
 type Link struct {
 	Peer string
@@ -98,6 +106,10 @@ type Report struct {
 	Fsync Latency
 	Free  int64
 	Space Space
+	// Spared is how many grades of Space are not caused by queues, which therefore do not shrink for them.
+	Spared Space
+	// Refusals are the publishes that all nodes must refuse because they fill this disk.
+	Refusals []Refusal
 	// InReserve means that the disk is so full that the node pauses the replicas that no quorum needs.
 	InReserve bool
 	// Scheduling is by how much the node's timers are late, plus the wait in its run queue. Working means that it

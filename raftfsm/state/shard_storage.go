@@ -1,0 +1,110 @@
+package state
+
+import (
+	"iter"
+	"math"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
+)
+
+// StorageKind says what holds stored messages.
+type StorageKind uint8
+
+// The kinds of Storage.
+const (
+	StorageSession StorageKind = iota
+	// StorageSmallSessions is the sum of the session queues that are not listed, of all tenants.
+	StorageSmallSessions
+	// StorageShare includes the dead letters of a declared queue.
+	StorageShare
+	StorageStream
+	StorageDelayed
+	StorageRetained
+)
+
+const (
+	// recordOverhead is about how many bytes the store needs for a message besides its content.
+	recordOverhead = 64
+	// storageFilters bounds Storage.Filters.
+	storageFilters = 64
+)
+
+// StorageKey names a queue, a stream, or a tenant's delayed or retained messages. Partitions have the same key.
+type StorageKey struct {
+	Kind         StorageKind
+	Tenant, Name string
+}
+
+// Storage is an estimate of the disk space that some messages take. It ignores compression, and counts a message
+// for each queue that holds it.
+type Storage struct {
+	StorageKey
+	Bytes int64
+	// Filters match the publishes that add to it. Retained messages have none.
+	Filters []string
+	// Drops means that it drops its oldest messages when its size limit is lowered.
+	Drops bool
+}
+
+func storedSize(messages, bytes uint64) int64 { return int64(bytes + messages*recordOverhead) }
+
+// Storages yields everything that holds messages in this shard, and sums up the session queues below small bytes.
+// Like Backlogs, it visits every session and is no snapshot.
+func (s *Shard) Storages(small int64) iter.Seq[Storage] {
+	return func(yield func(Storage) bool) {
+		rest := Storage{StorageKey: StorageKey{Kind: StorageSmallSessions}, Drops: s.Settings().InboxOverflow == command.OverflowDropOldest}
+		for b := range s.Backlogs() {
+			if size := storedSize(b.Messages, b.Bytes); !b.Share && size < small {
+				rest.Bytes += size
+			} else if st, ok := s.queueStorage(b.Number); ok && !yield(st) {
+				return
+			}
+		}
+		for _, v := range s.Streams(StreamRef{}, math.MaxInt) {
+			key := StorageKey{StorageStream, v.Tenant, v.Name}
+			if v.Name == router.DelayedStream {
+				key.Kind = StorageDelayed
+			}
+			if !yield(Storage{StorageKey: key, Bytes: storedSize(v.Messages, v.Bytes), Filters: []string{v.Config.Filter}}) {
+				return
+			}
+		}
+		for _, id := range s.Tenants() {
+			u := s.Usage(id)
+			if !yield(Storage{StorageKey: StorageKey{Kind: StorageRetained, Tenant: id}, Bytes: storedSize(u.Retained, u.RetainedBytes)}) {
+				return
+			}
+		}
+		yield(rest)
+	}
+}
+
+// queueStorage describes the queue with the given Backlog.Number, unless it is gone.
+func (s *Shard) queueStorage(number uint64) (Storage, bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	ss := s.byID[number]
+	if ss == nil || ss.moved || ss.box == nil {
+		return Storage{}, false
+	}
+	size := ss.box.size()
+	st := Storage{
+		StorageKey: StorageKey{StorageSession, ss.key.Tenant, ss.publicKey().ClientID},
+		Bytes:      storedSize(size.Count, size.Bytes), Drops: s.settings.InboxOverflow == command.OverflowDropOldest,
+	}
+	if sh := ss.share; sh != nil {
+		st.Kind, st.Filters = StorageShare, []string{sh.route.filter}
+		st.Drops = st.Drops && s.overflowOf(ss) == command.OverflowDropOldest && !sh.options().DeadLetterOverflow
+		if sh.queue != nil {
+			dead := sh.queue.dead.box.size()
+			st.Bytes += storedSize(dead.Count, dead.Bytes)
+		}
+	}
+	for _, u := range ss.subs {
+		if u.route != nil && len(st.Filters) < storageFilters {
+			st.Filters = append(st.Filters, u.filter)
+		}
+	}
+	return st, true
+}
