@@ -187,7 +187,7 @@ type Attached struct {
 }
 
 // Replay is the progress of a replay that the session's shard tracks. The shard does so for subscriptions of
-// persistent sessions with a granted QoS above 0.
+// persistent sessions with a granted QoS above 0, and for those of MQTT-SN clients.
 type Replay struct {
 	Sub command.Subscription
 	// After is the last topic that was added to the inbox, or "" before the first page.
@@ -209,6 +209,8 @@ type ReplayPage struct {
 	// shard then refuses the page or, if Leave is set, accepts it without the outdated message.
 	Since uint64
 	Leave bool
+	// QoS0 means that Msgs also has the messages with an effective QoS of 0. It needs a QoS0Replayer.
+	QoS0 bool
 }
 
 // DisconnectInfo describes the end of an epoch.

@@ -30,6 +30,14 @@ type TopicRequest struct {
 	ByBroker bool
 	// New means that the connection has no ID for the topic.
 	New bool
+	// FromOne makes the first topic ID of a session 1.
+	FromOne bool
+}
+
+// QoS0Replayer is an Inbox that can queue retained messages with QoS 0, so that a sleep does not lose them.
+type QoS0Replayer interface {
+	// ReplaysQoS0 reports whether ReplayPage.QoS0 may be set. It does not block.
+	ReplaysQoS0() bool
 }
 
 // Pacer is a Quotas that also limits publishes that come from no connection.

@@ -34,6 +34,8 @@ type DeviceOptions struct {
 	// MaxPayload and MaxTopic are the longest payload and topic name that fit into a datagram, in bytes. A shared
 	// subscription prefers another member for a QoS 0 message that exceeds one of them.
 	MaxPayload, MaxTopic int
+	// TopicIDsFromOne makes the first topic ID of a session 1.
+	TopicIDsFromOne bool
 }
 
 // Device is the part of an MQTT-SN connection that MQTT has no packets for: topic IDs, will updates and sleep.

@@ -187,3 +187,10 @@ func (d *Device) disconnect(c *Conn, why cause, info DisconnectInfo, empty bool)
 		c.srv.be.Sessions.Disconnect(d.ref, info)
 	}
 }
+
+// replaysQoS0 reports whether retained messages with QoS 0 go through the inbox too. An MQTT-SN client may go to
+// sleep before they are sent, and expects them at its next wake.
+func (d *deps) replaysQoS0() bool {
+	inbox, ok := d.be.Inbox.(QoS0Replayer)
+	return ok && d.params.meta.device != nil && inbox.ReplaysQoS0()
+}

@@ -30,6 +30,13 @@ func (d *Device) TopicID(name string) (id uint16, known bool) {
 	return t.ID, t.Known
 }
 
+// AcceptsRegister reports whether the client has accepted a REGISTER for one of the session's topics.
+func (d *Device) AcceptsRegister() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.ContainsFunc(d.topics, func(t command.TopicID) bool { return t.Accepted || t.Known && t.ByBroker })
+}
+
 // Predefined returns the topic name of a predefined topic ID of the client's tenant.
 func (d *Device) Predefined(id uint16) (name string, ok bool) {
 	c := d.conn.Load()
@@ -110,6 +117,7 @@ func (d *Device) MarkKnown(ctx context.Context, id uint16, known bool) error {
 func (d *Device) register(ctx context.Context, req TopicRequest) (uint16, error) {
 	var id uint16
 	var forgotten []uint16
+	req.FromOne = d.opt.TopicIDsFromOne
 	err := d.commit(ctx, func(ctx context.Context, be Devices) (err error) {
 		id, forgotten, err = be.RegisterTopic(ctx, d.ref, req)
 		return err

@@ -47,6 +47,7 @@ type replay struct {
 	// inbox says that the session's shard keeps where it stands: pages become
 	// entries of the inbox. Else they are sent on this connection, and end with it.
 	inbox bool
+	qos0  bool // the inbox also takes the messages with an effective QoS of 0
 	held  bool // its subscription is being changed
 	// What replays know of it.
 	waits, open bool
@@ -295,7 +296,7 @@ func (sc *scheduler) replayToInbox(r *replay) error {
 func (sc *scheduler) pageToOffer(r *replay) (p ReplayPage, expired []command.Message) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock() // also in a panic: guard needs the lock to close the connection
-	p = ReplayPage{Filter: r.sub.Filter, After: r.after, Next: r.next, Last: r.next == "", Since: r.since}
+	p = ReplayPage{Filter: r.sub.Filter, After: r.after, Next: r.next, Last: r.next == "", Since: r.since, QoS0: r.qos0}
 	// An entry after r.since is certainly newer only if the backlog ends there, and no shared subscription adds its own.
 	p.Leave = r.refused >= rereads && sc.inbox.rest == restEmpty && !sc.inbox.shared
 	for _, m := range r.page {
@@ -314,8 +315,10 @@ func (sc *scheduler) pageToOffer(r *replay) (p ReplayPage, expired []command.Mes
 	return p, expired
 }
 
-// sentHere tells whether a message goes out on the connection: no inbox keeps what has QoS 0 in effect.
-func (r *replay) sentHere(m *command.Message) bool { return !r.inbox || min(m.QoS, r.sub.QoS) == 0 }
+// sentHere tells whether a message goes out on the connection without passing through the inbox.
+func (r *replay) sentHere(m *command.Message) bool {
+	return !r.inbox || !r.qos0 && min(m.QoS, r.sub.QoS) == 0
+}
 
 // replayHereLocked sends a page that bypasses the inbox. It returns false if part of it must wait.
 func (sc *scheduler) replayHereLocked(r *replay) bool {

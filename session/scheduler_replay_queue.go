@@ -52,8 +52,8 @@ func (r *replay) storedBytes() int {
 }
 
 // startsReplay reports whether a subscription of a persistent session starts a replay that the shard tracks.
-func startsReplay(sub *command.Subscription, existed bool) bool {
-	return sub.QoS > 0 && (sub.RetainHandling == 0 || sub.RetainHandling == 1 && !existed)
+func startsReplay(sub *command.Subscription, existed, device bool) bool {
+	return (sub.QoS > 0 || device) && (sub.RetainHandling == 0 || sub.RetainHandling == 1 && !existed)
 }
 
 // AdmitReplay returns a *RefusedError if an offline session has no room for the replay of a subscription.
@@ -63,7 +63,7 @@ func AdmitReplay(pending []string, sub *command.Subscription, existed bool) erro
 	for _, filter := range pending {
 		size += pendingBytes(filter)
 	}
-	if size > maxPendingBytes && startsReplay(sub, existed) && !slices.Contains(pending, sub.Filter) {
+	if size > maxPendingBytes && startsReplay(sub, existed, sub.Inbox) && !slices.Contains(pending, sub.Filter) {
 		return ErrRefused(mqtt.QuotaExceeded, tooManyReplays)
 	}
 	return nil

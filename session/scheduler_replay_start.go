@@ -177,7 +177,7 @@ func (sc *scheduler) subscribed(subs []command.Subscription, granted []Granted) 
 		if !g.Replay && !sc.params.wantsRetained(s, g) {
 			continue
 		}
-		r := &replay{sub: *s, inbox: g.Replay, held: true}
+		r := &replay{sub: *s, inbox: g.Replay, qos0: sc.replaysQoS0(), held: true}
 		sc.retained.add(r)
 		fresh = append(fresh, r)
 	}
@@ -192,7 +192,7 @@ func (sc *scheduler) resumeReplaysLocked(at *Attached, allowed *filterset.Set) {
 			if !ok {
 				queued = at.Queued
 			}
-			sc.retained.add(&replay{sub: r.Sub, after: r.After, inbox: true, queued: queued})
+			sc.retained.add(&replay{sub: r.Sub, after: r.After, inbox: true, qos0: sc.replaysQoS0(), queued: queued})
 		}
 	}
 }

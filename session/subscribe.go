@@ -400,7 +400,7 @@ func subscriptionIDs(s *command.Subscription) []uint32 {
 
 // reserveReplay subtracts the replay of a subscription from a budget. It returns false if it does not fit.
 func (c *Conn) reserveReplay(b *replayBudget, sub *command.Subscription) bool {
-	if !c.params.durable || b.counted[sub.Filter] || !startsReplay(sub, c.filters.Has(sub.Filter)) {
+	if !c.params.durable || b.counted[sub.Filter] || !startsReplay(sub, c.filters.Has(sub.Filter), c.params.meta.device != nil) {
 		return true
 	}
 	if pendingBytes(sub.Filter) > b.bytes {

@@ -107,6 +107,8 @@ type SNConfig struct {
 	Forwarders bool
 	// GatewayID is the ID in GWINFO. Default 1.
 	GatewayID byte
+	// LegacyTopicIDs sends wildcard matches with their predefined IDs, and numbers registered IDs from 1.
+	LegacyTopicIDs bool
 }
 
 // PSKMode says what a pre-shared key proves.

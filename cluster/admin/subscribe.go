@@ -90,17 +90,17 @@ func (ad *Admin) subscribeOffline(ctx context.Context, c *sessionChange, p *sess
 	if err != nil {
 		return changeResult{}, err
 	}
-	if err := session.AdmitReplay(stored.Replays, &sub, p.hasFilter(sub.Filter)); err != nil {
-		return changeResult{}, err
-	}
-	if !p.hasFilter(sub.Filter) && !ad.limits.Quotas.MaySubscribe(ctx, c.Tenant) {
-		return changeResult{}, view.Refuse(view.CodeLimitExceeded, "the tenant has reached its limit of subscriptions")
-	}
 	if _, _, shared, _ := router.SplitShare(sub.Filter); !shared && p.Items[0].SN != nil {
 		sub.Inbox = sub.QoS == 0 // as for the MQTT-SN client's own SUBSCRIBE
 
 		// The stored identifier names the predefined ID that the client knows.
 		sub.ID = cmp.Or(sub.ID, p.subscriptionID(sub.Filter))
+	}
+	if err := session.AdmitReplay(stored.Replays, &sub, p.hasFilter(sub.Filter)); err != nil {
+		return changeResult{}, err
+	}
+	if !p.hasFilter(sub.Filter) && !ad.limits.Quotas.MaySubscribe(ctx, c.Tenant) {
+		return changeResult{}, view.Refuse(view.CodeLimitExceeded, "the tenant has reached its limit of subscriptions")
 	}
 	g, err := ad.gateway.SubscribeOffline(ctx, c.ref(), sub)
 	if err != nil {

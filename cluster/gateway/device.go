@@ -12,7 +12,15 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-var _ session.Devices = (*Gateway)(nil)
+var (
+	_ session.Devices      = (*Gateway)(nil)
+	_ session.QoS0Replayer = (*Gateway)(nil)
+)
+
+// ReplaysQoS0 implements session.QoS0Replayer.
+func (gw *Gateway) ReplaysQoS0() bool {
+	return gw.groups.View().FeatureLevel >= local.FeatureDeviceReplay
+}
 
 // DevicesAvailable implements session.Devices.
 func (gw *Gateway) DevicesAvailable() error {
@@ -30,7 +38,7 @@ func (gw *Gateway) RegisterTopic(ctx context.Context, ref command.SessionRef, re
 		return 0, nil, fmt.Errorf("%w: the tenant has reached quota.inbox_bytes", session.ErrUnavailable)
 	}
 	cmd := command.Register{Ref: ref, Topic: req.Topic, ByBroker: req.ByBroker}
-	if gw.groups.View().FeatureLevel >= local.FeatureTopicIDSkip {
+	if !req.FromOne && gw.groups.View().FeatureLevel >= local.FeatureTopicIDSkip {
 		cmd.Skip = topicIDSkip(ref.SessionKey)
 	}
 	res, err := gw.commitDevice(ctx, ref, func(dst []byte) []byte { return command.AppendRegister(dst, &cmd) })

@@ -15,7 +15,7 @@ import (
 
 // Replay implements session.Inbox.
 func (gw *Gateway) Replay(ctx context.Context, ref command.SessionRef, page session.ReplayPage) error {
-	cmd := command.Replay{Ref: ref, Filter: page.Filter, After: page.After, Next: page.Next, Last: page.Last}
+	cmd := command.Replay{Ref: ref, Filter: page.Filter, After: page.After, Next: page.Next, Last: page.Last, QoS0: page.QoS0}
 	if gw.groups.View().FeatureLevel >= local.FeatureReplaySince {
 		cmd.Since, cmd.Leave = page.Since, page.Leave
 	}

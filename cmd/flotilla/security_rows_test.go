@@ -277,6 +277,7 @@ func securityVerdicts() []verdict {
 		{"listeners.proxy_identity", port[1:] + "proxy_identity: true}]", exitUsage, "needs proxy_protocol v2"},
 		{"listeners.sn.qos_minus_one", port[1:] + "sn: {qos_minus_one: true}}]", exitUsage, "no effect with protocol tcp"},
 		{"listeners.sn.forwarders", port[1:] + "sn: {forwarders: true}}]", exitUsage, "no effect with protocol tcp"},
+		{"listeners.sn.legacy_topic_ids", port[1:] + "sn: {legacy_topic_ids: true}}]", exitUsage, "no effect with protocol tcp"},
 		{"listeners.user", port[1:] + "protocol: mqtt-sn, user: 'acme:a'}]", exitUsage, "needs {type: builtin}"},
 		{"listeners.psk", port[1:] + "protocol: mqtt-sn, psk: user}]", exitUsage, "needs {type: builtin}"},
 		{"admin_addr", "admin_addr: 0.0.0.0:1", exitUsage, "non-loopback address"},

@@ -28,7 +28,7 @@ const (
 )
 
 // deviceRun is a cluster of three nodes with two MQTT-SN listeners, for the users meters (port 1884) and
-// others (port 1885).
+// others (port 1885, with sn.legacy_topic_ids).
 type deviceRun struct {
 	*World
 	t       *testing.T
@@ -48,7 +48,7 @@ func withDevices(t *testing.T, fn func(r *deviceRun)) {
 				cfg.Listeners = append(cfg.Listeners, transport.ClientConfig{
 					Name: user, Addr: fmt.Sprint(cfg.NodeID, ":", 1884+i), Protocol: transport.ProtocolSN, User: user,
 					Networks: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},
-					SN:       transport.SNConfig{QoSMinusOne: true, Forwarders: true},
+					SN:       transport.SNConfig{QoSMinusOne: true, Forwarders: true, LegacyTopicIDs: user == "others"},
 				})
 			}
 		}

@@ -263,6 +263,7 @@ func AppendReplay(dst []byte, c *Replay) []byte {
 	dst = putUint(dst, 9, c.Since)
 	dst = putBool(dst, 10, c.Leave)
 	dst = putMarks(dst, 11, c.Marks)
+	dst = putBool(dst, 12, c.QoS0)
 	return closeAt(dst, mark)
 }
 
@@ -288,6 +289,8 @@ func (c *Replay) Decode(b []byte) error {
 			c.Leave = f.bool()
 		case 11:
 			c.Marks = f.marks()
+		case 12:
+			c.QoS0 = f.bool()
 		default:
 			f.ref(&c.Ref)
 		}

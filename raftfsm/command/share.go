@@ -188,6 +188,8 @@ type Replay struct {
 	Leave bool
 	// Marks, from feature level 14, replaces the page: the command only stores them, as Disconnect.Marks does.
 	Marks []Mark
+	// QoS0, from feature level 19, also queues the messages whose effective QoS is 0.
+	QoS0 bool
 }
 
 // PendingReplay is how far the replay of a subscription has come.

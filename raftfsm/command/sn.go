@@ -25,6 +25,8 @@ type TopicID struct {
 	Known bool
 	// ByBroker means that the client has never asked for the ID. Only such an ID may be evicted.
 	ByBroker bool
+	// Accepted, from feature level 19, means that the client has accepted a REGISTER for the ID on some connection.
+	Accepted bool
 }
 
 // Register assigns a topic ID, or records which IDs the client knows. A topic that has an ID keeps it, so a
@@ -153,7 +155,7 @@ func putSN(dst []byte, num protowire.Number, r *SNResult) []byte {
 		var m int
 		dst, m = openField(dst, 1)
 		dst = putString(putUint(dst, 1, uint64(t.ID)), 2, t.Name)
-		dst = closeAt(putBool(putBool(dst, 3, t.Known), 4, t.ByBroker), m)
+		dst = closeAt(putBool(putBool(putBool(dst, 3, t.Known), 4, t.ByBroker), 5, t.Accepted), m)
 	}
 	dst = putUint(putBytes(dst, 2, r.Will), 3, uint64(r.SleepS))
 	dst = putBool(putUint(dst, 4, r.InboxEnd), 5, r.Asleep)
@@ -198,6 +200,8 @@ func (f *fields) topicID() (t TopicID) {
 			t.Known = in.bool()
 		case 4:
 			t.ByBroker = in.bool()
+		case 5:
+			t.Accepted = in.bool()
 		}
 	}
 	f.bad = f.bad || in.bad

@@ -47,7 +47,7 @@ func (s *Shard) applySubscribe(c *command.Subscribe) command.Result {
 	noReplays := s.settings.Guarantees && c.Replay && ss.marksFull()
 	for i := range c.Subs {
 		if u := &c.Subs[i]; noReplays && !isShared(u.Filter) {
-			if _, existed := ss.findSub(u.Filter); wantsReplay(u, existed) {
+			if _, existed := ss.findSub(u.Filter); s.wantsReplay(ss, u, existed) {
 				r.Codes[i], r.Existed[i] = codeQuotaExceeded, existed
 				continue
 			}

@@ -61,9 +61,18 @@ func (ss *session) marksFull() bool {
 	return false
 }
 
+// levelDeviceReplay is the feature level from which the shard tracks every replay of an MQTT-SN device.
+const levelDeviceReplay = 19
+
+// tracksReplay reports whether the replay of a subscription outlives its connection. One with QoS 0 does so only
+// for an MQTT-SN device, whose connection ends whenever it sleeps.
+func (s *Shard) tracksReplay(ss *session, c *command.Subscription) bool {
+	return c.QoS > 0 || ss.usesSN() && s.settings.FeatureLevel >= levelDeviceReplay
+}
+
 // wantsReplay reports whether a subscription asks for retained messages through the inbox (v5:MQTT-3.3.1-10, -11).
-func wantsReplay(c *command.Subscription, existed bool) bool {
-	return c.QoS > 0 && c.RetainHandling != 2 && (c.RetainHandling != 1 || !existed)
+func (s *Shard) wantsReplay(ss *session, c *command.Subscription, existed bool) bool {
+	return s.tracksReplay(ss, c) && c.RetainHandling != 2 && (c.RetainHandling != 1 || !existed)
 }
 
 // replayMarks returns command.Result.ReplayMarks.
@@ -85,16 +94,16 @@ func (ss *session) findReplay(filter string) (int, bool) {
 }
 
 // startReplay begins the replay that a subscription asks for; true if it does and
-// the inbox is to get it. One with QoS 0 needs no inbox.
+// the inbox is to get it.
 func (s *Shard) startReplay(ss *session, c *command.Subscription, existed bool) bool {
 	if !ss.durable {
 		return false
 	}
-	if c.QoS == 0 {
+	if !s.tracksReplay(ss, c) {
 		s.stopReplay(ss, c.Filter)
 		return false
 	}
-	if !wantsReplay(c, existed) {
+	if !s.wantsReplay(ss, c, existed) {
 		return false
 	}
 	if s.settings.Guarantees && len(ss.marks) > 0 {
@@ -174,7 +183,7 @@ func (s *Shard) applyReplay(c *command.Replay) command.ResultCode {
 	u := ss.subs[i]
 	for _, body := range c.Messages {
 		if len(newer) == 0 || !newer[topicOf(body)] {
-			s.replayMessage(ss, u, body, large)
+			s.replayMessage(ss, u, body, large, c.QoS0)
 		}
 	}
 	if c.Last {
@@ -246,13 +255,13 @@ func topicOf(body []byte) string {
 	return string(m.Topic)
 }
 
-func (s *Shard) replayMessage(ss *session, u *sub, raw []byte, large *body) {
+func (s *Shard) replayMessage(ss *session, u *sub, raw []byte, large *body, qos0 bool) {
 	m := &s.cmd.message
 	if err := m.Decode(raw); err != nil || len(m.Topic) == 0 || bytes.IndexByte(m.Topic, 0) >= 0 {
 		return
 	}
 	qos := min(m.QoS, u.bits.qos())
-	if qos == 0 {
+	if qos == 0 && !qos0 {
 		return // those went out without the inbox
 	}
 	var ids *[]uint32

@@ -25,6 +25,9 @@ const (
 	// The flags of an entry.
 	topicKnown    = 1 << 0
 	topicByBroker = 1 << 1
+	topicAccepted = 1 << 2
+	// levelTopicAccepted is the feature level from which topicAccepted is set.
+	levelTopicAccepted = 19
 )
 
 func (e topicEntry) id() uint16         { return binary.BigEndian.Uint16(e) }
@@ -48,6 +51,7 @@ func (t topicTable) list() (out []command.TopicID) {
 	for e := range t.all() {
 		out = append(out, command.TopicID{
 			ID: e.id(), Name: string(e.name()), Known: e.has(topicKnown), ByBroker: e.has(topicByBroker),
+			Accepted: e.has(topicAccepted),
 		})
 	}
 	return out
@@ -117,7 +121,7 @@ func (s *Shard) applyRegister(c *command.Register) command.Result {
 		}
 	}
 	s.editTopics(ss, func() {
-		n.topics.mark(c.Known, c.Unknown)
+		n.topics.mark(c.Known, c.Unknown, s.settings.FeatureLevel >= levelTopicAccepted)
 		if isNew {
 			if len(n.topics) == 0 && int(n.lastID)+int(c.Skip)+command.MaxTopicIDs <= command.LastTopicID {
 				n.lastID += c.Skip
@@ -127,7 +131,7 @@ func (s *Shard) applyRegister(c *command.Register) command.Result {
 		}
 		if e := n.topics.find(c.Topic); e != nil {
 			if !c.ByBroker {
-				e[2] = topicKnown
+				e[2] = topicKnown | e[2]&topicAccepted
 			}
 			r.SN = &command.SNResult{TopicID: e.id(), Forgotten: evicted}
 		}
@@ -136,13 +140,16 @@ func (s *Shard) applyRegister(c *command.Register) command.Result {
 }
 
 // mark changes which IDs the client knows. It ignores IDs that have been evicted.
-func (t topicTable) mark(known, unknown []uint16) {
+func (t topicTable) mark(known, unknown []uint16, remember bool) {
 	for e := range t.all() {
 		switch {
 		case slices.Contains(unknown, e.id()):
-			e[2] &^= topicKnown
+			e[2] &^= topicKnown | topicAccepted
 		case slices.Contains(known, e.id()):
 			e[2] |= topicKnown
+			if remember && e.has(topicByBroker) {
+				e[2] |= topicAccepted
+			}
 		}
 	}
 }

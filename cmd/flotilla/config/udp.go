@@ -24,6 +24,8 @@ type SN struct {
 	QoSMinusOne bool     `key:"qos_minus_one" help:"Accept publishes with QoS -1, which need no connection."`
 	Forwarders  bool     `key:"forwarders" help:"Accept packets that an MQTT-SN forwarder has encapsulated."`
 	GatewayID   int      `key:"gateway_id" nonzero:"true" help:"Gateway ID in the answer to SEARCHGW, from 1 to 255. If unset, 1."`
+
+	LegacyTopicIDs bool `key:"legacy_topic_ids" help:"Send a wildcard match on a predefined topic with its predefined ID instead of a REGISTER, and number the registered topic IDs of new sessions from 1."`
 }
 
 // The bounds of sn.max_datagram.

@@ -144,7 +144,7 @@ func (c *conn) start(opt session.DeviceOptions) {
 	}
 	c.ticket.Accepted(c.link.Transport())
 	c.phase, c.pipe = connecting, &pipe{link: c.link, ticket: c.ticket, changed: c.device.poke, in: data}
-	opt.ReportsSends = true
+	opt.ReportsSends, opt.TopicIDsFromOne = true, c.g.cfg.LegacyTopicIDs
 	opt.MaxPayload, opt.MaxTopic = c.room(publishHeader, c.g.cfg.MaxDatagram), c.room(registerHeader, c.g.cfg.MaxDatagram)
 	c.session = c.g.srv.ServeDevice(c.pipe, c.g.meta(c.link), opt)
 }

@@ -55,6 +55,11 @@ type attempt struct {
 	published  bool // the PUBLISH was sent at least once
 	invalid    int  // how often the device has rejected the topic ID
 	rejected   bool // the device has answered "not supported" once
+	// declined says that the device has rejected the REGISTER of a predefined topic.
+	declined bool
+	// register precedes each transmission of a PUBLISH that has a predefined ID because the device seems to ignore
+	// REGISTER. A device that was only out of reach answers it, and gets the message again with the registered ID.
+	register *mqttsn.Register
 }
 
 func (o *outbound) full() bool { return len(o.queue) >= queuedDeliveries || o.bytes >= queuedBytes }
@@ -85,6 +90,9 @@ func (c *conn) offer(m *delivery) {
 	p := &mqttsn.Publish{Dup: m.dup, QoS: mqttsn.QoS(m.qos), Retain: m.retain, MsgID: m.id, Data: m.data}
 	var named bool
 	p.TopicType, p.TopicID, named = c.topicID(m.topic)
+	if c.out.register = nil; !named {
+		named = c.fallBack(m, p)
+	}
 	switch limit := c.g.cfg.MaxDatagram; {
 	case len(m.data) > c.room(publishHeader, limit), !named && len(m.topic) > c.room(registerHeader, limit):
 		c.discard(session.DeviceTooLarge)
@@ -93,8 +101,7 @@ func (c *conn) offer(m *delivery) {
 	case named:
 		c.publish(p)
 	case p.TopicID != 0:
-		// With the topic ID as the message ID, even a REGACK from an earlier connection is about this topic.
-		c.transmit(&mqttsn.Register{TopicID: p.TopicID, MsgID: p.TopicID, TopicName: m.topic})
+		c.transmit(registerOf(p.TopicID, m.topic))
 	default:
 		topic := m.topic
 		c.commitTopic(func(ctx context.Context) error {
@@ -104,10 +111,23 @@ func (c *conn) offer(m *delivery) {
 	}
 }
 
+// registerOf uses the topic ID as the message ID, so that even a REGACK from an earlier connection is about this topic.
+func registerOf(id uint16, topic string) *mqttsn.Register {
+	return &mqttsn.Register{TopicID: id, MsgID: id, TopicName: topic}
+}
+
+// sendAttempt sends a packet of the first delivery.
+func (c *conn) sendAttempt(p mqttsn.Packet) bool {
+	if c.out.register != nil {
+		c.send(c.out.register)
+	}
+	return c.send(p)
+}
+
 // publish sends a message for the first time, which is when the server counts it as delivered.
 func (c *conn) publish(p *mqttsn.Publish) {
 	switch {
-	case !c.session.Send(func() bool { return c.send(p) }):
+	case !c.session.Send(func() bool { return c.sendAttempt(p) }):
 		c.out.stopped = true
 	case p.QoS == 0:
 		c.delivered()
@@ -129,6 +149,11 @@ func (c *conn) topicID(topic string) (t mqttsn.TopicType, id uint16, named bool)
 	}
 	if predefined, ok := c.storedPredefinedID(topic, id != 0); ok {
 		return mqttsn.TopicPredefined, predefined, true
+	}
+	if c.g.cfg.LegacyTopicIDs && id == 0 {
+		if predefined, ok := c.fallbackID(topic); ok {
+			return mqttsn.TopicPredefined, predefined, true
+		}
 	}
 	if short, ok := mqttsn.ShortID(topic); ok && id == 0 {
 		return mqttsn.TopicShort, short, true
@@ -153,7 +178,7 @@ func (c *conn) commitTopic(call func(context.Context) error) {
 // transmit sends a packet that the device must answer.
 func (c *conn) transmit(p mqttsn.Packet) {
 	c.expectAnswer(p)
-	c.send(p)
+	c.sendAttempt(p)
 }
 
 func (c *conn) expectAnswer(p mqttsn.Packet) {
@@ -165,7 +190,7 @@ func (c *conn) expectAnswer(p mqttsn.Packet) {
 func (c *conn) retry() {
 	o := &c.out
 	if o.retries >= c.g.cfg.Retries {
-		if !c.skipRegister() {
+		if !c.registerIgnored() && !c.skipRegister() {
 			c.lose(errNoAnswer)
 		}
 		return
@@ -191,7 +216,7 @@ func (c *conn) retransmit() {
 	}
 	c.out.sentAt = c.g.now()
 	c.g.retransmissions.Inc()
-	c.send(c.out.sent)
+	c.sendAttempt(c.out.sent)
 }
 
 // delivered removes the first delivery.
@@ -223,13 +248,20 @@ func (c *conn) discard(why session.DeviceDrop) {
 func (c *conn) onRegack(p *mqttsn.Regack) {
 	c.quirks.answersRegister = true
 	sent, ok := c.out.sent.(*mqttsn.Register)
+	if c.out.sent != nil && c.out.register != nil && p.Code == mqttsn.Accepted {
+		sent, ok = c.out.register, true
+	}
 	switch {
 	case !ok || sent.MsgID != p.MsgID:
 		c.drop(dropDuplicate)
 	case p.Code == mqttsn.Accepted:
 		c.commitTopic(func(ctx context.Context) error { return c.session.MarkKnown(ctx, sent.TopicID, true) })
 	case p.Code != mqttsn.Congestion:
-		c.discard(session.DeviceRefused)
+		if _, c.out.declined = c.fallbackID(sent.TopicName); c.out.declined {
+			c.out.sent, c.out.due = nil, 0
+		} else {
+			c.discard(session.DeviceRefused)
+		}
 	}
 }
 

@@ -34,3 +34,53 @@ func (c *conn) storedPredefinedID(topic string, registered bool) (uint16, bool) 
 		return uint16(id), name == topic
 	}
 }
+
+// fallbackID returns the predefined ID for the first delivery, for a device that takes no REGISTER. There is none if
+// the device has rejected an ID for this message, or if its subscription rules predefined IDs out.
+func (c *conn) fallbackID(topic string) (uint16, bool) {
+	stored, _ := c.session.SubscriptionID(topic)
+	if c.out.invalid > 0 || stored >= noPredefinedID {
+		return 0, false
+	}
+	if id, ok := c.storedPredefinedID(topic, true); ok {
+		return id, true
+	}
+	return c.session.PredefinedID(topic)
+}
+
+// fallBack gives p its predefined ID if the device rejects or ignores REGISTER, and reports whether it has.
+func (c *conn) fallBack(m *delivery, p *mqttsn.Publish) bool {
+	id, ok := c.fallbackID(m.topic)
+	if !ok || p.TopicID == 0 {
+		return false
+	}
+	if q := &c.quirks; !c.out.declined {
+		_, exact := c.session.SubscriptionID(m.topic)
+		leftover := c.g.cfg.LegacyTopicIDs && !exact && !q.rejectsIDs // the topic got its ID before the option was set
+		if !q.ignoresRegister && !leftover || c.handlesRegister() {
+			return false
+		}
+		if len(m.topic) <= c.room(registerHeader, c.g.cfg.MaxDatagram) {
+			c.out.register = registerOf(p.TopicID, m.topic)
+		}
+	}
+	p.TopicType, p.TopicID = mqttsn.TopicPredefined, id
+	return true
+}
+
+// handlesRegister reports whether the device has answered a REGISTER before, so that silence means an outage.
+func (c *conn) handlesRegister() bool { return c.quirks.answersRegister || c.session.AcceptsRegister() }
+
+// registerIgnored gives up a REGISTER whose retransmissions have run out, and reports whether the message is sent
+// with its predefined ID instead.
+func (c *conn) registerIgnored() bool {
+	sent, registering := c.out.sent.(*mqttsn.Register)
+	if !registering || c.handlesRegister() {
+		return false
+	}
+	_, ok := c.fallbackID(sent.TopicName)
+	if ok {
+		c.quirks.ignoresRegister, c.out.sent, c.out.due = true, nil, 0
+	}
+	return ok
+}

@@ -23,6 +23,7 @@ type quirks struct {
 	fixedIDs        []fixedID // by which the device has subscribed, oldest first
 	rejectsIDs      bool      // it has answered a PUBLISH with "invalid topic ID"
 	answersRegister bool
+	ignoresRegister bool // it has left the REGISTER of a predefined topic unanswered
 }
 
 // trimTerminators removes the NUL bytes that some C libraries send after a client ID or a topic. MQTT allows no

@@ -137,6 +137,7 @@ func udpListener(l *config.Listener) transport.ClientConfig {
 		SN: transport.SNConfig{
 			Retry: time.Duration(l.SN.Retry), Retries: l.SN.Retries, MaxDatagram: int(l.SN.MaxDatagram),
 			QoSMinusOne: l.SN.QoSMinusOne, Forwarders: l.SN.Forwarders, GatewayID: byte(l.SN.GatewayID),
+			LegacyTopicIDs: l.SN.LegacyTopicIDs,
 		},
 	}
 	cc.PSK, _ = transport.ParsePSKMode(l.PSK)
