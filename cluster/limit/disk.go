@@ -67,8 +67,8 @@ func (l *Guard) checkDisk(now time.Time) {
 	l.diskLow.Store(groupFull || l.lowDisks.any(v, now))
 	l.followRefusals(res.Reports)
 	if changed || l.disk.active.Load() {
-		detail := fmt.Sprintf("%s of disk space is free and disk_free_min is %s: publishes that would be stored are refused "+
-			"unless every group has a majority with space%s", mebibytes(free), mebibytes(least), l.squeeze.found.Load().causes)
+		detail := fmt.Sprintf("%s%s of disk space is free and disk_free_min is %s: publishes that would be stored are refused "+
+			"unless every group has a majority with space", l.squeeze.found.Load().causes, mebibytes(free), mebibytes(least))
 		if l.disk.detail.Store(&detail); changed {
 			l.report(&l.disk, detail)
 		}

@@ -51,7 +51,7 @@ type shortage struct {
 type finding struct {
 	shrink   int32 // how many times the size limit of queues is quartered
 	refusals []fitness.Refusal
-	causes   string // the end of an alarm's detail
+	causes   string // the beginning of an alarm's detail, because tables cut off its end
 }
 
 // watchShortage surveys the stored messages while the disk is short, until the node stops.
@@ -64,7 +64,7 @@ func (l *Guard) watchShortage() {
 		} else {
 			s = cmp.Or(s, newShortage(l.Cfg.Limits.DiskFreeMin))
 			f = s.decide(l.survey(s), steps, free)
-			detail = fmt.Sprintf("only %s of disk space is free%s", mebibytes(free), f.causes)
+			detail = fmt.Sprintf("%sonly %s of disk space is free", f.causes, mebibytes(free))
 		}
 		if f.shrink > 0 {
 			detail += fmt.Sprintf("; if most replicas of a shard are this short of space, its session queues are limited to %s "+
@@ -187,10 +187,10 @@ func describeCauses(list []*usage) string {
 	}
 	var text string
 	if len(refused) > 0 {
-		text = "; publishes are refused if they add to " + strings.Join(refused, " or ")
+		text = "refusing publishes to " + strings.Join(refused, " and ") + "; "
 	}
 	if len(largest) > 0 {
-		text += "; the most data is in " + strings.Join(largest, ", ")
+		text += "the most data is in " + strings.Join(largest, ", ") + "; "
 	}
 	return text
 }

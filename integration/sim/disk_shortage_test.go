@@ -49,7 +49,7 @@ func TestWhatFillsTheDiskIsRefusedFirst(t *testing.T) {
 			if accepted(c.topic+"2", 1, c.retain) || !accepted("door", 1, false) || accepted(c.topic+"1", least/2, true) != c.retain {
 				t.Errorf("%s: the wrong publishes are refused", c.name)
 			}
-			if reasons := fmt.Sprint(r.admin().Status(t.Context()).Reasons); !strings.Contains(reasons, "add to "+c.name+";") || strings.Contains(reasons, "drop their") {
+			if reasons := fmt.Sprint(r.admin().Status(t.Context()).Reasons); !strings.Contains(reasons, "publishes to "+c.name+";") || strings.Contains(reasons, "drop their") {
 				t.Errorf("%s: the alarms are %s", c.name, reasons)
 			}
 			free.Store(1 << 40)
