@@ -270,8 +270,8 @@ func (sc *scheduler) answerWakeLocked() {
 	if !d.waking() || d.opt.Silent || d.wake.answered || sc.life.isClosing() || sc.life.holdsConnackLocked() || sc.pumping || sc.sender.win.Len() > 0 {
 		return
 	}
-	if sc.inbox.cursor > d.wake.limit || sc.inbox.cursor > d.wake.end && !sc.inbox.due && sc.retained.replays == nil ||
-		sc.params.ident.permits.inOutageLocked() {
+	drained := !sc.inbox.due && sc.inbox.rest != restWithheld && sc.retained.replays == nil
+	if sc.inbox.cursor > d.wake.limit || sc.inbox.cursor > d.wake.end && drained || sc.params.ident.permits.inOutageLocked() {
 		d.wake.answered = true
 		sc.writer.appendLocked(&mqtt.Pingresp{})
 		sc.flushLocked()

@@ -24,7 +24,6 @@ func TestSNLegacyTopicIDsStartAtOne(t *testing.T) {
 func TestSNRetainedQoS0ArrivesAtTheNextWake(t *testing.T) {
 	const count = 40
 	withDevices(t, func(r *deviceRun) {
-		r.awaitShardLevel()
 		topic := func(i int) string { return fmt.Sprintf("config/%02d", i) }
 		for i := range count {
 			r.must(r.admin().BeginPublish(r.t.Context(), &view.Message{Topic: topic(i), Payload: "x", QoS: byte(i % 2), Retain: true})())
@@ -53,21 +52,8 @@ func TestSNRetainedQoS0ArrivesAtTheNextWake(t *testing.T) {
 	})
 }
 
-// awaitShardLevel waits until the shard of a new cluster has the cluster's feature level.
-func (r *deviceRun) awaitShardLevel() {
-	r.must(nil, r.until(readyLimit, func() error {
-		groups := r.admin().Groups
-		if level := groups.Replica(1).State.Settings().FeatureLevel; level != groups.View().FeatureLevel {
-			r.t.Log("DEBUG level", level)
-			return fmt.Errorf("the shard has level %d", level)
-		}
-		return nil
-	}))
-}
-
 func TestSNOutageIsNoReasonForAPredefinedID(t *testing.T) {
 	withDevices(t, func(r *deviceRun) {
-		r.awaitShardLevel()
 		r.must(r.admin().Access.SetPredefinedTopic(r.t.Context(), view.PredefinedTopic{ID: 60001, Topic: "down/a"}))
 		d := r.device("m", r.nodes[0])
 		d.connect(false)
