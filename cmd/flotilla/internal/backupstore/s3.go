@@ -10,6 +10,8 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"hash"
+	"io"
 	"net/http"
 	"strings"
 	"time"
@@ -102,7 +104,7 @@ func (s *S3) DeletePartial(ctx context.Context, prefix string, abandoned func(na
 
 // Create implements Store.
 func (s *S3) Create(ctx context.Context, name string) (Upload, error) {
-	return &s3Upload{ctx: ctx, s: s, name: name, buf: make([]byte, 0, s.partSize)}, nil
+	return &s3Upload{ctx: ctx, s: s, name: name, buf: make([]byte, 0, s.partSize), sum: sha256.New()}, nil
 }
 
 // s3Upload sends a small file in one request and a large one in parts. It does not hand a stream to the
@@ -115,12 +117,14 @@ type s3Upload struct {
 	buf   []byte
 	id    string // of the multipart upload, while there is one
 	parts []minio.CompletePart
+	sum   hash.Hash // of the whole file
 }
 
 func (u *s3Upload) key() string { return u.s.prefix + u.name }
 
 // Write implements io.Writer.
 func (u *s3Upload) Write(p []byte) (int, error) {
+	u.sum.Write(p)
 	for rest := p; len(rest) > 0; {
 		if len(u.buf) == cap(u.buf) {
 			if err := u.sendPart(); err != nil {
@@ -178,7 +182,7 @@ func (u *s3Upload) Commit() error {
 				minio.PutObjectOptions{DisableContentSha256: true, ServerSideEncryption: u.s.sse})
 			return err
 		})
-		return u.s.failed("write", u.name, err)
+		return u.s.failed("write", u.name, u.confirm(err))
 	}
 	err := u.sendPart()
 	if err == nil {
@@ -186,11 +190,30 @@ func (u *s3Upload) Commit() error {
 			_, err := u.s.core.CompleteMultipartUpload(u.ctx, u.s.bucket, u.key(), u.id, u.parts, minio.PutObjectOptions{})
 			return err
 		})
+		err = u.confirm(err)
 	}
 	if err == nil {
 		u.id = ""
 	}
 	return u.s.failed("write", u.name, err)
+}
+
+// confirm reads the file back if the result of the last request leaves open whether it was stored. Some services send
+// no ETag, and some have forgotten a completed upload when the request is repeated after a lost response.
+func (u *s3Upload) confirm(result error) error {
+	if !errors.Is(result, errNotS3) && minio.ToErrorResponse(result).Code != minio.NoSuchUpload {
+		return result
+	}
+	body, _, err := u.s.Open(u.ctx, u.name)
+	if err != nil {
+		return result
+	}
+	defer body.Close()
+	stored := sha256.New()
+	if _, err := io.Copy(stored, body); err != nil || !bytes.Equal(stored.Sum(nil), u.sum.Sum(nil)) {
+		return result
+	}
+	return nil
 }
 
 // Abort implements Upload.

@@ -38,7 +38,9 @@ func (d *s3Download) request() error {
 		opts.Set("Range", fmt.Sprintf("bytes=%d-", d.offset))
 	}
 	body, info, header, err := d.s.core.GetObject(d.ctx, d.s.bucket, d.s.prefix+d.name, opts)
-	if err != nil {
+	if reply := minio.ToErrorResponse(err); reply.Code == minio.InternalError && reply.StatusCode == 0 {
+		return fmt.Errorf("%w (%s)", errNotS3, reply.Message) // the library's own error for invalid headers
+	} else if err != nil {
 		return err
 	}
 	switch sent := header.Get("Content-Range"); {

@@ -53,7 +53,7 @@ func patience(err error) time.Duration {
 	case op != nil && op.Op == "dial":
 		return redialFor
 	case errors.As(err, new(net.Error)), errors.Is(err, errStalled), errors.Is(err, io.ErrUnexpectedEOF),
-		slices.Contains([]int{408, 429, 499, 500, 502, 503, 504, 520}, reply.StatusCode),
+		slices.Contains([]int{408, 429, 499, 500, 502, 503, 504, 520, 521, 522, 523, 524}, reply.StatusCode),
 		slices.Contains([]string{"SlowDown", "Throttling", "RequestTimeout", "InternalError"}, reply.Code):
 		return retryFor
 	default:

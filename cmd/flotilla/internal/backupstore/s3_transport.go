@@ -24,12 +24,11 @@ type s3Transport struct{ client *http.Client }
 func (t s3Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(req.Context())
 	body := &watchedBody{cancel: cancel, limit: stallTimeout, timer: time.AfterFunc(stallTimeout, func() { cancel(errStalled) })}
-	if req.Method != http.MethodGet { // a large part takes long to send, and a service may take long to store it
-		body.timer.Stop()
+	body.timer.Stop()                 // responseTimeout bounds the wait for the headers
+	if req.Method != http.MethodGet { // a service may take long to assemble the parts
 		body.limit = responseTimeout
 	}
 	res, err := t.client.Transport.RoundTrip(req.WithContext(ctx))
-	body.timer.Stop()
 	if err != nil {
 		cancel(nil)
 		return nil, err
@@ -51,6 +50,9 @@ func checkSuccess(req *http.Request, res *http.Response, body *watchedBody) (err
 	proven := true
 	switch query := req.URL.Query(); {
 	case req.Method == http.MethodDelete:
+		if res.ContentLength == 0 && res.Header.Get("X-Amz-Request-Id") != "" {
+			res.StatusCode = http.StatusNoContent // some services send 200, which the library rejects
+		}
 		proven = res.StatusCode == http.StatusNoContent
 	case req.Method == http.MethodPut:
 		start, err = body.peek()

@@ -167,3 +167,59 @@ func TestDownloadResumes(t *testing.T) {
 		})
 	}
 }
+
+func TestUnconfirmedUploadIsReadBack(t *testing.T) {
+	for name, size := range map[string]int{"no ETag": 10, "completed twice": 20 << 10} {
+		for _, stored := range []string{"a", "b"} {
+			withService(t, name, func(w http.ResponseWriter, r *http.Request) {
+				switch _, _ = io.Copy(io.Discard, r.Body); {
+				case r.Method == http.MethodGet:
+					http.ServeContent(w, r, "", time.Now(), strings.NewReader(strings.Repeat(stored, size)))
+				case r.Method == http.MethodPost && r.URL.Query().Has("uploadId"):
+					http.Error(w, "<Error><Code>NoSuchUpload</Code></Error>", http.StatusNotFound)
+				case name != "no ETag":
+					serveS3(w, r)
+				}
+			}, func(t *testing.T, s *S3) {
+				u := must(s.Create(t.Context(), "x"))
+				must(io.WriteString(u, strings.Repeat("a", size)))
+				if err := u.Commit(); (err == nil) != (stored == "a") {
+					t.Errorf("the service has %q: %v", stored, err)
+				}
+			})
+		}
+	}
+}
+
+func TestUnusualServices(t *testing.T) {
+	for name, serve := range map[string]http.HandlerFunc{
+		"slow listing": func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodGet {
+				time.Sleep(time.Minute)
+			}
+			serveS3(w, r)
+		},
+		"deletes with 200": troubleAt(storeRequests-1, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("X-Amz-Request-Id", "1")
+		}),
+		"timeout at Cloudflare": troubleAt(0, func(w http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(io.Discard, r.Body)
+			w.WriteHeader(524)
+		}),
+	} {
+		withService(t, name, serve, func(t *testing.T, s *S3) {
+			if err := useStore(t.Context(), s); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+func TestDownloadOfAPageIsNotRetried(t *testing.T) {
+	withService(t, "page", func(http.ResponseWriter, *http.Request) {}, func(t *testing.T, s *S3) {
+		began := time.Now()
+		if _, _, err := s.Open(t.Context(), "x"); err == nil || time.Since(began) >= retryFor {
+			t.Errorf("after %s: %v", time.Since(began), err)
+		}
+	})
+}
