@@ -82,6 +82,8 @@ func outcomeOf(r *sink.Record, err error) string {
 		return "repeated"
 	case r.Stored, err == nil && r.Rejected == nil:
 		return "stored"
+	case sink.IsCollision(r.Rejected):
+		return "collision"
 	case r.Rejected != nil, sink.IsRejection(err):
 		return "dead"
 	case sink.IsRefusal(err):
@@ -124,7 +126,7 @@ func checkOnlyEqualRowsRepeat(t *testing.T, sql func(string) []string, open func
 			sql("create table " + table + " (id varchar(9) primary key, at timestamp(3) null, v " + c[0] + ")")
 			d := direct{open("table: " + table + ", row: {id: =id, at: =time, v: '=payload[0]'}"), t}
 			d.storeMessages("stored", counted("["+c[1]+"]", 1))
-			d.storeMessages("repeated dead", counted("["+c[1]+"]", 2), counted("["+c[2]+"]", 1))
+			d.storeMessages("repeated collision", counted("["+c[1]+"]", 2), counted("["+c[2]+"]", 1))
 		})
 	}
 }

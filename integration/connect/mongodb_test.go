@@ -147,6 +147,14 @@ func TestMongoDB(t *testing.T) {
 		}
 	})
 
+	t.Run("a changed document with a unique field", func(t *testing.T) {
+		s.command(t, "plant", `{"createIndexes": "changed", "indexes": [{"key": {"n": 1}, "name": "n", "unique": true}]}`)
+		d := to(t, "collection: changed, document: {n: =payload}")
+		d.store("stored", "1")
+		s.command(t, "plant", `{"update": "changed", "updates": [{"q": {}, "u": {"$set": {"seen": true}}}]}`)
+		d.store("collision", "1")
+	})
+
 	t.Run("long doubles", func(t *testing.T) {
 		s.command(t, "plant", `{"create": "doubles", "validator": {"n": {"$type": "double"}}}`)
 		to(t, "collection: doubles, document: {n: =payload}").store("stored stored dead",
@@ -204,7 +212,7 @@ func TestMongoDB(t *testing.T) {
 		to(t, "collection: series, document: {at: =time}").check(true, "stored again").store("stored", "1")
 		const keys = "collection: strict, document: {n: 1}"
 		directTarget(t, s.target(s.addr, "appender", keys)).check(true, "find").store("stored repeated", "1", "1")
-		directTarget(t, s.target(s.addr, "appender", "collection: strict, document: {n: 2}")).store("dead", "1")
+		directTarget(t, s.target(s.addr, "appender", keys)).store("repeated", "1")
 		directTarget(t, s.target(s.addr, "reader", keys)).check(false, "privilege insert").store("refused", "1")
 		directTarget(t, s.target(s.addr, "unknown", keys)).check(false, "Authentication").store("refused", "1")
 		directTarget(t, "{mongodb: {url: 'mongodb://"+s.addr+"', database: plant, "+keys+"}}").

@@ -98,8 +98,14 @@ func mysqlTellsConflictsApart(t *testing.T, db *mariaDB) {
 		{"double", "0.1", "0.2"}, {"char(4)", `"a "`, `"A"`}, {"text character set latin1", `"é"`, `"e"`},
 		{"json", `{"a":1}`, `{"a":2}`}, {"blob", `"a"`, "null"}, {"set('a','b')", `"b,a"`, `"a"`}, {"bit(4)", "5", "4"},
 		{"enum('a','b')", `"b"`, `"a"`}, {"time", `"12:00"`, `"12:01"`}, {"date", `"2026-07-01"`, `"2026-07-02"`},
+		{"float", "21", "22"}, {"float", "-1.2345e-7", "0"}, {"year", "2026", "2027"}, {"inet6", `"0::1"`, `"::2"`},
 		{"longtext", `"` + strings.Repeat("'", 700000) + `"`, `""`},
 	})
+	db.sql("create table hidden (id char(36) primary key, v int)")
+	db.sql("create user appender identified by 'secret'")
+	db.sql("grant insert, select (id) on hidden to appender")
+	direct{db.sink(t, "appender", "table: hidden, row: {id: =id, v: =payload}"), t}.
+		check(true, "without SELECT").store("stored repeated", "1", "1")
 	routed := db.sink(t, "flotilla", "table: =id, row: {id: =id, v: =payload}")
 	if got := outcomes(t, routed, "absent=1") + " " + outcomes(t, routed, "c0=1"); got != "dead stored" {
 		t.Errorf("tables that messages chose: %s", got)

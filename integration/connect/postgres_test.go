@@ -69,7 +69,8 @@ func TestPostgresStoresWhatWasSent(t *testing.T) {
 		{"id text primary key, v int", "", "writer", "a=1 b=1 a=1", "stored stored repeated"},
 		{"id text primary key deferrable, v int", "", "writer", "a=1 a=1 b=1", "stored repeated stored"},
 		{"id text, v int, unique (id) include (v)", "conflict: [id]", "writer", "a=1 a=2", "stored repeated"},
-		{"id text primary key, v int", "", "writer", "a=1 a=2", "stored dead"},
+		{"id text primary key, v int", "", "flotilla", "a=1 a=2 b=1 a=1", "stored dead stored repeated"},
+		{"id text primary key, v int", "", "writer", "a=1 a=2", "stored repeated"},
 		// A sequence that lags after an import.
 		{"n serial primary key, id text unique, v int); insert into T select generate_series(1, 2", "", "flotilla",
 			"a=1 b=1 b=1", "dead stored repeated"},
@@ -102,6 +103,8 @@ func TestPostgresStoresWhatWasSent(t *testing.T) {
 		})
 	direct{postgresSink(t, strings.Replace(postgresURL(db.addr), "flotilla", "writer", 1), "table: t0, row: {id: =id}"), t}.
 		check(true, "without SELECT")
+
+	postgresRedeliveries(t, db.sql, postgresURL(db.addr))
 
 	db.sql("create table exact (n numeric, version varchar(9), j jsonb)")
 	to := postgresSink(t, postgresURL(db.addr), "table: exact, row: {n: =payload.n, version: 2.10, j: =payload}")
@@ -150,5 +153,42 @@ server_reset_query_always = 1
 	}
 	if got := fmt.Sprint(db.sql("select sync from t")); got != "[on on on on]" {
 		t.Errorf("synchronous_commit was %s", got)
+	}
+}
+
+func postgresRedeliveries(t *testing.T, sql func(string) []string, url string) {
+	sql("create function negate() returns trigger language plpgsql as 'begin new.v = -new.v; return new; end'")
+	const secured = "grant select on T to writer; alter table T enable row level security; " +
+		"create policy i on T for insert with check (true)"
+	for n, c := range []struct{ setup, warning, want string }{
+		{"null", "without SELECT", "repeated repeated"},
+		{"grant select (id) on T to writer", "without SELECT", "repeated repeated"},
+		{secured, "without SELECT", "repeated repeated"},
+		{secured + "; create policy s on T for select using (v = 0)", "", "repeated repeated"},
+		{"grant select on T to writer; create trigger n before insert on T for each row execute function negate()",
+			"", "repeated collision"},
+	} {
+		table := fmt.Sprint("again", n)
+		script := "create table T (id uuid primary key, v int); grant insert on T to writer; " + c.setup
+		sql("do $$ begin " + strings.ReplaceAll(script, "T", table) + "; end $$")
+		d := direct{postgresSink(t, strings.Replace(url, "flotilla", "writer", 1), "table: "+table+", row: {id: =id, v: =payload}"), t}
+		d.check(true, c.warning).store("stored stored", "0", "1")
+		d.store(c.want, "0", "1")
+	}
+
+	// The sequence counts the attempts to insert a row.
+	sql("create table tried (n serial, id varchar(3) primary key)")
+	to := postgresSink(t, url, "table: tried, row: {id: =id}")
+	var batch strings.Builder
+	for id := 100; id < 600; id++ {
+		fmt.Fprint(&batch, id, "=1 ")
+	}
+	outcomes(t, to, batch.String())
+	got := outcomes(t, to, batch.String()+"new=1") + fmt.Sprint(sql("select max(n)::text from tried"))
+	if got != strings.Repeat("repeated ", 500)+"stored[502]" {
+		t.Errorf("a redelivered batch ends with %s", got[len(got)-30:])
+	}
+	if got := outcomes(t, to, "100=1 1000=1"); got != "repeated dead" {
+		t.Errorf("an ID that a cast would cut: %s", got)
 	}
 }

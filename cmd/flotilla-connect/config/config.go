@@ -71,7 +71,8 @@ type Connector struct {
 	Timeout Duration `yaml:"timeout"`
 	// The connector stops if it produces more dead letters than this within a minute, while the target stores
 	// fewer messages than this. It keeps running if all the dead letters have the same topic and it has stored a
-	// message from another topic in the last minute. 0 means no limit.
+	// message from another topic in the last minute. Conflicts with a stored record of the same message ID do not
+	// count. 0 means no limit.
 	MaxDeadPerMinute int `yaml:"max_dead_per_minute"`
 	// A directory for dead letters that are too large for the cluster. They are saved in the format of the `file`
 	// target, without the reason. The `dead` commands do not read this directory.

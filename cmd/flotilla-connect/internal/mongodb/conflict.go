@@ -16,7 +16,7 @@ import (
 // violates them all.
 type conflict struct {
 	record *sink.Record
-	err    error
+	err    mongo.WriteError
 }
 
 // settleConflicts compares each document with the one that has its _id. If they differ, it inserts the variant.
@@ -28,12 +28,21 @@ func (s *Sink) settleConflicts(ctx context.Context, in *mongo.Collection, confli
 	if err != nil && !hasCode(err, unauthorized) {
 		return sink.Outage(fmt.Errorf("look for a duplicate: %w", err))
 	}
+	if err != nil && !s.warned {
+		s.warned = true
+		s.warn(sink.CannotCompare("the privilege find on " + in.Name()))
+	}
 	var variants []*sink.Record
 	for _, c := range conflicts {
 		r, d := c.record, c.record.Data.(*document)
+		taken, _ := c.err.Raw.Lookup("keyValue", "_id").StringValueOK()
 		switch same, found := equal[d]; {
+		case err != nil && taken == d.id:
+			r.Stored, r.Repeated = true, true
 		case err != nil:
 			r.Rejected = sink.Reject(fmt.Errorf("the user needs the privilege find to recognize a duplicate: %w", c.err))
+		case !found && (d.variant || taken == d.id): // the stored document may have been changed or deleted
+			r.Rejected = sink.Collision(c.err)
 		case !found:
 			r.Rejected = sink.Reject(c.err)
 		case same || d.variant:

@@ -28,13 +28,18 @@ type Sink struct {
 	// hashed is the payload that documentID has hashed last.
 	hashed []byte
 	hash   [sha256.Size]byte
+	warn   func(string)
+	warned bool
 }
 
-var _ sink.Sink = (*Sink)(nil)
+var (
+	_ sink.Sink   = (*Sink)(nil)
+	_ sink.Warner = (*Sink)(nil)
+)
 
 // New checks the name of the collection, and the URL unless that needs DNS. It does not connect yet.
 func New(keys *config.MongoDB) (*Sink, error) {
-	s := &Sink{keys: keys, fields: keys.Document.Names()}
+	s := &Sink{keys: keys, fields: keys.Document.Names(), warn: func(string) {}}
 	if name, constant := keys.Collection.Constant(); constant {
 		if err := s.checkCollection(name); err != nil {
 			return nil, fmt.Errorf("to.mongodb.collection: %w", err)
@@ -48,6 +53,9 @@ func New(keys *config.MongoDB) (*Sink, error) {
 	}
 	return s, nil
 }
+
+// OnWarning implements sink.Warner.
+func (s *Sink) OnWarning(warn func(string)) { s.warn = warn }
 
 // Store inserts the documents of each collection.
 func (s *Sink) Store(ctx context.Context, batch []*sink.Record) error {

@@ -85,6 +85,9 @@ func (c *column) operand() string {
 // equals returns the condition that the column has what an INSERT makes of a parameter.
 func (c *column) equals(arg any) (test string, args []any) {
 	name := quote(c.name)
+	if f, ok := arg.(float64); ok && c.base == "float" && c.scale < 0 { // MySQL before 8.0.17 cannot cast to FLOAT
+		return name + " = ?", []any{float64(float32(f))}
+	}
 	switch text, _ := arg.(string); {
 	case c.serial && arg == nil:
 		return "true", nil

@@ -9,7 +9,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
 )
 
-const duplicateEntry = 1062
+const duplicateEntry, tableDenied, columnDenied = 1062, 1142, 1143
 
 // These error numbers have a SQLSTATE that says too little, or the wrong thing.
 var (
@@ -26,6 +26,11 @@ var (
 func isDuplicate(err error) bool {
 	reply, ok := errors.AsType[*driver.MySQLError](err)
 	return ok && reply.Number == duplicateEntry
+}
+
+func isDenied(err error) bool {
+	reply, ok := errors.AsType[*driver.MySQLError](err)
+	return ok && (reply.Number == tableDenied || reply.Number == columnDenied)
 }
 
 func isBusy(reply *driver.MySQLError) bool {

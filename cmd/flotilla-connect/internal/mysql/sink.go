@@ -24,6 +24,8 @@ type Sink struct {
 	tables  map[string]*table
 	warn    func(string)
 	warned  string
+	// warnedUnreadable says that checkReadable has warned.
+	warnedUnreadable bool
 }
 
 var (
@@ -64,7 +66,7 @@ func (s *Sink) splitTable(name string) (database, table string, err error) {
 	return database, table, nil
 }
 
-// OnWarning sets the function that learns of commits that are not durable.
+// OnWarning sets the function that learns of commits that are not durable, and of rows that cannot be compared.
 func (s *Sink) OnWarning(warn func(string)) { s.warn = warn }
 
 // Render evaluates the table and the columns.

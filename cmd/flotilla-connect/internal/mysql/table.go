@@ -17,7 +17,8 @@ type table struct {
 	columns []*column
 	// ownKeys are the unique keys that identify a message, each with those of its columns that the row sets.
 	ownKeys [][]*column
-	// compared are the columns in which a duplicate equals the stored row: all, unless conflict is set.
+	// compared are the columns in which a duplicate equals the stored row: all, unless conflict is set or the
+	// user may not read them.
 	compared []*column
 	// version is nil without upsert.
 	version []*column
@@ -59,7 +60,25 @@ func (s *Sink) loadTable(ctx context.Context, name string) (*table, error) {
 	if err := s.loadKeys(ctx, t); err != nil {
 		return nil, err
 	}
-	return t, t.checkPermissions(ctx)
+	if err := t.checkPermissions(ctx); err != nil {
+		return nil, err
+	}
+	return t, s.checkReadable(ctx, t)
+}
+
+// checkReadable lets the key alone identify a duplicate if the user may not read the other columns.
+func (s *Sink) checkReadable(ctx context.Context, t *table) error {
+	if len(t.compared) == 0 || len(t.ownKeys) == 0 {
+		return nil
+	}
+	if err := t.conn.exec(ctx, fmt.Sprintf("select %s from %s where false", list(t.compared, "%s"), t.name)); !isDenied(err) {
+		return err
+	}
+	if t.compared = nil; !s.warnedUnreadable {
+		s.warnedUnreadable = true
+		s.warn(sink.CannotCompare("SELECT on all written columns of " + t.name))
+	}
+	return nil
 }
 
 func (s *Sink) unfit(format string, args ...any) error {
@@ -121,8 +140,7 @@ func (t *table) checkPermissions(ctx context.Context) error {
 	statements := []string{fmt.Sprintf("insert into %s (%s) select null%s from dual where false",
 		t.name, list(t.columns, "%s"), strings.Repeat(", null", len(t.columns)-1))}
 	for _, key := range t.ownKeys {
-		read := list(slices.Concat(key, t.compared), "%s")
-		statements = append(statements, fmt.Sprintf("select %s from %s where false", read, t.name))
+		statements = append(statements, fmt.Sprintf("select %s from %s where false", list(key, "%s"), t.name))
 	}
 	if t.version != nil {
 		statements = append(statements,

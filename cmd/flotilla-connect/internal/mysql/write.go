@@ -105,14 +105,20 @@ func (t *table) insertAll(ctx context.Context, writes []*write) error {
 // decide that: it names only one of the violated keys, which may belong to a table that a trigger writes.
 func (t *table) settleConflict(ctx context.Context, w *write, conflict error) error {
 	for _, key := range t.ownKeys {
-		found, err := t.lockRow(ctx, key, w, "lock in share mode")
+		found, err := t.lockRow(ctx, key, w, "lock in share mode", t.compared...)
 		if w.repeated = found; err != nil || found {
 			return err
 		}
 	}
-	if len(t.compared) > 0 && len(t.ownKeys) > 0 {
-		conflict = fmt.Errorf("%w; a different row has that key", conflict)
-	} else if t.version == nil {
+	for i := 0; i < len(t.ownKeys) && len(t.compared) > 0; i++ {
+		if found, err := t.lockRow(ctx, t.ownKeys[i], w, "lock in share mode"); err != nil {
+			return err
+		} else if found {
+			w.rejected = sink.Collision(fmt.Errorf("%w; a different row has this message ID (see conflict)", conflict))
+			return nil
+		}
+	}
+	if t.version == nil {
 		conflict = fmt.Errorf("%w; if that key identifies a message, name it in conflict", conflict)
 	}
 	w.rejected = sink.Reject(conflict)
@@ -121,9 +127,9 @@ func (t *table) settleConflict(ctx context.Context, w *write, conflict error) er
 
 // lockRow reports whether the table has a row with the key and the compared values of a write. A locking read
 // also sees what another session has committed during this transaction.
-func (t *table) lockRow(ctx context.Context, key []*column, w *write, mode string) (bool, error) {
+func (t *table) lockRow(ctx context.Context, key []*column, w *write, mode string, compared ...*column) (bool, error) {
 	where, args := matching(key, w)
-	for _, c := range t.compared {
+	for _, c := range compared {
 		if !slices.Contains(key, c) && !slices.Contains(w.arrival, c.name) {
 			test, operands := c.equals(w.args[c.index])
 			where, args = where+" and "+test, append(args, operands...)

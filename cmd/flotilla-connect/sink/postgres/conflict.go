@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -51,16 +50,24 @@ func (s *Sink) identifies(k key) bool {
 }
 
 // skipsConflicts reports whether every conflict in a table is a repeated message, so that the statement may
-// skip them all. Only conflict can declare that. An upsert skips the rows that are not newer.
-func (s *Sink) skipsConflicts(ctx context.Context, table string) (bool, error) {
+// skip them all. That needs conflict, or a user who cannot compare rows. An upsert skips the rows that are not newer.
+func (s *Sink) skipsConflicts(ctx context.Context, in *insert) (bool, error) {
+	table := in.table
 	if len(s.keys.Conflict) == 0 {
-		return false, nil
+		if err := s.readAccess(ctx, in); err != nil || !in.unreadable {
+			return false, err
+		}
 	}
 	keys, err := readKeys(ctx, s.conn, keysOfTable, table)
 	if err != nil {
 		return false, err
 	}
-	if !slices.ContainsFunc(keys, s.identifies) {
+	switch keyed := slices.ContainsFunc(keys, s.identifies); {
+	case in.unreadable && keyed:
+		s.warnUnreadable(in)
+	case in.unreadable:
+		return false, nil
+	case !keyed:
 		return false, sink.Misdirected(s.keys.Table,
 			fmt.Errorf("conflict: %s has no unique key of %s", table, strings.Join(s.keys.Conflict, ", ")))
 	}
@@ -75,89 +82,95 @@ func (s *Sink) skipsConflicts(ctx context.Context, table string) (bool, error) {
 	return !slices.ContainsFunc(keys, other), nil
 }
 
-// insertRows stores the records of one table. After a conflict it inserts them one by one, to tell repeated
-// messages from those that would be lost. earlier are the preceding records of the batch.
-func (s *Sink) insertRows(ctx context.Context, statement *insert, records, earlier []*sink.Record) error {
-	inserted, err := statement.run(ctx, s.conn, records)
+// insertRows stores the records of one table. After a conflict it tells repeated messages from those that would be lost.
+func (s *Sink) insertRows(ctx context.Context, in *insert, records []*sink.Record) error {
+	inserted, err := in.run(ctx, s.conn, records)
 	if err == nil {
 		for i, r := range records {
-			r.Stored, r.Repeated = true, statement.skips && i >= inserted // only their number is known
+			r.Stored, r.Repeated = true, in.skips && i >= inserted // only their number is known
 		}
 		return nil
 	}
 	violation, ok := errors.AsType[*pgconn.PgError](err)
-	switch {
-	case !ok || violation.Code != uniqueViolation || len(records) == 0:
+	if !ok || violation.Code != uniqueViolation || len(records) == 0 {
 		return err
-	case len(records) == 1:
-		return s.settleConflict(ctx, statement, records[0], earlier, violation)
 	}
-	for i := range records {
-		if err := s.insertRows(ctx, statement, records[i:i+1], records[:i]); err != nil {
+	k, err := in.violatedKey(ctx, s.conn, violation)
+	if err != nil {
+		return err
+	}
+	// A violation with a context comes from a trigger, and so perhaps from another table.
+	own := violation.Where == "" && s.keys.Upsert == nil && s.identifies(k)
+	if len(records) == 1 {
+		return s.settleConflict(ctx, in, k, own, records[0], violation)
+	}
+	parts := slices.Collect(slices.Chunk(records, 1))
+	if own && len(s.keys.Conflict) == 0 && !in.unreadable {
+		if parts, err = s.settleRepeated(ctx, in, k, records); err != nil {
+			return err
+		}
+	}
+	for _, part := range parts {
+		if err := s.insertRows(ctx, in, part); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// settleConflict marks a record as repeated if the violated key is the one in conflict, or if the table has an
-// equal row. Otherwise it rejects the record.
-func (s *Sink) settleConflict(
-	ctx context.Context, in *insert, r *sink.Record, earlier []*sink.Record, violation *pgconn.PgError,
-) error {
-	keys, err := readKeys(ctx, s.conn, keyByName, violation.SchemaName, violation.ConstraintName)
-	if err != nil {
-		return err
+// violatedKey returns a key without columns if the error names no index.
+func (in *insert) violatedKey(ctx context.Context, conn *pgx.Conn, violation *pgconn.PgError) (_ key, err error) {
+	name := [2]string{violation.SchemaName, violation.ConstraintName}
+	keys := in.violated[name]
+	if keys == nil {
+		if keys, err = readKeys(ctx, conn, keyByName, name[0], name[1]); err != nil || len(keys) != 1 {
+			return key{}, err
+		}
+		in.violated[name] = keys
 	}
-	// A violation with a context comes from a trigger, and so perhaps from another table.
-	own := len(keys) == 1 && violation.Where == "" && s.keys.Upsert == nil && s.identifies(keys[0])
-	same := func(e *sink.Record) bool { return e.Stored && reflect.DeepEqual(e.Data, r.Data) }
-	if own && (len(s.keys.Conflict) > 0 || slices.ContainsFunc(earlier, same)) {
-		r.Repeated = true
-	} else if len(keys) == 1 {
-		r.Repeated, err = s.hasRow(ctx, in, keys[0], own, r)
-	}
-	switch {
-	case err != nil && !errors.Is(err, errUnreadable):
-		return err
-	case r.Repeated:
-		r.Stored = true
-	case own && err != nil:
-		r.Rejected = sink.Reject(fmt.Errorf("%w; %w", violation, err))
-	case own:
-		r.Rejected = sink.Reject(fmt.Errorf("%w; a different row has this message ID, so the key needs another column", violation))
-	default:
-		r.Rejected = sink.Reject(fmt.Errorf("%w; if that key identifies a message, name it in conflict", violation))
-	}
-	return nil
+	return keys[0], nil
 }
 
-// hasRow looks up a key, and reports whether its row has all values of the record. If the key is made from the
-// message ID, the time of arrival may differ.
-func (s *Sink) hasRow(ctx context.Context, in *insert, k key, byID bool, r *sink.Record) (found bool, err error) {
-	if !byID && slices.ContainsFunc(k.Columns, func(column string) bool { return !slices.Contains(s.columns, column) }) {
-		return false, nil
+// settleRepeated marks the records that the table has, and divides the others into smaller batches.
+func (s *Sink) settleRepeated(ctx context.Context, in *insert, k key, records []*sink.Record) (parts [][]*sink.Record, _ error) {
+	matches, err := s.compare(ctx, in, k, true, records)
+	if err != nil {
+		return nil, err
 	}
-	row, tests := r.Data.(*sink.Row), make([]string, len(s.columns))
-	for i, column := range s.columns {
-		name, value := pgx.Identifier{column}.Sanitize(), fmt.Sprintf("($%d::text[])[1]::%s", i+1, in.sizedTypes[i])
-		switch {
-		case slices.Contains(k.Columns, column) && row.Values[i] != nil:
-			tests[i] = name + " = " + value
-		case byID && slices.Contains(row.Arrival, column):
-			tests[i] = fmt.Sprintf("(%s is null) = (%s is null)", name, value)
-		default:
-			tests[i] = name + "::text is not distinct from " + value + "::text" // json has no equality
+	var fresh []*sink.Record
+	for i, r := range records {
+		switch matches[i] {
+		case equalRow:
+			r.Stored, r.Repeated = true, true
+		case differentRow: // only an insert proves the conflict, because the index may be partial
+			parts = append(parts, records[i:i+1])
+		case noRow:
+			fresh = append(fresh, r)
 		}
 	}
-	arrays, err := in.arrays([]*sink.Record{r})
-	if err != nil {
-		return false, err
+	// The conflict may be within the batch.
+	return slices.AppendSeq(parts, slices.Chunk(fresh, (len(records)+1)/2)), nil
+}
+
+// settleConflict marks a record as repeated if the table has an equal row, or if the violated key identifies messages
+// (own) and the row need not or cannot be compared. Otherwise it rejects the record.
+func (s *Sink) settleConflict(ctx context.Context, in *insert, k key, own bool, r *sink.Record, violation error) error {
+	if own && len(s.keys.Conflict) > 0 {
+		r.Stored, r.Repeated = true, true
+		return nil
 	}
-	query := fmt.Sprintf("select exists (select from %s where %s)", in.table, strings.Join(tests, " and "))
-	err = s.conn.QueryRow(ctx, query, arrays...).Scan(&found)
-	if answer, ok := errors.AsType[*pgconn.PgError](err); ok && strings.HasPrefix(answer.Code, "42") {
-		return false, errUnreadable
+	switch matches, err := s.compare(ctx, in, k, own, []*sink.Record{r}); {
+	case err != nil:
+		return err
+	case matches[0] == equalRow:
+		r.Stored, r.Repeated = true, true
+	case !own:
+		r.Rejected = sink.Reject(fmt.Errorf("%w; if that key identifies a message, name it in conflict", violation))
+	case matches[0] == noRow && (in.unreadable || in.filtered):
+		s.warnUnreadable(in)
+		r.Stored, r.Repeated = true, true
+	default:
+		r.Rejected = sink.Collision(fmt.Errorf("%w; a different row has this message ID (see conflict)", violation))
 	}
-	return found, err
+	return nil
 }

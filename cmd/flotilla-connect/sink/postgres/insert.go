@@ -21,9 +21,10 @@ import (
 const typesLast = 10 * time.Second
 
 // columnTypes names types without their length. A cast to varchar(5) would cut a longer text in silence,
-// while the assignment to the column refuses it. The second name has the length.
+// while the assignment to the column refuses it. The second name has the precision of a type that rounds.
 const columnTypes = `select attname::text, format_type(coalesce(nullif(typbasetype, 0), atttypid), -1),
-	format_type(coalesce(nullif(typbasetype, 0), atttypid), greatest(atttypmod, typtypmod))
+	format_type(coalesce(nullif(typbasetype, 0), atttypid), case when format_type(coalesce(nullif(typbasetype, 0), atttypid), null)
+		~ '^(character|bit)' then -1 else greatest(atttypmod, typtypmod) end)
 	from pg_attribute join pg_type on pg_type.oid = atttypid
 	where attrelid = $1::text::regclass and attnum > 0 and not attisdropped`
 
@@ -38,6 +39,10 @@ type insert struct {
 	written map[int]string
 	skips   bool // rows that conflict
 	made    time.Time
+	// unreadable says that the user can read no stored row, and filtered that row-level security may hide some.
+	unreadable, filtered bool
+	// violated caches the result of keyByName.
+	violated map[[2]string][]key
 }
 
 func quoteTable(name string) (string, error) {
@@ -71,8 +76,8 @@ func (s *Sink) newInsert(ctx context.Context, table string) (*insert, error) {
 	if err != nil {
 		return nil, err
 	}
-	in := &insert{table: quoted, written: map[int]string{}, made: time.Now()}
-	if in.skips, err = s.skipsConflicts(ctx, quoted); err != nil {
+	in := &insert{table: quoted, written: map[int]string{}, violated: map[[2]string][]key{}, made: time.Now()}
+	if in.skips, err = s.skipsConflicts(ctx, in); err != nil {
 		return nil, err
 	}
 	var names, casts, arrays []string

@@ -24,9 +24,14 @@ type Sink struct {
 	columns []string
 	conn    *pgx.Conn
 	inserts map[string]*insert // by table
+	warn    func(string)
+	warned  bool
 }
 
-var _ sink.Sink = (*Sink)(nil)
+var (
+	_ sink.Sink   = (*Sink)(nil)
+	_ sink.Warner = (*Sink)(nil)
+)
 
 // New checks the URL.
 func New(keys *config.Postgres) (*Sink, error) {
@@ -43,8 +48,11 @@ func New(keys *config.Postgres) (*Sink, error) {
 	params["application_name"] = cmp.Or(params["application_name"], "flotilla-connect")
 	params["client_encoding"] = "UTF8"
 	server.DefaultQueryExecMode = pgx.QueryExecModeExec // a pooler cannot keep named statements
-	return &Sink{keys: keys, server: server, columns: keys.Row.Names()}, nil
+	return &Sink{keys: keys, server: server, columns: keys.Row.Names(), warn: func(string) {}}, nil
 }
+
+// OnWarning implements sink.Warner.
+func (s *Sink) OnWarning(warn func(string)) { s.warn = warn }
 
 // Render evaluates the table and the columns.
 func (s *Sink) Render(in *rule.Input) (_ any, err error) {
@@ -97,7 +105,7 @@ func (s *Sink) storeTable(ctx context.Context, table string, records []*sink.Rec
 		}
 		s.inserts[table] = statement
 	}
-	err := s.insertRows(ctx, statement, slices.DeleteFunc(slices.Clone(records), (*sink.Record).Settled), nil)
+	err := s.insertRows(ctx, statement, slices.DeleteFunc(slices.Clone(records), (*sink.Record).Settled))
 	answer, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok || answer.Code != insufficientPrivilege && !slices.Contains(unclearCodes, answer.Code) {
 		return err

@@ -111,12 +111,6 @@ func (s *Sink) probeTable(ctx context.Context, in *insert) error {
 	}
 	if !slices.ContainsFunc(keys, s.identifies) {
 		sink.Advise(ctx, "no unique key of %s identifies a message, so a duplicate may not be recognized", in.table)
-	} else if len(s.keys.Conflict) == 0 {
-		var readable bool
-		const query = "select bool_and(has_column_privilege($1::text, c, 'select')) from unnest($2::text[]) c"
-		if err := s.conn.QueryRow(ctx, query, in.table, s.columns).Scan(&readable); err == nil && !readable {
-			sink.Advise(ctx, "without SELECT on %s, a redelivered message becomes a dead letter", in.table)
-		}
 	}
 	return s.probeColumns(ctx, in, t)
 }

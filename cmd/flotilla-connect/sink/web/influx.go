@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -25,8 +26,8 @@ type Influx struct {
 	tags, fields []string
 	// written says that the server has accepted a write, so that it knows the organization and the bucket.
 	written bool
-	// parses says that the server has rejected an invalid line; see post.
-	parses bool
+	// proven is the last status and text other than 204 that post has verified.
+	proven string
 	// partial is the URL for the partial writes of version 3. It is empty if the server is known to have none.
 	partial string
 }
@@ -163,8 +164,14 @@ func lines(batch ...*sink.Record) (body []byte) {
 
 func plainText() map[string]string { return map[string]string{"content-type": "text/plain"} }
 
+var (
+	// complaint finds the report of a partial write, after emptyMember has removed the likes of "failed": 0.
+	complaint   = regexp.MustCompile(`(?i)partial|fail|error|invalid|reject|drop|unable`)
+	emptyMember = regexp.MustCompile(`"\w+"\s*:\s*(0|null|false|""|\[\])`)
+)
+
 // post writes lines. InfluxDB confirms them with 204. Some compatible servers send 200, but so does a proxy that has no
-// route, so any other success counts only if it has no text and the server rejects an invalid line.
+// route, so any other success counts only if it reports no failure and the server rejects an invalid line.
 func (x *Influx) post(ctx context.Context, body []byte) error {
 	res, answer, err := x.exchange(ctx, http.MethodPost, x.write, plainText(), body)
 	if err != nil {
@@ -173,14 +180,16 @@ func (x *Influx) post(ctx context.Context, body []byte) error {
 	if err := x.judge(res, answer); err != nil || res.StatusCode == http.StatusNoContent {
 		return err
 	}
-	if text := message.Line(string(answer)); text != "" { // it may report a partial write
+	text := message.Line(string(answer))
+	if complaint.Match(emptyMember.ReplaceAll(answer, nil)) {
 		return fmt.Errorf("%s: %d instead of 204: %s", x.name, res.StatusCode, text)
 	}
-	if x.parses {
+	if x.proven == res.Status+text {
 		return nil
 	}
 	err = x.send(ctx, http.MethodPost, x.write, plainText(), []byte("flotilla-check\n"))
-	if x.parses = sink.IsRejection(err); x.parses {
+	if sink.IsRejection(err) {
+		x.proven = res.Status + text
 		return nil
 	}
 	return cmp.Or(err, sink.Refuse(fmt.Errorf("%s: %d even for an invalid line, so this is not InfluxDB", x.name, res.StatusCode)))

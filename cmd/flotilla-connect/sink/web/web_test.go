@@ -160,7 +160,10 @@ func TestStatus200AloneIsNoWriteToInflux(t *testing.T) {
 	for _, c := range []struct {
 		text           string
 		parses, stored bool
-	}{{"", false, false}, {"maintenance", false, false}, {"partial write", true, false}, {"", true, true}} {
+	}{
+		{"", false, false}, {"maintenance", false, false}, {"partial write", true, false}, {"", true, true},
+		{"ok", true, true}, {`{"written":1,"failed":0}`, true, true}, {`{"written":0,"failed":1}`, true, false},
+	} {
 		server := serve(t, func(w http.ResponseWriter, body string) {
 			if c.parses && !strings.Contains(body, "=") {
 				w.WriteHeader(http.StatusBadRequest)
