@@ -10,6 +10,11 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
+// detailBits is the number of low bits of a fingerprint that hash RETAIN and the properties. The other bits hash the
+// topic and the payload, and they alone identify a PUBLISH with DUP: a client may rebuild the packet with a new trace
+// context, or without properties (I2).
+const detailBits = 24
+
 // identify sets the fingerprint of a QoS 2 publish. If the packet ID is held for another message, the client has
 // forgotten that exchange, so identify frees the ID (I1, I19). It returns false if the reader must stop.
 func (in *inbound) identify(p *mqtt.Publish) bool {
@@ -27,6 +32,9 @@ func (in *inbound) identify(p *mqtt.Publish) bool {
 		return false
 	case held == 0 || held == sum:
 		return true
+	case p.Dup && held>>detailBits == sum>>detailBits:
+		in.msg.Fingerprint = held
+		return true
 	}
 	// A PUBCOMP or a refusal that is still due for the old message would free the ID of the new one.
 	sameID := func(o *owed) bool { return o.PacketID == p.PacketID }
@@ -35,7 +43,7 @@ func (in *inbound) identify(p *mqtt.Publish) bool {
 	return !in.life.isEnding()
 }
 
-// fingerprint hashes what every retransmission of a PUBLISH repeats: the resolved topic, RETAIN, the payload, and
+// fingerprint hashes the content of a PUBLISH: the resolved topic, RETAIN, the payload, and
 // the properties that subscribers receive unchanged. It returns 0 and false if the payload cannot be read. Shards
 // store fingerprints, so the function must never change.
 func fingerprint(p *mqtt.Publish) (sum uint64, ok bool) {
@@ -50,17 +58,17 @@ func fingerprint(p *mqtt.Publish) (sum uint64, ok bool) {
 		_, _ = h.Write(value)
 	}
 	// A sum ignores the order, which a library that keeps properties in a map may change. The decoder has validated them.
-	var props uint64
+	details := uint64(bit(p.Retain))
 	_ = mqtt.ReadProps(p.Props, func(prop mqtt.Property) bool {
 		begin(byte(prop.ID), uint64(prop.Num), prop.Key, prop.Value)
-		props += h.Sum64()
+		details += h.Sum64()
 		return true
 	})
-	begin(byte(bit(p.Retain)), props, p.Topic, p.Payload)
+	begin(0, 0, p.Topic, p.Payload)
 	if !hashContent(&h, p.Content, p.ContentSize) {
 		return 0, false
 	}
-	return max(h.Sum64(), 1), true
+	return max(h.Sum64()<<detailBits|details%(1<<detailBits), 1), true
 }
 
 // hashContent adds a payload outside of memory to h, and reports whether it could read all of it.

@@ -79,3 +79,29 @@ func TestNothingIsAcceptedAfterAClosingRefusal_I4(t *testing.T) {
 		}
 	}
 }
+
+func TestRetransmissionWithOtherProperties_I2(t *testing.T) {
+	const trace = "\x26\x00\x0btraceparent\x00\x01"
+	run(t, func(r *rig) {
+		s := r.open(mqtt.V5, "s")
+		s.Subscribe(r.T, 1, "t")
+		for i, step := range []struct {
+			payload, props string
+			dup            bool
+		}{{"a", trace + "1", false}, {"a", trace + "2", true}, {"a", "", true}, {"b", "", true}, {"b", trace + "3", false}} {
+			p, m := r.client(mqtt.V5, "p", true), pub("t", step.payload, 2, 1)
+			m.Props, m.Dup = []byte(step.props), step.dup
+			p.MustSend(r.T, m)
+			if expect[*mqtt.Pubrec](r, p); i == 4 {
+				p.MustSend(r.T, &mqtt.Pubrel{PacketID: 1})
+				expect[*mqtt.Pubcomp](r, p)
+			}
+			p.Close()
+			settle()
+		}
+		for _, payload := range []string{"a", "b", "b"} {
+			s.ExpectPublish(r.T, "t", payload)
+		}
+		s.ExpectNothing(r.T, sessiontest.Wait)
+	})
+}
