@@ -1,6 +1,7 @@
 package session
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/internal/admission"
@@ -47,6 +48,9 @@ func (in *inbound) attachLocked(resumed []uint16, fingerprints ...uint64) {
 		// Never refuse a client within its Receive Maximum, which resets on reconnect.
 		limit = max(limit, int(lim.ReceiveMaximum)+2*len(resumed))
 		in.aliases = qos.NewAliasIn(lim.TopicAliasMaximum)
+	}
+	if in.params.version != mqtt.V5 && !planted("publish-after-refusal") {
+		in.msg.Refused = new(atomic.Bool)
 	}
 	in.ids = qos.NewInbound(limit, maxAwaitingReleaseBytes)
 	in.ids.Resume(resumed)

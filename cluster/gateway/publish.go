@@ -143,7 +143,10 @@ func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Messag
 			gw.sendBarrier(ctx, &out)
 		}
 		gw.order.add(&out, limit, done)
-	case !gw.order.addIfBusy(&out, limit, done):
+	case gw.order.addIfBusy(&out, limit, done):
+	case out.followsRefusal(): // checked last, because the refused message may just have left the queue
+		done(session.Outcome{Code: mqtt.QuotaExceeded})
+	default:
 		gw.route(ctx, &out, gw.order.direct.track(&out, done))
 	}
 	gw.buffers.Put(buf)

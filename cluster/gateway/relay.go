@@ -48,8 +48,17 @@ func (o *outgoing) relayFlags(flags command.PublishFlags) command.PublishFlags {
 	if o.expired {
 		flags = flags&^command.ToInboxes | command.OnlyStreams
 	}
+	if o.stopsAtRefusal() {
+		flags |= command.StopAtRefusal
+	}
 	return flags | command.Relay
 }
+
+// stopsAtRefusal reports whether the publisher resends the message if it or an earlier one is refused.
+func (o *outgoing) stopsAtRefusal() bool { return o.msg.Refused != nil && o.msg.QoS > 0 }
+
+// followsRefusal reports whether the message would overtake one that a shard has refused (I4).
+func (o *outgoing) followsRefusal() bool { return o.stopsAtRefusal() && o.msg.Refused.Load() }
 
 // sendBarrier makes a relayed QoS 0 message wait for the direct ones before it, which have no confirmation. It sends
 // an empty message that has one after them.

@@ -13,6 +13,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
 // topicOrder stores a retained message before its subscribers are looked up, and makes later messages on the
@@ -267,6 +268,10 @@ func (t *topicOrder) route(m *orderedMessage) {
 		m.complete(session.Outcome{Err: m.refused})
 		return
 	}
+	if !m.retained && m.followsRefusal() {
+		m.complete(session.Outcome{Code: mqtt.QuotaExceeded})
+		return
+	}
 	done := m.complete
 	if m.unconfirmed {
 		done = func(session.Outcome) { m.complete(session.Outcome{Err: lane.ErrNoResult}) }
@@ -361,6 +366,9 @@ func (t *topicOrder) stored(key topicKey, q *topicQueue, m *orderedMessage, res 
 		return
 	}
 	m.stage, m.full, m.refused = orderStored, res.Code == command.Full, storeError(res.Code)
+	if m.full && m.stopsAtRefusal() {
+		m.msg.Refused.Store(true)
+	}
 	if err != nil && m.relayed {
 		m.refused = err
 	}

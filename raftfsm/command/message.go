@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"sync/atomic"
 )
 
 // Message is an application message. It is encoded once, by the gateway that
@@ -44,6 +45,9 @@ type Message struct {
 	// Follows and Fingerprint are the fields of Receive for a client's QoS 2 message. They are no part of the encoding.
 	Follows     uint16
 	Fingerprint uint64
+	// Refused is shared by the messages of a connection that a refusal closes, and is nil for others. The gateway sets
+	// it when a shard refuses one of them. It is no part of the encoding.
+	Refused *atomic.Bool
 	// Epoch is that of the publisher's connection, 0 if there is none. It is no part of the
 	// encoding: a command that needs it carries it (Publish).
 	Epoch uint64

@@ -50,6 +50,9 @@ const (
 	ToConnected PublishFlags = 1 << 7
 	// Unstreamed marks a relayed QoS 0 message that a limit keeps out of the streams.
 	Unstreamed PublishFlags = 1 << 8
+	// StopAtRefusal refuses a relayed message if the shard has refused one with this flag from the same connection.
+	// It is ignored below feature level 19.
+	StopAtRefusal PublishFlags = 1 << 9
 	// Relay makes the shard of the topic originate the message for the subscribers elsewhere. The result is OK
 	// with Gate, or Full if a limit refuses the whole publish. It needs feature level 14.
 	Relay PublishFlags = 1 << 10
