@@ -204,7 +204,7 @@ type ReplayPage struct {
 	// lifetime. The shard sets RETAIN, and sets the other delivery fields as for live messages. A page has at
 	// most 256 KiB unless it is a single message, and is accepted or refused as a whole.
 	Msgs []command.Message
-	// Since is the first inbox sequence that had not been fetched when Msgs were read. If the inbox has a
+	// Since is the end of the inbox, as far as it was known before Msgs were read. If the inbox has a
 	// newer message on the same topic from that sequence on, the older one must not be queued after it. The
 	// shard then refuses the page or, if Leave is set, accepts it without the outdated message.
 	Since uint64
@@ -319,6 +319,10 @@ type Page struct {
 	Clamped bool
 	// ClaimTo is set if that Ack must also claim shared QoS 2 entries. It is the last sequence of the inbox.
 	ClaimTo uint64
+	// End is the sequence that the next new entry gets. 0 means unknown.
+	End uint64
+	// Unanswered means that no replica could be read, so the inbox may have entries although the page is empty.
+	Unanswered bool
 	// Floor is the lowest sequence that the inbox still holds. The acknowledgements of all lower sequences
 	// are committed. 0 means unknown.
 	Floor uint64

@@ -186,7 +186,7 @@ func (c *Conn) teardown() {
 func (c *Conn) leave(attached bool) {
 	c.mu.Lock()
 	why, connack := c.life.cause, c.life.connack
-	queued := c.scheduler.retained.queuedHorizon()
+	queued := c.scheduler.queuedHorizonLocked()
 	cursors := c.scheduler.endStreamsLocked()
 	c.scheduler.endQueueLocked()
 	sentTo := c.sender.closeLocked()

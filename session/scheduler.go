@@ -30,17 +30,18 @@ type reviewer interface {
 // goroutine, the pump, serves the sources that read from the cluster. mu guards it.
 type scheduler struct {
 	*deps
-	sender    *sender
-	writer    *writer
-	pumping   bool // the pump runs
-	suspended bool // the pump waits for a permission review or an operator's change
-	watched   bool // node.slow has this scheduler
-	throttled bool // the reader waits, so acknowledgements may be unread
-	local     localQueue
-	inbox     inboxSource
-	retained  retainedSource
-	backlog   *backlog // nil unless the last check found unacknowledged messages
-	reviewer  reviewer
+	sender      *sender
+	writer      *writer
+	pumping     bool // the pump runs
+	suspended   bool // the pump waits for a permission review or an operator's change
+	watched     bool // node.slow has this scheduler
+	throttled   bool // the reader waits, so acknowledgements may be unread
+	subscribing bool // the outcome of a SUBSCRIBE is unknown
+	local       localQueue
+	inbox       inboxSource
+	retained    retainedSource
+	backlog     *backlog // nil unless the last check found unacknowledged messages
+	reviewer    reviewer
 }
 
 func (sc *scheduler) attachLocked(at *Attached) {
@@ -228,6 +229,7 @@ func (sc *scheduler) pumpTask(turn int) (replays bool, p pull, ok bool) {
 		}
 		return true, pull{}, true
 	}
+	sc.retained.replays.beforeFetch()
 	sc.inbox.due = false // a Wake from now on sets it again
 	return false, pull{
 		cursor: sc.inbox.cursor, msgs: min(sc.sender.win.Free(), pullMessages), bytes: max(sc.outboxSpaceLocked(), 1),
@@ -235,9 +237,8 @@ func (sc *scheduler) pumpTask(turn int) (replays bool, p pull, ok bool) {
 	}, true
 }
 
-// nextReplayLocked returns the replay whose turn it is, or nil. A replay through the inbox waits until the inbox has
-// nothing else to fetch, not even withheld entries. So at most one page is queued there, and the shard takes no
-// older value for a newer one. The others alternate with the inbox.
+// nextReplayLocked returns the replay whose turn it is, or nil. A replay first waits for the backlog: see
+// backlogMark. One that bypasses the inbox then alternates with it.
 func (sc *scheduler) nextReplayLocked(turn int, inbox bool) *replay {
 	if sc.retained.replays == nil {
 		return nil
@@ -246,11 +247,13 @@ func (sc *scheduler) nextReplayLocked(turn int, inbox bool) *replay {
 		return r // read already: what is fetched before the rest of it is sent, or offered again, would be newer, and perhaps gone by then
 	}
 	var next *replay
-	if !inbox && sc.inbox.rest != restWithheld && (sc.sender.win.Len() < replayInflight || sc.copiesAckedLocked()) {
-		next = sc.retained.replays.first(replayToInbox)
+	mark := &sc.retained.replays.mark
+	mark.behind = inbox || sc.inbox.rest == restWithheld
+	if r := sc.retained.replays.first(replayToInbox); mark.admits(r) && (sc.sender.win.Len() < replayInflight || sc.copiesAckedLocked()) {
+		next = r
 	}
 	if !inbox || turn%2 == 0 {
-		if r := sc.retained.replays.first(replayHere); r != nil && (next == nil || r.turn < next.turn) {
+		if r := sc.retained.replays.first(replayHere); mark.admits(r) && (next == nil || r.turn < next.turn) {
 			next = r
 		}
 	}

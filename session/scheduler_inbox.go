@@ -29,13 +29,16 @@ type inboxSource struct {
 type inboxRest byte
 
 const (
-	restUnknown  inboxRest = iota // there are more entries, or no replica has answered
-	restWithheld                  // see Page.Clamped
+	restUnknown    inboxRest = iota // there are more entries, or nothing was fetched yet
+	restUnanswered                  // see Page.Unanswered
+	restWithheld                    // see Page.Clamped
 	restEmpty
 )
 
 func restAfter(page *Page) inboxRest {
 	switch {
+	case page.Unanswered:
+		return restUnanswered
 	case page.Clamped:
 		return restWithheld
 	case page.More || page.Floor == 0:
@@ -91,6 +94,9 @@ func (sc *scheduler) pumpInbox(p pull) (wait time.Duration, err error) {
 		now = sc.cfg.Clock().UnixMilli()
 	}
 	ack, wait := sc.sendPage(&page, now)
+	if page.Unanswered {
+		return 0, sc.retryForReplays()
+	}
 	sentTo := ack.SentTo
 	if len(ack.Done)+len(ack.TooLarge) > 0 {
 		// The client will not acknowledge these: they were expired, too large or denied, or had QoS 0.
@@ -134,7 +140,7 @@ func (sc *scheduler) sendPage(page *Page, now int64) (ack Ack, wait time.Duratio
 	sc.inbox.cursor = max(sc.inbox.cursor, page.Next)
 	sc.inbox.due, sc.inbox.behind = sc.inbox.due || page.More, page.More
 	if sc.inbox.rest = restAfter(page); planted("backlog-hides-retained") && sc.retained.copies == nil {
-		sc.inbox.rest = restEmpty
+		sc.inbox.rest, page.End = restEmpty, 0
 	}
 	for i := range page.Deliveries {
 		d := &page.Deliveries[i]
@@ -153,6 +159,7 @@ func (sc *scheduler) sendPage(page *Page, now int64) (ack Ack, wait time.Duratio
 			break
 		}
 	}
+	sc.retained.replays.afterFetch(page.End, sc.inbox.cursor)
 	sc.flushLocked()
 	ack.SentTo = sc.sender.sentToLocked()
 	return ack, wait

@@ -32,11 +32,10 @@ const (
 
 // retainedSource is the state of a connection's replays.
 type retainedSource struct {
-	replays     *replays // nil if there are none
-	copies      *copies  // of the last pages that went into the inbox, until they are sent
-	copiedAt    int64    // when the inbox took them, in ns of node.now
-	copiedTo    uint64   // the highest sequence of a copy that this or an earlier connection has sent
-	subscribing bool     // the outcome of a SUBSCRIBE is unknown
+	replays  *replays // nil if there are none
+	copies   *copies  // of the last pages that went into the inbox, until they are sent
+	copiedAt int64    // when the inbox took them, in ns of node.now
+	copiedTo uint64   // the highest sequence of a copy that this or an earlier connection has sent
 }
 
 // replay sends the retained messages that match a subscription.
@@ -49,6 +48,8 @@ type replay struct {
 	inbox bool
 	qos0  bool // the inbox also takes the messages with an effective QoS of 0
 	held  bool // its subscription is being changed
+	// awaitsBacklog means that the inbox may hold older values, which the first page must not overtake.
+	awaitsBacklog bool
 	// What replays know of it.
 	waits, open bool
 	turn        uint64
@@ -80,6 +81,9 @@ func (sc *scheduler) pumpReplays() error {
 	if read || inbox {
 		sc.local.sent = 0 // the cluster may take its time; the page is kept, so that it needs no place to wait for it
 		sc.sendQueueLocked()
+	}
+	if inbox {
+		sc.retained.replays.mark.restart()
 	}
 	if read && inbox {
 		sc.retained.copies = nil // all of them are sent: else others would have their turn
@@ -159,6 +163,7 @@ func (sc *scheduler) readRetained(ctx context.Context, r *replay) (page Retained
 	r.reading, r.overtook, r.since = true, nil, max(sc.inbox.cursor, 1)
 	if sc.retained.replays != nil {
 		sc.retained.replays.openLocked(r)
+		r.since = max(r.since, sc.retained.replays.mark.end)
 	}
 	sc.mu.Unlock()
 	q.MaxBytes = sc.pageLimit()
@@ -298,7 +303,7 @@ func (sc *scheduler) pageToOffer(r *replay) (p ReplayPage, expired []command.Mes
 	defer sc.mu.Unlock() // also in a panic: guard needs the lock to close the connection
 	p = ReplayPage{Filter: r.sub.Filter, After: r.after, Next: r.next, Last: r.next == "", Since: r.since, QoS0: r.qos0}
 	// An entry after r.since is certainly newer only if the backlog ends there, and no shared subscription adds its own.
-	p.Leave = r.refused >= rereads && sc.inbox.rest == restEmpty && !sc.inbox.shared
+	p.Leave = r.refused >= rereads && (sc.inbox.rest == restEmpty || sc.retained.replays.mark.end != 0) && !sc.inbox.shared
 	for _, m := range r.page {
 		switch left := sc.lifeLeft(&m, r.at); {
 		case r.sentHere(&m):

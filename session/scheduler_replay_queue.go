@@ -17,6 +17,7 @@ type replays struct {
 	busy  []*replay              // what the pump works on
 	width int                    // how many it takes at once
 	bytes int                    // the sum of their storedBytes
+	mark  backlogMark
 }
 
 // The kinds of replays by what is to be done next.
@@ -160,7 +161,7 @@ func (q *replays) take(r *replay) { q.takeUpTo(r, max(q.width, replayFirst)) }
 
 func (q *replays) takeUpTo(r *replay, most int) {
 	kind := r.kind()
-	for next := r; next != nil && next.inbox == r.inbox && len(q.busy) < most; next = q.first(kind) {
+	for next := r; next != nil && next.inbox == r.inbox && q.mark.admits(next) && len(q.busy) < most; next = q.first(kind) {
 		q.pop(kind)
 		q.busy = append(q.busy, next)
 	}

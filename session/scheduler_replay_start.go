@@ -127,7 +127,7 @@ func (sc *scheduler) qos2Horizon() Horizon {
 	}
 	for _, r := range sc.retained.replays.of {
 		if r.inbox && r.sub.QoS == 2 {
-			return sc.retained.queuedHorizon()
+			return sc.queuedHorizonLocked()
 		}
 	}
 	return nil
@@ -138,7 +138,7 @@ func (sc *scheduler) qos2Horizon() Horizon {
 func (sc *scheduler) holdReplays(subs []command.Subscription) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
-	sc.retained.subscribing = true
+	sc.subscribing = true
 	if sc.retained.replays == nil {
 		return
 	}
@@ -160,7 +160,7 @@ func (sc *scheduler) holdReplays(subs []command.Subscription) {
 func (sc *scheduler) subscribed(subs []command.Subscription, granted []Granted) (fresh []*replay) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
-	sc.retained.subscribing = false
+	sc.subscribing = false
 	for i := range subs {
 		s, g := &subs[i], &granted[i]
 		if old := sc.retained.replays.find(s.Filter); old != nil {
@@ -177,7 +177,7 @@ func (sc *scheduler) subscribed(subs []command.Subscription, granted []Granted) 
 		if !g.Replay && !sc.params.wantsRetained(s, g) {
 			continue
 		}
-		r := &replay{sub: *s, inbox: g.Replay, qos0: sc.replaysQoS0(), held: true}
+		r := &replay{sub: *s, inbox: g.Replay, qos0: sc.replaysQoS0(), held: true, awaitsBacklog: sc.params.durable}
 		sc.retained.add(r)
 		fresh = append(fresh, r)
 	}
@@ -220,6 +220,7 @@ func (sc *scheduler) releaseReplays(fresh []*replay) {
 			sc.retained.replays.enqueue(r)
 		}
 	}
+	sc.refetchForReplaysLocked()
 	sc.startStreamsLocked()
 	sc.wantPumpLocked()
 }
@@ -231,10 +232,11 @@ func (cp *connParams) wantsRetained(s *command.Subscription, g *Granted) bool {
 		(s.RetainHandling == 0 || s.RetainHandling == 1 && !g.Existed)
 }
 
-// queuedHorizon returns DisconnectInfo.Queued. It is nil while the outcome of a SUBSCRIBE is unknown, because the
+// queuedHorizonLocked returns DisconnectInfo.Queued. It is nil while the outcome of a SUBSCRIBE is unknown, because the
 // shard may then track replays that began later than the others.
-func (rs *retainedSource) queuedHorizon() Horizon {
-	if rs.replays == nil || rs.subscribing {
+func (sc *scheduler) queuedHorizonLocked() Horizon {
+	rs := &sc.retained
+	if rs.replays == nil || sc.subscribing {
 		return nil
 	}
 	all := make(Horizon)

@@ -38,7 +38,7 @@ func (gw *Gateway) Fetch(ctx context.Context, ref command.SessionRef, cursor uin
 		case errors.Is(err, group.ErrMoved):
 			return gw.fetchLater(ref, cursor, refetchRefused)
 		case errors.Is(err, state.ErrNotYet), errors.Is(err, state.ErrReloaded):
-			return session.Page{Next: cursor}, nil // apply wakes the session when there is something
+			return session.Page{Next: cursor, Unanswered: true}, nil // apply wakes the session when there is something
 		case errors.Is(err, state.ErrStaleEpoch):
 			return session.Page{}, session.ErrStale
 		case err != nil:
@@ -83,11 +83,11 @@ func fetchFrom(r *group.Replica, generation uint32, ref command.SessionRef, curs
 // fetchLater returns an empty page, and wakes the session again within delay.
 func (gw *Gateway) fetchLater(ref command.SessionRef, cursor uint64, delay time.Duration) (session.Page, error) {
 	gw.refetch.add(ref, delay, func(key command.SessionKey, epoch uint64) { gw.server.Wake(key, epoch) })
-	return session.Page{Next: cursor}, nil
+	return session.Page{Next: cursor, Unanswered: true}, nil
 }
 
 func (gw *Gateway) toPage(ref command.SessionRef, p *state.Page) (session.Page, error) {
-	out := session.Page{Next: p.Next, More: p.More, Clamped: p.Clamped, ClaimTo: p.ClaimTo, Floor: p.Floor, Now: p.Now}
+	out := session.Page{Next: p.Next, More: p.More, Clamped: p.Clamped, ClaimTo: p.ClaimTo, End: p.End, Floor: p.Floor, Now: p.Now}
 	out.Deliveries = make([]session.Delivery, len(p.Deliveries))
 	for i := range p.Deliveries {
 		d := &p.Deliveries[i]
@@ -120,8 +120,11 @@ func (gw *Gateway) attachPayloads(ref command.SessionRef, p session.Page) (sessi
 // further fields, but read only the low 32 bits of that number.
 const fetchShareNames = 1 << 32
 
+// fetchEnd asks for Page.End in the same way.
+const fetchEnd = 1 << 33
+
 func appendFetch(b []byte, shard uint32, ref command.SessionRef, cursor uint64, maxMsgs, maxBytes int) []byte {
-	b = wire.Ref(wire.Uint(b, uint64(shard)|fetchShareNames), ref)
+	b = wire.Ref(wire.Uint(b, uint64(shard)|fetchShareNames|fetchEnd), ref)
 	return wire.Uint(wire.Uint(wire.Uint(b, cursor), uint64(maxMsgs)), uint64(maxBytes))
 }
 
@@ -158,6 +161,9 @@ func (gw *Gateway) HandleFetch(_ string, payload []byte, reply func([]byte, erro
 		case err != nil:
 			reply([]byte{fetchRetry}, nil)
 		default:
+			if first&fetchEnd == 0 {
+				p.End = 0
+			}
 			reply(appendPage([]byte{fetchPage}, &p, shareNames), nil)
 		}
 	})
@@ -209,8 +215,11 @@ func appendPage(b []byte, p *state.Page, shareNames bool) []byte {
 			b = wire.Bytes(b, []byte(d.Share))
 		}
 	}
-	if p.ClaimTo != 0 { // only from feature level 14
+	if p.ClaimTo != 0 || p.End != 0 { // only from feature level 14, or on request
 		b = wire.Uint(b, p.ClaimTo)
+	}
+	if p.End != 0 {
+		b = wire.Uint(b, p.End)
 	}
 	return b
 }
@@ -253,6 +262,9 @@ func (gw *Gateway) decodeFetched(shard uint32, ref command.SessionRef, cursor ui
 	}
 	if len(d.B) > 0 {
 		p.ClaimTo = d.Uint()
+	}
+	if len(d.B) > 0 {
+		p.End = d.Uint()
 	}
 	if err := d.Err(); err != nil {
 		return session.Page{}, err

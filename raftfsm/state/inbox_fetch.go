@@ -26,6 +26,7 @@ type fetch struct {
 	sid               uint64
 	next              uint64 // where to go on
 	end               uint64 // sequences from here on are hot
+	inboxEnd          uint64 // see Page.End
 	dead, recv        rangeSet
 	clock             int64
 	dupTo             uint64
@@ -168,7 +169,7 @@ func (f *fetch) plan() (fetchStep, error) {
 		f.page = Page{Next: f.next, Floor: 1, Now: f.clock}
 		return fetchDone, nil
 	}
-	f.next = max(f.next, b.lowest())
+	f.next, f.inboxEnd = max(f.next, b.lowest()), b.end()
 	f.end, f.dupTo, f.limit = b.hot, b.dupTo, b.sendLimit(ss)
 	f.isolate(b)
 	if f.next < b.hot && b.coldLive() > 0 {
@@ -336,7 +337,7 @@ func (f *fetch) recheck() (fetchStep, error) {
 // finish decodes the messages, without mu.
 func (f *fetch) finish() (Page, error) {
 	p := f.page
-	p.Clamped = p.Clamped && !f.isolated
+	p.Clamped, p.End = p.Clamped && !f.isolated, f.inboxEnd
 	if len(f.items) > 0 {
 		p.Deliveries = make([]Delivery, len(f.items))
 	}

@@ -45,6 +45,8 @@ type Page struct {
 	Clamped bool
 	// ClaimTo is set if an Ack must claim shared QoS 2 entries. It is the last sequence of the inbox.
 	ClaimTo uint64
+	// End is the sequence that the next new entry gets, or 0 if there is no inbox.
+	End uint64
 	// Floor: everything below is acknowledged.
 	Floor uint64
 	// Now is the group's clock at the read, in unix ms.

@@ -37,7 +37,10 @@ func (n *Node) Fetch(ctx context.Context, ref command.SessionRef, cursor uint64,
 	if s == nil {
 		return session.Page{}, session.ErrStale
 	}
-	p := session.Page{Floor: s.next, Now: time.Now().UnixMilli()}
+	if n.cl.faults.NoReplica {
+		return session.Page{Next: cursor, Unanswered: true}, nil
+	}
+	p := session.Page{Floor: s.next, End: s.next, Now: time.Now().UnixMilli()}
 	if len(s.inbox) > 0 {
 		p.Floor = s.inbox[0].seq
 	}

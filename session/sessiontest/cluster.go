@@ -45,6 +45,8 @@ type Cluster struct {
 
 // Faults change how the cluster answers.
 type Faults struct {
+	// NoReplica makes every fetch return an unanswered page.
+	NoReplica bool
 	// Unavailable fails CONNECT, SUBSCRIBE, UNSUBSCRIBE and every publish.
 	Unavailable bool
 	// Hang lets CONNECT, SUBSCRIBE and UNSUBSCRIBE wait until their context ends.
