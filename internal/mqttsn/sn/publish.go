@@ -32,8 +32,8 @@ type exchange struct {
 	msgID, topicID uint16
 	qos            mqttsn.QoS
 	stage          stage
-	// superseded says that the device has used the message ID for another message, which the PUBACK must not
-	// seem to acknowledge.
+	// superseded says that the device has used the message ID for another message, which the PUBACK or PUBREC
+	// must not seem to acknowledge.
 	superseded bool
 }
 
@@ -150,9 +150,9 @@ func (c *conn) beginExchange(p *mqttsn.Publish, topic string) {
 	case slices.ContainsFunc(in.completed, func(done completed) bool { return done.sum == e.sum }):
 		c.drop(dropDuplicate)
 	case i >= 0 && in.open[i].stage != stored:
-		in.open[i].superseded = in.open[i].superseded || in.open[i].qos == 1 && in.open[i].sum != e.sum
+		in.open[i].superseded = in.open[i].superseded || in.open[i].sum != e.sum
 		c.drop(dropDuplicate)
-	case i >= 0: // the PUBREC was lost, and the server repeats it
+	case i >= 0: // the server repeats a lost PUBREC, or accepts other content as a new message
 		if c.forwardPublish(p, topic, id) {
 			in.open[i] = e
 		}
@@ -172,7 +172,9 @@ func (c *conn) onStored(id uint16, code mqtt.ReasonCode) {
 	e := c.in.open[i]
 	if e.qos == 2 && !code.Failed() {
 		c.in.open[i].stage = stored
-		c.send(&mqttsn.Pubrec{MsgID: e.msgID})
+		if !e.superseded {
+			c.send(&mqttsn.Pubrec{MsgID: e.msgID})
+		}
 		return
 	}
 	c.in.remove(i)
