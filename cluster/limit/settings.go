@@ -22,7 +22,8 @@ func (l *Guard) FollowSettings() {
 		for _, lead := range l.groups.LedShards() {
 			want := l.SettingsOf(v, lead.Shard)
 			has := lead.State.Settings() // newer than the view while this node replays the control log
-			if has == want || has.Guarantees && !want.Guarantees || time.Since(asked[lead.Shard]) < configureAgain {
+			stale := has.Guarantees && !want.Guarantees || has.FeatureLevel > want.FeatureLevel
+			if has == want || stale || time.Since(asked[lead.Shard]) < configureAgain {
 				continue
 			}
 			asked[lead.Shard] = time.Now()
