@@ -40,9 +40,10 @@ type usage struct {
 type shortage struct {
 	least int64                                 // disk_free_min
 	base  map[uint32]map[state.StorageKey]int64 // the sizes at each shard's first survey
-	// kept is the peak size of all that does not drop messages. It does not fall, because a deleted stream takes
-	// disk space until it is compacted.
+	// kept is the peak size of all that does not drop messages. It falls only as the free space rises, because a
+	// deleted stream takes disk space until it is compacted.
 	kept       int64
+	mostFree   int64 // since kept was last the actual size
 	queuesGrew bool
 	shrink     int32
 }
@@ -101,7 +102,7 @@ func (s *shortage) add(all map[state.StorageKey]*usage, shard uint32, content it
 			u = &usage{Storage: st}
 			all[st.StorageKey] = u
 		} else {
-			u.Bytes += st.Bytes
+			u.Bytes, u.Headroom = u.Bytes+st.Bytes, u.Headroom+st.Headroom
 		}
 		u.critical = u.critical || critical
 		sizes[st.StorageKey] += st.Bytes
@@ -124,7 +125,10 @@ func (s *shortage) decide(all map[state.StorageKey]*usage, steps int32, free int
 			kept += u.Bytes
 		}
 	}
-	s.kept = max(s.kept, kept)
+	s.kept, s.mostFree = s.kept-max(free-s.mostFree, 0), max(s.mostFree, free)
+	if kept >= s.kept {
+		s.kept, s.mostFree = kept, free
+	}
 	if s.queuesGrew = s.queuesGrew || queueGrowth > s.least/growthShare; s.queuesGrew {
 		s.shrink = stepsAt(free+s.kept, s.least, s.shrink)
 	}
@@ -151,7 +155,7 @@ func (s *shortage) decide(all map[state.StorageKey]*usage, steps int32, free int
 // refuses reports whether u may grow no further.
 func (s *shortage) refuses(u *usage, steps int32) bool {
 	switch {
-	case !u.critical || steps < refuseFrom:
+	case !u.critical || steps < refuseFrom, u.Capped && u.Headroom <= s.least/lastGrowthShare:
 		return false
 	case u.Drops: // only if it would not shrink fully before the disk is full
 		return steps == lastStep && s.kept >= s.least && u.grown > s.least/growthShare

@@ -43,3 +43,23 @@ func TestShortageActsOnItsCause(t *testing.T) {
 		}
 	}
 }
+
+// A small disk can stay short of space for good. A deleted stream counts only until its space is free again.
+func TestShortageForgetsAReclaimedStream(t *testing.T) {
+	s := newShortage(1000)
+	for i, c := range []struct {
+		stream, queue, free int64
+		shrink              int32
+	}{
+		{2400, 0, 1500, 0}, {0, 0, 1500, 0},
+		{0, 0, 2100, 0}, {0, 0, 1500, 0}, {0, 0, 2100, 0}, {0, 0, 1500, 0}, {0, 300, 2100, 1}, // not compacted yet
+		{0, 0, 3900, 1}, {0, 2400, 1500, 3},
+	} {
+		all := map[state.StorageKey]*usage{}
+		stream := state.Storage{StorageKey: state.StorageKey{Kind: state.StorageStream}, Bytes: c.stream}
+		s.add(all, 1, slices.Values([]state.Storage{stream, {Bytes: c.queue, Filters: []string{"q"}, Drops: true}}), true)
+		if f := s.decide(all, stepsAt(c.free, s.least, 0), c.free); f.shrink != c.shrink || len(f.refusals) > 0 {
+			t.Errorf("%d: refused %v and shrank %d times, want nothing and %d", i, f.refusals, f.shrink, c.shrink)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -22,6 +23,7 @@ func TestQueueThatFillsTheDisk(t *testing.T) {
 			n, _ := clustertest.StartCounted(t, cfg)
 			pub, sub := clustertest.Dial(t, n, "pub", true, nil), clustertest.Dial(t, n, "sub", false, nil)
 			clustertest.Subscribe(t, sub, c.filter, 1)
+			clustertest.Subscribe(t, sub, "#", 0) // adds nothing to the queue
 			sub.Abort()
 			g.disk.Store(2500)
 			waitAlarm(t, n, "disk_short", true)
@@ -40,5 +42,34 @@ func TestQueueThatFillsTheDisk(t *testing.T) {
 			g.disk.Store(1 << 30)
 			waitAlarm(t, n, "disk_short", false)
 		})
+	}
+}
+
+// A stream at its size limit takes no more space. It would never shrink either, so a refusal would not end.
+func TestStreamAtItsLimitIsNotRefused(t *testing.T) {
+	var g gauges
+	cfg := clustertest.Config(t, t.TempDir())
+	cfg.Limits, cfg.Settings.Shards = g.config(), 1
+	n, _ := clustertest.StartCounted(t, cfg)
+	for name, size := range map[string]uint64{"small": 1000, "large": 1 << 30} {
+		if _, err := n.CreateStream(t.Context(), view.NewStream{Name: name, Filter: name, MaxBytes: size}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	pub := clustertest.Dial(t, n, "pub", true, nil)
+	refused := func(topic string) bool {
+		return clustertest.Send(t, pub, mqtt.Publish{Topic: []byte(topic), Payload: make([]byte, 600), QoS: 1}) == mqtt.QuotaExceeded
+	}
+	g.disk.Store(2500)
+	waitAlarm(t, n, "disk_short", true)
+	refused("small")
+	clustertest.WaitFor(t, time.Minute, "the growing stream to be refused", func() string {
+		if !refused("large") {
+			return "accepted"
+		}
+		return ""
+	})
+	if refused("small") {
+		t.Error("a stream that cannot grow is refused")
 	}
 }

@@ -28,6 +28,8 @@ const (
 	recordOverhead = 64
 	// storageFilters bounds Storage.Filters.
 	storageFilters = 64
+	// headroomMost keeps the sum of Storage.Headroom over all partitions from overflowing.
+	headroomMost = 1 << 50
 )
 
 // StorageKey names a queue, a stream, or a tenant's delayed or retained messages. Partitions have the same key.
@@ -45,6 +47,9 @@ type Storage struct {
 	Filters []string
 	// Drops means that it drops its oldest messages when its size limit is lowered.
 	Drops bool
+	// Capped marks a stream that can grow by only Headroom bytes, after which new messages replace old ones.
+	Capped   bool
+	Headroom int64
 }
 
 func storedSize(messages, bytes uint64) int64 { return int64(bytes + messages*recordOverhead) }
@@ -62,11 +67,7 @@ func (s *Shard) Storages(small int64) iter.Seq[Storage] {
 			}
 		}
 		for _, v := range s.Streams(StreamRef{}, math.MaxInt) {
-			key := StorageKey{StorageStream, v.Tenant, v.Name}
-			if v.Name == router.DelayedStream {
-				key.Kind = StorageDelayed
-			}
-			if !yield(Storage{StorageKey: key, Bytes: storedSize(v.Messages, v.Bytes), Filters: []string{v.Config.Filter}}) {
+			if !yield(v.storage()) {
 				return
 			}
 		}
@@ -78,6 +79,18 @@ func (s *Shard) Storages(small int64) iter.Seq[Storage] {
 		}
 		yield(rest)
 	}
+}
+
+func (v *StreamView) storage() Storage {
+	st := Storage{StorageKey: StorageKey{StorageStream, v.Tenant, v.Name}, Bytes: storedSize(v.Messages, v.Bytes), Filters: []string{v.Config.Filter}}
+	if v.Name == router.DelayedStream {
+		st.Kind = StorageDelayed
+	}
+	if limit := min(perPartition(v.Config.MaxBytes, v.Partition.Count), headroomMost); limit > 0 {
+		average := v.Bytes / max(v.Messages, 1) // a full partition stays up to one message below its limit
+		st.Capped, st.Headroom = true, int64(limit-min(limit, v.Bytes+average))
+	}
+	return st
 }
 
 // queueStorage describes the queue with the given Backlog.Number, unless it is gone.
@@ -102,7 +115,7 @@ func (s *Shard) queueStorage(number uint64) (Storage, bool) {
 		}
 	}
 	for _, u := range ss.subs {
-		if u.route != nil && len(st.Filters) < storageFilters {
+		if u.route != nil && u.bits.queues() && len(st.Filters) < storageFilters {
 			st.Filters = append(st.Filters, u.filter)
 		}
 	}
