@@ -57,7 +57,7 @@ func (c *conn) fallBack(m *delivery, p *mqttsn.Publish) bool {
 	if q := &c.quirks; !c.out.declined {
 		_, exact := c.session.SubscriptionID(m.topic)
 		leftover := c.g.cfg.LegacyTopicIDs && !exact && !q.rejectsIDs // the topic got its ID before the option was set
-		if !q.ignoresRegister && !leftover || c.handlesRegister() {
+		if !q.ignoresRegister && !leftover || c.needsRegister(m.topic) {
 			return false
 		}
 		if len(m.topic) <= c.room(registerHeader, c.g.cfg.MaxDatagram) {
@@ -68,14 +68,18 @@ func (c *conn) fallBack(m *delivery, p *mqttsn.Publish) bool {
 	return true
 }
 
-// handlesRegister reports whether the device has answered a REGISTER before, so that silence means an outage.
-func (c *conn) handlesRegister() bool { return c.quirks.answersRegister || c.session.AcceptsRegister() }
+// needsRegister reports whether silence is no reason to replace a topic's registered ID with its predefined one: the
+// device has answered a REGISTER before, or has subscribed to the topic by name.
+func (c *conn) needsRegister(topic string) bool {
+	id, subscribed := c.session.SubscriptionID(topic)
+	return subscribed && id == 0 || c.quirks.answersRegister || c.session.AcceptsRegister()
+}
 
 // registerIgnored gives up a REGISTER whose retransmissions have run out, and reports whether the message is sent
 // with its predefined ID instead.
 func (c *conn) registerIgnored() bool {
 	sent, registering := c.out.sent.(*mqttsn.Register)
-	if !registering || c.handlesRegister() {
+	if !registering || c.needsRegister(sent.TopicName) {
 		return false
 	}
 	_, ok := c.fallbackID(sent.TopicName)

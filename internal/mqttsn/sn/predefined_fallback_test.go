@@ -76,3 +76,21 @@ func TestLegacyTopicIDsNeedNoRegister(t *testing.T) {
 		l.ask(hello("a"), &mqttsn.Connack{}, introduction(1, "down/a"), dup(predefinedMessage(first, "x")))
 	}, withSN(transport.SNConfig{LegacyTopicIDs: true}))
 }
+
+// A device that has subscribed by name expects the ID of its SUBACK. It would acknowledge and lose a message with the
+// predefined ID, or take that for the registered ID of another topic.
+func TestSubscriberByNameKeepsItsMessageOverAnOutage(t *testing.T) {
+	run(t, func(w *world) {
+		l := w.connect("a")
+		l.subscribe("down/a", 1, 1)
+		l.sleep(100)
+		l.ask(hello("a"), &mqttsn.Connack{})
+		w.publish("down/a", "x", 1)
+		for range w.g.cfg.Retries + 1 {
+			l.expect(introduction(1, "down/a"))
+			w.pass(retry)
+		}
+		l.expect()
+		l.ask(hello("a"), &mqttsn.Connack{}, introduction(1, "down/a"))
+	})
+}
