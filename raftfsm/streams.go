@@ -76,7 +76,7 @@ func (l *groupStreams) Dial(address raft.ServerAddress, timeout time.Duration) (
 	if !tunnel {
 		c, err := l.gatedLayer.Dial(address, timeout)
 		if s != nil && !l.isShut() {
-			s.undialable.Store(err != nil && !isRefusal(err))
+			s.undialable.Store(isUnreachable(err))
 		}
 		return c, err
 	}
@@ -94,6 +94,13 @@ func (l *groupStreams) Dial(address raft.ServerAddress, timeout time.Duration) (
 func isRefusal(err error) bool {
 	var refusal interface{ Refused() bool }
 	return errors.As(err, &refusal) && refusal.Refused()
+}
+
+// isUnreachable reports whether a dial has failed for a reason that a tunnel avoids. That includes a refusal by
+// another node that answers at the peer's address.
+func isUnreachable(err error) bool {
+	var refusal interface{ Unreachable() bool }
+	return err != nil && !isRefusal(err) || errors.As(err, &refusal) && refusal.Unreachable()
 }
 
 func (l *groupStreams) established(node string) *trunkStream {

@@ -136,6 +136,17 @@ func (e *RefusedError) Error() string {
 // Refused says that the other node is there and wants no such connection.
 func (e *RefusedError) Refused() bool { return true }
 
+// Unreachable reports whether the refusal concerns only new connections: the address leads to another node, or the
+// port is full. The connections that are open to the intended node remain usable.
+func (e *RefusedError) Unreachable() bool {
+	switch e.Status {
+	case StatusVersion, StatusWrongCluster, StatusWrongNode, StatusNotFormed, StatusBusy:
+		return true
+	default:
+		return false
+	}
+}
+
 // Unwrap returns the sentinel that belongs to the status.
 func (e *RefusedError) Unwrap() error { return e.Status.err() }
 
