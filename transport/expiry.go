@@ -23,6 +23,9 @@ func (p *ClientPort) CertificateExpiry() time.Time { return p.certs.expiry() }
 // CertificateExpiry returns when the port's certificate chain expires, or zero if it has no certificate files.
 func (p *PacketPort) CertificateExpiry() time.Time { return p.certs.expiry() }
 
+// CertificateExpiry returns when the certificate chain expires.
+func (s *ServerTLS) CertificateExpiry() time.Time { return s.certs.expiry() }
+
 // expiry may be called on nil.
 func (c *certificates) expiry() time.Time {
 	if c == nil {

@@ -202,8 +202,8 @@ func (p *ClusterPort) Lookup(ctx context.Context, addr string) ([]string, error)
 }
 
 // CheckPeer returns an error unless a new process could connect to a node: its name must resolve without the
-// remembered addresses, and a handshake must succeed.
-func (p *ClusterPort) CheckPeer(ctx context.Context, nodeID string) error {
+// remembered addresses, and a handshake must succeed with a certificate that remains valid for validFor.
+func (p *ClusterPort) CheckPeer(ctx context.Context, nodeID string, validFor time.Duration) error {
 	addr, ok := p.cfg.Resolve(nodeID)
 	if !ok {
 		return ErrUnknownNode
@@ -212,6 +212,10 @@ func (p *ClusterPort) CheckPeer(ctx context.Context, nodeID string) error {
 	go func() { resolves <- p.names.check(ctx, addr) }()
 	t, _, err := p.dialNode(ctx, nodeID, KindJoin, 0)
 	if err == nil {
+		if s := t.tlsState(); s != nil && time.Until(s.PeerCertificates[0].NotAfter) < validFor {
+			end := s.PeerCertificates[0].NotAfter.UTC().Format(time.RFC3339)
+			err = fmt.Errorf("the certificate of node %s is valid only until %s: renew it first", nodeID, end)
+		}
 		t.kill()
 	}
 	return cmp.Or(<-resolves, err)

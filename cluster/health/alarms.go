@@ -17,7 +17,10 @@ const (
 	alarmStuck    = "commit_stalled"
 )
 
-// certificateAlarms returns the alarms about the certificates of the cluster port and the listeners.
+// SetAdminTLS includes the certificate of the admin API in the alarms and in the check before a restart. s may be nil.
+func (mo *Monitor) SetAdminTLS(s *transport.ServerTLS) { mo.adminTLS.Store(s) }
+
+// certificateAlarms returns the alarms about the certificates of the cluster port, the admin API and the listeners.
 func (mo *Monitor) certificateAlarms() (expired, expiring []view.Alarm) {
 	add := func(end time.Time, what, victims string) {
 		end = end.UTC()
@@ -36,6 +39,9 @@ func (mo *Monitor) certificateAlarms() (expired, expiring []view.Alarm) {
 		}
 	}
 	add(mo.member.Port.CertificateExpiry(), "the node certificate or its CA", "nodes")
+	if admin := mo.adminTLS.Load(); admin != nil {
+		add(admin.CertificateExpiry(), "the certificate of the admin API", "its clients")
+	}
 	listeners := mo.ports.CertificateExpiries()
 	for _, name := range slices.Sorted(maps.Keys(listeners)) {
 		add(listeners[name], "the certificate of listener "+name, "clients")
@@ -63,7 +69,7 @@ func (mo *Monitor) commitAlarms() (all []view.Alarm) {
 
 // announceAlarms turns the changes of these alarms into events and metrics, until the node stops.
 func (mo *Monitor) announceAlarms() {
-	tick := time.NewTicker(time.Second)
+	tick := time.NewTicker(alarmEvery)
 	defer tick.Stop()
 	var before map[string]string
 	for {
@@ -72,9 +78,10 @@ func (mo *Monitor) announceAlarms() {
 		case <-mo.Ctx.Done():
 			return
 		}
+		mo.sampleQueues()
 		details := map[string]string{}
 		expired, expiring := mo.certificateAlarms()
-		for _, a := range slices.Concat(expired, expiring, mo.commitAlarms()) {
+		for _, a := range slices.Concat(expired, expiring, mo.stallAlarms()) {
 			details[a.Name] = a.Detail
 		}
 		for _, name := range []string{alarmExpiring, alarmExpired, alarmStuck} {

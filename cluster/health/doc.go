@@ -2,7 +2,7 @@
 //
 //   - probes.go, node_checks.go: the checks of /livez, /startupz and /readyz, and extra checks for operators.
 //   - status.go, describe.go, hints.go: the status of all nodes and Raft groups.
-//   - alarms.go: expiring certificates, and groups that cannot commit.
+//   - alarms.go, stalls.go: expiring certificates, and groups, lanes and mergers that cannot commit.
 //   - restart.go: whether a node could rejoin after a restart.
 //   - tolerance.go: whether the cluster survives the loss of a zone or a node.
 //   - consistency.go: how fresh this node's responses are.

@@ -20,6 +20,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/sys"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/transport"
 )
 
 // Parts are the rooms that a Monitor works with.
@@ -56,6 +57,8 @@ type Monitor struct {
 	caughtUp atomic.Bool // see behind
 
 	backupReporter atomic.Pointer[func() BackupReport]
+	adminTLS       atomic.Pointer[transport.ServerTLS]
+	waits          atomic.Pointer[map[writeQueue]queueWait] // see sampleQueues
 }
 
 // New returns a Monitor, registers the gauges of the node's state, and begins to measure its load.

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// restartTime is how long a node certificate must remain valid for a restart.
+	// restartTime is how long the certificates of a node and its peers must remain valid for a restart.
 	restartTime = 5 * time.Minute
 	// rejoinTimeout bounds the check of one peer. It outlasts one dead name server, and fits into an API request.
 	rejoinTimeout = 7 * time.Second
@@ -36,7 +36,7 @@ func (mo *Monitor) RestartObstacles(ctx context.Context, id string) (reasons []s
 	case err == nil:
 		err = json.Unmarshal(resp, &reasons)
 	case errors.As(err, &older): // a handshake from here still proves the certificates of both sides
-		err = mo.member.Port.CheckPeer(ctx, id)
+		err = mo.member.Port.CheckPeer(ctx, id, restartTime)
 	}
 	if err != nil && mo.linked(id) {
 		reasons = append(reasons, err.Error())
@@ -65,6 +65,11 @@ func (mo *Monitor) ownObstacles(ctx context.Context) []string {
 	if err := mo.ports.ReloadTLS(); err != nil {
 		return []string{"the certificate files of a listener cannot be loaded: " + err.Error()}
 	}
+	if admin := mo.adminTLS.Load(); admin != nil {
+		if err := admin.Reload(); err != nil {
+			return []string{"the certificate files of the admin API cannot be loaded: " + err.Error()}
+		}
+	}
 	ctx, cancel := context.WithTimeout(ctx, rejoinTimeout)
 	defer cancel()
 	ids := slices.Sorted(maps.Keys(mo.groups.View().Nodes))
@@ -75,7 +80,7 @@ func (mo *Monitor) ownObstacles(ctx context.Context) []string {
 			continue
 		}
 		wg.Go(func() {
-			if err := port.CheckPeer(ctx, id); err != nil && mo.linked(id) {
+			if err := port.CheckPeer(ctx, id, restartTime); err != nil && mo.linked(id) {
 				reasons[i] = fmt.Sprintf("it cannot open a new connection to node %s: %v", id, err)
 			}
 		})

@@ -88,13 +88,14 @@ func TestCertificatesExpire(t *testing.T) {
 		mentions(t, n.Status(t.Context()).Reasons, "")
 		mentions(t, n.Status(t.Context()).Hints, "n3: alarm certificate_expiring")
 		mentions(t, unsafeBecause(t, n, "n3"), "certificate is valid only until")
+		issue(&cfgs[0], 900*time.Hour)
+		mentions(t, unsafeBecause(t, n, "n1"), "certificate of node n2 is valid only until")
 
 		time.Sleep(15 * time.Second)
 		mentions(t, n.Status(t.Context()).Reasons, "n3: alarm certificate_expired")
 		issue(&cfgs[2], 900*time.Hour)
 		mentions(t, unsafeBecause(t, n, "n3"), "cannot open a new connection to node n2")
 
-		issue(&cfgs[0], 900*time.Hour)
 		issue(&cfgs[1], 900*time.Hour)
 		time.Sleep(11 * time.Second)
 		mentions(t, append(n.Status(t.Context()).Reasons, n.Status(t.Context()).Hints...), "")
@@ -161,5 +162,37 @@ func TestShardThatCannotCommitIsUnhealthy(t *testing.T) {
 		pause(false)
 		time.Sleep(5 * time.Second)
 		mentions(t, nodes[0].Status(t.Context()).Reasons, "")
+	})
+}
+
+func TestAdminCertificateExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		authority, err := ca.New("c1", 1000*time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		base := filepath.Join(t.TempDir(), "admin")
+		f := transport.TLSFiles{Cert: base + ".pem", Key: base + ".key"}
+		i, err := authority.Issue("admin", 18*time.Second)
+		if err := errors.Join(err, os.WriteFile(f.Cert, i.Cert, 0o600), os.WriteFile(f.Key, i.Key, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		admin, err := transport.OpenServerTLS(f, "admin", nil, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer admin.Close()
+		nodes, _ := simulated(t, func(*cluster.Config) {})
+		nodes[2].SetAdminTLS(admin)
+		n := nodes[0]
+		time.Sleep(15 * time.Second)
+		mentions(t, n.Status(t.Context()).Hints, "n3: alarm certificate_expiring: the certificate of the admin API")
+		time.Sleep(5 * time.Second)
+		mentions(t, n.Status(t.Context()).Reasons, "n3: alarm certificate_expired: the certificate of the admin API")
+		mentions(t, unsafeBecause(t, n, "n3"), "") // a node starts with an expired one
+		if err := os.Remove(f.Key); err != nil {
+			t.Fatal(err)
+		}
+		mentions(t, unsafeBecause(t, n, "n3"), "admin API cannot be loaded")
 	})
 }

@@ -213,6 +213,7 @@ func (l *Lane) LeaderChanged() {
 }
 
 func (l *Lane) freeSpaceLocked() {
+	l.completed.Add(1)
 	l.stuck = false
 	close(l.space)
 	l.space = make(chan struct{})

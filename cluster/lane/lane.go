@@ -3,6 +3,7 @@ package lane
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
@@ -112,6 +113,7 @@ type Lane struct {
 	wake        chan struct{} // capacity 1: the sender goroutine has work
 	changed     chan struct{} // capacity 1: a leader may be known now
 	turn        chan struct{} // capacity maxParts: a semaphore for the payload parts in flight
+	completed   atomic.Uint64 // see Progress
 
 	Mu         sync.Mutex
 	inc        uint64        // incarnation, 0 = the lane is closed to new commands

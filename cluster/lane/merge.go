@@ -3,6 +3,7 @@ package lane
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
@@ -46,6 +47,7 @@ type Merger struct {
 	wake     chan struct{} // capacity 1
 	// Congested has the effect of Lane.SetCongested on entries. It is set before Run, and may be nil.
 	Congested func() bool
+	completed atomic.Uint64 // see Progress
 
 	mu        sync.Mutex
 	Queue     []waitingBatch
@@ -178,6 +180,9 @@ func (m *Merger) proposeNext() (proposed bool, wait time.Duration) {
 	h := command.Header{Time: m.clock(), Leader: m.node, Proposal: id}
 	entry := command.BuildEntry(make([]byte, 0, command.EntrySize(&h, n, size)), &h, batches...)
 	m.Group.Propose(entry, func(results any, index uint64, err error) {
+		if err == nil {
+			m.completed.Add(1)
+		}
 		m.mu.Lock()
 		m.inFlight--
 		m.pace.replied(time.Since(now))

@@ -192,6 +192,7 @@ func (p *process) serveAPI(l net.Listener, cfg *cluster.Config, reg *prometheus.
 	}
 	p.admin = l.Addr().String()
 	p.node.SetAdminAddr(p.admin)
+	p.node.SetAdminTLS(p.port.tls)
 	p.lg.Info("listening", zap.String("event", "listener.up"), zap.String("listener", "admin"), zap.String("addr", p.admin))
 	p.served = make(chan error, 1) // one server, one end
 	go func() { p.served <- p.api.Serve(p.port.wrap(l)) }()
