@@ -1,6 +1,8 @@
 package raftfsm
 
 import (
+	"context"
+
 	"github.com/hashicorp/raft"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/store"
@@ -35,6 +37,24 @@ func (g *Group) extend(id raft.ServerID, req *raft.AppendEntriesRequest) {
 			req.Entries = append(req.Entries, e)
 		}
 	}
+}
+
+// awaitRoom delays a follower's reply to an extended message until raft's queue to the state machine has room for the
+// next one. It gives up before the leader's request times out, and raft's main loop then does the waiting.
+func (g *Group) awaitRoom(req *raft.AppendEntriesRequest) {
+	if len(req.Entries) <= maxAppendEntries || req.LeaderCommitIndex <= maxCatchUpEntries {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), rpcTimeout(g.cfg.Heartbeat)/2)
+	defer cancel()
+	g.spawn(func() {
+		select {
+		case <-g.ending:
+			cancel()
+		case <-ctx.Done():
+		}
+	})
+	_ = g.applied.wait(ctx, req.LeaderCommitIndex-maxCatchUpEntries)
 }
 
 // trimBytes shortens req to limit bytes of entries, but keeps the first entry. It returns the new size.

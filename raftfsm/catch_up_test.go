@@ -1,6 +1,7 @@
 package raftfsm_test
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -33,4 +34,43 @@ func TestCatchUpIsBoundedByBytes(t *testing.T) {
 			}
 		})
 	}
+}
+
+// pacedMachine applies 2,000 entries per second while slow is set.
+type pacedMachine struct {
+	raftfsm.Machine
+	slow *atomic.Bool
+}
+
+func (m pacedMachine) Apply(index, term uint64, entry []byte) (any, error) {
+	if m.slow.Load() {
+		time.Sleep(500 * time.Microsecond)
+	}
+	return m.Machine.Apply(index, term, entry)
+}
+
+// The leader needs the heartbeats of the follower that catches up, because the other one has stopped.
+func TestFollowerAnswersHeartbeatsWhileItCatchesUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var slow atomic.Bool
+		c := raftfsmtest.NewCluster(t, raftfsmtest.Options{
+			Heartbeat: time.Second, Host: func(_ int, cfg *raftfsm.HostConfig) { cfg.LogCacheBytes = 8 << 20 },
+			Group: func(_ int, cfg *raftfsm.GroupConfig) { cfg.Machine = pacedMachine{cfg.Machine, &slow} },
+		})
+		defer c.Close()
+		lead := c.Leader(1)
+		behind := c.Nodes[(lead.Index+1)%3].Group(1)
+		behind.PauseReplication(true)
+		for _, tag := range []string{"a", "b", "c", "d", "e"} {
+			fill(t, c, 1, tag, 3000)
+		}
+		c.Stop((lead.Index + 2) % 3)
+		before := lead.Group(1).Status()
+		slow.Store(true)
+		behind.PauseReplication(false)
+		time.Sleep(9 * time.Second)
+		if s := behind.Status(); !lead.Group(1).IsLeader() || s.Term != before.Term || s.Applied < before.Applied {
+			t.Errorf("the follower is at entry %d in term %d, want %d in term %d", s.Applied, s.Term, before.Applied, before.Term)
+		}
+	})
 }

@@ -67,6 +67,10 @@ func (t *serialTransport) relayReply(rpc raft.RPC, replies <-chan raft.RPCRespon
 	select {
 	case reply := <-replies:
 		if holdReply(t.log, rpc.Command, reply).wait() {
+			req, _ := rpc.Command.(*raft.AppendEntriesRequest)
+			if resp, ok := reply.Response.(*raft.AppendEntriesResponse); ok && resp.Success && t.room != nil {
+				t.room(req)
+			}
 			rpc.Respond(reply.Response, reply.Error)
 		}
 	case <-stop:

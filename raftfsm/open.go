@@ -118,7 +118,7 @@ func (g *Group) startRaft() error {
 	g.trans.heard, g.trans.voted = g.received, g.heardVote
 	g.trans.replicated, g.trans.whole = g.peers.replicated, g.log.Whole
 	g.trans.replied, g.trans.hold, g.trans.carry, g.trans.answer = g.peers.replied, g.hold, g.peers.carry, g.peers.answerAhead
-	g.trans.inTerm, g.trans.streams, g.trans.extend = g.inTerm, streams, g.extend
+	g.trans.inTerm, g.trans.streams, g.trans.extend, g.trans.room = g.inTerm, streams, g.extend, g.awaitRoom
 	g.trans.openInbox()
 	if trunk := g.h.trunk.Load(); trunk != nil {
 		g.trans.trunk = trunk.join(&trunkEnd{

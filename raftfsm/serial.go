@@ -59,6 +59,8 @@ type serialTransport struct {
 	streams *groupStreams
 	// extend adds entries for a follower that is catching up. It may be nil.
 	extend func(id raft.ServerID, req *raft.AppendEntriesRequest)
+	// room blocks while this follower has no room for another extended message. It may be nil.
+	room func(req *raft.AppendEntriesRequest)
 	// log says when entries are durable (durable.go). nil: they always are.
 	log *store.Log
 	// beat delays a heartbeat to the next beat of the node. nil: none is delayed.
