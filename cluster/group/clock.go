@@ -127,6 +127,7 @@ func (c *clock) now() int64 {
 func (gs *Set) runClocks() {
 	for local.Sleep(gs.Ctx, contactEvery) == nil {
 		gs.confirmQuorum(gs.Replicas()...)
+		gs.askControlContact()
 	}
 }
 
@@ -137,6 +138,9 @@ func (gs *Set) confirmQuorum(replicas ...*Replica) {
 	control := time.Now()
 	if g := gs.Group(0); g != nil && gs.View().FeatureLevel >= local.FeatureShardTime {
 		control = g.QuorumContact()
+		if reported := gs.reportedContact.Load(); reported != nil && reported.After(control) {
+			control = *reported
+		}
 	}
 	for _, r := range replicas {
 		contact := r.Group.QuorumContact()

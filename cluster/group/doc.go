@@ -22,7 +22,7 @@
 // when the node is killed, because their stores have failed then. Short-lived goroutines announce full
 // session queues, resume sessions after a snapshot, and watch for a new leader while a request waits. The
 // leader of a child has two until its cut: one waits for the cut, and one keeps the replicas. One goroutine
-// tells the clocks of all replicas whether they have a quorum.
+// tells the clocks of all replicas whether they have a quorum, and starts one for each voter that it has to ask.
 //
 // # Locks
 //

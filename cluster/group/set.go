@@ -3,6 +3,7 @@ package group
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -77,6 +78,8 @@ type Set struct {
 	hints map[uint32]string // guarded by mu: shard leaders as reported by other nodes
 
 	startClocks sync.Once // with the first replica of a shard
+	// reportedContact is the latest contact of another node with a quorum of the control group.
+	reportedContact atomic.Pointer[time.Time]
 }
 
 // New returns a Set without replicas. Attach must be called before the first one is opened.

@@ -5,3 +5,7 @@ const (
 	AskKeysCurrent byte = 190 // empty: responds when the node has applied all committed changes of API keys
 	AskMayRoute    byte = 192 // empty: fails unless the node holds its routing lease
 )
+
+// AskControlContact is empty. The response is a uvarint: the milliseconds since the node's last contact with a quorum
+// of the control group. It needs feature level 19.
+const AskControlContact byte = 193

@@ -118,3 +118,39 @@ func (w *World) skewFirst(d time.Duration) {
 	}
 	w.nodes[0].skew.Store(int64(d))
 }
+
+// TestTimeWithAQuorum shows that the time runs wherever the shard and the control group both have a quorum.
+func TestTimeWithAQuorum(t *testing.T) {
+	for name, c := range map[string]struct {
+		nodes int
+		fault func(w *World)
+	}{
+		"single node": {1, func(*World) {}},
+		"distant nodes": {3, func(w *World) {
+			for _, a := range w.nodes {
+				for _, b := range w.nodes {
+					w.Hub.SetDelay(a.id, b.id, 130*time.Millisecond, 20*time.Millisecond)
+				}
+			}
+		}},
+		"no link between the leaders": {3, func(w *World) {
+			w.disableRemedies()
+			time.Sleep(time.Second) // until every node has the setting
+			w.failLink(w.nodes[1], w.nodes[2], true)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, 89, func(t *testing.T, o Options) {
+				o.Shards, o.Nodes = shardOfTime, c.nodes
+				w := formedWithDefaults(t, o, nil)
+				l := lender{t, w, w.nodes[0]}
+				time.Sleep(5 * time.Second)
+				w.leads(t, 0, w.nodes[1%c.nodes])
+				l.leads(w.nodes[2%c.nodes])
+				end := l.lend("c", 30*time.Second)()
+				c.fault(w)
+				l.ends("c", end, timely)
+			})
+		})
+	}
+}
