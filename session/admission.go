@@ -46,7 +46,7 @@ func (c *Conn) admitConnect(cn *mqtt.Connect, arrival *Arrival) (err error) {
 	if gaveUp || err != nil {
 		return errOverloaded
 	}
-	return c.hold() // the node may have begun to drain
+	return c.hold(cn, arrival) // the node may have begun to drain
 }
 
 // claimedTenant returns the tenant that a CONNECT names. The client has not proved it yet.

@@ -99,7 +99,7 @@ func (c *Conn) admit(cn *mqtt.Connect, arrival *Arrival) (*mqtt.Connack, error) 
 	}
 	c.params.cleanStart, c.params.bridge = cn.CleanStart, cn.Bridge
 	c.params.setKeepAlive(cn, ack)
-	if err = c.hold(); err == nil { // both precede the cost of a password
+	if err = c.hold(cn, arrival); err == nil { // both precede the cost of a password
 		err = c.admitConnect(cn, arrival)
 	}
 	if err != nil {

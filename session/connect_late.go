@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/internal/admission"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -32,6 +33,9 @@ type Arrival struct {
 	At    time.Time
 	// Opened is when the client opened the connection.
 	Opened time.Time
+	// OpenedEpoch is the KnownEpoch of Key at about that time, or 0.
+	OpenedEpoch uint64
+	openedKey   command.SessionKey // the login may choose another Key
 	// Left means that the client may have given up before At, so Epoch may include its next connection.
 	Left bool
 	// Client, unless it is nil, repeats that check. Only the goroutine that runs Sessions.Connect may use it.
@@ -40,7 +44,17 @@ type Arrival struct {
 
 func (c *Conn) noteArrival(key command.SessionKey, a *Arrival) {
 	if e, ok := c.srv.be.Sessions.(Epochs); ok && a.Key != key {
-		*a = Arrival{Key: key, At: time.Now(), Epoch: e.KnownEpoch(key)}
+		a.Key, a.At, a.Epoch = key, time.Now(), e.KnownEpoch(key)
+	}
+}
+
+// noteOpening records which connections precede a CONNECT that is about to be held, unless it is late already. Their
+// ages cannot show that after an outage, in which the shard's clock stops.
+func (c *Conn) noteOpening(cn *mqtt.Connect, a *Arrival) {
+	var now Arrival
+	c.noteArrival(command.SessionKey{Tenant: c.claimedTenant(cn), ClientID: cn.ClientID}, &now)
+	if opened, _ := c.reader.socketState(); time.Since(opened) <= lateAfter {
+		a.openedKey, a.OpenedEpoch = now.Key, now.Epoch
 	}
 }
 
@@ -48,14 +62,16 @@ func (c *Conn) noteArrival(key command.SessionKey, a *Arrival) {
 // between.
 func (c *Conn) completeArrival(a *Arrival) error {
 	rd, key := &c.reader, command.SessionKey{Tenant: c.params.ident.Tenant, ClientID: c.params.ident.ClientID}
-	c.noteArrival(key, a)
+	if c.noteArrival(key, a); a.openedKey != key {
+		a.OpenedEpoch = 0
+	}
 	opened, closed := rd.socketState()
 	left := rd.leftLate(opened, closed)
 	if left && rd.abandoned() {
 		return errGone
 	}
 	if c.awaitOlder(key, opened, left && (closed || rd.hungUp())) {
-		*a = Arrival{}
+		a.Key = command.SessionKey{}
 		c.noteArrival(key, a)
 		left = left || rd.MayHaveLeft()
 	}
@@ -74,24 +90,24 @@ type lateConn struct {
 // No guarantee depends on the wait, so the CONNECT proceeds after olderWait.
 func (c *Conn) awaitOlder(key command.SessionKey, opened time.Time, closed bool) (waited bool) {
 	s := c.srv.reg.shard(key)
+	if !closed && s.lateBefore(key, opened) == nil {
+		return false
+	}
+	c.inbound.endTurn() // a CONNECT that only waits must not keep others from being admitted
+	defer c.yieldPlace()()
 	if closed {
 		s.addLate(c.life.ctx, key, opened)
 		c.life.sleep(min(time.Since(opened)/4, holdPoll*5/4)) // the others may be held, or still logging in
 	}
-	older := s.lateBefore(key, opened)
-	if older == nil {
-		return closed
-	}
-	c.inbound.endTurn() // the older ones need admission for their publishes
-	defer c.yieldPlace()()
 	ctx, cancel := context.WithTimeout(c.life.ctx, olderWait)
 	defer cancel()
-	for ; older != nil && ctx.Err() == nil; older = s.lateBefore(key, opened) {
+	for older := s.lateBefore(key, opened); older != nil && ctx.Err() == nil; older = s.lateBefore(key, opened) {
 		select {
 		case <-older.done:
 		case <-ctx.Done():
 		}
 	}
+	c.inbound.turn, _ = c.srv.cfg.Admission.Acquire(ctx, admission.Connect, key.Tenant, 1) // it was admitted once already
 	return true
 }
 

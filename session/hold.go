@@ -49,13 +49,16 @@ func (s *Server) lack() error {
 // hold waits until this node can serve a client, for BackendTimeout at most. It keeps the place of the
 // handshake: whoever is behind could not be served either, and waits for less in the accept queue. A drained
 // node holds nobody: others serve.
-func (c *Conn) hold() error {
+func (c *Conn) hold(cn *mqtt.Connect, arrival *Arrival) error {
 	end := time.Now().Add(c.srv.cfg.BackendTimeout)
 	for waited := false; ; waited = true {
 		if c.srv.refusing() {
 			return ErrRefused(mqtt.ServerUnavailable, "node is draining")
 		}
 		err := c.srv.lack()
+		if err != nil && !waited {
+			c.noteOpening(cn, arrival)
+		}
 		switch {
 		case err == nil && waited && c.reader.gaveUp():
 			return errGone

@@ -158,7 +158,8 @@ func (gw *Gateway) disconnect(ref command.SessionRef, info session.DisconnectInf
 // through another gateway, subscribed, and had messages acknowledged for it. So the command says which epochs
 // this gateway knew. If the session has a newer connection, the command changes nothing. That also covers the
 // time in which it waits for admission, and for other CONNECTs (gather.go). If the client may have left even
-// earlier, the command states no epoch, and is repeated only if the client's latest connection is older.
+// earlier, the command states only an epoch that was known when the connection was opened. It is then repeated only
+// if the client's latest connection is older.
 func (gw *Gateway) takeSession(ctx context.Context, routing *group.Routing, c *command.Connect, arrival session.Arrival) (res connectResult, err error) {
 	l := routing.SessionLane(c.Key)
 	if arrival.Key != c.Key {
@@ -171,8 +172,9 @@ func (gw *Gateway) takeSession(ctx context.Context, routing *group.Routing, c *c
 	ordered := gw.groups.View().FeatureLevel >= local.FeatureConnectOrder && arrival.Client != nil &&
 		!local.Planted("abandoned-connect-takes-over")
 	if ordered {
+		c.OpenedAt = gw.started.UnixMilli() + arrival.Opened.Sub(gw.started).Milliseconds()
 		if c.AgeMS = uint32(time.Since(arrival.Opened).Milliseconds()); arrival.Left {
-			c.Since = 1
+			c.Since = arrival.OpenedEpoch + 1
 		}
 	}
 	askFirst := gw.groups.View().FeatureLevel >= local.FeatureAskFirst
@@ -233,6 +235,9 @@ func (gw *Gateway) lack() error {
 func (gw *Gateway) KnownEpoch(key command.SessionKey) uint64 {
 	for {
 		routing := gw.groups.Routing()
+		if routing == nil { // the node is starting
+			return 0
+		}
 		shard := routing.SessionShard(key)
 		known := gw.epochs[shard].Load()
 		if r := gw.groups.Replica(shard); r != nil && !r.State.IsCopy() {

@@ -3,6 +3,7 @@ package gateway
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -89,6 +90,8 @@ type Gateway struct {
 	fetches [local.MaxShards + 1]chan struct{}
 	// epochs holds the highest epoch that each shard has returned to this node.
 	epochs [local.MaxShards + 1]atomic.Uint64
+	// started is the origin of the monotonic clock that orders the connections to this node.
+	started time.Time
 	// polling is set for the shards to which pollQueues has a request in flight.
 	polling [local.MaxShards + 1]atomic.Bool
 
@@ -111,7 +114,7 @@ func New(p Parts, cfg session.Config, reg prometheus.Registerer) *Gateway {
 		Node: p.Groups.Node, peers: p.Peers, groups: p.Groups, lease: p.Lease,
 		routes: p.Routes, limits: p.Limits, payloads: p.Payloads, retained: p.Retained,
 		sysValues: p.SysValues, throttling: p.Throttling,
-		turns: newShareTurns(), sharers: newSharers(), goodbyes: newGoodbyes(),
+		turns: newShareTurns(), sharers: newSharers(), goodbyes: newGoodbyes(), started: time.Now(),
 	}
 	for shard := range gw.fetches {
 		gw.fetches[shard] = make(chan struct{}, maxRemoteFetches)

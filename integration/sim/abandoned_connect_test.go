@@ -99,3 +99,88 @@ func TestLateConnectThatIsTheNewestPublishes(t *testing.T) {
 		w.Close(true)
 	})
 }
+
+func TestAbandonedConnectAfterAClockStep_I9(t *testing.T) {
+	lending(t, 904, 3, func(l lender) {
+		sendDelayed(l.t, l.w, l.at, "c", retainOf("c", "old")).Close()
+		time.Sleep(time.Second)
+		working := mustDialDevice(l.t, l.w, l.at, "c")
+		l.at.skew.Add(int64(time.Minute))
+		l.w.Hub.HealAll()
+		if time.Sleep(3 * time.Second); isClosed(working.Done()) {
+			l.t.Error("the newer connection was closed")
+		}
+	})
+}
+
+// publishAndClose retains a value without waiting for the CONNACK.
+func publishAndClose(t *testing.T, w *World, m *machine, id string) {
+	nc, err := w.Hub.Node("host-"+id).Dial(t.Context(), m.id+":1883")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := sessiontest.NewClient(nc, mqtt.V311)
+	c.MustSend(t, &mqtt.Connect{ClientID: id, CleanStart: true}, retainOf(id, "v"), &mqtt.Disconnect{})
+	c.Close()
+}
+
+// By the shard's clock, the client's connection from before the outage is younger than the one that is held.
+func TestConnectHeldDuringAnOutagePublishes(t *testing.T) {
+	lending(t, 905, 3, func(l lender) {
+		t, w := l.t, l.w
+		visit(t, w, w.nodes[1], "c")
+		time.Sleep(100 * time.Millisecond)
+		for _, m := range w.nodes {
+			w.fault("isolate " + m.id)
+			w.cutPeers(m)
+		}
+		time.Sleep(3 * leaseLost)
+		publishAndClose(t, w, w.nodes[0], "c")
+		l.partition(2 * time.Second)
+		time.Sleep(3 * time.Second)
+		if _, there, err := w.running(l.at).RetainedMessage(t.Context(), "value/c", false); !there {
+			t.Errorf("the message was not published (%v)", err)
+		}
+	})
+}
+
+// A node without a lease holds the CONNECT, and the client connects to another one.
+func TestHeldConnectReplacesNothing_I9(t *testing.T) {
+	lending(t, 906, 3, func(l lender) {
+		t, w, far := l.t, l.w, l.others()[0]
+		visit(t, w, l.at, "c")
+		w.fault("isolate " + far.id)
+		w.cutPeers(far)
+		time.Sleep(3 * leaseLost)
+		publishAndClose(t, w, far, "c")
+		time.Sleep(200 * time.Millisecond)
+		working := mustDialDevice(t, w, l.at, "c")
+		l.partition(0)
+		if time.Sleep(3 * time.Second); isClosed(working.Done()) {
+			t.Error("the newer connection was closed")
+		}
+	})
+}
+
+// The time is simulated, so it measures only how long the CONNECTs wait for each other.
+func TestLateConnectsDoNotBlockAdmission(t *testing.T) {
+	lending(t, 907, 3, func(l lender) {
+		for i := range 600 {
+			id := fmt.Sprint("c", i)
+			sendDelayed(l.t, l.w, l.at, id, retainOf(id, "v"), &mqtt.Disconnect{}).Close()
+		}
+		time.Sleep(2 * time.Second)
+		l.w.Hub.HealAll()
+		time.Sleep(50 * time.Millisecond)
+		began := time.Now()
+		if mustDialDevice(l.t, l.w, l.at, "live"); time.Since(began) > 200*time.Millisecond {
+			l.t.Errorf("a live client waited for %v", time.Since(began))
+		}
+		time.Sleep(3 * time.Second)
+		for i := range 600 {
+			if _, there, err := l.w.running(l.at).RetainedMessage(l.t.Context(), fmt.Sprint("value/c", i), false); !there {
+				l.t.Fatalf("message %d was not published (%v)", i, err)
+			}
+		}
+	})
+}

@@ -66,6 +66,7 @@ func AppendConnect(dst []byte, c *Connect) []byte {
 	dst = putUint(dst, 25, uint64(c.MaxPacket))
 	dst = putBool(dst, 26, c.SeparateCopies)
 	dst = putUint(dst, 27, uint64(c.AgeMS))
+	dst = putUint(dst, 28, uint64(c.OpenedAt))
 	return closeAt(dst, mark)
 }
 
@@ -137,6 +138,8 @@ func (c *Connect) Decode(b []byte) error {
 			c.SeparateCopies = f.bool()
 		case 27:
 			c.AgeMS = f.u32()
+		case 28:
+			c.OpenedAt = int64(f.uint())
 		}
 	}
 	return f.err("connect")

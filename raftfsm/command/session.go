@@ -134,6 +134,9 @@ type Connect struct {
 	// AgeMS is how long before ConnectedAt the client opened the connection. It needs feature level 19, from which
 	// Since also applies to a recent connection whose session has ended, and StaleEpoch comes with Result.AgeMS.
 	AgeMS uint32
+	// OpenedAt is when the client opened the connection, in ms on a monotonic clock of Node, or 0 if that is unknown.
+	// It needs feature level 19.
+	OpenedAt int64
 
 	// The fields below need feature level 12.
 

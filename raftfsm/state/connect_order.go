@@ -24,7 +24,7 @@ type opened struct {
 	epoch        uint64
 	applied      int64  // the shard's clock at the Connect
 	ageMS        uint32 // of the connection at that time, or less
-	wall         int64  // the node's wall clock when the connection was opened
+	at           int64  // see command.Connect.OpenedAt
 }
 
 // openedRing holds the latest connections of a shard, whether or not their sessions still exist.
@@ -38,12 +38,12 @@ type openedRing struct {
 
 func (o *opened) append(dst []byte) []byte {
 	dst = putUvarint(putUvarint(putUvarint(dst, o.client), o.node), o.epoch)
-	return putUvarint(putUvarint(putUvarint(dst, uint64(o.applied)), uint64(o.ageMS)), uint64(o.wall))
+	return putUvarint(putUvarint(putUvarint(dst, uint64(o.applied)), uint64(o.ageMS)), uint64(o.at))
 }
 
 func (o *opened) hash() uint64 {
 	h := fold(fold(fold(keyOpened, o.client), o.node), o.epoch)
-	return fold(fold(fold(h, uint64(o.applied)), uint64(o.ageMS)), uint64(o.wall))
+	return fold(fold(fold(h, uint64(o.applied)), uint64(o.ageMS)), uint64(o.at))
 }
 
 // add returns the position of the new entry.
@@ -72,7 +72,7 @@ func (r *openedRing) add(o opened) int {
 func (s *Shard) openedBy(c *command.Connect) opened {
 	return opened{
 		client: xxhash.Sum64String(c.Key.Tenant + "\x00" + c.Key.ClientID), node: xxhash.Sum64String(c.Node),
-		epoch: s.lastEpoch, applied: s.clock, ageMS: c.AgeMS, wall: max(0, c.ConnectedAt-int64(c.AgeMS)),
+		epoch: s.lastEpoch, applied: s.clock, ageMS: c.AgeMS, at: c.OpenedAt,
 	}
 }
 
@@ -98,11 +98,15 @@ func (s *Shard) overtaken(ss *session, c *command.Connect) (command.Result, bool
 	this, r := s.openedBy(c), &s.opened
 	if at, ok := r.latest[this.client]; ok {
 		// The shard's clock stops during an outage, so the clock of a common node is more exact.
-		if last = r.list[at]; last.node == this.node && last.wall < this.wall {
+		if last = r.list[at]; last.node == this.node && last.at != 0 && last.at < this.at {
 			return res, false
 		}
 	} else if len(r.list) == maxOpened { // a forgotten connection precedes the oldest entry
 		last.epoch, last.applied = r.list[r.oldest].epoch, r.list[r.oldest].applied
+	} else if stale && ss.owner != nil { // it connected below this feature level, so before the first entry
+		if last.applied = s.clock; len(r.list) > 0 {
+			last.applied = r.list[0].applied
+		}
 	}
 	res.AgeMS = uint32(min(max(0, s.clock-last.applied)+int64(last.ageMS), math.MaxUint32))
 	return res, stale || last.epoch >= c.Since
@@ -113,7 +117,7 @@ func (s *Shard) loadOpened(k, v []byte) error {
 	if len(k) != 9 || beUint64(k[1:]) != uint64(len(ring.list)) || len(ring.list) == maxOpened {
 		return fmt.Errorf("key %x: %w", k, ErrCorrupt)
 	}
-	o := opened{client: r.uint(), node: r.uint(), epoch: r.uint(), applied: r.int(), ageMS: r.u32(), wall: r.int()}
+	o := opened{client: r.uint(), node: r.uint(), epoch: r.uint(), applied: r.int(), ageMS: r.u32(), at: r.int()}
 	if at := ring.add(o); o.epoch < ring.list[ring.oldest].epoch {
 		ring.oldest = at
 	}

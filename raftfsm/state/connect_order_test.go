@@ -11,7 +11,9 @@ import (
 func TestRecentConnectionsOutliveTheirSessions_I9(t *testing.T) {
 	r := newRig(t, state.Options{Settings: command.ShardSettings{Guarantees: true, FeatureLevel: 19}})
 	late := func(node string, age uint32) func(*command.Connect) {
-		return func(c *command.Connect) { c.Node, c.Since, c.ExpiryS, c.ConnectedAt, c.AgeMS = node, 1, 0, 1e6, age }
+		return func(c *command.Connect) {
+			c.Node, c.Since, c.ExpiryS, c.OpenedAt, c.AgeMS = node, 1, 0, 1e6-int64(age), age
+		}
 	}
 	wantAge := func(node string, least, most uint32) {
 		t.Helper()
@@ -36,4 +38,18 @@ func TestRecentConnectionsOutliveTheirSessions_I9(t *testing.T) {
 	wantAge("y", 0, 1000) // it is forgotten, and counts as recent
 	r.connect("a", func(c *command.Connect) { c.AgeMS = 7000 })
 	wantAge("y", 7000, 8000)
+}
+
+func TestConnectionFromBeforeTheUpgradeCountsAsRecent_I9(t *testing.T) {
+	r := newRig(t, state.Options{Settings: command.ShardSettings{Guarantees: true, FeatureLevel: 18}})
+	r.connect("a")
+	set := r.s.Settings()
+	set.FeatureLevel = 19
+	r.one(command.OK, command.AppendConfigure(nil, &command.Configure{Settings: set}))
+	for _, other := range []string{"b", "c"} {
+		if age := r.one(command.StaleEpoch, conn("a", func(c *command.Connect) { c.Since = 1 })).AgeMS; age > 1000 {
+			t.Errorf("a connection that was just made is %d ms old", age)
+		}
+		r.connect(other)
+	}
 }

@@ -22,7 +22,7 @@ import "encoding/binary"
 //	R tenant 0 topic      retained message, refers to P
 //	W tenant 0 client     author of retained messages: epoch, last seen
 //	J tenant 0 client epoch  replaced connection that may still be open: node, incarnation
-//	o position               recent connection: hashes of client and node, epoch, clock, age, wall clock
+//	o position               recent connection: hashes of client and node, epoch, clock, age, node's clock
 //	Z sid                 inbox of an ended session, to be swept
 //	Y                     a restore under way (restore.go); then all others but L and M may be no state yet
 //	E                     generation, slot range and progress of a split (split.go)
