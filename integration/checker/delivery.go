@@ -11,7 +11,8 @@ type receptionKey struct{ client, pub int32 }
 type stream struct {
 	firstSeq uint64 // highest sequence received for the first time
 	first    *Event
-	conn     int32 // of connSeq
+	firsts   []*Event // each value that first has had
+	conn     int32    // of connSeq
 	connSeq  uint64
 	connLast *Event
 }
@@ -20,7 +21,7 @@ type streamKey struct {
 	client, session  int32
 	publisher, topic string
 	qos              byte
-	will             bool
+	will             bool // wills have their own sequence numbers, so willOrder places them among the publishes
 }
 
 func (p *publish) stream(ci, session int32) streamKey {
@@ -36,6 +37,10 @@ type walker struct {
 	streams        map[streamKey]*stream
 	// inflight maps a packet ID to its delivery until that is acknowledged.
 	inflight map[flightKey]flight
+
+	values      map[valueKey]values
+	successions []succession
+	wills       map[willKey]*Event
 }
 
 type flightKey struct {
@@ -53,6 +58,7 @@ func (x *index) checkDeliveries(r *Report) *walker {
 	w := &walker{
 		x: x, r: r, seen: map[receptionKey]*reception{}, replayed: map[receptionKey]*reception{},
 		streams: map[streamKey]*stream{}, inflight: map[flightKey]flight{},
+		values: map[valueKey]values{}, wills: map[willKey]*Event{},
 	}
 	for i := range x.events {
 		e := &x.events[i]
@@ -80,6 +86,7 @@ func (w *walker) deliver(d *Event) {
 	ci := w.x.clientOf[d.Client]
 	p := &w.x.pubs[pi]
 	w.phantom(ci, p, d)
+	w.checkLifetime(p, d)
 	k := w.x.clients[ci].conn(d.Conn)
 	k.last = d
 	w.packetID(ci, pi, k, d)
@@ -97,6 +104,14 @@ func (w *walker) deliver(d *Event) {
 		seen[key] = &reception{first: d, last: d}
 		if p.Retain && w.seen[key] != nil && w.replayed[key] != nil {
 			w.liveAndRetained(ci, p, w.seen[key].first, w.replayed[key].first)
+		}
+	}
+	if w.x.own(ci, d.Topic) {
+		if p.Retain && seen[key].newest().first == d {
+			w.noteValue(valueKey{ci, k.session, d.Topic}, p, d, rec == nil)
+		}
+		if rec == nil && !d.Retain {
+			w.willOrder(willKey{ci, k.session, p.Client, p.Conn}, p, d)
 		}
 	}
 	if p.will && !answered(w.x.client(p.Client).conn(p.Conn).Event) {
@@ -128,6 +143,8 @@ func (w *walker) phantom(ci int32, p *publish, d *Event) {
 		bad("I7", "it was published later")
 	case p.End != 0 && p.Code >= refused:
 		bad("I7", "it was refused with 0x%02x", p.Code)
+	case w.x.denies(d.Topic):
+		bad("I30", "the ACL denies it")
 	case d.Retain && !p.Retain:
 		bad("I7", "with RETAIN, and it was not retained")
 	case d.Props != "" && p.Props != "" && d.Props != p.Props:
@@ -201,7 +218,7 @@ func (w *walker) acked(a *Event) {
 func (w *walker) firstOrder(ci int32, st *stream, p *publish, d *Event) {
 	switch {
 	case d.Seq >= st.firstSeq:
-		st.firstSeq, st.first = d.Seq, d
+		st.firstSeq, st.first, st.firsts = d.Seq, d, append(st.firsts, d)
 	case p.again && !w.x.promised(ci, p, d):
 		w.r.exempt(publisherResent) // it was sent before the subscription existed, and again after later ones
 	default:

@@ -2,9 +2,9 @@
 // history.
 //
 // It defines the history (events on one monotonic clock, written as JSON lines) and the payload format that
-// ties a delivery to its publish. It checks the invariants I1 to I10, I13 to I18 and I42 to I47. A violation
-// names the invariant and prints the few events that demonstrate it. CheckRights checks I32, for histories
-// in which permissions are revoked.
+// ties a delivery to its publish. It checks the invariants I1 to I10, I12 to I18, I30 and I42 to I47. A
+// violation names the invariant and prints the few events that demonstrate it. CheckRights checks I32, for
+// histories in which permissions are revoked.
 //
 // The rules excuse only what the tables of docs/reliability.md and
 // docs/duplicates.md grant. Each exemption names its row, either as

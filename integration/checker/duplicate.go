@@ -2,6 +2,7 @@ package checker
 
 import (
 	"fmt"
+	"slices"
 	"sort"
 )
 
@@ -15,6 +16,14 @@ type reception struct {
 // finished reports whether the client has acknowledged any of the copies, or had no need to.
 func (rec *reception) finished() bool {
 	return rec != nil && (rec.ack != nil || rec.first.QoS == 0 || rec.next.finished())
+}
+
+// newest returns the last of the copies.
+func (rec *reception) newest() *reception {
+	for rec.next != nil {
+		rec = rec.next
+	}
+	return rec
 }
 
 // repeated checks I2, I3, I8 and I17 for a message that the client has received before.
@@ -41,6 +50,9 @@ func (w *walker) repeated(ci int32, p *publish, head *reception, d *Event) {
 	tail.next = &reception{first: d, last: d}
 	if why := w.furtherCopy(ci, p, tail, d, copies); why != "" {
 		w.r.duplicate(why)
+		if why == failover && copies > 0 {
+			w.r.Rerouted++
+		}
 		return
 	}
 	rule, how := duplicateRule(p), "twice without a reason"
@@ -116,9 +128,12 @@ func (w *walker) furtherCopy(ci int32, p *publish, before *reception, d *Event, 
 	return ""
 }
 
-// rerouted reports whether a fault struck while the cluster was routing a QoS 1 publish (D3).
+// rerouted reports whether a fault was in progress while the cluster was routing a QoS 1 publish (D3). Any
+// node may lead a shard on its way.
 func (x *index) rerouted(p *publish, d *Event) bool {
-	return p.QoS == 1 && !p.will && x.disturbed(p.T, min(p.answeredAt(), d.T)+transit)
+	return p.QoS == 1 && !p.will && slices.ContainsFunc(x.outages, func(o outage) bool {
+		return o.from <= min(p.answeredAt(), d.T)+transit && o.to+x.slack() >= p.T
+	})
 }
 
 // revived reports whether a restore came between two copies, and its backup may predate the acknowledgement

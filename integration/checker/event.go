@@ -21,6 +21,11 @@ const (
 	RetainedRead Kind = "read"
 	// Revoke is a command that takes from User all rights to the topics of a filter. CheckRights reads it.
 	Revoke Kind = "revoke"
+	// Deny says that the ACL lets no client publish to the topics of a filter, or lets none receive them, during
+	// the whole run.
+	Deny Kind = "deny"
+	// NoQuorum says that no group can have had a quorum from T to End. The faults that caused it are recorded too.
+	NoQuorum Kind = "noquorum"
 	// Backup is a backup that was taken between T and End.
 	Backup Kind = "backup"
 	// Restore replaces the cluster by the latest Backup. The old cluster has stopped by T, and the new one
@@ -76,6 +81,8 @@ type Event struct {
 	MaxPacket  uint32 `json:"pmax,omitempty"`
 	// Size is the length of the payload of a publish.
 	Size uint32 `json:"size,omitempty"`
+	// Lifetime is the Message Expiry Interval of a publish or a delivery in seconds, or 0.
+	Lifetime uint32 `json:"life,omitempty"`
 	// Keep is the flotilla-keep of a subscribe, in seconds.
 	Keep uint32 `json:"keep,omitempty"`
 

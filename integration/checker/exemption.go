@@ -5,15 +5,17 @@ package checker
 // outcome only by naming the row that grants it.
 type row string
 
-// The checker has no exemption for E5, E6, E10 and E11, so a history must not contain such losses.
+// The checker has no exemption for E6 and E11, so a history must not contain such losses.
 const (
 	noSubscription row = "E1"
 	atMostOnce     row = "E2"
 	cleanSession   row = "E3"
 	sessionEnded   row = "E4"
+	expired        row = "E5"
 	lastMemberLeft row = "E7"
 	perhapsSent    row = "E8"
 	tooLarge       row = "E9"
+	denied         row = "E10"
 	restored       row = "E12"
 
 	publisherResent  row = "D1"

@@ -26,7 +26,7 @@ func TestExemptionsAreDocumented(t *testing.T) {
 	const tableRow = `(?m)^\| ([EDU]\d+) \|`
 	rows := append(find(t, "../../docs/reliability.md", tableRow), find(t, "../../docs/duplicates.md", tableRow)...)
 	documented := slices.DeleteFunc(rows, func(name string) bool {
-		return slices.Contains([]string{"E5", "E6", "E10", "E11"}, name) // the checker reports these as losses
+		return slices.Contains([]string{"E6", "E11"}, name) // the checker reports these as losses
 	})
 	coded := find(t, "exemption.go", `row = "(\w+)"`)
 	if len(coded) == 0 || !slices.Equal(coded, documented) {
@@ -58,7 +58,8 @@ type borderCase struct {
 }
 
 func borderCases() []borderCase {
-	return slices.Concat(lossCases(), duplicateCases(), connectionCases(), shareCases(), willCases(), retainedCases())
+	return slices.Concat(lossCases(), duplicateCases(), connectionCases(), shareCases(), willCases(), retainedCases(),
+		timerCases(), refusalCases(), storedOrderCases())
 }
 
 // with changes the last event.
@@ -135,6 +136,8 @@ func duplicateCases() []borderCase {
 		{"I3", "a new session without a fault", once(1).newSession(5000).deliver(1, 1, 2, 1, false, 6000)},
 		{"I3", "the same packet ID without DUP after a fault", once(1).fault(11).reconnect(20).deliver(1, 1, 2, 1, false, 30)},
 		{"I3", "a fault after the publish", once(1).fault(5000).deliver(1, 1, 1, 2, false, 6000)},
+		{"I3", "a fault that was over before the publish", begun().outage("crash", "n2", 8, 9).publish(1, 1, 5000).
+			takes("s", 1, 1, 1, 5001).deliver(1, 1, 1, 2, false, 5004)},
 		{"D5", "a resend after PUBREL", once(2).again(1, 1, 14).with(func(e *Event) { e.Err = "late" }).deliver(1, 2, 1, 2, false, 15)},
 		{"I8", "a resent message after a fence", once(1).again(1, 1, 11).fenced("s", 15).reconnect(20).deliver(1, 1, 2, 1, true, 30)},
 		{"I8", "after DISCONNECT", afterDisconnect()},

@@ -32,6 +32,7 @@ type timeline struct {
 	standstill int64 // ns that the machine may have stood still
 	outages    []outage
 	rollbacks  []rollback
+	noQuorum   []*Event
 }
 
 func newTimeline(events []Event, standstill int64) timeline {
@@ -41,6 +42,8 @@ func newTimeline(events []Event, standstill int64) timeline {
 	for i := range events {
 		e := &events[i]
 		switch {
+		case e.Kind == NoQuorum:
+			t.noQuorum = append(t.noQuorum, e)
 		case e.Kind == Backup:
 			backup = e.T
 		case e.Kind == Fault && e.Healed:
@@ -119,6 +122,18 @@ func (t *timeline) deadline(from, wait int64) int64 {
 		}
 	}
 	return from + wait
+}
+
+// notBefore returns the time before which a timer that starts at from must not fire. Time without a quorum does
+// not count (U3), once the leader has had time to notice.
+func (t *timeline) notBefore(from, wait int64) int64 {
+	due := from + min(wait, forever-max(from, 0))
+	for _, e := range t.noQuorum {
+		if stop := max(from, e.T+t.slack()); stop < min(due, e.End) {
+			due += e.End - stop
+		}
+	}
+	return due
 }
 
 // undone reports whether a restore may have undone something that took effect between two times.

@@ -23,6 +23,7 @@ type index struct {
 	frozen  []*Event
 	reads   []*Event
 	dropped []*Event
+	denials []*Event
 	// streamEvents have an index of their own.
 	streamEvents []*Event
 	// matching caches the subscriptions of a client that match a topic, interest the clients that have any.
@@ -173,6 +174,9 @@ func (x *index) add(e *Event) error {
 		}
 		x.pubs[i].again, x.pubs[i].wrong = true, x.pubs[i].wrong || e.Err != ""
 		x.pubs[i].resent = append(x.pubs[i].resent, e)
+		if p := &x.pubs[i]; p.QoS == 1 && p.Code >= refused {
+			p.End, p.Code = 0, 0 // the broker refused the resend, and never answered the original (U1)
+		}
 	case Connect:
 		x.client(e.Client).connect(e, &x.timeline)
 		if e.WillTopic != "" {
@@ -204,7 +208,9 @@ func (x *index) add(e *Event) error {
 		for _, c := range x.clients {
 			c.restore(x.rollbacks[x.era(e.T)])
 		}
-	case Backup:
+	case Deny:
+		x.denials = append(x.denials, e)
+	case Backup, NoQuorum:
 	default:
 		return fmt.Errorf("history: unknown kind %q", e.Kind)
 	}
@@ -332,6 +338,11 @@ func (x *index) interested(topic string) []int32 {
 	}
 	x.interest[topic] = list
 	return list
+}
+
+// denies reports whether the ACL keeps the messages of a topic from all subscribers.
+func (x *index) denies(topic string) bool {
+	return slices.ContainsFunc(x.denials, func(e *Event) bool { return matches(e.Topic, topic) })
 }
 
 // frozenIn is for how many ns the clients could do nothing between two times.

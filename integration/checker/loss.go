@@ -46,7 +46,7 @@ func (w *walker) checkReached(ci, pi int32) {
 			continue
 		}
 		var proof *Event
-		if proof, why = w.owes(s, p); proof == nil {
+		if proof, why = w.owesUnexpired(s, p); proof == nil {
 			continue
 		}
 		w.r.MustReach++
@@ -92,6 +92,8 @@ func (w *walker) owes(s *subscription, p *publish) (*Event, row) {
 		return nil, atMostOnce
 	case x.undone(p.T, routed):
 		return nil, restored
+	case x.denies(p.Topic):
+		return nil, denied
 	case c.cannotTake(p):
 		return nil, tooLarge
 	case c.drained != nil && p.owed < c.drained.T && c.drained.T <= s.discarded && s.ending >= min(routed, c.drained.T):

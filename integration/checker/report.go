@@ -50,6 +50,7 @@ type Report struct {
 	MustReach   int            // pairs of an acked publish and a session that it must reach
 	Duplicates  map[string]int // repeated deliveries of QoS 1, by row of docs/duplicates.md
 	Exemptions  map[string]int // everything that the rules excused, by row
+	Rerouted    int            // duplicates under D3 within one session or shared subscription
 	Retransmits int            // QoS 2 deliveries that repeat one packet id with DUP
 	ClientFault int            // QoS 2 duplicates that follow from a publisher that broke the protocol
 	ShareMust   int            // pairs of an acked publish and a share one of whose members must process it
@@ -79,6 +80,8 @@ func CheckSlow(events []Event, standstill time.Duration) (*Report, error) {
 	x.checkTakeovers(r)
 	x.checkWills(r, w.seen)
 	w.checkRegisters()
+	w.checkStoredOrder()
+	w.checkLastValues()
 	w.checkLoss()
 	x.checkShares(r, w.seen)
 	x.checkDropped(r)

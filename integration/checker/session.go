@@ -17,6 +17,7 @@ type sessionModel struct {
 	expiry    uint32
 	conn      int32 // the last connection that was answered
 	open      bool
+	lastOpen  int64 // its CONNECT
 	lastClose int64
 	lastTry   int64 // the last CONNECT
 	since     int64 // the CONNACK that created the session or changed its expiry
@@ -41,7 +42,7 @@ func (m *sessionModel) connect(e *Event, t *timeline) (v verdict, surely int64) 
 		if !e.Present || e.Expiry != m.expiry {
 			m.since = e.End
 		}
-		m.state, m.expiry, m.conn, m.open = mustBePresent, e.Expiry, e.Conn, true
+		m.state, m.expiry, m.conn, m.open, m.lastOpen = mustBePresent, e.Expiry, e.Conn, true, e.T
 		return v, surely
 	}
 	// The CONNECT may or may not have been committed (U1).
@@ -76,7 +77,7 @@ func (m *sessionModel) before(e *Event, t *timeline) verdict {
 	switch {
 	case e.T > t.deadline(max(m.lastClose, m.lastTry), life):
 		return mustBeAbsent
-	case end > m.lastClose+life-min(early, life/2):
+	case end > t.notBefore(max(m.lastOpen-t.slack(), m.lastClose-min(early, life/2)), life):
 		return mayBePresent
 	}
 	return m.state

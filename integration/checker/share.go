@@ -150,6 +150,7 @@ func (x *index) shareTwice(r *Report, g *share, p *publish, list []receiver) {
 			r.duplicate(publisherResent)
 		case fence == nil && x.rerouted(p, d):
 			r.duplicate(failover)
+			r.Rerouted++
 		default:
 			text := fmt.Sprintf("%s of %s went to %s and then to %s without a reason", message(d), g.filter, before.client.name, now.client.name)
 			r.add("I16", text, p.Event, first, before.rec.ack, fence, k.closed, d)

@@ -90,7 +90,7 @@ func (x *index) fateOf(c *client, i int) fate {
 	k := c.conns[i]
 	delay := int64(min(k.WillDelay, k.Expiry)) * 1e9
 	ended := x.earliestEnd(c, k)
-	f := fate{earliest: ended + min(delay, forever-ended), latest: forever, due: forever}
+	f := fate{earliest: x.notBefore(ended, delay), latest: forever, due: forever}
 	for _, next := range c.conns[i+1:] {
 		if next.Clean || next.Expiry < k.Expiry { // the end of the session makes the will due
 			f.earliest = min(f.earliest, next.T)
