@@ -39,6 +39,20 @@ func guaranteeBugs() []bug {
 			by: []simRun{directed("TestTakeoverReadsTheBacklog_I8_I15")}},
 		{name: "will-overtakes-own-publish", does: "a late retained publish replaces the will of its own connection",
 			by: []simRun{{test: "TestLatePublishDoesNotReplaceItsWill_I15", room: "cluster/gateway"}}},
+		{name: "restore-jumps-clock", does: "a restore counts all earlier downtime of the cluster toward message expiry",
+			by: []simRun{seedsFrom(18)}},
+		{name: "clock-runs-without-quorum", does: "time without a quorum counts toward session expiry and will delays",
+			by: []simRun{seedsFrom(10)}},
+		{name: "held-id-ignores-content", does: "a new QoS 2 message counts as a duplicate if its packet ID awaits a PUBREL",
+			by: []simRun{seedsFrom(1)}},
+		{name: "abandoned-connect-takes-over", does: "a late CONNECT on a closed socket replaces a newer connection if a PUBLISH follows it",
+			by: []simRun{seedsFrom(14)}},
+		{name: "will-routed-by-session-shard", does: "the session's shard routes a retained will, which can overtake the topic's other messages",
+			by: []simRun{seedsFrom(11)}},
+		{name: "publish-after-refusal", does: "an MQTT 3.1.1 connection accepts publishes between a refusal and its close",
+			by: []simRun{seedsFrom(11)}},
+		{name: "backlog-hides-retained", does: "an older value in the session queue keeps a SUBSCRIBE from sending the retained message",
+			by: []simRun{seedsFrom(24)}},
 	}
 }
 

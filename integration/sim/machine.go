@@ -117,6 +117,9 @@ func (w *World) config(m *machine, gen uint64) cluster.Config {
 			w.Failf("I23: %s stopped at once: %v", m.id, err)
 		}
 	}
+	if w.opt.mix.aclFile {
+		w.useACLFile(&cfg)
+	}
 	if w.opt.Configure != nil {
 		w.opt.Configure(&cfg)
 	}

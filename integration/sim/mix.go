@@ -33,6 +33,12 @@ type mix struct {
 	broadcastThreshold int
 	// streams adds the workload of streams, declared queues and delayed messages.
 	streams bool
+	// quorumLoss begins the faults with a long loss of every quorum.
+	quorumLoss bool
+	// fullStop stops all nodes for a while before the backup of a restore run.
+	fullStop bool
+	// aclFile gives each node an ACL file.
+	aclFile bool
 	// scenarios add clients to the basic workload.
 	scenarios []func(*Workload)
 }
@@ -87,6 +93,7 @@ func vary(o Options) Options {
 	m.reportOnly = o.Seed/20%2 == 1
 	m.broadcastThreshold = []int{0, 0, 1, 2}[rng.IntN(4)]
 	m.streams = o.Seed%11 != 2 && o.Seed%11 != 7 // some runs of every kind cover a cluster that has none
+	m.drawFeatures(o.Seed)
 	o.mix = m
 	return o
 }

@@ -21,6 +21,8 @@ type publisher struct {
 	retain bool
 	// padding is added to the size of every payload.
 	padding int
+	// lifetimes are the Message Expiry Intervals from which each message draws one; default none.
+	lifetimes []uint32
 	// answered, if set, is called when PUBACK or PUBREC has come, before the client goes on.
 	answered func()
 
@@ -129,7 +131,12 @@ func (p *publisher) next(conn int32) (*checker.Event, *mqtt.Publish) {
 		Kind: checker.Publish, T: p.w.hist.now(), Client: p.name, Conn: conn, Topic: p.topic, Seq: p.seq, QoS: p.qos,
 		Retain: p.retain, Size: uint32(len(payload)),
 	}
-	return ev, &mqtt.Publish{Topic: []byte(p.topic), Payload: payload, QoS: p.qos, Retain: p.retain}
+	if len(p.lifetimes) > 0 {
+		ev.Lifetime = p.lifetimes[p.rng.IntN(len(p.lifetimes))]
+	}
+	return ev, &mqtt.Publish{
+		Topic: []byte(p.topic), Payload: payload, QoS: p.qos, Retain: p.retain, HasExpiry: ev.Lifetime != 0, Expiry: ev.Lifetime,
+	}
 }
 
 // packet sees PUBACK and PUBREC, which is where a publish is promised.

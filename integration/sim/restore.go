@@ -38,7 +38,7 @@ func (w *World) runRestore(dir string) *World {
 	}
 
 	resumed := next.emptyWorkload()
-	resumed.pubs, resumed.subs = l.pubs, l.subs
+	resumed.pubs, resumed.subs, resumed.retained = l.pubs, l.subs, l.retained
 	for _, p := range l.pubs {
 		// Nothing is in flight, so the client may count its packet IDs from 1 again, as a restarted one does.
 		p.session = mqttc.NewSession()
@@ -60,6 +60,13 @@ func (l *Workload) runUntilLost() ([]byte, error) {
 	if err := w.form(); err != nil {
 		return nil, err
 	}
+	if w.opt.mix.fullStop {
+		l.retainLasting("expiry/old")
+		time.Sleep(time.Second)
+		if err := w.stopForAWhile(); err != nil {
+			return nil, err
+		}
+	}
 	for i, qos := range []byte{1, 2, 2, 2} {
 		name := fmt.Sprintf("p%d-%d", qos, i)
 		l.pubs = append(l.pubs, w.newPublisher(name, topicName("q", qos, name), qos, 100*time.Millisecond))
@@ -68,6 +75,7 @@ func (l *Workload) runUntilLost() ([]byte, error) {
 		}
 	}
 	l.subs = append(w.newFleet(), w.newSubscriber("s-all", "q/#", 2), w.newSubscriber("m-1", crewFilter, 2))
+	addExpiry(l)
 	operator := w.newClient("operator")
 	if w.startStreams(); w.streams != nil {
 		time.Sleep(2 * time.Second) // so that the backup has cursors and dead letters

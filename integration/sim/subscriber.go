@@ -62,7 +62,7 @@ func (r *receiver) packet(conn int32, pk mqtt.Packet) {
 func (r *receiver) publish(conn int32, p *mqtt.Publish) {
 	ev := checker.Event{
 		Kind: checker.Deliver, T: r.c.w.hist.now(), Client: r.c.name, Conn: conn, Topic: string(p.Topic),
-		PacketID: p.PacketID, QoS: p.QoS, Dup: p.Dup, Retain: p.Retain,
+		PacketID: p.PacketID, QoS: p.QoS, Dup: p.Dup, Retain: p.Retain, Lifetime: p.Expiry,
 	}
 	id, err := checker.ParsePayload(p.Payload)
 	switch {

@@ -39,6 +39,8 @@ type Workload struct {
 	events  *eventWatcher // nil without Options.ClientEvents
 	// scripts are the clients of the scenarios. Each returns soon after stop is closed.
 	scripts []func()
+	// retained has the filters whose retained messages are read at the end, to compare the subscribers with them.
+	retained []string
 
 	stop, hurry, leave chan struct{}
 	publishing, rest   sync.WaitGroup
@@ -71,7 +73,7 @@ func NewWorkload(w *World) *Workload {
 	l.probers = []*prober{w.newProber("probe")}
 	l.pubs = append(l.pubs, w.newWriters()...)
 	l.readers = []*reader{w.newReader("r-1"), w.newReader("r-2")}
-	l.mortals = w.newMortals()
+	l.mortals, l.retained = w.newMortals(), []string{willFilter}
 	for _, add := range w.opt.mix.scenarios {
 		add(l)
 	}
@@ -118,9 +120,15 @@ func (l *Workload) Finish() {
 	late := time.AfterFunc(readyLimit, func() { close(l.hurry) })
 	l.publishing.Wait()
 	late.Stop()
+	var reading sync.WaitGroup
+	for _, filter := range l.retained {
+		name := fmt.Sprint("r-last-", l.w.hist.now()) // a restore run finishes twice
+		reading.Go(func() { l.w.readAll(after(readyLimit), name, filter) })
+	}
 	if err := l.drain(); err != nil {
 		l.w.Failf("I27: sessions do not drain: %v", err)
 	}
+	reading.Wait()
 	for _, c := range l.sessions() {
 		l.w.rec.Add(checker.Event{Kind: checker.Drained, T: l.w.hist.now(), Client: c.name})
 	}
@@ -225,6 +233,9 @@ func (w *World) Run(duration time.Duration) {
 func (w *World) disturb(end time.Time) {
 	if w.opt.mix.unevenLinks {
 		w.varyLatencies()
+	}
+	if w.opt.mix.quorumLoss {
+		w.loseQuorum()
 	}
 	for lane := range uint64(cap(w.lanes) - w.opt.mix.idleLanes) {
 		f := &faults{w: w, rng: rand.New(rand.NewPCG(w.opt.Seed, 100+lane)), end: end}

@@ -423,8 +423,8 @@ func (w *World) Verdict() (*checker.Report, error) {
 	}
 	// The rule allows a QoS 1 duplicate after a failover. Lanes and forwards promise more: what is sent again
 	// is applied once.
-	if n := r.Duplicates["failover"]; n > 0 {
-		errs = append(errs, fmt.Errorf("I3: %d messages came twice on one connection, and no client had sent them again", n))
+	if n := r.Rerouted; n > 0 {
+		errs = append(errs, fmt.Errorf("I3: %d messages came twice to one session or share, and no client had sent them again", n))
 	}
 	if len(r.Undrained) > 0 {
 		errs = append(errs, fmt.Errorf("not drained: %v", r.Undrained))
