@@ -143,7 +143,7 @@ func (w *walker) phantom(ci int32, p *publish, d *Event) {
 		bad("I7", "it was published later")
 	case p.End != 0 && p.Code >= refused:
 		bad("I7", "it was refused with 0x%02x", p.Code)
-	case w.x.denies(d.Topic):
+	case w.x.denial(d.Topic) != "":
 		bad("I30", "the ACL denies it")
 	case d.Retain && !p.Retain:
 		bad("I7", "with RETAIN, and it was not retained")
@@ -221,6 +221,8 @@ func (w *walker) firstOrder(ci int32, st *stream, p *publish, d *Event) {
 		st.firstSeq, st.first, st.firsts = d.Seq, d, append(st.firsts, d)
 	case p.again && !w.x.promised(ci, p, d):
 		w.r.exempt(publisherResent) // it was sent before the subscription existed, and again after later ones
+	case p.again && p.QoS == 1 && w.x.lifeLeft(p, st.first.T) <= 0:
+		w.r.exempt(publisherResent) // the copy that was in order has expired (E5)
 	default:
 		w.overtaken(ci, p, st.first, d, "for the first time")
 	}

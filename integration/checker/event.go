@@ -21,11 +21,13 @@ const (
 	RetainedRead Kind = "read"
 	// Revoke is a command that takes from User all rights to the topics of a filter. CheckRights reads it.
 	Revoke Kind = "revoke"
-	// Deny says that the ACL lets no client publish to the topics of a filter, or lets none receive them, during
-	// the whole run.
+	// Deny says that the ACL lets no client receive the topics of a filter during the whole run. With the Exception
+	// "E13", it lets no client publish to them instead.
 	Deny Kind = "deny"
 	// NoQuorum says that no group can have had a quorum from T to End. The faults that caused it are recorded too.
 	NoQuorum Kind = "noquorum"
+	// RetainedFull says that a limit of retained messages was reached from T to End.
+	RetainedFull Kind = "retainedfull"
 	// Backup is a backup that was taken between T and End.
 	Backup Kind = "backup"
 	// Restore replaces the cluster by the latest Backup. The old cluster has stopped by T, and the new one

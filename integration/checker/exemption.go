@@ -17,6 +17,7 @@ const (
 	tooLarge       row = "E9"
 	denied         row = "E10"
 	restored       row = "E12"
+	deniedSilently row = "E13"
 
 	publisherResent  row = "D1"
 	subscriberLeft   row = "D2"

@@ -15,6 +15,8 @@ func timerCases() []borderCase {
 		{"E5", "expired in the queue", queued().drained(1, 30_000)},
 		{"I1", "missing before its expiry", queued().drained(1, 10_000)},
 		{"I1", "passed over before its expiry", queued().publish(2, 1, 20).takes("s", 2, 1, 1, 5000).drained(1, 30_000)},
+		{"D1", "only a late copy is left", queued().again(1, 1, 11).publish(2, 1, 20).takes("s", 2, 1, 1, 21_000).takes("s", 1, 1, 1, 21_002)},
+		{"I4", "overtaken before its expiry", queued().again(1, 1, 11).publish(2, 1, 20).takes("s", 2, 1, 1, 30).takes("s", 1, 1, 1, 32)},
 		{"ok", "aged in the queue", queued().gets("s", 1, 1, 1, 5000).life(15)},
 		{"I12", "aged too fast", queued().gets("s", 1, 1, 1, 5000).life(10)},
 		{"I12", "with a longer life", queued().gets("s", 1, 1, 1, 5000).life(21)},
@@ -33,6 +35,7 @@ func refusalCases() []borderCase {
 	full := func(qos byte) *story { return begun().publish(1, qos, 10).with(func(e *Event) { e.Code = 0x97 }) }
 	return []borderCase{
 		{"E10", "denied", forbidden().drained(1, 50)},
+		{"E13", "a denied publish", begun().add(Event{Kind: Deny, T: 1, Topic: "a/b", Exception: "E13"}).publish(1, 1, 10).drained(1, 50)},
 		{"I30", "denied and delivered", forbidden().takes("s", 1, 1, 1, 12)},
 		{"U1", "only the resend was refused", full(1).again(1, 1, 11).takes("s", 1, 1, 1, 12)},
 		{"I7", "a refused QoS 2 resend arrives", full(2).again(1, 1, 11).takes("s", 1, 2, 1, 12)},

@@ -24,6 +24,7 @@ type index struct {
 	reads   []*Event
 	dropped []*Event
 	denials []*Event
+	full    []*Event // of kind RetainedFull
 	// streamEvents have an index of their own.
 	streamEvents []*Event
 	// matching caches the subscriptions of a client that match a topic, interest the clients that have any.
@@ -208,6 +209,8 @@ func (x *index) add(e *Event) error {
 		for _, c := range x.clients {
 			c.restore(x.rollbacks[x.era(e.T)])
 		}
+	case RetainedFull:
+		x.full = append(x.full, e)
 	case Deny:
 		x.denials = append(x.denials, e)
 	case Backup, NoQuorum:
@@ -340,9 +343,18 @@ func (x *index) interested(topic string) []int32 {
 	return list
 }
 
-// denies reports whether the ACL keeps the messages of a topic from all subscribers.
-func (x *index) denies(topic string) bool {
-	return slices.ContainsFunc(x.denials, func(e *Event) bool { return matches(e.Topic, topic) })
+// denial returns the row by which the ACL keeps the messages of a topic from all subscribers, or "".
+func (x *index) denial(topic string) row {
+	for _, e := range x.denials {
+		switch {
+		case !matches(e.Topic, topic):
+		case row(e.Exception) == deniedSilently:
+			return deniedSilently
+		default:
+			return denied
+		}
+	}
+	return ""
 }
 
 // frozenIn is for how many ns the clients could do nothing between two times.

@@ -92,8 +92,8 @@ func (w *walker) owes(s *subscription, p *publish) (*Event, row) {
 		return nil, atMostOnce
 	case x.undone(p.T, routed):
 		return nil, restored
-	case x.denies(p.Topic):
-		return nil, denied
+	case x.denial(p.Topic) != "":
+		return nil, x.denial(p.Topic)
 	case c.cannotTake(p):
 		return nil, tooLarge
 	case c.drained != nil && p.owed < c.drained.T && c.drained.T <= s.discarded && s.ending >= min(routed, c.drained.T):

@@ -30,6 +30,9 @@ type willKey struct {
 
 // noteValue records a new copy of a retained message.
 func (w *walker) noteValue(key valueKey, p *publish, d *Event, first bool) {
+	if w.x.mayBeUnstored(p, d) {
+		return
+	}
 	v := w.values[key]
 	v.last = d
 	rewritten := p.again && p.QoS == 1 || p.wrong // D1, D5
@@ -40,6 +43,14 @@ func (w *walker) noteValue(key valueKey, p *publish, d *Event, first bool) {
 		v.live = d
 	}
 	w.values[key] = v
+}
+
+// mayBeUnstored reports whether a QoS 0 message may have met a limit of retained messages. The broker then delivers
+// it without retaining it (docs/configuration.md), so it has no place in the stored order.
+func (x *index) mayBeUnstored(p *publish, d *Event) bool {
+	return p.QoS == 0 && !d.Retain && slices.ContainsFunc(x.full, func(e *Event) bool {
+		return e.T < d.T && p.T < x.deadline(e.End, 0)
+	})
 }
 
 // willOrder checks I4 for the first live delivery of a message. A will follows the acknowledged publishes of its

@@ -15,7 +15,12 @@ func storedOrderCases() []borderCase {
 	}
 	abandoned := begun().connect("p", 2, 8, true).noAnswer().publish(1, 1, 9).on(2).noAnswer().retained().leaves("p", 10).on(2).
 		connect("p", 3, 20, true).publish(2, 1, 25).on(3).retained().takes("s", 2, 1, 1, 30).takes("s", 1, 1, 1, 32)
+	unstored := func() *story {
+		return begun().publish(1, 1, 10).retained().publish(2, 0, 20).retained().takes("s", 1, 1, 1, 12).gets("s", 2, 0, 1, 22).reads("p", "a/b", 1, 40)
+	}
 	return []borderCase{
+		{"I14", "QoS 0 is delivered and not stored", unstored()},
+		{"ok", "QoS 0 at a limit of retained messages", unstored().add(Event{Kind: RetainedFull, T: 15, End: 30})},
 		{"ok", "concurrent values in the stored order", reversed(11).reads("p", "a/b", 1, 40).drained(1, 50)},
 		{"I14", "concurrent values in another order", reversed(11).reads("p", "a/b", 2, 40)},
 		{"I14", "consecutive values in another order", reversed(20)},

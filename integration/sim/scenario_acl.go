@@ -62,9 +62,8 @@ func addACLRules(l *Workload) {
 // permitted messages must arrive (I1, I30). With MQTT 3.1, the broker acknowledges the denied ones too.
 func (l *Workload) addDenied(prefix string) {
 	open, closed, secret := topicName(prefix, "open"), topicName(prefix, "closed"), topicName(prefix, "secret")
-	for _, topic := range []string{closed, secret} {
-		l.w.rec.Add(checker.Event{Kind: checker.Deny, T: l.w.hist.now(), Topic: topic})
-	}
+	l.w.rec.Add(checker.Event{Kind: checker.Deny, T: l.w.hist.now(), Topic: secret})
+	l.w.rec.Add(checker.Event{Kind: checker.Deny, T: l.w.hist.now(), Topic: closed, Exception: "E13"})
 	l.subs = append(l.subs, l.w.newSubscriber("s-"+prefix, topicName(prefix, "#"), 2))
 	l.retained = append(l.retained, topicName(prefix, "#"))
 	p := l.w.newPublisher("p-"+prefix, "", 1, 0)

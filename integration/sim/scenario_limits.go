@@ -8,6 +8,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
+	"github.com/flotilla-mqtt/flotilla/integration/checker"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -69,9 +70,13 @@ func addQuotas(l *Workload) {
 	l.repeat(func(int) {
 		if c.pause(l.stop, time.Second, 6*time.Second) {
 			quota := []string{"quota.inbox_bytes", "quota.retained_bytes"}[c.rng.IntN(2)]
+			begin := l.w.hist.now()
 			c.setLimit(quota, 1)
 			c.pause(l.stop, time.Second, 2*time.Second)
 			c.setLimit(quota, 0)
+			if quota == "quota.retained_bytes" {
+				l.w.rec.Add(checker.Event{Kind: checker.RetainedFull, T: begin, End: l.w.hist.now()})
+			}
 		}
 	})
 }

@@ -215,10 +215,12 @@ func (w *World) Run(duration time.Duration) {
 		w.Close(false)
 		return
 	}
-	l := NewWorkload(w)
+	var events *eventWatcher
 	if w.opt.ClientEvents {
-		l.events = w.watchEvents()
+		events = w.watchEvents() // first, because a scenario may connect while it is added
 	}
+	l := NewWorkload(w)
+	l.events = events
 	w.startStreams()
 	l.Start()
 	if duration > 0 {
