@@ -53,7 +53,7 @@ func (n *Node) open(ident *form.Identity, proof transport.Proof) error {
 	n.host.OpenTrunk(n.member.Port.GroupLayer(raftfsm.TrunkGroup))
 	polls := func() bool { return n.Groups.View().FeatureLevel >= local.FeatureEarlyElections }
 	n.host.WatchLeaders(polls)
-	n.host.KeepTrunks(polls, n.fellowStores)
+	n.host.KeepTrunks(polls, func() []string { return placement.FellowStores(n.Groups.View(), n.Cfg.Roles) })
 	n.Control = control.Open(n.Peers, n.Groups, n.member)
 	n.splits = split.New(n.Peers, n.Groups, control.SplitDecider{Control: n.Control})
 	n.member.Hellos.Admit = n.Control.AdmitJoiner
@@ -115,19 +115,6 @@ func (n *Node) openStores(ident *form.Identity) (*form.Identity, error) {
 		return ident, form.MarkEphemeral(n.Cfg.DataDir)
 	}
 	return ident, nil
-}
-
-// fellowStores returns the running stores if this node is one, because a move can give any two of them a common group.
-func (n *Node) fellowStores() (ids []string) {
-	if !placement.HasRole(n.Cfg.Roles, local.RoleStore) {
-		return nil
-	}
-	for id, rec := range n.Groups.View().Nodes {
-		if rec.Up && placement.HasRole(rec.Roles, local.RoleStore) {
-			ids = append(ids, id)
-		}
-	}
-	return ids
 }
 
 func (n *Node) reportFsync(r *fitness.Report) { r.Fsync.Now = n.host.SampleFsync() }

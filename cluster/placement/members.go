@@ -17,6 +17,15 @@ func Up(v *state.ControlView, id string) bool {
 // HasRole reports whether a role is among some.
 func HasRole(roles []string, role string) bool { return slices.Contains(roles, role) }
 
+// FellowStores returns the running stores if a node with these roles is one, because a move can give any two of them
+// a common group.
+func FellowStores(v *state.ControlView, roles []string) []string {
+	if !HasRole(roles, local.RoleStore) {
+		return nil
+	}
+	return slices.DeleteFunc(AllUp(v), func(id string) bool { return !HasRole(v.Nodes[id].Roles, local.RoleStore) })
+}
+
 // AllUp are the nodes that hold their lease.
 func AllUp(v *state.ControlView) []string {
 	var up []string
