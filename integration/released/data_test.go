@@ -71,6 +71,7 @@ func TestStoredDataOpens(t *testing.T) {
 			verifyBroadcasts(t, o, dir)
 			verifyStreams(t, o, dir)
 			verifyCopies(t, o, dir)
+			verifyFingerprint(t, o, dir)
 			if hasLargeRecord(dir) {
 				verifyLargeRecord(t, o, filepath.Join(dir, "cluster.backup"))
 			}
@@ -111,6 +112,7 @@ func TestBackupRestores(t *testing.T) {
 			verifyBroadcasts(t, o, dir)
 			verifyStreams(t, o, dir)
 			verifyCopies(t, o, dir)
+			verifyFingerprint(t, o, dir)
 			if hasLargeRecord(dir) {
 				verifyLargeRecord(t, o, filepath.Join(dir, "cluster.backup"))
 			}
@@ -152,6 +154,7 @@ func TestWriteData(t *testing.T) {
 	fillBroadcasts(t, o)
 	fillStreams(t, o)
 	fillCopies(t, o)
+	fillFingerprint(t, o)
 	fillGrowth(t, o)
 	c.Nodes[1].Stop(t)
 	c.Nodes[1].Start(t)
