@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -278,20 +279,25 @@ func TestRetainedSeenIsFound(t *testing.T) {
 					}
 				}
 			})
-			w.gets(t, fmt.Sprint("late", i), there, topic, "kept", func() {})
+			var inProgress []string
+			if i%3 == 0 { // nothing has confirmed it, and a live message may precede the SUBACK and the retained message
+				inProgress = []string{"next"}
+			}
+			w.gets(t, fmt.Sprint("late", i), there, topic, "kept", func() {}, inProgress...)
 		}
 		_ = pub.Close() // it never fails
 		w.Close(true)
 	})
 }
 
-// gets subscribes a new client on a node, calls then, and wants a message to come, before any other.
-func (w *World) gets(t *testing.T, name string, m *machine, topic, want string, then func()) {
+// gets subscribes a new client on a node, calls then, and wants a message to come, before any other that is not
+// in progress.
+func (w *World) gets(t *testing.T, name string, m *machine, topic, want string, then func(), inProgress ...string) {
 	t.Helper()
 	got, s := make(chan string, 8), w.newClient(name)
 	s.transient = true
 	s.onPacket = func(_ int32, pk mqtt.Packet) {
-		if p, ok := pk.(*mqtt.Publish); ok {
+		if p, ok := pk.(*mqtt.Publish); ok && !slices.Contains(inProgress, string(p.Payload)) {
 			got <- string(p.Payload)
 		}
 	}
