@@ -13,13 +13,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/ca"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/raftfsmtest"
 	"github.com/flotilla-mqtt/flotilla/transport"
 	"github.com/flotilla-mqtt/flotilla/transport/transporttest"
-	"go.uber.org/zap"
 )
 
 // simulated starts three nodes in simulated time.

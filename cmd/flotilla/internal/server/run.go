@@ -54,8 +54,7 @@ func Run(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
-	cfg := &loaded.Config
-	ring, sink := newLogRing(logRingBytes), newLogSink(o.Log)
+	cfg, ring, sink := &loaded.Config, newLogRing(logRingBytes), newLogSink(o.Log)
 	lg, levels, err := newLogger(io.MultiWriter(sink, ring), cfg.LogLevel, logFormat(cfg.LogFormat, o.Terminal))
 	if err != nil {
 		return err
