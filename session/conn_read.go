@@ -189,6 +189,9 @@ func (c *Conn) awaitCapacity(p *mqtt.Publish, size int) bool {
 	if p.QoS > 0 && !in.waitWindow() {
 		return false
 	}
+	if p.QoS > 0 && in.refusalWaits() && !c.throttle(func() bool { return in.waitBelow(1) }) {
+		return false
+	}
 	if in.mustWaitForBudget() && !c.throttle(in.waitBudget) {
 		return false
 	}

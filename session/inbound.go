@@ -24,6 +24,7 @@ type inbound struct {
 	overBudget                bool // the budget was exhausted when the reader last looked
 	chargedQoS0               bool // the budget has counted a QoS 0 publish; mu guards it
 	admittedQoS0              bool // the last of those needed admission; mu guards it
+	refusing                  bool // see refusalWaits; mu guards it
 	rateMessages, rateBytes   bucket
 	seat                      Seat // nil without Config.Quotas
 	published, publishedBytes int  // not yet counted by seat

@@ -134,10 +134,21 @@ func (in *inbound) complete(slot qos.Slot, ow owed, o Outcome) {
 func (in *inbound) answerLocked(slot qos.Slot, o owed) {
 	if in.acks.Done(slot, o) {
 		in.sendAcksLocked()
+	} else if mqtt.ReasonCode(o.Code) == mqtt.QuotaExceeded && !planted("publish-after-refusal") {
+		in.refusing = true
 	}
 	if in.closesFor(o.Ack) && !planted("publish-after-refusal") {
 		in.endLocked(causeOfRefusal(o.Ack))
 	}
+}
+
+// refusalWaits reports whether a temporary refusal may still wait for earlier acknowledgements. If the connection
+// closes meanwhile, the client resends the refused message, so no later one may be accepted yet (I4).
+func (in *inbound) refusalWaits() bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.refusing = in.refusing && in.acks.Len() > 0
+	return in.refusing
 }
 
 // closesFor reports whether a is a refusal that cannot be sent, because MQTT 3 has no negative acknowledgement.

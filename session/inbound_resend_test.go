@@ -105,3 +105,23 @@ func TestRetransmissionWithOtherProperties_I2(t *testing.T) {
 		s.ExpectNothing(r.T, sessiontest.Wait)
 	})
 }
+
+func TestNothingIsAcceptedBeforeARefusalIsSent_I4(t *testing.T) {
+	run(t, func(r *rig) {
+		p := r.open(mqtt.V5, "p")
+		for i, faults := range []sessiontest.Faults{{Hold: true}, {Refuse: mqtt.QuotaExceeded}, {}} {
+			r.cl.Set(func(f *sessiontest.Faults) { *f = faults })
+			p.MustSend(r.T, pub("t", "x", 1, uint16(i+1)))
+			settle()
+		}
+		if n := r.cl.Published(); n != 1 {
+			r.Errorf("%d messages were published while the refusal waited, want 1", n)
+		}
+		r.cl.ReleaseAll()
+		for _, want := range []mqtt.ReasonCode{mqtt.NoMatchingSubscribers, mqtt.QuotaExceeded, mqtt.NoMatchingSubscribers} {
+			if a := expect[*mqtt.Puback](r, p); a.Code != want {
+				r.Errorf("PUBACK %s, want %s", a.Code, want)
+			}
+		}
+	})
+}
