@@ -18,6 +18,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
@@ -48,11 +49,12 @@ func inQuarter(prefix string, quarter int) string {
 // The lane holds a retained message while its shard splits. Only the topic's half stores and queues it, so the
 // second phase must go to the other half. A large payload must reach both halves, too.
 func TestHeldPublishesReachBothHalves_I1_I14(t *testing.T) {
-	t.Run("routed by the gateway", func(t *testing.T) { heldPublishesReachBothHalves(t, 0) })
-	t.Run("relayed by the shard", func(t *testing.T) { heldPublishesReachBothHalves(t, 1) })
+	t.Run("originated below level 19", func(t *testing.T) { heldPublishesReachBothHalves(t, 1, true) })
+	t.Run("relayed with QoS 0", func(t *testing.T) { heldPublishesReachBothHalves(t, 0, false) })
+	t.Run("relayed with QoS 1", func(t *testing.T) { heldPublishesReachBothHalves(t, 1, false) })
 }
 
-func heldPublishesReachBothHalves(t *testing.T, retainedQoS byte) {
+func heldPublishesReachBothHalves(t *testing.T, retainedQoS byte, originated bool) {
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.Shards, cfg.Lease.LostAfter = 1, 30*time.Second // the publishes must not time out
 	cfg.Settings.InboxQoS0Offline = true
@@ -64,11 +66,17 @@ func heldPublishesReachBothHalves(t *testing.T, retainedQoS byte) {
 	}
 	pub := clustertest.Dial(t, n, "pub", true, nil)
 	clustertest.HoldLane(n, 1)
+	var routed sync.WaitGroup
 	for _, p := range []*mqtt.Publish{
 		{Topic: []byte(topic), Payload: []byte("on"), QoS: retainedQoS, Retain: true},
 		{Topic: []byte("state/large"), Payload: []byte(large), QoS: 1},
 	} {
-		if _, err := pub.Send(t.Context(), p, 0); err != nil {
+		if originated && p.Retain {
+			m := command.Message{Topic: p.Topic, Payload: p.Payload, QoS: p.QoS, Retain: true}
+			routed.Add(1)
+			n.Gateway.RouteOrigin(t.Context(), &state.Originated{Message: m, Flags: command.ToRetained},
+				command.OriginKey{Shard: 9, Seq: 1, Low: 1}, n.Gateway.OriginLanes(), func(session.Outcome) { routed.Done() })
+		} else if _, err := pub.Send(t.Context(), p, 0); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -79,6 +87,7 @@ func heldPublishesReachBothHalves(t *testing.T, retainedQoS byte) {
 		return ""
 	})
 	growTo(t, n, 2)
+	routed.Wait()
 	clustertest.Publish(t, clustertest.Dial(t, n, "last", true, nil), topic, "end", 1)
 	for i := range got {
 		in := await(t, &got[i], func(in []string) bool {
