@@ -161,12 +161,14 @@ func (rd *reader) socketState() (opened time.Time, closed bool) {
 	return opened, false
 }
 
-// MayHaveLeft reports whether the CONNECT is late, and its client has closed the connection or has sent so much
-// that the close would not be visible.
+// MayHaveLeft reports whether the CONNECT is late, and its client has closed the connection, has sent so much that
+// the close would not be visible, or has published. A broken network can lose the close, and an old PUBLISH would
+// then replace newer retained messages.
 func (rd *reader) MayHaveLeft() bool { return rd.leftLate(rd.socketState()) }
 
 func (rd *reader) leftLate(opened time.Time, closed bool) bool {
-	return time.Since(opened) > lateAfter && rd.params.meta.device == nil && (!isTimeout(rd.probe()) || closed)
+	return time.Since(opened) > lateAfter && rd.params.meta.device == nil &&
+		(!isTimeout(rd.probe()) || closed || rd.codec.CountAhead(mqtt.TypePublish, rd.early) > 0)
 }
 
 // abandoned reports whether the client has given up a CONNECT that was delayed: by the node's startup, in the
