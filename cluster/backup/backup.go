@@ -75,7 +75,9 @@ func (bm *Manager) WriteBackup(ctx context.Context, create func(*raftfsm.BackupH
 		ClusterID: v.ClusterID, CreatedAt: time.Now().UTC(), Version: bm.Cfg.Version, FeatureLevel: level,
 		Shards: v.Shards, Slots: router.Slots, SlotHash: slotHash, SlotMap: slotMapSum(v), Ranges: rangesOf(v),
 	}
-	_, h.MedianDateMS = bm.medianDate(ctx)
+	if _, h.MedianDateMS, err = bm.medianDate(ctx); err != nil && level >= local.FeatureShardTime {
+		return err // below that level, older nodes may not report their time
+	}
 	for _, c := range cut {
 		h.Groups = append(h.Groups, c.Group)
 	}

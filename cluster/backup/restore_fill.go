@@ -227,7 +227,9 @@ func (bm *Manager) fillShard(ctx context.Context, r *command.Restoring, b *raftf
 		KeepOrigin: bm.groups.View().FeatureLevel >= local.FeatureRestoreOrigin, TellLeft: bm.groups.View().FeatureLevel >= local.FeatureConnectSince,
 		ForgetPacketIDs: bm.groups.View().FeatureLevel >= local.FeatureGuarantees,
 	}
-	bm.setDates(ctx, load, &b.Header, group)
+	if err := bm.setDates(ctx, load, &b.Header, group); err != nil {
+		return err
+	}
 	_, err = bm.restoreStep(ctx, shard, load)
 	return err
 }
