@@ -2,11 +2,13 @@ package clustertest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster"
+	"github.com/flotilla-mqtt/flotilla/internal/testkit"
 )
 
 // WaitReady waits until the nodes pass all readiness checks.
@@ -27,21 +29,12 @@ func WaitReady(t testing.TB, nodes ...*cluster.Node) {
 // WaitFor polls until lack returns "".
 func WaitFor(t testing.TB, limit time.Duration, what string, lack func() string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	defer cancel()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		why := lack()
-		if why == "" {
-			return
+	testkit.Eventually(t, limit, what, func() error {
+		if why := lack(); why != "" {
+			return errors.New(why)
 		}
-		select {
-		case <-ctx.Done():
-			t.Fatalf("waited %v for %s: %s", limit, what, why)
-		case <-tick.C:
-		}
-	}
+		return nil
+	})
 }
 
 // WaitPlaced waits until every shard has a leader and the given number of replicas. No replica may be on a

@@ -128,6 +128,7 @@ func layers() map[string]int {
 		"integration/traffic":        14,
 
 		"internal/fileowner":        0,
+		"internal/testkit":          0,
 		"internal/timerange":        0,
 		"internal/tracecontext":     0,
 		"cluster/internal/timeline": 7,
@@ -203,7 +204,7 @@ func testSupport() []string {
 		"integration/device", "integration/docs", "integration/failover", "integration/harness", "integration/house", "integration/install",
 		"integration/limits", "integration/planted", "integration/programs", "integration/recovery", "integration/released", "integration/security", "integration/sim",
 		"integration/tap", "integration/traffic", "integration/dashboard", "integration/connect", "integration/internal/streamload",
-		"transport/mqtt/mqtttest", "internal/reference",
+		"transport/mqtt/mqtttest", "internal/reference", "internal/testkit",
 		"transport/transporttest", "raftfsm/state/statetest", "session/sessiontest", "raftfsm/raftfsmtest",
 		"cluster/clustertest", "cluster/group/grouptest", "cmd/flotilla-connect/internal/connecttest",
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/internal/testkit"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 	"go.uber.org/zap"
 )
@@ -278,14 +279,9 @@ func (c *Cluster) Close() {
 // WaitFor polls until cond holds. A wait that takes too long fails the test with what.
 func WaitFor(tb testing.TB, what string, cond func() bool) {
 	tb.Helper()
-	deadline := time.Now().Add(waitLimit)
-	t := time.NewTicker(time.Millisecond)
-	defer t.Stop()
-	for !cond() {
-		if time.Now().After(deadline) {
-			tb.Fatalf("timed out: %s", what)
-		}
-		<-t.C
+	holds := func(context.Context) error { return testkit.True(cond()) }
+	if err := testkit.Poll(context.Background(), waitLimit, time.Millisecond, what, holds); err != nil {
+		tb.Fatal(err)
 	}
 }
 
