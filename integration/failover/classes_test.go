@@ -133,7 +133,7 @@ func chosenClasses(t *testing.T) []string {
 	return harness.Rotate(t, "fault classes", all)
 }
 
-// rigBinary builds a binary that can inject disk faults, if one of the classes needs that and the binary of the
+// rigBinary returns a binary that can inject disk faults, if one of the classes needs that and the binary of the
 // other tests cannot. Otherwise it returns "", which stands for that binary.
 func rigBinary(t *testing.T, classes []string) string {
 	t.Helper()
@@ -141,9 +141,7 @@ func rigBinary(t *testing.T, classes []string) string {
 	if !needed || harness.DiskObeys() {
 		return ""
 	}
-	path := filepath.Join(t.TempDir(), "flotilla")
-	harness.GoCommand(t, "build", "-tags", "planted", "-o", path, "./cmd/flotilla")
-	return path
+	return harness.PlantedBinary(t)
 }
 
 // describe names what is tested.

@@ -13,9 +13,10 @@ import (
 // What all tests of one process share: the binary, built once, its directory, and the source of ports.
 // Package state is accepted here because a test binary has no main that could hand it down.
 var (
-	binaryOnce = sync.OnceValues(buildBinary)
-	binaryDir  = sync.OnceValues(func() (string, error) { return os.MkdirTemp("", "flotilla-bin-") })
-	ports      = newPortSource()
+	binaryOnce  = sync.OnceValues(func() (string, error) { return buildBinary("FLOTILLA_BIN", os.Getenv("FLOTILLA_TAGS")) })
+	plantedOnce = sync.OnceValues(func() (string, error) { return buildBinary("FLOTILLA_PLANTED_BIN", "planted") })
+	binaryDir   = sync.OnceValues(func() (string, error) { return os.MkdirTemp("", "flotilla-bin-") })
+	ports       = newPortSource()
 )
 
 // Run runs the tests of a package and deletes the binary that they built. Call it from TestMain.
@@ -32,6 +33,9 @@ func Run(m *testing.M) int {
 // FLOTILLA_RACE=1 builds with the race detector.
 func Binary(tb testing.TB) string {
 	tb.Helper()
+	if os.Getenv("FLOTILLA_BIN") == "" && os.Getenv("FLOTILLA_TAGS") == "planted" {
+		return PlantedBinary(tb)
+	}
 	path, err := binaryOnce()
 	if err != nil {
 		tb.Fatal(err)
@@ -39,12 +43,24 @@ func Binary(tb testing.TB) string {
 	return path
 }
 
-func buildBinary() (string, error) {
+// PlantedBinary returns the path of a flotilla binary with the build tag planted, which can inject disk faults.
+// It is built once per test process, unless FLOTILLA_PLANTED_BIN names one.
+func PlantedBinary(tb testing.TB) string {
+	tb.Helper()
+	path, err := plantedOnce()
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return path
+}
+
+// buildBinary returns the binary that the environment variable names, or else builds one with these tags.
+func buildBinary(variable, tags string) (string, error) {
 	root, err := moduleRoot()
 	if err == nil {
 		noteSources(root)
 	}
-	if path := os.Getenv("FLOTILLA_BIN"); path != "" {
+	if path := os.Getenv(variable); path != "" {
 		return filepath.Abs(path)
 	}
 	if err != nil {
@@ -54,12 +70,12 @@ func buildBinary() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	path := filepath.Join(dir, "flotilla")
+	path := filepath.Join(dir, tags, "flotilla")
 	args := []string{"build", "-o", path}
 	if os.Getenv("FLOTILLA_RACE") != "" {
 		args = append(args, "-race")
 	}
-	if tags := os.Getenv("FLOTILLA_TAGS"); tags != "" {
+	if tags != "" {
 		args = append(args, "-tags", tags)
 	}
 	cmd := exec.Command("go", append(args, "./cmd/flotilla")...)

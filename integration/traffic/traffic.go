@@ -160,7 +160,7 @@ func (tr *Traffic) Drain(timeout time.Duration) *checker.Report {
 	}
 	tr.quieten(timeout)
 	for range silences - 1 {
-		if report, err := checker.CheckSlow(append(tr.Rec.Events(), tr.drained()...), harness.Allowance()); err != nil || report.OK() {
+		if report, err := checker.Check(append(tr.Rec.Events(), tr.drained()...)); err != nil || report.OK() {
 			break
 		}
 		tr.quieten(timeout)
@@ -217,7 +217,7 @@ func (tr *Traffic) check() *checker.Report {
 			events[i].Props = ""
 		}
 	}
-	report, err := checker.CheckSlow(events, harness.Allowance())
+	report, err := checker.Check(events)
 	if err != nil {
 		tr.t.Fatal(err)
 	}
@@ -235,11 +235,6 @@ func (tr *Traffic) check() *checker.Report {
 		tr.t.Errorf("seed %d: %s", tr.seed, report)
 	} else {
 		tr.t.Logf("seed %d: %s", tr.seed, report)
-	}
-	if report.OK() && harness.Allowance() > 0 {
-		if strict, err := checker.CheckSlow(events, 0); err == nil && !strict.OK() {
-			harness.Inconclusive(tr.t, "the history keeps its time limits only with %v for the machine: %v", harness.Allowance(), strict.Count)
-		}
 	}
 	if len(report.Undrained) > 0 {
 		tr.t.Errorf("sessions that never drained: %v", report.Undrained)
