@@ -15,6 +15,7 @@ import (
 // wherever the new one is. I13, I15.
 func TestBirthFollowsWill(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	harness.WaitLeaders(t, c)
 	watcher := device.Connect(t, c.Nodes[2], "watcher")

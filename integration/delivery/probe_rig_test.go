@@ -70,11 +70,10 @@ const (
 
 // prober asks one question over and over: does a publish that follows a SUBACK, on another node, arrive?
 type prober struct {
-	machine *harness.Machine
-	t       testing.TB
-	c       *harness.Cluster
-	run     string
-	count   uint64 // probes that must have been promised
+	t     testing.TB
+	c     *harness.Cluster
+	run   string
+	count uint64 // probes that must have been promised
 	// faults: connections may break, and only what was promised counts.
 	faults bool
 
@@ -97,16 +96,15 @@ const (
 
 func newProber(t testing.TB, c *harness.Cluster, count int, faults bool) *prober {
 	return &prober{
-		t: t, c: c, machine: harness.WatchMachine(t), run: fmt.Sprintf("%x", time.Now().UnixNano()&0xFFFFFF),
+		t: t, c: c, run: fmt.Sprintf("%x", time.Now().UnixNano()&0xFFFFFF),
 		count: uint64(count), faults: faults, forms: map[string]int{}, reason: map[string]int{},
 	}
 }
 
-// unexpected reports a request that failed although no fault was injected. A machine that stalls can cause an
-// election, and so such a failure.
+// unexpected reports a request that failed although no fault was injected.
 func (p *prober) unexpected(format string, args ...any) {
 	if !p.faults {
-		p.machine.Errorf(p.t, format, args...)
+		p.t.Errorf(format, args...)
 	}
 }
 

@@ -15,11 +15,28 @@ import (
 // markSuback is what a SUBACK may take in the middle, when the cluster has nothing else to do.
 const markSuback = 5 * time.Millisecond
 
+// BenchmarkSuback measures the SUBACKs of one probe after the other.
+func BenchmarkSuback(b *testing.B) {
+	harness.FullOnly(b)
+	for _, nodes := range []int{3, 5} {
+		b.Run(fmt.Sprintf("%d nodes", nodes), func(b *testing.B) {
+			c := harness.Start(b, harness.Options{Nodes: nodes})
+			harness.WaitLeaders(b, c)
+			for b.Loop() {
+				p := newProber(b, c, 500, false)
+				p.run1(b, harness.Seed(b))
+				harness.Report(b, "suback-p50", p.suback.Take().At(.5), markSuback)
+			}
+		})
+	}
+}
+
 // TestProbe: a publish that follows a SUBACK, on another node, arrives: exact and wildcard filters, shares,
 // durable and transient sessions, filters that others subscribe to and give up at the same time; on three
 // nodes and on five, where most gateways hold nothing of a shard. I5. `make probe` asks 10,000 times each.
 func TestProbe(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	count, sizes := 500, []int{3}
 	if harness.FullScenario() {
 		count, sizes = 10_000, []int{3, 5}
@@ -27,14 +44,12 @@ func TestProbe(t *testing.T) {
 	count = harness.EnvInt(t, "FLOTILLA_PROBES", count)
 	for _, nodes := range sizes {
 		t.Run(fmt.Sprintf("%d nodes", nodes), func(t *testing.T) {
-			seed, load := harness.Seed(t), harness.Load()
+			seed := harness.Seed(t)
 			c := harness.Start(t, harness.Options{Nodes: nodes})
 			harness.WaitLeaders(t, c)
 			one := newProber(t, c, count/20, false)
 			one.run1(t, seed)
-			idle := one.suback.Take()
-			t.Logf("one after the other: SUBACK %s; PUBLISH to arrival %s", idle, one.arrival.Take())
-			harness.Mark(t, "SUBACK p50 while nothing else happens", idle.At(.5), markSuback, load)
+			t.Logf("one after the other: SUBACK %s; PUBLISH to arrival %s", one.suback.Take(), one.arrival.Take())
 			p := newProber(t, c, count, false)
 			p.runMany(t, seed)
 			t.Logf("%d at a time: SUBACK %s; PUBLISH to arrival %s; %s", probeWorkers, p.suback.Take(), p.arrival.Take(), p)
@@ -51,6 +66,7 @@ func TestProbe(t *testing.T) {
 // transient one while it lives.
 func TestProbeUnderFaults(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	count, sizes, faults := 300, []int{3}, 2
 	if harness.FullScenario() {
 		count, sizes, faults = 10_000, []int{3, 5}, 24
@@ -90,7 +106,7 @@ func TestProbeUnderFaults(t *testing.T) {
 const probeWorkers = 16
 
 // run1 probes one after the other.
-func (p *prober) run1(t *testing.T, seed uint64) {
+func (p *prober) run1(t testing.TB, seed uint64) {
 	p.work(t.Context(), 0, seed, func() bool { return t.Failed() || p.promised() >= p.count })
 }
 

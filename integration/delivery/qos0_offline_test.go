@@ -17,6 +17,7 @@ import (
 // while it was away, wills included, once and in order; one that comes and goes meanwhile gets nothing twice.
 func TestQoS0Offline(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--set", "settings.inbox.qos0_offline=true"}})
 	harness.WaitLeaders(t, c)
 	away, here, plain := device.Connect(t, c.Nodes[0], "away"), device.Connect(t, c.Nodes[1], "here"), device.Connect(t, c.Nodes[2], "plain", device.Transient)

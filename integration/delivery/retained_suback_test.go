@@ -15,6 +15,7 @@ import (
 // the SUBSCRIBE began. I14, I4.
 func TestRetainedBehindSuback_v5_MQTT_3_3_1_12_v311_MQTT_3_3_1_9(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	harness.WaitLeaders(t, c)
 	publisher := device.Connect(t, c.Nodes[0], "publisher")

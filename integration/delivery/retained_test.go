@@ -204,11 +204,26 @@ func exact(t testing.TB, n *harness.Node, id string, edit func(*mqttc.Options), 
 }
 
 // TestRetainedMillion: a wildcard subscriber with Receive Maximum 20 gets every retained message, whatever
-// their number, also a durable one that the cluster's restart interrupts; meanwhile other clients notice
-// nothing, and a SUBSCRIBE to one topic costs what it costs without them. `make scenarios` stores 1,000,000
-// messages.
+// their number, and other clients are served meanwhile. `make scenarios` stores 1,000,000 messages.
 func TestRetainedMillion(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
+	replayRetained(t)
+}
+
+// BenchmarkRetainedMillion measures what many retained messages and their replay cost other clients.
+func BenchmarkRetainedMillion(b *testing.B) {
+	harness.FullOnly(b)
+	for b.Loop() {
+		exactTopic, pingPong := replayRetained(b)
+		harness.Report(b, "exact-topic-p50", exactTopic, markExact)
+		harness.Report(b, "ping-pong-p99", pingPong, markPingPong)
+	}
+}
+
+// replayRetained returns the median time from a SUBSCRIBE to one topic until its retained message, and the worst
+// 99th percentile of other clients' round trips during a replay.
+func replayRetained(t testing.TB) (exactTopic, pingPong time.Duration) {
 	count := harness.Sized(t, "FLOTILLA_RETAINED_MESSAGES", 20_000, 1_000_000)
 	load := harness.Load()
 	c := harness.Start(t, harness.Options{Nodes: 3})
@@ -219,7 +234,6 @@ func TestRetainedMillion(t *testing.T) {
 	took := loadRetained(t, c, count)
 	t.Logf("%d retained messages stored at %.0f/s; memory: %s (load before %.1f, now %.1f)", count, float64(count)/took.Seconds(), harness.Memories(c), load, harness.Load())
 
-	load = harness.Load()
 	near, far := device.Watch(t, "near", c.Nodes[0], c.Nodes[0]), device.Watch(t, "far", c.Nodes[1], c.Nodes[2])
 	harness.Pause(t.Context(), time.Second)
 	t.Logf("ping-pong before: on the subscriber's node %s; on others %s", near.Take(t, "before"), far.Take(t, "before"))
@@ -231,7 +245,6 @@ func TestRetainedMillion(t *testing.T) {
 	}
 	suback, message, unsuback := exact(t, c.Nodes[0], "exact", device.Transient, some)
 	t.Logf("SUBSCRIBE to one topic of %d: SUBACK %s; retained message %s; UNSUBACK %s (load %.1f)", count, suback, message, unsuback, harness.Load())
-	harness.Mark(t, "exact-topic SUBSCRIBE until its retained message, p50", message.At(.5), markExact, load)
 
 	for _, form := range []struct {
 		name string
@@ -240,21 +253,22 @@ func TestRetainedMillion(t *testing.T) {
 	}{
 		{"transient QoS 1", 1, device.Transient}, {"transient QoS 0", 0, device.Transient}, {"durable QoS 1", 1, device.Clean},
 	} {
-		load = harness.Load()
 		r := newReplay(count)
 		took := r.all(t, c.Nodes[0], "all-"+strings.ReplaceAll(form.name, " ", "-"), form.qos, form.edit, 20*time.Minute)
 		q1, q2 := near.Take(t, form.name), far.Take(t, form.name)
 		t.Logf("%s: all %d messages through # with Receive Maximum 20 in %v (%.0f/s); memory: %s", form.name, count, took.Round(time.Millisecond), float64(count)/took.Seconds(), harness.Memories(c))
 		t.Logf("%s: ping-pong meanwhile: on the subscriber's node %s; on others %s", form.name, q1, q2)
-		harness.Mark(t, form.name+": ping-pong p99 beside the replay", max(q1.At(.99), q2.At(.99)), markPingPong, load)
+		pingPong = max(pingPong, q1.At(.99), q2.At(.99))
 	}
 	harness.Healthy(t, c)
+	return message.At(.5), pingPong
 }
 
 // TestRetainedReplayGoesOn: a durable session whose connection breaks in the middle of a replay gets the rest
 // on another node, also when all nodes were killed meanwhile.
 func TestRetainedReplayGoesOn(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	count := harness.Sized(t, "FLOTILLA_RETAINED_REPLAY", 3000, 100_000)
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	loadRetained(t, c, count)

@@ -62,6 +62,7 @@ func scrape(t *testing.T, n *harness.Node) harness.Metrics {
 // and a gateway that holds none. Most filters of the probes have a key of three levels. I5.
 func TestProbeWithRouteKeys(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	count, stores, faults := 200, 4, 1
 	if harness.FullScenario() {
 		count, stores, faults = 10_000, 5, 24

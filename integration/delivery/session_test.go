@@ -21,6 +21,7 @@ import (
 // subscriptions, what waited, and the order. I1 I4 I10.
 func TestSessionMovesBetweenNodes(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	publisher := device.Connect(t, c.Nodes[0], "publisher")
 	for _, v := range []mqtt.Version{mqtt.V31, mqtt.V311, mqtt.V5} {
@@ -82,12 +83,11 @@ func TestTakeoverOnAnotherNode(t *testing.T) {
 	}
 	old.MustSubscribe(t, mqtt.SubscribeFilter{Filter: "fence", QoS: 1})
 
-	machine := harness.WatchMachine(t)
 	// closed waits until a connection that was just taken over is closed. I9 gives that one second.
 	closed := func(c *device.Device) error {
 		start := time.Now()
 		reason := c.WaitGone(t, harness.Slack(time.Second))
-		machine.Within(t, "closing the old connection", time.Since(start), time.Second)
+		harness.Within(t, "closing the old connection", time.Since(start), time.Second)
 		return reason
 	}
 	next := device.Connect(t, c.Nodes[1], "owner")
@@ -122,6 +122,7 @@ func TestTakeoverOnAnotherNode(t *testing.T) {
 // message arrives once. A PUBREL for an unknown packet id is answered. I2 I19.
 func TestQoS2EndsOnAnotherNode(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	sub := device.Connect(t, c.Nodes[2], "receiver")
 	sub.MustSubscribe(t, mqtt.SubscribeFilter{Filter: "once/#", QoS: 2})
@@ -191,6 +192,7 @@ func TestQoS2EndsOnAnotherNode(t *testing.T) {
 // TestSubscriptionIsEffectiveEverywhere: a publish that starts after SUBACK, on any node, arrives. I5.
 func TestSubscriptionIsEffectiveEverywhere(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	var publishers []*device.Device
 	for _, n := range c.Nodes {

@@ -101,6 +101,7 @@ func publishEveryWay(t *testing.T, n *harness.Node) map[string]string {
 // member of "moved" takes its session from node to node, and the member of "plain" asks for nothing.
 func TestShareTerms(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	const identify = "flotilla-identify=true"
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	n, ctx := c.Nodes[0], t.Context()

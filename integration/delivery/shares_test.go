@@ -62,6 +62,7 @@ func (p *pool) wait(t testing.TB, count int) map[string][]string {
 // members work.
 func TestSharesEachOnce(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	const members, each = 8, 80
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	for qos := range byte(3) {
@@ -115,6 +116,7 @@ func TestSharesEachOnce(t *testing.T) {
 // order.
 func TestSharesStrategies(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	const topics, each = 20, 10
 	for _, strategy := range []string{"sticky", "hash_topic"} {
 		t.Run(strategy, func(t *testing.T) {

@@ -229,6 +229,7 @@ const willTimeout = 60 * time.Second
 // return changes nothing. I15.
 func TestWillsOfAKilledNode(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	count := harness.Sized(t, "FLOTILLA_WILL_CLIENTS", 150, 1000)
 	load := harness.Load()
 	c := harness.Start(t, harness.Options{Nodes: 3})
@@ -258,6 +259,7 @@ func TestWillsOfAKilledNode(t *testing.T) {
 // any. I15. Where they were not back in time it is done again with a longer delay.
 func TestWillsDelayed(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	count := harness.Sized(t, "FLOTILLA_WILL_CLIENTS", 150, 1000)
 	delay := uint32(harness.Sized(t, "FLOTILLA_WILL_DELAY", 3, 5))
 	c := harness.Start(t, harness.Options{Nodes: 3})
@@ -332,6 +334,7 @@ func (w *wills) delayed(victim *harness.Node, count int, delay uint32) bool {
 // arrives once. I15.
 func TestWillsSurviveAll(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	count, rounds := harness.Sized(t, "FLOTILLA_WILL_CLIENTS", 150, 1000), 1
 	if harness.FullScenario() {
 		rounds = 5

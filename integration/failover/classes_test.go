@@ -183,7 +183,7 @@ func runClass(t *testing.T, c *harness.Cluster, class faultClass, seed uint64, r
 	r := &ward{class: class, rig: &rig{t: t, c: c, rng: rand.New(rand.NewPCG(seed, 9)), tr: traffic.Start(t, traffic.Endpoints(c), seed, p)}}
 	faults, checkTwins := 0, startTwins(t, c)
 	finishStreams := startStreams(t, c, r.tr.Rec, p.Name, seed)
-	machine, probing := harness.WatchMachine(t), startProbes(t, c, probeInterval/time.Duration(len(c.Nodes)))
+	probing := startProbes(t, c, probeInterval/time.Duration(len(c.Nodes)))
 	absent := r.tr.Subscribers[len(p.Subscribers)-added:]
 	for round := range rounds {
 		r.mustRun()
@@ -201,7 +201,7 @@ func runClass(t *testing.T, c *harness.Cluster, class faultClass, seed uint64, r
 		t.Logf("%s %s: whole again after %v, %d acknowledged so far", class.id, what, took.Round(time.Millisecond), r.tr.Acked())
 		harness.Pause(t.Context(), time.Duration(r.rng.Int64N(int64(time.Second))))
 	}
-	probing.check(t, machine)
+	probing.check(t)
 	finishStreams()
 	report := r.tr.Drain(90 * time.Second)
 	checkTwins()

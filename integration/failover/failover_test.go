@@ -22,6 +22,7 @@ import (
 // publisher) and FLOTILLA_SEED override.
 func TestFailover(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	kills, alls, pauses, interval := 3, 1, 2, 20
 	if os.Getenv("FLOTILLA_FAULTS") != "" {
 		kills, alls, pauses, interval = 50, 10, 10, 20

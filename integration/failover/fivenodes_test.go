@@ -15,9 +15,10 @@ import (
 // of their state; faults cost nothing there either.
 func TestFiveNodes(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	seed := harness.Seed(t)
 	c := harness.Start(t, harness.Options{Nodes: 5, Flags: []string{"--set", "settings.shards=5"}})
-	harness.Wait(t, harness.Patience, "five shards with three replicas each, spread over five nodes", func(ctx context.Context) error {
+	harness.WaitSlowly(t, harness.Patience, "five shards with three replicas each, spread over five nodes", func(ctx context.Context) error {
 		groups, err := c.Nodes[0].Groups(ctx)
 		if err != nil {
 			return err

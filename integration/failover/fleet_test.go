@@ -60,7 +60,6 @@ const allNodes = -1
 type benchFleet struct {
 	t        *testing.T
 	cluster  *harness.Cluster
-	machine  *harness.Machine
 	devices  int
 	victims  map[string]int // the index of the failed node, by wave
 	input    io.WriteCloser
@@ -75,7 +74,6 @@ type benchFleet struct {
 func startBenchFleet(t *testing.T, devices int, flags ...string) *benchFleet {
 	f := &benchFleet{t: t, devices: harness.EnvInt(t, "FLOTILLA_FLEET_DEVICES", devices), victims: map[string]int{}, exited: make(chan struct{})}
 	f.cluster = harness.Start(t, harness.Options{Nodes: 3, Bin: os.Getenv("FLOTILLA_FLEET_NODE_BIN")})
-	f.machine = harness.WatchMachine(t)
 	args := []string{
 		"bench", "reconnect", "--devices", strconv.Itoa(f.devices), "--hold", "stdin", "-o", "json",
 		"--timeout", fleetPatience.String(), "--drain", harness.Patience.String(),
@@ -187,14 +185,14 @@ func (f *benchFleet) finish() {
 		f.t.Error("the report lacks telemetry or a wave")
 	}
 	if n := report.Connect.Disconnects; n > 0 {
-		f.machine.Errorf(f.t, "%d clients were disconnected while the fleet connected", n)
+		f.t.Errorf("%d clients were disconnected while the fleet connected", n)
 	}
 	for _, wave := range report.Waves {
 		victim, injected := f.victims[wave.Name]
 		for i, broker := range wave.Brokers {
 			failed := injected && (victim == i || victim == allNodes)
 			if !failed && broker.Disconnects > 0 {
-				f.machine.Errorf(f.t, "%s: the healthy node n%d disconnected %d clients", wave.Name, i+1, broker.Disconnects)
+				f.t.Errorf("%s: the healthy node n%d disconnected %d clients", wave.Name, i+1, broker.Disconnects)
 			}
 		}
 	}

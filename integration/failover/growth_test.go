@@ -22,6 +22,7 @@ import (
 // with four shards on four nodes; `make growth` runs the full one.
 func TestGrowth_I36_I37(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	nodes, shards := harness.Sized(t, "FLOTILLA_GROWTH_NODES", 4, 7), harness.Sized(t, "FLOTILLA_GROWTH_SHARDS", 4, 8)
 	flags := append(twinFlags(), "--set", "settings.shards=1", "--set", "settings.mqtt.max_packet_size=2MiB")
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: flags})

@@ -14,7 +14,7 @@ import (
 
 // growth is a cluster that changes its members under traffic.
 type growth struct {
-	t     *testing.T
+	t     testing.TB
 	c     *harness.Cluster
 	tr    *traffic.Traffic
 	steps []memberStep
@@ -89,9 +89,9 @@ func (g *growth) pauses() map[string][]checker.Gap {
 	return out
 }
 
-// figures prints the pauses of each step, and holds those that an operator makes against their mark. The
+// figures prints the pauses of each step, and returns the 99th percentile of those that an operator makes. The
 // death of a node is no step of an operator: what it costs is printed beside.
-func (g *growth) figures(load float64, took time.Duration) {
+func (g *growth) figures() time.Duration {
 	t, all := g.t, []checker.Gap(nil)
 	pauses := g.pauses()
 	for _, s := range g.steps {
@@ -102,12 +102,7 @@ func (g *growth) figures(load float64, took time.Duration) {
 	}
 	slices.SortFunc(all, func(a, b checker.Gap) int { return cmp.Compare(a.For, b.For) })
 	t.Logf("all steps of the operator: %s", checker.Quantiles(all))
-	harness.Mark(t, "acknowledgement gap p99 of the operator's steps", all[int(.99*float64(len(all)))].For, markGap, load)
-	rate := float64(g.tr.Acked()) / took.Seconds()
-	t.Logf("%.0f acknowledged a second over %v (load before %.1f)", rate, took.Round(time.Second), load)
-	if harness.FullScenario() && rate < .9*offered { // only the long form offers this rate
-		harness.Missed(t, load, "only %.0f of %d messages a second were acknowledged", rate, offered)
-	}
+	return all[int(.99*float64(len(all)))].For
 }
 
 const (
@@ -134,6 +129,25 @@ func membershipPlan() traffic.Plan {
 // group has its three replicas again. I28.
 func TestMembership(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
+	changeMembers(t)
+}
+
+// BenchmarkMembership measures how long the steps of TestMembership keep publishers waiting.
+func BenchmarkMembership(b *testing.B) {
+	harness.FullOnly(b)
+	for b.Loop() {
+		gap, rate := changeMembers(b)
+		harness.Report(b, "gap-p99", gap, markGap)
+		b.ReportMetric(rate, "acks/s")
+		if rate < .9*offered {
+			b.Errorf("only %.0f of %d messages a second were acknowledged", rate, offered)
+		}
+	}
+}
+
+// changeMembers returns the 99th percentile of the publishers' pauses, and the acknowledgements per second.
+func changeMembers(t testing.TB) (gap time.Duration, rate float64) {
 	seed := harness.Seed(t)
 	nodes := 3
 	if harness.FullScenario() {
@@ -143,7 +157,6 @@ func TestMembership(t *testing.T) {
 	for len(c.Nodes) < nodes+1 || harness.FullScenario() && len(c.Nodes) < 5 {
 		c.Add(t)
 	}
-	load := harness.Load()
 	g := &growth{t: t, c: c, tr: traffic.Start(t, traffic.Endpoints(c), seed, membershipPlan())}
 	start := time.Now()
 	if harness.FullScenario() {
@@ -156,9 +169,9 @@ func TestMembership(t *testing.T) {
 	}
 	took := time.Since(start)
 	g.tr.Drain(90 * time.Second)
-	g.figures(load, took)
 	c.WaitAgreement(t, harness.Patience)
 	c.WaitBalance(t)
+	return g.figures(), float64(g.tr.Acked()) / took.Seconds()
 }
 
 // full are the steps of the full form: one node, three, five, one taken out alive, one dead, one replaced.

@@ -42,12 +42,11 @@ type cell struct {
 	size   int
 	on     string
 	length time.Duration
-	// short is the form of CI, which ignores latency and allows for an overloaded machine.
+	// short is the form of CI, which ignores latency.
 	short bool
 
 	*harness.Cluster
 	t            *testing.T
-	machine      *harness.Machine
 	victim, peer *harness.Node
 	// shard is led by the victim and has a replica on its peer.
 	shard               probe.Shard
@@ -62,6 +61,7 @@ type cellRow struct{ succeeded, lastFailure, median, unready, acked, recovery, h
 // TestBrokenLink is the cell of the matrix that runs in CI.
 func TestBrokenLink(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	(&cell{fault: partialFaults()[0], size: 3, on: onFollower, length: remedyTime + 4*time.Second, short: true}).run(t)
 }
 
@@ -131,16 +131,6 @@ func (c *cell) report(err error) {
 	}
 }
 
-// missed reports a failed assertion that depends on timing.
-func (c *cell) missed(format string, args ...any) {
-	c.t.Helper()
-	if c.short {
-		c.machine.Errorf(c.t, format, args...)
-		return
-	}
-	c.t.Errorf(format, args...)
-}
-
 func (c *cell) affected() []*harness.Node {
 	switch {
 	case c.on == onAll:
@@ -152,7 +142,7 @@ func (c *cell) affected() []*harness.Node {
 }
 
 func (c *cell) run(t *testing.T) {
-	c.t, c.machine = t, harness.WatchMachine(t)
+	c.t = t
 	c.Cluster = harness.New(t, harness.Options{Nodes: c.size, Proxied: c.fault.link})
 	if c.fault.tmpfs {
 		c.mountVolumes()
@@ -196,7 +186,7 @@ func (c *cell) run(t *testing.T) {
 	p.waitServed(t)
 	c.row.recovery = tenths(time.Since(healed))
 	tr.Fault("", "healed")
-	p.check(t, c.machine)
+	p.check(t)
 	tr.Drain(90 * time.Second)
 	c.row.acked = fmt.Sprint(tr.Acked())
 	c.WaitAgreement(t, harness.Patience)
@@ -269,13 +259,13 @@ func (c *cell) checkProbes(baseline []sample, p *probes, began time.Time) (slow 
 	c.row.unready = strings.Join(slices.Sorted(maps.Values(unready)), ", ")
 	c.row.succeeded, c.row.median = fmt.Sprint(succeeded, " of ", total), fmt.Sprintf("%v (%v)", median, healthy)
 	if total == 0 && c.on != onAll {
-		c.missed("no node was ready after %v", remedyTime)
+		c.t.Errorf("no node was ready after %v", remedyTime)
 	}
 	if 100*succeeded < 99*total {
-		c.missed("%s probes through ready nodes succeeded after %v, want 99 %%; the last failure: %v", c.row.succeeded, remedyTime, last)
+		c.t.Errorf("%s probes through ready nodes succeeded after %v, want 99 %%; the last failure: %v", c.row.succeeded, remedyTime, last)
 	}
 	if slow = !c.short && median > 3*healthy+c.fault.subackWait; slow {
-		c.missed("the median probe took %v, want at most three times %v plus %v", median, healthy, c.fault.subackWait)
+		c.t.Errorf("the median probe took %v, want at most three times %v plus %v", median, healthy, c.fault.subackWait)
 	}
 	return slow
 }
@@ -333,7 +323,7 @@ func (c *cell) checkHealth(answers [][]healthAnswer, samples []sample, began tim
 			}
 			excused := a.err != nil && !c.fault.link && slices.Contains(c.affected(), n)
 			if !excused && a.at.Sub(began) >= remedyTime && affectedFrom(a.at.Add(-healthInterval)) && affectedFrom(a.at) {
-				c.missed("after %s, health on %s does not name %s: %q, error %v", tenths(a.at.Sub(began)), n.ID, ids(c.affected()), a.reasons, a.err)
+				c.t.Errorf("after %s, health on %s does not name %s: %q, error %v", tenths(a.at.Sub(began)), n.ID, ids(c.affected()), a.reasons, a.err)
 				break
 			}
 		}

@@ -14,6 +14,7 @@ import (
 // majority goes on, healing needs no restart, the history is clean. I1-I4 I6-I8 I10 I17 I20 I26 I27.
 func TestPartition(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	seed := harness.Seed(t)
 	rounds := 1
 	if os.Getenv("FLOTILLA_FAULTS") != "" {

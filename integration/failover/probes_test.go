@@ -156,14 +156,14 @@ func (s sample) String() string {
 }
 
 // check stops the probes, and compares readiness and health with their results.
-func (p *probes) check(t *testing.T, m *harness.Machine) {
+func (p *probes) check(t *testing.T) {
 	t.Helper()
 	p.stop()
 	samples := p.since(time.Time{})
 	unusable, last := longestOutage(samples, sample.failed)
-	m.Within(t, fmt.Sprintf("the outage of a ready node (%v)", last), unusable, remedyTime)
+	harness.Within(t, fmt.Sprintf("the outage of a ready node (%v)", last), unusable, remedyTime)
 	unnoticed, last := longestOutage(samples, func(s sample) bool { return s.failed() && s.green })
-	m.Within(t, fmt.Sprintf("the outage of a healthy cluster (%v)", last), unnoticed, noticeTime)
+	harness.Within(t, fmt.Sprintf("the outage of a healthy cluster (%v)", last), unnoticed, noticeTime)
 	t.Logf("%d probes; the longest outage of a ready node took %v, and of a healthy cluster %v", len(samples), unusable, unnoticed)
 }
 

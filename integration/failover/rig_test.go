@@ -35,6 +35,7 @@ func (*allowAll) OnACLCheck(*mochi.Client, string, bool) bool { return true }
 // not asked of the reference.
 func TestRigAgainstReferenceBroker(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	server := mochi.New(&mochi.Options{Logger: slog.New(slog.NewTextHandler(io.Discard, nil))})
 	if err := server.AddHook(new(allowAll), nil); err != nil {
 		t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 // long. I16, and the rules of TestFailover.
 func TestSharesUnderKills(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	kills, alls, pauses := 2, 1, 0
 	if harness.FullScenario() {
 		kills, alls, pauses = 20, 3, 3

@@ -215,7 +215,7 @@ func (c *Cluster) Leaders(ctx context.Context) map[uint32]*Node {
 // WaitHealthy waits until a node reports a healthy cluster.
 func (c *Cluster) WaitHealthy(tb testing.TB, timeout time.Duration) {
 	tb.Helper()
-	Wait(tb, timeout, "the cluster to be healthy", func(ctx context.Context) error {
+	WaitSlowly(tb, timeout, "the cluster to be healthy", func(ctx context.Context) error {
 		s, err := c.Nodes[0].Status(ctx)
 		if err != nil {
 			return err

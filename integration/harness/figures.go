@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"testing"
 	"time"
 )
 
@@ -47,4 +48,11 @@ func (q Quantiles) String() string {
 	}
 	r := func(d time.Duration) time.Duration { return d.Round(10 * time.Microsecond) }
 	return fmt.Sprintf("p50 %v, p99 %v, max %v of %d", r(q.At(.5)), r(q.At(.99)), r(q[len(q)-1]), len(q))
+}
+
+// Report makes a time a metric of a benchmark, in milliseconds, and fails the benchmark if it misses its target.
+func Report(b *testing.B, name string, took, target time.Duration) {
+	b.Helper()
+	b.ReportMetric(float64(took)/float64(time.Millisecond), name+"-ms")
+	Within(b, name, took, target)
 }

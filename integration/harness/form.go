@@ -27,6 +27,21 @@ func Long(t *testing.T) {
 	}
 }
 
+// Parallel lets a test that mostly waits run beside others. Its long form has the machine to itself.
+func Parallel(t *testing.T) {
+	if !FullScenario() && os.Getenv("FLOTILLA_FAULTS") == "" {
+		t.Parallel()
+	}
+}
+
+// FullOnly skips a benchmark outside the long form, so that it does not run among the microbenchmarks.
+func FullOnly(b *testing.B) {
+	b.Helper()
+	if !FullScenario() {
+		b.Skip("needs the machine to itself: set FLOTILLA_SCENARIOS=1")
+	}
+}
+
 // EnvInt reads a knob of a suite.
 func EnvInt(t testing.TB, name string, def int) int {
 	t.Helper()

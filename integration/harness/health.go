@@ -19,7 +19,7 @@ const HealTimeout = 75 * time.Second
 // WaitReplicas waits until every group has want voters, all of them members, and a leader.
 func WaitReplicas(t testing.TB, at *Node, want int, members []string) {
 	t.Helper()
-	Wait(t, 3*time.Minute, fmt.Sprintf("every group to have %d replicas of %v", want, members), func(ctx context.Context) error {
+	WaitSlowly(t, 3*time.Minute, fmt.Sprintf("every group to have %d replicas of %v", want, members), func(ctx context.Context) error {
 		groups, err := at.Groups(ctx)
 		if err != nil {
 			return err
@@ -48,7 +48,7 @@ func WaitReplicas(t testing.TB, at *Node, want int, members []string) {
 // is a full member.
 func WaitMembers(t testing.TB, at *Node, members []string) {
 	t.Helper()
-	Wait(t, Patience, fmt.Sprintf("the cluster to call %v ready", members), func(ctx context.Context) error {
+	WaitSlowly(t, Patience, fmt.Sprintf("the cluster to call %v ready", members), func(ctx context.Context) error {
 		s, err := at.Status(ctx)
 		if err != nil {
 			return err
@@ -70,7 +70,7 @@ func WaitMembers(t testing.TB, at *Node, members []string) {
 // SUBACK.
 func WaitLeaders(t testing.TB, c *Cluster) {
 	t.Helper()
-	Wait(t, Patience, "every group to have a leader", func(ctx context.Context) error {
+	WaitSlowly(t, Patience, "every group to have a leader", func(ctx context.Context) error {
 		for _, n := range c.Nodes {
 			groups, err := n.Groups(ctx)
 			if err != nil {

@@ -9,7 +9,7 @@ import (
 // WaitBalance waits until the ledgers account for every message (docs/accounting.md). The traffic must have ended.
 func (c *Cluster) WaitBalance(tb testing.TB) {
 	tb.Helper()
-	Wait(tb, Patience, "the ledgers to balance", func(ctx context.Context) error {
+	WaitSlowly(tb, Patience, "the ledgers to balance", func(ctx context.Context) error {
 		m, shards, err := c.ledgers(ctx)
 		if err != nil {
 			return err
@@ -25,7 +25,7 @@ func (c *Cluster) WaitBalance(tb testing.TB) {
 // ShareDiscards returns how many QoS 2 messages the shards have discarded with the sessions of members.
 func (c *Cluster) ShareDiscards(tb testing.TB) (n uint64) {
 	tb.Helper()
-	Wait(tb, Patience, "the ledgers of all shards", func(ctx context.Context) error {
+	WaitSlowly(tb, Patience, "the ledgers of all shards", func(ctx context.Context) error {
 		m, _, err := c.ledgers(ctx)
 		n = uint64(m.Sum("flotilla_ledger_dropped_messages", `reason="share_uncertain"`))
 		return err

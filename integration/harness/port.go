@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"syscall"
 	"testing"
 )
 
@@ -46,18 +47,20 @@ func (p *portSource) Port(tb testing.TB) int {
 
 func (p *portSource) free() (int, error) {
 	for range lastPort - firstPort {
-		port, ours := p.advance()
-		if !ours {
-			continue
+		if port, ours := p.advance(); ours && unused(port) {
+			return port, nil
 		}
-		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
-		if err != nil {
-			continue
-		}
-		_ = l.Close()
-		return port, nil
 	}
 	return 0, fmt.Errorf("no free port from %d to %d", firstPort, lastPort)
+}
+
+// unused reports whether a listener can take the port. No process may start meanwhile, because it would keep
+// the listener open until it executes its program.
+func unused(port int) bool {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+	return err == nil && l.Close() == nil
 }
 
 // advance returns the next port, and whether this process may hand it out.

@@ -77,11 +77,11 @@ func StartS3(t *testing.T) *S3 {
 	})
 	// Writing a file through the filer creates the bucket, and shows that the volume server is ready.
 	probe := fmt.Sprintf("http://127.0.0.1:%d/buckets/%s/probe", port["filer.port"], S3Bucket)
-	Wait(t, Patience, "SeaweedFS to store a file", func(ctx context.Context) error {
+	WaitSlowly(t, Patience, "SeaweedFS to store a file", func(ctx context.Context) error {
 		return expectStatus(ctx, http.MethodPut, probe, strings.NewReader("probe"), http.StatusCreated)
 	})
 	// A TLS port answers plain HTTP with status 400.
-	Wait(t, Patience, "the S3 port", func(ctx context.Context) error {
+	WaitSlowly(t, Patience, "the S3 port", func(ctx context.Context) error {
 		return expectStatus(ctx, http.MethodGet, strings.Replace(s.URL, "https", "http", 1), nil, http.StatusBadRequest)
 	})
 	return s

@@ -25,5 +25,16 @@ func Wait(tb testing.TB, timeout time.Duration, what string, cond func(context.C
 	}
 }
 
+// slowPollInterval is ten times what it costs a node to report its metrics.
+const slowPollInterval = 200 * time.Millisecond
+
+// WaitSlowly is Wait for a lasting condition that is expensive to check, such as a node's status or metrics.
+func WaitSlowly(tb testing.TB, timeout time.Duration, what string, cond func(context.Context) error) {
+	tb.Helper()
+	if err := testkit.Poll(tb.Context(), timeout, slowPollInterval, what, cond); err != nil {
+		tb.Fatal(err)
+	}
+}
+
 // Never wraps an error so that a wait that meets it gives up at once.
 func Never(err error) error { return testkit.Never(err) }

@@ -21,6 +21,7 @@ import (
 // a supervisor would. Every publish is acknowledged, and the node delivers all of them once it has space again.
 func TestNodeReturnsFromAFullDisk(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	cl := harness.New(t, harness.Options{Nodes: 3, Flags: []string{"--set", "settings.shards=2"}})
 	victim, other := cl.Nodes[0], cl.Nodes[1]
 	mountSmallVolume(t, victim.DataDir)

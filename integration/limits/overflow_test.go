@@ -117,6 +117,7 @@ func leaderOf(t testing.TB, c *harness.Cluster, id string) (leader *harness.Node
 // was acknowledged is delivered, all of it; the refusals are counted; room makes it work again.
 func TestOverflowRefuse(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	c := startWithInboxes(t, "refuse")
 	device.Offline(t, c.Nodes[0], "full", "over/#", 2)
 	other := device.Connect(t, c.Nodes[1], "other")
@@ -177,6 +178,7 @@ func TestOverflowRefuse(t *testing.T) {
 // exactly what is missing; what a connected client has not acknowledged is not dropped.
 func TestOverflowDropOldest(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	c := startWithInboxes(t, "drop_oldest")
 	device.Offline(t, c.Nodes[0], "full", "over/#", 1)
 	publisher := device.Connect(t, c.Nodes[2], "publisher", device.Transient)
@@ -238,6 +240,7 @@ func TestOverflowDropOldest(t *testing.T) {
 // connection finds no session, and the counter holds what was in the inbox and the message.
 func TestOverflowEndSession(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	c := startWithInboxes(t, "end_session")
 	device.Offline(t, c.Nodes[0], "offline", "over/#", 1)
 	publisher := device.Connect(t, c.Nodes[2], "publisher", device.Transient)

@@ -19,6 +19,7 @@ import (
 // it.
 func TestSlowConsumerQoS0(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	count := harness.Sized(t, "FLOTILLA_SLOW_MESSAGES", 30_000, 100_000)
 	const size = 1024
 	c := harness.Start(t, harness.Options{Nodes: 3})
@@ -83,6 +84,7 @@ func TestSlowConsumerQoS0(t *testing.T) {
 // disconnected with 0x97 when its queue is over its limit, and counted; its publishers never wait for it.
 func TestSlowConsumerTransient(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	c := harness.Start(t, harness.Options{})
 	n := c.Nodes[0]
 	slow := device.Connect(t, n, "slow", device.Transient, device.ManualAck, func(o *mqttc.Options) { o.ReceiveMaximum = 10 })
@@ -115,6 +117,7 @@ func TestSlowConsumerTransient(t *testing.T) {
 // costs nobody anything, and gets everything in order when it goes on.
 func TestSlowConsumerDurable(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	c := harness.Start(t, harness.Options{})
 	n := c.Nodes[0]
 	const count, window = 5000, 20

@@ -20,14 +20,22 @@ const (
 	wakeWorkers = 200
 )
 
-// TestEmptyWakeRate measures how many wakes without messages three nodes commit per second. It runs only if
-// FLOTILLA_WAKE_SECONDS is set. FLOTILLA_SLEEPERS is the number of devices.
-func TestEmptyWakeRate(t *testing.T) {
-	period := time.Duration(harness.EnvInt(t, "FLOTILLA_WAKE_SECONDS", 0)) * time.Second
-	if period == 0 {
-		t.Skip("a benchmark: set FLOTILLA_WAKE_SECONDS")
+// BenchmarkEmptyWakeRate measures how many wakes without messages three nodes commit per second, for
+// FLOTILLA_WAKE_SECONDS. FLOTILLA_SLEEPERS is the number of devices.
+func BenchmarkEmptyWakeRate(b *testing.B) {
+	harness.FullOnly(b)
+	for b.Loop() {
+		rate := emptyWakeRate(b)
+		b.ReportMetric(rate, "wakes/s")
+		if rate < wakeTarget {
+			b.Errorf("%.0f empty wakes per second, want at least %d", rate, wakeTarget)
+		}
 	}
-	count, load := harness.EnvInt(t, "FLOTILLA_SLEEPERS", 10_000), harness.Load()
+}
+
+func emptyWakeRate(t testing.TB) float64 {
+	period := time.Duration(harness.EnvInt(t, "FLOTILLA_WAKE_SECONDS", 20)) * time.Second
+	count := harness.EnvInt(t, "FLOTILLA_SLEEPERS", 10_000)
 	addrs := startGateways(t, 3)
 	workers := min(wakeWorkers, count)
 	devices := make([][]*snclient.Client, workers)
@@ -60,13 +68,11 @@ func TestEmptyWakeRate(t *testing.T) {
 	})
 	rate := float64(wakes.Load()) / time.Since(start).Seconds()
 	t.Logf("%d devices: %.0f empty wakes per second, target %d; %v", count, rate, wakeTarget, delays.Take())
-	if rate < wakeTarget {
-		harness.Missed(t, load, "%.0f empty wakes per second, want at least %d", rate, wakeTarget)
-	}
+	return rate
 }
 
 // startGateways starts a cluster, and returns the addresses of its MQTT-SN listeners.
-func startGateways(t *testing.T, nodes int) (addrs []string) {
+func startGateways(t testing.TB, nodes int) (addrs []string) {
 	o := harness.Options{Nodes: nodes}
 	for range nodes {
 		port, err := harness.FreePort()

@@ -119,6 +119,7 @@ func liveTraffic(t *testing.T, c *harness.Cluster) (acked *atomic.Int64, stop fu
 // their old client ids.
 func TestBackupRestore(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	fillForBackup(t, c)
 	armed := device.Connect(t, c.Nodes[0], "armed", func(o *mqttc.Options) {
@@ -258,6 +259,7 @@ func checkRestoredShared(t *testing.T, c *harness.Cluster, will bool) {
 // everything.
 func TestRestoreSurvivesKills(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	fillForBackup(t, c)
 	file := filepath.Join(t.TempDir(), "b")

@@ -17,6 +17,7 @@ import (
 // serves. `make catchup` misses 200,000 messages. I1 I20 I27.
 func TestCatchup(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	total := harness.EnvInt(t, "FLOTILLA_CATCHUP_MESSAGES", 20_000)
 	const size = 256
 	for _, c := range []struct {

@@ -70,6 +70,7 @@ const keptMessages = 300
 // ones cannot return.
 func TestRecover(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	n1, n2, n3 := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	for i := range 8 { // a session in most shards
@@ -290,6 +291,7 @@ func inspectAll(t testing.TB, dir string) {
 // digest or by what it has stored; the others are equal.
 func TestVerifyFindsTampering(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	n1, n3 := c.Nodes[0], c.Nodes[2]
 	pub := device.Connect(t, n1, "source")

@@ -17,6 +17,7 @@ import (
 // handshake. I1 I2 I10 I22.
 func TestRestartKeepsEverything(t *testing.T) {
 	harness.Long(t)
+	harness.Parallel(t)
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d nodes", nodes), func(t *testing.T) {
 			c := harness.Start(t, harness.Options{Nodes: nodes})

@@ -31,7 +31,7 @@ func setFlags(pairs ...string) (flags []string) {
 // waitBackupAfter waits until a node knows of a backup that began after a moment.
 func waitBackupAfter(t *testing.T, n *harness.Node, moment time.Time) {
 	t.Helper()
-	harness.Wait(t, harness.Patience, "a scheduled backup", func(ctx context.Context) error {
+	harness.WaitSlowly(t, harness.Patience, "a scheduled backup", func(ctx context.Context) error {
 		m, err := n.Metrics(ctx)
 		if last := m.Sum("flotilla_backup_last_success_timestamp_seconds"); err == nil && last <= float64(moment.Unix()) {
 			err = fmt.Errorf("the newest is from %.0f; the log ends with %q", last, n.Tail())
@@ -43,7 +43,7 @@ func waitBackupAfter(t *testing.T, n *harness.Node, moment time.Time) {
 // waitBackupHint waits until the cluster is healthy and reports a failed backup.
 func waitBackupHint(t *testing.T, n *harness.Node, text string) {
 	t.Helper()
-	harness.Wait(t, harness.Patience, "the hint "+text, func(ctx context.Context) error {
+	harness.WaitSlowly(t, harness.Patience, "the hint "+text, func(ctx context.Context) error {
 		var status struct {
 			Healthy bool
 			Hints   []string
@@ -164,7 +164,7 @@ func TestScheduledBackupToDirectory(t *testing.T) {
 	c := harness.Start(t, harness.Options{Flags: append(setFlags("limits.disk_free_min=1MiB"), flags...)})
 	n := c.Nodes[0]
 	waitBackupAfter(t, n, time.Unix(0, 0))
-	harness.Wait(t, harness.Patience, "the event", func(ctx context.Context) error {
+	harness.WaitSlowly(t, harness.Patience, "the event", func(ctx context.Context) error {
 		var events json.RawMessage
 		err := n.Do(ctx, "GET", "/api/v1/events/recent", nil, &events)
 		if err == nil && !strings.Contains(string(events), `"backup.completed"`) {
@@ -177,7 +177,7 @@ func TestScheduledBackupToDirectory(t *testing.T) {
 	waitBackupAfter(t, n, time.Unix(0, 0))
 
 	short := harness.Start(t, harness.Options{Flags: append(setFlags("limits.disk_free_min=1000000GiB"), flags...)}).Nodes[0]
-	harness.Wait(t, harness.Patience, "the backup to fail", func(context.Context) error {
+	harness.WaitSlowly(t, harness.Patience, "the backup to fail", func(context.Context) error {
 		if failed := short.Events("backup.failed"); len(failed) == 0 || !strings.Contains(failed[0].String("reason"), "not enough space") {
 			return fmt.Errorf("the log ends with %q", short.Tail())
 		}
