@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"math"
 	"reflect"
 	"slices"
@@ -18,6 +19,7 @@ import (
 // pinnedObserver describes a shard after one entry, with a text for each aspect.
 type pinnedObserver struct {
 	texts     map[string][]byte
+	fates     map[string][]byte // by queue, because the order between queues is not defined
 	watching  bool
 	unwatched []state.Fate
 	activity  uint64
@@ -104,12 +106,13 @@ func (o *pinnedObserver) See(f *state.Fate) {
 		o.unwatched = append(o.unwatched, *f)
 		return
 	}
-	o.line("witness")(f)
+	queue := f.Key.Tenant + "/" + f.Key.ClientID
+	o.fates[queue] = appendCanonical(o.fates[queue], reflect.ValueOf(f))
 }
 
 func (o *pinnedObserver) apply(t *testing.T, s *state.Shard, index int, entry []byte) {
 	o.watching, o.unwatched = index/25%3 != 2, nil
-	o.line("witness")
+	o.fates = map[string][]byte{}
 	results, fx, err := s.Apply(uint64(index), entry)
 	if err != nil {
 		t.Fatalf("entry %d: %v", index, err)
@@ -118,6 +121,10 @@ func (o *pinnedObserver) apply(t *testing.T, s *state.Shard, index int, entry []
 	o.line("results")(results)
 	o.line("effects")(fx)
 	o.line("digest")(s.Digest())
+	witness := o.line("witness")
+	for _, queue := range slices.Sorted(maps.Keys(o.fates)) {
+		witness(string(o.fates[queue]))
+	}
 	o.line("unwatched")(inAnyOrder(o.unwatched))
 	o.line("NextDue")(s.NextDue())
 }
@@ -181,7 +188,7 @@ func (o *pinnedObserver) readTenants(s *state.Shard) {
 
 func (o *pinnedObserver) readSessions(s *state.Shard) {
 	info, fetch, peek, purge := o.line("Sessions"), o.line("Fetch"), o.line("Peek"), o.line("PlanPurge")
-	floor := o.line("Floor") // it depends on what is in memory
+	floor := o.line("Floor") // Floor and ClaimTo depend on what is in memory
 	list, _ := s.Sessions(command.SessionKey{}, 1000)
 	for _, in := range list {
 		ref := command.SessionRef{SessionKey: in.Key, Epoch: in.Epoch}
@@ -190,13 +197,13 @@ func (o *pinnedObserver) readSessions(s *state.Shard) {
 		info(s.Subscriptions(in.Key))
 		info(s.WillsInFlight(in.Key, s.LastOrigin()))
 		page, err := s.Fetch(ref, in.SentTo, 3, 1<<20)
-		floor(page.Floor)
-		page.Floor = 0
+		floor(page.Floor, page.ClaimTo)
+		page.Floor, page.ClaimTo = 0, 0
 		fetch(page, err)
 		purge(s.PlanPurge(state.PurgeQuery{Ref: ref}, func(d *state.Delivery, sent bool) { purge(d.Seq, sent) }))
 		page, err = s.Peek(ref, 0, 12, 1<<20)
-		floor(page.Floor)
-		page.Floor = 0
+		floor(page.Floor, page.ClaimTo)
+		page.Floor, page.ClaimTo = 0, 0
 		peek(page, err)
 		for _, d := range page.Deliveries {
 			if d.Msg.Body.Size > 0 {
