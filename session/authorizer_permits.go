@@ -175,6 +175,9 @@ func (p *permits) coveringLocked(topic []byte) (best *permit) {
 // authorizeLocked decides a delivery, with the results of sendLocked. A message that can wait for the authorizer
 // is blocked. r may be nil.
 func (s *sender) authorizeLocked(o *outgoing, r *enforced) (blocked bool, rejected dropReason) {
+	if o.permitted {
+		return false, 0
+	}
 	id := &s.params.ident
 	var delegated, allowed bool
 	if id.permits == nil {

@@ -31,6 +31,8 @@ type deliverySource struct {
 	// waits means that an earlier message occupies the only in-flight slot.
 	waits                        bool
 	persistent, retained, shared bool
+	// stream means that the message is read from a stream, where it does not expire.
+	stream bool
 	// downgraded means that the message is published with QoS 2.
 	downgraded bool
 }
@@ -47,6 +49,8 @@ var deliverySources = []deliverySource{
 	{name: "shared fan-out", qos: []byte{0}, shared: true},
 	{name: "shared queue", qos: []byte{0}, shared: true, downgraded: true},
 	{name: "shared queue", qos: []byte{1, 2}, shared: true, waits: true},
+	{name: "stream", qos: []byte{0}, stream: true},
+	{name: "stream", qos: []byte{1}, stream: true, waits: true},
 }
 
 // deliveryOutcome is what becomes of the message.
@@ -81,7 +85,7 @@ type deliveryCase struct {
 func TestDeliveryTable(t *testing.T) {
 	for _, source := range deliverySources {
 		for _, outcome := range deliveryOutcomes {
-			if outcome.dropped == "expired" && !source.waits {
+			if outcome.dropped == "expired" && (!source.waits || source.stream) {
 				continue
 			}
 			for _, qos := range source.qos {
@@ -94,7 +98,9 @@ func TestDeliveryTable(t *testing.T) {
 
 func (tc *deliveryCase) run(r *tableRig) {
 	if tc.source.shared {
-		r.useSharedInbox()
+		r.useInbox(sharedInbox{r.nodes[0], r})
+	} else if tc.source.stream {
+		r.useStream()
 	}
 	c := r.dial(mqtt.V5)
 	connect := &mqtt.Connect{ClientID: "s", ReceiveMaximum: 1, MaximumPacketSize: tc.outcome.maxPacket}
@@ -146,6 +152,8 @@ func (tc *deliveryCase) subscribe(r *tableRig, c *sessiontest.Client) {
 	filter := mqtt.SubscribeFilter{Filter: "t/+", QoS: tc.qos, RetainAsPublished: tc.outcome.retainAsPublished}
 	if tc.source.shared {
 		filter.Filter = "$share/g/t/+"
+	} else if tc.source.stream {
+		filter.Filter = "$stream/s"
 	}
 	c.MustSend(r.T, &mqtt.Subscribe{PacketID: 1, SubscriptionID: tc.outcome.subscriptionID, Filters: []mqtt.SubscribeFilter{filter}})
 	expect[*mqtt.Suback](r.rig, c)
@@ -155,8 +163,13 @@ func (tc *deliveryCase) subscribe(r *tableRig, c *sessiontest.Client) {
 func (tc *deliveryCase) retain() bool { return tc.source.retained || tc.outcome.retainAsPublished }
 
 func (tc *deliveryCase) publish(r *tableRig) {
+	publish := func(m command.Message) { r.cl.Publish(m) }
+	if tc.source.stream {
+		publish = r.stream.store
+	}
 	if tc.source.waits {
-		r.arrive("t/a", tc.source.retained)
+		publish(command.Message{Topic: []byte("t/a"), Payload: []byte("x"), QoS: 1, Retain: tc.source.retained})
+		settle()
 	}
 	m := command.Message{
 		Topic: []byte(deliveryTopic), Payload: make([]byte, deliveryPayload), QoS: tc.qos, Retain: tc.retain(),
@@ -165,12 +178,12 @@ func (tc *deliveryCase) publish(r *tableRig) {
 	if tc.source.downgraded {
 		m.QoS = 2
 	}
-	r.cl.Publish(m)
+	publish(m)
 }
 
 func (tc *deliveryCase) want() (want factList) {
 	source, reason := &tc.source, tc.outcome.dropped
-	if source.waits && !source.persistent && !source.shared && !source.retained {
+	if source.waits && !source.persistent && !source.shared && !source.retained && !source.stream {
 		// The shard records what enters the other queues.
 		want.addRecord(&journal.Record{Kind: journal.Queued, Client: "s", QoS: tc.qos})
 	}
@@ -198,7 +211,9 @@ func (tc *deliveryCase) wantSent() factList {
 	p := &mqtt.Publish{
 		Topic: []byte(deliveryTopic), Payload: make([]byte, deliveryPayload), QoS: tc.qos, Retain: tc.retain(), Expiry: deliveryExpiryS,
 	}
-	if tc.source.waits {
+	if tc.source.stream {
+		p.Expiry = 0
+	} else if tc.source.waits {
 		p.Expiry -= deliveryWaitS
 	}
 	if id := tc.outcome.subscriptionID; id != 0 {
@@ -216,7 +231,7 @@ func (tc *deliveryCase) wantSent() factList {
 	if tc.qos == 0 {
 		return append(want, "span end sent")
 	}
-	if !tc.source.retained { // The age of a retained message is not a latency.
+	if !tc.source.retained && !tc.source.stream { // The age of a stored message is not a latency.
 		want = append(want, deliveryLatency)
 	}
 	want.addRecord(&journal.Record{Kind: journal.Acknowledged, Client: "s", QoS: tc.qos})
@@ -249,13 +264,19 @@ func (in sharedInbox) Ack(ref command.SessionRef, a session.Ack, done func(error
 	in.Inbox.Ack(ref, a, done)
 }
 
-// useSharedInbox replaces the node's server with one that reads from a sharedInbox.
-func (r *tableRig) useSharedInbox() {
+// useStream gives the node the stream "s".
+func (r *tableRig) useStream() {
+	r.stream = &streamBackend{Node: r.nodes[0], id: 1, cursors: map[string]string{}}
+	r.useInbox(r.stream)
+}
+
+// useInbox replaces the node's server with one that reads from in.
+func (r *tableRig) useInbox(in session.Inbox) {
 	if err := r.server.Stop(r.Context()); err != nil {
 		r.Fatal(err)
 	}
 	n := r.nodes[0]
 	r.registry = prometheus.NewRegistry()
-	r.server = session.NewServer(r.cfg, session.Backend{Sessions: n, Publisher: n, Inbox: sharedInbox{n, r}, Retained: n}, nil, r.registry)
+	r.server = session.NewServer(r.cfg, session.Backend{Sessions: n, Publisher: n, Inbox: in, Retained: n}, nil, r.registry)
 	n.Server = r.server
 }

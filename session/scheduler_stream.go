@@ -194,7 +194,7 @@ func (sc *scheduler) sendStreamPageLocked(p *streamPartition, rights *enforced) 
 			props = terms.AppendStreamed(props[:0], m, p.index, d.Seq, p.next.gap)
 			o.Props = props
 		} else if p.next.gap > p.told {
-			sc.tellGapLocked(p)
+			sc.tellGapLocked(p, rights)
 		}
 		switch blocked, rejected := sc.sender.sendLocked(&o, rights); {
 		case blocked:
@@ -214,10 +214,12 @@ func (sc *scheduler) sendStreamPageLocked(p *streamPartition, rights *enforced) 
 
 // tellGapLocked replaces the user property stream-gap for MQTT 3. QoS 0 is enough, because the cursor keeps the gap
 // until the following message is acknowledged. The permission on the stream covers it.
-func (sc *scheduler) tellGapLocked(p *streamPartition) {
-	sc.sender.writer.appendLocked(&mqtt.Publish{
+func (sc *scheduler) tellGapLocked(p *streamPartition, rights *enforced) {
+	o := outgoing{permitted: true}
+	o.init(&command.Message{
 		Topic:   []byte("$SYS/streams/" + p.reader.Name + "/gap"),
 		Payload: fmt.Appendf(nil, `{"partition":%d,"missed":%d}`, p.index, p.next.gap-p.told),
-	})
+	}, 0, false, nil)
+	sc.sender.sendLocked(&o, rights) // it needs no in-flight slot, and MQTT 3 has no Maximum Packet Size
 	p.told = p.next.gap
 }

@@ -47,11 +47,12 @@ func (s *sender) closeLocked() (sentTo uint64) {
 // outgoing is the copy of a message for one client.
 type outgoing struct {
 	mqtt.Publish
-	msg      *command.Message
-	shared   *sharedMessage // msg, if it is from the local queue
-	expired  bool
-	replayed bool // a retained message for a new subscription, or a message of a stream
-	streamed bool // a message of a stream
+	msg       *command.Message
+	shared    *sharedMessage // msg, if it is from the local queue
+	expired   bool
+	replayed  bool // a retained message for a new subscription, or a message of a stream
+	streamed  bool // a message of a stream
+	permitted bool // a notice from the broker, which needs no permission on its topic
 	// At most one of these is set. The local queue, streams and replays without an inbox set none.
 	entry  *Delivery
 	fanout *fanout
@@ -87,7 +88,7 @@ func (o *outgoing) expireIn(left time.Duration) {
 // maxPublishBytes is the size of the largest packet that MQTT can encode. Added properties can exceed it.
 const maxPublishBytes = 5 + mqtt.MaxRemaining
 
-// sendLocked is the only way to send a published message. If the message is blocked, it needs an in-flight slot, a packet
+// sendLocked is the only way to send a PUBLISH. If the message is blocked, it needs an in-flight slot, a packet
 // ID or an answer of the authorizer.
 // If it is rejected, its source decides whether that is a drop. In both cases, nothing was sent or reported.
 func (s *sender) sendLocked(o *outgoing, rights *enforced) (blocked bool, rejected dropReason) {

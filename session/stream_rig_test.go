@@ -68,6 +68,13 @@ func (b *streamBackend) add(partition, n int, m command.Message) {
 	})
 }
 
+// store appends m to the first partition.
+func (b *streamBackend) store(m command.Message) {
+	b.change(func() {
+		b.partitions[0] = append(b.partitions[0], session.Delivery{Seq: uint64(len(b.partitions[0]) + 1), Msg: m})
+	})
+}
+
 func (b *streamBackend) OpenStream(_ context.Context, _, name string, start int64) (session.StreamCursor, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

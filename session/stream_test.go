@@ -115,6 +115,44 @@ func TestStreamGapIsAMessageInMQTT3(t *testing.T) {
 	})
 }
 
+// The notice is reported like any delivery below $SYS, but needs no permission of its own.
+func TestStreamGapNoticeIsADelivery(t *testing.T) {
+	const topic = "$SYS/streams/s/gap"
+	runTableCase(t, "all topics denied", topic, nil, func(r *tableRig) {
+		r.useStream()
+		r.acl.denies.Store(true)
+		r.stream.add(0, 2, onTopic("t"))
+		r.stream.removed = 1
+		c := r.open(mqtt.V311, "s")
+		r.begin()
+		c.Subscribe(r.T, 1, fromStart)
+		r.receiveAll(c)
+		want := factList{
+			"metric packets_sent{publish} +1", "metric publish_delivered{0} +1", "client out +1",
+			`span delivery client="s" qos=0 retain=false`, "span end sent",
+			"metric messages_dropped{stream_gap} +1", "client dropped{stream_gap} +1",
+			"metric messages_dropped{denied} +1", "client dropped{denied} +1",
+		}
+		want.addPacket(pub(topic, `{"partition":0,"missed":1}`, 0, 0))
+		r.check(want)
+	})
+}
+
+func TestStreamUsesAliasesAndPayloadsOutsideOfMemory(t *testing.T) {
+	runStream(t, func(r *rig, b *streamBackend) {
+		c, payload, m := r.dial(mqtt.V5), strings.Repeat("x", 600<<10), onTopic("a/long/topic")
+		m.Content, m.Body.Size = strings.NewReader(payload), 600<<10
+		c.Connect(r.T, &mqtt.Connect{ClientID: "c", TopicAliasMaximum: 1})
+		c.Subscribe(r.T, 1, fromStart)
+		for _, topic := range []string{"a/long/topic", ""} {
+			b.store(m)
+			if p := expect[*mqtt.Publish](r, c); string(p.Topic) != topic || p.TopicAlias != 1 || string(p.Payload) != payload {
+				r.Errorf("topic %q, alias %d, %d bytes", p.Topic, p.TopicAlias, len(p.Payload))
+			}
+		}
+	})
+}
+
 func TestStreamSharesTheWindowAndLimitsItsReads(t *testing.T) {
 	runStream(t, func(r *rig, b *streamBackend) {
 		for i := range b.partitions {

@@ -33,6 +33,7 @@ type tableRig struct {
 	cfg      session.Config
 	server   *session.Server
 	acl      reloadedACL
+	stream   *streamBackend // nil without useStream
 	registry *prometheus.Registry
 	journal  *journal.Journal
 	baseline map[string]float64
