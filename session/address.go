@@ -42,8 +42,8 @@ func (c *Conn) followMoves() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		// Until the greeting, the handshake owns c.params.ident and checks the address itself.
-		if r := c.srv.rights.Load(); r != nil && c.life.connack != connackNone && !c.life.isClosing() {
-			if bar := c.params.barredBy(r); bar != NoBar {
+		if c.life.connack != connackNone && !c.life.isClosing() {
+			if bar := c.params.barredBy(c.srv.rights.Load()); bar != NoBar {
 				c.life.closeLocked(bar.cause())
 			}
 		}

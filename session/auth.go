@@ -87,8 +87,9 @@ type Identity struct {
 
 // Authorizer decides what a client may do. It is called for every publish
 // after its alias is resolved, for every filter of a SUBSCRIBE, for restored
-// subscriptions at resume, for the will at CONNECT, and for every delivery of
-// a retained message. It must not block and not keep topic.
+// subscriptions at resume, for the will at CONNECT, and for every delivery.
+// It must not block and not keep topic. After its rules have changed,
+// Server.Review ends the subscriptions that it no longer allows.
 type Authorizer interface {
 	MayPublish(id *Identity, topic []byte, qos byte, retain bool) bool
 	MaySubscribe(id *Identity, filter string, qos byte) bool
@@ -205,7 +206,7 @@ func (s *Server) authenticate(id *Identity, cn *mqtt.Connect, cr *Credentials, v
 	var err error
 	if len(cn.Username) > maxUsernameBytes {
 		err = errLongUsername
-	} else if r := s.rights.Load(); r != nil && r.Bar(&Identity{Addr: id.Addr}) == BarBanned {
+	} else if s.rights.Load().Bar(&Identity{Addr: id.Addr}) == BarBanned {
 		err = BarBanned.refusal() // before a password costs anything
 	} else {
 		p, err = verify()
@@ -216,7 +217,7 @@ func (s *Server) authenticate(id *Identity, cn *mqtt.Connect, cr *Credentials, v
 	id.Tenant = cr.Tenant // a refusal is an event of that tenant
 	if err == nil {
 		id.Principal = p
-		err = s.rights.Load().bar(id).refusal()
+		err = s.rights.Load().Bar(id).refusal()
 	} else if len(cn.Username) <= maxUsernameBytes {
 		id.Username = cr.refusedName()
 	}
@@ -315,7 +316,7 @@ func (c *Conn) onAuth(a *mqtt.Auth) bool {
 		if p.Tenant != c.params.ident.Tenant || p.Username != c.params.ident.Username {
 			return c.authFailed(ErrRefused(mqtt.NotAuthorized, "re-authentication as a different user"))
 		}
-		if err := c.srv.rights.Load().bar(&Identity{Principal: p}).refusal(); err != nil {
+		if err := c.srv.rights.Load().Bar(&Identity{Principal: p}).refusal(); err != nil {
 			return c.authFailed(err)
 		}
 		if !c.renewGrant(p.Grant) {
@@ -354,10 +355,8 @@ func (n *node) mayPublish(id *Identity, topic []byte, qos byte, retain bool) boo
 }
 
 func (n *node) rulesAllow(id *Identity, topic []byte, qos byte, retain bool) bool {
-	if r := n.rights.Load(); r != nil {
-		return r.MayPublish(id, topic, qos, retain) || ownState(id, topic) && r.Bar(id) == NoBar
-	}
-	return ownState(id, topic) || n.cfg.Authorizer.MayPublish(id, topic, qos, retain)
+	r := n.rights.Load()
+	return ownState(id, topic) && r.Bar(id) == NoBar || r.MayPublish(id, topic, qos, retain)
 }
 
 // maySubscribe authorizes a filter of a SUBSCRIBE. If the authorizer fails it ends the connection, because
@@ -390,15 +389,6 @@ func (c *Conn) keeps(r *enforced, filter string, qos byte) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.deps.keepsLocked(r, filter, qos)
-}
-
-// allowsFilter asks the rules for a filter: for that of a share, what it matches. r may be nil.
-func (n *node) allowsFilter(r *enforced, id *Identity, filter string, qos byte) bool {
-	if r != nil {
-		return r.grants(id, filter)
-	}
-	subject, _ := router.ACLSubject(filter)
-	return n.cfg.Authorizer.MaySubscribe(id, subject, qos)
 }
 
 // undecidedError is a login about which a backend could not decide. It has the effect of ErrUnavailable, but

@@ -29,8 +29,7 @@ type delegator interface {
 	Delegates(id *Identity, publish bool, subject []byte) (delegated, allowed bool)
 }
 
-// delegates reports whether the authorizer decides a publish, or else a filter. r may be nil for a client
-// without permits.
+// delegates reports whether the authorizer decides a publish, or else a filter.
 func (r *enforced) delegates(id *Identity, publish bool, subject []byte) bool {
 	if id.permits == nil || publish && (BrokerTopic(subject) || ownState(id, subject)) {
 		return false
@@ -47,7 +46,7 @@ type authorizerLoad struct {
 
 // newPermits returns nil unless the authorizer serves the tenant of a client. cr is nil for one that is offline.
 func (s *Server) newPermits(id *Identity, cr *Credentials) *permits {
-	if r := s.rights.Load(); r == nil || r.delegator == nil || s.cfg.Delegate == nil || !s.cfg.Delegate.Serves(id.Tenant) {
+	if s.rights.Load().delegator == nil || s.cfg.Delegate == nil || !s.cfg.Delegate.Serves(id.Tenant) {
 		return nil
 	}
 	client := authorizer.Client{Tenant: id.Tenant, Username: id.Username, ClientID: id.ClientID}

@@ -85,9 +85,9 @@ func (p *permits) askFilter(ctx context.Context, id *Identity, filter string, qo
 
 // grantsWith is grants for a client with a permit for the filter, which may be nil. Only a decision takes a
 // subscription away, so an unknown result keeps it.
-func (r *enforced) grantsWith(held *permit, id *Identity, filter string) bool {
+func (r *enforced) grantsWith(held *permit, id *Identity, filter string, qos byte) bool {
 	if held == nil || held.Result == authorizer.Ignore || !r.delegates(id, false, []byte(held.Topic)) {
-		return r.grants(id, filter)
+		return r.grants(id, filter, qos)
 	}
 	return held.Result != authorizer.Deny
 }
@@ -96,10 +96,10 @@ func (r *enforced) grantsWith(held *permit, id *Identity, filter string) bool {
 func (s *Server) authorizeFilter(ctx context.Context, id *Identity, filter string, qos byte) (bool, error) {
 	p := id.permits
 	if p == nil {
-		return s.allowsFilter(s.rights.Load(), id, filter, qos), nil
+		return s.rights.Load().grants(id, filter, qos), nil
 	}
 	next := p.askFilter(ctx, id, filter, qos)
-	if next.Err != nil || !s.rights.Load().grantsWith(next, id, filter) {
+	if next.Err != nil || !s.rights.Load().grantsWith(next, id, filter, qos) {
 		return false, next.Err
 	}
 	if c := p.conn; c != nil {
@@ -140,13 +140,13 @@ func (p *permits) forExisting(next *permit) *permit {
 	return &failed
 }
 
-// keepsLocked reports whether a session may keep a subscription. r may be nil.
+// keepsLocked reports whether a session may keep a subscription.
 func (d *deps) keepsLocked(r *enforced, filter string, qos byte) bool {
 	id := &d.params.ident
 	if id.permits == nil {
-		return d.allowsFilter(r, id, filter, qos)
+		return r.grants(id, filter, qos)
 	}
-	return r.grantsWith(id.permits.held[filter], id, filter)
+	return r.grantsWith(id.permits.held[filter], id, filter, qos)
 }
 
 // coveringLocked returns the most permissive permit whose filter matches a topic, or nil.
@@ -173,7 +173,7 @@ func (p *permits) coveringLocked(topic []byte) (best *permit) {
 }
 
 // authorizeLocked decides a delivery, with the results of sendLocked. A message that can wait for the authorizer
-// is blocked. r may be nil.
+// is blocked.
 func (s *sender) authorizeLocked(o *outgoing, r *enforced) (blocked bool, rejected dropReason) {
 	if o.permitted {
 		return false, 0

@@ -184,9 +184,8 @@ func (p *permits) renew(key string, old, next *permit) {
 		why := causeOf(closeAuth, "no longer authorized to publish the will")
 		why.barred = true
 		c.life.closeLocked(why)
-	case key != willKey && !r.grantsWith(next, id, key):
-		c.review.passed = nil
-		c.reviewLocked()
+	case key != willKey && !r.grantsWith(next, id, key, next.QoS):
+		c.reviewAgainLocked()
 	}
 	p.resumeLocked()
 }

@@ -98,7 +98,7 @@ func (c *Conn) attach(cn *mqtt.Connect, ack *mqtt.Connack, arrival Arrival) erro
 		c.life.close(causeOfError(err, "the latest ACL rules are not available"))
 		return nil
 	}
-	if bar := rights.bar(&c.params.ident); bar != NoBar {
+	if bar := rights.Bar(&c.params.ident); bar != NoBar {
 		why := bar.cause()
 		why.hasExpiry = !at.Present // a session that this CONNECT has made must not outlive a removed user
 		c.life.close(why)

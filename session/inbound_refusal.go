@@ -48,7 +48,7 @@ func (n *node) checkPublish(from *connParams, p *mqtt.Publish) *refusal {
 // because the client might resend the message after every reconnect. It returns false if the reader must stop.
 func (in *inbound) refuse(p *mqtt.Publish, r *refusal) bool {
 	in.report.publishRefused(&in.msg, r)
-	switch bar := in.rights.Load().bar(&in.params.ident); {
+	switch bar := in.rights.Load().Bar(&in.params.ident); {
 	case bar != NoBar: // without an acknowledgement, the client keeps its message
 		in.life.close(bar.cause())
 		return false

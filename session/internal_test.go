@@ -218,13 +218,13 @@ func TestLocalIDsMoveWithTheEpoch_I17(t *testing.T) {
 	}
 	var m outgoing
 	m.init(&command.Message{Topic: []byte("t")}, 2, false, nil)
-	if blocked, _ := c.sendLocked(&m, nil); !blocked {
+	if blocked, _ := c.sendLocked(&m, c.rights.Load()); !blocked {
 		t.Fatal("sent into a full window")
 	}
 	if _, err := c.win.Puback(pid); err != nil {
 		t.Fatal(err)
 	}
-	if blocked, res := c.sendLocked(&m, nil); blocked || res != 0 || m.PacketID == qos.FirstLocalID {
+	if blocked, res := c.sendLocked(&m, c.rights.Load()); blocked || res != 0 || m.PacketID == qos.FirstLocalID {
 		t.Errorf("%d, packet id %d", res, m.PacketID)
 	}
 }

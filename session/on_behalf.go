@@ -236,7 +236,7 @@ func (s *Server) Authorize(ctx context.Context, id *Identity, sub *command.Subsc
 	if err != nil || allowed {
 		return err
 	}
-	if bar := s.rights.Load().bar(id); bar != NoBar {
+	if bar := s.rights.Load().Bar(id); bar != NoBar {
 		return ErrRefused(mqtt.NotAuthorized, bar.String())
 	}
 	return ErrRefused(mqtt.NotAuthorized, "the ACL does not allow the client to subscribe to this filter: see flotilla acl test")

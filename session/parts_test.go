@@ -52,4 +52,4 @@ func (p *parts) writtenLocked() { p.writes++ }
 
 func (p *parts) passedReviewLocked(r *enforced) bool { return r == p.passed }
 
-func (p *parts) reviewLocked() { p.reviews++ }
+func (p *parts) reviewAgainLocked() { p.reviews++ }

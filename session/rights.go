@@ -77,13 +77,20 @@ type RightsSource interface {
 type enforced struct {
 	Rights
 	delegator delegator // nil unless Rights implements it
+	allowsAll bool      // deliveries need no check
 }
+
+// configured makes Config.Authorizer the first revision of the rights.
+type configured struct{ Authorizer }
+
+func (configured) Bar(*Identity) Bar        { return NoBar }
+func (configured) AnyFilter(*Identity) bool { return false }
 
 // grants reports whether a client may have a filter. A share always needs a rule: a member that may read
 // nothing would take messages away from the others. So does a stream, which reveals the past.
-func (r *enforced) grants(id *Identity, filter string) bool {
+func (r *enforced) grants(id *Identity, filter string, qos byte) bool {
 	subject, needsRule := router.ACLSubject(filter)
-	return !needsRule && r.AnyFilter(id) || r.MaySubscribe(id, subject, 0)
+	return !needsRule && r.AnyFilter(id) || r.MaySubscribe(id, subject, qos)
 }
 
 // Enforce makes r decide in place of Config.Authorizer, from the next publish and delivery on.
@@ -93,8 +100,10 @@ func (s *Server) Enforce(r Rights) {
 }
 
 // Review holds all connections against the rights in force. It closes those of barred users, and begins to
-// end the filters that are no longer allowed.
+// end the filters that are no longer allowed. Call it after Enforce, and after an Authorizer has changed its rules.
 func (s *Server) Review() {
+	r := s.rights.Load()
+	s.rights.CompareAndSwap(r, new(*r)) // no connection has passed this revision, not even one in its handshake
 	for _, c := range s.reg.all() {
 		c.mu.Lock()
 		c.reviewLocked()
@@ -151,7 +160,8 @@ func (c *Conn) reviewLocked() {
 	}
 	var lost []string
 	for f := range c.filters.All() {
-		if !c.deps.keepsLocked(r, f, 0) {
+		// The set does not have the QoS, so a filter stays if any QoS is allowed.
+		if d := &c.deps; !d.keepsLocked(r, f, 0) && !d.keepsLocked(r, f, 1) && !d.keepsLocked(r, f, 2) {
 			lost = append(lost, f)
 		}
 	}
@@ -169,6 +179,11 @@ func (c *Conn) reviewLocked() {
 }
 
 func (c *Conn) passedReviewLocked(r *enforced) bool { return r == c.review.passed }
+
+func (c *Conn) reviewAgainLocked() {
+	c.review.passed = nil
+	c.reviewLocked()
+}
 
 // endFilters ends subscriptions as an UNSUBSCRIBE does. MQTT has no packet that tells the client.
 func (c *Conn) endFilters(filters []string) {
@@ -200,19 +215,11 @@ func (c *Conn) rightsFor(ctx context.Context, subs []command.Subscription) (*enf
 	denied := func(sub command.Subscription) bool {
 		return !c.keeps(r, router.CanonicalFilter(sub.Filter), sub.QoS)
 	}
-	if r == nil || source == nil || !slices.ContainsFunc(subs, denied) {
+	if source == nil || !slices.ContainsFunc(subs, denied) {
 		return r, nil
 	}
 	err := source.CatchUp(ctx)
 	return c.srv.rights.Load(), err
-}
-
-// bar says what keeps a client out altogether. r may be nil.
-func (r *enforced) bar(id *Identity) Bar {
-	if r == nil {
-		return NoBar
-	}
-	return r.Bar(id)
 }
 
 // Grant is what a token or a login service gives one connection. It is immutable.

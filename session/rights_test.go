@@ -64,6 +64,25 @@ func TestFiltersEndWithTheirRight_I30(t *testing.T) {
 	}
 }
 
+// onlyQoS1 also denies subscriptions with another QoS.
+type onlyQoS1 struct{ revoked }
+
+func (a onlyQoS1) MaySubscribe(id *session.Identity, filter string, qos byte) bool {
+	return qos == 1 && a.revoked.MaySubscribe(id, filter, qos)
+}
+
+func TestReviewAsksTheConfiguredAuthorizerAgain_I30(t *testing.T) {
+	var on atomic.Bool
+	runCfg(t, func(c *session.Config) { c.Authorizer = onlyQoS1{revoked{on: &on}} }, func(r *rig) {
+		c, _ := r.durable(mqtt.V5, "c")
+		c.Subscribe(r.T, 1, "secret", "$share/g/secret", "open")
+		on.Store(true)
+		r.nodes[0].Server.Review()
+		settle()
+		r.wantFilters("c", "open")
+	})
+}
+
 // Messages wait behind a full window in an inbox, in a queue, or in a page of retained ones.
 func TestWaitingMessagesAreWithheld_I30(t *testing.T) {
 	for _, expiry := range []uint32{0, 60} {

@@ -22,8 +22,8 @@ const (
 // reviewer checks a connection and its subscriptions against new permissions.
 type reviewer interface {
 	passedReviewLocked(r *enforced) bool
-	// reviewLocked starts a review, which ends the scheduler's suspension if the connection passes.
-	reviewLocked()
+	// reviewAgainLocked starts a review, which ends the scheduler's suspension if the connection passes.
+	reviewAgainLocked()
 }
 
 // scheduler decides which source of messages gets the next in-flight slot and the free space of the outbox. Its
@@ -89,6 +89,16 @@ func (sc *scheduler) suspend(block bool) {
 func (sc *scheduler) suspendLocked(block bool) {
 	sc.suspended = block
 	sc.wantPumpLocked()
+}
+
+// reviewedLocked reports whether the connection has passed its review under r. If not, the pump waits for that.
+// With again, an earlier review does not count, because an Authorizer can change its rules within a revision.
+func (sc *scheduler) reviewedLocked(r *enforced, again bool) bool {
+	if again || !sc.reviewer.passedReviewLocked(r) {
+		sc.suspended = true
+		sc.reviewer.reviewAgainLocked()
+	}
+	return sc.reviewer.passedReviewLocked(r)
 }
 
 // flushLocked follows each change of the in-flight window, and starts the writer.

@@ -223,13 +223,11 @@ func (sc *scheduler) finishEntryLocked(o *outgoing, rejected dropReason, ack *Ac
 // connection has passed its review, so that a disabled user keeps its inbox, and a member leaves its shared
 // subscription before it returns messages.
 func (sc *scheduler) denyLocked(r *enforced, d *Delivery, ack *Ack) (finished bool) {
-	if !sc.reviewer.passedReviewLocked(r) {
-		sc.suspended = true
-		sc.reviewer.reviewLocked()
+	if !sc.reviewedLocked(r, d.Shared || d.Share != "") {
 		return false
 	}
 	// Only the shard knows whether the entry is of a share that the session has left.
-	if r != nil && (d.QoS < 2 || !d.Dup) { // v5:MQTT-4.8.2-5
+	if d.QoS < 2 || !d.Dup { // v5:MQTT-4.8.2-5
 		ack.Denied = append(ack.Denied, d.Seq)
 	}
 	return true

@@ -246,7 +246,7 @@ func (sc *scheduler) wanted(r *replay, msgs []command.Message) []command.Message
 			return true
 		}
 		// A disabled user keeps the page for later. The rights are asked again before anything is sent.
-		if rights := sc.rights.Load(); sc.withheld(rights, m.Topic) && rights.bar(&sc.params.ident) == NoBar {
+		if rights := sc.rights.Load(); sc.withheld(rights, m.Topic) && rights.Bar(&sc.params.ident) == NoBar {
 			sc.report.droppedLocked(&outgoing{msg: &m}, dropDenied)
 			return true
 		}

@@ -160,16 +160,8 @@ func (sc *scheduler) pumpStreams() {
 // mayReadLocked checks the permission on a stream before each page. New rights wait for their review, or a disabled
 // user's cursor would skip messages as denied.
 func (sc *scheduler) mayReadLocked(r *streamReader, rights *enforced) bool {
-	if !sc.reviewer.passedReviewLocked(rights) {
-		sc.suspended = true
-		sc.reviewer.reviewLocked()
-		return false
-	}
-	if !sc.keepsLocked(rights, r.sub.Filter, r.sub.QoS) { // a rules file changes without a review
-		sc.life.closeLocked(causeOf(closeAuth, "no longer authorized to read the stream "+r.Name))
-		return false
-	}
-	return !sc.params.ident.permits.holdsStreamLocked(rights, r.sub.Filter)
+	revoked := !sc.keepsLocked(rights, r.sub.Filter, r.sub.QoS)
+	return sc.reviewedLocked(rights, revoked) && !sc.params.ident.permits.holdsStreamLocked(rights, r.sub.Filter)
 }
 
 // sendStreamPageLocked removes messages from a partition's page until one must wait.

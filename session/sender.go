@@ -174,13 +174,9 @@ func (s *sender) awaitAckLocked(seq uint64) bool {
 	return s.packetIDsExhausted
 }
 
-// withheld reports whether the ACL denies the client a message, whatever the authorizer says. r may be nil.
+// withheld reports whether the ACL denies the client a message, whatever the authorizer says.
 func (d *deps) withheld(r *enforced, topic []byte) bool {
-	acl := d.authorizer
-	if r != nil {
-		acl = r.Rights
-	}
-	return acl != nil && !r.delegates(&d.params.ident, false, topic) && !acl.MayReceive(&d.params.ident, topic)
+	return !r.allowsAll && !r.delegates(&d.params.ident, false, topic) && !r.MayReceive(&d.params.ident, topic)
 }
 
 // spreadLocked starts the connection-scoped packet IDs of a persistent session at another offset in each epoch. A

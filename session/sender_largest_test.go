@@ -11,7 +11,7 @@ import (
 func TestSenderRejectsWhatMQTTCannotEncode(t *testing.T) {
 	var o outgoing
 	o.init(&command.Message{Topic: []byte("t"), Payload: make([]byte, mqtt.MaxRemaining-3)}, 0, false, nil)
-	if _, rejected := newParts(t, mqtt.V5, 1).sender.sendLocked(&o, nil); rejected != dropTooLarge {
+	if _, rejected := newParts(t, mqtt.V5, 1).sender.sendLocked(&o, &enforced{allowsAll: true}); rejected != dropTooLarge {
 		t.Errorf("rejected as %q", dropNames[rejected])
 	}
 }

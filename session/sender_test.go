@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -38,7 +39,7 @@ func TestSenderOutcomes(t *testing.T) {
 		o := outgoing{entry: &Delivery{Seq: 5}, expired: tc.expired}
 		o.init(&command.Message{Topic: []byte("t"), Payload: make([]byte, tc.size)}, tc.qos, false, nil)
 		o.Dup = tc.dup
-		blocked, rejected := p.sender.sendLocked(&o, tc.rights)
+		blocked, rejected := p.sender.sendLocked(&o, cmp.Or(tc.rights, p.deps.rights.Load()))
 		if blocked != tc.blocked || rejected != tc.rejected {
 			t.Errorf("%s: blocked %v, rejected %q", name, blocked, dropNames[rejected])
 		}
@@ -58,7 +59,7 @@ func TestSenderWaitsForAPacketIDInUse(t *testing.T) {
 	pid, _ := p.sender.win.Send(1, 1)
 	o := outgoing{entry: &Delivery{Seq: 1 + qos.InboxIDs}}
 	o.init(&command.Message{Topic: []byte("t")}, 1, false, nil)
-	if blocked, _ := p.sender.sendLocked(&o, nil); !blocked || !p.sender.packetIDsExhausted {
+	if blocked, _ := p.sender.sendLocked(&o, p.deps.rights.Load()); !blocked || !p.sender.packetIDsExhausted {
 		t.Fatalf("blocked %v, packet IDs exhausted %v", blocked, p.sender.packetIDsExhausted)
 	}
 	if err := p.sender.onPuback(pid, mqtt.Success); err != nil || !p.sender.takeProgressLocked() || p.sender.packetIDsExhausted {

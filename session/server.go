@@ -37,19 +37,18 @@ type Meta struct {
 
 // node is the part of a Server that the components of a connection use.
 type node struct {
-	cfg        Config
-	be         Backend
-	estimator  FanOutEstimator  // nil unless the backend's Publisher implements it
-	confirmer  ReceiveConfirmer // nil unless the backend's Publisher implements it
-	delayer    Delayer          // nil unless the backend's Publisher implements it
-	streamer   Streams          // nil unless the backend's Inbox implements it
-	limits     atomic.Pointer[Limits]
-	rights     atomic.Pointer[enforced] // nil until Enforce is called
-	authorizer Authorizer               // decides deliveries until then; nil if it allows everything
-	start      time.Time
-	slow       connWatch // of the connections with unacknowledged messages
-	memory     deliveryMemory
-	pacer      pacer
+	cfg       Config
+	be        Backend
+	estimator FanOutEstimator  // nil unless the backend's Publisher implements it
+	confirmer ReceiveConfirmer // nil unless the backend's Publisher implements it
+	delayer   Delayer          // nil unless the backend's Publisher implements it
+	streamer  Streams          // nil unless the backend's Inbox implements it
+	limits    atomic.Pointer[Limits]
+	rights    atomic.Pointer[enforced] // never nil
+	start     time.Time
+	slow      connWatch // of the connections with unacknowledged messages
+	memory    deliveryMemory
+	pacer     pacer
 
 	ev        *events
 	m         *metrics
@@ -66,9 +65,8 @@ func (n *node) init(cfg Config, b Backend, lg *zap.Logger, reg prometheus.Regist
 	n.pacer.init()
 	n.slow.every, n.slow.visit = slowCheckEvery, (*scheduler).checkBacklog
 	n.memory.init(cfg.DeliveryBytes, reg)
-	if _, all := cfg.Authorizer.(AllowAll); !all {
-		n.authorizer = cfg.Authorizer
-	}
+	_, all := cfg.Authorizer.(AllowAll)
+	n.rights.Store(&enforced{Rights: configured{cfg.Authorizer}, allowsAll: all})
 	n.estimator, _ = b.Publisher.(FanOutEstimator)
 	n.confirmer, _ = b.Publisher.(ReceiveConfirmer)
 	n.delayer, _ = b.Publisher.(Delayer)

@@ -256,10 +256,11 @@ func TestStreamPermissionIsRevoked(t *testing.T) {
 		c.Subscribe(r.T, 1, fromStart+"/#")
 		rules.denies.Store(true)
 		b.add(0, 1, onTopic("t"))
-		c.ExpectDisconnect(r.T, mqtt.NotAuthorized)
+		c.ExpectNothing(r.T, time.Second)
+		r.wantFilters("c")
 
 		rules.denies.Store(false)
-		c, _ = r.durable(mqtt.V5, "c")
+		c.Subscribe(r.T, 1, fromStart+"/#")
 		r.consume(c, 1, 1)
 		b.Server.Enforce(fewer{prefix: "$stream/s", anyFilter: true})
 		b.add(0, 1, onTopic("t"))

@@ -184,6 +184,10 @@ func (k *Keeper) refresh() *revision {
 	return next
 }
 
+// Review ends, in the background, the subscriptions that the node's ACL file or Authorizer no longer allows.
+// Call it after their rules have changed.
+func (k *Keeper) Review() { k.reviewDue.send() }
+
 func (k *Keeper) reviewConnections() {
 	for k.reviewDue.wait(k.node.Ctx) {
 		k.conns.Review()

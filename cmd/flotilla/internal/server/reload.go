@@ -53,6 +53,7 @@ func (p *process) watchReload(ctx context.Context) <-chan struct{} {
 
 func (p *process) reload(ctx context.Context) {
 	err := errors.Join(p.users.Reload(), p.node.ReloadTLS(), p.port.reload())
+	p.node.Access.Review() // also after an error, which may concern another file
 	defer p.node.CommitAudit(ctx, view.LocalAuditEntry(p.node.ID(), view.AuditChange, "reload", "SIGHUP", err))
 	if err != nil {
 		p.reloaded.Set(0)
