@@ -1,16 +1,12 @@
 package session_test
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"math/big"
 	"net"
 	"testing"
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/internal/testkit"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/session/sessiontest"
@@ -23,20 +19,6 @@ type slowLink struct{ net.Conn }
 func (l slowLink) Read(p []byte) (int, error) {
 	time.Sleep(time.Second)
 	return l.Conn.Read(p[:min(len(p), 8<<10)])
-}
-
-// certificate returns one that signs itself.
-func certificate(t *testing.T) tls.Certificate {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	tmpl := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour)}
-	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
 // TestSlowLink: who takes what he is sent may take his time, also with TLS, which is of no more use once a write has timed out.
@@ -55,7 +37,7 @@ func TestSlowLink(t *testing.T) {
 			var client, server net.Conn = slowLink{a}, b
 			if secure {
 				client = tls.Client(client, &tls.Config{InsecureSkipVerify: true})
-				server = tls.Server(server, &tls.Config{Certificates: []tls.Certificate{certificate(t)}})
+				server = tls.Server(server, &tls.Config{Certificates: []tls.Certificate{testkit.Issue(t, testkit.Localhost(), nil).TLS()}})
 			}
 			r.nodes[0].Server.Serve(server, session.Meta{Listener: "test", Transport: "pipe"})
 			c := sessiontest.NewClient(client, mqtt.V311)

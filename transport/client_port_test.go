@@ -20,6 +20,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/flotilla-mqtt/flotilla/internal/testkit"
 	"github.com/flotilla-mqtt/flotilla/transport/socket"
 	"github.com/flotilla-mqtt/flotilla/transport/transporttest"
 )
@@ -177,13 +178,7 @@ func valueOf(m *dto.Metric) float64 { return m.GetCounter().GetValue() + m.GetGa
 // waitFor waits for a state: for a minute, which a busy machine may need.
 func waitFor(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	end := time.Now().Add(time.Minute)
-	for !ok() {
-		if time.Now().After(end) {
-			t.Fatalf("waited for: %s", what)
-		}
-		time.Sleep(time.Millisecond)
-	}
+	testkit.Eventually(t, time.Minute, what, func() error { return testkit.True(ok()) })
 }
 
 // A silent client is closed at the deadline, at whichever stage it falls

@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -17,6 +16,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/flotilla-mqtt/flotilla/internal/testkit"
 	"github.com/flotilla-mqtt/flotilla/transport/transporttest"
 )
 
@@ -287,11 +287,7 @@ func TestClusterFilesFailClosed(t *testing.T) {
 	later := good()
 	tmpl := *ca.cert
 	tmpl.NotBefore = time.Now().Add(-time.Second)
-	der, err := x509.CreateCertificate(rand.Reader, &tmpl, &tmpl, ca.key.Public(), ca.key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	files.write(caFile, "CERTIFICATE", der)
+	files.write(caFile, "CERTIFICATE", testkit.IssueForKey(t, &tmpl, nil, ca.key).Leaf.Raw)
 	if _, err := later.Read(); err != nil {
 		t.Errorf("an authority that was renewed: %v", err)
 	}

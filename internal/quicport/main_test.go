@@ -3,8 +3,6 @@ package quicport
 import (
 	"bytes"
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
@@ -25,6 +23,7 @@ import (
 	"github.com/quic-go/quic-go"
 	"go.uber.org/zap"
 
+	"github.com/flotilla-mqtt/flotilla/internal/testkit"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/session/sessiontest"
 	"github.com/flotilla-mqtt/flotilla/transport"
@@ -64,15 +63,17 @@ func check(tb testing.TB, err error) {
 // authority is a CA whose files are in dir.
 type authority struct {
 	dir    string
-	signer tls.Certificate
+	signer *testkit.Cert
 	serial int64
 }
 
 func newAuthority(tb testing.TB) *authority {
 	a := &authority{dir: tb.TempDir()}
-	a.signer = a.issue("ca")
+	ca := testkit.CA("ca")
+	ca.NotAfter = time.Now().AddDate(1, 0, 0)
+	a.signer = testkit.Issue(tb, ca, nil)
 	broker := a.issue("broker")
-	a.write(tb, "ca.pem", "CERTIFICATE", a.signer.Certificate[0])
+	a.write(tb, "ca.pem", "CERTIFICATE", a.signer.Leaf.Raw)
 	a.write(tb, "broker.pem", "CERTIFICATE", broker.Certificate[0])
 	a.write(tb, "broker.key", "PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(broker.PrivateKey)))
 	a.revoke(tb)
@@ -85,22 +86,15 @@ func (a *authority) write(tb testing.TB, name, kind string, der []byte) {
 	check(tb, os.WriteFile(a.path(name), pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600))
 }
 
-// issue returns a certificate. The first one is the CA's own.
+// issue returns a certificate.
 func (a *authority) issue(name string) tls.Certificate {
 	a.serial++
-	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	cert := &x509.Certificate{
 		SerialNumber: big.NewInt(a.serial), Subject: pkix.Name{CommonName: name},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0),
 		DNSNames: []string{name, "acme." + name}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
 	}
-	parent, signer := a.signer.Leaf, a.signer.PrivateKey
-	if parent == nil {
-		cert.IsCA, cert.BasicConstraintsValid, cert.KeyUsage = true, true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign
-		parent, signer = cert, key
-	}
-	der := must(x509.CreateCertificate(rand.Reader, cert, parent, &key.PublicKey, signer))
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: must(x509.ParseCertificate(der))}
+	return must(testkit.NewCert(cert, a.signer, nil)).TLS()
 }
 
 func (a *authority) revoke(tb testing.TB, certs ...tls.Certificate) {
@@ -111,7 +105,7 @@ func (a *authority) revoke(tb testing.TB, certs ...tls.Certificate) {
 		entry := x509.RevocationListEntry{SerialNumber: c.Leaf.SerialNumber, RevocationTime: time.Now()}
 		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, entry)
 	}
-	der := must(x509.CreateRevocationList(rand.Reader, list, a.signer.Leaf, a.signer.PrivateKey.(*ecdsa.PrivateKey)))
+	der := must(x509.CreateRevocationList(rand.Reader, list, a.signer.Leaf, a.signer.Key))
 	a.write(tb, "ca.crl", "X509 CRL", der)
 }
 

@@ -2,18 +2,16 @@ package pemfile
 
 import (
 	"crypto"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"errors"
-	"math/big"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/flotilla-mqtt/flotilla/internal/testkit"
 )
 
 // signer is a certificate with its key.
@@ -26,29 +24,16 @@ type signer struct {
 // renewal.
 func (parent *signer) sign(t *testing.T, name string, ends time.Duration, key crypto.Signer) *signer {
 	t.Helper()
-	if key == nil {
-		var err error
-		if key, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader); err != nil {
-			t.Fatal(err)
-		}
-	}
 	tmpl := &x509.Certificate{
-		SerialNumber: big.NewInt(time.Now().UnixNano()), Subject: pkix.Name{CommonName: name}, IsCA: true, BasicConstraintsValid: true,
+		Subject: pkix.Name{CommonName: name}, IsCA: true, BasicConstraintsValid: true,
 		NotBefore: time.Now().Add(-48 * time.Hour), NotAfter: time.Now().Add(ends),
 	}
-	up, with := tmpl, key
+	var issuer *testkit.Cert
 	if parent != nil {
-		up, with = parent.cert, parent.key
+		issuer = &testkit.Cert{Leaf: parent.cert, Key: parent.key}
 	}
-	der, err := x509.CreateCertificate(rand.Reader, tmpl, up, key.Public(), with)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return &signer{cert, key}
+	c := testkit.IssueForKey(t, tmpl, issuer, key)
+	return &signer{c.Leaf, c.Key}
 }
 
 func (s *signer) pem() string {

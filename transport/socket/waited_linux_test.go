@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/internal/testkit"
 	"github.com/flotilla-mqtt/flotilla/transport/socket"
 )
 
@@ -32,10 +33,8 @@ func TestWaitedIncludesTheListenBacklog(t *testing.T) {
 		t.Errorf("age %v, closed %v", age, closed)
 	}
 	must(client.Close())
-	for end := time.Now().Add(time.Minute); !closed && time.Now().Before(end); time.Sleep(time.Millisecond) {
+	testkit.Eventually(t, time.Minute, "the close to be reported", func() error {
 		_, closed = socket.Waited(conn)
-	}
-	if !closed {
-		t.Error("the close is not reported")
-	}
+		return testkit.True(closed)
+	})
 }

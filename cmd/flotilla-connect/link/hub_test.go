@@ -4,18 +4,16 @@ import (
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"encoding/pem"
 	"fmt"
 	"io"
 	"net"
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/internal/connecttest"
+	"github.com/flotilla-mqtt/flotilla/internal/testkit"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -28,20 +26,13 @@ func must(t *testing.T, err error) {
 
 // hubTLS writes the certificates of the example, and returns the settings of a server that requires them.
 func hubTLS(t *testing.T, dir string) *tls.Config {
-	public, private, err := ed25519.GenerateKey(rand.Reader)
+	_, key, err := ed25519.GenerateKey(rand.Reader)
 	must(t, err)
-	template := &x509.Certificate{NotAfter: time.Now().Add(time.Hour), IPAddresses: []net.IP{{127, 0, 0, 1}}}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
-	must(t, err)
-	key, err := x509.MarshalPKCS8PrivateKey(private)
-	must(t, err)
-	cert := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
-	connecttest.Write(t, dir+"/hub-ca.pem", cert)
-	connecttest.Write(t, dir+"/gateway.pem", cert)
-	key = pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})
-	connecttest.Write(t, dir+"/gateway.key", string(key))
+	cert := testkit.IssueForKey(t, testkit.Localhost(), nil, key)
+	cert.Write(t, dir+"/hub-ca.pem", "")
+	cert.Write(t, dir+"/gateway.pem", dir+"/gateway.key")
 	return &tls.Config{
-		Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}},
+		Certificates: []tls.Certificate{cert.TLS()},
 		ClientAuth:   tls.RequireAnyClientCert, NextProtos: []string{"x-amzn-mqtt-ca"},
 		MinVersion: tls.VersionTLS13,
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/flow"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/internal/connecttest"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+	"github.com/flotilla-mqtt/flotilla/internal/testkit"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -129,11 +130,12 @@ func running(t *testing.T, cluster, connector string) *Service {
 
 func await(t *testing.T, s *Service, holds func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !holds(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timeout with %+v", s.status())
+	testkit.Eventually(t, time.Minute, "the service", func() error {
+		if holds() {
+			return nil
 		}
-	}
+		return fmt.Errorf("its status is %+v", s.status())
+	})
 }
 
 func TestStatusAndMetricsCountEachOutcome(t *testing.T) {

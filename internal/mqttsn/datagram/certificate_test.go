@@ -2,7 +2,6 @@ package datagram
 
 import (
 	"crypto/ecdsa"
-	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
@@ -16,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/internal/testkit"
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
 
@@ -58,24 +58,17 @@ func (p *pki) write(file, kind string, der []byte) {
 
 // issue returns a certificate. Without a CA, it returns one for a CA.
 func (p *pki) issue(name string, life time.Duration) tls.Certificate {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	must(p.t, err)
 	p.serial++
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(p.serial), Subject: pkix.Name{CommonName: name}, DNSNames: []string{name},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(life), KeyUsage: x509.KeyUsageDigitalSignature,
 	}
-	parent, signer := p.ca.Leaf, p.ca.PrivateKey
-	if parent == nil {
+	if p.ca.Leaf == nil {
 		template.IsCA, template.BasicConstraintsValid = true, true
 		template.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
-		parent, signer = template, key
+		return testkit.Issue(p.t, template, nil).TLS()
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, parent, &key.PublicKey, signer)
-	must(p.t, err)
-	leaf, err := x509.ParseCertificate(der)
-	must(p.t, err)
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
+	return testkit.Issue(p.t, template, &testkit.Cert{Leaf: p.ca.Leaf, Key: p.ca.PrivateKey.(*ecdsa.PrivateKey)}).TLS()
 }
 
 func (p *pki) revoke(certs ...tls.Certificate) {
