@@ -262,8 +262,7 @@ func (s *Shard) applyOverflowPolicy(ss *session, needBytes uint64, toEnd *[]*ses
 	case command.OverflowDropOldest:
 		for n, startBytes := 0, ss.box.size().Bytes; s.mustDropMore(ss, n, startBytes, needBytes); n++ {
 			dropped, err := s.dropOldest(ss)
-			if err != nil {
-				s.fatal = err
+			if s.fail(err) {
 				return false
 			}
 			s.dropped.InboxFull++

@@ -121,7 +121,7 @@ loop:
 	for n := 0; n < limit && s.fatal == nil; n++ {
 		for len(cold.list) == 0 && cold.more {
 			// More than the prefetch found, as something of it is gone by now.
-			if s.fatal = s.readDue(s.clock, limit); s.fatal != nil {
+			if s.fail(s.readDue(s.clock, limit)) {
 				return
 			}
 		}

@@ -6,12 +6,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/internal/msglog"
 )
 
-// The records of broadcast logs; see store_keys.go.
-const (
-	keyLog     = 'B'
-	keySegment = 'A'
-)
-
 // sweepSegments is how many segments one write-back sweeps.
 const sweepSegments = 64
 

@@ -10,8 +10,6 @@ import (
 )
 
 const (
-	// keyOpened is the kind of the record of a recent connection: o position.
-	keyOpened = 'o'
 	// levelConnectOrder is the feature level from which a shard remembers its recent connections.
 	levelConnectOrder = 19
 	// maxOpened is how many connections a shard remembers, at about 100 bytes each.

@@ -8,9 +8,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// keyDedup is the kind of the record of a remembered ID: d sid number.
-const keyDedup = 'd'
-
 // maxDedupIDs is how many IDs a stream or a declared queue remembers. Its partitions divide them evenly.
 const maxDedupIDs = 1_000_000
 

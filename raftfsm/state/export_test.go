@@ -2,6 +2,7 @@ package state
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/internal/msglog"
@@ -67,7 +68,7 @@ func Audit(st Store) error {
 	if err := auditBodies(st); err != nil {
 		return err
 	}
-	return auditCounts(st, refs)
+	return errors.Join(auditCounts(st, refs), AuditKeys(st))
 }
 
 func eachLogEntry(fn func(msglog.Entry)) func(k, v []byte) error {
@@ -282,3 +283,14 @@ func LoggedCopies(s *Shard) (n uint64) {
 
 // Summaries is how much of maxSummaries is in use.
 func Summaries(s *Shard) int { return s.summaries }
+
+// AuditKeys checks that each stored key has a row in recordTypes. Without one, backups would leave it out.
+func AuditKeys(st Store) (bad error) {
+	err := st.Iterate(nil, nil, func(k, _ []byte) bool {
+		if typeOfRecord(k) == nil {
+			bad = fmt.Errorf("key %q has no row in recordTypes", k)
+		}
+		return bad == nil
+	})
+	return errors.Join(err, bad)
+}

@@ -12,52 +12,47 @@ import (
 func (s *Shard) prefetch(e command.Entry, clock int64) error {
 	clear(s.cold)
 	s.due = dueScan{list: s.due.list[:0]}
-	if s.split.Phase.Child() && !s.replaying {
-		return s.prefetchChild(e)
-	}
-	if s.restore != nil && !s.restore.loaded {
-		return s.prefetchRestore(e)
+	if s.split.Phase.Child() && !s.replaying || s.restore != nil && !s.restore.loaded {
+		return s.eachCommand(e, s.prefetchLoad)
 	}
 	anyCold := s.inboxMessages > uint64(s.hotEntries)
 	due := s.coldExpiry != 0 && s.coldExpiry <= clock
 	if !anyCold && !due {
 		return nil
 	}
+	return s.eachCommand(e, func(c command.Command) error {
+		switch {
+		case anyCold && c.Kind == command.KindAck:
+			return s.prefetchAck(c.Payload)
+		case anyCold && c.Kind == command.KindShareSettle:
+			return s.prefetchSettle(c.Payload)
+		case due && c.Kind == command.KindTick:
+			due = false
+			s.due.pos = s.expiryDone
+			limit := s.tickItems
+			if s.cmd.tick.Decode(c.Payload) == nil && s.cmd.tick.Rules < 2 {
+				limit = math.MaxInt
+			}
+			return s.readDue(clock, limit)
+		}
+		return nil
+	})
+}
+
+// eachCommand visits the commands of an entry, up to the first error.
+func (s *Shard) eachCommand(e command.Entry, visit func(command.Command) error) error {
 	for {
 		ok, err := e.Next(&s.cmd.batch)
 		if err != nil || !ok {
 			return err
 		}
-		it := s.cmd.batch.Commands()
 		var c command.Command
-		for {
-			ok, err := it.Next(&c)
+		for it := s.cmd.batch.Commands(); ok; {
+			if ok, err = it.Next(&c); ok && err == nil {
+				err = visit(c)
+			}
 			if err != nil {
 				return err
-			}
-			if !ok {
-				break
-			}
-			if anyCold && c.Kind == command.KindAck {
-				if err := s.prefetchAck(c.Payload); err != nil {
-					return err
-				}
-			}
-			if anyCold && c.Kind == command.KindShareSettle {
-				if err := s.prefetchSettle(c.Payload); err != nil {
-					return err
-				}
-			}
-			if due && c.Kind == command.KindTick {
-				due = false
-				s.due.pos = s.expiryDone
-				limit := s.tickItems
-				if s.cmd.tick.Decode(c.Payload) == nil && s.cmd.tick.Rules < 2 {
-					limit = math.MaxInt
-				}
-				if err := s.readDue(clock, limit); err != nil {
-					return err
-				}
 			}
 		}
 	}

@@ -17,15 +17,6 @@ import (
 // machine handles a message whose encoding names the body, so an inbox entry, a retained or an originated
 // message of 50 MiB is as small as any other.
 
-// The store's layout, beside store_keys.go:
-//
-//	V id                  body: size, sum, parts, holders, upload
-//	D id part             one part of its bytes
-const (
-	keyBody = 'V'
-	keyPart = 'D'
-)
-
 // body is a payload in parts.
 type body struct {
 	id    uint64

@@ -85,8 +85,7 @@ func (s *Shard) deadLetter(ss *session, num uint64, why DeadReason) (extraItems 
 // expire, and a retry starts the Message Expiry Interval again.
 func (s *Shard) moveWaiting(from, to *session, num uint64, ids *[]uint32) (extraItems int) {
 	old, err := s.queued(from, num)
-	if err != nil {
-		s.fatal = err
+	if s.fail(err) {
 		return 0
 	}
 	defer s.release(old)
@@ -144,9 +143,7 @@ func (s *Shard) nextEntry(ss *session, seq uint64) uint64 {
 			}
 			return c.seq < first
 		})
-		if err != nil {
-			s.fatal = err
-		}
+		s.fail(err)
 	}
 	for seq = max(seq, b.hot); seq < min(first, b.next); seq++ {
 		if b.at(seq).bits&bitLive != 0 {

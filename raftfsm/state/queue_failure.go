@@ -59,8 +59,7 @@ func (s *Shard) countFailure(ss *session, num uint64, f command.Failure) {
 // provenCanTake reports whether a proven member is connected that has not refused a message of this one's size.
 func (s *Shard) provenCanTake(ss *session, num uint64) bool {
 	msg, err := s.queued(ss, num)
-	if err != nil {
-		s.fatal = err
+	if s.fail(err) {
 		return false
 	}
 	defer s.release(msg)

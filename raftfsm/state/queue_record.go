@@ -8,9 +8,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
-// keyDead is the kind of the record of a partition's dead letters: q tenant 0 filter.
-const keyDead = 'q'
-
 func (ss *session) appendDead(dst []byte) []byte {
 	dst = putFlag(putUvarint(dst, ss.sid), ss.full)
 	return putUvarint(putUvarint(putUvarint(dst, ss.box.next), ss.box.count), ss.box.bytes)

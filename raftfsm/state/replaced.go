@@ -8,9 +8,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
-// keyReplaced is the kind of the record of a replaced connection: J tenant 0 client epoch.
-const keyReplaced = 'J'
-
 // replacedConns holds the connections that have lost their session but may still be open, so that every later
 // connection of the client can fence them (I9). An entry outlives the session. It is removed by the connection's
 // Disconnect or by the loss of its node, so the nodes' connections bound the number of entries.

@@ -1,12 +1,8 @@
 package state
 
 import (
-	"bytes"
-	"encoding/binary"
-	"fmt"
 	"strings"
 
-	"github.com/flotilla-mqtt/flotilla/internal/fragment"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -15,29 +11,24 @@ import (
 // makes state of all of them at one entry; from then on it is a machine like any other that has no owners,
 // and it originates nothing before it is opened, since other shards may not be whole yet.
 
-// keyRestore is the record of a restore under way: format, attempt, phase, next chunk, records, their sum,
-// and a 1 if the clock is stopped.
-const keyRestore = 'Y'
-
 // formatRestoring stands in the meta record meanwhile, so that a program that knows nothing of restores does
 // not take the records for its state.
 const formatRestoring = 0x59
 
 // restoring is a restore under way.
 type restoring struct {
-	id      string
-	loaded  bool // all records are state; else they only lie in the store
-	next    uint64
-	records uint64
-	sum     sum
+	id     string
+	loaded bool // all records are state; else they only lie in the store
+	next   uint64
+	staged RecordSum
 
 	clockStopped bool // see Shard.ClockStopped
 }
 
 func (r *restoring) append(dst []byte) []byte {
 	dst = putFlag(putBlob(putUvarint(dst, 1), r.id), r.loaded)
-	dst = putUvarint(putUvarint(dst, r.next), r.records)
-	dst = appendU64(appendU64(dst, r.sum.lo), r.sum.hi)
+	dst = putUvarint(putUvarint(dst, r.next), r.staged.Records)
+	dst = appendU64(appendU64(dst, r.staged.sum.lo), r.staged.sum.hi)
 	if r.clockStopped {
 		dst = append(dst, 1)
 	}
@@ -50,49 +41,18 @@ func (r *restoring) read(v []byte) error {
 		return errFormat(format)
 	}
 	r.id, r.loaded = rd.string(), rd.flag()
-	r.next, r.records = rd.uint(), rd.uint()
+	r.next, r.staged.Records = rd.uint(), rd.uint()
 	if len(rd.rest()) < 16 {
 		rd.bad = true
 	} else {
-		r.sum = sum{lo: beUint64(rd.b), hi: beUint64(rd.b[8:])}
+		r.staged.sum = sum{lo: beUint64(rd.b), hi: beUint64(rd.b[8:])}
 		r.clockStopped = len(rd.b) > 16 && rd.b[16] == 1
 	}
 	return rd.err("restore")
 }
 
-// restorable says that records of a kind belong to a backup: not the lanes of the cluster that it was taken
-// from nor the authors, who are remembered because of lanes, nor what the machine keeps of itself.
-func restorable(kind byte) bool {
-	switch kind {
-	case keySession, keyShare, keySub, keyInbound, keyOrigin, keySource, keyRetained, keySwept, keyEntry, keyExpiry, keyMessage, keyCount, keyBody, keyPart,
-		keyAncestor, keyTopics, keyLog, keySegment, keyStream, keyDedup, keyDead:
-		return true
-	}
-	return false
-}
-
-// Restorable says that a record with this key belongs into the chunks of a restore.
-func Restorable(key []byte) bool { return len(key) > 0 && restorable(key[0]) }
-
 // IsMeta says that a key is that of the meta record, which RestoreLoad carries.
 func IsMeta(key []byte) bool { return len(key) == 1 && key[0] == keyMeta }
-
-// RecordSum adds up records, in whatever order they come.
-type RecordSum struct {
-	Records uint64
-	sum     sum
-	buf     []byte
-}
-
-// Add counts a record in.
-func (r *RecordSum) Add(key, value []byte) {
-	r.Records++
-	r.buf = append(putBlob(r.buf[:0], key), value...)
-	r.sum.add(recordHash(keyRestore, r.buf))
-}
-
-// Sum is what RestoreLoad carries.
-func (r *RecordSum) Sum() [16]byte { return r.sum.bytes() }
 
 // Restoring tells whether a restore is under way, which attempt, and how many chunks have come.
 func (s *Shard) Restoring() (id string, chunks uint64, loaded, ok bool) {
@@ -164,7 +124,7 @@ func (s *Shard) applyRestore(c *command.Restore) command.ResultCode {
 			return command.Invalid
 		case r.loaded:
 			return command.Duplicate
-		case r.records != c.Records || r.sum.bytes() != c.Sum || len(s.ops.list) > 0:
+		case r.staged.Records != c.Records || r.staged.Sum() != c.Sum || len(s.ops.list) > 0:
 			return command.Invalid
 		}
 		return s.loadRestored(c)
@@ -197,81 +157,19 @@ func (s *Shard) applyRestoreChunk(c *command.RestoreChunk) command.ResultCode {
 		return command.Invalid
 	case c.Seq < r.next:
 		return command.Duplicate
+	case !s.stage(c.Pairs, Restorable, &r.staged):
+		return command.Invalid
 	}
-	// All of them or none.
-	for b := c.Pairs; len(b) > 0; {
-		k, _, rest, ok := cutPair(b)
-		if !ok || !Restorable(fragment.RecordKey(k)) {
-			return command.Invalid
-		}
-		b = rest
-	}
-	sum := RecordSum{sum: r.sum, Records: r.records}
-	for b := c.Pairs; len(b) > 0; {
-		k, v, rest, _ := cutPair(b)
-		sum.Add(k, v)
-		s.ops.add(storeOp{key: k, value: v})
-		b = rest
-	}
-	r.sum, r.records = sum.sum, sum.Records
 	r.next++
 	return command.OK
-}
-
-// AppendPair adds a record to the pairs of a chunk.
-func AppendPair(dst, k, v []byte) []byte { return putBlob(putBlob(dst, k), v) }
-
-// cutPair takes a pair off a chunk. The value is never nil.
-func cutPair(b []byte) (k, v, rest []byte, ok bool) {
-	if k, b, ok = cutBlob(b); !ok {
-		return nil, nil, nil, false
-	}
-	v, rest, ok = cutBlob(b)
-	return k, v, rest, ok
-}
-
-func cutBlob(b []byte) (blob, rest []byte, ok bool) {
-	n, w := binary.Uvarint(b)
-	if w <= 0 || n > uint64(len(b)-w) {
-		return nil, nil, false
-	}
-	return b[w : w+int(n) : w+int(n)], b[w+int(n):], true
-}
-
-// prefetchRestore writes back what an entry's RestoreLoad is to read, before the entry is applied: a replica
-// may write back whenever it likes.
-func (s *Shard) prefetchRestore(e command.Entry) error {
-	for {
-		ok, err := e.Next(&s.cmd.batch)
-		if err != nil || !ok {
-			return err
-		}
-		it := s.cmd.batch.Commands()
-		var c command.Command
-		for {
-			ok, err := it.Next(&c)
-			if err != nil {
-				return err
-			}
-			if !ok {
-				break
-			}
-			if c.Kind == command.KindRestore && s.cmd.restore.Decode(c.Payload) == nil && s.cmd.restore.Step == command.RestoreLoad {
-				return s.storeStaged()
-			}
-		}
-	}
 }
 
 // loadRestored makes state of the records, and ends what was true in the cluster that they come from: every
 // connection. Records that do not fit together change nothing: all replicas find that alike.
 func (s *Shard) loadRestored(c *command.Restore) command.ResultCode {
 	own := s.meta
-	err := s.readRestored(c)
-	if err == nil && s.contentDigest() != c.Digest {
-		err = fmt.Errorf("digest: %w", ErrCorrupt)
-	}
-	if err != nil {
+	empty := len(c.Meta) == 0 && c.Records == 0 // that shard had not applied anything
+	if !empty && !s.loadStaged(c.Meta, inBackup) || s.contentDigest() != c.Digest {
 		s.forgetRoutes()
 		lanes := s.lanes
 		s.resetRecords()
@@ -299,24 +197,6 @@ func (s *Shard) loadRestored(c *command.Restore) command.ResultCode {
 	s.forkStreams(jump)
 	s.settings = own.settings
 	return command.OK
-}
-
-func (s *Shard) readRestored(c *command.Restore) error {
-	if len(c.Meta) == 0 && c.Records == 0 {
-		return nil // that shard had not applied anything
-	}
-	if err := s.meta.read(bytes.Clone(c.Meta)); err != nil {
-		return err
-	}
-	for _, step := range s.loadSteps() {
-		if step.kind == keyLane {
-			continue
-		}
-		if err := eachOf(s.store, step.kind, step.read); err != nil {
-			return fmt.Errorf("load %s: %w", step.what, err)
-		}
-	}
-	return s.derive()
 }
 
 // sever ends all connections, as the loss of every node would, and raises all epochs. The time that passed

@@ -213,8 +213,7 @@ func (s *Shard) queuedRetained(ss *session, since uint64) (topics map[string]boo
 	}
 	for _, e := range b.loggedIn(since, noSeq) {
 		body, err := s.loggedBody(e)
-		if err != nil {
-			s.fatal = err
+		if s.fail(err) {
 			return nil
 		}
 		note(body)
@@ -224,8 +223,7 @@ func (s *Shard) queuedRetained(ss *session, since uint64) (topics map[string]boo
 			continue
 		}
 		msg, err := s.queued(ss, seq)
-		if err != nil {
-			s.fatal = err
+		if s.fail(err) {
 			return nil
 		}
 		note(msg.body)
@@ -240,7 +238,7 @@ func (s *Shard) isQueued(ss *session, seq uint64) bool {
 		bits := ss.box.at(seq).bits
 		return bits&bitLive != 0 && bits&bitReceived == 0
 	}
-	if s.fatal = s.readInto(ss.sid, seq); s.fatal != nil {
+	if s.fail(s.readInto(ss.sid, seq)) {
 		return false
 	}
 	c, ok := s.coldAt(ss, seq)

@@ -12,12 +12,11 @@ import (
 
 // Shard is the machine of one shard.
 type Shard struct {
-	id   uint32
-	opts Options
+	id uint32
 
 	mu sync.RWMutex
 	// Everything below is changed under mu by the apply goroutine alone.
-	store      Store
+	storage
 	loads      uint64 // how often Load ran
 	writeBacks uint64
 
@@ -39,7 +38,6 @@ type Shard struct {
 	skipWork skipWork
 	bodies   bodies
 	logs     broadcasts
-	deleted  atomic.Uint64 // see DeletedBytes
 	shares   *ordered[*session]
 	streams  *ordered[*session]
 
@@ -50,10 +48,6 @@ type Shard struct {
 	// leftovers are the sessions that a cut has dropped, but that are still in byID and in their tenant's
 	// sessions, trie and routes. They are no part of the state, so every lookup must skip them.
 	leftovers []*session
-
-	// sum is the digest of all records but sessions that rehashList names, lanes,
-	// sources, authors and the meta record.
-	sum sum
 
 	// Figures.
 	inboxMessages, inboxBytes uint64
@@ -69,9 +63,7 @@ type Shard struct {
 	dirtyList    []*session
 	rehashList   []*session
 	retainedList []*retained
-	ops          storeOps
 	unrefs       map[uint64]int64 // by message id
-	dirtyBytes   int64
 	logBytes     int64
 	sweeps       []uint64 // ids of ended sessions whose entries are in the store
 	newSweeps    []uint64 // the same, since the last write-back
@@ -106,7 +98,6 @@ type Shard struct {
 	encoded       []byte // a command of the shard's own, before it is copied
 	cmd           scratch
 	witness       witnessing
-	fatal         error
 }
 
 // meta is what the meta record holds: logical state except applied, lastMsg and check.
@@ -180,7 +171,7 @@ type effectsInProgress struct {
 
 // NewShard returns an empty machine. It has no side effects. Load it before Apply.
 func NewShard(id uint32, o Options) *Shard {
-	s := &Shard{id: id, opts: o.withDefaults(), tickItems: maxTickItems, authorLimits: authorLimits{kept: authorKept, most: maxAuthors}}
+	s := &Shard{id: id, storage: storage{opts: o.withDefaults()}, tickItems: maxTickItems, authorLimits: authorLimits{kept: authorKept, most: maxAuthors}}
 	s.matcher.fn = s.onMatch
 	s.reset()
 	return s

@@ -25,8 +25,8 @@ func (s *Shard) Apply(index uint64, entry []byte) ([]command.BatchResult, Effect
 	if was.phase().Child() || s.ClockStopped() {
 		clock = s.clock // only the parent tells a child the time, and only the backup a restored shard (I12)
 	}
-	if err := s.prefetch(e, clock); err != nil {
-		return nil, Effects{}, fmt.Errorf("prefetch for entry %d: %w", index, err)
+	if s.fatal != nil || s.fail(s.prefetch(e, clock)) {
+		return nil, Effects{}, fmt.Errorf("prefetch for entry %d: %w", index, s.fatal)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

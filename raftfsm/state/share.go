@@ -8,9 +8,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
-// keyShare is the kind of a share's record: H tenant 0 filter.
-const keyShare = 'H'
-
 // share is what a session is that is the queue of a share. A message of the queue
 // is waiting, or assigned to one member; it leaves the queue when that member's
 // shard says that it is done, or when it expires or is dropped while it waits.
@@ -447,7 +444,7 @@ func (s *Shard) requeue(ss *session, num uint64) {
 		expiresAt = ss.box.at(num).msg.expiresAt
 	} else {
 		// A read under mu, of at most what one member has.
-		if s.fatal = s.readInto(ss.sid, num); s.fatal != nil {
+		if s.fail(s.readInto(ss.sid, num)) {
 			return
 		}
 		if c, ok := s.coldAt(ss, num); ok {

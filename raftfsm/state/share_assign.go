@@ -65,7 +65,7 @@ func (s *Shard) makeShareRoom(ss *session, room uint64, keepParked bool) bool {
 			return false
 		}
 		if num < ss.box.hot {
-			if s.fatal = s.readInto(ss.sid, num); s.fatal != nil {
+			if s.fail(s.readInto(ss.sid, num)) {
 				return false
 			}
 		}
@@ -119,8 +119,7 @@ func (s *Shard) assignBehind(ss *session, most *int) {
 			return
 		}
 		msg, err := s.queued(ss, num)
-		if err != nil {
-			s.fatal = err
+		if s.fail(err) {
 			return
 		}
 		if msg.expiresAt != 0 && msg.expiresAt <= s.clock {
@@ -236,8 +235,7 @@ func (s *Shard) assignParked(ss *session) {
 func (s *Shard) giveParked(ss *session, from, to *member) {
 	num := from.parked[0].From
 	msg, err := s.queued(ss, num)
-	if err != nil {
-		s.fatal = err
+	if s.fail(err) {
 		return
 	}
 	if msg.expiresAt != 0 && msg.expiresAt <= s.clock {
@@ -262,8 +260,7 @@ func (s *Shard) nextAssignable(ss *session) (uint64, bool) {
 	from := max(sh.cursor, b.dropFrom)
 	if from < b.hot && b.coldLive() > 0 {
 		c, ok, err := s.oldestCold(ss, from)
-		if err != nil {
-			s.fatal = err
+		if s.fail(err) {
 			return 0, false
 		}
 		if ok {

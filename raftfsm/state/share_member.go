@@ -156,7 +156,7 @@ func (s *Shard) removeHeld(ss *session, why returnReason, which func(h *hold, it
 			}
 			if it.seq < b.hot {
 				// Rare, and a read under mu: a member's entries are mostly hot.
-				if s.fatal = s.readInto(ss.sid, it.seq); s.fatal != nil {
+				if s.fail(s.readInto(ss.sid, it.seq)) {
 					return
 				}
 			}

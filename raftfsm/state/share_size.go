@@ -108,8 +108,7 @@ func (sh *share) nextBySize() (from, to *member) {
 // (v5:MQTT-3.1.2-25), or becomes a dead letter of a declared queue.
 func (s *Shard) requeueTooLarge(ss *session, m *member, num uint64) {
 	msg, err := s.queued(ss, num)
-	if err != nil {
-		s.fatal = err
+	if s.fail(err) {
 		return
 	}
 	defer s.release(msg)

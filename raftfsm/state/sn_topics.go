@@ -10,9 +10,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
-// keyTopics is the kind of the record with a session's topic IDs: K sid.
-const keyTopics = 'K'
-
 // topicTable holds the topic IDs of a session in ascending order, in memory as in the store. It is one slice
 // and no map, because most devices have a few topics and gateways keep their own index.
 type topicTable []byte

@@ -1,16 +1,10 @@
 package state
 
 import (
-	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
-
-// keySplit is the record of a shard's generation, slot range and latest attempt to split. It belongs to the
-// group: neither a copy nor a backup carries it. A shard that has never seen a split command has none.
-const keySplit = 'E'
 
 // SplitPhase says which part a shard plays in a split.
 type SplitPhase byte
@@ -83,20 +77,6 @@ func (p *splitState) read(v []byte) error {
 	p.tail = slices.Clone(r.blob())
 	r.bad = r.bad || p.Phase > Wiped
 	return r.err("split")
-}
-
-func (s *Shard) loadSplit() error {
-	v, err := s.store.Get([]byte{keySplit})
-	if errors.Is(err, ErrNotFound) {
-		return nil
-	}
-	if err == nil {
-		err = s.split.read(v)
-	}
-	if err != nil {
-		return fmt.Errorf("load split: %w", err)
-	}
-	return nil
 }
 
 // service is a generation and a phase in one word, which readers check without mu.

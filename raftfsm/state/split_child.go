@@ -1,10 +1,8 @@
 package state
 
 import (
-	"errors"
 	"fmt"
 
-	"github.com/flotilla-mqtt/flotilla/internal/fragment"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -54,46 +52,11 @@ func (s *Shard) applySplitChunk(c *command.SplitChunk) command.ResultCode {
 		return command.Invalid
 	case c.Seq > p.Chunks:
 		return command.Gap
-	}
-	for b := c.Pairs; len(b) > 0; {
-		k, _, rest, ok := cutPair(b)
-		if !ok || !copied(fragment.RecordKey(k)) {
-			return command.Invalid
-		}
-		b = rest
-	}
-	for b := c.Pairs; len(b) > 0; {
-		k, v, rest, _ := cutPair(b)
-		p.staged.Add(k, v)
-		s.ops.add(storeOp{key: k, value: v})
-		b = rest
+	case !s.stage(c.Pairs, copied, &p.staged):
+		return command.Invalid
 	}
 	p.Chunks++
 	return command.OK
-}
-
-// prefetchChild writes the chunks back before an entry that loads them. Replicas write back at different
-// times, but must all find the same records.
-func (s *Shard) prefetchChild(e command.Entry) error {
-	for s.split.Phase == Staging {
-		ok, err := e.Next(&s.cmd.batch)
-		if err != nil || !ok {
-			return err
-		}
-		var c command.Command
-		for it := s.cmd.batch.Commands(); ; {
-			if ok, err = it.Next(&c); err != nil {
-				return err
-			} else if !ok {
-				break
-			}
-			var step command.ShardSplit
-			if c.Kind == command.KindShardSplit && step.Decode(c.Payload) == nil && step.Step == command.SplitLoad {
-				return s.storeStaged()
-			}
-		}
-	}
-	return nil
 }
 
 // applySplitLoad turns the staged records into state, as a restart of the parent would.
@@ -108,36 +71,16 @@ func (s *Shard) applySplitLoad(c *command.ShardSplit) command.ResultCode {
 		return command.Invalid
 	}
 	own := s.meta
-	err := s.readCopied(c)
+	ok := s.loadStaged(c.Meta, inSplit) && s.stateSum().bytes() == c.Digest
+	s.untouchRoutes()
 	followed := s.applied
 	s.applied, s.check = own.applied, own.check
-	if err != nil {
-		if !errors.Is(err, ErrCorrupt) && !errors.Is(err, command.ErrMalformed) {
-			s.fatal = err // the disk has failed, so the other replicas may decide otherwise
-		}
+	if !ok {
 		s.forgetState()
 		return command.Invalid
 	}
 	p.Phase, p.Parent, p.Generation, p.Slots, p.Followed = Following, c.Parent, c.Generation, c.Slots, followed
 	return command.OK
-}
-
-func (s *Shard) readCopied(c *command.ShardSplit) error {
-	if err := s.meta.read(c.Meta); err != nil {
-		return err
-	}
-	for _, step := range s.loadSteps() {
-		if err := eachOf(s.store, step.kind, step.read); err != nil {
-			return fmt.Errorf("load %s: %w", step.what, err)
-		}
-	}
-	if err := s.loaded(); err != nil {
-		return err
-	}
-	if s.stateSum().bytes() != c.Digest {
-		return fmt.Errorf("digest: %w", ErrCorrupt)
-	}
-	return nil
 }
 
 // applyFollow applies the parent's entries that a piece of the stream completes.
@@ -164,7 +107,7 @@ func (s *Shard) applyFollow(c *command.Follow) command.ResultCode {
 			break
 		}
 		if index > p.Followed {
-			s.fatal = s.applyFollowed(index, entry)
+			s.fail(s.applyFollowed(index, entry))
 		}
 		stream = rest
 	}

@@ -107,12 +107,6 @@ func DescribeRecord(key []byte) string {
 	return text
 }
 
-// copied reports whether the child gets a record. The list names the exceptions, so that a new kind of record
-// is copied without a change here.
-func copied(key []byte) bool {
-	return len(key) > 0 && key[0] != keyMeta && key[0] != keySplit && key[0] != keyRestore && key[0] != 0xff
-}
-
 // tapEntry passes an entry to the copy in progress.
 func (s *Shard) tapEntry(index uint64, entry []byte) {
 	if c := s.copying.Load(); c != nil && s.split.Phase == Serving {

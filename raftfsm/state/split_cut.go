@@ -27,7 +27,7 @@ func (s *Shard) applyCut(c *command.ShardSplit) command.ResultCode {
 	s.forceCut(c.Generation, c.Slots)
 	if wasChild && s.fatal == nil { // nothing was prefetched for the rest of the entry
 		batch := s.cmd.batch
-		s.fatal = s.prefetch(s.entry, s.clock)
+		s.fail(s.prefetch(s.entry, s.clock))
 		s.cmd.batch = batch
 	}
 	return command.OK
@@ -192,9 +192,6 @@ func (s *Shard) removeLeftovers(limit int) {
 		s.leftovers = nil
 	}
 }
-
-// keyAncestor is the kind of an ancestor's record: G shard.
-const keyAncestor = 'G'
 
 // ancestor is a shard from which this one descends, with its last origin sequence at the split. A child has a
 // higher number than its parent, so the order of the keys is the order of descent.

@@ -1,5 +1,7 @@
 package state
 
+import "sync/atomic"
+
 // Store is where a machine keeps its state between restarts. Keys are relative:
 // whoever provides the store puts the group's prefix in front.
 //
@@ -25,4 +27,25 @@ type Batch interface {
 	Commit() error
 	// Len is how many bytes the batch holds.
 	Len() int
+}
+
+// storage is what the parts of a shard have in common: one Store, one digest and one write-back.
+type storage struct {
+	opts  Options // never changes
+	store Store
+	// sum is the digest of all records but queues that await their hash, lanes, sources, authors and the meta record.
+	sum        sum
+	ops        storeOps
+	dirtyBytes int64
+	deleted    atomic.Uint64 // see Shard.DeletedBytes
+	fatal      error         // only fail sets it
+}
+
+// fail reports whether err is an error, and keeps the first one. Apply returns it after the current command, and
+// until the next Load.
+func (st *storage) fail(err error) bool {
+	if st.fatal == nil {
+		st.fatal = err
+	}
+	return err != nil
 }

@@ -1,56 +1,121 @@
 package state
 
-import "encoding/binary"
+import (
+	"encoding/binary"
 
-// The store's layout. The first byte is the kind of record; numbers are big
-// endian, so that keys sort by them. Kinds are append-only like commands.
-//
-//	M                     meta: format, applied index, clock, counters, settings
-//	L node                lane: incarnation, sequence, kept results; without a node, the fence (lane_fence.go)
-//	S tenant 0 client     session, with the counters of its inbox
-//	U sid filter          subscription
-//	K sid                 topic IDs of an MQTT-SN session (sn_topics.go)
-//	I sid seq             inbox entry; holds the message if it is its only holder
-//	X expiry sid seq      index of inbox entries that expire (unix ms)
-//	B id                  broadcast log: tenant, next position, checksum, subscriptions
-//	A id position         segment of a broadcast log; each entry refers to P (internal/msglog)
-//	P id                  message with several holders
-//	C id                  how many records refer to it
-//	Q sid packet-id       inbound QoS 2 message
-//	O seq                 originated message
-//	T shard               origin keys applied from a shard
-//	R tenant 0 topic      retained message, refers to P
-//	W tenant 0 client     author of retained messages: epoch, last seen
-//	J tenant 0 client epoch  replaced connection that may still be open: node, incarnation
-//	o position               recent connection: hashes of client and node, epoch, clock, age, node's clock
-//	Z sid                 inbox of an ended session, to be swept
-//	Y                     a restore under way (restore.go); then all others but L and M may be no state yet
-//	E                     generation, slot range and progress of a split (split.go)
-//	G shard               ancestor: the origin sequences that were inherited from it
-//	H tenant 0 filter     share, with the counters of its queue (an inbox) and its members
-//	q tenant 0 filter     dead letters of a declared queue: the counters of their inbox
-//	s tenant 0 key        partition of a stream, with the counters of its inbox
-//	d sid number          ID that a stream or a declared queue remembers for deduplication
-//	f length key offset   fragment of a large record, until a restore or a split loads it (internal/fragment)
-//
-// The control machine uses M, N node, G shard (placement), K setting, F shard (placed by
-// its founders, no value), J token id (join token), B id (operation), A id (API key). Package roster has
-// the keys of users and rules.
+	"github.com/flotilla-mqtt/flotilla/internal/fragment"
+)
+
+// The first byte of a key is the type of its record, and the comments name the rest of the key. Numbers are big
+// endian, so that keys sort by them. A byte is never given to another type.
 const (
-	keyMeta      = 'M'
-	keyLane      = 'L'
-	keySession   = 'S'
-	keySub       = 'U'
-	keyEntry     = 'I'
-	keyExpiry    = 'X'
-	keyMessage   = 'P'
-	keyCount     = 'C'
-	keyInbound   = 'Q'
-	keyOrigin    = 'O'
-	keySource    = 'T'
-	keyRetained  = 'R'
-	keyAuthor    = 'W'
-	keySwept     = 'Z'
+	keyMeta     = 'M' // format, applied index, clock, counters, settings
+	keySplit    = 'E' // generation, slot range and progress of a split
+	keyRestore  = 'Y' // a restore in progress; until it is loaded, only L and M are state
+	keyLane     = 'L' // node: incarnation, sequence, kept results; without a node, the fence
+	keyBody     = 'V' // id: size, sum, parts, holders and upload of a payload in parts
+	keyPart     = 'D' // id part
+	keyLog      = 'B' // id: tenant, next position, checksum, subscriptions
+	keySegment  = 'A' // id position: entries that refer to P records
+	keySession  = 'S' // tenant 0 client
+	keyShare    = 'H' // tenant 0 filter: a partition of a shared subscription, with its members
+	keyDead     = 'q' // tenant 0 filter
+	keyStream   = 's' // tenant 0 key: a partition of a stream or of the delayed messages
+	keyDedup    = 'd' // sid number: an ID that is remembered for deduplication
+	keySub      = 'U' // sid filter
+	keyTopics   = 'K' // sid: those of an MQTT-SN session
+	keyInbound  = 'Q' // sid packet-id: a QoS 2 message that awaits its PUBREL
+	keyOrigin   = 'O' // seq
+	keyAncestor = 'G' // shard: the origin sequences that were inherited from it
+	keySource   = 'T' // shard: the origin keys that were applied from it
+	keyRetained = 'R' // tenant 0 topic: refers to a P record
+	keyAuthor   = 'W' // tenant 0 client: epoch and time of its last retained message
+	keyReplaced = 'J' // tenant 0 client epoch: node and incarnation of a connection that may still be open
+	keyOpened   = 'o' // position: hashes of client and node, epoch, clock, age, node's clock
+	keySwept    = 'Z' // sid: a deleted queue whose entries are still stored
+	keyEntry    = 'I' // sid seq: contains the message if it is its only holder
+	keyExpiry   = 'X' // unix-ms sid seq: an entry that expires
+	keyMessage  = 'P' // id: a message with several holders
+	keyCount    = 'C' // id: the number of records that refer to a P record
+)
+
+// recordType describes the records of a shard whose keys begin with one byte.
+type recordType struct {
+	key   byte
+	name  string
+	reach reach
+	load  func(s *Shard, k, v []byte) error // nil if they are read on demand, or before all others
+}
+
+// reach says where a record is copied to. Each value includes those before it.
+type reach byte
+
+const (
+	inGroup  reach = iota // the replicas of the shard
+	inSplit               // the child of a split
+	inBackup              // another cluster, in which lanes and connections mean nothing
+)
+
+// recordTypes has a row for everything that a shard stores, in the order in which the loaders need one another.
+var recordTypes = []recordType{
+	{keyMeta, "meta", inGroup, nil},
+	{keySplit, "split", inGroup, nil},
+	{keyRestore, "restore", inGroup, nil},
+	{keyLane, "lane", inSplit, (*Shard).loadLane},
+	{keyBody, "payload", inBackup, (*Shard).loadBody},
+	{keyPart, "payload part", inBackup, nil},
+	{keyLog, "broadcast log", inBackup, (*Shard).loadLog},
+	{keySegment, "broadcast log segment", inBackup, (*Shard).loadSegment},
+	{keySession, "session", inBackup, (*Shard).loadSession},
+	{keyShare, "share", inBackup, (*Shard).loadShare},
+	{keyDead, "dead letters", inBackup, (*Shard).loadDead},
+	{keyStream, "stream", inBackup, (*Shard).loadStream},
+	{keyDedup, "message ID", inBackup, (*Shard).loadID},
+	{keySub, "subscription", inBackup, (*Shard).loadSub},
+	{keyTopics, "topic IDs", inBackup, (*Shard).loadTopics},
+	{keyInbound, "inbound message", inBackup, (*Shard).loadInbound},
+	{keyOrigin, "originated message", inBackup, (*Shard).loadOrigin},
+	{keyAncestor, "ancestor", inBackup, (*Shard).loadAncestor},
+	{keySource, "origin keys", inBackup, (*Shard).loadSource},
+	{keyRetained, "retained message", inBackup, (*Shard).loadRetained},
+	{keyAuthor, "author", inSplit, (*Shard).loadAuthor},
+	{keyReplaced, "replaced connection", inSplit, (*Shard).loadReplaced},
+	{keyOpened, "recent connection", inSplit, (*Shard).loadOpened},
+	{keySwept, "swept inbox", inBackup, (*Shard).loadSwept},
+	{keyEntry, "queue entry", inBackup, nil},
+	{keyExpiry, "expiry index", inBackup, nil},
+	{keyMessage, "message", inBackup, nil},
+	{keyCount, "reference count", inBackup, nil},
+	{fragment.Kind, "fragment of a large record", inSplit, nil},
+}
+
+// typeOfRecord returns the row of a key, or nil.
+func typeOfRecord(key []byte) *recordType {
+	for i := range recordTypes {
+		if len(key) > 0 && recordTypes[i].key == key[0] {
+			return &recordTypes[i]
+		}
+	}
+	return nil
+}
+
+// Restorable says that a record with this key belongs into the chunks of a restore.
+func Restorable(key []byte) bool {
+	t := typeOfRecord(key)
+	return t != nil && t.reach == inBackup
+}
+
+// copied reports whether the child of a split gets a record. All versions accept a type that they do not know.
+func copied(key []byte) bool {
+	if t := typeOfRecord(key); t != nil {
+		return t.reach >= inSplit
+	}
+	return len(key) > 0 && key[0] != 0xff
+}
+
+// The control machine uses M, N node, G shard (placement), K setting, F shard (placed by its founders, no value),
+// J token id (join token), B id (operation) and A id (API key). Package roster has the keys of users and rules.
+const (
 	keyNode      = 'N'
 	keyPlacement = 'G'
 	keySetting   = 'K'

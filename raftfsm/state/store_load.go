@@ -1,11 +1,11 @@
 package state
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 
-	"github.com/flotilla-mqtt/flotilla/internal/fragment"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -29,94 +29,66 @@ func (s *Shard) Load(st Store) error {
 	if err != nil {
 		return fmt.Errorf("load meta: %w", err)
 	}
-	if err := s.loadSplit(); err != nil || !s.split.holdsState() {
+	if err := s.loadOne(keySplit, s.split.read); err != nil || !s.split.holdsState() {
 		return err
 	}
-	if err := s.loadRestore(); err != nil {
-		return fmt.Errorf("load restore: %w", err)
-	}
-	for _, step := range s.loadSteps() {
-		if s.restore != nil && !s.restore.loaded && step.kind != keyLane {
-			continue // it is no state yet
-		}
-		if err := eachOf(st, step.kind, step.read); err != nil {
-			return fmt.Errorf("load %s: %w", step.what, err)
-		}
-	}
-	return s.loaded()
-}
-
-// loadStep reads the records of one kind.
-type loadStep struct {
-	what string
-	kind byte
-	read func(k, v []byte) error
-}
-
-// loadSteps are in the order in which they need one another.
-func (s *Shard) loadSteps() []loadStep {
-	return []loadStep{
-		{"lane", keyLane, s.loadLane},
-		{"payload", keyBody, s.loadBody},
-		{"broadcast log", keyLog, s.loadLog},
-		{"broadcast log segment", keySegment, s.loadSegment},
-		{"session", keySession, s.loadSession},
-		{"share", keyShare, s.loadShare},
-		{"dead letters", keyDead, s.loadDead},
-		{"stream", keyStream, s.loadStream},
-		{"message ID", keyDedup, s.loadID},
-		{"subscription", keySub, s.loadSub},
-		{"topic IDs", keyTopics, s.loadTopics},
-		{"inbound message", keyInbound, s.loadInbound},
-		{"originated message", keyOrigin, s.loadOrigin},
-		{"ancestor", keyAncestor, s.loadAncestor},
-		{"origin keys", keySource, s.loadSource},
-		{"retained message", keyRetained, s.loadRetained},
-		{"author", keyAuthor, s.loadAuthor},
-		{"replaced connection", keyReplaced, s.loadReplaced},
-		{"recent connection", keyOpened, s.loadOpened},
-		{"swept inbox", keySwept, s.loadSwept},
-	}
-}
-
-// storeStaged puts the records of a restore or a split into the store, so that they can be loaded. It replaces
-// the fragments of each complete record in one batch, so a replica that crashes meanwhile can repeat it.
-func (s *Shard) storeStaged() error {
-	if err := s.WriteBack(); err != nil {
+	err = s.loadOne(keyRestore, func(v []byte) error {
+		s.restore = new(restoring)
+		return s.restore.read(v)
+	})
+	if err != nil {
 		return err
 	}
-	for from := []byte{fragment.Kind}; ; {
-		var r fragment.Record
-		complete := false
-		err := s.store.Iterate(from, []byte{fragment.Kind + 1}, func(k, v []byte) bool {
-			complete = r.Add(k, v)
-			return !complete
-		})
-		if err != nil || !complete {
+	if s.restore != nil && !s.restore.loaded { // the other records are no state yet
+		return s.loadType(typeOfRecord([]byte{keyLane}))
+	}
+	defer s.untouchRoutes()
+	return s.loadRecords(inGroup)
+}
+
+// loadOne reads a record whose key is only its type, if there is one.
+func (s *Shard) loadOne(key byte, read func(v []byte) error) error {
+	v, err := s.store.Get([]byte{key})
+	if err == nil {
+		err = read(v)
+	}
+	if err != nil && !errors.Is(err, ErrNotFound) {
+		return fmt.Errorf("load %s: %w", typeOfRecord([]byte{key}).name, err)
+	}
+	return nil
+}
+
+// loadType loads all records of a type. An error of the store is also fatal, unlike a record that is corrupt.
+func (s *Shard) loadType(t *recordType) (err error) {
+	s.fail(s.store.Iterate([]byte{t.key}, []byte{t.key + 1}, func(k, v []byte) bool {
+		err = t.load(s, k, v)
+		return err == nil
+	}))
+	if err = cmp.Or(s.fatal, err); err != nil {
+		return fmt.Errorf("load %s: %w", t.name, err)
+	}
+	return nil
+}
+
+// loadRecords makes state of the records that have at least the given reach.
+func (s *Shard) loadRecords(least reach) error {
+	for _, t := range recordTypes {
+		if t.load == nil || t.reach < least {
+			continue
+		}
+		if err := s.loadType(&t); err != nil {
 			return err
 		}
-		lo, hi := r.Span()
-		b := s.store.NewBatch()
-		b.Set(r.Key, r.Value)
-		b.DeleteRange(lo, hi)
-		if err := b.Commit(); err != nil {
-			return fmt.Errorf("store the record of %s: %w", DescribeRecord(r.Key), err)
-		}
-		from = hi
 	}
+	return s.derive()
 }
 
-// loadRestore reads whether a restore is under way.
-func (s *Shard) loadRestore() error {
-	v, err := s.store.Get([]byte{keyRestore})
-	if errors.Is(err, ErrNotFound) {
-		return nil
+// untouchRoutes keeps the routes that were loaded out of the next effects.
+func (s *Shard) untouchRoutes() {
+	for i := range s.touchedRoutes {
+		s.touchedRoutes[i].r.touched = false
 	}
-	if err == nil {
-		s.restore = new(restoring)
-		err = s.restore.read(v)
-	}
-	return err
+	s.touchedRoutes = nil
 }
 
 // eachOf visits all records of a kind.
@@ -143,21 +115,6 @@ func (s *Shard) loadEmpty() error {
 		err = fmt.Errorf("the store has records but no meta record: %w", ErrCorrupt)
 	}
 	return err
-}
-
-// loaded ends a load: nothing of it is news to anybody.
-func (s *Shard) loaded() error {
-	if s.restore != nil && !s.restore.loaded {
-		return nil
-	}
-	if err := s.derive(); err != nil {
-		return err
-	}
-	for i := range s.touchedRoutes {
-		s.touchedRoutes[i].r.touched = false
-	}
-	s.touchedRoutes = nil
-	return nil
 }
 
 // derive counts what was read, and makes what follows from it.
@@ -196,12 +153,13 @@ func (s *Shard) derive() error {
 		return err
 	}
 	done := keyX(nil, s.expiryDone.at, s.expiryDone.sid, s.expiryDone.seq)
-	return s.store.Iterate(append(done, 0), []byte{keyExpiry + 1}, func(k, _ []byte) bool {
+	s.fail(s.store.Iterate(append(done, 0), []byte{keyExpiry + 1}, func(k, _ []byte) bool {
 		if len(k) > 8 {
 			s.coldExpiry = int64(binary.BigEndian.Uint64(k[1:]))
 		}
 		return false
-	})
+	}))
+	return s.fatal
 }
 
 // reset empties the machine's memory.

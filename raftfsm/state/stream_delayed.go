@@ -44,8 +44,7 @@ func (s *Shard) delayedLimit() int64 {
 // releaseDelayed removes a due message and originates it under its real topic.
 func (s *Shard) releaseDelayed(ss *session, seq uint64) {
 	stored, err := s.queued(ss, seq)
-	if err != nil {
-		s.fatal = err
+	if s.fail(err) {
 		return
 	}
 	if st := ss.share.stream; seq < st.restoredTo { // all of them are queued again, which keeps their order
@@ -76,7 +75,7 @@ func (s *Shard) originateDelayed(tenant string, stored *message) {
 
 func (s *Shard) cancelDelayed(ss *session, seq uint64) command.ResultCode {
 	if seq < ss.box.hot {
-		s.fatal = s.readInto(ss.sid, seq)
+		s.fail(s.readInto(ss.sid, seq))
 	}
 	if !s.remove(ss, seq) {
 		return command.NoMatch

@@ -6,9 +6,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
-// keyStream is the kind of a partition's record: s tenant 0 key.
-const keyStream = 's'
-
 // appendStream writes the part of a partition's record that replicas agree on.
 func (ss *session) appendStream(dst []byte) []byte {
 	st, b := ss.share.stream, ss.box

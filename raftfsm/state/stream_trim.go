@@ -30,8 +30,7 @@ func (s *Shard) trimStream(ss *session, budget *trimBudget) {
 			break
 		}
 		c, err := s.oldestOfStream(ss)
-		if err != nil {
-			s.fatal = err
+		if s.fail(err) {
 			return
 		}
 		if end := timesOf(c.ids).stored + st.clockError(&c) + int64(st.MaxAgeS)*1000; end > s.clock && !ss.overMaxBytes() {

@@ -30,7 +30,7 @@ func (w *leaderWitness) See(f *Fate)       { w.seen = append(w.seen, *f) }
 
 func TestUnwatchedDropsAreReportedWithoutAnEntry(t *testing.T) {
 	w := &leaderWitness{}
-	s := &Shard{opts: Options{Witness: w}}
+	s := &Shard{storage: storage{opts: Options{Witness: w}}}
 	s.witness.unwatched.add(command.SessionKey{ClientID: "c"}, 7, 1)
 	s.ReportUnwatched()
 	if len(w.seen) != 1 || w.seen[0].Kind != FateUnwatched || w.seen[0].Seq != 7 {
