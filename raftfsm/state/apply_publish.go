@@ -147,8 +147,7 @@ func (s *Shard) applyPublish(p *command.Publish) command.ResultCode {
 	if relay && p.Origin.Shard == 0 && s.refusesInOrder(p, m, s.refusesRelay(t, m, retain)) { // a hand-over counts against the limit of its source
 		return command.Full
 	}
-	msg := s.newMessage(raw, s.expiryOf(m))
-	msg.large = large
+	msg := s.msgs.create(raw, s.expiryOf(m), large)
 	msg.refs++ // held until the end of the command
 	code := command.NoMatch
 	s.matcher.routed = !retain && !relay // those come to the shard of their topic without a route
@@ -177,7 +176,7 @@ func (s *Shard) applyPublish(p *command.Publish) command.ResultCode {
 		s.relay(p, m, msg)
 		code = command.OK
 	}
-	s.release(msg)
+	s.msgs.release(msg)
 	return code
 }
 

@@ -61,9 +61,8 @@ func (s *Shard) applyReceive(c *command.Receive) command.Result {
 		m.HasExpiry = false // the interval stays in raw, and starts when the message is due
 	}
 	s.lastOrder++
-	in := inbound{pid: c.PacketID, order: s.lastOrder, msg: s.newMessage(raw, s.expiryOf(m)), fingerprint: c.Fingerprint}
-	in.msg.large = large
-	s.holdBody(large)
+	in := inbound{pid: c.PacketID, order: s.lastOrder, msg: s.msgs.create(raw, s.expiryOf(m), large), fingerprint: c.Fingerprint}
+	s.msgs.holdBody(large)
 	in.msg.refs++
 	s.inboundCount++
 	ss.tenant.inboxBytes += in.msg.size()
@@ -184,8 +183,8 @@ func (s *Shard) dropInbound(ss *session, in *inbound) {
 	}
 	if in.msg != nil {
 		ss.tenant.inboxBytes -= in.msg.size()
-		s.letBody(in.msg.large)
-		s.release(in.msg)
+		s.msgs.letBody(in.msg.large)
+		s.msgs.release(in.msg)
 	}
 }
 

@@ -395,7 +395,7 @@ func (s *Shard) endInbox(ss *session, kept uint64) {
 		if seq >= b.stored {
 			s.dirtyBytes -= entryCost
 			if e.msg != nil { // what is in the store is let go when it is swept
-				s.letBody(e.msg.large)
+				s.msgs.letBody(e.msg.large)
 			}
 		}
 		s.dropHot(ss, e)

@@ -32,7 +32,7 @@ func (s *Shard) applyTick(c *command.Tick) command.ResultCode {
 	s.assignLeft()
 	s.expireSessions(limit, c)
 	s.expireOrigins(limit)
-	s.expireRetained(limit)
+	s.dropped.RetainedExpired += s.retained.expire(s.clock, limit)
 	return command.OK
 }
 

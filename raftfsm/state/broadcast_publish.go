@@ -90,7 +90,7 @@ func (s *Shard) appendToLog(l *broadcastLog, m *command.Message, msg *message, c
 	}
 	if msg.large != nil {
 		e.Payload = msg.large.id
-		s.holdBody(msg.large)
+		s.msgs.holdBody(msg.large)
 	}
 	l.Append(e, copies)
 	for _, ss := range l.skipping {

@@ -3,7 +3,6 @@ package state
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/internal/msglog"
@@ -40,7 +39,7 @@ func (s *Shard) cleanCache() {
 			c.written = append(c.written, m.id)
 			c.bytes += entryCost + len(m.body)
 		}
-		s.release(m)
+		s.msgs.release(m)
 	}
 	c.unwritten = nil
 	if len(s.logs.byID) == 0 {
@@ -54,17 +53,6 @@ func (c *messageCache) trim(limit int) {
 		c.bytes -= entryCost + len(c.bodies[c.written[0]])
 		delete(c.bodies, c.written[0])
 	}
-}
-
-// readMessage returns the encoded message of a P record.
-func readMessage(store Store, id uint64) ([]byte, error) {
-	v, err := store.Get(keyU64(nil, keyMessage, id))
-	if err != nil {
-		return nil, fmt.Errorf("read message %d: %w", id, err)
-	}
-	r := recordReader{b: v}
-	r.int() // the expiry time
-	return r.rest(), nil
 }
 
 // loggedBody returns the encoded message of a log entry. It needs mu.

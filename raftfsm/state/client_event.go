@@ -66,7 +66,7 @@ func (s *Shard) announce(ss *session, kind, reason string, at int64, backlog int
 	}
 	s.lastOrigin++
 	m.ID = m.DeriveID(at, uint64(s.actingID()), s.lastOrigin)
-	msg := s.newMessage(m.Append(make([]byte, 0, m.Size())), 0)
+	msg := s.msgs.create(m.Append(make([]byte, 0, m.Size())), 0, nil)
 	s.addOrigin(&originated{seq: s.lastOrigin, key: ss.key, msg: msg, flags: command.ToInboxes})
 }
 

@@ -36,10 +36,10 @@ func (s *Shard) stateSum() sum {
 		buf = putUvarint(src.append(buf[:0]), uint64(src.shard))
 		total.add(recordHash(keySource, buf))
 	}
-	total.addSum(s.authors.sum)
+	total.addSum(s.retained.authors.sum)
 	total.addSum(s.replaced.sum)
 	total.addSum(s.opened.sum)
-	total.addSum(s.uploadsSum())
+	total.addSum(s.msgs.uploadsSum())
 	if s.restore != nil {
 		total.add(recordHash(keyRestore, s.restore.append(buf[:0])))
 	}

@@ -95,7 +95,7 @@ func auditBodies(st Store) error {
 	}
 	refs := map[uint64]int64{}
 	hold := func(raw []byte) {
-		if b := s.bodyOf(raw); b != nil {
+		if b := s.msgs.bodyOf(raw); b != nil {
 			refs[b.id]++
 		}
 	}
@@ -114,7 +114,7 @@ func auditBodies(st Store) error {
 		}),
 		keyRetained: func(_, v []byte) error {
 			var r retained
-			err := r.read(v, s.bodies.byID)
+			err := r.read(v, s.msgs.bodies.byID)
 			if r.large != nil {
 				refs[r.large.id]++
 			}
@@ -146,7 +146,7 @@ func auditBodies(st Store) error {
 			return err
 		}
 	}
-	for id, b := range s.bodies.byID {
+	for id, b := range s.msgs.bodies.byID {
 		if b.refs != refs[id] || b.refs == 0 && b.upload.number == 0 {
 			return fmt.Errorf("payload %d: %d holders, its record says %d, upload %v", id, refs[id], b.refs, b.upload)
 		}
@@ -156,7 +156,7 @@ func auditBodies(st Store) error {
 		return fmt.Errorf("payloads without a record: %v", refs)
 	}
 	return eachOf(st, keyPart, func(k, _ []byte) error {
-		if id := binary.BigEndian.Uint64(k[1:]); s.bodies.byID[id] == nil {
+		if id := binary.BigEndian.Uint64(k[1:]); s.msgs.bodies.byID[id] == nil {
 			return fmt.Errorf("a part of payload %d belongs to nobody", id)
 		}
 		return nil
@@ -231,16 +231,18 @@ func (r *RangeSet) Valid() bool {
 }
 
 // SetAuthorLimits changes how long (in ms) and how many authors are remembered, on all machines of a test.
-func SetAuthorLimits(s *Shard, kept int64, most int) { s.authorLimits = authorLimits{kept, most} }
+func SetAuthorLimits(s *Shard, kept int64, most int) {
+	s.retained.authorLimits = authorLimits{kept, most}
+}
 
 // Authors lists them, those that wrote longest ago first: tenant, client, epoch and when.
 func Authors(s *Shard) (out []string) {
-	s.authors.byAge.ascend(func(*author) int { return 1 }, func(a *author) bool {
+	s.retained.authors.byAge.ascend(func(*author) int { return 1 }, func(a *author) bool {
 		out = append(out, fmt.Sprintf("%s/%s %d at %d", a.key.Tenant, a.key.ClientID, a.epoch, a.seen))
 		return true
 	})
-	if len(out) != len(s.authors.byKey) {
-		out = append(out, fmt.Sprintf("and %d by name", len(s.authors.byKey)))
+	if len(out) != len(s.retained.authors.byKey) {
+		out = append(out, fmt.Sprintf("and %d by name", len(s.retained.authors.byKey)))
 	}
 	return out
 }
@@ -266,7 +268,7 @@ func DueInboxes(s *Shard, limit int) int {
 }
 
 // ExpiringRetained is how many places the order of retained messages by expiry has.
-func ExpiringRetained(s *Shard) int { return len(s.expiring) }
+func ExpiringRetained(s *Shard) int { return len(s.retained.expiring) }
 
 // LoggedCopies counts the queue entries that are in broadcast logs, one by one.
 func LoggedCopies(s *Shard) (n uint64) {

@@ -10,7 +10,7 @@ func (s *Shard) appendEntry(ss *session, m *message, bits entryBits, ids *[]uint
 		s.interruptSpan(ss)
 	}
 	m.refs++
-	s.holdBody(m.large)
+	s.msgs.holdBody(m.large)
 	e := entry{msg: m, ids: ids, bits: bits | bitLive}
 	seq := b.push(e)
 	h := entryHash(ss.sid, seq, bits, m.hash, e.idList())
@@ -23,7 +23,7 @@ func (s *Shard) appendEntry(ss *session, m *message, bits entryBits, ids *[]uint
 	s.inboxBytes += size
 	ss.tenant.inboxBytes += size
 	s.hotEntries++
-	s.hotBytes += entryCost
+	s.msgs.hotBytes += entryCost
 	s.dirtyBytes += entryCost
 	s.markDirty(ss)
 	s.hotList.touch(ss)
@@ -115,14 +115,14 @@ func (s *Shard) receive(ss *session, seq uint64) bool {
 	b.bytes -= c.size
 	s.inboxBytes -= c.size
 	ss.tenant.inboxBytes -= c.size
-	s.letBodyOf(&c)
+	s.msgs.letBodyOf(&c)
 	if seq < b.stored {
 		b.recv.add(seq)
 		s.unstore(ss, &c)
 	}
 	c = coldEntry{seq: seq, bits: receivedBits}
 	if e != nil {
-		s.release(e.msg)
+		s.msgs.release(e.msg)
 		*e = entry{bits: receivedBits | bitLive}
 	}
 	h = c.hash(ss.sid)
@@ -152,7 +152,7 @@ func (s *Shard) forget(ss *session, c *coldEntry) {
 		b.received--
 		s.inboxReceived--
 	}
-	s.letBodyOf(c)
+	s.msgs.letBodyOf(c)
 	s.markDirty(ss)
 	if ss.filling {
 		s.checkFilling(ss)
@@ -168,9 +168,9 @@ func (s *Shard) forgetStored(ss *session, c *coldEntry) {
 // unstore gives up what a stored entry held beside its own record.
 func (s *Shard) unstore(ss *session, c *coldEntry) {
 	s.dropSummary(ss.box, c.seq)
-	s.noteDeleted(c.size, c.large != 0)
+	s.msgs.noteDeleted(c.size, c.large != 0)
 	if c.shared != 0 {
-		s.unrefs[c.shared]--
+		s.msgs.unrefs[c.shared]--
 	}
 	if c.expiresAt != 0 {
 		s.ops.delete(keyX(nil, c.expiresAt, ss.sid, c.seq))
@@ -180,9 +180,9 @@ func (s *Shard) unstore(ss *session, c *coldEntry) {
 // dropHot turns a hot entry into a tombstone. It changes nothing logical.
 func (s *Shard) dropHot(ss *session, e *entry) {
 	s.hotEntries--
-	s.hotBytes -= entryCost
+	s.msgs.hotBytes -= entryCost
 	if e.msg != nil {
-		s.release(e.msg)
+		s.msgs.release(e.msg)
 	}
 	*e = entry{}
 	ss.box.hotLive--

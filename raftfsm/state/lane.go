@@ -56,7 +56,7 @@ func (s *Shard) applyLane(index uint64, b *command.Batch) (command.BatchResult, 
 		return r, nil
 	}
 	if l.incarnation != before {
-		s.endUploads(l.node, l.incarnation-1)
+		s.msgs.endUploads(l.node, l.incarnation-1)
 	}
 	if l.isRepeat(b.Seq) {
 		r.Results, r.Code = l.answer(b.Seq)
@@ -135,7 +135,7 @@ func (s *Shard) loseLane(node string, incarnation uint64) {
 		l.kept = nil
 	}
 	l.dirty = true
-	s.endUploads(node, l.lost)
+	s.msgs.endUploads(node, l.lost)
 }
 
 // append writes the lane's record: incarnation, lost, last, acked, results.

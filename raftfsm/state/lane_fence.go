@@ -43,7 +43,7 @@ func (s *Shard) applyForgetLanes(c *command.ForgetLanes) command.ResultCode {
 	for node, l := range s.lanes {
 		if l.obsolete(c.Index, member) {
 			delete(s.lanes, node)
-			s.endUploads(node, math.MaxUint64)
+			s.msgs.endUploads(node, math.MaxUint64)
 		}
 	}
 	// A member that has sent nothing yet needs a lane, or the fence would refuse it.

@@ -66,7 +66,7 @@ func (s *Shard) originate(ss *session, m *message, isWill bool) {
 func (s *Shard) addOrigin(o *originated) {
 	if o.msg != nil {
 		o.msg.refs++
-		s.holdBody(o.msg.large)
+		s.msgs.holdBody(o.msg.large)
 	}
 	s.origins.add(o)
 	s.sum.add(o.hash())
@@ -99,13 +99,13 @@ func (s *Shard) fireWill(ss *session) {
 	if s.settings.WillIDs { // only the shard knows a time on which all leaders that route the will agree
 		body = m.DeriveID(s.clock+w.lag, uint64(s.actingID()), s.lastOrigin+1).Append(slices.Clip(body))
 	}
-	msg := s.newMessage(body, s.expiryOf(&m))
+	msg := s.msgs.create(body, s.expiryOf(&m), nil)
 	msg.refs++
 	s.originate(ss, msg, true)
 	if planted("will-twice") {
 		s.originate(ss, msg, true)
 	}
-	s.release(msg)
+	s.msgs.release(msg)
 }
 
 func (l *originList) add(o *originated) {
@@ -174,8 +174,8 @@ func (s *Shard) dropOrigin(o *originated) {
 		s.ops.delete(keyU64(nil, keyOrigin, o.seq))
 	}
 	if o.msg != nil {
-		s.letBody(o.msg.large)
-		s.release(o.msg)
+		s.msgs.letBody(o.msg.large)
+		s.msgs.release(o.msg)
 	}
 	o.msg, o.cmd, o.done = nil, nil, true
 	s.origins.live--
@@ -334,8 +334,8 @@ func (s *Shard) loadOrigin(k, v []byte) error {
 		o.cmd = slices.Clone(r.blob())
 	}
 	if flags&originCommand == 0 || flags&originMessage != 0 {
-		o.msg = s.loadMessage(0, slices.Clone(r.rest()), expiresAt, false)
-		if o.msg.large = s.bodyOf(o.msg.body); o.msg.large != nil {
+		o.msg = s.msgs.load(slices.Clone(r.rest()), expiresAt)
+		if o.msg.large = s.msgs.bodyOf(o.msg.body); o.msg.large != nil {
 			o.msg.large.refs-- // it is counted in the store
 		}
 	}

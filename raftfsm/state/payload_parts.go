@@ -70,10 +70,10 @@ func (s *Shard) applyPart(c *command.Part) command.ResultCode {
 	if key.node == "" || key.number == 0 {
 		return command.Invalid
 	}
-	b := s.bodies.uploads[key]
+	b := s.msgs.bodies.uploads[key]
 	if c.Drop {
 		if b != nil {
-			s.dropUpload(b)
+			s.msgs.dropUpload(b)
 		}
 		return command.OK
 	}
@@ -87,14 +87,14 @@ func (s *Shard) applyPart(c *command.Part) command.ResultCode {
 		key.node = strings.Clone(key.node)
 		s.lastSID++ // numbers that replicas agree on, and that never come again
 		b = &body{id: s.lastSID, upload: key}
-		s.bodies.byID[b.id], s.bodies.uploads[key] = b, b
+		s.msgs.bodies.byID[b.id], s.msgs.bodies.uploads[key] = b, b
 	}
 	if c.Index != b.parts || b.size%command.PartSize != 0 { // only the last part is shorter
 		return command.Invalid
 	}
 	b.add(c.Data)
-	s.touchBody(b)
-	s.bodies.fresh[partKey{b.id, c.Index}] = c.Data
+	s.msgs.touchBody(b)
+	s.msgs.bodies.fresh[partKey{b.id, c.Index}] = c.Data
 	s.ops.add(storeOp{key: keyOfPart(b.id, c.Index), value: c.Data})
 	return command.OK
 }
@@ -114,19 +114,19 @@ func (s *Shard) embody(m *command.Message, raw []byte) (own []byte, b *body, ok 
 	}
 	from := &s.cmd.batch.BatchHeader
 	key := uploadKey{from.Node, from.Incarnation, m.Body.Upload}
-	b = s.bodies.uploads[key]
+	b = s.msgs.bodies.uploads[key]
 	if b == nil || b.size != m.Body.Size || len(m.Payload) > 0 {
 		return nil, nil, false
 	}
-	delete(s.bodies.uploads, key)
+	delete(s.msgs.bodies.uploads, key)
 	b.upload = uploadKey{}
-	return s.takeBody(m, b), b, true
+	return s.msgs.takeBody(m, b), b, true
 }
 
 // takeBody holds a payload until the end of the command, and returns the encoding of a message that names it.
-func (s *Shard) takeBody(m *command.Message, b *body) []byte {
-	s.holdBody(b)
-	s.bodies.taken = append(s.bodies.taken, b)
+func (ms *messageStore) takeBody(m *command.Message, b *body) []byte {
+	ms.holdBody(b)
+	ms.bodies.taken = append(ms.bodies.taken, b)
 	m.Body = command.Body{Size: b.size, ID: b.id, Sum: b.sum}
 	return m.Append(make([]byte, 0, m.Size()))
 }
@@ -140,10 +140,10 @@ func (s *Shard) embodyShared(tenant string, m *command.Message) (own []byte, b *
 	}
 	if t := s.tenantOf(tenant); t != nil {
 		if r := t.findRetained(string(m.Topic)); r != nil && fits(r.large) && r.large.id == m.Body.ID {
-			return s.takeBody(m, r.large), r.large, true
+			return s.msgs.takeBody(m, r.large), r.large, true
 		}
 	}
-	for key, u := range s.bodies.uploads {
+	for key, u := range s.msgs.bodies.uploads {
 		if key.number == m.Body.Upload && fits(u) && (b == nil || u.id < b.id) { // the oldest, in any map order
 			b = u
 		}
@@ -151,14 +151,14 @@ func (s *Shard) embodyShared(tenant string, m *command.Message) (own []byte, b *
 	if b == nil {
 		return nil, nil, false
 	}
-	return s.takeBody(m, b), b, true
+	return s.msgs.takeBody(m, b), b, true
 }
 
 // UploadHeld reports whether a record on this replica has the payload of a shared upload.
 func (s *Shard) UploadHeld(node string, incarnation, number uint64) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	b := s.bodies.uploads[uploadKey{node, incarnation, number}]
+	b := s.msgs.bodies.uploads[uploadKey{node, incarnation, number}]
 	return b != nil && b.held.Load()
 }
 
@@ -166,94 +166,94 @@ func (s *Shard) UploadHeld(node string, incarnation, number uint64) bool {
 func (b *body) unused() bool { return b.refs <= 0 && b.upload.number == 0 }
 
 // endTaking ends a command: a payload that nothing of it holds is dropped.
-func (s *Shard) endTaking() {
-	for _, b := range s.bodies.taken {
-		s.letBody(b)
+func (ms *messageStore) endTaking() {
+	for _, b := range ms.bodies.taken {
+		ms.letBody(b)
 	}
-	clear(s.bodies.taken)
-	s.bodies.taken = s.bodies.taken[:0]
+	clear(ms.bodies.taken)
+	ms.bodies.taken = ms.bodies.taken[:0]
 }
 
 // holdBody notes that one more record has a payload. nil is that of a message that has its own.
-func (s *Shard) holdBody(b *body) {
+func (ms *messageStore) holdBody(b *body) {
 	if b != nil {
 		b.refs++
-		s.touchBody(b)
+		ms.touchBody(b)
 	}
 }
 
 // letBody notes that one less does, and drops it after the last.
-func (s *Shard) letBody(b *body) {
+func (ms *messageStore) letBody(b *body) {
 	if b == nil {
 		return
 	}
 	b.refs--
-	s.touchBody(b)
+	ms.touchBody(b)
 	if b.unused() {
-		s.dropBody(b)
+		ms.dropBody(b)
 	}
 }
 
 // letBodyOf is letBody for an inbox entry.
-func (s *Shard) letBodyOf(c *coldEntry) {
+func (ms *messageStore) letBodyOf(c *coldEntry) {
 	if c.large != 0 {
-		s.letBody(s.bodies.byID[c.large])
+		ms.letBody(ms.bodies.byID[c.large])
 	}
 }
 
-func (s *Shard) touchBody(b *body) {
+func (ms *messageStore) touchBody(b *body) {
 	b.held.Store(b.refs > 0)
 	if !b.dirty {
 		b.dirty = true
-		s.bodies.dirty = append(s.bodies.dirty, b)
+		ms.bodies.dirty = append(ms.bodies.dirty, b)
 	}
 }
 
-func (s *Shard) dropBody(b *body) {
+func (ms *messageStore) dropBody(b *body) {
 	b.gone = true
-	s.deleted.Add(b.size)
-	delete(s.bodies.byID, b.id)
+	ms.deleted.Add(b.size)
+	delete(ms.bodies.byID, b.id)
 	for i := range b.parts {
-		delete(s.bodies.fresh, partKey{b.id, i})
+		delete(ms.bodies.fresh, partKey{b.id, i})
 	}
-	s.ops.delete(keyU64(nil, keyBody, b.id))
-	s.ops.add(storeOp{key: keyU64(nil, keyPart, b.id), hi: keyU64(nil, keyPart, b.id+1)})
+	ms.ops.delete(keyU64(nil, keyBody, b.id))
+	ms.ops.add(storeOp{key: keyU64(nil, keyPart, b.id), hi: keyU64(nil, keyPart, b.id+1)})
 }
 
 // dropUpload ends an upload. The payload of a shared upload stays while records have it.
-func (s *Shard) dropUpload(b *body) {
-	delete(s.bodies.uploads, b.upload)
+func (ms *messageStore) dropUpload(b *body) {
+	delete(ms.bodies.uploads, b.upload)
 	b.upload = uploadKey{}
 	if b.unused() {
-		s.dropBody(b)
+		ms.dropBody(b)
 	} else {
-		s.touchBody(b)
+		ms.touchBody(b)
 	}
 }
 
 // endUploads drops what a node's processes up to an incarnation have uploaded and can name no more.
-func (s *Shard) endUploads(node string, incarnation uint64) {
-	for key, b := range s.bodies.uploads {
+func (ms *messageStore) endUploads(node string, incarnation uint64) {
+	for key, b := range ms.bodies.uploads {
 		if key.node == node && key.incarnation <= incarnation {
-			s.dropUpload(b)
+			ms.dropUpload(b)
 		}
 	}
 }
 
 // dropUploads drops what no message has taken.
-func (s *Shard) dropUploads() {
-	for _, b := range s.bodies.uploads {
-		s.dropUpload(b)
+func (ms *messageStore) dropUploads() {
+	for _, b := range ms.bodies.uploads {
+		ms.dropUpload(b)
 	}
 }
 
 // bodyOf is the payload of a message that comes from the store, nil if it has its own.
-func (s *Shard) bodyOf(raw []byte) *body {
+func (ms *messageStore) bodyOf(raw []byte) *body {
 	m, err := command.DecodeMessage(raw)
 	if err != nil || m.Body.Size == 0 {
 		return nil
 	}
-	return s.bodies.byID[m.Body.ID]
+	return ms.bodies.byID[m.Body.ID]
 }
 
 // size is what a message counts for: its encoding, and the payload that is not in it.
@@ -279,17 +279,17 @@ func (s *Shard) loadBody(k, v []byte) error {
 	b := &body{id: beUint64(k[1:]), size: r.uint(), sum: r.uint(), parts: r.u32(), refs: r.int()}
 	b.upload = uploadKey{node: r.string(), incarnation: r.uint(), number: r.uint()}
 	b.held.Store(b.refs > 0)
-	s.bodies.byID[b.id] = b
+	s.msgs.bodies.byID[b.id] = b
 	if b.upload.number != 0 {
-		s.bodies.uploads[b.upload] = b
+		s.msgs.bodies.uploads[b.upload] = b
 	}
 	return r.err("body")
 }
 
 // uploadsSum is the part of the digest that no message covers yet.
-func (s *Shard) uploadsSum() (total sum) {
+func (ms *messageStore) uploadsSum() (total sum) {
 	var buf []byte
-	for key, b := range s.bodies.uploads {
+	for key, b := range ms.bodies.uploads {
 		buf = putUvarint(putUvarint(putBlob(buf[:0], key.node), key.incarnation), key.number)
 		buf = putUvarint(putUvarint(putUvarint(buf, b.id), b.size), b.sum)
 		total.add(recordHash(keyBody, buf))
@@ -299,16 +299,16 @@ func (s *Shard) uploadsSum() (total sum) {
 
 // letSwept is letBody for what a write-back finds in the inbox of an ended session.
 func (w *writer) letSwept(id uint64) {
-	b := w.s.bodies.byID[id]
+	b := w.s.msgs.bodies.byID[id]
 	if b == nil {
 		return
 	}
 	b.refs--
-	w.s.touchBody(b)
+	w.s.msgs.touchBody(b)
 	if b.unused() && !b.gone {
 		b.gone = true
 		w.s.deleted.Add(b.size)
-		w.s.bodies.gone = append(w.s.bodies.gone, b)
+		w.s.msgs.bodies.gone = append(w.s.msgs.bodies.gone, b)
 		w.b.Delete(keyU64(nil, keyBody, id))
 		w.b.DeleteRange(keyU64(nil, keyPart, id), keyU64(nil, keyPart, id+1))
 	}
@@ -316,7 +316,7 @@ func (w *writer) letSwept(id uint64) {
 
 // bodies writes the records that changed.
 func (w *writer) bodies() {
-	for _, b := range w.s.bodies.dirty {
+	for _, b := range w.s.msgs.bodies.dirty {
 		b.dirty = false
 		if !b.gone {
 			w.set(keyU64(w.key[:0], keyBody, b.id), b.append(w.val[:0]))
@@ -325,13 +325,13 @@ func (w *writer) bodies() {
 }
 
 // cleanBodies takes note that all parts are in the store. It needs mu.
-func (s *Shard) cleanBodies() {
-	for _, b := range s.bodies.gone {
-		delete(s.bodies.byID, b.id)
+func (ms *messageStore) cleanBodies() {
+	for _, b := range ms.bodies.gone {
+		delete(ms.bodies.byID, b.id)
 	}
-	clear(s.bodies.fresh)
-	clear(s.bodies.dirty)
-	s.bodies.dirty, s.bodies.gone = s.bodies.dirty[:0], nil
+	clear(ms.bodies.fresh)
+	clear(ms.bodies.dirty)
+	ms.bodies.dirty, ms.bodies.gone = ms.bodies.dirty[:0], nil
 }
 
 // BodyPart reads a part of a payload: command.PartSize bytes of it, or what is left. ErrNotFound: no message
@@ -339,7 +339,7 @@ func (s *Shard) cleanBodies() {
 func (s *Shard) BodyPart(id uint64, part uint32) ([]byte, error) {
 	for range fetchAttempts {
 		s.mu.RLock()
-		data, ok := s.bodies.fresh[partKey{id, part}]
+		data, ok := s.msgs.bodies.fresh[partKey{id, part}]
 		store, loads, writeBacks := s.store, s.loads, s.writeBacks
 		s.mu.RUnlock()
 		if ok {

@@ -9,5 +9,5 @@ func planted(string) bool { return false }
 // isRepeat tells whether a batch of the lane was applied before.
 func (l *lane) isRepeat(seq uint64) bool { return seq <= l.last }
 
-// first is the member that was served longest ago.
-func (h readyHeap) first() *member { return h[0] }
+// firstReady is the member that was served longest ago.
+func firstReady(h readyHeap) *member { return h[0] }

@@ -24,8 +24,8 @@ func (l *lane) isRepeat(seq uint64) bool {
 	return false
 }
 
-// first picks by the order of a map, which no two replicas have in common.
-func (h readyHeap) first() *member {
+// firstReady picks by the order of a map, which no two replicas have in common.
+func firstReady(h readyHeap) *member {
 	if !planted("share-map-order") {
 		return h[0]
 	}

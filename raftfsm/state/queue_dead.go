@@ -88,14 +88,13 @@ func (s *Shard) moveWaiting(from, to *session, num uint64, ids *[]uint32) (extra
 	if s.fail(err) {
 		return 0
 	}
-	defer s.release(old)
+	defer s.msgs.release(old)
 	if to == nil {
 		s.ledger.completed++
 	} else {
 		m, _ := command.DecodeMessage(old.body) // it was decoded when it was queued
 		m.HasExpiry = m.HasExpiry && !to.isDead()
-		msg := s.newMessage(old.body, s.expiryOf(&m))
-		msg.large = old.large
+		msg := s.msgs.create(old.body, s.expiryOf(&m), old.large)
 		s.appendEntry(to, msg, 0, ids)
 	}
 	s.dropWaiting(from, num)

@@ -62,7 +62,7 @@ func (s *Shard) provenCanTake(ss *session, num uint64) bool {
 	if s.fail(err) {
 		return false
 	}
-	defer s.release(msg)
+	defer s.msgs.release(msg)
 	size, _ := packetSize(msg)
 	return slices.ContainsFunc(ss.share.online, func(m *member) bool { return m.proven && m.accepts(size) })
 }

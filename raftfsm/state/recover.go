@@ -22,8 +22,8 @@ func (s *Shard) applyRecover(c *command.Recover) command.ResultCode {
 		s.dropGone(&c.Gone[i])
 	}
 	s.ledger.partial = true
-	s.dropAuthors()
-	s.dropUploads()
+	s.retained.dropAuthors()
+	s.msgs.dropUploads()
 	s.clearLaneFence()
 	s.forkStreams(0)
 	if c.ForgetPacketIDs {

@@ -13,9 +13,9 @@ func (s *Shard) refusesInOrder(p *command.Publish, m *command.Message, exceeds b
 	}
 	fence := command.SessionKey{Tenant: p.Tenant, ClientID: m.Publisher + "\xfe"} // 0xFE occurs in no client ID
 	if exceeds {
-		s.takeAuthor(fence, p.Epoch)
+		s.retained.takeAuthor(fence, p.Epoch, s.clock)
 		return true
 	}
-	a := s.authors.byKey[fence]
+	a := s.retained.authors.byKey[fence]
 	return a != nil && p.Epoch <= a.epoch
 }

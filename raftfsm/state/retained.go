@@ -26,6 +26,19 @@ type retained struct {
 	place     int // among those that expire, 1-based; 0: it does not
 }
 
+// retainedStore keeps the retained messages of all tenants, and the clients that wrote them.
+type retainedStore struct {
+	*storage
+	msgs     *messageStore
+	count    int
+	bytes    uint64
+	expiring indexedHeap[*retained, retainedByExpiry]
+	dirty    []*retained
+
+	authors      authors
+	authorLimits authorLimits
+}
+
 func compareRetained(a, b *retained) int { return strings.Compare(a.topic, b.topic) }
 
 func (t *tenant) findRetained(topic string) *retained {
@@ -44,7 +57,7 @@ func (s *Shard) retain(t *tenant, m *command.Message, msg *message, admitted boo
 	old := t.findRetained(string(m.Topic))
 	if m.PayloadSize() == 0 { // v5:MQTT-3.3.1-6
 		if old != nil {
-			s.dropRetained(old)
+			s.retained.drop(old)
 		}
 		return command.OK
 	}
@@ -52,29 +65,7 @@ func (s *Shard) retain(t *tenant, m *command.Message, msg *message, admitted boo
 		s.dropped.RetainedFull++
 		return command.Full
 	}
-	r := old
-	if r == nil {
-		r = &retained{tenant: t, topic: string(m.Topic)}
-		t.retained.insert(r)
-		s.retainedCount++
-	} else {
-		s.sum.sub(r.hash())
-		s.unholdRetained(r)
-	}
-	msg.refs++
-	r.large = msg.large
-	s.holdBody(r.large)
-	r.msg, r.id, r.size, r.msgHash, r.expiresAt = msg, msg.id, msg.size(), msg.hash, msg.expiresAt
-	r.capped = false
-	r.storedAt = s.clock
-	if limit := int64(s.settings.RetainedExpiryS) * 1000; limit != 0 && (r.expiresAt == 0 || r.expiresAt > s.clock+limit) {
-		r.expiresAt, r.capped = s.clock+limit, true
-	}
-	s.retainedBytes += r.size
-	r.tenant.retainedBytes += r.size
-	s.sum.add(r.hash())
-	s.touchRetained(r)
-	s.expiring.update(r)
+	s.retained.set(t, m.Topic, old, msg, s.clock, s.settings.RetainedExpiryS)
 	return command.OK
 }
 
@@ -84,41 +75,69 @@ func (s *Shard) exceedsRetained(t *tenant, m *command.Message, old *retained) bo
 	return size != 0 && uint64(m.PayloadSize()) > size || old == nil && count != 0 && uint64(t.retained.n) >= count
 }
 
-// unholdRetained gives up the message that a record held.
-func (s *Shard) unholdRetained(r *retained) {
-	s.retainedBytes -= r.size
+// set retains a message in place of r, which is nil for a new topic. maxAgeS is 0 for no limit.
+func (rs *retainedStore) set(t *tenant, topic []byte, r *retained, msg *message, now int64, maxAgeS uint32) {
+	if r == nil {
+		r = &retained{tenant: t, topic: string(topic)}
+		t.retained.insert(r)
+	} else {
+		rs.unhold(r)
+	}
+	msg.refs++
+	rs.msgs.holdBody(msg.large)
+	r.msg, r.id, r.size, r.msgHash, r.expiresAt = msg, msg.id, msg.size(), msg.hash, msg.expiresAt
+	r.large, r.capped, r.storedAt = msg.large, false, now
+	if end := now + int64(maxAgeS)*1000; maxAgeS != 0 && (r.expiresAt == 0 || r.expiresAt > end) {
+		r.expiresAt, r.capped = end, true
+	}
+	rs.enter(r)
+	rs.touch(r)
+}
+
+// enter adds a message to the totals, the digest and the order of expiry.
+func (rs *retainedStore) enter(r *retained) {
+	rs.count++
+	rs.bytes += r.size
+	r.tenant.retainedBytes += r.size
+	rs.sum.add(r.hash())
+	rs.expiring.update(r, r.expiresAt != 0)
+}
+
+// unhold gives up the message that a record held.
+func (rs *retainedStore) unhold(r *retained) {
+	rs.sum.sub(r.hash())
+	rs.count--
+	rs.bytes -= r.size
 	r.tenant.retainedBytes -= r.size
-	s.letBody(r.large)
+	rs.msgs.letBody(r.large)
 	if r.storedID == r.id && r.inStore {
-		s.noteDeleted(r.size, r.large != nil)
-		s.unrefs[r.id]--
+		rs.msgs.noteDeleted(r.size, r.large != nil)
+		rs.msgs.unrefs[r.id]--
 		r.storedID = 0
 	}
 	r.large = nil
 	if r.msg != nil {
-		s.release(r.msg)
+		rs.msgs.release(r.msg)
 		r.msg = nil
 	}
 }
 
-func (s *Shard) dropRetained(r *retained) {
-	s.sum.sub(r.hash())
-	s.unholdRetained(r)
+func (rs *retainedStore) drop(r *retained) {
+	rs.unhold(r)
 	r.tenant.retained.remove(r)
-	s.retainedCount--
 	r.gone = true
-	s.expiring.remove(r)
+	rs.expiring.update(r, false)
 	if r.inStore {
-		s.touchRetained(r)
+		rs.touch(r)
 	}
 }
 
-func (s *Shard) touchRetained(r *retained) {
-	s.opts.activity.retained(r)
+func (rs *retainedStore) touch(r *retained) {
+	rs.opts.activity.retained(r)
 	if !r.dirty {
 		r.dirty = true
-		s.retainedList = append(s.retainedList, r)
-		s.dirtyBytes += entryCost
+		rs.dirty = append(rs.dirty, r)
+		rs.dirtyBytes += entryCost
 	}
 }
 
@@ -151,4 +170,55 @@ func (r *retained) read(v []byte, bodies map[uint64]*body) error {
 	r.large = bodies[rd.uint()]
 	r.storedID, r.inStore = r.id, true
 	return rd.err("retained")
+}
+
+func (s *Shard) loadRetained(k, v []byte) error {
+	key, err := splitKey(k)
+	if err != nil {
+		return err
+	}
+	r := &retained{tenant: s.makeTenant(key.Tenant), topic: key.ClientID}
+	if err := r.read(v, s.msgs.bodies.byID); err != nil {
+		return err
+	}
+	r.tenant.retained.insert(r)
+	s.retained.enter(r)
+	return nil
+}
+
+func (w *writer) retained() {
+	for _, r := range w.s.retained.dirty {
+		r.dirty = false
+		key := keyPair(w.key[:0], keyRetained, r.tenant.name, r.topic)
+		if r.gone {
+			w.b.Delete(key)
+			continue
+		}
+		r.inStore = true
+		if r.storedID != r.id {
+			r.storedID = r.id
+			w.message(r.msg)
+		}
+		w.set(keyPair(w.key[:0], keyRetained, r.tenant.name, r.topic), r.append(w.val[:0]))
+	}
+}
+
+// retainedHot is the size up to which a retained message may stay in memory, in bytes.
+const retainedHot = 1 << 10
+
+// clean notes that everything is in the store, and evicts messages. It needs mu.
+func (rs *retainedStore) clean() {
+	for _, r := range rs.dirty {
+		if m := r.msg; m != nil {
+			m.settle()
+			if len(m.body) > retainedHot || rs.msgs.hotBytes > rs.opts.hotLimit()/2 {
+				r.msg = nil
+				rs.msgs.release(m)
+			}
+		}
+	}
+	clear(rs.dirty)
+	rs.dirty = rs.dirty[:0]
+	clear(rs.authors.dirty)
+	rs.authors.dirty = rs.authors.dirty[:0]
 }

@@ -58,54 +58,54 @@ func compareAuthors(a, b *author) int {
 }
 
 // takeAuthor notes that a connection of a client writes; false if a later one has written already.
-func (s *Shard) takeAuthor(key command.SessionKey, epoch uint64) bool {
+func (rs *retainedStore) takeAuthor(key command.SessionKey, epoch uint64, now int64) bool {
 	if strings.IndexByte(key.Tenant, 0) >= 0 || strings.IndexByte(key.ClientID, 0) >= 0 {
 		return true // no client is called that
 	}
-	a := s.authors.byKey[key]
+	a := rs.authors.byKey[key]
 	switch {
 	case a == nil:
 		a = &author{key: command.SessionKey{Tenant: strings.Clone(key.Tenant), ClientID: strings.Clone(key.ClientID)}}
-		s.authors.byKey[a.key] = a
+		rs.authors.byKey[a.key] = a
 	case epoch < a.epoch:
 		return false
-	case epoch == a.epoch && s.clock-a.seen < s.authorLimits.fresh():
+	case epoch == a.epoch && now-a.seen < rs.authorLimits.fresh():
 		return true
 	default:
-		s.authors.unplace(a)
+		rs.authors.unplace(a)
 	}
-	a.epoch, a.seen = epoch, s.clock
-	s.authors.place(a)
+	a.epoch, a.seen = epoch, now
+	rs.authors.place(a)
 	if !a.dirty {
 		a.dirty = true
-		s.authors.dirty = append(s.authors.dirty, a)
-		s.dirtyBytes += entryCost
+		rs.authors.dirty = append(rs.authors.dirty, a)
+		rs.dirtyBytes += entryCost
 	}
-	s.forgetAuthors()
+	rs.forgetAuthors(now)
 	return true
 }
 
 // forgetAuthors drops those that need not be remembered, at most two: each call follows one that may be new.
-func (s *Shard) forgetAuthors() {
-	as := &s.authors
+func (rs *retainedStore) forgetAuthors(now int64) {
+	as := &rs.authors
 	for range 2 {
 		oldest := as.byAge.chunks[0][0]
-		if s.clock-oldest.seen < s.authorLimits.kept && as.byAge.n <= s.authorLimits.most {
+		if now-oldest.seen < rs.authorLimits.kept && as.byAge.n <= rs.authorLimits.most {
 			return
 		}
 		as.unplace(oldest)
 		delete(as.byKey, oldest.key)
 		oldest.gone = true
 		if oldest.inStore {
-			s.ops.delete(keyPair(nil, keyAuthor, oldest.key.Tenant, oldest.key.ClientID))
+			rs.ops.delete(keyPair(nil, keyAuthor, oldest.key.Tenant, oldest.key.ClientID))
 		}
 	}
 }
 
 // dropAuthors forgets all of them: their epochs are of a past in which more had happened than is known now.
-func (s *Shard) dropAuthors() {
-	s.authors = newAuthors()
-	s.ops.add(storeOp{key: []byte{keyAuthor}, hi: []byte{keyAuthor + 1}})
+func (rs *retainedStore) dropAuthors() {
+	rs.authors = newAuthors()
+	rs.ops.add(storeOp{key: []byte{keyAuthor}, hi: []byte{keyAuthor + 1}})
 }
 
 func (as *authors) place(a *author) {
@@ -126,7 +126,7 @@ func (a *author) hash() uint64 {
 
 // authors writes the records of those that wrote.
 func (w *writer) authors() {
-	for _, a := range w.s.authors.dirty {
+	for _, a := range w.s.retained.authors.dirty {
 		a.dirty = false
 		if a.gone {
 			continue
@@ -146,7 +146,7 @@ func (s *Shard) loadAuthor(k, v []byte) error {
 	if a.epoch == 0 {
 		return fmt.Errorf("client %q has no epoch: %w", key.ClientID, ErrCorrupt)
 	}
-	s.authors.byKey[key] = a
-	s.authors.place(a)
+	s.retained.authors.byKey[key] = a
+	s.retained.authors.place(a)
 	return r.err("author")
 }

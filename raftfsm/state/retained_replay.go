@@ -227,7 +227,7 @@ func (s *Shard) queuedRetained(ss *session, since uint64) (topics map[string]boo
 			return nil
 		}
 		note(msg.body)
-		s.release(msg)
+		s.msgs.release(msg)
 	}
 	return topics
 }
@@ -266,9 +266,8 @@ func (s *Shard) replayMessage(ss *session, u *sub, raw []byte, large *body, qos0
 	if u.id != 0 {
 		ids = s.matcher.ids(&match{id: u.id})
 	}
-	msg := s.newMessage(raw, s.expiryOf(m))
-	msg.large = large
+	msg := s.msgs.create(raw, s.expiryOf(m), large)
 	msg.refs++
 	s.appendEntry(ss, msg, qosBits(qos)|bitRetain, ids)
-	s.release(msg)
+	s.msgs.release(msg)
 }

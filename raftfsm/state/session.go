@@ -215,8 +215,8 @@ func (s *Shard) unregister(ss *session) {
 func (s *Shard) retire(ss *session) {
 	s.retireSN(ss)
 	s.forgetIDs(ss)
-	s.timers.remove(ss)
-	s.expiries.remove(ss)
+	s.timers.update(ss, 0)
+	s.expiries.update(ss, 0)
 	s.notFilling(ss)
 	s.hotList.remove(ss)
 	if ss.full {
@@ -271,4 +271,25 @@ func (s *Shard) markDirty(ss *session) {
 		ss.rehash = true
 		s.rehashList = append(s.rehashList, ss)
 	}
+}
+
+// updateLife puts a session where its end, its sleep deadline, its will or what it holds of shares wants it.
+func (s *Shard) updateLife(ss *session) {
+	due := ss.expiresAt
+	if ss.asleep() { // it does not expire before its deadline
+		due = ss.sn.sleepUntil
+	}
+	if w := ss.will; w != nil && w.dueAt != 0 && (due == 0 || w.dueAt < due) {
+		due = w.dueAt
+	}
+	if at := ss.returnAt; at != 0 && (due == 0 || at < due) {
+		due = at
+	}
+	if at := ss.ackDue(); at != 0 && (due == 0 || at < due) {
+		due = at
+	}
+	if end := ss.idsEnd(); end != 0 && (due == 0 || end+trimDelay < due) {
+		due = end + trimDelay
+	}
+	s.timers.update(ss, due)
 }

@@ -29,14 +29,13 @@ type Shard struct {
 	lanes    map[string]*lane
 	sources  map[uint32]*source
 	origins  originList
-	timers   timers     // sessions that end, wills that fire
-	expiries timers     // inboxes with hot entries that expire
-	expiring expiryHeap // retained messages
-	authors  authors
+	timers   timers[byDeadline] // sessions that end, wills that fire
+	expiries timers[byExpiry]   // inboxes with hot entries that expire
+	msgs     messageStore
+	retained retainedStore
 	replaced replacedConns
 	opened   openedRing
 	skipWork skipWork
-	bodies   bodies
 	logs     broadcasts
 	shares   *ordered[*session]
 	streams  *ordered[*session]
@@ -52,37 +51,29 @@ type Shard struct {
 	// Figures.
 	inboxMessages, inboxBytes uint64
 	inboxReceived             uint64 // entries in the state Received
-	retainedBytes             uint64
-	retainedCount             int
 	durables, fullSessions    int
 	subscriptions             int
 	inboundCount              int
 	sleepers                  int // MQTT-SN sessions that are asleep or awake
 
 	// What the next write-back has to do.
-	dirtyList    []*session
-	rehashList   []*session
-	retainedList []*retained
-	unrefs       map[uint64]int64 // by message id
-	logBytes     int64
-	sweeps       []uint64 // ids of ended sessions whose entries are in the store
-	newSweeps    []uint64 // the same, since the last write-back
-	changed      bool
+	dirtyList  []*session
+	rehashList []*session
+	logBytes   int64
+	sweeps     []uint64 // ids of ended sessions whose entries are in the store
+	newSweeps  []uint64 // the same, since the last write-back
+	changed    bool
 
 	// What is hot.
 	hotList    hotList
-	hotBytes   int64
 	hotEntries int
-	summaries  int // of all inboxes
-	freeMsgs   []*message
+	summaries  int                   // of all inboxes
 	filling    map[*session]struct{} // inboxes that are half full, see checkFilling
 	// coldExpiry is at or below the earliest expiry in the store's index that no
 	// Tick has handled, 0 for none.
 	coldExpiry int64
 	expiredAt  int64 // the clock at the last Tick
 	tickItems  int   // how many things of a kind one Tick handles
-
-	authorLimits authorLimits
 
 	// Scratch of the entry that is being applied.
 	entry         command.Entry // at its first batch
@@ -171,7 +162,8 @@ type effectsInProgress struct {
 
 // NewShard returns an empty machine. It has no side effects. Load it before Apply.
 func NewShard(id uint32, o Options) *Shard {
-	s := &Shard{id: id, storage: storage{opts: o.withDefaults()}, tickItems: maxTickItems, authorLimits: authorLimits{kept: authorKept, most: maxAuthors}}
+	s := &Shard{id: id, storage: storage{opts: o.withDefaults()}, tickItems: maxTickItems}
+	s.retained.authorLimits = authorLimits{kept: authorKept, most: maxAuthors}
 	s.matcher.fn = s.onMatch
 	s.reset()
 	return s

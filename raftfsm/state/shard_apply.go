@@ -85,8 +85,8 @@ func (s *Shard) applyCommands(index uint64, b *command.Batch) ([]byte, error) {
 		if began != 0 {
 			s.opts.Meter.End(c.Kind, began)
 		}
-		if len(s.bodies.taken) > 0 {
-			s.endTaking()
+		if len(s.msgs.bodies.taken) > 0 {
+			s.msgs.endTaking()
 		}
 		if len(s.settles) > 0 {
 			s.originateSettles()

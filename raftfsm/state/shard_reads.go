@@ -25,10 +25,8 @@ func (s *Shard) NextDue() int64 {
 	if s.streams.n > 0 && s.holdsDelayed() {
 		hot, cold = 0, s.expiredAt+delayedRetry
 	}
-	for _, t := range [...]int64{s.timers.first(), hot, cold, s.logs.expiry, s.origins.expiry, s.expiring.first()} {
-		if t != 0 && (due == 0 || t < due) {
-			due = t
-		}
+	for _, t := range [...]int64{s.timers.first(), hot, cold, s.logs.expiry, s.origins.expiry, s.retained.nextExpiry()} {
+		due = earliest(due, t)
 	}
 	return due
 }
@@ -247,15 +245,15 @@ func (s *Shard) Stats() Stats {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.split.Phase.Child() { // its parent reports the same state
-		return Stats{HotBytes: s.hotBytes, HotMessages: int64(s.hotEntries), DirtyBytes: s.dirtyBytes}
+		return Stats{HotBytes: s.msgs.hotBytes, HotMessages: int64(s.hotEntries), DirtyBytes: s.dirtyBytes}
 	}
 	streamed, streamedBytes := s.inStreams()
 	st := Stats{
 		Sessions: s.sessions.n, Shares: s.countShares(), Durable: s.durables, Subscriptions: s.subscriptions,
-		RetainedMessages: s.retainedCount, RetainedBytes: s.retainedBytes,
+		RetainedMessages: s.retained.count, RetainedBytes: s.retained.bytes,
 		InboxMessages: s.inboxMessages - streamed, InboxBytes: s.inboxBytes - streamedBytes, FullSessions: s.fullSessions,
 		Originated: s.origins.live, Inbound: s.inboundCount, Dropped: s.dropped, SessionsExpired: s.sessionsExpired,
-		HotBytes: s.hotBytes, HotMessages: int64(s.hotEntries), DirtyBytes: s.dirtyBytes, Sleeping: s.sleepers,
+		HotBytes: s.msgs.hotBytes, HotMessages: int64(s.hotEntries), DirtyBytes: s.dirtyBytes, Sleeping: s.sleepers,
 		BroadcastEntries: s.logs.set.Entries(), StreamMessages: streamed, StreamBytes: streamedBytes,
 	}
 	for _, o := range s.owners {

@@ -2,7 +2,6 @@ package state
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -124,11 +123,11 @@ func (s *Shard) assignBehind(ss *session, most *int) {
 		}
 		if msg.expiresAt != 0 && msg.expiresAt <= s.clock {
 			if *most <= 0 && s.settings.FewExpired {
-				s.release(msg)
+				s.msgs.release(msg)
 				return
 			}
 			*most -= 1 + s.expireWaiting(ss, num)
-			s.release(msg)
+			s.msgs.release(msg)
 			continue
 		}
 		m := sh.memberForFailed(num)
@@ -150,7 +149,7 @@ func (s *Shard) assignBehind(ss *session, most *int) {
 		default:
 			ok = false
 		}
-		s.release(msg)
+		s.msgs.release(msg)
 		if !ok {
 			return
 		}
@@ -245,7 +244,7 @@ func (s *Shard) giveParked(ss *session, from, to *member) {
 		ss.share.parked--
 		s.give(ss, to, num, msg)
 	}
-	s.release(msg)
+	s.msgs.release(msg)
 }
 
 // nextAssignable is the number of the message that is to be assigned next.
@@ -322,18 +321,10 @@ func (s *Shard) queued(ss *session, num uint64) (*message, error) {
 		body = r.rest()
 	}
 	s.cold[coldKey{ss.sid, num}] = c
-	msg := s.loadMessage(0, bytes.Clone(body), c.expiresAt, false)
-	msg.large = s.bodies.byID[c.large]
+	msg := s.msgs.load(bytes.Clone(body), c.expiresAt)
+	msg.large = s.msgs.bodies.byID[c.large]
 	msg.refs++
 	return msg, nil
-}
-
-// notThere says that a record is missing that the machine knows to be there.
-func notThere(err error) error {
-	if errors.Is(err, ErrNotFound) {
-		return ErrCorrupt
-	}
-	return err
 }
 
 // chooseMember is who gets a message. Somebody is ready; that it is this one holds
@@ -353,7 +344,7 @@ func (s *Shard) chooseMember(sh *share, msg *message) *member {
 		}
 		return sh.online[xxhash.Sum64(d.Topic)%uint64(len(sh.online))]
 	}
-	return sh.ready.first()
+	return firstReady(sh.ready)
 }
 
 // give assigns a message to a member.
@@ -378,55 +369,9 @@ func (s *Shard) give(ss *session, m *member, num uint64, msg *message) {
 
 // readyHeap holds the members that have room, the one that was served longest ago
 // first. Turns are given once, so that the order is the same everywhere.
-type readyHeap []*member
+type readyHeap = indexedHeap[*member, byTurn]
 
-// update puts a member where its turn wants it, or takes it out.
-func (h *readyHeap) update(m *member, ready bool) {
-	switch {
-	case ready && m.pos == 0:
-		*h = append(*h, m)
-		m.pos = len(*h)
-		h.up(m.pos - 1)
-	case ready:
-		h.down(m.pos - 1) // turns only rise
-	case m.pos > 0:
-		i, last := m.pos-1, len(*h)-1
-		h.swap(i, last)
-		(*h)[last] = nil
-		*h = (*h)[:last]
-		m.pos = 0
-		if i < last {
-			h.up(i)
-			h.down(i)
-		}
-	}
-}
+type byTurn struct{}
 
-func (h readyHeap) swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].pos, h[j].pos = i+1, j+1
-}
-
-func (h readyHeap) up(i int) {
-	for i > 0 && h[i].turn < h[(i-1)/2].turn {
-		h.swap(i, (i-1)/2)
-		i = (i - 1) / 2
-	}
-}
-
-func (h readyHeap) down(i int) {
-	for {
-		child := 2*i + 1
-		if child >= len(h) {
-			return
-		}
-		if child+1 < len(h) && h[child+1].turn < h[child].turn {
-			child++
-		}
-		if h[i].turn <= h[child].turn {
-			return
-		}
-		h.swap(i, child)
-		i = child
-	}
-}
+func (byTurn) less(a, b *member) bool  { return a.turn < b.turn }
+func (byTurn) position(m *member) *int { return &m.pos }

@@ -381,8 +381,7 @@ func (s *Shard) applyShareDeliver(c *command.ShareDeliver) command.ResultCode {
 		m.TellUsername = u.bits&subUsername != 0
 		raw = identified(m, c)
 	}
-	msg := s.newMessage(raw, expiresAt)
-	msg.large = large
+	msg := s.msgs.create(raw, expiresAt, large)
 	msg.refs++
 	seq := s.appendEntry(ss, msg, bits, ids)
 	ss.box.hold(c.Filter, c.Share, held{seq: seq, num: c.Seq, qos: qos})
@@ -393,7 +392,7 @@ func (s *Shard) applyShareDeliver(c *command.ShareDeliver) command.ResultCode {
 	if qos == 2 && ss.box.unclaimed == 0 && s.settings.Guarantees && !planted("share-assigns-to-suspect") {
 		ss.box.unclaimed = seq
 	}
-	s.release(msg)
+	s.msgs.release(msg)
 	s.wake(ss)
 	return command.OK
 }

@@ -111,7 +111,7 @@ func (s *Shard) requeueTooLarge(ss *session, m *member, num uint64) {
 	if s.fail(err) {
 		return
 	}
-	defer s.release(msg)
+	defer s.msgs.release(msg)
 	if size, _ := packetSize(msg); m.accepts(size) {
 		ss.share.setSizeLimit(m, size)
 	}

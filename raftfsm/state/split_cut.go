@@ -106,7 +106,7 @@ func (s *Shard) dropForeign() {
 		return ss.moved
 	})
 	s.leftovers = moved
-	s.timers.removeAll(func(ss *session) bool { return ss.moved })
+	s.timers.heap.removeAll(func(ss *session) bool { return ss.moved })
 	s.ops.list = slices.Grow(s.ops.list, 2*len(moved)+s.subscriptions/2)
 	for _, ss := range moved {
 		s.dropSession(ss)
@@ -115,7 +115,7 @@ func (s *Shard) dropForeign() {
 	s.dropped, s.fx.full = dropped, s.fx.full[:full]
 	for _, t := range s.tenants {
 		for _, r := range t.retained.extract(func(r *retained) bool { return !s.owns(t.name, r.topic) }) {
-			s.dropRetained(r)
+			s.retained.drop(r)
 		}
 	}
 }

@@ -182,19 +182,20 @@ func (s *Shard) resetRecords() {
 	s.owners = make(map[ownerKey]*owner)
 	s.lanes = make(map[string]*lane)
 	s.sources = make(map[uint32]*source)
-	s.origins, s.expiring, s.ancestors, s.leftovers = originList{}, nil, nil, nil
-	s.authors, s.replaced, s.opened = newAuthors(), replacedConns{}, openedRing{}
+	s.origins, s.ancestors, s.leftovers = originList{}, nil, nil
+	s.replaced, s.opened = replacedConns{}, openedRing{}
+	s.msgs = newMessageStore(&s.storage, &s.lastMsg)
+	s.retained = retainedStore{storage: &s.storage, msgs: &s.msgs, authors: newAuthors(), authorLimits: s.retained.authorLimits}
 	s.skipWork = skipWork{}
-	s.bodies, s.logs = newBodies(), newBroadcasts()
-	s.timers, s.expiries = timers{at: lifeTimer}, timers{at: expiryTimer}
+	s.logs = newBroadcasts()
+	s.timers, s.expiries = timers[byDeadline]{}, timers[byExpiry]{}
 	s.sum = sum{}
-	s.inboxMessages, s.inboxBytes, s.retainedBytes = 0, 0, 0
-	s.retainedCount, s.durables, s.fullSessions, s.subscriptions, s.inboundCount = 0, 0, 0, 0, 0
+	s.inboxMessages, s.inboxBytes = 0, 0
+	s.durables, s.fullSessions, s.subscriptions, s.inboundCount = 0, 0, 0, 0
 	s.sleepers, s.inboxReceived, s.summaries = 0, 0, 0
-	s.dirtyList, s.rehashList, s.retainedList, s.ops = nil, nil, nil, storeOps{}
-	s.unrefs = make(map[uint64]int64)
+	s.dirtyList, s.rehashList, s.ops = nil, nil, storeOps{}
 	s.dirtyBytes, s.logBytes, s.sweeps, s.newSweeps, s.changed = 0, 0, nil, nil, false
-	s.hotList, s.hotBytes, s.hotEntries, s.freeMsgs = hotList{}, 0, 0, nil
+	s.hotList, s.hotEntries = hotList{}, 0
 	s.coldExpiry, s.due, s.settles = 0, dueScan{}, nil
 	s.lastTenant, s.filling = nil, make(map[*session]struct{})
 }
@@ -259,8 +260,8 @@ func (s *Shard) loadInbound(k, v []byte) error {
 	case len(body) == 9 && body[0] == fingerprintTag:
 		in.origin, in.fingerprint = n, binary.BigEndian.Uint64(body[1:])
 	default:
-		in.msg = s.loadMessage(0, append([]byte(nil), body...), int64(n), false)
-		in.msg.large = s.bodyOf(in.msg.body)
+		in.msg = s.msgs.load(append([]byte(nil), body...), int64(n))
+		in.msg.large = s.msgs.bodyOf(in.msg.body)
 		in.msg.refs++
 		ss.tenant.inboxBytes += in.msg.size()
 	}
@@ -283,24 +284,6 @@ func (s *Shard) loadSource(k, v []byte) error {
 	src := &source{shard: binary.BigEndian.Uint32(k[1:])}
 	s.sources[src.shard] = src
 	return src.read(v)
-}
-
-func (s *Shard) loadRetained(k, v []byte) error {
-	key, err := splitKey(k)
-	if err != nil {
-		return err
-	}
-	r := &retained{tenant: s.makeTenant(key.Tenant), topic: key.ClientID}
-	if err := r.read(v, s.bodies.byID); err != nil {
-		return err
-	}
-	r.tenant.retained.insert(r)
-	s.retainedCount++
-	s.retainedBytes += r.size
-	r.tenant.retainedBytes += r.size
-	s.sum.add(r.hash())
-	s.expiring.update(r)
-	return nil
 }
 
 func (s *Shard) loadSwept(k, _ []byte) error {

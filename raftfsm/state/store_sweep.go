@@ -26,13 +26,6 @@ func (s *Shard) Sweeping() bool {
 // started. The last ones may wait for a WriteBack.
 func (s *Shard) DeletedBytes() uint64 { return s.deleted.Load() }
 
-// noteDeleted counts a stored message. A payload in parts is counted when its last holder goes.
-func (s *Shard) noteDeleted(size uint64, inParts bool) {
-	if !inParts {
-		s.deleted.Add(size)
-	}
-}
-
 // sweep deletes the inbox records of ended sessions, some in each write-back, because the shard applies nothing
 // meanwhile. They are not part of the logical state.
 func (w *writer) sweep() error {
@@ -99,7 +92,7 @@ func (w *writer) sweep() error {
 }
 
 func (w *writer) sweepEntry(sid uint64, c *coldEntry) {
-	w.s.noteDeleted(c.size, c.large != 0)
+	w.s.msgs.noteDeleted(c.size, c.large != 0)
 	if c.shared != 0 {
 		w.refs[c.shared]--
 	}

@@ -51,7 +51,7 @@ func (c *storedCheck) readMessages() error {
 		r := recordReader{b: v}
 		expiresAt := r.int()
 		body := r.rest()
-		m := message{body: body, large: c.s.bodyOf(body)}
+		m := message{body: body, large: c.s.msgs.bodyOf(body)}
 		c.messages[binary.BigEndian.Uint64(k[1:])] = storedMessage{messageHash(body, expiresAt), m.size()}
 		return r.err("message")
 	})
@@ -129,8 +129,8 @@ func (c *storedCheck) checkRetained() error {
 
 // checkBodies reads all payloads that lie in parts.
 func (c *storedCheck) checkBodies() error {
-	for _, id := range slices.Sorted(maps.Keys(c.s.bodies.byID)) {
-		b := c.s.bodies.byID[id]
+	for _, id := range slices.Sorted(maps.Keys(c.s.msgs.bodies.byID)) {
+		b := c.s.msgs.bodies.byID[id]
 		have := body{}
 		err := c.s.store.Iterate(keyU64(nil, keyPart, id), keyU64(nil, keyPart, id+1), func(_, v []byte) bool {
 			have.add(v)

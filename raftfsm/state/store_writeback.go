@@ -70,7 +70,7 @@ type writer struct {
 
 func (w *writer) build() error {
 	s := w.s
-	w.refs, w.fresh = s.unrefs, make(map[uint64]struct{})
+	w.refs, w.fresh = s.msgs.unrefs, make(map[uint64]struct{})
 	for i := range s.ops.list {
 		s.ops.list[i].put(w.b)
 	}
@@ -218,23 +218,6 @@ func (w *writer) message(m *message) {
 	w.set(keyU64(w.key[:0], keyMessage, m.id), append(putUvarint(w.val[:0], uint64(m.expiresAt)), m.body...))
 }
 
-func (w *writer) retained() {
-	for _, r := range w.s.retainedList {
-		r.dirty = false
-		key := keyPair(w.key[:0], keyRetained, r.tenant.name, r.topic)
-		if r.gone {
-			w.b.Delete(key)
-			continue
-		}
-		r.inStore = true
-		if r.storedID != r.id {
-			r.storedID = r.id
-			w.message(r.msg)
-		}
-		w.set(keyPair(w.key[:0], keyRetained, r.tenant.name, r.topic), r.append(w.val[:0]))
-	}
-}
-
 func (w *writer) origins() {
 	for _, o := range w.s.origins.list {
 		if o.inStore || o.done {
@@ -251,9 +234,9 @@ func (s *Shard) finishWriteBack(w *writer) {
 	s.changed = false
 	s.dirtyBytes, s.logBytes = 0, 0
 	s.ops.reset()
-	s.cleanBodies()
+	s.msgs.cleanBodies()
 	s.cleanCache()
-	clear(s.unrefs)
+	clear(s.msgs.unrefs)
 	if w.firstExpiry != 0 && (s.coldExpiry == 0 || w.firstExpiry < s.coldExpiry) {
 		s.coldExpiry = w.firstExpiry
 	}
@@ -278,26 +261,11 @@ func (s *Shard) finishWriteBack(w *writer) {
 			o.msg.settle()
 		}
 	}
-	for _, r := range s.retainedList {
-		if m := r.msg; m != nil {
-			m.settle()
-			if len(m.body) > retainedHot || s.hotBytes > s.opts.hotLimit()/2 {
-				r.msg = nil
-				s.release(m)
-			}
-		}
-	}
-	clear(s.retainedList)
-	s.retainedList = s.retainedList[:0]
-	clear(s.authors.dirty)
-	s.authors.dirty = s.authors.dirty[:0]
+	s.retained.clean()
 	s.sweeps = append(s.sweeps, s.newSweeps...)
 	s.newSweeps = s.newSweeps[:0]
 	s.evict()
 }
-
-// retainedHot is the size up to which a retained message may stay in memory, in bytes.
-const retainedHot = 1 << 10
 
 // backlogFrom is how many bytes in one write-back show that an offline session is building a backlog. Its client
 // will read from the store anyway, so copies of the newest messages are not worth their cost.
@@ -339,12 +307,12 @@ func (s *Shard) cleanInbox(ss *session, b *inbox) {
 func (s *Shard) evict() {
 	s.logs.cache.trim(s.opts.scaled(cachedBytes))
 	limit := s.opts.hotLimit()
-	if s.hotBytes <= limit {
+	if s.msgs.hotBytes <= limit {
 		return
 	}
 	target := limit - limit/4
 	for _, connected := range [...]bool{false, true} {
-		for ss := s.hotList.oldest; ss != nil && s.hotBytes > target; {
+		for ss := s.hotList.oldest; ss != nil && s.msgs.hotBytes > target; {
 			next := ss.newer
 			if ss.active() == connected {
 				s.evictInbox(ss, 0)

@@ -95,9 +95,7 @@ func (s *Shard) publishToStreams(t *tenant, m *command.Message, msg *message) bo
 // appendExpiring appends a message with the given expiry time instead of its own.
 func (s *Shard) appendExpiring(ss *session, msg *message, expiresAt int64, bits entryBits, times *[]uint32) {
 	if msg.expiresAt != expiresAt {
-		large := msg.large
-		msg = s.newMessage(msg.body, expiresAt)
-		msg.large = large
+		msg = s.msgs.create(msg.body, expiresAt, msg.large)
 	}
 	s.appendEntry(ss, msg, bits, times)
 }
@@ -111,8 +109,7 @@ func (s *Shard) backfill(p *command.Publish, raw []byte, large *body) command.Re
 	case p.Flags&command.Admitted == 0 && s.quarterFull(ss):
 		return command.Full
 	}
-	msg := s.newMessage(raw, s.expiryOf(&s.cmd.message))
-	msg.large = large
+	msg := s.msgs.create(raw, s.expiryOf(&s.cmd.message), large)
 	s.ledger.entered++
 	s.witnessMatches(ss.tenant, 1, false)
 	s.witnessPublish(FateQueued, ss, s.appendEntry(ss, msg, 0, nil))

@@ -56,7 +56,7 @@ func (s *Shard) releaseDelayed(ss *session, seq uint64) {
 		s.originateDelayed(ss.key.Tenant, stored)
 	}
 	s.remove(ss, seq)
-	s.release(stored)
+	s.msgs.release(stored)
 	s.checkFull(ss)
 }
 
@@ -64,8 +64,7 @@ func (s *Shard) originateDelayed(tenant string, stored *message) {
 	m, _ := command.DecodeMessage(stored.body) // both were checked before the message was stored
 	seconds, topic, _ := router.SplitDelayed(m.Topic)
 	m.Topic, m.PublishedAt = topic, m.PublishedAt+int64(seconds)*1000
-	msg := s.newMessage(m.Append(make([]byte, 0, m.Size())), s.expiryOf(&m))
-	msg.large = stored.large
+	msg := s.msgs.create(m.Append(make([]byte, 0, m.Size())), s.expiryOf(&m), stored.large)
 	s.lastOrigin++
 	// The topic takes the place of the client ID, as in relay.
 	key := command.SessionKey{Tenant: tenant, ClientID: string(topic)}

@@ -177,7 +177,7 @@ func (s *Shard) applyDropTenant(c *command.DropTenant) command.ResultCode {
 		s.endSession(ss)
 	}
 	for range min(t.retained.n, droppedAtOnce) {
-		s.dropRetained(t.retained.chunks[0][0])
+		s.retained.drop(t.retained.chunks[0][0])
 	}
 	return command.OK
 }

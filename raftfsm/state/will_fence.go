@@ -21,22 +21,22 @@ func (s *Shard) stampWill(ss *session, c *command.Connect) {
 func (s *Shard) admitEpoch(p *command.Publish, m *command.Message) bool {
 	client := command.SessionKey{Tenant: p.Tenant, ClientID: m.Publisher}
 	if p.Flags&command.WillFence == 0 {
-		return s.takeAuthor(client, p.Epoch)
+		return s.retained.takeAuthor(client, p.Epoch, s.clock)
 	}
 	// A will fences only its own topic, so it has an author of its own. 0xFF occurs in no client ID.
 	fence := client
 	fence.ClientID += "\xff" + strconv.FormatUint(recordHash(keyAuthor, m.Topic), 36)
 	if p.Origin.Shard != 0 {
-		s.takeAuthor(fence, p.Epoch)
+		s.retained.takeAuthor(fence, p.Epoch, s.clock)
 		return true
 	}
-	if a := s.authors.byKey[fence]; a != nil && p.Epoch <= a.epoch {
+	if a := s.retained.authors.byKey[fence]; a != nil && p.Epoch <= a.epoch {
 		return false
 	}
 	if m.QoS == 0 && p.Flags&command.Relay != 0 {
-		return s.takeAuthor(client, p.Epoch) || !s.mayBeFromSuccessor(client, m.Topic)
+		return s.retained.takeAuthor(client, p.Epoch, s.clock) || !s.mayBeFromSuccessor(client, m.Topic)
 	}
-	return m.QoS == 0 || s.takeAuthor(client, p.Epoch) // no later connection resends QoS 0
+	return m.QoS == 0 || s.retained.takeAuthor(client, p.Epoch, s.clock) // no later connection resends QoS 0
 }
 
 // mayBeFromSuccessor reports whether the value of a topic may come from the client's latest connection.
@@ -46,5 +46,5 @@ func (s *Shard) mayBeFromSuccessor(client command.SessionKey, topic []byte) bool
 		return false
 	}
 	r := t.findRetained(string(topic))
-	return r != nil && r.storedAt >= s.authors.byKey[client].seen
+	return r != nil && r.storedAt >= s.retained.authors.byKey[client].seen
 }

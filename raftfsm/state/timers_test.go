@@ -7,7 +7,7 @@ import (
 )
 
 func TestTimersKeepTheirOrderAfterRemoveAll(t *testing.T) {
-	rng, heap := rand.New(rand.NewPCG(1, 2)), timers{at: lifeTimer}
+	rng, heap := rand.New(rand.NewPCG(1, 2)), timers[byDeadline]{}
 	var all []*session
 	var want []int64
 	for i := range 1000 {
@@ -17,10 +17,10 @@ func TestTimersKeepTheirOrderAfterRemoveAll(t *testing.T) {
 			want = append(want, ss.life.due)
 		}
 	}
-	heap.removeAll(func(ss *session) bool { return ss.moved })
+	heap.heap.removeAll(func(ss *session) bool { return ss.moved })
 	for i, ss := range all {
 		if ss.moved || i%10 == 0 { // these need the right positions, or none
-			heap.remove(ss)
+			heap.update(ss, 0)
 		}
 	}
 	var got []int64
