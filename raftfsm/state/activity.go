@@ -37,7 +37,7 @@ type activity struct {
 	samples [activitySamples]ActivitySample
 }
 
-func (a *activity) session(ss *session) {
+func (a *activity) queue(ss *session) {
 	kind, weight := SessionRecord, 1
 	if ss.share != nil {
 		kind, weight = ShareRecord, shareWeight

@@ -21,19 +21,19 @@ func (s *Shard) applyAck(a *command.Ack) command.ResultCode {
 	if seen := max(a.ClaimTo, a.SentTo); b.unclaimed != 0 && seen >= b.unclaimed {
 		b.claim(seen)
 		s.wake(ss)
-		s.markDirty(ss)
+		s.queues.markDirty(ss)
 	}
 	if sent := min(a.SentTo, b.next-1); sent > b.sentTo {
 		if b.next-1 > b.sendLimit(ss) {
 			s.wake(ss) // it may have been waiting for this
 		}
 		b.sentTo = sent
-		s.markDirty(ss)
+		s.queues.markDirty(ss)
 	}
 	if a.Window != 0 {
 		ss.receiveMax = a.Window
 		b.resetDrop() // it has skipped the old window, which a replica that restarts would not do
-		s.markDirty(ss)
+		s.queues.markDirty(ss)
 	}
 	pending := b.pending()
 	if b.logged != nil {

@@ -82,7 +82,7 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 	s.countRoutes(ss, 1)
 	s.tellShares(ss, command.ShareOnline, c.ShareRoom)
 	s.updateLife(ss)
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 	return s.attached(ss, c, present, prev)
 }
 
@@ -287,7 +287,7 @@ func (s *Shard) startOffline(ss *session) {
 		}
 	}
 	s.updateLife(ss)
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 }
 
 // loseConnection takes away a connection that ended without a word. tellLeft is for the session what it is in
@@ -368,51 +368,4 @@ func (s *Shard) endSession(ss *session) {
 		s.ops.delete(keyPair(nil, keySession, ss.key.Tenant, ss.key.ClientID))
 	}
 	s.fx.ended = append(s.fx.ended, ss.key)
-}
-
-// endInbox drops the inbox of a session that ends. What is cold is not read: its
-// counters and hashes are known in total, and write-backs sweep the records. kept is
-// how many of its messages are not lost with it.
-func (s *Shard) endInbox(ss *session, kept uint64) {
-	b := ss.box
-	if b == nil {
-		return
-	}
-	s.dropped.SessionEnded += b.pending() - kept
-	if b.logged != nil {
-		s.finishLogged(ss, 0, noSeq)
-	}
-	s.sum.subSum(b.sum)
-	s.inboxMessages -= b.count
-	s.inboxReceived -= b.received
-	s.inboxBytes -= b.bytes
-	ss.tenant.inboxBytes -= b.bytes
-	for seq := b.hot; seq < b.next; seq++ {
-		e := b.at(seq)
-		if e.bits&bitLive == 0 {
-			continue
-		}
-		if seq >= b.stored {
-			s.dirtyBytes -= entryCost
-			if e.msg != nil { // what is in the store is let go when it is swept
-				s.msgs.letBody(e.msg.large)
-			}
-		}
-		s.dropHot(ss, e)
-	}
-	if b.stored > 1 && ss.inStore {
-		// What has given up its references must not do so again when it is swept.
-		s.ops.deleteRanges(ss.sid, b.dead)
-		s.ops.deleteRanges(ss.sid, b.recv)
-		s.newSweeps = append(s.newSweeps, ss.sid)
-		s.ops.add(storeOp{key: keyU64(s.ops.keySpace(9), keySwept, ss.sid), value: []byte{}})
-	}
-	s.summaries -= len(b.summaries)
-	ss.box = nil
-}
-
-// resetDrop forgets what drop_oldest knew: it holds for one connection and one window.
-func (b *inbox) resetDrop() {
-	b.dropFrom = 0
-	b.resetPeek()
 }

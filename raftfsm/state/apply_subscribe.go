@@ -62,7 +62,7 @@ func (s *Shard) applySubscribe(c *command.Subscribe) command.Result {
 			r.Replays = append(r.Replays, command.PendingReplay{Filter: c.Subs[i].Filter})
 		}
 	}
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 	return r
 }
 
@@ -136,7 +136,7 @@ func (s *Shard) applyUnsubscribe(c *command.Unsubscribe) command.Result {
 		s.stopReplay(ss, u.filter)
 		r.Codes[i] = codeSuccess
 	}
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 	return r
 }
 

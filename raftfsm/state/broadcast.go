@@ -133,7 +133,7 @@ func (s *Shard) attach(ss *session) {
 		ss.tenant.trie.Delete(l.subs[i].filter, ss.sid)
 	}
 	s.narrowRoom(ss)
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 }
 
 // logFor finds or creates the log of some subscriptions. It returns nil if one of the filters already has a log for
@@ -213,7 +213,7 @@ func (s *Shard) detach(ss *session) {
 		u := ss.subOf(l.subs[i].filter)
 		ss.tenant.trie.Set(u.filter, ss.sid, u)
 	}
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 	s.deleteIfUnused(l)
 	if planted("broadcast-span-short") {
 		s.removeSpans(ss, ss.box.next-1, noSeq)

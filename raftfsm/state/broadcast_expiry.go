@@ -68,7 +68,7 @@ func (s *Shard) expireLogged(l *broadcastLog, pos uint64, e *msglog.Entry) (visi
 		q, seq := ss.box.logged, sp.seq+pos-sp.pos
 		if seq <= ss.box.perhapsSent(ss) {
 			q.kept.add(seq)
-			s.markDirty(ss)
+			s.queues.markDirty(ss)
 			return
 		}
 		dropped++
@@ -89,7 +89,7 @@ func (s *Shard) expireLogged(l *broadcastLog, pos uint64, e *msglog.Entry) (visi
 		visit(ss, l.spanNear(ss, pos))
 	}
 	s.dropped.Expired += dropped
-	s.countRemoved(l.tenant, e.Size().Times(dropped))
+	s.queues.countRemoved(l.tenant, e.Size().Times(dropped))
 	l.Expire(pos, dropped)
 	s.touchLog(l)
 	return visits

@@ -96,15 +96,15 @@ func (s *Shard) appendToLog(l *broadcastLog, m *command.Message, msg *message, c
 	for _, ss := range l.skipping {
 		q := ss.box.logged
 		q.pos, q.size = l.Next(), q.size.Minus(e.Size())
-		s.markDirty(ss)
+		s.queues.markDirty(ss)
 	}
 	s.logs.cache.hold(msg)
 	s.logs.expires(e.ExpiresAt)
 	s.touchLog(l)
 	s.ledger.entered += copies
-	s.countQueued(l.tenant, e.Size().Times(copies))
+	s.queues.countQueued(l.tenant, e.Size().Times(copies))
 	// Until the next write-back empties its ring, a dirty session with a hot entry may need a tombstone for this one.
-	s.dirtyBytes += entryCost + tombstoneCost*int64(min(len(l.attached), len(s.dirtyList), s.hotEntries))
+	s.dirtyBytes += entryCost + tombstoneCost*int64(min(len(l.attached), len(s.queues.dirty), s.queues.hotEntries))
 
 	if s.witness.on && s.witness.matches <= witnessFanOut {
 		for _, ss := range l.attached {
@@ -173,16 +173,4 @@ func (s *Shard) attachMatched() {
 		}
 	}
 	mt.unattached = slices.Delete(mt.unattached, 0, len(mt.unattached))
-}
-
-// countQueued adds to the totals of all queues.
-func (s *Shard) countQueued(t *tenant, size msglog.Size) {
-	s.inboxMessages += size.Count
-	s.inboxBytes += size.Bytes
-	t.inboxBytes += size.Bytes
-}
-
-// countRemoved is the opposite of countQueued.
-func (s *Shard) countRemoved(t *tenant, size msglog.Size) {
-	s.countQueued(t, msglog.Size{}.Minus(size))
 }

@@ -150,7 +150,7 @@ func (s *Shard) closeSpan(ss *session) {
 	b.logged.spans = append(b.logged.spans, sp)
 	sp.log.holders[ss] = append(sp.log.holders[ss], sp.seq)
 	b.skip(sp.n)
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 }
 
 // interruptSpan prepares an attached session for a message that its log does not give it.
@@ -200,7 +200,7 @@ func (s *Shard) removeSpans(ss *session, from, to uint64) {
 		return
 	}
 	q.spans = slices.Replace(q.spans, lo, hi, rest...)
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 	if ss.filling {
 		s.checkFilling(ss)
 	}
@@ -234,15 +234,15 @@ func (s *Shard) releaseSpan(ss *session, sp span) {
 		s.lost(ss).Expired += expired
 	}
 	q.size = q.size.Minus(size)
-	s.countRemoved(ss.tenant, size)
+	s.queues.countRemoved(ss.tenant, size)
 }
 
 // finishLogged removes the sequences in [from, to) from the logged part of a detached session, in any state.
 func (s *Shard) finishLogged(ss *session, from, to uint64) {
 	if n := ss.box.logged.received.cut(from, to).size(); n > 0 {
-		s.inboxMessages -= n
-		s.inboxReceived -= n
-		s.markDirty(ss)
+		s.queues.messages -= n
+		s.queues.received -= n
+		s.queues.markDirty(ss)
 	}
 	s.removeSpans(ss, from, to)
 }
@@ -259,8 +259,8 @@ func (s *Shard) ackLogged(ss *session, a *command.Ack) {
 			if entryBits(e.Flags)&bitQoS2 != 0 {
 				received.add(seq)
 				b.logged.received.add(seq)
-				s.inboxMessages++
-				s.inboxReceived++
+				s.queues.messages++
+				s.queues.received++
 			}
 		}
 		for _, run := range received {

@@ -33,7 +33,7 @@ func (w *writer) broadcasts() {
 		w.b.Delete(keyU64s(w.key[:0], keySegment, seg.Log, seg.First))
 	}
 	for _, e := range unused {
-		w.sweepEntry(0, &coldEntry{size: e.Bytes, shared: e.Message, large: e.Payload})
+		w.sweepEntry(0, &entryInfo{size: e.Bytes, shared: e.Message, large: e.Payload})
 	}
 }
 
@@ -122,9 +122,9 @@ func (s *Shard) deriveLogged(ss *session) error {
 		l.add(ss)
 		q.size = q.size.Plus(l.Hold(q.pos, l.Next(), false))
 	}
-	s.countQueued(ss.tenant, q.size)
-	s.inboxMessages += q.received.size()
-	s.inboxReceived += q.received.size()
+	s.queues.countQueued(ss.tenant, q.size)
+	s.queues.messages += q.received.size()
+	s.queues.received += q.received.size()
 	return nil
 }
 

@@ -154,7 +154,7 @@ func (s *Shard) loadID(k, v []byte) error {
 	if len(k) != 17 || len(v) < 17 {
 		return fmt.Errorf("key of %d bytes with a value of %d: %w", len(k), len(v), ErrCorrupt)
 	}
-	ss := s.byID[beUint64(k[1:])]
+	ss := s.queues.byID[beUint64(k[1:])]
 	if ss == nil || ss.share == nil {
 		return fmt.Errorf("record belongs to an unknown partition: %w", ErrCorrupt)
 	}

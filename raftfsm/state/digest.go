@@ -1,11 +1,5 @@
 package state
 
-import (
-	"cmp"
-	"maps"
-	"slices"
-)
-
 // Digest is a hash of the logical state at an index: equal on all replicas at
 // equal indexes, whatever is hot, written back or swept (I20).
 func (s *Shard) Digest() (index uint64, digest [16]byte) {
@@ -25,7 +19,7 @@ func (s *Shard) digest() [16]byte {
 
 // stateSum covers what a child shares with its parent: everything but the split record. It needs mu.
 func (s *Shard) stateSum() sum {
-	s.rehash()
+	s.queues.rehash()
 	total := s.sum
 	var buf []byte
 	for _, l := range s.lanes {
@@ -47,24 +41,6 @@ func (s *Shard) stateSum() sum {
 	return total
 }
 
-// rehash brings the sessions' part of the sum up to date. It needs mu.
-func (s *Shard) rehash() {
-	var buf []byte
-	for _, ss := range s.rehashList {
-		ss.rehash = false
-		if ss.ended {
-			continue
-		}
-		s.sum.subSum(ss.digest)
-		ss.digest = sum{}
-		buf = ss.appendLogical(buf[:0])
-		ss.digest.add(fold(recordHash(keySession, buf), ss.sid))
-		s.sum.addSum(ss.digest)
-	}
-	clear(s.rehashList)
-	s.rehashList = s.rehashList[:0]
-}
-
 // Verify reads the whole store and recomputes the digest from the records; for
 // tests and offline checks. It needs a machine that was just written back or
 // loaded, and no Apply beside it.
@@ -74,37 +50,21 @@ func (s *Shard) Verify() (index uint64, digest [16]byte, err error) {
 		return 0, digest, err
 	}
 	// Load trusts the inboxes' own sums; read the entries instead.
-	for _, ss := range fresh.bySID() {
+	for _, ss := range fresh.queues.bySID() {
 		b := ss.box
 		if b == nil {
 			continue
 		}
-		var have sum
-		var count, bytes, received uint64
-		err := fresh.readCold(ss.sid, 0, b.next, func(c coldEntry) bool {
-			have.add(c.hash(ss.sid))
-			count++
-			bytes += c.size
-			if c.bits&bitReceived != 0 {
-				received++
-			}
-			return true
-		})
+		have, err := fresh.queues.recount(ss, func(entryInfo) {})
 		if err != nil {
 			return 0, digest, err
 		}
 		fresh.sum.subSum(b.sum)
-		fresh.sum.addSum(have)
-		b.sum, b.count, b.bytes, b.received = have, count, bytes, received
-		fresh.markDirty(ss)
+		fresh.sum.addSum(have.sum)
+		b.sum, b.count, b.bytes, b.received = have.sum, have.count, have.bytes, have.received
+		fresh.queues.markDirty(ss)
 	}
 	return fresh.applied, fresh.digest(), nil
-}
-
-// bySID lists all sessions in the order in which they were made.
-func (s *Shard) bySID() []*session {
-	all := slices.SortedFunc(maps.Values(s.byID), func(a, b *session) int { return cmp.Compare(a.sid, b.sid) })
-	return slices.DeleteFunc(all, func(ss *session) bool { return ss.moved })
 }
 
 // appendLogical writes the part of the meta record that replicas agree on.

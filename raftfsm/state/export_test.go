@@ -252,7 +252,7 @@ func SetTickItems(s *Shard, n int) { s.tickItems = n }
 
 // RingSlots is how many places for entries are in memory, those of entries that are gone included.
 func RingSlots(s *Shard) (n int) {
-	for _, ss := range s.byID {
+	for _, ss := range s.queues.byID {
 		if ss.box != nil {
 			n += len(ss.box.ring)
 		}
@@ -262,8 +262,8 @@ func RingSlots(s *Shard) (n int) {
 
 // DueInboxes is how many inboxes a Tick looks through for hot entries that expired.
 func DueInboxes(s *Shard, limit int) int {
-	list, touched := s.dueHot(limit)
-	s.endExpiry(touched, list)
+	list, touched := s.queues.dueHot(s.expiryDone, s.clock, limit)
+	s.queues.endExpiry(touched, list)
 	return len(touched)
 }
 
@@ -272,7 +272,7 @@ func ExpiringRetained(s *Shard) int { return len(s.retained.expiring) }
 
 // LoggedCopies counts the queue entries that are in broadcast logs, one by one.
 func LoggedCopies(s *Shard) (n uint64) {
-	for _, ss := range s.bySID() {
+	for _, ss := range s.queues.bySID() {
 		if b := ss.box; b != nil && b.logged != nil {
 			for range b.loggedIn(0, noSeq) {
 				n++
@@ -284,7 +284,7 @@ func LoggedCopies(s *Shard) (n uint64) {
 }
 
 // Summaries is how much of maxSummaries is in use.
-func Summaries(s *Shard) int { return s.summaries }
+func Summaries(s *Shard) int { return s.queues.summaries }
 
 // AuditKeys checks that each stored key has a row in recordTypes. Without one, backups would leave it out.
 func AuditKeys(st Store) (bad error) {

@@ -95,7 +95,7 @@ type inbox struct {
 	recv      rangeSet // received since the last write-back, but queued in the store
 	// hotExpiry is at or below the earliest expiry of a hot entry; 0: none expires.
 	hotExpiry int64
-	peek      []coldEntry // head of the cold part, for drop_oldest
+	peek      []entryInfo // head of the cold part, for drop_oldest
 	peekEnd   uint64      // peek was read up to here
 	dropFrom  uint64      // drop_oldest has nothing to drop below; of a share: from cursor to here, nothing waits
 

@@ -1,9 +1,13 @@
 package state
 
-import "fmt"
+import (
+	"cmp"
+	"errors"
+	"fmt"
+)
 
-// coldEntry is what a machine needs of an entry to change it, wherever it lives.
-type coldEntry struct {
+// entryInfo is what a machine needs of an entry to change it, wherever it lives.
+type entryInfo struct {
 	seq       uint64
 	bits      entryBits
 	size      uint64
@@ -14,13 +18,13 @@ type coldEntry struct {
 	ids       []uint32
 }
 
-func (c *coldEntry) hash(sid uint64) uint64 {
+func (c *entryInfo) hash(sid uint64) uint64 {
 	return entryHash(sid, c.seq, c.bits, c.msgHash, c.ids)
 }
 
-// asCold is a live hot entry in the form that both kinds share.
-func (e *entry) asCold(seq uint64) coldEntry {
-	c := coldEntry{seq: seq, bits: e.bits & logicalBits, ids: e.idList()}
+// info is a live hot entry in the form that both kinds share.
+func (e *entry) info(seq uint64) entryInfo {
+	c := entryInfo{seq: seq, bits: e.bits & logicalBits, ids: e.idList()}
 	if m := e.msg; m != nil {
 		c.size, c.msgHash, c.expiresAt = m.size(), m.hash, m.expiresAt
 		if m.large != nil {
@@ -74,7 +78,7 @@ func putEntry(dst []byte, e *entry) []byte {
 
 // readEntry reads the record of an inbox entry. body aliases v and is nil for a
 // shared or received one.
-func readEntry(seq uint64, v []byte) (c coldEntry, body []byte, err error) {
+func readEntry(seq uint64, v []byte) (c entryInfo, body []byte, err error) {
 	if len(v) == 0 {
 		return c, nil, fmt.Errorf("read inbox entry %d: %w", seq, ErrCorrupt)
 	}
@@ -104,37 +108,83 @@ func readEntry(seq uint64, v []byte) (c coldEntry, body []byte, err error) {
 // coldKey names a cold entry of the prefetch.
 type coldKey struct{ sid, seq uint64 }
 
-// coldAt is a live cold entry: as the prefetch read it, with what happened since.
-func (s *Shard) coldAt(ss *session, seq uint64) (coldEntry, bool) {
-	b := ss.box
-	if seq < b.floor || b.dead.contains(seq) {
-		return coldEntry{}, false
+// getCold is get for an entry that is not in memory. It reads the store unless the entry was prefetched.
+func (qs *queueStore) getCold(q *queue, seq uint64) (entryInfo, bool) {
+	switch b := q.box; {
+	case seq < b.floor || b.coldLive() == 0 || b.dead.contains(seq):
+		return entryInfo{}, false
+	case b.recv.contains(seq):
+		return entryInfo{seq: seq, bits: receivedBits}, true
 	}
-	c, ok := s.cold[coldKey{ss.sid, seq}]
-	if ok && b.recv.contains(seq) {
-		c = coldEntry{seq: seq, bits: receivedBits}
+	c, ok := qs.cold[coldKey{q.sid, seq}]
+	if ok || qs.prefetched[q].contains(seq) {
+		return c, ok
 	}
-	return c, ok
+	v, err := qs.store.Get(keyU64s(nil, keyEntry, q.sid, seq))
+	if err == nil {
+		c, _, err = readEntry(seq, v)
+	}
+	if errors.Is(err, ErrNotFound) || qs.fail(err) {
+		return entryInfo{}, false
+	}
+	qs.cold[coldKey{q.sid, seq}] = c
+	return c, true
 }
 
-// readCold reads entries of an inbox in [from, to) from the store.
-func (s *Shard) readCold(sid, from, to uint64, fn func(c coldEntry) bool) error {
-	var bad error
-	err := s.store.Iterate(keyU64s(nil, keyEntry, sid, from), keyU64s(nil, keyEntry, sid, to), func(k, v []byte) bool {
-		seq, err := seqOfKey(k)
-		if err != nil {
-			bad = err
-			return false
-		}
-		c, _, err := readEntry(seq, v)
-		if err != nil {
-			bad = err
-			return false
-		}
-		return fn(c)
-	})
-	if bad != nil {
-		return bad
+// readStored reads one entry with its encoded message.
+func readStored(store Store, sid, seq uint64) (c entryInfo, raw []byte, err error) {
+	if raw, err = store.Get(keyU64s(nil, keyEntry, sid, seq)); err == nil {
+		c, raw, err = readEntry(seq, raw)
 	}
-	return err
+	if err == nil && c.shared != 0 {
+		raw, err = readMessage(store, c.shared)
+	}
+	return c, raw, err
+}
+
+// scanStored visits the stored entries of a queue in [from, to), except those in skip, until fn returns false.
+// inline is valid only during the call.
+func scanStored(store Store, sid, from, to uint64, skip rangeSet, fn func(c entryInfo, inline []byte) bool) error {
+	var bad error
+	err := store.Iterate(keyU64s(nil, keyEntry, sid, from), keyU64s(nil, keyEntry, sid, to), func(k, v []byte) bool {
+		if len(k) != 17 {
+			bad = fmt.Errorf("inbox key of %d bytes: %w", len(k), ErrCorrupt)
+			return false
+		}
+		seq := beUint64(k[9:])
+		if skip.contains(seq) {
+			return true
+		}
+		c, inline, err := readEntry(seq, v)
+		bad = err
+		return bad == nil && fn(c, inline)
+	})
+	return cmp.Or(bad, err)
+}
+
+// recount returns the totals of a queue's stored entries, and passes each to visit.
+func (qs *queueStore) recount(q *queue, visit func(entryInfo)) (*inbox, error) {
+	have := new(inbox)
+	return have, scanStored(qs.store, q.sid, 0, q.box.next, nil, func(c entryInfo, _ []byte) bool {
+		visit(c)
+		have.sum.add(c.hash(q.sid))
+		have.count++
+		have.bytes += c.size
+		if c.bits&bitReceived != 0 {
+			have.received++
+		}
+		return true
+	})
+}
+
+// readTail reads the floor and the sum of an inbox.
+func (b *inbox) readTail(r *recordReader) error {
+	b.floor = r.uint()
+	b.hot, b.stored = b.next, b.next
+	tail := r.rest()
+	if len(tail) < 16 {
+		return fmt.Errorf("read inbox record: %w", ErrCorrupt)
+	}
+	b.sum = sum{lo: beUint64(tail), hi: beUint64(tail[8:])}
+	return nil
 }

@@ -23,7 +23,7 @@ func (s *Shard) lost(ss *session) *SessionDrops {
 		ss.drops = &sessionDrops{agreed: s.settings.CountDrops}
 	}
 	if ss.drops.agreed {
-		s.markDirty(ss)
+		s.queues.markDirty(ss)
 	}
 	return &ss.drops.SessionDrops
 }
@@ -44,7 +44,7 @@ func (ss *session) tellDrops() uint64 {
 func (s *Shard) heardDrops(ss *session) {
 	if d := ss.drops; d != nil && d.told != d.telling {
 		d.told = d.telling
-		s.markDirty(ss)
+		s.queues.markDirty(ss)
 	}
 }
 

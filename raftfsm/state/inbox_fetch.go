@@ -224,55 +224,27 @@ func (f *fetch) add(it *fetched) bool {
 // readCold collects entries in [next, end) from the store, without mu; false if a
 // message was gone when it was looked for.
 func (f *fetch) readCold() (bool, error) {
-	var bad error
-	full := false
-	err := f.store.Iterate(keyU64s(nil, keyEntry, f.sid, f.next), keyU64s(nil, keyEntry, f.sid, f.end), func(k, v []byte) bool {
-		var more bool
-		more, bad = f.takeCold(k, v)
-		full = !more
-		return more
+	from := f.next
+	f.next = f.end
+	err := scanStored(f.store, f.sid, from, f.end, f.dead, func(c entryInfo, inline []byte) bool {
+		it := fetched{seq: c.seq, bits: c.bits, ids: c.ids, expiresAt: c.expiresAt, shared: c.shared}
+		switch {
+		case f.recv.contains(c.seq):
+			it = fetched{seq: c.seq, bits: receivedBits}
+		case c.shared != 0:
+			it.unread = int(c.size)
+		default:
+			it.body = slices.Clone(inline)
+		}
+		if !f.add(&it) {
+			f.next = c.seq
+		}
+		return f.next == f.end
 	})
-	if err == nil {
-		err = bad
-	}
 	if err != nil {
 		return false, fmt.Errorf("fetch from the store: %w", err)
 	}
-	if !full {
-		f.next = f.end
-	}
 	return f.readShared()
-}
-
-// takeCold takes one record into the page; false if it is full.
-func (f *fetch) takeCold(k, v []byte) (bool, error) {
-	seq, err := seqOfKey(k)
-	if err != nil {
-		return false, err
-	}
-	if f.dead.contains(seq) {
-		f.next = seq + 1
-		return true, nil
-	}
-	c, body, err := readEntry(seq, v)
-	if err != nil {
-		return false, err
-	}
-	it := fetched{seq: seq, bits: c.bits, ids: c.ids, expiresAt: c.expiresAt, shared: c.shared}
-	if f.recv.contains(seq) {
-		it = fetched{seq: seq, bits: receivedBits}
-	} else if body != nil {
-		it.body = append([]byte(nil), body...)
-	}
-	if it.shared != 0 {
-		it.unread = int(c.size)
-	}
-	if !f.add(&it) {
-		f.next = seq
-		return false, nil
-	}
-	f.next = seq + 1
-	return true, nil
 }
 
 // readShared reads the bodies that have records of their own; false if one is gone.

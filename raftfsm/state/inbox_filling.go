@@ -32,37 +32,12 @@ type Filling struct {
 // fillingFilters bounds Filling.Filters.
 const fillingFilters = 3
 
-// checkFilling keeps the list of inboxes that are filling. One is in it from half of a limit on, until it is
-// an eighth below that. It is no part of the state.
-func (s *Shard) checkFilling(ss *session) {
-	messages, bytes := s.limitsOf(ss)
-	size := ss.box.size()
-	above := func(eighths uint64) bool {
-		return messages != 0 && size.Count*8 >= messages*eighths || bytes != 0 && size.Bytes >= bytes/8*eighths
-	}
-	switch {
-	case !ss.filling && above(4) && !ss.isStream():
-		ss.filling = true
-		s.filling[ss] = struct{}{}
-	case ss.filling && !above(3):
-		s.notFilling(ss)
-	}
-	s.narrowRoom(ss)
-}
-
-func (s *Shard) notFilling(ss *session) {
-	if ss.filling {
-		ss.filling = false
-		delete(s.filling, ss)
-	}
-}
-
 // Filling lists the fullest inboxes, at most limit, and tells how many there are. It costs nothing while
 // there is none.
 func (s *Shard) Filling(limit int) (list []Filling, all int) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if len(s.filling) == 0 {
+	if len(s.queues.filling) == 0 {
 		return nil, 0
 	}
 	type inboxAt struct {
@@ -70,7 +45,7 @@ func (s *Shard) Filling(limit int) (list []Filling, all int) {
 		percent int
 	}
 	var top []inboxAt
-	for ss := range s.filling {
+	for ss := range s.queues.filling {
 		at := inboxAt{ss, s.percentFull(ss)}
 		i, _ := slices.BinarySearchFunc(top, at, func(a, b inboxAt) int {
 			return cmp.Or(cmp.Compare(b.percent, a.percent), cmp.Compare(a.ss.sid, b.ss.sid))
@@ -100,7 +75,7 @@ func (s *Shard) Filling(limit int) (list []Filling, all int) {
 		}
 		list = append(list, f)
 	}
-	return list, len(s.filling)
+	return list, len(s.queues.filling)
 }
 
 // percentFull is how full an inbox is, by the limit that it is closer to.

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 )
@@ -27,18 +26,13 @@ func (f *fetch) lookUpFloor() error {
 		return nil // the next page is of another time, or has the floor
 	}
 	b, floor, dead := ss.box, ss.box.hot, slices.Clone(ss.box.dead)
-	from, to := keyU64s(nil, keyEntry, f.sid, b.lowest()), keyU64s(nil, keyEntry, f.sid, b.hot)
+	from := b.lowest()
 	f.s.mu.RUnlock()
-	var bad error
-	err = f.store.Iterate(from, to, func(k, _ []byte) bool {
-		var seq uint64
-		if seq, bad = seqOfKey(k); bad == nil && dead.contains(seq) {
-			return true
-		}
-		floor = seq
+	err = scanStored(f.store, f.sid, from, floor, dead, func(c entryInfo, _ []byte) bool {
+		floor = c.seq
 		return false
 	})
-	if err = errors.Join(err, bad); err != nil {
+	if err != nil {
 		return fmt.Errorf("find the first entry: %w", err)
 	}
 	f.s.mu.RLock()

@@ -16,7 +16,7 @@ func (s *Shard) IsFull(key command.SessionKey) bool {
 func (s *Shard) Refuses(tenant string, topic []byte, publisher string) (command.SessionKey, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if s.fullSessions == 0 {
+	if s.queues.full == 0 {
 		return command.SessionKey{}, false
 	}
 	t := s.tenants[tenant]
@@ -79,7 +79,7 @@ type FullFilter struct {
 func (s *Shard) FullFilters(limit int) []FullFilter {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if s.fullSessions == 0 {
+	if s.queues.full == 0 {
 		return nil
 	}
 	var out []FullFilter

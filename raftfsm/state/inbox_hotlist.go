@@ -1,38 +1,38 @@
 package state
 
-// hotList links the sessions with hot entries, the one that was appended to last
+// hotList links the queues with hot entries, the one that was appended to last
 // at the new end. Eviction starts at the old end.
-type hotList struct{ newest, oldest *session }
+type hotList struct{ newest, oldest *queue }
 
-func (l *hotList) touch(ss *session) {
-	if l.newest == ss {
+func (l *hotList) touch(q *queue) {
+	if l.newest == q {
 		return
 	}
-	l.remove(ss)
-	ss.inHot = true
-	ss.older = l.newest
+	l.remove(q)
+	q.inHot = true
+	q.older = l.newest
 	if l.newest != nil {
-		l.newest.newer = ss
+		l.newest.newer = q
 	}
-	l.newest = ss
+	l.newest = q
 	if l.oldest == nil {
-		l.oldest = ss
+		l.oldest = q
 	}
 }
 
-func (l *hotList) remove(ss *session) {
-	if !ss.inHot {
+func (l *hotList) remove(q *queue) {
+	if !q.inHot {
 		return
 	}
-	if ss.newer != nil {
-		ss.newer.older = ss.older
+	if q.newer != nil {
+		q.newer.older = q.older
 	} else {
-		l.newest = ss.older
+		l.newest = q.older
 	}
-	if ss.older != nil {
-		ss.older.newer = ss.newer
+	if q.older != nil {
+		q.older.newer = q.newer
 	} else {
-		l.oldest = ss.newer
+		l.oldest = q.newer
 	}
-	ss.newer, ss.older, ss.inHot = nil, nil, false
+	q.newer, q.older, q.inHot = nil, nil, false
 }

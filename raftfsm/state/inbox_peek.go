@@ -11,26 +11,24 @@ const (
 
 // oldestCold is the first live cold entry at or above from that is still queued.
 // It reads ahead, so that drop_oldest costs one seek for hundreds of publishes.
-// This is the one read that happens under mu: which inboxes a publish meets is
-// known only after matching.
-func (s *Shard) oldestCold(ss *session, from uint64) (coldEntry, bool, error) {
-	b := ss.box
+func (qs *queueStore) oldestCold(q *queue, from uint64) (entryInfo, bool) {
+	b := q.box
 	for {
 		for i, c := range b.peek {
 			if c.seq >= from && !b.dead.contains(c.seq) && !b.recv.contains(c.seq) && c.bits&bitReceived == 0 && !b.held(c.seq) {
 				b.peek = b.peek[i:]
-				return c, true, nil
+				return c, true
 			}
 		}
 		b.peek = b.peek[:0]
 		start := max(b.peekEnd, from, b.floor)
 		if start >= b.hot {
-			return coldEntry{}, false, nil
+			return entryInfo{}, false
 		}
 		b.peek = slices.Grow(b.peek, peekAhead)
 		b.peekEnd = b.hot
 		read := uint64(0)
-		err := s.readCold(ss.sid, start, b.hot, func(c coldEntry) bool {
+		err := scanStored(qs.store, q.sid, start, b.hot, nil, func(c entryInfo, _ []byte) bool {
 			b.peek = append(b.peek, c)
 			if c.shared == 0 {
 				read += c.size
@@ -41,11 +39,17 @@ func (s *Shard) oldestCold(ss *session, from uint64) (coldEntry, bool, error) {
 			b.peekEnd = c.seq + 1
 			return false
 		})
-		if err != nil {
-			return coldEntry{}, false, err
+		if qs.fail(err) {
+			return entryInfo{}, false
 		}
 	}
 }
 
 // resetPeek forgets what was read ahead: the notes of what happened to it since go with a write-back.
 func (b *inbox) resetPeek() { b.peek, b.peekEnd = nil, 0 }
+
+// resetDrop forgets what drop_oldest knew: it holds for one connection and one window.
+func (b *inbox) resetDrop() {
+	b.dropFrom = 0
+	b.resetPeek()
+}

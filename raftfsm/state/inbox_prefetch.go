@@ -1,105 +1,47 @@
 package state
 
 import (
-	"math"
+	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
-// prefetch reads from the store what the entry will need of cold inboxes, before
-// mu is taken. What it reads is a superset: commands earlier in the entry may
-// remove some of it, never add to it.
-func (s *Shard) prefetch(e command.Entry, clock int64) error {
-	clear(s.cold)
-	s.due = dueScan{list: s.due.list[:0]}
-	if s.split.Phase.Child() && !s.replaying || s.restore != nil && !s.restore.loaded {
-		return s.eachCommand(e, s.prefetchLoad)
-	}
-	anyCold := s.inboxMessages > uint64(s.hotEntries)
-	due := s.coldExpiry != 0 && s.coldExpiry <= clock
-	if !anyCold && !due {
-		return nil
-	}
-	return s.eachCommand(e, func(c command.Command) error {
-		switch {
-		case anyCold && c.Kind == command.KindAck:
-			return s.prefetchAck(c.Payload)
-		case anyCold && c.Kind == command.KindShareSettle:
-			return s.prefetchSettle(c.Payload)
-		case due && c.Kind == command.KindTick:
-			due = false
-			s.due.pos = s.expiryDone
-			limit := s.tickItems
-			if s.cmd.tick.Decode(c.Payload) == nil && s.cmd.tick.Rules < 2 {
-				limit = math.MaxInt
-			}
-			return s.readDue(clock, limit)
+// beginEntry forgets what was read for the previous log entry. A write-back may have outdated it.
+func (qs *queueStore) beginEntry() {
+	clear(qs.cold)
+	clear(qs.prefetched)
+	qs.due = dueScan{list: qs.due.list[:0]}
+}
+
+// needsPrefetch reports whether any entry may be cold, and whether such an entry may have expired.
+func (qs *queueStore) needsPrefetch(now int64) (entries, due bool) {
+	return qs.messages > uint64(qs.hotEntries), qs.coldExpiry != 0 && qs.coldExpiry <= now
+}
+
+// prefetch reads the entries in some ranges with one scan each. It changes no result of a later call.
+func (qs *queueStore) prefetch(q *queue, ranges []command.Range) {
+	b := q.box
+	for _, r := range ranges {
+		if r.From, r.To = max(r.From, b.floor), min(r.To, b.next-1); r.From > r.To || b.coldLive() == 0 {
+			continue
 		}
-		return nil
-	})
-}
-
-// eachCommand visits the commands of an entry, up to the first error.
-func (s *Shard) eachCommand(e command.Entry, visit func(command.Command) error) error {
-	for {
-		ok, err := e.Next(&s.cmd.batch)
-		if err != nil || !ok {
-			return err
-		}
-		var c command.Command
-		for it := s.cmd.batch.Commands(); ok; {
-			if ok, err = it.Next(&c); ok && err == nil {
-				err = visit(c)
-			}
-			if err != nil {
-				return err
-			}
-		}
-	}
-}
-
-// prefetchAck reads the cold entries that an ack names.
-func (s *Shard) prefetchAck(payload []byte) error {
-	a := &s.cmd.ack
-	if err := a.Decode(payload); err != nil {
-		return err
-	}
-	ss := s.find(a.Ref.SessionKey)
-	if ss == nil || ss.box == nil || ss.box.coldLive() == 0 {
-		return nil
-	}
-	return s.prefetchRanges(ss, a.Done, a.Received)
-}
-
-// prefetchSettle reads the cold queue entries that a member settles.
-func (s *Shard) prefetchSettle(payload []byte) error {
-	c := &s.cmd.settle
-	if err := c.Decode(payload); err != nil {
-		return err
-	}
-	ss := s.findShare(c.Member.Tenant, c.Filter)
-	if ss == nil || ss.sid != c.Share || ss.box.coldLive() == 0 {
-		return nil
-	}
-	return s.prefetchRanges(ss, c.Done)
-}
-
-func (s *Shard) prefetchRanges(ss *session, lists ...[]command.Range) error {
-	b := ss.box
-	for _, list := range lists {
-		for _, r := range list {
-			from, to := max(r.From, b.floor), min(r.To, b.hot-1)
-			if from = s.prefetchSummaries(ss, from, to); from > to {
-				continue
-			}
-			err := s.readCold(ss.sid, from, to+1, func(c coldEntry) bool {
-				s.cold[coldKey{ss.sid, c.seq}] = c
+		to := min(r.To, b.hot-1)
+		if from := qs.prefetchSummaries(q, r.From, to); from <= to {
+			qs.fail(scanStored(qs.store, q.sid, from, to+1, b.dead, func(c entryInfo, _ []byte) bool {
+				qs.cold[coldKey{q.sid, c.seq}] = c
 				return true
-			})
-			if err != nil {
-				return err
-			}
+			}))
+		}
+		if r.From < r.To { // it may have gaps, and each missing sequence would cost a read
+			set := qs.prefetched[q]
+			set.cut(r.From, r.To+1)
+			qs.prefetched[q] = slices.Insert(set, set.find(r.From), r)
 		}
 	}
-	return nil
+}
+
+// prefetchDue reads the cold entries that expire would visit.
+func (qs *queueStore) prefetchDue(after dueEntry, now int64, limit int) {
+	qs.due.pos = after
+	qs.readDue(now, limit)
 }

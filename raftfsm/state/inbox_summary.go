@@ -22,15 +22,15 @@ func (b *inbox) findSummary(seq uint64) (int, bool) {
 }
 
 // summarize remembers a clean entry that is becoming cold.
-func (s *Shard) summarize(b *inbox, seq uint64, e *entry) {
-	if m := e.msg; m != nil && !m.shared && e.ids == nil && s.summaries < s.opts.scaled(maxSummaries) {
+func (qs *queueStore) summarize(b *inbox, seq uint64, e *entry) {
+	if m := e.msg; m != nil && !m.shared && e.ids == nil && qs.summaries < qs.opts.scaled(maxSummaries) {
 		b.summaries = append(b.summaries, summary{seq, m.hash, m.expiresAt, uint32(len(m.body)), e.bits & logicalBits})
-		s.summaries++
+		qs.summaries++
 	}
 }
 
 // dropSummary forgets an entry whose record is about to change.
-func (s *Shard) dropSummary(b *inbox, seq uint64) {
+func (qs *queueStore) dropSummary(b *inbox, seq uint64) {
 	i, ok := b.findSummary(seq)
 	if !ok || b.summaries[i].size == 0 {
 		return
@@ -38,19 +38,19 @@ func (s *Shard) dropSummary(b *inbox, seq uint64) {
 	b.summaries[i].size = 0
 	if b.staleSummaries++; 2*b.staleSummaries >= len(b.summaries) {
 		live := slices.DeleteFunc(b.summaries, func(m summary) bool { return m.size == 0 })
-		s.summaries -= len(b.summaries) - len(live)
+		qs.summaries -= len(b.summaries) - len(live)
 		b.summaries, b.staleSummaries = append([]summary(nil), live...), 0 // the copy frees the larger array
 	}
 }
 
 // prefetchSummaries prefetches the entries in [from, to] up to the first that has no summary, and returns its sequence.
-func (s *Shard) prefetchSummaries(ss *session, from, to uint64) uint64 {
-	i, _ := ss.box.findSummary(from)
-	for _, m := range ss.box.summaries[i:] {
+func (qs *queueStore) prefetchSummaries(q *queue, from, to uint64) uint64 {
+	i, _ := q.box.findSummary(from)
+	for _, m := range q.box.summaries[i:] {
 		if m.seq != from || from > to || m.size == 0 {
 			break
 		}
-		s.cold[coldKey{ss.sid, from}] = coldEntry{seq: from, bits: m.bits, size: uint64(m.size), msgHash: m.hash, expiresAt: m.expiresAt}
+		qs.cold[coldKey{q.sid, from}] = entryInfo{seq: from, bits: m.bits, size: uint64(m.size), msgHash: m.hash, expiresAt: m.expiresAt}
 		from++
 	}
 	return from

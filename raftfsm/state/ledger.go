@@ -58,7 +58,7 @@ func (s *Shard) openLedger() {
 
 func (s *Shard) queuedCopies() uint64 {
 	streamed, _ := s.inStreams()
-	n := s.inboxMessages - s.inboxReceived - streamed
+	n := s.queues.messages - s.queues.received - streamed
 	for _, chunk := range s.shares.chunks {
 		for _, ss := range chunk {
 			n -= ss.share.assigned
@@ -92,8 +92,8 @@ func (m *meta) readLedger(r *recordReader) {
 
 // applyCountedReplay enters the retained messages of a replay into the ledger.
 func (s *Shard) applyCountedReplay(c *command.Replay) command.ResultCode {
-	before := s.inboxMessages
+	before := s.queues.messages
 	code := s.applyReplay(c)
-	s.ledger.entered += s.inboxMessages - before
+	s.ledger.entered += s.queues.messages - before
 	return code
 }

@@ -107,7 +107,7 @@ func (s *Shard) followSettings(ss *session, was *command.ShardSettings) {
 		if had := ss.returnAt; ss.box != nil && len(ss.box.holds) > 0 || had != 0 {
 			s.planReturn(ss)
 			s.updateLife(ss)
-			s.markDirty(ss)
+			s.queues.markDirty(ss)
 		}
 	}
 }

@@ -195,7 +195,7 @@ func (ms *messageStore) letBody(b *body) {
 }
 
 // letBodyOf is letBody for an inbox entry.
-func (ms *messageStore) letBodyOf(c *coldEntry) {
+func (ms *messageStore) letBodyOf(c *entryInfo) {
 	if c.large != 0 {
 		ms.letBody(ms.bodies.byID[c.large])
 	}

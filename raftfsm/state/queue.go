@@ -90,7 +90,7 @@ func (s *Shard) declare(ss *session, o command.QueueOptions, strategy command.Sh
 	if sh.queue == nil {
 		sh.queue = &declared{failures: make(map[uint64]uint32)}
 		s.lastSID++
-		s.markDirty(s.addDead(ss, s.lastSID))
+		s.queues.markDirty(s.addDead(ss, s.lastSID))
 	}
 	for _, m := range sh.members {
 		if m.count > 0 && o != sh.options() {
@@ -108,7 +108,7 @@ func (s *Shard) declare(ss *session, o command.QueueOptions, strategy command.Sh
 	}
 	s.tellOthers(ss, sh.part.Count, command.ShareOpen)
 	s.updateLife(ss)
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 	s.assign(ss)
 }
 
@@ -134,7 +134,7 @@ func (s *Shard) isDuplicate(ss *session, m *command.Message) bool {
 		return false
 	}
 	q.duplicates++
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 	s.witnessPublish(FateDuplicate, ss, 0)
 	return true
 }

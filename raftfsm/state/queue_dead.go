@@ -43,7 +43,7 @@ func (s *Shard) addDead(ss *session, sid uint64) *session {
 		key: ss.key, sid: sid, tenant: ss.tenant, box: newInbox(),
 		share: &share{dead: true, cursor: 1, part: ss.share.part, route: ss.share.route, keepS: command.NeverExpires},
 	}
-	ss.share.queue.dead, s.byID[sid] = dead, dead
+	ss.share.queue.dead, s.queues.byID[sid] = dead, dead
 	return dead
 }
 
@@ -52,7 +52,7 @@ func (s *Shard) forgetDead(ss *session) {
 		return
 	}
 	dead := ss.share.queue.dead
-	delete(s.byID, dead.sid)
+	delete(s.queues.byID, dead.sid)
 	s.endInbox(dead, 0)
 	s.retire(dead)
 	if dead.inStore {
@@ -84,8 +84,8 @@ func (s *Shard) deadLetter(ss *session, num uint64, why DeadReason) (extraItems 
 // moveWaiting moves a message between a queue and its dead letters, or deletes it if to is nil. Dead letters do not
 // expire, and a retry starts the Message Expiry Interval again.
 func (s *Shard) moveWaiting(from, to *session, num uint64, ids *[]uint32) (extraItems int) {
-	old, err := s.queued(from, num)
-	if s.fail(err) {
+	old := s.queues.message(from, num)
+	if old == nil {
 		return 0
 	}
 	defer s.msgs.release(old)
@@ -104,11 +104,11 @@ func (s *Shard) moveWaiting(from, to *session, num uint64, ids *[]uint32) (extra
 // takeMessages removes or retries messages, and returns their number.
 func (s *Shard) takeMessages(c *command.Queue) (n uint64, _ command.ResultCode) {
 	from := s.findQueue(&QueueRef{Tenant: c.Tenant, Key: c.Key, Dead: c.Op != command.QueueRemove})
-	if from == nil || from.sid != c.Inbox || c.Seq != 0 && s.nextEntry(from, c.Seq) != c.Seq || c.Seq == noSeq {
+	if from == nil || from.sid != c.Inbox || c.Seq != 0 && s.queues.next(from, c.Seq) != c.Seq || c.Seq == noSeq {
 		return 0, command.NoMatch
 	}
 	ss := s.findShare(c.Tenant, c.Key)
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 	defer s.assign(ss)
 	for items := 0; items < queueStepItems && s.fatal == nil; n++ {
 		num, ok := c.Seq, n == 0
@@ -119,7 +119,7 @@ func (s *Shard) takeMessages(c *command.Queue) (n uint64, _ command.ResultCode) 
 		switch {
 		case !ok:
 			return n, command.OK
-		case from.share.isAssigned(num), c.Op == command.QueueRetry && s.inboxLimit(ss):
+		case from.share.isAssigned(num), c.Op == command.QueueRetry && s.atLimit(ss):
 			return n, command.Occupied
 		case c.Op == command.QueueRetry:
 			items += 1 + s.moveWaiting(from, ss, num, nil)
@@ -129,25 +129,4 @@ func (s *Shard) takeMessages(c *command.Queue) (n uint64, _ command.ResultCode) 
 		}
 	}
 	return n, command.NotEmpty
-}
-
-// nextEntry returns the first sequence from seq on that is in an inbox, or noSeq. It may read the store.
-func (s *Shard) nextEntry(ss *session, seq uint64) uint64 {
-	b := ss.box
-	first := b.firstLogged(seq)
-	if from := max(seq, b.floor); from < b.hot && b.coldLive() > 0 {
-		err := s.readCold(ss.sid, from, b.hot, func(c coldEntry) bool {
-			if !b.dead.contains(c.seq) {
-				first = min(first, c.seq)
-			}
-			return c.seq < first
-		})
-		s.fail(err)
-	}
-	for seq = max(seq, b.hot); seq < min(first, b.next); seq++ {
-		if b.at(seq).bits&bitLive != 0 {
-			return seq
-		}
-	}
-	return first
 }

@@ -31,7 +31,7 @@ func (s *Shard) noteFailure(ss *session, m *member, c *command.ShareSettle) {
 		}
 	}
 	s.setOffline(ss, m)
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 	if m.assigned.contains(c.Failed) {
 		s.countFailure(ss, c.Failed, c.Failure)
 	}
@@ -58,8 +58,8 @@ func (s *Shard) countFailure(ss *session, num uint64, f command.Failure) {
 
 // provenCanTake reports whether a proven member is connected that has not refused a message of this one's size.
 func (s *Shard) provenCanTake(ss *session, num uint64) bool {
-	msg, err := s.queued(ss, num)
-	if s.fail(err) {
+	msg := s.queues.message(ss, num)
+	if msg == nil {
 		return false
 	}
 	defer s.msgs.release(msg)
@@ -144,14 +144,14 @@ func (s *Shard) planRest(ss *session) {
 	}
 	ss.returnAt = due
 	s.updateLife(ss)
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 }
 
 func (s *Shard) endRest(ss *session) {
 	if ss.returnAt = 0; len(ss.share.ready) > 0 {
 		ss.share.queue.resume(anyMessage)
 	}
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 	s.assign(ss)
 }
 

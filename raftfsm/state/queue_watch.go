@@ -77,7 +77,7 @@ func (s *Shard) rewatch(ss *session) {
 		w.suspects.remove(w.suspects[0].From)
 	}
 	if len(w.suspects) > 0 && w.oldest < w.suspects[0].From {
-		w.oldest = s.nextEntry(ss, w.oldest)
+		w.oldest = s.queues.next(ss, w.oldest)
 	}
 	timed, due := uint64(0), int64(0)
 	for i := range b.holds {
@@ -91,7 +91,7 @@ func (s *Shard) rewatch(ss *session) {
 		w.timed, w.due, w.overdue, w.renewed = timed, due, false, false
 		s.updateLife(ss)
 	}
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 }
 
 // restartWatch gives a new connection the whole timeout, but only once for a message. Otherwise a worker that keeps
@@ -138,7 +138,7 @@ func (s *Shard) timeOut(ss *session) int {
 		s.giveBackTelling(ss, isTimed)
 		b.watch.due = 0
 	}
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 	return int(before - b.count)
 }
 
@@ -170,8 +170,8 @@ func (s *Shard) reportFailure(ss *session, d *command.Disconnect) {
 	if !failed {
 		return
 	}
-	blamed := s.nextEntry(ss, 0)
-	if s.nextEntry(ss, blamed+1) > d.SentTo {
+	blamed := s.queues.next(ss, 0)
+	if s.queues.next(ss, blamed+1) > d.SentTo {
 		failure |= command.FailedAlone
 	}
 	if blamed > d.SentTo || failure&(command.FailedAlone|command.FailedHung) == 0 {

@@ -36,16 +36,16 @@ func (s *Shard) applyRecover(c *command.Recover) command.ResultCode {
 				s.setOffline(ss, m)
 			}
 			s.recoverPartition(ss)
-			s.markDirty(ss)
+			s.queues.markDirty(ss)
 		}
 	}
-	for _, ss := range s.bySID() {
+	for _, ss := range s.queues.bySID() {
 		if ss.share != nil {
 			continue
 		}
 		s.lastEpoch++
 		ss.epoch = s.lastEpoch
-		s.markDirty(ss)
+		s.queues.markDirty(ss)
 		s.rewindSN(ss)
 		s.settleForRecovery(ss)
 		for _, u := range ss.subs {
@@ -114,7 +114,7 @@ func (s *Shard) dropGone(g *command.GoneMember) {
 		sh.present--
 	}
 	s.dropMember(ss, m)
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 	if sh.present == 0 {
 		s.desertShare(ss)
 	}
@@ -177,7 +177,7 @@ func (s *Shard) Facts() Facts {
 	for key := range s.owners {
 		saw(key.node, key.incarnation)
 	}
-	for _, ss := range s.bySID() {
+	for _, ss := range s.queues.bySID() {
 		if ss.share != nil {
 			f.readShare(ss, saw)
 			continue

@@ -83,7 +83,7 @@ func (s *Shard) ContentDigest() [16]byte {
 }
 
 func (s *Shard) contentDigest() [16]byte {
-	s.rehash()
+	s.queues.rehash()
 	total := s.sum
 	var buf []byte
 	for _, src := range s.sources {
@@ -203,7 +203,7 @@ func (s *Shard) loadRestored(c *command.Restore) command.ResultCode {
 // between the backup and now counts for no session: its client had nothing to come back to. Messages expire
 // when they said they would.
 func (s *Shard) sever(c *command.Restore, pause int64) {
-	for _, ss := range s.bySID() {
+	for _, ss := range s.queues.bySID() {
 		if ss.full {
 			s.fx.full = append(s.fx.full, FullChange{Key: ss.publicKey(), Full: true})
 		}
@@ -216,7 +216,7 @@ func (s *Shard) sever(c *command.Restore, pause int64) {
 				ss.expiresAt += pause
 				s.updateLife(ss)
 			}
-			s.markDirty(ss)
+			s.queues.markDirty(ss)
 			continue
 		}
 		s.announceEnd(ss, reasonNodeLost, c.At) // with the epoch under which it connected
@@ -227,7 +227,7 @@ func (s *Shard) sever(c *command.Restore, pause int64) {
 			ss.box.watch.due += pause
 		}
 		s.rewindSN(ss)
-		s.markDirty(ss)
+		s.queues.markDirty(ss)
 		if ss.owner != nil {
 			s.loseConnection(ss, c.TellLeft)
 			continue
@@ -246,7 +246,7 @@ func (s *Shard) sever(c *command.Restore, pause int64) {
 // wipe drops everything but lanes and counters, in memory and in the store.
 func (s *Shard) wipe() {
 	s.forgetRoutes()
-	for _, ss := range s.byID {
+	for _, ss := range s.queues.byID {
 		if ss.full {
 			s.fx.full = append(s.fx.full, FullChange{Key: ss.key})
 		}

@@ -208,11 +208,8 @@ func (q *retainedQuery) readCold() (bool, error) {
 		if h.body != nil || h.info.Unread > 0 {
 			continue
 		}
-		v, err := q.store.Get(keyU64(nil, keyMessage, h.id))
-		if err == nil {
-			r := recordReader{b: v}
-			r.int() // the expiry time
-			h.body = r.rest()
+		var err error
+		if h.body, err = readMessage(q.store, h.id); err == nil {
 			continue
 		}
 		if !errors.Is(err, ErrNotFound) {

@@ -124,7 +124,7 @@ func (s *Shard) stopReplay(ss *session, filter string) {
 		if len(ss.replays) == 0 {
 			ss.replays, ss.marks = nil, nil
 		}
-		s.markDirty(ss)
+		s.queues.markDirty(ss)
 	}
 }
 
@@ -133,7 +133,7 @@ func (s *Shard) markReplays(c *command.Replay) command.ResultCode {
 	ss, code := s.current(&c.Ref)
 	if code == command.OK && len(ss.replays) > 0 {
 		ss.marks = slices.Clone(c.Marks)
-		s.markDirty(ss)
+		s.queues.markDirty(ss)
 	}
 	return code
 }
@@ -191,7 +191,7 @@ func (s *Shard) applyReplay(c *command.Replay) command.ResultCode {
 	} else {
 		ss.replays[at].after = strings.Clone(c.Next)
 	}
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 	s.wake(ss)
 	return command.OK
 }
@@ -219,30 +219,17 @@ func (s *Shard) queuedRetained(ss *session, since uint64) (topics map[string]boo
 		note(body)
 	}
 	for seq := max(since, b.floor); seq < b.next && s.fatal == nil; seq++ {
-		if !s.isQueued(ss, seq) {
+		if e, ok := s.queues.get(ss, seq); !ok || e.bits&bitReceived != 0 {
 			continue
 		}
-		msg, err := s.queued(ss, seq)
-		if s.fail(err) {
+		msg := s.queues.message(ss, seq)
+		if msg == nil {
 			return nil
 		}
 		note(msg.body)
 		s.msgs.release(msg)
 	}
 	return topics
-}
-
-// isQueued tells whether an entry has its message, wherever it lives.
-func (s *Shard) isQueued(ss *session, seq uint64) bool {
-	if seq >= ss.box.hot {
-		bits := ss.box.at(seq).bits
-		return bits&bitLive != 0 && bits&bitReceived == 0
-	}
-	if s.fail(s.readInto(ss.sid, seq)) {
-		return false
-	}
-	c, ok := s.coldAt(ss, seq)
-	return ok && c.bits&bitReceived == 0
 }
 
 func topicOf(body []byte) string {

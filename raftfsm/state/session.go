@@ -194,7 +194,7 @@ func (s *Shard) current(ref *command.SessionRef) (*session, command.ResultCode) 
 func (s *Shard) register(ss *session) {
 	ss.slot = slotOf(ss.key.Tenant, ss.key.ClientID)
 	ss.tenant.sessions[ss.key.ClientID] = ss
-	s.byID[ss.sid] = ss
+	s.queues.byID[ss.sid] = ss
 	s.sessions.insert(ss)
 	if ss.durable {
 		s.durables++
@@ -203,7 +203,7 @@ func (s *Shard) register(ss *session) {
 
 func (s *Shard) unregister(ss *session) {
 	delete(ss.tenant.sessions, ss.key.ClientID)
-	delete(s.byID, ss.sid)
+	delete(s.queues.byID, ss.sid)
 	s.sessions.remove(ss)
 	if ss.durable {
 		s.durables--
@@ -216,12 +216,8 @@ func (s *Shard) retire(ss *session) {
 	s.retireSN(ss)
 	s.forgetIDs(ss)
 	s.timers.update(ss, 0)
-	s.expiries.update(ss, 0)
-	s.notFilling(ss)
-	s.hotList.remove(ss)
 	if ss.full {
-		ss.full = false
-		s.fullSessions--
+		s.queues.setFull(ss, false)
 		s.fx.full = append(s.fx.full, FullChange{Key: ss.key})
 	}
 	s.sum.subSum(ss.digest)
@@ -258,19 +254,6 @@ func (s *Shard) setOwner(ss *session, key ownerKey) {
 	ss.owner, ss.ownerPos = o, len(o.sessions)
 	o.sessions = append(o.sessions, ss)
 	ss.tenant.connected++
-}
-
-// markDirty makes the next write-back write the session, and the next digest hash it.
-func (s *Shard) markDirty(ss *session) {
-	s.opts.activity.session(ss)
-	if !ss.dirty {
-		ss.dirty = true
-		s.dirtyList = append(s.dirtyList, ss)
-	}
-	if !ss.rehash {
-		ss.rehash = true
-		s.rehashList = append(s.rehashList, ss)
-	}
 }
 
 // updateLife puts a session where its end, its sleep deadline, its will or what it holds of shares wants it.

@@ -217,18 +217,6 @@ func (ss *session) read(v []byte, logs map[uint64]*broadcastLog) (ownerKey, erro
 	return key, r.err("session")
 }
 
-// readTail reads the floor and the sum of an inbox.
-func (b *inbox) readTail(r *recordReader) error {
-	b.floor = r.uint()
-	b.hot, b.stored = b.next, b.next
-	tail := r.rest()
-	if len(tail) < 16 {
-		return fmt.Errorf("read inbox record: %w", ErrCorrupt)
-	}
-	b.sum = sum{lo: beUint64(tail), hi: beUint64(tail[8:])}
-	return nil
-}
-
 // splitKey parts the key of a record that is named by a tenant and a name.
 func splitKey(k []byte) (command.SessionKey, error) {
 	for i, c := range k {

@@ -23,14 +23,13 @@ type Shard struct {
 	meta
 	restore  *restoring // nil unless a restore is under way
 	tenants  map[string]*tenant
-	byID     map[uint64]*session
+	queues   queueStore
 	sessions *ordered[*session]
 	owners   map[ownerKey]*owner
 	lanes    map[string]*lane
 	sources  map[uint32]*source
 	origins  originList
 	timers   timers[byDeadline] // sessions that end, wills that fire
-	expiries timers[byExpiry]   // inboxes with hot entries that expire
 	msgs     messageStore
 	retained retainedStore
 	replaced replacedConns
@@ -49,31 +48,17 @@ type Shard struct {
 	leftovers []*session
 
 	// Figures.
-	inboxMessages, inboxBytes uint64
-	inboxReceived             uint64 // entries in the state Received
-	durables, fullSessions    int
-	subscriptions             int
-	inboundCount              int
-	sleepers                  int // MQTT-SN sessions that are asleep or awake
+	durables      int
+	subscriptions int
+	inboundCount  int
+	sleepers      int // MQTT-SN sessions that are asleep or awake
 
 	// What the next write-back has to do.
-	dirtyList  []*session
-	rehashList []*session
-	logBytes   int64
-	sweeps     []uint64 // ids of ended sessions whose entries are in the store
-	newSweeps  []uint64 // the same, since the last write-back
-	changed    bool
+	logBytes int64
+	changed  bool
 
-	// What is hot.
-	hotList    hotList
-	hotEntries int
-	summaries  int                   // of all inboxes
-	filling    map[*session]struct{} // inboxes that are half full, see checkFilling
-	// coldExpiry is at or below the earliest expiry in the store's index that no
-	// Tick has handled, 0 for none.
-	coldExpiry int64
-	expiredAt  int64 // the clock at the last Tick
-	tickItems  int   // how many things of a kind one Tick handles
+	expiredAt int64 // the clock at the last Tick
+	tickItems int   // how many things of a kind one Tick handles
 
 	// Scratch of the entry that is being applied.
 	entry         command.Entry // at its first batch
@@ -82,8 +67,6 @@ type Shard struct {
 	touchedRoutes []touchedRoute
 	fx            effectsInProgress
 	matcher       matcher
-	cold          map[coldKey]coldEntry
-	due           dueScan
 	settles       []*settlement
 	shareHits     []*session
 	encoded       []byte // a command of the shard's own, before it is copied

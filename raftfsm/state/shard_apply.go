@@ -217,3 +217,51 @@ func full[T any, P decoder[T]](w *command.ResultWriter, index uint64, c P, paylo
 	w.Add(&r)
 	return nil
 }
+
+// prefetch reads what an entry will probably need before mu is taken, so that readers do not wait for the disk.
+func (s *Shard) prefetch(e command.Entry, clock int64) error {
+	s.queues.beginEntry()
+	if s.split.Phase.Child() && !s.replaying || s.restore != nil && !s.restore.loaded {
+		return s.eachCommand(e, s.prefetchLoad)
+	}
+	anyCold, due := s.queues.needsPrefetch(clock)
+	if !anyCold && !due {
+		return nil
+	}
+	return s.eachCommand(e, func(c command.Command) error {
+		switch ack, settle := &s.cmd.ack, &s.cmd.settle; {
+		case anyCold && c.Kind == command.KindAck && ack.Decode(c.Payload) == nil:
+			if ss := s.find(ack.Ref.SessionKey); ss != nil && ss.box != nil {
+				s.queues.prefetch(ss, ack.Done)
+				s.queues.prefetch(ss, ack.Received)
+			}
+		case anyCold && c.Kind == command.KindShareSettle && settle.Decode(c.Payload) == nil:
+			if sh := s.findShare(settle.Member.Tenant, settle.Filter); sh != nil && sh.sid == settle.Share {
+				s.queues.prefetch(sh, settle.Done)
+			}
+		case due && c.Kind == command.KindTick:
+			due = false
+			s.queues.prefetchDue(s.expiryDone, clock, s.tickItems)
+		}
+		return s.fatal
+	})
+}
+
+// eachCommand visits the commands of an entry, up to the first error.
+func (s *Shard) eachCommand(e command.Entry, visit func(command.Command) error) error {
+	for {
+		ok, err := e.Next(&s.cmd.batch)
+		if err != nil || !ok {
+			return err
+		}
+		var c command.Command
+		for it := s.cmd.batch.Commands(); ok; {
+			if ok, err = it.Next(&c); ok && err == nil {
+				err = visit(c)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+}

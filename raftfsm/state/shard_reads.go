@@ -21,11 +21,11 @@ func (s *Shard) NextDue() int64 {
 	if s.skipWork.unfinished {
 		due = s.clock
 	}
-	hot, cold := s.expiries.first(), s.coldExpiry
+	entries := s.queues.nextExpiry()
 	if s.streams.n > 0 && s.holdsDelayed() {
-		hot, cold = 0, s.expiredAt+delayedRetry
+		entries = s.expiredAt + delayedRetry
 	}
-	for _, t := range [...]int64{s.timers.first(), hot, cold, s.logs.expiry, s.origins.expiry, s.retained.nextExpiry()} {
+	for _, t := range [...]int64{s.timers.first(), entries, s.logs.expiry, s.origins.expiry, s.retained.nextExpiry()} {
 		due = earliest(due, t)
 	}
 	return due
@@ -245,15 +245,15 @@ func (s *Shard) Stats() Stats {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.split.Phase.Child() { // its parent reports the same state
-		return Stats{HotBytes: s.msgs.hotBytes, HotMessages: int64(s.hotEntries), DirtyBytes: s.dirtyBytes}
+		return Stats{HotBytes: s.msgs.hotBytes, HotMessages: int64(s.queues.hotEntries), DirtyBytes: s.dirtyBytes}
 	}
 	streamed, streamedBytes := s.inStreams()
 	st := Stats{
 		Sessions: s.sessions.n, Shares: s.countShares(), Durable: s.durables, Subscriptions: s.subscriptions,
 		RetainedMessages: s.retained.count, RetainedBytes: s.retained.bytes,
-		InboxMessages: s.inboxMessages - streamed, InboxBytes: s.inboxBytes - streamedBytes, FullSessions: s.fullSessions,
+		InboxMessages: s.queues.messages - streamed, InboxBytes: s.queues.bytes - streamedBytes, FullSessions: s.queues.full,
 		Originated: s.origins.live, Inbound: s.inboundCount, Dropped: s.dropped, SessionsExpired: s.sessionsExpired,
-		HotBytes: s.msgs.hotBytes, HotMessages: int64(s.hotEntries), DirtyBytes: s.dirtyBytes, Sleeping: s.sleepers,
+		HotBytes: s.msgs.hotBytes, HotMessages: int64(s.queues.hotEntries), DirtyBytes: s.dirtyBytes, Sleeping: s.sleepers,
 		BroadcastEntries: s.logs.set.Entries(), StreamMessages: streamed, StreamBytes: streamedBytes,
 	}
 	for _, o := range s.owners {

@@ -97,7 +97,7 @@ func (v *StreamView) storage() Storage {
 func (s *Shard) queueStorage(number uint64) (Storage, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	ss := s.byID[number]
+	ss := s.queues.byID[number]
 	if ss == nil || ss.moved || ss.box == nil {
 		return Storage{}, false
 	}

@@ -113,7 +113,7 @@ func (s *Shard) registerShare(ss *session) {
 	}
 	t.shares[ss.key.ClientID] = ss
 	t.shareTrie.Set(inner, ss.sid, ss)
-	s.byID[ss.sid] = ss
+	s.queues.byID[ss.sid] = ss
 	s.shares.insert(ss)
 }
 
@@ -184,7 +184,7 @@ func (s *Shard) forgetShare(ss *session) {
 	sh.route.groups = slices.DeleteFunc(sh.route.groups, func(o *session) bool { return o == ss })
 	t.shareTrie.Delete(sh.route.filter, ss.sid)
 	delete(t.shares, ss.key.ClientID)
-	delete(s.byID, ss.sid)
+	delete(s.queues.byID, ss.sid)
 	s.shares.remove(ss)
 	s.forgetDead(ss)
 	s.endInbox(ss, sh.assigned)
@@ -234,7 +234,7 @@ func (s *Shard) applyShareMember(c *command.ShareMember) command.Result {
 		ss = s.makeShare(t, c.Filter, c.Sub.Terms.Partitions)
 	}
 	s.memberEvent(ss, c, created)
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 	return r
 }
 
@@ -382,7 +382,7 @@ func (s *Shard) loseMembers(node string, incarnation uint64) {
 				s.setOffline(ss, m)
 			}
 			if len(lost) > 0 {
-				s.markDirty(ss)
+				s.queues.markDirty(ss)
 				s.assign(ss)
 			}
 		}
@@ -415,12 +415,12 @@ func (s *Shard) applyShareSettle(c *command.ShareSettle) command.ResultCode {
 	for _, num := range m.take(c.Done) {
 		ss.share.queue.finish(m, num)
 		ss.share.assigned--
-		s.remove(ss, num)
+		s.discard(ss, num)
 	}
 	s.takeReturned(ss, m, c)
 	ss.share.ready.update(m, m.ready())
 	s.dropMember(ss, m)
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 	if ss.full {
 		s.checkFull(ss)
 	}
@@ -439,19 +439,7 @@ func (s *Shard) requeue(ss *session, num uint64) {
 	if sh.queue != nil && s.requeueFailed(ss, num) {
 		return
 	}
-	expiresAt := int64(0)
-	if num >= ss.box.hot {
-		expiresAt = ss.box.at(num).msg.expiresAt
-	} else {
-		// A read under mu, of at most what one member has.
-		if s.fail(s.readInto(ss.sid, num)) {
-			return
-		}
-		if c, ok := s.coldAt(ss, num); ok {
-			expiresAt = c.expiresAt
-		}
-	}
-	if expiresAt != 0 && expiresAt <= s.clock { // ticks left it to its member
+	if e, _ := s.queues.get(ss, num); e.expiresAt != 0 && e.expiresAt <= s.clock { // ticks left it to its member
 		s.expireWaiting(ss, num)
 	}
 }
@@ -468,7 +456,7 @@ func (s *Shard) dropWaiting(ss *session, num uint64) {
 			}
 		}
 	}
-	s.remove(ss, num)
+	s.discard(ss, num)
 	if num == ss.box.dropFrom {
 		ss.box.dropFrom++
 	}
@@ -494,3 +482,5 @@ func (m *member) take(ranges []command.Range) (out []uint64) {
 }
 
 func (m *member) ready() bool { return m.node != "" && !m.left && m.count < uint64(m.room) }
+
+func (ss *session) mayExpire(seq uint64) bool { return ss.share == nil || !ss.share.isAssigned(seq) }

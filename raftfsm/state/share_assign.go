@@ -2,7 +2,6 @@ package state
 
 import (
 	"bytes"
-	"fmt"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
@@ -49,10 +48,10 @@ func (s *Shard) makeShareRoom(ss *session, room uint64, keepParked bool) bool {
 	if !keepParked {
 		ss.share.unpark(ss.share.members...)
 	}
-	for n, was := 0, ss.box.bytes; s.mustDropMore(ss, n, was, room); n++ {
+	for n, was := 0, ss.box.bytes; s.mustDropMore(ss, n, was, room) && s.fatal == nil; n++ {
 		num, ok := s.longestWaiting(ss)
 		if ss.share.options().DeadLetterOverflow {
-			if !ok || s.fatal != nil {
+			if !ok {
 				break // the members' windows bound the excess
 			}
 			s.deadLetter(ss, num, DeadOverflow)
@@ -62,11 +61,6 @@ func (s *Shard) makeShareRoom(ss *session, room uint64, keepParked bool) bool {
 		if !ok { // all that is queued is with members: the new one goes
 			s.witnessPublish(FateInboxFull, ss, 0)
 			return false
-		}
-		if num < ss.box.hot {
-			if s.fail(s.readInto(ss.sid, num)) {
-				return false
-			}
 		}
 		s.witnessEntry(FateInboxFull, ss, num)
 		s.dropWaiting(ss, num)
@@ -117,8 +111,8 @@ func (s *Shard) assignBehind(ss *session, most *int) {
 		if !ok {
 			return
 		}
-		msg, err := s.queued(ss, num)
-		if s.fail(err) {
+		msg := s.queues.message(ss, num)
+		if msg == nil {
 			return
 		}
 		if msg.expiresAt != 0 && msg.expiresAt <= s.clock {
@@ -136,7 +130,7 @@ func (s *Shard) assignBehind(ss *session, most *int) {
 		}
 		if m.tooLarge != 0 {
 			m, _ = s.fitMember(sh, m, msg)
-			s.markDirty(ss) // the sticky member may have changed, even if the message has to wait
+			s.queues.markDirty(ss) // the sticky member may have changed, even if the message has to wait
 		}
 		switch {
 		case m.pos > 0:
@@ -145,7 +139,7 @@ func (s *Shard) assignBehind(ss *session, most *int) {
 			ok = s.skip(ss, num, msg)
 		case sh.mayPark(m):
 			sh.park(m, num)
-			s.markDirty(ss)
+			s.queues.markDirty(ss)
 		default:
 			ok = false
 		}
@@ -233,8 +227,8 @@ func (s *Shard) assignParked(ss *session) {
 // giveParked assigns the oldest message that is parked for a member, unless it has expired.
 func (s *Shard) giveParked(ss *session, from, to *member) {
 	num := from.parked[0].From
-	msg, err := s.queued(ss, num)
-	if s.fail(err) {
+	msg := s.queues.message(ss, num)
+	if msg == nil {
 		return
 	}
 	if msg.expiresAt != 0 && msg.expiresAt <= s.clock {
@@ -256,24 +250,11 @@ func (s *Shard) nextAssignable(ss *session) (uint64, bool) {
 	if b.count == sh.assigned+sh.parked {
 		return 0, false
 	}
-	from := max(sh.cursor, b.dropFrom)
-	if from < b.hot && b.coldLive() > 0 {
-		c, ok, err := s.oldestCold(ss, from)
-		if s.fail(err) {
-			return 0, false
-		}
-		if ok {
-			b.dropFrom = c.seq
-			return c.seq, true
-		}
+	e, ok := s.queues.first(ss, max(sh.cursor, b.dropFrom), noSeq)
+	if ok {
+		b.dropFrom = e.seq // what was dropped before it is not looked at again
 	}
-	for num := max(from, b.hot); num < b.next; num++ {
-		if b.at(num).bits&bitLive != 0 {
-			b.dropFrom = num // what was dropped before it is not looked at again
-			return num, true
-		}
-	}
-	return 0, false
+	return e.seq, ok
 }
 
 // longestWaiting is the oldest message that no member has, parked or not.
@@ -294,37 +275,6 @@ func (s *Shard) longestWaiting(ss *session) (num uint64, ok bool) {
 		return num, true
 	}
 	return s.nextAssignable(ss)
-}
-
-// queued is a message of the queue; the caller holds it. One that is cold is read
-// under mu: what a settlement sets free is known only when it is applied.
-func (s *Shard) queued(ss *session, num uint64) (*message, error) {
-	if num >= ss.box.hot {
-		msg := ss.box.at(num).msg
-		msg.refs++
-		return msg, nil
-	}
-	v, err := s.store.Get(keyU64s(nil, keyEntry, ss.sid, num))
-	if err != nil {
-		return nil, fmt.Errorf("read message %d of share %d: %w", num, ss.sid, notThere(err))
-	}
-	c, body, err := readEntry(num, v)
-	if err != nil {
-		return nil, err
-	}
-	if c.shared != 0 {
-		if v, err = s.store.Get(keyU64(nil, keyMessage, c.shared)); err != nil {
-			return nil, fmt.Errorf("read message %d: %w", c.shared, notThere(err))
-		}
-		r := recordReader{b: v}
-		r.int() // the expiry time
-		body = r.rest()
-	}
-	s.cold[coldKey{ss.sid, num}] = c
-	msg := s.msgs.load(bytes.Clone(body), c.expiresAt)
-	msg.large = s.msgs.bodies.byID[c.large]
-	msg.refs++
-	return msg, nil
 }
 
 // chooseMember is who gets a message. Somebody is ready; that it is this one holds
@@ -364,7 +314,7 @@ func (s *Shard) give(ss *session, m *member, num uint64, msg *message) {
 	}
 	s.encoded = command.AppendShareDeliver(s.encoded[:0], &d)
 	s.originateCommand(ss.key.Tenant, m.client, bytes.Clone(s.encoded), msg)
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 }
 
 // readyHeap holds the members that have room, the one that was served longest ago

@@ -128,7 +128,7 @@ func (s *Shard) settleHeld(ss *session, seq uint64) {
 		if len(h.items) == 0 {
 			b.dropEmpty()
 		}
-		s.markDirty(ss)
+		s.queues.markDirty(ss)
 		return
 	}
 }
@@ -154,13 +154,7 @@ func (s *Shard) removeHeld(ss *session, why returnReason, which func(h *hold, it
 				keep = append(keep, it)
 				continue
 			}
-			if it.seq < b.hot {
-				// Rare, and a read under mu: a member's entries are mostly hot.
-				if s.fail(s.readInto(ss.sid, it.seq)) {
-					return
-				}
-			}
-			s.remove(ss, it.seq)
+			s.discard(ss, it.seq)
 			returned.add(it.num)
 		}
 		h.items = keep
@@ -171,7 +165,7 @@ func (s *Shard) removeHeld(ss *session, why returnReason, which func(h *hold, it
 	if ss.full {
 		s.checkFull(ss)
 	}
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 }
 
 // giveBackUnsent gives back what a member without a connection has surely not sent.

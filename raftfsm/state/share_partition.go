@@ -101,7 +101,7 @@ func (s *Shard) tellPartitions(u *sub, c *command.ShareMember) {
 	u.fence = fence
 	s.sum.add(u.hash())
 	u.dirty, ss.subsNew = true, true
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 }
 
 // reportPartitions answers the event of a member that assumes the wrong number of partitions.
@@ -178,19 +178,19 @@ func (s *Shard) applyPartitionEvent(t *tenant, ss *session, c *command.ShareMemb
 			ss = s.makeShare(t, c.Filter, 0)
 		}
 		ss.share.open, ss.share.keepS, ss.share.strategy = true, terms.KeepS, terms.Strategy
-		s.markDirty(ss)
+		s.queues.markDirty(ss)
 		s.assign(ss)
 	case c.Event == command.ShareClose && ss != nil:
 		s.undeclare(ss)
 		ss.share.open, ss.share.keepS = false, 0
-		s.markDirty(ss)
+		s.queues.markDirty(ss)
 		if ss.share.present == 0 { // otherwise they are leaving, or belong to a successor that will open it
 			s.endShare(ss)
 		}
 	case c.Event == command.ShareAdopt && ss == nil:
 		ss = s.makeShare(t, c.Filter, terms.Partitions)
 		s.takeTerms(ss, terms, true)
-		s.markDirty(ss)
+		s.queues.markDirty(ss)
 		s.desertShare(ss)
 	case c.Event == command.ShareAdopt && ss.share.part.Count != terms.Partitions:
 		s.tellOthers(ss, partitionCount(terms.Partitions), command.ShareClose)

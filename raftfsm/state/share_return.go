@@ -27,7 +27,7 @@ func (s *Shard) planReturn(ss *session) {
 // lives (v5:MQTT-4.8.2-5).
 func (s *Shard) returnHeld(ss *session) (n int) {
 	ss.returnAt = 0
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 	if s.settings.Guarantees && !planted("share-returns-to-deleted-queue") {
 		return s.offerHeld(ss)
 	}

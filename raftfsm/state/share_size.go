@@ -107,8 +107,8 @@ func (sh *share) nextBySize() (from, to *member) {
 // requeueTooLarge handles a message that a member has refused. It is dropped if no other member can take it
 // (v5:MQTT-3.1.2-25), or becomes a dead letter of a declared queue.
 func (s *Shard) requeueTooLarge(ss *session, m *member, num uint64) {
-	msg, err := s.queued(ss, num)
-	if s.fail(err) {
+	msg := s.queues.message(ss, num)
+	if msg == nil {
 		return
 	}
 	defer s.msgs.release(msg)

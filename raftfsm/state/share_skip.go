@@ -57,7 +57,7 @@ func (s *Shard) skip(ss *session, num uint64, msg *message) bool {
 	k.low = min(cmp.Or(k.low, num), num)
 	k.all.add(size)
 	k.scanned.add(size)
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 	return true
 }
 
@@ -84,7 +84,7 @@ func (s *Shard) offerSkipped(ss *session) {
 	if waiting.covers(k.all) || !s.maySkip(s.tickItems/2) {
 		return
 	}
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 	if !waiting.covers(k.scanned) {
 		k.scan, k.scanned = 0, sizeRange{}
 	}
@@ -108,15 +108,15 @@ func (s *Shard) nextSkipped(ss *session, from uint64) (num uint64, ok bool) {
 		return 0, false
 	}
 	listed := func(m *member) bool { return m.assigned.contains(num) || m.parked.contains(num) }
-	num = s.nextEntry(ss, max(from, k.low))
+	num = s.queues.next(ss, max(from, k.low))
 	for num < sh.cursor && (sh.back.contains(num) || slices.ContainsFunc(sh.members, listed)) {
-		num = s.nextEntry(ss, num+1)
+		num = s.queues.next(ss, num+1)
 	}
 	if ok = num < sh.cursor; from <= k.low {
 		if k.low = num; !ok {
 			*k = skipped{}
 		}
-		s.markDirty(ss)
+		s.queues.markDirty(ss)
 	}
 	return num, ok
 }

@@ -101,7 +101,7 @@ func (s *Shard) applySetWill(c *command.SetWill) command.ResultCode {
 	}
 	ss.sn.keptWill = slices.Clone(c.Message)
 	s.armKeptWill(ss)
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 	return command.OK
 }
 

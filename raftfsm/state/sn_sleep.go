@@ -44,7 +44,7 @@ func (s *Shard) setSleep(ss *session, seconds uint32) {
 func (s *Shard) startSleep(ss *session) {
 	ss.sn.sleepUntil = s.clock + int64(ss.sn.sleepS)*1500
 	s.updateLife(ss)
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 }
 
 // endSleep ends a sleep at the client's request, so it disarms the will.
@@ -138,7 +138,7 @@ func (s *Shard) applyWake(c *command.Connect) command.Result {
 	ss.box.resetDrop()
 	s.wake(ss)
 	s.updateLife(ss)
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 	r := s.attached(ss, c, true, prev)
 	r.SN.InboxEnd = ss.box.next - 1
 	return r

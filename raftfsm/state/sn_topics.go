@@ -169,7 +169,7 @@ func (s *Shard) editTopics(ss *session, edit func()) {
 		n.dirty = true
 		s.dirtyBytes += int64(len(n.topics))
 	}
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 }
 
 // countTopics adds a session's table to the digest and to its tenant's usage, or subtracts it.
@@ -201,7 +201,7 @@ func (s *Shard) loadTopics(k, v []byte) error {
 	if len(k) != 9 {
 		return fmt.Errorf("key of %d bytes: %w", len(k), ErrCorrupt)
 	}
-	ss := s.byID[beUint64(k[1:])]
+	ss := s.queues.byID[beUint64(k[1:])]
 	if ss == nil || ss.sn == nil {
 		return fmt.Errorf("record belongs to no MQTT-SN session: %w", ErrCorrupt)
 	}

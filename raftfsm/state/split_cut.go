@@ -61,7 +61,7 @@ func (s *Shard) leaveParent() {
 	s.ops.add(storeOp{key: appendU32([]byte{keyAncestor}, a.shard), value: putUvarint(nil, a.lastOrigin)})
 	s.dropped, s.sessionsExpired = Dropped{}, 0 // the parent goes on reporting them
 	s.ledger = ledger{in: s.queuedCopies(), partial: s.ledger.partial}
-	for _, ss := range s.byID {
+	for _, ss := range s.queues.byID {
 		ss.woken = 0
 	}
 	for _, l := range s.lanes {
@@ -185,7 +185,7 @@ func (s *Shard) removeLeftovers(limit int) {
 		}
 		t.leftSessions--
 		delete(t.sessions, ss.key.ClientID)
-		delete(s.byID, ss.sid)
+		delete(s.queues.byID, ss.sid)
 	}
 	clear(s.leftovers[keep:])
 	if s.leftovers = s.leftovers[:keep]; keep == 0 {

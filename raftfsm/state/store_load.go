@@ -119,47 +119,25 @@ func (s *Shard) loadEmpty() error {
 
 // derive counts what was read, and makes what follows from it.
 func (s *Shard) derive() error {
-	for _, ss := range s.bySID() {
+	for _, ss := range s.queues.bySID() {
 		if ss.share != nil && ss.share.queue != nil && ss.share.queue.dead == nil {
 			return fmt.Errorf("%s has no record of its dead letters: %w", nameOf(ss), ErrCorrupt)
 		}
 		s.countRoutes(ss, 1)
-		if b := ss.box; b != nil {
-			s.inboxMessages += b.count
-			s.inboxReceived += b.received
-			s.inboxBytes += b.bytes
-			ss.tenant.inboxBytes += b.bytes
-			s.sum.addSum(b.sum)
-			if b.count == 0 {
-				b.floor = b.hot
-			}
+		if s.queues.loaded(ss); ss.box != nil {
 			if err := s.deriveLogged(ss); err != nil {
 				return err
 			}
 			s.checkFilling(ss)
 		}
-		if ss.full {
-			s.fullSessions++
-		}
 		if ss.sleeping() {
 			s.sleepers++
 		}
 		s.updateLife(ss)
-		ss.rehash = true
-		s.rehashList = append(s.rehashList, ss)
 	}
-	s.rehash()
-	if err := s.deriveLogs(); err != nil {
-		return err
-	}
-	done := keyX(nil, s.expiryDone.at, s.expiryDone.sid, s.expiryDone.seq)
-	s.fail(s.store.Iterate(append(done, 0), []byte{keyExpiry + 1}, func(k, _ []byte) bool {
-		if len(k) > 8 {
-			s.coldExpiry = int64(binary.BigEndian.Uint64(k[1:]))
-		}
-		return false
-	}))
-	return s.fatal
+	s.queues.rehash()
+	s.queues.loadExpiry(s.expiryDone)
+	return cmp.Or(s.fatal, s.deriveLogs())
 }
 
 // reset empties the machine's memory.
@@ -169,7 +147,7 @@ func (s *Shard) reset() {
 	s.restore, s.split = nil, splitState{}
 	s.lastTenant, s.touchedRoutes, s.fx = nil, nil, effectsInProgress{}
 	s.matcher = matcher{fn: fn}
-	s.cold, s.cmd, s.fatal = make(map[coldKey]coldEntry), scratch{}, nil
+	s.cmd, s.fatal = scratch{}, nil
 }
 
 // resetRecords empties all but the scratch space of the entry that is being applied.
@@ -177,7 +155,6 @@ func (s *Shard) resetRecords() {
 	s.shares, s.streams = newOrdered(compareSessions), newOrdered(compareSessions)
 	s.meta = meta{settings: s.opts.Settings}
 	s.tenants = make(map[string]*tenant)
-	s.byID = make(map[uint64]*session)
 	s.sessions = newOrdered(compareSessions)
 	s.owners = make(map[ownerKey]*owner)
 	s.lanes = make(map[string]*lane)
@@ -185,19 +162,14 @@ func (s *Shard) resetRecords() {
 	s.origins, s.ancestors, s.leftovers = originList{}, nil, nil
 	s.replaced, s.opened = replacedConns{}, openedRing{}
 	s.msgs = newMessageStore(&s.storage, &s.lastMsg)
+	s.queues = newQueueStore(&s.msgs)
 	s.retained = retainedStore{storage: &s.storage, msgs: &s.msgs, authors: newAuthors(), authorLimits: s.retained.authorLimits}
 	s.skipWork = skipWork{}
 	s.logs = newBroadcasts()
-	s.timers, s.expiries = timers[byDeadline]{}, timers[byExpiry]{}
-	s.sum = sum{}
-	s.inboxMessages, s.inboxBytes = 0, 0
-	s.durables, s.fullSessions, s.subscriptions, s.inboundCount = 0, 0, 0, 0
-	s.sleepers, s.inboxReceived, s.summaries = 0, 0, 0
-	s.dirtyList, s.rehashList, s.ops = nil, nil, storeOps{}
-	s.dirtyBytes, s.logBytes, s.sweeps, s.newSweeps, s.changed = 0, 0, nil, nil, false
-	s.hotList, s.hotEntries = hotList{}, 0
-	s.coldExpiry, s.due, s.settles = 0, dueScan{}, nil
-	s.lastTenant, s.filling = nil, make(map[*session]struct{})
+	s.timers, s.sum, s.ops = timers[byDeadline]{}, sum{}, storeOps{}
+	s.durables, s.subscriptions, s.inboundCount, s.sleepers = 0, 0, 0, 0
+	s.dirtyBytes, s.logBytes, s.changed = 0, 0, false
+	s.settles, s.lastTenant = nil, nil
 }
 
 func (s *Shard) loadLane(k, v []byte) error {
@@ -226,7 +198,7 @@ func (s *Shard) loadSub(k, v []byte) error {
 	if len(k) < 10 {
 		return fmt.Errorf("key of %d bytes: %w", len(k), ErrCorrupt)
 	}
-	ss := s.byID[binary.BigEndian.Uint64(k[1:])]
+	ss := s.queues.byID[binary.BigEndian.Uint64(k[1:])]
 	if ss == nil {
 		return fmt.Errorf("record belongs to an unknown session: %w", ErrCorrupt)
 	}
@@ -248,7 +220,7 @@ func (s *Shard) loadInbound(k, v []byte) error {
 	if len(k) != 17 {
 		return fmt.Errorf("key of %d bytes: %w", len(k), ErrCorrupt)
 	}
-	ss := s.byID[binary.BigEndian.Uint64(k[1:])]
+	ss := s.queues.byID[binary.BigEndian.Uint64(k[1:])]
 	if ss == nil {
 		return fmt.Errorf("record belongs to an unknown session: %w", ErrCorrupt)
 	}
@@ -290,7 +262,7 @@ func (s *Shard) loadSwept(k, _ []byte) error {
 	if len(k) != 9 {
 		return fmt.Errorf("key of %d bytes: %w", len(k), ErrCorrupt)
 	}
-	s.sweeps = append(s.sweeps, binary.BigEndian.Uint64(k[1:]))
+	s.queues.sweeps = append(s.queues.sweeps, binary.BigEndian.Uint64(k[1:]))
 	return nil
 }
 

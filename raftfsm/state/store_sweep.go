@@ -19,7 +19,7 @@ const (
 func (s *Shard) Sweeping() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return len(s.sweeps)+len(s.newSweeps)+len(s.leftovers)+s.logs.set.Unswept() > 0
+	return len(s.queues.sweeps)+len(s.queues.newSweeps)+len(s.leftovers)+s.logs.set.Unswept() > 0
 }
 
 // DeletedBytes estimates how many bytes of messages this replica has deleted from its store since the process
@@ -30,43 +30,29 @@ func (s *Shard) DeletedBytes() uint64 { return s.deleted.Load() }
 // meanwhile. They are not part of the logical state.
 func (w *writer) sweep() error {
 	s := w.s
-	if len(s.sweeps) == 0 {
+	if len(s.queues.sweeps) == 0 {
 		return nil
 	}
 	budget, read, expired := sweepStep, 0, s.opts.SweepTimer()
 	var first []uint64 // the first sequences of the inbox
-	for len(s.sweeps) > 0 && budget > 0 && read < sweepBytes {
-		sid := s.sweeps[0]
+	for len(s.queues.sweeps) > 0 && budget > 0 && read < sweepBytes {
+		sid := s.queues.sweeps[0]
 		lo, hi := keyU64(nil, keyEntry, sid), keyU64(nil, keyEntry, sid+1)
-		var bad error
 		end := hi
 		first = first[:0]
-		err := s.store.Iterate(lo, hi, func(k, v []byte) bool {
+		err := scanStored(s.store, sid, 0, noSeq, nil, func(c entryInfo, inline []byte) bool {
 			if budget == 0 || read >= sweepBytes {
-				end = append([]byte(nil), k...)
+				end = keyU64s(nil, keyEntry, sid, c.seq)
 				return false
 			}
 			budget--
-			read += len(v)
-			seq, err := seqOfKey(k)
-			if err != nil {
-				bad = err
-				return false
-			}
-			c, _, err := readEntry(seq, v)
-			if err != nil {
-				bad = err
-				return false
-			}
+			read += len(inline)
 			w.sweepEntry(sid, &c)
 			if len(first) < rangeDeleteFrom {
-				first = append(first, seq)
+				first = append(first, c.seq)
 			}
 			return true
 		})
-		if err == nil {
-			err = bad
-		}
 		if err != nil {
 			return fmt.Errorf("sweep session %d: %w", sid, err)
 		}
@@ -81,7 +67,7 @@ func (w *writer) sweep() error {
 		if len(end) == len(hi) {
 			w.b.Delete(keyU64(nil, keySwept, sid))
 			s.mu.Lock() // other goroutines call Sweeping
-			s.sweeps = s.sweeps[1:]
+			s.queues.sweeps = s.queues.sweeps[1:]
 			s.mu.Unlock()
 		}
 		if expired() {
@@ -91,7 +77,7 @@ func (w *writer) sweep() error {
 	return nil
 }
 
-func (w *writer) sweepEntry(sid uint64, c *coldEntry) {
+func (w *writer) sweepEntry(sid uint64, c *entryInfo) {
 	w.s.msgs.noteDeleted(c.size, c.large != 0)
 	if c.shared != 0 {
 		w.refs[c.shared]--

@@ -59,32 +59,24 @@ func (c *storedCheck) readMessages() error {
 
 // checkInboxes recomputes what sessions and shares say of their inboxes.
 func (c *storedCheck) checkInboxes() error {
-	for _, ss := range c.s.bySID() {
+	for _, ss := range c.s.queues.bySID() {
 		b := ss.box
 		if b == nil {
 			continue
 		}
-		var have sum
-		var count, bytes, received uint64
-		err := c.s.readCold(ss.sid, 0, b.next, func(e coldEntry) bool {
+		have, err := c.s.queues.recount(ss, func(e entryInfo) {
 			if e.shared != 0 {
 				if m, ok := c.messages[e.shared]; !ok || m.hash != e.msgHash || m.size != e.size {
 					c.fault("message %d of %s is missing or corrupt", e.seq, nameOf(ss))
 				}
 			}
-			have.add(e.hash(ss.sid))
-			count++
-			bytes += e.size
-			if e.bits&bitReceived != 0 {
-				received++
-			}
-			return true
 		})
 		if err != nil {
 			return fmt.Errorf("inbox of %s: %w", nameOf(ss), err)
 		}
-		if have != b.sum || count != b.count || bytes != b.bytes || received != b.received {
-			c.fault("the session queue of %s does not match its record: found %d messages (%d bytes), expected %d (%d bytes), or the content differs", nameOf(ss), count, bytes, b.count, b.bytes)
+		if have.sum != b.sum || have.count != b.count || have.bytes != b.bytes || have.received != b.received {
+			c.fault("the session queue of %s does not match its record: found %d messages (%d bytes), expected %d (%d bytes), or the content differs",
+				nameOf(ss), have.count, have.bytes, b.count, b.bytes)
 		}
 	}
 	return nil

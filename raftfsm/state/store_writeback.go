@@ -12,7 +12,7 @@ import (
 func (s *Shard) DirtyBytes() int {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return int(s.dirtyBytes + s.logBytes/8 + int64(s.ops.bytes) + int64(len(s.dirtyList))*256)
+	return int(s.dirtyBytes + s.logBytes/8 + int64(s.ops.bytes) + int64(len(s.queues.dirty))*256)
 }
 
 // WriteBack commits all changes, the applied index and the clock in one batch, and
@@ -31,15 +31,16 @@ func (s *Shard) WriteBack() error {
 		s.removeLeftovers(leftoversPerWriteBack)
 		s.mu.Unlock()
 	}
-	if !s.changed && len(s.sweeps)+len(s.newSweeps)+s.logs.set.Unswept() == 0 {
+	if !s.changed && len(s.queues.sweeps)+len(s.queues.newSweeps)+s.logs.set.Unswept() == 0 {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.writeBacks++ // a fetch in progress must notice that entries have left the cache
-		s.evict()      // the budget may have shrunk
+		s.logs.cache.trim(s.opts.scaled(cachedBytes))
+		s.queues.evict() // the budget may have shrunk
 		return nil
 	}
 	s.mu.Lock()
-	s.rehash() // so that a Digest during the commit changes nothing
+	s.queues.rehash() // so that a Digest during the commit changes nothing
 	s.mu.Unlock()
 
 	w := &writer{s: s, b: s.store.NewBatch()}
@@ -74,7 +75,7 @@ func (w *writer) build() error {
 	for i := range s.ops.list {
 		s.ops.list[i].put(w.b)
 	}
-	for _, ss := range s.dirtyList {
+	for _, ss := range s.queues.dirty {
 		if !ss.ended {
 			w.session(ss)
 		}
@@ -158,7 +159,9 @@ func (w *writer) session(ss *session) {
 	for i := range ss.inbound {
 		in := &ss.inbound[i]
 		if !in.inStore {
-			in.inStore = true
+			if in.inStore = true; in.msg != nil {
+				in.msg.settle() // no reader sees it before it is originated
+			}
 			w.set(keyU64s(w.key[:0], keyInbound, ss.sid, uint64(in.pid)), in.append(w.val[:0]))
 		}
 	}
@@ -166,45 +169,6 @@ func (w *writer) session(ss *session) {
 		w.inbox(ss.sid, ss.box)
 	}
 }
-
-func (w *writer) inbox(sid uint64, b *inbox) {
-	for seq := b.stored; seq < b.next; seq++ {
-		e := b.at(seq)
-		if e.bits&bitLive == 0 {
-			continue
-		}
-		if m := e.msg; m != nil {
-			if m.refs > 1 || m.shared || m.large != nil {
-				w.message(m)
-			}
-			if m.expiresAt != 0 {
-				w.set(keyX(w.key[:0], m.expiresAt, sid, seq), nil)
-				if w.firstExpiry == 0 || m.expiresAt < w.firstExpiry {
-					w.firstExpiry = m.expiresAt
-				}
-			}
-		}
-		w.set(keyU64s(w.key[:0], keyEntry, sid, seq), putEntry(w.val[:0], e))
-	}
-	for _, r := range b.recv {
-		for seq := r.From; seq <= r.To; seq++ {
-			w.set(keyU64s(w.key[:0], keyEntry, sid, seq), append(w.val[:0], byte(receivedBits)))
-		}
-	}
-	for _, r := range b.dead {
-		if r.To-r.From >= rangeDeleteFrom {
-			w.b.DeleteRange(keyU64s(nil, keyEntry, sid, r.From), keyU64s(nil, keyEntry, sid, r.To+1))
-			continue
-		}
-		for seq := r.From; seq <= r.To; seq++ {
-			w.b.Delete(keyU64s(w.key[:0], keyEntry, sid, seq))
-		}
-	}
-}
-
-// rangeDeleteFrom is the length from which one range tombstone is cheaper for the
-// store than single ones.
-const rangeDeleteFrom = 64
 
 // message counts a record that refers to a message with a P record of its own, and
 // writes that record the first time.
@@ -237,108 +201,13 @@ func (s *Shard) finishWriteBack(w *writer) {
 	s.msgs.cleanBodies()
 	s.cleanCache()
 	clear(s.msgs.unrefs)
-	if w.firstExpiry != 0 && (s.coldExpiry == 0 || w.firstExpiry < s.coldExpiry) {
-		s.coldExpiry = w.firstExpiry
-	}
-	for _, ss := range s.dirtyList {
-		ss.dirty = false
-		if ss.ended {
-			continue
-		}
-		for i := range ss.inbound {
-			if m := ss.inbound[i].msg; m != nil {
-				m.settle()
-			}
-		}
-		if b := ss.box; b != nil {
-			s.cleanInbox(ss, b)
-		}
-	}
-	clear(s.dirtyList)
-	s.dirtyList = s.dirtyList[:0]
+	s.queues.clean(w.firstExpiry)
 	for _, o := range s.origins.list {
 		if o.msg != nil {
 			o.msg.settle()
 		}
 	}
 	s.retained.clean()
-	s.sweeps = append(s.sweeps, s.newSweeps...)
-	s.newSweeps = s.newSweeps[:0]
-	s.evict()
-}
-
-// backlogFrom is how many bytes in one write-back show that an offline session is building a backlog. Its client
-// will read from the store anyway, so copies of the newest messages are not worth their cost.
-const backlogFrom = 256 << 10
-
-// cleanInbox settles what stays in memory of an inbox that was just written.
-func (s *Shard) cleanInbox(ss *session, b *inbox) {
-	first, written, dirty := b.stored, 0, s.dirtyBytes
-	for seq := first; seq < b.next; seq++ {
-		if e := b.at(seq); e.msg != nil {
-			written += len(e.msg.body)
-		}
-	}
-	b.stored = b.next
-	b.dead, b.recv = nil, nil
-	b.resetPeek()
-	switch {
-	case ss.attachedTo() != nil:
-		s.evictInbox(ss, 0) // see inbox.skip
-	case !ss.active() && written >= backlogFrom, ss.isDelayed():
-		s.evictInbox(ss, 0)
-	case !ss.active():
-		s.evictInbox(ss, uint64(s.opts.HotOffline))
-	case uint64(b.hotLen()) > 4*b.hotLive+uint64(s.opts.HotOffline):
-		// A few that nobody finishes hold the places of all that was dropped or expired behind them.
-		s.evictInbox(ss, b.hotLive)
-	}
-	s.dirtyBytes = dirty // release has subtracted the evicted messages, which are clean but not settled
-	for seq := max(first, b.hot); seq < b.next; seq++ {
-		if e := b.at(seq); e.msg != nil {
-			e.msg.settle()
-		}
-	}
-	b.fit()
-}
-
-// evict frees clean entries until the budget is kept, those of inboxes without a
-// connection first, those appended to longest ago first.
-func (s *Shard) evict() {
 	s.logs.cache.trim(s.opts.scaled(cachedBytes))
-	limit := s.opts.hotLimit()
-	if s.msgs.hotBytes <= limit {
-		return
-	}
-	target := limit - limit/4
-	for _, connected := range [...]bool{false, true} {
-		for ss := s.hotList.oldest; ss != nil && s.msgs.hotBytes > target; {
-			next := ss.newer
-			if ss.active() == connected {
-				s.evictInbox(ss, 0)
-				ss.box.fit()
-			}
-			ss = next
-		}
-	}
-}
-
-// evictInbox makes all but the newest entries of a clean inbox cold.
-func (s *Shard) evictInbox(ss *session, keep uint64) {
-	b := ss.box
-	for b.next-b.hot > keep {
-		if e := &b.ring[b.head]; e.bits&bitLive != 0 {
-			s.summarize(b, b.hot, e)
-			s.dropHot(ss, e)
-		}
-		b.popFront()
-	}
-	if b.coldLive() == 0 {
-		b.floor = b.hot
-	}
-	if b.hotLive == 0 {
-		s.hotList.remove(ss)
-		b.hotExpiry = 0 // the store's index knows
-		s.expiries.update(ss, 0)
-	}
+	s.queues.evict()
 }

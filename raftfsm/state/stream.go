@@ -109,7 +109,7 @@ func (s *Shard) openStream(t *tenant, ss *session, c *command.Stream) command.Re
 	if created || c.Op == command.StreamOpen {
 		s.setRetention(ss, &c.Config)
 	}
-	s.markDirty(ss)
+	s.queues.markDirty(ss)
 	s.wakeReaders(ss)
 	return command.OK
 }
@@ -135,7 +135,7 @@ func (s *Shard) registerStream(ss *session) {
 	}
 	t.streams[ss.key.ClientID] = ss
 	t.streamTrie.Set(ss.share.route.filter, ss.sid, ss)
-	s.byID[ss.sid] = ss
+	s.queues.byID[ss.sid] = ss
 	s.streams.insert(ss)
 }
 
@@ -190,7 +190,7 @@ func (s *Shard) forgetStream(ss *session) {
 	r.groups = slices.DeleteFunc(r.groups, func(o *session) bool { return o == ss })
 	t.streamTrie.Delete(r.filter, ss.sid)
 	delete(t.streams, ss.key.ClientID)
-	delete(s.byID, ss.sid)
+	delete(s.queues.byID, ss.sid)
 	s.streams.remove(ss)
 	s.endInbox(ss, ss.box.count) // the ledger covers only queues
 	s.retire(ss)

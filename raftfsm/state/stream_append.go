@@ -55,7 +55,7 @@ func (st *stream) stamp(seq uint64, clock, publishedAt int64) *[]uint32 {
 
 // clockError returns how much too early an entry's time is after a restore below feature level 19. Such a
 // restore advances the clock by all outages of the old cluster too.
-func (st *stream) clockError(c *coldEntry) int64 {
+func (st *stream) clockError(c *entryInfo) int64 {
 	if c.seq >= st.restoredTo {
 		return 0
 	}
@@ -79,7 +79,7 @@ func (s *Shard) publishToStreams(t *tenant, m *command.Message, msg *message) bo
 			s.delay(ss, m, msg)
 		case s.isRepeated(ss, m, st.DedupS):
 			st.duplicates++
-			s.markDirty(ss)
+			s.queues.markDirty(ss)
 		case planted("stream-append-skipped") && msg.hash%16 == 0:
 		default:
 			s.appendExpiring(ss, msg, 0, qosBits(m.QoS), st.stamp(ss.box.next, s.clock, m.PublishedAt))

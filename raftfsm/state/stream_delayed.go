@@ -43,19 +43,19 @@ func (s *Shard) delayedLimit() int64 {
 
 // releaseDelayed removes a due message and originates it under its real topic.
 func (s *Shard) releaseDelayed(ss *session, seq uint64) {
-	stored, err := s.queued(ss, seq)
-	if s.fail(err) {
+	stored := s.queues.message(ss, seq)
+	if stored == nil {
 		return
 	}
 	if st := ss.share.stream; seq < st.restoredTo { // all of them are queued again, which keeps their order
-		c := s.cold[coldKey{ss.sid, seq}] // a restored entry is cold
+		c, _ := s.queues.get(ss, seq)
 		times, early := timesOf(c.ids), st.clockError(&c)
 		times.stored += early
 		s.appendExpiring(ss, stored, max(s.clock+1, c.expiresAt+early), c.bits, times.ids())
 	} else {
 		s.originateDelayed(ss.key.Tenant, stored)
 	}
-	s.remove(ss, seq)
+	s.discard(ss, seq)
 	s.msgs.release(stored)
 	s.checkFull(ss)
 }
@@ -73,10 +73,7 @@ func (s *Shard) originateDelayed(tenant string, stored *message) {
 }
 
 func (s *Shard) cancelDelayed(ss *session, seq uint64) command.ResultCode {
-	if seq < ss.box.hot {
-		s.fail(s.readInto(ss.sid, seq))
-	}
-	if !s.remove(ss, seq) {
+	if !s.discard(ss, seq) {
 		return command.NoMatch
 	}
 	ss.share.stream.cancelled++

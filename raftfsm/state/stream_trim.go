@@ -29,8 +29,10 @@ func (s *Shard) trimStream(ss *session, budget *trimBudget) {
 			ss.expiresAt = s.clock
 			break
 		}
-		c, err := s.oldestOfStream(ss)
-		if s.fail(err) {
+		first := b.next - b.count
+		c, ok := s.queues.first(ss, first, first+1)
+		if !ok {
+			s.fail(fmt.Errorf("message %d of %s: %w", first, nameOf(ss), ErrCorrupt))
 			return
 		}
 		if end := timesOf(c.ids).stored + st.clockError(&c) + int64(st.MaxAgeS)*1000; end > s.clock && !ss.overMaxBytes() {
@@ -43,26 +45,11 @@ func (s *Shard) trimStream(ss *session, budget *trimBudget) {
 		}
 		budget.entries--
 		budget.bytes -= int64(c.size)
-		s.cold[coldKey{ss.sid, c.seq}] = c
-		s.remove(ss, c.seq)
-		delete(s.cold, coldKey{ss.sid, c.seq})
+		s.discard(ss, c.seq)
 	}
 	for len(st.runs) > 1 && st.runs[1].first <= b.next-b.count {
 		st.runs = st.runs[1:]
 	}
 	s.updateLife(ss)
-	s.markDirty(ss)
-}
-
-func (s *Shard) oldestOfStream(ss *session) (coldEntry, error) {
-	b := ss.box
-	first := b.next - b.count
-	if first >= b.hot {
-		return b.at(first).asCold(first), nil
-	}
-	c, _, err := s.oldestCold(ss, first)
-	if err == nil && c.seq != first {
-		err = fmt.Errorf("message %d of %s: %w", first, nameOf(ss), ErrCorrupt)
-	}
-	return c, err
+	s.queues.markDirty(ss)
 }

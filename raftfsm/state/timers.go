@@ -7,11 +7,11 @@ type timer struct {
 }
 
 // timers orders queues by one of their timers, and then by their number.
-type timers[O timerOrder] struct{ heap indexedHeap[*session, O] }
+type timers[O timerOrder] struct{ heap indexedHeap[*queue, O] }
 
 type timerOrder interface {
-	heapOrder[*session]
-	timer(*session) *timer
+	heapOrder[*queue]
+	timer(*queue) *timer
 }
 
 // byDeadline has exact times. byExpiry has those of entries in memory, which may be too early but never too late.
@@ -20,18 +20,18 @@ type (
 	byExpiry   struct{}
 )
 
-func (byDeadline) timer(q *session) *timer  { return &q.life }
-func (byDeadline) position(q *session) *int { return &q.life.pos }
-func (byDeadline) less(a, b *session) bool  { return dueBefore(a, b, a.life.due, b.life.due) }
+func (byDeadline) timer(q *queue) *timer  { return &q.life }
+func (byDeadline) position(q *queue) *int { return &q.life.pos }
+func (byDeadline) less(a, b *queue) bool  { return dueBefore(a, b, a.life.due, b.life.due) }
 
-func (byExpiry) timer(q *session) *timer  { return &q.expiry }
-func (byExpiry) position(q *session) *int { return &q.expiry.pos }
-func (byExpiry) less(a, b *session) bool  { return dueBefore(a, b, a.expiry.due, b.expiry.due) }
+func (byExpiry) timer(q *queue) *timer  { return &q.expiry }
+func (byExpiry) position(q *queue) *int { return &q.expiry.pos }
+func (byExpiry) less(a, b *queue) bool  { return dueBefore(a, b, a.expiry.due, b.expiry.due) }
 
-func dueBefore(a, b *session, x, y int64) bool { return x < y || x == y && a.sid < b.sid }
+func dueBefore(a, b *queue, x, y int64) bool { return x < y || x == y && a.sid < b.sid }
 
 // update sets the timer of a queue. 0 stops it.
-func (t *timers[O]) update(q *session, due int64) {
+func (t *timers[O]) update(q *queue, due int64) {
 	if tm := t.heap.order().timer(q); tm.due != due {
 		tm.due = due
 		t.heap.update(q, due != 0)
@@ -47,7 +47,7 @@ func (t *timers[O]) first() int64 {
 }
 
 // popDue stops the first timer that is due, and returns its queue or nil.
-func (t *timers[O]) popDue(now int64) *session {
+func (t *timers[O]) popDue(now int64) *queue {
 	if due := t.first(); due == 0 || due > now {
 		return nil
 	}

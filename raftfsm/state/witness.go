@@ -181,32 +181,10 @@ func (s *Shard) witnessEnd(ss *session, kept uint64) {
 // bodyForWitness returns the encoded message of a queue entry, or nil if it is not available. Only some
 // replicas call it, so it must change no state or cache, and it ignores errors of the store.
 func (s *Shard) bodyForWitness(ss *session, seq uint64) []byte {
-	b := ss.box
-	for _, e := range b.loggedIn(seq, seq+1) {
+	for _, e := range ss.box.loggedIn(seq, seq+1) {
 		return s.loggedForWitness(e)
 	}
-	switch {
-	case seq >= b.next:
-		return nil
-	case seq >= b.hot:
-		if m := b.at(seq).msg; m != nil {
-			return m.body
-		}
-		return nil
-	case b.dead.contains(seq) || b.recv.contains(seq):
-		return nil
-	}
-	return s.readForWitness(func() ([]byte, error) {
-		v, err := s.store.Get(keyU64s(nil, keyEntry, ss.sid, seq))
-		if err != nil {
-			return nil, err
-		}
-		c, body, err := readEntry(seq, v)
-		if err == nil && c.shared != 0 {
-			return readMessage(s.store, c.shared)
-		}
-		return body, err
-	})
+	return s.queues.look(ss, seq, s.readForWitness)
 }
 
 // loggedForWitness is bodyForWitness for the entry of a broadcast log.
