@@ -37,13 +37,13 @@ type activity struct {
 	samples [activitySamples]ActivitySample
 }
 
-func (a *activity) queue(ss *session) {
+func (a *activity) queue(q *queue) {
 	kind, weight := SessionRecord, 1
-	if ss.share != nil {
+	if !q.traits.ofClient {
 		kind, weight = ShareRecord, shareWeight
 	}
 	if a.gap -= weight; a.gap < 0 {
-		a.take(kind, ss.key)
+		a.take(kind, q.key)
 	}
 }
 

@@ -9,10 +9,10 @@ func (s *Shard) applyAck(a *command.Ack) command.ResultCode {
 		return code
 	}
 	if len(a.Done)+len(a.Received) > 0 {
-		s.heardDrops(ss)
+		ss.heardDrops(s)
 	}
 	if a.ShareRoom != 0 {
-		s.tellResize(ss, a.ShareRoom)
+		ss.tellResize(s, a.ShareRoom)
 	}
 	b := ss.box
 	if b == nil {
@@ -21,45 +21,45 @@ func (s *Shard) applyAck(a *command.Ack) command.ResultCode {
 	if seen := max(a.ClaimTo, a.SentTo); b.unclaimed != 0 && seen >= b.unclaimed {
 		b.claim(seen)
 		s.wake(ss)
-		s.queues.markDirty(ss)
+		ss.markDirty(s)
 	}
 	if sent := min(a.SentTo, b.next-1); sent > b.sentTo {
 		if b.next-1 > b.sendLimit(ss) {
 			s.wake(ss) // it may have been waiting for this
 		}
 		b.sentTo = sent
-		s.queues.markDirty(ss)
+		ss.markDirty(s)
 	}
 	if a.Window != 0 {
 		ss.receiveMax = a.Window
 		b.resetDrop() // it has skipped the old window, which a replica that restarts would not do
-		s.queues.markDirty(ss)
+		ss.markDirty(s)
 	}
 	pending := b.pending()
 	if b.logged != nil {
-		s.ackLogged(ss, a)
+		ss.ackLogged(s, a)
 	}
 	for _, r := range a.Done {
 		// A range may claim any size; only what the inbox can hold is visited.
 		for seq := max(r.From, b.floor); seq <= r.To && seq < b.next; seq++ {
-			s.finish(ss, seq)
+			ss.finish(s, seq)
 		}
 	}
 	for _, r := range a.Received {
 		for seq := max(r.From, b.floor); seq <= r.To && seq < b.next; seq++ {
-			s.receive(ss, seq)
+			ss.receive(s, seq)
 		}
 	}
 	s.ledger.completed += pending - b.pending()
 	if b.watch != nil && pending > b.pending() {
-		s.noteProgress(ss, a)
+		ss.noteProgress(s, a)
 	} else if b.watch != nil && len(b.watch.suspects) > 0 {
-		s.rewatch(ss) // after a PUBCOMP, or past dropped entries, a suspect may be the oldest
+		ss.rewatch(s) // after a PUBCOMP, or past dropped entries, a suspect may be the oldest
 	}
 	if ss.full {
-		s.checkFull(ss)
+		ss.checkFull(s)
 	} else if ss.filling {
-		s.checkFilling(ss)
+		ss.checkFilling(s)
 	}
 	return command.OK
 }

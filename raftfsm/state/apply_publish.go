@@ -17,6 +17,8 @@ type matcher struct {
 	index      uint64 // Raft log index of the entry being applied
 	publisher  string
 	list       []match
+	shares     []*share
+	streams    []*streamPartition
 	logs       []*broadcastLog // see matchLogs
 	unattached []*session      // see attachMatched
 	separate   []*sub          // see separateCopies
@@ -48,7 +50,7 @@ func (mt *matcher) add(u *sub) {
 		return
 	}
 	if ss.matched != mt.round {
-		ss.matched, ss.matchPos = mt.round, len(mt.list)
+		ss.matched, ss.matchPos = mt.round, int32(len(mt.list))
 		mt.list = append(mt.list, match{ss: ss})
 	}
 	mt.list[ss.matchPos].add(u.bits, u.id)
@@ -218,21 +220,22 @@ func (s *Shard) publishToInboxes(t *tenant, m *command.Message, msg *message, ne
 		h := &mt.list[i]
 		ss := h.ss
 		s.ledger.entered++
-		if !toOffline && !s.hasRoomForQoS0(ss, msg) ||
+		if !toOffline && !ss.hasRoomForQoS0(s, msg) ||
 			ss.full && min(h.qos, m.QoS) == 0 && s.settings.InboxOverflow != command.OverflowDropOldest { // QoS 0 cannot be refused
 			s.dropped.InboxFull++
-			s.lost(ss).InboxFull++
-			s.witnessPublish(FateInboxFull, ss, 0)
+			ss.lost(s).InboxFull++
+			ss.witnessPublish(s, FateInboxFull, 0)
 			continue
 		}
-		if ss.full && s.shedsEvent(ss, m) {
+		if ss.full && s.shedsEvent(s.inboxesRefuse(), m) {
+			ss.lost(s).InboxFull++
 			continue
 		}
-		if ss.full && !s.applyOverflowPolicy(ss, needBytes, &toEnd) || planted("overflow-silent") && ss.box.count > 20 {
+		if ss.full && !ss.applyOverflowPolicy(s, needBytes, &toEnd) || planted("overflow-silent") && ss.box.count > 20 {
 			continue
 		}
-		if seq := s.appendEntry(ss, msg, h.bits(m), mt.ids(h)); matches <= witnessFanOut {
-			s.witnessPublish(FateQueued, ss, seq)
+		if seq := ss.appendEntry(s, msg, h.bits(m), mt.ids(h)); matches <= witnessFanOut {
+			ss.witnessPublish(s, FateQueued, seq)
 		} else {
 			summarized++
 		}

@@ -73,7 +73,7 @@ func (s *Shard) applyReceive(c *command.Receive) command.Result {
 		}
 	}
 	ss.inbound = append(ss.inbound, in)
-	s.queues.markDirty(ss)
+	ss.markDirty(s)
 	return command.Result{Code: command.OK, Gate: in.origin}
 }
 
@@ -107,7 +107,7 @@ func (s *Shard) freePacketID(ss *session, i int) {
 	if len(ss.inbound) == 0 {
 		ss.inbound = nil
 	}
-	s.queues.markDirty(ss)
+	ss.markDirty(s)
 }
 
 // releaseAll frees all packet ids of a session. Messages that are still stored are originated, because a PUBREC
@@ -127,7 +127,7 @@ func (s *Shard) forgetPacketIDs() {
 	if planted("restore-keeps-packet-ids") {
 		return
 	}
-	for _, ss := range s.queues.bySID() {
+	for _, ss := range s.sessionsByNumber() {
 		s.releaseAll(ss)
 	}
 }
@@ -155,7 +155,7 @@ func (s *Shard) originateStored() {
 	slices.SortFunc(all, func(a, b stored) int { return cmp.Compare(a.in.order, b.in.order) })
 	for _, m := range all {
 		s.originateInbound(m.ss, m.in)
-		s.queues.markDirty(m.ss)
+		m.ss.markDirty(s)
 	}
 }
 

@@ -36,9 +36,9 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 	var prev command.Owner
 	cancelled := s.cancelledBy(ss, c)
 	if ss != nil {
-		s.detach(ss)
+		ss.detach(s)
 		s.announceEnd(ss, reasonTakeover, c.ConnectedAt)
-		s.supersedeSN(ss, c)
+		ss.supersedeSN(s, c)
 		prev = s.supersede(ss, c.CleanStart, c.DueWill)
 		if ss.ended {
 			ss = nil
@@ -64,14 +64,14 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 		}
 	}
 	if c.SN {
-		s.connectSN(ss, c)
+		ss.connectSN(s, c)
 	}
 	s.setOwner(ss, ownerKey{c.Node, c.Incarnation})
 	ss.cancelled = cancelled
 	s.announceConnect(ss)
 	if ss.box != nil {
 		s.attachInbox(ss.box, c.MaxPacket)
-		s.restartWatch(ss)
+		ss.restartWatch(s)
 		ss.box.resetDrop()
 		// The answer to Connect may reach the new owner before its own replica has
 		// applied it: what it could not fetch then, it fetches now.
@@ -80,9 +80,9 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 		}
 	}
 	s.countRoutes(ss, 1)
-	s.tellShares(ss, command.ShareOnline, c.ShareRoom)
-	s.updateLife(ss)
-	s.queues.markDirty(ss)
+	ss.tellShares(s, command.ShareOnline, c.ShareRoom)
+	ss.schedule(s)
+	ss.markDirty(s)
 	return s.attached(ss, c, present, prev)
 }
 
@@ -169,10 +169,9 @@ func (s *Shard) assumeSent(ss *session) {
 
 func (s *Shard) newSession(t *tenant, clientID string, durable bool) *session {
 	s.lastSID++
-	ss := &session{
-		key: command.SessionKey{Tenant: t.name, ClientID: strings.Clone(clientID)},
-		sid: s.lastSID, tenant: t, durable: durable,
-	}
+	ss := &session{durable: durable}
+	ss.queue = newQueue(ss, sessionTraits, t, strings.Clone(clientID))
+	ss.sid = s.lastSID
 	if durable {
 		ss.box = newInbox()
 	}
@@ -215,7 +214,7 @@ func (s *Shard) applyDisconnect(d *command.Disconnect) command.ResultCode {
 		return code
 	}
 	if d.SleepS != 0 || ss.sleeping() {
-		return s.disconnectSleeper(ss, d)
+		return ss.disconnectSleeper(s, d)
 	}
 	if ss.owner == nil {
 		return command.OK // ended before, by the loss of its node
@@ -235,9 +234,9 @@ func (s *Shard) applyDisconnect(d *command.Disconnect) command.ResultCode {
 		s.reinstateWill(ss)
 	}
 	if d.TellLeft && ss.expiryS != 0 { // a session that ends tells them itself
-		s.giveBackLeft(ss)
+		ss.giveBackLeft(s)
 	}
-	s.reportFailure(ss, d)
+	ss.reportFailure(s, d)
 	s.disconnect(ss)
 	return command.OK
 }
@@ -261,8 +260,8 @@ func (s *Shard) disconnect(ss *session) {
 		s.endSession(ss)
 		return
 	}
-	s.giveBackUnsent(ss)
-	s.tellShares(ss, command.ShareOffline, 0)
+	ss.giveBackUnsent(s)
+	ss.tellShares(s, command.ShareOffline, 0)
 	if ss.box != nil {
 		ss.box.resetDrop()
 	}
@@ -271,9 +270,9 @@ func (s *Shard) disconnect(ss *session) {
 
 // startOffline starts the timers of a session without an owner: its sleep, or else its expiry and its will.
 func (s *Shard) startOffline(ss *session) {
-	s.attach(ss)
+	ss.attach(s)
 	if ss.sleeping() {
-		s.startSleep(ss)
+		ss.startSleep(s)
 		return
 	}
 	if ss.expiryS != command.NeverExpires {
@@ -286,8 +285,8 @@ func (s *Shard) startOffline(ss *session) {
 			w.dueAt = s.clock + int64(w.delayS)*1000
 		}
 	}
-	s.updateLife(ss)
-	s.queues.markDirty(ss)
+	ss.schedule(s)
+	ss.markDirty(s)
 }
 
 // loseConnection takes away a connection that ended without a word. tellLeft is for the session what it is in
@@ -295,7 +294,7 @@ func (s *Shard) startOffline(ss *session) {
 func (s *Shard) loseConnection(ss *session, tellLeft bool) {
 	s.assumeSent(ss)
 	if tellLeft && ss.expiryS != 0 {
-		s.giveBackLeft(ss)
+		ss.giveBackLeft(s)
 	}
 	s.disconnect(ss)
 }
@@ -345,7 +344,7 @@ func (s *Shard) applyEndSession(e *command.EndSession) command.ResultCode {
 // fires now; inbound QoS 2 messages, which were acknowledged with PUBREC, are
 // released rather than lost (I1).
 func (s *Shard) endSession(ss *session) {
-	s.detach(ss)
+	ss.detach(s)
 	if ss.durable {
 		s.fx.lapsed = append(s.fx.lapsed, Lapsed{Key: ss.key, Expired: ss.owner == nil && ss.expiresAt != 0 && ss.expiresAt <= s.clock})
 	}
@@ -355,17 +354,15 @@ func (s *Shard) endSession(ss *session) {
 		s.fireWill(ss)
 	}
 	s.countRoutes(ss, -1)
-	held := s.settleAll(ss) // looks at what the connection perhaps sent
+	held := ss.settleAll(s) // looks at what the connection perhaps sent
 	s.setOwner(ss, ownerKey{})
 	for _, u := range ss.subs {
 		s.dropSub(u)
 	}
 	ss.subs, ss.replays, ss.marks = nil, nil, nil
-	s.witnessEnd(ss, held)
-	s.endInbox(ss, held)
-	s.unregister(ss)
-	if ss.inStore {
-		s.ops.delete(keyPair(nil, keySession, ss.key.Tenant, ss.key.ClientID))
-	}
+	ss.witnessEnd(s, held)
+	delete(ss.tenant.sessions, ss.key.ClientID)
+	s.sessions.remove(ss)
+	ss.retire(s, held)
 	s.fx.ended = append(s.fx.ended, ss.key)
 }

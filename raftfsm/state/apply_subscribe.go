@@ -62,7 +62,7 @@ func (s *Shard) applySubscribe(c *command.Subscribe) command.Result {
 			r.Replays = append(r.Replays, command.PendingReplay{Filter: c.Subs[i].Filter})
 		}
 	}
-	s.queues.markDirty(ss)
+	ss.markDirty(s)
 	return r
 }
 
@@ -128,7 +128,7 @@ func (s *Shard) applyUnsubscribe(c *command.Unsubscribe) command.Result {
 		s.countRoute(u, -1)
 		if u.route == nil {
 			for _, key := range u.shareKeys() {
-				s.giveBackOf(ss, key)
+				ss.giveBackOf(s, key)
 			}
 		}
 		s.dropSub(u)
@@ -136,7 +136,7 @@ func (s *Shard) applyUnsubscribe(c *command.Unsubscribe) command.Result {
 		s.stopReplay(ss, u.filter)
 		r.Codes[i] = codeSuccess
 	}
-	s.queues.markDirty(ss)
+	ss.markDirty(s)
 	return r
 }
 

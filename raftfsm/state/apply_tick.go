@@ -12,6 +12,14 @@ import (
 // one: 10,000 are some tens of milliseconds. It is part of what machines agree on.
 const maxTickItems = 10000
 
+// tick is a Tick that is being applied, with what it may still do.
+type tick struct {
+	*command.Tick
+	returns    int // messages that members may return to shares
+	trim       trimBudget
+	maxBacklog int64 // see delayedLimit
+}
+
 // applyTick lets time act on what is due (I12, I15). What is handled, and in which
 // order, follows from the logical state alone, not from what is hot.
 func (s *Shard) applyTick(c *command.Tick) command.ResultCode {
@@ -23,82 +31,36 @@ func (s *Shard) applyTick(c *command.Tick) command.ResultCode {
 		limit = math.MaxInt
 	}
 	s.expiredAt = s.clock
-	s.expireEntries(limit, c.Rules)
+	t := &tick{Tick: c, returns: limit, trim: trimBudget{entries: limit, bytes: trimBytes}, maxBacklog: s.delayedLimit()}
+	last := s.queues.expire(s.expiryDone, s.clock, limit, func(q *queue, seq uint64) int { return q.kind.onExpiry(s, seq, t) })
+	if c.Rules >= 2 {
+		s.expiryDone = last
+	}
 	s.expireLogs()
 	s.assignLeft()
-	s.expireSessions(limit, c)
+	s.meetDeadlines(limit, t)
 	s.expireOrigins(limit)
 	s.dropped.RetainedExpired += s.retained.expire(s.clock, limit)
 	return command.OK
 }
 
-// expireSessions ends sessions and kept queues, fires wills and takes from members of shares what they have
-// kept for too long, those that are due longest first.
-func (s *Shard) expireSessions(limit int, c *command.Tick) {
-	var due []*session
+// meetDeadlines lets the queues act whose deadlines have passed longest ago.
+func (s *Shard) meetDeadlines(limit int, t *tick) {
+	var due []*queue
 	for len(due) < limit {
-		ss := s.timers.popDue(s.clock)
-		if ss == nil {
+		q := s.timers.popDue(s.clock)
+		if q == nil {
 			break
 		}
-		due = append(due, ss)
+		due = append(due, q)
 	}
-	slices.SortFunc(due, compareSID)
-	returned, trim := 0, trimBudget{entries: limit, bytes: trimBytes}
-	for _, ss := range due {
-		trim.entries -= s.expireIDs(ss, trim.entries)
-		if ss.isStream() {
-			s.trimStream(ss, &trim)
-			continue
+	slices.SortFunc(due, byNumber)
+	for _, q := range due {
+		if q.kind.onDeadline(s, t); !q.ended {
+			q.schedule(s)
 		}
-		if ss.share != nil && ss.share.queue != nil {
-			if ss.returnAt != 0 && ss.returnAt <= s.clock {
-				s.endRest(ss)
-			}
-			s.updateLife(ss)
-			continue
-		}
-		if ss.share != nil { // a kept queue has no other timer
-			s.endShare(ss)
-			continue
-		}
-		if ss.expiresAt != 0 && ss.expiresAt <= s.clock {
-			if c.Rules >= 2 {
-				s.sessionsExpired++
-			}
-			s.endSession(ss)
-			continue
-		}
-		if ss.asleep() && ss.sn.sleepUntil <= s.clock {
-			s.oversleep(ss, c.At)
-		}
-		if w := ss.will; w != nil && w.dueAt != 0 && w.dueAt <= s.clock {
-			s.fireWill(ss)
-		}
-		if ss.returnAt != 0 && ss.returnAt <= s.clock && returned < limit { // else the next Tick does it
-			returned += s.returnHeld(ss)
-		}
-		if due := ss.ackDue(); due != 0 && due <= s.clock && returned < limit {
-			returned += s.timeOut(ss)
-		}
-		s.updateLife(ss)
 	}
 }
 
-// expireEntries lets each queue handle its expired entries.
-func (s *Shard) expireEntries(limit int, rules uint32) {
-	maxBacklog := s.delayedLimit()
-	last := s.queues.expire(s.expiryDone, s.clock, limit, func(q *queue, seq uint64) int {
-		if q.isDelayed() && s.origins.bytes >= maxBacklog {
-			return 0
-		}
-		if q.share != nil && !q.isStream() {
-			return 1 + s.expireWaiting(q, seq)
-		}
-		s.expireEntry(q, seq, rules)
-		return 1
-	})
-	if rules >= 2 {
-		s.expiryDone = last
-	}
-}
+// reached reports whether a time has come. 0 never does.
+func (s *Shard) reached(at int64) bool { return at != 0 && at <= s.clock }

@@ -65,11 +65,11 @@ func newBroadcasts() broadcasts {
 }
 
 // attachedTo returns the log to which a session is attached, or nil.
-func (ss *session) attachedTo() *broadcastLog {
-	if ss.box == nil || ss.box.logged == nil {
+func (q *queue) attachedTo() *broadcastLog {
+	if q.box == nil || q.box.logged == nil {
 		return nil
 	}
-	return ss.box.logged.log
+	return q.box.logged.log
 }
 
 // has reports whether the log subscribes to a filter. l may be nil.
@@ -98,11 +98,11 @@ func (s *Shard) popular(u *sub) bool {
 func (s *Shard) sessionsPerLog() int { return int(s.settings.BroadcastThreshold / 4) }
 
 // attach attaches an offline session to the log of its popular subscriptions, if it can.
-func (s *Shard) attach(ss *session) {
+func (ss *session) attach(s *Shard) {
 	if s.settings.BroadcastThreshold == 0 || !s.settings.CountDrops || !ss.durable || ss.full || ss.ended {
 		return
 	}
-	if s.trimSpans(ss); ss.box.logged != nil && len(ss.box.logged.spans) >= maxSpans-1 {
+	if ss.trimSpans(s); ss.box.logged != nil && len(ss.box.logged.spans) >= maxSpans-1 {
 		return
 	}
 	subs := make([]*sub, 0, maxLogFilters)
@@ -122,7 +122,7 @@ func (s *Shard) attach(ss *session) {
 	if l == nil || l == ss.attachedTo() {
 		return
 	}
-	s.detach(ss)
+	ss.detach(s)
 	if ss.box.logged == nil {
 		ss.box.logged = new(logged)
 	}
@@ -132,8 +132,8 @@ func (s *Shard) attach(ss *session) {
 	for i := range l.subs {
 		ss.tenant.trie.Delete(l.subs[i].filter, ss.sid)
 	}
-	s.narrowRoom(ss)
-	s.queues.markDirty(ss)
+	ss.narrowRoom(s)
+	ss.markDirty(s)
 }
 
 // logFor finds or creates the log of some subscriptions. It returns nil if one of the filters already has a log for
@@ -200,12 +200,12 @@ func (l *broadcastLog) remove(ss *session) {
 
 // detach makes a session match publishes by itself again. It keeps the messages that it has in the log. A session
 // must be detached before it connects, ends or changes its subscriptions.
-func (s *Shard) detach(ss *session) {
+func (ss *session) detach(s *Shard) {
 	l := ss.attachedTo()
 	if l == nil {
 		return
 	}
-	s.closeSpan(ss)
+	ss.closeSpan(s)
 	l.remove(ss)
 	q := ss.box.logged
 	q.log, q.pos, q.size = nil, 0, q.size.Plus(l.Appended())
@@ -213,12 +213,12 @@ func (s *Shard) detach(ss *session) {
 		u := ss.subOf(l.subs[i].filter)
 		ss.tenant.trie.Set(u.filter, ss.sid, u)
 	}
-	s.queues.markDirty(ss)
+	ss.markDirty(s)
 	s.deleteIfUnused(l)
 	if planted("broadcast-span-short") {
-		s.removeSpans(ss, ss.box.next-1, noSeq)
+		ss.removeSpans(s, ss.box.next-1, noSeq)
 	}
-	s.trimSpans(ss)
+	ss.trimSpans(s)
 }
 
 // touchLog updates the digest of a log that has changed, and marks it for the next write-back.

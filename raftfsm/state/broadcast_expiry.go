@@ -53,7 +53,7 @@ func (s *Shard) expireLogs() {
 	}
 }
 
-// expireLogged does for all sessions that have an entry what expireEntry does for one. It returns the number of
+// expireLogged does for all sessions that have an entry what onExpiry does for one. It returns the number of
 // spans that it has visited. Their order changes no state.
 func (s *Shard) expireLogged(l *broadcastLog, pos uint64, e *msglog.Entry) (visits int) {
 	var body []byte
@@ -68,18 +68,18 @@ func (s *Shard) expireLogged(l *broadcastLog, pos uint64, e *msglog.Entry) (visi
 		q, seq := ss.box.logged, sp.seq+pos-sp.pos
 		if seq <= ss.box.perhapsSent(ss) {
 			q.kept.add(seq)
-			s.queues.markDirty(ss)
+			ss.markDirty(s)
 			return
 		}
 		dropped++
 		q.size = q.size.Minus(e.Size())
-		if s.watchesDrop(ss, seq) {
-			s.witnessBody(queueFate(FateExpired, ss), seq, body)
+		if ss.watchesDrop(s, seq) {
+			s.witnessBody(ss.fate(FateExpired), seq, body)
 		}
 		if ss.full {
-			s.checkFull(ss)
+			ss.checkFull(s)
 		} else if ss.filling {
-			s.checkFilling(ss)
+			ss.checkFilling(s)
 		}
 	}
 	for _, ss := range l.attached {

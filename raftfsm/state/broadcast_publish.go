@@ -40,11 +40,11 @@ func (s *Shard) matchLogs(t *tenant, m *command.Message) (sessions int) {
 		return 0
 	}
 	own := len(mt.list)
-	if ss := t.session(m.Publisher); ss != nil && ss.matched != mt.round && s.skipEntry(ss) {
+	if ss := t.session(m.Publisher); ss != nil && ss.matched != mt.round && ss.skipEntry(s) {
 		sessions--
 	}
 	for i := range own {
-		if s.skipEntry(mt.list[i].ss) {
+		if mt.list[i].ss.skipEntry(s) {
 			sessions--
 		}
 	}
@@ -59,13 +59,13 @@ func (mt *matcher) addHits(l *broadcastLog, ss *session) {
 }
 
 // skipEntry reports whether a session is attached to a log that matches, and if so excludes it from the next entry.
-func (s *Shard) skipEntry(ss *session) bool {
+func (ss *session) skipEntry(s *Shard) bool {
 	l := ss.attachedTo()
 	if l == nil || l.matched != s.matcher.round {
 		return false
 	}
 	s.matcher.addHits(l, ss)
-	if s.interruptSpan(ss); ss.attachedTo() != nil {
+	if ss.interruptSpan(s); ss.attachedTo() != nil {
 		l.skipping = append(l.skipping, ss)
 	}
 	return true
@@ -96,7 +96,7 @@ func (s *Shard) appendToLog(l *broadcastLog, m *command.Message, msg *message, c
 	for _, ss := range l.skipping {
 		q := ss.box.logged
 		q.pos, q.size = l.Next(), q.size.Minus(e.Size())
-		s.queues.markDirty(ss)
+		ss.markDirty(s)
 	}
 	s.logs.cache.hold(msg)
 	s.logs.expires(e.ExpiresAt)
@@ -109,7 +109,7 @@ func (s *Shard) appendToLog(l *broadcastLog, m *command.Message, msg *message, c
 	if s.witness.on && s.witness.matches <= witnessFanOut {
 		for _, ss := range l.attached {
 			if ss.box.logged.pos < l.Next() {
-				s.witnessPublish(FateQueued, ss, ss.box.end()-1)
+				ss.witnessPublish(s, FateQueued, ss.box.end()-1)
 			}
 		}
 	}
@@ -126,9 +126,9 @@ func (s *Shard) checkAttached(l *broadcastLog) {
 	l.resetRoom()
 	for i := len(l.attached) - 1; i >= 0; i-- { // backwards, because a full session is detached
 		if ss := l.attached[i]; ss.box.logged.pos < l.Next() {
-			s.checkFull(ss)
+			ss.checkFull(s)
 		} else {
-			s.narrowRoom(ss)
+			ss.narrowRoom(s)
 		}
 	}
 }
@@ -139,8 +139,8 @@ func (l *broadcastLog) resetRoom() {
 }
 
 // narrowRoom lowers the room of a session's log, if it has one, to that of the session.
-func (s *Shard) narrowRoom(ss *session) {
-	l := ss.attachedTo()
+func (q *queue) narrowRoom(s *Shard) {
+	l := q.attachedTo()
 	if l == nil {
 		return
 	}
@@ -148,13 +148,13 @@ func (s *Shard) narrowRoom(ss *session) {
 		if limit == 0 {
 			return math.MaxUint64
 		}
-		if !ss.filling {
+		if !q.filling {
 			limit = limit / 8 * 4 // rounded as in checkFilling, or lower
 		}
 		return limit - min(have, limit)
 	}
-	messages, bytes := s.limitsOf(ss)
-	size := ss.box.size()
+	messages, bytes := q.kind.limits(&s.settings)
+	size := q.box.size()
 	l.room.Count, l.room.Bytes = min(l.room.Count, left(size.Count, messages)), min(l.room.Bytes, left(size.Bytes, bytes))
 }
 
@@ -169,7 +169,7 @@ func (s *Shard) attachMatched() {
 	for _, ss := range slices.Compact(mt.unattached) {
 		// An attempt visits all subscriptions and may fail each time, so a session with many makes fewer attempts.
 		if ss.box.end()%uint64(1+len(ss.subs)/subsPerAttempt) == 0 {
-			s.attach(ss)
+			ss.attach(s)
 		}
 	}
 	mt.unattached = slices.Delete(mt.unattached, 0, len(mt.unattached))

@@ -140,7 +140,7 @@ func (b *inbox) loggedFloor() uint64 {
 }
 
 // closeSpan closes the open span of an attached session, and opens an empty one.
-func (s *Shard) closeSpan(ss *session) {
+func (ss *session) closeSpan(s *Shard) {
 	b := ss.box
 	sp := b.openSpan()
 	if sp.n == 0 {
@@ -150,24 +150,24 @@ func (s *Shard) closeSpan(ss *session) {
 	b.logged.spans = append(b.logged.spans, sp)
 	sp.log.holders[ss] = append(sp.log.holders[ss], sp.seq)
 	b.skip(sp.n)
-	s.queues.markDirty(ss)
+	ss.markDirty(s)
 }
 
 // interruptSpan prepares an attached session for a message that its log does not give it.
-func (s *Shard) interruptSpan(ss *session) {
-	s.closeSpan(ss)
-	if s.trimSpans(ss); len(ss.box.logged.spans) >= maxSpans {
-		s.detach(ss)
+func (ss *session) interruptSpan(s *Shard) {
+	ss.closeSpan(s)
+	if ss.trimSpans(s); len(ss.box.logged.spans) >= maxSpans {
+		ss.detach(s)
 	}
 }
 
 // trimSpans removes the expired entries at the front of the closed spans, and then a logged part that is empty.
-func (s *Shard) trimSpans(ss *session) {
+func (ss *session) trimSpans(s *Shard) {
 	q := ss.box.logged
 	if q == nil {
 		return
 	}
-	s.removeSpans(ss, 0, ss.box.firstLogged(0))
+	ss.removeSpans(s, 0, ss.box.firstLogged(0))
 	if q.log == nil && len(q.spans)+len(q.received) == 0 {
 		ss.box.logged = nil
 	}
@@ -181,13 +181,13 @@ func (l *broadcastLog) spanNear(ss *session, pos uint64) span {
 }
 
 // removeSpans removes the sequences in [from, to) from the closed spans.
-func (s *Shard) removeSpans(ss *session, from, to uint64) {
+func (ss *session) removeSpans(s *Shard, from, to uint64) {
 	q := ss.box.logged
 	lo := q.find(from)
 	hi, rest := lo, make([]span, 0, 2)
 	for ; from < to && hi < len(q.spans) && q.spans[hi].seq < to; hi++ {
 		sp, starts := q.spans[hi], make([]uint64, 0, 2)
-		s.releaseSpan(ss, sp.within(from, to))
+		ss.releaseSpan(s, sp.within(from, to))
 		for _, part := range [...]span{sp.within(0, from), sp.within(to, noSeq)} {
 			if part.n > 0 {
 				rest, starts = append(rest, part), append(starts, part.seq)
@@ -200,9 +200,9 @@ func (s *Shard) removeSpans(ss *session, from, to uint64) {
 		return
 	}
 	q.spans = slices.Replace(q.spans, lo, hi, rest...)
-	s.queues.markDirty(ss)
+	ss.markDirty(s)
 	if ss.filling {
-		s.checkFilling(ss)
+		ss.checkFilling(s)
 	}
 }
 
@@ -220,7 +220,7 @@ func (l *broadcastLog) replaceStart(ss *session, start uint64, left []uint64) {
 }
 
 // releaseSpan releases the session's copies of the messages in a span.
-func (s *Shard) releaseSpan(ss *session, sp span) {
+func (ss *session) releaseSpan(s *Shard, sp span) {
 	q, before := ss.box.logged, sp.log.Sum()
 	size := sp.log.Release(sp.pos, sp.pos+sp.n, false)
 	for _, r := range q.kept.cut(sp.seq, sp.end()) {
@@ -231,27 +231,27 @@ func (s *Shard) releaseSpan(ss *session, sp span) {
 		s.touchLog(sp.log)
 	}
 	if expired := sp.n - size.Count; expired > 0 {
-		s.lost(ss).Expired += expired
+		ss.lost(s).Expired += expired
 	}
 	q.size = q.size.Minus(size)
 	s.queues.countRemoved(ss.tenant, size)
 }
 
 // finishLogged removes the sequences in [from, to) from the logged part of a detached session, in any state.
-func (s *Shard) finishLogged(ss *session, from, to uint64) {
+func (ss *session) finishLogged(s *Shard, from, to uint64) {
 	if n := ss.box.logged.received.cut(from, to).size(); n > 0 {
 		s.queues.messages -= n
 		s.queues.received -= n
-		s.queues.markDirty(ss)
+		ss.markDirty(s)
 	}
-	s.removeSpans(ss, from, to)
+	ss.removeSpans(s, from, to)
 }
 
 // ackLogged applies an Ack to the logged part of a detached session.
-func (s *Shard) ackLogged(ss *session, a *command.Ack) {
+func (ss *session) ackLogged(s *Shard, a *command.Ack) {
 	b := ss.box
 	for _, r := range a.Done {
-		s.finishLogged(ss, r.From, min(r.To, b.next)+1)
+		ss.finishLogged(s, r.From, min(r.To, b.next)+1)
 	}
 	for _, r := range a.Received {
 		var received rangeSet
@@ -264,8 +264,8 @@ func (s *Shard) ackLogged(ss *session, a *command.Ack) {
 			}
 		}
 		for _, run := range received {
-			s.removeSpans(ss, run.From, run.To+1)
+			ss.removeSpans(s, run.From, run.To+1)
 		}
 	}
-	s.trimSpans(ss)
+	ss.trimSpans(s)
 }

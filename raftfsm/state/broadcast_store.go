@@ -100,7 +100,7 @@ func (r *recordReader) logged(logs map[uint64]*broadcastLog) *logged {
 }
 
 // deriveLogged takes the copies of a session that was just loaded, and counts them.
-func (s *Shard) deriveLogged(ss *session) error {
+func (ss *session) deriveLogged(s *Shard) error {
 	q := ss.box.logged
 	if q == nil {
 		return nil
@@ -116,7 +116,7 @@ func (s *Shard) deriveLogged(ss *session) error {
 	if l := q.log; l != nil {
 		for i := range l.subs {
 			if _, ok := ss.findSub(l.subs[i].filter); !ok {
-				return fmt.Errorf("%s lacks a subscription of its broadcast log: %w", nameOf(ss), ErrCorrupt)
+				return fmt.Errorf("%s lacks a subscription of its broadcast log: %w", ss.label(), ErrCorrupt)
 			}
 		}
 		l.add(ss)

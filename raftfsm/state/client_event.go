@@ -133,21 +133,11 @@ func appendJSONString(dst []byte, text string) []byte {
 // shedsEvent reports whether a full queue drops a message because it is a client event, and counts it. The
 // policy refuse relies on publishers that can be turned away. An event has none, so the queue would grow with
 // each connection.
-func (s *Shard) shedsEvent(ss *session, m *command.Message) bool {
-	if !bytes.HasPrefix(m.Topic, []byte(clientEventPrefix)) {
-		return false
-	}
-	policy := cmp.Or(s.settings.InboxOverflow, command.OverflowRefuse)
-	if ss.share != nil {
-		policy = s.overflowOf(ss)
-	}
-	if policy != command.OverflowRefuse {
+func (s *Shard) shedsEvent(refuses bool, m *command.Message) bool {
+	if !refuses || !bytes.HasPrefix(m.Topic, []byte(clientEventPrefix)) {
 		return false
 	}
 	s.dropped.InboxFull++
-	if ss.share == nil {
-		s.lost(ss).InboxFull++
-	}
 	return true
 }
 

@@ -16,7 +16,7 @@ func (mt *matcher) separateCopies() {
 		empty := match{ss: u.sess, queues: mt.list[u.sess.matchPos].queues}
 		switch {
 		case i == 0 || u.sess != mt.separate[i-1].sess:
-			at, copies = u.sess.matchPos, 1
+			at, copies = int(u.sess.matchPos), 1
 			mt.list[at] = empty
 		case u.id != mt.separate[i-1].id && copies < command.MaxCopies:
 			at, copies = len(mt.list), copies+1

@@ -48,7 +48,7 @@ func publisherID(m *command.Message) (id []byte) {
 
 // isRepeated reports whether a partition has stored the topic and ID of a message within the window. If not, it
 // remembers them, so the caller must store the message.
-func (s *Shard) isRepeated(ss *session, m *command.Message, windowS uint32) bool {
+func (p *partition) isRepeated(s *Shard, m *command.Message, windowS uint32) bool {
 	if windowS == 0 {
 		return false
 	}
@@ -59,94 +59,88 @@ func (s *Shard) isRepeated(ss *session, m *command.Message, windowS uint32) bool
 	var buf [128]byte
 	hash := sha256.Sum256(append(putBlob(buf[:0], m.Topic), text...))
 	id := seenID{hash: [16]byte(hash[:]), at: s.clock}
-	w, oldest := ss.share.window(), s.clock-int64(windowS)*1000
+	w, oldest := p.window(), s.clock-int64(windowS)*1000
 	if at, ok := w.seenAt[id.hash]; ok && at >= oldest {
 		return true
 	}
-	s.storeID(ss, id)
-	limit := perPartition(maxDedupIDs, ss.share.part.Count)
+	p.storeID(s, id)
+	limit := perPartition(maxDedupIDs, p.part.Count)
 	for n := 0; n < maxDrops && (w.list[0].at < oldest || uint64(len(w.list)) > limit); n++ {
-		s.forgetOldestID(ss)
+		p.forgetOldestID(s)
 	}
-	s.updateLife(ss)
+	p.schedule(s)
 	return false
 }
 
-// idsEnd returns the end of the window of a partition's oldest ID, or 0 if it has none.
-func (ss *session) idsEnd() int64 {
-	sh := ss.share
-	if sh == nil || sh.dedup == nil {
+// idsDue returns when a Tick must forget the oldest ID, or 0 if there is none.
+func (p *partition) idsDue(windowS uint32) int64 {
+	if p.dedup == nil {
 		return 0
 	}
-	windowS := sh.options().DedupWindowS
-	if sh.stream != nil {
-		windowS = sh.stream.DedupS
-	}
-	return sh.dedup.list[0].at + int64(windowS)*1000
+	return p.dedup.list[0].at + int64(windowS)*1000 + trimDelay
 }
 
-// expireIDs forgets up to limit IDs whose window has ended, and returns their number.
-func (s *Shard) expireIDs(ss *session, limit int) (n int) {
-	for ; n < limit && ss.idsEnd() != 0 && ss.idsEnd() < s.clock; n++ {
-		s.forgetOldestID(ss)
+// expireIDs forgets IDs whose window has ended.
+func (p *partition) expireIDs(s *Shard, windowS uint32, budget *trimBudget) {
+	for ; budget.entries > 0 && p.dedup != nil && p.idsDue(windowS)-trimDelay < s.clock; budget.entries-- {
+		p.forgetOldestID(s)
 	}
-	return n
 }
 
 // postponeIDs keeps a restore from ending their windows, because no publisher could repeat a message meanwhile.
-func (s *Shard) postponeIDs(ss *session, ms int64) {
-	if w := ss.share.dedup; w != nil {
-		s.forgetIDs(ss)
+func (p *partition) postponeIDs(s *Shard, ms int64) {
+	if w := p.dedup; w != nil {
+		p.forgetIDs(s)
 		for _, id := range w.list {
-			s.storeID(ss, seenID{hash: id.hash, at: id.at + ms})
+			p.storeID(s, seenID{hash: id.hash, at: id.at + ms})
 		}
-		s.updateLife(ss)
+		p.schedule(s)
 	}
 }
 
-func (s *Shard) storeID(ss *session, id seenID) {
-	w := ss.share.window()
-	s.ops.add(storeOp{key: keyU64s(s.ops.keySpace(17), keyDedup, ss.sid, w.first+uint64(len(w.list))), value: id.record()})
-	s.rememberID(ss, id)
+func (p *partition) storeID(s *Shard, id seenID) {
+	w := p.window()
+	s.ops.add(storeOp{key: keyU64s(s.ops.keySpace(17), keyDedup, p.sid, w.first+uint64(len(w.list))), value: id.record()})
+	p.rememberID(s, id)
 }
 
-func (sh *share) window() *dedupWindow {
-	if sh.dedup == nil {
-		sh.dedup = &dedupWindow{seenAt: make(map[[16]byte]int64)}
+func (p *partition) window() *dedupWindow {
+	if p.dedup == nil {
+		p.dedup = &dedupWindow{seenAt: make(map[[16]byte]int64)}
 	}
-	return sh.dedup
+	return p.dedup
 }
 
-func (s *Shard) rememberID(ss *session, id seenID) {
-	w := ss.share.window()
+func (p *partition) rememberID(s *Shard, id seenID) {
+	w := p.window()
 	w.list, w.seenAt[id.hash] = append(w.list, id), id.at
-	ss.tenant.inboxBytes += dedupIDBytes
-	w.sum.add(id.digest(ss.sid))
-	s.sum.add(id.digest(ss.sid))
+	p.tenant.inboxBytes += dedupIDBytes
+	w.sum.add(id.digest(p.sid))
+	s.sum.add(id.digest(p.sid))
 }
 
-func (s *Shard) forgetOldestID(ss *session) {
-	w := ss.share.dedup
+func (p *partition) forgetOldestID(s *Shard) {
+	w := p.dedup
 	id := w.list[0]
 	if w.seenAt[id.hash] == id.at { // otherwise it was stored again after its window
 		delete(w.seenAt, id.hash)
 	}
-	w.sum.sub(id.digest(ss.sid))
-	s.sum.sub(id.digest(ss.sid))
-	s.ops.delete(keyU64s(s.ops.keySpace(17), keyDedup, ss.sid, w.first))
-	ss.tenant.inboxBytes -= dedupIDBytes
+	w.sum.sub(id.digest(p.sid))
+	s.sum.sub(id.digest(p.sid))
+	s.ops.delete(keyU64s(s.ops.keySpace(17), keyDedup, p.sid, w.first))
+	p.tenant.inboxBytes -= dedupIDBytes
 	if w.first, w.list = w.first+1, w.list[1:]; len(w.list) == 0 {
-		ss.share.dedup = nil
+		p.dedup = nil
 	}
 }
 
 // forgetIDs deletes all IDs that a partition remembers.
-func (s *Shard) forgetIDs(ss *session) {
-	if ss.share != nil && ss.share.dedup != nil {
-		ss.tenant.inboxBytes -= dedupIDBytes * uint64(len(ss.share.dedup.list))
-		s.sum.subSum(ss.share.dedup.sum)
-		s.ops.add(storeOp{key: keyU64(nil, keyDedup, ss.sid), hi: keyU64(nil, keyDedup, ss.sid+1)})
-		ss.share.dedup = nil
+func (p *partition) forgetIDs(s *Shard) {
+	if p.dedup != nil {
+		p.tenant.inboxBytes -= dedupIDBytes * uint64(len(p.dedup.list))
+		s.sum.subSum(p.dedup.sum)
+		s.ops.add(storeOp{key: keyU64(nil, keyDedup, p.sid), hi: keyU64(nil, keyDedup, p.sid+1)})
+		p.dedup = nil
 	}
 }
 
@@ -154,14 +148,17 @@ func (s *Shard) loadID(k, v []byte) error {
 	if len(k) != 17 || len(v) < 17 {
 		return fmt.Errorf("key of %d bytes with a value of %d: %w", len(k), len(v), ErrCorrupt)
 	}
-	ss := s.queues.byID[beUint64(k[1:])]
-	if ss == nil || ss.share == nil {
+	p := ownerOfRecord[interface {
+		window() *dedupWindow
+		rememberID(*Shard, seenID)
+	}](s, k)
+	if p == nil {
 		return fmt.Errorf("record belongs to an unknown partition: %w", ErrCorrupt)
 	}
-	if w := ss.share.window(); len(w.list) == 0 {
+	if w := p.window(); len(w.list) == 0 {
 		w.first = beUint64(k[9:])
 	}
 	r := recordReader{b: v[16:]}
-	s.rememberID(ss, seenID{hash: [16]byte(v), at: r.int()})
+	p.rememberID(s, seenID{hash: [16]byte(v), at: r.int()})
 	return r.err("message ID")
 }

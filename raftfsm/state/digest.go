@@ -50,19 +50,19 @@ func (s *Shard) Verify() (index uint64, digest [16]byte, err error) {
 		return 0, digest, err
 	}
 	// Load trusts the inboxes' own sums; read the entries instead.
-	for _, ss := range fresh.queues.bySID() {
-		b := ss.box
+	for _, q := range fresh.queues.bySID() {
+		b := q.box
 		if b == nil {
 			continue
 		}
-		have, err := fresh.queues.recount(ss, func(entryInfo) {})
+		have, err := fresh.queues.recount(q, func(entryInfo) {})
 		if err != nil {
 			return 0, digest, err
 		}
 		fresh.sum.subSum(b.sum)
 		fresh.sum.addSum(have.sum)
 		b.sum, b.count, b.bytes, b.received = have.sum, have.count, have.bytes, have.received
-		fresh.queues.markDirty(ss)
+		fresh.queues.markDirty(q)
 	}
 	return fresh.applied, fresh.digest(), nil
 }

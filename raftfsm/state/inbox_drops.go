@@ -18,12 +18,12 @@ type sessionDrops struct {
 }
 
 // lost is where to count what a session loses.
-func (s *Shard) lost(ss *session) *SessionDrops {
+func (ss *session) lost(s *Shard) *SessionDrops {
 	if ss.drops == nil {
 		ss.drops = &sessionDrops{agreed: s.settings.CountDrops}
 	}
 	if ss.drops.agreed {
-		s.queues.markDirty(ss)
+		ss.markDirty(s)
 	}
 	return &ss.drops.SessionDrops
 }
@@ -41,10 +41,10 @@ func (ss *session) tellDrops() uint64 {
 
 // heardDrops notes that the client has its CONNACK: it has acknowledged a message since. Without that, the
 // next one says it again.
-func (s *Shard) heardDrops(ss *session) {
+func (ss *session) heardDrops(s *Shard) {
 	if d := ss.drops; d != nil && d.told != d.telling {
 		d.told = d.telling
-		s.queues.markDirty(ss)
+		ss.markDirty(s)
 	}
 }
 

@@ -69,7 +69,7 @@ func (qs *queueStore) findCold(now int64, limit int) bool {
 		if len(sc.list) == 0 {
 			break
 		}
-		if d := sc.list[0]; qs.isCold(d) && qs.byID[d.sid].mayExpire(d.seq) {
+		if d := sc.list[0]; qs.isCold(d) && qs.byID[d.sid].kind.mayExpire(d.seq) {
 			if c, ok := qs.getCold(qs.byID[d.sid], d.seq); ok && c.bits&bitReceived == 0 {
 				return true
 			}
@@ -142,7 +142,7 @@ func (qs *queueStore) dueHot(after dueEntry, now int64, limit int) (list []dueEn
 			}
 			// One that was looked at before was perhaps sent, and stays; one that is
 			// with a member of a share is judged when it comes back.
-			if d.compare(after) > 0 && q.mayExpire(seq) {
+			if d.compare(after) > 0 && q.kind.mayExpire(seq) {
 				list = append(list, d)
 			}
 			if len(list)/2 >= limit {

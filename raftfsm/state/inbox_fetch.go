@@ -13,8 +13,7 @@ import (
 type fetch struct {
 	s        *Shard
 	ref      command.SessionRef
-	stream   *StreamRef // if set, it is read instead of ref
-	queue    *QueueRef  // the same
+	find     func() (*queue, error) // if set, it is used instead of ref
 	cursor   uint64
 	maxMsgs  int
 	maxBytes int
@@ -94,7 +93,7 @@ func (s *Shard) read(what *fetch, cursor uint64) (Page, error) {
 			return Page{}, err
 		}
 		if step == fetchDone {
-			if f.stream == nil && f.queue == nil && f.page.Next > f.page.Floor+farAhead && f.page.Floor < f.loggedFloor {
+			if f.find == nil && f.page.Next > f.page.Floor+farAhead && f.page.Floor < f.loggedFloor {
 				if err := f.lookUpFloor(); err != nil {
 					return Page{}, err
 				}
@@ -132,45 +131,44 @@ func (f *fetch) run() (fetchStep, error) {
 	return step, err
 }
 
-// session is the session that the reference means. It needs mu.
-func (f *fetch) session() (*session, error) {
+// source returns the queue to read, and the highest sequence that its reader may send. It needs mu.
+func (f *fetch) source() (_ *queue, limit uint64, _ error) {
 	s := f.s
-	if f.stream != nil {
-		return s.servedStream(f.stream)
-	}
-	if f.queue != nil {
-		return s.servedQueue(f.queue)
+	if f.find != nil {
+		q, err := f.find()
+		return q, noSeq, err
 	}
 	ss := s.find(f.ref.SessionKey)
-	if s.split.Phase.Child() || ss == nil && !s.answersFor(f.ref.SessionKey) {
-		return nil, ErrNotServing
+	switch {
+	case s.split.Phase.Child() || ss == nil && !s.answersFor(f.ref.SessionKey):
+		return nil, 0, ErrNotServing
+	case f.ref.Epoch > s.lastEpoch:
+		return nil, 0, ErrNotYet
+	case ss == nil || ss.epoch != f.ref.Epoch:
+		return nil, 0, ErrStaleEpoch
+	case ss.box != nil:
+		limit = ss.box.sendLimit(ss)
 	}
-	if f.ref.Epoch > s.lastEpoch {
-		return nil, ErrNotYet
-	}
-	if ss == nil || ss.epoch != f.ref.Epoch {
-		return nil, ErrStaleEpoch
-	}
-	return ss, nil
+	return &ss.queue, limit, nil
 }
 
 // plan collects what is hot, or notes what has to be read from the store first.
 // It needs mu.
 func (f *fetch) plan() (fetchStep, error) {
-	ss, err := f.session()
+	q, limit, err := f.source()
 	if err != nil {
 		return fetchRestart, err
 	}
 	s := f.s
-	f.clock, f.loads, f.writeBacks, f.store, f.sid = s.clock, s.loads, s.writeBacks, s.store, ss.sid
-	b := ss.box
+	f.clock, f.loads, f.writeBacks, f.store, f.sid = s.clock, s.loads, s.writeBacks, s.store, q.sid
+	b := q.box
 	if b == nil {
 		f.next = max(f.next, 1)
 		f.page = Page{Next: f.next, Floor: 1, Now: f.clock}
 		return fetchDone, nil
 	}
 	f.next, f.inboxEnd = max(f.next, b.lowest()), b.end()
-	f.end, f.dupTo, f.limit = b.hot, b.dupTo, b.sendLimit(ss)
+	f.end, f.dupTo, f.limit = b.hot, b.dupTo, limit
 	f.isolate(b)
 	if f.next < b.hot && b.coldLive() > 0 {
 		f.dead = append(rangeSet(nil), b.dead[b.dead.find(f.next):]...)
@@ -269,15 +267,15 @@ func (f *fetch) readShared() (bool, error) {
 // recheck looks again at what was read without mu, and goes on with what is hot.
 // It needs mu.
 func (f *fetch) recheck() (fetchStep, error) {
-	ss, err := f.session()
+	q, limit, err := f.source()
 	if err != nil {
 		return fetchRestart, err
 	}
-	b := ss.box
-	if f.s.loads != f.loads || f.s.writeBacks != f.writeBacks || ss.sid != f.sid || b == nil {
+	b := q.box
+	if f.s.loads != f.loads || f.s.writeBacks != f.writeBacks || q.sid != f.sid || b == nil {
 		return fetchRestart, nil
 	}
-	f.limit = min(f.limit, b.sendLimit(ss)) // an unclaimed entry may have arrived during the read
+	f.limit = min(f.limit, limit) // an unclaimed entry may have arrived during the read
 	f.isolate(b)
 	keep := f.items[:0]
 	for _, it := range f.items {

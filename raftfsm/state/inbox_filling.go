@@ -41,52 +41,37 @@ func (s *Shard) Filling(limit int) (list []Filling, all int) {
 		return nil, 0
 	}
 	type inboxAt struct {
-		ss      *session
+		q       *queue
 		percent int
 	}
 	var top []inboxAt
-	for ss := range s.queues.filling {
-		at := inboxAt{ss, s.percentFull(ss)}
+	for q := range s.queues.filling {
+		at := inboxAt{q, q.percentFull(s)}
 		i, _ := slices.BinarySearchFunc(top, at, func(a, b inboxAt) int {
-			return cmp.Or(cmp.Compare(b.percent, a.percent), cmp.Compare(a.ss.sid, b.ss.sid))
+			return cmp.Or(cmp.Compare(b.percent, a.percent), cmp.Compare(a.q.sid, b.q.sid))
 		})
 		if i < limit {
 			top = slices.Insert(top[:min(len(top), limit-1)], i, at)
 		}
 	}
 	for _, at := range top {
-		ss, size := at.ss, at.ss.box.size()
-		f := Filling{Key: ss.publicKey(), Share: ss.share != nil, Messages: size.Count, Bytes: size.Bytes, Percent: at.percent, Full: ss.full, Connected: ss.active()}
-		if ss.share != nil {
-			f.Filters, f.Partitions = []string{ss.share.route.filter}, int(ss.share.part.Count)
-			f.Dead, f.DeadLetterOverflow = ss.share.dead, ss.share.options().DeadLetterOverflow
-			if ss.share.keepS != 0 {
-				f.KeptOverflow = s.overflowOf(ss)
-			}
-		}
-		for _, u := range ss.subs {
-			switch {
-			case u.route == nil || u.bits.qos() == 0:
-			case len(f.Filters) < fillingFilters:
-				f.Filters = append(f.Filters, u.filter)
-			default:
-				f.Others++
-			}
-		}
+		q, size := at.q, at.q.box.size()
+		f := Filling{Key: q.publicKey(), Share: !q.traits.ofClient, Messages: size.Count, Bytes: size.Bytes, Percent: at.percent, Full: q.full, Connected: q.kind.active()}
+		q.kind.describe(s, &f)
 		list = append(list, f)
 	}
 	return list, len(s.queues.filling)
 }
 
 // percentFull is how full an inbox is, by the limit that it is closer to.
-func (s *Shard) percentFull(ss *session) int {
+func (q *queue) percentFull(s *Shard) int {
 	of := func(have, limit uint64) int {
 		if limit == 0 {
 			return 0
 		}
 		return int(min(float64(have)*100/float64(limit), 1e6))
 	}
-	messages, bytes := s.limitsOf(ss)
-	size := ss.box.size()
+	messages, bytes := q.kind.limits(&s.settings)
+	size := q.box.size()
 	return max(of(size.Count, messages), of(size.Bytes, bytes))
 }

@@ -20,12 +20,12 @@ func (b *inbox) lowest() uint64 { return max(b.floor, b.seenFloor.Load()) }
 // caller holds no lock.
 func (f *fetch) lookUpFloor() error {
 	f.s.mu.RLock()
-	ss, err := f.session()
-	if err != nil || f.s.loads != f.loads || ss.sid != f.sid || ss.box == nil || ss.box.coldLive() == 0 {
+	q, _, err := f.source()
+	if err != nil || f.s.loads != f.loads || q.sid != f.sid || q.box == nil || q.box.coldLive() == 0 {
 		f.s.mu.RUnlock()
 		return nil // the next page is of another time, or has the floor
 	}
-	b, floor, dead := ss.box, ss.box.hot, slices.Clone(ss.box.dead)
+	b, floor, dead := q.box, q.box.hot, slices.Clone(q.box.dead)
 	from := b.lowest()
 	f.s.mu.RUnlock()
 	err = scanStored(f.store, f.sid, from, floor, dead, func(c entryInfo, _ []byte) bool {

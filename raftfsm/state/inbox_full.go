@@ -23,26 +23,26 @@ func (s *Shard) Refuses(tenant string, topic []byte, publisher string) (command.
 	if t == nil {
 		return command.SessionKey{}, false
 	}
-	var found *session
+	var found *queue
 	if s.inboxesRefuse() {
 		t.matchOwn(topic, func(_ uint64, u *sub) { // a full session is never attached
 			except, full := u.full()
 			if full && (except == "" || except != publisher) && (found == nil || u.sess.sid < found.sid) {
-				found = u.sess
+				found = &u.sess.queue
 			}
 		})
 	}
 	if t.shareTrie != nil {
-		t.shareTrie.Match(topic, func(_ uint64, ss *session) {
-			if s.shareRefuses(ss) && ss.share.part.Takes(topic) && (found == nil || ss.sid < found.sid) {
-				found = ss
+		t.shareTrie.Match(topic, func(_ uint64, sh *share) {
+			if sh.refuses(s) && sh.part.Takes(topic) && (found == nil || sh.sid < found.sid) {
+				found = &sh.queue
 			}
 		})
 	}
 	if len(t.streams) > 0 {
-		t.streamTrie.Match(topic, func(_ uint64, ss *session) {
-			if ss.full && ss.share.part.TakesFor(ss.share.name, topic) {
-				found = ss
+		t.streamTrie.Match(topic, func(_ uint64, st *streamPartition) {
+			if st.full && st.part.TakesFor(st.name, topic) {
+				found = &st.queue
 			}
 		})
 	}
@@ -101,16 +101,14 @@ func (s *Shard) FullFilters(limit int) []FullFilter {
 			}
 		}
 	}
-	for _, chunk := range s.shares.chunks {
-		for _, ss := range chunk {
-			if s.shareRefuses(ss) && len(out) < limit {
-				out = append(out, FullFilter{Tenant: ss.key.Tenant, Filter: ss.share.route.filter, Except: ss.share.part.Mark("")})
-			}
+	for sh := range s.shares.all {
+		if sh.refuses(s) && len(out) < limit {
+			out = append(out, FullFilter{Tenant: sh.key.Tenant, Filter: sh.route.filter, Except: sh.part.Mark("")})
 		}
 	}
-	for ss := range s.streams.all {
-		if ss.full && len(out) < limit {
-			out = append(out, FullFilter{Tenant: ss.key.Tenant, Filter: ss.share.route.filter, Except: ss.share.name})
+	for st := range s.streams.all {
+		if st.full && len(out) < limit {
+			out = append(out, FullFilter{Tenant: st.key.Tenant, Filter: st.route.filter, Except: st.name})
 		}
 	}
 	return out
@@ -119,9 +117,4 @@ func (s *Shard) FullFilters(limit int) []FullFilter {
 // inboxesRefuse tells whether a full inbox turns publishes away.
 func (s *Shard) inboxesRefuse() bool {
 	return s.settings.InboxOverflow == command.OverflowRefuse || s.settings.InboxOverflow == 0
-}
-
-// shareRefuses tells whether the queue of a share turns publishes away now.
-func (s *Shard) shareRefuses(ss *session) bool {
-	return ss.shareFull() && s.overflowOf(ss) == command.OverflowRefuse
 }

@@ -27,12 +27,12 @@ type QueueHead struct {
 // from is the First of an earlier call, or 0; it saves a scan over deleted records.
 func (s *Shard) QueueHead(number, from uint64) (QueueHead, error) {
 	s.mu.RLock()
-	ss := s.queues.byID[number]
-	if ss == nil || ss.moved || ss.box == nil {
+	q := s.queues.byID[number]
+	if q == nil || q.moved || q.box == nil {
 		s.mu.RUnlock()
 		return QueueHead{}, nil
 	}
-	b := ss.box
+	b := q.box
 	store, head, inLogs := s.store, b.hotHead(), s.loggedHeadOf(b)
 	from = max(from, b.lowest())
 	if b.coldLive() == 0 || from >= b.hot {

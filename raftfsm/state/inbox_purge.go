@@ -75,7 +75,7 @@ func (s *Shard) PlanPurge(q PurgeQuery, each func(d *Delivery, sent bool)) (Purg
 func (s *Shard) beginPurge(q *PurgeQuery) (plan PurgePlan, sentTo uint64, shared map[uint64]bool, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	ss, err := (&fetch{s: s, ref: q.Ref}).session()
+	ss, _, err := (&fetch{s: s, ref: q.Ref}).source()
 	if err != nil || ss.box == nil {
 		return plan, 0, nil, err
 	}

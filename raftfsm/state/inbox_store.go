@@ -9,8 +9,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/internal/msglog"
 )
 
-type queue = session
-
 // queueStore holds the entries of all queues. Its callers name an entry by queue and sequence, and never learn
 // whether it is in memory. After a failed read it answers as if there were no entry, and storage.fatal is set.
 type queueStore struct {
@@ -345,7 +343,7 @@ func (qs *queueStore) rehash() {
 		}
 		qs.sum.subSum(q.digest)
 		q.digest = sum{}
-		buf = q.appendLogical(buf[:0])
+		buf = q.kind.appendLogical(buf[:0])
 		q.digest.add(fold(recordHash(keySession, buf), q.sid))
 		qs.sum.addSum(q.digest)
 	}

@@ -69,9 +69,9 @@ func (qs *queueStore) cleanInbox(q *queue, b *inbox) {
 	switch {
 	case q.attachedTo() != nil:
 		qs.evictInbox(q, 0) // see inbox.skip
-	case !q.active() && written >= backlogFrom, q.isDelayed():
+	case !q.kind.active() && written >= backlogFrom, !q.traits.cached:
 		qs.evictInbox(q, 0)
-	case !q.active():
+	case !q.kind.active():
 		qs.evictInbox(q, uint64(qs.opts.HotOffline))
 	case uint64(b.hotLen()) > 4*b.hotLive+uint64(qs.opts.HotOffline):
 		// A few that nobody finishes hold the places of all that was dropped or expired behind them.
@@ -97,7 +97,7 @@ func (qs *queueStore) evict() {
 	for _, connected := range [...]bool{false, true} {
 		for q := qs.hotList.oldest; q != nil && qs.msgs.hotBytes > target; {
 			next := q.newer
-			if q.active() == connected {
+			if q.kind.active() == connected {
 				qs.evictInbox(q, 0)
 				q.box.fit()
 			}
@@ -122,5 +122,20 @@ func (qs *queueStore) evictInbox(q *queue, keep uint64) {
 	if b.hotLive == 0 {
 		b.hotExpiry = 0 // the store's index knows
 		qs.expiries.update(q, 0)
+	}
+}
+
+// queue writes the record of a queue and its entries. The record ends with the floor and the sum of the inbox.
+func (w *writer) queue(q *queue) {
+	v := q.kind.appendLogical(w.val[:0])
+	if b := q.box; b != nil {
+		v = appendU64(appendU64(putUvarint(v, b.floor), b.sum.lo), b.sum.hi)
+	}
+	w.set(keyPair(w.key[:0], q.traits.record, q.key.Tenant, q.key.ClientID), v)
+	if q.inStore = true; q.box != nil {
+		w.inbox(q.sid, q.box)
+	}
+	if ss, ok := q.kind.(*session); ok {
+		w.session(ss)
 	}
 }

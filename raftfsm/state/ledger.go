@@ -59,10 +59,8 @@ func (s *Shard) openLedger() {
 func (s *Shard) queuedCopies() uint64 {
 	streamed, _ := s.inStreams()
 	n := s.queues.messages - s.queues.received - streamed
-	for _, chunk := range s.shares.chunks {
-		for _, ss := range chunk {
-			n -= ss.share.assigned
-		}
+	for sh := range s.shares.all {
+		n -= sh.assigned
 	}
 	return n
 }

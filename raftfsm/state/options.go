@@ -1,10 +1,6 @@
 package state
 
-import (
-	"cmp"
-
-	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-)
+import "github.com/flotilla-mqtt/flotilla/raftfsm/command"
 
 // Options are local to a node: they never change what a machine decides.
 type Options struct {
@@ -63,41 +59,6 @@ func (o *Options) scaled(size int) int {
 	return int(float64(size) * float64(o.hotLimit()) / float64(o.HotBytes))
 }
 
-// limitsOf returns the limits of an inbox or of the queue of a share. 0 is no limit. Partitions divide the
-// limits of their shared subscription evenly.
-func (s *Shard) limitsOf(ss *session) (messages, bytes uint64) {
-	set := &s.settings
-	switch {
-	case ss.share == nil:
-		return set.InboxMaxMessages, set.InboxMaxBytes
-	case ss.isDelayed():
-		return set.DelayedMaxMessages, set.DelayedMaxBytes
-	case ss.isStream():
-		return 0, 0
-	}
-	messages, bytes = cmp.Or(set.ShareMaxMessages, set.InboxMaxMessages), cmp.Or(set.ShareMaxBytes, set.InboxMaxBytes)
-	return perPartition(messages, ss.share.part.Count), perPartition(bytes, ss.share.part.Count)
-}
-
-// overflowOf returns what the queue of a share does when it is full.
-func (s *Shard) overflowOf(ss *session) command.Overflow {
-	if q := ss.share.queue; ss.share.dead || q != nil && q.dead.full {
-		return command.OverflowRefuse
-	}
-	if ss.share.options().DeadLetterOverflow {
-		return command.OverflowDropOldest
-	}
-	if ss.share.keepS != 0 {
-		return cmp.Or(s.settings.KeptOverflow, command.OverflowRefuse)
-	}
-	return cmp.Or(s.settings.InboxOverflow, command.OverflowRefuse)
-}
-
-// strategyOf returns the strategy by which a share chooses its members.
-func (s *Shard) strategyOf(sh *share) command.ShareStrategy {
-	return cmp.Or(sh.strategy, s.settings.ShareStrategy, command.ShareRoundRobin)
-}
-
 // followSettings brings a session in line with new settings.
 func (s *Shard) followSettings(ss *session, was *command.ShardSettings) {
 	if s.settings.CountDrops && !was.CountDrops && ss.drops != nil && !ss.drops.agreed {
@@ -105,9 +66,9 @@ func (s *Shard) followSettings(ss *session, was *command.ShardSettings) {
 	}
 	if s.settings.ShareReturnS != was.ShareReturnS {
 		if had := ss.returnAt; ss.box != nil && len(ss.box.holds) > 0 || had != 0 {
-			s.planReturn(ss)
-			s.updateLife(ss)
-			s.queues.markDirty(ss)
+			ss.planReturn(s)
+			ss.schedule(s)
+			ss.markDirty(s)
 		}
 	}
 }

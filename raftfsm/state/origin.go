@@ -87,7 +87,7 @@ func (s *Shard) flagOrigin(o *originated, flag command.PublishFlags) {
 func (s *Shard) fireWill(ss *session) {
 	w := ss.will
 	ss.will = nil
-	s.queues.markDirty(ss)
+	ss.markDirty(s)
 	m, err := command.DecodeMessage(w.body)
 	if err != nil || len(m.Topic) == 0 {
 		return // the gateway checked it; one that is broken reaches nobody

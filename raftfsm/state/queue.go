@@ -7,134 +7,133 @@ import (
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
-// declared makes a share a partition of a declared queue. Its session.returnAt is the end of the next rest.
-// See DESIGN.md.
-type declared struct {
-	command.QueueOptions
-	dead       *session
-	duplicates uint64
+// queue is what all kinds of queue have in common. Each kind contains one by value.
+type queue struct {
+	kind   queueOwner         // the value that contains this queue
+	key    command.SessionKey // of its record: a client ID, or the key of a partition
+	sid    uint64             // never used twice; names the queue in the store
+	tenant *tenant
+	box    *inbox // nil for a clean session that is in no share, and once it is deleted
 
-	// The sets have only messages that are in the queue.
-	suspects rangeSet          // they must be alone in flight
-	failed   rangeSet          // they rest whenever they come back
-	resting  rangeSet          // they are in share.back, but are not assigned
-	retests  rangeSet          // they rest until a member connects, to be its first message
-	failures map[uint64]uint32 // those that count toward the delivery limit
-	resumed  uint64            // the message whose rest ended last
+	life         timer  // see queueOwner.deadline
+	expiry       timer  // of hot entries
+	newer, older *queue // see hotList
+	digest       sum
+	woken        uint64 // index of the last log entry that has woken its readers
+
+	traits  queueTraits
+	full    bool
+	filling bool // see checkFilling
+	inHot   bool
+	dirty   bool // will be written
+	rehash  bool // digest is out of date
+	inStore bool // has a record there
+	ended   bool
+	moved   bool // belongs to the other half of a split; see Shard.leftovers
 }
 
-func (sh *share) options() command.QueueOptions {
-	if sh.queue == nil {
-		return command.QueueOptions{}
-	}
-	return sh.queue.QueueOptions
+// queueOwner is a kind of queue: session, share, deadLetters, stream or delayedQueue. queue has no default for any
+// of these decisions, so a kind that omits one does not compile.
+type queueOwner interface {
+	// appendLogical writes the part of its record that replicas agree on.
+	appendLogical(dst []byte) []byte
+	// limits returns the size at which it is full. 0 is no limit.
+	limits(*command.ShardSettings) (messages, bytes uint64)
+	// active reports whether somebody reads it now.
+	active() bool
+
+	// deadline returns when a Tick must call onDeadline, or 0. queue.schedule must follow each change.
+	deadline() int64
+	onDeadline(*Shard, *tick)
+	// onExpiry handles an expired entry for which mayExpire holds. Its result is that of visit in queueStore.expire.
+	mayExpire(seq uint64) bool
+	onExpiry(s *Shard, seq uint64, t *tick) (items int)
+
+	// afterLoad runs when all records have been read.
+	afterLoad(*Shard) error
+	// afterRestore ends what was true in the backup's cluster. The pause since the backup must not count for clients.
+	afterRestore(s *Shard, c *command.Restore, pause int64)
+	// afterRecovery reconnects it with other shards, which may have lost another part of their history.
+	afterRecovery(*Shard)
+
+	// label names it in an error, and describe completes its alarm.
+	label() string
+	describe(*Shard, *Filling)
 }
 
-func (s *Shard) applyQueue(c *command.Queue) command.Result {
-	r := command.Result{Code: command.Invalid}
-	switch c.Op {
-	case command.QueueDeclare, command.QueueChange:
-		r.Code = s.configureQueue(c)
-	case command.QueueRemove, command.QueueRemoveDead, command.QueueRetry:
-		r.Dropped, r.Code = s.takeMessages(c)
-	}
-	r.Index, r.Gate = s.matcher.index, s.lastOrigin
-	return r
+// queueTraits are the constants of a kind.
+type queueTraits struct {
+	record   byte // its row in recordTypes
+	ofClient bool // its key is a client ID
+	warns    bool // it is reported when it is half full
+	cached   bool // its newest entries stay in memory after a write-back
 }
 
-func (s *Shard) configureQueue(c *command.Queue) command.ResultCode {
-	t := s.makeTenant(c.Tenant)
-	if _, p := router.CutPartition(c.Key); t == nil || p.Index > 0 || !validShareKey(c.Key) || c.Strategy > command.ShareHashTopic {
-		return command.Invalid
-	}
-	ss := t.shares[c.Key]
-	switch {
-	case c.Op == command.QueueChange:
-		if ss == nil || ss.share.queue == nil {
-			return command.NoMatch
-		}
-		if ss.share.options() != c.Previous {
-			return command.Overtaken
-		}
-	case ss == nil:
-		ss = s.makeShare(t, c.Key, c.Partitions)
-	case ss.share.part.Count != partitionCount(c.Partitions):
-		return command.NotEmpty
-	case ss.share.queue != nil && (ss.share.options() != c.Options || c.Strategy != 0 && c.Strategy != s.strategyOf(ss.share)):
-		return command.Occupied
-	}
-	s.declare(ss, c.Options, cmp.Or(c.Strategy, ss.share.strategy))
-	return command.OK
+// The literals name no fields, so that each kind must decide about a new one.
+var (
+	sessionTraits = queueTraits{keySession, true, true, true}
+	shareTraits   = queueTraits{keyShare, false, true, true}
+	deadTraits    = queueTraits{keyDead, false, true, true}
+	streamTraits  = queueTraits{keyStream, false, false, true}
+	delayedTraits = queueTraits{keyStream, false, false, false}
+)
+
+// newQueue returns a queue without a number and without an inbox.
+func newQueue(kind queueOwner, traits queueTraits, t *tenant, key string) queue {
+	return queue{kind: kind, traits: traits, tenant: t, key: command.SessionKey{Tenant: t.name, ClientID: key}}
 }
 
-// followDeclaration applies the ShareOpen or ShareAdopt of a declared queue. ss is nil if the share does not exist.
-func (s *Shard) followDeclaration(t *tenant, ss *session, c *command.ShareMember) {
-	terms := c.Sub.Terms
-	if ss == nil {
-		ss = s.makeShare(t, c.Filter, terms.Partitions)
-	}
-	switch {
-	case c.Event == command.ShareOpen:
-		ss.share.open = true
-		s.declare(ss, c.Options, terms.Strategy)
-	case ss.share.part.Count != terms.Partitions:
-		s.tellOthers(ss, partitionCount(terms.Partitions), command.ShareClose)
-	case ss.share.queue == nil:
-		s.declare(ss, c.Options, terms.Strategy)
-	}
+// anyQueue is a type that contains a queue.
+type anyQueue interface{ base() *queue }
+
+func (q *queue) base() *queue { return q }
+
+func byKey[Q anyQueue](a, b Q) int    { return compareKeys(a.base().key, b.base().key) }
+func byNumber[Q anyQueue](a, b Q) int { return cmp.Compare(a.base().sid, b.base().sid) }
+
+// afterKey returns the argument with which ordered.ascend begins behind a key.
+func afterKey[Q anyQueue](key command.SessionKey) func(Q) int {
+	return func(q Q) int { return cmp.Or(compareKeys(q.base().key, key), -1) }
 }
 
-// declare sets the options of a partition, and passes them on to its members and, from the home, to the others.
-func (s *Shard) declare(ss *session, o command.QueueOptions, strategy command.ShareStrategy) {
-	sh := ss.share
-	if sh.queue == nil {
-		sh.queue = &declared{failures: make(map[uint64]uint32)}
-		s.lastSID++
-		s.queues.markDirty(s.addDead(ss, s.lastSID))
+// ownerOfRecord returns the queue whose number follows the type in a record's key, if it is a K. Otherwise it returns nil.
+func ownerOfRecord[K any](s *Shard, key []byte) (kind K) {
+	if q := s.queues.byID[beUint64(key[1:])]; q != nil {
+		kind, _ = q.kind.(K)
 	}
-	for _, m := range sh.members {
-		if m.count > 0 && o != sh.options() {
-			key := command.SessionKey{Tenant: ss.key.Tenant, ClientID: m.client}
-			d := command.ShareDeliver{Key: key, Filter: ss.key.ClientID, Share: ss.sid, Options: o, Reconfigure: true}
-			s.originateCommand(key.Tenant, m.client, command.AppendShareDeliver(nil, &d), nil)
-		}
-	}
-	sh.queue.QueueOptions, sh.keepS, sh.strategy, ss.expiresAt = o, command.NeverExpires, strategy, 0
-	if o.DedupWindowS == 0 {
-		s.forgetIDs(ss)
-	}
-	if ss.full { // the overflow policy may have changed
-		s.fx.full = append(s.fx.full, FullChange{Key: ss.publicKey(), Full: true})
-	}
-	s.tellOthers(ss, sh.part.Count, command.ShareOpen)
-	s.updateLife(ss)
-	s.queues.markDirty(ss)
-	s.assign(ss)
+	return kind
 }
 
-// undeclare drops the options and the dead letters of a queue that was deleted.
-func (s *Shard) undeclare(ss *session) {
-	if ss.share.queue == nil {
-		return
+// publicKey is the key without the mark of a partition.
+func (q *queue) publicKey() command.SessionKey {
+	key := q.key
+	if !q.traits.ofClient {
+		key.ClientID, _ = router.CutPartition(key.ClientID)
 	}
-	s.witnessEnd(ss.share.queue.dead, 0)
-	s.forgetDead(ss)
-	s.forgetIDs(ss)
-	for _, m := range ss.share.members {
-		m.proven = false
-	}
-	ss.share.queue, ss.returnAt = nil, 0
-	s.updateLife(ss)
+	return key
 }
 
-// isDuplicate reports whether a queue leaves out the message that is being published, and counts it.
-func (s *Shard) isDuplicate(ss *session, m *command.Message) bool {
-	q := ss.share.queue
-	if q == nil || !s.isRepeated(ss, m, q.DedupWindowS) {
-		return false
+func (q *queue) markDirty(s *Shard) { s.queues.markDirty(q) }
+
+// schedule sets the timer to the current deadline.
+func (q *queue) schedule(s *Shard) { s.timers.update(q, q.kind.deadline()) }
+
+// delete removes a queue with its entries and its record. The caller counts the messages that are lost.
+func (q *queue) delete(s *Shard) {
+	if q.box != nil {
+		s.queues.clear(q)
 	}
-	q.duplicates++
-	s.queues.markDirty(ss)
-	s.witnessPublish(FateDuplicate, ss, 0)
-	return true
+	if !q.moved { // see removeLeftovers
+		delete(s.queues.byID, q.sid)
+	}
+	if q.full {
+		s.queues.setFull(q, false)
+		s.fx.full = append(s.fx.full, FullChange{Key: q.key})
+	}
+	if k := q.key; q.inStore {
+		s.ops.delete(keyPair(s.ops.keySpace(2+len(k.Tenant)+len(k.ClientID)), q.traits.record, k.Tenant, k.ClientID))
+	}
+	s.timers.update(q, 0)
+	s.sum.subSum(q.digest)
+	q.digest, q.ended = sum{}, true
 }

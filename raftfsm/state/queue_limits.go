@@ -3,24 +3,43 @@ package state
 import "github.com/flotilla-mqtt/flotilla/raftfsm/state/internal/msglog"
 
 // add appends a message to a queue, and returns its sequence.
-func (s *Shard) add(q *queue, m *message, bits entryBits, ids *[]uint32) uint64 {
+func (q *queue) add(s *Shard, m *message, bits entryBits, ids *[]uint32) uint64 {
 	seq := s.queues.append(q, m, bits, ids)
-	s.checkLimits(q)
+	q.checkLimits(s)
 	return seq
 }
 
 // discard removes an entry, and reports whether there was one. The queue stays full until checkLimits.
-func (s *Shard) discard(q *queue, seq uint64) bool {
+func (q *queue) discard(s *Shard, seq uint64) bool {
 	ok := s.queues.remove(q, seq)
 	if ok && q.filling {
-		s.checkFilling(q)
+		q.checkFilling(s)
 	}
 	return ok
 }
 
+// front returns the oldest entry from a sequence on. It remembers its place, so from must never fall.
+func (q *queue) front(s *Shard, from uint64) (uint64, bool) {
+	e, ok := s.queues.first(q, max(from, q.box.dropFrom), noSeq)
+	if ok {
+		q.box.dropFrom = e.seq
+	}
+	return e.seq, ok
+}
+
+// takeOut removes an entry of a queue that is read with front.
+func (q *queue) takeOut(s *Shard, seq uint64) {
+	if q.discard(s, seq); seq == q.box.dropFrom {
+		q.box.dropFrom++
+	}
+	if q.full {
+		q.checkLimits(s)
+	}
+}
+
 // atLimit reports whether a queue has reached a limit.
-func (s *Shard) atLimit(q *queue) bool {
-	messages, bytes := s.limitsOf(q)
+func (q *queue) atLimit(s *Shard) bool {
+	messages, bytes := q.kind.limits(&s.settings)
 	return reaches(q.box.size(), messages, bytes)
 }
 
@@ -29,35 +48,35 @@ func reaches(size msglog.Size, messages, bytes uint64) bool {
 }
 
 // checkLimits marks a queue as full at a limit. It stays so until it is an eighth below, so that the mark does not flap.
-func (s *Shard) checkLimits(q *queue) {
-	messages, bytes := s.checkFilling(q)
+func (q *queue) checkLimits(s *Shard) {
+	messages, bytes := q.checkFilling(s)
 	if q.full {
 		messages, bytes = messages-messages/8, bytes-bytes/8
 	}
 	if full := reaches(q.box.size(), messages, bytes); full != q.full {
 		s.queues.setFull(q, full)
-		s.queues.markDirty(q)
+		q.markDirty(s)
 		s.fx.full = append(s.fx.full, FullChange{Key: q.publicKey(), Full: full})
 	}
 }
 
 // checkFilling keeps the list of inboxes that are filling. One is in it from half of a limit on, until it is
 // an eighth below that. It is no part of the state. It returns the limits.
-func (s *Shard) checkFilling(ss *session) (messages, bytes uint64) {
-	messages, bytes = s.limitsOf(ss)
-	size := ss.box.size()
+func (q *queue) checkFilling(s *Shard) (messages, bytes uint64) {
+	messages, bytes = q.kind.limits(&s.settings)
+	size := q.box.size()
 	above := func(eighths uint64) bool {
 		return messages != 0 && size.Count*8 >= messages*eighths || bytes != 0 && size.Bytes >= bytes/8*eighths
 	}
 	switch {
-	case !ss.filling && above(4) && !ss.isStream():
-		ss.filling = true
-		s.queues.filling[ss] = struct{}{}
-	case ss.filling && !above(3):
-		s.queues.notFilling(ss)
+	case !q.filling && above(4) && q.traits.warns:
+		q.filling = true
+		s.queues.filling[q] = struct{}{}
+	case q.filling && !above(3):
+		s.queues.notFilling(q)
 	}
-	if ss.attachedTo() != nil {
-		s.narrowRoom(ss)
+	if q.attachedTo() != nil {
+		q.narrowRoom(s)
 	}
 	return messages, bytes
 }
@@ -70,6 +89,6 @@ const maxDrops = 64
 // held startBytes. It must if the inbox is still at a limit, and it has either dropped fewer than maxDrops or
 // freed fewer than needBytes. Without that cap, the first publish after a limit is lowered could block the
 // shard while it drops a million messages.
-func (s *Shard) mustDropMore(ss *session, n int, startBytes, needBytes uint64) bool {
-	return s.atLimit(ss) && (n < maxDrops || startBytes-ss.box.size().Bytes < needBytes)
+func (q *queue) mustDropMore(s *Shard, n int, startBytes, needBytes uint64) bool {
+	return q.atLimit(s) && (n < maxDrops || startBytes-q.box.size().Bytes < needBytes)
 }

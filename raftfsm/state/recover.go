@@ -25,50 +25,30 @@ func (s *Shard) applyRecover(c *command.Recover) command.ResultCode {
 	s.retained.dropAuthors()
 	s.msgs.dropUploads()
 	s.clearLaneFence()
-	s.forkStreams(0)
+	for st := range s.streams.all {
+		st.kind.afterRecovery(s)
+	}
 	if c.ForgetPacketIDs {
 		s.forgetPacketIDs()
 	}
-	// The members that are left tell their state anew; until then nobody is given anything.
-	for _, chunk := range s.shares.chunks {
-		for _, ss := range chunk {
-			for _, m := range ss.share.members {
-				s.setOffline(ss, m)
-			}
-			s.recoverPartition(ss)
-			s.queues.markDirty(ss)
-		}
+	for sh := range s.shares.all {
+		sh.afterRecovery(s)
 	}
-	for _, ss := range s.queues.bySID() {
-		if ss.share != nil {
-			continue
-		}
-		s.lastEpoch++
-		ss.epoch = s.lastEpoch
-		s.queues.markDirty(ss)
-		s.rewindSN(ss)
-		s.settleForRecovery(ss)
-		for _, u := range ss.subs {
-			if u.route == nil {
-				s.tellRecovered(u)
-			}
-		}
-		if s.fatal != nil {
-			return command.Invalid // the caller ends with the cause
-		}
+	for _, ss := range s.sessionsByNumber() {
+		ss.afterRecovery(s)
 	}
 	return command.OK
 }
 
 // settleForRecovery ends what an inbox holds for shares: the numbers may mean other messages by now. What was
 // perhaps sent is the session's own from here on, and done for the share; the rest goes back.
-func (s *Shard) settleForRecovery(ss *session) {
+func (ss *session) settleForRecovery(s *Shard) {
 	b := ss.box
 	if b == nil || len(b.holds) == 0 {
 		return
 	}
 	sent := b.perhapsSent(ss)
-	s.giveBack(ss, func(h *hold, it held) bool {
+	ss.giveBack(s, func(h *hold, it held) bool {
 		// A clean session would take its messages with it, and a watched queue must still see them fail.
 		atRisk := s.settings.Streams && ss.expiryS == 0 || h.options.Watched()
 		return ss.isMemberOf(h.filter) && it.seq > sent || atRisk && it.movable()
@@ -80,7 +60,7 @@ func (s *Shard) settleForRecovery(ss *session) {
 		}
 	}
 	b.holds = nil
-	s.rewatch(ss)
+	ss.rewatch(s)
 	s.originateSettles()
 }
 
@@ -96,27 +76,26 @@ func (s *Shard) tellRecovered(u *sub) {
 // dropGone takes a member out of a share whose session is lost or knows nothing of it. What its session still
 // has, it settles.
 func (s *Shard) dropGone(g *command.GoneMember) {
-	ss := s.findShare(g.Member.Tenant, g.Filter)
-	if ss == nil {
+	sh := s.findShare(g.Member.Tenant, g.Filter)
+	if sh == nil {
 		return
 	}
-	sh := ss.share
 	at, ok := sh.find(g.Member.ClientID)
 	if !ok {
 		return
 	}
 	m := sh.members[at]
 	sh.unpark(m)
-	s.takeBack(ss, m, &command.ShareMember{Share: g.Share, Held: g.Held})
-	s.setOffline(ss, m)
+	sh.takeBack(s, m, &command.ShareMember{Share: g.Share, Held: g.Held})
+	sh.setOffline(s, m)
 	if !m.left {
 		m.left = true
 		sh.present--
 	}
-	s.dropMember(ss, m)
-	s.queues.markDirty(ss)
+	sh.dropMember(m)
+	sh.markDirty(s)
 	if sh.present == 0 {
-		s.desertShare(ss)
+		sh.desert(s)
 	}
 }
 
@@ -177,11 +156,10 @@ func (s *Shard) Facts() Facts {
 	for key := range s.owners {
 		saw(key.node, key.incarnation)
 	}
-	for _, ss := range s.queues.bySID() {
-		if ss.share != nil {
-			f.readShare(ss, saw)
-			continue
-		}
+	for _, sh := range slices.SortedFunc(s.shares.all, byNumber) {
+		f.readShare(sh, saw)
+	}
+	for _, ss := range s.sessionsByNumber() {
 		name := ShareSubscription{Tenant: ss.key.Tenant, Client: ss.key.ClientID}
 		for _, u := range ss.subs {
 			if u.route == nil {
@@ -206,11 +184,11 @@ func (s *Shard) Facts() Facts {
 	return f
 }
 
-func (f *Facts) readShare(ss *session, saw func(string, uint64)) {
-	for _, m := range ss.share.members {
+func (f *Facts) readShare(sh *share, saw func(string, uint64)) {
+	for _, m := range sh.members {
 		saw(m.node, m.incarnation)
 		f.Members = append(f.Members, SharePart{
-			ShareSubscription: ShareSubscription{Tenant: ss.key.Tenant, Client: m.client, Filter: ss.key.ClientID}, Share: ss.sid,
+			ShareSubscription: ShareSubscription{Tenant: sh.key.Tenant, Client: m.client, Filter: sh.key.ClientID}, Share: sh.sid,
 		})
 	}
 }

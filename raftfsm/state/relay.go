@@ -61,8 +61,8 @@ const relayedFlags = command.Relay | command.Streamed | command.OnlyStreams | co
 const maxQoS0Backlog = 64 << 20
 
 // hasRoomForQoS0 reports whether a session takes such a message. Half of its limits is reserved for acknowledged ones.
-func (s *Shard) hasRoomForQoS0(ss *session, msg *message) bool {
-	messages, bytes := s.limitsOf(ss)
+func (ss *session) hasRoomForQoS0(s *Shard, msg *message) bool {
+	messages, bytes := ss.limits(&s.settings)
 	var size msglog.Size
 	if ss.box != nil {
 		size = ss.box.size()

@@ -193,62 +193,26 @@ func (s *Shard) loadRestored(c *command.Restore) command.ResultCode {
 	}
 	// The settings of the backup arrive later, and a connection that was announced needs its end now.
 	s.settings.ClientEvents = s.settings.ClientEvents || announced
-	s.sever(c, pause)
-	s.forkStreams(jump)
+	for _, q := range s.queues.bySID() {
+		if q.full {
+			s.fx.full = append(s.fx.full, FullChange{Key: q.publicKey(), Full: true})
+		}
+		q.markDirty(s)
+		q.kind.afterRestore(s, c, pause)
+	}
+	for st := range s.streams.all {
+		st.fork(s, jump)
+	}
 	s.settings = own.settings
 	return command.OK
-}
-
-// sever ends all connections, as the loss of every node would, and raises all epochs. The time that passed
-// between the backup and now counts for no session: its client had nothing to come back to. Messages expire
-// when they said they would.
-func (s *Shard) sever(c *command.Restore, pause int64) {
-	for _, ss := range s.queues.bySID() {
-		if ss.full {
-			s.fx.full = append(s.fx.full, FullChange{Key: ss.publicKey(), Full: true})
-		}
-		if sh := ss.share; sh != nil {
-			s.postponeIDs(ss, pause)
-			for len(sh.online) > 0 {
-				s.setOffline(ss, sh.online[0])
-			}
-			if ss.expiresAt != 0 {
-				ss.expiresAt += pause
-				s.updateLife(ss)
-			}
-			s.queues.markDirty(ss)
-			continue
-		}
-		s.announceEnd(ss, reasonNodeLost, c.At) // with the epoch under which it connected
-		s.lastEpoch++
-		ss.epoch, ss.token = s.lastEpoch, 0
-		s.restoreLag(ss, c.At, pause)
-		if c.At != 0 && ss.ackDue() != 0 {
-			ss.box.watch.due += pause
-		}
-		s.rewindSN(ss)
-		s.queues.markDirty(ss)
-		if ss.owner != nil {
-			s.loseConnection(ss, c.TellLeft)
-			continue
-		}
-		if ss.expiresAt != 0 {
-			ss.expiresAt += pause
-		}
-		if w := ss.will; w != nil && w.dueAt != 0 {
-			w.dueAt += pause
-		}
-		s.planReturn(ss)
-		s.updateLife(ss)
-	}
 }
 
 // wipe drops everything but lanes and counters, in memory and in the store.
 func (s *Shard) wipe() {
 	s.forgetRoutes()
-	for _, ss := range s.queues.byID {
-		if ss.full {
-			s.fx.full = append(s.fx.full, FullChange{Key: ss.key})
+	for _, q := range s.queues.byID {
+		if q.full {
+			s.fx.full = append(s.fx.full, FullChange{Key: q.key})
 		}
 	}
 	own, lanes := s.meta, s.lanes

@@ -124,7 +124,7 @@ func (s *Shard) stopReplay(ss *session, filter string) {
 		if len(ss.replays) == 0 {
 			ss.replays, ss.marks = nil, nil
 		}
-		s.queues.markDirty(ss)
+		ss.markDirty(s)
 	}
 }
 
@@ -133,7 +133,7 @@ func (s *Shard) markReplays(c *command.Replay) command.ResultCode {
 	ss, code := s.current(&c.Ref)
 	if code == command.OK && len(ss.replays) > 0 {
 		ss.marks = slices.Clone(c.Marks)
-		s.queues.markDirty(ss)
+		ss.markDirty(s)
 	}
 	return code
 }
@@ -175,7 +175,7 @@ func (s *Shard) applyReplay(c *command.Replay) command.ResultCode {
 	}
 	var newer map[string]bool
 	if len(c.Messages) > 0 { // else it changes nothing, and a long inbox takes seconds to read
-		newer = s.queuedRetained(ss, c.Since)
+		newer = ss.queuedRetained(s, c.Since)
 	}
 	if len(newer) > 0 && !c.Leave && slices.ContainsFunc(c.Messages, func(body []byte) bool { return newer[topicOf(body)] }) {
 		return command.Overtaken
@@ -191,7 +191,7 @@ func (s *Shard) applyReplay(c *command.Replay) command.ResultCode {
 	} else {
 		ss.replays[at].after = strings.Clone(c.Next)
 	}
-	s.queues.markDirty(ss)
+	ss.markDirty(s)
 	s.wake(ss)
 	return command.OK
 }
@@ -199,7 +199,7 @@ func (s *Shard) applyReplay(c *command.Replay) command.ResultCode {
 // queuedRetained are the topics of retained messages that an inbox has got from a sequence on and that it
 // still holds. What its client has finished since is not among them: its gateway sends an acknowledgement
 // behind the page that it offers.
-func (s *Shard) queuedRetained(ss *session, since uint64) (topics map[string]bool) {
+func (ss *session) queuedRetained(s *Shard, since uint64) (topics map[string]bool) {
 	b := ss.box
 	if since == 0 {
 		return nil
@@ -219,10 +219,10 @@ func (s *Shard) queuedRetained(ss *session, since uint64) (topics map[string]boo
 		note(body)
 	}
 	for seq := max(since, b.floor); seq < b.next && s.fatal == nil; seq++ {
-		if e, ok := s.queues.get(ss, seq); !ok || e.bits&bitReceived != 0 {
+		if e, ok := s.queues.get(&ss.queue, seq); !ok || e.bits&bitReceived != 0 {
 			continue
 		}
-		msg := s.queues.message(ss, seq)
+		msg := s.queues.message(&ss.queue, seq)
 		if msg == nil {
 			return nil
 		}
@@ -255,6 +255,6 @@ func (s *Shard) replayMessage(ss *session, u *sub, raw []byte, large *body, qos0
 	}
 	msg := s.msgs.create(raw, s.expiryOf(m), large)
 	msg.refs++
-	s.appendEntry(ss, msg, qosBits(qos)|bitRetain, ids)
+	ss.appendEntry(s, msg, qosBits(qos)|bitRetain, ids)
 	s.msgs.release(msg)
 }

@@ -18,7 +18,7 @@ type route struct {
 	touched bool  // in the list of the entry that is being applied
 	left    bool  // empty, and counted in tenant.leftRoutes
 	nodes   []routeNode
-	groups  []*session // shares, sorted by name
+	groups  []*partition // sorted by name
 }
 
 // routeNode counts the connected subscribers on a process of a node.
@@ -45,15 +45,6 @@ func (s *Shard) routeOf(t *tenant, filter string) *route {
 		t.leftRoutes--
 	}
 	return r
-}
-
-// addGroup adds a share or a stream to the route of its filter.
-func (s *Shard) addGroup(ss *session, filter string) {
-	sh := ss.share
-	sh.route = s.routeOf(ss.tenant, filter)
-	s.touchRoute(sh.route)
-	at, _ := slices.BinarySearchFunc(sh.route.groups, sh.name, func(o *session, n string) int { return strings.Compare(o.share.name, n) })
-	sh.route.groups = slices.Insert(sh.route.groups, at, ss)
 }
 
 func (s *Shard) touchRoute(r *route) {
@@ -125,8 +116,8 @@ func (r *route) record() router.RouteChange {
 		connected += rn.any - rn.transient
 	}
 	c.FanOut = router.RoundFanOut(uint32(connected))
-	for _, ss := range r.groups {
-		c.Groups = append(c.Groups, ss.share.group())
+	for _, p := range r.groups {
+		c.Groups = append(c.Groups, p.group())
 	}
 	return c
 }

@@ -19,14 +19,10 @@ type ownerKey struct {
 	incarnation uint64
 }
 
-// session is what a client id owns. A share is one, too: its queue is an inbox
-// that nobody is connected to. Then only key (the whole filter), sid, tenant, box, full,
-// expiresAt and share are in use.
+// session is what a client id owns.
 type session struct {
-	key    command.SessionKey
-	sid    uint64 // never used twice; names the session in the store
-	epoch  uint64
-	tenant *tenant
+	queue
+	epoch uint64
 
 	owner       *owner // nil while disconnected
 	ownerPos    int
@@ -37,9 +33,12 @@ type session struct {
 	version     byte
 	separate    bool // see command.Connect.SeparateCopies
 
-	durable   bool // outlives its connection
-	full      bool
+	durable   bool   // outlives its connection
+	subsNew   bool   // has subscriptions that are not in the store
+	slot      uint16 // of the client ID, so that a cut need not read and hash it
 	expiryS   uint32
+	matchPos  int32 // its place in matcher.list, if matched is the current round
+	matched   uint64
 	expiresAt int64 // while disconnected; 0 never
 	returnAt  int64 // when what it holds of shares goes to others; 0 never
 
@@ -49,32 +48,12 @@ type session struct {
 
 	will    *will
 	subs    []*sub // sorted by filter
-	box     *inbox // nil for a transient session that is in no share
 	inbound []inbound
 	replays []replay       // sorted by filter
 	marks   []command.Mark // from where on the inbox has what they would read, for all of them; nil: not known
-	share   *share         // nil for a session of a client
 	sn      *snState       // nil unless an MQTT-SN client has used the session
 
-	// Bookkeeping of the machine.
-	life     timer // its end, its will
-	expiry   timer // of hot entries
-	newer    *session
-	older    *session
-	inHot    bool
-	dirty    bool // will be written
-	rehash   bool // digest is out of date
-	inStore  bool // has a record there
-	subsNew  bool // has subscriptions that are not in the store
-	ended    bool
-	filling  bool   // see Shard.filling
-	moved    bool   // belongs to the other half of a split; see Shard.leftovers
-	slot     uint16 // of the client ID, so that a cut need not read and hash it
-	digest   sum
-	woken    uint64 // publish counter or entry index of the last mark, see matcher
-	matched  uint64
-	matchPos int
-	drops    *sessionDrops // nil: it lost nothing
+	drops *sessionDrops // nil: it lost nothing
 }
 
 // will is armed while the session is connected, and pending once dueAt is set.
@@ -186,7 +165,7 @@ func (s *Shard) current(ref *command.SessionRef) (*session, command.ResultCode) 
 	if ss.epoch != ref.Epoch && !planted("epoch-unchecked") {
 		return nil, command.StaleEpoch
 	}
-	s.detach(ss)
+	ss.detach(s)
 	return ss, command.OK
 }
 
@@ -194,36 +173,29 @@ func (s *Shard) current(ref *command.SessionRef) (*session, command.ResultCode) 
 func (s *Shard) register(ss *session) {
 	ss.slot = slotOf(ss.key.Tenant, ss.key.ClientID)
 	ss.tenant.sessions[ss.key.ClientID] = ss
-	s.queues.byID[ss.sid] = ss
+	s.queues.byID[ss.sid] = &ss.queue
 	s.sessions.insert(ss)
 	if ss.durable {
 		s.durables++
 	}
 }
 
-func (s *Shard) unregister(ss *session) {
-	delete(ss.tenant.sessions, ss.key.ClientID)
-	delete(s.queues.byID, ss.sid)
-	s.sessions.remove(ss)
+// retire deletes a session that has ended or moved. kept is how many of its messages are not lost with it.
+func (ss *session) retire(s *Shard, kept uint64) {
+	if b := ss.box; b != nil {
+		if s.dropped.SessionEnded += b.pending() - kept; b.logged != nil {
+			ss.finishLogged(s, 0, noSeq)
+		}
+	}
 	if ss.durable {
 		s.durables--
 	}
-	s.retire(ss)
+	ss.retireSN(s)
+	ss.delete(s)
 }
 
-// retire takes a session or share that is gone off all lists.
-func (s *Shard) retire(ss *session) {
-	s.retireSN(ss)
-	s.forgetIDs(ss)
-	s.timers.update(ss, 0)
-	if ss.full {
-		s.queues.setFull(ss, false)
-		s.fx.full = append(s.fx.full, FullChange{Key: ss.key})
-	}
-	s.sum.subSum(ss.digest)
-	ss.digest = sum{}
-	ss.ended = true
-}
+// sessionsByNumber lists all sessions in the order in which they were created.
+func (s *Shard) sessionsByNumber() []*session { return slices.SortedFunc(s.sessions.all, compareSID) }
 
 // setOwner gives a session to a process of a node, or to nobody.
 func (s *Shard) setOwner(ss *session, key ownerKey) {
@@ -239,7 +211,7 @@ func (s *Shard) setOwner(ss *session, key ownerKey) {
 		}
 		ss.owner, ss.cancelled = nil, nil
 		ss.tenant.connected--
-		s.planReturn(ss)
+		ss.planReturn(s)
 	}
 	if key.node == "" {
 		return
@@ -254,25 +226,4 @@ func (s *Shard) setOwner(ss *session, key ownerKey) {
 	ss.owner, ss.ownerPos = o, len(o.sessions)
 	o.sessions = append(o.sessions, ss)
 	ss.tenant.connected++
-}
-
-// updateLife puts a session where its end, its sleep deadline, its will or what it holds of shares wants it.
-func (s *Shard) updateLife(ss *session) {
-	due := ss.expiresAt
-	if ss.asleep() { // it does not expire before its deadline
-		due = ss.sn.sleepUntil
-	}
-	if w := ss.will; w != nil && w.dueAt != 0 && (due == 0 || w.dueAt < due) {
-		due = w.dueAt
-	}
-	if at := ss.returnAt; at != 0 && (due == 0 || at < due) {
-		due = at
-	}
-	if at := ss.ackDue(); at != 0 && (due == 0 || at < due) {
-		due = at
-	}
-	if end := ss.idsEnd(); end != 0 && (due == 0 || end+trimDelay < due) {
-		due = end + trimDelay
-	}
-	s.timers.update(ss, due)
 }

@@ -34,15 +34,6 @@ const (
 // version, receive maximum, connected at, user name, expiry, wills, replays, what it lost,
 // when it gives back, marks of the replays, MQTT-SN state, inbox counters, what belongs to shares, spans.
 func (ss *session) appendLogical(dst []byte) []byte {
-	if ss.isStream() {
-		return ss.appendStream(dst)
-	}
-	if ss.isDead() {
-		return ss.appendDead(dst)
-	}
-	if ss.share != nil {
-		return ss.appendShare(dst)
-	}
 	bits := uint64(0)
 	set := func(on bool, bit uint64) {
 		if on {
@@ -132,16 +123,6 @@ func (b *inbox) appendLogical(dst []byte) []byte {
 	}
 	if b.watch != nil {
 		dst = b.appendWatch(dst)
-	}
-	return dst
-}
-
-// append writes the record: the logical part, then the floor and the sum of the inbox.
-func (ss *session) append(dst []byte) []byte {
-	dst = ss.appendLogical(dst)
-	if b := ss.box; b != nil {
-		dst = putUvarint(dst, b.floor)
-		dst = appendU64(appendU64(dst, b.sum.lo), b.sum.hi)
 	}
 	return dst
 }

@@ -20,24 +20,25 @@ type Shard struct {
 	loads      uint64 // how often Load ran
 	writeBacks uint64
 
+	msgs     messageStore
+	queues   queueStore
+	retained retainedStore
+
 	meta
 	restore  *restoring // nil unless a restore is under way
 	tenants  map[string]*tenant
-	queues   queueStore
 	sessions *ordered[*session]
 	owners   map[ownerKey]*owner
 	lanes    map[string]*lane
 	sources  map[uint32]*source
 	origins  originList
-	timers   timers[byDeadline] // sessions that end, wills that fire
-	msgs     messageStore
-	retained retainedStore
+	timers   timers[byDeadline] // of all kinds of queue
 	replaced replacedConns
 	opened   openedRing
 	skipWork skipWork
 	logs     broadcasts
-	shares   *ordered[*session]
-	streams  *ordered[*session]
+	shares   *ordered[*share]
+	streams  *ordered[*streamPartition]
 
 	split     splitState
 	ancestors []ancestor
@@ -68,7 +69,6 @@ type Shard struct {
 	fx            effectsInProgress
 	matcher       matcher
 	settles       []*settlement
-	shareHits     []*session
 	encoded       []byte // a command of the shard's own, before it is copied
 	cmd           scratch
 	witness       witnessing
@@ -236,25 +236,23 @@ func (s *Shard) applyConfigure(c *command.Configure) command.ResultCode {
 	for _, chunk := range s.sessions.chunks {
 		for _, ss := range chunk {
 			if ss.box != nil {
-				s.checkFull(ss)
+				ss.checkFull(s)
 			}
 			s.followSettings(ss, &was)
 		}
 	}
-	for ss := range s.streams.all {
-		s.checkFull(ss)
+	for st := range s.streams.all {
+		st.checkLimits(s)
 	}
-	for _, chunk := range s.shares.chunks {
-		for _, ss := range chunk {
-			s.checkFull(ss)
-			if q := ss.share.queue; q != nil {
-				s.checkFull(q.dead)
-			}
-			if c.KeepParked && len(ss.share.ready) == 0 {
-				continue // nothing can be given away, and what is parked would be let go without a note for the store
-			}
-			s.assign(ss) // the strategy may be another
+	for sh := range s.shares.all {
+		sh.checkLimits(s)
+		if q := sh.declared; q != nil {
+			q.dead.checkLimits(s)
 		}
+		if c.KeepParked && len(sh.ready) == 0 {
+			continue // nothing can be given away, and what is parked would be let go without a note for the store
+		}
+		sh.assign(s) // the strategy may be another
 	}
 	return command.OK
 }

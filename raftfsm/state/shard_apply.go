@@ -232,12 +232,12 @@ func (s *Shard) prefetch(e command.Entry, clock int64) error {
 		switch ack, settle := &s.cmd.ack, &s.cmd.settle; {
 		case anyCold && c.Kind == command.KindAck && ack.Decode(c.Payload) == nil:
 			if ss := s.find(ack.Ref.SessionKey); ss != nil && ss.box != nil {
-				s.queues.prefetch(ss, ack.Done)
-				s.queues.prefetch(ss, ack.Received)
+				s.queues.prefetch(&ss.queue, ack.Done)
+				s.queues.prefetch(&ss.queue, ack.Received)
 			}
 		case anyCold && c.Kind == command.KindShareSettle && settle.Decode(c.Payload) == nil:
 			if sh := s.findShare(settle.Member.Tenant, settle.Filter); sh != nil && sh.sid == settle.Share {
-				s.queues.prefetch(sh, settle.Done)
+				s.queues.prefetch(&sh.queue, settle.Done)
 			}
 		case due && c.Kind == command.KindTick:
 			due = false

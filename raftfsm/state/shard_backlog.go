@@ -55,37 +55,39 @@ func (s *Shard) appendBacklogs(page []Backlog, shares bool, after *command.Sessi
 	if s.split.Phase.Child() || !shares && s.queues.messages == 0 { // the parent reports the queues of a child
 		return page, false
 	}
-	list, visited := s.sessions, 0
-	if shares {
-		list = s.shares
-	}
-	list.ascend(func(ss *session) int {
-		if compareKeys(ss.key, *after) <= 0 {
-			return -1
+	visited := 0
+	visit := func(q *queue, b Backlog) bool {
+		if q.box != nil {
+			size := q.box.size()
+			b.Number, b.Key, b.Messages, b.Bytes = q.sid, q.key, size.Count, size.Bytes
 		}
-		return 1
-	}, func(ss *session) bool {
-		if shares || ss.box != nil && ss.box.size().Count > 0 {
-			page = append(page, ss.backlog())
+		if shares || b.Messages > 0 {
+			page = append(page, b)
 		}
 		if visited++; visited == backlogStep {
-			*after, more = ss.key, true
+			*after, more = q.key, true
 		}
 		return !more
-	})
+	}
+	if shares {
+		s.shares.ascend(afterKey[*share](*after), func(sh *share) bool { return visit(&sh.queue, sh.backlog()) })
+	} else {
+		s.sessions.ascend(afterKey[*session](*after), func(ss *session) bool { return visit(&ss.queue, ss.backlog()) })
+	}
 	return page, more
 }
 
-func (ss *session) backlog() Backlog {
-	size := ss.box.size()
-	b := Backlog{Number: ss.sid, Key: ss.key, Messages: size.Count, Bytes: size.Bytes}
-	if sh := ss.share; sh != nil {
-		b.Share, b.Assigned, b.Consumers = true, sh.assigned, len(sh.online)
-		if sh.queue != nil {
-			b.Declared, b.DeadLetters = true, sh.queue.dead.box.size().Count
-		}
-	} else if ss.owner != nil {
+func (ss *session) backlog() (b Backlog) {
+	if ss.active() {
 		b.Consumers = 1
+	}
+	return b
+}
+
+func (sh *share) backlog() Backlog {
+	b := Backlog{Share: true, Assigned: sh.assigned, Consumers: len(sh.online)}
+	if sh.declared != nil {
+		b.Declared, b.DeadLetters = true, sh.declared.dead.box.count
 	}
 	return b
 }

@@ -104,13 +104,7 @@ func (ss *session) info() SessionInfo {
 func (s *Shard) Sessions(after command.SessionKey, limit int) (items []SessionInfo, more bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	at := func(ss *session) int {
-		if compareKeys(ss.key, after) <= 0 {
-			return -1
-		}
-		return 1
-	}
-	s.sessions.ascend(at, func(ss *session) bool {
+	s.sessions.ascend(afterKey[*session](after), func(ss *session) bool {
 		if len(items) >= limit {
 			more = true
 			return false
@@ -221,12 +215,10 @@ func (s *Shard) Owners() []OwnerCount {
 	for key, o := range s.owners {
 		count[key] = len(o.sessions)
 	}
-	for _, chunk := range s.shares.chunks {
-		for _, ss := range chunk {
-			for _, m := range ss.share.online {
-				if key := (ownerKey{m.node, m.incarnation}); count[key] == 0 {
-					count[key] = 0
-				}
+	for sh := range s.shares.all {
+		for _, m := range sh.online {
+			if key := (ownerKey{m.node, m.incarnation}); count[key] == 0 {
+				count[key] = 0
 			}
 		}
 	}

@@ -97,26 +97,28 @@ func (v *StreamView) storage() Storage {
 func (s *Shard) queueStorage(number uint64) (Storage, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	ss := s.queues.byID[number]
-	if ss == nil || ss.moved || ss.box == nil {
+	q := s.queues.byID[number]
+	if q == nil || q.box == nil {
 		return Storage{}, false
 	}
-	size := ss.box.size()
+	size := q.box.size()
 	st := Storage{
-		StorageKey: StorageKey{StorageSession, ss.key.Tenant, ss.publicKey().ClientID},
+		StorageKey: StorageKey{StorageSession, q.key.Tenant, q.publicKey().ClientID},
 		Bytes:      storedSize(size.Count, size.Bytes), Drops: s.settings.InboxOverflow == command.OverflowDropOldest,
 	}
-	if sh := ss.share; sh != nil {
-		st.Kind, st.Filters = StorageShare, []string{sh.route.filter}
-		st.Drops = st.Drops && s.overflowOf(ss) == command.OverflowDropOldest && !sh.options().DeadLetterOverflow
-		if sh.queue != nil {
-			dead := sh.queue.dead.box.size()
+	switch k := q.kind.(type) {
+	case *share:
+		st.Kind, st.Filters = StorageShare, []string{k.route.filter}
+		st.Drops = st.Drops && k.overflow(s) == command.OverflowDropOldest && !k.options().DeadLetterOverflow
+		if k.declared != nil {
+			dead := k.declared.dead.box.size()
 			st.Bytes += storedSize(dead.Count, dead.Bytes)
 		}
-	}
-	for _, u := range ss.subs {
-		if u.route != nil && u.bits.queues() && len(st.Filters) < storageFilters {
-			st.Filters = append(st.Filters, u.filter)
+	case *session:
+		for _, u := range k.subs {
+			if u.route != nil && u.bits.queues() && len(st.Filters) < storageFilters {
+				st.Filters = append(st.Filters, u.filter)
+			}
 		}
 	}
 	return st, true

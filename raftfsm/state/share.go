@@ -8,16 +8,12 @@ import (
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
-// share is what a session is that is the queue of a share. A message of the queue
+// share is a partition of a shared subscription. A message of the queue
 // is waiting, or assigned to one member; it leaves the queue when that member's
 // shard says that it is done, or when it expires or is dropped while it waits.
 type share struct {
-	name   string // as routes show it: marked with the partition
-	part   router.Partition
-	stream *stream      // nil for a shared subscription
-	dedup  *dedupWindow // nil until it has an ID
-	queue  *declared    // nil unless it is a declared queue
-	dead   bool         // it holds the dead letters of a declared queue
+	partition
+	declared *declared // nil unless it is a declared queue
 	// open means that the home has opened this partition, which then lasts until the home closes it.
 	open bool
 	// cursor: what waits at or above was never assigned. Below, back waits: it was
@@ -29,14 +25,13 @@ type share struct {
 	parked   uint64
 	skipped  skipped
 
-	members []*member          // sorted by client id
-	present int                // those that have not left
-	online  []*member          // sorted by client id
-	nodes   []router.ShareNode // where they are, sorted
-	ready   readyHeap          // online members with room
-	turn    uint64             // counts assignments
-	sticky  string             // client id, of the strategy
-	route   *route
+	members  []*member // sorted by client id
+	present  int       // those that have not left
+	online   []*member // sorted by client id
+	ready    readyHeap // online members with room
+	turn     uint64    // counts assignments
+	sticky   string    // client id, of the strategy
+	deleteAt int64     // the end of a kept queue without members, or 0
 
 	// The terms that members have asked for.
 	keepS    uint32                // how long the queue outlives its last member
@@ -74,13 +69,8 @@ func (sh *share) isAssigned(num uint64) bool {
 	return sh.parked == 0 || !slices.ContainsFunc(sh.members, func(m *member) bool { return m.parked.contains(num) })
 }
 
-// active reports whether somebody reads the inbox now.
-func (ss *session) active() bool {
-	return ss.owner != nil || ss.share != nil && len(ss.share.online) > 0
-}
-
 // findShare is the share of a whole filter, nil if there is none.
-func (s *Shard) findShare(tenant, filter string) *session {
+func (s *Shard) findShare(tenant, filter string) *share {
 	t := s.tenants[tenant]
 	if t == nil {
 		return nil
@@ -89,39 +79,44 @@ func (s *Shard) findShare(tenant, filter string) *session {
 }
 
 // makeShare makes a share; the caller has checked its key. Only a home uses the number of partitions.
-func (s *Shard) makeShare(t *tenant, key string, partitions uint16) *session {
+func (s *Shard) makeShare(t *tenant, key string, partitions uint16) *share {
 	s.lastSID++
-	ss := &session{key: command.SessionKey{Tenant: t.name, ClientID: strings.Clone(key)}, sid: s.lastSID, tenant: t, box: newInbox()}
-	ss.share = &share{cursor: 1, part: router.Partition{Count: partitionCount(partitions)}}
-	s.registerShare(ss)
-	return ss
+	sh := newShare(t, strings.Clone(key))
+	sh.sid, sh.part.Count = s.lastSID, partitionCount(partitions)
+	sh.register(s)
+	return sh
 }
 
-// registerShare puts a share into all indexes.
-func (s *Shard) registerShare(ss *session) {
-	t, sh := ss.tenant, ss.share
-	filter, p := router.CutPartition(ss.key.ClientID)
+func newShare(t *tenant, key string) *share {
+	sh := &share{cursor: 1}
+	sh.queue = newQueue(sh, shareTraits, t, key)
+	sh.box = newInbox()
+	return sh
+}
+
+// register puts a share into all indexes.
+func (sh *share) register(s *Shard) {
+	t := sh.tenant
+	filter, p := router.CutPartition(sh.key.ClientID)
 	if p.Index > 0 {
 		sh.part = p
 		t.partitions++
 	}
 	name, inner, _, _ := router.SplitShare(filter)
 	sh.name = sh.part.Mark(name)
-	s.addGroup(ss, inner)
+	sh.addRoute(s, inner)
 	if t.shares == nil {
-		t.shares, t.shareTrie = make(map[string]*session), router.NewTrie[*session]()
+		t.shares, t.shareTrie = make(map[string]*share), router.NewTrie[*share]()
 	}
-	t.shares[ss.key.ClientID] = ss
-	t.shareTrie.Set(inner, ss.sid, ss)
-	s.queues.byID[ss.sid] = ss
-	s.shares.insert(ss)
+	t.shares[sh.key.ClientID] = sh
+	t.shareTrie.Set(inner, sh.sid, sh)
+	s.shares.insert(sh)
 }
 
 // takeTerms follows the terms of a member that joins. A queue that was waiting for its end goes on.
 // The home passes the terms on to its partitions, so that members who disagree cannot make them differ.
-func (s *Shard) takeTerms(ss *session, terms command.ShareTerms, created bool) {
-	sh := ss.share
-	if sh.part.Index > 0 || sh.queue != nil {
+func (sh *share) takeTerms(s *Shard, terms command.ShareTerms, created bool) {
+	if sh.part.Index > 0 || sh.declared != nil {
 		return
 	}
 	keepS, strategy := sh.keepS, sh.strategy
@@ -132,66 +127,62 @@ func (s *Shard) takeTerms(ss *session, terms command.ShareTerms, created bool) {
 		sh.strategy = terms.Strategy
 	}
 	if created || sh.keepS != keepS || sh.strategy != strategy {
-		s.tellOthers(ss, sh.part.Count, command.ShareOpen)
+		sh.tellOthers(s, sh.part.Count, command.ShareOpen)
 	}
-	ss.expiresAt = 0
-	s.updateLife(ss)
+	sh.deleteAt = 0
+	sh.schedule(s)
 }
 
-// desertShare ends a share whose last member has left, or plans its end if the queue is kept.
+// desert ends a share whose last member has left, or plans its end if the queue is kept.
 // Later news of a member that has left does not move that end.
-func (s *Shard) desertShare(ss *session) {
-	switch keepS := ss.share.keepS; {
-	case ss.share.open: // its home decides
+func (sh *share) desert(s *Shard) {
+	switch keepS := sh.keepS; {
+	case sh.open: // its home decides
 	case keepS == 0:
-		s.endShare(ss)
-	case keepS != command.NeverExpires && ss.expiresAt == 0:
-		ss.expiresAt = s.clock + int64(keepS)*1000
-		s.updateLife(ss)
+		sh.end(s)
+	case keepS != command.NeverExpires && sh.deleteAt == 0:
+		sh.deleteAt = s.clock + int64(keepS)*1000
+		sh.schedule(s)
 	}
 }
 
 // applyEndShare drops a kept queue. A share with members stays: their sessions would go on to be subscribed,
 // and get nothing.
 func (s *Shard) applyEndShare(c *command.EndShare) command.ResultCode {
-	ss := s.findShare(c.Tenant, c.Filter)
+	sh := s.findShare(c.Tenant, c.Filter)
 	switch {
-	case ss == nil || ss.sid != c.Share:
+	case sh == nil || sh.sid != c.Share:
 		return command.NoMatch
-	case ss.share.present > 0:
+	case sh.present > 0:
 		return command.Occupied
 	}
-	s.endShare(ss)
+	sh.end(s)
 	return command.OK
 }
 
-// endShare ends a share that has no members any more. What waits is lost with it;
+// end ends a share that has no members any more. What waits is lost with it;
 // what its former members have is theirs.
-func (s *Shard) endShare(ss *session) {
-	s.tellOthers(ss, ss.share.part.Count, command.ShareClose)
-	s.witnessEnd(ss, ss.share.assigned)
-	s.undeclare(ss)
-	s.forgetShare(ss)
+func (sh *share) end(s *Shard) {
+	sh.tellOthers(s, sh.part.Count, command.ShareClose)
+	sh.witnessEnd(s, sh.assigned)
+	sh.undeclare(s)
+	sh.forget(s)
 }
 
-// forgetShare deletes a share from this shard and tells no other shard.
-func (s *Shard) forgetShare(ss *session) {
-	t, sh := ss.tenant, ss.share
+// forget deletes a share from this shard and tells no other shard.
+func (sh *share) forget(s *Shard) {
+	t := sh.tenant
 	if sh.part.Index > 0 {
 		t.partitions--
 	}
-	s.touchRoute(sh.route)
-	sh.route.groups = slices.DeleteFunc(sh.route.groups, func(o *session) bool { return o == ss })
-	t.shareTrie.Delete(sh.route.filter, ss.sid)
-	delete(t.shares, ss.key.ClientID)
-	delete(s.queues.byID, ss.sid)
-	s.shares.remove(ss)
-	s.forgetDead(ss)
-	s.endInbox(ss, sh.assigned)
-	s.retire(ss)
-	if ss.inStore {
-		s.ops.delete(keyPair(nil, keyShare, t.name, ss.key.ClientID))
+	t.shareTrie.Delete(sh.route.filter, sh.sid)
+	delete(t.shares, sh.key.ClientID)
+	s.shares.remove(sh)
+	if sh.declared != nil {
+		sh.declared.dead.forget(s)
 	}
+	s.dropped.SessionEnded += sh.box.count - sh.assigned
+	sh.deleteWithRoute(s)
 }
 
 func (sh *share) find(client string) (int, bool) { return findMember(sh.members, client) }
@@ -216,30 +207,29 @@ func (s *Shard) applyShareMember(c *command.ShareMember) command.Result {
 		return r
 	}
 	r.Code = command.OK
-	ss := t.shares[c.Filter]
-	created := ss == nil
+	sh := t.shares[c.Filter]
+	created := sh == nil
 	switch {
 	case c.Event == command.ShareBarrier:
 		r.Gate = s.lastOrigin
-		if !created && ss.share.options().Watched() {
+		if !created && sh.options().Watched() {
 			r.Codes = []byte{1} // the highest QoS that a SUBACK may grant
 		}
 		return r
 	case !ofMember:
-		s.applyPartitionEvent(t, ss, c)
+		s.applyPartitionEvent(t, sh, c)
 		return r
 	case created && c.Event != command.ShareJoin:
 		return r
 	case created:
-		ss = s.makeShare(t, c.Filter, c.Sub.Terms.Partitions)
+		sh = s.makeShare(t, c.Filter, c.Sub.Terms.Partitions)
 	}
-	s.memberEvent(ss, c, created)
-	s.queues.markDirty(ss)
+	sh.memberEvent(s, c, created)
+	sh.markDirty(s)
 	return r
 }
 
-func (s *Shard) memberEvent(ss *session, c *command.ShareMember, created bool) {
-	sh := ss.share
+func (sh *share) memberEvent(s *Shard, c *command.ShareMember, created bool) {
 	at, ok := sh.find(c.Member.ClientID)
 	var m *member
 	switch {
@@ -254,7 +244,7 @@ func (s *Shard) memberEvent(ss *session, c *command.ShareMember, created bool) {
 		return
 	}
 	if c.Event == command.ShareResize {
-		s.resizeMember(ss, m, c)
+		sh.resizeMember(s, m, c)
 		return
 	}
 	if m.epoch != c.Epoch {
@@ -262,7 +252,7 @@ func (s *Shard) memberEvent(ss *session, c *command.ShareMember, created bool) {
 		m.proven = false
 	}
 	m.epoch, m.fence = c.Epoch, c.Origin.Seq
-	s.takeBack(ss, m, c)
+	sh.takeBack(s, m, c)
 	switch c.Event {
 	case command.ShareJoin:
 		if m.left {
@@ -270,35 +260,34 @@ func (s *Shard) memberEvent(ss *session, c *command.ShareMember, created bool) {
 			sh.present++
 		}
 		m.qos = c.Sub.QoS
-		s.takeTerms(ss, c.Sub.Terms, created)
-		s.setOnline(ss, m, c)
+		sh.takeTerms(s, c.Sub.Terms, created)
+		sh.setOnline(s, m, c)
 	case command.ShareOnline:
-		s.setOnline(ss, m, c)
+		sh.setOnline(s, m, c)
 	case command.ShareOffline:
-		s.setOffline(ss, m)
+		sh.setOffline(s, m)
 	case command.ShareLeave:
 		sh.unpark(m)
-		s.setOffline(ss, m)
+		sh.setOffline(s, m)
 		if !m.left { // it left before, and now its session ends
 			m.left = true
 			sh.present--
 		}
-		s.dropMember(ss, m)
+		sh.dropMember(m)
 		if sh.present == 0 {
-			s.desertShare(ss)
+			sh.desert(s)
 			return
 		}
 	}
-	s.reportPartitions(ss, c)
-	s.assign(ss)
+	sh.reportPartitions(s, c)
+	sh.assign(s)
 }
 
 // takeBack lets everything wait again that a member was given and does not hold: it
 // will not take it any more.
-func (s *Shard) takeBack(ss *session, m *member, c *command.ShareMember) {
-	sh := ss.share
+func (sh *share) takeBack(s *Shard, m *member, c *command.ShareMember) {
 	held := rangeSet(c.Held)
-	if c.Share != ss.sid {
+	if c.Share != sh.sid {
 		held = nil
 	}
 	var back []uint64
@@ -316,18 +305,17 @@ func (s *Shard) takeBack(ss *session, m *member, c *command.ShareMember) {
 		m.assigned.remove(num)
 		m.count--
 		sh.assigned--
-		s.requeue(ss, num)
+		sh.requeue(s, num)
 	}
 }
 
 // setOnline gives a member the connection that an event names. One of a process that
 // is known to be lost is none: its shard will say so, too.
-func (s *Shard) setOnline(ss *session, m *member, c *command.ShareMember) {
+func (sh *share) setOnline(s *Shard, m *member, c *command.ShareMember) {
 	if l := s.lanes[c.Node]; c.Node == "" || l != nil && c.Incarnation <= l.lost {
-		s.setOffline(ss, m)
+		sh.setOffline(s, m)
 		return
 	}
-	sh := ss.share
 	s.touchRoute(sh.route)
 	sh.leaveNode(m)
 	if m.node != c.Node {
@@ -339,14 +327,13 @@ func (s *Shard) setOnline(ss *session, m *member, c *command.ShareMember) {
 		sh.unpark(sh.members...) // topics may have another member now
 		sh.online = slices.Insert(sh.online, at, m)
 	}
-	if sh.queue != nil {
-		ss.startRetest(m)
+	if sh.declared != nil {
+		sh.startRetest(m)
 	}
 	sh.ready.update(m, m.ready())
 }
 
-func (s *Shard) setOffline(ss *session, m *member) {
-	sh := ss.share
+func (sh *share) setOffline(s *Shard, m *member) {
 	if m.node == "" {
 		return
 	}
@@ -361,30 +348,28 @@ func (s *Shard) setOffline(ss *session, m *member) {
 }
 
 // dropMember forgets a member that left and has nothing to settle.
-func (s *Shard) dropMember(ss *session, m *member) {
+func (sh *share) dropMember(m *member) {
 	if !m.left || m.count > 0 {
 		return
 	}
-	if at, ok := ss.share.find(m.client); ok {
-		ss.share.members = slices.Delete(ss.share.members, at, at+1)
+	if at, ok := sh.find(m.client); ok {
+		sh.members = slices.Delete(sh.members, at, at+1)
 	}
 }
 
 // loseMembers takes the connections of a process that is gone from its members, so
 // that shares give them nothing more. What they have comes back from their shards.
 func (s *Shard) loseMembers(node string, incarnation uint64) {
-	for _, chunk := range s.shares.chunks {
-		for _, ss := range chunk {
-			lost := slices.DeleteFunc(slices.Clone(ss.share.online), func(m *member) bool {
-				return m.node != node || m.incarnation > incarnation
-			})
-			for _, m := range lost {
-				s.setOffline(ss, m)
-			}
-			if len(lost) > 0 {
-				s.queues.markDirty(ss)
-				s.assign(ss)
-			}
+	for sh := range s.shares.all {
+		lost := slices.DeleteFunc(slices.Clone(sh.online), func(m *member) bool {
+			return m.node != node || m.incarnation > incarnation
+		})
+		for _, m := range lost {
+			sh.setOffline(s, m)
+		}
+		if len(lost) > 0 {
+			sh.markDirty(s)
+			sh.assign(s)
 		}
 	}
 }
@@ -394,8 +379,8 @@ func (s *Shard) applyShareSettle(c *command.ShareSettle) command.ResultCode {
 	if c.Origin.Shard != 0 && !s.takeOrigin(&c.Origin) {
 		return command.Duplicate
 	}
-	ss := s.findShare(c.Member.Tenant, c.Filter)
-	if ss == nil || ss.sid != c.Share {
+	sh := s.findShare(c.Member.Tenant, c.Filter)
+	if sh == nil || sh.sid != c.Share {
 		s.dropReturned(c)
 		return command.OK
 	}
@@ -403,52 +388,50 @@ func (s *Shard) applyShareSettle(c *command.ShareSettle) command.ResultCode {
 		s.recall(c)
 		return command.OK
 	}
-	at, ok := ss.share.find(c.Member.ClientID)
+	at, ok := sh.find(c.Member.ClientID)
 	if !ok {
 		return command.OK
 	}
-	m := ss.share.members[at]
+	m := sh.members[at]
 	if len(c.Suspects) > 0 {
-		s.noteFailure(ss, m, c)
+		sh.noteFailure(s, m, c)
 		return command.OK
 	}
 	for _, num := range m.take(c.Done) {
-		ss.share.queue.finish(m, num)
-		ss.share.assigned--
-		s.discard(ss, num)
+		sh.declared.finish(m, num)
+		sh.assigned--
+		sh.discard(s, num)
 	}
-	s.takeReturned(ss, m, c)
-	ss.share.ready.update(m, m.ready())
-	s.dropMember(ss, m)
-	s.queues.markDirty(ss)
-	if ss.full {
-		s.checkFull(ss)
+	sh.takeReturned(s, m, c)
+	sh.ready.update(m, m.ready())
+	sh.dropMember(m)
+	sh.markDirty(s)
+	if sh.full {
+		sh.checkLimits(s)
 	}
 	// After any other return, the member's event follows, and may take it offline.
 	if len(c.Returned) == 0 || c.TooLarge || c.Failure == command.FailedDenied || m.left {
-		s.assign(ss)
+		sh.assign(s)
 	}
 	return command.OK
 }
 
 // requeue lets a message wait again, in front of those that were never assigned.
-func (s *Shard) requeue(ss *session, num uint64) {
-	sh := ss.share
+func (sh *share) requeue(s *Shard, num uint64) {
 	sh.back.add(num)
 	s.ledger.in++
-	if sh.queue != nil && s.requeueFailed(ss, num) {
+	if sh.declared != nil && sh.requeueFailed(s, num) {
 		return
 	}
-	if e, _ := s.queues.get(ss, num); e.expiresAt != 0 && e.expiresAt <= s.clock { // ticks left it to its member
-		s.expireWaiting(ss, num)
+	if e, _ := s.queues.get(&sh.queue, num); e.expiresAt != 0 && e.expiresAt <= s.clock { // ticks left it to its member
+		sh.expireWaiting(s, num)
 	}
 }
 
 // dropWaiting takes a message out of the queue that no member has.
-func (s *Shard) dropWaiting(ss *session, num uint64) {
-	sh := ss.share
+func (sh *share) dropWaiting(s *Shard, num uint64) {
 	sh.back.remove(num)
-	sh.queue.forget(num)
+	sh.declared.forget(num)
 	if sh.parked > 0 {
 		for _, m := range sh.members {
 			if m.parked.remove(num) {
@@ -456,13 +439,7 @@ func (s *Shard) dropWaiting(ss *session, num uint64) {
 			}
 		}
 	}
-	s.discard(ss, num)
-	if num == ss.box.dropFrom {
-		ss.box.dropFrom++
-	}
-	if ss.full {
-		s.checkFull(ss)
-	}
+	sh.takeOut(s, num)
 }
 
 // take takes the numbers that it has off a member, of those in the ranges.
@@ -482,5 +459,3 @@ func (m *member) take(ranges []command.Range) (out []uint64) {
 }
 
 func (m *member) ready() bool { return m.node != "" && !m.left && m.count < uint64(m.room) }
-
-func (ss *session) mayExpire(seq uint64) bool { return ss.share == nil || !ss.share.isAssigned(seq) }

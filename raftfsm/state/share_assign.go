@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
@@ -12,25 +13,25 @@ import (
 // publishToShares queues a message in every share that matches, and gives it to a
 // member if one has room; false if no share matches.
 func (s *Shard) publishToShares(t *tenant, m *command.Message, msg *message, room uint64, keepParked bool) bool {
-	list := s.shareHits[:0]
-	t.shareTrie.Match(m.Topic, func(_ uint64, ss *session) {
-		if ss.share.part.Takes(m.Topic) {
-			list = append(list, ss)
+	list := s.matcher.shares[:0]
+	t.shareTrie.Match(m.Topic, func(_ uint64, sh *share) {
+		if sh.part.Takes(m.Topic) {
+			list = append(list, sh)
 		}
 	})
-	slices.SortFunc(list, compareSID) // the trie visits them in no defined order
-	s.shareHits = list
+	slices.SortFunc(list, byNumber) // the trie visits them in no defined order
+	s.matcher.shares = list
 	s.witnessMatches(t, len(list), false)
-	for _, ss := range list {
-		if s.isDuplicate(ss, m) {
+	for _, sh := range list {
+		if sh.isDuplicate(s, m) {
 			continue
 		}
 		s.ledger.entered++
-		if ss.shareFull() && (s.shedsEvent(ss, m) || !s.makeShareRoom(ss, room, keepParked)) {
+		if sh.anyFull() && (s.shedsEvent(sh.refuses(s), m) || !sh.makeRoom(s, room, keepParked)) {
 			continue
 		}
-		s.witnessPublish(FateQueued, ss, s.appendEntry(ss, msg, 0, nil))
-		s.assign(ss)
+		sh.witnessPublish(s, FateQueued, sh.add(s, msg, 0, nil))
+		sh.assign(s)
 		if s.fatal != nil {
 			return true
 		}
@@ -38,40 +39,40 @@ func (s *Shard) publishToShares(t *tenant, m *command.Message, msg *message, roo
 	return len(list) > 0
 }
 
-// makeShareRoom follows the overflow policy for a share whose queue is full; false if the message is not to
+// makeRoom follows the overflow policy for a share whose queue is full; false if the message is not to
 // be queued. A share cannot end as a session can: what waits longest goes. Nothing is unparked for that: up
 // to maxParked messages would be read, and parked again, with each publish.
-func (s *Shard) makeShareRoom(ss *session, room uint64, keepParked bool) bool {
-	if s.overflowOf(ss) == command.OverflowRefuse {
+func (sh *share) makeRoom(s *Shard, room uint64, keepParked bool) bool {
+	if sh.overflow(s) == command.OverflowRefuse {
 		return true // see applyOverflowPolicy
 	}
 	if !keepParked {
-		ss.share.unpark(ss.share.members...)
+		sh.unpark(sh.members...)
 	}
-	for n, was := 0, ss.box.bytes; s.mustDropMore(ss, n, was, room) && s.fatal == nil; n++ {
-		num, ok := s.longestWaiting(ss)
-		if ss.share.options().DeadLetterOverflow {
+	for n, was := 0, sh.box.bytes; sh.mustDropMore(s, n, was, room) && s.fatal == nil; n++ {
+		num, ok := sh.longestWaiting(s)
+		if sh.options().DeadLetterOverflow {
 			if !ok {
 				break // the members' windows bound the excess
 			}
-			s.deadLetter(ss, num, DeadOverflow)
+			sh.deadLetter(s, num, DeadOverflow)
 			continue
 		}
 		s.dropped.InboxFull++
 		if !ok { // all that is queued is with members: the new one goes
-			s.witnessPublish(FateInboxFull, ss, 0)
+			sh.witnessPublish(s, FateInboxFull, 0)
 			return false
 		}
-		s.witnessEntry(FateInboxFull, ss, num)
-		s.dropWaiting(ss, num)
+		sh.witnessEntry(s, FateInboxFull, num)
+		sh.dropWaiting(s, num)
 	}
 	return true
 }
 
 // assign gives waiting messages to members that have room.
-func (s *Shard) assign(ss *session) {
+func (sh *share) assign(s *Shard) {
 	most := s.tickItems
-	s.assignBehind(ss, &most)
+	sh.assignBehind(s, &most)
 }
 
 // assignLeft goes on in shares that had more expired messages in front than were dropped at once. They do not
@@ -82,11 +83,9 @@ func (s *Shard) assignLeft() {
 		return
 	}
 	most := s.tickItems
-	for _, chunk := range s.shares.chunks {
-		for _, ss := range chunk {
-			if sh := ss.share; len(sh.ready) > 0 && ss.box.count > sh.assigned+sh.parked {
-				s.assignBehind(ss, &most)
-			}
+	for sh := range s.shares.all {
+		if len(sh.ready) > 0 && sh.box.count > sh.assigned+sh.parked {
+			sh.assignBehind(s, &most)
 		}
 	}
 }
@@ -94,24 +93,23 @@ func (s *Shard) assignLeft() {
 // assignBehind is assign, and drops at most that many expired messages for it, if the settings say so: a
 // million may have expired while the cluster was down, and Ticks have not come to them when the first member
 // is back.
-func (s *Shard) assignBehind(ss *session, most *int) {
-	sh := ss.share
-	if sh.queue != nil {
-		defer s.planRest(ss)
+func (sh *share) assignBehind(s *Shard, most *int) {
+	if sh.declared != nil {
+		defer sh.planRest(s)
 	}
 	if sh.parked > 0 {
-		if s.strategyOf(sh) != command.ShareHashTopic && !sh.hasSizeLimit() {
+		if sh.strategyInForce(s) != command.ShareHashTopic && !sh.hasSizeLimit() {
 			sh.unpark(sh.members...)
 		}
-		s.assignParked(ss)
+		sh.assignParked(s)
 	}
 	for len(sh.ready) > 0 && s.fatal == nil {
-		s.offerSkipped(ss)
-		num, ok := s.nextAssignable(ss)
+		sh.offerSkipped(s)
+		num, ok := sh.nextAssignable(s)
 		if !ok {
 			return
 		}
-		msg := s.queues.message(ss, num)
+		msg := s.queues.message(&sh.queue, num)
 		if msg == nil {
 			return
 		}
@@ -120,26 +118,26 @@ func (s *Shard) assignBehind(ss *session, most *int) {
 				s.msgs.release(msg)
 				return
 			}
-			*most -= 1 + s.expireWaiting(ss, num)
+			*most -= 1 + sh.expireWaiting(s, num)
 			s.msgs.release(msg)
 			continue
 		}
 		m := sh.memberForFailed(num)
 		if m == nil {
-			m = s.chooseMember(sh, msg)
+			m = sh.chooseMember(s, msg)
 		}
 		if m.tooLarge != 0 {
-			m, _ = s.fitMember(sh, m, msg)
-			s.queues.markDirty(ss) // the sticky member may have changed, even if the message has to wait
+			m, _ = sh.fitMember(s, m, msg)
+			sh.markDirty(s) // the sticky member may have changed, even if the message has to wait
 		}
 		switch {
 		case m.pos > 0:
-			s.give(ss, m, num, msg)
+			sh.give(s, m, num, msg)
 		case m.node == "" && s.settings.FeatureLevel >= levelShareSkip:
-			ok = s.skip(ss, num, msg)
+			ok = sh.skip(s, num, msg)
 		case sh.mayPark(m):
 			sh.park(m, num)
-			s.queues.markDirty(ss)
+			sh.markDirty(s)
 		default:
 			ok = false
 		}
@@ -209,58 +207,52 @@ func (sh *share) unpark(members ...*member) {
 }
 
 // assignParked gives members what waits for them.
-func (s *Shard) assignParked(ss *session) {
-	sh := ss.share
-	if s.strategyOf(sh) != command.ShareHashTopic {
+func (sh *share) assignParked(s *Shard) {
+	if sh.strategyInForce(s) != command.ShareHashTopic {
 		for from, to := sh.nextBySize(); from != nil && s.fatal == nil; from, to = sh.nextBySize() {
-			s.giveParked(ss, from, to)
+			sh.giveParked(s, from, to)
 		}
 		return
 	}
 	for _, m := range sh.online {
 		for m.pos > 0 && len(m.parked) > 0 && s.fatal == nil {
-			s.giveParked(ss, m, m)
+			sh.giveParked(s, m, m)
 		}
 	}
 }
 
 // giveParked assigns the oldest message that is parked for a member, unless it has expired.
-func (s *Shard) giveParked(ss *session, from, to *member) {
+func (sh *share) giveParked(s *Shard, from, to *member) {
 	num := from.parked[0].From
-	msg := s.queues.message(ss, num)
+	msg := s.queues.message(&sh.queue, num)
 	if msg == nil {
 		return
 	}
 	if msg.expiresAt != 0 && msg.expiresAt <= s.clock {
-		s.expireWaiting(ss, num)
+		sh.expireWaiting(s, num)
 	} else {
 		from.parked.remove(num)
-		ss.share.parked--
-		s.give(ss, to, num, msg)
+		sh.parked--
+		sh.give(s, to, num, msg)
 	}
 	s.msgs.release(msg)
 }
 
 // nextAssignable is the number of the message that is to be assigned next.
-func (s *Shard) nextAssignable(ss *session) (uint64, bool) {
-	sh, b := ss.share, ss.box
+func (sh *share) nextAssignable(s *Shard) (uint64, bool) {
+	b := sh.box
 	if num, ok := sh.firstReturned(); ok {
 		return num, true
 	}
 	if b.count == sh.assigned+sh.parked {
 		return 0, false
 	}
-	e, ok := s.queues.first(ss, max(sh.cursor, b.dropFrom), noSeq)
-	if ok {
-		b.dropFrom = e.seq // what was dropped before it is not looked at again
-	}
-	return e.seq, ok
+	return sh.front(s, sh.cursor)
 }
 
 // longestWaiting is the oldest message that no member has, parked or not.
-func (s *Shard) longestWaiting(ss *session) (num uint64, ok bool) {
-	sh := ss.share
-	num, ok = s.nextSkipped(ss, 0)
+func (sh *share) longestWaiting(s *Shard) (num uint64, ok bool) {
+	num, ok = sh.nextSkipped(s, 0)
 	if len(sh.back) > 0 && (!ok || sh.back[0].From < num) {
 		num, ok = sh.back[0].From, true
 	}
@@ -274,13 +266,13 @@ func (s *Shard) longestWaiting(ss *session) (num uint64, ok bool) {
 	if ok {
 		return num, true
 	}
-	return s.nextAssignable(ss)
+	return sh.nextAssignable(s)
 }
 
 // chooseMember is who gets a message. Somebody is ready; that it is this one holds
 // for all strategies but ShareHashTopic.
-func (s *Shard) chooseMember(sh *share, msg *message) *member {
-	switch s.strategyOf(sh) {
+func (sh *share) chooseMember(s *Shard, msg *message) *member {
+	switch sh.strategyInForce(s) {
 	case command.ShareSticky:
 		if at, ok := findMember(sh.online, sh.sticky); ok && sh.online[at].pos > 0 {
 			return sh.online[at]
@@ -298,8 +290,7 @@ func (s *Shard) chooseMember(sh *share, msg *message) *member {
 }
 
 // give assigns a message to a member.
-func (s *Shard) give(ss *session, m *member, num uint64, msg *message) {
-	sh := ss.share
+func (sh *share) give(s *Shard, m *member, num uint64, msg *message) {
 	sh.pass(num)
 	sh.turn++
 	m.turn = sh.turn
@@ -308,13 +299,13 @@ func (s *Shard) give(ss *session, m *member, num uint64, msg *message) {
 	sh.assigned++
 	s.ledger.out++
 	sh.ready.update(m, m.ready())
-	d := command.ShareDeliver{Key: command.SessionKey{Tenant: ss.key.Tenant, ClientID: m.client}, Filter: ss.key.ClientID, Share: ss.sid, Seq: num, Fence: m.fence}
-	if q := sh.queue; q != nil {
+	d := command.ShareDeliver{Key: command.SessionKey{Tenant: sh.key.Tenant, ClientID: m.client}, Filter: sh.key.ClientID, Share: sh.sid, Seq: num, Fence: m.fence}
+	if q := sh.declared; q != nil {
 		d.Options, d.Suspect = q.QueueOptions, q.suspects.contains(num)
 	}
 	s.encoded = command.AppendShareDeliver(s.encoded[:0], &d)
-	s.originateCommand(ss.key.Tenant, m.client, bytes.Clone(s.encoded), msg)
-	s.queues.markDirty(ss)
+	s.originateCommand(sh.key.Tenant, m.client, bytes.Clone(s.encoded), msg)
+	sh.markDirty(s)
 }
 
 // readyHeap holds the members that have room, the one that was served longest ago
@@ -325,3 +316,32 @@ type byTurn struct{}
 
 func (byTurn) less(a, b *member) bool  { return a.turn < b.turn }
 func (byTurn) position(m *member) *int { return &m.pos }
+
+// anyFull reports whether a shared queue or its dead letters are at a limit.
+func (sh *share) anyFull() bool {
+	return sh.full || sh.declared != nil && sh.declared.dead.full
+}
+
+// overflow returns what the queue of a share does when it is full.
+func (sh *share) overflow(s *Shard) command.Overflow {
+	if q := sh.declared; q != nil && q.dead.full {
+		return command.OverflowRefuse
+	}
+	if sh.options().DeadLetterOverflow {
+		return command.OverflowDropOldest
+	}
+	if sh.keepS != 0 {
+		return cmp.Or(s.settings.KeptOverflow, command.OverflowRefuse)
+	}
+	return cmp.Or(s.settings.InboxOverflow, command.OverflowRefuse)
+}
+
+// refuses tells whether the queue of a share turns publishes away now.
+func (sh *share) refuses(s *Shard) bool {
+	return sh.anyFull() && sh.overflow(s) == command.OverflowRefuse
+}
+
+// strategyInForce returns the strategy by which a share chooses its members.
+func (sh *share) strategyInForce(s *Shard) command.ShareStrategy {
+	return cmp.Or(sh.strategy, s.settings.ShareStrategy, command.ShareRoundRobin)
+}

@@ -111,7 +111,7 @@ func (s *Shard) originateSettles() {
 }
 
 // settleHeld settles an entry that is finished or received, if it belongs to a share.
-func (s *Shard) settleHeld(ss *session, seq uint64) {
+func (ss *session) settleHeld(s *Shard, seq uint64) {
 	b := ss.box
 	for i := range b.holds {
 		h := &b.holds[i]
@@ -128,19 +128,19 @@ func (s *Shard) settleHeld(ss *session, seq uint64) {
 		if len(h.items) == 0 {
 			b.dropEmpty()
 		}
-		s.queues.markDirty(ss)
+		ss.markDirty(s)
 		return
 	}
 }
 
 // giveBack takes the held entries that which names out of the inbox. The event that
 // follows tells the share what is left; the rest it gives to others.
-func (s *Shard) giveBack(ss *session, which func(h *hold, it held) bool) {
-	s.removeHeld(ss, returnUndelivered, which)
+func (ss *session) giveBack(s *Shard, which func(h *hold, it held) bool) {
+	ss.removeHeld(s, returnUndelivered, which)
 }
 
 // removeHeld is giveBack with a reason.
-func (s *Shard) removeHeld(ss *session, why returnReason, which func(h *hold, it held) bool) {
+func (ss *session) removeHeld(s *Shard, why returnReason, which func(h *hold, it held) bool) {
 	b := ss.box
 	if b == nil || len(b.holds) == 0 {
 		return
@@ -154,24 +154,24 @@ func (s *Shard) removeHeld(ss *session, why returnReason, which func(h *hold, it
 				keep = append(keep, it)
 				continue
 			}
-			s.discard(ss, it.seq)
+			ss.discard(s, it.seq)
 			returned.add(it.num)
 		}
 		h.items = keep
-		s.tellReturned(ss, h, returned, why)
+		ss.tellReturned(s, h, returned, why)
 	}
 	b.dropEmpty()
-	s.rewatch(ss)
+	ss.rewatch(s)
 	if ss.full {
-		s.checkFull(ss)
+		ss.checkFull(s)
 	}
-	s.queues.markDirty(ss)
+	ss.markDirty(s)
 }
 
 // giveBackUnsent gives back what a member without a connection has surely not sent.
 // At QoS 0 there is nothing to come back to: it all goes back.
-func (s *Shard) giveBackUnsent(ss *session) {
-	s.giveBack(ss, func(_ *hold, it held) bool { return it.seq > ss.box.sentTo || it.qos == 0 })
+func (ss *session) giveBackUnsent(s *Shard) {
+	ss.giveBack(s, func(_ *hold, it held) bool { return it.seq > ss.box.sentTo || it.qos == 0 })
 	if ss.box != nil {
 		ss.box.unclaimed = 0
 	}
@@ -183,8 +183,8 @@ func (s *Shard) giveBackUnsent(ss *session) {
 // giveBackLeft gives back, of shares that the session has left, what its last connection has not sent, and
 // tells them. They hear of no event of a session that is no member any more, and would wait for it for ever
 // (I16).
-func (s *Shard) giveBackLeft(ss *session) {
-	s.giveBackTelling(ss, func(h *hold, it held) bool {
+func (ss *session) giveBackLeft(s *Shard) {
+	ss.giveBackTelling(s, func(h *hold, it held) bool {
 		return !ss.isMemberOf(h.filter) && (it.seq > ss.box.sentTo || it.qos == 0)
 	})
 }
@@ -197,30 +197,30 @@ func (s *Shard) applyGiveBack(c *command.GiveBack) command.ResultCode {
 		return code
 	}
 	if c.TooLarge {
-		s.removeHeld(ss, returnTooLarge, func(_ *hold, it held) bool { return rangeSet(c.Seqs).contains(it.seq) })
+		ss.removeHeld(s, returnTooLarge, func(_ *hold, it held) bool { return rangeSet(c.Seqs).contains(it.seq) })
 		return command.OK
 	}
-	s.giveBackTelling(ss, func(h *hold, it held) bool {
+	ss.giveBackTelling(s, func(h *hold, it held) bool {
 		return !ss.isMemberOf(h.filter) && slices.ContainsFunc(c.Seqs, func(r command.Range) bool { return r.From <= it.seq && it.seq <= r.To })
 	})
-	s.removeHeld(ss, returnDenied, func(h *hold, it held) bool { return h.options.Watched() && rangeSet(c.Seqs).contains(it.seq) })
+	ss.removeHeld(s, returnDenied, func(h *hold, it held) bool { return h.options.Watched() && rangeSet(c.Seqs).contains(it.seq) })
 	return command.OK
 }
 
 // giveBackOf gives back what surely was not sent of a share that the session leaves.
 // The rest is finished by the session.
-func (s *Shard) giveBackOf(ss *session, key string) {
+func (ss *session) giveBackOf(s *Shard, key string) {
 	if ss.box == nil {
 		return
 	}
 	sent := ss.box.perhapsSent(ss)
-	s.giveBack(ss, func(h *hold, it held) bool { return h.filter == key && it.seq > sent })
+	ss.giveBack(s, func(h *hold, it held) bool { return h.filter == key && it.seq > sent })
 }
 
 // settleAll ends all holds of a session that ends, and tells how many there were.
 // Nobody else may get a QoS 2 message that was perhaps sent (v5:MQTT-4.8.2-5): that
 // is counted as dropped. The rest goes to others.
-func (s *Shard) settleAll(ss *session) uint64 {
+func (ss *session) settleAll(s *Shard) uint64 {
 	b := ss.box
 	if b == nil || len(b.holds) == 0 {
 		return 0
@@ -233,7 +233,7 @@ func (s *Shard) settleAll(ss *session) uint64 {
 		for _, it := range h.items {
 			switch {
 			case it.qos == 2 && it.seq <= sent:
-				s.countUncertain(ss, it.seq)
+				ss.countUncertain(s, it.seq)
 				s.settle(ss.key, h, it.num)
 			case planted("share-dead-member"):
 				s.settle(ss.key, h, it.num)
@@ -242,26 +242,26 @@ func (s *Shard) settleAll(ss *session) uint64 {
 			}
 			n++
 		}
-		s.tellReturned(ss, h, returned, returnUndelivered)
+		ss.tellReturned(s, h, returned, returnUndelivered)
 	}
 	holds := b.holds
 	b.holds, s.witness.settled = nil, holds
 	s.originateSettles()
-	s.leaveLeft(ss, holds)
+	ss.leaveLeft(s, holds)
 	return n
 }
 
 // countUncertain counts and records a QoS 2 message that is discarded with the session of its member.
-func (s *Shard) countUncertain(ss *session, seq uint64) {
+func (ss *session) countUncertain(s *Shard, seq uint64) {
 	if s.settings.Guarantees && !planted("drop-uncounted") {
 		s.dropped.ShareUncertain++
 	}
-	s.witnessEntry(FateShareUncertain, ss, seq)
+	ss.witnessEntry(s, FateShareUncertain, seq)
 }
 
 // leaveLeft tells the shares that a session left before it ended, and whose messages it had perhaps
 // sent and did not finish. No subscription is there whose end would tell them.
-func (s *Shard) leaveLeft(ss *session, holds []hold) {
+func (ss *session) leaveLeft(s *Shard, holds []hold) {
 	for i := range holds {
 		h := &holds[i]
 		if ss.isMemberOf(h.filter) {
@@ -315,7 +315,7 @@ func (b *inbox) heldOf(filter string) (share uint64, held rangeSet) {
 }
 
 // tellShares tells all shares of a session that it is connected, or not any more.
-func (s *Shard) tellShares(ss *session, event command.ShareEvent, room uint16) {
+func (ss *session) tellShares(s *Shard, event command.ShareEvent, room uint16) {
 	for _, u := range ss.subs {
 		if u.route == nil {
 			s.tellShare(u, event, room)
@@ -377,9 +377,9 @@ func (s *Shard) applyShareDeliver(c *command.ShareDeliver) command.ResultCode {
 	}
 	msg := s.msgs.create(raw, expiresAt, large)
 	msg.refs++
-	seq := s.appendEntry(ss, msg, bits, ids)
+	seq := ss.appendEntry(s, msg, bits, ids)
 	ss.box.hold(c.Filter, c.Share, held{seq: seq, num: c.Seq, qos: qos})
-	s.watchHold(ss, c)
+	ss.watchHold(s, c)
 	s.ledger.in++
 	// Once a QoS 2 message may have been sent, no other member may get it. The connection must therefore commit an
 	// Ack before it sends the message, which a failed node cannot do.

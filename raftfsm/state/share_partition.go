@@ -101,12 +101,12 @@ func (s *Shard) tellPartitions(u *sub, c *command.ShareMember) {
 	u.fence = fence
 	s.sum.add(u.hash())
 	u.dirty, ss.subsNew = true, true
-	s.queues.markDirty(ss)
+	ss.markDirty(s)
 }
 
 // reportPartitions answers the event of a member that assumes the wrong number of partitions.
-func (s *Shard) reportPartitions(home *session, c *command.ShareMember) {
-	p := home.share.part
+func (sh *share) reportPartitions(s *Shard, c *command.ShareMember) {
+	p := sh.part
 	if p.Index > 0 || c.Partitions == p.Count || c.Event == command.ShareLeave {
 		return
 	}
@@ -133,7 +133,7 @@ func (s *Shard) applyPartitions(c *command.ShareDeliver) command.ResultCode {
 		return command.OK
 	}
 	for _, key := range u.shareKeys()[1:] { // only a recovery can change the count under a member
-		s.giveBackOf(ss, key)
+		ss.giveBackOf(s, key)
 		leave := command.ShareMember{Filter: key, Member: ss.key, Event: command.ShareLeave, Epoch: ss.epoch}
 		if ss.box != nil {
 			leave.Share, leave.Held = ss.box.heldOf(key)
@@ -148,62 +148,61 @@ func (s *Shard) applyPartitions(c *command.ShareDeliver) command.ResultCode {
 }
 
 // tellPartition sends an event from one queue of a shared subscription to another, with the sender's terms.
-func (s *Shard) tellPartition(from *session, key string, event command.ShareEvent) {
-	sh := from.share
-	c := command.ShareMember{Filter: key, Member: command.SessionKey{Tenant: from.key.Tenant}, Event: event}
+func (sh *share) tellPartition(s *Shard, key string, event command.ShareEvent) {
+	c := command.ShareMember{Filter: key, Member: command.SessionKey{Tenant: sh.key.Tenant}, Event: event}
 	c.Sub.Terms = command.ShareTerms{HasKeep: true, KeepS: sh.keepS, Strategy: sh.strategy, Partitions: sh.part.Count}
-	c.Declared, c.Options = sh.queue != nil, sh.options()
-	s.originateCommand(from.key.Tenant, key, command.AppendShareMember(nil, &c), nil)
+	c.Declared, c.Options = sh.declared != nil, sh.options()
+	s.originateCommand(sh.key.Tenant, key, command.AppendShareMember(nil, &c), nil)
 }
 
-// tellOthers sends an event to partitions 1 to count-1, if ss is their home.
-func (s *Shard) tellOthers(ss *session, count uint16, event command.ShareEvent) {
-	if ss.share.part.Index > 0 {
+// tellOthers sends an event to partitions 1 to count-1, if sh is their home.
+func (sh *share) tellOthers(s *Shard, count uint16, event command.ShareEvent) {
+	if sh.part.Index > 0 {
 		return
 	}
 	for i := uint16(1); i < count; i++ {
-		s.tellPartition(ss, router.Partition{Index: i, Count: count}.Key(ss.key.ClientID), event)
+		sh.tellPartition(s, router.Partition{Index: i, Count: count}.Key(sh.key.ClientID), event)
 	}
 }
 
-// applyPartitionEvent applies an event that is not about a member. ss is nil if the share does not exist.
-func (s *Shard) applyPartitionEvent(t *tenant, ss *session, c *command.ShareMember) {
+// applyPartitionEvent applies an event that is not about a member. sh is nil if the share does not exist.
+func (s *Shard) applyPartitionEvent(t *tenant, sh *share, c *command.ShareMember) {
 	terms := c.Sub.Terms
 	switch {
 	case c.Declared && c.Event != command.ShareClose:
-		s.followDeclaration(t, ss, c)
-	case c.Event == command.ShareOpen && ss != nil && ss.share.queue != nil: // its ShareAdopt will declare the home again
+		s.followDeclaration(t, sh, c)
+	case c.Event == command.ShareOpen && sh != nil && sh.declared != nil: // its ShareAdopt will declare the home again
 	case c.Event == command.ShareOpen:
-		if ss == nil {
-			ss = s.makeShare(t, c.Filter, 0)
+		if sh == nil {
+			sh = s.makeShare(t, c.Filter, 0)
 		}
-		ss.share.open, ss.share.keepS, ss.share.strategy = true, terms.KeepS, terms.Strategy
-		s.queues.markDirty(ss)
-		s.assign(ss)
-	case c.Event == command.ShareClose && ss != nil:
-		s.undeclare(ss)
-		ss.share.open, ss.share.keepS = false, 0
-		s.queues.markDirty(ss)
-		if ss.share.present == 0 { // otherwise they are leaving, or belong to a successor that will open it
-			s.endShare(ss)
+		sh.open, sh.keepS, sh.strategy = true, terms.KeepS, terms.Strategy
+		sh.markDirty(s)
+		sh.assign(s)
+	case c.Event == command.ShareClose && sh != nil:
+		sh.undeclare(s)
+		sh.open, sh.keepS = false, 0
+		sh.markDirty(s)
+		if sh.present == 0 { // otherwise they are leaving, or belong to a successor that will open it
+			sh.end(s)
 		}
-	case c.Event == command.ShareAdopt && ss == nil:
-		ss = s.makeShare(t, c.Filter, terms.Partitions)
-		s.takeTerms(ss, terms, true)
-		s.queues.markDirty(ss)
-		s.desertShare(ss)
-	case c.Event == command.ShareAdopt && ss.share.part.Count != terms.Partitions:
-		s.tellOthers(ss, partitionCount(terms.Partitions), command.ShareClose)
+	case c.Event == command.ShareAdopt && sh == nil:
+		sh = s.makeShare(t, c.Filter, terms.Partitions)
+		sh.takeTerms(s, terms, true)
+		sh.markDirty(s)
+		sh.desert(s)
+	case c.Event == command.ShareAdopt && sh.part.Count != terms.Partitions:
+		sh.tellOthers(s, partitionCount(terms.Partitions), command.ShareClose)
 	}
 }
 
 // recoverPartition reconnects a home and its partitions, because a recovery may have lost either side.
-func (s *Shard) recoverPartition(ss *session) {
-	if filter, p := router.CutPartition(ss.key.ClientID); p.Index > 0 {
-		s.tellPartition(ss, filter, command.ShareAdopt)
+func (sh *share) recoverPartition(s *Shard) {
+	if filter, p := router.CutPartition(sh.key.ClientID); p.Index > 0 {
+		sh.tellPartition(s, filter, command.ShareAdopt)
 		return
 	}
-	s.tellOthers(ss, ss.share.part.Count, command.ShareOpen)
+	sh.tellOthers(s, sh.part.Count, command.ShareOpen)
 }
 
 // isGated reports whether a SUBACK must wait until a cross-shard command is applied and its routes are in effect.
@@ -236,13 +235,4 @@ func (s *Shard) countShares() int {
 		}
 	}
 	return n
-}
-
-// publicKey is the key of a session, or the whole filter of a shared subscription without its partition.
-func (ss *session) publicKey() command.SessionKey {
-	key := ss.key
-	if ss.share != nil {
-		key.ClientID, _ = router.CutPartition(key.ClientID)
-	}
-	return key
 }

@@ -18,21 +18,21 @@ const (
 	shareSkipped  = 1 << 7 // skipped.fields follow that
 )
 
-// appendShare writes what replicas agree on of a share: bits, terms, partitions, sid, next, count,
+// appendLogical writes what replicas agree on of a share: bits, terms, partitions, sid, next, count,
 // bytes, cursor, back, turn, sticky; and of each member: client id, bits, epoch, fence, node,
 // incarnation, room, QoS, turn, assigned, parked.
-func (ss *session) appendShare(dst []byte) []byte {
-	sh, b := ss.share, ss.box
+func (sh *share) appendLogical(dst []byte) []byte {
+	b := sh.box
 	bits := uint64(0)
-	if ss.full {
+	if sh.full {
 		bits = shareFull
 	}
 	if sh.hasSizeLimit() {
 		bits |= shareSizes
 	}
-	if sh.queue != nil {
+	if sh.declared != nil {
 		bits |= shareDeclared
-		if len(sh.queue.retests) > 0 {
+		if len(sh.declared.retests) > 0 {
 			bits |= shareRetests
 		}
 	}
@@ -49,12 +49,12 @@ func (ss *session) appendShare(dst []byte) []byte {
 		dst = putUvarint(dst, bits)
 	} else {
 		dst = putUvarint(putUvarint(dst, bits|shareTerms), uint64(sh.keepS))
-		dst = putUvarint(putUvarint(dst, uint64(sh.strategy)), uint64(ss.expiresAt))
+		dst = putUvarint(putUvarint(dst, uint64(sh.strategy)), uint64(sh.deleteAt))
 	}
 	if bits&shareHome != 0 {
 		dst = putUvarint(dst, uint64(sh.part.Count))
 	}
-	dst = putUvarint(dst, ss.sid)
+	dst = putUvarint(dst, sh.sid)
 	dst = putUvarint(putUvarint(putUvarint(dst, b.next), b.count), b.bytes)
 	dst = putRanges(putUvarint(dst, sh.cursor), sh.back)
 	dst = putBlob(putUvarint(dst, sh.turn), sh.sticky)
@@ -68,11 +68,11 @@ func (ss *session) appendShare(dst []byte) []byte {
 			dst = putUvarint(dst, m.tooLarge)
 		}
 	}
-	if sh.queue != nil {
-		dst = ss.appendDeclared(dst)
+	if sh.declared != nil {
+		dst = sh.appendDeclared(dst)
 	}
 	if bits&shareRetests != 0 {
-		dst = putRanges(dst, sh.queue.retests)
+		dst = putRanges(dst, sh.declared.retests)
 	}
 	if bits&shareSkipped != 0 {
 		for _, f := range sh.skipped.fields() {
@@ -90,19 +90,17 @@ func (s *Shard) loadShare(k, v []byte) error {
 	if !validShareKey(key.ClientID) {
 		return fmt.Errorf("share %q: %w", key.ClientID, ErrCorrupt)
 	}
-	t := s.makeTenant(key.Tenant)
-	sh := &share{}
-	ss := &session{key: command.SessionKey{Tenant: t.name, ClientID: key.ClientID}, tenant: t, box: newInbox(), share: sh, inStore: true}
+	sh := newShare(s.makeTenant(key.Tenant), key.ClientID)
 	r := recordReader{b: v}
 	bits := r.uint()
 	if bits&shareTerms != 0 {
-		sh.keepS, sh.strategy, ss.expiresAt = r.u32(), command.ShareStrategy(r.u32()), r.int()
+		sh.keepS, sh.strategy, sh.deleteAt = r.u32(), command.ShareStrategy(r.u32()), r.int()
 	}
 	if bits&shareHome != 0 {
 		sh.part.Count = uint16(r.uint())
 	}
-	sh.open, ss.full, ss.sid = bits&shareOpen != 0, bits&shareFull != 0, r.uint()
-	ss.box.next, ss.box.count, ss.box.bytes = r.uint(), r.uint(), r.uint()
+	sh.open, sh.full, sh.sid = bits&shareOpen != 0, bits&shareFull != 0, r.uint()
+	sh.box.next, sh.box.count, sh.box.bytes = r.uint(), r.uint(), r.uint()
 	sh.cursor, sh.back = r.uint(), r.ranges()
 	sh.turn, sh.sticky = r.uint(), r.string()
 	for n := r.uint(); n > 0 && len(r.b) > 0; n-- {
@@ -115,8 +113,8 @@ func (s *Shard) loadShare(k, v []byte) error {
 		sh.addLoaded(m)
 	}
 	if bits&shareDeclared != 0 {
-		if r.declared(ss); bits&shareRetests != 0 {
-			sh.queue.retests = r.ranges()
+		if r.declared(sh); bits&shareRetests != 0 {
+			sh.declared.retests = r.ranges()
 		}
 	}
 	if bits&shareSkipped != 0 {
@@ -127,10 +125,10 @@ func (s *Shard) loadShare(k, v []byte) error {
 	if bits&(shareSkipped|shareSizes) != 0 && s.settings.FeatureLevel >= levelShareSkip {
 		s.skipWork.unfinished = true
 	}
-	if err := ss.box.readTail(&r); err != nil {
+	if err := sh.box.readTail(&r); err != nil {
 		return err
 	}
-	s.registerShare(ss)
+	sh.register(s)
 	return r.err("share")
 }
 

@@ -4,7 +4,7 @@ import "github.com/flotilla-mqtt/flotilla/raftfsm/command"
 
 // tellResize tells the shared subscriptions of a connected session how many messages it takes at a time.
 // Unlike the other events this one is no fence, so messages on their way to the member stay valid.
-func (s *Shard) tellResize(ss *session, room uint16) {
+func (ss *session) tellResize(s *Shard, room uint16) {
 	if ss.owner == nil {
 		return
 	}
@@ -20,11 +20,11 @@ func (s *Shard) tellResize(ss *session, room uint16) {
 }
 
 // resizeMember applies ShareResize. A member that holds more than its new window keeps those messages.
-func (s *Shard) resizeMember(ss *session, m *member, c *command.ShareMember) {
+func (sh *share) resizeMember(s *Shard, m *member, c *command.ShareMember) {
 	if m.node == "" || m.epoch != c.Epoch {
 		return
 	}
 	m.room = c.Room
-	ss.share.ready.update(m, m.ready())
-	s.assign(ss)
+	sh.ready.update(m, m.ready())
+	sh.assign(s)
 }

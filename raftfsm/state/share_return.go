@@ -15,7 +15,7 @@ import (
 // share is told, so they neither come back with the client nor are they lost.
 
 // planReturn says when what a session that lost its connection holds of shares goes to others.
-func (s *Shard) planReturn(ss *session) {
+func (ss *session) planReturn(s *Shard) {
 	ss.returnAt = 0
 	if after := s.settings.ShareReturnS; after != 0 && ss.owner == nil && ss.box != nil && len(ss.box.holds) > 0 {
 		ss.returnAt = s.clock + int64(after)*1000
@@ -25,13 +25,13 @@ func (s *Shard) planReturn(ss *session) {
 // returnHeld gives to others what a session holds of shares that was sent with QoS 1, and tells how many
 // messages that were. Nobody else may get a message of QoS 2 that was perhaps sent, as long as the session
 // lives (v5:MQTT-4.8.2-5).
-func (s *Shard) returnHeld(ss *session) (n int) {
+func (ss *session) returnHeld(s *Shard) (n int) {
 	ss.returnAt = 0
-	s.queues.markDirty(ss)
+	ss.markDirty(s)
 	if s.settings.Guarantees && !planted("share-returns-to-deleted-queue") {
-		return s.offerHeld(ss)
+		return ss.offerHeld(s)
 	}
-	s.giveBackTelling(ss, func(_ *hold, it held) bool {
+	ss.giveBackTelling(s, func(_ *hold, it held) bool {
 		if it.qos == 2 {
 			return false
 		}
@@ -43,7 +43,7 @@ func (s *Shard) returnHeld(ss *session) (n int) {
 
 // offerHeld asks each share whether it can take its QoS 1 messages back, and returns their number. A deleted share
 // does not answer, so the session keeps them and completes their delivery (v5:MQTT-3.10.4-3).
-func (s *Shard) offerHeld(ss *session) (n int) {
+func (ss *session) offerHeld(s *Shard) (n int) {
 	if ss.box == nil {
 		return 0
 	}
@@ -74,7 +74,7 @@ func (s *Shard) applyRecall(c *command.ShareDeliver) command.ResultCode {
 		return command.Duplicate
 	}
 	if ss := s.find(c.Key); ss != nil && ss.owner == nil && ss.returnAt == 0 && s.settings.ShareReturnS != 0 {
-		s.giveBackTelling(ss, func(h *hold, it held) bool { return h.share == c.Share && h.filter == c.Filter && it.qos != 2 })
+		ss.giveBackTelling(s, func(h *hold, it held) bool { return h.share == c.Share && h.filter == c.Filter && it.qos != 2 })
 	}
 	return command.OK
 }
@@ -90,7 +90,7 @@ const (
 
 // tellReturned lists for a share the messages that have left a member's inbox undelivered. The member's event only
 // lists what remains, from which the shard of a deleted share could not count the loss.
-func (s *Shard) tellReturned(ss *session, h *hold, returned rangeSet, why returnReason) {
+func (ss *session) tellReturned(s *Shard, h *hold, returned rangeSet, why returnReason) {
 	if len(returned) == 0 || !s.settings.Guarantees && why == returnUndelivered {
 		return
 	}
@@ -103,21 +103,21 @@ func (s *Shard) tellReturned(ss *session, h *hold, returned rangeSet, why return
 }
 
 // takeReturned puts the messages that a member has returned back into the queue.
-func (s *Shard) takeReturned(ss *session, m *member, c *command.ShareSettle) {
+func (sh *share) takeReturned(s *Shard, m *member, c *command.ShareSettle) {
 	nums := m.take(c.Returned)
 	if len(nums) > 0 {
-		ss.share.unpark(m) // the returned messages are older
+		sh.unpark(m) // the returned messages are older
 	}
 	for _, num := range nums {
-		ss.share.assigned--
+		sh.assigned--
 		switch {
 		case c.TooLarge:
-			s.requeueTooLarge(ss, m, num)
-		case c.Failure == command.FailedDenied && ss.share.queue != nil:
+			sh.requeueTooLarge(s, m, num)
+		case c.Failure == command.FailedDenied && sh.declared != nil:
 			s.ledger.in++
-			s.deadLetter(ss, num, DeadDenied)
+			sh.deadLetter(s, num, DeadDenied)
 		default:
-			s.requeue(ss, num)
+			sh.requeue(s, num)
 		}
 		if s.fatal != nil {
 			return
@@ -144,12 +144,12 @@ func (s *Shard) dropReturned(c *command.ShareSettle) {
 
 // giveBackTelling is giveBack, and tells the shares. The event is a fence for those that the session is a
 // member of, and the only news of it for those that it has left.
-func (s *Shard) giveBackTelling(ss *session, which func(h *hold, it held) bool) {
+func (ss *session) giveBackTelling(s *Shard, which func(h *hold, it held) bool) {
 	if ss.box == nil {
 		return
 	}
 	from := map[string]uint64{} // the youngest share of each filter
-	s.giveBack(ss, func(h *hold, it held) bool {
+	ss.giveBack(s, func(h *hold, it held) bool {
 		if !which(h, it) {
 			return false
 		}

@@ -61,7 +61,7 @@ func (sh *share) hasSizeLimit() bool {
 
 // fitMember returns a member that is not known to refuse the message, preferably the chosen one. If there is none,
 // it returns the chosen one and false. A disconnected member counts only if no connected one fits.
-func (s *Shard) fitMember(sh *share, chosen *member, msg *message) (*member, bool) {
+func (sh *share) fitMember(s *Shard, chosen *member, msg *message) (*member, bool) {
 	size, topic := packetSize(msg)
 	if chosen.accepts(size) {
 		return chosen, true
@@ -74,7 +74,7 @@ func (s *Shard) fitMember(sh *share, chosen *member, msg *message) (*member, boo
 	if len(fit) == 0 {
 		return chosen, false
 	}
-	if s.strategyOf(sh) == command.ShareHashTopic {
+	if sh.strategyInForce(s) == command.ShareHashTopic {
 		return fit[xxhash.Sum64(topic)%uint64(len(fit))], true
 	}
 	// Members with free capacity take turns. If all are full, the message is parked for the one with the lowest
@@ -106,25 +106,25 @@ func (sh *share) nextBySize() (from, to *member) {
 
 // requeueTooLarge handles a message that a member has refused. It is dropped if no other member can take it
 // (v5:MQTT-3.1.2-25), or becomes a dead letter of a declared queue.
-func (s *Shard) requeueTooLarge(ss *session, m *member, num uint64) {
-	msg := s.queues.message(ss, num)
+func (sh *share) requeueTooLarge(s *Shard, m *member, num uint64) {
+	msg := s.queues.message(&sh.queue, num)
 	if msg == nil {
 		return
 	}
 	defer s.msgs.release(msg)
 	if size, _ := packetSize(msg); m.accepts(size) {
-		ss.share.setSizeLimit(m, size)
+		sh.setSizeLimit(m, size)
 	}
-	if _, ok := s.fitMember(ss.share, m, msg); ok || m.left {
-		s.requeue(ss, num)
+	if _, ok := sh.fitMember(s, m, msg); ok || m.left {
+		sh.requeue(s, num)
 		return
 	}
 	s.ledger.in++
-	if ss.share.queue != nil {
-		s.deadLetter(ss, num, DeadTooLarge)
+	if sh.declared != nil {
+		sh.deadLetter(s, num, DeadTooLarge)
 		return
 	}
 	s.dropped.TooLarge++
-	s.witnessEntry(FateTooLarge, ss, num)
-	s.dropWaiting(ss, num)
+	sh.witnessEntry(s, FateTooLarge, num)
+	sh.dropWaiting(s, num)
 }

@@ -46,18 +46,18 @@ func (s *Shard) maySkip(most int) bool {
 }
 
 // skip passes over a waiting message that fits only disconnected members. It returns false if a Tick has to do that.
-func (s *Shard) skip(ss *session, num uint64, msg *message) bool {
+func (sh *share) skip(s *Shard, num uint64, msg *message) bool {
 	if !s.maySkip(s.tickItems) {
 		return false
 	}
 	s.skipWork.items += 1 + len(msg.body)/itemBytes
-	k := &ss.share.skipped
+	k := &sh.skipped
 	size, _ := packetSize(msg)
-	ss.share.pass(num)
+	sh.pass(num)
 	k.low = min(cmp.Or(k.low, num), num)
 	k.all.add(size)
 	k.scanned.add(size)
-	s.queues.markDirty(ss)
+	sh.markDirty(s)
 	return true
 }
 
@@ -75,8 +75,8 @@ func (sh *share) offlineSizes() (r sizeRange) {
 
 // offerSkipped returns the next skipped message to the front of the queue, if the members have changed so that it
 // may not have to wait any more. It leaves half of the entry's work to newer messages.
-func (s *Shard) offerSkipped(ss *session) {
-	sh, k := ss.share, &ss.share.skipped
+func (sh *share) offerSkipped(s *Shard) {
+	k := &sh.skipped
 	if k.low == 0 {
 		return
 	}
@@ -84,14 +84,14 @@ func (s *Shard) offerSkipped(ss *session) {
 	if waiting.covers(k.all) || !s.maySkip(s.tickItems/2) {
 		return
 	}
-	s.queues.markDirty(ss)
+	sh.markDirty(s)
 	if !waiting.covers(k.scanned) {
 		k.scan, k.scanned = 0, sizeRange{}
 	}
 	if first, ok := sh.firstReturned(); ok && first < max(k.scan, k.low) {
 		return
 	}
-	if num, ok := s.nextSkipped(ss, k.scan); ok {
+	if num, ok := sh.nextSkipped(s, k.scan); ok {
 		sh.back.add(num)
 		if k.scan = num + 1; k.low == num {
 			k.low++
@@ -102,21 +102,21 @@ func (s *Shard) offerSkipped(ss *session) {
 }
 
 // nextSkipped returns the first skipped message from a number on.
-func (s *Shard) nextSkipped(ss *session, from uint64) (num uint64, ok bool) {
-	sh, k := ss.share, &ss.share.skipped
+func (sh *share) nextSkipped(s *Shard, from uint64) (num uint64, ok bool) {
+	k := &sh.skipped
 	if k.low == 0 {
 		return 0, false
 	}
 	listed := func(m *member) bool { return m.assigned.contains(num) || m.parked.contains(num) }
-	num = s.queues.next(ss, max(from, k.low))
+	num = s.queues.next(&sh.queue, max(from, k.low))
 	for num < sh.cursor && (sh.back.contains(num) || slices.ContainsFunc(sh.members, listed)) {
-		num = s.queues.next(ss, num+1)
+		num = s.queues.next(&sh.queue, num+1)
 	}
 	if ok = num < sh.cursor; from <= k.low {
 		if k.low = num; !ok {
 			*k = skipped{}
 		}
-		s.queues.markDirty(ss)
+		sh.markDirty(s)
 	}
 	return num, ok
 }

@@ -54,17 +54,11 @@ func (s *Shard) Shares(after string, limit int) []ShareView {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	var out []ShareView
-	at := func(ss *session) int {
-		if compareKeys(ss.key, key) <= 0 {
-			return -1
-		}
-		return 1
-	}
-	s.shares.ascend(at, func(ss *session) bool {
+	s.shares.ascend(afterKey[*share](key), func(sh *share) bool {
 		if len(out) >= limit {
 			return false
 		}
-		out = append(out, s.shareView(ss))
+		out = append(out, sh.view(s))
 		return true
 	})
 	return out
@@ -74,10 +68,10 @@ func (s *Shard) Shares(after string, limit int) []ShareView {
 func (s *Shard) FullestShare() (part float64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	s.shares.ascend(func(*session) int { return 1 }, func(ss *session) bool {
-		messages, bytes := s.limitsOf(ss)
-		size := ss.box.size()
-		if q := ss.share.queue; q != nil {
+	s.shares.ascend(func(*share) int { return 1 }, func(sh *share) bool {
+		messages, bytes := sh.limits(&s.settings)
+		size := sh.box.size()
+		if q := sh.declared; q != nil {
 			size.Count, size.Bytes = max(size.Count, q.dead.box.count), max(size.Bytes, q.dead.box.bytes)
 		}
 		if messages > 0 {
@@ -91,23 +85,17 @@ func (s *Shard) FullestShare() (part float64) {
 	return part
 }
 
-func (s *Shard) shareView(ss *session) ShareView {
-	sh := ss.share
-	v := ShareView{Tenant: ss.key.Tenant, Filter: ss.key.ClientID, Queue: ss.box.count, QueueBytes: ss.box.bytes, Assigned: sh.assigned}
-	v.Partition, v.Declared = sh.part, sh.queue.view()
-	v.Number, v.Strategy, v.KeepS, v.ExpiresAt = ss.sid, s.strategyOf(sh), sh.keepS, ss.expiresAt
+func (sh *share) view(s *Shard) ShareView {
+	v := ShareView{Tenant: sh.key.Tenant, Filter: sh.key.ClientID, Queue: sh.box.count, QueueBytes: sh.box.bytes, Assigned: sh.assigned}
+	v.Partition, v.Declared = sh.part, sh.declared.view()
+	v.Number, v.Strategy, v.KeepS, v.ExpiresAt = sh.sid, sh.strategyInForce(s), sh.keepS, sh.deleteAt
 	for _, m := range sh.members {
 		v.Members = append(v.Members, ShareMemberView{
-			Key: command.SessionKey{Tenant: ss.key.Tenant, ClientID: m.client}, Online: m.node != "", Node: m.node,
+			Key: command.SessionKey{Tenant: sh.key.Tenant, ClientID: m.client}, Online: m.node != "", Node: m.node,
 			Room: int(m.room), Assigned: int(m.count), QoS: m.qos, Left: m.left,
 		})
 	}
 	return v
-}
-
-// group is the share as routes show it.
-func (sh *share) group() router.ShareGroup {
-	return router.ShareGroup{Name: sh.name, Nodes: append([]router.ShareNode(nil), sh.nodes...)}
 }
 
 // findNode is the place of a member's node among those that have members.

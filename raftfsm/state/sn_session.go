@@ -45,11 +45,11 @@ func (ss *session) usesSN() bool { return ss.sn != nil && ss.sn.active }
 
 // supersedeSN prepares a session for a CONNECT. The CONNECT ends a sleep without publishing the will, and
 // another user never inherits the kept will.
-func (s *Shard) supersedeSN(ss *session, c *command.Connect) {
+func (ss *session) supersedeSN(s *Shard, c *command.Connect) {
 	if ss.sn == nil {
 		return
 	}
-	s.endSleep(ss)
+	ss.endSleep(s)
 	if !c.SN || c.DropWill || c.Username != ss.username {
 		ss.sn.keptWill = nil
 	}
@@ -57,21 +57,21 @@ func (s *Shard) supersedeSN(ss *session, c *command.Connect) {
 }
 
 // connectSN completes a CONNECT of MQTT-SN.
-func (s *Shard) connectSN(ss *session, c *command.Connect) {
+func (ss *session) connectSN(s *Shard, c *command.Connect) {
 	if ss.sn == nil {
 		ss.sn = new(snState)
 	}
 	ss.sn.active = true
-	s.noteLag(ss, c.ConnectedAt)
+	ss.noteLag(s, c.ConnectedAt)
 	if ss.will != nil {
 		ss.sn.keptWill = ss.will.body
 	}
-	s.armKeptWill(ss)
-	s.markAllUnknown(ss)
+	ss.armKeptWill(s)
+	ss.markAllUnknown(s)
 }
 
 // armKeptWill makes the kept will that of the connection. MQTT-SN has no will delay.
-func (s *Shard) armKeptWill(ss *session) {
+func (ss *session) armKeptWill(s *Shard) {
 	ss.will = nil
 	if len(ss.sn.keptWill) == 0 {
 		ss.sn.keptWill = nil
@@ -100,31 +100,31 @@ func (s *Shard) applySetWill(c *command.SetWill) command.ResultCode {
 		}
 	}
 	ss.sn.keptWill = slices.Clone(c.Message)
-	s.armKeptWill(ss)
-	s.queues.markDirty(ss)
+	ss.armKeptWill(s)
+	ss.markDirty(s)
 	return command.OK
 }
 
 // rewindSN adapts a session that a restore or a recovery has taken back in time. Its client may hold topic
 // IDs that were assigned later, and would publish to the wrong topics if the session assigned them again.
-func (s *Shard) rewindSN(ss *session) {
+func (ss *session) rewindSN(s *Shard) {
 	if ss.sn == nil {
 		return
 	}
 	ss.sn.lastID = uint16(min(int(ss.sn.lastID)+command.MaxTopicIDs, command.LastTopicID))
-	s.markAllUnknown(ss)
+	ss.markAllUnknown(s)
 	if ss.asleep() {
-		s.startSleep(ss) // the client may need a whole period to find the cluster again
+		ss.startSleep(s) // the client may need a whole period to find the cluster again
 	}
 }
 
 // retireSN removes the MQTT-SN state of a session that has ended or moved to another shard.
-func (s *Shard) retireSN(ss *session) {
+func (ss *session) retireSN(s *Shard) {
 	if ss.sn == nil {
 		return
 	}
-	s.setSleep(ss, 0)
-	s.countTopics(ss, -1)
+	ss.setSleep(s, 0)
+	ss.countTopics(s, -1)
 	if ss.sn.inStore {
 		s.ops.delete(keyU64(nil, keyTopics, ss.sid))
 	}

@@ -30,7 +30,7 @@ func (s *Shard) Sleeping() int {
 }
 
 // setSleep changes the sleep duration, and clears the deadline.
-func (s *Shard) setSleep(ss *session, seconds uint32) {
+func (ss *session) setSleep(s *Shard, seconds uint32) {
 	if ss.sleeping() {
 		s.sleepers--
 	}
@@ -41,22 +41,22 @@ func (s *Shard) setSleep(ss *session, seconds uint32) {
 }
 
 // startSleep begins a sleep period of a session without an owner. The client has 1.5 times its duration.
-func (s *Shard) startSleep(ss *session) {
+func (ss *session) startSleep(s *Shard) {
 	ss.sn.sleepUntil = s.clock + int64(ss.sn.sleepS)*1500
-	s.updateLife(ss)
-	s.queues.markDirty(ss)
+	ss.schedule(s)
+	ss.markDirty(s)
 }
 
 // endSleep ends a sleep at the client's request, so it disarms the will.
-func (s *Shard) endSleep(ss *session) {
+func (ss *session) endSleep(s *Shard) {
 	if ss.sleeping() {
-		s.setSleep(ss, 0)
+		ss.setSleep(s, 0)
 		ss.will = nil
 	}
 }
 
 // noteLag records how far the group's clock is behind a proposer's wall clock, unless at is 0.
-func (s *Shard) noteLag(ss *session, at int64) {
+func (ss *session) noteLag(s *Shard, at int64) {
 	if at == 0 {
 		return
 	}
@@ -67,7 +67,7 @@ func (s *Shard) noteLag(ss *session, at int64) {
 }
 
 // disconnectSleeper applies a Disconnect that has a sleep duration, or whose session is asleep or awake.
-func (s *Shard) disconnectSleeper(ss *session, d *command.Disconnect) command.ResultCode {
+func (ss *session) disconnectSleeper(s *Shard, d *command.Disconnect) command.ResultCode {
 	switch {
 	case !ss.usesSN():
 		return command.Invalid
@@ -77,12 +77,12 @@ func (s *Shard) disconnectSleeper(ss *session, d *command.Disconnect) command.Re
 		return command.OK // the loss of its node has ended this wake already
 	}
 	s.announceEnd(ss, cmp.Or(d.Cause, reasonSleep), d.At)
-	s.noteLag(ss, d.At)
+	ss.noteLag(s, d.At)
 	switch {
 	case d.SleepS != 0:
-		s.setSleep(ss, d.SleepS)
+		ss.setSleep(s, d.SleepS)
 	case d.EndSleep:
-		s.endSleep(ss)
+		ss.endSleep(s)
 	}
 	if ss.owner == nil {
 		s.startOffline(ss)
@@ -90,7 +90,7 @@ func (s *Shard) disconnectSleeper(ss *session, d *command.Disconnect) command.Re
 	}
 	ss.noteSent(d)
 	if d.TellLeft {
-		s.giveBackLeft(ss)
+		ss.giveBackLeft(s)
 	}
 	s.disconnect(ss)
 	return command.OK
@@ -110,7 +110,7 @@ func (s *Shard) applyWake(c *command.Connect) command.Result {
 	case c.Since != 0 && ss.epoch >= c.Since:
 		return command.Result{Code: command.StaleEpoch, Epoch: s.lastEpoch}
 	}
-	s.noteLag(ss, c.ConnectedAt)
+	ss.noteLag(s, c.ConnectedAt)
 	var prev command.Owner
 	if ss.owner != nil { // the client has given up an earlier wake
 		prev = ss.connection()
@@ -123,22 +123,22 @@ func (s *Shard) applyWake(c *command.Connect) command.Result {
 		ss.epoch = s.nextEpoch(c)
 	}
 	if empty {
-		s.startSleep(ss)
+		ss.startSleep(s)
 		sn := &command.SNResult{SleepS: ss.sn.sleepS, Asleep: true}
 		return command.Result{Code: command.OK, Epoch: ss.epoch, Present: true, ExpiryS: ss.expiryS, Prev: prev, SN: sn}
 	}
-	s.detach(ss)
+	ss.detach(s)
 	ss.token, ss.receiveMax = c.Token, c.ReceiveMax
 	ss.sn.sleepUntil = 0
 	s.countRoutes(ss, -1)
 	s.setOwner(ss, ownerKey{c.Node, c.Incarnation})
 	s.countRoutes(ss, 1)
 	s.attachInbox(ss.box, c.MaxPacket)
-	s.restartWatch(ss)
+	ss.restartWatch(s)
 	ss.box.resetDrop()
 	s.wake(ss)
-	s.updateLife(ss)
-	s.queues.markDirty(ss)
+	ss.schedule(s)
+	ss.markDirty(s)
 	r := s.attached(ss, c, true, prev)
 	r.SN.InboxEnd = ss.box.next - 1
 	return r
@@ -148,11 +148,11 @@ func (s *Shard) applyWake(c *command.Connect) command.Result {
 //
 // The group's clock stops during an outage, but the client's does not. If an outage has swallowed its wake,
 // the client tries again one sleep duration later at the latest, so it gets a new period.
-func (s *Shard) oversleep(ss *session, at int64) {
+func (ss *session) oversleep(s *Shard, at int64) {
 	before := ss.sn.lag
-	s.noteLag(ss, at)
+	ss.noteLag(s, at)
 	if ss.sn.lag-before < min(int64(ss.sn.sleepS)*1000, longOutage) {
-		s.setSleep(ss, 0)
+		ss.setSleep(s, 0)
 	}
 	s.startOffline(ss)
 }

@@ -117,7 +117,7 @@ func (s *Shard) applyRegister(c *command.Register) command.Result {
 			return command.Result{Code: command.Full}
 		}
 	}
-	s.editTopics(ss, func() {
+	ss.editTopics(s, func() {
 		n.topics.mark(c.Known, c.Unknown, s.settings.FeatureLevel >= levelTopicAccepted)
 		if isNew {
 			if len(n.topics) == 0 && int(n.lastID)+int(c.Skip)+command.MaxTopicIDs <= command.LastTopicID {
@@ -152,8 +152,8 @@ func (t topicTable) mark(known, unknown []uint16, remember bool) {
 }
 
 // markAllUnknown makes gateways register each topic again before its next delivery.
-func (s *Shard) markAllUnknown(ss *session) {
-	s.editTopics(ss, func() {
+func (ss *session) markAllUnknown(s *Shard) {
+	ss.editTopics(s, func() {
 		for e := range ss.sn.topics.all() {
 			e[2] &^= topicKnown
 		}
@@ -161,19 +161,19 @@ func (s *Shard) markAllUnknown(ss *session) {
 }
 
 // editTopics runs a change of a session's table, and keeps the digest, the quota and the store up to date.
-func (s *Shard) editTopics(ss *session, edit func()) {
-	s.countTopics(ss, -1)
+func (ss *session) editTopics(s *Shard, edit func()) {
+	ss.countTopics(s, -1)
 	edit()
-	s.countTopics(ss, 1)
+	ss.countTopics(s, 1)
 	if n := ss.sn; !n.dirty && len(n.topics) > 0 {
 		n.dirty = true
 		s.dirtyBytes += int64(len(n.topics))
 	}
-	s.queues.markDirty(ss)
+	ss.markDirty(s)
 }
 
 // countTopics adds a session's table to the digest and to its tenant's usage, or subtracts it.
-func (s *Shard) countTopics(ss *session, sign int) {
+func (ss *session) countTopics(s *Shard, sign int) {
 	t := ss.sn.topics
 	if len(t) == 0 {
 		return
@@ -201,7 +201,7 @@ func (s *Shard) loadTopics(k, v []byte) error {
 	if len(k) != 9 {
 		return fmt.Errorf("key of %d bytes: %w", len(k), ErrCorrupt)
 	}
-	ss := s.queues.byID[beUint64(k[1:])]
+	ss := ownerOfRecord[*session](s, k)
 	if ss == nil || ss.sn == nil {
 		return fmt.Errorf("record belongs to no MQTT-SN session: %w", ErrCorrupt)
 	}
@@ -216,6 +216,6 @@ func (s *Shard) loadTopics(k, v []byte) error {
 		return fmt.Errorf("session %s has an invalid entry at byte %d: %w", ss.key.ClientID, size, ErrCorrupt)
 	}
 	ss.sn.topics, ss.sn.inStore = slices.Clone(v), true
-	s.countTopics(ss, 1)
+	ss.countTopics(s, 1)
 	return nil
 }

@@ -61,8 +61,8 @@ func (s *Shard) leaveParent() {
 	s.ops.add(storeOp{key: appendU32([]byte{keyAncestor}, a.shard), value: putUvarint(nil, a.lastOrigin)})
 	s.dropped, s.sessionsExpired = Dropped{}, 0 // the parent goes on reporting them
 	s.ledger = ledger{in: s.queuedCopies(), partial: s.ledger.partial}
-	for _, ss := range s.queues.byID {
-		ss.woken = 0
+	for _, q := range s.queues.byID {
+		q.woken = 0
 	}
 	for _, l := range s.lanes {
 		for i := range l.kept {
@@ -92,12 +92,11 @@ func withIndex(results []byte, index uint64) []byte {
 func (s *Shard) dropForeign() {
 	s.removeLeftovers(len(s.leftovers)) // after a recovery, the new range may include their keys again
 	dropped, full := s.dropped, len(s.fx.full)
-	foreign := func(ss *session) bool { return !s.owns(ss.key.Tenant, ss.key.ClientID) }
-	for _, ss := range s.shares.extract(foreign) {
-		s.forgetShare(ss) // the other half keeps it, so its partitions stay open
+	for _, sh := range s.shares.extract(func(sh *share) bool { return !s.answersFor(sh.key) }) {
+		sh.forget(s) // the other half keeps it, so its partitions stay open
 	}
-	for _, ss := range s.streams.extract(foreign) {
-		s.forgetStream(ss)
+	for _, st := range s.streams.extract(func(st *streamPartition) bool { return !s.answersFor(st.key) }) {
+		st.forget(s)
 	}
 	s.sweepReplaced(func(key command.SessionKey, _ command.Owner) bool { return !s.owns(key.Tenant, key.ClientID) })
 	s.routeChanges() // the leader sends a new dump in their place
@@ -106,7 +105,7 @@ func (s *Shard) dropForeign() {
 		return ss.moved
 	})
 	s.leftovers = moved
-	s.timers.heap.removeAll(func(ss *session) bool { return ss.moved })
+	s.timers.heap.removeAll(func(q *queue) bool { return q.moved })
 	s.ops.list = slices.Grow(s.ops.list, 2*len(moved)+s.subscriptions/2)
 	for _, ss := range moved {
 		s.dropSession(ss)
@@ -122,7 +121,7 @@ func (s *Shard) dropForeign() {
 
 // dropSession is endSession for a session that lives on in the other half, and has left the sorted list.
 func (s *Shard) dropSession(ss *session) {
-	s.detach(ss)
+	ss.detach(s)
 	if ss.will != nil && planted("cut-fires-wills") {
 		s.fireWill(ss)
 	}
@@ -134,16 +133,8 @@ func (s *Shard) dropSession(ss *session) {
 	}
 	s.setOwner(ss, ownerKey{})
 	ss.inbound = nil
-	s.endInbox(ss, 0)
 	ss.tenant.leftSessions++
-	if ss.durable {
-		s.durables--
-	}
-	s.retire(ss)
-	if ss.inStore {
-		space := s.ops.keySpace(2 + len(ss.key.Tenant) + len(ss.key.ClientID))
-		s.ops.delete(keyPair(space, keySession, ss.key.Tenant, ss.key.ClientID))
-	}
+	ss.retire(s, 0)
 }
 
 // dropMovedSub drops a subscription without recording a route change.

@@ -5,8 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-
-	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
 // Load discards everything in memory and rebuilds it from the store: after a start,
@@ -119,21 +117,15 @@ func (s *Shard) loadEmpty() error {
 
 // derive counts what was read, and makes what follows from it.
 func (s *Shard) derive() error {
-	for _, ss := range s.queues.bySID() {
-		if ss.share != nil && ss.share.queue != nil && ss.share.queue.dead == nil {
-			return fmt.Errorf("%s has no record of its dead letters: %w", nameOf(ss), ErrCorrupt)
+	for _, q := range s.queues.bySID() {
+		s.queues.loaded(q)
+		if err := q.kind.afterLoad(s); err != nil {
+			return err
 		}
-		s.countRoutes(ss, 1)
-		if s.queues.loaded(ss); ss.box != nil {
-			if err := s.deriveLogged(ss); err != nil {
-				return err
-			}
-			s.checkFilling(ss)
+		if q.box != nil {
+			q.checkFilling(s)
 		}
-		if ss.sleeping() {
-			s.sleepers++
-		}
-		s.updateLife(ss)
+		q.schedule(s)
 	}
 	s.queues.rehash()
 	s.queues.loadExpiry(s.expiryDone)
@@ -152,7 +144,7 @@ func (s *Shard) reset() {
 
 // resetRecords empties all but the scratch space of the entry that is being applied.
 func (s *Shard) resetRecords() {
-	s.shares, s.streams = newOrdered(compareSessions), newOrdered(compareSessions)
+	s.shares, s.streams = newOrdered(byKey[*share]), newOrdered(byKey[*streamPartition])
 	s.meta = meta{settings: s.opts.Settings}
 	s.tenants = make(map[string]*tenant)
 	s.sessions = newOrdered(compareSessions)
@@ -183,8 +175,8 @@ func (s *Shard) loadSession(k, v []byte) error {
 	if err != nil {
 		return err
 	}
-	t := s.makeTenant(key.Tenant)
-	ss := &session{key: command.SessionKey{Tenant: t.name, ClientID: key.ClientID}, tenant: t, inStore: true}
+	ss := new(session)
+	ss.queue = newQueue(ss, sessionTraits, s.makeTenant(key.Tenant), key.ClientID)
 	owner, err := ss.read(v, s.logs.byID)
 	if err != nil {
 		return err
@@ -198,7 +190,7 @@ func (s *Shard) loadSub(k, v []byte) error {
 	if len(k) < 10 {
 		return fmt.Errorf("key of %d bytes: %w", len(k), ErrCorrupt)
 	}
-	ss := s.queues.byID[binary.BigEndian.Uint64(k[1:])]
+	ss := ownerOfRecord[*session](s, k)
 	if ss == nil {
 		return fmt.Errorf("record belongs to an unknown session: %w", ErrCorrupt)
 	}
@@ -220,7 +212,7 @@ func (s *Shard) loadInbound(k, v []byte) error {
 	if len(k) != 17 {
 		return fmt.Errorf("key of %d bytes: %w", len(k), ErrCorrupt)
 	}
-	ss := s.queues.byID[binary.BigEndian.Uint64(k[1:])]
+	ss := ownerOfRecord[*session](s, k)
 	if ss == nil {
 		return fmt.Errorf("record belongs to an unknown session: %w", ErrCorrupt)
 	}

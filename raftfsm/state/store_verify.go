@@ -59,24 +59,24 @@ func (c *storedCheck) readMessages() error {
 
 // checkInboxes recomputes what sessions and shares say of their inboxes.
 func (c *storedCheck) checkInboxes() error {
-	for _, ss := range c.s.queues.bySID() {
-		b := ss.box
+	for _, q := range c.s.queues.bySID() {
+		b := q.box
 		if b == nil {
 			continue
 		}
-		have, err := c.s.queues.recount(ss, func(e entryInfo) {
+		have, err := c.s.queues.recount(q, func(e entryInfo) {
 			if e.shared != 0 {
 				if m, ok := c.messages[e.shared]; !ok || m.hash != e.msgHash || m.size != e.size {
-					c.fault("message %d of %s is missing or corrupt", e.seq, nameOf(ss))
+					c.fault("message %d of %s is missing or corrupt", e.seq, q.kind.label())
 				}
 			}
 		})
 		if err != nil {
-			return fmt.Errorf("inbox of %s: %w", nameOf(ss), err)
+			return fmt.Errorf("inbox of %s: %w", q.kind.label(), err)
 		}
 		if have.sum != b.sum || have.count != b.count || have.bytes != b.bytes || have.received != b.received {
 			c.fault("the session queue of %s does not match its record: found %d messages (%d bytes), expected %d (%d bytes), or the content differs",
-				nameOf(ss), have.count, have.bytes, b.count, b.bytes)
+				q.kind.label(), have.count, have.bytes, b.count, b.bytes)
 		}
 	}
 	return nil
@@ -93,16 +93,6 @@ func (c *storedCheck) checkLogs() error {
 		}
 	}
 	return nil
-}
-
-func nameOf(ss *session) string {
-	if ss.isStream() {
-		return fmt.Sprintf("partition %d of %s", ss.share.part.Index, ss.publicKey().ClientID)
-	}
-	if ss.share != nil {
-		return "share " + ss.key.ClientID
-	}
-	return "session " + ss.key.ClientID
 }
 
 func (c *storedCheck) checkRetained() error {

@@ -75,9 +75,9 @@ func (w *writer) build() error {
 	for i := range s.ops.list {
 		s.ops.list[i].put(w.b)
 	}
-	for _, ss := range s.queues.dirty {
-		if !ss.ended {
-			w.session(ss)
+	for _, q := range s.queues.dirty {
+		if !q.ended {
+			w.queue(q)
 		}
 	}
 	w.retained()
@@ -127,19 +127,8 @@ func (w *writer) set(k, v []byte) {
 	}
 }
 
-// session writes a session with everything of it that the store lacks.
+// session writes the other records of a session that the store lacks.
 func (w *writer) session(ss *session) {
-	kind := byte(keySession)
-	switch {
-	case ss.isStream():
-		kind = keyStream
-	case ss.isDead():
-		kind = keyDead
-	case ss.share != nil:
-		kind = keyShare
-	}
-	w.set(keyPair(w.key[:0], kind, ss.key.Tenant, ss.key.ClientID), ss.append(w.val[:0]))
-	ss.inStore = true
 	w.topics(ss)
 	if ss.subsNew {
 		ss.subsNew = false
@@ -164,9 +153,6 @@ func (w *writer) session(ss *session) {
 			}
 			w.set(keyU64s(w.key[:0], keyInbound, ss.sid, uint64(in.pid)), in.append(w.val[:0]))
 		}
-	}
-	if ss.box != nil {
-		w.inbox(ss.sid, ss.box)
 	}
 }
 

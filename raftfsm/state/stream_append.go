@@ -34,28 +34,29 @@ type timeRun struct {
 const runSkew, maxRuns = 60_000, 32
 
 // stamp returns the times of a new entry.
-func (st *stream) stamp(seq uint64, clock, publishedAt int64) *[]uint32 {
-	t := entryTimes{stored: clock, latest: publishedAt}
-	if !st.delayed {
-		if n := len(st.runs); n == 0 || n < maxRuns && publishedAt < st.runs[n-1].latest-runSkew {
-			st.runs = append(st.runs, timeRun{first: seq})
-		}
-		if publishedAt < st.runs[len(st.runs)-1].latest-runSkew {
-			st.unsortedTo = seq + 1
-		}
-		run := &st.runs[len(st.runs)-1]
-		run.latest = max(run.latest, publishedAt)
-		t.latest = run.latest
-	}
-	if st.times == nil || timesOf(*st.times) != t {
+func (st *streamPartition) stamp(clock, latest int64) *[]uint32 {
+	if t := (entryTimes{clock, latest}); st.times == nil || timesOf(*st.times) != t {
 		st.times = t.ids()
 	}
 	return st.times
 }
 
+// extendRuns adds the next entry to the runs, and returns its entryTimes.latest.
+func (st *stream) extendRuns(publishedAt int64) int64 {
+	if n := len(st.runs); n == 0 || n < maxRuns && publishedAt < st.runs[n-1].latest-runSkew {
+		st.runs = append(st.runs, timeRun{first: st.box.next})
+	}
+	run := &st.runs[len(st.runs)-1]
+	if publishedAt < run.latest-runSkew {
+		st.unsortedTo = st.box.next + 1
+	}
+	run.latest = max(run.latest, publishedAt)
+	return run.latest
+}
+
 // clockError returns how much too early an entry's time is after a restore below feature level 19. Such a
 // restore advances the clock by all outages of the old cluster too.
-func (st *stream) clockError(c *entryInfo) int64 {
+func (st *streamPartition) clockError(c *entryInfo) int64 {
 	if c.seq >= st.restoredTo {
 		return 0
 	}
@@ -65,60 +66,47 @@ func (st *stream) clockError(c *entryInfo) int64 {
 
 // publishToStreams appends a message to the matching partitions, and reports whether there was one.
 func (s *Shard) publishToStreams(t *tenant, m *command.Message, msg *message) bool {
-	list := s.shareHits[:0]
-	t.streamTrie.Match(m.Topic, func(_ uint64, ss *session) {
-		if ss.share.part.TakesFor(ss.share.name, m.Topic) {
-			list = append(list, ss)
+	list := s.matcher.streams[:0]
+	t.streamTrie.Match(m.Topic, func(_ uint64, st *streamPartition) {
+		if st.part.TakesFor(st.name, m.Topic) {
+			list = append(list, st)
 		}
 	})
-	slices.SortFunc(list, compareSID)
-	s.shareHits = list
-	for _, ss := range list {
-		switch st := ss.share.stream; {
-		case st.delayed:
-			s.delay(ss, m, msg)
-		case s.isRepeated(ss, m, st.DedupS):
-			st.duplicates++
-			s.queues.markDirty(ss)
-		case planted("stream-append-skipped") && msg.hash%16 == 0:
-		default:
-			s.appendExpiring(ss, msg, 0, qosBits(m.QoS), st.stamp(ss.box.next, s.clock, m.PublishedAt))
-			s.wakeReaders(ss)
-			if ss.box.count == 1 || ss.overMaxBytes() {
-				s.trimStream(ss, &trimBudget{entries: maxDrops, bytes: 2 * int64(msg.size())})
-			}
-		}
+	slices.SortFunc(list, byNumber)
+	s.matcher.streams = list
+	for _, st := range list {
+		st.role.publish(s, m, msg)
 	}
 	return len(list) > 0
 }
 
 // appendExpiring appends a message with the given expiry time instead of its own.
-func (s *Shard) appendExpiring(ss *session, msg *message, expiresAt int64, bits entryBits, times *[]uint32) {
+func (st *streamPartition) appendExpiring(s *Shard, msg *message, expiresAt int64, bits entryBits, times *[]uint32) {
 	if msg.expiresAt != expiresAt {
 		msg = s.msgs.create(msg.body, expiresAt, msg.large)
 	}
-	s.appendEntry(ss, msg, bits, times)
+	st.add(s, msg, bits, times)
 }
 
 // backfill queues a message for one partition of one shared subscription. It is never a reason to drop another.
 func (s *Shard) backfill(p *command.Publish, raw []byte, large *body) command.ResultCode {
-	ss := s.findShare(p.Tenant, p.Share)
+	sh := s.findShare(p.Tenant, p.Share)
 	switch {
-	case ss == nil:
+	case sh == nil:
 		return command.NoMatch
-	case p.Flags&command.Admitted == 0 && s.quarterFull(ss):
+	case p.Flags&command.Admitted == 0 && sh.quarterFull(s):
 		return command.Full
 	}
 	msg := s.msgs.create(raw, s.expiryOf(&s.cmd.message), large)
 	s.ledger.entered++
-	s.witnessMatches(ss.tenant, 1, false)
-	s.witnessPublish(FateQueued, ss, s.appendEntry(ss, msg, 0, nil))
-	s.assign(ss)
+	s.witnessMatches(sh.tenant, 1, false)
+	sh.witnessPublish(s, FateQueued, sh.add(s, msg, 0, nil))
+	sh.assign(s)
 	return command.OK
 }
 
 // quarterFull reports whether a backfill must wait. It thus stays below the alarm for a filling queue.
-func (s *Shard) quarterFull(ss *session) bool {
-	messages, bytes := s.limitsOf(ss)
-	return ss.shareFull() || messages > 0 && 4*ss.box.count >= messages || bytes > 0 && 4*ss.box.bytes >= bytes
+func (sh *share) quarterFull(s *Shard) bool {
+	messages, bytes := sh.limits(&s.settings)
+	return sh.anyFull() || messages > 0 && 4*sh.box.count >= messages || bytes > 0 && 4*sh.box.bytes >= bytes
 }

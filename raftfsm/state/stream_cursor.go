@@ -43,6 +43,6 @@ func (s *Shard) applySetCursor(c *command.SetCursor) command.ResultCode {
 	u.setCursor(c.Cursor)
 	s.sum.add(u.hash())
 	u.dirty, ss.subsNew = true, true
-	s.queues.markDirty(ss)
+	ss.markDirty(s)
 	return command.OK
 }

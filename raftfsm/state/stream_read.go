@@ -60,9 +60,9 @@ func (s *Shard) Streams(after StreamRef, limit int) (list []StreamView) {
 		return nil
 	}
 	key := command.SessionKey{Tenant: after.Tenant, ClientID: after.Key}
-	s.streams.ascend(func(ss *session) int { return compareKeys(ss.key, key) }, func(ss *session) bool {
-		if ss.key != key && len(list) < limit {
-			list = append(list, ss.streamView())
+	s.streams.ascend(func(st *streamPartition) int { return compareKeys(st.key, key) }, func(st *streamPartition) bool {
+		if st.key != key && len(list) < limit {
+			list = append(list, st.view())
 		}
 		return len(list) < limit
 	})
@@ -73,18 +73,18 @@ func (s *Shard) Streams(after StreamRef, limit int) (list []StreamView) {
 func (s *Shard) Stream(ref StreamRef) (StreamView, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	ss, err := s.servedStream(&ref)
+	st, err := s.servedStream(&ref)
 	if err != nil {
 		return StreamView{}, err
 	}
-	return ss.streamView(), nil
+	return st.view(), nil
 }
 
-func (ss *session) streamView() StreamView {
-	st, b := ss.share.stream, ss.box
+func (st *streamPartition) view() StreamView {
+	b := st.box
 	v := StreamView{
-		StreamRef: StreamRef{Tenant: ss.key.Tenant, Key: ss.key.ClientID, ID: st.ID},
-		Name:      strings.TrimPrefix(ss.publicKey().ClientID, router.StreamPrefix), Partition: ss.share.part, Config: st.StreamConfig,
+		StreamRef: StreamRef{Tenant: st.key.Tenant, Key: st.key.ClientID, ID: st.ID},
+		Name:      strings.TrimPrefix(st.publicKey().ClientID, router.StreamPrefix), Partition: st.part, Config: st.StreamConfig,
 		First: StreamPosition{st.timeline(), b.next - b.count}, End: StreamPosition{st.timeline(), b.next},
 		Messages: b.count, Bytes: b.bytes, Duplicates: st.duplicates, Cancelled: st.cancelled,
 	}
@@ -95,13 +95,13 @@ func (ss *session) streamView() StreamView {
 }
 
 // servedStream finds a partition for a reader. It needs mu.
-func (s *Shard) servedStream(ref *StreamRef) (*session, error) {
+func (s *Shard) servedStream(ref *StreamRef) (*streamPartition, error) {
 	if s.restore != nil || !s.answersFor(command.SessionKey{Tenant: ref.Tenant, ClientID: ref.Key}) {
 		return nil, ErrNotServing
 	}
 	if t := s.tenants[ref.Tenant]; t != nil {
-		if ss := t.streams[ref.Key]; ss != nil && (ref.ID == 0 || ref.ID == ss.share.stream.ID) {
-			return ss, nil
+		if st := t.streams[ref.Key]; st != nil && (ref.ID == 0 || ref.ID == st.ID) {
+			return st, nil
 		}
 	}
 	return nil, ErrNoStream
@@ -111,19 +111,18 @@ func (s *Shard) servedStream(ref *StreamRef) (*session, error) {
 // lags behind the position returns an empty page. Errors: those of Stream, ErrReloaded, or one of the store.
 func (s *Shard) ReadStream(ref StreamRef, from StreamPosition, maxMsgs, maxBytes int) (StreamPage, error) {
 	s.mu.RLock()
-	ss, err := s.servedStream(&ref)
-	if err != nil || from.Timeline > ss.share.stream.timeline() {
+	st, err := s.servedStream(&ref)
+	if err != nil || from.Timeline > st.timeline() {
 		defer s.mu.RUnlock()
 		return StreamPage{Next: from, Now: s.clock}, err
 	}
-	st := ss.share.stream
 	for _, end := range st.forks[from.Timeline:] {
 		from.Offset = min(from.Offset, end)
 	}
 	from.Timeline, ref.ID = st.timeline(), st.ID
 	s.mu.RUnlock()
 
-	p, err := s.read(&fetch{stream: &ref, maxMsgs: max(1, maxMsgs), maxBytes: max(1, maxBytes), peek: true}, from.Offset)
+	p, err := s.peekStream(ref, from.Offset, max(1, maxMsgs), max(1, maxBytes))
 	if err != nil {
 		return StreamPage{}, err
 	}
@@ -131,7 +130,7 @@ func (s *Shard) ReadStream(ref StreamRef, from StreamPosition, maxMsgs, maxBytes
 		p.Deliveries[i].SubIDs = nil // see entryTimes
 	}
 	page := StreamPage{Messages: p.Deliveries, Next: StreamPosition{from.Timeline, p.Next}, More: p.More, Now: p.Now}
-	if from.Offset != 0 && !st.delayed {
+	if from.Offset != 0 && st.role.hasRetention() {
 		page.Gap = p.Next - from.Offset - uint64(len(p.Deliveries))
 	}
 	return page, nil
@@ -141,12 +140,12 @@ func (s *Shard) ReadStream(ref StreamRef, from StreamPosition, maxMsgs, maxBytes
 // end. Some later messages may be older, because gateways have different clocks. Errors are those of ReadStream.
 func (s *Shard) SeekStream(ref StreamRef, at int64) (StreamPosition, error) {
 	s.mu.RLock()
-	ss, err := s.servedStream(&ref)
+	st, err := s.servedStream(&ref)
 	if err != nil {
 		s.mu.RUnlock()
 		return StreamPosition{}, err
 	}
-	v, runs := ss.streamView(), ss.share.stream.runs
+	v, runs := st.view(), st.runs
 	lo, hi := v.End.Offset, v.End.Offset
 	if i := slices.IndexFunc(runs, func(r timeRun) bool { return r.latest >= at }); i >= 0 {
 		if lo = max(runs[i].first, v.First.Offset); i+1 < len(runs) {
@@ -157,7 +156,7 @@ func (s *Shard) SeekStream(ref StreamRef, at int64) (StreamPosition, error) {
 
 	for lo < hi {
 		mid := lo + (hi-lo)/2
-		p, err := s.read(&fetch{stream: &v.StreamRef, maxMsgs: 1, maxBytes: 1, peek: true}, mid)
+		p, err := s.peekStream(v.StreamRef, mid, 1, 1)
 		if err != nil {
 			return StreamPosition{}, err
 		}
@@ -168,4 +167,14 @@ func (s *Shard) SeekStream(ref StreamRef, at int64) (StreamPosition, error) {
 		}
 	}
 	return StreamPosition{v.End.Timeline, lo}, nil
+}
+
+func (s *Shard) peekStream(ref StreamRef, from uint64, maxMsgs, maxBytes int) (Page, error) {
+	return s.read(&fetch{maxMsgs: maxMsgs, maxBytes: maxBytes, peek: true, find: func() (*queue, error) {
+		st, err := s.servedStream(&ref)
+		if err != nil {
+			return nil, err
+		}
+		return &st.queue, nil
+	}}, from)
 }

@@ -6,12 +6,12 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
-// appendStream writes the part of a partition's record that replicas agree on.
-func (ss *session) appendStream(dst []byte) []byte {
-	st, b := ss.share.stream, ss.box
-	dst = putFlag(putBlob(dst, st.Append(nil)), ss.full)
+// appendLogical writes the part of a partition's record that replicas agree on.
+func (st *streamPartition) appendLogical(dst []byte) []byte {
+	b := st.box
+	dst = putFlag(putBlob(dst, st.Append(nil)), st.full)
 	for _, v := range [...]uint64{
-		ss.sid, b.next, b.count, b.bytes, uint64(ss.expiresAt), st.unsortedTo,
+		st.sid, b.next, b.count, b.bytes, uint64(st.trimAt), st.unsortedTo,
 		st.restoredTo, uint64(st.clockJump), st.duplicates, st.cancelled,
 	} {
 		dst = putUvarint(dst, v)
@@ -37,10 +37,10 @@ func (s *Shard) loadStream(k, v []byte) error {
 	if config.Decode(r.blob()) != nil || !validStream(key.ClientID, &config) {
 		return fmt.Errorf("stream %q: %w", key.ClientID, ErrCorrupt)
 	}
-	ss := newStream(s.makeTenant(key.Tenant), key.ClientID, &config)
-	st, b := ss.share.stream, ss.box
-	ss.inStore, ss.full, ss.sid = true, r.flag(), r.uint()
-	b.next, b.count, b.bytes, ss.expiresAt, st.unsortedTo = r.uint(), r.uint(), r.uint(), r.int(), r.uint()
+	st := newStream(s.makeTenant(key.Tenant), key.ClientID, &config)
+	b := st.box
+	st.full, st.sid = r.flag(), r.uint()
+	b.next, b.count, b.bytes, st.trimAt, st.unsortedTo = r.uint(), r.uint(), r.uint(), r.int(), r.uint()
 	st.restoredTo, st.clockJump, st.duplicates, st.cancelled = r.uint(), r.int(), r.uint(), r.uint()
 	for n := r.uint(); n > 0 && len(r.b) > 0; n-- {
 		st.forks = append(st.forks, r.uint())
@@ -51,6 +51,6 @@ func (s *Shard) loadStream(k, v []byte) error {
 	if err := b.readTail(&r); err != nil {
 		return err
 	}
-	s.registerStream(ss)
+	st.register(s)
 	return r.err("stream")
 }

@@ -22,13 +22,13 @@ type tenant struct {
 	retained *ordered[*retained]
 	// shares holds the shares by their whole filter, shareTrie by the plain one. Nil
 	// until there is one.
-	shares    map[string]*session
-	shareTrie *router.Trie[*session]
+	shares    map[string]*share
+	shareTrie *router.Trie[*share]
 	// partitions counts the shares whose shared subscription is counted at its home.
 	partitions int
 	// streams and streamTrie are the same for the partitions of streams, and cursors has the positions of readers.
-	streams    map[string]*session
-	streamTrie *router.Trie[*session]
+	streams    map[string]*streamPartition
+	streamTrie *router.Trie[*streamPartition]
 	cursors    map[*sub]string
 	// leftSessions and leftRoutes count the leftovers of a cut in sessions and routes. See Shard.leftovers.
 	leftSessions, leftRoutes int
@@ -165,13 +165,13 @@ func (s *Shard) applyDropTenant(c *command.DropTenant) command.ResultCode {
 	if t == nil {
 		return command.OK
 	}
-	for _, ss := range t.first(s.shares) {
-		s.endShare(ss)
+	for _, sh := range firstOf(t, s.shares, nil) {
+		sh.end(s)
 	}
-	for _, ss := range t.first(s.streams) {
-		s.endStream(ss)
+	for _, st := range firstOf(t, s.streams, nil) {
+		st.end(s)
 	}
-	for _, ss := range t.first(s.sessions) {
+	for _, ss := range firstOf(t, s.sessions, func(ss *session) int { return len(ss.subs) }) {
 		ss.will = nil
 		s.kick(ss, KickEnded)
 		s.endSession(ss)
@@ -182,15 +182,16 @@ func (s *Shard) applyDropTenant(c *command.DropTenant) command.ResultCode {
 	return command.OK
 }
 
-// first returns as many of the tenant's sessions or shares as one DropTenant deletes.
-func (t *tenant) first(all *ordered[*session]) (some []*session) {
+// firstOf returns as many of a tenant's queues as one DropTenant deletes. Each counts as two records, plus more.
+func firstOf[Q anyQueue](t *tenant, all *ordered[Q], more func(Q) int) (some []Q) {
 	records := 0
-	all.ascend(func(ss *session) int { return strings.Compare(ss.key.Tenant, t.name) }, func(ss *session) bool {
-		if ss.tenant != t {
+	all.ascend(afterKey[Q](command.SessionKey{Tenant: t.name}), func(q Q) bool {
+		if q.base().tenant != t {
 			return false
 		}
-		some = append(some, ss)
-		records += 2 + len(ss.subs) // the session, its inbox and its subscriptions
+		if some, records = append(some, q), records+2; more != nil {
+			records += more(q)
+		}
 		return records < droppedAtOnce
 	})
 	return some

@@ -110,14 +110,14 @@ func (s *Shard) tellWitness(f Fate) {
 	s.witness.fate = Fate{}
 }
 
-func queueFate(kind FateKind, ss *session) Fate {
-	return Fate{Kind: kind, Key: ss.publicKey(), Shared: ss.share != nil, Offline: ss.share == nil && ss.owner == nil}
+func (q *queue) fate(kind FateKind) Fate {
+	return Fate{Kind: kind, Key: q.publicKey(), Shared: !q.traits.ofClient, Offline: q.traits.ofClient && !q.kind.active()}
 }
 
 // witnessPublish reports what happened in one queue to the message that is being published.
-func (s *Shard) witnessPublish(kind FateKind, ss *session, seq uint64) {
+func (q *queue) witnessPublish(s *Shard, kind FateKind, seq uint64) {
 	if s.witness.on {
-		f := queueFate(kind, ss)
+		f := q.fate(kind)
 		f.Message, f.Seq, f.Matches = &s.cmd.message, seq, s.witness.matches
 		s.tellWitness(f)
 	}
@@ -131,11 +131,11 @@ func (s *Shard) witnessTenant(kind FateKind, t *tenant, queues uint64) {
 }
 
 // witnessEntry reports a queue entry that is about to be removed.
-func (s *Shard) witnessEntry(kind FateKind, ss *session, seq uint64) {
-	if s.watchesDrop(ss, seq) {
-		f := queueFate(kind, ss)
-		f.Share = shareOf(ss.box.holds, seq)
-		s.witnessBody(f, seq, s.bodyForWitness(ss, seq))
+func (q *queue) witnessEntry(s *Shard, kind FateKind, seq uint64) {
+	if q.watchesDrop(s, seq) {
+		f := q.fate(kind)
+		f.Share = shareOf(q.box.holds, seq)
+		s.witnessBody(f, seq, q.bodyForWitness(s, seq))
 	}
 }
 
@@ -159,16 +159,16 @@ func (s *Shard) witnessBody(f Fate, seq uint64, body []byte) {
 
 // witnessEnd reports the messages that are lost with a queue. kept is the number of others, which return to a
 // shared subscription or are with its members. In the latter case, the lost ones are only counted.
-func (s *Shard) witnessEnd(ss *session, kept uint64) {
+func (q *queue) witnessEnd(s *Shard, kept uint64) {
 	settled := s.witness.settled
 	s.witness.settled = nil
-	if ss.box == nil || ss.box.pending() == kept || !s.watchesDrop(ss, ss.box.next) {
+	if q.box == nil || q.box.pending() == kept || !q.watchesDrop(s, q.box.next) {
 		return
 	}
-	f, b := queueFate(FateSessionEnded, ss), ss.box
+	f, b := q.fate(FateSessionEnded), q.box
 	lost, floor := b.pending()-kept, min(b.floor, b.loggedFloor())
-	for seq := floor; (kept == 0 || ss.share == nil) && lost > 0 && seq < min(b.next, floor+witnessEnded); seq++ {
-		if body := s.bodyForWitness(ss, seq); body != nil && shareOf(settled, seq) == "" {
+	for seq := floor; (kept == 0 || q.traits.ofClient) && lost > 0 && seq < min(b.next, floor+witnessEnded); seq++ {
+		if body := q.bodyForWitness(s, seq); body != nil && shareOf(settled, seq) == "" {
 			s.witnessBody(f, seq, body)
 			lost--
 		}
@@ -180,11 +180,11 @@ func (s *Shard) witnessEnd(ss *session, kept uint64) {
 
 // bodyForWitness returns the encoded message of a queue entry, or nil if it is not available. Only some
 // replicas call it, so it must change no state or cache, and it ignores errors of the store.
-func (s *Shard) bodyForWitness(ss *session, seq uint64) []byte {
-	for _, e := range ss.box.loggedIn(seq, seq+1) {
+func (q *queue) bodyForWitness(s *Shard, seq uint64) []byte {
+	for _, e := range q.box.loggedIn(seq, seq+1) {
 		return s.loggedForWitness(e)
 	}
-	return s.queues.look(ss, seq, s.readForWitness)
+	return s.queues.look(q, seq, s.readForWitness)
 }
 
 // loggedForWitness is bodyForWitness for the entry of a broadcast log.

@@ -37,10 +37,10 @@ func (s *Shard) ReportUnwatched() {
 }
 
 // watchesDrop reports whether the witness sees the drop of an entry, and otherwise remembers it.
-func (s *Shard) watchesDrop(ss *session, seq uint64) bool {
+func (q *queue) watchesDrop(s *Shard, seq uint64) bool {
 	if !s.witness.on && s.opts.Witness != nil {
-		key := ss.publicKey()
-		if share := shareOf(ss.box.holds, seq); share != "" {
+		key := q.publicKey()
+		if share := shareOf(q.box.holds, seq); share != "" {
 			key.ClientID, seq = share, math.MaxUint64 // the shared queue has its own sequence
 		}
 		s.witness.unwatched.add(key, seq, s.clock)

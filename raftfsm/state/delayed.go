@@ -17,13 +17,26 @@ const (
 	delayedRetry = 250
 )
 
-// delay stores a message until it is due. The extra millisecond makes up for the truncation of the clock.
-func (s *Shard) delay(ss *session, m *command.Message, msg *message) {
+// delayedQueue is a partition of a tenant's delayed messages. The expiry of an entry is the time at which it is due.
+type delayedQueue struct{ streamPartition }
+
+func (*delayedQueue) limits(set *command.ShardSettings) (messages, bytes uint64) {
+	return set.DelayedMaxMessages, set.DelayedMaxBytes
+}
+
+func (*delayedQueue) deadline() int64          { return 0 }
+func (*delayedQueue) onDeadline(*Shard, *tick) {}
+func (*delayedQueue) mayExpire(uint64) bool    { return true }
+func (*delayedQueue) hasRetention() bool       { return false }
+func (d *delayedQueue) configured(s *Shard)    { d.markDirty(s) }
+
+// publish stores a message until it is due. The extra millisecond makes up for the truncation of the clock.
+func (d *delayedQueue) publish(s *Shard, m *command.Message, msg *message) {
 	seconds, _, err := router.SplitDelayed(m.Topic)
 	if err != nil {
 		return // a will from a version in which this was an ordinary topic
 	}
-	if ss.full && m.QoS == 0 { // gateways refuse only QoS 1 and 2
+	if d.full && m.QoS == 0 { // gateways refuse only QoS 1 and 2
 		s.ledger.entered++
 		s.dropped.InboxFull++
 		return
@@ -31,7 +44,7 @@ func (s *Shard) delay(ss *session, m *command.Message, msg *message) {
 	if planted("delayed-early") {
 		seconds /= 2
 	}
-	s.appendExpiring(ss, msg, s.clock+int64(seconds)*1000+1, qosBits(m.QoS), ss.share.stream.stamp(0, s.clock, m.PublishedAt))
+	d.appendExpiring(s, msg, s.clock+int64(seconds)*1000+1, qosBits(m.QoS), d.stamp(s.clock, m.PublishedAt))
 }
 
 func (s *Shard) holdsDelayed() bool { return s.origins.bytes >= delayedBacklog }
@@ -41,23 +54,27 @@ func (s *Shard) delayedLimit() int64 {
 	return min(max(delayedBacklog, s.origins.bytes+delayedStep), maxDelayedBacklog)
 }
 
-// releaseDelayed removes a due message and originates it under its real topic.
-func (s *Shard) releaseDelayed(ss *session, seq uint64) {
-	stored := s.queues.message(ss, seq)
+// onExpiry removes a due message and originates it under its real topic.
+func (d *delayedQueue) onExpiry(s *Shard, seq uint64, t *tick) int {
+	if s.origins.bytes >= t.maxBacklog {
+		return 0
+	}
+	stored := s.queues.message(&d.queue, seq)
 	if stored == nil {
-		return
+		return 0
 	}
-	if st := ss.share.stream; seq < st.restoredTo { // all of them are queued again, which keeps their order
-		c, _ := s.queues.get(ss, seq)
-		times, early := timesOf(c.ids), st.clockError(&c)
+	if seq < d.restoredTo { // all of them are queued again, which keeps their order
+		c, _ := s.queues.get(&d.queue, seq)
+		times, early := timesOf(c.ids), d.clockError(&c)
 		times.stored += early
-		s.appendExpiring(ss, stored, max(s.clock+1, c.expiresAt+early), c.bits, times.ids())
+		d.appendExpiring(s, stored, max(s.clock+1, c.expiresAt+early), c.bits, times.ids())
 	} else {
-		s.originateDelayed(ss.key.Tenant, stored)
+		s.originateDelayed(d.key.Tenant, stored)
 	}
-	s.discard(ss, seq)
+	d.discard(s, seq)
 	s.msgs.release(stored)
-	s.checkFull(ss)
+	d.checkLimits(s)
+	return 1
 }
 
 func (s *Shard) originateDelayed(tenant string, stored *message) {
@@ -72,11 +89,15 @@ func (s *Shard) originateDelayed(tenant string, stored *message) {
 	s.addOrigin(&originated{seq: s.lastOrigin, key: key, username: strings.Clone(m.Username), msg: msg, flags: flags})
 }
 
-func (s *Shard) cancelDelayed(ss *session, seq uint64) command.ResultCode {
-	if !s.discard(ss, seq) {
+// change cancels a message.
+func (d *delayedQueue) change(s *Shard, c *command.Stream) command.ResultCode {
+	if c.Op != command.StreamCancel {
+		return command.Invalid
+	}
+	if !d.discard(s, c.Offset) {
 		return command.NoMatch
 	}
-	ss.share.stream.cancelled++
-	s.checkFull(ss)
+	d.cancelled++
+	d.checkLimits(s)
 	return command.OK
 }

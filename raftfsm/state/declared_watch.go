@@ -32,7 +32,7 @@ func (it held) movable() bool { return it.qos < 2 }
 func isTimed(h *hold, it held) bool { return h.options.AckTimeoutS != 0 && it.movable() }
 
 // watchHold takes the options of a queue from a delivery. If that has a message, it is the newest entry.
-func (s *Shard) watchHold(ss *session, c *command.ShareDeliver) {
+func (ss *session) watchHold(s *Shard, c *command.ShareDeliver) {
 	b := ss.box
 	if b.watch == nil {
 		if !c.Options.Watched() {
@@ -51,7 +51,7 @@ func (s *Shard) watchHold(ss *session, c *command.ShareDeliver) {
 	if c.Suspect && c.Options.DeliveryLimit != 0 {
 		b.watch.suspects.add(b.next - 1)
 	}
-	s.rewatch(ss)
+	ss.rewatch(s)
 }
 
 func (s *Shard) applyReconfigure(c *command.ShareDeliver) command.ResultCode {
@@ -59,13 +59,13 @@ func (s *Shard) applyReconfigure(c *command.ShareDeliver) command.ResultCode {
 		return command.Duplicate
 	}
 	if ss := s.find(c.Key); ss != nil && ss.box != nil {
-		s.watchHold(ss, c)
+		ss.watchHold(s, c)
 	}
 	return command.OK
 }
 
 // rewatch follows a change of the shared entries of an inbox.
-func (s *Shard) rewatch(ss *session) {
+func (ss *session) rewatch(s *Shard) {
 	b, w := ss.box, ss.box.watch
 	if w == nil {
 		return
@@ -77,7 +77,7 @@ func (s *Shard) rewatch(ss *session) {
 		w.suspects.remove(w.suspects[0].From)
 	}
 	if len(w.suspects) > 0 && w.oldest < w.suspects[0].From {
-		w.oldest = s.queues.next(ss, w.oldest)
+		w.oldest = s.queues.next(&ss.queue, w.oldest)
 	}
 	timed, due := uint64(0), int64(0)
 	for i := range b.holds {
@@ -89,14 +89,14 @@ func (s *Shard) rewatch(ss *session) {
 	}
 	if timed != w.timed || timed == 0 {
 		w.timed, w.due, w.overdue, w.renewed = timed, due, false, false
-		s.updateLife(ss)
+		ss.schedule(s)
 	}
-	s.queues.markDirty(ss)
+	ss.markDirty(s)
 }
 
 // restartWatch gives a new connection the whole timeout, but only once for a message. Otherwise a worker that keeps
 // reconnecting would hold its messages forever.
-func (s *Shard) restartWatch(ss *session) {
+func (ss *session) restartWatch(s *Shard) {
 	w := ss.box.watch
 	if w == nil {
 		return
@@ -104,18 +104,18 @@ func (s *Shard) restartWatch(ss *session) {
 	if !w.renewed || w.overdue || w.due == 0 { // a QoS 2 entry stays after its timeout
 		w.timed = 0
 	}
-	s.rewatch(ss)
+	ss.rewatch(s)
 	w.renewed, w.proven = true, false
 }
 
 // noteProgress follows an Ack. A client that works through earlier entries has not reached the timed one yet.
-func (s *Shard) noteProgress(ss *session, a *command.Ack) {
+func (ss *session) noteProgress(s *Shard, a *command.Ack) {
 	w := ss.box.watch
 	if len(a.Done) > 0 && a.Done[0].From < w.timed || len(a.Received) > 0 && a.Received[0].From < w.timed {
 		w.timed = 0
 	}
 	w.proven = w.proven || len(s.settles) > 0
-	s.rewatch(ss)
+	ss.rewatch(s)
 }
 
 // isolate ends a page before the first suspect or, once that is the oldest entry, after it.
@@ -129,16 +129,16 @@ func (f *fetch) isolate(b *inbox) {
 }
 
 // timeOut acts on a missed deadline, and returns the number of messages that it has taken from the member.
-func (s *Shard) timeOut(ss *session) int {
+func (ss *session) timeOut(s *Shard) int {
 	b, before := ss.box, ss.box.count
 	if ss.owner != nil {
 		b.watch.overdue, b.watch.due = true, s.clock+kickAgainMS
 		s.kick(ss, KickAckTimeout)
 	} else {
-		s.giveBackTelling(ss, isTimed)
+		ss.giveBackTelling(s, isTimed)
 		b.watch.due = 0
 	}
-	s.queues.markDirty(ss)
+	ss.markDirty(s)
 	return int(before - b.count)
 }
 
@@ -161,7 +161,7 @@ func (w *watch) failure(cause string) (f command.Failure, failed bool) {
 
 // reportFailure tells the queues which messages were in flight when a connection failed. It returns the failed
 // message at once, and after a timeout all that have one. A persistent session keeps the others for its client.
-func (s *Shard) reportFailure(ss *session, d *command.Disconnect) {
+func (ss *session) reportFailure(s *Shard, d *command.Disconnect) {
 	b := ss.box
 	if b == nil || b.watch == nil || len(b.holds) == 0 {
 		return
@@ -170,8 +170,8 @@ func (s *Shard) reportFailure(ss *session, d *command.Disconnect) {
 	if !failed {
 		return
 	}
-	blamed := s.queues.next(ss, 0)
-	if s.queues.next(ss, blamed+1) > d.SentTo {
+	blamed := s.queues.next(&ss.queue, 0)
+	if s.queues.next(&ss.queue, blamed+1) > d.SentTo {
 		failure |= command.FailedAlone
 	}
 	if blamed > d.SentTo || failure&(command.FailedAlone|command.FailedHung) == 0 {
@@ -195,7 +195,7 @@ func (s *Shard) reportFailure(ss *session, d *command.Disconnect) {
 			s.originateCommand(ss.key.Tenant, h.filter, command.AppendShareSettle(nil, &c), nil)
 		}
 	}
-	s.giveBack(ss, func(h *hold, it held) bool {
+	ss.giveBack(s, func(h *hold, it held) bool {
 		return it.seq == blamed && h.options.Watched() && it.movable() || d.Cause == causeAckTimeout && isTimed(h, it)
 	})
 }

@@ -41,23 +41,23 @@ type QueuePage struct {
 	Inbox, End uint64
 }
 
-func (s *Shard) findQueue(ref *QueueRef) *session {
-	ss := s.findShare(ref.Tenant, ref.Key)
-	switch {
-	case ss == nil || !ref.Dead:
-		return ss
-	case ss.share.queue == nil:
-		return nil
+// findQueue returns a share or its dead letters, or nil.
+func (s *Shard) findQueue(ref *QueueRef) managedQueue {
+	switch sh := s.findShare(ref.Tenant, ref.Key); {
+	case sh != nil && !ref.Dead:
+		return sh
+	case sh != nil && sh.declared != nil:
+		return sh.declared.dead
 	}
-	return ss.share.queue.dead
+	return nil
 }
 
-func (s *Shard) servedQueue(ref *QueueRef) (*session, error) {
+func (s *Shard) servedQueue(ref *QueueRef) (*queue, error) {
 	if s.restore != nil || !s.answersFor(command.SessionKey{Tenant: ref.Tenant, ClientID: ref.Key}) {
 		return nil, ErrNotServing
 	}
-	if ss := s.findQueue(ref); ss != nil {
-		return ss, nil
+	if q := s.findQueue(ref); q != nil {
+		return q.base(), nil
 	}
 	return nil, ErrNoQueue
 }
@@ -70,32 +70,35 @@ func (s *Shard) ReadQueue(ref QueueRef, from uint64, maxMsgs, maxBytes int) (Que
 	s.mu.RUnlock()
 	var page Page
 	if err == nil && maxMsgs > 0 {
-		page, err = s.read(&fetch{queue: &ref, maxMsgs: maxMsgs, maxBytes: maxBytes, peek: true}, from)
+		find := func() (*queue, error) { return s.servedQueue(&ref) }
+		page, err = s.read(&fetch{find: find, maxMsgs: maxMsgs, maxBytes: maxBytes, peek: true}, from)
 	}
 	if err != nil {
 		return QueuePage{}, err
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	ss := s.findQueue(&ref)
-	if ss != before {
+	q := s.findQueue(&ref)
+	if q == nil || q.base() != before {
 		return QueuePage{}, ErrReloaded
 	}
-	out := QueuePage{Share: s.shareView(s.findShare(ref.Tenant, ref.Key)), More: page.More, Inbox: ss.sid, End: ss.box.next}
+	out := QueuePage{Share: s.findShare(ref.Tenant, ref.Key).view(s), More: page.More, Inbox: before.sid, End: before.box.next}
 	for i := range page.Deliveries {
 		d := &page.Deliveries[i]
 		e := QueueEntry{Seq: d.Seq, Msg: d.Msg, ExpiresAt: d.ExpiresAt}
-		if q := ss.share.queue; q != nil {
-			e.Failures = q.failures[d.Seq]
-		} else if len(d.SubIDs) == 2 {
-			e.Reason, e.Failures = DeadReason(d.SubIDs[0]), d.SubIDs[1]
-		}
-		for _, m := range ss.share.members {
-			if m.assigned.contains(d.Seq) {
-				e.Member = m.client
-			}
-		}
-		out.Entries = append(out.Entries, e)
+		out.Entries = append(out.Entries, q.annotate(e, d.SubIDs))
 	}
 	return out, nil
+}
+
+func (sh *share) annotate(e QueueEntry, _ []uint32) QueueEntry {
+	if sh.declared != nil {
+		e.Failures = sh.declared.failures[e.Seq]
+	}
+	for _, m := range sh.members {
+		if m.assigned.contains(e.Seq) {
+			e.Member = m.client
+		}
+	}
+	return e
 }

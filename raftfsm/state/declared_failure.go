@@ -18,8 +18,8 @@ const (
 )
 
 // noteFailure records a member's report. The messages stay assigned until the member returns them.
-func (s *Shard) noteFailure(ss *session, m *member, c *command.ShareSettle) {
-	q := ss.share.queue
+func (sh *share) noteFailure(s *Shard, m *member, c *command.ShareSettle) {
+	q := sh.declared
 	if q == nil {
 		return
 	}
@@ -30,16 +30,16 @@ func (s *Shard) noteFailure(ss *session, m *member, c *command.ShareSettle) {
 			}
 		}
 	}
-	s.setOffline(ss, m)
-	s.queues.markDirty(ss)
+	sh.setOffline(s, m)
+	sh.markDirty(s)
 	if m.assigned.contains(c.Failed) {
-		s.countFailure(ss, c.Failed, c.Failure)
+		sh.countFailure(s, c.Failed, c.Failure)
 	}
 }
 
 // countFailure decides whether the failure of a message counts toward the delivery limit.
-func (s *Shard) countFailure(ss *session, num uint64, f command.Failure) {
-	q := ss.share.queue
+func (sh *share) countFailure(s *Shard, num uint64, f command.Failure) {
+	q := sh.declared
 	repeated, retested := !q.failed.add(num), q.retests.remove(num)
 	proven, left := f&command.FailedProven != 0, f&command.FailedLeft != 0
 	switch {
@@ -50,28 +50,28 @@ func (s *Shard) countFailure(ss *session, num uint64, f command.Failure) {
 		}
 	case proven, retested && left:
 		q.failures[num]++
-	case f&command.FailedHung != 0 && uint64(len(q.failures)) < ss.box.count: // other messages can test the member
-	case !s.provenCanTake(ss, num):
+	case f&command.FailedHung != 0 && uint64(len(q.failures)) < sh.box.count: // other messages can test the member
+	case !sh.provenCanTake(s, num):
 		q.failures[num]++
 	}
 }
 
 // provenCanTake reports whether a proven member is connected that has not refused a message of this one's size.
-func (s *Shard) provenCanTake(ss *session, num uint64) bool {
-	msg := s.queues.message(ss, num)
+func (sh *share) provenCanTake(s *Shard, num uint64) bool {
+	msg := s.queues.message(&sh.queue, num)
 	if msg == nil {
 		return false
 	}
 	defer s.msgs.release(msg)
 	size, _ := packetSize(msg)
-	return slices.ContainsFunc(ss.share.online, func(m *member) bool { return m.proven && m.accepts(size) })
+	return slices.ContainsFunc(sh.online, func(m *member) bool { return m.proven && m.accepts(size) })
 }
 
 // requeueFailed lets a returned message rest if it has failed. It returns true if it became a dead letter instead.
-func (s *Shard) requeueFailed(ss *session, num uint64) bool {
-	q := ss.share.queue
+func (sh *share) requeueFailed(s *Shard, num uint64) bool {
+	q := sh.declared
 	if q.DeliveryLimit != 0 && q.failures[num] >= q.DeliveryLimit {
-		s.deadLetter(ss, num, DeadDeliveryLimit)
+		sh.deadLetter(s, num, DeadDeliveryLimit)
 		return true
 	}
 	if q.failed.contains(num) {
@@ -122,43 +122,43 @@ func anyMessage(uint64) bool { return true }
 
 // startRetest resumes a message for a new connection. During a backlog, the messages of other partitions would
 // arrive first, and a bad one would stop one worker after another without a counted failure.
-func (ss *session) startRetest(m *member) {
-	sh, q := ss.share, ss.share.queue
-	backlog := sh.part.Count > 1 && ss.box.count+m.count > sh.assigned+q.resting.size()+retestBacklog
+func (sh *share) startRetest(m *member) {
+	q := sh.declared
+	backlog := sh.part.Count > 1 && sh.box.count+m.count > sh.assigned+q.resting.size()+retestBacklog
 	if !m.proven && !backlog {
 		q.resume(q.retests.contains)
 	}
 }
 
 // planRest runs the timer while messages rest and a member has free capacity.
-func (s *Shard) planRest(ss *session) {
-	sh, due := ss.share, s.clock+restMS
+func (sh *share) planRest(s *Shard) {
+	due := s.clock + restMS
 	switch {
-	case len(sh.queue.resting) == 0 || len(sh.ready) == 0:
+	case len(sh.declared.resting) == 0 || len(sh.ready) == 0:
 		due = 0
 	case len(sh.ready) < len(sh.online) && !slices.ContainsFunc(sh.ready, func(m *member) bool { return m.proven }):
 		due = s.clock + busyRestMS
 	}
-	if due == ss.returnAt || ss.returnAt != 0 && ss.returnAt < due {
+	if due == sh.declared.restEnd || sh.declared.restEnd != 0 && sh.declared.restEnd < due {
 		return
 	}
-	ss.returnAt = due
-	s.updateLife(ss)
-	s.queues.markDirty(ss)
+	sh.declared.restEnd = due
+	sh.schedule(s)
+	sh.markDirty(s)
 }
 
-func (s *Shard) endRest(ss *session) {
-	if ss.returnAt = 0; len(ss.share.ready) > 0 {
-		ss.share.queue.resume(anyMessage)
+func (sh *share) endRest(s *Shard) {
+	if sh.declared.restEnd = 0; len(sh.ready) > 0 {
+		sh.declared.resume(anyMessage)
 	}
-	s.queues.markDirty(ss)
-	s.assign(ss)
+	sh.markDirty(s)
+	sh.assign(s)
 }
 
 // firstReturned returns the oldest message that has come back and does not rest.
 func (sh *share) firstReturned() (uint64, bool) {
 	for _, r := range sh.back {
-		if q := sh.queue; q != nil && q.resting.contains(r.From) {
+		if q := sh.declared; q != nil && q.resting.contains(r.From) {
 			r.From = q.resting[q.resting.find(r.From)].To + 1
 		}
 		if r.From <= r.To {
@@ -171,10 +171,10 @@ func (sh *share) firstReturned() (uint64, bool) {
 // memberForFailed chooses among the members with free capacity, or returns nil if the message has not failed.
 // It ignores the strategy, which might choose the same broken worker every time.
 func (sh *share) memberForFailed(num uint64) *member {
-	if sh.queue == nil || !sh.queue.failed.contains(num) {
+	if sh.declared == nil || !sh.declared.failed.contains(num) {
 		return nil
 	}
-	best, proven := sh.ready[0], !sh.queue.retests.contains(num)
+	best, proven := sh.ready[0], !sh.declared.retests.contains(num)
 	for _, m := range sh.ready {
 		if m.proven == proven && (best.proven != proven || m.turn < best.turn) {
 			best = m

@@ -1,62 +1,37 @@
 package state
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
-func (ss *session) appendDead(dst []byte) []byte {
-	dst = putFlag(putUvarint(dst, ss.sid), ss.full)
-	return putUvarint(putUvarint(putUvarint(dst, ss.box.next), ss.box.count), ss.box.bytes)
-}
-
-func (s *Shard) loadDead(k, v []byte) error {
-	key, err := splitKey(k)
-	if err != nil {
-		return err
-	}
-	ss := s.findShare(key.Tenant, key.ClientID)
-	if ss == nil || ss.share.queue == nil {
-		return fmt.Errorf("record belongs to an unknown queue: %w", ErrCorrupt)
-	}
-	r := recordReader{b: v}
-	dead := s.addDead(ss, r.uint())
-	dead.inStore, dead.full = true, r.flag()
-	dead.box.next, dead.box.count, dead.box.bytes = r.uint(), r.uint(), r.uint()
-	if err := dead.box.readTail(&r); err != nil {
-		return err
-	}
-	return r.err("dead letters")
-}
-
 // appendDeclared writes the part of a share's record that only a declared queue has.
-func (ss *session) appendDeclared(dst []byte) []byte {
-	q := ss.share.queue
+func (sh *share) appendDeclared(dst []byte) []byte {
+	q := sh.declared
 	dst = putUvarint(putBlob(dst, q.Append(nil)), q.duplicates)
-	dst = putUvarint(putUvarint(dst, uint64(ss.returnAt)), q.resumed)
+	dst = putUvarint(putUvarint(dst, uint64(q.restEnd)), q.resumed)
 	dst = putRanges(putRanges(putRanges(dst, q.suspects), q.failed), q.resting)
 	dst = putUvarint(dst, uint64(len(q.failures)))
 	for _, num := range slices.Sorted(maps.Keys(q.failures)) {
 		dst = putUvarint(putUvarint(dst, num), uint64(q.failures[num]))
 	}
-	for _, m := range ss.share.members {
+	for _, m := range sh.members {
 		dst = putFlag(dst, m.proven)
 	}
 	return dst
 }
 
-func (r *recordReader) declared(ss *session) {
+func (r *recordReader) declared(sh *share) {
 	q := &declared{QueueOptions: r.queueOptions(), duplicates: r.uint(), failures: make(map[uint64]uint32)}
-	ss.share.queue, ss.returnAt, q.resumed = q, r.int(), r.uint()
+	sh.declared, q.restEnd, q.resumed = q, r.int(), r.uint()
 	q.suspects, q.failed, q.resting = r.ranges(), r.ranges(), r.ranges()
 	for n := r.uint(); n > 0 && len(r.b) > 0 && !r.bad; n-- {
 		num := r.uint()
 		q.failures[num] = r.u32()
 	}
-	for _, m := range ss.share.members {
+	for _, m := range sh.members {
 		m.proven = r.flag()
 	}
 }

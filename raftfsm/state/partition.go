@@ -1,0 +1,40 @@
+package state
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/flotilla-mqtt/flotilla/router"
+)
+
+// partition is a queue that gets publishes by a route of its own: one of a shared subscription or of a stream.
+type partition struct {
+	queue
+	name  string // as routes show it: marked with the partition
+	part  router.Partition
+	route *route
+	nodes []router.ShareNode // where its members are, sorted
+	dedup *dedupWindow       // nil until it has an ID
+}
+
+// addRoute adds a partition to the shard's queues and to the route of its filter.
+func (p *partition) addRoute(s *Shard, filter string) {
+	s.queues.byID[p.sid] = &p.queue
+	p.route = s.routeOf(p.tenant, filter)
+	s.touchRoute(p.route)
+	at, _ := slices.BinarySearchFunc(p.route.groups, p.name, func(o *partition, n string) int { return strings.Compare(o.name, n) })
+	p.route.groups = slices.Insert(p.route.groups, at, p)
+}
+
+// deleteWithRoute is the opposite of addRoute, and deletes all that the partition has stored.
+func (p *partition) deleteWithRoute(s *Shard) {
+	s.touchRoute(p.route)
+	p.route.groups = slices.DeleteFunc(p.route.groups, func(o *partition) bool { return o == p })
+	p.forgetIDs(s)
+	p.delete(s)
+}
+
+// group is the partition as routes show it.
+func (p *partition) group() router.ShareGroup {
+	return router.ShareGroup{Name: p.name, Nodes: append([]router.ShareNode(nil), p.nodes...)}
+}
