@@ -97,7 +97,7 @@ func (l *pinnedLog) replay(t *testing.T, mode *pinnedMode, see func(index int, a
 		index := i + 1
 		o.apply(t, s, index, entry)
 		if index%mode.writeBack == 0 || index == len(l.Entries) {
-			if err := s.WriteBack(); err != nil {
+			if err := cmp.Or(s.WriteBack(), state.AuditKeys(st)); err != nil {
 				t.Fatalf("entry %d: %v", index, err)
 			}
 			o.readStore(st, index == pinnedNumber("PINNED_SHOW"))
