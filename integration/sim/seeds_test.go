@@ -20,7 +20,7 @@ const (
 )
 
 // TestSeeds plays seeds, as many at a time as there are processors: FLOTILLA_SIM_SEED is the first one,
-// FLOTILLA_SIM_SEEDS how many (one if the first is given). After a failure no other one begins.
+// FLOTILLA_SIM_SEEDS how many (one if the first is given). It reports every seed that fails.
 func TestSeeds(t *testing.T) {
 	newSeedRun(t, seedsDefault).all(t, func(t *testing.T, o Options) *checker.Report {
 		o = vary(o)
@@ -48,11 +48,12 @@ func (r *seedRun) all(t *testing.T, play func(t *testing.T, o Options) *checker.
 	for range min(runtime.GOMAXPROCS(0), r.count) {
 		workers.Go(func() {
 			for {
-				seed, ok := r.take(t)
+				seed, ok := r.take()
 				if !ok {
 					return
 				}
 				if !t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { r.play(t, seed, play) }) {
+					r.noteFailure(seed)
 					t.Errorf("seed %d failed: FLOTILLA_SIM_SEED=%d go test -run '^%s$' ./integration/sim", seed, seed, t.Name())
 				}
 			}
@@ -68,10 +69,11 @@ type seedRun struct {
 	begun time.Time
 
 	mu      sync.Mutex
-	started int    // guarded by mu
-	done    int    // guarded by mu
-	acked   [3]int // guarded by mu, by QoS
-	faults  int    // guarded by mu
+	started int      // guarded by mu
+	done    int      // guarded by mu
+	acked   [3]int   // guarded by mu, by QoS
+	faults  int      // guarded by mu
+	failed  []uint64 // guarded by mu
 }
 
 func newSeedRun(t *testing.T, count int) *seedRun {
@@ -99,10 +101,10 @@ func newSeedRun(t *testing.T, count int) *seedRun {
 	return r
 }
 
-func (r *seedRun) take(t *testing.T) (seed uint64, ok bool) {
+func (r *seedRun) take() (seed uint64, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.started == r.count || t.Failed() {
+	if r.started == r.count {
 		return 0, false
 	}
 	r.started++
@@ -128,6 +130,12 @@ func (r *seedRun) note(rep *checker.Report) {
 	}
 }
 
+func (r *seedRun) noteFailure(seed uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.failed = append(r.failed, seed)
+}
+
 // progress says now and then how far the run is, until stop is called, and then what came of it.
 func (r *seedRun) progress() (stop func()) {
 	tick, end := time.NewTicker(progressEvery), make(chan struct{})
@@ -151,8 +159,8 @@ func (r *seedRun) progress() (stop func()) {
 func (r *seedRun) String() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return fmt.Sprintf("%d of %d seeds from %d on in %v: %d faults, %d acknowledged with QoS 1, %d with QoS 2",
-		r.done, r.count, r.first, time.Since(r.begun).Round(time.Second), r.faults, r.acked[1], r.acked[2])
+	return fmt.Sprintf("%d of %d seeds from %d on in %v: %d faults, %d acknowledged with QoS 1, %d with QoS 2; failed seeds: %v",
+		r.done, r.count, r.first, time.Since(r.begun).Round(time.Second), r.faults, r.acked[1], r.acked[2], r.failed)
 }
 
 // left is how long the rest will take, if it takes as long as what is done.

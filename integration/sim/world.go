@@ -80,6 +80,9 @@ type Options struct {
 	// Log gets what the nodes log from Info on, nil: nothing.
 	Log *zap.Logger
 
+	// onFailure, if it is set, is called at once with each failure that Verdict will report from Failf.
+	onFailure func(text string)
+
 	// mix varies the faults and the clients of Run.
 	mix mix
 }
@@ -175,6 +178,9 @@ func NewWorld(tb testing.TB, opt Options) *World {
 
 // Failf notes a violation; the run goes on, so that its history is whole.
 func (w *World) Failf(format string, args ...any) {
+	if w.opt.onFailure != nil {
+		w.opt.onFailure(fmt.Sprintf(format, args...))
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.failures) < 20 {
