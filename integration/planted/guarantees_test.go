@@ -48,7 +48,7 @@ func guaranteeBugs() []bug {
 		{name: "abandoned-connect-takes-over", does: "a late CONNECT on a closed socket replaces a newer connection if a PUBLISH follows it",
 			by: []simRun{seedsFrom(14)}},
 		{name: "will-routed-by-session-shard", does: "the session's shard routes a retained will, which can overtake the topic's other messages",
-			by: []simRun{seedsFrom(11)}},
+			by: []simRun{directed("TestEveryRetainedMessageArrivesInTheStoredOrder_I14"), seedsFrom(11)}},
 		{name: "publish-after-refusal", does: "an MQTT 3.1.1 connection accepts publishes between a refusal and its close",
 			by: []simRun{seedsFrom(11)}},
 		{name: "backlog-hides-retained", does: "an older value in the session queue keeps a SUBSCRIBE from sending the retained message",

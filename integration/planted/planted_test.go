@@ -1,13 +1,11 @@
 package planted
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -28,7 +26,8 @@ type bug struct {
 	by []simRun
 }
 
-// simRun is one test of the simulation, with the seeds of TestSeeds, or of another room.
+// simRun is one test of the simulation, with the seeds of TestSeeds, or of another package. .ci/tests finds
+// the packages to build by searching this folder for the field room.
 type simRun struct {
 	test        string
 	first, last int
@@ -44,6 +43,8 @@ func (s simRun) String() string {
 	}
 	return fmt.Sprintf("%s, seeds %d to %d", s.test, s.first, s.last)
 }
+
+func (s simRun) pkg() string { return cmp.Or(s.room, "integration/sim") }
 
 func directed(test string) simRun { return simRun{test: test} }
 
@@ -113,7 +114,7 @@ func bugs() []bug {
 		{name: "sleep-before-commit", does: "an MQTT-SN client's sleep is confirmed before it is committed",
 			by: []simRun{directed("TestSNSleepSurvivesItsNode_I40")}},
 		{name: "packet-id-moved", does: "a message has another packet id after each takeover", by: []simRun{directed("TestWithoutFaults"), seeds()}},
-		{name: "overflow-silent", does: "an inbox drops what is beyond its limit, and says nothing", by: []simRun{directed("TestSnapshots"), seeds()}},
+		{name: "overflow-silent", does: "an inbox drops what is beyond its limit, and says nothing", by: []simRun{seeds(), directed("TestSnapshots")}},
 		{name: "broadcast-span-short", does: "a session that returns loses its newest message in a broadcast log",
 			by: []simRun{directed("TestBroadcastLogs")}},
 		{name: "restore-into-a-copy", does: "a snapshot that was installed does not reach the machine", by: []simRun{directed("TestSnapshots")}},
@@ -160,76 +161,31 @@ func chosen(t *testing.T) []string {
 	return append(harness.Rotate(t, "planted bugs", names), "ack-before-commit")
 }
 
-// TestPlanted builds the simulation with the tag planted and runs it with each chosen bug. One of the tests
-// that the bug names must fail, and that test must pass without the bug. FLOTILLA_PLANTED_BIN names a
-// simulation that is already built. FLOTILLA_PLANTED_RANDOM=1 leaves out the hand-written tests.
+// TestPlanted runs tests that were built with the tag planted with each chosen bug. One of the tests that the bug
+// names must fail, and that test must pass without the bug. FLOTILLA_PLANTED_RANDOM=1 leaves out the hand-written
+// tests.
 func TestPlanted(t *testing.T) {
 	harness.Long(t)
 	names := chosen(t)
-	bin := os.Getenv("FLOTILLA_PLANTED_BIN")
-	if bin == "" {
-		bin = filepath.Join(t.TempDir(), "sim.test")
-		harness.GoCommand(t, "test", "-c", "-vet=off", "-tags", "planted", "-o", bin, "./integration/sim")
-	}
-	clean := map[simRun]bool{}
+	p := &player{binaries: map[string]string{}}
 	for _, b := range bugs() {
 		if !slices.Contains(names, b.name) {
 			continue
 		}
+		if os.Getenv("FLOTILLA_PLANTED_RANDOM") != "" {
+			b.by = slices.DeleteFunc(b.by, func(r simRun) bool { return r.first == 0 })
+		}
+		for _, run := range b.by {
+			p.build(t, run.pkg())
+		}
 		t.Run(b.name, func(t *testing.T) {
-			if os.Getenv("FLOTILLA_PLANTED_RANDOM") != "" {
-				b.by = slices.DeleteFunc(b.by, func(r simRun) bool { return r.first == 0 })
-				if len(b.by) == 0 {
-					t.Skip("only a hand-written test finds this bug")
-				}
-			}
-			for _, run := range b.by {
-				seed, out, err := playSim(t, bin, b.name, run)
-				if err == nil {
-					continue
-				}
-				run.first, run.last = seed, seed
-				if !clean[run] {
-					if _, out, err := playSim(t, bin, "", run); err != nil {
-						t.Fatalf("%s also fails without a bug: %v\n%s", run, err, out)
-					}
-					clean[run] = true
-				}
-				t.Logf("%s: caught by %s (seed %d) as %v", b.name, run.test, seed, rules(out))
-				return
-			}
-			t.Errorf("%s (%s): not noticed by %v", b.name, b.does, b.by)
+			t.Parallel() // continues when TestPlanted has returned, and so after all builds
+			p.expectCaught(t, b)
 		})
 	}
 	if slices.Contains(names, pauseBug) {
 		t.Run(pauseBug, plantedPause)
 	}
-}
-
-// playSim runs a test of the simulation with a bug, seed after seed, until one fails.
-func playSim(t *testing.T, bin, bug string, run simRun) (seed int, out []byte, err error) {
-	t.Helper()
-	for seed = run.first; seed <= run.last; seed++ {
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
-		cmd := exec.CommandContext(ctx, bin, "-test.run", "^"+run.test+"$", "-test.timeout", "10m")
-		if run.room != "" {
-			cmd = exec.CommandContext(ctx, "go", "test", "-vet=off", "-tags", "planted", "-count=1", "-run", "^"+run.test+"$", "./"+run.room)
-			cmd.Dir = "../.."
-		}
-		cmd.Env = append(os.Environ(), "FLOTILLA_PLANTED="+bug)
-		if seed != 0 {
-			cmd.Env = append(cmd.Env, fmt.Sprintf("FLOTILLA_SIM_SEED=%d", seed))
-		}
-		out, err = cmd.CombinedOutput()
-		cancel()
-		if err != nil {
-			return seed, out, err
-		}
-		if bytes.Contains(out, []byte("no tests to run")) {
-			t.Fatalf("there is no test %s", run.test)
-		}
-	}
-	return 0, nil, nil
 }
 
 // rules are the rules that an output names as broken.
@@ -259,19 +215,15 @@ func TestPausedGateway(t *testing.T) {
 
 // plantedPause checks that the test above notices a gateway that does not check its lease after a pause.
 func plantedPause(t *testing.T) {
-	bin := filepath.Join(t.TempDir(), "flotilla")
-	harness.GoCommand(t, "build", "-tags", "planted", "-o", bin, "./cmd/flotilla")
-	c := harness.Start(t, harness.Options{Nodes: 3, Bin: bin, Env: []string{"FLOTILLA_PLANTED=" + pauseBug}})
-	machine := harness.WatchMachine(t)
-	for range 10 {
+	c := harness.Start(t, harness.Options{Nodes: 3, Bin: harness.PlantedBinary(t), Env: []string{"FLOTILLA_PLANTED=" + pauseBug}})
+	// The bug acts only if a reader runs before the woken gateway learns what it has missed.
+	for range 40 {
 		if lost := wakeLate(t, c); len(lost) > 0 {
 			t.Logf("lease-unchecked-after-pause: caught by TestPausedGateway as I5: %d acknowledged and never delivered", len(lost))
 			return
 		}
 	}
-	// The bug acts only if a reader runs before the woken gateway closes its connections, and a busy machine can
-	// decide that race the other way every time.
-	machine.Errorf(t, "%s: not noticed", pauseBug)
+	t.Errorf("%s: not noticed", pauseBug)
 }
 
 // wakeLate pauses a gateway, subscribes elsewhere, publishes into the sleeping gateway's sockets, and wakes
