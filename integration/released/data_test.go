@@ -17,8 +17,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 )
 
-func TestMain(m *testing.M) { os.Exit(harness.Run(m)) }
-
 // versions are the folders of testdata: one for each stored format.
 func versions(t *testing.T) []string {
 	t.Helper()
@@ -49,6 +47,7 @@ func clusterAddrs() []string {
 // TestStoredDataOpens: the data directories of a released version are opened by this one, after a stop of all
 // nodes, and hold everything. A node that was removed stays so.
 func TestStoredDataOpens(t *testing.T) {
+	t.Parallel() // the subtests share clusterAddrs, so they run one after the other
 	for _, dir := range versions(t) {
 		t.Run(filepath.Base(dir), func(t *testing.T) {
 			c := harness.New(t, harness.Options{Nodes: 3, ClusterAddrs: clusterAddrs(), Flags: loginFlags()})
@@ -89,8 +88,10 @@ func TestStoredDataOpens(t *testing.T) {
 
 // TestBackupRestores: a backup of a released version is restored by this one, and holds everything.
 func TestBackupRestores(t *testing.T) {
+	t.Parallel()
 	for _, dir := range versions(t) {
 		t.Run(filepath.Base(dir), func(t *testing.T) {
+			t.Parallel()
 			c := harness.Start(t, harness.Options{Nodes: 3, Flags: loginFlags("--set", "settings.shards=3")})
 			o := &operator{c: c}
 			// Without --yes and without a terminal, as in a script written for the first release.
@@ -125,7 +126,7 @@ func TestBackupRestores(t *testing.T) {
 func TestWriteData(t *testing.T) {
 	dir := writes(t)
 	c := harness.New(t, harness.Options{Nodes: 3, ClusterAddrs: clusterAddrs(), Flags: loginFlags("--set", "settings.shards=3", "--set", "raft.snapshot_after=16KiB")})
-	c.Nodes[0].Use(harness.ReleasedBinary(t, thirdRelease))
+	c.Nodes[0].Use(releasedBinary(t, thirdRelease))
 	c.StartAll(t)
 	o := &operator{c: c}
 	restartWith(t, harness.Binary(t), c.Nodes[0], holdVariable)

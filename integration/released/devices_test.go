@@ -20,12 +20,8 @@ import (
 // Format 6 (feature level 12) has added topic IDs, kept wills and sleep of MQTT-SN sessions, pre-shared keys and
 // predefined topics. In its sample, all of them belong to the tenant acme.
 
-const (
-	snAddr   = "127.71.0.3:7472"
-	dtlsAddr = "127.71.0.3:7473"
-	// upIDFile has the topic ID of own/up in the sleeper's session. In a sample without the file, that is 1.
-	upIDFile = "topic-id.txt"
-)
+// upIDFile has the topic ID of own/up in the sleeper's session. In a sample without the file, that is 1.
+const upIDFile = "topic-id.txt"
 
 func upID(t *testing.T, dir string) (id uint16) {
 	text, err := os.ReadFile(filepath.Join(dir, upIDFile))
@@ -37,21 +33,25 @@ func upID(t *testing.T, dir string) (id uint16) {
 	return id
 }
 
-// openSN restarts the third node with MQTT-SN listeners.
-func openSN(t *testing.T, o *operator) {
+// openSN restarts the third node with MQTT-SN listeners, and returns their addresses.
+func openSN(t *testing.T, o *operator) (snAddr, dtlsAddr string) {
 	t.Helper()
+	port, err := harness.FreePort()
+	check(t, err)
+	snAddr, dtlsAddr = fmt.Sprint("127.71.0.3:", port), fmt.Sprint("127.71.0.4:", port)
 	n := o.c.Nodes[2]
 	n.Stop(t)
-	err := n.Launch("--set", `listeners=[{name: sn, addr: "`+snAddr+`", protocol: mqtt-sn, user: "acme:ann"}, `+
+	err = n.Launch("--set", `listeners=[{name: sn, addr: "`+snAddr+`", protocol: mqtt-sn, user: "acme:ann"}, `+
 		`{name: dtls, addr: "`+dtlsAddr+`", protocol: mqtt-sn, psk: user}]`)
 	if err != nil {
 		t.Fatal(err)
 	}
 	n.WaitReady(t)
 	o.run(t, "cluster", "health", "--wait", "60s")
+	return snAddr, dtlsAddr
 }
 
-func dialSN(t *testing.T, opts snclient.Options) *snclient.Client {
+func dialSN(t *testing.T, snAddr string, opts snclient.Options) *snclient.Client {
 	t.Helper()
 	conn, err := new(net.Dialer).DialContext(t.Context(), "udp", snAddr)
 	if err != nil {
@@ -84,11 +84,11 @@ func check(t *testing.T, errs ...error) {
 func fillDevices(t *testing.T, o *operator) []byte {
 	o.run(t, "user", "add", "pump", "--group", "ops", "--psk-file", keyFile(t), "--tenant", "acme")
 	o.run(t, "sn", "topic", "set", "7", "own/${clientid}/level", "--tenant", "acme")
-	openSN(t, o)
+	snAddr, _ := openSN(t, o)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 
-	sleeper := dialSN(t, snclient.Options{
+	sleeper := dialSN(t, snAddr, snclient.Options{
 		ClientID: "sleeper", Will: &snclient.Will{Topic: "own/will", Payload: []byte("overslept"), QoS: 1},
 	})
 	check(t, sleeper.Connect(ctx))
@@ -97,7 +97,7 @@ func fillDevices(t *testing.T, o *operator) []byte {
 	_, err = sleeper.Subscribe(ctx, "own/down/#", 1)
 	check(t, err, sleeper.Sleep(ctx, snclient.MaxDuration))
 
-	away := dialSN(t, snclient.Options{ClientID: "away", Will: &snclient.Will{Topic: "own/will", QoS: 1}})
+	away := dialSN(t, snAddr, snclient.Options{ClientID: "away", Will: &snclient.Will{Topic: "own/will", QoS: 1}})
 	check(t, away.Connect(ctx), away.UpdateWillMessage(ctx, []byte("kept")))
 	check(t, away.Publish(ctx, snclient.Message{Topic: "own/down/1", Payload: []byte("queued"), QoS: 1}))
 	check(t, away.Disconnect(ctx))
@@ -108,14 +108,14 @@ func verifyDevices(t *testing.T, o *operator, dir string) {
 	if slices.Contains([]string{"v1", "v3", "v4", "v5"}, filepath.Base(dir)) {
 		return
 	}
-	openSN(t, o)
+	snAddr, dtlsAddr := openSN(t, o)
 	watcher := connect(t, o.c.Nodes[0], "device-watcher", asAnn)
 	watcher.subscribe(t, "own/#", 1)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
 	defer cancel()
 
 	queued := make(chan snclient.Message, 100)
-	sleeper := dialSN(t, snclient.Options{ClientID: "sleeper", OnMessage: func(m snclient.Message) { queued <- m }})
+	sleeper := dialSN(t, snAddr, snclient.Options{ClientID: "sleeper", OnMessage: func(m snclient.Message) { queued <- m }})
 	if check(t, sleeper.Wake(ctx)); len(queued) == 0 {
 		t.Fatal("the sleeper's queue is empty")
 	}
@@ -124,7 +124,7 @@ func verifyDevices(t *testing.T, o *operator, dir string) {
 	}
 	check(t, sleeper.Connect(ctx), sleeper.Publish(ctx, snclient.Message{TopicID: upID(t, dir), Payload: []byte("old ID"), QoS: 1}))
 
-	check(t, dialSN(t, snclient.Options{ClientID: "away"}).Connect(ctx))
+	check(t, dialSN(t, snAddr, snclient.Options{ClientID: "away"}).Connect(ctx))
 	o.run(t, "session", "rm", "away", "-y", "--tenant", "acme") // this publishes the will
 
 	code, out := command(t, "pub", "-b", "dtls://"+dtlsAddr, "--psk-identity", "acme:pump", "--psk-file", keyFile(t),

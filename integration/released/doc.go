@@ -43,6 +43,8 @@
 // testdata/v13 has format 13, which a cluster writes at feature level 19. It adds the fingerprint of a held QoS 2 packet
 // ID, the recent connections of each shard, and a log in which a shard hands over a retained message.
 //
+// TestRollingUpgrade starts from each release, or with FLOTILLA_LATEST_RELEASE_ONLY=1 from the latest one.
+//
 // TestRollback checks the other direction: 6dec7db must read all that this version writes during a hold.
 //
 // Never regenerate these files. A version with a new format adds its own directory: build that version and

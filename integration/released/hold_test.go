@@ -9,7 +9,8 @@ import (
 
 func TestHoldUnderFaults(t *testing.T) {
 	harness.Long(t)
-	old, current := harness.ReleasedBinary(t, thirdRelease), harness.Binary(t)
+	old, current := releasedBinary(t, thirdRelease), harness.Binary(t)
+	t.Parallel()
 	flags := []string{"--set", "settings.shards=1", "--set", "drain.lb_delay=0s"}
 	start := func(t *testing.T, nodes int) (*operator, *harness.Node) {
 		c := harness.Start(t, harness.Options{Nodes: nodes, Flags: flags, Bin: old})

@@ -2,7 +2,9 @@ package released
 
 import (
 	"bytes"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -16,9 +18,14 @@ func TestReleasedProgramRuns(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts processes: skipped with -short")
 	}
+	dir := os.Getenv("FLOTILLA_BUILD_DIR")
+	if dir == "" {
+		dir = t.TempDir()
+		harness.GoCommand(t, "build", "-ldflags=-s -w", "-o", dir, "./integration/released/testdata/embedder")
+	}
 	c := harness.Start(t, harness.Options{})
 	var stderr bytes.Buffer
-	cmd := exec.CommandContext(t.Context(), "go", "run", "./testdata/embedder", t.TempDir(), "http://"+c.Nodes[0].AdminAddr())
+	cmd := exec.CommandContext(t.Context(), filepath.Join(dir, "embedder"), t.TempDir(), "http://"+c.Nodes[0].AdminAddr())
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {

@@ -40,7 +40,8 @@ type rollback struct {
 // that change wait for a feature level.
 func TestRollback(t *testing.T) {
 	harness.Long(t)
-	r := &rollback{old: harness.ReleasedBinary(t, thirdRelease), current: harness.Binary(t)}
+	r := &rollback{old: releasedBinary(t, thirdRelease), current: harness.Binary(t)}
+	t.Parallel()
 	flags := loginFlags("--set", "settings.shards=3", "--set", "raft.snapshot_after=256KiB")
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: flags, Bin: r.old})
 	r.operator = &operator{c: c}
@@ -175,7 +176,8 @@ func (r *rollback) finalize(t *testing.T) {
 // data directory that this version has created, until the upgrade is finalized.
 func TestHoldOutlivesItsNode(t *testing.T) {
 	harness.Long(t)
-	old, current := harness.ReleasedBinary(t, thirdRelease), harness.Binary(t)
+	old, current := releasedBinary(t, thirdRelease), harness.Binary(t)
+	t.Parallel()
 	c := harness.Start(t, harness.Options{Flags: []string{"--set", "settings.shards=1"}, Bin: old})
 	o, first := &operator{c: c}, c.Nodes[0]
 	kept := message("kept", "retained", 1)

@@ -17,7 +17,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// The released commits. The first one wrote testdata/v1.
+// The released commits. The first one wrote testdata/v1. .ci/tests reads these lines to build them.
 const (
 	firstRelease  = "871af6d"
 	secondRelease = "2a1f041"
@@ -55,9 +55,17 @@ func stream(ctx context.Context, nodes []*harness.Node) (acknowledged int) {
 // cluster reaches the current feature level. A mixed cluster splits shards only if the release can.
 func TestRollingUpgrade(t *testing.T) {
 	harness.Long(t)
-	for _, release := range releases() {
+	list, binaries := releases(), map[string]string{}
+	if os.Getenv("FLOTILLA_LATEST_RELEASE_ONLY") != "" {
+		list = list[len(list)-1:]
+	}
+	for _, release := range list {
+		binaries[release] = releasedBinary(t, release)
+	}
+	t.Parallel()
+	for _, release := range list {
 		t.Run(release, func(t *testing.T) {
-			from := harness.ReleasedBinary(t, release)
+			from := binaries[release]
 			splits := release != firstRelease && release != secondRelease // splits and large records came together
 			t.Run("under load", func(t *testing.T) { rollingUpgrade(t, from, splits) })
 			t.Run("backup with a large record", func(t *testing.T) { restoreLargeRecord(t, from, splits) })

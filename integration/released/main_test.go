@@ -1,0 +1,31 @@
+package released
+
+import (
+	"flag"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/flotilla-mqtt/flotilla/integration/harness"
+)
+
+func TestMain(m *testing.M) {
+	// The parallel tests mostly wait for elections and leases. A flag on the command line still wins.
+	if err := flag.Set("test.parallel", "3"); err != nil {
+		panic(err)
+	}
+	os.Exit(harness.Run(m))
+}
+
+// releasedBinary returns the program of a release, and builds it unless .ci/tests has done so. Call it before
+// t.Parallel, so that no test runs beside the compiler.
+func releasedBinary(t *testing.T, release string) string {
+	t.Helper()
+	if dir := os.Getenv("FLOTILLA_BUILD_DIR"); dir != "" && os.Getenv("FLOTILLA_RELEASED_BIN") == "" {
+		path := filepath.Join(dir, "releases", release)
+		if _, err := os.Stat(path); err == nil {
+			return path
+		}
+	}
+	return harness.ReleasedBinary(t, release)
+}
