@@ -19,23 +19,12 @@ LDFLAGS     := -X main.version=$(VERSION)
 PKGS        ?= ./...
 # The folders of integration that start real processes are the suites. All other packages test themselves.
 IN_PROCESS  := checker|conformance|device|harness|house|sim|tap|traffic
-SUITES       = $$($(GO) list ./integration/... | grep -vE '/integration(/($(IN_PROCESS)))?$$')
 PACKAGES     = $$($(GO) list ./... | grep -v /integration/; $(GO) list ./integration/... | grep -E '/integration/($(IN_PROCESS))$$')
-# `make test` leaves out the packages whose tests take minutes to compile. Its simulation and its three nodes
-# exercise cluster as a whole.
-SHORT        = $$($(GO) list ./... | grep -vE '/flotilla/(cluster|integration|cmd/flotilla-connect)') \
-	./integration/checker ./integration/house ./integration/sim
-# The concurrent packages; conformance runs whole nodes. Pebble's tag leaves out a C library that releases lack.
-RACE_PKGS   ?= ./transport ./transport/socket ./router ./session ./session/auth/... \
-	./cluster $(addprefix ./cluster/,event gateway lane origin payload peer route webhook) \
-	./internal/journal ./internal/journal/recording ./cluster/internal/trace ./cmd/flotilla-connect/flow ./integration/conformance \
-	./cluster/internal/audit ./cluster/internal/backlog ./internal/quicport $(addprefix ./internal/mqttsn/,datagram sn snclient)
-# Pebble checks its invariants in race builds, so the tests that write much take minutes. These run concurrently.
-RACE_RAFT   ?= Simulation|Beside
-RACE         = CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -tags pebblegozstd
 TEST_TIMEOUT ?= 20m
 FUZZTIME    ?= 20s
 BENCHTIME   ?= 1x
+# A long test checks behavior. The benchmarks that follow this variable then measure its speed.
+MEASURE      = -benchtime $(BENCHTIME) -bench
 DIST_TARGETS ?= linux/amd64 linux/arm64 linux/arm linux/riscv64 darwin/amd64 darwin/arm64 windows/amd64
 CROSS_TARGETS ?= windows/amd64 linux/arm
 
@@ -66,12 +55,12 @@ dev: build ## start a local cluster of three processes (data in ./flotilla-dev)
 	./bin/flotilla dev --nodes 3
 
 .PHONY: test
-test: build ## the short tests and three real nodes under kill -9; needs only Go (five minutes)
-	$(GOTEST) $(TESTFLAGS) -p 3 -short $(SHORT)
-	FLOTILLA_BIN=$(CURDIR)/bin/flotilla $(GOTEST) $(TESTFLAGS) -run '^TestFailover$$' ./integration/failover
+test: build ## the tests outside cluster and the connectors, and three real nodes under kill -9; needs only Go
+	.ci/tests test basic
+	.ci/tests test kill
 
 .PHONY: check
-check: ## exactly what CI runs: installs its tools, then test, lint, cross, race, test-packages and test-suites
+check: ## exactly what CI runs: installs its tools, builds, lints and tests; the slowest parts rotate
 	./.ci/run
 
 .PHONY: lint
@@ -89,18 +78,16 @@ quick: ## the short tests of the packages that differ from main, or of PKG=sessi
 	@.ci/quick $(or $(PKG),$(ROOM))
 
 .PHONY: test-packages
-test-packages: ## all tests that need no broker process, without -short: in-process clusters, conformance, simulation
-	$(GOTEST) $(TESTFLAGS) -p 3 $(PACKAGES)
+test-packages: ## all package tests: in-process clusters, conformance, simulation and planted bugs; ONLY=REGEXP selects packages
+	.ci/tests test basic packages raced
 
 .PHONY: test-suites
-test-suites: ## the suites with real processes, clients, databases and a browser, two at a time
-	$(GO) build -o bin/suites/flotilla $${FLOTILLA_TAGS:+-tags $$FLOTILLA_TAGS} ./cmd/flotilla
-	FLOTILLA_BIN=$${FLOTILLA_BIN:-$(CURDIR)/bin/suites/flotilla} $(GOTEST) $(TESTFLAGS) -count=1 -p 2 $(SUITES)
+test-suites: ## the suites with real processes, clients, databases and a browser; ONLY=REGEXP selects suites, JOBS=N run at a time
+	.ci/tests test kill suites databases
 
 .PHONY: race
 race: ## the concurrent packages under the race detector (needs a C compiler)
-	$(RACE) -p 3 $(RACE_PKGS)
-	$(RACE) -short -run '$(RACE_RAFT)' ./raftfsm ./raftfsm/state
+	.ci/tests test race
 
 .PHONY: cover
 cover: ## coverage of all packages in cover.html
@@ -127,6 +114,10 @@ trace: ## write TRACEABILITY.md again from the statements and the names of the t
 
 ##@ Long tests
 
+.PHONY: check-all
+check-all: ## like check, with everything that rotates: cross builds, old releases, databases, fault classes and planted bugs
+	./.ci/run all
+
 .PHONY: faults
 faults: ## every fault class, then the long fault runs; the report is left in faults-out/ (an hour or more)
 	FLOTILLA_FAULTS=1 $(GO) test -v -count=1 -timeout 180m -run '^Test(FaultClasses|Failover|Partition|FiveNodes|SharesUnderKills|FleetUnderFaults)$$' ./integration/failover
@@ -144,24 +135,24 @@ faults-connect: ## all targets of connectors at once: 1,000 messages a second an
 .PHONY: sim
 sim: ## 10,000 seeds of simulated clusters, as many at a time as there are CPUs (hours)
 	$(GO) test -c -o bin/sim.test ./integration/sim
-	cd integration/sim && GOGC=$${GOGC:-400} FLOTILLA_SIM_SEEDS=$${FLOTILLA_SIM_SEEDS:-10000} ../../bin/sim.test -test.timeout 24h -test.run '^TestSeeds$$'
+	cd integration/sim && FLOTILLA_SIM_SEEDS=$${FLOTILLA_SIM_SEEDS:-10000} ../../bin/sim.test -test.timeout 0 -test.run '^TestSeeds$$'
 
 .PHONY: sim-history
 sim-history: ## 200 seeds that compare the message history's verdicts with what the clients saw; prints the totals
-	cd integration/sim && GOGC=$${GOGC:-400} GOMEMLIMIT=$${GOMEMLIMIT:-6GiB} FLOTILLA_SIM_SEEDS=$${FLOTILLA_SIM_SEEDS:-200} $(GO) test -vet=off -timeout 2h -run '^TestHistoryVerdicts$$'
+	cd integration/sim && FLOTILLA_SIM_SEEDS=$${FLOTILLA_SIM_SEEDS:-200} $(GO) test -vet=off -timeout 2h -run '^TestHistoryVerdicts$$'
 
 .PHONY: planted
 planted: ## each planted bug must be caught by the suites
-	FLOTILLA_PLANTED_ALL=1 $(GO) test -v -count=1 -timeout 120m -run '^TestPlanted' ./integration/planted
+	FLOTILLA_PLANTED_ALL=1 $(GO) test -vet=off -v -count=1 -parallel $(or $(JOBS),4) -timeout 120m -run '^TestPlanted' ./integration/planted
 
 .PHONY: scenarios
 scenarios: ## the full scenarios: 1,000 wills, 1,000,000 retained, abuse, overflow, shares under kills, membership
-	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -p 1 -timeout 120m -run '^Test(Wills|Retained|Abuse|Overflow|SlowConsumer|Shares|Membership)' \
+	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -p 1 -timeout 120m -run '^Test(Wills|Retained|Abuse|Overflow|SlowConsumer|Shares|Membership)' $(MEASURE) 'RetainedMillion|Abuse|Membership' \
 		./integration/delivery ./integration/failover ./integration/limits ./integration/security
 
 .PHONY: membership
 membership: ## from one node to five and back under traffic
-	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -timeout 60m -run '^TestMembership' ./integration/failover
+	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -timeout 60m -run '^TestMembership' $(MEASURE) Membership ./integration/failover
 
 .PHONY: growth
 growth: ## from one shard on three nodes to eight shards on seven under traffic; 200 ephemeral gateways come and go
@@ -182,7 +173,7 @@ sleepers: ## 10,000 sleeping MQTT-SN devices, 10 % datagram loss and a crashed n
 
 .PHONY: wakes
 wakes: ## empty MQTT-SN wakes per second on three nodes
-	FLOTILLA_SCENARIOS=1 FLOTILLA_WAKE_SECONDS=20 $(GO) test -v -count=1 -run '^TestEmptyWakeRate$$' ./integration/limits
+	FLOTILLA_SCENARIOS=1 FLOTILLA_WAKE_SECONDS=20 $(GO) test -v -count=1 -run '^$$' $(MEASURE) EmptyWakeRate ./integration/limits
 
 .PHONY: steady
 steady: build ## CPU saturation and slow disks disconnect nobody and make no node unready, also with mixed versions (ten minutes)
@@ -191,15 +182,15 @@ steady: build ## CPU saturation and slow disks disconnect nobody and make no nod
 
 .PHONY: probe
 probe: ## 10,000 times: is a SUBACK effective everywhere, idle and under faults
-	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -timeout 60m -run '^TestProbe' ./integration/delivery
+	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -timeout 60m -run '^TestProbe' $(MEASURE) Suback ./integration/delivery
 
 .PHONY: lists
 lists: ## the lists of the API with 100,000 sessions
-	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -timeout 60m -run '^TestLists' ./integration/admin
+	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -timeout 60m -run '^TestLists' $(MEASURE) Lists ./integration/admin
 
 .PHONY: backlog
 backlog: ## 1,000,000 queued messages, all nodes restarted, all messages arrive
-	FLOTILLA_BACKLOG_MESSAGES=1000000 $(GO) test -v -count=1 -timeout 60m -run '^TestBacklog' ./integration/recovery
+	FLOTILLA_SCENARIOS=1 FLOTILLA_BACKLOG_MESSAGES=1000000 $(GO) test -v -count=1 -timeout 60m -run '^TestBacklog' $(MEASURE) BacklogRestart ./integration/recovery
 
 .PHONY: catchup
 catchup: ## a stopped node misses 200,000 messages and catches up by log and by snapshot
@@ -211,11 +202,11 @@ security: ## the attacks on the cluster port, long form
 
 .PHONY: revocation
 revocation: ## permissions are revoked under load: 200 times, and 50 times with a node killed or paused (ten minutes)
-	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -timeout 60m -run '^TestRevocation' ./integration/security
+	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -timeout 60m -run '^TestRevocation' $(MEASURE) Revocation ./integration/security
 
 .PHONY: logins
 logins: ## 10,000 clients of a killed node log in again with passwords, beside connected ones (three minutes)
-	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -timeout 20m -run '^TestLoginsOfALostNode$$' ./integration/security
+	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -timeout 20m -run '^$$' $(MEASURE) LoginsOfALostNode ./integration/security
 
 .PHONY: streams
 streams: ## 30 minutes of random packet streams against a live node
@@ -242,7 +233,7 @@ netns: build ## run the pages on setup, operations, upgrades and recovery with t
 ##@ Benchmarks
 
 .PHONY: bench
-bench: ## each benchmark, BENCHTIME rounds (default 1x, so that none rots)
+bench: ## each benchmark, BENCHTIME rounds (default 1x, so that none rots); the long ones run with their long tests
 	$(GO) test -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) -timeout 20m $(PKGS)
 
 .PHONY: bench-figures

@@ -1,0 +1,50 @@
+# Sourced by .ci/run: decides which of the slow parts run. A part runs in its turn, and also unless it has passed on
+# this machine with the present content of its files.
+
+parts=(cross releases databases)
+
+# files_of PART prints the files and folders that count as the code of a part.
+files_of() {
+  echo go.mod go.sum Makefile .ci
+  case $1 in
+    cross)
+      echo deploy/dist.sh
+      git grep --untracked -lE '^//go:build|"(syscall|unsafe|golang.org/x/sys/.*)"$' -- '*.go' ':!*_test.go'
+      git ls-files --cached --others --exclude-standard '*_'{linux,darwin,windows,amd64,arm,arm64}.go ;;
+    releases) echo integration/{released,harness} raftfsm cluster/{backup,form,local,peer,wire} ;;
+    databases) echo integration/{connect,harness} cmd/flotilla-connect cmd/flotilla/mqttc deploy/{connect,grafana,prometheus} ;;
+  esac
+}
+
+# stamp_of PART prints the file whose existence says that the part has passed with its present code.
+stamp_of() {
+  local sum
+  sum=$(git ls-files -z --cached --others --exclude-standard -- $(files_of "$1") | sort -z |
+    { xargs -0 sha256sum 2>&1 || true; } | sha256sum) # the error for a deleted file changes the sum too
+  echo "$cache/passed/$1-${sum%% *}"
+}
+
+# choose_parts [all] fills stamps with the parts that run, and prints the decision for each part.
+declare -A stamps
+choose_parts() {
+  local part stamp why
+  for part in "${parts[@]}"; do
+    stamp=$(stamp_of "$part")
+    if [ "${1:-}" = all ]; then
+      why="all parts were requested"
+    elif [ "$part" = "${parts[FLOTILLA_ROTATION % ${#parts[@]}]}" ]; then
+      why="it has its turn"
+    elif ! [ -e "$stamp" ]; then
+      why="its present code has not passed on this machine"
+    else
+      echo "left out: $part, whose present code has passed before; make check-all includes it"
+      continue
+    fi
+    echo "included: $part, because $why"
+    stamps[$part]=$stamp
+    rm -f "$stamp" # a part that fails must run again
+  done
+}
+
+included() { [ -n "${stamps[$1]:-}" ]; }
+record_pass() { ! included "$1" || { mkdir -p "$cache/passed" && touch "${stamps[$1]}"; }; }
