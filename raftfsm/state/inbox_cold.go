@@ -105,7 +105,7 @@ func readEntry(seq uint64, v []byte) (c entryInfo, body []byte, err error) {
 	return c, body, r.err("inbox entry")
 }
 
-// coldKey names a cold entry of the prefetch.
+// coldKey names an entry in queueStore.cold.
 type coldKey struct{ sid, seq uint64 }
 
 // getCold is get for an entry that is not in memory. It reads the store unless the entry was prefetched.

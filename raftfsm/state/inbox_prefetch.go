@@ -22,7 +22,7 @@ func (qs *queueStore) needsPrefetch(now int64) (entries, due bool) {
 func (qs *queueStore) prefetch(q *queue, ranges []command.Range) {
 	b := q.box
 	for _, r := range ranges {
-		if r.From, r.To = max(r.From, b.floor), min(r.To, b.next-1); r.From > r.To || b.coldLive() == 0 {
+		if r.From, r.To = max(r.From, b.floor), min(r.To, noSeq-1); r.From > r.To || b.coldLive() == 0 {
 			continue
 		}
 		to := min(r.To, b.hot-1)
@@ -32,7 +32,8 @@ func (qs *queueStore) prefetch(q *queue, ranges []command.Range) {
 				return true
 			}))
 		}
-		if r.From < r.To { // it may have gaps, and each missing sequence would cost a read
+		// Each gap would cost another read. A span of a broadcast log can still add gaps from b.next on.
+		if _, found := qs.cold[coldKey{q.sid, r.From}]; r.From < r.To || !found {
 			set := qs.prefetched[q]
 			set.cut(r.From, r.To+1)
 			qs.prefetched[q] = slices.Insert(set, set.find(r.From), r)

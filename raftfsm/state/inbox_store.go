@@ -214,6 +214,9 @@ func (qs *queueStore) forget(q *queue, c *entryInfo) {
 		b.received--
 		qs.received--
 	}
+	if c.seq < b.hot {
+		delete(qs.cold, coldKey{q.sid, c.seq}) // drop_oldest would grow the map by sessions times publishes
+	}
 	qs.msgs.letBodyOf(c)
 	qs.markDirty(q)
 }

@@ -152,6 +152,42 @@ func TestQueueStoreReadsAPrefetchedRangeOnce(t *testing.T) {
 	}
 }
 
+// The entries of a broadcast log are gaps in the inbox. A late Ack closes their span after the prefetch.
+func TestQueueStoreReadsNoGapAfterItsPrefetch(t *testing.T) {
+	for _, acked := range []command.Range{{From: 2, To: 2}, {From: 3, To: 3}, {From: 3, To: 102}} {
+		r := newStoreRig(1)
+		r.push(0)
+		r.q.box.skip(1)
+		r.writeBack()
+		r.prefetch(r.q, []command.Range{acked})
+		r.q.box.skip(100)
+		r.q.box.trim()
+		r.disk.reads = 0
+		for seq := acked.From; seq <= acked.To; seq++ {
+			r.remove(r.q, seq)
+		}
+		if r.disk.reads != 0 || r.messages != 1 {
+			t.Errorf("%v: %d reads, and %d entries are left", acked, r.disk.reads, r.messages)
+		}
+	}
+}
+
+// One log entry can drop a message of every full session for each of its publishes, and a map never shrinks.
+func TestQueueStoreKeepsNothingOfDroppedEntries(t *testing.T) {
+	r := newStoreRig(1)
+	for range 100 {
+		r.push(0)
+	}
+	r.writeBack()
+	for range 100 {
+		e, _ := r.first(r.q, 0, noSeq)
+		r.remove(r.q, e.seq)
+	}
+	if len(r.cold) != 0 || r.messages != 0 {
+		t.Errorf("%d entries are cached, and %d queued", len(r.cold), r.messages)
+	}
+}
+
 func TestQueueStoreExpiresInOrderAndResumes(t *testing.T) {
 	for inMemory := 1; inMemory <= 5; inMemory++ {
 		r := newStoreRig(inMemory)

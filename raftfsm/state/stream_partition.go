@@ -219,7 +219,7 @@ func (st *streamPartition) wakeReaders(s *Shard) {
 	}
 }
 
-// inStreams returns the part of inboxMessages and inboxBytes that is in no queue.
+// inStreams returns the part of the totals of queueStore that belongs to streams and delayed messages.
 func (s *Shard) inStreams() (messages, bytes uint64) {
 	for st := range s.streams.all {
 		messages, bytes = messages+st.box.count, bytes+st.box.bytes
