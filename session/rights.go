@@ -160,8 +160,7 @@ func (c *Conn) reviewLocked() {
 	}
 	var lost []string
 	for f := range c.filters.All() {
-		// The set does not have the QoS, so a filter stays if any QoS is allowed.
-		if d := &c.deps; !d.keepsLocked(r, f, 0) && !d.keepsLocked(r, f, 1) && !d.keepsLocked(r, f, 2) {
+		if !c.staysLocked(r, f) {
 			lost = append(lost, f)
 		}
 	}
@@ -176,6 +175,16 @@ func (c *Conn) reviewLocked() {
 	if c.scheduler.suspended {
 		c.scheduler.suspendLocked(false)
 	}
+}
+
+// staysLocked reports whether a filter passes a review. The connection knows the QoS only of a stream's reader, so
+// another filter stays if any QoS is allowed.
+func (c *Conn) staysLocked(r *enforced, filter string) bool {
+	d := &c.deps
+	if reader := c.scheduler.streams.find(filter); reader != nil {
+		return d.keepsLocked(r, filter, reader.sub.QoS)
+	}
+	return d.keepsLocked(r, filter, 0) || d.keepsLocked(r, filter, 1) || d.keepsLocked(r, filter, 2)
 }
 
 func (c *Conn) passedReviewLocked(r *enforced) bool { return r == c.review.passed }

@@ -269,6 +269,26 @@ func TestStreamPermissionIsRevoked(t *testing.T) {
 	})
 }
 
+// loweredQoS can take away the permission to subscribe with QoS 1.
+type loweredQoS struct{ rereadRules }
+
+func (r *loweredQoS) MaySubscribe(_ *session.Identity, _ string, qos byte) bool {
+	return qos == 0 || !r.denies.Load()
+}
+
+func TestStreamPermissionIsRevokedForItsQoS_I30(t *testing.T) {
+	runStream(t, func(r *rig, b *streamBackend) {
+		rules := &loweredQoS{}
+		b.Server.Enforce(rules)
+		c, _ := r.durable(mqtt.V5, "c")
+		c.Subscribe(r.T, 1, fromStart)
+		rules.denies.Store(true)
+		b.add(0, 1, onTopic("t"))
+		c.ExpectNothing(r.T, time.Second)
+		r.wantFilters("c")
+	})
+}
+
 func TestStreamOffsetUnderItsOlderName(t *testing.T) {
 	runStream(t, func(r *rig, b *streamBackend) {
 		older := mqtt.UserProperty{Key: "$stream.start-from", Value: "earliest"}
