@@ -1,21 +1,18 @@
 package harness
 
 import (
-	"bufio"
+	"encoding/binary"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 )
 
 // diallers tells which process dialled a connection. All nodes dial from loopback, so the socket is looked up
-// in /proc: each process lists the inodes of its sockets, and the kernel's table gives the local port of an
-// inode. One reading answers all who asked before it began: when each read for itself, a table of thousands
-// of dead sockets was read thousands of times, nodes gave up and dialled again, and the table grew until the
-// test had no descriptor left.
+// in /proc, where each process lists the inodes of its sockets. One reading answers all who asked before it began.
 type diallers struct {
 	pids func() map[int]string // by process id: what to call it
 
@@ -25,14 +22,14 @@ type diallers struct {
 }
 
 type dialReading struct {
-	done   chan struct{}
-	byPort map[int]string
+	done    chan struct{}
+	byInode map[string]string
 }
 
 // of names the process that dialled conn, "" if it is gone or not one of ours.
 func (d *diallers) of(conn net.Conn) string {
-	addr, ok := conn.RemoteAddr().(*net.TCPAddr)
-	if !ok {
+	inode, err := peerInode(conn)
+	if err != nil {
 		return ""
 	}
 	d.mu.Lock()
@@ -46,7 +43,7 @@ func (d *diallers) of(conn net.Conn) string {
 	}
 	d.mu.Unlock()
 	<-r.done
-	return r.byPort[addr.Port]
+	return r.byInode[inode]
 }
 
 // run reads until nobody asks any more.
@@ -60,7 +57,7 @@ func (d *diallers) run() {
 		if r == nil {
 			return
 		}
-		r.byPort = socketPorts(socketInodes(d.pids()))
+		r.byInode = socketInodes(d.pids())
 		close(r.done)
 	}
 }
@@ -92,26 +89,44 @@ func socketInodes(pids map[int]string) map[string]string {
 	return owner
 }
 
-// socketPorts are the ports of 127.0.0.1 that those sockets are bound to.
-func socketPorts(owner map[string]string) map[int]string {
-	byPort := map[int]string{}
-	f, err := os.Open("/proc/net/tcp")
+// peerInode returns the inode of the other end of an IPv4 loopback connection, through sock_diag(7). On a busy
+// machine, reading all sockets from /proc/net/tcp takes longer than a node waits for its peer.
+func peerInode(conn net.Conn) (string, error) {
+	const sockDiagByFamily, inodeOffset = 20, syscall.NLMSG_HDRLEN + 68
+	var request struct { // inet_diag_req_v2
+		Header           syscall.NlMsghdr
+		Family, Protocol uint8
+		_                [6]byte
+		Ports            [2][2]byte
+		Addrs            [2][16]byte
+		_                uint32
+		Cookie           int64
+	}
+	request.Header = syscall.NlMsghdr{Len: uint32(binary.Size(request)), Type: sockDiagByFamily, Flags: syscall.NLM_F_REQUEST}
+	request.Family, request.Protocol, request.Cookie = syscall.AF_INET, syscall.IPPROTO_TCP, -1
+	for i, end := range []net.Addr{conn.RemoteAddr(), conn.LocalAddr()} {
+		if addr, ok := end.(*net.TCPAddr); ok {
+			binary.BigEndian.PutUint16(request.Ports[i][:], uint16(addr.Port))
+			copy(request.Addrs[i][:], addr.IP.To4())
+		}
+	}
+	fd, err := syscall.Socket(syscall.AF_NETLINK, syscall.SOCK_DGRAM|syscall.SOCK_CLOEXEC, syscall.NETLINK_INET_DIAG)
 	if err != nil {
-		return byPort
+		return "", err
 	}
-	defer f.Close()
-	for lines := bufio.NewScanner(f); lines.Scan(); {
-		fields := strings.Fields(lines.Text())
-		if len(fields) <= 9 || owner[fields[9]] == "" {
-			continue
-		}
-		if hex, ok := strings.CutPrefix(fields[1], "0100007F:"); ok {
-			if port, err := strconv.ParseUint(hex, 16, 16); err == nil {
-				byPort[int(port)] = owner[fields[9]]
-			}
-		}
+	kernel := os.NewFile(uintptr(fd), "sock_diag")
+	defer kernel.Close()
+	if err := binary.Write(kernel, binary.NativeEndian, request); err != nil {
+		return "", err
 	}
-	return byPort
+	reply := make([]byte, 1024)
+	if _, err := kernel.Read(reply); err != nil {
+		return "", err
+	}
+	if binary.NativeEndian.Uint16(reply[4:]) != sockDiagByFamily {
+		return "", fmt.Errorf("no socket at %s", conn.RemoteAddr())
+	}
+	return fmt.Sprint(binary.NativeEndian.Uint32(reply[inodeOffset:])), nil
 }
 
 // stopped tells whether every thread of a process is in state T.
