@@ -224,7 +224,7 @@ func TestWithoutQuorum(t *testing.T) {
 	if err := harness.KillAll(c.Nodes[1:]...); err != nil {
 		t.Fatal(err)
 	}
-	lost, machine := time.Now(), harness.WatchMachine(t)
+	lost := time.Now()
 
 	ctx, cancel := context.WithTimeout(t.Context(), harness.Slack(10*time.Second))
 	defer cancel()
@@ -233,7 +233,7 @@ func TestWithoutQuorum(t *testing.T) {
 	}
 	client.WaitGone(t, harness.Slack(8*time.Second))
 	// Lease 5 s + 1 s, and a second for the rest.
-	machine.Within(t, "dropping the client", time.Since(lost), 7*time.Second)
+	harness.Within(t, "dropping the client", time.Since(lost), 7*time.Second)
 	harness.Wait(t, harness.Patience, "/readyz to fail", func(ctx context.Context) error {
 		err := alone.Readyz(ctx)
 		var answer *harness.HTTPError
@@ -242,7 +242,7 @@ func TestWithoutQuorum(t *testing.T) {
 		}
 		return fmt.Errorf("it says %w", err)
 	})
-	machine.Within(t, "failing /readyz", time.Since(lost), 10*time.Second)
+	harness.Within(t, "failing /readyz", time.Since(lost), 10*time.Second)
 	if err := alone.Do(t.Context(), http.MethodGet, "/livez", nil, nil); err != nil {
 		t.Errorf("/livez without a quorum: %v", err)
 	}
@@ -252,7 +252,7 @@ func TestWithoutQuorum(t *testing.T) {
 	if err == nil || errors.As(err, &refused) {
 		t.Errorf("CONNECT without a quorum: %v, want a closed connection", err)
 	}
-	machine.Within(t, "CONNECT without a quorum", time.Since(start), 7*time.Second)
+	harness.Within(t, "CONNECT without a quorum", time.Since(start), 7*time.Second)
 	s, err := alone.Status(t.Context())
 	if err != nil || s.Healthy || len(s.Reasons) == 0 {
 		t.Errorf("status without a quorum: healthy %v, reasons %q, %v", s.Healthy, s.Reasons, err)

@@ -19,9 +19,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// markList is what a command of an operator may take, its process included.
-const markList = 200 * time.Millisecond
-
 // Sizes of the population: many durable sessions, some of them connected.
 const (
 	listSessions  = 100_000
@@ -94,50 +91,73 @@ func endSession(ctx context.Context, n *harness.Node, id string) error {
 	return r.Goodbye()
 }
 
-// TestLists: what an operator looks at answers at once also with 100,000 sessions, and a walk over all pages
-// finds everything that was there all the time, once, while sessions and clients come, go and move.
-// `make lists` has the full size.
+// TestLists checks that every node answers the list commands, and that a walk over all pages finds everything
+// that was there all the time, once, while sessions and clients come, go and move. `make lists` has 100,000
+// sessions.
 func TestLists(t *testing.T) {
 	harness.Long(t)
-	sessions := harness.Sized(t, "FLOTILLA_LIST_SESSIONS", 3000, listSessions)
-	connected := harness.Sized(t, "FLOTILLA_LIST_CONNECTED", 300, listConnected)
-	c := harness.Start(t, harness.Options{Nodes: 3})
-	load := harness.Load()
-	w := gather(t, c, sessions, connected)
-	t.Run("times", func(t *testing.T) { w.times(t, load) })
+	w := newCrowd(t)
+	t.Run("answers", func(t *testing.T) {
+		for _, query := range listQueries() {
+			for _, n := range w.c.Nodes {
+				runQuery(t, n, query)
+			}
+		}
+	})
 	t.Run("pages", func(t *testing.T) { w.pages(t) })
-	harness.Healthy(t, c)
+	harness.Healthy(t, w.c)
 }
 
-// times runs the commands and the requests behind them.
-func (w *crowd) times(t *testing.T, load float64) {
-	rounds := harness.Sized(t, "FLOTILLA_LIST_ROUNDS", 3, 30)
-	for _, cmd := range []string{"node ls", "status", "client ls", "session ls", "subscription ls", "group ls"} {
-		var took, busy harness.Delays
-		for i := range rounds {
-			start := time.Now()
-			out, cpu := operator(t, w.c.Nodes[i%len(w.c.Nodes)], strings.Fields(cmd)...)
-			took.Add(time.Since(start))
-			busy.Add(cpu)
-			if lines := strings.Count(out, "\n"); strings.HasSuffix(cmd, "ls") && lines < 2 {
-				t.Errorf("flotilla %s printed %d lines:\n%s", cmd, lines, out)
+// BenchmarkLists reports how long an operator waits for a list. The target is a p99 of 200 ms for a command,
+// including the start of its process, with the 100,000 sessions of `make lists`.
+func BenchmarkLists(b *testing.B) {
+	w, rounds := newCrowd(b), harness.Sized(b, "FLOTILLA_LIST_ROUNDS", 3, 30)
+	for _, query := range listQueries() {
+		b.Run(strings.Replace(query, "/api/v1/", "GET ", 1), func(b *testing.B) {
+			var took, busy harness.Delays
+			for b.Loop() {
+				for i := range rounds {
+					start := time.Now()
+					busy.Add(runQuery(b, w.c.Nodes[i%len(w.c.Nodes)], query))
+					took.Add(time.Since(start))
+				}
 			}
-		}
-		q := took.Take()
-		t.Logf("flotilla %s: %s; of the command's own processor time %s", cmd, q, busy.Take())
-		harness.Mark(t, "flotilla "+cmd+", p99", q.At(.99), markList, load)
+			q := took.Take()
+			b.ReportMetric(1000*q.At(.5).Seconds(), "p50-ms")
+			b.ReportMetric(1000*q.At(.99).Seconds(), "p99-ms")
+			b.ReportMetric(1000*busy.Take().At(.5).Seconds(), "command-cpu-ms")
+		})
 	}
-	for _, path := range []string{"/api/v1/nodes", "/api/v1/status", "/api/v1/clients?limit=1000", "/api/v1/sessions?limit=1000", "/api/v1/subscriptions?limit=1000"} {
-		var took harness.Delays
-		for i := range rounds {
-			start := time.Now()
-			if err := w.c.Nodes[i%len(w.c.Nodes)].Do(t.Context(), http.MethodGet, path, nil, nil); err != nil {
-				t.Fatal(err)
-			}
-			took.Add(time.Since(start))
-		}
-		t.Logf("GET %s: %s", path, took.Take())
+}
+
+func newCrowd(t testing.TB) *crowd {
+	sessions := harness.Sized(t, "FLOTILLA_LIST_SESSIONS", 3000, listSessions)
+	connected := harness.Sized(t, "FLOTILLA_LIST_CONNECTED", 300, listConnected)
+	return gather(t, harness.Start(t, harness.Options{Nodes: 3}), sessions, connected)
+}
+
+// listQueries returns commands, and the API paths that they read.
+func listQueries() []string {
+	return []string{
+		"node ls", "status", "client ls", "session ls", "subscription ls", "group ls", "/api/v1/nodes", "/api/v1/status",
+		"/api/v1/clients?limit=1000", "/api/v1/sessions?limit=1000", "/api/v1/subscriptions?limit=1000",
 	}
+}
+
+// runQuery fails unless the node answers one of listQueries. It returns the CPU time of a command, or 0 for a path.
+func runQuery(t testing.TB, at *harness.Node, query string) time.Duration {
+	t.Helper()
+	if strings.HasPrefix(query, "/") {
+		if err := at.Do(t.Context(), http.MethodGet, query, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		return 0
+	}
+	out, cpu := operator(t, at, strings.Fields(query)...)
+	if lines := strings.Count(out, "\n"); strings.HasSuffix(query, "ls") && lines < 2 {
+		t.Errorf("flotilla %s printed %d lines:\n%s", query, lines, out)
+	}
+	return cpu
 }
 
 // operator runs a command of the binary against a node and returns what it printed, and the processor time

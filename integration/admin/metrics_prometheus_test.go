@@ -273,7 +273,6 @@ var (
 // that is true: a certificate that ends tomorrow.
 func TestPrometheus(t *testing.T) {
 	harness.Long(t)
-	machine := harness.WatchMachine(t)
 	c := observed(t)
 	p := startPrometheus(t, c)
 	harness.Wait(t, harness.Patience, "scrapes of all nodes", func(ctx context.Context) error {
@@ -313,11 +312,11 @@ func TestPrometheus(t *testing.T) {
 			}
 		}
 	}
-	p.checkAlerts(machine)
+	p.checkAlerts()
 }
 
 // checkAlerts waits until every rule was evaluated, and checks that only the expected alert fires.
-func (p *prom) checkAlerts(machine *harness.Machine) {
+func (p *prom) checkAlerts() {
 	var state struct {
 		Groups []struct {
 			Rules []struct{ Name, Health, LastError, State string }
@@ -346,11 +345,8 @@ func (p *prom) checkAlerts(machine *harness.Machine) {
 	})
 	for _, g := range state.Groups {
 		for _, r := range g.Rules {
-			switch firing, expected := r.State == "firing", r.Name == "FlotillaCertificateEnds"; {
-			case expected && !firing:
+			if (r.State == "firing") != (r.Name == "FlotillaCertificateEnds") {
 				p.t.Errorf("%s is %s", r.Name, r.State)
-			case firing && !expected: // a machine that stalls raises some alerts for good reason
-				machine.Errorf(p.t, "%s is firing", r.Name)
 			}
 		}
 	}

@@ -39,7 +39,7 @@ func TestClientsComeBack(t *testing.T) {
 	for _, v := range mosquittoVersions() {
 		startForever(t, n1, v)
 	}
-	began, machine := time.Now(), harness.WatchMachine(t)
+	began := time.Now()
 	all := func(within time.Duration, what string) {
 		t.Helper()
 		start := time.Now()
@@ -49,7 +49,7 @@ func TestClientsComeBack(t *testing.T) {
 			}
 			return nil
 		})
-		machine.Within(t, what, time.Since(start), within)
+		harness.Within(t, what, time.Since(start), within)
 		t.Logf("%s: %v", what, time.Since(began).Round(100*time.Millisecond))
 	}
 	forever := func(want int) {
@@ -62,7 +62,7 @@ func TestClientsComeBack(t *testing.T) {
 			}
 			return nil
 		})
-		machine.Within(t, "reconnecting mosquitto_sub", time.Since(start), backWithin)
+		harness.Within(t, "reconnecting mosquitto_sub", time.Since(start), backWithin)
 		t.Logf("mosquitto_sub is there: %v", time.Since(began).Round(100*time.Millisecond))
 	}
 	all(harness.Patience, "all are connected")

@@ -2,16 +2,11 @@ package clients
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
 	"fmt"
-	"math/big"
 	"net"
 	"os"
 	"os/exec"
@@ -19,10 +14,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/internal/testkit"
 )
 
 // terminated is a node behind a proxy that terminates TLS, with an example configuration from deploy/proxy.
@@ -143,16 +138,8 @@ func TestPSKThroughStunnel(t *testing.T) {
 
 // selfSigned returns a client certificate with a common name, and its PEM. It is its own CA.
 func (p *terminated) selfSigned(name, organization string) (tls.Certificate, string) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	p.check(err)
-	c := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: name, Organization: []string{organization}},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-	}
-	der, err := x509.CreateCertificate(rand.Reader, c, c, &key.PublicKey, key)
-	p.check(err)
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key},
-		string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
+	c := testkit.Issue(p, &x509.Certificate{Subject: pkix.Name{CommonName: name, Organization: []string{organization}}}, nil)
+	return c.TLS(), string(c.PEM())
 }
 
 func TestProxyIdentityThroughHAProxy(t *testing.T) {

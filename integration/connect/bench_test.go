@@ -2,6 +2,7 @@ package connect
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math"
 	"os"
@@ -38,11 +39,12 @@ func TestBench(t *testing.T) {
 			pass := func(rate, total int) (perSecond float64) {
 				began := time.Now()
 				l.stream.run(t.Context(), rate, total, 4*time.Millisecond)
-				for int(in.row(name).Stored) < len(l.stream.acknowledged.all()) {
-					if harness.Pause(t.Context(), 20*time.Millisecond); time.Since(began) > harness.Patience {
-						t.Fatalf("the connector does not catch up: %+v", in.row(name))
+				harness.Wait(t, harness.Patience, "the connector to catch up", func(context.Context) error {
+					if r := in.row(name); int(r.Stored) < len(l.stream.acknowledged.all()) {
+						return fmt.Errorf("%+v", r)
 					}
-				}
+					return nil
+				})
 				return float64(total) / time.Since(began).Seconds()
 			}
 			pass(1000, 100) // all connections are made

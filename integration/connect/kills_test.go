@@ -12,6 +12,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/internal/testkit"
 )
 
 // killLanes have lane.rejecting.
@@ -70,10 +71,12 @@ func (v *victim) sendDuring(t *testing.T, count int, fault func(context.Context)
 		defer close(sent)
 		v.stream.run(ctx, 1000, count, 100*time.Millisecond)
 	}()
-	for ctx.Err() == nil && stored() < before+int64(count/10) {
-		harness.Pause(ctx, 50*time.Millisecond)
+	err := testkit.Poll(ctx, 5*harness.Patience, 50*time.Millisecond, "the first messages", func(context.Context) error {
+		return testkit.True(stored() >= before+int64(count/10))
+	})
+	if err == nil {
+		err = fault(ctx)
 	}
-	err := fault(ctx)
 	<-sent
 	if err = cmp.Or(err, ctx.Err()); err != nil {
 		return fmt.Errorf("%s: %w", v.name, err)

@@ -38,10 +38,11 @@ func TestMain(m *testing.M) {
 
 var building sync.Mutex
 
-// program builds flotilla-connect once for each set of tags.
+// program builds flotilla-connect once for each set of tags, unless the environment names a prebuilt one.
 func program(t *testing.T, tags string) string {
 	t.Helper()
-	if path := os.Getenv("FLOTILLA_CONNECT_BIN"); path != "" && tags == "" {
+	prebuilt := map[string]string{"": "FLOTILLA_CONNECT_BIN", "planted": "FLOTILLA_CONNECT_PLANTED_BIN"}
+	if path := os.Getenv(prebuilt[tags]); path != "" {
 		return path
 	}
 	building.Lock()

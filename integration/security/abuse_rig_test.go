@@ -17,7 +17,7 @@ import (
 )
 
 // garbage sends what does not belong there to the client, the cluster and the admin port.
-func (a *abuse) garbage(ctx context.Context, t *testing.T) {
+func (a *abuse) garbage(ctx context.Context, t testing.TB) {
 	rng := rand.New(rand.NewPCG(harness.Seed(t), 3))
 	noise := func(n int) []byte {
 		b := make([]byte, n)
@@ -85,7 +85,7 @@ func (a *abuse) giants(ctx context.Context, count int) {
 }
 
 // storm connects and leaves without a word, as fast as it can.
-func (a *abuse) storm(ctx context.Context, t *testing.T, count int) {
+func (a *abuse) storm(ctx context.Context, t testing.TB, count int) {
 	var done, failed atomic.Int64
 	const width = 64
 	start := time.Now()
@@ -111,7 +111,7 @@ func (a *abuse) storm(ctx context.Context, t *testing.T, count int) {
 }
 
 // deafClients subscribe and never read, while others publish to them, until some of it has been dropped.
-func (a *abuse) deafClients(ctx context.Context, t *testing.T, count int) {
+func (a *abuse) deafClients(ctx context.Context, t testing.TB, count int) {
 	for i := range count {
 		p := &mqtt.Connect{Version: mqtt.V5, ClientID: fmt.Sprintf("deaf-%d", i), CleanStart: true}
 		if i%3 == 2 {

@@ -3,17 +3,12 @@ package security
 import (
 	"bytes"
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"math/big"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -23,6 +18,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/internal/testkit"
 )
 
 // operatorsCA signs certificates of the admin API, as somebody's own authority does.
@@ -30,64 +26,26 @@ type operatorsCA struct {
 	t    *testing.T
 	dir  string
 	name string
-	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
+	cert *testkit.Cert
 }
 
 func newOperatorsCA(t *testing.T, dir, name string) *operatorsCA {
 	t.Helper()
-	a := &operatorsCA{t: t, dir: dir, name: name}
-	var err error
-	if a.key, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader); err != nil {
-		t.Fatal(err)
-	}
-	tmpl := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: name}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, a.key.Public(), a.key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if a.cert, err = x509.ParseCertificate(der); err != nil {
-		t.Fatal(err)
-	}
-	a.write(a.file(), "CERTIFICATE", der)
+	a := &operatorsCA{t: t, dir: dir, name: name, cert: testkit.Issue(t, testkit.CA(name), nil)}
+	a.cert.Write(t, a.file(), "")
 	return a
 }
 
 func (a *operatorsCA) file() string { return filepath.Join(a.dir, a.name+".pem") }
 
-func (a *operatorsCA) write(path, kind string, der []byte) {
-	a.t.Helper()
-	if err := os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600); err != nil {
-		a.t.Fatal(err)
-	}
-}
-
 // issue writes a certificate for 127.0.0.1 with its key, and returns their files.
 func (a *operatorsCA) issue(name string, serial int64, units ...string) (cert, key string) {
 	a.t.Helper()
-	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	tmpl := &x509.Certificate{
-		SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: name, OrganizationalUnit: units},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-	}
-	der, err := x509.CreateCertificate(rand.Reader, tmpl, a.cert, k.Public(), a.key)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	raw, err := x509.MarshalPKCS8PrivateKey(k)
-	if err != nil {
-		a.t.Fatal(err)
-	}
+	tmpl := testkit.Localhost()
+	tmpl.SerialNumber, tmpl.Subject = big.NewInt(serial), pkix.Name{CommonName: name, OrganizationalUnit: units}
+	tmpl.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 	cert, key = filepath.Join(a.dir, name+".pem"), filepath.Join(a.dir, name+".key")
-	a.write(key, "PRIVATE KEY", raw)
-	a.write(cert, "CERTIFICATE", der)
+	testkit.Issue(a.t, tmpl, a.cert).Write(a.t, cert, key)
 	return cert, key
 }
 

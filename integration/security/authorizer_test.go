@@ -13,6 +13,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/integration/checker"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/internal/testkit"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -34,7 +35,7 @@ func TestAuthorizer(t *testing.T) {
 		}
 	}))
 	t.Cleanup(s.Close)
-	r := &revoker{T: t, history: checker.NewRecorder()}
+	r := &revoker{TB: t, history: checker.NewRecorder()}
 	r.c = harness.Start(t, harness.Options{Nodes: 3, Flags: []string{
 		"--set", "auth.authorizer.url=" + s.URL, "--set", "auth.authorizer.cache=1h",
 		"--set", `auth.authorizer.body={who: "${username}", what: "${action} ${topic}"}`,
@@ -63,7 +64,7 @@ func TestAuthorizer(t *testing.T) {
 		t.Fatal("a message was delivered without a permission")
 	}
 	result.Store("allow")
-	r.with(ann, "receive", func(context.Context) error { return unless(ann.has("queued")) })
+	r.with(ann, "receive", func(context.Context) error { return testkit.True(ann.has("queued")) })
 	r.with(ann, "publish", func(ctx context.Context) error { return ann.publish(ctx, "b", "cached", false) })
 
 	prints("allowed by the authorizer", "acl", "test", "--user", "ann", "--action", "publish", "--topic", "b", "--qos", "1")

@@ -1,10 +1,7 @@
 package security
 
 import (
-	"cmp"
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
@@ -23,50 +20,34 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/integration/device"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
-	"github.com/flotilla-mqtt/flotilla/transport/pemfile"
+	"github.com/flotilla-mqtt/flotilla/internal/testkit"
 )
 
 // deviceCA signs the certificates of devices and of the broker, and lists of revoked ones.
 type deviceCA struct {
-	t    *testing.T
-	key  *ecdsa.PrivateKey
-	cert *x509.Certificate
+	*testkit.Cert
+	t *testing.T
 }
 
 func newDeviceCA(t *testing.T) *deviceCA {
-	ca := &deviceCA{t: t}
-	var err error
-	if ca.key, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader); err != nil {
-		t.Fatal(err)
-	}
-	ca.cert = ca.issue(1, "ca")
-	return ca
+	tmpl := testkit.CA("ca")
+	tmpl.NotAfter = time.Now().AddDate(1, 0, 0) // only a revocation list may cause tls.expiring
+	return &deviceCA{testkit.Issue(t, tmpl, nil), t}
 }
 
-// issue makes a certificate for the key of the authority itself. The first one is that of the authority.
-func (ca *deviceCA) issue(serial int64, name string) *x509.Certificate {
-	c := &x509.Certificate{
+// issue makes a certificate for the key of the authority itself.
+func (ca *deviceCA) issue(serial int64, name string) *testkit.Cert {
+	return testkit.IssueForKey(ca.t, &x509.Certificate{
 		SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: name}, DNSNames: []string{name + ".plant"},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0),
-	}
-	if ca.cert == nil {
-		c.IsCA, c.BasicConstraintsValid, c.KeyUsage = true, true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign
-	}
-	der, err := x509.CreateCertificate(rand.Reader, c, cmp.Or(ca.cert, c), ca.key.Public(), ca.key)
-	if err == nil {
-		c, err = x509.ParseCertificate(der)
-	}
-	if err != nil {
-		ca.t.Fatal(err)
-	}
-	return c
+		NotAfter: ca.Leaf.NotAfter,
+	}, ca.Cert, ca.Key)
 }
 
 func (ca *deviceCA) list(life time.Duration, serial int64) []byte {
 	der, err := x509.CreateRevocationList(rand.Reader, &x509.RevocationList{
 		Number: big.NewInt(1), ThisUpdate: time.Now().Add(-time.Hour), NextUpdate: time.Now().Add(life),
 		RevokedCertificateEntries: []x509.RevocationListEntry{{SerialNumber: big.NewInt(serial), RevocationTime: time.Now()}},
-	}, ca.cert, ca.key)
+	}, ca.Leaf, ca.Key)
 	if err != nil {
 		ca.t.Fatal(err)
 	}
@@ -84,7 +65,7 @@ func TestDevicesWithCertificates_I30(t *testing.T) {
 		}
 		return path
 	}
-	key, keyErr := x509.MarshalPKCS8PrivateKey(ca.key)
+	key, keyErr := x509.MarshalPKCS8PrivateKey(ca.Key)
 	port, portErr := harness.FreePort()
 	if err := errors.Join(keyErr, portErr); err != nil {
 		t.Fatal(err)
@@ -92,9 +73,9 @@ func TestDevicesWithCertificates_I30(t *testing.T) {
 	addr := fmt.Sprint("127.0.0.1:", port)
 	n := harness.Start(t, harness.Options{Nodes: 1, Env: []string{
 		"FLOTILLA_MQTTS_ADDR=" + addr, "FLOTILLA_TLS_CLIENT_AUTH=request", "FLOTILLA_TLS_IDENTITY=san",
-		"FLOTILLA_TLS_CERT=" + save("cert", "CERTIFICATE", ca.issue(2, "broker").Raw),
+		"FLOTILLA_TLS_CERT=" + save("cert", "CERTIFICATE", ca.issue(2, "broker").Leaf.Raw),
 		"FLOTILLA_TLS_KEY=" + save("key", "PRIVATE KEY", key),
-		"FLOTILLA_TLS_CLIENT_CA=" + save("ca", "CERTIFICATE", ca.cert.Raw),
+		"FLOTILLA_TLS_CLIENT_CA=" + save("ca", "CERTIFICATE", ca.Leaf.Raw),
 		"FLOTILLA_TLS_CRL=" + save("crl", "X509 CRL", ca.list(time.Hour, 9)),
 		"FLOTILLA_AUTH_CHAIN=[{type: builtin}, {type: certificate, prefix: d-}]",
 	}}).Nodes[0]
@@ -116,9 +97,9 @@ func TestDevicesWithCertificates_I30(t *testing.T) {
 		name := fmt.Sprint("pump", serial)
 		d, err := device.TryConnect(t, n, name, func(o *mqttc.Options) {
 			o.URL = "mqtts://" + addr
-			o.TLS = &tls.Config{ServerName: "broker.plant", RootCAs: pemfile.PoolOf([]*x509.Certificate{ca.cert})}
+			o.TLS = &tls.Config{ServerName: "broker.plant", RootCAs: ca.Pool()}
 			if serial != 0 {
-				o.TLS.Certificates = []tls.Certificate{{Certificate: [][]byte{ca.issue(serial, name).Raw}, PrivateKey: ca.key}}
+				o.TLS.Certificates = []tls.Certificate{ca.issue(serial, name).TLS()}
 			}
 		})
 		if (err == nil) != in {

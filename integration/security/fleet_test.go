@@ -31,7 +31,7 @@ type fleet struct {
 // bound the devices would take a quarter of the machine in the first seconds.
 const attemptsAtOnce = 512
 
-func startFleet(t *testing.T, devices int) *fleet {
+func startFleet(t testing.TB, devices int) *fleet {
 	self, err := os.Executable()
 	cmd := exec.CommandContext(t.Context(), "chrt", "--idle", "0", self, strconv.Itoa(devices))
 	cmd.Env, cmd.Stderr = append(os.Environ(), serviceEnv+"=fleet"), os.Stderr
@@ -45,7 +45,7 @@ func startFleet(t *testing.T, devices int) *fleet {
 }
 
 // login returns when each device is connected to one of the nodes.
-func (f *fleet) login(t *testing.T, nodes ...*harness.Node) {
+func (f *fleet) login(t testing.TB, nodes ...*harness.Node) {
 	for _, n := range nodes {
 		fmt.Fprint(f.orders, n.MQTTAddr(), " ")
 	}

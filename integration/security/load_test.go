@@ -14,6 +14,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/internal/testkit"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -35,7 +36,7 @@ type load struct {
 // loadWindow is below the Receive Maximum of a node, so that no Send waits.
 const loadWindow = 60
 
-func startLoad(t *testing.T, nodes []*harness.Node, password string, clients, rate int) *load {
+func startLoad(t testing.TB, nodes []*harness.Node, password string, clients, rate int) *load {
 	l := &load{nodes: nodes, clients: make([]atomic.Pointer[mqttc.Client], clients), began: time.Now()}
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
@@ -49,14 +50,14 @@ func startLoad(t *testing.T, nodes []*harness.Node, password string, clients, ra
 	return l
 }
 
-func (l *load) awaitClients(t *testing.T) {
+func (l *load) awaitClients(t testing.TB) {
 	harness.Wait(t, harness.Patience, "all clients of the load", func(context.Context) error {
-		return unless(len(l.present(nil)) == len(l.clients))
+		return testkit.True(len(l.present(nil)) == len(l.clients))
 	})
 }
 
 // keep connects one client whenever it has no connection.
-func (l *load) keep(ctx context.Context, t *testing.T, i int, password string) {
+func (l *load) keep(ctx context.Context, t testing.TB, i int, password string) {
 	o := mqttc.Options{
 		URL: l.nodes[i%len(l.nodes)].MQTTAddr(), ClientID: fmt.Sprint("load-", i), Clean: true,
 		Username: "staff", Password: []byte(password),

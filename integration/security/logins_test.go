@@ -18,12 +18,24 @@ import (
 const loginRate = 180
 
 // TestLoginsOfALostNode kills a node whose clients each have a user and an ordinary password. They all turn
-// to the two other nodes at once, where none of them has logged in before. `make logins` runs it.
-func TestLoginsOfALostNode(t *testing.T) {
-	if !harness.FullScenario() {
-		t.Skip("a measurement: make logins")
+// to the two other nodes at once, where none of them has logged in before.
+// Each must find its session, and the other nodes must keep their connections.
+func TestLoginsOfALostNode(t *testing.T) { loseNodeWithLogins(t) }
+
+// BenchmarkLoginsOfALostNode reports how long those logins take, and by what factor they raise the p99 of the
+// connected clients. The targets are 30 s and 2. `make logins` runs it.
+func BenchmarkLoginsOfALostNode(b *testing.B) {
+	for b.Loop() {
+		took, slowdown := loseNodeWithLogins(b)
+		b.ReportMetric(took.Seconds(), "logins-s")
+		b.ReportMetric(slowdown, "p99-ratio")
 	}
-	machine := harness.Load()
+}
+
+func loseNodeWithLogins(t testing.TB) (took time.Duration, slowdown float64) {
+	if !harness.FullScenario() {
+		t.Skip("takes minutes: set FLOTILLA_SCENARIOS")
+	}
 	devices := harness.EnvInt(t, "FLOTILLA_LOGINS", 10_000)
 	c := harness.New(t, harness.Options{Nodes: 3, Flags: []string{"--set", "auth.chain=[{type: builtin}]"}})
 	left, lost := c.Nodes[:2], c.Nodes[2]
@@ -53,22 +65,21 @@ func TestLoginsOfALostNode(t *testing.T) {
 		}
 		f.login(t, left...)
 	})
-	took := time.Since(began)
+	took = time.Since(began)
 	idle, stolen := shares()
 	t.Logf("processors meanwhile: %.0f %% idle, %.1f %% taken by the host", 100*idle, 100*stolen)
 	t.Logf("usual: %v", usual)
 	t.Logf("from the kill to the last login: %v", storm)
 	t.Logf("its longest delivery in each second: %v", storm.longest)
-	harness.Mark(t, fmt.Sprint(devices, " logins"), took, 30*time.Second, machine)
-	harness.Mark(t, "p99 of connected clients", storm.took.At(0.99), 2*usual.took.At(0.99), machine)
 	if storm.broken > 0 {
 		t.Errorf("%d connections of the other nodes have ended", storm.broken)
 	}
+	return took, float64(storm.took.At(0.99)) / float64(usual.took.At(0.99))
 }
 
 func passwordOf(user string) string { return "secret of " + user }
 
-func usersFile(t *testing.T, devices int) string {
+func usersFile(t testing.TB, devices int) string {
 	lines := make([]string, devices+1)
 	harness.Together(t, len(lines), func(i int) (err error) {
 		name := deviceName(i)

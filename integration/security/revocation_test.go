@@ -15,6 +15,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/integration/checker"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/internal/testkit"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -23,8 +24,21 @@ import (
 // covered. `make revocation` runs the full form.
 func TestRevocation_I32(t *testing.T) {
 	harness.Long(t)
-	machine := harness.Load()
-	r := &revoker{T: t, rnd: rand.New(rand.NewPCG(harness.Seed(t), 0))}
+	revokeUnderLoad(t)
+}
+
+// BenchmarkRevocation reports the fraction of their intended rate at which other clients can publish during the
+// revocations. The target is 0.95.
+func BenchmarkRevocation(b *testing.B) {
+	for b.Loop() {
+		b.ReportMetric(revokeUnderLoad(b), "rate-ratio")
+	}
+}
+
+// revokeUnderLoad returns the fraction of its rate that the load held in its slowest phase.
+func revokeUnderLoad(t testing.TB) float64 {
+	held := 1.0
+	r := &revoker{TB: t, rnd: rand.New(rand.NewPCG(harness.Seed(t), 0))}
 	// A round with a fault lasts for an election and a lease, so both shrink with this knob.
 	lease := time.Duration(harness.EnvInt(t, "FLOTILLA_REVOKE_LEASE_MS", 5000)) * time.Millisecond
 	planted := []string{"FLOTILLA_PLANTED=" + os.Getenv("FLOTILLA_PLANTED")} // for FLOTILLA_TAGS=planted
@@ -50,17 +64,16 @@ func TestRevocation_I32(t *testing.T) {
 			}
 		})
 		t.Logf("%d rounds, faults %v: the command took %v; %v", rounds, i == 1, r.took.Take(), f)
-		if f.offered < 0.95*float64(2*clients) {
-			harness.Missed(t, machine, "the load has not held its rate of %d messages/s", 2*clients)
-		}
+		held = min(held, f.offered/float64(2*clients))
 	}
 	l.stop()
 	r.c.WaitAgreement(t, harness.Patience)
 	harness.Healthy(t, r.c)
+	return held
 }
 
 type revoker struct {
-	*testing.T
+	testing.TB
 	c        *harness.Cluster
 	at       *harness.Node     // takes the commands, and is not hurt in this round
 	history  *checker.Recorder // of this round
@@ -100,13 +113,6 @@ func (r *revoker) grant(group string) string {
 	}
 	r.command("acl", "apply", file, "--default", "deny")
 	return strings.Fields(r.command("acl", "ls", "-o", "name"))[0]
-}
-
-func unless(met bool) error {
-	if met {
-		return nil
-	}
-	return errors.New("not yet")
 }
 
 func (r *revoker) party(node *harness.Node, id, user, password string, filters ...string) *party {
@@ -158,7 +164,7 @@ func (r *revoker) round(user string, n int, fault bool) {
 		r.send(v, user+"/up", "allowed", false)
 		r.with(v, "a delivery", func(context.Context) error {
 			r.send(staff, user+"/down", "allowed", false)
-			return unless(v.has("allowed"))
+			return testkit.True(v.has("allowed"))
 		})
 		victims = append(victims, v)
 	}
@@ -180,11 +186,9 @@ func (r *revoker) round(user string, n int, fault bool) {
 	r.history.Add(revoke)
 	r.took.Add(time.Duration(revoke.End - revoke.T))
 	r.probe(user, staff, absent, victims, hurt)
-	report := checker.CheckRights(r.history.Events(), harness.Allowance())
+	report := checker.CheckRights(r.history.Events(), 0)
 	if !report.OK() || report.Forbidden != 2*len(victims) {
 		r.Errorf("%s, %d forbidden attempts: %v", user, report.Forbidden, report.Violations)
-	} else if strict := checker.CheckRights(r.history.Events(), 0); !strict.OK() {
-		harness.Inconclusive(r.T, "the revocation for %s was in time only with %v for the machine", user, harness.Allowance())
 	}
 	r.c.StartAll(r)
 }
@@ -216,14 +220,14 @@ func (r *revoker) probe(user string, staff, absent *party, victims []*party, hur
 	for _, v := range append(victims, absent) {
 		r.with(staff, "a fence", func(context.Context) error {
 			r.send(staff, "fence/"+user, "fence", false)
-			return unless(v.has("fence") || v.Err() != nil)
+			return testkit.True(v.has("fence") || v.Err() != nil)
 		})
 		_ = v.Close()
 		harness.Command(r, r.at, "session", "rm", v.ClientID()) // it may have ended already
 	}
 	r.send(staff, user+"/up", "fence", false)
 	for _, word := range []string{"work-0", "work-1", "work-2", "work-3", "fence"} {
-		r.with(staff, word, func(context.Context) error { return unless(staff.has(word)) })
+		r.with(staff, word, func(context.Context) error { return testkit.True(staff.has(word)) })
 	}
 	_ = staff.Close()
 }

@@ -2,9 +2,7 @@ package security
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
+	"crypto"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -13,7 +11,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math/big"
 	"net"
 	"net/url"
 	"path/filepath"
@@ -27,6 +24,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/ca"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/internal/testkit"
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
 
@@ -138,21 +136,12 @@ func forge(t *testing.T, a *ca.Authority, edit func(*x509.Certificate)) tls.Cert
 	if err != nil {
 		t.Fatal(err)
 	}
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
 	tmpl := &x509.Certificate{
-		SerialNumber: big.NewInt(time.Now().UnixNano()), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
 		Subject: pkix.Name{CommonName: "device"}, KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 	edit(tmpl)
-	der, err := x509.CreateCertificate(rand.Reader, tmpl, pair.Leaf, key.Public(), pair.PrivateKey)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
+	return testkit.Issue(t, tmpl, &testkit.Cert{Leaf: pair.Leaf, Key: pair.PrivateKey.(crypto.Signer)}).TLS()
 }
 
 // issued is the certificate of a node, in order.
@@ -310,14 +299,14 @@ func (f *fortress) reasons() map[string]bool {
 func (f *fortress) assault(name string, reasons []string, attack func(t *testing.T)) {
 	f.t.Run(name, func(t *testing.T) {
 		before, _ := f.order()
-		counted, machine := f.refused(), harness.WatchMachine(t)
+		counted := f.refused()
 		memory, _ := f.c.Nodes[0].Memory()
 		attack(t)
 		after, highest := f.order()
 		if highest > 1<<20 {
 			t.Errorf("a forged term took effect; before:\n%safter:\n%s", before, after)
 		} else if before != after {
-			machine.Errorf(t, "leaders or terms changed; before:\n%safter:\n%s", before, after)
+			t.Errorf("leaders or terms changed; before:\n%safter:\n%s", before, after)
 		}
 		now, events := f.refused(), f.reasons()
 		for _, r := range reasons {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/integration/device"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/internal/testkit"
 )
 
 const webhookSecret = "the secret of a test's receiver"
@@ -60,7 +61,7 @@ func (rc *receiver) await(n *harness.Node, event string) (id any) {
 	rc.t.Helper()
 	harness.Wait(rc.t, harness.Patience, event+" from "+n.ID, func(context.Context) error {
 		id, _ = rc.ids.Load(n.ID + " " + event)
-		return unless(id != nil)
+		return testkit.True(id != nil)
 	})
 	return id
 }
@@ -96,8 +97,8 @@ func TestWebhooks(t *testing.T) {
 	rc.await(one, "client.connected ann")
 	harness.Wait(t, harness.Patience, "the metrics", func(ctx context.Context) error {
 		m, err := one.Metrics(ctx)
-		return errors.Join(err, unless(m.Sum("flotilla_webhook_delivered_total") >= 3),
-			unless(m.Sum("flotilla_webhook_failures_total") >= 1))
+		return errors.Join(err, testkit.True(m.Sum("flotilla_webhook_delivered_total") >= 3),
+			testkit.True(m.Sum("flotilla_webhook_failures_total") >= 1))
 	})
 	one.Stop(t)
 	if len(one.Events("webhook.abandoned")) == 0 { // a machine that stands still may cost the last request
