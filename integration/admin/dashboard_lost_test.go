@@ -15,13 +15,14 @@ import (
 // not well, and no number that is not true.
 func TestDashboardWithOneOfThree(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--set", "settings.shards=2"}})
 	device.Offline(t, c.Nodes[0], "away", "a", 1)
 	device.Connect(t, c.Nodes[0], "author", device.Transient).MustPublish(t, "a", "waits", 1)
 	p := startPrometheus(t, c)
 	shows := func(when string, want map[string]string) {
 		t.Helper()
-		harness.Wait(t, harness.Patience, "the dashboard "+when, func(ctx context.Context) error {
+		waitSparingly(t, "the dashboard "+when, func(ctx context.Context) error {
 			for _, pn := range readDashboard(t).Panels {
 				text, ok := want[pn.Title]
 				if pn.Type != "stat" || !ok {

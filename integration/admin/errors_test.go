@@ -49,6 +49,7 @@ func flotilla(t testing.TB, args ...string) (code int, stdout, stderr string) {
 // that names it.
 func TestWrongUsage(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	dir := t.TempDir()
 	config := filepath.Join(dir, "flotilla.yaml")
 	if err := os.WriteFile(config, []byte("version: 1\nmqtt_addr: 127.0.0.1:0\nshrads: 8\n"), 0o600); err != nil {
@@ -92,6 +93,7 @@ func TestWrongUsage(t *testing.T) {
 // TestAddressInUse: the message names the address, and the data directory is usable afterwards.
 func TestAddressInUse(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -117,6 +119,7 @@ func TestAddressInUse(t *testing.T) {
 // directory under a known identity must not run. I25.
 func TestDataDirectoryOfAnother(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	n3 := c.Nodes[2]
 
@@ -207,6 +210,7 @@ func readStale(ctx context.Context, n *harness.Node) error {
 // and heals by itself when the others come back. I26.
 func TestWithoutQuorum(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	alone := c.Nodes[0]
 	client := device.Connect(t, alone, "client")
@@ -289,7 +293,7 @@ func TestWithoutQuorum(t *testing.T) {
 	if code, out, stderr := flotilla(t, "cluster", "health", "--wait", "30s", "-e", "http://"+alone.AdminAddr()); code != 0 {
 		t.Errorf("flotilla cluster health after healing: exit code %d\n%s%s", code, out, stderr)
 	}
-	harness.Wait(t, harness.Patience, "every check to hold again", func(context.Context) error {
+	waitSparingly(t, "every check to hold again", func(context.Context) error {
 		if code, out, stderr := flotilla(t, "check", "all", "-e", "http://"+alone.AdminAddr()); code != 0 {
 			return fmt.Errorf("exit code %d\n%s%s", code, out, stderr)
 		}

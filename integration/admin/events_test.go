@@ -91,6 +91,7 @@ func (r *eventReader) wait(t testing.TB, what, about string) client.Event {
 // may be gone.
 func TestEventsAcrossARestart(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	c := harness.New(t, harness.Options{Nodes: 3})
 	c.StartAll(t)
 	c.WaitHealthy(t, harness.Patience)
@@ -159,6 +160,7 @@ func newToken(t testing.TB, at *harness.Node, uses int) string {
 // do with them.
 func TestOperatorsSeeWhy(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	c := harness.New(t, harness.Options{Nodes: 3})
 	c.StartAll(t)
 	c.WaitHealthy(t, harness.Patience)

@@ -56,6 +56,7 @@ func incidents() []incident {
 // gives the cause of each.
 func TestHistoryExplainsIncidents(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{
 		"--set", "limits.client.messages=20/s", "--set", "settings.inbox.max_messages=2",
 		"--set", "settings.inbox.overflow=drop_oldest",
@@ -68,13 +69,13 @@ func TestHistoryExplainsIncidents(t *testing.T) {
 	// A query makes every node write its records, so that the kill loses none of them. The last two incidents
 	// are the kill.
 	for _, i := range incidents()[:len(incidents())-2] {
-		harness.Wait(t, harness.Patience, i.name, func(context.Context) error { return i.check(t, n1) })
+		waitSparingly(t, i.name, func(context.Context) error { return i.check(t, n1) })
 	}
 	if err := n3.Kill(); err != nil {
 		t.Fatal(err)
 	}
 	for _, i := range incidents()[len(incidents())-2:] {
-		harness.Wait(t, harness.Patience, i.name, func(context.Context) error { return i.check(t, n1) })
+		waitSparingly(t, i.name, func(context.Context) error { return i.check(t, n1) })
 	}
 	if h := clientHistory(t, n2, "stranded"); !strings.Contains(fmt.Sprint(h.Missing), "{n3 ") {
 		t.Errorf("the history does not name the dead node: %+v", h.Missing)
@@ -84,7 +85,7 @@ func TestHistoryExplainsIncidents(t *testing.T) {
 	n2.Stop(t)
 	c.StartAll(t)
 	for k, i := range incidents() {
-		harness.Wait(t, harness.Patience, i.name, func(context.Context) error { return i.check(t, c.Nodes[k%3]) })
+		waitSparingly(t, i.name, func(context.Context) error { return i.check(t, c.Nodes[k%3]) })
 	}
 	if gaps := fmt.Sprint(clientHistory(t, n3, "stranded").Gaps); !strings.Contains(gaps, "crash") {
 		t.Errorf("the history does not report the crash as a gap: %s", gaps)

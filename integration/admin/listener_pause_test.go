@@ -14,6 +14,7 @@ import (
 // new ones go to the others; a restart forgets it.
 func TestListenerPausedFromAnotherNode(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	n1, n2 := c.Nodes[0], c.Nodes[1]
 	dial := func(n *harness.Node, id string) (*mqttc.Client, error) {

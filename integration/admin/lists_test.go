@@ -96,6 +96,7 @@ func endSession(ctx context.Context, n *harness.Node, id string) error {
 // sessions.
 func TestLists(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	w := newCrowd(t)
 	t.Run("answers", func(t *testing.T) {
 		for _, query := range listQueries() {

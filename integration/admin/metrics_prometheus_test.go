@@ -149,6 +149,7 @@ func TestDashboard(t *testing.T) {
 
 // TestAlertRules runs promtool over the rules and over series that make each of them fire, or none.
 func TestAlertRules(t *testing.T) {
+	t.Parallel()
 	for _, r := range alertRules(t) {
 		if r.Annotations["summary"] == "" || r.Annotations["description"] == "" || r.Labels["severity"] == "" {
 			t.Errorf("%s lacks a summary, a description or a severity", r.Alert)
@@ -273,9 +274,10 @@ var (
 // that is true: a certificate that ends tomorrow.
 func TestPrometheus(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	c := observed(t)
 	p := startPrometheus(t, c)
-	harness.Wait(t, harness.Patience, "scrapes of all nodes", func(ctx context.Context) error {
+	waitSparingly(t, "scrapes of all nodes", func(ctx context.Context) error {
 		n, err := p.series(ctx, "count_over_time(flotilla_ready[1m]) > 4")
 		if err == nil && n < len(c.Nodes) {
 			err = fmt.Errorf("%d of %d nodes", n, len(c.Nodes))
@@ -323,7 +325,7 @@ func (p *prom) checkAlerts() {
 		}
 	}
 	want := len(alertRules(p.t))
-	harness.Wait(p.t, harness.Patience, "all rules to be evaluated", func(ctx context.Context) error {
+	waitSparingly(p.t, "all rules to be evaluated", func(ctx context.Context) error {
 		if err := p.get(ctx, "/api/v1/rules", nil, &state); err != nil {
 			return err
 		}

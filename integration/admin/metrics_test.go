@@ -135,6 +135,7 @@ func observed(t *testing.T) *harness.Cluster {
 // says; figures of replicated state come from one node each, so that their sums are true.
 func TestMetrics(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	c := observed(t)
 	t.Run("sums", func(t *testing.T) { metricSums(t, c) }) // first, because it waits for the sampled metrics
 	t.Run("names", func(t *testing.T) { metricNames(t, c) })
@@ -220,7 +221,7 @@ func metricSums(t *testing.T, c *harness.Cluster) {
 		`flotilla_session_backlog_messages{client_id="away-n1",state="offline",tenant="default"}`:      5,
 		`flotilla_share_connected_members{partition="0",share="$share/group/seen/#",tenant="default"}`: 3,
 	} {
-		harness.Wait(t, harness.Patience, fmt.Sprintf("the sum of %s to be %v", series, want), func(ctx context.Context) error {
+		waitSparingly(t, fmt.Sprintf("the sum of %s to be %v", series, want), func(ctx context.Context) error {
 			m, err := c.Metrics(ctx)
 			if err == nil && m[series] != want {
 				err = fmt.Errorf("it is %v", m[series])

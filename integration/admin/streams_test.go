@@ -34,7 +34,7 @@ func (c *console) expect(line string, code int, pattern string) string {
 
 func (c *console) await(line, pattern string) {
 	c.Helper()
-	harness.Wait(c, harness.Patience, line, func(context.Context) error {
+	waitSparingly(c, line, func(context.Context) error {
 		if out, _ := harness.Command(c, c.nodes[0], strings.Fields(line)...); !regexp.MustCompile(pattern).MatchString(out) {
 			return errors.New(out)
 		}
@@ -58,6 +58,7 @@ func (c *console) publish(topic string, props view.Properties, payloads ...strin
 
 func TestStreamAndQueueCommands(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	nodes := harness.Start(t, harness.Options{Nodes: 3}).Nodes
 	var plain view.Properties
 	repeated := view.Properties{User: map[string]string{"flotilla-id": "7"}}

@@ -83,11 +83,13 @@ func copies(b *device.Device) map[string]int {
 // messages. None goes round in a loop.
 func TestMosquittoBridge(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	for _, protocol := range []string{"", "bridge_protocol_version mqttv50\n"} {
 		// With MQTT 5 a bridge asks for no session expiry: what is published here while it is away is not for
 		// it.
 		durable := protocol == ""
 		t.Run(strings.TrimSpace("bridge "+protocol), func(t *testing.T) {
+			t.Parallel()
 			c := harness.Start(t, harness.Options{Nodes: 3})
 			n1, n2 := c.Nodes[0], c.Nodes[1]
 			there := startMosquitto(t, fmt.Sprintf("connection factory\naddress %s\ntopic # both 1\n%s", n1.MQTTAddr(), protocol))
@@ -122,6 +124,9 @@ func TestMosquittoBridge(t *testing.T) {
 			n1.Start(t)
 			harness.Wait(t, 2*harness.Patience, "all messages on both sides", func(context.Context) error {
 				for _, b := range []*device.Device{here, far} {
+					if err := b.Err(); err != nil {
+						return harness.Never(fmt.Errorf("%s has lost its connection: %w", b.ClientID(), err))
+					}
 					got := copies(b)
 					for i := range 2 * each {
 						for _, p := range []string{fmt.Sprintf("here-%d", i), fmt.Sprintf("there-%d", i)} {

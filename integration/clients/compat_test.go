@@ -46,6 +46,7 @@ type compatRun struct {
 // from the page. `make compatibility` writes the results instead.
 func TestCompatibility(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	// Dozens of programs run beside the nodes. On a busy machine, that must not cost a node its clients.
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{
 		"--set", "settings.shards=3", "--set", "raft.heartbeat=2s", "--set", "settings.lease.lost_after=15s",

@@ -22,6 +22,7 @@ const dtlsKey = "000102030405060708090a0b0c0d0e0f"
 // PSK_WITH_AES_128_CCM_8, as many small devices are.
 func TestDTLSClients(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	for _, tool := range []string{"openssl", "gnutls-cli"} { // Debian: openssl, gnutls-bin
 		_, err := exec.LookPath(tool)
 		harness.Need(t, err)

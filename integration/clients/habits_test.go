@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/internal/testkit"
 )
 
 // backWithin is how soon clients with default options are all back when they can be.
@@ -27,6 +28,7 @@ const backWithin = 30 * time.Second
 // is patient. They know the cluster by one name with three addresses. The full form has 200 of them.
 func TestClientsComeBack(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	needMosquitto(t)
 	count := 24
 	if harness.FullScenario() {
@@ -54,14 +56,17 @@ func TestClientsComeBack(t *testing.T) {
 	}
 	forever := func(want int) {
 		t.Helper()
-		start := time.Now()
-		harness.Wait(t, harness.Slack(backWithin), fmt.Sprint(want, " mosquitto_sub on n1"), func(context.Context) error {
+		start, what := time.Now(), fmt.Sprint(want, " mosquitto_sub on n1")
+		err := testkit.Poll(t.Context(), harness.Slack(backWithin), 250*time.Millisecond, what, func(context.Context) error {
 			out, _ := harness.Command(t, n2, "client", "ls", "--filter", "node=n1", "-o", "name")
 			if n := strings.Count(out, "client/forever-"); n != want {
 				return fmt.Errorf("%d are there", n)
 			}
 			return nil
 		})
+		if err != nil {
+			t.Fatal(err)
+		}
 		harness.Within(t, "reconnecting mosquitto_sub", time.Since(start), backWithin)
 		t.Logf("mosquitto_sub is there: %v", time.Since(began).Round(100*time.Millisecond))
 	}

@@ -16,6 +16,7 @@ import (
 // publisher and subscriber are on different nodes.
 func TestMosquittoClients(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	needMosquitto(t)
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d nodes", nodes), func(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 // to another node by themselves, finish the replay, and continue with live messages.
 func TestStreamReplayAcrossAKilledNode(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	needMosquitto(t)
 	needMQTTJS(t)
 	python := needPaho(t)

@@ -94,6 +94,7 @@ func (p *terminated) start(example string, replace *strings.Replacer, args ...st
 
 // TestPSKThroughStunnel takes keys from a mosquitto psk_file into the cluster, and from there into stunnel.
 func TestPSKThroughStunnel(t *testing.T) {
+	t.Parallel()
 	needMosquitto(t)
 	p := newTerminated(t, "stunnel4", "proxy_protocol: v1")
 	const imported, short = "00112233445566778899aabbccddeeff", "beef"
@@ -143,6 +144,7 @@ func (p *terminated) selfSigned(name, organization string) (tls.Certificate, str
 }
 
 func TestProxyIdentityThroughHAProxy(t *testing.T) {
+	t.Parallel()
 	p := newTerminated(t, "haproxy", "proxy_protocol: v2, proxy_identity: true")
 	p.flotilla("user", "add", "pump", "--generate")
 	password := p.flotilla("user", "add", "ann", "--generate")

@@ -9,4 +9,6 @@
 //	FLOTILLA_CONNECT_BENCH    runs the benchmark, with this many seconds of messages at each target's goal rate
 //	FLOTILLA_CONNECT_SESSIONS number of sessions per connector in the benchmark
 //	FLOTILLA_CONNECT_BIN      path of a prebuilt flotilla-connect
+//
+// FLOTILLA_CONNECT_PLANTED_BIN is the path of one that was built with the tag planted. Both paths must be absolute.
 package connect

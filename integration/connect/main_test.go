@@ -17,9 +17,10 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/internal/testkit"
 )
 
-// binDir holds the programs that the tests build.
+// binDir holds the programs that the tests build, and an empty PostgreSQL database.
 var binDir string
 
 func TestMain(m *testing.M) {
@@ -77,15 +78,16 @@ func freeAddr(t *testing.T) (addr, port string) {
 	return fmt.Sprint("127.0.0.1:", n), fmt.Sprint(n)
 }
 
-// eventually waits until a value prints as want.
+// eventually waits until a value prints as want. It polls slowly, because get may start a process or log in to a
+// database.
 func eventually(t *testing.T, want string, get func() any) {
 	t.Helper()
-	harness.Wait(t, harness.Patience, want, func(context.Context) error {
+	must(t, testkit.Poll(t.Context(), harness.Patience, 100*time.Millisecond, want, func(context.Context) error {
 		if got := fmt.Sprint(get()); got != want {
 			return fmt.Errorf("got %.2000s", got)
 		}
 		return nil
-	})
+	}))
 }
 
 func contains(t *testing.T, text string, parts ...string) {

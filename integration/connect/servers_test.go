@@ -66,9 +66,7 @@ func startPostgres(t *testing.T) *postgresServer {
 	cmd := exec.Command(initdb, "-D", "data", "-U", "flotilla", "-A", "scram-sha-256", "-E", "UTF8",
 		"--no-locale", "--no-sync", "--pwfile", write(t, dir+"/password", "secret"))
 	cmd.Dir, cmd.SysProcAttr = dir, &syscall.SysProcAttr{Credential: s.user}
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("initdb: %v\n%s", err, out)
-	}
+	initPostgres(t, cmd, dir+"/data")
 	s.argv = []string{server, "-D", dir + "/data", "-h", "127.0.0.1", "-p", port, "-k", "", "-c", "timezone=UTC"}
 	s.ready = func(ctx context.Context) error {
 		_, err := query(ctx, addr, "select ''", pgx.RowTo[string])
@@ -76,6 +74,22 @@ func startPostgres(t *testing.T) *postgresServer {
 	}
 	s.run(t)
 	return s
+}
+
+// initPostgres runs initdb for the first server. Later ones get a copy of its result, which takes far less CPU.
+func initPostgres(t *testing.T, initdb *exec.Cmd, data string) {
+	building.Lock()
+	defer building.Unlock()
+	template := filepath.Join(binDir, "postgres")
+	steps := []*exec.Cmd{exec.CommandContext(t.Context(), "cp", "-a", template, data)}
+	if _, err := os.Stat(template); err != nil {
+		steps = []*exec.Cmd{initdb, exec.CommandContext(t.Context(), "cp", "-a", data, template)}
+	}
+	for _, cmd := range steps {
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v\n%s", cmd, err, out)
+		}
+	}
 }
 
 func query[T any](ctx context.Context, addr, sql string, row pgx.RowToFunc[T]) ([]T, error) {

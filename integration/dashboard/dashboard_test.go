@@ -16,7 +16,8 @@ import (
 
 const clientsKnob = "FLOTILLA_DASHBOARD_CLIENTS"
 
-// TestJobs does the jobs of browser/jobs.js, one after the other on one cluster.
+// TestJobs does the jobs of browser/jobs.js, one after the other on one cluster. It runs alone, because
+// connecting its clients takes all the CPU.
 func TestJobs(t *testing.T) {
 	s := newScene(t, harness.EnvInt(t, clientsKnob, 10000))
 	s.Hostile = []string{

@@ -14,6 +14,7 @@ import (
 // TestIncidents investigates a noisy, a stuck and a vanished client with the jobs of browser/incidents.js. With
 // FLOTILLA_SCREENSHOTS, it writes a picture of each page into that directory.
 func TestIncidents(t *testing.T) {
+	t.Parallel()
 	s := newScene(t, 3)
 	const vanished = "odd<img src=x onerror=\"document.body.remove()\">\u202e/1"
 	s.Hostile = []string{vanished}

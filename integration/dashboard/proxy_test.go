@@ -20,6 +20,7 @@ import (
 // TestBehindNginx opens the dashboard in a browser, through the real nginx with deploy/proxy/nginx.conf.
 func TestBehindNginx(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	chromium, err := exec.LookPath("chromium")
 	if err == nil {
 		_, err = os.Stat("browser/node_modules/playwright-core")
@@ -50,14 +51,14 @@ func TestBehindNginx(t *testing.T) {
 	d := device.Connect(t, n, "site//7/../pump")
 	d.MustSubscribe(t, qos1("/plant//7/#"))
 	retain(t, d, "/plant//7/temp", "21.5 degrees")
-	t.Setenv("FLOTILLA_TEST_KEY", strings.TrimSpace(key))
-	s := &scene{Chromium: chromium, Nodes: []sceneNode{{URL: root}, {URL: root}}}
+	s := &scene{Chromium: chromium, Key: strings.TrimSpace(key), Nodes: []sceneNode{{URL: root}, {URL: root}}}
 	s.play(t, "proxy.js")
 }
 
 // TestBehindHAProxy connects a client through the real HAProxy with deploy/proxy/haproxy.cfg.
 func TestBehindHAProxy(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	front, back, monitor := freeAddr(t), freeAddr(t), freeAddr(t)
 	listeners := fmt.Sprintf("listeners=[{name: proxied, addr: %q, proxy_protocol: v2, trusted_proxies: [127.0.0.1]}]", back)
 	n := harness.Start(t, harness.Options{Flags: []string{"--set", "settings.shards=1", "--set", listeners}}).Nodes[0]

@@ -26,6 +26,7 @@ type scene struct {
 	Nodes    []sceneNode `json:"nodes"`
 	Meters   int         `json:"meters"`
 	Hostile  []string    `json:"hostile"`
+	Key      string      `json:"key"`
 
 	cluster *harness.Cluster
 }

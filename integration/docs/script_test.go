@@ -70,6 +70,7 @@ func needScriptTools(t *testing.T) {
 
 // TestScriptFollowsADrain answers the first poll with each status, and later ones with the operation's last state.
 func TestScriptFollowsADrain(t *testing.T) {
+	t.Parallel()
 	needScriptTools(t)
 	for _, c := range []struct {
 		status     int
@@ -97,6 +98,7 @@ func TestScriptFollowsADrain(t *testing.T) {
 // TestScriptOfTheAPI runs every task of docs/api.sh.
 func TestScriptOfTheAPI(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	needScriptTools(t)
 	c := harness.Start(t, harness.Options{Nodes: 2})
 	n1, n2 := c.Nodes[0], c.Nodes[1]

@@ -27,6 +27,7 @@ make() {
 
 // TestTaskPages runs the shell blocks of the README and of the task pages for operators.
 func TestTaskPages(t *testing.T) {
+	t.Parallel()
 	for _, tc := range []struct {
 		page
 		prints []string // whole lines

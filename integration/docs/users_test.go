@@ -15,6 +15,7 @@ import (
 // continues with the node that the previous one left. A block that begins with "# NAME" is a file.
 func TestUsersManual(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	var page []byte
 	for _, name := range []string{"users", "acl", "users-import", "mosquitto-access", "tenants"} {
 		text, err := os.ReadFile("../../docs/" + name + ".md")

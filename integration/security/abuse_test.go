@@ -256,6 +256,7 @@ func (a *abuse) attacks(t testing.TB) []attack {
 // bounded, its counters tell, and its log does not flood. The full form has 10,000 half-open connections.
 func TestAbuse(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	a := newAbuse(t)
 	for _, kind := range a.attacks(t) {
 		t.Run(kind.name, func(t *testing.T) { a.endure(t, kind) })

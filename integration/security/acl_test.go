@@ -94,6 +94,7 @@ func user(name string) func(*mqttc.Options) {
 // holds for what is subscribed, queued and left as a will already.
 func TestAccessRules_I30(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	c := newRulesCluster(t)
 	ann, bob := device.Connect(t, c.Nodes[0], "a", user("ann"), device.Transient), device.Connect(t, c.Nodes[1], "b", user("bob"))
 	codes, err := bob.Subscribe(t.Context(), mqtt.SubscribeFilter{Filter: "plant/#", QoS: 1}, mqtt.SubscribeFilter{Filter: "#", QoS: 1},

@@ -53,6 +53,7 @@ func (a *operatorsCA) issue(name string, serial int64, units ...string) (cert, k
 // role that it names; a new certificate is taken over by the process that runs.
 func TestAdminTLS(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	dir := t.TempDir()
 	servers, operators, strangers := newOperatorsCA(t, dir, "servers"), newOperatorsCA(t, dir, "operators"), newOperatorsCA(t, dir, "strangers")
 	cert, key := servers.issue("server", 10)

@@ -17,6 +17,7 @@ import (
 // role of the key, and nobody else; its file has no secret.
 func TestAPIKeysWithoutAMajority(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	n1, n2 := c.Nodes[0], c.Nodes[1]
 	dir := t.TempDir()

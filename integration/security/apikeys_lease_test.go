@@ -17,6 +17,7 @@ import (
 // TestAPIKeyNeedsALease_I32 checks that a revocation names a node that has missed it, and that a node without a
 // quorum accepts keys only for reading.
 func TestAPIKeyNeedsALease_I32(t *testing.T) {
+	t.Parallel()
 	nodes, _ := clustertest.Form(t, 3, func(*cluster.Config) {})
 	ctx, n := t.Context(), nodes[0]
 	s, err := api.NewServer(api.Options{Node: n, NodeID: n.ID()})

@@ -17,6 +17,7 @@ import (
 // nowhere; a node that comes back without a majority is not open.
 func TestAPIKeysOnThreeNodes(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	dir := t.TempDir()
 	save := func(name, key string) string {

@@ -20,6 +20,7 @@ import (
 // TestAuthorizer follows a session to another node during an outage, and revokes a permission while a node is paused.
 func TestAuthorizer(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	var result atomic.Value // for ann
 	result.Store("allow")
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -57,6 +57,7 @@ func (ca *deviceCA) list(life time.Duration, serial int64) []byte {
 // TestDevicesWithCertificates_I30: a certificate names its user, and a new list ends the revoked ones only.
 func TestDevicesWithCertificates_I30(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	ca, dir := newDeviceCA(t), t.TempDir()
 	save := func(name, kind string, der []byte) string {
 		path := filepath.Join(dir, name)

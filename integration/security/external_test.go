@@ -111,6 +111,7 @@ func admitted(t *testing.T, n *harness.Node, id string, edit func(*mqttc.Options
 // it expires or a rule of the cluster says otherwise.
 func TestTokensAndLoginService_I30(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	p := newProvider(t)
 	c := harness.Start(t, harness.Options{Nodes: 3, Env: []string{"FLOTILLA_AUTH_CHAIN=" + p.chain(t)}})
 	password := func(word string) func(*mqttc.Options) {

@@ -16,6 +16,7 @@ import (
 // token that is good.
 func TestJoinTokenIsNoTicketForOthers(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	c, foreign := harness.Start(t, harness.Options{Nodes: 1}), harness.Start(t, harness.Options{Nodes: 1})
 	n1 := c.Nodes[0]
 	type token struct {

@@ -38,6 +38,7 @@ func longSecurity() bool { return os.Getenv("FLOTILLA_SECURITY") != "" }
 // its reason. F23, I31.
 func TestSecurity(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	f := newFortress(t, true)
 	n4, gone := f.guest()
 	tr := traffic.Start(t, traffic.Endpoints(f.c), harness.Seed(t), smallPlan())
@@ -57,6 +58,7 @@ func TestSecurity(t *testing.T) {
 // is what TLS is for.
 func TestSecurityWithoutTLS(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	f := newFortress(t, false)
 	tr := traffic.Start(t, traffic.Endpoints(f.c), harness.Seed(t), smallPlan())
 	f.assault("another cluster's node", []string{"wrong_cluster", "wrong_node", "unexpected_tls"}, func(t *testing.T) {

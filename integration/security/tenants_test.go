@@ -132,6 +132,7 @@ func leaks(text string) bool {
 // TestATenantsKeyOnEveryRoute takes the routes from the OpenAPI document, so it also walks those that come later.
 func TestATenantsKeyOnEveryRoute(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	flags := []string{"--set", "auth.chain=[{type: builtin}]"}
 	e := &estate{T: t, c: harness.Start(t, harness.Options{Nodes: 3, Flags: flags})}
 	e.root = e.key("/apikeys", "root")

@@ -83,6 +83,7 @@ func (rc *receiver) start(t *testing.T) string {
 // TestWebhooks: each node posts its own events from its start to its end, and those of the cluster.
 func TestWebhooks(t *testing.T) {
 	harness.Long(t)
+	t.Parallel()
 	rc := &receiver{t: t}
 	c := harness.Start(t, harness.Options{Nodes: 3, Env: []string{"FLOTILLA_WEBHOOKS=" + rc.start(t)}})
 	one, other := c.Nodes[0], c.Nodes[1]

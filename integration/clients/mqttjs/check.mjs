@@ -270,9 +270,14 @@ function* checks() {
 }
 
 const todo = [...checks()].filter(([name]) => name.includes(env.only))
-await Promise.all(todo.map(async ([check, fn]) => {
-  const result = await fn().then(() => ({ check, ok: true }), (e) => ({ check, ok: false, error: String(e?.message ?? e) }))
-  console.log(JSON.stringify(result))
+// One thread does all handshakes. With a hundred at once on a busy machine, they would outlast the node's connect timeout.
+const atOnce = 10
+const waiting = todo.values()
+await Promise.all(Array.from({ length: atOnce }, async () => {
+  for (const [check, fn] of waiting) {
+    const result = await fn().then(() => ({ check, ok: true }), (e) => ({ check, ok: false, error: String(e?.message ?? e) }))
+    console.log(JSON.stringify(result))
+  }
 }))
 console.log(JSON.stringify({ checks: todo.length }))
 process.exit(0) // what a failed check left open must not keep the process

@@ -12,7 +12,7 @@ job("the redirects stay below the path, and the page asks for a key", async () =
     await page.goto(scene.nodes[0].url + path);
     assert.equal(page.url(), scene.nodes[0].url + "/ui");
   }
-  await signIn(process.env.FLOTILLA_TEST_KEY);
+  await signIn(scene.key);
 });
 
 job("open a topic with slashes", async () => {

@@ -1,12 +1,14 @@
 // What the Go test has set up, and a browser that reaches nothing beyond this machine.
 
+import { fileURLToPath } from "node:url";
 import { chromium } from "playwright-core";
 
 export const scene = JSON.parse(process.env.SCENE);
 export const patience = Number(process.env.FLOTILLA_DASHBOARD_PATIENCE_MS ?? 60000);
 
 export const browser = await chromium.launch({
-  executablePath: scene.chromium,
+  executablePath: fileURLToPath(new URL("chromium.sh", import.meta.url)),
+  env: { ...process.env, SCENE_CHROMIUM: scene.chromium },
   args: ["--disable-gpu", "--disable-quic", "--host-resolver-rules=MAP * ~NOTFOUND , EXCLUDE 127.0.0.1"],
 });
 
