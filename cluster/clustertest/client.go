@@ -21,11 +21,19 @@ func Dial(t testing.TB, n *cluster.Node, id string, clean bool, onMessage func(*
 	if !clean {
 		opt.SessionExpiry = 3600
 	}
-	c, err := mqttc.Dial(ctx, opt)
+	c, err := Connect(ctx, t, opt)
 	if err != nil {
 		t.Fatalf("connect %s to %s: %v", id, n.ID(), err)
 	}
 	return c
+}
+
+// Connect is mqttc.Dial on the network of the test.
+func Connect(ctx context.Context, t testing.TB, opt mqttc.Options) (*mqttc.Client, error) {
+	if opt.Dial == nil {
+		opt.Dial = Network(t).Dial
+	}
+	return mqttc.Dial(ctx, opt)
 }
 
 // Publish returns when the message is acknowledged, if it has a QoS above 0.

@@ -18,6 +18,7 @@ import (
 func Config(t testing.TB, dir string) cluster.Config {
 	cfg := cluster.DefaultConfig()
 	cfg.DataDir = dir
+	cfg.Network = Network(t)
 	cfg.ClusterAddr = FreePort(t)
 	cfg.MQTTAddr = "127.0.0.1:0"
 	cfg.AdminAddr = "none"
