@@ -15,6 +15,10 @@ import (
 )
 
 func TestDelayedMessagesArePublishedOrCancelled(t *testing.T) {
+	clustertest.Simulate(t, testDelayedMessagesArePublishedOrCancelled)
+}
+
+func testDelayedMessagesArePublishedOrCancelled(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(cfg *cluster.Config) { cfg.Session.MaxPacketSize = 2 << 20 })
 	ctx := t.Context()
 	succeeds(store.CreateStream(ctx, view.NewStream{Name: "s", Filter: "#"}))(t)
@@ -50,6 +54,10 @@ func TestDelayedMessagesArePublishedOrCancelled(t *testing.T) {
 }
 
 func TestDelayedPublishFailsWithoutItsQueue(t *testing.T) {
+	clustertest.Simulate(t, testDelayedPublishFailsWithoutItsQueue)
+}
+
+func testDelayedPublishFailsWithoutItsQueue(t *testing.T) {
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.Shards = 1
 	n, _ := clustertest.StartCounted(t, cfg)

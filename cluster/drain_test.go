@@ -20,6 +20,7 @@ import (
 // TestUndrainHasTheLastWord: reports that a node is empty, on their way while an operator undrains it, do not
 // drain it again.
 func TestUndrainHasTheLastWord(t *testing.T) {
+	t.Parallel()
 	n1 := clustertest.Start(t, clustertest.MemberConfig(t, "n1"))
 	defer clustertest.Stop(t, n1)
 	clustertest.WaitReady(t, n1)
@@ -56,6 +57,7 @@ func TestUndrainHasTheLastWord(t *testing.T) {
 // TestUndrainedWhileItStops: a drained node is stopped, and undrained before its last client is gone, as for
 // its next start. It lets nobody in again: clients that came back would keep it from its end.
 func TestUndrainedWhileItStops(t *testing.T) {
+	t.Parallel()
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.Shards, cfg.Drain.Rate = 1, 1
 	n := clustertest.Start(t, cfg)
@@ -71,7 +73,7 @@ func TestUndrainedWhileItStops(t *testing.T) {
 	}()
 	defer func() { cancel(); <-over }()
 	refused := func() error {
-		c, err := mqttc.Dial(t.Context(), mqttc.Options{URL: "mqtt://" + n.Addrs().MQTT, ClientID: "late", Clean: true})
+		c, err := clustertest.Connect(t.Context(), t, mqttc.Options{URL: "mqtt://" + n.Addrs().MQTT, ClientID: "late", Clean: true})
 		if err == nil {
 			c.Abort()
 		}
@@ -90,7 +92,9 @@ func TestUndrainedWhileItStops(t *testing.T) {
 }
 
 // TestDrainAndUndrain sends the clients of a node away and takes them back.
-func TestDrainAndUndrain(t *testing.T) {
+func TestDrainAndUndrain(t *testing.T) { clustertest.Simulate(t, testDrainAndUndrain) }
+
+func testDrainAndUndrain(t *testing.T) {
 	core, logged := observer.New(zap.InfoLevel)
 	cfg := clustertest.MemberConfig(t, "n1")
 	cfg.Logger = zap.New(zapcore.NewTee(cfg.Logger.Core(), core))

@@ -13,6 +13,10 @@ import (
 
 // Two workers of MQTT 3.1.1 share jobs by $queue/. With mqtt.max_inflight the one that stalls holds only two.
 func TestASlowMemberOfAQueueHoldsOnlyItsWindow(t *testing.T) {
+	clustertest.Simulate(t, testASlowMemberOfAQueueHoldsOnlyItsWindow)
+}
+
+func testASlowMemberOfAQueueHoldsOnlyItsWindow(t *testing.T) {
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.Shards = 1
 	node, _ := clustertest.StartCounted(t, cfg)

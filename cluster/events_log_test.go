@@ -18,6 +18,10 @@ import (
 
 // TestLogTellsOfSessionsAndInboxes: what happens where nobody may wait for the log has its line all the same.
 func TestLogTellsOfSessionsAndInboxes(t *testing.T) {
+	clustertest.Simulate(t, testLogTellsOfSessionsAndInboxes)
+}
+
+func testLogTellsOfSessionsAndInboxes(t *testing.T) {
 	core, logs := observer.New(zapcore.InfoLevel)
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Logger = zap.New(core)
@@ -32,7 +36,7 @@ func TestLogTellsOfSessionsAndInboxes(t *testing.T) {
 			t.Fatalf("code %s", code)
 		}
 	}
-	short, err := mqttc.Dial(t.Context(), mqttc.Options{URL: "mqtt://" + n.Addrs().MQTT, ClientID: "short", SessionExpiry: 1})
+	short, err := clustertest.Connect(t.Context(), t, mqttc.Options{URL: "mqtt://" + n.Addrs().MQTT, ClientID: "short", SessionExpiry: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,10 @@ import (
 )
 
 func TestJournalFollowsTheLifeOfItsNode(t *testing.T) {
+	clustertest.Simulate(t, testJournalFollowsTheLifeOfItsNode)
+}
+
+func testJournalFollowsTheLifeOfItsNode(t *testing.T) {
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.Shards = 1
 	check := func(n *cluster.Node, wantCrash bool) {

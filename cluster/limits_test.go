@@ -34,7 +34,7 @@ func (p probe) dial(transport string, v mqtt.Version) *sessiontest.Client {
 	var err error
 	switch transport {
 	case "tcp":
-		nc, err = net.Dial("tcp", p.node.Addrs().MQTT)
+		nc, err = clustertest.Network(p).Dial(p.Context(), p.node.Addrs().MQTT)
 	case "wss":
 		var ws *websocket.Conn
 		client := &http.Client{Transport: &http.Transport{TLSClientConfig: p.tls}}
@@ -244,6 +244,7 @@ func storeBoundaries() []boundary {
 }
 
 func TestEveryLimitHoldsAtItsBoundary(t *testing.T) {
+	t.Parallel()
 	issuer := httptest.NewTLSServer(nil) // for its certificate
 	issuer.Close()
 	roots := x509.NewCertPool()
@@ -276,6 +277,7 @@ func TestEveryLimitHoldsAtItsBoundary(t *testing.T) {
 
 // A member that acknowledges nothing is given exactly its limit. The other member gets all the rest.
 func TestAShareGivesAMemberExactlyItsLimit(t *testing.T) {
+	t.Parallel()
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Logger, cfg.Settings.Shards, cfg.Session.MaxInflight = zap.NewNop(), 1, 20
 	node, _ := clustertest.StartCounted(t, cfg)

@@ -10,7 +10,9 @@ import (
 
 // TestOneNodeKeepsItsWord_I1: what was acknowledged for an offline session
 // survives a crash of the only node.
-func TestOneNodeKeepsItsWord_I1(t *testing.T) {
+func TestOneNodeKeepsItsWord_I1(t *testing.T) { clustertest.Simulate(t, testOneNodeKeepsItsWord) }
+
+func testOneNodeKeepsItsWord(t *testing.T) {
 	cfg := clustertest.Config(t, t.TempDir())
 	n := clustertest.Start(t, cfg)
 	clustertest.WaitReady(t, n)
@@ -54,6 +56,10 @@ func TestOneNodeKeepsItsWord_I1(t *testing.T) {
 // TestThreeNodesServeEachOther: publisher and subscriber on different nodes,
 // all QoS, durable and transient sessions.
 func TestThreeNodesServeEachOther(t *testing.T) {
+	clustertest.Simulate(t, testThreeNodesServeEachOther)
+}
+
+func testThreeNodesServeEachOther(t *testing.T) {
 	nodes, _ := clustertest.Form(t, 3, nil)
 	for _, clean := range []bool{true, false} {
 		var in clustertest.Inbox

@@ -49,6 +49,7 @@ func (p *presence) await(t *testing.T, client, typ, reason string, n *cluster.No
 }
 
 func TestAReceiverKeepsPresenceAcrossTakeoverAndCrash(t *testing.T) {
+	t.Parallel()
 	p := &presence{clients: map[string]view.Event{}}
 	receiver := httptest.NewServer(p)
 	t.Cleanup(receiver.Close)

@@ -12,6 +12,10 @@ import (
 // TestControlLeaderThatStopsIsGone_I27: the node that leads the control group is stopped, and hands that over
 // last. It tells the next leader that it is gone: each SUBSCRIBE would wait for it until its lease had ended.
 func TestControlLeaderThatStopsIsGone_I27(t *testing.T) {
+	clustertest.Simulate(t, testControlLeaderThatStopsIsGone)
+}
+
+func testControlLeaderThatStopsIsGone(t *testing.T) {
 	nodes, _ := clustertest.Form(t, 3, func(c *cluster.Config) { c.Settings.Shards, c.Drain.LBDelay = 1, 0 })
 	clustertest.WaitReady(t, nodes...)
 	var leader, other *cluster.Node
@@ -41,6 +45,10 @@ func TestControlLeaderThatStopsIsGone_I27(t *testing.T) {
 // TestNodeThatStopsHandsOverWhatItGotMeanwhile_I27: while a node that stops sends its clients away it may be
 // elected. Nobody waits for another election when it ends.
 func TestNodeThatStopsHandsOverWhatItGotMeanwhile_I27(t *testing.T) {
+	clustertest.Simulate(t, testNodeThatStopsHandsOverWhatItGotMeanwhile)
+}
+
+func testNodeThatStopsHandsOverWhatItGotMeanwhile(t *testing.T) {
 	nodes, _ := clustertest.Form(t, 3, func(c *cluster.Config) {
 		c.Settings.Shards, c.Lease.LostAfter, c.Drain.Rate, c.Raft.Heartbeat = 2, 15*time.Second, 1, 4*time.Second
 	})

@@ -32,6 +32,10 @@ func publishUnprepared(t *testing.T, n *cluster.Node, m *command.Message) error 
 }
 
 func TestStreamGetsMessagesThatExpireBeforeTheyAreRouted(t *testing.T) {
+	clustertest.Simulate(t, testStreamGetsMessagesThatExpireBeforeTheyAreRouted)
+}
+
+func testStreamGetsMessagesThatExpireBeforeTheyAreRouted(t *testing.T) {
 	n, ctx := nodeWithStream(t), t.Context()
 	home, far, share := n.Gateway.ShardOf("", router.StreamKey("s")), "r", "$share/g/#"
 	for n.Gateway.ShardOf("", far) == home {
@@ -72,6 +76,7 @@ func TestStreamGetsMessagesThatExpireBeforeTheyAreRouted(t *testing.T) {
 }
 
 func TestStreamKeepsConcurrentChanges(t *testing.T) {
+	t.Parallel()
 	n, ctx := nodeWithStream(t), t.Context()
 	for i := range uint32(20) {
 		var wg sync.WaitGroup
@@ -87,6 +92,10 @@ func TestStreamKeepsConcurrentChanges(t *testing.T) {
 }
 
 func TestDelayedMessagesOutliveTheirHome(t *testing.T) {
+	clustertest.Simulate(t, testDelayedMessagesOutliveTheirHome)
+}
+
+func testDelayedMessagesOutliveTheirHome(t *testing.T) {
 	n, ctx := nodeWithStream(t), t.Context()
 	succeeds(0, n.Gateway.PrepareDelayed(ctx, ""))(t)
 	parts := succeeds(n.Gateway.Streams().Describe(ctx, "", router.DelayedStream))(t)
@@ -108,6 +117,10 @@ func TestDelayedMessagesOutliveTheirHome(t *testing.T) {
 }
 
 func TestDelayedMessageIsFoundByTheTimeOfItsRelease(t *testing.T) {
+	clustertest.Simulate(t, testDelayedMessageIsFoundByTheTimeOfItsRelease)
+}
+
+func testDelayedMessageIsFoundByTheTimeOfItsRelease(t *testing.T) {
 	n, began := nodeWithStream(t), time.Now().Add(-time.Minute)
 	succeeds(0, n.Gateway.PrepareDelayed(t.Context(), ""))(t)
 	beforeOutage := began.Add(-time.Hour).UnixMilli()
@@ -119,6 +132,10 @@ func TestDelayedMessageIsFoundByTheTimeOfItsRelease(t *testing.T) {
 }
 
 func TestDelayedMessagesOfATopicKeepTheirOrderWhenAShardIsLate(t *testing.T) {
+	clustertest.Simulate(t, testDelayedMessagesOfATopicKeepTheirOrderWhenAShardIsLate)
+}
+
+func testDelayedMessagesOfATopicKeepTheirOrderWhenAShardIsLate(t *testing.T) {
 	n, ctx := nodeWithStream(t), t.Context()
 	succeeds(0, n.Gateway.PrepareDelayed(ctx, ""))(t)
 	late := n.Groups.Leading(1).Origins
@@ -140,6 +157,10 @@ func TestDelayedMessagesOfATopicKeepTheirOrderWhenAShardIsLate(t *testing.T) {
 }
 
 func TestStreamCountsInTheSizeOfASplit(t *testing.T) {
+	clustertest.Simulate(t, testStreamCountsInTheSizeOfASplit)
+}
+
+func testStreamCountsInTheSizeOfASplit(t *testing.T) {
 	n, planned := nodeWithStream(t), int64(0)
 	succeeds(0, publishUnprepared(t, n, &command.Message{Topic: []byte("t"), Payload: make([]byte, 100_000), QoS: 1}))(t)
 	for _, step := range succeeds(n.Grow(t.Context(), 4, view.SplitOptions{DryRun: true}))(t).Steps {
@@ -151,6 +172,10 @@ func TestStreamCountsInTheSizeOfASplit(t *testing.T) {
 }
 
 func TestStreamCursorLeavesANodeThatCannotCommit(t *testing.T) {
+	clustertest.Simulate(t, testStreamCursorLeavesANodeThatCannotCommit)
+}
+
+func testStreamCursorLeavesANodeThatCannotCommit(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(*cluster.Config) {})
 	succeeds(store.CreateStream(t.Context(), view.NewStream{Name: "s", Filter: "#"}))(t)
 	var before, after clustertest.Inbox
@@ -166,6 +191,10 @@ func TestStreamCursorLeavesANodeThatCannotCommit(t *testing.T) {
 }
 
 func TestDelayedLimitAppliesOnANodeWithoutReplicas(t *testing.T) {
+	clustertest.Simulate(t, testDelayedLimitAppliesOnANodeWithoutReplicas)
+}
+
+func testDelayedLimitAppliesOnANodeWithoutReplicas(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(*cluster.Config) {})
 	succeeds(store.ChangeSettings(t.Context(), map[string]string{"delayed.max_messages": "1"}, false))(t)
 	publish := func(delay int) error {

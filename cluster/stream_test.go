@@ -59,6 +59,10 @@ func eventuallyEqual[T comparable](t *testing.T, what string, want T, get func()
 }
 
 func TestStreamStoresEveryKindOfPublishOnce(t *testing.T) {
+	clustertest.Simulate(t, testStreamStoresEveryKindOfPublishOnce)
+}
+
+func testStreamStoresEveryKindOfPublishOnce(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(cfg *cluster.Config) { cfg.Session.MaxPacketSize = 2 << 20 })
 	ctx, began, levels := t.Context(), time.Now().Add(-time.Minute), uint32(1)
 	eventuallyEqual(t, "the error for route keys", nil, func() error {
@@ -69,7 +73,7 @@ func TestStreamStoresEveryKindOfPublishOnce(t *testing.T) {
 	var want []string
 	for i := range 12 {
 		qos, retain, topic := byte(i%3), i%2 == 0, fmt.Sprint("t/", i)
-		c := succeeds(mqttc.Dial(ctx, mqttc.Options{
+		c := succeeds(clustertest.Connect(ctx, t, mqttc.Options{
 			URL: gateway.Addrs().MQTT, ClientID: topic, SessionExpiry: uint32(i / 6 * 60),
 			Will: &mqtt.Will{Topic: topic + "/will", Payload: []byte("w"), QoS: qos, Retain: retain},
 		}))(t)
@@ -98,7 +102,9 @@ func TestStreamStoresEveryKindOfPublishOnce(t *testing.T) {
 	}
 }
 
-func TestStreamReadersAreWoken(t *testing.T) {
+func TestStreamReadersAreWoken(t *testing.T) { clustertest.Simulate(t, testStreamReadersAreWoken) }
+
+func testStreamReadersAreWoken(t *testing.T) {
 	nodes, _ := clustertest.Form(t, 3, func(cfg *cluster.Config) { cfg.Settings.Shards = 1 })
 	cfg := clustertest.MemberConfig(t, "gateway", nodes...)
 	cfg.Roles = []string{cluster.RoleGateway}
@@ -161,7 +167,9 @@ func followPartition(ctx context.Context, n *cluster.Node, q session.StreamQuery
 	}
 }
 
-func TestStreamAdministration(t *testing.T) {
+func TestStreamAdministration(t *testing.T) { clustertest.Simulate(t, testStreamAdministration) }
+
+func testStreamAdministration(t *testing.T) {
 	n, reg := clustertest.StartCounted(t, clustertest.Config(t, t.TempDir()))
 	ctx, s := t.Context(), view.NewStream{Name: "s", Filter: "t/#", Partitions: 3, MaxAgeS: 60}
 	succeeds(n.CreateStream(ctx, s))(t)
@@ -222,7 +230,9 @@ func TestStreamAdministration(t *testing.T) {
 	}
 }
 
-func TestStreamsObeyDiskAndQuota(t *testing.T) {
+func TestStreamsObeyDiskAndQuota(t *testing.T) { clustertest.Simulate(t, testStreamsObeyDiskAndQuota) }
+
+func testStreamsObeyDiskAndQuota(t *testing.T) {
 	var used atomic.Int64
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.Shards = 1 // the command that retains a message could also append it

@@ -11,6 +11,10 @@ import (
 )
 
 func TestTraceSeesAClientOfAnotherNode(t *testing.T) {
+	clustertest.Simulate(t, testTraceSeesAClientOfAnotherNode)
+}
+
+func testTraceSeesAClientOfAnotherNode(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(cfg *cluster.Config) { cfg.Settings.Shards = 1 })
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -86,14 +86,16 @@ func (r *rig) dial(id string, o mqttc.Options) *mqttc.Client {
 	defer cancel()
 	o.URL, o.ClientID, o.Password, o.SessionExpiry = r.n.Addrs().MQTT, id, []byte("secret"), 7200
 	o.Username, _, _ = strings.Cut(id, ".")
-	c, err := mqttc.Dial(ctx, o)
+	c, err := clustertest.Connect(ctx, r, o)
 	r.must(c, err)
 	r.Cleanup(func() { _ = c.Close() })
 	return c
 }
 
 // The wills wait in their shards while each right goes in another way.
-func TestWillsFollowRights_I30(t *testing.T) {
+func TestWillsFollowRights_I30(t *testing.T) { clustertest.Simulate(t, testWillsFollowRights) }
+
+func testWillsFollowRights(t *testing.T) {
 	users := []string{"denied", "ungrouped", "disabled", "removed", "allowed"}
 	r, ctx := newRig(t, users...), t.Context()
 	open := view.Rule{Allow: "all", Users: []string{"removed"}, Groups: []string{"ops"}, Topics: []string{"will"}}
@@ -117,7 +119,9 @@ func TestWillsFollowRights_I30(t *testing.T) {
 	got.WaitFor(t, "will=allowed")
 }
 
-func TestRemovalEndsSessions(t *testing.T) {
+func TestRemovalEndsSessions(t *testing.T) { clustertest.Simulate(t, testRemovalEndsSessions) }
+
+func testRemovalEndsSessions(t *testing.T) {
 	r := newRig(t, "ann", "bob")
 	ids := []string{"ann.1", "ann.2", "ann.3", "ann.4", "bob"}
 	for _, id := range ids {
@@ -137,8 +141,9 @@ func TestRemovalEndsSessions(t *testing.T) {
 
 // ann's window is full, so a message of the share waits in her inbox when her right goes.
 func TestShareGetsBackWhatAMemberHeld_I30(t *testing.T) {
-	t.Run("it acknowledges", func(t *testing.T) { shareGetsBack(t, false) })
-	t.Run("it connects again", func(t *testing.T) { shareGetsBack(t, true) })
+	t.Parallel()
+	clustertest.SimulateSubtest(t, "it acknowledges", func(t *testing.T) { shareGetsBack(t, false) })
+	clustertest.SimulateSubtest(t, "it connects again", func(t *testing.T) { shareGetsBack(t, true) })
 }
 
 func shareGetsBack(t *testing.T, reconnects bool) {
@@ -184,6 +189,10 @@ func ruleForEach(users []string) (rules []view.Rule) {
 }
 
 func TestBackupHoldsUsersAndRules(t *testing.T) {
+	clustertest.Simulate(t, testBackupHoldsUsersAndRules)
+}
+
+func testBackupHoldsUsersAndRules(t *testing.T) {
 	users := names(2000) // more than one command takes
 	from, to := newRig(t, users...), newRig(t)
 	from.rules("deny", ruleForEach(users)...)

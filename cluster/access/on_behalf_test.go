@@ -15,6 +15,10 @@ import (
 )
 
 func TestSubscriptionsOnBehalfCountTowardTheQuota(t *testing.T) {
+	clustertest.Simulate(t, testSubscriptionsOnBehalfCountTowardTheQuota)
+}
+
+func testSubscriptionsOnBehalfCountTowardTheQuota(t *testing.T) {
 	acme := newRig(t).tenant("acme", map[string]uint64{"quota.subscriptions": 2})
 	acme.connect("here", nil)
 	_ = acme.connect("away", nil).Close()
@@ -44,6 +48,10 @@ func (groupLogin) Authenticate(context.Context, *session.Credentials) (session.P
 
 // Only the next login tells which groups an offline client has.
 func TestTheNextLoginAuthorizesAnOfflineSubscription(t *testing.T) {
+	clustertest.Simulate(t, testTheNextLoginAuthorizesAnOfflineSubscription)
+}
+
+func testTheNextLoginAuthorizesAnOfflineSubscription(t *testing.T) {
 	r := &rig{TB: t, cfg: clustertest.Config(t, t.TempDir())}
 	r.cfg.Settings.Shards, r.cfg.Logger = 1, zap.NewNop()
 	r.cfg.Session.Authenticator = &auth.Chain{Backends: []auth.Backend{groupLogin{}}}
@@ -52,7 +60,7 @@ func TestTheNextLoginAuthorizesAnOfflineSubscription(t *testing.T) {
 	rule := view.Rule{Allow: "subscribe", Groups: []string{"devices"}, Topics: []string{"allowed"}}
 	r.must(r.n.Access.AddRule(t.Context(), view.NewRule{Rule: rule, RuleOptions: view.RuleOptions{Default: "deny"}}, nil))
 	connect := func() *mqttc.Client {
-		c, err := mqttc.Dial(t.Context(), mqttc.Options{URL: r.n.Addrs().MQTT, ClientID: "c", Username: "device", Password: []byte("token"), SessionExpiry: 3600})
+		c, err := clustertest.Connect(t.Context(), t, mqttc.Options{URL: r.n.Addrs().MQTT, ClientID: "c", Username: "device", Password: []byte("token"), SessionExpiry: 3600})
 		r.must(c, err)
 		return c
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
@@ -28,6 +29,10 @@ func (r *rig) dialProven(id string, proven *session.Proven) (*mqttc.Client, erro
 // Each change must close the connections that used the key, and refuse a login over an earlier handshake. That
 // holds whether the key's owner is the user, or the key only opens the port.
 func TestRevokingAKeyEndsItsConnections(t *testing.T) {
+	clustertest.Simulate(t, testRevokingAKeyEndsItsConnections)
+}
+
+func testRevokingAKeyEndsItsConnections(t *testing.T) {
 	r := newRig(t)
 	acme := r.tenant("acme", nil)
 	users, ctx := r.n.Access, acme.ctx

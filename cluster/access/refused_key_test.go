@@ -15,6 +15,10 @@ import (
 
 // The administrator of a tenant reads only the events of that tenant, and the device sees only a timeout.
 func TestRefusedKeyNamesItsTenantAndItsCause(t *testing.T) {
+	clustertest.Simulate(t, testRefusedKeyNamesItsTenantAndItsCause)
+}
+
+func testRefusedKeyNamesItsTenantAndItsCause(t *testing.T) {
 	core, logs := observer.New(zap.InfoLevel)
 	r := &rig{TB: t, cfg: clustertest.Config(t, t.TempDir())}
 	r.cfg.Settings.Shards, r.cfg.Logger = 1, zap.New(core)

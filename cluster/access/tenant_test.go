@@ -44,7 +44,7 @@ func (t *tenant) options(id string, in *clustertest.Inbox) mqttc.Options {
 
 func (t *tenant) connect(id string, in *clustertest.Inbox) *mqttc.Client {
 	t.Helper()
-	c, err := mqttc.Dial(t.ctx, t.options(id, in))
+	c, err := clustertest.Connect(t.ctx, t, t.options(id, in))
 	t.must(c, err)
 	t.Cleanup(func() { _ = c.Close() })
 	return c
@@ -53,7 +53,7 @@ func (t *tenant) connect(id string, in *clustertest.Inbox) *mqttc.Client {
 // refuses expects a CONNACK with a code, or for 0 a close without one.
 func (t *tenant) refuses(id string, want mqtt.ReasonCode) {
 	t.Helper()
-	_, err := mqttc.Dial(t.ctx, t.options(id, nil))
+	_, err := clustertest.Connect(t.ctx, t, t.options(id, nil))
 	refused, _ := errors.AsType[*mqttc.RefusedError](err)
 	if err == nil || cmp.Or(refused, &mqttc.RefusedError{}).Code != want {
 		t.Fatalf("%s: %v, want %v", id, err, want)
@@ -75,7 +75,9 @@ func (t *tenant) usage() (sum state.Usage) {
 	return sum
 }
 
-func TestTenantsShareNothing(t *testing.T) {
+func TestTenantsShareNothing(t *testing.T) { clustertest.Simulate(t, testTenantsShareNothing) }
+
+func testTenantsShareNothing(t *testing.T) {
 	r := newRig(t, "ann")
 	r.must(r.n.ChangeSettings(t.Context(), map[string]string{"retained.max_messages": "1"}, false))
 	clustertest.Send(t, r.dial("ann", mqttc.Options{}), mqtt.Publish{
@@ -101,7 +103,9 @@ func TestTenantsShareNothing(t *testing.T) {
 	}
 }
 
-func TestQuotaOfConnections(t *testing.T) {
+func TestQuotaOfConnections(t *testing.T) { clustertest.Simulate(t, testQuotaOfConnections) }
+
+func testQuotaOfConnections(t *testing.T) {
 	acme := newRig(t).tenant("acme", map[string]uint64{"quota.connections": 1, "quota.sessions": 2})
 	leave := func(c *mqttc.Client) {
 		_ = c.Close()
@@ -117,7 +121,9 @@ func TestQuotaOfConnections(t *testing.T) {
 	acme.connect("a", nil)
 }
 
-func TestQuotasOfWhatIsStored(t *testing.T) {
+func TestQuotasOfWhatIsStored(t *testing.T) { clustertest.Simulate(t, testQuotasOfWhatIsStored) }
+
+func testQuotasOfWhatIsStored(t *testing.T) {
 	acme := newRig(t).tenant("acme", map[string]uint64{
 		"quota.subscriptions": 2, "quota.inbox_bytes": 500, "quota.retained_bytes": 1000, "quota.users": 1,
 		"client.packet_size": 2048,
@@ -147,7 +153,9 @@ func TestQuotasOfWhatIsStored(t *testing.T) {
 }
 
 // A slow machine only makes the messages take longer.
-func TestRatesSlowAndLoseNothing(t *testing.T) {
+func TestRatesSlowAndLoseNothing(t *testing.T) { clustertest.Simulate(t, testRatesSlowAndLoseNothing) }
+
+func testRatesSlowAndLoseNothing(t *testing.T) {
 	r := newRig(t)
 	for _, kind := range []string{"quota", "client"} {
 		c, began := r.tenant(kind, map[string]uint64{kind + ".messages": 20}).connect("c", nil), time.Now()
@@ -161,6 +169,7 @@ func TestRatesSlowAndLoseNothing(t *testing.T) {
 }
 
 func TestBanSuspendRemove(t *testing.T) {
+	t.Parallel()
 	r, in := newRig(t), &clustertest.Inbox{}
 	acme, keeper := r.tenant("acme", nil), r.n.Access
 	witness, thief := acme.connect("witness", nil), acme.connect("thief", nil)

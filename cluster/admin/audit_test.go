@@ -8,7 +8,9 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 )
 
-func TestAuditLogSurvivesACrash(t *testing.T) {
+func TestAuditLogSurvivesACrash(t *testing.T) { clustertest.Simulate(t, testAuditLogSurvivesACrash) }
+
+func testAuditLogSurvivesACrash(t *testing.T) {
 	cfg := clustertest.MemberConfig(t, "n1")
 	n := clustertest.Start(t, cfg)
 	clustertest.WaitReady(t, n)

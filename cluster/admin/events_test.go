@@ -62,7 +62,9 @@ func (r *reader) counts() map[string]int {
 
 // TestEventsOfAllNodes: any node tells what happens anywhere, once, and a stream that ended
 // goes on at another node.
-func TestEventsOfAllNodes(t *testing.T) {
+func TestEventsOfAllNodes(t *testing.T) { clustertest.Simulate(t, testEventsOfAllNodes) }
+
+func testEventsOfAllNodes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("three nodes")
 	}
@@ -112,7 +114,9 @@ func TestEventsOfAllNodes(t *testing.T) {
 	}
 }
 
-func TestEventStreamsAreBounded(t *testing.T) {
+func TestEventStreamsAreBounded(t *testing.T) { clustertest.Simulate(t, testEventStreamsAreBounded) }
+
+func testEventStreamsAreBounded(t *testing.T) {
 	n := clustertest.Start(t, clustertest.Config(t, t.TempDir()))
 	t.Cleanup(func() { clustertest.Stop(t, n) })
 	clustertest.WaitReady(t, n)
@@ -148,6 +152,10 @@ func TestEventStreamsAreBounded(t *testing.T) {
 // TestEventsOfANodeThatWasAway: a node that has lost its lease for a moment keeps its events. A stream gets
 // those that it has not had, and none of before it began.
 func TestEventsOfANodeThatWasAway(t *testing.T) {
+	clustertest.Simulate(t, testEventsOfANodeThatWasAway)
+}
+
+func testEventsOfANodeThatWasAway(t *testing.T) {
 	n1 := clustertest.Start(t, clustertest.MemberConfig(t, "n1"))
 	t.Cleanup(func() { clustertest.Stop(t, n1) })
 	clustertest.WaitReady(t, n1)

@@ -10,6 +10,10 @@ import (
 
 // A later version has held the cluster at this version's level, and was rolled back.
 func TestFinalizeEndsAHoldAfterARollback(t *testing.T) {
+	clustertest.Simulate(t, testFinalizeEndsAHoldAfterARollback)
+}
+
+func testFinalizeEndsAHoldAfterARollback(t *testing.T) {
 	n, _ := clustertest.StartCounted(t, clustertest.MemberConfig(t, "a"))
 	hold := command.AppendSet(nil, &command.Set{Setting: setting.Hold(n.Groups.View())})
 	if _, err := n.CommitRoster(t.Context(), hold); err != nil {

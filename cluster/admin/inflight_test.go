@@ -15,9 +15,13 @@ import (
 // TestInflightCountsWhatIsUnacknowledged: a session and the list of sessions show the messages that a client
 // has not acknowledged, while it is connected to another node and after it has gone.
 func TestInflightCountsWhatIsUnacknowledged(t *testing.T) {
+	clustertest.Simulate(t, testInflightCountsWhatIsUnacknowledged)
+}
+
+func testInflightCountsWhatIsUnacknowledged(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.Shards = 1 })
 	ctx := t.Context()
-	deaf, err := mqttc.Dial(ctx, mqttc.Options{URL: "mqtt://" + gateway.Addrs().MQTT, ClientID: "deaf", SessionExpiry: 3600, ReceiveMaximum: 3, ManualAck: true})
+	deaf, err := clustertest.Connect(ctx, t, mqttc.Options{URL: "mqtt://" + gateway.Addrs().MQTT, ClientID: "deaf", SessionExpiry: 3600, ReceiveMaximum: 3, ManualAck: true})
 	if err != nil {
 		t.Fatal(err)
 	}

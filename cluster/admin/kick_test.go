@@ -10,7 +10,9 @@ import (
 
 // TestKickWhateverTheClock: who is connected is sent away, also if the node that has the client has a clock
 // that is ahead of that of the node that was asked, or if it was set back since.
-func TestKickWhateverTheClock(t *testing.T) {
+func TestKickWhateverTheClock(t *testing.T) { clustertest.Simulate(t, testKickWhateverTheClock) }
+
+func testKickWhateverTheClock(t *testing.T) {
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.Shards = 1
 	cfg.Clock = func() time.Time { return time.Now().Add(time.Hour) }

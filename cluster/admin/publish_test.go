@@ -10,6 +10,10 @@ import (
 
 // TestBeginPublishKeepsTheOrder: what an operator publishes together waits for its commits together, too.
 func TestBeginPublishKeepsTheOrder(t *testing.T) {
+	clustertest.Simulate(t, testBeginPublishKeepsTheOrder)
+}
+
+func testBeginPublishKeepsTheOrder(t *testing.T) {
 	n, _ := clustertest.StartCounted(t, clustertest.Config(t, t.TempDir()))
 	var in clustertest.Inbox
 	sub := clustertest.Dial(t, n, "sub", false, in.OnMessage)

@@ -11,6 +11,10 @@ import (
 )
 
 func TestQueueGrantsTheQoSThatItDelivers(t *testing.T) {
+	clustertest.Simulate(t, testQueueGrantsTheQoSThatItDelivers)
+}
+
+func testQueueGrantsTheQoSThatItDelivers(t *testing.T) {
 	_, n := clustertest.WithGateway(t, func(*cluster.Config) {})
 	filters := []mqtt.SubscribeFilter{{Filter: "t", QoS: 2}, {Filter: "$share/new/t", QoS: 2}}
 	for _, in := range []view.NewQueue{

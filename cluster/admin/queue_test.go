@@ -51,6 +51,7 @@ func waitForQueue(t *testing.T, n *cluster.Node, name string, ok func(view.Share
 }
 
 func TestQueueSurvivesABadJobAndAHungWorker(t *testing.T) {
+	t.Parallel()
 	nodes, _ := clustertest.Form(t, 3, func(*cluster.Config) {})
 	t.Run("clean MQTT 3.1.1", func(t *testing.T) {
 		t.Parallel()
@@ -114,6 +115,10 @@ func runThousandJobs(t *testing.T, nodes []*cluster.Node, name string, partition
 }
 
 func TestQueueOperationsOnANodeWithoutReplicas(t *testing.T) {
+	clustertest.Simulate(t, testQueueOperationsOnANodeWithoutReplicas)
+}
+
+func testQueueOperationsOnANodeWithoutReplicas(t *testing.T) {
 	_, n := clustertest.WithGateway(t, func(*cluster.Config) {})
 	ctx, ref, dead := t.Context(), view.QueueRef{Name: "q", Filter: "t/#"}, view.QueueRef{Name: "q", Filter: "t/#", Dead: true}
 	in := view.NewQueue{Name: "q", Filter: "t/#", Partitions: 3, QueueOptions: view.QueueOptions{DeliveryLimit: 2}}

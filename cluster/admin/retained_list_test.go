@@ -11,7 +11,9 @@ import (
 
 // TestRetainedWithoutALeader: that a shard has no leader is no fault of the node that was asked, and is
 // called by its name.
-func TestRetainedWithoutALeader(t *testing.T) {
+func TestRetainedWithoutALeader(t *testing.T) { clustertest.Simulate(t, testRetainedWithoutALeader) }
+
+func testRetainedWithoutALeader(t *testing.T) {
 	n1 := clustertest.Start(t, clustertest.MemberConfig(t, "n1"))
 	defer clustertest.Stop(t, n1)
 	clustertest.WaitReady(t, n1)

@@ -13,6 +13,10 @@ import (
 // TestSafeToStopAskedOfAGateway: a node without replicas does not know who leads a shard, or knows who did.
 // Its answer is that of a node that has them.
 func TestSafeToStopAskedOfAGateway(t *testing.T) {
+	clustertest.Simulate(t, testSafeToStopAskedOfAGateway)
+}
+
+func testSafeToStopAskedOfAGateway(t *testing.T) {
 	n1 := clustertest.Start(t, clustertest.MemberConfig(t, "n1"))
 	defer func() { clustertest.Stop(t, n1) }()
 	clustertest.WaitReady(t, n1)

@@ -102,6 +102,7 @@ func (b backend) recorded(id string) (out []string) {
 }
 
 func TestChangesOnBehalfOfAClient(t *testing.T) {
+	t.Parallel()
 	store, gateway := clustertest.WithGateway(t, func(cfg *cluster.Config) { cfg.Settings.Shards = 1 })
 	pub := clustertest.Dial(t, store, "pub", true, nil)
 	defer pub.Abort()

@@ -16,13 +16,15 @@ import (
 
 // TestInboxSaysWhatWasSent: also to a client that has never acknowledged anything, which is the one that is
 // asked for.
-func TestInboxSaysWhatWasSent(t *testing.T) {
+func TestInboxSaysWhatWasSent(t *testing.T) { clustertest.Simulate(t, testInboxSaysWhatWasSent) }
+
+func testInboxSaysWhatWasSent(t *testing.T) {
 	n := clustertest.Start(t, clustertest.Config(t, t.TempDir()))
 	defer clustertest.Stop(t, n)
 	clustertest.WaitReady(t, n)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	deaf, err := mqttc.Dial(ctx, mqttc.Options{URL: "mqtt://" + n.Addrs().MQTT, ClientID: "deaf", SessionExpiry: 3600, ReceiveMaximum: 2, ManualAck: true})
+	deaf, err := clustertest.Connect(ctx, t, mqttc.Options{URL: "mqtt://" + n.Addrs().MQTT, ClientID: "deaf", SessionExpiry: 3600, ReceiveMaximum: 2, ManualAck: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,6 +44,7 @@ func TestInboxSaysWhatWasSent(t *testing.T) {
 }
 
 func TestAListOutlastsAHandOver(t *testing.T) {
+	t.Parallel()
 	nodes, _ := clustertest.Form(t, 3, func(*cluster.Config) {})
 	list := func() error {
 		_, err := nodes[0].Sessions(t.Context(), view.Query{Limit: 1})

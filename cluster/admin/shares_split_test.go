@@ -17,6 +17,10 @@ import (
 // Between the parent's cut and the node's switch, the shard that the node asks no longer has the shared
 // subscriptions that have moved. The node must not report them as missing.
 func TestSharesBetweenCutAndSwitch(t *testing.T) {
+	clustertest.Simulate(t, testSharesBetweenCutAndSwitch)
+}
+
+func testSharesBetweenCutAndSwitch(t *testing.T) {
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.Shards = 1
 	n, _ := clustertest.StartCounted(t, cfg)

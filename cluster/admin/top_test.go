@@ -15,12 +15,16 @@ import (
 
 // The gateway has no replica, so it reads sessions by RPC, and each node has some of the clients.
 func TestTopAndSelectionsSpanNodes(t *testing.T) {
+	clustertest.Simulate(t, testTopAndSelectionsSpanNodes)
+}
+
+func testTopAndSelectionsSpanNodes(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.Shards = 2 })
 	ctx := t.Context()
 	if _, err := store.ChangeSettings(ctx, map[string]string{"mqtt.slow_after": "1s"}, false); err != nil {
 		t.Fatal(err)
 	}
-	deaf, err := mqttc.Dial(ctx, mqttc.Options{URL: "mqtt://" + store.Addrs().MQTT, ClientID: "deaf", SessionExpiry: 3600, ManualAck: true})
+	deaf, err := clustertest.Connect(ctx, t, mqttc.Options{URL: "mqtt://" + store.Addrs().MQTT, ClientID: "deaf", SessionExpiry: 3600, ManualAck: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,6 +87,10 @@ func TestTopAndSelectionsSpanNodes(t *testing.T) {
 }
 
 func TestTopIncludesClosedConnections(t *testing.T) {
+	clustertest.Simulate(t, testTopIncludesClosedConnections)
+}
+
+func testTopIncludesClosedConnections(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.Shards = 1 })
 	clustertest.WaitFor(t, time.Minute, "one entry for the closed connections on both nodes", func() string {
 		for _, n := range []*cluster.Node{store, gateway} { // repeated in case the window has passed

@@ -9,6 +9,10 @@ import (
 )
 
 func TestVerifyOmitsAKilledEphemeralGateway(t *testing.T) {
+	clustertest.Simulate(t, testVerifyOmitsAKilledEphemeralGateway)
+}
+
+func testVerifyOmitsAKilledEphemeralGateway(t *testing.T) {
 	store, _ := clustertest.StartCounted(t, clustertest.MemberConfig(t, "store"))
 	cfg := clustertest.MemberConfig(t, "edge", store)
 	cfg.Roles, cfg.Ephemeral = []string{cluster.RoleGateway}, true

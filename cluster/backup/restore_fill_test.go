@@ -15,7 +15,9 @@ import (
 // TestLateBeginOfARestore_I27: the node that fills the shards does not reach one of them, so the restore is
 // given up. What it had asked for is heard when the cluster serves clients again: nobody would ever open that
 // shard.
-func TestLateBeginOfARestore_I27(t *testing.T) {
+func TestLateBeginOfARestore_I27(t *testing.T) { clustertest.Simulate(t, testLateBeginOfARestore) }
+
+func testLateBeginOfARestore(t *testing.T) {
 	nodes, _ := clustertest.Form(t, 2, func(c *cluster.Config) { c.Settings.Shards = 1 })
 	clustertest.WaitReady(t, nodes...)
 	var b bytes.Buffer
@@ -51,7 +53,7 @@ func TestLateBeginOfARestore_I27(t *testing.T) {
 		return ""
 	})
 	clustertest.WaitFor(t, 10*time.Second, "clients to be served", func() string {
-		c, err := mqttc.Dial(t.Context(), mqttc.Options{URL: "mqtt://" + leader.Addrs().MQTT, ClientID: "c", SessionExpiry: 60})
+		c, err := clustertest.Connect(t.Context(), t, mqttc.Options{URL: "mqtt://" + leader.Addrs().MQTT, ClientID: "c", SessionExpiry: 60})
 		if err != nil {
 			return err.Error()
 		}

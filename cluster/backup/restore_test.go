@@ -16,7 +16,9 @@ import (
 
 // TestSpoolIsGivenBack: the file of a restore that was given up, and an upload in whose middle the process
 // ended, do not stay on the disk.
-func TestSpoolIsGivenBack(t *testing.T) {
+func TestSpoolIsGivenBack(t *testing.T) { clustertest.Simulate(t, testSpoolIsGivenBack) }
+
+func testSpoolIsGivenBack(t *testing.T) {
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.Shards = 1
 	spool := filepath.Join(cfg.DataDir, "restore")
@@ -50,7 +52,9 @@ func TestSpoolIsGivenBack(t *testing.T) {
 }
 
 // TestUploadLeavesRoom: an upload of unknown size takes no more of the disk than one that says its size may.
-func TestUploadLeavesRoom(t *testing.T) {
+func TestUploadLeavesRoom(t *testing.T) { clustertest.Simulate(t, testUploadLeavesRoom) }
+
+func testUploadLeavesRoom(t *testing.T) {
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.Shards, cfg.Limits.DiskFreeMin = 1, 1<<60
 	n := clustertest.Start(t, cfg)
@@ -84,6 +88,10 @@ func left(t *testing.T, dir string) (names string) {
 // TestRestoreIntoAUsedCluster_I1: a cluster is used, emptied, as the refusal of a restore advises, and
 // restored. What clients release (QoS 2) from then on reaches its subscribers.
 func TestRestoreIntoAUsedCluster_I1(t *testing.T) {
+	clustertest.Simulate(t, testRestoreIntoAUsedCluster)
+}
+
+func testRestoreIntoAUsedCluster(t *testing.T) {
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.Shards = 1
 	n := clustertest.Start(t, cfg)

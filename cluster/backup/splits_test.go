@@ -69,7 +69,9 @@ func refusedWith(err error, code, text string) bool {
 	return errors.As(err, &refusal) && refusal.Code == code && strings.Contains(refusal.Detail, text)
 }
 
-func TestRestoreRepeatsTheSplits(t *testing.T) {
+func TestRestoreRepeatsTheSplits(t *testing.T) { clustertest.Simulate(t, testRestoreRepeatsTheSplits) }
+
+func testRestoreRepeatsTheSplits(t *testing.T) {
 	from := startFilled(t, 2)
 	split(t, from, 2)
 	split(t, from, 3)
@@ -106,6 +108,10 @@ func TestRestoreRepeatsTheSplits(t *testing.T) {
 }
 
 func TestBackupsAndSplitsExcludeEachOther(t *testing.T) {
+	clustertest.Simulate(t, testBackupsAndSplitsExcludeEachOther)
+}
+
+func testBackupsAndSplitsExcludeEachOther(t *testing.T) {
 	n := startFilled(t, 1)
 	err := n.Backup(t.Context(), io.Discard, func(view.BackupInfo) error {
 		if _, err := n.SplitShard(t.Context(), 1, view.SplitOptions{}); !refusedWith(err, view.CodeOperationInProgress, "backup") {

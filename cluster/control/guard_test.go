@@ -15,6 +15,10 @@ import (
 // would be one of two, and nobody would have a lease any more: the removal is refused, and the cluster goes
 // on.
 func TestRemovalLeavesTheControlGroupAMajority_I26(t *testing.T) {
+	clustertest.Simulate(t, testRemovalLeavesTheControlGroupAMajority)
+}
+
+func testRemovalLeavesTheControlGroupAMajority(t *testing.T) {
 	first := clustertest.MemberConfig(t, "n1")
 	first.Settings.Shards, first.Settings.Replicas = 1, 1 // no shard depends on the other nodes
 	n1 := clustertest.Start(t, first)
@@ -53,6 +57,10 @@ func TestRemovalLeavesTheControlGroupAMajority_I26(t *testing.T) {
 // TestGatewaysGiveUpTheirVotes_I35: gateway-only initial members vote at first, because older versions expect
 // that. They give their votes and the leadership up, and the only store then decides without them.
 func TestGatewaysGiveUpTheirVotes_I35(t *testing.T) {
+	clustertest.Simulate(t, testGatewaysGiveUpTheirVotes)
+}
+
+func testGatewaysGiveUpTheirVotes(t *testing.T) {
 	nodes, _ := clustertest.Form(t, 3, func(c *cluster.Config) {
 		c.Settings.Shards = 1
 		if c.NodeID != "n3" {

@@ -14,7 +14,9 @@ import (
 
 // TestGrowAndShrink takes a cluster from one node to four and back to two, with a durable session that must
 // lose nothing on the way: one node leaves alive, one dead.
-func TestGrowAndShrink(t *testing.T) {
+func TestGrowAndShrink(t *testing.T) { clustertest.Simulate(t, testGrowAndShrink) }
+
+func testGrowAndShrink(t *testing.T) {
 	n1 := clustertest.Start(t, clustertest.MemberConfig(t, "n1"))
 	defer func() { clustertest.Stop(t, n1) }()
 	clustertest.WaitReady(t, n1)
@@ -129,7 +131,9 @@ func waitErr(t testing.TB, ch <-chan error) error {
 }
 
 // TestJoinIsGuarded: ids are given once, tokens are counted, and whoever was removed stays out (I25).
-func TestJoinIsGuarded(t *testing.T) {
+func TestJoinIsGuarded(t *testing.T) { clustertest.Simulate(t, testJoinIsGuarded) }
+
+func testJoinIsGuarded(t *testing.T) {
 	n1 := clustertest.Start(t, clustertest.MemberConfig(t, "n1"))
 	defer func() { clustertest.Stop(t, n1) }()
 	clustertest.WaitReady(t, n1)
@@ -196,6 +200,7 @@ func TestJoinIsGuarded(t *testing.T) {
 
 // TestNamesakesJoin: of two nodes that ask for one id at once, one gets it.
 func TestNamesakesJoin(t *testing.T) {
+	t.Parallel()
 	n1 := clustertest.Start(t, clustertest.MemberConfig(t, "n1"))
 	defer func() { clustertest.Stop(t, n1) }()
 	clustertest.WaitReady(t, n1)

@@ -10,6 +10,10 @@ import (
 // TestCancelledRemovalKeepsTheDrain: a node that an operator drained is drained until he takes that back,
 // whatever else was begun with it meanwhile.
 func TestCancelledRemovalKeepsTheDrain(t *testing.T) {
+	clustertest.Simulate(t, testCancelledRemovalKeepsTheDrain)
+}
+
+func testCancelledRemovalKeepsTheDrain(t *testing.T) {
 	n1 := clustertest.Start(t, clustertest.MemberConfig(t, "n1"))
 	defer clustertest.Stop(t, n1)
 	clustertest.WaitReady(t, n1)
@@ -60,6 +64,10 @@ func TestCancelledRemovalKeepsTheDrain(t *testing.T) {
 // TestCancelledRemovalOfAJoiningNode: it is not ready before it has caught up and been stable, as without the
 // removal.
 func TestCancelledRemovalOfAJoiningNode(t *testing.T) {
+	clustertest.Simulate(t, testCancelledRemovalOfAJoiningNode)
+}
+
+func testCancelledRemovalOfAJoiningNode(t *testing.T) {
 	cfg := clustertest.MemberConfig(t, "n1")
 	cfg.Membership.StableFor = time.Hour
 	n1 := clustertest.Start(t, cfg)

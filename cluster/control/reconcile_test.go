@@ -15,6 +15,10 @@ import (
 // out of the placement. Nothing waits for its vote: else no replica would be rebuilt, and no node could be
 // removed.
 func TestPlacementAfterALostNewcomer_I27(t *testing.T) {
+	clustertest.Simulate(t, testPlacementAfterALostNewcomer)
+}
+
+func testPlacementAfterALostNewcomer(t *testing.T) {
 	cfg := clustertest.MemberConfig(t, "n1")
 	cfg.Settings.Replicas, cfg.Membership.ReplaceAfter = 1, time.Second
 	n1 := clustertest.Start(t, cfg)
@@ -38,7 +42,9 @@ func TestPlacementAfterALostNewcomer_I27(t *testing.T) {
 
 // TestLeadershipsAreSpread_I28: after a rolling restart one node may lead every shard. The control leader
 // gives some of them to the others.
-func TestLeadershipsAreSpread_I28(t *testing.T) {
+func TestLeadershipsAreSpread_I28(t *testing.T) { clustertest.Simulate(t, testLeadershipsAreSpread) }
+
+func testLeadershipsAreSpread(t *testing.T) {
 	nodes, _ := clustertest.Form(t, 3, func(c *cluster.Config) { c.Settings.Shards = 3 })
 	led := func() map[string]int {
 		n := map[string]int{}
@@ -69,6 +75,10 @@ func TestLeadershipsAreSpread_I28(t *testing.T) {
 // clients away, which may take minutes. Who gives it some back meanwhile has them end with its process, as by
 // a crash.
 func TestNodeThatStopsIsGivenNoLeadership_I27(t *testing.T) {
+	clustertest.Simulate(t, testNodeThatStopsIsGivenNoLeadership)
+}
+
+func testNodeThatStopsIsGivenNoLeadership(t *testing.T) {
 	nodes, _ := clustertest.Form(t, 3, func(c *cluster.Config) { c.Settings.Shards, c.Drain.Rate = 6, 1 })
 	last := nodes[2]
 	for i := range 10 { // one a second goes

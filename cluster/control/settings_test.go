@@ -22,6 +22,10 @@ func connack(t testing.TB, n *cluster.Node, id string) mqtt.Connack {
 // TestSettingsChangeEverywhere: a change at one node is what clients of every node are told,
 // although each node was started with other values; and nobody restarts.
 func TestSettingsChangeEverywhere(t *testing.T) {
+	clustertest.Simulate(t, testSettingsChangeEverywhere)
+}
+
+func testSettingsChangeEverywhere(t *testing.T) {
 	if testing.Short() {
 		t.Skip("three nodes")
 	}

@@ -43,6 +43,10 @@ func splitUntilAborted(t *testing.T, n *cluster.Node, cause string) (id string) 
 // The disk fills when the child has all chunks. The attempt ends while there is still space, the copy leaves the
 // disk, and the next attempt succeeds once there is room.
 func TestSplitAbortsWhenADiskFills(t *testing.T) {
+	clustertest.Simulate(t, testSplitAbortsWhenADiskFills)
+}
+
+func testSplitAbortsWhenADiskFills(t *testing.T) {
 	var free atomic.Int64
 	var filled atomic.Bool
 	var node atomic.Pointer[cluster.Node]

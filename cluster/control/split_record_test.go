@@ -47,11 +47,15 @@ func awaitOffline(t *testing.T, n *cluster.Node, id string) (ref command.Session
 // A session's record lists the filters whose retained messages it has yet to get. A client that acknowledges
 // nothing must not make it grow without bound.
 func TestPendingReplaysAreBounded(t *testing.T) {
+	clustertest.Simulate(t, testPendingReplaysAreBounded)
+}
+
+func testPendingReplaysAreBounded(t *testing.T) {
 	n := startWithOneShard(t)
 	var c *mqttc.Client
 	connect := func() {
 		var err error
-		if c, err = mqttc.Dial(t.Context(), mqttc.Options{
+		if c, err = clustertest.Connect(t.Context(), t, mqttc.Options{
 			URL: "mqtt://" + n.Addrs().MQTT, ClientID: "big", SessionExpiry: 3600, ManualAck: true, ReceiveMaximum: 1,
 		}); err != nil {
 			t.Fatal(err)
@@ -128,6 +132,10 @@ func startWithLargeRecord(t *testing.T) *cluster.Node {
 }
 
 func TestALargeRecordIsRestoredAndSplit(t *testing.T) {
+	clustertest.Simulate(t, testALargeRecordIsRestoredAndSplit)
+}
+
+func testALargeRecordIsRestoredAndSplit(t *testing.T) {
 	var file bytes.Buffer
 	if err := startWithLargeRecord(t).Backup(t.Context(), &file, func(view.BackupInfo) error { return nil }); err != nil {
 		t.Fatal(err)

@@ -12,7 +12,9 @@ import (
 
 // TestSplitOnOneNode: a full disk refuses, a dry run changes nothing, and the new shards come back after a
 // restart.
-func TestSplitOnOneNode(t *testing.T) {
+func TestSplitOnOneNode(t *testing.T) { clustertest.Simulate(t, testSplitOnOneNode) }
+
+func testSplitOnOneNode(t *testing.T) {
 	cfg := clustertest.Config(t, t.TempDir())
 	var free atomic.Int64
 	free.Store(1 << 40)

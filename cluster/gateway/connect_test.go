@@ -19,6 +19,7 @@ import (
 // TestManyLongFilters: the answer to a CONNECT has all subscriptions of the session, and may be longer than a
 // frame between nodes. The client gets it, and the gateway's next client of that shard is let in, too.
 func TestManyLongFilters(t *testing.T) {
+	t.Parallel()
 	store, gateway := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.Shards = 1 })
 	big := clustertest.Dial(t, gateway, "big", false, nil)
 	for i := range 70 { // 4.4 MB
@@ -51,6 +52,7 @@ func TestManyLongFilters(t *testing.T) {
 
 // The client gives up a queued CONNECT and connects to another node, but the first node never sees its close.
 func TestQueuedConnectLeavesANewerConnection_I15(t *testing.T) {
+	t.Parallel()
 	store, gateway := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.Shards = 1 })
 	overload, end := context.WithCancel(t.Context())
 	defer end()
@@ -78,6 +80,7 @@ func TestQueuedConnectLeavesANewerConnection_I15(t *testing.T) {
 
 // Clients beyond the first second's worth come 50 ms apart. Without the wait each would have its own entry.
 func TestThrottledConnectsShareEntries(t *testing.T) {
+	t.Parallel()
 	const rate, clients = 20, 40
 	nodes, _ := clustertest.Form(t, 1, func(c *cluster.Config) { c.Settings.Shards, c.ConnectRate = 1, rate })
 	n := nodes[0]

@@ -11,7 +11,9 @@ import (
 )
 
 // TestRenewFnGetsBothLeases runs on the control leader and on another node.
-func TestRenewFnGetsBothLeases(t *testing.T) {
+func TestRenewFnGetsBothLeases(t *testing.T) { clustertest.Simulate(t, testRenewFnGetsBothLeases) }
+
+func testRenewFnGetsBothLeases(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(*cluster.Config) {})
 	for _, n := range []*cluster.Node{store, gateway} {
 		request := n.Gateway.RequestWith(func(ctx context.Context, inc uint64) (uint64, error) {

@@ -12,6 +12,10 @@ import (
 )
 
 func TestGatewayWithoutReplicaKnowsFanOut(t *testing.T) {
+	clustertest.Simulate(t, testGatewayWithoutReplicaKnowsFanOut)
+}
+
+func testGatewayWithoutReplicaKnowsFanOut(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.Shards = 1 })
 	expect := func(topic string, qos byte, want uint64) {
 		t.Helper()

@@ -11,6 +11,10 @@ import (
 )
 
 func TestFetchReportsTheEndOfTheInbox(t *testing.T) {
+	clustertest.Simulate(t, testFetchReportsTheEndOfTheInbox)
+}
+
+func testFetchReportsTheEndOfTheInbox(t *testing.T) {
 	store, remote := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.Shards = 1 })
 	c := clustertest.Dial(t, store, "c", false, nil)
 	clustertest.Subscribe(t, c, "t", 1)

@@ -10,7 +10,9 @@ import (
 
 // TestEndedSessionIsNew: who ends its session with DISCONNECT and connects at once gets a new one, however
 // fast it is. v5:MQTT 3.14.2.2.2
-func TestEndedSessionIsNew(t *testing.T) {
+func TestEndedSessionIsNew(t *testing.T) { clustertest.Simulate(t, testEndedSessionIsNew) }
+
+func testEndedSessionIsNew(t *testing.T) {
 	n := clustertest.Start(t, clustertest.Config(t, t.TempDir()))
 	defer clustertest.Stop(t, n)
 	clustertest.WaitReady(t, n)

@@ -26,6 +26,10 @@ func lackOfFate(t *testing.T, n *cluster.Node, topic, want string) string {
 }
 
 func TestHistoryRecordsWhatItNeeds(t *testing.T) {
+	clustertest.Simulate(t, testHistoryRecordsWhatItNeeds)
+}
+
+func testHistoryRecordsWhatItNeeds(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(c *cluster.Config) { c.Drain.LBDelay = 0 })
 	pub := dialOptions(t, store, mqttc.Options{ClientID: "pub", SessionExpiry: 600})
 

@@ -12,6 +12,10 @@ import (
 )
 
 func TestNoPatternIsAdmittedWithoutAHolder_I29(t *testing.T) {
+	clustertest.Simulate(t, testNoPatternIsAdmittedWithoutAHolder)
+}
+
+func testNoPatternIsAdmittedWithoutAHolder(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(*cluster.Config) {})
 	clustertest.Subscribe(t, clustertest.Dial(t, store, "c", false, nil), "devices/1/#", 1)
 	awaitRoutes(t, gateway, 1)

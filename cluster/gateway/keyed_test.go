@@ -39,6 +39,7 @@ func awaitRoutes(t *testing.T, n *cluster.Node, want int) {
 
 // TestRouteKeysOnAGateway takes each kind of publish through a node that holds none of the keyed routes.
 func TestRouteKeysOnAGateway(t *testing.T) {
+	t.Parallel()
 	store, gateway := clustertest.WithGateway(t, func(cfg *cluster.Config) {
 		cfg.Settings.InboxMaxMessages, cfg.Settings.InboxOverflow = 100, "refuse"
 		cfg.Session.MaxPacketSize = 2 << 20
@@ -203,6 +204,7 @@ func (s *deviceStream) during(change func()) {
 // TestRouteKeysWhileHoldersChange publishes through a gateway while the key changes, a holder is killed, and
 // the replicas move to a new node. The holders are not gateways. I4, I5.
 func TestRouteKeysWhileHoldersChange(t *testing.T) {
+	t.Parallel()
 	nodes, _ := clustertest.Form(t, 4, func(cfg *cluster.Config) {
 		cfg.Settings.Shards, cfg.Roles = 2, []string{cluster.RoleStore}
 		cfg.Membership.StableFor, cfg.Drain.LBDelay = 200*time.Millisecond, 0
@@ -236,6 +238,7 @@ func TestRouteKeysWhileHoldersChange(t *testing.T) {
 
 // TestRouteKeysAcrossSplits publishes through a gateway while the shard of the keys and of the sessions splits.
 func TestRouteKeysAcrossSplits(t *testing.T) {
+	t.Parallel()
 	store, gateway := clustertest.WithGateway(t, func(cfg *cluster.Config) { cfg.Settings.Shards = 1 })
 	s := newDeviceStream(t, gateway, store)
 	setRouteKey(t, gateway, 2)
@@ -258,6 +261,10 @@ func TestRouteKeysAcrossSplits(t *testing.T) {
 
 // TestHolderNeedsItsRoutingLease_I5 asks a node whose lease cannot be renewed, because the control group is gone.
 func TestHolderNeedsItsRoutingLease_I5(t *testing.T) {
+	clustertest.Simulate(t, testHolderNeedsItsRoutingLease)
+}
+
+func testHolderNeedsItsRoutingLease(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(*cluster.Config) {})
 	store.Kill()
 	clustertest.WaitFor(t, time.Minute, "the routing lease to expire", func() string {

@@ -2,7 +2,6 @@ package gateway_test
 
 import (
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -17,7 +16,7 @@ import (
 
 func connectRaw(t *testing.T, n *cluster.Node, v mqtt.Version, cn *mqtt.Connect) (*sessiontest.Client, *mqtt.Connack) {
 	t.Helper()
-	nc, err := new(net.Dialer).DialContext(t.Context(), "tcp", n.Addrs().MQTT)
+	nc, err := clustertest.Network(t).Dial(t.Context(), n.Addrs().MQTT)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,6 +57,10 @@ func awaitHint(t *testing.T, n *cluster.Node, client, setting string) {
 }
 
 func TestStaleAliasNamesItsSetting(t *testing.T) {
+	clustertest.Simulate(t, testStaleAliasNamesItsSetting)
+}
+
+func testStaleAliasNamesItsSetting(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.Shards = 1 })
 	c, _ := connectRaw(t, gateway, mqtt.V5, &mqtt.Connect{ClientID: "java1"})
 	c.MustSend(t, &mqtt.Publish{TopicAlias: 1, QoS: 1, PacketID: 1, Dup: true})
@@ -76,6 +79,10 @@ func TestStaleAliasNamesItsSetting(t *testing.T) {
 }
 
 func TestMaxInflightRaisesAMembersWindow(t *testing.T) {
+	clustertest.Simulate(t, testMaxInflightRaisesAMembersWindow)
+}
+
+func testMaxInflightRaisesAMembersWindow(t *testing.T) {
 	_, n := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.Shards = 1 })
 	setForClients(t, "mqtt.max_inflight", "600", n)
 	join := func(v mqtt.Version, id string, receiveMax uint16) *sessiontest.Client {
@@ -119,6 +126,10 @@ func completeCopy(t *testing.T, c *sessiontest.Client, p *mqtt.Publish) {
 }
 
 func TestSeparateCopiesArriveOnceAcrossAFailover(t *testing.T) {
+	clustertest.Simulate(t, testSeparateCopiesArriveOnceAcrossAFailover)
+}
+
+func testSeparateCopiesArriveOnceAcrossAFailover(t *testing.T) {
 	nodes, _ := clustertest.Form(t, 3, func(c *cluster.Config) { c.Settings.Shards = 1 })
 	setForClients(t, "mqtt.copy_per_subscription", "red-*", nodes...)
 	leader := max(0, slices.IndexFunc(nodes, func(n *cluster.Node) bool { return len(n.Groups.LedShards()) > 0 }))

@@ -14,6 +14,10 @@ import (
 // TestWillOfALostNodeGoesOnce_I15: the node of a session is killed; its will is
 // published by the session's shard, to plain subscribers and to one of a share.
 func TestWillOfALostNodeGoesOnce_I15(t *testing.T) {
+	clustertest.Simulate(t, testWillOfALostNodeGoesOnce)
+}
+
+func testWillOfALostNodeGoesOnce(t *testing.T) {
 	nodes, cfgs := clustertest.Form(t, 3, nil)
 	c := newCrew(t)
 	plain := clustertest.Dial(t, nodes[0], "plain", true, c.note("plain"))
@@ -27,7 +31,7 @@ func TestWillOfALostNodeGoesOnce_I15(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		opt := mqttc.Options{URL: "mqtt://" + nodes[2].Addrs().MQTT, ClientID: fmt.Sprint("will", i), Clean: true}
 		opt.Will = &mqtt.Will{Topic: fmt.Sprint("wills/", i), Payload: []byte(fmt.Sprint("w", i)), QoS: byte(i % 3)}
-		m, err := mqttc.Dial(ctx, opt)
+		m, err := clustertest.Connect(ctx, t, opt)
 		cancel()
 		if err != nil {
 			t.Fatal(err)

@@ -21,7 +21,7 @@ const partitionedFilter = "$share/g/p/#"
 func dialMember(t *testing.T, n *cluster.Node, opt mqttc.Options) *mqttc.Client {
 	t.Helper()
 	opt.URL = "mqtt://" + n.Addrs().MQTT
-	c, err := mqttc.Dial(t.Context(), opt)
+	c, err := clustertest.Connect(t.Context(), t, opt)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,6 +69,10 @@ func partitionTopic(index, n int) string {
 
 // Every kind of message reaches exactly one member through every partition, directly after the SUBACK.
 func TestPartitionsCarryEveryKind(t *testing.T) {
+	clustertest.Simulate(t, testPartitionsCarryEveryKind)
+}
+
+func testPartitionsCarryEveryKind(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(*cluster.Config) {})
 	c := newCrew(t)
 	var mu sync.Mutex
@@ -123,6 +127,10 @@ func TestPartitionsCarryEveryKind(t *testing.T) {
 // The setting serves MQTT 3.1.1. The number is fixed until the shared subscription is deleted, and a full
 // partition refuses only its own topics, also at a node without replicas.
 func TestPartitionsAreOneSharedSubscription(t *testing.T) {
+	clustertest.Simulate(t, testPartitionsAreOneSharedSubscription)
+}
+
+func testPartitionsAreOneSharedSubscription(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(c *cluster.Config) {
 		c.Settings.Shards, c.Settings.SharePartitions, c.Settings.ShareMaxMessages = 1, 4, 8
 	})
@@ -171,6 +179,10 @@ func TestPartitionsAreOneSharedSubscription(t *testing.T) {
 
 // A member whose node is killed resumes elsewhere, and receives every QoS 2 message once, each topic in order.
 func TestPartitionsSurviveAKilledNode_I16(t *testing.T) {
+	clustertest.Simulate(t, testPartitionsSurviveAKilledNode)
+}
+
+func testPartitionsSurviveAKilledNode(t *testing.T) {
 	if testing.Short() {
 		t.Skip("three nodes")
 	}
@@ -197,7 +209,7 @@ func TestPartitionsSurviveAKilledNode_I16(t *testing.T) {
 	member.Abort()
 	clustertest.WaitFor(t, 30*time.Second, "a new connection", func() string {
 		opt.URL = "mqtt://" + nodes[2].Addrs().MQTT
-		c, err := mqttc.Dial(t.Context(), opt)
+		c, err := clustertest.Connect(t.Context(), t, opt)
 		if err != nil {
 			return err.Error()
 		}

@@ -32,6 +32,7 @@ func (c gatedConn) Read(p []byte) (int, error) {
 // TestStalledSubscriberKeepsTheNewest: under drop_oldest a connected subscriber that reads nothing loses old
 // messages, and gets the newest when it reads again.
 func TestStalledSubscriberKeepsTheNewest(t *testing.T) {
+	t.Parallel()
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.Shards, cfg.Settings.InboxMaxBytes, cfg.Lease.LostAfter = 1, 14<<20, 30*time.Second
 	n, _ := clustertest.StartCounted(t, cfg)

@@ -13,6 +13,10 @@ import (
 // A retained QoS 2 message cannot reach the shard of one subscriber. Its publisher can still reconnect and
 // publish, but its next retained message waits.
 func TestUnroutedQoS2LocksNobodyOut_I13(t *testing.T) {
+	clustertest.Simulate(t, testUnroutedQoS2LocksNobodyOut)
+}
+
+func testUnroutedQoS2LocksNobodyOut(t *testing.T) {
 	nodes, _ := clustertest.Form(t, 1, nil)
 	n, routing := nodes[0], nodes[0].Groups.Routing()
 	shard := func(id string) uint32 { return routing.SessionShard(command.SessionKey{ClientID: id}) }

@@ -10,6 +10,10 @@ import (
 
 // Only QoS 0 is dropped: the publisher of a higher QoS gets no acknowledgement, and sends it again.
 func TestPublishWithoutALeaseHasOneOutcome(t *testing.T) {
+	clustertest.Simulate(t, testPublishWithoutALeaseHasOneOutcome)
+}
+
+func testPublishWithoutALeaseHasOneOutcome(t *testing.T) {
 	n, reg := clustertest.StartCounted(t, clustertest.MemberConfig(t, "n1"))
 	clustertest.WaitReady(t, n)
 	clustertest.Stop(t, n)

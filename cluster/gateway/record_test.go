@@ -94,7 +94,7 @@ func lastEvent(t *testing.T, n *cluster.Node, name string) view.Event {
 func dialOptions(t *testing.T, n *cluster.Node, opt mqttc.Options) *mqttc.Client {
 	t.Helper()
 	opt.URL = "mqtt://" + n.Addrs().MQTT
-	c, err := mqttc.Dial(t.Context(), opt)
+	c, err := clustertest.Connect(t.Context(), t, opt)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,6 +123,10 @@ func offlineSubscriber(t *testing.T, n *cluster.Node, id, filter string) {
 }
 
 func TestRecordsFollowMessagesAcrossNodes(t *testing.T) {
+	clustertest.Simulate(t, testRecordsFollowMessagesAcrossNodes)
+}
+
+func testRecordsFollowMessagesAcrossNodes(t *testing.T) {
 	nodes, _ := clustertest.Form(t, 3, func(c *cluster.Config) { c.Drain.LBDelay = 0 })
 	js := journals(nodes)
 	pub := dialOptions(t, nodes[0], mqttc.Options{ClientID: "pub", Clean: true})
@@ -167,6 +171,10 @@ func TestRecordsFollowMessagesAcrossNodes(t *testing.T) {
 }
 
 func TestSurvivorRecordsClientsOfDeadNode(t *testing.T) {
+	clustertest.Simulate(t, testSurvivorRecordsClientsOfDeadNode)
+}
+
+func testSurvivorRecordsClientsOfDeadNode(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(c *cluster.Config) {})
 	subscriber(t, gateway, "quick", "a", false)
 	subscriber(t, gateway, "gone", "a", false)
@@ -186,7 +194,9 @@ func TestSurvivorRecordsClientsOfDeadNode(t *testing.T) {
 }
 
 // After the restart the queued messages are only on disk. After the crash the log is replayed.
-func TestShardRecordsDropsOnce(t *testing.T) {
+func TestShardRecordsDropsOnce(t *testing.T) { clustertest.Simulate(t, testShardRecordsDropsOnce) }
+
+func testShardRecordsDropsOnce(t *testing.T) {
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.InboxMaxMessages, cfg.Settings.InboxOverflow, cfg.Drain.LBDelay = 2, "drop_oldest", 0
 	n := clustertest.Start(t, cfg)
@@ -221,6 +231,10 @@ func TestShardRecordsDropsOnce(t *testing.T) {
 }
 
 func TestRecordsOfRefusalsAndLimits(t *testing.T) {
+	clustertest.Simulate(t, testRecordsOfRefusalsAndLimits)
+}
+
+func testRecordsOfRefusalsAndLimits(t *testing.T) {
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.InboxMaxMessages, cfg.Settings.InboxOverflow = 1, "refuse"
 	cfg.Session.ClientMessages, cfg.Drain.LBDelay = 50, 0
@@ -281,6 +295,10 @@ func TestRecordsOfRefusalsAndLimits(t *testing.T) {
 }
 
 func TestExcludedTenantHasOnlyClientRecords(t *testing.T) {
+	clustertest.Simulate(t, testExcludedTenantHasOnlyClientRecords)
+}
+
+func testExcludedTenantHasOnlyClientRecords(t *testing.T) {
 	n, _ := clustertest.StartCounted(t, clustertest.Config(t, t.TempDir()))
 	js := journals{n}
 	if _, err := n.ChangeSettings(t.Context(), map[string]string{"journal.exclude_tenants": "default"}, false); err != nil {

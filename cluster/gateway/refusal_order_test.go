@@ -12,11 +12,14 @@ import (
 
 // The lane is held, so that the second retained message passes the gateway's check and the shard refuses it.
 func TestNothingOvertakesAMessageThatItsShardRefused_I4(t *testing.T) {
+	clustertest.Simulate(t, testNothingOvertakesAMessageThatItsShardRefused)
+}
+
+func testNothingOvertakesAMessageThatItsShardRefused(t *testing.T) {
 	for _, resends := range []bool{false, true} {
 		cfg := clustertest.Config(t, t.TempDir())
 		cfg.Settings.Shards, cfg.Settings.RetainedMaxMessages = 1, 1
-		n := clustertest.Start(t, cfg)
-		clustertest.WaitReady(t, n)
+		n, _ := clustertest.StartCounted(t, cfg)
 		m := command.Message{Publisher: "p", Epoch: 1, QoS: 1}
 		if resends {
 			m.Refused = new(atomic.Bool)

@@ -13,16 +13,28 @@ import (
 // TestReplayKeepsItsHorizonInATakeover_I2 takes a session over before its replay has begun. A message from after
 // the SUBACK must arrive only once.
 func TestReplayKeepsItsHorizonInATakeover_I2(t *testing.T) {
+	clustertest.Simulate(t, testReplayKeepsItsHorizonInATakeover)
+}
+
+func testReplayKeepsItsHorizonInATakeover(t *testing.T) {
 	takeOverDuringReplay(t, false)
 }
 
 // TestReplayKeepsItsHorizonAfterAnotherSubscribe_I2 starts further replays, which have later horizons.
 func TestReplayKeepsItsHorizonAfterAnotherSubscribe_I2(t *testing.T) {
+	clustertest.Simulate(t, testReplayKeepsItsHorizonAfterAnotherSubscribe)
+}
+
+func testReplayKeepsItsHorizonAfterAnotherSubscribe(t *testing.T) {
 	takeOverDuringReplay(t, false, "pump/#", "well/#")
 }
 
 // TestReplayStoresItsHorizonBesideAResumedOne_I2 first resumes a QoS 1 replay, whose horizon was never stored.
 func TestReplayStoresItsHorizonBesideAResumedOne_I2(t *testing.T) {
+	clustertest.Simulate(t, testReplayStoresItsHorizonBesideAResumedOne)
+}
+
+func testReplayStoresItsHorizonBesideAResumedOne(t *testing.T) {
 	takeOverDuringReplay(t, true)
 }
 
@@ -42,7 +54,7 @@ func takeOverDuringReplay(t *testing.T, resume bool, laterFilters ...string) {
 
 	var stalled, resumed clustertest.Inbox
 	dial := func(in *clustertest.Inbox) *mqttc.Client {
-		c, err := mqttc.Dial(t.Context(), mqttc.Options{
+		c, err := clustertest.Connect(t.Context(), t, mqttc.Options{
 			URL: "mqtt://" + n.Addrs().MQTT, ClientID: "c", SessionExpiry: 3600, ReceiveMaximum: 1, ManualAck: true,
 			OnMessage: in.OnMessage,
 		})

@@ -27,6 +27,7 @@ func entries(t *testing.T, n *cluster.Node) (sum uint64) {
 // TestManyFiltersShareTheirCommits: a durable subscriber gets its retained messages without a commit for each
 // of its filters, whether they match or not.
 func TestManyFiltersShareTheirCommits(t *testing.T) {
+	t.Parallel()
 	n := clustertest.Start(t, clustertest.Config(t, t.TempDir()))
 	defer clustertest.Stop(t, n)
 	clustertest.WaitReady(t, n)
@@ -82,7 +83,9 @@ func TestManyFiltersShareTheirCommits(t *testing.T) {
 
 // TestRetainedComesOnce: who subscribes and leaves at once gets what was retained before, and what is
 // published later, each once.
-func TestRetainedComesOnce(t *testing.T) {
+func TestRetainedComesOnce(t *testing.T) { clustertest.Simulate(t, testRetainedComesOnce) }
+
+func testRetainedComesOnce(t *testing.T) {
 	n := clustertest.Start(t, clustertest.Config(t, t.TempDir()))
 	defer clustertest.Stop(t, n)
 	clustertest.WaitReady(t, n)
@@ -148,6 +151,10 @@ func TestRetainedComesOnce(t *testing.T) {
 // TestReplayGoesOnOnAnotherNode: a durable session gets every retained message
 // once acknowledged, though it moves to another node while it gets them.
 func TestReplayGoesOnOnAnotherNode(t *testing.T) {
+	clustertest.Simulate(t, testReplayGoesOnOnAnotherNode)
+}
+
+func testReplayGoesOnOnAnotherNode(t *testing.T) {
 	nodes, _ := clustertest.Form(t, 3, nil)
 	pub := clustertest.Dial(t, nodes[0], "pub", true, nil)
 	defer pub.Abort()
@@ -178,7 +185,7 @@ func TestReplayGoesOnOnAnotherNode(t *testing.T) {
 				c.Abort()
 			}
 		}
-		m, err := mqttc.Dial(ctx, opt)
+		m, err := clustertest.Connect(ctx, t, opt)
 		if err != nil {
 			t.Fatal(err)
 		}

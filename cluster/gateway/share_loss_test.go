@@ -14,12 +14,16 @@ import (
 
 // The member with the small Maximum Packet Size reads from a local replica, and then from another node.
 func TestSharePassesOnLargeMessages_I16(t *testing.T) {
+	clustertest.Simulate(t, testSharePassesOnLargeMessages)
+}
+
+func testSharePassesOnLargeMessages(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(*cluster.Config) {})
 	pub := clustertest.Dial(t, store, "pub", true, nil)
 	defer pub.Abort()
 	for i, n := range []*cluster.Node{store, gateway} {
 		c, topic := newCrew(t), fmt.Sprint("jobs", i)
-		small, err := mqttc.Dial(t.Context(), mqttc.Options{
+		small, err := clustertest.Connect(t.Context(), t, mqttc.Options{
 			URL: "mqtt://" + n.Addrs().MQTT, ClientID: "small-" + topic, Clean: true,
 			EditConnect: func(p *mqtt.Connect) { p.MaximumPacketSize = 512 },
 		})
@@ -38,6 +42,10 @@ func TestSharePassesOnLargeMessages_I16(t *testing.T) {
 }
 
 func TestShareCountsDiscardedQoS2_I16(t *testing.T) {
+	clustertest.Simulate(t, testShareCountsDiscardedQoS2)
+}
+
+func testShareCountsDiscardedQoS2(t *testing.T) {
 	n, reg := clustertest.StartCounted(t, clustertest.Config(t, t.TempDir()))
 	c := newCrew(t)
 	m := c.deaf(n, "m", true, "$share/g/jobs", 2)

@@ -10,6 +10,10 @@ import (
 // TestSharersForgetWhoWasTakenOver_I29: a member of a share whose session was taken over is forgotten, as one
 // that disconnects is. Else a node would remember every client that ever moved.
 func TestSharersForgetWhoWasTakenOver_I29(t *testing.T) {
+	clustertest.Simulate(t, testSharersForgetWhoWasTakenOver)
+}
+
+func testSharersForgetWhoWasTakenOver(t *testing.T) {
 	n := clustertest.Start(t, clustertest.MemberConfig(t, "n1"))
 	defer n.Kill()
 	clustertest.WaitReady(t, n)

@@ -102,7 +102,7 @@ func (c *crew) deaf(n *cluster.Node, name string, clean bool, filter string, qos
 	if !clean {
 		opt.SessionExpiry = 3600
 	}
-	m, err := mqttc.Dial(ctx, opt)
+	m, err := clustertest.Connect(ctx, c.t, opt)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -112,7 +112,9 @@ func (c *crew) deaf(n *cluster.Node, name string, clean bool, filter string, qos
 }
 
 // TestShareOnOneNode: every message goes to one member, in turn, whatever its QoS.
-func TestShareOnOneNode(t *testing.T) {
+func TestShareOnOneNode(t *testing.T) { clustertest.Simulate(t, testShareOnOneNode) }
+
+func testShareOnOneNode(t *testing.T) {
 	n := clustertest.Start(t, clustertest.Config(t, t.TempDir()))
 	defer clustertest.Stop(t, n)
 	clustertest.WaitReady(t, n)
@@ -120,7 +122,9 @@ func TestShareOnOneNode(t *testing.T) {
 }
 
 // TestShareAcrossNodes: the same with members on all nodes.
-func TestShareAcrossNodes(t *testing.T) {
+func TestShareAcrossNodes(t *testing.T) { clustertest.Simulate(t, testShareAcrossNodes) }
+
+func testShareAcrossNodes(t *testing.T) {
 	nodes, _ := clustertest.Form(t, 3, nil)
 	shareInTurn(t, nodes)
 	shareSubackIsEffective(t, nodes)
@@ -129,7 +133,9 @@ func TestShareAcrossNodes(t *testing.T) {
 
 // TestShareStrategiesOfQoS0: a topic, or a share that is sticky, has one member, wherever it is published.
 // The setting is live.
-func TestShareStrategiesOfQoS0(t *testing.T) {
+func TestShareStrategiesOfQoS0(t *testing.T) { clustertest.Simulate(t, testShareStrategiesOfQoS0) }
+
+func testShareStrategiesOfQoS0(t *testing.T) {
 	if testing.Short() {
 		t.Skip("three nodes")
 	}
@@ -182,7 +188,9 @@ func TestShareStrategiesOfQoS0(t *testing.T) {
 
 // TestShareAtAGatewayGoesOn_I16: a member whose session ends with its connection fetches again what it could
 // not fetch.
-func TestShareAtAGatewayGoesOn_I16(t *testing.T) {
+func TestShareAtAGatewayGoesOn_I16(t *testing.T) { clustertest.Simulate(t, testShareAtAGatewayGoesOn) }
+
+func testShareAtAGatewayGoesOn(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.Shards = 1 })
 	c := newCrew(t)
 	c.member(gateway, "worker", true, "$share/g/s/#", 1)

@@ -49,9 +49,10 @@ func inQuarter(prefix string, quarter int) string {
 // The lane holds a retained message while its shard splits. Only the topic's half stores and queues it, so the
 // second phase must go to the other half. A large payload must reach both halves, too.
 func TestHeldPublishesReachBothHalves_I1_I14(t *testing.T) {
-	t.Run("originated below level 19", func(t *testing.T) { heldPublishesReachBothHalves(t, 1, true) })
-	t.Run("relayed with QoS 0", func(t *testing.T) { heldPublishesReachBothHalves(t, 0, false) })
-	t.Run("relayed with QoS 1", func(t *testing.T) { heldPublishesReachBothHalves(t, 1, false) })
+	t.Parallel()
+	clustertest.SimulateSubtest(t, "originated below level 19", func(t *testing.T) { heldPublishesReachBothHalves(t, 1, true) })
+	clustertest.SimulateSubtest(t, "relayed with QoS 0", func(t *testing.T) { heldPublishesReachBothHalves(t, 0, false) })
+	clustertest.SimulateSubtest(t, "relayed with QoS 1", func(t *testing.T) { heldPublishesReachBothHalves(t, 1, false) })
 }
 
 func heldPublishesReachBothHalves(t *testing.T, retainedQoS byte, originated bool) {
@@ -102,6 +103,10 @@ func heldPublishesReachBothHalves(t *testing.T, retainedQoS byte, originated boo
 
 // Both halves get an upload that began before the split. The half without a subscriber must delete it.
 func TestUploadAcrossASplitIsFreed(t *testing.T) {
+	clustertest.Simulate(t, testUploadAcrossASplitIsFreed)
+}
+
+func testUploadAcrossASplitIsFreed(t *testing.T) {
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.Shards, cfg.Lease.LostAfter = 1, 30*time.Second // the publish must not time out
 	n, _ := clustertest.StartCounted(t, cfg)
@@ -129,15 +134,16 @@ func TestUploadAcrossASplitIsFreed(t *testing.T) {
 
 // The shard must delete the upload of a message that fails before it is proposed.
 func TestUploadOfAFailedMessageIsFreed(t *testing.T) {
-	cfg := clustertest.Config(t, t.TempDir())
-	cfg.Settings.Shards = 1
-	n, _ := clustertest.StartCounted(t, cfg)
+	t.Parallel()
 	const size = 1000
-	check := func(name string, fail func(*testing.T, *command.Message)) {
-		t.Run(name, func(t *testing.T) {
+	check := func(name string, fail func(*testing.T, *cluster.Node, *command.Message)) {
+		clustertest.SimulateSubtest(t, name, func(t *testing.T) {
+			cfg := clustertest.Config(t, t.TempDir())
+			cfg.Settings.Shards = 1
+			n, _ := clustertest.StartCounted(t, cfg)
 			shard := n.Groups.Replica(1).State
 			before := shard.DeletedBytes()
-			fail(t, &command.Message{Topic: []byte("t"), QoS: 2, Body: command.Body{Size: size}, Content: strings.NewReader(strings.Repeat("x", size))})
+			fail(t, n, &command.Message{Topic: []byte("t"), QoS: 2, Body: command.Body{Size: size}, Content: strings.NewReader(strings.Repeat("x", size))})
 			clustertest.WaitFor(t, 3*time.Second, "the shard to delete the upload", func() string {
 				if got := shard.DeletedBytes() - before; got < size {
 					return fmt.Sprintf("it has deleted %d of %d bytes", got, size)
@@ -147,13 +153,13 @@ func TestUploadOfAFailedMessageIsFreed(t *testing.T) {
 		})
 	}
 	for _, cause := range []string{"full queue", "earlier failure", "failed lookup"} {
-		check(cause, func(t *testing.T, m *command.Message) {
+		check(cause, func(t *testing.T, n *cluster.Node, m *command.Message) {
 			if err := n.Gateway.AbandonRetained(m, cause); err != nil {
 				t.Fatal(err)
 			}
 		})
 	}
-	check("full lane", func(t *testing.T, m *command.Message) { receiveIntoFullLane(t, n, m) })
+	check("full lane", receiveIntoFullLane)
 }
 
 // receiveIntoFullLane makes a Receive fail, by filling the lane between the upload and the command.
@@ -199,7 +205,9 @@ func await(t *testing.T, in *clustertest.Inbox, complete func([]string) bool) (g
 }
 
 // A gateway that has not switched yet still asks the parent about sessions and topics that have moved.
-func TestReadsFromBeforeASplit_I37(t *testing.T) {
+func TestReadsFromBeforeASplit_I37(t *testing.T) { clustertest.Simulate(t, testReadsFromBeforeASplit) }
+
+func testReadsFromBeforeASplit(t *testing.T) {
 	store, gw := clustertest.WithGateway(t, oneShard)
 	id, old, young := inQuarter("c", 3), inQuarter("old/", 3), inQuarter("young/", 3)
 	c := clustertest.Dial(t, gw, id, false, nil)
@@ -286,6 +294,7 @@ func subscribeAndProbe(t *testing.T, nodes []*cluster.Node, stop *atomic.Bool) {
 // Three stores and a gateway-only node grow from one shard to four, with QoS 1 and 2, retained messages, a shared
 // subscription and new subscribers all the time.
 func TestSplitsUnderTraffic_I1_I2_I4_I5_I37(t *testing.T) {
+	t.Parallel()
 	nodes, _ := clustertest.Form(t, 3, oneShard)
 	cfg := clustertest.MemberConfig(t, "gateway", nodes[0])
 	cfg.Roles = []string{cluster.RoleGateway}

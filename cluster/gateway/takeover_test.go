@@ -15,7 +15,7 @@ import (
 
 // mute is a network on which a node can be kept from reaching others.
 type mute struct {
-	transport.TCP
+	transport.Network
 	on atomic.Bool
 }
 
@@ -23,14 +23,18 @@ func (m *mute) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if m.on.Load() {
 		return nil, errors.New("the network is mute")
 	}
-	return m.TCP.Dial(ctx, addr)
+	return m.Network.Dial(ctx, addr)
 }
 
 // TestLostKickEndsTheOldConnection_I9: a session that ends with its connection is taken over while the
 // shard's leader cannot reach the old connection's node. That one finds out by itself, and leaves other
 // connections alone.
 func TestLostKickEndsTheOldConnection_I9(t *testing.T) {
-	var network mute
+	clustertest.Simulate(t, testLostKickEndsTheOldConnection)
+}
+
+func testLostKickEndsTheOldConnection(t *testing.T) {
+	network := mute{Network: clustertest.Network(t)}
 	store, gateway := clustertest.WithGateway(t, func(c *cluster.Config) { c.Network = &network })
 	old := clustertest.Dial(t, gateway, "dev", true, nil)
 	other := clustertest.Dial(t, gateway, "other", true, nil)
@@ -49,7 +53,9 @@ func TestLostKickEndsTheOldConnection_I9(t *testing.T) {
 
 // TestTakeoverAcrossNodes_I9_I10: a session subscribed on one node continues
 // on another with what it had, and the old connection ends.
-func TestTakeoverAcrossNodes_I9_I10(t *testing.T) {
+func TestTakeoverAcrossNodes_I9_I10(t *testing.T) { clustertest.Simulate(t, testTakeoverAcrossNodes) }
+
+func testTakeoverAcrossNodes(t *testing.T) {
 	nodes, _ := clustertest.Form(t, 3, nil)
 	old := clustertest.Dial(t, nodes[0], "dev", false, nil)
 	clustertest.Subscribe(t, old, "c/#", 1)

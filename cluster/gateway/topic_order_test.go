@@ -14,6 +14,7 @@ import (
 // TestRetainedMeetsNewSubscription_I14: a retained message waits in its gateway's lane while somebody
 // subscribes in the topic's own shard, and reads nothing: the message comes.
 func TestRetainedMeetsNewSubscription_I14(t *testing.T) {
+	t.Parallel()
 	nodes, _ := clustertest.Form(t, 3, func(c *cluster.Config) { c.Settings.Shards = 1 })
 	pub := clustertest.Dial(t, nodes[0], "pub", true, nil)
 	defer pub.Abort()

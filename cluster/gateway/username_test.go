@@ -19,7 +19,7 @@ import (
 func dialWith(t *testing.T, n *cluster.Node, opt mqttc.Options) *mqttc.Client {
 	t.Helper()
 	opt.URL, opt.Clean = "mqtt://"+n.Addrs().MQTT, true
-	c, err := mqttc.Dial(t.Context(), opt)
+	c, err := clustertest.Connect(t.Context(), t, opt)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,6 +52,10 @@ func namesSeen(t *testing.T, n *cluster.Node, filter, term string) <-chan string
 }
 
 func TestUsernameReachesOnlyMembersThatAsk(t *testing.T) {
+	clustertest.Simulate(t, testUsernameReachesOnlyMembersThatAsk)
+}
+
+func testUsernameReachesOnlyMembersThatAsk(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(*cluster.Config) {})
 	clustertest.WaitFor(t, time.Minute, "the feature level", func() string {
 		if level := min(store.Groups.View().FeatureLevel, gateway.Groups.View().FeatureLevel); level < local.FeatureUsernames {

@@ -9,7 +9,11 @@ import (
 )
 
 func TestMessageArrivesAfterALostWakeUp(t *testing.T) {
-	var network mute
+	clustertest.Simulate(t, testMessageArrivesAfterALostWakeUp)
+}
+
+func testMessageArrivesAfterALostWakeUp(t *testing.T) {
+	network := mute{Network: clustertest.Network(t)}
 	store, gateway := clustertest.WithGateway(t, func(c *cluster.Config) { c.Network = &network })
 	var in clustertest.Inbox
 	clustertest.Subscribe(t, clustertest.Dial(t, gateway, "dev", false, in.OnMessage), "cmd", 1)
@@ -23,7 +27,9 @@ func TestMessageArrivesAfterALostWakeUp(t *testing.T) {
 	in.WaitFor(t, "cmd=1", "cmd=2")
 }
 
-func TestIdleSessionsDoNotFetch(t *testing.T) {
+func TestIdleSessionsDoNotFetch(t *testing.T) { clustertest.Simulate(t, testIdleSessionsDoNotFetch) }
+
+func testIdleSessionsDoNotFetch(t *testing.T) {
 	const sessions, polls = 100, 10
 	_, gateway := clustertest.WithGateway(t, func(*cluster.Config) {})
 	for i := range sessions {

@@ -16,6 +16,10 @@ import (
 // TestLatePublishDoesNotReplaceItsWill_I15 holds a retained publish in its lane until the will of the same
 // connection has been delivered.
 func TestLatePublishDoesNotReplaceItsWill_I15(t *testing.T) {
+	clustertest.Simulate(t, testLatePublishDoesNotReplaceItsWill)
+}
+
+func testLatePublishDoesNotReplaceItsWill(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(*cluster.Config) {})
 	routing := gateway.Groups.Routing()
 	for qos := range byte(2) {
@@ -31,7 +35,7 @@ func TestLatePublishDoesNotReplaceItsWill_I15(t *testing.T) {
 			live.OnMessage(c, p)
 		}), topic, 1)
 		will := &mqtt.Will{Topic: topic, Payload: []byte("offline"), QoS: 1, Retain: true}
-		c, err := mqttc.Dial(t.Context(), mqttc.Options{URL: "mqtt://" + gateway.Addrs().MQTT, ClientID: id, Clean: true, Will: will})
+		c, err := clustertest.Connect(t.Context(), t, mqttc.Options{URL: "mqtt://" + gateway.Addrs().MQTT, ClientID: id, Clean: true, Will: will})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,7 +12,9 @@ import (
 
 // TestFullInboxAtAGateway_I29: a gateway without a replica refuses what a full inbox has no room for, as the
 // others do, and takes it again when there is room.
-func TestFullInboxAtAGateway_I29(t *testing.T) {
+func TestFullInboxAtAGateway_I29(t *testing.T) { clustertest.Simulate(t, testFullInboxAtAGateway) }
+
+func testFullInboxAtAGateway(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.InboxMaxMessages, c.Settings.InboxOverflow = 3, "refuse" })
 	sub := clustertest.Dial(t, store, "sub", false, nil)
 	clustertest.Subscribe(t, sub, "i/+", 1)
@@ -46,7 +48,9 @@ func TestFullInboxAtAGateway_I29(t *testing.T) {
 
 // TestFullInboxRefusesQoS2_I29: the publish of a durable session is refused when it comes, with its PUBREC.
 // Its packet identifier is free then, and what has it next is a new message.
-func TestFullInboxRefusesQoS2_I29(t *testing.T) {
+func TestFullInboxRefusesQoS2_I29(t *testing.T) { clustertest.Simulate(t, testFullInboxRefusesQoS2) }
+
+func testFullInboxRefusesQoS2(t *testing.T) {
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.InboxMaxMessages, cfg.Settings.InboxOverflow = 3, "refuse"
 	n := clustertest.Start(t, cfg)
@@ -84,6 +88,10 @@ func TestFullInboxRefusesQoS2_I29(t *testing.T) {
 // TestFullInboxWhileAReplicaIsInstalled_I29: a gateway that is given a replica refuses what a full inbox has
 // no room for as it did before. The new replica is empty, and knows of no inbox that is full.
 func TestFullInboxWhileAReplicaIsInstalled_I29(t *testing.T) {
+	clustertest.Simulate(t, testFullInboxWhileAReplicaIsInstalled)
+}
+
+func testFullInboxWhileAReplicaIsInstalled(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(c *cluster.Config) {
 		c.Settings.Shards, c.Settings.InboxMaxMessages, c.Settings.InboxOverflow = 1, 3, "refuse"
 	})

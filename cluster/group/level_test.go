@@ -14,6 +14,10 @@ import (
 )
 
 func TestJournalKeepsTheLevelBeforeTheControlLogIsReplayed(t *testing.T) {
+	clustertest.Simulate(t, testJournalKeepsTheLevelBeforeTheControlLogIsReplayed)
+}
+
+func testJournalKeepsTheLevelBeforeTheControlLogIsReplayed(t *testing.T) {
 	nodes, cfgs := clustertest.Form(t, 2, func(c *cluster.Config) { c.Settings.Shards = 1 })
 	var ident *form.Identity
 	clustertest.WaitFor(t, time.Minute, "the level in node.json", func() string {
@@ -46,6 +50,10 @@ func TestJournalKeepsTheLevelBeforeTheControlLogIsReplayed(t *testing.T) {
 }
 
 func TestLargeValuesGoToBlobFilesAndOlderVersionsAreStopped(t *testing.T) {
+	clustertest.Simulate(t, testLargeValuesGoToBlobFilesAndOlderVersionsAreStopped)
+}
+
+func testLargeValuesGoToBlobFilesAndOlderVersionsAreStopped(t *testing.T) {
 	nodes, cfgs := clustertest.Form(t, 1, func(c *cluster.Config) { c.Settings.Shards = 1 })
 	pub := clustertest.Dial(t, nodes[0], "pub", true, nil)
 	clustertest.Send(t, pub, mqtt.Publish{Topic: []byte("a"), Payload: make([]byte, 4096), QoS: 1, Retain: true})

@@ -33,6 +33,10 @@ func (f slowDropFS) RemoveAll(name string) error {
 // still deleting. The node opens the replica when nothing of the old one is left: half a replica looks like a
 // damaged disk.
 func TestReplicaThatIsWantedAgainWhileItIsDeleted_I28(t *testing.T) {
+	clustertest.Simulate(t, testReplicaThatIsWantedAgainWhileItIsDeleted)
+}
+
+func testReplicaThatIsWantedAgainWhileItIsDeleted(t *testing.T) {
 	cfg := clustertest.MemberConfig(t, "store")
 	cfg.Settings.Shards = 1
 	store := clustertest.Start(t, cfg)

@@ -13,6 +13,10 @@ import (
 // TestBootstrapThatACrashInterrupted_I36: a node crashed after it had created the directory of a new group, and
 // before it wrote the first members. The group must still get its members and elect a leader.
 func TestBootstrapThatACrashInterrupted_I36(t *testing.T) {
+	clustertest.Simulate(t, testBootstrapThatACrashInterrupted)
+}
+
+func testBootstrapThatACrashInterrupted(t *testing.T) {
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.Shards = 1
 	n := clustertest.Start(t, cfg)

@@ -13,6 +13,10 @@ import (
 // TestWokenWhileAReplicaIsInstalled_I27: the shard's leader tells a node that is being given a replica what
 // comes for its clients. Without that each message would wait for the node's own look, once a second.
 func TestWokenWhileAReplicaIsInstalled_I27(t *testing.T) {
+	clustertest.Simulate(t, testWokenWhileAReplicaIsInstalled)
+}
+
+func testWokenWhileAReplicaIsInstalled(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.Shards = 1 })
 	var in clustertest.Inbox
 	sub := clustertest.Dial(t, gateway, "sub", false, in.OnMessage)
@@ -40,6 +44,10 @@ func TestWokenWhileAReplicaIsInstalled_I27(t *testing.T) {
 // that shard as before, by asking its leader, until the replica has what the others have. That may take
 // minutes.
 func TestServedWhileAReplicaIsInstalled_I27(t *testing.T) {
+	clustertest.Simulate(t, testServedWhileAReplicaIsInstalled)
+}
+
+func testServedWhileAReplicaIsInstalled(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.Shards = 1 })
 	var in clustertest.Inbox
 	sub := clustertest.Dial(t, gateway, "sub", false, in.OnMessage)

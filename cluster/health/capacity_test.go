@@ -14,6 +14,7 @@ import (
 // TestCapacityNamesAHotSharedSubscription: the signals of a running node reach the report and the metrics.
 // The members of the shared subscription are in the same shard, and the subscription still stands out.
 func TestCapacityNamesAHotSharedSubscription(t *testing.T) {
+	t.Parallel()
 	const filter = "$share/workers/jobs"
 	cfg := clustertest.MemberConfig(t, "n1")
 	cfg.Settings.Shards, cfg.Session.MaxConnections = 1, 20

@@ -2,7 +2,6 @@ package health_test
 
 import (
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -17,7 +16,9 @@ import (
 
 // TestGatewayFoundsACluster: a cluster that a gateway has formed alone says what it lacks, and serves once it
 // has nodes that store.
-func TestGatewayFoundsACluster(t *testing.T) {
+func TestGatewayFoundsACluster(t *testing.T) { clustertest.Simulate(t, testGatewayFoundsACluster) }
+
+func testGatewayFoundsACluster(t *testing.T) {
 	cfg := clustertest.MemberConfig(t, "n1")
 	cfg.Roles = []string{cluster.RoleGateway}
 	n1 := clustertest.Start(t, cfg)
@@ -38,7 +39,9 @@ func TestGatewayFoundsACluster(t *testing.T) {
 
 // TestReadyOnceCaughtUp: who comes up with replicas that lack what was committed meanwhile is not ready
 // before they have it.
-func TestReadyOnceCaughtUp(t *testing.T) {
+func TestReadyOnceCaughtUp(t *testing.T) { clustertest.Simulate(t, testReadyOnceCaughtUp) }
+
+func testReadyOnceCaughtUp(t *testing.T) {
 	cfg := clustertest.MemberConfig(t, "n1")
 	cfg.Settings.Shards = 1
 	n, reg := clustertest.StartCounted(t, cfg)
@@ -74,6 +77,10 @@ func wantReady(t *testing.T, n *cluster.Node, reg *prometheus.Registry, want boo
 // TestStatusAsksNobodyWhoWasRemoved: the address of a node that was removed may lead nowhere, or to a machine
 // that is no node. No status waits for it.
 func TestStatusAsksNobodyWhoWasRemoved(t *testing.T) {
+	clustertest.Simulate(t, testStatusAsksNobodyWhoWasRemoved)
+}
+
+func testStatusAsksNobodyWhoWasRemoved(t *testing.T) {
 	n1 := clustertest.Start(t, clustertest.MemberConfig(t, "n1"))
 	t.Cleanup(func() { clustertest.Stop(t, n1) })
 	clustertest.WaitReady(t, n1)
@@ -99,19 +106,19 @@ func TestStatusAsksNobodyWhoWasRemoved(t *testing.T) {
 		}
 		return ""
 	})
-	silent, err := net.Listen("tcp", cfg.ClusterAddr) // takes connections and says nothing
+	silent, err := cfg.Network.Listen(cfg.ClusterAddr) // takes connections and says nothing
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	took := time.Hour
-	for range 3 { // the machine may be busy
+	var took time.Duration
+	for range 3 {
 		n1.Peers.Links.Disconnect("n2")
 		began := time.Now()
 		if nodes := n1.Status(t.Context()).Nodes; len(nodes) != 1 {
 			t.Errorf("%d nodes", len(nodes))
 		}
-		took = min(took, time.Since(began))
+		took = max(took, time.Since(began))
 	}
 	if took > 900*time.Millisecond {
 		t.Errorf("it took %v", took)

@@ -10,6 +10,7 @@ import (
 )
 
 func TestStatusHasTheAddressOfANodeThatListensOnlyOnTLS(t *testing.T) {
+	t.Parallel()
 	issuer := httptest.NewTLSServer(nil)
 	issuer.Close()
 	cfg := clustertest.MemberConfig(t, "n1")

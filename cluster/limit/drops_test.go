@@ -15,6 +15,10 @@ import (
 // TestDropsAreCountedWhoeverLeads_I29: what a shard dropped is counted once, however often its leader changes
 // meanwhile.
 func TestDropsAreCountedWhoeverLeads_I29(t *testing.T) {
+	clustertest.Simulate(t, testDropsAreCountedWhoeverLeads)
+}
+
+func testDropsAreCountedWhoeverLeads(t *testing.T) {
 	var nodes []*cluster.Node
 	var regs []*prometheus.Registry
 	for i := range 3 {
@@ -57,6 +61,10 @@ func TestDropsAreCountedWhoeverLeads_I29(t *testing.T) {
 
 // TestDropsOfTheMachinesAreCounted under the names that dashboards know.
 func TestDropsOfTheMachinesAreCounted(t *testing.T) {
+	clustertest.Simulate(t, testDropsOfTheMachinesAreCounted)
+}
+
+func testDropsOfTheMachinesAreCounted(t *testing.T) {
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.InboxMaxMessages, cfg.Settings.InboxOverflow = 3, "drop_oldest"
 	n, reg := clustertest.StartCounted(t, cfg)

@@ -54,6 +54,10 @@ func waitAlarm(t testing.TB, n *cluster.Node, name string, want bool) {
 // TestMemoryHighStopsPublishersAndNewClients: what waits goes on when the
 // memory is back, and subscribers are served all the time.
 func TestMemoryHighStopsPublishersAndNewClients(t *testing.T) {
+	clustertest.Simulate(t, testMemoryHighStopsPublishersAndNewClients)
+}
+
+func testMemoryHighStopsPublishersAndNewClients(t *testing.T) {
 	var g gauges
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Limits = g.config()
@@ -62,7 +66,7 @@ func TestMemoryHighStopsPublishersAndNewClients(t *testing.T) {
 	g.memory.Store(1063) // more than a sixteenth above the mark
 	waitAlarm(t, n, "memory_high", true)
 
-	_, err := mqttc.Dial(t.Context(), mqttc.Options{URL: "mqtt://" + n.Addrs().MQTT, ClientID: "new", Clean: true})
+	_, err := clustertest.Connect(t.Context(), t, mqttc.Options{URL: "mqtt://" + n.Addrs().MQTT, ClientID: "new", Clean: true})
 	var refused *mqttc.RefusedError
 	if err == nil || errors.As(err, &refused) {
 		t.Errorf("a new client got %v, want the end without CONNACK", err)
@@ -106,6 +110,10 @@ func TestMemoryHighStopsPublishersAndNewClients(t *testing.T) {
 // TestDiskLowRefusesWhatWouldBeStored: QoS 0 is delivered, what waits is
 // delivered, and the alarm does not flap.
 func TestDiskLowRefusesWhatWouldBeStored(t *testing.T) {
+	clustertest.Simulate(t, testDiskLowRefusesWhatWouldBeStored)
+}
+
+func testDiskLowRefusesWhatWouldBeStored(t *testing.T) {
 	var g gauges
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Limits = g.config()
@@ -150,7 +158,9 @@ func TestDiskLowRefusesWhatWouldBeStored(t *testing.T) {
 
 // TestDiskLowQueuesNoQoS0: with qos0_offline what would wait for who is offline is dropped and counted, and
 // who is connected gets it.
-func TestDiskLowQueuesNoQoS0(t *testing.T) {
+func TestDiskLowQueuesNoQoS0(t *testing.T) { clustertest.Simulate(t, testDiskLowQueuesNoQoS0) }
+
+func testDiskLowQueuesNoQoS0(t *testing.T) {
 	var g gauges
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Limits, cfg.Settings.InboxQoS0Offline = g.config(), true
@@ -188,6 +198,10 @@ func TestDiskLowQueuesNoQoS0(t *testing.T) {
 
 // TestSettingOfTheMomentOfAStart: a setting that changes while a node begins to serve holds there, too.
 func TestSettingOfTheMomentOfAStart(t *testing.T) {
+	clustertest.Simulate(t, testSettingOfTheMomentOfAStart)
+}
+
+func testSettingOfTheMomentOfAStart(t *testing.T) {
 	cfg := clustertest.Config(t, t.TempDir())
 	started, first := make(chan *cluster.Node, 1), sync.Once{}
 	cfg.Limits.MemoryHigh = 1000

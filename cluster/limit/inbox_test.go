@@ -54,6 +54,10 @@ func forgotten(t *testing.T, edit func(*cluster.Config)) (*cluster.Node, func(na
 // TestForgottenSubscriberStopsNobody_I29: by default, who does not read loses its oldest messages and stops
 // no publisher. An alarm names it from half of its limit on, its messages are counted, and it is told.
 func TestForgottenSubscriberStopsNobody_I29(t *testing.T) {
+	clustertest.Simulate(t, testForgottenSubscriberStopsNobody)
+}
+
+func testForgottenSubscriberStopsNobody(t *testing.T) {
 	n, alarm := forgotten(t, func(*cluster.Config) {})
 	pub := clustertest.Dial(t, n, "pub", true, nil)
 	take := func(count int) {
@@ -92,6 +96,10 @@ func TestForgottenSubscriberStopsNobody_I29(t *testing.T) {
 // TestRefusedPublishersHaveAnAlarm_I29: where the policy is refuse, alarms name the session that refuses,
 // what it refuses, and whom.
 func TestRefusedPublishersHaveAnAlarm_I29(t *testing.T) {
+	clustertest.Simulate(t, testRefusedPublishersHaveAnAlarm)
+}
+
+func testRefusedPublishersHaveAnAlarm(t *testing.T) {
 	n, alarm := forgotten(t, func(c *cluster.Config) { c.Settings.InboxOverflow = "refuse" })
 	pub := clustertest.Dial(t, n, "pump-7", true, nil)
 	for range 10 {
@@ -121,6 +129,7 @@ func (s stuck) Read(b []byte) (int, error) {
 // room for, the oldest goes that was not sent, and the newest arrives; nobody is told that a message was
 // dropped that comes after all.
 func TestDropOldestOfAConnectedClient_I29(t *testing.T) {
+	t.Parallel()
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.InboxMaxMessages, cfg.Settings.InboxOverflow = 100, "drop_oldest"
 	n, reg := clustertest.StartCounted(t, cfg)

@@ -14,6 +14,10 @@ import (
 
 // TestOneFullDiskStopsOnlyItsNode fills the disk of a shard's leader, and then that of a second replica.
 func TestOneFullDiskStopsOnlyItsNode(t *testing.T) {
+	clustertest.Simulate(t, testOneFullDiskStopsOnlyItsNode)
+}
+
+func testOneFullDiskStopsOnlyItsNode(t *testing.T) {
 	if testing.Short() {
 		t.Skip("three nodes")
 	}

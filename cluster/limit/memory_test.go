@@ -19,6 +19,7 @@ func cachedBytes(n *cluster.Node) (sum int64) {
 }
 
 func TestMemoryPressureEmptiesCachesFirst(t *testing.T) {
+	t.Parallel()
 	var g gauges
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Limits = g.config()

@@ -10,6 +10,10 @@ import (
 
 // A purge is the remedy for a full queue and a full disk, so neither may refuse it.
 func TestPurgeRelievesAFullQueueOnAFullDisk(t *testing.T) {
+	clustertest.Simulate(t, testPurgeRelievesAFullQueueOnAFullDisk)
+}
+
+func testPurgeRelievesAFullQueueOnAFullDisk(t *testing.T) {
 	var g gauges
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Limits, cfg.Settings.InboxMaxMessages, cfg.Settings.InboxOverflow = g.config(), 2, "refuse"

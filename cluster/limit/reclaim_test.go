@@ -34,7 +34,9 @@ func tableBytes(dir string) (total int64) {
 
 // TestDeletionsFreeAFullDisk deletes retained messages and a session while disk_low is raised. State and log
 // shrink without a restart, and without further publishes. What is left opens again.
-func TestDeletionsFreeAFullDisk(t *testing.T) {
+func TestDeletionsFreeAFullDisk(t *testing.T) { clustertest.Simulate(t, testDeletionsFreeAFullDisk) }
+
+func testDeletionsFreeAFullDisk(t *testing.T) {
 	var g gauges
 	dir := t.TempDir()
 	cfg := clustertest.Config(t, dir)
@@ -100,8 +102,9 @@ func TestDeletionsFreeAFullDisk(t *testing.T) {
 
 // TestFullDiskFreesDeletionsFromBeforeARestart: the count of deleted bytes does not survive a restart.
 func TestFullDiskFreesDeletionsFromBeforeARestart(t *testing.T) {
-	t.Run("full at the start", func(t *testing.T) { restartAfterDeletions(t, 999) })
-	t.Run("full later", func(t *testing.T) { restartAfterDeletions(t, 1<<40) })
+	t.Parallel()
+	clustertest.SimulateSubtest(t, "full at the start", func(t *testing.T) { restartAfterDeletions(t, 999) })
+	clustertest.SimulateSubtest(t, "full later", func(t *testing.T) { restartAfterDeletions(t, 1<<40) })
 }
 
 func restartAfterDeletions(t *testing.T, freeAtStart int64) {

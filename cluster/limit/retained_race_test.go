@@ -13,6 +13,7 @@ import (
 
 // The lane is held so that several publishes pass the gateway's check before the first one is stored.
 func TestAcknowledgedQoS2IsRetainedAtTheLimit_I13(t *testing.T) {
+	t.Parallel()
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.Shards, cfg.Settings.RetainedMaxMessages = 1, 1
 	n, _ := clustertest.StartCounted(t, cfg)

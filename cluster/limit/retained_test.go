@@ -12,7 +12,9 @@ import (
 
 // TestRetainedLimitAtAGateway: the limit is that of all shards together, also where none of them has a
 // replica; a topic that has a message keeps its place.
-func TestRetainedLimitAtAGateway(t *testing.T) {
+func TestRetainedLimitAtAGateway(t *testing.T) { clustertest.Simulate(t, testRetainedLimitAtAGateway) }
+
+func testRetainedLimitAtAGateway(t *testing.T) {
 	_, gateway := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.RetainedMaxMessages = 2 })
 	pub := clustertest.Dial(t, gateway, "pub", true, nil)
 	keep := func(c *mqttc.Client, topic string) mqtt.ReasonCode {
@@ -30,6 +32,10 @@ func TestRetainedLimitAtAGateway(t *testing.T) {
 
 // TestLimitsOfRetainedMessages: the size and the number of them.
 func TestLimitsOfRetainedMessages(t *testing.T) {
+	clustertest.Simulate(t, testLimitsOfRetainedMessages)
+}
+
+func testLimitsOfRetainedMessages(t *testing.T) {
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.RetainedMaxPayload, cfg.Settings.RetainedMaxMessages = 10, 5
 	n, reg := clustertest.StartCounted(t, cfg)

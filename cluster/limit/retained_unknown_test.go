@@ -12,6 +12,10 @@ import (
 )
 
 func TestRetainedLimitHoldsWithoutAnAnswer(t *testing.T) {
+	clustertest.Simulate(t, testRetainedLimitHoldsWithoutAnAnswer)
+}
+
+func testRetainedLimitHoldsWithoutAnAnswer(t *testing.T) {
 	_, gateway := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.RetainedMaxMessages = 1 })
 	pub := clustertest.Dial(t, gateway, "pub", true, nil)
 	clustertest.Send(t, pub, mqtt.Publish{Topic: []byte("a"), Payload: []byte("x"), QoS: 1, Retain: true})

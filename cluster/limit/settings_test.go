@@ -10,6 +10,10 @@ import (
 
 // A new leader's view of the control group can be older than the settings of its shard.
 func TestStaleViewKeepsTheFeatureLevelOfAShard(t *testing.T) {
+	clustertest.Simulate(t, testStaleViewKeepsTheFeatureLevelOfAShard)
+}
+
+func testStaleViewKeepsTheFeatureLevelOfAShard(t *testing.T) {
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.Shards = 1
 	n, _ := clustertest.StartCounted(t, cfg)

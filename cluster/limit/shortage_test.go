@@ -13,10 +13,11 @@ import (
 
 // A queue that fills the disk follows its overflow policy, and other topics are served.
 func TestQueueThatFillsTheDisk(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ policy, filter, name string }{
 		{"drop_oldest", "a", `session "sub"`}, {"refuse", "a", `session "sub"`}, {"refuse", "$share/g/a", `subscription "$share/g/a"`},
 	} {
-		t.Run(c.policy+" "+c.filter, func(t *testing.T) {
+		clustertest.SimulateSubtest(t, c.policy+" "+c.filter, func(t *testing.T) {
 			var g gauges
 			cfg := clustertest.Config(t, t.TempDir())
 			cfg.Limits, cfg.Settings.Shards, cfg.Settings.InboxOverflow, cfg.Settings.InboxMaxBytes = g.config(), 1, c.policy, 1<<30
@@ -47,6 +48,10 @@ func TestQueueThatFillsTheDisk(t *testing.T) {
 
 // A stream at its size limit takes no more space. It would never shrink either, so a refusal would not end.
 func TestStreamAtItsLimitIsNotRefused(t *testing.T) {
+	clustertest.Simulate(t, testStreamAtItsLimitIsNotRefused)
+}
+
+func testStreamAtItsLimitIsNotRefused(t *testing.T) {
 	var g gauges
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Limits, cfg.Settings.Shards = g.config(), 1

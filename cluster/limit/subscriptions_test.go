@@ -11,7 +11,9 @@ import (
 
 // TestFilterHasSoManyShares_I27: one client cannot make the record of a filter so long that it fits into no
 // frame.
-func TestFilterHasSoManyShares_I27(t *testing.T) {
+func TestFilterHasSoManyShares_I27(t *testing.T) { clustertest.Simulate(t, testFilterHasSoManyShares) }
+
+func testFilterHasSoManyShares(t *testing.T) {
 	n := clustertest.Start(t, clustertest.Config(t, t.TempDir()))
 	defer clustertest.Stop(t, n)
 	clustertest.WaitReady(t, n)
@@ -49,6 +51,10 @@ func TestFilterHasSoManyShares_I27(t *testing.T) {
 // TestFiltersHaveSoManyPatterns_I27: one client cannot make each publish look at tens of thousands of
 // filters. Whoever writes + where others do is not refused.
 func TestFiltersHaveSoManyPatterns_I27(t *testing.T) {
+	clustertest.Simulate(t, testFiltersHaveSoManyPatterns)
+}
+
+func testFiltersHaveSoManyPatterns(t *testing.T) {
 	n := clustertest.Start(t, clustertest.Config(t, t.TempDir()))
 	defer clustertest.Stop(t, n)
 	clustertest.WaitReady(t, n)

@@ -59,6 +59,7 @@ func refused(t *testing.T, addr string) bool {
 // TestPausedListener: new connections are refused, those that exist go on, other ports are not concerned, and
 // only a node without an open port is not ready.
 func TestPausedListener(t *testing.T) {
+	t.Parallel()
 	lan := clustertest.FreePort(t)
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Listeners = []transport.ClientConfig{{Name: "lan", Addr: lan}}

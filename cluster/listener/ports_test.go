@@ -18,6 +18,7 @@ import (
 // TestFurtherListeners: clients come in through ports of their own names, one
 // of them behind a proxy whose word on the client's address counts.
 func TestFurtherListeners(t *testing.T) {
+	t.Parallel()
 	plain, proxied := clustertest.FreePort(t), clustertest.FreePort(t)
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Listeners = []transport.ClientConfig{

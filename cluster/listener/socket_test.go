@@ -12,6 +12,7 @@ import (
 // TestDrainedNodeRefusesConnections: whoever knows several addresses finds the next one in the same attempt.
 // The ports open again with the undrain, and stay shut over a restart before it.
 func TestDrainedNodeRefusesConnections(t *testing.T) {
+	t.Parallel()
 	n1 := clustertest.Start(t, clustertest.MemberConfig(t, "n1"))
 	defer clustertest.Stop(t, n1)
 	cfg := clustertest.MemberConfig(t, "n2", n1)

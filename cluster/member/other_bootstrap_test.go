@@ -56,6 +56,10 @@ func waitConflict(t *testing.T, n *cluster.Node, peer string) {
 }
 
 func TestClustersWithDifferentMembersReportEachOther(t *testing.T) {
+	clustertest.Simulate(t, testClustersWithDifferentMembersReportEachOther)
+}
+
+func testClustersWithDifferentMembersReportEachOther(t *testing.T) {
 	a, b, two := twoBootstraps(t)
 	clustertest.Stop(t, b)
 	two.Join, two.BootstrapExpect = []string{a.Addrs().Cluster, two.ClusterAddr}, 2
@@ -66,6 +70,10 @@ func TestClustersWithDifferentMembersReportEachOther(t *testing.T) {
 }
 
 func TestDiskOfAnEarlierBootstrapTakesNoPart(t *testing.T) {
+	clustertest.Simulate(t, testDiskOfAnEarlierBootstrapTakesNoPart)
+}
+
+func testDiskOfAnEarlierBootstrapTakesNoPart(t *testing.T) {
 	nodes, cfgs := clustertest.Form(t, 2, oneAuthority(t))
 	for _, n := range nodes {
 		n.Kill()
@@ -87,6 +95,10 @@ func TestDiskOfAnEarlierBootstrapTakesNoPart(t *testing.T) {
 }
 
 func TestInitialMembersDoNotBootstrapBesideASurvivor(t *testing.T) {
+	clustertest.Simulate(t, testInitialMembersDoNotBootstrapBesideASurvivor)
+}
+
+func testInitialMembersDoNotBootstrapBesideASurvivor(t *testing.T) {
 	nodes, cfgs := clustertest.Form(t, 3, oneAuthority(t))
 	defer nodes[2].Kill()
 	nodes[0].Kill()
@@ -105,6 +117,10 @@ func TestInitialMembersDoNotBootstrapBesideASurvivor(t *testing.T) {
 }
 
 func TestClusterWithoutBootstrapIDGetsOne(t *testing.T) {
+	clustertest.Simulate(t, testClusterWithoutBootstrapIDGetsOne)
+}
+
+func testClusterWithoutBootstrapIDGetsOne(t *testing.T) {
 	cfg := clustertest.MemberConfig(t, "a")
 	n := clustertest.Start(t, cfg)
 	defer n.Kill()
@@ -128,6 +144,10 @@ func TestClusterWithoutBootstrapIDGetsOne(t *testing.T) {
 }
 
 func TestSingleNodeStoresItsJoinTokenOnce(t *testing.T) {
+	clustertest.Simulate(t, testSingleNodeStoresItsJoinTokenOnce)
+}
+
+func testSingleNodeStoresItsJoinTokenOnce(t *testing.T) {
 	const token = "a-token-that-is-long-enough-for-a-join"
 	for _, revoke := range []bool{false, true} {
 		cfg := clustertest.MemberConfig(t, "a")
@@ -162,6 +182,10 @@ func TestSingleNodeStoresItsJoinTokenOnce(t *testing.T) {
 }
 
 func TestRevokedTokenInTheConfigurationStaysRevoked(t *testing.T) {
+	clustertest.Simulate(t, testRevokedTokenInTheConfigurationStaysRevoked)
+}
+
+func testRevokedTokenInTheConfigurationStaysRevoked(t *testing.T) {
 	cfg := clustertest.MemberConfig(t, "a")
 	n := clustertest.Start(t, cfg)
 	clustertest.WaitReady(t, n)
@@ -193,6 +217,10 @@ func twoBootstraps(t *testing.T) (a, b *cluster.Node, cfg cluster.Config) {
 }
 
 func TestSingleNodeThatJoinsAnotherBootstrapExits(t *testing.T) {
+	clustertest.Simulate(t, testSingleNodeThatJoinsAnotherBootstrapExits)
+}
+
+func testSingleNodeThatJoinsAnotherBootstrapExits(t *testing.T) {
 	a, b, cfg := twoBootstraps(t)
 	clustertest.Stop(t, b)
 	cfg.Join = []string{a.Addrs().Cluster}
@@ -213,7 +241,10 @@ func waitFailure(t *testing.T, n *cluster.Node, want error) {
 }
 
 func TestGatewayLeavesOnlyAClusterThatIsGone(t *testing.T) {
-	t.Parallel()
+	clustertest.Simulate(t, testGatewayLeavesOnlyAClusterThatIsGone)
+}
+
+func testGatewayLeavesOnlyAClusterThatIsGone(t *testing.T) {
 	certify := oneAuthority(t)
 	nodes, cfgs := clustertest.Form(t, 2, certify)
 	cfg := clustertest.MemberConfig(t, "edge", nodes...)
@@ -244,7 +275,10 @@ func TestGatewayLeavesOnlyAClusterThatIsGone(t *testing.T) {
 }
 
 func TestFirstNodeOfAGrownClusterRestartsWithJoin(t *testing.T) {
-	t.Parallel()
+	clustertest.Simulate(t, testFirstNodeOfAGrownClusterRestartsWithJoin)
+}
+
+func testFirstNodeOfAGrownClusterRestartsWithJoin(t *testing.T) {
 	cfg := clustertest.MemberConfig(t, "a")
 	cfg.Settings.Shards = 1
 	a, _ := clustertest.StartCounted(t, cfg)

@@ -13,6 +13,10 @@ import (
 // TestFounderThatIsToJoinIsRefused: a node that founded a cluster by mistake, and is started again with the
 // right --join, says so and what to do. It must not serve on alone.
 func TestFounderThatIsToJoinIsRefused(t *testing.T) {
+	clustertest.Simulate(t, testFounderThatIsToJoinIsRefused)
+}
+
+func testFounderThatIsToJoinIsRefused(t *testing.T) {
 	main := clustertest.Start(t, clustertest.Config(t, t.TempDir()))
 	defer main.Kill()
 	cfg := clustertest.Config(t, t.TempDir())

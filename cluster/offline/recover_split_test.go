@@ -29,6 +29,7 @@ type recordedSplit struct {
 
 // TestRecoverAtEveryStepOfASplit_I36 recovers from one of three nodes, whose three logs each end at some step.
 func TestRecoverAtEveryStepOfASplit_I36(t *testing.T) {
+	t.Parallel()
 	r := recordSplit(t)
 	for _, c := range []struct {
 		last   [3]string // the last step in each log; "" for none
@@ -43,9 +44,9 @@ func TestRecoverAtEveryStepOfASplit_I36(t *testing.T) {
 		{[3]string{"", "freeze", "cut"}, 2, false},
 		{[3]string{"commit", "freeze", "chunk"}, 2, true},
 	} {
-		t.Run(strings.Join(c.last[:], ","), func(t *testing.T) {
+		clustertest.SimulateSubtest(t, strings.Join(c.last[:], ","), func(t *testing.T) {
 			cfg := r.cfg
-			cfg.DataDir, cfg.Logger = r.directory(t, c.last), nil
+			cfg.DataDir, cfg.Logger, cfg.Network = r.directory(t, c.last), nil, clustertest.Network(t)
 			if !c.lost {
 				inspectSessions(t, cfg.DataDir)
 			}

@@ -59,6 +59,10 @@ func randomPayload(size int, seed byte) []byte {
 // TestLargePayloadsReachEverybody publishes payloads that fit into no entry of a log, in each way, to each
 // kind of subscriber, on a node with replicas and on one without.
 func TestLargePayloadsReachEverybody(t *testing.T) {
+	clustertest.Simulate(t, testLargePayloadsReachEverybody)
+}
+
+func testLargePayloadsReachEverybody(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(c *cluster.Config) {
 		c.Lease.LostAfter = 30 * time.Second // a busy disk is not what this is about
 	})

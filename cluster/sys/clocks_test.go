@@ -10,7 +10,9 @@ import (
 )
 
 // TestWrongClockIsSeen by the node that has it.
-func TestWrongClockIsSeen(t *testing.T) {
+func TestWrongClockIsSeen(t *testing.T) { clustertest.Simulate(t, testWrongClockIsSeen) }
+
+func testWrongClockIsSeen(t *testing.T) {
 	if testing.Short() {
 		t.Skip("two nodes")
 	}

@@ -15,7 +15,9 @@ import (
 
 // TestStopNamesAnotherNode: whoever is there when a node is drained or stops is told what another one
 // advertises.
-func TestStopNamesAnotherNode(t *testing.T) {
+func TestStopNamesAnotherNode(t *testing.T) { clustertest.Simulate(t, testStopNamesAnotherNode) }
+
+func testStopNamesAnotherNode(t *testing.T) {
 	var nodes []*cluster.Node
 	for _, id := range []string{"n1", "n2"} {
 		cfg := clustertest.MemberConfig(t, id, nodes...)

@@ -45,8 +45,9 @@ func (s *sysValues) get(topic string) string {
 
 // TestSysHoldsBridges: the state of a bridge, which a client has retained, is found below $SYS beside what
 // the broker says.
-func TestSysHoldsBridges(t *testing.T) {
-	t.Parallel()
+func TestSysHoldsBridges(t *testing.T) { clustertest.Simulate(t, testSysHoldsBridges) }
+
+func testSysHoldsBridges(t *testing.T) {
 	n := clustertest.Start(t, clustertest.Config(t, t.TempDir()))
 	defer clustertest.Stop(t, n)
 	clustertest.WaitReady(t, n)
@@ -71,8 +72,9 @@ func TestSysHoldsBridges(t *testing.T) {
 
 // TestSysTopics: a new subscriber gets every value at once, as retained, and no
 // wildcard at the first level matches them.
-func TestSysTopics(t *testing.T) {
-	t.Parallel()
+func TestSysTopics(t *testing.T) { clustertest.Simulate(t, testSysTopics) }
+
+func testSysTopics(t *testing.T) {
 	n := clustertest.Start(t, clustertest.Config(t, t.TempDir()))
 	defer clustertest.Stop(t, n)
 	clustertest.WaitReady(t, n)
@@ -157,8 +159,9 @@ func TestSysTopics(t *testing.T) {
 }
 
 // TestSysSumsOverTheCluster: each node tells the same figures.
-func TestSysSumsOverTheCluster(t *testing.T) {
-	t.Parallel()
+func TestSysSumsOverTheCluster(t *testing.T) { clustertest.Simulate(t, testSysSumsOverTheCluster) }
+
+func testSysSumsOverTheCluster(t *testing.T) {
 	if testing.Short() {
 		t.Skip("three nodes, ten seconds")
 	}

@@ -124,7 +124,10 @@ func boundary() *time.Time {
 }
 
 func TestRangeArrivesInOrderAfterASplitAndALostLeader(t *testing.T) {
-	t.Parallel()
+	clustertest.Simulate(t, testRangeArrivesInOrderAfterASplitAndALostLeader)
+}
+
+func testRangeArrivesInOrderAfterASplitAndALostLeader(t *testing.T) {
 	nodes, _ := clustertest.Form(t, 3, func(c *cluster.Config) { c.Settings.Shards = 1 })
 	s := newSite(t, nodes[0], 2)
 	s.publish("yes", 10, 0)
@@ -169,8 +172,9 @@ func TestRangeArrivesInOrderAfterASplitAndALostLeader(t *testing.T) {
 	})
 }
 
-func TestWaitsLimitsAndFailures(t *testing.T) {
-	t.Parallel()
+func TestWaitsLimitsAndFailures(t *testing.T) { clustertest.Simulate(t, testWaitsLimitsAndFailures) }
+
+func testWaitsLimitsAndFailures(t *testing.T) {
 	var diskUsed atomic.Int64
 	nodes, _ := clustertest.Form(t, 1, func(c *cluster.Config) {
 		c.Limits.DiskFree = func() (int64, error) { return 1<<40 - diskUsed.Load(), nil }
@@ -222,7 +226,10 @@ func TestWaitsLimitsAndFailures(t *testing.T) {
 }
 
 func TestRetentionDuringTheStartIsReported(t *testing.T) {
-	t.Parallel()
+	clustertest.Simulate(t, testRetentionDuringTheStartIsReported)
+}
+
+func testRetentionDuringTheStartIsReported(t *testing.T) {
 	nodes, _ := clustertest.Form(t, 1, func(c *cluster.Config) { c.Settings.Shards = 1 })
 	s := newSite(t, nodes[0], 1)
 	s.publish("yes", 5, 0)
@@ -249,8 +256,9 @@ func TestRetentionDuringTheStartIsReported(t *testing.T) {
 	}
 }
 
-func TestSilentShardIsReported(t *testing.T) {
-	t.Parallel()
+func TestSilentShardIsReported(t *testing.T) { clustertest.Simulate(t, testSilentShardIsReported) }
+
+func testSilentShardIsReported(t *testing.T) {
 	nodes, _ := clustertest.Form(t, 1, func(c *cluster.Config) { c.Settings.Shards = 1 })
 	s := newSite(t, nodes[0], 1)
 	s.publish("yes", 5, 0)
