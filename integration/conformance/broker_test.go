@@ -13,17 +13,20 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/flotilla-mqtt/flotilla/cluster"
+	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/transport"
 )
 
 // site starts the shared brokers at their first use.
 type site struct {
-	dir   string
-	quic  *quicSite
-	one   func() (*cluster.Node, error)
-	three func() ([]*cluster.Node, error)
-	mu    sync.Mutex
-	nodes []*cluster.Node
+	dir     string
+	network transport.Network
+	quic    *quicSite
+	one     func() (*cluster.Node, error)
+	three   func() ([]*cluster.Node, error)
+	mu      sync.Mutex
+	nodes   []*cluster.Node
 }
 
 // shared is set once, by TestMain.
@@ -43,7 +46,7 @@ func runTests(m *testing.M) int {
 		return 1
 	}
 	defer os.RemoveAll(dir)
-	shared = &site{dir: dir}
+	shared = &site{dir: dir, network: transport.TCP{}}
 	if shared.quic, err = newQUICSite(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
@@ -81,7 +84,7 @@ func trio(t testing.TB) []*cluster.Node {
 // newBroker starts a node with a configuration of its own, for this test.
 func newBroker(t testing.TB, change func(*cluster.Config)) *cluster.Node {
 	t.Helper()
-	cfg, err := config(t.TempDir())
+	cfg, err := config(clustertest.Network(t), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +100,7 @@ func newBroker(t testing.TB, change func(*cluster.Config)) *cluster.Node {
 	return n
 }
 
-func config(dir string) (cluster.Config, error) {
+func config(network transport.Network, dir string) (cluster.Config, error) {
 	port, err := harness.FreePort() // the nodes of a cluster must know each other's before they start
 	if err != nil {
 		return cluster.Config{}, err
@@ -105,6 +108,7 @@ func config(dir string) (cluster.Config, error) {
 	addr := fmt.Sprintf("127.0.0.1:%d", port)
 	cfg := cluster.DefaultConfig()
 	cfg.DataDir, cfg.ClusterAddr, cfg.MQTTAddr, cfg.AdminAddr = dir, addr, "127.0.0.1:0", "none"
+	cfg.Network = network
 	cfg.Settings.Shards = 4
 	cfg.Raft.Heartbeat = 500 * time.Millisecond
 	// On a machine that is busy with other things a broker must be slow, not unavailable.
@@ -134,7 +138,7 @@ func (s *site) startThree() ([]*cluster.Node, error) {
 	cfgs, join := make([]cluster.Config, size), make([]string, size)
 	for i := range cfgs {
 		var err error
-		if cfgs[i], err = config(filepath.Join(s.dir, fmt.Sprint("n", i))); err != nil {
+		if cfgs[i], err = config(s.network, filepath.Join(s.dir, fmt.Sprint("n", i))); err != nil {
 			return nil, err
 		}
 		join[i] = cfgs[i].ClusterAddr

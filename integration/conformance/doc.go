@@ -50,5 +50,7 @@
 //   - broker(t) returns the shared broker, and trio(t) the nodes of the shared cluster. newBroker starts a
 //     broker with its own configuration.
 //
+// A test that waits for a long timeout starts its own brokers inside clustertest.Simulate.
+//
 // TestMain stops the shared brokers. The package has no locks.
 package conformance

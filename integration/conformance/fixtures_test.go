@@ -38,7 +38,7 @@ func newExtra(s *site) *extra {
 }
 
 func (s *site) startWith(name string, change func(*cluster.Config)) (*cluster.Node, error) {
-	cfg, err := config(filepath.Join(s.dir, name))
+	cfg, err := config(s.network, filepath.Join(s.dir, name))
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 	"github.com/flotilla-mqtt/flotilla/internal/quicport"
 	"github.com/flotilla-mqtt/flotilla/transport"
+	"github.com/flotilla-mqtt/flotilla/transport/transporttest"
 )
 
 // transportVariable selects the transport of the raw client: tcp (the default) or quic.
@@ -45,10 +46,22 @@ func (q *quicSite) listen(cfg *cluster.Config) {
 }
 
 func (q *quicSite) dial(n *cluster.Node) (net.Conn, error) {
-	if q == nil {
-		return net.DialTimeout("tcp", n.Addrs().MQTT, patience)
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	return quicport.Dial(ctx, nil, n.Addrs().Cluster, q.clientTLS)
+	if q == nil {
+		return n.Cfg.Network.Dial(ctx, n.Addrs().MQTT)
+	}
+	simulated, ok := n.Cfg.Network.(*transporttest.Node)
+	if !ok {
+		return quicport.Dial(ctx, nil, n.Addrs().Cluster, q.clientTLS)
+	}
+	remote, err := simulated.ResolveUDP(n.Addrs().Cluster)
+	if err != nil {
+		return nil, err
+	}
+	socket, err := simulated.ListenPacket(":0")
+	if err != nil {
+		return nil, err
+	}
+	return quicport.DialPacket(ctx, socket, remote, q.clientTLS)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster"
+	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -195,23 +196,15 @@ func TestTransientError_v311_MQTT_4_8_0_2(t *testing.T) {
 }
 
 // TestLostMajority: a message whose outcome nobody knows is not acknowledged; the connection ends.
-func TestLostMajority_v311_MQTT_4_8_0_2(t *testing.T) {
-	t.Parallel()
+func TestLostMajority_v311_MQTT_4_8_0_2(t *testing.T) { clustertest.Simulate(t, testLostMajority) }
+
+func testLostMajority(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts three nodes: skipped with -short")
 	}
-	var nodes []*cluster.Node
-	var err error
-	for range 3 { // a port that was free a moment ago may be taken
-		mine := &site{dir: t.TempDir()}
-		nodes, err = mine.startThree()
-		for _, n := range mine.nodes {
-			t.Cleanup(func() { n.Kill() })
-		}
-		if err == nil {
-			break
-		}
-	}
+	mine := &site{dir: t.TempDir(), network: clustertest.Network(t)}
+	t.Cleanup(mine.stop)
+	nodes, err := mine.startThree()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -241,7 +234,10 @@ func TestLostMajority_v311_MQTT_4_8_0_2(t *testing.T) {
 // TestFullServer: who finds no room is not refused, because there may be some soon: the connection ends
 // without CONNACK.
 func TestFullServer_v311_MQTT_3_2_2_5_MQTT_3_2_2_6(t *testing.T) {
-	t.Parallel()
+	clustertest.Simulate(t, testFullServer)
+}
+
+func testFullServer(t *testing.T) {
 	n := newBroker(t, func(c *cluster.Config) { c.Session.MaxConnections = 1 })
 	first := connect(t, v311, on(n))
 	for _, v := range olds() {
