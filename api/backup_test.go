@@ -54,6 +54,7 @@ func TestBackupStream(t *testing.T) {
 
 // TestRestoreUpload: the body reaches the node as it comes.
 func TestRestoreUpload(t *testing.T) {
+	t.Parallel()
 	h := backupServer(t, func(*fakeNode) {})
 	resp, err := http.Post(h.URL+client.PathRestore, client.BackupType, strings.NewReader("backup"))
 	if err != nil {

@@ -197,6 +197,7 @@ func TestLoopbackIsOpenUntilThereIsAKey(t *testing.T) {
 // TestAccessThatIsConfigured: admin.auth closes loopback, too; the bootstrap key opens, allow_anonymous opens
 // only what nothing closes.
 func TestAccessThatIsConfigured(t *testing.T) {
+	t.Parallel()
 	first, err := view.NewKey("bootstrap")
 	if err != nil {
 		t.Fatal(err)

@@ -126,6 +126,7 @@ func TestKeptAnswersAreSmall(t *testing.T) {
 }
 
 func TestPublishLimitsHoldAtTheirBoundary(t *testing.T) {
+	t.Parallel()
 	padded := func(size int) string { return batch(1) + strings.Repeat(" ", size-len(batch(1))) }
 	for _, c := range []struct {
 		what, body        string

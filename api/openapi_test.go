@@ -16,6 +16,7 @@ import (
 // TestOpenAPIDocument: another program's validator finds nothing wrong with the document, and the answers of
 // the routes are those that it describes.
 func TestOpenAPIDocument(t *testing.T) {
+	t.Parallel()
 	url := serve(t, newFake())
 	_, raw := call(t, "GET", url+"/openapi.json", "")
 	doc, err := libopenapi.NewDocument(raw)
@@ -166,6 +167,7 @@ func TestOpenAPIDocumentTellsWhatTheGateDoes(t *testing.T) {
 // TestExamplesWork: who sends the body that the document shows gets an answer, and every answer that it shows
 // is as it says.
 func TestExamplesWork(t *testing.T) {
+	t.Parallel()
 	url := serve(t, newFake())
 	_, raw := call(t, "GET", url+"/openapi.json", "")
 	doc, err := libopenapi.NewDocument(raw)

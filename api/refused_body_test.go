@@ -11,6 +11,7 @@ import (
 // TestRefusedCallersHoldNothing: who has no key, and never sends the body that he has announced, is
 // disconnected.
 func TestRefusedCallersHoldNothing(t *testing.T) {
+	t.Parallel()
 	f := newFake()
 	f.key(t, "root", "admin")
 	addr := strings.TrimPrefix(serve(t, f), "http://")

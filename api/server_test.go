@@ -187,6 +187,7 @@ func checkProblem(t *testing.T, resp *http.Response, raw []byte) {
 }
 
 func TestErrorsBecomeProblems(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		err    error
 		status int

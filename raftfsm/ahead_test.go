@@ -85,6 +85,7 @@ func TestAheadSendsOnce(t *testing.T) {
 // TestAheadForgetsReplaced: a replica that was removed, emptied and added again is brought up from nothing:
 // nothing that the one before it answered counts for it, whatever the leader has sent ahead.
 func TestAheadForgetsReplaced(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(8) {
 		synctest.Test(t, func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 4))

@@ -12,6 +12,7 @@ import (
 
 // 3,000 entries of 1 KiB take 47 round trips at 64 entries each.
 func TestCatchUpIsBoundedByBytes(t *testing.T) {
+	t.Parallel()
 	const roundTrip = 80 * time.Millisecond
 	for _, want := range []struct{ cache, least, most int }{{8 << 20, 1, 6}, {256 << 10, 11, 20}} {
 		synctest.Test(t, func(t *testing.T) {
@@ -51,6 +52,7 @@ func (m pacedMachine) Apply(index, term uint64, entry []byte) (any, error) {
 
 // The leader needs the heartbeats of the follower that catches up, because the other one has stopped.
 func TestFollowerAnswersHeartbeatsWhileItCatchesUp(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var slow atomic.Bool
 		c := raftfsmtest.NewCluster(t, raftfsmtest.Options{

@@ -91,6 +91,7 @@ func kind(path string) string {
 //
 // A rewrite that reads a damaged blob file blocks until the process exits, so the test has a process of its own.
 func TestDamage(t *testing.T) {
+	t.Parallel()
 	if os.Getenv("FLOTILLA_TEST_DAMAGE") == "" {
 		child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestDamage$", "-test.v", "-test.timeout=10m")
 		child.Env = append(os.Environ(), "FLOTILLA_TEST_DAMAGE=1")
@@ -195,6 +196,7 @@ func outcome(t *testing.T, c *raftfsmtest.Cluster, rng *rand.Rand) int {
 
 // TestDamagedVotes flips bits all over a bbolt file: opening it fails, or it says what was written.
 func TestDamagedVotes(t *testing.T) {
+	t.Parallel()
 	rng := rand.New(rand.NewPCG(6, 6))
 	dir := t.TempDir()
 	s, err := raftfsm.OpenBolt(dir, 1)

@@ -127,6 +127,7 @@ func (r *powerRig) survives(quorum int) {
 
 // TestNoAckBeforeQuorumFsync: an entry that is in every log, but synced on a minority, is not acknowledged.
 func TestNoAckBeforeQuorumFsync(t *testing.T) {
+	t.Parallel()
 	noTrunk := func(int) bool { return true }
 	for _, c := range []struct {
 		name    string
@@ -251,6 +252,7 @@ func TestLastVoterWaitsForFsync(t *testing.T) {
 
 // TestSnapshotOverUnsyncedEntries: a follower installs a snapshot while older entries wait for their fsync.
 func TestSnapshotOverUnsyncedEntries(t *testing.T) {
+	t.Parallel()
 	short := func(_ int, cfg *raftfsm.GroupConfig) { cfg.TrailingBytes = 1 }
 	sweep(t, raftfsmtest.Options{Group: short}, 2, func(r *powerRig) {
 		lead, slow := r.nodes[0].ID, r.nodes[1]

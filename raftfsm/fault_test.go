@@ -51,6 +51,7 @@ func isWrite(op errorfs.Op) bool {
 // TestG5StorageErrorEndsNode fails each kind of write in turn: the node ends with the cause, what it
 // acknowledged before is there after a power loss, and the others go on.
 func TestG5StorageErrorEndsNode(t *testing.T) {
+	t.Parallel()
 	for name, fail := range map[string]func(op errorfs.Op) bool{
 		"log write": func(op errorfs.Op) bool { return isWrite(op) && strings.Contains(op.Path, "/log/") },
 		"log fsync": func(op errorfs.Op) bool {

@@ -28,6 +28,7 @@ func (nopFSM) Restore(io.ReadCloser) error         { return errors.New("none") }
 // beside the main loop, which goes on to write the command as an entry of term 3, a term that another
 // node leads.
 func TestG1HeartbeatsPassTheMainLoop(t *testing.T) {
+	t.Parallel()
 	for _, tc := range []struct {
 		name  string
 		trans func(*raftfsmtest.Network, string) raft.Transport

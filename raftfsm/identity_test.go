@@ -27,6 +27,7 @@ func cloneInto(t *testing.T, from, to vfs.FS, dir string) {
 // TestG6RefusesOlderDisk loses or ages each part of a replica in turn: it never starts, so it never
 // votes.
 func TestG6RefusesOlderDisk(t *testing.T) {
+	t.Parallel()
 	for name, tc := range map[string]struct {
 		want error
 		harm func(t *testing.T, c *raftfsmtest.Cluster, n *raftfsmtest.Node, old vfs.FS)

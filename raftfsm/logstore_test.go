@@ -334,6 +334,7 @@ func TestLogGroupsAreApart(t *testing.T) {
 
 // TestLogLargeAppend is cut into several batches of the WAL.
 func TestLogLargeAppend(t *testing.T) {
+	t.Parallel()
 	eachLog(t, func(t *testing.T, f *logFixture) {
 		all := entries(1, 14, 1, 1<<20)
 		if err := f.log.StoreLogs(all); err != nil {
@@ -399,6 +400,7 @@ func TestLogDetectsDamage(t *testing.T) {
 // TestLogCrashImages holds random logs against a model over power losses: what was acknowledged is
 // there, and nothing else but a deleted prefix whose deletion was not synced.
 func TestLogCrashImages(t *testing.T) {
+	t.Parallel()
 	var blobFiles uint64
 	defer func() {
 		if blobFiles == 0 {

@@ -17,6 +17,7 @@ import (
 // TestRestartLearnsCommit: a replica that starts anew in an idle group knows soon what of its log is
 // committed: heartbeats say so. raft's own timer is far longer.
 func TestRestartLearnsCommit(t *testing.T) {
+	t.Parallel()
 	const rounds = 30
 	lag := func(t *testing.T, carry bool) (mean, most time.Duration) {
 		c := raftfsmtest.NewCluster(t, raftfsmtest.Options{Heartbeat: time.Second})

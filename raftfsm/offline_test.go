@@ -109,6 +109,7 @@ func forms(t *testing.T, f func(t *testing.T, l left, snapshot bool)) {
 	for _, control := range []bool{false, true} {
 		for _, snapshot := range []bool{false, true} {
 			t.Run(fmt.Sprintf("control=%v,snapshot=%v", control, snapshot), func(t *testing.T) {
+				t.Parallel()
 				l := leave(t, control, snapshot)
 				for attempt := 0; snapshot && !l.bare(t); attempt++ { // a new leader's first entry came behind the snapshot
 					if attempt == 3 {
@@ -150,6 +151,7 @@ func (l left) facts(t *testing.T) raftfsm.ReplicaFacts {
 // TestOfflineReadsAReplica: a stopped replica reads as what it was when it ran, and nothing in its directory
 // changes.
 func TestOfflineReadsAReplica(t *testing.T) {
+	t.Parallel()
 	forms(t, func(t *testing.T, l left, snapshot bool) {
 		before := files(t, l.dir)
 		o, err := raftfsm.OpenOffline(l.dir, nil)
@@ -202,6 +204,7 @@ func TestOfflineReadsAReplica(t *testing.T) {
 // TestRepairAdopt: the replica of one node becomes the group: that node leads alone, with every entry that it
 // had and the new one.
 func TestRepairAdopt(t *testing.T) {
+	t.Parallel()
 	forms(t, func(t *testing.T, l left, _ bool) {
 		var end uint64
 		before := l.facts(t)
@@ -266,6 +269,7 @@ func (l left) reads(t *testing.T, c *raftfsmtest.Cluster) uint64 {
 // its index. The entry of the recovery goes behind that state; at the end of the log the machine would take
 // it for one that it has.
 func TestRepairAdoptsAStateAheadOfTheLog(t *testing.T) {
+	t.Parallel()
 	for _, control := range []bool{false, true} {
 		t.Run(fmt.Sprintf("control=%v", control), func(t *testing.T) {
 			l := leave(t, control, false)

@@ -23,6 +23,7 @@ func allSucceed(t *testing.T, errs ...error) {
 
 // The log of a group that grew from one node begins with a membership in which that node is the only voter.
 func TestReaddedReplicaDoesNotLeadAnOldMembership_I28(t *testing.T) {
+	t.Parallel()
 	for _, group := range []uint32{0, 1} {
 		for _, transfer := range []bool{false, true} {
 			t.Run(fmt.Sprintf("group %d, transfer %t", group, transfer), func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 // TestLogSpaceLevelsOff writes 300 MiB to a log that is kept short: what it takes on disk does not grow with
 // what was written.
 func TestLogSpaceLevelsOff(t *testing.T) {
+	t.Parallel()
 	h, err := raftfsm.OpenTestHost(vfs.NewMem())
 	if err != nil {
 		t.Fatal(err)

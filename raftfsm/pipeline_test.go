@@ -16,6 +16,7 @@ import (
 // TestCommitLatency proposes 300 entries a second. A commit waits for the running fsync and then for its own, on
 // the leader and on a follower at the same time, and for one round trip.
 func TestCommitLatency(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ fsync, trip time.Duration }{
 		{5 * time.Millisecond, 0}, {10 * time.Millisecond, 0}, {10 * time.Millisecond, 2 * time.Millisecond},
 	} {

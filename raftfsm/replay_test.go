@@ -55,6 +55,7 @@ func fillAndCrash(t *testing.T, snapshotBytes int64) *raftfsmtest.Cluster {
 }
 
 func TestCheckpointsBoundTheReplayOfANode(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := fillAndCrash(t, 0)
 		defer c.Close()
@@ -80,6 +81,7 @@ func TestCheckpointsBoundTheReplayOfANode(t *testing.T) {
 
 // A node that restarts more often than it fills raft.snapshot_after must truncate its log all the same.
 func TestRestartsDoNotPostponeTruncation(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const limit = 1200 << 10
 		c := fillAndCrash(t, limit)
@@ -100,6 +102,7 @@ func TestRestartsDoNotPostponeTruncation(t *testing.T) {
 }
 
 func TestDamageBeforeTheCheckpointIsFound(t *testing.T) {
+	t.Parallel()
 	damages := map[string]func(*pebble.DB, []byte) error{
 		"hole":     func(db *pebble.DB, key []byte) error { return db.Delete(key, pebble.Sync) },
 		"checksum": func(db *pebble.DB, key []byte) error { return db.Set(key, make([]byte, 100), pebble.Sync) },

@@ -40,6 +40,7 @@ func forSeeds(t *testing.T, run func(t *testing.T, seed uint64)) {
 	}
 	for seed := from; seed <= to; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
+			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { run(t, uint64(seed)) })
 		})
 	}

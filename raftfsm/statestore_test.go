@@ -95,6 +95,7 @@ func TestStateConformance(t *testing.T) {
 // TestStateCrashImages writes a machine back at random points and loses power at others: the applied
 // index that is read back never exceeds the content, and what was flushed is there.
 func TestStateCrashImages(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		rng := rand.New(rand.NewPCG(rapid.Uint64().Draw(rt, "seed"), 2))
 		fs := vfs.NewCrashableMem()
@@ -158,6 +159,7 @@ func TestStateCrashImages(t *testing.T) {
 
 // A follower that cannot read the largest record of a shard never catches up.
 func TestStreamHoldsALargeRecord(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("copies 65 MiB several times: skipped with -short")
 	}
@@ -178,6 +180,7 @@ func TestStreamHoldsALargeRecord(t *testing.T) {
 
 // TestStreamRoundTrip streams a state and reads it back; every cut and every flipped bit is noticed.
 func TestStreamRoundTrip(t *testing.T) {
+	t.Parallel()
 	h := openTestHost(t, vfs.NewMem())
 	st := h.State(4, 9)
 	want := map[string]string{}

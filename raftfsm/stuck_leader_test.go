@@ -95,6 +95,7 @@ func TestTransferToLaggingVoter(t *testing.T) {
 // every entry. The group goes on all the same, and that replica can lead it again. In real time, because raft
 // leaves goroutines behind.
 func TestWedgedLeaderStartsAgain(t *testing.T) {
+	t.Parallel()
 	released := make(chan struct{})
 	c, _ := laggingVoter(t, released)
 	defer c.Close()

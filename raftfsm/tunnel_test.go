@@ -62,6 +62,7 @@ func commitLarge(t *testing.T, c *raftfsmtest.Cluster, size int) {
 }
 
 func TestLargeEntriesNeedNoHandshake(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c, h := withoutHandshakes(t, true)
 		commitLarge(t, c, 100_000)
