@@ -18,7 +18,7 @@
 //
 // A test stays on the real clock and calls t.Parallel in these cases:
 //
-//   - It needs real sockets: for an HTTP server, for the IP address of a client, or because a write must block.
+//   - It needs real sockets: for an HTTP server, for a client's IP address, or because a write must block.
 //   - It depends on the time that work takes, or on the garbage collector.
 //   - It tries to hit a race between goroutines. The simulated clock advances only when all goroutines wait,
 //     so a timer or a packet rarely interrupts running code.
