@@ -22,9 +22,9 @@ func (c *entryInfo) hash(sid uint64) uint64 {
 	return entryHash(sid, c.seq, c.bits, c.msgHash, c.ids)
 }
 
-// info is a live hot entry in the form that both kinds share.
-func (e *entry) info(seq uint64) entryInfo {
-	c := entryInfo{seq: seq, bits: e.bits & logicalBits, ids: e.idList()}
+// describe fills a zero entryInfo from a hot entry, and reports whether that is live.
+func (e *entry) describe(c *entryInfo, seq uint64) bool {
+	c.seq, c.bits, c.ids = seq, e.bits&logicalBits, e.idList()
 	if m := e.msg; m != nil {
 		c.size, c.msgHash, c.expiresAt = m.size(), m.hash, m.expiresAt
 		if m.large != nil {
@@ -34,7 +34,7 @@ func (e *entry) info(seq uint64) entryInfo {
 			c.shared = m.id
 		}
 	}
-	return c
+	return e.bits&bitLive != 0
 }
 
 // putEntry writes the record of an inbox entry: bits; the expiry time and the identifiers, if the bits say

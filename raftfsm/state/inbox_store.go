@@ -66,14 +66,19 @@ func (qs *queueStore) append(q *queue, m *message, bits entryBits, ids *[]uint32
 }
 
 // get describes an entry, and reports whether there is one.
-func (qs *queueStore) get(q *queue, seq uint64) (entryInfo, bool) {
-	switch b := q.box; {
-	case seq < b.hot:
-		return qs.getCold(q, seq)
-	case seq < b.next && b.at(seq).bits&bitLive != 0:
-		return b.at(seq).info(seq), true
+func (qs *queueStore) get(q *queue, seq uint64) (c entryInfo, ok bool) {
+	ok = qs.getInto(&c, q, seq)
+	return c, ok
+}
+
+// getInto is get without copies of the result, which would double the cost of an acknowledgement. c must be zero.
+func (qs *queueStore) getInto(c *entryInfo, q *queue, seq uint64) (ok bool) {
+	if b := q.box; seq < b.hot {
+		*c, ok = qs.getCold(q, seq)
+	} else if seq < b.next {
+		ok = b.at(seq).describe(c, seq)
 	}
-	return entryInfo{}, false
+	return ok
 }
 
 // message returns the message of an entry that is known to have one, or nil if the read fails. The caller releases it.
@@ -119,8 +124,8 @@ func (qs *queueStore) first(q *queue, from, to uint64) (entryInfo, bool) {
 		}
 	}
 	for seq := max(from, b.hot); seq < min(b.next, to) && qs.fatal == nil; seq++ {
-		if e := b.at(seq); e.msg != nil && !b.held(seq) {
-			return e.info(seq), true
+		if b.at(seq).msg != nil && !b.held(seq) {
+			return qs.get(q, seq)
 		}
 	}
 	return entryInfo{}, false
@@ -146,8 +151,8 @@ func (qs *queueStore) next(q *queue, seq uint64) uint64 {
 
 // remove takes an entry out of its queue, and reports whether there was one.
 func (qs *queueStore) remove(q *queue, seq uint64) bool {
-	c, ok := qs.get(q, seq)
-	if !ok {
+	var c entryInfo
+	if !qs.getInto(&c, q, seq) {
 		return false
 	}
 	b := q.box
@@ -172,8 +177,8 @@ func (qs *queueStore) remove(q *queue, seq uint64) bool {
 
 // receive records the PUBREC of a QoS 2 entry, of which only the sequence is still needed.
 func (qs *queueStore) receive(q *queue, seq uint64) bool {
-	c, ok := qs.get(q, seq)
-	if !ok || c.bits&receivedBits != bitQoS2 {
+	var c entryInfo
+	if !qs.getInto(&c, q, seq) || c.bits&receivedBits != bitQoS2 {
 		return false
 	}
 	b := q.box
@@ -214,15 +219,13 @@ func (qs *queueStore) forget(q *queue, c *entryInfo) {
 		b.received--
 		qs.received--
 	}
-	if c.seq < b.hot {
-		delete(qs.cold, coldKey{q.sid, c.seq}) // drop_oldest would grow the map by sessions times publishes
-	}
 	qs.msgs.letBodyOf(c)
 	qs.markDirty(q)
 }
 
 // unstore gives up what a stored entry held beside its own record.
 func (qs *queueStore) unstore(q *queue, c *entryInfo) {
+	delete(qs.cold, coldKey{q.sid, c.seq}) // drop_oldest would grow the map by sessions times publishes
 	qs.dropSummary(q.box, c.seq)
 	qs.msgs.noteDeleted(c.size, c.large != 0)
 	if c.shared != 0 {
