@@ -58,7 +58,7 @@ func (b entryBits) qos() byte {
 	return 1
 }
 
-// inbox is the queue of a durable session, a member of a share, or a share. Entries with a sequence in [hot,
+// inbox is the content of a queue. Entries with a sequence in [hot,
 // next) are in memory; live ones below stored are in the store. So [hot, stored) are in both, [stored, next)
 // are dirty, and below hot they are cold.
 type inbox struct {
