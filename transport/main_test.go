@@ -14,10 +14,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/internal/testkit"
-	"github.com/flotilla-mqtt/flotilla/transport/transporttest"
 	"go.uber.org/goleak"
 	"go.uber.org/zap/zaptest"
+
+	"github.com/flotilla-mqtt/flotilla/internal/testkit"
+	"github.com/flotilla-mqtt/flotilla/transport/transporttest"
 )
 
 var _ Network = (*transporttest.Node)(nil)

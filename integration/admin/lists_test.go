@@ -112,6 +112,7 @@ func TestLists(t *testing.T) {
 // BenchmarkLists reports how long an operator waits for a list. The target is a p99 of 200 ms for a command,
 // including the start of its process, with the 100,000 sessions of `make lists`.
 func BenchmarkLists(b *testing.B) {
+	harness.FullOnly(b)
 	w, rounds := newCrowd(b), harness.Sized(b, "FLOTILLA_LIST_ROUNDS", 3, 30)
 	for _, query := range listQueries() {
 		b.Run(strings.Replace(query, "/api/v1/", "GET ", 1), func(b *testing.B) {
@@ -125,7 +126,7 @@ func BenchmarkLists(b *testing.B) {
 			}
 			q := took.Take()
 			b.ReportMetric(1000*q.At(.5).Seconds(), "p50-ms")
-			b.ReportMetric(1000*q.At(.99).Seconds(), "p99-ms")
+			harness.Report(b, "p99", q.At(.99), 200*time.Millisecond)
 			b.ReportMetric(1000*busy.Take().At(.5).Seconds(), "command-cpu-ms")
 		})
 	}

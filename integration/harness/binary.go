@@ -14,7 +14,7 @@ import (
 // Package state is accepted here because a test binary has no main that could hand it down.
 var (
 	binaryOnce  = sync.OnceValues(func() (string, error) { return buildBinary("FLOTILLA_BIN", os.Getenv("FLOTILLA_TAGS")) })
-	plantedOnce = sync.OnceValues(func() (string, error) { return buildBinary("FLOTILLA_PLANTED_BIN", "planted") })
+	plantedOnce = sync.OnceValues(func() (string, error) { return buildBinary("FLOTILLA_PLANTED_BROKER", "planted") })
 	binaryDir   = sync.OnceValues(func() (string, error) { return os.MkdirTemp("", "flotilla-bin-") })
 	ports       = newPortSource()
 )
@@ -44,7 +44,7 @@ func Binary(tb testing.TB) string {
 }
 
 // PlantedBinary returns the path of a flotilla binary with the build tag planted, which can inject disk faults.
-// It is built once per test process, unless FLOTILLA_PLANTED_BIN names one.
+// It is built once per test process, unless FLOTILLA_PLANTED_BROKER names one.
 func PlantedBinary(tb testing.TB) string {
 	tb.Helper()
 	path, err := plantedOnce()

@@ -21,7 +21,9 @@ type player struct {
 // build provides the test binary of a package, and compiles it unless .ci/tests has done so.
 func (p *player) build(t *testing.T, pkg string) {
 	t.Helper()
-	if dir := os.Getenv("FLOTILLA_BUILD_DIR"); dir != "" {
+	if bin := os.Getenv("FLOTILLA_PLANTED_BIN"); bin != "" && pkg == "integration/sim" {
+		p.binaries[pkg] = bin
+	} else if dir := os.Getenv("FLOTILLA_BUILD_DIR"); dir != "" {
 		p.binaries[pkg] = filepath.Join(dir, "planted", pkg+".test")
 	} else if p.binaries[pkg] == "" {
 		p.binaries[pkg] = filepath.Join(t.TempDir(), "planted.test")

@@ -272,6 +272,7 @@ func TestAbuse(t *testing.T) {
 
 // BenchmarkAbuse reports the p99 of other clients' round trips during each attack. The target is 100 ms.
 func BenchmarkAbuse(b *testing.B) {
+	harness.FullOnly(b)
 	a := newAbuse(b)
 	for _, kind := range a.attacks(b) {
 		b.Run(kind.name, func(b *testing.B) {
@@ -279,7 +280,7 @@ func BenchmarkAbuse(b *testing.B) {
 			for b.Loop() {
 				worst = max(worst, a.endure(b, kind))
 			}
-			b.ReportMetric(1000*worst.Seconds(), "p99-ms")
+			harness.Report(b, "p99", worst, 100*time.Millisecond)
 		})
 	}
 }

@@ -27,8 +27,10 @@ func TestLoginsOfALostNode(t *testing.T) { loseNodeWithLogins(t) }
 func BenchmarkLoginsOfALostNode(b *testing.B) {
 	for b.Loop() {
 		took, slowdown := loseNodeWithLogins(b)
-		b.ReportMetric(took.Seconds(), "logins-s")
-		b.ReportMetric(slowdown, "p99-ratio")
+		harness.Report(b, "logins", took, 30*time.Second)
+		if b.ReportMetric(slowdown, "p99-ratio"); slowdown > 2 {
+			b.Errorf("the p99 of the connected clients rose by a factor of %.1f", slowdown)
+		}
 	}
 }
 

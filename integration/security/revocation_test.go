@@ -30,8 +30,12 @@ func TestRevocation_I32(t *testing.T) {
 // BenchmarkRevocation reports the fraction of their intended rate at which other clients can publish during the
 // revocations. The target is 0.95.
 func BenchmarkRevocation(b *testing.B) {
+	harness.FullOnly(b)
 	for b.Loop() {
-		b.ReportMetric(revokeUnderLoad(b), "rate-ratio")
+		held := revokeUnderLoad(b)
+		if b.ReportMetric(held, "rate-ratio"); held < 0.95 {
+			b.Errorf("the other clients held only %.2f of their rate", held)
+		}
 	}
 }
 
