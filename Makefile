@@ -79,11 +79,11 @@ quick: ## the short tests of the packages that differ from main, or of PKG=sessi
 
 .PHONY: test-packages
 test-packages: ## all package tests: in-process clusters, conformance, simulation and planted bugs; ONLY=REGEXP selects packages
-	.ci/tests test basic packages raced
+	.ci/tests test basic packages raced sim
 
 .PHONY: test-suites
 test-suites: ## the suites with real processes, clients, databases and a browser; ONLY=REGEXP selects suites, JOBS=N run at a time
-	.ci/tests test kill suites databases
+	.ci/tests test kill fleet suites databases
 
 .PHONY: race
 race: ## the concurrent packages under the race detector (needs a C compiler)

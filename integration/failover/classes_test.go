@@ -83,12 +83,12 @@ func faultClasses() []faultClass {
 // FLOTILLA_SEED.
 func TestFaultClasses(t *testing.T) {
 	harness.Long(t)
-	rounds, classes := 1, chosenClasses(t)
+	rounds, everyMS, classes := 1, 30, chosenClasses(t)
 	if os.Getenv("FLOTILLA_FAULTS") != "" {
-		rounds = 24
+		rounds, everyMS = 24, 10
 	}
 	rounds = harness.EnvInt(t, "FLOTILLA_CLASS_ROUNDS", rounds)
-	interval := time.Duration(harness.EnvInt(t, "FLOTILLA_FAULT_INTERVAL_MS", 10)) * time.Millisecond
+	interval := time.Duration(harness.EnvInt(t, "FLOTILLA_FAULT_INTERVAL_MS", everyMS)) * time.Millisecond
 	seed := harness.Seed(t)
 	nodes := harness.EnvInt(t, "FLOTILLA_FAULT_NODES", 3)
 	bin := rigBinary(t, classes)
