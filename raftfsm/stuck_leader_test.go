@@ -95,7 +95,6 @@ func TestTransferToLaggingVoter(t *testing.T) {
 // every entry. The group goes on all the same, and that replica can lead it again. In real time, because raft
 // leaves goroutines behind.
 func TestWedgedLeaderStartsAgain(t *testing.T) {
-	t.Parallel()
 	released := make(chan struct{})
 	c, _ := laggingVoter(t, released)
 	defer c.Close()
@@ -103,7 +102,8 @@ func TestWedgedLeaderStartsAgain(t *testing.T) {
 	raftfsmtest.WaitFor(t, "a wedged leader", func() bool {
 		wedged = c.Leader(1)
 		for range 2 {
-			if err := raftfsm.RaftTransfer(wedged.Group(1), "n1"); err == nil {
+			// Raft also reports success if the leader steps down for another reason, such as a late heartbeat.
+			if err := raftfsm.RaftTransfer(wedged.Group(1), "n1"); err == nil && c.Leader(1).ID == "n1" {
 				t.Error("raft handed over to a voter that lags")
 			}
 		}

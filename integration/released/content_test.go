@@ -96,6 +96,14 @@ type device struct {
 
 func connect(t testing.TB, n *harness.Node, id string, edit ...func(*device, *mqttc.Options)) *device {
 	t.Helper()
+	d, err := tryConnect(t, n, id, edit...)
+	if err != nil {
+		t.Fatalf("connect %s to %s: %v", id, n.ID, err)
+	}
+	return d
+}
+
+func tryConnect(t testing.TB, n *harness.Node, id string, edit ...func(*device, *mqttc.Options)) (*device, error) {
 	d := &device{}
 	o := mqttc.Options{URL: "mqtt://" + n.MQTTAddr(), ClientID: id, SessionExpiry: never, OnMessage: d.keep, OnPacket: d.look}
 	for _, e := range edit {
@@ -106,11 +114,11 @@ func connect(t testing.TB, n *harness.Node, id string, edit ...func(*device, *mq
 	defer cancel()
 	c, err := mqttc.Dial(ctx, o)
 	if err != nil {
-		t.Fatalf("connect %s to %s: %v", id, n.ID, err)
+		return nil, err
 	}
 	d.Client = c
 	t.Cleanup(func() { _ = c.Close() })
-	return d
+	return d, nil
 }
 
 func idle(d *device, o *mqttc.Options) { d.idle, o.ReceiveMaximum = true, half }

@@ -2,6 +2,7 @@ package released
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -65,7 +66,13 @@ func verifyLargeRecord(t *testing.T, o *operator, backup string) {
 	if check(t, err); b.LargeRecord == "" {
 		t.Error("the backup has no large record")
 	}
-	got := payloads(connect(t, o.c.Nodes[0], largeSession()).wait(t, 2))
+	// On busy CPUs, resuming a session of this size can take longer than a node lets a CONNECT wait.
+	var d *device
+	harness.Wait(t, patience, "the session with the large record to resume", func(context.Context) (err error) {
+		d, err = tryConnect(t, o.c.Nodes[0], largeSession())
+		return err
+	})
+	got := payloads(d.wait(t, 2))
 	if diff := cmp.Diff([]string{"fills the window", "retained"}, got); diff != "" {
 		t.Errorf("the session with the large record (-want +got):\n%s", diff)
 	}

@@ -11,7 +11,7 @@ import (
 
 func TestMain(m *testing.M) {
 	// The parallel tests mostly wait for elections and leases. A flag on the command line still wins.
-	if err := flag.Set("test.parallel", "3"); err != nil {
+	if err := flag.Set("test.parallel", "2"); err != nil {
 		panic(err)
 	}
 	os.Exit(harness.Run(m))
