@@ -46,6 +46,8 @@ const (
 	restoreChunk = 256 << 10
 	// restoreRetry is how long to wait before a step is tried again.
 	restoreRetry = 500 * time.Millisecond
+	// leaderWait is how long a shard may be without a leader before a restore is refused.
+	leaderWait = 5 * time.Second
 )
 
 // restorer is this node's state during a restore.
@@ -128,7 +130,7 @@ func (bm *Manager) mayRestore(ctx context.Context, b *raftfsm.Backup) error {
 		return view.Refuse(view.CodeOperationInProgress, "operation %s (%s of %s) is running: wait for it (flotilla operation show %s), or cancel it", run.ID, run.Kind, run.Node, run.ID)
 	}
 	for shard := uint32(1); shard <= v.Shards; shard++ {
-		s, err := group.AskLeaderJSON[restoreShard](ctx, bm.groups, shard, wire.AskRestoreShard)
+		s, err := bm.askShard(ctx, shard)
 		if err != nil {
 			return fmt.Errorf("%w: shard %d: %w", local.ErrNoLeader, shard, err)
 		}
@@ -138,6 +140,16 @@ func (bm *Manager) mayRestore(ctx context.Context, b *raftfsm.Backup) error {
 		}
 	}
 	return nil
+}
+
+// askShard waits for a change of leader, because a new cluster is still spreading its leaderships.
+func (bm *Manager) askShard(ctx context.Context, shard uint32) (*restoreShard, error) {
+	for end := time.Now().Add(leaderWait); ; {
+		s, err := group.AskLeaderJSON[restoreShard](ctx, bm.groups, shard, wire.AskRestoreShard)
+		if err == nil || time.Now().After(end) || local.Sleep(ctx, local.Poll) != nil {
+			return s, err
+		}
+	}
 }
 
 // fits checks the shards, the slot map and the feature level of a backup against this cluster, as it will be
