@@ -10,6 +10,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/integration/checker"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -20,7 +21,8 @@ type clientEvent struct {
 }
 
 // eventWatcher is a durable session that checks the client events of all other clients: each connection
-// begins and ends once, in the order of the epochs. It is no part of the history.
+// begins and ends once, in the order of the epochs. Only as many may be missing as the broker has counted for its
+// full queue (docs/presence.md). It is no part of the history.
 type eventWatcher struct {
 	*client
 	stop, done chan struct{}
@@ -29,6 +31,7 @@ type eventWatcher struct {
 	seen     map[clientEvent]bool   // guarded by mu
 	last     map[string]clientEvent // guarded by mu
 	connects map[string]int         // guarded by mu
+	gaps     []string               // guarded by mu: each stands for at least one missing event
 }
 
 // watchEvents returns when the watcher has subscribed.
@@ -89,8 +92,11 @@ func (e *eventWatcher) packet(_ *mqttc.Client, pk mqtt.Packet) bool {
 		return false
 	}
 	last := e.last[ev.Client]
-	if ev.begins() == last.begins() || ev.begins() && ev.Epoch <= last.Epoch || !ev.begins() && ev.Epoch != last.Epoch {
-		e.w.Failf("client event %+v follows %+v", ev, last)
+	switch text := fmt.Sprintf("client event %+v follows %+v", ev, last); {
+	case ev.Epoch < last.Epoch || ev.begins() && ev.Epoch == last.Epoch:
+		e.w.Failf("%s", text)
+	case ev.begins() == last.begins() || !ev.begins() && ev.Epoch != last.Epoch:
+		e.gaps = append(e.gaps, text)
 	}
 	e.seen[ev], e.last[ev.Client] = true, ev
 	if ev.begins() {
@@ -110,10 +116,17 @@ func (e *eventWatcher) finish() {
 		}
 	}
 	err := e.w.until(drainLimit, func() error {
+		dropped := e.dropped()
 		e.mu.Lock()
 		defer e.mu.Unlock()
+		if len(e.gaps) > dropped {
+			return fmt.Errorf("%d were dropped, but there are %d gaps: %s", dropped, len(e.gaps), e.gaps[0])
+		}
 		for name, n := range accepted {
-			if e.connects[name] < n || e.last[name].begins() {
+			if dropped -= max(0, n-e.connects[name]); e.last[name].begins() {
+				dropped--
+			}
+			if dropped < 0 {
 				return fmt.Errorf("%s connected %d times and has left, but has %d connects and then %+v",
 					name, n, e.connects[name], e.last[name])
 			}
@@ -125,4 +138,17 @@ func (e *eventWatcher) finish() {
 	}
 	close(e.stop)
 	<-e.done
+}
+
+// dropped returns how many messages the watcher's session has lost to a full queue.
+func (e *eventWatcher) dropped() (most int) {
+	for _, n := range e.w.runningNodes() {
+		for shard := range n.Groups.View().Shards {
+			if r := n.Groups.Replica(shard + 1); r != nil {
+				info, _ := r.State.Session(command.SessionKey{ClientID: e.name})
+				most = max(most, int(info.Dropped.InboxFull))
+			}
+		}
+	}
+	return most
 }
