@@ -2,7 +2,7 @@ package local
 
 // KnownFeatureLevel is the highest feature level that this program supports. The cluster uses a level once
 // every node supports it, and never goes back below it. Level 5 is that of the first released program.
-const KnownFeatureLevel = 19
+const KnownFeatureLevel = 20
 
 const (
 	// FeatureRetainedFence: a publish names the epoch of its publisher.
@@ -129,4 +129,8 @@ const (
 
 	// FeatureLevelInShards lets the settings of a shard contain the feature level, which selects its rules.
 	FeatureLevelInShards = 19
+
+	// FeatureWorkQueues adds a queue's prefetch, attempts and retry delay, consumer groups, and the cancellation of
+	// delayed messages by a selector.
+	FeatureWorkQueues = 20
 )
