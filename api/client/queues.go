@@ -19,6 +19,12 @@ func (c *Client) ChangeQueue(ctx context.Context, name, filter string, change vi
 	return call[Share](ctx, c, http.MethodPatch, One(PathShares, name), params("filter", filter), change)
 }
 
+// RewindGroup moves a consumer group to another place in its stream, and drops the messages that wait in its queue.
+// view.GroupRewind describes the values of to.
+func (c *Client) RewindGroup(ctx context.Context, name, filter, to string) (Share, error) {
+	return call[Share](ctx, c, http.MethodPost, One(PathShares, name)+"/rewind", params("filter", filter), view.GroupRewind{To: to})
+}
+
 // QueueMessages lists the queued messages or the dead letters of a shared subscription.
 func (c *Client) QueueMessages(ctx context.Context, ref view.QueueRef, o ListOptions) (List[view.QueueMessage], error) {
 	path, q := queueTarget(ref)

@@ -14,10 +14,12 @@ type QueueOptions struct {
 // NewQueue is the body of POST /shares. It declares a shared subscription that exists without members.
 type NewQueue struct {
 	Name       string `json:"name" minLength:"1" maxLength:"65535"`
-	Filter     string `json:"filter" minLength:"1" maxLength:"65535" doc:"Topic filter without the $share/NAME/ prefix."`
+	Filter     string `json:"filter" required:"false" maxLength:"65535" doc:"Topic filter without the $share/NAME/ prefix. Only a consumer group may omit it, and then has that of its stream."`
 	Partitions int    `json:"partitions,omitempty" minimum:"0" maximum:"64" doc:"Number of partitions, or 0 for the default. It cannot be changed."`
 	Strategy   string `json:"strategy,omitempty" enum:"round_robin,sticky,hash_topic" doc:"How members are chosen for QoS 1 and 2."`
 	QueueOptions
+	Stream string `json:"stream,omitempty" maxLength:"65535" doc:"Makes the queue a consumer group, which is fed only from this stream."`
+	From   string `json:"from,omitempty" maxLength:"2048" doc:"Where a new consumer group starts: earliest, latest (the default), a time in RFC 3339 or in Unix microseconds, or PARTITION:POSITION[,...]."`
 }
 
 // QueueChange is the body of PATCH /shares/{id}. A nil field keeps its value.

@@ -112,6 +112,7 @@ type Share struct {
 	Queues     []ShareQueue `json:"queues,omitempty" doc:"The partitions, if there are several."`
 
 	Declared *DeclaredQueue `json:"declared,omitempty" doc:"Present for a declared queue, which exists until it is deleted."`
+	Group    *ConsumerGroup `json:"group,omitempty" doc:"Present for a consumer group: a declared queue that is fed from a stream."`
 }
 
 // ShareQueue is one partition of a shared subscription.
