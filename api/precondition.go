@@ -54,6 +54,7 @@ func etagOf(v any) string {
 		v = o
 	case view.Stream:
 		o.Messages, o.Bytes, o.Duplicates, o.LastAt, o.PartitionList = 0, 0, 0, nil, nil
+		o.Readers, o.ReaderCount, o.ReadersUnknown = nil, 0, nil
 		v = o
 	case view.Backfill:
 		v = view.Backfill{ID: o.ID, State: o.State}

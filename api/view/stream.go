@@ -35,6 +35,10 @@ type Stream struct {
 	LastAt     *time.Time `json:"last_at" nullable:"true" doc:"The latest publish time."`
 
 	PartitionList []StreamPartition `json:"partition_list,omitempty"`
+
+	Readers        []StreamReader `json:"readers,omitempty" doc:"At most 100 readers, those closest to losing messages first. Only GET /streams/{id} reports readers."`
+	ReaderCount    int            `json:"reader_count,omitempty" doc:"Number of readers, including those beyond the first 100."`
+	ReadersUnknown []string       `json:"readers_unknown,omitempty" doc:"Shards and nodes that did not respond. Their readers are neither listed nor counted."`
 }
 
 // StreamPartition is one partition of a stream.
