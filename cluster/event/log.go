@@ -46,7 +46,7 @@ const (
 // ofTenant reports whether events of a type belong to a tenant. They stand in the ring of clients.
 func ofTenant(name string) bool {
 	switch kind, _, _ := strings.Cut(name, "."); kind {
-	case "client", "session", "inbox", "user", "acl", "ban", "tenant", "quota", "topic":
+	case "client", "session", "inbox", "user", "acl", "ban", "tenant", "quota", "topic", "queue":
 		return true
 	}
 	return false

@@ -62,7 +62,8 @@ func eventFields() map[string]string {
 		"topic.changed":   "tenant reason data.id",
 		"session.created": connection, "session.resumed": connection,
 		"session": "tenant client group", "inbox.full": "tenant client group",
-		view.EventLost: "reason data.missed",
+		"queue.dead_letters": "tenant filter data.queue data.dead_letters",
+		view.EventLost:       "reason data.missed",
 	}
 }
 

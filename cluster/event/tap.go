@@ -70,7 +70,7 @@ func (t *logTap) Write(e zapcore.Entry, fields []zapcore.Field) error {
 func tapped(name string) bool {
 	switch kind, _, _ := strings.Cut(name, "."); kind {
 	case "lease", "alarm", "guard", "listener", "server", "storage", "tls", "config", "backup":
-	case "user", "acl", "ban", "tenant", "quota", "topic":
+	case "user", "acl", "ban", "tenant", "quota", "topic", "queue":
 	case "client":
 		return name == "client.flapping"
 	case "raft":

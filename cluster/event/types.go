@@ -79,6 +79,7 @@ func Types() map[string]string {
 		"session.expired":        "a persistent session expired",
 		"session.ended":          "a persistent session was deleted",
 		"inbox.full":             "the queue of a session or a shared subscription reached its limit",
+		"queue.dead_letters":     "a declared queue received dead letters, or a new shard leader found some",
 		view.EventLost:           "the reader missed events that are no longer available",
 	}
 }

@@ -52,7 +52,8 @@ type Monitor struct {
 	member  *member.Self
 	load    *load.Meter
 
-	overload *overload.Monitor
+	overload    *overload.Monitor
+	deadLetters func() backlog.DeadReport
 
 	caughtUp atomic.Bool // see behind
 
@@ -76,7 +77,7 @@ func New(p Parts) *Monitor {
 	mo.overload = overload.New(mo.Node, p.Groups.Lanes)
 	mo.Go(mo.overload.Run)
 	mo.Go(mo.announceAlarms)
-	backlog.Start(p.Groups)
+	mo.deadLetters = backlog.Start(p.Groups)
 	return mo
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/backlog"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/placement"
 	"github.com/flotilla-mqtt/flotilla/cluster/setting"
@@ -47,6 +48,8 @@ type LocalStatus struct {
 	Backup *BackupReport `json:"backup,omitempty"`
 
 	MaxFeatureLevel int `json:"max_feature_level,omitempty"`
+
+	DeadLetters backlog.DeadReport `json:"dead_letters,omitzero"`
 }
 
 // LocalStatus returns the status of this node and its replicas, without asking another node.
@@ -60,6 +63,7 @@ func (mo *Monitor) LocalStatus() LocalStatus {
 	}
 	mo.describe(&s)
 	s.Backup = mo.backupReport()
+	s.DeadLetters = mo.deadLetters()
 	s.MaxFeatureLevel = local.KnownFeatureLevel
 	return s
 }
@@ -118,6 +122,7 @@ func (mo *Monitor) Status(ctx context.Context) view.Status {
 	s.Hints = slices.Concat(authHints(answers), backupHints(answers), loadHints(answers))
 	s.ZoneTolerance = zoneTolerance(&s, func(n view.Node) bool { return alive(n, answers[n.ID]) })
 	s.Hints = append(s.Hints, toleranceHints(&s, int(v.Replicas))...)
+	addDeadLetters(&s, answers)
 	if s.FeatureLevelHeld = setting.Held(v); s.FeatureLevelHeld {
 		s.Hints = append(s.Hints, fmt.Sprintf("the feature level is held at %d: finish the upgrade with "+
 			"flotilla cluster finalize, or roll back", v.FeatureLevel))

@@ -11,8 +11,10 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/client"
 )
 
-// listCommand is the leaf "ls" of a kind of thing.
-func listCommand[T any](a *app, what, path string, flags []cli.Flag, params func(*cli.Context, url.Values), name func(T) string, cols []column[T]) *cli.Command {
+// listCommand is the leaf "ls" of a kind of thing. The footers run after a list that is not watched.
+func listCommand[T any](a *app, what, path string, flags []cli.Flag, params func(*cli.Context, url.Values), name func(T) string,
+	cols []column[T], footers ...func(*admin, client.List[json.RawMessage]) error,
+) *cli.Command {
 	return &cli.Command{
 		Name: "ls", Aliases: []string{"list"}, Usage: "list " + what, Flags: flags,
 		Action: a.call(0, 0, func(ctx context.Context, ad *admin) error {
@@ -34,7 +36,13 @@ func listCommand[T any](a *app, what, path string, flags []cli.Flag, params func
 			if err != nil {
 				return err
 			}
-			return printList(ad, list, name, cols)
+			err = printList(ad, list, name, cols)
+			for _, footer := range footers {
+				if err == nil {
+					err = footer(ad, list)
+				}
+			}
+			return err
 		}),
 	}
 }

@@ -40,11 +40,12 @@ func (a *app) shareCommand() *cli.Command {
 			{"KEEP", true, keptFor},
 			{"EXPIRES", true, func(s client.Share) string { return since(s.ExpiresAt) }},
 			{"DEAD", true, deadLettersCell},
-		})
+		}, warnOfDeadLetters)
 	ls.Description = "ONLINE counts the connected members. QUEUE counts all unacknowledged messages, and ASSIGNED\n" +
 		"counts those that have been handed to a member. With -o wide, KEEP is how long a persistent\n" +
 		"shared subscription is kept without members. The figures are sums over all partitions.\n" +
-		"With -o wide, DEAD counts the dead letters of a declared queue.\n\n" +
+		"With -o wide, DEAD counts the dead letters of a declared queue. The plain table has a warning\n" +
+		"on stderr instead.\n\n" +
 		"  flotilla share ls --sort -queue    # longest queues first\n" +
 		"  flotilla share ls --name workers -o json"
 	return &cli.Command{

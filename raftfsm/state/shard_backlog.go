@@ -27,6 +27,8 @@ type Backlog struct {
 	// Declared is set for a declared queue. Its DeadLetters are not part of Messages or Bytes.
 	Declared    bool
 	DeadLetters uint64
+	// DeadLetterEnd is the sequence that the next dead letter will get.
+	DeadLetterEnd uint64
 }
 
 // Backlogs yields every shared subscription, and every session that has queued messages. It holds the lock for
@@ -88,6 +90,7 @@ func (sh *share) backlog() Backlog {
 	b := Backlog{Share: true, Assigned: sh.assigned, Consumers: len(sh.online)}
 	if sh.declared != nil {
 		b.Declared, b.DeadLetters = true, sh.declared.dead.box.count
+		b.DeadLetterEnd = sh.declared.dead.box.next
 	}
 	return b
 }

@@ -4,6 +4,7 @@
 //   - sampler.go: samples the shards that this node leads, and derives the ages.
 //   - ranking.go: selects the largest queues in bounded memory.
 //   - collector.go, label.go: the gauges and their label values.
+//   - dead_status.go, dead_events.go: dead letters in the cluster's status, and their events.
 //
 // A sample visits every session. An index by size would avoid that, but every replica would have to update it for
 // each message. A scrape only reads the latest sample, and skips the shards that have since been split or have

@@ -1,6 +1,7 @@
 package backlog
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"slices"
@@ -73,6 +74,7 @@ type sample struct {
 	sources []source
 	omitted []omitted // one for each source
 	queues  []queue
+	dead    []queue // all partitions with dead letters, those with the most first
 }
 
 type queueID struct {
@@ -95,19 +97,20 @@ type sampler struct {
 	seen map[queueID]sighting // owned by run
 }
 
-// Start registers the metrics and samples until the node stops. It does nothing on a node without metrics.
-func Start(groups *group.Set) {
-	if groups.Cfg.Registerer == nil {
-		return
-	}
+// Start registers the metrics and samples until the node stops. The function that it returns reports the dead
+// letters in the latest sample.
+func Start(groups *group.Set) func() DeadReport {
 	s := newSampler(func() (led []source) {
 		for _, l := range groups.LedShards() {
 			led = append(led, source{l.State, l.Term, l.State.Generation()})
 		}
 		return led
 	}, groups.Now, groups.Log)
-	groups.Cfg.Registerer.MustRegister(newCollector(s))
+	if reg := groups.Cfg.Registerer; reg != nil {
+		reg.MustRegister(newCollector(s))
+	}
 	groups.Go(func() { s.run(groups.Ctx) })
+	return s.deadReport
 }
 
 func newSampler(led func() []source, now func() int64, log *zap.Logger) *sampler {
@@ -118,6 +121,7 @@ func newSampler(led func() []source, now func() int64, log *zap.Logger) *sampler
 
 func (s *sampler) run(ctx context.Context) {
 	var due time.Time
+	announced := announcer{}
 	for local.Sleep(ctx, checkEvery) == nil {
 		led := s.led()
 		if time.Now().Before(due) && slices.Equal(led, s.last.Load().sources) {
@@ -126,11 +130,12 @@ func (s *sampler) run(ctx context.Context) {
 		next := &sample{at: time.Now(), sources: led, omitted: make([]omitted, len(led))}
 		s.describe(ctx, next, next.rank())
 		s.last.Store(next)
+		announced.announce(s.log, next.dead, time.Now())
 		due = time.Now().Add(min(max(pauseFactor*time.Since(next.at), minPause), maxPause))
 	}
 }
 
-// rank counts every queue as omitted, and returns the largest ones.
+// rank counts every queue as omitted, collects those with dead letters, and returns the largest ones.
 func (sa *sample) rank() []queue {
 	shares, connected, offline := ranking{limit: maxShares}, ranking{limit: maxSessions}, ranking{limit: maxSessions}
 	for i, src := range sa.sources {
@@ -139,6 +144,9 @@ func (sa *sample) rank() []queue {
 			t.queues++
 			t.messages += b.Messages
 			sa.omitted[i].deadLetters += b.DeadLetters
+			if b.DeadLetters > 0 {
+				sa.dead = append(sa.dead, queue{Backlog: b, shard: i})
+			}
 			r := &offline
 			if b.Share {
 				r = &shares
@@ -148,6 +156,7 @@ func (sa *sample) rank() []queue {
 			r.offer(queue{Backlog: b, shard: i})
 		}
 	}
+	slices.SortStableFunc(sa.dead, func(a, b queue) int { return cmp.Compare(b.DeadLetters, a.DeadLetters) })
 	return slices.Concat(shares.largest(), connected.largest(), offline.largest())
 }
 

@@ -34,6 +34,8 @@ type rig struct {
 	t   *testing.T
 	reg *prometheus.Registry
 	now atomic.Pointer[content]
+
+	sampler *sampler
 }
 
 func (r *rig) Backlogs() iter.Seq[state.Backlog] { return slices.Values(r.now.Load().queues) }
@@ -59,6 +61,7 @@ func withRig(t *testing.T, queues []state.Backlog, test func(*rig)) {
 			}
 			return nil
 		}, func() int64 { return time.Now().UnixMilli() }, zap.NewNop())
+		r.sampler = s
 		r.reg.MustRegister(newCollector(s))
 		done := make(chan struct{})
 		go func() { defer close(done); s.run(t.Context()) }()
