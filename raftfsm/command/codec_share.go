@@ -31,7 +31,7 @@ func (f *fields) origin(o *OriginKey) {
 
 // AppendShareMember adds the command. Fields: 1 tenant, 2 filter, 3 client id,
 // 4 event, 5 epoch, 6 node, 7 incarnation, 8 room, 9 subscription, 10 origin, 11 share,
-// 12 held, 13 partitions, 14 declared, 15 options.
+// 12 held, 13 partitions, 14 declared, 15 options, 40 group.
 func AppendShareMember(dst []byte, c *ShareMember) []byte {
 	dst, mark := begin(dst, KindShareMember)
 	dst = putString(dst, 1, c.Member.Tenant)
@@ -54,6 +54,7 @@ func AppendShareMember(dst []byte, c *ShareMember) []byte {
 	dst = putUint(dst, 13, uint64(c.Partitions))
 	dst = putBool(dst, 14, c.Declared)
 	dst = putBytes(dst, 15, c.Options.Append(nil))
+	dst = putGroupStart(dst, c.Group)
 	return closeAt(dst, mark)
 }
 
@@ -97,6 +98,8 @@ func (c *ShareMember) Decode(b []byte) error {
 			c.Declared = f.bool()
 		case 15:
 			f.queueOptions(&c.Options)
+		case 40:
+			c.Group = f.groupStart()
 		}
 	}
 	return f.err("share-member")

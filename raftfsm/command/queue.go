@@ -45,6 +45,9 @@ type Queue struct {
 	Inbox uint64
 	// Seq selects one message. If it is 0, the command selects all messages below Until.
 	Seq, Until uint64
+	// Group makes QueueDeclare declare a consumer group. It and Feed need feature level 20.
+	Group *GroupStart
+	Feed  *Feed
 }
 
 // Failure describes how a member's connection ended with unacknowledged messages.
@@ -109,7 +112,8 @@ func AppendQueue(dst []byte, c *Queue) []byte {
 	dst = putUint(dst, 7, uint64(c.Partitions))
 	dst = putUint(dst, 8, c.Inbox)
 	dst = putUint(dst, 9, c.Seq)
-	return closeAt(putUint(dst, 10, c.Until), mark)
+	dst = putUint(dst, 10, c.Until)
+	return closeAt(putFeed(putGroupStart(dst, c.Group), c.Feed), mark)
 }
 
 // Decode reads the payload of a queue command. It aliases b.
@@ -138,6 +142,10 @@ func (c *Queue) Decode(b []byte) error {
 			c.Seq = f.uint()
 		case 10:
 			c.Until = f.uint()
+		case 40:
+			c.Group = f.groupStart()
+		case 41:
+			c.Feed = f.feed()
 		}
 	}
 	return f.err("queue")
@@ -146,5 +154,5 @@ func (c *Queue) Decode(b []byte) error {
 func keyOfQueue(_ *KeyReader, b []byte) (Key, bool) {
 	var c Queue
 	err := c.Decode(b)
-	return Key{Tenant: c.Tenant, Name: c.Key}, err == nil
+	return Key{Tenant: c.Tenant, Name: c.Key, Message: c.Feed.firstMessage()}, err == nil
 }

@@ -79,6 +79,8 @@ type ShareMember struct {
 	// Declared, in ShareOpen and ShareAdopt, marks a declared queue with these Options. It needs feature level 17.
 	Declared bool
 	Options  QueueOptions
+	// Group, with Declared, marks a consumer group. It needs feature level 20.
+	Group *GroupStart
 }
 
 // ShareDeliver gives a message of a share to a member, in the member's shard.

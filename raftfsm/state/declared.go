@@ -37,6 +37,10 @@ func (s *Shard) applyQueue(c *command.Queue) command.Result {
 		r.Code = s.configureQueue(c)
 	case command.QueueRemove, command.QueueRemoveDead, command.QueueRetry:
 		r.Dropped, r.Code = s.takeMessages(c)
+	case command.QueueRewind:
+		r.Code = s.applyRewind(c)
+	case command.QueueFeed:
+		r.Code = s.applyFeed(c)
 	}
 	r.Index, r.Gate = s.matcher.index, s.lastOrigin
 	return r
@@ -60,9 +64,10 @@ func (s *Shard) configureQueue(c *command.Queue) command.ResultCode {
 		sh = s.makeShare(t, c.Key, c.Partitions)
 	case sh.part.Count != partitionCount(c.Partitions):
 		return command.NotEmpty
-	case sh.declared != nil && (sh.options() != c.Options || c.Strategy != 0 && c.Strategy != sh.strategyInForce(s)):
+	case sh.declared != nil && (sh.options() != c.Options || !sh.feed.sameStream(c.Group) || c.Strategy != 0 && c.Strategy != sh.strategyInForce(s)):
 		return command.Occupied
 	}
+	sh.startFeed(s, c.Group)
 	sh.declare(s, c.Options, cmp.Or(c.Strategy, sh.strategy))
 	return command.OK
 }
@@ -73,6 +78,7 @@ func (s *Shard) followDeclaration(t *tenant, sh *share, c *command.ShareMember) 
 	if sh == nil {
 		sh = s.makeShare(t, c.Filter, terms.Partitions)
 	}
+	sh.followFeed(s, c)
 	switch {
 	case c.Event == command.ShareOpen:
 		sh.open = true
@@ -116,6 +122,7 @@ func (sh *share) undeclare(s *Shard) {
 	if sh.declared == nil {
 		return
 	}
+	sh.stopFeed(s)
 	sh.declared.dead.witnessEnd(s, 0)
 	sh.declared.dead.forget(s)
 	sh.forgetIDs(s)

@@ -15,6 +15,8 @@ type Effects struct {
 	Wakes []Wake
 	// Streams are the partitions that have new messages, or were created or deleted. Their IDs are 0.
 	Streams []StreamRef
+	// Feeds are the partitions of consumer groups that may need messages, or were deleted.
+	Feeds []QueueRef
 	// Routes are the full records of filters whose record changed.
 	Routes []router.RouteChange
 	// Kicks are connections that no longer own their session.
@@ -53,7 +55,7 @@ type Lapsed struct {
 // Empty reports that nothing has to be done.
 func (e *Effects) Empty() bool {
 	return len(e.Wakes) == 0 && len(e.Routes) == 0 && len(e.Kicks) == 0 && !e.Origins && len(e.Full) == 0 && len(e.Ended) == 0 &&
-		len(e.Lost) == 0 && len(e.Streams) == 0 && !e.Split
+		len(e.Lost) == 0 && len(e.Streams) == 0 && len(e.Feeds) == 0 && !e.Split
 }
 
 // Wake names a connected session that has something new in its inbox.

@@ -15,6 +15,7 @@ type partition struct {
 	route *route
 	nodes []router.ShareNode // where its members are, sorted
 	dedup *dedupWindow       // nil until it has an ID
+	feed  *feed              // nil unless it belongs to a consumer group, which its route does not show
 }
 
 // addRoute adds a partition to the shard's queues and to the route of its filter.

@@ -117,7 +117,9 @@ func (r *route) record() router.RouteChange {
 	}
 	c.FanOut = router.RoundFanOut(uint32(connected))
 	for _, p := range r.groups {
-		c.Groups = append(c.Groups, p.group())
+		if p.feed == nil {
+			c.Groups = append(c.Groups, p.group())
+		}
 	}
 	return c
 }

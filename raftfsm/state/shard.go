@@ -140,6 +140,7 @@ type effectsInProgress struct {
 	lapsed  []Lapsed
 	lost    []Lost
 	streams []StreamRef
+	feeds   []QueueRef
 	origins bool
 }
 
@@ -179,7 +180,7 @@ func (s *Shard) Clock() int64 {
 // takeEffects ends an entry: what it did to the world, in a defined order.
 func (s *Shard) takeEffects(index uint64) Effects {
 	fx := Effects{Index: index, Origins: s.fx.origins && s.restore == nil}
-	fx.Routes, fx.Lost, fx.Streams = s.routeChanges(), s.fx.lost, s.fx.streams
+	fx.Routes, fx.Lost, fx.Streams, fx.Feeds = s.routeChanges(), s.fx.lost, s.fx.streams, s.fx.feeds
 	if len(s.fx.wakes) > 0 {
 		slices.SortFunc(s.fx.wakes, compareSID)
 		fx.Wakes = make([]Wake, 0, len(s.fx.wakes))

@@ -110,6 +110,9 @@ func (s *Shard) queueStorage(number uint64) (Storage, bool) {
 	case *share:
 		st.Kind, st.Filters = StorageShare, []string{k.route.filter}
 		st.Drops = st.Drops && k.overflow(s) == command.OverflowDropOldest && !k.options().DeadLetterOverflow
+		if k.feed != nil { // refusing publishes would not slow its growth
+			st.Filters, st.Drops = nil, false
+		}
 		if k.declared != nil {
 			dead := k.declared.dead.box.size()
 			st.Bytes += storedSize(dead.Count, dead.Bytes)

@@ -15,7 +15,7 @@ import (
 func (s *Shard) publishToShares(t *tenant, m *command.Message, msg *message, room uint64, keepParked bool) bool {
 	list := s.matcher.shares[:0]
 	t.shareTrie.Match(m.Topic, func(_ uint64, sh *share) {
-		if sh.part.Takes(m.Topic) {
+		if sh.feed == nil && sh.part.Takes(m.Topic) {
 			list = append(list, sh)
 		}
 	})
@@ -71,6 +71,7 @@ func (sh *share) makeRoom(s *Shard, room uint64, keepParked bool) bool {
 
 // assign gives waiting messages to members that have room.
 func (sh *share) assign(s *Shard) {
+	sh.wakeFeeder(s)
 	most := s.tickItems
 	sh.assignBehind(s, &most)
 }
@@ -338,7 +339,7 @@ func (sh *share) overflow(s *Shard) command.Overflow {
 
 // refuses tells whether the queue of a share turns publishes away now.
 func (sh *share) refuses(s *Shard) bool {
-	return sh.anyFull() && sh.overflow(s) == command.OverflowRefuse
+	return sh.feed == nil && sh.anyFull() && sh.overflow(s) == command.OverflowRefuse
 }
 
 // strategyInForce returns the strategy by which a share chooses its members.

@@ -151,7 +151,7 @@ func (s *Shard) applyPartitions(c *command.ShareDeliver) command.ResultCode {
 func (sh *share) tellPartition(s *Shard, key string, event command.ShareEvent) {
 	c := command.ShareMember{Filter: key, Member: command.SessionKey{Tenant: sh.key.Tenant}, Event: event}
 	c.Sub.Terms = command.ShareTerms{HasKeep: true, KeepS: sh.keepS, Strategy: sh.strategy, Partitions: sh.part.Count}
-	c.Declared, c.Options = sh.declared != nil, sh.options()
+	c.Declared, c.Options, c.Group = sh.declared != nil, sh.options(), sh.feed.groupStart()
 	s.originateCommand(sh.key.Tenant, key, command.AppendShareMember(nil, &c), nil)
 }
 

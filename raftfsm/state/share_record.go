@@ -39,6 +39,7 @@ func (sh *share) appendLogical(dst []byte) []byte {
 	if sh.skipped.low != 0 {
 		bits |= shareSkipped
 	}
+	bits |= sh.feed.recordBit()
 	if sh.open {
 		bits |= shareOpen
 	}
@@ -79,7 +80,7 @@ func (sh *share) appendLogical(dst []byte) []byte {
 			dst = putUvarint(dst, *f)
 		}
 	}
-	return dst
+	return sh.feed.appendRecord(dst)
 }
 
 func (s *Shard) loadShare(k, v []byte) error {
@@ -125,6 +126,7 @@ func (s *Shard) loadShare(k, v []byte) error {
 	if bits&(shareSkipped|shareSizes) != 0 && s.settings.FeatureLevel >= levelShareSkip {
 		s.skipWork.unfinished = true
 	}
+	sh.feed = r.feed(bits)
 	if err := sh.box.readTail(&r); err != nil {
 		return err
 	}

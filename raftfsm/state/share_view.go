@@ -29,6 +29,8 @@ type ShareView struct {
 	Members []ShareMemberView
 	// Declared is nil unless it is a declared queue.
 	Declared *DeclaredView
+	// Feed is nil unless it is a consumer group.
+	Feed *FeedView
 }
 
 // Cursor is what Shares goes on after.
@@ -87,7 +89,7 @@ func (s *Shard) FullestShare() (part float64) {
 
 func (sh *share) view(s *Shard) ShareView {
 	v := ShareView{Tenant: sh.key.Tenant, Filter: sh.key.ClientID, Queue: sh.box.count, QueueBytes: sh.box.bytes, Assigned: sh.assigned}
-	v.Partition, v.Declared = sh.part, sh.declared.view()
+	v.Partition, v.Declared, v.Feed = sh.part, sh.declared.view(), sh.feedView()
 	v.Number, v.Strategy, v.KeepS, v.ExpiresAt = sh.sid, sh.strategyInForce(s), sh.keepS, sh.deleteAt
 	for _, m := range sh.members {
 		v.Members = append(v.Members, ShareMemberView{

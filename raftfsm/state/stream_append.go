@@ -92,7 +92,7 @@ func (st *streamPartition) appendExpiring(s *Shard, msg *message, expiresAt int6
 func (s *Shard) backfill(p *command.Publish, raw []byte, large *body) command.ResultCode {
 	sh := s.findShare(p.Tenant, p.Share)
 	switch {
-	case sh == nil:
+	case sh == nil || sh.feed != nil:
 		return command.NoMatch
 	case p.Flags&command.Admitted == 0 && sh.quarterFull(s):
 		return command.Full

@@ -1,0 +1,108 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/flotilla-mqtt/flotilla/router"
+)
+
+// FeedView describes how far a partition of a consumer group has read its stream.
+type FeedView struct {
+	Stream   string
+	StreamID uint64
+	// Epoch and Truncated are those of command.GroupStart.
+	Epoch     uint64
+	Truncated bool
+	// Partition is that of the group. Sources has an item for each partition of the stream, but see Reads.
+	Partition router.Partition
+	Sources   []FeedSource
+	// Full and DeadFull say that the queue or its dead letters are at a limit.
+	Full, DeadFull bool
+}
+
+// Reads reports whether a partition of the stream can have topics for this partition of the group. If not, its
+// item in Sources means nothing.
+func (v *FeedView) Reads(source int) bool {
+	return int(v.Partition.Count) != len(v.Sources) || int(v.Partition.Index) == source
+}
+
+func (sh *share) feedView() *FeedView {
+	f := sh.feed
+	if f == nil {
+		return nil
+	}
+	return &FeedView{
+		Stream: f.start.Stream, StreamID: f.start.StreamID, Epoch: f.start.Epoch, Truncated: f.start.Truncated,
+		Partition: sh.part, Sources: slices.Clone(f.sources), Full: sh.full, DeadFull: sh.declared.dead.full,
+	}
+}
+
+// FeedDemand has the facts that decide whether a partition of a consumer group gets more messages.
+type FeedDemand struct {
+	FeedView
+	Filter string
+	// Waiting counts the messages that wait only for a free worker: not for a retry, a topic or a certain worker.
+	Waiting uint64
+	// NewBytes is at least the size of the messages that were never offered to a worker, and Bytes that of all.
+	NewBytes, Bytes uint64
+	// MaxMessages and MaxBytes are the partition's limits, or 0.
+	MaxMessages, MaxBytes uint64
+	// Window is the sum of the connected workers' windows. IdleWorker says that one of them has no message.
+	Window     uint64
+	IdleWorker bool
+	// Expires says that the queue applies Message Expiry.
+	Expires bool
+	// Dropping says that a rewind needs another command.Feed to drop the rest of the waiting messages.
+	Dropping bool
+}
+
+// FeedDemand describes a partition of a consumer group. It returns false if the shard does not serve such a one.
+func (s *Shard) FeedDemand(ref QueueRef) (FeedDemand, bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	sh := s.findShare(ref.Tenant, ref.Key)
+	if _, err := s.servedQueue(&ref); err != nil || sh.feed == nil {
+		return FeedDemand{}, false
+	}
+	b := sh.box
+	d := FeedDemand{
+		FeedView: *sh.feedView(), Filter: sh.route.filter, Bytes: b.bytes,
+		Waiting: b.count - min(b.count, sh.assigned+sh.parked+sh.declared.resting.size()),
+		Expires: sh.options().DeadLetterExpired, Dropping: sh.feed.dropBelow != 0,
+	}
+	if d.Waiting > 0 {
+		d.NewBytes = b.bytesFrom(sh.cursor)
+	}
+	d.MaxMessages, d.MaxBytes = sh.limits(&s.settings)
+	for _, m := range sh.online {
+		d.Window, d.IdleWorker = d.Window+uint64(m.room), d.IdleWorker || m.count == 0
+	}
+	return d, true
+}
+
+// bytesFrom returns the size of the entries from a sequence on, or that of all entries if counting them would need
+// the disk or take long.
+func (b *inbox) bytesFrom(seq uint64) (n uint64) {
+	const mostEntries = 8192
+	if seq < b.hot || b.next-seq > mostEntries {
+		return b.bytes
+	}
+	for ; seq < b.next; seq++ {
+		if m := b.at(seq).msg; m != nil {
+			n += m.size()
+		}
+	}
+	return n
+}
+
+// Feeds lists the shard's partitions of consumer groups.
+func (s *Shard) Feeds() (list []QueueRef) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for sh := range s.shares.all {
+		if sh.feed != nil && s.answersFor(sh.key) {
+			list = append(list, QueueRef{Tenant: sh.key.Tenant, Key: sh.key.ClientID})
+		}
+	}
+	return list
+}
