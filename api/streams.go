@@ -49,7 +49,7 @@ func (s *Server) streamRoutes(a huma.API) {
 		func(ctx context.Context, n StreamAdmin, in *PageParams) (view.List[view.Stream], error) {
 			return list(ctx, "streams", &ListParams{PageParams: *in}, n.StreamList, nil)
 		})
-	optionalRoute(s, a, operation("get-stream", "/streams/{id}", "Get a stream with its partitions", 404),
+	optionalRoute(s, a, operation("get-stream", "/streams/{id}", "Get a stream with its partitions and readers", 404),
 		func(ctx context.Context, n StreamAdmin, in *byID) (view.Stream, error) {
 			return n.StreamOf(ctx, in.ID)
 		})
@@ -142,6 +142,11 @@ func streamExamples() []any {
 		view.Stream{
 			Name: "plant", Filter: "plant/#", MaxAgeS: week, Partitions: 1, CreatedAt: at, Messages: 3, Bytes: 288, LastAt: &at,
 			PartitionList: []view.StreamPartition{{Shard: 1, Messages: 3, Bytes: 288, FirstPosition: 1, NextPosition: 4}},
+			ReaderCount:   1,
+			Readers: []view.StreamReader{{
+				Kind: view.ReaderPersistent, Name: "archiver", Filter: "$stream/plant",
+				Lag: new(uint64(2)), LagS: new(6048.0), Missed: new(uint64(0)), RetentionUsed: new(0.01),
+			}},
 		},
 		view.StreamMessage{Position: 1, StoredMessage: storedExample()},
 		view.DelayedMessage{ID: "3-17", DueAt: at.Add(time.Hour), StoredMessage: storedExample()},

@@ -40,7 +40,8 @@ func (f *fakeNode) StreamList(context.Context, view.Query) (p view.Page[view.Str
 func (f *fakeNode) StreamOf(_ context.Context, name string) (view.Stream, error) {
 	now := time.Now()
 	n := uint64(now.UnixNano())
-	return view.Stream{Name: name, Messages: n, Bytes: n, Duplicates: n, LastAt: &now, PartitionList: []view.StreamPartition{{Bytes: n}}}, f.err
+	return view.Stream{Name: name, Messages: n, Bytes: n, ReaderCount: int(n), Readers: []view.StreamReader{{Lag: &n}},
+		Duplicates: n, LastAt: &now, PartitionList: []view.StreamPartition{{Bytes: n}}}, f.err
 }
 
 func (f *fakeNode) ChangeStream(context.Context, string, view.StreamChange) (s view.Stream, _ error) {

@@ -90,6 +90,7 @@ type Server struct {
 	load          authorizerLoad
 	fanouts       *sync.Pool
 	origins       sync.Map // of the changes that operators are making, by *Conn; see actFor
+	cleanReaders  sync.Map // by *Conn; see trackReader
 
 	wg     sync.WaitGroup // readers and the wheel
 	live   atomic.Int64   // connections with a session

@@ -58,6 +58,7 @@ func (c *Conn) addLocal(s *command.Subscription, open bool) {
 	}
 	if router.IsStream(s.Filter) && !open {
 		c.scheduler.addStream(s, c) // in the trie, the filter is counted but matches nothing
+		c.srv.trackReader(c)
 	}
 	c.filters.Add(s.Filter)
 	t := c.srv.local.tenant(c.params.ident.Tenant, true)

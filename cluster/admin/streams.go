@@ -37,7 +37,7 @@ func (ad *Admin) CreateStream(ctx context.Context, in view.NewStream) (view.Stre
 	if err != nil {
 		return view.Stream{}, err
 	}
-	s, err := ad.StreamOf(ctx, in.Name)
+	s, err := ad.streamWithoutReaders(ctx, in.Name)
 	has := view.NewStream{
 		Name: s.Name, Filter: s.Filter, Partitions: s.Partitions, MaxAgeS: s.MaxAgeS, MaxBytes: s.MaxBytes, DedupWindowS: s.DedupWindowS,
 	}
@@ -126,8 +126,18 @@ func (ad *Admin) StreamList(ctx context.Context, q view.Query) (view.Page[view.S
 	return page, err
 }
 
-// StreamOf describes a stream. It always asks the leaders of its partitions.
+// StreamOf describes a stream and its readers. It always asks the leaders of the shards.
 func (ad *Admin) StreamOf(ctx context.Context, name string) (view.Stream, error) {
+	parts, err := ad.streamPartitions(ctx, name)
+	if err != nil {
+		return view.Stream{}, err
+	}
+	s := ad.sumOfStream(parts)
+	ad.health.StreamLag().Describe(ctx, &parts[0], &s)
+	return s, nil
+}
+
+func (ad *Admin) streamWithoutReaders(ctx context.Context, name string) (view.Stream, error) {
 	parts, err := ad.streamPartitions(ctx, name)
 	if err != nil {
 		return view.Stream{}, err
@@ -175,7 +185,7 @@ func (ad *Admin) ChangeStream(ctx context.Context, name string, change view.Stre
 	if err := ad.editStream(ctx, name, command.StreamUpdate, change); err != nil {
 		return view.Stream{}, err
 	}
-	return ad.StreamOf(ctx, name)
+	return ad.streamWithoutReaders(ctx, name)
 }
 
 // DeleteStream deletes a stream with its messages.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/lag"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/load"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/overload"
 )
@@ -14,12 +15,12 @@ import (
 // Capacity returns the load of all nodes and shards, with the advised size of the cluster. It needs no quorum.
 func (mo *Monitor) Capacity(ctx context.Context) view.Capacity { return mo.load.Capacity(ctx) }
 
-// loadHints returns the alarms about hot shards, overload and expiring certificates. They do not make the cluster
-// unhealthy: it still serves its clients, and a rolling upgrade waits for a healthy cluster.
+// loadHints returns the alarms about hot shards, overload, expiring certificates and lagging readers. They do not make
+// the cluster unhealthy: it still serves its clients, and a rolling upgrade waits for a healthy cluster.
 func loadHints(answers map[string]*LocalStatus) (hints []string) {
 	for _, id := range slices.Sorted(maps.Keys(answers)) {
 		for _, a := range answers[id].Alarms {
-			if a.Name == load.AlarmShardHot || a.Name == overload.Alarm || a.Name == alarmExpiring {
+			if a.Name == load.AlarmShardHot || a.Name == overload.Alarm || a.Name == alarmExpiring || a.Name == lag.Alarm {
 				hints = append(hints, fmt.Sprintf("node %s: alarm %s: %s", id, a.Name, a.Detail))
 			}
 		}

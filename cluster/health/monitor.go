@@ -9,6 +9,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/control"
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/backlog"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/lag"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/load"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/overload"
 	"github.com/flotilla-mqtt/flotilla/cluster/lease"
@@ -51,6 +52,7 @@ type Monitor struct {
 	sys     *sys.Topics
 	member  *member.Self
 	load    *load.Meter
+	lag     *lag.Service
 
 	overload    *overload.Monitor
 	deadLetters func() backlog.DeadReport
@@ -74,6 +76,7 @@ func New(p Parts) *Monitor {
 	}
 	mo.load = load.New(p.Peers, p.Groups, func() int { return p.Server.Stats().Connections })
 	mo.Go(mo.load.Run)
+	mo.lag = lag.Start(p.Peers, p.Groups, p.Server)
 	mo.overload = overload.New(mo.Node, p.Groups.Lanes)
 	mo.Go(mo.overload.Run)
 	mo.Go(mo.announceAlarms)
@@ -81,9 +84,13 @@ func New(p Parts) *Monitor {
 	return mo
 }
 
+// StreamLag returns the service that measures the readers of streams.
+func (mo *Monitor) StreamLag() *lag.Service { return mo.lag }
+
 // Register names the questions that a Monitor answers.
 func (mo *Monitor) Register(q *wire.Questions) {
 	mo.load.Register(q)
+	mo.lag.Register(q)
 	q.Handle(wire.AskRestart, func(ctx context.Context, _ *wire.Dec) ([]byte, error) {
 		return json.Marshal(mo.ownObstacles(ctx))
 	})

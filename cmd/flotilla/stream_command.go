@@ -30,8 +30,10 @@ func (a *app) streamCommand() *cli.Command {
 				"  flotilla stream create plant --filter 'plant/#' --max-age 7d --max-bytes 10GiB",
 			Action: a.call(1, 1, createStream),
 		}, ls, {
-			Name: "show", Usage: "show a stream and its partitions", ArgsUsage: "NAME", Flags: commonFlags(),
-			Description: "FIRST is the position of a partition's oldest message, and NEXT that of its next one.\n\n" +
+			Name: "show", Usage: "show a stream, its partitions and the lag of its readers", ArgsUsage: "NAME", Flags: commonFlags(),
+			Description: "FIRST is the position of a partition's oldest message, and NEXT that of its next one.\n" +
+				"LAG counts a reader's unread messages, AGE is that of the oldest one, and MISSED counts\n" +
+				"those that retention has removed. Retention overtakes a reader at RETENTION-USED 100%.\n\n" +
 				"  flotilla stream show plant",
 			Action: a.call(1, 1, showStream),
 		}, {
@@ -149,7 +151,7 @@ func showStream(ctx context.Context, ad *admin) error {
 	if err := writeRows(ad.app.out, append(rows, nil)); err != nil {
 		return err
 	}
-	return printTable(ad, s.PartitionList, []column[view.StreamPartition]{
+	err = printTable(ad, s.PartitionList, []column[view.StreamPartition]{
 		{"PARTITION", false, func(p view.StreamPartition) string { return fmt.Sprint(p.Partition) }},
 		{"SHARD", false, func(p view.StreamPartition) string { return fmt.Sprint(p.Shard) }},
 		{"MESSAGES", false, func(p view.StreamPartition) string { return fmt.Sprint(p.Messages) }},
@@ -157,6 +159,10 @@ func showStream(ctx context.Context, ad *admin) error {
 		{"FIRST", false, func(p view.StreamPartition) string { return fmt.Sprint(p.FirstPosition) }},
 		{"NEXT", false, func(p view.StreamPartition) string { return fmt.Sprint(p.NextPosition) }},
 	})
+	if err != nil {
+		return err
+	}
+	return printReaders(ad, &s)
 }
 
 func readStream(ctx context.Context, ad *admin) error {

@@ -172,6 +172,25 @@ groups:
           description: "Its session queue holds at least 1,000 messages. flotilla session show says whether the client is connected."
           runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/troubleshooting.md#a-consumer-is-falling-behind
 
+      - alert: FlotillaStreamReaderAtRisk
+        # The range bridges the gap in the series while a shard changes its leader.
+        expr: max by (job, tenant, stream) (max_over_time(flotilla_stream_readers_at_risk[1m])) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Retention is overtaking a reader of stream {{ $labels.stream }} in tenant {{ $labels.tenant }}"
+          description: "Its unread messages take at least 75% of the stream's maximum age or size. flotilla stream show names it."
+          runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/troubleshooting.md#retention-is-overtaking-a-reader
+
+      - alert: FlotillaStreamLagUnknown
+        expr: sum by (job, tenant, stream) (flotilla_stream_readers_unknown) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The lag of {{ $value }} readers of stream {{ $labels.stream }} in tenant {{ $labels.tenant }} is unknown"
+          description: "A partition does not respond, so FlotillaStreamReaderAtRisk may not fire. Run flotilla status."
+          runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/troubleshooting.md#retention-is-overtaking-a-reader
+
       - alert: FlotillaShareLagIncomplete
         expr: flotilla_backlog_omitted_messages{kind="share"} > 0
         for: 15m

@@ -284,6 +284,20 @@ tests:
         exp_samples:
           - {labels: '{alertname="FlotillaJournalLosesRecords",reason="disk_full"}', value: 1}
           - {labels: '{alertname="FlotillaSpansLost",reason="export_failed"}', value: 1}
+  - name: a reader at risk alerts across a change of leader, and one that catches up does not
+    interval: 30s
+    input_series:
+      - {series: 'up{job="flotilla",instance="n1"}', values: '1x24'}
+      - {series: 'flotilla_stream_readers_at_risk{job="flotilla",instance="n1",tenant="default",stream="a"}', values: '1x20 stale'}
+      - {series: 'flotilla_stream_readers_at_risk{job="flotilla",instance="n2",tenant="default",stream="a"}', values: '_x22 1 1 1'}
+      - {series: 'flotilla_stream_readers_at_risk{job="flotilla",instance="n1",tenant="default",stream="b"}', values: '0x21 1 1 0'}
+      - {series: 'flotilla_stream_readers_unknown{job="flotilla",instance="n1",tenant="default",stream="c"}', values: '2x24'}
+    promql_expr_test:
+      - expr: count by (alertname, stream) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="FlotillaStreamReaderAtRisk",stream="a"}', value: 1}
+          - {labels: '{alertname="FlotillaStreamLagUnknown",stream="c"}', value: 1}
   - name: one under-replicated audit entry fires
     interval: 1m
     input_series:

@@ -191,6 +191,7 @@ func layers() map[string]int {
 		"raftfsm/state/internal/msglog": 0,
 
 		"cluster/internal/stream":         8,
+		"cluster/internal/lag":            8,
 		"cluster/internal/backfill":       9,
 		"integration/internal/streamload": 14,
 	}

@@ -40,7 +40,9 @@ func (st *stream) publish(s *Shard, m *command.Message, msg *message) {
 		st.markDirty(s)
 	case planted("stream-append-skipped") && msg.hash%16 == 0:
 	default:
+		before := st.box.bytes
 		st.appendExpiring(s, msg, 0, qosBits(m.QoS), st.stamp(s.clock, st.extendRuns(m.PublishedAt)))
+		st.sizes.add(st.box, st.box.bytes-before)
 		st.wakeReaders(s)
 		if st.box.count == 1 || st.overMaxBytes() {
 			st.trim(s, &trimBudget{entries: maxDrops, bytes: 2 * int64(msg.size())})

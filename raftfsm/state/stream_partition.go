@@ -20,6 +20,7 @@ type streamPartition struct {
 	restoredTo uint64
 	clockJump  int64
 	times      *[]uint32 // of the newest entry, so that the next ones can share them
+	sizes      sizeIndex
 
 	// The record has these for both kinds. A delayedQueue uses only cancelled, and a stream only the others.
 	trimAt                int64

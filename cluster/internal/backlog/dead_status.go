@@ -50,7 +50,7 @@ func deadPartition(key command.SessionKey, count uint64) DeadPartition {
 	whole, partition := router.CutPartition(key.ClientID)
 	name, filter, _ := strings.Cut(strings.TrimPrefix(whole, "$share/"), "/")
 	q := view.DeadLetterQueue{
-		Tenant: command.TenantName(key.Tenant), Name: labelValue(name), Filter: labelValue(filter), DeadLetters: count,
+		Tenant: command.TenantName(key.Tenant), Name: LabelValue(name), Filter: LabelValue(filter), DeadLetters: count,
 	}
 	q.Shortened = q.Name != name || q.Filter != filter
 	return DeadPartition{q, int(partition.Index)}

@@ -20,19 +20,19 @@ const maxName = 128
 type labels [3]string
 
 func labelsOf(b *state.Backlog) labels {
-	tenant := labelValue(command.TenantName(b.Key.Tenant))
+	tenant := LabelValue(command.TenantName(b.Key.Tenant))
 	switch {
 	case b.Share:
 		filter, partition := router.CutPartition(b.Key.ClientID)
-		return labels{tenant, labelValue(filter), strconv.Itoa(int(partition.Index))}
+		return labels{tenant, LabelValue(filter), strconv.Itoa(int(partition.Index))}
 	case b.Consumers > 0:
-		return labels{tenant, labelValue(b.Key.ClientID), "connected"}
+		return labels{tenant, LabelValue(b.Key.ClientID), "connected"}
 	}
-	return labels{tenant, labelValue(b.Key.ClientID), "offline"}
+	return labels{tenant, LabelValue(b.Key.ClientID), "offline"}
 }
 
-// labelValue makes a name short, printable and valid UTF-8. If that changes the name, a hash keeps it distinct.
-func labelValue(name string) string {
+// LabelValue makes a name short, printable and valid UTF-8. If that changes the name, a hash keeps it distinct.
+func LabelValue(name string) string {
 	value := strings.Map(func(r rune) rune {
 		if r == utf8.RuneError || !unicode.IsPrint(r) {
 			return '?'

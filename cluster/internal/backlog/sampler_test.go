@@ -182,7 +182,7 @@ func TestAgeGrowsWithoutAUsablePublishTime(t *testing.T) {
 func TestOddClientIDsDoNotFailTheScrape(t *testing.T) {
 	long := strings.Repeat("€", 20_000)
 	var queues []state.Backlog
-	for _, id := range []string{"\xff", "\xfe", "?", "a\n\"\\\x00", long + "a", long + "b", labelValue("\xff")} {
+	for _, id := range []string{"\xff", "\xfe", "?", "a\n\"\\\x00", long + "a", long + "b", LabelValue("\xff")} {
 		queues = append(queues, queueOf(id, 1, 0))
 	}
 	withRig(t, queues, func(r *rig) {

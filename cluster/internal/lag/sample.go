@@ -1,0 +1,136 @@
+package lag
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/backlog"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+// Alarm means that retention is about to overtake a reader that this node measures, or has done so.
+const Alarm = "stream_reader_at_risk"
+
+const (
+	// The pause after a sample is pauseFactor times as long as the sample took, between minPause and maxPause.
+	minPause, maxPause = 5 * time.Second, 30 * time.Second
+	pauseFactor        = 50
+	// maxNamed limits the readers of one stream that a node names in its metrics.
+	maxNamed = 20
+)
+
+// source is a shard that this node leads, in one term and one generation. The zero value is this node's clean sessions.
+type source struct {
+	shard      *state.Shard
+	term       uint64
+	generation uint32
+}
+
+type streamReport struct {
+	streamName
+	report
+}
+
+type sample struct {
+	reports map[source][]streamReport // each with at least one reader
+	alarm   *view.Alarm
+}
+
+func (s *Service) sources() []source {
+	all := []source{{}}
+	for _, l := range s.groups.LedShards() {
+		all = append(all, source{l.State, l.Term, l.State.Generation()})
+	}
+	return all
+}
+
+func (s *Service) run(ctx context.Context) {
+	for pause := minPause; local.Sleep(ctx, pause) == nil; {
+		began, p, next := time.Now(), pass{groups: s.groups}, &sample{reports: map[source][]streamReport{}}
+		for _, src := range s.sources() {
+			for id, list := range s.readersOf(src.shard) {
+				if r := p.measure(ctx, id, list, maxNamed); r.Count > 0 {
+					next.reports[src] = append(next.reports[src], streamReport{id.streamName, r})
+				}
+			}
+		}
+		next.alarm = s.updateAlarm(s.last.Load().alarm, next.streams(s.sources()))
+		s.last.Store(next)
+		pause = min(max(pauseFactor*time.Since(began), minPause), maxPause)
+	}
+}
+
+// streams adds up the reports of the sources that this node still has, and puts the stream with the worst reader first.
+func (sa *sample) streams(sources []source) (all []streamReport) {
+	index := map[streamName]int{}
+	for _, src := range sources {
+		for _, r := range sa.reports[src] {
+			if i, ok := index[r.streamName]; ok {
+				all[i].merge(r.report, maxNamed)
+			} else {
+				index[r.streamName], all = len(all), append(all, r)
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b streamReport) int {
+		return cmp.Or(worstFirst(a.Worst[0], b.Worst[0]), cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Name, b.Name))
+	})
+	return all
+}
+
+// updateAlarm returns the alarm after a sample, and logs a change. An unknown lag does not clear it.
+func (s *Service) updateAlarm(old *view.Alarm, streams []streamReport) *view.Alarm {
+	atRisk, unknown := 0, 0
+	for _, r := range streams {
+		atRisk, unknown = atRisk+r.AtRisk, unknown+r.Unknown
+	}
+	if atRisk == 0 {
+		if old == nil || unknown > 0 {
+			return old
+		}
+		s.groups.Log.Info("alarm cleared: "+Alarm, zap.String("event", "alarm.cleared"), zap.String("alarm", Alarm))
+		return nil
+	}
+	a := &view.Alarm{Name: Alarm, Node: s.groups.NodeID, Since: time.UnixMilli(s.groups.Now()).UTC(), Detail: streams[0].warning(atRisk - 1)}
+	if old != nil {
+		a.Since = old.Since
+	} else {
+		s.groups.Log.Warn("alarm: "+a.Detail, zap.String("event", "alarm.raised"), zap.String("alarm", Alarm))
+	}
+	return a
+}
+
+// warning describes the worst reader of a stream.
+func (r *streamReport) warning(others int) string {
+	w, verb, kind, more, tenant := r.Worst[0], "is about to overtake", "client", "", ""
+	if w.Missed != nil && *w.Missed > 0 {
+		verb = "has overtaken"
+	}
+	if w.Kind == view.ReaderGroup {
+		kind = "group"
+	}
+	if others > 0 {
+		more = fmt.Sprintf(" (%d more at risk)", others)
+	}
+	if r.Tenant != "" {
+		tenant = " --tenant " + command.TenantName(r.Tenant)
+	}
+	return fmt.Sprintf("the retention of stream %s %s %s %q%s: see flotilla stream show %s%s",
+		r.Name, verb, kind, backlog.LabelValue(w.Name), more, r.Name, tenant)
+}
+
+// Alarms returns the alarm of the latest sample, if it has one.
+func (s *Service) Alarms() []view.Alarm {
+	if a := s.last.Load().alarm; a != nil {
+		return []view.Alarm{*a}
+	}
+	return nil
+}
