@@ -13,7 +13,7 @@ const (
 )
 
 // ErrStreamOffset refuses a malformed offset.
-var ErrStreamOffset = errors.New("a stream offset is earliest, latest, or a time in Unix microseconds")
+var ErrStreamOffset = errors.New("a stream offset is earliest, latest, a time in Unix microseconds, or PARTITION:POSITION")
 
 // StreamFilter has the parts of $stream/NAME[@OFFSET][/FILTER]. Those that are left out are empty.
 type StreamFilter struct{ Name, Offset, Filter string }
@@ -38,8 +38,11 @@ func SplitStream(filter string) (StreamFilter, error) {
 	return StreamFilter{Name: name, Offset: offset, Filter: inner}, err
 }
 
-// CheckStreamOffset returns ErrStreamOffset unless a reader may start at the offset.
+// CheckStreamOffset returns ErrStreamOffset or ErrStreamPosition unless a reader may start at the offset.
 func CheckStreamOffset(offset string) error {
+	if positions, err := ParseStreamPositions(offset); positions != nil || err != nil {
+		return err
+	}
 	if _, err := strconv.ParseUint(offset, 10, 63); err != nil && offset != OffsetEarliest && offset != OffsetLatest {
 		return ErrStreamOffset
 	}

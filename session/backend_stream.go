@@ -27,6 +27,13 @@ type Streams interface {
 	SetCursor(ref command.SessionRef, filter, cursor string, done func(error))
 }
 
+// StreamExtensions is an optional interface of Streams.
+type StreamExtensions interface {
+	// ExtendedReaders reports whether every node can resume a subscription that has an exact position in its
+	// filter, or packet IDs in its cursor. It does not block.
+	ExtendedReaders() bool
+}
+
 // The values of start in Streams.OpenStream that are not times.
 const (
 	StreamEarliest int64 = -1 // the oldest message that is stored now
@@ -48,6 +55,9 @@ type StreamCursor struct {
 	Filter string
 	// Positions has the next message of each partition.
 	Positions []StreamPosition
+	// Truncated is true for each partition from which retention may have removed a message that was published at or
+	// after the start time. Its position is that of its oldest message. Truncated may be nil.
+	Truncated []bool
 }
 
 // StreamQuery selects a page of one partition.

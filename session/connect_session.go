@@ -125,6 +125,10 @@ func (c *Conn) greet(cn *mqtt.Connect, at *Attached, ack *mqtt.Connack, receiveM
 	c.scheduler.attachLocked(at)
 	c.inbound.attachLocked(at.AwaitingRelease, at.Fingerprints...)
 	c.sender.attachLocked(receiveMax)
+	if !at.Durable && !at.Present && c.params.meta.device == nil {
+		// Each new inbox counts from 1, and a worker may still acknowledge the jobs of its last connection.
+		c.sender.win.ShiftInboxIDs(at.Ref.Epoch * epochStride)
+	}
 	if cn.Version != mqtt.V5 && c.params.isBridge(cn) {
 		c.sender.win.LimitQoS2(bridgeQoS2)
 	}
@@ -145,6 +149,9 @@ func (c *Conn) greet(cn *mqtt.Connect, at *Attached, ack *mqtt.Connack, receiveM
 // restore makes the subscriptions of a resumed session known to the fan-out.
 // Those that the rules do not allow any more end.
 func (c *Conn) restore(ctx context.Context, at *Attached, rights *enforced) error {
+	if err := c.mergeReaders(ctx, at); err != nil {
+		return err
+	}
 	var denied []string
 	var old []command.Subscription
 	for i := range at.Subs {

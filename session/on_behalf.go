@@ -48,7 +48,8 @@ func (s *Server) SubscribeClient(ctx context.Context, ref command.SessionRef, re
 		return Granted{}, err
 	}
 	if router.IsStream(sub.Filter) {
-		if refused := c.openStream(&sub, nil, new(int)); c.life.isClosing() {
+		sub.Filter = c.scheduler.readerFilter(sub.Filter, nil)
+		if refused := c.openStream(&sub, req.Filter, nil, new([]string)); c.life.isClosing() {
 			return Granted{}, ErrStale
 		} else if refused != nil {
 			return Granted{}, refused
@@ -92,7 +93,7 @@ func (s *Server) UnsubscribeClient(ctx context.Context, ref command.SessionRef, 
 	defer c.releaseFilters()
 	defer c.actFor(origin)()
 	codes := make([]mqtt.ReasonCode, 1)
-	if !c.unsubscribe([]string{filter}, []int{0}, codes) {
+	if !c.unsubscribe([]string{c.scheduler.readerFilter(filter, nil)}, []int{0}, codes) {
 		return false, ErrStale
 	}
 	return codes[0] == mqtt.Success, nil

@@ -7,6 +7,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
+	"github.com/flotilla-mqtt/flotilla/session/qos"
 	"github.com/flotilla-mqtt/flotilla/session/terms"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -24,9 +25,15 @@ type streamSource struct {
 	waiting bool               // a read waits for memory
 	yields  bool               // the pump's other sources have the next turn
 	unacked map[uint16]streamDelivery
+	ids     readerIDs
 
-	saver  bool          // saveCursors runs
-	saving chan struct{} // closed when the latest cursors have their outcome; nil before the first
+	pace    qos.Pace
+	held    bool // a message waits for pace
+	ticking bool // a timer will call pace.Tick
+
+	storedLocked func()        // scheduler.cursorsStoredLocked
+	saver        bool          // saveCursors runs
+	saving       chan struct{} // closed when the latest cursors have their outcome; nil before the first
 }
 
 // streamReader is one subscription to a stream.
@@ -37,6 +44,7 @@ type streamReader struct {
 	partitions []streamPartition
 	started    bool
 	saved      string          // the last cursor that is known to be committed
+	idsUntil   uint64          // the reservation in saved
 	ctx        context.Context // ends with the subscription or the connection
 	cancel     context.CancelFunc
 }
@@ -45,6 +53,7 @@ type streamReader struct {
 type streamDelivery struct {
 	partition *streamPartition
 	place     streamPlace
+	number    uint64 // from qos.Pace.Send
 }
 
 // addStream adds the reader of a granted subscription, which waits for startStreamsLocked. A subscription without
@@ -56,7 +65,10 @@ func (sc *scheduler) addStream(sub *command.Subscription, owner streamOwner) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
 	if sc.streams == nil {
-		sc.streams = &streamSource{owner: owner, unacked: map[uint16]streamDelivery{}}
+		sc.streams = &streamSource{
+			owner: owner, unacked: map[uint16]streamDelivery{}, ids: readerIDs{urgent: make(chan struct{}, 1)},
+			pace: qos.NewPace(sc.params.keepAliveS), storedLocked: sc.cursorsStoredLocked,
+		}
 	}
 	s := sc.streams
 	if r := s.find(sub.Filter); r != nil && sub.Cursor == "" {
@@ -67,6 +79,8 @@ func (sc *scheduler) addStream(sub *command.Subscription, owner streamOwner) {
 	id, places := decodeCursor(sub.Cursor)
 	r := &streamReader{id: id, sub: *sub, saved: sub.Cursor, partitions: make([]streamPartition, len(places))}
 	r.StreamFilter, _ = router.SplitStream(sub.Filter)
+	r.idsUntil = reservedIDs(sub.Cursor)
+	s.ids.until = max(s.ids.until, r.idsUntil)
 	r.ctx, r.cancel = context.WithCancel(sc.life.ctx)
 	for i, place := range places {
 		r.partitions[i] = streamPartition{reader: r, index: i, next: place}
@@ -96,19 +110,19 @@ func (s *streamSource) remove(filter string) {
 	s.readers = slices.DeleteFunc(s.readers, func(other *streamReader) bool { return other == r })
 	for pid, d := range s.unacked {
 		if d.partition != nil && its(d.partition) {
-			s.unacked[pid] = streamDelivery{} // a client that never acknowledges must not keep the pages
+			s.unacked[pid] = streamDelivery{number: d.number} // a client that never acknowledges must not keep the pages
 		}
 	}
 }
 
-// streamState returns the number of readers, and streamSource.saving.
-func (sc *scheduler) streamState() (readers int, saving <-chan struct{}) {
+// streamState returns the number of readers, readerIDs.until and streamSource.saving.
+func (sc *scheduler) streamState() (readers int, idsUntil uint64, saving <-chan struct{}) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
 	if sc.streams == nil {
-		return 0, nil
+		return 0, 0, nil
 	}
-	return len(sc.streams.readers), sc.streams.saving
+	return len(sc.streams.readers), sc.streams.ids.until, sc.streams.saving
 }
 
 // startStreamsLocked starts the new readers, after their SUBACK or the CONNACK.
@@ -125,7 +139,7 @@ func (sc *scheduler) startStreamsLocked() {
 }
 
 // hasPage reports whether the pump has stream messages to send. s may be nil.
-func (s *streamSource) hasPage() bool { return s != nil && len(s.ready) > 0 }
+func (s *streamSource) hasPage() bool { return s != nil && len(s.ready) > 0 && !s.held }
 
 // streamTurnLocked reports whether the pump's next task is pumpStreams. The turn outlasts the pump, which exits
 // whenever the in-flight window is full.
@@ -151,6 +165,8 @@ func (sc *scheduler) pumpStreams() {
 	if s.ready = slices.Delete(s.ready, 0, 1); len(p.page.Messages) > 0 {
 		s.ready = append(s.ready, p)
 	} else {
+		p.next.StreamPosition = p.page.Next
+		sc.tellGapLocked(p, rights) // the partition's next message may be far off
 		sc.finishPageLocked(p)
 	}
 	sc.cursorMovedLocked()
@@ -176,7 +192,7 @@ func (sc *scheduler) sendStreamPageLocked(p *streamPartition, rights *enforced) 
 		if r.Filter != "" && !router.Matches(r.Filter, m.Topic) || r.sub.NoLocal && m.Publisher == sc.params.ident.ClientID {
 			continue
 		}
-		if sc.outboxSpaceLocked() <= 0 {
+		if sc.outboxSpaceLocked() <= 0 || r.sub.QoS > 0 && sc.holdForPaceLocked() {
 			return
 		}
 		o = outgoing{replayed: true, streamed: true}
@@ -184,8 +200,12 @@ func (sc *scheduler) sendStreamPageLocked(p *streamPartition, rights *enforced) 
 		o.HasExpiry, o.Expiry = false, 0 // only retention removes a message from a stream
 		if sc.params.version == mqtt.V5 {
 			props = terms.AppendStreamed(props[:0], m, p.index, d.Seq, p.next.gap)
-			o.Props = props
-		} else if p.next.gap > p.told {
+			if o.Props = props; r.sub.Terms.Identify {
+				named := *m
+				named.Props, named.TellUsername = props, r.sub.Terms.Username
+				o.Props = terms.Identified(&named)
+			}
+		} else {
 			sc.tellGapLocked(p, rights)
 		}
 		switch blocked, rejected := sc.sender.sendLocked(&o, rights); {
@@ -198,20 +218,26 @@ func (sc *scheduler) sendStreamPageLocked(p *streamPartition, rights *enforced) 
 			sc.report.droppedLocked(&o, rejected)
 			continue
 		case o.QoS > 0:
-			sc.streams.unacked[o.PacketID] = streamDelivery{p, p.next}
+			sc.streams.unacked[o.PacketID] = streamDelivery{p, p.next, sc.streams.pace.Send()}
 		}
 		p.next.gap, p.told = 0, 0
 	}
 }
 
-// tellGapLocked replaces the user property stream-gap for MQTT 3. QoS 0 is enough, because the cursor keeps the gap
+// tellGapLocked announces a new gap in a message of its own. QoS 0 is enough, because the cursor keeps the gap
 // until the following message is acknowledged. The permission on the stream covers it.
 func (sc *scheduler) tellGapLocked(p *streamPartition, rights *enforced) {
+	if p.next.gap <= p.told {
+		return
+	}
 	o := outgoing{permitted: true}
 	o.init(&command.Message{
 		Topic:   []byte("$SYS/streams/" + p.reader.Name + "/gap"),
 		Payload: fmt.Appendf(nil, `{"partition":%d,"missed":%d}`, p.index, p.next.gap-p.told),
-	}, 0, false, nil)
-	sc.sender.sendLocked(&o, rights) // it needs no in-flight slot, and MQTT 3 has no Maximum Packet Size
+	}, 0, false, subscriptionIDs(&p.reader.sub))
+	o.Props = terms.AppendGap(nil, p.index, p.next.Offset-1, p.next.gap-p.told)
+	if _, rejected := sc.sender.sendLocked(&o, rights); rejected != 0 { // it needs no in-flight slot
+		sc.report.droppedLocked(&o, rejected)
+	}
 	p.told = p.next.gap
 }

@@ -12,6 +12,8 @@ const (
 	// gets those messages again.
 	cursorInterval = 250 * time.Millisecond
 	cursorVersion  = 1
+	// cursorVersionIDs has readerIDs.until after the ID of the stream.
+	cursorVersionIDs = 2
 )
 
 // streamPlace is where a reader continues in a partition.
@@ -25,8 +27,12 @@ func (p streamPlace) before(q streamPlace) bool {
 }
 
 // encodeCursor returns Subscription.Cursor: the version, the stream's ID and the places, as varints in base64.
-func encodeCursor(id uint64, places []streamPlace) string {
+func encodeCursor(id, idsUntil uint64, places []streamPlace) string {
 	b := binary.AppendUvarint([]byte{cursorVersion}, id)
+	if idsUntil != 0 {
+		b[0] = cursorVersionIDs
+		b = binary.AppendUvarint(b, idsUntil)
+	}
 	for _, p := range places {
 		for _, n := range [...]uint64{uint64(p.Timeline), p.Offset, p.gap} {
 			b = binary.AppendUvarint(b, n)
@@ -37,6 +43,17 @@ func encodeCursor(id uint64, places []streamPlace) string {
 
 // decodeCursor returns no places for a cursor that is empty or malformed.
 func decodeCursor(cursor string) (id uint64, places []streamPlace) {
+	id, _, places = parseCursor(cursor)
+	return id, places
+}
+
+// reservedIDs returns the readerIDs.until of a cursor.
+func reservedIDs(cursor string) uint64 {
+	_, idsUntil, _ := parseCursor(cursor)
+	return idsUntil
+}
+
+func parseCursor(cursor string) (id, idsUntil uint64, places []streamPlace) {
 	b, err := base64.RawStdEncoding.DecodeString(cursor)
 	valid := err == nil
 	next := func() uint64 {
@@ -45,18 +62,23 @@ func decodeCursor(cursor string) (id uint64, places []streamPlace) {
 		return n
 	}
 	version, id := next(), next()
+	if version == cursorVersionIDs {
+		idsUntil = next()
+	}
 	for valid && len(b) > 0 {
 		places = append(places, streamPlace{StreamPosition{Timeline: uint32(next()), Offset: next()}, next()})
 	}
-	if !valid || version != cursorVersion {
-		return 0, nil
+	if !valid || version != cursorVersion && version != cursorVersionIDs {
+		return 0, 0, nil
 	}
-	return id, places
+	return id, idsUntil, places
 }
 
 // streamAckedLocked notes a PUBACK, which may be that of a stream's message.
 func (d *deps) streamAckedLocked(pid uint16) {
-	if _, ok := d.streams.unacked[pid]; ok {
+	if sent, ok := d.streams.unacked[pid]; ok {
+		d.streams.pace.Ack(sent.number, time.Duration(d.now()))
+		d.streams.held = d.streams.held && d.streams.pace.Full()
 		delete(d.streams.unacked, pid)
 		d.report.enteredLocked() // only now, because the stream keeps an unacknowledged message
 		d.cursorMovedLocked()
@@ -93,7 +115,7 @@ func (s *streamSource) changedCursors() (changes []cursorChange) {
 		}
 	}
 	for _, r := range s.readers {
-		if cursor := encodeCursor(r.id, places[r]); cursor != r.saved {
+		if cursor := encodeCursor(r.id, s.ids.until, places[r]); cursor != r.saved {
 			changes = append(changes, cursorChange{r, r.sub.Filter, cursor})
 		}
 	}
@@ -104,7 +126,7 @@ func (s *streamSource) changedCursors() (changes []cursorChange) {
 func (d *deps) saveCursors() {
 	defer d.life.exited()
 	defer d.guard("cursor")
-	for d.life.sleep(cursorInterval) {
+	for d.awaitSave() {
 		changes, done := d.beginSave()
 		if len(changes) == 0 {
 			return
@@ -115,10 +137,11 @@ func (d *deps) saveCursors() {
 				d.mu.Lock()
 				defer d.mu.Unlock()
 				if err == nil {
-					c.reader.saved = c.cursor
+					c.reader.saved, c.reader.idsUntil = c.cursor, reservedIDs(c.cursor)
 				}
 				if left--; left == 0 {
 					close(done)
+					d.streams.storedLocked()
 				}
 			})
 		}
@@ -130,6 +153,16 @@ func (d *deps) saveCursors() {
 	}
 }
 
+// awaitSave waits until the next batch is due. It returns false if the connection has ended.
+func (d *deps) awaitSave() bool {
+	select {
+	case <-time.After(cursorInterval):
+	case <-d.streams.ids.urgent:
+	case <-d.life.ctx.Done():
+	}
+	return d.life.ctx.Err() == nil
+}
+
 // beginSave returns the next batch of cursors. If it is empty, saveCursors must exit.
 func (d *deps) beginSave() (changes []cursorChange, done chan struct{}) {
 	d.mu.Lock()
@@ -138,6 +171,8 @@ func (d *deps) beginSave() (changes []cursorChange, done chan struct{}) {
 	changes = s.changedCursors()
 	if s.saver = len(changes) > 0; s.saver {
 		s.saving = make(chan struct{})
+	} else if s.ids.awaited {
+		s.storedLocked() // the reader that lacked a reservation has ended
 	}
 	return changes, s.saving
 }
@@ -150,6 +185,7 @@ func (sc *scheduler) endStreamsLocked() (changes []cursorChange) {
 		return nil
 	}
 	if sc.params.durable {
+		sc.sender.returnIDsLocked()
 		changes = s.changedCursors()
 	}
 	for pid := range s.unacked {

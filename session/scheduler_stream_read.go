@@ -24,7 +24,7 @@ type streamPartition struct {
 	bytes   int         // the memory of page
 	busy    bool        // it waits for a read, is being read, or has a page
 	woken   bool        // since its last read began
-	told    uint64      // the part of next.gap that an MQTT 3 client was told of
+	told    uint64      // the part of next.gap that tellGapLocked has announced
 	backoff time.Duration
 }
 
@@ -55,7 +55,7 @@ func (sc *scheduler) readAheadLocked() int {
 	switch {
 	case !sc.memory.scarce():
 		return streamPages
-	case sc.streams.waiting || sc.outboxSpaceLocked() <= 0 || sc.sender.win.Free() == 0:
+	case sc.streams.waiting || sc.streams.held || sc.outboxSpaceLocked() <= 0 || sc.sender.win.Free() == 0:
 		return 0
 	}
 	return 1
@@ -139,11 +139,13 @@ func (sc *scheduler) takePage(p *streamPartition, page *StreamPage, err error) {
 		sc.report.streamGap(p.reader.sub.Filter, page.Gap)
 		sc.cursorMovedLocked()
 	}
-	if p.page, p.backoff = *page, 0; len(page.Messages) == 0 {
+	if p.page, p.backoff = *page, 0; len(page.Messages) == 0 && p.next.gap <= p.told {
 		sc.finishPageLocked(p)
 		return
 	}
-	p.next.StreamPosition = StreamPosition{Timeline: page.Next.Timeline, Offset: page.Messages[0].Seq}
+	if p.next.StreamPosition = page.Next; len(page.Messages) > 0 {
+		p.next.Offset = page.Messages[0].Seq
+	}
 	s.ready, p.bytes = append(s.ready, p), deliveryBytes(page.Messages)+len(page.Messages)*pagedBytes
 	sc.settleLocked()
 	sc.wantPumpLocked()

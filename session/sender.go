@@ -142,8 +142,7 @@ func (s *sender) admitLocked(o *outgoing) bool {
 	var err error
 	switch {
 	case o.entry == nil:
-		s.spreadLocked()
-		o.PacketID, err = s.win.SendLocal(o.QoS)
+		o.PacketID, err = s.sendLocalLocked(o.QoS)
 	case o.QoS == 0:
 		s.win.Skip(o.entry.Seq)
 	default:
@@ -181,19 +180,20 @@ func (d *deps) withheld(r *enforced, topic []byte) bool {
 
 // spreadLocked starts the connection-scoped packet IDs of a persistent session at another offset in each epoch. A
 // client that never got the PUBREL of an earlier connection still holds that ID, and would discard a new message
-// with it as a duplicate.
+// with it as a duplicate. The readers of streams also need this, unless their cursors say where to continue.
 func (s *sender) spreadLocked() {
-	if !s.params.durable || s.spread || s.win.Free() == 0 { // without room it would not move
-		return
+	switch {
+	case s.spread:
+	case s.streams != nil && s.streams.ids.until != 0:
+		s.win.StartLocalAt(s.streams.ids.until)
+	case s.streams != nil || s.params.durable:
+		s.win.StartLocalAt(s.params.ref.Epoch * epochStride % qos.LocalIDs)
 	}
 	s.spread = true
-	const golden = 0x9E37 // odd, so that neighbouring epochs are far apart
-	for range s.params.ref.Epoch * golden % qos.LocalIDs {
-		if pid, err := s.win.SendLocal(1); err == nil {
-			s.win.Drop(pid)
-		}
-	}
 }
+
+// epochStride puts the packet IDs of neighbouring epochs far apart. It has no factor in common with the number of IDs.
+const epochStride = 0x9E37
 
 // onPuback completes an outbound QoS 1 delivery.
 func (s *sender) onPuback(pid uint16, code mqtt.ReasonCode) error {
@@ -205,6 +205,8 @@ func (s *sender) onPuback(pid uint16, code mqtt.ReasonCode) error {
 		if s.completed(d); s.streams != nil {
 			s.streamAckedLocked(pid)
 		}
+	} else if s.streams != nil {
+		s.streams.pace.Busy(time.Duration(s.now()))
 	}
 	return err
 }

@@ -20,19 +20,21 @@ type streamBackend struct {
 	*sessiontest.Node
 	metrics *prometheus.Registry
 
-	mu         sync.Mutex
-	id         uint64
-	partitions [16][]session.Delivery
-	removed    uint64 // by retention, from partition 0
-	hanging    int    // the partitions below this one do not answer
-	err        error
-	wakes      []func()
-	reads      int
-	start      int64
-	cursors    map[string]string // by client ID and filter
-	saveTakes  time.Duration
-	saves      int
-	published  []string
+	mu           sync.Mutex
+	id           uint64
+	partitions   [16][]session.Delivery
+	removed      uint64 // by retention, from partition 0
+	hanging      int    // the partitions below this one do not answer
+	err          error
+	wakes        []func()
+	reads        int
+	start        int64
+	cursors      map[string]string // by client ID and filter
+	saveTakes    time.Duration
+	saves        int
+	published    []string
+	oldLevel     bool // the cluster has no extended readers
+	losesCursors bool // SetCursor fails, as on a node that is cut off
 }
 
 func runStream(t *testing.T, fn func(*rig, *streamBackend)) {
@@ -74,6 +76,8 @@ func (b *streamBackend) store(m command.Message) {
 		b.partitions[0] = append(b.partitions[0], session.Delivery{Seq: uint64(len(b.partitions[0]) + 1), Msg: m})
 	})
 }
+
+func (b *streamBackend) ExtendedReaders() bool { return !b.oldLevel }
 
 func (b *streamBackend) OpenStream(_ context.Context, _, name string, start int64) (session.StreamCursor, error) {
 	b.mu.Lock()
@@ -118,6 +122,11 @@ func (b *streamBackend) ReadStream(ctx context.Context, q session.StreamQuery, w
 func (b *streamBackend) SetCursor(ref command.SessionRef, filter, cursor string, done func(error)) {
 	commit := func() {
 		b.mu.Lock()
+		if b.losesCursors {
+			b.mu.Unlock()
+			done(session.ErrUnavailable)
+			return
+		}
 		if s, ok := b.Server.Client(ref.SessionKey); ok && s.Epoch == ref.Epoch {
 			b.cursors[ref.ClientID+filter] = cursor
 			b.saves++

@@ -17,6 +17,7 @@ const fromStart = "$stream/s@earliest"
 func TestStreamResumesAtTheFirstUnacknowledgedMessage(t *testing.T) {
 	versions(t, func(t *testing.T, v mqtt.Version) {
 		runStream(t, func(r *rig, b *streamBackend) {
+			b.oldLevel = true // so that only acknowledgements store a cursor
 			b.add(0, 600, onTopic("t"))
 			c, _ := r.durable(v, "c")
 			c.Subscribe(r.T, 1, fromStart)
@@ -85,9 +86,11 @@ func TestStreamGapIsToldUntilAcknowledged(t *testing.T) {
 		b.removed = 3
 		c, _ := r.durable(mqtt.V5, "c")
 		c.Subscribe(r.T, 1, fromStart+"/t")
-		for range 2 {
+		for round := range 2 {
 			time.Sleep(time.Second)
-			c, _ = r.durable(mqtt.V5, "c")
+			if c, _ = r.durable(mqtt.V5, "c"); round == 0 {
+				c.ExpectPublish(r.T, "$SYS/streams/s/gap", `{"partition":0,"missed":3}`)
+			}
 			b.add(0, 2, onTopic("t"))
 			for i, want := range []string{"3;", ""} {
 				if got := propertyValues(c.ExpectPublish(r.T, "t", sprint(5+i)), "stream-gap"); got != want {
@@ -320,6 +323,7 @@ func TestStreamRefusals(t *testing.T) {
 			{"0", "$stream/none", "no stream"}, {"0", "$stream/#", "name"}, {"0", "$stream/$delayed", "name"},
 			{"0", "$stream/s@", "offset"}, {"-1", "$stream/s", "offset"}, {"946684800000000000", "$stream/s", "future"},
 			{"946684800", "$stream/s", "too small"}, {"946684800000", "$stream/s", "too small"}, {"0", "$stream/s@2", "too small"},
+			{"0:2", "$stream/s", "beyond the end"}, {"0", "$stream/s@16:1", "no partition"}, {"0", "$stream/s@0:0", "from 1"},
 			{"0", "$stream/s/", "empty"}, {"0", "$share/g/$stream/s", "shared"}, {"0", "$stream/s/$share/g/t", "shared"},
 			{"0", "$stream/s/$SYS/t", "matches none"},
 			{"0", "$delayed/5/t", "real topic"}, {"0", "$s/0/t", "$s/"}, {"0", "$q/t", "$q/"}, {"0", "$oshare/g/t", "$oshare/"},

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -17,6 +18,7 @@ type request struct {
 	codes  []mqtt.ReasonCode
 	at     []int  // the places in codes of the filters that go to the cluster
 	reason string // why a filter is refused, if a reason is known
+	remark string // the reason string if nothing is refused
 }
 
 // onSubscribe handles a SUBSCRIBE and those that are buffered after it. They share commits, because many
@@ -61,10 +63,10 @@ func (c *Conn) violation(p *mqtt.Subscribe) cause {
 // for the earlier one, because it replaces that subscription.
 func (c *Conn) combinable(packets []*mqtt.Subscribe) int {
 	seen := map[string]bool{}
-	repeats := func(f mqtt.SubscribeFilter) bool { return seen[router.CanonicalFilter(f.Filter)] }
+	repeats := func(f mqtt.SubscribeFilter) bool { return seen[withoutOffset(router.CanonicalFilter(f.Filter))] }
 	for n := 1; n < len(packets); n++ {
 		for _, f := range packets[n-1].Filters {
-			seen[router.CanonicalFilter(f.Filter)] = true
+			seen[withoutOffset(router.CanonicalFilter(f.Filter))] = true
 		}
 		if slices.ContainsFunc(packets[n].Filters, repeats) || c.violation(packets[n]).kind != 0 {
 			return n
@@ -84,7 +86,7 @@ func (c *Conn) subscribeAll(packets []*mqtt.Subscribe) bool {
 	room, replays := c.subscriptionRoom(packets), c.scheduler.replayBudget(packets)
 	requests := make([]request, len(packets))
 	var subs []command.Subscription
-	streams := 0
+	var streams []string
 	for i, p := range packets {
 		requests[i].Subscribe = p
 		subs = c.judge(&requests[i], subs, &room, &streams, replays)
@@ -118,8 +120,9 @@ func (c *Conn) suback(r *request, granted []Granted) *mqtt.Suback {
 	for i, g := range granted {
 		f := &r.Filters[r.at[i]]
 		ack.Codes[r.at[i]] = subscribeCode(g.Code, f.QoS, c.params.version)
-		if ack.UserProps == nil { // all shares of a packet have the same terms
-			ack.UserProps = terms.Properties(g.Terms)
+		// All shares of a packet have the same terms, and its streams have a part of them.
+		if props := terms.Properties(g.Terms); len(props) > len(ack.UserProps) {
+			ack.UserProps = props
 		}
 		if g.Reason != "" {
 			c.noteRefusal(r, f.Filter, g.Reason)
@@ -128,7 +131,10 @@ func (c *Conn) suback(r *request, granted []Granted) *mqtt.Suback {
 	if ack.UserProps != nil && (!c.params.problemInfo || !c.params.fits(ack)) { // v5:MQTT-3.1.2-29, v5:MQTT-3.9.2-2
 		ack.UserProps = nil
 	}
-	if ack.ReasonString = r.reason; !c.params.problemInfo || !c.params.fits(ack) { // v5:MQTT-3.1.2-29, v5:MQTT-3.9.2-1
+	if slices.ContainsFunc(ack.Codes, mqtt.ReasonCode.Failed) {
+		r.remark = ""
+	}
+	if ack.ReasonString = cmp.Or(r.reason, r.remark); !c.params.problemInfo || !c.params.fits(ack) { // v5:MQTT-3.1.2-29, v5:MQTT-3.9.2-1
 		ack.ReasonString = ""
 	}
 	return ack
@@ -221,8 +227,8 @@ func (c *Conn) propose(subs []command.Subscription) ([]Granted, error) {
 }
 
 // judge sets the codes of the filters that this node refuses, and appends the others to subs. room is how many
-// new filters the session may still have, and streams counts the new stream subscriptions.
-func (c *Conn) judge(r *request, subs []command.Subscription, room, streams *int, replays *replayBudget) []command.Subscription {
+// new filters the session may still have, and streams lists the new stream subscriptions.
+func (c *Conn) judge(r *request, subs []command.Subscription, room *int, streams *[]string, replays *replayBudget) []command.Subscription {
 	cfg := &c.srv.cfg
 	wanted, badTerms := terms.Parse(r.UserProps, c.params.lim.MaxSessionExpiry)
 	r.codes = make([]mqtt.ReasonCode, len(r.Filters))
@@ -230,6 +236,7 @@ func (c *Conn) judge(r *request, subs []command.Subscription, room, streams *int
 	for i := range r.Filters {
 		f := &r.Filters[i]
 		filter, valid := c.params.storedFilter(f.Filter)
+		filter = c.scheduler.readerFilter(filter, *streams)
 		_, inner, shared, _ := router.SplitShare(filter)
 		known := c.filters.Has(filter) || asked[filter]
 		sub := command.Subscription{
@@ -238,6 +245,8 @@ func (c *Conn) judge(r *request, subs []command.Subscription, room, streams *int
 		}
 		if shared {
 			sub.Terms = wanted
+		} else if router.IsStream(filter) {
+			sub.Terms = command.ShareTerms{Identify: wanted.Identify, Username: wanted.Username}
 		}
 		if c.params.bridge {
 			sub.NoLocal, sub.RetainAsPublished = !shared, true
@@ -258,7 +267,7 @@ func (c *Conn) judge(r *request, subs []command.Subscription, room, streams *int
 			code = mqtt.WildcardSubscriptionsNotSupported
 		case !c.maySubscribe(filter, f.QoS):
 			code = mqtt.NotAuthorized
-		case shared && badTerms != nil:
+		case badTerms != nil && (shared || router.IsStream(filter)):
 			code = mqtt.ImplementationSpecificError
 			c.noteRefusal(r, f.Filter, badTerms.Error())
 		case !known && *room <= 0:
@@ -267,7 +276,7 @@ func (c *Conn) judge(r *request, subs []command.Subscription, room, streams *int
 			code = mqtt.QuotaExceeded
 			c.noteRefusal(r, f.Filter, tooManyReplays)
 		case router.IsStream(filter):
-			code, detail = c.judgeStream(r, &sub, streams)
+			code, detail = c.judgeStream(r, &sub, f.Filter, streams)
 		}
 		if code.Failed() {
 			c.report.subscriptionRefused(f.Filter, code, detail)
@@ -338,7 +347,7 @@ func (c *Conn) onUnsubscribe(first *mqtt.Unsubscribe) bool {
 		for _, f := range p.Filters {
 			code := mqtt.TopicFilterInvalid
 			if filter, ok := c.params.storedFilter(f); ok {
-				code, filters, at = mqtt.Success, append(filters, filter), append(at, len(codes))
+				code, filters, at = mqtt.Success, append(filters, c.scheduler.readerFilter(filter, nil)), append(at, len(codes))
 			}
 			codes = append(codes, code)
 		}

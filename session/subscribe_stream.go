@@ -27,14 +27,14 @@ const (
 	olderOffsetProperty = "$stream.start-from"
 )
 
-// openStream completes a subscription to a stream. A new one gets its cursor and is counted in opened, which
-// holds those that are not granted yet. The caller has taken the filters. If the cluster is unavailable,
-// openStream also closes the connection, so that the client tries again.
-func (c *Conn) openStream(sub *command.Subscription, props []mqtt.UserProperty, opened *int) *RefusedError {
+// openStream completes a subscription to a stream, whose filter the client has spelled as sent. A new one gets its
+// cursor and is added to opened, which holds those that are not granted yet. The caller has taken the filters. If the
+// cluster is unavailable, openStream also closes the connection, so that the client tries again.
+func (c *Conn) openStream(sub *command.Subscription, sent string, props []mqtt.UserProperty, opened *[]string) *RefusedError {
 	sub.QoS, sub.RetainHandling = min(sub.QoS, 1), 2
-	f, _ := router.SplitStream(sub.Filter)
-	start, err := streamStart(f.Offset, props, c.srv.cfg.Clock())
-	readers, saving := c.scheduler.streamState()
+	f, _ := router.SplitStream(sent)
+	start, exact, err := streamStart(f.Offset, props, c.srv.cfg.Clock())
+	readers, idsUntil, saving := c.scheduler.streamState()
 	switch {
 	case c.srv.streamer == nil:
 		return &RefusedError{Code: mqtt.ImplementationSpecificError, Msg: "streams are not available"}
@@ -44,7 +44,9 @@ func (c *Conn) openStream(sub *command.Subscription, props []mqtt.UserProperty, 
 		return &RefusedError{Code: mqtt.ImplementationSpecificError, Msg: err.Error()}
 	case c.filters.Has(sub.Filter):
 		return nil // it keeps its cursor
-	case readers+*opened >= maxStreamReaders:
+	case exact != nil && !c.srv.extendedReaders():
+		return &RefusedError{Code: mqtt.ImplementationSpecificError, Msg: "exact positions need feature level 20: upgrade all nodes and finalize the upgrade"}
+	case readers+len(*opened) >= maxStreamReaders:
 		return &RefusedError{Code: mqtt.QuotaExceeded, Msg: fmt.Sprintf("a session can have %d stream subscriptions", maxStreamReaders)}
 	}
 	ctx, cancel := context.WithTimeout(c.life.ctx, c.srv.cfg.SubscribeTimeout)
@@ -70,19 +72,44 @@ func (c *Conn) openStream(sub *command.Subscription, props []mqtt.UserProperty, 
 	case f.Filter != "" && !router.Overlap(f.Filter, at.Filter):
 		return &RefusedError{Code: mqtt.TopicFilterInvalid, Msg: "the filter matches none of the stream's topics, which are " + at.Filter}
 	}
-	places := make([]streamPlace, len(at.Positions))
-	for i, p := range at.Positions {
-		places[i].StreamPosition = p
+	places, err := startPlaces(&at, exact)
+	if err != nil {
+		return &RefusedError{Code: mqtt.ImplementationSpecificError, Msg: err.Error()}
 	}
-	sub.Cursor = encodeCursor(at.ID, places)
-	*opened++
+	for _, p := range places {
+		if p.gap > 0 {
+			c.report.streamGap(sub.Filter, 1) // the gap is only an upper bound, which would swamp the counter
+		}
+	}
+	sub.Cursor, *opened = encodeCursor(at.ID, idsUntil, places), append(*opened, sub.Filter)
 	return nil
 }
 
+// startPlaces returns where a new reader starts. With exact positions, at is the end of the stream.
+func startPlaces(at *StreamCursor, exact router.StreamPositions) ([]streamPlace, error) {
+	places, ends := make([]streamPlace, len(at.Positions)), make([]uint64, len(at.Positions))
+	for i, p := range at.Positions {
+		if places[i].StreamPosition, ends[i] = p, p.Offset; at.Truncated != nil && at.Truncated[i] {
+			places[i].gap = p.Offset - 1 // any of the removed messages may be after the start time
+		}
+	}
+	if exact == nil {
+		return places, nil
+	}
+	starts, err := exact.Resolve(ends)
+	for i, offset := range starts {
+		places[i].Offset = offset
+	}
+	return places, err
+}
+
 // judgeStream is openStream for a filter of a SUBSCRIBE.
-func (c *Conn) judgeStream(r *request, sub *command.Subscription, opened *int) (code mqtt.ReasonCode, reason string) {
-	refused := c.openStream(sub, r.UserProps, opened)
+func (c *Conn) judgeStream(r *request, sub *command.Subscription, sent string, opened *[]string) (code mqtt.ReasonCode, reason string) {
+	refused := c.openStream(sub, sent, r.UserProps, opened)
 	if refused == nil {
+		if sub.Cursor == "" {
+			r.remark = "the session already has this reader, which keeps its position: unsubscribe first to apply an offset"
+		}
 		return mqtt.Success, ""
 	}
 	c.noteRefusal(r, sub.Filter, refused.Msg)
@@ -92,9 +119,9 @@ func (c *Conn) judgeStream(r *request, sub *command.Subscription, opened *int) (
 	return refused.Code, refused.Msg
 }
 
-// streamStart returns the start for Streams.OpenStream. An offset in the filter overrides the user property, which
-// applies to all filters of a packet.
-func streamStart(inFilter string, props []mqtt.UserProperty, now time.Time) (int64, error) {
+// streamStart returns the start for Streams.OpenStream, and the exact positions if there are any. An offset in the
+// filter overrides the user property, which applies to all filters of a packet.
+func streamStart(inFilter string, props []mqtt.UserProperty, now time.Time) (int64, router.StreamPositions, error) {
 	offset := router.OffsetLatest
 	for _, key := range []string{olderOffsetProperty, terms.StreamOffset} {
 		for _, p := range props {
@@ -104,22 +131,25 @@ func streamStart(inFilter string, props []mqtt.UserProperty, now time.Time) (int
 		}
 	}
 	if err := router.CheckStreamOffset(offset); err != nil {
-		return 0, err
+		return 0, nil, err
 	}
 	switch offset = cmp.Or(inFilter, offset); offset {
 	case router.OffsetEarliest:
-		return StreamEarliest, nil
+		return StreamEarliest, nil, nil
 	case router.OffsetLatest:
-		return StreamLatest, nil
+		return StreamLatest, nil, nil
+	}
+	if exact, err := router.ParseStreamPositions(offset); exact != nil || err != nil {
+		return StreamLatest, exact, err
 	}
 	micros, err := strconv.ParseInt(offset, 10, 64)
 	if micros > now.Add(maxOffsetAhead).UnixMicro() {
-		return 0, errors.New("the stream offset is in the future: its unit is Unix microseconds")
+		return 0, nil, errors.New("the stream offset is in the future: its unit is Unix microseconds")
 	}
 	if micros > 0 && micros < minOffset {
-		return 0, errors.New("the stream offset is too small: use earliest, or a time in Unix microseconds")
+		return 0, nil, errors.New("the stream offset is too small: use earliest, a time in Unix microseconds, or PARTITION:POSITION")
 	}
-	return micros / 1000, err
+	return micros / 1000, nil, err
 }
 
 // streamDeleted ends the subscription of a reader, and then the connection, because only a DISCONNECT can tell the

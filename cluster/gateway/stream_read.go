@@ -6,12 +6,21 @@ import (
 	"fmt"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/stream"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
-var _ session.Streams = (*Gateway)(nil)
+var (
+	_ session.Streams          = (*Gateway)(nil)
+	_ session.StreamExtensions = (*Gateway)(nil)
+)
+
+// ExtendedReaders implements session.StreamExtensions.
+func (gw *Gateway) ExtendedReaders() bool {
+	return gw.groups.View().FeatureLevel >= local.FeatureWorkQueues
+}
 
 // Streams returns this node's reader of streams.
 func (gw *Gateway) Streams() *stream.Reader { return gw.streams }
@@ -25,19 +34,32 @@ func (gw *Gateway) OpenStream(ctx context.Context, tenant, name string, start in
 	if err != nil {
 		return session.StreamCursor{}, streamError(err)
 	}
-	positions, err := stream.Gather(int(home.Config.Partitions), func(i int) (session.StreamPosition, error) {
-		ref := stream.Ref(tenant, name, &home.Config, i)
-		if start >= 0 {
-			at, err := gw.streams.Seek(ctx, ref, start)
-			return session.StreamPosition(at), err
-		}
-		v, err := gw.streams.Partition(ctx, ref)
-		if start == session.StreamEarliest {
-			return session.StreamPosition(v.First), err
-		}
-		return session.StreamPosition(v.End), err
+	c := session.StreamCursor{ID: home.ID, Filter: home.Config.Filter, Truncated: make([]bool, home.Config.Partitions)}
+	c.Positions, err = stream.Gather(int(home.Config.Partitions), func(i int) (session.StreamPosition, error) {
+		at, truncated, err := gw.openPartition(ctx, stream.Ref(tenant, name, &home.Config, i), start)
+		c.Truncated[i] = truncated
+		return session.StreamPosition(at), err
 	})
-	return session.StreamCursor{ID: home.ID, Filter: home.Config.Filter, Positions: positions}, streamError(err)
+	return c, streamError(err)
+}
+
+// openPartition is OpenStream for one partition. The time 0 is another name for the oldest message.
+func (gw *Gateway) openPartition(ctx context.Context, ref state.StreamRef, start int64) (at state.StreamPosition, truncated bool, err error) {
+	if start > 0 {
+		if at, err = gw.streams.Seek(ctx, ref, start); err != nil {
+			return at, false, err
+		}
+	}
+	v, err := gw.streams.Partition(ctx, ref) // after the search, during which retention goes on
+	switch {
+	case start == session.StreamLatest:
+		return v.End, false, err
+	case start <= 0:
+		return v.First, false, err
+	case v.Truncated(start, at, gw.Now()):
+		return v.First, true, err
+	}
+	return at, false, err
 }
 
 // ReadStream implements session.Streams.

@@ -14,6 +14,8 @@ const (
 	ReaderStarted Kind = "reader-started"
 	// Replayed is a delivery from a stream. Count is the gap that it announces.
 	Replayed Kind = "replayed"
+	// GapTold is the notice of a gap. It covers Count positions, of which Position is the last.
+	GapTold Kind = "gap-told"
 	// ReaderLeft means that the broker has closed a reader's connection after a DISCONNECT.
 	ReaderLeft Kind = "reader-left"
 	// ReaderDrained means that a reader has had the time to reach the end of its stream.
@@ -32,10 +34,12 @@ const (
 	Backfilled Kind = "backfilled"
 )
 
-// Earliest and Latest are the values of StreamFields.From that are not times.
+// These are the values of StreamFields.From that are not times. Exact starts at Position in Partition, and at
+// position 1 in the other partitions.
 const (
 	Earliest = 0
 	Latest   = -1
+	Exact    = -2
 )
 
 // StreamFields are the additional fields of the kinds above.

@@ -16,6 +16,8 @@ type cursor struct {
 	acked       map[uint64]*Event // the latest acknowledged delivery of each position
 	announced   map[uint64]bool   // the positions in gaps
 	left        map[int32]*Event  // ReaderLeft by connection
+	// startRemoved says that a gap may have had the first message of the reader's offset.
+	startRemoved bool
 }
 
 func (s *streamIndex) checkReader(start *Event) {
@@ -34,6 +36,8 @@ func (s *streamIndex) checkReader(start *Event) {
 				c.left[e.Conn] = e
 			case e.Kind == ReaderDrained:
 				c.advance(e, uint64(len(c.entries(e))))
+			case e.Kind == GapTold && e.Stream.Partition == partition:
+				c.announce(e, e.Stream.Position+1)
 			case e.Kind == Replayed && e.Stream.Partition == partition:
 				c.deliver(e)
 			}
@@ -46,6 +50,7 @@ func (c *cursor) entries(e *Event) partitionLog { return c.log.eras[c.era(e.T)][
 
 func (c *cursor) deliver(e *Event) {
 	at := e.Stream.Position
+	c.announce(e, at)
 	switch old := c.acked[at]; {
 	case !matches(c.start.Topic, e.Topic):
 		c.r.add("I44", "a reader got a message that does not match its filter", c.start, e)
@@ -56,7 +61,6 @@ func (c *cursor) deliver(e *Event) {
 	case c.first == nil && c.beforeStart(e):
 		c.r.add("I44", "a reader got a message from before its offset", c.start, c.messages[e.message()].Event, e)
 	}
-	c.announce(e)
 	c.advance(e, at)
 	if c.first == nil && at > 1 && c.start.Stream.From != Earliest {
 		c.r.Streams.Seeks++
@@ -86,15 +90,24 @@ func (c *cursor) stillCommitted(old, again *Event) bool {
 	return false
 }
 
-// announce checks that retention explains the gap before a delivery.
-func (c *cursor) announce(e *Event) {
+// announce checks that retention explains the gap before a position.
+func (c *cursor) announce(e *Event, before uint64) {
 	if e.Count == 0 {
 		return
 	}
+	if before <= uint64(e.Count) || before > maxPosition {
+		c.r.add("I44", "a gap has no valid position", e)
+		return
+	}
 	c.r.Streams.Gaps++
-	for at := e.Stream.Position - uint64(e.Count); at < e.Stream.Position; at++ {
+	for at := before - uint64(e.Count); at < before; at++ {
 		c.announced[at] = true
-		if entry := c.entries(e)[at]; !c.removable(entry, e.T) {
+		var entry *Event
+		if entries := c.entries(e); at < uint64(len(entries)) {
+			entry = entries[at]
+		}
+		c.startRemoved = c.startRemoved || entry == nil || c.afterStart(at, entry)
+		if !c.removable(entry, e.T) {
 			c.r.add("I42", "a message was removed before the end of its retention", c.log.Event, entry, e)
 		}
 	}
@@ -121,8 +134,7 @@ func (c *cursor) advance(e *Event, to uint64) {
 		switch {
 		case c.announced[at], acked != nil && (entry == nil || sameEntry(acked, entry)):
 		case entry == nil && c.start.Topic != "#", entry != nil && !matches(c.start.Topic, entry.Topic):
-		case !started && !c.afterStart(entry):
-		case (!started || e.Kind == ReaderDrained) && c.removable(entry, e.T): // only a delivery can announce a gap
+		case !started && !c.afterStart(at, entry):
 		default:
 			text := fmt.Sprintf("%s has missed position %d of partition %d", e.Client, at, c.partition)
 			c.r.add("I44", text, c.start, entry, c.last, e)
@@ -132,20 +144,28 @@ func (c *cursor) advance(e *Event, to uint64) {
 }
 
 // afterStart reports whether the reader's offset certainly includes an entry, which may be nil.
-func (c *cursor) afterStart(entry *Event) bool {
+func (c *cursor) afterStart(at uint64, entry *Event) bool {
 	from := c.start.Stream.From
-	if from == Earliest || entry == nil {
-		return from == Earliest
-	}
-	if from == Latest {
+	switch {
+	case from == Exact:
+		return c.partition != c.start.Stream.Partition || at >= c.start.Stream.Position
+	case from == Earliest: // the oldest message that was stored at the time of the SUBSCRIBE
+		return !c.removable(entry, c.start.End)
+	case entry == nil:
+		return false
+	case from == Latest:
 		return c.start.End != 0 && c.messages[entry.message()].T > c.start.End
 	}
 	return entry.Stream.Time >= from
 }
 
 // beforeStart reports whether the reader's offset certainly excludes its first delivery. Publish times are not
-// sorted, so a filter can hide the message that a search has found.
+// sorted, so a filter or a gap can hide the message that a search has found.
 func (c *cursor) beforeStart(e *Event) bool {
 	from := c.start.Stream.From
-	return c.messages[e.message()].storedBefore(c.start.T) && (from == Latest || c.start.Topic == "#" && e.Stream.Time < from)
+	if from == Exact {
+		return !c.afterStart(e.Stream.Position, e)
+	}
+	return c.messages[e.message()].storedBefore(c.start.T) &&
+		(from == Latest || c.start.Topic == "#" && !c.startRemoved && e.Stream.Time < from)
 }

@@ -132,6 +132,13 @@ func TestStreamRules(t *testing.T) {
 
 		{"hole", replayed, func(s st) { s.drop("a1.2") }, "I44: a has missed position 2"},
 		{"silent gap", replayed, func(s st) { s.drop("b2.2"); s["stream"].Keep = 1 }, "I44: b has missed position 2"},
+		{"silent gap at the end", replayed, func(s st) { s.drop("b2.3"); s["stream"].Keep = 1 }, "I44: b has missed position 3"},
+		{"notice", replayed, func(s st) { s["b2.3"].Kind, s["b2.3"].Count, s["stream"].Keep = GapTold, 1, 1 }, valid},
+		{"early notice", replayed, func(s st) { s["b2.3"].Kind, s["b2.3"].Count = GapTold, 1 }, "I42: a message was removed"},
+		{"silent gap after the time", replayed, func(s st) { s.drop("b1.1"); s["b"].Stream.From, s["stream"].Keep = 1, 1 }, "I44: b has missed position 1"},
+		{"exact", replayed, func(s st) { s.drop("b1.1"); s["b"].Stream.From, s["b"].Stream.Position = Exact, 2 }, valid},
+		{"after the position", replayed, func(s st) { s.drop("b1.1"); s["b"].Stream.From, s["b"].Stream.Position = Exact, 1 }, "I44: b has missed position 1"},
+		{"before the position", replayed, func(s st) { s["b"].Stream.From, s["b"].Stream.Position = Exact, 2 }, "I44: a reader got a message from"},
 		{"cursor ahead", replayed, func(s st) { s["b1.1"].End = 0 }, "I44: b has missed position 1"},
 		{"stuck", replayed, func(s st) { s.drop("b2.3") }, "I44: b has missed position 3"},
 		{"late start", replayed, func(s st) { s.drop("b1.1") }, "I44: b has missed position 1"},

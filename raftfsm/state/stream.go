@@ -87,6 +87,9 @@ func (st *stream) trim(s *Shard, budget *trimBudget) {
 		}
 		budget.entries--
 		budget.bytes -= int64(c.size)
+		if s.settings.FeatureLevel >= levelWorkQueues {
+			st.removedAt = max(st.removedAt, timesOf(c.ids).latest)
+		}
 		st.discard(s, c.seq)
 	}
 	for len(st.runs) > 1 && st.runs[1].first <= b.next-b.count {

@@ -24,6 +24,7 @@ type streamPartition struct {
 
 	// The record has these for both kinds. A delayedQueue uses only cancelled, and a stream only the others.
 	trimAt                int64
+	removedAt             int64 // see StreamView.RemovedAt
 	runs                  []timeRun
 	unsortedTo            uint64 // follows the last entry that would have started a run beyond maxRuns
 	duplicates, cancelled uint64

@@ -35,8 +35,20 @@ type StreamView struct {
 	Duplicates, Cancelled uint64
 	// LastAt is the latest publish time in unix ms, or 0.
 	LastAt int64
+	// RemovedAt is the latest publish time of the messages that retention has removed. It is 0 until one is removed at
+	// feature level 20.
+	RemovedAt int64
 	// SortedFrom is the offset from which no message is over a minute older than an earlier one.
 	SortedFrom uint64
+}
+
+// Truncated reports whether retention may have removed a message that was published at or after a time. found is
+// the result of an earlier SeekStream for that time. at and now are in unix ms.
+func (v *StreamView) Truncated(at int64, found StreamPosition, now int64) bool {
+	if v.RemovedAt != 0 && v.RemovedAt <= now+runSkew { // a wrong date would otherwise spoil every search until then
+		return v.RemovedAt >= at
+	}
+	return v.First.Offset > 1 && found.Offset <= v.First.Offset && (v.Messages > 0 || v.LastAt >= at)
 }
 
 // StreamPage is a run of a partition's messages.
@@ -86,7 +98,7 @@ func (st *streamPartition) view() StreamView {
 		StreamRef: StreamRef{Tenant: st.key.Tenant, Key: st.key.ClientID, ID: st.ID},
 		Name:      strings.TrimPrefix(st.publicKey().ClientID, router.StreamPrefix), Partition: st.part, Config: st.StreamConfig,
 		First: StreamPosition{st.timeline(), b.next - b.count}, End: StreamPosition{st.timeline(), b.next},
-		Messages: b.count, Bytes: b.bytes, Duplicates: st.duplicates, Cancelled: st.cancelled,
+		Messages: b.count, Bytes: b.bytes, Duplicates: st.duplicates, Cancelled: st.cancelled, RemovedAt: st.removedAt,
 	}
 	if n := len(st.runs); n > 0 {
 		v.LastAt, v.SortedFrom = st.runs[n-1].latest, max(st.runs[n-1].first, st.unsortedTo)

@@ -20,7 +20,11 @@ func (st *streamPartition) appendLogical(dst []byte) []byte {
 	for _, end := range st.forks {
 		dst = putUvarint(dst, end)
 	}
-	dst = putUvarint(dst, uint64(len(st.runs)))
+	if st.removedAt == 0 {
+		dst = putUvarint(dst, uint64(len(st.runs)))
+	} else { // the removed messages are a run at offset 0, which no message has
+		dst = putUvarint(putUvarint(putUvarint(dst, uint64(len(st.runs)+1)), 0), uint64(st.removedAt))
+	}
 	for _, run := range st.runs {
 		dst = putUvarint(putUvarint(dst, run.first), uint64(run.latest))
 	}
@@ -47,6 +51,9 @@ func (s *Shard) loadStream(k, v []byte) error {
 	}
 	for n := r.uint(); n > 0 && len(r.b) > 0; n-- {
 		st.runs = append(st.runs, timeRun{first: r.uint(), latest: r.int()})
+	}
+	if len(st.runs) > 0 && st.runs[0].first == 0 {
+		st.removedAt, st.runs = st.runs[0].latest, st.runs[1:]
 	}
 	if err := b.readTail(&r); err != nil {
 		return err

@@ -40,6 +40,7 @@ type Delivery struct {
 type Window struct {
 	limit         uint16
 	qos2, maxQoS2 uint16 // see LimitQoS2; the packet IDs bound the count
+	shift         uint16 // see ShiftInboxIDs
 	sentTo        uint64
 	inbox         flight
 	local         IDs
@@ -129,7 +130,7 @@ func (w *Window) admit(seq uint64, b byte) (uint16, error) {
 		w.qos2++
 	}
 	w.sentTo = seq
-	return PacketID(seq), nil
+	return PacketID(seq + uint64(w.shift)), nil
 }
 
 // SendLocal admits a connection-scoped delivery with QoS 1 or 2 and returns its
@@ -238,7 +239,7 @@ func (w *Window) find(pid uint16) (f *flight, seq uint64, ok bool) {
 	if pid == 0 {
 		return nil, 0, false
 	}
-	seq, ok = w.inbox.congruent(uint64(pid-1), InboxIDs)
+	seq, ok = w.inbox.congruent(uint64(pid-1)+InboxIDs-uint64(w.shift), InboxIDs)
 	return &w.inbox, seq, ok
 }
 

@@ -37,6 +37,12 @@ func AppendStreamed(dst []byte, m *command.Message, partition int, position, gap
 	return dst
 }
 
+// AppendGap adds the properties of the notice of a gap. position is the last one that the reader has passed.
+func AppendGap(dst []byte, partition int, position, gap uint64) []byte {
+	dst = appendNumber(appendNumber(dst, StreamPartition, uint64(partition)), StreamPosition, position)
+	return appendNumber(dst, StreamGap, gap)
+}
+
 func appendNumber(dst []byte, key string, n uint64) []byte {
 	var digits [20]byte
 	return appendSized(appendSized(append(dst, byte(mqtt.PropUser)), key), strconv.AppendUint(digits[:0], n, 10))

@@ -16,6 +16,8 @@ type reader struct {
 	*client
 	stream, filter string
 	from           int64
+	partition      int // with position, the start for checker.Exact
+	position       uint64
 	clean          bool
 	// online and offline are how long a persistent reader stays on a node, and how long it is away afterwards.
 	online, offline time.Duration
@@ -44,6 +46,11 @@ func (r *reader) visit(ctx context.Context, d time.Duration) {
 	var mute atomic.Bool
 	conn := r.connect(ctx, mqttc.Options{Clean: r.clean, ManualAck: true, ReceiveMaximum: 16}, func(mc *mqttc.Client, e checker.Event) {
 		e.Kind, e.Stream.Name = checker.Replayed, r.stream
+		if e.Topic == "$SYS/streams/"+r.stream+"/gap" {
+			e.Kind, e.Err = checker.GapTold, ""
+			r.record(e)
+			return
+		}
 		turn <- struct{}{}
 		if !mute.Load() {
 			r.acknowledge(mc, &e)
@@ -72,7 +79,9 @@ func (r *reader) visit(ctx context.Context, d time.Duration) {
 // subscribe gives the offset in either of its two forms. A repeated SUBSCRIBE must not move the reader.
 func (r *reader) subscribe(ctx context.Context, conn *connection) bool {
 	offset, ok := map[int64]string{checker.Earliest: "earliest", checker.Latest: "latest"}[r.from]
-	if !ok {
+	if r.from == checker.Exact {
+		offset = fmt.Sprintf("%d:%d", r.partition, r.position)
+	} else if !ok {
 		offset = fmt.Sprint(r.from)
 	}
 	filter, props := "$stream/"+r.stream, []mqtt.UserProperty{{Key: "stream-offset", Value: offset}}
@@ -92,13 +101,14 @@ func (r *reader) subscribe(ctx context.Context, conn *connection) bool {
 		r.subscribed = true
 		r.record(checker.Event{
 			Kind: checker.ReaderStarted, T: r.askedAt, End: r.opt.Now(), Client: r.id, Topic: r.filter,
-			Stream: &checker.StreamFields{Name: r.stream, From: r.from},
+			Stream: &checker.StreamFields{Name: r.stream, From: r.from, Partition: r.partition, Position: r.position},
 		})
 	}
 	return true
 }
 
 // browse runs one clean reader after another, each from the end of the long stream or from a recent time.
+// Some are followed by a guest of revisit.
 func (c *client) browse(ctx context.Context) {
 	for c.pause(ctx, time.Second) {
 		c.rounds++
@@ -107,7 +117,30 @@ func (c *client) browse(ctx context.Context) {
 			r.from = times[max(0, len(times)-1-c.rng.IntN(16))] + c.rng.Int64N(2)*millisecond
 		}
 		r.visit(ctx, c.about(2*time.Second))
+		if c.rounds%2 == 0 {
+			c.revisit(ctx)
+		}
 	}
+}
+
+// revisit runs a clean reader from the time or the position of any earlier delivery, which retention may have removed.
+func (c *client) revisit(ctx context.Context) {
+	stream := c.name([]string{short, short, long}[c.rng.IntN(3)])
+	var seen []*checker.StreamFields
+	for _, e := range c.history() {
+		if e.Kind == checker.Replayed && e.Stream.Name == stream {
+			seen = append(seen, e.Stream)
+		}
+	}
+	if len(seen) == 0 {
+		return
+	}
+	at := seen[c.rng.IntN(len(seen))]
+	r := &reader{client: c.newClient(fmt.Sprint("returner-", c.rounds)), stream: stream, filter: "#", from: at.Time, clean: true}
+	if c.rng.IntN(2) == 0 {
+		r.from, r.partition, r.position = checker.Exact, at.Partition, at.Position
+	}
+	r.visit(ctx, c.about(time.Second))
 }
 
 // publishTimes returns the broker's time for each delivery from the long stream so far.
