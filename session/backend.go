@@ -346,6 +346,16 @@ type Ack struct {
 	TooLarge []uint64
 	// ClaimTo repeats Page.ClaimTo.
 	ClaimTo uint64
+	// Rejected means that the client has answered the entries in Done with an error code.
+	Rejected bool
+	// Returned lists the jobs of declared queues that cannot be delivered. They are not in Done.
+	Returned []ReturnedJob
+}
+
+// ReturnedJob is an inbox entry that goes back to its queue, which decides what happens to it.
+type ReturnedJob struct {
+	Seq uint64
+	Why command.Failure
 }
 
 // PublishGate orders the publishes of one connection relative to the other connections of its client.

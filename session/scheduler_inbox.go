@@ -98,7 +98,7 @@ func (sc *scheduler) pumpInbox(p pull) (wait time.Duration, err error) {
 		return 0, sc.retryForReplays()
 	}
 	sentTo := ack.SentTo
-	if len(ack.Done)+len(ack.TooLarge) > 0 {
+	if len(ack.Done)+len(ack.TooLarge)+len(ack.Returned) > 0 {
 		// The client will not acknowledge these: they were expired, too large or denied, or had QoS 0.
 		sc.be.Inbox.Ack(sc.params.ref, ack, nil)
 	}
@@ -190,7 +190,7 @@ func (sc *scheduler) sendDeliveryLocked(d *Delivery, now int64, ack *Ack) bool {
 	outdated := copied != nil && copied.outdated // the client has a newer retained message
 	blocked, rejected := false, dropReason(0)
 	if !outdated {
-		blocked, rejected = sc.sender.sendLocked(&o, rights)
+		blocked, rejected = sc.sendEntryLocked(&o, rights)
 	}
 	switch {
 	case blocked, rejected == dropDenied && !sc.denyLocked(rights, d, ack):
@@ -208,10 +208,43 @@ func (sc *scheduler) sendDeliveryLocked(d *Delivery, now int64, ack *Ack) bool {
 	return true
 }
 
+// sendEntryLocked adds the number of a job's attempt, unless that would make the packet too large for the client.
+func (sc *scheduler) sendEntryLocked(o *outgoing, rights *enforced) (blocked bool, rejected dropReason) {
+	if plain := o.Props; o.msg.Attempt != 0 && sc.params.version == mqtt.V5 {
+		m := *o.msg
+		if m.Props = terms.WithAttempt(m.Props, m.Attempt); m.Identify { // the publisher's names must come last
+			m.Props = terms.Identified(&m)
+		}
+		o.Props = m.Props
+		if blocked, rejected = sc.sender.sendLocked(o, rights); rejected != dropTooLarge {
+			return blocked, rejected
+		}
+		o.Props = plain
+	}
+	return sc.sender.sendLocked(o, rights)
+}
+
+// jobFailure returns what a queue is told about a job that its connection cannot deliver.
+func jobFailure(o *outgoing, rejected dropReason) command.Failure {
+	switch {
+	case rejected == dropExpired:
+		return command.FailedExpired
+	case rejected == dropDeviceRejected:
+		return command.FailedRejected
+	case rejected == dropDenied && (o.QoS < 2 || !o.Dup): // v5:MQTT-4.8.2-5
+		return command.FailedDenied
+	}
+	return command.FailedUnconfirmed
+}
+
 // finishEntryLocked adds an inbox entry that the client will not acknowledge to ack.
 func (sc *scheduler) finishEntryLocked(o *outgoing, rejected dropReason, ack *Ack) {
 	if rejected == dropTooLarge && o.entry.Shared { // another member may accept it
 		ack.TooLarge = append(ack.TooLarge, o.entry.Seq)
+		return
+	}
+	if rejected != 0 && o.msg.Job {
+		ack.Returned = append(ack.Returned, ReturnedJob{Seq: o.entry.Seq, Why: jobFailure(o, rejected)})
 		return
 	}
 	ack.Done = append(ack.Done, o.entry.Seq)
@@ -227,7 +260,7 @@ func (sc *scheduler) denyLocked(r *enforced, d *Delivery, ack *Ack) (finished bo
 		return false
 	}
 	// Only the shard knows whether the entry is of a share that the session has left.
-	if d.QoS < 2 || !d.Dup { // v5:MQTT-4.8.2-5
+	if !d.Msg.Job && (d.QoS < 2 || !d.Dup) { // v5:MQTT-4.8.2-5
 		ack.Denied = append(ack.Denied, d.Seq)
 	}
 	return true

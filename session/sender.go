@@ -197,6 +197,10 @@ const epochStride = 0x9E37
 
 // onPuback completes an outbound QoS 1 delivery.
 func (s *sender) onPuback(pid uint16, code mqtt.ReasonCode) error {
+	if code.Failed() {
+		s.flushAcks()
+		defer s.flush(true)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d, err := s.win.Puback(pid)
@@ -213,6 +217,10 @@ func (s *sender) onPuback(pid uint16, code mqtt.ReasonCode) error {
 
 // onPubrec records that the client has received a QoS 2 message. The PUBREL is sent once that is committed.
 func (s *sender) onPubrec(pid uint16, code mqtt.ReasonCode) error {
+	if code.Failed() {
+		s.flushAcks()
+		defer s.flush(true)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.progress = true
@@ -272,12 +280,15 @@ func (s *sender) ackedRecentlyLocked(now int64) bool {
 }
 
 // flushAcks passes the client's acknowledgements to the cluster in one call. It runs on the reader.
-func (s *sender) flushAcks() {
+func (s *sender) flushAcks() { s.flush(false) }
+
+// flush is flushAcks. A rejection needs a call of its own.
+func (s *sender) flush(rejected bool) {
 	if len(s.done) == 0 && len(s.received) == 0 {
 		return
 	}
 	s.mu.Lock()
-	ack := Ack{SentTo: s.sentToLocked(), Done: s.done, Received: s.received}
+	ack := Ack{SentTo: s.sentToLocked(), Done: s.done, Received: s.received, Rejected: rejected}
 	s.mu.Unlock()
 	var committed func(error)
 	if slots := s.relSlots; len(slots) > 0 {

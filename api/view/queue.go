@@ -5,10 +5,15 @@ import "time"
 // QueueOptions are the options of a declared queue.
 type QueueOptions struct {
 	AckTimeoutS        uint32 `json:"ack_timeout_s" required:"false" maximum:"4294967295" doc:"Seconds after which an unacknowledged message is taken from its member. 0 means never."`
-	DeliveryLimit      uint32 `json:"delivery_limit" required:"false" maximum:"4294967295" doc:"Failed deliveries after which a message becomes a dead letter. 0 means no limit."`
+	DeliveryLimit      uint32 `json:"delivery_limit" required:"false" maximum:"4294967295" doc:"Attempts after which a message becomes a dead letter. 0 means no limit."`
 	DeadLetterExpired  bool   `json:"dead_letter_expired" required:"false" doc:"Keep expired messages as dead letters."`
 	DeadLetterOverflow bool   `json:"dead_letter_overflow" required:"false" doc:"Move the oldest messages of a full queue to the dead letters."`
 	DedupWindowS       uint32 `json:"dedup_window_s" required:"false" maximum:"4294967295" doc:"Seconds in which a repeated flotilla-id on a topic is queued only once. 0 turns this off."`
+
+	Prefetch           uint32 `json:"prefetch,omitempty" maximum:"65535" doc:"Most unacknowledged messages of a member. 0 leaves that to its connection."`
+	RetryDelayS        uint32 `json:"retry_delay_s,omitempty" maximum:"4294967295" doc:"Seconds that a message waits after its first failed attempt. With 0, a queue that has a timeout or a limit waits 1 second."`
+	DeadLetterRejected bool   `json:"dead_letter_rejected,omitempty" doc:"Keep a message as a dead letter if its member answers with an error code."`
+	RefuseQoS0         bool   `json:"refuse_qos0,omitempty" doc:"Refuse subscriptions with QoS 0."`
 }
 
 // NewQueue is the body of POST /shares. It declares a shared subscription that exists without members.
@@ -30,6 +35,10 @@ type QueueChange struct {
 	DeadLetterExpired  *bool   `json:"dead_letter_expired,omitempty"`
 	DeadLetterOverflow *bool   `json:"dead_letter_overflow,omitempty"`
 	DedupWindowS       *uint32 `json:"dedup_window_s,omitempty" maximum:"4294967295" doc:"0 turns deduplication off."`
+	Prefetch           *uint32 `json:"prefetch,omitempty" maximum:"65535" doc:"0 removes the limit."`
+	RetryDelayS        *uint32 `json:"retry_delay_s,omitempty" maximum:"4294967295" doc:"0 restores the default."`
+	DeadLetterRejected *bool   `json:"dead_letter_rejected,omitempty"`
+	RefuseQoS0         *bool   `json:"refuse_qos0,omitempty"`
 }
 
 // DeclaredQueue has the options and counters that only a declared shared subscription has.
@@ -38,6 +47,9 @@ type DeclaredQueue struct {
 	DeadLetters     uint64 `json:"dead_letters"`
 	DeadLetterBytes uint64 `json:"dead_letter_bytes"`
 	Duplicates      uint64 `json:"duplicates" doc:"Publishes that deduplication has left out."`
+	Rejected        uint64 `json:"rejected" doc:"Messages that a member has answered with an error code."`
+	SentQoS0        uint64 `json:"sent_qos0" doc:"Messages that were sent with QoS 0, and so were finished without an acknowledgement."`
+	Retrying        uint64 `json:"retrying" doc:"Queued messages that wait for their retry delay, or to run alone."`
 }
 
 // QueueRef names the queue of a shared subscription or, with Dead, its dead letters.
@@ -52,8 +64,8 @@ type QueueMessage struct {
 	Partition int        `json:"partition"`
 	State     string     `json:"state" doc:"queued, assigned or dead"`
 	Member    string     `json:"member,omitempty" doc:"Client ID of the member that the message is assigned to."`
-	Failures  uint32     `json:"failures" doc:"Failed deliveries."`
-	Reason    string     `json:"reason,omitempty" doc:"Why the message is a dead letter: delivery_limit, expired, overflow, too_large or denied."`
+	Failures  uint32     `json:"failures" doc:"Failed attempts."`
+	Reason    string     `json:"reason,omitempty" doc:"Why the message is a dead letter: delivery_limit, expired, rejected, overflow, too_large, denied or unconfirmed."`
 	ExpiresAt *time.Time `json:"expires_at" nullable:"true"`
 	StoredMessage
 }

@@ -76,7 +76,12 @@ func (ad *Admin) ChangeQueue(ctx context.Context, name, filter string, change vi
 		DeadLetterExpired:  *cmp.Or(change.DeadLetterExpired, &was.DeadLetterExpired),
 		DeadLetterOverflow: *cmp.Or(change.DeadLetterOverflow, &was.DeadLetterOverflow),
 		DedupWindowS:       *cmp.Or(change.DedupWindowS, &was.DedupWindowS),
+		Prefetch:           *cmp.Or(change.Prefetch, &was.Prefetch),
+		RetryDelayS:        *cmp.Or(change.RetryDelayS, &was.RetryDelayS),
+		DeadLetterRejected: *cmp.Or(change.DeadLetterRejected, &was.DeadLetterRejected),
+		RefuseQoS0:         *cmp.Or(change.RefuseQoS0, &was.RefuseQoS0),
 	}}
+	c.Partitions = home.Partition.Count
 	return ad.configureQueue(ctx, ref, *cmp.Or(change.Strategy, new(string)), &c)
 }
 
@@ -84,9 +89,25 @@ func notDeclared(name string) error {
 	return view.Refuse(view.CodeConflict, "shared subscription %q is not a declared queue: see flotilla share create", name)
 }
 
+// checkQueueOptions refuses options that the queue could not honor.
+func (ad *Admin) checkQueueOptions(o command.QueueOptions, partitions uint16) error {
+	level := ad.groups.View().FeatureLevel
+	switch {
+	case level < local.FeatureWorkQueues && (o.Prefetch != 0 || o.RetryDelayS != 0 || o.DeadLetterRejected || o.RefuseQoS0):
+		return view.Refuse(view.CodeConflict, "these queue options need feature level %d, and the cluster has %d: upgrade all nodes",
+			local.FeatureWorkQueues, level)
+	case o.Prefetch != 0 && o.Prefetch < uint32(partitions):
+		return view.Refuse(view.CodeInvalid, "the prefetch is divided among the queue's partitions, so it must be at least %d", partitions)
+	}
+	return nil
+}
+
 func (ad *Admin) configureQueue(ctx context.Context, ref view.QueueRef, strategy string, c *command.Queue) (view.Share, error) {
 	if c.Strategy = command.ShareStrategyNamed(strategy); c.Strategy == 0 && strategy != "" {
 		return view.Share{}, view.Refuse(view.CodeInvalid, "unknown strategy %q: use round_robin, sticky or hash_topic", strategy)
+	}
+	if err := ad.checkQueueOptions(c.Options, c.Partitions); err != nil {
+		return view.Share{}, err
 	}
 	c.Tenant, c.Key = view.TenantOf(ctx), router.JoinShare(ref.Name, ref.Filter)
 	res, err := ad.commitQueue(ctx, c)

@@ -38,6 +38,9 @@ func (ad *Admin) addPartitions(ctx context.Context, home *view.Share) error {
 			sum.DeadLetters += d.DeadLetters
 			sum.DeadLetterBytes += d.DeadLetterBytes
 			sum.Duplicates += d.Duplicates
+			sum.Rejected += d.Rejected
+			sum.SentQoS0 += d.SentQoS0
+			sum.Retrying += d.Retrying
 		}
 		home.Members = addMembers(home.Members, part.Members)
 	}

@@ -104,11 +104,26 @@ func (gw *Gateway) Ack(ref command.SessionRef, a session.Ack, done func(error)) 
 		}
 		l.Push(func(dst []byte) []byte { return command.AppendGiveBack(dst, &cmd) }, nil) // if it fails, the entries stay
 	}
+	for _, job := range a.Returned {
+		ackFailed(l, ref, job.Seq, job.Why)
+	}
+	if a.Rejected && gw.groups.View().FeatureLevel >= local.FeatureWorkQueues {
+		for _, seq := range a.Done {
+			ackFailed(l, ref, seq, command.FailedRejected)
+		}
+		a.Done = nil
+	}
 	if a.ClaimTo != 0 {
 		cmd := command.Ack{Ref: ref, ClaimTo: a.ClaimTo}
 		l.Push(func(dst []byte) []byte { return command.AppendAck(dst, &cmd) }, nil) // if it fails, so does the next
 	}
 	l.Ack(ref, a.SentTo, a.Done, a.Received, delay, done)
+}
+
+// ackFailed returns an entry to its declared queue, or finishes it if it has none. If the lane is reset, the entry stays.
+func ackFailed(l *lane.Lane, ref command.SessionRef, seq uint64, why command.Failure) {
+	cmd := command.Ack{Ref: ref, Done: command.AppendSeq(nil, seq), Failure: why}
+	l.Push(func(dst []byte) []byte { return command.AppendAck(dst, &cmd) }, nil)
 }
 
 // giveBack returns denied entries to their shares, and finishes the rest of them. Lane.Ack cannot do that:

@@ -8,16 +8,20 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
 // limitQueueQoS lowers the QoS of subscriptions to what their declared queues deliver, so that the SUBACK promises no
-// more. It costs a commit for each existing shared subscription that is requested with QoS 2.
+// more, and refuses QoS 0 where a queue does. It costs a commit for each existing shared subscription that is requested
+// with QoS 0 or 2.
 func (gw *Gateway) limitQueueQoS(ctx context.Context, tenant string, subs []command.Subscription) error {
 	var wg sync.WaitGroup
 	var errs []error
 	for i := range subs {
 		sub := &subs[i]
-		if sub.QoS < 2 || !isShared(*sub) || gw.groups.View().FeatureLevel < local.FeatureStreams || gw.partitionsOf(tenant, sub.Filter) == 0 {
+		level := gw.groups.View().FeatureLevel
+		limited := sub.QoS == 2 && level >= local.FeatureStreams || sub.QoS == 0 && level >= local.FeatureWorkQueues
+		if !limited || !isShared(*sub) || gw.partitionsOf(tenant, sub.Filter) == 0 {
 			continue
 		}
 		if errs == nil {
@@ -39,8 +43,10 @@ func (gw *Gateway) askQueueQoS(ctx context.Context, tenant string, sub *command.
 		return err
 	case res.Code != command.OK:
 		return session.ErrUnavailable
-	case len(res.Codes) == 1:
-		sub.QoS = res.Codes[0]
+	case len(res.Codes) > 1 && sub.QoS < res.Codes[1]:
+		return session.ErrRefused(mqtt.ImplementationSpecificError, "this queue refuses QoS 0: subscribe with QoS 1")
+	case len(res.Codes) > 0:
+		sub.QoS = min(sub.QoS, res.Codes[0])
 	}
 	return nil
 }

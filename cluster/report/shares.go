@@ -40,6 +40,7 @@ func shareStatus(shard uint32, v *state.ShareView) view.Share {
 	if d := v.Declared; d != nil {
 		out.Declared = &view.DeclaredQueue{
 			QueueOptions: view.QueueOptions(d.Options), DeadLetters: d.DeadLetters, DeadLetterBytes: d.DeadLetterBytes, Duplicates: d.Duplicates,
+			Rejected: d.Rejected, SentQoS0: d.SentQoS0, Retrying: d.Retrying,
 		}
 	}
 	filter, _ := router.CutPartition(v.Filter)

@@ -11,6 +11,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/impact"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
 // queueCommands are the subcommands of share for declared queues and their messages.
@@ -24,7 +25,7 @@ func (a *app) queueCommands() []*cli.Command {
 		Description: "Once the command returns, matching QoS 1 and 2 messages are queued until a worker takes\n" +
 			"them. Workers subscribe to $share/NAME/FILTER. Only flotilla share rm deletes the queue.\n" +
 			"An existing shared subscription becomes a declared queue, and keeps its messages.\n\n" +
-			"  flotilla share create workers --filter 'jobs/#' --ack-timeout 30s --delivery-limit 3",
+			"  flotilla share create workers --filter 'jobs/#' --prefetch 8 --ack-timeout 30s --delivery-limit 5",
 		Action: a.call(1, 1, declareQueue),
 	}, {
 		Name: "set", Usage: "change the options of a declared queue", ArgsUsage: "NAME", Flags: queueFlags(shareFilterFlag()),
@@ -59,10 +60,14 @@ func (a *app) queueCommands() []*cli.Command {
 func queueFlags(extra ...cli.Flag) []cli.Flag {
 	return slices.Concat(commonFlags(), extra, []cli.Flag{
 		&cli.StringFlag{Name: "strategy", Usage: "`STRATEGY`: how to choose a member: round_robin, sticky or hash_topic"},
+		&cli.Uint64Flag{Name: "prefetch", Usage: "`N`: most unacknowledged messages of a member; 0 leaves that to its connection"},
 		&cli.StringFlag{Name: "ack-timeout", Usage: "`TIME`: how long a member may take to acknowledge a message; 0 means no limit"},
-		&cli.Uint64Flag{Name: "delivery-limit", Usage: "`N`: failed deliveries after which a message becomes a dead letter; 0 means no limit"},
+		&cli.StringFlag{Name: "retry-delay", Usage: "`TIME`: wait after a first failed attempt, doubled for each further one; 0 means the default, 1s"},
+		&cli.Uint64Flag{Name: "delivery-limit", Usage: "`N`: attempts after which a message becomes a dead letter; 0 means no limit"},
 		&cli.BoolFlag{Name: "dead-letter-expired", Usage: "keep expired messages as dead letters"},
 		&cli.BoolFlag{Name: "dead-letter-overflow", Usage: "move the oldest messages of a full queue to the dead letters"},
+		&cli.BoolFlag{Name: "dead-letter-rejected", Usage: "keep a message as a dead letter if its member answers with an error code"},
+		&cli.BoolFlag{Name: "refuse-qos0", Usage: "refuse subscriptions with QoS 0, which finish a message without an acknowledgement"},
 		dedupFlag(),
 	})
 }
@@ -71,7 +76,8 @@ func (r *optionReader) queueChange() view.QueueChange {
 	return view.QueueChange{
 		Strategy: nilIfZero(r.text("strategy")), AckTimeoutS: r.seconds("ack-timeout"), DeliveryLimit: r.number("delivery-limit"),
 		DeadLetterExpired: r.boolean("dead-letter-expired"), DeadLetterOverflow: r.boolean("dead-letter-overflow"),
-		DedupWindowS: r.seconds("dedup-window"),
+		DedupWindowS: r.seconds("dedup-window"), Prefetch: r.number("prefetch"), RetryDelayS: r.seconds("retry-delay"),
+		DeadLetterRejected: r.boolean("dead-letter-rejected"), RefuseQoS0: r.boolean("refuse-qos0"),
 	}
 }
 
@@ -91,6 +97,8 @@ func declareQueue(ctx context.Context, ad *admin) error {
 		QueueOptions: view.QueueOptions{
 			AckTimeoutS: orZero(o.AckTimeoutS), DeliveryLimit: orZero(o.DeliveryLimit), DedupWindowS: orZero(o.DedupWindowS),
 			DeadLetterExpired: orZero(o.DeadLetterExpired), DeadLetterOverflow: orZero(o.DeadLetterOverflow),
+			Prefetch: orZero(o.Prefetch), RetryDelayS: orZero(o.RetryDelayS),
+			DeadLetterRejected: orZero(o.DeadLetterRejected), RefuseQoS0: orZero(o.RefuseQoS0),
 		},
 	})
 	return ad.changedSession(out, err, "share/"+ref.Name+" created")
@@ -202,6 +210,13 @@ func printDeclared(ad *admin, s *view.Share) error {
 		{"DEAD-LETTER-OVERFLOW", fmt.Sprint(d.DeadLetterOverflow)},
 		{"DEDUP-WINDOW", secondsCell(d.DedupWindowS)},
 		{"DUPLICATES", fmt.Sprint(d.Duplicates)},
+		{"PREFETCH", limitCell(d.Prefetch)},
+		{"RETRY-DELAY", secondsCell(command.QueueOptions(d.QueueOptions).FirstRetryS())},
+		{"RETRYING", fmt.Sprint(d.Retrying)},
+		{"DEAD-LETTER-REJECTED", fmt.Sprint(d.DeadLetterRejected)},
+		{"REJECTED", fmt.Sprint(d.Rejected)},
+		{"REFUSE-QOS0", fmt.Sprint(d.RefuseQoS0)},
+		{"SENT-QOS0", fmt.Sprint(d.SentQoS0)},
 		nil,
 	})
 }

@@ -5,14 +5,15 @@ import (
 )
 
 // Fields of Message: 1 topic, 2 payload, 3 props, 4 bits (QoS, 0x4 retain,
-// 0x8 has expiry, 0x10 identify, 0x20 tell user name), 5 expiry, 6 published at, 7 publisher, 8 body, 10 id,
-// 11 user name. 9 is a WillGrant.
+// 0x8 has expiry, 0x10 identify, 0x20 tell user name, 0x40 job), 5 expiry, 6 published at, 7 publisher, 8 body, 10 id,
+// 11 user name, 15 attempt. 9 is a WillGrant.
 const (
 	msgQoS      = 0x3
 	msgRetain   = 0x4
 	msgExpiry   = 0x8
 	msgIdentify = 0x10
 	msgUsername = 0x20
+	msgJob      = 0x40
 )
 
 func (m *Message) bits() uint64 {
@@ -29,13 +30,16 @@ func (m *Message) bits() uint64 {
 	if m.TellUsername {
 		bits |= msgUsername
 	}
+	if m.Job {
+		bits |= msgJob
+	}
 	return bits
 }
 
 // Size is how many bytes Append adds.
 func (m *Message) Size() int {
 	n := sizeBytes(len(m.Topic)) + sizeBytes(len(m.Payload)) + sizeBytes(len(m.Props)) +
-		sizeUint(m.bits()) + sizeUint(uint64(m.PublishedAt)) + sizeBytes(len(m.Publisher))
+		sizeUint(m.bits()) + sizeUint(uint64(m.PublishedAt)) + sizeBytes(len(m.Publisher)) + sizeUint(uint64(m.Attempt))
 	if m.HasExpiry {
 		n += sizeUint(uint64(m.Expiry))
 	}
@@ -70,7 +74,7 @@ func (m *Message) Append(dst []byte) []byte {
 	if m.KeepUsername {
 		dst = putString(dst, 11, m.Username)
 	}
-	return m.ID.Append(dst)
+	return m.ID.Append(putUint(dst, 15, uint64(m.Attempt)))
 }
 
 // Append adds the id to an encoded message that has none.
@@ -107,6 +111,7 @@ func (m *Message) Decode(b []byte) error {
 			m.HasExpiry = bits&msgExpiry != 0
 			m.Identify = bits&msgIdentify != 0
 			m.TellUsername = bits&msgUsername != 0
+			m.Job = bits&msgJob != 0
 			if m.QoS == 3 {
 				f.bad = true
 			}
@@ -125,6 +130,8 @@ func (m *Message) Decode(b []byte) error {
 		case 11:
 			m.Username = f.string()
 			m.KeepUsername = m.Username != ""
+		case 15:
+			m.Attempt = f.u32()
 		}
 	}
 	return f.err("message")

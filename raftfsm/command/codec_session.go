@@ -365,7 +365,7 @@ func (u *Unsubscribe) Decode(b []byte) error {
 }
 
 // AppendAck adds the command. Fields: reference, 4 sent to, 5 done, 6 received, 7 window, 8 share room,
-// 9 claim to. Done and Received must be sorted and start at 1 or above.
+// 9 claim to, 10 failure. Done and Received must be sorted and start at 1 or above.
 func AppendAck(dst []byte, a *Ack) []byte {
 	dst, mark := begin(dst, KindAck)
 	dst = putRef(dst, &a.Ref)
@@ -375,6 +375,7 @@ func AppendAck(dst []byte, a *Ack) []byte {
 	dst = putUint(dst, 7, uint64(a.Window))
 	dst = putUint(dst, 8, uint64(a.ShareRoom))
 	dst = putUint(dst, 9, a.ClaimTo)
+	dst = putUint(dst, 10, uint64(a.Failure))
 	return closeAt(dst, mark)
 }
 
@@ -396,6 +397,8 @@ func (a *Ack) Decode(b []byte) error {
 			a.ShareRoom = uint16(f.max(1<<16 - 1))
 		case 9:
 			a.ClaimTo = f.uint()
+		case 10:
+			a.Failure = Failure(f.u32())
 		default:
 			f.ref(&a.Ref)
 		}

@@ -107,7 +107,7 @@ func (c *ShareMember) Decode(b []byte) error {
 
 // AppendShareDeliver adds the command. Fields: 1 tenant, 2 client id, 3 filter,
 // 4 share, 5 seq, 6 message, 7 expiry, 8 origin, 9 fence, 10 partitions, 11 room, 12 recall,
-// 13 options, 14 suspect, 15 reconfigure.
+// 13 options, 14 suspect, 15 reconfigure, 16 attempt.
 func AppendShareDeliver(dst []byte, c *ShareDeliver) []byte {
 	dst, mark := begin(dst, KindShareDeliver)
 	dst = putString(dst, 1, c.Key.Tenant)
@@ -125,6 +125,7 @@ func AppendShareDeliver(dst []byte, c *ShareDeliver) []byte {
 	dst = putBytes(dst, 13, c.Options.Append(nil))
 	dst = putBool(dst, 14, c.Suspect)
 	dst = putBool(dst, 15, c.Reconfigure)
+	dst = putUint(dst, 16, uint64(c.Attempt))
 	return closeAt(dst, mark)
 }
 
@@ -164,6 +165,8 @@ func (c *ShareDeliver) Decode(b []byte) error {
 			c.Suspect = f.bool()
 		case 15:
 			c.Reconfigure = f.bool()
+		case 16:
+			c.Attempt = f.u32()
 		}
 	}
 	return f.err("share-deliver")

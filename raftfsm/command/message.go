@@ -39,6 +39,10 @@ type Message struct {
 	KeepUsername bool
 	// TellUsername, with Identify, marks the copy for a member that has also asked for Username.
 	TellUsername bool
+	// Job marks a member's copy of a declared queue's message, which its connection must not drop. Attempt is the number
+	// of this delivery, or 0 if the queue counts none. Both need feature level 20.
+	Job     bool
+	Attempt uint32
 	// ViaShard sends a QoS 0 message through the shard of its topic, even if it is not retained. AfterDirect means that
 	// its connection's previous one on the topic may have been forwarded directly. Neither is part of the encoding.
 	ViaShard, AfterDirect bool

@@ -23,10 +23,27 @@ type QueueOptions struct {
 	DeadLetterExpired  bool
 	DeadLetterOverflow bool
 	DedupWindowS       uint32
+
+	// The fields below need feature level 20.
+
+	Prefetch           uint32
+	RetryDelayS        uint32
+	DeadLetterRejected bool
+	RefuseQoS0         bool
 }
 
 // Watched reports whether the queue needs to know how its members fail.
-func (o QueueOptions) Watched() bool { return o.AckTimeoutS != 0 || o.DeliveryLimit != 0 }
+func (o QueueOptions) Watched() bool {
+	return o.AckTimeoutS != 0 || o.DeliveryLimit != 0 || o.RetryDelayS != 0
+}
+
+// FirstRetryS returns the retry delay that is in force, or 0 if the queue counts no attempts.
+func (o QueueOptions) FirstRetryS() uint32 {
+	if !o.Watched() {
+		return 0
+	}
+	return max(1, o.RetryDelayS)
+}
 
 // Queue declares or changes a queue, or handles its messages for an operator.
 // Results: OK, with Index and Gate; NoMatch (no such queue or message); NotEmpty (repeat the command to reach Until);
@@ -50,7 +67,7 @@ type Queue struct {
 	Feed  *Feed
 }
 
-// Failure describes how a member's connection ended with unacknowledged messages.
+// Failure says why a member has not finished a message.
 type Failure uint32
 
 // The flags of a Failure.
@@ -62,6 +79,15 @@ const (
 	FailedDenied Failure = 8
 	// FailedLeft is a DISCONNECT. With FailedProven, the worker may simply have finished.
 	FailedLeft Failure = 16
+
+	// The flags below go with ShareSettle.Returned, and need feature level 20. The first two use up an attempt.
+
+	FailedLost     Failure = 32 // the connection ended
+	FailedTimeout  Failure = 64
+	FailedRejected Failure = 128 // the member answered with an error code
+	FailedExpired  Failure = 256
+	// FailedUnconfirmed means that this member cannot finish them, and that no other may get them.
+	FailedUnconfirmed Failure = 512
 )
 
 // Append adds the options. Records use the same encoding.
@@ -70,7 +96,11 @@ func (o *QueueOptions) Append(dst []byte) []byte {
 	dst = putUint(dst, 2, uint64(o.DeliveryLimit))
 	dst = putBool(dst, 3, o.DeadLetterExpired)
 	dst = putBool(dst, 4, o.DeadLetterOverflow)
-	return putUint(dst, 5, uint64(o.DedupWindowS))
+	dst = putUint(dst, 5, uint64(o.DedupWindowS))
+	dst = putUint(dst, 6, uint64(o.Prefetch))
+	dst = putUint(dst, 7, uint64(o.RetryDelayS))
+	dst = putBool(dst, 8, o.DeadLetterRejected)
+	return putBool(dst, 9, o.RefuseQoS0)
 }
 
 // Decode reads what Append wrote.
@@ -89,6 +119,14 @@ func (o *QueueOptions) Decode(b []byte) error {
 			o.DeadLetterOverflow = f.bool()
 		case 5:
 			o.DedupWindowS = f.u32()
+		case 6:
+			o.Prefetch = f.u32()
+		case 7:
+			o.RetryDelayS = f.u32()
+		case 8:
+			o.DeadLetterRejected = f.bool()
+		case 9:
+			o.RefuseQoS0 = f.bool()
 		}
 	}
 	return f.err("queue options")

@@ -261,6 +261,8 @@ type Ack struct {
 	ShareRoom uint16
 	// ClaimTo lets the connection send the shared QoS 2 entries up to this sequence. It needs feature level 14.
 	ClaimTo uint64
+	// Failure returns the entries in Done to their declared queues. Other entries are finished. It needs feature level 20.
+	Failure Failure
 }
 
 // Receive originates an inbound QoS 2 message of a persistent session, and records its packet id. Without

@@ -114,6 +114,9 @@ type ShareDeliver struct {
 	Suspect bool
 	// Reconfigure takes the place of the message: Options apply to the messages that the member already has.
 	Reconfigure bool
+
+	// Attempt counts the deliveries of a declared queue's message from 1. It needs feature level 20.
+	Attempt uint32
 }
 
 // ShareSettle tells a share which messages a member is done with.

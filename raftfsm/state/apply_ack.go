@@ -35,6 +35,12 @@ func (s *Shard) applyAck(a *command.Ack) command.ResultCode {
 		b.resetDrop() // it has skipped the old window, which a replica that restarts would not do
 		ss.markDirty(s)
 	}
+	if b.watch != nil && !s.legacyQueues() && a.Failure&^command.FailedRejected == 0 {
+		ss.noteAnswers(s, a)
+	}
+	if a.Failure != 0 {
+		ss.returnFailed(s, a)
+	}
 	pending := b.pending()
 	if b.logged != nil {
 		ss.ackLogged(s, a)
@@ -51,10 +57,12 @@ func (s *Shard) applyAck(a *command.Ack) command.ResultCode {
 		}
 	}
 	s.ledger.completed += pending - b.pending()
-	if b.watch != nil && pending > b.pending() {
-		ss.noteProgress(s, a)
-	} else if b.watch != nil && len(b.watch.suspects) > 0 {
-		ss.rewatch(s) // after a PUBCOMP, or past dropped entries, a suspect may be the oldest
+	switch {
+	case b.watch == nil:
+	case s.legacyQueues() && pending > b.pending():
+		ss.legacyProgress(s, a)
+	case !s.legacyQueues() || len(b.watch.suspects) > 0:
+		ss.rewatch(s)
 	}
 	if ss.full {
 		ss.checkFull(s)

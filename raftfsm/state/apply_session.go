@@ -260,6 +260,7 @@ func (s *Shard) disconnect(ss *session) {
 		s.endSession(ss)
 		return
 	}
+	ss.endWatch(s)
 	ss.giveBackUnsent(s)
 	ss.tellShares(s, command.ShareOffline, 0)
 	if ss.box != nil {

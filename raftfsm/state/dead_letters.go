@@ -16,13 +16,15 @@ const (
 	DeadOverflow      DeadReason = 3
 	DeadTooLarge      DeadReason = 4
 	DeadDenied        DeadReason = 5
+	DeadRejected      DeadReason = 6
+	DeadUnconfirmed   DeadReason = 7
 )
 
 // String is the name of the reason in the admin API, or "" for none.
 func (r DeadReason) String() string {
 	return map[DeadReason]string{
 		DeadDeliveryLimit: "delivery_limit", DeadExpired: "expired", DeadOverflow: "overflow",
-		DeadTooLarge: "too_large", DeadDenied: "denied",
+		DeadTooLarge: "too_large", DeadDenied: "denied", DeadRejected: "rejected", DeadUnconfirmed: "unconfirmed",
 	}[r]
 }
 

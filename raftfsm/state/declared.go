@@ -12,15 +12,14 @@ type declared struct {
 	command.QueueOptions
 	dead       *deadLetters
 	duplicates uint64
+	restEnd    int64       // when the next retry delay ends, or 0
+	index      *topicIndex // see share.topics
+	jobs
+	legacyFailures
+}
 
-	// The sets have only messages that are in the queue.
-	suspects rangeSet          // they must be alone in flight
-	failed   rangeSet          // they rest whenever they come back
-	resting  rangeSet          // they are in share.back, but are not assigned
-	retests  rangeSet          // they rest until a member connects, to be its first message
-	failures map[uint64]uint32 // those that count toward the delivery limit
-	resumed  uint64            // the message whose rest ended last
-	restEnd  int64             // when the next rest ends, or 0
+func newDeclared() *declared {
+	return &declared{legacyFailures: legacyFailures{failures: make(map[uint64]uint32)}}
 }
 
 func (sh *share) options() command.QueueOptions {
@@ -92,19 +91,31 @@ func (s *Shard) followDeclaration(t *tenant, sh *share, c *command.ShareMember) 
 
 // declare sets the options of a partition, and passes them on to its members and, from the home, to the others.
 func (sh *share) declare(s *Shard, o command.QueueOptions, strategy command.ShareStrategy) {
+	changed := o != sh.options() || sh.declared == nil && !s.legacyQueues()
 	if sh.declared == nil {
-		sh.declared = &declared{failures: make(map[uint64]uint32)}
+		sh.declared = newDeclared()
 		s.lastSID++
 		sh.addDeadLetters(s, s.lastSID).markDirty(s)
 	}
 	for _, m := range sh.members {
-		if m.count > 0 && o != sh.options() {
+		if m.count > 0 && changed {
 			key := command.SessionKey{Tenant: sh.key.Tenant, ClientID: m.client}
 			d := command.ShareDeliver{Key: key, Filter: sh.key.ClientID, Share: sh.sid, Options: o, Reconfigure: true}
+			if s.marksJobs(o) {
+				d.Attempt = 1
+			}
 			s.originateCommand(key.Tenant, m.client, command.AppendShareDeliver(nil, &d), nil)
 		}
 	}
 	sh.declared.QueueOptions, sh.keepS, sh.strategy, sh.deleteAt = o, command.NeverExpires, strategy, 0
+	for _, m := range sh.members {
+		if sh.updateReady(m); sh.refusesQoS(m) {
+			sh.setOffline(s, m)
+		}
+	}
+	for q := sh.declared; changed && len(q.deferred) > 0; { // their next attempt may not be the last any more
+		sh.wakeJob(s, q.deferred[0].From)
+	}
 	if o.DedupWindowS == 0 {
 		sh.forgetIDs(s)
 	}
@@ -126,10 +137,14 @@ func (sh *share) undeclare(s *Shard) {
 	sh.declared.dead.witnessEnd(s, 0)
 	sh.declared.dead.forget(s)
 	sh.forgetIDs(s)
-	for _, m := range sh.members {
-		m.proven = false
+	for q := sh.declared; len(q.resting) > 0; {
+		sh.wakeJob(s, q.resting[0].From)
 	}
 	sh.declared = nil
+	for _, m := range sh.members {
+		m.proven = false
+		sh.updateReady(m)
+	}
 	sh.schedule(s)
 }
 
@@ -143,4 +158,35 @@ func (sh *share) isDuplicate(s *Shard, m *command.Message) bool {
 	sh.markDirty(s)
 	sh.witnessPublish(s, FateDuplicate, 0)
 	return true
+}
+
+// marksJobs reports whether deliveries have an Attempt. An option can reach a shard before its feature level does.
+func (s *Shard) marksJobs(o command.QueueOptions) bool {
+	return !s.legacyQueues() || o.DeadLetterRejected
+}
+
+// refusesQoS reports whether a member gets no jobs, because it has subscribed before the queue refused its QoS.
+func (sh *share) refusesQoS(m *member) bool { return m.qos == 0 && sh.options().RefuseQoS0 }
+
+// grantedQoS returns the highest QoS that a SUBACK may grant, followed by the lowest. It omits trailing defaults.
+func grantedQoS(o command.QueueOptions) []byte {
+	switch {
+	case o.RefuseQoS0 && o.Watched():
+		return []byte{1, 1}
+	case o.RefuseQoS0:
+		return []byte{2, 1}
+	case o.Watched():
+		return []byte{1}
+	}
+	return nil
+}
+
+// roomOf returns how many messages of this partition a member may hold. The partitions' parts add up to the prefetch.
+func (sh *share) roomOf(m *member) uint64 {
+	q := sh.declared
+	if q == nil || q.Prefetch == 0 || planted("prefetch-ignored") {
+		return uint64(m.room)
+	}
+	count := uint64(max(1, sh.part.Count))
+	return min(uint64(m.room), max(1, (uint64(q.Prefetch)+count-1-uint64(sh.part.Index))/count))
 }

@@ -6,13 +6,17 @@ import "github.com/flotilla-mqtt/flotilla/raftfsm/command"
 type DeclaredView struct {
 	Options                                  command.QueueOptions
 	DeadLetters, DeadLetterBytes, Duplicates uint64
+	Rejected, SentQoS0, Retrying             uint64
 }
 
 func (q *declared) view() *DeclaredView {
 	if q == nil {
 		return nil
 	}
-	return &DeclaredView{Options: q.QueueOptions, DeadLetters: q.dead.box.count, DeadLetterBytes: q.dead.box.bytes, Duplicates: q.duplicates}
+	return &DeclaredView{
+		Options: q.QueueOptions, DeadLetters: q.dead.box.count, DeadLetterBytes: q.dead.box.bytes, Duplicates: q.duplicates,
+		Rejected: q.rejected, SentQoS0: q.sentQoS0, Retrying: q.restingCount - q.blocked.size(),
+	}
 }
 
 // QueueRef names a partition of a shared subscription or, with Dead, its dead letters.
@@ -93,7 +97,7 @@ func (s *Shard) ReadQueue(ref QueueRef, from uint64, maxMsgs, maxBytes int) (Que
 
 func (sh *share) annotate(e QueueEntry, _ []uint32) QueueEntry {
 	if sh.declared != nil {
-		e.Failures = sh.declared.failures[e.Seq]
+		e.Failures = sh.declared.failedAttempts(e.Seq)
 	}
 	for _, m := range sh.members {
 		if m.assigned.contains(e.Seq) {

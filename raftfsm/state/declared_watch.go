@@ -1,22 +1,27 @@
 package state
 
-import "github.com/flotilla-mqtt/flotilla/raftfsm/command"
+import (
+	"slices"
 
-// watch is a member's side of the acknowledgement timeout and the delivery limit. See DESIGN.md.
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
+
+// watch is a member's side of declared queues: it times their jobs, and sends a last attempt alone. See DESIGN.md.
 type watch struct {
-	suspects rangeSet // sequences of the inbox; the first one is still held
-	timed    uint64   // the oldest entry that has a timeout, or 0
-	due      int64    // its deadline
-	overdue  bool     // the gateway was asked to close the connection
-	renewed  bool     // a new connection has moved the deadline
-	proven   bool     // the connection has acknowledged a shared message
-	oldest   uint64   // no entry is older; it is updated only while there are suspects
+	suspects  rangeSet // entries that must be alone in flight; the first one is still held
+	oldest    uint64   // no entry is older; it is updated only when it is needed
+	due       int64    // the next timeout
+	abandoned rangeSet // entries that have timed out, but whose packet IDs the connection still uses
+	legacyWatch
 }
 
 const (
 	causeAckTimeout = "ack_timeout"
 	// kickAgainMS is the time after which a kick is repeated, because effects can be lost.
 	kickAgainMS = 1000
+	// Only a new connection frees the packet IDs of abandoned entries. It is needed when there are maxAbandoned, or
+	// abandonedSpan entries after one, shortly before its ID comes round again.
+	maxAbandoned, abandonedSpan = 1024, 30_000
 )
 
 func (ss *session) ackDue() int64 {
@@ -29,26 +34,35 @@ func (ss *session) ackDue() int64 {
 // movable reports whether an entry may go to another member. It has QoS 2 only if it is older than the options.
 func (it held) movable() bool { return it.qos < 2 }
 
-func isTimed(h *hold, it held) bool { return h.options.AckTimeoutS != 0 && it.movable() }
+// timeoutAt returns the deadline of an entry, or 0 if its timer does not run.
+func (h *hold) timeoutAt(it held) int64 {
+	if it.since == 0 || h.options.AckTimeoutS == 0 {
+		return 0
+	}
+	return it.since + int64(h.options.AckTimeoutS)*1000
+}
 
 // watchHold takes the options of a queue from a delivery. If that has a message, it is the newest entry.
 func (ss *session) watchHold(s *Shard, c *command.ShareDeliver) {
 	b := ss.box
 	if b.watch == nil {
-		if !c.Options.Watched() {
+		if !c.Options.Watched() && c.Attempt == 0 {
 			return
 		}
 		b.watch = new(watch)
 	}
 	for i := range b.holds {
 		if h := &b.holds[i]; h.share == c.Share && h.filter == c.Filter {
-			if _, timed := h.find(b.watch.timed); timed && h.options.AckTimeoutS != c.Options.AckTimeoutS {
-				b.watch.timed = 0
+			if h.options.AckTimeoutS != c.Options.AckTimeoutS {
+				if _, timed := h.find(b.watch.timed); timed {
+					b.watch.timed = 0
+				}
+				h.restartTimers(s, 0)
 			}
-			h.options = c.Options
+			h.options, h.declared = c.Options, c.Attempt != 0
 		}
 	}
-	if c.Suspect && c.Options.DeliveryLimit != 0 {
+	if c.Suspect && c.Options.DeliveryLimit != 0 && !planted("last-attempt-not-alone") {
 		b.watch.suspects.add(b.next - 1)
 	}
 	ss.rewatch(s)
@@ -79,43 +93,86 @@ func (ss *session) rewatch(s *Shard) {
 	if len(w.suspects) > 0 && w.oldest < w.suspects[0].From {
 		w.oldest = s.queues.next(&ss.queue, w.oldest)
 	}
-	timed, due := uint64(0), int64(0)
-	for i := range b.holds {
-		h := &b.holds[i]
-		first := h.items[0]
-		if h.options.AckTimeoutS != 0 && (timed == 0 || first.seq < timed) {
-			timed, due = first.seq, s.clock+int64(h.options.AckTimeoutS)*1000
-		}
-	}
-	if timed != w.timed || timed == 0 {
-		w.timed, w.due, w.overdue, w.renewed = timed, due, false, false
+	if ss.markDirty(s); s.legacyQueues() {
+		ss.legacyDeadline(s)
+	} else if due := ss.nextTimeout(s); due != w.due {
+		w.due = due
 		ss.schedule(s)
 	}
-	ss.markDirty(s)
 }
 
-// restartWatch gives a new connection the whole timeout, but only once for a message. Otherwise a worker that keeps
-// reconnecting would hold its messages forever.
-func (ss *session) restartWatch(s *Shard) {
-	w := ss.box.watch
-	if w == nil {
-		return
+// nextTimeout starts the timer of the oldest entry, and returns when timeOut must run. In a hold, no entry times out
+// before the first.
+func (ss *session) nextTimeout(s *Shard) (due int64) {
+	b, w := ss.box, ss.box.watch
+	if ss.owner != nil && b.needsPacketIDs() {
+		return s.clock
 	}
-	if !w.renewed || w.overdue || w.due == 0 { // a QoS 2 entry stays after its timeout
-		w.timed = 0
+	for i := range b.holds {
+		h := &b.holds[i]
+		first := &h.items[0]
+		if ss.owner == nil { // the options or the feature level are newer than the disconnect
+			if h.options.Watched() && slices.ContainsFunc(h.items, held.movable) {
+				return s.clock
+			}
+			continue
+		}
+		if first.since == 0 && h.options.AckTimeoutS != 0 {
+			if !b.held(w.oldest) {
+				w.oldest = s.queues.next(&ss.queue, w.oldest)
+			}
+			if first.seq == w.oldest {
+				first.since = s.clock
+			}
+		}
+		due = earliest(due, h.timeoutAt(*first))
 	}
-	ss.rewatch(s)
-	w.renewed, w.proven = true, false
+	return due
 }
 
-// noteProgress follows an Ack. A client that works through earlier entries has not reached the timed one yet.
-func (ss *session) noteProgress(s *Shard, a *command.Ack) {
-	w := ss.box.watch
-	if len(a.Done) > 0 && a.Done[0].From < w.timed || len(a.Received) > 0 && a.Received[0].From < w.timed {
-		w.timed = 0
+func (b *inbox) needsPacketIDs() bool {
+	return len(b.watch.abandoned) > 0 && b.next-b.watch.abandoned[0].From > abandonedSpan
+}
+
+// restartTimers starts the timers of the entries that the worker has passed, and restarts those after a sequence.
+func (h *hold) restartTimers(s *Shard, after uint64) {
+	for i := range h.items {
+		it := &h.items[i]
+		if it.since == 0 && it.seq > h.passed {
+			return
+		}
+		if it.since == 0 || it.seq > after {
+			it.since = s.clock
+		}
 	}
-	w.proven = w.proven || len(s.settles) > 0
-	ss.rewatch(s)
+}
+
+// noteAnswers precedes an Ack. A worker that answers a job has passed the earlier ones of its partition, and a worker
+// that answers any message may not have begun the later ones.
+func (ss *session) noteAnswers(s *Shard, a *command.Ack) {
+	b := ss.box
+	for _, r := range a.Done {
+		if len(b.watch.abandoned) > 0 {
+			b.watch.abandoned.cut(r.From, min(r.To, b.next)+1)
+		}
+	}
+	for _, answered := range [...]rangeSet{a.Done, a.Received} {
+		for i := range b.holds {
+			h := &b.holds[i]
+			if len(answered) == 0 || h.options.AckTimeoutS == 0 {
+				continue
+			}
+			for _, it := range h.items {
+				if it.seq > answered[len(answered)-1].To {
+					break
+				}
+				if it.qos > 0 && answered.contains(it.seq) {
+					h.passed = max(h.passed, it.seq)
+				}
+			}
+			h.restartTimers(s, answered[0].From)
+		}
+	}
 }
 
 // isolate ends a page before the first suspect or, once that is the oldest entry, after it.
@@ -130,72 +187,38 @@ func (f *fetch) isolate(b *inbox) {
 
 // timeOut acts on a missed deadline, and returns the number of messages that it has taken from the member.
 func (ss *session) timeOut(s *Shard) int {
-	b, before := ss.box, ss.box.count
-	if ss.owner != nil {
-		b.watch.overdue, b.watch.due = true, s.clock+kickAgainMS
-		s.kick(ss, KickAckTimeout)
-	} else {
-		ss.giveBackTelling(s, isTimed)
-		b.watch.due = 0
+	before := ss.box.count
+	switch {
+	case s.legacyQueues():
+		ss.legacyTimeOut(s)
+	case ss.owner == nil:
+		ss.giveBackTelling(s, countsAttempts)
+		ss.rewatch(s)
+	default:
+		ss.abandonPassed(s)
+		if ss.rewatch(s); s.reached(ss.ackDue()) {
+			ss.kickOverdue(s)
+		}
 	}
 	ss.markDirty(s)
-	return int(before - b.count)
+	return int(before - ss.box.count)
 }
 
-// failure classifies the end of a connection. It returns false if the client is not at fault.
-func (w *watch) failure(cause string) (f command.Failure, failed bool) {
-	if w.proven {
-		f = command.FailedProven
-	}
-	if cause == "client" {
-		f |= command.FailedLeft
-	}
-	switch cause {
-	case "client", "protocol", reasonNetwork: // many workers send DISCONNECT while they exit on an error
-		return f, true
-	case "keep_alive", "slow":
-		return f | command.FailedHung, true
-	}
-	return f | command.FailedHung, cause == causeAckTimeout && w.overdue
-}
-
-// reportFailure tells the queues which messages were in flight when a connection failed. It returns the failed
-// message at once, and after a timeout all that have one. A persistent session keeps the others for its client.
-func (ss *session) reportFailure(s *Shard, d *command.Disconnect) {
-	b := ss.box
-	if b == nil || b.watch == nil || len(b.holds) == 0 {
-		return
-	}
-	failure, failed := b.watch.failure(d.Cause)
-	if !failed {
-		return
-	}
-	blamed := s.queues.next(&ss.queue, 0)
-	if s.queues.next(&ss.queue, blamed+1) > d.SentTo {
-		failure |= command.FailedAlone
-	}
-	if blamed > d.SentTo || failure&(command.FailedAlone|command.FailedHung) == 0 {
-		blamed = 0
-	}
-	for i := range b.holds {
-		h := &b.holds[i]
-		c := command.ShareSettle{Filter: h.filter, Member: ss.key, Share: h.share, Failure: failure}
-		for _, it := range h.items {
-			if it.seq > d.SentTo || it.qos != 1 || !h.options.Watched() {
-				continue
-			}
-			(*rangeSet)(&c.Suspects).add(it.num)
-			if it.seq == blamed {
-				c.Failed = it.num
-			} else if h.options.DeliveryLimit != 0 {
-				b.watch.suspects.add(it.seq)
-			}
+// abandonPassed returns the overdue jobs of a worker that has gone on to later ones. Closing its connection would cost
+// each of its other jobs an attempt.
+func (ss *session) abandonPassed(s *Shard) {
+	w := ss.box.watch
+	left := min(int(ss.receiveMax)/8, maxAbandoned) - int(w.abandoned.size())
+	ss.removeHeld(s, returnReason{failure: command.FailedTimeout}, func(h *hold, it held) bool {
+		if left <= 0 || it.seq > h.passed || !it.movable() || !s.reached(h.timeoutAt(it)) {
+			return false
 		}
-		if len(c.Suspects) > 0 {
-			s.originateCommand(ss.key.Tenant, h.filter, command.AppendShareSettle(nil, &c), nil)
-		}
-	}
-	ss.giveBack(s, func(h *hold, it held) bool {
-		return it.seq == blamed && h.options.Watched() && it.movable() || d.Cause == causeAckTimeout && isTimed(h, it)
+		left--
+		return w.abandoned.add(it.seq)
 	})
+}
+
+func (ss *session) kickOverdue(s *Shard) {
+	ss.box.watch.due = s.clock + kickAgainMS
+	s.kick(ss, KickAckTimeout)
 }

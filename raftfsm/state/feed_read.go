@@ -67,7 +67,7 @@ func (s *Shard) FeedDemand(ref QueueRef) (FeedDemand, bool) {
 	b := sh.box
 	d := FeedDemand{
 		FeedView: *sh.feedView(), Filter: sh.route.filter, Bytes: b.bytes,
-		Waiting: b.count - min(b.count, sh.assigned+sh.parked+sh.declared.resting.size()),
+		Waiting: b.count - min(b.count, sh.assigned+sh.parked+sh.declared.restingCount),
 		Expires: sh.options().DeadLetterExpired, Dropping: sh.feed.dropBelow != 0,
 	}
 	if d.Waiting > 0 {
@@ -75,7 +75,7 @@ func (s *Shard) FeedDemand(ref QueueRef) (FeedDemand, bool) {
 	}
 	d.MaxMessages, d.MaxBytes = sh.limits(&s.settings)
 	for _, m := range sh.online {
-		d.Window, d.IdleWorker = d.Window+uint64(m.room), d.IdleWorker || m.count == 0
+		d.Window, d.IdleWorker = d.Window+sh.roomOf(m), d.IdleWorker || m.count == 0
 	}
 	return d, true
 }

@@ -22,22 +22,27 @@ func TestQueueLosesNothingWhenFeaturesMeet(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		set := drawSettings(t)
 		set.Guarantees, set.Streams, set.KeptOverflow = true, true, command.OverflowRefuse
+		set.FeatureLevel = rapid.SampledFrom([]uint32{20, 20, 0}).Draw(t, "level")
 		w := queueWorld{newWorld(t, 2, set), map[string]bool{}}
 		w.guarantees = true
 		o := w.options()
-		w.shardOf(jobQueue).apply(queueCmd(command.Queue{Op: command.QueueDeclare, Options: o, Partitions: uint16(w.draw("partitions", 3))}))
+		w.shardOf(jobQueue).apply(queueCmd(command.Queue{Op: command.QueueDeclare, Options: o, Partitions: uint16(w.draw("partitions", 3)), Strategy: w.strategy()}))
 		w.carry()
 		for i := range 3 {
 			w.clients = append(w.clients, &worldClient{w: w.world, id: fmt.Sprint("w", i)})
 		}
 		for range 60 {
+			if w.draw("upgrade", 30) == 29 { // one shard at a time
+				set.FeatureLevel = 20
+				w.shards[w.draw("shard", 2)].apply(command.AppendConfigure(nil, &command.Configure{Settings: set}))
+			}
 			w.disturb(&o)
-			w.serve(w.clients[w.draw("client", 3)], w.draw("outcome", 9))
+			w.serve(w.clients[w.draw("client", 3)], w.draw("outcome", 11))
 		}
 		dead := map[string]string{}
 		for round := 0; w.collectDead(dead) > 0; round++ {
 			if round == 200 {
-				t.Fatalf("stuck with %v", w.open)
+				t.Fatalf("stuck with %v in %+v and %+v", w.open, w.shards[0].mach().Shares("", 9), w.shards[1].mach().Shares("", 9))
 			}
 			for _, c := range w.clients {
 				w.serve(c, 0)
@@ -58,7 +63,12 @@ func (w queueWorld) options() command.QueueOptions {
 	return command.QueueOptions{
 		DeliveryLimit: uint32(limit), AckTimeoutS: uint32(max(1-limit, w.draw("timeout", 3))),
 		DeadLetterExpired: true, DeadLetterOverflow: w.draw("overflow", 2) == 0,
+		Prefetch: uint32(w.draw("prefetch", 4)), DeadLetterRejected: true,
 	}
+}
+
+func (w queueWorld) strategy() command.ShareStrategy {
+	return command.ShareHashTopic - command.ShareStrategy(w.draw("strategy", 4))
 }
 
 func (w queueWorld) advance() {
@@ -76,7 +86,7 @@ func (w queueWorld) disturb(o *command.QueueOptions) {
 		edit := func(m *command.Message) { m.HasExpiry, m.Expiry = expiryS > 0, expiryS }
 		w.open[job] = true
 		for _, sh := range w.shards {
-			sh.apply(toStreams("job/"+job, job, edit), pub("other", "", byte(what%2), edit))
+			sh.apply(toStreams(fmt.Sprint("job/", w.pubs%4), job, edit), pub("other", "", byte(what%2), edit))
 		}
 	case what < 10:
 		w.carry()
@@ -88,7 +98,7 @@ func (w queueWorld) disturb(o *command.QueueOptions) {
 	case what == 15:
 		was := *o
 		*o = w.options()
-		w.shardOf(jobQueue).apply(queueCmd(command.Queue{Op: command.QueueChange, Previous: was, Options: *o}))
+		w.shardOf(jobQueue).apply(queueCmd(command.Queue{Op: command.QueueChange, Previous: was, Options: *o, Strategy: w.strategy()}))
 	case what == 16:
 		w.kill("n1")
 	case what == 17:
@@ -140,6 +150,11 @@ func (w queueWorld) serve(c *worldClient, outcome int) {
 	case 6:
 		sh.apply(command.AppendUnsubscribe(nil, &command.Unsubscribe{Ref: c.ref, Filters: []string{jobQueue}}), closedBy(c.ref, "client", sentTo))
 		c.connected = false
+	case 7:
+		sh.apply(ackFailed(c.ref, d.Seq, command.FailedRejected))
+	case 8: // it skips the others
+		d = page.Deliveries[len(page.Deliveries)-1]
+		fallthrough
 	default:
 		delete(w.open, string(d.Msg.Payload))
 		sh.apply(ack(c.ref, sentTo, d.Seq))

@@ -156,7 +156,7 @@ func (w *world) collectDead(outcome map[string]string) (queued uint64) {
 // The world compares a replica in memory with one that restarts, and checks the ledger, after every command.
 func TestQueueOperationsDoNotDependOnStorage(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := newWorld(t, 2, command.ShardSettings{Guarantees: true, Streams: true, FewExpired: true, ShareMaxMessages: 4})
+		w := newWorld(t, 2, command.ShardSettings{Guarantees: true, Streams: true, FewExpired: true, ShareMaxMessages: 4, FeatureLevel: rapid.SampledFrom([]uint32{20, 0}).Draw(t, "level")})
 		sh := w.shardOf(jobQueue)
 		k := &jobWorker{w: w, ref: command.SessionRef{SessionKey: key("w")}, window: 2, expiryS: uint32(5 * w.draw("persistent", 2))}
 		options := command.QueueOptions{DeliveryLimit: 1, DeadLetterExpired: true, DeadLetterOverflow: true, DedupWindowS: 2}

@@ -110,7 +110,7 @@ func (ss *session) describe(_ *Shard, f *Filling) {
 // QoS 2 to release a packet id.
 func (ss *session) onExpiry(s *Shard, seq uint64, t *tick) int {
 	perhaps := seq <= ss.box.perhapsSent(ss)
-	if perhaps && t.Rules >= 2 {
+	if perhaps && t.Rules >= 2 || ss.returnExpired(s, seq) {
 		return 1
 	}
 	s.dropped.Expired++

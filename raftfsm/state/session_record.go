@@ -28,6 +28,7 @@ const (
 	recLogged    = 1 << 17
 	recWatch     = 1 << 18
 	recSeparate  = 1 << 19
+	recJobs      = 1 << 20
 )
 
 // appendLogical writes what replicas agree on: bits, sid, epoch, owner, token,
@@ -59,6 +60,7 @@ func (ss *session) appendLogical(dst []byte) []byte {
 	set(ss.box != nil && ss.box.maxPacket != 0, recMaxPacket)
 	set(ss.box != nil && ss.box.logged != nil, recLogged)
 	set(ss.box != nil && ss.box.watch != nil, recWatch)
+	set(ss.box != nil && ss.box.hasJobs(), recJobs)
 	set(ss.cancelled != nil, recCancelled)
 	dst = putUvarint(dst, bits)
 	dst = putUvarint(putUvarint(dst, ss.sid), ss.epoch)
@@ -124,6 +126,9 @@ func (b *inbox) appendLogical(dst []byte) []byte {
 	if b.watch != nil {
 		dst = b.appendWatch(dst)
 	}
+	if b.hasJobs() {
+		dst = b.appendJobs(dst)
+	}
 	return dst
 }
 
@@ -188,7 +193,9 @@ func (ss *session) read(v []byte, logs map[uint64]*broadcastLog) (ownerKey, erro
 			b.logged = r.logged(logs)
 		}
 		if bits&recWatch != 0 {
-			r.watch(b)
+			if r.watch(b); bits&recJobs != 0 {
+				r.heldJobs(b)
+			}
 		}
 		ss.box = b
 		if err := b.readTail(&r); err != nil {

@@ -18,7 +18,7 @@ type share struct {
 	open bool
 	// cursor: what waits at or above was never assigned. Below, back waits: it was
 	// given back, and goes first; what members have parked waits, too; everything else
-	// there is assigned or skipped.
+	// there is assigned, skipped or resting.
 	cursor   uint64
 	back     rangeSet
 	assigned uint64
@@ -60,7 +60,7 @@ type member struct {
 
 // isAssigned reports whether a member has a message that is in the queue.
 func (sh *share) isAssigned(num uint64) bool {
-	if num >= sh.cursor || sh.back.contains(num) {
+	if num >= sh.cursor || sh.back.contains(num) || sh.declared.rests(num) {
 		return false
 	}
 	if sh.skipped.low != 0 {
@@ -212,8 +212,8 @@ func (s *Shard) applyShareMember(c *command.ShareMember) command.Result {
 	switch {
 	case c.Event == command.ShareBarrier:
 		r.Gate = s.lastOrigin
-		if !created && sh.options().Watched() {
-			r.Codes = []byte{1} // the highest QoS that a SUBACK may grant
+		if !created {
+			r.Codes = grantedQoS(sh.options())
 		}
 		return r
 	case !ofMember:
@@ -312,7 +312,7 @@ func (sh *share) takeBack(s *Shard, m *member, c *command.ShareMember) {
 // setOnline gives a member the connection that an event names. One of a process that
 // is known to be lost is none: its shard will say so, too.
 func (sh *share) setOnline(s *Shard, m *member, c *command.ShareMember) {
-	if l := s.lanes[c.Node]; c.Node == "" || l != nil && c.Incarnation <= l.lost {
+	if l := s.lanes[c.Node]; c.Node == "" || l != nil && c.Incarnation <= l.lost || sh.refusesQoS(m) {
 		sh.setOffline(s, m)
 		return
 	}
@@ -330,7 +330,7 @@ func (sh *share) setOnline(s *Shard, m *member, c *command.ShareMember) {
 	if sh.declared != nil {
 		sh.startRetest(m)
 	}
-	sh.ready.update(m, m.ready())
+	sh.updateReady(m)
 }
 
 func (sh *share) setOffline(s *Shard, m *member) {
@@ -398,19 +398,23 @@ func (s *Shard) applyShareSettle(c *command.ShareSettle) command.ResultCode {
 		return command.OK
 	}
 	for _, num := range m.take(c.Done) {
-		sh.declared.finish(m, num)
+		sh.forgetJob(s, num)
+		sh.declared.prove(s, m)
+		if sh.declared != nil && m.qos == 0 && !sh.declared.isLegacy(s) {
+			sh.declared.sentQoS0++
+		}
 		sh.assigned--
 		sh.discard(s, num)
 	}
 	sh.takeReturned(s, m, c)
-	sh.ready.update(m, m.ready())
+	sh.updateReady(m)
 	sh.dropMember(m)
 	sh.markDirty(s)
 	if sh.full {
 		sh.checkLimits(s)
 	}
 	// After any other return, the member's event follows, and may take it offline.
-	if len(c.Returned) == 0 || c.TooLarge || c.Failure == command.FailedDenied || m.left {
+	if len(c.Returned) == 0 || c.TooLarge || c.Failure != 0 && c.Failure&command.FailedLost == 0 || m.left {
 		sh.assign(s)
 	}
 	return command.OK
@@ -420,7 +424,11 @@ func (s *Shard) applyShareSettle(c *command.ShareSettle) command.ResultCode {
 func (sh *share) requeue(s *Shard, num uint64) {
 	sh.back.add(num)
 	s.ledger.in++
-	if sh.declared != nil && sh.requeueFailed(s, num) {
+	switch {
+	case sh.declared == nil:
+	case !sh.declared.isLegacy(s):
+		sh.delayReturned(s, num)
+	case sh.requeueFailed(s, num):
 		return
 	}
 	if e, _ := s.queues.get(&sh.queue, num); e.expiresAt != 0 && e.expiresAt <= s.clock { // ticks left it to its member
@@ -431,7 +439,7 @@ func (sh *share) requeue(s *Shard, num uint64) {
 // dropWaiting takes a message out of the queue that no member has.
 func (sh *share) dropWaiting(s *Shard, num uint64) {
 	sh.back.remove(num)
-	sh.declared.forget(num)
+	sh.forgetJob(s, num)
 	if sh.parked > 0 {
 		for _, m := range sh.members {
 			if m.parked.remove(num) {
@@ -458,4 +466,9 @@ func (m *member) take(ranges []command.Range) (out []uint64) {
 	return out
 }
 
-func (m *member) ready() bool { return m.node != "" && !m.left && m.count < uint64(m.room) }
+// isReady reports whether a member can take another message. updateReady must follow each change of that.
+func (sh *share) isReady(m *member) bool {
+	return m.node != "" && !m.left && m.count < sh.roomOf(m) && (sh.declared == nil || !sh.declared.runsAlone(m))
+}
+
+func (sh *share) updateReady(m *member) { sh.ready.update(m, sh.isReady(m)) }

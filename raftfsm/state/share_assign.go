@@ -95,9 +95,18 @@ func (s *Shard) assignLeft() {
 // million may have expired while the cluster was down, and Ticks have not come to them when the first member
 // is back.
 func (sh *share) assignBehind(s *Shard, most *int) {
-	if sh.declared != nil {
-		defer sh.planRest(s)
+	switch {
+	case sh.declared == nil:
+		sh.assignWaiting(s, most)
+	case sh.declared.isLegacy(s):
+		sh.assignWaiting(s, most)
+		sh.planRest(s)
+	default:
+		sh.assignJobs(s, most)
 	}
+}
+
+func (sh *share) assignWaiting(s *Shard, most *int) {
 	if sh.parked > 0 {
 		if sh.strategyInForce(s) != command.ShareHashTopic && !sh.hasSizeLimit() {
 			sh.unpark(sh.members...)
@@ -131,22 +140,32 @@ func (sh *share) assignBehind(s *Shard, most *int) {
 			m, _ = sh.fitMember(s, m, msg)
 			sh.markDirty(s) // the sticky member may have changed, even if the message has to wait
 		}
-		switch {
-		case m.pos > 0:
-			sh.give(s, m, num, msg)
-		case m.node == "" && s.settings.FeatureLevel >= levelShareSkip:
-			ok = sh.skip(s, num, msg)
-		case sh.mayPark(m):
-			sh.park(m, num)
-			sh.markDirty(s)
-		default:
-			ok = false
+		if sh.declared != nil {
+			ok = sh.placeJob(s, m, num, msg)
+		} else {
+			ok = sh.place(s, m, num, msg)
 		}
 		s.msgs.release(msg)
 		if !ok {
 			return
 		}
 	}
+}
+
+// place gives a message to the chosen member, or lets it wait for that one. It returns false if the queue must wait.
+func (sh *share) place(s *Shard, m *member, num uint64, msg *message) bool {
+	switch {
+	case m.pos > 0:
+		sh.give(s, m, num, msg)
+	case m.node == "" && s.settings.FeatureLevel >= levelShareSkip:
+		return sh.skip(s, num, msg)
+	case sh.mayPark(m):
+		sh.park(m, num)
+		sh.markDirty(s)
+	default:
+		return false
+	}
+	return true
 }
 
 // maxParked bounds the messages that wait for one member while others are served.
@@ -245,7 +264,7 @@ func (sh *share) nextAssignable(s *Shard) (uint64, bool) {
 	if num, ok := sh.firstReturned(); ok {
 		return num, true
 	}
-	if b.count == sh.assigned+sh.parked {
+	if b.count == sh.assigned+sh.parked || sh.declared != nil && sh.declared.restingCount >= maxRestingJobs {
 		return 0, false
 	}
 	return sh.front(s, sh.cursor)
@@ -256,6 +275,9 @@ func (sh *share) longestWaiting(s *Shard) (num uint64, ok bool) {
 	num, ok = sh.nextSkipped(s, 0)
 	if len(sh.back) > 0 && (!ok || sh.back[0].From < num) {
 		num, ok = sh.back[0].From, true
+	}
+	if q := sh.declared; q != nil && len(q.resting) > 0 && (!ok || q.resting[0].From < num) {
+		num, ok = q.resting[0].From, true
 	}
 	if sh.parked > 0 {
 		for _, m := range sh.members {
@@ -299,10 +321,13 @@ func (sh *share) give(s *Shard, m *member, num uint64, msg *message) {
 	m.count++
 	sh.assigned++
 	s.ledger.out++
-	sh.ready.update(m, m.ready())
+	sh.updateReady(m)
 	d := command.ShareDeliver{Key: command.SessionKey{Tenant: sh.key.Tenant, ClientID: m.client}, Filter: sh.key.ClientID, Share: sh.sid, Seq: num, Fence: m.fence}
 	if q := sh.declared; q != nil {
-		d.Options, d.Suspect = q.QueueOptions, q.suspects.contains(num)
+		d.Options, d.Suspect = q.QueueOptions, q.alone.contains(num) || q.suspects.contains(num)
+		if s.marksJobs(d.Options) {
+			d.Attempt = q.failedAttempts(num) + 1
+		}
 	}
 	s.encoded = command.AppendShareDeliver(s.encoded[:0], &d)
 	s.originateCommand(sh.key.Tenant, m.client, bytes.Clone(s.encoded), msg)

@@ -23,17 +23,22 @@ const maxShareRoom = 128
 // hold lists which entries of an inbox belong to a share. A share that ended and
 // began anew has another number. Shares keep holds short, see maxShareRoom.
 type hold struct {
-	filter  string // the key of the share
-	share   uint64
-	items   []held               // sorted
-	options command.QueueOptions // stored with inbox.watch
+	filter string // the key of the share
+	share  uint64
+	items  []held // sorted
+
+	// The fields below are stored with inbox.watch.
+	options  command.QueueOptions
+	declared bool   // the queue decides what happens to an entry that is not finished
+	passed   uint64 // the newest entry that the client has answered, if there is a timeout
 }
 
 // held is an entry that belongs to a share.
 type held struct {
-	seq uint64 // in the inbox
-	num uint64 // in the queue of the share
-	qos byte
+	seq   uint64 // in the inbox
+	num   uint64 // in the queue of the share
+	since int64  // when its acknowledgement timeout began, or 0
+	qos   byte
 }
 
 func (h *hold) find(seq uint64) (int, bool) {
@@ -219,7 +224,7 @@ func (ss *session) giveBackOf(s *Shard, key string) {
 
 // settleAll ends all holds of a session that ends, and tells how many there were.
 // Nobody else may get a QoS 2 message that was perhaps sent (v5:MQTT-4.8.2-5): that
-// is counted as dropped. The rest goes to others.
+// is counted as dropped, or becomes a dead letter. The rest goes to others.
 func (ss *session) settleAll(s *Shard) uint64 {
 	b := ss.box
 	if b == nil || len(b.holds) == 0 {
@@ -229,9 +234,11 @@ func (ss *session) settleAll(s *Shard) uint64 {
 	n := uint64(0)
 	for i := range b.holds {
 		h := &b.holds[i]
-		var returned rangeSet
+		var returned, unconfirmed rangeSet
 		for _, it := range h.items {
 			switch {
+			case it.qos == 2 && it.seq <= sent && h.declared:
+				unconfirmed.add(it.num)
 			case it.qos == 2 && it.seq <= sent:
 				ss.countUncertain(s, it.seq)
 				s.settle(ss.key, h, it.num)
@@ -243,6 +250,7 @@ func (ss *session) settleAll(s *Shard) uint64 {
 			n++
 		}
 		ss.tellReturned(s, h, returned, returnUndelivered)
+		ss.tellReturned(s, h, unconfirmed, returnReason{failure: command.FailedUnconfirmed})
 	}
 	holds := b.holds
 	b.holds, s.witness.settled = nil, holds
@@ -371,9 +379,14 @@ func (s *Shard) applyShareDeliver(c *command.ShareDeliver) command.ResultCode {
 	if c.ExpiryMS != 0 && !c.Options.DeadLetterExpired { // only the queue can make a dead letter
 		expiresAt = s.clock + int64(min(c.ExpiryMS, 1<<52))
 	}
+	if m.Job = c.Attempt != 0; c.Options.Watched() {
+		m.Attempt = c.Attempt
+	}
 	if u.bits&subIdentify != 0 {
 		m.TellUsername = u.bits&subUsername != 0
 		raw = identified(m, c)
+	} else if m.Job {
+		raw = m.Append(make([]byte, 0, m.Size()))
 	}
 	msg := s.msgs.create(raw, expiresAt, large)
 	msg.refs++

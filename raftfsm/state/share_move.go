@@ -54,7 +54,7 @@ func (sh *share) deadLetter(s *Shard, num uint64, why DeadReason) (extraItems in
 	if planted("dead-letter-lost") {
 		return s.moveWaiting(sh, num, func(*message) { s.ledger.completed++ })
 	}
-	return s.moveWaiting(sh, num, func(msg *message) { q.dead.put(s, msg, why, q.failures[num]) })
+	return s.moveWaiting(sh, num, func(msg *message) { q.dead.put(s, msg, why, q.failedAttempts(num)) })
 }
 
 // takeMessages removes or retries messages, and returns their number.

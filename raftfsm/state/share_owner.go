@@ -26,10 +26,17 @@ func (sh *share) deadline() int64 {
 }
 
 func (sh *share) onDeadline(s *Shard, t *tick) {
-	if q := sh.declared; q == nil {
+	q := sh.declared
+	if q == nil {
 		sh.end(s)
-	} else if sh.expireIDs(s, q.DedupWindowS, &t.trim); s.reached(q.restEnd) {
+		return
+	}
+	switch sh.expireIDs(s, q.DedupWindowS, &t.trim); {
+	case !s.reached(q.restEnd):
+	case q.isLegacy(s):
 		sh.endRest(s)
+	default:
+		sh.endDelays(s)
 	}
 }
 

@@ -16,6 +16,7 @@ const (
 	shareDeclared = 1 << 5 // appendDeclared follows the members
 	shareRetests  = 1 << 6 // declared.retests follows that
 	shareSkipped  = 1 << 7 // skipped.fields follow that
+	shareJobs     = 1 << 8 // declared.jobs follows the retests
 )
 
 // appendLogical writes what replicas agree on of a share: bits, terms, partitions, sid, next, count,
@@ -34,6 +35,9 @@ func (sh *share) appendLogical(dst []byte) []byte {
 		bits |= shareDeclared
 		if len(sh.declared.retests) > 0 {
 			bits |= shareRetests
+		}
+		if !sh.declared.isEmpty() {
+			bits |= shareJobs
 		}
 	}
 	if sh.skipped.low != 0 {
@@ -74,6 +78,9 @@ func (sh *share) appendLogical(dst []byte) []byte {
 	}
 	if bits&shareRetests != 0 {
 		dst = putRanges(dst, sh.declared.retests)
+	}
+	if bits&shareJobs != 0 {
+		dst = sh.declared.append(dst)
 	}
 	if bits&shareSkipped != 0 {
 		for _, f := range sh.skipped.fields() {
@@ -117,6 +124,9 @@ func (s *Shard) loadShare(k, v []byte) error {
 		if r.declared(sh); bits&shareRetests != 0 {
 			sh.declared.retests = r.ranges()
 		}
+		if bits&shareJobs != 0 {
+			sh.declared.jobs = r.jobs()
+		}
 	}
 	if bits&shareSkipped != 0 {
 		for _, f := range sh.skipped.fields() {
@@ -131,6 +141,9 @@ func (s *Shard) loadShare(k, v []byte) error {
 		return err
 	}
 	sh.register(s)
+	for _, m := range sh.online {
+		sh.updateReady(m)
+	}
 	return r.err("share")
 }
 
@@ -146,5 +159,4 @@ func (sh *share) addLoaded(m *member) {
 		sh.online = append(sh.online, m)
 		sh.joinNode(m)
 	}
-	sh.ready.update(m, m.ready())
 }

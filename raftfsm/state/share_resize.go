@@ -25,6 +25,6 @@ func (sh *share) resizeMember(s *Shard, m *member, c *command.ShareMember) {
 		return
 	}
 	m.room = c.Room
-	sh.ready.update(m, m.ready())
+	sh.updateReady(m)
 	sh.assign(s)
 }

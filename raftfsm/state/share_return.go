@@ -80,12 +80,15 @@ func (s *Shard) applyRecall(c *command.ShareDeliver) command.ResultCode {
 }
 
 // returnReason says why a member returns messages.
-type returnReason byte
+type returnReason struct {
+	failure  command.Failure
+	tooLarge bool
+}
 
-const (
-	returnUndelivered returnReason = iota
-	returnTooLarge
-	returnDenied
+var (
+	returnUndelivered = returnReason{}
+	returnTooLarge    = returnReason{tooLarge: true}
+	returnDenied      = returnReason{failure: command.FailedDenied}
 )
 
 // tellReturned lists for a share the messages that have left a member's inbox undelivered. The member's event only
@@ -95,10 +98,7 @@ func (ss *session) tellReturned(s *Shard, h *hold, returned rangeSet, why return
 		return
 	}
 	s.ledger.out += returned.size()
-	c := command.ShareSettle{Filter: h.filter, Member: ss.key, Share: h.share, Returned: returned, TooLarge: why == returnTooLarge}
-	if why == returnDenied {
-		c.Failure = command.FailedDenied
-	}
+	c := command.ShareSettle{Filter: h.filter, Member: ss.key, Share: h.share, Returned: returned, TooLarge: why.tooLarge, Failure: why.failure}
 	s.originateCommand(ss.key.Tenant, h.filter, command.AppendShareSettle(nil, &c), nil)
 }
 
@@ -113,9 +113,13 @@ func (sh *share) takeReturned(s *Shard, m *member, c *command.ShareSettle) {
 		switch {
 		case c.TooLarge:
 			sh.requeueTooLarge(s, m, num)
-		case c.Failure == command.FailedDenied && sh.declared != nil:
+		case sh.declared != nil:
+			sh.judgeReturned(s, num, c.Failure)
+		case c.Failure&(command.FailedRejected|command.FailedUnconfirmed) != 0: // its queue has been deleted
 			s.ledger.in++
-			sh.deadLetter(s, num, DeadDenied)
+			s.dropped.SessionEnded++
+			sh.witnessEntry(s, FateSessionEnded, num)
+			sh.dropWaiting(s, num)
 		default:
 			sh.requeue(s, num)
 		}

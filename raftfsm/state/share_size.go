@@ -81,7 +81,7 @@ func (sh *share) fitMember(s *Shard, chosen *member, msg *message) (*member, boo
 	// limit, so that nextBySize offers it to all of them.
 	best := fit[0]
 	for _, m := range fit[1:] {
-		if m.ready() && (!best.ready() || m.turn < best.turn) || !best.ready() && m.sizeLimit() < best.sizeLimit() {
+		if sh.isReady(m) && (!sh.isReady(best) || m.turn < best.turn) || !sh.isReady(best) && m.sizeLimit() < best.sizeLimit() {
 			best = m
 		}
 	}

@@ -94,7 +94,7 @@ func (sh *share) view(s *Shard) ShareView {
 	for _, m := range sh.members {
 		v.Members = append(v.Members, ShareMemberView{
 			Key: command.SessionKey{Tenant: sh.key.Tenant, ClientID: m.client}, Online: m.node != "", Node: m.node,
-			Room: int(m.room), Assigned: int(m.count), QoS: m.qos, Left: m.left,
+			Room: int(sh.roomOf(m)), Assigned: int(m.count), QoS: m.qos, Left: m.left,
 		})
 	}
 	return v

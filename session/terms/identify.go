@@ -59,22 +59,29 @@ func Identified(m *command.Message) []byte {
 // appendPublished adds a publisher's properties without ID and the reserved user properties. It returns the first
 // ID that is not empty.
 func appendPublished(dst, props []byte, reserved ...string) (out []byte, id string) {
+	out = appendWithout(dst, props, func(key, value []byte) bool {
+		if string(key) == ID && id == "" {
+			id = string(value)
+		}
+		return string(key) == ID || slices.Contains(reserved, string(key))
+	})
+	return out, id
+}
+
+// appendWithout adds a message's properties, except the user properties that omit selects.
+func appendWithout(dst, props []byte, omit func(key, value []byte) bool) []byte {
 	_ = mqtt.ReadProps(props, func(p mqtt.Property) bool { // they were checked when they were published
 		switch {
 		case p.ID == mqtt.PropPayloadFormat:
 			dst = append(dst, byte(p.ID), byte(p.Num))
 		case p.ID != mqtt.PropUser:
 			dst = appendSized(append(dst, byte(p.ID)), p.Value)
-		case string(p.Key) == ID:
-			if id == "" {
-				id = string(p.Value)
-			}
-		case !slices.Contains(reserved, string(p.Key)):
+		case !omit(p.Key, p.Value):
 			dst = appendUser(dst, p.Key, p.Value)
 		}
 		return true
 	})
-	return dst, id
+	return dst
 }
 
 // sendable returns "" for a name that is no MQTT string, as one from a token or a certificate may be. The

@@ -17,6 +17,8 @@ const (
 	PropUsername = "flotilla-username"
 	// PropVia names a broker or a connector that the message has passed. It may be repeated.
 	PropVia = "flotilla-via"
+	// propAttempt describes the delivery to the connector, so it is not passed on.
+	propAttempt = "flotilla-attempt"
 )
 
 // Message is one message in the hands of a connector. It owns its memory.
@@ -60,6 +62,7 @@ func FromPublish(p *mqtt.Publish, now time.Time) *Message {
 	m.Username = m.TakeAfter(PropClient, PropUsername)
 	m.SetID(m.Take(PropID))
 	m.Client = m.Take(PropClient)
+	m.Take(propAttempt)
 	return m
 }
 
