@@ -101,6 +101,7 @@ func streamRows() []accessRow {
 		{"GET /api/v1/shares/{id}/messages", RoleOperator, forTenants | audited},
 		{"DELETE /api/v1/shares/{id}/messages", RoleOperator, forTenants | repairs},
 		{"DELETE /api/v1/shares/{id}/messages/{message}", RoleOperator, forTenants | repairs},
+		{"POST /api/v1/shares/{id}/rewind", RoleOperator, forTenants},
 		{"POST /api/v1/shares/{id}/retry", RoleOperator, forTenants},
 		{"POST /api/v1/shares/{id}/retry/{message}", RoleOperator, forTenants},
 	}

@@ -63,6 +63,9 @@ func etagOf(v any) string {
 		if o.Declared != nil {
 			o.Declared = &view.DeclaredQueue{QueueOptions: o.Declared.QueueOptions}
 		}
+		if o.Group != nil {
+			o.Group = &view.ConsumerGroup{Stream: o.Group.Stream}
+		}
 		o.Members = slices.Clone(o.Members)
 		for i := range o.Members {
 			o.Members[i].Assigned = 0

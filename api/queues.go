@@ -125,6 +125,7 @@ func queueExamples() []any {
 		view.NewQueue{Name: "workers", Filter: exampleFilter, QueueOptions: view.QueueOptions{AckTimeoutS: 30, DeliveryLimit: 3}},
 		view.QueueChange{DeliveryLimit: new(uint32(5))},
 		view.QueueMessage{ID: "0-4-17", State: view.StateQueued, StoredMessage: storedExample()},
+		view.GroupRewind{To: "earliest"},
 		view.QueueResult{Messages: 1},
 	}
 }

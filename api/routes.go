@@ -36,6 +36,7 @@ func (s *Server) routes() error {
 	s.messageRoutes(a)
 	s.streamRoutes(a)
 	s.backfillRoutes(a)
+	s.consumerGroupRoutes(a)
 	s.delayedRoutes(a)
 	s.queueRoutes(a)
 	s.memberRoutes(a)

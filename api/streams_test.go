@@ -80,6 +80,10 @@ func (f *fakeNode) ChangeQueue(context.Context, string, string, view.QueueChange
 	return s, f.err
 }
 
+func (f *fakeNode) RewindGroup(context.Context, string, string, string) (s view.Share, _ error) {
+	return s, f.err
+}
+
 func (f *fakeNode) QueueMessages(context.Context, view.QueueRef, view.Query) (view.Page[view.QueueMessage], error) {
 	return view.Page[view.QueueMessage]{Next: "1"}, f.err
 }

@@ -23,7 +23,7 @@ var (
 	// ErrDelayed refuses wills and filters below $delayed/.
 	ErrDelayed = errors.New("$delayed/ is only for publishes: subscribe to the real topic, and delay a will with the Will Delay Interval")
 	// ErrStreamTopic refuses topics below $stream/, and shared subscriptions to them.
-	ErrStreamTopic = errors.New("$stream/ starts a subscription to a stream: it cannot start a topic or be shared")
+	ErrStreamTopic = errors.New("$stream/ starts a subscription to a stream: it cannot start a topic or be shared (see flotilla share create --stream)")
 	// ErrForeignPrefix refuses EMQX's unnamed streams and queues, and the ordered shares of BifroMQ.
 	ErrForeignPrefix = errors.New("$s/, $q/ and $oshare/ are not supported: use $stream/NAME or $share/NAME/FILTER")
 	// ErrExclusive refuses topics and filters below $exclusive/.

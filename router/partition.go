@@ -75,7 +75,7 @@ func (t *Table) Partitions(tenant, filter, name string) (count int) {
 	if routes := t.tenants[tenant]; routes != nil {
 		routes.trie.At(filter, func(_ uint64, r *record) {
 			for i := range r.groups {
-				if plain, p := CutPartition(r.groups[i].Name); plain == name && p.Index == 0 {
+				if plain, p := cutShareName(r.groups[i].Name); plain == name && p.Index == 0 {
 					count = max(1, int(p.Count))
 				}
 			}

@@ -216,7 +216,7 @@ func (t *Table) Shares(tenant, filter string) map[string]bool {
 	if routes := t.tenants[tenant]; routes != nil {
 		routes.trie.At(filter, func(_ uint64, r *record) {
 			for i := range r.groups {
-				name, p := CutPartition(r.groups[i].Name)
+				name, p := cutShareName(r.groups[i].Name)
 				names[p.Key(name)] = true
 			}
 		})
@@ -328,6 +328,9 @@ func (g *gather) add(shard uint32, r *record, dead map[string]uint64) {
 // unless one of them is hidden.
 func (g *gather) addGroups(shard uint32, filter string, r *record, dead map[string]uint64) {
 	for _, group := range r.groups {
+		if IsConsumerGroup(group.Name) {
+			continue
+		}
 		nodes := group.Nodes
 		hidden := func(n ShareNode) bool { return n.Incarnation <= dead[n.Node] }
 		if slices.ContainsFunc(nodes, hidden) {

@@ -80,6 +80,7 @@ func New(p Parts) *Admin {
 		scans: make(chan struct{}, maxScans),
 	}
 	ad.backfills = ad.newBackfills()
+	ad.gateway.SetFeeders(ad.backfills.WakeFeeders)
 	return ad
 }
 

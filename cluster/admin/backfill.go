@@ -27,7 +27,8 @@ func (ad *Admin) newBackfills() *backfill.Service {
 	}
 }
 
-// FollowBackfills starts and stops this node's work on backfills. The node calls it from one goroutine.
+// FollowBackfills starts and stops this node's work on backfills and consumer groups. The node calls it from one
+// goroutine, at least once a second.
 func (ad *Admin) FollowBackfills() { ad.backfills.Follow() }
 
 // StartBackfill begins to copy a time range of a stream into a shared subscription.

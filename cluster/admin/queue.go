@@ -24,12 +24,17 @@ func (ad *Admin) DeclareQueue(ctx context.Context, in view.NewQueue) (view.Share
 	if in.Partitions < 0 || in.Partitions > router.MaxPartitions {
 		return view.Share{}, view.Refuse(view.CodeInvalid, "a queue has 1 to %d partitions", router.MaxPartitions)
 	}
+	start, err := ad.planGroup(ctx, &in)
+	if err != nil {
+		return view.Share{}, err
+	}
 	ref := view.QueueRef{Name: in.Name, Filter: in.Filter}
-	c := command.Queue{Op: command.QueueDeclare, Options: command.QueueOptions(in.QueueOptions), Partitions: uint16(in.Partitions)}
+	c := command.Queue{Op: command.QueueDeclare, Options: command.QueueOptions(in.QueueOptions), Partitions: uint16(in.Partitions), Group: start}
 	home, err := ad.queueHome(ctx, ref)
 	switch {
 	case err == nil:
 		c.Partitions = cmp.Or(c.Partitions, home.Partition.Count)
+		err = checkSameSource(in.Name, home, start)
 	case errors.Is(err, view.ErrNotFound):
 		c.Partitions = cmp.Or(c.Partitions, setting.SharePartitions(ad.groups.View()))
 		err = ad.admitQueue(ctx, ref, c.Partitions)
@@ -68,6 +73,9 @@ func (ad *Admin) ChangeQueue(ctx context.Context, name, filter string, change vi
 	}
 	if home.Declared == nil {
 		return view.Share{}, notDeclared(name)
+	}
+	if home.Feed != nil && *cmp.Or(change.DeadLetterOverflow, new(bool)) {
+		return view.Share{}, groupNeverOverflows()
 	}
 	was := home.Declared.Options
 	c := command.Queue{Op: command.QueueChange, Previous: was, Options: command.QueueOptions{
@@ -128,6 +136,7 @@ func (ad *Admin) configureQueue(ctx context.Context, ref view.QueueRef, strategy
 	share, _, err := ad.findShare(ctx, c.Tenant, c.Key)
 	if err == nil {
 		err = ad.addPartitions(ctx, &share)
+		ad.measureGroups(ctx, share)
 	}
 	return share, err
 }
@@ -142,7 +151,7 @@ func (ad *Admin) commitQueue(ctx context.Context, c *command.Queue) (command.Res
 	if err == nil {
 		switch res.Code {
 		case command.OK:
-			if c.Op == command.QueueDeclare || c.Op == command.QueueChange {
+			if c.Op == command.QueueDeclare || c.Op == command.QueueChange || c.Op == command.QueueRewind {
 				err = ad.gateway.Effective(ctx, l.Answerer(&res).Shard, index, res.Gate)
 			}
 		case command.NoMatch, command.NotEmpty, command.Occupied, command.Overtaken:

@@ -40,6 +40,7 @@ func (ad *Admin) Shares(ctx context.Context, q view.Query) (view.Page[view.Share
 		}
 		if next == "" || len(page.Items) == q.Limit {
 			page.Next = next
+			ad.measureGroups(ctx, page.Items...)
 			return page, nil
 		}
 		after = next

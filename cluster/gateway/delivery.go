@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/peer"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
@@ -15,6 +16,9 @@ func (gw *Gateway) Applied(shard uint32, e *state.Effects) {
 	l := gw.groups.Leading(shard)
 	if l != nil {
 		gw.recordLost(e)
+	}
+	if l != nil && len(e.Feeds) > 0 && gw.wakeFeeders != nil {
+		gw.wakeFeeders(l, e.Feeds)
 	}
 	for _, ref := range e.Streams {
 		gw.streams.Wake(ref)
@@ -39,6 +43,9 @@ func (gw *Gateway) Applied(shard uint32, e *state.Effects) {
 		}
 	}
 }
+
+// SetFeeders names the receiver of state.Effects.Feeds on a leader. The node calls it before it opens its shards.
+func (gw *Gateway) SetFeeders(wake func(*group.Lead, []state.QueueRef)) { gw.wakeFeeders = wake }
 
 // repeatsKick reports whether a follower also notifies the node of a replaced connection. That node may have no
 // link to the leader or to the successor's node.

@@ -99,6 +99,7 @@ type Gateway struct {
 	lapseChecks *rounds.Group[string, struct{}, lapse]              // by node
 
 	streams      *stream.Reader
+	wakeFeeders  func(*group.Lead, []state.QueueRef) // see SetFeeders
 	cursors      pendingCursors
 	delayedOpens *rounds.Group[string, struct{}, struct{}] // by tenant
 	delayedReady sync.Map                                  // the tenants for which such a round has succeeded

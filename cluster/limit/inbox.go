@@ -90,6 +90,8 @@ func fillingSentence(f *state.Filling, partitions int, policy command.Overflow) 
 	}
 	then := "its oldest messages are dropped"
 	switch {
+	case f.Group:
+		then = "the consumer group stops reading its stream"
 	case policy == command.OverflowEndSession && !f.Share:
 		then = "its session is deleted"
 	case policy == command.OverflowRefuse:

@@ -80,6 +80,16 @@ func (l *Guard) NoSpaceFor(tenant string, topic []byte) bool {
 	return l.NoSpaceInStreams(tenant, topic) || l.NoSpaceInQueues(tenant, topic)
 }
 
+// DiskShort reports whether any node is running short of disk space. That begins before a publish is refused.
+func (l *Guard) DiskShort() bool {
+	for _, r := range l.Fitness().Reports {
+		if r.Space > 0 {
+			return true
+		}
+	}
+	return l.squeeze.steps.Load() > 0
+}
+
 // QueueFillsDisk reports whether a queue of the tenant is refused as the cause of a disk shortage.
 func (l *Guard) QueueFillsDisk(tenant string) bool {
 	t := l.refusedOf(tenant)

@@ -167,14 +167,7 @@ func (b *Book) InboxesFull(tenant string) bool {
 }
 
 // AtInboxQuota reports whether a tenant has reached quota.inbox_bytes.
-func (b *Book) AtInboxQuota(tenant string) bool {
-	if !b.cluster.View().Roster.HasTenants() {
-		return false
-	}
-	a := b.account(tenant)
-	limit := a.Limits()[command.QuotaInboxBytes]
-	return limit > 0 && a.usage(b.node.Ctx, time.Now().Add(-countLasts)).InboxBytes >= limit
-}
+func (b *Book) AtInboxQuota(tenant string) bool { return b.FreeInboxBytes(tenant) == 0 }
 
 // MayRetain reports whether a tenant has room for a retained message. most bounds their number, 0 for no
 // bound. old is asked at a limit: it returns the size of the message that would be replaced, or 0.

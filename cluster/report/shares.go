@@ -36,7 +36,7 @@ func shareStatus(shard uint32, v *state.ShareView) view.Share {
 		Strategy: v.Strategy.String(), KeepS: v.KeepS, ExpiresAt: Time(v.ExpiresAt),
 		Members: []view.ShareMember{},
 	}
-	out.Partitions = int(v.Partition.Count)
+	out.Partitions, out.Group = int(v.Partition.Count), groupStatus(v)
 	if d := v.Declared; d != nil {
 		out.Declared = &view.DeclaredQueue{
 			QueueOptions: view.QueueOptions(d.Options), DeadLetters: d.DeadLetters, DeadLetterBytes: d.DeadLetterBytes, Duplicates: d.Duplicates,

@@ -21,10 +21,13 @@ func (a *app) queueCommands() []*cli.Command {
 	}
 	return []*cli.Command{{
 		Name: "create", Usage: "declare a queue: a shared subscription that exists without members", ArgsUsage: "NAME",
-		Flags: queueFlags(&cli.StringFlag{Name: "filter", Usage: "`FILTER`: topic filter, without the $share/NAME/ prefix"}, partitionsFlag()),
+		Flags: append(queueFlags(&cli.StringFlag{Name: "filter", Usage: "`FILTER`: topic filter, without the $share/NAME/ prefix"}, partitionsFlag()),
+			groupFlags()...),
 		Description: "Once the command returns, matching QoS 1 and 2 messages are queued until a worker takes\n" +
 			"them. Workers subscribe to $share/NAME/FILTER. Only flotilla share rm deletes the queue.\n" +
-			"An existing shared subscription becomes a declared queue, and keeps its messages.\n\n" +
+			"An existing shared subscription becomes a declared queue, and keeps its messages.\n" +
+			"With --stream, the queue is a consumer group. Repeating the command does not move it.\n\n" +
+			"  flotilla share create billing --stream orders --from earliest\n" +
 			"  flotilla share create workers --filter 'jobs/#' --prefetch 8 --ack-timeout 30s --delivery-limit 5",
 		Action: a.call(1, 1, declareQueue),
 	}, {
@@ -54,7 +57,7 @@ func (a *app) queueCommands() []*cli.Command {
 		Description: "Without an ID, the command retries all dead letters. It exits with 1 if some do not fit.\n\n" +
 			"  flotilla share retry workers",
 		Action: a.call(1, 2, retryDeadLetters),
-	}}
+	}, a.rewindCommand()}
 }
 
 func queueFlags(extra ...cli.Flag) []cli.Flag {
@@ -87,13 +90,16 @@ func (r *optionReader) queue() view.QueueRef {
 
 func declareQueue(ctx context.Context, ad *admin) error {
 	r := optionReader{c: ad.c}
-	r.require("filter")
+	stream, from := r.text("stream"), r.streamOffset("from")
+	if stream == "" {
+		r.require("filter")
+	}
 	ref, o := r.queue(), r.queueChange()
 	if r.err != nil {
 		return r.err
 	}
 	out, err := ad.api.DeclareQueue(ctx, view.NewQueue{
-		Name: ref.Name, Filter: ref.Filter, Partitions: ad.c.Int("partitions"), Strategy: orZero(o.Strategy),
+		Name: ref.Name, Filter: ref.Filter, Partitions: ad.c.Int("partitions"), Strategy: orZero(o.Strategy), Stream: stream, From: from,
 		QueueOptions: view.QueueOptions{
 			AckTimeoutS: orZero(o.AckTimeoutS), DeliveryLimit: orZero(o.DeliveryLimit), DedupWindowS: orZero(o.DedupWindowS),
 			DeadLetterExpired: orZero(o.DeadLetterExpired), DeadLetterOverflow: orZero(o.DeadLetterOverflow),
@@ -101,7 +107,7 @@ func declareQueue(ctx context.Context, ad *admin) error {
 			DeadLetterRejected: orZero(o.DeadLetterRejected), RefuseQoS0: orZero(o.RefuseQoS0),
 		},
 	})
-	return ad.changedSession(out, err, "share/"+ref.Name+" created")
+	return ad.changedSession(out, err, "share/"+ref.Name+" created"+lagSentence(&out))
 }
 
 func changeQueue(ctx context.Context, ad *admin) error {
@@ -200,6 +206,9 @@ func printDeclared(ad *admin, s *view.Share) error {
 	d := s.Declared
 	if d == nil {
 		return nil
+	}
+	if err := printConsumerGroup(ad, s.Group); err != nil {
+		return err
 	}
 	return writeRows(ad.app.out, [][]string{
 		{"DEAD-LETTERS", fmt.Sprintf("%d (%d bytes)", d.DeadLetters, d.DeadLetterBytes)},

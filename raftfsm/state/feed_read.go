@@ -1,10 +1,15 @@
 package state
 
 import (
+	"cmp"
+	"math"
 	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/router"
 )
+
+// feedBytes is the size of the backlog at which a partition of a consumer group gets no more messages.
+const feedBytes = 4 << 20
 
 // FeedView describes how far a partition of a consumer group has read its stream.
 type FeedView struct {
@@ -43,8 +48,10 @@ type FeedDemand struct {
 	Filter string
 	// Waiting counts the messages that wait only for a free worker: not for a retry, a topic or a certain worker.
 	Waiting uint64
-	// NewBytes is at least the size of the messages that were never offered to a worker, and Bytes that of all.
-	NewBytes, Bytes uint64
+	// EnoughBytes says that the messages which were never offered to a worker have reached feedBytes, or an eighth
+	// of MaxBytes. Bytes is the size of all messages.
+	EnoughBytes bool
+	Bytes       uint64
 	// MaxMessages and MaxBytes are the partition's limits, or 0.
 	MaxMessages, MaxBytes uint64
 	// Window is the sum of the connected workers' windows. IdleWorker says that one of them has no message.
@@ -70,10 +77,9 @@ func (s *Shard) FeedDemand(ref QueueRef) (FeedDemand, bool) {
 		Waiting: b.count - min(b.count, sh.assigned+sh.parked+sh.declared.restingCount),
 		Expires: sh.options().DeadLetterExpired, Dropping: sh.feed.dropBelow != 0,
 	}
-	if d.Waiting > 0 {
-		d.NewBytes = b.bytesFrom(sh.cursor)
-	}
 	d.MaxMessages, d.MaxBytes = sh.limits(&s.settings)
+	enough := min(feedBytes, cmp.Or(d.MaxBytes, math.MaxUint64)/8)
+	d.EnoughBytes = d.Waiting > 0 && b.bytes >= enough && b.bytesFrom(sh.cursor) >= enough
 	for _, m := range sh.online {
 		d.Window, d.IdleWorker = d.Window+sh.roomOf(m), d.IdleWorker || m.count == 0
 	}

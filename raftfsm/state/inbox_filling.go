@@ -14,6 +14,8 @@ type Filling struct {
 	Share bool
 	// Dead marks the dead letters of a declared queue, and DeadLetterOverflow a queue that overflows into them.
 	Dead, DeadLetterOverflow bool
+	// Group marks a consumer group, which stops reading its stream when it is full.
+	Group bool
 	// Partitions is the number of queues of a partitioned shared subscription. The figures are those of one.
 	Partitions int
 	// KeptOverflow is the policy of a queue that outlives its members, 0 for all others.

@@ -15,7 +15,7 @@ type partition struct {
 	route *route
 	nodes []router.ShareNode // where its members are, sorted
 	dedup *dedupWindow       // nil until it has an ID
-	feed  *feed              // nil unless it belongs to a consumer group, which its route does not show
+	feed  *feed              // nil unless it belongs to a consumer group
 }
 
 // addRoute adds a partition to the shard's queues and to the route of its filter.
@@ -37,5 +37,8 @@ func (p *partition) deleteWithRoute(s *Shard) {
 
 // group is the partition as routes show it.
 func (p *partition) group() router.ShareGroup {
+	if p.feed != nil {
+		return router.ShareGroup{Name: router.ConsumerGroupPrefix + p.name}
+	}
 	return router.ShareGroup{Name: p.name, Nodes: append([]router.ShareNode(nil), p.nodes...)}
 }

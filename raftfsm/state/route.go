@@ -117,9 +117,7 @@ func (r *route) record() router.RouteChange {
 	}
 	c.FanOut = router.RoundFanOut(uint32(connected))
 	for _, p := range r.groups {
-		if p.feed == nil {
-			c.Groups = append(c.Groups, p.group())
-		}
+		c.Groups = append(c.Groups, p.group())
 	}
 	return c
 }

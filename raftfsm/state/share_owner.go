@@ -76,7 +76,7 @@ func (sh *share) afterRecovery(s *Shard) {
 
 func (sh *share) describe(s *Shard, f *Filling) {
 	f.Filters, f.Partitions, f.DeadLetterOverflow = []string{sh.route.filter}, int(sh.part.Count), sh.options().DeadLetterOverflow
-	if sh.keepS != 0 {
+	if f.Group = sh.feed != nil; sh.keepS != 0 {
 		f.KeptOverflow = sh.overflow(s)
 	}
 }

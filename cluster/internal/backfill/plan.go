@@ -25,6 +25,9 @@ func (s *Service) Start(ctx context.Context, b *view.Backfill, parts []state.Str
 	if err != nil {
 		return nil, err
 	}
+	if queue.Group != nil {
+		return nil, view.Refuse(view.CodeConflict, "%q is a consumer group, which reads its stream in order: see flotilla share rewind", r.Share)
+	}
 	r.QueueNumber, r.Queues = number, max(1, queue.Partitions)
 	for i := range parts {
 		sp, err := s.plan(ctx, r, &parts[i])

@@ -12,7 +12,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// Service starts and cancels backfills on any node, and runs them on the control leader.
+// Service starts and cancels backfills on any node, and runs them on the control leader. It also feeds the consumer
+// groups of the shards that this node leads.
 type Service struct {
 	Groups   *group.Set
 	Control  *control.Control
@@ -22,13 +23,16 @@ type Service struct {
 	// FindQueue returns the current state and the number of a shared subscription's partition, or view.ErrNotFound.
 	FindQueue func(ctx context.Context, tenant, key string) (view.Share, uint64, error)
 
+	feeders feeders
+
 	// These belong to the caller of Follow.
 	followed *state.ControlView
 	workers  map[string]context.CancelFunc
 }
 
-// Follow starts and stops workers to match the control group. It does not block. Only one goroutine may call it.
+// Follow starts and stops workers and feeders. Only one goroutine may call it.
 func (s *Service) Follow() {
+	s.followGroups()
 	v := s.Groups.View()
 	if v.Settings[keyNewest] == "" || !s.Control.Leads() {
 		v = nil

@@ -83,9 +83,12 @@ func (w *worker) run(ctx context.Context) {
 func (w *worker) verify(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	_, number, err := w.FindQueue(ctx, w.rec.Tenant, w.rec.queue())
+	q, number, err := w.FindQueue(ctx, w.rec.Tenant, w.rec.queue())
 	if errors.Is(err, view.ErrNotFound) || err == nil && number != w.rec.QueueNumber {
 		return errQueueGone
+	}
+	if q.Group != nil {
+		return errGroup
 	}
 	if err == nil && w.pageEnd != 0 { // Otherwise the next step reads the stream.
 		_, err = w.read(ctx, 1)
@@ -170,9 +173,8 @@ func (w *worker) loadPage(ctx context.Context) error {
 	w.pageEnd = min(page.Next.Offset, sp.End)
 	for i := range page.Messages {
 		if m := page.Messages[i].Msg; page.Messages[i].Seq < sp.End && w.rec.includes(&m) {
-			m.QoS, m.Retain, m.HasExpiry, m.Expiry = max(m.QoS, 1), false, false, 0
 			t := &w.targets[slices.IndexFunc(w.targets, func(t target) bool { return t.Takes(m.Topic) })]
-			t.pending = append(t.pending, m)
+			t.pending = append(t.pending, queueCopy(m, false))
 		}
 	}
 	return nil

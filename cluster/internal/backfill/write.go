@@ -3,31 +3,31 @@ package backfill
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"sync"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/origin"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
 )
+
+// backlogBytes is the size of a partition at which a backfill waits, unless its workers have taken all messages.
+const backlogBytes = 16 << 20
 
 // target is a partition of the shared subscription.
 type target struct {
 	router.Partition
 	pending []command.Message // of the current page
-	fits    bool              // the last attempt found space in the queue
 }
 
 // write sends one window to each target.
 func (w *worker) write(ctx context.Context) error {
-	switch {
-	case w.Limits.DiskLow(), w.Limits.QueueFillsDisk(w.rec.Tenant):
+	switch err := w.Shortage(); {
+	case err != nil:
+		return err
+	case w.Limits.QueueFillsDisk(w.rec.Tenant):
 		return errDisk
-	case w.Limits.MemoryShort():
-		return errMemory
 	case w.Limits.Quotas.AtInboxQuota(w.rec.Tenant):
 		return errQuota
 	}
@@ -65,73 +65,62 @@ func (w *worker) awaitWindows(ctx context.Context, wg *sync.WaitGroup) {
 
 // writeWindow sends one message that the queue may refuse, and then some that it must accept.
 func (w *worker) writeWindow(ctx context.Context, t *target) error {
-	set := w.Limits.ShardSettings(w.Groups.View())
-	maxMessages := max(1, cmp.Or(set.ShareMaxMessages, set.InboxMaxMessages, math.MaxUint64)/uint64(t.Count))
-	maxBytes := max(1, cmp.Or(set.ShareMaxBytes, set.InboxMaxBytes, math.MaxUint64)/uint64(t.Count))
-	// A read is cheaper than a refusal, which takes a commit and maybe an upload. It also applies a limit that has
-	// just been lowered, and has not reached the shard yet.
-	if !t.fits {
-		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-		defer cancel()
-		q, _, err := w.FindQueue(ctx, w.rec.Tenant, t.Key(w.rec.queue()))
-		if err != nil || 4*q.Queue >= maxMessages || 4*q.QueueBytes >= maxBytes {
-			return cmp.Or(err, errQuarterFull)
-		}
+	window, err := w.window(ctx, t)
+	if err != nil {
+		return err
 	}
 	n, bytes := 1, uint64(t.pending[0].Size())+t.pending[0].Body.Size
-	for ; n < len(t.pending) && uint64(n) < maxMessages/8 && t.pending[n].Body.Size == 0; n++ {
-		if bytes += uint64(t.pending[n].Size()); bytes > maxBytes/8 {
+	for ; n < min(len(t.pending), window.messages) && t.pending[n].Body.Size == 0; n++ {
+		if bytes += uint64(t.pending[n].Size()); bytes > uint64(window.bytes) {
 			break
 		}
 	}
-	err := w.send(ctx, t, 1, 0)
-	if t.fits = !errors.Is(err, errQuarterFull); err != nil {
+	if err := w.send(ctx, t, 1, 0); err != nil {
 		return err
 	}
 	return w.send(ctx, t, n-1, command.Admitted)
 }
 
-// send proposes the first n pending messages, and removes those that were queued before the first failure. It has no
-// timeout, because the lane keeps the commands through an outage.
+// window returns how much a target takes now, or why it takes nothing.
+func (w *worker) window(ctx context.Context, t *target) (pageSize, error) {
+	set := w.Limits.ShardSettings(w.Groups.View())
+	maxMessages := max(1, cmp.Or(set.ShareMaxMessages, set.InboxMaxMessages, math.MaxUint64)/uint64(t.Count))
+	maxBytes := max(1, cmp.Or(set.ShareMaxBytes, set.InboxMaxBytes, math.MaxUint64)/uint64(t.Count))
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	q, _, err := w.FindQueue(ctx, w.rec.Tenant, t.Key(w.rec.queue()))
+	allowance, waiting := w.allowance(w.rec.Tenant, len(w.targets)), q.Queue-q.Assigned
+	switch {
+	case err != nil:
+		return pageSize{}, err
+	case 4*q.Queue >= maxMessages || 4*q.QueueBytes >= maxBytes:
+		return pageSize{}, errQuarterFull
+	case waiting >= maxBacklog || waiting > 0 && q.QueueBytes >= backlogBytes:
+		return pageSize{}, errBacklog
+	case q.QueueBytes >= allowance:
+		return pageSize{}, errHeadroom
+	}
+	return pageSize{int(min(maxMessages/8, pageMessages)), int(min(maxBytes/8, allowance-q.QueueBytes, backlogBytes))}, nil
+}
+
+// send proposes the first n pending messages, and removes those that were queued before the first failure.
 func (w *worker) send(ctx context.Context, t *target, n int, flags command.PublishFlags) error {
-	key, routing, incarnation := t.Key(w.rec.queue()), w.Groups.Routing(), w.Groups.LaneIncarnation()
-	l := routing.Lane(routing.SlotShard(router.KeySlot(w.rec.Tenant, key)))
-	if err := cmp.Or(l.Room(ctx), ctx.Err()); err != nil {
+	key := t.Key(w.rec.queue())
+	p, err := w.openPipeline(ctx, w.rec.Tenant, key)
+	if err != nil {
 		return err
 	}
-	var outcomes []chan error
 	for _, m := range t.pending[:n] {
-		if m.Body.Size > 0 {
-			upload := w.Payloads.NextUpload()
-			if err := w.Payloads.UploadThrough(ctx, l, upload, &m); errors.Is(err, origin.ErrPayloadGone) {
-				return errPayloadGone
-			} else if err != nil {
-				return err
-			}
-			m.Body = command.Body{Size: m.Body.Size, Upload: upload}
+		if err := p.upload(ctx, &m); err != nil {
+			return err
 		}
-		outcome := make(chan error, 1)
-		outcomes = append(outcomes, outcome)
-		p := command.Publish{Tenant: w.rec.Tenant, Share: key, Flags: flags, Message: m.Append(nil)}
-		err := l.AddKept(incarnation, func(dst []byte) []byte { return command.AppendPublish(dst, &p) },
-			func(res command.Result, _ uint64, err error) { outcome <- cmp.Or(err, errorOf(res.Code)) })
-		if err != nil {
-			outcome <- err
-			break
-		}
+		c := command.Publish{Tenant: w.rec.Tenant, Share: key, Flags: flags, Message: m.Append(nil)}
+		p.propose(func(dst []byte) []byte { return command.AppendPublish(dst, &c) })
 	}
-	for _, outcome := range outcomes {
-		select {
-		case err := <-outcome:
-			if err != nil {
-				return err
-			}
-			t.pending[0], t.pending = command.Message{}, t.pending[1:]
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
-	return nil
+	n, err = p.wait(ctx)
+	clear(t.pending[:n])
+	t.pending = t.pending[n:]
+	return err
 }
 
 func errorOf(code command.ResultCode) error {

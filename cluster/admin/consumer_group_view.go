@@ -1,0 +1,135 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/router"
+)
+
+const (
+	// lagTimeout keeps a stream that is unavailable from holding up a list of shared subscriptions.
+	lagTimeout = 3 * time.Second
+
+	streamDeleted  = "its stream was deleted"
+	streamReplaced = "its stream was deleted and created again: use flotilla share rewind to read the new one"
+)
+
+// measureGroups completes the consumer groups among some shared subscriptions. It describes each stream once.
+func (ad *Admin) measureGroups(ctx context.Context, shares ...view.Share) {
+	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	streams := map[string]func() ([]state.StreamView, error){}
+	for i := range shares {
+		g := shares[i].Group
+		if g == nil {
+			continue
+		}
+		if name := g.Stream; streams[name] == nil {
+			streams[name] = sync.OnceValues(func() ([]state.StreamView, error) {
+				return ad.gateway.Streams().Describe(ctx, view.TenantOf(ctx), name)
+			})
+		}
+		describe := streams[g.Stream]
+		wg.Go(func() {
+			parts, err := describe() // before the positions, so that a message which was read never counts as missed
+			if err == nil || errors.Is(err, state.ErrNoStream) {
+				err = ad.measureGroup(ctx, &shares[i], parts)
+			}
+			if err != nil {
+				g.Lag, g.Waiting = shares[i].Queue, "its stream or its queue is unavailable, so the lag is unknown: "+err.Error()
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// measureGroup takes, for each partition of the stream, the figures of the group's partition that is furthest behind.
+// parts is empty if the stream does not exist.
+func (ad *Admin) measureGroup(ctx context.Context, share *view.Share, parts []state.StreamView) error {
+	feeds, queued, err := ad.groupFeeds(ctx, share)
+	if err != nil {
+		return err
+	}
+	g := share.Group
+	g.Lag, g.Missed, g.Waiting, g.Positions = queued, 0, ad.whyUnfed(feeds, parts), make([]uint64, len(feeds[0].Sources))
+	exists := len(parts) > 0 && parts[0].ID == feeds[0].StreamID
+	for i := range g.Positions {
+		var missed uint64
+		for _, f := range feeds {
+			if !f.Reads(i) {
+				continue
+			}
+			at := f.Sources[i]
+			if exists {
+				if at, err = ad.nextStored(ctx, &parts[i], at); err != nil {
+					return err
+				}
+			}
+			g.Positions[i], missed = min(cmp.Or(g.Positions[i], at.Next.Offset), at.Next.Offset), max(missed, at.Missed)
+		}
+		if g.Missed += missed; exists {
+			g.Lag += parts[i].End.Offset - min(parts[i].End.Offset, g.Positions[i])
+		}
+	}
+	return nil
+}
+
+// groupFeeds reads all partitions of a consumer group, and sums up their queues.
+func (ad *Admin) groupFeeds(ctx context.Context, share *view.Share) (feeds []*state.FeedView, queued uint64, _ error) {
+	for i := range max(share.Partitions, 1) {
+		key := router.Partition{Index: uint16(i), Count: uint16(share.Partitions)}.Key(router.JoinShare(share.Name, share.Filter))
+		a, err := ad.readQueue(ctx, queueQuestion{Ref: state.QueueRef{Tenant: view.TenantOf(ctx), Key: key}})
+		if err != nil {
+			return nil, 0, err
+		}
+		if f := a.Share.Feed; f == nil || i > 0 && f.StreamID != feeds[0].StreamID {
+			return nil, 0, errors.New("a partition is being changed")
+		}
+		feeds, queued = append(feeds, a.Share.Feed), queued+a.Share.Queue
+	}
+	return feeds, queued, nil
+}
+
+// nextStored returns where a group's next read will start, after retention and restores.
+func (ad *Admin) nextStored(ctx context.Context, p *state.StreamView, at state.FeedSource) (state.FeedSource, error) {
+	if at.Next.Timeline > p.End.Timeline {
+		return at, errors.New("the stream has lost the group's position in a recovery: use flotilla share rewind")
+	}
+	if at.Next.Timeline < p.End.Timeline {
+		page, err := ad.gateway.Streams().ReadLeader(ctx, p.StreamRef, at.Next, 1, 1)
+		if err != nil {
+			return at, err
+		}
+		at.Next.Offset = page.Next.Offset - page.Gap - uint64(len(page.Messages))
+	}
+	gap := p.First.Offset - min(p.First.Offset, at.Next.Offset)
+	at.Next.Offset, at.Missed = at.Next.Offset+gap, at.Missed+gap
+	return at, nil
+}
+
+// whyUnfed returns view.ConsumerGroup.Waiting.
+func (ad *Admin) whyUnfed(feeds []*state.FeedView, parts []state.StreamView) string {
+	for _, f := range feeds {
+		switch {
+		case len(parts) == 0:
+			return streamDeleted
+		case parts[0].ID != f.StreamID:
+			return streamReplaced
+		case f.DeadFull:
+			return "its dead letters are at their limit: retry or purge them"
+		case f.Full:
+			return "its unfinished jobs have reached share.max_messages or share.max_bytes"
+		}
+	}
+	if err := ad.backfills.Shortage(); err != nil {
+		return err.Error()
+	}
+	return ""
+}
