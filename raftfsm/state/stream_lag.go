@@ -47,6 +47,8 @@ type StreamLag struct {
 	OldestAt int64
 	// RetentionUsed is the part of the maximum age or size that the unread messages take, from 0 to 1.
 	RetentionUsed float64
+	// Unknown says that the partition does not have the timeline of the position.
+	Unknown bool
 }
 
 // MeasureStream returns the lag of each probe. now is the group's clock. Errors are those of ReadStream.
@@ -71,7 +73,9 @@ func (s *Shard) MeasureStream(ref StreamRef, probes []StreamProbe, now int64) ([
 	slices.SortFunc(order, func(a, b int) int { return cmp.Compare(offsets[a], offsets[b]) })
 	lags := make([]StreamLag, len(probes))
 	for _, i := range order {
-		if lags[i], err = scan.measure(offsets[i], probes[i].Filter); err != nil {
+		if probes[i].From.Timeline > scan.view.End.Timeline {
+			lags[i].Unknown = true
+		} else if lags[i], err = scan.measure(offsets[i], probes[i].Filter); err != nil {
 			return nil, err
 		}
 	}

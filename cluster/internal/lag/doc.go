@@ -1,7 +1,7 @@
 // Package lag measures how far the readers of streams are behind, for the admin API, the metrics and an alarm.
 // cluster/internal/stream/DESIGN.md has its design decisions.
 //
-//   - readers.go: finds the readers in a shard or on this node.
+//   - readers.go, group.go: find the readers in a shard or on this node.
 //   - measure.go: requests their lag from the leaders of the partitions.
 //   - service.go: collects the readers of one stream from the whole cluster.
 //   - sample.go, metrics.go: the periodic sample, its alarm and its gauges.

@@ -197,3 +197,28 @@ func TestUnreachableShardIsUnknown(t *testing.T) {
 		})
 	}
 }
+
+func TestGroupIsOneReader(t *testing.T) {
+	for _, queues := range []int{1, 2, 3} {
+		clustertest.SimulateSubtest(t, fmt.Sprint(queues), func(t *testing.T) {
+			r := newRig(t, 3, func(*cluster.Config) {})
+			r.must(r.nodes[0].DeclareQueue(t.Context(), view.NewQueue{Name: "g", Stream: "s", Partitions: queues}))
+			r.publish(9)
+			time.Sleep(52 * time.Second)
+			r.wantReaders("group g connected=false lag=9 missed=0")
+			r.wantSum("reader_lag_messages", 9)
+			r.wantWarning(`is about to overtake group "g"`)
+
+			time.Sleep(12 * time.Second)
+			r.wantReaders("group g connected=false lag=0 missed=9")
+			r.publish(4)
+			r.connect("worker", "$share/g/t/#", true)
+			time.Sleep(55 * time.Second)
+			r.wantReaders("group g connected=true lag=4 missed=9")
+			r.wantWarning("") // its queue has the messages
+			if age := *r.show().Readers[0].LagS; age < 55 || age > 57 {
+				t.Errorf("got an age of %v s, want 55", age)
+			}
+		})
+	}
+}

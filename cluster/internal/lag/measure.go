@@ -73,6 +73,11 @@ type pass struct {
 
 // measure returns an empty report if the stream was deleted.
 func (p *pass) measure(ctx context.Context, id streamID, list []*reader, limit int) (total report) {
+	for _, r := range list {
+		if r.queues > 0 {
+			p.locateGroup(ctx, id, r)
+		}
+	}
 	for batch := range slices.Chunk(list, maxProbes) {
 		partitions, errs := make([][]state.StreamLag, id.Partitions), make([]error, id.Partitions)
 		concurrently(id.Partitions, func(i int) {
@@ -85,8 +90,9 @@ func (p *pass) measure(ctx context.Context, id streamID, list []*reader, limit i
 		}
 		var part report
 		for i, r := range batch {
-			for _, lags := range partitions {
-				if len(lags) == len(batch) {
+			for k, lags := range partitions {
+				if at := r.places[k]; at.known && len(lags) == len(batch) && !lags[i].Unknown {
+					lags[i].Missed = max(at.missed+lags[i].Missed, at.mostMissed)
 					r.add(lags[i])
 				} else {
 					r.unknown = true
@@ -110,7 +116,7 @@ func concurrently(n int, do func(int)) {
 func probesOf(batch []*reader, partition int) []state.StreamProbe {
 	probes := make([]state.StreamProbe, len(batch))
 	for i, r := range batch {
-		if probes[i].From = r.positions[partition]; len(r.topics) <= maxText {
+		if probes[i].From = r.places[partition].next; len(r.topics) <= maxText {
 			probes[i].Filter = r.topics
 		}
 	}

@@ -20,10 +20,19 @@ type streamID struct {
 // reader is a reader before it is measured.
 type reader struct {
 	view.StreamReader
-	topics    string // its topic filter, or ""
-	positions []state.StreamPosition
-	lag       state.StreamLag // the total so far
-	unknown   bool
+	topics  string // its topic filter, or ""
+	queues  uint16 // the partitions of a consumer group, or 0
+	places  []place
+	lag     state.StreamLag // the total so far
+	unknown bool
+}
+
+// place is the position of a reader in one partition of the stream.
+type place struct {
+	known bool
+	next  state.StreamPosition
+	// missed is the count of the group's queue that is at next, and mostMissed the highest count of all its queues.
+	missed, mostMissed uint64
 }
 
 type readers map[streamID][]*reader
@@ -39,7 +48,7 @@ func (rs readers) addSession(kind string, c *state.StoredCursor) {
 		topics:       f.Filter, lag: state.StreamLag{Missed: missed},
 	}
 	for _, p := range positions {
-		r.positions = append(r.positions, state.StreamPosition(p))
+		r.places = append(r.places, place{known: true, next: state.StreamPosition(p)})
 	}
 	key := streamID{streamName{c.Tenant, f.Name}, id, len(positions)}
 	rs[key] = append(rs[key], r)
@@ -57,5 +66,6 @@ func (s *Service) readersOf(shard *state.Shard) readers {
 	for _, c := range shard.StoredCursors() {
 		rs.addSession(view.ReaderPersistent, &c)
 	}
+	rs.addGroups(shard)
 	return rs
 }

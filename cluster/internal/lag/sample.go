@@ -111,7 +111,7 @@ func (s *Service) updateAlarm(old *view.Alarm, streams []streamReport) *view.Ala
 // warning describes the worst reader of a stream.
 func (r *streamReport) warning(others int) string {
 	w, verb, kind, more, tenant := r.Worst[0], "is about to overtake", "client", "", ""
-	if w.Missed != nil && *w.Missed > 0 {
+	if w.Missed != nil && *w.Missed > 0 && *w.RetentionUsed > 0.99 { // a group also counts earlier losses
 		verb = "has overtaken"
 	}
 	if w.Kind == view.ReaderGroup {

@@ -50,6 +50,7 @@ func Start(peers *ask.Peers, groups *group.Set, server *session.Server) *Service
 func (s *Service) Register(q *wire.Questions) {
 	q.Handle(wire.AskStreamLag, s.answerProbe)
 	q.Handle(wire.AskStreamReaders, s.answerReaders)
+	q.Handle(wire.AskGroupProgress, s.answerGroup)
 }
 
 // listRequest is the body of wire.AskStreamReaders. The reply is a report.
