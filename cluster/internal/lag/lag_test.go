@@ -75,6 +75,9 @@ func (r *rig) wantReaders(want ...string) {
 	s := r.show()
 	got := s.ReadersUnknown
 	for _, x := range s.Readers {
+		if x.Lag == nil {
+			r.Fatalf("the lag of %s is unknown", x.Name)
+		}
 		got = append(got, fmt.Sprintf("%s %s connected=%t lag=%d missed=%d", x.Kind, x.Name, x.Connected, *x.Lag, *x.Missed))
 	}
 	if !slices.Equal(got, want) {
