@@ -64,7 +64,7 @@ check: ## exactly what CI runs: installs its tools, builds, lints and tests; the
 	./.ci/run
 
 .PHONY: lint
-lint: ## gofmt, go vet and staticcheck; golangci-lint, ESLint and tsc on new lines (installs them in bin/tools)
+lint: ## gofmt, go vet and staticcheck; golangci-lint, ESLint and tsc on new lines; ruff and mypy (installs them in bin/tools)
 	@.ci/lint $(PKGS)
 
 .PHONY: clean

@@ -47,6 +47,21 @@ conda_tool() {
   fi
 }
 
+# install_python makes bin/tools/python an environment with the library of the Python examples, ruff and mypy. Debian's
+# Paho is too old for the examples.
+install_python() {
+  local packages=($(<examples/python/requirements.txt) ruff==0.16.9 mypy==2.3.0) dir=$PWD/bin/tools/python
+  [ "$(cat "$dir/installed" 2>/dev/null)" != "${packages[*]}" ] || return 0
+  echo "installing ${packages[*]}" >&2
+  rm -rf "$dir"
+  if command -v micromamba >/dev/null; then
+    micromamba create -q -y -p "$dir" -c conda-forge python=3.11 "${packages[@]}" >&2 || return
+  else
+    python3 -m venv "$dir" && "$dir/bin/pip" install -q "${packages[@]}" >&2 || return
+  fi
+  echo "${packages[*]}" >"$dir/installed"
+}
+
 # install_npm FOLDER installs what the folder's lock file says, unless npm has done so since that file changed.
 install_npm() {
   if ! [ "$1/node_modules/.package-lock.json" -nt "$1/package-lock.json" ]; then

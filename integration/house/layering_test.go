@@ -113,6 +113,7 @@ func layers() map[string]int {
 		"integration/dashboard":      14,
 		"integration/device":         14,
 		"integration/docs":           14,
+		"integration/examples":       14,
 		"integration/failover":       14,
 		"integration/harness":        14,
 		"integration/house":          14,
@@ -150,6 +151,11 @@ func layers() map[string]int {
 		"cmd/flotilla/bench/internal/slow":    0,
 		"cmd/flotilla/bench/internal/outage":  15,
 		"cmd/flotilla/bench/internal/offline": 15,
+
+		// Users copy the examples, so these import no other package of the module.
+		"examples/go/publisher": 0,
+		"examples/go/reader":    0,
+		"examples/go/worker":    0,
 
 		// The second program lies above the broker, so the broker can import no part of it.
 		"cmd/flotilla/collector":             0,
@@ -202,7 +208,7 @@ func layers() map[string]int {
 func testSupport() []string {
 	return []string{
 		"integration", "integration/admin", "integration/checker", "integration/clients", "integration/conformance", "integration/delivery",
-		"integration/device", "integration/docs", "integration/failover", "integration/harness", "integration/house", "integration/install",
+		"integration/device", "integration/docs", "integration/examples", "integration/failover", "integration/harness", "integration/house", "integration/install",
 		"integration/limits", "integration/planted", "integration/programs", "integration/recovery", "integration/released", "integration/security", "integration/sim",
 		"integration/tap", "integration/traffic", "integration/dashboard", "integration/connect", "integration/internal/streamload",
 		"transport/mqtt/mqtttest", "internal/reference", "internal/testkit",
@@ -265,7 +271,7 @@ func owners() map[string][]string {
 		"github.com/coder/websocket":           {"transport", "cmd/flotilla/mqttc"},
 		"github.com/urfave/cli":                {"cmd/flotilla"},
 		"github.com/danielgtaylor/huma":        {"api"},
-		"github.com/eclipse/paho.golang":       nil,
+		"github.com/eclipse/paho.golang":       {"examples/go/publisher", "examples/go/reader", "examples/go/worker"},
 		"github.com/eclipse/paho.mqtt.golang":  nil,
 		"github.com/mochi-mqtt":                nil,
 		"github.com/google/go-cmp":             nil,

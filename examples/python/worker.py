@@ -1,0 +1,94 @@
+"""Does the jobs of a queue, one at a time. After SIGINT or SIGTERM it finishes those that it holds.
+
+usage: worker.py '$share/QUEUE/FILTER' HOST:PORT...
+"""
+
+import itertools
+import logging
+import queue
+import signal
+import sys
+import threading
+import time
+
+import paho.mqtt.client as mqtt
+from paho.mqtt.enums import CallbackAPIVersion
+from paho.mqtt.reasoncodes import ReasonCode
+
+log = logging.getLogger("worker")
+stopping = threading.Event()
+
+
+def work(job: str, attempt: int) -> None:
+    """Replace this with your own work. A job can run twice."""
+    if job == "invalid":
+        raise ValueError("the job is invalid")
+    if job == "flaky" and attempt == 1:
+        raise TimeoutError("the database is busy")
+    time.sleep(0.05)
+    print(f"done {job} (attempt {attempt})", flush=True)
+
+
+def handle(client: mqtt.Client, message: mqtt.MQTTMessage) -> None:
+    attempt = int(dict(getattr(message.properties, "UserProperty", [])).get("flotilla-attempt", 1))
+    try:
+        work(message.payload.decode(), attempt)
+    except Exception:
+        # Without a PUBACK, the job returns after the queue's timeout. Paho cannot reject a job with an error code.
+        log.exception("attempt %d failed", attempt)
+    else:
+        client.ack(message.mid, message.qos)
+
+
+def serve(subscription: str, address: str) -> None:
+    """Works until the connection closes. Each has its own client, so a late PUBACK cannot finish another job."""
+    inbox = queue.SimpleQueue[mqtt.MQTTMessage | ReasonCode]()  # the queue's --prefetch bounds it
+    unsubscribed, closed = threading.Event(), threading.Event()
+    client = mqtt.Client(CallbackAPIVersion.VERSION2, protocol=mqtt.MQTTv5, manual_ack=True, reconnect_on_failure=False)
+    client.on_connect = lambda _client, _data, _flags, code, _props: log.info("connecting to %s: %s", address, code)
+    client.on_subscribe = lambda _client, _data, _mid, codes, _props: inbox.put(codes[0])
+    client.on_message = lambda _client, _data, message: inbox.put(message)  # work here would block the keep alive
+    client.on_unsubscribe = lambda *_: unsubscribed.set()
+    client.on_disconnect = lambda *_: closed.set()
+    host, port = address.rsplit(":", 1)
+    client.connect(host, int(port), keepalive=10)
+    client.subscribe(subscription, qos=1)
+    client.loop_start()
+
+    leaving = False
+    while not closed.is_set():
+        if stopping.is_set() and not leaving:
+            leaving = True
+            client.unsubscribe(subscription)
+        draining = unsubscribed.is_set()
+        try:
+            item = inbox.get(timeout=1)
+        except queue.Empty:
+            if draining:  # jobs that were already assigned can follow the UNSUBACK, so it waits for a quiet second
+                client.disconnect()
+                closed.wait()
+            continue
+        if isinstance(item, mqtt.MQTTMessage):
+            handle(client, item)
+        elif item.is_failure:
+            sys.exit(f"subscription refused: {item}")
+
+
+def main(subscription: str, addresses: list[str]) -> None:
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, lambda *_: stopping.set())
+    for address in itertools.cycle(addresses):
+        try:
+            serve(subscription, address)
+        except OSError as error:
+            log.warning("connecting to %s: %s", address, error)
+        if stopping.is_set():
+            return
+        time.sleep(1)
+
+
+if __name__ == "__main__":
+    if len(sys.argv) < 3 or not all(":" in address for address in sys.argv[2:]):
+        sys.exit(__doc__)
+    logging.basicConfig(level=logging.INFO, format="%(message)s")
+    main(sys.argv[1], sys.argv[2:])
