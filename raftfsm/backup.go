@@ -13,6 +13,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/store"
 )
 
@@ -119,6 +120,8 @@ type BackupGroup struct {
 	Retained      int    `json:"retained,omitempty"`
 	Originated    int    `json:"originated,omitempty"`
 	Inbound       int    `json:"inbound,omitempty"`
+	// Holdings are missing if an older version has captured the group.
+	state.Holdings
 }
 
 // BackupWriter writes a backup file. It holds some blocks in memory, however large the state is.

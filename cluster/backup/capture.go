@@ -90,6 +90,7 @@ func describeShard(g *raftfsm.BackupGroup, mach *state.Shard) {
 	g.Kind, g.Digest, g.Content = "shard", hex.EncodeToString(d[:]), hex.EncodeToString(content[:])
 	g.Sessions, g.Subscriptions, g.Shares, g.Messages = st.Sessions, st.Subscriptions, st.Shares, st.InboxMessages
 	g.Retained, g.Originated, g.Inbound = st.RetainedMessages, st.Originated, st.Inbound
+	g.Holdings = mach.Holdings()
 }
 
 // watchCapture releases a capture that is no longer being read.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -134,6 +135,10 @@ func (bm *Manager) mayRestore(ctx context.Context, b *raftfsm.Backup) error {
 		if err != nil {
 			return fmt.Errorf("%w: shard %d: %w", local.ErrNoLeader, shard, err)
 		}
+		if s.Partitions > 0 && s.Attempt == "" {
+			return view.Refuse(view.CodeConflict, "the cluster is not empty: shard %d has a stream, or has stored delayed messages. "+
+				"Restore into a new cluster", shard)
+		}
 		if !s.Blank && s.Attempt == "" {
 			return view.Refuse(view.CodeConflict, "the cluster is not empty: shard %d has %d sessions, %d retained messages, %d shared subscriptions and %d messages in flight. "+
 				"Restore into a new cluster, or disconnect the clients and delete sessions and retained messages first", shard, s.Sessions, s.Retained, s.Shares, s.Pending)
@@ -188,6 +193,8 @@ type restoreShard struct {
 	Retained int    `json:"retained,omitempty"`
 	Shares   int    `json:"shares,omitempty"`
 	Pending  int    `json:"pending,omitempty"`
+	// Partitions counts those of streams and of delayed messages.
+	Partitions int `json:"partitions,omitempty"`
 }
 
 func (bm *Manager) answerRestoreShard(d *wire.Dec) ([]byte, error) {
@@ -198,6 +205,7 @@ func (bm *Manager) answerRestoreShard(d *wire.Dec) ([]byte, error) {
 	}
 	st := r.State.Stats()
 	out := restoreShard{Blank: r.State.Blank(), Sessions: st.Sessions, Retained: st.RetainedMessages, Shares: st.Shares, Pending: st.Originated}
+	out.Partitions = len(r.State.Streams(state.StreamRef{}, math.MaxInt))
 	out.Attempt, _, out.Loaded, _ = r.State.Restoring()
 	return json.Marshal(out)
 }

@@ -81,6 +81,7 @@ type RecoverGroup struct {
 	Retained        int      `json:"retained_messages"`
 	Shares          int      `json:"shares"`
 	SessionIDs      []string `json:"session_ids,omitempty"` // durable ones, at most RecoverMaxSessions
+	state.Holdings
 	// Others are the replicas on other survivors, which are dropped and filled again.
 	Others []RecoverReplica `json:"other_replicas,omitempty"`
 }
@@ -412,7 +413,7 @@ func (r *Recovery) describe(g *recoverGroup, m *state.Shard) error {
 		out.Kind, out.Slots = "shard", slotsText(r.view, g.id)
 		st := m.Stats()
 		out.Sessions, out.DurableSessions, out.Shares = st.Sessions, st.Durable, st.Shares
-		out.QueuedMessages, out.Retained = st.InboxMessages, st.RetainedMessages
+		out.QueuedMessages, out.Retained, out.Holdings = st.InboxMessages, st.RetainedMessages, m.Holdings()
 		items, _ := m.Sessions(command.SessionKey{}, RecoverMaxSessions)
 		for i := range items {
 			if items[i].Durable {

@@ -19,6 +19,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/backupstore"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
 const backupHelp = `A backup contains sessions with their subscriptions, wills and queued messages, shared subscriptions,
@@ -263,10 +264,15 @@ func (ad *admin) printBackup(out io.Writer, name string, b *verifiedBackup) erro
 	for _, g := range b.Header.Groups {
 		sum.Sessions, sum.Subscriptions, sum.Shares = sum.Sessions+g.Sessions, sum.Subscriptions+g.Subscriptions, sum.Shares+g.Shares
 		sum.Messages, sum.Retained, sum.Originated = sum.Messages+g.Messages, sum.Retained+g.Retained, sum.Originated+g.Originated
+		sum.Add(g.Holdings)
 	}
 	h := b.Header
 	_, err := fmt.Fprintf(out, "%s: cluster %s, %s, %d shards, %s\n  %d sessions, %d subscriptions, %d queued messages, %d shared subscriptions, %d retained messages, %d in flight\n",
 		name, h.ClusterID, h.CreatedAt.Format(time.RFC3339), h.Shards, config.Size(b.Bytes&^1023), sum.Sessions, sum.Subscriptions, sum.Messages, sum.Shares, sum.Retained, sum.Originated)
+	if sum.Holdings != (state.Holdings{}) && err == nil { // zeros could be wrong for a backup of an older version
+		_, err = fmt.Fprintf(out, "  %d streams with %d messages, %d delayed messages, %d dead letters among the queued messages\n",
+			sum.Streams, sum.StreamMessages, sum.DelayedMessages, sum.DeadLetters)
+	}
 	if ad.c.Bool("check") && err == nil {
 		_, err = fmt.Fprintf(out, "  taken at feature level %d\n", h.FeatureLevel)
 	}

@@ -293,6 +293,7 @@ type groupSummary struct {
 	// Generation counts a shard's splits. Split is its part in an unfinished one.
 	Generation uint32 `json:"generation,omitempty"`
 	Split      string `json:"split,omitempty"`
+	state.Holdings
 }
 
 func (a *app) inspectSummary(in *inspection) error {
@@ -307,11 +308,15 @@ func (a *app) inspectSummary(in *inspection) error {
 	if in.asJSON {
 		return writeJSON(a.out, map[string]any{"items": all})
 	}
-	rows := [][]string{{"GROUP", "KIND", "APPLIED", "SESSIONS", "DURABLE", "SUBSCRIPTIONS", "QUEUED", "BYTES", "RETAINED", "SHARES", "SPLIT"}}
+	rows := [][]string{{
+		"GROUP", "KIND", "APPLIED", "SESSIONS", "DURABLE", "SUBSCRIPTIONS", "QUEUED", "BYTES", "RETAINED", "SHARES", "SPLIT",
+		"STREAMED", "DELAYED", "DEAD",
+	}}
 	for _, s := range all {
 		rows = append(rows, []string{
 			fmt.Sprint(s.Group), s.Kind, fmt.Sprint(s.Applied), fmt.Sprint(s.Sessions), fmt.Sprint(s.Durable), fmt.Sprint(s.Subs),
 			fmt.Sprint(s.Queued), fmt.Sprint(s.Bytes), fmt.Sprint(s.Retained), fmt.Sprint(s.Shares), dash(s.Split),
+			fmt.Sprint(s.StreamMessages), fmt.Sprint(s.DelayedMessages), fmt.Sprint(s.DeadLetters),
 		})
 	}
 	return writeRows(a.out, rows)
@@ -332,7 +337,7 @@ func summarise(in *inspection, g uint32) (groupSummary, error) {
 	st := m.Stats()
 	return groupSummary{
 		Group: g, Kind: "shard", Applied: m.Applied(), Sessions: st.Sessions, Durable: st.Durable, Subs: st.Subscriptions,
-		Queued: st.InboxMessages, Bytes: st.InboxBytes, Retained: st.RetainedMessages, Shares: st.Shares,
+		Queued: st.InboxMessages, Bytes: st.InboxBytes, Retained: st.RetainedMessages, Shares: st.Shares, Holdings: m.Holdings(),
 		Generation: m.Generation(), Split: map[state.SplitPhase]string{
 			state.Frozen: "frozen", state.Staging: "copying", state.Following: "following", state.CaughtUp: "caught-up", state.Wiped: "spare",
 		}[m.Split().Phase],

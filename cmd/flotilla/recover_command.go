@@ -166,20 +166,24 @@ func printPlan(w io.Writer, p *offline.RecoverPlan) error {
 		fmt.Fprintf(w, "  %s in %s\n", n.ID, n.DataDir)
 	}
 	fmt.Fprintf(w, "permanently removed: %s\n\n", dash(strings.Join(p.Removed, ", ")))
-	rows := [][]string{{"GROUP", "KIND", "FROM", "ENTRIES", "TERM", "CERTAIN", "NEWEST", "SESSIONS", "DURABLE", "QUEUED", "RETAINED", "SHARES"}}
+	rows := [][]string{{
+		"GROUP", "KIND", "FROM", "ENTRIES", "TERM", "CERTAIN", "NEWEST", "SESSIONS", "DURABLE", "QUEUED", "RETAINED", "SHARES",
+		"STREAMED", "DELAYED", "DEAD",
+	}}
 	for i := range p.Groups {
 		g := &p.Groups[i]
 		row := []string{fmt.Sprint(g.ID), g.Kind, g.Node}
 		if g.Lost {
-			rows = append(rows, append(row, "LOST", "-", "-", "-", "-", "-", "-", "-", "-"))
+			rows = append(rows, append(row, "LOST", "-", "-", "-", "-", "-", "-", "-", "-", "-", "-", "-"))
 			continue
 		}
 		row = append(row, fmt.Sprintf("%d-%d", g.FirstIndex, g.LastIndex), fmt.Sprint(g.LastTerm), fmt.Sprint(g.AppliedIndex), since(g.NewestAt))
 		if g.Kind == "control" {
-			rows = append(rows, append(row, "-", "-", "-", "-", "-"))
+			rows = append(rows, append(row, "-", "-", "-", "-", "-", "-", "-", "-"))
 			continue
 		}
-		rows = append(rows, append(row, fmt.Sprint(g.Sessions), fmt.Sprint(g.DurableSessions), fmt.Sprint(g.QueuedMessages), fmt.Sprint(g.Retained), fmt.Sprint(g.Shares)))
+		rows = append(rows, append(row, fmt.Sprint(g.Sessions), fmt.Sprint(g.DurableSessions), fmt.Sprint(g.QueuedMessages), fmt.Sprint(g.Retained),
+			fmt.Sprint(g.Shares), fmt.Sprint(g.StreamMessages), fmt.Sprint(g.DelayedMessages), fmt.Sprint(g.DeadLetters)))
 	}
 	if err := writeRows(w, rows); err != nil {
 		return err

@@ -105,7 +105,7 @@ func (n nodeSource) backup(ctx context.Context, create func(empty bool) (io.Writ
 // isEmpty reports whether a restore would bring back nothing but settings.
 func isEmpty(h *raftfsm.BackupHeader, v *state.ControlView) bool {
 	for _, g := range h.Groups {
-		if g.Sessions+g.Retained+g.Shares > 0 {
+		if g.Sessions+g.Retained+g.Shares > 0 || g.Holdings != (state.Holdings{}) {
 			return false
 		}
 	}

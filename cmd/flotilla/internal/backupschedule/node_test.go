@@ -23,3 +23,11 @@ func TestAuthStateCountsAsData(t *testing.T) {
 		}
 	}
 }
+
+func TestStreamsAndDelayedMessagesCountAsData(t *testing.T) {
+	for _, h := range []state.Holdings{{Streams: 1}, {DelayedMessages: 1}} {
+		if isEmpty(&raftfsm.BackupHeader{Groups: []raftfsm.BackupGroup{{Holdings: h}}}, new(state.ControlView)) {
+			t.Errorf("a backup with %+v is empty", h)
+		}
+	}
+}
