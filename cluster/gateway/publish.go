@@ -41,7 +41,7 @@ type outgoing struct {
 	unstored bool
 	// unstreamed means that a limit keeps a QoS 0 message out of the streams that it matches.
 	unstreamed bool
-	// expired means that an originated message goes only to its streams.
+	// expired means that an originated message goes only to streams and dead letters.
 	expired bool
 	// outlivesExpiry gives a relayed message the flag command.Streamed.
 	outlivesExpiry bool

@@ -30,6 +30,14 @@ func streamsOf(match *router.Match) *router.Match {
 	return &streams
 }
 
+// matchAfterExpiry returns the targets of an expired message. Only the shard of a queue knows whether the queue keeps it.
+func (o *outgoing) matchAfterExpiry() *router.Match {
+	if o.msg.QoS == 0 {
+		return streamsOf(o.match)
+	}
+	return &router.Match{Groups: o.match.Groups, Shares: o.match.Shares}
+}
+
 // streamOnlyShards counts the shards of the match whose groups are all streams. The journal does not follow a
 // message into a stream, so it must not expect a record from them.
 func (o *outgoing) streamOnlyShards() (n uint32) {

@@ -24,7 +24,7 @@ func (gw *Gateway) route(ctx context.Context, o *outgoing, done func(session.Out
 // routeMatched is route for a message whose match is complete.
 func (gw *Gateway) routeMatched(ctx context.Context, o *outgoing, done func(session.Outcome)) {
 	if o.expired {
-		o.match = streamsOf(o.match)
+		o.match = o.matchAfterExpiry()
 	}
 	if o.relayed {
 		out := o.relayOutcome()

@@ -136,7 +136,7 @@ func (gs *Set) startLead(r *Replica, term uint64) *Lead {
 	}
 	l.merge.Congested = gs.Admission.Congested
 	l.merge.Capacity = gs.Memory.Merger
-	l.Origins = origin.NewPump(r.ID, r.State, gs.gateway, l.proposeThen)
+	l.Origins = origin.NewPump(r.ID, r.State, gs.gateway, l.reportOrigins)
 	l.feed = route.NewFeed(r.ID, term, r.State.Applied(), gs.gateway, r.State.UnsortedRoutes, gs.Log)
 	l.feed.Current, l.feed.Local = l.feedGeneration, gs.NodeID
 	l.feed.Follow(0)
@@ -295,7 +295,7 @@ func goneOwners(view *state.ControlView, owners []state.OwnerCount) []ownerKey {
 // has been silent for long.
 func (l *Lead) keepTime() {
 	due, now := l.State.NextDue(), l.now()
-	if due != 0 && due <= now || now-l.State.Clock() >= tellTimeEvery.Milliseconds() {
+	if due != 0 && due <= now || now-l.State.Clock() >= tellTimeEvery.Milliseconds() || l.mayResumeDelayed(now) {
 		l.tick()
 	}
 }
@@ -310,9 +310,10 @@ func (l *Lead) tick() {
 	if l.State.Sleeping() > 0 { // only a cluster with feature level 12 has any
 		at = l.gs.Now()
 	}
-	l.proposeThen(command.AppendTickAt(nil, at), func(err error) {
+	held, _ := l.State.DelayedHolds()
+	l.proposeThen(command.AppendTickWith(nil, at, l.fullQueues(held)), func(err error) {
 		l.ticking.Store(false)
-		if due := l.State.NextDue(); err == nil && due != 0 && due <= l.now() {
+		if due := l.State.NextDue(); err == nil && (due != 0 && due <= l.now() || l.State.Releasing()) {
 			time.AfterFunc(tickPause, l.Wake)
 		}
 	})

@@ -35,6 +35,18 @@ func (l *Guard) Refuses(shard uint32, tenant string, m *command.Message) bool {
 	return full
 }
 
+// RefusingQueues returns the filters of the session queues and shared subscriptions that refuse publishes.
+func (l *Guard) RefusingQueues() (list []state.FullFilter) {
+	for shard := uint32(1); shard <= l.groups.View().Shards; shard++ {
+		if r := l.groups.ServingReplica(shard); r != nil {
+			list = append(list, r.State.RefusingQueues()...)
+		} else if s := l.full.of(shard); s != nil {
+			list = append(list, s.queues...)
+		}
+	}
+	return list
+}
+
 const delayedQueue = "the queue of delayed messages"
 
 // QueueName describes the queue that state.Shard.Refuses has returned.
@@ -55,6 +67,7 @@ type fullFilters struct {
 type fullShard struct {
 	term, version uint64
 	tenants       map[string]*router.Trie[state.FullFilter]
+	queues        []state.FullFilter // as in state.Shard.RefusingQueues
 }
 
 // hear takes the report of a leader. It ignores a report with an older term or version.
@@ -69,6 +82,9 @@ func (b *fullFilters) hear(d *wire.Dec) error {
 			s.tenants[tenant] = router.NewTrie[state.FullFilter]()
 		}
 		s.tenants[tenant].Set(filter, i, state.FullFilter{Filter: filter, Except: except})
+		if filter != router.DelayedFilter {
+			s.queues = append(s.queues, state.FullFilter{Tenant: tenant, Filter: filter})
+		}
 	}
 	if err := d.Err(); err != nil {
 		return err
@@ -85,11 +101,16 @@ func (b *fullFilters) hear(d *wire.Dec) error {
 	return nil
 }
 
+// of returns the latest report of a shard, or nil.
+func (b *fullFilters) of(shard uint32) *fullShard {
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	return b.shards[shard]
+}
+
 // refuses is state.Shard.Refuses for a shard without a replica here. It names the filter.
 func (b *fullFilters) refuses(shard uint32, tenant string, topic []byte, publisher string) (filter string, full bool) {
-	b.mu.RLock()
-	s := b.shards[shard]
-	b.mu.RUnlock()
+	s := b.of(shard)
 	if s == nil || s.tenants[tenant] == nil {
 		return "", false
 	}

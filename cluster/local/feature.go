@@ -130,7 +130,7 @@ const (
 	// FeatureLevelInShards lets the settings of a shard contain the feature level, which selects its rules.
 	FeatureLevelInShards = 19
 
-	// FeatureWorkQueues adds a queue's prefetch, attempts and retry delay, consumer groups, and the cancellation of
-	// delayed messages by a selector.
+	// FeatureWorkQueues adds a queue's prefetch, attempts and retry delay, consumer groups, and delayed messages
+	// that wait for full queues.
 	FeatureWorkQueues = 20
 )

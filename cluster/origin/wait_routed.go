@@ -79,6 +79,9 @@ func (p *Pump) trackRetainedLocked(o *state.Originated) *retainedItem {
 	if o.Flags&command.HandOver != 0 && !o.Will {
 		return &retainedItem{} // an early report lets the next message take the direct path
 	}
+	if o.Flags&command.Delayed != 0 && !o.Message.Retain {
+		return &retainedItem{} // an early report lets the shard release the next due messages
+	}
 	relayed := o.Flags&command.Relay != 0
 	if !relayed && (!o.Message.Retain || o.Will) {
 		return nil

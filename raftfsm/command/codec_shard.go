@@ -126,6 +126,8 @@ func (c *Tick) Decode(b []byte) error {
 			c.Rules = f.u32()
 		case 2:
 			c.At = int64(f.uint())
+		case 50:
+			c.Full = FullQueues(f.string())
 		}
 	}
 	return f.err("tick")

@@ -64,7 +64,7 @@ const (
 	// Streamed marks a relayed or originated message that a stream may match. If it expires before it is routed, it
 	// gets OnlyStreams instead of being dropped. Both need feature level 17.
 	Streamed PublishFlags = 1 << 14
-	// OnlyStreams limits ToShares to streams.
+	// OnlyStreams marks an expired message. It limits ToShares to streams and, from feature level 20, to dead letters.
 	OnlyStreams PublishFlags = 1 << 15
 )
 
@@ -317,6 +317,8 @@ type Tick struct {
 	// At is the proposer's wall clock in unix ms, or 0. It tells the shard whether an outage may have kept a
 	// sleeping client from waking in time. It needs feature level 12.
 	At int64
+	// Full holds back the due delayed messages that it matches. It needs feature level 20.
+	Full FullQueues
 }
 
 // TickRules are the present ones.

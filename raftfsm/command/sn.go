@@ -128,10 +128,7 @@ func (w *SetWill) Decode(b []byte) error {
 }
 
 // AppendTickAt adds a Tick with the proposer's wall clock in field 2 (see Tick.At).
-func AppendTickAt(dst []byte, at int64) []byte {
-	dst, mark := begin(dst, KindTick)
-	return closeAt(putUint(putUint(dst, 1, TickRules), 2, uint64(at)), mark)
-}
+func AppendTickAt(dst []byte, at int64) []byte { return AppendTickWith(dst, at, "") }
 
 func putIDs(dst []byte, num protowire.Number, ids []uint16) []byte {
 	if len(ids) == 0 {

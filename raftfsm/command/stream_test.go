@@ -13,7 +13,9 @@ func streamSamples() []sample {
 	update := Stream{Tenant: "t", Key: "$stream/s", Op: StreamUpdate, Config: stream.Config}
 	update.Keep.MaxAge, update.Keep.MaxBytes, update.Keep.Dedup = true, true, true
 	receive := Receive{Ref: ref, PacketID: 7, Message: []byte("message"), Streamed: true}
+	tick := Tick{Rules: TickRules, Full: FullQueue("", "a/#") + FullQueue("t", "b")}
 	return []sample{
+		{"tick-streams", KindTick, AppendTickWith(nil, 0, tick.Full), tick, decoded[Tick]},
 		{"stream-update", KindStream, AppendStream(nil, &update), update, decoded[Stream]},
 		{"receive-streams", KindReceive, AppendReceive(nil, &receive), receive, decoded[Receive]},
 		{"stream", KindStream, AppendStream(nil, &stream), stream, decoded[Stream]},

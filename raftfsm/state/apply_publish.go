@@ -165,6 +165,9 @@ func (s *Shard) applyPublish(p *command.Publish) command.ResultCode {
 	if toQueues && m.QoS > 0 && t.shareTrie != nil && s.publishToShares(t, m, msg, needBytes, p.Flags&command.KeepParked != 0) {
 		code = command.OK
 	}
+	if p.Flags&command.ToShares != 0 && !toQueues && s.deadLetterExpired(t, m, msg) {
+		code = command.OK
+	}
 	if p.Flags&command.ToShares != 0 && len(t.streams) > 0 && s.publishToStreams(t, m, msg) {
 		code = command.OK
 	}

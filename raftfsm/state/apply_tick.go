@@ -15,9 +15,9 @@ const maxTickItems = 10000
 // tick is a Tick that is being applied, with what it may still do.
 type tick struct {
 	*command.Tick
-	returns    int // messages that members may return to shares
-	trim       trimBudget
-	maxBacklog int64 // see delayedLimit
+	returns int // messages that members may return to shares
+	trim    trimBudget
+	release releaseBudget
 }
 
 // applyTick lets time act on what is due (I12, I15). What is handled, and in which
@@ -31,11 +31,12 @@ func (s *Shard) applyTick(c *command.Tick) command.ResultCode {
 		limit = math.MaxInt
 	}
 	s.expiredAt = s.clock
-	t := &tick{Tick: c, returns: limit, trim: trimBudget{entries: limit, bytes: trimBytes}, maxBacklog: s.delayedLimit()}
+	t := &tick{Tick: c, returns: limit, trim: trimBudget{entries: limit, bytes: trimBytes}, release: s.beginRelease(c)}
 	last := s.queues.expire(s.expiryDone, s.clock, limit, func(q *queue, seq uint64) int { return q.kind.onExpiry(s, seq, t) })
 	if c.Rules >= 2 {
 		s.expiryDone = last
 	}
+	s.resumeDelayed(&t.release)
 	s.expireLogs()
 	s.assignLeft()
 	s.meetDeadlines(limit, t)

@@ -7,16 +7,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
-const (
-	// delayedBacklog is the size of the unconfirmed originated messages from which a Tick releases only delayedStep
-	// bytes of due messages. Releasing none would let one unavailable target stop the messages for all others.
-	delayedBacklog, delayedStep = 16 << 20, 256 << 10
-	// maxDelayedBacklog is the size from which all of them stay on disk. It leaves space for client events.
-	maxDelayedBacklog = maxEventBacklog/2 - delayedBacklog
-	// delayedRetry is the number of ms between the Ticks that look for expired entries meanwhile.
-	delayedRetry = 250
-)
-
 // delayedQueue is a partition of a tenant's delayed messages. The expiry of an entry is the time at which it is due.
 type delayedQueue struct{ streamPartition }
 
@@ -47,34 +37,28 @@ func (d *delayedQueue) publish(s *Shard, m *command.Message, msg *message) {
 	d.appendExpiring(s, msg, s.clock+int64(seconds)*1000+1, qosBits(m.QoS), d.stamp(s.clock, m.PublishedAt))
 }
 
-func (s *Shard) holdsDelayed() bool { return s.origins.bytes >= delayedBacklog }
-
-// delayedLimit returns the size of the unconfirmed originated messages at which this Tick releases no more.
-func (s *Shard) delayedLimit() int64 {
-	return min(max(delayedBacklog, s.origins.bytes+delayedStep), maxDelayedBacklog)
-}
-
-// onExpiry removes a due message and originates it under its real topic.
+// onExpiry removes a due message and originates it under its real topic, unless it must wait for a queue.
 func (d *delayedQueue) onExpiry(s *Shard, seq uint64, t *tick) int {
-	if s.origins.bytes >= t.maxBacklog {
+	if !s.mayRelease(&t.release) {
 		return 0
 	}
 	stored := s.queues.message(&d.queue, seq)
 	if stored == nil {
 		return 0
 	}
+	items := 1
 	if seq < d.restoredTo { // all of them are queued again, which keeps their order
 		c, _ := s.queues.get(&d.queue, seq)
 		times, early := timesOf(c.ids), d.clockError(&c)
 		times.stored += early
 		d.appendExpiring(s, stored, max(s.clock+1, c.expiresAt+early), c.bits, times.ids())
 	} else {
-		s.originateDelayed(d.key.Tenant, stored)
+		items += d.release(s, stored, 0, &t.release)
 	}
 	d.discard(s, seq)
 	s.msgs.release(stored)
 	d.checkLimits(s)
-	return 1
+	return items
 }
 
 func (s *Shard) originateDelayed(tenant string, stored *message) {

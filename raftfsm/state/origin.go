@@ -33,6 +33,8 @@ type originList struct {
 	bytes int64
 	// partBytes is the size of their payloads in parts, which are only on disk.
 	partBytes uint64
+	// delayed counts the delayed messages among them, and largeDelayed those with a payload in parts.
+	delayed, largeDelayed int64
 	// expiry is at or below the earliest expiry of any of them, 0 for none.
 	expiry int64
 	// wills has the wills of each client among them.
@@ -114,6 +116,7 @@ func (l *originList) add(o *originated) {
 	l.handOvers.add(o)
 	l.bytes += o.backlogCost()
 	l.partBytes += o.partBytes()
+	l.countDelayed(o, 1)
 	if o.will {
 		if l.wills == nil {
 			l.wills = make(map[command.SessionKey]pendingWills)
@@ -170,6 +173,7 @@ func (s *Shard) dropOrigin(o *originated) {
 	s.origins.handOvers.remove(o)
 	s.origins.bytes -= o.backlogCost()
 	s.origins.partBytes -= o.partBytes()
+	s.origins.countDelayed(o, -1)
 	if o.inStore {
 		s.ops.delete(keyU64(nil, keyOrigin, o.seq))
 	}
@@ -245,7 +249,7 @@ func (s *Shard) expireOrigins(limit int) {
 			n++
 			s.dropped.OriginExpired++
 			s.witnessOrigin(o)
-			if o.flags&command.Streamed != 0 {
+			if s.outlivesExpiry(o) {
 				s.flagOrigin(o, command.OnlyStreams)
 			} else {
 				s.dropOrigin(o)

@@ -59,7 +59,9 @@ type Shard struct {
 	changed  bool
 
 	expiredAt int64 // the clock at the last Tick
-	tickItems int   // how many things of a kind one Tick handles
+	// releasing means that the last Tick has left due delayed messages. No result depends on it.
+	releasing bool
+	tickItems int // how many things of a kind one Tick handles
 
 	// Scratch of the entry that is being applied.
 	entry         command.Entry // at its first batch

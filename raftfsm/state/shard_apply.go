@@ -241,7 +241,7 @@ func (s *Shard) prefetch(e command.Entry, clock int64) error {
 			}
 		case due && c.Kind == command.KindTick:
 			due = false
-			s.queues.prefetchDue(s.expiryDone, clock, s.tickItems)
+			s.queues.prefetchDue(s.expiryDone, clock, s.dueReadAhead())
 		}
 		return s.fatal
 	})

@@ -22,7 +22,7 @@ func (s *Shard) NextDue() int64 {
 		due = s.clock
 	}
 	entries := s.queues.nextExpiry()
-	if s.streams.n > 0 && s.holdsDelayed() {
+	if s.streams.n > 0 && s.pacesDelayed() {
 		entries = s.expiredAt + delayedRetry
 	}
 	for _, t := range [...]int64{s.timers.first(), entries, s.logs.expiry, s.origins.expiry, s.retained.nextExpiry()} {

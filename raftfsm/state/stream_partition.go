@@ -28,6 +28,8 @@ type streamPartition struct {
 	runs                  []timeRun
 	unsortedTo            uint64 // follows the last entry that would have started a run beyond maxRuns
 	duplicates, cancelled uint64
+
+	holds []*delayedHold // of a delayedQueue, oldest first
 }
 
 // streamRole is a stream or a delayedQueue.

@@ -9,7 +9,7 @@ import (
 // appendLogical writes the part of a partition's record that replicas agree on.
 func (st *streamPartition) appendLogical(dst []byte) []byte {
 	b := st.box
-	dst = putFlag(putBlob(dst, st.Append(nil)), st.full)
+	dst = st.appendFlags(putBlob(dst, st.Append(nil)))
 	for _, v := range [...]uint64{
 		st.sid, b.next, b.count, b.bytes, uint64(st.trimAt), st.unsortedTo,
 		st.restoredTo, uint64(st.clockJump), st.duplicates, st.cancelled,
@@ -43,7 +43,8 @@ func (s *Shard) loadStream(k, v []byte) error {
 	}
 	st := newStream(s.makeTenant(key.Tenant), key.ClientID, &config)
 	b := st.box
-	st.full, st.sid = r.flag(), r.uint()
+	st.readFlags(&r)
+	st.sid = r.uint()
 	b.next, b.count, b.bytes, st.trimAt, st.unsortedTo = r.uint(), r.uint(), r.uint(), r.int(), r.uint()
 	st.restoredTo, st.clockJump, st.duplicates, st.cancelled = r.uint(), r.int(), r.uint(), r.uint()
 	for n := r.uint(); n > 0 && len(r.b) > 0; n-- {

@@ -1,0 +1,83 @@
+package state
+
+import (
+	"math"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
+
+const (
+	// delayedBacklog is the size of the unconfirmed originated messages from which a Tick releases only delayedStep
+	// bytes of due messages. Releasing none would let one unavailable target stop the messages for all others.
+	delayedBacklog, delayedStep = 16 << 20, 256 << 10
+	// maxDelayedBacklog is the size from which all of them stay on disk. It leaves space for client events.
+	maxDelayedBacklog = maxEventBacklog/2 - delayedBacklog
+	// transferCost is what a payload in parts counts toward these sizes. It covers the buffers of one transfer.
+	transferCost = 2 << 20
+	// delayedBatch is how many messages a Tick releases. It bounds what a queue gets before it is known to be full.
+	delayedBatch = 256
+	// delayedRetry is the number of ms between the Ticks that look for expired entries while targets have yet to confirm.
+	delayedRetry = 250
+)
+
+// releaseBudget is what a Tick may still do with due delayed messages.
+type releaseBudget struct {
+	messages   int
+	maxBacklog int64               // see releaseBacklog
+	items      int                 // for the messages that are held
+	full       map[string][]string // see command.Tick.Full
+}
+
+func (s *Shard) beginRelease(c *command.Tick) releaseBudget {
+	s.releasing = false
+	b := releaseBudget{messages: math.MaxInt, items: min(s.tickItems, queueStepItems)}
+	b.maxBacklog = min(max(delayedBacklog, s.releaseBacklog()+delayedStep), maxDelayedBacklog)
+	if s.settings.FeatureLevel >= levelWorkQueues {
+		b.messages, b.full = delayedBatch, c.Full.ByTenant()
+	}
+	return b
+}
+
+// mayRelease reports whether a Tick may handle a further message, and notes it if not.
+func (s *Shard) mayRelease(b *releaseBudget) bool {
+	may := b.messages > 0 && b.items > 0 && s.releaseBacklog() < b.maxBacklog
+	s.releasing = s.releasing || !may
+	return may
+}
+
+// releaseBacklog is about the memory that the unconfirmed originated messages take on the leader.
+func (s *Shard) releaseBacklog() int64 {
+	if s.settings.FeatureLevel < levelWorkQueues {
+		return s.origins.bytes
+	}
+	return s.origins.bytes + s.origins.largeDelayed*transferCost
+}
+
+func (l *originList) countDelayed(o *originated, n int64) {
+	if o.flags&command.Delayed == 0 {
+		return
+	}
+	if l.delayed += n; o.msg.large != nil {
+		l.largeDelayed += n
+	}
+}
+
+// pacesDelayed reports whether the next release waits for confirmations, or else for delayedRetry.
+func (s *Shard) pacesDelayed() bool {
+	return s.releaseBacklog() >= delayedBacklog || s.origins.delayed >= delayedBatch/2 && s.settings.FeatureLevel >= levelWorkQueues
+}
+
+// dueReadAhead is how many expired entries to read before a Tick. Most would be read in vain during a release.
+func (s *Shard) dueReadAhead() int {
+	if s.releasing {
+		return min(s.tickItems, delayedBatch+delayedBatch/4)
+	}
+	return s.tickItems
+}
+
+// Releasing reports whether due delayed messages wait for nothing but the next Tick.
+func (s *Shard) Releasing() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.releasing && !s.pacesDelayed()
+}
