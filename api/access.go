@@ -95,6 +95,7 @@ func streamRows() []accessRow {
 		{"GET /api/v1/backfills/{id}", RoleViewer, forTenants},
 		{"DELETE /api/v1/backfills/{id}", RoleOperator, forTenants | repairs},
 		{"GET /api/v1/delayed", RoleOperator, forTenants | audited},
+		{"DELETE /api/v1/delayed", RoleOperator, forTenants | repairs},
 		{"DELETE /api/v1/delayed/{id}", RoleOperator, forTenants | repairs},
 		{"POST /api/v1/shares", RoleOperator, forTenants},
 		{"PATCH /api/v1/shares/{id}", RoleOperator, forTenants},

@@ -28,11 +28,6 @@ type streamMessagesInput struct {
 	Until  string `query:"until" maxLength:"64" doc:"End of the time range, exclusive."`
 }
 
-type delayedInput struct {
-	PageParams
-	Filter string `query:"filter" maxLength:"65535" doc:"Return only messages whose real topic matches this filter."`
-}
-
 // optionalRoute is answer for a route that needs Options.Node to implement N.
 func optionalRoute[N, I, O any](s *Server, a huma.API, op huma.Operation, fn func(context.Context, N, *I) (O, error)) {
 	answer(s, a, op, func(ctx context.Context, in *I) (none O, _ error) {
@@ -114,19 +109,6 @@ func (s *Server) backfillRoutes(a huma.API) {
 	})
 }
 
-func (s *Server) delayedRoutes(a huma.API) {
-	ls := operation("list-delayed", "/delayed", "List delayed messages, with their payloads")
-	ls.Description = messagePages
-	optionalRoute(s, a, ls, func(ctx context.Context, n DelayedAdmin, in *delayedInput) (view.List[view.DelayedMessage], error) {
-		return list(ctx, "delayed", &ListParams{PageParams: in.PageParams}, n.DelayedMessages, func(q *view.Query) { q.Filter = in.Filter })
-	})
-	cancel := deletion("cancel-delayed", "/delayed/{id}", "Cancel a delayed message", 404, 409)
-	cancel.Description = "The response is 404 if the message has already been published or cancelled."
-	optionalRoute(s, a, cancel, func(ctx context.Context, n DelayedAdmin, in *byID) (Done, error) {
-		return Done{}, n.CancelDelayed(ctx, in.ID)
-	})
-}
-
 func storedExample() view.StoredMessage {
 	return view.StoredMessage{
 		Topic: exampleTopic, QoS: 1, PublishedAt: new(exampleTime()), PayloadBytes: len(exampleText), PayloadBase64: exampleBase64,
@@ -150,6 +132,7 @@ func streamExamples() []any {
 		},
 		view.StreamMessage{Position: 1, StoredMessage: storedExample()},
 		view.DelayedMessage{ID: "3-17", DueAt: at.Add(time.Hour), StoredMessage: storedExample()},
+		view.CancelledDelayed{Count: 3},
 		view.BackfillRequest{Share: "workers", Filter: exampleFilter, From: &at},
 		view.Backfill{
 			ID: "op-1772366400000-9c1f", Stream: "plant", Share: "workers", Filter: exampleFilter, From: &at,

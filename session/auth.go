@@ -365,6 +365,10 @@ func (c *Conn) maySubscribe(filter string, qos byte) bool {
 	if c.life.isEnding() {
 		return false
 	}
+	if router.IsStream(filter) && c.srv.rights.Load().deniesPrefixed(&c.params.ident, false, []byte(filter)) {
+		c.report.subscriptionDenied(filter)
+		return false
+	}
 	allowed, err := c.authorizeSubscribe(filter, qos)
 	if err != nil {
 		c.inbound.end(causeOfError(err, "the authorizer could not decide a subscription"))

@@ -106,7 +106,7 @@ func (in *inbound) publish(p *mqtt.Publish, size int) bool {
 		return in.refuse(p, r)
 	}
 	if router.IsDelayed(p.Topic) {
-		if r, err := in.prepareDelayed(in.life.ctx, in.params.ident.Tenant); r != nil {
+		if r, err := in.prepareDelayed(in.life.ctx, in.params.ident.Tenant, p.Topic); r != nil {
 			return in.refuse(p, r)
 		} else if err != nil {
 			in.report.publishFailed(refusedNoLeader)

@@ -34,6 +34,9 @@ func (n *node) checkPublish(from *connParams, p *mqtt.Publish) *refusal {
 		return &refusal{code: mqtt.RetainNotSupported, closes: closeProtocol, msg: "retained messages are not available"}
 	case unsupported != nil:
 		return &refusal{code: mqtt.TopicNameInvalid, label: unsupportedLabel(unsupported), closes: closeRefused, msg: unsupported.Error()}
+	case router.IsDelayed(p.Topic) && n.rights.Load().deniesPrefixed(&from.ident, true, p.Topic):
+		n.notAllowed(askPublish, &from.ident, string(p.Topic))
+		return &refusal{code: mqtt.NotAuthorized}
 	}
 	if r := n.authorizePublish(&from.ident, target, p.QoS, p.Retain); r != nil {
 		return r
@@ -89,6 +92,7 @@ const (
 	refusedStream    = "topic_stream"
 	refusedForeign   = "topic_foreign"
 	refusedNoDelays  = "delayed_unavailable"
+	refusedLongDelay = "delay_too_long"
 )
 
 func unsupportedLabel(err error) string {
@@ -114,6 +118,8 @@ func refusalText(code mqtt.ReasonCode, label string) string {
 		return router.ErrStreamTopic.Error()
 	case refusedForeign:
 		return router.ErrForeignPrefix.Error()
+	case refusedLongDelay:
+		return "the delay exceeds the setting delayed.max_delay; its unit is seconds"
 	case refusedNoDelays:
 		return "delayed publishes are not available until the cluster's upgrade is complete"
 	case refusedExclusive:

@@ -37,6 +37,9 @@ func (rp *reporter) publishRefused(m *command.Message, why *refusal) {
 		}
 		if denied {
 			target, _ := router.PublishTarget(m.Topic)
+			if rp.rights.Load().deniesPrefixed(id, true, m.Topic) {
+				target = m.Topic
+			}
 			rec.Detail = rp.explainDenial(id, true, target)
 		}
 		r.Message(&rec, m)

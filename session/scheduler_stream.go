@@ -195,7 +195,7 @@ func (sc *scheduler) sendStreamPageLocked(p *streamPartition, rights *enforced) 
 		if sc.outboxSpaceLocked() <= 0 || r.sub.QoS > 0 && sc.holdForPaceLocked() {
 			return
 		}
-		o = outgoing{replayed: true, streamed: true}
+		o = outgoing{replayed: true, streamed: true, stream: r.Name}
 		o.init(m, r.sub.QoS, r.sub.RetainAsPublished && m.Retain, ids)
 		o.HasExpiry, o.Expiry = false, 0 // only retention removes a message from a stream
 		if sc.params.version == mqtt.V5 {

@@ -50,9 +50,10 @@ type outgoing struct {
 	msg       *command.Message
 	shared    *sharedMessage // msg, if it is from the local queue
 	expired   bool
-	replayed  bool // a retained message for a new subscription, or a message of a stream
-	streamed  bool // a message of a stream
-	permitted bool // a notice from the broker, which needs no permission on its topic
+	replayed  bool   // a retained message for a new subscription, or a message of a stream
+	streamed  bool   // a message of a stream
+	permitted bool   // a notice from the broker, which needs no permission on its topic
+	stream    string // the name of the stream that it was read from, for the ACL
 	// At most one of these is set. The local queue, streams and replays without an inbox set none.
 	entry  *Delivery
 	fanout *fanout
@@ -95,6 +96,9 @@ func (s *sender) sendLocked(o *outgoing, rights *enforced) (blocked bool, reject
 	// A delivery that may have started must be completed. v5:MQTT-4.3.3-7, v5:MQTT-4.4.0-1
 	if o.expired && !o.Dup { // v5:MQTT-3.3.2-5
 		return false, dropExpired
+	}
+	if rights.deniesStreamed(&s.params.ident, o.stream, o.Topic) {
+		return false, dropDenied
 	}
 	if blocked, rejected = s.authorizeLocked(o, rights); blocked || rejected != 0 {
 		return blocked, rejected

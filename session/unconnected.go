@@ -65,7 +65,7 @@ func (s *Server) PublishUnconnected(ctx context.Context, meta Meta, p Unconnecte
 	r := s.admitUnconnected(params, &packet, size)
 	if r == nil && router.IsDelayed(m.Topic) {
 		var err error
-		if r, err = s.prepareDelayed(ctx, params.ident.Tenant); err != nil {
+		if r, err = s.prepareDelayed(ctx, params.ident.Tenant, m.Topic); err != nil {
 			rp.publishFailed(refusedNoLeader)
 			return err
 		}

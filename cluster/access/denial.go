@@ -14,6 +14,9 @@ func (k *Keeper) ExplainDenial(id *session.Identity, publish bool, subject []byt
 		action = acl.Publish
 	}
 	policy := k.current.Load().policy
+	if v, denied := policy.JudgePrefixed(id, action, subject); denied {
+		return k.verdictView(v).Reason
+	}
 	if delegated, _ := policy.Delegates(id, publish, subject); delegated {
 		return "denied: no rule matches, and the authorizer did not allow it"
 	}

@@ -68,7 +68,9 @@ func (k *Keeper) Judge(ctx context.Context, q view.AccessQuestion, stale bool) (
 	case q.Action == view.ActionSubscribe && !v.Allowed && !shared && r.policy.AnyFilter(id):
 		out = view.AccessVerdict{Allowed: true, By: "filters", Reason: "allowed by acl.filters=any: each delivery is authorized separately"}
 	}
-	if delegated, _ := r.policy.Delegates(id, action == acl.Publish, []byte(subject)); delegated && out.By != "broker" {
+	if prefixed, denied := r.policy.JudgePrefixed(id, action, []byte(q.Topic)); denied {
+		out = k.verdictView(prefixed)
+	} else if delegated, _ := r.policy.Delegates(id, action == acl.Publish, []byte(subject)); delegated && out.By != "broker" {
 		out = k.judgeDelegated(ctx, id, q, subject, out)
 	}
 	if id.Grant != nil && (v.By == acl.ByDefault || v.By == acl.ByGrant) {

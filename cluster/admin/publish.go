@@ -33,7 +33,7 @@ func (ad *Admin) BeginPublish(ctx context.Context, m *view.Message) func() (view
 		ad.server.LogRefusedPublish(view.TenantOf(ctx), "", m.Topic, unsupported)
 	}
 	if err == nil && router.IsDelayed(msg.Topic) {
-		err = refuseAs(view.CodeConflict, ad.gateway.PrepareDelayed(ctx, view.TenantOf(ctx)))
+		err = ad.prepareDelayed(ctx, msg.Topic)
 	}
 	if err == nil {
 		err = ad.limits.Quotas.Pace(ctx, view.TenantOf(ctx), len(msg.Topic)+len(msg.Props)+len(msg.Payload))
@@ -110,10 +110,13 @@ func newMessage(l *session.Limits, m *view.Message) (*command.Message, error) {
 	bad := func(format string, args ...any) (*command.Message, error) {
 		return nil, view.Refuse(view.CodeInvalid, format, args...)
 	}
-	if err := router.CheckTopic([]byte(m.Topic), l.MaxTopicBytes, l.MaxTopicLevels); err != nil {
+	if err := router.CheckTopic([]byte(m.Topic), l.MaxTopicBytes, 0); err != nil {
 		return bad("topic %q: %v", m.Topic, err)
 	}
 	target, err := router.PublishTarget([]byte(m.Topic))
+	if err == nil { // as for clients, the levels of $delayed/SECONDS/ do not count
+		err = router.CheckTopic(target, 0, l.MaxTopicLevels)
+	}
 	if err != nil {
 		return bad("topic %q: %v", m.Topic, err)
 	}

@@ -4,15 +4,22 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/limit"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/setting"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-var _ session.Delayer = (*Gateway)(nil)
+var (
+	_ session.Delayer      = (*Gateway)(nil)
+	_ session.DelayLimiter = (*Gateway)(nil)
+	_ group.QueueWatcher   = (*Gateway)(nil)
+)
 
 // errDelayedUnrouted fails a delayed publish that no partition has taken.
 var errDelayedUnrouted = fmt.Errorf("%w: the queue of delayed messages is not ready", local.ErrNoLeader)
@@ -77,9 +84,34 @@ func (gw *Gateway) admitDelayed(o *outgoing) *session.Outcome {
 		return &session.Outcome{Err: errDelayedUnrouted, Reason: "no_leader"}
 	case gw.limits.NoSpaceInStreams(o.tenant, o.msg.Topic), gw.limits.NoSpaceFor(o.tenant, target):
 		return &session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropDiskLow}
-	case o.msg.QoS > 0: // the ordinary checks apply
-	case gw.refuses(o.tenant, o.msg, o.match):
+	case o.msg.QoS > 0 && gw.refusesWhenDue(o, target),
+		o.msg.QoS == 0 && gw.refuses(o.tenant, o.msg, o.match): // the caller checks this for QoS 1 and 2
 		return &session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropInboxFull}
+	}
+	return nil
+}
+
+// refusesWhenDue reports whether a full queue refuses the real topic of a delayed message. Such messages would
+// otherwise pile up until the tenant could delay no others.
+func (gw *Gateway) refusesWhenDue(o *outgoing, topic []byte) bool {
+	due := command.Message{Topic: topic, Publisher: o.msg.Publisher}
+	routing, match, partial := gw.lookup(o.tenant, topic)
+	for shard := uint32(1); partial && shard <= routing.Shards(); shard++ {
+		if gw.limits.Refuses(shard, o.tenant, &due) {
+			return true
+		}
+	}
+	return gw.refuses(o.tenant, &due, match)
+}
+
+// RefusingQueues implements group.QueueWatcher.
+func (gw *Gateway) RefusingQueues() []state.FullFilter { return gw.limits.RefusingQueues() }
+
+// CheckDelay implements session.DelayLimiter.
+func (gw *Gateway) CheckDelay(topic []byte) error {
+	seconds, _, _ := router.SplitDelayed(topic)
+	if most := setting.MaxDelayS(gw.groups.View()); most != 0 && seconds > most {
+		return fmt.Errorf("the delay is %d seconds, but the setting delayed.max_delay allows at most %d", seconds, most)
 	}
 	return nil
 }

@@ -93,6 +93,8 @@ func (d *Def) Supported(v *state.ControlView, stored string) error {
 		level = local.FeatureSharePartitions
 	case d.Key == keyBroadcastThreshold && stored != "0" && stored != defaultBroadcastThreshold:
 		level = local.FeatureBroadcastLog
+	case d.Key == keyMaxDelayS && stored != "0":
+		level = local.FeatureWorkQueues
 	case strings.HasPrefix(d.Key, LeasePrefix):
 		level = local.FeatureRoutingLease
 	}

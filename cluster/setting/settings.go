@@ -56,6 +56,7 @@ const (
 	// The limits on delayed messages. No configuration file has them.
 	keyDelayedMessages = "delayed.max_messages"
 	keyDelayedBytes    = "delayed.max_bytes"
+	keyMaxDelayS       = "delayed.max_delay_s"
 
 	// KeyLeaseRouting is the length of the routing lease.
 	KeyLeaseRouting = "lease.routing_ms"
@@ -176,6 +177,12 @@ func Current(v *state.ControlView) command.ShardSettings {
 	s.Guarantees = v.FeatureLevel >= local.FeatureGuarantees
 	s.ClientEvents = v.FeatureLevel >= local.FeatureClientEvents && v.Settings[keyClientEvents] == "true"
 	return s
+}
+
+// MaxDelayS returns the longest delay of a new delayed message in seconds, or 0 if no limit is set.
+func MaxDelayS(v *state.ControlView) uint32 {
+	seconds, _ := strconv.ParseUint(cmp.Or(v.Settings[keyMaxDelayS], "0"), 10, 32) // the control leader has checked it
+	return uint32(seconds)
 }
 
 // SharePartitions returns the number of partitions of a new shared subscription whose first member requests none.

@@ -143,6 +143,8 @@ func storageDefs() []Def {
 			help: "Maximum delayed messages in each of a tenant's 8 partitions. 0 means no limit."},
 		{Name: "delayed.max_bytes", Key: keyDelayedBytes, kind: kindBytes, max: 1 << 40, Changes: ChangesLive, absent: defaultDelayedBytes,
 			help: "Maximum size of the delayed messages in each of a tenant's 8 partitions. 0 means no limit."},
+		{Name: "delayed.max_delay", Key: keyMaxDelayS, kind: kindSeconds, max: router.MaxDelayS, Changes: ChangesLive, absent: "0",
+			help: "Longest delay of a new delayed message. 0 allows the maximum of 497 days."},
 		{Name: "retained.max_messages", Key: KeyRetainedMax, kind: kindNumber, max: 1 << 40, Changes: ChangesLive, shard: true,
 			help: "Maximum retained messages per tenant. 0 means no limit."},
 		{Name: "retained.max_payload", Key: KeyRetainedPayload, kind: kindBytes, max: 256 << 20, Changes: ChangesLive, shard: true,

@@ -84,6 +84,9 @@ func (a *app) aclTest(c *cli.Context) error {
 	}
 	id := &session.Identity{Principal: session.Principal{Username: c.String("user")}, ClientID: c.String("client")}
 	allowed, line := f.Judge(id, what, []byte(topic))
+	if v, denied := acl.NewPolicy(f).JudgePrefixed(id, what, []byte(c.String("topic"))); denied {
+		allowed, line = false, v.Line
+	}
 	word := "denied"
 	if allowed {
 		word = "allowed"

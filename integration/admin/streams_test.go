@@ -90,6 +90,10 @@ func TestStreamAndQueueCommands(t *testing.T) {
 		c.expect("delayed cancel "+id, 0, "cancelled")
 		c.expect("delayed cancel "+id, 4, id)
 		c.expect("delayed ls --no-headers", 0, `^.* close\n$`)
+		c.expect("delayed cancel", 2, "either an ID")
+		c.expect("delayed cancel --filter valve/# --user= --yes", 2, "--user")
+		c.expect("delayed cancel --filter valve/# --dry-run", 0, "would be cancelled: 1")
+		c.expect("delayed cancel --filter valve/# --yes", 0, "messages cancelled: 1")
 	})
 	t.Run("queue", func(t *testing.T) {
 		c := console{T: t, nodes: nodes}

@@ -51,7 +51,7 @@ function changeUser(u) {
 const removeUser = u => action("admin", "Remove", {
   title: ["Remove the user ", name(u.name), "?"], danger: true,
   text: "This permanently deletes the user and its sessions with all queued and unacknowledged messages. " +
-    "Its clients are disconnected without their wills. Retained messages and ACL rules are kept." + sharedMessages,
+    "Its clients are disconnected without their wills. Retained and delayed messages and ACL rules are kept." + sharedMessages,
   counts: () => userCounts(u.name),
   command: () => command("user rm", [u.name], { tenant: tenant() }),
   run: () => send("DELETE", path`users/${u.name}`),

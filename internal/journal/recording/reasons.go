@@ -58,6 +58,7 @@ var explanations = map[string]string{
 	"payload_format":  "the payload is declared as UTF-8 but is not valid UTF-8",
 
 	"authorizer_unavailable": "the HTTP authorizer was unavailable",
+	"delay_too_long":         "the delay exceeds the setting delayed.max_delay",
 	"delayed_unavailable":    "delayed publishes need a completed upgrade",
 }
 

@@ -82,6 +82,12 @@ func Retained(ctx context.Context, api *client.Client, filter string) Lines {
 	}
 }
 
+// Delayed describes the cancellation of the delayed messages that match a selector.
+func Delayed(ctx context.Context, api *client.Client, sel view.DelayedSelector) Lines {
+	d, err := api.CancelSelectedDelayed(ctx, sel, true)
+	return Lines{"This permanently deletes the delayed messages without publishing them.", figure("Delayed messages", d.Count, err)}
+}
+
 // Kick describes the disconnection of the clients that match a filter.
 func Kick(ctx context.Context, api *client.Client, req view.KickClients) Lines {
 	op, err := api.KickClients(ctx, req, true)
@@ -94,13 +100,16 @@ func Kick(ctx context.Context, api *client.Client, req view.KickClients) Lines {
 // Tenant describes the removal of a tenant.
 func Tenant(ctx context.Context, api *client.Client, name string) Lines {
 	users, usersErr := api.All(ctx, client.PathUsers, url.Values{"tenant": {name}}, 1)
+	streams, streamsErr := api.All(ctx, client.PathStreams, url.Values{"tenant": {name}}, 0)
+	delayed, delayedErr := api.All(ctx, client.PathDelayed, url.Values{"tenant": {name}}, 1)
 	u, err := usage(ctx, api, name)
 	return Lines{
 		"This deletes the tenant's users, API keys, ACL rules, bans, predefined topics, sessions, streams and messages.",
 		"Its clients are disconnected without their wills. Only a backup can restore the data.",
 		figure("Users", total(users), usersErr), figure("Sessions", u.Sessions, err),
 		figure("Shared subscriptions", u.Shares, err), figure("Queued bytes", u.InboxBytes, err),
-		figure("Retained messages", u.Retained, err),
+		figure("Retained messages", u.Retained, err), figure("Streams", total(streams), streamsErr),
+		figure("Delayed messages", total(delayed), delayedErr),
 	}
 }
 

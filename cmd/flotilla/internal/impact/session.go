@@ -73,7 +73,7 @@ func User(ctx context.Context, api *client.Client, name string) Lines {
 	}
 	out := Lines{
 		"This permanently deletes the user and its sessions with all queued and unacknowledged messages.",
-		"Its clients are disconnected without their wills. Retained messages and ACL rules are kept.",
+		"Its clients are disconnected without their wills. Retained and delayed messages and ACL rules are kept.",
 		sharedMessages, lastMember, figure("Sessions", total(list), err), figure("Queued messages", messages, err),
 	}
 	if err != nil || more {

@@ -1,0 +1,96 @@
+package acl
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/flotilla-mqtt/flotilla/router"
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+var (
+	_ session.PrefixAuthorizer = (*Policy)(nil)
+	_ session.PrefixAuthorizer = (*File)(nil)
+)
+
+// DeniesPrefixed implements session.PrefixAuthorizer.
+func (p *Policy) DeniesPrefixed(id *session.Identity, publish bool, written []byte) bool {
+	a := Subscribe
+	if publish {
+		a = Publish
+	}
+	_, denied := p.JudgePrefixed(id, a, written)
+	return denied
+}
+
+// DeniesPrefixed implements session.PrefixAuthorizer.
+func (f *File) DeniesPrefixed(id *session.Identity, publish bool, written []byte) bool {
+	return NewPolicy(f).DeniesPrefixed(id, publish, written)
+}
+
+// JudgePrefixed reports whether the first rule that matches $delayed/SECONDS/TOPIC or $stream/NAME/TOPIC denies it.
+// These forms need no permission of their own, so no default applies, and an allow rule only makes an exception.
+func (p *Policy) JudgePrefixed(id *session.Identity, a Action, written []byte) (_ Verdict, denied bool) {
+	s := p.standing(id)
+	if len(s.cluster)+len(s.file) == 0 && id.Grant == nil {
+		return Verdict{}, false
+	}
+	subject := prefixedSubject(a, written)
+	if subject == nil {
+		return Verdict{}, false
+	}
+	if r := s.cluster.firstPrefixed(id, a, subject); r != nil {
+		return r.verdict(ByCluster), !r.src.Allow
+	}
+	if r := s.file.firstPrefixed(id, a, subject); r != nil {
+		return r.verdict(ByFile), !r.src.Allow
+	}
+	if id.Grant == nil {
+		return Verdict{}, false
+	}
+	if g, ok := id.Grant.Rules.(*granted); ok {
+		for _, r := range g.rules {
+			if r.actions&a != 0 && (r.exact == string(subject) || r.holdsPrefixed(subject, id)) {
+				return r.verdict(ByGrant), !r.src.Allow
+			}
+		}
+	}
+	return Verdict{}, false
+}
+
+// prefixedSubject removes what would evade a rule: the leading zeros of a delay, or the offset of a stream. It returns
+// nil for a subject without such a prefix.
+func prefixedSubject(a Action, written []byte) []byte {
+	if a == Publish {
+		if seconds, topic, err := router.SplitDelayed(written); err == nil {
+			return fmt.Appendf(nil, "%s/%d/%s", router.DelayedStream, seconds, topic)
+		}
+	} else if filter := string(written); router.IsStream(filter) {
+		if f, _ := router.SplitStream(filter); f.Filter != "" {
+			return []byte(router.StreamPrefix + f.Name + "/" + f.Filter)
+		}
+	}
+	return nil
+}
+
+// firstPrefixed is first for a subject of prefixedSubject.
+func (all runs) firstPrefixed(id *session.Identity, a Action, subject []byte) (found *rule) {
+	before := math.MaxInt
+	for _, run := range all {
+		for i := 0; i < len(run) && run[i].at < before; i++ {
+			if p := &run[i]; p.actions&a != 0 && p.isFor(id.Username) && p.holdsPrefixed(subject, id) {
+				found, before = p.rule, p.at
+			}
+		}
+	}
+	return found
+}
+
+// holdsPrefixed leaves out a denial of $stream/#. It is about whole streams, so a client that an earlier rule lets
+// read $stream/NAME must still get that stream's messages.
+func (r *rule) holdsPrefixed(subject []byte, id *session.Identity) bool {
+	return slices.ContainsFunc(r.topics, func(p pattern) bool {
+		return p.holds(subject, id) && (r.src.Allow || len(p) > 2 || p[0].text == router.DelayedStream)
+	})
+}
