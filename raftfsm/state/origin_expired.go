@@ -21,7 +21,7 @@ func (s *Shard) deadLetterExpired(t *tenant, m *command.Message, msg *message) b
 	}
 	var list []*share
 	t.shareTrie.Match(m.Topic, func(_ uint64, sh *share) {
-		if sh.options().DeadLetterExpired && sh.part.Takes(m.Topic) {
+		if sh.options().DeadLetterExpired && sh.feed == nil && sh.part.Takes(m.Topic) { // a consumer group reads its stream
 			list = append(list, sh)
 		}
 	})
