@@ -273,7 +273,7 @@ func TestEntryGolden(t *testing.T) {
 	var cmds []byte
 	count := 0
 	for _, s := range samples() {
-		if s.kind > KindConfigure && s.kind < KindForm || s.kind > KindSet ||
+		if s.kind > KindConfigure && s.kind < KindForm || s.kind > KindSet || s.name == "ack-rejected" ||
 			strings.HasSuffix(s.name, "-terms") || strings.HasSuffix(s.name, "-sn") || strings.HasSuffix(s.name, "-streams") {
 			continue // younger than the golden entry
 		}

@@ -178,3 +178,16 @@ func TestUpgradeKeepsCountedFailures(t *testing.T) {
 	r.routed(closedBy(ref, "network", r.wantAttempt(ref, "a", 2)))
 	r.wantQueued(true, "a2delivery_limit")
 }
+
+func TestLastAttemptAvoidsABrokenWorker(t *testing.T) {
+	r := newAttemptRig(t, command.QueueOptions{DeliveryLimit: 2, Prefetch: 1}, "a", "b", "c")
+	good := r.worker("good")
+	r.routed(ack(good, 1, 1))
+	broken := r.worker("broken")
+	r.routed(closedBy(broken, "network", r.wantJobs(broken, "c")))
+	broken = r.worker("broken")
+	r.wantKicks(2000, 0)
+	r.wantJobs(broken)
+	r.routed(ack(good, 2, 2))
+	r.wantAttempt(good, "c", 2)
+}

@@ -123,12 +123,9 @@ func (sh *share) requeueFailed(s *Shard, num uint64) bool {
 	return false
 }
 
-// prove records that a member has acknowledged a message. q may be nil.
-func (q *declared) prove(s *Shard, m *member) {
-	if q != nil && q.isLegacy(s) {
-		m.proven = true
-		q.resume(func(num uint64) bool { return !q.retests.contains(num) })
-	}
+// legacyFinish ends one pause, because a member has acknowledged a message.
+func (q *declared) legacyFinish() {
+	q.resume(func(num uint64) bool { return !q.retests.contains(num) })
 }
 
 // forget removes a message from all sets.

@@ -164,10 +164,37 @@ func (sh *share) forgetJob(s *Shard, num uint64) {
 	sh.unblockTopic(s, sh.topics(s).remove(num))
 }
 
+// finish records that a member has acknowledged a job. q may be nil.
+func (q *declared) finish(s *Shard, m *member) {
+	if q == nil {
+		return
+	}
+	if m.proven = true; q.isLegacy(s) {
+		q.legacyFinish()
+	} else if m.qos == 0 {
+		q.sentQoS0++
+	}
+}
+
+// isLastRetry reports whether a job has failed, and has one attempt left. q may be nil.
+func (q *declared) isLastRetry(num uint64) bool {
+	return q != nil && q.DeliveryLimit != 0 && q.history(num).attempts >= max(1, q.DeliveryLimit-1)
+}
+
 // mustDefer reports whether a job's next attempt must run alone, and it is not its turn yet.
 func (q *declared) mustDefer(num uint64) bool {
-	r := q.history(num)
-	return q.DeliveryLimit != 0 && r.attempts >= max(1, q.DeliveryLimit-1) && !r.timedOut && !q.alone.contains(num)
+	return q.isLastRetry(num) && !q.history(num).timedOut && !q.alone.contains(num)
+}
+
+// provenMember replaces a member that has not finished a job yet with one that has, preferably a free one. A broken
+// worker always has free capacity, so it would otherwise use up all attempts of good jobs.
+func (sh *share) provenMember(best *member) *member {
+	for _, m := range sh.online {
+		if m.proven && (!best.proven || m.pos > 0 && (best.pos == 0 || m.turn < best.turn)) {
+			best = m
+		}
+	}
+	return best
 }
 
 // startAlone gives the oldest deferred job its turn, and reports whether it did. All other jobs have been offered before,
@@ -211,6 +238,9 @@ func (q *declared) runsAlone(m *member) bool {
 func (sh *share) assignJobs(s *Shard, most *int) {
 	q := sh.declared
 	sh.upgradeFailures(s)
+	if sh.parked > 0 { // assignWaiting may unpark them
+		sh.markDirty(s)
+	}
 	for sh.topics(s) == nil && len(q.blocked) > 0 { // the strategy has changed
 		sh.wakeJob(s, q.blocked[0].From)
 	}

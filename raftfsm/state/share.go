@@ -399,10 +399,7 @@ func (s *Shard) applyShareSettle(c *command.ShareSettle) command.ResultCode {
 	}
 	for _, num := range m.take(c.Done) {
 		sh.forgetJob(s, num)
-		sh.declared.prove(s, m)
-		if sh.declared != nil && m.qos == 0 && !sh.declared.isLegacy(s) {
-			sh.declared.sentQoS0++
-		}
+		sh.declared.finish(s, m)
 		sh.assigned--
 		sh.discard(s, num)
 	}

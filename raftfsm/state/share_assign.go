@@ -136,6 +136,9 @@ func (sh *share) assignWaiting(s *Shard, most *int) {
 		if m == nil {
 			m = sh.chooseMember(s, msg)
 		}
+		if !m.proven && sh.declared.isLastRetry(num) {
+			m = sh.provenMember(m)
+		}
 		if m.tooLarge != 0 {
 			m, _ = sh.fitMember(s, m, msg)
 			sh.markDirty(s) // the sticky member may have changed, even if the message has to wait
