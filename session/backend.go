@@ -346,7 +346,7 @@ type Ack struct {
 	TooLarge []uint64
 	// ClaimTo repeats Page.ClaimTo.
 	ClaimTo uint64
-	// Rejected means that the client has answered the entries in Done with an error code.
+	// Rejected means that a worker of a declared queue has answered the entries in Done with an error code.
 	Rejected bool
 	// Returned lists the jobs of declared queues that cannot be delivered. They are not in Done.
 	Returned []ReturnedJob

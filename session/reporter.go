@@ -22,11 +22,10 @@ type reporter struct {
 	mOut prometheus.Counter
 
 	// Conn.mu guards these, except that the reader goroutine owns in.Pending.
-	out, in                  stats.Meter
-	inflight                 [dirs]int32 // what the connection adds to the gauges, like the two flags
-	slowClient, slowConsumer bool
-	recorded                 recording.InFlight // deliveries whose acknowledgement goes into the journal
-	ledger                   ledger
+	out, in  stats.Meter
+	inflight [dirs]int32        // what the connection adds to the gauges
+	recorded recording.InFlight // deliveries whose acknowledgement goes into the journal
+	ledger   ledger
 
 	params     *connParams
 	mIn        prometheus.Counter
@@ -34,6 +33,8 @@ type reporter struct {
 	hinted     atomic.Uint32 // one bit for each hint
 	dropCounts [dropReasons]atomic.Uint32
 	presence   presence
+
+	slowClient, slowConsumer bool // what the connection adds to those gauges; Conn.mu guards them
 
 	// The reader goroutine owns these.
 	opened            bool         // the connection counts as open

@@ -210,6 +210,7 @@ func (sc *scheduler) sendDeliveryLocked(d *Delivery, now int64, ack *Ack) bool {
 
 // sendEntryLocked adds the number of a job's attempt, unless that would make the packet too large for the client.
 func (sc *scheduler) sendEntryLocked(o *outgoing, rights *enforced) (blocked bool, rejected dropReason) {
+	sc.sender.worker = sc.sender.worker || o.msg.Job
 	if plain := o.Props; o.msg.Attempt != 0 && sc.params.version == mqtt.V5 {
 		m := *o.msg
 		if m.Props = terms.WithAttempt(m.Props, m.Attempt); m.Identify { // the publisher's names must come last

@@ -18,6 +18,7 @@ type sender struct {
 	rels               qos.AckRing[release]
 	ackedAt            uint32 // the last acknowledgement, in ms of node.now, or 0; it wraps around
 	spread             bool   // see spreadLocked
+	worker             bool   // a declared queue has assigned a job to this connection
 	packetIDsExhausted bool   // the pump waits for an acknowledgement
 
 	progress       bool       // the client has acknowledged something since takeProgressLocked
@@ -292,7 +293,7 @@ func (s *sender) flush(rejected bool) {
 		return
 	}
 	s.mu.Lock()
-	ack := Ack{SentTo: s.sentToLocked(), Done: s.done, Received: s.received, Rejected: rejected}
+	ack := Ack{SentTo: s.sentToLocked(), Done: s.done, Received: s.received, Rejected: rejected && s.worker}
 	s.mu.Unlock()
 	var committed func(error)
 	if slots := s.relSlots; len(slots) > 0 {

@@ -107,7 +107,7 @@ func (gw *Gateway) Ack(ref command.SessionRef, a session.Ack, done func(error)) 
 	for _, job := range a.Returned {
 		ackFailed(l, ref, job.Seq, job.Why)
 	}
-	if a.Rejected && gw.groups.View().FeatureLevel >= local.FeatureWorkQueues {
+	if a.Rejected {
 		for _, seq := range a.Done {
 			ackFailed(l, ref, seq, command.FailedRejected)
 		}
