@@ -141,6 +141,23 @@ groups:
           description: "A full queue refuses publishers or drops messages. flotilla share ls shows which one it is."
           runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/troubleshooting.md#a-queue-is-filling-up
 
+      - alert: FlotillaDeadLetters
+        # While a shard changes its leader, no node or two nodes report a partition.
+        expr: sum by (job, tenant, share) (max by (job, tenant, share, partition) (max_over_time(flotilla_share_dead_letters[2m]))) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Dead letters of {{ $labels.share }} in tenant {{ $labels.tenant }}: {{ $value | humanize }}"
+          description: "These jobs do not run until you retry them. flotilla share messages NAME --dead shows the reasons."
+          runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/troubleshooting.md#a-queue-has-dead-letters
+
+      - alert: FlotillaDeadLettersOmitted
+        expr: max by (job) (max_over_time(flotilla_backlog_omitted_dead_letters[2m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Queues without metrics of their own have dead letters"
+          description: "A node reports only its 1,000 largest queues, so FlotillaDeadLetters cannot fire for the others. flotilla share ls -o wide lists all of them."
+          runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/troubleshooting.md#a-queue-has-dead-letters
+
       - alert: FlotillaSlowConsumers
         expr: sum by (job) (flotilla_slow_consumers) > 0
         for: 5m

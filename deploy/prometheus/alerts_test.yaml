@@ -298,6 +298,30 @@ tests:
         exp_samples:
           - {labels: '{alertname="FlotillaStreamReaderAtRisk",stream="a"}', value: 1}
           - {labels: '{alertname="FlotillaStreamLagUnknown",stream="c"}', value: 1}
+  - name: dead letters fire across a change of leader, count once, and resolve after a retry
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_share_dead_letters{job="flotilla",instance="n1",tenant="t",share="bad",partition="0"}', values: '2x4 stale'}
+      - {series: 'flotilla_share_dead_letters{job="flotilla",instance="n2",tenant="t",share="bad",partition="0"}', values: '_x6 2x3 0x10'}
+      - {series: 'flotilla_share_dead_letters{job="flotilla",instance="n3",tenant="t",share="bad",partition="1"}', values: '1x9 0x10'}
+      - {series: 'flotilla_share_dead_letters{job="flotilla",instance="n3",tenant="t",share="good",partition="0"}', values: '0x20'}
+      - {series: 'flotilla_backlog_omitted_dead_letters{job="flotilla",instance="n3"}', values: '0x12 1x7'}
+    alert_rule_test:
+      - alertname: FlotillaDeadLetters
+        eval_time: 5m
+        exp_alerts: &dead
+          - exp_labels: {severity: warning, job: flotilla, tenant: t, share: bad}
+            exp_annotations:
+              summary: "Dead letters of bad in tenant t: 3"
+              description: "These jobs do not run until you retry them. flotilla share messages NAME --dead shows the reasons."
+              runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/troubleshooting.md#a-queue-has-dead-letters
+      - {alertname: FlotillaDeadLetters, eval_time: 6m, exp_alerts: *dead}
+      - {alertname: FlotillaDeadLettersOmitted, eval_time: 6m}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertname=~"FlotillaDead.*",alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="FlotillaDeadLettersOmitted"}', value: 1}
   - name: one under-replicated audit entry fires
     interval: 1m
     input_series:

@@ -18,6 +18,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 )
 
@@ -276,6 +277,7 @@ func TestPrometheus(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
 	c := observed(t)
+	declareGroup(t, c.Nodes[0])
 	p := startPrometheus(t, c)
 	waitSparingly(t, "scrapes of all nodes", func(ctx context.Context) error {
 		n, err := p.series(ctx, "count_over_time(flotilla_ready[1m]) > 4")
@@ -315,6 +317,18 @@ func TestPrometheus(t *testing.T) {
 		}
 	}
 	p.checkAlerts()
+}
+
+// declareGroup creates a consumer group, which has the series of both a declared queue and a stream's reader.
+func declareGroup(t *testing.T, n *harness.Node) {
+	t.Helper()
+	err := n.Do(t.Context(), http.MethodPost, "/api/v1/streams", view.NewStream{Name: "jobs", Filter: "jobs/#"}, nil)
+	if err == nil {
+		err = n.Do(t.Context(), http.MethodPost, "/api/v1/shares", view.NewQueue{Name: "work", Filter: "jobs/#", Stream: "jobs", From: "earliest"}, nil)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 // checkAlerts waits until every rule was evaluated, and checks that only the expected alert fires.

@@ -29,6 +29,8 @@ type Backlog struct {
 	DeadLetters uint64
 	// DeadLetterEnd is the sequence that the next dead letter will get.
 	DeadLetterEnd uint64
+	// Rejected, SentQoS0 and Retrying are those of the DeclaredView.
+	Rejected, SentQoS0, Retrying uint64
 }
 
 // Backlogs yields every shared subscription, and every session that has queued messages. It holds the lock for
@@ -88,8 +90,9 @@ func (ss *session) backlog() (b Backlog) {
 
 func (sh *share) backlog() Backlog {
 	b := Backlog{Share: true, Assigned: sh.assigned, Consumers: len(sh.online)}
-	if sh.declared != nil {
-		b.Declared, b.DeadLetters = true, sh.declared.dead.box.count
+	if d := sh.declared.view(); d != nil {
+		b.Declared, b.DeadLetters = true, d.DeadLetters
+		b.Rejected, b.SentQoS0, b.Retrying = d.Rejected, d.SentQoS0, d.Retrying
 		b.DeadLetterEnd = sh.declared.dead.box.next
 	}
 	return b

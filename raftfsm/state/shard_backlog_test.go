@@ -104,7 +104,7 @@ func TestBacklogCountsDeadLettersSeparately(t *testing.T) {
 	r := newQueueRig(t, command.QueueOptions{DeadLetterExpired: true}, "a", "b")
 	r.routed(toStreams("job", "c", expiry(1)))
 	r.passTime(1000)
-	if b := slices.Collect(r.s.Backlogs()); len(b) != 1 || !b[0].Declared || b[0].Messages != 2 || b[0].DeadLetters != 1 {
+	if b := slices.Collect(r.s.Backlogs()); len(b) != 1 || !b[0].Declared || b[0].Messages != 2 || b[0].DeadLetters != 1 || b[0].DeadLetterEnd != 2 {
 		t.Errorf("backlogs %+v, want a declared queue with 2 messages and 1 dead letter", b)
 	}
 }

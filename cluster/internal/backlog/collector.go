@@ -18,6 +18,7 @@ type collector struct {
 	share, session                            queueGauges
 	assigned, members                         *prometheus.Desc
 	deadLetters, omittedDeadLetters           *prometheus.Desc
+	rejected, sentQoS0, retrying              *prometheus.Desc
 	omittedQueues, omittedMessages, sampleAge *prometheus.Desc
 }
 
@@ -41,6 +42,10 @@ func newCollector(s *sampler) *collector {
 		"Connected members of a shared subscription. Each partition counts all of them.", share...)
 	c.deadLetters = desc("share_dead_letters",
 		"Dead letters of a declared queue, in shards that this node leads. They are not part of its backlog.", share...)
+	c.rejected = desc("share_rejected_total", "Messages of a declared queue that a member has answered with an error code.", share...)
+	c.sentQoS0 = desc("share_sent_qos0_total",
+		"Messages of a declared queue that were sent with QoS 0, and so were finished without an acknowledgement.", share...)
+	c.retrying = desc("share_retrying_messages", "Messages in the backlog of a declared queue that wait for another attempt.", share...)
 	c.session.messages = desc("session_backlog_messages",
 		"Waiting and unacknowledged messages of one of the largest session queues, in shards that this node leads.", session...)
 	c.session.bytes = desc("session_backlog_bytes", "Size of one of the largest session queues.", session...)
@@ -96,6 +101,9 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		}
 		if q.Declared {
 			gauge(c.deadLetters, float64(q.DeadLetters), q.labels[:]...)
+			gauge(c.retrying, float64(q.Retrying), q.labels[:]...)
+			ch <- prometheus.MustNewConstMetric(c.rejected, prometheus.CounterValue, float64(q.Rejected), q.labels[:]...)
+			ch <- prometheus.MustNewConstMetric(c.sentQoS0, prometheus.CounterValue, float64(q.SentQoS0), q.labels[:]...)
 		}
 		gauge(gauges.messages, float64(q.Messages), q.labels[:]...)
 		gauge(gauges.bytes, float64(q.Bytes), q.labels[:]...)

@@ -98,3 +98,17 @@ func TestDeadLetterSummaryIsBoundedAndCountsEachOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestAQueueThatLosesJobsHasSeriesAmongIdleQueues(t *testing.T) {
+	var queues []state.Backlog
+	for i := range maxShares {
+		queues = append(queues, queueOf(jobs+strconv.Itoa(i), 0, 0))
+	}
+	q := queueOf(jobs, 0, 1)
+	q.Declared, q.Rejected, q.SentQoS0, q.Retrying = true, 2, 3, 4
+	withRig(t, append(queues, q), func(r *rig) {
+		r.want("share_rejected_total", "default", 1, 2)
+		r.want("share_sent_qos0_total", "default", 1, 3)
+		r.want("share_retrying_messages", "default", 1, 4)
+	})
+}

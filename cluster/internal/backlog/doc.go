@@ -3,7 +3,7 @@
 //
 //   - sampler.go: samples the shards that this node leads, and derives the ages.
 //   - ranking.go: selects the largest queues in bounded memory.
-//   - collector.go, label.go: the gauges and their label values.
+//   - collector.go, label.go: the metrics and their label values.
 //   - dead_status.go, dead_events.go: dead letters in the cluster's status, and their events.
 //
 // A sample visits every session. An index by size would avoid that, but every replica would have to update it for

@@ -13,9 +13,10 @@ type ranking struct {
 }
 
 // compareQueues puts the larger queue first. Ties have a fixed order, so that their series do not alternate.
-// Dead letters count, because the queue that has them is often empty.
+// Dead letters count, because the queue that has them is often empty. So is one that loses its jobs.
 func compareQueues(a, b queue) int {
 	return cmp.Or(cmp.Compare(b.Messages+b.DeadLetters, a.Messages+a.DeadLetters),
+		cmp.Compare(min(b.Rejected+b.SentQoS0, 1), min(a.Rejected+a.SentQoS0, 1)),
 		cmp.Compare(a.Number, b.Number), cmp.Compare(a.shard, b.shard))
 }
 

@@ -96,7 +96,7 @@ func (r *rig) want(name, label string, series int, sum float64) {
 					r.t.Fatalf("a label has %d bytes", len(l.GetValue()))
 				}
 				if f.GetName() == "flotilla_"+name && l.GetValue() == label {
-					n, got = n+1, got+m.GetGauge().GetValue()
+					n, got = n+1, got+m.GetGauge().GetValue()+m.GetCounter().GetValue()
 				}
 			}
 		}
