@@ -14,9 +14,10 @@ const kinds = [
   ["client.rejected", "Rejected clients"], ["alarm,guard,storage,inbox", "Alarms and safety checks"],
   ["raft", "Leaders and replicas"], ["operation", "Operations"], ["settings", "Settings"],
   ["token,apikey", "Keys and tokens"], ["user,acl,ban,tenant,quota,topic", "Access and quotas"],
+  ["queue", "Dead letters"],
 ];
-const ofTenants = /^(client|user|$)/; // the kinds in which a tenant has events
-const alarming = /\.(down|failed|lost|raised|refused|rejected|failstop|full|reload_failed|reached|flapping)$/;
+const ofTenants = /^(client|user|queue|$)/; // the kinds in which a tenant has events
+const alarming = /\.(down|failed|lost|raised|refused|rejected|failstop|full|reload_failed|reached|flapping|dead_letters)$/;
 const pageOf = {
   "user.changed": "users", "acl.changed": "rules", "ban.changed": "bans", "tenant.changed": "tenants",
   "quota.reached": "tenants",
@@ -27,6 +28,8 @@ const subjects = (e, query) => joined([
   e.client && !query.client && link("client", { id: e.client, tenant: e.tenant }, name(e.client)),
   e.type === "settings.changed" && link("settings", { q: e.data.key }, name(e.data.key)),
   pageOf[e.type] && link(pageOf[e.type], { tenant: e.tenant }, pageOf[e.type]),
+  e.type === "queue.dead_letters" && // a shortened name differs from its first ? or ~ on
+    link("shares", { tenant: e.tenant, q: e.data.queue.split(/[?~]/)[0] }, "queues"),
   e.operation && link("nodes", {}, "operation"),
   e.group != null && !e.client && link("nodes", {}, "group " + e.group),
   e.node && nodeLink(e.node),

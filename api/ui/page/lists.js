@@ -4,6 +4,7 @@ import { action } from "./action.js";
 import { changed, tenant, to } from "./address.js";
 import { get, list, path, send } from "./api.js";
 import { slowMembers } from "./counters.js";
+import { deadLetterCard } from "./deadletters.js";
 import { h } from "./dom.js";
 import { command, duration, moment, none, number, size } from "./format.js";
 import { shareCounts } from "./impact.js";
@@ -12,6 +13,7 @@ import {
   card, clientLink, facts, figures, filtered, heading, link, name, nodeLink, note, soft, state, table,
 } from "./parts.js";
 import { unanswered } from "./range.js";
+import { groupCard, groupLag } from "./readers.js";
 import { seconds, withUnit } from "./units.js";
 
 const pageSize = 50;
@@ -63,6 +65,7 @@ export const shares = () => [
   searchable("shares", "name or filter", [
     ["Name", s => shareLink(s.name, s.filter, s.name)], ["Filter", s => name(s.filter)],
     ["Members online", s => `${s.members.filter(m => m.online).length} of ${s.members.length}`, "n minor"],
+    ["Stream lag", s => groupLag(s.group), "n minor"],
     ["Queue", s => number(s.queue), "n"], ["Dead letters", s => number(s.declared?.dead_letters), "n"],
   ], "No shared subscriptions. A client creates one by subscribing to $share/NAME/FILTER."),
 ];
@@ -82,29 +85,52 @@ const dropQueue = s => action("operator", "Delete queue", {
 
 /** @param {Record<string, any>} d the options of a declared queue */
 const queueOptions = d => ({
+  "Prefetch": d.prefetch || "not set",
   "Acknowledgement timeout": d.ack_timeout_s ? withUnit(d.ack_timeout_s, seconds) : "none",
   "Delivery limit": d.delivery_limit || "none",
+  "Retry delay": d.retry_delay_s || d.ack_timeout_s || d.delivery_limit ? withUnit(d.retry_delay_s || 1, seconds) : "none",
+  "Rejected messages": d.dead_letter_rejected ? "become dead letters" : "are deleted",
+  "QoS 0 members": d.refuse_qos0 ? "are refused" : "are accepted",
   "Expired messages": d.dead_letter_expired && "become dead letters",
   "Overflowing messages": d.dead_letter_overflow && "become dead letters",
   "Deduplication window": d.dedup_window_s ? withUnit(d.dedup_window_s, seconds) : "off",
 });
 
-export const share = ({ id, filter }) => [
+/** @param {Record<string, number>} d the counters of a declared queue */
+const queueCounters = d => ({
+  "Dead letters": number(d.dead_letters), "Awaiting a retry": number(d.retrying),
+  "Rejected": number(d.rejected), "Sent with QoS 0": number(d.sent_qos0),
+});
+
+export const share = ({ id, filter }, dead = deadLetterCard()) => [
   heading(["Shared subscription ", name(id)], name(filter)),
   live(async () => {
     const s = await get(path`shares/${id}`, { filter }), online = s.members.filter(m => m.online);
-    const slow = await slowMembers(online);
+    dead.follow(s);
     return [
       online.every(m => m.assigned >= m.room) && note("warn", online.length
         ? "Every member's in-flight window is full. Delivery resumes when they acknowledge messages."
+        : s.group ? "No member is connected. Messages wait in the stream until retention deletes them."
         : "No member is connected. QoS 1 and 2 messages are queued."),
       s.declared?.dead_letters > 0 && note("warn", h("p", "This queue has dead letters. To inspect them:"),
         h("code.block", command("share messages", [s.name], { filter: s.filter, dead: true, tenant: tenant() }))),
       figures({
         "Queued messages": number(s.queue), "Queue size": size(s.queue_bytes),
-        "Assigned to members": number(s.assigned), "Dead letters": s.declared && number(s.declared.dead_letters),
+        "Assigned to members": number(s.assigned),
         ...(s.queues ? { "Partitions": s.partitions } : { "Shard": s.shard }),
       }),
+      s.declared && figures(queueCounters(s.declared)),
+    ];
+  }),
+  dead.el,
+  live(async () => {
+    const s = await get(path`shares/${id}`, { filter }).catch(err => {
+      if (err.status < 400 || err.status >= 500) throw err; // the part above shows a refusal
+    });
+    if (!s) return null;
+    const slow = await slowMembers(s.members.filter(m => m.online));
+    return [
+      s.group && groupCard(s.group),
       card("", facts({
         "Strategy": s.strategy, "Kept without members": s.declared ? "until deleted" : duration(s.keep_s ?? 0),
         ...s.declared && queueOptions(s.declared),

@@ -1,6 +1,7 @@
 // The first page.
 
 import { get } from "./api.js";
+import { deadLetterQueues } from "./deadletters.js";
 import { latest } from "./events.js";
 import { moment, number, sum } from "./format.js";
 import { answers, groupTable, health } from "./health.js";
@@ -25,6 +26,7 @@ async function summary() {
       ["Alarm", a => a.name, "tight"], ["Node", a => nodeLink(a.node)], ["Detail", a => said(a.detail)],
       ["Since", a => moment(a.since), "n minor"],
     ])),
+    status.dead_letters && deadLetterQueues(status.dead_letters),
   ];
 }
 

@@ -10,6 +10,7 @@ import { live } from "./live.js";
 import {
   card, facts, field, figures, heading, link, name, note, payload64, problem, row, soft, table, topicLink, valuesOf,
 } from "./parts.js";
+import { readersCard } from "./readers.js";
 import { bytes, seconds, withUnit, withoutUnit } from "./units.js";
 
 /** @typedef {Record<string, string>} Values the values of a form, or of the page's URL */
@@ -175,7 +176,7 @@ export function stream({ id }) {
   return [
     heading(["Stream ", name(id)]),
     live(async () => {
-      /** @type {Stream} */
+      /** @type {Stream & import("./readers.js").Readers} */
       const s = await get(route);
       return [
         figures({ "Messages": number(s.messages), "Size": size(s.bytes), "Latest message": moment(s.last_at) }),
@@ -185,9 +186,10 @@ export function stream({ id }) {
           "Duplicates left out": s.duplicates > 0 && number(s.duplicates), "Created": moment(s.created_at),
           "To replay, subscribe to": name(`$stream/${s.name}@earliest`, 160),
         }), may("admin") && row(change(s), remove(s))),
+        readersCard(s),
         card("Partitions", table(s.partition_list ?? [], partitionColumns)),
       ];
-    }),
+    }, 3), // as rarely as a list, because every node is asked for its readers
     may("operator") && reader(id),
   ];
 }

@@ -3,24 +3,15 @@
 import assert from "node:assert/strict";
 import { after } from "node:test";
 import {
-  api, card, confirm, counted, dialog, follow, gone, job, open, page, paste, press, rowOf, sees, type,
+  api, card, confirm, counted, dialog, follow, gone, job, open, paste, press, rowOf, sees, type,
 } from "./operator.js";
+import { fitsAPhone } from "./phone.js";
 import { browser } from "./scene.js";
 
 after(() => browser.close());
 
 const tenant = "acme", q = "?tenant=" + tenant;
 await api("tenants", "POST", { name: tenant });
-
-/** @param {string} name of the screenshots, which FLOTILLA_SCREENSHOTS turns on */
-async function fitsAPhone(name) {
-  for (const width of [390, 1280]) {
-    await page.setViewportSize({ width, height: 800 });
-    const folder = process.env.FLOTILLA_SCREENSHOTS;
-    if (folder) await page.screenshot({ path: `${folder}/${name}-${width}.png`, fullPage: true });
-    assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), width);
-  }
-}
 
 job("create, read, change and delete a stream", async () => {
   await open("streams", { tenant });

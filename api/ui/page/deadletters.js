@@ -1,0 +1,120 @@
+// Dead letters: the overview's list of queues, and the card that shows and retries those of one queue.
+
+import { action } from "./action.js";
+import { tenant } from "./address.js";
+import { get, may, path, send } from "./api.js";
+import { fill, h, update } from "./dom.js";
+import { command, count, moment, number } from "./format.js";
+import { shareCounts } from "./impact.js";
+import { card, link, name, payload64, problem, row, soft, table, topicLink } from "./parts.js";
+
+/** @import { Columns } from "./streams.js" */
+/** @typedef {import("./impact.js").Share & {declared?: {dead_letters: number}}} Queue */
+/** @typedef {{tenant: string, name: string, filter: string, shortened?: boolean, dead_letters: number}} Listed */
+/**
+ * @typedef {{id: string, topic: string, reason: string, failures: number, published_at: string | null,
+ *   payload_bytes: number, payload_base64: string}} DeadLetter
+ */
+
+const pageSize = 20;
+
+/** @param {Listed} q */
+function queueLink(q) {
+  const owner = { tenant: q.tenant === "default" ? "" : q.tenant };
+  return q.shortened ? link("shares", owner, name(q.name))
+    : link("share", { ...owner, id: q.name, filter: q.filter }, name(q.name));
+}
+
+/** @type {Columns<Listed>} */
+const queueColumns = [
+  ["Queue", queueLink], ["Filter", q => name(q.filter), "minor"], ["Tenant", q => name(q.tenant)],
+  ["Dead letters", q => number(q.dead_letters), "n"],
+];
+
+/** @param {{total: number, queues: Listed[]}} summary from the cluster's status */
+export function deadLetterQueues({ total, queues }) {
+  const others = queues.reduce((n, q) => n - q.dead_letters, total);
+  return card("Queues with dead letters", table(queues, queueColumns),
+    others > 0 && soft(`Not listed: ${count(others, "dead letter")}. See each tenant's shared subscriptions.`));
+}
+
+/** @type {(s: Queue, changed: () => void) => unknown} */
+const retryAll = (s, changed) => action("operator", "Retry all", {
+  title: ["Retry all dead letters of ", name(s.name), "?"],
+  text: "They move to the end of the queue with their attempts reset, and workers run them again.",
+  counts: () => shareCounts(s),
+  command: () => command("share retry", [s.name], { filter: s.filter, tenant: tenant() }),
+  async run() {
+    const answer = await send("POST", path`shares/${s.name}/retry`, { filter: s.filter }).finally(changed);
+    if (answer.more) {
+      throw new Error(`retried ${count(answer.messages, "dead letter")}, and then time or the queue's space ran out. ` +
+        "Retry the others later");
+    }
+    return answer;
+  },
+  done: "Dead letters retried.",
+});
+
+/** @type {(s: Queue, m: DeadLetter, changed: () => void) => unknown} */
+const retryOne = (s, m, changed) => action("operator", "Retry", {
+  title: ["Retry the dead letter on ", name(m.topic), "?"],
+  text: "It moves to the end of the queue with its attempts reset, and a worker runs it again.",
+  command: () => command("share retry", [s.name, m.id], { filter: s.filter, tenant: tenant() }),
+  // As a template tag, path takes only one value.
+  run: () => send("POST", path(["shares/", "/retry/" + encodeURIComponent(m.id)], s.name), { filter: s.filter })
+    .finally(changed),
+  done: "Dead letter retried.",
+});
+
+/** @type {(s: Queue, changed: () => void) => Columns<DeadLetter>} */
+const letterColumns = (s, changed) => [
+  ["Topic", m => topicLink(m.topic)],
+  ["Payload", m => m.payload_bytes && !m.payload_base64 ? soft("Too large to show.") : payload64(m.payload_base64, 120)],
+  ["Reason", m => m.reason, "tight"], ["Failed attempts", m => number(m.failures), "n minor"],
+  ["Published", m => moment(m.published_at), "n minor"], ["", m => retryOne(s, m, changed), "n"],
+];
+
+/**
+ * The card reads messages only after a click, because every read is audited. It must therefore be placed outside
+ * the parts of the page that refresh.
+ * @returns {{el: Element, follow: (s: Queue) => void}} the card, and a function that takes each new state of the queue
+ */
+export function deadLetterCard() {
+  const buttons = row(), result = h("div.stack", { "aria-live": "polite" });
+  const el = h("div", { hidden: true }, card("Dead letters", buttons, result));
+  let newest = 0;
+
+  /** @type {(s: Queue, cursor?: string) => Promise<void>} */
+  async function read(s, cursor) {
+    if (!el.isConnected) return; // another page may have selected another tenant
+    const turn = ++newest;
+    let content;
+    try {
+      /** @type {{items: DeadLetter[], meta: {next_cursor?: string}}} */
+      const { items, meta: { next_cursor: next } } =
+        await get(path`shares/${s.name}/messages`, { filter: s.filter, dead: true, cursor, limit: pageSize });
+      content = [
+        table(items, letterColumns(s, () => read(s, cursor)), "No dead letters on this page."),
+        next && row(h("button", { type: "button", onclick: () => read(s, next) }, "Next page")),
+      ];
+    } catch (err) {
+      content = problem(err);
+    }
+    if (turn === newest) fill(result, content);
+  }
+
+  function clear() {
+    newest++;
+    fill(result);
+  }
+
+  /** @param {Queue} s */
+  function follow(s) {
+    el.hidden = !s.declared?.dead_letters || !may("operator");
+    if (el.hidden) return clear();
+    update(buttons, h("button", { type: "button", onclick: () => read(s) }, "Show dead letters"), retryAll(s, clear),
+      soft("Each read is written to the audit log."));
+  }
+
+  return { el, follow };
+}
