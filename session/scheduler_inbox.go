@@ -208,15 +208,11 @@ func (sc *scheduler) sendDeliveryLocked(d *Delivery, now int64, ack *Ack) bool {
 	return true
 }
 
-// sendEntryLocked adds the number of a job's attempt, unless that would make the packet too large for the client.
+// sendEntryLocked adds a job's attempt and its place in a stream, unless that would make the packet too large for the client.
 func (sc *scheduler) sendEntryLocked(o *outgoing, rights *enforced) (blocked bool, rejected dropReason) {
 	sc.sender.worker = sc.sender.worker || o.msg.Job
-	if plain := o.Props; o.msg.Attempt != 0 && sc.params.version == mqtt.V5 {
-		m := *o.msg
-		if m.Props = terms.WithAttempt(m.Props, m.Attempt); m.Identify { // the publisher's names must come last
-			m.Props = terms.Identified(&m)
-		}
-		o.Props = m.Props
+	if plain := o.Props; (o.msg.Attempt != 0 || o.msg.Place != 0) && sc.params.version == mqtt.V5 {
+		o.Props = terms.OfJob(*o.msg)
 		if blocked, rejected = sc.sender.sendLocked(o, rights); rejected != dropTooLarge {
 			return blocked, rejected
 		}

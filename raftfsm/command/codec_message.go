@@ -6,7 +6,7 @@ import (
 
 // Fields of Message: 1 topic, 2 payload, 3 props, 4 bits (QoS, 0x4 retain,
 // 0x8 has expiry, 0x10 identify, 0x20 tell user name, 0x40 job), 5 expiry, 6 published at, 7 publisher, 8 body, 10 id,
-// 11 user name, 15 attempt. 9 is a WillGrant.
+// 11 user name, 14 place, 15 attempt. 9 is a WillGrant.
 const (
 	msgQoS      = 0x3
 	msgRetain   = 0x4
@@ -39,7 +39,8 @@ func (m *Message) bits() uint64 {
 // Size is how many bytes Append adds.
 func (m *Message) Size() int {
 	n := sizeBytes(len(m.Topic)) + sizeBytes(len(m.Payload)) + sizeBytes(len(m.Props)) +
-		sizeUint(m.bits()) + sizeUint(uint64(m.PublishedAt)) + sizeBytes(len(m.Publisher)) + sizeUint(uint64(m.Attempt))
+		sizeUint(m.bits()) + sizeUint(uint64(m.PublishedAt)) + sizeBytes(len(m.Publisher)) + sizeUint(uint64(m.Attempt)) +
+		sizeUint(uint64(m.Place))
 	if m.HasExpiry {
 		n += sizeUint(uint64(m.Expiry))
 	}
@@ -74,6 +75,7 @@ func (m *Message) Append(dst []byte) []byte {
 	if m.KeepUsername {
 		dst = putString(dst, 11, m.Username)
 	}
+	dst = putUint(dst, 14, uint64(m.Place))
 	return m.ID.Append(putUint(dst, 15, uint64(m.Attempt)))
 }
 
@@ -130,6 +132,8 @@ func (m *Message) Decode(b []byte) error {
 		case 11:
 			m.Username = f.string()
 			m.KeepUsername = m.Username != ""
+		case 14:
+			m.Place = StreamPlace(f.uint())
 		case 15:
 			m.Attempt = f.u32()
 		}

@@ -33,6 +33,8 @@ type Message struct {
 	Username string
 	// ID names a publish that a share has matched. It is zero for other publishes.
 	ID MessageID
+	// Place is where a consumer group has read the message. It needs feature level 20.
+	Place StreamPlace
 	// Identify marks the copy in the inbox of a member that is to be told ID and Publisher.
 	Identify bool
 	// KeepUsername makes Username part of the encoding.

@@ -163,13 +163,14 @@ func (f *feeder) setWorking(n int) int {
 // pageSize bounds a transfer.
 type pageSize struct{ messages, bytes int }
 
-// pageFor returns how much a queue takes now. It may hold allowance bytes, and more only to occupy an idle worker.
+// pageFor returns how much a queue takes now. It may hold allowance bytes, and more only to occupy an idle worker:
+// up to half of the free quota, if there is any to protect.
 func pageFor(d *state.FeedDemand, allowance uint64) pageSize {
 	messages := min(max(2*d.Window, minBacklog), maxBacklog, max(cmp.Or(d.MaxMessages, math.MaxUint64)/8, 1))
 	switch {
 	case d.Window == 0, d.Full, d.DeadFull, d.Waiting >= messages, d.EnoughBytes:
 		return pageSize{}
-	case d.Bytes >= allowance && (d.Waiting > 0 || !d.IdleWorker):
+	case d.Bytes >= allowance && (d.Waiting > 0 || !d.IdleWorker), allowance > leastAllowance && d.Bytes/(quotaShare/2) >= allowance:
 		return pageSize{}
 	}
 	bytes := min(max(allowance-min(allowance, d.Bytes), smallPage), pageBytes, cmp.Or(d.MaxBytes, math.MaxUint64)/8)

@@ -13,7 +13,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
-	"github.com/flotilla-mqtt/flotilla/session/terms"
 )
 
 const (
@@ -139,7 +138,7 @@ func (src *source) write(ctx context.Context, d *state.FeedDemand, page *state.S
 		return err
 	}
 	c := command.Feed{Epoch: d.Epoch, Source: uint32(src.index), From: command.FeedPosition(src.saved), Missed: page.Gap, Now: src.Groups.Now()}
-	var encoded, props []byte
+	var encoded []byte
 	proposeUpTo := func(offset uint64) {
 		c.To = command.FeedPosition{Timeline: page.Next.Timeline, Offset: offset}
 		p.propose(func(dst []byte) []byte {
@@ -149,8 +148,7 @@ func (src *source) write(ctx context.Context, d *state.FeedDemand, page *state.S
 	}
 	for i := range page.Messages {
 		m, offset := queueCopy(page.Messages[i].Msg, d.Expires), page.Messages[i].Seq
-		props = terms.AppendPositioned(props[:0], &m, src.index, offset)
-		if m.Props = props; i > 0 && (m.Body.Size > 0 || len(encoded)+m.Size() > commandBytes) {
+		if m.Place = command.PlaceAt(src.index, offset); i > 0 && (m.Body.Size > 0 || len(encoded)+m.Size() > commandBytes) {
 			proposeUpTo(offset)
 		}
 		if err := p.upload(ctx, &m); err != nil {

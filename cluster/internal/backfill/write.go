@@ -90,6 +90,9 @@ func (w *worker) window(ctx context.Context, t *target) (pageSize, error) {
 	defer cancel()
 	q, _, err := w.FindQueue(ctx, w.rec.Tenant, t.Key(w.rec.queue()))
 	allowance, waiting := w.allowance(w.rec.Tenant, len(w.targets)), q.Queue-q.Assigned
+	if q.Declared != nil {
+		waiting -= min(waiting, q.Declared.Retrying)
+	}
 	switch {
 	case err != nil:
 		return pageSize{}, err
