@@ -26,7 +26,7 @@ func (e *estate) furnishStreams(tenant, payload string) {
 		e.must("POST", "/streams"+q, `{"name":"`+name+`","filter":"jobs","max_age_s":3600}`)
 	}
 	e.must("POST", "/shares"+q, `{"name":"1","filter":"jobs","dead_letter_expired":true}`)
-	e.must("POST", "/shares"+q, `{"name":"own","stream":"`+payload+`"}`)
+	e.must("POST", "/shares"+q, `{"name":"meter-7","stream":"`+payload+`"}`)
 	e.must("POST", "/messages"+q, `{"qos":1,"topic":"jobs","payload":"`+payload+`","properties":{"expiry_s":1}}`)
 	e.must("POST", "/messages"+q, `{"qos":1,"topic":"$delayed/3600/jobs","payload":"`+payload+`"}`)
 	await("/shares/1", `"dead_letters":1`)
