@@ -113,6 +113,7 @@ type ShareDeliver struct {
 	// Suspect means that the message must be alone in flight.
 	Suspect bool
 	// Reconfigure takes the place of the message: Options apply to the messages that the member already has.
+	// With a Fence, the member also reports its connection again, which the queue forgot when it refused its QoS.
 	Reconfigure bool
 
 	// Attempt counts the deliveries of a declared queue's message from 1. It needs feature level 20.

@@ -98,11 +98,14 @@ func (sh *share) declare(s *Shard, o command.QueueOptions, strategy command.Shar
 		sh.addDeadLetters(s, s.lastSID).markDirty(s)
 	}
 	for _, m := range sh.members {
-		if m.count > 0 && changed {
+		if readmit := sh.refusesQoS(m) && !o.RefuseQoS0; readmit || m.count > 0 && changed {
 			key := command.SessionKey{Tenant: sh.key.Tenant, ClientID: m.client}
 			d := command.ShareDeliver{Key: key, Filter: sh.key.ClientID, Share: sh.sid, Options: o, Reconfigure: true}
 			if s.marksJobs(o) {
 				d.Attempt = 1
+			}
+			if readmit {
+				d.Fence = m.fence
 			}
 			s.originateCommand(key.Tenant, m.client, command.AppendShareDeliver(nil, &d), nil)
 		}

@@ -187,8 +187,10 @@ func (q *declared) mustDefer(num uint64) bool {
 }
 
 // provenMember replaces a member that has not finished a job yet with one that has, preferably a free one. A broken
-// worker always has free capacity, so it would otherwise use up all attempts of good jobs.
-func (sh *share) provenMember(best *member) *member {
+// worker always has free capacity, so it would otherwise use up all attempts of good jobs. If no member is proven, they
+// take turns, because the strategy might choose the broken one every time.
+func (sh *share) provenMember() *member {
+	best := sh.ready[0]
 	for _, m := range sh.online {
 		if m.proven && (!best.proven || m.pos > 0 && (best.pos == 0 || m.turn < best.turn)) {
 			best = m
@@ -238,7 +240,7 @@ func (q *declared) runsAlone(m *member) bool {
 func (sh *share) assignJobs(s *Shard, most *int) {
 	q := sh.declared
 	sh.upgradeFailures(s)
-	if sh.parked > 0 { // assignWaiting may unpark them
+	if sh.parked > 0 { // the sticky member may change, even if no more can be parked
 		sh.markDirty(s)
 	}
 	for sh.topics(s) == nil && len(q.blocked) > 0 { // the strategy has changed

@@ -9,7 +9,7 @@ import (
 // A member's shard drops no job. It returns each unfinished one with a reason, and the queue decides what happens to it.
 
 // workerCauses are the ends of a connection that use up an attempt. All others are the broker's own.
-var workerCauses = []string{"client", "protocol", reasonNetwork, reasonTakeover, "keep_alive", "slow", causeAckTimeout}
+var workerCauses = []string{"client", "protocol", "refused", reasonNetwork, reasonTakeover, reasonSleep, "keep_alive", "slow", causeAckTimeout}
 
 func countsAttempts(h *hold, it held) bool { return h.options.Watched() && it.movable() }
 

@@ -72,8 +72,15 @@ func (s *Shard) applyReconfigure(c *command.ShareDeliver) command.ResultCode {
 	if c.Origin.Shard != 0 && !s.takeOrigin(&c.Origin) {
 		return command.Duplicate
 	}
-	if ss := s.find(c.Key); ss != nil && ss.box != nil {
+	ss := s.find(c.Key)
+	if ss == nil {
+		return command.OK
+	}
+	if ss.box != nil {
 		ss.watchHold(s, c)
+	}
+	if u, fence := ss.memberOf(c.Filter); c.Fence != 0 && c.Fence == fence && ss.owner != nil {
+		s.tellShare(u, command.ShareOnline, 0)
 	}
 	return command.OK
 }
@@ -84,7 +91,7 @@ func (ss *session) rewatch(s *Shard) {
 	if w == nil {
 		return
 	}
-	if len(w.suspects) > 0 {
+	if len(w.suspects)+len(w.abandoned) > 0 { // the connection learns of abandoned entries from Page.Floor
 		s.wake(ss)
 	}
 	for len(w.suspects) > 0 && !b.held(w.suspects[0].From) {

@@ -108,7 +108,8 @@ func (sh *share) assignBehind(s *Shard, most *int) {
 
 func (sh *share) assignWaiting(s *Shard, most *int) {
 	if sh.parked > 0 {
-		if sh.strategyInForce(s) != command.ShareHashTopic && !sh.hasSizeLimit() {
+		parksLastAttempts := sh.declared != nil && !sh.declared.isLegacy(s)
+		if !parksLastAttempts && sh.strategyInForce(s) != command.ShareHashTopic && !sh.hasSizeLimit() {
 			sh.unpark(sh.members...)
 		}
 		sh.assignParked(s)
@@ -137,7 +138,7 @@ func (sh *share) assignWaiting(s *Shard, most *int) {
 			m = sh.chooseMember(s, msg)
 		}
 		if !m.proven && sh.declared.isLastRetry(num) {
-			m = sh.provenMember(m)
+			m = sh.provenMember()
 		}
 		if m.tooLarge != 0 {
 			m, _ = sh.fitMember(s, m, msg)

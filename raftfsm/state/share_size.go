@@ -95,8 +95,9 @@ func (sh *share) nextBySize() (from, to *member) {
 		if len(p.parked) == 0 || from != nil && from.parked[0].From < p.parked[0].From {
 			continue
 		}
+		needsProven := p.proven && sh.declared.isLastRetry(p.parked[0].From)
 		for _, m := range sh.ready {
-			if m.sizeLimit() >= p.sizeLimit() && (from != p || m.turn < to.turn) {
+			if m.sizeLimit() >= p.sizeLimit() && (m.proven || !needsProven) && (from != p || m.turn < to.turn) {
 				from, to = p, m
 			}
 		}

@@ -92,6 +92,9 @@ func (ss *session) disconnectSleeper(s *Shard, d *command.Disconnect) command.Re
 	if d.TellLeft {
 		ss.giveBackLeft(s)
 	}
+	if !s.legacyQueues() {
+		ss.reportFailure(s, d)
+	}
 	s.disconnect(ss)
 	return command.OK
 }
