@@ -137,6 +137,7 @@ func (sc *scheduler) sendPage(page *Page, now int64) (ack Ack, wait time.Duratio
 	if sc.life.isClosing() {
 		return ack, 0
 	}
+	sc.sender.win.AbandonBelow(page.Floor)
 	sc.inbox.cursor = max(sc.inbox.cursor, page.Next)
 	sc.inbox.due, sc.inbox.behind = sc.inbox.due || page.More, page.More
 	if sc.inbox.rest = restAfter(page); planted("backlog-hides-retained") && sc.retained.copies == nil {

@@ -42,6 +42,7 @@ type Window struct {
 	qos2, maxQoS2 uint16 // see LimitQoS2; the packet IDs bound the count
 	shift         uint16 // see ShiftInboxIDs
 	sentTo        uint64
+	floor         uint64 // see AbandonBelow
 	inbox         flight
 	local         IDs
 	acked         uint64 // see AcknowledgedLocal
@@ -221,10 +222,21 @@ func (w *Window) remove(f *flight, seq uint64) {
 	f.del(seq)
 }
 
-// Oldest returns the lowest inbox sequence in flight, and false if there is none.
+// Oldest returns the lowest inbox sequence in flight that is not abandoned, and false if there is none.
 func (w *Window) Oldest() (seq uint64, ok bool) {
-	return w.inbox.base, w.inbox.n > 0
+	f := &w.inbox
+	if f.n == 0 || w.floor <= f.base {
+		return f.base, f.n > 0
+	}
+	for w.floor < f.next && f.at(w.floor) == 0 {
+		w.floor++
+	}
+	return w.floor, w.floor < f.next
 }
+
+// AbandonBelow records that the inbox has no entry below floor. Deliveries that it has taken back keep their packet
+// IDs and their quota, but Oldest and Progress ignore them.
+func (w *Window) AbandonBelow(floor uint64) { w.floor = max(w.floor, min(floor, w.inbox.next)) }
 
 // SentTo returns the highest inbox sequence that was admitted on this
 // connection, zero before the first.
