@@ -1,12 +1,12 @@
 package checker
 
-// These kinds describe streams, declared queues and delayed messages. Only the rules I42 to I47 read them.
+// These kinds describe streams, declared queues and delayed messages. Only the rules I42 to I51 read them.
 // Publisher, Topic and Seq identify a message. The End of a delivery is when the client acknowledged it, or 0.
 const (
 	// StreamCreated has the filter in Topic and the maximum age in Keep.
 	StreamCreated Kind = "stream-created"
 	// QueueCreated has the filter in Topic and the delivery limit in Count. Clean says that the queue is deleted
-	// before the end of the run.
+	// before the end of the run. A consumer group names its stream and its start.
 	QueueCreated Kind = "queue-created"
 	// Produced is a publish of a persistent session, under its real topic. Count is the number of resends.
 	Produced Kind = "produced"
@@ -20,7 +20,16 @@ const (
 	ReaderLeft Kind = "reader-left"
 	// ReaderDrained means that a reader has had the time to reach the end of its stream.
 	ReaderDrained Kind = "reader-drained"
-	// Assigned is a delivery from a queue. Err is set if the worker crashed or hung on this job.
+	// WorkerJoined precedes each CONNECT of a worker.
+	WorkerJoined Kind = "worker-joined"
+	// WorkerLeft means that a worker is about to close its connection or, with Err, has lost it.
+	WorkerLeft Kind = "worker-left"
+	// Rewound is a request to rewind a consumer group. Without an End, its outcome is unknown.
+	Rewound Kind = "rewound"
+	// Retried is a request to retry a dead letter, with the fields of DeadLetter. Its outcome is unknown.
+	Retried Kind = "retried"
+	// Assigned is a delivery from a queue. Err is set if the worker crashed or hung on this job, or skipped it.
+	// Code is that of the PUBACK, and End is taken before the PUBACK is written.
 	Assigned Kind = "assigned"
 	// Queued is a message that is in a queue at the end of the run, or before the queue is deleted.
 	Queued Kind = "queued"
@@ -60,9 +69,30 @@ type StreamFields struct {
 	Time int64 `json:"time,omitempty"`
 	From int64 `json:"from,omitempty"`
 	To   int64 `json:"to,omitempty"`
+	// Positions replaces From for a group that starts at an exact position in each partition.
+	Positions map[int]uint64 `json:"positions,omitempty"`
+
+	// Rules belongs to QueueCreated. Without it, the queue follows the rules from before feature level 20.
+	Rules *QueueRules `json:"rules,omitempty"`
+	// Attempt is the flotilla-attempt of a delivery, or 0. Nth counts the deliveries of its connection.
+	Attempt uint32 `json:"attempt,omitempty"`
+	Nth     int    `json:"nth,omitempty"`
+	// Reason says why a message is a dead letter.
+	Reason string `json:"reason,omitempty"`
 }
 
-// StreamCounts says how many cases the rules I42 to I47 have checked.
+// QueueRules are the options of a queue or a group. If its jobs can expire, it must keep them as dead letters.
+type QueueRules struct {
+	// Prefetch must be a multiple of the number of partitions.
+	Prefetch int `json:"prefetch,omitempty"`
+	// AckTimeout and RetryDelay are seconds. RetryDelay is 0 only if the queue counts no attempts.
+	AckTimeout         uint32 `json:"timeout,omitempty"`
+	RetryDelay         uint32 `json:"retry,omitempty"`
+	HashTopic          bool   `json:"hash,omitempty"`
+	DeadLetterRejected bool   `json:"rejected,omitempty"`
+}
+
+// StreamCounts says how many cases the rules I42 to I51 have checked.
 type StreamCounts struct {
 	Stored       int // messages that had to be in a stream, and were
 	Deduplicated int // those of them whose ID was published more than once
@@ -71,8 +101,19 @@ type StreamCounts struct {
 	Gaps         int // announced gaps
 	Done         int // finished jobs
 	Reassigned   int // those of them on which a worker had failed
-	Dead         int // dead letters
+	Dead         int // dead letters that reached the delivery limit
 	Delayed      int // delayed messages that arrived
 	Cancelled    int // delayed messages that were cancelled
 	Backfilled   int // messages that only a backfill can have queued
+
+	Rejected  int // dead letters that a worker rejected
+	Expired   int // dead letters that expired
+	Saturated int // times that a worker held exactly the prefetch
+	Retries   int // pairs of attempts with a retry delay between them
+	Alone     int // last attempts that had to be alone
+	Ordered   int // deliveries that had to follow another job of their topic
+	Moved     int // times that a topic moved to another worker
+	Fed       int // messages that a group had to get, and got
+	Refed     int // messages that it got again after a rewind
+	Withheld  int // messages from before the start of a group
 }

@@ -72,7 +72,7 @@ func (s *streamIndex) add(e *Event) error {
 		s.streams[e.Stream.Name] = log
 	case Produced:
 		s.messages[e.message()] = &produced{Event: e}
-	case Replayed, Assigned, Queued, DeadLetter, Released, Cancelled:
+	case Replayed, Assigned, Queued, DeadLetter, Retried, Released, Cancelled:
 		m := s.messages[e.message()]
 		if m == nil {
 			s.r.add("I7", "nobody has published this message", e)
@@ -82,7 +82,7 @@ func (s *streamIndex) add(e *Event) error {
 		if e.Kind == Replayed && !s.place(m, e) {
 			return nil
 		}
-	case QueueCreated, ReaderStarted, GapTold, ReaderLeft, ReaderDrained, Backfilled:
+	case QueueCreated, ReaderStarted, GapTold, ReaderLeft, ReaderDrained, WorkerJoined, WorkerLeft, Rewound, Backfilled:
 	default:
 		return fmt.Errorf("history: unknown kind %q", e.Kind)
 	}

@@ -98,13 +98,7 @@ func postponed() streamStory {
 
 func TestStreamRules(t *testing.T) {
 	type st = streamStory
-	const valid = ""
-	for _, c := range []struct {
-		name   string
-		base   func() st
-		change func(st)
-		want   string // the start of a violation
-	}{
+	checkStories(t, []storyCase{
 		{"replay", replayed, func(st) {}, valid},
 		{"not stored", replayed, func(s st) { s.drop("a1.3", "b2.3") }, "I42: an acknowledged"},
 		{"not acknowledged", replayed, func(s st) { s.drop("a1.3", "b2.3"); s["m3"].End = 0 }, valid},
@@ -182,7 +176,22 @@ func TestStreamRules(t *testing.T) {
 		{"new ID", backfilled, func(s st) { s["queued"].Stream.ID = "x" }, "I47: a completed"},
 		{"too much", backfilled, func(s st) { s["backfill"].Stream.To-- }, "I47: a backfill has queued"},
 		{"failed", backfilled, func(s st) { s["backfill"].Err = "gap" }, "I47: a backfill has failed"},
-	} {
+	})
+}
+
+// storyCase is a change of a valid story.
+type storyCase struct {
+	name   string
+	base   func() streamStory
+	change func(streamStory)
+	want   string // the start of a violation, or valid
+}
+
+const valid = ""
+
+func checkStories(t *testing.T, cases []storyCase) {
+	t.Helper()
+	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			s := c.base()
 			c.change(s)

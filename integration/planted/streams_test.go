@@ -7,6 +7,11 @@ func streamBugs() []bug {
 		{name: "stream-append-skipped", does: "a shard acknowledges one message in 16 without appending it to its stream", by: by},
 		{name: "stream-cursor-ahead", does: "a reader's stored cursor passes messages that it has not acknowledged", by: by},
 		{name: "dead-letter-lost", does: "a job that reaches the delivery limit does not become a dead letter", by: by},
+		{name: "attempt-uncounted", does: "a failed attempt of a job is not counted", by: by},
+		{name: "last-attempt-not-alone", does: "the last attempt of a job that has never timed out runs beside other jobs", by: by},
+		{name: "topic-moves-in-flight", does: "hash_topic gives a topic to another worker while it has unfinished jobs", by: by},
+		{name: "prefetch-ignored", does: "a worker gets more jobs than the prefetch", by: by},
+		{name: "group-skips", does: "a consumer group passes over messages of its stream", by: by},
 		{name: "delayed-early", does: "a delayed message is published after half of its delay", by: by},
 	}
 }

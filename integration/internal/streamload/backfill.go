@@ -35,7 +35,7 @@ func (c *client) backfill(ctx, publishing context.Context) {
 // and deletes it.
 func (c *client) refill(ctx, publishing context.Context, e checker.Event) error {
 	ref := view.QueueRef{Name: e.Stream.Queue, Filter: c.topic(readings, "#")}
-	if err := c.declareQueue(ctx, ref, view.QueueOptions{}); err != nil {
+	if err := c.declareQueue(ctx, ref, view.NewQueue{}, 0); err != nil {
 		return err
 	}
 	c.pause(publishing, 2*time.Second) // live messages arrive meanwhile, some of them repeated

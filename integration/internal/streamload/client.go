@@ -69,32 +69,36 @@ func (c *client) anyNode() string { return c.cluster.Nodes[c.rng.IntN(len(c.clus
 
 // connect tries random nodes until one accepts. It returns nil when ctx is cancelled.
 func (c *client) connect(ctx context.Context, opt mqttc.Options, handle handler) *connection {
-	opt.ClientID, opt.KeepAlive = c.id, 3*time.Second
-	if !opt.Clean {
-		opt.SessionExpiry = 3600
-	}
 	for ctx.Err() == nil {
-		c.conns++
-		conn := &connection{number: c.conns, node: c.anyNode()}
-		opt.Dial = func(ctx context.Context, _ string) (net.Conn, error) {
-			nc, err := c.cluster.Dial(ctx, conn.node)
-			return eofConn{nc, &conn.eof}, err
-		}
-		opt.OnMessage = func(mc *mqttc.Client, p *mqtt.Publish) {
-			e := c.describe(p)
-			e.Client, e.Conn, e.Node = opt.ClientID, conn.number, conn.node
-			handle(mc, e)
-		}
-		dialing, cancel := context.WithTimeout(ctx, requestLimit)
-		mc, err := mqttc.Dial(dialing, opt)
-		cancel()
-		if err == nil {
-			conn.Client = mc
+		if conn, err := c.dial(ctx, opt, handle); err == nil {
 			return conn
 		}
 		c.pause(ctx, retryDelay)
 	}
 	return nil
+}
+
+// dial tries to connect to one random node.
+func (c *client) dial(ctx context.Context, opt mqttc.Options, handle handler) (_ *connection, err error) {
+	opt.ClientID, opt.KeepAlive = c.id, 3*time.Second
+	if !opt.Clean {
+		opt.SessionExpiry = 3600
+	}
+	c.conns++
+	conn := &connection{number: c.conns, node: c.anyNode()}
+	opt.Dial = func(ctx context.Context, _ string) (net.Conn, error) {
+		nc, err := c.cluster.Dial(ctx, conn.node)
+		return eofConn{nc, &conn.eof}, err
+	}
+	opt.OnMessage = func(mc *mqttc.Client, p *mqtt.Publish) {
+		e := c.describe(p)
+		e.Client, e.Conn, e.Node = opt.ClientID, conn.number, conn.node
+		handle(mc, e)
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestLimit)
+	defer cancel()
+	conn.Client, err = mqttc.Dial(ctx, opt)
+	return conn, err
 }
 
 // identify returns an event for the message with this topic and payload. The checker rejects a damaged one as I7.
@@ -118,6 +122,8 @@ func (l *Load) describe(p *mqtt.Publish) checker.Event {
 		switch u.Key {
 		case "flotilla-id":
 			e.Stream.ID = u.Value
+		case "flotilla-attempt":
+			e.Stream.Attempt = uint32(n)
 		case "stream-timestamp":
 			e.Stream.Time = n
 		case "stream-partition":

@@ -11,7 +11,6 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/integration/checker"
-	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
 // Options configure a workload.
@@ -40,10 +39,11 @@ type Load struct {
 	opt     Options
 	cluster Cluster
 
-	publishers                                   []*publisher
-	readers                                      []*reader
-	operator, backfiller, listener, guests, idle *client
-	workers                                      [2]*client
+	publishers                                       []*publisher
+	readers                                          []*reader
+	operator, backfiller, listener, guests, rewinder *client
+	workers                                          []*worker
+	partitions                                       int // of the long stream
 
 	cancel, stopPublishing context.CancelFunc
 	producers, consumers   sync.WaitGroup
@@ -52,12 +52,11 @@ type Load struct {
 	events []checker.Event // guarded by mu; only appended to
 }
 
-// Start creates the streams, the queue and the subscriptions in a healthy cluster, and starts the clients.
+// Start creates the streams, the queues and the subscriptions in a healthy cluster, and starts the clients.
 func Start(ctx context.Context, c Cluster, opt Options) (*Load, error) {
 	l := &Load{opt: opt, cluster: c}
 	l.operator, l.backfiller, l.listener = l.newClient("operator"), l.newClient("backfiller"), l.newClient("listener")
-	l.guests, l.idle = l.newClient("guests"), l.newClient("hanging")
-	l.workers = [2]*client{l.newClient("worker"), l.newClient("clean-worker")}
+	l.guests, l.rewinder = l.newClient("guests"), l.newClient("rewinder")
 	l.publishers = []*publisher{
 		{client: l.newClient("qos1"), qos: 1, pace: opt.Pace},
 		{client: l.newClient("qos2"), qos: 2, pace: opt.Pace},
@@ -72,6 +71,9 @@ func Start(ctx context.Context, c Cluster, opt Options) (*Load, error) {
 		return nil, err
 	}
 	if err := l.until(ctx, l.subscribeAll); err != nil {
+		return nil, err
+	}
+	if err := l.operator.declareGroups(ctx); err != nil {
 		return nil, err
 	}
 	l.Resume(ctx, c)
@@ -102,6 +104,7 @@ func (l *Load) Resume(ctx context.Context, c Cluster) {
 		l.producers.Go(func() { p.run(ctx, publishing) })
 	}
 	l.producers.Go(func() { l.operator.intervene(publishing) })
+	l.producers.Go(func() { l.rewinder.rewind(publishing) })
 	l.producers.Go(func() { l.backfiller.backfill(ctx, publishing) })
 	for _, r := range l.readers {
 		l.consumers.Go(func() {
@@ -111,9 +114,9 @@ func (l *Load) Resume(ctx context.Context, c Cluster) {
 	}
 	l.consumers.Go(func() { l.guests.browse(publishing) })
 	l.consumers.Go(func() { l.listener.listen(ctx) })
-	l.consumers.Go(func() { l.workers[0].work(ctx, mqttc.Options{ReceiveMaximum: 4}) })
-	l.consumers.Go(func() { l.workers[1].work(ctx, mqttc.Options{Clean: true, Version: mqtt.V311}) })
-	l.consumers.Go(func() { l.idle.hang(ctx, publishing) })
+	for _, w := range l.workers {
+		l.consumers.Go(func() { w.run(ctx, publishing) })
+	}
 }
 
 // Stop disconnects all clients at once. It may be called repeatedly.

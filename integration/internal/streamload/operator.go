@@ -15,6 +15,7 @@ import (
 type Admin interface {
 	CreateStream(ctx context.Context, in view.NewStream) (view.Stream, error)
 	DeclareQueue(ctx context.Context, in view.NewQueue) (view.Share, error)
+	RewindGroup(ctx context.Context, name, filter, to string) (view.Share, error)
 	EndShare(ctx context.Context, name, filter string) error
 	QueueMessages(ctx context.Context, ref view.QueueRef, q view.Query) (view.Page[view.QueueMessage], error)
 	RetryDeadLetters(ctx context.Context, name, filter, id string) (view.QueueResult, error)
@@ -25,13 +26,11 @@ type Admin interface {
 }
 
 const (
-	// The long stream keeps its messages for the whole run, and the short one for shortAge. Workers serve the queue work.
-	long, short, work = "long", "short", "work"
+	// The long stream keeps its messages for the whole run, and the short one for shortAge.
+	long, short = "long", "short"
 
-	shortAge      = time.Second
-	ackTimeout    = time.Second
-	deliveryLimit = 3
-	wholeRunS     = 86400
+	shortAge  = time.Second
+	wholeRunS = 86400
 )
 
 // ask calls the admin API of a random node.
@@ -48,8 +47,9 @@ func (c *client) insist(ctx context.Context, call func(context.Context, Admin) e
 
 // declare creates the two streams and the workers' queue.
 func (c *client) declare(ctx context.Context) error {
+	c.partitions = 2 + c.rng.IntN(3)
 	for _, s := range []view.NewStream{
-		{Name: c.name(long), Filter: c.opt.Name + "/#", Partitions: 2 + c.rng.IntN(3), DedupWindowS: wholeRunS},
+		{Name: c.name(long), Filter: c.opt.Name + "/#", Partitions: c.partitions, DedupWindowS: wholeRunS},
 		{Name: c.name(short), Filter: c.topic(readings, "#"), Partitions: 1, MaxAgeS: uint32(shortAge.Seconds())},
 	} {
 		begin := c.opt.Now()
@@ -61,27 +61,10 @@ func (c *client) declare(ctx context.Context) error {
 			Stream: &checker.StreamFields{Name: s.Name, Dedup: s.DedupWindowS != 0},
 		})
 	}
-	return c.declareQueue(ctx, c.workQueue(false), view.QueueOptions{AckTimeoutS: uint32(ackTimeout.Seconds()), DeliveryLimit: deliveryLimit})
+	return c.declareWork(ctx)
 }
 
 func errorOf[T any](_ T, err error) error { return err }
-
-func (l *Load) workQueue(dead bool) view.QueueRef {
-	return view.QueueRef{Name: l.name(work), Filter: l.topic(jobs, "#"), Dead: dead}
-}
-
-func (c *client) declareQueue(ctx context.Context, ref view.QueueRef, opt view.QueueOptions) error {
-	opt.DedupWindowS = wholeRunS
-	q, begin := view.NewQueue{Name: ref.Name, Filter: ref.Filter, Partitions: 1 + c.rng.IntN(2), QueueOptions: opt}, c.opt.Now()
-	if err := c.insist(ctx, func(ctx context.Context, a Admin) error { return errorOf(a.DeclareQueue(ctx, q)) }); err != nil {
-		return fmt.Errorf("declare queue %s: %w", q.Name, err)
-	}
-	c.record(checker.Event{
-		Kind: checker.QueueCreated, T: begin, End: c.opt.Now(), Topic: q.Filter, Count: q.DeliveryLimit, Clean: q.Name != c.name(work),
-		Stream: &checker.StreamFields{Queue: q.Name, Dedup: true},
-	})
-	return nil
-}
 
 // intervene cancels some delayed messages, and retries some dead letters. Any of its requests may fail.
 func (c *client) intervene(ctx context.Context) {
@@ -99,6 +82,7 @@ func (l *Load) retryDeadLetter(ctx context.Context, a Admin) error {
 	if err != nil || len(page.Items) == 0 {
 		return err
 	}
+	l.record(l.queued(checker.Retried, ref, &page.Items[0]))
 	return errorOf(a.RetryDeadLetters(ctx, ref.Name, ref.Filter, page.Items[0].ID))
 }
 
@@ -151,25 +135,36 @@ func (c *client) contents(ctx context.Context, ref view.QueueRef) (events []chec
 	messages, err := list(ctx, c, func(ctx context.Context, a Admin, q view.Query) (view.Page[view.QueueMessage], error) {
 		return a.QueueMessages(ctx, ref, q)
 	})
+	kind := checker.Queued
+	if ref.Dead {
+		kind = checker.DeadLetter
+	}
 	for i := range messages {
-		e := c.stored(checker.Queued, &messages[i].StoredMessage)
-		if e.Stream.Queue, e.Count = ref.Name, messages[i].Failures; ref.Dead {
-			e.Kind = checker.DeadLetter
-		}
-		events = append(events, e)
+		events = append(events, c.queued(kind, ref, &messages[i]))
 	}
 	return events, err
 }
 
+func (l *Load) queued(kind checker.Kind, ref view.QueueRef, m *view.QueueMessage) checker.Event {
+	e := l.stored(kind, &m.StoredMessage)
+	e.Stream.Queue, e.Stream.Reason, e.Count = ref.Name, m.Reason, m.Failures
+	return e
+}
+
 // pending returns an error while a job or a delayed message waits.
 func (c *client) pending(ctx context.Context) error {
-	queued, err := c.contents(ctx, c.workQueue(false))
-	if err != nil {
-		return err
+	for _, ref := range []view.QueueRef{c.workQueue(false), c.orderedGroup(), c.rewoundGroup()} {
+		queued, err := c.contents(ctx, ref)
+		if err != nil {
+			return err
+		}
+		if len(queued) > 0 {
+			return fmt.Errorf("%d jobs still wait in %s", len(queued), ref.Name)
+		}
 	}
 	delayed, err := c.delayed(ctx)
-	if err == nil && len(queued)+len(delayed) > 0 {
-		return fmt.Errorf("%d jobs and %d delayed messages still wait", len(queued), len(delayed))
+	if err == nil && len(delayed) > 0 {
+		return fmt.Errorf("%d delayed messages still wait", len(delayed))
 	}
 	return err
 }

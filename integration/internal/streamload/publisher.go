@@ -66,8 +66,12 @@ func (p *publisher) nextBurst() (burst []checker.Event) {
 	sensor := p.rng.IntN(4)
 	add(readings, sensor, 0)
 	add(readings, sensor, 0)
-	if p.qos == 2 && p.bursts%8 == 0 {
-		add(jobs, poison, 0)
+	burst[0].Retain = sensor == 0
+	if bad := p.badJob(); bad != "" {
+		add(jobs, fmt.Sprint(p.bursts, "/", bad), 0)
+		if bad == perishable {
+			burst[len(burst)-1].Lifetime = 1
+		}
 	}
 	add(jobs, sensor, 0)
 	if !p.repeats {
@@ -75,6 +79,19 @@ func (p *publisher) nextBurst() (burst []checker.Event) {
 	}
 	p.bursts++
 	return burst
+}
+
+// badJob returns the kind of job in the next burst that workers do not finish, or "".
+func (p *publisher) badJob() string {
+	switch {
+	case p.qos == 2 && p.bursts%6 == 0:
+		return poison
+	case p.repeats && p.bursts%6 == 0:
+		return perishable
+	case p.qos == 1 && p.bursts%2 == 1:
+		return invalid
+	}
+	return ""
 }
 
 // publish returns when all messages have their answers, or ctx is cancelled.
@@ -120,7 +137,7 @@ func (p *publisher) resume(ctx context.Context, burst []checker.Event) bool {
 }
 
 func packetOf(e *checker.Event) *mqtt.Publish {
-	p := &mqtt.Publish{Topic: []byte(e.Topic), QoS: e.QoS}
+	p := &mqtt.Publish{Topic: []byte(e.Topic), QoS: e.QoS, Retain: e.Retain, HasExpiry: e.Lifetime != 0, Expiry: e.Lifetime}
 	p.Payload = checker.AppendPayload(nil, checker.ID{Publisher: e.Publisher, Topic: e.Topic, Seq: e.Seq}, 0)
 	if e.Stream.Delay != 0 {
 		p.Topic = fmt.Appendf(nil, "$delayed/%d/%s", e.Stream.Delay, e.Topic)
