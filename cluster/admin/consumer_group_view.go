@@ -24,26 +24,27 @@ const (
 func (ad *Admin) measureGroups(ctx context.Context, shares ...view.Share) {
 	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
 	defer cancel()
-	var wg sync.WaitGroup
-	streams := map[string]func() ([]state.StreamView, error){}
+	byStream := map[string][]*view.Share{}
 	for i := range shares {
-		g := shares[i].Group
-		if g == nil {
-			continue
+		if g := shares[i].Group; g != nil {
+			byStream[g.Stream] = append(byStream[g.Stream], &shares[i])
 		}
-		if name := g.Stream; streams[name] == nil {
-			streams[name] = sync.OnceValues(func() ([]state.StreamView, error) {
-				return ad.gateway.Streams().Describe(ctx, view.TenantOf(ctx), name)
-			})
-		}
-		describe := streams[g.Stream]
+	}
+	var wg sync.WaitGroup
+	for name, groups := range byStream {
 		wg.Go(func() {
-			parts, err := describe() // before the positions, so that a message which was read never counts as missed
-			if err == nil || errors.Is(err, state.ErrNoStream) {
-				err = ad.measureGroup(ctx, &shares[i], parts)
-			}
-			if err != nil {
-				g.Lag, g.Waiting = shares[i].Queue, "its stream or its queue is unavailable, so the lag is unknown: "+err.Error()
+			// This precedes the positions, so that a message which was read never counts as missed.
+			parts, streamErr := ad.gateway.Streams().Describe(ctx, view.TenantOf(ctx), name)
+			for _, share := range groups {
+				wg.Go(func() {
+					err := streamErr
+					if err == nil || errors.Is(err, state.ErrNoStream) {
+						err = ad.measureGroup(ctx, share, parts)
+					}
+					if g := share.Group; err != nil {
+						g.Lag, g.Waiting = share.Queue, "its stream or its queue is unavailable, so the lag is unknown: "+err.Error()
+					}
+				})
 			}
 		})
 	}
