@@ -231,7 +231,7 @@ func (c *Conn) propose(subs []command.Subscription) ([]Granted, error) {
 func (c *Conn) judge(r *request, subs []command.Subscription, room *int, streams *[]string, replays *replayBudget) []command.Subscription {
 	cfg := &c.srv.cfg
 	wanted, badTerms := terms.Parse(r.UserProps, c.params.lim.MaxSessionExpiry)
-	badTerms = cmp.Or(badTerms, terms.CheckSharedOffset(r.UserProps, r.Filters))
+	r.remark = terms.IgnoredOffset(r.UserProps, r.Filters)
 	r.codes = make([]mqtt.ReasonCode, len(r.Filters))
 	asked := make(map[string]bool, len(r.Filters))
 	for i := range r.Filters {

@@ -1,7 +1,6 @@
 package terms
 
 import (
-	"errors"
 	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -37,12 +36,12 @@ func withPlace(m *command.Message) []byte {
 	return appendNumber(appendNumber(dst, StreamPartition, uint64(partition)), StreamPosition, position)
 }
 
-// CheckSharedOffset returns why the shared subscriptions of a packet are refused if it has a StreamOffset, but no
-// filter to which that could apply.
-func CheckSharedOffset(props []mqtt.UserProperty, filters []mqtt.SubscribeFilter) error {
+// IgnoredOffset returns the reason string for a SUBSCRIBE that has a StreamOffset but no filter to which that could
+// apply, or "".
+func IgnoredOffset(props []mqtt.UserProperty, filters []mqtt.SubscribeFilter) string {
 	if !slices.ContainsFunc(props, func(p mqtt.UserProperty) bool { return p.Key == StreamOffset }) ||
 		slices.ContainsFunc(filters, func(f mqtt.SubscribeFilter) bool { return router.IsStream(f.Filter) }) {
-		return nil
+		return ""
 	}
-	return errors.New("stream-offset does not apply to a shared subscription: use flotilla share create --stream, or flotilla share rewind")
+	return "stream-offset applies only to $stream/: for a shared subscription, use flotilla share create --stream or flotilla share rewind"
 }

@@ -243,11 +243,11 @@ func TestGroupRefusals(t *testing.T) {
 		refused("share rewind")(s.StartBackfill(ctx, "s", view.BackfillRequest{Share: "g", Filter: "t/#"}))
 
 		c := clustertest.Dial(t, s.Node, "c", true, nil)
-		for key, want := range map[string]mqtt.ReasonCode{"stream-offset": mqtt.ImplementationSpecificError, "other": 1} {
+		for key, want := range map[string]bool{"stream-offset": true, "other": false} {
 			ack, err := c.SubscribeAnswer(ctx, &mqtt.Subscribe{
 				Filters: []mqtt.SubscribeFilter{{Filter: "$share/g/t/#", QoS: 2}}, UserProps: []mqtt.UserProperty{{Key: key, Value: "earliest"}},
 			})
-			if len(ack.Codes) != 1 || ack.Codes[0] != want {
+			if len(ack.Codes) != 1 || ack.Codes[0] != 1 || strings.Contains(ack.ReasonString, "share rewind") != want {
 				t.Errorf("with %s: %+v, %v", key, ack, err)
 			}
 		}

@@ -5,9 +5,11 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
 )
@@ -93,12 +95,14 @@ func (w *worker) window(ctx context.Context, t *target) (pageSize, error) {
 	if q.Declared != nil {
 		waiting -= min(waiting, q.Declared.Retrying)
 	}
+	// A script may wait for the backfill before it starts the workers.
+	working := slices.ContainsFunc(q.Members, func(m view.ShareMember) bool { return m.Online })
 	switch {
 	case err != nil:
 		return pageSize{}, err
 	case 4*q.Queue >= maxMessages || 4*q.QueueBytes >= maxBytes:
 		return pageSize{}, errQuarterFull
-	case waiting >= maxBacklog || waiting > 0 && q.QueueBytes >= backlogBytes:
+	case working && (waiting >= maxBacklog || waiting > 0 && q.QueueBytes >= backlogBytes):
 		return pageSize{}, errBacklog
 	case q.QueueBytes >= allowance:
 		return pageSize{}, errHeadroom
