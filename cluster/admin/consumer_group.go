@@ -93,51 +93,52 @@ func (ad *Admin) groupStart(ctx context.Context, parts []state.StreamView, filte
 		return nil, view.Refuse(view.CodeInvalid, "the filter %q matches topics that stream %q does not store: use %q or a narrower filter",
 			filter, home.Name, home.Config.Filter)
 	}
-	offsets, byTime, err := ad.startOffsets(ctx, parts, offset)
+	offsets, since, err := ad.startOffsets(ctx, parts, offset)
 	if err != nil {
 		return nil, err
 	}
 	start := &command.GroupStart{Stream: home.Name, StreamID: home.ID, Epoch: uint64(ad.Now())}
 	for i, at := range offsets {
 		start.Positions = append(start.Positions, command.FeedPosition{Timeline: parts[i].End.Timeline, Offset: at})
-		if byTime && at > 1 && !start.Truncated {
+		if !since.IsZero() && at > 1 && !start.Truncated {
 			now, err := ad.gateway.Streams().Partition(ctx, parts[i].StreamRef) // retention may have moved on
 			if err != nil {
 				return nil, err
 			}
-			start.Truncated = at <= now.First.Offset
+			start.Truncated = now.Truncated(since.UnixMilli(), state.StreamPosition{Offset: at}, ad.Now())
 		}
 	}
 	return start, nil
 }
 
-func (ad *Admin) startOffsets(ctx context.Context, parts []state.StreamView, offset string) (_ []uint64, byTime bool, _ error) {
+// startOffsets also returns the time that the offset names, which is zero for other offsets.
+func (ad *Admin) startOffsets(ctx context.Context, parts []state.StreamView, offset string) (_ []uint64, since time.Time, _ error) {
 	firsts, ends := make([]uint64, len(parts)), make([]uint64, len(parts))
 	for i := range parts {
 		firsts[i], ends[i] = parts[i].First.Offset, parts[i].End.Offset
 	}
 	switch exact, err := router.ParseStreamPositions(offset); {
 	case err != nil:
-		return nil, false, view.Refuse(view.CodeInvalid, "%v", err)
+		return nil, since, view.Refuse(view.CodeInvalid, "%v", err)
 	case exact != nil:
 		if firsts, err = exact.Resolve(ends); err != nil {
-			return nil, false, view.Refuse(view.CodeInvalid, "%v", err)
+			return nil, since, view.Refuse(view.CodeInvalid, "%v", err)
 		}
-		return firsts, false, nil
+		return firsts, since, nil
 	case offset == router.OffsetEarliest:
-		return firsts, false, nil
+		return firsts, since, nil
 	case offset == router.OffsetLatest:
-		return ends, false, nil
+		return ends, since, nil
 	}
 	at, err := startTime(offset, time.UnixMilli(ad.Now()))
 	if err != nil {
-		return nil, false, err
+		return nil, since, err
 	}
 	offsets, err := stream.Gather(len(parts), func(i int) (uint64, error) {
 		p, err := ad.gateway.Streams().Seek(ctx, parts[i].StreamRef, at.UnixMilli())
 		return p.Offset, err
 	})
-	return offsets, true, err
+	return offsets, at, err
 }
 
 func startTime(text string, now time.Time) (time.Time, error) {

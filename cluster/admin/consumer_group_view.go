@@ -59,7 +59,7 @@ func (ad *Admin) measureGroup(ctx context.Context, share *view.Share, parts []st
 		return err
 	}
 	g := share.Group
-	g.Lag, g.Missed, g.Waiting, g.Positions = queued, 0, ad.whyUnfed(feeds, parts), make([]uint64, len(feeds[0].Sources))
+	g.Lag, g.Missed, g.Waiting, g.Positions = queued, 0, ad.whyUnfed(ctx, feeds, parts), make([]uint64, len(feeds[0].Sources))
 	exists := len(parts) > 0 && parts[0].ID == feeds[0].StreamID
 	for i := range g.Positions {
 		var missed uint64
@@ -116,7 +116,7 @@ func (ad *Admin) nextStored(ctx context.Context, p *state.StreamView, at state.F
 }
 
 // whyUnfed returns view.ConsumerGroup.Waiting.
-func (ad *Admin) whyUnfed(feeds []*state.FeedView, parts []state.StreamView) string {
+func (ad *Admin) whyUnfed(ctx context.Context, feeds []*state.FeedView, parts []state.StreamView) string {
 	for _, f := range feeds {
 		switch {
 		case len(parts) == 0:
@@ -127,6 +127,9 @@ func (ad *Admin) whyUnfed(feeds []*state.FeedView, parts []state.StreamView) str
 			return "its dead letters are at their limit: retry or purge them"
 		case f.Full:
 			return "its unfinished jobs have reached share.max_messages or share.max_bytes"
+		}
+		if err := ad.backfills.Excess(view.TenantOf(ctx), f); err != nil {
+			return err.Error()
 		}
 	}
 	if err := ad.backfills.Shortage(); err != nil {

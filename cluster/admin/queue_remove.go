@@ -73,8 +73,9 @@ func (ad *Admin) takeQueueMessages(ctx context.Context, ref view.QueueRef, op co
 		if err != nil {
 			return out, err
 		}
+		refills := a.Share.Feed != nil && !ref.Dead // a second request would drop jobs that a group has read since
 		for more := true; more; {
-			if out.Messages > 0 && time.Since(began) >= purgeTime {
+			if !refills && out.Messages > 0 && time.Since(began) >= purgeTime {
 				out.More = true
 				return out, nil
 			}

@@ -23,6 +23,8 @@ type FeedView struct {
 	Sources   []FeedSource
 	// Full and DeadFull say that the queue or its dead letters are at a limit.
 	Full, DeadFull bool
+	// QueueBytes and DeadBytes are the sizes of the unfinished jobs and of the dead letters.
+	QueueBytes, DeadBytes uint64
 }
 
 // Reads reports whether a partition of the stream can have topics for this partition of the group. If not, its
@@ -39,6 +41,7 @@ func (sh *share) feedView() *FeedView {
 	return &FeedView{
 		Stream: f.start.Stream, StreamID: f.start.StreamID, Epoch: f.start.Epoch, Truncated: f.start.Truncated,
 		Partition: sh.part, Sources: slices.Clone(f.sources), Full: sh.full, DeadFull: sh.declared.dead.full,
+		QueueBytes: sh.box.bytes, DeadBytes: sh.declared.dead.box.bytes,
 	}
 }
 
@@ -49,9 +52,8 @@ type FeedDemand struct {
 	// Waiting counts the messages that wait only for a free worker: not for a retry, a topic or a certain worker.
 	Waiting uint64
 	// EnoughBytes says that the messages which were never offered to a worker have reached feedBytes, or an eighth
-	// of MaxBytes. Bytes is the size of all messages.
+	// of MaxBytes.
 	EnoughBytes bool
-	Bytes       uint64
 	// MaxMessages and MaxBytes are the partition's limits, or 0.
 	MaxMessages, MaxBytes uint64
 	// Window is the sum of the connected workers' windows. IdleWorker says that one of them has no message.
@@ -73,9 +75,12 @@ func (s *Shard) FeedDemand(ref QueueRef) (FeedDemand, bool) {
 	}
 	b := sh.box
 	d := FeedDemand{
-		FeedView: *sh.feedView(), Filter: sh.route.filter, Bytes: b.bytes,
+		FeedView: *sh.feedView(), Filter: sh.route.filter,
 		Waiting: b.count - min(b.count, sh.assigned+sh.parked+sh.declared.restingCount),
 		Expires: sh.options().DeadLetterExpired, Dropping: sh.feed.dropBelow != 0,
+	}
+	if sh.skipped.low != 0 { // skipped messages are not counted, but they are all below the cursor
+		d.Waiting = min(d.Waiting, sh.back.size()+b.next-max(sh.cursor, b.dropFrom))
 	}
 	d.MaxMessages, d.MaxBytes = sh.limits(&s.settings)
 	enough := min(feedBytes, cmp.Or(d.MaxBytes, math.MaxUint64)/8)

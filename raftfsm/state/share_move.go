@@ -38,7 +38,7 @@ func (sh *share) retry(s *Shard, msg *message) {
 
 // expireWaiting handles an expired message that no member has. It returns the extra items that this has cost.
 func (sh *share) expireWaiting(s *Shard, num uint64) int {
-	if sh.options().DeadLetterExpired {
+	if sh.options().DeadLetterExpired || sh.feed != nil { // a group may have had the option when it read the message
 		return sh.deadLetter(s, num, DeadExpired)
 	}
 	s.dropped.Expired++

@@ -17,6 +17,8 @@ const (
 	minBacklog, maxBacklog = 256, 8192
 	// fullPages is how many transfers of a node read pageBytes each. Further ones read less, down to smallPage.
 	fullPages, smallPage = 8, 16 << 10
+	// maxExcess is the size at which a partition stops growing while there is no space for it.
+	maxExcess = 4 << 20
 )
 
 // feeders are those of the shards that this node leads.
@@ -120,7 +122,7 @@ func (f *feeder) runEpoch(v *state.FeedView) {
 			return
 		}
 		queues := f.setWorking(int(min(d.Window, 1)))
-		if len(due) > 0 && f.Shortage() == nil {
+		if len(due) > 0 && cmp.Or(f.Shortage(), f.Excess(f.Tenant, &d.FeedView)) == nil {
 			if want := pageFor(d, f.allowance(f.Tenant, max(queues, int(d.Partition.Count)))); want.messages > 0 || d.Dropping {
 				want = pageSize{max(want.messages/active, 1), max(want.bytes/active, 1)}
 				for _, src := range due {
@@ -160,6 +162,18 @@ func (f *feeder) setWorking(n int) int {
 	return sum
 }
 
+// Excess returns an error if a partition of a group is too large to be fed at a full quota or on a short disk. Refusing
+// publishers does not bound a group, which would otherwise copy its stream into dead letters or for a hanging worker.
+func (s *Service) Excess(tenant string, v *state.FeedView) error {
+	switch {
+	case v.QueueBytes+v.DeadBytes >= maxExcess && s.Limits.Quotas.AtInboxQuota(tenant):
+		return errQuota
+	case v.QueueBytes >= maxExcess && s.Limits.DiskShort():
+		return errDisk
+	}
+	return nil
+}
+
 // pageSize bounds a transfer.
 type pageSize struct{ messages, bytes int }
 
@@ -170,9 +184,9 @@ func pageFor(d *state.FeedDemand, allowance uint64) pageSize {
 	switch {
 	case d.Window == 0, d.Full, d.DeadFull, d.Waiting >= messages, d.EnoughBytes:
 		return pageSize{}
-	case d.Bytes >= allowance && (d.Waiting > 0 || !d.IdleWorker), allowance > leastAllowance && d.Bytes/(quotaShare/2) >= allowance:
+	case d.QueueBytes >= allowance && (d.Waiting > 0 || !d.IdleWorker), allowance > leastAllowance && d.QueueBytes/(quotaShare/2) >= allowance:
 		return pageSize{}
 	}
-	bytes := min(max(allowance-min(allowance, d.Bytes), smallPage), pageBytes, cmp.Or(d.MaxBytes, math.MaxUint64)/8)
+	bytes := min(max(allowance-min(allowance, d.QueueBytes), smallPage), pageBytes, cmp.Or(d.MaxBytes, math.MaxUint64)/8)
 	return pageSize{int(messages), int(bytes)}
 }
