@@ -87,10 +87,11 @@ func (all runs) firstPrefixed(id *session.Identity, a Action, subject []byte) (f
 	return found
 }
 
-// holdsPrefixed leaves out a denial of $stream/#. It is about whole streams, so a client that an earlier rule lets
-// read $stream/NAME must still get that stream's messages.
+// holdsPrefixed leaves out a denial that also matches $stream/NAME. It is about whole streams, so a client that an
+// earlier rule lets read $stream/NAME must still get that stream's messages.
 func (r *rule) holdsPrefixed(subject []byte, id *session.Identity) bool {
 	return slices.ContainsFunc(r.topics, func(p pattern) bool {
-		return p.holds(subject, id) && (r.src.Allow || len(p) > 2 || p[0].text == router.DelayedStream)
+		whole := len(p) <= 2 || p[2].text == "#"
+		return p.holds(subject, id) && (r.src.Allow || !whole || p[0].text == router.DelayedStream)
 	})
 }

@@ -40,3 +40,15 @@ func TestTokenDeniesDelaysOnlyByARule(t *testing.T) {
 		}
 	}
 }
+
+// These denials reserve a stream for the clients that an earlier rule lets in.
+func TestDenialOfAWholeStreamHidesNothingFromItsReaders(t *testing.T) {
+	for denied, want := range map[string]bool{
+		"#": false, "$stream/#": false, "$stream/+/#": false, "$stream/s/#": false, "$stream/s/+": true, "$stream/s/+/#": true,
+	} {
+		f := open(t, `rules: [{allow: subscribe, topics: ["$stream/s", "a"]}, {deny: all, topics: ["`+denied+`"]}]`, false)
+		if got := f.DeniesPrefixed(who("ann"), false, []byte("$stream/s/a")); got != want {
+			t.Errorf("a final denial of %s hides the messages: %v, want %v", denied, got, want)
+		}
+	}
+}
