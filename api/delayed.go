@@ -52,7 +52,7 @@ func (s *Server) delayedRoutes(a huma.API) {
 	ls.Description = messagePages
 	optionalRoute(s, a, ls, listDelayed)
 	cancel := deletion("cancel-delayed", "/delayed/{id}", "Cancel a delayed message", 404, 409)
-	cancel.Description = "The response is 404 if the message has already been published or cancelled."
+	cancel.Description = "The response is 404 if the message has already been published or cancelled, or is held under a new ID."
 	optionalRoute(s, a, cancel, func(ctx context.Context, n DelayedAdmin, in *byID) (Done, error) {
 		return Done{}, n.CancelDelayed(ctx, in.ID)
 	})

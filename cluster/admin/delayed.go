@@ -149,7 +149,8 @@ func (ad *Admin) CancelDelayed(ctx context.Context, id string) error {
 		})
 	}
 	if err == nil && !cancelled || errors.Is(err, state.ErrNoStream) {
-		return view.Refuse(view.CodeNotFound, "there is no delayed message %s: it may have been published or cancelled", id)
+		return view.Refuse(view.CodeNotFound,
+			"there is no delayed message %s: it may have been published or cancelled, or be held under a new ID", id)
 	}
 	return err
 }

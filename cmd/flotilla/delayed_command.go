@@ -25,8 +25,8 @@ func (a *app) delayedCommand() *cli.Command {
 			Flags: append(append(commonFlags(), delayedSelectorFlags()...), yesFlag(),
 				&cli.BoolFlag{Name: "dry-run", Usage: "count the selected messages without cancelling them"}),
 			Description: "flotilla delayed ls shows the ID. If the message has already been published or cancelled,\n" +
-				"the command exits with 4. Without an ID, it cancels the messages that match all given\n" +
-				"flags, and a script needs --yes.\n\n" +
+				"or is held for a full queue under a new ID, the command exits with 4. Without an ID, it\n" +
+				"cancels the messages that match all given flags, and a script needs --yes.\n\n" +
 				"  flotilla delayed cancel --filter 'valves/#' --user ann",
 			Action: a.call(0, 1, cancelDelayed),
 		}},
@@ -89,17 +89,18 @@ func cancelSelectedDelayed(ctx context.Context, ad *admin, sel view.DelayedSelec
 
 func listDelayed(ctx context.Context, ad *admin) error {
 	return messageList[view.DelayedMessage]{
-		name:    func(m view.DelayedMessage) string { return "delayed/" + m.ID },
-		stored:  func(m view.DelayedMessage) view.StoredMessage { return m.StoredMessage },
-		showsID: true,
+		name:   func(m view.DelayedMessage) string { return "delayed/" + m.ID },
+		stored: func(m view.DelayedMessage) view.StoredMessage { return m.StoredMessage },
 		columns: []column[view.DelayedMessage]{
 			{"ID", false, func(m view.DelayedMessage) string { return m.ID }},
 			{"DUE", false, func(m view.DelayedMessage) string { return since(&m.DueAt) }},
-			{"CLIENT", false, func(m view.DelayedMessage) string { return dash(m.ClientID) }},
-			{"USER", false, func(m view.DelayedMessage) string { return dash(m.Username) }},
-			{"HELD", true, func(m view.DelayedMessage) string { return fmt.Sprint(m.Held) }},
 			{"PUBLISHED", true, func(m view.DelayedMessage) string { return since(m.PublishedAt) }},
 			{"RETAIN", true, func(m view.DelayedMessage) string { return fmt.Sprint(m.Retain) }},
+		},
+		lastColumns: []column[view.DelayedMessage]{
+			{"CLIENT", true, func(m view.DelayedMessage) string { return dash(m.ClientID) }},
+			{"USER", true, func(m view.DelayedMessage) string { return dash(m.Username) }},
+			{"HELD", true, func(m view.DelayedMessage) string { return fmt.Sprint(m.Held) }},
 		},
 	}.print(ctx, ad, client.PathDelayed, client.DelayedQuery(delayedSelector(ad.c)))
 }

@@ -34,8 +34,8 @@ type messageList[T any] struct {
 	stored func(T) view.StoredMessage
 	// columns precede those that all stored messages have.
 	columns []column[T]
-	// showsID moves the flotilla-id before the topic, and prints it without -o wide.
-	showsID bool
+	// lastColumns precede only the payload, so that they move no other column.
+	lastColumns []column[T]
 }
 
 func (l messageList[T]) print(ctx context.Context, ad *admin, path string, q url.Values) error {
@@ -48,16 +48,14 @@ func (l messageList[T]) print(ctx context.Context, ad *admin, path string, q url
 		shown = 256
 	}
 	ad.columns = math.MaxInt // a shortened ID would be useless
-	id, idAt := column[T]{"FLOTILLA-ID", !l.showsID, func(m T) string { return dash(l.stored(m).MessageID) }}, 2
-	if l.showsID {
-		idAt = 0
-	}
-	return printList(ad, list, l.name, append(l.columns, slices.Insert([]column[T]{
+	return printList(ad, list, l.name, slices.Concat(l.columns, []column[T]{
 		{"TOPIC", false, func(m T) string { return l.stored(m).Topic }},
 		{"QOS", true, func(m T) string { return fmt.Sprint(l.stored(m).QoS) }},
+		{"FLOTILLA-ID", true, func(m T) string { return dash(l.stored(m).MessageID) }},
 		{"BYTES", true, func(m T) string { return fmt.Sprint(l.stored(m).PayloadBytes) }},
+	}, l.lastColumns, []column[T]{
 		{"PAYLOAD", false, func(m T) string { return payloadCell(l.stored(m), shown) }},
-	}, idAt, id)...))
+	}))
 }
 
 // payloadCell returns the first characters of a text payload, and the size of any other.

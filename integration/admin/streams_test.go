@@ -86,6 +86,8 @@ func TestStreamAndQueueCommands(t *testing.T) {
 		c := console{T: t, nodes: nodes}
 		c.publish("$delayed/3600/valve/1", plain, "open")
 		c.publish("$delayed/3600/valve/2", plain, "close")
+		c.expect("delayed ls", 0, `^ID +DUE +TOPIC +PAYLOAD\n`)
+		c.expect("delayed ls -o wide", 0, `^ID +DUE +PUBLISHED +RETAIN +TOPIC +QOS +FLOTILLA-ID +BYTES +CLIENT +USER +HELD +PAYLOAD\n`)
 		id := c.expect("delayed ls --filter valve/1 --no-headers", 0, `^(\S+) .* valve/1 +open\n$`)
 		c.expect("delayed cancel "+id, 0, "cancelled")
 		c.expect("delayed cancel "+id, 4, id)
