@@ -59,7 +59,7 @@ func (s *Shard) MeasureStream(ref StreamRef, probes []StreamProbe, now int64) ([
 		s.mu.RUnlock()
 		return nil, err
 	}
-	scan := lagScan{s: s, view: st.view(), now: max(now, s.clock), heads: map[uint64]lagHead{}}
+	scan := lagScan{s: s, view: st.view(), now: max(now, s.clock), heads: map[uint64]*lagHead{}}
 	offsets, order := make([]uint64, len(probes)), make([]int, len(probes))
 	for i, p := range probes {
 		order[i], offsets[i] = i, cmp.Or(p.From.Offset, scan.view.First.Offset)
@@ -87,14 +87,24 @@ type lagScan struct {
 	s               *Shard
 	view            StreamView
 	now             int64
-	heads           map[uint64]lagHead // by the offset at which they were found
-	messages, bytes int                // read for skipping
+	heads           map[uint64]*lagHead // by the offset at which they were found
+	messages, bytes int                 // read for skipping
 }
 
 // lagHead is a message without its payload.
 type lagHead struct {
 	entryInfo
 	topic []byte
+	next  *lagHead // in the same page, or nil
+}
+
+// skipTo returns the first head from h on whose topic has a prefix, or the last one of the page. This is the inner loop
+// when thousands of readers each have a filter of their own.
+func (h *lagHead) skipTo(prefix string) *lagHead {
+	for h.next != nil && (len(h.topic) < len(prefix) || string(h.topic[:len(prefix)]) != prefix) {
+		h = h.next
+	}
+	return h
 }
 
 func (sc *lagScan) measure(offset uint64, filter string) (lag StreamLag, _ error) {
@@ -120,6 +130,7 @@ func (sc *lagScan) measure(offset uint64, filter string) (lag StreamLag, _ error
 // oldestUnread returns the first message from an offset on that matches the filter, or at which the budget runs out.
 // If there is none, seq is the end of the partition or later.
 func (sc *lagScan) oldestUnread(offset uint64, filter string) (lagHead, error) {
+	prefix := router.LiteralPrefix(filter)
 	for skipping := false; offset < sc.view.End.Offset; skipping = true {
 		_, known := sc.heads[offset]
 		exhausted := sc.messages >= skipMessages || sc.bytes >= skipBytes
@@ -128,9 +139,9 @@ func (sc *lagScan) oldestUnread(offset uint64, filter string) (lagHead, error) {
 				return lagHead{}, err
 			}
 		}
-		head := sc.heads[offset]
+		head := sc.heads[offset].skipTo(prefix)
 		if filter == "" || !known && exhausted || head.topic == nil || router.Matches(filter, head.topic) {
-			return head, nil
+			return *head, nil
 		}
 		offset = head.seq + 1
 	}
@@ -144,10 +155,13 @@ func (sc *lagScan) read(offset uint64, skipping bool) error {
 		n = skipPage
 	}
 	page, err := sc.s.peekStream(sc.view.StreamRef, offset, n, skipBytes/4)
-	sc.heads[offset] = lagHead{entryInfo: entryInfo{seq: sc.view.End.Offset}}
+	sc.heads[offset] = &lagHead{entryInfo: entryInfo{seq: sc.view.End.Offset}}
+	previous := new(lagHead)
 	for i := range page.Deliveries {
 		d := &page.Deliveries[i]
-		sc.heads[offset] = lagHead{entryInfo{seq: d.Seq, ids: d.SubIDs}, slices.Clone(d.Msg.Topic)}
+		head := &lagHead{entryInfo: entryInfo{seq: d.Seq, ids: d.SubIDs}, topic: slices.Clone(d.Msg.Topic)}
+		sc.heads[offset], previous.next = head, head
+		previous = head
 		if offset = d.Seq + 1; skipping {
 			sc.messages, sc.bytes = sc.messages+1, sc.bytes+d.Msg.Size()
 		}

@@ -64,3 +64,14 @@ func TestStreamLagOfACursorFromBeforeARestore(t *testing.T) {
 	r.do(toStreams("a", "y"))
 	r.wantLag(ref, 50, "", 1, 0, 0)
 }
+
+func TestStreamLagFindsTheFirstMatchWithinAPage(t *testing.T) {
+	r := newStreamRig(t)
+	ref := r.createStream("s", command.StreamConfig{Filter: "#"})
+	for _, topic := range []string{"x", "x", "ab", "a", "a/b/c", "a/c", "x"} {
+		r.do(toStreams(topic, "x"))
+	}
+	for filter, unread := range map[string]uint64{"a/#": 4, "a/b/c": 3, "a/+": 2, "+/c": 2, "a/b": 0} {
+		r.wantLag(ref, 1, filter, unread, 0, 0)
+	}
+}
