@@ -60,8 +60,8 @@ func (d *delayedQueue) holdFor(m *command.Message, from int, full []string) *del
 	return nil
 }
 
-// resumeDelayed releases the held messages whose queues have space again. Each Tick starts with another partition, so
-// that one tenant's backlog does not hold up the others.
+// resumeDelayed releases the held messages whose queues have space again. Each Tick starts with a pseudorandom partition,
+// so that one tenant's backlog does not hold up the others.
 func (s *Shard) resumeDelayed(b *releaseBudget) {
 	var list []*delayedQueue
 	for st := range s.streams.all {
@@ -69,8 +69,9 @@ func (s *Shard) resumeDelayed(b *releaseBudget) {
 			list = append(list, d)
 		}
 	}
+	first := fold(0, s.matcher.index) >> 32 // the index itself may advance in multiples of len(list)
 	for n := range list {
-		d := list[(s.matcher.index+uint64(n))%uint64(len(list))]
+		d := list[(first+uint64(n))%uint64(len(list))]
 		for i := 0; i < len(d.holds); i++ {
 			if !slices.Contains(b.full[d.key.Tenant], d.holds[i].filter) {
 				d.resume(s, i, b)

@@ -30,6 +30,9 @@ type releaseBudget struct {
 
 func (s *Shard) beginRelease(c *command.Tick) releaseBudget {
 	s.releasing = false
+	if l := &s.origins; l.awaited >= delayedBatch/2 { // an unavailable target must not slow down every later batch
+		l.awaited, l.overdueTo = 0, s.lastOrigin
+	}
 	b := releaseBudget{messages: math.MaxInt, items: min(s.tickItems, queueStepItems)}
 	b.maxBacklog = min(max(delayedBacklog, s.releaseBacklog()+delayedStep), maxDelayedBacklog)
 	if s.settings.FeatureLevel >= levelWorkQueues {
@@ -57,14 +60,17 @@ func (l *originList) countDelayed(o *originated, n int64) {
 	if o.flags&command.Delayed == 0 {
 		return
 	}
-	if l.delayed += n; o.msg.large != nil {
+	if o.seq > l.overdueTo {
+		l.awaited += n
+	}
+	if o.msg.large != nil {
 		l.largeDelayed += n
 	}
 }
 
 // pacesDelayed reports whether the next release waits for confirmations, or else for delayedRetry.
 func (s *Shard) pacesDelayed() bool {
-	return s.releaseBacklog() >= delayedBacklog || s.origins.delayed >= delayedBatch/2 && s.settings.FeatureLevel >= levelWorkQueues
+	return s.releaseBacklog() >= delayedBacklog || s.origins.awaited >= delayedBatch/2 && s.settings.FeatureLevel >= levelWorkQueues
 }
 
 // dueReadAhead is how many expired entries to read before a Tick. Most would be read in vain during a release.
