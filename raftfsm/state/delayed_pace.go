@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"math"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -14,8 +15,9 @@ const (
 	maxDelayedBacklog = maxEventBacklog/2 - delayedBacklog
 	// transferCost is what a payload in parts counts toward these sizes. It covers the buffers of one transfer.
 	transferCost = 2 << 20
-	// delayedBatch is how many messages a Tick releases. It bounds what a queue gets before it is known to be full.
-	delayedBatch = 256
+	// A batch has one message for every batchPerMessages and batchPerBytes that a queue may hold, within these bounds.
+	minDelayedBatch, maxDelayedBatch = 256, 4096
+	batchPerMessages, batchPerBytes  = 1024, 256 << 10
 	// delayedRetry is the number of ms between the Ticks that look for expired entries while targets have yet to confirm.
 	delayedRetry = 250
 )
@@ -28,15 +30,24 @@ type releaseBudget struct {
 	full       map[string][]string // see command.Tick.Full
 }
 
+// delayedBatch is how many messages a Tick releases. It bounds what a queue gets before it is known to be full. Each
+// batch takes three commits, so it is small only if the queues are.
+func (s *Shard) delayedBatch() int {
+	set := &s.settings
+	messages := min(set.InboxMaxMessages, cmp.Or(set.ShareMaxMessages, math.MaxUint64))
+	bytes := min(cmp.Or(set.InboxMaxBytes, math.MaxUint64), cmp.Or(set.ShareMaxBytes, math.MaxUint64))
+	return int(max(minDelayedBatch, min(messages/batchPerMessages, bytes/batchPerBytes, maxDelayedBatch)))
+}
+
 func (s *Shard) beginRelease(c *command.Tick) releaseBudget {
 	s.releasing = false
-	if l := &s.origins; l.awaited >= delayedBatch/2 { // an unavailable target must not slow down every later batch
+	if l := &s.origins; l.awaited >= int64(s.delayedBatch()/2) { // an unavailable target must not slow down every later batch
 		l.awaited, l.overdueTo = 0, s.lastOrigin
 	}
 	b := releaseBudget{messages: math.MaxInt, items: min(s.tickItems, queueStepItems)}
 	b.maxBacklog = min(max(delayedBacklog, s.releaseBacklog()+delayedStep), maxDelayedBacklog)
 	if s.settings.FeatureLevel >= levelWorkQueues {
-		b.messages, b.full = delayedBatch, c.Full.ByTenant()
+		b.messages, b.full = s.delayedBatch(), c.Full.ByTenant()
 	}
 	return b
 }
@@ -70,13 +81,14 @@ func (l *originList) countDelayed(o *originated, n int64) {
 
 // pacesDelayed reports whether the next release waits for confirmations, or else for delayedRetry.
 func (s *Shard) pacesDelayed() bool {
-	return s.releaseBacklog() >= delayedBacklog || s.origins.awaited >= delayedBatch/2 && s.settings.FeatureLevel >= levelWorkQueues
+	return s.releaseBacklog() >= delayedBacklog ||
+		s.origins.awaited >= int64(s.delayedBatch()/2) && s.settings.FeatureLevel >= levelWorkQueues
 }
 
 // dueReadAhead is how many expired entries to read before a Tick. Most would be read in vain during a release.
 func (s *Shard) dueReadAhead() int {
 	if s.releasing {
-		return min(s.tickItems, delayedBatch+delayedBatch/4)
+		return min(s.tickItems, s.delayedBatch()*5/4)
 	}
 	return s.tickItems
 }

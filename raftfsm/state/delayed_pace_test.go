@@ -115,3 +115,20 @@ func TestHeldMessagesFollowASplitARecoveryAndARestore_I46(t *testing.T) {
 		t.Errorf("published %v, want %v", got, sent)
 	}
 }
+
+func TestDelayedBatchesGrowWithTheLimitsOfQueues(t *testing.T) {
+	for want, set := range map[int]command.ShardSettings{
+		4096: {InboxMaxMessages: 10_000_000, InboxMaxBytes: 1 << 30},
+		1024: {InboxMaxMessages: 10_000_000, ShareMaxBytes: 256 << 20},
+		256:  {InboxMaxMessages: 10_000_000, ShareMaxMessages: 100},
+	} {
+		set.Guarantees, set.Streams, set.FeatureLevel = true, true, 20
+		r := newRig(t, state.Options{Settings: set})
+		r.createDelayed()
+		r.do(slices.Repeat([][]byte{toStreams("$delayed/1/a", "x")}, want+1)...)
+		r.passTime(2000)
+		if got := len(r.confirmAfter(0)); got != want {
+			t.Errorf("released %d, want %d", got, want)
+		}
+	}
+}
