@@ -191,3 +191,18 @@ func TestLastAttemptAvoidsABrokenWorker(t *testing.T) {
 	r.routed(ack(good, 2, 2))
 	r.wantAttempt(good, "c", 2)
 }
+
+func TestEarlierTimeoutDoesNotCondemnANeighbor(t *testing.T) {
+	r := newAttemptRig(t, command.QueueOptions{AckTimeoutS: 10, DeliveryLimit: 3}, "good")
+	ref := r.worker("w")
+	r.wantKicks(10_000, 1)
+	r.routed(closedBy(ref, "ack_timeout", 1))
+	r.wantKicks(2000, 0)
+	r.submit("bad")
+	ref = r.worker("w")
+	r.routed(closedBy(ref, "network", r.wantJobs(ref, "good", "bad")))
+	r.wantKicks(4000, 0)
+	ref = r.worker("w")
+	r.routed(closedBy(ref, "network", r.wantJobs(ref, "bad")))
+	r.wantAttempt(r.worker("w"), "good", 3)
+}

@@ -39,7 +39,7 @@ type retry struct {
 	num      uint64
 	due      int64 // the end of its delay, or 0
 	attempts uint32
-	timedOut bool // an attempt has failed by this job's own timeout
+	timedOut bool // its latest attempt has failed by its own timeout
 }
 
 func (q *jobs) findRetry(num uint64) (int, bool) {
@@ -77,9 +77,8 @@ func (sh *share) failAttempt(s *Shard, num uint64, f command.Failure) (last bool
 	q := sh.declared
 	r := q.retryOf(num)
 	r.attempts++
-	r.timedOut = r.timedOut || f&command.FailedTimeout != 0
-	if q.DeliveryLimit != 0 && r.attempts >= q.DeliveryLimit &&
-		(r.timedOut || f&command.FailedAlone != 0 || planted("last-attempt-not-alone")) {
+	own := r.timedOut || f&(command.FailedTimeout|command.FailedAlone) != 0 || planted("last-attempt-not-alone")
+	if r.timedOut = f&command.FailedTimeout != 0; own && q.DeliveryLimit != 0 && r.attempts >= q.DeliveryLimit {
 		return true
 	}
 	delay := uint64(q.FirstRetryS()) * 1000 << min(r.attempts-1, maxDoublings)
