@@ -93,7 +93,11 @@ func printConsumerGroup(ad *admin, g *view.ConsumerGroup) error {
 	for i, p := range g.Positions {
 		positions[i] = fmt.Sprintf("%d:%d", i, p)
 	}
-	rows := [][]string{{"STREAM", g.Stream}, {"LAG", fmt.Sprint(g.Lag)}, {"MISSED", fmt.Sprint(g.Missed)}, {"NEXT-UNREAD", strings.Join(positions, ",")}}
+	lag := fmt.Sprint(g.Lag)
+	if g.Waiting != "" {
+		lag = "at least " + lag
+	}
+	rows := [][]string{{"STREAM", g.Stream}, {"LAG", lag}, {"MISSED", fmt.Sprint(g.Missed)}, {"NEXT-UNREAD", strings.Join(positions, ",")}}
 	if g.Truncated {
 		rows = append(rows, []string{"TRUNCATED", truncatedStart})
 	}

@@ -205,7 +205,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The lag of {{ $value }} readers of stream {{ $labels.stream }} in tenant {{ $labels.tenant }} is unknown"
-          description: "A partition does not respond, so FlotillaStreamReaderAtRisk may not fire. Run flotilla status."
+          description: "A partition does not respond, or a group's stream was deleted, so FlotillaStreamReaderAtRisk may not fire. Run flotilla status."
           runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/troubleshooting.md#retention-is-overtaking-a-reader
 
       - alert: FlotillaShareLagIncomplete

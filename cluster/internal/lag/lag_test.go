@@ -222,6 +222,9 @@ func TestGroupIsOneReader(t *testing.T) {
 			if age := *r.show().Readers[0].LagS; age < 55 || age > 57 {
 				t.Errorf("got an age of %v s, want 55", age)
 			}
+			r.must(nil, r.nodes[0].DeleteStream(t.Context(), "s"))
+			time.Sleep(15 * time.Second)
+			r.wantSum("readers_unknown", 1)
 		})
 	}
 }

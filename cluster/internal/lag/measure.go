@@ -71,7 +71,7 @@ type pass struct {
 	silent sync.Map // by shard ID
 }
 
-// measure returns an empty report if the stream was deleted.
+// measure leaves out the sessions of a deleted stream. Its groups have an unknown lag, because they need an operator.
 func (p *pass) measure(ctx context.Context, id streamID, list []*reader, limit int) (total report) {
 	for _, r := range list {
 		if r.queues > 0 {
@@ -85,11 +85,11 @@ func (p *pass) measure(ctx context.Context, id streamID, list []*reader, limit i
 			ref := state.StreamRef{Tenant: id.Tenant, Key: key, ID: id.ID}
 			partitions[i], errs[i] = p.probe(ctx, probeRequest{Ref: ref, Probes: probesOf(batch, i)})
 		})
-		if errors.Is(errs[0], state.ErrNoStream) { // any other error leaves the lag unknown
-			return report{}
-		}
 		var part report
 		for i, r := range batch {
+			if r.queues == 0 && errors.Is(errs[0], state.ErrNoStream) {
+				continue
+			}
 			for k, lags := range partitions {
 				if at := r.places[k]; at.known && len(lags) == len(batch) && !lags[i].Unknown {
 					lags[i].Missed = max(at.missed+lags[i].Missed, at.mostMissed)
