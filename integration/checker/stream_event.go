@@ -83,7 +83,6 @@ type StreamFields struct {
 
 // QueueRules are the options of a queue or a group. If its jobs can expire, it must keep them as dead letters.
 type QueueRules struct {
-	// Prefetch must be a multiple of the number of partitions.
 	Prefetch int `json:"prefetch,omitempty"`
 	// AckTimeout and RetryDelay are seconds. RetryDelay is 0 only if the queue counts no attempts.
 	AckTimeout         uint32 `json:"timeout,omitempty"`
