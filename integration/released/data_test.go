@@ -71,6 +71,7 @@ func TestStoredDataOpens(t *testing.T) {
 			verifyStreams(t, o, dir)
 			verifyCopies(t, o, dir)
 			verifyFingerprint(t, o, dir)
+			verifyGroups(t, o, dir)
 			if hasLargeRecord(dir) {
 				verifyLargeRecord(t, o, filepath.Join(dir, "cluster.backup"))
 			}
@@ -114,6 +115,7 @@ func TestBackupRestores(t *testing.T) {
 			verifyStreams(t, o, dir)
 			verifyCopies(t, o, dir)
 			verifyFingerprint(t, o, dir)
+			verifyGroups(t, o, dir)
 			if hasLargeRecord(dir) {
 				verifyLargeRecord(t, o, filepath.Join(dir, "cluster.backup"))
 			}
@@ -156,6 +158,7 @@ func TestWriteData(t *testing.T) {
 	fillStreams(t, o)
 	fillCopies(t, o)
 	fillFingerprint(t, o)
+	fillGroups(t, o)
 	fillGrowth(t, o)
 	c.Nodes[1].Stop(t)
 	c.Nodes[1].Start(t)

@@ -45,6 +45,9 @@
 //
 // TestRollingUpgrade starts from each release, or with FLOTILLA_LATEST_RELEASE_ONLY=1 from the latest one.
 //
+// testdata/v14 has format 14, which a cluster writes at feature level 20. It adds a consumer group, a job that waits for
+// its next attempt, a job in a worker's session, and a reader's cursor with its packet IDs.
+//
 // TestRollback checks the other direction: 6dec7db must read all that this version writes during a hold.
 //
 // Never regenerate these files. A version with a new format adds its own directory: build that version and
