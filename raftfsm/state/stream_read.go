@@ -42,10 +42,14 @@ type StreamView struct {
 	SortedFrom uint64
 }
 
+// removedAheadMS is how far in the future RemovedAt may be and still count. Ignoring it can hide a gap, but trusting a
+// wrong date reports one for every search until that date.
+const removedAheadMS = 24 * 3600 * 1000
+
 // Truncated reports whether retention may have removed a message that was published at or after a time. found is
 // the result of an earlier SeekStream for that time. at and now are in unix ms.
 func (v *StreamView) Truncated(at int64, found StreamPosition, now int64) bool {
-	if v.RemovedAt != 0 && v.RemovedAt <= now+runSkew { // a wrong date would otherwise spoil every search until then
+	if v.RemovedAt != 0 && v.RemovedAt <= now+removedAheadMS {
 		return v.RemovedAt >= at
 	}
 	return v.First.Offset > 1 && found.Offset <= v.First.Offset && (v.Messages > 0 || v.LastAt >= at)

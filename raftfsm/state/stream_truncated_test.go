@@ -16,6 +16,7 @@ func TestStreamKnowsWhetherATimeWasRemoved(t *testing.T) {
 		{20, 100, 100, true}, {20, 100, 101, false},
 		{19, 100, 100, true}, {19, 100, 101, true}, {19, 100, 301, false},
 		{20, 1 << 50, 200, true}, {20, 1 << 50, 301, false},
+		{20, 600_000, 301, true}, // the publisher's node was ten minutes ahead
 	} {
 		r := newRig(t, state.Options{Settings: command.ShardSettings{Guarantees: true, Streams: true, FeatureLevel: c.level}})
 		ref := r.createStream("s", command.StreamConfig{Filter: "#", MaxBytes: 1})
