@@ -69,6 +69,9 @@ func TestRollingUpgrade(t *testing.T) {
 			splits := release != firstRelease && release != secondRelease // splits and large records came together
 			t.Run("under load", func(t *testing.T) { rollingUpgrade(t, from, splits) })
 			t.Run("backup with a large record", func(t *testing.T) { restoreLargeRecord(t, from, splits) })
+			if release == fourthRelease {
+				t.Run("queues and readers", func(t *testing.T) { upgradeQueues(t, from) })
+			}
 		})
 	}
 }
@@ -108,12 +111,7 @@ func rollingUpgrade(t *testing.T, from string, splits bool) {
 	if acknowledged == 0 {
 		t.Fatal("nothing was acknowledged during the upgrade")
 	}
-	harness.Wait(t, patience, "the current feature level", func(context.Context) error {
-		if now := featureLevel(t, o); now != int(local.KnownFeatureLevel) {
-			return fmt.Errorf("it is %d", now)
-		}
-		return nil
-	})
+	awaitCurrentLevel(t, o)
 	o.run(t, "group", "grow", "--to", "6", "--wait")
 
 	reader = connect(t, c.Nodes[2], "stream-reader")
@@ -144,6 +142,16 @@ func rollingUpgrade(t *testing.T, from string, splits bool) {
 		t.Fatal(err)
 	}
 	verify(t, o, 6)
+}
+
+func awaitCurrentLevel(t *testing.T, o *operator) {
+	t.Helper()
+	harness.Wait(t, patience, "the current feature level", func(context.Context) error {
+		if now := featureLevel(t, o); now != int(local.KnownFeatureLevel) {
+			return fmt.Errorf("it is %d", now)
+		}
+		return nil
+	})
 }
 
 func featureLevel(t *testing.T, o *operator) int {
