@@ -45,7 +45,7 @@ type scheduler struct {
 }
 
 func (sc *scheduler) attachLocked(at *Attached) {
-	sc.inbox.exists, sc.inbox.ahead = at.Durable || at.Present, uint64(at.Ahead)
+	sc.inbox.exists, sc.inbox.ahead = at.Durable || at.Present, at.Ahead
 	sc.inbox.behind, sc.inbox.shareWindow = at.Present, at.ShareWindow
 }
 

@@ -20,8 +20,9 @@ type inboxSource struct {
 	rest           inboxRest
 	shareWindow    uint16 // Attached.ShareWindow
 	cursor         uint64 // the first sequence that was not fetched
-	ahead          uint64 // Attached.Ahead
 	reportedSentTo uint64 // the last Ack.SentTo that the pump proposed to stay within ahead
+	stalledAt      int64  // ns of node.now; 0 if the pump has fetched since
+	ahead          uint16 // Attached.Ahead
 	stall          stall
 }
 
@@ -102,7 +103,7 @@ func (sc *scheduler) pumpInbox(p pull) (wait time.Duration, err error) {
 		// The client will not acknowledge these: they were expired, too large or denied, or had QoS 0.
 		sc.be.Inbox.Ack(sc.params.ref, ack, nil)
 	}
-	if sc.inbox.ahead > 0 && sentTo >= sc.inbox.reportedSentTo+max(1, sc.inbox.ahead/4) && !page.Clamped {
+	if sc.inbox.ahead > 0 && sentTo >= sc.inbox.reportedSentTo+uint64(max(1, sc.inbox.ahead/4)) && !page.Clamped {
 		// Report progress early, so that the pump does not have to stop for the commit. Passing a callback
 		// makes the backend send the Ack immediately.
 		sc.inbox.reportedSentTo = sentTo
@@ -284,10 +285,9 @@ type InboxPauser interface {
 
 // stall is the state of a connection whose outbox is too full for inbox entries. Conn.mu guards it.
 type stall struct {
-	since   int64 // ns of node.now; 0 if the pump has fetched since
-	waiting bool  // a timer will check again
-	handled bool  // the pump has requested the pause
-	paused  bool  // the inbox is, or may be, paused
+	waiting bool // a timer will check again
+	handled bool // the pump has requested the pause
+	paused  bool // the inbox is, or may be, paused
 }
 
 // stalledLocked reports whether the pump should pause the inbox now. If it is too early, it starts a timer to
@@ -298,10 +298,10 @@ func (sc *scheduler) stalledLocked() bool {
 		return false
 	}
 	now := max(sc.now(), 1)
-	if s.since == 0 {
-		s.since = now
+	if sc.inbox.stalledAt == 0 {
+		sc.inbox.stalledAt = now
 	}
-	left := stallAfter - time.Duration(now-s.since)
+	left := stallAfter - time.Duration(now-sc.inbox.stalledAt)
 	if left > 0 && !s.waiting {
 		s.waiting = true
 		time.AfterFunc(left, func() {
@@ -331,12 +331,12 @@ func (sc *scheduler) pauseInbox() {
 // first, or 0.
 func (sc *scheduler) resumeWindowLocked() uint16 {
 	s := &sc.inbox.stall
-	s.since, s.handled = 0, false
+	sc.inbox.stalledAt, s.handled = 0, false
 	switch {
 	case !s.paused:
 		return 0
 	case sc.inbox.ahead > 0:
-		return uint16(sc.inbox.ahead)
+		return sc.inbox.ahead
 	}
 	return sc.sender.win.Limit()
 }
