@@ -165,6 +165,5 @@ export function tenantCounts(tenant) {
     "Users": get("users", { tenant, limit: 1 }).then(total), "Sessions": usage.then(u => u.sessions),
     "Shared subscriptions": usage.then(u => u.shares), "Queued bytes": usage.then(u => size(u.inbox_bytes)),
     "Retained messages": usage.then(u => u.retained), "Streams": get("streams", { tenant, limit: 200 }).then(total),
-    "Delayed messages": get("delayed", { tenant, limit: 1 }).then(total),
   };
 }

@@ -101,7 +101,6 @@ func Kick(ctx context.Context, api *client.Client, req view.KickClients) Lines {
 func Tenant(ctx context.Context, api *client.Client, name string) Lines {
 	users, usersErr := api.All(ctx, client.PathUsers, url.Values{"tenant": {name}}, 1)
 	streams, streamsErr := api.All(ctx, client.PathStreams, url.Values{"tenant": {name}}, 0)
-	delayed, delayedErr := api.All(ctx, client.PathDelayed, url.Values{"tenant": {name}}, 1)
 	u, err := usage(ctx, api, name)
 	return Lines{
 		"This deletes the tenant's users, API keys, ACL rules, bans, predefined topics, sessions, streams and messages.",
@@ -109,7 +108,6 @@ func Tenant(ctx context.Context, api *client.Client, name string) Lines {
 		figure("Users", total(users), usersErr), figure("Sessions", u.Sessions, err),
 		figure("Shared subscriptions", u.Shares, err), figure("Queued bytes", u.InboxBytes, err),
 		figure("Retained messages", u.Retained, err), figure("Streams", total(streams), streamsErr),
-		figure("Delayed messages", total(delayed), delayedErr),
 	}
 }
 
