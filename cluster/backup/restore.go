@@ -47,7 +47,7 @@ const (
 	restoreChunk = 256 << 10
 	// restoreRetry is how long to wait before a step is tried again.
 	restoreRetry = 500 * time.Millisecond
-	// leaderWait is how long a shard may be without a leader before a restore is refused.
+	// leaderWait is how long a Raft group may be without a leader before a restore is refused.
 	leaderWait = 5 * time.Second
 )
 
@@ -106,7 +106,7 @@ func (bm *Manager) Restore(ctx context.Context, upload io.Reader, size int64) (v
 
 // mayRestore returns an error if this cluster cannot restore a backup now. b is nil before the upload.
 func (bm *Manager) mayRestore(ctx context.Context, b *raftfsm.Backup) error {
-	if err := bm.groups.Barrier(ctx); err != nil {
+	if err := throughElection(ctx, bm.groups.Barrier); err != nil {
 		return fmt.Errorf("%w: %w", local.ErrNoLeader, err)
 	}
 	v := bm.groups.View()
@@ -147,14 +147,21 @@ func (bm *Manager) mayRestore(ctx context.Context, b *raftfsm.Backup) error {
 	return nil
 }
 
-// askShard waits for a change of leader, because a new cluster is still spreading its leaderships.
-func (bm *Manager) askShard(ctx context.Context, shard uint32) (*restoreShard, error) {
+// throughElection repeats a request while a leader changes, because a new cluster is still spreading its leaderships.
+func throughElection(ctx context.Context, request func(context.Context) error) error {
 	for end := time.Now().Add(leaderWait); ; {
-		s, err := group.AskLeaderJSON[restoreShard](ctx, bm.groups, shard, wire.AskRestoreShard)
-		if err == nil || time.Now().After(end) || local.Sleep(ctx, local.Poll) != nil {
-			return s, err
+		if err := request(ctx); err == nil || time.Now().After(end) || local.Sleep(ctx, local.Poll) != nil {
+			return err
 		}
 	}
+}
+
+func (bm *Manager) askShard(ctx context.Context, shard uint32) (s *restoreShard, _ error) {
+	err := throughElection(ctx, func(ctx context.Context) (err error) {
+		s, err = group.AskLeaderJSON[restoreShard](ctx, bm.groups, shard, wire.AskRestoreShard)
+		return err
+	})
+	return s, err
 }
 
 // fits checks the shards, the slot map and the feature level of a backup against this cluster, as it will be
