@@ -13,6 +13,7 @@ import (
 func (r *ward) snapshot(n *harness.Node, name string) string {
 	r.t.Helper()
 	dir := filepath.Join(r.t.TempDir(), name)
+	r.note("kill for a copy of its disk", n)
 	r.must(n.Kill())
 	r.must(n.Copy(dir))
 	r.must(n.Launch())
