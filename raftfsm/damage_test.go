@@ -182,7 +182,10 @@ func outcome(t *testing.T, c *raftfsmtest.Cluster, rng *rand.Rand) int {
 		if n.Group(1).Status().Applied >= floor {
 			break
 		}
-		<-time.After(20 * time.Millisecond)
+		select {
+		case <-time.After(20 * time.Millisecond):
+		case <-n.FatalCh(): // Pebble retries a damaged table without a pause, which stops the simulated time
+		}
 	}
 	if err := n.Group(1).Snapshot(testCtx(t)); err != nil && n.Fatal() == nil {
 		t.Fatal(err)

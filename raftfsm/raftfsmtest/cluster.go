@@ -120,6 +120,9 @@ func (c *Cluster) Ensure(i int) {
 func (c *Cluster) TryStart(i int) error {
 	n := c.Nodes[i]
 	fatal := make(chan struct{})
+	n.mu.Lock()
+	n.fatal, n.fatalCh = nil, fatal // the storage can fail while the host opens
+	n.mu.Unlock()
 	cfg := raftfsm.HostConfig{
 		Dir: "/data", NodeID: n.ID, Logger: c.o.Logger, Killed: n.powerLoss,
 		Fatal: func(err error) {
@@ -153,7 +156,7 @@ func (c *Cluster) TryStart(i int) error {
 		h.WatchLeaders(func() bool { return true })
 	}
 	n.mu.Lock()
-	n.Host, n.fatal, n.fatalCh = h, nil, fatal
+	n.Host = h
 	n.groups, n.machines = map[uint32]*raftfsm.Group{}, map[uint32]*Machine{}
 	n.mu.Unlock()
 	for _, id := range c.o.Groups {
