@@ -59,7 +59,7 @@ type borderCase struct {
 
 func borderCases() []borderCase {
 	return slices.Concat(lossCases(), duplicateCases(), connectionCases(), shareCases(), willCases(), retainedCases(),
-		timerCases(), refusalCases(), storedOrderCases())
+		timerCases(), refusalCases(), lateOriginalCases(), storedOrderCases())
 }
 
 // with changes the last event.
