@@ -159,9 +159,13 @@ func (r *reconciler) controlMembers(ctx context.Context, g *raftfsm.Group, v *st
 			return
 		}
 	}
+	if r.c.NodeID == placement.Witness(v) { // it hears both sides of a cut link
+		if id := r.successor(g, v, voting); r.winsWithWitness(v, voting, id) {
+			r.step("transferring leadership of the control group", id, g.TransferLeadership(ctx, id))
+			return
+		}
+	}
 	switch id, promote := placement.NextVoterChange(v, voting, r.isSteady); {
-	case r.c.NodeID == placement.Witness(v) && winsWithWitness(v, voting, r.successor(g, v, voting)): // it hears both sides of a cut link
-		r.step("transferring leadership of the control group", id, g.TransferLeadership(ctx, r.successor(g, v, voting)))
 	case id == "":
 	case promote:
 		r.step("promoting in the control group", id, r.addControlVoter(ctx, g, v, voting, id))
@@ -174,8 +178,9 @@ func (r *reconciler) controlMembers(ctx context.Context, g *raftfsm.Group, v *st
 
 // winsWithWitness reports whether a node could be elected while the link between the sites is cut. A witness that
 // handed over to any other node would be elected again and again, and never finish a move of a vote.
-func winsWithWitness(v *state.ControlView, voting map[string]bool, id string) bool {
-	return id != "" && 2*(len(placement.InSite(v, slices.Collect(maps.Keys(voting)), setting.SiteOf(v, id)))+1) > len(voting)
+func (r *reconciler) winsWithWitness(v *state.ControlView, voting map[string]bool, id string) bool {
+	responding := slices.DeleteFunc(slices.Collect(maps.Keys(voting)), func(id string) bool { return r.steady[id].IsZero() })
+	return id != "" && 2*(len(placement.InSite(v, responding, setting.SiteOf(v, id)))+1) > len(voting)
 }
 
 // caughtUpWithout reports whether a majority of the other voters responds and has caught up (I26). Leases do
@@ -197,7 +202,7 @@ func (r *reconciler) successor(g *raftfsm.Group, v *state.ControlView, voting ma
 	voters := slices.Sorted(maps.Keys(placement.Voters(v, voting)))
 	slices.SortStableFunc(voters, func(a, b string) int { return zoneRank(v, a) - zoneRank(v, b) })
 	if r.c.NodeID == placement.Witness(v) {
-		voters = slices.DeleteFunc(voters, func(id string) bool { return !winsWithWitness(v, voting, id) })
+		voters = slices.DeleteFunc(voters, func(id string) bool { return !r.winsWithWitness(v, voting, id) })
 	}
 	for _, id := range voters {
 		if _, caughtUp := r.steady[id]; caughtUp && voting[id] && placement.Up(v, id) && r.c.Fitness().Fit(id) {

@@ -257,19 +257,36 @@ func TestWitnessLeadsWhileAVoteMovesAndTheLinkIsCut(t *testing.T) {
 		if err := control.AddVoters(t.Context(), "n3", "n4", "n5"); err != nil {
 			t.Fatal(err)
 		}
-		s.leads(t, 0, s.zones["w"][0])
-		witness := s.node("w").Groups.Group(0)
-		term := witness.Status().Term
-		s.cutLink()
-		s.eventually(func() error {
-			if leader := s.node("w").Groups.LeaderOf(0); leader == "" || leader == s.node("w").ID() {
-				return fmt.Errorf("the leader is %q", leader)
-			}
-			return nil
-		})
-		if elections := witness.Status().Term - term; elections != 1 {
-			t.Errorf("the witness took %d elections to hand over", elections)
-		}
+		s.witnessHandsOverOnce(t)
 		s.takesOver("a", "b")
 	})
+}
+
+// Site a has lost one of its two voters, so it cannot win an election while the link is cut.
+func TestWitnessHandsOverToTheSiteThatHasItsVoters(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, o Options) {
+		s := stretch(t, o, "aabbw")
+		s.Crash(true, 0, s.zones["a"][1])
+		time.Sleep(10 * time.Second)
+		s.witnessHandsOverOnce(t)
+		s.takesOver("b")
+	})
+}
+
+// witnessHandsOverOnce cuts the link while the witness leads, and requires its first successor to win.
+func (s *stretched) witnessHandsOverOnce(t *testing.T) {
+	t.Helper()
+	s.leads(t, 0, s.zones["w"][0])
+	witness := s.node("w").Groups.Group(0)
+	term := witness.Status().Term
+	s.cutLink()
+	s.eventually(func() error {
+		if leader := s.node("w").Groups.LeaderOf(0); leader == "" || leader == s.node("w").ID() {
+			return fmt.Errorf("the leader is %q", leader)
+		}
+		return nil
+	})
+	if elections := witness.Status().Term - term; elections != 1 {
+		t.Errorf("the witness took %d elections to hand over", elections)
+	}
 }
