@@ -141,7 +141,7 @@ func (v *Verdict) Refused(done func(session.Outcome)) bool {
 func (l *Guard) Judge(ctx context.Context, tenant string, m *command.Message) Verdict {
 	if l.memory.active.Load() {
 		if err := l.wait(ctx); err != nil {
-			return Verdict{err: err}
+			return Verdict{err: err, reason: alarmMemory}
 		}
 	}
 	if m.QoS == 0 && !m.Retain {

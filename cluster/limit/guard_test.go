@@ -233,3 +233,24 @@ func testSettingOfTheMomentOfAStart(t *testing.T) {
 		return ""
 	})
 }
+
+func TestPausedQoS0MessageIsCountedWhenItsConnectionEnds_E2(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		var g gauges
+		cfg := clustertest.Config(t, t.TempDir())
+		cfg.Limits = g.config()
+		n, reg := clustertest.StartCounted(t, cfg)
+		pub := clustertest.Dial(t, n, "pub", true, nil)
+		g.memory.Store(1063)
+		waitAlarm(t, n, "memory_high", true)
+		clustertest.Publish(t, pub, "a", "x", 0)
+		time.Sleep(time.Second)
+		if _, ok, err := n.KickClient(t.Context(), "pub", byte(mqtt.AdministrativeAction)); !ok || err != nil {
+			t.Fatal(ok, err)
+		}
+		time.Sleep(10 * time.Second)
+		if got := clustertest.Counter(t, reg, "flotilla_messages_dropped_total", "memory_high"); got != 1 {
+			t.Errorf("%v messages are counted as dropped, want 1", got)
+		}
+	})
+}
