@@ -258,7 +258,7 @@ bench: ## each benchmark, BENCHTIME rounds (default 1x, so that none rots); the 
 	$(GO) test -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) -timeout 20m $(PKGS)
 
 .PHONY: bench-figures
-bench-figures: build ## the figures of docs/performance.md (bench-out/figures; root, about an hour)
+bench-figures: build ## the figures of docs/performance.md (bench-out/figures; root, about 90 minutes)
 	bash cmd/flotilla/bench/figures.sh bench-out
 
 .PHONY: bench-fleet

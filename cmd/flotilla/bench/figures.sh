@@ -12,10 +12,10 @@ out=$(realpath -m "${1:-bench-out}")
 export FLOTILLA=${FLOTILLA:-$PWD/bin/flotilla}
 export FLOTILLA_BIN=$FLOTILLA
 all="fleet fleet-slow reconnect workload latency authorizer peers peers-slow failover restart backlog broadcast streams
-	costs journal connectors devices idle scale failover-peers split memory distance users routes"
+	costs journal connectors devices idle scale failover-peers split memory distance users routes groups import site-loss"
 
 script() { bash "cmd/flotilla/bench/$1.sh" "$out/${2:-}"; } # NAME [SUBFOLDER]
-benchmark() { go test -vet=off -run '^$' -bench "^Benchmark$1\$" -benchtime "$2" "$3"; } # NAME ROUNDS PACKAGE
+benchmark() { go test -vet=off -timeout 1h -run '^$' -bench "^Benchmark$1\$" -benchtime "$2" "$3"; } # NAME ROUNDS PACKAGE
 
 journal() {
 	printf '#!/bin/sh\nFLOTILLA_JOURNAL_ENABLED=false exec "%s" "$@"\n' "$FLOTILLA" >"$out/without-journal"
@@ -25,7 +25,7 @@ journal() {
 
 measure() { # NAME
 	case $1 in
-	fleet) BROKERS="flotilla mosquitto nats rabbitmq" script fleet ;;
+	fleet) SIZES="300 1000 18000" BROKERS="flotilla mosquitto nats rabbitmq" script fleet ;;
 	fleet-slow) FSYNC_DELAY=2 BROKERS="flotilla nats-always rabbitmq" ROWS=rate script fleet slow ;;
 	reconnect) ROWS='connect|kill|kill-all|freeze|drain|tls|slow-disk|overload-10' script reconnect ;;
 	workload) ROWS='light|steady|prefetch1|memory' ROUNDS=1 script workload ;;
@@ -48,6 +48,9 @@ measure() { # NAME
 	memory) NODES=1 SHARDS=32 HOLD=3 MEGABYTES=1500 script memory ;;
 	distance) FLOTILLA_SIM_FIGURES=1 go test -vet=off -count=1 -v -run Distance ./integration/sim ;;
 	users | routes) make --no-print-directory "bench-$1" ;;
+	groups) FLOTILLA_SCENARIOS=1 benchmark GroupDrain 1x ./integration/delivery ;;
+	import) FLOTILLA_MIGRATE_SESSIONS=100000 go test -vet=off -count=1 -v -run TestFleetMigrates ./integration/migrate ;;
+	site-loss) make --no-print-directory site-loss ;;
 	split) make --no-print-directory split-pause ;;
 	*) echo "there is no measurement $1" >&2 && return 1 ;;
 	esac
