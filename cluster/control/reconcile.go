@@ -160,7 +160,7 @@ func (r *reconciler) controlMembers(ctx context.Context, g *raftfsm.Group, v *st
 		}
 	}
 	if r.c.NodeID == placement.Witness(v) { // it hears both sides of a cut link
-		if id := r.successor(g, v, voting); r.winsWithWitness(v, voting, id) {
+		if id := r.successor(g, v, voting); r.winsWithWitness(v, voting, id) || r.reachesMajority(voting, id) {
 			r.step("transferring leadership of the control group", id, g.TransferLeadership(ctx, id))
 			return
 		}
@@ -177,10 +177,21 @@ func (r *reconciler) controlMembers(ctx context.Context, g *raftfsm.Group, v *st
 }
 
 // winsWithWitness reports whether a node could be elected while the link between the sites is cut. A witness that
-// handed over to any other node would be elected again and again, and never finish a move of a vote.
+// handed over to a node that cannot win would be elected again and again, and never finish a move of a vote.
 func (r *reconciler) winsWithWitness(v *state.ControlView, voting map[string]bool, id string) bool {
 	responding := slices.DeleteFunc(slices.Collect(maps.Keys(voting)), func(id string) bool { return r.steady[id].IsZero() })
 	return id != "" && 2*(len(placement.InSite(v, responding, setting.SiteOf(v, id)))+1) > len(voting)
+}
+
+// reachesMajority reports whether a node could be elected over the links that are not known to be down.
+func (r *reconciler) reachesMajority(voting map[string]bool, id string) bool {
+	votes := 1 // this node's
+	for other := range voting {
+		if !r.steady[other].IsZero() && !r.c.Fitness().LinkDownBetween(id, other) {
+			votes++
+		}
+	}
+	return id != "" && 2*votes > len(voting)
 }
 
 // caughtUpWithout reports whether a majority of the other voters responds and has caught up (I26). Leases do

@@ -273,6 +273,47 @@ func TestWitnessHandsOverToTheSiteThatHasItsVoters(t *testing.T) {
 	})
 }
 
+// Neither site could win alone, but the link works again. A witness that stayed the leader could not admit n2.
+func TestWitnessHandsOverWhileBothSitesLackAVoter(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, o Options) {
+		s := leaveOnlyTheWitnessElectable(t, o)
+		s.Hub.HealAll()
+		time.Sleep(20 * time.Second)
+		s.Start(s.zones["a"][1])
+		s.Hub.Cut("n5", "n2")
+		s.Hub.Cut("n2", "n5")
+		s.eventually(func() error { return s.missing(s.zones["a"][1]) })
+		time.Sleep(30 * time.Second)
+		s.queue("b", "served")
+	})
+}
+
+func TestWitnessLeadsUntilASiteHasItsVoters(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, o Options) {
+		s := leaveOnlyTheWitnessElectable(t, o)
+		witness := s.node("w").Groups.Group(0)
+		term := witness.Status().Term
+		time.Sleep(20 * time.Second)
+		if elections := witness.Status().Term - term; elections != 0 || !witness.IsLeader() {
+			t.Errorf("after %d elections, the leader is %q", elections, s.node("w").Groups.LeaderOf(0))
+		}
+		s.Start(s.zones["b"][1])
+		s.takesOver("b")
+	})
+}
+
+// leaveOnlyTheWitnessElectable starts two sites, crashes a voter in each, and cuts the link.
+func leaveOnlyTheWitnessElectable(t *testing.T, o Options) *stretched {
+	t.Helper()
+	s := stretch(t, o, "aabbw")
+	s.leads(t, 0, s.zones["a"][0])
+	s.Crash(true, 0, s.zones["a"][1], s.zones["b"][1])
+	time.Sleep(10 * time.Second)
+	s.cutLink()
+	time.Sleep(10 * time.Second)
+	return s
+}
+
 // witnessHandsOverOnce cuts the link while the witness leads, and requires its first successor to win.
 func (s *stretched) witnessHandsOverOnce(t *testing.T) {
 	t.Helper()
