@@ -75,3 +75,25 @@ func TestPromotedSiteGetsNoVotesFromTheOther(t *testing.T) {
 		t.Errorf("the status is %+v", st)
 	}
 }
+
+// Site b has restarted, and its nodes have not applied the control log again. Shard 2 is an epoch ahead of shard 1.
+func TestPromotionIsRepeatableAfterARestart(t *testing.T) {
+	for _, c := range []struct {
+		name, ahead, promotions string
+		promotable              bool
+	}{
+		{"b was promoted", "b1 b2", "", true},
+		{"a was promoted", "a1 a2", "", false},
+		{"b is returning", "a1 a2 b1 b2", "", false},
+		{"the epoch of shard 1 is known to be a's", "b1 b2", "a:0:1", false},
+	} {
+		ahead := replicaOf(c.ahead)
+		ahead.Config[0].Epoch = 1
+		r := Report{Site: "b", Store: true, Shards: 2, Promotions: c.promotions,
+			Replicas: map[uint32]quorum.Replica{0: replicaOf("b1 b2"), 1: replicaOf("a1 a2 b1 b2"), 2: ahead}}
+		s := &Survey{Reports: map[string]Report{"b1": r, "b2": r}}
+		if err := s.Prove("b"); (err == nil) != c.promotable {
+			t.Errorf("%s: got %v; the status is %+v", c.name, err, s.Status(Layout{}))
+		}
+	}
+}

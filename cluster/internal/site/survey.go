@@ -124,13 +124,22 @@ func (s *Survey) Prove(site string) error {
 	own, groups := s.Of(site), s.groups()
 	shards := s.history(1)
 	epoch := shards.Next()
+	// After a restart, the reports can lack a committed promotion. A shard that has entered a later epoch with only
+	// this site's voters shows that it was this site's.
+	var promotedBefore uint64
 	for group := uint32(1); group < groups; group++ {
-		epoch = max(epoch, own.Config(group).Epoch())
+		c := own.Config(group)
+		epoch = max(epoch, c.Epoch())
+		if c.In(site) == len(c) {
+			promotedBefore = max(promotedBefore, c.Epoch())
+		}
 	}
 	for group := range groups {
 		h := shards.With(site, epoch)
-		if group == 0 {
-			h = s.Control.With(site, own.Config(0).Epoch())
+		if current := own.Config(group).Epoch(); group == 0 {
+			h = s.Control.With(site, current)
+		} else if current < promotedBefore {
+			h = shards.With(site, current)
 		}
 		if !own.canElect(group, h) {
 			return own.obstacle(site, group, h)
