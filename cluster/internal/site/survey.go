@@ -124,8 +124,8 @@ func (s *Survey) Prove(site string) error {
 	own, groups := s.Of(site), s.groups()
 	shards := s.history(1)
 	epoch := shards.Next()
-	// After a restart, the reports can lack a committed promotion. A shard that has entered a later epoch with only
-	// this site's voters shows that it was this site's.
+	// After a restart, the reports can lack a committed promotion. If a shard has entered a later epoch with only
+	// this site's voters, the prediction assumes that it was this site's. Elections use the committed history.
 	var promotedBefore uint64
 	for group := uint32(1); group < groups; group++ {
 		c := own.Config(group)
