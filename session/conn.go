@@ -157,8 +157,10 @@ func (c *Conn) teardown() {
 		c.srv.closedTraffic.Add(c.srv.now(), c.params.ref.Tenant, c.params.ref.ClientID, c.report.inputMeter(&c.mu), c.info)
 	}
 	c.settleClose()
-	if c.reader.discarded && !c.life.yielded.Load() {
-		c.readBacklog() // to count the rest of the burst
+	// A takeover has yielded a busy reader already, or set discarded.
+	unread := c.reader.discarded || attached && c.life.closeCause().kind != closeTakeover
+	if unread && !c.life.yielded.Load() {
+		c.readBacklog() // to count its QoS 0 messages
 	}
 	c.reader.drain()
 }

@@ -169,3 +169,20 @@ func TestTakeoverCountsTheRestOfAQoS0Burst(t *testing.T) {
 		}
 	}
 }
+
+func TestKickCountsTheRestOfAQoS0Burst(t *testing.T) {
+	for qos, want := range []float64{36, 0} {
+		run(t, func(r *rig) {
+			reg := prometheus.NewRegistry()
+			r.reg = reg
+			r.burst(r.openBudgeted(), *pub("fleet", "x", byte(qos), 0), 40)
+			server, key := r.nodes[0].Server, command.SessionKey{ClientID: "burst"}
+			info, _ := server.Client(key)
+			server.Kick(key, info.Epoch, mqtt.AdministrativeAction)
+			time.Sleep(10 * time.Second)
+			if got := labelled(r.T, reg, "flotilla_messages_dropped_total")["disconnected"]; got != want {
+				r.Errorf("QoS %d: %v messages count as dropped, want %v", qos, got, want)
+			}
+		})
+	}
+}

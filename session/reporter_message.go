@@ -20,8 +20,14 @@ func (rp *reporter) publishAdmitted(m *command.Message, size int) {
 // publishFailed counts a publish that the backend has refused or not confirmed. The backend records it.
 func (rp *reporter) publishFailed(label string) { rp.m.refused.WithLabelValues(label).Inc() }
 
-// droppedByTakeover counts a QoS 0 publish that was still unprocessed when its connection lost the session.
-func (rp *reporter) droppedByTakeover() { rp.m.droppedByName.WithLabelValues("taken_over").Inc() }
+// droppedUnread counts a QoS 0 publish that was still unprocessed when its connection closed.
+func (rp *reporter) droppedUnread(takenOver bool) {
+	reason := "disconnected"
+	if takenOver {
+		reason = "taken_over"
+	}
+	rp.m.droppedByName.WithLabelValues(reason).Inc()
+}
 
 // The labels in messages_dropped_total of denied messages whose client is told of no error.
 const droppedPublish, droppedWill = "publish_denied", "will_denied"

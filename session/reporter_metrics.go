@@ -176,6 +176,7 @@ func (m *metrics) resolve(
 		"authorizer_unavailable (QoS 0, while the HTTP authorizer has not confirmed the subscription); "+
 		"purged (an operator purged the session queue); device_rejected (by an MQTT-SN client); "+
 		"taken_over (QoS 0, and still unread when another connection took over the publisher's session); "+
+		"disconnected (QoS 0, and still unread when the broker closed the publisher's connection); "+
 		"memory_high (QoS 0, and its connection ended while publishers were paused); "+
 		"publish_denied (denied by the ACL, but acknowledged); will_denied (its client was admitted without it); "+
 		"stream_gap (retention removed it from a stream before a subscriber read it); "+

@@ -1,10 +1,14 @@
 package session_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/session/sessiontest"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -47,4 +51,27 @@ func TestDeviceYieldsItsBacklog_I8_I15(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestClosedConnectionCountsLargeMessagesWithoutSpoolingThem(t *testing.T) {
+	run(t, func(r *rig) {
+		n, cfg, reg := r.nodes[0], session.DefaultConfig(), prometheus.NewRegistry()
+		cfg.Spool = func() (session.Spool, error) {
+			r.Error("a discarded payload takes disk space")
+			return nil, session.ErrNoSpace
+		}
+		n.Server = session.NewServer(cfg, session.Backend{Sessions: n, Publisher: fleetBackend{n}, Inbox: n, Retained: n}, nil, reg)
+		c := n.DialPipe(mqtt.V311, 4<<20)
+		c.Connect(r.T, &mqtt.Connect{ClientID: "burst"})
+		r.cl.Set(func(f *sessiontest.Faults) { f.Hold = true })
+		r.burst(c, *pub("fleet", "x", 1, 0), 40)
+		r.burst(c, *pub("fleet", strings.Repeat("x", command.LargePayload+1), 0, 0), 2)
+		key := command.SessionKey{ClientID: "burst"}
+		info, _ := n.Server.Client(key)
+		n.Server.Kick(key, info.Epoch, mqtt.AdministrativeAction)
+		time.Sleep(10 * time.Second)
+		if got := labelled(r.T, reg, "flotilla_messages_dropped_total")["disconnected"]; got != 2 {
+			r.Errorf("%v messages count as dropped, want 2", got)
+		}
+	})
 }

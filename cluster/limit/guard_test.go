@@ -234,7 +234,7 @@ func testSettingOfTheMomentOfAStart(t *testing.T) {
 	})
 }
 
-func TestPausedQoS0MessageIsCountedWhenItsConnectionEnds_E2(t *testing.T) {
+func TestPausedQoS0MessagesAreCountedWhenTheirConnectionEnds_E2(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		var g gauges
 		cfg := clustertest.Config(t, t.TempDir())
@@ -243,14 +243,18 @@ func TestPausedQoS0MessageIsCountedWhenItsConnectionEnds_E2(t *testing.T) {
 		pub := clustertest.Dial(t, n, "pub", true, nil)
 		g.memory.Store(1063)
 		waitAlarm(t, n, "memory_high", true)
-		clustertest.Publish(t, pub, "a", "x", 0)
-		time.Sleep(time.Second)
+		for range 10 {
+			clustertest.Publish(t, pub, "a", "x", 0)
+			time.Sleep(100 * time.Millisecond)
+		}
 		if _, ok, err := n.KickClient(t.Context(), "pub", byte(mqtt.AdministrativeAction)); !ok || err != nil {
 			t.Fatal(ok, err)
 		}
 		time.Sleep(10 * time.Second)
-		if got := clustertest.Counter(t, reg, "flotilla_messages_dropped_total", "memory_high"); got != 1 {
-			t.Errorf("%v messages are counted as dropped, want 1", got)
+		for reason, want := range map[string]float64{"memory_high": 1, "disconnected": 9} {
+			if got := clustertest.Counter(t, reg, "flotilla_messages_dropped_total", reason); got != want {
+				t.Errorf("%v messages are counted as %s, want %v", got, reason, want)
+			}
 		}
 	})
 }

@@ -140,7 +140,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanize }} messages were dropped in the last 5 minutes: {{ $labels.reason }}"
-          description: "inbox_full: a session queue was full and dropped its oldest messages; the event inbox.full names the session. qos0_slow: a client reads too slowly. slow: a slow client was disconnected and its pending messages were dropped. retained_full, disk_low: a limit was reached. publish_denied, will_denied: the event client.denied names the client and the rule."
+          description: "inbox_full: a session queue was full and dropped its oldest messages; the event inbox.full names the session. qos0_slow: a client reads too slowly. slow: a slow client was disconnected and its pending messages were dropped. disconnected: the broker closed a connection with unread QoS 0 messages, for example in a drain. retained_full, disk_low: a limit was reached. publish_denied, will_denied: the event client.denied names the client and the rule."
           runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/troubleshooting.md#a-queue-is-filling-up
 
       - alert: FlotillaPublishesRefused

@@ -26,6 +26,19 @@ type spooling struct {
 	size, left int // bytes, and how many are still to come
 }
 
+// DiscardSpooled makes the reader discard the payloads that it would spool from now on. Their Content is unreadable.
+func (r *Reader) DiscardSpooled() {
+	if r.lim.Spool != nil {
+		r.lim.Spool = func() (Spool, error) { return discard{}, nil }
+	}
+}
+
+// discard is a Spool that keeps nothing.
+type discard struct{}
+
+func (discard) Write(p []byte) (int, error)       { return len(p), nil }
+func (discard) ReadAt([]byte, int64) (int, error) { return 0, io.ErrUnexpectedEOF }
+
 // spools tells whether the payload of a packet goes into a Spool.
 func (r *Reader) spools(first byte, total int) bool {
 	return r.lim.Spool != nil && r.ver != 0 && first>>4 == byte(TypePublish) && total > r.lim.SpoolFrom

@@ -141,6 +141,13 @@ func (p *pipe) waitLocked(deadline time.Time) {
 
 func passed(deadline time.Time) bool { return !deadline.IsZero() && !time.Now().Before(deadline) }
 
+// HasInput reports whether Read has data to return.
+func (p *pipe) HasInput() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.in) > 0
+}
+
 // Read implements net.Conn.
 func (p *pipe) Read(b []byte) (int, error) {
 	p.mu.Lock()
