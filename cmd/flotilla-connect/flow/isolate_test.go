@@ -49,11 +49,15 @@ type pipeline struct {
 	settled             map[int]bool
 }
 
-func simulate(t *testing.T, batch int, test func(p *pipeline)) {
+func simulate(t *testing.T, batch int, test func(p *pipeline)) { simulateWaiting(t, batch, 0, test) }
+
+// simulateWaiting lets each batch fill for a time. Without a wait, scheduling decides where the first batch ends.
+func simulateWaiting(t *testing.T, batch int, wait time.Duration, test func(p *pipeline)) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &pipeline{t: t, inFlight: WindowSize, topics: 7, settled: map[int]bool{}}
 		keys := &config.Connector{
-			Batch: config.Batch{Messages: batch, Bytes: 4 << 20}, Timeout: config.Duration(30 * time.Second),
+			Batch:   config.Batch{Messages: batch, Bytes: 4 << 20, Wait: config.Duration(wait)},
+			Timeout: config.Duration(30 * time.Second),
 		}
 		p.session = &Session{
 			Connector: keys, Source: p, Sink: p, Dead: p, Brake: NewBrake(100), Counters: &Counters{Latency: p},

@@ -60,7 +60,7 @@ func TestPartitionThatIsDownCausesNoDeadLetter(t *testing.T) {
 }
 
 func TestOvertakingInsideABatchIsRepaired(t *testing.T) {
-	simulate(t, 500, func(p *pipeline) {
+	simulateWaiting(t, 500, time.Millisecond, func(p *pipeline) {
 		p.target, p.marks, p.topics = failing(func(int) bool { return p.requests == 1 }, errBusy), true, 2
 		p.publish(6)
 		if p.expect(time.Minute, none); fmt.Sprint(p.stored) != "[0 2 3 4 5 1 3 5]" {
@@ -92,7 +92,7 @@ func TestRejectedRepetitionIsNoDeadLetter(t *testing.T) {
 }
 
 func TestSkipSparesAGoodMessageOfAFailingBatch(t *testing.T) {
-	simulate(t, 500, func(p *pipeline) {
+	simulateWaiting(t, 500, time.Millisecond, func(p *pipeline) {
 		p.target = failing(func(n int) bool { return n == 90 }, errBusy)
 		p.publish(100)
 		time.Sleep(50 * time.Millisecond)
