@@ -72,8 +72,11 @@ func runThousandJobs(t *testing.T, nodes []*cluster.Node, name string, partition
 	t.Cleanup(wg.Wait)
 	var mu sync.Mutex
 	done, hung := map[string]bool{}, 0
-	for i, n := range nodes {
-		opt := opt
+	// One worker hangs, and the bad job can crash three. The fifth must stay connected: a last attempt avoids the hung
+	// worker only while another has finished a job since it connected, and an attempt counts on any worker (I49).
+	const workers = 5
+	for i := range workers {
+		opt, n := opt, nodes[i%len(nodes)]
 		var crashed *mqttc.Client
 		opt.URL, opt.ClientID, opt.ManualAck = "mqtt://"+n.Addrs().MQTT, name+strconv.Itoa(i), true
 		opt.OnMessage = func(c *mqttc.Client, p *mqtt.Publish) {
@@ -94,7 +97,7 @@ func runThousandJobs(t *testing.T, nodes []*cluster.Node, name string, partition
 			superviseWorker(t.Context(), opt, mqtt.SubscribeFilter{Filter: "$share/" + name + "/" + in.Filter, QoS: qos})
 		})
 	}
-	waitForQueue(t, nodes[1], name, func(s view.Share) bool { return len(s.Members) == 3 })
+	waitForQueue(t, nodes[1], name, func(s view.Share) bool { return len(s.Members) == workers })
 	pub := clustertest.Dial(t, nodes[2], name, true, nil)
 	for i := range 999 {
 		if _, err := pub.Send(t.Context(), &mqtt.Publish{Topic: fmt.Append(nil, name, "/", i), Payload: fmt.Append(nil, i), QoS: qos}, 0); err != nil {
