@@ -85,19 +85,19 @@ func (g *Group) resignIfStalled() {
 	}
 }
 
-// othersCanElect reports whether the other voters have a majority whose disks are not known to be stalled too.
+// othersCanElect reports whether the other voters whose disks are not known to be stalled are a majority or a whole
+// site. That site needs a promotion first, but a stalled node cannot store one, so it would never learn of it.
 func (g *Group) othersCanElect(blocked time.Duration) bool {
-	voters, able := 0, 0
-	for _, s := range g.configuration().Servers {
-		if s.Suffrage != raft.Voter {
+	voters := votersOf(g.configuration())
+	able, wholeSite := voters[:0:0], false
+	for _, v := range voters.Without(g.h.cfg.NodeID) {
+		if asSlow := g.h.cfg.PeerAsSlow; asSlow != nil && asSlow(v.ID, blocked) {
 			continue
 		}
-		voters++
-		if asSlow := g.h.cfg.PeerAsSlow; s.ID != g.self() && (asSlow == nil || !asSlow(string(s.ID), blocked)) {
-			able++
-		}
+		able = append(able, v)
+		wholeSite = wholeSite || able.In(v.Site) == voters.In(v.Site)
 	}
-	return able > voters/2
+	return len(able) > len(voters)/2 || wholeSite && voters.UsesSites()
 }
 
 // leaderClaim is the sender of an AppendEntries, and its term.

@@ -1,0 +1,60 @@
+package sim
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+// stallSiteA blocks the disks of site a while it leads every group. The follower's disk stalls first, so the leader
+// knows that the voters with working disks are no majority.
+func (s *stretched) stallSiteA() (resume func()) {
+	leader, follower := s.zones["a"][0], s.zones["a"][1]
+	for group := range uint32(3) {
+		s.leads(s.t, group, leader)
+	}
+	resumeFollower := blockDisks(s.t, follower)
+	time.Sleep(time.Second)
+	resumeLeader := blockDisks(s.t, leader)
+	return func() {
+		resumeFollower()
+		resumeLeader()
+	}
+}
+
+func TestPromotedSiteReplacesStalledLeaders(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, o Options) {
+		s := stretch(t, o, "aabbw")
+		s.queue("a", "before")
+		time.Sleep(5 * time.Second)
+		resume := s.stallSiteA()
+		s.takesOver("b")
+		for i := range 8 { // these sessions cover both shards
+			s.queue("b", fmt.Sprint("during-", i))
+		}
+		s.collect("b", "before")
+		resume()
+		s.healthy("b")
+		for i := range 8 {
+			s.collect("a", fmt.Sprint("during-", i))
+		}
+	})
+}
+
+func TestShortStallOfASiteDisconnectsNoClient(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, o Options) {
+		s := stretch(t, o, "aabb")
+		time.Sleep(5 * time.Second)
+		devices := []*device{mustDialDevice(t, s.World, s.zones["a"][0], "a", "t"), mustDialDevice(t, s.World, s.zones["b"][0], "b", "t")}
+		resume := s.stallSiteA()
+		time.Sleep(3 * time.Second)
+		resume()
+		time.Sleep(10 * time.Second)
+		for _, d := range devices {
+			if err := <-d.publish(t, "t"); err != nil {
+				t.Error(err)
+			}
+		}
+		s.requirePromotions(0)
+	})
+}
