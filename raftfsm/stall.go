@@ -85,8 +85,8 @@ func (g *Group) resignIfStalled() {
 	}
 }
 
-// othersCanElect reports whether the other voters whose disks are not known to be stalled are a majority or a whole
-// site. That site needs a promotion first, but a stalled node cannot store one, so it would never learn of it.
+// othersCanElect reports whether the other voters whose disks are not known to be stalled are a majority or, in a
+// shard, a whole site. That site needs a promotion first, but a stalled node cannot store one and would not learn of it.
 func (g *Group) othersCanElect(blocked time.Duration) bool {
 	voters := votersOf(g.configuration())
 	able, wholeSite := voters[:0:0], false
@@ -97,7 +97,7 @@ func (g *Group) othersCanElect(blocked time.Duration) bool {
 		able = append(able, v)
 		wholeSite = wholeSite || able.In(v.Site) == voters.In(v.Site)
 	}
-	return len(able) > len(voters)/2 || wholeSite && voters.UsesSites()
+	return len(able) > len(voters)/2 || wholeSite && voters.UsesSites() && !g.cfg.Control
 }
 
 // leaderClaim is the sender of an AppendEntries, and its term.

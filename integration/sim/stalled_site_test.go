@@ -41,13 +41,13 @@ func TestPromotedSiteReplacesStalledLeaders(t *testing.T) {
 	})
 }
 
-func TestShortStallOfASiteDisconnectsNoClient(t *testing.T) {
+func TestStalledSiteWithoutAWitnessDisconnectsNoClient(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, o Options) {
 		s := stretch(t, o, "aabb")
 		time.Sleep(5 * time.Second)
 		devices := []*device{mustDialDevice(t, s.World, s.zones["a"][0], "a", "t"), mustDialDevice(t, s.World, s.zones["b"][0], "b", "t")}
 		resume := s.stallSiteA()
-		time.Sleep(3 * time.Second)
+		time.Sleep(8 * time.Second) // longer than a lease lasts without the control leader
 		resume()
 		time.Sleep(10 * time.Second)
 		for _, d := range devices {
