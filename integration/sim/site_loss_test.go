@@ -113,35 +113,56 @@ func (r *siteRun) lostHalfOfControl() bool {
 	})
 }
 
-// With a witness the control group counts plain majorities, and has 3+2+1 voters while a vote moves. It cannot lose
-// the larger site then, so the status must say so and a promotion must refuse.
+// With a witness the control group counts plain majorities, and has 3+2+1 voters while a vote moves. It cannot elect a
+// leader without the larger site then, so the status must say so and a promotion must refuse.
 func TestWitnessWhileAControlVoteMoves(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, o Options) {
-		s := stretch(t, o, "aaabbw")
-		s.queue("a", "m")
-		control := s.node("b").Groups.Group(0)
-		old := s.nodes[1]
-		if _, votes := control.Voters().Voter(old.id); !votes {
-			old = s.nodes[2]
-		}
-		s.move(old, leaving)
-		s.wg.Go(func() { _, _ = s.node("b").RemoveNode(t.Context(), old.id, "", false) }) // the next wait checks its effect
-		if err := s.until(readyLimit, func() error {
-			if c := control.Candidacy().Config; len(c) != 6 {
-				return fmt.Errorf("the voters are %v", c)
-			}
-			return nil
-		}); err != nil {
-			t.Fatal(err)
-		}
-		if st := s.node("b").SiteStatus(t.Context()); st.State == view.SitesProtected {
-			t.Errorf("the status is %+v", st)
-		}
-		s.Crash(true, 0, s.zones["a"]...)
+		s := loseSiteAWhileAVoteMoves(t, o, "a")
 		s.refused("b", "group 0")
 		s.start("a")
 		s.collect("a", "m")
 	})
+}
+
+// A leader that survives needs no election. Its next configuration has 2+2+1 voters, of which a majority is left.
+func TestSurvivingControlLeaderFinishesTheMoveOfAVote(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, o Options) {
+		s := loseSiteAWhileAVoteMoves(t, o, "b")
+		s.takesOver("b")
+		s.collect("b", "m")
+	})
+}
+
+func loseSiteAWhileAVoteMoves(t *testing.T, o Options, leaderSite string) *stretched {
+	t.Helper()
+	s := stretch(t, o, "aaabbw")
+	s.queue("a", "m")
+	control := s.node("b").Groups.Group(0)
+	voters := map[string][]*machine{}
+	for site, nodes := range s.zones {
+		for _, m := range nodes {
+			if _, votes := control.Voters().Voter(m.id); votes {
+				voters[site] = append(voters[site], m)
+			}
+		}
+	}
+	s.leads(t, 0, voters[leaderSite][0])
+	old := voters["a"][1]
+	s.move(old, leaving)
+	s.wg.Go(func() { _, _ = s.node("b").RemoveNode(t.Context(), old.id, "", false) }) // the next wait checks its effect
+	if err := s.until(readyLimit, func() error {
+		if c := control.Voters(); len(c) != 6 {
+			return fmt.Errorf("the voters are %v", c)
+		}
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if st := s.node("b").SiteStatus(t.Context()); st.State == view.SitesProtected {
+		t.Errorf("the status is %+v", st)
+	}
+	s.Crash(true, 0, s.zones["a"]...)
+	return s
 }
 
 // takeOver has the surviving site promoted, and checks that it serves and that the lost site does not. If the
