@@ -26,9 +26,9 @@ func everyNode(string) bool { return true }
 func (c *Control) SiteStatus(ctx context.Context) view.SiteStatus {
 	v := c.groups.View()
 	if setting.Sites(v) == nil && c.groups.LeaderOf(0) != "" && v.Formed() {
-		return c.describeSites(c.member.Survey(ctx, func(id string) bool { return id == c.NodeID || c.usesSites() }))
+		return c.reportSites(c.member.Survey(ctx, func(id string) bool { return id == c.NodeID || c.usesSites() }))
 	}
-	return c.describeSites(c.member.Survey(ctx, everyNode))
+	return c.reportSites(c.member.Survey(ctx, everyNode))
 }
 
 // usesSites reports whether a voter has a site in any local replica.
@@ -43,7 +43,12 @@ func (c *Control) usesSites() bool {
 
 // SiteStatusOf is SiteStatus for a caller that has the reports of the nodes.
 func (c *Control) SiteStatusOf(reports map[string]site.Report) view.SiteStatus {
-	return c.describeSites(&site.Survey{Reports: reports, Control: c.groups.ControlPromotions()})
+	return c.reportSites(&site.Survey{Reports: reports, Control: c.groups.ControlPromotions()})
+}
+
+// reportSites is describeSites for operators, who must also see stalled disks.
+func (c *Control) reportSites(s *site.Survey) view.SiteStatus {
+	return s.WithStalls(c.describeSites(s), c.Fitness().Stalled)
 }
 
 func (c *Control) describeSites(s *site.Survey) view.SiteStatus {
@@ -74,14 +79,17 @@ func (c *Control) PromoteSite(ctx context.Context, name string, dryRun bool) (vi
 	responds := func(id string) bool { return first.Reports[id].Replicas != nil }
 	s := c.member.Survey(ctx, responds) // a leader may have given a silent node its vote during the wait for that node
 	st := c.describeSites(s)
+	reported := s.WithStalls(st, c.Fitness().Stalled)
 	if err := checkPromotion(&st, name); err != nil || dryRun {
-		return st, err
+		return reported, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, promoteWait+10*c.Cfg.Raft.Heartbeat)
 	defer cancel()
 	var err error
 	switch own := s.Of(name); {
 	case len(own.WithoutQuorum()) == 0: // it has been promoted already
+	case st.State != view.SitesNoQuorum && reported.State == view.SitesNoQuorum:
+		return reported, view.Refuse(view.CodeConflict, "%s", reported.Detail)
 	case st.State != view.SitesNoQuorum:
 		return st, view.Refuse(view.CodeConflict, "every group has a quorum, so site %s needs no promotion: "+
 			"to move the leaders there, set placement.leader_zones; to take the other site out, stop its nodes first", name)

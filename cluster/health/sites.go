@@ -92,7 +92,9 @@ func (mo *Monitor) unprotected() bool {
 		return false
 	}
 	v := mo.groups.View()
-	down := func(o quorum.Voter) bool { return !placement.Up(v, o.ID) || o.ID == mo.NodeID && mo.OutOfService() }
+	down := func(o quorum.Voter) bool {
+		return !placement.Up(v, o.ID) || mo.Fitness().Stalled(o.ID) || o.ID == mo.NodeID && mo.OutOfService()
+	}
 	for id := range v.Shards + 1 {
 		g := mo.groups.Group(id)
 		if g == nil || id > 0 && !slices.ContainsFunc(g.Voters(), func(o quorum.Voter) bool { return o.ID == mo.NodeID }) {

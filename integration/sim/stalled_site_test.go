@@ -2,8 +2,11 @@ package sim
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
 // stallSiteA blocks the disks of site a while it leads every group. The follower's disk stalls first, so the leader
@@ -56,5 +59,31 @@ func TestStalledSiteWithoutAWitnessDisconnectsNoClient(t *testing.T) {
 			}
 		}
 		s.requirePromotions(0)
+	})
+}
+
+func TestSiteStatusReportsStalledDisks(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, o Options) {
+		s := stretch(t, o, "aabb")
+		s.queue("a", "before")
+		time.Sleep(5 * time.Second)
+		var resumes []func()
+		for i, want := range []string{view.SitesDegraded, view.SitesNoQuorum} {
+			m := s.zones["a"][i]
+			resumes = append(resumes, blockDisks(t, m))
+			time.Sleep(10 * time.Second)
+			st := s.node("b").SiteStatus(t.Context())
+			if st.State != want || !strings.Contains(st.Detail, m.id) || st.Sites[0].Promotable || !st.Sites[1].Promotable {
+				t.Errorf("with %d stalled disks, the status is %+v, want %s", i+1, st, want)
+			}
+			s.reports("b", want)
+		}
+		s.refused("b", "stalled")
+		for _, resume := range resumes {
+			resume()
+		}
+		s.healthy("b")
+		s.requirePromotions(0)
+		s.collect("b", "before")
 	})
 }

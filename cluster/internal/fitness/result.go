@@ -94,7 +94,7 @@ func (r *Result) NotReady() string {
 	if r.Own.Level >= NotReady {
 		return r.Own.Detail
 	}
-	if own := r.Reports[r.self]; own != nil && own.Fsync.Now >= stalledDisk+confirmAfter {
+	if r.Stalled(r.self) {
 		return "its disk is stalled"
 	}
 	return ""

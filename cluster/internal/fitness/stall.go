@@ -16,6 +16,12 @@ func (r *Result) DiskAsSlow(node string, blocked time.Duration) bool {
 	return outlier*max(report.Fsync.Now, min(report.Fsync.Mean, time.Second)) > blocked
 }
 
+// Stalled reports whether a node's disk is stalled right now, and has been for long enough to confirm it.
+func (r *Result) Stalled(node string) bool {
+	report := r.Reports[node]
+	return report != nil && report.Fsync.Now >= stalledDisk+confirmAfter
+}
+
 // Replicates reports whether a node can be relied on for a quorum of the voters without this node. It looks at
 // symptoms too, because a second fault often gets no verdict.
 func (r *Result) Replicates(node string, voters []string) bool {
