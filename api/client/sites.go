@@ -42,7 +42,7 @@ func (c *Client) PromoteSite(ctx context.Context, site string, dryRun bool) (vie
 }
 
 // preferSite directs the next request to an endpoint that can promote a site, or else to one that responds. The
-// caller may reach both sites while they have no contact, so it also fails if the other site already serves alone.
+// caller may reach both sites while they have no contact, so it also fails if the other site has continued alone.
 func (c *Client) preferSite(ctx context.Context, site string) error {
 	timed, cancel := context.WithTimeout(ctx, c.opt.Timeout)
 	defer cancel()
@@ -67,11 +67,11 @@ func (c *Client) preferSite(ctx context.Context, site string) error {
 		}
 		switch i := slices.IndexFunc(st.Sites, func(s view.Site) bool { return strings.EqualFold(s.Name, site) }); {
 		case i < 0:
-		case st.State == view.SitesAlone && len(st.Sites[i].Nodes) == 0:
+		case continuedWithout(&st, &st.Sites[i]):
 			return &Problem{
 				Type: view.ProblemType(view.CodeConflict), Title: http.StatusText(http.StatusConflict),
 				Status: http.StatusConflict, Code: view.CodeConflict,
-				Detail: fmt.Sprintf("site %s was not promoted, because %s reports that the other site already serves alone", site, r.endpoint),
+				Detail: fmt.Sprintf("site %s was not promoted, because %s reports that the other site has continued alone", site, r.endpoint),
 			}
 		case st.Sites[i].Promotable && !found:
 			found = true
@@ -82,4 +82,11 @@ func (c *Client) preferSite(ctx context.Context, site string) error {
 		return fmt.Errorf("%w: %s", ErrUnreachable, strings.Join(failed, "; "))
 	}
 	return context.Cause(ctx)
+}
+
+// continuedWithout reports whether the other site has taken over from one that it cannot reach. It may have lost its
+// own quorum since then, so the votes count as well as the state.
+func continuedWithout(st *view.SiteStatus, site *view.Site) bool {
+	demoted := site.Groups == 0 && slices.ContainsFunc(st.Sites, func(s view.Site) bool { return s.Groups > 0 })
+	return len(site.Nodes) == 0 && (st.State == view.SitesAlone || demoted)
 }
