@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -80,7 +81,7 @@ func (c *Control) PromoteSite(ctx context.Context, name string, dryRun bool) (vi
 	s := c.member.Survey(ctx, responds) // a leader may have given a silent node its vote during the wait for that node
 	st := c.describeSites(s)
 	reported := s.WithStalls(st, c.Fitness().Stalled)
-	if err := checkPromotion(&st, name); err != nil || dryRun {
+	if err := cmp.Or(checkPromotion(&st, name), checkStalls(&reported, name)); err != nil || dryRun {
 		return reported, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, promoteWait+10*c.Cfg.Raft.Heartbeat)
@@ -107,7 +108,7 @@ func (c *Control) PromoteSite(ctx context.Context, name string, dryRun bool) (vi
 	if err != nil {
 		return st, err
 	}
-	return c.describeSites(c.member.Survey(ctx, responds)), nil
+	return c.reportSites(c.member.Survey(ctx, responds)), nil
 }
 
 // unreachableLeader returns the control leader if it has not responded to a survey, but still reports by way of the witness.
@@ -132,6 +133,16 @@ func checkPromotion(st *view.SiteStatus, name string) error {
 		return view.Refuse(view.CodeQuorumAtRisk, "site %s cannot be promoted without loss: %s. "+
 			"Start the missing nodes, or use the other site if it serves or can be promoted. "+
 			"If neither is possible, only flotilla cluster recover remains", name, st.Sites[i].Reason)
+	}
+	return nil
+}
+
+// checkStalls refuses a site that could not elect leaders, because a promotion cannot be undone.
+func checkStalls(reported *view.SiteStatus, name string) error {
+	for _, s := range reported.Sites {
+		if s.Name == name && !s.Promotable {
+			return view.Refuse(view.CodeConflict, "site %s cannot serve, because %s: repair the storage and try again", name, s.Reason)
+		}
 	}
 	return nil
 }

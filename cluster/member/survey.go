@@ -68,9 +68,10 @@ func (me *Self) askReport(ctx context.Context, id string) (r site.Report, ok boo
 	return r, ok && len(r.Replicas) > 0 && r.Shards <= local.MaxShards
 }
 
-// answerSurvey returns this node's report for a member of its cluster.
+// answerSurvey returns this node's report for a member of its cluster. A node that has stopped counts as silent,
+// although a stalled disk can keep its port open.
 func (me *Self) answerSurvey(h *form.Hello) any {
-	if !me.Formed() || h.Agreed.Cluster() != me.ClusterID() || me.Failure() != nil {
+	if !me.Formed() || h.Agreed.Cluster() != me.ClusterID() || me.Failure() != nil || me.Ctx.Err() != nil {
 		return site.Report{}
 	}
 	return me.report()

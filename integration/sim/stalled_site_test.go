@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -85,5 +86,50 @@ func TestSiteStatusReportsStalledDisks(t *testing.T) {
 		s.healthy("b")
 		s.requirePromotions(0)
 		s.collect("b", "before")
+	})
+}
+
+func TestStalledSiteIsNotPromoted(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, o Options) {
+		s := stretch(t, o, "aabb")
+		s.queue("a", "before")
+		time.Sleep(5 * time.Second)
+		resume := blockDisks(t, s.zones["a"][1])
+		time.Sleep(8 * time.Second)
+		s.cutLink()
+		time.Sleep(5 * time.Second)
+		s.refused("a", "stalled")
+		s.promote("b")
+		s.collect("b", "before")
+		resume()
+		s.Hub.HealAll()
+		s.healthy("b")
+	})
+}
+
+// A node cannot finish stopping while its disk is stalled, so its cluster port stays open.
+func TestPromotionWhileStalledNodesStop(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, o Options) {
+		s := stretch(t, o, "aabb")
+		s.queue("a", "before")
+		time.Sleep(5 * time.Second)
+		resume := s.stallSiteA()
+		time.Sleep(8 * time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		for _, m := range s.zones["a"] {
+			n := s.running(m)
+			s.wg.Go(func() { _ = n.Stop(ctx) })
+		}
+		time.Sleep(15 * time.Second)
+		s.promote("b")
+		s.collect("b", "before")
+		s.queue("b", "during")
+		resume()
+		time.Sleep(10 * time.Second)
+		s.Crash(false, 0, s.zones["a"]...)
+		s.start("a")
+		s.healthy("b")
+		s.collect("a", "during")
 	})
 }

@@ -10,7 +10,6 @@ import (
 )
 
 // WithStalls corrects a status for the nodes whose disks are stalled. They respond, but can neither vote nor commit.
-// The result is only for operators: a measurement may be outdated, so it neither permits nor prevents a promotion.
 func (s *Survey) WithStalls(st view.SiteStatus, stalled func(node string) bool) view.SiteStatus {
 	working := &Survey{Reports: maps.Clone(s.Reports), Control: s.Control}
 	var nodes []string
@@ -20,7 +19,7 @@ func (s *Survey) WithStalls(st view.SiteStatus, stalled func(node string) bool) 
 			delete(working.Reports, id)
 		}
 	}
-	if len(nodes) == 0 || st.State == view.SitesOff || st.State == view.SitesConflict || st.State == view.SitesNoQuorum {
+	if len(nodes) == 0 || st.State == view.SitesOff || st.State == view.SitesConflict {
 		return st
 	}
 	cause := "disk writes are stalled on " + strings.Join(nodes, ", ")
@@ -29,23 +28,32 @@ func (s *Survey) WithStalls(st view.SiteStatus, stalled func(node string) bool) 
 		if one := &st.Sites[i]; one.Promotable && working.Prove(one.Name) != nil {
 			one.Promotable, one.Reason = false, cause
 			if st.State == view.SitesProtected {
-				st.State, st.Detail = view.SitesDegraded, fmt.Sprintf("site %s cannot be promoted: %s", one.Name, cause)
+				st.State, st.Detail = view.SitesDegraded, fmt.Sprintf("site %s cannot be promoted", one.Name)
 			}
 		}
 	}
-	if len(working.WithoutQuorum()) > 0 {
-		st.State, st.Detail = view.SitesNoQuorum, fmt.Sprintf("some groups have no quorum, because %s: %s", cause, stallRemedy(&st))
+	switch blocked := len(working.WithoutQuorum()) > 0; {
+	case len(s.WithoutQuorum()) > 0:
+		st.State, st.Detail = s.state(&st, 0) // its remedy depends on which site is promotable
+	case blocked && st.State == view.SitesAlone: // this state keeps clients from promoting the other site
+		st.Detail = "only one site has all messages, and it cannot commit"
+	case blocked:
+		st.State, st.Detail = view.SitesNoQuorum, "some groups have no quorum: "+stallRemedy(&st)
 	}
+	st.Detail = cause + "; " + st.Detail
 	return st
 }
 
 func stallRemedy(st *view.SiteStatus) string {
-	switch able := slices.IndexFunc(st.Sites, func(s view.Site) bool { return s.Promotable }); {
-	case able < 0:
+	able := slices.IndexFunc(st.Sites, func(s view.Site) bool { return s.Promotable })
+	stuck := slices.IndexFunc(st.Sites, func(s view.Site) bool { return !s.Promotable })
+	switch {
+	case able < 0 || stuck < 0:
 		return "repair the storage"
 	case st.Automatic:
 		return remedy(st)
 	default:
-		return "repair the storage, or stop the other site's nodes and then run flotilla site promote " + st.Sites[able].Name
+		return fmt.Sprintf("repair the storage, or stop the nodes of site %s and then run flotilla site promote %s",
+			st.Sites[stuck].Name, st.Sites[able].Name)
 	}
 }

@@ -14,10 +14,12 @@ func TestWithStalls(t *testing.T) {
 		{"no stall", all, all, "", view.SitesProtected, "ab", "both sites"},
 		{"a node without a vote", all, all + " a3", "a3", view.SitesProtected, "ab", "both sites"},
 		{"one voter", all, all, "a1", view.SitesDegraded, "b", "stalled on a1"},
-		{"a site", all, all, "a1 a2", view.SitesNoQuorum, "b", "then run flotilla site promote b"},
+		{"a site", all, all, "a1 a2", view.SitesNoQuorum, "b", "stop the nodes of site a and then run flotilla site promote b"},
 		{"the last node of a site", all, "a2 b1 b2", "a2", view.SitesNoQuorum, "b", "stalled on a2"},
 		{"all nodes", all, all, all, view.SitesNoQuorum, "", "repair the storage"},
-		{"the site that serves alone", b, b, "b1", view.SitesNoQuorum, "", "repair the storage"},
+		{"the site that serves alone", b, b, "b1", view.SitesAlone, "", "cannot commit"},
+		{"a site that returns", b, all, "a1 a2", view.SitesCatchingUp, "b", "stalled on a1, a2"},
+		{"the site that is left", all, b, "b1", view.SitesNoQuorum, "", "no site can be promoted"},
 		{"the witness", five, five, "w", view.SitesDegraded, "", "stalled on w"},
 		{"a site beside a witness", five, five, "a1 a2", view.SitesNoQuorum, "b", "by itself"},
 	} {
@@ -45,7 +47,7 @@ func TestWithStalls(t *testing.T) {
 			t.Errorf("%s: %+v", c.name, st)
 		}
 		if !before.Sites[1].Promotable {
-			t.Errorf("%s: the status that decides a promotion has changed: %+v", c.name, before)
+			t.Errorf("%s: the argument has changed: %+v", c.name, before)
 		}
 	}
 }
