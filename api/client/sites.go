@@ -72,6 +72,7 @@ func (c *Client) preferSite(ctx context.Context, site string) error {
 				Type: view.ProblemType(view.CodeConflict), Title: http.StatusText(http.StatusConflict),
 				Status: http.StatusConflict, Code: view.CodeConflict,
 				Detail: fmt.Sprintf("site %s was not promoted, because %s reports that the other site has continued alone", site, r.endpoint),
+				Hints:  []string{"omit that endpoint only if its node has been cut off since before the sites were last protected"},
 			}
 		case st.Sites[i].Promotable && !found:
 			found = true

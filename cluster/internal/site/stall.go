@@ -25,7 +25,7 @@ func (s *Survey) WithStalls(st view.SiteStatus, stalled func(node string) bool) 
 	cause := "disk writes are stalled on " + strings.Join(nodes, ", ")
 	st.Sites = slices.Clone(st.Sites)
 	for i := range st.Sites {
-		if one := &st.Sites[i]; one.Promotable && working.Prove(one.Name) != nil {
+		if one := &st.Sites[i]; one.Promotable && !s.promoted(one.Name) && working.Prove(one.Name) != nil {
 			one.Promotable, one.Reason = false, cause
 			if st.State == view.SitesProtected {
 				st.State, st.Detail = view.SitesDegraded, fmt.Sprintf("site %s cannot be promoted", one.Name)
@@ -38,15 +38,23 @@ func (s *Survey) WithStalls(st view.SiteStatus, stalled func(node string) bool) 
 	case blocked && st.State == view.SitesAlone: // this state keeps clients from promoting the other site
 		st.Detail = "only one site has all messages, and it cannot commit"
 	case blocked:
-		st.State, st.Detail = view.SitesNoQuorum, "some groups have no quorum: "+stallRemedy(&st)
+		st.State, st.Detail = view.SitesNoQuorum, "some groups have no quorum: "+working.stallRemedy(&st)
 	}
 	st.Detail = cause + "; " + st.Detail
 	return st
 }
 
-func stallRemedy(st *view.SiteStatus) string {
-	able := slices.IndexFunc(st.Sites, func(s view.Site) bool { return s.Promotable })
-	stuck := slices.IndexFunc(st.Sites, func(s view.Site) bool { return !s.Promotable })
+// promoted reports whether the control group has begun or finished the promotion of a site. Repeating it must not be
+// refused, because the operator could then promote the other site too.
+func (s *Survey) promoted(site string) bool {
+	c := s.Of(site).Config(0)
+	return c.Promoted(s.Control) == site || c.In(site) == len(c)
+}
+
+// stallRemedy needs a survey of only the nodes whose disks work.
+func (s *Survey) stallRemedy(st *view.SiteStatus) string {
+	able := slices.IndexFunc(st.Sites, func(one view.Site) bool { return one.Promotable && s.Prove(one.Name) == nil })
+	stuck := slices.IndexFunc(st.Sites, func(one view.Site) bool { return !one.Promotable })
 	switch {
 	case able < 0 || stuck < 0:
 		return "repair the storage"

@@ -17,14 +17,19 @@ func TestWithStalls(t *testing.T) {
 		{"a site", all, all, "a1 a2", view.SitesNoQuorum, "b", "stop the nodes of site a and then run flotilla site promote b"},
 		{"the last node of a site", all, "a2 b1 b2", "a2", view.SitesNoQuorum, "b", "stalled on a2"},
 		{"all nodes", all, all, all, view.SitesNoQuorum, "", "repair the storage"},
-		{"the site that serves alone", b, b, "b1", view.SitesAlone, "", "cannot commit"},
+		{"the site that serves alone", b, b, "b1", view.SitesAlone, "b", "cannot commit"},
 		{"a site that returns", b, all, "a1 a2", view.SitesCatchingUp, "b", "stalled on a1, a2"},
 		{"the site that is left", all, b, "b1", view.SitesNoQuorum, "", "no site can be promoted"},
+		{"a pending promotion", all, b, "b1", view.SitesNoQuorum, "b", "flotilla site promote b"},
+		{"the promoted site while the other returns", b, all, "b1", view.SitesNoQuorum, "b", "repair the storage"},
 		{"the witness", five, five, "w", view.SitesDegraded, "", "stalled on w"},
 		{"a site beside a witness", five, five, "a1 a2", view.SitesNoQuorum, "b", "by itself"},
 	} {
 		s := &Survey{Reports: map[string]Report{}}
 		l := Layout{Stores: map[string][]string{"a": {"a1", "a2"}, "b": {"b1", "b2"}}}
+		if c.name == "a pending promotion" {
+			s.Control = quorum.History{}.With("b", 0)
+		}
 		shard, witness := strings.CutSuffix(c.voters, " w")
 		if witness {
 			l.Witness = "w"
@@ -45,6 +50,9 @@ func TestWithStalls(t *testing.T) {
 		}
 		if st.State != c.state || promotable != c.promotable || !strings.Contains(st.Detail, c.detail) {
 			t.Errorf("%s: %+v", c.name, st)
+		}
+		if strings.Contains(c.stalled, "b") && strings.Contains(st.Detail, "stop the nodes of site a") {
+			t.Errorf("%s: the advice is to stop the healthy site: %s", c.name, st.Detail)
 		}
 		if !before.Sites[1].Promotable {
 			t.Errorf("%s: the argument has changed: %+v", c.name, before)
