@@ -26,7 +26,7 @@ func (n *siteNode) SiteStatus(context.Context) view.SiteStatus {
 	st.State = n.state
 	for i, s := range st.Sites {
 		if s.Name != n.site {
-			st.Sites[i] = view.Site{Name: s.Name, Nodes: []string{}, Unreachable: s.Nodes}
+			st.Sites[i] = view.Site{Name: s.Name, Nodes: []string{}, Unreachable: s.Nodes, Groups: s.Groups}
 		}
 	}
 	return st
