@@ -53,9 +53,11 @@
 //
 // testdata/v16 has format 16, which a cluster writes at feature level 22. It holds only what that format adds: four
 // nodes in two sites after a promotion and the other site's return, a changed number of replicas, and preferred zones
-// for leaders. TestSitesSampleIsWritten writes it.
+// for leaders. TestSitesSampleIsWritten writes it. The fifth release, 37c4339, writes this format, and
+// testdata/37c4339 has its interface lists.
 //
-// TestRollback checks the other direction: 6dec7db and 709b90a must read all that this version writes during a hold.
+// TestRollback checks the other direction: each release from 6dec7db on must read all that this version writes
+// during a hold.
 //
 // Never regenerate these files. A version with a new format adds its own directory: build that version and
 // run
@@ -69,6 +71,7 @@
 //	FLOTILLA_SOURCE=/path/to/source FLOTILLA_RELEASED=testdata/COMMIT/go go test -run TestWriteGoAPI ./integration/released
 //
 // Write its interface lists with TestWriteInterface in the unpacked source, because the events are read from there.
+// Give it a row in TestRollback.
 //
 // testdata/embedder is a program written for the first release. Do not change it to make a test pass.
 //

@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 	"github.com/flotilla-mqtt/flotilla/integration/traffic"
 )
@@ -54,6 +55,7 @@ func TestRollback(t *testing.T) {
 		// Pebble's format version cannot be lowered once it was raised.
 		{thirdRelease, heldLevel, "v7", `marker\.format-version\.\d+\.021`},
 		{fourthRelease, 18, "v12", `marker\.format-version\.\d+\.024|\d+\.blob`},
+		{fifthRelease, 24, "v16", `marker\.format-version\.\d+\.024|\d+\.blob`},
 	} {
 		runs = append(runs, &rollback{heldRelease: release, old: releasedBinary(t, release.commit), current: harness.Binary(t)})
 	}
@@ -180,9 +182,11 @@ func (r *rollback) finalize(t *testing.T) {
 	bystander := connect(t, r.c.Nodes[1], "bystander")
 	r.run(t, "cluster", "finalize", "--dry-run")
 	r.expectRefusal(t, "--yes", "cluster", "finalize")
-	r.expectRefusal(t, "feature level 21", "migrate", "mosquitto-db", mosquittoSample(t))
-	for key, value := range map[string]string{"replicas": "5", "sites": "a,b", "placement.leader_zones": "a"} {
-		r.expectRefusal(t, "feature level 22", "settings", "set", key, value)
+	if r.level < local.FeatureImport {
+		r.expectRefusal(t, "feature level 21", "migrate", "mosquitto-db", mosquittoSample(t))
+		for key, value := range map[string]string{"replicas": "5", "sites": "a,b", "placement.leader_zones": "a"} {
+			r.expectRefusal(t, "feature level 22", "settings", "set", key, value)
+		}
 	}
 	r.expectLevel(t, r.level, true)
 	r.run(t, "cluster", "finalize", "-y")

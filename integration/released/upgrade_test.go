@@ -23,9 +23,12 @@ const (
 	secondRelease = "2a1f041"
 	thirdRelease  = "6dec7db"
 	fourthRelease = "709b90a"
+	fifthRelease  = "37c4339"
 )
 
-func releases() []string { return []string{firstRelease, secondRelease, thirdRelease, fourthRelease} }
+func releases() []string {
+	return []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease}
+}
 
 // stream publishes numbers to one topic, each until it is acknowledged, over whichever node takes it.
 func stream(ctx context.Context, nodes []*harness.Node) (acknowledged int) {
@@ -69,7 +72,7 @@ func TestRollingUpgrade(t *testing.T) {
 			splits := release != firstRelease && release != secondRelease // splits and large records came together
 			t.Run("under load", func(t *testing.T) { rollingUpgrade(t, from, splits) })
 			t.Run("backup with a large record", func(t *testing.T) { restoreLargeRecord(t, from, splits) })
-			if release == fourthRelease {
+			if splits && release != thirdRelease { // queues came with the fourth release
 				t.Run("queues and readers", func(t *testing.T) { upgradeQueues(t, from) })
 			}
 		})
