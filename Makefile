@@ -87,7 +87,7 @@ test-suites: ## the suites with real processes, clients, databases and a browser
 	.ci/tests test kill fleet suites databases
 
 .PHONY: race
-race: ## the concurrent packages under the race detector (needs a C compiler)
+race: ## the most concurrent packages and a tenth of the others under the race detector; RACE_TURN=all for all (needs a C compiler)
 	.ci/tests test race
 
 .PHONY: cover
