@@ -13,17 +13,6 @@ func ackFailed(ref command.SessionRef, seq uint64, why command.Failure) []byte {
 	return command.AppendAck(nil, &command.Ack{Ref: ref, Done: command.AppendSeq(nil, seq), Failure: why})
 }
 
-func (r *rig) countAttempts() *rig {
-	set := r.s.Settings()
-	set.FeatureLevel = 20
-	r.routed(command.AppendConfigure(nil, &command.Configure{Settings: set}))
-	return r
-}
-
-func newAttemptRig(t tester, o command.QueueOptions, jobs ...string) *rig {
-	return newQueueRig(t, o, jobs...).countAttempts()
-}
-
 // wantAttempt checks that a connection may send just one job, and returns its sequence.
 func (r *rig) wantAttempt(ref command.SessionRef, job string, attempt uint32) uint64 {
 	r.t.Helper()
@@ -35,7 +24,7 @@ func (r *rig) wantAttempt(ref command.SessionRef, job string, attempt uint32) ui
 }
 
 func TestAttemptsCountUnlessTheBrokerEndsThem(t *testing.T) {
-	r := newAttemptRig(t, command.QueueOptions{DeliveryLimit: 4, RetryDelayS: 10}, "a")
+	r := newQueueRig(t, command.QueueOptions{DeliveryLimit: 4, RetryDelayS: 10}, "a")
 	for _, cause := range []string{"drain", "unavailable", "admin", "shutdown"} {
 		ref := r.worker("w")
 		r.routed(closedBy(ref, cause, r.wantAttempt(ref, "a", 1)))
@@ -55,7 +44,7 @@ func TestAttemptsCountUnlessTheBrokerEndsThem(t *testing.T) {
 }
 
 func TestRetryDelaysAreSpread(t *testing.T) {
-	r := newAttemptRig(t, command.QueueOptions{RetryDelayS: 10}, slices.Repeat([]string{"a"}, 10)...)
+	r := newQueueRig(t, command.QueueOptions{RetryDelayS: 10}, slices.Repeat([]string{"a"}, 10)...)
 	r.routed(closedBy(r.worker("w"), "network", 10))
 	r.wantKicks(12_500, 0)
 	if n := r.s.Shares("", 1)[0].Declared.Retrying; n == 0 || n == 10 {
@@ -65,7 +54,7 @@ func TestRetryDelaysAreSpread(t *testing.T) {
 
 func TestLastAttemptRunsAlone(t *testing.T) {
 	for limit := uint32(1); limit <= 2; limit++ {
-		r := newAttemptRig(t, command.QueueOptions{DeliveryLimit: limit}, "a", "bad")
+		r := newQueueRig(t, command.QueueOptions{DeliveryLimit: limit}, "a", "bad")
 		ref := r.worker("w")
 		r.routed(closedBy(ref, "network", r.wantJobs(ref, "a", "bad")))
 		r.wantKicks(2000, 0)
@@ -80,7 +69,7 @@ func TestLastAttemptRunsAlone(t *testing.T) {
 }
 
 func TestAttemptsAloneYieldToABacklog(t *testing.T) {
-	r := newAttemptRig(t, command.QueueOptions{DeliveryLimit: 2, Prefetch: 2}, "a", "b")
+	r := newQueueRig(t, command.QueueOptions{DeliveryLimit: 2, Prefetch: 2}, "a", "b")
 	r.routed(closedBy(r.worker("w"), "client", 2))
 	r.wantKicks(2000, 0)
 	ref := r.worker("w")
@@ -96,7 +85,7 @@ func TestAttemptsAloneYieldToABacklog(t *testing.T) {
 }
 
 func TestTimeoutSparesAWorkerThatGoesOn(t *testing.T) {
-	r := newAttemptRig(t, command.QueueOptions{AckTimeoutS: 10, DeliveryLimit: 1}, "bad", "b", "c")
+	r := newQueueRig(t, command.QueueOptions{AckTimeoutS: 10, DeliveryLimit: 1}, "bad", "b", "c")
 	ref := r.worker("w")
 	r.routed(ack(ref, 3, 2))
 	r.wantKicks(10_000, 0)
@@ -111,7 +100,7 @@ func TestTimeoutSparesAWorkerThatGoesOn(t *testing.T) {
 }
 
 func TestAbandonedPacketIDIsFreedBeforeItsReuse(t *testing.T) {
-	r := newAttemptRig(t, command.QueueOptions{AckTimeoutS: 10, DeliveryLimit: 1}, "bad", "b")
+	r := newQueueRig(t, command.QueueOptions{AckTimeoutS: 10, DeliveryLimit: 1}, "bad", "b")
 	ref := r.worker("w")
 	r.routed(ack(ref, 2, 2), sub(ref, filters(1, "plain")...))
 	r.wantKicks(10_000, 0)
@@ -120,7 +109,7 @@ func TestAbandonedPacketIDIsFreedBeforeItsReuse(t *testing.T) {
 }
 
 func TestTimeoutWaitsForEarlierMessages(t *testing.T) {
-	r := newAttemptRig(t, command.QueueOptions{AckTimeoutS: 10})
+	r := newQueueRig(t, command.QueueOptions{AckTimeoutS: 10})
 	ref := r.worker("w")
 	r.routed(sub(ref, filters(1, "plain")...), pub("plain", "long", 1))
 	r.submit("a", "b")
@@ -133,7 +122,7 @@ func TestTimeoutWaitsForEarlierMessages(t *testing.T) {
 }
 
 func TestPrefetchIsDividedAmongPartitions(t *testing.T) {
-	r := newStreamRig(t).countAttempts()
+	r := newStreamRig(t)
 	r.routed(queueCmd(command.Queue{Op: command.QueueDeclare, Partitions: 3, Options: command.QueueOptions{Prefetch: 4}}))
 	ref := r.worker("w")
 	for i := range 30 {
@@ -143,7 +132,7 @@ func TestPrefetchIsDividedAmongPartitions(t *testing.T) {
 }
 
 func TestOnlyTheQueueDecidesAJobsFate(t *testing.T) {
-	r := newAttemptRig(t, command.QueueOptions{}, "a", "b", "c", "d")
+	r := newQueueRig(t, command.QueueOptions{}, "a", "b", "c", "d")
 	ref := r.worker("w")
 	r.routed(ackFailed(ref, 1, command.FailedRejected), ackFailed(ref, 2, command.FailedDenied), ackFailed(ref, 3, command.FailedExpired))
 	r.routed(queueCmd(command.Queue{Op: command.QueueChange, Options: command.QueueOptions{DeadLetterRejected: true}}))
@@ -158,7 +147,7 @@ func TestOnlyTheQueueDecidesAJobsFate(t *testing.T) {
 }
 
 func TestQueueCountsOrRefusesQoS0(t *testing.T) {
-	r := newAttemptRig(t, command.QueueOptions{}, "a")
+	r := newQueueRig(t, command.QueueOptions{}, "a")
 	ref := r.connect("w")
 	r.routed(sub(ref, filters(0, jobQueue)...))
 	r.routed(ack(ref, 1, 1))
@@ -172,15 +161,16 @@ func TestQueueCountsOrRefusesQoS0(t *testing.T) {
 }
 
 func TestUpgradeKeepsCountedFailures(t *testing.T) {
-	r := newQueueRig(t, command.QueueOptions{DeliveryLimit: 2}, "a")
+	r := newLegacyQueueRig(t, command.QueueOptions{DeliveryLimit: 2}, "a")
 	r.routed(closedBy(r.worker("w"), "network", 1))
-	ref := r.countAttempts().worker("w")
+	r.routed(configureCmd(command.ShardSettings{}))
+	ref := r.worker("w")
 	r.routed(closedBy(ref, "network", r.wantAttempt(ref, "a", 2)))
 	r.wantQueued(true, "a2delivery_limit")
 }
 
 func TestLastAttemptAvoidsABrokenWorker(t *testing.T) {
-	r := newAttemptRig(t, command.QueueOptions{DeliveryLimit: 2, Prefetch: 1}, "a", "b", "c")
+	r := newQueueRig(t, command.QueueOptions{DeliveryLimit: 2, Prefetch: 1}, "a", "b", "c")
 	good := r.worker("good")
 	r.routed(ack(good, 1, 1))
 	broken := r.worker("broken")
@@ -193,7 +183,7 @@ func TestLastAttemptAvoidsABrokenWorker(t *testing.T) {
 }
 
 func TestEarlierTimeoutDoesNotCondemnANeighbor(t *testing.T) {
-	r := newAttemptRig(t, command.QueueOptions{AckTimeoutS: 10, DeliveryLimit: 3}, "good")
+	r := newQueueRig(t, command.QueueOptions{AckTimeoutS: 10, DeliveryLimit: 3}, "good")
 	ref := r.worker("w")
 	r.wantKicks(10_000, 1)
 	r.routed(closedBy(ref, "ack_timeout", 1))
@@ -203,6 +193,7 @@ func TestEarlierTimeoutDoesNotCondemnANeighbor(t *testing.T) {
 	r.routed(closedBy(ref, "network", r.wantJobs(ref, "good", "bad")))
 	r.wantKicks(4000, 0)
 	ref = r.worker("w")
-	r.routed(closedBy(ref, "network", r.wantJobs(ref, "bad")))
-	r.wantAttempt(r.worker("w"), "good", 3)
+	seq := r.wantAttempt(ref, "good", 3) // alone
+	r.routed(ack(ref, seq, seq))
+	r.wantJobs(ref, "bad")
 }

@@ -21,9 +21,9 @@ type skipWorld struct {
 // Replicas agree on timers and abandoned entries, no Tick repeats, and each job is done or has had all its attempts.
 func TestAttemptsOfWorkersThatSkipJobs(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		set := command.ShardSettings{Guarantees: true, Streams: true, FewExpired: true, FeatureLevel: 23}
+		set := command.ShardSettings{}
 		w := skipWorld{queueWorld: queueWorld{newWorld(t, 2, set), map[string]bool{}}, attempts: map[string]uint32{}}
-		w.guarantees, w.limit = true, uint32(2+w.draw("limit", 2))
+		w.limit = uint32(2 + w.draw("limit", 2))
 		o := command.QueueOptions{DeliveryLimit: w.limit, AckTimeoutS: 2, Prefetch: uint32(6 - w.draw("prefetch", 5))}
 		w.shardOf(jobQueue).apply(queueCmd(command.Queue{Op: command.QueueDeclare, Options: o, Partitions: uint16(w.draw("partitions", 3)), Strategy: w.strategy()}))
 		w.carry()

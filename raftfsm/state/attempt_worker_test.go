@@ -10,13 +10,13 @@ import (
 
 // A worker with MQTT 3.1.1 loses its connection when the broker refuses the result that it publishes.
 func TestRefusalUsesAnAttempt(t *testing.T) {
-	r := newAttemptRig(t, command.QueueOptions{DeliveryLimit: 1}, "a")
+	r := newQueueRig(t, command.QueueOptions{DeliveryLimit: 1}, "a")
 	r.routed(closedBy(r.worker("w"), "refused", 1))
 	r.wantQueued(true, "a1delivery_limit")
 }
 
 func TestSleepUsesAnAttempt(t *testing.T) {
-	r := newAttemptRig(t, command.QueueOptions{DeliveryLimit: 1}, "a", "unsent")
+	r := newQueueRig(t, command.QueueOptions{DeliveryLimit: 1}, "a", "unsent")
 	ref := r.connect("device", func(c *command.Connect) { c.SN = true })
 	r.routed(sub(ref, filters(1, jobQueue)...))
 	r.routed(command.AppendDisconnect(nil, &command.Disconnect{Ref: ref, Reason: command.DisconnectNormal, Cause: "sleep", SleepS: 60, SentTo: 1}))
@@ -25,7 +25,7 @@ func TestSleepUsesAnAttempt(t *testing.T) {
 }
 
 func TestWorkerGetsJobsWhenQoS0IsAllowedAgain(t *testing.T) {
-	r, refuse := newStreamRig(t).countAttempts(), command.QueueOptions{RefuseQoS0: true}
+	r, refuse := newStreamRig(t), command.QueueOptions{RefuseQoS0: true}
 	r.routed(queueCmd(command.Queue{Op: command.QueueDeclare, Partitions: 3}))
 	ref := r.connect("w")
 	r.routed(sub(ref, filters(0, jobQueue)...))
@@ -40,7 +40,7 @@ func TestWorkerGetsJobsWhenQoS0IsAllowedAgain(t *testing.T) {
 
 func TestLastAttemptGoesToAWorkerThatTheStrategyNeverChooses(t *testing.T) {
 	for _, strategy := range []command.ShareStrategy{command.ShareSticky, command.ShareHashTopic} {
-		r := newStreamRig(t).countAttempts()
+		r := newStreamRig(t)
 		r.routed(queueCmd(command.Queue{Op: command.QueueDeclare, Strategy: strategy, Options: command.QueueOptions{DeliveryLimit: 2}}))
 		broken, idle := r.worker("v"), r.worker("w")
 		r.submit("a")
@@ -56,7 +56,7 @@ func TestLastAttemptGoesToAWorkerThatTheStrategyNeverChooses(t *testing.T) {
 
 func TestLastAttemptsAreNotReadAgainWhileTheyWait(t *testing.T) {
 	const jobs = 100
-	r := newAttemptRig(t, command.QueueOptions{DeliveryLimit: 2, AckTimeoutS: 10})
+	r := newQueueRig(t, command.QueueOptions{DeliveryLimit: 2, AckTimeoutS: 10})
 	r.routed(slices.Repeat([][]byte{toStreams("job", "x")}, jobs+1)...)
 	ref := r.connect("broken", func(c *command.Connect) { c.ReceiveMax = 2 * jobs })
 	r.routed(sub(ref, filters(1, jobQueue)...))

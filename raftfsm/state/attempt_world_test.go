@@ -15,7 +15,7 @@ import (
 // and a topic is with one worker at a time and is finished in order.
 func TestAttemptsAndOrderWhileWorkersChange(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := newWorld(t, 2, command.ShardSettings{Guarantees: true, Streams: true, FewExpired: true, FeatureLevel: 23})
+		w := newWorld(t, 2, command.ShardSettings{})
 		o := command.QueueOptions{DeliveryLimit: uint32(2 + w.draw("limit", 2)), Prefetch: uint32(2 + w.draw("prefetch", 4))}
 		w.shardOf(jobQueue).apply(queueCmd(command.Queue{
 			Op: command.QueueDeclare, Options: o, Partitions: uint16(w.draw("partitions", 3)), Strategy: command.ShareHashTopic,

@@ -11,7 +11,7 @@ import (
 
 // loggingRig returns a shard in which every filter is popular.
 func loggingRig(t *testing.T) *rig {
-	return newRig(t, state.Options{Settings: command.ShardSettings{CountDrops: true, Guarantees: true, BroadcastThreshold: 1}})
+	return newRig(t, state.Options{Settings: command.ShardSettings{BroadcastThreshold: 1}})
 }
 
 // park leaves an offline session with some subscriptions.

@@ -15,7 +15,7 @@ import (
 // They have one broadcast, which has attached those that went offline before the filters were popular.
 func offlineFleet(t tester, devices int) (*rig, []command.SessionRef) {
 	r := newRig(t, state.Options{Settings: command.ShardSettings{
-		CountDrops: true, Guarantees: true, BroadcastThreshold: 64, InboxMaxMessages: 1 << 30,
+		BroadcastThreshold: 64, InboxMaxMessages: 1 << 30,
 	}})
 	var refs []command.SessionRef
 	for i := range devices {

@@ -61,7 +61,7 @@ func TestBroadcastLogsAreInvisible(t *testing.T) {
 func newTwins(t *testing.T, seed uint64) *twins {
 	w := &twins{t: t, rnd: rand.New(rand.NewPCG(seed, 1))}
 	o := state.Options{Witness: fateTally{}, Settings: command.ShardSettings{
-		CountDrops: true, Guarantees: true, InboxOverflow: command.Overflow(1 + seed%3),
+		InboxOverflow:    command.Overflow(1 + seed%3),
 		InboxMaxMessages: []uint64{0, 30, 200, 0}[seed%4], InboxMaxBytes: []uint64{0, 0, 0, 3000}[seed%4],
 	}}
 	w.plain = newRig(t, o)

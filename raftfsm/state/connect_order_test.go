@@ -9,7 +9,7 @@ import (
 )
 
 func TestRecentConnectionsOutliveTheirSessions_I9(t *testing.T) {
-	r := newRig(t, state.Options{Settings: command.ShardSettings{Guarantees: true, FeatureLevel: 19}})
+	r := newRig(t, state.Options{})
 	late := func(node string, age uint32) func(*command.Connect) {
 		return func(c *command.Connect) {
 			c.Node, c.Since, c.ExpiryS, c.OpenedAt, c.AgeMS = node, 1, 0, 1e6-int64(age), age
@@ -41,11 +41,11 @@ func TestRecentConnectionsOutliveTheirSessions_I9(t *testing.T) {
 }
 
 func TestConnectionFromBeforeTheUpgradeCountsAsRecent_I9(t *testing.T) {
-	r := newRig(t, state.Options{Settings: command.ShardSettings{Guarantees: true, FeatureLevel: 18}})
+	r := newRig(t, optionsAt(18))
 	r.connect("a")
 	set := r.s.Settings()
 	set.FeatureLevel = 19
-	r.one(command.OK, command.AppendConfigure(nil, &command.Configure{Settings: set}))
+	r.one(command.OK, configureCmd(set))
 	for _, other := range []string{"b", "c"} {
 		if age := r.one(command.StaleEpoch, conn("a", func(c *command.Connect) { c.Since = 1 })).AgeMS; age > 1000 {
 			t.Errorf("a connection that was just made is %d ms old", age)

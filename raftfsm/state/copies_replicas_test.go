@@ -36,7 +36,7 @@ func TestSeparateCopiesKeepReplicasEqual_I20(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		set := command.ShardSettings{
 			InboxMaxMessages: 12, InboxMaxBytes: 20_000, InboxOverflow: command.Overflow(1 + seed%3),
-			BroadcastThreshold: 1, CountDrops: true, Guarantees: true,
+			BroadcastThreshold: 1,
 		}
 		hot, cold := newRig(t, state.Options{Settings: set}), newRig(t, state.Options{Settings: set, HotBytes: 1, HotOffline: 1})
 		var refs [3]command.SessionRef

@@ -19,7 +19,7 @@ func overlappingSubs() []command.Subscription {
 }
 
 func TestSeparateCopiesLastUntilTheNextConnect(t *testing.T) {
-	r := newRig(t, state.Options{HotBytes: 1, HotOffline: 1, Settings: command.ShardSettings{BroadcastThreshold: 1, CountDrops: true}})
+	r := newRig(t, state.Options{HotBytes: 1, HotOffline: 1, Settings: command.ShardSettings{BroadcastThreshold: 1}})
 	refs := []command.SessionRef{r.connect("a", separateCopies), r.connect("b", separateCopies)}
 	r.do(sub(refs[0], overlappingSubs()...), sub(refs[1], overlappingSubs()...), pub("a/b", "online", 2))
 	r.do(disc(refs[0], command.DisconnectNormal, 0), disc(refs[1], command.DisconnectNormal, 0))

@@ -10,11 +10,12 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/statetest"
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
 func newDelayedRig(t tester, level uint32) *rig {
-	r := newRig(t, state.Options{HotOffline: 2, Settings: command.ShardSettings{Guarantees: true, Streams: true, FeatureLevel: level}})
+	r := newRig(t, state.Options{HotOffline: 2, Settings: command.ShardSettings{FeatureLevel: level}})
 	r.createDelayed()
 	return r
 }
@@ -28,7 +29,7 @@ func tickWithFull(filters ...string) []byte {
 }
 
 func TestDueMessagesWaitOnlyForTheirOwnQueues(t *testing.T) {
-	r := newDelayedRig(t, 20)
+	r := newDelayedRig(t, statetest.CurrentLevel)
 	want := func(payloads string, full ...string) {
 		t.Helper()
 		r.now += 5000
@@ -59,7 +60,7 @@ func TestDueMessagesWaitOnlyForTheirOwnQueues(t *testing.T) {
 // One replica keeps everything in memory, and the other one restarts from its store.
 func TestHeldMessagesLeaveOnceAndInOrder(t *testing.T) {
 	for seed := range uint64(8) {
-		rng, hot, cold := rand.New(rand.NewPCG(seed, 0)), newDelayedRig(t, 20), newDelayedRig(t, 20)
+		rng, hot, cold := rand.New(rand.NewPCG(seed, 0)), newDelayedRig(t, statetest.CurrentLevel), newDelayedRig(t, statetest.CurrentLevel)
 		sent, got := map[string][]string{}, map[string][]string{}
 		for step := range 400 {
 			var cmds [][]byte

@@ -9,6 +9,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/statetest"
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
@@ -22,7 +23,7 @@ func (r *rig) confirmAfter(seq uint64) []state.Originated {
 }
 
 func TestUnavailableTargetDoesNotSlowOtherDelayedMessages(t *testing.T) {
-	r := newDelayedRig(t, 20)
+	r := newDelayedRig(t, statetest.CurrentLevel)
 	r.do(slices.Repeat([][]byte{toStreams("$delayed/1/down", "x")}, 200)...)
 	r.do(slices.Repeat([][]byte{toStreams("$delayed/5/up", "x")}, 4*256)...)
 	r.passTime(2000)
@@ -36,7 +37,7 @@ func TestUnavailableTargetDoesNotSlowOtherDelayedMessages(t *testing.T) {
 }
 
 func TestLargeDelayedMessagesForAnUnavailableTargetAreBounded(t *testing.T) {
-	r := newDelayedRig(t, 20)
+	r := newDelayedRig(t, statetest.CurrentLevel)
 	u, payload := &uploader{r: r, node: "n1", inc: 1}, payloadOf(512<<10, 1)
 	for range 57 {
 		u.send(toStreams("$delayed/1/down", "", large(u.upload(payload))))
@@ -57,7 +58,7 @@ func TestLargeDelayedMessagesForAnUnavailableTargetAreBounded(t *testing.T) {
 
 // A Tick and its confirmation take two log entries, so the parity of a Tick's index never changes here.
 func TestPartitionsWithHeldMessagesTakeTurns(t *testing.T) {
-	r := newRig(t, state.Options{Settings: command.ShardSettings{Guarantees: true, Streams: true, FeatureLevel: 20}})
+	r := newRig(t, state.Options{})
 	for _, tenant := range []string{"a", "b"} {
 		config := command.StreamConfig{ID: 1, Partitions: 1, Filter: router.DelayedFilter}
 		r.do(command.AppendStream(nil, &command.Stream{Tenant: tenant, Key: router.StreamKey(router.DelayedStream), Op: command.StreamCreate, Config: config}))
@@ -79,7 +80,7 @@ func TestPartitionsWithHeldMessagesTakeTurns(t *testing.T) {
 }
 
 func TestHeldMessagesFollowASplitARecoveryAndARestore_I46(t *testing.T) {
-	r := newRig(t, state.Options{HotOffline: 2, Settings: command.ShardSettings{Guarantees: true, Streams: true, FeatureLevel: 20}})
+	r := newRig(t, state.Options{HotOffline: 2})
 	r.createStream(router.DelayedStream, command.StreamConfig{Filter: router.DelayedFilter, Partitions: router.DelayedPartitions})
 	sent, got := map[string][]string{}, map[string][]string{}
 	for i := range 900 {
@@ -122,7 +123,6 @@ func TestDelayedBatchesGrowWithTheLimitsOfQueues(t *testing.T) {
 		1024: {InboxMaxMessages: 10_000_000, ShareMaxBytes: 256 << 20},
 		256:  {InboxMaxMessages: 10_000_000, ShareMaxMessages: 100},
 	} {
-		set.Guarantees, set.Streams, set.FeatureLevel = true, true, 20
 		r := newRig(t, state.Options{Settings: set})
 		r.createDelayed()
 		r.do(slices.Repeat([][]byte{toStreams("$delayed/1/a", "x")}, want+1)...)

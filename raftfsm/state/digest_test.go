@@ -25,7 +25,7 @@ func population(edit func(i int, cmd []byte) []byte) []func(*rig) {
 		command.AppendReceive(nil, &command.Receive{Ref: a, PacketID: 5, Message: msg("y", "in2", 2)}),
 		command.AppendRelease(nil, &command.Release{Ref: a, PacketID: 4}),
 		command.AppendPublish(nil, &command.Publish{Message: msg("x/o", "o", 1), Flags: command.ToInboxes, Origin: command.OriginKey{Shard: 2, Seq: 8, Low: 3}}),
-		command.AppendConfigure(nil, &command.Configure{Settings: command.ShardSettings{InboxMaxMessages: 1000}}),
+		configureCmd(command.ShardSettings{InboxMaxMessages: 1000}),
 		disc(b, command.DisconnectLost, 3),
 	}
 	var steps []func(*rig)
@@ -86,7 +86,7 @@ func TestDigestCoversEverything_I20(t *testing.T) {
 		"origin seq":      {14, command.AppendPublish(nil, &command.Publish{Message: msg("x/o", "o", 1), Flags: command.ToInboxes, Origin: command.OriginKey{Shard: 2, Seq: 9, Low: 3}})},
 		"origin low":      {14, command.AppendPublish(nil, &command.Publish{Message: msg("x/o", "o", 1), Flags: command.ToInboxes, Origin: command.OriginKey{Shard: 2, Seq: 8, Low: 4}})},
 		"origin shard":    {14, command.AppendPublish(nil, &command.Publish{Message: msg("x/o", "o", 1), Flags: command.ToInboxes, Origin: command.OriginKey{Shard: 3, Seq: 8, Low: 3}})},
-		"settings":        {15, command.AppendConfigure(nil, &command.Configure{Settings: command.ShardSettings{InboxMaxMessages: 1001}})},
+		"settings":        {15, configureCmd(command.ShardSettings{InboxMaxMessages: 1001})},
 		"disconnected":    {16, disc(b, command.DisconnectLost, 2)},
 	}
 	seen := map[[16]byte]string{}

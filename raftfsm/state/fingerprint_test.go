@@ -5,12 +5,10 @@ import (
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
 func TestFingerprintsAndPredecessors_I4_I19(t *testing.T) {
-	r := newRig(t, state.Options{})
-	r.routeAtReceive(true)
+	r := newRig(t, optionsAt(18))
 	a := r.connect("a")
 	receive := func(want command.ResultCode, pid, follows uint16, payload string) {
 		t.Helper()
@@ -20,7 +18,7 @@ func TestFingerprintsAndPredecessors_I4_I19(t *testing.T) {
 	}
 	receive(command.OK, 1, 9, "a") // like an older replica, the shard ignores both fields
 	receive(command.Duplicate, 1, 0, "x")
-	r.one(command.OK, command.AppendConfigure(nil, &command.Configure{Settings: command.ShardSettings{Guarantees: true, FeatureLevel: 19}}))
+	r.upgrade()
 	receive(command.Duplicate, 1, 0, "a")
 	receive(command.OK, 2, 1, "b")
 	r.wantOriginated("[a b]")

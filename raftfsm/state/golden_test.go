@@ -58,7 +58,7 @@ func checkGolden(t *testing.T, dir string) {
 	logFile, storeFile, sumFile := goldenFiles(dir)
 	want := read(t, sumFile)
 
-	r := newRig(t, state.Options{})
+	r := newBareRig(t, state.Options{})
 	for _, line := range strings.Fields(read(t, logFile)) {
 		e, err := hex.DecodeString(line)
 		if err != nil {
@@ -113,7 +113,7 @@ func read(t *testing.T, file string) string {
 // populate is the machine of the first log. Its ticks have rules 1.
 func populate(t *testing.T) *rig {
 	t.Helper()
-	r := newRig(t, state.Options{HotBytes: 1, HotOffline: 1})
+	r := newBareRig(t, state.Options{HotBytes: 1, HotOffline: 1})
 	for i, step := range population(nil) {
 		step(r)
 		if i == 8 {
@@ -130,7 +130,7 @@ func populate(t *testing.T) *rig {
 // populateShares is the machine of the second log.
 func populateShares(t *testing.T) *rig {
 	t.Helper()
-	r := newShareRig(t, state.Options{HotBytes: 1, HotOffline: 1})
+	r := &shareRig{rig: newBareRig(t, state.Options{HotBytes: 1, HotOffline: 1})}
 	set := command.ShardSettings{ShareStrategy: command.ShareHashTopic, RetainedExpiryS: 100}
 	r.one(command.OK, command.AppendConfigure(nil, &command.Configure{Settings: set}))
 	a, b := r.member("a", 2, room(2)), r.member("b", 1, room(1), transient)
@@ -159,7 +159,7 @@ func populateShares(t *testing.T) *rig {
 // populateAuthors is the machine of the third log.
 func populateAuthors(t *testing.T) *rig {
 	t.Helper()
-	r := newRig(t, state.Options{HotBytes: 1, HotOffline: 1})
+	r := newBareRig(t, state.Options{HotBytes: 1, HotOffline: 1})
 	r.one(command.OK, write("p", 9, "a", "lost"))
 	r.one(command.OK, recoverCmd(command.Recover{Epoch: 1 << 32}))
 	r.one(command.OK, write("forgotten", 3, "b", "1"))

@@ -16,7 +16,7 @@ func relayed(topic, payload string, qos byte, from command.OriginKey) []byte {
 
 func TestHandOverIsRelayedOnceAndNeverRefused_I1_I2(t *testing.T) {
 	r := newRig(t, state.Options{})
-	r.one(command.OK, command.AppendConfigure(nil, &command.Configure{Settings: command.ShardSettings{RetainedMaxPayload: 3}}))
+	r.one(command.OK, configureCmd(command.ShardSettings{RetainedMaxPayload: 3}))
 	r.one(command.Full, relayed("t", "client", 1, command.OriginKey{}))
 	will := relayed("t", "will", 1, command.OriginKey{Shard: 7, Seq: 40, Low: 40})
 	gate := r.one(command.OK, will).Gate
@@ -33,7 +33,7 @@ func TestHandOverIsRelayedOnceAndNeverRefused_I1_I2(t *testing.T) {
 
 func TestRetainedQoS0LeavesHalfOfAQueueAndSkipsOfflineSessions(t *testing.T) {
 	r := newRig(t, state.Options{})
-	r.one(command.OK, command.AppendConfigure(nil, &command.Configure{Settings: command.ShardSettings{InboxMaxMessages: 10}}))
+	r.one(command.OK, configureCmd(command.ShardSettings{InboxMaxMessages: 10}))
 	online, offline := r.connect("online"), r.connect("offline")
 	for _, ref := range []command.SessionRef{online, offline} {
 		r.one(command.OK, command.AppendSubscribe(nil, &command.Subscribe{Ref: ref, Subs: []command.Subscription{{Filter: "t", QoS: 1}}}))

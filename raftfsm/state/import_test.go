@@ -10,8 +10,8 @@ import (
 
 func importRig(t *testing.T, set command.ShardSettings) *rig {
 	r := newRig(t, state.Options{})
-	set.Guarantees, set.CountDrops, set.BroadcastThreshold = true, true, 1
-	r.one(command.OK, command.AppendConfigure(nil, &command.Configure{Settings: set}))
+	set.BroadcastThreshold = 1
+	r.one(command.OK, configureCmd(set))
 	return r
 }
 
@@ -145,7 +145,7 @@ func TestReceiptsAreBoundedAndEndWithTheirTenant(t *testing.T) {
 func inboundImport(t *testing.T) (*rig, command.Import) {
 	c := sessionImport(1, "old")
 	c.Username, c.Messages[0].State, c.Messages[0].PacketID = "u", command.ImportedInbound, 7
-	return importRig(t, command.ShardSettings{FeatureLevel: 21}), c
+	return importRig(t, command.ShardSettings{}), c
 }
 
 func TestImportedPublishIsNotOvertaken(t *testing.T) {
@@ -163,7 +163,7 @@ func TestImportedPublishIsNotOvertaken(t *testing.T) {
 func TestImportedPublishOutlastsAChangeOfSettings(t *testing.T) {
 	r, c := inboundImport(t)
 	r.imports(command.OK, c)
-	r.routeAtReceive(true)
+	r.upgrade()
 	r.wantOriginated("[]")
 	r.one(command.OK, command.AppendEndSession(nil, &command.EndSession{Key: key("a")}))
 	r.wantOriginated("[old]")

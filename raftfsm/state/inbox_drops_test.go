@@ -11,7 +11,7 @@ import (
 // TestClientIsToldWhatItLost: a connect says how many messages the inbox dropped, until the client has shown
 // that it heard.
 func TestClientIsToldWhatItLost(t *testing.T) {
-	set := command.ShardSettings{InboxMaxMessages: 3, InboxOverflow: command.OverflowDropOldest, CountDrops: true}
+	set := command.ShardSettings{InboxMaxMessages: 3, InboxOverflow: command.OverflowDropOldest}
 	r := newRig(t, state.Options{Settings: set})
 	v311 := func(c *command.Connect) { c.Version = 4 }
 	told := func(want uint64, edit ...func(*command.Connect)) command.SessionRef {
@@ -50,7 +50,7 @@ func TestClientIsToldWhatItLost(t *testing.T) {
 
 // TestDropsBecomeState_I20: replicas that have counted for themselves agree from the setting on.
 func TestDropsBecomeState_I20(t *testing.T) {
-	set := command.ShardSettings{InboxMaxMessages: 1, InboxOverflow: command.OverflowDropOldest}
+	set := command.ShardSettings{FeatureLevel: 5, InboxMaxMessages: 1, InboxOverflow: command.OverflowDropOldest}
 	r := newRig(t, state.Options{Settings: set})
 	a := r.connect("a")
 	r.one(command.OK, sub(a, filters(1, "x")...))
@@ -61,8 +61,7 @@ func TestDropsBecomeState_I20(t *testing.T) {
 	if err := other.Load(r.st); err != nil {
 		t.Fatal(err)
 	}
-	set.CountDrops = true
-	r.one(command.OK, command.AppendConfigure(nil, &command.Configure{Settings: set, KeepParked: true}))
+	r.upgrade()
 	r.one(command.OK, pub("x", "3", 1))
 	for i := other.Applied(); i < r.index; i++ {
 		if _, _, err := other.Apply(i+1, r.log[i]); err != nil {

@@ -55,7 +55,7 @@ func TestFillingInboxesAreNamed(t *testing.T) {
 	r.one(command.OK, command.AppendEndSession(nil, &command.EndSession{Key: key("c")}))
 	want("a 50% [a/#]")
 	set.InboxMaxMessages = 10
-	r.one(command.OK, command.AppendConfigure(nil, &command.Configure{Settings: set}))
+	r.one(command.OK, configureCmd(set))
 	want("a 80% [a/#], b 50% [b/#]")
 	m := r.member("m", 1, room(1))
 	r.publish(1, "1", "2", "3", "4", "5", "6", "7", "8", "9")

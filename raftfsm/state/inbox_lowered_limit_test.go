@@ -33,7 +33,7 @@ func TestLoweredLimit_I27(t *testing.T) {
 			}
 			_, was := publish(flags, small)
 			lowered := command.ShardSettings{InboxOverflow: command.OverflowDropOldest, InboxMaxMessages: 100, InboxMaxBytes: 8000}
-			r.one(command.OK, command.AppendConfigure(nil, &command.Configure{Settings: lowered}))
+			r.one(command.OK, configureCmd(lowered))
 			n, _ := publish(flags|command.DropFew, small)
 			if n < had-100 || n >= had {
 				t.Errorf("%s, cold %v: %d messages are left of %d after one publish", filter, cold, n, had)
@@ -64,7 +64,7 @@ func TestLoweredLimitInOlderLogs_I20(t *testing.T) {
 	for range 500 {
 		r.one(command.OK, pub("x", "p", 1))
 	}
-	r.one(command.OK, command.AppendConfigure(nil, &command.Configure{Settings: command.ShardSettings{InboxOverflow: command.OverflowDropOldest, InboxMaxMessages: 100}}))
+	r.one(command.OK, configureCmd(command.ShardSettings{InboxOverflow: command.OverflowDropOldest, InboxMaxMessages: 100}))
 	r.one(command.OK, pub("x", "p", 1))
 	if n := r.s.Stats().InboxMessages; n != 100 {
 		t.Errorf("%d messages are left", n)

@@ -28,7 +28,25 @@ type rig struct {
 	fx    state.Effects
 }
 
+// newRig returns a shard with today's rules, unless o.Settings.FeatureLevel names another level.
 func newRig(t tester, o state.Options) *rig {
+	t.Helper()
+	o.Settings = statetest.WithRules(o.Settings)
+	return newBareRig(t, o)
+}
+
+// optionsAt returns the options of a shard that has the rules of a feature level, and no limits.
+func optionsAt(level uint32) state.Options {
+	return state.Options{Settings: command.ShardSettings{FeatureLevel: level}}
+}
+
+// configureCmd replaces the settings of a shard. It chooses the rules as newRig does.
+func configureCmd(set command.ShardSettings) []byte {
+	return command.AppendConfigure(nil, &command.Configure{Settings: statetest.WithRules(set), KeepParked: true})
+}
+
+// newBareRig returns a shard with exactly these settings, as at the beginning of a stored log.
+func newBareRig(t tester, o state.Options) *rig {
 	t.Helper()
 	r := &rig{t: t, opts: o, st: statetest.NewMemStore(), now: 1_000_000}
 	r.s = state.NewShard(7, o)

@@ -58,7 +58,7 @@ func TestLaneRepeatedConnect(t *testing.T) {
 // A batch whose results are too large to keep is still applied only once, and its neighbours keep theirs.
 func TestLaneDoesNotKeepLargeResults(t *testing.T) {
 	r := newRig(t, state.Options{})
-	r.one(command.OK, command.AppendConfigure(nil, &command.Configure{Settings: command.ShardSettings{MaxKeptResults: 500}}))
+	r.one(command.OK, configureCmd(command.ShardSettings{MaxKeptResults: 500}))
 	a := r.connect("a")
 	r.one(command.OK, sub(a, filters(1, "x")...))
 	r.one(command.OK, sub(r.connect("big"), filters(1, strings.Repeat("f", 500))...))

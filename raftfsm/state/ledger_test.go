@@ -34,11 +34,11 @@ func checkTransfers(t tester, shards ...*state.Shard) {
 }
 
 func TestLedgerOpensWithExistingQueues(t *testing.T) {
-	r := newShareRig(t, state.Options{})
+	r := newShareRig(t, optionsAt(13))
 	a := r.member("a", 1, room(2))
 	r.publish(1, "1", "2", "3", "4")
 	r.commit(ack(a, 1, 1))
-	r.commit(command.AppendConfigure(nil, &command.Configure{Settings: command.ShardSettings{Guarantees: true}}))
+	r.commit(configureCmd(command.ShardSettings{}))
 	r.commit(ack(a, 2, 2))
 	r.restartCold()
 	want := state.Ledger{Entered: 3, TransferredIn: 1, TransferredOut: 1, Completed: 1, Queued: 2, Partial: true}

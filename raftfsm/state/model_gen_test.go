@@ -6,6 +6,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/statetest"
 )
 
 // The pools are small, so that random commands meet each other.
@@ -166,6 +167,7 @@ func (r *run) command() ([]byte, command.Result) {
 		return command.AppendDisconnect(nil, d), code(r.m.disconnectCmd(d))
 	case "receive":
 		c := &command.Receive{Ref: r.ref(), PacketID: uint16(rapid.IntRange(1, 3).Draw(r.t, "packet id")), Message: r.message()}
+		c.Fingerprint = rapid.Uint64Range(0, 2).Draw(r.t, "fingerprint")
 		return command.AppendReceive(nil, c), r.m.receive(c)
 	case "release":
 		c := &command.Release{Ref: r.ref(), PacketID: uint16(rapid.IntRange(1, 3).Draw(r.t, "packet id")), Gate: rapid.Bool().Draw(r.t, "gate")}
@@ -186,7 +188,10 @@ func (r *run) command() ([]byte, command.Result) {
 	case "configure":
 		c := &command.Configure{Settings: r.m.set}
 		c.Settings.InboxMaxMessages = rapid.SampledFrom([]uint64{0, 2, 6}).Draw(r.t, "max messages")
-		c.Settings.CountDrops = r.m.set.CountDrops || rapid.Bool().Draw(r.t, "count drops")
+		if rapid.IntRange(0, 7).Draw(r.t, "upgrade") == 7 {
+			c.Settings.FeatureLevel = statetest.CurrentLevel
+			c.Settings = statetest.WithRules(c.Settings)
+		}
 		r.m.set = c.Settings
 		r.m.originateStored()
 		for _, s := range r.m.sess {

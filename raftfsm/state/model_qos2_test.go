@@ -12,11 +12,18 @@ func (m *model) receive(c *command.Receive) command.Result {
 	if code != command.OK {
 		return command.Result{Code: code}
 	}
+	var fingerprint uint64
+	if m.set.FeatureLevel >= 19 {
+		fingerprint = c.Fingerprint
+	}
 	if i := slices.IndexFunc(s.inbound, func(in mInbound) bool { return in.pid == c.PacketID }); i >= 0 {
-		return command.Result{Code: command.Duplicate, Gate: s.inbound[i].origin}
+		if held := s.inbound[i].fingerprint; held == fingerprint || held == 0 || fingerprint == 0 {
+			return command.Result{Code: command.Duplicate, Gate: s.inbound[i].origin}
+		}
+		s.inbound = slices.Delete(s.inbound, i, i+1)
 	}
 	m.received++
-	s.inbound = append(s.inbound, mInbound{order: m.received, pid: c.PacketID, m: m.message(c.Message)})
+	s.inbound = append(s.inbound, mInbound{order: m.received, pid: c.PacketID, fingerprint: fingerprint, m: m.message(c.Message)})
 	m.originateStored()
 	return command.Result{Code: command.OK, Gate: s.inbound[len(s.inbound)-1].origin}
 }

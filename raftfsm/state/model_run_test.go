@@ -23,8 +23,13 @@ import (
 // one that never writes back, one that writes back and evicts everything at random
 // points, and one that is also restarted at random points. All must agree on results,
 // effects, inboxes, routes, retained and originated messages, and the machines on
-// the digest (I1 I2 I4 I6 I8 I9 I10 I12 I15 I19 I20).
-func TestModel(t *testing.T) { rapid.Check(t, runModel) }
+// the digest (I1 I2 I4 I6 I8 I9 I10 I12 I15 I19 I20). It starts at each released feature level
+// and at the current one, and may upgrade on the way.
+func TestModel(t *testing.T) {
+	for _, level := range statetest.Levels() {
+		t.Run(fmt.Sprint("level ", level), rapid.MakeCheck(func(t *rapid.T) { runHistory(t, level, false) }))
+	}
+}
 
 // FuzzModel is TestModel driven by the fuzzer.
 func FuzzModel(f *testing.F) { f.Fuzz(rapid.MakeFuzz(runModel)) }
@@ -55,29 +60,31 @@ type machineUnderTest struct {
 // TestModelWithBroadcastLogs starts with offline sessions that share filters. The model has no logs.
 func TestModelWithBroadcastLogs(t *testing.T) {
 	entries := 0
-	rapid.Check(t, func(t *rapid.T) { entries += runHistory(t, true).all[0].s.Stats().BroadcastEntries })
+	rapid.Check(t, func(t *rapid.T) {
+		level := max(drawLevel(t), 18) // the first release with broadcast logs
+		entries += runHistory(t, level, true).all[0].s.Stats().BroadcastEntries
+	})
 	if entries == 0 {
 		t.Error("no history has used a broadcast log")
 	}
 }
 
-func runModel(t *rapid.T) { runHistory(t, false) }
+func runModel(t *rapid.T) { runHistory(t, drawLevel(t), false) }
 
-func runHistory(t *rapid.T, fleet bool) *run {
-	set := command.ShardSettings{
+func runHistory(t *rapid.T, level uint32, fleet bool) *run {
+	set := statetest.WithRules(command.ShardSettings{
 		InboxMaxMessages:    rapid.SampledFrom([]uint64{0, 3, 8}).Draw(t, "max messages"),
 		InboxMaxBytes:       rapid.SampledFrom([]uint64{0, 0, 150}).Draw(t, "max bytes"),
 		InboxOverflow:       rapid.SampledFrom([]command.Overflow{1, 2, 2, 3}).Draw(t, "overflow"),
 		RetainedMaxMessages: rapid.SampledFrom([]uint64{0, 2}).Draw(t, "max retained"),
 		MaxSessionExpiryS:   rapid.SampledFrom([]uint32{0, 100}).Draw(t, "max expiry"),
 		MaxSubscriptions:    rapid.SampledFrom([]uint32{0, 0, 2}).Draw(t, "max subscriptions"),
-		CountDrops:          rapid.Bool().Draw(t, "count drops"),
-		Guarantees:          rapid.Bool().Draw(t, "guarantees"),
-	}
+		FeatureLevel:        level,
+	})
 	if fleet {
-		set.CountDrops, set.BroadcastThreshold = true, rapid.Uint32Range(1, 3).Draw(t, "broadcast threshold")
+		set.BroadcastThreshold = rapid.Uint32Range(1, 3).Draw(t, "broadcast threshold")
 	}
-	r := &run{t: t, m: newModel(set), now: 1_000_000, sn: rapid.Bool().Draw(t, "MQTT-SN")}
+	r := &run{t: t, m: newModel(set), now: 1_000_000, sn: level >= 12 && rapid.Bool().Draw(t, "MQTT-SN")}
 	r.m.limit = rapid.SampledFrom([]int{1, 2, 3, 1000}).Draw(t, "tick items")
 	if fleet { // which entries a Tick leaves for the next one depends on where they are stored
 		r.m.limit = 1000

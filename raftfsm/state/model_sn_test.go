@@ -38,6 +38,7 @@ func (s *mSession) end() int64 {
 func (m *model) noteLag(s *mSession, wall int64) {
 	if wall != 0 {
 		s.sn.lag = wall - m.clock
+		m.setWillLag(s, s.sn.lag)
 	}
 }
 
@@ -45,6 +46,7 @@ func (s *mSession) keepWill(encoded []byte) {
 	s.sn.kept, s.will, s.delay = nil, nil, 0
 	if len(encoded) > 0 {
 		s.sn.kept, s.will = encoded, &mMessage{encoded: encoded}
+		s.willLag = max(0, s.sn.lag)
 	}
 }
 

@@ -66,6 +66,7 @@ type mEntry struct {
 type mInbound struct {
 	order, origin uint64
 	pid           uint16
+	fingerprint   uint64
 	m             *mMessage
 }
 
@@ -82,7 +83,8 @@ type mSession struct {
 	will      *mMessage
 	delay     uint32
 	willDue   int64
-	cancelled bool // the owner's CONNECT has cancelled a will
+	willLag   int64 // from the clock of the shard to the time in the ID of the will
+	cancelled bool  // the owner's CONNECT has cancelled a will
 	subs      map[string]command.Subscription
 	inbox     []*mEntry
 	next      uint64
@@ -97,10 +99,11 @@ type mSession struct {
 }
 
 type mOrigin struct {
-	seq  uint64
-	key  command.SessionKey
-	m    *mMessage
-	will bool
+	seq     uint64
+	key     command.SessionKey
+	m       *mMessage
+	will    bool
+	expired bool // it is kept for the queues that turn expired jobs into dead letters
 }
 
 type mSource struct {
@@ -209,6 +212,9 @@ func (m *model) connect(c *command.Connect) command.Result {
 		}
 		for _, in := range s.inbound {
 			r.AwaitingRelease = append(r.AwaitingRelease, in.pid)
+			if m.set.FeatureLevel >= 19 {
+				r.Fingerprints = append(r.Fingerprints, in.fingerprint)
+			}
 		}
 	}
 	m.epoch++
@@ -222,6 +228,7 @@ func (m *model) connect(c *command.Connect) command.Result {
 	if c.HasWill {
 		d, _ := command.DecodeMessage(c.Will.Message)
 		s.will, s.delay = &mMessage{Message: d, encoded: c.Will.Message}, c.Will.DelayS
+		m.setWillLag(s, c.ConnectedAt-m.clock)
 	}
 	s.dupTo = s.sentTo
 	if c.HasWill && !c.SN && m.set.Guarantees {
@@ -292,8 +299,17 @@ func (m *model) fire(s *mSession) {
 	if m.set.Guarantees && s.everSN && w.Retain {
 		w.encoded = command.AppendWillEpoch(slices.Clone(w.encoded), s.epoch)
 	}
+	if m.set.WillIDs {
+		w.encoded = w.DeriveID(m.clock+s.willLag, 7, m.origin+1).Append(slices.Clone(w.encoded))
+	}
 	s.will = nil
-	m.originate(s.key, w, true)
+	m.originate(s.key, m.message(w.encoded), true)
+}
+
+func (m *model) setWillLag(s *mSession, lag int64) {
+	if s.willLag = 0; m.set.WillIDs {
+		s.willLag = max(0, lag)
+	}
 }
 
 func (m *model) originate(key command.SessionKey, mm *mMessage, will bool) {
@@ -668,7 +684,9 @@ func (m *model) nextDue() int64 {
 		}
 	}
 	for _, o := range m.origins {
-		add(o.m.expiresAt)
+		if !o.expired {
+			add(o.m.expiresAt)
+		}
 	}
 	for _, r := range m.retained {
 		add(r.expiresAt)

@@ -11,14 +11,14 @@ func (m *model) tick(wall int64) {
 	m.tickEntries()
 	m.tickSessions(wall)
 	n := 0
-	m.origins = slices.DeleteFunc(m.origins, func(o mOrigin) bool {
-		gone := m.expired(o.m.expiresAt) && n < m.limit
-		if gone {
+	for i := range m.origins {
+		if o := &m.origins[i]; !o.expired && m.expired(o.m.expiresAt) && n < m.limit {
 			n++
 			m.dropped.OriginExpired++
+			o.expired = true
 		}
-		return gone
-	})
+	}
+	m.origins = slices.DeleteFunc(m.origins, func(o mOrigin) bool { return o.expired && (o.m.QoS == 0 || m.set.FeatureLevel < 20) })
 	var due []mTopic
 	for k, r := range m.retained {
 		if m.expired(r.expiresAt) {

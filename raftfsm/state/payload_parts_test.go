@@ -170,7 +170,10 @@ func TestLargePayloadsModel(t *testing.T) {
 }
 
 func playPayloads(t *testing.T, rng *rand.Rand, logs bool) {
-	set := command.ShardSettings{CountDrops: logs, BroadcastThreshold: 1}
+	var set command.ShardSettings
+	if logs {
+		set.BroadcastThreshold = 1
+	}
 	r := newRig(t, state.Options{Settings: set, HotBytes: 1, HotOffline: 1})
 	twin := newRig(t, state.Options{Settings: set})
 	up := &uploader{r: r, node: "n1", inc: 1}

@@ -43,7 +43,7 @@ func (g *logGen) oneIn(n int) bool { return g.IntN(n) == 0 }
 func generateLogs(t *testing.T, seed int, level uint32, steps int) map[string]*pinnedLog {
 	g := &logGen{Rand: rand.New(rand.NewPCG(uint64(seed), 1)), level: level, now: 1_000_000, lanes: map[*rig]uint64{}}
 	g.tickItems = []int{10000, 3}[seed%2]
-	rigs := map[string]*rig{"first": newRig(t, state.Options{}), "restored": newRig(t, state.Options{})}
+	rigs := map[string]*rig{"first": newBareRig(t, state.Options{}), "restored": newBareRig(t, state.Options{})}
 	g.begin(rigs["first"])
 	for range 4 {
 		g.declare()
@@ -168,8 +168,8 @@ func (g *logGen) configure() {
 		InboxOverflow:       among(g, refuse, refuse, drop, drop, drop, command.OverflowEndSession),
 		RetainedMaxMessages: among[uint64](g, 0, 0, 3), RetainedExpiryS: among[uint32](g, 0, 20),
 		ShareStrategy: command.ShareStrategy(g.IntN(4)), InboxQoS0Offline: g.oneIn(2), FewExpired: true, CountDrops: g.level >= 6,
-		ShareReturnS: since[uint32](g, 13, 0, 1, 5), ShareMaxMessages: since[uint64](g, 13, 0, 6, 40),
-		KeptOverflow: since(g, 13, 0, drop), WillIDs: g.level >= 13, ClientEvents: since(g, 13, false, false, true),
+		ShareReturnS: since[uint32](g, 6, 0, 1, 5), ShareMaxMessages: since[uint64](g, 8, 0, 6, 40),
+		KeptOverflow: since(g, 8, 0, drop), WillIDs: g.level >= 8, ClientEvents: since(g, 13, false, false, true),
 		Guarantees: g.level >= 14, BroadcastThreshold: since[uint32](g, 16, 0, 1, 2, 2, 2), Streams: g.level >= 17,
 		DelayedMaxMessages: since[uint64](g, 17, 2, 100), FeatureLevel: since(g, 19, g.level),
 	}}))
@@ -234,7 +234,7 @@ func (g *logGen) disturb() {
 	case 2:
 		g.all(command.AppendDropTenant(nil, &command.DropTenant{ID: "t2"}))
 	case 3, 4, 5:
-		if g.level >= 13 {
+		if g.level >= 8 {
 			r.do(command.AppendEndShare(nil, &command.EndShare{Tenant: v.Tenant, Filter: v.Filter, Share: v.Number}))
 		}
 	default:

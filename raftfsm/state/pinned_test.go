@@ -51,6 +51,14 @@ func pinnedNumber(name string) int {
 
 func pinnedHash(text []byte) uint16 { return uint16(crc32.ChecksumIEEE(text)) }
 
+func TestEachReleasedLevelIsPinned(t *testing.T) {
+	for _, level := range statetest.Levels()[1:] {
+		if paths, err := filepath.Glob(fmt.Sprintf("testdata/pinned/*-level%d-*", level)); len(paths) == 0 {
+			t.Errorf("no log has feature level %d: %v", level, err)
+		}
+	}
+}
+
 func TestPinnedLogs(t *testing.T) {
 	eachPinnedLog(t, func(t *testing.T, l *pinnedLog) {
 		for mode := range pinnedModes {
@@ -149,7 +157,7 @@ func TestPinnedRecord(t *testing.T) {
 	case "hashes":
 		eachPinnedLog(t, func(t *testing.T, l *pinnedLog) { l.record(t, filepath.Base(t.Name())) })
 	case "logs":
-		levels := []uint32{5, 13, 18, 19, 19, 18, 19, 20, 20}
+		levels := []uint32{5, 13, 18, 19, 19, 18, 19, 20, 20, 8, 8, 24, 24}
 		for seed := range cmp.Or(pinnedNumber("PINNED_SEEDS"), len(levels)) {
 			level := levels[seed%len(levels)]
 			name := fmt.Sprintf("seed%03d-level%d", seed, level)

@@ -42,7 +42,7 @@ func TestQueueKeepsJobsInFlightThroughARecovery(t *testing.T) {
 }
 
 func TestQueueTimeoutSurvivesReconnects(t *testing.T) {
-	r := newQueueRig(t, command.QueueOptions{AckTimeoutS: 10}, "a", "b")
+	r := newLegacyQueueRig(t, command.QueueOptions{AckTimeoutS: 10}, "a", "b")
 	for range 2 { // the first reconnect gets the whole timeout again
 		ref := r.worker("w")
 		r.wantKicks(9000, 0)
@@ -53,7 +53,7 @@ func TestQueueTimeoutSurvivesReconnects(t *testing.T) {
 }
 
 func TestQueueSendsASuspectAfterOrdinaryMessages(t *testing.T) {
-	r := newQueueRig(t, command.QueueOptions{DeliveryLimit: 1})
+	r := newLegacyQueueRig(t, command.QueueOptions{DeliveryLimit: 1})
 	ref := r.worker("w")
 	r.routed(sub(ref, filters(2, "config")...), pub("config", "c", 2))
 	r.submit("bad")
@@ -66,7 +66,7 @@ func TestQueueSendsASuspectAfterOrdinaryMessages(t *testing.T) {
 }
 
 func TestQueueWaitsForABusyWorker(t *testing.T) {
-	r := newQueueRig(t, command.QueueOptions{DeliveryLimit: 3}, "long", "b")
+	r := newLegacyQueueRig(t, command.QueueOptions{DeliveryLimit: 3}, "long", "b")
 	busy := r.serialWorker("busy")
 	r.routed(closedBy(r.serialWorker("broken"), "network", 1))
 	ref := r.serialWorker("broken")
@@ -92,7 +92,7 @@ func TestQueueCountsFailuresOfAJobThatFitsNoProvenWorker(t *testing.T) {
 
 func TestQueueBoundsItsFailedJobs(t *testing.T) {
 	const jobs = 1100
-	r := newQueueRig(t, command.QueueOptions{AckTimeoutS: 10})
+	r := newLegacyQueueRig(t, command.QueueOptions{AckTimeoutS: 10})
 	r.routed(slices.Repeat([][]byte{toStreams("job", "x")}, jobs)...)
 	for range jobs {
 		ref := r.connect("broken", transient, room(1))
@@ -107,7 +107,7 @@ func TestQueueBoundsItsFailedJobs(t *testing.T) {
 }
 
 func TestQueueConfirmsADisconnectWithANewConnection(t *testing.T) {
-	r := newQueueRig(t, command.QueueOptions{DeliveryLimit: 1})
+	r := newLegacyQueueRig(t, command.QueueOptions{DeliveryLimit: 1})
 	first, second, third := r.worker("first"), r.worker("second"), r.worker("third")
 	r.submit("a", "b", "c")
 	r.routed(ack(first, 1, 1), ack(second, 1, 1), ack(third, 1, 1))
@@ -125,7 +125,7 @@ func TestQueueConfirmsADisconnectWithANewConnection(t *testing.T) {
 }
 
 func TestQueueRetestIgnoresTheCrashOfABrokenWorker(t *testing.T) {
-	r := newQueueRig(t, command.QueueOptions{DeliveryLimit: 1})
+	r := newLegacyQueueRig(t, command.QueueOptions{DeliveryLimit: 1})
 	first, second, third := r.worker("first"), r.worker("second"), r.worker("third")
 	r.submit("a", "b", "c")
 	r.routed(ack(first, 1, 1), ack(second, 1, 1), ack(third, 1, 1))
@@ -141,7 +141,7 @@ func TestQueueRetestIgnoresTheCrashOfABrokenWorker(t *testing.T) {
 }
 
 func TestQueueRetestWaitsForTheBacklogOfAPartitionedQueue(t *testing.T) {
-	r := newStreamRig(t)
+	r := newRig(t, optionsAt(18))
 	r.routed(queueCmd(command.Queue{Op: command.QueueDeclare, Partitions: 2, Options: command.QueueOptions{DeliveryLimit: 1}}))
 	first, second := r.worker("first"), r.worker("second")
 	r.submit("a", "b")

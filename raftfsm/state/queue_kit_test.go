@@ -21,7 +21,15 @@ func closedBy(ref command.SessionRef, cause string, sentTo uint64) []byte {
 }
 
 func newQueueRig(t tester, o command.QueueOptions, jobs ...string) *rig {
-	r := newStreamRig(t)
+	return newStreamRig(t).withQueue(o, jobs)
+}
+
+// newLegacyQueueRig returns a queue with the rules of 0.4.0.
+func newLegacyQueueRig(t tester, o command.QueueOptions, jobs ...string) *rig {
+	return newRig(t, state.Options{HotOffline: 2, Settings: command.ShardSettings{FeatureLevel: 18}}).withQueue(o, jobs)
+}
+
+func (r *rig) withQueue(o command.QueueOptions, jobs []string) *rig {
 	r.routed(queueCmd(command.Queue{Op: command.QueueDeclare, Options: o}))
 	r.submit(jobs...)
 	return r

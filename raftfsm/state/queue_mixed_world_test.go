@@ -9,6 +9,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/statetest"
 )
 
 // queueWorld mixes a declared queue with operators, limits, ordinary subscriptions and a slow network.
@@ -21,10 +22,9 @@ type queueWorld struct {
 func TestQueueLosesNothingWhenFeaturesMeet(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		set := drawSettings(t)
-		set.Guarantees, set.Streams, set.KeptOverflow = true, true, command.OverflowRefuse
-		set.FeatureLevel = rapid.SampledFrom([]uint32{23, 20, 0}).Draw(t, "level")
+		set.KeptOverflow = command.OverflowRefuse
+		set.FeatureLevel = rapid.SampledFrom([]uint32{statetest.CurrentLevel, 24, 20, 18}).Draw(t, "level")
 		w := queueWorld{newWorld(t, 2, set), map[string]bool{}}
-		w.guarantees = true
 		o := w.options()
 		w.shardOf(jobQueue).apply(queueCmd(command.Queue{Op: command.QueueDeclare, Options: o, Partitions: uint16(w.draw("partitions", 3)), Strategy: w.strategy()}))
 		w.carry()
@@ -33,8 +33,8 @@ func TestQueueLosesNothingWhenFeaturesMeet(t *testing.T) {
 		}
 		for range 60 {
 			if w.draw("upgrade", 30) == 29 { // one shard at a time
-				set.FeatureLevel = 23
-				w.shards[w.draw("shard", 2)].apply(command.AppendConfigure(nil, &command.Configure{Settings: set}))
+				set.FeatureLevel = statetest.CurrentLevel
+				w.shards[w.draw("shard", 2)].apply(configureCmd(set))
 			}
 			w.disturb(&o)
 			w.serve(w.clients[w.draw("client", 3)], w.draw("outcome", 11))

@@ -23,7 +23,7 @@ func TestQueueOutlivesMembersAndTheirTerms(t *testing.T) {
 }
 
 func TestQueueCountsOnlyFailuresAlone(t *testing.T) {
-	r := newQueueRig(t, command.QueueOptions{DeliveryLimit: 1}, "a", "bad", "c")
+	r := newLegacyQueueRig(t, command.QueueOptions{DeliveryLimit: 1}, "a", "bad", "c")
 	ref := r.worker("w")
 	r.routed(closedBy(ref, "network", r.wantJobs(ref, "a", "bad", "c")))
 	for _, cause := range []string{"drain", "unavailable", "takeover", "ack_timeout"} {
@@ -42,7 +42,7 @@ func TestQueueCountsOnlyFailuresAlone(t *testing.T) {
 }
 
 func TestQueueTimeout(t *testing.T) {
-	r := newStreamRig(t)
+	r := newRig(t, optionsAt(18))
 	ref := r.worker("w")
 	r.submit("a", "b", "c", "d")
 	r.routed(queueCmd(command.Queue{Op: command.QueueDeclare, Options: command.QueueOptions{AckTimeoutS: 10}}))
@@ -64,7 +64,7 @@ func TestQueueTimeout(t *testing.T) {
 }
 
 func TestQueueDistrustsAWorkerThatNeverAcknowledges(t *testing.T) {
-	r := newQueueRig(t, command.QueueOptions{AckTimeoutS: 10, DeliveryLimit: 1}, "a")
+	r := newLegacyQueueRig(t, command.QueueOptions{AckTimeoutS: 10, DeliveryLimit: 1}, "a")
 	for range 3 {
 		ref := r.worker("hung")
 		r.wantKicks(1000, 0)
@@ -84,7 +84,7 @@ func TestQueueFullOfDeadLettersLosesNothing(t *testing.T) {
 	r := newQueueRig(t, command.QueueOptions{DeadLetterExpired: true, DeadLetterOverflow: true})
 	set := r.s.Settings()
 	set.ShareMaxMessages = 2
-	r.routed(command.AppendConfigure(nil, &command.Configure{Settings: set}), toStreams("job", "a", expiry(1)))
+	r.routed(configureCmd(set), toStreams("job", "a", expiry(1)))
 	r.passTime(1000)
 	wantRefusal := func(want bool) {
 		t.Helper()

@@ -8,13 +8,14 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/statetest"
 )
 
 // Below feature level 20, jobs that hang a worker and jobs that make it exit can keep each other's failures from
 // counting. Whatever those rules leave behind, every job ends soon after the level rises.
 func TestUpgradeEndsTheRetriesOfBadJobs(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		set := command.ShardSettings{Guarantees: true, Streams: true, FewExpired: true}
+		set := command.ShardSettings{FeatureLevel: 18}
 		w := newWorld(t, 2, set)
 		w.shardOf(jobQueue).apply(queueCmd(command.Queue{
 			Op: command.QueueDeclare, Partitions: uint16(w.draw("partitions", 4)), Strategy: command.ShareStrategy(w.draw("strategy", 4)),
@@ -35,10 +36,10 @@ func TestUpgradeEndsTheRetriesOfBadJobs(t *testing.T) {
 			}
 		}
 		got, upgradeAt := map[string]string{}, w.draw("upgrade", 40)
-		set.FeatureLevel = 24
+		set.FeatureLevel = statetest.CurrentLevel
 		for round := 0; w.collectDead(got) > 0; round++ {
 			if i := round - upgradeAt; i >= 0 && i < len(w.shards) {
-				w.shards[i].apply(command.AppendConfigure(nil, &command.Configure{Settings: set}))
+				w.shards[i].apply(configureCmd(set))
 			} else if i > 200 {
 				t.Fatalf("of %v, only %v have ended", jobs, got)
 			}

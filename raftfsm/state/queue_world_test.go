@@ -2,7 +2,6 @@ package state_test
 
 import (
 	"fmt"
-	"maps"
 	"strings"
 	"testing"
 
@@ -10,6 +9,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/statetest"
 )
 
 // jobWorker crashes, hangs or sends DISCONNECT at a job whose payload says so. A hung worker hangs at every job.
@@ -59,63 +59,6 @@ func (k *jobWorker) step(outcome map[string]string) {
 	}
 }
 
-// Every good job is done and every bad one becomes a dead letter, through restarts, node failures and restores.
-func TestQueueJobsAreDoneOrDead(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		w := newWorld(t, 2, command.ShardSettings{Guarantees: true, Streams: true, FewExpired: true})
-		w.shardOf(jobQueue).apply(queueCmd(command.Queue{
-			Op: command.QueueDeclare, Partitions: uint16(w.draw("partitions", 4)), Strategy: command.ShareStrategy(w.draw("strategy", 4)),
-			Options: command.QueueOptions{AckTimeoutS: 3, DeliveryLimit: uint32(1 + w.draw("limit", 2))},
-		}))
-		w.carry()
-		var workers []*jobWorker
-		kinds, quota := []string{"ok", "ok", "ok", "crash", "exit", "hang"}, w.draw("quota", 3)
-		if quota > 0 { // a hang counts only on a connection that has done a job and would do another
-			kinds = kinds[:5]
-		}
-		for i := range 1 + w.draw("workers", 3) {
-			workers = append(workers, &jobWorker{
-				w: w, ref: command.SessionRef{SessionKey: key(fmt.Sprint("w", i))}, hung: i == 1, quota: quota,
-				expiryS: uint32(3600 * w.draw("persistent", 2)), window: uint16(1 + w.draw("window", 5)),
-			})
-		}
-		want, got := map[string]string{}, map[string]string{}
-		submit := func(kind, outcome string) {
-			job := fmt.Sprint(kind, len(want))
-			want[job] = outcome
-			for _, sh := range w.shards {
-				sh.apply(toStreams("job/"+job, job, func(m *command.Message) { m.QoS = 2 }))
-			}
-		}
-		for range 6 {
-			kind := w.draw("job", len(kinds))
-			submit(kinds[kind], []string{"done", "dead"}[kind/3])
-		}
-		for round := 1; w.collectDead(got) > 0; round++ {
-			switch fault := w.draw("fault", 12); {
-			case round > 1000:
-				t.Fatalf("no end: got %v, want %v", got, want)
-			case round%40 == 0: // only a worker that has done a job can show that another one hangs
-				submit("ok", "done")
-			case round < 20 && fault == 10:
-				w.kill("n1")
-				w.carry()
-			case round < 20 && fault == 11:
-				w.guarantees = true
-				w.restore()
-			}
-			for _, k := range workers {
-				k.step(got)
-			}
-			w.carry()
-			w.tick(1000)
-		}
-		if !maps.Equal(got, want) {
-			t.Fatalf("got %v, want %v", got, want)
-		}
-	})
-}
-
 // carry is settle without the check that no message waits beside an idle member, which a resting one does.
 func (w *world) carry() {
 	for again := true; again; {
@@ -156,7 +99,7 @@ func (w *world) collectDead(outcome map[string]string) (queued uint64) {
 // The world compares a replica in memory with one that restarts, and checks the ledger, after every command.
 func TestQueueOperationsDoNotDependOnStorage(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := newWorld(t, 2, command.ShardSettings{Guarantees: true, Streams: true, FewExpired: true, ShareMaxMessages: 4, FeatureLevel: rapid.SampledFrom([]uint32{20, 0}).Draw(t, "level")})
+		w := newWorld(t, 2, command.ShardSettings{ShareMaxMessages: 4, FeatureLevel: rapid.SampledFrom([]uint32{statetest.CurrentLevel, 24, 18}).Draw(t, "level")})
 		sh := w.shardOf(jobQueue)
 		k := &jobWorker{w: w, ref: command.SessionRef{SessionKey: key("w")}, window: 2, expiryS: uint32(5 * w.draw("persistent", 2))}
 		options := command.QueueOptions{DeliveryLimit: 1, DeadLetterExpired: true, DeadLetterOverflow: true, DedupWindowS: 2}

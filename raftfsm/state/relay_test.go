@@ -6,6 +6,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/statetest"
 )
 
 func (r *rig) receiveQoS2(want command.ResultCode, ref command.SessionRef, pid uint16, payload string) uint64 {
@@ -13,8 +14,11 @@ func (r *rig) receiveQoS2(want command.ResultCode, ref command.SessionRef, pid u
 	return r.one(want, command.AppendReceive(nil, &command.Receive{Ref: ref, PacketID: pid, Message: msg("t", payload, 2)})).Gate
 }
 
-func (r *rig) routeAtReceive(on bool) {
-	r.one(command.OK, command.AppendConfigure(nil, &command.Configure{Settings: command.ShardSettings{Guarantees: on}}))
+// upgrade gives the shard today's rules.
+func (r *rig) upgrade() {
+	set := r.s.Settings()
+	set.FeatureLevel = statetest.CurrentLevel
+	r.one(command.OK, configureCmd(set))
 }
 
 // wantOriginated checks the payloads of the originated messages, after a write-back and a restart.
@@ -32,12 +36,12 @@ func (r *rig) wantOriginated(want string) {
 }
 
 func TestStoredQoS2IsOriginatedAtTheUpgrade_I4_I19(t *testing.T) {
-	r := newRig(t, state.Options{})
+	r := newRig(t, optionsAt(13))
 	a, b := r.connect("a"), r.connect("b")
 	r.receiveQoS2(command.OK, b, 1, "first")
 	r.receiveQoS2(command.OK, a, 1, "second")
 	r.wantOriginated("[]")
-	r.routeAtReceive(true)
+	r.upgrade()
 	gate := r.receiveQoS2(command.OK, a, 2, "third")
 	r.wantOriginated("[first second third]")
 	if again := r.receiveQoS2(command.Duplicate, a, 2, "third"); gate != 3 || again != gate {
@@ -49,9 +53,8 @@ func TestStoredQoS2IsOriginatedAtTheUpgrade_I4_I19(t *testing.T) {
 }
 
 func TestRestoreAndRecoveryFreePacketIDs_I1_I19(t *testing.T) {
-	for _, oldData := range []bool{true, false} {
-		recovered, restored := newRig(t, state.Options{}), newRig(t, state.Options{})
-		recovered.routeAtReceive(!oldData)
+	for _, level := range statetest.Levels() {
+		recovered, restored := newRig(t, optionsAt(level)), newRig(t, state.Options{})
 		recovered.receiveQoS2(command.OK, recovered.connect("c"), 1, "old")
 		recovered.writeBack()
 		b := backupOf(t, recovered.s, recovered.st)
@@ -64,7 +67,7 @@ func TestRestoreAndRecoveryFreePacketIDs_I1_I19(t *testing.T) {
 		restored.one(command.OK, step(command.RestoreOpen))
 		for _, r := range []*rig{recovered, restored} {
 			r.wantOriginated("[old]")
-			r.routeAtReceive(true)
+			r.upgrade()
 			r.receiveQoS2(command.OK, r.connect("c"), 1, "new")
 			r.wantOriginated("[old new]")
 		}
@@ -73,7 +76,7 @@ func TestRestoreAndRecoveryFreePacketIDs_I1_I19(t *testing.T) {
 
 func TestRelayedMessageIsQueuedOnceOrRefusedWhole_I2_I14(t *testing.T) {
 	r := newRig(t, state.Options{})
-	r.one(command.OK, command.AppendConfigure(nil, &command.Configure{Settings: command.ShardSettings{RetainedMaxMessages: 1}}))
+	r.one(command.OK, configureCmd(command.ShardSettings{RetainedMaxMessages: 1}))
 	ref := r.connect("sub")
 	r.one(command.OK, command.AppendSubscribe(nil, &command.Subscribe{Ref: ref, Subs: []command.Subscription{{Filter: "#", QoS: 2}}}))
 	retain := func(m *command.Message) { m.Retain = true }

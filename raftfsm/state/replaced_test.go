@@ -12,7 +12,7 @@ import (
 // has lost its node.
 func TestReplacedConnectionsOutliveTheSession_I9(t *testing.T) {
 	for _, expiry := range []uint32{0, 60} {
-		r := newRig(t, state.Options{Settings: command.ShardSettings{Guarantees: true}})
+		r := newRig(t, state.Options{})
 		on := func(node string) func(*command.Connect) {
 			return func(c *command.Connect) { c.Node, c.Incarnation, c.ExpiryS = node, 1, expiry }
 		}

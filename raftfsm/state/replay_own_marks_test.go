@@ -8,14 +8,14 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/statetest"
 )
 
 // TestReplayKeepsItsOwnMarks checks that a horizon survives a restart and a SUBSCRIBE to another filter.
 func TestReplayKeepsItsOwnMarks(t *testing.T) {
 	marks := []command.Mark{{Shard: 1, ID: 300}}
-	for on, want := range map[bool]map[string][]command.Mark{false: nil, true: {"x": marks}} {
-		r := newRig(t, state.Options{})
-		r.one(command.OK, command.AppendConfigure(nil, &command.Configure{Settings: command.ShardSettings{Guarantees: on}}))
+	for level, want := range map[uint32]map[string][]command.Mark{13: nil, statetest.CurrentLevel: {"x": marks}} {
+		r := newRig(t, optionsAt(level))
 		a := r.connect("a")
 		r.one(command.OK, subReplay(a, filters(2, "x", "y")...))
 		r.one(command.OK, command.AppendReplay(nil, &command.Replay{Ref: a, Marks: marks}))
@@ -37,7 +37,7 @@ func TestSubscribeIsRefusedIfAQoS2ReplayWouldLoseItsMarks_I2(t *testing.T) {
 		replays   int
 		qos, want byte
 	}{{64, 2, 1}, {65, 1, 1}, {65, 2, 0x97}} {
-		r := newRig(t, state.Options{Settings: command.ShardSettings{Guarantees: true}})
+		r := newRig(t, state.Options{})
 		a := r.connect("a")
 		for i := range c.replays {
 			r.one(command.OK, subReplay(a, filters(c.qos, strconv.Itoa(i))...))

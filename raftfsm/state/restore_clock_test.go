@@ -10,7 +10,7 @@ import (
 // restoredAfter restores a backup of r that is age ms old into a shard whose clock is ahead by so many ms.
 func (r *rig) restoredAfter(age, ahead int64) *rig {
 	r.writeBack()
-	b, to := backupOf(r.t, r.s, r.st), newStreamRig(r.t)
+	b, to := backupOf(r.t, r.s, r.st), newRig(r.t, r.opts)
 	to.now = r.now + age + ahead
 	b.stage(to, 5)
 	to.one(command.OK, command.AppendRestore(nil, &command.Restore{
@@ -57,7 +57,7 @@ func TestRestoreCountsOnlyTheAgeOfTheBackup_I12(t *testing.T) {
 }
 
 func TestRestorePostponesAnAckTimeout(t *testing.T) {
-	r := newQueueRig(t, command.QueueOptions{AckTimeoutS: 10}, "a")
+	r := newLegacyQueueRig(t, command.QueueOptions{AckTimeoutS: 10}, "a")
 	r.wantJobs(r.worker("w"), "a")
 	r = r.restoredAfter(60_000, 0)
 	r.routeToSelf()

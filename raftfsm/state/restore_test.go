@@ -155,8 +155,8 @@ func TestRestoreBringsEverythingBack(t *testing.T) {
 	if on, _ := dst.s.Session(key("on")); on.ExpiresAt-dst.now != 3600_000 || on.Inbound != 1 || !on.HasWill {
 		t.Errorf("the session that was connected: %+v", on)
 	}
-	// Its fleeting neighbour's will went out, and what was released is still to go.
-	if o := dst.s.Origins(0, 10); len(o) != 2 || !o[1].Will {
+	// Its fleeting neighbour's will went out, and both QoS 2 messages are still to go.
+	if o := dst.s.Origins(0, 10); len(o) != 3 || !o[2].Will {
 		t.Errorf("originated: %+v", o)
 	}
 	dst.one(command.Duplicate, command.AppendPublish(nil, &command.Publish{Message: msg("t/o", "o", 1), Flags: command.ToInboxes, Origin: command.OriginKey{Shard: 3, Seq: 5, Low: 4}}))
@@ -283,7 +283,7 @@ func (r *run) restore() {
 		}
 	}
 	// A shard keeps the settings of its own cluster; here they are the same.
-	cmds := [][]byte{command.AppendConfigure(nil, &command.Configure{Settings: r.m.set}), step(command.RestoreBegin)}
+	cmds := [][]byte{configureCmd(r.m.set), step(command.RestoreBegin)}
 	cmds = append(cmds, b.chunks(rapid.IntRange(1, 20).Draw(r.t, "chunk"))...)
 	for _, cmd := range append(cmds, b.load(), step(command.RestoreOpen)) {
 		r.index++
@@ -325,6 +325,7 @@ func (m *model) sever(now int64) {
 	for _, s := range m.byAge() {
 		m.epoch++
 		s.epoch = m.epoch
+		s.willLag = max(0, s.willLag-(m.clock-was))
 		m.rewind(s, m.clock-was)
 		switch {
 		case s.owner != nil:

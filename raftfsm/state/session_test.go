@@ -113,7 +113,8 @@ func TestSessionPresent_I10(t *testing.T) {
 	res = r.one(command.OK, conn("a"))
 	want := command.Result{
 		Code: command.OK, Present: true, Epoch: res.Epoch, ExpiryS: 3600, Index: r.index, AwaitingRelease: []uint16{9},
-		Subs: []command.Subscription{{Filter: "x", QoS: 1, ID: 7, RetainAsPublished: true}},
+		Fingerprints: []uint64{0},
+		Subs:         []command.Subscription{{Filter: "x", QoS: 1, ID: 7, RetainAsPublished: true}},
 	}
 	if d := cmp.Diff(want, res); d != "" {
 		t.Fatal(d)
@@ -349,6 +350,9 @@ func TestInboundQoS2_I2_I19(t *testing.T) {
 		return command.AppendRelease(nil, &command.Release{Ref: ref, PacketID: pid})
 	}
 	r.one(command.OK, receive(a, 5))
+	if !r.fx.Origins {
+		t.Fatal("nobody is told of an originated message")
+	}
 	r.one(command.Duplicate, receive(a, 5))
 	r.one(command.UnknownPacket, release(a, 6))
 	r.writeBack()
@@ -356,14 +360,11 @@ func TestInboundQoS2_I2_I19(t *testing.T) {
 	r.one(command.Duplicate, receive(a, 5))
 	r.restart()
 	r.one(command.OK, release(a, 5))
-	if !r.fx.Origins {
-		t.Fatal("nobody is told of an originated message")
-	}
 	r.one(command.UnknownPacket, release(a, 5))
 	r.one(command.OK, receive(a, 5)) // the id is free for a new message
 	r.one(command.Invalid, receive(a, 0))
 	got := r.s.Origins(0, 10)
-	if len(got) != 1 || got[0].Flags != command.ToInboxes|command.ToShares|command.ToRetained || got[0].Seq != 1 || r.s.OriginLow() != 1 {
+	if len(got) != 2 || got[0].Flags != command.ToInboxes|command.ToShares|command.ToRetained|command.HandOver || got[0].Seq != 1 || r.s.OriginLow() != 1 {
 		t.Fatalf("originated %+v", got)
 	}
 	r.writeBack()
@@ -371,8 +372,8 @@ func TestInboundQoS2_I2_I19(t *testing.T) {
 	done := command.AppendOriginDone(nil, &command.OriginDone{Seqs: []command.Range{{From: 1, To: 1}}})
 	r.one(command.OK, done)
 	r.one(command.OK, done)
-	if len(r.s.Origins(0, 10)) != 0 || r.s.OriginLow() != 2 {
-		t.Fatal("originated messages are left")
+	if len(r.s.Origins(0, 10)) != 1 || r.s.OriginLow() != 2 {
+		t.Fatal("the first originated message is left")
 	}
 	// What was acknowledged with PUBREC is not lost with its session (I1).
 	r.one(command.OK, command.AppendEndSession(nil, &command.EndSession{Key: a.SessionKey}))

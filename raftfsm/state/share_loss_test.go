@@ -9,7 +9,7 @@ import (
 )
 
 func newLedgerRig(t *testing.T, by command.ShareStrategy) *shareRig {
-	set := command.ShardSettings{Guarantees: true, ShareReturnS: 30, ShareStrategy: by}
+	set := command.ShardSettings{ShareReturnS: 30, ShareStrategy: by}
 	return newShareRig(t, state.Options{HotBytes: 1, HotOffline: 1, Settings: set})
 }
 
@@ -178,7 +178,7 @@ func TestAbsentMemberDoesNotBlockTheQueue(t *testing.T) {
 
 func TestAbsentMemberLeavesRoomToParkForABusyOne(t *testing.T) {
 	served := func(waiting int) string {
-		r := newShareRig(t, state.Options{Settings: command.ShardSettings{Guarantees: true, ShareStrategy: command.ShareHashTopic}})
+		r := newShareRig(t, state.Options{Settings: command.ShardSettings{ShareStrategy: command.ShareHashTopic}})
 		free, big := r.member("free", 1, room(20)), r.member("big", 1)
 		r.commit(disc(big, command.DisconnectNormal, 0))
 		r.publish(1, "large")

@@ -218,7 +218,7 @@ func TestStrategyChangeOfABusyShare_I20(t *testing.T) {
 		r.carry()
 	}
 	r.writeBack()
-	r.one(command.OK, command.AppendConfigure(nil, &command.Configure{KeepParked: true}))
+	r.one(command.OK, configureCmd(command.ShardSettings{}))
 	r.writeBack()
 	wentOn := r.s
 	r.restart()
@@ -236,7 +236,7 @@ func TestStrategyChangeOfABusyShare_I20(t *testing.T) {
 // the shard busy until all of that is dropped, and gets what is behind it (I16).
 func TestExpiredInFrontOfAShare_I27(t *testing.T) {
 	for _, cold := range []bool{false, true} {
-		r := newShareRig(t, state.Options{HotBytes: 1, HotOffline: 1, Settings: command.ShardSettings{FewExpired: true}})
+		r := newShareRig(t, state.Options{HotBytes: 1, HotOffline: 1})
 		const atOnce, expired = 10, 100
 		state.SetTickItems(r.s, atOnce)
 		a := r.member("a", 1)
@@ -270,7 +270,7 @@ func TestExpiredInFrontOfAShare_I27(t *testing.T) {
 // TestParkedExpire_I16: when so much is parked for a member that hangs that nothing else is handed out, and
 // it expires, the others get what waits behind it, although nothing else happens in the share.
 func TestParkedExpire_I16(t *testing.T) {
-	r := newShareRig(t, state.Options{Settings: command.ShardSettings{ShareStrategy: command.ShareHashTopic, FewExpired: true}})
+	r := newShareRig(t, state.Options{Settings: command.ShardSettings{ShareStrategy: command.ShareHashTopic}})
 	hangs, idle := r.member("a", 1, room(1)), r.member("b", 1, room(1))
 	r.publish(1, "w/0=first")
 	if r.has(hangs) == "" {

@@ -21,7 +21,8 @@ func (w *world) restore() {
 		}
 		all = append(all, backupOf(w.t, sh.reps[1], sh.st))
 		sh.log, sh.lost, sh.again = nil, nil, nil
-		sh.opts.Settings.Guarantees = w.guarantees
+		sh.opts.Settings.FeatureLevel = w.level
+		sh.opts.Settings = statetest.WithRules(sh.opts.Settings)
 		clear(sh.sent)
 		clear(sh.done)
 		sh.st = statetest.NewMemStore()

@@ -4,13 +4,12 @@ import (
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
 func TestRepeatedSubscribeKeepsTheOrder_I4(t *testing.T) {
 	// The log of an earlier level must still replay as it did.
 	for level, want := range map[uint32][2]string{22: {"3:1", "2:1 1:1"}, 23: {"1:1 3:1", "2:1"}} {
-		r := newShareRig(t, state.Options{Settings: command.ShardSettings{Guarantees: true, FewExpired: true, FeatureLevel: level}})
+		r := newShareRig(t, optionsAt(level))
 		a, b := r.member("a", 1), r.member("b", 1)
 		for _, payload := range []string{"1", "2", "3"} {
 			r.one(command.OK, command.AppendPublish(nil, &command.Publish{Message: msg("w/x", payload, 1), Flags: command.ToShares}))

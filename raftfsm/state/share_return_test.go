@@ -95,7 +95,7 @@ func TestMemberThatWasAwayBefore_I16(t *testing.T) {
 	r.carry()
 	r.after(1000)
 	r.want(b, "2:1")
-	r.one(command.OK, command.AppendConfigure(nil, &command.Configure{Settings: command.ShardSettings{ShareReturnS: 5}, KeepParked: true}))
+	r.one(command.OK, configureCmd(command.ShardSettings{ShareReturnS: 5}))
 	r.after(4)
 	r.want(b, "2:1")
 	r.after(1)

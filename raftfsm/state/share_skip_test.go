@@ -11,10 +11,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-func skipSettings() command.ShardSettings {
-	return command.ShardSettings{Guarantees: true, FewExpired: true, FeatureLevel: 19}
-}
-
 func (r *shareRig) tickWhileDue() {
 	for due := r.s.NextDue(); due != 0 && due <= r.s.Clock(); due = r.s.NextDue() {
 		r.commit(command.AppendTickAt(nil, 0))
@@ -22,7 +18,7 @@ func (r *shareRig) tickWhileDue() {
 }
 
 func TestAnyNumberOfMessagesWaitsForAnAbsentMember_I16(t *testing.T) {
-	r := newShareRig(t, state.Options{Settings: skipSettings()})
+	r := newShareRig(t, state.Options{})
 	small := r.member("small", 1, room(1))
 	r.commit(disc(r.member("big", 1), command.DisconnectNormal, 0))
 	r.publish(1, "first", "second")
@@ -41,7 +37,7 @@ func TestAnyNumberOfMessagesWaitsForAnAbsentMember_I16(t *testing.T) {
 }
 
 func TestSkippedMessagesOverflowExpireAndLoseTheirMember(t *testing.T) {
-	set := skipSettings()
+	set := command.ShardSettings{}
 	set.ShareMaxMessages, set.InboxOverflow = 3, command.OverflowDropOldest
 	r := newShareRig(t, state.Options{HotBytes: 1, HotOffline: 1, Settings: set})
 	small := r.member("small", 1, room(9))
@@ -62,7 +58,7 @@ func TestSkippedMessagesOverflowExpireAndLoseTheirMember(t *testing.T) {
 // Members with three limits come and go. After each step, exactly the messages that fit no connected member wait.
 func TestSkippedMessagesReachTheMembersThatFit_I16(t *testing.T) {
 	for seed := range uint64(24) {
-		set, rng := skipSettings(), rand.New(rand.NewPCG(seed, 0))
+		set, rng := command.ShardSettings{}, rand.New(rand.NewPCG(seed, 0))
 		set.ShareStrategy = []command.ShareStrategy{0, command.ShareSticky, command.ShareHashTopic}[seed%3]
 		r := newShareRig(t, state.Options{HotBytes: 1, HotOffline: 1, Settings: set})
 		refs, waiting := make([]command.SessionRef, 3), map[string]bool{}

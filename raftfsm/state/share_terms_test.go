@@ -8,6 +8,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/statetest"
 )
 
 func keep(seconds uint32) command.ShareTerms {
@@ -186,8 +187,8 @@ func TestIdentifyWhatHasNoID(t *testing.T) {
 
 // The id of a will tells the time of day at which it fired, also where the group's clock is a day behind.
 func TestWillID(t *testing.T) {
-	for _, on := range []bool{false, true} {
-		r := newShareRig(t, state.Options{Settings: command.ShardSettings{WillIDs: on}})
+	for level, on := range map[uint32]bool{5: false, statetest.CurrentLevel: true} {
+		r := newShareRig(t, optionsAt(level))
 		wall := r.now + 86400_000
 		ref := r.connect("a", func(c *command.Connect) {
 			c.ConnectedAt, c.HasWill, c.Will = wall, true, command.Will{Message: msg("w/x", "gone", 1)}

@@ -126,7 +126,7 @@ func TestShareRoundRobin_I16(t *testing.T) {
 	r.want(a, "1:1 3:1")
 	r.want(b, "2:2")
 	r.wantView(work + " 3/5 a:2/2 b:1/1")
-	if p, err := r.s.Fetch(b, 0, 1, 1); err != nil || !slices.Equal(p.Deliveries[0].SubIDs, []uint32{5}) {
+	if p, err := r.s.Peek(b, 0, 1, 1); err != nil || !slices.Equal(p.Deliveries[0].SubIDs, []uint32{5}) {
 		t.Fatalf("%+v, %v", p, err)
 	}
 	r.one(command.OK, recv(b, 1, 1))
@@ -162,9 +162,10 @@ func TestShareMemberEnds_I16_v5_MQTT_4_8_2_5(t *testing.T) {
 		r.carry()
 		r.want(b, next)
 	}
-	if d := r.s.Stats().Dropped; d != (state.Dropped{}) {
+	if d := r.s.Stats().Dropped; d != (state.Dropped{ShareUncertain: 1}) {
 		t.Fatalf("dropped %+v", d)
 	}
+	r.commit(r.claim(b))
 	r.one(command.OK, command.AppendUnsubscribe(nil, &command.Unsubscribe{Ref: b, Filters: []string{work}}))
 	r.carry()
 	r.wantView("")   // without members there is no share

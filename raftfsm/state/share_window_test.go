@@ -19,10 +19,10 @@ func TestOnlyASpareWindowLetsAcknowledgementsWait(t *testing.T) {
 		"a message limit": {options: command.QueueOptions{Prefetch: 4}, messages: 1000},
 		"a byte limit":    {options: command.QueueOptions{Prefetch: 4}, bytes: 1 << 20},
 	} {
-		r := newAttemptRig(t, c.options, "a")
+		r := newQueueRig(t, c.options, "a")
 		set := r.s.Settings()
 		set.InboxMaxMessages, set.InboxMaxBytes, set.ShareMaxMessages, set.ShareMaxBytes = 0, 0, c.messages, c.bytes
-		r.routed(command.AppendConfigure(nil, &command.Configure{Settings: set}))
+		r.routed(configureCmd(set))
 		ref := r.worker("w")
 		want := state.MemberWindow{Size: uint16(c.options.Prefetch), Spare: c.frees > 0}
 		if page, err := r.s.Fetch(ref, 0, 1, 1<<20); err != nil || page.Member != want {

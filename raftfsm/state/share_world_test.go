@@ -21,22 +21,22 @@ import (
 // carries originated commands from shard to shard: each source in order, as the
 // origin pump does, and otherwise late, crosswise and more than once.
 type world struct {
-	t          *rapid.T
-	shards     []*worldShard
-	clients    []*worldClient
-	now        int64
-	pubs       int
-	sent       map[string]*worldMessage
-	order      []*worldMessage
-	shares     []string
-	nodeInc    map[string]uint64 // incarnation of the process that runs
-	drops      bool              // what is full drops messages
-	ends       bool              // shares may end and begin anew, and messages with them
-	terms      bool              // members ask for terms
-	kept       bool              // all members may leave, but the queues are kept: nothing may be lost
-	refusers   []string          // clients that have refused a message as too large, which may wait for another
-	guarantees bool              // the shards have feature level 14
-	parts      bool              // members ask for partitions, and disagree about their number
+	t        *rapid.T
+	shards   []*worldShard
+	clients  []*worldClient
+	now      int64
+	pubs     int
+	sent     map[string]*worldMessage
+	order    []*worldMessage
+	shares   []string
+	nodeInc  map[string]uint64 // incarnation of the process that runs
+	drops    bool              // what is full drops messages
+	ends     bool              // shares may end and begin anew, and messages with them
+	terms    bool              // members ask for terms
+	kept     bool              // all members may leave, but the queues are kept: nothing may be lost
+	refusers []string          // clients that have refused a message as too large, which may wait for another
+	level    uint32            // the feature level of the shards
+	parts    bool              // members ask for partitions, and disagree about their number
 }
 
 type worldShard struct {
@@ -77,8 +77,11 @@ func (w *world) shardOf(key string) *worldShard {
 // draw is a number in [0, n).
 func (w *world) draw(what string, n int) int { return rapid.IntRange(0, n-1).Draw(w.t, what) }
 
+func (w *world) guarantees() bool { return w.level >= 14 }
+
 func newWorld(t *rapid.T, shards int, set command.ShardSettings) *world {
-	w := &world{t: t, now: 1_000_000, sent: map[string]*worldMessage{}, nodeInc: map[string]uint64{"n1": 1, "n2": 1}}
+	set = statetest.WithRules(set)
+	w := &world{t: t, level: set.FeatureLevel, now: 1_000_000, sent: map[string]*worldMessage{}, nodeInc: map[string]uint64{"n1": 1, "n2": 1}}
 	for i := range shards {
 		sh := &worldShard{id: uint32(i + 1), w: w, st: statetest.NewMemStore(), sent: map[uint32]uint64{}, done: map[uint64]bool{}}
 		sh.opts = state.Options{Settings: set, HotBytes: rapid.SampledFrom([]int64{1, 500, 0}).Draw(t, "hot bytes"), HotOffline: rapid.SampledFrom([]int{1, 0}).Draw(t, "hot offline")}
@@ -361,7 +364,7 @@ func (w *world) tick(ms int64) {
 
 // checkAway holds who was away for too long to what nobody else may get.
 func (w *world) checkAway(refs []command.SessionRef) {
-	if w.guarantees {
+	if w.guarantees() {
 		// The shares have to accept the messages first, and a deleted one never does.
 		if w.ends || len(refs) == 0 || w.draw("await the recall", 2) == 0 {
 			return
@@ -395,9 +398,8 @@ func runShares(t *rapid.T) { runWorld(t, false) }
 
 func runWorld(t *rapid.T, parts bool) {
 	set := drawSettings(t)
-	set.Guarantees = rapid.IntRange(0, 3).Draw(t, "level") < 3
+	set.FeatureLevel = drawLevel(t)
 	w := newWorld(t, 3, set)
-	w.guarantees = set.Guarantees
 	w.drops, w.parts = dropsWhatIsFull(set), parts
 	w.shares = []string{"$share/g/a/#", "$share/h/a/b", "$share/h/c"}[:1+w.draw("shares", 3)]
 	for i := range 2 + w.draw("clients", 4) {
@@ -483,19 +485,24 @@ func (w *world) step() {
 // configure changes the settings under way.
 func (w *world) configure() {
 	set := drawSettings(w.t)
-	if !w.guarantees && w.draw("upgrade", 2) == 0 {
-		w.guarantees = true
+	if w.level < statetest.CurrentLevel && w.draw("upgrade", 2) == 0 {
 		for _, c := range w.clients {
-			if !c.connected && !c.durable {
+			if !w.guarantees() && !c.connected && !c.durable {
 				c.excuse() // these messages needed no claim
 			}
 		}
+		w.level = statetest.CurrentLevel
 	}
-	set.Guarantees = w.guarantees
+	set.FeatureLevel = w.level
 	w.drops = w.drops || dropsWhatIsFull(set)
 	for _, sh := range w.shards {
-		sh.apply(command.AppendConfigure(nil, &command.Configure{Settings: set, KeepParked: true}))
+		sh.apply(configureCmd(set))
 	}
+}
+
+// drawLevel returns the current feature level in about half of the cases, and otherwise a released one.
+func drawLevel(t *rapid.T) uint32 {
+	return rapid.OneOf(rapid.Just[uint32](statetest.CurrentLevel), rapid.SampledFrom(statetest.Levels()[1:])).Draw(t, "level")
 }
 
 func drawSettings(t *rapid.T) command.ShardSettings {
@@ -503,7 +510,6 @@ func drawSettings(t *rapid.T) command.ShardSettings {
 		ShareStrategy:    rapid.SampledFrom([]command.ShareStrategy{0, 1, 2, 3}).Draw(t, "strategy"),
 		InboxMaxMessages: uint64(rapid.IntRange(0, 5).Draw(t, "most")),
 		InboxOverflow:    rapid.SampledFrom([]command.Overflow{command.OverflowRefuse, command.OverflowDropOldest}).Draw(t, "overflow"),
-		FewExpired:       rapid.Bool().Draw(t, "few expired"),
 		ShareReturnS:     rapid.SampledFrom([]uint32{0, 1, 10}).Draw(t, "share return"),
 		ShareMaxMessages: rapid.SampledFrom([]uint64{0, 3, 8}).Draw(t, "most of a share"),
 		KeptOverflow:     command.Overflow(rapid.IntRange(0, 2).Draw(t, "kept overflow")),
@@ -535,7 +541,7 @@ func (w *world) drawTerms() (t command.ShareTerms) {
 // then counts as perhaps sent, too, but only below feature level 14.
 func (sh *worldShard) hearOfLoss() {
 	for _, c := range sh.w.clients {
-		if in, ok := c.session(); ok && c.shard() == sh && !c.connected && in.ExpiryS == 0 && !sh.w.guarantees {
+		if in, ok := c.session(); ok && c.shard() == sh && !c.connected && in.ExpiryS == 0 && !sh.w.guarantees() {
 			c.excuse()
 		}
 	}

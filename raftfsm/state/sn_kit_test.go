@@ -71,8 +71,8 @@ func (r *rig) snOf(client string) *state.SNInfo {
 func populateSN(t *testing.T) *rig {
 	t.Helper()
 	r := newRig(t, state.Options{})
-	set := command.ShardSettings{WillIDs: true, ClientEvents: true}
-	r.one(command.OK, command.AppendConfigure(nil, &command.Configure{Settings: set}))
+	set := command.ShardSettings{ClientEvents: true}
+	r.one(command.OK, configureCmd(set))
 	for _, client := range []string{"overslept", "mqtt", "asleep", "awake", "active"} {
 		ref := r.sleeper(client)
 		r.one(command.OK, register(ref, "own", false))

@@ -26,8 +26,10 @@ func TestSplitsAgainstUnsplitShard_I36_I37(t *testing.T) {
 	cuts, thaws := 0, 0
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			set := command.ShardSettings{ClientEvents: seed%2 == 0, WillIDs: true, CountDrops: true, ShareReturnS: 20}
-			set.Guarantees = seed%4 != 3
+			set := command.ShardSettings{ClientEvents: seed%2 == 0, ShareReturnS: 20}
+			if seed%4 == 3 {
+				set.FeatureLevel = []uint32{13, 18, 24}[seed/4%3]
+			}
 			whole := newSplitWorld(t, seed, set)
 			set.BroadcastThreshold = uint32(seed % 3)
 			parts := newSplitWorld(t, seed, set)

@@ -296,7 +296,8 @@ func TestCutFreesThePayloadsOfTheOtherHalf(t *testing.T) {
 	}
 	part, m := large(3, "t")
 	parent.entry(laneBatch(0, 3, part, command.AppendReceive(nil, &command.Receive{Ref: ref, PacketID: 1, Message: m})))
-	for r, want := range map[*rig]int{parent: 0, halve(parent): 3} {
+	// Both halves keep the QoS 2 message, which the parent has already originated.
+	for r, want := range map[*rig]int{parent: 1, halve(parent): 3} {
 		if r.checkStore(); r.st.Count("D") != want {
 			t.Errorf("shard %d stores %d parts, want %d", r.s.ID(), r.st.Count("D"), want)
 		}

@@ -10,7 +10,7 @@ import (
 )
 
 func newStreamRig(t tester) *rig {
-	return newRig(t, state.Options{HotOffline: 2, Settings: command.ShardSettings{Guarantees: true, Streams: true}})
+	return newRig(t, state.Options{HotOffline: 2})
 }
 
 func streamCmd(op command.StreamOp, name string, c command.StreamConfig) []byte {

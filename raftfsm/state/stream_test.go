@@ -142,7 +142,7 @@ func TestStreamCursorLastsAsLongAsItsSubscription(t *testing.T) {
 }
 
 func TestStreamBackfillReachesOnlyItsQueue(t *testing.T) {
-	r := newRig(t, state.Options{Settings: command.ShardSettings{Guarantees: true, Streams: true, ShareMaxMessages: 1}})
+	r := newRig(t, state.Options{Settings: command.ShardSettings{ShareMaxMessages: 1}})
 	r.one(command.OK, sub(r.connect("c"), filters(1, "$share/a/t", "$share/b/t")...))
 	ref := r.createStream("s", command.StreamConfig{Filter: "#"})
 	backfill := func(share string) []byte {
@@ -177,7 +177,7 @@ func TestDelayedMessageIsRetainedAndExpiresOnlyWhenDue(t *testing.T) {
 }
 
 func TestDelayedMessagesAreLimited(t *testing.T) {
-	r := newRig(t, state.Options{Settings: command.ShardSettings{Streams: true, DelayedMaxMessages: 1}})
+	r := newRig(t, state.Options{Settings: command.ShardSettings{DelayedMaxMessages: 1}})
 	ref := r.createDelayed()
 	r.one(command.OK, toStreams("$delayed/10/a", "x"))
 	r.writeBack()

@@ -18,7 +18,7 @@ func TestStreamKnowsWhetherATimeWasRemoved(t *testing.T) {
 		{20, 1 << 50, 200, true}, {20, 1 << 50, 301, false},
 		{20, 600_000, 301, true}, // the publisher's node was ten minutes ahead
 	} {
-		r := newRig(t, state.Options{Settings: command.ShardSettings{Guarantees: true, Streams: true, FeatureLevel: c.level}})
+		r := newRig(t, optionsAt(c.level))
 		ref := r.createStream("s", command.StreamConfig{Filter: "#", MaxBytes: 1})
 		r.one(command.OK, toStreams("t", "a", stampedAt(c.removed)))
 		r.one(command.OK, toStreams("t", "b", stampedAt(300)))

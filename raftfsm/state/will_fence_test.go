@@ -9,7 +9,7 @@ import (
 
 // TestKeptWillFencesEachConnection_I15 publishes the same MQTT-SN will for two connections.
 func TestKeptWillFencesEachConnection_I15(t *testing.T) {
-	r := newRig(t, state.Options{Settings: command.ShardSettings{Guarantees: true}})
+	r := newRig(t, state.Options{})
 	for i := range 2 {
 		ref := r.connect("a", viaSN)
 		if i == 0 {
@@ -30,7 +30,7 @@ func TestWillFencesAMessageThatIsNotStored_I15(t *testing.T) {
 	}
 	// The log of an earlier level must still replay as it did.
 	for level, want := range map[uint32]command.ResultCode{23: command.OK, 24: command.StaleEpoch} {
-		r := newRig(t, state.Options{Settings: command.ShardSettings{Guarantees: true, FeatureLevel: level}})
+		r := newRig(t, optionsAt(level))
 		online := msg("status", "online", 0, retain, by)
 		r.one(command.OK, unstored(5, online))
 		r.one(command.OK, command.AppendPublish(nil, &command.Publish{
@@ -51,7 +51,7 @@ func TestNewerConnectionFencesAMessageThatIsNotStored_I4(t *testing.T) {
 		return command.AppendPublish(nil, &command.Publish{Message: m, Flags: relayed | flags, Epoch: epoch})
 	}
 	for level, want := range map[uint32]command.ResultCode{23: command.OK, 24: command.StaleEpoch} {
-		r := newRig(t, state.Options{Settings: command.ShardSettings{Guarantees: true, FeatureLevel: level}})
+		r := newRig(t, optionsAt(level))
 		r.one(command.OK, publish(6, "status", command.ToRetained))
 		r.one(command.StaleEpoch, publish(5, "status", command.ToRetained))
 		r.one(command.OK, publish(6, "status", 0))

@@ -29,7 +29,7 @@ func TestUnansweredConnect_I15(t *testing.T) {
 		"due between attempts":   {lost: true, delay: 2, early: []string{"old"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, state.Options{Settings: command.ShardSettings{Guarantees: true}})
+			r := newRig(t, state.Options{})
 			expect := func(ms int64, want ...string) {
 				t.Helper()
 				r.now += ms

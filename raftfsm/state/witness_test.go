@@ -40,7 +40,7 @@ func TestNewLeaderReportsUnwatchedDrops(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var w lateWitness
-			r := newShareRig(t, state.Options{Witness: &w, Settings: command.ShardSettings{Guarantees: true}})
+			r := newShareRig(t, state.Options{Witness: &w})
 			c.prepare(r)
 			r.commit(command.AppendEndSession(nil, &command.EndSession{Key: key("a")}))
 			w.leads = true
