@@ -194,7 +194,11 @@ wakes: ## empty MQTT-SN wakes per second on three nodes
 
 .PHONY: migrate
 migrate: ## migrations from a real Mosquitto at full size, and 200 rounds of random traffic against both brokers
-	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -timeout 60m ./integration/migrate
+	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -timeout 60m -skip '^TestNoWorseThanRelease$$' ./integration/migrate
+
+.PHONY: compare
+compare: ## random scenarios must go no worse than with Mosquitto and the latest release, or FLOTILLA_COMPARE_RELEASE=COMMIT (three minutes)
+	FLOTILLA_COMPARE_SEEDS=$${FLOTILLA_COMPARE_SEEDS:-18} $(GO) test -vet=off -v -count=1 -timeout 60m -run '^TestNoWorseThanRelease$$' ./integration/migrate
 
 .PHONY: steady
 steady: build ## CPU saturation and slow disks disconnect nobody and make no node unready, also with mixed versions (ten minutes)

@@ -14,6 +14,12 @@ func ReleasedBinary(t *testing.T, release string) string {
 	if path := os.Getenv("FLOTILLA_RELEASED_BIN"); path != "" {
 		return path
 	}
+	if dir := os.Getenv("FLOTILLA_BUILD_DIR"); dir != "" { // where .ci/tests has built it
+		path := filepath.Join(dir, "releases", release)
+		if _, err := os.Stat(path); err == nil {
+			return path
+		}
+	}
 	dir := t.TempDir()
 	script := `git -C "$1" archive ` + release + ` | tar -x -C "$2" && cd "$2" && CGO_ENABLED=0 go build -trimpath -buildvcs=false -o released ./cmd/flotilla`
 	root, err := moduleRoot()

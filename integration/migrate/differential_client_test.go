@@ -22,6 +22,8 @@ type wireClient struct {
 	version mqtt.Version
 	// got has the QoS of each copy of a message.
 	got map[delivered][]byte
+	// onPublish, if set, receives the messages instead of got.
+	onPublish func(*mqtt.Publish)
 	// packets counts what the broker has sent.
 	packets int
 	pubrec  mqtt.ReasonCode // of the latest QoS 2 publish
@@ -50,12 +52,13 @@ func (c *wireClient) send(p mqtt.Packet) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
+	_ = c.conn.SetWriteDeadline(time.Now().Add(replyTimeout))
 	_, _ = c.conn.Write(packet)
 }
 
 // read handles one packet. It describes a reply or the end of the connection, and returns "" for anything else.
 func (c *wireClient) read() string {
-	_ = c.conn.SetDeadline(time.Now().Add(replyTimeout))
+	_ = c.conn.SetReadDeadline(time.Now().Add(replyTimeout))
 	packet, err := c.in.Next()
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return "timeout"
@@ -84,8 +87,12 @@ func (c *wireClient) read() string {
 	case *mqtt.Pubrel:
 		c.send(&mqtt.Pubcomp{PacketID: p.PacketID})
 	case *mqtt.Publish:
-		m := delivered{string(p.Topic), string(p.Payload), p.Retain}
-		c.got[m] = append(c.got[m], p.QoS)
+		if c.onPublish != nil {
+			c.onPublish(p)
+		} else {
+			m := delivered{string(p.Topic), string(p.Payload), p.Retain}
+			c.got[m] = append(c.got[m], p.QoS)
+		}
 		switch p.QoS {
 		case 1:
 			c.send(&mqtt.Puback{PacketID: p.PacketID})

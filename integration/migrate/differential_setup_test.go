@@ -27,7 +27,7 @@ func (d *differential) randomACL() string {
 	var b strings.Builder
 	lines := func(kind string, n int, filter func() string) {
 		for range n {
-			fmt.Fprintf(&b, "%s %s +/%s\n", kind, oneOf(d, "read", "write", "readwrite", "", "", "deny"), filter())
+			fmt.Fprintf(&b, "%s %s +/%s\n", kind, oneOf(d.random, "read", "write", "readwrite", "", "", "deny"), filter())
 		}
 	}
 	lines("topic", 3, d.randomFilter)
@@ -35,7 +35,9 @@ func (d *differential) randomACL() string {
 		fmt.Fprintf(&b, "user %s\n", user)
 		lines("topic", 5, d.randomFilter)
 	}
-	lines("pattern", 4, func() string { return oneOf(d, "a/", "b/", "+/") + oneOf(d, "%u", "%c", "%u/#", "%c/#", "x") })
+	lines("pattern", 4, func() string {
+		return oneOf(d.random, "a/", "b/", "+/") + oneOf(d.random, "%u", "%c", "%u/#", "%c/#", "x")
+	})
 	return b.String() + "pattern write $own/%c\nuser ops\ntopic #\n"
 }
 

@@ -67,14 +67,14 @@ func TestSameBehaviorAsMosquitto(t *testing.T) {
 	}
 }
 
-func oneOf[T any](d *differential, items ...T) T { return items[d.random.IntN(len(items))] }
+func oneOf[T any](random *rand.Rand, items ...T) T { return items[random.IntN(len(items))] }
 
 func (d *differential) randomTopic() string {
-	return oneOf(d, "a/", "b/") + oneOf(d, "ann", "bob", "cy", "dee", "c0", "c1", "x", "") + oneOf(d, "", "", "/t", "/ü s")
+	return oneOf(d.random, "a/", "b/") + oneOf(d.random, "ann", "bob", "cy", "dee", "c0", "c1", "x", "") + oneOf(d.random, "", "", "/t", "/ü s")
 }
 
 func (d *differential) randomFilter() string {
-	return oneOf(d, "#", "a/#", "b/#", "+/+", "+/+/t", "a/+", "+/ann/#", "+/c1/#", "b/x", "a/bob/t")
+	return oneOf(d.random, "#", "a/#", "b/#", "+/+", "+/+/t", "a/+", "+/ann/#", "+/c1/#", "b/x", "a/bob/t")
 }
 
 // round changes subscriptions only while no message is in flight, so that the result does not depend on timing.
@@ -94,7 +94,7 @@ func (d *differential) round() {
 		}
 	}
 	for range 25 {
-		d.randomPublish(oneOf(d, online...))
+		d.randomPublish(oneOf(d.random, online...))
 	}
 	d.compareDeliveries(online...)
 	if last := online[len(online)-1]; last != ops { // loses its connection, which fires its will
@@ -114,7 +114,7 @@ func (d *differential) round() {
 	for _, c := range clients { // a clean session reads the retained messages, and leaves nothing to the next round
 		c.login.CleanStart, c.login.SessionExpiry, c.filters = true, 0, map[string]bool{}
 		d.connect(c)
-		d.subscribe(c, mqtt.SubscribeFilter{Filter: d.randomFilter(), QoS: oneOf[byte](d, 0, 1, 2)})
+		d.subscribe(c, mqtt.SubscribeFilter{Filter: d.randomFilter(), QoS: oneOf[byte](d.random, 0, 1, 2)})
 		d.compareDeliveries(c)
 		d.disconnect(c)
 	}
@@ -131,19 +131,19 @@ func (d *differential) newTwin(id, user string, version mqtt.Version) *twin {
 // randomLogins returns the clients that the brokers admit.
 func (d *differential) randomLogins() (admitted []*twin) {
 	for i, user := range []string{"ann", "", "bob", "cy", "dee", "", "nobody"} {
-		c := d.newTwin(fmt.Sprintf("c%d", i), user, oneOf(d, mqtt.V31, mqtt.V311, mqtt.V5, mqtt.V5))
+		c := d.newTwin(fmt.Sprintf("c%d", i), user, oneOf(d.random, mqtt.V31, mqtt.V311, mqtt.V5, mqtt.V5))
 		// An anonymous client keeps its own ID, because Mosquitto 2.0.11 loses the session whose ID it refuses here.
 		if c.listener = d.random.IntN(listenerCount); c.listener == userAsIDListener && user != "" {
-			c.login.ClientID = oneOf(d, "firmware", "ann", "ops")
+			c.login.ClientID = oneOf(d.random, "firmware", "ann", "ops")
 		}
 		if user != "" && d.random.IntN(8) == 0 {
-			c.login.Password = oneOf(d, nil, []byte("wrong"))
+			c.login.Password = oneOf(d.random, nil, []byte("wrong"))
 			c.login.HasPassword = c.login.Password != nil
 		}
-		if oneOf(d, true, true, false) {
+		if oneOf(d.random, true, true, false) {
 			c.login.CleanStart, c.login.HasSessionExpiry, c.login.SessionExpiry = false, true, 3600
 		}
-		if oneOf(d, true, false) {
+		if oneOf(d.random, true, false) {
 			c.login.Will = &mqtt.Will{Topic: d.prefix + d.randomTopic(), Payload: []byte("will"), QoS: 1}
 		}
 		if d.connect(c, difference{"A wrong user name or password", "CONNACK 87 false", "CONNACK 86 false"}) {
@@ -155,7 +155,7 @@ func (d *differential) randomLogins() (admitted []*twin) {
 
 func (d *differential) randomSubscriptions(c *twin) {
 	for range 1 + d.random.IntN(3) {
-		f := mqtt.SubscribeFilter{Filter: d.randomFilter(), QoS: oneOf[byte](d, 0, 1, 2)}
+		f := mqtt.SubscribeFilter{Filter: d.randomFilter(), QoS: oneOf[byte](d.random, 0, 1, 2)}
 		f.NoLocal = c.login.Version == mqtt.V5 && d.random.IntN(4) == 0
 		if noLocal, again := c.filters[d.prefix+f.Filter]; again { // changedOptions covers a change
 			f.NoLocal = noLocal
@@ -168,7 +168,7 @@ func (d *differential) randomSubscriptions(c *twin) {
 }
 
 func (d *differential) randomPublish(c *twin) {
-	p := &mqtt.Publish{Topic: []byte(d.prefix + d.randomTopic()), Payload: fmt.Append(nil, len(d.history)), QoS: oneOf[byte](d, 0, 1, 2)}
+	p := &mqtt.Publish{Topic: []byte(d.prefix + d.randomTopic()), Payload: fmt.Append(nil, len(d.history)), QoS: oneOf[byte](d.random, 0, 1, 2)}
 	if p.QoS > 0 { // without an acknowledgement, two retained messages would have no order
 		p.PacketID, p.Retain = uint16(len(d.history)), d.random.IntN(3) == 0
 	}

@@ -3,7 +3,6 @@ package released
 import (
 	"flag"
 	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
@@ -21,11 +20,5 @@ func TestMain(m *testing.M) {
 // t.Parallel, so that no test runs beside the compiler.
 func releasedBinary(t *testing.T, release string) string {
 	t.Helper()
-	if dir := os.Getenv("FLOTILLA_BUILD_DIR"); dir != "" && os.Getenv("FLOTILLA_RELEASED_BIN") == "" {
-		path := filepath.Join(dir, "releases", release)
-		if _, err := os.Stat(path); err == nil {
-			return path
-		}
-	}
 	return harness.ReleasedBinary(t, release)
 }
