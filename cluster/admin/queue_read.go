@@ -195,5 +195,6 @@ func (ad *Admin) localQueue(ctx context.Context, r *group.Replica, q *queueQuest
 		return nil, err
 	}
 	page.Share.Members = nil // thousands of them would not fit a frame
-	return &queueAnswer{QueuePage: page, Now: r.Now()}, nil
+	now, _ := r.MessageNow()
+	return &queueAnswer{QueuePage: page, Now: now}, nil
 }

@@ -286,7 +286,7 @@ func (ad *Admin) selectLocalSessions(ctx context.Context, r *group.Replica, q se
 			}
 		}
 	}
-	(&sessionPage{Items: part.Items}).date(r.Now(), ad.Now())
+	(&sessionPage{Items: part.Items}).date(r, ad.Now())
 	return part, nil
 }
 

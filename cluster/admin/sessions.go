@@ -165,25 +165,27 @@ func (ad *Admin) localSessions(ctx context.Context, r *group.Replica, q *session
 			page.Subs = append(page.Subs, report.Subscriptions(r.State, q.Tenant, page.Items[i].ClientID))
 		}
 	}
-	page.date(r.Now(), ad.Now())
+	page.date(r, ad.Now())
 	return page, nil
 }
 
 // date turns the times of the group, which the machine gives, into dates.
-func (p *sessionPage) date(group, wall int64) {
-	turn := func(at **time.Time) {
+func (p *sessionPage) date(r *group.Replica, wall int64) {
+	shardTime := r.Now()
+	messageTime, _ := r.MessageNow()
+	turn := func(at **time.Time, now int64) {
 		if *at != nil {
-			*at = dateOf((*at).UnixMilli(), group, wall)
+			*at = dateOf((*at).UnixMilli(), now, wall)
 		}
 	}
 	for i := range p.Items {
-		turn(&p.Items[i].ExpiresAt)
+		turn(&p.Items[i].ExpiresAt, shardTime)
 		if sn := p.Items[i].SN; sn != nil {
-			turn(&sn.SleepUntil)
+			turn(&sn.SleepUntil, shardTime)
 		}
 	}
 	for i := range p.Inbox {
-		turn(&p.Inbox[i].ExpiresAt)
+		turn(&p.Inbox[i].ExpiresAt, messageTime)
 	}
 }
 

@@ -77,7 +77,12 @@ func fetchFrom(r *group.Replica, generation uint32, ref command.SessionRef, curs
 		p, err = r.State.Fetch(ref, cursor, maxMsgs, maxBytes)
 		return err
 	})
-	p.Now = max(p.Now, r.Now()) // an idle group's last entry may be old
+	if err == nil && slices.ContainsFunc(p.Deliveries, func(d state.Delivery) bool { return d.ExpiresAt != 0 }) {
+		var known bool
+		if p.Now, known = r.MessageNow(); !known {
+			return state.Page{}, group.ErrMoved // the caller tries again
+		}
+	}
 	return p, err
 }
 

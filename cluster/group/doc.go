@@ -10,7 +10,7 @@
 //   - placement.go, handover.go: adding and removing replicas, and transferring leadership.
 //   - sites.go: the sites and promotions that the Raft groups follow.
 //   - lag.go: the lag of followers, and when they count as caught up.
-//   - clock.go: the clock of a shard.
+//   - clock.go, message_time.go: the clock of a shard, and the time by which its messages expire.
 //   - replay.go: what an entry counts towards a checkpoint.
 //
 // The package knows nothing about client connections and makes no control-plane decisions. It notifies higher
@@ -24,9 +24,10 @@
 // session queues, resume sessions after a snapshot, and watch for a new leader while a request waits. The
 // leader of a child has two until its cut: one waits for the cut, and one keeps the replicas. One goroutine
 // tells the clocks of all replicas whether they have a quorum, and starts one for each voter that it has to ask.
+// Another one reads the clocks of the peers, with at most one goroutine for each of them.
 //
 // # Locks
 //
-// The lock of a feedLag is acquired before that of its feed. No other locks are nested, and none is held
-// across a call to another node.
+// The lock of a feedLag is acquired before that of its feed, and that of a stamper before those of the clocks, the
+// group and the state machine. No other locks are nested, and none is held across a call to another node.
 package group

@@ -36,17 +36,18 @@ const (
 // Lead is what a node does for a shard while it leads it: merge batches, feed
 // routes, keep time, clean up after lost nodes and send originated messages.
 type Lead struct {
-	gs     *Set
-	Shard  uint32
-	Term   uint64
-	group  *raftfsm.Group
-	State  *state.Shard
-	now    func() int64 // the group's clock
-	merge  *lane.Merger
-	feed   *route.Feed
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
-	wake   chan struct{} // capacity 1: duties have work
+	gs      *Set
+	Shard   uint32
+	Term    uint64
+	group   *raftfsm.Group
+	State   *state.Shard
+	now     func() int64 // the group's clock
+	stamper *stamper
+	merge   *lane.Merger
+	feed    *route.Feed
+	cancel  context.CancelFunc
+	wg      sync.WaitGroup
+	wake    chan struct{} // capacity 1: duties have work
 	// waiting has capacity 1: a SUBACK has begun to wait for the gateways.
 	waiting chan struct{}
 
@@ -134,9 +135,11 @@ func (gs *Set) startLead(r *Replica, term uint64) *Lead {
 		merge: lane.NewMerger(gs.NodeID, throttled{r}, now, gs.Cfg.Raft.EntryMax),
 		wake:  make(chan struct{}, 1), waiting: make(chan struct{}, 1), lostAt: map[ownerKey]time.Time{},
 	}
+	l.stamper = &stamper{clock: r.messages}
+	l.merge.Stamp = l.stamper.stamp
 	l.merge.Congested = gs.Admission.Congested
 	l.merge.Capacity, l.merge.Distance = gs.Memory.Merger, gs.distance
-	l.Origins = origin.NewPump(r.ID, r.State, gs.gateway, l.reportOrigins(0))
+	l.Origins = origin.NewPump(r.ID, unexpiredOrigins{r.State, l}, gs.gateway, l.reportOrigins(0))
 	l.Origins.TellLater = l.reportOrigins(lane.AckDelay)
 	l.feed = route.NewFeed(r.ID, term, r.State.Applied(), gs.gateway, r.State.UnsortedRoutes, gs.Log)
 	l.feed.Current, l.feed.Local = l.feedGeneration, gs.NodeID
@@ -147,7 +150,7 @@ func (gs *Set) startLead(r *Replica, term uint64) *Lead {
 	l.wg.Go(func() { l.watchUnrouted(ctx) })
 	l.wg.Add(4)
 	go func() { defer l.wg.Done(); l.keepReplicas(ctx) }()
-	go func() { defer l.wg.Done(); l.merge.Run(ctx) }()
+	go func() { defer l.wg.Done(); l.stamper.await(ctx); l.merge.Run(ctx) }()
 	go func() { defer l.wg.Done(); l.Origins.Run(ctx) }()
 	go func() { defer l.wg.Done(); l.duties(ctx) }()
 	return l
@@ -174,6 +177,9 @@ func (l *Lead) duties(ctx context.Context) {
 	tick := time.NewTicker(dutyEvery)
 	defer tick.Stop()
 	l.followMembers()
+	if l.stamper.outdated() && l.State.OriginsAwaitTick(true) {
+		l.tick() // so that the pump need not wait for the control group
+	}
 	l.prime(ctx)
 	for {
 		select {
@@ -292,11 +298,12 @@ func goneOwners(view *state.ControlView, owners []state.OwnerCount) []ownerKey {
 	return gone
 }
 
-// keepTime proposes a tick when something in the machine is due, and when the log
-// has been silent for long.
+// keepTime proposes a tick when something in the machine is due, when the log
+// has been silent for long, and when the message time needs one.
 func (l *Lead) keepTime() {
 	due, now := l.State.NextDue(), l.now()
-	if due != 0 && due <= now || now-l.State.Clock() >= tellTimeEvery.Milliseconds() || l.mayResumeDelayed(now) {
+	if l.stamper.renewRecord() || l.stamper.outdated() ||
+		due != 0 && due <= now || now-l.State.Clock() >= tellTimeEvery.Milliseconds() || l.mayResumeDelayed(now) {
 		l.tick()
 	}
 }
@@ -312,7 +319,12 @@ func (l *Lead) tick() {
 		at = l.gs.Now()
 	}
 	held, _ := l.State.DelayedHolds()
+	committed := l.stamper.beginTick()
 	l.proposeThen(command.AppendTickWith(nil, at, l.fullQueues(held)), func(err error) {
+		if err == nil {
+			committed()
+			l.Origins.Wake()
+		}
 		l.ticking.Store(false)
 		if due := l.State.NextDue(); err == nil && (due != 0 && due <= l.now() || l.State.Releasing()) {
 			time.AfterFunc(tickPause, l.Wake)

@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/msgtime"
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/route"
@@ -51,9 +52,11 @@ func leadOf(t *testing.T, cmd []byte) *Lead {
 		t.Fatal(err)
 	}
 	gs := &Set{Node: &local.Node{Cfg: local.Config{Clock: time.Now}}, ControlState: state.NewControl()}
+	gs.clocks = msgtime.NewClocks("n1", gs.Now)
+	r := &Replica{State: mach, clock: &clock{wall: gs.Now}}
 	return &Lead{
 		gs: gs, State: mach, feed: route.NewFeed(1, 1, 0, nil, nil, zap.NewNop()), lostAt: map[ownerKey]time.Time{},
-		merge: lane.NewMerger("n1", leaderAlways{}, gs.Now, 1<<20),
+		merge: lane.NewMerger("n1", leaderAlways{}, gs.Now, 1<<20), stamper: &stamper{clock: &messageClock{gs: gs, r: r}},
 	}
 }
 

@@ -35,12 +35,13 @@ func (s machineStore) Get(key []byte) ([]byte, error) {
 // the apply goroutine, so their handlers must not block.
 type shardMachine struct {
 	*state.Shard
-	gs    *Set
-	id    uint32
-	clock *clock
-	cut   chan<- struct{} // see Replica
-	swept atomic.Int64    // when the last write-back was requested or ended, in Unix ns
-	cutAt atomic.Int64    // when the last cut was applied, in Unix ns
+	gs       *Set
+	id       uint32
+	clock    *clock
+	messages *messageClock
+	cut      chan<- struct{} // see Replica
+	swept    atomic.Int64    // when the last write-back was requested or ended, in Unix ns
+	cutAt    atomic.Int64    // when the last cut was applied, in Unix ns
 	// jitter is added to afterCut, in ns.
 	jitter  atomic.Int64
 	effects state.Effects // of the last entry; owned by the apply goroutine
@@ -69,11 +70,15 @@ func (m *shardMachine) Apply(index, term uint64, entry []byte) (any, error) {
 	if wasCopy {
 		before = m.Clock()
 	}
+	wasStopped := m.ClockStopped()
 	results, effects, err := m.Shard.Apply(index, entry)
 	if err != nil {
 		return nil, err
 	}
 	m.effects = effects
+	if wasStopped || m.ClockStopped() {
+		m.messages.restores.Add(1)
+	}
 	switch {
 	case wasCopy || m.IsCopy():
 		m.followParent(before)

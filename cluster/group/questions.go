@@ -13,6 +13,7 @@ func (gs *Set) Register(q *wire.Questions) {
 	q.Handle(wire.AskSwitched, gs.answerSwitched)
 	q.Handle(wire.AskMayRoute, gs.answerMayRoute)
 	q.Handle(wire.AskControlContact, gs.answerControlContact)
+	q.Handle(wire.AskClocks, gs.clocks.Answer)
 	q.Handle(wire.AskRouted, gs.answerRouted)
 	q.Handle(wire.AskGuarded, func(ctx context.Context, d *wire.Dec) ([]byte, error) { return gs.answerGuarded(ctx, q, d) })
 	q.Handle(wire.AskGroup, func(_ context.Context, d *wire.Dec) ([]byte, error) {

@@ -17,10 +17,11 @@ import (
 
 // Replica is this node's replica of one shard.
 type Replica struct {
-	ID    uint32
-	Group *raftfsm.Group
-	State *state.Shard
-	clock *clock
+	ID       uint32
+	Group    *raftfsm.Group
+	State    *state.Shard
+	clock    *clock
+	messages *messageClock
 	// installing is set while a new replica catches up and has no vote yet.
 	installing atomic.Bool
 
@@ -131,10 +132,12 @@ func (gs *Set) openShard(id uint32, v *state.ControlView) error {
 		CacheLimit: gs.Memory.MessageCache, AdmitRead: gs.Memory.AdmitRead,
 	})
 	r := &Replica{ID: id, State: mach, child: id > v.BootstrapShards(), cut: make(chan struct{}, 1)}
+	r.messages = &messageClock{gs: gs, r: r}
 	r.clock = &clock{wall: gs.Now, maxGap: max(minOutage, gs.Cfg.Raft.Heartbeat)}
 	opened := make(chan struct{})
 	g, err := gs.host.OpenGroup(raftfsm.GroupConfig{
-		ID: id, Machine: &shardMachine{Shard: mach, gs: gs, id: id, clock: r.clock, cut: r.cut}, Layer: gs.port.GroupLayer(id), Bootstrap: members,
+		ID: id, Machine: &shardMachine{Shard: mach, gs: gs, id: id, clock: r.clock, messages: r.messages, cut: r.cut},
+		Layer: gs.port.GroupLayer(id), Bootstrap: members,
 		Heartbeat: gs.Cfg.Raft.Heartbeat, Alone: gs.alone(), SnapshotBytes: gs.Cfg.Raft.SnapshotAfter,
 		OnLeader: func(leading bool, term uint64) {
 			<-opened
@@ -150,7 +153,10 @@ func (gs *Set) openShard(id uint32, v *state.ControlView) error {
 	}
 	r.installing.Store(!r.votes(gs.NodeID))
 	gs.replicas[id].Store(r)
-	gs.startClocks.Do(func() { gs.Go(gs.runClocks) })
+	gs.startClocks.Do(func() {
+		gs.Go(gs.runClocks)
+		gs.Go(gs.runMessageClocks)
+	})
 	if r.installing.Load() {
 		gs.Go(func() { gs.awaitVote(r) })
 	}
@@ -217,7 +223,11 @@ func (gs *Set) Replicas() []*Replica {
 // Retained reads a page of retained messages from this replica, which may lag behind the leader.
 func (r *Replica) Retained(q state.RetainedQuery) (state.RetainedPage, error) {
 	page, err := r.State.Retained(q)
-	page.Now = max(page.Now, r.Now()) // an idle group's last entry may be old
+	now, known := r.MessageNow()
+	if !known && slices.ContainsFunc(page.Items, func(m state.RetainedInfo) bool { return m.ExpiresAt != 0 }) {
+		return state.RetainedPage{}, state.ErrNotServing // Set.Read tries again
+	}
+	page.Now = now
 	return page, err
 }
 

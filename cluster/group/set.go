@@ -9,6 +9,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/ask"
 	"github.com/flotilla-mqtt/flotilla/cluster/form"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/msgtime"
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/origin"
@@ -80,6 +81,7 @@ type Set struct {
 	mu    sync.Mutex
 	hints map[uint32]string // guarded by mu: shard leaders as reported by other nodes
 
+	clocks      *msgtime.Clocks
 	startClocks sync.Once // with the first replica of a shard
 	// reportedContact is the latest contact of another node with a quorum of the control group.
 	reportedContact atomic.Pointer[time.Time]
@@ -91,6 +93,7 @@ func New(node *local.Node, peers *ask.Peers, host *raftfsm.Host, ident *form.Ide
 		Node: node, peers: peers, host: host, ident: ident, observer: o,
 		ControlState: state.NewControl(), changed: make(chan struct{}, 1), hints: map[uint32]string{},
 		LaneMetrics: lane.NewMetrics(node.Cfg.Registerer), applyDuration: newApplyDuration(),
+		clocks: msgtime.NewClocks(node.NodeID, node.Now),
 	}
 	if reg := node.Cfg.Registerer; reg != nil {
 		reg.MustRegister(gs.applyDuration)

@@ -47,6 +47,8 @@ type Merger struct {
 	wake     chan struct{} // capacity 1
 	// Congested has the effect of Lane.SetCongested on entries. It is set before Run, and may be nil.
 	Congested func() bool
+	// Stamp returns two more fields of each command.Header. It is set before Run, and may be nil.
+	Stamp func() (messageTime int64, nodeClocks string)
 	// Distance is the same as Lane.Distance. It is set before Run.
 	Distance  func() time.Duration
 	completed atomic.Uint64 // see Progress
@@ -205,6 +207,9 @@ func (m *Merger) proposeNext() (proposed bool, wait time.Duration) {
 		batches[i] = w.Bytes
 	}
 	h := command.Header{Time: m.clock(), Leader: m.node, Proposal: id}
+	if m.Stamp != nil {
+		h.MessageTime, h.NodeClocks = m.Stamp()
+	}
 	entry := command.BuildEntry(make([]byte, 0, command.EntrySize(&h, n, size)), &h, batches...)
 	m.Group.Propose(entry, func(results any, index uint64, err error) {
 		if err == nil {

@@ -9,3 +9,7 @@ const (
 // AskControlContact is empty. The response is a uvarint: the milliseconds since the node's last contact with a quorum
 // of the control group. It needs feature level 19.
 const AskControlContact byte = 193
+
+// AskClocks is empty. The response has three uvarints: a random ID of the process, its uptime in ms, and its wall
+// clock in unix ms. It needs feature level 25.
+const AskClocks byte = 197

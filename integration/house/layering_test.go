@@ -75,6 +75,7 @@ func layers() map[string]int {
 		"cluster/route":              4,
 		"cluster/form":               4,
 		"cluster/origin":             5,
+		"cluster/internal/msgtime":   5,
 		"cluster/internal/lookup":    5,
 		"cluster/offline":            6,
 		"cluster/lease":              4,

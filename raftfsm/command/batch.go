@@ -18,6 +18,12 @@ type Header struct {
 	// Proposal and Leader let the proposer find its own entry again.
 	Proposal uint64
 	Leader   NodeID
+	// MessageTime is the time by which a shard's messages expire, in unix ms, or 0. Unlike Time, it counts outages.
+	// It needs feature level 25.
+	MessageTime int64
+	// NodeClocks relates MessageTime to the clocks of the nodes. A shard stores the latest value that is not empty
+	// for its next leader, and does not interpret it.
+	NodeClocks string
 }
 
 // BatchHeader identifies a batch of a lane. Node "" is the leader itself (ticks,
@@ -64,12 +70,13 @@ func AppendBatch(dst []byte, h *BatchHeader, commands ...[]byte) []byte {
 
 // BuildEntry makes an entry of batches that AppendBatch framed. It does not look
 // into them. Fields after the version byte: 1 time, 2 proposal, 3 leader,
-// 4 batch (repeated).
+// 5 message time, 6 node clocks, and then 4 batch (repeated).
 func BuildEntry(dst []byte, h *Header, batches ...[]byte) []byte {
 	dst = append(dst, EntryVersion)
 	dst = putUint(dst, 1, uint64(h.Time))
 	dst = putUint(dst, 2, h.Proposal)
 	dst = putString(dst, 3, h.Leader)
+	dst = putString(putUint(dst, 5, uint64(h.MessageTime)), 6, h.NodeClocks)
 	for _, b := range batches {
 		dst = protowire.AppendTag(dst, 4, protowire.BytesType)
 		dst = protowire.AppendBytes(dst, b)
@@ -79,7 +86,7 @@ func BuildEntry(dst []byte, h *Header, batches ...[]byte) []byte {
 
 // EntrySize bounds the bytes of an entry with batches of the given total size.
 func EntrySize(h *Header, batches, bytes int) int {
-	return 1 + 11 + 11 + 2 + 5 + len(h.Leader) + batches*6 + bytes
+	return 1 + 11 + 11 + 2 + 5 + len(h.Leader) + 11 + 6 + len(h.NodeClocks) + batches*6 + bytes
 }
 
 // Entry iterates over the batches of an entry.
@@ -107,6 +114,10 @@ func DecodeEntry(b []byte) (Entry, error) {
 			e.Proposal = e.f.uint()
 		case 3:
 			e.Leader = e.f.string()
+		case 5:
+			e.MessageTime = int64(e.f.uint())
+		case 6:
+			e.NodeClocks = e.f.string()
 		case 4:
 			e.pending = true
 			return e, e.f.err("entry")

@@ -191,7 +191,7 @@ func (s *Shard) expiryOf(m *command.Message) int64 {
 	if !m.HasExpiry {
 		return 0
 	}
-	return s.clock + max(1, int64(m.Expiry)*1000)
+	return s.messageNow() + max(1, int64(m.Expiry)*1000)
 }
 
 // publishToInboxes appends msg to every matching inbox, and reports whether there was one. For needBytes, see

@@ -32,7 +32,7 @@ func (s *Shard) applyTick(c *command.Tick) command.ResultCode {
 	}
 	s.expiredAt = s.clock
 	t := &tick{Tick: c, returns: limit, trim: trimBudget{entries: limit, bytes: trimBytes}, release: s.beginRelease(c)}
-	last := s.queues.expire(s.expiryDone, s.clock, limit, func(q *queue, seq uint64) int { return q.kind.onExpiry(s, seq, t) })
+	last := s.queues.expire(s.expiryDone, s.messageNow(), limit, func(q *queue, seq uint64) int { return q.kind.onExpiry(s, seq, t) })
 	if c.Rules >= 2 {
 		s.expiryDone = last
 	}
@@ -41,7 +41,7 @@ func (s *Shard) applyTick(c *command.Tick) command.ResultCode {
 	s.assignLeft()
 	s.meetDeadlines(limit, t)
 	s.expireOrigins(limit)
-	s.dropped.RetainedExpired += s.retained.expire(s.clock, limit)
+	s.dropped.RetainedExpired += s.retained.expire(s.messageNow(), limit)
 	return command.OK
 }
 

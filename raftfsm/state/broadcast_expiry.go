@@ -30,13 +30,13 @@ func (l *broadcastLog) nextExpiry() int64 {
 
 // expireLogs expires entries of broadcast logs, beginning with the log that has waited longest.
 func (s *Shard) expireLogs() {
-	if s.logs.expiry == 0 || s.logs.expiry > s.clock {
+	if s.logs.expiry == 0 || s.logs.expiry > s.messageNow() {
 		return
 	}
 	s.logs.expiry = 0
 	var due []dueEntry // sid is the ID of a log
 	for id, l := range s.logs.byID {
-		if at := l.nextExpiry(); at != 0 && at <= s.clock {
+		if at := l.nextExpiry(); at != 0 && at <= s.messageNow() {
 			due = append(due, dueEntry{at: at, sid: id})
 		} else {
 			s.logs.expires(at)
@@ -46,7 +46,7 @@ func (s *Shard) expireLogs() {
 	budget := s.tickItems * visitsPerTickItem
 	for _, d := range due {
 		l := s.logs.byID[d.sid]
-		for pos, e := l.NextExpiry(); budget > 0 && e != nil && e.ExpiresAt <= s.clock; pos, e = l.NextExpiry() {
+		for pos, e := l.NextExpiry(); budget > 0 && e != nil && e.ExpiresAt <= s.messageNow(); pos, e = l.NextExpiry() {
 			budget -= visitsPerEntry + s.expireLogged(l, pos, e)
 		}
 		s.logs.expires(l.nextExpiry())

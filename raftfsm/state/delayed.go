@@ -34,7 +34,7 @@ func (d *delayedQueue) publish(s *Shard, m *command.Message, msg *message) {
 	if planted("delayed-early") {
 		seconds /= 2
 	}
-	d.appendExpiring(s, msg, s.clock+int64(seconds)*1000+1, qosBits(m.QoS), d.stamp(s.clock, m.PublishedAt))
+	d.appendExpiring(s, msg, s.messageNow()+int64(seconds)*1000+1, qosBits(m.QoS), d.stamp(s.clock, m.PublishedAt))
 }
 
 // onExpiry removes a due message and originates it under its real topic, unless it must wait for a queue.
@@ -51,7 +51,7 @@ func (d *delayedQueue) onExpiry(s *Shard, seq uint64, t *tick) int {
 		c, _ := s.queues.get(&d.queue, seq)
 		times, early := timesOf(c.ids), d.clockError(&c)
 		times.stored += early
-		d.appendExpiring(s, stored, max(s.clock+1, c.expiresAt+early), c.bits, times.ids())
+		d.appendExpiring(s, stored, max(s.messageNow()+1, c.expiresAt+early), c.bits, times.ids())
 	} else {
 		items += d.release(s, stored, 0, &t.release)
 	}

@@ -77,12 +77,15 @@ func (m *meta) appendLogical(dst []byte) []byte {
 	for _, v := range [...]uint64{d.Expired, d.InboxFull, d.SessionEnded, d.RetainedFull, d.RetainedExpired, d.OriginExpired} {
 		dst = putUvarint(dst, v)
 	}
-	if m.expiryDone != (dueEntry{}) || m.settings.Guarantees { // younger than the digests of older programs
+	if m.expiryDone != (dueEntry{}) || m.storesLedger() { // younger than the digests of older programs
 		dst = putUvarint(dst, m.sessionsExpired)
 		dst = putUvarint(putUvarint(putUvarint(dst, uint64(m.expiryDone.at)), m.expiryDone.sid), m.expiryDone.seq)
 	}
-	if m.settings.Guarantees {
+	if m.storesLedger() {
 		dst = m.appendLedger(dst)
+		if m.messageTime != 0 {
+			dst = putBlob(putUvarint(dst, uint64(m.messageTime)), m.nodeClocks)
+		}
 	}
 	return dst
 }
@@ -116,6 +119,7 @@ func (m *meta) read(v []byte) error {
 	m.sessionsExpired = r.uint()
 	m.expiryDone = dueEntry{at: r.int(), sid: r.uint(), seq: r.uint()}
 	m.readLedger(&r)
+	m.messageTime, m.nodeClocks = r.int(), r.string()
 	return r.err("meta")
 }
 

@@ -14,6 +14,7 @@
 // A shard's clock is the highest timestamp of any applied entry. Only a restore can set it back (see
 // Shard.ClockStopped). A proposer stamps entries with Clock() plus the monotonic time with a quorum since then.
 // It uses the wall clock only while Clock() is 0. A wrong wall clock on one node then has no effect (I12).
+// Messages expire by a second timestamp, the message time, which also counts the time without a quorum.
 // Only a Tick command acts on time, and NextDue reports when to propose the next one.
 //
 // # Storage

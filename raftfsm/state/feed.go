@@ -174,7 +174,7 @@ func (sh *share) addFed(s *Shard, raw []byte, large *body, now int64) {
 	var expiresAt int64
 	expires, left := m.HasExpiry && sh.options().DeadLetterExpired, int64(m.Expiry)*1000-max(now-m.PublishedAt, 0)
 	if expires && left > 0 {
-		expiresAt = s.clock + left
+		expiresAt = s.messageNow() + left
 	}
 	s.ledger.entered++
 	num := sh.add(s, s.msgs.create(raw, expiresAt, large), 0, nil)

@@ -101,7 +101,7 @@ func (s *Shard) importRetained(c *command.Import, large *body) command.ResultCod
 	if s.exceedsRetained(t, m, nil) {
 		return command.Full
 	}
-	s.retained.set(t, m.Topic, nil, msg, s.clock, s.settings.RetainedExpiryS)
+	s.retained.set(t, m.Topic, nil, msg, &s.meta)
 	s.addReceipt(c)
 	return command.OK
 }

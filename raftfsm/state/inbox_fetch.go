@@ -161,7 +161,7 @@ func (f *fetch) plan() (fetchStep, error) {
 		return fetchRestart, err
 	}
 	s := f.s
-	f.clock, f.loads, f.writeBacks, f.store, f.sid = s.clock, s.loads, s.writeBacks, s.store, q.sid
+	f.clock, f.loads, f.writeBacks, f.store, f.sid = s.messageNow(), s.loads, s.writeBacks, s.store, q.sid
 	b := q.box
 	if b == nil {
 		f.next = max(f.next, 1)

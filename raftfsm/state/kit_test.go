@@ -26,6 +26,8 @@ type rig struct {
 	now   int64
 	log   [][]byte // entries from index 1
 	fx    state.Effects
+	// outages is how far the message time is ahead of now. With 0, entries carry none.
+	outages int64
 }
 
 // newRig returns a shard with today's rules, unless o.Settings.FeatureLevel names another level.
@@ -60,7 +62,11 @@ func newBareRig(t tester, o state.Options) *rig {
 func (r *rig) entry(batches ...[]byte) []command.BatchResult {
 	r.t.Helper()
 	r.index++
-	e := command.BuildEntry(nil, &command.Header{Time: r.now, Proposal: r.index, Leader: "n1"}, batches...)
+	h := command.Header{Time: r.now, Proposal: r.index, Leader: "n1"}
+	if r.outages != 0 {
+		h.MessageTime, h.NodeClocks = r.now+r.outages, "clocks"
+	}
+	e := command.BuildEntry(nil, &h, batches...)
 	r.log = append(r.log, e)
 	res, fx, err := r.s.Apply(r.index, e)
 	if err != nil {

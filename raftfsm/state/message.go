@@ -13,7 +13,7 @@ type message struct {
 	id        uint64
 	body      []byte
 	hash      uint64
-	expiresAt int64 // unix ms of the group's clock, 0 never
+	expiresAt int64 // a message time, 0 never
 	refs      int32 // hot records that hold it
 	// shared: it has a P record of its own in the store, as it had several
 	// holders when it was first written.

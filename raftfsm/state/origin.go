@@ -246,7 +246,7 @@ func (l *originList) compact() {
 // expireOrigins drops what nobody may get any more.
 func (s *Shard) expireOrigins(limit int) {
 	l := &s.origins
-	if l.expiry == 0 || l.expiry > s.clock {
+	if l.expiry == 0 || l.expiry > s.messageNow() {
 		return
 	}
 	l.expiry = 0
@@ -254,7 +254,7 @@ func (s *Shard) expireOrigins(limit int) {
 	for _, o := range l.list {
 		switch at := o.expiresAt(); {
 		case at == 0:
-		case at <= s.clock && n < limit:
+		case at <= s.messageNow() && n < limit:
 			n++
 			s.dropped.OriginExpired++
 			s.witnessOrigin(o)

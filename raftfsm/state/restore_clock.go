@@ -15,6 +15,10 @@ func (s *Shard) restoreClock(c *command.Restore, own int64) (pause, jump int64) 
 		pause = max(0, c.At-c.BackupAt)
 		s.clock = max(was, c.BackupClock) + pause
 	}
+	if s.messageTime != 0 {
+		s.messageTime += s.clock - was
+	}
+	s.nodeClocks = "" // they belong to another cluster
 	s.restore.clockStopped, s.expiredAt = true, 0
 	return pause, 0
 }

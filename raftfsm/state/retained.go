@@ -65,7 +65,7 @@ func (s *Shard) retain(t *tenant, m *command.Message, msg *message, admitted boo
 		s.dropped.RetainedFull++
 		return command.Full
 	}
-	s.retained.set(t, m.Topic, old, msg, s.clock, s.settings.RetainedExpiryS)
+	s.retained.set(t, m.Topic, old, msg, &s.meta)
 	return command.OK
 }
 
@@ -75,8 +75,8 @@ func (s *Shard) exceedsRetained(t *tenant, m *command.Message, old *retained) bo
 	return size != 0 && uint64(m.PayloadSize()) > size || old == nil && count != 0 && uint64(t.retained.n) >= count
 }
 
-// set retains a message in place of r, which is nil for a new topic. maxAgeS is 0 for no limit.
-func (rs *retainedStore) set(t *tenant, topic []byte, r *retained, msg *message, now int64, maxAgeS uint32) {
+// set retains a message in place of r, which is nil for a new topic.
+func (rs *retainedStore) set(t *tenant, topic []byte, r *retained, msg *message, m *meta) {
 	if r == nil {
 		r = &retained{tenant: t, topic: string(topic)}
 		t.retained.insert(r)
@@ -86,8 +86,9 @@ func (rs *retainedStore) set(t *tenant, topic []byte, r *retained, msg *message,
 	msg.refs++
 	rs.msgs.holdBody(msg.large)
 	r.msg, r.id, r.size, r.msgHash, r.expiresAt = msg, msg.id, msg.size(), msg.hash, msg.expiresAt
-	r.large, r.capped, r.storedAt = msg.large, false, now
-	if end := now + int64(maxAgeS)*1000; maxAgeS != 0 && (r.expiresAt == 0 || r.expiresAt > end) {
+	r.large, r.capped, r.storedAt = msg.large, false, m.clock
+	maxAgeS := m.settings.RetainedExpiryS
+	if end := m.messageNow() + int64(maxAgeS)*1000; maxAgeS != 0 && (r.expiresAt == 0 || r.expiresAt > end) {
 		r.expiresAt, r.capped = end, true
 	}
 	rs.enter(r)

@@ -30,7 +30,7 @@ type RetainedPage struct {
 	// Horizon is the first message id that the shard has not given yet: it tells what was stored before
 	// the read from what is stored after it.
 	Horizon uint64
-	// Now is the group's clock at the read, in unix ms.
+	// Now is the shard's message time at the read, in unix ms.
 	Now int64
 }
 
@@ -43,7 +43,7 @@ func (s *Shard) Retained(ask RetainedQuery) (RetainedPage, error) {
 		s.mu.RLock()
 		if q.s == nil || q.loads != s.loads {
 			q = newRetainedQuery(s, ask)
-			page = RetainedPage{Horizon: s.lastMsg + 1, Now: s.clock}
+			page = RetainedPage{Horizon: s.lastMsg + 1, Now: s.messageNow()}
 		}
 		before := q
 		q.writeBacks, q.store = s.writeBacks, s.store
@@ -132,14 +132,14 @@ func (q *retainedQuery) collect(list *ordered[*retained]) (done bool) {
 }
 
 func (q *retainedQuery) take(r *retained) bool {
-	if r.expiresAt != 0 && r.expiresAt <= q.s.clock || q.Horizon != 0 && r.id >= q.Horizon {
+	if r.expiresAt != 0 && r.expiresAt <= q.s.messageNow() || q.Horizon != 0 && r.id >= q.Horizon {
 		return true
 	}
 	if len(q.hits) >= q.Limit {
 		q.more = true
 		return false
 	}
-	h := retainedHit{id: r.id, info: RetainedInfo{StoredAt: r.storedAt, ExpiresAt: r.expiresAt}}
+	h := retainedHit{id: r.id, info: RetainedInfo{StoredAt: q.s.onMessageTime(r.storedAt), ExpiresAt: r.expiresAt}}
 	if r.msg != nil {
 		h.body = r.msg.body
 	} else if q.Lazy && r.size > retainedHot && r.large == nil {

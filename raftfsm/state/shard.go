@@ -95,6 +95,9 @@ type meta struct {
 	// expiryDone: Ticks have looked at all entries that expire up to this one.
 	expiryDone dueEntry
 	check      checkpoint
+	// messageTime and nodeClocks come from the headers of entries. Read the time with messageNow.
+	messageTime int64
+	nodeClocks  string
 }
 
 // checkpoint is the digest that this replica had when it applied the last

@@ -21,18 +21,18 @@ func (s *Shard) Apply(index uint64, entry []byte) ([]command.BatchResult, Effect
 		return nil, Effects{}, fmt.Errorf("apply entry %d: %w", index, err)
 	}
 	s.tapEntry(index, entry)
-	clock, was := max(s.clock, e.Time), service(s.service.Load())
+	was := service(s.service.Load())
 	if was.phase().Child() || s.ClockStopped() {
-		clock = s.clock // only the parent tells a child the time, and only the backup a restored shard (I12)
+		e.Time, e.MessageTime = 0, 0 // only the parent tells a child the time, and only the backup a restored shard (I12)
 	}
-	if s.fatal != nil || s.fail(s.prefetch(e, clock)) {
+	if s.fatal != nil || s.fail(s.prefetch(e, s.messageTimeAfter(&e.Header))) {
 		return nil, Effects{}, fmt.Errorf("prefetch for entry %d: %w", index, s.fatal)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.entry = e
 	s.beginWitness(was.phase().Child())
-	results, err := s.applyEntry(index, clock, &e)
+	results, err := s.applyEntry(index, &e)
 	if err != nil {
 		return nil, Effects{}, fmt.Errorf("apply entry %d: %w", index, err)
 	}
@@ -42,8 +42,8 @@ func (s *Shard) Apply(index uint64, entry []byte) ([]command.BatchResult, Effect
 	return results, fx, nil
 }
 
-func (s *Shard) applyEntry(index uint64, clock int64, e *command.Entry) ([]command.BatchResult, error) {
-	s.clock = clock
+func (s *Shard) applyEntry(index uint64, e *command.Entry) ([]command.BatchResult, error) {
+	s.advance(&e.Header)
 	s.changed = true
 	s.matcher.index, s.skipWork.items = index, 0
 	var results []command.BatchResult
@@ -221,12 +221,12 @@ func full[T any, P decoder[T]](w *command.ResultWriter, index uint64, c P, paylo
 }
 
 // prefetch reads what an entry will probably need before mu is taken, so that readers do not wait for the disk.
-func (s *Shard) prefetch(e command.Entry, clock int64) error {
+func (s *Shard) prefetch(e command.Entry, messageTime int64) error {
 	s.queues.beginEntry()
 	if s.split.Phase.Child() && !s.replaying || s.restore != nil && !s.restore.loaded {
 		return s.eachCommand(e, s.prefetchLoad)
 	}
-	anyCold, due := s.queues.needsPrefetch(clock)
+	anyCold, due := s.queues.needsPrefetch(messageTime)
 	if !anyCold && !due {
 		return nil
 	}
@@ -243,7 +243,7 @@ func (s *Shard) prefetch(e command.Entry, clock int64) error {
 			}
 		case due && c.Kind == command.KindTick:
 			due = false
-			s.queues.prefetchDue(s.expiryDone, clock, s.dueReadAhead())
+			s.queues.prefetchDue(s.expiryDone, messageTime, s.dueReadAhead())
 		}
 		return s.fatal
 	})

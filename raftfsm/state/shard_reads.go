@@ -21,11 +21,12 @@ func (s *Shard) NextDue() int64 {
 	if s.skipWork.unfinished {
 		due = s.clock
 	}
-	entries := s.queues.nextExpiry()
+	entries := s.onClock(s.queues.nextExpiry())
 	if s.streams.n > 0 && s.pacesDelayed() {
 		entries = s.expiredAt + delayedRetry
 	}
-	for _, t := range [...]int64{s.timers.first(), entries, s.logs.expiry, s.origins.expiry, s.retained.nextExpiry()} {
+	others := s.onClock(earliest(earliest(s.logs.expiry, s.origins.expiry), s.retained.nextExpiry()))
+	for _, t := range [...]int64{s.timers.first(), entries, others} {
 		due = earliest(due, t)
 	}
 	return due
@@ -173,11 +174,11 @@ func (s *Shard) Origins(after uint64, limit int) []Originated {
 			break
 		}
 		if !o.done {
-			out = append(out, o.view(s.clock))
+			out = append(out, o.view(s.messageNow()))
 			out[len(out)-1].Shard = s.originShard(o.seq)
 		}
 	}
-	clock := s.clock
+	clock := s.messageNow()
 	s.mu.RUnlock()
 	for i := range out {
 		out[i].finish(clock)

@@ -25,7 +25,7 @@ type Delivery struct {
 	State  DeliveryState
 	// Dup says that the entry may have been sent on an earlier connection.
 	Dup bool
-	// ExpiresAt is in unix ms of the group's clock, 0 for never.
+	// ExpiresAt is a message time in unix ms, 0 for never.
 	ExpiresAt int64
 	// Shared means that a shared subscription can give the entry to another member (GiveBack.TooLarge).
 	Shared bool
@@ -49,7 +49,7 @@ type Page struct {
 	End uint64
 	// Floor: everything below is acknowledged.
 	Floor uint64
-	// Now is the group's clock at the read, in unix ms.
+	// Now is the shard's message time at the read, in unix ms.
 	Now int64
 	// Member is zero unless the session holds messages of a shared subscription.
 	Member MemberWindow
@@ -96,7 +96,7 @@ type SessionInfo struct {
 // RetainedInfo is one retained message.
 type RetainedInfo struct {
 	Msg command.Message
-	// StoredAt and ExpiresAt are in unix ms of the group's clock; 0: never expires.
+	// StoredAt and ExpiresAt are message times in unix ms; 0: never expires.
 	StoredAt, ExpiresAt int64
 	// Unread is the size of a message that RetainedQuery.Lazy has left in the store. Msg then has only its topic.
 	Unread int
@@ -121,7 +121,7 @@ type Originated struct {
 	Encoded []byte
 	Message command.Message
 	Flags   command.PublishFlags
-	// ExpiresAt is in unix ms of the group's clock, 0 for never.
+	// ExpiresAt is a message time in unix ms, 0 for never.
 	ExpiresAt int64
 	Will      bool
 	// Grant is that of a will whose client had one.

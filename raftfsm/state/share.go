@@ -436,7 +436,7 @@ func (sh *share) requeue(s *Shard, num uint64) {
 	case sh.requeueFailed(s, num):
 		return
 	}
-	if e, _ := s.queues.get(&sh.queue, num); e.expiresAt != 0 && e.expiresAt <= s.clock { // ticks left it to its member
+	if e, _ := s.queues.get(&sh.queue, num); e.expiresAt != 0 && e.expiresAt <= s.messageNow() { // ticks left it to its member
 		sh.expireWaiting(s, num)
 	}
 }

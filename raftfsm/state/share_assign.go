@@ -124,7 +124,7 @@ func (sh *share) assignWaiting(s *Shard, most *int) {
 		if msg == nil {
 			return
 		}
-		if msg.expiresAt != 0 && msg.expiresAt <= s.clock {
+		if msg.expiresAt != 0 && msg.expiresAt <= s.messageNow() {
 			if *most <= 0 && s.settings.FewExpired {
 				s.msgs.release(msg)
 				return
@@ -252,7 +252,7 @@ func (sh *share) giveParked(s *Shard, from, to *member) {
 	if msg == nil {
 		return
 	}
-	if msg.expiresAt != 0 && msg.expiresAt <= s.clock {
+	if msg.expiresAt != 0 && msg.expiresAt <= s.messageNow() {
 		sh.expireWaiting(s, num)
 	} else {
 		from.parked.remove(num)

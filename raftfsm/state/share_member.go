@@ -392,7 +392,7 @@ func (s *Shard) applyShareDeliver(c *command.ShareDeliver) command.ResultCode {
 	}
 	expiresAt := int64(0)
 	if c.ExpiryMS != 0 && !c.Options.DeadLetterExpired { // only the queue can make a dead letter
-		expiresAt = s.clock + int64(min(c.ExpiryMS, 1<<52))
+		expiresAt = s.messageNow() + int64(min(c.ExpiryMS, 1<<52))
 	}
 	if m.Job = c.Attempt != 0; c.Options.Watched() {
 		m.Attempt = c.Attempt

@@ -127,9 +127,8 @@ func (s *Shard) applyFollowed(index uint64, entry []byte) error {
 	}
 	batch, results, applied, own := s.cmd.batch, s.cmd.results, s.applied, s.matcher.index
 	s.replaying = true
-	clock := max(s.clock, e.Time)
-	if err = s.prefetch(e, clock); err == nil {
-		_, err = s.applyEntry(index, clock, &e)
+	if err = s.prefetch(e, s.messageTimeAfter(&e.Header)); err == nil {
+		_, err = s.applyEntry(index, &e)
 	}
 	s.replaying = false
 	s.cmd.batch, s.cmd.results, s.applied, s.matcher.index = batch, results, applied, own

@@ -27,7 +27,7 @@ func (s *Shard) applyCut(c *command.ShardSplit) command.ResultCode {
 	s.forceCut(c.Generation, c.Slots)
 	if wasChild && s.fatal == nil { // nothing was prefetched for the rest of the entry
 		batch := s.cmd.batch
-		s.fail(s.prefetch(s.entry, s.clock))
+		s.fail(s.prefetch(s.entry, s.messageNow()))
 		s.cmd.batch = batch
 	}
 	return command.OK

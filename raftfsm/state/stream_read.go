@@ -64,7 +64,7 @@ type StreamPage struct {
 	// Next is where to continue, and has the timeline of Messages. More says that there is a message already.
 	Next StreamPosition
 	More bool
-	// Now is the group's clock.
+	// Now is the shard's message time.
 	Now int64
 }
 
@@ -130,7 +130,7 @@ func (s *Shard) ReadStream(ref StreamRef, from StreamPosition, maxMsgs, maxBytes
 	st, err := s.servedStream(&ref)
 	if err != nil || from.Timeline > st.timeline() {
 		defer s.mu.RUnlock()
-		return StreamPage{Next: from, Now: s.clock}, err
+		return StreamPage{Next: from, Now: s.messageNow()}, err
 	}
 	for _, end := range st.forks[from.Timeline:] {
 		from.Offset = min(from.Offset, end)

@@ -146,7 +146,7 @@ func (r *Reader) readRemote(ctx context.Context, req request) (state.StreamPage,
 // readReplica ends a page after its first large payload, because the shard does not count those in maxBytes.
 func readReplica(rep *group.Replica, ref state.StreamRef, from state.StreamPosition, maxMsgs, maxBytes int) (state.StreamPage, error) {
 	page, err := rep.State.ReadStream(ref, from, maxMsgs, maxBytes)
-	page.Now = max(page.Now, rep.Now()) // an idle group's last entry may be old
+	page.Now, _ = rep.MessageNow() // an idle group's last entry may be old
 	n := 1 + slices.IndexFunc(page.Messages, func(d state.Delivery) bool { return d.Msg.Body.Size != 0 })
 	if n > 0 && n < len(page.Messages) {
 		page.Messages, page.Next.Offset, page.More = page.Messages[:n], page.Messages[n].Seq, true
