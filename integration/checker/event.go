@@ -97,7 +97,7 @@ type Event struct {
 	Exception string `json:"exception,omitempty"`
 	Count     uint32 `json:"count,omitempty"`
 
-	// WrongClock marks a restore before or during which the wall clock of a node was wrong.
+	// WrongClock marks a restore or a fault before or during which the wall clock of a node was wrong.
 	WrongClock bool `json:"wrongclock,omitempty"`
 	// Stream is set exactly for the kinds of stream_event.go.
 	Stream *StreamFields `json:"stream,omitempty"`

@@ -5,6 +5,10 @@ import (
 	"slices"
 )
 
+// roundingS is how many seconds a remaining interval can gain. It is rounded up when a message leaves a shard, and
+// a message passes through at most two.
+const roundingS = 2
+
 // lifeLeft returns the least that can be left of the Message Expiry Interval of a message at a time, in ns.
 func (x *index) lifeLeft(p *publish, at int64) int64 {
 	switch {
@@ -21,6 +25,30 @@ func (t *timeline) restoredWithWrongClock(from, to int64) bool {
 	return slices.ContainsFunc(t.rollbacks, func(b rollback) bool { return b.wrongClock && from < b.at && b.at < to })
 }
 
+// mayMissOutage reports whether the cluster may have been unable to measure an outage in a period. That takes a
+// restore, or a crash together with a wrong wall clock.
+func (t *timeline) mayMissOutage(from, to int64) bool {
+	return slices.ContainsFunc(t.rollbacks, func(b rollback) bool { return from < b.at && b.at < to }) ||
+		slices.ContainsFunc(t.outages, func(o outage) bool { return o.crash && o.wrongClock && o.affects(from, to) })
+}
+
+// olderThan reports whether an acknowledged message had certainly waited for so many seconds when the broker sent d.
+// Outages count. A fault can delay a packet that was sent in time, but not into a later connection.
+func (x *index) olderThan(p *publish, d *Event, seconds uint32) bool {
+	stored, age := p.answeredAt(), int64(seconds)*1e9
+	if d.T > x.deadline(stored, age) {
+		return true
+	}
+	if x.mayMissOutage(p.T, d.T) {
+		return false
+	}
+	if len(p.resent) > 0 { // D1: the copy that was not acknowledged may commit later
+		stored = x.deadline(stored, 0)
+	}
+	connected := x.clients[x.clientOf[d.Client]].conn(d.Conn).T
+	return connected > stored+age+settling+x.standstill || d.T > x.deadline(stored+age, 0)
+}
+
 // checkLifetime checks the Message Expiry Interval of a delivery (I12). It shows a clock that has jumped long
 // before a message is lost to it.
 func (w *walker) checkLifetime(p *publish, d *Event) {
@@ -31,8 +59,11 @@ func (w *walker) checkLifetime(p *publish, d *Event) {
 	case p.Lifetime == 0:
 	case d.Lifetime != 0 && int64(d.Lifetime+1)*1e9 < x.lifeLeft(p, d.T):
 		how = "with less of its expiry interval than can have been left"
-	case !d.Dup && d.T > x.deadline(p.answeredAt(), int64(p.Lifetime)*1e9) && !x.restoredWithWrongClock(p.T, d.T):
+	case d.Dup || !p.acked() || x.restoredWithWrongClock(p.T, d.T):
+	case x.olderThan(p, d, p.Lifetime):
 		how = "after it had expired" // v5:MQTT-3.3.2-5
+	case d.Lifetime != 0 && x.olderThan(p, d, p.Lifetime-d.Lifetime+roundingS):
+		how = "with more of its expiry interval than can have been left" // v5:MQTT-3.3.2-6
 	}
 	if how != "" {
 		w.r.add("I12", fmt.Sprintf("%s received %s %s", d.Client, message(d), how), p.Event, d)

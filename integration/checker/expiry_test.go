@@ -11,7 +11,20 @@ func timerCases() []borderCase {
 	offline := func() *story {
 		return subscribed("a/#", func(e *Event) { e.Expiry = 30 }).leaves("s", 10).noQuorum(1000, 36_000)
 	}
+	outage := func(until int64) *story { return queued().leaves("s", 20).noQuorum(1000, until) }
+	returns := func(s *story, at int64) *story {
+		return s.connect("s", 2, at, true).gets("s", 1, 1, 1, at+100).with(func(e *Event) { e.Conn = 2 })
+	}
+	crashed := func(wrongClock bool) *story {
+		return queued().leaves("s", 20).add(Event{Kind: Fault, Err: "crash", T: 1000, End: 26_000, WrongClock: wrongClock})
+	}
 	return []borderCase{
+		{"I12", "revived by an outage", returns(outage(26_000), 26_100).life(1)},
+		{"I12", "revived by a crash", returns(crashed(false), 26_100).life(19)},
+		{"ok", "a crash with a wrong clock", returns(crashed(true), 26_100).life(19)},
+		{"I12", "not aged by an outage", returns(outage(11_000), 11_100).life(19)},
+		{"ok", "aged by an outage", returns(outage(11_000), 11_100).life(9)},
+		{"ok", "sent before an outage", queued().noQuorum(1000, 26_000).gets("s", 1, 1, 1, 26_100).life(20)},
 		{"E5", "expired in the queue", queued().drained(1, 30_000)},
 		{"I1", "missing before its expiry", queued().drained(1, 10_000)},
 		{"I1", "passed over before its expiry", queued().publish(2, 1, 20).takes("s", 2, 1, 1, 5000).drained(1, 30_000)},

@@ -16,9 +16,10 @@ const (
 
 // outage is the extent of one fault.
 type outage struct {
-	from, to int64
-	nodes    []string // empty if any node may be affected
-	crash    bool     // the processes of the nodes died at from
+	from, to   int64
+	nodes      []string // empty if any node may be affected
+	crash      bool     // the processes of the nodes died at from
+	wrongClock bool
 }
 
 // rollback is a restore. It may undo whatever happened between the start of the backup and at.
@@ -60,7 +61,7 @@ func newTimeline(events []Event, standstill int64) timeline {
 			}
 			t.outages = append(t.outages, outage{
 				from: e.T, to: max(e.T, e.End), nodes: strings.Fields(strings.ReplaceAll(e.Node, ",", " ")),
-				crash: strings.HasPrefix(e.Err, "crash"),
+				crash: strings.HasPrefix(e.Err, "crash"), wrongClock: e.WrongClock,
 			})
 		}
 	}

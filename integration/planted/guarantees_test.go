@@ -43,6 +43,8 @@ func guaranteeBugs() []bug {
 			by: []simRun{seedsFrom(18)}},
 		{name: "clock-runs-without-quorum", does: "time without a quorum counts toward session expiry and will delays",
 			by: []simRun{seedsFrom(10)}},
+		{name: "expiry-skips-outage", does: "time without a quorum does not count toward message expiry",
+			by: []simRun{directed("TestMessageExpiryCountsAnOutage")}},
 		{name: "held-id-ignores-content", does: "a new QoS 2 message counts as a duplicate if its packet ID awaits a PUBREL",
 			by: []simRun{seedsFrom(1)}},
 		{name: "abandoned-connect-takes-over", does: "a late CONNECT on a closed socket replaces a newer connection if a PUBLISH follows it",

@@ -213,11 +213,12 @@ func (f *faults) reset() {
 }
 
 // wrongClock sets the wall clock of a node by up to ten minutes (F9). It stays so, or jumps there and back
-// for a while. No rule is laxer for it, so the history does not count it as a fault.
+// for a while. The history does not count it as a fault, but after a later crash messages may expire late.
 func (f *faults) wrongClock() {
 	m := f.one()
 	skew := drawSkew(f.rng)
 	f.w.opt.Log.Info(fmt.Sprintf("the clock of %s is %v ahead", m.id, time.Duration(skew)))
+	f.w.stepped.Store(true)
 	m.skew.Store(skew)
 	for range f.rng.IntN(2) * 10 {
 		f.wait(0, 200*time.Millisecond)

@@ -107,6 +107,7 @@ type World struct {
 	nodeLost  atomic.Bool  // a node has failed for good, so it is pointless to wait long for the cluster
 	forming   atomic.Bool  // the nodes start for the first time, which is no fault
 	skewed    atomic.Bool  // a wall clock was wrong from the start
+	stepped   atomic.Bool  // a fault has set a wall clock
 	usedLogs  atomic.Bool  // a broadcast log was seen to have entries
 
 	nodes []*machine
@@ -198,7 +199,8 @@ func (w *World) fault(what string, nodes ...string) {
 	at := w.hist.now()
 	w.lastFault.Store(at)
 	w.unhealed.Store(true)
-	w.rec.Add(checker.Event{Kind: checker.Fault, T: at, Err: what, Node: strings.Join(nodes, ",")})
+	wrong := w.skewed.Load() || w.stepped.Load()
+	w.rec.Add(checker.Event{Kind: checker.Fault, T: at, Err: what, Node: strings.Join(nodes, ","), WrongClock: wrong})
 }
 
 // allHealed records that all faults are over, if there were any.
