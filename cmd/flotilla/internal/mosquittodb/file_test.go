@@ -170,3 +170,74 @@ func FuzzOpen(f *testing.F) {
 		}
 	})
 }
+
+func record(kind uint32, body []byte) []byte {
+	return append(binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, kind), uint32(len(body))), body...)
+}
+
+// repeatedTail is a file whose last record repeats without end.
+type repeatedTail struct{ head, last []byte }
+
+func (r repeatedTail) ReadAt(b []byte, offset int64) (n int, _ error) {
+	if offset < int64(len(r.head)) {
+		n = copy(b, r.head[offset:])
+	}
+	for n < len(b) {
+		n += copy(b[n:], r.last[(int(offset)+n-len(r.head))%len(r.last):])
+	}
+	return n, nil
+}
+
+func TestTooManyEntriesAreRefused(t *testing.T) {
+	if testing.Short() {
+		t.Skip("reads 16 million records")
+	}
+	r := repeatedTail{samples(t)["2.1.2"], record(recordRetained, make([]byte, 8))}
+	f, err := open(r.head)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = Open(t.Context(), r, int64(len(r.head)+(maxEntries+1-f.Entries())*len(r.last)))
+	if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("it has %d sessions and retained messages", maxEntries+1)) {
+		t.Errorf("got %v, want a refusal of the one entry too many", err)
+	}
+}
+
+// A file can still have the earlier value of a retained topic. That is a gap only if the topic has no value now.
+func TestReplacedRetainedMessageIsNoGap(t *testing.T) {
+	b := samples(t)["2.1.2"]
+	var earlier []byte
+	rewrite(b, recordMessage, func(r []byte) []byte {
+		if bytes.Contains(r, []byte("cmd/mode")) {
+			earlier = record(recordMessage, append([]byte("other ID"), r[8:]...))
+		}
+		return r
+	})
+	for topic, gap := range map[string]bool{"cmd/mode": false, "cmd/lost": true} {
+		f, err := open(slices.Concat(b, bytes.ReplaceAll(earlier, []byte("cmd/mode"), []byte(topic))))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if (f.Gap != "") != gap {
+			t.Errorf("with an earlier value of %s, the gap is %q", topic, f.Gap)
+		}
+	}
+}
+
+func TestFileThatChangesAfterOpenStopsTheImport(t *testing.T) {
+	b := samples(t)["2.1.2"]
+	f, err := open(b)
+	if err != nil {
+		t.Fatal(err)
+	}
+	copy(b, rewrite(b, recordMessage, func(r []byte) []byte { r[16] = 0xff; return r }))
+	_, err = f.Import(t.Context(), Options{
+		Now: func() time.Time { return time.Unix(2e9, 0) }, Progress: func(int) {}, Note: func(NoteKind, string) {},
+		Send: func(_ context.Context, in view.Import) (view.Imported, error) {
+			return view.Imported{Results: slices.Repeat([]view.ImportResult{{Outcome: view.ImportCreated}}, len(in.Entries))}, nil
+		},
+	})
+	if !errors.Is(err, ErrDamaged) {
+		t.Errorf("got %v, want %v", err, ErrDamaged)
+	}
+}
