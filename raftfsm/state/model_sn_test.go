@@ -203,6 +203,8 @@ func (m *model) register(c *command.Register) command.Result {
 	topics, sn := slices.Clone(s.sn.topics), new(command.SNResult)
 	for i, t := range topics {
 		topics[i].Known = (t.Known || slices.Contains(c.Known, t.ID)) && !slices.Contains(c.Unknown, t.ID)
+		accepts := m.set.FeatureLevel >= 19 && t.ByBroker && slices.Contains(c.Known, t.ID)
+		topics[i].Accepted = (t.Accepted || accepts) && !slices.Contains(c.Unknown, t.ID)
 	}
 	at := slices.IndexFunc(topics, func(t command.TopicID) bool { return t.Name == c.Topic })
 	if at < 0 {
