@@ -52,6 +52,18 @@ type record struct {
 	key     string
 }
 
+func (g ShareGroup) equal(h ShareGroup) bool {
+	return g.Name == h.Name && slices.Equal(g.Nodes, h.Nodes)
+}
+
+// shares returns the shared subscriptions of a record, which may be nil.
+func (r *record) shares() []ShareGroup {
+	if r == nil {
+		return nil
+	}
+	return r.groups
+}
+
 // change returns the record as the RouteChange that it came from.
 func (r *record) change(tenant, filter string) RouteChange {
 	c := RouteChange{Tenant: tenant, Filter: filter, Durable: r.durable, Nodes: copied(r.nodes), FanOut: r.fanOut}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // changeChunk is how many records are changed under one hold of the lock, so
@@ -57,6 +58,8 @@ type Table struct {
 	tenants map[string]*tenantRoutes
 	indexes map[uint32]uint64 // of the last change, by shard
 	dead    map[string]uint64 // highest incarnation that was dropped, by node
+	// membersAt is when the connected members of a shared subscription may last have changed.
+	membersAt time.Time
 }
 
 // tenantRoutes is the records of one tenant; the key of a pair is the shard.
@@ -183,7 +186,17 @@ func (t *Table) setLocked(shard uint32, c *RouteChange) {
 	}
 	if old != r {
 		t.stamps.raise(routes.hash, c.Filter)
+		if !slices.EqualFunc(old.shares(), r.shares(), ShareGroup.equal) {
+			t.membersAt = time.Now()
+		}
 	}
+}
+
+// MembersChangedWithin reports whether any shared subscription may have gained or lost a connected member that recently.
+func (t *Table) MembersChangedWithin(d time.Duration) bool {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return time.Since(t.membersAt) <= d
 }
 
 // Index returns the index of the last change of a shard, zero before the first.
@@ -202,7 +215,7 @@ func (t *Table) DropNode(node string, incarnation uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if incarnation > t.dead[node] {
-		t.dead[node] = incarnation
+		t.dead[node], t.membersAt = incarnation, time.Now()
 		t.stamps.all.Add(1)
 	}
 }
