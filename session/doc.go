@@ -47,6 +47,7 @@
 //   - The writer: one per connection while its outbox has data.
 //   - The pump: one per connection while the inbox, the local queue, a stream or a replay has messages and the
 //     in-flight window has space.
+//   - One per connection while it reads the end of its inbox for held QoS 0 messages.
 //   - One for each read of a stream's partition: four per connection, plus those that are overdue.
 //   - One per connection while the cursors of its streams move.
 //   - One per connection while it removes subscriptions that the ACL no longer allows.
@@ -63,9 +64,9 @@
 // # Lock order
 //
 // presence.mu (the newer connection's first), then Conn.mu, then the wheel's lock or connWatch.mu. Server.mu,
-// Device.mu and the locks of the registry, the trie and the shares are leaves, and are never held together with
+// Device.mu and the locks of the registry and the shares are leaves, and are never held together with
 // Conn.mu. No lock is held across a blocking channel operation, a backend call, a hook or I/O. The exceptions
 // are Authorizer, Rights, Events and TryWrite, which must not block. Backend callbacks may run on any goroutine,
-// and take only Conn.mu. The locks of the memory pools and of stuckSessions are leaves that may be taken under
-// Conn.mu.
+// and take only Conn.mu. The locks of the trie, the memory pools and stuckSessions are leaves that may be taken
+// under Conn.mu.
 package session

@@ -1,8 +1,6 @@
 package session
 
 import (
-	"hash/crc32"
-
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -26,11 +24,6 @@ func (s *shardTopics) add(hash uint32) {
 	}
 	s.recent[hash] = true
 }
-
-func topicHash(topic []byte) uint32 { return crc32.Checksum(topic, crc32.MakeTable(crc32.Castagnoli)) }
-
-// topicBit returns the bit of a topic in a Bloom filter of 32 bits.
-func topicBit(hash uint32) uint32 { return 1 << (hash % 32) }
 
 // choosePath sets the fields of a message that select its path. It runs on the reader.
 func (r *retaining) choosePath(m *command.Message) {

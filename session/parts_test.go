@@ -53,3 +53,5 @@ func (p *parts) writtenLocked() { p.writes++ }
 func (p *parts) passedReviewLocked(r *enforced) bool { return r == p.passed }
 
 func (p *parts) reviewAgainLocked() { p.reviews++ }
+
+func (*parts) matchingFilters([]byte) int { return 1 }

@@ -24,6 +24,8 @@ type reviewer interface {
 	passedReviewLocked(r *enforced) bool
 	// reviewAgainLocked starts a review, which ends the scheduler's suspension if the connection passes.
 	reviewAgainLocked()
+	// matchingFilters counts the non-shared subscriptions that match a topic.
+	matchingFilters(topic []byte) int
 }
 
 // scheduler decides which source of messages gets the next in-flight slot and the free space of the outbox. Its
@@ -36,8 +38,10 @@ type scheduler struct {
 	suspended   bool // the pump waits for a permission review or an operator's change
 	watched     bool // node.slow has this scheduler
 	throttled   bool // the reader waits, so acknowledgements may be unread
+	measuring   bool // measureLoop runs
 	subscribing bool // the outcome of a SUBSCRIBE is unknown
 	local       localQueue
+	held        *heldQueue // nil while it is empty
 	inbox       inboxSource
 	retained    retainedSource
 	backlog     *backlog // nil unless the last check found unacknowledged messages
@@ -72,6 +76,7 @@ func (sc *scheduler) wakeLocked() {
 // resumeLocked continues after an acknowledgement or a write has made space.
 func (sc *scheduler) resumeLocked() {
 	sc.sendQueueLocked()
+	sc.sendHeldLocked()
 	if sc.streams != nil {
 		sc.startReadsLocked()
 	}

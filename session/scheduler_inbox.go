@@ -161,6 +161,7 @@ func (sc *scheduler) sendPage(page *Page, now int64) (ack Ack, wait time.Duratio
 			break
 		}
 	}
+	sc.sendHeldLocked()
 	sc.retained.replays.afterFetch(page.End, sc.inbox.cursor)
 	sc.flushLocked()
 	ack.SentTo = sc.sender.sentToLocked()
@@ -189,9 +190,11 @@ func (sc *scheduler) sendDeliveryLocked(d *Delivery, now int64, ack *Ack) bool {
 	if o.expireIn(time.Duration(d.ExpiresAt-now) * time.Millisecond); d.Msg.Identify && sc.params.version == mqtt.V5 {
 		o.Props = terms.Identified(&d.Msg)
 	}
-	outdated := copied != nil && copied.outdated // the client has a newer retained message
+	// The client has a newer retained message.
+	outdated := copied != nil && copied.outdated || !d.Dup && !d.Shared && d.Share == "" && sc.retained.covers(&d.Msg)
 	blocked, rejected := false, dropReason(0)
 	if !outdated {
+		sc.sendHeldBeforeLocked(&d.Msg, d.Seq)
 		blocked, rejected = sc.sendEntryLocked(&o, rights)
 	}
 	switch {
@@ -201,6 +204,9 @@ func (sc *scheduler) sendDeliveryLocked(d *Delivery, now int64, ack *Ack) bool {
 		sc.finishEntryLocked(&o, rejected, ack)
 	}
 	if copied != nil {
+		if !outdated && rejected == 0 {
+			sc.noteReplayedLocked(copied.of, &d.Msg)
+		}
 		sc.retained.copiedTo = max(sc.retained.copiedTo, d.Seq)
 		sc.retained.copyDone(copied)
 	}

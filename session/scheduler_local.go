@@ -2,6 +2,7 @@ package session
 
 import (
 	"bytes"
+	"hash/crc32"
 	"math"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ type queued struct {
 	m      *sharedMessage
 	qos    byte
 	retain bool
+	shared bool // a shared subscription has picked this client
 	// ordered is a Bloom filter of the topics of the retained and the QoS 0 messages that have been queued up to this one.
 	ordered uint32
 	ids     []uint32
@@ -40,6 +42,11 @@ type localQueue struct {
 
 func (p *localQueue) empty() bool { return p.len() == 0 }
 func (p *localQueue) len() int    { return len(p.list) - int(p.head) }
+
+func topicHash(topic []byte) uint32 { return crc32.Checksum(topic, crc32.MakeTable(crc32.Castagnoli)) }
+
+// topicBit returns the bit of a topic in a Bloom filter of 32 bits.
+func topicBit(hash uint32) uint32 { return 1 << (hash % 32) }
 
 // mustFollow reports whether a retained or QoS 0 message of the topic may have been queued since the queue was last empty.
 func (p *localQueue) mustFollow(topic []byte) bool {
@@ -80,6 +87,9 @@ func (sc *scheduler) endQueueLocked() {
 		why = dropSlow
 	}
 	sc.dropQueueLocked(why)
+	for sc.held != nil {
+		sc.report.droppedLocked(sc.takeHeldLocked(heldAt(sc.held.all.Front())), why)
+	}
 	if win := sc.sender.win; win != nil {
 		sc.report.deliveriesEndedLocked(win.AcknowledgedLocal(), win.UnacknowledgedLocal(), why)
 	}
@@ -139,6 +149,12 @@ func (sc *scheduler) sendQueueLocked() {
 		o := outgoing{shared: q.m}
 		o.init(&q.m.Message, q.qos, q.retain, q.ids)
 		o.expireIn(sc.lifeLeft(&q.m.Message, q.at))
+		if !q.shared && sc.retained.covers(o.msg) {
+			if q.qos > 0 {
+				sc.report.finishedLocked(&o, 0)
+			}
+			continue
+		}
 		if blocked, rejected := sc.sender.sendLocked(&o, sc.rights.Load()); blocked {
 			break
 		} else if rejected != 0 {
@@ -227,7 +243,17 @@ func (sc *scheduler) push(o *outgoing) (rejected dropReason) {
 	if sc.life.isClosing() {
 		return rejected
 	}
-	if rejected = sc.pushLocked(o); rejected == 0 {
+	switch {
+	case o.fanout != nil && o.msg.Resent && sc.params.connectedAt.UnixMilli() > o.msg.PublishedAt:
+		rejected = dropUncertain // the client may have received it on another node
+	case o.fanout != nil && sc.retained.covers(o.msg):
+		return 0
+	case sc.mustHoldLocked(o):
+		rejected = sc.holdLocked(o)
+	default:
+		rejected = sc.pushLocked(o)
+	}
+	if rejected == 0 {
 		if o.msg.Retain {
 			sc.retained.overtake(o.msg)
 		}
@@ -274,7 +300,7 @@ func (sc *scheduler) pushLocked(o *outgoing) (rejected dropReason) {
 	default:
 		m := o.clone()
 		sc.memory.retain(&m.sharedBytes)
-		sc.local.add(queued{m: m, qos: o.QoS, retain: o.Retain, ids: slices.Clone(o.SubscriptionIDs), at: sc.now()})
+		sc.local.add(queued{m: m, qos: o.QoS, retain: o.Retain, shared: o.share != "", ids: slices.Clone(o.SubscriptionIDs), at: sc.now()})
 		sc.settleLocked()
 		sc.report.queuedLocked(o)
 		sc.checkQueueLocked()

@@ -36,6 +36,8 @@ type retainedSource struct {
 	copies   *copies  // of the last pages that went into the inbox, until they are sent
 	copiedAt int64    // when the inbox took them, in ns of node.now
 	copiedTo uint64   // the highest sequence of a copy that this or an earlier connection has sent
+	// early has the versions of the replayed messages that older ones may still follow, by topic.
+	early map[string]uint64
 }
 
 // replay sends the retained messages that match a subscription.
@@ -47,6 +49,7 @@ type replay struct {
 	// entries of the inbox. Else they are sent on this connection, and end with it.
 	inbox bool
 	qos0  bool // the inbox also takes the messages with an effective QoS of 0
+	first bool // its filter was new to the session
 	held  bool // its subscription is being changed
 	// awaitsBacklog means that the inbox may hold older values, which the first page must not overtake.
 	awaitsBacklog bool
@@ -204,6 +207,7 @@ func (sc *scheduler) pageRead(r *replay, page *RetainedPage, err error, refuse b
 		page.Msgs = slices.DeleteFunc(page.Msgs, older)
 	}
 	r.page, r.next, r.paged, r.at, r.horizon = sc.wanted(r, page.Msgs), page.Next, true, sc.now(), page.Horizon
+	sc.local.markEarly(r.page)
 	r.bytes = r.memoryOf(r.page) + len(r.page)*pagedBytes
 	if sc.settleLocked(); !r.inbox {
 		return false
@@ -360,7 +364,11 @@ func (sc *scheduler) sendRetainedLocked(r *replay, m *command.Message) bool {
 	o := outgoing{replayed: true}
 	o.init(m, min(m.QoS, r.sub.QoS), true, subscriptionIDs(&r.sub))
 	o.expireIn(sc.lifeLeft(m, r.at))
+	sc.sendHeldBeforeLocked(m, 0)
 	blocked, rejected := sc.sender.sendLocked(&o, sc.rights.Load())
+	if !blocked && rejected == 0 {
+		sc.noteReplayedLocked(r, m)
+	}
 	if !blocked && o.QoS > 0 {
 		sc.report.enteredLocked()
 	}

@@ -111,7 +111,9 @@ func (rs *retainedSource) overtake(m *command.Message) {
 		}
 		for i := range r.page {
 			if bytes.Equal(r.page[i].Topic, m.Topic) && r.sentHere(&r.page[i]) {
-				r.page = slices.Delete(r.page, i, i+1)
+				if !r.first || m.Version == 0 || m.Version >= r.page[i].Version {
+					r.page = slices.Delete(r.page, i, i+1)
+				}
 				break
 			}
 		}

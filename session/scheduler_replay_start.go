@@ -177,7 +177,7 @@ func (sc *scheduler) subscribed(subs []command.Subscription, granted []Granted) 
 		if !g.Replay && !sc.params.wantsRetained(s, g) {
 			continue
 		}
-		r := &replay{sub: *s, inbox: g.Replay, qos0: sc.replaysQoS0(), held: true, awaitsBacklog: sc.params.durable}
+		r := &replay{sub: *s, inbox: g.Replay, qos0: sc.replaysQoS0(), held: true, first: !g.Existed, awaitsBacklog: sc.params.durable}
 		sc.retained.add(r)
 		fresh = append(fresh, r)
 	}

@@ -82,6 +82,14 @@ func (c *Conn) queues(filter string) bool {
 	return ok && s.inbox
 }
 
+func (c *Conn) matchingFilters(topic []byte) (n int) {
+	t := c.srv.local.tenant(c.params.ident.Tenant, true)
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	t.trie.Match(topic, func(_ uint64, s localSub) { n += bit(s.c == c) })
+	return n
+}
+
 // openLocal opens a filter that the cluster is asked to remove.
 func (c *Conn) openLocal(filter string) {
 	t := c.srv.local.tenant(c.params.ident.Tenant, true)

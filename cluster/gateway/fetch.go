@@ -71,6 +71,16 @@ func (gw *Gateway) Fetch(ctx context.Context, ref command.SessionRef, cursor uin
 	return gw.decodeFetched(shard, ref, cursor, resp)
 }
 
+var _ session.InboxSyncer = (*Gateway)(nil)
+
+// SyncInbox implements session.InboxSyncer. A node without a replica fetches from the leader, and need not wait.
+func (gw *Gateway) SyncInbox(ctx context.Context, ref command.SessionRef) error {
+	if r := gw.groups.ServingReplica(gw.groups.SessionShard(ref.SessionKey)); r != nil {
+		return gw.retained.CatchUp(ctx, r)
+	}
+	return nil
+}
+
 // fetchFrom reads a session queue from a replica that serves the given generation.
 func fetchFrom(r *group.Replica, generation uint32, ref command.SessionRef, cursor uint64, maxMsgs, maxBytes int) (p state.Page, err error) {
 	err = group.Guard(r.State, generation, func() error {

@@ -52,6 +52,7 @@ type Pump struct {
 	// Owned by the pump's goroutine.
 	cursor  uint64 // highest sequence that was sent
 	inc     uint64 // incarnation of the lanes that are sent to, 0 = find out
+	tried   uint64 // highest sequence that this pump or an earlier leader may have sent
 	scratch []byte
 	queues  keyQueues
 	// The entries up to heldUpTo had been read at heldAt, when the node could not route them.
@@ -66,8 +67,9 @@ type Pump struct {
 	underWay  int    // how many are under way, and their bytes
 	bytes     int
 	overdue   overdue
-	failed    bool // a lane was reset: send again
-	failures  int  // how many of items are in stateFailed
+	failed    bool          // a lane was reset: send again
+	failing   chan struct{} // closed while failed is set
+	failures  int           // how many of items are in stateFailed
 	retryAt   time.Time
 	read      uint64 // everything up to here was read from the machine at least once
 	gated     []uint64
@@ -152,10 +154,14 @@ type gate struct {
 
 // NewPump makes the pump of a shard's leader. tell puts commands into the shard's own log.
 func NewPump(shard uint32, mach Source, net Node, tell func([]byte, func(error))) *Pump {
-	return &Pump{
+	p := &Pump{
 		shard: shard, machine: mach, node: net, tell: tell, wake: make(chan struct{}, 1), ended: make(chan struct{}),
-		gates: map[uint32]*gate{}, queues: keyQueues{spawn: net.Go}, TellLater: tell,
+		gates: map[uint32]*gate{}, queues: keyQueues{spawn: net.Go}, TellLater: tell, failing: make(chan struct{}),
 	}
+	if h, ok := mach.(history); ok {
+		p.tried = h.LastOrigin()
+	}
+	return p
 }
 
 // Wake tells the pump that there may be something to send.
@@ -249,7 +255,7 @@ func (p *Pump) begin() bool {
 		if p.underWay > 0 || lanes != p.inc && p.overdue.entries > 0 || time.Now().Before(p.retryAt) {
 			return false
 		}
-		p.failed, p.inc = false, 0
+		p.failed, p.failing, p.inc = false, make(chan struct{}), 0
 		p.queues.forgetFailures()
 		if p.open < len(p.items) {
 			p.cursor = p.items[p.open].seq - 1

@@ -93,10 +93,7 @@ func (p *Pump) awaitConfirmed(ctx context.Context, seq uint64) error {
 		p.mu.Unlock()
 		return nil
 	}
-	if p.items[i].done == nil {
-		p.items[i].done = make(chan struct{})
-	}
-	done := p.items[i].done
+	done := p.items[i].confirmation()
 	p.mu.Unlock()
 	return p.await(ctx, done)
 }
@@ -120,6 +117,14 @@ func (p *Pump) hasEnded() bool {
 	default:
 		return false
 	}
+}
+
+// confirmation returns the channel that release closes.
+func (it *item) confirmation() <-chan struct{} {
+	if it.done == nil {
+		it.done = make(chan struct{})
+	}
+	return it.done
 }
 
 // release ends the waits for an entry.

@@ -20,6 +20,15 @@ func (rr *Reader) readIndex(shard uint32, _ []struct{}) (uint64, error) {
 	return rr.groups.ReadIndex(ctx, shard)
 }
 
+// CatchUp returns when a local replica has applied what was committed before the call.
+func (rr *Reader) CatchUp(ctx context.Context, r *group.Replica) error {
+	index, err := rr.barriers.Join(r.ID).Wait(ctx)
+	if err != nil {
+		return err
+	}
+	return r.Group.WaitApplied(ctx, index)
+}
+
 // pendingRead waits for the result of a read that has begun. It must be called once.
 type pendingRead func() (state.RetainedPage, error)
 

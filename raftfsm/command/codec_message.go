@@ -5,8 +5,8 @@ import (
 )
 
 // Fields of Message: 1 topic, 2 payload, 3 props, 4 bits (QoS, 0x4 retain,
-// 0x8 has expiry, 0x10 identify, 0x20 tell user name, 0x40 job), 5 expiry, 6 published at, 7 publisher, 8 body, 10 id,
-// 11 user name, 14 place, 15 attempt. 9 is a WillGrant.
+// 0x8 has expiry, 0x10 identify, 0x20 tell user name, 0x40 job, 0x80 early, 0x100 resent), 5 expiry, 6 published at,
+// 7 publisher, 8 body, 10 id, 11 user name, 13 version, 14 place, 15 attempt. 9 is a WillGrant.
 const (
 	msgQoS      = 0x3
 	msgRetain   = 0x4
@@ -14,6 +14,8 @@ const (
 	msgIdentify = 0x10
 	msgUsername = 0x20
 	msgJob      = 0x40
+	msgEarly    = 0x80
+	msgResent   = 0x100
 )
 
 func (m *Message) bits() uint64 {
@@ -33,6 +35,12 @@ func (m *Message) bits() uint64 {
 	if m.Job {
 		bits |= msgJob
 	}
+	if m.Early {
+		bits |= msgEarly
+	}
+	if m.Resent {
+		bits |= msgResent
+	}
 	return bits
 }
 
@@ -40,7 +48,7 @@ func (m *Message) bits() uint64 {
 func (m *Message) Size() int {
 	n := sizeBytes(len(m.Topic)) + sizeBytes(len(m.Payload)) + sizeBytes(len(m.Props)) +
 		sizeUint(m.bits()) + sizeUint(uint64(m.PublishedAt)) + sizeBytes(len(m.Publisher)) + sizeUint(uint64(m.Attempt)) +
-		sizeUint(uint64(m.Place))
+		sizeUint(uint64(m.Place)) + sizeUint(m.Version)
 	if m.HasExpiry {
 		n += sizeUint(uint64(m.Expiry))
 	}
@@ -75,9 +83,13 @@ func (m *Message) Append(dst []byte) []byte {
 	if m.KeepUsername {
 		dst = putString(dst, 11, m.Username)
 	}
+	dst = AppendVersion(dst, m.Version)
 	dst = putUint(dst, 14, uint64(m.Place))
 	return m.ID.Append(putUint(dst, 15, uint64(m.Attempt)))
 }
+
+// AppendVersion sets the Version of an encoded message.
+func AppendVersion(message []byte, version uint64) []byte { return putUint(message, 13, version) }
 
 // Append adds the id to an encoded message that has none.
 func (id MessageID) Append(message []byte) []byte {
@@ -114,6 +126,7 @@ func (m *Message) Decode(b []byte) error {
 			m.Identify = bits&msgIdentify != 0
 			m.TellUsername = bits&msgUsername != 0
 			m.Job = bits&msgJob != 0
+			m.Early, m.Resent = bits&msgEarly != 0, bits&msgResent != 0
 			if m.QoS == 3 {
 				f.bad = true
 			}
@@ -132,6 +145,8 @@ func (m *Message) Decode(b []byte) error {
 		case 11:
 			m.Username = f.string()
 			m.KeepUsername = m.Username != ""
+		case 13:
+			m.Version = f.uint()
 		case 14:
 			m.Place = StreamPlace(f.uint())
 		case 15:

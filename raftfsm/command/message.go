@@ -35,6 +35,13 @@ type Message struct {
 	ID MessageID
 	// Place is where a consumer group has read the message. It needs feature level 20.
 	Place StreamPlace
+	// Version orders the relayed messages of a topic, and is 0 for others. The topic's shard assigns it. It needs
+	// feature level 25, as do the next two fields.
+	Version uint64
+	// Early marks a retained message that was read while lower versions were still on their way to subscribers.
+	Early bool
+	// Resent marks a QoS 0 message that an earlier attempt may have delivered.
+	Resent bool
 	// Identify marks the copy in the inbox of a member that is to be told ID and Publisher.
 	Identify bool
 	// KeepUsername makes Username part of the encoding.

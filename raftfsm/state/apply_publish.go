@@ -149,10 +149,33 @@ func (s *Shard) applyPublish(p *command.Publish) command.ResultCode {
 	if relay && p.Origin.Shard == 0 && s.refusesInOrder(p, m, s.refusesRelay(t, m, retain)) { // a hand-over counts against the limit of its source
 		return command.Full
 	}
+	if relay && s.settings.FeatureLevel >= levelDirectQoS0 {
+		p.Flags, raw = s.relayRoute(p, m), s.withVersion(m, raw)
+	}
 	msg := s.msgs.create(raw, s.expiryOf(m), large)
 	msg.refs++ // held until the end of the command
 	code := command.NoMatch
 	s.matcher.routed = !retain && !relay // those come to the shard of their topic without a route
+	if p.Flags&command.Deferred == 0 {
+		code = s.publishToTargets(t, p, m, msg)
+	}
+	if retain {
+		admitted := s.settings.Guarantees && p.Flags&command.Admitted != 0
+		if code = s.retain(t, m, msg, admitted); code == command.Full {
+			s.witnessTenant(FateRetainedFull, t, 0)
+		}
+	}
+	if relay {
+		s.relay(p, m, msg)
+		code = command.OK
+	}
+	s.msgs.release(msg)
+	return code
+}
+
+// publishToTargets appends a message to this shard's inboxes, shared subscriptions and streams, as the flags allow.
+func (s *Shard) publishToTargets(t *tenant, p *command.Publish, m *command.Message, msg *message) command.ResultCode {
+	code := command.NoMatch
 	needBytes := uint64(math.MaxUint64)
 	if p.Flags&command.DropFew != 0 {
 		needBytes = msg.size()
@@ -171,17 +194,6 @@ func (s *Shard) applyPublish(p *command.Publish) command.ResultCode {
 	if p.Flags&command.ToShares != 0 && len(t.streams) > 0 && s.publishToStreams(t, m, msg) {
 		code = command.OK
 	}
-	if retain {
-		admitted := s.settings.Guarantees && p.Flags&command.Admitted != 0
-		if code = s.retain(t, m, msg, admitted); code == command.Full {
-			s.witnessTenant(FateRetainedFull, t, 0)
-		}
-	}
-	if relay {
-		s.relay(p, m, msg)
-		code = command.OK
-	}
-	s.msgs.release(msg)
 	return code
 }
 

@@ -47,3 +47,23 @@ func TestRetainedQoS0LeavesHalfOfAQueueAndSkipsOfflineSessions(t *testing.T) {
 		t.Errorf("queued online, queued offline, dropped: got %v, want %v", got, want)
 	}
 }
+
+func TestRelayKeepsTheRouteThatItsShardChose(t *testing.T) {
+	r := newRig(t, state.Options{})
+	ref := r.connect("online")
+	r.one(command.OK, command.AppendSubscribe(nil, &command.Subscribe{Ref: ref, Subs: []command.Subscription{{Filter: "t", QoS: 1}}}))
+	for _, level := range []uint32{24, 25} {
+		r.one(command.OK, command.AppendConfigure(nil, &command.Configure{Settings: command.ShardSettings{FeatureLevel: level}}))
+		r.one(command.OK, relayed("t", "x", 0, command.OriginKey{}))
+		r.one(command.OK, relayed("t", "x", 1, command.OriginKey{}))
+	}
+	entries := r.s.Origins(0, 10)
+	for i, want := range []command.PublishFlags{0, 0, command.Direct, command.Deferred} {
+		if o := entries[i]; o.Flags&(command.Direct|command.Deferred) != want || (o.Message.Version != 0) != (want != 0) {
+			t.Errorf("entry %d has the flags %#x and version %d", i, o.Flags, o.Message.Version)
+		}
+	}
+	if n := len(r.fetch(ref)); n != 2 {
+		t.Errorf("the queue has %d messages, want the 2 of the lower level", n)
+	}
+}

@@ -47,6 +47,7 @@ type originList struct {
 	// released are the messages among them that each client has released, and that are to be retained.
 	released  map[command.SessionKey][]uint64
 	handOvers handOvers
+	relays    map[command.SessionKey]pendingRelays // by topic
 }
 
 // retains tells whether it is a message that a client has released to be retained.
@@ -121,6 +122,7 @@ func (l *originList) add(o *originated) {
 	l.list = append(l.list, o)
 	l.live++
 	l.handOvers.add(o)
+	l.countRelay(o, 1)
 	l.bytes += o.backlogCost()
 	l.partBytes += o.partBytes()
 	l.countDelayed(o, 1)
@@ -181,6 +183,7 @@ func (s *Shard) dropOrigin(o *originated) {
 	}
 	s.sum.sub(o.hashed)
 	s.origins.handOvers.remove(o)
+	s.origins.countRelay(o, -1)
 	s.origins.bytes -= o.backlogCost()
 	s.origins.partBytes -= o.partBytes()
 	s.origins.countDelayed(o, -1)

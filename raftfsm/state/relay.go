@@ -1,10 +1,12 @@
 package state
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/internal/msglog"
+	"github.com/flotilla-mqtt/flotilla/router"
 )
 
 // maxOriginBacklog is the size of the unconfirmed originated messages at which a shard refuses publishes that
@@ -55,7 +57,60 @@ func (s *Shard) refusesRelay(t *tenant, m *command.Message, retain bool) bool {
 }
 
 // relayedFlags are the flags of a Publish that its relayed message keeps.
-const relayedFlags = command.Relay | command.Streamed | command.OnlyStreams | command.Unstreamed | command.ToInboxesQoS0
+const relayedFlags = command.Relay | command.Streamed | command.OnlyStreams | command.Unstreamed | command.ToInboxesQoS0 |
+	command.Direct | command.Deferred
+
+// levelDirectQoS0 is the feature level from which a relayed message has a version, and bypasses the session queues
+// if it has QoS 0.
+const levelDirectQoS0 = 25
+
+// pendingRelays counts the relayed messages of a topic that are not done.
+type pendingRelays struct{ all, direct, deferred int32 }
+
+func (l *originList) countRelay(o *originated, delta int32) {
+	if o.flags&command.Relay == 0 {
+		return
+	}
+	if l.relays == nil {
+		l.relays = map[command.SessionKey]pendingRelays{}
+	}
+	n := l.relays[o.key]
+	n.all += delta
+	if o.flags&command.Direct != 0 {
+		n.direct += delta
+	}
+	if o.flags&command.Deferred != 0 {
+		n.deferred += delta
+	}
+	if l.relays[o.key] = n; n.all == 0 {
+		delete(l.relays, o.key)
+	}
+}
+
+func (l *originList) relaysOf(tenant, topic string) pendingRelays {
+	return l.relays[command.SessionKey{Tenant: tenant, ClientID: topic}]
+}
+
+// relayRoute returns the flags with which a message is relayed. The shard stores its choice, because two leaders
+// that chose differently would lose the message or deliver it twice.
+func (s *Shard) relayRoute(p *command.Publish, m *command.Message) command.PublishFlags {
+	flags, direct := p.Flags&^command.ToConnected, m.QoS == 0 && p.Flags&command.ToInboxesQoS0 == 0
+	if direct {
+		flags |= command.Direct
+	}
+	if earlier := s.origins.relaysOf(p.Tenant, string(m.Topic)); earlier.deferred > 0 || earlier.direct > 0 && !direct {
+		flags |= command.Deferred
+	}
+	return flags
+}
+
+// withVersion returns a copy of an encoded message with its version. A delayed message has yet to reach its topic.
+func (s *Shard) withVersion(m *command.Message, raw []byte) []byte {
+	if router.IsDelayed(m.Topic) {
+		return raw
+	}
+	return slices.Concat(raw, command.AppendVersion(nil, s.lastOrigin+1))
+}
 
 // maxQoS0Backlog is the size of a session queue from which it takes no message with the flag command.ToConnected.
 const maxQoS0Backlog = 64 << 20
@@ -71,8 +126,8 @@ func (ss *session) hasRoomForQoS0(s *Shard, msg *message) bool {
 		(bytes == 0 || size.Bytes+msg.size() <= bytes/2)
 }
 
-// relay originates a message that this shard has already queued for its own subscribers, so that its leader
-// routes it to all others (I14). The topic takes the place of the client ID, because the leader keeps the
+// relay originates a message so that the shard's leader routes it to the subscribers for which the shard has
+// not queued it (I14). The topic takes the place of the client ID, because the leader keeps the
 // order of entries with the same key.
 func (s *Shard) relay(p *command.Publish, m *command.Message, msg *message) {
 	s.lastOrigin++
@@ -82,6 +137,9 @@ func (s *Shard) relay(p *command.Publish, m *command.Message, msg *message) {
 		o.source = sourceOf(p)
 	}
 	s.addOrigin(o)
+	if o.flags&command.Deferred != 0 {
+		return
+	}
 	// After a split, each half routes the message to the other one, which must recognize it.
 	s.takeOrigin(&command.OriginKey{Shard: s.actingID(), Seq: s.lastOrigin, Low: s.origins.list[0].seq})
 }

@@ -97,9 +97,10 @@ func newRetainedQuery(s *Shard, ask RetainedQuery) retainedQuery {
 }
 
 type retainedHit struct {
-	id   uint64
-	body []byte // nil while cold
-	info RetainedInfo
+	id    uint64
+	body  []byte // nil while cold
+	info  RetainedInfo
+	early bool // see command.Message.Early
 }
 
 // collect gathers matching topics; false if it has to be called again. It jumps over subtrees that cannot
@@ -140,6 +141,7 @@ func (q *retainedQuery) take(r *retained) bool {
 		return false
 	}
 	h := retainedHit{id: r.id, info: RetainedInfo{StoredAt: q.s.onMessageTime(r.storedAt), ExpiresAt: r.expiresAt}}
+	h.early = q.s.origins.relaysOf(q.Tenant, r.topic).all > 1
 	if r.msg != nil {
 		h.body = r.msg.body
 	} else if q.Lazy && r.size > retainedHot && r.large == nil {
@@ -236,6 +238,7 @@ func (q *retainedQuery) decode() ([]RetainedInfo, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read retained message: %w", err)
 		}
+		m.Early = q.hits[i].early && m.Version != 0
 		out[i].Msg = m
 		if q.Queued != 0 && q.hits[i].id >= q.Queued && m.QoS > 0 {
 			out[i].ExpiresAt = 1

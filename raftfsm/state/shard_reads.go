@@ -178,10 +178,12 @@ func (s *Shard) Origins(after uint64, limit int) []Originated {
 			out[len(out)-1].Shard = s.originShard(o.seq)
 		}
 	}
-	clock := s.messageNow()
+	clock, level := s.messageNow(), s.settings.FeatureLevel
 	s.mu.RUnlock()
 	for i := range out {
-		out[i].finish(clock)
+		o := &out[i]
+		o.finish(clock)
+		o.AtMostOnce = level >= levelDirectQoS0 && o.Command == nil && o.Message.QoS == 0 && o.Flags&(command.HandOver|command.ToRetained) == 0
 	}
 	return out
 }

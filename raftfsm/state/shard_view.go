@@ -124,6 +124,8 @@ type Originated struct {
 	// ExpiresAt is a message time in unix ms, 0 for never.
 	ExpiresAt int64
 	Will      bool
+	// AtMostOnce means that every attempt after the first must set Message.Resent.
+	AtMostOnce bool
 	// Grant is that of a will whose client had one.
 	Grant *command.WillGrant
 
