@@ -70,7 +70,7 @@ func (gw *Gateway) routeOrigin(ctx context.Context, o *state.Originated, out out
 		}
 	}
 	if out.unstored = o.Flags&command.ToRetained == 0; out.relaying {
-		out.queued, out.onlyConnected = o.Message.QoS == 0, o.Flags&command.ToInboxesQoS0 == 0
+		out.queued, out.onlyConnected = o.Message.QoS == 0 && o.Flags&command.Direct == 0, o.Flags&command.ToInboxesQoS0 == 0
 	} else {
 		out.queued = gw.queuesQoS0(o.Tenant, &o.Message, out.match)
 	}
@@ -83,7 +83,9 @@ func (gw *Gateway) routeOrigin(ctx context.Context, o *state.Originated, out out
 	out.raw = *buf
 	switch {
 	case out.relaying:
-		out.skipRelayingShard(o.Shard)
+		if o.Flags&command.Deferred == 0 {
+			out.skipRelayingShard(o.Shard)
+		}
 		gw.route(ctx, &out, done)
 	case retained, out.mayRelay:
 		if err := gw.uploadRetained(ctx, &out); err != nil {

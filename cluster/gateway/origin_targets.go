@@ -35,13 +35,21 @@ type routedOrigin struct {
 	seq    uint64
 	shards uint32 // identifies the slot map to which match refers
 	match  *router.Match
-	// unqueued means that the message has gone to no session queue, and qos0 that it has gone to no shared queue.
+	// unqueued means that the message has gone to no persistent session, and qos0 that it has gone to no shared queue.
 	unqueued, qos0 bool
+}
+
+// fencedShards returns the shards whose sessions get a relayed QoS 0 message, from their queues or directly.
+func (o *outgoing) fencedShards() []uint32 {
+	if o.relaying && len(o.match.Nodes) > 0 {
+		return o.match.Durable
+	}
+	return o.queueShards()
 }
 
 // covers reports whether the message is known to have gone to every target of o.
 func (e routedOrigin) covers(o *outgoing) bool {
-	return e.match == o.match && (!e.qos0 || o.msg.QoS == 0 && e.unqueued == (o.queueShards() == nil))
+	return e.match == o.match && (!e.qos0 || o.msg.QoS == 0 && e.unqueued == (o.fencedShards() == nil))
 }
 
 // note records a message, and returns the earlier ones of its topic. The caller must not change them.
@@ -63,7 +71,7 @@ func (t *originTargets) note(o *outgoing, shards uint32) []routedOrigin {
 		return nil // a resend, which follows those of the earlier messages
 	}
 	qos0 := o.msg.QoS == 0
-	r.byTopic[key] = append(earlier, routedOrigin{o.origin.Seq, shards, o.match, qos0 && o.queueShards() == nil, qos0})
+	r.byTopic[key] = append(earlier, routedOrigin{o.origin.Seq, shards, o.match, qos0 && o.fencedShards() == nil, qos0})
 	r.order, r.listed[o.origin.Seq] = append(r.order, key), true
 	return earlier
 }
@@ -97,7 +105,7 @@ func (gw *Gateway) fenceNewTargets(ctx context.Context, o *outgoing, p *pendingP
 	if len(earlier) == 0 || earlier[len(earlier)-1].covers(o) {
 		return
 	}
-	shards := o.queueShards()
+	shards := o.fencedShards()
 	if o.msg.QoS > 0 {
 		shards = slices.Concat(o.match.Durable, o.match.Shares)
 	}
@@ -110,11 +118,14 @@ func (gw *Gateway) fenceNewTargets(ctx context.Context, o *outgoing, p *pendingP
 			gw.routeToShard(ctx, shard, fence, 0, p)
 		}
 	}
+	anyQoS0 := slices.ContainsFunc(earlier, func(e routedOrigin) bool { return e.qos0 }) // it is forwarded to persistent sessions too
 	for _, r := range o.match.Nodes {
 		same := func(n router.NodeRoute) bool {
-			return n.Transient && n.Node == r.Node && n.Incarnation == r.Incarnation
+			return (n.Transient || !r.Transient) && n.Node == r.Node && n.Incarnation == r.Incarnation
 		}
-		missed := func(e routedOrigin) bool { return r.Transient && !slices.ContainsFunc(e.match.Nodes, same) }
+		missed := func(e routedOrigin) bool {
+			return (r.Transient || anyQoS0) && !slices.ContainsFunc(e.match.Nodes, same)
+		}
 		for _, fence := range o.fences(earlier, missed) {
 			gw.routeToNode(ctx, r, fence, p)
 		}

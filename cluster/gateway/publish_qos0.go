@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
@@ -45,7 +46,7 @@ func (p *pendingPublish) finishWith(out session.Outcome) {
 // forwardsTo reports whether a QoS 0 message is forwarded to a node's non-shared subscribers. A relay waits for its
 // forwards, so it skips a node whose subscribers all get the message from their queues.
 func (o *outgoing) forwardsTo(r *router.NodeRoute) bool {
-	return r.Any && (r.Transient || !o.relaying)
+	return r.Any && (r.Transient || !o.relaying || !o.queued)
 }
 
 // queueShards returns the shards whose session queues get a QoS 0 message.
@@ -227,6 +228,10 @@ func (gw *Gateway) publishToShares(ctx context.Context, o *outgoing) {
 		if at == nil {
 			continue // no member is connected, and QoS 0 is not queued
 		}
+		if gw.mayHavePickedAnother(o.msg) {
+			gw.dropMessage(o.tenant, o.msg, "uncertain")
+			continue
+		}
 		var ok bool
 		if hops, ok = gw.addPick(hops, at, g, o.origin.Shard != 0); !ok {
 			gw.dropMessage(o.tenant, o.msg, "share_unreached")
@@ -245,6 +250,15 @@ func (gw *Gateway) publishToShares(ctx context.Context, o *outgoing) {
 			gw.pickAnother(ctx, o, g, h.node)
 		}
 	}
+}
+
+// routeSpread allows for the time between two nodes learning of the same route change.
+const routeSpread = time.Second
+
+// mayHavePickedAnother reports whether an earlier attempt may have given a message to a member on another node. While
+// the members stay the same, every attempt picks the same node, which discards the second copy.
+func (gw *Gateway) mayHavePickedAnother(m *command.Message) bool {
+	return m.Resent && gw.routes.Table.MembersChangedWithin(time.Duration(max(gw.Now()-m.PublishedAt, 0))*time.Millisecond+routeSpread)
 }
 
 // pickAnother offers a message to the other nodes of a shared subscription.
