@@ -3,6 +3,7 @@ package session
 import (
 	"net"
 	"sync"
+	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session/filterset"
@@ -209,7 +210,7 @@ func (c *Conn) info() ClientInfo {
 	ci := ClientInfo{
 		Tenant: p.ident.Tenant, ClientID: p.ident.ClientID, Username: p.ident.Username,
 		Listener: p.meta.Listener, Transport: p.meta.Transport,
-		Version: p.version, CleanStart: p.cleanStart, KeepAliveS: p.keepAliveS, ConnectedAt: p.connectedAt,
+		Version: p.version, CleanStart: p.cleanStart, KeepAliveS: p.keepAliveS, ConnectedAt: time.UnixMilli(p.connectedAt),
 		Epoch: p.ref.Epoch, Durable: p.durable, ExpiryS: p.expiryS, OutboxBytes: c.writer.out.Len(),
 	}
 	if p.meta.Peer != nil {

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"strconv"
-	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
@@ -78,7 +77,7 @@ func (c *Conn) attach(cn *mqtt.Connect, ack *mqtt.Connack, arrival Arrival) erro
 		c.params.expiryS = at.ExpiryS
 	}
 	c.params.durable = at.Durable
-	c.params.connectedAt = time.UnixMilli(req.ConnectedAt)
+	c.params.connectedAt = req.ConnectedAt
 	if cn.Version == mqtt.V5 && c.params.expiryS != cn.SessionExpiry {
 		ack.HasSessionExpiry, ack.SessionExpiry = true, c.params.expiryS
 	}

@@ -24,7 +24,7 @@ type connParams struct {
 	lim         *Limits // at the time of the accept
 	ref         command.SessionRef
 	incarnation uint64 // of the node, when it attached the session
-	connectedAt time.Time
+	connectedAt int64  // in unix ms
 	authMethod  string
 	gate        PublishGate // may be nil
 }

@@ -135,7 +135,7 @@ func (rp *reporter) panicked(where string, v any) {
 
 // describeLocked adds the counters to ci.
 func (rp *reporter) describeLocked(ci *ClientInfo, oldestUnacked time.Duration, queueFull bool) {
-	now, age := rp.now(), rp.cfg.Clock().Sub(rp.params.connectedAt)
+	now, age := rp.now(), rp.cfg.Clock().Sub(time.UnixMilli(rp.params.connectedAt))
 	in, out := rp.in.Read(now, age), rp.out.Read(now, age)
 	ci.Traffic = &Traffic{
 		MessagesIn: in.Messages, MessagesOut: out.Messages + uint64(rp.out.Pending), BytesIn: in.Bytes, BytesOut: out.Bytes,

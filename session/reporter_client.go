@@ -309,7 +309,7 @@ func (rp *reporter) disconnectedLocked(why *cause) {
 	rp.ev.log(zap.InfoLevel, evDisconnected, "client disconnected", fields...)
 	rp.record(&journal.Record{
 		Kind: journal.Disconnected, Reason: why.kind.String(), Detail: what, Code: byte(max(why.code, why.clientCode)),
-		Flags: flagIf(rp.params.durable, journal.Persistent), Duration: max(rp.cfg.Clock().Sub(rp.params.connectedAt), 0),
+		Flags: flagIf(rp.params.durable, journal.Persistent), Duration: max(rp.cfg.Clock().Sub(time.UnixMilli(rp.params.connectedAt)), 0),
 	})
 	if why.kind == closeAdmin {
 		rp.ev.log(zap.InfoLevel, evKicked, "an operator closed the connection", fields...)

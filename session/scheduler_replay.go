@@ -34,7 +34,6 @@ const (
 type retainedSource struct {
 	replays  *replays // nil if there are none
 	copies   *copies  // of the last pages that went into the inbox, until they are sent
-	copiedAt int64    // when the inbox took them, in ns of node.now
 	copiedTo uint64   // the highest sequence of a copy that this or an earlier connection has sent
 	// early has the versions of the replayed messages that older ones may still follow, by topic.
 	early map[string]uint64
@@ -294,7 +293,9 @@ func (sc *scheduler) replayToInbox(r *replay) error {
 	for i := range expired { // only now, because a page may be offered many times
 		sc.report.droppedLocked(&outgoing{msg: &expired[i]}, dropExpired)
 	}
-	r.refused, sc.retained.copiedAt = 0, sc.now()
+	if r.refused = 0; sc.retained.copies != nil {
+		sc.retained.copies.at = sc.now()
+	}
 	sc.inbox.due = sc.inbox.due || len(p.Msgs) > 0
 	going := sc.retained.replays.goesOn(r) // else unsubscribed meanwhile
 	for i := range r.page {

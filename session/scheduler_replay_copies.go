@@ -22,7 +22,8 @@ type retainedCopy struct {
 type copies struct {
 	of   map[string][]*retainedCopy // by topic
 	seed maphash.Seed
-	left int // those that have not come out
+	at   int64 // when the inbox took them, in ns of node.now
+	left int   // those that have not come out
 }
 
 func (rs *retainedSource) addCopy(r *replay, m command.Message) {
@@ -99,7 +100,7 @@ func (rs *retainedSource) copyDone(old *retainedCopy) {
 // flight. A copy that expired or was replaced in the inbox never arrives, so it is awaited only for copiesWait.
 func (sc *scheduler) copiesAckedLocked() bool {
 	oldest, ok := sc.sender.win.Oldest()
-	return (sc.retained.copies == nil || sc.now()-sc.retained.copiedAt > int64(copiesWait)) && (!ok || oldest > sc.retained.copiedTo)
+	return (sc.retained.copies == nil || sc.now()-sc.retained.copies.at > int64(copiesWait)) && (!ok || oldest > sc.retained.copiedTo)
 }
 
 // overtake drops the copy of a retained message that waits to be sent: the

@@ -124,9 +124,9 @@ func (gw *Gateway) dropMessage(tenant string, m *command.Message, reason string)
 }
 
 // stampWill gives a will the publish time from which the journal derives its ID. A will has none when it is
-// stored. The time in its message ID is the same for every leader that routes it. A resend with QoS 0 needs it too.
+// stored. The time in its message ID is the same for every leader that routes it.
 func (gw *Gateway) stampWill(o *state.Originated) {
-	if m := &o.Message; o.Will && m.PublishedAt == 0 && (m.QoS == 0 || gw.recorder.On(o.Tenant, m.Topic)) {
+	if m := &o.Message; o.Will && m.PublishedAt == 0 && gw.recorder.On(o.Tenant, m.Topic) {
 		for _, b := range m.ID[:6] {
 			m.PublishedAt = m.PublishedAt<<8 | int64(b)
 		}

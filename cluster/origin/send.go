@@ -3,6 +3,7 @@ package origin
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"time"
 
@@ -51,6 +52,9 @@ func (p *Pump) send(ctx context.Context, o *state.Originated) bool {
 	inc := p.inc
 	if o.Command == nil {
 		o.Message.Resent, p.tried = o.AtMostOnce && (o.Seq <= p.tried || key.Shard != p.shard), max(p.tried, o.Seq)
+		if m := &o.Message; o.Will && m.QoS == 0 && m.PublishedAt == 0 { // a resend needs its time, with which its ID begins
+			m.PublishedAt = int64(binary.BigEndian.Uint64(m.ID[:]) >> 16)
+		}
 		if o.Flags&command.Relay != 0 {
 			p.finishOtherRoute(ctx, o)
 		}

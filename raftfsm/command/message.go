@@ -20,6 +20,8 @@ type Message struct {
 	Props  []byte
 	QoS    byte
 	Retain bool
+	// Early marks a retained message that was read while lower versions were still on their way to subscribers.
+	Early bool
 	// Expiry is the message expiry interval in seconds, counted from the apply of
 	// the command by the shard's own clock, if HasExpiry.
 	HasExpiry bool
@@ -36,12 +38,8 @@ type Message struct {
 	// Place is where a consumer group has read the message. It needs feature level 20.
 	Place StreamPlace
 	// Version orders the relayed messages of a topic, and is 0 for others. The topic's shard assigns it. It needs
-	// feature level 25, as do the next two fields.
+	// feature level 25, as do Early and Resent.
 	Version uint64
-	// Early marks a retained message that was read while lower versions were still on their way to subscribers.
-	Early bool
-	// Resent marks a QoS 0 message that an earlier attempt may have delivered.
-	Resent bool
 	// Identify marks the copy in the inbox of a member that is to be told ID and Publisher.
 	Identify bool
 	// KeepUsername makes Username part of the encoding.
@@ -52,6 +50,8 @@ type Message struct {
 	// of this delivery, or 0 if the queue counts none. Both need feature level 20.
 	Job     bool
 	Attempt uint32
+	// Resent marks a QoS 0 message that an earlier attempt may have delivered.
+	Resent bool
 	// ViaShard sends a QoS 0 message through the shard of its topic, even if it is not retained. AfterDirect means that
 	// its connection's previous one on the topic may have been forwarded directly. Neither is part of the encoding.
 	ViaShard, AfterDirect bool
