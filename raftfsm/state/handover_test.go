@@ -31,9 +31,9 @@ func TestHandOverIsRelayedOnceAndNeverRefused_I1_I2(t *testing.T) {
 	}
 }
 
-func TestRetainedQoS0LeavesHalfOfAQueueAndSkipsOfflineSessions(t *testing.T) {
+func TestRetainedQoS0LeavesHalfOfAQueueAndSkipsOfflineSessionsAtLevel24(t *testing.T) {
 	r := newRig(t, state.Options{})
-	r.one(command.OK, configureCmd(command.ShardSettings{InboxMaxMessages: 10}))
+	r.one(command.OK, configureCmd(command.ShardSettings{InboxMaxMessages: 10, FeatureLevel: 24}))
 	online, offline := r.connect("online"), r.connect("offline")
 	for _, ref := range []command.SessionRef{online, offline} {
 		r.one(command.OK, command.AppendSubscribe(nil, &command.Subscribe{Ref: ref, Subs: []command.Subscription{{Filter: "t", QoS: 1}}}))
