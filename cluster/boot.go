@@ -62,7 +62,7 @@ func (n *Node) bootSteps() error {
 	n.Go(n.keepLease)
 	n.Go(n.limits.FollowSettings)
 	n.Go(n.Gateway.WatchTakeovers)
-	if err := n.until(n.Gateway.Serves); err != nil {
+	if err := n.until(func() bool { return n.Gateway.Serves() && !n.member.LacksLevel() }); err != nil {
 		return err
 	}
 	n.server.SetLimits(setting.Limits(&n.Cfg, n.Groups.View())) // followControl may not have run yet

@@ -104,7 +104,7 @@ func (c *Control) form(l *leader) {
 	s := c.Cfg.Settings
 	settings := append(setting.FormedWith(&c.Cfg), form.NewBootstrapID().Setting())
 	placed := placement.Initial(nodes, s.Shards, s.Replicas)
-	if sites := setting.ConfiguredSites(&c.Cfg); sites != "" { // the versions of the members are still unknown
+	if sites := setting.ConfiguredSites(&c.Cfg); sites != "" { // they take effect when all members have started
 		settings = append(settings, command.Setting{Key: setting.KeyPendingSites, Value: sites})
 		if stretched := placement.InitialInSites(nodes, s.Shards, sites); stretched != nil {
 			placed, s.Replicas = stretched, setting.SiteReplicas

@@ -215,7 +215,7 @@ func (f *Formation) step(seen map[string]Hello) (formed bool, err error) {
 		if list == nil {
 			return false, nil
 		}
-		f.Identity.Agreed = list
+		f.Identity.Agreed = list.withLevelOf(&f.Self)
 		if err := f.Identity.Save(f.Cfg.DataDir); err != nil {
 			return false, err
 		}

@@ -65,6 +65,8 @@ type Member struct {
 	Addr  string   `json:"addr"`
 	Roles []string `json:"roles"`
 	Zone  string   `json:"zone"`
+	// FeatureLevel is the highest level that the node supports, or 0 if that is unknown.
+	FeatureLevel uint32 `json:"feature_level,omitempty"`
 }
 
 func (a *Agreement) has(id string) bool {

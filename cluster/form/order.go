@@ -10,7 +10,7 @@ import (
 func (a *Agreement) Nodes() []command.Node {
 	nodes := make([]command.Node, len(a.Members))
 	for i, m := range a.Members {
-		nodes[i] = command.Node{ID: m.ID, ClusterAddr: m.Addr, Roles: m.Roles, Zone: m.Zone}
+		nodes[i] = command.Node{ID: m.ID, ClusterAddr: m.Addr, Roles: m.Roles, Zone: m.Zone, FeatureLevel: m.FeatureLevel}
 	}
 	return nodes
 }

@@ -81,7 +81,7 @@ func Open(peers *ask.Peers, groups *group.Set, host *raftfsm.Host, held *lease.L
 	}
 	close(me.opened)
 	addr := cmp.Or(cfg.AdvertiseAddr, me.Port.Addr().String())
-	me.Member = form.Member{ID: me.NodeID, Addr: addr, Roles: cfg.Roles, Zone: cfg.Zone}
+	me.Member = form.Member{ID: me.NodeID, Addr: addr, Roles: cfg.Roles, Zone: cfg.Zone, FeatureLevel: local.KnownFeatureLevel}
 	return me, nil
 }
 

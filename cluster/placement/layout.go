@@ -50,7 +50,11 @@ func CheckPendingSites(v *state.ControlView) error {
 	if sites == "" {
 		return nil
 	}
-	if v.FeatureLevel < local.FeatureSites {
+	started := true // a site that is still starting must not be taken for a lost one
+	for _, n := range v.Nodes {
+		started = started && (n.State != command.NodeReady || n.Up || n.Incarnation != 0)
+	}
+	if !started || v.FeatureLevel < local.FeatureSites {
 		return fmt.Errorf("not every node has started with a version that supports feature level %d", local.FeatureSites)
 	}
 	return CheckLayout(v, map[string]string{setting.KeySites: sites})

@@ -62,6 +62,11 @@ func TestPendingSitesNeedTheirLevel(t *testing.T) {
 			t.Errorf("level %d: %v", level, err)
 		}
 	}
+	v.FeatureLevel = local.FeatureSites
+	v.Nodes["n1"].Up, v.Nodes["n1"].Incarnation = false, 0
+	if CheckPendingSites(v) == nil {
+		t.Error("the sites take effect before n1 has started")
+	}
 }
 
 func TestInitialInSites(t *testing.T) {

@@ -1,0 +1,95 @@
+package released
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/form"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/integration/harness"
+)
+
+func TestBootstrapLevel(t *testing.T) {
+	harness.Long(t)
+	old := releasedBinary(t, fifthRelease)
+	const oldLevel = 24
+	t.Parallel()
+
+	t.Run("the release verifies the proofs of this version", func(t *testing.T) {
+		token := filepath.Join(t.TempDir(), "token")
+		check(t, os.WriteFile(token, []byte(strings.Repeat("0123456789abcdef", 4)), 0o600))
+		for i := range 2 { // n1 proposes the list
+			c := harness.New(t, harness.Options{Nodes: 2, Flags: []string{"--set", "settings.shards=1", "--join-token-file", token}})
+			c.Nodes[i].Use(old)
+			c.StartAll(t)
+			(&operator{c: c}).at(c.Nodes[1-i]).expectLevel(t, oldLevel, false)
+			c.KillAll(t)
+		}
+	})
+
+	t.Run("a member of this version is lost", func(t *testing.T) {
+		o := formedWithoutN3(t, local.KnownFeatureLevel, local.KnownFeatureLevel)
+		o.c.Nodes[0].WaitReady(t)
+		o.expectLevel(t, local.KnownFeatureLevel, false)
+	})
+
+	t.Run("a member of the release is lost", func(t *testing.T) {
+		o := formedWithoutN3(t, local.KnownFeatureLevel, 0)
+		n := o.c.Nodes[0]
+		harness.Wait(t, patience, "n1 to name the missing member", func(ctx context.Context) error {
+			if n.Readyz(ctx) == nil {
+				return harness.Never(errors.New("n1 is ready at feature level 0"))
+			}
+			if !strings.Contains(strings.Join(n.Tail(), "\n"), "start or remove n3") {
+				return errors.New("its log does not")
+			}
+			return nil
+		})
+		restartWith(t, old, o.c.Nodes[2])
+		n.WaitReady(t)
+		o.expectLevel(t, oldLevel, false)
+	})
+
+	t.Run("a member of the release is lost and removed", func(t *testing.T) {
+		o := formedWithoutN3(t, local.KnownFeatureLevel, 0)
+		harness.WaitSlowly(t, patience, "the removal", func(context.Context) error {
+			if code, out := o.try(t, "node", "remove", "n3", "-y"); code != 0 {
+				return errors.New(out)
+			}
+			return nil
+		})
+		o.c.Nodes[0].WaitReady(t)
+		o.expectLevel(t, local.KnownFeatureLevel, false)
+	})
+
+	t.Run("a cluster that the release left at level 0 still serves", func(t *testing.T) {
+		formedWithoutN3(t, 0, 0).c.Nodes[0].WaitReady(t)
+	})
+}
+
+// formedWithoutN3 prepares three nodes that have just agreed on their list, and launches two of them with the hold.
+// The arguments are the levels that these two and n3 have stated.
+func formedWithoutN3(t *testing.T, launched, lost uint32) *operator {
+	c := harness.New(t, harness.Options{Nodes: 3, Flags: []string{"--set", "settings.shards=1"}})
+	list := &form.Agreement{ClusterID: form.RandomHex(16)}
+	for i, level := range []uint32{launched, launched, lost} {
+		list.Members = append(list.Members, form.Member{
+			ID: c.Nodes[i].ID, Addr: c.Nodes[i].ClusterAddr(), Roles: []string{local.RoleGateway, local.RoleStore}, FeatureLevel: level,
+		})
+	}
+	for _, n := range c.Nodes {
+		check(t, os.MkdirAll(n.DataDir, 0o700))
+		ident, err := form.Load(n.DataDir, n.ID)
+		check(t, err)
+		ident.Agreed, ident.Formed = list, true
+		check(t, ident.Save(n.DataDir))
+	}
+	for _, n := range c.Nodes[:2] {
+		check(t, n.LaunchWith(holdVariable))
+	}
+	return &operator{c: c}
+}
