@@ -1,0 +1,94 @@
+package released
+
+import (
+	"path/filepath"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// Format 17 (feature level 25) has added the message time with the nodes' clocks, and versions of retained messages.
+const messageTimeSample = "testdata/v17"
+
+// sampleLifeS is a Message Expiry Interval of more than sixty years.
+const sampleLifeS = 2_000_000_000
+
+func messageTimeCluster(t *testing.T, flags ...string) *operator {
+	t.Helper()
+	return &operator{c: harness.New(t, harness.Options{
+		Nodes: 3, ClusterAddrs: []string{"127.71.2.1:7471", "127.71.2.2:7471", "127.71.2.3:7471"},
+		Flags: append(flags, "--set", "settings.shards=2"),
+	})}
+}
+
+// retainDated retains a QoS 0 value, and replaces it at QoS 1 with the present time in Unix seconds.
+func retainDated(t *testing.T, n *harness.Node, topic string) {
+	t.Helper()
+	d := connect(t, n, "dater")
+	for _, m := range []*mqtt.Publish{message(topic, "replaced", 0), message(topic, strconv.FormatInt(time.Now().Unix(), 10), 1)} {
+		m.Retain, m.HasExpiry, m.Expiry = true, true, sampleLifeS
+		d.publish(t, m)
+	}
+	check(t, d.Close())
+}
+
+// TestMessageTimeSampleIsWritten writes the folder that FLOTILLA_RELEASED names: see doc.go.
+func TestMessageTimeSampleIsWritten(t *testing.T) {
+	dir, o := writes(t), messageTimeCluster(t, "--set", "raft.snapshot_after=16KiB")
+	o.c.StartAll(t)
+	n := o.c.Nodes
+	reader := connect(t, n[1], "dated-reader")
+	reader.subscribe(t, "dated/#", 1)
+	check(t, reader.Close())
+	o.c.KillAll(t) // the outage separates the message time from the shard's time
+	o.c.StartAll(t)
+	connect(t, n[2], "dated-watcher").subscribe(t, "dated/#", 0)
+	retainDated(t, n[0], "dated/snapshot")
+	forceSnapshots(t, o)
+	o.run(t, "cluster", "backup", absolute(t, dir, "cluster.backup"))
+	retainDated(t, n[0], "dated/log")
+	o.c.KillAll(t)
+	check(t, pack(filepath.Join(dir, "cluster.tar.gz"), o.c.Dir, "n1", "n2", "n3"))
+}
+
+// expectAged checks that count queued and retained messages have aged by the time since the sample was written.
+func expectAged(t *testing.T, n *harness.Node, count int) {
+	t.Helper()
+	fresh := connect(t, n, "dated-fresh")
+	fresh.subscribe(t, "dated/#", 1)
+	for _, d := range []*device{fresh, connect(t, n, "dated-reader")} {
+		for _, m := range d.wait(t, count) {
+			published, err := strconv.ParseInt(string(m.Payload), 10, 64)
+			check(t, err)
+			got, want := time.Duration(sampleLifeS-m.Expiry)*time.Second, time.Since(time.Unix(published, 0))
+			if want > 0 && (got-want).Abs() > patience { // this machine's date may be before that of the sample
+				t.Errorf("%s got %s at the age of %v, want %v", d.ClientID(), m.Topic, got, want)
+			}
+		}
+	}
+}
+
+func TestStoredMessageTimeContinues(t *testing.T) {
+	harness.Long(t)
+	old := releasedBinary(t, fifthRelease)
+	t.Parallel()
+	o := messageTimeCluster(t)
+	unpack(t, filepath.Join(messageTimeSample, "cluster.tar.gz"), o.c.Dir)
+	n := o.c.Nodes[0]
+	expectTooOld(t, old, n)
+	n.Use(harness.Binary(t))
+	o.c.StartAll(t)
+	expectAged(t, n, 2)
+}
+
+func TestRestoredMessageTimeContinues(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
+	o := &operator{c: harness.Start(t, harness.Options{Flags: []string{"--set", "settings.shards=2"}})}
+	o.run(t, "cluster", "restore", absolute(t, messageTimeSample, "cluster.backup"))
+	o.c.Nodes[0].WaitReady(t)
+	expectAged(t, o.c.Nodes[0], 1)
+}
