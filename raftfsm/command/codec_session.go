@@ -146,7 +146,7 @@ func (c *Connect) Decode(b []byte) error {
 }
 
 // AppendDisconnect adds the command. Fields: reference, 4 reason, 5 has expiry,
-// 6 expiry, 7 sent to, 8 tell left, 9 marks, 10 cause, 11 time, 12 sleep duration, 13 end sleep.
+// 6 expiry, 7 sent to, 8 tell left, 9 marks, 10 cause, 11 time, 12 sleep duration, 13 end sleep, 14 unfinished.
 func AppendDisconnect(dst []byte, d *Disconnect) []byte {
 	dst, mark := begin(dst, KindDisconnect)
 	dst = putRef(dst, &d.Ref)
@@ -160,6 +160,7 @@ func AppendDisconnect(dst []byte, d *Disconnect) []byte {
 	dst = putUint(dst, 11, uint64(d.At))
 	dst = putUint(dst, 12, uint64(d.SleepS))
 	dst = putBool(dst, 13, d.EndSleep)
+	dst = putBool(dst, 14, d.Unfinished)
 	return closeAt(dst, mark)
 }
 
@@ -189,6 +190,8 @@ func (d *Disconnect) Decode(b []byte) error {
 			d.SleepS = f.u32()
 		case 13:
 			d.EndSleep = f.bool()
+		case 14:
+			d.Unfinished = f.bool()
 		default:
 			f.ref(&d.Ref)
 		}

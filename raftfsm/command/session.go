@@ -200,6 +200,10 @@ type Disconnect struct {
 	SleepS uint32
 	// EndSleep disconnects a sleeping or awake session without publishing its will.
 	EndSleep bool
+
+	// Unfinished means that messages of the connection are still in flight. The shard names the connection to its
+	// successors until a second Disconnect lacks this field. It needs feature level 25.
+	Unfinished bool
 }
 
 // Mark is a moment in the history of a shard's retained messages: the first message id that was not given

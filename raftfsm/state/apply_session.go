@@ -212,10 +212,15 @@ func (s *Shard) setDurable(ss *session, durable bool) {
 
 // applyDisconnect ends a connection.
 func (s *Shard) applyDisconnect(d *command.Disconnect) command.ResultCode {
-	s.forgetReplaced(d.Ref.SessionKey, func(o command.Owner) bool { return o.Epoch == d.Ref.Epoch })
+	if !d.Unfinished {
+		s.forgetReplaced(d.Ref.SessionKey, func(o command.Owner) bool { return o.Epoch == d.Ref.Epoch })
+	}
 	ss, code := s.current(&d.Ref)
 	if code != command.OK {
 		return code
+	}
+	if d.Unfinished {
+		s.noteReplaced(ss)
 	}
 	if d.SleepS != 0 || ss.sleeping() {
 		return ss.disconnectSleeper(s, d)
