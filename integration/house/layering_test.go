@@ -77,6 +77,7 @@ func layers() map[string]int {
 		"cluster/origin":             5,
 		"cluster/internal/msgtime":   5,
 		"cluster/internal/lookup":    5,
+		"cluster/internal/publish":   5,
 		"cluster/offline":            6,
 		"cluster/lease":              4,
 		"cluster/ask":                4,
@@ -316,6 +317,8 @@ func neverImports() map[string][]string {
 		"raftfsm":       {"session", "session/qos", "transport", "transport/mqtt"},
 		"raftfsm/store": {"raftfsm/command", "session/qos", "transport/mqtt", "router"},
 		"api":           {"session", "session/qos", "raftfsm", "raftfsm/state", "transport", "transport/mqtt"},
+
+		"cluster/internal/publish": {"cluster/gateway", "cluster/group", "cluster/lane", "cluster/limit", "cluster/local"},
 	}
 }
 

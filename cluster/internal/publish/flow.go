@@ -1,0 +1,181 @@
+package publish
+
+import (
+	"context"
+	"hash/maphash"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+// Flow is the messages of one connection. It is finished when the connection has ended and each of them has an
+// outcome. The connection's will and the client's next connection wait for that.
+type Flow struct {
+	flows         *Flows
+	client, epoch uint64
+	holds         atomic.Int32 // one for the open connection, and one for each Hold
+	Connection
+	// failure is the first outcome after which the client resends a message.
+	failure  atomic.Pointer[session.Outcome]
+	finished chan struct{} // guarded by flows.mu; nil until the connection ends
+
+	mu sync.Mutex
+	// relayed counts the QoS 0 messages on the path Relay, by the hash of their topic. A collision only sends a
+	// message on the slower path. The connection's work budget bounds the map, or else maxKeptTopics.
+	relayed map[uint64]int
+}
+
+// Connection is what a Flow needs to know about its client.
+type Connection struct {
+	// ResendsRefused means that a refusal closes the connection, as it does before MQTT 5.
+	ResendsRefused bool
+	// HasWill means that the end of the connection may publish a will.
+	HasWill bool
+}
+
+// Hold keeps the flow from finishing until Release, which must follow in any case. It returns false if it comes
+// too late.
+func (f *Flow) Hold() bool { return f == nil || f.holds.Add(1) > 1 }
+
+// Release ends a Hold.
+func (f *Flow) Release() {
+	if f != nil && f.holds.Add(-1) == 0 {
+		f.finish()
+	}
+}
+
+// ViaShard reports whether a non-retained QoS 0 message follows an earlier one through the shard of its topic. It
+// would otherwise wait for that one's slowest subscriber.
+func (f *Flow) ViaShard(topic []byte) bool {
+	if f == nil {
+		return false
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.relayed != nil && f.relayed[maphash.Bytes(f.flows.seed, topic)]+f.relayed[allTopics] > 0
+}
+
+// Below levelDirectQoS0, a relayed message may still wait in a session queue after its outcome, so its topic keeps
+// that path. A flow that can remember no more topics uses it for all.
+const maxKeptTopics, allTopics = 16 << 10, 0
+
+// countRelayed counts a message that enters (1) or leaves (-1) its queue.
+func (f *Flow) countRelayed(m *Message, n int) { f.count(m, n, m.Plan.level < levelDirectQoS0) }
+
+// keepRelayed keeps the topic of a failed message on its path, because its shard may still route the message.
+func (f *Flow) keepRelayed(m *Message) { f.count(m, 1, true) }
+
+func (f *Flow) count(m *Message, n int, kept bool) {
+	if f == nil || m.QoS > 0 || m.Plan.path != Relay || kept && n < 0 {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	topic := maphash.Bytes(f.flows.seed, m.Topic)
+	if f.relayed == nil {
+		f.relayed = map[uint64]int{}
+	} else if kept && len(f.relayed) >= maxKeptTopics {
+		topic = allTopics
+	}
+	if f.relayed[topic] += n; f.relayed[topic] == 0 {
+		delete(f.relayed, topic)
+	}
+	if len(f.relayed) == 0 {
+		f.relayed = nil
+	}
+}
+
+// Flows holds the unfinished flows of a node. End, Unfinished and Await also cover the client's earlier connections.
+type Flows struct {
+	seed     maphash.Seed
+	mu       sync.Mutex
+	byClient map[uint64][]*Flow // a hash takes less memory than a client ID
+}
+
+// NewFlows returns an empty Flows.
+func NewFlows() *Flows { return &Flows{seed: maphash.MakeSeed(), byClient: map[uint64][]*Flow{}} }
+
+// Open starts the flow of a connection. End must follow.
+func (fs *Flows) Open(ref command.SessionRef, c Connection) *Flow {
+	f := &Flow{flows: fs, client: maphash.Comparable(fs.seed, ref.SessionKey), epoch: ref.Epoch, Connection: c}
+	f.Hold()
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	fs.byClient[f.client] = append(fs.byClient[f.client], f)
+	return f
+}
+
+// find returns the flows that match, which runs under the lock.
+func (fs *Flows) find(ref command.SessionRef, match func(*Flow) bool) (found []*Flow) {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	for _, f := range fs.byClient[maphash.Comparable(fs.seed, ref.SessionKey)] {
+		if f.epoch <= ref.Epoch && match(f) && !planted("will-ignores-flow") {
+			found = append(found, f)
+		}
+	}
+	return found
+}
+
+// End notes that a connection is closed, and reports whether messages are still in flight. After limit, their
+// outcome counts as unknown (U1). End may be repeated.
+func (fs *Flows) End(ref command.SessionRef, limit time.Duration) (unfinished bool) {
+	for _, f := range fs.find(ref, (*Flow).endLocked) {
+		if f.Release(); f.holds.Load() > 0 {
+			time.AfterFunc(limit, f.finish)
+		}
+	}
+	return fs.Unfinished(ref)
+}
+
+// Unfinished reports whether a connection that has ended has messages in flight.
+func (fs *Flows) Unfinished(ref command.SessionRef) bool {
+	return fs.find(ref, (*Flow).endedLocked) != nil
+}
+
+func (f *Flow) endedLocked() bool { return f.finished != nil }
+
+func (f *Flow) endLocked() (first bool) {
+	if first = !f.endedLocked(); first {
+		f.finished = make(chan struct{})
+	}
+	return first
+}
+
+func (f *Flow) finish() {
+	fs := f.flows
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	list := fs.byClient[f.client]
+	if i := slices.Index(list, f); i >= 0 {
+		f.holds.Store(math.MinInt32 / 2) // every later Hold is too late, even if messages are still in flight
+		close(f.finished)
+		if fs.byClient[f.client] = slices.Delete(list, i, i+1); len(list) == 1 {
+			delete(fs.byClient, f.client)
+		}
+	}
+}
+
+// Await waits for the flows that have ended. It reports whether they finished before ctx was done.
+func (fs *Flows) Await(ctx context.Context, ref command.SessionRef) bool {
+	for _, f := range fs.find(ref, (*Flow).endedLocked) {
+		select {
+		case <-f.finished:
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
+}
+
+// DelayWill reports whether a connection has a will, and messages in flight that the will must follow.
+func (fs *Flows) DelayWill(ref command.SessionRef) bool {
+	return fs.find(ref, func(f *Flow) bool {
+		return f.epoch == ref.Epoch && f.HasWill && (f.endedLocked() || f.holds.Load() > 1)
+	}) != nil
+}

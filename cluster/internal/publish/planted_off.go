@@ -1,0 +1,5 @@
+//go:build !planted
+
+package publish
+
+func planted(string) bool { return false }
