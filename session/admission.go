@@ -141,7 +141,7 @@ func (c *Conn) admitPublish(p *mqtt.Publish, size int) bool {
 // floodsRetained reports whether a QoS 0 publish needs admission, because it is one of many commits. Others
 // do not wait for a shard, because their client may reconnect at once, and a takeover discards unread publishes.
 func (in *inbound) floodsRetained(p *mqtt.Publish) bool {
-	return (p.Retain || in.retaining.follows(p.Topic)) && in.rate.Class(time.Duration(in.now())) == admission.BusyPublish
+	return in.viaShard(p) && in.rate.Class(time.Duration(in.now())) == admission.BusyPublish
 }
 
 // paceQoS0 makes a busy client with buffered input share the CPU.

@@ -367,6 +367,18 @@ type PublishGate interface {
 	Pass(ctx context.Context, ref command.SessionRef, m *command.Message) error
 }
 
+// Flow is an optional interface of a PublishGate that follows the messages of its connection until their outcomes.
+type Flow interface {
+	// Publish takes the place of Publisher.Publish. Only the reader calls it and ViaShard.
+	Publish(ctx context.Context, tenant string, m *command.Message, done func(Outcome))
+	// ViaShard returns Message.ViaShard for a QoS 0 message that is not retained.
+	ViaShard(topic []byte) bool
+	// DelaysWill reports whether the connection has a will, and messages in flight. It does not block.
+	DelaysWill(ref command.SessionRef) bool
+	// InDoubt reports whether a publish of the client's earlier connections may still take effect. It does not block.
+	InDoubt() bool
+}
+
 // ReceiveConfirmer is an optional interface of a Publisher that routes a QoS 2 message before its PUBREC.
 type ReceiveConfirmer interface {
 	// ConfirmReceive calls done when the message that an earlier connection passed to Receive under this packet

@@ -3,7 +3,6 @@ package session
 import (
 	"cmp"
 	"math"
-	"sync/atomic"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/internal/admission"
@@ -37,7 +36,7 @@ type inbound struct {
 
 	acks      qos.AckRing[owed]
 	ids       *qos.Inbound
-	retaining retaining
+	retaining map[string]int // the retained publishes without an outcome, by topic; nil if there are none
 	budget    workBudget
 }
 
@@ -52,9 +51,6 @@ func (in *inbound) attachLocked(resumed []uint16, fingerprints ...uint64) {
 		// Never refuse a client within its Receive Maximum, which resets on reconnect.
 		limit = max(limit, int(lim.ReceiveMaximum)+2*len(resumed))
 		in.aliases = qos.NewAliasIn(lim.TopicAliasMaximum)
-	}
-	if in.params.version != mqtt.V5 && !planted("publish-after-refusal") {
-		in.msg.Refused = new(atomic.Bool)
 	}
 	in.ids = qos.NewInbound(limit, maxAwaitingReleaseBytes)
 	in.ids.Resume(resumed)
@@ -130,7 +126,7 @@ func (in *inbound) publish(p *mqtt.Publish, size int) bool {
 			return false
 		}
 	}
-	in.retaining.choosePath(m)
+	m.ViaShard = in.viaShard(p)
 	var done func(Outcome)
 	if work := in.workOf(m, size); p.QoS > 0 {
 		var ok bool
@@ -142,12 +138,20 @@ func (in *inbound) publish(p *mqtt.Publish, size int) bool {
 	}
 	// For a persistent session, the cluster keeps a QoS 2 packet ID until PUBREL, so that the client can finish
 	// the exchange on another node. For a clean session, only the connection remembers it.
-	if done = in.untilRetained(m.Retain, done); p.QoS == 2 && in.params.durable {
+	if done = in.untilRetained(m, done); p.QoS == 2 && in.params.durable {
 		in.receive(p.PacketID, m, done)
+	} else if flow, ok := in.params.gate.(Flow); ok {
+		in.spans.publish(in.life.ctx, flow.Publish, in.params.ident.Tenant, m, done)
 	} else {
 		in.be.Publisher.Publish(in.life.ctx, in.params.ident.Tenant, m, done)
 	}
 	return true
+}
+
+// viaShard reports whether a publish has QoS 0, but costs a commit in the shard of its topic.
+func (in *inbound) viaShard(p *mqtt.Publish) bool {
+	flow, ok := in.params.gate.(Flow)
+	return p.QoS == 0 && (p.Retain || ok && flow.ViaShard(p.Topic))
 }
 
 // receive passes on a QoS 2 message of a persistent session. Before MQTT 5 the client resends a refused message, so

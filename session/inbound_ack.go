@@ -18,6 +18,7 @@ type owed struct {
 	at     int64  // when its packet came, ns of node.now
 	why    string // Outcome.Reason
 	ticket admission.Ticket
+	resent bool
 }
 
 // completion returns the outcome of one publish to its connection. It is pooled together with the callback
@@ -66,7 +67,7 @@ func ackType(k qos.AckKind) mqtt.Type {
 // reserveAck registers a QoS 1 or 2 publish, and reserves a slot for its acknowledgement. done is nil if the
 // publish must not be forwarded: it is refused or a duplicate, or ok is false because the connection is closing.
 func (in *inbound) reserveAck(p *mqtt.Publish, work int32, refused *refusal) (done func(Outcome), ok bool) {
-	o, stored := owed{Ack: qos.Ack{Kind: qos.Puback, PacketID: p.PacketID}, at: in.now()}, 0
+	o, stored := owed{Ack: qos.Ack{Kind: qos.Puback, PacketID: p.PacketID}, at: in.now(), resent: p.Dup}, 0
 	if p.QoS == 2 {
 		if o.Kind = qos.Pubrec; in.params.durable && refused == nil {
 			stored = len(p.Topic) + len(p.Payload) + p.ContentSize + len(p.Props) // until PUBREL
@@ -134,6 +135,11 @@ func (in *inbound) complete(slot qos.Slot, ow owed, o Outcome) {
 // answerLocked completes an acknowledgement. A refusal that will close the connection stops the reader at once,
 // because the client resends the message, and no later one may overtake it (I4).
 func (in *inbound) answerLocked(slot qos.Slot, o owed) {
+	if o.resent && mqtt.ReasonCode(o.Code).Failed() && in.inDoubt() {
+		// After a refusal the client would go on, and the original could arrive after its newer messages.
+		in.endLocked(causeOf(closeBackend, "a resent publish is refused, but the outcome of its original is unknown"))
+		return
+	}
 	temporary := mqtt.ReasonCode(o.Code) == mqtt.QuotaExceeded && !planted("publish-after-refusal")
 	in.refused = in.refused || temporary
 	if in.acks.Done(slot, o) {
@@ -144,6 +150,11 @@ func (in *inbound) answerLocked(slot qos.Slot, o owed) {
 	if in.closesFor(o.Ack) && !planted("publish-after-refusal") {
 		in.endLocked(causeOfRefusal(o.Ack))
 	}
+}
+
+func (in *inbound) inDoubt() bool {
+	flow, ok := in.params.gate.(Flow)
+	return ok && flow.InDoubt() && in.params.version == mqtt.V5 // older clients resend a refused message anyway
 }
 
 // refusalWaits reports whether a temporary refusal may still wait for earlier acknowledgements. If the connection

@@ -87,7 +87,7 @@ type waitingSpan struct {
 func (n *node) recordSpans() {
 	if n.cfg.Spans != nil {
 		n.spans = &spans{recorder: n.cfg.Spans, waiting: make(map[uint64][]*waitingSpan)}
-		n.be.Publisher = spanPublisher{Publisher: n.be.Publisher, recorder: n.cfg.Spans}
+		n.be.Publisher = spanPublisher{Publisher: n.be.Publisher, spans: n.spans}
 	}
 }
 
@@ -97,24 +97,35 @@ func (s *Server) SpanPublisher(p Publisher) Publisher {
 	if s.spans == nil {
 		return p
 	}
-	return spanPublisher{Publisher: p, recorder: s.spans.recorder}
+	return spanPublisher{Publisher: p, spans: s.spans}
 }
 
 // spanPublisher records a span around each sampled publish.
 type spanPublisher struct {
 	Publisher
-	recorder SpanRecorder
+	*spans
 }
 
 func (p spanPublisher) Publish(ctx context.Context, tenant string, m *command.Message, done func(Outcome)) {
-	switch span := p.recorder.StartPublish(tenant, m); {
+	p.publish(ctx, p.Publisher.Publish, tenant, m, done)
+}
+
+type publishFn func(ctx context.Context, tenant string, m *command.Message, done func(Outcome))
+
+// publish calls next, within a span if the message is sampled. s may be nil.
+func (s *spans) publish(ctx context.Context, next publishFn, tenant string, m *command.Message, done func(Outcome)) {
+	var span PublishSpan
+	if s != nil {
+		span = s.recorder.StartPublish(tenant, m)
+	}
+	switch {
 	case span == nil:
-		p.Publisher.Publish(ctx, tenant, m, done)
+		next(ctx, tenant, m, done)
 	case done == nil: // a callback would change how the backend treats a QoS 0 message
-		p.Publisher.Publish(ctx, tenant, m, nil)
+		next(ctx, tenant, m, nil)
 		span.End(nil)
 	default:
-		p.Publisher.Publish(ctx, tenant, m, endSpan(span, done))
+		next(ctx, tenant, m, endSpan(span, done))
 		span.Routed()
 	}
 }

@@ -92,7 +92,7 @@ func (c *Conn) subscribeAll(packets []*mqtt.Subscribe) bool {
 		requests[i].Subscribe = p
 		subs = c.judge(&requests[i], subs, &room, &streams, replays)
 	}
-	if c.life.isEnding() || !c.inbound.awaitRetained() {
+	if c.life.isEnding() || !c.inbound.awaitRetained(subs) {
 		return false
 	}
 	granted := c.subscribe(subs)

@@ -25,7 +25,9 @@ func (s *Server) Yield(ref command.SessionRef, local bool) (pending bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	mustClose := !c.keepAlive.Waiting() || c.sender.worker // only a Disconnect counts the attempts of jobs
-	return c.life.connack >= connackQueued && c.params.ref.Epoch == ref.Epoch && c.life.yieldLocked(mustClose, local)
+	flow, ok := c.params.gate.(Flow)
+	return c.life.connack >= connackQueued && c.params.ref.Epoch == ref.Epoch &&
+		c.life.yieldLocked(mustClose || ok && flow.DelaysWill(ref), local)
 }
 
 // readBacklog passes what a closed connection has received to handleBacklog. It runs on the reader.

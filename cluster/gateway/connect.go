@@ -6,10 +6,12 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/publish"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/setting"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
 // connectPatience is how long a client surely waits for its CONNACK. A gateway may not have heard of the last
@@ -50,6 +52,10 @@ func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (ses
 	}
 	routing := gw.groups.Routing()
 	gate := &publishGate{gw: gw, lapses: gw.demand.lapses.Load()}
+	gate.client = publish.Connection{
+		ResendsRefused: req.Version != mqtt.V5 && !local.Planted("publish-after-refusal"),
+		HasWill:        cmd.HasWill || req.Device, // an MQTT-SN session can keep a will or set one later
+	}
 	res, err := gw.takeSession(ctx, routing, &cmd, req.Arrival)
 	if err != nil {
 		return session.Attached{}, err
@@ -74,7 +80,8 @@ func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (ses
 	gw.sharers.setWindow(at.Ref, cmd.ShareRoom)
 	gw.sharers.note(at.Ref, res.Subs)
 	gate.shard, gate.durable = routing.SessionLane(req.Key).Answerer(&res.Result).Shard, at.Durable
-	gate.prev, at.Gate = gw.replace(req.Key, &res.Result), gate
+	gate.replace(req.Key, &res.Result)
+	at.Gate = gate
 	ctx, done := gw.goodbyes.connect(ctx, at.Ref)
 	defer done()
 	if err := gw.awaitConnack(ctx, &cmd, &res, gate); err != nil {
@@ -108,6 +115,7 @@ func (gw *Gateway) awaitConnack(ctx context.Context, c *command.Connect, res *co
 			return err
 		}
 	}
+	gw.awaitFlow(ctx, before(ref), flowPatience)
 	for _, p := range gate.prev {
 		if !res.silent || p.owner != res.Prev {
 			<-p.tried
@@ -127,10 +135,10 @@ func (gw *Gateway) Disconnect(ref command.SessionRef, info session.DisconnectInf
 	gw.disconnect(ref, info, func(command.Result, error) {})
 }
 
-// disconnect proposes the end of a connection, and calls outcome once. It does not block.
+// disconnect proposes the end of a connection, and calls outcome once. It does not block. If messages are in flight,
+// either the command waits for them, or the shard names the connection to its successors until they are finished.
 func (gw *Gateway) disconnect(ref command.SessionRef, info session.DisconnectInfo, outcome func(command.Result, error)) {
 	gw.sharers.drop(ref)
-	gw.endLinger(ref)
 	cmd := command.Disconnect{Ref: ref, Reason: info.Reason, HasExpiry: info.HasExpiry, ExpiryS: info.ExpiryS, SentTo: info.SentTo}
 	cmd.SleepS, cmd.EndSleep = info.SleepS, info.EndSleep
 	cmd.TellLeft = gw.groups.View().FeatureLevel >= local.FeatureConnectSince
@@ -140,18 +148,31 @@ func (gw *Gateway) disconnect(ref command.SessionRef, info session.DisconnectInf
 	if gw.groups.View().FeatureLevel >= local.FeatureClientEvents {
 		cmd.Cause, cmd.At = info.Cause, gw.Now()
 	}
-	gw.goodbyes.begin(ref)
+	cmd.Unfinished = gw.endFlow(ref) && gw.groups.View().FeatureLevel >= local.FeatureUnfinished
+	gw.goodbyes.begin(&cmd)
 	done := func(res command.Result, _ uint64, err error) {
 		gw.goodbyes.end(ref)
 		outcome(res, err)
 	}
-	propose := func() {
-		gw.goodbyes.propose(&cmd)
-		if !gw.sessionLane(ref.SessionKey).Push(func(dst []byte) []byte { return command.AppendDisconnect(dst, &cmd) }, done) {
+	propose := func(unfinished bool) {
+		own := cmd // a takeover may be reading cmd
+		own.Unfinished = unfinished
+		if !gw.sessionLane(ref.SessionKey).Push(func(dst []byte) []byte { return command.AppendDisconnect(dst, &own) }, done) {
 			done(command.Result{}, 0, local.ErrLeaseLost)
 		}
 	}
-	gw.keyed.beforeWill(&cmd, propose)
+	if cmd.Unfinished && !gw.delaysWill(ref, &cmd) {
+		propose(true)
+		gw.Replaced(ref)
+		return
+	}
+	gw.afterFlow(ref, func() { propose(false) })
+}
+
+// delaysWill reports whether the end of a connection would publish a will that must follow messages in flight. d is
+// nil while the connection is open.
+func (gw *Gateway) delaysWill(ref command.SessionRef, d *command.Disconnect) bool {
+	return (d == nil || d.Reason != command.DisconnectNormal && d.SleepS == 0) && gw.flows.DelayWill(ref)
 }
 
 // takeSession proposes a CONNECT.
@@ -186,7 +207,7 @@ func (gw *Gateway) takeSession(ctx context.Context, routing *group.Routing, c *c
 	giveUp := func(res command.Result) { // nobody waits any more
 		if res.Code == command.OK {
 			ref := command.SessionRef{SessionKey: c.Key, Epoch: res.Epoch}
-			gw.replace(c.Key, &res)
+			(&publishGate{gw: gw}).replace(c.Key, &res)
 			gw.withdraw(ref)
 		}
 	}

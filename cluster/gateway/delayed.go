@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/publish"
 	"github.com/flotilla-mqtt/flotilla/cluster/limit"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/setting"
@@ -73,19 +74,21 @@ func (gw *Gateway) checkLimits(ctx context.Context, tenant string, m *command.Me
 	return m, v
 }
 
-// admitDelayed is admitToStreams for a delayed message.
-func (gw *Gateway) admitDelayed(o *outgoing) *session.Outcome {
-	o.unstored = true // until it is due
-	switch _, target, err := router.SplitDelayed(o.msg.Topic); {
+// admitDelayed returns the outcome of a delayed message that must go nowhere, or nil.
+func (gw *Gateway) admitDelayed(tenant string, m *command.Message, match publish.Match) *session.Outcome {
+	if !router.IsDelayed(m.Topic) {
+		return nil
+	}
+	switch _, target, err := router.SplitDelayed(m.Topic); {
 	case err != nil:
 		return &session.Outcome{Code: mqtt.TopicNameInvalid}
-	case !o.matchesStream():
-		gw.delayedReady.Delete(o.tenant)
+	case !match.HasStream():
+		gw.delayedReady.Delete(tenant)
 		return &session.Outcome{Err: errDelayedUnrouted, Reason: "no_leader"}
-	case gw.limits.NoSpaceInStreams(o.tenant, o.msg.Topic), gw.limits.NoSpaceFor(o.tenant, target):
+	case gw.limits.NoSpaceInStreams(tenant, m.Topic), gw.limits.NoSpaceFor(tenant, target):
 		return &session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropDiskLow}
-	case o.msg.QoS > 0 && gw.refusesWhenDue(o, target),
-		o.msg.QoS == 0 && gw.refuses(o.tenant, o.msg, o.match): // the caller checks this for QoS 1 and 2
+	case m.QoS > 0 && gw.refusesWhenDue(tenant, m, target),
+		m.QoS == 0 && gw.refuses(tenant, m, match): // the caller checks this for QoS 1 and 2
 		return &session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropInboxFull}
 	}
 	return nil
@@ -93,15 +96,15 @@ func (gw *Gateway) admitDelayed(o *outgoing) *session.Outcome {
 
 // refusesWhenDue reports whether a full queue refuses the real topic of a delayed message. Such messages would
 // otherwise pile up until the tenant could delay no others.
-func (gw *Gateway) refusesWhenDue(o *outgoing, topic []byte) bool {
-	due := command.Message{Topic: topic, Publisher: o.msg.Publisher}
-	routing, match, partial := gw.lookup(o.tenant, topic)
-	for shard := uint32(1); partial && shard <= routing.Shards(); shard++ {
-		if gw.limits.Refuses(shard, o.tenant, &due) {
+func (gw *Gateway) refusesWhenDue(tenant string, m *command.Message, topic []byte) bool {
+	due := command.Message{Topic: topic, Publisher: m.Publisher}
+	subs := gw.subscribersOf(tenant, topic, nil)
+	for shard := uint32(1); subs.partial && shard <= subs.routing.Shards(); shard++ {
+		if gw.limits.Refuses(shard, tenant, &due) {
 			return true
 		}
 	}
-	return gw.refuses(o.tenant, &due, match)
+	return gw.refuses(tenant, &due, subs.match)
 }
 
 // RefusingQueues implements group.QueueWatcher.

@@ -4,14 +4,16 @@
 //     leases.
 //   - connect.go, handover.go, goodbye.go, takeover.go: attaching a connection to its session, and session
 //     takeover.
-//   - publish_gate.go, predecessor.go, wills.go: ordering a connection's publishes after the earlier
+//   - publish_gate.go, flow.go, predecessor.go, wills.go: ordering a connection's publishes after the earlier
 //     connections of its client.
 //   - sessions.go, gate.go: subscriptions, acknowledgements, and the conditions that delay a SUBACK or
 //     CONNACK.
-//   - publish.go, table.go, topic_order.go, targets.go: routing a message to its target shards and nodes.
+//   - publish.go, table.go, keyed.go: checking and matching a client's message. Package publish then decides its
+//     path, its targets and its order.
+//   - outgoing.go, sender.go, sender_forward.go, pending.go: acting on those decisions.
 //   - forward_lanes.go, forward_sink.go: forwarding messages to subscribers on other nodes that have no
 //     session queue.
-//   - relay.go, origin_wait.go, origin_targets.go: publishes that a shard routes, and their acknowledgements.
+//   - origin_wait.go: the acknowledgements of publishes that a shard routes.
 //   - origin.go: wills and other messages that originate in a shard.
 //   - delivery.go, fetch.go, retained.go, replay.go: delivering messages from a shard to a subscriber.
 //   - wake.go: recovering from lost wake-ups and failed fetches.
@@ -22,12 +24,12 @@
 // # Goroutines
 //
 // KeepLeases and WatchTakeovers each run on one goroutine, and so does each forward lane. Short-lived
-// goroutines transfer large payloads, answer a fetch, poll a shard, check for takeovers or delay a PUBREC.
+// goroutines transfer large payloads, answer a fetch, poll a shard, check for takeovers, wait for the
+// messages of a closed connection, or delay a PUBREC.
 // Most work runs on the goroutines of connections, lanes and state machines.
 //
 // # Locks
 //
-// Gateway.mu and the route table's lock are each acquired before a lane's lock. topicOrder.mu is acquired
-// before a stripe of directPublishes. No other locks are nested, and
+// Gateway.mu and the route table's lock are each acquired before a lane's lock. No other locks are nested, and
 // none is held across a call to another node.
 package gateway

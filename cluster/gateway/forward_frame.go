@@ -16,8 +16,6 @@ import (
 var (
 	errForwardGap   = errors.New("forward frame out of sequence")
 	errForwardStale = errors.New("forward frame for another incarnation of this node")
-	// errTargetGone fails the forwards to a node that is down or has a new incarnation.
-	errTargetGone = errors.New("the target node is gone")
 )
 
 // forwardHeader precedes the messages in a forward frame.
@@ -37,11 +35,11 @@ const (
 	// forwardPicks means that a list of shared subscriptions follows. The target delivers to one member of
 	// each.
 	forwardPicks
-	// forwardQueued means that the message has QoS 0 and also goes to session queues. See outgoing.queued.
+	// forwardQueued means that the message has QoS 0 and also goes to session queues.
 	forwardQueued
 )
 
-// appendForward encodes one message of a forward. raw is the result of forTarget.
+// appendForward encodes one message of a forward. raw is the result of sender.encodedFor.
 func appendForward(b []byte, o *outgoing, raw []byte, plain bool, picks []*router.ShareRoute) []byte {
 	flags := uint64(0)
 	if plain {
@@ -53,10 +51,10 @@ func appendForward(b []byte, o *outgoing, raw []byte, plain bool, picks []*route
 	if len(picks) > 0 {
 		flags |= forwardPicks
 	}
-	if o.queued {
+	if o.Plan.QueuesQoS0() {
 		flags |= forwardQueued
 	}
-	b = wire.Uint(wire.Bytes(b, o.tenant), flags)
+	b = wire.Uint(wire.Bytes(b, o.Tenant), flags)
 	if o.origin.Shard != 0 {
 		b = wire.Uint(b, uint64(o.origin.Shard))
 		b = wire.Uint(b, o.origin.Seq)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/publish"
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/peer"
@@ -56,7 +57,7 @@ func (gw *Gateway) openForward(node string, incarnation uint64) (*lane.Lane, err
 	l.Whole, l.Distance = true, gw.peers.Links.Distance
 	l.Reset(gw.Incarnation.Load(), local.ErrLaneReset)
 	ctx, cancel := context.WithCancel(gw.Ctx)
-	gw.Go(func() { l.RunUntil(ctx, errTargetGone) })
+	gw.Go(func() { l.RunUntil(ctx, publish.ErrTargetGone) })
 	next := maps.Clone(*gw.forwards.Load())
 	next[node] = &forwardTarget{inc: incarnation, lane: l, cancel: cancel}
 	gw.forwards.Store(&next)
@@ -86,7 +87,7 @@ func (s forwardSender) SendBatch(_ uint32, frame []byte, done func(command.Batch
 func (gw *Gateway) pruneForwards(v *state.ControlView) {
 	gw.endForwards(func(id string, t *forwardTarget) bool {
 		return processGone(v, id, t.inc)
-	}, errTargetGone)
+	}, publish.ErrTargetGone)
 }
 
 // dropForwards closes all forward lanes after this node has lost its lease.

@@ -117,7 +117,7 @@ func (s *forwardSink) reset() {
 // keepUnserved removes from a forward the recipients that already have its originated message, and reports whether
 // any remain. A second forward is not always a duplicate: a shared subscription may have fallen back to this node.
 func (s *forwardSink) keepUnserved(f *forwarded) bool {
-	if !f.plain && len(f.picks) == 0 { // the forward carries only its origin key; see originTargets
+	if !f.plain && len(f.picks) == 0 { // the forward carries only its origin key; see publish.Fence
 		s.seenBy(f.origin, sharePick{})
 		return false
 	}
@@ -139,13 +139,8 @@ type originSeen struct {
 	above map[originCopy]struct{}
 }
 
-// seenOrigin records an originated message and reports whether it was delivered before. The source guarantees
-// that all sequences below low are complete.
-func (s *forwardSink) seenOrigin(shard uint32, seq, low uint64) bool {
-	return s.seenBy(command.OriginKey{Shard: shard, Seq: seq, Low: low}, sharePick{})
-}
-
-// seenBy is seenOrigin for one copy of the message.
+// seenBy records one copy of an originated message, and reports whether it was delivered before. The source
+// guarantees that all sequences below Low are complete.
 func (s *forwardSink) seenBy(key command.OriginKey, pick sharePick) bool {
 	shard, seq, low := key.Shard, key.Seq, key.Low
 	s.mu.Lock()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/publish"
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -20,7 +21,7 @@ func forwardFrame(target, source, seq uint64, msgs ...outgoing) []byte {
 
 func outgoingOf(topic string, origin command.OriginKey) outgoing {
 	m := command.Message{Topic: []byte(topic), QoS: 2}
-	return outgoing{tenant: "t", msg: &m, raw: m.Append(nil), origin: origin}
+	return outgoing{Message: publish.Message{Message: &m, Tenant: "t"}, raw: m.Append(nil), origin: origin}
 }
 
 // TestForwardSinkTakesEachFrameOnce_I2: repeated frames deliver nothing,

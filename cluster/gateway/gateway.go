@@ -9,6 +9,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/ask"
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/publish"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/rounds"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/stream"
 	"github.com/flotilla-mqtt/flotilla/cluster/lease"
@@ -74,7 +75,10 @@ type Gateway struct {
 	server          *session.Server
 	recorder        *recording.Recorder // nil without a journal
 	met             *metrics
-	order           *topicOrder
+	sequencer       *publish.Sequencer
+	flows           *publish.Flows
+	fences          publish.Fences
+	waits           originWaits
 	keyed           *keyedRoutes
 	sink            *forwardSink
 	turns           *shareTurns
@@ -125,7 +129,7 @@ func New(p Parts, cfg session.Config, reg prometheus.Registerer) *Gateway {
 	gw.streams, gw.delayedOpens = stream.New(gw.groups, gw.payloads), rounds.New(gw.Go, gw.openDelayed)
 	gw.met = newMetrics(gw.Cfg.Registerer)
 	gw.forwards.Store(&map[string]*forwardTarget{})
-	gw.order, gw.keyed = newTopicOrder(gw), newKeyedRoutes(gw)
+	gw.sequencer, gw.flows, gw.keyed = publish.NewSequencer(sequencerNode{gw}), publish.NewFlows(), newKeyedRoutes(gw)
 	gw.sink = newForwardSink(gw.Incarnation.Load, gw.deliverLocal)
 	gw.sink.payload = gw.payloads.Claim
 	cfg.Spool, cfg.Lack = gw.payloads.NewFile, gw.lack
@@ -164,7 +168,7 @@ func (gw *Gateway) Follow(v *state.ControlView) {
 	gw.followLimits()
 	gw.pruneForwards(v)
 	if v.Restore != nil {
-		gw.order.targets.reset()
+		gw.fences.Reset()
 	}
 	for id, rec := range v.Nodes {
 		if !rec.Up {

@@ -82,8 +82,7 @@ type goodbyes struct {
 }
 
 type goodbye struct {
-	said bool
-	cmd  *command.Disconnect // nil until it may be proposed
+	cmd  *command.Disconnect // nil while the connection is open
 	done chan struct{}       // closed when the wait is over; nil while nobody waits
 }
 
@@ -140,26 +139,18 @@ func (g *goodbyes) interrupt(ref command.SessionRef) bool {
 	return ok
 }
 
-// propose notes that nothing delays a Disconnect any more.
-func (g *goodbyes) propose(cmd *command.Disconnect) {
+// uncommitted returns the Disconnect of a connection that has ended without the shard's knowledge, or nil.
+func (g *goodbyes) uncommitted(ref command.SessionRef) *command.Disconnect {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.m[cmd.Ref] = goodbye{said: true, cmd: cmd, done: g.m[cmd.Ref].done}
-}
-
-// uncommitted reports whether a connection has ended without the shard's knowledge. The command is nil while it
-// waits for the connection's last messages.
-func (g *goodbyes) uncommitted(ref command.SessionRef) (cmd *command.Disconnect, ended bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.m[ref].cmd, g.m[ref].said
+	return g.m[ref].cmd
 }
 
 // begin notes that a connection has ended.
-func (g *goodbyes) begin(ref command.SessionRef) {
+func (g *goodbyes) begin(cmd *command.Disconnect) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.m[ref] = goodbye{said: true, done: g.m[ref].done}
+	g.m[cmd.Ref] = goodbye{cmd: cmd, done: g.m[cmd.Ref].done}
 }
 
 // end notes that the shard has applied the Disconnect, or will never get it from this node.
@@ -190,7 +181,7 @@ func (g *goodbyes) wait(ctx context.Context, ref command.SessionRef, lives bool)
 		g.m[ref] = b
 	}
 	g.mu.Unlock()
-	if !b.said {
+	if b.cmd == nil {
 		time.AfterFunc(goodbyeGrace, func() { g.silent(ref) })
 	}
 	select {
@@ -205,7 +196,7 @@ func (g *goodbyes) wait(ctx context.Context, ref command.SessionRef, lives bool)
 func (g *goodbyes) silent(ref command.SessionRef) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !g.m[ref].said {
+	if g.m[ref].cmd == nil {
 		g.endLocked(ref)
 	}
 }

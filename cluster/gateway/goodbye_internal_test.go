@@ -28,9 +28,9 @@ func TestGoodbyes(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				g, start := newGoodbyes(), time.Now()
 				if c.begin == 0 {
-					g.begin(ref)
+					g.begin(&command.Disconnect{Ref: ref})
 				} else if c.begin > 0 {
-					time.AfterFunc(c.begin, func() { g.begin(ref) })
+					time.AfterFunc(c.begin, func() { g.begin(&command.Disconnect{Ref: ref}) })
 				}
 				if c.end > 0 {
 					time.AfterFunc(c.end, func() { g.end(ref) })

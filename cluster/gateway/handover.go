@@ -16,7 +16,8 @@ import (
 // handOverAfter is how long the old node waits for the commit of a Disconnect before it hands it over.
 const handOverAfter = 2 * goodbyeGrace
 
-// pausePatience is how long a takeover lets a paused publish finish, because a client does not resend QoS 0.
+// pausePatience is how long a takeover lets a paused publish finish, because a client does not resend QoS 0. The
+// messages that a will should follow get the same time. After that, only the fence of a retained will applies (U1).
 const pausePatience = time.Second
 
 // registerTakeover registers the RPC handlers of a takeover.
@@ -103,8 +104,8 @@ func (gw *Gateway) answerHandOver(ctx context.Context, d *wire.Dec) ([]byte, err
 	if waited < pausePatience && gw.goodbyes.pausedBefore(ref, cutoff) || gw.server.Yield(ref, from == gw.NodeID) {
 		return nil, nil
 	}
-	disconnect, ended := gw.goodbyes.uncommitted(ref)
-	if ended && disconnect == nil || gw.goodbyes.pausedBefore(ref, cutoff) {
+	disconnect := gw.goodbyes.uncommitted(ref)
+	if waited < pausePatience && gw.delaysWill(ref, disconnect) || gw.goodbyes.pausedBefore(ref, cutoff) {
 		return nil, nil
 	}
 	routing := gw.groups.Routing()
@@ -115,7 +116,7 @@ func (gw *Gateway) answerHandOver(ctx context.Context, d *wire.Dec) ([]byte, err
 	for _, ack := range routing.SessionLane(ref.SessionKey).PendingAcks(ref) {
 		cmds = append(cmds, command.AppendAck(nil, &ack))
 	}
-	if ended {
+	if disconnect != nil {
 		cmds = append(cmds, command.AppendDisconnect(nil, disconnect))
 	}
 	resp := wire.Uint(nil, uint64(len(cmds)))

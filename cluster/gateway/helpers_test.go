@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/group/grouptest"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/publish"
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
@@ -27,7 +28,7 @@ func inLane(t *testing.T, l *lane.Lane) command.Command {
 func atLevel(t *testing.T, level uint32) (*Gateway, *lane.Lane) {
 	t.Helper()
 	groups := grouptest.AtLevel(t, level)
-	gw := &Gateway{Node: groups.Node, groups: groups, throttling: func() bool { return false }}
+	gw := &Gateway{Node: groups.Node, groups: groups, flows: publish.NewFlows(), throttling: func() bool { return false }}
 	gw.keyed, gw.fetches[1] = newKeyedRoutes(gw), make(chan struct{}, maxRemoteFetches)
 	return gw, groups.Lane(1)
 }

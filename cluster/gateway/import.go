@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/publish"
 	"github.com/flotilla-mqtt/flotilla/cluster/payload"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
@@ -18,16 +19,15 @@ func (gw *Gateway) AdmitFilters(ctx context.Context, tenant string, subs []comma
 // CommitImport commits an Import, and returns the shard in whose log the result's Index lies. msgs has the content
 // for each of cmd.Messages. A large payload must be the only message.
 func (gw *Gateway) CommitImport(ctx context.Context, cmd *command.Import, msgs []command.Message) (command.Result, uint32, error) {
-	out := outgoing{tenant: cmd.Key.Tenant, routing: gw.groups.Routing()}
-	l := out.routing.SessionLane(cmd.Key)
+	routing := gw.groups.Routing()
+	l := routing.SessionLane(cmd.Key)
 	if cmd.Retained {
-		l = out.routing.Lane(out.routing.TopicShard(cmd.Key.Tenant, []byte(cmd.Key.ClientID)))
+		l = routing.Lane(routing.TopicShard(cmd.Key.Tenant, []byte(cmd.Key.ClientID)))
 	}
 	for i := range msgs {
-		var err error
-		if out.msg, err = gw.payloads.Divide(&msgs[i]); err == nil {
-			out.raw = out.msg.Append(nil)
-			cmd.Messages[i].Message, err = gw.forTarget(ctx, &out, target{shard: l.Shard})
+		m, err := gw.payloads.Divide(&msgs[i])
+		if err == nil {
+			cmd.Messages[i].Message, err = gw.upload(ctx, routing, m, m.Append(nil), publish.Target{Shard: l.Shard})
 		}
 		if err != nil {
 			return command.Result{}, 0, err

@@ -1,24 +1,22 @@
 package gateway
 
 import (
-	"bytes"
 	"context"
 	"sync/atomic"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/lookup"
-	"github.com/flotilla-mqtt/flotilla/cluster/lane"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/publish"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
-// keyedRoutes routes the messages whose subscribers this node must look up at a holder. It implements
+// keyedRoutes finds the subscribers that this node must look up at a holder. It implements
 // lookup.Node.
 type keyedRoutes struct {
 	*Gateway
 	client *lookup.Client
-	queue  *lookup.Queue
 	budget lookup.Budget
 	met    *lookup.Metrics
 	plan   atomic.Pointer[lookup.Plan]
@@ -27,7 +25,6 @@ type keyedRoutes struct {
 func newKeyedRoutes(gw *Gateway) *keyedRoutes {
 	k := &keyedRoutes{Gateway: gw, met: lookup.NewMetrics(gw.Cfg.Registerer)}
 	k.client = lookup.NewClient(gw.Ctx, k, k.met)
-	k.queue = lookup.NewQueue(k.client)
 	k.registerGauges(gw.Cfg.Registerer)
 	return k
 }
@@ -54,172 +51,44 @@ func (k *keyedRoutes) Ask(ctx context.Context, node string, q byte, body []byte)
 	return k.peers.Ask(ctx, node, q, body)
 }
 
-// admit waits until a client's message may be queued, if it will need a lookup. That is also the case when this
-// node has just become a holder and earlier messages of the topic are still queued: without backpressure, a
-// fast publisher would keep that queue growing.
-func (k *keyedRoutes) admit(ctx context.Context, o *outgoing) error {
-	if !o.partial && !k.queue.Busy(o.tenant, o.msg.Topic) {
-		return nil
+// admit matches a client's message. If it will need a lookup, it first waits until the message may be queued. That is
+// also the case when this node has just become a holder and earlier messages of the topic are still queued: without
+// backpressure, a fast publisher would keep that queue growing.
+func (k *keyedRoutes) admit(ctx context.Context, tenant string, m *command.Message) (subscribers, error) {
+	subs := k.match(tenant, m)
+	if !subs.partial && !k.sequencer.LooksUp(tenant, m.Topic) {
+		return subs, nil
 	}
-	o.partial = true // the match may be outdated after the wait
-	if k.budget.Wait(ctx, o.publisher()) != nil {
-		return local.ErrLeaseLost // the connection has closed
+	subs.partial = true // the match may be outdated after the wait
+	if k.budget.Wait(ctx, lookup.Publisher{Tenant: tenant, ClientID: m.Publisher}) != nil {
+		return subs, local.ErrLeaseLost // the connection has closed
 	}
-	return k.lookUpIfFull(ctx, o)
+	return k.lookUpIfFull(ctx, tenant, m, subs)
 }
 
 // lookUpIfFull completes the match of a message that a full queue, quota or disk might turn away, and waits for
 // that. Otherwise the checks that precede routing give the same result with the partial match.
-func (k *keyedRoutes) lookUpIfFull(ctx context.Context, o *outgoing) error {
-	for k.limits.MayTurnAway(o.routing.Shards(), o.tenant, o.msg) {
-		found, err := k.client.Lookup(ctx, o.tenant, string(o.msg.Topic))
+func (k *keyedRoutes) lookUpIfFull(ctx context.Context, tenant string, m *command.Message, subs subscribers) (subscribers, error) {
+	for subs.partial && k.limits.MayTurnAway(subs.routing.Shards(), tenant, m) {
+		found, err := k.client.Lookup(ctx, tenant, string(m.Topic))
 		if err != nil {
-			return err
+			return subs, err
 		}
-		if k.complete(o, found) {
-			break
-		}
+		subs = k.subscribersOf(tenant, m.Topic, found.With)
 	}
-	return nil
-}
-
-// complete joins a holder's result with this node's own match. It returns false if the two refer to different
-// slot maps.
-func (k *keyedRoutes) complete(o *outgoing, found *lookup.Result) bool {
-	routing, own, _ := k.lookup(o.tenant, o.msg.Topic)
-	if routing.Shards() != found.Map {
-		return false
-	}
-	o.routing, o.match, o.partial = routing, found.With(own), false
-	return true
+	return subs, nil
 }
 
 // queuedOverhead approximates the memory of a queued message beyond its bytes.
 const queuedOverhead = 512
 
-// charge adds a client's message to the budget, and returns its size there. The pump bounds originated
-// messages, so their size is 0.
-func (k *keyedRoutes) charge(o *outgoing) int {
-	if o.inc != 0 {
-		return 0
+// charge adds a client's message to the budget, until the returned callback is called in place of done.
+func (k *keyedRoutes) charge(m *publish.Message, size int, done func(session.Outcome)) func(session.Outcome) {
+	publisher := lookup.Publisher{Tenant: m.Tenant, ClientID: m.Publisher}
+	charged := queuedOverhead + size + int(min(m.Body.Size, lookup.PublisherBytes))
+	k.budget.Charge(publisher, charged)
+	return func(out session.Outcome) {
+		done(out)
+		k.budget.Release(publisher, charged)
 	}
-	size := queuedOverhead + 2*len(o.raw) + int(min(o.msg.Body.Size, lookup.PublisherBytes))
-	k.budget.Charge(o.publisher(), size)
-	return size
-}
-
-// release undoes charge.
-func (k *keyedRoutes) release(o *outgoing, size int) {
-	if size > 0 {
-		k.budget.Release(o.publisher(), size)
-	}
-}
-
-func (o *outgoing) publisher() lookup.Publisher {
-	return lookup.Publisher{Tenant: o.tenant, ClientID: o.msg.Publisher}
-}
-
-// takes queues a message if its match is partial, or if earlier messages of its topic are queued (I4). It
-// reports whether it did, and does not block.
-func (k *keyedRoutes) takes(ctx context.Context, o *outgoing, done func(session.Outcome)) bool {
-	if !o.partial && !k.queue.Busy(o.tenant, o.msg.Topic) {
-		return false
-	}
-	m := &keyedMessage{outgoing: *o, k: k, done: done}
-	if !o.ordered { // topicOrder has copied the bytes already
-		msg := *o.msg
-		msg.Topic, msg.Payload, msg.Props = bytes.Clone(msg.Topic), bytes.Clone(msg.Payload), bytes.Clone(msg.Props)
-		m.raw, m.msg, m.ordered = bytes.Clone(o.raw), &msg, true
-	}
-	m.charged = k.charge(&m.outgoing)
-	if m.resent() {
-		// A failure closes the connection before it is counted. Reading in the opposite order therefore
-		// misses no failure: this check or run sees it.
-		if m.failures = k.budget.Failures(m.publisher()); ctx.Err() != nil {
-			m.finish(session.Outcome{Err: local.ErrLeaseLost})
-			return true
-		}
-	}
-	k.queue.Add(o.tenant, o.msg.Topic, lookup.Step{Run: m.run, Fail: m.fail, Blocks: o.msg.Body.Size != 0, Keep: o.inc != 0})
-	return true
-}
-
-// delaysStore queues the storing of a retained message if earlier messages of its topic wait for a lookup,
-// because the command also delivers it to the subscribers in the topic's shard. It reports whether it did.
-// The message is charged meanwhile, because topicOrder relies on the lane to bound what is being stored.
-func (k *keyedRoutes) delaysStore(o *outgoing, stored lane.DoneFn) bool {
-	if !k.queue.Busy(o.tenant, o.msg.Topic) {
-		return false
-	}
-	size := k.charge(o)
-	done := func(res command.Result, index uint64, err error) {
-		stored(res, index, err)
-		k.release(o, size)
-	}
-	k.queue.Add(o.tenant, o.msg.Topic, lookup.Step{
-		NoLookup: true, Keep: o.inc != 0,
-		Fail: func(err error) {
-			o.dropRetainedUpload()
-			done(command.Result{}, 0, err)
-		},
-		Run: func(*lookup.Result) bool {
-			if err := k.storeNow(o, done); err != nil {
-				done(command.Result{}, 0, err)
-			}
-			return true
-		},
-	})
-	return true
-}
-
-// beforeWill calls disconnect once the will that it may cause cannot overtake a message of the same client.
-// It needs no timeout, because each of those messages has one.
-func (k *keyedRoutes) beforeWill(c *command.Disconnect, disconnect func()) {
-	if c.Reason == command.DisconnectNormal || c.Reason == command.DisconnectUnanswered {
-		disconnect()
-		return
-	}
-	k.budget.AfterIdle(lookup.Publisher{Tenant: c.Ref.Tenant, ClientID: c.Ref.ClientID}, disconnect)
-}
-
-// keyedMessage is a message that waits for a lookup. It owns its bytes.
-type keyedMessage struct {
-	outgoing
-	k       *keyedRoutes
-	done    func(session.Outcome)
-	charged int
-	// failures is the publisher's count of failed messages when this one was queued.
-	failures int
-}
-
-// resent reports whether the message comes from a client that resends it after a failure. Such a message must
-// fail if an earlier one of that client has failed, because it would overtake the resend (I4).
-func (m *keyedMessage) resent() bool { return m.msg.QoS > 0 && m.inc == 0 && m.msg.Publisher != "" }
-
-func (m *keyedMessage) run(found *lookup.Result) bool {
-	switch k := m.k; {
-	case m.resent() && k.budget.Failures(m.publisher()) != m.failures:
-		m.finish(session.Outcome{Err: local.ErrLeaseLost})
-	case !k.Serves():
-		m.fail(local.ErrLeaseLost)
-	case k.complete(&m.outgoing, found):
-		k.routeMatched(k.Ctx, &m.outgoing, m.finish)
-	default:
-		return false
-	}
-	return true
-}
-
-func (m *keyedMessage) fail(err error) {
-	m.k.countLost(&m.outgoing, "no_leader")
-	m.done(session.Outcome{Err: err})
-	if m.resent() {
-		m.k.budget.NoteFailure(m.publisher())
-	}
-	m.k.release(&m.outgoing, m.charged)
-}
-
-func (m *keyedMessage) finish(out session.Outcome) {
-	m.done(out) // first, so that a failure closes the connection before its reader continues
-	m.k.release(&m.outgoing, m.charged)
 }

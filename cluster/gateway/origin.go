@@ -1,10 +1,11 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"slices"
 
+	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/publish"
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/origin"
@@ -57,50 +58,68 @@ func (gw *Gateway) routeOrigin(ctx context.Context, o *state.Originated, out out
 	if o.Message.Body.Size != 0 {
 		o.Message.Content = gw.payloads.Content(o.Shard, &o.Message)
 	}
-	out.tenant, out.msg = o.Tenant, &o.Message
-	out.mayRelay, out.relaying = o.Flags&command.HandOver != 0, o.Flags&command.Relay != 0
-	out.outlivesExpiry, out.unstreamed = o.Flags&command.Streamed != 0, o.Flags&command.Unstreamed != 0
-	out.admitted = !o.Will && o.Message.QoS == 2 && o.Flags&command.Delayed == 0
-	out.routing, out.match, out.partial = gw.lookup(o.Tenant, o.Message.Topic)
-	if o.Message.Body.Size != 0 && !out.mayRelay && (out.partial || o.Message.QoS == 0 || slices.ContainsFunc(out.match.Nodes, gw.deliversHere)) {
+	m := &o.Message
+	out.gw, out.subscribers = gw, gw.subscribersOf(o.Tenant, m.Topic, nil)
+	gw.completeOrigin(o, out.origin, out.match)
+	out.Message = publish.Message{Message: m, Tenant: o.Tenant, Plan: gw.planOrigin(o, out.match)}
+	if m.Body.Size != 0 && o.Flags&command.HandOver == 0 && (out.partial || m.QoS == 0 || out.Plan.Targets(out.match).HasNode(gw.NodeID)) {
 		// The shard drops the payload once the message is routed, which may be before a connection has sent it.
-		if err := gw.payloads.Keep(&o.Message); err != nil {
+		if err := gw.payloads.Keep(m); err != nil {
 			done(session.Outcome{Err: err})
 			return
 		}
 	}
-	if out.unstored = o.Flags&command.ToRetained == 0; out.relaying {
-		out.queued, out.onlyConnected = o.Message.QoS == 0 && o.Flags&command.Direct == 0, o.Flags&command.ToInboxesQoS0 == 0
-	} else {
-		out.queued = gw.queuesQoS0(o.Tenant, &o.Message, out.match)
+	if o.Flags&(command.Relay|command.Deferred) == command.Relay {
+		out.relayedBy = ownSlots(out.routing, o.Shard)
 	}
-	gw.prepareForStreams(&out, o.Flags)
-	retained := o.Message.Retain && !out.unstored
-	gw.setOriginID(&out)
-	gw.setOriginUsername(&out, o)
-	done = gw.recordOrigin(o, done)
-	buf := gw.encode(&o.Message)
-	out.raw = *buf
-	switch {
-	case out.relaying:
-		if o.Flags&command.Deferred == 0 {
-			out.skipRelayingShard(o.Shard)
-		}
-		gw.route(ctx, &out, done)
-	case retained, out.mayRelay:
-		if err := gw.uploadRetained(ctx, &out); err != nil {
-			done(session.Outcome{Err: err})
-			break
-		}
-		gw.order.add(&out, 0, done)
-	case !gw.order.addIfBusy(&out, 0, done):
-		gw.route(ctx, &out, gw.order.direct.track(&out, done))
-	}
-	gw.buffers.Put(buf)
+	gw.start(ctx, &out, 0, gw.recordOrigin(o, done))
 }
 
-// deliversHere reports whether a route leads to local subscribers that have no session queue.
-func (gw *Gateway) deliversHere(r router.NodeRoute) bool { return r.Transient && r.Node == gw.NodeID }
+// planOrigin plans an originated message, which no limit can refuse.
+func (gw *Gateway) planOrigin(o *state.Originated, match publish.Match) publish.Plan {
+	m, from, flags := &o.Message, publish.TopicShard, o.Flags
+	lim := publish.Limits{NoRetain: router.IsDelayed(m.Topic) && gw.hasStreams()}
+	if lim.NoRetain && !match.HasStream() { // the tenant was removed, or a recovery has lost the partition
+		gw.dropMessage(o.Tenant, m, "no_leader")
+	}
+	if flags&command.Relay == 0 {
+		from, lim.QueueQoS0 = publish.Shard, gw.queuesQoS0(o.Tenant, m, match)
+	}
+	if !o.Will && m.QoS == 2 && flags&command.Delayed == 0 {
+		flags |= command.Admitted
+	}
+	return publish.NewPlan(from, m, flags, lim, gw.groups.View().FeatureLevel)
+}
+
+// completeOrigin sets the fields of an originated message that only streams and shared subscriptions need.
+func (gw *Gateway) completeOrigin(o *state.Originated, key command.OriginKey, match publish.Match) {
+	m := &o.Message
+	// A will has no publish time. A delayed message is late after an outage, and a search by time must find it.
+	if match.HasStream() && (m.PublishedAt == 0 || o.Flags&command.Delayed != 0) {
+		m.PublishedAt = max(m.PublishedAt, gw.Now())
+	}
+	if o.Will { // a QoS 2 message already contains the name, because its session may belong to another user by now
+		m.Username, m.KeepUsername = o.Username, gw.keepsUsernames()
+	}
+	switch {
+	case !match.HasShares():
+		m.ID, m.KeepUsername = command.MessageID{}, false
+	case m.ID.IsZero() && gw.needsID(match): // every leader of the shard must assign the same ID
+		at := cmp.Or(m.PublishedAt, gw.Now()) // a will from before the shard assigned IDs has no timestamp
+		m.ID = m.DeriveID(at, uint64(key.Shard), key.Seq)
+	}
+}
+
+// ownSlots returns the slots of a shard that this node leads, to save it a second commit of what it relays. During a
+// split the routing snapshot may give that shard other slots. It then gets the message and discards it.
+func ownSlots(routing *group.Routing, shard uint32) command.SlotRange {
+	if routing.Has(shard) {
+		if here, err := routing.Local(shard, func(*group.Replica) error { return nil }); here && err == nil {
+			return routing.Slots(shard)
+		}
+	}
+	return command.SlotRange{}
+}
 
 // mayFire authorizes a will again, because the ACL may have changed since the CONNECT.
 func (gw *Gateway) mayFire(o *state.Originated) bool {
@@ -111,54 +130,6 @@ func (gw *Gateway) mayFire(o *state.Originated) bool {
 		topic = target
 	}
 	return gw.server.MayPublish(&id, topic, o.Message.QoS, o.Message.Retain)
-}
-
-// deliveredHere reports whether an originated message has already been delivered on this node.
-func (gw *Gateway) deliveredHere(o *outgoing) bool {
-	return o.origin.Shard != 0 && gw.sink.seenOrigin(o.origin.Shard, o.origin.Seq, o.origin.Low)
-}
-
-// storedOrigin records a shard's result for an originated message whose payload is part of the command.
-func (p *pendingPublish) storedOrigin(res command.Result, _ uint64, err error) {
-	if errors.Is(err, lane.ErrNoResult) { // it was applied, and every result would count as done
-		err = nil
-	}
-	p.partDone(originResult(res, err))
-}
-
-// storedLargeOrigin is storedOrigin for a message whose payload was uploaded. If the result is unavailable, the
-// pump sends the message again, because the shard may have lacked the payload.
-func (p *pendingPublish) storedLargeOrigin(res command.Result, _ uint64, err error) {
-	p.partDone(originResult(res, err))
-}
-
-// retainedOrigin is originResult for the shard that retains the message. If the result is unavailable, the
-// message is still routed at once, so that later messages do not overtake it.
-func (o *outgoing) retainedOrigin(res command.Result, err error) (command.Result, error) {
-	switch {
-	case !errors.Is(err, lane.ErrNoResult):
-		return originResult(res, err)
-	case o.relayed: // the next attempt learns what to wait for
-		o.unconfirmed, o.handedOver = true, nil
-	case o.msg.Body.Size != 0:
-		o.unconfirmed = true
-	default:
-		// If the shard has split, it is unknown which half has queued the message. That half discards a second copy.
-		o.stored = command.SlotRange{}
-	}
-	return originResult(res, nil)
-}
-
-// originResult translates a shard's result for the pump that sent an originated message. A rejected message
-// counts as done, because it would be rejected again.
-func originResult(res command.Result, err error) (command.Result, error) {
-	if res.Code == command.BodyGone { // the next attempt uploads the payload again
-		return res, origin.ErrPayloadGone
-	}
-	if storeError(res.Code) != nil {
-		res.Code = command.OK
-	}
-	return res, err
 }
 
 // OriginLanes implements origin.Node.

@@ -51,7 +51,7 @@ type originWaiter struct {
 // awaitOrigin calls done when a message that a shard has originated has reached all its targets, or with an
 // error after limit. It does not block.
 func (gw *Gateway) awaitOrigin(shard uint32, seq uint64, limit time.Duration, done func(error)) {
-	w, key := &gw.order.waits, originBatchKey{shard, limit}
+	w, key := &gw.waits, originBatchKey{shard, limit}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if batch := w.open[key]; batch != nil && len(*batch) < maxOriginBatch {
@@ -74,7 +74,7 @@ func (gw *Gateway) awaitOrigin(shard uint32, seq uint64, limit time.Duration, do
 }
 
 func (gw *Gateway) awaitOriginBatch(key originBatchKey, batch []originWaiter) {
-	for left := key.limit; len(batch) > 0 && left > 0 && gw.Ctx.Err() == nil; left = gw.order.waits.extension(key.limit) {
+	for left := key.limit; len(batch) > 0 && left > 0 && gw.Ctx.Err() == nil; left = gw.waits.extension(key.limit) {
 		batch = gw.completeRouted(key.shard, batch, left)
 	}
 	for _, w := range batch {
@@ -120,7 +120,7 @@ func (gw *Gateway) askRouted(ctx context.Context, shard uint32, batch []originWa
 	d := wire.Dec{B: resp}
 	if paused := d.Bool(); paused {
 		now := time.Now()
-		gw.order.waits.pausedAt.Store(&now)
+		gw.waits.pausedAt.Store(&now)
 	}
 	return d, err
 }

@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/ask"
@@ -28,39 +29,55 @@ type predecessor struct {
 	gw    *Gateway
 	key   command.SessionKey
 	owner command.Owner
-	tried chan struct{} // closed after the first request
+	tried chan struct{} // closed when the CONNACK need wait no longer
 	done  chan struct{} // closed when err is set
 	err   error
+	// finished is closed when the connection's messages have their outcomes, or its node has stopped replying (U1).
+	finished chan struct{}
 }
 
 // replace starts to fence the connections that the result of a Connect names.
-func (gw *Gateway) replace(key command.SessionKey, res *command.Result) (list []*predecessor) {
+func (g *publishGate) replace(key command.SessionKey, res *command.Result) {
+	gw := g.gw
 	if gw.groups.View().FeatureLevel < local.FeatureGuarantees {
-		return nil
+		return
 	}
 	for _, o := range append([]command.Owner{res.Prev}, res.Earlier...) {
 		// The session server closes a connection of this node before the CONNACK.
 		if o.Epoch != 0 && o.Node != gw.NodeID && !gw.isGone(o) {
-			list = append(list, gw.startFence(key, o))
+			g.unconfirmed.Add(1)
+			g.prev = append(g.prev, gw.startFence(key, o, func() { g.unconfirmed.Add(-1) }))
 		}
 	}
-	return list
 }
 
-func (gw *Gateway) startFence(key command.SessionKey, owner command.Owner) *predecessor {
-	p := &predecessor{gw: gw, key: key, owner: owner, tried: make(chan struct{}), done: make(chan struct{})}
+func (gw *Gateway) startFence(key command.SessionKey, owner command.Owner, confirmed func()) *predecessor {
+	p := &predecessor{gw: gw, key: key, owner: owner, tried: make(chan struct{}), done: make(chan struct{}), finished: make(chan struct{})}
 	gw.Go(func() {
-		defer close(p.done)
+		tried := sync.OnceFunc(func() { close(p.tried) })
+		defer tried()
+		defer close(p.finished)
+		began := time.Now()
 		ctx, cancel := context.WithTimeout(gw.Ctx, closePatience)
 		defer cancel()
-		_, err := gw.peers.Ask(ctx, owner.Node, wire.AskClose, p.request())
-		close(p.tried)
+		unfinished, err := gw.peers.Ask(ctx, owner.Node, wire.AskClose, p.request())
 		if err != nil {
-			p.err = p.fence(gw.Ctx)
+			tried()
+			unfinished, p.err = p.fence(gw.Ctx)
+		}
+		close(p.done)
+		defer time.AfterFunc(flowPatience, tried).Stop()
+		for len(unfinished) > 0 && local.Sleep(gw.Ctx, time.Since(began)/8) == nil {
+			unfinished, err = gw.reach(gw.Ctx, owner.Node, wire.AskClose, p.request())
+		}
+		if err == nil {
+			confirmed()
 		}
 	})
 	return p
 }
+
+func (p *predecessor) isFinished() bool { return isClosed(p.finished) }
 
 // isGone reports whether the process of a connection has lost its node lease. A process of which this node has
 // not heard yet is not gone.
@@ -81,45 +98,52 @@ func (p *predecessor) awaitFenced(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	if p.err != nil { // the failure may be long past
-		return p.fence(ctx)
+		_, err := p.fence(ctx)
+		return err
 	}
 	return nil
 }
 
-// fence waits until the connection's node has closed it, or cannot route.
-func (p *predecessor) fence(ctx context.Context) error {
+// fence waits until the connection's node has closed it, or cannot route. It returns the node's reply, if any.
+func (p *predecessor) fence(ctx context.Context) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.gw.groups.OutcomeLimit())
 	defer cancel()
-	_, err := p.gw.firstReply(ctx, lapsePoll, func(ctx context.Context) ([]byte, error) {
+	resp, err := p.gw.firstReply(ctx, lapsePoll, func(ctx context.Context) ([]byte, error) {
 		for {
-			_, err := p.gw.reach(ctx, p.owner.Node, wire.AskClose, p.request())
+			resp, err := p.gw.reach(ctx, p.owner.Node, wire.AskClose, p.request())
 			if err == nil || local.Sleep(ctx, relayAfter) != nil {
-				return nil, err
+				return resp, err
 			}
 		}
 	}, func(ctx context.Context) ([]byte, error) {
 		return nil, p.gw.awaitLapse(ctx, p.owner, func(l lapse) bool { return l.expired })
 	})
 	if err != nil {
-		return fmt.Errorf("close the client's previous connection on %s: %w", p.owner.Node, err)
+		return nil, fmt.Errorf("close the client's previous connection on %s: %w", p.owner.Node, err)
 	}
-	return nil
+	return resp, nil
 }
 
-// Replaced implements session.Closings. The Disconnect has a stale epoch, so the shard only stops naming the
-// connection to its successors. If the lane is closed, the end of the incarnation has the same effect.
+// Replaced implements session.Closings. The connection has lost its session, so the Disconnect only makes the shard
+// stop naming it to its successors, and nobody waits for it. If the lane is closed, the end of the incarnation has the
+// same effect.
 func (gw *Gateway) Replaced(ref command.SessionRef) {
-	cmd := command.Disconnect{Ref: ref, Reason: command.DisconnectLost}
-	gw.sessionLane(ref.SessionKey).Push(func(dst []byte) []byte { return command.AppendDisconnect(dst, &cmd) }, nil)
+	gw.afterFlow(ref, func() {
+		cmd := command.Disconnect{Ref: ref, Reason: command.DisconnectLost}
+		encode := func(dst []byte) []byte { return command.AppendDisconnect(dst, &cmd) }
+		_ = gw.sessionLane(ref.SessionKey).AddSettlement(gw.OriginLanes(), 0, encode, nil)
+	})
 }
 
-// answerClose handles wire.AskClose.
-func (gw *Gateway) answerClose(_ context.Context, d *wire.Dec) ([]byte, error) {
+// answerClose handles wire.AskClose. The reply is empty unless the connection still has messages in flight.
+func (gw *Gateway) answerClose(ctx context.Context, d *wire.Dec) ([]byte, error) {
 	ref := d.Ref()
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	gw.kick(ref, mqtt.SessionTakenOver)
+	if gw.kick(ref, mqtt.SessionTakenOver); gw.endFlow(ref) && !gw.awaitFlow(ctx, ref, closePatience/4) {
+		return wire.Bool(nil, true), nil
+	}
 	return nil, nil
 }
 

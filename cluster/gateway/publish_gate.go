@@ -4,12 +4,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/publish"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
@@ -22,10 +23,15 @@ type publishGate struct {
 	lapses uint64
 	// prev are the earlier connections of the client, for as long as they may still publish.
 	prev []*predecessor
+	// unconfirmed counts those whose nodes have not reported them as finished. Any goroutine may use it.
+	unconfirmed atomic.Int32
 	// wills are the wills of earlier connections that were still in flight at the CONNACK. shard routes them.
-	wills   []state.WillInFlight
+	wills   []pendingWill
 	shard   uint32
 	durable bool
+	client  publish.Connection
+	flow    *publish.Flow   // nil before the first publish
+	early   *earlyPublishes // nil unless the flow has begun before its predecessors were finished
 	// releases are the retained QoS 2 messages of earlier connections that were still in flight at the CONNACK.
 	releases []uint64
 }
@@ -59,7 +65,7 @@ func (g *publishGate) followsRelease(m *command.Message) bool {
 // Pass implements session.PublishGate.
 func (g *publishGate) Pass(ctx context.Context, ref command.SessionRef, m *command.Message) error {
 	gw := g.gw
-	if g.prev == nil && g.willOn(m.Topic) < 0 && !g.followsRelease(m) &&
+	if g.flow != nil && g.early.admits(m) && g.willBefore(m) < 0 && !g.followsRelease(m) &&
 		(!g.needsOwner(m) || gw.MayRoute() && g.lapses == gw.demand.lapses.Load()) {
 		return nil
 	}
@@ -77,9 +83,11 @@ func (g *publishGate) needsOwner(m *command.Message) bool {
 	return (m.QoS < 2 || !g.durable) && !local.Planted("lease-unchecked-after-pause")
 }
 
-// willOn returns the index of a will with the topic, or -1.
-func (g *publishGate) willOn(topic []byte) int {
-	return slices.IndexFunc(g.wills, func(w state.WillInFlight) bool { return w.Topic == string(topic) })
+// willBefore returns the index of a will that a message could overtake, or -1.
+func (g *publishGate) willBefore(m *command.Message) int {
+	return slices.IndexFunc(g.wills, func(w pendingWill) bool {
+		return w.topic == string(m.Topic) && (!w.stored || !m.Retain || g.gw.limits.DiskLow())
+	})
 }
 
 func (g *publishGate) wait(ctx context.Context, ref command.SessionRef, m *command.Message) error {
@@ -89,9 +97,19 @@ func (g *publishGate) wait(ctx context.Context, ref command.SessionRef, m *comma
 			return err
 		}
 	}
-	g.prev = nil
-	for i := g.willOn(m.Topic); i >= 0; i = g.willOn(m.Topic) {
-		if err := gw.waitOrigin(ctx, g.shard, g.wills[i].Seq); err != nil {
+	if g.flow == nil {
+		g.open(ref)
+	}
+	if !g.early.admits(m) {
+		select {
+		case <-g.early.started: // every flow finishes within a node lease
+			g.early = nil
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	for i := g.willBefore(m); i >= 0; i = g.willBefore(m) {
+		if err := gw.waitOrigin(ctx, g.shard, g.wills[i].seq); err != nil {
 			return err
 		}
 		g.wills = slices.Delete(g.wills, i, i+1)

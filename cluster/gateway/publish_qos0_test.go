@@ -94,18 +94,3 @@ func TestForwardsOfManySharesFit_I27(t *testing.T) {
 		}
 	}
 }
-
-// TestNextShard: each shard is named once, for all that it is to do.
-func TestNextShard(t *testing.T) {
-	durable, shares := []uint32{1, 3, 4}, []uint32{2, 3, 9}
-	var got []string
-	for len(durable)+len(shares) > 0 {
-		var shard uint32
-		var flags command.PublishFlags
-		shard, flags, durable, shares = nextShard(durable, shares)
-		got = append(got, fmt.Sprint(shard, ":", uint32(flags)))
-	}
-	if fmt.Sprint(got) != "[1:1 2:2 3:3 4:1 9:2]" {
-		t.Errorf("got %v", got)
-	}
-}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/publish"
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/payload"
@@ -30,18 +31,16 @@ func (gw *Gateway) Receive(ctx context.Context, ref command.SessionRef, pid uint
 	m = divided
 	mayLackStream := m.HasExpiry && gw.hasStreams() && !gw.MayRoute() // the routes may be outdated
 	// A publish cannot be rejected after PUBREC, and the message uses storage even if it has no subscribers.
-	out := outgoing{tenant: ref.Tenant, msg: m}
-	if out.routing, out.match, out.partial = gw.lookup(ref.Tenant, m.Topic); out.partial {
-		if err := gw.keyed.lookUpIfFull(ctx, &out); err != nil {
-			done(session.Outcome{Err: err})
-			return
-		}
+	subs, err := gw.keyed.lookUpIfFull(ctx, ref.Tenant, m, gw.subscribersOf(ref.Tenant, m.Topic, nil))
+	if err != nil {
+		done(session.Outcome{Err: err})
+		return
 	}
-	if gw.limits.Quotas.InboxesFull(ref.Tenant) || gw.refuses(ref.Tenant, m, out.match) {
+	if gw.limits.Quotas.InboxesFull(ref.Tenant) || gw.refuses(ref.Tenant, m, subs.match) {
 		done(session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropInboxFull})
 		return
 	}
-	if refused := gw.admitToStreams(&out); refused != nil {
+	if refused := gw.admitDelayed(ref.Tenant, m, subs.match); refused != nil {
 		done(*refused)
 		return
 	}
@@ -56,14 +55,13 @@ func (gw *Gateway) Receive(ctx context.Context, ref command.SessionRef, pid uint
 	}
 	buf := gw.encode(m)
 	defer gw.buffers.Put(buf)
-	out.msg, out.raw = m, *buf
-	l := out.routing.SessionLane(ref.SessionKey)
-	raw, err := gw.forTarget(ctx, &out, target{shard: l.Shard})
+	l := subs.routing.SessionLane(ref.SessionKey)
+	raw, err := gw.upload(ctx, subs.routing, m, *buf, publish.Target{Shard: l.Shard})
 	if err != nil {
 		done(session.Outcome{Err: err})
 		return
 	}
-	cmd := command.Receive{Ref: ref, PacketID: pid, Message: raw, Streamed: mayLackStream || m.HasExpiry && out.matchesStream()}
+	cmd := command.Receive{Ref: ref, PacketID: pid, Message: raw, Streamed: mayLackStream || m.HasExpiry && subs.match.HasStream()}
 	cmd.Fingerprint, cmd.Follows = m.Fingerprint, m.Follows // every replica ignores them below feature level 19
 	added := gw.handshake(ctx, l, func(dst []byte) []byte { return command.AppendReceive(dst, &cmd) },
 		gw.whenRouted(l, payload.TravelTime(m), done))

@@ -32,7 +32,7 @@ func TestPublishOutcome_I1(t *testing.T) {
 		p := &pendingPublish{done: func(out session.Outcome) { got = out }}
 		p.left.Store(2)
 		p.stored(c.res, 1, c.err)
-		p.partDone(command.Result{}, nil)
+		p.stored(command.Result{}, 0, nil)
 		if got.Code != c.code || !errors.Is(got.Err, c.want) {
 			t.Errorf("%v, %v: %+v", c.res.Code, c.err, got)
 		}

@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"cmp"
-	"errors"
 	"sync"
 
 	"github.com/flotilla-mqtt/flotilla/internal/journal"
@@ -43,9 +42,6 @@ func (gw *Gateway) reportOutcome(tenant string, m *command.Message, done func(se
 }
 
 func (p *publishReport) finish(o session.Outcome) {
-	if errors.Is(o.Err, errOrderFull) {
-		o = unavailable(o.Err)
-	}
 	dropped := p.qos0 && o.Reason != "" // with a higher QoS, the publisher learns of the failure
 	if dropped {
 		p.gw.CountDropped(o.Reason, 1)
@@ -109,9 +105,9 @@ func outcomeRecord(tenant string, flags journal.Flags, o session.Outcome) journa
 }
 
 // recordUnstored records that a limit keeps a QoS 0 publish from being retained. Its subscribers still get it.
-func (gw *Gateway) recordUnstored(o *outgoing, reason string) {
-	if o.unstored && gw.recorder.On(o.tenant, o.msg.Topic) {
-		gw.recorder.Message(&journal.Record{Kind: journal.Dropped, Tenant: o.tenant, Flags: journal.Retain, Reason: reason}, o.msg)
+func (gw *Gateway) recordUnstored(tenant string, m *command.Message, reason string) {
+	if gw.recorder.On(tenant, m.Topic) {
+		gw.recorder.Message(&journal.Record{Kind: journal.Dropped, Tenant: tenant, Flags: journal.Retain, Reason: reason}, m)
 	}
 }
 
@@ -173,7 +169,7 @@ const maxOfflineSearch = 4096
 // whyNoTargets looks for offline sessions that match a message without targets. The QoS 0 subscription of such a
 // session has no route, so only a replica on this node can tell.
 func (gw *Gateway) whyNoTargets(o *outgoing) session.NoTargets {
-	if session.BrokerTopic(o.msg.Topic) {
+	if session.BrokerTopic(o.Topic) {
 		return session.CauseUnknown
 	}
 	cause := session.NoSubscription
@@ -183,7 +179,7 @@ func (gw *Gateway) whyNoTargets(o *outgoing) session.NoTargets {
 		}
 		all, offline, ok := 0, 0, false
 		if r := gw.groups.ServingReplica(shard); r != nil {
-			all, offline, ok = r.State.CountMatches(o.tenant, o.msg.Topic)
+			all, offline, ok = r.State.CountMatches(o.Tenant, o.Topic)
 		}
 		if gw.offlineSearched.Add(int64(1 + all)); offline > 0 {
 			return session.SubscribersOffline

@@ -152,13 +152,11 @@ func TestUploadOfAFailedMessageIsFreed(t *testing.T) {
 			})
 		})
 	}
-	for _, cause := range []string{"full queue", "earlier failure", "failed lookup"} {
-		check(cause, func(t *testing.T, n *cluster.Node, m *command.Message) {
-			if err := n.Gateway.AbandonRetained(m, cause); err != nil {
-				t.Fatal(err)
-			}
-		})
-	}
+	check("abandoned", func(t *testing.T, n *cluster.Node, m *command.Message) { // package publish tests the causes
+		if err := n.Gateway.AbandonRetained(m); err != nil {
+			t.Fatal(err)
+		}
+	})
 	check("full lane", receiveIntoFullLane)
 }
 

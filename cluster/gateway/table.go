@@ -1,9 +1,11 @@
 package gateway
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/publish"
 	"github.com/flotilla-mqtt/flotilla/cluster/peer"
 	"github.com/flotilla-mqtt/flotilla/cluster/route"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -14,15 +16,31 @@ import (
 // timed. The message's timestamp decides, so the hot path needs no shared counter.
 const matchSample = 32
 
+// subscribers is the result of matching a topic.
+type subscribers struct {
+	routing *group.Routing // the snapshot to which the shard numbers refer
+	match   publish.Match
+	// partial means that this node does not hold all routes of the topic, so match is complete only for shared
+	// subscriptions. See keyedRoutes.
+	partial bool
+}
+
 // match looks up the subscribers of a client's message.
-func (gw *Gateway) match(tenant string, m *command.Message) (*group.Routing, *router.Match, bool) {
-	if m.PublishedAt%matchSample != 0 {
-		return gw.lookup(tenant, m.Topic)
+func (gw *Gateway) match(tenant string, m *command.Message) subscribers {
+	if m.PublishedAt%matchSample == 0 {
+		defer func(began time.Time) { gw.met.matching.Observe(time.Since(began).Seconds()) }(time.Now())
 	}
-	began := time.Now()
-	r, found, partial := gw.lookup(tenant, m.Topic)
-	gw.met.matching.Observe(time.Since(began).Seconds())
-	return r, found, partial
+	return gw.subscribersOf(tenant, m.Topic, nil)
+}
+
+// subscribersOf matches a topic, together with the result of a lookup unless that is nil.
+func (gw *Gateway) subscribersOf(tenant string, topic []byte, found publish.Routes) subscribers {
+	routing, own, partial := gw.lookup(tenant, topic)
+	if found != nil {
+		all := found(own, routing.Shards())
+		own, partial = cmp.Or(all, own), all == nil
+	}
+	return subscribers{routing, publish.MatchOf(own), partial}
 }
 
 // lookup returns the subscribers of a topic, and the snapshot to which their shard numbers refer. It repeats

@@ -34,7 +34,6 @@ const (
 func (gw *Gateway) kick(ref command.SessionRef, code mqtt.ReasonCode) {
 	gw.sharers.drop(ref)
 	gw.server.Kick(ref.SessionKey, ref.Epoch, code)
-	gw.endLinger(ref)
 }
 
 // WatchTakeovers closes connections that have lost their session without being told. It runs until the node

@@ -9,7 +9,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
@@ -17,20 +16,32 @@ import (
 // their topics wait, so that an unreachable subscriber of a will does not lock the client out.
 const willPatience = 2 * time.Second
 
+// pendingWill is a will that has not reached all its subscribers.
+type pendingWill struct {
+	seq   uint64
+	topic string
+	// stored means that the shard of the topic has it, and routes later retained messages after it.
+	stored bool
+}
+
 // awaitWills waits for a client's wills up to the origin sequence last, and returns those that are still in
-// flight after willPatience.
-func (gw *Gateway) awaitWills(ctx context.Context, shard uint32, ref command.SessionRef, last uint64) ([]state.WillInFlight, error) {
+// flight after willPatience, or after flowPatience if they are stored.
+func (gw *Gateway) awaitWills(ctx context.Context, shard uint32, ref command.SessionRef, last uint64) ([]pendingWill, error) {
 	if last == 0 {
 		return nil, nil
 	}
 	if gw.groups.View().FeatureLevel < local.FeatureGuarantees {
 		return nil, gw.waitOrigin(ctx, shard, last)
 	}
+	marks := gw.groups.View().FeatureLevel >= local.FeatureUnfinished
 	for end := time.Now().Add(willPatience); ; {
 		body := wire.Uint(wire.Ref(wire.Uint(nil, uint64(shard)), ref), last)
-		resp, err := gw.groups.AskLeader(ctx, shard, wire.AskWills, wire.Uint(body, uint64(max(0, time.Until(end).Milliseconds()))))
+		if body = wire.Uint(body, uint64(max(0, time.Until(end).Milliseconds()))); marks {
+			body = wire.Bool(body, true)
+		}
+		resp, err := gw.groups.AskLeader(ctx, shard, wire.AskWills, body)
 		if err == nil {
-			return decodeWills(resp)
+			return decodeWills(resp, marks)
 		}
 		if local.Sleep(ctx, lane.Retry) != nil {
 			return nil, fmt.Errorf("%w: wait for the previous will: %w", session.ErrUnavailable, err)
@@ -38,13 +49,13 @@ func (gw *Gateway) awaitWills(ctx context.Context, shard uint32, ref command.Ses
 	}
 }
 
-func decodeWills(resp []byte) (wills []state.WillInFlight, err error) {
+func decodeWills(resp []byte, marks bool) (wills []pendingWill, err error) {
 	if local.Planted("connack-before-will") {
 		return nil, nil
 	}
 	d := wire.Dec{B: resp}
 	for len(d.B) > 0 && !d.Bad {
-		wills = append(wills, state.WillInFlight{Seq: d.Uint(), Topic: d.String()})
+		wills = append(wills, pendingWill{seq: d.Uint(), topic: d.String(), stored: marks && d.Bool()})
 	}
 	return wills, d.Err()
 }
@@ -52,6 +63,7 @@ func decodeWills(resp []byte) (wills []state.WillInFlight, err error) {
 // answerWills handles wire.AskWills on the leader of a shard.
 func (gw *Gateway) answerWills(ctx context.Context, d *wire.Dec) (resp []byte, err error) {
 	l, ref, last, ms := gw.groups.Leading(uint32(d.Uint())), d.Ref(), d.Uint(), d.Uint()
+	marks := len(d.B) > 0 && d.Bool()
 	if d.Err() != nil || l == nil {
 		return nil, local.ErrNoLeader
 	}
@@ -59,16 +71,24 @@ func (gw *Gateway) answerWills(ctx context.Context, d *wire.Dec) (resp []byte, e
 	if !ok {
 		return nil, local.ErrNoLeader
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(ms)*time.Millisecond)
-	defer cancel()
-	for _, w := range wills {
-		switch err := l.Origins.WaitOne(ctx, w.Seq); {
+	for end := time.Now().Add(time.Duration(ms) * time.Millisecond); len(wills) > 0; {
+		w := wills[0]
+		brief, cancel := context.WithTimeout(ctx, min(flowPatience, time.Until(end)))
+		err := l.Origins.WaitOne(brief, w.Seq)
+		late := brief.Err() != nil && ctx.Err() == nil
+		cancel()
+		switch stored := marks && l.Origins.HandedOver(w.Seq); {
 		case err == nil:
-		case ctx.Err() == nil:
+		case !late:
 			return nil, err
+		case !stored && time.Now().Before(end):
+			continue
 		default:
-			resp = wire.Bytes(wire.Uint(resp, w.Seq), w.Topic)
+			if resp = wire.Bytes(wire.Uint(resp, w.Seq), w.Topic); marks {
+				resp = wire.Bool(resp, stored)
+			}
 		}
+		wills = wills[1:]
 	}
 	return resp, nil
 }

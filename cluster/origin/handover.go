@@ -26,6 +26,14 @@ func (p *Pump) route(ctx context.Context, o *state.Originated, key command.Origi
 	n.HandOver(ctx, o, key, inc, done, func() { p.setRelaying(key.Seq, false) })
 }
 
+// HandedOver reports whether the shard of its topic has an entry, and has yet to route it.
+func (p *Pump) HandedOver(seq uint64) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	i, ok := p.findLocked(seq)
+	return ok && p.items[i].state == stateHandedOver
+}
+
 // setRelaying records whether the shard of the topic has yet to route an entry.
 func (p *Pump) setRelaying(seq uint64, relaying bool) {
 	p.mu.Lock()

@@ -2,7 +2,7 @@
 // the shard's leader (shard.go), and merges the results into pages that are sorted by topic (reader.go).
 //
 // The package neither stores messages nor delivers them to clients; see gateway/retained.go and
-// gateway/topic_order.go.
+// gateway/outgoing.go.
 //
 // # Goroutines
 //

@@ -8,6 +8,7 @@ const (
 	AskHandOver byte = 210
 	// AskClose has a connection that has lost its session. The reply means that it is closed, and so are
 	// the client's older connections on that node.
+	// It is empty unless their messages are still in flight.
 	AskClose byte = 211
 	// AskRelay has a node, the number of AskHandOver or AskClose, and that request. The reply is that node's.
 	AskRelay byte = 212
@@ -16,5 +17,6 @@ const (
 	AskLapse byte = 213
 	// AskWills has a shard, a connection, an origin sequence and a timeout in milliseconds. The reply has the
 	// sequence and the topic of each will of that client, up to that sequence, that is not routed in time.
+	// From feature level 25 the request ends with true, and each will with whether the shard of its topic has it.
 	AskWills byte = 214
 )

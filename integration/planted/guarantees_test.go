@@ -55,6 +55,12 @@ func guaranteeBugs() []bug {
 			by: []simRun{seedsFrom(11)}},
 		{name: "backlog-hides-retained", does: "an older value in the session queue keeps a SUBSCRIBE from sending the retained message",
 			by: []simRun{seedsFrom(24)}},
+		{name: "relay-overtakes-direct", does: "a retained message starts while an earlier direct message of its connection is in flight",
+			by: []simRun{{test: "TestEveryThreePublishes_I4", room: "cluster/internal/publish"}}},
+		{name: "failure-spares-later-messages", does: "the messages after a failed one are routed, and overtake its resend",
+			by: []simRun{{test: "TestEveryThreePublishes_I4", room: "cluster/internal/publish"}}},
+		{name: "will-ignores-flow", does: "a will and the client's next connection do not wait for the messages in flight",
+			by: []simRun{{test: "TestEveryThreePublishes_I4", room: "cluster/internal/publish"}}},
 	}
 }
 

@@ -52,16 +52,16 @@ type Message struct {
 	Attempt uint32
 	// Resent marks a QoS 0 message that an earlier attempt may have delivered.
 	Resent bool
-	// ViaShard sends a QoS 0 message through the shard of its topic, even if it is not retained. AfterDirect means that
-	// its connection's previous one on the topic may have been forwarded directly. Neither is part of the encoding.
+	// ViaShard sends a QoS 0 message through the shard of its topic, even if it is not retained. AfterDirect makes it
+	// wait for the connection's earlier ones on the topic, as the gateway does in any case. Neither is part of the encoding.
 	ViaShard, AfterDirect bool
 	// IdleMS is the time since the previous publish of the connection, or 0 if there was none. It is not encoded.
 	IdleMS uint16
 	// Follows and Fingerprint are the fields of Receive for a client's QoS 2 message. They are no part of the encoding.
 	Follows     uint16
 	Fingerprint uint64
-	// Refused is shared by the messages of a connection that a refusal closes, and is nil for others. The gateway sets
-	// it when a shard refuses one of them. It is no part of the encoding.
+	// Refused may be shared by the messages of a publisher that resends after a refusal. The gateway sets it when a
+	// shard refuses one of them, and then refuses the later ones. It is no part of the encoding.
 	Refused *atomic.Bool
 	// Epoch is that of the publisher's connection, 0 if there is none. It is no part of the
 	// encoding: a command that needs it carries it (Publish).

@@ -14,8 +14,11 @@ type Result struct {
 	Nodes   []router.NodeRoute
 }
 
-// With returns the complete match, given the asking node's own match under the same slot map.
-func (r *Result) With(own *router.Match) *router.Match {
+// With returns the complete match, given the asking node's own match. It returns nil if that has another slot map.
+func (r *Result) With(own *router.Match, slotMap uint32) *router.Match {
+	if slotMap != r.Map {
+		return nil
+	}
 	m := *own
 	m.Durable, m.Nodes = r.Durable, r.Nodes
 	return &m

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 )
 
-// A message is charged from when it joins a Queue until it has an outcome. The limit for each publisher keeps
+// A message is charged from when it is queued until it has an outcome. The limit for each publisher keeps
 // one whose holders or shards are slow from blocking the others.
 const (
 	// PublisherBytes is the size of a publisher's messages at which its next one has to wait.
@@ -28,17 +28,14 @@ type Budget struct {
 }
 
 type account struct {
-	bytes    int
-	room     chan struct{} // closed when bytes falls below PublisherBytes; nil while nobody waits
-	idle     []func()      // called when bytes falls to 0
-	failures int
+	bytes int
+	room  chan struct{} // closed when bytes falls below PublisherBytes; nil while nobody waits
 }
 
 // Bytes returns the size of the messages that are charged.
 func (b *Budget) Bytes() int64 { return b.total.Load() }
 
-// Wait blocks while the publisher or the node is at its limit. After a wait it fails if ctx has ended: the
-// failure of an earlier message may have closed the connection, and this one must not overtake the resend.
+// Wait blocks while the publisher or the node is at its limit. After a wait it fails if ctx has ended.
 func (b *Budget) Wait(ctx context.Context, p Publisher) error {
 	for b.total.Load() >= PublisherBytes {
 		room := b.full(p)
@@ -87,25 +84,9 @@ func (b *Budget) Charge(p Publisher, size int) {
 	b.total.Add(int64(size))
 }
 
-// NoteFailure counts the failure of a message that is still charged.
-func (b *Budget) NoteFailure(p Publisher) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.accounts[p].failures++
-}
-
-// Failures returns the count of NoteFailure for a publisher that has a message charged. The count does not fall
-// until that message is released.
-func (b *Budget) Failures(p Publisher) int {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.accounts[p].failures
-}
-
 // Release removes a message that was charged.
 func (b *Budget) Release(p Publisher, size int) {
 	var own, all chan struct{}
-	var idle []func()
 	b.mu.Lock()
 	a := b.accounts[p]
 	if a.bytes -= size; a.bytes < PublisherBytes {
@@ -115,7 +96,6 @@ func (b *Budget) Release(p Publisher, size int) {
 		all, b.room = b.room, nil
 	}
 	if a.bytes == 0 {
-		idle = a.idle
 		delete(b.accounts, p)
 	}
 	b.mu.Unlock()
@@ -124,26 +104,4 @@ func (b *Budget) Release(p Publisher, size int) {
 			close(room)
 		}
 	}
-	for _, fn := range idle {
-		fn()
-	}
-}
-
-// AfterIdle calls fn once, when the publisher has no message left. If it has none now, fn runs
-// before AfterIdle returns.
-func (b *Budget) AfterIdle(p Publisher, fn func()) {
-	if b.total.Load() == 0 || !b.deferred(p, fn) {
-		fn()
-	}
-}
-
-func (b *Budget) deferred(p Publisher, fn func()) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	a := b.accounts[p]
-	if a == nil {
-		return false
-	}
-	a.idle = append(a.idle, fn)
-	return true
 }

@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
-	"time"
 )
 
 func TestBudgetBlocksOnePublisherAndThenAll(t *testing.T) {
@@ -40,28 +38,5 @@ func TestBudgetBlocksOnePublisherAndThenAll(t *testing.T) {
 		if err := errors.Join(<-fast, <-other); err != nil {
 			t.Error(err)
 		}
-	})
-}
-
-func TestAfterIdleRunsOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var b Budget
-		var calls atomic.Int64
-		p, call := Publisher{ClientID: "c"}, func() { calls.Add(1) }
-		expect := func(when string, after time.Duration, want int64) {
-			time.Sleep(after)
-			if synctest.Wait(); calls.Load() != want {
-				t.Fatalf("%s: %d calls, want %d", when, calls.Load(), want)
-			}
-		}
-		b.Charge(p, 10)
-		b.AfterIdle(Publisher{ClientID: "idle"}, call)
-		b.AfterIdle(p, call)
-		b.AfterIdle(p, call)
-		expect("at once", 0, 1)
-		expect("while a message is charged", time.Hour, 1)
-		b.Release(p, 10)
-		expect("after the release", 0, 3)
-		expect("later", time.Hour, 3)
 	})
 }

@@ -6,27 +6,17 @@ import (
 	"time"
 )
 
-// waiter is an asker that blocks.
-type waiter struct {
-	done   chan struct{}
-	result *Result
-	err    error
-}
-
-func (w *waiter) sending() {}
-
-func (w *waiter) finished(r *Result, err error) {
-	w.result, w.err = r, err
-	close(w.done)
-}
-
 // Lookup looks up one topic and waits for the result.
 func (c *Client) Lookup(ctx context.Context, tenant, topic string) (*Result, error) {
-	w := &waiter{done: make(chan struct{})}
-	c.start(tenant, topic, w)
+	var result *Result
+	done := make(chan error, 1)
+	c.Start(tenant, topic, func() {}, func(r *Result, err error) {
+		result = r
+		done <- err
+	})
 	select {
-	case <-w.done:
-		return w.result, w.err
+	case err := <-done:
+		return result, err
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: %w", ErrNoHolder, context.Cause(ctx))
 	}

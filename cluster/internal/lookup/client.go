@@ -65,19 +65,11 @@ type holder struct {
 	probeAt time.Time
 }
 
-// asker waits for a lookup.
-type asker interface {
-	// sending is called before each attempt is sent. The result is valid for the messages that the asker has
-	// at that moment, and for no later ones (I5).
-	sending()
-	// finished is called once, with a result or an error.
-	finished(r *Result, err error)
-}
-
 // lookup is the search for the subscribers of one topic.
 type lookup struct {
 	tenant, topic string
-	asker         asker
+	sending       func()
+	finished      func(*Result, error)
 	began         time.Time
 	tried         []string // the nodes that were asked in this round
 }
@@ -87,9 +79,10 @@ func NewClient(ctx context.Context, node Node, m *Metrics) *Client {
 	return &Client{ctx: ctx, node: node, met: m, holders: map[string]*holder{}}
 }
 
-// start begins a lookup. It does not block, and does not call the asker itself.
-func (c *Client) start(tenant, topic string, a asker) {
-	c.dispatch(&lookup{tenant: tenant, topic: topic, asker: a, began: time.Now()})
+// Start begins a lookup, and does not block. Another goroutine calls sending before each attempt, and then finished
+// once. The result is valid for the messages that the caller had at the last attempt, and for no later ones (I5).
+func (c *Client) Start(tenant, topic string, sending func(), finished func(*Result, error)) {
+	c.dispatch(&lookup{tenant: tenant, topic: topic, sending: sending, finished: finished, began: time.Now()})
 }
 
 // dispatch queues a lookup for the next node to ask, or for the next round if all have been asked.
@@ -185,7 +178,7 @@ func (c *Client) send(h *holder) {
 		}
 		body = body[:0:0] // a request that has timed out may still refer to the old bytes
 		for _, l := range batch {
-			l.asker.sending()
+			l.sending()
 			body = appendTopic(body, l.tenant, l.topic)
 		}
 		c.met.requests.Inc()
@@ -231,7 +224,7 @@ func (c *Client) deliver(h *holder, batch []*lookup, results []Result) {
 		}
 		ok++
 		c.met.duration.Observe(now.Sub(l.began).Seconds())
-		l.asker.finished(&results[i], nil)
+		l.finished(&results[i], nil)
 	}
 	c.met.ok.Add(float64(ok))
 }
@@ -263,7 +256,7 @@ func (c *Client) retry(l *lookup) {
 		return
 	}
 	c.met.failed.Inc()
-	l.asker.finished(nil, err)
+	l.finished(nil, err)
 }
 
 // resume begins the next round of the lookups that no node has answered.

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/publish"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/router"
@@ -24,12 +25,13 @@ const (
 
 // rig is the gateway "gw". The holders of all its keys are a, b and c; d holds other keys.
 type rig struct {
-	wg    sync.WaitGroup
-	plan  *Plan
-	met   *Metrics
-	queue *Queue
-	order []string // the holders, as the gateway prefers them
-	lost  atomic.Bool
+	wg     sync.WaitGroup
+	plan   *Plan
+	met    *Metrics
+	client *Client
+	seq    *publish.Sequencer
+	order  []string // the holders, as the gateway prefers them
+	lost   atomic.Bool
 
 	mu      sync.Mutex
 	holders map[string]*fakeHolder
@@ -54,7 +56,7 @@ func withRig(t *testing.T, test func(t *testing.T, r *rig)) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer r.wg.Wait()
 		defer stop()
-		r.order, r.queue = r.plan.holders[1], NewQueue(NewClient(ctx, r, r.met))
+		r.order, r.client, r.seq = r.plan.holders[1], NewClient(ctx, r, r.met), publish.NewSequencer(leased{r})
 		test(t, r)
 	})
 }
@@ -96,18 +98,16 @@ func (r *rig) note(format string, args ...any) {
 	r.log = append(r.log, fmt.Sprintf(format, args...))
 }
 
-// add queues a step that logs its name, with the shards that were found or with its error.
-func (r *rig) add(name string, s Step) {
-	s.Fail = func(err error) { r.note("%s: %v", name, err) }
-	s.Run = func(found *Result) bool {
-		if s.NoLookup {
-			r.note("%s", name)
-		} else {
-			r.note("%s%v", name, found.Durable)
+// add queues a message that logs its name, with the shards that were found or with its error.
+func (r *rig) add(name string, k kind) {
+	s := newSender(r.client, "devices/1/cmd", k, func(found publish.Routes) bool {
+		if found != nil {
+			r.note("%s%v", name, found(&router.Match{}, r.Map()).Durable)
 		}
-		return true
-	}
-	r.queue.Add("", []byte("devices/1/cmd"), s)
+		return found != nil
+	})
+	s.store = func() { r.note("store %s", name) }
+	s.enqueue(r.seq, func(err error) { r.note("%s: %v", name, err) })
 	synctest.Wait()
 }
 
@@ -126,14 +126,15 @@ func (r *rig) expect(t *testing.T, after time.Duration, want ...string) {
 
 func TestPublishDoesNotJoinASentRequest_I5(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
-		r.add("before", Step{})
+		r.add("before", kind{})
 		r.edit(func(h *fakeHolder) { h.shards = []uint32{1, 2} }, r.order...) // a SUBACK
-		r.add("after", Step{})
-		r.add("store", Step{NoLookup: true})
-		r.add("large", Step{Blocks: true})
-		r.expect(t, 2*roundTrip, "before[1]", "after[1 2]", "store", "large[1 2]")
-		if n := count(t, r.met.requests); n != 2 || r.queue.Busy("", []byte("devices/1/cmd")) {
-			t.Errorf("%d requests, want 2 and then an idle topic", n)
+		r.add("after", kind{})
+		r.add("large", kind{large: true})
+		r.add("retained", kind{retained: true})
+		r.expect(t, 2*roundTrip, "before[1]", "after[1 2]", "large[1 2]", "store retained")
+		r.expect(t, roundTrip, "retained[1 2]") // its lookup must follow its commit (I14)
+		if n := count(t, r.met.requests); n != 3 || r.seq.Queued() != 0 {
+			t.Errorf("%d requests, want 3 and then an idle topic", n)
 		}
 	})
 }
@@ -142,7 +143,7 @@ func TestHolderRefusesWhatItDoesNotCover_I5(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		r.edit(func(h *fakeHolder) { h.uncovered = true }, r.order[0])
 		r.edit(func(h *fakeHolder) { h.version, h.shards = 2, []uint32{9} }, r.order[1])
-		r.add("m", Step{})
+		r.add("m", kind{})
 		r.expect(t, 3*roundTrip, "m[1]")
 	})
 }
@@ -150,7 +151,7 @@ func TestHolderRefusesWhatItDoesNotCover_I5(t *testing.T) {
 func TestPreviousHolderAnswersUntilTheNewOnesHaveTheRoutes(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		r.edit(func(h *fakeHolder) { h.uncovered = !h.uncovered }, "a", "b", "c", "d")
-		r.add("m", Step{})
+		r.add("m", kind{})
 		r.expect(t, 5*roundTrip, "m[1]")
 	})
 }
@@ -158,18 +159,18 @@ func TestPreviousHolderAnswersUntilTheNewOnesHaveTheRoutes(t *testing.T) {
 func TestHungHolderCostsOneTimeout(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		r.edit(func(h *fakeHolder) { h.hung = true }, r.order[0])
-		r.add("first", Step{})
+		r.add("first", kind{})
 		r.expect(t, minTimeout+roundTrip, "first[1]")
 		for range 20 {
-			r.add("later", Step{})
+			r.add("later", kind{})
 			r.expect(t, roundTrip, "later[1]")
 			time.Sleep(probeEvery)
 		}
 		r.edit(func(h *fakeHolder) { h.hung, h.shards = false, []uint32{7} }, r.order[0])
 		time.Sleep(maxTimeout + probeEvery)
-		r.add("probing", Step{})
+		r.add("probing", kind{})
 		r.expect(t, roundTrip, "probing[1]")
-		r.add("back", Step{})
+		r.add("back", kind{})
 		r.expect(t, roundTrip, "back[7]")
 	})
 }
@@ -177,16 +178,16 @@ func TestHungHolderCostsOneTimeout(t *testing.T) {
 func TestFailedLookupFailsItsTopicButKeepsOriginatedMessages(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		r.edit(func(h *fakeHolder) { h.uncovered = true }, r.order...)
-		r.add("first", Step{})
-		r.add("will", Step{Keep: true})
+		r.add("first", kind{})
+		r.add("will", kind{will: true})
 		r.expect(t, giveUp-time.Second)
-		r.add("second", Step{})
+		r.add("second", kind{})
 		r.expect(t, 2*time.Second, "first: "+ErrNoHolder.Error(), "second: "+ErrNoHolder.Error())
 		r.edit(func(h *fakeHolder) { h.uncovered = false }, r.order[2])
 		r.expect(t, time.Second, "will[1]")
 
 		r.edit(func(h *fakeHolder) { h.uncovered = true }, r.order[2])
-		r.add("will", Step{Keep: true})
+		r.add("will", kind{will: true})
 		r.lost.Store(true)
 		r.expect(t, roundTrip, "will: "+local.ErrLeaseLost.Error())
 	})
@@ -195,9 +196,9 @@ func TestFailedLookupFailsItsTopicButKeepsOriginatedMessages(t *testing.T) {
 func TestLookupsAreBatched(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		var routed atomic.Int64
-		step := Step{Run: func(*Result) bool { routed.Add(1); return true }}
+		route := func(found publish.Routes) bool { return found != nil && routed.Add(1) > 0 }
 		for i := range 2000 {
-			r.queue.Add("", fmt.Appendf(nil, "devices/%d/cmd", i), step)
+			newSender(r.client, fmt.Sprintf("devices/%d/cmd", i), kind{}, route).enqueue(r.seq, func(err error) { t.Error(err) })
 			synctest.Wait()
 		}
 		r.expect(t, 2*roundTrip)

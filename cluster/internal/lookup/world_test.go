@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/publish"
 	"github.com/flotilla-mqtt/flotilla/cluster/lease"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/route"
@@ -20,9 +21,10 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
+	"github.com/flotilla-mqtt/flotilla/session"
 )
 
-// The model runs the real feeds, tables, leases, clients and queues. Raft, the control leader and the network
+// The model runs the real feeds, tables, leases, clients and sequencers. Raft, the control leader and the network
 // are replaced by a few lines each.
 
 const (
@@ -249,7 +251,8 @@ type modelNode struct {
 	id      string
 	table   *route.Table
 	lease   *lease.Lease
-	queue   *Queue
+	client  *Client
+	seq     *publish.Sequencer
 	plan    atomic.Pointer[Plan]
 	version atomic.Uint32
 	// An isolated node gets no routes and no lease, but still gets lookups. A hung node answers no lookup.
@@ -261,7 +264,7 @@ func newModelNode(w *world, id string) *modelNode {
 	n.table.Begin(1)
 	n.table.Expect(modelShards)
 	n.lease.Extend(time.Now(), time.Hour)
-	n.queue = NewQueue(NewClient(w.ctx, n, w.met))
+	n.client, n.seq = NewClient(w.ctx, n, w.met), publish.NewSequencer(leased{n})
 	n.follow()
 	return n
 }
@@ -335,15 +338,23 @@ func (n *modelNode) publish(topic string, routed func(m *router.Match, version u
 		failed(err)
 		return
 	}
-	if m, version, complete := n.match("", []byte(topic)); complete && !n.queue.Busy("", []byte(topic)) {
-		routed(m, version)
-		return
-	}
-	n.queue.Add("", []byte(topic), Step{Fail: failed, Run: func(r *Result) bool {
-		own, version, _ := n.match("", []byte(topic))
-		if version == r.Map {
-			routed(r.With(own), version)
+	s := newSender(n.client, topic, kind{}, func(found publish.Routes) bool {
+		m, version, complete := n.match("", []byte(topic))
+		if found != nil {
+			m = found(m, version)
+			complete = m != nil
 		}
-		return version == r.Map
-	}})
+		if complete {
+			routed(m, version)
+		}
+		return complete
+	})
+	if m, version, complete := n.match("", s.Topic); complete {
+		if done, ok := n.seq.Bypass(&s.Message, func(session.Outcome) {}); ok {
+			routed(m, version)
+			done(session.Outcome{})
+			return
+		}
+	}
+	s.enqueue(n.seq, failed)
 }

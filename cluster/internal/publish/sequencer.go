@@ -29,7 +29,7 @@ func (m *Message) stopsAtRefusal() bool {
 // earlierFailure returns the outcome of a message that would overtake a resend of its connection, or nil.
 func (m *Message) earlierFailure() *session.Outcome {
 	switch {
-	case m.QoS > 0 && m.Refused != nil && m.Refused.Load():
+	case m.QoS > 0 && m.Refused != nil && m.Refused.Load() && !m.Plan.Stores(): // the shard refuses the others
 		return &session.Outcome{Code: mqtt.QuotaExceeded}
 	case m.QoS > 0 && m.Flow != nil:
 		return m.Flow.failure.Load()

@@ -1,0 +1,148 @@
+package gateway
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+var _ session.Flow = (*publishGate)(nil)
+
+// flowPatience is how long a CONNACK waits for the messages of the client's earlier connections, so that a client that
+// reconnects in a loop cannot get ahead of them. After that only the publishes of the new connection wait.
+const flowPatience = 250 * time.Millisecond
+
+// endFlow notes that a connection is closed, and reports whether the client's messages are still in flight. They get
+// one node lease, after which a target that has failed is down.
+func (gw *Gateway) endFlow(ref command.SessionRef) (unfinished bool) {
+	return gw.flows.End(ref, gw.groups.LeaseLength())
+}
+
+// afterFlow calls fn when the messages of a closed connection have their outcomes. It does not block.
+func (gw *Gateway) afterFlow(ref command.SessionRef, fn func()) {
+	if !gw.endFlow(ref) {
+		fn()
+		return
+	}
+	gw.Go(func() {
+		gw.flows.Await(gw.Ctx, ref)
+		fn()
+	})
+}
+
+// awaitFlow reports whether the messages of a closed connection have their outcomes within limit.
+func (gw *Gateway) awaitFlow(ctx context.Context, ref command.SessionRef, limit time.Duration) bool {
+	if !gw.flows.Unfinished(ref) {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	return gw.flows.Await(ctx, ref)
+}
+
+// before stands for the earlier connections of a client.
+func before(ref command.SessionRef) command.SessionRef {
+	ref.Epoch--
+	return ref
+}
+
+// open starts the flow of a connection at its first publish. Its predecessors are fenced by then.
+func (g *publishGate) open(ref command.SessionRef) {
+	gw, prev := g.gw, slices.DeleteFunc(g.prev, (*predecessor).isFinished)
+	if g.flow, g.prev = gw.flows.Open(ref, g.client), nil; !gw.endFlow(before(ref)) && len(prev) == 0 {
+		return
+	}
+	early := &earlyPublishes{started: make(chan struct{})}
+	g.early = early
+	gw.Go(func() {
+		gw.flows.Await(gw.Ctx, before(ref))
+		for _, p := range prev {
+			<-p.finished
+		}
+		early.start()
+	})
+}
+
+// Publish implements session.Flow.
+func (g *publishGate) Publish(ctx context.Context, tenant string, m *command.Message, done func(session.Outcome)) {
+	switch {
+	case !g.flow.Hold(): // the client's next connection may have published already
+		g.gw.reportOutcome(tenant, m, done)(session.Outcome{Err: session.ErrStale, Reason: "taken_over"})
+	case g.early != nil && g.keep(tenant, cloneMessage(m), done):
+		return
+	default:
+		g.early = nil
+		g.gw.publish(ctx, g.flow, tenant, m, done)
+	}
+	g.flow.Release()
+}
+
+// ViaShard implements session.Flow.
+func (g *publishGate) ViaShard(topic []byte) bool { return g.flow.ViaShard(topic) }
+
+// DelaysWill implements session.Flow.
+func (g *publishGate) DelaysWill(ref command.SessionRef) bool { return g.gw.flows.DelayWill(ref) }
+
+// InDoubt implements session.Flow.
+func (g *publishGate) InDoubt() bool { return g.unconfirmed.Load() > 0 }
+
+// earlyPublishes holds the first QoS 0 messages of a connection until its predecessors are finished. If they stopped
+// the reader instead, the client's next CONNECT could discard them.
+type earlyPublishes struct {
+	started chan struct{} // closed under mu, when the last message has started
+	bytes   int           // the reader owns it
+
+	mu   sync.Mutex
+	list []func()
+}
+
+// maxEarlyBytes bounds earlyPublishes. Further messages stop the reader.
+const maxEarlyBytes = 64 << 10
+
+// admits reports whether a message may pass the gate now.
+func (e *earlyPublishes) admits(m *command.Message) bool {
+	return e == nil || m.QoS == 0 && m.Body.Size == 0 && e.bytes+m.Size() <= maxEarlyBytes
+}
+
+// keep adds a message to g.early, unless all of those have started.
+func (g *publishGate) keep(tenant string, m *command.Message, done func(session.Outcome)) bool {
+	e := g.early
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if isClosed(e.started) {
+		return false
+	}
+	e.bytes += m.Size() + queuedOverhead
+	e.list = append(e.list, func() {
+		defer g.flow.Release()
+		m.ViaShard = m.ViaShard || g.flow.ViaShard(m.Topic)
+		g.gw.publish(g.gw.Ctx, g.flow, tenant, m, done)
+	})
+	return true
+}
+
+func (e *earlyPublishes) start() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for ; len(e.list) > 0; e.mu.Lock() {
+		next := e.list[0]
+		e.list = e.list[1:]
+		e.mu.Unlock()
+		next()
+	}
+	e.list = nil
+	close(e.started)
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
