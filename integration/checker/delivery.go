@@ -16,6 +16,7 @@ type stream struct {
 	conn     int32    // of connSeq
 	connSeq  uint64
 	connLast *Event
+	replay   *Event // the last delivery with RETAIN
 }
 
 type streamKey struct {
@@ -121,10 +122,12 @@ func (w *walker) deliver(d *Event) {
 	st := w.stream(p.stream(ci, k.session))
 	if d.Retain {
 		w.retainedOrder(st, p, d)
+		st.replay = d
 		return
 	}
 	if rec == nil {
 		w.firstOrder(ci, st, p, d)
+		w.replayOrder(ci, st.replay, p, d)
 	}
 	w.connOrder(ci, st, p, d, rec != nil)
 }
@@ -240,7 +243,19 @@ func (x *index) lateOriginal(p, q *publish, d *Event) bool {
 	}
 	sendings := append([]*Event{p.Event}, p.resent...)
 	unanswered, last := sendings[len(sendings)-2], sendings[len(sendings)-1]
-	return unanswered.Conn < q.Conn && last.T < q.T && x.disturbed(p.T, d.T)
+	return unanswered.Conn < q.Conn && last.T < q.T && x.disturbed(p.T, d.T) && x.stranded(unanswered, d)
+}
+
+// stranded reports whether the cluster may have gone on without waiting for a sending, which has arrived as d (U1).
+// A will and the client's next connection wait for the publishes of an accepted connection, unless its node has failed
+// or is cut off.
+func (x *index) stranded(sending, d *Event) bool {
+	ci, known := x.clientOf[sending.Client]
+	if !known || x.olderRelease {
+		return true
+	}
+	k := x.clients[ci].conn(sending.Conn)
+	return !answered(k.Event) || x.impaired(k.Node, sending.T, d.T)
 }
 
 // connOrder checks I4 for one connection: redeliveries come in the original order.
@@ -261,7 +276,7 @@ func (w *walker) overtaken(ci int32, p *publish, later, d *Event, how string) {
 	switch {
 	case p.overtakenBy(q):
 		w.r.exempt(publisherAtFault)
-	case !p.will && p.Conn != q.Conn && !p.again && p.answeredAt() > q.T:
+	case !p.will && p.Conn != q.Conn && !p.again && (p.QoS == 0 || p.answeredAt() > q.T) && x.stranded(p.Event, d):
 		w.r.exempt(noAnswer) // the publisher abandoned it on an earlier connection
 	case x.era(p.T) != x.era(d.T) && x.undone(p.T, p.answeredAt()):
 		w.r.exempt(restored)
@@ -279,6 +294,17 @@ func (w *walker) retainedOrder(st *stream, p *publish, d *Event) {
 	}
 	if q := w.x.published(st.connLast); q.Retain && q.QoS > 0 && q.T > p.answeredAt() {
 		w.r.add("I4", fmt.Sprintf("%s received %s with RETAIN after %s", d.Client, message(d), message0(q)), p.Event, q.Event, st.connLast, d)
+	}
+}
+
+// replayOrder checks I4 for a new subscriber: the value that came with RETAIN is not followed by one that it has
+// replaced. A resend may store the older value again (D1).
+func (w *walker) replayOrder(ci int32, replay *Event, p *publish, d *Event) {
+	if replay == nil || replay.Conn != d.Conn || replay.Seq <= d.Seq || w.x.olderRelease {
+		return
+	}
+	if p.Retain && !p.again && w.x.replays(ci, replay) == 1 && !w.x.mayBeUnstored(p, d) {
+		w.overtaken(ci, p, replay, d, "live")
 	}
 }
 

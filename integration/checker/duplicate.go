@@ -29,6 +29,10 @@ func (rec *reception) newest() *reception {
 // repeated checks I2, I3, I8 and I17 for a message that the client has received before.
 func (w *walker) repeated(ci int32, p *publish, head *reception, d *Event) {
 	c := w.x.clients[ci]
+	if last := head.newest(); !d.Retain && w.x.onlyOnce(p) && !w.x.revived(c, p, last, d) {
+		w.r.add(duplicateRule(p), fmt.Sprintf("%s received the QoS 0 message %s twice", c.name, message(d)), p.Event, last.last, d)
+		return
+	}
 	copies, tail := 0, head // copies counts those of the same session
 	var original *reception
 	for rec := head; rec != nil; rec = rec.next {
@@ -66,6 +70,9 @@ func (w *walker) repeated(ci int32, p *publish, head *reception, d *Event) {
 	}
 	w.r.add(rule, fmt.Sprintf("%s received %s %s", c.name, message(d), how), p.Event, tail.last, tail.ack, fence, d)
 }
+
+// onlyOnce reports whether neither a fault nor a reconnect excuses a second live copy of a message (v5:4.3.1).
+func (x *index) onlyOnce(p *publish) bool { return p.QoS == 0 && !x.olderRelease }
 
 // duplicateRule names the guarantee that a duplicate of a message breaks.
 func duplicateRule(p *publish) string {

@@ -59,7 +59,7 @@ type borderCase struct {
 
 func borderCases() []borderCase {
 	return slices.Concat(lossCases(), duplicateCases(), connectionCases(), shareCases(), willCases(), retainedCases(),
-		timerCases(), refusalCases(), lateOriginalCases(), storedOrderCases())
+		timerCases(), refusalCases(), lateOriginalCases(), storedOrderCases(), qos0Cases())
 }
 
 // with changes the last event.

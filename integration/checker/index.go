@@ -25,6 +25,8 @@ type index struct {
 	dropped []*Event
 	denials []*Event
 	full    []*Event // of kind RetainedFull
+	// olderRelease is set by an event of that kind.
+	olderRelease bool
 	// streamEvents have an index of their own.
 	streamEvents []*Event
 	// matching caches the subscriptions of a client that match a topic, interest the clients that have any.
@@ -215,6 +217,8 @@ func (x *index) add(e *Event) error {
 		x.full = append(x.full, e)
 	case Deny:
 		x.denials = append(x.denials, e)
+	case OlderRelease:
+		x.olderRelease = true
 	case Backup, NoQuorum:
 	default:
 		return fmt.Errorf("history: unknown kind %q", e.Kind)

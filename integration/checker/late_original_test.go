@@ -19,6 +19,8 @@ func lateOriginalCases() []borderCase {
 		{"I4", "late originals in the wrong order", arrive(cut(0x97).publish(3, 1, 30).on(2), 3, 2, 1)},
 		{"I4", "late originals of accepted resends", arrive(cut(0).publish(3, 1, 30).on(2), 3, 1, 2)},
 		{"I4", "late originals without a fault", arrive(resent(begun(), 0x97).publish(3, 1, 30).on(2), 3, 1, 2)},
+		{"I4", "late originals from a healthy node", arrive(resent(begun().outage("crash", "n2", 9, 50), 0x97).
+			publish(3, 1, 30).on(2), 3, 1, 2)},
 		{"I4", "an original overtaken on its own connection", arrive(cut(0x97), 2, 1)},
 		{"I4", "an unanswered resend overtaken on its own connection", arrive(cut(0x97).publish(3, 1, 24).on(2).
 			connect("p", 3, 30, true).again(1, 3, 32).again(2, 3, 33), 3, 1, 2)},

@@ -53,8 +53,9 @@ func (x *index) mayBeUnstored(p *publish, d *Event) bool {
 	})
 }
 
-// willOrder checks I4 for the first live delivery of a message. A will follows the acknowledged publishes of its
-// connection, and a retained will also follows the unacknowledged retained ones on its topic.
+// willOrder checks I4 for the first live delivery of a message. A will follows those publishes of its connection
+// that have its topic and arrive with its QoS. Even if their node fails, a will above QoS 0 follows the acknowledged
+// ones of any topic, and a retained will follows the retained ones of its topic.
 func (w *walker) willOrder(key willKey, p *publish, d *Event) {
 	if p.will {
 		w.wills[key] = d
@@ -65,9 +66,15 @@ func (w *walker) willOrder(key willKey, p *publish, d *Event) {
 		return
 	}
 	will := w.x.published(got)
-	if p.acked() && d.QoS > 0 && got.QoS > 0 || p.Retain && will.Retain && p.Topic == will.Topic {
-		w.r.add("I4", fmt.Sprintf("%s received %s after the will of the same connection", d.Client, message(d)), p.Event, got, d)
+	switch {
+	case p.acked() && d.QoS > 0 && got.QoS > 0, p.Retain && will.Retain && p.Topic == will.Topic:
+	case p.Topic != will.Topic || d.QoS != got.QoS:
+		return
+	case w.x.stranded(p.Event, d):
+		w.r.exempt(noAnswer)
+		return
 	}
+	w.r.add("I4", fmt.Sprintf("%s received %s after the will of the same connection", d.Client, message(d)), p.Event, got, d)
 }
 
 // checkStoredOrder checks that subscribers receive the retained messages of a topic in the order in which they
@@ -119,7 +126,7 @@ func (w *walker) checkLastValues() {
 		final[e.Topic] = e
 	}
 	for _, topic := range slices.Sorted(maps.Keys(final)) {
-		if p := w.x.published(final[topic]); p != nil && p.QoS > 0 { // E2
+		if p := w.x.published(final[topic]); p != nil {
 			for _, ci := range w.x.interested(topic) {
 				w.checkLastValue(ci, p, final[topic])
 			}
@@ -137,8 +144,11 @@ func (w *walker) checkLastValue(ci int32, p *publish, read *Event) {
 		return
 	}
 	for _, s := range x.candidates(ci, p.Topic) {
-		if s.share != nil || s.qos == 0 || s.ev.NoLocal || s.sure > read.T || min(s.ending, s.discarded) < end {
+		if s.share != nil || s.ev.NoLocal || s.sure > read.T || min(s.ending, s.discarded) < end {
 			continue
+		}
+		if min(p.QoS, s.qos) == 0 && !x.owesAtQoS0(s, p) {
+			continue // E2
 		}
 		last := w.values[valueKey{ci, c.conn(s.ev.Conn).session, p.Topic}].last
 		if last != nil {
@@ -149,4 +159,20 @@ func (w *walker) checkLastValue(ci int32, p *publish, read *Event) {
 		w.r.add("I14", fmt.Sprintf("the last value of %s is not the retained %s", c.name, message0(p)), s.ev, p.Event, last, read, c.drained)
 		return
 	}
+}
+
+// owesAtQoS0 reports whether a drained subscriber must have received a stored value at QoS 0. Its last connection
+// has made the subscription or is older than the value, and there has been no fault since the value was sent.
+func (x *index) owesAtQoS0(s *subscription, p *publish) bool {
+	c := x.clients[s.client]
+	if x.olderRelease || len(c.conns) == 0 || x.mayBeUnstored(p, c.drained) {
+		return false
+	}
+	k, sent := c.conns[len(c.conns)-1], p.T
+	if p.will {
+		author := x.client(p.Client)
+		sent = x.earliestEnd(author, author.conn(p.Conn))
+	}
+	stayed := answered(k.Event) && (k.End < sent || k.Conn == s.ev.Conn) && k.ended() >= c.drained.T
+	return stayed && !x.disturbed(sent, c.drained.T)
 }

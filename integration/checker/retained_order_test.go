@@ -30,7 +30,8 @@ func storedOrderCases() []borderCase {
 		{"ok", "the retained value follows a backlog", resubscribed().gets("s", 2, 2, 1, 35).retained()},
 		{"I4", "an acknowledged publish after the will", afterWill(22, false)},
 		{"I4", "a retained publish after the retained will", afterWill(0, true)},
-		{"U1", "an unanswered publish after the will", afterWill(0, false)},
+		{"I4", "an unanswered publish after the will", afterWill(0, false)},
+		{"U1", "an unanswered publish of a failed node after the will", afterWill(0, false).fault(21)},
 		{"I9", "a value from an abandoned CONNECT", abandoned},
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/integration/checker"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 	"github.com/flotilla-mqtt/flotilla/integration/traffic"
 )
@@ -73,6 +74,7 @@ func (r *rollback) test(t *testing.T) {
 	absent.subscribe(t, "notes", 2)
 	_ = absent.Close()
 	r.load = traffic.Start(t, traffic.Endpoints(c), harness.Seed(t), traffic.MixedPlan(100*time.Millisecond).WithShare())
+	r.load.Rec.Add(checker.Event{Kind: checker.OlderRelease})
 
 	r.run(t, "group", "transfer", "0", "--to", "n3") // the first upgraded node has to ask an old leader
 	r.switchTo(t, r.current, c.Nodes[0], holdVariable)
