@@ -32,6 +32,7 @@ func features() []feature {
 		{"last words", 4, addLastWords},
 		{"rival writers", 5, addRivalWriters},
 		{"backlog", 6, addBacklog},
+		{"QoS 0", 3, addQoS0Devices},
 	}
 }
 
