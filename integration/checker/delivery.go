@@ -12,7 +12,6 @@ type stream struct {
 	firstSeq uint64 // highest sequence received for the first time
 	first    *Event
 	firsts   []*Event // each value that first has had
-	lateSeq  uint64   // of the last message that lateOriginal has excused
 	conn     int32    // of connSeq
 	connSeq  uint64
 	connLast *Event
@@ -227,23 +226,9 @@ func (w *walker) firstOrder(ci int32, st *stream, p *publish, d *Event) {
 		w.r.exempt(publisherResent) // it was sent before the subscription existed, and again after later ones
 	case p.again && p.QoS == 1 && w.x.lifeLeft(p, st.first.T) <= 0:
 		w.r.exempt(publisherResent) // the copy that was in order has expired (E5)
-	case d.Seq > st.lateSeq && w.x.lateOriginal(p, w.x.published(st.first), d):
-		st.lateSeq = d.Seq
-		w.r.exempt(noAnswer)
 	default:
 		w.overtaken(ci, p, st.first, d, "for the first time")
 	}
-}
-
-// lateOriginal reports whether d can only come from an unanswered sending of p, on an earlier connection than that of
-// q, which a fault has delayed. A refused resend has no effect, so it supplies no copy that is in order.
-func (x *index) lateOriginal(p, q *publish, d *Event) bool {
-	if !p.resendRefused {
-		return false
-	}
-	sendings := append([]*Event{p.Event}, p.resent...)
-	unanswered, last := sendings[len(sendings)-2], sendings[len(sendings)-1]
-	return unanswered.Conn < q.Conn && last.T < q.T && x.disturbed(p.T, d.T) && x.stranded(unanswered, d)
 }
 
 // stranded reports whether the cluster may have gone on without waiting for a sending, which has arrived as d (U1).

@@ -51,8 +51,6 @@ type publish struct {
 	resent []*Event // each time
 	wrong  bool     // and broke the protocol in doing so
 	will   bool     // the server publishes it, if at all
-	// resendRefused means that the broker refused the last sending of a QoS 1 message, and answered no earlier one.
-	resendRefused bool
 	// owed is since when the subscribers are known to be owed the message, or forever.
 	owed      int64
 	delivered *Event // its first delivery without RETAIN to any client
@@ -180,7 +178,7 @@ func (x *index) add(e *Event) error {
 		x.pubs[i].again, x.pubs[i].wrong = true, x.pubs[i].wrong || e.Err != ""
 		x.pubs[i].resent = append(x.pubs[i].resent, e)
 		if p := &x.pubs[i]; p.QoS == 1 && p.Code >= refused {
-			p.End, p.Code, p.resendRefused = 0, 0, true // the original may still take effect (U1)
+			p.End, p.Code = 0, 0 // the original may still take effect (U1)
 		}
 	case Connect:
 		x.client(e.Client).connect(e, &x.timeline)

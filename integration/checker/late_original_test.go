@@ -15,7 +15,7 @@ func lateOriginalCases() []borderCase {
 	}
 	cut := func(code byte) *story { return resent(begun().fault(9), code) }
 	return []borderCase{
-		{"U1", "late originals of refused resends", arrive(cut(0x97).publish(3, 1, 30).on(2), 3, 1, 2)},
+		{"I4", "late originals of refused resends", arrive(cut(0x97).publish(3, 1, 30).on(2), 3, 1, 2)},
 		{"I4", "late originals in the wrong order", arrive(cut(0x97).publish(3, 1, 30).on(2), 3, 2, 1)},
 		{"I4", "late originals of accepted resends", arrive(cut(0).publish(3, 1, 30).on(2), 3, 1, 2)},
 		{"I4", "late originals without a fault", arrive(resent(begun(), 0x97).publish(3, 1, 30).on(2), 3, 1, 2)},

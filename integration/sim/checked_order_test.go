@@ -2,7 +2,6 @@ package sim
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
@@ -219,8 +218,8 @@ func TestNewSubscriberSeesNoOlderValue_I4(t *testing.T) {
 }
 
 // A node is cut off for longer than its routing lease, and returns within its node lease. The message in its lanes
-// may then follow a newer one from the client's next connection.
-func TestOriginalOfARefusedResend_U1(t *testing.T) {
+// must not follow a newer one, although a full queue cannot take its resend.
+func TestOriginalOfARefusedResend_I4(t *testing.T) {
 	inCheckedScene(t, 0, func(s *checkedScene) {
 		s.w.changeSetting("inbox.overflow", "refuse")
 		s.w.changeSetting("inbox.max_messages", "4")
@@ -237,13 +236,19 @@ func TestOriginalOfARefusedResend_U1(t *testing.T) {
 		s.orders("last", 1)
 		_ = mc.Close()
 
-		mc = s.open(p.client, s.source)
-		if err := p.resend(mc); err != nil {
-			s.t.Fatal(err)
+		resend := func() (answered bool) {
+			mc = s.open(p.client, s.source)
+			if err := p.resend(mc); err != nil {
+				s.t.Fatal(err)
+			}
+			return p.settle(mc, after(readyLimit))
 		}
-		p.settle(mc, after(readyLimit))
+		if resend() {
+			s.t.Error("the broker has answered the resend, although the queue is full and the original may still arrive")
+		}
 		s.open(sub.client, s.other)
 		time.Sleep(500 * time.Millisecond)
+		resend()
 		p.send(mc)
 		p.settle(mc, after(readyLimit))
 		p.report()
@@ -251,8 +256,5 @@ func TestOriginalOfARefusedResend_U1(t *testing.T) {
 		s.w.allHealed()
 		time.Sleep(3 * time.Second)
 		s.await(sub, 5)
-		if !slices.ContainsFunc(s.w.rec.Events(), func(e checker.Event) bool { return e.Client == p.name && e.Code >= 0x80 }) {
-			s.t.Error("the broker has not refused the resend")
-		}
 	})
 }
