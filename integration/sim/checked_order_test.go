@@ -123,7 +123,7 @@ func TestQoS0DisplacesNoAcknowledgedMessage_I1(t *testing.T) {
 
 func TestBacklogDropsNoRetainedQoS0Will_I14(t *testing.T) {
 	inCheckedScene(t, 0, func(s *checkedScene) {
-		sub := s.backend(100 * time.Millisecond) // the wills follow the backlog, and must still be in time for I15
+		sub := s.backend(50 * time.Millisecond) // the wills follow the backlog, and must still be in time for I15
 		s.orders("orders", smallQueue-5)
 		for i, m := range s.w.nodes {
 			p := s.device(i)
