@@ -121,6 +121,7 @@ func (gw *Gateway) awaitConnack(ctx context.Context, c *command.Connect, res *co
 			<-p.tried
 		}
 	}
+	gate.deferWill(ref)
 	return nil
 }
 

@@ -50,6 +50,32 @@ func before(ref command.SessionRef) command.SessionRef {
 	return ref
 }
 
+// deferWill makes a connection's will follow the messages that its predecessors are known to have in flight, even if
+// it never publishes. It does not wait for a node that has not replied (U1).
+func (g *publishGate) deferWill(ref command.SessionRef) {
+	if !g.client.HasWill {
+		return
+	}
+	gw := g.gw
+	busy := slices.DeleteFunc(slices.Clone(g.prev), func(p *predecessor) bool { return !isClosed(p.done) || p.isFinished() })
+	if len(busy) == 0 && !gw.flows.Unfinished(before(ref)) {
+		return
+	}
+	release := gw.flows.DeferWill(ref)
+	gw.Go(func() {
+		defer release()
+		gw.awaitPredecessors(ref, busy)
+	})
+}
+
+// awaitPredecessors waits for the flows of a client's earlier connections: those on this node, and those in prev.
+func (gw *Gateway) awaitPredecessors(ref command.SessionRef, prev []*predecessor) {
+	gw.flows.Await(gw.Ctx, before(ref))
+	for _, p := range prev {
+		<-p.finished
+	}
+}
+
 // open starts the flow of a connection at its first publish. Its predecessors are fenced by then.
 func (g *publishGate) open(ref command.SessionRef) {
 	gw, prev := g.gw, slices.DeleteFunc(g.prev, (*predecessor).isFinished)
@@ -59,10 +85,7 @@ func (g *publishGate) open(ref command.SessionRef) {
 	early := &earlyPublishes{started: make(chan struct{})}
 	g.early = early
 	gw.Go(func() {
-		gw.flows.Await(gw.Ctx, before(ref))
-		for _, p := range prev {
-			<-p.finished
-		}
+		gw.awaitPredecessors(ref, prev)
 		early.start()
 	})
 }

@@ -83,3 +83,19 @@ func TestLostSubscriberDoesNotDelayAReturningDevice(t *testing.T) {
 		})
 	}
 }
+
+func TestWillFollowsThePreviousConnection_I4(t *testing.T) {
+	inRelayScene(t, func(s *relayScene) {
+		id := s.nameIn(1, "device")
+		first := s.dial(s.gateway, id, 0)
+		release := s.hold(s.gateway)
+		s.send(first, 1, "online", 1, false)
+		time.Sleep(50 * time.Millisecond)
+		first.Abort()
+		s.dialWith(s.other, mqttc.Options{ClientID: id, Will: &mqtt.Will{Topic: s.topic, Payload: []byte("offline"), QoS: 1}}).Abort()
+		time.Sleep(300 * time.Millisecond)
+		release()
+		time.Sleep(time.Second)
+		s.expect(s.sub, "online", "offline")
+	})
+}

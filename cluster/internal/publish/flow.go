@@ -110,6 +110,18 @@ func (fs *Flows) Open(ref command.SessionRef, c Connection) *Flow {
 	return f
 }
 
+// DeferWill makes the will of a connection wait as it does for a message in flight, until release is called.
+func (fs *Flows) DeferWill(ref command.SessionRef) (release func()) {
+	f := fs.Open(ref, Connection{HasWill: true})
+	f.Hold()
+	return func() {
+		fs.mu.Lock()
+		f.endLocked()
+		fs.mu.Unlock()
+		f.finish()
+	}
+}
+
 // find returns the flows that match, which runs under the lock.
 func (fs *Flows) find(ref command.SessionRef, match func(*Flow) bool) (found []*Flow) {
 	fs.mu.Lock()
