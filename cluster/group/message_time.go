@@ -137,9 +137,8 @@ type stamper struct {
 
 	mu         sync.Mutex
 	started    bool
-	restores   uint64         // messageClock.restores when it started
-	offset     int64          // from the uptime to the message time
-	record     msgtime.Record // the last one that an entry has carried
+	restores   uint64 // messageClock.restores when it started
+	offset     int64  // from the uptime to the message time
 	recordedAt time.Time
 	ticked     bool  // a tick has committed since it started
 	tickedLag  int64 // lag at that tick
@@ -169,8 +168,7 @@ func (s *stamper) stamp() (messageTime int64, nodeClocks string) {
 		s.started, s.restores, s.ticked = true, restores, false
 	}
 	if !s.ticked || time.Since(s.recordedAt) >= msgtime.Refresh {
-		s.record, s.recordedAt = s.newRecordLocked(), time.Now()
-		nodeClocks = s.record.Encode()
+		nodeClocks, s.recordedAt = s.newRecordLocked().Encode(), time.Now()
 	}
 	return c.gs.clocks.Uptime() + s.offset, nodeClocks
 }
@@ -203,11 +201,11 @@ func (s *stamper) outdated() bool {
 }
 
 // renewRecord makes the next entry carry a record if a process has started or a wall clock was stepped, and reports
-// whether that is so.
+// whether that is so. It compares with the applied record, because a new shard ignores one until it has its settings.
 func (s *stamper) renewRecord() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.started || s.record.Covers(s.newRecordLocked()) {
+	if !s.started || s.clock.recorded().Covers(s.newRecordLocked()) {
 		return false
 	}
 	s.recordedAt = time.Time{}

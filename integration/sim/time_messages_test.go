@@ -53,7 +53,7 @@ func TestMessageExpiryCountsAnOutage(t *testing.T) {
 // expireAcross publishes one message that expires during a fault, and one that outlasts it.
 func (l lender) expireAcross(fault func(lender)) {
 	const short, long = 15, 300
-	time.Sleep(3 * time.Second) // until the nodes of the new cluster have read each other's clocks
+	time.Sleep(600 * time.Millisecond) // until the nodes of the new cluster have read each other's clocks
 	queued, late := l.w.newSubscriber("queued", "e/#", 1), l.w.newSubscriber("late", "e/#", 1)
 	late.transient = true
 	mc := l.connects(queued.client)
