@@ -162,12 +162,15 @@ func (gw *Gateway) disconnect(ref command.SessionRef, info session.DisconnectInf
 			done(command.Result{}, 0, local.ErrLeaseLost)
 		}
 	}
-	if cmd.Unfinished && !gw.delaysWill(ref, &cmd) {
+	switch {
+	case gw.delaysWill(ref, &cmd):
+		gw.afterFlow(ref, gw.groups.OutcomeLimit(), func() { propose(false) })
+	case cmd.Unfinished:
 		propose(true)
 		gw.Replaced(ref)
-		return
+	default: // below local.FeatureUnfinished it waits briefly, because a crash meanwhile would publish a false will
+		gw.afterFlow(ref, flowPatience, func() { propose(false) })
 	}
-	gw.afterFlow(ref, func() { propose(false) })
 }
 
 // delaysWill reports whether the end of a connection would publish a will that must follow messages in flight. d is

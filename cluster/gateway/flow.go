@@ -22,14 +22,14 @@ func (gw *Gateway) endFlow(ref command.SessionRef) (unfinished bool) {
 	return gw.flows.End(ref, gw.groups.LeaseLength())
 }
 
-// afterFlow calls fn when the messages of a closed connection have their outcomes. It does not block.
-func (gw *Gateway) afterFlow(ref command.SessionRef, fn func()) {
+// afterFlow calls fn when the messages of a closed connection have their outcomes, or after limit. It does not block.
+func (gw *Gateway) afterFlow(ref command.SessionRef, limit time.Duration, fn func()) {
 	if !gw.endFlow(ref) {
 		fn()
 		return
 	}
 	gw.Go(func() {
-		gw.flows.Await(gw.Ctx, ref)
+		gw.awaitFlow(gw.Ctx, ref, limit)
 		fn()
 	})
 }

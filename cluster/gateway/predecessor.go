@@ -128,7 +128,7 @@ func (p *predecessor) fence(ctx context.Context) ([]byte, error) {
 // stop naming it to its successors, and nobody waits for it. If the lane is closed, the end of the incarnation has the
 // same effect.
 func (gw *Gateway) Replaced(ref command.SessionRef) {
-	gw.afterFlow(ref, func() {
+	gw.afterFlow(ref, gw.groups.OutcomeLimit(), func() {
 		cmd := command.Disconnect{Ref: ref, Reason: command.DisconnectLost}
 		encode := func(dst []byte) []byte { return command.AppendDisconnect(dst, &cmd) }
 		_ = gw.sessionLane(ref.SessionKey).AddSettlement(gw.OriginLanes(), 0, encode, nil)
