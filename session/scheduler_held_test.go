@@ -93,7 +93,7 @@ func TestHeldQoS0LeavesTheOutboxToTheInbox(t *testing.T) {
 	if space := p.scheduler.outboxSpaceLocked(); space <= 0 || held == 0 {
 		t.Errorf("%d messages are held, and the pump has %d bytes", held, space)
 	}
-	if p.scheduler.endQueueLocked(); int(p.report.dropCounts[dropEnded].Load()) != held {
+	if p.scheduler.endQueueLocked(); int(p.report.dropCounts[dropQoS0Slow].Load()) != held {
 		t.Error("the end of the connection has not counted the held messages")
 	}
 }

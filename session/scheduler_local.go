@@ -88,7 +88,7 @@ func (sc *scheduler) endQueueLocked() {
 	}
 	sc.dropQueueLocked(why)
 	for sc.held != nil {
-		sc.report.droppedLocked(sc.takeHeldLocked(heldAt(sc.held.all.Front())), why)
+		sc.report.droppedLocked(sc.takeHeldLocked(heldAt(sc.held.all.Front())), dropQoS0Slow)
 	}
 	if win := sc.sender.win; win != nil {
 		sc.report.deliveriesEndedLocked(win.AcknowledgedLocal(), win.UnacknowledgedLocal(), why)
