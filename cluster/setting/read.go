@@ -95,6 +95,8 @@ func (d *Def) Supported(v *state.ControlView, stored string) error {
 		level = local.FeatureBroadcastLog
 	case d.Key == keyMaxDelayS && stored != "0":
 		level = local.FeatureWorkQueues
+	case d.Key == keyQoS0Retained && stored == "false":
+		level = local.FeatureDirectQoS0
 	case d.Key == KeySites && stored != noSites, d.Key == KeyLeaderZones && stored != noZones,
 		d.Key == KeyReplicas && number(stored) != uint64(v.Replicas):
 		level = local.FeatureSites

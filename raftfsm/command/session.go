@@ -46,7 +46,7 @@ const (
 	DropFew PublishFlags = 32
 	// HandOver marks an originated message that the shard of its topic relays. It needs feature level 19, as do the next two.
 	HandOver PublishFlags = 1 << 6
-	// ToConnected is ToInboxesQoS0 for connected sessions only. With Relay, it is ignored from feature level 25.
+	// ToConnected is ToInboxesQoS0 for connected sessions only. From feature level 25, a relay also needs KeepQueued.
 	ToConnected PublishFlags = 1 << 7
 	// Unstreamed marks a relayed QoS 0 message that a limit keeps out of the streams.
 	Unstreamed PublishFlags = 1 << 8
@@ -72,6 +72,8 @@ const (
 	// Deferred marks a relayed message that its shard has not queued for its own subscribers, because it would have
 	// overtaken an earlier one. The leader routes it to that shard as to any other.
 	Deferred PublishFlags = 1 << 20
+	// KeepQueued is the setting inbox.qos0_retained. It needs feature level 25.
+	KeepQueued PublishFlags = 1 << 21
 )
 
 // Will is what a session publishes when its connection ends badly.

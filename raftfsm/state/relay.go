@@ -94,9 +94,9 @@ func (l *originList) relaysOf(tenant, topic string) pendingRelays {
 // relayRoute returns the flags with which a message is relayed. The shard stores its choice, because two leaders
 // that chose differently would lose the message or deliver it twice.
 func (s *Shard) relayRoute(p *command.Publish, m *command.Message) command.PublishFlags {
-	flags, direct := p.Flags&^command.ToConnected, m.QoS == 0 && p.Flags&command.ToInboxesQoS0 == 0
+	flags, direct := p.Flags, m.QoS == 0 && p.Flags&(command.ToInboxesQoS0|command.KeepQueued) == 0
 	if direct {
-		flags |= command.Direct
+		flags = flags&^command.ToConnected | command.Direct
 	}
 	if earlier := s.origins.relaysOf(p.Tenant, string(m.Topic)); earlier.deferred > 0 || earlier.direct > 0 && !direct {
 		flags |= command.Deferred

@@ -60,12 +60,14 @@ func (f *Flow) ViaShard(topic []byte) bool {
 	return f.relayed != nil && f.relayed[maphash.Bytes(f.flows.seed, topic)]+f.relayed[allTopics] > 0
 }
 
-// Below levelDirectQoS0, a relayed message may still wait in a session queue after its outcome, so its topic keeps
+// A relayed message that enters the session queues may still wait there after its outcome, so its topic keeps
 // that path. A flow that can remember no more topics uses it for all.
 const maxKeptTopics, allTopics = 16 << 10, 0
 
 // countRelayed counts a message that enters (1) or leaves (-1) its queue.
-func (f *Flow) countRelayed(m *Message, n int) { f.count(m, n, m.Plan.level < levelDirectQoS0) }
+func (f *Flow) countRelayed(m *Message, n int) {
+	f.count(m, n, m.Plan.level < levelDirectQoS0 || m.Plan.has(command.KeepQueued))
+}
 
 // keepRelayed keeps the topic of a failed message on its path, because its shard may still route the message.
 func (f *Flow) keepRelayed(m *Message) { f.count(m, 1, true) }

@@ -53,6 +53,8 @@ type Limits struct {
 	DiskLow bool
 	// QueueQoS0 is the setting inbox.qos0_offline, unless the session queues have no space.
 	QueueQoS0 bool
+	// QueueRelayed is the setting inbox.qos0_retained.
+	QueueRelayed bool
 }
 
 // Plan holds the decisions about a message that are made before it starts. It never changes.
@@ -87,6 +89,9 @@ func NewPlan(from Source, m *command.Message, flags command.PublishFlags, lim Li
 		p.path = Follow
 	default:
 		p.path = Direct
+	}
+	if p.path == Relay && m.QoS == 0 && lim.QueueRelayed && level >= levelDirectQoS0 {
+		p.to |= command.KeepQueued
 	}
 	return p
 }

@@ -16,7 +16,7 @@ func planOf(from Source, level uint32) *Message {
 
 func TestLevelsEqualThoseOfPackageLocal(t *testing.T) {
 	got := [...]uint32{levelRetainedFence, levelDropFew, levelGuarantees, levelRelayAll, levelDirectQoS0}
-	want := [...]uint32{local.FeatureRetainedFence, local.FeatureDropFew, local.FeatureGuarantees, local.FeatureRelayAll, local.FeatureUnfinished}
+	want := [...]uint32{local.FeatureRetainedFence, local.FeatureDropFew, local.FeatureGuarantees, local.FeatureRelayAll, local.FeatureDirectQoS0}
 	if got != want {
 		t.Errorf("got %v, want %v", got, want)
 	}
