@@ -75,8 +75,10 @@ job("an uncertain or summarized outcome is not green", async () => {
   const messages = [{}, { uncertain: true }, { outcome: "summarized" }, { outcome: "dropped", problem: true, uncertain: true }]
     .map(fate => ({ ...real.messages[0], outcome: "acknowledged", problem: false, uncertain: false, ...fate }));
   await page.route(/history\/messages/, route => route.fulfill({ json: { ...real, messages } }));
-  await open("history", { topic: "readings/1" }).finally(() => page.unrouteAll());
-  assert.deepEqual(await page.locator("main .badge").evaluateAll(all => all.map(b => `${b.classList[1]} ${b.textContent}`)),
+  const badges = await open("history", { topic: "readings/1" })
+    .then(() => page.locator("main .badge").evaluateAll(all => all.map(b => `${b.classList[1]} ${b.textContent}`)))
+    .finally(() => page.unrouteAll());
+  assert.deepEqual(badges,
     ["good acknowledged", "plain acknowledged (uncertain)", "plain summarized", "plain dropped (uncertain)"]);
 });
 
@@ -250,10 +252,14 @@ job("an incomplete audit log says so", async () => {
     expired: [{ class: "change", callers: "admin", until: entry.at }],
   };
   await page.route(/v1\/audit/, route => route.fulfill({ json }));
-  await open("audit", { result: "unknown" }).finally(() => page.unrouteAll());
-  await sees("Data from 1 node is missing");
-  await sees("deleted by retention");
-  assert.equal(await page.locator("main .good").count(), 0);
+  try {
+    await open("audit", { result: "unknown" });
+    await sees("Data from 1 node is missing");
+    await sees("deleted by retention");
+    assert.equal(await page.locator("main .good").count(), 0);
+  } finally {
+    await page.unrouteAll();
+  }
 });
 
 job("a dead node keeps its charts, and the timeline names it", async () => {
