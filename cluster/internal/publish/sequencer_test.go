@@ -65,7 +65,7 @@ func TestOnlyAProposedMessageOutlivesItsTimeLimit_I26(t *testing.T) {
 		if r.expect("store r1"); r.seq.Queued() != 2 {
 			t.Fatal("a message has expired early")
 		}
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		r.expectOutcome(local.ErrNoLeader, r1, p1)
 		r1.stored(nil)
 		r.expect("abandon p1", "route r1")
