@@ -62,10 +62,19 @@ func (g *publishGate) followsRelease(m *command.Message) bool {
 	return len(g.releases) > 0 && (m.Retain || m.QoS == 2)
 }
 
+// olderValue returns nil, or what a retained QoS 2 message of a persistent session waits for. It goes through the shard
+// of its session, where it could overtake an earlier value of its topic.
+func (g *publishGate) olderValue(ref command.SessionRef, m *command.Message) <-chan struct{} {
+	if m.QoS < 2 || !m.Retain || !g.durable {
+		return nil
+	}
+	return g.gw.sequencer.Retaining(g.flow, ref.Tenant, m.Topic)
+}
+
 // Pass implements session.PublishGate.
 func (g *publishGate) Pass(ctx context.Context, ref command.SessionRef, m *command.Message) error {
 	gw := g.gw
-	if g.flow != nil && g.early.admits(m) && g.willBefore(m) < 0 && !g.followsRelease(m) &&
+	if g.flow != nil && g.early.admits(m) && g.willBefore(m) < 0 && !g.followsRelease(m) && g.olderValue(ref, m) == nil &&
 		(!g.needsOwner(m) || gw.MayRoute() && g.lapses == gw.demand.lapses.Load()) {
 		return nil
 	}
@@ -104,6 +113,15 @@ func (g *publishGate) wait(ctx context.Context, ref command.SessionRef, m *comma
 		select {
 		case <-g.early.started: // every flow finishes within a node lease
 			g.early = nil
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	for older := g.olderValue(ref, m); older != nil; older = g.olderValue(ref, m) {
+		select {
+		case <-older:
+		case <-time.After(gw.groups.OutcomeLimit()):
+			return fmt.Errorf("wait for the previous retained message: %w", context.DeadlineExceeded)
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

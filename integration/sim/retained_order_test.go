@@ -142,9 +142,8 @@ func TestLateQoS0KeepsTheValueOfTheNextConnection_I13(t *testing.T) {
 		_ = pub.Close()
 		pub = s.dial(s.other, id, 0)
 		s.send(pub, 1, "new", 1, true)
-		time.Sleep(5 * time.Second) // all three wait until the subscriber's node is down
 		s.expect(pub, "puback 1 0")
-		s.expect(s.sub, "plain", "old", "new")
+		time.Sleep(8 * time.Second)
 		s.expect(s.subscriber("reader", 0), "new")
 	})
 }

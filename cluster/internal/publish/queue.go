@@ -87,7 +87,8 @@ type entry struct {
 	lookups uint64           // of the queue, when the message became ready to be routed
 	failure *session.Outcome // once set, the message takes no further step
 	held    int
-	timer   *timeout // nil without a time limit
+	timer   *timeout      // nil without a time limit
+	left    chan struct{} // closed when it leaves the queue; nil while nobody waits
 
 	reported atomic.Bool
 	done     func(session.Outcome)
@@ -359,7 +360,9 @@ func (q *queue) removeLocked(i int) {
 }
 
 func (q *queue) finishLocked(e *entry) {
-	e.stage = done
+	if e.stage = done; e.left != nil {
+		close(e.left)
+	}
 	q.countLocked(e, -1)
 	q.seq.queued.Add(-1)
 }

@@ -3,6 +3,7 @@ package publish
 import (
 	"errors"
 	"hash/maphash"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -144,6 +145,26 @@ func (s *Sequencer) LooksUp(tenant string, topic []byte) bool {
 	defer sp.mu.Unlock()
 	q := sp.queues[topicKey{tenant, string(topic), Client}]
 	return q != nil && q.lookups > 0
+}
+
+// Retaining returns nil, or a channel that is closed when a flow's retained messages on a topic have left its queue.
+// It serves a retained message that takes no path of the Sequencer, and must not be replaced by an older one.
+func (s *Sequencer) Retaining(flow *Flow, tenant string, topic []byte) <-chan struct{} {
+	sp, _ := s.lock(topic)
+	defer sp.mu.Unlock()
+	q := sp.queues[topicKey{tenant, string(topic), Client}]
+	if q == nil {
+		return nil
+	}
+	for _, e := range slices.Backward(q.list) {
+		if e.Flow == flow && e.Retain {
+			if e.left == nil {
+				e.left = make(chan struct{})
+			}
+			return e.left
+		}
+	}
+	return nil
 }
 
 // strand is the messages in flight that must keep their order: those of one publisher and topic, either with QoS 0 or
