@@ -115,7 +115,7 @@ func (gw *Gateway) awaitConnack(ctx context.Context, c *command.Connect, res *co
 			return err
 		}
 	}
-	gw.awaitFlow(ctx, before(ref), flowPatience)
+	gw.awaitFlow(ctx, before(ref), publish.Passable, flowPatience)
 	for _, p := range gate.prev {
 		if !res.silent || p.owner != res.Prev {
 			<-p.tried
@@ -155,21 +155,22 @@ func (gw *Gateway) disconnect(ref command.SessionRef, info session.DisconnectInf
 		gw.goodbyes.end(ref)
 		outcome(res, err)
 	}
-	propose := func(unfinished bool) {
+	propose := func() {
 		own := cmd // a takeover may be reading cmd
-		own.Unfinished = unfinished
+		own.Unfinished = cmd.Unfinished && gw.flows.Pending(ref, publish.Finished)
 		if !gw.sessionLane(ref.SessionKey).Push(func(dst []byte) []byte { return command.AppendDisconnect(dst, &own) }, done) {
 			done(command.Result{}, 0, local.ErrLeaseLost)
+		} else if own.Unfinished {
+			gw.Replaced(ref)
 		}
 	}
 	switch {
 	case gw.delaysWill(ref, &cmd):
-		gw.afterFlow(ref, gw.groups.OutcomeLimit(), func() { propose(false) })
+		gw.afterFlow(ref, publish.Passable, gw.groups.OutcomeLimit(), propose)
 	case cmd.Unfinished:
-		propose(true)
-		gw.Replaced(ref)
+		propose()
 	default: // below local.FeatureUnfinished it waits briefly, because a crash meanwhile would publish a false will
-		gw.afterFlow(ref, flowPatience, func() { propose(false) })
+		gw.afterFlow(ref, publish.Passable, flowPatience, propose)
 	}
 }
 

@@ -77,6 +77,7 @@ type Gateway struct {
 	met             *metrics
 	sequencer       *publish.Sequencer
 	flows           *publish.Flows
+	flowChecks      *rounds.Group[struct{}, struct{}, struct{}]
 	fences          publish.Fences
 	waits           originWaits
 	keyed           *keyedRoutes
@@ -126,6 +127,7 @@ func New(p Parts, cfg session.Config, reg prometheus.Registerer) *Gateway {
 	}
 	gw.demand.wake = make(chan struct{}, 1)
 	gw.ownerChecks, gw.lapseChecks = rounds.New(gw.Go, gw.checkOwners), rounds.New(gw.Go, gw.checkLapse)
+	gw.flowChecks = rounds.New(gw.Go, gw.checkFlows)
 	gw.streams, gw.delayedOpens = stream.New(gw.groups, gw.payloads), rounds.New(gw.Go, gw.openDelayed)
 	gw.met = newMetrics(gw.Cfg.Registerer)
 	gw.forwards.Store(&map[string]*forwardTarget{})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/ask"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/publish"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -32,8 +33,8 @@ type predecessor struct {
 	tried chan struct{} // closed when the CONNACK need wait no longer
 	done  chan struct{} // closed when err is set
 	err   error
-	// finished is closed when the connection's messages have their outcomes, or its node has stopped replying (U1).
-	finished chan struct{}
+	// passable is closed when the connection's flow is publish.Passable, or its node has stopped replying (U1).
+	passable chan struct{}
 }
 
 // replace starts to fence the connections that the result of a Connect names.
@@ -52,11 +53,12 @@ func (g *publishGate) replace(key command.SessionKey, res *command.Result) {
 }
 
 func (gw *Gateway) startFence(key command.SessionKey, owner command.Owner, confirmed func()) *predecessor {
-	p := &predecessor{gw: gw, key: key, owner: owner, tried: make(chan struct{}), done: make(chan struct{}), finished: make(chan struct{})}
+	p := &predecessor{gw: gw, key: key, owner: owner, tried: make(chan struct{}), done: make(chan struct{}), passable: make(chan struct{})}
 	gw.Go(func() {
 		tried := sync.OnceFunc(func() { close(p.tried) })
 		defer tried()
-		defer close(p.finished)
+		pass := sync.OnceFunc(func() { close(p.passable) })
+		defer pass()
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(gw.Ctx, closePatience)
 		defer cancel()
@@ -67,7 +69,14 @@ func (gw *Gateway) startFence(key command.SessionKey, owner command.Owner, confi
 		}
 		close(p.done)
 		defer time.AfterFunc(flowPatience, tried).Stop()
-		for len(unfinished) > 0 && local.Sleep(gw.Ctx, time.Since(began)/8) == nil {
+		for len(unfinished) > 0 {
+			if d := (wire.Dec{B: unfinished}); d.Bool() {
+				pass()
+				tried()
+			}
+			if local.Sleep(gw.Ctx, time.Since(began)/8) != nil {
+				return
+			}
 			unfinished, err = gw.reach(gw.Ctx, owner.Node, wire.AskClose, p.request())
 		}
 		if err == nil {
@@ -77,7 +86,7 @@ func (gw *Gateway) startFence(key command.SessionKey, owner command.Owner, confi
 	return p
 }
 
-func (p *predecessor) isFinished() bool { return isClosed(p.finished) }
+func (p *predecessor) isPassable() bool { return isClosed(p.passable) }
 
 // isGone reports whether the process of a connection has lost its node lease. A process of which this node has
 // not heard yet is not gone.
@@ -128,7 +137,7 @@ func (p *predecessor) fence(ctx context.Context) ([]byte, error) {
 // stop naming it to its successors, and nobody waits for it. If the lane is closed, the end of the incarnation has the
 // same effect.
 func (gw *Gateway) Replaced(ref command.SessionRef) {
-	gw.afterFlow(ref, gw.groups.OutcomeLimit(), func() {
+	gw.afterFlow(ref, publish.Finished, gw.groups.OutcomeLimit(), func() {
 		cmd := command.Disconnect{Ref: ref, Reason: command.DisconnectLost}
 		encode := func(dst []byte) []byte { return command.AppendDisconnect(dst, &cmd) }
 		_ = gw.sessionLane(ref.SessionKey).AddSettlement(gw.OriginLanes(), 0, encode, nil)
@@ -141,8 +150,8 @@ func (gw *Gateway) answerClose(ctx context.Context, d *wire.Dec) ([]byte, error)
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	if gw.kick(ref, mqtt.SessionTakenOver); gw.endFlow(ref) && !gw.awaitFlow(ctx, ref, closePatience/4) {
-		return wire.Bool(nil, true), nil
+	if gw.kick(ref, mqtt.SessionTakenOver); gw.endFlow(ref) && !gw.awaitFlow(ctx, ref, publish.Finished, closePatience/4) {
+		return wire.Bool(nil, !gw.flows.Pending(ref, publish.Passable)), nil
 	}
 	return nil, nil
 }

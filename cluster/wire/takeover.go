@@ -8,7 +8,7 @@ const (
 	AskHandOver byte = 210
 	// AskClose has a connection that has lost its session. The reply means that it is closed, and so are
 	// the client's older connections on that node.
-	// It is empty unless their messages are still in flight.
+	// It is empty unless their messages are still in flight, and then says whether a successor may go ahead.
 	AskClose byte = 211
 	// AskRelay has a node, the number of AskHandOver or AskClose, and that request. The reply is that node's.
 	AskRelay byte = 212

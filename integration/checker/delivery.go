@@ -232,15 +232,14 @@ func (w *walker) firstOrder(ci int32, st *stream, p *publish, d *Event) {
 }
 
 // stranded reports whether the cluster may have gone on without waiting for a sending, which has arrived as d (U1).
-// A will and the client's next connection wait for the publishes of an accepted connection, unless its node has failed
-// or is cut off.
+// A will and the client's next connection wait for the publishes of an accepted connection, unless there is a fault.
 func (x *index) stranded(sending, d *Event) bool {
 	ci, known := x.clientOf[sending.Client]
 	if !known || x.olderRelease {
 		return true
 	}
 	k := x.clients[ci].conn(sending.Conn)
-	return !answered(k.Event) || x.impaired(k.Node, sending.T, d.T)
+	return !answered(k.Event) || x.disturbed(sending.T, d.T)
 }
 
 // connOrder checks I4 for one connection: redeliveries come in the original order.
@@ -261,7 +260,7 @@ func (w *walker) overtaken(ci int32, p *publish, later, d *Event, how string) {
 	switch {
 	case p.overtakenBy(q):
 		w.r.exempt(publisherAtFault)
-	case !p.will && p.Conn != q.Conn && !p.again && (p.QoS == 0 || p.answeredAt() > q.T) && x.stranded(p.Event, d):
+	case !p.will && p.Conn != q.Conn && !p.again && p.answeredAt() > q.T && (p.QoS > 0 || x.stranded(p.Event, d)):
 		w.r.exempt(noAnswer) // the publisher abandoned it on an earlier connection
 	case x.era(p.T) != x.era(d.T) && x.undone(p.T, p.answeredAt()):
 		w.r.exempt(restored)

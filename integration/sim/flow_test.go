@@ -99,3 +99,59 @@ func TestWillFollowsThePreviousConnection_I4(t *testing.T) {
 		s.expect(s.sub, "online", "offline")
 	})
 }
+
+// The last message of a device cannot be confirmed, because the node of one subscriber has crashed.
+func TestLostSubscriberDelaysNoWillAndNoSuccessor(t *testing.T) {
+	for _, c := range []struct {
+		qos    byte
+		retain bool
+	}{{0, false}, {0, true}, {1, false}} {
+		inRelayScene(t, func(s *relayScene) {
+			clustertest.Subscribe(s.t, s.dial(s.gateway, s.nameIn(2, "lost"), 0).Client, s.topic, 1)
+			id := s.nameIn(1, "device")
+			old := s.dialWith(s.source, mqttc.Options{ClientID: id, Will: &mqtt.Will{Topic: s.topic, Payload: []byte("offline"), Retain: c.retain}})
+			s.w.Crash(false, 0, s.gateway)
+			time.Sleep(2 * time.Second)
+			s.send(old, uint16(c.qos), "value", c.qos, c.retain)
+			time.Sleep(10 * time.Millisecond)
+			old.Abort()
+			s.expect(s.sub, "value", "offline")
+			for _, m := range []*machine{s.other, s.other, s.source} {
+				s.within(time.Second, "a visit", func() {
+					visit := s.dial(m, id, 0)
+					s.send(visit, 0, "online", 0, c.retain)
+					_ = visit.Disconnect(s.t.Context(), mqtt.NormalDisconnection)
+					s.expect(s.sub, "online")
+				})
+			}
+		})
+	}
+}
+
+func TestResendDoesNotWaitForItsOriginal(t *testing.T) {
+	inRelayScene(t, func(s *relayScene) {
+		id := s.nameIn(1, "device")
+		old := s.dial(s.gateway, id, 3600)
+		defer s.hold(s.gateway)()
+		s.send(old, 1, "job", 1, false)
+		s.expect(old)
+		old.Abort()
+		next := s.dial(s.other, id, 3600)
+		s.send(next, 1, "job", 1, false)
+		s.expect(next, "puback 1 0")
+	})
+}
+
+// A persistent session sends QoS 2 through its own shard, where it could pass a value that waits on its node.
+func TestRetainedQoS2FollowsAnEarlierValue_I13(t *testing.T) {
+	inRelayScene(t, func(s *relayScene) {
+		pub, release := s.dial(s.gateway, s.nameIn(1, "device"), 3600), s.hold(s.gateway)
+		s.send(pub, 1, "plain", 1, false)
+		s.send(pub, 2, "old", 1, true)
+		s.send(pub, 3, "new", 2, true)
+		s.expect(pub)
+		release()
+		s.expect(s.sub, "plain", "old", "new")
+		s.expect(s.subscriber("reader", 0), "new")
+	})
+}

@@ -154,12 +154,13 @@ func (w *world) play() {
 	clear(w.stripe.queues)
 	clear(w.stripe.strands)
 	clear(w.flows.byClient)
+	clear(w.flows.blocking)
 	w.seq.queued.Store(0)
 	w.seq.held.Store(0)
 	w.trace = w.trace[:0]
 	w.history = history{flow: w.flows.Open(connection(1), Connection{ResendsRefused: true, HasWill: true})}
 	for w.timeOut() || w.step() {
-		if len(w.sent) == 3 && !w.will && !w.flows.Unfinished(connection(1)) {
+		if len(w.sent) == 3 && !w.will && !w.flows.Pending(connection(1), Passable) {
 			w.reconnect()
 		}
 		if w.next == len(w.choices) {

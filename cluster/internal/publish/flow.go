@@ -14,21 +14,38 @@ import (
 )
 
 // Flow is the messages of one connection. It is finished when the connection has ended and each of them has an
-// outcome. The connection's will and the client's next connection wait for that.
+// outcome. The connection's will and the client's next connection wait for that, unless the flow is skipped.
 type Flow struct {
 	flows         *Flows
 	client, epoch uint64
-	holds         atomic.Int32 // one for the open connection, and one for each Hold
+	holds         atomic.Int32 // one for each Hold and each strand
+	unsent        atomic.Int32 // one for each Hold, including that of the open connection
 	Connection
 	// failure is the first outcome after which the client resends a message.
-	failure  atomic.Pointer[session.Outcome]
-	finished chan struct{} // guarded by flows.mu; nil until the connection ends
+	failure atomic.Pointer[session.Outcome]
+	end     *flowEnd // guarded by flows.mu; nil until the connection ends
 
 	mu sync.Mutex
 	// relayed counts the QoS 0 messages on the path Relay, by the hash of their topic. A collision only sends a
 	// message on the slower path. The connection's work budget bounds the map, or else maxKeptTopics.
 	relayed map[uint64]int
 }
+
+// flowEnd is the state of a flow whose connection has ended.
+type flowEnd struct {
+	reached [Finished + 1]chan struct{} // closed at each Milestone
+	sent    bool                        // Stalled has seen it without unsent messages
+}
+
+// Milestone is what a flow reaches after its connection has ended.
+type Milestone byte
+
+const (
+	// Passable means that the will and the client's next connection need not wait: the flow is finished or skipped.
+	Passable Milestone = iota
+	// Finished means that no message is in flight.
+	Finished
+)
 
 // Connection is what a Flow needs to know about its client.
 type Connection struct {
@@ -38,12 +55,26 @@ type Connection struct {
 	HasWill bool
 }
 
-// Hold keeps the flow from finishing until Release, which must follow in any case. It returns false if it comes
-// too late.
-func (f *Flow) Hold() bool { return f == nil || f.holds.Add(1) > 1 }
+// Hold counts a message that has yet to be sent, until Release, which must follow in any case. It returns false if it
+// comes too late.
+func (f *Flow) Hold() bool {
+	if f != nil {
+		f.unsent.Add(1)
+	}
+	return f.hold()
+}
 
 // Release ends a Hold.
 func (f *Flow) Release() {
+	if f != nil {
+		f.unsent.Add(-1)
+	}
+	f.release()
+}
+
+func (f *Flow) hold() bool { return f == nil || f.holds.Add(1) > 1 }
+
+func (f *Flow) release() {
 	if f != nil && f.holds.Add(-1) == 0 {
 		f.finish()
 	}
@@ -92,15 +123,18 @@ func (f *Flow) count(m *Message, n int, kept bool) {
 	}
 }
 
-// Flows holds the unfinished flows of a node. End, Unfinished and Await also cover the client's earlier connections.
+// Flows holds the unfinished flows of a node. End, Pending and Await also cover the client's earlier connections.
 type Flows struct {
 	seed     maphash.Seed
 	mu       sync.Mutex
 	byClient map[uint64][]*Flow // a hash takes less memory than a client ID
+	blocking map[*Flow]struct{} // those that have ended and are not Passable
 }
 
 // NewFlows returns an empty Flows.
-func NewFlows() *Flows { return &Flows{seed: maphash.MakeSeed(), byClient: map[uint64][]*Flow{}} }
+func NewFlows() *Flows {
+	return &Flows{seed: maphash.MakeSeed(), byClient: map[uint64][]*Flow{}, blocking: map[*Flow]struct{}{}}
+}
 
 // Open starts the flow of a connection. End must follow.
 func (fs *Flows) Open(ref command.SessionRef, c Connection) *Flow {
@@ -144,21 +178,53 @@ func (fs *Flows) End(ref command.SessionRef, limit time.Duration) (unfinished bo
 			time.AfterFunc(limit, f.finish)
 		}
 	}
-	return fs.Unfinished(ref)
+	return fs.Pending(ref, Finished)
 }
 
-// Unfinished reports whether a connection that has ended has messages in flight.
-func (fs *Flows) Unfinished(ref command.SessionRef) bool {
-	return fs.find(ref, (*Flow).endedLocked) != nil
+// Pending reports whether a connection that has ended has yet to reach a milestone.
+func (fs *Flows) Pending(ref command.SessionRef, m Milestone) bool {
+	return fs.find(ref, m.pendingLocked) != nil
 }
 
-func (f *Flow) endedLocked() bool { return f.finished != nil }
+func (m Milestone) pendingLocked(f *Flow) bool {
+	_, blocking := f.flows.blocking[f]
+	return blocking || m == Finished && f.end != nil
+}
 
 func (f *Flow) endLocked() (first bool) {
-	if first = !f.endedLocked(); first {
-		f.finished = make(chan struct{})
+	if first = f.end == nil; first {
+		f.end = &flowEnd{reached: [...]chan struct{}{make(chan struct{}), make(chan struct{})}}
+		f.flows.blocking[f] = struct{}{}
 	}
 	return first
+}
+
+// Stalled returns the flows that are not Passable, although they had sent all their messages at the previous call. more
+// reports whether any flow that has ended is not Passable.
+func (fs *Flows) Stalled() (stalled []*Flow, more bool) {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	for f := range fs.blocking {
+		if f.end.sent {
+			stalled = append(stalled, f)
+		}
+		f.end.sent = f.unsent.Load() == 0
+	}
+	return stalled, len(fs.blocking) > 0
+}
+
+// Skip makes a flow that has ended Passable. Its messages in flight may then be overtaken (U1).
+func (f *Flow) Skip() {
+	f.flows.mu.Lock()
+	defer f.flows.mu.Unlock()
+	f.skipLocked()
+}
+
+func (f *Flow) skipLocked() {
+	if Passable.pendingLocked(f) {
+		delete(f.flows.blocking, f)
+		close(f.end.reached[Passable])
+	}
 }
 
 func (f *Flow) finish() {
@@ -168,18 +234,19 @@ func (f *Flow) finish() {
 	list := fs.byClient[f.client]
 	if i := slices.Index(list, f); i >= 0 {
 		f.holds.Store(math.MinInt32 / 2) // every later Hold is too late, even if messages are still in flight
-		close(f.finished)
+		f.skipLocked()
+		close(f.end.reached[Finished])
 		if fs.byClient[f.client] = slices.Delete(list, i, i+1); len(list) == 1 {
 			delete(fs.byClient, f.client)
 		}
 	}
 }
 
-// Await waits for the flows that have ended. It reports whether they finished before ctx was done.
-func (fs *Flows) Await(ctx context.Context, ref command.SessionRef) bool {
-	for _, f := range fs.find(ref, (*Flow).endedLocked) {
+// Await waits for the flows that have ended. It reports whether they reached the milestone before ctx was done.
+func (fs *Flows) Await(ctx context.Context, ref command.SessionRef, m Milestone) bool {
+	for _, f := range fs.find(ref, m.pendingLocked) {
 		select {
-		case <-f.finished:
+		case <-f.end.reached[m]:
 		case <-ctx.Done():
 			return false
 		}
@@ -190,6 +257,6 @@ func (fs *Flows) Await(ctx context.Context, ref command.SessionRef) bool {
 // DelayWill reports whether a connection has a will, and messages in flight that the will must follow.
 func (fs *Flows) DelayWill(ref command.SessionRef) bool {
 	return fs.find(ref, func(f *Flow) bool {
-		return f.epoch == ref.Epoch && f.HasWill && (f.endedLocked() || f.holds.Load() > 1)
+		return f.epoch == ref.Epoch && f.HasWill && (Passable.pendingLocked(f) || f.end == nil && f.holds.Load() > 1)
 	}) != nil
 }

@@ -55,7 +55,7 @@ func TestWillAndSuccessorWaitForTheFlow_I4(t *testing.T) {
 			t.Error("the flow does not wait for its message")
 		}
 		time.AfterFunc(time.Second, func() { p1.routed(session.Outcome{}) })
-		if !r.flows.Await(t.Context(), connection(2)) || time.Since(began) != time.Second || r.flows.Unfinished(connection(1)) {
+		if !r.flows.Await(t.Context(), connection(2), Finished) || time.Since(began) != time.Second || r.flows.Pending(connection(1), Passable) {
 			t.Errorf("the wait has ended after %v", time.Since(began))
 		}
 	})
@@ -65,7 +65,7 @@ func TestFlowTakesNoMessageAfterItsTimeLimit_I4(t *testing.T) {
 	withRig(t, newestLevel, func(t *testing.T, r *rig) {
 		p1 := r.send("p1", slow)
 		r.flows.End(connection(1), time.Second)
-		if r.flows.Await(t.Context(), connection(1)); r.flow.Hold() {
+		if r.flows.Await(t.Context(), connection(1), Finished); r.flow.Hold() {
 			t.Error("a message may start after the will and the next connection")
 		}
 		r.flow.Release()

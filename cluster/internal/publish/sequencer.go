@@ -202,7 +202,7 @@ func (s *Sequencer) joinLocked(sp *stripe, topic uint64, m *Message) *strand {
 	if st == nil {
 		st = s.strands.Get().(*strand)
 		st.stripe, st.key, st.flow, sp.strands[key] = sp, key, m.Flow, st
-		st.flow.Hold()
+		st.flow.hold()
 	}
 	st.size++
 	st.last++
@@ -258,5 +258,5 @@ func (st *strand) leaveUnlock() {
 	sp.mu.Unlock()
 	*st = strand{seq: st.seq, confirm: st.confirm}
 	st.seq.strands.Put(st)
-	flow.Release()
+	flow.release()
 }
