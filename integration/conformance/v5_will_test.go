@@ -202,9 +202,10 @@ func TestWillOfANodeAway_v5_MQTT_3_1_2_8(t *testing.T) {
 	sub.subscribe(topic, 1)
 	connect(t, v5, on(nodes[1]), will(topic, "x")).abort()
 	sub.payloads("x")
-	c := connect(t, v5, on(nodes[1]), will(topic, "never", delay(1)), durable)
+	c := connect(t, v5, on(nodes[1]), will(topic, "never", delay(60)), durable)
 	c.abort()
-	connect(t, v5, on(nodes[2]), as(c.id), durable)
+	connect(t, v5, on(nodes[2]), as(c.id), durable).abort()
+	connect(t, v5, on(nodes[0]), as(c.id)) // the end of the session would publish a will that is still pending
 	c = connect(t, v5, on(nodes[2]), will(topic, "late", delay(2)), durable)
 	c.abort()
 	sub.payloads("late")
