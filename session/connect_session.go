@@ -77,7 +77,7 @@ func (c *Conn) attach(cn *mqtt.Connect, ack *mqtt.Connack, arrival Arrival) erro
 		c.params.expiryS = at.ExpiryS
 	}
 	c.params.durable = at.Durable
-	c.params.connectedAt = req.ConnectedAt
+	c.params.connectedAt, c.params.attachedAt = req.ConnectedAt, s.now()
 	if cn.Version == mqtt.V5 && c.params.expiryS != cn.SessionExpiry {
 		ack.HasSessionExpiry, ack.SessionExpiry = true, c.params.expiryS
 	}

@@ -25,6 +25,7 @@ type connParams struct {
 	ref         command.SessionRef
 	incarnation uint64 // of the node, when it attached the session
 	connectedAt int64  // in unix ms
+	attachedAt  int64  // in ns of node.now
 	authMethod  string
 	gate        PublishGate // may be nil
 }

@@ -244,7 +244,7 @@ func (sc *scheduler) push(o *outgoing) (rejected dropReason) {
 		return rejected
 	}
 	switch {
-	case o.fanout != nil && o.msg.Resent && sc.params.connectedAt > o.msg.PublishedAt:
+	case o.fanout != nil && o.msg.LateMS > 0 && time.Duration(sc.now()-sc.params.attachedAt).Milliseconds() < int64(o.msg.LateMS):
 		rejected = dropUncertain // the client may have received it on another node
 	case o.fanout != nil && sc.retained.covers(o.msg):
 		return 0

@@ -2,7 +2,9 @@ package gateway
 
 import (
 	"errors"
+	"math"
 
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/msgtime"
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -37,6 +39,8 @@ const (
 	forwardPicks
 	// forwardQueued means that the message has QoS 0 and also goes to session queues.
 	forwardQueued
+	// forwardStamp means that the moment of routing and Message.LateMS follow. It needs feature level 25.
+	forwardStamp
 )
 
 // appendForward encodes one message of a forward. raw is the result of sender.encodedFor.
@@ -54,7 +58,13 @@ func appendForward(b []byte, o *outgoing, raw []byte, plain bool, picks []*route
 	if o.Plan.QueuesQoS0() {
 		flags |= forwardQueued
 	}
+	if o.routedAt != 0 {
+		flags |= forwardStamp
+	}
 	b = wire.Uint(wire.Bytes(b, o.Tenant), flags)
+	if o.routedAt != 0 {
+		b = wire.Uint(wire.Uint(b, uint64(o.routedAt)), uint64(o.LateMS))
+	}
 	if o.origin.Shard != 0 {
 		b = wire.Uint(b, uint64(o.origin.Shard))
 		b = wire.Uint(b, o.origin.Seq)
@@ -77,6 +87,9 @@ type forwarded struct {
 	origin command.OriginKey
 	picks  []sharePick
 	raw    []byte
+
+	routedAt msgtime.Stamp
+	lateMS   int64 // at routedAt
 }
 
 type sharePick struct{ name, filter string }
@@ -86,6 +99,9 @@ func readForwarded(d *wire.Dec, f *forwarded) {
 	flags := d.Uint()
 	f.plain, f.queued = flags&forwardPlain != 0, flags&forwardQueued != 0
 	f.origin, f.picks = command.OriginKey{}, f.picks[:0]
+	if f.routedAt, f.lateMS = 0, 0; flags&forwardStamp != 0 {
+		f.routedAt, f.lateMS = msgtime.Stamp(d.Uint()), int64(d.Uint())
+	}
 	if flags&forwardOrigin != 0 {
 		f.origin = command.OriginKey{Shard: uint32(d.Uint()), Seq: d.Uint(), Low: d.Uint()}
 	}
@@ -107,3 +123,6 @@ func sealForward(targetInc uint64) func(command.BatchHeader, *lane.Batch) []byte
 		return append(out, b.Body...)
 	}
 }
+
+// lateMS converts a time in ms to Message.LateMS.
+func lateMS(ms int64) uint16 { return uint16(min(ms, math.MaxUint16)) }

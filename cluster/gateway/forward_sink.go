@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/msgtime"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
@@ -15,6 +16,8 @@ type forwardSink struct {
 	// payload attaches the payload that the source uploaded before the message. It may be nil if no payloads
 	// are transferred separately.
 	payload func(from string, inc uint64, m *command.Message) bool
+	// stampOf is group.Set.StampOf. It may be nil if no forward has a stamp.
+	stampOf func(node string) msgtime.Stamp
 
 	mu      sync.Mutex
 	sources map[string]*forwardSource
@@ -54,6 +57,7 @@ func (s *forwardSink) handle(from string, frame []byte) error {
 		return err
 	}
 	var f forwarded
+	var now msgtime.Stamp
 	for len(d.B) > 0 {
 		readForwarded(&d, &f)
 		if d.Bad {
@@ -70,6 +74,12 @@ func (s *forwardSink) handle(from string, frame []byte) error {
 		}
 		if !complete {
 			return wire.ErrMalformed // the source uploads every part first, so the upload must have expired
+		}
+		if f.routedAt != 0 {
+			if now == 0 {
+				now = s.stampOf(from)
+			}
+			m.LateMS = lateMS(f.lateMS + now.Since(f.routedAt))
 		}
 		s.deliver(&f, &m)
 	}

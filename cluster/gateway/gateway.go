@@ -133,7 +133,7 @@ func New(p Parts, cfg session.Config, reg prometheus.Registerer) *Gateway {
 	gw.forwards.Store(&map[string]*forwardTarget{})
 	gw.sequencer, gw.flows, gw.keyed = publish.NewSequencer(sequencerNode{gw}), publish.NewFlows(), newKeyedRoutes(gw)
 	gw.sink = newForwardSink(gw.Incarnation.Load, gw.deliverLocal)
-	gw.sink.payload = gw.payloads.Claim
+	gw.sink.payload, gw.sink.stampOf = gw.payloads.Claim, gw.groups.StampOf
 	cfg.Spool, cfg.Lack = gw.payloads.NewFile, gw.lack
 	gw.recorder = recording.New(gw.Journal)
 	cfg.Recorder = gw.recorder

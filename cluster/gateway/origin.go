@@ -3,6 +3,7 @@ package gateway
 import (
 	"cmp"
 	"context"
+	"math"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/publish"
@@ -60,6 +61,9 @@ func (gw *Gateway) routeOrigin(ctx context.Context, o *state.Originated, out out
 		o.Message.Content = gw.payloads.Content(o.Shard, &o.Message)
 	}
 	m := &o.Message
+	if o.Resent {
+		m.LateMS = gw.ageOf(o)
+	}
 	out.gw, out.subscribers = gw, gw.subscribersOf(o.Tenant, m.Topic, nil)
 	gw.completeOrigin(o, out.origin, out.match)
 	out.Message = publish.Message{Message: m, Tenant: o.Tenant, Plan: gw.planOrigin(o, out.match)}
@@ -74,6 +78,16 @@ func (gw *Gateway) routeOrigin(ctx context.Context, o *state.Originated, out out
 		out.relayedBy = ownSlots(out.routing, o.Shard)
 	}
 	gw.start(ctx, &out, 0, gw.recordOrigin(o, done))
+}
+
+// ageOf returns Message.LateMS for an originated message that an earlier attempt may have delivered.
+func (gw *Gateway) ageOf(o *state.Originated) uint16 {
+	if r := gw.groups.Replica(o.Shard); r != nil {
+		if now, ok := r.MessageNow(); ok {
+			return lateMS(max(1, now-o.At))
+		}
+	}
+	return math.MaxUint16
 }
 
 // planOrigin plans an originated message, which no limit can refuse.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/lookup"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/msgtime"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/publish"
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
@@ -22,6 +23,8 @@ type outgoing struct {
 	subscribers
 	gw  *Gateway
 	raw []byte
+	// routedAt is set in the copy of a sender that forwards a QoS 0 message.
+	routedAt msgtime.Stamp
 
 	// The other fields are for originated messages.
 	origin    command.OriginKey

@@ -39,6 +39,9 @@ func (s *sender) toNodes(targets publish.Targets) {
 			s.drop("share_unreached")
 		}
 	}
+	if s.QoS == 0 && (len(hops) > 1 || s.LateMS > 0) { // a subscriber may move to a node that gets it later
+		s.routedAt = s.gw.groups.Stamp()
+	}
 	for _, h := range hops {
 		here := h.node == s.gw.NodeID
 		if !here && s.forward(h) {
@@ -124,7 +127,7 @@ const routeSpread = time.Second
 // mayHavePickedAnother reports whether an earlier attempt may have given a message to a member on another node. While
 // the members stay the same, every attempt picks the same node, which discards the second copy.
 func (gw *Gateway) mayHavePickedAnother(m *command.Message) bool {
-	return m.Resent && gw.routes.Table.MembersChangedWithin(time.Duration(max(gw.Now()-m.PublishedAt, 0))*time.Millisecond+routeSpread)
+	return m.LateMS > 0 && gw.routes.Table.MembersChangedWithin(time.Duration(m.LateMS)*time.Millisecond+routeSpread)
 }
 
 // pickAnother offers the message to the other nodes of a shared subscription.

@@ -106,9 +106,27 @@ func (c *messageClock) readClocks() {
 		nodes = append(nodes, a.Node)
 	}
 	for _, node := range nodes {
-		if c.gs.clocks.Begin(node) {
-			c.gs.Go(func() { c.gs.readClocksOf(node) })
-		}
+		c.gs.renewClocksOf(node)
+	}
+}
+
+// Stamp returns the present moment of this process, or 0 while some node could not use it.
+func (gs *Set) Stamp() msgtime.Stamp {
+	if gs.View().FeatureLevel < local.FeatureMessageTime {
+		return 0
+	}
+	return gs.clocks.Stamp()
+}
+
+// StampOf returns a moment that the process of a node has reached, or 0 if none is known yet. It does not block.
+func (gs *Set) StampOf(node string) msgtime.Stamp {
+	gs.renewClocksOf(node)
+	return gs.clocks.StampOf(node)
+}
+
+func (gs *Set) renewClocksOf(node string) {
+	if gs.clocks.Begin(node) {
+		gs.Go(func() { gs.readClocksOf(node) })
 	}
 }
 

@@ -46,7 +46,7 @@ func (routeRecorder) MayRoute() bool      { return true }
 func (routeRecorder) Go(fn func())        { go fn() }
 
 func (n routeRecorder) RouteOrigin(_ context.Context, o *state.Originated, _ command.OriginKey, _ uint64, done func(session.Outcome)) {
-	n.routed <- routeCall{o.Seq, o.Message.Resent, done}
+	n.routed <- routeCall{o.Seq, o.Resent, done}
 }
 
 type fixedOrigins []state.Originated

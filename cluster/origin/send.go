@@ -3,7 +3,6 @@ package origin
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"time"
 
@@ -51,10 +50,7 @@ func (p *Pump) send(ctx context.Context, o *state.Originated) bool {
 	}
 	inc := p.inc
 	if o.Command == nil {
-		o.Message.Resent, p.tried = o.AtMostOnce && (o.Seq <= p.tried || key.Shard != p.shard), max(p.tried, o.Seq)
-		if m := &o.Message; o.Will && m.QoS == 0 && m.PublishedAt == 0 { // a resend needs its time, with which its ID begins
-			m.PublishedAt = int64(binary.BigEndian.Uint64(m.ID[:]) >> 16)
-		}
+		o.Resent, p.tried = o.AtMostOnce && (o.Seq <= p.tried || key.Shard != p.shard), max(p.tried, o.Seq)
 		if o.Flags&command.Relay != 0 {
 			p.finishOtherRoute(ctx, o)
 		}

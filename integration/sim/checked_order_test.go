@@ -179,6 +179,7 @@ func TestQoS0KeepsItsOrderAcrossConnections_I4(t *testing.T) {
 func TestLeaderChangeRepeatsNoQoS0_I3_I16(t *testing.T) {
 	inCheckedScene(t, 1, func(s *checkedScene) {
 		const pool = "$share/pool/state/#"
+		s.source.skew.Store(int64(time.Hour))
 		app, worker, p := s.watcher("app", "state/#", true), s.watcher("first", pool, true), s.device(0)
 		s.join(s.watcher("unreachable", "state/#", true), s.gateway)
 		s.join(worker, s.source)
@@ -193,6 +194,27 @@ func TestLeaderChangeRepeatsNoQoS0_I3_I16(t *testing.T) {
 		s.w.leads(s.t, 1, s.other)
 		time.Sleep(8 * time.Second)
 	})
+}
+
+// The subscribers receive a message, and move to a node to which a stalled link has yet to carry it.
+func TestStalledForwardRepeatsNoQoS0_I3(t *testing.T) {
+	for _, retain := range []bool{false, true} {
+		inCheckedScene(t, 0, func(s *checkedScene) {
+			moving, resident, p := s.watcher("moving", "state/#", false), s.watcher("resident", "state/#", true), s.device(0)
+			p.retain, moving.forgets = retain, true
+			s.join(resident, s.gateway)
+			s.join(moving, s.other)
+			mc := s.open(p.client, s.source)
+			p.emit(mc, 1)
+			time.Sleep(time.Second)
+			time.AfterFunc(450*time.Millisecond, s.w.failLink(s.source, s.gateway, false))
+			p.emit(mc, 1)
+			time.Sleep(50 * time.Millisecond)
+			s.open(moving.client, s.gateway)
+			time.Sleep(3 * time.Second)
+			s.await(resident, 2)
+		})
+	}
 }
 
 func TestNewSubscriberSeesNoOlderValue_I4(t *testing.T) {

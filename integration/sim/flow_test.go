@@ -114,7 +114,9 @@ func TestLostSubscriberDelaysNoWillAndNoSuccessor(t *testing.T) {
 			time.Sleep(2 * time.Second)
 			s.send(old, uint16(c.qos), "value", c.qos, c.retain)
 			time.Sleep(10 * time.Millisecond)
-			old.Abort()
+			if old.Abort(); c.qos > 0 {
+				time.Sleep(time.Second) // a closed connection waits that long for its acknowledgements
+			}
 			s.expect(s.sub, "value", "offline")
 			for _, m := range []*machine{s.other, s.other, s.source} {
 				s.within(time.Second, "a visit", func() {

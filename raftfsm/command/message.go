@@ -38,7 +38,7 @@ type Message struct {
 	// Place is where a consumer group has read the message. It needs feature level 20.
 	Place StreamPlace
 	// Version orders the relayed messages of a topic, and is 0 for others. The topic's shard assigns it. It needs
-	// feature level 25, as do Early and Resent.
+	// feature level 25, as does Early.
 	Version uint64
 	// Identify marks the copy in the inbox of a member that is to be told ID and Publisher.
 	Identify bool
@@ -50,8 +50,8 @@ type Message struct {
 	// of this delivery, or 0 if the queue counts none. Both need feature level 20.
 	Job     bool
 	Attempt uint32
-	// Resent marks a QoS 0 message that an earlier attempt may have delivered.
-	Resent bool
+	// LateMS is how long ago another node may have delivered this QoS 0 message. It is not encoded.
+	LateMS uint16
 	// ViaShard sends a QoS 0 message through the shard of its topic, even if it is not retained. AfterDirect makes it
 	// wait for the connection's earlier ones on the topic, as the gateway does in any case. Neither is part of the encoding.
 	ViaShard, AfterDirect bool

@@ -67,7 +67,7 @@ const (
 	// OnlyStreams marks an expired message. It limits ToShares to streams and, from feature level 20, to dead letters.
 	OnlyStreams PublishFlags = 1 << 15
 	// Direct marks a relayed QoS 0 message that enters no session queue. The relaying shard sets it and Deferred from
-	// feature level 25. Its records use the bits 16 to 18 for other purposes.
+	// feature level 25. Its records use the bits 16 to 18 and 22 for other purposes.
 	Direct PublishFlags = 1 << 19
 	// Deferred marks a relayed message that its shard has not queued for its own subscribers, because it would have
 	// overtaken an earlier one. The leader routes it to that shard as to any other.

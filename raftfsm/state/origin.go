@@ -18,6 +18,7 @@ type originated struct {
 	msg      *message           // nil for a command without one
 	cmd      []byte             // encoded, without message and origin key; nil for a message
 	source   *command.OriginKey // of a relayed message that a shard has handed over
+	at       int64              // see Originated.At
 	hashed   uint64             // the hash that the digest contains
 	flags    command.PublishFlags
 	will     bool
@@ -72,6 +73,9 @@ func (s *Shard) originate(ss *session, m *message, isWill bool) {
 }
 
 func (s *Shard) addOrigin(o *originated) {
+	if !o.inStore && o.cmd == nil {
+		o.at = s.messageTime
+	}
 	if o.msg != nil {
 		o.msg.refs++
 		s.msgs.holdBody(o.msg.large)
@@ -298,15 +302,19 @@ const (
 	originCommand = 1 << 16 // the command follows the user name
 	originMessage = 1 << 17 // it carries a message
 	originSource  = 1 << 18 // the shard and sequence number of the source follow the user name
+	originAt      = 1 << 22 // the message time of its creation follows the source; from format 17
 )
 
 // append writes the record: flags, will, expiry, tenant, client id (or filter), user
-// name, the source or the command if there is one, and the message up to the end.
+// name, the source, the time and the command if it has them, and the message up to the end.
 func (o *originated) append(dst []byte) []byte {
 	flags := uint64(o.flags)
 	var expiresAt int64
 	if o.source != nil {
 		flags |= originSource
+	}
+	if o.at != 0 {
+		flags |= originAt
 	}
 	if o.cmd != nil {
 		flags |= originCommand
@@ -323,6 +331,9 @@ func (o *originated) append(dst []byte) []byte {
 	if o.source != nil {
 		dst = putUvarint(putUvarint(dst, uint64(o.source.Shard)), o.source.Seq)
 	}
+	if o.at != 0 {
+		dst = putUvarint(dst, uint64(o.at))
+	}
 	if o.cmd != nil {
 		dst = putBlob(dst, o.cmd)
 	}
@@ -338,13 +349,16 @@ func (s *Shard) loadOrigin(k, v []byte) error {
 	}
 	r := recordReader{b: v}
 	flags := r.uint()
-	o := &originated{seq: beUint64(k[1:]), flags: command.PublishFlags(flags &^ (originCommand | originMessage | originSource))}
+	o := &originated{seq: beUint64(k[1:]), flags: command.PublishFlags(flags &^ (originCommand | originMessage | originSource | originAt))}
 	o.will, o.inStore = r.flag(), true
 	expiresAt := r.int()
 	o.key = command.SessionKey{Tenant: r.string(), ClientID: r.string()}
 	o.username = r.string()
 	if flags&originSource != 0 {
 		o.source = &command.OriginKey{Shard: r.u32(), Seq: r.uint()}
+	}
+	if flags&originAt != 0 {
+		o.at = r.int()
 	}
 	if flags&originCommand != 0 {
 		o.cmd = slices.Clone(r.blob())

@@ -175,15 +175,15 @@ func (s *Shard) Origins(after uint64, limit int) []Originated {
 		}
 		if !o.done {
 			out = append(out, o.view(s.messageNow()))
-			out[len(out)-1].Shard = s.originShard(o.seq)
+			out[len(out)-1].Shard, out[len(out)-1].At = s.originShard(o.seq), o.at
 		}
 	}
-	clock, level := s.messageNow(), s.settings.FeatureLevel
+	clock := s.messageNow()
 	s.mu.RUnlock()
 	for i := range out {
 		o := &out[i]
 		o.finish(clock)
-		o.AtMostOnce = level >= levelDirectQoS0 && o.Command == nil && o.Message.QoS == 0 && o.Flags&(command.HandOver|command.ToRetained) == 0
+		o.AtMostOnce = o.At != 0 && o.Message.QoS == 0 && o.Flags&(command.HandOver|command.ToRetained) == 0
 	}
 	return out
 }

@@ -124,8 +124,10 @@ type Originated struct {
 	// ExpiresAt is a message time in unix ms, 0 for never.
 	ExpiresAt int64
 	Will      bool
-	// AtMostOnce means that every attempt after the first must set Message.Resent.
-	AtMostOnce bool
+	// At is the message time at which the shard originated the message, or 0 below feature level 25.
+	At int64
+	// AtMostOnce means that every attempt after the first must set Resent.
+	AtMostOnce, Resent bool
 	// Grant is that of a will whose client had one.
 	Grant *command.WillGrant
 
