@@ -9,6 +9,9 @@ import (
 // levelFenceUnstored is the feature level from which fencesUnstored applies.
 const levelFenceUnstored = 24
 
+// levelLateValues is the feature level from which admitLate recognizes the values that it has admitted.
+const levelLateValues = 25
+
 // stampWill adds the connection's epoch to a retained will. An MQTT-SN will gets it from fireWill, because
 // later connections reuse its bytes.
 func (s *Shard) stampWill(ss *session, c *command.Connect) {
@@ -44,17 +47,25 @@ func (s *Shard) admitEpoch(p *command.Publish, m *command.Message) bool {
 		return false
 	}
 	if m.QoS == 0 && p.Flags&command.Relay != 0 {
-		return s.retained.takeAuthor(client, p.Epoch, s.clock) || !s.mayBeFromSuccessor(client, m.Topic)
+		return s.retained.takeAuthor(client, p.Epoch, s.clock) || s.admitLate(client, p.Epoch, m.Topic)
 	}
 	return m.QoS == 0 || s.retained.takeAuthor(client, p.Epoch, s.clock) // no later connection resends QoS 0
 }
 
-// mayBeFromSuccessor reports whether the value of a topic may come from the client's latest connection.
-func (s *Shard) mayBeFromSuccessor(client command.SessionKey, topic []byte) bool {
-	t := s.tenantOf(client.Tenant)
-	if t == nil {
-		return false
+// admitLate reports whether a QoS 0 message of a replaced connection may be retained. It may unless the topic's value can
+// come from the client's latest connection. An author holds the ID of the last admitted message in place of an epoch, so
+// that the connection's own value does not count.
+func (s *Shard) admitLate(client command.SessionKey, epoch uint64, topic []byte) bool {
+	late := client
+	late.ClientID += "\xff\xff" + strconv.FormatUint(fold(recordHash(keyAuthor, topic), epoch), 36)
+	if t := s.tenantOf(client.Tenant); t != nil {
+		r, own := t.findRetained(string(topic)), s.retained.authors.byKey[late]
+		if r != nil && r.storedAt >= s.retained.authors.byKey[client].seen && (own == nil || own.epoch != r.id) {
+			return false
+		}
 	}
-	r := t.findRetained(string(topic))
-	return r != nil && r.storedAt >= s.retained.authors.byKey[client].seen
+	if s.settings.FeatureLevel >= levelLateValues {
+		s.retained.takeAuthor(late, s.lastMsg+1, s.clock)
+	}
+	return true
 }
