@@ -49,9 +49,32 @@ func TestMessageTimeSampleIsWritten(t *testing.T) {
 	retainDated(t, n[0], "dated/snapshot")
 	forceSnapshots(t, o)
 	o.run(t, "cluster", "backup", absolute(t, dir, "cluster.backup"))
+	o.run(t, "settings", "set", "inbox.qos0_retained", "true")
 	retainDated(t, n[0], "dated/log")
+	o.run(t, "settings", "set", "inbox.qos0_retained", "false")
+	leavePending(t, o)
 	o.c.KillAll(t)
 	check(t, pack(filepath.Join(dir, "cluster.tar.gz"), o.c.Dir, "n1", "n2", "n3"))
+}
+
+// leavePending lets a client disconnect while its retained messages wait for a frozen node.
+func leavePending(t *testing.T, o *operator) {
+	t.Helper()
+	n := o.c.Nodes
+	reader, d := connect(t, n[1], "pending-reader"), connect(t, n[0], "pending")
+	reader.subscribe(t, "pending", 1)
+	check(t, reader.Close())
+	connect(t, n[2], "pending-watcher").subscribe(t, "pending", 0)
+	d.subscribe(t, "pending", 0)
+	for group := range 3 {
+		o.run(t, "group", "transfer", strconv.Itoa(group), "--to", n[0].ID)
+	}
+	check(t, n[2].Pause())
+	check(t, d.Write(&mqtt.Publish{Topic: []byte("pending"), Payload: []byte("direct"), Retain: true}))
+	check(t, d.Write(&mqtt.Publish{Topic: []byte("pending"), Payload: []byte("deferred"), Retain: true, QoS: 1, PacketID: 1}))
+	d.wait(t, 1)
+	check(t, d.Close())
+	harness.Pause(t.Context(), 2*time.Second) // the Disconnect commits, and the node is not down yet
 }
 
 // expectAged checks that count queued and retained messages have aged by the time since the sample was written.
@@ -82,6 +105,9 @@ func TestStoredMessageTimeContinues(t *testing.T) {
 	n.Use(harness.Binary(t))
 	o.c.StartAll(t)
 	expectAged(t, n, 2)
+	if m := connect(t, n, "pending-reader").wait(t, 1)[0]; string(m.Payload) != "deferred" {
+		t.Errorf("got %q, want the message that its shard had yet to route", m.Payload)
+	}
 }
 
 func TestRestoredMessageTimeContinues(t *testing.T) {
