@@ -121,7 +121,6 @@ func (gw *Gateway) awaitConnack(ctx context.Context, c *command.Connect, res *co
 			<-p.tried
 		}
 	}
-	gate.deferWill(ref)
 	return nil
 }
 
@@ -170,7 +169,7 @@ func (gw *Gateway) disconnect(ref command.SessionRef, info session.DisconnectInf
 	case cmd.Unfinished:
 		propose()
 	default: // below local.FeatureUnfinished it waits briefly, because a crash meanwhile would publish a false will
-		gw.afterFlow(ref, publish.Passable, flowPatience, propose)
+		gw.afterFlow(ref, publish.Passable, flowPatience/4, propose)
 	}
 }
 

@@ -25,7 +25,7 @@
 //
 // KeepLeases and WatchTakeovers each run on one goroutine, and so does each forward lane. Short-lived
 // goroutines transfer large payloads, answer a fetch, poll a shard, check for takeovers, wait for the
-// messages of a closed connection, or delay a PUBREC.
+// messages of a closed connection, watch for flows that stall, or delay a PUBREC.
 // Most work runs on the goroutines of connections, lanes and state machines.
 //
 // # Locks

@@ -87,10 +87,8 @@ func (k *keyedRoutes) charge(m *publish.Message, size int, done func(session.Out
 	publisher := lookup.Publisher{Tenant: m.Tenant, ClientID: m.Publisher}
 	charged := queuedOverhead + size + int(min(m.Body.Size, lookup.PublisherBytes))
 	k.budget.Charge(publisher, charged)
-	m.Flow.Hold() // a will that skipped the lookup would overtake the message for every subscriber
 	return func(out session.Outcome) {
 		done(out)
-		m.Flow.Release()
 		k.budget.Release(publisher, charged)
 	}
 }

@@ -60,6 +60,8 @@ func (gw *Gateway) start(ctx context.Context, o *outgoing, limit time.Duration, 
 	case o.Plan.Source() != publish.Client: // the pump bounds its messages
 		size = 0
 	case o.partial && !o.Plan.Stores(), gw.sequencer.LooksUp(o.Tenant, o.Topic):
+		q.held = q.Flow // a will that did not wait for the lookup would overtake the message for every subscriber
+		q.held.Hold()
 		if size, done = 0, gw.keyed.charge(&q.Message, size, done); o.QoS == 0 {
 			limit = 0 // it would outlast its charge
 		}
@@ -88,7 +90,8 @@ func (o *outgoing) drop(reason string) { o.gw.dropMessage(o.Tenant, o.Message.Me
 // queuedMessage is a message in the queue of its topic. It owns its bytes.
 type queuedMessage struct {
 	outgoing
-	toStore []byte // the encoded message for the shard of its topic
+	toStore []byte        // the encoded message for the shard of its topic
+	held    *publish.Flow // has a Hold until the message is routed or abandoned; may be nil
 }
 
 var _ publish.Sender = (*queuedMessage)(nil)
@@ -189,6 +192,7 @@ func (q *queuedMessage) Route(stored publish.Stored, found publish.Routes, done 
 	case !q.gw.Serves():
 		q.Abandon(stored)
 		done(session.Outcome{Err: local.ErrLeaseLost})
+		return true
 	case s.partial:
 		return false
 	case stored.Path == publish.Relay:
@@ -196,11 +200,13 @@ func (q *queuedMessage) Route(stored publish.Stored, found publish.Routes, done 
 	default:
 		s.route()
 	}
+	q.held.Release()
 	return true
 }
 
 // Abandon implements publish.Sender.
 func (q *queuedMessage) Abandon(stored publish.Stored) {
+	q.held.Release()
 	if stored.Path == 0 && q.Plan.Stores() {
 		payload.DropUnused(q.topicLane(), q.toStore)
 	}

@@ -31,10 +31,8 @@ type predecessor struct {
 	key   command.SessionKey
 	owner command.Owner
 	tried chan struct{} // closed when the CONNACK need wait no longer
-	done  chan struct{} // closed when err is set
+	done  chan struct{} // closed when err is set, and the connection's messages delay no successor
 	err   error
-	// passable is closed when the connection's flow is publish.Passable, or its node has stopped replying (U1).
-	passable chan struct{}
 }
 
 // replace starts to fence the connections that the result of a Connect names.
@@ -53,12 +51,14 @@ func (g *publishGate) replace(key command.SessionKey, res *command.Result) {
 }
 
 func (gw *Gateway) startFence(key command.SessionKey, owner command.Owner, confirmed func()) *predecessor {
-	p := &predecessor{gw: gw, key: key, owner: owner, tried: make(chan struct{}), done: make(chan struct{}), passable: make(chan struct{})}
+	p := &predecessor{gw: gw, key: key, owner: owner, tried: make(chan struct{}), done: make(chan struct{})}
 	gw.Go(func() {
 		tried := sync.OnceFunc(func() { close(p.tried) })
-		defer tried()
-		pass := sync.OnceFunc(func() { close(p.passable) })
-		defer pass()
+		done := sync.OnceFunc(func() {
+			close(p.done)
+			tried()
+		})
+		defer done()
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(gw.Ctx, closePatience)
 		defer cancel()
@@ -67,12 +67,10 @@ func (gw *Gateway) startFence(key command.SessionKey, owner command.Owner, confi
 			tried()
 			unfinished, p.err = p.fence(gw.Ctx)
 		}
-		close(p.done)
-		defer time.AfterFunc(flowPatience, tried).Stop()
+		defer time.AfterFunc(flowPatience-time.Since(began), done).Stop()
 		for len(unfinished) > 0 {
 			if d := (wire.Dec{B: unfinished}); d.Bool() {
-				pass()
-				tried()
+				done()
 			}
 			if local.Sleep(gw.Ctx, time.Since(began)/8) != nil {
 				return
@@ -85,8 +83,6 @@ func (gw *Gateway) startFence(key command.SessionKey, owner command.Owner, confi
 	})
 	return p
 }
-
-func (p *predecessor) isPassable() bool { return isClosed(p.passable) }
 
 // isGone reports whether the process of a connection has lost its node lease. A process of which this node has
 // not heard yet is not gone.

@@ -30,8 +30,7 @@ type publishGate struct {
 	shard   uint32
 	durable bool
 	client  publish.Connection
-	flow    *publish.Flow   // nil before the first publish
-	early   *earlyPublishes // nil unless the flow has begun before its predecessors were finished
+	flow    *publish.Flow // nil before the first publish
 	// releases are the retained QoS 2 messages of earlier connections that were still in flight at the CONNACK.
 	releases []uint64
 }
@@ -74,7 +73,7 @@ func (g *publishGate) olderValue(ref command.SessionRef, m *command.Message) <-c
 // Pass implements session.PublishGate.
 func (g *publishGate) Pass(ctx context.Context, ref command.SessionRef, m *command.Message) error {
 	gw := g.gw
-	if g.flow != nil && g.early.admits(m) && g.willBefore(m) < 0 && !g.followsRelease(m) && g.olderValue(ref, m) == nil &&
+	if g.flow != nil && g.willBefore(m) < 0 && !g.followsRelease(m) && g.olderValue(ref, m) == nil &&
 		(!g.needsOwner(m) || gw.MayRoute() && g.lapses == gw.demand.lapses.Load()) {
 		return nil
 	}
@@ -106,16 +105,8 @@ func (g *publishGate) wait(ctx context.Context, ref command.SessionRef, m *comma
 			return err
 		}
 	}
-	if g.flow == nil {
-		g.open(ref)
-	}
-	if !g.early.admits(m) {
-		select {
-		case <-g.early.started: // every flow finishes within a node lease
-			g.early = nil
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
+	if g.flow == nil && !g.open(ctx, ref) {
+		return context.Cause(ctx)
 	}
 	for older := g.olderValue(ref, m); older != nil; older = g.olderValue(ref, m) {
 		select {

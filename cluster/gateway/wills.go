@@ -16,6 +16,9 @@ import (
 // their topics wait, so that an unreachable subscriber of a will does not lock the client out.
 const willPatience = 2 * time.Second
 
+// storedPatience replaces willPatience for a will that the shard of its topic has.
+const storedPatience = 250 * time.Millisecond
+
 // pendingWill is a will that has not reached all its subscribers.
 type pendingWill struct {
 	seq   uint64
@@ -25,7 +28,7 @@ type pendingWill struct {
 }
 
 // awaitWills waits for a client's wills up to the origin sequence last, and returns those that are still in
-// flight after willPatience, or after flowPatience if they are stored.
+// flight after willPatience, or after storedPatience if they are stored.
 func (gw *Gateway) awaitWills(ctx context.Context, shard uint32, ref command.SessionRef, last uint64) ([]pendingWill, error) {
 	if last == 0 {
 		return nil, nil
@@ -73,7 +76,7 @@ func (gw *Gateway) answerWills(ctx context.Context, d *wire.Dec) (resp []byte, e
 	}
 	for end := time.Now().Add(time.Duration(ms) * time.Millisecond); len(wills) > 0; {
 		w := wills[0]
-		brief, cancel := context.WithTimeout(ctx, min(flowPatience, time.Until(end)))
+		brief, cancel := context.WithTimeout(ctx, min(storedPatience, time.Until(end)))
 		err := l.Origins.WaitOne(brief, w.Seq)
 		late := brief.Err() != nil && ctx.Err() == nil
 		cancel()

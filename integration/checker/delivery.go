@@ -260,7 +260,7 @@ func (w *walker) overtaken(ci int32, p *publish, later, d *Event, how string) {
 	switch {
 	case p.overtakenBy(q):
 		w.r.exempt(publisherAtFault)
-	case !p.will && p.Conn != q.Conn && !p.again && p.answeredAt() > q.T && (p.QoS > 0 || x.stranded(p.Event, d)):
+	case !p.will && p.Conn != q.Conn && !p.again && p.answeredAt() > q.T && x.stranded(p.Event, d):
 		w.r.exempt(noAnswer) // the publisher abandoned it on an earlier connection
 	case x.era(p.T) != x.era(d.T) && x.undone(p.T, p.answeredAt()):
 		w.r.exempt(restored)

@@ -81,7 +81,7 @@ func qos0OrderCases() []borderCase {
 	return []borderCase{
 		{"I4", "the next connection overtakes QoS 0", swapped(0)},
 		{"I4", "the next connection overtakes unanswered QoS 1", swapped(1)},
-		{"I4", "the next connection overtakes a healthy node", swapped(0).outage("crash", "n2", 9, 30)},
+		{"U1", "the next connection overtakes during a failover", swapped(0).outage("crash", "n2", 9, 30)},
 		{"U1", "the next connection overtakes a node that is cut off", swapped(0).outage("isolate", "n1", 9, 30)},
 		{"I4", "an older value follows the retained message", joined(2, 1)},
 		{"D4", "the same value follows the retained message", joined(2, 2)},
@@ -99,7 +99,7 @@ func qos0WillCases() []borderCase {
 	return []borderCase{
 		{"ok", "a plain will follows QoS 0", died(0, 29)},
 		{"I4", "a plain will overtakes QoS 0", died(0, 31)},
-		{"I4", "a plain will overtakes a healthy node", died(0, 31).outage("crash", "n2", 19, 40)},
+		{"U1", "a plain will overtakes during a failover", died(0, 31).outage("crash", "n2", 19, 40)},
 		{"U1", "a plain will overtakes a node that is cut off", died(0, 31).outage("isolate", "n1", 19, 40)},
 		{"ok", "a plain QoS 0 will overtakes queued QoS 1", died(1, 31)},
 	}

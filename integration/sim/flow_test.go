@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -32,23 +33,64 @@ func TestNextConnectionFollowsAQoS0Will_I4(t *testing.T) {
 	})
 }
 
-// The first visit's message is held up. The later visits connect promptly, lose nothing and overtake nothing.
+// The first visit's message is held up. The later visits lose nothing and overtake nothing.
 func TestShortVisitsFollowEachOther_I4(t *testing.T) {
 	inRelayScene(t, func(s *relayScene) {
-		id, release := s.nameIn(2, "device"), clustertest.HoldLane(s.w.running(s.gateway), 1)
+		id := s.nameIn(2, "device")
+		time.AfterFunc(900*time.Millisecond, clustertest.HoldLane(s.w.running(s.gateway), 1))
 		for i, m := range []*machine{s.gateway, s.other, s.other, s.source} {
-			s.within(500*time.Millisecond, "a visit", func() {
-				c := s.dial(m, id, 0)
-				s.send(c, 0, fmt.Sprint(i), 0, i%2 == 0)
-				_ = c.Disconnect(s.t.Context(), mqtt.NormalDisconnection)
-				time.Sleep(50 * time.Millisecond)
-			})
+			s.visit(m, id, func(c *packetLog) { s.send(c, 0, fmt.Sprint(i), 0, i%2 == 0) })
 		}
-		s.expect(s.sub)
-		release()
-		time.Sleep(time.Second)
 		s.expect(s.sub, "0", "1", "2", "3")
 		s.expect(s.subscriber("reader", 0), "2")
+	})
+}
+
+// visit connects, publishes and disconnects.
+func (s *relayScene) visit(m *machine, id string, publish func(*packetLog)) {
+	c := s.dial(m, id, 0)
+	publish(c)
+	_ = c.Disconnect(s.t.Context(), mqtt.NormalDisconnection)
+	time.Sleep(50 * time.Millisecond)
+}
+
+// One subscriber is behind a broken link, and no node has failed. The other one gets everything, and soon.
+func TestBrokenLinkDelaysWillsAndVisitsOnlyBriefly(t *testing.T) {
+	inRelayScene(t, func(s *relayScene) {
+		clustertest.Subscribe(s.t, s.dial(s.gateway, s.nameIn(2, "far"), 0).Client, s.topic, 0)
+		dying := s.dialWith(s.source, mqttc.Options{ClientID: s.nameIn(1, "dying"), Will: &mqtt.Will{Topic: s.topic, Payload: []byte("offline")}})
+		defer s.w.failLink(s.source, s.gateway, false)()
+		s.send(dying, 0, "value", 0, false)
+		s.expect(s.sub, "value")
+		dying.Abort()
+		time.Sleep(time.Second)
+		s.expect(s.sub, "offline")
+		burst := slices.Repeat([]string{"x"}, 200)
+		for range 3 {
+			s.visit(s.source, s.nameIn(1, "device"), func(c *packetLog) {
+				for _, payload := range burst {
+					s.send(c, 0, payload, 0, false)
+				}
+			})
+			s.expect(s.sub, burst...)
+		}
+	})
+}
+
+// The values of a connection reach their shard after the client's next connection has written to another topic there.
+func TestLateQoS0ValuesReplaceEachOther_I13(t *testing.T) {
+	inRelayScene(t, func(s *relayScene) {
+		id, release := s.nameIn(2, "device"), clustertest.HoldLane(s.w.running(s.gateway), 1)
+		s.visit(s.gateway, id, func(c *packetLog) {
+			s.send(c, 0, "opening", 0, true)
+			s.send(c, 0, "open", 0, true)
+		})
+		status := *s
+		status.topic = s.nameIn(1, "status")
+		s.visit(s.other, id, func(c *packetLog) { status.send(c, 0, "online", 0, true) })
+		release()
+		s.expect(s.sub, "opening", "open")
+		s.expect(s.subscriber("reader", 0), "open")
 	})
 }
 
@@ -88,13 +130,11 @@ func TestWillFollowsThePreviousConnection_I4(t *testing.T) {
 	inRelayScene(t, func(s *relayScene) {
 		id := s.nameIn(1, "device")
 		first := s.dial(s.gateway, id, 0)
-		release := s.hold(s.gateway)
+		time.AfterFunc(700*time.Millisecond, s.hold(s.gateway))
 		s.send(first, 1, "online", 1, false)
 		time.Sleep(50 * time.Millisecond)
 		first.Abort()
 		s.dialWith(s.other, mqttc.Options{ClientID: id, Will: &mqtt.Will{Topic: s.topic, Payload: []byte("offline"), QoS: 1}}).Abort()
-		time.Sleep(300 * time.Millisecond)
-		release()
 		time.Sleep(time.Second)
 		s.expect(s.sub, "online", "offline")
 	})
@@ -120,9 +160,7 @@ func TestLostSubscriberDelaysNoWillAndNoSuccessor(t *testing.T) {
 			s.expect(s.sub, "value", "offline")
 			for _, m := range []*machine{s.other, s.other, s.source} {
 				s.within(time.Second, "a visit", func() {
-					visit := s.dial(m, id, 0)
-					s.send(visit, 0, "online", 0, c.retain)
-					_ = visit.Disconnect(s.t.Context(), mqtt.NormalDisconnection)
+					s.visit(m, id, func(next *packetLog) { s.send(next, 0, "online", 0, c.retain) })
 					s.expect(s.sub, "online")
 				})
 			}

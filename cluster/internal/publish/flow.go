@@ -34,7 +34,7 @@ type Flow struct {
 // flowEnd is the state of a flow whose connection has ended.
 type flowEnd struct {
 	reached [Finished + 1]chan struct{} // closed at each Milestone
-	sent    bool                        // Stalled has seen it without unsent messages
+	sentAt  time.Time                   // the end of the connection, or when it last had unsent messages
 }
 
 // Milestone is what a flow reaches after its connection has ended.
@@ -146,18 +146,6 @@ func (fs *Flows) Open(ref command.SessionRef, c Connection) *Flow {
 	return f
 }
 
-// DeferWill makes the will of a connection wait as it does for a message in flight, until release is called.
-func (fs *Flows) DeferWill(ref command.SessionRef) (release func()) {
-	f := fs.Open(ref, Connection{HasWill: true})
-	f.Hold()
-	return func() {
-		fs.mu.Lock()
-		f.endLocked()
-		fs.mu.Unlock()
-		f.finish()
-	}
-}
-
 // find returns the flows that match, which runs under the lock.
 func (fs *Flows) find(ref command.SessionRef, match func(*Flow) bool) (found []*Flow) {
 	fs.mu.Lock()
@@ -193,31 +181,29 @@ func (m Milestone) pendingLocked(f *Flow) bool {
 
 func (f *Flow) endLocked() (first bool) {
 	if first = f.end == nil; first {
-		f.end = &flowEnd{reached: [...]chan struct{}{make(chan struct{}), make(chan struct{})}}
+		f.end = &flowEnd{sentAt: time.Now(), reached: [...]chan struct{}{make(chan struct{}), make(chan struct{})}}
 		f.flows.blocking[f] = struct{}{}
 	}
 	return first
 }
 
-// Stalled returns the flows that are not Passable, although they had sent all their messages at the previous call. more
-// reports whether any flow that has ended is not Passable.
-func (fs *Flows) Stalled() (stalled []*Flow, more bool) {
+// SkipAfter makes the flows Passable that have sent their last message that long ago. Their messages in flight may then
+// be overtaken (U1). It returns the longest such time of those that remain, and whether there are any.
+func (fs *Flows) SkipAfter(limit time.Duration) (longest time.Duration, more bool) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
+	now := time.Now()
 	for f := range fs.blocking {
-		if f.end.sent {
-			stalled = append(stalled, f)
+		if f.unsent.Load() > 0 {
+			f.end.sentAt = now
 		}
-		f.end.sent = f.unsent.Load() == 0
+		if waited := now.Sub(f.end.sentAt); waited >= limit {
+			f.skipLocked()
+		} else {
+			longest = max(longest, waited)
+		}
 	}
-	return stalled, len(fs.blocking) > 0
-}
-
-// Skip makes a flow that has ended Passable. Its messages in flight may then be overtaken (U1).
-func (f *Flow) Skip() {
-	f.flows.mu.Lock()
-	defer f.flows.mu.Unlock()
-	f.skipLocked()
+	return longest, len(fs.blocking) > 0
 }
 
 func (f *Flow) skipLocked() {
