@@ -15,7 +15,8 @@ func (c *Clocks) StampOf(node string) Stamp {
 	if !ok {
 		return 0
 	}
-	return Stamp(r.process + uint64(r.uptime+c.Uptime()-r.to))
+	elapsed := c.Uptime() - r.to
+	return Stamp(r.process + uint64(r.uptime+elapsed-elapsed/1000-1)) // clocks drift, and a stamp is rounded down
 }
 
 // Since returns the ms from an earlier moment to s. It returns 0 if that one is later, or belongs to another process.
