@@ -112,7 +112,9 @@ func (g *publishGate) wait(ctx context.Context, ref command.SessionRef, m *comma
 		select {
 		case <-older:
 		case <-time.After(gw.groups.OutcomeLimit()):
-			return fmt.Errorf("wait for the previous retained message: %w", context.DeadlineExceeded)
+			if gw.waits.extension(gw.groups.OutcomeLimit()) <= 0 {
+				return fmt.Errorf("wait for the previous retained message: %w", context.DeadlineExceeded)
+			}
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
