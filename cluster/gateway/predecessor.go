@@ -67,7 +67,8 @@ func (gw *Gateway) startFence(key command.SessionKey, owner command.Owner, confi
 			tried()
 			unfinished, p.err = p.fence(gw.Ctx)
 		}
-		defer time.AfterFunc(flowPatience-time.Since(began), done).Stop()
+		limit := time.AfterFunc(flowPatience-time.Since(began), done)
+		defer limit.Stop()
 		for len(unfinished) > 0 {
 			if d := (wire.Dec{B: unfinished}); d.Bool() {
 				done()
