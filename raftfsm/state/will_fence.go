@@ -64,7 +64,8 @@ func (s *Shard) admitLate(client command.SessionKey, epoch uint64, topic []byte)
 			return false
 		}
 	}
-	if s.settings.FeatureLevel >= levelLateValues {
+	// One author for each topic could displace those that fence connections.
+	if s.settings.FeatureLevel >= levelLateValues && s.retained.authors.byAge.n < s.retained.authorLimits.most/2 {
 		s.retained.takeAuthor(late, s.lastMsg+1, s.clock)
 	}
 	return true

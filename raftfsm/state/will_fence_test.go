@@ -59,3 +59,18 @@ func TestNewerConnectionFencesAMessageThatIsNotStored_I4(t *testing.T) {
 		r.one(want, publish(5, "status", 0))
 	}
 }
+
+func TestLateValuesOnManyTopicsKeepTheFence_I13(t *testing.T) {
+	const flags = command.ToInboxes | command.ToRetained | command.Relay | command.WillFence
+	publish := func(epoch uint64, topic string) []byte {
+		m := msg(topic, "x", 0, retain, func(m *command.Message) { m.Publisher = "a" })
+		return command.AppendPublish(nil, &command.Publish{Message: m, Flags: flags, Epoch: epoch})
+	}
+	r := newRig(t, state.Options{})
+	state.SetAuthorLimits(r.s, 3600_000, 8)
+	r.one(command.OK, publish(6, "status"))
+	for topic := 'a'; topic <= 'z'; topic++ {
+		r.one(command.OK, publish(5, string(topic)))
+	}
+	r.one(command.StaleEpoch, publish(5, "status"))
+}
