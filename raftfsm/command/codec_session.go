@@ -67,6 +67,7 @@ func AppendConnect(dst []byte, c *Connect) []byte {
 	dst = putBool(dst, 26, c.SeparateCopies)
 	dst = putUint(dst, 27, uint64(c.AgeMS))
 	dst = putUint(dst, 28, uint64(c.OpenedAt))
+	dst = putBool(dst, 29, c.RefuseNew)
 	return closeAt(dst, mark)
 }
 
@@ -140,6 +141,8 @@ func (c *Connect) Decode(b []byte) error {
 			c.AgeMS = f.u32()
 		case 28:
 			c.OpenedAt = int64(f.uint())
+		case 29:
+			c.RefuseNew = f.bool()
 		}
 	}
 	return f.err("connect")
@@ -304,7 +307,7 @@ func DecodeSubscription(b []byte) (Subscription, error) {
 }
 
 // AppendSubscribe adds the command. Fields: reference, 4 subscription (repeated),
-// 5 replay, 6 share room.
+// 5 replay, 6 share room, 7 refuse new.
 func AppendSubscribe(dst []byte, s *Subscribe) []byte {
 	dst, mark := begin(dst, KindSubscribe)
 	dst = putRef(dst, &s.Ref)
@@ -316,6 +319,7 @@ func AppendSubscribe(dst []byte, s *Subscribe) []byte {
 	}
 	dst = putBool(dst, 5, s.Replay)
 	dst = putUint(dst, 6, uint64(s.ShareRoom))
+	dst = putBool(dst, 7, s.RefuseNew)
 	return closeAt(dst, mark)
 }
 
@@ -335,6 +339,8 @@ func (s *Subscribe) Decode(b []byte) error {
 			s.Replay = f.bool()
 		case 6:
 			s.ShareRoom = uint16(f.max(1<<16 - 1))
+		case 7:
+			s.RefuseNew = f.bool()
 		default:
 			f.ref(&s.Ref)
 		}

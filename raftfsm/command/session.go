@@ -157,6 +157,10 @@ type Connect struct {
 	// CleanStart, ExpiryS, the will and the Ask fields are ignored. Results: OK (see SNResult.Asleep),
 	// NotAsleep, WrongUser, StaleEpoch.
 	Wake bool
+
+	// RefuseNew makes the result Full, and changes nothing, if the session would outlive its connection by more than
+	// a second and the client ID has no persistent session yet. It needs feature level 25.
+	RefuseNew bool
 }
 
 // DisconnectReason says how a connection ended.
@@ -247,6 +251,9 @@ type Subscribe struct {
 	Replay bool
 	// ShareRoom is that of Connect.
 	ShareRoom uint16
+	// RefuseNew answers 0x97 for the filters that the session does not have, if it outlives its connection by more
+	// than a second. It needs feature level 25.
+	RefuseNew bool
 }
 
 // Unsubscribe removes subscriptions. Result OK: Codes per filter (0x00 or 0x11).

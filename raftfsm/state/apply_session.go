@@ -30,6 +30,9 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 	if res, stale := s.overtaken(ss, c); stale {
 		return res
 	}
+	if c.RefuseNew && persists(expiry) && (ss == nil || !ss.durable) {
+		return command.Result{Code: command.Full}
+	}
 	if c.AskFirst && ss != nil && !ss.sleeping() && (ss.losesWill(c) || c.AskEnd && ss.mayBeEnding(c) || s.needsHandOver(ss)) {
 		return command.Result{Code: command.Occupied, Prev: ss.connection()}
 	}
@@ -53,8 +56,8 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 	}
 	ss.epoch = s.nextEpoch(c)
 	ss.token, ss.version, ss.receiveMax, ss.connectedAt = c.Token, c.Version, c.ReceiveMax, c.ConnectedAt
-	ss.username, ss.separate = strings.Clone(c.Username), c.SeparateCopies
-	ss.expiryS, ss.expiresAt = expiry, 0
+	s.setUsername(ss, strings.Clone(c.Username))
+	ss.expiryS, ss.expiresAt, ss.separate = expiry, 0, c.SeparateCopies
 	ss.will = nil
 	if c.HasWill {
 		ss.will = &will{body: slices.Clone(c.Will.Message), delayS: c.Will.DelayS}
@@ -190,7 +193,9 @@ func (s *Shard) setDurable(ss *session, durable bool) {
 	if ss.durable == durable {
 		return
 	}
+	s.footprint.countWithSubs(ss, -1)
 	ss.durable = durable
+	s.footprint.countWithSubs(ss, 1)
 	if durable {
 		s.durables++
 	} else {

@@ -46,6 +46,12 @@ func (s *Shard) applySubscribe(c *command.Subscribe) command.Result {
 	partitions := ss.extraPartitions(c.Subs)
 	noReplays := s.settings.Guarantees && c.Replay && ss.marksFull()
 	for i := range c.Subs {
+		if c.RefuseNew && persists(ss.expiryS) {
+			if _, existed := ss.findSub(c.Subs[i].Filter); !existed {
+				r.Codes[i] = codeQuotaExceeded
+				continue
+			}
+		}
 		if u := &c.Subs[i]; noReplays && !isShared(u.Filter) {
 			if _, existed := ss.findSub(u.Filter); s.wantsReplay(ss, u, existed) {
 				r.Codes[i], r.Existed[i] = codeQuotaExceeded, existed
@@ -80,6 +86,7 @@ func (s *Shard) subscribe(ss *session, c *command.Subscription, room uint16, par
 		u = s.newSub(ss, c.Filter)
 		s.subscriptions++
 		ss.tenant.subscriptions++
+		s.footprint.countSub(u, 1)
 		ss.subs = slices.Insert(ss.subs, at, u)
 	}
 	u.bits, u.id = bitsOf(c)|subBits(u.partitions())<<subPartitions, c.ID
@@ -154,6 +161,7 @@ func (s *Shard) forgetSub(u *sub) {
 	ss := u.sess
 	s.subscriptions--
 	ss.tenant.subscriptions--
+	s.footprint.countSub(u, -1)
 	s.sum.sub(u.hash())
 	delete(ss.tenant.cursors, u)
 	if u.route != nil {

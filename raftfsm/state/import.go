@@ -120,7 +120,8 @@ func (s *Shard) importSession(c *command.Import) *session {
 	s.addReceipt(c)
 	ss := s.newSession(s.makeTenant(c.Key.Tenant), c.Key.ClientID, true)
 	s.lastEpoch++
-	ss.epoch, ss.username, ss.expiryS = s.lastEpoch, strings.Clone(c.Username), c.ExpiryS
+	ss.epoch, ss.expiryS = s.lastEpoch, c.ExpiryS
+	s.setUsername(ss, strings.Clone(c.Username))
 	ss.box.imported = &imported{source: c.Source}
 	if limit := s.settings.MaxSessionExpiryS; limit != 0 {
 		ss.expiryS = min(ss.expiryS, limit)

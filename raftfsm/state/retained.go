@@ -37,6 +37,8 @@ type retainedStore struct {
 
 	authors      authors
 	authorLimits authorLimits
+
+	footprint int64 // see Shard.Footprint
 }
 
 func compareRetained(a, b *retained) int { return strings.Compare(a.topic, b.topic) }
@@ -98,6 +100,7 @@ func (rs *retainedStore) set(t *tenant, topic []byte, r *retained, msg *message,
 // enter adds a message to the totals, the digest and the order of expiry.
 func (rs *retainedStore) enter(r *retained) {
 	rs.count++
+	rs.footprint += r.footprint()
 	rs.bytes += r.size
 	r.tenant.retainedBytes += r.size
 	rs.sum.add(r.hash())
@@ -108,6 +111,7 @@ func (rs *retainedStore) enter(r *retained) {
 func (rs *retainedStore) unhold(r *retained) {
 	rs.sum.sub(r.hash())
 	rs.count--
+	rs.footprint -= r.footprint()
 	rs.bytes -= r.size
 	r.tenant.retainedBytes -= r.size
 	rs.msgs.letBody(r.large)

@@ -175,6 +175,7 @@ func (s *Shard) register(ss *session) {
 	ss.tenant.sessions[ss.key.ClientID] = ss
 	s.queues.byID[ss.sid] = &ss.queue
 	s.sessions.insert(ss)
+	s.footprint.countSession(ss, 1)
 	if ss.durable {
 		s.durables++
 	}
@@ -190,6 +191,7 @@ func (ss *session) retire(s *Shard, kept uint64) {
 	if ss.durable {
 		s.durables--
 	}
+	s.footprint.countSession(ss, -1)
 	ss.retireSN(s)
 	ss.delete(s)
 }

@@ -51,6 +51,7 @@ type Shard struct {
 
 	// Figures.
 	durables      int
+	footprint     footprint
 	subscriptions int
 	inboundCount  int
 	sleepers      int // MQTT-SN sessions that are asleep or awake

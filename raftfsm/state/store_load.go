@@ -161,6 +161,7 @@ func (s *Shard) resetRecords() {
 	s.logs = newBroadcasts()
 	s.timers, s.sum, s.ops = timers[byDeadline]{}, sum{}, storeOps{}
 	s.durables, s.subscriptions, s.inboundCount, s.sleepers = 0, 0, 0, 0
+	s.footprint = footprint{}
 	s.dirtyBytes, s.logBytes, s.changed = 0, 0, false
 	s.settles, s.lastTenant = nil, nil
 }
@@ -201,6 +202,7 @@ func (s *Shard) loadSub(k, v []byte) error {
 	u.setCursor(r.string())
 	s.subscriptions++
 	ss.tenant.subscriptions++
+	s.footprint.countSub(u, 1)
 	ss.subs = append(ss.subs, u) // keys come in the order of filters
 	if ss.durable && u.route != nil && !ss.attachedTo().has(u.filter) {
 		ss.tenant.trie.Set(u.filter, ss.sid, u)

@@ -45,7 +45,8 @@ func (s *Shard) reinstateWill(ss *session) {
 		ss.will = nil
 		return
 	}
-	ss.will, ss.username = &ss.cancelled.will, ss.cancelled.username
+	ss.will = &ss.cancelled.will
+	s.setUsername(ss, ss.cancelled.username)
 	if ss.usesSN() {
 		ss.sn.keptWill = ss.will.body // the record stores only one of the two
 	}
