@@ -77,7 +77,7 @@ func (n *Node) open(ident *form.Identity, proof transport.Proof) error {
 		Limits: n.limits, Server: n.server, Ports: n.ports, Sys: n.Sys, Gateway: n.Gateway,
 		Payloads: payloads, Retained: reader, Health: n.Monitor, Events: n.events,
 	})
-	n.gossip = gossip.New(n.Peers, n.Groups, ident.Starts, n.Monitor.ReportAvailability, n.reportFsync, n.limits.ReportSpace, n.Groups.ReportLags)
+	n.gossip = gossip.New(n.Peers, n.Groups, ident.Starts, n.Monitor.ReportAvailability, n.reportFsync, n.limits.ReportSpace, n.limits.ReportStored, n.Groups.ReportLags)
 	n.Timeline = timeline.New(n.Peers, n.Groups, n.History.RecentEvents)
 	n.Timeline.Flush = n.Gateway.FlushRecords
 	// Each question of wire/questions.go is answered by one of these rooms.

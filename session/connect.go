@@ -45,7 +45,7 @@ func (c *Conn) handshake() bool {
 		c.discardIfReplaced(err, ack.MaximumPacketSize)
 	}
 	if err != nil {
-		if code := connectCode(err); passes(code) {
+		if code := connectCode(err); passes(code) && !errors.Is(err, ErrStateFull) {
 			c.turnAway(err)
 		} else {
 			c.reject(code, err)
@@ -194,6 +194,9 @@ func rejectLabel(err error) string {
 	}
 	if errors.Is(err, errOverloaded) {
 		return "overloaded"
+	}
+	if errors.Is(err, ErrStateFull) {
+		return "state_full"
 	}
 	switch connectCode(err) {
 	case mqtt.ClientIdentifierNotValid:

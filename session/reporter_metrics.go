@@ -167,7 +167,7 @@ func (m *metrics) resolve(
 	}
 	m.droppedByName = counter("messages_dropped_total", "Messages dropped for one session, by reason: "+
 		"expired; denied (by the ACL); too_large (for the client); inbox_full (the session queue "+
-		"overflowed); retained_full (a limit on retained messages was reached); "+
+		"overflowed); retained_full (a limit on retained messages was reached); state_full (no memory for a new retained topic); "+
 		"disk_low; qos0_slow (QoS 0, and a send buffer was full); slow (the "+
 		"client was disconnected for reading too slowly); uncertain (a queued QoS 0 message that an earlier "+
 		"connection may have sent); session_ended (still unacknowledged when its session or shared subscription ended); "+
@@ -196,8 +196,8 @@ func (m *metrics) begin() {
 	for v, labels := range map[*prometheus.CounterVec][]string{
 		m.takeovers: {"local", "remote"},
 		m.wakes:     {wakeEmpty, wakeDelivered, wakeInterrupted, wakeDisconnected, wakeRefused},
-		m.rejected:  {"auth", "client_id", "limit", "malformed", "network", "overloaded", "pending", "refused", "timeout", "unavailable"},
-		m.refused:   {"denied", "disk_low", "inbox_full", "no_leader", "retained_full", "too_large"},
+		m.rejected:  {"auth", "client_id", "limit", "malformed", "network", "overloaded", "pending", "refused", "state_full", "timeout", "unavailable"},
+		m.refused:   {"denied", "disk_low", "inbox_full", "no_leader", "retained_full", "state_full", "too_large"},
 
 		m.droppedByName: {droppedPublish, droppedWill},
 	} {

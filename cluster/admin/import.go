@@ -173,6 +173,9 @@ func (ad *Admin) admitImport(ctx context.Context, entries []*importEntry, dryRun
 		subs = append(subs, e.cmd.Subs...)
 		need.Add(e.usage())
 	}
+	if need.Sessions+need.Retained > 0 && ad.limits.RefusesNewState() {
+		return nil, view.Refuse(view.CodeLimitExceeded, "the cluster has no memory for new sessions and retained topics: see the alarm state_full")
+	}
 	if err := cmp.Or(ctx.Err(), ad.gateway.AdmitFilters(ctx, tenant, subs)); err != nil {
 		return nil, importError(err)
 	}

@@ -83,6 +83,9 @@ func (ad *Admin) published(o session.Outcome) (view.Published, error) {
 	if !o.Code.Failed() {
 		return view.Published{ReasonCode: byte(o.Code), Reason: o.Code.String()}, nil
 	}
+	if o.Reason == local.DropStateFull {
+		return view.Published{}, view.Refuse(view.CodeLimitExceeded, "the cluster has no memory for new retained topics: see the alarm state_full")
+	}
 	for _, a := range ad.limits.Alarms() {
 		if o.Code == mqtt.QuotaExceeded && a.Name == limit.AlarmDisk {
 			return view.Published{}, fmt.Errorf("the publish was refused: %s: %w", a.Detail, view.ErrStorageFull)

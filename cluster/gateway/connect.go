@@ -47,6 +47,7 @@ func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (ses
 		ShareRoom: min(max(req.ShareWindow, shareRoom), fastShareRoom),
 	}
 	cmd.SN, cmd.Wake, cmd.MaxPacket, cmd.SeparateCopies = req.Device, req.Wake, req.MaxPacket, req.SeparateCopies
+	cmd.RefuseNew = gw.limits.RefusesNewState()
 	if req.Will != nil {
 		cmd.HasWill, cmd.Will = true, *req.Will
 	}
@@ -59,6 +60,9 @@ func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (ses
 	res, err := gw.takeSession(ctx, routing, &cmd, req.Arrival)
 	if err != nil {
 		return session.Attached{}, err
+	}
+	if res.Code == command.Full {
+		return session.Attached{}, session.ErrStateFull
 	}
 	if res.Code != command.OK {
 		return session.Attached{}, refusal(res.Code)

@@ -62,7 +62,7 @@ func (m *metrics) showPeer(node string) {
 // showDropReasons makes the series of dropped messages, so that a query for an increase sees the first one.
 func (gw *Gateway) showDropReasons() {
 	for _, reason := range []string{
-		local.DropInboxFull, local.DropRetainedFull, local.DropDiskLow,
+		local.DropInboxFull, local.DropRetainedFull, local.DropDiskLow, local.DropStateFull,
 		local.DropTooLarge, local.DropExpired, local.DropSessionEnded, local.DropShareUncertain,
 	} {
 		gw.CountDropped(reason, 0)

@@ -29,6 +29,7 @@ func (gw *Gateway) subscribe(ctx context.Context, ref command.SessionRef, subs [
 	}
 	subs = supported(subs, gw.groups.View().FeatureLevel)
 	cmd := command.Subscribe{Ref: ref, Subs: subs, Replay: true, ShareRoom: gw.sharers.window(ref)}
+	cmd.RefuseNew = gw.limits.RefusesNewSubscriptions()
 	l := gw.sessionLane(ref.SessionKey)
 	res, index, err := gw.ProposeThrough(ctx, l, func(dst []byte) []byte { return command.AppendSubscribe(dst, &cmd) }, nil)
 	if err != nil {
@@ -51,6 +52,9 @@ func (gw *Gateway) subscribe(ctx context.Context, ref command.SessionRef, subs [
 		granted[i].Replay = replays[subs[i].Filter]
 		if !mqtt.ReasonCode(res.Codes[i]).Failed() {
 			granted[i].Terms = subs[i].Terms
+		} else if cmd.RefuseNew && !granted[i].Existed {
+			granted[i].Reason = "the cluster has no memory for new subscriptions of persistent sessions"
+			gw.limits.CountRefusedSubscription()
 		}
 	}
 	return granted, nil

@@ -47,7 +47,7 @@ func (mo *Monitor) describe(s *LocalStatus) {
 	for _, a := range s.Alarms {
 		s.Reasons = append(s.Reasons, fmt.Sprintf("node %s: alarm %s: %s", mo.NodeID, a.Name, a.Detail))
 	}
-	s.Alarms = slices.Concat(s.Alarms, expiring, mo.overload.Alarms(), mo.lag.Alarms())
+	s.Alarms = slices.Concat(s.Alarms, expiring, mo.limits.Warnings(), mo.overload.Alarms(), mo.lag.Alarms())
 	s.Alarms = append(s.Alarms, mo.load.Alarms()...)    // no reasons: see loadHints
 	s.Alarms = append(s.Alarms, mo.Fitness().Alarms...) // each node derives their reasons itself
 }

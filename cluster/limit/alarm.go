@@ -20,6 +20,9 @@ const (
 	alarmRefusing = "inbox_refuses"
 	// alarmShort means that the free space is below four times disk_free_min.
 	alarmShort = "disk_short"
+	// alarmStateFilling means that stored state nears its limit, and alarmStateFull that it has reached it.
+	alarmStateFilling = "state_filling"
+	alarmStateFull    = "state_full"
 )
 
 // alarm is a condition that operators are told of. set is called by one
@@ -52,8 +55,12 @@ func (a *alarm) set(raise, clear bool, now time.Time) bool {
 
 // Alarms returns the active alarms of this node.
 func (l *Guard) Alarms() []view.Alarm {
+	return l.active(&l.memory, &l.disk, &l.filling, &l.refusing, &l.squeeze.short, &l.stored.full)
+}
+
+func (l *Guard) active(alarms ...*alarm) []view.Alarm {
 	var out []view.Alarm
-	for _, a := range []*alarm{&l.memory, &l.disk, &l.filling, &l.refusing, &l.squeeze.short} {
+	for _, a := range alarms {
 		if detail := a.detail.Load(); a.active.Load() && detail != nil {
 			out = append(out, view.Alarm{Name: a.name, Node: l.NodeID, Detail: *detail, Since: time.UnixMilli(a.since.Load()).UTC()})
 		}

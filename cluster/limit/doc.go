@@ -3,6 +3,7 @@
 //
 //   - watch.go, memory.go, disk.go, disk_legacy.go: memory and disk watermarks.
 //   - shortage.go, shortage_refuse.go: finding what fills a disk, and refusing it.
+//   - stored.go, stored_survey.go: limiting the memory of stored state, and finding who fills it.
 //   - settings.go: passing the cluster's settings to the session server and the shards.
 //   - reclaim.go: reclaiming the disk space of deleted messages and old log entries.
 //   - full.go, inbox.go, squeeze.go: session queues that are filling up.
@@ -20,6 +21,7 @@
 // One goroutine monitors memory and session queues, and a second one the disk. They start short-lived ones that
 // count retained messages or notify older nodes of a full disk. A third one reclaims disk space, and waits for
 // snapshots and compactions. A fourth one surveys the stored messages while the disk is short of space.
+// A fifth one estimates the memory of stored state.
 //
 // # Locks
 //

@@ -8,6 +8,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/ask"
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/fitness"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/quota"
 	"github.com/flotilla-mqtt/flotilla/cluster/retained"
@@ -42,6 +43,7 @@ type Guard struct {
 	diskLow  atomic.Bool // see DiskLow
 	retained retainedLimit
 	full     fullFilters
+	stored   storedState
 	// temporary returns the bytes of files that the node gives up when its databases need the space.
 	temporary func() int64
 
@@ -71,6 +73,8 @@ func New(peers *ask.Peers, groups *group.Set, routes *route.Table, reader *retai
 	l.temporary = func() int64 { return 0 }
 	l.memory.name, l.disk.name, l.filling.name, l.refusing.name = alarmMemory, AlarmDisk, alarmFilling, alarmRefusing
 	l.squeeze.short.name = alarmShort
+	l.stored.filling.name, l.stored.full.name = alarmStateFilling, alarmStateFull
+	l.stored.nodes = map[string]fitness.Stored{}
 	l.squeeze.found.Store(&finding{})
 	return l
 }
@@ -84,6 +88,8 @@ func (l *Guard) Start() {
 	l.follow(l.groups.View())
 	l.look(time.Now())
 	l.Go(l.watch)
+	l.checkStored(time.Now())
+	l.Go(l.watchStored)
 	l.WatchDisk()
 }
 
@@ -137,9 +143,10 @@ func (v *Verdict) Refused(done func(session.Outcome)) bool {
 }
 
 // Judge decides about a publish of a client. It waits while the memory is
-// short, which keeps the reader of the connection from taking more in.
+// short, which keeps the reader of the connection from taking more in. The deletion of a retained message
+// does not wait, because it frees memory.
 func (l *Guard) Judge(ctx context.Context, tenant string, m *command.Message) Verdict {
-	if l.memory.active.Load() {
+	if l.memory.active.Load() && !l.deletes(ctx, tenant, m) {
 		if err := l.wait(ctx); err != nil {
 			return Verdict{err: err, reason: alarmMemory}
 		}
@@ -151,7 +158,7 @@ func (l *Guard) Judge(ctx context.Context, tenant string, m *command.Message) Ve
 		return l.refuse(m, local.DropDiskLow)
 	}
 	if m.Retain && m.PayloadSize() > 0 {
-		switch reason, err := l.retained.lack(ctx, l, tenant, m); {
+		switch reason, err := l.retainRefusal(ctx, tenant, m); {
 		case err != nil && m.QoS > 0:
 			return Verdict{err: err}
 		case err != nil:

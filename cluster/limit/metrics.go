@@ -8,6 +8,9 @@ type limitMetrics struct {
 	active *prometheus.GaugeVec // alarms
 
 	pressure prometheus.Gauge
+
+	stored, storedLimit prometheus.Gauge
+	refusedSubs         prometheus.Counter
 }
 
 func newLimitMetrics(reg prometheus.Registerer) *limitMetrics {
@@ -19,11 +22,23 @@ func newLimitMetrics(reg prometheus.Registerer) *limitMetrics {
 		Name: "flotilla_memory_pressure",
 		Help: "1 while the node keeps its caches empty because its memory is near the high watermark.",
 	})
-	for _, name := range []string{alarmMemory, AlarmDisk, alarmFilling, alarmRefusing, alarmShort} {
+	m.stored = prometheus.NewGauge(prometheus.GaugeOpts{
+		Name: "flotilla_stored_state_bytes",
+		Help: "Estimated memory of the persistent sessions, subscriptions, routes and retained topics on this node.",
+	})
+	m.storedLimit = prometheus.NewGauge(prometheus.GaugeOpts{
+		Name: "flotilla_stored_state_limit_bytes",
+		Help: "Stored state on this node at which the cluster refuses new persistent sessions and retained topics. 0 means no limit.",
+	})
+	m.refusedSubs = prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "flotilla_stored_state_refused_subscriptions_total",
+		Help: "New subscriptions of persistent sessions that were refused because a node's stored state exceeds its limit.",
+	})
+	for _, name := range []string{alarmMemory, AlarmDisk, alarmFilling, alarmRefusing, alarmShort, alarmStateFilling, alarmStateFull} {
 		m.alarm(name, false)
 	}
 	if reg != nil {
-		reg.MustRegister(m.paused, m.active, m.pressure)
+		reg.MustRegister(m.paused, m.active, m.pressure, m.stored, m.storedLimit, m.refusedSubs)
 	}
 	return m
 }

@@ -6,6 +6,7 @@ const (
 	DropInboxFull      = "inbox_full"
 	DropRetainedFull   = "retained_full"
 	DropDiskLow        = "disk_low"
+	DropStateFull      = "state_full"
 	DropTooLarge       = "too_large"
 	DropExpired        = "expired"
 	DropSessionEnded   = "session_ended"

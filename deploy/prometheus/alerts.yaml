@@ -265,6 +265,14 @@ groups:
           description: "Below limits.disk_free_min, the node goes out of service or the cluster refuses publishes. Look for growing session queues (flotilla session ls --sort -inbox_depth), or enlarge the disk."
           runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/troubleshooting.md#the-disk-is-full
 
+      - alert: FlotillaStoredStateFull
+        expr: flotilla_alarm_active{name="state_full"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "New persistent sessions and retained topics are refused, because {{ $labels.instance }} has no memory for them"
+          description: "Run flotilla alarm ls -o wide to see the tenant and the user that grow."
+          runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/troubleshooting.md#stored-state-fills-the-memory
+
       - alert: FlotillaAlarm
         expr: flotilla_alarm_active == 1
         for: 1m

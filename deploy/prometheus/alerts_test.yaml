@@ -27,13 +27,14 @@ tests:
       - {series: 'flotilla_share_fullest_ratio{job="flotilla",instance="n1"}', values: '0.6x200'}
       - {series: 'flotilla_shard_busy_ratio{job="flotilla",instance="n1",shard="1"}', values: '0.8x200'}
       - {series: 'flotilla_alarm_active{job="flotilla",instance="n1",name="disk_low"}', values: '1x200'}
+      - {series: 'flotilla_alarm_active{job="flotilla",instance="n1",name="state_full"}', values: '1x200'}
       - {series: 'flotilla_route_feed_lag_seconds{job="flotilla",instance="n1",shard="1"}', values: '20x200'}
       - {series: 'flotilla_tls_certificate_not_after_timestamp_seconds{job="flotilla",instance="n1",listener="mqtts"}', values: '86400x200'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 105m
         exp_samples:
-          - {labels: '{alertname="FlotillaAlarm"}', value: 1}
+          - {labels: '{alertname="FlotillaAlarm"}', value: 2}
           - {labels: '{alertname="FlotillaCertificateEnds"}', value: 1}
           - {labels: '{alertname="FlotillaDiskFullWithinADay"}', value: 1}
           - {labels: '{alertname="FlotillaLeaderChanges"}', value: 1}
@@ -48,6 +49,7 @@ tests:
           - {labels: '{alertname="FlotillaShardHot"}', value: 1}
           - {labels: '{alertname="FlotillaShareHalfFull"}', value: 1}
           - {labels: '{alertname="FlotillaSlowFsync"}', value: 1}
+          - {labels: '{alertname="FlotillaStoredStateFull"}', value: 1}
   - name: a cluster that is well, with one node drained, and a single node of its own
     interval: 1m
     input_series:

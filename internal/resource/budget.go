@@ -78,6 +78,16 @@ func (b *Budget) Deliveries() int64 {
 	return max(b.total/3, 16*mib)
 }
 
+// StoredState returns the bytes that persistent sessions, subscriptions and retained topics may take, or 0 if there is
+// no limit. That is half of the first GiB and three quarters of the rest, because the caches stop growing.
+func (b *Budget) StoredState() int64 {
+	if b == nil {
+		return 0
+	}
+	first := min(b.total, 1024*mib)
+	return max(first/2+(b.total-first)/4*3, mib)
+}
+
 func (b *Budget) cache(divisor int64, least, most int) int {
 	if b.Pressure() {
 		return least

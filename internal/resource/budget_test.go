@@ -58,3 +58,11 @@ func TestPoolServesBothEndsOfItsQueue(t *testing.T) {
 		}
 	})
 }
+
+func TestStoredStateLimit(t *testing.T) {
+	for total, want := range map[int64]int64{0: 0, 400 * mib: 200 * mib, 1024 * mib: 512 * mib, 5120 * mib: 3584 * mib} {
+		if got := NewBudget(total).StoredState(); got != want {
+			t.Errorf("a budget of %d gives %d, want %d", total, got, want)
+		}
+	}
+}

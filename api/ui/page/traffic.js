@@ -22,6 +22,7 @@ const meanings = {
   share_uncertain: "The session of a shared subscription's member ended while a QoS 2 message was in flight.",
   session_ended: "The session expired or was deleted before delivery.",
   slow: "The subscriber was disconnected because it was too slow.",
+  state_full: "The cluster had no memory for a new retained topic.",
   too_large: "The message exceeds the receiver's maximum packet size.",
   uncertain: "A QoS 0 message may already have been sent on an earlier connection.",
 };

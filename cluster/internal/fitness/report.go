@@ -56,6 +56,18 @@ type Space uint8
 // SpaceFull is the worst grade.
 const SpaceFull Space = 4
 
+// Stored grades the memory that a node's stored state takes.
+type Stored uint8
+
+const (
+	// StoredFits means that nothing is refused for this node.
+	StoredFits Stored = iota
+	// StoredFull means that all nodes must refuse new persistent sessions and new retained topics.
+	StoredFull
+	// StoredOverfull means that they must also refuse new subscriptions of persistent sessions.
+	StoredOverfull
+)
+
 // Refusal describes publishes that fill a disk.
 type Refusal struct {
 	// An empty Filter stands for the tenant's new retained messages.
@@ -104,6 +116,7 @@ type Report struct {
 	NoClients bool
 	// CatchingUp means that the node's site could not be promoted in one of the shards that are placed on the node.
 	CatchingUp bool
+	Stored     Stored
 
 	Fsync Latency
 	Free  int64

@@ -39,6 +39,7 @@ var explanations = map[string]string{
 	RepeatedID:        "the queue had already stored a message with this topic and flotilla-id",
 	"stream_gap":      "retention removed it from the stream before the client read it",
 	"disk_low":        "a node was low on disk space",
+	"state_full":      "stored sessions and retained topics had reached their memory limit",
 	"memory_high":     "the publisher's connection or request ended while its node was short of memory",
 	"purged":          "an operator purged the queue or removed the message",
 	"device_rejected": "the MQTT-SN client rejected the message or its topic",

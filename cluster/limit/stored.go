@@ -1,0 +1,130 @@
+package limit
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"sync/atomic"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/fitness"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/placement"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
+
+// Thresholds of stored state, in percent of its limit.
+const (
+	stateFillingAt  = 70
+	stateFullAt     = 100
+	stateOverfullAt = 110
+	// stateStep is how far below its threshold an alarm ends, and the change after which the owners are surveyed.
+	stateStep = 5
+)
+
+// storedState limits the memory of persistent sessions, subscriptions and retained topics. checkStored owns it.
+type storedState struct {
+	filling, full alarm
+	// own is the fitness.Stored of this node, and worst that of the fullest running node.
+	own, worst atomic.Uint32
+	nodes      map[string]fitness.Stored
+	survey     stateSurvey
+}
+
+// RefusesNewState reports whether new persistent sessions and new retained topics are refused.
+func (l *Guard) RefusesNewState() bool { return l.stored.worst.Load() >= uint32(fitness.StoredFull) }
+
+// RefusesNewSubscriptions reports whether persistent sessions are refused new subscriptions.
+func (l *Guard) RefusesNewSubscriptions() bool {
+	return l.stored.worst.Load() >= uint32(fitness.StoredOverfull)
+}
+
+// CountRefusedSubscription counts a filter that a shard has refused because of RefusesNewSubscriptions.
+func (l *Guard) CountRefusedSubscription() { l.met.refusedSubs.Inc() }
+
+// Warnings returns the active alarms that leave the cluster healthy. Alarms does not include them.
+func (l *Guard) Warnings() []view.Alarm { return l.active(&l.stored.filling) }
+
+// ReportStored adds the grade of this node's stored state to a fitness report.
+func (l *Guard) ReportStored(r *fitness.Report) {
+	if !l.inReserve.Load() { // a paused replica would not see its state being deleted
+		r.Stored = fitness.Stored(l.stored.own.Load())
+	}
+}
+
+func (l *Guard) watchStored() {
+	for local.Sleep(l.Ctx, fitness.Interval) == nil {
+		l.checkStored(time.Now())
+	}
+}
+
+func (l *Guard) checkStored(now time.Time) {
+	s, limit, used := &l.stored, l.Memory.StoredState(), l.routes.Table.Footprint()
+	for _, r := range l.groups.Replicas() {
+		used += r.State.Footprint()
+	}
+	l.met.stored.Set(float64(used))
+	l.met.storedLimit.Set(float64(limit))
+	if limit == 0 {
+		l.followStored(fitness.StoredFits)
+		return
+	}
+	percent, enforced := 100*used/limit, l.groups.View().FeatureLevel >= local.FeatureStateLimit
+	fillingChanged := s.filling.set(percent >= stateFillingAt, percent < stateFillingAt-stateStep, now)
+	fullChanged := s.full.set(enforced && percent >= stateFullAt, percent < stateFullAt-stateStep, now)
+	grade, refused := fitness.StoredFits, "new persistent sessions and new retained topics"
+	if s.full.active.Load() {
+		if grade = fitness.StoredFull; percent >= stateOverfullAt {
+			grade, refused = fitness.StoredOverfull, "new subscriptions of persistent sessions, "+refused
+		}
+	}
+	l.followStored(grade)
+	if percent < stateFillingAt-3*stateStep {
+		s.survey = stateSurvey{}
+	} else if change := used - s.survey.used; 100*max(change, -change) >= stateStep*limit {
+		s.survey = l.surveyState(used, &s.survey)
+	}
+	describe := func(a *alarm, changed bool, effect string) {
+		if !changed && !a.active.Load() {
+			return
+		}
+		detail := fmt.Sprintf("stored state takes %s of memory and its limit is %s: %s %s; %s",
+			mebibytes(used), mebibytes(limit), effect, refused, s.survey.advice)
+		if a.detail.Store(&detail); changed {
+			l.report(a, detail)
+		}
+	}
+	describe(&s.filling, fillingChanged, "above the limit the cluster refuses")
+	describe(&s.full, fullChanged, "the cluster refuses")
+}
+
+// followStored combines this node's grade with the reports. A node that is up but silent keeps its last grade, because
+// only its link may have failed.
+func (l *Guard) followStored(own fitness.Stored) {
+	s, v := &l.stored, l.groups.View()
+	maps.DeleteFunc(s.nodes, func(id string, _ fitness.Stored) bool { return !placement.Up(v, id) })
+	for id, r := range l.Fitness().Reports {
+		s.nodes[id] = r.Stored
+	}
+	s.nodes[l.NodeID] = own
+	worst := own
+	for _, grade := range s.nodes {
+		worst = max(worst, grade)
+	}
+	s.own.Store(uint32(own))
+	s.worst.Store(uint32(worst))
+}
+
+// retainRefusal returns the reason why a non-empty message must not be retained, or "" if it may.
+func (l *Guard) retainRefusal(ctx context.Context, tenant string, m *command.Message) (string, error) {
+	if l.RefusesNewState() {
+		switch has, err := l.reader.Has(ctx, tenant, m.Topic); {
+		case err != nil:
+			return "", errRetainedUnknown
+		case !has:
+			return local.DropStateFull, nil
+		}
+	}
+	return l.retained.lack(ctx, l, tenant, m)
+}
