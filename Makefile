@@ -289,6 +289,10 @@ bench-failover: build ## how long clients wait after a crash or freeze, also wit
 bench-reconnect: build ## a whole fleet connects, loses nodes and overloads the cluster; ROWS=REGEXP selects rows (bench-out/reconnect.md)
 	bash cmd/flotilla/bench/reconnect.sh bench-out
 
+.PHONY: bench-habits
+bench-habits: build ## everyday workloads beside Mosquitto and OLD=BINARY; ROWS=REGEXP selects rows (bench-out/habits.md)
+	bash cmd/flotilla/bench/habits.sh bench-out
+
 .PHONY: bench-workload
 bench-workload: build ## the cost of many slow devices and a shared subscription, beside BASELINE=PATH; ROWS=REGEXP selects rows (bench-out/workload.md)
 	bash cmd/flotilla/bench/workload.sh bench-out

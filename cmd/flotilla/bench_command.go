@@ -72,6 +72,7 @@ func (a *app) benchCommand() *cli.Command {
 					"several loopback addresses.\n\n"+
 					"  flotilla bench idle --subscribers 15000 --durable --keep-alive 60s --duration 60s --sources 2", 0, 1000, 1, bench.Idle),
 			a.benchReconnectCommand(),
+			a.benchHabitCommand(),
 			a.benchTableCommand(),
 		},
 	}

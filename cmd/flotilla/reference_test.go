@@ -36,7 +36,7 @@ func sharedFlagSets() []flagSet {
 		{"List flags", "Commands that print a list accept these flags.", without(flagRows(listFlags()), common)},
 		{"Node flags", "These flags configure a node. See the [configuration reference](configuration.md).", flagRows(startFlags())},
 		{"MQTT client flags", "Commands that connect as an MQTT client accept these flags.", flagRows(mqttFlags())},
-		{"Benchmark flags", "All benchmarks except `reconnect` accept these flags.", benchmarkRows(without)},
+		{"Benchmark flags", "All benchmarks except `reconnect` and `habit` accept these flags.", benchmarkRows(without)},
 	}
 }
 
@@ -45,7 +45,7 @@ func benchmarkRows(without func(rows, others []string) []string) []string {
 	all := find(newApp(nil, io.Discard, io.Discard).cli.Commands, "bench").Subcommands
 	rows := without(flagRows(all[0].Flags), flagRows(mqttFlags()))
 	for _, c := range all {
-		if c.Name != "table" && c.Name != "reconnect" {
+		if c.Name != "table" && c.Name != "reconnect" && c.Name != "habit" {
 			own := flagRows(c.Flags)
 			rows = slices.DeleteFunc(rows, func(r string) bool { return !slices.Contains(own, r) })
 		}

@@ -195,6 +195,8 @@ func layers() map[string]int {
 		"cmd/flotilla/internal/mosquittodb":    13,
 		"cmd/flotilla/internal/telemetry":      13,
 		"cmd/flotilla/internal/reconnect":      14,
+		"cmd/flotilla/internal/habit":          14,
+		"cmd/flotilla/internal/loadconn":       14,
 		"cmd/flotilla/internal/retained":       14,
 
 		"cmd/flotilla-connect/internal/amqp":        19,
@@ -232,7 +234,7 @@ func testSupport() []string {
 // inRoom lists imports inside one room that the layer numbers alone would refuse.
 func inRoom() map[string][]string {
 	return map[string][]string{
-		"cmd/flotilla":               {"cmd/flotilla/bench", "cmd/flotilla/config", "cmd/flotilla/mqttc", "cmd/flotilla/internal/impact", "cmd/flotilla/internal/reconnect", "cmd/flotilla/internal/retained", "cmd/flotilla/internal/server", "internal/probe"},
+		"cmd/flotilla":               {"cmd/flotilla/bench", "cmd/flotilla/config", "cmd/flotilla/mqttc", "cmd/flotilla/internal/habit", "cmd/flotilla/internal/impact", "cmd/flotilla/internal/reconnect", "cmd/flotilla/internal/retained", "cmd/flotilla/internal/server", "internal/probe"},
 		"api":                        {"api/client", "internal/manifest"},
 		"internal/manifest":          {"api/client"},
 		"internal/probe":             {"cmd/flotilla/mqttc"},
@@ -257,7 +259,8 @@ func inRoom() map[string][]string {
 		"cmd/flotilla/internal/server": {"cmd/flotilla/config", "cmd/flotilla/internal/backupschedule"},
 
 		"cmd/flotilla/internal/backupschedule": {"cmd/flotilla/config"},
-		"cmd/flotilla/internal/reconnect":      {"cmd/flotilla/mqttc"},
+		"cmd/flotilla/internal/reconnect":      {"cmd/flotilla/internal/loadconn", "cmd/flotilla/mqttc"},
+		"cmd/flotilla/internal/habit":          {"cmd/flotilla/internal/loadconn", "cmd/flotilla/mqttc"},
 		"cmd/flotilla/internal/retained":       {"cmd/flotilla/mqttc"},
 		"integration/internal/streamload":      {"integration/checker", "cmd/flotilla/mqttc"},
 	}

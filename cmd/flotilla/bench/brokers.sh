@@ -123,13 +123,13 @@ leaders_are_even() { # NODES
 		END { for (i = 1; i <= nodes; i++) if ((led["n" i] - shards / nodes) ^ 2 >= 1) exit 1 }'
 }
 
-start_mosquitto() {
+start_mosquitto() { # [CONFIG_LINE...]
 	local port=18621
 	if [ -n "${BASE_PORT:-}" ]; then port=$((BASE_PORT + 41)); fi
 	broker=mosquitto
 	need_free $port
 	printf '%s\n' "listener $port 127.0.0.1" 'allow_anonymous true' 'max_queued_messages 0' \
-		'max_inflight_messages 0' 'persistence false' >"$work/mosquitto.conf"
+		'max_inflight_messages 0' 'persistence false' "$@" >"$work/mosquitto.conf"
 	mosquitto -c "$work/mosquitto.conf" >"$work/mosquitto.log" 2>&1 &
 	pids+=($!)
 	reachable 127.0.0.1:$port

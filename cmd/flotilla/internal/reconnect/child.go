@@ -8,16 +8,13 @@ import (
 	"io"
 	"os/exec"
 	"time"
-)
 
-const (
-	assumedDescriptors = 10000 // where the limit is unknown
-	spareDescriptors   = 128
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/loadconn"
 )
 
 // processesFor returns how many processes are needed if each may open limit descriptors.
 func processesFor(devices, workers, limit int) int {
-	each := max(limit-workers-spareDescriptors, spareDescriptors)
+	each := max(limit-workers-loadconn.SpareDescriptors, loadconn.SpareDescriptors)
 	return (devices + each - 1) / each
 }
 

@@ -5,15 +5,14 @@ import (
 	"crypto/tls"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/loadconn"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
-	"github.com/flotilla-mqtt/flotilla/transport/socket"
 )
 
 // Config describes a run. Child processes receive a copy, so it holds only plain data.
@@ -106,16 +105,7 @@ func (s *scenario) options(id string, n, broker int) mqttc.Options {
 	return mqttc.Options{
 		URL: s.URLs[broker%len(s.URLs)], TLS: s.tls, Version: s.Version, ClientID: id, Clean: true,
 		Username: strings.ReplaceAll(s.Username, "{n}", strconv.Itoa(n)), Password: s.Password,
-		KeepAlive: s.KeepAlive,
-		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-			dialer := net.Dialer{KeepAlive: -1}
-			spreadSource(&dialer, addr, n)
-			conn, err := dialer.DialContext(ctx, "tcp", addr)
-			if err != nil {
-				return nil, err
-			}
-			return socket.Of(conn.(*net.TCPConn)), nil // Its reads and writes take less CPU from a local broker.
-		},
+		KeepAlive: s.KeepAlive, Dial: loadconn.Dialer(n),
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"sync"
 	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/loadconn"
 )
 
 const pollInterval = 100 * time.Millisecond
@@ -50,7 +52,7 @@ func Run(ctx context.Context, cfg Config, env Env) (*Report, error) {
 		cfg.Prefix = fmt.Sprintf("bench%06x", rand.N(1<<24))
 	}
 	if cfg.Processes == 0 {
-		cfg.Processes = processesFor(cfg.Devices, cfg.Workers, descriptorLimit())
+		cfg.Processes = processesFor(cfg.Devices, cfg.Workers, loadconn.DescriptorLimit())
 	}
 	s, err := newScenario(cfg)
 	if err != nil {

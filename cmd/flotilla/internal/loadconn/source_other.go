@@ -1,10 +1,11 @@
 //go:build !linux
 
-package reconnect
+package loadconn
 
 import "net"
 
 // spreadSource does nothing, because other systems may have only one loopback address.
 func spreadSource(*net.Dialer, string, int) {}
 
-func descriptorLimit() int { return assumedDescriptors }
+// DescriptorLimit returns the number of files that this process may have open.
+func DescriptorLimit() int { return assumedDescriptors }

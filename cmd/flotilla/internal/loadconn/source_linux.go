@@ -1,4 +1,4 @@
-package reconnect
+package loadconn
 
 import (
 	"net"
@@ -23,7 +23,8 @@ func spreadSource(dialer *net.Dialer, addr string, n int) {
 	}
 }
 
-func descriptorLimit() int {
+// DescriptorLimit returns the number of files that this process may have open.
+func DescriptorLimit() int {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
 		return assumedDescriptors
