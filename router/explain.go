@@ -45,12 +45,15 @@ func (t *Table) Explain(tenant string, topic []byte) []Explained {
 // is, or not at all. fn runs without a lock. Walk collects a tenant at a time.
 func (t *Table) Walk(fn func(shard uint32, c RouteChange) bool) {
 	t.mu.RLock()
-	tenants := slices.Sorted(maps.Keys(t.tenants))
+	tries := make(map[string]*Trie[*record], len(t.tenants))
+	for tenant, routes := range t.tenants {
+		tries[tenant] = routes.trie // a smaller copy that replaces it meanwhile has other node numbers
+	}
 	t.mu.RUnlock()
-	for _, tenant := range tenants {
+	for _, tenant := range slices.Sorted(maps.Keys(tries)) {
 		var all []spelled[*record]
 		for from, more := uint32(0), true; more; from += walkChunk {
-			all, more = t.collect(all, tenant, from)
+			all, more = t.collect(all, tries[tenant], from)
 		}
 		sortSpelled(all)
 		for _, p := range all {
@@ -63,15 +66,11 @@ func (t *Table) Walk(fn func(shard uint32, c RouteChange) bool) {
 
 // collect appends the records at walkChunk nodes of a tenant, and reports
 // whether there are more nodes behind them.
-func (t *Table) collect(all []spelled[*record], tenant string, from uint32) ([]spelled[*record], bool) {
+func (t *Table) collect(all []spelled[*record], trie *Trie[*record], from uint32) ([]spelled[*record], bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	routes := t.tenants[tenant]
-	if routes == nil {
-		return all, false
-	}
-	routes.trie.scan(from, from+walkChunk, func(filter string, key uint64, r *record) {
+	trie.scan(from, from+walkChunk, func(filter string, key uint64, r *record) {
 		all = append(all, spelled[*record]{filter, entry[*record]{key, r}})
 	})
-	return all, from+walkChunk < routes.trie.nodes.used
+	return all, from+walkChunk < trie.nodes.used
 }

@@ -13,8 +13,21 @@ type entry[V any] struct {
 
 // set is the pairs of one filter. Most filters have one, which is kept in place.
 type set[V any] struct {
-	one   entry[V]
-	group uint32 // 0: one holds the only pair; else number of the group that holds all, plus 1
+	one entry[V] // the only pair, or else its key is groupKeys plus the number of the group that holds all
+}
+
+// groupKeys is the first of the keys that refer to a group. A pair with such a key is in a group even if it is alone.
+const groupKeys uint64 = 0xffff_ffff << 32
+
+func (s *set[V]) single() bool { return s.one.key < groupKeys }
+
+func (s *set[V]) group() uint32 { return uint32(s.one.key) }
+
+// makeGroup moves the only pair of a set into a new group.
+func (t *Trie[V]) makeGroup(s *set[V]) {
+	i := t.groups.take()
+	t.groups.at(i).entries = append(make([]entry[V], 0, 2), s.one)
+	s.one = entry[V]{key: groupKeys + uint64(i)}
 }
 
 // group is the pairs of a filter with more than one.
@@ -83,6 +96,9 @@ func (t *Trie[V]) put(at *uint32, key uint64, v V) (old V, existed bool) {
 	if *at == 0 {
 		i := t.sets.take()
 		t.sets.at(i).one = entry[V]{key, v}
+		if key >= groupKeys {
+			t.makeGroup(t.sets.at(i))
+		}
 		*at = i + 1
 		t.filters++
 		t.pairs++
@@ -93,12 +109,10 @@ func (t *Trie[V]) put(at *uint32, key uint64, v V) (old V, existed bool) {
 		old, e.v = e.v, v
 		return old, true
 	}
-	if s.group == 0 {
-		i := t.groups.take()
-		t.groups.at(i).entries = append(make([]entry[V], 0, 2), s.one)
-		s.one, s.group = entry[V]{}, i+1
+	if s.single() {
+		t.makeGroup(s)
 	}
-	t.groups.at(s.group - 1).add(entry[V]{key, v})
+	t.groups.at(s.group()).add(entry[V]{key, v})
 	t.pairs++
 	return old, false
 }
@@ -115,31 +129,33 @@ func (t *Trie[V]) drop(at *uint32, key uint64) (old V, existed bool) {
 	}
 	old = e.v
 	t.pairs--
-	if s.group == 0 {
+	if t.count(*at) == 1 {
+		if !s.single() {
+			t.groups.give(s.group())
+		}
 		t.sets.give(*at - 1)
 		*at = 0
 		t.filters--
 		return old, true
 	}
-	g := t.groups.at(s.group - 1)
+	g := t.groups.at(s.group())
 	g.remove(g.find(key))
-	if len(g.entries) == 1 {
-		s.one = g.entries[0]
-		t.groups.give(s.group - 1)
-		s.group = 0
+	if last := g.entries[0]; len(g.entries) == 1 && last.key < groupKeys {
+		t.groups.give(s.group())
+		s.one = last
 	}
 	return old, true
 }
 
 // findIn returns the pair of a key in a set, nil if there is none.
 func (t *Trie[V]) findIn(s *set[V], key uint64) *entry[V] {
-	if s.group == 0 {
+	if s.single() {
 		if s.one.key == key {
 			return &s.one
 		}
 		return nil
 	}
-	g := t.groups.at(s.group - 1)
+	g := t.groups.at(s.group())
 	if i := g.find(key); i >= 0 {
 		return &g.entries[i]
 	}
@@ -152,11 +168,11 @@ func (t *Trie[V]) each(set uint32, fn func(key uint64, v V)) {
 		return
 	}
 	s := t.sets.at(set - 1)
-	if s.group == 0 {
+	if s.single() {
 		fn(s.one.key, s.one.v)
 		return
 	}
-	for _, e := range t.groups.at(s.group - 1).entries {
+	for _, e := range t.groups.at(s.group()).entries {
 		fn(e.key, e.v)
 	}
 }
@@ -167,8 +183,8 @@ func (t *Trie[V]) count(set uint32) int {
 		return 0
 	}
 	s := t.sets.at(set - 1)
-	if s.group == 0 {
+	if s.single() {
 		return 1
 	}
-	return len(t.groups.at(s.group - 1).entries)
+	return len(t.groups.at(s.group()).entries)
 }

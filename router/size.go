@@ -32,8 +32,7 @@ func (p *pool[T]) bytes() int {
 }
 
 // Compact releases the memory of deleted filters, which a trie otherwise keeps for reuse. It rebuilds the
-// tries that are more than a quarter unused, and does not delay Match meanwhile. A concurrent Walk may miss
-// or repeat records.
+// tries that are more than a quarter unused, and does not delay Match meanwhile.
 func (t *Table) Compact() {
 	t.applyMu.Lock()
 	defer t.applyMu.Unlock()
@@ -42,10 +41,42 @@ func (t *Table) Compact() {
 		if old.nodes.used <= keepTrie || len(old.nodes.free) <= int(old.nodes.used/4) {
 			continue
 		}
-		fresh := NewTrie[*record]()
-		old.scan(0, old.nodes.used, func(filter string, shard uint64, r *record) { fresh.Set(filter, shard, r) })
-		t.mu.Lock()
-		routes.trie = fresh
-		t.mu.Unlock()
+		t.swapTrieLocked(routes, old.rebuilt())
 	}
+}
+
+// shrinkLocked releases the memory of deleted filters for the tenants in changes. The caller holds applyMu.
+func (t *Table) shrinkLocked(changes []RouteChange) {
+	for i := range changes {
+		if i > 0 && changes[i].Tenant == changes[i-1].Tenant {
+			continue
+		}
+		if routes := t.tenants[changes[i].Tenant]; routes != nil && routes.trie.sparse() {
+			t.swapTrieLocked(routes, routes.trie.rebuilt())
+		}
+	}
+}
+
+func (t *Table) swapTrieLocked(routes *tenantRoutes, trie *Trie[*record]) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	routes.trie = trie
+}
+
+// Shrunk returns a smaller copy of the trie if it consists mostly of the nodes of deleted filters, and otherwise
+// the trie itself. Calling it after every Delete takes amortised constant time.
+func (t *Trie[V]) Shrunk() *Trie[V] {
+	if t.sparse() {
+		return t.rebuilt()
+	}
+	return t
+}
+
+// sparse reports whether so many nodes are free that their deletion has paid for a copy of the remaining pairs.
+func (t *Trie[V]) sparse() bool { return len(t.nodes.free) > keepTrie+4*t.pairs }
+
+func (t *Trie[V]) rebuilt() *Trie[V] {
+	fresh := NewTrie[V]()
+	t.scan(0, t.nodes.used, func(filter string, key uint64, v V) { fresh.Set(filter, key, v) })
+	return fresh
 }

@@ -92,6 +92,7 @@ func (t *Table) Apply(shard uint32, index uint64, changes []RouteChange) bool {
 		return false
 	}
 	t.changeLocked(shard, changes)
+	t.shrinkLocked(changes)
 	t.setIndexLocked(shard, index)
 	return true
 }
@@ -134,6 +135,7 @@ func (t *Table) replaceLocked(shard uint32, all []RouteChange) {
 				removals = append(removals, RouteChange{Tenant: tenant, Filter: filter})
 			}
 			t.changeLocked(shard, removals)
+			t.shrinkLocked(removals)
 		}
 	}
 }
