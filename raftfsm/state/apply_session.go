@@ -206,11 +206,11 @@ func (s *Shard) setDurable(ss *session, durable bool) {
 	}
 	for _, u := range ss.subs {
 		switch {
-		case u.route == nil: // its share has it
+		case u.shared: // its share has it
 		case durable:
-			ss.tenant.trie.Set(u.filter, ss.sid, u)
+			ss.tenant.startMatching(u)
 		default:
-			ss.tenant.trie.Delete(u.filter, ss.sid)
+			ss.tenant.stopMatching(u)
 		}
 	}
 }
@@ -285,6 +285,7 @@ func (s *Shard) disconnect(ss *session) {
 
 // startOffline starts the timers of a session without an owner: its sleep, or else its expiry and its will.
 func (s *Shard) startOffline(ss *session) {
+	ss.trim()
 	ss.attach(s)
 	if ss.sleeping() {
 		ss.startSleep(s)

@@ -93,12 +93,12 @@ func (s *Shard) subscribe(ss *session, c *command.Subscription, room uint16, par
 	u.setCursor(c.Cursor)
 	u.dirty = true
 	ss.subsNew = true
-	if ss.durable && !existed && u.route != nil {
-		ss.tenant.trie.Set(u.filter, ss.sid, u)
+	if ss.durable && !existed && !u.shared {
+		ss.tenant.startMatching(u)
 	}
 	s.countRoute(u, 1)
 	s.sum.add(u.hash())
-	if u.route == nil {
+	if u.shared {
 		if ss.box == nil { // for what the share gives it
 			ss.box = newInbox()
 		}
@@ -107,15 +107,15 @@ func (s *Shard) subscribe(ss *session, c *command.Subscription, room uint16, par
 	return c.QoS, existed
 }
 
-// newSub makes a subscription. One that is shared has no route: its share does.
+// newSub makes a subscription. One that is shared gets a placeholder, because its share has the route.
 func (s *Shard) newSub(ss *session, filter string) *sub {
 	if isShared(filter) {
-		return &sub{sess: ss, filter: strings.Clone(filter)}
+		return &sub{sess: ss, route: &route{filter: strings.Clone(filter), shared: true, live: new(liveRoute)}}
 	}
 	r := s.routeOf(ss.tenant, filter)
-	s.touchRoute(r)
+	s.touchRoute(ss.tenant, r)
 	r.subs++
-	return &sub{sess: ss, filter: r.filter, route: r}
+	return &sub{sess: ss, route: r}
 }
 
 // applyUnsubscribe removes subscriptions.
@@ -133,7 +133,7 @@ func (s *Shard) applyUnsubscribe(c *command.Unsubscribe) command.Result {
 		}
 		u := ss.subs[at]
 		s.countRoute(u, -1)
-		if u.route == nil {
+		if u.shared {
 			for _, key := range u.shareKeys() {
 				ss.giveBackOf(s, key)
 			}
@@ -150,7 +150,7 @@ func (s *Shard) applyUnsubscribe(c *command.Unsubscribe) command.Result {
 // dropSub takes a subscription out of everything but its session's list and the
 // route's counts.
 func (s *Shard) dropSub(u *sub) {
-	if u.route == nil {
+	if u.shared {
 		s.tellShare(u, command.ShareLeave, 0)
 	}
 	s.forgetSub(u)
@@ -164,11 +164,11 @@ func (s *Shard) forgetSub(u *sub) {
 	s.footprint.countSub(u, -1)
 	s.sum.sub(u.hash())
 	delete(ss.tenant.cursors, u)
-	if u.route != nil {
-		s.touchRoute(u.route)
-		u.route.subs--
+	if !u.shared {
+		s.touchRoute(ss.tenant, u.route)
+		u.subs--
 		if ss.durable && !ss.moved { // see removeLeftovers
-			ss.tenant.trie.Delete(u.filter, ss.sid)
+			ss.tenant.stopMatching(u)
 		}
 	}
 	if u.inStore {
@@ -179,8 +179,8 @@ func (s *Shard) forgetSub(u *sub) {
 func (u *sub) hash() uint64 {
 	h := fold(recordHash(keySub, []byte(u.filter)), u.sess.sid)
 	h = fold(fold(h, uint64(u.bits)), uint64(u.id))
-	if u.route == nil {
-		h = fold(h, u.fence)
+	if u.shared {
+		h = fold(h, u.fence())
 	}
 	if cursor := u.cursor(); cursor != "" {
 		h = fold(h, stringHash(keySub, cursor))

@@ -90,7 +90,7 @@ func (ss *session) subOf(filter string) *sub {
 // popular reports whether a subscription belongs in a log while its session is offline.
 func (s *Shard) popular(u *sub) bool {
 	threshold := s.settings.BroadcastThreshold
-	return threshold != 0 && u.bits.qos() > 0 && u.route != nil && uint32(u.route.durable) >= threshold &&
+	return threshold != 0 && u.bits.qos() > 0 && !u.shared && uint32(u.queueing) >= threshold &&
 		len(u.filter) <= maxLogFilterBytes && !u.sess.separate
 }
 
@@ -116,7 +116,7 @@ func (ss *session) attach(s *Shard) {
 	}
 	l := s.logFor(ss.tenant, subs, s.sessionsPerLog())
 	if l == nil && ss.attachedTo() == nil { // its combination is rare, so only the most popular filter gets a log
-		subs[0] = slices.MaxFunc(subs, func(a, b *sub) int { return int(a.route.durable - b.route.durable) })
+		subs[0] = slices.MaxFunc(subs, func(a, b *sub) int { return int(a.queueing - b.queueing) })
 		l = s.logFor(ss.tenant, subs[:1], s.sessionsPerLog()/2)
 	}
 	if l == nil || l == ss.attachedTo() {
@@ -130,7 +130,7 @@ func (ss *session) attach(s *Shard) {
 	q.log, q.pos, q.size = l, l.Next(), q.size.Minus(l.Appended())
 	l.add(ss)
 	for i := range l.subs {
-		ss.tenant.trie.Delete(l.subs[i].filter, ss.sid)
+		ss.tenant.stopMatching(ss.subOf(l.subs[i].filter))
 	}
 	ss.narrowRoom(s)
 	ss.markDirty(s)
@@ -147,7 +147,7 @@ func (s *Shard) logFor(t *tenant, subs []*sub, perLog int) *broadcastLog {
 	if l := t.logs[string(key)]; l != nil {
 		return l
 	}
-	crowded := func(u *sub) bool { return t.logTrie.Count(u.filter)*perLog >= int(u.route.durable) }
+	crowded := func(u *sub) bool { return t.logTrie.Count(u.filter)*perLog >= int(u.queueing) }
 	if t.logTrie != nil && slices.ContainsFunc(subs, crowded) {
 		return nil
 	}
@@ -211,7 +211,7 @@ func (ss *session) detach(s *Shard) {
 	q.log, q.pos, q.size = nil, 0, q.size.Plus(l.Appended())
 	for i := 0; i < len(l.subs) && !ss.moved; i++ {
 		u := ss.subOf(l.subs[i].filter)
-		ss.tenant.trie.Set(u.filter, ss.sid, u)
+		ss.tenant.startMatching(u)
 	}
 	ss.markDirty(s)
 	s.deleteIfUnused(l)

@@ -43,7 +43,7 @@ func (f *feed) sameStream(g *command.GroupStart) bool {
 // startFeed makes a share a consumer group, unless g is nil or it is one already. The caller declares it.
 func (sh *share) startFeed(s *Shard, g *command.GroupStart) {
 	if g != nil && sh.feed == nil {
-		s.touchRoute(sh.route)
+		s.touchRoute(sh.tenant, sh.route)
 		sh.feed = newFeed(g)
 	}
 }
@@ -60,7 +60,7 @@ func newFeed(g *command.GroupStart) *feed {
 func (sh *share) stopFeed(s *Shard) {
 	if sh.feed != nil {
 		sh.wakeFeeder(s)
-		s.touchRoute(sh.route)
+		s.touchRoute(sh.tenant, sh.route)
 		sh.feed = nil
 	}
 }

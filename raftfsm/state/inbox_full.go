@@ -57,7 +57,7 @@ func (s *Shard) Refuses(tenant string, topic []byte, publisher string) (command.
 // in. A session that lives only as long as its connection may still have the inbox of before; what is
 // published now goes past it. A share is full by itself.
 func (u *sub) full() (except string, full bool) {
-	if !u.sess.full || !u.sess.durable || u.route == nil || u.bits.qos() == 0 {
+	if !u.sess.full || !u.sess.durable || u.shared || u.bits.qos() == 0 {
 		return "", false
 	}
 	if u.bits&subNoLocal != 0 {

@@ -22,15 +22,17 @@ type partition struct {
 func (p *partition) addRoute(s *Shard, filter string) {
 	s.queues.byID[p.sid] = &p.queue
 	p.route = s.routeOf(p.tenant, filter)
-	s.touchRoute(p.route)
-	at, _ := slices.BinarySearchFunc(p.route.groups, p.name, func(o *partition, n string) int { return strings.Compare(o.name, n) })
-	p.route.groups = slices.Insert(p.route.groups, at, p)
+	s.touchRoute(p.tenant, p.route)
+	l := p.route.makeLive()
+	at, _ := slices.BinarySearchFunc(l.groups, p.name, func(o *partition, n string) int { return strings.Compare(o.name, n) })
+	l.groups = slices.Insert(l.groups, at, p)
 }
 
 // deleteWithRoute is the opposite of addRoute, and deletes all that the partition has stored.
 func (p *partition) deleteWithRoute(s *Shard) {
-	s.touchRoute(p.route)
-	p.route.groups = slices.DeleteFunc(p.route.groups, func(o *partition) bool { return o == p })
+	s.touchRoute(p.tenant, p.route)
+	l := p.route.makeLive()
+	l.groups = slices.DeleteFunc(l.groups, func(o *partition) bool { return o == p })
 	p.forgetIDs(s)
 	p.delete(s)
 }

@@ -163,7 +163,7 @@ func (s *Shard) Facts() Facts {
 	for _, ss := range s.sessionsByNumber() {
 		name := ShareSubscription{Tenant: ss.key.Tenant, Client: ss.key.ClientID}
 		for _, u := range ss.subs {
-			if u.route == nil {
+			if u.shared {
 				for _, name.Filter = range u.shareKeys() {
 					f.Subscribed = append(f.Subscribed, name)
 				}

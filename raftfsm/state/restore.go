@@ -232,9 +232,9 @@ func (s *Shard) wipe() {
 // forgetRoutes lets the entry's effects say that no filter is subscribed to any more.
 func (s *Shard) forgetRoutes() {
 	for _, t := range s.tenants {
-		for _, r := range t.routes {
-			s.touchRoute(r)
-			r.subs, r.durable, r.nodes, r.groups = 0, 0, nil, nil
+		for r := range t.routes.all {
+			s.touchRoute(t, r)
+			r.subs, r.queueing, r.live = 0, 0, nil
 		}
 	}
 }

@@ -66,16 +66,22 @@ type will struct {
 	lag int64
 }
 
-// sub is a subscription of a session.
+// sub is a subscription of a session. It fits in 24 bytes.
 type sub struct {
+	*route  // has the filter
 	sess    *session
-	filter  string
-	route   *route // nil if the filter is shared
-	fence   uint64 // of a shared one: sequence of what its share was told last; see memberOf
 	id      uint32
 	bits    subBits
 	inStore bool // has a record there, perhaps an older one
 	dirty   bool
+}
+
+// fence is the sequence of the last event that a shared subscription sent to its share, or 0. See memberOf.
+func (u *sub) fence() uint64 {
+	if !u.shared {
+		return 0
+	}
+	return u.live.fence
 }
 
 // subBits are the options of a subscription.
@@ -128,6 +134,24 @@ func (u *sub) command() command.Subscription {
 // findSub is the place of a filter in the session's list.
 func (ss *session) findSub(filter string) (int, bool) {
 	return slices.BinarySearchFunc(ss.subs, filter, func(u *sub, f string) int { return strings.Compare(u.filter, f) })
+}
+
+// trim releases the spare capacity and the duplicate filters of a session that may now stay unchanged for long.
+func (ss *session) trim() {
+	ss.subs, ss.replays = trimmed(ss.subs), trimmed(ss.replays)
+	for i := range ss.replays {
+		if at, ok := ss.findSub(ss.replays[i].filter); ok {
+			ss.replays[i].filter = ss.subs[at].filter
+		}
+	}
+}
+
+// trimmed returns a list without spare capacity, which is a copy if the original had some.
+func trimmed[T any](list []T) []T {
+	if len(list) == cap(list) {
+		return list
+	}
+	return append(make([]T, 0, len(list)), list...)
 }
 
 func compareSessions(a, b *session) int { return compareKeys(a.key, b.key) }

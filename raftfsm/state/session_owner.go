@@ -46,6 +46,7 @@ func (ss *session) onDeadline(s *Shard, t *tick) {
 }
 
 func (ss *session) afterLoad(s *Shard) error {
+	ss.trim()
 	if s.countRoutes(ss, 1); ss.sleeping() {
 		s.sleepers++
 	}
@@ -86,7 +87,7 @@ func (ss *session) afterRecovery(s *Shard) {
 	ss.rewindSN(s)
 	ss.settleForRecovery(s)
 	for _, u := range ss.subs {
-		if u.route == nil {
+		if u.shared {
 			s.tellRecovered(u)
 		}
 	}
@@ -95,7 +96,7 @@ func (ss *session) afterRecovery(s *Shard) {
 func (ss *session) describe(_ *Shard, f *Filling) {
 	for _, u := range ss.subs {
 		switch {
-		case u.route == nil || u.bits.qos() == 0:
+		case u.shared || u.bits.qos() == 0:
 		case len(f.Filters) < fillingFilters:
 			f.Filters = append(f.Filters, u.filter)
 		default:

@@ -119,7 +119,7 @@ func (s *Shard) queueStorage(number uint64) (Storage, bool) {
 		}
 	case *session:
 		for _, u := range k.subs {
-			if u.route != nil && u.bits.queues() && len(st.Filters) < storageFilters {
+			if !u.shared && u.bits.queues() && len(st.Filters) < storageFilters {
 				st.Filters = append(st.Filters, u.filter)
 			}
 		}

@@ -324,7 +324,7 @@ func (sh *share) setOnline(s *Shard, m *member, c *command.ShareMember) {
 		sh.setOffline(s, m)
 		return
 	}
-	s.touchRoute(sh.route)
+	s.touchRoute(sh.tenant, sh.route)
 	sh.leaveNode(m)
 	if m.node != c.Node {
 		m.node = strings.Clone(c.Node)
@@ -345,7 +345,7 @@ func (sh *share) setOffline(s *Shard, m *member) {
 	if m.node == "" {
 		return
 	}
-	s.touchRoute(sh.route)
+	s.touchRoute(sh.tenant, sh.route)
 	sh.leaveNode(m)
 	m.node, m.incarnation = "", 0
 	sh.unpark(sh.members...)

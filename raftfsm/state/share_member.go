@@ -340,7 +340,7 @@ func (b *inbox) heldOf(filter string) (share uint64, held rangeSet) {
 // tellShares tells all shares of a session that it is connected, or not any more.
 func (ss *session) tellShares(s *Shard, event command.ShareEvent, room uint16) {
 	for _, u := range ss.subs {
-		if u.route == nil {
+		if u.shared {
 			s.tellShare(u, event, room)
 		}
 	}

@@ -73,10 +73,10 @@ func (ss *session) memberOf(key string) (u *sub, fence uint64) {
 	if !ok {
 		return nil, 0
 	}
-	if u = ss.subs[at]; u.route != nil || p.Index > 0 && p.Count != u.partitions() {
+	if u = ss.subs[at]; !u.shared || p.Index > 0 && p.Count != u.partitions() {
 		return nil, 0
 	}
-	return u, u.fence + uint64(p.Index)
+	return u, u.fence() + uint64(p.Index)
 }
 
 func (ss *session) isMemberOf(key string) bool {
@@ -98,7 +98,7 @@ func (s *Shard) tellPartitions(u *sub, c *command.ShareMember) {
 		s.originateCommand(ss.key.Tenant, key, command.AppendShareMember(nil, c), nil)
 	}
 	s.sum.sub(u.hash())
-	u.fence = fence
+	u.live.fence = fence
 	s.sum.add(u.hash())
 	u.dirty, ss.subsNew = true, true
 	ss.markDirty(s)

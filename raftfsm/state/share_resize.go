@@ -9,7 +9,7 @@ func (ss *session) tellResize(s *Shard, room uint16) {
 		return
 	}
 	for _, u := range ss.subs {
-		if u.route != nil {
+		if !u.shared {
 			continue
 		}
 		for _, key := range u.shareKeys() {

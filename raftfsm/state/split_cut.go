@@ -140,7 +140,7 @@ func (s *Shard) dropSession(ss *session) {
 // dropMovedSub drops a subscription without recording a route change.
 func (s *Shard) dropMovedSub(u *sub) {
 	r := u.route
-	if r == nil {
+	if r.shared {
 		s.forgetSub(u)
 		return
 	}
@@ -148,9 +148,9 @@ func (s *Shard) dropMovedSub(u *sub) {
 	s.countRoute(u, -1)
 	s.forgetSub(u)
 	r.touched = false
-	if r.subs == 0 && len(r.groups) == 0 {
+	if r.unused() {
 		r.left = true
-		r.tenant.leftRoutes++
+		u.sess.tenant.leftRoutes++
 	}
 }
 
@@ -164,14 +164,14 @@ func (s *Shard) removeLeftovers(limit int) {
 	for _, ss := range s.leftovers[keep:] {
 		t := ss.tenant
 		for _, u := range ss.subs {
-			if u.route == nil {
+			if u.shared {
 				continue
 			}
-			t.trie.Delete(u.filter, ss.sid)
-			if u.route.left {
-				u.route.left = false
+			t.stopMatching(u)
+			if u.left {
+				u.left = false
 				t.leftRoutes--
-				delete(t.routes, u.route.filter)
+				t.routes.remove(u.route)
 			}
 		}
 		t.leftSessions--

@@ -198,14 +198,17 @@ func (s *Shard) loadSub(k, v []byte) error {
 	}
 	r := recordReader{b: v}
 	u := s.newSub(ss, string(k[9:]))
-	u.bits, u.id, u.fence, u.inStore = subBits(r.uint()), r.u32(), r.uint(), true
+	u.bits, u.id, u.inStore = subBits(r.uint()), r.u32(), true
+	if fence := r.uint(); u.shared {
+		u.live.fence = fence
+	}
 	u.setCursor(r.string())
 	s.subscriptions++
 	ss.tenant.subscriptions++
 	s.footprint.countSub(u, 1)
 	ss.subs = append(ss.subs, u) // keys come in the order of filters
-	if ss.durable && u.route != nil && !ss.attachedTo().has(u.filter) {
-		ss.tenant.trie.Set(u.filter, ss.sid, u)
+	if ss.durable && !u.shared && !ss.attachedTo().has(u.filter) {
+		ss.tenant.startMatching(u)
 	}
 	s.sum.add(u.hash())
 	return r.err("subscription")

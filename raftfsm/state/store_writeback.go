@@ -135,9 +135,9 @@ func (w *writer) session(ss *session) {
 				u.dirty, u.inStore = false, true
 				v := putUvarint(putUvarint(w.val[:0], uint64(u.bits)), uint64(u.id))
 				if cursor := u.cursor(); cursor != "" {
-					v = putBlob(putUvarint(v, u.fence), cursor)
-				} else if u.route == nil {
-					v = putUvarint(v, u.fence)
+					v = putBlob(putUvarint(v, u.fence()), cursor)
+				} else if u.shared {
+					v = putUvarint(v, u.fence())
 				}
 				w.set(keySubOf(w.key[:0], ss.sid, u.filter), v)
 			}

@@ -11,14 +11,16 @@ import (
 type tenant struct {
 	name     string
 	sessions map[string]*session
-	// trie holds the subscriptions of durable sessions: what publishes append to.
-	trie *router.Trie[*sub]
+	// trie holds the subscriptions of durable sessions: what publishes append to. exactSubs counts those that
+	// are in route.exact instead.
+	trie      *router.Trie[*sub]
+	exactSubs int
 	// logs holds the broadcast logs that have attached sessions, by key. logTrie holds their subscriptions, and is
 	// nil until there is one.
 	logs    map[string]*broadcastLog
 	logTrie *router.Trie[*logSub]
 	// routes holds a record per filter of any session or share.
-	routes   map[string]*route
+	routes   routeIndex
 	retained *ordered[*retained]
 	// shares holds the shares by their whole filter, shareTrie by the plain one. Nil
 	// until there is one.
@@ -47,7 +49,41 @@ func (t *tenant) session(clientID string) *session {
 
 func (t *tenant) sessionCount() int { return len(t.sessions) - t.leftSessions }
 
-func (t *tenant) routeCount() int { return len(t.routes) - t.leftRoutes }
+func (t *tenant) routeCount() int { return t.routes.n - t.leftRoutes }
+
+// startMatching lets publishes find a subscription that they do not find yet. A filter without wildcards equals its
+// topic, so the index of routes can find one subscriber of it, and a device's own topics need no trie nodes.
+func (t *tenant) startMatching(u *sub) {
+	if u.exact == nil && !strings.ContainsAny(u.filter, "+#") {
+		u.exact = u
+		t.exactSubs++
+		return
+	}
+	t.trie.Set(u.filter, u.sess.sid, u)
+}
+
+// stopMatching undoes startMatching, if that was called.
+func (t *tenant) stopMatching(u *sub) {
+	if u.exact == u {
+		u.exact = nil
+		t.exactSubs--
+		return
+	}
+	t.trie.Delete(u.filter, u.sess.sid)
+	t.trie = t.trie.Shrunk()
+}
+
+// matchIndexed calls fn for each subscription of startMatching that matches a topic, in no defined order.
+func (t *tenant) matchIndexed(topic []byte, fn func(sid uint64, u *sub)) {
+	if t.exactSubs > 0 {
+		if r := t.routes.ofTopic(topic); r != nil && r.exact != nil {
+			fn(r.exact.sess.sid, r.exact)
+		}
+	}
+	if t.trie.Len() > 0 {
+		t.trie.Match(topic, fn)
+	}
+}
 
 // match calls fn for each subscription of a persistent session that matches a topic.
 func (t *tenant) match(topic []byte, fn func(sid uint64, u *sub)) {
@@ -69,10 +105,10 @@ func (t *tenant) matchLogged(topic []byte, fn func(id uint64, u *logSub)) {
 // matchOwn is match without the subscriptions that a broadcast log has taken over.
 func (t *tenant) matchOwn(topic []byte, fn func(sid uint64, u *sub)) {
 	if t.leftSessions == 0 {
-		t.trie.Match(topic, fn)
+		t.matchIndexed(topic, fn)
 		return
 	}
-	t.trie.Match(topic, func(sid uint64, u *sub) {
+	t.matchIndexed(topic, func(sid uint64, u *sub) {
 		if !u.sess.moved {
 			fn(sid, u)
 		}
@@ -101,7 +137,7 @@ func (s *Shard) makeTenant(name string) *tenant {
 	}
 	t := &tenant{
 		name: strings.Clone(name), sessions: make(map[string]*session), trie: router.NewTrie[*sub](),
-		routes: make(map[string]*route), retained: newOrdered(compareRetained),
+		routes: newRouteIndex(), retained: newOrdered(compareRetained),
 	}
 	s.tenants[t.name] = t
 	s.lastTenant = t
