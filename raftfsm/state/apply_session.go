@@ -285,7 +285,6 @@ func (s *Shard) disconnect(ss *session) {
 
 // startOffline starts the timers of a session without an owner: its sleep, or else its expiry and its will.
 func (s *Shard) startOffline(ss *session) {
-	ss.trim()
 	ss.attach(s)
 	if ss.sleeping() {
 		ss.startSleep(s)

@@ -91,7 +91,7 @@ func (s *Shard) subscribe(ss *session, c *command.Subscription, room uint16, par
 	}
 	u.bits, u.id = bitsOf(c)|subBits(u.partitions())<<subPartitions, c.ID
 	u.setCursor(c.Cursor)
-	u.dirty = true
+	u.store |= subDirty
 	ss.subsNew = true
 	if ss.durable && !existed && !u.shared {
 		ss.tenant.startMatching(u)
@@ -171,7 +171,7 @@ func (s *Shard) forgetSub(u *sub) {
 			ss.tenant.stopMatching(u)
 		}
 	}
-	if u.inStore {
+	if u.store&subInStore != 0 {
 		s.ops.delete(keySubOf(s.ops.keySpace(9+len(u.filter)), ss.sid, u.filter))
 	}
 }

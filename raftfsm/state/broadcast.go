@@ -199,8 +199,9 @@ func (l *broadcastLog) remove(ss *session) {
 }
 
 // detach makes a session match publishes by itself again. It keeps the messages that it has in the log. A session
-// must be detached before it connects, ends or changes its subscriptions.
+// must be detached before it connects, ends or changes its subscriptions, so detach also unpacks it.
 func (ss *session) detach(s *Shard) {
+	ss.unpack()
 	l := ss.attachedTo()
 	if l == nil {
 		return

@@ -10,8 +10,10 @@ import (
 // result of a command depends on them, so they may differ between versions.
 const (
 	sessionFootprint      = 800
-	subscriptionFootprint = 100
-	filterFootprint       = 250 // once for all subscriptions of a shard that have the filter
+	subscriptionFootprint = 32
+	filterFootprint       = 70 // once for all subscriptions of a shard that have the filter
+	trieFilterFootprint   = 60 // in addition, for a filter in the trie
+	trieSubFootprint      = 50 // for each further subscription of such a filter
 	retainedFootprint     = 150
 )
 
@@ -44,11 +46,23 @@ func (f *footprint) countWithSubs(ss *session, n int64) {
 	}
 }
 
-// bytes returns the estimate if the subscriptions have at most so many distinct filters. The text of a filter is in
-// its route and in the trie.
-func (f *footprint) bytes(filters int64) int64 {
+// bytes returns the estimate if the subscriptions have at most so many distinct filters, of which inTrie are also in
+// the trie. The text of a filter is in both places.
+func (f *footprint) bytes(filters, inTrie int64) int64 {
 	meanLength := f.filterBytes / max(f.subscriptions, 1)
-	return f.sessionBytes + f.subscriptions*subscriptionFootprint + min(filters, f.subscriptions)*(filterFootprint+2*meanLength)
+	filters = min(filters, f.subscriptions)
+	return f.sessionBytes + f.subscriptions*subscriptionFootprint + (f.subscriptions-filters)*trieSubFootprint +
+		filters*(filterFootprint+meanLength) + inTrie*(trieFilterFootprint+meanLength)
+}
+
+// subsInTrie counts the subscriptions that are not the exact subscriber of their route.
+func (ss *session) subsInTrie() (n int64) {
+	for _, u := range ss.subs {
+		if u.exact != u {
+			n++
+		}
+	}
+	return n
 }
 
 func (r *retained) footprint() int64 { return int64(retainedFootprint + len(r.topic)) }
@@ -70,11 +84,12 @@ func (s *Shard) Footprint() int64 {
 	if s.split.Phase.Child() { // its parent reports the same state
 		return 0
 	}
-	var filters int64
+	var filters, inTrie int64
 	for _, t := range s.tenants {
 		filters += int64(t.routeCount())
+		inTrie += int64(t.trie.Filters())
 	}
-	return s.footprint.bytes(filters) + s.retained.footprint
+	return s.footprint.bytes(filters, inTrie) + s.retained.footprint
 }
 
 // FootprintOwner is the part of a tenant to which a session or a retained topic belongs.
@@ -109,7 +124,7 @@ func (s *Shard) sessionFootprints(after command.SessionKey, fn func(FootprintOwn
 		if ss.durable {
 			var f footprint
 			f.countWithSubs(ss, 1)
-			fn(FootprintOwner{Tenant: ss.key.Tenant, Name: ss.username}, f.bytes(f.subscriptions))
+			fn(FootprintOwner{Tenant: ss.key.Tenant, Name: ss.username}, f.bytes(f.subscriptions, ss.subsInTrie()))
 		}
 		visited += 1 + len(ss.subs)
 		last, more = ss.key, visited >= footprintPage

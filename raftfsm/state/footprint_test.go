@@ -84,6 +84,7 @@ func TestFootprintMatchesHeap(t *testing.T) {
 	}{
 		"sessions":       {},
 		"own filters":    {subs: 10, filter: "apps/ID/inbox/"},
+		"wildcards":      {subs: 10, filter: "apps/ID/+/"},
 		"common filters": {subs: 10, filter: "news/"},
 		"long filters":   {subs: 1, filter: "apps/ID/" + long},
 		"retained":       {topic: "fleet/ID/status"},

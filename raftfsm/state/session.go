@@ -24,14 +24,15 @@ type session struct {
 	queue
 	epoch uint64
 
-	owner       *owner // nil while disconnected
-	ownerPos    int
-	token       uint64
-	connectedAt int64
-	username    string
-	receiveMax  uint16
-	version     byte
-	separate    bool // see command.Connect.SeparateCopies
+	owner         *owner // nil while disconnected
+	ownerPos      int32
+	packedReplays int32 // how many subscriptions have replayPacked; if any, replays is nil
+	token         uint64
+	connectedAt   int64
+	username      string
+	receiveMax    uint16
+	version       byte
+	separate      bool // see command.Connect.SeparateCopies
 
 	durable   bool   // outlives its connection
 	subsNew   bool   // has subscriptions that are not in the store
@@ -49,7 +50,7 @@ type session struct {
 	will    *will
 	subs    []*sub // sorted by filter
 	inbound []inbound
-	replays []replay       // sorted by filter
+	replays []replay       // sorted by filter; a reader that has not detached the session uses allReplays
 	marks   []command.Mark // from where on the inbox has what they would read, for all of them; nil: not known
 	sn      *snState       // nil unless an MQTT-SN client has used the session
 
@@ -68,13 +69,21 @@ type will struct {
 
 // sub is a subscription of a session. It fits in 24 bytes.
 type sub struct {
-	*route  // has the filter
-	sess    *session
-	id      uint32
-	bits    subBits
-	inStore bool // has a record there, perhaps an older one
-	dirty   bool
+	*route       // has the filter
+	sess         *session
+	id           uint32
+	bits         subBits
+	store        subStore
+	replayPacked bool // see session.pack
 }
+
+// subStore says what the store has of a subscription. Only the apply goroutine uses it.
+type subStore uint8
+
+const (
+	subInStore subStore = 1 << iota // has a record there, perhaps an older one
+	subDirty                        // will be written
+)
 
 // fence is the sequence of the last event that a shared subscription sent to its share, or 0. See memberOf.
 func (u *sub) fence() uint64 {
@@ -134,24 +143,6 @@ func (u *sub) command() command.Subscription {
 // findSub is the place of a filter in the session's list.
 func (ss *session) findSub(filter string) (int, bool) {
 	return slices.BinarySearchFunc(ss.subs, filter, func(u *sub, f string) int { return strings.Compare(u.filter, f) })
-}
-
-// trim releases the spare capacity and the duplicate filters of a session that may now stay unchanged for long.
-func (ss *session) trim() {
-	ss.subs, ss.replays = trimmed(ss.subs), trimmed(ss.replays)
-	for i := range ss.replays {
-		if at, ok := ss.findSub(ss.replays[i].filter); ok {
-			ss.replays[i].filter = ss.subs[at].filter
-		}
-	}
-}
-
-// trimmed returns a list without spare capacity, which is a copy if the original had some.
-func trimmed[T any](list []T) []T {
-	if len(list) == cap(list) {
-		return list
-	}
-	return append(make([]T, 0, len(list)), list...)
 }
 
 func compareSessions(a, b *session) int { return compareKeys(a.key, b.key) }
@@ -249,7 +240,7 @@ func (s *Shard) setOwner(ss *session, key ownerKey) {
 		o = &owner{key: key}
 		s.owners[key] = o
 	}
-	ss.owner, ss.ownerPos = o, len(o.sessions)
+	ss.owner, ss.ownerPos = o, int32(len(o.sessions))
 	o.sessions = append(o.sessions, ss)
 	ss.tenant.connected++
 }

@@ -33,7 +33,7 @@ func TestOfflineSessionMemory(t *testing.T) {
 	}{
 		{name: "exact filters", limit: 3000},
 		{name: "wildcards", suffix: "/#", limit: 3700},
-		{name: "unfinished replays", replay: true, limit: 3700},
+		{name: "unfinished replays", replay: true, limit: 3000},
 		{name: "expired", suffix: "/#", expire: true, limit: 500},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -70,5 +70,22 @@ func TestOfflineSessionMemory(t *testing.T) {
 				r.restart()
 			}
 		})
+	}
+}
+
+func TestWriteBackKeepsTheReplaysOfAnOfflineSession(t *testing.T) {
+	r := newRig(t, state.Options{})
+	ref := r.connect("a")
+	r.do(command.AppendSubscribe(nil, &command.Subscribe{Ref: ref, Subs: filters(1, "w", "x", "z"), Replay: true}),
+		sub(ref, filters(1, "y")...), disc(ref, command.DisconnectNormal, 0))
+	r.writeBack()
+	r.one(command.OK, command.AppendReplay(nil, &command.Replay{Ref: ref, Filter: "w", Last: true}))
+	r.writeBack()
+	r.one(command.OK, pub("y", "rewrites the record", 1))
+	r.writeBack()
+	r.restart()
+	listed, resumed := r.s.Replays(key("a")), r.one(command.OK, conn("a")).Replays
+	if fmt.Sprint(listed) != "[x z]" || len(resumed) != 2 || resumed[0].Filter != "x" || resumed[1].Filter != "z" {
+		t.Errorf("the shard lists %v and resumes %v, want x and z", listed, resumed)
 	}
 }

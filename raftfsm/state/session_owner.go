@@ -46,7 +46,7 @@ func (ss *session) onDeadline(s *Shard, t *tick) {
 }
 
 func (ss *session) afterLoad(s *Shard) error {
-	ss.trim()
+	ss.pack()
 	if s.countRoutes(ss, 1); ss.sleeping() {
 		s.sleepers++
 	}

@@ -49,7 +49,7 @@ func (ss *session) appendLogical(dst []byte) []byte {
 	set(ss.will != nil, recWill)
 	set(ss.box != nil, recInbox)
 	set(ss.box != nil && len(ss.box.holds) > 0, recHolds)
-	set(len(ss.replays) > 0, recReplays)
+	set(ss.replayCount() > 0, recReplays)
 	drops := ss.drops != nil && ss.drops.agreed
 	set(drops, recDrops)
 	set(ss.returnAt != 0, recReturn)
@@ -82,9 +82,9 @@ func (ss *session) appendLogical(dst []byte) []byte {
 	if ss.cancelled != nil {
 		dst = ss.cancelled.append(dst)
 	}
-	if len(ss.replays) > 0 {
-		dst = putUvarint(dst, uint64(len(ss.replays)))
-		for _, p := range ss.replays {
+	if ss.replayCount() > 0 {
+		dst = putUvarint(dst, uint64(ss.replayCount()))
+		for p := range ss.allReplays {
 			dst = putBlob(putBlob(dst, p.filter), p.after)
 			if bits&recOwnMarks != 0 {
 				dst = putMarks(dst, p.marks)

@@ -56,8 +56,8 @@ func (s *Shard) Replays(key command.SessionKey) []string {
 		return nil
 	}
 	var out []string
-	for i := range ss.replays {
-		out = append(out, ss.replays[i].filter)
+	for p := range ss.allReplays {
+		out = append(out, p.filter)
 	}
 	return out
 }

@@ -100,7 +100,8 @@ func (s *Shard) tellPartitions(u *sub, c *command.ShareMember) {
 	s.sum.sub(u.hash())
 	u.live.fence = fence
 	s.sum.add(u.hash())
-	u.dirty, ss.subsNew = true, true
+	u.store |= subDirty
+	ss.subsNew = true
 	ss.markDirty(s)
 }
 

@@ -121,7 +121,7 @@ func (s *Shard) applyWake(c *command.Connect) command.Result {
 		s.noteReplaced(ss)
 		s.loseConnection(ss, true)
 	}
-	empty := ss.box.size().Count == 0 && len(ss.replays) == 0
+	empty := ss.box.size().Count == 0 && ss.replayCount() == 0
 	if !empty || prev.Epoch != 0 {
 		ss.epoch = s.nextEpoch(c)
 	}

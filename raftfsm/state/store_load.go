@@ -198,7 +198,7 @@ func (s *Shard) loadSub(k, v []byte) error {
 	}
 	r := recordReader{b: v}
 	u := s.newSub(ss, string(k[9:]))
-	u.bits, u.id, u.inStore = subBits(r.uint()), r.u32(), true
+	u.bits, u.id, u.store = subBits(r.uint()), r.u32(), subInStore
 	if fence := r.uint(); u.shared {
 		u.live.fence = fence
 	}

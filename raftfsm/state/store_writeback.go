@@ -41,6 +41,7 @@ func (s *Shard) WriteBack() error {
 	}
 	s.mu.Lock()
 	s.queues.rehash() // so that a Digest during the commit changes nothing
+	s.packChanged()
 	s.mu.Unlock()
 
 	w := &writer{s: s, b: s.store.NewBatch()}
@@ -131,8 +132,8 @@ func (w *writer) session(ss *session) {
 	if ss.subsNew {
 		ss.subsNew = false
 		for _, u := range ss.subs {
-			if u.dirty {
-				u.dirty, u.inStore = false, true
+			if u.store&subDirty != 0 {
+				u.store = subInStore
 				v := putUvarint(putUvarint(w.val[:0], uint64(u.bits)), uint64(u.id))
 				if cursor := u.cursor(); cursor != "" {
 					v = putBlob(putUvarint(v, u.fence()), cursor)

@@ -42,7 +42,8 @@ func (s *Shard) applySetCursor(c *command.SetCursor) command.ResultCode {
 	s.sum.sub(u.hash())
 	u.setCursor(c.Cursor)
 	s.sum.add(u.hash())
-	u.dirty, ss.subsNew = true, true
+	u.store |= subDirty
+	ss.subsNew = true
 	ss.markDirty(s)
 	return command.OK
 }
