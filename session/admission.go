@@ -14,8 +14,11 @@ const (
 	turnCost = 16
 	// workPerCost converts the work of a publish to its cost in admission control.
 	workPerCost = 4 << 10
-	// deliveryCheck is how often a waiting busy publisher checks whether it owes acknowledgements.
-	deliveryCheck = 250 * time.Millisecond
+	// filtersPerCost is how many further filters cost as much as the first one of a SUBSCRIBE.
+	filtersPerCost = 4
+	// The admission of a CONNECT covers visitPublishes retained QoS 0 publishes in flight, for visitTime. Their client
+	// may reconnect at once, and a takeover discards unread publishes.
+	visitPublishes, visitTime = 20, time.Second
 )
 
 func costOf(work int32) int { return 1 + int(work)/workPerCost }
@@ -59,103 +62,95 @@ func (c *Conn) claimedTenant(cn *mqtt.Connect) string {
 	return a.TenantOf(cr)
 }
 
-// awaitTurn waits for admission, and answers pings meanwhile. It has no timeout, because overload must not close a
-// connection. It returns false if the connection is closing.
-func (c *Conn) awaitTurn(class admission.Class, cost int) (ok bool) {
+// awaitTurn waits for the admission of a packet, and answers pings meanwhile. It has no timeout, because overload must
+// not close a connection. It returns false if the connection is closing.
+func (c *Conn) awaitTurn(class admission.Class, cost int) bool {
 	in := &c.inbound
-	if in.turn, ok = in.cfg.Admission.TryAcquire(class, cost); ok {
+	var ahead lookahead
+	ahead.scan(&c.reader)
+	waiter, began := in.cfg.Admission.Enqueue(class, c.params.ident.Tenant, c.demand(class, cost, ahead)), in.now()
+	c.throttleWatching(func() bool {
+		in.turn, _ = waiter.Wait(c.life.ctx)
 		return true
-	}
-	if class == admission.BusyPublish && c.owesAcks() {
-		return c.awaitTurn(admission.Publish, cost)
-	}
-	ctx, cancel := context.WithCancel(c.life.ctx)
-	defer cancel()
-	if class == admission.BusyPublish {
-		c.cancelWhenAcksAreOwed(ctx, cancel)
-	}
-	began := in.now()
-	c.reader.overloaded = true
-	ok = c.throttle(func() bool {
-		var err error
-		in.turn, err = in.cfg.Admission.Acquire(ctx, class, c.params.ident.Tenant, cost)
-		return err == nil
-	})
-	c.reader.overloaded = false
-	in.rate.Waited(time.Duration(in.now()), c.reader.codec.CountAhead(mqtt.TypePublish, c.reader.early))
+	}, func(ahead lookahead) { waiter.Update(c.demand(class, cost, ahead)) })
 	if lost := c.life.lost.Load(); lost != 0 { // the wait does not count toward lostReadTimeout
 		c.life.lost.Add(in.now() - max(began, lost))
 	}
-	return !c.life.isEnding() && (ok || c.awaitTurn(admission.Publish, cost))
+	return !c.life.isEnding()
 }
 
-// owesAcks reports whether the client has unacknowledged deliveries. Their acknowledgements follow its waiting
-// publish in the same stream, so that publish gets the highest class.
-func (c *Conn) owesAcks() bool {
+// demand returns what the client asks for: the cost of the waiting packet, its further input, and its work in flight.
+func (c *Conn) demand(class admission.Class, cost int, ahead lookahead) admission.Demand {
+	in, unread := &c.inbound, ahead.publishes+ahead.bytes/workPerCost
+	d := admission.Demand{Cost: cost, Backlog: cost + unread + ahead.changes}
+	if class == admission.Publish {
+		d.Cost = max(cost, min(cost+unread, turnCost))
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.sender.win.Len() > 0
+	d.Backlog += in.acks.Len() + int(in.qos0InFlight.Load()) + int(in.budget.used)/workPerCost
+	d.Deliveries = c.sender.win.Len()
+	return d
 }
 
-func (c *Conn) cancelWhenAcksAreOwed(ctx context.Context, cancel func()) {
-	time.AfterFunc(deliveryCheck, func() {
-		switch {
-		case ctx.Err() != nil:
-		case c.owesAcks():
-			cancel()
-		default:
-			c.cancelWhenAcksAreOwed(ctx, cancel)
-		}
-	})
+// tryTurn reports whether work is admitted without a wait.
+func (in *inbound) tryTurn(class admission.Class, cost int) (ok bool) {
+	in.turn, ok = in.cfg.Admission.TryAcquire(class, cost)
+	return ok
 }
 
 // endTurn returns the admitted work that the reader has finished or not used.
 func (in *inbound) endTurn() { in.cfg.Admission.Release(&in.turn) }
 
 // changeSubscriptions handles a SUBSCRIBE or an UNSUBSCRIBE once it is admitted.
-func (c *Conn) changeSubscriptions(handle func() bool) bool {
-	c.inbound.endTurn()
-	defer c.inbound.endTurn()
-	return c.awaitTurn(admission.Subscribe, 1) && c.aside(handle)
+func (c *Conn) changeSubscriptions(filters int, handle func() bool) bool {
+	in, cost := &c.inbound, 1+(filters-1)/filtersPerCost
+	in.endTurn()
+	defer in.endTurn()
+	return (in.tryTurn(admission.Subscribe, cost) || c.awaitTurn(admission.Subscribe, cost)) && c.aside(handle)
+}
+
+// chargeFilters replaces the cost of an admitted subscription change when further packets have joined it.
+func (in *inbound) chargeFilters(filters int) {
+	charged := in.cfg.Admission.Split(&in.turn, 1+(filters-1)/filtersPerCost)
+	in.endTurn()
+	in.turn = charged
 }
 
 // admitPublish waits for the connection's next turn, if it has used up the last one.
 func (c *Conn) admitPublish(p *mqtt.Publish, size int) bool {
 	in := &c.inbound
-	if p.QoS == 0 {
-		if c.paceQoS0(); !in.floodsRetained(p) {
-			return true
-		}
+	if p.QoS == 0 && !in.viaShard(p) {
+		c.paceQoS0(size)
+		return true
 	}
 	if !in.turn.Empty() || in.cfg.Admission == nil {
 		return true
 	}
 	in.msg.Topic, in.msg.QoS, in.msg.ViaShard = p.Topic, p.QoS, p.QoS == 0
 	cost := costOf(in.workOf(&in.msg, size))
-	if c.reader.hasInput() {
-		cost = max(cost, turnCost)
+	if in.tryTurn(admission.Publish, max(cost, turnCost*bit(c.reader.hasInput()))) {
+		return true
 	}
-	return c.awaitTurn(in.rate.Class(time.Duration(in.now())), cost)
+	if p.QoS == 0 {
+		if time.Duration(in.now()-c.params.attachedAt) < visitTime && in.qos0InFlight.Load() < visitPublishes {
+			return true
+		}
+		in.beginQoS0Burst()
+	}
+	return c.awaitTurn(admission.Publish, cost)
 }
 
-// floodsRetained reports whether a QoS 0 publish needs admission, because it is one of many commits. Others
-// do not wait for a shard, because their client may reconnect at once, and a takeover discards unread publishes.
-func (in *inbound) floodsRetained(p *mqtt.Publish) bool {
-	return in.viaShard(p) && in.rate.Class(time.Duration(in.now())) == admission.BusyPublish
-}
-
-// paceQoS0 makes a busy client with buffered input share the CPU.
-func (c *Conn) paceQoS0() {
-	in := &c.inbound
-	now := time.Duration(in.now())
-	if in.rate.Add(now, 1); c.reader.hasInput() && now-in.pacedAt > admission.PaceInterval && in.rate.Class(now) == admission.BusyPublish {
-		in.cfg.Admission.Pace()
+// paceQoS0 makes a client with buffered input share the CPU.
+func (c *Conn) paceQoS0(size int) {
+	in, unread := &c.inbound, c.reader.codec.Buffered()+len(c.reader.early)
+	if unread > 0 && time.Duration(in.now())-in.pacedAt > admission.PaceInterval {
+		in.cfg.Admission.PaceClient(c.params.ident.Tenant, 1+unread/min(size, workPerCost))
 		in.pacedAt = time.Duration(in.now())
 	}
 }
 
 // takeTicket moves the cost of a publish from the connection's turn to a ticket that lasts until its outcome.
-func (in *inbound) takeTicket(work int32, now int64) admission.Ticket {
-	in.rate.Add(time.Duration(now), costOf(work))
+func (in *inbound) takeTicket(work int32) admission.Ticket {
 	return in.cfg.Admission.Split(&in.turn, costOf(work))
 }

@@ -99,18 +99,52 @@ func TestOverloadDelaysAConnectionButKeepsItAlive(t *testing.T) {
 	}
 }
 
-func TestBusyPublisherWaitsAndAQuietOneDoesNot(t *testing.T) {
+// nextAdmitted ends an overload for one client at a time, and returns the topic that is published first.
+func (a *admitting) nextAdmitted(queue func()) string {
+	watcher := a.open(mqtt.V311, "watcher")
+	watcher.Subscribe(a.T, 0, "from/+")
+	var last admission.Ticket
+	for ticket, ok := last, true; ok; ticket, ok = a.control.TryAcquire(admission.Publish, 1) {
+		last = ticket
+	}
+	queue()
+	time.Sleep(time.Second)
+	a.control.Release(&last)
+	return string(expect[*mqtt.Publish](a.rig, watcher).Topic)
+}
+
+func TestSmallestBacklogIsAdmittedFirst(t *testing.T) {
+	for name, pause := range map[string]time.Duration{"sent at once": 0, "grown during the wait": time.Second} {
+		runAdmitting(t, func(a *admitting) {
+			busy, quiet := a.open(mqtt.V311, "busy"), a.open(mqtt.V311, "quiet")
+			first := a.nextAdmitted(func() {
+				for i := range uint16(3) {
+					busy.MustSend(a.T, pub("from/busy", "x", 1, i+1))
+					time.Sleep(pause)
+				}
+				settle()
+				quiet.MustSend(a.T, pub("from/quiet", "x", 1, 1))
+			})
+			if settle(); first != "from/quiet" || a.cl.Published() != 4 {
+				t.Errorf("%s: %s was the first of %d, want from/quiet and 4", name, first, a.cl.Published())
+			}
+		})
+	}
+}
+
+func TestWaitingConnectionAnswersAPingWithoutPolling(t *testing.T) {
 	runAdmitting(t, func(a *admitting) {
-		busy, quiet := a.open(mqtt.V311, "busy"), a.open(mqtt.V311, "quiet")
-		end := a.overload(admission.BusyPublish)
-		a.burst(busy, *pub("t", "x", 1, 0), 200)
-		quiet.MustSend(a.T, pub("t", "x", 1, 1))
-		expect[*mqtt.Puback](a.rig, quiet)
-		if got := a.cl.Published(); got > 50 {
-			t.Errorf("%d publishes were started, want only a short burst", got)
-		}
-		if end(); a.cl.Published() != 201 {
-			t.Errorf("%d publishes after the overload, want 201", a.cl.Published())
+		c := a.sendConnect("device")
+		expect[*mqtt.Connack](a.rig, c)
+		a.overload(admission.Publish)
+		c.MustSend(a.T, pub("t", "x", 1, 1))
+		for range 3 {
+			time.Sleep(1234567 * time.Microsecond)
+			sent := time.Now()
+			c.MustSend(a.T, &mqtt.Pingreq{})
+			if expect[*mqtt.Pingresp](a.rig, c); time.Since(sent) != 0 {
+				t.Errorf("the PINGRESP waited %v for a timer", time.Since(sent))
+			}
 		}
 	})
 }
@@ -131,35 +165,21 @@ func TestPingBehindALongBacklogIsAnswered(t *testing.T) {
 	})
 }
 
-func TestClientWithABacklogIsBusyHoweverSlowlyItIsAdmitted(t *testing.T) {
-	runAdmitting(t, func(a *admitting) {
-		c := a.dial(mqtt.V311)
-		c.Connect(a.T, &mqtt.Connect{ClientID: "c", CleanStart: true, KeepAlive: 60})
-		end := a.overload(admission.Publish)
-		a.overload(admission.BusyPublish)
-		a.burst(c, *pub("t", "x", 1, 0), 19)
-		time.Sleep(5 * time.Second)
-		if end(); a.cl.Published() > 16 {
-			t.Errorf("%d publishes were started, want at most one turn", a.cl.Published())
-		}
-	})
-}
-
 func TestWorkerIsNotHeldUpByItsResults(t *testing.T) {
 	runAdmitting(t, func(a *admitting) {
-		c, _ := a.durableMax(mqtt.V5, "worker", 1)
-		c.Subscribe(a.T, 1, "job")
-		a.overload(admission.BusyPublish)
-		for i := range uint16(100) {
-			a.cl.Publish(command.Message{Topic: []byte("job"), QoS: 1})
-			c.Until(a.T, func(p mqtt.Packet) bool {
-				job, ok := p.(*mqtt.Publish)
-				if ok {
-					c.MustSend(a.T, &mqtt.Puback{PacketID: job.PacketID}, pub("result", "x", 1, i+1))
-				}
-				return ok
-			})
+		worker, _ := a.durableMax(mqtt.V5, "worker", 100)
+		worker.Subscribe(a.T, 1, "job")
+		device := a.open(mqtt.V311, "device")
+		first := a.nextAdmitted(func() {
+			device.MustSend(a.T, pub("from/device", "x", 1, 1))
 			settle()
+			for i := range uint16(100) {
+				a.cl.Publish(command.Message{Topic: []byte("job"), QoS: 1})
+				worker.MustSend(a.T, pub("from/worker", "x", 1, i+1), &mqtt.Puback{PacketID: expect[*mqtt.Publish](a.rig, worker).PacketID})
+			}
+		})
+		if first != "from/worker" {
+			t.Errorf("%s was first, want from/worker", first)
 		}
 	})
 }
@@ -170,13 +190,16 @@ func TestDisconnectBehindALongWaitCancelsTheWill(t *testing.T) {
 		watcher.Connect(a.T, &mqtt.Connect{ClientID: "watcher", CleanStart: true})
 		watcher.Subscribe(a.T, 0, "will")
 		c.Connect(a.T, &mqtt.Connect{ClientID: "c", CleanStart: true, Will: &mqtt.Will{Topic: "will"}})
-		endQuiet, endBusy := a.overload(admission.Publish), a.overload(admission.BusyPublish)
+		end := a.overload(admission.Publish)
 		a.burst(c, *pub("t", string(make([]byte, 3000)), 1, 0), 200)
 		c.MustSend(a.T, &mqtt.Disconnect{})
 		c.Close()
-		endQuiet() // the first PUBACK fails
+		time.Sleep(time.Second)
+		next := a.control.Enqueue(admission.Publish, "another tenant", admission.Demand{Cost: 1 << 15})
+		end() // the client gets one turn, whose first PUBACK fails
+		ticket, _ := next.Wait(context.Background())
 		time.Sleep(time.Minute)
-		endBusy()
+		a.control.Release(&ticket)
 		watcher.ExpectNothing(a.T, time.Minute)
 	})
 }
@@ -189,12 +212,26 @@ func TestOnlyRetainedQoS0WaitsForAdmission(t *testing.T) {
 			a.burst(c, mqtt.Publish{Topic: []byte("t"), Payload: []byte("x"), Retain: retain}, 2000)
 			return a.cl.Published() - before
 		}
-		end := a.overload(admission.BusyPublish)
+		end := a.overload(admission.Publish)
+		time.Sleep(time.Second)
 		if plain, retained := send(false), send(true); plain != 2000 || retained != 0 {
 			t.Errorf("%d plain and %d retained publishes were started, want 2000 and 0", plain, retained)
 		}
 		if end(); a.cl.Published() != 4000 {
 			t.Errorf("%d publishes after the overload, want 4000", a.cl.Published())
+		}
+	})
+}
+
+func TestConnectCoversTheRetainedQoS0OfAShortVisit(t *testing.T) {
+	runAdmitting(t, func(a *admitting) {
+		a.overload(admission.Publish)
+		c := a.open(mqtt.V311, "device")
+		for range 2 {
+			a.burst(c, mqtt.Publish{Topic: []byte("t"), Payload: []byte("x"), Retain: true}, 3)
+			if time.Sleep(time.Second); a.cl.Published() != 3 {
+				t.Errorf("%d publishes were started, want the first 3", a.cl.Published())
+			}
 		}
 	})
 }

@@ -62,6 +62,7 @@ func gather[P mqtt.Packet](c *Conn, first P, filters func(P) int) []P {
 		c.countPacket(p)
 		packets = append(packets, p.(P))
 		n += filters(p.(P))
+		c.inbound.chargeFilters(n)
 	}
 	return packets
 }
@@ -122,9 +123,9 @@ func (c *Conn) handle(p mqtt.Packet) bool {
 	case *mqtt.Pingreq:
 		return c.params.meta.device.waking() || c.onPingreq() // a PINGRESP would end the wake
 	case *mqtt.Subscribe:
-		return c.changeSubscriptions(func() bool { return c.onSubscribe(p) })
+		return c.changeSubscriptions(len(p.Filters), func() bool { return c.onSubscribe(p) })
 	case *mqtt.Unsubscribe:
-		return c.changeSubscriptions(func() bool { return c.onUnsubscribe(p) })
+		return c.changeSubscriptions(len(p.Filters), func() bool { return c.onUnsubscribe(p) })
 	case *mqtt.Disconnect:
 		return c.onDisconnect(p)
 	case *mqtt.Auth:
@@ -206,12 +207,15 @@ func (c *Conn) awaitCapacity(p *mqtt.Publish, size int) bool {
 
 // throttle waits for a rate limit, the work budget or admission, so that TCP slows the client down. It returns
 // false if the connection is closing.
-func (c *Conn) throttle(wait func() bool) bool {
+func (c *Conn) throttle(wait func() bool) bool { return c.throttleWatching(wait, nil) }
+
+// throttleWatching is throttle, and reports the input that arrives meanwhile.
+func (c *Conn) throttleWatching(wait func() bool, onInput func(lookahead)) bool {
 	c.inbound.endTurn()
 	c.beforeWait()
 	c.scheduler.setThrottled(true)
 	defer c.scheduler.setThrottled(false)
-	return c.reader.answeringPings(wait, c.inbound.reply)
+	return c.reader.readingAhead(wait, c.inbound.reply, onInput)
 }
 
 // flushInput passes on the counters and acknowledgements that the reader has collected.

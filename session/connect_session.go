@@ -33,7 +33,7 @@ func (c *Conn) connectRequest(cn *mqtt.Connect) (ConnectRequest, error) {
 		req.ShareWindow = min(c.params.lim.MaxInflight, req.ReceiveMax)
 	}
 	if cn.Will != nil {
-		req.Will = c.params.will(cn.Will)
+		req.Will, c.inbound.hasWill = c.params.will(cn.Will), true
 	}
 	err := c.params.meta.device.request(c, &req)
 	return req, err

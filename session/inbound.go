@@ -3,6 +3,7 @@ package session
 import (
 	"cmp"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/internal/admission"
@@ -24,13 +25,12 @@ type inbound struct {
 	accepted                  bool // ids has grown since it was last reported
 	overBudget                bool // the budget was exhausted when the reader last looked
 	chargedQoS0               bool // the budget has counted a QoS 0 publish; mu guards it
-	admittedQoS0              bool // the last of those needed admission; mu guards it
+	inQoS0Burst               bool // see qos0Burst; mu guards it
 	refusing                  bool // see refusalWaits; mu guards it
 	refused                   bool // see followsUnreadRefusal; mu guards it
 	rateMessages, rateBytes   bucket
-	seat                      Seat // nil without Config.Quotas
-	published, publishedBytes int  // not yet counted by seat
-	rate                      admission.Rate
+	seat                      Seat             // nil without Config.Quotas
+	published, publishedBytes int              // not yet counted by seat
 	turn                      admission.Ticket // the work that the reader may start
 	pacedAt                   time.Duration    // see paceQoS0
 
@@ -38,6 +38,9 @@ type inbound struct {
 	ids       *qos.Inbound
 	retaining map[string]int // the retained publishes without an outcome, by topic; nil if there are none
 	budget    workBudget
+
+	qos0InFlight atomic.Int32 // the QoS 0 publishes in the budget
+	hasWill      bool         // set by the handshake
 }
 
 // maxAwaitingReleaseBytes limits the total size of the messages that wait for PUBREL. It applies once there
@@ -133,8 +136,8 @@ func (in *inbound) publish(p *mqtt.Publish, size int) bool {
 		if done, ok = in.reserveAck(p, work, nil); done == nil {
 			return ok
 		}
-	} else if admitted := m.ViaShard && !in.turn.Empty(); admitted || work > 0 {
-		done = in.chargeQoS0(work, admitted)
+	} else if m.ViaShard || work > 0 {
+		done = in.chargeQoS0(work, m.ViaShard)
 	}
 	// For a persistent session, the cluster keeps a QoS 2 packet ID until PUBREL, so that the client can finish
 	// the exchange on another node. For a clean session, only the connection remembers it.

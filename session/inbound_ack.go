@@ -95,7 +95,7 @@ func (in *inbound) reserveAck(p *mqtt.Publish, work int32, refused *refusal) (do
 			in.report.droppedDenied(droppedPublish)
 		}
 	default:
-		o.work, o.ticket = work, in.takeTicket(work, o.at)
+		o.work, o.ticket = work, in.takeTicket(work)
 		in.chargeLocked(work)
 		return in.completion(slot, o), true
 	}

@@ -97,13 +97,15 @@ func (in *inbound) releaseLocked(work int32, at int64) {
 func (in *inbound) chargeQoS0(work int32, admitted bool) func(Outcome) {
 	at, ticket := in.now(), admission.Ticket{}
 	if admitted {
-		ticket = in.takeTicket(work, at)
+		ticket = in.takeTicket(work)
 	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.chargeLocked(work)
-	in.chargedQoS0, in.admittedQoS0 = true, admitted
+	inFlight := in.qos0InFlight.Add(1)
+	in.chargedQoS0, in.inQoS0Burst = true, admitted && (inFlight > visitPublishes || in.inQoS0Burst && inFlight > 1)
 	return func(Outcome) {
+		in.qos0InFlight.Add(-1)
 		in.cfg.Admission.Release(&ticket)
 		in.mu.Lock()
 		defer in.mu.Unlock()
@@ -130,13 +132,20 @@ func (in *inbound) waitBudget() bool {
 	return !in.life.isClosing()
 }
 
+// beginQoS0Burst notes that a QoS 0 publish waits for admission.
+func (in *inbound) beginQoS0Burst() {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.inQoS0Burst = true
+}
+
 // qos0Burst reports whether the budget or admission control has slowed down a connection's QoS 0 publishes, and
 // whether the connection is still working on its input.
 func (c *Conn) qos0Burst() (throttled, busy bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	b := &c.inbound.budget
-	return c.inbound.admittedQoS0 || c.inbound.chargedQoS0 && b.fastest != 0, !c.life.isEnding() && (b.used > 0 || !c.keepAlive.Waiting())
+	return c.inbound.inQoS0Burst || c.inbound.chargedQoS0 && b.fastest != 0, !c.life.isEnding() && (b.used > 0 || !c.keepAlive.Waiting())
 }
 
 // awaitBurst delays a CONNECT, for BackendTimeout at most, while the client's previous connection on this node is in

@@ -2,7 +2,6 @@ package session
 
 import (
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/session/internal/keepalive"
@@ -28,13 +27,12 @@ type reader struct {
 	codec         *mqtt.Reader
 	early         []byte // read ahead of the codec; it precedes the input of the socket
 	readAheadAt   int64  // in ns of node.now
-	pingsAnswered int    // PINGREQ packets that were answered before the codec reached them
+	hiddenPingAt  int64  // when answerHiddenPings next sends a PINGRESP, or 0
 	waited        int64  // ns spent waiting for input since a write failed
-	heard         int32  // bytes since the keep-alive was last restarted
+	pingsAnswered int32  // PINGREQ packets that were answered before the codec reached them
+	heard         int16  // bytes since the keep-alive was last restarted
 	inputEnded    bool   // a DISCONNECT has been read
 	discarded     bool   // a takeover has discarded a QoS 0 publish
-	overloaded    bool   // it waits for admission
-	fullReads     uint8  // see mayHidePing
 }
 
 func (rd *reader) init(d *deps, keepAlive *keepalive.Entry) {
@@ -49,12 +47,12 @@ func (rd *reader) Read(p []byte) (int, error) {
 	if len(rd.early) > 0 {
 		n := copy(p, rd.early)
 		if rd.early = rd.early[n:]; len(rd.early) == 0 {
-			rd.early = nil
+			rd.early, rd.hiddenPingAt = nil, 0
 		}
 		return n, nil
 	}
 	n, err := rd.nc.Read(p)
-	if rd.heard += int32(n); rd.heard >= activityBytes {
+	if rd.heard += int16(min(n, activityBytes)); rd.heard >= activityBytes {
 		rd.heard = 0
 		rd.keepAlive.Touch(rd.now())
 	}
@@ -107,93 +105,4 @@ func (rd *reader) drain() {
 	for buf := make([]byte, 512); err == nil; {
 		_, err = rd.nc.Read(buf)
 	}
-}
-
-// A client that a rate limit slows down has its PINGREQ queued after its own publishes. Without a PINGRESP it
-// would reconnect and lose those of QoS 0. So a throttled reader reads ahead and answers the pings early.
-const (
-	// aheadBytes bounds what a throttled reader reads ahead. Beyond it TCP applies backpressure.
-	aheadBytes = 64 << 10
-	// aheadEvery is how often it does so. The shortest keep alive is a second.
-	aheadEvery = 500 * time.Millisecond
-)
-
-// answeringPings returns the result of wait, and answers pings while it lasts.
-func (rd *reader) answeringPings(wait func() bool, reply func(mqtt.Packet) bool) bool {
-	if rd.params.keepAliveTimeout() == 0 {
-		return wait()
-	}
-	if now := rd.now(); rd.readAheadAt == 0 || now-rd.readAheadAt > int64(aheadEvery) { // throttling begins
-		rd.readAheadAt = now + int64(aheadEvery)
-	}
-	// Most waits end before the timer starts its goroutine. That goroutine owns the reader until it takes from stop.
-	stop := make(chan struct{})
-	timer := time.AfterFunc(time.Duration(rd.readAheadAt-rd.now()), func() {
-		for {
-			rd.answerPings(reply)
-			select {
-			case <-stop:
-				return
-			case <-time.After(aheadEvery):
-			}
-		}
-	})
-	defer func() {
-		if !timer.Stop() {
-			stop <- struct{}{}
-		}
-	}()
-	return wait()
-}
-
-// answerPings reads ahead, and answers the pings that it finds.
-func (rd *reader) answerPings(reply func(mqtt.Packet) bool) {
-	defer rd.guard("throttle")
-	rd.readAhead()
-	for n := rd.codec.CountAhead(mqtt.TypePingreq, rd.early); rd.pingsAnswered < n && reply(&mqtt.Pingresp{}); {
-		rd.pingsAnswered++
-	}
-	if rd.mayHidePing() {
-		reply(&mqtt.Pingresp{})
-	}
-	rd.readAheadAt = rd.now() + int64(aheadEvery)
-}
-
-// mayHidePing returns true each time that overload has kept the read-ahead full for a third of the keep-alive, or
-// for 10 s. A PINGREQ may be further back, and its client would close the connection without a PINGRESP.
-func (rd *reader) mayHidePing() bool {
-	if !rd.overloaded || len(rd.early) < aheadBytes || rd.params.meta.device != nil {
-		rd.fullReads = 0
-		return false
-	}
-	rd.fullReads++
-	due := time.Duration(rd.fullReads)*aheadEvery >= min(time.Duration(rd.params.keepAliveS)*time.Second/3, 10*time.Second)
-	if due {
-		rd.fullReads = 0
-	}
-	return due
-}
-
-// readAhead moves what the client has sent into rd.early. A read error comes again when the reader gets there.
-func (rd *reader) readAhead() {
-	_ = rd.nc.SetReadDeadline(time.Now().Add(probeTime))
-	for len(rd.early) < aheadBytes {
-		rd.early = slices.Grow(rd.early, 1<<10)
-		n, err := rd.nc.Read(rd.early[len(rd.early):min(cap(rd.early), aheadBytes)])
-		if rd.early = rd.early[:len(rd.early)+n]; err != nil {
-			break
-		}
-	}
-	rd.mu.Lock()
-	defer rd.mu.Unlock()
-	if !rd.life.isEnding() && rd.life.lost.Load() == 0 { // else a deadline must end the next read
-		_ = rd.nc.SetReadDeadline(time.Time{})
-	}
-}
-
-// takeAnsweredPing reports whether the PINGREQ that was just read has been answered ahead of its turn.
-func (rd *reader) takeAnsweredPing() bool {
-	answered := rd.pingsAnswered > 0
-	rd.pingsAnswered -= bit(answered)
-	return answered
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/internal/admission"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -56,10 +57,12 @@ func TestQueuedConnectLeavesANewerConnection_I15(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.Shards = 1 })
 	overload, end := context.WithCancel(t.Context())
 	defer end()
-	store.Admission.TryAcquire(admission.Connect, 1<<15)
-	for range 10 { // each of them fills the window until its ticket expires
-		store.Go(func() { _, _ = store.Admission.Acquire(overload, admission.Connect, "", 1<<15) })
-	}
+	ticket, _ := store.Admission.TryAcquire(admission.Connect, 1<<15)
+	store.Go(func() {
+		for local.Sleep(overload, admission.Tick) == nil {
+			store.Admission.Split(&ticket, 1<<15) // it fills the window until it expires
+		}
+	})
 	stale, err := net.Dial("tcp", store.Addrs().MQTT)
 	if err != nil {
 		t.Fatal(err)

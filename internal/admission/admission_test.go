@@ -62,18 +62,51 @@ func TestTenantsTakeTurnsAndTheirClientsKeepTheirOrder(t *testing.T) {
 	})
 }
 
-func TestBusyClientNeverOvertakesAQuietOne(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, admitted := New(), make(chan string, 2)
-		held := fill(c, Publish)
-		enqueue(t, c, Publish, "", "quiet", admitted)
-		enqueue(t, c, BusyPublish, "", "busy", admitted)
-		for i, want := range []string{"quiet", "busy"} {
-			if c.Release(&held[i]); <-admitted != want {
-				t.Errorf("client %d is not the %s one", i+1, want)
-			}
+// serve admits n clients, each of which then waits again, and returns the cost that each demand has got.
+func serve(n int, clients map[Demand]int) map[Demand]int {
+	var q queue
+	demands, got := map[*Waiter]Demand{}, map[Demand]int{}
+	for d, count := range clients {
+		for range count {
+			w := &Waiter{cost: uint16(d.Cost)}
+			demands[w] = d
+			q.push("", w, d.level())
 		}
-	})
+	}
+	for range n {
+		w := q.pop()
+		got[demands[w]] += int(w.cost)
+		q.push("", w, demands[w].level())
+	}
+	return got
+}
+
+func TestSmallBacklogsGoFirstAndNoneStarves(t *testing.T) {
+	worker, single, few := Demand{16, 500, 500}, Demand{1, 1, 0}, Demand{3, 3, 0}
+	burst, flood := Demand{16, 40, 0}, Demand{16, 500, 0}
+	if got := serve(1, map[Demand]int{single: 1, few: 1000, burst: 1000, flood: 1000}); got[single] != 1 {
+		t.Errorf("admitted %v first, want the single publish", got)
+	}
+	got := serve(100_000, map[Demand]int{worker: 1, single: 5000, few: 1, burst: 5000, flood: 1})
+	for i, d := range []Demand{flood, burst, few, single, worker} {
+		if want := got[flood] << i; got[d] <= want*99/100 || got[d] > want*101/100 {
+			t.Errorf("%+v got %d, want about %d", d, got[d], want)
+		}
+	}
+}
+
+func TestClientFallsBehindWhenItsBacklogGrows(t *testing.T) {
+	c := New()
+	held := fill(c, Publish)
+	first, second := c.Enqueue(Publish, "", Demand{Cost: 1}), c.Enqueue(Publish, "", Demand{Cost: 1})
+	first.Update(Demand{Cost: 16, Backlog: 40})
+	if c.Release(&held[0]); !first.ticket.Empty() || second.ticket.Empty() || c.BusyPublishers() != 1 {
+		t.Errorf("tickets %v and %v with %d busy, want only the second and 1", first.ticket, second.ticket, c.BusyPublishers())
+	}
+	second.Update(Demand{Cost: 16, Backlog: 40})
+	if c.Release(&held[1]); first.ticket.cost != 16 || c.BusyPublishers() != 0 {
+		t.Errorf("ticket %v with %d busy, want the cost 16 and 0", first.ticket, c.BusyPublishers())
+	}
 }
 
 func TestCancelledWaitTakesNothing(t *testing.T) {
@@ -98,15 +131,15 @@ func TestCancelledWaitTakesNothing(t *testing.T) {
 
 func TestStuckWorkStopsCounting(t *testing.T) {
 	c := New()
-	held := fill(c, Publish)
+	held := fill(c, Subscribe)
 	for range ticketTicks {
 		c.Adjust(time.Second)
 	}
-	before := capacity(c, Publish)
+	before := capacity(c, Subscribe)
 	for i := range held {
 		c.Release(&held[i])
 	}
-	if after := capacity(c, Publish); before != len(held) || after != len(held) {
+	if after := capacity(c, Subscribe); before != len(held) || after != len(held) {
 		t.Errorf("capacity %d while stuck and %d after its release, want %d", before, after, len(held))
 	}
 }
@@ -137,7 +170,7 @@ func TestSplitKeepsTheTotal(t *testing.T) {
 	}
 }
 
-func TestDelaySlowsQuietClientsLastAndStopsNobody(t *testing.T) {
+func TestDelayStopsNobody(t *testing.T) {
 	c := New()
 	saturate := func(delay time.Duration) (sizes [Classes]int) {
 		for range 25 {
@@ -155,9 +188,6 @@ func TestDelaySlowsQuietClientsLastAndStopsNobody(t *testing.T) {
 	for class := range Classes {
 		p := class.policy()
 		want := [3]int{p.ceiling, p.floor, p.initial}
-		if class == Publish {
-			want[1] = p.ceiling
-		}
 		if got := [3]int{fast[class], slow[class], capacity(c, class)}; got != want {
 			t.Errorf("%v without delay, with delay and after a pause: got %v, want %v", class, got, want)
 		}
@@ -183,7 +213,7 @@ func TestWindowFindsTheCapacity(t *testing.T) {
 		idle time.Duration
 	}{"small": {10_000, 2 * ms}, "large": {500_000, 2 * ms}, "slow disk": {50_000, 20 * ms}, "distant": {50_000, 200 * ms}} {
 		c, done, slowest := New(), 0.0, time.Duration(0)
-		w := &c.windows[BusyPublish]
+		w := &c.windows[Publish]
 		var d CommitDelay
 		d.Observe(shard.idle, 1)
 		const ticks = 6000
@@ -239,22 +269,6 @@ func TestCombineWeighsShardsByTheirCommands(t *testing.T) {
 		if got, slowest := Combine(shards); got != want || slowest != 1 {
 			t.Errorf("%v: got %v and shard %d, want %v and 1", shards, got, slowest, want)
 		}
-	}
-}
-
-func TestRate(t *testing.T) {
-	var r Rate
-	now := time.Duration(0)
-	send := func(n int, interval time.Duration) Class {
-		for range n {
-			now += interval
-			r.Add(now, 1)
-		}
-		return r.Class(now)
-	}
-	got := []Class{send(1000, 100*ms), send(15, 0), send(100_000, ms), send(1, 3*time.Second)}
-	if want := []Class{Publish, Publish, BusyPublish, Publish}; !slices.Equal(got, want) {
-		t.Errorf("steady, burst, flood, pause: got %v, want %v", got, want)
 	}
 }
 

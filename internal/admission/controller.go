@@ -16,10 +16,8 @@ const Tick = 100 * time.Millisecond
 type Class uint8
 
 const (
-	// Publish is a publish of a quiet client.
+	// Publish is a will, or a publish that has an acknowledgement or needs a commit.
 	Publish Class = iota
-	// BusyPublish is a publish of a busy client. See Rate.
-	BusyPublish
 	// Subscribe is a SUBSCRIBE or an UNSUBSCRIBE.
 	Subscribe
 	// Connect is a CONNECT, including its login.
@@ -33,15 +31,13 @@ type policy struct {
 	name string
 	// reserve applies while clients of a higher class wait. The floor is what still fills the batches of a node.
 	reserve, floor, initial, ceiling int
-	target                           time.Duration // the delay above which the window shrinks
 }
 
 func (c Class) policy() policy {
 	return [Classes]policy{
-		Publish:     {"publish", 0, 512, 512, 16 << 10, 100 * time.Millisecond},
-		BusyPublish: {"busy_publish", 128, 384, 1024, 64 << 10, TargetDelay},
-		Subscribe:   {"subscribe", 64, 256, 256, 1024, TargetDelay},
-		Connect:     {"connect", 16, 128, 128, 1024, TargetDelay},
+		Publish:   {"publish", 0, 512, 1024, 64 << 10},
+		Subscribe: {"subscribe", 64, 256, 256, 1024},
+		Connect:   {"connect", 16, 128, 128, 1024},
 	}[c]
 }
 
@@ -54,16 +50,16 @@ func (c Class) String() string { return c.policy().name }
 // Controller is the admission control of one node. A nil Controller admits everything immediately.
 type Controller struct {
 	windows  [Classes]window
-	runnable chan struct{} // a semaphore; see Pace
+	runnable window // of a fixed size; see Pace
 	// impatient and congested count down the ticks since a client gave up, and since the delay exceeded its target.
 	impatient, congested atomic.Int32
 }
 
 // New returns a Controller. The caller must call Adjust once per Tick.
 func New() *Controller {
-	c := &Controller{runnable: make(chan struct{}, pacedPerCore*runtime.GOMAXPROCS(0))}
+	c := &Controller{runnable: window{limit: pacedPerCore * runtime.GOMAXPROCS(0)}}
 	for class := range Classes {
-		c.windows[class] = window{class: class, higher: c.windows[:class], limit: class.policy().initial, tenants: map[string]*tenantQueue{}}
+		c.windows[class] = window{class: class, higher: c.windows[:class], limit: class.policy().initial}
 	}
 	return c
 }
@@ -75,9 +71,6 @@ func (c *Controller) TryAcquire(class Class, cost int) (Ticket, bool) {
 	if c == nil {
 		return Ticket{}, true
 	}
-	if c.wouldOvertake(class) {
-		return Ticket{}, false
-	}
 	return c.windows[class].tryAcquire(clampCost(cost))
 }
 
@@ -86,19 +79,20 @@ func (c *Controller) Acquire(ctx context.Context, class Class, tenant string, co
 	if c == nil {
 		return Ticket{}, nil
 	}
-	if c.wouldOvertake(class) {
-		passed, err := c.windows[Publish].acquire(ctx, tenant, 1)
-		if c.Release(&passed); err != nil {
-			return Ticket{}, err
-		}
-	}
-	return c.windows[class].acquire(ctx, tenant, clampCost(cost))
+	return c.Enqueue(class, tenant, Demand{Cost: cost}).Wait(ctx)
 }
 
-// wouldOvertake reports whether a busy client must first pass the queue of the quiet ones. A few busy clients would
-// otherwise have their reserve to themselves, and wait less than those.
-func (c *Controller) wouldOvertake(class Class) bool {
-	return class == BusyPublish && c.windows[Publish].waiting.Load() > 0
+// Enqueue follows a TryAcquire that has failed, for a client whose backlog is known.
+func (c *Controller) Enqueue(class Class, tenant string, d Demand) *Waiter {
+	return c.windows[class].enqueue(tenant, d)
+}
+
+// BusyPublishers returns how many of the waiting publishers have a large backlog.
+func (c *Controller) BusyPublishers() int {
+	w := &c.windows[Publish]
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.queue.busy
 }
 
 // Split moves a part of a ticket to a new one. It never waits: what the ticket lacks is added to the work in flight.
@@ -132,7 +126,7 @@ func (c *Controller) Adjust(delay time.Duration) (waiting [Classes]int) {
 		c.congested.Store(congestedTicks)
 	}
 	for class := range Classes {
-		waiting[class] = c.windows[class].advance(delay > class.policy().target, c.Congested())
+		waiting[class] = c.windows[class].advance(delay > TargetDelay, c.Congested())
 	}
 	return waiting
 }
@@ -157,12 +151,19 @@ const PaceInterval = 2 * time.Millisecond
 
 // Pace precedes work that needs only the CPU, and keeps thousands of its callers out of the run queue. Its wait
 // depends on no shard and no client.
-func (c *Controller) Pace() {
-	if c != nil {
-		c.runnable <- struct{}{}
-		runtime.Gosched()
-		<-c.runnable
+func (c *Controller) Pace() { c.PaceClient("", 1) }
+
+// PaceClient is Pace for a client with a backlog.
+func (c *Controller) PaceClient(tenant string, backlog int) {
+	if c == nil {
+		return
 	}
+	t, ok := c.runnable.tryAcquire(1)
+	if !ok {
+		t, _ = c.runnable.enqueue(tenant, Demand{Cost: 1, Backlog: backlog}).Wait(context.Background())
+	}
+	runtime.Gosched()
+	c.runnable.release(t)
 }
 
 // maxYield keeps a pause of background work well below the timeouts of its requests.

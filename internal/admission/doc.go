@@ -2,9 +2,10 @@
 // wait and never makes admitted work time out. DESIGN.md gives the reasons for its rules.
 //
 //   - window.go: the work in flight of one class, and the clients that wait for it.
+//   - queue.go: which waiting client is next.
 //   - controller.go: the classes, and how their windows follow the measured delay.
 //   - delay.go: the part of a commit's latency that is spent in queues.
-//   - client.go: telling busy clients from quiet ones, and clients that give up.
+//   - shedding.go: clients that give up.
 //
 // The package knows nothing about MQTT, Raft or other nodes. Package session acquires the tickets, and package
 // cluster/internal/overload supplies the measurements.

@@ -21,33 +21,33 @@ type Ticket struct {
 // Empty reports whether nothing is left of the ticket.
 func (t Ticket) Empty() bool { return t.cost == 0 }
 
-// window limits the work in flight of one class. Tenants take turns, and the clients of a tenant are admitted in
-// the order of their arrival. A connection waits at most once, so the number of connections bounds the queue.
+// window limits the work in flight of one class. A connection waits at most once, so the number of connections bounds
+// the queue.
 type window struct {
 	class   Class
 	higher  []window     // of the classes that have priority
 	waiting atomic.Int32 // changed under mu
 
-	mu      sync.Mutex
-	limit   int
-	used    int
-	byTick  [ticketTicks]int // used, by the tick of admission
-	tick    uint32
-	peak    int // of used during this tick
-	tenants map[string]*tenantQueue
-	turns   list.List // of *tenantQueue
+	mu     sync.Mutex
+	limit  int
+	used   int
+	byTick [ticketTicks]int // used, by the tick of admission
+	tick   uint32
+	peak   int // of used during this tick
+	queue  queue
 }
 
-type tenantQueue struct {
-	name    string
-	waiters list.List // of *waiter
-	turn    *list.Element
-}
+// Waiter is a client in the queue of a class. Its owner must call Wait.
+type Waiter struct {
+	window   *window
+	admitted chan struct{}
 
-type waiter struct {
+	// Guarded by window.mu.
 	cost     uint16
 	ticket   Ticket // set before admitted is closed
-	admitted chan struct{}
+	tenant   *tenantQueue
+	level    int
+	position *list.Element // nil once it has left the queue
 }
 
 func (w *window) tryAcquire(cost uint16) (Ticket, bool) {
@@ -81,30 +81,42 @@ func (w *window) chargeLocked(cost uint16) Ticket {
 	return Ticket{tick: w.tick, cost: cost, class: w.class}
 }
 
-func (w *window) acquire(ctx context.Context, tenant string, cost uint16) (Ticket, error) {
-	me := &waiter{cost: cost, admitted: make(chan struct{})}
-	w.mu.Lock()
-	q := w.tenants[tenant]
-	if q == nil {
-		q = &tenantQueue{name: tenant}
-		q.turn, w.tenants[tenant] = w.turns.PushBack(q), q
-	}
-	position := q.waiters.PushBack(me)
-	w.waiting.Add(1)
-	w.admitLocked()
-	w.mu.Unlock()
-
-	select {
-	case <-me.admitted:
-		return me.ticket, nil
-	case <-ctx.Done():
-	}
+func (w *window) enqueue(tenant string, d Demand) *Waiter {
+	waiter := &Waiter{window: w, cost: clampCost(d.Cost), admitted: make(chan struct{})}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if me.ticket.Empty() {
-		w.removeLocked(q, position)
+	w.queue.push(tenant, waiter, d.level())
+	w.waiting.Add(1)
+	w.admitLocked()
+	return waiter
+}
+
+// Update replaces the demand of a client that still waits. Any goroutine may call it.
+func (wt *Waiter) Update(d Demand) {
+	w := wt.window
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if wt.position != nil {
+		wt.cost = clampCost(d.Cost)
+		w.queue.move(wt, d.level())
+	}
+}
+
+// Wait blocks until the work is admitted. It fails only when ctx is done.
+func (wt *Waiter) Wait(ctx context.Context) (Ticket, error) {
+	select {
+	case <-wt.admitted:
+		return wt.ticket, nil
+	case <-ctx.Done():
+	}
+	w := wt.window
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if wt.position != nil {
+		w.queue.remove(wt)
+		w.waiting.Add(-1)
 	} else {
-		w.releaseLocked(me.ticket)
+		w.releaseLocked(wt.ticket)
 	}
 	return Ticket{}, context.Cause(ctx)
 }
@@ -127,22 +139,11 @@ func (w *window) releaseLocked(t Ticket) {
 // any size can run.
 func (w *window) admitLocked() {
 	for w.waiting.Load() > 0 && !w.fullLocked() {
-		q := w.turns.Front().Value.(*tenantQueue)
-		w.turns.MoveToBack(q.turn)
-		next := w.removeLocked(q, q.waiters.Front())
+		next := w.queue.pop()
+		w.waiting.Add(-1)
 		next.ticket = w.chargeLocked(next.cost)
 		close(next.admitted)
 	}
-}
-
-func (w *window) removeLocked(q *tenantQueue, position *list.Element) *waiter {
-	removed := q.waiters.Remove(position).(*waiter)
-	w.waiting.Add(-1)
-	if q.waiters.Len() == 0 {
-		w.turns.Remove(q.turn)
-		delete(w.tenants, q.name)
-	}
-	return removed
 }
 
 // advance ends a tick, and returns the number of clients that still wait.

@@ -7,8 +7,8 @@ import (
 )
 
 type metrics struct {
-	overloaded, cpu, commit prometheus.Gauge
-	waiting                 [admission.Classes]prometheus.Gauge
+	overloaded, cpu, commit, busy prometheus.Gauge
+	waiting                       [admission.Classes]prometheus.Gauge
 }
 
 func newMetrics(reg prometheus.Registerer) *metrics {
@@ -25,15 +25,18 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		reg.MustRegister(overloaded, delay, waiting)
 	}
 	m := &metrics{overloaded: overloaded, cpu: delay.WithLabelValues("cpu"), commit: delay.WithLabelValues("commit")}
+	m.busy = waiting.WithLabelValues("busy_publish")
 	for class := range admission.Classes {
 		m.waiting[class] = waiting.WithLabelValues(class.String())
 	}
 	return m
 }
 
-func (m *metrics) set(d delays, waiting [admission.Classes]int, overloaded bool) {
+func (m *metrics) set(d delays, waiting [admission.Classes]int, busy int, overloaded bool) {
 	m.cpu.Set(d.cpu.Seconds())
 	m.commit.Set(d.commit.Seconds())
+	m.busy.Set(float64(busy))
+	waiting[admission.Publish] = max(0, waiting[admission.Publish]-busy)
 	for class, n := range waiting {
 		m.waiting[class].Set(float64(n))
 	}

@@ -92,13 +92,13 @@ func (m *Monitor) update(d delays) {
 	} else if m.score = max(m.score-1, 0); m.score == 0 && m.alarm.Swap(nil) != nil {
 		m.node.Log.Info("alarm cleared: "+Alarm, zap.String("event", "alarm.cleared"), zap.String("alarm", Alarm))
 	}
-	m.met.set(d, waiting, m.alarm.Load() != nil)
+	m.met.set(d, waiting, m.node.Admission.BusyPublishers(), m.alarm.Load() != nil)
 }
 
 // raise raises the alarm, or updates its figures.
 func (m *Monitor) raise(waiting [admission.Classes]int) {
 	a := &view.Alarm{Name: Alarm, Node: m.node.NodeID, Since: time.UnixMilli(m.node.Now()).UTC()}
-	connect, subscribe, publish := waiting[admission.Connect], waiting[admission.Subscribe], waiting[admission.Publish]+waiting[admission.BusyPublish]
+	connect, subscribe, publish := waiting[admission.Connect], waiting[admission.Subscribe], waiting[admission.Publish]
 	a.Detail = fmt.Sprintf("%d clients wait; %v (to connect: %d, to subscribe: %d, to publish: %d)",
 		connect+subscribe+publish, m.cause, connect, subscribe, publish)
 	if active := m.alarm.Load(); active != nil {
