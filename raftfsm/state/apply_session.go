@@ -16,13 +16,7 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 	if t == nil || c.Key.ClientID == "" || c.Node == "" || strings.IndexByte(c.Key.ClientID, 0) >= 0 {
 		return command.Result{Code: command.Invalid}
 	}
-	expiry := c.ExpiryS
-	if limit := s.settings.MaxSessionExpiryS; limit != 0 && expiry > limit {
-		expiry = limit
-	}
-	if c.SN {
-		expiry = max(expiry, 1) // clean sessions sleep too, so they need an inbox
-	}
+	expiry := s.grantedExpiry(c)
 	ss := t.session(c.Key.ClientID)
 	if c.SameUser && ss != nil && ss.username != c.Username && !ss.ownerless() {
 		return command.Result{Code: command.WrongUser}
@@ -88,6 +82,18 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 	ss.schedule(s)
 	ss.markDirty(s)
 	return s.attached(ss, c, present, prev)
+}
+
+// grantedExpiry returns the session expiry interval that a connect gets.
+func (s *Shard) grantedExpiry(c *command.Connect) uint32 {
+	expiry := c.ExpiryS
+	if limit := s.settings.MaxSessionExpiryS; limit != 0 && expiry > limit {
+		expiry = limit
+	}
+	if c.SN {
+		expiry = max(expiry, 1) // clean sessions sleep too, so they need an inbox
+	}
+	return expiry
 }
 
 // attached is the answer to a connect.
