@@ -155,6 +155,19 @@ func TestFailedShardDelaysQuietClientsOnlyBriefly(t *testing.T) {
 	}
 }
 
+func TestBurstDoesNotOutrunTheMeasurement(t *testing.T) {
+	c := New()
+	for range 5000 {
+		c.Enqueue(Publish, "", Demand{Cost: 16, Backlog: 40})
+	}
+	for range 3 {
+		c.Adjust(0)
+	}
+	if got, limit := c.windows[Publish].used, 2*Publish.policy().initial; got > limit {
+		t.Errorf("%d in flight after three ticks, want at most %d", got, limit)
+	}
+}
+
 func TestSplitKeepsTheTotal(t *testing.T) {
 	c := New()
 	all := capacity(c, Publish)

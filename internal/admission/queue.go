@@ -15,7 +15,7 @@ type Demand struct {
 // A level groups the clients with a similar backlog. It gets twice as much capacity as the next level.
 const (
 	levels    = 5
-	busyLevel = 3 // the metrics call a publisher busy from this level on
+	busyLevel = 3 // the first level of large backlogs
 )
 
 func (d Demand) level() int {

@@ -154,7 +154,7 @@ func (w *window) advance(shrink, congested bool) (waiting int) {
 	switch {
 	case shrink:
 		w.limit = max(w.limit*3/4, p.floor)
-	case w.peak >= w.limit && w.class == Publish && !congested: // its tickets wait for a shard without a leader
+	case w.peak >= w.limit && w.class == Publish && !congested && w.queue.busy == 0: // its tickets wait for a shard without a leader
 		w.limit = min(w.limit*2, p.ceiling)
 	case w.peak >= w.limit:
 		w.limit = min(w.limit*5/4, p.ceiling)
