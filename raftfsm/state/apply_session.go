@@ -51,7 +51,7 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 	ss.epoch = s.nextEpoch(c)
 	ss.token, ss.version, ss.receiveMax, ss.connectedAt = c.Token, c.Version, c.ReceiveMax, c.ConnectedAt
 	s.setUsername(ss, strings.Clone(c.Username))
-	ss.expiryS, ss.expiresAt, ss.separate = expiry, 0, c.SeparateCopies
+	ss.expiryS, ss.expiresAt, ss.offlineAt, ss.separate = expiry, 0, 0, c.SeparateCopies
 	ss.will = nil
 	if c.HasWill {
 		ss.will = &will{body: slices.Clone(c.Will.Message), delayS: c.Will.DelayS}
@@ -298,6 +298,8 @@ func (s *Shard) startOffline(ss *session) {
 	}
 	if ss.expiryS != command.NeverExpires {
 		ss.expiresAt = s.clock + int64(ss.expiryS)*1000
+	} else {
+		ss.noteOffline(s)
 	}
 	if w := ss.will; w != nil && w.dueAt == 0 { // a reinstated will keeps its time
 		if w.delayS == 0 {

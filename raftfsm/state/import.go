@@ -133,6 +133,7 @@ func (s *Shard) importSession(c *command.Import) *session {
 	if remaining != command.NeverExpires {
 		ss.expiresAt = s.clock + int64(remaining)*1000
 	}
+	ss.noteOffline(s)
 	for i := range c.Subs {
 		s.subscribe(ss, &c.Subs[i], 0, 0)
 	}

@@ -41,6 +41,7 @@ type session struct {
 	matchPos  int32 // its place in matcher.list, if matched is the current round
 	matched   uint64
 	expiresAt int64 // while disconnected; 0 never
+	offlineAt int64 // see noteOffline; 0 if it is not stored
 	returnAt  int64 // when what it holds of shares goes to others; 0 never
 
 	// cancelled is the will that the owner's CONNECT has discarded. The shard never learns that a CONNACK was

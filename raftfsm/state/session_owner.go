@@ -73,6 +73,9 @@ func (ss *session) afterRestore(s *Shard, c *command.Restore, pause int64) {
 	if ss.expiresAt != 0 {
 		ss.expiresAt += pause
 	}
+	if ss.offlineAt != 0 {
+		ss.offlineAt += pause
+	}
 	if w := ss.will; w != nil && w.dueAt != 0 {
 		w.dueAt += pause
 	}

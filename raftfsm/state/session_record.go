@@ -30,6 +30,7 @@ const (
 	recSeparate  = 1 << 19
 	recJobs      = 1 << 20
 	recImported  = 1 << 21
+	recOffline   = 1 << 22 // from format 17
 )
 
 // appendLogical writes what replicas agree on: bits, sid, epoch, owner, token,
@@ -64,6 +65,7 @@ func (ss *session) appendLogical(dst []byte) []byte {
 	set(ss.box != nil && ss.box.hasJobs(), recJobs)
 	set(ss.cancelled != nil, recCancelled)
 	set(ss.imported() != nil, recImported)
+	set(ss.offlineAt != 0, recOffline)
 	dst = putUvarint(dst, bits)
 	dst = putUvarint(putUvarint(dst, ss.sid), ss.epoch)
 	if o := ss.owner; o != nil {
@@ -73,6 +75,9 @@ func (ss *session) appendLogical(dst []byte) []byte {
 	dst = putUvarint(putUvarint(dst, uint64(ss.version)), uint64(ss.receiveMax))
 	dst = putBlob(putUvarint(dst, uint64(ss.connectedAt)), ss.username)
 	dst = putUvarint(putUvarint(dst, uint64(ss.expiryS)), uint64(ss.expiresAt))
+	if ss.offlineAt != 0 {
+		dst = putUvarint(dst, uint64(ss.offlineAt))
+	}
 	if w := ss.will; w != nil {
 		dst = putUvarint(putUvarint(putBlob(dst, w.body), uint64(w.delayS)), uint64(w.dueAt))
 		if w.lag != 0 {
@@ -151,6 +156,9 @@ func (ss *session) read(v []byte, logs map[uint64]*broadcastLog) (ownerKey, erro
 	ss.version, ss.receiveMax = byte(r.uint()), uint16(r.uint())
 	ss.connectedAt, ss.username = r.int(), r.string()
 	ss.expiryS, ss.expiresAt = r.u32(), r.int()
+	if bits&recOffline != 0 {
+		ss.offlineAt = r.int()
+	}
 	if bits&recWill != 0 {
 		ss.will = &will{body: []byte(r.string()), delayS: r.u32(), dueAt: r.int()}
 		if bits&recWillLag != 0 {

@@ -82,7 +82,7 @@ func (ss *session) info() SessionInfo {
 		Key: ss.key, Epoch: ss.epoch, Connected: ss.owner != nil, Token: ss.token, Version: ss.version,
 		Username: ss.username, ConnectedAt: ss.connectedAt, ExpiryS: ss.expiryS, ExpiresAt: ss.expiresAt,
 		ReceiveMax: ss.receiveMax, Durable: ss.durable, Subscriptions: len(ss.subs), Inbound: len(ss.inbound),
-		HasWill: ss.will != nil, Full: ss.full,
+		HasWill: ss.will != nil, Full: ss.full, OfflineAt: ss.offlineAt,
 	}
 	if ss.owner != nil {
 		in.Owner = ss.connection()

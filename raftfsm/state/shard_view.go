@@ -91,6 +91,8 @@ type SessionInfo struct {
 	Dropped SessionDrops
 	// SN is nil unless an MQTT-SN client has used the session.
 	SN *SNInfo
+	// OfflineAt is the time of OfflineSince if the session stores it, and otherwise 0.
+	OfflineAt int64
 }
 
 // RetainedInfo is one retained message.
