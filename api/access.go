@@ -116,6 +116,7 @@ func tenantRows() []accessRow {
 		{"GET /api/v1/clients/{id}", RoleViewer, forTenants},
 		{"DELETE /api/v1/clients/{id}", RoleOperator, forTenants},
 		{"GET /api/v1/sessions", RoleViewer, forTenants},
+		{"DELETE /api/v1/sessions", RoleOperator, forTenants | repairs},
 		{"POST /api/v1/sessions/import", RoleAdmin, forTenants},
 		{"GET /api/v1/sessions/{id}", RoleViewer, forTenants},
 		{"DELETE /api/v1/sessions/{id}", RoleOperator, forTenants | repairs},

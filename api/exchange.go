@@ -21,6 +21,9 @@ type exchange struct {
 	fields []string    // asked for with fields=
 
 	request *http.Request
+
+	listed   bool   // the response is a page of a list
+	turnDone func() // set while the request has a turn; see ListAdmitter
 }
 
 type exchangeKey struct{}
@@ -40,7 +43,8 @@ func exchanging(h http.Handler) http.Handler {
 		dropTenantParam(r)
 		begun := &begunBody{ReadCloser: r.Body}
 		r.Body = begun
-		h.ServeHTTP(ifChanged(w, r), r)
+		defer ex.endTurn()
+		h.ServeHTTP(ifChanged(turnWriter{w, ex}, r), r)
 		begun.finish(w)
 	})
 }

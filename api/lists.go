@@ -59,8 +59,7 @@ func (s *Server) listRoutes(a huma.API) {
 		func(ctx context.Context, in *oneInput) (view.ClientInfo, error) {
 			return one(in, "client", func(id string, _ bool) (view.ClientInfo, bool, error) { return n.ClientOf(ctx, id) })
 		})
-	answer(s, a, operation("list-sessions", "/sessions", "List sessions", 422),
-		selectable(s, "sessions", n.Sessions, Ranker.SelectSessions))
+	answer(s, a, operation("list-sessions", "/sessions", "List sessions", 422), s.listSessions)
 	answer(s, a, operation("get-session", "/sessions/{id}", "Get a session with its details", 404),
 		func(ctx context.Context, in *oneInput) (view.Session, error) {
 			return one(in, "session", func(id string, stale bool) (view.Session, bool, error) { return n.Session(ctx, id, stale) })
@@ -95,6 +94,7 @@ func list[T any](ctx context.Context, name string, in *ListParams,
 		return view.List[T]{}, err
 	}
 	out := view.List[T]{Items: filled(page.Items), Meta: view.Meta{Limit: in.Limit, NextCursor: encodeCursor(name, page.Next)}}
+	exchangeOf(ctx).listed = true
 	out.Missing, out.Expired = page.Missing, page.Expired
 	if in.Cursor == "" && page.Next == "" {
 		page.Count = int64(len(page.Items)) // that was all

@@ -124,6 +124,7 @@ func deletion(id, path, summary string, errs ...int) huma.Operation {
 }
 
 func (s *Server) inbox(ctx context.Context, in *inboxInput) ([]view.InboxMessage, error) {
+	exchangeOf(ctx).listed = true
 	items, ok, err := s.opt.Node.SessionInbox(ctx, in.ID, in.Limit, in.Consistency == "stale")
 	if err == nil && !ok {
 		err = fmt.Errorf("session %q: %w", in.ID, view.ErrNotFound)

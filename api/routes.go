@@ -137,6 +137,9 @@ func answer[I, O any](s *Server, a huma.API, op huma.Operation, fn func(context.
 			}
 			out, err = fn(ctx, in)
 		}
+		if err == nil && ex.listed {
+			err = s.awaitTurn(ctx, ex)
+		}
 		if err != nil {
 			return nil, s.problemFor(op.OperationID, err)
 		}

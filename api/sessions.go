@@ -42,6 +42,7 @@ type unsubscribeInput struct {
 }
 
 func (s *Server) sessionRoutes(a huma.API) {
+	s.removeSessionsRoute(a)
 	add := operation("add-subscription", "/sessions/{id}/subscriptions", "Subscribe a client to a topic filter", 404, 409)
 	add.Method = http.MethodPost
 	add.Description = "The client must be connected or have a persistent session. Its ACL and limits apply. " +
@@ -87,5 +88,6 @@ func sessionExamples() []any {
 		view.Subscribed{ClientID: exampleClient, Filter: exampleFilter, QoS: 1, Connected: true},
 		view.Unsubscribed{ClientID: exampleClient, Filter: exampleFilter},
 		view.Purged{ClientID: exampleClient, Purged: 120},
+		view.RemovedSessions{Count: 40, Subscriptions: 80, Messages: 120, KeptInUse: 2, Scanned: 500, TotalHint: 500},
 	}
 }

@@ -18,7 +18,8 @@ type Ranker interface {
 	Top(ctx context.Context, limit int, by string) (view.Top, error)
 }
 
-type selectInput struct {
+// SelectParams sort and filter a list. It is exported only because embedded parameters must be.
+type SelectParams struct {
 	ListParams
 	Sort   string   `query:"sort" maxLength:"64" doc:"Field to sort by, or -FIELD for descending order. Ties are sorted by client ID."`
 	Filter []string `query:"filter,explode" maxItems:"16" doc:"Condition such as node=n2, with one of the operators = != < <= > >= and ~ (contains). If it is repeated, all conditions must hold."`
@@ -27,7 +28,7 @@ type selectInput struct {
 
 // Resolve implements huma.Resolver. huma discards all values of a parameter if the first is empty, which would
 // return the unfiltered list instead of an error.
-func (in *selectInput) Resolve(ctx huma.Context) []error {
+func (in *SelectParams) Resolve(ctx huma.Context) []error {
 	u := ctx.URL()
 	in.Filter = u.Query()["filter"]
 	return nil
@@ -49,8 +50,8 @@ func (s *Server) ranker() (Ranker, error) {
 // selectable serves a list from plain, or from selected if the request sorts or filters it.
 func selectable[T any](s *Server, name string, plain func(context.Context, view.Query) (view.Page[T], error),
 	selected func(Ranker, context.Context, view.Query, view.Selection) (view.Page[T], error),
-) func(context.Context, *selectInput) (view.List[T], error) {
-	return func(ctx context.Context, in *selectInput) (view.List[T], error) {
+) func(context.Context, *SelectParams) (view.List[T], error) {
+	return func(ctx context.Context, in *SelectParams) (view.List[T], error) {
 		if in.Sort == "" && len(in.Filter) == 0 && in.Text == "" {
 			return list(ctx, name, &in.ListParams, plain, nil)
 		}

@@ -46,6 +46,8 @@ type Session struct {
 	InboxBytes    int64      `json:"inbox_bytes"`
 	Inflight      int        `json:"inflight"`
 
+	OfflineSince *time.Time `json:"offline_since,omitempty" doc:"When the client went offline, moved forward by any outage of the cluster since then. Absent if it is connected or asleep, or if the time is unknown."`
+
 	Slow           bool  `json:"slow,omitempty" doc:"True if the client is connected and in the state slow."`
 	OldestUnackedS int64 `json:"oldest_unacked_s,omitempty" doc:"Seconds that the oldest unacknowledged message has waited for the connected client."`
 

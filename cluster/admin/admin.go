@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/ask"
@@ -65,8 +66,11 @@ type Admin struct {
 
 	backfills *backfill.Service
 
+	// lists admits steps that wait for no other node. A read of retained messages does, so it has its own turns.
+	lists, retainedLists turns
+
 	kicks kicks
-	scans chan struct{} // has a token for each pass over clients or sessions that is running
+	scans chan struct{} // has a token for each pass over the sessions of a shard that is running
 	// imports has a token while a request imports, because concurrent ones would count on the same free quota.
 	imports chan struct{}
 }
@@ -81,6 +85,8 @@ func New(p Parts) *Admin {
 		Audit: audit.New(p.Groups.Node, p.Peers.Remote, p.Groups.View),
 		scans: make(chan struct{}, maxScans), imports: make(chan struct{}, 1),
 	}
+	yield := func(ctx context.Context, began time.Time) { ad.Admission.Yield(ctx, began) }
+	ad.lists, ad.retainedLists = newTurns(yield), newTurns(yield)
 	ad.backfills = ad.newBackfills()
 	ad.gateway.SetFeeders(ad.backfills.WakeFeeders)
 	return ad

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -55,10 +54,17 @@ type clientPage struct {
 	Kicked bool                 `json:"kicked,omitempty"`
 }
 
-func (ad *Admin) answerClients(body []byte) ([]byte, error) {
+func (ad *Admin) answerClients(ctx context.Context, body []byte) ([]byte, error) {
 	var q clientQuery
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, wire.ErrMalformed
+	}
+	if q.Limit > 0 {
+		done, err := ad.lists.take(ctx)
+		if err != nil {
+			return nil, err
+		}
+		defer done()
 	}
 	return json.Marshal(ad.localClients(&q))
 }
@@ -93,6 +99,13 @@ func (ad *Admin) localClients(q *clientQuery) *clientPage {
 func (ad *Admin) clientsOf(ctx context.Context, node string, q clientQuery) (*clientPage, error) {
 	q.Tenant = view.TenantOf(ctx)
 	if node == ad.NodeID {
+		if q.Limit > 0 {
+			done, err := ad.lists.take(ctx)
+			if err != nil {
+				return nil, err
+			}
+			defer done()
+		}
 		return ad.localClients(&q), nil
 	}
 	return ask.JSON[clientPage](ctx, ad.peers, node, wire.AskClients, q, local.ErrUnreachable)
@@ -213,13 +226,12 @@ func (ad *Admin) EndSession(ctx context.Context, clientID string) (bool, error) 
 		}
 		// The command names the current epoch, because a lane may deliver it very late. By then the operator
 		// may have ended the session through another node, and the client may have a new session.
-		cmd := command.EndSession{Key: sessionKey(view.TenantOf(ctx), clientID), Epoch: p.Items[0].Epoch, At: ad.Now()}
-		res, _, err := ad.gateway.ProposeThrough(ctx, ad.groups.Routing().SessionLane(cmd.Key), func(dst []byte) []byte { return command.AppendEndSession(dst, &cmd) }, nil)
+		code, err := ad.endEpoch(ctx, clientID, p.Items[0].Epoch)
 		if err != nil {
-			return false, fmt.Errorf("%w: %w", local.ErrNoLeader, err)
+			return false, err
 		}
-		if res.Code != command.StaleEpoch { // else the client has connected since
-			return res.Code == command.OK, nil
+		if code != command.StaleEpoch { // else the client has connected since
+			return code == command.OK, nil
 		}
 	}
 }

@@ -11,8 +11,10 @@
 //
 // Each bulk kick runs on its own goroutine. A request to all nodes starts one per node and joins them.
 // A sorted or filtered list of sessions starts and joins up to shardsAtOnce.
+// A bulk removal starts and joins one for each session of a batch.
 //
 // # Lock order
 //
-// The lock of kicks is never held together with another lock.
+// The lock of kicks is never held together with another lock. A token of scans is taken before a turn, and a turn
+// before the lock of a shard.
 package admin

@@ -46,19 +46,19 @@ type explainAnswer struct {
 	Hints    []string       `json:"hints,omitempty"`
 }
 
-func (ad *Admin) answerExplain(_ context.Context, body []byte) ([]byte, error) {
+func (ad *Admin) answerExplain(ctx context.Context, body []byte) ([]byte, error) {
 	var q explainQuery
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, wire.ErrMalformed
 	}
-	a, err := ad.localExplain(&q)
+	a, err := ad.localExplain(ctx, &q)
 	if err != nil {
 		return nil, err
 	}
 	return json.Marshal(a)
 }
 
-func (ad *Admin) localExplain(q *explainQuery) (*explainAnswer, error) {
+func (ad *Admin) localExplain(ctx context.Context, q *explainQuery) (*explainAnswer, error) {
 	a := new(explainAnswer)
 	if q.Client != "" {
 		if e, ok := ad.events.Clients.Latest(q.Tenant, q.Client); ok {
@@ -74,6 +74,11 @@ func (ad *Admin) localExplain(q *explainQuery) (*explainAnswer, error) {
 		return nil, local.ErrNoLeader
 	}
 	if q.Topic != "" {
+		done, err := ad.lists.take(ctx)
+		if err != nil {
+			return nil, err
+		}
+		defer done()
 		a.Matching = r.State.Matching(q.Tenant, []byte(q.Topic), explainNamed)
 	}
 	if q.Client != "" {
@@ -98,7 +103,7 @@ func (ad *Admin) askExplainOf(ctx context.Context, node string, q explainQuery) 
 	q.Tenant = view.TenantOf(ctx)
 	switch node {
 	case ad.NodeID:
-		return ad.localExplain(&q)
+		return ad.localExplain(ctx, &q)
 	case "":
 		return nil, local.ErrNoLeader
 	}

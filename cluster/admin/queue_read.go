@@ -190,6 +190,11 @@ func (ad *Admin) localQueue(ctx context.Context, r *group.Replica, q *queueQuest
 	if err := ad.awaitRead(ctx, r, false); err != nil {
 		return nil, err
 	}
+	done, err := ad.lists.take(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	page, err := r.State.ReadQueue(q.Ref, q.From, min(q.Limit, queueReadMessages), queueReadBytes)
 	if err != nil && !errors.Is(err, state.ErrNoQueue) {
 		return nil, err

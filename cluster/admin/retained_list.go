@@ -34,6 +34,11 @@ func (ad *Admin) RetainedList(ctx context.Context, q view.Query) (view.Page[view
 
 func (ad *Admin) retainedFrom(ctx context.Context, q *view.Query) ([]view.Retained, string, error) {
 	query := session.RetainedQuery{Tenant: view.TenantOf(ctx), Filter: q.Filter, After: q.After, Limit: q.Limit}
+	done, err := ad.retainedLists.take(ctx)
+	if err != nil {
+		return nil, "", err
+	}
+	defer done()
 	infos, next, _, err := ad.retained.Page(ctx, &query, q.Stale)
 	if err != nil {
 		return nil, "", err

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -18,12 +19,14 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/peer"
 	"github.com/flotilla-mqtt/flotilla/cluster/report"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
 const (
-	// maxScans is the number of passes over clients or sessions that a node runs at a time. Further requests
-	// wait until their timeout, so that dashboards cannot take all CPUs from the clients.
+	// maxScans is the number of passes over the sessions of a shard that a node runs at a time. Each holds up to two
+	// pages in memory. Further passes wait until their timeout.
 	maxScans = 2
 	// scanTimeout is how long a request waits for the clients of a node before it reports the node as missing.
 	scanTimeout = 5 * time.Second
@@ -40,6 +43,8 @@ type selectQuery struct {
 	// Shard and Stale apply to sessions, as in a sessionQuery.
 	Shard uint32 `json:"shard,omitempty"`
 	Stale bool   `json:"stale,omitempty"`
+	// Match is sent only with wire.AskMatchSessions.
+	Match view.SessionSelector `json:"match,omitzero"`
 }
 
 func newSelectQuery(ctx context.Context, q view.Query, sel view.Selection) selectQuery {
@@ -47,18 +52,20 @@ func newSelectQuery(ctx context.Context, q view.Query, sel view.Selection) selec
 }
 
 func (ad *Admin) registerSelect(q *wire.Questions) {
-	q.Handle(wire.AskSelectClients, answerWithJSON(ad.selectLocalClients))
-	q.Handle(wire.AskTop, answerWithJSON(ad.localTop))
-	q.Handle(wire.AskSelectSessions, answerWithJSON(func(ctx context.Context, q selectQuery) (*rank.Part[view.Session], error) {
+	q.Handle(wire.AskSelectClients, answerWithJSON(ad, ad.selectLocalClients))
+	q.Handle(wire.AskTop, answerWithJSON(ad, ad.localTop))
+	sessions := answerWithJSON(ad, func(ctx context.Context, q selectQuery) (*rank.Part[view.Session], error) {
 		r := ad.groups.ServingReplica(q.Shard)
 		if r == nil {
 			return nil, local.ErrNoLeader
 		}
 		return ad.selectLocalSessions(ctx, r, q)
-	}))
+	})
+	q.Handle(wire.AskSelectSessions, sessions)
+	q.Handle(wire.AskMatchSessions, sessions)
 }
 
-func answerWithJSON[Q, A any](answer func(context.Context, Q) (A, error)) wire.Answer {
+func answerWithJSON[Q, A any](ad *Admin, answer func(context.Context, Q) (A, error)) wire.Answer {
 	return func(ctx context.Context, d *wire.Dec) ([]byte, error) {
 		var q Q
 		if err := json.Unmarshal(d.B, &q); err != nil {
@@ -68,7 +75,7 @@ func answerWithJSON[Q, A any](answer func(context.Context, Q) (A, error)) wire.A
 		if err != nil {
 			return nil, err
 		}
-		return json.Marshal(a)
+		return ad.encodeList(ctx, a)
 	}
 }
 
@@ -101,20 +108,30 @@ func gatherNodes[A any](ctx context.Context, ad *Admin, get func(ctx context.Con
 	return missing
 }
 
-// scan runs a pass when fewer than maxScans are running. The pass must end early if ctx ends.
-func (ad *Admin) scan(ctx context.Context, pass func()) error {
-	select {
-	case ad.scans <- struct{}{}:
-		defer func() { <-ad.scans }()
-		pass()
-	case <-ctx.Done():
+// scanSessions calls visit for the sessions of a tenant in a shard that follow a key, until it returns false. It
+// takes a turn for each chunk, and reports whether visit has stopped it.
+func (ad *Admin) scanSessions(ctx context.Context, r *group.Replica, after command.SessionKey,
+	visit func(*state.SessionInfo) bool,
+) (stopped bool, err error) {
+	for more := true; more && err == nil; {
+		err = ad.lists.run(ctx, func() {
+			var infos []state.SessionInfo
+			infos, more = r.State.Sessions(after, scanChunk)
+			for i := range infos {
+				if own := infos[i].Key.Tenant == after.Tenant; !own || !visit(&infos[i]) {
+					more, stopped = false, own
+					return
+				}
+				after = infos[i].Key
+			}
+		})
 	}
-	return ctx.Err()
+	return stopped, err
 }
 
 // scanClients calls offer for the clients of a tenant on this node. offer must not keep its argument.
 func (ad *Admin) scanClients(ctx context.Context, tenant string, offer func(*view.ClientInfo)) error {
-	return ad.scan(ctx, func() {
+	err := ad.lists.run(ctx, func() {
 		var info view.ClientInfo
 		ad.server.EachClient(tenant, func(c session.ClientInfo) bool {
 			info = (&clientAt{ad.NodeID, c}).info()
@@ -122,6 +139,7 @@ func (ad *Admin) scanClients(ctx context.Context, tenant string, offer func(*vie
 			return ctx.Err() == nil
 		})
 	})
+	return cmp.Or(err, ctx.Err())
 }
 
 // SelectClients returns a page of the sorted and filtered clients of all nodes that are up. The page names the
@@ -181,13 +199,22 @@ func (ad *Admin) selectOlderClients(ctx context.Context, node string, q selectQu
 
 // SelectSessions returns a page of the sorted and filtered sessions of all shards. Like Sessions, it fails if a
 // shard is unavailable.
-func (ad *Admin) SelectSessions(ctx context.Context, q view.Query, sel view.Selection) (page view.Page[view.Session], err error) {
+func (ad *Admin) SelectSessions(ctx context.Context, q view.Query, sel view.Selection) (view.Page[view.Session], error) {
+	return ad.MatchSessions(ctx, q, sel, view.SessionSelector{})
+}
+
+// MatchSessions is SelectSessions for the sessions that match a selector.
+func (ad *Admin) MatchSessions(ctx context.Context, q view.Query, sel view.Selection,
+	match view.SessionSelector,
+) (page view.Page[view.Session], err error) {
+	query := newSelectQuery(ctx, q, sel)
+	query.Match = match
 	if err := ad.health.CaughtUpFor(q.Stale); err != nil {
 		return page, err
 	}
 	// All shards are read with one routing snapshot, so a split neither hides nor repeats a session.
 	err = ad.groups.Read(ctx, func(routing *group.Routing) (err error) {
-		page, err = ad.selectAllShards(ctx, routing, newSelectQuery(ctx, q, sel))
+		page, err = ad.selectAllShards(ctx, routing, query)
 		return err
 	})
 	if err == nil {
@@ -241,7 +268,13 @@ func (ad *Admin) selectShard(ctx context.Context, routing *group.Routing, q sele
 	if err != nil {
 		return nil, err
 	}
-	switch raw, err = routing.Ask(ctx, node, q.Shard, wire.AskSelectSessions, raw); {
+	rpc := wire.AskSelectSessions
+	if q.Match != (view.SessionSelector{}) {
+		rpc = wire.AskMatchSessions
+	}
+	switch raw, err = routing.Ask(ctx, node, q.Shard, rpc, raw); {
+	case lacksRPC(err) && rpc == wire.AskMatchSessions:
+		return nil, tooOld(err, node, "which leads a shard")
 	case lacksRPC(err):
 		return ad.selectOlderSessions(ctx, routing, q)
 	case err != nil:
@@ -259,25 +292,29 @@ func (ad *Admin) selectLocalSessions(ctx context.Context, r *group.Replica, q se
 	if err := ad.awaitRead(ctx, r, q.Stale); err != nil {
 		return nil, err
 	}
-	err = ad.scan(ctx, func() {
-		var one view.Session
-		for after := sessionKey(q.Tenant, ""); ctx.Err() == nil; {
-			infos, more := r.State.Sessions(after, scanChunk)
-			for _, info := range infos { // a copy, so that a kept session does not keep its chunk
-				if info.Key.Tenant != q.Tenant {
-					return
-				}
-				one, after = report.Session(r.ID, &info), info.Key
-				best.Offer(&one)
-			}
-			if !more {
-				return
-			}
+	select {
+	case ad.scans <- struct{}{}:
+		defer func() { <-ad.scans }()
+	case <-ctx.Done():
+		return nil, errBusy(ctx)
+	}
+	var one view.Session
+	match := newSessionMatcher(q.Match, r.Now())
+	_, err = ad.scanSessions(ctx, r, sessionKey(q.Tenant, ""), func(info *state.SessionInfo) bool {
+		if match.names(info) && match.age(info) {
+			one = report.Session(r.ID, info)
+			best.Offer(&one)
 		}
+		return true
 	})
 	if err != nil {
 		return nil, err
 	}
+	done, err := ad.lists.take(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	part := best.Part()
 	for i := range part.Items {
 		if s := &part.Items[i]; s.InboxDepth > 0 {

@@ -92,7 +92,10 @@ func (ad *Admin) answerSessions(ctx context.Context, body []byte) ([]byte, error
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(page)
+	if q.ID != "" {
+		return json.Marshal(page)
+	}
+	return ad.encodeList(ctx, page)
 }
 
 // A healthy cluster moves its leaders, too. A read asks again for this long, and so often.
@@ -126,6 +129,13 @@ func (ad *Admin) awaitRead(ctx context.Context, r *group.Replica, stale bool) er
 func (ad *Admin) localSessions(ctx context.Context, r *group.Replica, q *sessionQuery) (*sessionPage, error) {
 	if err := ad.awaitRead(ctx, r, q.Stale); err != nil {
 		return nil, err
+	}
+	if q.ID == "" || q.Inbox > 0 {
+		done, err := ad.lists.take(ctx)
+		if err != nil {
+			return nil, err
+		}
+		defer done()
 	}
 	page := new(sessionPage)
 	if q.ID != "" {
@@ -180,6 +190,7 @@ func (p *sessionPage) date(r *group.Replica, wall int64) {
 	}
 	for i := range p.Items {
 		turn(&p.Items[i].ExpiresAt, shardTime)
+		turn(&p.Items[i].OfflineSince, shardTime)
 		if sn := p.Items[i].SN; sn != nil {
 			turn(&sn.SleepUntil, shardTime)
 		}

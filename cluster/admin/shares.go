@@ -89,8 +89,7 @@ func (ad *Admin) sharesFrom(ctx context.Context, after string, limit int) (items
 func (ad *Admin) sharesOf(ctx context.Context, routing *group.Routing, shard uint32, after string, limit int) (*report.SharePage, error) {
 	page := new(report.SharePage)
 	here, err := routing.Local(shard, func(r *group.Replica) error {
-		page = ad.localShares(r, after, limit)
-		return nil
+		return ad.lists.run(ctx, func() { page = ad.localShares(r, after, limit) })
 	})
 	if here {
 		return page, err
@@ -110,7 +109,7 @@ func (ad *Admin) sharesOf(ctx context.Context, routing *group.Routing, shard uin
 	return page, nil
 }
 
-func (ad *Admin) answerShares(d *wire.Dec) ([]byte, error) {
+func (ad *Admin) answerShares(ctx context.Context, d *wire.Dec) ([]byte, error) {
 	shard, after, limit := uint32(d.Uint()), d.String(), int(d.Uint())
 	if err := d.Err(); err != nil {
 		return nil, err
@@ -119,6 +118,11 @@ func (ad *Admin) answerShares(d *wire.Dec) ([]byte, error) {
 	if r == nil {
 		return nil, local.ErrNoLeader
 	}
+	done, err := ad.lists.take(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	return json.Marshal(ad.localShares(r, after, min(limit, report.SharePageMax)))
 }
 

@@ -20,13 +20,17 @@ func (ad *Admin) Subscriptions(ctx context.Context, q view.Query) (view.Page[vie
 	if q.Client == "" && q.Filter == "" && q.Match == "" {
 		page.Count = ad.counts(ctx).Subscriptions
 	}
+	sessions := q.Limit
+	if q.Filter != "" || q.Match != "" { // few may match, and each read costs a quorum round
+		sessions = max(sessions, scanChunk)
+	}
 	err := subscriptionPage(&page, q, func(after string) ([]view.Subscription, string, error) {
-		return ad.subscriptionsFrom(ctx, q.Client, view.Query{After: after, Limit: q.Limit, Stale: q.Stale})
+		return ad.subscriptionsFrom(ctx, q.Client, view.Query{After: after, Limit: sessions, Stale: q.Stale})
 	})
 	return page, err
 }
 
-// subscriptionPage fills a page from lists that have the subscriptions of up to q.Limit sessions each.
+// subscriptionPage fills a page from lists that have the subscriptions of several sessions each.
 func subscriptionPage(page *view.Page[view.Subscription], q view.Query, list func(after string) ([]view.Subscription, string, error)) error {
 	skip, after := splitSkip(q.After)
 	for {

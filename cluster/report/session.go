@@ -17,13 +17,13 @@ func Session(shard uint32, in *state.SessionInfo) view.Session {
 		ClientID: in.Key.ClientID, Durable: in.Durable, Connected: in.Connected, Epoch: in.Epoch, Shard: shard,
 		ExpiryS: in.ExpiryS, ExpiresAt: Time(in.ExpiresAt), Subscriptions: in.Subscriptions,
 		InboxDepth: in.InboxMessages, InboxBytes: int64(in.InboxBytes), Inflight: int(in.InboxReceived),
-		Username: in.Username, SN: snSession(in),
+		Username: in.Username, SN: snSession(in), OfflineSince: Time(in.OfflineSince()),
 	}
 	if in.Key.Tenant != "" {
 		out.Tenant = command.TenantName(in.Key.Tenant)
 	}
 	if in.Connected {
-		out.Owner = &in.Owner.Node
+		out.Owner = new(in.Owner.Node) // a copy, so that the result does not keep the caller's slice alive
 	}
 	return out
 }

@@ -4,17 +4,21 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
+	"net/url"
 	"strconv"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/impact"
+	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
 func (a *app) sessionCommand() *cli.Command {
-	ls := listCommand(a, "sessions", client.PathSessions, listFlags(conditionFlag()), nil,
+	var sel view.SessionSelector
+	ls := listCommand(a, "sessions", client.PathSessions, listFlags(append(sessionSelectorFlags(), conditionFlag())...),
+		func(_ *cli.Context, q url.Values) { maps.Copy(q, client.SessionQuery(sel)) },
 		func(s client.Session) string { return "session/" + s.ClientID },
 		[]column[client.Session]{
 			{"CLIENT", false, func(s client.Session) string { return s.ClientID }},
@@ -28,11 +32,21 @@ func (a *app) sessionCommand() *cli.Command {
 			{"INFLIGHT", false, func(s client.Session) string { return fmt.Sprint(s.Inflight) }},
 			{"EXPIRES", false, func(s client.Session) string { return since(s.ExpiresAt) }},
 			{"SLOW", true, func(s client.Session) string { return fmt.Sprint(s.Slow) }},
+			{"USER", true, func(s client.Session) string { return dash(s.Username) }},
+			{"OFFLINE", true, func(s client.Session) string { return since(s.OfflineSince) }},
 		})
+	list := ls.Action
+	ls.Action = func(c *cli.Context) (err error) {
+		if sel, err = sessionSelector(c); err != nil {
+			return err
+		}
+		return list(c)
+	}
 	ls.Description = "DURABLE is true for a persistent session. OWNER is the node that the client is connected to.\n" +
 		"INBOX is the number of messages in the session queue, and INFLIGHT counts those that were\n" +
 		"sent but not yet acknowledged. With -o wide, EPOCH increases with each CONNECT.\n\n" +
 		"  flotilla session ls --sort -inbox_depth    # longest queues first\n" +
+		"  flotilla session ls --client 'test-*' --offline 7d -o wide\n" +
 		"  flotilla session ls --filter connected=false -o json"
 	return &cli.Command{
 		Name: "session", Usage: "list, inspect and delete MQTT sessions", Category: categoryLook,
@@ -51,21 +65,7 @@ func (a *app) sessionChanges() []*cli.Command {
 			Action: a.call(1, 1, a.inbox),
 		},
 		a.sessionPurge(),
-		{
-			Name: "rm", Usage: "delete a session and disconnect its client", ArgsUsage: "ID", Flags: append(commonFlags(), yesFlag()),
-			Description: "The broker discards the session's queued messages and subscriptions, and publishes its will\n" +
-				"message.\n\n" +
-				"  flotilla session rm dev-7",
-			Action: a.call(1, 1, func(ctx context.Context, ad *admin) error {
-				id := ad.c.Args().First()
-				ad.preview(ctx, func(ctx context.Context) impact.Lines { return impact.Session(ctx, ad.api, id) })
-				if err := ad.confirm(fmt.Sprintf("Delete session %s and its queued messages?", id)); err != nil {
-					return err
-				}
-				raw, err := ad.api.Raw(ctx, http.MethodDelete, client.One(client.PathSessions, id), nil, nil)
-				return ad.changed(raw, err, "session/"+id+" removed")
-			}),
-		},
+		a.sessionRemove(),
 	}
 }
 

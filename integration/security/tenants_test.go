@@ -236,7 +236,8 @@ func (e *estate) try(key, method, pattern, body string) {
 		"GET /api/v1/acls/test": "?action=publish&topic=same", "DELETE /api/v1/retained": "?filter=%23",
 		"DELETE /api/v1/sessions/{id}/subscriptions": "?filter=$share/added/same",
 		"GET /api/v1/history/client":                 "?client=same", "GET /api/v1/history/messages": "?topic=same",
-		"DELETE /api/v1/delayed": "?message_id=same", // the route for one ID needs the message
+		"DELETE /api/v1/delayed":  "?message_id=same", // the route for one ID needs the message
+		"DELETE /api/v1/sessions": "?client=*&dry_run=true",
 	}[method+" "+pattern]
 	if pattern == "/api/v1/messages" {
 		body = `{"topic":"same","payload":"own","qos":1,"retain":true}`

@@ -88,6 +88,15 @@ func Delayed(ctx context.Context, api *client.Client, sel view.DelayedSelector) 
 	return Lines{"This permanently deletes the delayed messages without publishing them.", figure("Delayed messages", d.Count, err)}
 }
 
+// Sessions describes the deletion of the offline sessions that match a selector.
+func Sessions(ctx context.Context, api *client.Client, sel view.SessionSelector) Lines {
+	d, err := api.RemoveSessions(ctx, sel, true, nil)
+	return Lines{
+		"This permanently deletes the offline sessions with their subscriptions and queued messages.", lastMember,
+		figure("Sessions", d.Count, err), figure("Subscriptions", d.Subscriptions, err), figure("Queued messages", d.Messages, err),
+	}
+}
+
 // Kick describes the disconnection of the clients that match a filter.
 func Kick(ctx context.Context, api *client.Client, req view.KickClients) Lines {
 	op, err := api.KickClients(ctx, req, true)
