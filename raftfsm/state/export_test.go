@@ -197,7 +197,7 @@ func RetainedLooked(s *Shard, tenant, filter string) (all, atOnce int) {
 	q := newRetainedQuery(s, RetainedQuery{Filter: filter, Limit: 1 << 30})
 	for done := false; !done; {
 		before := q.looked
-		done = q.collect(s.tenants[tenant].retained)
+		done = q.collect(s.tenants[tenant], lookAtOnce)
 		atOnce = max(atOnce, q.looked-before)
 	}
 	return q.looked, atOnce

@@ -44,7 +44,7 @@ func (o *ordered[T]) insert(item T) {
 	if i == len(c)-1 {
 		cut = len(c) - 1
 	}
-	right := append(make([]T, 0, orderedChunk), c[cut:]...)
+	right := slices.Clone(c[cut:])
 	clear(c[cut:])
 	o.chunks[ci] = c[:cut]
 	o.chunks = slices.Insert(o.chunks, ci+1, right)
@@ -62,8 +62,10 @@ func (o *ordered[T]) remove(item T) {
 	}
 	o.n--
 	o.chunks[ci] = slices.Delete(o.chunks[ci], i, i+1)
-	if len(o.chunks[ci]) == 0 {
+	if c := o.chunks[ci]; len(c) == 0 {
 		o.chunks = slices.Delete(o.chunks, ci, ci+1)
+	} else if len(c) < cap(c)/4 { // memory stays proportional to the items
+		o.chunks[ci] = slices.Clone(c)
 	}
 }
 

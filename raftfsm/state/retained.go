@@ -82,6 +82,7 @@ func (rs *retainedStore) set(t *tenant, topic []byte, r *retained, msg *message,
 	if r == nil {
 		r = &retained{tenant: t, topic: string(topic)}
 		t.retained.insert(r)
+		t.shapes.insert(r)
 	} else {
 		rs.unhold(r)
 	}
@@ -130,6 +131,7 @@ func (rs *retainedStore) unhold(r *retained) {
 func (rs *retainedStore) drop(r *retained) {
 	rs.unhold(r)
 	r.tenant.retained.remove(r)
+	r.tenant.shapes.remove(r)
 	r.gone = true
 	rs.expiring.update(r, false)
 	if r.inStore {
@@ -187,6 +189,7 @@ func (s *Shard) loadRetained(k, v []byte) error {
 		return err
 	}
 	r.tenant.retained.insert(r)
+	r.tenant.shapes.insert(r)
 	s.retained.enter(r)
 	return nil
 }

@@ -21,6 +21,14 @@ type RetainedQuery struct {
 	Queued uint64
 	// Lazy leaves large messages in the store; see RetainedInfo.Unread.
 	Lazy bool
+	// Pacer may be nil.
+	Pacer SearchPacer
+}
+
+// SearchPacer limits the CPU that long searches take.
+type SearchPacer interface {
+	// Pause is called between two steps of a search, without a lock. An error ends the search.
+	Pause() error
 }
 
 // RetainedPage is the answer.
@@ -48,11 +56,14 @@ func (s *Shard) Retained(ask RetainedQuery) (RetainedPage, error) {
 		before := q
 		q.writeBacks, q.store = s.writeBacks, s.store
 		t := s.tenants[ask.Tenant]
-		done := t == nil || ask.Limit == 0 || q.collect(t.retained)
+		done := t == nil || ask.Limit == 0 || q.collect(t, lookAtOnce)
 		s.mu.RUnlock() // entries are applied meanwhile: each topic is as it is when it is looked at
 		// What was found is read at once: until a long search ends, write-backs may have deleted it, again
 		// and again.
 		ok, err := q.readCold()
+		if q.extendIndex(); err == nil && !done && ask.Pacer != nil {
+			err = ask.Pacer.Pause()
+		}
 		switch {
 		case err != nil:
 			return RetainedPage{}, err
@@ -80,11 +91,35 @@ type retainedQuery struct {
 	more              bool
 	pos               string // where to look on
 	looked            int    // topics that were looked at
+	missed            int    // topics of the last step that an index would have skipped
 }
 
-// lookAtOnce is how many topics a search looks at before it lets others in: some milliseconds. Whoever asks
-// for "+/alarm" may have a million to pass that do not match.
-const lookAtOnce = 4096
+const (
+	// lookAtOnce is how many topics one step of a search visits. A step holds mu for about a millisecond.
+	lookAtOnce = 1024
+	// probeLooks is how many topics MayRetain visits. A search that needs more has an index or builds one.
+	probeLooks = 2 * toleratedMisses
+)
+
+// MayRetain reports false if Retained would certainly find nothing. It takes constant time and reads no message.
+func (s *Shard) MayRetain(ask RetainedQuery) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	t := s.tenants[ask.Tenant]
+	if t == nil || t.retained.n == 0 {
+		return false
+	}
+	ask.Limit = 0
+	q := newRetainedQuery(s, ask)
+	return !q.collect(t, probeLooks) || q.more
+}
+
+// RetainedHorizon returns the current RetainedPage.Horizon.
+func (s *Shard) RetainedHorizon() uint64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.lastMsg + 1
+}
 
 // newRetainedQuery begins a search. It needs mu.
 func newRetainedQuery(s *Shard, ask RetainedQuery) retainedQuery {
@@ -103,10 +138,36 @@ type retainedHit struct {
 	early bool // see command.Message.Early
 }
 
-// collect gathers matching topics; false if it has to be called again. It jumps over subtrees that cannot
-// match: where a literal level of the filter differs, the next topic to look at is known. It needs mu.
-func (q *retainedQuery) collect(list *ordered[*retained]) (done bool) {
-	end := q.looked + lookAtOnce
+// collect gathers matches among at most n topics, and returns false if it must be called again. It needs mu.
+func (q *retainedQuery) collect(t *tenant, n int) (done bool) {
+	q.missed = 0
+	if x := t.shapes.use(q.Filter, q.s.clock); x != nil && x.complete {
+		return q.lookUp(x, q.looked+n)
+	}
+	return q.scan(t.retained, q.looked+n)
+}
+
+// lookUp is collect with an index.
+func (q *retainedQuery) lookUp(x *shapeIndex, end int) (done bool) {
+	key, _ := x.key(q.Filter)
+	done = true
+	x.entries.ascend(func(e shapeEntry) int { return e.compare(key, q.pos) }, func(e shapeEntry) bool {
+		if e.key != key {
+			return false
+		}
+		if q.looked == end {
+			q.pos, done = e.r.topic, false
+			return false
+		}
+		q.looked++
+		return !router.Matches(q.Filter, []byte(e.r.topic)) || q.take(e.r) // hashes can collide
+	})
+	return done
+}
+
+// scan is collect without an index. It jumps over subtrees that cannot match: where a literal level of the filter
+// differs, the next topic to look at is known.
+func (q *retainedQuery) scan(list *ordered[*retained], end int) (done bool) {
 	for steps := true; steps; {
 		steps, done = false, true
 		list.ascend(func(r *retained) int { return strings.Compare(r.topic, q.pos) }, func(r *retained) bool {
@@ -118,6 +179,7 @@ func (q *retainedQuery) collect(list *ordered[*retained]) (done bool) {
 			if router.Matches(q.Filter, []byte(r.topic)) {
 				return q.take(r)
 			}
+			q.missed++
 			next, ok := nextCandidate(q.Filter, r.topic)
 			if !ok {
 				return false
@@ -159,14 +221,15 @@ func (q *retainedQuery) take(r *retained) bool {
 // itself and what begins with the level and '/', two ranges in byte order. When both
 // are passed, the search goes on behind the subtree of the last '+'.
 func nextCandidate(filter, topic string) (string, bool) {
+	if hiddenFrom(filter, topic) {
+		return "%", true // it follows '$'
+	}
 	f, t := 0, 0
 	behind, ok := "", false // behind the subtree of the last '+': '0' follows '/'
 	for {
 		fl, fend := levelAt(filter, f)
 		tl, tend := levelAt(topic, t)
 		switch fl {
-		case "#":
-			return topic, true // a topic with a leading $, which no wildcard matches
 		case "+":
 			if tend < len(topic) {
 				behind, ok = topic[:tend]+"0", true

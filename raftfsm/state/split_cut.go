@@ -113,6 +113,7 @@ func (s *Shard) dropForeign() {
 	s.ledger.out += s.dropped.SessionEnded - dropped.SessionEnded
 	s.dropped, s.fx.full = dropped, s.fx.full[:full]
 	for _, t := range s.tenants {
+		t.shapes = nil // updating them would lengthen the cut
 		for _, r := range t.retained.extract(func(r *retained) bool { return !s.owns(t.name, r.topic) }) {
 			s.retained.drop(r)
 		}

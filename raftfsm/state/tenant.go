@@ -22,6 +22,7 @@ type tenant struct {
 	// routes holds a record per filter of any session or share.
 	routes   routeIndex
 	retained *ordered[*retained]
+	shapes   shapeIndexes
 	// shares holds the shares by their whole filter, shareTrie by the plain one. Nil
 	// until there is one.
 	shares    map[string]*share
