@@ -252,6 +252,9 @@ type Granted struct {
 	// Replay reports whether the session's shard expects the retained messages through Inbox.Replay.
 	// Otherwise they are sent only on this connection, if the subscription requests them.
 	Replay bool
+	// NoRetained means that no retained message matched at a moment of the call when the subscription was in effect.
+	// It needs no replay.
+	NoRetained bool
 }
 
 // Outcome is the result of a publish.

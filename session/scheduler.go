@@ -228,7 +228,12 @@ func (sc *scheduler) pumpLoop() {
 func (sc *scheduler) pumpTask(turn int) (replays bool, p pull, ok bool) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
+	return sc.pumpTaskLocked(turn)
+}
+
+func (sc *scheduler) pumpTaskLocked(turn int) (replays bool, p pull, ok bool) {
 	if sc.life.isClosing() || !sc.pumpableLocked() {
+		sc.cfg.Admission.Release(&sc.retained.turn)
 		sc.pumping = !sc.life.isClosing() && sc.stalledLocked()
 		sc.answerWakeLocked()
 		return false, pull{pause: true}, sc.pumping
@@ -238,6 +243,9 @@ func (sc *scheduler) pumpTask(turn int) (replays bool, p pull, ok bool) {
 	}
 	inbox := sc.inbox.due && sc.inbox.exists
 	if r := sc.nextReplayLocked(turn, inbox); r != nil {
+		if !r.paged && !sc.admitReplayLocked() {
+			return sc.pumpTaskLocked(turn) // now without the replays
+		}
 		if sc.memory.scarce() {
 			sc.retained.replays.takeUpTo(r, 1) // only a single read can wait for memory
 		} else {
@@ -261,6 +269,9 @@ func (sc *scheduler) nextReplayLocked(turn int, inbox bool) *replay {
 	}
 	if r := sc.retained.replays.first(replayPaged); r != nil {
 		return r // read already: what is fetched before the rest of it is sent, or offered again, would be newer, and perhaps gone by then
+	}
+	if sc.retained.awaitsTurn {
+		return nil
 	}
 	var next *replay
 	mark := &sc.retained.replays.mark

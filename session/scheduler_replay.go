@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/internal/admission"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -37,6 +38,9 @@ type retainedSource struct {
 	copiedTo uint64   // the highest sequence of a copy that this or an earlier connection has sent
 	// early has the versions of the replayed messages that older ones may still follow, by topic.
 	early map[string]uint64
+	// turn admits the pages that the pump reads next or works on. awaitsTurn means that a goroutine waits for it.
+	turn       admission.Ticket
+	awaitsTurn bool
 }
 
 // replay sends the retained messages that match a subscription.
@@ -50,6 +54,7 @@ type replay struct {
 	qos0  bool // the inbox also takes the messages with an effective QoS of 0
 	first bool // its filter was new to the session
 	held  bool // its subscription is being changed
+	empty bool // nothing matches, so it needs no turn; see endEmptyReplays
 	// awaitsBacklog means that the inbox may hold older values, which the first page must not overtake.
 	awaitsBacklog bool
 	// What replays know of it.
@@ -80,6 +85,7 @@ func (sc *scheduler) pumpReplays() error {
 	sc.mu.Lock()
 	group := sc.retained.replays.busy
 	read, inbox := !group[0].paged, group[0].inbox
+	sc.chargeReplaysLocked(group)
 	if read || inbox {
 		sc.local.sent = 0 // the cluster may take its time; the page is kept, so that it needs no place to wait for it
 		sc.sendQueueLocked()
@@ -97,6 +103,7 @@ func (sc *scheduler) pumpReplays() error {
 		}
 		sc.mu.Lock()
 		sc.retained.replays.widen(group)
+		sc.chargeReplaysLocked(group)
 		sc.mu.Unlock()
 	}
 	if inbox {

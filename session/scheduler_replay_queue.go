@@ -120,7 +120,7 @@ func (q *replays) goesOn(r *replay) bool { return q.find(r.sub.Filter) == r }
 // enqueue gives a replay its turn behind the others, unless it is held, or the pump has it. Among many
 // replays, one that has begun goes first instead, because its position is a topic in the session's record.
 func (q *replays) enqueue(r *replay) {
-	if r.held || r.waits || !q.goesOn(r) || slices.Contains(q.busy, r) {
+	if r.held || r.empty || r.waits || !q.goesOn(r) || slices.Contains(q.busy, r) {
 		return
 	}
 	q.turns++
@@ -196,6 +196,7 @@ func (sc *scheduler) replayed() {
 	q := sc.retained.replays
 	busy := q.busy
 	q.busy = nil
+	sc.cfg.Admission.Release(&sc.retained.turn)
 	for _, r := range busy { // enqueue decides whether the next ones get their turn first
 		q.enqueue(r)
 	}

@@ -45,6 +45,7 @@ func (sc *scheduler) beginReplays(fresh []*replay) bool {
 		sc.life.close(causeOfError(err, "the retained messages for a SUBSCRIBE are unavailable"))
 		return false
 	}
+	sc.endEmptyReplays(fresh)
 	return true
 }
 
@@ -70,15 +71,15 @@ func (sc *scheduler) readHorizon(ctx context.Context, fresh []*replay) error {
 		filters[i] = r.sub.Filter
 	}
 	return insist(ctx, func() error {
-		horizon, err := sc.be.Retained.Horizon(ctx, sc.params.ident.Tenant, filters)
+		horizon, mayMatch, err := sc.probe(ctx, filters)
 		if err != nil {
 			return err
 		}
 		sc.mu.Lock()
 		defer sc.mu.Unlock()
-		for _, r := range fresh {
+		for i, r := range fresh {
 			if r.horizon == nil { // a replay that continues keeps its horizon
-				r.horizon = horizon
+				r.horizon, r.empty = horizon, mayMatch != nil && !mayMatch[i] && r.after == ""
 			}
 		}
 		for _, r := range resumed {
@@ -216,6 +217,9 @@ func (sc *scheduler) releaseReplays(fresh []*replay) {
 	defer sc.mu.Unlock()
 	for _, r := range fresh {
 		r.held = false
+		if r.paged && !r.inbox && len(r.page) == 0 { // it need not start the pump
+			sc.retained.advance(r)
+		}
 		if sc.retained.replays != nil {
 			sc.retained.replays.enqueue(r)
 		}
@@ -228,7 +232,7 @@ func (sc *scheduler) releaseReplays(fresh []*replay) {
 // wantsRetained reports whether a subscription asks for retained messages.
 // v5:MQTT-3.3.1-9, v5:MQTT-3.3.1-10, v5:MQTT-3.3.1-11
 func (cp *connParams) wantsRetained(s *command.Subscription, g *Granted) bool {
-	return cp.lim.RetainAvailable && g.Code <= 2 && !isShare(s.Filter) && // v5:MQTT-4.8.2: none for shares
+	return cp.lim.RetainAvailable && g.Code <= 2 && !g.NoRetained && !isShare(s.Filter) && // v5:MQTT-4.8.2: none for shares
 		(s.RetainHandling == 0 || s.RetainHandling == 1 && !g.Existed)
 }
 
