@@ -25,6 +25,9 @@ const maxExtraPartitions = 1024
 
 // Subscribe implements session.Sessions.
 func (gw *Gateway) Subscribe(ctx context.Context, ref command.SessionRef, subs []command.Subscription) ([]session.Granted, error) {
+	if granted := gw.resubscribe(ctx, ref, subs); granted != nil {
+		return granted, nil
+	}
 	planned, err := gw.planPartitions(ctx, ref.Tenant, subs)
 	if err == nil {
 		err = gw.limitQueueQoS(ctx, ref.Tenant, planned)

@@ -45,6 +45,20 @@ func (gw *Gateway) Replay(ctx context.Context, ref command.SessionRef, page sess
 	return refusal(code)
 }
 
+// EndReplay implements session.RetainedProber.
+func (gw *Gateway) EndReplay(ref command.SessionRef, filter string, done func(error)) {
+	cmd := command.Replay{Ref: ref, Filter: filter, Last: true}
+	outcome := func(res command.Result, _ uint64, err error) {
+		if err == nil && res.Code != command.OK && res.Code != command.Duplicate {
+			err = refusal(res.Code)
+		}
+		done(err)
+	}
+	if !gw.sessionLane(ref.SessionKey).Push(func(dst []byte) []byte { return command.AppendReplay(dst, &cmd) }, outcome) {
+		done(session.ErrUnavailable)
+	}
+}
+
 // StoreHorizon implements session.HorizonStore.
 func (gw *Gateway) StoreHorizon(ctx context.Context, ref command.SessionRef, horizon session.Horizon) error {
 	if gw.groups.View().FeatureLevel < local.FeatureGuarantees {

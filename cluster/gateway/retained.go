@@ -59,10 +59,25 @@ func (gw *Gateway) retainedPage(ctx context.Context, q session.RetainedQuery) (s
 
 // Horizon implements session.Retained. It costs one quorum round in each shard that may hold matches.
 func (gw *Gateway) Horizon(ctx context.Context, tenant string, filters []string) (session.Horizon, error) {
-	stored := slices.DeleteFunc(slices.Clone(filters), func(f string) bool { return tenant == "" && isSysFilter(f) && !findsBridges(f) })
-	horizon, err := gw.retained.Horizon(ctx, tenant, stored)
+	horizon, _, err := gw.Probe(ctx, tenant, filters)
+	return horizon, err
+}
+
+var _ session.RetainedProber = (*Gateway)(nil)
+
+// Probe implements session.RetainedProber.
+func (gw *Gateway) Probe(ctx context.Context, tenant string, filters []string) (session.Horizon, []bool, error) {
+	sys := func(f string) bool { return tenant == "" && isSysFilter(f) }
+	unstored := func(f string) bool { return sys(f) && !findsBridges(f) }
+	horizon, found, err := gw.retained.Probe(ctx, tenant, slices.DeleteFunc(slices.Clone(filters), unstored))
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", session.ErrUnavailable, err)
+		return nil, nil, fmt.Errorf("%w: %w", session.ErrUnavailable, err)
 	}
-	return horizon, nil
+	mayMatch := make([]bool, len(filters))
+	for i, f := range filters {
+		if mayMatch[i] = sys(f) || local.Planted("lookup-without-tenant"); !unstored(f) {
+			mayMatch[i], found = mayMatch[i] || found[0], found[1:]
+		}
+	}
+	return horizon, mayMatch, nil
 }

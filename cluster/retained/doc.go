@@ -6,7 +6,8 @@
 //
 // # Goroutines
 //
-// A read starts one goroutine for each shard without a local replica. One per shard requests the read indexes.
+// A read starts one goroutine for each shard without a local replica. One per shard requests the read indexes,
+// and one runs the rounds over all shards.
 //
 // # Locks
 //

@@ -21,17 +21,25 @@ type Reader struct {
 	groups *group.Set
 	// barriers lets concurrent reads of a shard share one read index.
 	barriers *rounds.Group[uint32, struct{}, uint64]
+	// allShards lets concurrent reads with wildcards share one round over all local replicas.
+	allShards *rounds.Group[struct{}, struct{}, replicaSet]
+	searches  chan struct{} // see pacer
 }
 
 // New returns a Reader.
 func New(_ *ask.Peers, groups *group.Set) *Reader {
-	rr := &Reader{Node: groups.Node, groups: groups}
+	rr := &Reader{Node: groups.Node, groups: groups, searches: searchSlots()}
 	rr.barriers = rounds.New(rr.Go, rr.readIndex)
+	rr.allShards = rounds.New(rr.Go, rr.catchUpAll)
+	rr.allShards.Pause = rr.pauseRounds
 	return rr
 }
 
-// Register names the question that a Reader answers.
-func (rr *Reader) Register(q *wire.Questions) { q.Handle(wire.AskRetained, rr.answerRetained) }
+// Register names the questions that a Reader answers.
+func (rr *Reader) Register(q *wire.Questions) {
+	q.Handle(wire.AskRetained, rr.answerRetained)
+	q.Handle(wire.AskRetainedProbe, rr.answerProbe)
+}
 
 // Shards returns the shards that may hold topics that match a filter.
 func (rr *Reader) Shards(tenant, filter string) []uint32 {
@@ -56,10 +64,7 @@ func shardsOf(r *group.Routing, tenant string, filters ...string) []uint32 {
 
 // Horizon returns the current horizon of the shards that may hold matches of the filters.
 func (rr *Reader) Horizon(ctx context.Context, tenant string, filters []string) (horizon session.Horizon, err error) {
-	err = rr.groups.Read(ctx, func(r *group.Routing) (err error) {
-		_, horizon, err = rr.pages(ctx, r, shardsOf(r, tenant, filters...), &session.RetainedQuery{Tenant: tenant}, false)
-		return err
-	})
+	horizon, _, err = rr.Probe(ctx, tenant, filters)
 	return horizon, err
 }
 
@@ -142,7 +147,7 @@ func (rr *Reader) load(ctx context.Context, page []Message, q session.RetainedQu
 			shard := r.TopicShard(q.Tenant, m.Msg.Topic)
 			part := state.RetainedQuery{Tenant: q.Tenant, Filter: string(m.Msg.Topic), Limit: q.Limit}
 			part.Horizon, part.Queued = r.Inherited(q.Horizon, shard), r.Inherited(q.Queued, shard)
-			one, err = rr.begin(ctx, r, shard, part, true)()
+			one, err = rr.begin(ctx, r, shard, part, nil)()
 			return err
 		})
 		if err != nil {
@@ -177,11 +182,15 @@ func (rr *Reader) pages(ctx context.Context, routing *group.Routing, shards []ui
 ) ([]state.RetainedPage, session.Horizon, error) {
 	pages, errs := make([]state.RetainedPage, len(shards)), make([]error, len(shards))
 	reads := make([]pendingRead, len(shards))
+	var b *barrier
+	if !stale { // with a horizon, only the shards that have matches need a round
+		b = rr.newBarrier(q.Horizon == nil && len(shards) > 1 && len(shards) == len(routing.Lanes()))
+	}
 	for i, shard := range shards {
 		part := state.RetainedQuery{Tenant: q.Tenant, Filter: q.Filter, After: q.After, Limit: q.Limit}
 		part.Horizon, part.Queued = routing.Inherited(q.Horizon, shard), routing.Inherited(q.Queued, shard)
 		part.Lazy = q.MaxBytes > 0 && strings.ContainsAny(q.Filter, "+#")
-		reads[i] = rr.begin(ctx, routing, shard, part, stale)
+		reads[i] = rr.begin(ctx, routing, shard, part, b)
 	}
 	for i, read := range reads {
 		pages[i], errs[i] = read()

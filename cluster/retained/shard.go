@@ -22,20 +22,16 @@ func (rr *Reader) readIndex(shard uint32, _ []struct{}) (uint64, error) {
 
 // CatchUp returns when a local replica has applied what was committed before the call.
 func (rr *Reader) CatchUp(ctx context.Context, r *group.Replica) error {
-	index, err := rr.barriers.Join(r.ID).Wait(ctx)
-	if err != nil {
-		return err
-	}
-	return r.Group.WaitApplied(ctx, index)
+	return awaitIndex(ctx, r, rr.barriers.Join(r.ID))
 }
 
 // pendingRead waits for the result of a read that has begun. It must be called once.
 type pendingRead func() (state.RetainedPage, error)
 
 // begin starts to read one shard: the local replica if there is one, and the leader otherwise.
-func (rr *Reader) begin(ctx context.Context, routing *group.Routing, shard uint32, q state.RetainedQuery, stale bool) pendingRead {
+func (rr *Reader) begin(ctx context.Context, routing *group.Routing, shard uint32, q state.RetainedQuery, b *barrier) pendingRead {
 	if r := rr.groups.ServingReplica(shard); r != nil {
-		return rr.beginLocal(ctx, r, routing.Generation(shard), q, stale)
+		return rr.beginLocal(ctx, r, routing.Generation(shard), q, b, ctx.Done())
 	}
 	var page state.RetainedPage
 	var err error
@@ -47,41 +43,42 @@ func (rr *Reader) begin(ctx context.Context, routing *group.Routing, shard uint3
 	}
 }
 
-// beginLocal reads the local replica if it serves the generation. Unless stale is set, the replica first applies
-// what was committed before the call.
-func (rr *Reader) beginLocal(ctx context.Context, r *group.Replica, generation uint32, q state.RetainedQuery, stale bool) pendingRead {
-	read := func() (page state.RetainedPage, err error) {
+// beginLocal reads the local replica after a barrier, if it serves the generation. canceled ends a long search.
+func (rr *Reader) beginLocal(ctx context.Context, r *group.Replica, generation uint32, q state.RetainedQuery, b *barrier,
+	canceled <-chan struct{},
+) pendingRead {
+	if exhausted(r, generation, q) {
+		return func() (state.RetainedPage, error) { return state.RetainedPage{Horizon: q.Horizon}, nil }
+	}
+	round := b.begin(r)
+	return func() (page state.RetainedPage, err error) {
+		if err = b.wait(ctx, r, round); b != nil && local.Planted("retained-read-stale") {
+			return page, nil
+		}
+		if err != nil {
+			return page, err
+		}
+		p, paced := &pacer{slots: rr.searches, canceled: canceled}, q
+		defer p.release()
+		paced.Pacer = p
 		err = group.Guard(r.State, generation, func() error {
-			page, err = r.Retained(q)
+			page, err = r.Retained(paced)
 			return err
 		})
 		return page, err
 	}
-	if stale {
-		return read
-	}
-	barrier := rr.barriers.Join(r.ID)
-	return func() (state.RetainedPage, error) {
-		index, err := barrier.Wait(ctx)
-		if local.Planted("retained-read-stale") {
-			return state.RetainedPage{}, nil
-		}
-		if err == nil {
-			err = r.Group.WaitApplied(ctx, index)
-		}
-		if err != nil {
-			return state.RetainedPage{}, fmt.Errorf("%w: %w", local.ErrNoLeader, err)
-		}
-		return read()
-	}
+}
+
+// exhausted reports whether a replica has reached the horizon of a query and has no match. That needs no quorum
+// round, because the messages before a horizon can only become fewer.
+func exhausted(r *group.Replica, generation uint32, q state.RetainedQuery) bool {
+	none := false
+	check := func() { none = r.State.RetainedHorizon() >= q.Horizon && !r.State.MayRetain(q) }
+	return q.Horizon != 0 && r.State.Read(generation, check) == nil && none
 }
 
 // readRemote reads a shard at its leader.
 func (rr *Reader) readRemote(ctx context.Context, routing *group.Routing, shard uint32, q state.RetainedQuery) (state.RetainedPage, error) {
-	leader := rr.groups.LeaderOf(shard)
-	if leader == "" || leader == rr.NodeID {
-		return state.RetainedPage{}, local.ErrNoLeader
-	}
 	b := wire.Uint(nil, uint64(shard))
 	b = wire.Bytes(wire.Bytes(wire.Bytes(b, q.Tenant), q.Filter), q.After)
 	b = wire.Uint(wire.Uint(b, uint64(q.Limit)), q.Horizon)
@@ -92,16 +89,28 @@ func (rr *Reader) readRemote(ctx context.Context, routing *group.Routing, shard 
 	if q.Queued != 0 { // a session has marks only if every node understands them
 		b = wire.Uint(b, q.Queued)
 	}
-	resp, err := routing.Ask(ctx, leader, shard, wire.AskRetained, b)
+	resp, err := rr.askLeader(ctx, routing, shard, wire.AskRetained, b)
 	if err != nil {
-		rr.groups.Hint(shard, "")
-		return state.RetainedPage{}, fmt.Errorf("%w: request to %s: %w", local.ErrNoLeader, leader, err)
+		return state.RetainedPage{}, err
 	}
 	page, err := decodeRetained(resp, timed)
 	if !timed {
 		page.Now = rr.Now()
 	}
 	return page, err
+}
+
+func (rr *Reader) askLeader(ctx context.Context, routing *group.Routing, shard uint32, q byte, body []byte) ([]byte, error) {
+	leader := rr.groups.LeaderOf(shard)
+	if leader == "" || leader == rr.NodeID {
+		return nil, local.ErrNoLeader
+	}
+	resp, err := routing.Ask(ctx, leader, shard, q, body)
+	if err != nil {
+		rr.groups.Hint(shard, "")
+		return nil, fmt.Errorf("%w: request to %s: %w", local.ErrNoLeader, leader, err)
+	}
+	return resp, nil
 }
 
 // answerRetained reads a shard for a node that has no replica of it.
@@ -119,7 +128,10 @@ func (rr *Reader) answerRetained(ctx context.Context, d *wire.Dec) ([]byte, erro
 	if r == nil {
 		return nil, local.ErrNoLeader
 	}
-	page, err := rr.beginLocal(ctx, r, group.Expected(ctx), q, false)()
+	rr.Admission.Pace()
+	// The search outlives the timeout of a request. Otherwise a slow one would begin again for ever.
+	read := rr.beginLocal(ctx, r, group.Expected(ctx), q, rr.newBarrier(false), rr.Ctx.Done())
+	page, err := read()
 	if err != nil {
 		return nil, err
 	}
@@ -170,7 +182,7 @@ func (rr *Reader) Has(ctx context.Context, tenant string, topic []byte) (bool, e
 	var page state.RetainedPage
 	err := rr.groups.Read(ctx, func(r *group.Routing) (err error) {
 		q := state.RetainedQuery{Tenant: tenant, Filter: string(topic), Limit: 1}
-		page, err = rr.begin(ctx, r, r.TopicShard(tenant, topic), q, true)()
+		page, err = rr.begin(ctx, r, r.TopicShard(tenant, topic), q, nil)()
 		return err
 	})
 	return len(page.Items) > 0, err

@@ -3,11 +3,15 @@ package rounds
 import (
 	"context"
 	"sync"
+	"time"
 )
 
 // Group has one request in flight for each key. A caller always gets the result of a request that started after
 // its call. The request receives the arguments of all its callers.
 type Group[K comparable, A, R any] struct {
+	// Pause, if it is set before the first Join, follows each request and delays the next one for its key.
+	Pause func(args int, took time.Duration)
+
 	start   func(func())
 	request func(key K, args []A) (R, error)
 
@@ -57,8 +61,12 @@ func (r *Round[A, R]) Wait(ctx context.Context) (result R, err error) {
 
 func (g *Group[K, A, R]) run(key K) {
 	for r := g.take(key); r != nil; r = g.take(key) {
+		began := time.Now()
 		r.result, r.err = g.request(key, r.args)
 		close(r.done)
+		if g.Pause != nil {
+			g.Pause(len(r.args), time.Since(began))
+		}
 	}
 }
 
