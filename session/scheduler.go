@@ -233,7 +233,7 @@ func (sc *scheduler) pumpTask(turn int) (replays bool, p pull, ok bool) {
 
 func (sc *scheduler) pumpTaskLocked(turn int) (replays bool, p pull, ok bool) {
 	if sc.life.isClosing() || !sc.pumpableLocked() {
-		sc.cfg.Admission.Release(&sc.retained.turn)
+		sc.endReplayTurnLocked()
 		sc.pumping = !sc.life.isClosing() && sc.stalledLocked()
 		sc.answerWakeLocked()
 		return false, pull{pause: true}, sc.pumping
@@ -270,7 +270,7 @@ func (sc *scheduler) nextReplayLocked(turn int, inbox bool) *replay {
 	if r := sc.retained.replays.first(replayPaged); r != nil {
 		return r // read already: what is fetched before the rest of it is sent, or offered again, would be newer, and perhaps gone by then
 	}
-	if sc.retained.awaitsTurn {
+	if sc.retained.replays.awaitsTicket {
 		return nil
 	}
 	var next *replay

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/internal/admission"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -38,9 +37,6 @@ type retainedSource struct {
 	copiedTo uint64   // the highest sequence of a copy that this or an earlier connection has sent
 	// early has the versions of the replayed messages that older ones may still follow, by topic.
 	early map[string]uint64
-	// turn admits the pages that the pump reads next or works on. awaitsTurn means that a goroutine waits for it.
-	turn       admission.Ticket
-	awaitsTurn bool
 }
 
 // replay sends the retained messages that match a subscription.

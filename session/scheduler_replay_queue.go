@@ -3,6 +3,7 @@ package session
 import (
 	"slices"
 
+	"github.com/flotilla-mqtt/flotilla/internal/admission"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -18,6 +19,10 @@ type replays struct {
 	width int                    // how many it takes at once
 	bytes int                    // the sum of their storedBytes
 	mark  backlogMark
+	// ticket admits the pages that the pump reads next or works on. awaitsTicket means that a goroutine waits for it.
+	ticket       admission.Ticket
+	awaitsTicket bool
+	lastCost     int // of the previous pages, as an estimate of what is left
 }
 
 // The kinds of replays by what is to be done next.
@@ -184,7 +189,7 @@ func (rs *retainedSource) remove(filter string) {
 	}
 	rs.replays.bytes -= rs.replays.find(filter).storedBytes()
 	delete(rs.replays.of, filter)
-	if len(rs.replays.of) == 0 && len(rs.replays.busy) == 0 {
+	if len(rs.replays.of) == 0 && len(rs.replays.busy) == 0 && rs.replays.ticket.Empty() && !rs.replays.awaitsTicket {
 		rs.replays = nil // most connections never have one again
 	}
 }
@@ -196,13 +201,10 @@ func (sc *scheduler) replayed() {
 	q := sc.retained.replays
 	busy := q.busy
 	q.busy = nil
-	sc.cfg.Admission.Release(&sc.retained.turn)
 	for _, r := range busy { // enqueue decides whether the next ones get their turn first
 		q.enqueue(r)
 	}
-	if len(q.of) == 0 {
-		sc.retained.replays = nil
-	}
+	sc.endReplayTurnLocked()
 	sc.life.broadcastLocked()
 }
 

@@ -16,36 +16,49 @@ func replayCost(group []*replay) (cost int) {
 // admitReplayLocked reports whether the pump may read pages now. If not, another goroutine waits for the turn, so
 // that the pump can deliver the inbox meanwhile.
 func (sc *scheduler) admitReplayLocked() (ok bool) {
-	rs := &sc.retained
-	if !rs.turn.Empty() {
+	q := sc.retained.replays
+	if !q.ticket.Empty() {
 		return true
 	}
-	if rs.turn, ok = sc.cfg.Admission.TryAcquire(admission.Subscribe, 1); !ok {
-		rs.awaitsTurn = true
+	if q.ticket, ok = sc.cfg.Admission.TryAcquire(admission.Subscribe, 1); !ok {
+		q.awaitsTicket = true
 		sc.life.startLocked()
-		go sc.awaitReplayTurn(len(rs.replays.of))
+		go sc.awaitReplayTurn(admission.Demand{Cost: min(len(q.of), replayFirst), Backlog: len(q.of) + q.lastCost})
 	}
 	return ok
 }
 
 // awaitReplayTurn has no timeout, because overload must not close a connection.
-func (sc *scheduler) awaitReplayTurn(replays int) {
+func (sc *scheduler) awaitReplayTurn(demand admission.Demand) {
 	defer sc.life.exited()
 	defer sc.guard("pump")
-	turn, _ := sc.cfg.Admission.Acquire(sc.life.ctx, admission.Subscribe, sc.params.ident.Tenant, min(replays, replayFirst))
+	turn, _ := sc.cfg.Admission.Enqueue(admission.Subscribe, sc.params.ident.Tenant, demand).Wait(sc.life.ctx)
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
-	sc.retained.turn, sc.retained.awaitsTurn = turn, false
+	sc.retained.replays.ticket, sc.retained.replays.awaitsTicket = turn, false
 	if sc.wantPumpLocked(); !sc.pumping {
-		sc.cfg.Admission.Release(&sc.retained.turn)
+		sc.endReplayTurnLocked()
+		sc.answerWakeLocked()
 	}
 }
 
 // chargeReplaysLocked corrects the cost of the turn, which is known only after the read.
 func (sc *scheduler) chargeReplaysLocked(group []*replay) {
-	if turn := &sc.retained.turn; !turn.Empty() {
-		charged := sc.cfg.Admission.Split(turn, replayCost(group))
+	sc.retained.replays.lastCost = replayCost(group)
+	if turn := &sc.retained.replays.ticket; !turn.Empty() {
+		charged := sc.cfg.Admission.Split(turn, sc.retained.replays.lastCost)
 		sc.cfg.Admission.Release(turn)
 		*turn = charged
+	}
+}
+
+// endReplayTurnLocked returns the ticket, and frees the state of the replays after the last one.
+func (sc *scheduler) endReplayTurnLocked() {
+	q := sc.retained.replays
+	if q == nil {
+		return
+	}
+	if sc.cfg.Admission.Release(&q.ticket); len(q.of) == 0 && !q.awaitsTicket {
+		sc.retained.replays = nil
 	}
 }
