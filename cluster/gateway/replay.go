@@ -54,7 +54,7 @@ func (gw *Gateway) EndReplay(ref command.SessionRef, filter string, done func(er
 		}
 		done(err)
 	}
-	if !gw.sessionLane(ref.SessionKey).Push(func(dst []byte) []byte { return command.AppendReplay(dst, &cmd) }, outcome) {
+	if !gw.sessionLane(ref.SessionKey).PushLingering(func(dst []byte) []byte { return command.AppendReplay(dst, &cmd) }, outcome) {
 		done(session.ErrUnavailable)
 	}
 }

@@ -133,13 +133,22 @@ func (l *Lane) OfferWith(ctx context.Context, encode func(dst []byte) []byte, do
 // It returns false if the lane is closed. As with AddKept, done is called only when the command is applied or
 // certainly never will be.
 func (l *Lane) Push(encode func(dst []byte) []byte, done DoneFn) bool {
+	return l.push(linger{}, encode, done)
+}
+
+// PushLingering is Push for a command that no client waits for. It waits briefly to share a batch.
+func (l *Lane) PushLingering(encode func(dst []byte) []byte, done DoneFn) bool {
+	return l.push(linger{lane: maxLeaderLinger}, encode, done)
+}
+
+func (l *Lane) push(w linger, encode func(dst []byte) []byte, done DoneFn) bool {
 	l.Mu.Lock()
 	if l.inc == 0 {
 		l.Mu.Unlock()
 		return false
 	}
 	l.Open.kept = append(l.Open.kept, len(l.Open.dones))
-	l.appendUnlock(encode, done)
+	l.lingerUnlock(w, encode, done)
 	return true
 }
 
