@@ -23,6 +23,10 @@ const (
 	stateStep = 5
 )
 
+// dumpedRouteBytes is what each route of a replica takes in the dump that a new leader sends. It counts as stored
+// state, so that a full node has the memory for a failover.
+const dumpedRouteBytes = 100
+
 // storedState limits the memory of persistent sessions, subscriptions and retained topics. checkStored owns it.
 type storedState struct {
 	filling, full alarm
@@ -62,7 +66,7 @@ func (l *Guard) watchStored() {
 func (l *Guard) checkStored(now time.Time) {
 	s, limit, used := &l.stored, l.Memory.StoredState(), l.routes.Table.Footprint()
 	for _, r := range l.groups.Replicas() {
-		used += r.State.Footprint()
+		used += r.State.Footprint() + int64(r.State.Stats().Routes)*dumpedRouteBytes
 	}
 	l.met.stored.Set(float64(used))
 	l.met.storedLimit.Set(float64(limit))
