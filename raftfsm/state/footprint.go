@@ -15,6 +15,7 @@ const (
 	trieFilterFootprint   = 60 // in addition, for a filter in the trie
 	trieSubFootprint      = 50 // for each further subscription of such a filter
 	retainedFootprint     = 150
+	shapeEntryFootprint   = 22 // for each index that has a retained topic
 )
 
 // footprintPage is about how many items EachFootprint visits before it releases the lock.
@@ -84,12 +85,15 @@ func (s *Shard) Footprint() int64 {
 	if s.split.Phase.Child() { // its parent reports the same state
 		return 0
 	}
-	var filters, inTrie int64
+	var filters, inTrie, indexed int64
 	for _, t := range s.tenants {
 		filters += int64(t.routeCount())
 		inTrie += int64(t.trie.Filters())
+		for _, x := range t.shapes {
+			indexed += int64(x.entries.n)
+		}
 	}
-	return s.footprint.bytes(filters, inTrie) + s.retained.footprint
+	return s.footprint.bytes(filters, inTrie) + s.retained.footprint + indexed*shapeEntryFootprint
 }
 
 // FootprintOwner is the part of a tenant to which a session or a retained topic belongs.

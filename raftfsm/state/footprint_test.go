@@ -107,7 +107,13 @@ func TestFootprintMatchesHeap(t *testing.T) {
 			r.one(command.OK, disc(ref, command.DisconnectNormal, 0))
 		}
 		r.writeBack()
-		r.restart() // empties the caches
+		r.restart()            // empties the caches
+		for depth := range 9 { // the searches index deep topics
+			q := state.RetainedQuery{Filter: "a/b/+/" + strings.Repeat("+/", depth) + "none/#", Limit: 1}
+			if _, err := r.s.Retained(q); err != nil {
+				t.Fatal(err)
+			}
+		}
 		with := heap()
 		estimate := r.s.Footprint() + table.Footprint()
 		r.s, table = nil, router.NewTable()
