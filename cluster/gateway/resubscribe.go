@@ -24,6 +24,10 @@ func (gw *Gateway) resubscribe(ctx context.Context, ref command.SessionRef, subs
 	if _, same := r.State.Subscribed(ref.SessionKey, subs); !same { // a stale answer only chooses the path
 		return nil
 	}
+	// A SUBACK confirms the commit of earlier acknowledgements (I8). A lane also drops them with the node lease.
+	if len(routing.SessionLane(ref.SessionKey).PendingAcks(ref)) > 0 || !gw.lease.Held() {
+		return nil
+	}
 	var replayed []string
 	granted := make([]session.Granted, len(subs))
 	for i := range subs {
