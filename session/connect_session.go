@@ -33,7 +33,8 @@ func (c *Conn) connectRequest(cn *mqtt.Connect) (ConnectRequest, error) {
 		req.ShareWindow = min(c.params.lim.MaxInflight, req.ReceiveMax)
 	}
 	if cn.Will != nil {
-		req.Will, c.inbound.hasWill = c.params.will(cn.Will), true
+		req.Will = c.params.will(cn.Will)
+		c.inbound.hasWill = cn.Will.Delay == 0 || req.ExpiryS == 0
 	}
 	err := c.params.meta.device.request(c, &req)
 	return req, err
