@@ -40,10 +40,14 @@ type removeSessionsInput struct {
 	DryRun bool   `query:"dry_run" doc:"Count the sessions without deleting them."`
 }
 
-// Resolve implements huma.Resolver. huma ignores a parameter that is malformed, empty or repeated, which would delete
-// more sessions than the caller meant.
+// Resolve implements huma.Resolver. huma ignores a parameter that is malformed, empty, repeated or in the body, which
+// would delete more sessions than the caller meant.
 func (*removeSessionsInput) Resolve(ctx huma.Context) (errs []error) {
-	q, err := url.ParseQuery(exchangeOf(ctx.Context()).request.URL.RawQuery)
+	r := exchangeOf(ctx.Context()).request
+	if r.ContentLength != 0 {
+		return []error{&huma.ErrorDetail{Location: "body", Message: "must be empty: put all parameters into the query string"}}
+	}
+	q, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
 		return []error{&huma.ErrorDetail{Location: "query", Message: err.Error()}}
 	}

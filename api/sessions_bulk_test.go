@@ -54,6 +54,14 @@ func TestSessionSelectorReachesTheNodeInEveryStep(t *testing.T) {
 	}
 }
 
+func TestRemovalOfSessionsRefusesABody(t *testing.T) {
+	f := newFake()
+	resp, raw := call(t, "DELETE", serve(t, f)+base+"/sessions?client=*", `{"dry_run":true}`, "Content-Type", "application/json")
+	if calls := f.takeCalls(); resp.StatusCode != http.StatusUnprocessableEntity || len(calls) != 0 {
+		t.Errorf("%d %s, after the calls %q", resp.StatusCode, raw, calls)
+	}
+}
+
 type admittingNode struct {
 	*fakeNode
 	turns atomic.Int32
