@@ -15,7 +15,7 @@ func TestMessagingPages(t *testing.T) {
 	} {
 		t.Run(path, func(t *testing.T) {
 			t.Parallel()
-			if out := (page{path: path, prelude: startNode}).run(t); !strings.Contains(out, "\n"+want+"\n") {
+			if out := (page{path: path, prelude: startNode, tools: []string{"curl", "jq"}}).run(t); !strings.Contains(out, "\n"+want+"\n") {
 				t.Errorf("the page did not print %q", want)
 			}
 		})
