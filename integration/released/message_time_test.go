@@ -3,6 +3,7 @@ package released
 import (
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,7 +11,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// Format 17 (feature level 25) has added the message time with the nodes' clocks, and versions of retained messages.
+// Format 17 (feature level 25) has added the message time with the nodes' clocks, versions of retained messages, and the
+// time at which a session without expiry went offline.
 const messageTimeSample = "testdata/v17"
 
 // sampleLifeS is a Message Expiry Interval of more than sixty years.
@@ -37,7 +39,7 @@ func retainDated(t *testing.T, n *harness.Node, topic string) {
 
 // TestMessageTimeSampleIsWritten writes the folder that FLOTILLA_RELEASED names: see doc.go.
 func TestMessageTimeSampleIsWritten(t *testing.T) {
-	dir, o := writes(t), messageTimeCluster(t, "--set", "raft.snapshot_after=16KiB")
+	dir, o := writes(t), messageTimeCluster(t, "--set", "raft.snapshot_after=16KiB", "--set", "settings.mqtt.max_session_expiry=4294967295s")
 	o.c.StartAll(t)
 	n := o.c.Nodes
 	reader := connect(t, n[1], "dated-reader")
@@ -94,6 +96,13 @@ func expectAged(t *testing.T, n *harness.Node, count int) {
 	}
 }
 
+func expectTimeOffline(t *testing.T, o *operator) {
+	t.Helper()
+	if list := o.run(t, "session", "ls", "--offline", "1ms"); !strings.Contains(list, "dated-reader") {
+		t.Errorf("got %q, want dated-reader with a known time offline", list)
+	}
+}
+
 func TestStoredMessageTimeContinues(t *testing.T) {
 	harness.Long(t)
 	old := releasedBinary(t, fifthRelease)
@@ -104,6 +113,7 @@ func TestStoredMessageTimeContinues(t *testing.T) {
 	expectTooOld(t, old, n)
 	n.Use(harness.Binary(t))
 	o.c.StartAll(t)
+	expectTimeOffline(t, o)
 	expectAged(t, n, 2)
 	if m := connect(t, n, "pending-reader").wait(t, 1)[0]; string(m.Payload) != "deferred" {
 		t.Errorf("got %q, want the message that its shard had yet to route", m.Payload)
@@ -116,5 +126,6 @@ func TestRestoredMessageTimeContinues(t *testing.T) {
 	o := &operator{c: harness.Start(t, harness.Options{Flags: []string{"--set", "settings.shards=2"}})}
 	o.run(t, "cluster", "restore", absolute(t, messageTimeSample, "cluster.backup"))
 	o.c.Nodes[0].WaitReady(t)
+	expectTimeOffline(t, o)
 	expectAged(t, o.c.Nodes[0], 1)
 }
