@@ -16,9 +16,9 @@ const (
 	workPerCost = 4 << 10
 	// filtersPerCost is how many further filters cost as much as the first one of a SUBSCRIBE.
 	filtersPerCost = 4
-	// The admission of a CONNECT covers visitPublishes retained QoS 0 publishes in flight, for visitTime. Their client
+	// shortBurst is the backlog of retained QoS 0 publishes that need not wait once their client has disconnected. It
 	// may reconnect at once, and a takeover discards unread publishes.
-	visitPublishes, visitTime = 20, time.Second
+	shortBurst = 20
 )
 
 func costOf(work int32) int { return 1 + int(work)/workPerCost }
@@ -64,15 +64,29 @@ func (c *Conn) claimedTenant(cn *mqtt.Connect) string {
 
 // awaitTurn waits for the admission of a packet, and answers pings meanwhile. It has no timeout, because overload must
 // not close a connection. It returns false if the connection is closing.
-func (c *Conn) awaitTurn(class admission.Class, cost int) bool {
+func (c *Conn) awaitTurn(class admission.Class, cost int, qos0 bool) bool {
 	in := &c.inbound
+	ctx, skip := context.WithCancel(c.life.ctx)
+	defer skip()
+	if qos0 {
+		in.beginQoS0Burst()
+		c.reader.readAheadAt = in.now()
+	}
 	var ahead lookahead
 	ahead.scan(&c.reader)
 	waiter, began := in.cfg.Admission.Enqueue(class, c.params.ident.Tenant, c.demand(class, cost, ahead)), in.now()
 	c.throttleWatching(func() bool {
-		in.turn, _ = waiter.Wait(c.life.ctx)
+		in.turn, _ = waiter.Wait(ctx)
 		return true
-	}, func(ahead lookahead) { waiter.Update(c.demand(class, cost, ahead)) })
+	}, func(ahead lookahead) {
+		d := c.demand(class, cost, ahead)
+		if waiter.Update(d); qos0 && ahead.ended && d.Backlog <= shortBurst {
+			skip()
+		}
+	})
+	if qos0 && in.turn.Empty() {
+		in.turn = in.cfg.Admission.Split(&in.turn, shortBurst)
+	}
 	if lost := c.life.lost.Load(); lost != 0 { // the wait does not count toward lostReadTimeout
 		c.life.lost.Add(in.now() - max(began, lost))
 	}
@@ -107,7 +121,7 @@ func (c *Conn) changeSubscriptions(filters int, handle func() bool) bool {
 	in, cost := &c.inbound, 1+(filters-1)/filtersPerCost
 	in.endTurn()
 	defer in.endTurn()
-	return (in.tryTurn(admission.Subscribe, cost) || c.awaitTurn(admission.Subscribe, cost)) && c.aside(handle)
+	return (in.tryTurn(admission.Subscribe, cost) || c.awaitTurn(admission.Subscribe, cost, false)) && c.aside(handle)
 }
 
 // chargeFilters replaces the cost of an admitted subscription change when further packets have joined it.
@@ -129,16 +143,7 @@ func (c *Conn) admitPublish(p *mqtt.Publish, size int) bool {
 	}
 	in.msg.Topic, in.msg.QoS, in.msg.ViaShard = p.Topic, p.QoS, p.QoS == 0
 	cost := costOf(in.workOf(&in.msg, size))
-	if in.tryTurn(admission.Publish, max(cost, turnCost*bit(c.reader.hasInput()))) {
-		return true
-	}
-	if p.QoS == 0 {
-		if time.Duration(in.now()-c.params.attachedAt) < visitTime && in.qos0InFlight.Load() < visitPublishes {
-			return true
-		}
-		in.beginQoS0Burst()
-	}
-	return c.awaitTurn(admission.Publish, cost)
+	return in.tryTurn(admission.Publish, max(cost, turnCost*bit(c.reader.hasInput()))) || c.awaitTurn(admission.Publish, cost, p.QoS == 0)
 }
 
 // paceQoS0 makes a client with buffered input share the CPU.

@@ -213,7 +213,6 @@ func TestOnlyRetainedQoS0WaitsForAdmission(t *testing.T) {
 			return a.cl.Published() - before
 		}
 		end := a.overload(admission.Publish)
-		time.Sleep(time.Second)
 		if plain, retained := send(false), send(true); plain != 2000 || retained != 0 {
 			t.Errorf("%d plain and %d retained publishes were started, want 2000 and 0", plain, retained)
 		}
@@ -223,17 +222,27 @@ func TestOnlyRetainedQoS0WaitsForAdmission(t *testing.T) {
 	})
 }
 
-func TestConnectCoversTheRetainedQoS0OfAShortVisit(t *testing.T) {
-	runAdmitting(t, func(a *admitting) {
-		a.overload(admission.Publish)
-		c := a.open(mqtt.V311, "device")
-		for range 2 {
-			a.burst(c, mqtt.Publish{Topic: []byte("t"), Payload: []byte("x"), Retain: true}, 3)
-			if time.Sleep(time.Second); a.cl.Published() != 3 {
-				t.Errorf("%d publishes were started, want the first 3", a.cl.Published())
+func TestLastRetainedQoS0DoesNotWaitForATakeover(t *testing.T) {
+	for _, tc := range []struct {
+		sent, want int
+		disconnect bool
+	}{{3, 3, true}, {3, 3, false}, {40, 0, true}} {
+		runAdmitting(t, func(a *admitting) {
+			defer a.overload(admission.Publish)()
+			c := a.open(mqtt.V311, "device")
+			time.Sleep(2 * time.Second)
+			a.burst(c, mqtt.Publish{Topic: []byte("t"), Payload: []byte("x"), Retain: true}, uint16(tc.sent))
+			before := a.cl.Published()
+			if tc.disconnect {
+				c.MustSend(a.T, &mqtt.Disconnect{})
+			} else {
+				c.Close()
 			}
-		}
-	})
+			if settle(); before != 0 || a.cl.Published() != tc.want {
+				t.Errorf("%+v: %d publishes were started before the client left, and %d after", tc, before, a.cl.Published())
+			}
+		})
+	}
 }
 
 func TestFinishedWorkLeavesItsWindow(t *testing.T) {

@@ -103,7 +103,7 @@ func (in *inbound) chargeQoS0(work int32, admitted bool) func(Outcome) {
 	defer in.mu.Unlock()
 	in.chargeLocked(work)
 	inFlight := in.qos0InFlight.Add(1)
-	in.chargedQoS0, in.inQoS0Burst = true, admitted && (inFlight > visitPublishes || in.inQoS0Burst && inFlight > 1)
+	in.chargedQoS0, in.inQoS0Burst = true, admitted && (inFlight > shortBurst || in.inQoS0Burst && inFlight > 1)
 	return func(Outcome) {
 		in.qos0InFlight.Add(-1)
 		in.cfg.Admission.Release(&ticket)

@@ -25,7 +25,8 @@ type lookahead struct {
 	bytes     int // of the counted packets, of which the last may be incomplete
 	pings     int
 	publishes int
-	changes   int // SUBSCRIBE and UNSUBSCRIBE
+	changes   int  // SUBSCRIBE and UNSUBSCRIBE
+	ended     bool // by a DISCONNECT or a read error
 }
 
 // scan counts the packets whose fixed header has arrived since the previous call.
@@ -40,6 +41,7 @@ func (l *lookahead) scan(rd *reader) {
 		}
 		l.bytes += 1 + width + int(size)
 		t := mqtt.Type(header[0] >> 4)
+		l.ended = l.ended || t == mqtt.TypeDisconnect
 		l.pings += bit(t == mqtt.TypePingreq)
 		l.publishes += bit(t == mqtt.TypePublish)
 		l.changes += bit(t == mqtt.TypeSubscribe || t == mqtt.TypeUnsubscribe)
@@ -86,13 +88,14 @@ func (w *watcher) run() {
 	w.mu.Unlock()
 	var ahead lookahead
 	var err error
-	for w.inspect(&ahead); err == nil && len(w.early) < aheadBytes; w.inspect(&ahead) {
+	for w.inspect(&ahead); err == nil && !ahead.ended && len(w.early) < aheadBytes; w.inspect(&ahead) {
 		var n int
 		w.early = slices.Grow(w.early, 1<<10)
 		n, err = w.nc.Read(w.early[len(w.early):min(cap(w.early), aheadBytes)])
 		w.early = w.early[:len(w.early)+n]
+		ahead.ended = err != nil && !isTimeout(err)
 	}
-	if err != nil || w.onInput == nil || w.params.keepAliveS == 0 || w.params.meta.device != nil {
+	if len(w.early) < aheadBytes || w.onInput == nil || w.params.keepAliveS == 0 || w.params.meta.device != nil {
 		w.hiddenPingAt = 0
 		return
 	}

@@ -109,6 +109,20 @@ func TestClientFallsBehindWhenItsBacklogGrows(t *testing.T) {
 	}
 }
 
+func TestBacklogAtABoundaryIsAdmitted(t *testing.T) {
+	c := New()
+	held, worker := fill(c, Publish), c.Enqueue(Publish, "", Demand{Cost: 1})
+	for i := range 100 {
+		c.Enqueue(Publish, "", Demand{Cost: 1})
+		worker.Update(Demand{Cost: 1, Backlog: 2})
+		worker.Update(Demand{Cost: 1})
+		c.Release(&held[i])
+	}
+	if worker.ticket.Empty() {
+		t.Error("100 later clients have passed it")
+	}
+}
+
 func TestCancelledWaitTakesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := New()

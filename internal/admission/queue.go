@@ -76,8 +76,11 @@ func (q *queue) unlink(w *Waiter) {
 	}
 }
 
+// move puts a waiter at the end of another level. One that was promoted is not demoted again, or a backlog near a
+// boundary would lose its place for ever.
 func (q *queue) move(w *Waiter, level int) {
-	if level != w.level {
+	if level < w.level || level > w.level && !w.promoted {
+		w.promoted = level < w.level
 		q.unlink(w)
 		q.link(w, level)
 	}

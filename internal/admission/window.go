@@ -47,6 +47,7 @@ type Waiter struct {
 	ticket   Ticket // set before admitted is closed
 	tenant   *tenantQueue
 	level    int
+	promoted bool
 	position *list.Element // nil once it has left the queue
 }
 
