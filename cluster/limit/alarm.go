@@ -20,8 +20,8 @@ const (
 	alarmRefusing = "inbox_refuses"
 	// alarmShort means that the free space is below four times disk_free_min.
 	alarmShort = "disk_short"
-	// alarmStateFilling means that stored state nears its limit, and alarmStateFull that it has reached it.
-	alarmStateFilling = "state_filling"
+	// AlarmStateFilling means that stored state nears its limit, and alarmStateFull that it has reached it.
+	AlarmStateFilling = "state_filling"
 	alarmStateFull    = "state_full"
 )
 

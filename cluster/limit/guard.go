@@ -73,7 +73,7 @@ func New(peers *ask.Peers, groups *group.Set, routes *route.Table, reader *retai
 	l.temporary = func() int64 { return 0 }
 	l.memory.name, l.disk.name, l.filling.name, l.refusing.name = alarmMemory, AlarmDisk, alarmFilling, alarmRefusing
 	l.squeeze.short.name = alarmShort
-	l.stored.filling.name, l.stored.full.name = alarmStateFilling, alarmStateFull
+	l.stored.filling.name, l.stored.full.name = AlarmStateFilling, alarmStateFull
 	l.stored.nodes = map[string]fitness.Stored{}
 	l.squeeze.found.Store(&finding{})
 	return l

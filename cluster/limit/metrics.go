@@ -34,7 +34,7 @@ func newLimitMetrics(reg prometheus.Registerer) *limitMetrics {
 		Name: "flotilla_stored_state_refused_subscriptions_total",
 		Help: "New subscriptions of persistent sessions that were refused because a node's stored state exceeds its limit.",
 	})
-	for _, name := range []string{alarmMemory, AlarmDisk, alarmFilling, alarmRefusing, alarmShort, alarmStateFilling, alarmStateFull} {
+	for _, name := range []string{alarmMemory, AlarmDisk, alarmFilling, alarmRefusing, alarmShort, AlarmStateFilling, alarmStateFull} {
 		m.alarm(name, false)
 	}
 	if reg != nil {

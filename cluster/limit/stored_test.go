@@ -85,6 +85,9 @@ func TestFullStateRefusesNewSessionsUntilCleanup(t *testing.T) {
 				t.Errorf("%q lacks %s", detail, want)
 			}
 		}
+		if hints := fmt.Sprint(s.gateway.Monitor.Status(t.Context()).Hints); !strings.Contains(hints, "state_filling") {
+			t.Errorf("the status has the hints %s, want the alarm", hints)
+		}
 		waitAlarm(t, s.store, "state_filling", false) // it leaves the cluster healthy
 		s.abandonUntil("state_full")
 		for version, want := range map[mqtt.Version]mqtt.ReasonCode{mqtt.V5: mqtt.QuotaExceeded, mqtt.V311: mqtt.ServerUnavailable} {
