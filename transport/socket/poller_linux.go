@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"runtime"
 	"sync"
 	"syscall"
 	"time"
@@ -93,7 +94,7 @@ func (p *Poller) openLocked() error {
 
 // wakeReadable takes all events that there are. It reports whether the poller is broken.
 func (p *Poller) wakeReadable(fd uintptr) bool {
-	var events [128]syscall.EpollEvent
+	var events [512]syscall.EpollEvent
 	for {
 		n, _, errno := syscall.RawSyscall6(syscall.SYS_EPOLL_PWAIT, fd,
 			uintptr(unsafe.Pointer(&events[0])), uintptr(len(events)), 0, 0, 0)
@@ -114,6 +115,7 @@ func (p *Poller) wakeReadable(fd uintptr) bool {
 		if int(n) < len(events) {
 			return false
 		}
+		runtime.Gosched() // a fleet that wakes at once would otherwise fill the run queue, in front of Raft heartbeats
 	}
 }
 
