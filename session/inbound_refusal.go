@@ -118,6 +118,8 @@ func refusalText(code mqtt.ReasonCode, label string) string {
 		return router.ErrStreamTopic.Error()
 	case refusedForeign:
 		return router.ErrForeignPrefix.Error()
+	case "state_full":
+		return "the cluster has no memory for new retained topics"
 	case refusedLongDelay:
 		return "the delay exceeds the setting delayed.max_delay; its unit is seconds"
 	case refusedNoDelays:
