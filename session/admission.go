@@ -16,6 +16,8 @@ const (
 	workPerCost = 4 << 10
 	// filtersPerCost is how many further filters cost as much as the first one of a SUBSCRIBE.
 	filtersPerCost = 4
+	// QoS 0 publishers take turns on the CPU from pacedBacklog unread publishes on. A large one counts once per pacedBytes.
+	pacedBacklog, pacedBytes = 8, 512
 	// shortBurst is the backlog of retained QoS 0 publishes that need not wait once their client has disconnected. It
 	// may reconnect at once, and a takeover discards unread publishes.
 	shortBurst = 20
@@ -146,11 +148,11 @@ func (c *Conn) admitPublish(p *mqtt.Publish, size int) bool {
 	return in.tryTurn(admission.Publish, max(cost, turnCost*bit(c.reader.hasInput()))) || c.awaitTurn(admission.Publish, cost, p.QoS == 0)
 }
 
-// paceQoS0 makes a client with buffered input share the CPU.
+// paceQoS0 makes a client with a backlog share the CPU.
 func (c *Conn) paceQoS0(size int) {
-	in, unread := &c.inbound, c.reader.codec.Buffered()+len(c.reader.early)
-	if unread > 0 && time.Duration(in.now())-in.pacedAt > admission.PaceInterval {
-		in.cfg.Admission.PaceClient(c.params.ident.Tenant, 1+unread/min(size, workPerCost))
+	in, backlog := &c.inbound, (c.reader.codec.Buffered()+len(c.reader.early))/min(size, pacedBytes)
+	if backlog >= pacedBacklog && time.Duration(in.now())-in.pacedAt > admission.PaceInterval {
+		in.cfg.Admission.PaceClient(c.params.ident.Tenant, backlog)
 		in.pacedAt = time.Duration(in.now())
 	}
 }
