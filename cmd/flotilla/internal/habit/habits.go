@@ -174,17 +174,26 @@ func readings(how delivery, each int, pause time.Duration) setup {
 		}
 		s.backend(persistent, "data/+", how.qos)
 		devices := s.fleet(n, persistent, nil)
+		if pause > 0 {
+			return func() { publishRounds(s, devices, how, each, pause) }
+		}
 		return func() {
 			s.parallel(n, n, func(i int) {
 				topic := dataTopic(i)
 				for k := range each {
-					if k > 0 && pause > 0 {
-						s.sleep(pause)
-					}
 					devices[i].publish(topic, how, i*each+k, 1)
 				}
 			})
 		}
+	}
+}
+
+// publishRounds starts a round of readings after each interval. With a timer for each device, the bystanders would wait
+// for seconds in the run queue of this process.
+func publishRounds(s *scene, devices []*client, how delivery, rounds int, interval time.Duration) {
+	for k, next := 0, time.Now(); k < rounds && s.sleep(time.Until(next)); k++ {
+		next = next.Add(interval)
+		s.parallel(len(devices), len(devices), func(i int) { devices[i].publish(dataTopic(i), how, i*rounds+k, 1) })
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -74,14 +75,19 @@ func newScene(ctx context.Context, abort context.CancelCauseFunc, cfg *Config, p
 func (s *scene) parallel(n, width int, do func(int)) {
 	var taken atomic.Int64
 	var workers sync.WaitGroup
-	for range min(n, width) {
+	for worker := range min(n, width) {
+		if worker%connecting == 0 {
+			runtime.Gosched() // a long run queue would count as the wait of the bystanders
+		}
 		workers.Go(func() {
 			for s.ctx.Err() == nil {
 				i := int(taken.Add(1) - 1)
 				if i >= n {
 					return
 				}
-				do(i)
+				if do(i); width >= n {
+					return
+				}
 			}
 		})
 	}
