@@ -64,7 +64,7 @@ func TestEmptyReplaysEndBeforeTheDisconnect(t *testing.T) {
 			key := command.SessionKey{ClientID: n.ID()}
 			c := clustertest.Dial(t, n, key.ClientID, false, nil)
 			clustertest.Subscribe(t, c, "b/#", 1)
-			c.Close()
+			c.Abort()
 			state := store.Groups.Replica(store.Groups.SessionShard(key)).State
 			clustertest.WaitFor(t, time.Minute, "the end of the replay", func() string { return strings.Join(state.Replays(key), " ") })
 		}
