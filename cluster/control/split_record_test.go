@@ -89,7 +89,13 @@ func testPendingReplaysAreBounded(t *testing.T) {
 	if _, err := c.Subscribe(t.Context(), mqtt.SubscribeFilter{Filter: "t", QoS: 1, RetainHandling: 2}); err != nil {
 		t.Fatal(err)
 	}
-	clustertest.Publish(t, clustertest.Dial(t, n, "pub", true, nil), "t", "fills the window", 1)
+	pub := clustertest.Dial(t, n, "pub", true, nil)
+	for i := range 10_300 { // a filter without a match has no replay
+		if _, err := pub.Send(t.Context(), &mqtt.Publish{Topic: []byte(longFilter(i)), Payload: []byte("x"), QoS: 1, Retain: true}, 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	clustertest.Publish(t, pub, "t", "fills the window", 1)
 	for from := 0; from < 10_000; from += 2500 {
 		subscribe(from, from+2500, 1, 2500)
 	}
