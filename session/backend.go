@@ -233,9 +233,6 @@ type DisconnectInfo struct {
 	SleepS uint32
 	// EndSleep disconnects a sleeping or awake MQTT-SN session. Without it, an awake session returns to sleep.
 	EndSleep bool
-	// LostWithWill means that the client's network has failed or its keep-alive has expired, and that its will is due
-	// at once. It is false for a delayed will, whose timer must start now (I15).
-	LostWithWill bool
 }
 
 // Granted is the result of one subscription.

@@ -186,7 +186,6 @@ func (c *Conn) leave(attached bool) {
 	}
 	info := DisconnectInfo{Reason: why.reason(), HasExpiry: why.hasExpiry, ExpiryS: why.expiryS, SentTo: sentTo, Queued: queued}
 	info.Cause = why.kind.String()
-	info.LostWithWill = c.inbound.hasWill && (why.kind == closeNetwork || why.kind == closeKeepAlive)
 	if why.kind == closeTakeover && c.life.yielded.Load() { // it still owns the session, and the takeover may yet fail
 		info.Reason = command.DisconnectLost
 	}

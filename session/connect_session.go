@@ -34,7 +34,6 @@ func (c *Conn) connectRequest(cn *mqtt.Connect) (ConnectRequest, error) {
 	}
 	if cn.Will != nil {
 		req.Will = c.params.will(cn.Will)
-		c.inbound.hasWill = cn.Will.Delay == 0 || req.ExpiryS == 0
 	}
 	err := c.params.meta.device.request(c, &req)
 	return req, err

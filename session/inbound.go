@@ -40,7 +40,6 @@ type inbound struct {
 	budget    workBudget
 
 	qos0InFlight atomic.Int32 // the QoS 0 publishes in the budget
-	hasWill      bool         // one that is due when the connection ends; set by the handshake
 }
 
 // maxAwaitingReleaseBytes limits the total size of the messages that wait for PUBREL. It applies once there

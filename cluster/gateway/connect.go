@@ -9,7 +9,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/publish"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/setting"
-	"github.com/flotilla-mqtt/flotilla/internal/admission"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
@@ -155,9 +154,7 @@ func (gw *Gateway) disconnect(ref command.SessionRef, info session.DisconnectInf
 	}
 	cmd.Unfinished = gw.endFlow(ref) && gw.groups.View().FeatureLevel >= local.FeatureUnfinished
 	gw.goodbyes.begin(&cmd)
-	var ticket admission.Ticket
 	done := func(res command.Result, _ uint64, err error) {
-		gw.Admission.Release(&ticket)
 		gw.goodbyes.end(ref)
 		outcome(res, err)
 	}
@@ -169,9 +166,6 @@ func (gw *Gateway) disconnect(ref command.SessionRef, info session.DisconnectInf
 		} else if own.Unfinished {
 			gw.Replaced(ref)
 		}
-	}
-	if info.LostWithWill {
-		propose = gw.admittingWill(ref.Tenant, &ticket, propose)
 	}
 	switch {
 	case gw.delaysWill(ref, &cmd):

@@ -78,7 +78,6 @@ type Gateway struct {
 	sequencer       *publish.Sequencer
 	flows           *publish.Flows
 	flowChecks      *rounds.Group[struct{}, struct{}, struct{}]
-	waitingWills    atomic.Int32 // their cost; see admittingWill
 	fences          publish.Fences
 	waits           originWaits
 	keyed           *keyedRoutes

@@ -8,7 +8,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
-	"github.com/flotilla-mqtt/flotilla/internal/admission"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
@@ -95,25 +94,4 @@ func (gw *Gateway) answerWills(ctx context.Context, d *wire.Dec) (resp []byte, e
 		wills = wills[1:]
 	}
 	return resp, nil
-}
-
-// admittingWill returns a function that sets ticket and calls propose once a will is admitted, without blocking. The
-// wills of a node count as the backlog of one client. No guarantee depends on the wait, so it ends after a node lease.
-func (gw *Gateway) admittingWill(tenant string, ticket *admission.Ticket, propose func()) func() {
-	const cost = 2 // the Disconnect and the message
-	return func() {
-		var ok bool
-		if *ticket, ok = gw.Admission.TryAcquire(admission.Publish, cost); ok {
-			propose()
-			return
-		}
-		gw.Go(func() {
-			ctx, cancel := context.WithTimeout(gw.Ctx, gw.groups.LeaseLength())
-			defer cancel()
-			d := admission.Demand{Cost: cost, Backlog: int(gw.waitingWills.Add(cost))}
-			*ticket, _ = gw.Admission.Enqueue(admission.Publish, tenant, d).Wait(ctx)
-			gw.waitingWills.Add(-cost)
-			propose()
-		})
-	}
 }
