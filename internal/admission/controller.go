@@ -16,7 +16,7 @@ const Tick = 100 * time.Millisecond
 type Class uint8
 
 const (
-	// Publish is a will, or a publish that has an acknowledgement or needs a commit.
+	// Publish is a publish that has an acknowledgement or needs a commit.
 	Publish Class = iota
 	// Subscribe is a SUBSCRIBE or an UNSUBSCRIBE.
 	Subscribe
