@@ -108,25 +108,25 @@ func gatherNodes[A any](ctx context.Context, ad *Admin, get func(ctx context.Con
 	return missing
 }
 
-// scanSessions calls visit for the sessions of a tenant in a shard that follow a key, until it returns false. It
-// takes a turn for each chunk, and reports whether visit has stopped it.
+// scanSessions calls visit for the sessions of a tenant in a shard that follow a key, until it returns false. In its
+// last turn it calls end, and tells it whether visit has stopped the scan.
 func (ad *Admin) scanSessions(ctx context.Context, r *group.Replica, after command.SessionKey,
-	visit func(*state.SessionInfo) bool,
-) (stopped bool, err error) {
-	for more := true; more && err == nil; {
-		err = ad.lists.run(ctx, func() {
-			var infos []state.SessionInfo
-			infos, more = r.State.Sessions(after, scanChunk)
-			for i := range infos {
-				if own := infos[i].Key.Tenant == after.Tenant; !own || !visit(&infos[i]) {
-					more, stopped = false, own
-					return
-				}
-				after = infos[i].Key
+	visit func(*state.SessionInfo) bool, end func(stopped bool),
+) error {
+	return ad.lists.repeat(ctx, func() bool {
+		infos, more := r.State.Sessions(after, scanChunk)
+		for i := range infos {
+			if own := infos[i].Key.Tenant == after.Tenant; !own || !visit(&infos[i]) {
+				end(own)
+				return false
 			}
-		})
-	}
-	return stopped, err
+			after = infos[i].Key
+		}
+		if !more {
+			end(false)
+		}
+		return more
+	})
 }
 
 // scanClients calls offer for the clients of a tenant on this node. offer must not keep its argument.
@@ -300,31 +300,25 @@ func (ad *Admin) selectLocalSessions(ctx context.Context, r *group.Replica, q se
 	}
 	var one view.Session
 	match := newSessionMatcher(q.Match, r.Now())
-	_, err = ad.scanSessions(ctx, r, sessionKey(q.Tenant, ""), func(info *state.SessionInfo) bool {
+	var part *rank.Part[view.Session]
+	err = ad.scanSessions(ctx, r, sessionKey(q.Tenant, ""), func(info *state.SessionInfo) bool {
 		if match.names(info) && match.age(info) {
 			one = report.Session(r.ID, info)
 			best.Offer(&one)
 		}
 		return true
-	})
-	if err != nil {
-		return nil, err
-	}
-	done, err := ad.lists.take(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer done()
-	part := best.Part()
-	for i := range part.Items {
-		if s := &part.Items[i]; s.InboxDepth > 0 {
-			if info, ok := r.State.Session(sessionKey(q.Tenant, s.ClientID)); ok {
-				s.Inflight = report.Inflight(r.State, &info)
+	}, func(bool) {
+		part = best.Part()
+		for i := range part.Items {
+			if s := &part.Items[i]; s.InboxDepth > 0 {
+				if info, ok := r.State.Session(sessionKey(q.Tenant, s.ClientID)); ok {
+					s.Inflight = report.Inflight(r.State, &info)
+				}
 			}
 		}
-	}
-	(&sessionPage{Items: part.Items}).date(r, ad.Now())
-	return part, nil
+		(&sessionPage{Items: part.Items}).date(r, ad.Now())
+	})
+	return part, err
 }
 
 // selectOlderSessions reads all sessions of a shard whose leader cannot select them itself.

@@ -175,7 +175,7 @@ func (ad *Admin) localRemovalPlan(ctx context.Context, r *group.Replica, q remov
 	}
 	plan, match, idBytes := new(removalPlan), newSessionMatcher(q.Match, r.Now()), 0
 	n := &plan.Counts
-	stopped, err := ad.scanSessions(ctx, r, sessionKey(q.Tenant, q.After), func(in *state.SessionInfo) bool {
+	err := ad.scanSessions(ctx, r, sessionKey(q.Tenant, q.After), func(in *state.SessionInfo) bool {
 		n.Scanned++
 		plan.Next = in.Key.ClientID
 		switch {
@@ -193,9 +193,10 @@ func (ad *Admin) localRemovalPlan(ctx context.Context, r *group.Replica, q remov
 		}
 		return n.Scanned < removalScanned && n.Count < removalSessions && n.Subscriptions < removalSubscriptions &&
 			n.Messages < removalMessages && idBytes < removalIDBytes
+	}, func(stopped bool) {
+		if !stopped {
+			plan.Next = ""
+		}
 	})
-	if !stopped {
-		plan.Next = ""
-	}
 	return plan, err
 }

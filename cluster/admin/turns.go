@@ -60,6 +60,19 @@ func (t turns) run(ctx context.Context, step func()) error {
 	return nil
 }
 
+// repeat runs a step until it returns false, and keeps each turn for chargeEvery. Work that took a turn for each short
+// step would wait for all other lists every time, and starve beside those with long steps.
+func (t turns) repeat(ctx context.Context, step func() (more bool)) (err error) {
+	for more := true; more && err == nil; {
+		err = t.run(ctx, func() {
+			for began := time.Now(); more && time.Since(began) < chargeEvery; {
+				more = step()
+			}
+		})
+	}
+	return err
+}
+
 func errBusy(ctx context.Context) error {
 	return fmt.Errorf("the node is busy with other lists: %w", ctx.Err())
 }
