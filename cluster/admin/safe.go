@@ -62,6 +62,8 @@ func (ad *Admin) unsafeWithout(ctx context.Context, v *state.ControlView, shard 
 		case m.ID == id:
 		case ad.groups.Dependable(v, m):
 			left[m.ID] = true
+		case ad.groups.Stopping(v, m.ID):
+			causes += "; node " + m.ID + " is stopping"
 		case !fit.Fit(m.ID):
 			causes += "; " + fit.Of(m.ID).Sentence(m.ID)
 		case m.Behind != nil && !m.Behind.Silent && !m.CaughtUp():

@@ -3,6 +3,7 @@ package admin_test
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -77,4 +78,44 @@ func testSafeToStopAskedOfAGateway(t *testing.T) {
 		})
 		agree("led by " + to)
 	}
+}
+
+func TestSafeToStopDoesNotCountOnAStoppingNode(t *testing.T) {
+	clustertest.Simulate(t, testSafeToStopDoesNotCountOnAStoppingNode)
+}
+
+func testSafeToStopDoesNotCountOnAStoppingNode(t *testing.T) {
+	nodes, cfgs := clustertest.Form(t, 3, func(c *cluster.Config) { c.Settings.Shards, c.Drain.Rate = 1, 1 })
+	for i := range 8 { // the stop takes a second for each
+		clustertest.Dial(t, nodes[0], fmt.Sprint("c", i), true, nil)
+	}
+	waitSafeToStop(t, nodes[2], "n2")
+	var stopping sync.WaitGroup
+	stopping.Go(func() { clustertest.Stop(t, nodes[0]) })
+	time.Sleep(2 * time.Second)
+	if state := clustertest.StateOf(nodes[2], "n1"); state != "ready" {
+		t.Fatalf("n1 is already %s", state)
+	}
+	for _, n := range nodes {
+		got, err := n.SafeToStop(t.Context(), "n2")
+		if err != nil || got.Safe || !strings.Contains(fmt.Sprint(got.Reasons), "node n1 is stopping") {
+			t.Errorf("%s says of n2: %v, %v", n.ID(), got, err)
+		}
+	}
+	if _, err := nodes[2].RemoveNode(t.Context(), "n2", "", true); err == nil {
+		t.Error("n2 may be removed")
+	}
+	stopping.Wait()
+	nodes[0] = clustertest.Start(t, cfgs[0])
+	waitSafeToStop(t, nodes[2], "n2")
+}
+
+func waitSafeToStop(t *testing.T, n *cluster.Node, id string) {
+	t.Helper()
+	clustertest.WaitFor(t, 30*time.Second, id+" to be safe to stop", func() string {
+		if got, err := n.SafeToStop(t.Context(), id); err != nil || !got.Safe {
+			return fmt.Sprint(got, err)
+		}
+		return ""
+	})
 }

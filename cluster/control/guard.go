@@ -161,7 +161,8 @@ func (c *Control) guardControl(v *state.ControlView, id string) error {
 		return view.Refuse(view.CodeQuorumAtRisk, "%d of %d voters of the control group are up: bring nodes back before you remove %s", healthy, len(voting), id)
 	}
 	left := placement.Voters(whileRemoving(v, id), voting)
-	if healthy := countNodes(left, func(id string) bool { return placement.Up(v, id) && c.Fitness().Fit(id) }); healthy < len(left)/2+1 {
+	stays := func(id string) bool { return placement.Up(v, id) && c.Fitness().Fit(id) && !c.groups.Stopping(v, id) }
+	if healthy := countNodes(left, stays); healthy < len(left)/2+1 {
 		return view.Refuse(view.CodeQuorumAtRisk, "without node %s only %d of %d voters of the control group would be up and fit: bring the other nodes back, or remove those that are down first", id, healthy, len(left))
 	}
 	return nil

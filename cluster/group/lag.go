@@ -33,17 +33,24 @@ func (m Member) CaughtUp() bool {
 	return CaughtUp(*m.Behind)
 }
 
-// Dependable reports whether a safety check may count on a replica: it votes, has caught up, and its node is up
-// and fit.
+// Dependable reports whether a safety check may count on a replica: it votes, has caught up, and its node is up,
+// fit and not stopping.
 func (gs *Set) Dependable(v *state.ControlView, m Member) bool {
-	return m.Voter && m.CaughtUp() && placement.Up(v, m.ID) && gs.Fitness().Fit(m.ID)
+	return m.Voter && m.CaughtUp() && placement.Up(v, m.ID) && gs.Fitness().Fit(m.ID) && !gs.Stopping(v, m.ID)
+}
+
+// Stopping reports whether a node has begun to stop. It keeps its lease and its votes while it disconnects its
+// clients, which can take minutes.
+func (gs *Set) Stopping(v *state.ControlView, id string) bool {
+	rec, report := v.Nodes[id], gs.Fitness().Reports[id]
+	return rec != nil && rec.Up && report != nil && report.Stopping == rec.Incarnation
 }
 
 // OtherGatewayReady reports whether a node other than without accepts new clients.
 func (gs *Set) OtherGatewayReady(v *state.ControlView, without string) bool {
 	for id, rec := range v.Nodes {
 		if id != without && rec.Up && rec.State == command.NodeReady && placement.HasRole(rec.Roles, local.RoleGateway) &&
-			gs.Fitness().Of(id).Level < fitness.NotReady {
+			gs.Fitness().Of(id).Level < fitness.NotReady && !gs.Stopping(v, id) {
 			return true
 		}
 	}

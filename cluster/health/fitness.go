@@ -5,11 +5,14 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/fitness"
 )
 
-// ReportAvailability adds to a fitness report whether this node would serve if it were fit, and whether it has
-// clients.
+// ReportAvailability adds to a fitness report whether this node would serve if it were fit, whether it has
+// clients, and whether it is stopping.
 func (mo *Monitor) ReportAvailability(r *fitness.Report) {
 	r.Available = mo.Phase().Serving() && !mo.Phase().Away() && mo.behind() == 0
 	r.NoClients = mo.server.Connections() == 0
+	if mo.Phase().Stopping() {
+		r.Stopping = mo.Incarnation.Load()
+	}
 }
 
 // fitnessCheck is the part of readiness that the fitness model decides.

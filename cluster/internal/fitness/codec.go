@@ -34,7 +34,7 @@ func (r *Report) Append(b []byte) []byte {
 	for _, f := range r.Refusals {
 		b = wire.Bool(wire.Bytes(wire.Bytes(b, f.Tenant), f.Filter), f.Stream)
 	}
-	return wire.Uint(wire.Bool(b, r.CatchingUp), uint64(r.Stored))
+	return wire.Uint(wire.Uint(wire.Bool(b, r.CatchingUp), uint64(r.Stored)), r.Stopping)
 }
 
 // DecodeReport decodes a report. It ignores trailing bytes, so that a later release can add fields.
@@ -71,7 +71,7 @@ func DecodeReport(b []byte) (*Report, error) {
 	}
 	r.CatchingUp = len(d.B) > 0 && d.Bool()
 	if len(d.B) > 0 { // a release before feature level 25 ends here
-		r.Stored = Stored(min(d.Uint(), uint64(StoredOverfull)))
+		r.Stored, r.Stopping = Stored(min(d.Uint(), uint64(StoredOverfull))), d.Uint()
 	}
 	if d.Bad {
 		return nil, wire.ErrMalformed

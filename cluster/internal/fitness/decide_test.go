@@ -275,7 +275,7 @@ func TestReportEncoding(t *testing.T) {
 		Node: "n1", Start: 1, Seq: 2, Verdict: Verdict{NotReady, DiskSlow, "slow"}, Available: true, Working: true, InReserve: true,
 		Fsync: Latency{3, 4}, Free: 5, Space: 2, Scheduling: Latency{6, 7}, LinkDelay: 8, Pauses: 12,
 		Links: []Link{{"n2", 9, true, 13, "n1"}}, Lags: []Lag{{"n3", 10, 11, true}}, NoClients: true,
-		Spared: 2, Refusals: []Refusal{{"t", "#", true}}, Stored: StoredOverfull,
+		Spared: 2, Refusals: []Refusal{{"t", "#", true}}, Stored: StoredOverfull, Stopping: 14,
 	}
 	b := want.Append(nil)
 	const older = "\x02n1\x01\x02\x02\x09disk_slow\x04slow\x01\x00\x01\x05\x02\x03\x04\x06\x07\x08" +
@@ -283,7 +283,7 @@ func TestReportEncoding(t *testing.T) {
 	const level18 = older + "\x01\x0d\x02n1\x01"
 	const level21 = level18 + "\x02\x01\x01t\x01#\x01"
 	const level24 = level21 + "\x00"
-	if string(b) != level24+"\x02" {
+	if string(b) != level24+"\x02\x0e" {
 		t.Errorf("%q does not extend the encoding of the older release", b)
 	}
 	for end := range b {

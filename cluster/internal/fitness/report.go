@@ -117,6 +117,8 @@ type Report struct {
 	// CatchingUp means that the node's site could not be promoted in one of the shards that are placed on the node.
 	CatchingUp bool
 	Stored     Stored
+	// Stopping is the incarnation of a process that has begun to stop, or 0. The report may outlast that process.
+	Stopping uint64
 
 	Fsync Latency
 	Free  int64
