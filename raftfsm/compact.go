@@ -63,6 +63,9 @@ func (g *Group) compact() {
 		} else if many || checkpoint {
 			_ = g.checkpoint() // raft refuses one during a membership change; the next one makes up for it
 		}
+		if g.checkpointWanted.Swap(false) && g.checkpoint() != nil {
+			g.checkpointWanted.Store(true) // the entry of the membership change wakes this loop again
+		}
 	}
 }
 

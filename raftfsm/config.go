@@ -118,6 +118,9 @@ type GroupConfig struct {
 	ReplayBytes, ReplayEntries int
 	// ReplayCost returns how much an entry counts towards ReplayBytes. If it is nil, that is the entry's size.
 	ReplayCost func(entry []byte) int
+	// WantsCheckpoint is called on the apply goroutine after each batch of entries. It reports whether they hold a change
+	// that a restart needs before the group has a leader. The group then takes a checkpoint. It may be nil.
+	WantsCheckpoint func() bool
 	// MaxInflightBytes bounds proposals without an answer; default 32 MiB. At least one is admitted.
 	MaxInflightBytes int
 	// MaxEntryBytes caps one entry; default 4 MiB. Merging callers stay within 512 KiB.

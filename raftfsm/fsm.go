@@ -69,6 +69,9 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	}
 	g.batchApplied(len(logs), time.Since(start)-writing)
 	f.boundReplay()
+	if g.cfg.WantsCheckpoint != nil && g.cfg.WantsCheckpoint() {
+		g.checkpointWanted.Store(true)
+	}
 	g.metrics.applyTime.Add(int64(time.Since(start)))
 	g.peers.announce()
 	select {

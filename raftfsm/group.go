@@ -48,6 +48,8 @@ type Group struct {
 	checkpointDue atomic.Bool // a restart of the node would replay too much
 	checkpointing atomic.Bool // the current snapshot is a checkpoint
 	snapshotDue   atomic.Bool // so many entries were applied that a snapshot is due
+	// checkpointWanted stays set until a checkpoint has succeeded. See GroupConfig.WantsCheckpoint.
+	checkpointWanted atomic.Bool
 
 	unverifiedBefore atomic.Uint64 // the entries before this index have not been read since the start; 0 = none
 	verifyPath       string

@@ -50,8 +50,9 @@ func (gs *Set) OpenControl(onLeader func(leading bool, term uint64)) error {
 			members = append(members, raftfsm.Member{ID: m.ID, Voter: i < placement.MaxVoters})
 		}
 	}
+	machine := &controlMachine{gs: gs, meter: newApplyMeter(gs.applyDuration)}
 	g, err := gs.host.OpenGroup(raftfsm.GroupConfig{
-		ID: 0, Control: true, Machine: &controlMachine{gs, newApplyMeter(gs.applyDuration)}, Layer: gs.port.GroupLayer(0), Bootstrap: members,
+		ID: 0, Control: true, Machine: machine, WantsCheckpoint: machine.membersChanged, Layer: gs.port.GroupLayer(0), Bootstrap: members,
 		Heartbeat: gs.Cfg.Raft.Heartbeat, Alone: gs.alone(), SnapshotBytes: 4 << 20, OnLeader: onLeader,
 		SiteOf: gs.controlSite, Promotions: gs.ControlPromotions, Preferred: gs.preferredLeader,
 	})

@@ -2,6 +2,7 @@
 // requests to leaders on other nodes. The main type is Set (set.go).
 //
 //   - control.go, replica.go, machine.go: the local replicas, and the effects of the entries that they apply.
+//   - members.go: which changes of the control group are stored at once.
 //   - slots.go, ask.go, lanes.go: finding the shard of a key and its leader, and sending commands there.
 //   - routing.go, read.go, generation.go: the routing snapshot, and reads and route feeds across a split.
 //   - lead.go: the tasks of a shard leader, which proposes ticks, distributes routes and cleans up after lost

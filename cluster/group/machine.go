@@ -125,6 +125,8 @@ func (m *shardMachine) followParent(before int64) {
 type controlMachine struct {
 	gs    *Set
 	meter *applyMeter
+	// checked is the view at the last call of membersChanged or Load. The apply goroutine owns it.
+	checked *state.ControlView
 }
 
 // Applied implements raftfsm.Machine.
@@ -142,7 +144,8 @@ func (m *controlMachine) Digest() (uint64, [16]byte) { return m.gs.ControlState.
 // Load implements raftfsm.Machine.
 func (m *controlMachine) Load(st raftfsm.Store) error {
 	err := m.gs.ControlState.Load(machineStore{st})
-	m.gs.observer.ControlLoaded(m.gs.View())
+	m.checked = m.gs.View()
+	m.gs.observer.ControlLoaded(m.checked)
 	return err
 }
 
