@@ -52,6 +52,9 @@ func (n *Node) bootSteps() error {
 	if err := n.member.RefuseOtherCluster(); err != nil {
 		return err
 	}
+	if err := n.member.AwaitClaims(); err != nil {
+		return err
+	}
 	n.Groups.OpenLanes(n.Groups.View())
 	n.Groups.RunLanes()
 	n.routes.ExpectGenerations(n.Groups.Routing().Generations())
@@ -114,6 +117,7 @@ func (n *Node) followControl() {
 		n.Admin.FollowBackfills()
 		n.Control.NoteKeys(v)
 		n.member.ExpelRemoved()
+		n.member.WarnWithoutJoin()
 		n.dropForgotten()
 		for _, l := range n.Groups.LedShards() {
 			l.Wake()

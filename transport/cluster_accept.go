@@ -28,7 +28,7 @@ func (p *ClusterPort) greet(mc *cmux.MuxConn, t *tracked) {
 		return
 	}
 	info := PeerInfo{NodeID: pre.from, ClusterID: pre.cluster, Kind: pre.kind, Group: pre.group, Addr: t.RemoteAddr(), Verified: p.tls != nil, Run: pre.run}
-	info.BootstrapID, info.Promotions = pre.bootstrap, pre.promotions
+	info.To, info.BootstrapID, info.Promotions = pre.to, pre.bootstrap, pre.promotions
 	queue, err := p.admit(pre, info, t)
 	if err != nil {
 		p.refuse(t, pre, err)

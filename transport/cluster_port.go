@@ -48,6 +48,8 @@ type PeerInfo struct {
 	Kind              Kind
 	// Group is the Raft group with KindRaft, else 0.
 	Group uint32
+	// To is the node that a caller has dialled. It is "" if the caller knew only an address, or if this node has dialled.
+	To string
 	// Addr is the remote address.
 	Addr net.Addr
 	// Verified means that a certificate proved NodeID (and ClusterID, once

@@ -41,6 +41,8 @@ type Identity struct {
 	Agreed *Agreement `json:"agreed,omitempty"`
 	// Formed is set once all members of the list were seen to have agreed.
 	Formed bool `json:"formed"`
+	// CreatedAt is when the node began to bootstrap or join its cluster, in Unix ms. Older releases drop it.
+	CreatedAt int64 `json:"created_at,omitempty"`
 	// Joined says that this node came into a cluster that existed. It has founded no group.
 	Joined bool `json:"joined,omitempty"`
 	// Shards and Settings are what the control group said when this node opened its first replica. They never

@@ -5,6 +5,7 @@
 //   - returning.go: the peers' side of that check.
 //   - addresses.go: the addresses that peers have announced.
 //   - removed.go, recovery.go, other_cluster.go, other_bootstrap.go: nodes that do not belong to this cluster.
+//   - lost_disk.go: a member that has lost its disk and bootstrapped a second cluster.
 //   - promotions.go, survey.go: the promotions of a site by an operator, and the reports that precede one.
 //   - waiting.go: the status text of a node that is waiting for others.
 //
@@ -14,7 +15,8 @@
 // # Goroutines
 //
 // Each accepted link or hello connection has one goroutine. Another one runs the rejoin check, and starts and
-// joins one goroutine per address. A third does the same to look for other bootstraps.
+// joins one goroutine per address. A third does the same to look for other bootstraps. In a new cluster of one,
+// a fourth waits for a call from another cluster.
 //
 // # Locks
 //

@@ -259,7 +259,7 @@ func testGatewayLeavesOnlyAClusterThatIsGone(t *testing.T) {
 	defer nodes[1].Kill()
 	stray := cfgs[0]
 	stray.DataDir, stray.Join, stray.BootstrapExpect = t.TempDir(), nil, 0
-	clustertest.StartCounted(t, stray)
+	startAsOldCluster(t, stray)
 	clustertest.WaitFor(t, time.Minute, "the gateway to lose its lease", func() string {
 		if gateway.Incarnation.Load() != 0 {
 			return "it has one"

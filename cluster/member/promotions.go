@@ -62,6 +62,7 @@ func (me *Self) adopt(h quorum.History) error {
 
 // checkHandshake refuses a peer whose data has another history than this node's.
 func (me *Self) checkHandshake(p transport.PeerInfo, dialled bool) error {
+	me.noteClaim(p)
 	if err := me.checkBootstrap(p, dialled); err != nil || p.Promotions == "" || p.ClusterID != me.ClusterID() {
 		return err
 	}

@@ -46,6 +46,8 @@ type Self struct {
 	recoveries recoveries
 	bootstraps bootstraps
 	promotions promotions
+	claims     chan transport.PeerInfo // capacity 1; see noteClaim
+	warnedJoin atomic.Bool
 
 	firstShards uint32        // the number of shards at bootstrap, if an earlier process knew it
 	opened      chan struct{} // closed when Port is set
@@ -58,12 +60,13 @@ func Open(peers *ask.Peers, groups *group.Set, host *raftfsm.Host, held *lease.L
 	me := &Self{
 		Node: groups.Node, peers: peers, groups: groups, host: host, lease: held, ident: ident, proof: proof,
 		entry: newEntry(), known: newProcesses(), firstShards: ident.Shards, opened: make(chan struct{}),
+		claims:     make(chan transport.PeerInfo, 1),
 		bootstraps: bootstraps{own: form.LoadBootstrapID(groups.Cfg.DataDir, ident), conflicts: map[string]conflict{}},
 	}
 	cfg := &me.Cfg
 	me.Hellos = &form.HelloServer{Secret: cfg.JoinToken, Recollect: me.recollect, Report: me.answerSurvey}
 	me.formed.Store(ident.Formed)
-	err := errors.Join(me.recoveries.load(cfg.DataDir), me.loadPromotions())
+	err := errors.Join(me.recoveries.load(cfg.DataDir), me.loadPromotions(), checkNotClaimed(cfg.DataDir))
 	if err != nil {
 		return nil, err
 	}
@@ -99,6 +102,7 @@ func (me *Self) zoneOf(id string) string {
 // Form returns when the node has a cluster. At its first start the node founds or joins one.
 func (me *Self) Form() error {
 	if !me.ident.Formed {
+		me.ident.CreatedAt = me.Now()
 		f := &form.Formation{
 			Cfg: &me.Cfg, Identity: me.ident, Self: me.Member, Log: me.Log,
 			Seeds: form.NewSeeds(&me.Cfg, me.Log), ClusterID: me.proof.ClusterID,
@@ -109,6 +113,9 @@ func (me *Self) Form() error {
 			return err
 		}
 		me.formed.Store(true)
+	}
+	if me.isNewAndAlone() {
+		me.Go(me.stopIfClaimed)
 	}
 	me.Hellos.Set(form.Hello{Self: me.Member, Agreed: me.ident.Agreed, Formed: true})
 	return nil
