@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/cluster"
+	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 )
 
 // TestSupervisorHears sends every state to a socket as systemd would give it.
@@ -53,4 +56,42 @@ func TestSupervisorHears(t *testing.T) {
 		t.Error("another process's watchdog was taken for ours")
 	}
 	newSupervisor(zap.NewNop(), func(string) string { return "" }).say("READY=1")
+}
+
+func TestDrainedNodeReportsItsStart(t *testing.T) {
+	nodes, _ := clustertest.Form(t, 2, func(c *cluster.Config) { c.Settings.Shards = 1 })
+	clustertest.WaitFor(t, time.Minute, "the drain", func() string {
+		if _, err := nodes[0].DrainNode(t.Context(), "n2", 0, false); err != nil {
+			return err.Error()
+		}
+		if state := clustertest.StateOf(nodes[1], "n2"); state != "drained" {
+			return state
+		}
+		return ""
+	})
+	path := filepath.Join(t.TempDir(), "notify")
+	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	expect := func(states ...string) {
+		t.Helper()
+		b := make([]byte, 1024)
+		for _, want := range states {
+			_ = conn.SetReadDeadline(time.Now().Add(30 * time.Second))
+			if n, err := conn.Read(b); err != nil || string(b[:n]) != want {
+				t.Fatalf("heard %q, %v; want %q", b[:n], err, want)
+			}
+		}
+	}
+	env := map[string]string{"NOTIFY_SOCKET": path}
+	p := &process{lg: zap.NewNop(), node: nodes[1], sup: newSupervisor(zap.NewNop(), func(k string) string { return env[k] })}
+	done := p.watchReady(t.Context())
+	expect("STATUS=drained", "READY=1")
+	if err := nodes[0].UndrainNode(t.Context(), "n2"); err != nil {
+		t.Fatal(err)
+	}
+	expect("STATUS=ready")
+	<-done
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -203,11 +204,7 @@ func (p *process) serveAPI(l net.Listener, cfg *cluster.Config, reg *prometheus.
 func (p *process) run(ctx context.Context) error {
 	watching, stopWatching := context.WithCancel(ctx)
 	defer stopWatching()
-	ready := p.watchReady(watching, func() {
-		p.sup.say("READY=1")
-		p.sup.say("STATUS=ready")
-		p.differ()
-	})
+	ready := p.watchReady(watching)
 	watched := make(chan struct{})
 	go func() {
 		defer close(watched)
@@ -274,36 +271,54 @@ func (p *process) differ() {
 	}
 }
 
-// watchReady announces the moment when the node becomes ready, and calls then. The channel is
-// closed when nobody watches any more, at the latest when ctx has ended.
-func (p *process) watchReady(ctx context.Context, then func()) <-chan struct{} {
+// watchReady tells the supervisor when the node has started, and announces when it becomes ready. The channel is
+// closed after that, or when ctx has ended.
+func (p *process) watchReady(ctx context.Context) <-chan struct{} {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		tick := time.NewTicker(readyPoll)
-		defer tick.Stop()
-		for told, next := "", time.Now(); ; {
-			select {
-			case <-ctx.Done():
-				return
-			case now := <-tick.C:
-				if now.Before(next) {
-					break
-				}
-				next = now.Add(statusEvery)
-				if why := p.node.WaitsFor(); why != told && why != "" {
-					told = why
-					p.sup.say("STATUS=waiting: " + why)
-				}
-			}
-			if allOK(p.node.ReadyChecks()) {
-				p.announce()
-				then()
-				return
-			}
+		if !p.await(ctx, hasStarted) {
+			return
+		}
+		if !allOK(p.node.ReadyChecks()) {
+			p.sup.say("STATUS=drained")
+		}
+		p.sup.say("READY=1")
+		if p.await(ctx, allOK) {
+			p.announce()
+			p.sup.say("STATUS=ready")
+			p.differ()
 		}
 	}()
 	return done
+}
+
+// await reports whether the readiness checks have satisfied ok before ctx has ended. Meanwhile, it tells the supervisor
+// which nodes are missing.
+func (p *process) await(ctx context.Context, ok func([]view.Check) bool) bool {
+	tick := time.NewTicker(readyPoll)
+	defer tick.Stop()
+	for told, next := "", time.Now(); !ok(p.node.ReadyChecks()); {
+		select {
+		case <-ctx.Done():
+			return false
+		case now := <-tick.C:
+			if now.Before(next) {
+				break
+			}
+			next = now.Add(statusEvery)
+			if why := p.node.WaitsFor(); why != told && why != "" {
+				told = why
+				p.sup.say("STATUS=waiting: " + why)
+			}
+		}
+	}
+	return true
+}
+
+// hasStarted reports whether the node is ready, or would be if an operator had not drained it.
+func hasStarted(checks []view.Check) bool {
+	return !slices.ContainsFunc(checks, func(c view.Check) bool { return !c.OK && c.Name != "not_draining" })
 }
 
 func allOK(checks []view.Check) bool {
