@@ -98,3 +98,10 @@ func TestVariableThatOverridesTheFileIsNamed(t *testing.T) {
 		t.Errorf("%q, %v", r.Warnings, err)
 	}
 }
+
+func TestVariableWithTheReleaseIsIgnored(t *testing.T) {
+	r, err := load(t, "version: 1", "FLOTILLA_VERSION=0.5.0")
+	if err != nil || len(r.Warnings) > 0 {
+		t.Errorf("got %v, and the warnings %q", err, r.Warnings)
+	}
+}

@@ -116,7 +116,9 @@ func (l leaf) given(text string) error {
 func applyEnv(byPath map[string]leaf, env []string, r *Result) error {
 	byName := map[string]leaf{}
 	for path, l := range byPath {
-		byName[EnvName(path)] = l
+		if name := EnvName(path); name != "" {
+			byName[name] = l
+		}
 	}
 	var errs []error
 	for _, kv := range env {
@@ -142,7 +144,7 @@ func applyEnv(byPath map[string]leaf, env []string, r *Result) error {
 // Kubernetes makes for a service named flotilla do not.
 func strange(name string) bool {
 	rest, ours := strings.CutPrefix(name, EnvPrefix)
-	if !ours || contains([]string{"CONFIG", "TOKEN_FILE", "CACERT", "CERT", "KEY", "ENDPOINT", "USAGE_EXIT_CODE"}, rest) {
+	if !ours || contains([]string{"CONFIG", "TOKEN_FILE", "CACERT", "CERT", "KEY", "ENDPOINT", "USAGE_EXIT_CODE", "VERSION"}, rest) {
 		return false
 	}
 	if rest == "CONNECT_CONFIG" || rest == "PSK" { // of flotilla-connect, and of pub and sub

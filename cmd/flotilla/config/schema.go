@@ -16,7 +16,7 @@ type Key struct {
 	Help string
 	// Default is the default value as the file would have it, or empty if the key is unset by default.
 	Default string
-	Env     string // FLOTILLA_<PATH>
+	Env     string // see EnvName
 	// Bool and List are how flags take their values.
 	Bool, List bool
 }
@@ -24,8 +24,11 @@ type Key struct {
 // EnvPrefix begins the name of every variable.
 const EnvPrefix = "FLOTILLA_"
 
-// EnvName is the variable of a key.
+// EnvName is the variable of a key, or "" for version: images and scripts use FLOTILLA_VERSION for the release.
 func EnvName(path string) string {
+	if path == "version" {
+		return ""
+	}
 	return EnvPrefix + strings.ToUpper(strings.ReplaceAll(path, ".", "_"))
 }
 
