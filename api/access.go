@@ -202,6 +202,7 @@ func clusterRows() []accessRow {
 		{"GET /api/v1/status", RoleViewer, 0},
 		{"GET /api/v1/nodes", RoleViewer, 0}, {"GET /api/v1/nodes/{id}", RoleViewer, 0},
 		{"GET /api/v1/nodes/{id}/safe-to-stop", RoleViewer, 0},
+		{"POST /api/v1/nodes/{id}/maintenance", RoleOperator, repairs}, {"DELETE /api/v1/nodes/{id}/maintenance", RoleOperator, repairs},
 		{"POST /api/v1/nodes/{id}/drain", RoleOperator, repairs}, {"POST /api/v1/nodes/{id}/undrain", RoleOperator, repairs},
 		{"DELETE /api/v1/nodes/{id}", RoleAdmin, repairs}, {"POST /api/v1/nodes/{id}/replace/{with}", RoleAdmin, repairs},
 		{"GET /api/v1/groups", RoleViewer, 0}, {"GET /api/v1/groups/{id}", RoleViewer, 0},

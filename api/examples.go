@@ -88,6 +88,7 @@ func clusterExamples() []any {
 			StartedAt: exampleTime(), UpdatedAt: exampleTime(),
 		},
 		view.SafeToStop{Reasons: []string{"group 1 would have 1 caught-up replicas of 3"}},
+		view.Maintenance{Node: n[1], ExpiresAt: exampleTime()},
 		view.Alarm{Name: "disk_low", Node: n[1], Detail: "12 MiB are free, less than 1 GiB", Since: exampleTime()},
 		view.VerifyRequest{Groups: []uint32{1}},
 		view.Verification{Equal: true, Groups: []view.VerifyGroup{{ID: 1, Kind: "shard", Index: 1204, Equal: true, Replicas: []view.VerifyReplica{

@@ -34,6 +34,16 @@ func (*fakeNode) SafeToStop(_ context.Context, id string) (view.SafeToStop, erro
 	return view.SafeToStop{Safe: true, Reasons: []string{}}, nil
 }
 
+func (*fakeNode) BeginMaintenance(_ context.Context, id string, ttl time.Duration) (view.Maintenance, error) {
+	op, err := fakeOperation("maintenance", id, "", false)
+	return view.Maintenance{Node: id, ExpiresAt: op.StartedAt.Add(ttl)}, err
+}
+
+func (*fakeNode) EndMaintenance(_ context.Context, id string) error {
+	_, err := fakeOperation("maintenance", id, "", false)
+	return err
+}
+
 func (*fakeNode) Rebalance(context.Context, bool) (view.Operation, error) {
 	return view.Operation{Kind: "rebalance", State: view.OperationDone, Progress: "replicas are where they should be"}, nil
 }

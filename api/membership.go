@@ -75,6 +75,7 @@ func (s *Server) memberRoutes(a huma.API) {
 
 	s.splitRoutes(a)
 	s.finalizeRoute(a)
+	s.maintenanceRoutes(a)
 
 	verb := func(id, method, path, summary string, errs ...int) huma.Operation {
 		op := operation(id, path, summary, append(errs, 404, 409)...)

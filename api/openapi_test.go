@@ -36,6 +36,7 @@ func TestOpenAPIDocument(t *testing.T) {
 		{"GET", "/status", ""}, {"GET", "/nodes", ""}, {"GET", "/nodes/n1", ""}, {"GET", "/nodes/n9", ""}, {"GET", "/nodes/n1/safe-to-stop", ""},
 		{"GET", "/groups", ""}, {"GET", "/groups/1", ""}, {"GET", "/operations", ""}, {"GET", "/operations/op-1", ""},
 		{"POST", "/nodes/n3/drain", ""}, {"DELETE", "/nodes/n1", ""}, {"POST", "/rebalance", ""},
+		{"POST", "/nodes/n3/maintenance", ""}, {"POST", "/nodes/n1/maintenance", ""}, {"DELETE", "/nodes/n3/maintenance", ""},
 		{"GET", "/clients", ""}, {"GET", "/sessions", ""}, {"GET", "/subscriptions", ""}, {"GET", "/shares", ""}, {"GET", "/shares/g", ""},
 		{"GET", "/retained", ""}, {"DELETE", "/retained?filter=none", ""}, {"GET", "/alarms", ""}, {"GET", "/join-tokens", ""},
 		{"POST", "/join-tokens", `{"ttl_s":60,"uses":1}`}, {"POST", "/messages", `{"topic":"a","payload":"x"}`}, {"POST", "/messages", `{"topic":""}`},

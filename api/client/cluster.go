@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"strconv"
+	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
@@ -16,6 +17,17 @@ func (c *Client) Nodes(ctx context.Context) ([]Node, error) {
 // SafeToStop reports whether a node can stop without a Raft group losing its quorum.
 func (c *Client) SafeToStop(ctx context.Context, node string) (SafeToStop, error) {
 	return get[SafeToStop](ctx, c, One(PathNodes, node)+"/safe-to-stop")
+}
+
+// BeginMaintenance makes a node that is safe to stop the one node in maintenance, for at most ttl.
+func (c *Client) BeginMaintenance(ctx context.Context, node string, ttl time.Duration) (view.Maintenance, error) {
+	q := params("ttl_s", strconv.FormatInt(int64(ttl/time.Second), 10))
+	return call[view.Maintenance](ctx, c, http.MethodPost, One(PathNodes, node)+"/maintenance", q, nil)
+}
+
+// EndMaintenance ends the maintenance of a node without waiting for its restart.
+func (c *Client) EndMaintenance(ctx context.Context, node string) error {
+	return c.do(ctx, http.MethodDelete, One(PathNodes, node)+"/maintenance", nil, nil)
 }
 
 // Undrain returns a drained node to service.

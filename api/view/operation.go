@@ -32,6 +32,12 @@ type SafeToStop struct {
 	Reasons []string `json:"reasons"`
 }
 
+// Maintenance names the one node that is in maintenance.
+type Maintenance struct {
+	Node      string    `json:"node"`
+	ExpiresAt time.Time `json:"expires_at" doc:"The maintenance ends then, unless the node has restarted and caught up earlier."`
+}
+
 // BackupInfo is what is known of a backup when it begins.
 type BackupInfo struct {
 	ClusterID string    `json:"cluster_id"`

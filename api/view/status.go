@@ -17,6 +17,8 @@ type Status struct {
 
 	FeatureLevelHeld bool `json:"feature_level_held,omitempty" doc:"The feature level does not rise until the upgrade is finalized."`
 
+	Maintenance *Maintenance `json:"maintenance,omitempty" doc:"Absent if no node is in maintenance."`
+
 	BootstrapID string `json:"bootstrap_id,omitempty" doc:"Distinguishes clusters that were bootstrapped with the same cluster ID. It is part of the names of scheduled backups."`
 
 	DeadLetters *DeadLetters `json:"dead_letters,omitempty" doc:"Absent if no shard leader reports any. The counts are sampled every 5 to 30 seconds, and have no effect on healthy."`

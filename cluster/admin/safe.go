@@ -3,18 +3,21 @@ package admin
 import (
 	"context"
 	"fmt"
+	"strings"
+	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/placement"
+	"github.com/flotilla-mqtt/flotilla/cluster/setting"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
 // SafeToStop says whether a node can be stopped now, or why not. Each group must keep a fit, caught-up majority
-// without the node, another node must accept clients, and the node must be able to rejoin.
+// without the node, another node must accept clients, none may be in maintenance, and the node must be able to rejoin.
 // An unknown node gives a *view.Refusal.
 func (ad *Admin) SafeToStop(ctx context.Context, id string) (view.SafeToStop, error) {
 	reasons := []string{}
@@ -30,9 +33,28 @@ func (ad *Admin) SafeToStop(ctx context.Context, id string) (view.SafeToStop, er
 	return view.SafeToStop{Safe: len(reasons) == 0, Reasons: reasons}, nil
 }
 
+// BeginMaintenance makes a node that is safe to stop the one node in maintenance, for at most ttl. Errors: *view.Refusal,
+// local.ErrNoLeader.
+func (ad *Admin) BeginMaintenance(ctx context.Context, id string, ttl time.Duration) (view.Maintenance, error) {
+	if err := ad.groups.Barrier(ctx); err != nil { // a stale view could show a stopped node as up
+		return view.Maintenance{}, err
+	}
+	check, err := ad.SafeToStop(ctx, id)
+	if err != nil {
+		return view.Maintenance{}, err
+	}
+	if !check.Safe {
+		return view.Maintenance{}, view.Refuse(view.CodeQuorumAtRisk, "node %s should not be stopped: %s", id, strings.Join(check.Reasons, "; "))
+	}
+	return ad.control.ReserveMaintenance(ctx, id, ttl)
+}
+
 // neededFor returns the reasons why the cluster cannot do without a node now.
 func (ad *Admin) neededFor(ctx context.Context, rec *state.NodeInfo) []string {
 	reasons, v := []string{}, ad.groups.View()
+	if m := setting.MaintenanceOf(v); m.Node != "" && m.Node != rec.ID {
+		return append(reasons, m.Sentence())
+	}
 	if placement.HasRole(rec.Roles, local.RoleGateway) && !ad.groups.OtherGatewayReady(v, rec.ID) {
 		reasons = append(reasons, "no other running node accepts clients")
 	}

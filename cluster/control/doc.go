@@ -4,6 +4,7 @@
 //
 //   - admit.go, tokens.go, drain.go, member.go: joining, draining and removing nodes.
 //   - ephemeral.go: admitting and forgetting ephemeral gateways.
+//   - maintenance.go: the one node that is in maintenance.
 //   - guard.go: the safety checks that protect the quorum.
 //   - reconcile.go, removal.go, rebalance.go, spread.go: the reconciler, which carries out the decisions.
 //   - moves.go, schedule.go: choosing, committing and abandoning the moves of replicas.

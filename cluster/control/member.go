@@ -31,6 +31,9 @@ const (
 	memberCancel    memberVerb = "cancel"
 	memberToken     memberVerb = "token"
 	memberRevoke    memberVerb = "revoke"
+
+	memberMaintain   memberVerb = "maintain"
+	memberMaintained memberVerb = "maintained"
 )
 
 // memberRequest is what one node asks the control leader.
@@ -52,6 +55,8 @@ type memberRequest struct {
 type memberReply struct {
 	Operation *view.Operation `json:"operation,omitempty"`
 	Token     *view.JoinToken `json:"token,omitempty"`
+
+	Maintenance view.Maintenance `json:"maintenance,omitzero"`
 	ruling
 }
 
@@ -108,7 +113,7 @@ func (c *Control) judge(ctx context.Context, req memberRequest) (memberReply, er
 		return c.makeToken(ctx, l, req)
 	case memberRevoke:
 		return memberReply{}, c.dropToken(ctx, l, req.ID)
-	case memberDrain, memberDrained, memberUndrain, memberRemove, memberRebalance, memberCancel:
+	case memberDrain, memberDrained, memberUndrain, memberRemove, memberRebalance, memberCancel, memberMaintain, memberMaintained:
 		return c.changeMember(ctx, l, req)
 	}
 	return memberReply{}, fmt.Errorf("%w: member request %q", wire.ErrMalformed, req.Do)
@@ -139,6 +144,10 @@ func (c *Control) changeMember(ctx context.Context, l *leader, req memberRequest
 		return c.drained(ctx, l, v, rec)
 	case memberUndrain:
 		return c.undrain(ctx, l, v, rec)
+	case memberMaintain:
+		return c.beginMaintenance(ctx, l, v, rec, req.TTL)
+	case memberMaintained:
+		return memberReply{}, c.endMaintenance(ctx, l, rec.ID, "an operator has ended it")
 	default:
 		return c.remove(ctx, l, v, rec, req)
 	}

@@ -103,6 +103,7 @@ func (r *reconciler) round(ctx context.Context, v *state.ControlView) {
 		return
 	}
 	r.step("completing the bootstrap", "", r.completeBootstrap(ctx))
+	r.step("ending the maintenance", "", r.followMaintenance(ctx, v))
 	if !sameLayout(v, r.c.groups.View()) || r.followSites(ctx, g, v) {
 		return
 	}

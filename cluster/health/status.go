@@ -126,6 +126,9 @@ func (mo *Monitor) Status(ctx context.Context) view.Status {
 	}
 	s.BootstrapID = v.Settings[setting.FormedPrefix+"bootstrap_id"]
 	s.Hints = slices.Concat(authHints(answers), backupHints(answers), loadHints(answers))
+	if m := setting.MaintenanceOf(v); m.Node != "" {
+		s.Maintenance, s.Hints = m.View(), append(s.Hints, m.Sentence())
+	}
 	s.ZoneTolerance = zoneTolerance(&s, func(n view.Node) bool { return alive(n, answers[n.ID]) })
 	if n := stores(v); int(v.Replicas) > max(n, 3) && setting.Sites(v) == nil { // the default of 3 also suits a single node
 		s.Hints = append(s.Hints, fmt.Sprintf("replicas is %d, but each shard has only %d until more store nodes join", v.Replicas, n))

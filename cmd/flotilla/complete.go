@@ -35,6 +35,7 @@ func completables() map[string]completable {
 	backfills := completable{path: client.PathBackfills, field: "id"}
 	return map[string]completable{
 		"node show": nodes, "node drain": nodes, "node undrain": nodes, "node remove": nodes, "node replace": nodes, "node safe-to-stop": nodes,
+		"node maintenance begin": nodes, "node maintenance end": nodes,
 		"group show": groups, "group transfer": groups, "operation show": operations, "operation cancel": operations,
 		"client show": clients, "client kick": clients, "explain client": sessions,
 		"session show": sessions, "session inbox": sessions, "session rm": sessions,

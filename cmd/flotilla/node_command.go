@@ -35,7 +35,7 @@ func (a *app) nodeCommand() *cli.Command {
 		Description: "Instead of a node ID, you can pass the host name from the node's cluster address, as long as\n" +
 			"no other node has the same host.\n\n" +
 			"  flotilla node drain flotilla-2     # the name of a Kubernetes pod",
-		Subcommands: append([]*cli.Command{ls, show}, a.memberCommands()...),
+		Subcommands: append(append([]*cli.Command{ls, show}, a.memberCommands()...), a.maintenanceCommand()),
 	}
 }
 
@@ -94,8 +94,9 @@ func (a *app) memberCommands() []*cli.Command {
 		},
 		{
 			Name: "safe-to-stop", Usage: "exit 0 if a node can be stopped safely, 8 if not", ArgsUsage: "ID", Flags: commonFlags(),
-			Description: "A node is safe to stop if every Raft group keeps a caught-up majority without it and\n" +
-				"another node accepts clients.",
+			Description: "A node is safe to stop if every Raft group keeps a caught-up majority without it, another\n" +
+				"node accepts clients, and no other node is in maintenance. The command reserves nothing, so\n" +
+				"scripts that may run at the same time need flotilla node maintenance begin.",
 			Action: a.callNode(a.safeToStop),
 		},
 	}
