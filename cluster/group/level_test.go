@@ -18,7 +18,10 @@ func TestJournalKeepsTheLevelBeforeTheControlLogIsReplayed(t *testing.T) {
 }
 
 func testJournalKeepsTheLevelBeforeTheControlLogIsReplayed(t *testing.T) {
-	nodes, cfgs := clustertest.Form(t, 2, func(c *cluster.Config) { c.Settings.Shards = 1 })
+	nodes, cfgs := clustertest.Form(t, 2, func(c *cluster.Config) {
+		c.Settings.Shards = 1
+		agreeOnLevel(t, c, local.FeatureGuarantees-1) // the control group stores this level with its members
+	})
 	var ident *form.Identity
 	clustertest.WaitFor(t, time.Minute, "the level in node.json", func() string {
 		if ident, _ = form.Load(cfgs[0].DataDir, ""); ident == nil || ident.FeatureLevel != local.KnownFeatureLevel {
@@ -46,6 +49,21 @@ func testJournalKeepsTheLevelBeforeTheControlLogIsReplayed(t *testing.T) {
 		if n.Kill(); err != nil || len(page.Records) != want {
 			t.Errorf("level %d: %d tallies, want %d: %v", level, len(page.Records), want, err)
 		}
+	}
+}
+
+// agreeOnLevel makes two nodes bootstrap their cluster at a feature level, which rises when both have registered.
+func agreeOnLevel(t *testing.T, c *cluster.Config, level uint32) {
+	ident, err := form.Load(c.DataDir, c.NodeID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ident.Formed, ident.Agreed = true, &form.Agreement{ClusterID: "c1", Members: []form.Member{
+		{ID: "n1", Addr: c.Join[0], Roles: c.Roles, FeatureLevel: level},
+		{ID: "n2", Addr: c.Join[1], Roles: c.Roles, FeatureLevel: level},
+	}}
+	if err := ident.Save(c.DataDir); err != nil {
+		t.Fatal(err)
 	}
 }
 
