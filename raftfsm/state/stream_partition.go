@@ -15,7 +15,8 @@ type streamPartition struct {
 	role streamRole // the same value as kind
 	command.StreamConfig
 
-	forks []uint64 // the end of each earlier timeline
+	forks     []uint64 // the end of each earlier timeline
+	numbering router.StreamNumbering
 	// The entries below restoredTo come from a backup, and restores have advanced the clock by clockJump.
 	restoredTo uint64
 	clockJump  int64

@@ -40,6 +40,8 @@ type StreamView struct {
 	RemovedAt int64
 	// SortedFrom is the offset from which no message is over a minute older than an earlier one.
 	SortedFrom uint64
+	// Numbering gives the positions that users see for the offsets of End's timeline.
+	Numbering router.StreamNumbering `json:",omitzero"`
 }
 
 // removedAheadMS is how far in the future RemovedAt may be and still count. Ignoring it can hide a gap, but trusting a
@@ -66,6 +68,9 @@ type StreamPage struct {
 	More bool
 	// Now is the shard's message time.
 	Now int64
+	// Numbering gives the positions that users see for the offsets of Messages and Next. It is the identity in the
+	// empty page of a replica that has not reached Next's timeline.
+	Numbering router.StreamNumbering
 }
 
 // Streams lists this shard's partitions by tenant and key, after the given one. It includes delayed messages.
@@ -103,6 +108,7 @@ func (st *streamPartition) view() StreamView {
 		Name:      strings.TrimPrefix(st.publicKey().ClientID, router.StreamPrefix), Partition: st.part, Config: st.StreamConfig,
 		First: StreamPosition{st.timeline(), b.next - b.count}, End: StreamPosition{st.timeline(), b.next},
 		Messages: b.count, Bytes: b.bytes, Duplicates: st.duplicates, Cancelled: st.cancelled, RemovedAt: st.removedAt,
+		Numbering: st.numbering,
 	}
 	if n := len(st.runs); n > 0 {
 		v.LastAt, v.SortedFrom = st.runs[n-1].latest, max(st.runs[n-1].first, st.unsortedTo)
@@ -136,6 +142,7 @@ func (s *Shard) ReadStream(ref StreamRef, from StreamPosition, maxMsgs, maxBytes
 		from.Offset = min(from.Offset, end)
 	}
 	from.Timeline, ref.ID = st.timeline(), st.ID
+	numbering := st.numbering
 	s.mu.RUnlock()
 
 	p, err := s.peekStream(ref, from.Offset, max(1, maxMsgs), max(1, maxBytes))
@@ -145,7 +152,7 @@ func (s *Shard) ReadStream(ref StreamRef, from StreamPosition, maxMsgs, maxBytes
 	for i := range p.Deliveries {
 		p.Deliveries[i].SubIDs = nil // see entryTimes
 	}
-	page := StreamPage{Messages: p.Deliveries, Next: StreamPosition{from.Timeline, p.Next}, More: p.More, Now: p.Now}
+	page := StreamPage{Messages: p.Deliveries, Next: StreamPosition{from.Timeline, p.Next}, More: p.More, Now: p.Now, Numbering: numbering}
 	if from.Offset != 0 && st.role.hasRetention() {
 		page.Gap = p.Next - from.Offset - uint64(len(p.Deliveries))
 	}

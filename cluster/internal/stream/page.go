@@ -16,6 +16,9 @@ func appendPage(b []byte, p *state.StreamPage) []byte {
 		b = wire.Uint(wire.Uint(wire.Uint(b, d.Seq), uint64(d.QoS)), uint64(d.ExpiresAt))
 		b = d.Msg.Append(wire.Uint(b, uint64(d.Msg.Size())))
 	}
+	if numbering := p.Numbering.Append(nil); len(numbering) > 0 {
+		b = append(wire.Uint(b, uint64(len(numbering))), numbering...)
+	}
 	return b
 }
 
@@ -35,6 +38,9 @@ func decodePage(b []byte) (state.StreamPage, error) {
 		if m.Msg.Decode(d.Bytes()) != nil || d.Bad {
 			return state.StreamPage{}, wire.ErrMalformed
 		}
+	}
+	if len(d.B) > 0 && (p.Numbering.Decode(d.Bytes()) != nil || d.Bad) {
+		return state.StreamPage{}, wire.ErrMalformed
 	}
 	return p, nil
 }
