@@ -19,7 +19,7 @@ import (
 
 // Meta describes an accepted connection.
 type Meta struct {
-	// Listener names the client port. Transport is tcp, tls, ws, wss, quic, sn or dtls.
+	// Listener names the client port. Transport is tcp, tls, ws, wss, quic, sn, dtls, kafka or kafka-tls.
 	Listener, Transport string
 	// Peer is the client's address, nil for that of the connection.
 	Peer net.Addr

@@ -21,8 +21,8 @@ type ClientConfig struct {
 	// Name is the value of the label "listener" in metrics and logs, and of
 	// Conn.Listener. Default "mqtt", with TLS "mqtts".
 	Name string
-	// Protocol is "" for MQTT over TCP and WebSocket, which a ClientPort serves. ProtocolQUIC and ProtocolSN
-	// need a PacketPort, and a Network that is a PacketNetwork.
+	// Protocol is "" for MQTT over TCP and WebSocket. A ClientPort serves that and ProtocolKafka. ProtocolQUIC and
+	// ProtocolSN need a PacketPort, and a Network that is a PacketNetwork.
 	Protocol string
 	// QUIC has the settings of ProtocolQUIC.
 	QUIC QUICConfig
@@ -78,8 +78,10 @@ type ClientConfig struct {
 	Registerer prometheus.Registerer
 }
 
-// The values of ClientConfig.Protocol for ports on UDP.
+// The values of ClientConfig.Protocol.
 const (
+	// ProtocolKafka is the Kafka protocol, over TCP or TLS.
+	ProtocolKafka = "kafka"
 	// ProtocolQUIC is MQTT over QUIC.
 	ProtocolQUIC = "quic"
 	// ProtocolSN is MQTT-SN 1.2, in plaintext or over DTLS.

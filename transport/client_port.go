@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"sync"
@@ -20,7 +21,7 @@ import (
 // two system calls, which a client that sends more often does not pay.
 const quietPeriod = 2 * time.Second
 
-// ClientPort accepts MQTT clients over TCP, TLS and WebSocket on one address.
+// ClientPort accepts MQTT clients over TCP, TLS and WebSocket on one address, or else Kafka clients.
 type ClientPort struct {
 	cfg     ClientConfig
 	in      *intake
@@ -64,14 +65,18 @@ func OpenClientPort(cfg ClientConfig) (*ClientPort, error) {
 	p.in.prepare = p.preparation()
 	p.poller.Period = quietPeriod
 	mx := newMux(p.in)
-	mqtt := mx.cm.Match(matchMQTT)
+	direct, upgrade, transport := matchMQTT, matchHTTP, p.transportName("tcp", "tls")
+	if cfg.Protocol == ProtocolKafka {
+		direct, upgrade, transport = matchKafka, func(io.Reader) bool { return false }, p.transportName("kafka", "kafka-tls")
+	}
+	clients := mx.cm.Match(direct)
 	header := mx.cm.Match(matchProxy1, matchProxy2)
-	web := mx.cm.Match(matchHTTP)
+	web := mx.cm.Match(upgrade)
 	if err := p.serveWeb(web); err != nil {
 		return nil, errors.Join(err, root.Close())
 	}
-	mx.each(mqtt, func(mc *cmux.MuxConn, t *tracked) {
-		p.offer(newConn(p, t, &sniffed{port: p, t: t, r: mc}, p.transportName("tcp", "tls")))
+	mx.each(clients, func(mc *cmux.MuxConn, t *tracked) {
+		p.offer(newConn(p, t, &sniffed{port: p, t: t, r: mc}, transport))
 	})
 	mx.each(header, func(_ *cmux.MuxConn, t *tracked) {
 		p.in.reject(t, reasonProxyStranger, nil)
@@ -121,7 +126,7 @@ func nameClear(err error) error {
 	switch {
 	case beginsAlike(first, proxySign1), beginsAlike(first, proxySign2):
 		return &rejection{reasonProxyStranger, err}
-	case first[0] == firstMQTT, first[0] >= 'A' && first[0] <= 'Z':
+	case first[0] == firstMQTT, first[0] == 0, first[0] >= 'A' && first[0] <= 'Z':
 		return &rejection{reasonNotTLS, err}
 	}
 	return err

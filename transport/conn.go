@@ -78,7 +78,7 @@ func (c *Conn) Reset() {
 // reset that follows Close with unread input.
 func (c *Conn) CloseWrite() error { return c.stream.closeWrite() }
 
-// Transport returns "tcp", "tls", "ws" or "wss".
+// Transport returns "tcp", "tls", "ws", "wss", "kafka" or "kafka-tls".
 func (c *Conn) Transport() string { return c.transport }
 
 // TLS returns the state of the TLS connection, nil without TLS.

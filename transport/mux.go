@@ -21,6 +21,12 @@ func matchMQTT(r io.Reader) bool {
 	return ok && b == firstMQTT
 }
 
+// matchKafka matches the size of a Kafka request. The first request of a connection is far below 16 MiB.
+func matchKafka(r io.Reader) bool {
+	b, ok := firstByte(r)
+	return ok && b == 0
+}
+
 // httpMethod begins every WebSocket upgrade. Other methods have nothing to look
 // for here, and 'P' may as well be a PUBREC.
 const httpMethod = "GET "
