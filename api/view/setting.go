@@ -33,12 +33,12 @@ type Listener struct {
 	Node        string `json:"node"`
 	Name        string `json:"name"`
 	Addr        string `json:"addr"`
-	Protocol    string `json:"protocol,omitempty" doc:"tcp, quic or mqtt-sn. Nodes of earlier releases omit it, and have only tcp."`
+	Protocol    string `json:"protocol,omitempty" doc:"tcp, quic, mqtt-sn or kafka. Nodes of earlier releases omit it, and have only tcp."`
 	TLS         bool   `json:"tls" doc:"The listener uses TLS, or DTLS with certificates or pre-shared keys."`
-	WebSocket   string `json:"websocket" doc:"Path of MQTT over WebSocket. Empty for QUIC and MQTT-SN."`
+	WebSocket   string `json:"websocket" doc:"Path of MQTT over WebSocket. Empty for QUIC, MQTT-SN and Kafka."`
 	Proxy       string `json:"proxy_protocol" doc:"off, v1, v2 or any"`
 	Accepting   bool   `json:"accepting" doc:"The listener currently accepts connections."`
 	Paused      bool   `json:"paused" doc:"An operator has paused the listener."`
 	Connections int    `json:"connections" doc:"Connections with a session."`
-	Advertise   string `json:"advertise,omitempty" doc:"The address that other nodes give to clients when they redirect them here."`
+	Advertise   string `json:"advertise,omitempty" doc:"The address that other nodes give to clients when they redirect them here. For Kafka, the broker address that consumers are told."`
 }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
@@ -41,8 +42,8 @@ func (s *Topics) Redirect(m session.Meta) string {
 // here at once would take every second turn, and all other clients would go to one node.
 func (r *redirects) pick(v *state.ControlView, listener, transport string) string {
 	ports := r.ports.Load()
-	if ports == nil || transport == "sn" || transport == "dtls" { // MQTT-SN has no redirect
-		return ""
+	if ports == nil || transport == "sn" || transport == "dtls" || strings.HasPrefix(transport, session.TransportKafka) {
+		return "" // MQTT-SN and Kafka have no redirect
 	}
 	quic := transport == "quic"
 	secure, web := quic || transport == "tls" || transport == "wss", transport == "ws" || transport == "wss"

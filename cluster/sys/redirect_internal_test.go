@@ -42,6 +42,8 @@ func TestRefuges(t *testing.T) {
 		{"safe", "quic", []string{"n2:4"}},
 		{"lan", "sn", []string{""}},
 		{"safe", "dtls", []string{""}},
+		{"lan", "kafka", []string{""}},
+		{"safe", "kafka-tls", []string{""}},
 		{"safe", "wss", []string{"n2:2", "n3:2"}},
 	} {
 		seen := map[string]bool{}

@@ -14,7 +14,7 @@ import (
 )
 
 func (a *app) listenerCommand() *cli.Command {
-	ls := listCommand(a, "the MQTT listeners of all nodes", client.PathListeners, listFlags(selectFlag()), nil,
+	ls := listCommand(a, "the client listeners of all nodes", client.PathListeners, listFlags(selectFlag()), nil,
 		func(l client.Listener) string { return "listener/" + l.Node + "/" + l.Name },
 		[]column[client.Listener]{
 			{"NODE", false, func(l client.Listener) string { return l.Node }},
@@ -35,10 +35,10 @@ func (a *app) listenerCommand() *cli.Command {
 				return fmt.Sprint(l.Accepting)
 			}},
 			{"CONNECTIONS", false, func(l client.Listener) string { return fmt.Sprint(l.Connections) }},
-			{"PROTOCOL", true, func(l client.Listener) string { return cmp.Or(l.Protocol, "tcp") }},
+			{"PROTOCOL", false, func(l client.Listener) string { return cmp.Or(l.Protocol, "tcp") }},
 		})
 	return &cli.Command{
-		Name: "listener", Usage: "list, pause and resume MQTT listeners", Category: categoryLook,
+		Name: "listener", Usage: "list, pause and resume client listeners", Category: categoryLook,
 		Subcommands: []*cli.Command{ls, {
 			Name: "pause", Usage: "make a listener refuse new connections", ArgsUsage: "NODE/NAME", Flags: commonFlags(),
 			Description: "Existing connections stay open. The listener stays paused until you resume it or the node\n" +

@@ -34,7 +34,7 @@ type Config struct {
 	Cluster   Cluster    `key:"cluster"`
 	CA        CA         `key:"ca"`
 	WebSocket WebSocket  `key:"websocket"`
-	Listeners []Listener `key:"listeners" help:"Additional MQTT listeners, besides mqtt_addr and mqtts_addr."`
+	Listeners []Listener `key:"listeners" help:"Additional client listeners, besides mqtt_addr and mqtts_addr."`
 	Limits    Limits     `key:"limits"`
 	Journal   Journal    `key:"journal"`
 	Raft      Raft       `key:"raft"`
@@ -69,16 +69,16 @@ func (t *TLS) Set() bool { return t.Cert != "" || t.Key != "" }
 type Listener struct {
 	Name           string      `key:"name" help:"Unique name of the listener, used in metrics, logs and commands. Required."`
 	Addr           Addr        `key:"addr" help:"Listen address. A TCP and a UDP listener may use the same port number. Required."`
-	Protocol       string      `key:"protocol" oneof:"tcp quic mqtt-sn" help:"What the listener speaks: tcp is MQTT over TCP and WebSocket, quic is MQTT over QUIC, and mqtt-sn is MQTT-SN 1.2. The last two use UDP. If unset, tcp."`
+	Protocol       string      `key:"protocol" oneof:"tcp quic mqtt-sn kafka" help:"What the listener speaks: tcp is MQTT over TCP and WebSocket, quic is MQTT over QUIC, mqtt-sn is MQTT-SN 1.2, and kafka lets Kafka consumers read streams. QUIC and MQTT-SN use UDP. If unset, tcp."`
 	TLS            ListenerTLS `key:"tls" help:"Enables TLS on the listener, or DTLS with protocol mqtt-sn. QUIC requires it. Set it to true to use the top-level tls section, or write a section of its own. A section without cert inherits the keys that it omits."`
 	ProxyProtocol  string      `key:"proxy_protocol" oneof:"off v1 v2 any" help:"Version of the PROXY protocol header that proxies send to this listener. If unset, off. Requires trusted_proxies."`
 	TrustedProxies []string    `key:"trusted_proxies" help:"Addresses or CIDR networks of the proxies that may send a PROXY protocol header."`
 	WebSocket      WebSocket   `key:"websocket"`
-	Advertise      Addr        `key:"advertise" help:"Address of this listener that other nodes give to clients when they redirect them here."`
+	Advertise      Addr        `key:"advertise" help:"Address of this listener that other nodes give to clients when they redirect them here. With protocol kafka, it is the address of the broker that consumers connect to after their first request, and if unset, the local address of the client's connection."`
 	Tenant         string      `key:"tenant" help:"Restricts the listener to the clients of this tenant. Requires auth.chain."`
 
 	AllowAnonymous     Override `key:"allow_anonymous" help:"Whether this listener accepts clients that send no user name. If unset, auth.allow_anonymous."`
-	UsernameAsClientID Override `key:"username_as_client_id" help:"Whether this listener replaces each client ID with the client's user name. If unset, auth.username_as_client_id."`
+	UsernameAsClientID Override `key:"username_as_client_id" help:"Whether this listener replaces each client ID with the client's user name. If unset, auth.username_as_client_id. It does not apply to protocol kafka."`
 
 	ProxyIdentity bool     `key:"proxy_identity" help:"Log a client in as the user that a trusted proxy names in its PROXY v2 header, as the common name of the SSL TLV. Requires the builtin backend."`
 	Networks      []string `key:"networks" help:"Addresses or CIDR networks from which a QUIC or MQTT-SN listener accepts datagrams. If unset, all. Required for MQTT-SN without DTLS on a non-loopback address."`

@@ -37,7 +37,7 @@ func (c *Config) Ports() (all []Port) {
 		l := &c.Listeners[i]
 		p := Port{Name: l.Name, Key: fmt.Sprintf("listeners[%d].tls", i), Tenant: l.Tenant}
 		p.AllowAnonymous = l.AllowAnonymous.Or(c.Auth.AllowAnonymous)
-		p.UsernameAsClientID = l.UsernameAsClientID.Or(c.Auth.UsernameAsClientID)
+		p.UsernameAsClientID = !l.Kafka() && l.UsernameAsClientID.Or(c.Auth.UsernameAsClientID)
 		if l.TLS.On {
 			p.TLS, p.SharesCert = l.TLS.inherit(&c.TLS).forProtocol(l.Protocol), !l.TLS.Set()
 		}

@@ -52,7 +52,7 @@ func (t TLS) forProtocol(protocol string) TLS {
 	switch protocol {
 	case transport.ProtocolQUIC:
 		t.MinVersion, t.CipherSuites = "1.3", nil
-	case transport.ProtocolSN:
+	case transport.ProtocolSN, transport.ProtocolKafka:
 		t.ALPN = nil
 	}
 	return t
@@ -80,6 +80,9 @@ func (c *Config) checkProtocol(i int, bad badFn) {
 		l.SN.check(key, l.plainSN(), bad)
 		c.checkSNTransport(l, key, bad)
 		c.checkSNLogin(l, key, bad)
+	case transport.ProtocolKafka:
+		l.checkKafka(key, bad)
+		c.checkProxyIdentity(l, key, bad)
 	default:
 		c.checkProxyIdentity(l, key, bad)
 	}
@@ -87,7 +90,7 @@ func (c *Config) checkProtocol(i int, bad badFn) {
 
 // checkKeysApply refuses each key that has no effect with the listener's protocol.
 func (l *Listener) checkKeysApply(key string, bad badFn) {
-	const tcp, quic, sn = "tcp", transport.ProtocolQUIC, transport.ProtocolSN
+	const tcp, quic, sn, kafka = "tcp", transport.ProtocolQUIC, transport.ProtocolSN, transport.ProtocolKafka
 	protocol := cmp.Or(l.Protocol, tcp)
 	only := func(name string, set bool, protocols ...string) {
 		if set && !contains(protocols, protocol) {
@@ -95,13 +98,14 @@ func (l *Listener) checkKeysApply(key string, bad badFn) {
 				key, name, protocol, strings.Join(protocols, " or "))
 		}
 	}
-	only("proxy_protocol", l.ProxyProtocol != "" && l.ProxyProtocol != "off", tcp)
-	only("trusted_proxies", l.TrustedProxies != nil, tcp)
-	only("proxy_identity", l.ProxyIdentity, tcp)
+	only("proxy_protocol", l.ProxyProtocol != "" && l.ProxyProtocol != "off", tcp, kafka)
+	only("trusted_proxies", l.TrustedProxies != nil, tcp, kafka)
+	only("proxy_identity", l.ProxyIdentity, tcp, kafka)
 	only("websocket", l.WebSocket.Path != "" || l.WebSocket.Origins != nil || l.WebSocket.ExtraPaths != nil, tcp)
-	only("tls.cipher_suites", l.TLS.CipherSuites != nil, tcp, sn)
+	only("tls.cipher_suites", l.TLS.CipherSuites != nil, tcp, sn, kafka)
 	only("tls.alpn", l.TLS.ALPN != nil, tcp, quic)
-	only("advertise", l.Advertise.On(), tcp, quic)
+	only("advertise", l.Advertise.On(), tcp, quic, kafka)
+	only("username_as_client_id", l.UsernameAsClientID != "", tcp, quic, sn)
 	only("networks", l.Networks != nil, quic, sn)
 	only("quic", l.QUIC != QUIC{}, quic)
 	only("sn", l.SN != SN{}, sn)

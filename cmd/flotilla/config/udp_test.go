@@ -65,19 +65,25 @@ func TestUDPListeners(t *testing.T) {
 		{open + "user: u, networks: ['::/0']}]", "warning: listener a serves plain MQTT-SN to every address"},
 		{cert + open + "user: u, tls: true}]", "warning: listener a logs every client in as u"},
 	} {
-		cfg := Default()
-		err := applyFile(&cfg, "f", []byte(c.text), map[string]string{})
-		if err == nil {
-			err = cfg.Validate()
-		}
-		got := ""
-		if err != nil {
-			got = err.Error()
-		} else if warnings := cfg.securityWarnings(); warnings != nil {
-			got = "warning: " + strings.Join(warnings, "\n")
-		}
-		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
-			t.Errorf("%s\ngot %q, want %q", c.text, got, c.want)
-		}
+		expectProblem(t, c.text, c.want)
+	}
+}
+
+// expectProblem checks that the error of a configuration, or else its warning, contains want.
+func expectProblem(t *testing.T, text, want string) {
+	t.Helper()
+	cfg := Default()
+	err := applyFile(&cfg, "f", []byte(text), map[string]string{})
+	if err == nil {
+		err = cfg.Validate()
+	}
+	got := ""
+	if err != nil {
+		got = err.Error()
+	} else if warnings := cfg.securityWarnings(); warnings != nil {
+		got = "warning: " + strings.Join(warnings, "\n")
+	}
+	if (got == "") != (want == "") || !strings.Contains(got, want) {
+		t.Errorf("%s\ngot %q, want %q", text, got, want)
 	}
 }

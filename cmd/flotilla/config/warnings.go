@@ -24,6 +24,7 @@ func (c *Config) securityWarnings() (all []string) {
 	}
 	c.warnOfPorts(warn)
 	c.warnOfUDP(warn)
+	c.warnOfKafka(warn)
 	c.warnOfLogins(warn)
 	c.warnOfAuthorizer(warn)
 	for i := range c.Auth.Chain {

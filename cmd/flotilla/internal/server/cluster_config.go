@@ -116,10 +116,12 @@ func listeners(c *config.Config) ([]transport.ClientConfig, error) {
 		if cc.Origins == nil {
 			cc.Origins = c.WebSocket.Origins
 		}
-		cc.ProxyIdentity = l.ProxyIdentity
 		if l.UDP() {
 			cc = udpListener(l)
+		} else if l.Kafka() {
+			cc = transport.ClientConfig{Addr: cc.Addr, Name: l.Name, Protocol: l.Protocol}
 		}
+		cc.ProxyIdentity = l.ProxyIdentity
 		if l.TLS.On {
 			cc.TLSFiles = tlsFiles(&ports[i].TLS)
 		}

@@ -80,4 +80,6 @@ func fitDescriptors(c *cluster.Config, lg *zap.Logger) (descriptors, error) {
 }
 
 // onUDP reports whether all clients of a listener share one file descriptor.
-func onUDP(l transport.ClientConfig) bool { return l.Protocol != "" }
+func onUDP(l transport.ClientConfig) bool {
+	return l.Protocol == transport.ProtocolQUIC || l.Protocol == transport.ProtocolSN
+}
