@@ -123,6 +123,7 @@ func layers() map[string]int {
 		"integration/harness":        14,
 		"integration/house":          14,
 		"integration/install":        14,
+		"integration/kafka":          14,
 		"integration/limits":         14,
 		"integration/migrate":        14,
 		"integration/planted":        14,
@@ -228,7 +229,7 @@ func testSupport() []string {
 	return []string{
 		"integration", "integration/admin", "integration/checker", "integration/clients", "integration/conformance", "integration/delivery",
 		"integration/device", "integration/docs", "integration/examples", "integration/failover", "integration/harness", "integration/house", "integration/install",
-		"integration/limits", "integration/migrate", "integration/planted", "integration/programs", "integration/recovery", "integration/released", "integration/security", "integration/sim",
+		"integration/kafka", "integration/limits", "integration/migrate", "integration/planted", "integration/programs", "integration/recovery", "integration/released", "integration/security", "integration/sim",
 		"integration/soak", "integration/tap", "integration/traffic", "integration/dashboard", "integration/connect", "integration/internal/streamload",
 		"transport/mqtt/mqtttest", "internal/reference", "internal/testkit",
 		"transport/transporttest", "raftfsm/state/statetest", "session/sessiontest", "raftfsm/raftfsmtest",
