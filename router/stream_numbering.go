@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
+	"iter"
 )
 
 // StreamNumbering maps the offsets of a stream's partition, which have no holes, to the positions that users see,
@@ -64,6 +65,30 @@ func (n StreamNumbering) Jump(offset, position uint64) StreamNumbering {
 		}
 	}
 	return StreamNumbering{string(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte(kept), offset), position))}
+}
+
+// Jumps yields the first offset after each jump with its position, in ascending order.
+func (n StreamNumbering) Jumps() iter.Seq2[uint64, uint64] {
+	return func(yield func(offset, position uint64) bool) {
+		for i := 0; i < len(n.jumps) && yield(n.jump(i)); i += jumpBytes {
+		}
+	}
+}
+
+// Without returns the numbering of a copy that leaves out one message, and in which all others keep their positions.
+func (n StreamNumbering) Without(offset uint64) (out StreamNumbering) {
+	for first, base := range n.Jumps() {
+		if first < offset {
+			out = out.Jump(first, base)
+		}
+	}
+	out = out.Jump(offset, n.Position(offset+1))
+	for first, base := range n.Jumps() {
+		if first > offset {
+			out = out.Jump(first-1, base)
+		}
+	}
+	return out
 }
 
 // Equal reports whether two numberings give every offset the same position.

@@ -40,10 +40,10 @@ func ParseStreamPositions(offset string) (StreamPositions, error) {
 	return positions, nil
 }
 
-// Resolve returns where to start in each partition of a stream. ends has the position that the next message of each
-// partition will get. Nothing is skipped without notice: a partition that is not named starts at position 1, and a
-// position beyond the end is an error, which wraps ErrStreamPosition.
-func (p StreamPositions) Resolve(ends []uint64) ([]uint64, error) {
+// Resolve returns the offset at which to start in each partition of a stream. ends has the offset that the next message
+// of each partition will get, and numberings may be nil. Nothing is skipped without notice: a partition that is not named
+// starts at position 1, and a position beyond the end is an error, which wraps ErrStreamPosition.
+func (p StreamPositions) Resolve(ends []uint64, numberings ...StreamNumbering) ([]uint64, error) {
 	for i := len(ends); i < MaxPartitions; i++ {
 		if p[i] != 0 {
 			return nil, fmt.Errorf("%w: there is no partition %d, the last one is %d", ErrStreamPosition, i, len(ends)-1)
@@ -51,8 +51,12 @@ func (p StreamPositions) Resolve(ends []uint64) ([]uint64, error) {
 	}
 	starts := make([]uint64, len(ends))
 	for i, end := range ends {
-		if starts[i] = max(p[i], 1); starts[i] > end {
-			return nil, fmt.Errorf("%w: %d:%d is beyond the end, the next message will be %d:%d", ErrStreamPosition, i, p[i], i, end)
+		var n StreamNumbering
+		if numberings != nil {
+			n = numberings[i]
+		}
+		if starts[i] = n.Offset(max(p[i], 1)); starts[i] > end {
+			return nil, fmt.Errorf("%w: %d:%d is beyond the end, the next message will be %d:%d", ErrStreamPosition, i, p[i], i, n.Position(end))
 		}
 	}
 	return starts, nil

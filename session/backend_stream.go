@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
 )
 
 // Streams is an optional interface of an Inbox that gives access to streams. Its methods return the errors of
@@ -58,6 +59,8 @@ type StreamCursor struct {
 	// Truncated is true for each partition from which retention may have removed a message that was published at or
 	// after the start time. Its position is that of its oldest message. Truncated may be nil.
 	Truncated []bool
+	// Numberings has the numbering of each partition. It is nil if all positions are equal to their offsets.
+	Numberings []router.StreamNumbering
 }
 
 // StreamQuery selects a page of one partition.
@@ -79,6 +82,8 @@ type StreamPage struct {
 	// Next is where to continue, and has the timeline of Messages. More says that there is a message already.
 	Next StreamPosition
 	More bool
+	// Numbering gives the positions that clients see for these offsets.
+	Numbering router.StreamNumbering
 }
 
 // Delayer is an optional interface of a Publisher that accepts topics of the form $delayed/SECONDS/TOPIC. It

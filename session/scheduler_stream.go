@@ -199,7 +199,7 @@ func (sc *scheduler) sendStreamPageLocked(p *streamPartition, rights *enforced) 
 		o.init(m, r.sub.QoS, r.sub.RetainAsPublished && m.Retain, ids)
 		o.HasExpiry, o.Expiry = false, 0 // only retention removes a message from a stream
 		if sc.params.version == mqtt.V5 {
-			props = terms.AppendStreamed(props[:0], m, p.index, d.Seq, p.next.gap)
+			props = terms.AppendStreamed(props[:0], m, p.index, p.page.Numbering.Position(d.Seq), p.next.gap)
 			if o.Props = props; r.sub.Terms.Identify {
 				named := *m
 				named.Props, named.TellUsername = props, r.sub.Terms.Username
@@ -236,7 +236,7 @@ func (sc *scheduler) tellGapLocked(p *streamPartition, rights *enforced) {
 		Topic:   []byte("$SYS/streams/" + p.reader.Name + "/gap"),
 		Payload: fmt.Appendf(nil, `{"partition":%d,"missed":%d}`, p.index, p.next.gap-p.told),
 	}, 0, false, subscriptionIDs(&p.reader.sub))
-	o.Props = terms.AppendGap(nil, p.index, p.next.Offset-1, p.next.gap-p.told)
+	o.Props = terms.AppendGap(nil, p.index, p.page.Numbering.Position(p.next.Offset-1), p.next.gap-p.told)
 	if _, rejected := sc.sender.sendLocked(&o, rights); rejected != 0 { // it needs no in-flight slot
 		sc.report.droppedLocked(&o, rejected)
 	}

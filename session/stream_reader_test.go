@@ -50,6 +50,28 @@ func TestReaderStartsAtAnExactPosition(t *testing.T) {
 	})
 }
 
+func TestReaderSeesPositionsAcrossAJump(t *testing.T) {
+	runStream(t, func(r *rig, b *streamBackend) {
+		b.numbering = b.numbering.Jump(3, 500).Jump(6, 900)
+		b.add(0, 4, onTopic("t"))
+		b.removed = 4
+		c := r.open(mqtt.V5, "c")
+		c.MustSend(r.T, subscribeTo(1, "$stream/s@0:503"))
+		if ack := expect[*mqtt.Suback](r, c); !ack.Codes[0].Failed() || !strings.Contains(ack.ReasonString, "will be 0:502") {
+			r.Errorf("%+v", ack)
+		}
+		c.Subscribe(r.T, 1, "$stream/s@0:77")
+		got := propertyValues(c.ExpectPublish(r.T, "$SYS/streams/s/gap", `{"partition":0,"missed":2}`), "stream-position")
+		b.add(0, 2, onTopic("t"))
+		for _, offset := range []int{5, 6} {
+			got += propertyValues(c.ExpectPublish(r.T, "t", sprint(offset)), "stream-position")
+		}
+		if got != "501;502;900;" {
+			r.Errorf("got the positions %s", got)
+		}
+	})
+}
+
 // An older node would end the subscription if it found a position in its filter, or packet IDs in its cursor.
 func TestReaderStoresNothingNewDuringAnUpgrade(t *testing.T) {
 	runStream(t, func(r *rig, b *streamBackend) {

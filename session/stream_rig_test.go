@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/session/sessiontest"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
@@ -24,7 +25,8 @@ type streamBackend struct {
 	id           uint64
 	partitions   [16][]session.Delivery
 	removed      uint64 // by retention, from partition 0
-	hanging      int    // the partitions below this one do not answer
+	numbering    router.StreamNumbering
+	hanging      int // the partitions below this one do not answer
 	err          error
 	wakes        []func()
 	reads        int
@@ -91,6 +93,7 @@ func (b *streamBackend) OpenStream(_ context.Context, _, name string, start int6
 			skipped = nil
 		}
 		at.Positions = append(at.Positions, session.StreamPosition{Offset: uint64(len(skipped) + 1)})
+		at.Numberings = append(at.Numberings, b.numbering)
 	}
 	return at, b.err
 }
@@ -111,7 +114,7 @@ func (b *streamBackend) ReadStream(ctx context.Context, q session.StreamQuery, w
 		page.Gap = b.removed + 1 - q.From.Offset
 	}
 	rest := b.partitions[q.Partition][q.From.Offset+page.Gap-1:]
-	page.Messages = slices.Clone(rest[:min(len(rest), q.MaxMsgs)])
+	page.Messages, page.Numbering = slices.Clone(rest[:min(len(rest), q.MaxMsgs)]), b.numbering
 	page.Next.Offset = q.From.Offset + page.Gap + uint64(len(page.Messages))
 	if page.More = len(rest) > q.MaxMsgs; !page.More {
 		b.wakes = append(b.wakes, wake)

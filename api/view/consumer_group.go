@@ -7,7 +7,7 @@ type ConsumerGroup struct {
 	Missed    uint64   `json:"missed" doc:"Messages that retention removed before the group had read them, since its creation or last rewind."`
 	Truncated bool     `json:"truncated,omitempty" doc:"The group started at a time before the oldest stored message, and retention has removed older ones."`
 	Waiting   string   `json:"waiting,omitempty" doc:"Why the group does not read its stream. Absent if it only waits for workers or for new messages."`
-	Positions []uint64 `json:"positions" nullable:"false" doc:"The next unread position in each partition of the stream."`
+	Positions []uint64 `json:"positions" nullable:"false" doc:"The next unread position in each partition of the stream. Empty if the stream is deleted or unavailable."`
 }
 
 // GroupRewind is the body of POST /shares/{id}/rewind.

@@ -38,7 +38,8 @@ type ImportPartition struct {
 	Filter     string          `json:"filter,omitempty" maxLength:"65535" doc:"The filter of a queue."`
 	Partition  uint16          `json:"partition,omitempty" maximum:"63"`
 	Partitions uint16          `json:"partitions" minimum:"1" maximum:"64"`
-	Base       uint64          `json:"base,omitempty" doc:"In a stream, the position of a message is base plus its number, so the numbers must be consecutive."`
+	Base       uint64          `json:"base,omitempty" doc:"In a stream, the offset of a message is base plus its number, so the numbers must be consecutive. It is also the position, unless there is a numbering."`
+	Numbering  []byte          `json:"numbering_base64,omitempty" maxLength:"65536" doc:"Where the stream's positions jump, as a backup stores it."`
 	Messages   []ImportMessage `json:"messages,omitempty" maxItems:"10000"`
 }
 

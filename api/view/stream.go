@@ -66,7 +66,7 @@ type StoredMessage struct {
 // StreamMessage is a message in a stream.
 type StreamMessage struct {
 	Partition int    `json:"partition"`
-	Position  uint64 `json:"position" doc:"Position in the partition, from 1."`
+	Position  uint64 `json:"position" doc:"Position in the partition. Positions grow, and can jump."`
 	Gap       uint64 `json:"gap,omitempty" doc:"Messages before this one that retention has removed since the previous page."`
 	StoredMessage
 }

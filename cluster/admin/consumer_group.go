@@ -117,14 +117,15 @@ func (ad *Admin) groupStart(ctx context.Context, parts []state.StreamView, filte
 // startOffsets also returns the time that the offset names, which is zero for other offsets.
 func (ad *Admin) startOffsets(ctx context.Context, parts []state.StreamView, offset string) (_ []uint64, since time.Time, _ error) {
 	firsts, ends := make([]uint64, len(parts)), make([]uint64, len(parts))
+	numberings := make([]router.StreamNumbering, len(parts))
 	for i := range parts {
-		firsts[i], ends[i] = parts[i].First.Offset, parts[i].End.Offset
+		firsts[i], ends[i], numberings[i] = parts[i].First.Offset, parts[i].End.Offset, parts[i].Numbering
 	}
 	switch exact, err := router.ParseStreamPositions(offset); {
 	case err != nil:
 		return nil, since, view.Refuse(view.CodeInvalid, "%v", err)
 	case exact != nil:
-		if firsts, err = exact.Resolve(ends); err != nil {
+		if firsts, err = exact.Resolve(ends, numberings...); err != nil {
 			return nil, since, view.Refuse(view.CodeInvalid, "%v", err)
 		}
 		return firsts, since, nil

@@ -59,10 +59,11 @@ func (ad *Admin) measureGroup(ctx context.Context, share *view.Share, parts []st
 		return err
 	}
 	g := share.Group
-	g.Lag, g.Missed, g.Waiting, g.Positions = queued, 0, ad.whyUnfed(ctx, feeds, parts), make([]uint64, len(feeds[0].Sources))
+	g.Lag, g.Missed, g.Waiting = queued, 0, ad.whyUnfed(ctx, feeds, parts)
 	exists := len(parts) > 0 && parts[0].ID == feeds[0].StreamID
-	for i := range g.Positions {
-		var missed uint64
+	positions := []uint64{} // only the stream can turn offsets into positions
+	for i := range feeds[0].Sources {
+		var next, missed uint64
 		for _, f := range feeds {
 			if !f.Reads(i) {
 				continue
@@ -73,12 +74,14 @@ func (ad *Admin) measureGroup(ctx context.Context, share *view.Share, parts []st
 					return err
 				}
 			}
-			g.Positions[i], missed = min(cmp.Or(g.Positions[i], at.Next.Offset), at.Next.Offset), max(missed, at.Missed)
+			next, missed = min(cmp.Or(next, at.Next.Offset), at.Next.Offset), max(missed, at.Missed)
 		}
 		if g.Missed += missed; exists {
-			g.Lag += parts[i].End.Offset - min(parts[i].End.Offset, g.Positions[i])
+			g.Lag += parts[i].End.Offset - min(parts[i].End.Offset, next)
+			positions = append(positions, parts[i].Numbering.Position(next))
 		}
 	}
+	g.Positions = positions
 	return nil
 }
 

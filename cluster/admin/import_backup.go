@@ -59,6 +59,7 @@ func (ad *Admin) importStream(ctx context.Context, in *view.Import, s *view.Impo
 	case c.Config.ImportedFrom(sourceOf(in)):
 		// An update also reaches the partitions that an interrupted request has not waited for.
 		res.Outcome, c.Op, c.Config.Restoring = view.ImportRepeated, command.StreamUpdate, !s.Finish
+		c.Base = command.PositionAt(ad.Now())
 		c.Keep.MaxAge, c.Keep.MaxBytes, c.Keep.Dedup = true, true, true
 	case c.Config.Restoring:
 		return res, unfinishedStream(s.Name)
@@ -156,6 +157,7 @@ func (ad *Admin) convertPartition(ctx context.Context, r *importRules, e *import
 	switch c.Into = command.IntoQueue; p.Kind {
 	case view.ImportIntoStream:
 		c.Into, c.Base, c.Now, home = command.IntoStream, p.Base, ad.Now(), router.StreamKey(p.Name)
+		c.Numbering = p.Numbering
 	case view.ImportIntoDelayed:
 		c.Into, home = command.IntoDelayed, router.StreamKey(router.DelayedStream)
 	case view.ImportIntoDeadLetters:

@@ -44,7 +44,9 @@ func (ad *Admin) StreamMessages(ctx context.Context, name string, r view.TimeRan
 			p.gap++
 			return false, nil
 		}
-		page.Items = append(page.Items, view.StreamMessage{Partition: int(p.Partition.Index), Position: d.Seq, Gap: p.gap, StoredMessage: m})
+		page.Items = append(page.Items, view.StreamMessage{
+			Partition: int(p.Partition.Index), Position: p.page.Numbering.Position(d.Seq), Gap: p.gap, StoredMessage: m,
+		})
 		return true, err
 	})
 	return page, errorOfStream(name, err)

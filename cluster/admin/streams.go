@@ -182,7 +182,8 @@ func (ad *Admin) sumOfStream(parts []state.StreamView) view.Stream {
 		last = max(last, p.LastAt)
 		s.PartitionList = append(s.PartitionList, view.StreamPartition{
 			Partition: int(p.Partition.Index), Shard: ad.gateway.ShardOf(p.Tenant, p.Key),
-			Messages: p.Messages, Bytes: p.Bytes, FirstPosition: p.First.Offset, NextPosition: p.End.Offset,
+			Messages: p.Messages, Bytes: p.Bytes,
+			FirstPosition: p.Numbering.Position(p.First.Offset), NextPosition: p.Numbering.Position(p.End.Offset),
 		})
 	}
 	s.LastAt = dateOf(last, 0, 0)

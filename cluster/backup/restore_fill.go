@@ -226,6 +226,7 @@ func (bm *Manager) fillShard(ctx context.Context, r *command.Restoring, b *raftf
 		Step: command.RestoreLoad, ID: r.ID, Meta: d.Meta, Records: d.Records, Sum: d.Sum, Digest: digest,
 		KeepOrigin: bm.groups.View().FeatureLevel >= local.FeatureRestoreOrigin, TellLeft: bm.groups.View().FeatureLevel >= local.FeatureConnectSince,
 		ForgetPacketIDs: bm.groups.View().FeatureLevel >= local.FeatureGuarantees,
+		JumpPositions:   bm.groups.View().FeatureLevel >= local.FeaturePositionJumps,
 	}
 	if err := bm.setDates(ctx, load, &b.Header, group); err != nil {
 		return err

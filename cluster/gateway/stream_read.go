@@ -9,6 +9,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
@@ -38,31 +39,32 @@ func (gw *Gateway) OpenStream(ctx context.Context, tenant, name string, start in
 		return session.StreamCursor{}, streamError(err)
 	}
 	c := session.StreamCursor{ID: home.ID, Filter: home.Config.Filter, Truncated: make([]bool, home.Config.Partitions)}
+	c.Numberings = make([]router.StreamNumbering, home.Config.Partitions)
 	c.Positions, err = stream.Gather(int(home.Config.Partitions), func(i int) (session.StreamPosition, error) {
-		at, truncated, err := gw.openPartition(ctx, stream.Ref(tenant, name, &home.Config, i), start)
-		c.Truncated[i] = truncated
+		at, err := gw.openPartition(ctx, stream.Ref(tenant, name, &home.Config, i), start, &c, i)
 		return session.StreamPosition(at), err
 	})
 	return c, streamError(err)
 }
 
-// openPartition is OpenStream for one partition. The time 0 is another name for the oldest message.
-func (gw *Gateway) openPartition(ctx context.Context, ref state.StreamRef, start int64) (at state.StreamPosition, truncated bool, err error) {
+// openPartition is OpenStream for partition i, and fills in its other fields of c. The time 0 is another name for the
+// oldest message.
+func (gw *Gateway) openPartition(ctx context.Context, ref state.StreamRef, start int64, c *session.StreamCursor, i int) (at state.StreamPosition, err error) {
 	if start > 0 {
 		if at, err = gw.streams.Seek(ctx, ref, start); err != nil {
-			return at, false, err
+			return at, err
 		}
 	}
 	v, err := gw.streams.Partition(ctx, ref) // after the search, during which retention goes on
-	switch {
+	switch c.Numberings[i] = v.Numbering; {
 	case start == session.StreamLatest:
-		return v.End, false, err
+		at = v.End
 	case start <= 0:
-		return v.First, false, err
+		at = v.First
 	case v.Truncated(start, at, gw.Now()):
-		return v.First, true, err
+		at, c.Truncated[i] = v.First, true
 	}
-	return at, false, err
+	return at, err
 }
 
 // ReadStream implements session.Streams.
@@ -72,7 +74,10 @@ func (gw *Gateway) ReadStream(ctx context.Context, q session.StreamQuery, wake f
 	if err != nil {
 		return session.StreamPage{}, streamError(err)
 	}
-	page := session.StreamPage{Messages: make([]session.Delivery, len(p.Messages)), Gap: p.Gap, Next: session.StreamPosition(p.Next), More: p.More}
+	page := session.StreamPage{
+		Messages: make([]session.Delivery, len(p.Messages)), Gap: p.Gap, Next: session.StreamPosition(p.Next), More: p.More,
+		Numbering: p.Numbering,
+	}
 	for i := range p.Messages {
 		d := &p.Messages[i]
 		// Retention does not wait for readers, so it could remove a large payload in the middle of its packet.

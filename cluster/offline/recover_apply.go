@@ -136,6 +136,9 @@ func (r *Recovery) composeShards() (unknown []string, incarnation uint64) {
 		}
 		c := command.Recover{Epoch: beyond(g.facts.LastEpoch), SID: beyond(max(g.facts.LastSID, shares)), Origin: max(g.facts.LastOrigin, origins[g.id])}
 		c.ForgetPacketIDs = r.view.FeatureLevel >= local.FeatureGuarantees
+		if r.view.FeatureLevel >= local.FeaturePositionJumps {
+			c.At = time.Now().UnixMilli()
+		}
 		for _, m := range g.facts.Members {
 			if subscribed[m.ShareSubscription] {
 				continue

@@ -10,9 +10,9 @@ func groupStatus(v *state.ShareView) *view.ConsumerGroup {
 	if v.Feed == nil {
 		return nil
 	}
-	g := &view.ConsumerGroup{Stream: v.Feed.Stream, Lag: v.Queue, Truncated: v.Feed.Truncated}
+	g := &view.ConsumerGroup{Stream: v.Feed.Stream, Lag: v.Queue, Truncated: v.Feed.Truncated, Positions: []uint64{}}
 	for _, source := range v.Feed.Sources {
-		g.Positions, g.Missed = append(g.Positions, source.Next.Offset), g.Missed+source.Missed
+		g.Missed += source.Missed
 	}
 	return g
 }

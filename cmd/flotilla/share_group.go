@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -95,7 +96,7 @@ func printConsumerGroup(ad *admin, g *view.ConsumerGroup) error {
 	if g.Waiting != "" {
 		lag = "at least " + lag
 	}
-	rows := [][]string{{"STREAM", g.Stream}, {"LAG", lag}, {"MISSED", fmt.Sprint(g.Missed)}, {"NEXT-UNREAD", strings.Join(positions, ",")}}
+	rows := [][]string{{"STREAM", g.Stream}, {"LAG", lag}, {"MISSED", fmt.Sprint(g.Missed)}, {"NEXT-UNREAD", cmp.Or(strings.Join(positions, ","), "unknown")}}
 	if g.Truncated {
 		rows = append(rows, []string{"TRUNCATED", truncatedStart})
 	}

@@ -16,6 +16,8 @@ const (
 	Replayed Kind = "replayed"
 	// GapTold is the notice of a gap. It covers Count positions, of which Position is the last.
 	GapTold Kind = "gap-told"
+	// Jumped says that since the latest restore, the message at Offset of a partition has Position.
+	Jumped Kind = "jumped"
 	// ReaderLeft means that the broker has closed a reader's connection after a DISCONNECT.
 	ReaderLeft Kind = "reader-left"
 	// ReaderDrained means that a reader has had the time to reach the end of its stream.
@@ -66,6 +68,8 @@ type StreamFields struct {
 
 	Partition int    `json:"part,omitempty"`
 	Position  uint64 `json:"pos,omitempty"`
+	// Offset is what a position would be without jumps.
+	Offset uint64 `json:"offset,omitempty"`
 	// Time is the publish time by the broker's clock. From is where a reader or a backfill starts, and a backfill
 	// ends before To. All are Unix microseconds.
 	Time int64 `json:"time,omitempty"`

@@ -39,7 +39,7 @@ func (x *index) checkStreams(r *Report) error {
 		timeline: &x.timeline, r: r, byKind: map[Kind][]*Event{}, byClient: map[string][]*Event{},
 		messages: map[msgKey]*produced{}, streams: map[string]*streamLog{},
 	}
-	for _, e := range x.streamEvents {
+	for _, e := range s.withoutJumps(x.streamEvents) {
 		if err := s.add(e); err != nil {
 			return err
 		}
@@ -82,7 +82,7 @@ func (s *streamIndex) add(e *Event) error {
 		if e.Kind == Replayed && !s.place(m, e) {
 			return nil
 		}
-	case QueueCreated, ReaderStarted, GapTold, ReaderLeft, ReaderDrained, WorkerJoined, WorkerLeft, Rewound, Backfilled, Answered:
+	case QueueCreated, ReaderStarted, GapTold, ReaderLeft, ReaderDrained, WorkerJoined, WorkerLeft, Rewound, Backfilled, Answered, Jumped:
 	default:
 		return fmt.Errorf("history: unknown kind %q", e.Kind)
 	}

@@ -13,7 +13,7 @@ const (
 	clockStep = int64(1e6)
 )
 
-// place enters a delivery in the log of its stream, and compares it with what others have read there (I43). It
+// place enters a delivery in the log of its stream, and compares it with what others have read at its offset (I43). It
 // reports whether the position is valid.
 func (s *streamIndex) place(m *produced, e *Event) bool {
 	log, f := s.streams[e.Stream.Name], e.Stream

@@ -41,6 +41,17 @@ func (s streamStory) restore(backup, at int64) {
 	s["backup"], s["restore"] = &Event{Kind: Backup, T: backup * ms}, &Event{Kind: Restore, T: at * ms}
 }
 
+// replace loses message 3 in a restore. Reader b then gets message 4 at a position.
+func (s streamStory) replace(position uint64) {
+	s.restore(28, 1000)
+	s.put("m4", Produced, 1500, 4, StreamFields{})
+	s.read("b", 2, 4, 2040).Stream.Position = position
+}
+
+func (s streamStory) jump(offset, position uint64) {
+	s.put("jump", Jumped, 1010, 0, StreamFields{Name: "s", Offset: offset, Position: position})
+}
+
 // storeAgain puts a copy of message 1 at position 4.
 func (s streamStory) storeAgain() {
 	for _, e := range []*Event{s.read("a", 1, 4, 50), s.read("b", 2, 4, 2050)} {
@@ -119,6 +130,17 @@ func TestStreamRules(t *testing.T) {
 		{"other message", replayed, func(s st) { s["b2.3"].Seq = 2 }, "I43: one position"},
 		{"other ID", replayed, func(s st) { s["b2.3"].Stream.ID = "x" }, "I43: one position"},
 		{"changed by a restore", replayed, func(s st) { s["b2.3"].Stream.Time++; s.restore(500, 1000) }, "I43: one position"},
+		{"position used again", replayed, func(s st) { s.drop("b2.3"); s.replace(3) }, "I43: one position"},
+		{"jump", replayed, func(s st) { s.drop("b2.3"); s.replace(1 << 50); s.jump(3, 1<<50) }, valid},
+		{"unexplained jump", replayed, func(s st) { s.drop("b2.3"); s.replace(1 << 50) }, "I43: a delivery has no"},
+		{"hole after a jump", replayed, func(s st) { s.drop("b2.3"); s.replace(1<<50 + 1); s.jump(3, 1<<50) }, "I44: b has missed position 3"},
+		{"inside a jump", replayed, func(s st) { s.drop("a1.3", "b2.3"); s.replace(3); s.jump(3, 1<<50) }, "I43: a delivery has a position inside"},
+		{"start inside a jump", replayed, func(s st) {
+			s.drop("b1.1", "b2.2", "b2.3")
+			s.replace(1 << 50)
+			s.jump(3, 1<<50)
+			s["b"].T, s["b"].End, s["b"].Stream.From, s["b"].Stream.Position = 1100*ms, 1101*ms, Exact, 9
+		}, valid},
 		{"no position", replayed, func(s st) { s["b2.3"].Stream.Position = 0 }, "I43: a delivery has no"},
 		{"lost properties", replayed, func(s st) { s["m1"].Props = "x" }, "I43: a delivery lacks"},
 		{"two partitions", replayed, func(s st) { s["b2.3"].Stream.Partition = 1 }, "I43: a topic"},
@@ -149,10 +171,11 @@ func TestStreamRules(t *testing.T) {
 			s.reader("left", ReaderLeft, "b", 22)
 			s.read("b", 2, 1, 2010)
 		}, "I44: a reader got a message again"},
-		{"reused position", replayed, func(s st) {
-			s.restore(28, 1000)
-			s.put("m4", Produced, 1500, 4, StreamFields{})
-			s["b2.3"].Seq, s["drained"].Client = 4, "a"
+		{"reused offset", replayed, func(s st) {
+			s.drop("b2.3")
+			s.replace(1 << 50)
+			s.jump(3, 1<<50)
+			s["drained"].Client = "a"
 		}, "I44: a has missed position 3"},
 
 		{"work", worked, func(st) {}, valid},

@@ -34,6 +34,7 @@ func (w *World) runRestore(dir string) *World {
 	}
 	w.rec.Add(checker.Event{Kind: checker.Restore, T: begin, End: w.hist.now(), WrongClock: w.skewed.Load()})
 	if next.streams = w.streams; next.streams != nil {
+		next.recordJumps()
 		next.streams.Resume(w.tb.Context(), next.streamCluster())
 	}
 

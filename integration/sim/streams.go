@@ -6,7 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/integration/checker"
 	"github.com/flotilla-mqtt/flotilla/integration/internal/streamload"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
 // streamsName starts the names of the stream workload's clients and queues.
@@ -24,6 +26,29 @@ func (w *World) startStreams() {
 	var err error
 	if w.streams, err = streamload.Start(w.tb.Context(), w.streamCluster(), opt); err != nil {
 		w.Failf("I27: the stream workload does not start: %v", err)
+	}
+}
+
+// recordJumps tells the checker where a restore has made the positions of the streams jump.
+func (w *World) recordJumps() {
+	var parts []state.StreamView
+	err := w.until(readyLimit, func() (err error) {
+		nodes := w.runningNodes()
+		if len(nodes) == 0 {
+			return errDead
+		}
+		parts, err = nodes[0].Gateway.Streams().List(w.tb.Context(), "")
+		return err
+	})
+	if err != nil {
+		w.Failf("I27: the restored streams cannot be listed: %v", err)
+	}
+	for _, p := range parts {
+		for offset, position := range p.Numbering.Jumps() {
+			w.rec.Add(checker.Event{Kind: checker.Jumped, T: w.hist.now(), Stream: &checker.StreamFields{
+				Name: p.Name, Partition: int(p.Partition.Index), Offset: offset, Position: position,
+			}})
+		}
 	}
 }
 

@@ -1,7 +1,7 @@
 package command
 
 // AppendRestore adds the command. Fields: 1 step, 2 attempt, 3 meta record, 4 records, 5 sum, 6 digest, 7
-// keep origin, 8 tell left, 9 ordered, 10 forget packet ids, 11 at, 12 backup at, 13 backup clock.
+// keep origin, 8 tell left, 9 ordered, 10 forget packet ids, 11 at, 12 backup at, 13 backup clock, 14 jump positions.
 func AppendRestore(dst []byte, c *Restore) []byte {
 	dst, mark := begin(dst, KindRestore)
 	dst = putUint(dst, 1, uint64(c.Step))
@@ -19,6 +19,7 @@ func AppendRestore(dst []byte, c *Restore) []byte {
 	dst = putUint(dst, 11, uint64(c.At))
 	dst = putUint(dst, 12, uint64(c.BackupAt))
 	dst = putUint(dst, 13, uint64(c.BackupClock))
+	dst = putBool(dst, 14, c.JumpPositions)
 	return closeAt(dst, mark)
 }
 
@@ -54,6 +55,8 @@ func (c *Restore) Decode(b []byte) error {
 			c.BackupAt = int64(f.uint())
 		case 13:
 			c.BackupClock = int64(f.uint())
+		case 14:
+			c.JumpPositions = f.bool()
 		}
 	}
 	return f.err("restore")

@@ -155,13 +155,13 @@ func (c *Feed) firstMessage() []byte {
 	return c.Messages[0]
 }
 
-// StreamPlace is the partition and the offset of a message in its stream. The zero value is none.
+// StreamPlace is the partition and the position of a message in its stream. The zero value is none.
 type StreamPlace uint64
 
-// PlaceAt returns the place of an offset in one of at most 64 partitions.
-func PlaceAt(partition int, offset uint64) StreamPlace {
-	return StreamPlace(offset<<6 | uint64(partition))
+// PlaceAt returns the place of a position in one of at most 64 partitions.
+func PlaceAt(partition int, position uint64) StreamPlace {
+	return StreamPlace(position<<6 | uint64(partition))
 }
 
 // Split is the inverse of PlaceAt.
-func (p StreamPlace) Split() (partition int, offset uint64) { return int(p & 63), uint64(p >> 6) }
+func (p StreamPlace) Split() (partition int, position uint64) { return int(p & 63), uint64(p >> 6) }

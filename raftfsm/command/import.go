@@ -39,6 +39,8 @@ type Import struct {
 	Into       ImportTarget
 	// Base plus the Number of a message is its offset in a stream.
 	Base uint64
+	// Numbering is the encoded router.StreamNumbering of those offsets.
+	Numbering []byte
 	// Now is the proposer's time in unix ms, from which the age of a stream's message follows.
 	Now int64
 }
@@ -124,7 +126,8 @@ func AppendImport(dst []byte, c *Import) []byte {
 		dst = closeAt(AppendSubscription(dst, &c.Subs[i]), field)
 	}
 	dst = putUint(putBool(dst, 14, c.FromBackup), 15, uint64(c.Into))
-	return closeAt(putUint(putUint(dst, 16, c.Base), 17, uint64(c.Now)), mark)
+	dst = putUint(putUint(dst, 16, c.Base), 17, uint64(c.Now))
+	return closeAt(putBytes(dst, 18, c.Numbering), mark)
 }
 
 // Decode reads the payload of an import command. It aliases b.
@@ -171,6 +174,8 @@ func (c *Import) Decode(b []byte) error {
 			c.Base = f.uint()
 		case 17:
 			c.Now = int64(f.uint())
+		case 18:
+			c.Numbering = f.bytes()
 		}
 	}
 	return f.err("import")

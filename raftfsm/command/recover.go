@@ -14,6 +14,8 @@ type Recover struct {
 	Gone []GoneMember
 	// ForgetPacketIDs frees the packet ids of inbound QoS 2 messages. It needs feature level 14.
 	ForgetPacketIDs bool
+	// At is the date in unix ms from which the positions of streams continue, or 0. It needs feature level 25.
+	At int64
 }
 
 // GoneMember is a member of a share that nobody is any more.
@@ -39,7 +41,7 @@ type RecoverControl struct {
 }
 
 // AppendRecover adds the command. Fields: 1 epoch, 2 sid, 3 origin, 4 gone member (repeated) {1 tenant, 2
-// client id, 3 filter, 4 share, 5 held}.
+// client id, 3 filter, 4 share, 5 held}, 5 forget packet ids, 6 at.
 func AppendRecover(dst []byte, c *Recover) []byte {
 	dst, mark := begin(dst, KindRecover)
 	dst = putUint(dst, 1, c.Epoch)
@@ -57,6 +59,7 @@ func AppendRecover(dst []byte, c *Recover) []byte {
 		dst = closeAt(dst, m)
 	}
 	dst = putBool(dst, 5, c.ForgetPacketIDs)
+	dst = putUint(dst, 6, uint64(c.At))
 	return closeAt(dst, mark)
 }
 
@@ -76,6 +79,8 @@ func (c *Recover) Decode(b []byte) error {
 			c.Gone = append(c.Gone, f.goneMember())
 		case 5:
 			c.ForgetPacketIDs = f.bool()
+		case 6:
+			c.At = int64(f.uint())
 		}
 	}
 	return f.err("recover")

@@ -58,6 +58,8 @@ type Restore struct {
 	// backup, all in unix ms. Load sets the clock to BackupClock plus the time between the dates. They need feature
 	// level 19. If At is 0, the shard takes the later of its own clock and the backup's.
 	At, BackupAt, BackupClock int64
+	// JumpPositions makes load continue the positions of streams from At. It needs feature level 25.
+	JumpPositions bool
 }
 
 // RestoreChunk brings records. Results: OK; Duplicate; Invalid (another attempt, or not the next chunk).

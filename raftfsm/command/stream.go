@@ -26,7 +26,7 @@ type StreamConfig struct {
 	MaxBytes uint64
 	// DedupS is the deduplication window, or 0.
 	DedupS uint32
-	// CreatedAt is the proposer's clock in unix ms, for operators.
+	// CreatedAt is the proposer's clock in unix ms, for operators and for the first position under a reused name.
 	CreatedAt int64
 	// Restoring makes a stream take imported messages instead of publishes. An update can clear it, but never sets it.
 	// It needs feature level 25.
@@ -44,10 +44,17 @@ type Stream struct {
 	Offset uint64
 	// Timeline counts the restores and recoveries that the sending partition has seen.
 	Timeline uint32
-	Origin   OriginKey
+	// Base is the lowest position for the next message of a partition that the command creates, or whose import it
+	// ends. It needs feature level 25.
+	Base   uint64
+	Origin OriginKey
 	// Keep names the limits that StreamUpdate leaves unchanged, so that it cannot undo a concurrent update.
 	Keep struct{ MaxAge, MaxBytes, Dedup bool }
 }
+
+// PositionAt returns the position to which a stream jumps at a date in unix ms: that date in microseconds. No
+// partition stores a million messages a second, so it follows all earlier positions.
+func PositionAt(ms int64) uint64 { return uint64(max(ms, 1)) * 1000 }
 
 // MaxCursorBytes is the maximum length of Subscription.Cursor.
 const MaxCursorBytes = 2048
@@ -109,7 +116,8 @@ func AppendStream(dst []byte, c *Stream) []byte {
 	dst = putOrigin(dst, 7, &c.Origin)
 	dst = putBool(dst, 8, c.Keep.MaxAge)
 	dst = putBool(dst, 9, c.Keep.MaxBytes)
-	return closeAt(putBool(dst, 10, c.Keep.Dedup), mark)
+	dst = putBool(dst, 10, c.Keep.Dedup)
+	return closeAt(putUint(dst, 11, c.Base), mark)
 }
 
 // Decode reads the payload of a stream command. It aliases b.
@@ -140,6 +148,8 @@ func (c *Stream) Decode(b []byte) error {
 			c.Keep.MaxBytes = f.bool()
 		case 10:
 			c.Keep.Dedup = f.bool()
+		case 11:
+			c.Base = f.uint()
 		}
 	}
 	return f.err("stream")

@@ -14,7 +14,15 @@ func streamSamples() []sample {
 	update.Keep.MaxAge, update.Keep.MaxBytes, update.Keep.Dedup = true, true, true
 	receive := Receive{Ref: ref, PacketID: 7, Message: []byte("message"), Streamed: true}
 	tick := Tick{Rules: TickRules, Full: FullQueue("", "a/#") + FullQueue("t", "b")}
+	reopen := Stream{Key: "$stream/s", Op: StreamOpen, Base: 1 << 50}
+	load := Restore{Step: RestoreLoad, At: 300, JumpPositions: true}
+	recovery := Recover{At: 300}
+	numbered := Import{Into: IntoStream, Numbering: []byte("numbering")}
 	return []sample{
+		{"stream-base", KindStream, AppendStream(nil, &reopen), reopen, decoded[Stream]},
+		{"restore-positions", KindRestore, AppendRestore(nil, &load), load, decoded[Restore]},
+		{"recover-positions", KindRecover, AppendRecover(nil, &recovery), recovery, decoded[Recover]},
+		{"import-numbering", KindImport, AppendImport(nil, &numbered), numbered, decoded[Import]},
 		{"tick-streams", KindTick, AppendTickWith(nil, 0, tick.Full), tick, decoded[Tick]},
 		{"stream-update", KindStream, AppendStream(nil, &update), update, decoded[Stream]},
 		{"receive-streams", KindReceive, AppendReceive(nil, &receive), receive, decoded[Receive]},

@@ -106,14 +106,20 @@ func (d *delayedQueue) resume(s *Shard, i int, b *releaseBudget) {
 }
 
 // The bits of the flags in a partition's record.
-const partitionFull, partitionHolds = 1, 2
+const partitionFull, partitionHolds, partitionJumps = 1, 2, 4
 
-// appendFlags writes whether the partition is full, followed by its holds if it has any.
+// appendFlags writes whether the partition is full, followed by its numbering and its holds if it has any.
 func (st *streamPartition) appendFlags(dst []byte) []byte {
-	if dst = putFlag(dst, st.full); len(st.holds) == 0 {
+	flags := len(dst)
+	dst = putFlag(dst, st.full)
+	if jumps := st.numbering.Append(nil); len(jumps) > 0 {
+		dst[flags] |= partitionJumps
+		dst = putBlob(dst, jumps)
+	}
+	if len(st.holds) == 0 {
 		return dst
 	}
-	dst[len(dst)-1] |= partitionHolds
+	dst[flags] |= partitionHolds
 	dst = putUvarint(dst, uint64(len(st.holds)))
 	for _, h := range st.holds {
 		dst = putUvarint(putUvarint(putUvarint(putBlob(dst, h.filter), h.id), h.next), h.last)
@@ -123,6 +129,9 @@ func (st *streamPartition) appendFlags(dst []byte) []byte {
 
 func (st *streamPartition) readFlags(r *recordReader) {
 	flags := r.uint()
+	if flags&partitionJumps != 0 && st.numbering.Decode(r.blob()) != nil {
+		r.bad = true
+	}
 	if st.full = flags&partitionFull != 0; flags&partitionHolds == 0 {
 		return
 	}

@@ -83,8 +83,11 @@ func (m *meta) appendLogical(dst []byte) []byte {
 	}
 	if m.storesLedger() {
 		dst = m.appendLedger(dst)
-		if m.messageTime != 0 {
+		if m.messageTime != 0 || m.used.floor != 0 {
 			dst = putBlob(putUvarint(dst, uint64(m.messageTime)), m.nodeClocks)
+		}
+		if u := &m.used; u.floor != 0 {
+			dst = putFlag(putBlob(putUvarint(dst, u.floor), u.names), u.anyName)
 		}
 	}
 	return dst
@@ -120,6 +123,7 @@ func (m *meta) read(v []byte) error {
 	m.expiryDone = dueEntry{at: r.int(), sid: r.uint(), seq: r.uint()}
 	m.readLedger(&r)
 	m.messageTime, m.nodeClocks = r.int(), r.string()
+	m.used = usedPositions{floor: r.uint(), names: r.string(), anyName: r.flag()}
 	return r.err("meta")
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
-// maxImportedBase keeps the offsets of a stream within a command.StreamPlace.
+// maxImportedBase keeps the offsets and the positions of a stream within a command.StreamPlace.
 const maxImportedBase = 1 << 56
 
 // progressWord names the receipts that say how far a source has filled a queue. Their value is one more than the Number
@@ -124,15 +124,25 @@ func validDelayed(topic []byte, dueMS uint64) bool {
 	return err == nil && dueMS <= router.MaxDelayS*1000
 }
 
-// importMessages gives each message the offset that it had. The end of the partition is therefore its progress.
+func importable(n router.StreamNumbering) bool {
+	for _, position := range n.Jumps() {
+		if position > maxImportedBase {
+			return false
+		}
+	}
+	return true
+}
+
+// importMessages gives each message the offset and the position that it had. The end of the partition is therefore its progress.
 func (st *stream) importMessages(s *Shard, c *command.Import, large *body) command.Result {
 	b := st.box
+	var numbering router.StreamNumbering
 	switch {
 	case !st.ImportedFrom(c.Source):
 		return command.Result{Code: command.Occupied}
 	case !st.Restoring:
 		return command.Result{Code: command.OK, Present: true, Gate: math.MaxUint32}
-	case c.Base > maxImportedBase:
+	case c.Base > maxImportedBase, numbering.Decode(c.Numbering) != nil, !importable(numbering):
 		return command.Result{Code: command.Invalid}
 	}
 	r := command.Result{Code: command.OK, Present: true, Gate: max(b.next-1, c.Base) - c.Base}
@@ -141,6 +151,7 @@ func (st *stream) importMessages(s *Shard, c *command.Import, large *body) comma
 	}
 	if b.next == 1 {
 		b.startAt(c.Base + 1)
+		st.numbering = numbering
 		st.markDirty(s)
 	}
 	for i := range c.Messages {

@@ -27,7 +27,9 @@ func (m *meta) takesMessageTime(h *command.Header) bool {
 	return h.MessageTime != 0 && m.storesLedger()
 }
 
-func (m *meta) storesLedger() bool { return m.settings.Guarantees || m.messageTime != 0 }
+func (m *meta) storesLedger() bool {
+	return m.settings.Guarantees || m.messageTime != 0 || m.used.floor != 0
+}
 
 // advance adopts the times of an entry. Neither of them goes back.
 func (m *meta) advance(h *command.Header) {

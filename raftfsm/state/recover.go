@@ -22,6 +22,9 @@ func (s *Shard) applyRecover(c *command.Recover) command.ResultCode {
 	for i := range c.Gone {
 		s.dropGone(&c.Gone[i])
 	}
+	if c.At != 0 {
+		s.jumpPositions(c.At)
+	}
 	s.ledger.partial = true
 	s.retained.dropAuthors()
 	s.msgs.dropUploads()

@@ -200,6 +200,10 @@ func (s *Shard) loadRestored(c *command.Restore) command.ResultCode {
 		q.markDirty(s)
 		q.kind.afterRestore(s, c, pause)
 	}
+	if c.JumpPositions {
+		s.raisePositionFloor(own.used.floor)
+		s.jumpPositions(c.At)
+	}
 	for st := range s.streams.all {
 		st.fork(s, jump)
 	}

@@ -99,6 +99,7 @@ type meta struct {
 	// messageTime and nodeClocks come from the headers of entries. Read the time with messageNow.
 	messageTime int64
 	nodeClocks  string
+	used        usedPositions
 }
 
 // checkpoint is the digest that this replica had when it applied the last

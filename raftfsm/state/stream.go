@@ -119,6 +119,7 @@ func (st *stream) change(s *Shard, c *command.Stream) command.ResultCode {
 	if c.Keep.Dedup {
 		config.DedupS = st.DedupS
 	}
+	st.endImport(s, c)
 	st.setRetention(s, &config)
 	return command.OK
 }

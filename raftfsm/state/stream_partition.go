@@ -99,9 +99,10 @@ func (s *Shard) openStream(t *tenant, st *streamPartition, c *command.Stream) co
 		case command.StreamCreate:
 			return command.Occupied
 		case command.StreamAdopt:
-			s.tellStream(st.key, command.StreamClose, &c.Config, 0)
+			s.tellStream(st.key, command.StreamClose, &c.Config, 0, 0)
 			return command.OK
 		}
+		st.retirePositions(s)
 		st.forget(s)
 		st = nil
 	}
@@ -111,12 +112,14 @@ func (s *Shard) openStream(t *tenant, st *streamPartition, c *command.Stream) co
 		st = newStream(t, c.Key, &c.Config)
 		st.sid = s.lastSID
 		st.register(s)
+		st.startPositions(s, c)
 	}
 	// A partition that has missed a restore or a recovery was lost in it, so none of the old offsets is valid.
 	for st.timeline() < c.Timeline {
 		st.forks = append(st.forks, 1)
 	}
 	if created || c.Op == command.StreamOpen {
+		st.endImport(s, c)
 		st.setRetention(s, &c.Config)
 	}
 	st.markDirty(s)
@@ -158,15 +161,15 @@ func (st *streamPartition) setRetention(s *Shard, c *command.StreamConfig) {
 	st.Restoring = st.Restoring && c.Restoring
 	st.role.configured(s)
 	if st.part.Index == 0 {
-		s.tellStream(st.key, command.StreamOpen, &st.StreamConfig, st.timeline())
+		s.tellStream(st.key, command.StreamOpen, &st.StreamConfig, st.timeline(), st.lastJump())
 	}
 }
 
 // tellStream sends an operation from a home to all other partitions.
-func (s *Shard) tellStream(home command.SessionKey, op command.StreamOp, config *command.StreamConfig, timeline uint32) {
+func (s *Shard) tellStream(home command.SessionKey, op command.StreamOp, config *command.StreamConfig, timeline uint32, base uint64) {
 	for i := uint16(1); i < config.Partitions; i++ {
 		key := router.Partition{Index: i, Count: config.Partitions}.Key(home.ClientID)
-		c := command.Stream{Tenant: home.Tenant, Key: key, Op: op, Config: *config, Timeline: timeline}
+		c := command.Stream{Tenant: home.Tenant, Key: key, Op: op, Config: *config, Timeline: timeline, Base: base}
 		s.originateCommand(c.Tenant, key, command.AppendStream(nil, &c), nil)
 	}
 }
@@ -174,8 +177,9 @@ func (s *Shard) tellStream(home command.SessionKey, op command.StreamOp, config 
 // end deletes a partition, and the whole stream if that is its home.
 func (st *streamPartition) end(s *Shard) {
 	if st.part.Index == 0 {
-		s.tellStream(st.key, command.StreamClose, &st.StreamConfig, 0)
+		s.tellStream(st.key, command.StreamClose, &st.StreamConfig, 0, 0)
 	}
+	st.retirePositions(s)
 	st.forget(s)
 }
 

@@ -68,8 +68,8 @@ type StreamPage struct {
 	More bool
 	// Now is the shard's message time.
 	Now int64
-	// Numbering gives the positions that users see for the offsets of Messages and Next. It is the identity in the
-	// empty page of a replica that has not reached Next's timeline.
+	// Numbering gives the positions that users see for the offsets of Messages and Next. It can lack the latest jump in
+	// the empty page of a replica that has not reached Next's timeline.
 	Numbering router.StreamNumbering
 }
 
@@ -136,13 +136,16 @@ func (s *Shard) ReadStream(ref StreamRef, from StreamPosition, maxMsgs, maxBytes
 	st, err := s.servedStream(&ref)
 	if err != nil || from.Timeline > st.timeline() {
 		defer s.mu.RUnlock()
-		return StreamPage{Next: from, Now: s.messageNow()}, err
+		page := StreamPage{Next: from, Now: s.messageNow()}
+		if err == nil {
+			page.Numbering = st.numbering
+		}
+		return page, err
 	}
 	for _, end := range st.forks[from.Timeline:] {
 		from.Offset = min(from.Offset, end)
 	}
 	from.Timeline, ref.ID = st.timeline(), st.ID
-	numbering := st.numbering
 	s.mu.RUnlock()
 
 	p, err := s.peekStream(ref, from.Offset, max(1, maxMsgs), max(1, maxBytes))
@@ -152,7 +155,7 @@ func (s *Shard) ReadStream(ref StreamRef, from StreamPosition, maxMsgs, maxBytes
 	for i := range p.Deliveries {
 		p.Deliveries[i].SubIDs = nil // see entryTimes
 	}
-	page := StreamPage{Messages: p.Deliveries, Next: StreamPosition{from.Timeline, p.Next}, More: p.More, Now: p.Now, Numbering: numbering}
+	page := StreamPage{Messages: p.Deliveries, Next: StreamPosition{from.Timeline, p.Next}, More: p.More, Now: p.Now, Numbering: p.numbering}
 	if from.Offset != 0 && st.role.hasRetention() {
 		page.Gap = p.Next - from.Offset - uint64(len(p.Deliveries))
 	}
@@ -192,12 +195,20 @@ func (s *Shard) SeekStream(ref StreamRef, at int64) (StreamPosition, error) {
 	return StreamPosition{v.End.Timeline, lo}, nil
 }
 
-func (s *Shard) peekStream(ref StreamRef, from uint64, maxMsgs, maxBytes int) (Page, error) {
-	return s.read(&fetch{maxMsgs: maxMsgs, maxBytes: maxBytes, peek: true, find: func() (*queue, error) {
+// numberedPage has a numbering that was read together with its entries, because the end of an import adds a jump.
+type numberedPage struct {
+	Page
+	numbering router.StreamNumbering
+}
+
+func (s *Shard) peekStream(ref StreamRef, from uint64, maxMsgs, maxBytes int) (p numberedPage, err error) {
+	p.Page, err = s.read(&fetch{maxMsgs: maxMsgs, maxBytes: maxBytes, peek: true, find: func() (*queue, error) {
 		st, err := s.servedStream(&ref)
 		if err != nil {
 			return nil, err
 		}
+		p.numbering = st.numbering
 		return &st.queue, nil
 	}}, from)
+	return p, err
 }

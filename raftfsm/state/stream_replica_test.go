@@ -28,6 +28,8 @@ func TestStreamReplicasAgreeAfterEveryEntry(t *testing.T) {
 				cold.restart()
 			case 7:
 				hot, cold = hot.restoredAt(hot.now+1500), cold.restoredAt(cold.now+1500)
+			case 8:
+				hot, cold = hot.jumpedAt(hot.now+1500), cold.jumpedAt(cold.now+1500)
 			}
 			cmds := [][]byte{randomStreamCommand(rng, hot), randomStreamCommand(rng, hot), randomStreamCommand(rng, hot)}
 			pause := rng.Int64N(3) * 200
@@ -66,6 +68,9 @@ func randomStreamCommand(rng *rand.Rand, r *rig) []byte {
 	case n < 14:
 		v := r.s.Streams(state.StreamRef{}, 1)[0]
 		return command.AppendStream(nil, &command.Stream{Key: v.Key, Op: command.StreamCancel, Config: v.Config, Offset: v.End.Offset - rng.Uint64N(9)})
+	case n < 15 && rng.IntN(2) == 0:
+		op := []command.StreamOp{command.StreamCreate, command.StreamDelete}[rng.IntN(2)]
+		return streamCmd(op, "t"+digit(), command.StreamConfig{ID: 1, Filter: "#", Partitions: 2, MaxAgeS: 1, CreatedAt: r.now})
 	case n < 15:
 		return streamCmd(command.StreamUpdate, "s", command.StreamConfig{ID: 1, MaxAgeS: 1 + rng.Uint32N(9), MaxBytes: rng.Uint64N(4) * 200, DedupS: rng.Uint32N(4)})
 	}

@@ -148,7 +148,8 @@ func (src *source) write(ctx context.Context, d *state.FeedDemand, page *state.S
 	}
 	for i := range page.Messages {
 		m, offset := queueCopy(page.Messages[i].Msg, d.Expires), page.Messages[i].Seq
-		if m.Place = command.PlaceAt(src.index, offset); i > 0 && (m.Body.Size > 0 || len(encoded)+m.Size() > commandBytes) {
+		m.Place = command.PlaceAt(src.index, page.Numbering.Position(offset))
+		if i > 0 && (m.Body.Size > 0 || len(encoded)+m.Size() > commandBytes) {
 			proposeUpTo(offset)
 		}
 		if err := p.upload(ctx, &m); err != nil {

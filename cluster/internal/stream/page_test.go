@@ -24,6 +24,13 @@ func FuzzPage(f *testing.F) {
 		}
 	}
 	f.Add(golden)
+	p.Numbering = p.Numbering.Jump(7, 1<<50)
+	numbered := appendPage(nil, &p)
+	if got, err := decodePage(numbered); err != nil || got.Numbering != p.Numbering ||
+		hex.EncodeToString(numbered[len(golden):]) != "1000000000000000070004000000000000" {
+		f.Fatalf("%x became %+v, %v", numbered, got, err)
+	}
+	f.Add(numbered)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		p, _ := decodePage(b)
 		b = appendPage(nil, &p)

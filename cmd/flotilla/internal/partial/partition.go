@@ -63,7 +63,7 @@ func (f *filler) flush(ctx context.Context) error {
 	if f.largest != nil {
 		f.next.Messages = []view.ImportMessage{*f.largest}
 	}
-	if len(f.next.Messages) == 0 && (f.DryRun || f.next.Base == 0) {
+	if len(f.next.Messages) == 0 && (f.DryRun || f.next.Base == 0 && len(f.next.Numbering) == 0) {
 		return nil
 	}
 	out, err := f.ask(ctx, f.from, f.DryRun, view.ImportEntry{Partition: &f.next})

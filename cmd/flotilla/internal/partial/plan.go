@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -70,8 +71,8 @@ type savedStream struct {
 type savedPartition struct {
 	state.StreamView
 	forks []uint64
-	// tooLarge counts the messages that no request can carry. Plan.Check sets it.
-	tooLarge uint64
+	// tooLarge has the ascending offsets of the messages that no request can carry. Plan.Check sets it.
+	tooLarge []uint64
 }
 
 // savedQueue is the same for a shared subscription.
@@ -209,7 +210,7 @@ func (q *savedQueue) part(i int) *state.ShareView {
 	return nil
 }
 
-// offsetOf returns the offset that a position of any timeline has in the backup.
+// offsetOf returns the offset that a position of any timeline has in the restored stream.
 func (s *savedStream) offsetOf(i int, at state.StreamPosition) uint64 {
 	part := s.part(min(i, router.MaxPartitions-1))
 	if part == nil {
@@ -218,5 +219,7 @@ func (s *savedStream) offsetOf(i int, at state.StreamPosition) uint64 {
 	for _, end := range part.forks[min(int(at.Timeline), len(part.forks)):] {
 		at.Offset = min(at.Offset, end)
 	}
-	return min(at.Offset, part.End.Offset)
+	offset := min(at.Offset, part.End.Offset)
+	leftOut, _ := slices.BinarySearch(part.tooLarge, offset)
+	return offset - uint64(leftOut)
 }

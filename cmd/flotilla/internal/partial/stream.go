@@ -114,21 +114,26 @@ func (r *run) fillStreams(ctx context.Context, s *shard) error {
 	return nil
 }
 
-// fillStream gives the messages their old positions. Those before a message that is left out move up, so that a reader
-// may see one twice, but misses none.
+// fillStream gives the messages their old positions. Offsets have no holes, so a message that is left out becomes a jump.
 func (r *run) fillStream(ctx context.Context, s *shard, v *savedPartition, of Outcome) error {
 	f := filler{run: r, kind: StreamMessages, label: "stream " + r.renamed(v.Name), from: r.source("stream", v.Name)}
+	numbering := v.Numbering
+	for _, offset := range slices.Backward(v.tooLarge) {
+		numbering = numbering.Without(offset)
+	}
 	f.next = view.ImportPartition{
 		Kind: view.ImportIntoStream, Name: r.renamed(v.Name), Partition: v.Partition.Index, Partitions: v.Config.Partitions,
-		Base: v.First.Offset - 1 + v.tooLarge,
+		Base: v.First.Offset - 1, Numbering: numbering.Append(nil),
 	}
 	if err := f.begin(ctx, of); err != nil {
 		return err
 	}
 	number, aged := uint32(0), 0
+	var leftOut []uint64
 	err := s.eachInStream(&v.StreamView, func(d *state.Delivery) error {
 		if tooLarge(&d.Msg) {
 			r.refuseTooLarge(StreamMessages, f.label, &d.Msg)
+			leftOut = append(leftOut, d.Seq)
 			return nil
 		}
 		m, err := s.convert(&d.Msg)
@@ -146,7 +151,7 @@ func (r *run) fillStream(ctx context.Context, s *shard, v *savedPartition, of Ou
 	if err != nil {
 		return err
 	}
-	if v.tooLarge = v.Messages - uint64(number); aged > 0 {
+	if v.tooLarge = leftOut; aged > 0 {
 		r.opt.Note(Expired, fmt.Sprintf("%d messages of %s are older than its maximum age", aged, f.label))
 	}
 	return f.flush(ctx)
