@@ -68,6 +68,9 @@ func (rp *reporter) recordConnected(at *Attached) {
 		return
 	}
 	detail := fmt.Sprintf("MQTT %s, keep alive %d s, session expiry %d s", rp.params.version, rp.params.keepAliveS, rp.params.expiryS)
+	if rp.version() == TransportKafka {
+		detail = "Kafka"
+	}
 	if at.Dropped > 0 {
 		detail += fmt.Sprintf("; %d messages were dropped from its full queue", at.Dropped)
 	}
@@ -247,11 +250,19 @@ type presence struct {
 	connected, ended bool // guarded by mu: what has been reported
 }
 
+// version is the MQTT version of the connection, or "kafka".
+func (rp *reporter) version() string {
+	if t := rp.params.meta.Transport; t == TransportKafka || t == TransportKafkaTLS {
+		return TransportKafka
+	}
+	return rp.params.version.String()
+}
+
 // connected counts and reports a connection that has its session.
 func (rp *reporter) connected(at *Attached) {
 	rp.opened = true
 	rp.m.connections.WithLabelValues(rp.params.meta.Listener, rp.params.meta.Transport).Inc()
-	rp.m.opened.WithLabelValues(rp.params.meta.Listener, rp.params.meta.Transport, rp.params.version.String()).Inc()
+	rp.m.opened.WithLabelValues(rp.params.meta.Listener, rp.params.meta.Transport, rp.version()).Inc()
 	rp.presence.mu.Lock()
 	defer rp.presence.mu.Unlock()
 	if rp.presence.ended || rp.params.meta.device.waking() { // taken over before its CONNACK, or left to wakeEnded
@@ -259,7 +270,7 @@ func (rp *reporter) connected(at *Attached) {
 	}
 	rp.presence.connected = true
 	rp.ev.log(zap.InfoLevel, evConnected, "client connected", rp.fields(
-		zap.String("version", rp.params.version.String()), zap.Bool("clean_start", rp.params.cleanStart),
+		zap.String("version", rp.version()), zap.Bool("clean_start", rp.params.cleanStart),
 		zap.Uint16("keepalive_s", rp.params.keepAliveS), zap.Uint32("expiry_s", rp.params.expiryS))...)
 	rp.recordConnected(at)
 	if !rp.params.durable {

@@ -8,9 +8,9 @@ type ClientInfo struct {
 	Node        string    `json:"node"`
 	Username    string    `json:"username"`
 	Peer        string    `json:"peer" doc:"Remote address."`
-	Transport   string    `json:"transport" doc:"tcp, tls, ws, wss, quic, sn (MQTT-SN) or dtls (MQTT-SN over DTLS)"`
+	Transport   string    `json:"transport" doc:"tcp, tls, ws, wss, quic, sn (MQTT-SN), dtls (MQTT-SN over DTLS), kafka or kafka-tls"`
 	Listener    string    `json:"listener,omitempty" doc:"Name of the listener, as ACL rules use it."`
-	MQTTVersion string    `json:"mqtt_version" doc:"3.1, 3.1.1 or 5"`
+	MQTTVersion string    `json:"mqtt_version" doc:"3.1, 3.1.1 or 5. Empty for a Kafka connection."`
 	CleanStart  bool      `json:"clean_start"`
 	KeepaliveS  int       `json:"keepalive_s"`
 	ConnectedAt time.Time `json:"connected_at"`
@@ -58,6 +58,8 @@ type Session struct {
 	Dropped         map[string]uint64 `json:"dropped,omitempty" doc:"Dropped messages by reason, since the counting nodes last started."`
 
 	SN *SNSession `json:"sn,omitempty" doc:"Present if the client last connected with MQTT-SN."`
+
+	KafkaGroup string `json:"kafka_group,omitempty" doc:"Name of the Kafka consumer group whose offsets the session stores. No client connects with its ID. It is connected while the group has members, and its owner is then the group's coordinator."`
 }
 
 // Will is the armed will of a session.

@@ -13,6 +13,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/transport"
 )
 
 const (
@@ -68,9 +69,13 @@ func (b balance) round() []int {
 	return each
 }
 
+// balance leaves out MQTT-SN, whose devices cannot be sent away, and Kafka, whose clients reopen only the connections
+// that they need, so that a round would wait for them in vain.
 func (ad *Admin) balance(ctx context.Context) (balance, error) {
 	all, err := ad.ListenerList(ctx)
-	return slices.DeleteFunc(all, func(l view.Listener) bool { return !l.Accepting || l.Protocol == "mqtt-sn" }), err
+	return slices.DeleteFunc(all, func(l view.Listener) bool {
+		return !l.Accepting || l.Protocol == transport.ProtocolSN || l.Protocol == transport.ProtocolKafka
+	}), err
 }
 
 // RebalanceClients starts an operation that disconnects the clients above the mean of the gateways, so that a load

@@ -31,8 +31,13 @@ func (c *clientAt) info() view.ClientInfo {
 	})
 }
 
-// version is 3.1, 3.1.1 or 5.
-func (c *clientAt) version() string { return strings.TrimSuffix(c.Version.String(), ".0") }
+// version is 3.1, 3.1.1 or 5. It is empty for a Kafka connection, although the session server stores 5.
+func (c *clientAt) version() string {
+	if isKafka(c.Transport) {
+		return ""
+	}
+	return strings.TrimSuffix(c.Version.String(), ".0")
+}
 
 // clientQuery asks a node for its clients: a page, or one.
 type clientQuery struct {

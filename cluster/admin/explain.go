@@ -332,6 +332,8 @@ func (ad *Admin) clientReasons(e *view.ClientExplanation) (out []string) {
 	case s == nil:
 		say("there is no session with this client ID: the client never connected, or its session has expired "+
 			"or was deleted%s", last)
+	case s.KafkaGroup != "":
+		say("%s", kafkaGroupReason(s))
 	case s.Connected && e.Client == nil && s.Owner != nil:
 		say("the session is recorded as connected to %s, but no connection was found there: the node is "+
 			"down, or the client is disconnecting", *s.Owner)

@@ -63,6 +63,9 @@ func (r *importRules) session(e *importEntry, s *view.ImportSession) error {
 	if most := r.ad.Cfg.Session.MaxClientIDBytes; s.ClientID == "" || len(s.ClientID) > most || strings.ContainsRune(s.ClientID, 0) {
 		return fmt.Errorf("a client ID must have 1 to %d bytes, and no null character", most)
 	}
+	if router.IsKafkaGroup(s.ClientID) && !r.fromBackup {
+		return fmt.Errorf("client IDs that begin with %s are reserved for Kafka consumer groups", router.KafkaGroupPrefix)
+	}
 	c, set := &e.cmd, &r.settings
 	c.Key.ClientID, c.Username, c.ExpiryS, c.RemainingS = s.ClientID, s.Username, s.ExpiryS, s.RemainingS
 	c.Continues, c.More = s.Continues, s.More

@@ -111,8 +111,9 @@ func (ad *Admin) changeSession(ctx context.Context, c sessionChange) (changeResu
 // attemptChange makes a change on the node that is responsible for the only session in p.
 func (ad *Admin) attemptChange(ctx context.Context, c *sessionChange, p *sessionPage) (res changeResult) {
 	s := &p.Items[0]
-	var err error
+	err := checkKafkaGroupChange(c, s)
 	switch {
+	case err != nil:
 	case c.Purge > 0 && !s.Durable:
 		err = view.Refuse(view.CodeConflict, "client %q has a clean session, which has no session queue: disconnect "+
 			"the client to drop the messages that wait in its connection", c.ClientID)
@@ -137,8 +138,9 @@ func (ad *Admin) attemptChange(ctx context.Context, c *sessionChange, p *session
 // changeConnected makes a change through a connection of this node.
 func (ad *Admin) changeConnected(ctx context.Context, c *sessionChange) changeResult {
 	res := changeResult{Connected: true}
-	var err error
+	err := ad.checkNotKafka(c)
 	switch {
+	case err != nil:
 	case c.Subscribe != nil:
 		var g session.Granted
 		g, err = ad.server.SubscribeClient(ctx, c.ref(), subscribeRequest(c.Subscribe), c.origin())

@@ -22,6 +22,9 @@ func Session(shard uint32, in *state.SessionInfo) view.Session {
 	if in.Key.Tenant != "" {
 		out.Tenant = command.TenantName(in.Key.Tenant)
 	}
+	if name, ok := strings.CutPrefix(in.Key.ClientID, router.KafkaGroupPrefix); ok {
+		out.KafkaGroup = name
+	}
 	if in.Connected {
 		out.Owner = new(in.Owner.Node) // a copy, so that the result does not keep the caller's slice alive
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -24,7 +25,7 @@ func (a *app) clientCommand() *cli.Command {
 			{"USER", true, func(c client.ClientInfo) string { return dash(c.Username) }},
 			{"PEER", false, func(c client.ClientInfo) string { return c.Peer }},
 			{"TRANSPORT", true, func(c client.ClientInfo) string { return c.Transport }},
-			{"MQTT", false, func(c client.ClientInfo) string { return c.MQTTVersion }},
+			{"MQTT", false, func(c client.ClientInfo) string { return cmp.Or(c.MQTTVersion, "Kafka") }},
 			{"CLEAN", true, func(c client.ClientInfo) string { return fmt.Sprint(c.CleanStart) }},
 			{"KEEPALIVE", true, func(c client.ClientInfo) string { return fmt.Sprintf("%ds", c.KeepaliveS) }},
 			{"CONNECTED", false, func(c client.ClientInfo) string { return since(&c.ConnectedAt) }},
@@ -42,7 +43,7 @@ func (a *app) clientCommand() *cli.Command {
 		"  flotilla client ls --limit 0\n  flotilla client ls --filter node=n2\n" +
 		"  flotilla client ls --filter 'dropped>0' --sort -dropped -o wide"
 	return &cli.Command{
-		Name: "client", Usage: "list, inspect and disconnect MQTT clients", Category: categoryLook,
+		Name: "client", Usage: "list, inspect and disconnect clients", Category: categoryLook,
 		Subcommands: []*cli.Command{ls, a.showCommand("client", client.PathClients), a.kickCommand(), a.clientRebalanceCommand()},
 	}
 }

@@ -147,7 +147,12 @@ func (a *app) explainClient(ctx context.Context, ad *admin) error {
 			[]string{"INFLIGHT", fmt.Sprint(s.Inflight)}, []string{"EXPIRES", expires})
 	}
 	if c := e.Client; c != nil {
-		rows = append(rows, []string{"CONNECTION", fmt.Sprintf("%s, %s from %s, MQTT %s", c.Node, c.Transport, c.Peer, c.MQTTVersion)}, []string{"WINDOW", fmt.Sprint(e.Room)})
+		connection := fmt.Sprintf("%s, %s from %s", c.Node, c.Transport, c.Peer)
+		if c.MQTTVersion == "" { // Kafka, which has no in-flight window
+			rows = append(rows, []string{"CONNECTION", connection})
+		} else {
+			rows = append(rows, []string{"CONNECTION", connection + ", MQTT " + c.MQTTVersion}, []string{"WINDOW", fmt.Sprint(e.Room)})
+		}
 	}
 	if len(e.Replays) > 0 {
 		rows = append(rows, []string{"REPLAYS", strings.Join(e.Replays, ",")})

@@ -45,6 +45,8 @@ func (a *app) sessionCommand() *cli.Command {
 	ls.Description = "DURABLE is true for a persistent session. OWNER is the node that the client is connected to.\n" +
 		"INBOX is the number of messages in the session queue, and INFLIGHT counts those that were\n" +
 		"sent but not yet acknowledged. With -o wide, EPOCH increases with each CONNECT.\n\n" +
+		"The session $kafka/GROUP stores the offsets of a Kafka consumer group. Its OWNER is the group's\n" +
+		"coordinator, and SUBS counts its streams.\n\n" +
 		"  flotilla session ls --sort -inbox_depth    # longest queues first\n" +
 		"  flotilla session ls --client 'test-*' --offline 7d -o wide\n" +
 		"  flotilla session ls --filter connected=false -o json"

@@ -23,6 +23,7 @@ func (a *app) sessionRemove() *cli.Command {
 			"Without an ID, the command deletes the offline sessions that match all given flags, and a\n" +
 			"script needs --yes. A session whose client is connected, or reconnects meanwhile, stays.\n\n" +
 			"  flotilla session rm dev-7\n" +
+			"  flotilla session rm '$kafka/billing'    # the offsets of a Kafka consumer group\n" +
 			"  flotilla session rm --client 'test-*' --offline 7d --dry-run",
 		Action: a.call(0, 1, removeSession),
 	}

@@ -41,6 +41,7 @@ type sessionInfo struct {
 	ClientID      string `json:"client_id"`
 	Username      string `json:"username"`
 	Connected     bool   `json:"connected"`
+	KafkaGroup    string `json:"kafka_group"`
 	Durable       bool   `json:"durable"`
 	ExpiryS       uint32 `json:"expiry_s"`
 	Subscriptions uint64 `json:"subscriptions"`

@@ -58,7 +58,7 @@ func (t *tenant) ownMessages(ctx context.Context, s *sessionInfo) uint64 {
 func (c *change) countConnected(sessions []sessionInfo) {
 	var connected amount
 	for i := range sessions {
-		if sessions[i].Connected {
+		if sessions[i].Connected && sessions[i].KafkaGroup == "" { // a group's session has no connection
 			connected.include(sessions[i].ClientID)
 		}
 	}

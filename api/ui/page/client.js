@@ -43,10 +43,14 @@ const endSession = id => action("operator", "Delete session", {
   done: "Session deleted.",
 });
 
+/** @type {(e: {session?: {kafka_group?: string}, client?: {transport: string}}) => boolean} */
+const speaksMQTT = e => !!e.session && !e.session.kafka_group && !e.client?.transport.startsWith("kafka");
+
 const localTimes = text => text.replace(/\d{4}-\d\d-\d\dT[\d:]{8}Z/g, moment);
 
 function summary(e) {
   const { client: c, session: s } = e, denied = (e.access ?? []).filter(v => !v.allowed);
+  if (s?.kafka_group) return note(s.connected ? "good" : "warn", e.reasons.map(r => h("p", said(localTimes(r)))));
   return [
     note(c && c.state !== "slow" && e.reasons.length === 1 && !denied.length ? "good" : "warn",
       e.reasons.map(reason => h("p", said(localTimes(reason)))),
@@ -124,7 +128,7 @@ export function client({ id, cursor }) {
   const route = path`explain/client/${id}`;
   const explained = (show, every) => live(() => get(route).then(show), every);
   return [
-    heading(["Client ", name(id, 128)], explained(e => row(clientState(e.client),
+    heading(["Client ", name(id, 128)], explained(e => row(!e.session?.kafka_group && clientState(e.client),
       e.client && disconnect(id, e.session), ban("Ban", "client:" + id),
       e.session && endSession(id)))),
     explained(summary),
@@ -132,7 +136,7 @@ export function client({ id, cursor }) {
       card("Subscriptions", paged("subscriptions", { client: id, cursor },
         [...subscriptionColumns.slice(1), may("operator") && ["Action", removeSubscription, "n"]],
         { empty: "No subscriptions, so this client receives nothing." }),
-      may("operator") && explained(e => e.session && row(addSubscription(id)))),
+      may("operator") && explained(e => speaksMQTT(e) && row(addSubscription(id)))),
       card("Would it receive a message?", filtered([["Topic of the message", { name: "topic" }]],
         ({ topic }) => topic && live(() => diagnose(id, topic), 3)))),
     card("Session queue",

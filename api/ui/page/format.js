@@ -79,5 +79,6 @@ export function command(verb, args = [], flags = {}, { ownJSON } = {}) {
 /** The protocol and transport of a client. The broker serves an MQTT-SN client as an MQTT 5 connection. */
 export function clientProtocol({ mqtt_version: version, transport }) {
   if (transport === "sn" || transport === "dtls") return `MQTT-SN 1.2, ${transport === "sn" ? "udp" : "dtls"}`;
+  if (transport.startsWith("kafka")) return `Kafka, ${transport === "kafka" ? "tcp" : "tls"}`;
   return `MQTT ${version}, ${transport}`;
 }

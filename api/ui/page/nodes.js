@@ -154,6 +154,7 @@ async function stoppable(id) {
 function listenerProtocol({ protocol, tls }) {
   if (protocol === "quic") return "QUIC";
   if (protocol === "mqtt-sn") return tls ? "MQTT-SN, DTLS" : "MQTT-SN";
+  if (protocol === "kafka") return tls ? "Kafka, TLS" : "Kafka";
   return tls ? "TLS" : "TCP";
 }
 

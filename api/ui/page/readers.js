@@ -13,7 +13,12 @@ import { badge, card, clientLink, facts, link, name, note, said, soft, state, ta
 
 /** @type {(r: Reader) => Element} */
 const readerLink = r => r.kind === "group"
-  ? link("share", { id: r.name, filter: r.filter.replace(/^\$share\/[^/]*\//, "") }, name(r.name)) : clientLink(r.name);
+  ? link("share", { id: r.name, filter: r.filter.replace(/^\$share\/[^/]*\//, "") }, name(r.name))
+  : r.kind === "kafka_group" ? link("client", { id: "$kafka/" + r.name }, name(r.name)) : clientLink(r.name);
+
+/** @type {(r: Reader) => string} */
+const readerKind = r => r.kind === "group" ? "consumer group"
+  : r.kind === "kafka_group" ? "Kafka group" : r.kind + " session";
 
 /** @param {Reader} r */
 function retentionUsed(r) {
@@ -24,7 +29,7 @@ function retentionUsed(r) {
 
 /** @type {Columns<Reader>} */
 const readerColumns = [
-  ["Reader", readerLink], ["Kind", r => r.kind === "group" ? "consumer group" : r.kind + " session", "minor"],
+  ["Reader", readerLink], ["Kind", readerKind, "minor"],
   ["Filter", r => name(r.filter), "minor"], ["State", r => state(r.connected ? "connected" : "offline"), "minor"],
   ["Lag", r => number(r.lag ?? "unknown"), "n"],
   ["Oldest unread", r => r.lag_s === null ? "unknown" : duration(r.lag_s), "n minor"],

@@ -15,6 +15,7 @@ import { card, clientLink, filtered, heading, link, name, nodeLink, soft, state 
  * @property {boolean} connected
  * @property {boolean} [slow]
  * @property {boolean} durable
+ * @property {string} [kafka_group]
  * @property {number} subscriptions
  * @property {number} inbox_depth
  * @property {number} inbox_bytes
@@ -139,7 +140,7 @@ export const sessions = () => [
     columns: [
       ["Client ID", s => clientLink(s.client_id)],
       ["State", s => state(s.slow ? "slow" : s.connected ? "connected" : "offline")],
-      ["Type", s => s.durable ? "persistent" : "clean", "tight minor"],
+      ["Type", s => s.kafka_group ? "Kafka group" : s.durable ? "persistent" : "clean", "tight minor"],
     ],
     figures: sessionFigures,
   }),

@@ -1,6 +1,8 @@
 package lag
 
 import (
+	"strings"
+
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/backlog"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
@@ -48,6 +50,9 @@ func (rs readers) addSession(kind string, c *state.StoredCursor) {
 	r := &reader{
 		StreamReader: view.StreamReader{Kind: kind, Name: c.ClientID, Filter: c.Filter, Connected: c.Connected},
 		topics:       f.Filter, lag: state.StreamLag{Missed: missed},
+	}
+	if name, ok := strings.CutPrefix(c.ClientID, router.KafkaGroupPrefix); ok {
+		r.Kind, r.Name = view.ReaderKafkaGroup, name
 	}
 	for _, p := range positions {
 		r.places = append(r.places, place{known: true, next: state.StreamPosition(p)})

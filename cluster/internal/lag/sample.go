@@ -130,8 +130,11 @@ func (r *streamReport) warning(others int) string {
 	if w.Missed != nil && *w.Missed > 0 && *w.RetentionUsed > 0.99 { // a group also counts earlier losses
 		verb = "has overtaken"
 	}
-	if w.Kind == view.ReaderGroup {
+	switch w.Kind {
+	case view.ReaderGroup:
 		kind = "group"
+	case view.ReaderKafkaGroup:
+		kind = "Kafka group"
 	}
 	if others > 0 {
 		more = fmt.Sprintf(" (%d more at risk)", others)
