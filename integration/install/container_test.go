@@ -158,6 +158,8 @@ func (c *container) localizeFile(path string) {
 	text := c.localize(read(c.t, c.root+path))
 	// The node accepts a list as text with commas, but not such a text as the single item of a list.
 	text = regexp.MustCompile(`join:\n- (.*,)`).ReplaceAllString(text, "join: $1")
+	// A Service has one address, which a Kafka listener advertises.
+	text = regexp.MustCompile(`(advertise: [^,\s]+),\S+`).ReplaceAllString(text, "$1")
 	must(c.t, os.Remove(c.root+path))
 	write(c.t, c.root+path, text)
 }

@@ -198,6 +198,29 @@ func TestChartUDP(t *testing.T) {
 	}
 }
 
+// TestChartKafka checks the address that Kafka consumers are told, on the nodes and on the ephemeral gateways.
+func TestChartKafka(t *testing.T) {
+	t.Parallel()
+	if strings.Contains(mustOutput(t, template(t, "minimal.yaml", "1.35.0")), "kafka") {
+		t.Error("the default values have a Kafka listener")
+	}
+	for set, want := range map[string]string{
+		"replicas=3":                             `(?s)advertise: flotilla.iot.svc:9092\n.*port: 9092, targetPort: listener-9092`,
+		"mqtt.service.ports.listener-9092=19092": `advertise: flotilla.iot.svc:19092\n`,
+		"gateways.enabled=true":                  `(?s)(advertise: flotilla.iot.svc:9092\n.*){2}`,
+
+		"mqtt.service.type=LoadBalancer,config.listeners[0].advertise=lb:443": `advertise: lb:443\n`,
+	} {
+		if !regexp.MustCompile(want).MatchString(mustOutput(t, template(t, "kafka.yaml", "1.35.0", "--set", set))) {
+			t.Errorf("--set %s does not render %s", set, want)
+		}
+	}
+	out, err := template(t, "kafka.yaml", "1.35.0", "--set", "mqtt.service.type=NodePort").CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "needs advertise") {
+		t.Errorf("an external Service without advertise: got %v: %.300s", err, out)
+	}
+}
+
 // TestChartKnowsEveryKey fails for a new section of the node's configuration that users of the chart cannot set.
 func TestChartKnowsEveryKey(t *testing.T) {
 	t.Parallel()

@@ -29,7 +29,16 @@
   {{- $_ := set $own "backup" (dict "s3" (dict
     "access_key_id_file" "/etc/flotilla/s3/access-key-id" "secret_access_key_file" "/etc/flotilla/s3/secret-access-key")) -}}
 {{- end -}}
-{{- mergeOverwrite (deepCopy .Values.config) $own | toYaml -}}
+{{- $config := deepCopy .Values.config -}}
+{{- range $config.listeners -}}
+  {{- if and (eq (toString .protocol) "kafka") (not .advertise) -}}
+    {{- /* A pod's own address would tie a consumer to that pod. */ -}}
+    {{- $port := splitList ":" .addr | last -}}
+    {{- $published := get ($.Values.mqtt.service.ports | default dict) (print "listener-" $port) | default $port | int -}}
+    {{- $_ := set . "advertise" (printf "%s.%s.svc:%d" $name $.Release.Namespace $published) -}}
+  {{- end -}}
+{{- end -}}
+{{- mergeOverwrite $config $own | toYaml -}}
 {{- end }}
 
 {{/* connect.yaml: the chart's defaults, overridden by the value `connectors.config`. */}}

@@ -30,6 +30,9 @@
   {{- if and (eq (toString .protocol) "mqtt-sn") (not (or .tls .networks (has (toString .psk) (list "user" "port")))) -}}
     {{- fail (printf "config.listeners: the plain MQTT-SN listener %s needs networks" .name) -}}
   {{- end -}}
+  {{- if and (eq (toString .protocol) "kafka") (not .advertise) (ne $v.mqtt.service.type "ClusterIP") -}}
+    {{- fail (printf "config.listeners: with a Service of the type %s, the Kafka listener %s needs advertise: the HOST:PORT that its clients use" $v.mqtt.service.type .name) -}}
+  {{- end -}}
 {{- end -}}
 {{- $udp := $v.mqtt.udpService | default dict -}}
 {{- $udpType := $udp.type | default "ClusterIP" -}}
