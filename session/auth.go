@@ -234,7 +234,7 @@ func (s *Server) authenticate(id *Identity, cn *mqtt.Connect, cr *Credentials, v
 	if err == nil && len(p.Username) > maxUsernameBytes {
 		err = errLongUsername
 	}
-	if err == nil && cr.ClientID != "" && s.cfg.UsernameAsClientID[cr.Listener] { // a QoS -1 publish has no client ID
+	if err == nil && cr.ClientID != "" && s.cfg.UsernameAsClientID[cr.Listener] && !isConsumer(cr.Transport) { // a QoS -1 publish has no client ID
 		if err = s.checkUsernameAsID(p.Username); err == nil {
 			id.ClientID = p.Username
 		}

@@ -56,6 +56,8 @@ func (s *Server) newPermits(id *Identity, cr *Credentials) *permits {
 		client.Listener, client.CommonName, client.Protocol = cr.Listener, cr.CommonName, "MQTT"
 		if cr.Transport == "sn" || cr.Transport == "dtls" {
 			client.Protocol = "MQTT-SN"
+		} else if isConsumer(cr.Transport) {
+			client.Protocol = "Kafka"
 		} else if cr.Version == mqtt.V31 {
 			client.Protocol = "MQIsdp"
 		}

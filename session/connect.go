@@ -104,7 +104,10 @@ func (c *Conn) admit(cn *mqtt.Connect, arrival *Arrival) (*mqtt.Connack, error) 
 	if err := c.login(cn, id, ack); err != nil && !c.dropDeniedWill(cn, err) {
 		return nil, err
 	}
-	if id = c.params.ident.ClientID; assigned {
+	if id = c.params.ident.ClientID; router.IsKafkaGroup(id) {
+		return nil, ErrRefused(mqtt.ClientIdentifierNotValid, "client IDs that begin with $kafka/ belong to Kafka consumer groups")
+	}
+	if assigned {
 		ack.AssignedClientID = id
 	}
 	if cn.RequestResponseInfo && cfg.ResponsePrefix != "" && !strings.ContainsAny(id, "+#") { // v5:MQTT-3.1.2-28

@@ -18,7 +18,7 @@ func (c *Conn) claimedKey(cn *mqtt.Connect) command.SessionKey {
 // this one, so that they do not approve an ID that Config.UsernameAsClientID then replaces.
 func (c *Conn) claimedID(cn *mqtt.Connect, sent string) string {
 	meta := &c.params.meta
-	if !c.srv.cfg.UsernameAsClientID[meta.Listener] {
+	if !c.srv.cfg.UsernameAsClientID[meta.Listener] || isConsumer(meta.Transport) {
 		return sent
 	}
 	name := cn.Username

@@ -69,3 +69,12 @@ func (sc *scheduler) appendReaders(list []CleanReader) []CleanReader {
 	}
 	return list
 }
+
+// FormatCursor returns the cursor that ParseCursor reads as id and positions.
+func FormatCursor(id uint64, positions []StreamPosition) string {
+	places := make([]streamPlace, len(positions))
+	for i, p := range positions {
+		places[i].StreamPosition = p
+	}
+	return encodeCursor(id, 0, places)
+}

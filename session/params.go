@@ -34,9 +34,9 @@ func (cp *connParams) keepAliveTimeout() time.Duration {
 	return time.Duration(cp.keepAliveS) * time.Second * 3 / 2
 }
 
-// setKeepAlive caps the keep-alive of MQTT 5 clients. Older versions and MQTT-SN cannot be told of a cap.
+// setKeepAlive caps the keep-alive of MQTT 5 clients. Older versions, MQTT-SN and Kafka cannot be told of a cap.
 func (cp *connParams) setKeepAlive(cn *mqtt.Connect, ack *mqtt.Connack) {
-	s, told := cn.KeepAlive, cn.Version == mqtt.V5 && cp.meta.device == nil
+	s, told := cn.KeepAlive, cn.Version == mqtt.V5 && cp.meta.device == nil && !isConsumer(cp.meta.Transport)
 	if limit := uint16(cp.lim.MaxKeepAlive / time.Second); limit > 0 && told && (s == 0 || s > limit) {
 		s = limit
 		ack.HasServerKeepAlive, ack.ServerKeepAlive = true, s

@@ -141,7 +141,9 @@ func NewServer(cfg Config, b Backend, lg *zap.Logger, reg prometheus.Registerer)
 func (n *node) now() int64 { return int64(time.Since(n.start)) }
 
 // Serve takes over a connection and returns at once; the server closes it.
-func (s *Server) Serve(nc net.Conn, meta Meta) {
+func (s *Server) Serve(nc net.Conn, meta Meta) { s.serve(nc, meta) }
+
+func (s *Server) serve(nc net.Conn, meta Meta) *Conn {
 	if meta.AcceptedAt.IsZero() {
 		meta.AcceptedAt = time.Now()
 		// The port has counted since the accept: TLS took its share.
@@ -164,12 +166,13 @@ func (s *Server) Serve(nc net.Conn, meta Meta) {
 		if full {
 			c.report.turnedAway("pending")
 		}
-		return
+		return c
 	}
 	s.handshakes[c] = struct{}{}
 	s.wg.Add(1)
 	s.mu.Unlock()
 	go c.serve()
+	return c
 }
 
 // pendingDone ends the handshake's place. It may be called twice.
