@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
 )
 
 // With ShardSettings.ClientEvents a shard originates a message for the beginning and the end of each
@@ -40,6 +41,9 @@ const (
 	reasonNetwork  = "network"
 )
 
+// levelKafkaGroups is the feature level from which the session of a Kafka consumer group has no events.
+const levelKafkaGroups = 25
+
 // announceConnect originates the event for the connection that a session has just got.
 func (s *Shard) announceConnect(ss *session) {
 	s.announce(ss, "client.connected", "", ss.connectedAt, maxEventBacklog/2)
@@ -53,6 +57,9 @@ func (s *Shard) announceEnd(ss *session, reason string, at int64) {
 
 func (s *Shard) announce(ss *session, kind, reason string, at int64, backlog int64) {
 	if !s.settings.ClientEvents || ss.owner == nil || ss.sleeping() { // a wake has no events
+		return
+	}
+	if s.settings.FeatureLevel >= levelKafkaGroups && router.IsKafkaGroup(ss.key.ClientID) {
 		return
 	}
 	if s.origins.bytes >= backlog {

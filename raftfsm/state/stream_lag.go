@@ -17,6 +17,7 @@ type StoredCursor struct {
 	command.SessionKey
 	Filter, Cursor string
 	Connected      bool
+	Username       string
 }
 
 // StoredCursors returns the stream subscriptions of persistent sessions, in no order. It visits no other session.
@@ -26,12 +27,15 @@ func (s *Shard) StoredCursors() (list []StoredCursor) {
 	for _, t := range s.tenants {
 		for u, cursor := range t.cursors {
 			if ss := u.sess; ss.durable && s.answersFor(ss.key) {
-				list = append(list, StoredCursor{ss.key, u.filter, cursor, ss.owner != nil})
+				list = append(list, StoredCursor{ss.key, u.filter, cursor, ss.owner != nil, ss.username})
 			}
 		}
 	}
 	return list
 }
+
+// AnyTimeline marks the cursor of a Kafka consumer group. Its offset is a position, which is valid in every timeline.
+const AnyTimeline = 1<<32 - 1
 
 // StreamProbe is the next position of a reader in a partition, with its topic filter if it has one.
 type StreamProbe struct {
@@ -66,6 +70,9 @@ func (s *Shard) MeasureStream(ref StreamRef, probes []StreamProbe, now int64) ([
 		for _, end := range st.forks[min(p.From.Timeline, st.timeline()):] {
 			offsets[i] = min(offsets[i], end)
 		}
+		if p.From.Timeline == AnyTimeline && p.From.Offset != 0 {
+			offsets[i] = scan.view.Numbering.Offset(p.From.Offset)
+		}
 	}
 	s.mu.RUnlock()
 
@@ -73,7 +80,7 @@ func (s *Shard) MeasureStream(ref StreamRef, probes []StreamProbe, now int64) ([
 	slices.SortFunc(order, func(a, b int) int { return cmp.Compare(offsets[a], offsets[b]) })
 	lags := make([]StreamLag, len(probes))
 	for _, i := range order {
-		if probes[i].From.Timeline > scan.view.End.Timeline {
+		if t := probes[i].From.Timeline; t > scan.view.End.Timeline && t != AnyTimeline {
 			lags[i].Unknown = true
 		} else if lags[i], err = scan.measure(offsets[i], probes[i].Filter); err != nil {
 			return nil, err
