@@ -151,6 +151,7 @@ func (n *Node) openGateway(payloads *payload.Carrier, reader *retained.Reader) (
 	if n.ports, err = listener.Open(n.Node, n.server); err != nil {
 		return err
 	}
+	n.ports.UseKafka(n.Gateway.NewKafkaServer)
 	n.Sys = sys.New(n.Peers, n.Groups, n.server, n.ports, counts)
 	n.History = history.New(n.Peers, n.Groups, n.events, counts)
 	return nil

@@ -157,6 +157,7 @@ func (gw *Gateway) Register(q *wire.Questions) {
 	gw.registerTakeover(q)
 	gw.keyed.register(q)
 	gw.streams.Register(q)
+	gw.registerKafka(q)
 	q.Handle(wire.AskQueueEnds, gw.answerQueueEnds)
 	q.Handle(wire.AskOver, gw.answerOver)
 }

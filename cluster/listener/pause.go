@@ -7,7 +7,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 )
 
 // Pause pauses or resumes the named port, and returns its new state.
@@ -48,14 +47,15 @@ func (ps *Ports) Pause(name string, pause bool) (view.Listener, *view.Refusal) {
 // too, but counts as open: the level rises only after a rolling upgrade, which waits for /readyz.
 func (ps *Ports) Check() view.Check {
 	var paused, waiting []string
-	open := 0
+	open, level := 0, uint32(0)
 	for i, port := range ps.ports {
 		switch {
 		case port == nil:
 		case ps.networks[i].paused.Load():
 			paused = append(paused, ps.networks[i].name)
 		case ps.networks[i].awaitsLevel():
-			waiting = append(waiting, ps.networks[i].name)
+			_, needs := ps.networks[i].needs()
+			waiting, level = append(waiting, ps.networks[i].name), max(level, needs)
 			open++
 		default:
 			open++
@@ -70,7 +70,7 @@ func (ps *Ports) Check() view.Check {
 	}
 	if len(waiting) > 0 {
 		c.Detail = strings.TrimPrefix(fmt.Sprintf("%s; waiting for feature level %d (upgrade all nodes): %s",
-			c.Detail, local.FeatureMQTTSN, strings.Join(waiting, ", ")), "; ")
+			c.Detail, level, strings.Join(waiting, ", ")), "; ")
 	}
 	return c
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/placement"
+	"github.com/flotilla-mqtt/flotilla/internal/kafka"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
@@ -22,6 +23,7 @@ const handshakeBytes = 64 << 10
 type Ports struct {
 	*local.Node
 	server    *session.Server
+	kafka     *kafka.Server // nil without a Kafka listener
 	admission *transport.Admission
 	// ports begins with the ports of MQTTAddr and MQTTSAddr. A port that is off is nil.
 	ports []port
@@ -89,6 +91,10 @@ func (ps *Ports) openClientPort(cfg transport.ClientConfig, key string) error {
 	switch {
 	case cfg.Addr == "" || cfg.Addr == "none" || !placement.HasRole(ps.Cfg.Roles, local.RoleGateway):
 	case way.protocol == protocolTCP:
+		cfg.Protocol = ""
+		opened, err = ps.openTCP(cfg, way)
+	case way.protocol == transport.ProtocolKafka:
+		way.gate = &gate{way: way}
 		opened, err = ps.openTCP(cfg, way)
 	default:
 		opened, err = ps.openUDP(cfg, way)
@@ -100,7 +106,7 @@ func (ps *Ports) openClientPort(cfg transport.ClientConfig, key string) error {
 	return nil
 }
 
-// tcpPort serves MQTT over TCP, TLS and WebSocket.
+// tcpPort serves MQTT over TCP, TLS and WebSocket, or Kafka.
 type tcpPort struct {
 	*transport.ClientPort
 	ps  *Ports
@@ -111,7 +117,7 @@ func (ps *Ports) openTCP(cfg transport.ClientConfig, way *portNetwork) (port, er
 	if len(cfg.Origins) == 0 {
 		cfg.Origins = dashboardOrigins(cfg.Addr, ps.Cfg.AdminAddr)
 	}
-	cfg.Network, cfg.Protocol = way, ""
+	cfg.Network = way
 	p, err := transport.OpenClientPort(cfg)
 	if err != nil {
 		return nil, err
@@ -127,7 +133,11 @@ func (p *tcpPort) serve() {
 			p.ps.reportDown(p, err)
 			return
 		}
-		p.ps.handOver(conn, p.way, session.ProvenName(conn.ProxyIdentity()))
+		if proven := session.ProvenName(conn.ProxyIdentity()); p.way.protocol == transport.ProtocolKafka {
+			p.ps.handOverKafka(conn, p.way, proven)
+		} else {
+			p.ps.handOver(conn, p.way, proven)
+		}
 	}
 }
 
@@ -185,10 +195,14 @@ func (ps *Ports) handOver(conn clientConn, way *portNetwork, proven *session.Pro
 		_ = conn.Close()
 		return
 	}
-	ps.server.Serve(conn, session.Meta{
+	ps.server.Serve(conn, metaOf(conn, proven))
+}
+
+func metaOf(conn clientConn, proven *session.Proven) session.Meta {
+	return session.Meta{
 		Listener: conn.Listener(), Transport: conn.Transport(), Peer: conn.RemoteAddr(), Proven: proven,
 		CommonName: conn.CommonName(), CertifiedName: conn.CertifiedName(), AcceptedAt: conn.AcceptedAt(),
-	})
+	}
 }
 
 // reportDown logs why a port no longer accepts, unless it was closed.

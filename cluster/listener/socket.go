@@ -31,8 +31,8 @@ func (ps *Ports) Shut(away bool) {
 type portNetwork struct {
 	transport.Network
 	name     string
-	protocol string // protocolTCP, or one of transport's protocols on UDP
-	gate     *gate  // nil on TCP
+	protocol string // protocolTCP, or one of transport's protocols
+	gate     *gate  // nil with protocolTCP
 	lg       *zap.Logger
 	paused   atomic.Bool                          // by an operator, see Ports.Pause
 	away     atomic.Bool                          // the node is drained, or stops

@@ -2,11 +2,7 @@ package listener
 
 import (
 	"errors"
-	"sync"
 
-	"go.uber.org/zap"
-
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/datagram"
 	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/sn"
 	"github.com/flotilla-mqtt/flotilla/internal/quicport"
@@ -119,61 +115,4 @@ func (p *snPort) Close() error {
 	p.SetShut(true)
 	p.gateway.Close()
 	return errors.Join(p.reader.Close(), p.PacketPort.Close())
-}
-
-// gate decides whether a UDP port takes new clients.
-type gate struct {
-	base *transport.PacketPort
-	way  *portNetwork
-
-	mu      sync.Mutex
-	serving bool   // the node has begun to accept clients
-	level   uint32 // the cluster's feature level
-	waiting bool   // the port serves nobody because of the level, and has logged that
-}
-
-// update applies a change under the lock, and makes the port follow.
-func (g *gate) update(change func()) {
-	g.mu.Lock()
-	change()
-	level, waited := g.level, g.waiting
-	waiting := g.serving && g.way.protocol == transport.ProtocolSN && level < local.FeatureMQTTSN
-	g.waiting = waiting
-	g.base.SetShut(!g.serving || waiting || g.way.shut())
-	g.mu.Unlock()
-	switch name := zap.String("listener", g.way.name); {
-	case waiting && !waited:
-		g.way.lg.Warn("the MQTT-SN listener serves no clients until all nodes of the cluster are upgraded",
-			zap.String("event", "config.warning"), name, zap.Uint32("feature_level", level),
-			zap.Uint32("needs", local.FeatureMQTTSN))
-	case waited && !waiting:
-		g.way.lg.Info("the MQTT-SN listener now serves clients", zap.String("event", "listener.up"), name,
-			zap.Stringer("addr", g.base.Addr()))
-	}
-}
-
-// FollowLevel tells the ports the feature level of the cluster, which MQTT-SN listeners wait for.
-func (ps *Ports) FollowLevel(level uint32) {
-	for _, w := range ps.networks {
-		if g := w.gate; g != nil {
-			g.update(func() { g.level = max(g.level, level) })
-		}
-	}
-}
-
-// begin lets a UDP port take clients.
-func (w *portNetwork) begin() {
-	if g := w.gate; g != nil {
-		g.update(func() { g.serving = true })
-	}
-}
-
-// awaitsLevel reports whether the port serves nobody because the cluster's feature level is too low.
-func (w *portNetwork) awaitsLevel() bool {
-	if w.gate == nil {
-		return false
-	}
-	w.gate.mu.Lock()
-	defer w.gate.mu.Unlock()
-	return w.gate.waiting
 }

@@ -158,6 +158,7 @@ func layers() map[string]int {
 		"internal/quicport":        2,
 		"internal/mqttsn/datagram": 2,
 		"internal/mqttsn/sn":       3,
+		"internal/kafka":           3,
 		"internal/probe":           14,
 		"internal/manifest":        13,
 		"internal/effect":          13,

@@ -1,0 +1,220 @@
+package kafka
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/session"
+)
+
+const (
+	// idleTimeout closes a connection without requests. Clients expect Kafka's ten minutes.
+	idleTimeout = 10 * time.Minute
+	// transferTimeout limits the rest of a request that has begun, and a write before the login.
+	transferTimeout = 20 * time.Second
+)
+
+// conn is a connection. It handles one request at a time, because responses must keep the order of their requests.
+type conn struct {
+	*Server
+	socket net.Conn
+	in     *bufio.Reader
+	meta   session.Meta
+	host   string // and port: the address of the broker
+	port   int32
+
+	client   *session.Consumer // nil until the login
+	sasl     bool              // a SaslHandshake has succeeded
+	readers  map[partitionKey]*reader
+	changed  chan struct{} // a reader has something to look at
+	sequence uint64        // counts the pages that were sent
+}
+
+func newConn(s *Server, socket net.Conn, meta session.Meta, host string, port int32) *conn {
+	return &conn{
+		Server: s, socket: socket, in: bufio.NewReaderSize(socket, 1024), meta: meta, host: host, port: port,
+		readers: map[partitionKey]*reader{}, changed: make(chan struct{}, 1),
+	}
+}
+
+func (c *conn) serve(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	context.AfterFunc(ctx, func() { _ = c.socket.Close() })
+	var err error
+	defer func() {
+		if v := recover(); v != nil {
+			c.Logger.Error("panic in a Kafka connection", zap.String("event", "kafka.closed"), zap.Any("panic", v), zap.Stack("stack"))
+			err = violated(closedInternal, "internal error")
+		}
+		c.end(err)
+	}()
+	for err == nil {
+		err = c.serveRequest(ctx, cancel)
+	}
+}
+
+// end reports why the connection closes, and ends its session.
+func (c *conn) end(err error) {
+	v := new(violationError)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		v = &violationError{closedTimeout, "the client was silent or did not read for too long"}
+	} else if errors.As(err, &v) && v.reason != closedLogin { // the session server has reported a login
+		c.Logger.Info("closing a Kafka connection", zap.String("event", "kafka.closed"), zap.String("listener", c.meta.Listener),
+			zap.Stringer("peer", c.meta.Peer), zap.String("reason", v.reason), zap.String("detail", v.detail))
+	}
+	if v.reason != "" {
+		c.met.closed.WithLabelValues(v.reason).Inc()
+	}
+	if c.client != nil {
+		c.client.Hold(0)
+		c.client.Close(v.detail)
+		c.met.connections.Dec()
+	}
+}
+
+// serveRequest reads, handles and answers one request. It calls gone if the socket closes meanwhile.
+func (c *conn) serveRequest(ctx context.Context, gone func()) error {
+	limit := maxLoginRequest
+	if c.client != nil {
+		limit = maxRequest
+		_ = c.socket.SetReadDeadline(time.Now().Add(transferTimeout))
+	}
+	h, err := readHeader(c.in, limit)
+	if err != nil {
+		return err
+	}
+	c.met.requests.WithLabelValues(h.key.Name()).Inc()
+	if h.key == kmsg.ApiVersions || h.key == kmsg.SASLHandshake || h.key == kmsg.SASLAuthenticate {
+		err = c.serveHandshake(&h)
+		if err == nil && c.client != nil {
+			err = <-c.awaitRequest(gone)
+		}
+		return err
+	}
+	if err := c.loginWithoutSASL(&h); err != nil {
+		return err
+	}
+	c.client.Received(4 + h.size)
+	req, err := c.readRequest(ctx, &h)
+	if err != nil {
+		return err
+	}
+	next := c.awaitRequest(gone)
+	c.Admission.PaceClient(c.client.Tenant(), 1)
+	if err := c.answer(ctx, &h, req); err != nil {
+		return err
+	}
+	c.client.Hold(0)
+	_ = c.socket.SetReadDeadline(time.Now().Add(idleTimeout))
+	return <-next
+}
+
+// awaitRequest reports the first byte of the next request, so that a long poll ends when its client has left.
+func (c *conn) awaitRequest(gone func()) <-chan error {
+	next := make(chan error, 1)
+	_ = c.socket.SetReadDeadline(time.Now().Add(idleTimeout + maxRebalance))
+	go func() {
+		_, err := c.in.Peek(1)
+		if next <- err; err != nil {
+			gone()
+		}
+	}()
+	return next
+}
+
+func (c *conn) readRequest(ctx context.Context, h *header) (kmsg.Request, error) {
+	if h.key == kmsg.Produce {
+		return skimProduce(c.in, h)
+	}
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	if !c.client.Grow(ctx, h.body) {
+		return nil, violated(closedTooLarge, "the node has no memory for a request of %d bytes", h.size)
+	}
+	body := make([]byte, h.body)
+	if _, err := io.ReadFull(c.in, body); err != nil {
+		return nil, err
+	}
+	return c.decode(h, body)
+}
+
+// answer handles the request of a client that has logged in.
+func (c *conn) answer(ctx context.Context, h *header, request kmsg.Request) error {
+	var resp kmsg.Response
+	switch req := request.(type) {
+	case *kmsg.FetchRequest:
+		return c.fetch(ctx, h, req)
+	case *kmsg.ProduceRequest:
+		if req.Acks == 0 { // the client reads no response, and must not believe that its messages are stored
+			return violated(closedUnsupported, readOnly)
+		}
+		resp = c.refuseProduce(req)
+	case *kmsg.InitProducerIDRequest:
+		resp = c.initProducer(req)
+	case *kmsg.MetadataRequest:
+		resp = c.metadata(ctx, req)
+	case *kmsg.ListOffsetsRequest:
+		resp = c.listOffsets(ctx, req)
+	case *kmsg.FindCoordinatorRequest:
+		resp = c.findCoordinator(req)
+	case *kmsg.JoinGroupRequest:
+		resp = c.joinGroup(ctx, h, req)
+	case *kmsg.SyncGroupRequest:
+		resp = c.syncGroup(ctx, req)
+	case *kmsg.HeartbeatRequest:
+		resp = c.heartbeat(ctx, req)
+	case *kmsg.LeaveGroupRequest:
+		resp = c.leaveGroup(ctx, req)
+	case *kmsg.DescribeGroupsRequest:
+		resp = c.describeGroups(ctx, req)
+	case *kmsg.ListGroupsRequest:
+		resp = c.listGroups(ctx)
+	case *kmsg.OffsetCommitRequest:
+		resp = c.commitOffsets(ctx, req)
+	case *kmsg.OffsetFetchRequest:
+		resp = c.fetchOffsets(ctx, req)
+	}
+	resp.SetVersion(h.version)
+	return c.respond(h, resp)
+}
+
+// respond writes a response whose version is set.
+func (c *conn) respond(h *header, resp kmsg.Response) error {
+	b := resp.AppendTo(binary.BigEndian.AppendUint32(make([]byte, 4, 128), h.correlation))
+	binary.BigEndian.PutUint32(b, uint32(len(b)-4))
+	return c.write(b)
+}
+
+func (c *conn) write(b []byte) (err error) {
+	if c.client == nil {
+		_ = c.socket.SetWriteDeadline(time.Now().Add(transferTimeout))
+		_, err = c.socket.Write(b)
+		return err
+	}
+	c.client.Hold(len(b))
+	_, err = c.client.Write(b)
+	c.client.Hold(0)
+	return err
+}
+
+// apiVersions answers a version that it does not know in version 0, which every client can read.
+func (c *conn) apiVersions(h *header) kmsg.Response {
+	resp := kmsg.NewPtrApiVersionsResponse()
+	if resp.ApiKeys = apis(); h.supported() {
+		resp.Version = h.version
+	} else {
+		resp.ErrorCode = kerr.UnsupportedVersion.Code // not counted, because every newer client begins so
+	}
+	return resp
+}

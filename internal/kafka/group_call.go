@@ -1,0 +1,121 @@
+package kafka
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// maxGroupName leaves room for the prefix within the usual limit of a client ID.
+const maxGroupName = 249
+
+// operation is what a call asks of a coordinator. The values travel between nodes.
+type operation string
+
+const (
+	opJoin      operation = "join"
+	opAwaitJoin operation = "await-join"
+	opSync      operation = "sync"
+	opHeartbeat operation = "heartbeat"
+	opLeave     operation = "leave"
+	opDescribe  operation = "describe"
+	opCommit    operation = "commit"
+)
+
+// call is a member's request on its way to the coordinator, in JSON. The sender has authorized its streams.
+type call struct {
+	Op    operation
+	Group GroupKey
+	Owner Owner
+	// Member and Instance identify the member. Instance is empty unless it is static.
+	Member, Instance string
+	Generation       int32
+	Join             *joining          `json:",omitempty"`
+	Assignments      map[string][]byte `json:",omitempty"`
+	Commits          []commit          `json:",omitempty"`
+}
+
+// joining describes a member.
+type joining struct {
+	New                bool // the sender has made up the member ID
+	Client, Host, Type string
+	Session, Rebalance time.Duration
+	Protocols          []protocol
+}
+
+type protocol struct {
+	Name     string
+	Metadata []byte
+}
+
+// commit has new offsets for some partitions of a stream.
+type commit struct {
+	Stream     string
+	StreamID   uint64
+	Partitions int32
+	Offsets    map[int32]uint64
+}
+
+// reply is a coordinator's answer.
+type reply struct {
+	Code int16
+	// Pending asks for another call, because a request between nodes cannot wait as long as a rebalance.
+	Pending                       bool
+	Generation                    int32
+	State, Type, Protocol, Leader string       `json:",omitempty"`
+	Members                       []memberInfo `json:",omitempty"`
+	Assignment                    []byte       `json:",omitempty"`
+}
+
+type memberInfo struct {
+	ID, Instance, Client, Host string
+	Metadata, Assignment       []byte
+}
+
+func refuse(e *kerr.Error) reply { return reply{Code: e.Code, Generation: -1} }
+
+func (r *reply) err() *kerr.Error { return kerr.TypedErrorForCode(r.Code) }
+
+func validGroup(name string) bool {
+	return name != "" && len(name) <= maxGroupName && utf8.ValidString(name) && !strings.ContainsFunc(name, unicode.IsControl)
+}
+
+func (c *conn) owner() Owner {
+	user, verified := c.client.User()
+	return Owner{user, verified}
+}
+
+// ask sends a call to the coordinator of a group, and repeats it while it is pending.
+func (c *conn) ask(ctx context.Context, group string, q call) reply {
+	if !validGroup(group) {
+		return refuse(kerr.InvalidGroupID)
+	}
+	q.Group, q.Owner = GroupKey{c.client.Tenant(), group}, c.owner()
+	for {
+		r := c.askOnce(ctx, &q)
+		if !r.Pending {
+			return r
+		}
+		if q.Op == opJoin {
+			q.Op, q.Join, q.Generation = opAwaitJoin, nil, r.Generation
+		}
+	}
+}
+
+func (c *conn) askOnce(ctx context.Context, q *call) (r reply) {
+	ctx, cancel := context.WithTimeout(ctx, clusterWait+2*pollInterval)
+	defer cancel()
+	b, err := json.Marshal(q)
+	if err == nil {
+		b, err = c.Groups.Ask(ctx, q.Group, b)
+	}
+	if err != nil || json.Unmarshal(b, &r) != nil {
+		return refuse(kerr.CoordinatorNotAvailable)
+	}
+	return r
+}

@@ -1,0 +1,144 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// consumerProtocol is the protocol type of consumer groups.
+const consumerProtocol = "consumer"
+
+// findCoordinator names the one broker, whose nodes forward to the real coordinator.
+func (c *conn) findCoordinator(req *kmsg.FindCoordinatorRequest) kmsg.Response {
+	if req.CoordinatorType != 0 {
+		code := c.met.code(kerr.TransactionalIDAuthorizationFailed)
+		return &kmsg.FindCoordinatorResponse{ErrorCode: code, ErrorMessage: new(readOnly), NodeID: -1, Port: -1}
+	}
+	return &kmsg.FindCoordinatorResponse{NodeID: brokerID, Host: c.host, Port: c.port}
+}
+
+func (c *conn) joinGroup(ctx context.Context, h *header, req *kmsg.JoinGroupRequest) kmsg.Response {
+	j := &joining{
+		New: req.MemberID == "", Client: printable(h.clientID), Type: req.ProtocolType,
+		Session:   time.Duration(req.SessionTimeoutMillis) * time.Millisecond,
+		Rebalance: time.Duration(req.RebalanceTimeoutMillis) * time.Millisecond,
+	}
+	if j.Host, _, _ = net.SplitHostPort(c.meta.Peer.String()); j.Rebalance <= 0 { // version 0 has no rebalance timeout
+		j.Rebalance = j.Session
+	}
+	for _, p := range req.Protocols {
+		j.Protocols = append(j.Protocols, protocol{p.Name, p.Metadata})
+	}
+	member := cmp.Or(req.MemberID, uniqueID(h.clientID))
+	r := c.ask(ctx, req.Group, call{Op: opJoin, Member: member, Instance: text(req.InstanceID), Join: j})
+	resp := &kmsg.JoinGroupResponse{
+		ErrorCode: c.met.code(r.err()), Generation: r.Generation, Protocol: &r.Protocol, LeaderID: r.Leader, MemberID: req.MemberID,
+	}
+	if r.Code == 0 {
+		resp.MemberID = member
+	}
+	for _, m := range r.Members {
+		resp.Members = append(resp.Members, kmsg.JoinGroupResponseMember{MemberID: m.ID, InstanceID: nullable(m.Instance), ProtocolMetadata: m.Metadata})
+	}
+	return resp
+}
+
+func nullable(s string) *string {
+	if s == "" {
+		return nil
+	}
+	return &s
+}
+
+func (c *conn) syncGroup(ctx context.Context, req *kmsg.SyncGroupRequest) kmsg.Response {
+	q := call{Op: opSync, Member: req.MemberID, Instance: text(req.InstanceID), Generation: req.Generation, Assignments: map[string][]byte{}}
+	for _, a := range req.GroupAssignment {
+		q.Assignments[a.MemberID] = a.MemberAssignment
+	}
+	r := c.ask(ctx, req.Group, q)
+	return &kmsg.SyncGroupResponse{ErrorCode: c.met.code(r.err()), MemberAssignment: r.Assignment}
+}
+
+func (c *conn) heartbeat(ctx context.Context, req *kmsg.HeartbeatRequest) kmsg.Response {
+	r := c.ask(ctx, req.Group, call{Op: opHeartbeat, Member: req.MemberID, Instance: text(req.InstanceID), Generation: req.Generation})
+	return &kmsg.HeartbeatResponse{ErrorCode: c.met.code(r.err())}
+}
+
+func (c *conn) leaveGroup(ctx context.Context, req *kmsg.LeaveGroupRequest) kmsg.Response {
+	if req.Version < 3 {
+		r := c.ask(ctx, req.Group, call{Op: opLeave, Member: req.MemberID})
+		return &kmsg.LeaveGroupResponse{ErrorCode: c.met.code(r.err())}
+	}
+	resp := &kmsg.LeaveGroupResponse{}
+	for _, m := range req.Members {
+		r := c.ask(ctx, req.Group, call{Op: opLeave, Member: m.MemberID, Instance: text(m.InstanceID)})
+		if r.Code != 0 && r.Code != kerr.UnknownMemberID.Code && r.Code != kerr.FencedInstanceID.Code { // it concerns the group
+			return &kmsg.LeaveGroupResponse{ErrorCode: c.met.code(r.err())}
+		}
+		resp.Members = append(resp.Members, kmsg.LeaveGroupResponseMember{MemberID: m.MemberID, InstanceID: m.InstanceID, ErrorCode: c.met.code(r.err())})
+	}
+	return resp
+}
+
+func (c *conn) describeGroups(ctx context.Context, req *kmsg.DescribeGroupsRequest) kmsg.Response {
+	ctx, cancel := context.WithTimeout(ctx, clusterWait)
+	defer cancel()
+	resp, seen := kmsg.NewPtrDescribeGroupsResponse(), map[string]bool{}
+	for _, name := range req.Groups {
+		if !seen[name] { // a repeated name would multiply the size of the response
+			seen[name] = true
+			resp.Groups = append(resp.Groups, c.describeGroup(ctx, name))
+		}
+	}
+	return resp
+}
+
+func (c *conn) describeGroup(ctx context.Context, name string) kmsg.DescribeGroupsResponseGroup {
+	r := c.ask(ctx, name, call{Op: opDescribe})
+	if r.Code == 0 && len(r.Members) == 0 {
+		if offsets, e := c.committed(ctx, name); e != nil {
+			r = refuse(e)
+		} else if len(offsets) > 0 {
+			r = reply{State: string(stateEmpty), Type: consumerProtocol}
+		} else {
+			r = reply{State: "Dead"}
+		}
+	}
+	g := kmsg.NewDescribeGroupsResponseGroup()
+	g.ErrorCode, g.Group, g.State, g.ProtocolType, g.Protocol = c.met.code(r.err()), name, r.State, r.Type, r.Protocol
+	for _, m := range r.Members {
+		g.Members = append(g.Members, kmsg.DescribeGroupsResponseGroupMember{
+			MemberID: m.ID, InstanceID: nullable(m.Instance), ClientID: m.Client, ClientHost: "/" + m.Host,
+			ProtocolMetadata: m.Metadata, MemberAssignment: m.Assignment,
+		})
+	}
+	return g
+}
+
+func (c *conn) listGroups(ctx context.Context) kmsg.Response {
+	ctx, cancel := context.WithTimeout(ctx, clusterWait)
+	defer cancel()
+	names, err := c.Groups.Names(ctx, c.client.Tenant(), c.owner())
+	resp := &kmsg.ListGroupsResponse{ErrorCode: c.met.code(groupError(err))}
+	for _, name := range names {
+		resp.Groups = append(resp.Groups, kmsg.ListGroupsResponseGroup{Group: name, ProtocolType: consumerProtocol})
+	}
+	return resp
+}
+
+// groupError translates an error of Groups.
+func groupError(err error) *kerr.Error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, ErrNotOwner):
+		return kerr.GroupAuthorizationFailed
+	}
+	return kerr.CoordinatorLoadInProgress // every client retries it, and keeps its connection
+}

@@ -1,0 +1,131 @@
+package kafka
+
+import (
+	"context"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/router"
+)
+
+// The timestamps of ListOffsets that are not times.
+const latestOffset, earliestOffset = -1, -2
+
+func (c *conn) metadata(ctx context.Context, req *kmsg.MetadataRequest) kmsg.Response {
+	ctx, cancel := context.WithTimeout(ctx, clusterWait)
+	defer cancel()
+	resp := kmsg.NewPtrMetadataResponse()
+	resp.Brokers = []kmsg.MetadataResponseBroker{{NodeID: brokerID, Host: c.host, Port: c.port}}
+	resp.ControllerID, resp.ClusterID = brokerID, new(c.ClusterID())
+	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 {
+		all := c.catalog.list(ctx, c.client.Tenant())
+		allowed := make([]bool, len(all))
+		forEach(len(all), func(i int) { allowed[i], _ = c.client.MayRead(ctx, all[i].name, all[i].filter) })
+		for i, t := range all {
+			if allowed[i] {
+				resp.Topics = append(resp.Topics, c.describeTopic(t.name, t, nil))
+			}
+		}
+		return resp
+	}
+	var names []string
+	for _, t := range req.Topics {
+		names = append(names, text(t.Topic))
+	}
+	slices.Sort(names)
+	names = slices.Compact(names)
+	resp.Topics = make([]kmsg.MetadataResponseTopic, len(names))
+	forEach(len(names), func(i int) {
+		t, e := c.open(ctx, names[i], true, kerr.LeaderNotAvailable)
+		if router.CheckStreamName(names[i]) != nil {
+			e = kerr.InvalidTopicException
+		}
+		resp.Topics[i] = c.describeTopic(names[i], t, e)
+	})
+	return resp
+}
+
+// text returns a nullable string, or "".
+func text(s *string) string {
+	if s == nil {
+		return ""
+	}
+	return *s
+}
+
+func (c *conn) describeTopic(name string, t *topic, e *kerr.Error) kmsg.MetadataResponseTopic {
+	rt := kmsg.NewMetadataResponseTopic()
+	if rt.Topic, rt.ErrorCode = &name, c.met.code(e); e != nil {
+		return rt
+	}
+	brokers := []int32{brokerID}
+	for i := range t.partitions {
+		rt.Partitions = append(rt.Partitions, kmsg.MetadataResponseTopicPartition{
+			Partition: i, Leader: brokerID, LeaderEpoch: -1, Replicas: brokers, ISR: brokers,
+		})
+	}
+	return rt
+}
+
+func (c *conn) listOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) kmsg.Response {
+	ctx, cancel := context.WithTimeout(ctx, clusterWait)
+	defer cancel()
+	resp := kmsg.NewPtrListOffsetsResponse()
+	resp.Topics = make([]kmsg.ListOffsetsResponseTopic, len(req.Topics))
+	topics, failures := make([]*topic, len(req.Topics)), make([]*kerr.Error, len(req.Topics))
+	forEach(len(topics), func(i int) {
+		topics[i], failures[i] = c.open(ctx, req.Topics[i].Topic, false, kerr.NotLeaderForPartition)
+	})
+	var searches []func()
+	for i, t := range req.Topics {
+		answers := make([]kmsg.ListOffsetsResponseTopicPartition, len(t.Partitions))
+		resp.Topics[i] = kmsg.ListOffsetsResponseTopic{Topic: t.Topic, Partitions: answers}
+		for k, p := range t.Partitions {
+			searches = append(searches, func() {
+				answers[k] = kmsg.ListOffsetsResponseTopicPartition{Partition: p.Partition, Timestamp: -1, Offset: -1, LeaderEpoch: -1}
+				e := failures[i]
+				if e == nil {
+					e = c.findOffset(ctx, topics[i], p.Timestamp, &answers[k])
+				}
+				answers[k].ErrorCode = c.met.code(e)
+			})
+		}
+	}
+	forEach(len(searches), func(i int) { searches[i]() })
+	return resp
+}
+
+// findOffset fills in the answer for one partition. It leaves it empty if no message is as new as the time.
+func (c *conn) findOffset(ctx context.Context, t *topic, at int64, answer *kmsg.ListOffsetsResponseTopicPartition) *kerr.Error {
+	switch {
+	case !t.has(answer.Partition):
+		return kerr.UnknownTopicOrPartition
+	case at < earliestOffset:
+		return kerr.UnsupportedVersion
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupWait) // one shard must not use up the time of the others
+	defer cancel()
+	ref := t.ref(answer.Partition)
+	if at < 0 {
+		v, err := c.Streams.Partition(ctx, ref)
+		if b := boundsOf(&v); err == nil && at == latestOffset {
+			answer.Offset = int64(b.latest())
+		} else if err == nil {
+			answer.Offset = int64(b.earliest())
+		}
+		return c.partitionError(t, err)
+	}
+	var page state.StreamPage
+	found, err := c.Streams.Seek(ctx, ref, at)
+	if err == nil {
+		page, err = c.Streams.Read(ctx, ref, found, 1, 1)
+	}
+	if err == nil && len(page.Messages) > 0 {
+		first := &page.Messages[0]
+		answer.Offset, answer.Timestamp = int64(page.Numbering.Position(first.Seq)), first.Msg.PublishedAt
+	}
+	return c.partitionError(t, err)
+}
