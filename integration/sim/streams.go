@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/integration/checker"
 	"github.com/flotilla-mqtt/flotilla/integration/internal/streamload"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
@@ -45,9 +44,7 @@ func (w *World) recordJumps() {
 	}
 	for _, p := range parts {
 		for offset, position := range p.Numbering.Jumps() {
-			w.rec.Add(checker.Event{Kind: checker.Jumped, T: w.hist.now(), Stream: &checker.StreamFields{
-				Name: p.Name, Partition: int(p.Partition.Index), Offset: offset, Position: position,
-			}})
+			w.streams.Jumped(p.Name, int(p.Partition.Index), offset, position)
 		}
 	}
 }

@@ -130,6 +130,12 @@ func (l *Load) Resume(ctx context.Context, c Cluster) {
 	}
 }
 
+// Jumped notes that since the latest restore, the message at an offset has a position. Call it before Resume, for the
+// jumps of each partition in ascending order.
+func (l *Load) Jumped(stream string, partition int, offset, position uint64) {
+	l.record(checker.Event{Kind: checker.Jumped, Stream: &checker.StreamFields{Name: stream, Partition: partition, Offset: offset, Position: position}})
+}
+
 // Stop disconnects all clients at once. It may be called repeatedly.
 func (l *Load) Stop() {
 	l.cancel()
