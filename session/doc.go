@@ -14,6 +14,8 @@
 //   - Rechecking connections when permissions are revoked.
 //   - What MQTT-SN needs beyond MQTT: topic IDs, will updates, sleep and wake (Device), and publishes without a
 //     connection. Package internal/mqttsn/sn translates the packets.
+//   - The session, the permissions and the delivery memory of a Kafka connection (Consumer). Package internal/kafka
+//     speaks the protocol.
 //   - Mapping errors to the reason codes of each protocol version.
 //
 // In this package, an inbox is a session queue stored in the cluster, and a share is a shared subscription.
@@ -56,6 +58,8 @@
 //     A recheck or a reader with several requests starts up to 15 more, and waits for them.
 //   - One per connection that waits for a rate limit while the reader answers pings. The reader waits for it
 //     to exit.
+//   - One per Consumer, which discards what the server writes to its session. It ends with the session, and is not
+//     counted.
 //   - The keep-alive timer wheel: one per server while any connection has a keep-alive.
 //
 // Two timers run once a second and end by themselves, so Stop does not wait for them: the check for slow

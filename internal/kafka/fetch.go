@@ -30,7 +30,7 @@ type fetch struct {
 	topics []fetchTopic
 	// size counts the bytes of the records so far, and held those among them that are in memory.
 	size, held int
-	limit      int  // of size
+	limit      int  // of size; 0 if there was no memory for the first message
 	urgent     bool // the response must not wait
 }
 
@@ -64,8 +64,8 @@ func (c *conn) fetch(ctx context.Context, h *header, req *kmsg.FetchRequest) err
 	f.prepare(req)
 	for {
 		if due := f.due(); len(due) > 0 {
-			if f.size == 0 {
-				f.limit = c.client.Reserve(min(max(int(req.MaxBytes), 1), maxResponse))
+			if f.limit = c.client.Reserve(min(max(int(req.MaxBytes), 1), maxResponse)); f.size >= f.limit {
+				break // memory has become scarce
 			}
 			f.readAll(poll, due)
 		}
@@ -187,10 +187,8 @@ func (f *fetch) readAll(poll context.Context, due []*part) {
 		for i, p := range batch {
 			f.take(p, &pages[i], errs[i])
 		}
-		if f.size >= f.limit/4*3 && f.size > 0 {
-			f.urgent = true
-		}
-		if f.urgent && f.size > 0 || poll.Err() != nil && f.size > 0 {
+		f.urgent = f.urgent || f.size > f.limit/4*3
+		if f.limit == 0 || f.size > 0 && (f.urgent || poll.Err() != nil) {
 			return
 		}
 	}

@@ -1,0 +1,234 @@
+package kafka
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// consumer is a member of the group "g".
+type consumer struct {
+	*client
+	id         string
+	instance   *string
+	generation int32
+}
+
+func (m *consumer) joinRequest() *kmsg.JoinGroupRequest {
+	return &kmsg.JoinGroupRequest{
+		Version: 5, Group: "g", SessionTimeoutMillis: 10_000, RebalanceTimeoutMillis: 60_000, MemberID: m.id, InstanceID: m.instance,
+		ProtocolType: "consumer", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: []byte("s")}},
+	}
+}
+
+func (m *consumer) joined() *kmsg.JoinGroupResponse {
+	m.t.Helper()
+	resp := receive[*kmsg.JoinGroupResponse](m.client, m.joinRequest())
+	wantCode(m.t, "join", resp.ErrorCode, nil)
+	m.id, m.generation = resp.MemberID, resp.Generation
+	return resp
+}
+
+// rebalance has all members join, and assigns each its own ID.
+func rebalance(members ...*consumer) {
+	for _, m := range members {
+		m.send(m.joinRequest())
+		synctest.Wait()
+	}
+	syncs := make([]*kmsg.SyncGroupRequest, len(members))
+	for i, m := range members {
+		resp := m.joined()
+		syncs[i] = &kmsg.SyncGroupRequest{Version: 3, Group: "g", MemberID: m.id, InstanceID: m.instance, Generation: m.generation}
+		for _, other := range resp.Members {
+			syncs[i].GroupAssignment = append(syncs[i].GroupAssignment, kmsg.SyncGroupRequestGroupAssignment{MemberID: other.MemberID, MemberAssignment: []byte(other.MemberID)})
+		}
+		m.send(syncs[i])
+	}
+	for i, m := range members {
+		if got := receive[*kmsg.SyncGroupResponse](m.client, syncs[i]); string(got.MemberAssignment) != m.id {
+			m.t.Fatalf("member %s got %+v", m.id, got)
+		}
+	}
+}
+
+func (m *consumer) heartbeat() int16 {
+	req := &kmsg.HeartbeatRequest{Version: 3, Group: "g", MemberID: m.id, InstanceID: m.instance, Generation: m.generation}
+	return do[*kmsg.HeartbeatResponse](m.client, req).ErrorCode
+}
+
+func (m *consumer) commitRequest(partition int32, offset int64) *kmsg.OffsetCommitRequest {
+	return &kmsg.OffsetCommitRequest{Version: 7, Group: "g", MemberID: m.id, Generation: m.generation, Topics: []kmsg.OffsetCommitRequestTopic{
+		{Topic: "s", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: partition, Offset: offset}}},
+	}}
+}
+
+func (m *consumer) commit(partition int32, offset int64) int16 {
+	return do[*kmsg.OffsetCommitResponse](m.client, m.commitRequest(partition, offset)).Topics[0].Partitions[0].ErrorCode
+}
+
+func (c *client) fetchOffsets() *kmsg.OffsetFetchResponse {
+	req := &kmsg.OffsetFetchRequest{Version: 5, Group: "g", Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "s", Partitions: []int32{0, 1}}}}
+	return do[*kmsg.OffsetFetchResponse](c, req)
+}
+
+func (c *client) wantOffsets(first, second int64) {
+	c.t.Helper()
+	if got := c.fetchOffsets().Topics[0].Partitions; got[0].Offset != first || got[1].Offset != second {
+		c.t.Fatalf("the offsets are %d and %d, want %d and %d", got[0].Offset, got[1].Offset, first, second)
+	}
+}
+
+func TestOnlyTheCurrentGenerationCommits(t *testing.T) {
+	run(t, nil, func(r *rig) {
+		a, b, outsider := &consumer{client: r.dial()}, &consumer{client: r.dial()}, &consumer{client: r.dial(), generation: -1}
+		wantCode(r.t, "a commit to an empty group", outsider.commit(0, 2), nil)
+		a.wantOffsets(2, -1)
+		rebalance(a)
+		wantCode(r.t, "a commit from outside", outsider.commit(0, 9), kerr.UnknownMemberID)
+		wantCode(r.t, "a partition that does not exist", a.commit(2, 9), kerr.UnknownTopicOrPartition)
+		b.send(b.joinRequest())
+		synctest.Wait()
+		wantCode(r.t, "heartbeat", a.heartbeat(), kerr.RebalanceInProgress)
+		wantCode(r.t, "a commit before joining again", a.commit(1, 5), nil)
+		old := *a
+		a.send(a.joinRequest())
+		if a.joined(); len(b.joined().Members) != 0 {
+			r.t.Fatal("the leader has changed")
+		}
+		wantCode(r.t, "a commit before the assignment", b.commit(1, 9), kerr.RebalanceInProgress)
+		rebalance(a, b)
+		wantCode(r.t, "a commit of an earlier generation", old.commit(1, 9), kerr.IllegalGeneration)
+		a.wantOffsets(2, 5)
+	})
+}
+
+func TestCommitIsAnsweredOnlyOnceItIsStored(t *testing.T) {
+	run(t, nil, func(r *rig) {
+		a := &consumer{client: r.dial()}
+		rebalance(a)
+		r.disk = make(chan struct{})
+		wantCode(r.t, "a commit that times out", a.commit(0, 3), kerr.CoordinatorLoadInProgress)
+		a.wantOffsets(-1, -1)
+		close(r.disk)
+		wantCode(r.t, "the same commit again", a.commit(0, 3), nil)
+		a.wantOffsets(3, -1)
+
+		r.mu.Lock()
+		r.epoch++ // another node has opened the group
+		r.mu.Unlock()
+		wantCode(r.t, "a commit through a former coordinator", a.commit(0, 4), kerr.NotCoordinator)
+		wantCode(r.t, "heartbeat", a.heartbeat(), kerr.UnknownMemberID)
+		a.id = ""
+		rebalance(a)
+		wantCode(r.t, "a commit of the other partition", a.commit(1, 8), nil)
+		a.wantOffsets(3, 8)
+	})
+}
+
+func TestRebalanceOutlastsSilentAndAbandonedMembers(t *testing.T) {
+	run(t, nil, func(r *rig) {
+		silent, abandoned, b := &consumer{client: r.dial()}, &consumer{client: r.dial()}, &consumer{client: r.dial()}
+		rebalance(silent)
+		req := abandoned.joinRequest()
+		req.SessionTimeoutMillis = 600_000
+		abandoned.send(req)
+		synctest.Wait()
+		_ = abandoned.Close()
+		began := time.Now()
+		b.send(b.joinRequest())
+		if got := b.joined(); len(got.Members) != 1 || time.Since(began) > 11*time.Second {
+			r.t.Fatalf("after %v, the members are %+v", time.Since(began), got.Members)
+		}
+		wantCode(r.t, "heartbeat", silent.heartbeat(), kerr.UnknownMemberID)
+	})
+}
+
+func TestMemberThatOnlySendsHeartbeatsCannotHoldUpARebalance(t *testing.T) {
+	run(t, nil, func(r *rig) {
+		a, b := &consumer{client: r.dial()}, &consumer{client: r.dial()}
+		rebalance(a)
+		b.send(b.joinRequest())
+		began := time.Now()
+		for a.heartbeat() != kerr.UnknownMemberID.Code {
+			if time.Sleep(time.Second); time.Since(began) > 62*time.Second {
+				r.t.Fatal("the rebalance has not ended")
+			}
+		}
+		if got := b.joined(); got.LeaderID != b.id || time.Since(began) < time.Minute {
+			r.t.Fatalf("after %v: %+v", time.Since(began), got)
+		}
+	})
+}
+
+func TestStaticMemberReplacesItself(t *testing.T) {
+	run(t, nil, func(r *rig) {
+		old, restarted := &consumer{client: r.dial(), instance: new("i")}, &consumer{client: r.dial(), instance: new("i")}
+		rebalance(old)
+		began := time.Now()
+		if rebalance(restarted); time.Since(began) > 0 {
+			r.t.Errorf("the restart waited %v", time.Since(began))
+		}
+		wantCode(r.t, "heartbeat", old.heartbeat(), kerr.FencedInstanceID)
+	})
+}
+
+func TestGroupBelongsToItsUser(t *testing.T) {
+	run(t, withPasswords, func(r *rig) {
+		ann, bob := &consumer{client: r.login("ann")}, &consumer{client: r.login("bob")}
+		rebalance(ann)
+		wantCode(r.t, "commit", ann.commit(0, 5), nil)
+		describe := &kmsg.DescribeGroupsRequest{Version: 4, Groups: []string{"g"}}
+		for _, state := range []string{"Stable", "Empty"} {
+			bob.id, bob.generation = "", -1
+			wantCode(r.t, "join", do[*kmsg.JoinGroupResponse](bob.client, bob.joinRequest()).ErrorCode, kerr.GroupAuthorizationFailed)
+			wantCode(r.t, "commit", bob.commit(0, 9), kerr.GroupAuthorizationFailed)
+			wantCode(r.t, "fetch", bob.fetchOffsets().ErrorCode, kerr.GroupAuthorizationFailed)
+			wantCode(r.t, "describe", do[*kmsg.DescribeGroupsResponse](bob.client, describe).Groups[0].ErrorCode, kerr.GroupAuthorizationFailed)
+			if got := do[*kmsg.DescribeGroupsResponse](ann.client, describe).Groups[0]; got.State != state {
+				r.t.Fatalf("the group is %s, want %s", got.State, state)
+			}
+			do[*kmsg.LeaveGroupResponse](ann.client, &kmsg.LeaveGroupRequest{Group: "g", MemberID: ann.id})
+			time.Sleep(lingerTime + time.Second)
+		}
+		if ann.wantOffsets(5, -1); r.metric("flotilla_kafka_groups", "") != 0 || len(r.co.used) != 0 {
+			r.t.Error("an unused group is still open")
+		}
+	})
+}
+
+func TestJoinIsRefused(t *testing.T) {
+	run(t, nil, func(r *rig) {
+		rebalance(&consumer{client: r.dial()})
+		m := &consumer{client: r.dial()}
+		for want, change := range map[*kerr.Error]func(*kmsg.JoinGroupRequest){
+			kerr.InvalidGroupID:            func(q *kmsg.JoinGroupRequest) { q.Group = "a\x00" },
+			kerr.InvalidSessionTimeout:     func(q *kmsg.JoinGroupRequest) { q.SessionTimeoutMillis = 10 },
+			kerr.UnknownMemberID:           func(q *kmsg.JoinGroupRequest) { q.MemberID = "x" },
+			kerr.InconsistentGroupProtocol: func(q *kmsg.JoinGroupRequest) { q.Protocols[0].Name = "sticky" },
+		} {
+			req := m.joinRequest()
+			change(req)
+			wantCode(r.t, "join", do[*kmsg.JoinGroupResponse](m.client, req).ErrorCode, want)
+		}
+		r.moved.Store(true)
+		wantCode(r.t, "join", do[*kmsg.JoinGroupResponse](m.client, m.joinRequest()).ErrorCode, kerr.NotCoordinator)
+	})
+}
+
+func TestOneUserCannotTakeTheMemoryOfAllGroups(t *testing.T) {
+	run(t, withPasswords, func(r *rig) {
+		ann := &consumer{client: r.login("ann")}
+		req, code := ann.joinRequest(), int16(0)
+		req.Protocols[0].Metadata = make([]byte, 200<<10)
+		for i := 0; code == 0 && i <= maxUserBytes/(200<<10); i++ {
+			req.Group = fmt.Sprint(i)
+			code = do[*kmsg.JoinGroupResponse](ann.client, req).ErrorCode
+		}
+		wantCode(r.t, "join", code, kerr.GroupMaxSizeReached)
+		rebalance(&consumer{client: r.login("bob")})
+	})
+}
