@@ -108,6 +108,7 @@ type Gateway struct {
 	streams      *stream.Reader
 	wakeFeeders  func(*group.Lead, []state.QueueRef) // see SetFeeders
 	cursors      pendingCursors
+	kafkaOpen    sync.Map                                  // the command.SessionRef of each Kafka group that is open on this node, and not kicked
 	delayedOpens *rounds.Group[string, struct{}, struct{}] // by tenant
 	delayedReady sync.Map                                  // the tenants for which such a round has succeeded
 

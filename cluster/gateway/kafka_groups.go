@@ -110,6 +110,7 @@ func (k kafkaGroups) Open(ctx context.Context, key kafka.GroupKey, owner kafka.O
 		return nil, nil, err
 	}
 	s, stored := &kafkaSession{gw: k.Gateway, ref: at.Ref, incarnation: at.Incarnation}, map[string]kafka.Offsets{}
+	k.kafkaOpen.Store(at.Ref, nil)
 	for _, sub := range at.Subs {
 		s.subscribed.Store(sub.Filter, nil)
 		addOffsets(stored, sub.Filter, sub.Cursor)
@@ -169,11 +170,16 @@ func (s *kafkaSession) Store(ctx context.Context, name string, offsets kafka.Off
 	}
 }
 
-// Lost implements kafka.GroupSession. The end of an incarnation disconnects its sessions, which then expire.
-func (s *kafkaSession) Lost() bool { return s.gw.Incarnation.Load() != s.incarnation }
+// Lost implements kafka.GroupSession. The end of an incarnation disconnects its sessions, which then expire. If the
+// kick for a deleted session does not arrive, the next Store finds out.
+func (s *kafkaSession) Lost() bool {
+	_, open := s.gw.kafkaOpen.Load(s.ref)
+	return !open || s.gw.Incarnation.Load() != s.incarnation
+}
 
 // Close implements kafka.GroupSession.
 func (s *kafkaSession) Close(keep bool) {
+	s.gw.kafkaOpen.Delete(s.ref)
 	s.gw.Disconnect(s.ref, session.DisconnectInfo{Reason: command.DisconnectNormal, HasExpiry: !keep})
 }
 

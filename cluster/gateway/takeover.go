@@ -33,6 +33,7 @@ const (
 // removes the connection from sharers.
 func (gw *Gateway) kick(ref command.SessionRef, code mqtt.ReasonCode) {
 	gw.sharers.drop(ref)
+	gw.kafkaOpen.Delete(ref)
 	gw.server.Kick(ref.SessionKey, ref.Epoch, code)
 }
 
