@@ -160,6 +160,33 @@ func TestPositionMeansOneMessage(t *testing.T) {
 	}
 }
 
+// The group is restored by a command of its own, which does not see the stream's messages being refused.
+func TestPositionsSurviveAMessageThatARestoreLeavesOut(t *testing.T) {
+	harness.Long(t)
+	harness.Parallel(t)
+	k := &checkpointer{T: t, n: harness.Start(t, harness.Options{Nodes: 1}).Nodes[0], seen: map[uint64]string{}}
+	k.cli("stream create log --filter log/# --max-age 1d")
+	before := k.publish("before", 2)
+	large := mqtt.MessageProps{UserProperties: slices.Repeat([]mqtt.UserProperty{{Key: "k", Value: strings.Repeat("v", 60_000)}}, 18)}
+	props, _ := large.Append(nil)
+	if _, err := device.Connect(t, k.n, "large").Publish(t.Context(), &mqtt.Publish{Topic: []byte("log/1"), QoS: 1, Props: props}); err != nil {
+		t.Fatal(err)
+	}
+	after, file := k.publish("after", 3), filepath.Join(t.TempDir(), "backup")
+	k.cli("share create g --stream log --from 0:5")
+	k.cli("cluster backup " + file)
+	k.cli("share rm --yes g")
+	k.cli("stream rm log --yes")
+	k.cli("cluster restore --yes --skip-bad --stream log " + file)
+	k.cli("cluster restore --yes --queue g " + file)
+
+	k.seen = map[uint64]string{1: before[0], 2: before[1], 3: "the large message", 4: after[0], 5: after[1], 6: after[2]}
+	if next := k.expect("$stream/log@0:1", slices.Concat(before, after)); next != 7 {
+		t.Errorf("the stream ends before %d, want 7", next)
+	}
+	k.expect("$share/g/log/#", after[1:])
+}
+
 func tagged(tag string, n int) (payloads []string) {
 	for i := range n {
 		payloads = append(payloads, fmt.Sprint(tag, "-", i))

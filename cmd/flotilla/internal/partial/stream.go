@@ -97,10 +97,16 @@ func (r *run) finishStreams(ctx context.Context) error {
 
 func (r *run) fillStreams(ctx context.Context, s *shard) error {
 	for _, v := range r.streamsIn(s) {
-		if v.Name == router.DelayedStream || !r.selectsStream(v.Name) {
+		if v.Name == router.DelayedStream {
 			continue
 		}
 		switch part, live := r.streams[v.Name].part(int(v.Partition.Index)), r.liveStreams[v.Name]; {
+		case !r.selectsStream(v.Name):
+			if r.DryRun && live.outcome.exists() && part != nil && part.Key == v.Key {
+				if err := s.findTooLarge(part); err != nil {
+					return err
+				}
+			}
 		case part == nil || part.Key != v.Key || live.outcome == "":
 			r.leave(StreamMessages, Skipped, int(v.Messages), "%d messages of a stream %s that was incomplete in the backup", v.Messages, v.Name)
 		case !live.outcome.exists():
@@ -112,6 +118,17 @@ func (r *run) fillStreams(ctx context.Context, s *shard) error {
 		}
 	}
 	return nil
+}
+
+// findTooLarge finds the messages that an earlier restore of a stream has left out, because a group's offset depends on them.
+func (s *shard) findTooLarge(v *savedPartition) error {
+	v.tooLarge = nil
+	return s.eachInStream(&v.StreamView, func(d *state.Delivery) error {
+		if tooLarge(&d.Msg) {
+			v.tooLarge = append(v.tooLarge, d.Seq)
+		}
+		return nil
+	})
 }
 
 // fillStream gives the messages their old positions. Offsets have no holes, so a message that is left out becomes a jump.
@@ -184,6 +201,9 @@ func (r *run) moveCursor(filter, cursor string) (string, error) {
 		return "", err
 	}
 	return session.MoveCursor(cursor, liveID, func(i int, at session.StreamPosition) session.StreamPosition {
+		if at.Timeline == state.AnyTimeline {
+			return at // a Kafka group stores positions, which a restored stream keeps
+		}
 		return session.StreamPosition(move(i, state.StreamPosition(at)))
 	}), nil
 }
