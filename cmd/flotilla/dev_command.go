@@ -44,6 +44,7 @@ func (a *app) devCommand() *cli.Command {
 			"those nodes, and remove it to restart them.\n\n" +
 			"  flotilla dev\n" +
 			"  flotilla dev --nodes 5 --fresh\n" +
+			"  flotilla dev --kafka-port 9092\n" +
 			"  flotilla dev --sites --witness --fresh",
 		Flags: []cli.Flag{
 			&cli.IntFlag{Name: "nodes", Value: 3, Usage: "`N`: number of nodes, from 1 to 9"},
@@ -53,6 +54,8 @@ func (a *app) devCommand() *cli.Command {
 			&cli.StringFlag{Name: "data-dir", Value: "./flotilla-dev", Usage: "`DIR`: directory for the data of all nodes"},
 			&cli.IntFlag{Name: "mqtt-port", Value: 1883, Usage: "`PORT`: MQTT port of the first node; the " +
 				"other nodes use the following ports"},
+			&cli.IntFlag{Name: "kafka-port", DefaultText: "off", Usage: "`PORT`: Kafka port of the first node, on which " +
+				"Kafka consumers read streams"},
 			&cli.IntFlag{Name: "cluster-port", Value: 7400, Usage: "`PORT`: cluster port of the first node"},
 			&cli.IntFlag{Name: "admin-port", Value: 8080, Usage: "`PORT`: admin port of the first node"},
 			&cli.StringFlag{Name: "log-level", Value: "info", Usage: "`LEVEL`: log level: debug, info, warn or error"},
@@ -66,6 +69,7 @@ type devNode struct {
 	name                 string
 	dir                  string
 	mqtt, cluster, admin string
+	kafka                string // empty without --kafka-port, and on a witness
 	zone                 string // empty without --sites
 	down                 bool   // dev has killed it because of its outageFile
 	cmd                  *exec.Cmd
@@ -97,6 +101,9 @@ func (a *app) dev(c *cli.Context) error {
 			name: name, zone: zones[i], dir: filepath.Join(base, name), ended: make(chan struct{}),
 			mqtt: addr("mqtt-port"), cluster: addr("cluster-port"), admin: addr("admin-port"),
 		})
+		if c.Int("kafka-port") != 0 && zones[i] != devWitnessZone {
+			d.nodes[i].kafka = addr("kafka-port")
+		}
 	}
 	if err := d.checkPorts(); err != nil {
 		return err
@@ -133,13 +140,16 @@ func (d *devCluster) checkPorts() error {
 		}
 	}()
 	for _, n := range d.nodes {
-		for _, addr := range []string{n.mqtt, n.cluster, n.admin} {
+		for _, addr := range []string{n.mqtt, n.kafka, n.cluster, n.admin} {
+			if addr == "" {
+				continue
+			}
 			l, err := net.Listen("tcp", addr)
 			if err != nil {
 				return &codedError{
 					code: exitUsage, err: fmt.Errorf("%s cannot listen, so no node was started: %w", n.name, err),
 					hint: "stop the node or program that uses the port, or choose other ranges with --mqtt-port, " +
-						"--cluster-port and --admin-port",
+						"--kafka-port, --cluster-port and --admin-port",
 				}
 			}
 			held = append(held, l)
@@ -212,6 +222,9 @@ func (d *devCluster) start(level, tokenFile string) error {
 		} else {
 			args = append(args, `--join=""`) // overrides a list from the environment
 		}
+		if n.kafka != "" {
+			args = append(args, "--set", fmt.Sprintf("listeners=[{name: kafka, protocol: kafka, addr: %q}]", n.kafka))
+		}
 		if tokenFile != "" {
 			args = append(args, "--join-token-file", tokenFile)
 		}
@@ -273,6 +286,9 @@ func (d *devCluster) greet() {
 	fmt.Fprintf(&b, "\ncluster of %d nodes is ready\n", len(d.nodes))
 	for _, n := range d.nodes {
 		role := "mqtt " + n.mqtt
+		if n.kafka != "" {
+			role += "  kafka " + n.kafka
+		}
 		if n.zone == devWitnessZone {
 			role = "witness"
 		} else if last = n; n.zone != "" {
@@ -284,8 +300,26 @@ func (d *devCluster) greet() {
 	fmt.Fprintf(&b, "\ntry in another terminal:\n")
 	fmt.Fprintf(&b, "  flotilla sub -b mqtt://%s -t 'demo/#' -q 1 -v\n", d.nodes[0].mqtt)
 	fmt.Fprintf(&b, "  flotilla pub -b mqtt://%s -t demo/hello -q 1 -m world\n", last.mqtt)
-	fmt.Fprintf(&b, "  flotilla status -e http://%s\n%s\nCtrl-C stops the cluster and keeps its data\n", d.nodes[0].admin, d.siteDrill())
+	fmt.Fprintf(&b, "  flotilla status -e http://%s\n", d.nodes[0].admin)
+	fmt.Fprintf(&b, "%s%s\nCtrl-C stops the cluster and keeps its data\n", d.kafkaExample(), d.siteDrill())
 	d.print("%s", b.String())
+}
+
+// kafkaExample returns the commands that read a stream with a Kafka client. They name every node, because each
+// advertises only itself, and a client needs another address when its node is killed.
+func (d *devCluster) kafkaExample() string {
+	var brokers []string
+	for _, n := range d.nodes {
+		if n.kafka != "" {
+			brokers = append(brokers, n.kafka)
+		}
+	}
+	if brokers == nil {
+		return ""
+	}
+	return fmt.Sprintf("\nstore messages, and read them with a Kafka client:\n"+
+		"  flotilla stream create demo --filter 'demo/#' --max-age 1d -e http://%s\n  kcat -C -b %s -t demo\n",
+		d.nodes[0].admin, strings.Join(brokers, ","))
 }
 
 func awaitReady(ctx context.Context, n *devNode) bool {
