@@ -59,7 +59,7 @@ type Session struct {
 
 	SN *SNSession `json:"sn,omitempty" doc:"Present if the client last connected with MQTT-SN."`
 
-	KafkaGroup string `json:"kafka_group,omitempty" doc:"Name of the Kafka consumer group whose offsets the session stores. No client connects with its ID. It is connected while the group has members, and its owner is then the group's coordinator."`
+	KafkaGroup string `json:"kafka_group,omitempty" doc:"Name of the Kafka consumer group whose offsets the session stores. No client connects with its ID. It is connected while the group has members or has committed in the last seconds, and its owner is then the group's coordinator."`
 }
 
 // Will is the armed will of a session.

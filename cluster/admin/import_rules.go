@@ -63,8 +63,12 @@ func (r *importRules) session(e *importEntry, s *view.ImportSession) error {
 	if most := r.ad.Cfg.Session.MaxClientIDBytes; s.ClientID == "" || len(s.ClientID) > most || strings.ContainsRune(s.ClientID, 0) {
 		return fmt.Errorf("a client ID must have 1 to %d bytes, and no null character", most)
 	}
-	if router.IsKafkaGroup(s.ClientID) && !r.fromBackup {
-		return fmt.Errorf("client IDs that begin with %s are reserved for Kafka consumer groups", router.KafkaGroupPrefix)
+	maxReaders := uint64(session.MaxStreamReaders)
+	if router.IsKafkaGroup(s.ClientID) {
+		if !r.fromBackup {
+			return fmt.Errorf("client IDs that begin with %s are reserved for Kafka consumer groups", router.KafkaGroupPrefix)
+		}
+		maxReaders = 0 // the limit bounds the work of a connection, and a group has none
 	}
 	c, set := &e.cmd, &r.settings
 	c.Key.ClientID, c.Username, c.ExpiryS, c.RemainingS = s.ClientID, s.Username, s.ExpiryS, s.RemainingS
@@ -102,7 +106,7 @@ func (r *importRules) session(e *importEntry, s *view.ImportSession) error {
 	}
 	return cmp.Or(
 		exceeds("mqtt.max_subscriptions", uint64(set.MaxSubscriptions), uint64(len(c.Subs))),
-		exceeds("the limit for subscriptions to streams", session.MaxStreamReaders, uint64(len(s.Readers))),
+		exceeds("the limit for subscriptions to streams", maxReaders, uint64(len(s.Readers))),
 		exceeds("the size limit for imported filters", maxImportedFilterBytes, uint64(filterBytes)),
 		exceeds("inbox.max_messages", set.InboxMaxMessages, max(s.TotalMessages, uint64(len(e.msgs)))),
 		exceeds("inbox.max_bytes", set.InboxMaxBytes, max(s.TotalBytes, e.usage().InboxBytes)),

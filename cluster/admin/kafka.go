@@ -25,8 +25,8 @@ func checkKafkaGroupChange(c *sessionChange, s *view.Session) error {
 		return view.Refuse(view.CodeConflict, "this session stores the offsets of the Kafka consumer group %q, and receives no "+
 			"messages: choose the streams and offsets in a Kafka client", s.KafkaGroup)
 	case s.Connected:
-		return view.Refuse(view.CodeConflict, "the Kafka consumer group %q has members: stop them before you remove its offsets",
-			s.KafkaGroup)
+		return view.Refuse(view.CodeConflict, "the Kafka consumer group %q is active: stop its members, and repeat this "+
+			"when its session is offline", s.KafkaGroup)
 	}
 	return nil
 }

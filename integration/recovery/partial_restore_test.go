@@ -37,11 +37,11 @@ type shop struct {
 	file string
 }
 
-func startShop(t *testing.T, nodes, shards int) *shop {
+func startShop(t *testing.T, nodes, shards int, flags ...string) *shop {
 	t.Helper()
-	c := harness.Start(t, harness.Options{Nodes: nodes, Flags: []string{
+	c := harness.Start(t, harness.Options{Nodes: nodes, Flags: append([]string{
 		"--set", fmt.Sprint("settings.shards=", shards), "--set", "auth.chain=[{type: builtin}]", "--set", "auth.allow_anonymous=true",
-	}})
+	}, flags...)})
 	api, err := client.New(client.Options{Endpoints: []string{c.Nodes[0].AdminURL()}, Timeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
@@ -173,6 +173,14 @@ func (s *shop) content(tenant string) map[string][]string {
 	shares, err := api.Shares(ctx, "", "", o)
 	s.check(nil, err)
 	for _, q := range shares.Items {
+		if g := q.Group; g != nil {
+			st, _ := api.Stream(ctx, g.Stream) // without it, the group has no positions
+			for i, p := range st.PartitionList[:min(len(st.PartitionList), len(g.Positions))] {
+				if g.Positions[i] == p.NextPosition {
+					g.Positions[i] = 0 // the end jumps in a restore
+				}
+			}
+		}
 		add("queues", q.Name, q.Filter, q.Partitions, q.Declared, q.Group)
 		for _, ref := range []view.QueueRef{{Name: q.Name, Filter: q.Filter}, {Name: q.Name, Filter: q.Filter, Dead: true}} {
 			if ref.Dead && q.Declared == nil {
