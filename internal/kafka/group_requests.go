@@ -110,7 +110,10 @@ func (c *conn) describeGroup(ctx context.Context, name string) kmsg.DescribeGrou
 			r = reply{State: "Dead"}
 		}
 	}
-	g := kmsg.NewDescribeGroupsResponseGroup()
+	var g kmsg.DescribeGroupsResponseGroup
+	if r.Code == 0 {
+		g.AuthorizedOperations = readAndDescribe
+	}
 	g.ErrorCode, g.Group, g.State, g.ProtocolType, g.Protocol = c.met.code(r.err()), name, r.State, r.Type, r.Protocol
 	for _, m := range r.Members {
 		g.Members = append(g.Members, kmsg.DescribeGroupsResponseGroupMember{

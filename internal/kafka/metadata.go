@@ -14,12 +14,17 @@ import (
 // The timestamps of ListOffsets that are not times.
 const latestOffset, earliestOffset = -1, -2
 
+// readAndDescribe is the authorized operations of a topic or a group. kafka-python's admin client always asks for
+// them, and fails on the codec's default, which means that they were not requested.
+const readAndDescribe = 1<<kmsg.ACLOperationRead | 1<<kmsg.ACLOperationDescribe
+
 func (c *conn) metadata(ctx context.Context, req *kmsg.MetadataRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, clusterWait)
 	defer cancel()
 	resp := kmsg.NewPtrMetadataResponse()
 	resp.Brokers = []kmsg.MetadataResponseBroker{{NodeID: brokerID, Host: c.host, Port: c.port}}
 	resp.ControllerID, resp.ClusterID = brokerID, new(c.ClusterID())
+	resp.AuthorizedOperations = 0 // on the cluster
 	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 {
 		all := c.catalog.list(ctx, c.client.Tenant())
 		allowed := make([]bool, len(all))
@@ -57,10 +62,11 @@ func text(s *string) string {
 }
 
 func (c *conn) describeTopic(name string, t *topic, e *kerr.Error) kmsg.MetadataResponseTopic {
-	rt := kmsg.NewMetadataResponseTopic()
+	var rt kmsg.MetadataResponseTopic
 	if rt.Topic, rt.ErrorCode = &name, c.met.code(e); e != nil {
 		return rt
 	}
+	rt.AuthorizedOperations = readAndDescribe
 	brokers := []int32{brokerID}
 	for i := range t.partitions {
 		rt.Partitions = append(rt.Partitions, kmsg.MetadataResponseTopicPartition{
