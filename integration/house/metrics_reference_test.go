@@ -30,7 +30,7 @@ func TestReferenceIsCurrent(t *testing.T) {
 	found := map[string]metric{}
 	for path, text := range readSources(t) {
 		if strings.HasSuffix(path, "_test.go") || strings.HasPrefix(path, "integration/") ||
-			!strings.Contains(string(text), "prometheus.New") {
+			!strings.Contains(string(text), "prometheus.New") && !strings.Contains(string(text), "promauto.With") {
 			continue
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), path, text, parser.SkipObjectResolution)
@@ -95,7 +95,7 @@ func (s metricScope) visit(node ast.Node) bool {
 		case *ast.Ident:
 			s.inline(f.Name, n.Args)
 		case *ast.SelectorExpr:
-			if pkg, ok := f.X.(*ast.Ident); ok && pkg.Name == "prometheus" {
+			if pkg, ok := f.X.(*ast.Ident); ok && (pkg.Name == "prometheus" || pkg.Name == "with") { // with is a promauto.Factory
 				s.constructor(f.Sel.Name, n.Args)
 			}
 		}
