@@ -99,6 +99,9 @@ func (k kafkaGroups) Open(ctx context.Context, key kafka.GroupKey, owner kafka.O
 	if expiry == 0 {
 		return nil, nil, errNoPersistentSessions
 	}
+	if err := k.limits.Quotas.AdmitSession(ctx, kafkaSessionKey(key)); err != nil {
+		return nil, nil, err
+	}
 	at, err := k.Connect(ctx, session.ConnectRequest{
 		Key: kafkaSessionKey(key), Token: rand.Uint64(), ExpiryS: expiry, ReceiveMax: 1, Version: mqtt.V311,
 		Username: owner.User, SameUser: owner.Verified, ConnectedAt: k.Now(),
@@ -148,6 +151,9 @@ func (s *kafkaSession) Store(ctx context.Context, name string, offsets kafka.Off
 	}
 	cmd := command.SetCursor{Ref: s.ref, Filter: router.StreamKey(name), Cursor: session.FormatCursor(offsets.StreamID, positions)}
 	if _, ok := s.subscribed.Load(cmd.Filter); !ok {
+		if !s.gw.limits.Quotas.MaySubscribe(ctx, s.ref.Tenant) {
+			return refusal(command.Full)
+		}
 		granted, err := s.gw.Subscribe(ctx, s.ref, []command.Subscription{{Filter: cmd.Filter, QoS: 1, RetainHandling: 2, Cursor: cmd.Cursor}})
 		if err == nil {
 			err = granted[0].Err()

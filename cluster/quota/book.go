@@ -102,13 +102,21 @@ func (b *Book) Enter(ctx context.Context, id *session.Identity) (session.Seat, e
 		}
 		a.addPlaces(1) // the old connection is about to free its place
 	}
-	if a.reserve(ctx, sessions, 1, a.Limits()[command.QuotaSessions]) == 0 {
-		if exists, _ := b.hasSession(ctx, key); !exists {
-			a.Leave()
-			return nil, a.refuse(command.QuotaSessions)
-		}
+	if err := b.AdmitSession(ctx, key); err != nil {
+		a.Leave()
+		return nil, err
 	}
 	return a, nil
+}
+
+// AdmitSession returns a refusal unless a session exists, or its tenant has room for it.
+func (b *Book) AdmitSession(ctx context.Context, key command.SessionKey) error {
+	if a := b.account(key.Tenant); a.reserve(ctx, sessions, 1, a.Limits()[command.QuotaSessions]) == 0 {
+		if exists, _ := b.hasSession(ctx, key); !exists {
+			return a.refuse(command.QuotaSessions)
+		}
+	}
+	return nil
 }
 
 // Pace holds a publish that comes from no connection to the rates of its tenant, and counts it.
