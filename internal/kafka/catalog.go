@@ -20,6 +20,8 @@ const (
 	// refreshWait is how long a request waits for news of a stream that the node remembers, and lookupWait how long
 	// for another one. The later requests of its connection wait as well.
 	refreshWait, lookupWait = 500 * time.Millisecond, 2 * time.Second
+	// A stream is remembered for freshFor without a lookup, and for retryAfter after a lookup that has failed.
+	freshFor, retryAfter = time.Second, 5 * time.Second
 )
 
 // errRestoring hides a stream until its restore is complete. A consumer of new messages would get the restored ones.
@@ -27,12 +29,13 @@ var errRestoring = errors.New("the stream is being restored")
 
 type topicKey struct{ tenant, name string }
 
-// topic is the part of a stream that never changes.
+// topic is the part of a stream that changes only if the stream is created again.
 type topic struct {
 	topicKey
 	id         uint64
 	filter     string
 	partitions int32
+	expires    time.Time // guarded by catalog.mu
 }
 
 func (t *topic) has(partition int32) bool { return partition >= 0 && partition < t.partitions }
@@ -42,8 +45,8 @@ func (t *topic) ref(partition int32) state.StreamRef {
 	return state.StreamRef{Tenant: t.tenant, Key: p.Key(router.StreamKey(t.name)), ID: t.id}
 }
 
-// catalog remembers streams, so that a fetch needs no lookup, and outlasts an outage of the shard of partition 0. An
-// outdated entry cannot reveal another stream's messages, because every read names the stream's ID.
+// catalog remembers streams, so that most fetches need no lookup, and outlast an outage of the shard of partition 0.
+// An outdated entry cannot reveal another stream's messages, because every read names the stream's ID.
 type catalog struct {
 	streams Streams
 
@@ -54,13 +57,13 @@ type catalog struct {
 // get returns a stream. With refresh, it prefers the cluster's answer to what it remembers.
 func (ca *catalog) get(ctx context.Context, key topicKey, refresh bool) (*topic, error) {
 	ca.mu.Lock()
-	known := ca.known[key]
+	known, wait := ca.known[key], lookupWait
+	if known != nil && (refresh || time.Now().After(known.expires)) {
+		refresh, wait, known.expires = true, refreshWait, time.Now().Add(retryAfter)
+	}
 	ca.mu.Unlock()
-	wait := lookupWait
 	if known != nil && !refresh {
 		return known, nil
-	} else if known != nil {
-		wait = refreshWait
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
@@ -78,7 +81,7 @@ func (ca *catalog) get(ctx context.Context, key topicKey, refresh bool) (*topic,
 }
 
 func (ca *catalog) remember(home *state.StreamView) *topic {
-	t := &topic{topicKey{home.Tenant, home.Name}, home.ID, home.Config.Filter, int32(home.Config.Partitions)}
+	t := &topic{topicKey{home.Tenant, home.Name}, home.ID, home.Config.Filter, int32(home.Config.Partitions), time.Now().Add(freshFor)}
 	ca.mu.Lock()
 	defer ca.mu.Unlock()
 	if len(ca.known) >= maxKnown && ca.known[t.topicKey] == nil {

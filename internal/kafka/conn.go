@@ -33,6 +33,7 @@ type conn struct {
 	host   string // and port: the address of the broker
 	port   int32
 
+	hangUp   func()            // closes the socket, and ends the request in progress
 	client   *session.Consumer // nil until the login
 	sasl     bool              // a SaslHandshake has succeeded
 	readers  map[partitionKey]*reader
@@ -48,8 +49,8 @@ func newConn(s *Server, socket net.Conn, meta session.Meta, host string, port in
 }
 
 func (c *conn) serve(ctx context.Context) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+	ctx, c.hangUp = context.WithCancel(ctx)
+	defer c.hangUp()
 	context.AfterFunc(ctx, func() { _ = c.socket.Close() })
 	var err error
 	defer func() {
@@ -60,7 +61,7 @@ func (c *conn) serve(ctx context.Context) {
 		c.end(err)
 	}()
 	for err == nil {
-		err = c.serveRequest(ctx, cancel)
+		err = c.serveRequest(ctx)
 	}
 }
 
@@ -83,8 +84,8 @@ func (c *conn) end(err error) {
 	}
 }
 
-// serveRequest reads, handles and answers one request. It calls gone if the socket closes meanwhile.
-func (c *conn) serveRequest(ctx context.Context, gone func()) error {
+// serveRequest reads, handles and answers one request.
+func (c *conn) serveRequest(ctx context.Context) error {
 	limit := maxLoginRequest
 	if c.client != nil {
 		limit = maxRequest
@@ -98,7 +99,7 @@ func (c *conn) serveRequest(ctx context.Context, gone func()) error {
 	if h.key == kmsg.ApiVersions || h.key == kmsg.SASLHandshake || h.key == kmsg.SASLAuthenticate {
 		err = c.serveHandshake(&h)
 		if err == nil && c.client != nil {
-			err = <-c.awaitRequest(gone)
+			err = <-c.awaitRequest()
 		}
 		return err
 	}
@@ -110,7 +111,7 @@ func (c *conn) serveRequest(ctx context.Context, gone func()) error {
 	if err != nil {
 		return err
 	}
-	next := c.awaitRequest(gone)
+	next := c.awaitRequest()
 	c.Admission.PaceClient(c.client.Tenant(), 1)
 	if err := c.answer(ctx, &h, req); err != nil {
 		return err
@@ -121,13 +122,13 @@ func (c *conn) serveRequest(ctx context.Context, gone func()) error {
 }
 
 // awaitRequest reports the first byte of the next request, so that a long poll ends when its client has left.
-func (c *conn) awaitRequest(gone func()) <-chan error {
+func (c *conn) awaitRequest() <-chan error {
 	next := make(chan error, 1)
 	_ = c.socket.SetReadDeadline(time.Now().Add(idleTimeout + maxRebalance))
 	go func() {
 		_, err := c.in.Peek(1)
 		if next <- err; err != nil {
-			gone()
+			c.hangUp()
 		}
 	}()
 	return next

@@ -55,6 +55,7 @@ func TestConsumerIsAClientOfTheSessionServer(t *testing.T) {
 			r.t.Errorf("a connection above the limit got %v", err)
 		}
 		c.fetch(fetchAt(1))
+		c.send(fetchAt(1)) // it waits behind the long poll
 		r.sessions.Kick(command.SessionKey{ClientID: clients[0].ClientID}, clients[0].Epoch, mqtt.AdministrativeAction)
 		if time.Sleep(time.Second); r.metric("flotilla_kafka_connections", "") != 0 {
 			r.t.Error("a kick has not ended the long poll")

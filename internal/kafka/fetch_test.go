@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -124,6 +125,16 @@ func TestOffsetOutOfRange(t *testing.T) {
 		}
 		r.publish(0, "d", "e") // what the connection knows of the end is outdated
 		wantRecords(r.t, c.fetch(fetchAt(5))[0], "5=e")
+	})
+}
+
+// The client's Metadata request may have gone to another node.
+func TestFetchNoticesThatAStreamWasCreatedAgain(t *testing.T) {
+	run(t, nil, func(r *rig) {
+		r.server.catalog.remember(&state.StreamView{Name: "s", Config: command.StreamConfig{Filter: "a/#", Partitions: 1}})
+		r.publish(1, "x")
+		time.Sleep(2 * freshFor)
+		wantRecords(r.t, r.dial().fetch(fetchAt(1, 1))[1], "1=x")
 	})
 }
 

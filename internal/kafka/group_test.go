@@ -164,6 +164,17 @@ func TestMemberThatOnlySendsHeartbeatsCannotHoldUpARebalance(t *testing.T) {
 	})
 }
 
+// Java's consumer reads the response only when the application polls.
+func TestNewMemberHasItsSessionTimeoutToSync(t *testing.T) {
+	run(t, nil, func(r *rig) {
+		m := &consumer{client: r.dial()}
+		m.send(m.joinRequest())
+		m.joined()
+		time.Sleep(9 * time.Second)
+		wantCode(r.t, "heartbeat", m.heartbeat(), nil)
+	})
+}
+
 func TestStaticMemberReplacesItself(t *testing.T) {
 	run(t, nil, func(r *rig) {
 		old, restarted := &consumer{client: r.dial(), instance: new("i")}, &consumer{client: r.dial(), instance: new("i")}

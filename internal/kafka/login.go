@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
@@ -104,6 +105,7 @@ func (c *conn) login(h *header, user string, password []byte) error {
 		return errors.Join(violated(closedLogin, "the login failed"), err)
 	}
 	c.client = client
+	context.AfterFunc(client.Context(), c.hangUp)
 	c.met.connections.Inc()
 	return nil
 }

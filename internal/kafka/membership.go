@@ -35,7 +35,7 @@ type member struct {
 	assignment   []byte
 	seen         time.Time
 	joined       bool // the current rebalance
-	// confirmed means that the client has used its ID. Until then it may have missed the ID, and be back under another.
+	// confirmed means that the client has been told its ID. If it leaves before, it comes back under another.
 	confirmed bool
 }
 
@@ -129,7 +129,7 @@ func (g *membership) current(q *call, now time.Time) (*member, *kerr.Error) {
 	if e != nil {
 		return nil, e
 	}
-	if m.confirmed = true; q.Generation != g.generation {
+	if q.Generation != g.generation {
 		return nil, kerr.IllegalGeneration
 	}
 	return m, nil
@@ -219,7 +219,7 @@ func (g *membership) joined(q *call, now time.Time) reply {
 		return reply{Pending: true, Generation: q.Generation}
 	}
 	r := reply{Generation: g.generation, Protocol: g.protocol, Leader: g.leader}
-	if m.id == g.leader {
+	if m.confirmed = true; m.id == g.leader {
 		r.Members = g.list()
 	}
 	return r

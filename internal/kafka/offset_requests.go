@@ -19,7 +19,8 @@ func (c *conn) commitOffsets(ctx context.Context, req *kmsg.OffsetCommitRequest)
 	q := call{Op: opCommit, Member: req.MemberID, Instance: text(req.InstanceID), Generation: req.Generation}
 	failures := map[partitionKey]*kerr.Error{}
 	for _, rt := range req.Topics {
-		t, e := c.open(lookup, rt.Topic, false, kerr.CoordinatorLoadInProgress)
+		// The offsets are stored with the ID of the stream, and no read on this node may have shown that to be outdated.
+		t, e := c.open(lookup, rt.Topic, true, kerr.CoordinatorLoadInProgress)
 		offsets := map[int32]uint64{}
 		for _, p := range rt.Partitions {
 			switch key := (partitionKey{rt.Topic, p.Partition}); {
