@@ -20,6 +20,7 @@ const maxGroupStreams, streamBytes = 256, 1 << 10
 type streamOffsets struct {
 	Offsets
 	version, stored uint64
+	tickets         []uint64 // by partition: the number of the commit that has set the offset
 }
 
 // commit stores offsets. The commits that arrive during one write share the next.
@@ -59,7 +60,7 @@ func (co *Coordinator) commit(ctx context.Context, g *group, q *call) *kerr.Erro
 func (co *Coordinator) accept(g *group, q *call) (map[string]uint64, *kerr.Error) {
 	co.mu.Lock()
 	defer co.mu.Unlock()
-	if g.closed {
+	if g.closed || q.Ticket.Series != g.ticket.Series {
 		return nil, kerr.NotCoordinator
 	}
 	if e := g.mayCommit(q, time.Now()); e != nil {
@@ -82,8 +83,11 @@ func (co *Coordinator) accept(g *group, q *call) (map[string]uint64, *kerr.Error
 		// The offsets of a deleted stream stay valid in its successor, where they lead to the first message.
 		s, next := g.offsets[c.Stream], Offsets{c.StreamID, make([]uint64, c.Partitions)}
 		copy(next.Partitions, s.Partitions)
+		s.tickets = append(s.tickets, make([]uint64, max(0, len(next.Partitions)-len(s.tickets)))...)
 		for i, offset := range c.Offsets {
-			next.Partitions[i] = offset
+			if q.Ticket.Number >= s.tickets[i] {
+				next.Partitions[i], s.tickets[i] = offset, q.Ticket.Number
+			}
 		}
 		s.Offsets, s.version = next, s.version+1
 		versions[c.Stream] = s.version

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -55,6 +56,7 @@ type group struct {
 	usedAt  time.Time
 
 	offsets map[string]*streamOffsets
+	ticket  ticket        // the last one that was issued
 	storing chan struct{} // a lock for session.Store, whose waiters can give up
 
 	// counted is what the metrics and the accounts include.
@@ -93,6 +95,8 @@ func (co *Coordinator) answer(ctx context.Context, q *call) reply {
 		return refuse(e)
 	case g == nil && q.Op == opDescribe:
 		return reply{}
+	case g == nil && q.Op == opCommit: // the group was closed after the ticket
+		return refuse(kerr.NotCoordinator)
 	case g == nil:
 		return refuse(kerr.UnknownMemberID)
 	case q.Op == opCommit:
@@ -147,6 +151,9 @@ func (co *Coordinator) step(g *group, q *call) (r reply, changed <-chan struct{}
 		co.countLocked(g)
 	case opDescribe:
 		r = g.describe()
+	case opTicket:
+		g.ticket.Number++
+		r.Ticket = g.ticket
 	default:
 		r = refuse(kerr.InvalidRequest)
 	}
@@ -183,7 +190,7 @@ func (co *Coordinator) findOrOpen(q *call) (*group, *kerr.Error) {
 	co.mu.Lock()
 	defer co.mu.Unlock()
 	g := co.groups[q.Group]
-	if opens := q.Op == opJoin && q.Join.New || q.Op == opCommit && q.Generation < 0; !opens {
+	if opens := q.Op == opJoin && q.Join.New || q.Op == opTicket && q.Generation < 0; !opens {
 		return g, nil
 	}
 	if g == nil {
@@ -219,7 +226,7 @@ func (co *Coordinator) open(g *group) {
 		co.closeLocked(g)
 		return
 	}
-	g.usedAt, g.offsets = time.Now(), map[string]*streamOffsets{}
+	g.usedAt, g.offsets, g.ticket.Series = time.Now(), map[string]*streamOffsets{}, rand.Uint64()
 	for stream, offsets := range stored {
 		g.offsets[stream] = &streamOffsets{Offsets: offsets}
 	}

@@ -24,6 +24,7 @@ const (
 	opHeartbeat operation = "heartbeat"
 	opLeave     operation = "leave"
 	opDescribe  operation = "describe"
+	opTicket    operation = "ticket"
 	opCommit    operation = "commit"
 )
 
@@ -38,6 +39,14 @@ type call struct {
 	Join             *joining          `json:",omitempty"`
 	Assignments      map[string][]byte `json:",omitempty"`
 	Commits          []commit          `json:",omitempty"`
+	Ticket           ticket            `json:",omitzero"`
+}
+
+// ticket is a commit's place in the order of a group's commits. The sender gets it while the client waits, so a commit
+// that the network delays cannot undo one that the client has sent after giving up on it.
+type ticket struct {
+	Series uint64 // random for each time that a coordinator opens the group
+	Number uint64
 }
 
 // joining describes a member.
@@ -70,6 +79,7 @@ type reply struct {
 	State, Type, Protocol, Leader string       `json:",omitempty"`
 	Members                       []memberInfo `json:",omitempty"`
 	Assignment                    []byte       `json:",omitempty"`
+	Ticket                        ticket       `json:",omitzero"`
 }
 
 type memberInfo struct {

@@ -63,7 +63,10 @@ func (c *conn) sendCommit(ctx context.Context, group string, q call) *kerr.Error
 		return kerr.CoordinatorLoadInProgress
 	}
 	defer c.Admission.Release(&ticket)
-	r := c.ask(ctx, group, q)
+	r := c.ask(ctx, group, call{Op: opTicket, Generation: q.Generation})
+	if q.Ticket = r.Ticket; r.Code == 0 {
+		r = c.ask(ctx, group, q)
+	}
 	return r.err()
 }
 
