@@ -47,10 +47,10 @@ conda_tool() {
   fi
 }
 
-# install_python makes bin/tools/python an environment with the library of the Python examples, ruff and mypy. Debian's
-# Paho is too old for the examples.
+# install_python makes bin/tools/python an environment with the library of the Python examples, a recent kafka-python,
+# ruff and mypy. Debian's Paho is too old for the examples.
 install_python() {
-  local packages=($(<examples/python/requirements.txt) ruff==0.16.9 mypy==2.3.0) dir=$PWD/bin/tools/python
+  local packages=($(<examples/python/requirements.txt) kafka-python==2.3.0 ruff==0.16.9 mypy==2.3.0) dir=$PWD/bin/tools/python
   [ "$(cat "$dir/installed" 2>/dev/null)" != "${packages[*]}" ] || return 0
   echo "installing ${packages[*]}" >&2
   rm -rf "$dir"
