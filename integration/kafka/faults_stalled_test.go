@@ -2,8 +2,11 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
+	"os"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -26,7 +29,7 @@ func TestStalledConsumers(t *testing.T) {
 	harness.Long(t)
 	stall := time.Duration(harness.Sized(t, "FLOTILLA_STALL_SECONDS", 3, 60)) * time.Second
 	// Each stream is larger than a socket's buffers. The largest payloads are stored in parts.
-	for _, load := range []struct{ size, messages int }{{256, 40_000}, {400 << 10, 64}, {4 << 20, 16}} {
+	for _, load := range []struct{ size, messages int }{{256, 40_000}, {500 << 10, 64}, {4 << 20, 16}} {
 		t.Run(fmt.Sprint(load.size, " bytes"), func(t *testing.T) {
 			cl, addr := startLoaded(t, harness.Options{ // with the limits that a node derives from a container's
 				Env: []string{fmt.Sprint("GOMEMLIMIT=", stalledMemory/10*9)},
@@ -56,12 +59,13 @@ func TestStalledConsumers(t *testing.T) {
 				t.Fatal(err)
 			}
 			_, peak := n.Memory()
-			t.Logf("peak RSS %d MiB (%d before the consumers), %.0f MiB of delivery memory, %v consumers connected and %v closed",
-				peak>>20, before>>20, m.Sum("flotilla_delivery_memory_bytes")/(1<<20),
+			files := mappedFiles(t, n)
+			t.Logf("peak RSS %d MiB (%d before the consumers), including %d of mapped files", peak>>20, before>>20, files>>20)
+			t.Logf("%.0f MiB of delivery memory, %v consumers connected and %v closed", m.Sum("flotilla_delivery_memory_bytes")/(1<<20),
 				m.Sum("flotilla_kafka_connections"), m.Sum("flotilla_kafka_closed_total"))
 			t.Logf("MQTT connect, subscribe, publish and receive: %v; load %.1f", trips, harness.Load())
-			if peak > stalledMemory {
-				t.Errorf("the peak RSS is %d MiB, want at most %d", peak>>20, stalledMemory>>20)
+			if peak-files > stalledMemory {
+				t.Errorf("the peak RSS without files is %d MiB, want at most %d", (peak-files)>>20, stalledMemory>>20)
 			}
 			if harness.FullScenario() {
 				began := time.Now()
@@ -72,6 +76,17 @@ func TestStalledConsumers(t *testing.T) {
 			replayOverKafka(t, addr, load.messages)
 		})
 	}
+}
+
+// mappedFiles returns the part of a node's RSS that the kernel can take back. Most of it is the binary.
+func mappedFiles(t *testing.T, n *harness.Node) int64 {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.Pid()))
+	_, value, _ := strings.Cut(string(status), "RssFile:")
+	var kib int64
+	if _, missing := fmt.Sscan(value, &kib); missing != nil {
+		t.Fatalf("read the node's RssFile: %v", errors.Join(err, missing))
+	}
+	return kib << 10
 }
 
 // fetchWithoutReading requests the whole stream ten times a second, and reconnects if the node closes the connection.

@@ -19,7 +19,8 @@ const (
 	maxResponse = 1 << 20
 	// maxFetchWait limits a long poll.
 	maxFetchWait = 30 * time.Second
-	// parallelReads is the number of partitions that one fetch reads at a time. Each may exceed its share by a message.
+	// parallelReads is the number of partitions that a fetch of maxResponse reads at a time. A smaller one reads fewer,
+	// because each read may exceed its share by a message, which the delivery memory does not count.
 	parallelReads = 4
 )
 
@@ -176,7 +177,7 @@ func (f *fetch) readAll(poll context.Context, due []*part) {
 		}
 		first.needs, due = 0, due[:1]
 	}
-	for batch := range slices.Chunk(due, parallelReads) {
+	for batch := range slices.Chunk(due, max(1, parallelReads*f.limit/maxResponse)) {
 		f.Admission.PaceClient(f.client.Tenant(), len(due))
 		pages, errs := make([]state.StreamPage, len(batch)), make([]error, len(batch))
 		share := (f.limit - f.size) / len(batch)
