@@ -40,10 +40,15 @@ func ParseStreamPositions(offset string) (StreamPositions, error) {
 	return positions, nil
 }
 
-// Resolve returns the offset at which to start in each partition of a stream. ends has the offset that the next message
-// of each partition will get, and numberings may be nil. Nothing is skipped without notice: a partition that is not named
-// starts at position 1, and a position beyond the end is an error, which wraps ErrStreamPosition.
-func (p StreamPositions) Resolve(ends []uint64, numberings ...StreamNumbering) ([]uint64, error) {
+// Resolve is ResolveNumbered for a stream whose positions have never jumped.
+func (p StreamPositions) Resolve(ends []uint64) ([]uint64, error) {
+	return p.ResolveNumbered(ends, nil)
+}
+
+// ResolveNumbered returns the offset at which to start in each partition of a stream. ends has the offset that the next
+// message of each partition will get, and numberings may be nil. Nothing is skipped without notice: a partition that is not
+// named starts at position 1, and a position beyond the end is an error, which wraps ErrStreamPosition.
+func (p StreamPositions) ResolveNumbered(ends []uint64, numberings []StreamNumbering) ([]uint64, error) {
 	for i := len(ends); i < MaxPartitions; i++ {
 		if p[i] != 0 {
 			return nil, fmt.Errorf("%w: there is no partition %d, the last one is %d", ErrStreamPosition, i, len(ends)-1)

@@ -96,7 +96,7 @@ func startPlaces(at *StreamCursor, exact router.StreamPositions) ([]streamPlace,
 	if exact == nil {
 		return places, nil
 	}
-	starts, err := exact.Resolve(ends, at.Numberings...)
+	starts, err := exact.ResolveNumbered(ends, at.Numberings)
 	for i, offset := range starts {
 		places[i].Offset = offset
 	}

@@ -125,7 +125,7 @@ func (ad *Admin) startOffsets(ctx context.Context, parts []state.StreamView, off
 	case err != nil:
 		return nil, since, view.Refuse(view.CodeInvalid, "%v", err)
 	case exact != nil:
-		if firsts, err = exact.Resolve(ends, numberings...); err != nil {
+		if firsts, err = exact.ResolveNumbered(ends, numberings); err != nil {
 			return nil, since, view.Refuse(view.CodeInvalid, "%v", err)
 		}
 		return firsts, since, nil
