@@ -180,7 +180,9 @@ func (s *kafkaSession) Store(ctx context.Context, name string, offsets kafka.Off
 // kick for a deleted session does not arrive, the next Store finds out.
 func (s *kafkaSession) Lost() bool {
 	_, open := s.gw.kafkaOpen.Load(s.ref)
-	return !open || s.gw.Incarnation.Load() != s.incarnation
+	tenant := s.gw.groups.View().Roster.Tenant(s.ref.Tenant)
+	barred := tenant == nil || tenant.State == command.TenantRemoved || tenant.State == command.TenantSuspended
+	return !open || barred || s.gw.Incarnation.Load() != s.incarnation
 }
 
 // Close implements kafka.GroupSession.
@@ -266,14 +268,14 @@ func (gw *Gateway) answerKafkaGroups(ctx context.Context, d *wire.Dec) ([]byte, 
 	if err != nil {
 		return nil, err
 	}
+	if req.Name != "" {
+		return json.Marshal(rep.State.CursorsOf(kafkaSessionKey(req.GroupKey)))
+	}
 	var found []state.StoredCursor
-	wanted, seen := kafkaSessionKey(req.GroupKey), map[string]bool{}
+	seen := map[string]bool{}
 	for _, c := range rep.State.StoredCursors() {
-		switch {
-		case req.Name != "" && c.SessionKey == wanted:
-			found = append(found, c)
-		case req.Name != "" || c.Tenant != req.Tenant || !router.IsKafkaGroup(c.ClientID) || seen[c.ClientID]:
-		case !req.Owner.Verified || c.Username == req.Owner.User:
+		owned := c.Tenant == req.Tenant && (!req.Owner.Verified || c.Username == req.Owner.User)
+		if owned && router.IsKafkaGroup(c.ClientID) && !seen[c.ClientID] {
 			found, seen[c.ClientID] = append(found, state.StoredCursor{SessionKey: c.SessionKey}), true
 		}
 	}

@@ -317,9 +317,9 @@ func owners() map[string][]string {
 		"go.mongodb.org/mongo-driver":        {"cmd/flotilla-connect/internal/mongodb"},
 		"golang.org/x/oauth2":                {"cmd/flotilla-connect/internal/oauth"},
 		"github.com/twmb/franz-go":           {"cmd/flotilla-connect/kafka"},
-		"github.com/twmb/franz-go/pkg/kfake": nil,
 		"github.com/twmb/franz-go/pkg/kerr":  {"cmd/flotilla-connect/kafka", "internal/kafka"},
 		"github.com/twmb/franz-go/pkg/kmsg":  {"cmd/flotilla-connect/kafka", "internal/kafka"},
+		"github.com/twmb/franz-go/pkg/kfake": nil,
 	}
 }
 

@@ -22,6 +22,7 @@ const (
 	refreshWait, lookupWait = 500 * time.Millisecond, 2 * time.Second
 	// A stream is remembered for freshFor without a lookup, and for retryAfter after a lookup that has failed.
 	freshFor, retryAfter = time.Second, 5 * time.Second
+	denialInterval       = 10 * time.Second
 )
 
 // errRestoring hides a stream until its restore is complete. A consumer of new messages would get the restored ones.
@@ -152,10 +153,18 @@ func (c *conn) authorize(ctx context.Context, name, filter string, unavailable *
 	case err != nil:
 		return unavailable
 	case !allowed:
-		c.client.Denied(name)
+		c.reportDenied(name)
 		return kerr.TopicAuthorizationFailed
 	}
 	return nil
+}
+
+// reportDenied reports one denial per denialInterval, because some clients repeat a denied request ten times a second.
+func (c *conn) reportDenied(stream string) {
+	now, last := time.Now(), c.deniedAt.Load()
+	if (last == nil || now.Sub(*last) >= denialInterval) && c.deniedAt.CompareAndSwap(last, &now) {
+		c.client.Denied(stream)
+	}
 }
 
 // partitionError translates the error of a read.

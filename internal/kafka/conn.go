@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -37,8 +38,9 @@ type conn struct {
 	client   *session.Consumer // nil until the login
 	sasl     bool              // a SaslHandshake has succeeded
 	readers  map[partitionKey]*reader
-	changed  chan struct{} // a reader has something to look at
-	sequence uint64        // counts the pages that were sent
+	changed  chan struct{}             // a reader has something to look at
+	deniedAt atomic.Pointer[time.Time] // of the last report
+	sequence uint64                    // counts the pages that were sent
 }
 
 func newConn(s *Server, socket net.Conn, meta session.Meta, host string, port int32) *conn {
@@ -97,7 +99,9 @@ func (c *conn) serveRequest(ctx context.Context) error {
 	}
 	c.met.requests.WithLabelValues(h.key.Name()).Inc()
 	if h.key == kmsg.ApiVersions || h.key == kmsg.SASLHandshake || h.key == kmsg.SASLAuthenticate {
-		err = c.serveHandshake(&h)
+		if err = c.serveHandshake(&h); err == nil && c.client == nil && !c.sasl {
+			err = c.loginIfIdle(&h)
+		}
 		if err == nil && c.client != nil {
 			err = <-c.awaitRequest()
 		}
@@ -203,7 +207,9 @@ func (c *conn) write(b []byte) (err error) {
 		_, err = c.socket.Write(b)
 		return err
 	}
-	c.client.Hold(len(b))
+	if !c.client.Grow(noWait(), len(b)) { // a wait would keep the bytes outside the budget
+		return violated(closedTooLarge, "the node has no memory for a response of %d bytes", len(b))
+	}
 	_, err = c.client.Write(b)
 	c.client.Hold(0)
 	return err

@@ -81,6 +81,18 @@ func TestNewerApiVersionsRequestIsToldWhatToUse(t *testing.T) {
 	})
 }
 
+func TestClientWithoutSASLMayIdleAfterApiVersions(t *testing.T) {
+	run(t, nil, func(r *rig) {
+		c := r.dial()
+		do[*kmsg.ApiVersionsResponse](c, &kmsg.ApiVersionsRequest{})
+		time.Sleep(time.Minute)
+		c.wantOffsets(-1, -1)
+		if time.Sleep(idleTimeout); !c.closed() {
+			r.t.Error("an idle connection stays open")
+		}
+	})
+}
+
 func produce(size int) *kmsg.ProduceRequest {
 	return &kmsg.ProduceRequest{Version: 8, Acks: -1, Topics: []kmsg.ProduceRequestTopic{
 		{Topic: "s", Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: 1, Records: make([]byte, size)}, {Partition: 0}}},

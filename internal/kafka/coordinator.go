@@ -21,9 +21,9 @@ const (
 	sweepInterval = 250 * time.Millisecond
 	// lingerTime is how long a group without members keeps its session open, for consumers that only commit.
 	lingerTime = 10 * time.Second
-	// maxNodeBytes limits the groups that one node coordinates, and maxUserBytes those of one user among them.
+	// maxNodeBytes limits the groups that one node coordinates, and maxAccountBytes those of one account among them.
 	// groupBytes is what a group counts beside its members and its offsets.
-	maxNodeBytes, maxUserBytes, groupBytes = 32 << 20, 8 << 20, 2 << 10
+	maxNodeBytes, maxAccountBytes, groupBytes = 32 << 20, 8 << 20, 2 << 10
 )
 
 // Coordinator has the members of the groups that this node coordinates. Every gateway has one, also without a Kafka
@@ -42,7 +42,15 @@ type Coordinator struct {
 	sweeping bool
 }
 
+// account is a tenant, or a user of the default tenant. A tenant's administrator can create any number of users.
 type account struct{ tenant, user string }
+
+func (g *group) account() account {
+	if g.key.Tenant != "" {
+		return account{tenant: g.key.Tenant}
+	}
+	return account{user: g.owner.User}
+}
 
 type group struct {
 	membership
@@ -191,12 +199,17 @@ func (co *Coordinator) findOrOpen(q *call) (*group, *kerr.Error) {
 	defer co.mu.Unlock()
 	g := co.groups[q.Group]
 	if opens := q.Op == opJoin && q.Join.New || q.Op == opTicket && q.Generation < 0; !opens {
+		if g == nil || g.session == nil { // it has no members, and Java does not retry a SyncGroup while a group loads
+			return nil, nil
+		}
 		return g, nil
 	}
 	if g == nil {
 		g = &group{membership: newMembership(), key: q.Group, owner: q.Owner, opened: make(chan struct{}), storing: make(chan struct{}, 1)}
-		if co.roomLocked(g) < groupBytes {
+		if full := co.roomLocked(g) < groupBytes; full && q.Op == opJoin {
 			return nil, kerr.GroupMaxSizeReached
+		} else if full {
+			return nil, kerr.CoordinatorLoadInProgress
 		}
 		co.groups[g.key] = g
 		co.met.groups.Inc()
@@ -235,7 +248,7 @@ func (co *Coordinator) open(g *group) {
 
 // roomLocked returns how many bytes a group may grow.
 func (co *Coordinator) roomLocked(g *group) int {
-	return min(maxNodeBytes-co.total, maxUserBytes-co.used[account{g.key.Tenant, g.owner.User}])
+	return min(maxNodeBytes-co.total, maxAccountBytes-co.used[g.account()])
 }
 
 // countLocked brings the accounts and the metrics up to date with a group.
@@ -244,7 +257,7 @@ func (co *Coordinator) countLocked(g *group) {
 	if g.closed {
 		bytes, members = 0, 0
 	}
-	a := account{g.key.Tenant, g.owner.User}
+	a := g.account()
 	co.total += bytes - g.counted.bytes
 	if co.used[a] += bytes - g.counted.bytes; co.used[a] == 0 {
 		delete(co.used, a)

@@ -255,7 +255,7 @@ func (f *fetch) fit(p *part, page *state.StreamPage) (n, size, inMemory int) {
 		}
 		if !f.client.MayReceive(m.Topic) {
 			if n == 0 && p.messages == 0 {
-				f.client.Denied(p.name)
+				f.reportDenied(p.name)
 				f.fail(p, kerr.TopicAuthorizationFailed)
 			}
 			break

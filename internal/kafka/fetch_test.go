@@ -112,6 +112,17 @@ func TestOffsetsCrossAJump(t *testing.T) {
 	})
 }
 
+func TestOffsetsOfADeletedStreamAreWithinItsSuccessor(t *testing.T) {
+	run(t, nil, func(r *rig) {
+		r.change(0, func(p *fakePartition) { p.numbering = p.numbering.Jump(1, 1<<40) })
+		r.publish(0, "a")
+		c := r.dial()
+		if wantRecords(r.t, c.fetch(fetchAt(2))[0], "1099511627776=a"); c.listOffset(earliestOffset).Offset > 2 {
+			r.t.Error("a client that checks the range would skip to the end")
+		}
+	})
+}
+
 func TestOffsetOutOfRange(t *testing.T) {
 	run(t, nil, func(r *rig) {
 		c := r.dial()
@@ -204,6 +215,9 @@ func TestRevokedPermissionWithholdsALongPoll(t *testing.T) {
 		wantCode(r.t, "a denied name", do[*kmsg.MetadataResponse](c, unknown).Topics[0].ErrorCode, kerr.TopicAuthorizationFailed)
 		if got := do[*kmsg.MetadataResponse](c, &kmsg.MetadataRequest{Version: 8}).Topics; len(got) != 0 {
 			r.t.Errorf("a client without permission sees %+v", got)
+		}
+		if got := r.sessions.Clients("", "", 1)[0].Traffic.Denied; got != 1 {
+			r.t.Errorf("three denied requests were reported %d times", got)
 		}
 		r.denied.Store(false)
 		wantCode(r.t, "an allowed name", do[*kmsg.MetadataResponse](c, unknown).Topics[0].ErrorCode, kerr.UnknownTopicOrPartition)

@@ -11,8 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// consumerProtocol is the protocol type of consumer groups.
-const consumerProtocol = "consumer"
+const (
+	// consumerProtocol is the protocol type of consumer groups.
+	consumerProtocol = "consumer"
+	// describeCopies is how often the description of a group is in memory: as the coordinator's reply, and encoded.
+	describeCopies = 2
+)
 
 // findCoordinator names the one broker, whose nodes forward to the real coordinator.
 func (c *conn) findCoordinator(req *kmsg.FindCoordinatorRequest) kmsg.Response {
@@ -90,17 +94,26 @@ func (c *conn) describeGroups(ctx context.Context, req *kmsg.DescribeGroupsReque
 	ctx, cancel := context.WithTimeout(ctx, clusterWait)
 	defer cancel()
 	resp, seen := kmsg.NewPtrDescribeGroupsResponse(), map[string]bool{}
+	size := 0
 	for _, name := range req.Groups {
-		if !seen[name] { // a repeated name would multiply the size of the response
-			seen[name] = true
-			resp.Groups = append(resp.Groups, c.describeGroup(ctx, name))
+		if seen[name] {
+			continue
 		}
+		seen[name] = true
+		r := refuse(kerr.CoordinatorLoadInProgress)
+		if c.client.Grow(noWait(), describeCopies*(size+maxGroupBytes)) {
+			r = c.ask(ctx, name, call{Op: opDescribe})
+		}
+		for _, m := range r.Members {
+			size += memberBytes + len(m.Instance) + len(m.Metadata) + len(m.Assignment)
+		}
+		resp.Groups = append(resp.Groups, c.describeGroup(ctx, name, r))
 	}
 	return resp
 }
 
-func (c *conn) describeGroup(ctx context.Context, name string) kmsg.DescribeGroupsResponseGroup {
-	r := c.ask(ctx, name, call{Op: opDescribe})
+// describeGroup completes the coordinator's reply, which knows only a group with members.
+func (c *conn) describeGroup(ctx context.Context, name string, r reply) kmsg.DescribeGroupsResponseGroup {
 	if r.Code == 0 && len(r.Members) == 0 {
 		if offsets, e := c.committed(ctx, name); e != nil {
 			r = refuse(e)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/flotilla-mqtt/flotilla/session"
 )
 
 // consumer is a member of the group "g".
@@ -235,11 +237,46 @@ func TestOneUserCannotTakeTheMemoryOfAllGroups(t *testing.T) {
 		ann := &consumer{client: r.login("ann")}
 		req, code := ann.joinRequest(), int16(0)
 		req.Protocols[0].Metadata = make([]byte, 200<<10)
-		for i := 0; code == 0 && i <= maxUserBytes/(200<<10); i++ {
+		for i := 0; code == 0 && i <= maxAccountBytes/(200<<10); i++ {
 			req.Group = fmt.Sprint(i)
 			code = do[*kmsg.JoinGroupResponse](ann.client, req).ErrorCode
 		}
 		wantCode(r.t, "join", code, kerr.GroupMaxSizeReached)
 		rebalance(&consumer{client: r.login("bob")})
+	})
+}
+
+func TestUsersOfATenantShareOneAccount(t *testing.T) {
+	run(t, withPasswords, func(r *rig) {
+		for i, code := 0, int16(0); code == 0; i++ {
+			m := &consumer{client: r.login(fmt.Sprint("acme:", i))}
+			req := m.joinRequest()
+			req.Group, req.Protocols[0].Metadata = fmt.Sprint(i), make([]byte, 250<<10)
+			code = do[*kmsg.JoinGroupResponse](m.client, req).ErrorCode
+		}
+		if r.co.total > maxAccountBytes {
+			r.t.Errorf("one tenant has %d bytes", r.co.total)
+		}
+	})
+}
+
+func TestUnreadDescriptionsStayWithinTheDeliveryMemory(t *testing.T) {
+	const budget = 16 << 20
+	run(t, func(cfg *session.Config) { cfg.DeliveryBytes = budget }, func(r *rig) {
+		m, describe := &consumer{client: r.login("ann")}, &kmsg.DescribeGroupsRequest{}
+		for i := range 10 {
+			req := m.joinRequest()
+			req.Group, req.Protocols[0].Metadata = fmt.Sprint(i), make([]byte, 200<<10)
+			joined := do[*kmsg.JoinGroupResponse](m.client, req)
+			do[*kmsg.SyncGroupResponse](m.client, &kmsg.SyncGroupRequest{Group: req.Group, MemberID: joined.MemberID, Generation: 1})
+			describe.Groups = append(describe.Groups, req.Group)
+		}
+		for range 30 {
+			r.dial().send(describe)
+			synctest.Wait()
+		}
+		if held := r.metric("flotilla_delivery_memory_bytes", ""); held == 0 || held > budget {
+			r.t.Errorf("unread responses hold %v bytes", held)
+		}
 	})
 }

@@ -7,7 +7,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"os"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -98,8 +100,18 @@ func (c *conn) loginWithoutSASL(h *header) error {
 	return c.login(h, "", nil)
 }
 
+// loginIfIdle waits for the next request. A client without SASL considers itself connected after ApiVersions, and may
+// stay silent beyond the time for a login.
+func (c *conn) loginIfIdle(h *header) error {
+	if _, err := c.in.Peek(1); !errors.Is(err, os.ErrDeadlineExceeded) {
+		return err
+	}
+	return c.login(h, "", nil)
+}
+
 func (c *conn) login(h *header, user string, password []byte) error {
 	login := session.ConsumerLogin{ClientID: "kafka-" + uniqueID(h.clientID), Username: user, Password: password}
+	c.meta.AcceptedAt = time.Now() // the socket's deadline has limited the time so far
 	client, err := c.Sessions.OpenConsumer(c.socket, c.meta, login)
 	if err != nil {
 		return errors.Join(violated(closedLogin, "the login failed"), err)

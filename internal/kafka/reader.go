@@ -37,16 +37,17 @@ func boundsOf(v *state.StreamView) bounds {
 	return bounds{v.End.Timeline, v.First.Offset, v.End.Offset, v.Numbering}
 }
 
-// latest follows the last message directly, even if the next one will be after a jump. Clients see that they have read
-// everything only by reaching this number.
-func (b *bounds) latest() uint64 {
-	if b.end <= 1 {
-		return b.numbering.Position(b.end)
+// before returns the lowest position that leads to an offset, which precedes a jump. A client sees that it has read
+// everything only by reaching latest, and Sarama discards a committed offset that is below earliest.
+func (b *bounds) before(offset uint64) uint64 {
+	if offset <= 1 {
+		return 1
 	}
-	return b.numbering.Position(b.end-1) + 1
+	return b.numbering.Position(offset-1) + 1
 }
 
-func (b *bounds) earliest() uint64 { return min(b.numbering.Position(b.first), b.latest()) }
+func (b *bounds) earliest() uint64 { return b.before(b.first) }
+func (b *bounds) latest() uint64   { return b.before(b.end) }
 
 type partitionKey struct {
 	topic     string

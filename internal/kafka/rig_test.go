@@ -111,6 +111,9 @@ func (r *rig) Authenticate(_ context.Context, c *session.Credentials) (session.P
 	if string(c.Password) != "pw" {
 		return session.Principal{}, session.ErrBadCredentials
 	}
+	if tenant, user, ok := strings.Cut(c.Username, ":"); ok {
+		return session.Principal{Tenant: tenant, Username: user}, nil
+	}
 	return session.Principal{Username: c.Username}, nil
 }
 

@@ -34,6 +34,20 @@ func (s *Shard) StoredCursors() (list []StoredCursor) {
 	return list
 }
 
+// CursorsOf is StoredCursors for one session.
+func (s *Shard) CursorsOf(key command.SessionKey) (list []StoredCursor) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if ss := s.find(key); ss != nil && ss.durable {
+		for _, u := range ss.subs {
+			if cursor := u.cursor(); cursor != "" {
+				list = append(list, StoredCursor{ss.key, u.filter, cursor, ss.owner != nil, ss.username})
+			}
+		}
+	}
+	return list
+}
+
 // AnyTimeline marks the cursor of a Kafka consumer group. Its offset is a position, which is valid in every timeline.
 const AnyTimeline = 1<<32 - 1
 
