@@ -158,7 +158,7 @@ func (a *accessChange) examineUser(ctx context.Context, name string) {
 	for i := range sessions {
 		s := &sessions[i]
 		e := examined{s, compare(a.before.of(s, u.Groups), a.after.of(s, groups), a.listeners[s.ClientID]), l}
-		if a.sessions[s.ClientID] = e; e.lose(ctx, acl.Publish) {
+		if a.sessions[s.ClientID] = e; e.lose(ctx, acl.Publish) && !router.IsKafkaGroup(s.ClientID) {
 			l.publishers.include(s.ClientID)
 		}
 		if e.gain(ctx) {
@@ -223,6 +223,9 @@ func (a *accessChange) examineSubscription(ctx context.Context, e examined, writ
 	}
 	if loss == nil {
 		return
+	}
+	if router.IsKafkaGroup(e.ClientID) { // its members are refused, but its offsets stay
+		loss = &l.narrowed
 	}
 	if loss.include(e.ClientID + ": " + written); loss == &l.removed && strings.HasPrefix(filter, sharePrefix) {
 		a.leaving[member{e.ClientID, filter}] = l.by

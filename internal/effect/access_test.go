@@ -82,3 +82,14 @@ func TestGainsCoverReservedTopics(t *testing.T) {
 		}
 	}
 }
+
+func TestDeniedKafkaGroupKeepsItsOffsets(t *testing.T) {
+	s, l := &sessionInfo{ClientID: "$kafka/g", Username: "u"}, &losses{queues: map[member]uint64{}, by: &change{}}
+	before := permissionsOf(t, `{allow: all, topics: ["$stream/s", "#"]}`)
+	e := examined{s, compare(before.of(s, nil), permissionsOf(t, "").of(s, nil), ""), l}
+	(&accessChange{tenant: &tenant{}}).examineSubscription(t.Context(), e, "$stream/s")
+	l.report()
+	if got := fmt.Sprint(l.by.effects); strings.Contains(got, "removed") || !strings.Contains(got, "receive fewer topics") {
+		t.Errorf("got %v", got)
+	}
+}
