@@ -36,6 +36,7 @@ type topic struct {
 	id         uint64
 	filter     string
 	partitions int32
+	seen       time.Time // when the cluster described it
 	expires    time.Time // guarded by catalog.mu
 }
 
@@ -82,7 +83,8 @@ func (ca *catalog) get(ctx context.Context, key topicKey, refresh bool) (*topic,
 }
 
 func (ca *catalog) remember(home *state.StreamView) *topic {
-	t := &topic{topicKey{home.Tenant, home.Name}, home.ID, home.Config.Filter, int32(home.Config.Partitions), time.Now().Add(freshFor)}
+	now := time.Now()
+	t := &topic{topicKey{home.Tenant, home.Name}, home.ID, home.Config.Filter, int32(home.Config.Partitions), now, now.Add(freshFor)}
 	ca.mu.Lock()
 	defer ca.mu.Unlock()
 	if len(ca.known) >= maxKnown && ca.known[t.topicKey] == nil {

@@ -68,8 +68,10 @@ func (co *Coordinator) accept(g *group, q *call) (map[string]uint64, *kerr.Error
 	}
 	added := 0
 	for _, c := range q.Commits {
-		if g.offsets[c.Stream] == nil {
+		if s := g.offsets[c.Stream]; s == nil {
 			added++
+		} else if c.Unconfirmed && c.StreamID != s.StreamID { // it could drop the offsets of a successor's partitions
+			return nil, kerr.CoordinatorLoadInProgress
 		}
 	}
 	if added > 0 && (len(g.offsets)+added > maxGroupStreams || added*streamBytes > co.roomLocked(g)) {

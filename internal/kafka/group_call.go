@@ -68,6 +68,8 @@ type commit struct {
 	StreamID   uint64
 	Partitions int32
 	Offsets    map[int32]uint64
+	// Unconfirmed means that the sender could not check whether the stream has been created again.
+	Unconfirmed bool
 }
 
 // reply is a coordinator's answer.

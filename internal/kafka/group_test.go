@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
@@ -128,6 +130,20 @@ func TestCommitIsAnsweredOnlyOnceItIsStored(t *testing.T) {
 		rebalance(a)
 		wantCode(r.t, "a commit of the other partition", a.commit(1, 8), nil)
 		a.wantOffsets(3, 8)
+	})
+}
+
+func TestCommitToAnOutdatedStreamKeepsTheOffsetsOfItsSuccessor(t *testing.T) {
+	run(t, nil, func(r *rig) {
+		m := &consumer{client: r.dial(), generation: -1}
+		wantCode(r.t, "commit", m.commit(1, 5), nil)
+		r.change(0, func(p *fakePartition) { p.down = true })
+		time.Sleep(time.Second)
+		wantCode(r.t, "a commit while partition 0 is unavailable", m.commit(1, 6), nil)
+		r.server.catalog.remember(&state.StreamView{Name: "s", Config: command.StreamConfig{Filter: "a/#", Partitions: 1}})
+		time.Sleep(time.Second)
+		wantCode(r.t, "a commit through a node that knows the predecessor", m.commit(0, 2), kerr.CoordinatorLoadInProgress)
+		m.wantOffsets(-1, 6)
 	})
 }
 

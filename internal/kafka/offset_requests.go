@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -17,7 +18,7 @@ func (c *conn) commitOffsets(ctx context.Context, req *kmsg.OffsetCommitRequest)
 	lookup, cancel := context.WithTimeout(ctx, clusterWait)
 	defer cancel()
 	q := call{Op: opCommit, Member: req.MemberID, Instance: text(req.InstanceID), Generation: req.Generation}
-	failures := map[partitionKey]*kerr.Error{}
+	failures, began := map[partitionKey]*kerr.Error{}, time.Now()
 	for _, rt := range req.Topics {
 		// The offsets are stored with the ID of the stream, and no read on this node may have shown that to be outdated.
 		t, e := c.open(lookup, rt.Topic, true, kerr.CoordinatorLoadInProgress)
@@ -35,7 +36,7 @@ func (c *conn) commitOffsets(ctx context.Context, req *kmsg.OffsetCommitRequest)
 			}
 		}
 		if len(offsets) > 0 {
-			q.Commits = append(q.Commits, commit{t.name, t.id, t.partitions, offsets})
+			q.Commits = append(q.Commits, commit{t.name, t.id, t.partitions, offsets, t.seen.Before(began)})
 		}
 	}
 	var outcome *kerr.Error
