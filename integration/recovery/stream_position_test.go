@@ -136,7 +136,9 @@ func TestPositionMeansOneMessage(t *testing.T) {
 
 	c.WaitAgreement(t, harness.Patience)
 	survivor := c.Nodes[2]
-	survivor.Kill()
+	if err := survivor.Kill(); err != nil {
+		t.Fatal(err)
+	}
 	harness.Wait(t, harness.Patience, "the others to go on", k.n.Readyz)
 	k.next = k.expect(fmt.Sprint("$stream/log@0:", k.next), k.publish("unreplicated", 50))
 	c.KillAll(t)

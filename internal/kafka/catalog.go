@@ -149,9 +149,26 @@ func (c *conn) open(ctx context.Context, name string, refresh bool, unavailable 
 	return t, c.authorize(ctx, name, t.filter, unavailable)
 }
 
-// authorize is session.Consumer.MayRead, and reports a denial.
+// mayRead is session.Consumer.MayRead, and remembers the streams that the client may read.
+func (c *conn) mayRead(ctx context.Context, name, filter string) (bool, error) {
+	existing := c.wasAllowed(name)
+	allowed, err := c.client.MayRead(ctx, name, filter, existing)
+	if allowed && !existing && filter != "" { // only a stream that exists has a filter, which bounds the set
+		c.allowed.Store(name, nil)
+	} else if !allowed && err == nil {
+		c.allowed.Delete(name)
+	}
+	return allowed, err
+}
+
+func (c *conn) wasAllowed(name string) bool {
+	_, ok := c.allowed.Load(name)
+	return ok
+}
+
+// authorize is mayRead, and reports a denial.
 func (c *conn) authorize(ctx context.Context, name, filter string, unavailable *kerr.Error) *kerr.Error {
-	switch allowed, err := c.client.MayRead(ctx, name, filter); {
+	switch allowed, err := c.mayRead(ctx, name, filter); {
 	case err != nil:
 		return unavailable
 	case !allowed:

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -39,6 +40,7 @@ type conn struct {
 	sasl     bool              // a SaslHandshake has succeeded
 	readers  map[partitionKey]*reader
 	changed  chan struct{}             // a reader has something to look at
+	allowed  sync.Map                  // the names of the streams that the client could read at the last check
 	deniedAt atomic.Pointer[time.Time] // of the last report
 	sequence uint64                    // counts the pages that were sent
 }

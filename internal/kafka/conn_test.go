@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"encoding/binary"
+	"errors"
 	"io"
 	"strings"
 	"testing"
@@ -28,7 +29,10 @@ func TestLogin(t *testing.T) {
 		}
 		c = r.dial()
 		got := do[*kmsg.SASLHandshakeResponse](c, &kmsg.SASLHandshakeRequest{Mechanism: "GSSAPI"})
-		wantCode(r.t, "another mechanism", got.ErrorCode, kerr.UnsupportedSaslMechanism)
+		if wantCode(r.t, "another mechanism", got.ErrorCode, kerr.UnsupportedSaslMechanism); !c.closed() {
+			r.t.Error("the connection stays open")
+		}
+		c = r.dial()
 		do[*kmsg.SASLHandshakeResponse](c, &kmsg.SASLHandshakeRequest{Mechanism: "PLAIN"})
 		_, _ = c.Write([]byte("\x00\x00\x00\x07\x00ann\x00pw"))
 		if _, err := io.ReadFull(c, make([]byte, 4)); err != nil {
@@ -51,7 +55,7 @@ func TestConsumerIsAClientOfTheSessionServer(t *testing.T) {
 		}
 		second := r.dial()
 		second.send(&kmsg.MetadataRequest{Version: 8})
-		if _, err := second.Read(make([]byte, 1)); err != io.EOF {
+		if _, err := second.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 			r.t.Errorf("a connection above the limit got %v", err)
 		}
 		c.fetch(fetchAt(1))

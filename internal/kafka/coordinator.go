@@ -24,6 +24,8 @@ const (
 	// maxNodeBytes limits the groups that one node coordinates, and maxAccountBytes those of one account among them.
 	// groupBytes is what a group counts beside its members and its offsets.
 	maxNodeBytes, maxAccountBytes, groupBytes = 32 << 20, 8 << 20, 2 << 10
+	// The last reserveBytes are only for accounts below smallAccountBytes, so that a few cannot keep all others out.
+	reserveBytes, smallAccountBytes = 8 << 20, 64 << 10
 )
 
 // Coordinator has the members of the groups that this node coordinates. Every gateway has one, also without a Kafka
@@ -248,7 +250,8 @@ func (co *Coordinator) open(g *group) {
 
 // roomLocked returns how many bytes a group may grow.
 func (co *Coordinator) roomLocked(g *group) int {
-	return min(maxNodeBytes-co.total, maxAccountBytes-co.used[g.account()])
+	free, used := maxNodeBytes-co.total, co.used[g.account()]
+	return min(maxAccountBytes-used, max(free-reserveBytes, min(free, smallAccountBytes-used)))
 }
 
 // countLocked brings the accounts and the metrics up to date with a group.

@@ -234,16 +234,17 @@ func (f *fetch) take(p *part, page *state.StreamPage, err error) {
 		p.position, f.size, f.held = page.Numbering.Position(page.Messages[n-1].Seq)+1, f.size+size, f.held+inMemory
 	}
 	if n < len(page.Messages) {
-		p.full, f.urgent = true, true
+		p.full, f.urgent = true, f.urgent || p.err == nil || f.size > 0
 	} else if !page.More {
 		r.caughtUp = p.position
 	}
 }
 
 // fit returns how many messages of a page fit into the response, their size, and how much of that is in memory. The
-// first message of a response always fits, so that a consumer cannot get stuck at a large one.
+// first message of a response always fits, so that a consumer cannot get stuck at a large one. A slow authorizer
+// ends the page early.
 func (f *fetch) fit(p *part, page *state.StreamPage) (n, size, inMemory int) {
-	room := min(p.room, f.limit-f.size)
+	room, began := min(p.room, f.limit-f.size), time.Now()
 	for ; n < len(page.Messages); n++ {
 		m := &page.Messages[n].Msg
 		next := recordBound(m)
@@ -253,16 +254,24 @@ func (f *fetch) fit(p *part, page *state.StreamPage) (n, size, inMemory int) {
 		if size+next > room && (n > 0 || f.size > 0 || f.limit == 0) {
 			break
 		}
-		if !f.client.MayReceive(m.Topic) {
-			if n == 0 && p.messages == 0 {
-				f.reportDenied(p.name)
-				f.fail(p, kerr.TopicAuthorizationFailed)
-			}
+		if n > 0 && time.Since(began) > minPatience || !f.mayReceive(p, m.Topic) {
 			break
 		}
 		size, inMemory = size+next, inMemory+next-int(m.Body.Size)
 	}
 	return n, size, inMemory
+}
+
+// mayReceive fails the partition at a message that is withheld, because Kafka has no way to skip it.
+func (f *fetch) mayReceive(p *part, topic []byte) bool {
+	allowed, err := f.client.MayReceive(topic)
+	if err != nil {
+		f.fail(p, kerr.NotLeaderForPartition)
+	} else if !allowed {
+		f.reportDenied(p.name)
+		f.fail(p, kerr.TopicAuthorizationFailed)
+	}
+	return allowed
 }
 
 // noWait returns a context that is done.

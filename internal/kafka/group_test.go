@@ -248,16 +248,23 @@ func TestJoinIsRefused(t *testing.T) {
 	})
 }
 
-func TestOneUserCannotTakeTheMemoryOfAllGroups(t *testing.T) {
+func TestAFewUsersCannotTakeTheMemoryOfAllGroups(t *testing.T) {
 	run(t, withPasswords, func(r *rig) {
-		ann := &consumer{client: r.login("ann")}
-		req, code := ann.joinRequest(), int16(0)
-		req.Protocols[0].Metadata = make([]byte, 200<<10)
-		for i := 0; code == 0 && i <= maxAccountBytes/(200<<10); i++ {
-			req.Group = fmt.Sprint(i)
-			code = do[*kmsg.JoinGroupResponse](ann.client, req).ErrorCode
+		for user := range 5 {
+			m, before := &consumer{client: r.login(fmt.Sprint("user", user))}, r.co.total
+			for _, size := range []int{200 << 10, 10 << 10, 0} {
+				req, code := m.joinRequest(), int16(0)
+				req.Protocols[0].Metadata = make([]byte, size)
+				for i := 0; code == 0; i++ {
+					req.Group = fmt.Sprint(user, size, i)
+					code = do[*kmsg.JoinGroupResponse](m.client, req).ErrorCode
+				}
+				wantCode(r.t, "join", code, kerr.GroupMaxSizeReached)
+			}
+			if got := r.co.total - before; got > maxAccountBytes {
+				r.t.Fatalf("one user has %d bytes", got)
+			}
 		}
-		wantCode(r.t, "join", code, kerr.GroupMaxSizeReached)
 		rebalance(&consumer{client: r.login("bob")})
 	})
 }

@@ -58,7 +58,10 @@ func (c *conn) beginSASL(h *header, wanted string) error {
 	if c.sasl = wanted == mechanism; !c.sasl {
 		resp.ErrorCode = c.met.code(kerr.UnsupportedSaslMechanism)
 	}
-	if err := c.respond(h, resp); err != nil || !c.sasl || h.version > 0 {
+	switch err := c.respond(h, resp); {
+	case !c.sasl:
+		return violated(closedUnsupported, "the SASL mechanism %.40q is not supported: use %s", wanted, mechanism)
+	case err != nil || h.version > 0:
 		return err
 	}
 	// After version 0, the token and its answer have a size but no header.

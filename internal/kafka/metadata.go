@@ -18,6 +18,8 @@ const latestOffset, earliestOffset = -1, -2
 // them, and fails on the codec's default, which means that they were not requested.
 const readAndDescribe = 1<<kmsg.ACLOperationRead | 1<<kmsg.ACLOperationDescribe
 
+// metadata keeps describing the streams that the client could read while the authorizer fails, because librdkafka ends
+// a subscription whose topic is missing. Every fetch needs a decision of its own.
 func (c *conn) metadata(ctx context.Context, req *kmsg.MetadataRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, clusterWait)
 	defer cancel()
@@ -28,7 +30,10 @@ func (c *conn) metadata(ctx context.Context, req *kmsg.MetadataRequest) kmsg.Res
 	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 {
 		all := c.catalog.list(ctx, c.client.Tenant())
 		allowed := make([]bool, len(all))
-		forEach(len(all), func(i int) { allowed[i], _ = c.client.MayRead(ctx, all[i].name, all[i].filter) })
+		forEach(len(all), func(i int) {
+			ok, err := c.mayRead(ctx, all[i].name, all[i].filter)
+			allowed[i] = ok || err != nil && c.wasAllowed(all[i].name)
+		})
 		for i, t := range all {
 			if allowed[i] {
 				resp.Topics = append(resp.Topics, c.describeTopic(t.name, t, nil))
@@ -47,6 +52,10 @@ func (c *conn) metadata(ctx context.Context, req *kmsg.MetadataRequest) kmsg.Res
 		t, e := c.open(ctx, names[i], true, kerr.LeaderNotAvailable)
 		if router.CheckStreamName(names[i]) != nil {
 			e = kerr.InvalidTopicException
+		} else if e != nil && e.Code == kerr.LeaderNotAvailable.Code && c.wasAllowed(names[i]) {
+			if known, err := c.catalog.get(ctx, topicKey{c.client.Tenant(), names[i]}, false); err == nil {
+				t, e = known, nil
+			}
 		}
 		resp.Topics[i] = c.describeTopic(names[i], t, e)
 	})

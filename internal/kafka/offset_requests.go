@@ -114,7 +114,7 @@ func (c *conn) fetchOffsets(ctx context.Context, req *kmsg.OffsetFetchRequest) k
 // committedTopics returns the partitions that have an offset, without those of streams that the client is denied.
 func (c *conn) committedTopics(ctx context.Context, stored map[string]Offsets) (topics []kmsg.OffsetFetchRequestTopic) {
 	for _, name := range slices.Sorted(maps.Keys(stored)) {
-		if allowed, err := c.client.MayRead(ctx, name, ""); !allowed && err == nil {
+		if allowed, err := c.mayRead(ctx, name, ""); !allowed && err == nil {
 			continue
 		}
 		t := kmsg.OffsetFetchRequestTopic{Topic: name}

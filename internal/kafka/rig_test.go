@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"io"
 	"maps"
 	"net"
@@ -333,7 +334,7 @@ func do[R kmsg.Response](c *client, req kmsg.Request) R {
 func (c *client) closed() bool {
 	_ = c.SetReadDeadline(time.Now().Add(time.Second))
 	_, err := c.Read(make([]byte, 1))
-	return err == io.EOF
+	return errors.Is(err, io.EOF)
 }
 
 func wantCode(t *testing.T, what string, got int16, want *kerr.Error) {
