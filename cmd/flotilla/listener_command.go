@@ -35,7 +35,7 @@ func (a *app) listenerCommand() *cli.Command {
 				return fmt.Sprint(l.Accepting)
 			}},
 			{"CONNECTIONS", false, func(l client.Listener) string { return fmt.Sprint(l.Connections) }},
-			{"PROTOCOL", false, func(l client.Listener) string { return cmp.Or(l.Protocol, "tcp") }},
+			{"PROTOCOL", true, func(l client.Listener) string { return cmp.Or(l.Protocol, "tcp") }},
 		})
 	return &cli.Command{
 		Name: "listener", Usage: "list, pause and resume client listeners", Category: categoryLook,
