@@ -54,6 +54,7 @@ func TestConnectClientIDs(t *testing.T) {
 		{"v311 empty and not clean is refused MQTT-3.1.3-8", mqtt.V311, "", false, mqtt.ClientIdentifierNotValid},
 		{"v31 empty is refused", mqtt.V31, "", true, mqtt.ClientIdentifierNotValid},
 		{"too long", mqtt.V5, long, true, mqtt.ClientIdentifierNotValid},
+		{"the session of a Kafka group", mqtt.V5, "$kafka/g", true, mqtt.ClientIdentifierNotValid},
 		{"phone number", mqtt.V5, "+4930123456", true, mqtt.Success},
 		{"hash", mqtt.V311, "#", true, mqtt.Success},
 		{"v31 with more than 23 characters", mqtt.V31, "mosq-0123456789abcdef-0123456789", true, mqtt.Success},

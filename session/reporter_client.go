@@ -252,7 +252,7 @@ type presence struct {
 
 // version is the MQTT version of the connection, or "kafka".
 func (rp *reporter) version() string {
-	if t := rp.params.meta.Transport; t == TransportKafka || t == TransportKafkaTLS {
+	if isConsumer(rp.params.meta.Transport) {
 		return TransportKafka
 	}
 	return rp.params.version.String()

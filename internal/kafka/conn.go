@@ -105,7 +105,7 @@ func (c *conn) serveRequest(ctx context.Context) error {
 			err = c.loginIfIdle(&h)
 		}
 		if err == nil && c.client != nil {
-			err = <-c.awaitRequest()
+			err = c.idle(c.awaitRequest())
 		}
 		return err
 	}
@@ -122,6 +122,11 @@ func (c *conn) serveRequest(ctx context.Context) error {
 	if err := c.answer(ctx, &h, req); err != nil {
 		return err
 	}
+	return c.idle(next)
+}
+
+// idle waits for the result of awaitRequest after a response.
+func (c *conn) idle(next <-chan error) error {
 	c.client.Hold(0)
 	_ = c.socket.SetReadDeadline(time.Now().Add(idleTimeout))
 	return <-next

@@ -39,6 +39,15 @@ func (r *rig) clientEvents() string {
 	return strings.Join(all, " ")
 }
 
+func TestKafkaGroupHasNoClientEvents(t *testing.T) {
+	for level, want := range map[uint32]string{24: "+$kafka/g:1", 25: ""} {
+		r := eventRig(t, command.ShardSettings{FeatureLevel: level})
+		if r.do(conn("$kafka/g")); r.clientEvents() != want {
+			t.Errorf("level %d: %q, want %q", level, r.clientEvents(), want)
+		}
+	}
+}
+
 func TestEachConnectionEndsOnce(t *testing.T) {
 	end := command.AppendEndSession(nil, &command.EndSession{Key: key("a")})
 	lost := command.AppendNodeLost(nil, &command.NodeLost{Node: "n1", Incarnation: 1})
