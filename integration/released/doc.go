@@ -61,7 +61,8 @@
 // log with retained QoS 0 messages on both routes, and an unfinished disconnect.
 // TestMessageTimeSampleIsWritten writes it, and TestRulesSampleIsWritten adds a backup with ACL rules for listeners and
 // shared subscriptions. TestAnswersSampleIsWritten adds one with a paused queue that has explicit answers, the backlog of
-// a key, a job that awaits its answer, and a dead letter with its worker.
+// a key, a job that awaits its answer, and a dead letter with its worker. TestPositionsSampleIsWritten adds one with the
+// name of a deleted stream, a successor whose positions have jumped, and the offsets of a Kafka consumer group.
 //
 // TestRollback checks the other direction: each release from 6dec7db on must read all that this version writes
 // during a hold.
