@@ -126,7 +126,7 @@ func (a *app) askRules(ctx context.Context, ad *admin) error {
 
 func (a *app) aclList() *cli.Command {
 	return &cli.Command{
-		Name: "ls", Aliases: []string{"list"}, Usage: "list the cluster's ACL rules in evaluation order",
+		Name: "ls", Usage: "list the cluster's ACL rules in evaluation order",
 		Flags: showFlags(
 			&cli.BoolFlag{Name: "no-headers", Usage: "omit the header row and the options line"},
 			&cli.BoolFlag{Name: "export", Usage: "print the rules as an ACL file for flotilla acl apply"}),

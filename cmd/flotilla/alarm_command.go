@@ -15,5 +15,5 @@ func (a *app) alarmCommand() *cli.Command {
 			{"SINCE", false, func(al client.Alarm) string { return since(&al.Since) }},
 			{"DETAIL", false, func(al client.Alarm) string { return al.Detail }},
 		})
-	return &cli.Command{Name: "alarm", Usage: "list active alarms on all nodes", Category: categoryLook, Subcommands: []*cli.Command{ls}}
+	return &cli.Command{Name: "alarm", Usage: "list active alarms on all nodes", Category: categoryMonitor, Subcommands: []*cli.Command{ls}}
 }

@@ -116,9 +116,10 @@ func (a *app) apikeyGenerate() *cli.Command {
 	return &cli.Command{
 		Name: "generate", Usage: "generate a bootstrap key offline, for admin.bootstrap_key_file",
 		Description: "Use a bootstrap key if you cannot reach the admin API on loopback. Set\n" +
-			"admin.bootstrap_key_file on one node to a file with the key or its hash. The key has the\n" +
-			"admin role on that node only, and works without a quorum. Use it to create permanent keys,\n" +
-			"then remove it from the configuration.\n\n" +
+			"admin.bootstrap_key_file to a file with the key or its hash. The key has the admin role on\n" +
+			"each node that has this file. Use it to create API keys for daily work, and keep it in a safe\n" +
+			"place: unlike those keys, it works without a quorum, as when you restore a backup or promote\n" +
+			"a site.\n\n" +
 			"  umask 077\n" +
 			"  flotilla apikey generate > first.key\n" +
 			"  flotilla apikey hash first.key > first.hash    # admin.bootstrap_key_file: first.hash\n" +

@@ -25,11 +25,15 @@ type app struct {
 // Categories of the root help. The library sorts them by name, so each starts with a digit that the template
 // removes.
 const (
-	categoryRun    = "1Run a node"
-	categoryAccess = "2Manage access"
-	categoryLook   = "3Operate a cluster"
-	categoryMQTT   = "4MQTT clients"
-	categoryOther  = "5Other"
+	categoryRun       = "1Set up and run nodes"
+	categoryMQTT      = "2Publish and subscribe"
+	categoryAccess    = "3Manage access"
+	categoryQueue     = "4Queue and replay messages"
+	categoryLook      = "5Inspect clients and messages"
+	categoryMonitor   = "6Monitor and troubleshoot"
+	categoryOperate   = "7Operate the cluster"
+	categoryConfigure = "8Configure the cluster"
+	categoryShell     = "9Set up the command line"
 )
 
 const rootDescription = `Flotilla is a clustered MQTT broker that acknowledges a message only after it is committed.
@@ -64,22 +68,21 @@ func newApp(in io.Reader, out, errOut io.Writer) *app {
 				return a.cli.RunContext(c.Context, slices.Concat([]string{"flotilla"}, c.Args().Tail(), []string{"--help"}))
 			}
 			if c.NArg() > 0 {
-				return unknownCommand("flotilla", c.Args().First(), a.cli.Commands)
+				return unknownCommand("flotilla", c.Args().Slice(), a.cli.Commands)
 			}
 			return cli.ShowAppHelp(c)
 		},
 		Commands: []*cli.Command{
-			a.initCommand(), a.joinCommand(), a.startCommand(), a.devCommand(), a.configCommand(), a.userCommand(), a.aclCommand(),
-			a.tenantCommand(), a.banCommand(), a.snCommand(), a.apikeyCommand(), a.auditCommand(),
-			a.statusCommand(), a.clusterCommand(), a.nodeCommand(), a.groupCommand(), a.operationCommand(), a.checkCommand(), a.clientCommand(),
-			a.siteCommand(), a.exportCommand(), a.applyCommand(),
-			a.topCommand(),
-			a.sessionCommand(), a.subscriptionCommand(), a.shareCommand(), a.streamCommand(), a.backfillCommand(), a.delayedCommand(),
-			a.retainedCommand(), a.alarmCommand(), a.inspectCommand(), a.debugCommand(),
-			a.eventsCommand(), a.historyCommand(), a.explainCommand(), a.settingsCommand(), a.listenerCommand(), a.logCommand(),
-			a.traceCommand(), a.migrateCommand(),
+			a.initCommand(), a.joinCommand(), a.startCommand(), a.devCommand(), a.configCommand(), a.migrateCommand(),
 			a.pubCommand(), a.subCommand(), a.benchCommand(), connectCommand(),
-			a.contextCommand(), a.versionCommand(), a.completionCommand(),
+			a.userCommand(), a.aclCommand(), a.tenantCommand(), a.banCommand(), a.apikeyCommand(), a.auditCommand(),
+			a.shareCommand(), a.streamCommand(), a.backfillCommand(), a.delayedCommand(),
+			a.clientCommand(), a.sessionCommand(), a.subscriptionCommand(), a.retainedCommand(),
+			a.topCommand(), a.traceCommand(), a.historyCommand(), a.explainCommand(),
+			a.statusCommand(), a.checkCommand(), a.alarmCommand(), a.eventsCommand(), a.logCommand(), a.debugCommand(), a.inspectCommand(),
+			a.clusterCommand(), a.nodeCommand(), a.groupCommand(), a.operationCommand(), a.siteCommand(),
+			a.settingsCommand(), a.listenerCommand(), a.snCommand(), a.exportCommand(), a.applyCommand(),
+			a.contextCommand(), a.completionCommand(), a.versionCommand(),
 		},
 	}
 	a.cli.OnUsageError = badFlags
@@ -94,6 +97,7 @@ func newApp(in io.Reader, out, errOut io.Writer) *app {
 func finish(prefix string, commands []*cli.Command) {
 	for _, c := range commands {
 		name := prefix + " " + c.Name
+		c.Aliases = append(c.Aliases, synonymsOf(c, commands)...)
 		c.OnUsageError = badFlags
 		c.HideHelpCommand = true
 		c.CustomHelpTemplate = commandHelp
@@ -104,7 +108,7 @@ func finish(prefix string, commands []*cli.Command) {
 		below := c.Subcommands
 		c.Action = func(ctx *cli.Context) error {
 			if ctx.NArg() > 0 {
-				return unknownCommand(name, ctx.Args().First(), below)
+				return unknownCommand(name, ctx.Args().Slice(), below)
 			}
 			return cli.ShowSubcommandHelp(ctx)
 		}
@@ -130,16 +134,17 @@ func badFlags(c *cli.Context, err error, _ bool) error {
 // action wraps what a leaf does: it checks the number of arguments.
 func action(least, most int, fn func(*cli.Context) error) cli.ActionFunc {
 	return func(c *cli.Context) error {
+		var err error
 		switch n := c.NArg(); {
 		case n < least:
-			return &codedError{code: exitUsage, err: fmt.Errorf("%s needs %s", c.Command.HelpName, c.Command.ArgsUsage), usage: c.Command.HelpName}
+			err = fmt.Errorf("%s needs %s", c.Command.HelpName, c.Command.ArgsUsage)
 		case n > most:
-			return &codedError{
-				code: exitUsage, usage: c.Command.HelpName,
-				err: fmt.Errorf("%s: unexpected argument %q", c.Command.HelpName, c.Args().Get(most)),
-			}
+			err = fmt.Errorf("%s: unexpected argument %q", c.Command.HelpName, c.Args().Get(most))
+		default:
+			return fn(c)
 		}
-		return fn(c)
+		parent := c.Lineage()[1].Command
+		return &codedError{code: exitUsage, err: err, usage: c.Command.HelpName, hint: choiceHint(parent.HelpName, c.Command.Name, parent.Subcommands)}
 	}
 }
 

@@ -34,7 +34,7 @@ func manifestTenantFlag() cli.Flag {
 
 func (a *app) exportCommand() *cli.Command {
 	return &cli.Command{
-		Name: "export", Usage: "print settings, tenants, users, ACLs, streams and queues as YAML", Category: categoryLook,
+		Name: "export", Usage: "print settings, tenants, users, ACLs, streams and queues as YAML", Category: categoryConfigure,
 		Description: "flotilla apply reads the output. It has no messages or sessions, so it is not a backup.\n\n" +
 			"  flotilla export > cluster.yaml",
 		Flags: append(commonFlags(), manifestTenantFlag(),
@@ -58,7 +58,7 @@ func (a *app) exportCommand() *cli.Command {
 
 func (a *app) applyCommand() *cli.Command {
 	return &cli.Command{
-		Name: "apply", Usage: "change the cluster to match YAML files", Category: categoryLook, Description: applyHelp,
+		Name: "apply", Usage: "change the cluster to match YAML files", Category: categoryConfigure, Description: applyHelp,
 		Flags: rolloutFlags(manifestTenantFlag(), yesFlag(),
 			&cli.StringSliceFlag{Name: "file", Aliases: []string{"f"}, Usage: "`PATH`: a file, a directory with .yaml, .yml " +
 				"and .json files, or - for stdin; may be repeated"},

@@ -49,7 +49,7 @@ func (a *app) backfillCommand() *cli.Command {
 	show := a.showCommand("backfill", client.PathBackfills)
 	show.Flags = commonFlags()
 	return &cli.Command{
-		Name: "backfill", Usage: "list and cancel the replays that stream backfill starts", Category: categoryLook,
+		Name: "backfill", Usage: "list and cancel the replays that stream backfill starts", Category: categoryQueue,
 		Subcommands: []*cli.Command{ls, show, {
 			Name: "cancel", Usage: "cancel a backfill", ArgsUsage: "ID", Flags: append(commonFlags(), yesFlag()),
 			Description: "Messages that are already queued stay. If the backfill has already finished or failed, the\n" +

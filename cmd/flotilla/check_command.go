@@ -12,7 +12,7 @@ import (
 
 func (a *app) checkCommand() *cli.Command {
 	return &cli.Command{
-		Name: "check", Usage: "check one node's health; exit 0 if it is healthy, 1 if not", ArgsUsage: "[ready|live|startup|disk|clock|peers|majority|NAME|all]", Category: categoryLook, Flags: commonFlags(),
+		Name: "check", Usage: "check one node's health; exit 0 if it is healthy, 1 if not", ArgsUsage: "[ready|live|startup|disk|clock|peers|majority|NAME|all]", Category: categoryMonitor, Flags: commonFlags(),
 		Description: "The checks ready (the default), live and startup match the /readyz, /livez and /startupz\n" +
 			"probes. NAME selects one of the checks that /readyz?verbose lists, such as lease (the node\n" +
 			"lease). Four checks report problems that a ready node can still have: disk (it is full or\n" +

@@ -19,7 +19,7 @@ func (a *app) clusterCommand() *cli.Command {
 		"and receive through every ready node and every shard"})
 	flags = append(flags, probeFlags()...)
 	return &cli.Command{
-		Name: "cluster", Usage: "check, back up, restore and recover the cluster; manage join tokens and the CA", Category: categoryLook,
+		Name: "cluster", Usage: "check, back up, restore and recover the cluster; manage join tokens and the CA", Category: categoryOperate,
 		Subcommands: []*cli.Command{{
 			Name: "health", Usage: "exit 0 if the cluster is healthy, 8 if it is degraded, 5 if it has no quorum", Flags: flags,
 			Description: "A degraded cluster has a quorum but also a problem, such as a node that does not respond.\n" +

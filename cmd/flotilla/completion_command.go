@@ -8,7 +8,7 @@ import (
 
 func (a *app) completionCommand() *cli.Command {
 	return &cli.Command{
-		Name: "completion", Usage: "print a shell completion script", ArgsUsage: "bash|zsh|fish", Category: categoryOther,
+		Name: "completion", Usage: "print a shell completion script", ArgsUsage: "bash|zsh|fish", Category: categoryShell,
 		Description: "  source <(flotilla completion bash)\n  flotilla completion zsh > \"${fpath[1]}/_flotilla\"\n  flotilla completion fish > ~/.config/fish/completions/flotilla.fish",
 		Action:      action(1, 1, a.completion),
 	}

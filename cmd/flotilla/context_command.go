@@ -128,7 +128,7 @@ func (a *app) editContexts(done string, edit func(c *cli.Context, f *contextFile
 func (a *app) contextCommand() *cli.Command {
 	file := func(name, usage string) cli.Flag { return &cli.StringFlag{Name: name, Usage: "`FILE`: " + usage} }
 	return &cli.Command{
-		Name: "context", Usage: "save the addresses and credentials of clusters", Category: categoryOther,
+		Name: "context", Usage: "save the addresses and credentials of clusters", Category: categoryShell,
 		Subcommands: []*cli.Command{
 			{
 				Name: "add", Usage: "save or replace a context; the first one becomes the current one", ArgsUsage: "NAME",
@@ -156,9 +156,9 @@ func (a *app) contextCommand() *cli.Command {
 					return f.has(name)
 				}),
 			},
-			{Name: "ls", Aliases: []string{"list"}, Usage: "list the contexts", Action: action(0, 0, a.listContexts)},
+			{Name: "ls", Usage: "list the contexts", Action: action(0, 0, a.listContexts)},
 			{
-				Name: "rm", Aliases: []string{"remove"}, Usage: "remove a context", ArgsUsage: "NAME",
+				Name: "rm", Usage: "remove a context", ArgsUsage: "NAME",
 				Action: a.editContexts("removed", func(_ *cli.Context, f *contextFile, name string) error {
 					if f.Current == name {
 						f.Current = ""

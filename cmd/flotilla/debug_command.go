@@ -40,7 +40,7 @@ func (a *app) debugCommand() *cli.Command {
 		}
 	}
 	return &cli.Command{
-		Name: "debug", Usage: "collect diagnostics for troubleshooting", Category: categoryLook,
+		Name: "debug", Usage: "collect diagnostics for troubleshooting", Category: categoryMonitor,
 		Subcommands: []*cli.Command{{
 			Name: "bundle", Usage: "write a diagnostic archive that covers all nodes", Description: bundleHelp, Flags: flags,
 			Action: action(0, 0, a.bundle),

@@ -13,7 +13,7 @@ import (
 
 func (a *app) delayedCommand() *cli.Command {
 	return &cli.Command{
-		Name: "delayed", Usage: "list and cancel delayed messages", Category: categoryLook,
+		Name: "delayed", Usage: "list and cancel delayed messages", Category: categoryQueue,
 		Subcommands: []*cli.Command{{
 			Name: "ls", Aliases: []string{"list"}, Usage: "list delayed messages", Flags: messageListFlags(delayedSelectorFlags()...),
 			Description: "A client delays a message by publishing it to $delayed/SECONDS/TOPIC.\n" + payloadHelp +

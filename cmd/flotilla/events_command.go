@@ -15,7 +15,7 @@ import (
 
 func (a *app) eventsCommand() *cli.Command {
 	return &cli.Command{
-		Name: "events", Usage: "stream cluster events, or show past ones", Category: categoryLook,
+		Name: "events", Usage: "stream cluster events, or show past ones", Category: categoryMonitor,
 		Flags: append(append(commonFlags(), rangeFlags()...),
 			&cli.StringSliceFlag{Name: "type", Usage: "`TYPE`: print only this event type (node.down) or " +
 				"prefix (node); may be repeated"},

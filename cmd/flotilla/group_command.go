@@ -18,7 +18,7 @@ func (a *app) groupCommand() *cli.Command {
 	ls := listCommand(a, "the Raft groups", client.PathGroups, listFlags(selectFlag()), nil,
 		func(g client.Group) string { return fmt.Sprintf("group/%d", g.ID) }, groupColumns())
 	return &cli.Command{
-		Name: "group", Usage: "inspect, rebalance and split Raft groups (the control group and the shards)", Category: categoryLook,
+		Name: "group", Usage: "inspect, rebalance and split Raft groups (the control group and the shards)", Category: categoryOperate,
 		Subcommands: slices.Concat([]*cli.Command{ls, a.showCommand("group", client.PathGroups)}, a.placementCommands(), a.splitCommands()),
 	}
 }

@@ -1,13 +1,10 @@
 package main
 
 import (
-	"fmt"
 	"strings"
 	"sync"
 
 	"github.com/urfave/cli/v2"
-
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/spelling"
 )
 
 // rootHelp lists the commands by category.
@@ -22,7 +19,8 @@ const rootHelp = `{{.Description}}
 
 const exitCodesHelp = `Exit codes: 0 success, 1 failure, 2 invalid usage or configuration, 3 permission denied,
 4 not found, 5 server error or no quorum, 6 unreachable, 7 timeout, 8 refused by a safety check
-or cluster degraded, 9 data directory must not be used, 10 storage failure, 130 interrupted`
+or cluster degraded, 9 data directory must not be used, 10 storage failure,
+11 disk stalled or full, 130 interrupted`
 
 // commandHelp describes one command.
 const commandHelp = `{{.Usage}}
@@ -43,7 +41,7 @@ usage: {{.HelpName}} COMMAND{{if .Description}}
 {{.Description}}{{end}}
 
 commands:{{range .VisibleCommands}}
-  {{printf "%-14s" (join .Names ", ")}}{{.Usage}}{{end}}
+  {{printf "%-20s" (join .Names ", ")}}{{.Usage}}{{end}}
 `
 
 // flagHelpWidth is where the description of a flag wraps.
@@ -87,40 +85,4 @@ func tidyFlagHelp(line string) string {
 		width += len(word)
 	}
 	return names + "\t" + strings.ReplaceAll(b.String(), "\x00", " ")
-}
-
-// unknownCommand suggests a subcommand with exactly that name, or else a similarly spelled command.
-func unknownCommand(name, word string, known []*cli.Command) error {
-	names := make([]string, 0, len(known))
-	for _, c := range known {
-		names = append(names, c.Name)
-	}
-	e := &codedError{code: exitUsage, err: fmt.Errorf("%s has no command %q", name, word), usage: name}
-	if below := commandsNamed(name, word, known); len(below) > 0 && len(below) <= 3 {
-		e.hint = "did you mean: " + strings.Join(below, ", or ")
-	} else if near := nearestName(word, names); near != "" {
-		e.hint = "did you mean: " + name + " " + near
-	}
-	return e
-}
-
-// commandsNamed returns the full names of all commands in the tree that are called word.
-func commandsNamed(prefix, word string, commands []*cli.Command) (found []string) {
-	for _, c := range commands {
-		if c.HasName(word) {
-			found = append(found, prefix+" "+word)
-		}
-		found = append(found, commandsNamed(prefix+" "+c.Name, word, c.Subcommands)...)
-	}
-	return found
-}
-
-// nearestName returns a name that is a prefix of word or starts with it, or else one with a similar spelling.
-func nearestName(word string, names []string) string {
-	for _, n := range names {
-		if strings.HasPrefix(n, word) || strings.HasPrefix(word, n) {
-			return n
-		}
-	}
-	return spelling.Nearest(word, names)
 }

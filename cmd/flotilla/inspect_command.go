@@ -16,7 +16,7 @@ import (
 
 func (a *app) inspectCommand() *cli.Command {
 	return &cli.Command{
-		Name: "inspect", Usage: "read the data directory of a stopped node", Category: categoryOther,
+		Name: "inspect", Usage: "read the data directory of a stopped node", Category: categoryMonitor,
 		Subcommands: []*cli.Command{
 			{
 				Name: "log", Usage: "print the decoded Raft log of a group",

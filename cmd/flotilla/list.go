@@ -16,7 +16,7 @@ func listCommand[T any](a *app, what, path string, flags []cli.Flag, params func
 	cols []column[T], footers ...func(*admin, client.List[json.RawMessage]) error,
 ) *cli.Command {
 	return &cli.Command{
-		Name: "ls", Aliases: []string{"list"}, Usage: "list " + what, Flags: flags,
+		Name: "ls", Usage: "list " + what, Flags: flags,
 		Action: a.call(0, 0, func(ctx context.Context, ad *admin) error {
 			q := ad.query()
 			switch path {

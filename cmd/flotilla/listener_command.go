@@ -38,7 +38,7 @@ func (a *app) listenerCommand() *cli.Command {
 			{"PROTOCOL", true, func(l client.Listener) string { return cmp.Or(l.Protocol, "tcp") }},
 		})
 	return &cli.Command{
-		Name: "listener", Usage: "list, pause and resume client listeners", Category: categoryLook,
+		Name: "listener", Usage: "list, pause and resume client listeners", Category: categoryConfigure,
 		Subcommands: []*cli.Command{ls, {
 			Name: "pause", Usage: "make a listener refuse new connections", ArgsUsage: "NODE/NAME", Flags: commonFlags(),
 			Description: "Existing connections stay open. The listener stays paused until you resume it or the node\n" +

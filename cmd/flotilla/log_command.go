@@ -15,7 +15,7 @@ import (
 
 func (a *app) logCommand() *cli.Command {
 	return &cli.Command{
-		Name: "log", Usage: "show and change log levels at runtime", Category: categoryLook,
+		Name: "log", Usage: "show and change log levels at runtime", Category: categoryMonitor,
 		Subcommands: []*cli.Command{{
 			Name: "level", Usage: "show log levels, or change them until the node restarts", ArgsUsage: "[NAME=LEVEL]...",
 			Flags: append(commonFlags(), &cli.StringFlag{Name: "node", Usage: "`ID`: apply only to this node instead of all nodes"}, &cli.BoolFlag{Name: "no-headers", Usage: "omit the header row"}),

@@ -4,7 +4,7 @@ import "github.com/urfave/cli/v2"
 
 func (a *app) migrateCommand() *cli.Command {
 	return &cli.Command{
-		Name: "migrate", Usage: "move from another MQTT broker", Category: categoryLook,
+		Name: "migrate", Usage: "move from another MQTT broker", Category: categoryRun,
 		Subcommands: []*cli.Command{
 			a.migrateMosquitto(),
 			a.migrateDBCommand(),

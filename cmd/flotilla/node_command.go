@@ -30,7 +30,7 @@ func (a *app) nodeCommand() *cli.Command {
 		return ad.show(ctx, "node", client.PathNodes, id)
 	})
 	return &cli.Command{
-		Name: "node", Usage: "list, drain, remove and replace nodes", Category: categoryLook,
+		Name: "node", Usage: "list, drain, remove and replace nodes", Category: categoryOperate,
 		Description: "Instead of a node ID, you can pass the host name from the node's cluster address, as long as\n" +
 			"no other node has the same host.\n\n" +
 			"  flotilla node drain flotilla-2     # the name of a Kubernetes pod",
@@ -69,7 +69,7 @@ func (a *app) memberCommands() []*cli.Command {
 			}),
 		},
 		{
-			Name: "remove", Aliases: []string{"rm"}, Usage: "permanently remove a running or failed node from the cluster", ArgsUsage: "ID", Flags: changeFlags(),
+			Name: "remove", Usage: "permanently remove a running or failed node from the cluster", ArgsUsage: "ID", Flags: changeFlags(),
 			Description: "The cluster first rebuilds the node's replicas on other nodes, then disconnects its clients,\n" +
 				"and finally removes it. The node's process exits, and its ID can never be used again. If the\n" +
 				"removal would cost a Raft group its quorum, the command refuses it and exits with 8.\n\n" +

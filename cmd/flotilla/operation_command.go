@@ -28,7 +28,7 @@ func (a *app) operationCommand() *cli.Command {
 			{"PROGRESS", false, func(o client.Operation) string { return dash(o.Progress) }},
 		})
 	return &cli.Command{
-		Name: "operation", Usage: "list and cancel long-running operations, such as a drain", Category: categoryLook,
+		Name: "operation", Usage: "list and cancel long-running operations, such as a drain", Category: categoryOperate,
 		Subcommands: []*cli.Command{ls, a.showCommand("operation", client.PathOperations), {
 			Name: "cancel", Usage: "cancel an operation, if it can still be stopped", ArgsUsage: "ID", Flags: commonFlags(),
 			Description: "A cancelled drain returns the node to service; clients that have moved stay where they are.\n" +

@@ -66,9 +66,14 @@ func TestReferenceIsCurrent(t *testing.T) {
 	slices.SortStableFunc(commands, func(a, b *cli.Command) int { return strings.Compare(a.Category, b.Category) })
 	var b strings.Builder
 	b.WriteString(strings.ReplaceAll(referenceIntro, "'", "`") + exitCodesHelp + ".\n\n")
-	b.WriteString(reference.Header("Command", "Purpose"))
-	for _, c := range commands {
-		b.WriteString(reference.Row(fmt.Sprintf("[`%s`](#flotilla-%[1]s)", c.Name), sentence(c.Usage)))
+	b.WriteString(reference.Header("Task", "Command", "Purpose"))
+	for i, c := range commands {
+		task := c.Category[1:]
+		if i > 0 && c.Category == commands[i-1].Category {
+			task = ""
+		}
+		link := fmt.Sprintf("[`%s`](#flotilla-%s)", strings.Join(c.Names(), "`, `"), c.Name)
+		b.WriteString(reference.Row(task, link, sentence(c.Usage)))
 	}
 	b.WriteString("\n## Shared flags\n\nEach command names those of the following flags that it accepts.\n\n")
 	b.WriteString(flagTable(flagRows(frequent)))
@@ -84,7 +89,7 @@ func TestReferenceIsCurrent(t *testing.T) {
 func describeCommand(b *strings.Builder, heading, name string, c *cli.Command, sets []flagSet, frequent []cli.Flag) {
 	fmt.Fprintf(b, "\n%s %s\n\n%s", heading, name, sentence(c.Usage))
 	if len(c.Aliases) > 0 {
-		fmt.Fprintf(b, " Alias: `%s`.", strings.Join(c.Aliases, "`, `"))
+		fmt.Fprintf(b, " Also called `%s`.", strings.Join(c.Aliases, "` or `"))
 	}
 	b.WriteString("\n")
 	if c.ArgsUsage != "" {

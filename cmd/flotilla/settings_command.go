@@ -33,7 +33,7 @@ func (a *app) settingsCommand() *cli.Command {
 		"wide, the list describes each setting.\n\n" +
 		"  flotilla settings ls -o wide"
 	return &cli.Command{
-		Name: "settings", Usage: "show and change cluster-wide settings", Category: categoryLook,
+		Name: "settings", Usage: "show and change cluster-wide settings", Category: categoryConfigure,
 		Subcommands: []*cli.Command{ls, {
 			Name: "get", Usage: "print the value of a setting", ArgsUsage: "KEY", Flags: showFlags(),
 			Description: "  flotilla settings get inbox.overflow",

@@ -48,7 +48,9 @@ func (a *app) shareCommand() *cli.Command {
 		"  flotilla share ls --sort -queue    # longest queues first\n" +
 		"  flotilla share ls --name workers -o json"
 	return &cli.Command{
-		Name: "share", Usage: "manage shared subscriptions, work queues and dead letters", Category: categoryLook,
+		Name: "share", Aliases: []string{"queue"}, Category: categoryQueue,
+		Usage:       "manage work queues, other shared subscriptions and dead letters",
+		Description: "A queue is a shared subscription, so flotilla queue and flotilla share are the same command.",
 		Subcommands: append([]*cli.Command{ls, {
 			Name: "show", Usage: "show a shared subscription and its members", ArgsUsage: "NAME",
 			Flags: showFlags(shareFilterFlag(),

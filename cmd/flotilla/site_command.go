@@ -42,7 +42,7 @@ const sitePollInterval = time.Second
 
 func (a *app) siteCommand() *cli.Command {
 	return &cli.Command{
-		Name: "site", Usage: "check a cluster that spans two sites, and promote one of them", Category: categoryLook,
+		Name: "site", Usage: "check a cluster that spans two sites, and promote one of them", Category: categoryOperate,
 		Subcommands: []*cli.Command{{
 			Name: "status", Usage: "show whether the cluster can lose a site", Description: siteStatusHelp,
 			Flags:  append(commonFlags(), &cli.StringFlag{Name: "wait", Usage: "`TIME`: wait up to this long for the state protected"}),

@@ -47,7 +47,7 @@ func (a *app) snCommand() *cli.Command {
 		}),
 	}
 	return &cli.Command{
-		Name: "sn", Usage: "manage predefined MQTT-SN topics", Category: categoryAccess,
+		Name: "sn", Usage: "manage predefined MQTT-SN topics", Category: categoryConfigure,
 		Subcommands: []*cli.Command{{
 			Name: "topic", Usage: "manage the topic IDs that MQTT-SN clients use without registering them",
 			Subcommands: []*cli.Command{ls, set, rm},

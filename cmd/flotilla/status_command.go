@@ -14,7 +14,7 @@ import (
 
 func (a *app) statusCommand() *cli.Command {
 	return &cli.Command{
-		Name: "status", Usage: "show the cluster's health, nodes and Raft groups", Category: categoryLook,
+		Name: "status", Usage: "show the cluster's health, nodes and Raft groups", Category: categoryMonitor,
 		Flags: append(commonFlags(),
 			&cli.BoolFlag{Name: "watch", Aliases: []string{"w"}, Usage: "keep refreshing, and also show " +
 				"message rates, alarms and running operations"},

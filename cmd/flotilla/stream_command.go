@@ -18,7 +18,7 @@ func (a *app) streamCommand() *cli.Command {
 	ls := listCommand(a, "streams", client.PathStreams, withoutStale(listFlags()), nil,
 		func(s view.Stream) string { return "stream/" + s.Name }, streamColumns())
 	return &cli.Command{
-		Name: "stream", Usage: "store published messages for replay", Category: categoryLook,
+		Name: "stream", Usage: "store published messages for replay", Category: categoryQueue,
 		Subcommands: []*cli.Command{{
 			Name: "create", Usage: "create a stream", ArgsUsage: "NAME",
 			Flags: streamFlags(&cli.StringFlag{Name: "filter", Usage: "`FILTER`: topic filter of the messages to store"},

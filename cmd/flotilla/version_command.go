@@ -11,7 +11,7 @@ import (
 
 func (a *app) versionCommand() *cli.Command {
 	return &cli.Command{
-		Name: "version", Usage: "print the version", Category: categoryOther,
+		Name: "version", Usage: "print the version", Category: categoryShell,
 		Action: action(0, 0, a.printVersion),
 	}
 }
