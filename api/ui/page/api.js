@@ -1,6 +1,7 @@
 // Asks the admin API with the caller's key, and finds another node when this one is gone.
 
 import { queryOf, tenant } from "./address.js";
+import { forgetTokens, keepFresh, tokens } from "./signin.js";
 
 // In milliseconds. A node gives up a request after 10 s, and says who the caller is without asking anybody.
 const answerWithin = 15000, greetWithin = 4000;
@@ -18,10 +19,15 @@ const reading = new Map();
 export const caller = {};
 export const may = role => roles.indexOf(caller.role) >= roles.indexOf(role);
 
-/** The key stays in this tab until the tab is closed. It travels in a header only. */
-export const key = () => sessionStorage.getItem(keyItem);
-export const setKey = text =>
-  text ? sessionStorage.setItem(keyItem, text) : sessionStorage.removeItem(keyItem);
+/** The API key or access token. It stays in this tab until the tab is closed, and travels in a header only. */
+export const key = () => tokens()?.access ?? sessionStorage.getItem(keyItem);
+
+/** Replaces all credentials of the tab. */
+export function setKey(text) {
+  forgetTokens();
+  if (text) sessionStorage.setItem(keyItem, text);
+  else sessionStorage.removeItem(keyItem);
+}
 
 /** A refusal of the API. Status 0 means that no node has answered. */
 export class Problem extends Error {
@@ -49,6 +55,7 @@ const proxyLogin = {
 };
 
 async function request(method, target, { body, at = base, within = answerWithin } = {}) {
+  await keepFresh();
   const headers = {};
   if (key()) headers.Authorization = "Bearer " + key();
   if (body) headers["Content-Type"] = "application/json";
@@ -63,6 +70,11 @@ async function request(method, target, { body, at = base, within = answerWithin 
     if (answer?.status === 401) throw new Problem(403, proxyLogin);
     const doubt = method === "GET" || target === "effects" ? "" : ". The change may have been applied: check before you retry";
     throw new Problem(0, { detail: "the node does not respond" + doubt });
+  }
+  if (answer.status === 401 && tokens()) {
+    // The token may have expired on its way, as when the computer falls asleep. The node has then done nothing.
+    await keepFresh();
+    if (headers.Authorization !== "Bearer " + key()) return request(method, target, { body, at, within });
   }
   if (!answer.ok) throw new Problem(answer.status, { title: "HTTP " + answer.status, ...content });
   return content;
@@ -88,6 +100,16 @@ export async function list(route, query) {
     if (![502, 503].includes(err.status) || route === "streams") throw err; // streams have no stale list
     return { ...await get(route, { ...query, consistency: "stale" }), stale: true };
   }
+}
+
+/** Opens a response that goes on. It breaks off with signal, and when the page moves to another node. */
+export async function openStream(route, query, signal) {
+  await keepFresh();
+  const headers = key() ? { Authorization: "Bearer " + key() } : {};
+  const answer = await fetch(base + "api/v1/" + targetOf(route, query),
+    { headers, signal: AbortSignal.any([leaving.signal, signal]), cache: "no-store" });
+  if (answer.ok && answer.body) return answer.body;
+  throw new Problem(answer.status, { title: "HTTP " + answer.status, ...await answer.json().catch(() => ({})) });
 }
 
 /** Changes something. It is never repeated, neither here nor at another node. */

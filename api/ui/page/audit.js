@@ -13,6 +13,7 @@ import { ranged } from "./range.js";
  * @property {string} at
  * @property {string} node
  * @property {string} actor
+ * @property {string} [actor_name]
  * @property {string} role
  * @property {string} [tenant]
  * @property {string} address
@@ -43,7 +44,8 @@ const entryColumns = [
   ["Time", e => moment(e.at), "tight soft"],
   ["Result", e => badge(tones[e.result] ?? "plain", e.result + (e.status >= 400 ? " " + e.status : "")), "tight"],
   ["Actor", e => [
-    name(e.actor), soft(e.role, e.tenant && [" of ", name(e.tenant)], ", from ", name(e.address), " on ", nodeLink(e.node)),
+    name(e.actor), e.actor_name && [" (", name(e.actor_name), ")"],
+    soft(e.role, e.tenant && [" of ", name(e.tenant)], ", from ", name(e.address), " on ", nodeLink(e.node)),
   ]],
   ["Request", e => [
     h("b", e.action), isDryRun(e) && " (dry run)", " ",

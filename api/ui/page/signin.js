@@ -1,0 +1,184 @@
+// Single sign-on: OpenID Connect's authorization code flow with PKCE, and the renewal of its tokens.
+
+/**
+ * What GET /api/v1/login says about the provider.
+ * @typedef {object} Provider
+ * @property {string} issuer
+ * @property {string} client_id
+ * @property {string} audience
+ * @property {string[]} scopes
+ * @property {string} authorization_endpoint
+ * @property {string} token_endpoint
+ */
+
+/**
+ * The times are those of the wall clock, which keeps running while the computer sleeps.
+ * @typedef {object} Tokens
+ * @property {string} id the same for all tokens that come from one sign-in
+ * @property {Provider} provider
+ * @property {string} access
+ * @property {string} [refresh]
+ * @property {number} renewAt
+ * @property {number} staleAt shortly before the access token expires
+ * @property {string} [failure] why the last renewal failed
+ */
+
+const tokensItem = "flotilla-tokens", attemptItem = "flotilla-sign-in";
+// In milliseconds. The provider gets long, because an abandoned renewal may have used up the refresh token.
+const providerWithin = 20000, nodeWithin = 4000, lockWithin = 3000, retryAfter = 3000, staleMargin = 10000;
+/** In seconds, for a provider that omits expires_in. */
+const assumedLifetime = 60;
+
+/** The page's URL without query and fragment. It includes the path of a proxy. */
+const redirectURI = location.origin + location.pathname;
+
+/** @type {(item: string) => any} */
+const read = item => JSON.parse(sessionStorage.getItem(item) ?? "null");
+/** @type {(item: string, value: object) => void} */
+const write = (item, value) => sessionStorage.setItem(item, JSON.stringify(value));
+
+/** @type {() => Tokens | null} */
+export const tokens = () => read(tokensItem);
+export const forgetTokens = () => sessionStorage.removeItem(tokensItem);
+
+/** Whether the tab has an access token that has expired, or is about to. */
+export const expired = () => Date.now() >= (tokens()?.staleAt ?? Infinity);
+
+/** @type {(bytes: Uint8Array) => string} */
+const base64url = bytes =>
+  btoa(String.fromCharCode(...bytes)).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
+const random = () => base64url(crypto.getRandomValues(new Uint8Array(32)));
+
+/**
+ * Asks the node that served the page, because the provider sends the browser back to that node.
+ * @returns {Promise<Provider | undefined>} undefined if the node has no single sign-on
+ */
+export async function offer() {
+  const answer = await fetch("api/v1/login", { cache: "no-store", signal: AbortSignal.timeout(nodeWithin) })
+    .catch(() => Promise.reject(new Error("the node that served this page does not respond")));
+  const content = await answer.json().catch(() => ({}));
+  if (answer.status >= 500) throw new Error(content.detail ?? "HTTP " + answer.status);
+  return content.oidc;
+}
+
+/**
+ * Leaves the page for the provider's. It needs a secure context.
+ * @param {Provider} provider
+ */
+export async function begin(provider) {
+  const state = random(), verifier = random(), url = new URL(provider.authorization_endpoint);
+  const digest = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(verifier));
+  const query = {
+    response_type: "code", client_id: provider.client_id, redirect_uri: redirectURI,
+    scope: provider.scopes.join(" "), audience: provider.audience, state,
+    code_challenge: base64url(new Uint8Array(digest)), code_challenge_method: "S256",
+  };
+  for (const [name, value] of Object.entries(query)) url.searchParams.set(name, value);
+  write(attemptItem, { provider, state, verifier, view: location.hash });
+  location.assign(url);
+}
+
+/** If the provider has just sent the browser back, this restores the requested view and gets the tokens. */
+export async function finish() {
+  const answer = Object.fromEntries(new URLSearchParams(location.search));
+  if (!["code", "state", "error"].some(name => name in answer)) return;
+  const attempt = read(attemptItem), ours = attempt && attempt.state === answer.state;
+  sessionStorage.removeItem(attemptItem);
+  history.replaceState(null, "", redirectURI + (ours ? attempt.view : location.hash));
+  // Anybody can write a link to this page, so not even its error text is shown before these checks.
+  if (!ours) throw new Error("the response does not belong to a sign-in that this tab started. Sign in again");
+  const { provider, verifier } = attempt;
+  if ("iss" in answer && answer.iss !== provider.issuer) {
+    throw new Error("the response does not come from the identity provider " + provider.issuer);
+  }
+  if (!answer.code) throw refusal(answer);
+  const grant =
+    { grant_type: "authorization_code", code: answer.code, redirect_uri: redirectURI, code_verifier: verifier };
+  const id = random();
+  write(tokensItem, { id, provider, ...await exchange(provider, grant) });
+  await owns(id);
+}
+
+/** @type {(answer: {error?: string, error_description?: string}) => Error} */
+const refusal = ({ error = "no reason given", error_description: text }) =>
+  new Error(`the identity provider refused: ${text ? `${text} (${error})` : error}`, { cause: error });
+
+/**
+ * Calls the token endpoint.
+ * @param {Provider} provider
+ * @param {Record<string, string>} grant
+ * @returns {Promise<Omit<Tokens, "id" | "provider">>}
+ */
+async function exchange(provider, grant) {
+  const asked = Date.now();
+  const answer = await fetch(provider.token_endpoint, {
+    method: "POST", body: new URLSearchParams({ ...grant, client_id: provider.client_id }),
+    credentials: "omit", redirect: "error", signal: AbortSignal.timeout(providerWithin),
+  }).catch(() => Promise.reject(new Error(
+    `the identity provider does not respond, or does not allow requests from ${location.origin} (CORS)`)));
+  const content = await answer.json().catch(() => null);
+  if (!content?.access_token) throw refusal({ error: "HTTP " + answer.status, ...content });
+  const lifetime = 1000 * (Number(content.expires_in) || assumedLifetime);
+  return {
+    access: content.access_token, refresh: content.refresh_token ?? grant.refresh_token,
+    renewAt: asked + lifetime / 2, staleAt: asked + lifetime - Math.min(lifetime / 4, staleMargin),
+  };
+}
+
+/** @type {{id: string, held: Promise<boolean>} | undefined} */
+let lock;
+
+/**
+ * Reports whether this tab may use the refresh token. A duplicated tab starts with a copy of it, and a provider
+ * that sees a rotated token twice revokes the sign-in of both tabs. The first tab holds a lock until it closes.
+ * @param {string} id
+ * @returns {Promise<boolean>}
+ */
+function owns(id) {
+  if (lock?.id === id) return lock.held;
+  /** @type {Promise<boolean>} */
+  const held = new Promise(resolve => {
+    const hold = () => new Promise(() => resolve(true));
+    navigator.locks.request("flotilla-" + id, { signal: AbortSignal.timeout(lockWithin) }, hold)
+      .catch(() => resolve(false));
+  });
+  lock = { id, held };
+  return held;
+}
+
+/**
+ * Only invalid_grant is final. After any other failure the refresh token is tried again.
+ * @param {Tokens} old
+ * @param {string} refresh
+ * @returns {Promise<Partial<Tokens>>} what changes
+ */
+async function renew({ id, provider }, refresh) {
+  if (!await owns(id)) return { refresh: undefined };
+  try {
+    const grant = { grant_type: "refresh_token", refresh_token: refresh };
+    return { ...await exchange(provider, grant), failure: undefined };
+  } catch (err) {
+    const { message, cause } = /** @type {Error} */ (err);
+    return { failure: message, renewAt: Date.now() + retryAfter, ...cause === "invalid_grant" && { refresh: undefined } };
+  }
+}
+
+/** @type {Promise<void> | undefined} */
+let renewal;
+
+/**
+ * Starts a renewal once half of the token's lifetime has passed, and waits for it only if the token has expired.
+ * Every request calls this first, so no timer is needed that a hidden tab or a sleeping computer would delay.
+ */
+export async function keepFresh() {
+  const old = tokens();
+  if (!old?.refresh) return;
+  owns(old.id); // after a reload, before the tab can be duplicated
+  if (Date.now() >= old.renewAt) {
+    renewal ??= renew(old, old.refresh).then(change => {
+      renewal = undefined;
+      if (tokens()?.id === old.id) write(tokensItem, { ...old, ...change }); // unless the user has signed out
+    });
+  }
+  if (expired()) await renewal;
+}
