@@ -27,15 +27,11 @@ func (j *JWT) principal(claims []byte) (p session.Principal, err error) {
 	if name != "" {
 		p.Username = j.cfg.Prefix + name
 	}
-	if p.Grant, err = j.validity(claims); err != nil {
+	issued, expiry, err := j.validity(claims)
+	if err != nil {
 		return p, err
 	}
-	if err := j.checkAudience(claims); err != nil {
-		return p, err
-	}
-	if claim(claim(claims, "events"), logoutEvent) != nil {
-		return p, errors.New("it is a logout token")
-	}
+	p.Grant = &session.Grant{Until: endOf(expiry), IssuedAt: issued}
 	if name == "" {
 		return p, fmt.Errorf("the claim %s does not contain a user name", j.cfg.UsernameClaim)
 	}
@@ -60,8 +56,20 @@ func (j *JWT) principal(claims []byte) (p session.Principal, err error) {
 	return p, nil
 }
 
-// validity checks the issuer and the times of a token, and returns a grant that ends with it.
-func (j *JWT) validity(claims []byte) (*session.Grant, error) {
+// validity checks what every login needs of a token. issued is zero if the token does not state it.
+func (j *JWT) validity(claims []byte) (issued, expiry time.Time, err error) {
+	times, err := j.times(claims)
+	if err == nil {
+		err = j.checkAudience(claims)
+	}
+	if err == nil && claim(claim(claims, "events"), logoutEvent) != nil {
+		err = errors.New("it is a logout token")
+	}
+	return times["iat"], times["exp"], err
+}
+
+// times checks the issuer and the times of a token, and returns the times by the names of their claims.
+func (j *JWT) times(claims []byte) (map[string]time.Time, error) {
 	var fields map[string]josejson.RawMessage
 	if err := josejson.Unmarshal(claims, &fields); err != nil { // it refuses a claim that comes twice
 		return nil, err
@@ -90,7 +98,7 @@ func (j *JWT) validity(claims []byte) (*session.Grant, error) {
 	case time.Since(expiry) > clockLeeway:
 		return nil, fmt.Errorf("it expired at %s", stamp(expiry))
 	}
-	return &session.Grant{Until: endOf(times["exp"]), IssuedAt: times["iat"]}, nil
+	return times, nil
 }
 
 // checkAudience says why a token is not meant for this backend, or returns nil.
@@ -100,16 +108,22 @@ func (j *JWT) checkAudience(claims []byte) error {
 		return fmt.Errorf("the claim %s is missing: Cognito access tokens need audience_claim: client_id",
 			j.cfg.AudienceClaim)
 	}
-	named, _ := namesOf(raw) // another form names no audience
-	if !slices.ContainsFunc(named, func(a string) bool { return slices.Contains(j.audiences, a) }) {
+	if !namesAny(raw, j.audiences) {
+		named, _ := namesOf(raw)
 		return fmt.Errorf("the claim %s is %.80q, but audience is %q", j.cfg.AudienceClaim,
 			named[:min(len(named), 3)], j.audiences)
 	}
 	return nil
 }
 
-// groups returns the groups of a token that a rule can name, and warns of the others.
-func (j *JWT) groups(claims []byte, user string) ([]string, error) {
+// namesAny reports whether a claim has one of the names. A claim of another form has none.
+func namesAny(raw []byte, names []string) bool {
+	named, _ := namesOf(raw)
+	return slices.ContainsFunc(named, func(name string) bool { return slices.Contains(names, name) })
+}
+
+// claimedGroups returns all groups of a token. It fails if the issuer may have left some out.
+func (j *JWT) claimedGroups(claims []byte) ([]string, error) {
 	key := j.cfg.GroupsClaim
 	raw := claim(claims, key)
 	switch {
@@ -123,15 +137,22 @@ func (j *JWT) groups(claims []byte, user string) ([]string, error) {
 	case raw == nil && isKeycloakRoles(key) && nameOf(claim(claims, "typ")) == "ID":
 		// A client gets both tokens, so it could shed its roles by sending this one.
 		return nil, errors.New("it is missing, which is the default in Keycloak ID tokens: send the access token")
-	case raw == nil:
-		j.notices.warn(eventIgnored, user, fmt.Sprintf("a token lacks the claim %s, so its user gets no groups from it", key))
 	}
 	names, err := namesOf(raw)
+	if key == "scope" || key == "scp" { // RFC 8693, section 4.2
+		names = strings.Fields(strings.Join(names, " "))
+	}
+	return names, err
+}
+
+// groups returns the groups of a token that a rule can name, and warns of the others.
+func (j *JWT) groups(claims []byte, user string) ([]string, error) {
+	names, err := j.claimedGroups(claims)
 	if err != nil {
 		return nil, err
 	}
-	if key == "scope" || key == "scp" { // RFC 8693, section 4.2
-		names = strings.Fields(strings.Join(names, " "))
+	if key := j.cfg.GroupsClaim; key != "" && len(names) == 0 && claim(claims, key) == nil {
+		j.notices.warn(eventIgnored, user, fmt.Sprintf("a token lacks the claim %s, so its user gets no groups from it", key))
 	}
 	names = slices.DeleteFunc(names, func(name string) bool {
 		err := acl.CheckGroups([]string{name})

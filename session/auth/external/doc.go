@@ -1,6 +1,7 @@
 // Package external provides the auth.Chain backends that delegate authentication to another system. JWT
 // validates tokens from an identity provider, and Hook calls an HTTP service. Both give the client a
-// session.Grant. Authorizer calls an HTTP service about publishes and subscriptions.
+// session.Grant. Authorizer calls an HTTP service about publishes and subscriptions. OIDC verifies the tokens
+// of operators for the admin API, with the code of JWT.
 //
 // A backend that cannot decide returns an error that is not a refusal. The connection then closes without a
 // CONNACK, so the client is not admitted but keeps retrying. DESIGN.md explains the design.

@@ -125,29 +125,39 @@ func (j *JWT) authenticate(ctx context.Context, c *session.Credentials, secret [
 	if err := j.applies(c, text); err != nil {
 		return session.Principal{}, err
 	}
-	token, err := jose.ParseSignedCompact(text, j.algorithms)
+	claims, err := j.signedClaims(ctx, text)
 	if err != nil {
-		return session.Principal{}, refuse("token: %v", err)
-	}
-	claims, err := j.verify(token)
-	if errors.Is(err, errNoKey) {
-		if err := j.awaitKeys(ctx); err != nil {
-			unfetched := fmt.Errorf("cannot fetch the signing keys of the issuer %s: %w", j.cfg.Issuer, err)
-			if errors.Is(err, errCrowded) { // forged tokens can cause that while the issuer is well
-				return session.Principal{}, unfetched
-			}
-			return session.Principal{}, session.ServiceError{Err: unfetched}
-		}
-		claims, err = j.verify(token)
-	}
-	if err != nil {
-		return session.Principal{}, refuse("token: %v%s", err, j.keyHint(&token.Signatures[0].Header))
+		return session.Principal{}, err
 	}
 	p, err := j.principal(claims)
 	if c.Claimed = p.Username; err != nil {
 		return session.Principal{}, refuse("token: %v", err)
 	}
 	return p, nil
+}
+
+// signedClaims returns the claims of a token that the issuer has signed. A token with an unknown key waits for a fetch.
+func (j *JWT) signedClaims(ctx context.Context, text string) ([]byte, error) {
+	token, err := jose.ParseSignedCompact(text, j.algorithms)
+	if err != nil {
+		return nil, refuse("token: %v", err)
+	}
+	claims, err := j.verify(token)
+	if errors.Is(err, errNoKey) {
+		failure := j.awaitKeys(ctx)
+		// Also after a failure, because a node that is starting may have read its saved keys meanwhile.
+		if claims, err = j.verify(token); err != nil && failure != nil {
+			unfetched := fmt.Errorf("cannot fetch the signing keys of the issuer %s: %w", j.cfg.Issuer, failure)
+			if errors.Is(failure, errCrowded) { // forged tokens can cause that while the issuer is well
+				return nil, unfetched
+			}
+			return nil, session.ServiceError{Err: unfetched}
+		}
+	}
+	if err != nil {
+		return nil, refuse("token: %v%s", err, j.keyHint(&token.Signatures[0].Header))
+	}
+	return claims, nil
 }
 
 // applies returns why the backend leaves a login to the next one, or nil. It reads claims that nobody has

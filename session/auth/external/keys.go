@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"net/http"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -43,6 +42,9 @@ type keySet struct {
 	skipped atomic.Pointer[map[string]string] // why each unusable key of the set is skipped, by key id
 	wanted  chan struct{}                     // capacity 1: a login waits for next
 	saved   []byte                            // the contents of file; run owns it
+
+	// discovery is set if source is a discovery document, which has the URL of the keys.
+	discovery *discovery
 
 	mu   sync.Mutex
 	next *fetch // guarded by mu: it has not begun yet
@@ -128,20 +130,38 @@ func (s *keySet) load(lg *zap.Logger) (err error) {
 	if s.saved, err = textfile.Bytes(s.file, maxKeySetBytes); err != nil {
 		return err
 	}
+	if s.discovery != nil {
+		if err := s.discovery.take(s.saved); err != nil {
+			return err
+		}
+	}
 	return s.take(s.saved, lg)
 }
 
+// fetch puts the issuer's keys in force, and returns the text to save.
 func (s *keySet) fetch(ctx context.Context, lg *zap.Logger) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	resp, err := s.source.call(ctx, &request{method: http.MethodGet, url: s.source.url.String()}, maxKeySetBytes)
+	if s.discovery == nil {
+		return s.fetchKeys(ctx, s.source.url.String(), "jwks_url", lg)
+	}
+	address, err := s.discovery.locate(ctx, s.source)
 	if err != nil {
 		return nil, err
 	}
-	if resp.status != http.StatusOK {
-		return nil, fmt.Errorf("jwks_url responded with status %d", resp.status)
+	text, err := s.fetchKeys(ctx, address, "jwks_uri", lg)
+	if err != nil {
+		return nil, err
 	}
-	return resp.body, s.take(resp.body, lg)
+	return s.discovery.with(text)
+}
+
+func (s *keySet) fetchKeys(ctx context.Context, address, what string, lg *zap.Logger) ([]byte, error) {
+	text, err := s.source.get(ctx, address, what)
+	if err != nil {
+		return nil, err
+	}
+	return text, s.take(text, lg)
 }
 
 func (s *keySet) save(text []byte, lg *zap.Logger) {

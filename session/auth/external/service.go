@@ -54,9 +54,20 @@ func newService(address string, roots *x509.CertPool) (*service, error) {
 }
 
 // private reports whether nobody on the network can change the service's answers.
-func (s *service) private() bool {
-	host := s.url.Hostname()
-	return s.url.Scheme == "https" || host == "localhost" || net.ParseIP(host).IsLoopback()
+func (s *service) private() bool { return isPrivate(s.url) }
+
+func isPrivate(u *url.URL) bool {
+	host := u.Hostname()
+	return u.Scheme == "https" || host == "localhost" || net.ParseIP(host).IsLoopback()
+}
+
+// get fetches a document of an issuer. what names it in errors.
+func (s *service) get(ctx context.Context, address, what string) ([]byte, error) {
+	resp, err := s.call(ctx, &request{method: http.MethodGet, url: address}, maxKeySetBytes)
+	if err == nil && resp.status != http.StatusOK {
+		err = fmt.Errorf("%s responded with status %d", what, resp.status)
+	}
+	return resp.body, err
 }
 
 // response is what a service has answered.
