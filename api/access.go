@@ -202,6 +202,7 @@ func clusterRows() []accessRow {
 		{"GET /startupz", RoleNone, 0}, {"GET /startupz/{check}", RoleNone, 0},
 		{"GET /{$}", RoleNone, 0}, {"GET /ui/{$}", RoleNone, 0},
 		{"GET /ui", RoleNone, 0}, {"GET /ui/{name}", RoleNone, 0},
+		{"GET /api/v1/login", RoleNone, 0},
 		{"GET /metrics", RoleMetrics, 0},
 		{"GET /openapi.json", RoleViewer, 0},
 

@@ -91,7 +91,7 @@ func (s *Server) apiKey(ctx context.Context, id string) (view.APIKey, error) {
 // one. On loopback without admin.auth the API is open again after it.
 func (s *Server) keepsOne(ctx context.Context, id string) error {
 	access := &s.opt.Access
-	if access.Certificates || s.gate.bootstrap() != nil || !access.APIKeys && loopbackOf(ctx) {
+	if access.withoutKeys() || s.gate.bootstrap() != nil || !access.APIKeys && loopbackOf(ctx) {
 		return nil
 	}
 	if keys := s.opt.Node.APIKeys(); len(keys) != 1 || keys[0].ID != id {

@@ -63,7 +63,7 @@ func about(ctx context.Context, subject string) { auditNoteOf(ctx).subject = sub
 // auditEntry describes a request whose outcome is not known yet.
 func (s *Server) auditEntry(r *http.Request, row accessRow, c *caller) view.AuditEntry {
 	e := view.AuditEntry{
-		At: time.Now().UTC(), Node: s.opt.NodeID, Actor: c.Actor, Role: c.Role.String(), Address: c.Address,
+		At: time.Now().UTC(), Node: s.opt.NodeID, Actor: c.Actor, ActorName: c.Name, Role: c.Role.String(), Address: c.Address,
 		Action: s.actions[row.pattern], Method: r.Method, Target: r.URL.RequestURI(), Result: view.AuditUnknown,
 	}
 	if c.Tenant != "" {
@@ -140,7 +140,11 @@ func (s *Server) keep(ctx context.Context, e *view.AuditEntry) {
 	if guaranteed && s.opt.AuditLogger != nil {
 		lg = s.opt.AuditLogger
 	}
-	lg.Info("audit: API change request", eventField("api.audit"), zap.String("actor", e.Actor), zap.String("role", e.Role),
+	name := zap.Skip()
+	if e.ActorName != "" {
+		name = zap.String("actor_name", e.ActorName)
+	}
+	lg.Info("audit: API change request", eventField("api.audit"), zap.String("actor", e.Actor), name, zap.String("role", e.Role),
 		zap.String("peer", e.Address), zap.String("action", e.Action), zap.String("method", e.Method),
 		zap.String("target", e.Target), zap.String("subject", e.Subject), opField(e.Operation), zap.Int("status", e.Status),
 		zap.String("result", e.Result), zap.String("class", e.Class), zap.String("tenant", e.Tenant))

@@ -24,6 +24,8 @@ type Access struct {
 	// APIKeys and Certificates are the ways to say who one is that the
 	// configuration names. With any of them nobody is let in without.
 	APIKeys, Certificates bool
+	// SingleSignOn is a further such way; nil for none.
+	SingleSignOn *SingleSignOn
 	// AllowAnonymous lets callers beyond loopback in, too, as long as no way is
 	// configured and no key exists.
 	AllowAnonymous bool
@@ -36,10 +38,15 @@ type Access struct {
 	Bootstrap func() []byte
 }
 
+// withoutKeys reports whether the configuration names a way to log in that needs no stored API key.
+func (a *Access) withoutKeys() bool { return a.Certificates || a.SingleSignOn != nil }
+
 // caller is who asks.
 type caller struct {
-	// Actor is "key:NAME", "cert:NAME", "local:USER", "bootstrap" or "anonymous".
-	Actor   string
+	// Actor is "key:NAME", "cert:NAME", "oidc:SUBJECT", "local:USER", "bootstrap" or "anonymous".
+	Actor string
+	// Name is the display name in a token.
+	Name    string
 	Role    Role
 	Address string
 	// KeyID is that of the API key, if there is one.
@@ -48,10 +55,12 @@ type caller struct {
 	Tenant string
 	// PublishOnly means that the key has the scope publish.
 	PublishOnly bool
-	// Until is the end of the key or certificate; zero for never.
+	// Until is the end of the key, token or certificate; zero for never.
 	Until time.Time
 	// sum is the SHA-256 of a bootstrap key.
 	sum [sha256.Size]byte
+	// noRole says why a valid token has no role.
+	noRole string
 }
 
 func (c *caller) anonymous() bool { return c.Actor == actorAnonymous }
@@ -68,6 +77,8 @@ const (
 	authMissing = "missing"
 	authLimited = "limited"
 	authDenied  = "denied"
+
+	authUnavailable = "unavailable"
 )
 
 type callerKey struct{}
@@ -82,6 +93,7 @@ func callerOf(ctx context.Context) caller {
 type gate struct {
 	access   Access
 	keys     KeyStore
+	tenants  TenantAdmin
 	lg       *zap.Logger
 	metrics  *metrics
 	failures *failures
@@ -92,7 +104,7 @@ type gate struct {
 
 // configured says that nobody is let in without saying who he is.
 func (g *gate) configured() bool {
-	return g.access.APIKeys || g.access.Certificates || g.bootstrap() != nil || g.keys.APIKeysInUse()
+	return g.access.APIKeys || g.access.withoutKeys() || g.bootstrap() != nil || g.keys.APIKeysInUse()
 }
 
 func (g *gate) bootstrap() []byte {
@@ -108,6 +120,9 @@ func (g *gate) authenticate(r *http.Request) (caller, *problem) {
 	addr := addressOf(r)
 	if header := r.Header.Get("Authorization"); header != "" {
 		c, why := g.byKey(header)
+		if token := bearerToken(header); why != "" && g.access.SingleSignOn != nil && token != "" && view.KeyID(token) == "" {
+			return g.byToken(r.Context(), token, addr)
+		}
 		if why != "" {
 			return c, g.failed("api_key", addr, why)
 		}
@@ -132,7 +147,7 @@ func (g *gate) authenticate(r *http.Request) (caller, *problem) {
 		return caller{Actor: actorAnonymous, Role: RoleAdmin, Address: addr}, nil
 	}
 	g.metrics.auth.WithLabelValues("none", authMissing).Inc()
-	return caller{Address: addr}, unauthenticated()
+	return caller{Address: addr}, g.unauthenticated()
 }
 
 // failed counts an attempt with something that is not right, and says no.
@@ -145,28 +160,39 @@ func (g *gate) failed(backend, addr, why string) *problem {
 	}
 	g.metrics.auth.WithLabelValues(backend, authFailed).Inc()
 	g.lg.Warn("API authentication failed", eventField("auth.failed"), zap.String("peer", addr), zap.String("backend", backend), zap.String("reason", why))
-	return unauthenticated()
+	return g.unauthenticated()
 }
 
-func unauthenticated() *problem {
+func (g *gate) unauthenticated() *problem {
 	p := newProblem(http.StatusUnauthorized, view.CodeUnauthenticated, "a valid API key or client "+
 		"certificate is required")
 	p.Hints = []string{"send the key as Authorization: Bearer KEY, or pass --token-file FILE to the flotilla command", "an administrator can create a key with: flotilla apikey add NAME --role viewer"}
+	if g.access.SingleSignOn != nil {
+		p.Detail = "a valid token, API key or client certificate is required"
+		p.Hints = []string{"sign in with: flotilla login", p.Hints[0], "the node's log says why credentials were refused"}
+	}
 	return p
+}
+
+// bearerToken returns the token in an Authorization header, or "".
+func bearerToken(header string) string {
+	if scheme, token, _ := strings.Cut(header, " "); strings.EqualFold(scheme, "bearer") {
+		return strings.TrimSpace(token)
+	}
+	return ""
 }
 
 // byKey finds the caller behind a header. why is empty if the key is right.
 func (g *gate) byKey(header string) (c caller, why string) {
-	scheme, token, _ := strings.Cut(header, " ")
-	token = strings.TrimSpace(token)
-	if !strings.EqualFold(scheme, "bearer") || token == "" {
+	token := bearerToken(header)
+	if token == "" {
 		return c, "the Authorization header is not a bearer API key"
 	}
 	sum := sha256.Sum256([]byte(token))
 	if want := g.bootstrap(); want != nil && subtle.ConstantTimeCompare(sum[:], want) == 1 {
 		return caller{Actor: actorBootstrap, Role: RoleAdmin, sum: sum}, ""
 	}
-	if g.access.Certificates && !g.access.APIKeys {
+	if g.access.withoutKeys() && !g.access.APIKeys {
 		return c, "admin.auth does not allow API keys"
 	}
 	id := view.KeyID(token)
@@ -265,6 +291,9 @@ func (g *gate) authorize(c *caller, row accessRow, loopback bool) *problem {
 		p.Hints = []string{"send the request from the node itself, or create the first key there: flotilla " +
 			"apikey add NAME --role admin"}
 		return p
+	case c.noRole != "":
+		g.metrics.auth.WithLabelValues(backendOf(c), authDenied).Inc()
+		return newProblem(http.StatusForbidden, view.CodeForbidden, c.Actor+" has no role: "+c.noRole)
 	case c.PublishOnly && row.pattern != "POST "+base+"/messages":
 		g.metrics.auth.WithLabelValues(backendOf(c), authDenied).Inc()
 		return newProblem(http.StatusForbidden, view.CodeForbidden, c.Actor+" has the scope publish: it may only publish messages")
@@ -282,6 +311,8 @@ func backendOf(c *caller) string {
 	switch {
 	case strings.HasPrefix(c.Actor, "cert:"):
 		return "mtls"
+	case strings.HasPrefix(c.Actor, actorToken):
+		return "oidc"
 	case c.anonymous():
 		return "none"
 	default:

@@ -24,7 +24,8 @@ const (
 // document completes the OpenAPI document from the routes and the table that the gate asks.
 func document(o *huma.OpenAPI) {
 	o.Components.SecuritySchemes = map[string]*huma.SecurityScheme{
-		schemeKey: {Type: "http", Scheme: "bearer", BearerFormat: "flotilla key", Description: "An API key (flotilla apikey add), or the node's bootstrap key."},
+		schemeKey: {Type: "http", Scheme: "bearer", BearerFormat: "flotilla key", Description: "An API key (flotilla apikey add), the node's " +
+			"bootstrap key, or an access token from the provider in admin.oidc."},
 		schemeCertificate: {Type: "mutualTLS", Description: "A client certificate that is signed by " +
 			"admin.tls.client_ca and has the organizational unit (OU) flotilla-viewer, flotilla-operator or " +
 			"flotilla-admin."},

@@ -73,8 +73,8 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request) {
 // keyNeededForHost is the answer to a request without a key that reached a loopback address under a host
 // name. Once keys are in use it is 401, which makes the dashboard behind a reverse proxy ask for one.
 func (s *Server) keyNeededForHost() *problem {
-	if g := s.gate; g.configured() && (g.access.APIKeys || !g.access.Certificates) {
-		return unauthenticated()
+	if g := s.gate; g.configured() && (g.access.APIKeys || g.access.SingleSignOn != nil || !g.access.Certificates) {
+		return g.unauthenticated()
 	}
 	p := newProblem(403, codeOf(403), "Host header rejected (DNS rebinding protection): without an API key, "+
 		"a request on loopback must use an IP address or localhost")

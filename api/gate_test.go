@@ -45,7 +45,8 @@ func TestEveryRouteSaysWhoMayCallIt(t *testing.T) {
 	for _, p := range s.mux.patterns {
 		row := s.rows[p]
 		method, path, _ := strings.Cut(p, " ")
-		open := slices.Contains([]string{"livez", "readyz", "startupz", "ui", "{$}"}, strings.Split(path, "/")[1])
+		open := slices.Contains([]string{"livez", "readyz", "startupz", "ui", "{$}"}, strings.Split(path, "/")[1]) ||
+			path == base+"/login"
 		switch {
 		case (row.role == RoleNone) != open:
 			t.Errorf("%s needs the role %s", p, row.role)

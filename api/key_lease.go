@@ -30,7 +30,7 @@ func (g *gate) confirmKey(ctx context.Context, c *caller) *problem {
 		return p
 	}
 	if _, _, known := g.keys.APIKey(c.KeyID); !known { // IDs are never reused
-		return unauthenticated()
+		return g.unauthenticated()
 	}
 	return nil
 }

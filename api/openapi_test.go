@@ -99,7 +99,7 @@ func TestOpenAPIDocumentTellsWhatTheGateDoes(t *testing.T) {
 	for path, item := range doc.Paths {
 		for method, op := range item {
 			described[strings.ToUpper(method)+" "+path] = true
-			if op.Role == "" || op.Role == RoleNone.String() {
+			if op.Role == "" || (op.Role == RoleNone.String()) != (path == base+"/login") {
 				t.Errorf("%s %s: nobody says who may call it", method, path)
 			}
 		}

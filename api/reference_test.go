@@ -169,6 +169,7 @@ func problemCodes(t *testing.T) string {
 		{view.CodeNodeUnreachable, "502", "Another node that the request needs is unreachable."},
 		{view.CodeNoLeader, "503", "A Raft group has no leader, or the request timed out."},
 		{view.CodeNotCaughtUp, "503", "The node has not caught up with the cluster."},
+		{view.CodeProviderUnreachable, "503", "The node needs the identity provider, and cannot reach it."},
 		{view.CodeStorageFull, "507", "A node is low on disk space."},
 	} {
 		table += reference.Row(reference.Code(row[0]), row[1], row[2])

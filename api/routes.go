@@ -51,6 +51,7 @@ func (s *Server) routes() error {
 	s.traceRoute(a)
 	s.debugNodeRoutes(a)
 	s.keyRoutes(a)
+	s.loginRoute(a)
 	s.userRoutes(a)
 	s.ruleRoutes(a)
 	s.tenantRoutes(a)

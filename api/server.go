@@ -89,7 +89,8 @@ func NewServer(opt Options) (*Server, error) {
 	if s.lg == nil {
 		s.lg = zap.NewNop()
 	}
-	s.gate = &gate{access: opt.Access, keys: opt.Node, lg: s.lg, metrics: newMetrics(opt.Registerer), failures: newFailures(time.Now), now: time.Now}
+	s.gate = &gate{access: opt.Access, keys: opt.Node, tenants: opt.Tenants, lg: s.lg, metrics: newMetrics(opt.Registerer),
+		failures: newFailures(time.Now), now: time.Now}
 	if err := s.routes(); err != nil {
 		return nil, err
 	}

@@ -26,7 +26,7 @@ type Historian interface {
 
 // uiRoutes serves the dashboard. Its files hold nothing of the cluster, so everybody may have them.
 func (s *Server) uiRoutes() {
-	page := ui.Dashboard{Members: s.opt.Members, ClusterID: s.opt.ClusterID}
+	page := ui.Dashboard{Members: s.opt.Members, ClusterID: s.opt.ClusterID, TokenEndpoint: s.tokenEndpoint}
 	file := func(w http.ResponseWriter, r *http.Request) {
 		if !page.ServeFile(w, r, cmp.Or(r.PathValue("name"), "index.html")) {
 			s.writeProblem(w, r, newProblem(404, codeOf(404), "the dashboard has no such file"))
@@ -84,7 +84,7 @@ func (s *Server) dashboardRoutes(a huma.API) {
 	answer(s, a, operation("get-caller", "/whoami", "Get the caller's identity and role"),
 		func(ctx context.Context, _ *struct{}) (view.Caller, error) {
 			c := callerOf(ctx)
-			out := view.Caller{Actor: c.Actor, Role: c.Role.String(), Node: s.opt.NodeID}
+			out := view.Caller{Actor: c.Actor, Name: c.Name, Role: c.Role.String(), Node: s.opt.NodeID}
 			if c.Tenant != "" {
 				out.Tenant = command.TenantName(c.Tenant)
 			}
@@ -132,7 +132,7 @@ func dashboardExamples() []any {
 	at := exampleTime()
 	return []any{
 		view.Caller{Actor: "key:night-shift", Role: "operator", Node: "n1"},
-		capacityExample(),
+		capacityExample(), loginExample(),
 		view.TopicEntry{Path: "plant/7/"},
 		view.RecentEvents{Events: []view.Event{{Type: "node.up", At: at, Node: "n2"}}, Missing: []string{}},
 		view.History{

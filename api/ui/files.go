@@ -24,6 +24,8 @@ type Dashboard struct {
 	Members func() []view.Node
 	// ClusterID is empty until the cluster is formed. Nil: the page stays with this node.
 	ClusterID func() string
+	// TokenEndpoint returns the URL at which the page gets its tokens, or "". Nil: there is none.
+	TokenEndpoint func() string
 }
 
 func (d Dashboard) members() []view.Node {
@@ -62,8 +64,8 @@ func (d Dashboard) ServeFile(w http.ResponseWriter, r *http.Request, name string
 const hostLetters = "abcdefghijklmnopqrstuvwxyz0123456789.-"
 
 // policy lets the page run its own files and nothing else, because it shows names that clients chose. The
-// page may connect to its own host, and to the ports that members use. The policy does not name their hosts:
-// strangers can read it.
+// page may connect to its own host, to the ports that members use, and to the provider's token endpoint. The
+// policy does not name the hosts of members, because strangers can read it.
 func (d Dashboard) policy(r *http.Request) string {
 	to := []string{"'self'"}
 	if host, _ := split(r.Host); host != "" && strings.Trim(host, hostLetters) == "" {
@@ -77,10 +79,25 @@ func (d Dashboard) policy(r *http.Request) string {
 			to = append(to, "ws://*:"+port)
 		}
 	}
+	if d.TokenEndpoint != nil {
+		to = append(to, sourceOf(d.TokenEndpoint())...)
+	}
 	slices.Sort(to)
 	return "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " +
 		"connect-src " + strings.Join(slices.Compact(to), " ") + "; base-uri 'none'; form-action 'none'; " +
 		"frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+}
+
+// sourceOf returns the source that allows exactly one URL, or nothing if a policy cannot express it.
+func sourceOf(address string) []string {
+	u, err := url.Parse(address)
+	if err != nil {
+		return nil
+	}
+	if host, _ := split(u.Host); host == "" || strings.Trim(host, hostLetters) != "" {
+		return nil
+	}
+	return []string{u.Scheme + "://" + u.Host + strings.NewReplacer(";", "%3B", ",", "%2C").Replace(u.EscapedPath())}
 }
 
 // split returns the host in lower case, and the port if it is a number.

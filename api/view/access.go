@@ -36,7 +36,8 @@ type AuditEntry struct {
 	ID        string    `json:"id"`
 	At        time.Time `json:"at"`
 	Node      string    `json:"node" doc:"The node that received the request."`
-	Actor     string    `json:"actor" doc:"key:NAME, cert:NAME, bootstrap or anonymous. local means that it did not come through the API."`
+	Actor     string    `json:"actor" doc:"key:NAME, cert:NAME, oidc:SUBJECT, local:USER, bootstrap or anonymous. local alone means that it did not come through the API."`
+	ActorName string    `json:"actor_name,omitempty" doc:"The display name in the actor's token. Users can often edit it, so only actor identifies them."`
 	Role      string    `json:"role"`
 	Tenant    string    `json:"tenant,omitempty" doc:"The key's tenant, if it has one."`
 	Address   string    `json:"address"`

@@ -44,6 +44,7 @@ const (
 	CodeNoLeader            = "no-leader"
 	CodeNotCaughtUp         = "not-caught-up"
 	CodeStorageFull         = "storage-full"
+	CodeProviderUnreachable = "provider-unreachable"
 )
 
 // ProblemType is the type member of a problem with that code.

@@ -145,6 +145,8 @@ func (f *fixture) token(algorithm jose.SignatureAlgorithm, changes map[string]an
 
 func (f *fixture) serve(w http.ResponseWriter, r *http.Request) {
 	switch {
+	case r.URL.Path == "/.well-known/openid-configuration":
+		_ = json.NewEncoder(w).Encode(map[string]string{"issuer": f.server.URL, "jwks_uri": f.server.URL + "/keys"})
 	case r.URL.Path == "/keys" && f.retired.Load():
 		_, _ = io.WriteString(w, `{"keys": []}`)
 	case r.URL.Path == "/keys":

@@ -24,6 +24,7 @@ func securityKeysTestedElsewhere() map[string]string {
 		"integration/security/join_linux_test.go TestInitAndJoin":                  "ca.dir",
 		"integration/security/join_linux_test.go TestKeysOfTheCAAndTheSocket":      "ca.names ca.validity admin.socket",
 		"integration/security/webhook_test.go TestWebhooks":                        "webhooks.url webhooks.secret_file",
+		"cmd/flotilla/security_sso_test.go TestSingleSignOnKeys":                   "admin.oidc.",
 		"cluster/access/proofs_test.go TestProofsReachEveryNode":                   "auth.private_verdicts",
 		"api/metrics_names_test.go TestOpenMetricsRevealNoClientIDOrFilter":        "admin.metrics_public_names",
 
@@ -294,6 +295,8 @@ func securityVerdicts() []verdict {
 		devices = cert + ", client_auth: require, client_ca: ca.pem"
 		port    = "\nlisteners: [{name: a, addr: '127.0.0.1:2', "
 		idp     = "{type: jwt, jwks_url: SERVER, issuer: i, audience: "
+		sso     = "admin: {auth: [oidc], oidc: {client_id: c, audience: ops, issuer: "
+		sre     = ", roles: [{group: sre, role: admin}"
 		service = "auth: {chain: [{type: http, url: 'http://127.0.0.1:1', "
 	)
 	twoCAs := func(acme, beta string) string {
@@ -313,6 +316,20 @@ func securityVerdicts() []verdict {
 		{"listeners.user", port[1:] + "protocol: mqtt-sn, user: 'acme:a'}]", exitUsage, "needs {type: builtin}"},
 		{"listeners.psk", port[1:] + "protocol: mqtt-sn, psk: user}]", exitUsage, "needs {type: builtin}"},
 		{"admin_addr", "admin_addr: 0.0.0.0:1", exitUsage, "non-loopback address"},
+		{"", sso + "SERVER" + sre + "]}}", exitOK, ""},
+		{"", "admin: {oidc: {issuer: SERVER}}", exitUsage, "add oidc to admin.auth"},
+		{"", sso + "SERVER}}", exitUsage, "needs admin.oidc.issuer"},
+		{"", sso + "'http://idp.example'" + sre + "]}}", exitUsage, "admin.oidc.issuer: use https"},
+		{"", sso + "SERVER/.well-known/openid-configuration" + sre + "]}}", exitUsage, "use the iss claim"},
+		{"", sso + "SERVER, max_lifetime: 0s" + sre + "]}}", exitUsage, "max_lifetime must be above 0"},
+		{"", sso + "SERVER" + sre + ", {role: admin}]}}", exitUsage, "roles[1] needs either group or subject"},
+		{"", sso + "SERVER" + sre + ", {group: a}]}}", exitUsage, "roles[1].role is missing"},
+		{"", sso + "SERVER" + sre + ", {group: a, role: admin, tenant: default}]}}", exitUsage, "default tenant"},
+		{"", sso + "SERVER" + sre + ", {group: sre, role: viewer}]}}", exitUsage, "roles[1] has no effect"},
+		{
+			"", sso + "SERVER" + sre + "]}}\nauth: {chain: [{type: jwt, jwks_url: SERVER, issuer: SERVER, audience: [a, ops]}]}",
+			exitUsage, "give operators an audience of their own",
+		},
 		{"cluster_addr", "cluster_addr: 192.0.2.1:1", exitUsage, "non-loopback address"},
 		{"allow_anonymous", "{mqtt_addr: '0.0.0.0:1', admin_addr: '0.0.0.0:2', allow_anonymous: true}", exitOK, ""},
 		{"insecure_cluster", "{cluster_addr: '192.0.2.1:1', insecure_cluster: true}", exitOK, ""},

@@ -54,7 +54,7 @@ func groupOf(e *view.AuditEntry) (name string, limit int) {
 
 func sizeOf(e *view.AuditEntry) int {
 	return entryOverhead + len(e.ID) + len(e.Node) + len(e.Actor) + len(e.Tenant) + len(e.Address) + len(e.Action) +
-		len(e.Target) + len(e.Subject) + len(e.Operation)
+		len(e.Target) + len(e.Subject) + len(e.Operation) + len(e.ActorName)
 }
 
 func hashOf(e *view.AuditEntry) uint64 {

@@ -2,13 +2,14 @@ package config
 
 // Admin configures the HTTP API.
 type Admin struct {
-	AllowAnonymous   bool     `key:"allow_anonymous" help:"Allow the admin API to use a non-loopback address without authentication. Unlike the top-level allow_anonymous, this does not affect MQTT listeners."`
-	TLS              AdminTLS `key:"tls"`
-	Auth             []string `key:"auth" help:"Authentication methods for the admin API: api_key, mtls or both. If any is set, the API rejects unauthenticated requests."`
-	MetricsAuth      bool     `key:"metrics_auth" help:"Whether /metrics requires authentication when the rest of the admin API does."`
-	PublicNames      bool     `key:"metrics_public_names" help:"Show client IDs and shared subscriptions in /metrics even if admin.metrics_auth is false. Otherwise their labels are then hashes."`
-	Socket           bool     `key:"socket" help:"Serve the admin API on the Unix socket admin.sock in data_dir, where root and the node's own user are administrators without a key. Only on Linux, and not on an ephemeral gateway."`
-	BootstrapKeyFile string   `key:"bootstrap_key_file" reload:"file" help:"File with an API key, or its hash, that has the admin role on this node only. Use it to create the first API key."`
+	AllowAnonymous   bool      `key:"allow_anonymous" help:"Allow the admin API to use a non-loopback address without authentication. Unlike the top-level allow_anonymous, this does not affect MQTT listeners."`
+	TLS              AdminTLS  `key:"tls"`
+	Auth             []string  `key:"auth" help:"Authentication methods for the admin API: any of api_key, mtls and oidc. If any is set, the API rejects unauthenticated requests."`
+	OIDC             AdminOIDC `key:"oidc"`
+	MetricsAuth      bool      `key:"metrics_auth" help:"Whether /metrics requires authentication when the rest of the admin API does."`
+	PublicNames      bool      `key:"metrics_public_names" help:"Show client IDs and shared subscriptions in /metrics even if admin.metrics_auth is false. Otherwise their labels are then hashes."`
+	Socket           bool      `key:"socket" help:"Serve the admin API on the Unix socket admin.sock in data_dir, where root and the node's own user are administrators without a key. Only on Linux, and not on an ephemeral gateway."`
+	BootstrapKeyFile string    `key:"bootstrap_key_file" reload:"file" help:"File with an API key, or its hash, that has the admin role on this node only. Use it to create the first API key."`
 }
 
 // AdminTLS is the TLS of admin_addr.
@@ -33,14 +34,15 @@ func (c *Config) checkAdmin(bad badFn) {
 	if (a.TLS.Cert == "") != (a.TLS.Key == "") {
 		bad("admin.tls.cert and admin.tls.key must be set together")
 	}
+	c.checkOIDC(bad)
 	mtls := false
 	for _, way := range a.Auth {
 		switch way {
-		case "api_key":
+		case "api_key", "oidc":
 		case "mtls":
 			mtls = true
 		default:
-			bad("admin.auth %q is unknown: use api_key, mtls or both", way)
+			bad("admin.auth %q is unknown: use api_key, mtls or oidc", way)
 		}
 	}
 	switch {

@@ -261,7 +261,7 @@ func Default() Config {
 			EntryMax: 512 << 10, SnapshotAfter: 256 << 20, DiskStallTimeout: Duration(time.Minute),
 		},
 		Placement: Placement{ReplaceAfter: Duration(30 * time.Minute), StableFor: Duration(10 * time.Second)},
-		Admin:     Admin{MetricsAuth: true, Socket: true, TLS: AdminTLS{MinVersion: "1.2"}},
+		Admin:     Admin{MetricsAuth: true, Socket: true, TLS: AdminTLS{MinVersion: "1.2"}, OIDC: defaultOIDC()},
 		CA:        CA{Validity: Duration(90 * day)},
 		Backup:    defaultBackup(),
 		OTel:      defaultOTel(),

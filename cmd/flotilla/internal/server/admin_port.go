@@ -17,6 +17,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
+	"github.com/flotilla-mqtt/flotilla/session/auth/external"
 	"github.com/flotilla-mqtt/flotilla/transport"
 	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
@@ -121,6 +122,7 @@ type adminPort struct {
 	access    api.Access
 	bootstrap *bootstrapKey
 	tls       *transport.ServerTLS // nil without
+	provider  *external.OIDC       // nil without single sign-on
 }
 
 func openAdminPort(c *config.Config, reg prometheus.Registerer, lg *zap.Logger) (*adminPort, error) {
@@ -129,6 +131,12 @@ func openAdminPort(c *config.Config, reg prometheus.Registerer, lg *zap.Logger) 
 		return nil, err
 	}
 	p := &adminPort{access: adminAccess(c, b), bootstrap: b}
+	if p.provider, err = openProvider(c); err != nil {
+		return nil, err
+	}
+	if p.provider != nil {
+		p.access.SingleSignOn = singleSignOn(&c.Admin.OIDC, p.provider)
+	}
 	if c.AdminInTheClear() {
 		lg.Warn("API keys are sent over the network unencrypted: configure admin.tls, or put a TLS proxy "+
 			"in front of the admin API", zap.String("event", "config.warning"))

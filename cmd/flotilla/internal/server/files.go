@@ -187,6 +187,9 @@ func CheckFiles(r *config.Result) error {
 	if _, err := openBootstrap(c.Admin.BootstrapKeyFile); err != nil {
 		errs = append(errs, err)
 	}
+	if _, err := openProvider(c); err != nil {
+		errs = append(errs, err)
+	}
 	for i, b := range c.Auth.Chain {
 		if b.Type != config.BackendFile {
 			if _, err := new(Users).openBackend(c, i, nil); err != nil {

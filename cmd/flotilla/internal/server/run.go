@@ -113,6 +113,7 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	defer stopSpans()
+	defer port.followProvider(ctx, lg)()
 	defer collector.Pace(ctx, nodeConfig.Limits.MemoryHigh, node.Connections)()
 	defer backupschedule.Start(ctx, cfg, node, reg)()
 	defer authority.start(ctx, node, port)()
