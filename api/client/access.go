@@ -8,9 +8,17 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
+// PathWhoAmI is the route that describes the caller.
+const PathWhoAmI = "/api/v1/whoami"
+
 // WhoAmI returns the identity and the role of the caller.
 func (c *Client) WhoAmI(ctx context.Context) (view.Caller, error) {
-	return get[view.Caller](ctx, c, "/api/v1/whoami")
+	return get[view.Caller](ctx, c, PathWhoAmI)
+}
+
+// Login returns how to get a token by single sign-on. It needs no credentials.
+func (c *Client) Login(ctx context.Context) (view.Login, error) {
+	return get[view.Login](ctx, c, "/api/v1/login")
 }
 
 // APIKeys lists the API keys, without their secrets.

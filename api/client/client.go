@@ -41,6 +41,9 @@ type Options struct {
 	HTTP *http.Client
 	// Credentials say who calls.
 	Credentials Credentials
+	// Bearer, if not nil, supplies a short-lived token for each request, in place of the API key of Credentials. With
+	// "", the request has no token. An error fails the request. The token goes only to Endpoints.
+	Bearer func(context.Context) (string, error)
 	// Tenant is the name of the tenant that all calls are about. Empty: that of the key, or the default one.
 	Tenant string
 }
@@ -134,9 +137,13 @@ func (c *Client) Raw(ctx context.Context, method, path string, query url.Values,
 			return nil, err
 		}
 	}
+	caller, err := c.withToken(ctx) // renewing a token does not use up the request's time
+	if err != nil {
+		return nil, err
+	}
 	timed, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	out, err := c.ask(timed, method, path, body)
+	out, err := caller.ask(timed, method, path, body)
 	if err != nil && ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}

@@ -90,8 +90,26 @@ func (c *Credentials) curl() string {
 	return s
 }
 
+// withToken returns a client whose credentials have the current token of Options.Bearer.
+func (c *Client) withToken(ctx context.Context) (*Client, error) {
+	if c.opt.Bearer == nil {
+		return c, nil
+	}
+	token, err := c.opt.Bearer(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := *c
+	out.opt.Bearer, out.opt.Credentials.Token = nil, token
+	return &out, nil
+}
+
 // newRequest is a request of this caller.
 func (c *Client) newRequest(ctx context.Context, method, target string, body io.Reader) (*http.Request, error) {
+	c, err := c.withToken(ctx)
+	if err != nil {
+		return nil, err
+	}
 	req, err := http.NewRequestWithContext(ctx, method, target, body)
 	if err != nil {
 		return nil, err

@@ -37,6 +37,7 @@ func (c *Client) Events(ctx context.Context, q EventQuery, broken func(error), f
 	opened := false
 	for {
 		var failed []string
+		expired := false
 		for _, e := range c.endpoints {
 			err := c.stream(ctx, e, &q, &opened, fn)
 			var refused *Problem
@@ -49,13 +50,15 @@ func (c *Client) Events(ctx context.Context, q EventQuery, broken func(error), f
 			case errors.As(err, &refused) && refused.Status < 500 && refused.Status != http.StatusTooManyRequests:
 				return err
 			}
+			// A node closes the stream when its token expires. If the node has failed instead, the next round tells.
+			expired = expired || c.opt.Bearer != nil && errors.Is(err, io.ErrUnexpectedEOF)
 			failed = append(failed, fmt.Sprintf("%s: %s", e, reason(err)))
 		}
 		err := fmt.Errorf("%w: %s", ErrUnreachable, strings.Join(failed, "; "))
 		if !opened {
 			return err
 		}
-		if broken != nil {
+		if broken != nil && !expired {
 			broken(err)
 		}
 		select {
@@ -77,9 +80,6 @@ func (e *stopError) Unwrap() error { return e.err }
 func (c *Client) stream(ctx context.Context, endpoint string, q *EventQuery, opened *bool, fn func(Event) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	// The first byte must come within the time of any request; then the server speaks often.
-	silence := time.AfterFunc(c.opt.Timeout, cancel)
-	defer silence.Stop()
 	v := url.Values{}
 	if len(q.Types) > 0 {
 		v.Set("type", strings.Join(q.Types, ","))
@@ -102,6 +102,9 @@ func (c *Client) stream(ctx context.Context, endpoint string, q *EventQuery, ope
 	if q.After != "" {
 		req.Header.Set("Last-Event-ID", q.After)
 	}
+	// The first byte must come within the time of any request; then the server speaks often.
+	silence := time.AfterFunc(c.opt.Timeout, cancel)
+	defer silence.Stop()
 	resp, err := c.opt.HTTP.Do(req)
 	if err != nil {
 		return err
@@ -160,7 +163,7 @@ func readEvents(r io.Reader, q *EventQuery, heard func(), fn func(Event) error) 
 // in the way in which the first of them is asked.
 func (c *Client) Also(addrs ...string) *Client {
 	out := *c
-	if c.socket != "" { // the other nodes would ask for credentials
+	if c.socket != "" || c.opt.Bearer != nil { // the other nodes would ask for credentials
 		return c
 	}
 	scheme, _, _ := strings.Cut(c.endpoints[0], "://")

@@ -69,6 +69,10 @@ type admin struct {
 	c      *cli.Context
 	api    *client.Client
 	format string
+	// options are those of api.
+	options client.Options
+	// completing is set if the shell has called the command to complete a word.
+	completing bool
 	// patience is --wait-timeout, on commands that have it.
 	patience time.Duration
 	// Of what is drawn on a terminal by way of a buffer: with colours, and so wide.
@@ -79,8 +83,16 @@ type admin struct {
 	reviewer  reviewer
 }
 
-// admin builds the client from the common flags.
+// admin builds the client from the common flags and the saved login.
 func (a *app) admin(c *cli.Context) (*admin, error) {
+	ad, err := a.adminWithoutLogin(c)
+	if err != nil {
+		return nil, err
+	}
+	return ad, ad.useLogin()
+}
+
+func (a *app) adminWithoutLogin(c *cli.Context) (*admin, error) {
 	timeout, err := config.ParseDuration(c.String("timeout"))
 	if err != nil || timeout == 0 {
 		return nil, usagef("--timeout: %q is not a positive duration, for example 10s", c.String("timeout"))
@@ -109,13 +121,17 @@ func (a *app) admin(c *cli.Context) (*admin, error) {
 	if c.Bool("debug") {
 		opt.Debug = func(curl string) { fmt.Fprintln(escaped(a.errOut), curl) }
 	}
-	api, err := client.New(opt)
-	if err != nil {
-		return nil, err
+	ad := &admin{app: a, c: c, format: format, patience: patience, options: opt}
+	return ad, ad.connect()
+}
+
+// connect builds the client from the options. It sends nothing.
+func (ad *admin) connect() error {
+	api, err := client.New(ad.options)
+	if err == nil {
+		ad.api = api.Reviewing(ad.review)
 	}
-	ad := &admin{app: a, c: c, format: format, patience: patience}
-	ad.api = api.Reviewing(ad.review)
-	return ad, nil
+	return err
 }
 
 // call is the action of a leaf that calls the API.
@@ -126,7 +142,7 @@ func (a *app) call(least, most int, fn func(ctx context.Context, ad *admin) erro
 			return err
 		}
 		defer ad.api.CloseIdle()
-		return fn(c.Context, ad)
+		return ad.hintAtLogin(fn(c.Context, ad))
 	})
 }
 

@@ -82,7 +82,7 @@ func newApp(in io.Reader, out, errOut io.Writer) *app {
 			a.statusCommand(), a.checkCommand(), a.alarmCommand(), a.eventsCommand(), a.logCommand(), a.debugCommand(), a.inspectCommand(),
 			a.clusterCommand(), a.nodeCommand(), a.groupCommand(), a.operationCommand(), a.siteCommand(),
 			a.settingsCommand(), a.listenerCommand(), a.snCommand(), a.exportCommand(), a.applyCommand(),
-			a.contextCommand(), a.completionCommand(), a.versionCommand(),
+			a.loginCommand(), a.logoutCommand(), a.whoamiCommand(), a.contextCommand(), a.completionCommand(), a.versionCommand(),
 		},
 	}
 	a.cli.OnUsageError = badFlags

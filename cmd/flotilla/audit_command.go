@@ -49,6 +49,7 @@ func (a *app) auditCommand() *cli.Command {
 				return dash(strings.TrimSpace(e.Method + " " + strings.TrimPrefix(e.Target, "/api/v1")))
 			}},
 			{"SUBJECT", false, func(e client.AuditEntry) string { return dash(e.Subject) }},
+			{"ACTOR-NAME", true, func(e client.AuditEntry) string { return dash(e.ActorName) }},
 		})
 	list := ls.Action
 	ls.Action = func(c *cli.Context) (err error) {
@@ -58,7 +59,9 @@ func (a *app) auditCommand() *cli.Command {
 		return list(c)
 	}
 	ls.Description = "The audit log is replicated, so it survives restarts and the loss of a node. The command\n" +
-		"warns if a node did not respond, or if entries in the time range have expired.\n\n" +
+		"warns if a node did not respond, or if entries in the time range have expired.\n" +
+		"With -o wide, ACTOR-NAME is the display name of a person who used single sign-on. People can\n" +
+		"often edit that name, so only ACTOR identifies them.\n\n" +
 		"  flotilla audit ls --class change --since 7d --actor key:root"
 	return &cli.Command{Name: "audit", Usage: "show the audit log of the admin API", Category: categoryAccess, Subcommands: []*cli.Command{ls}}
 }

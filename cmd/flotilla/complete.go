@@ -75,6 +75,7 @@ func (a *app) offer(c *cli.Context, cmd *cli.Command, what completable) {
 		return
 	}
 	defer ad.api.CloseIdle()
+	ad.completing = true
 	ctx, cancel := context.WithTimeout(c.Context, completePatience)
 	defer cancel()
 	list, err := ad.api.All(ctx, what.path, nil, completeMost)

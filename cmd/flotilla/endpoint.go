@@ -39,7 +39,7 @@ func endpointsOf(c *cli.Context) ([]string, error) {
 	if configured {
 		dataDir = ownDataDir()
 	}
-	if credentials(c) == (client.Credentials{CACert: c.String("cacert")}) && dataDir != "" {
+	if !hasCredentials(c) && dataDir != "" {
 		if socket := socketOf(c.Context, dataDir); socket != "" {
 			return []string{socket}, nil
 		}

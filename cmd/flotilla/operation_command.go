@@ -143,6 +143,8 @@ func (ad *admin) await(ctx context.Context, op client.Operation) (client.Operati
 			op, answered = next, time.Now()
 		case errors.As(err, &refused) && refused.Status == http.StatusNotFound && time.Since(answered) > leftAfter:
 			return op, failf(exitFailed, "operation %s no longer exists: the node that ran it has stopped", op.ID)
+		case ad.options.Bearer != nil && errors.As(err, &refused) && refused.Code == client.CodeUnauthenticated:
+			return op, fmt.Errorf("operation %s continues, but this command cannot follow it: %w", op.ID, err)
 		case op.Kind == "restore" && errors.As(err, &refused) && refused.Code == client.CodeUnauthenticated &&
 			ad.c.String("token-file") == "":
 			return op, failf(exitAuth, "the restore continues, but the admin API now requires one of the backup's API "+

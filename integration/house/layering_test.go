@@ -205,6 +205,7 @@ func layers() map[string]int {
 		"cmd/flotilla/internal/loadconn":       14,
 		"cmd/flotilla/internal/retained":       14,
 		"cmd/flotilla/internal/partial":        14,
+		"cmd/flotilla/internal/sso":            13,
 
 		"cmd/flotilla-connect/internal/amqp":        19,
 		"cmd/flotilla-connect/internal/clickhouse":  19,
@@ -315,7 +316,7 @@ func owners() map[string][]string {
 		"github.com/go-sql-driver/mysql":     {"cmd/flotilla-connect/internal/mysql"},
 		"github.com/rabbitmq/amqp091-go":     {"cmd/flotilla-connect/internal/amqp"},
 		"go.mongodb.org/mongo-driver":        {"cmd/flotilla-connect/internal/mongodb"},
-		"golang.org/x/oauth2":                {"cmd/flotilla-connect/internal/oauth"},
+		"golang.org/x/oauth2":                {"cmd/flotilla-connect/internal/oauth", "cmd/flotilla/internal/sso"},
 		"github.com/twmb/franz-go":           {"cmd/flotilla-connect/kafka"},
 		"github.com/twmb/franz-go/pkg/kerr":  {"cmd/flotilla-connect/kafka", "internal/kafka"},
 		"github.com/twmb/franz-go/pkg/kmsg":  {"cmd/flotilla-connect/kafka", "internal/kafka"},
