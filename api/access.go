@@ -178,6 +178,8 @@ func tenantRows() []accessRow {
 		{"GET /api/v1/history/messages", RoleViewer, forTenants},
 		{"GET /api/v1/whoami", RoleViewer, forTenants},
 		{"GET /api/v1/topics", RoleViewer, forTenants},
+		{"GET /api/v1/topics/activity", RoleViewer, forTenants},
+		{"GET /api/v1/topics/values", RoleOperator, audited | forTenants},
 		{"GET /api/v1/search/clients", RoleViewer, forTenants},
 		{"GET /api/v1/search/sessions", RoleViewer, forTenants},
 		{"GET /api/v1/search/subscriptions", RoleViewer, forTenants},

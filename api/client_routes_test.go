@@ -106,7 +106,7 @@ func TestEveryRouteHasAClientMethod(t *testing.T) {
 		for empty := 1; empty < m.Type.NumIn(); empty++ {
 			args := []reflect.Value{reflect.ValueOf(c), reflect.ValueOf(t.Context())}
 			for i := 2; i < m.Type.NumIn(); i++ {
-				if args = append(args, sampleOf(m.Type.In(i))); i == empty && args[i].Kind() == reflect.String {
+				if args = append(args, sampleOf(m.Type.In(i))); i == empty && (args[i].Kind() == reflect.String || m.Type.In(i) == reflect.TypeFor[view.TopicWatch]()) {
 					args[i].SetZero()
 				}
 			}

@@ -10,6 +10,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"go.uber.org/zap"
 
+	"github.com/flotilla-mqtt/flotilla/api/browse"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
@@ -44,6 +45,7 @@ type subscriptionInput struct {
 type retainedInput struct {
 	ListParams
 	Filter string `query:"filter" maxLength:"65535" doc:"Return only topics that match this filter."`
+	Text   string `query:"text" maxLength:"65535" doc:"Case-insensitive text to find in the topic. One request scans up to 20,000 topics, so an empty page may still have a next_cursor."`
 }
 
 type oneInput struct {
@@ -72,7 +74,11 @@ func (s *Server) listRoutes(a huma.API) {
 		})
 	answer(s, a, operation("list-retained", "/retained", "List retained messages, without payloads", 422),
 		func(ctx context.Context, in *retainedInput) (view.List[view.Retained], error) {
-			return list(ctx, "retained", &in.ListParams, n.RetainedList, func(q *view.Query) { q.Filter = in.Filter })
+			all := n.RetainedList
+			if in.Text != "" {
+				all = browse.Search(all, in.Text, func(m *view.Retained) []string { return []string{m.Topic} })
+			}
+			return list(ctx, "retained", &in.ListParams, all, func(q *view.Query) { q.Filter = in.Filter })
 		})
 	s.topRoute(a)
 	s.operateRoutes(a)

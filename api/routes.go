@@ -49,6 +49,7 @@ func (s *Server) routes() error {
 	s.backupRoutes(a)
 	s.verifyRoutes(a)
 	s.traceRoute(a)
+	s.watchRoutes(a)
 	s.debugNodeRoutes(a)
 	s.keyRoutes(a)
 	s.loginRoute(a)

@@ -42,11 +42,8 @@ func (s *Server) traceRoute(a huma.API) {
 		"the type ended. A packet must match all of client, topic and address that are given; at least one is " +
 		"required. With a cluster-wide key and no tenant, a trace of an address alone covers all tenants. The " +
 		"trace runs on all nodes, and ends when the request does. Its start and its end are audited."
-	schema := a.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[view.TraceRecord](), true, "TraceRecord")
-	op.Responses = map[string]*huma.Response{"200": {
-		Description: "A stream of records.",
-		Content:     map[string]*huma.MediaType{traceType: {Schema: schema, Example: traceExample()}},
-	}}
+	example := traceExample()
+	op.Responses = traceResponses(a, &example)
 	huma.Register(a, op, func(ctx context.Context, in *traceInput) (*huma.StreamResponse, error) {
 		if s.opt.Traces == nil {
 			return nil, newProblem(http.StatusConflict, view.CodeConflict, "this node does not support traces")
@@ -58,26 +55,41 @@ func (s *Server) traceRoute(a huma.API) {
 		if err != nil {
 			return nil, s.problemFor(op.OperationID, err)
 		}
-		return &huma.StreamResponse{Body: func(hc huma.Context) {
-			defer stream.Close()
-			r, w := humago.Unwrap(hc)
-			who := callerOf(ctx)
-			// The gate audits a request when it ends, which may be in an hour, or never if the node crashes.
-			about(ctx, "started")
-			s.audit(r, s.rows[http.MethodGet+" "+op.Path], &who, &recorder{ResponseWriter: w})
-			hc.SetHeader("Content-Type", traceType)
-			hc.SetHeader("Cache-Control", "no-store")
-			hc.SetHeader("X-Content-Type-Options", "nosniff")
-			hc.SetHeader("X-Accel-Buffering", "no") // nginx must not buffer the stream
-			hc.SetStatus(http.StatusOK)
-			reason := "closed by the caller"
-			if r.Method != http.MethodHead {
-				out := traceWriter{w: w, node: s.opt.NodeID, limit: in.MaxBytes}
-				reason = s.sendTrace(ctx, &who, stream, &out)
-			}
-			about(ctx, "ended: "+reason)
-		}}, nil
+		return s.traceResponse(ctx, op.Path, stream, &traceWriter{limit: in.MaxBytes}), nil
 	})
+}
+
+func traceResponses(a huma.API, example *view.TraceRecord) map[string]*huma.Response {
+	schema := a.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[view.TraceRecord](), true, "TraceRecord")
+	return map[string]*huma.Response{"200": {
+		Description: "A stream of records.",
+		Content:     map[string]*huma.MediaType{traceType: {Schema: schema, Example: *example}},
+	}}
+}
+
+// traceResponse sends a stream as the response of the route with this path, and closes it.
+func (s *Server) traceResponse(ctx context.Context, path string, stream view.TraceStream, out *traceWriter) *huma.StreamResponse {
+	return &huma.StreamResponse{Body: func(hc huma.Context) {
+		defer stream.Close()
+		r, w := humago.Unwrap(hc)
+		who := callerOf(ctx)
+		// The gate audits a request when it ends, which may be in an hour, or never if the node crashes.
+		if row := s.rows[http.MethodGet+" "+path]; row.flags&audited != 0 {
+			about(ctx, "started")
+			s.audit(r, row, &who, &recorder{ResponseWriter: w})
+		}
+		hc.SetHeader("Content-Type", traceType)
+		hc.SetHeader("Cache-Control", "no-store")
+		hc.SetHeader("X-Content-Type-Options", "nosniff")
+		hc.SetHeader("X-Accel-Buffering", "no") // nginx must not buffer the stream
+		hc.SetStatus(http.StatusOK)
+		reason := "closed by the caller"
+		if r.Method != http.MethodHead {
+			out.w, out.node = w, s.opt.NodeID
+			reason = s.sendTrace(ctx, &who, stream, out)
+		}
+		about(ctx, "ended: "+reason)
+	}}
 }
 
 // sendTrace copies records to the caller until the trace ends, and returns the reason.
@@ -98,6 +110,7 @@ func (s *Server) sendTrace(ctx context.Context, who *caller, stream view.TraceSt
 		default:
 			records = []view.TraceRecord{{Type: view.TraceHeartbeat, At: time.Now().UTC(), Node: out.node}}
 		}
+		before := out.written
 		ended, err := out.write(records)
 		if err != nil {
 			return "the caller stopped reading"
@@ -105,7 +118,9 @@ func (s *Server) sendTrace(ctx context.Context, who *caller, stream view.TraceSt
 		if ended != "" {
 			return ended
 		}
-		lastWrite = time.Now()
+		if lastWrite = time.Now(); out.paced {
+			pace(ctx, out.written-before)
+		}
 	}
 }
 
@@ -115,6 +130,7 @@ type traceWriter struct {
 	node           string
 	limit, written int64
 	dropped        uint64
+	paced          bool
 }
 
 func (t *traceWriter) end(reason, message string) view.TraceRecord {

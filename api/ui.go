@@ -71,6 +71,7 @@ type historyInput struct {
 type levelInput struct {
 	ListParams
 	Prefix string `query:"prefix" maxLength:"65535" doc:"Topic prefix that ends with a slash, such as plant/7/. Omit it for the top level."`
+	After  string `query:"after" maxLength:"65535" doc:"Leave out the topics up to this one, in the order of their bytes."`
 }
 
 type searchInput struct {
@@ -103,7 +104,8 @@ func (s *Server) dashboardRoutes(a huma.API) {
 		})
 	answer(s, a, operation("list-topics", "/topics", "List one level of the tree of retained topics"),
 		func(ctx context.Context, in *levelInput) (view.List[view.TopicEntry], error) {
-			return list(ctx, "topics", &in.ListParams, browse.Level(n.RetainedList, in.Prefix), nil)
+			return list(ctx, "topics", &in.ListParams, browse.Level(n.RetainedList, in.Prefix),
+				func(q *view.Query) { q.After = max(q.After, in.After) })
 		})
 	searchRoute(s, a, "clients", "client ID, user or address", n.ClientList,
 		func(c *view.ClientInfo) []string { return []string{c.ClientID, c.Username, c.Peer} })

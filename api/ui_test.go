@@ -32,6 +32,10 @@ func TestDashboardQueries(t *testing.T) {
 		"/history?span=2d":       "query.span",
 		"/events/recent?limit=0": "query.limit",
 		"/search/clients?text=_": `"items":[]`,
+		"/retained?text=A/":      `"topic":"a/b"`,
+		"/retained?text=rgb":     `"items":[]`,
+		"/topics?after=a/a":      `"path":"a/"`,
+		"/topics?after=a/b":      `"items":[]`,
 		"/topics?prefix=a":       "a prefix must end with /",
 	} {
 		if _, raw := call(t, "GET", url+base+target, ""); !strings.Contains(string(raw), want) {
@@ -58,17 +62,21 @@ func TestDashboardFiles(t *testing.T) {
 	}
 	get := func(path string) *httptest.ResponseRecorder {
 		w := httptest.NewRecorder()
-		s.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
+		r := httptest.NewRequest(http.MethodGet, path, nil)
+		r.Header.Set("Accept-Encoding", "gzip")
+		s.Handler().ServeHTTP(w, r)
 		return w
 	}
 	files, err := os.ReadDir("ui/page")
 	if err != nil {
 		t.Fatal(err)
 	}
-	index, weight := get("/ui"), 0
+	index, weight := get("/ui"), get("/ui/all.js").Body.Len()
 	for _, file := range files {
 		w := get("/ui/" + file.Name())
-		weight += w.Body.Len()
+		if !strings.HasSuffix(file.Name(), ".js") { // a browser loads the modules as one compressed file
+			weight += w.Body.Len()
+		}
 		if w.Code != 200 || regexp.MustCompile(`innerHTML|insertAdjacentHTML`).Match(w.Body.Bytes()) {
 			t.Errorf("%s: %d, or it parses HTML", file.Name(), w.Code)
 		}

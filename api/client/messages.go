@@ -23,6 +23,11 @@ func (c *Client) Retained(ctx context.Context, filter string, o ListOptions) (Li
 	return listOf[Retained](ctx, c, PathRetained, o, params("filter", filter))
 }
 
+// SearchRetained is Retained for the topics that contain text, in upper or lower case.
+func (c *Client) SearchRetained(ctx context.Context, filter, text string, o ListOptions) (List[Retained], error) {
+	return listOf[Retained](ctx, c, PathRetained, o, params("filter", filter, "text", text))
+}
+
 // RetainedMessage returns the retained message of a topic.
 func (c *Client) RetainedMessage(ctx context.Context, topic string) (RetainedMessage, error) {
 	return get[RetainedMessage](ctx, c, One(PathRetained, topic))

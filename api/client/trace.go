@@ -28,7 +28,23 @@ var ErrTraceBroken = errors.New("the connection to the node that serves the trac
 // Otherwise it returns the error of fn or of ctx, a *Problem, ErrUnreachable or ErrTraceBroken. It does not
 // restart a trace that broke off, because the packets in between would be missing.
 func (c *Client) Trace(ctx context.Context, q view.TraceQuery, fn func(view.TraceRecord) error) error {
-	target := PathTrace + "?" + c.traceValues(&q).Encode()
+	return c.traceFirst(ctx, PathTrace+"?"+c.traceValues(&q).Encode(), fn)
+}
+
+// WatchTopics is like Trace, but calls fn with the retained messages and the messages that are published meanwhile.
+func (c *Client) WatchTopics(ctx context.Context, w view.TopicWatch, fn func(view.TraceRecord) error) error {
+	path, v := "/api/v1/topics/activity?", c.traceValues(&view.TraceQuery{Duration: w.Duration})
+	if w.Payloads {
+		path = "/api/v1/topics/values?"
+	}
+	if w.Filter != "" {
+		v.Set("filter", w.Filter)
+	}
+	return c.traceFirst(ctx, path+v.Encode(), fn)
+}
+
+// traceFirst runs a trace at the first endpoint that responds.
+func (c *Client) traceFirst(ctx context.Context, target string, fn func(view.TraceRecord) error) error {
 	var failed []string
 	for _, e := range c.endpoints {
 		opened, err := c.traceAt(ctx, e+target, fn)
@@ -67,8 +83,6 @@ func (c *Client) traceValues(q *view.TraceQuery) url.Values {
 func (c *Client) traceAt(ctx context.Context, target string, fn func(view.TraceRecord) error) (opened bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	silence := time.AfterFunc(c.opt.Timeout, cancel)
-	defer silence.Stop()
 	if c.opt.Debug != nil {
 		c.opt.Debug(c.curl(http.MethodGet, target, nil))
 	}
@@ -77,6 +91,8 @@ func (c *Client) traceAt(ctx context.Context, target string, fn func(view.TraceR
 		return false, err
 	}
 	req.Header.Set("Accept", "application/x-ndjson, application/problem+json")
+	silence := time.AfterFunc(c.opt.Timeout, cancel)
+	defer silence.Stop()
 	resp, err := c.opt.HTTP.Do(req)
 	if err != nil {
 		return false, err

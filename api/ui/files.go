@@ -42,7 +42,7 @@ func (d Dashboard) ServeFile(w http.ResponseWriter, r *http.Request, name string
 	}
 	content, err := files.ReadFile("page/" + name)
 	if name == bundleName {
-		content, err = bundled()
+		content, err = bundleFor(r, w.Header())
 	}
 	if err != nil {
 		return false

@@ -57,9 +57,9 @@ const (
 	TraceEndShutdown = "shutdown"
 )
 
-// TraceRecord is one line of a live trace.
+// TraceRecord is one line of a live trace or a topic watch.
 type TraceRecord struct {
-	Type       string       `json:"type" enum:"started,packet,closed,dropped,node_missing,node_joined,heartbeat,ended"`
+	Type       string       `json:"type" enum:"started,packet,closed,dropped,node_missing,node_joined,heartbeat,ended,messages,retained,retained_end" doc:"Only a topic watch has the last three."`
 	At         time.Time    `json:"at" doc:"The time on the node that made the record."`
 	Node       string       `json:"node,omitempty" doc:"The node that the record is about."`
 	Tenant     string       `json:"tenant,omitempty" doc:"Absent for the default tenant, and if the tenant is not known."`
@@ -68,10 +68,11 @@ type TraceRecord struct {
 	Connection uint64       `json:"connection,omitempty" doc:"Identifies the connection within the node's process."`
 	Direction  string       `json:"direction,omitempty" enum:"in,out" doc:"in: from the client. out: put into the client's send buffer."`
 	Packet     *TracePacket `json:"packet,omitempty"`
-	Reason     string       `json:"reason,omitempty" doc:"For closed, the kind of cause. For ended: duration, size, revoked or shutdown."`
+	Reason     string       `json:"reason,omitempty" doc:"For closed, the kind of cause. For ended: duration, size, revoked or shutdown. For retained_end: complete, limit, or failed, after which the node tries again."`
 	Message    string       `json:"message,omitempty" doc:"An explanation for people."`
 	Nodes      []string     `json:"nodes,omitempty" doc:"For started, the nodes that take part."`
 	Dropped    uint64       `json:"dropped,omitempty" doc:"For dropped, the records that are missing here. For ended, the sum of these."`
+	Values     []TopicValue `json:"values,omitempty" doc:"For messages and retained."`
 }
 
 // TracePacket is a decoded MQTT packet without its secrets.

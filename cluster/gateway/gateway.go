@@ -74,6 +74,7 @@ type Gateway struct {
 
 	server          *session.Server
 	recorder        *recording.Recorder // nil without a journal
+	watch           atomic.Pointer[WatchFn]
 	met             *metrics
 	sequencer       *publish.Sequencer
 	flows           *publish.Flows

@@ -77,7 +77,7 @@ func (gw *Gateway) routeOrigin(ctx context.Context, o *state.Originated, out out
 	if o.Flags&(command.Relay|command.Deferred) == command.Relay {
 		out.relayedBy = ownSlots(out.routing, o.Shard)
 	}
-	gw.start(ctx, &out, 0, gw.recordOrigin(o, done))
+	gw.start(ctx, &out, 0, gw.recordOrigin(o, gw.watchedOrigin(o, done)))
 }
 
 // ageOf returns Message.LateMS for an originated message that an earlier attempt may have delivered.

@@ -16,8 +16,9 @@ import (
 )
 
 func (a *app) retainedCommand() *cli.Command {
-	flags := listFlags(&cli.StringFlag{Name: "filter", Usage: "`FILTER`: list only topics that match this topic filter"})
-	params := func(c *cli.Context, q url.Values) { setQuery(c, q, "filter") }
+	flags := listFlags(&cli.StringFlag{Name: "filter", Usage: "`FILTER`: list only topics that match this topic filter"},
+		&cli.StringFlag{Name: "text", Aliases: []string{"search"}, Usage: "`TEXT`: list only topics that contain this text, in upper or lower case"})
+	params := func(c *cli.Context, q url.Values) { setQuery(c, q, "filter", "text") }
 	ls := listCommand(a, "retained messages, without their payloads", client.PathRetained, flags, params,
 		func(r client.Retained) string { return "retained/" + r.Topic },
 		[]column[client.Retained]{
@@ -27,7 +28,7 @@ func (a *app) retainedCommand() *cli.Command {
 			{"STORED", false, func(r client.Retained) string { return since(r.StoredAt) }},
 			{"EXPIRES", true, func(r client.Retained) string { return since(r.ExpiresAt) }},
 		})
-	ls.Description = "  flotilla retained ls --filter 'plant/#'"
+	ls.Description = "  flotilla retained ls --filter 'plant/#'\n  flotilla retained ls --text rgb"
 	return &cli.Command{
 		Name: "retained", Usage: "list, read and delete retained messages", Category: categoryLook, Subcommands: append([]*cli.Command{ls}, a.retainedChanges()...),
 	}

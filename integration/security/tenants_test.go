@@ -251,6 +251,9 @@ func (e *estate) try(key, method, pattern, body string) {
 	if strings.HasSuffix(pattern, "/trace") {
 		pattern += "?address=127.0.0.1&duration_s=1"
 	}
+	if strings.HasSuffix(pattern, "/topics/activity") || strings.HasSuffix(pattern, "/topics/values") {
+		pattern += "?duration_s=1"
+	}
 	if strings.HasSuffix(pattern, "/backfill") {
 		body = `{"share":"1"}`
 	}

@@ -25,6 +25,7 @@ type capture struct {
 	clock     func() time.Time
 	expiry    *time.Timer // removes the capture when its lease expires; guarded by Service.mu
 	exchanges exchanges
+	sampler   *sampler    // of a topic watch: the messages that are not yet records
 	ended     atomic.Bool // it records nothing more
 
 	mu      sync.Mutex
@@ -97,7 +98,7 @@ func (c *capture) reportDroppedLocked() {
 }
 
 // take removes the records up to the number after, and returns the next ones, with the number of the last.
-// If there are none, changed is closed when one arrives.
+// If there are none, changed is ready when one may have arrived.
 func (c *capture) take(after uint64) (records []view.TraceRecord, last uint64, changed <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -111,6 +112,11 @@ func (c *capture) take(after uint64) (records []view.TraceRecord, last uint64, c
 	}
 	if c.full = c.full && c.bytes > captureBytes/2; !c.full {
 		c.reportDroppedLocked()
+	}
+	if c.sampler != nil && len(c.records) == 0 {
+		if c.refillLocked(); len(c.records) == 0 {
+			return nil, c.first, c.sampler.wake
+		}
 	}
 	n := 0
 	for size := 0; n < len(c.records) && size < replyBytes; n++ {

@@ -243,6 +243,10 @@ func (d decoder) message(topic, payload []byte, size int, qos byte, retain bool)
 func sizeOf(r *view.TraceRecord) int {
 	const fixed, perItem = 512, 64
 	n := fixed + len(r.Client) + len(r.Message)
+	for i := range r.Values {
+		v := &r.Values[i]
+		n += perItem + len(v.Topic) + len(v.Client) + len(v.Payload) + len(v.PayloadBase64)
+	}
 	p := r.Packet
 	if p == nil {
 		return n

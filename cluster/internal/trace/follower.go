@@ -74,7 +74,7 @@ func (f *follower) open(ctx context.Context) (why string) {
 	case err != nil:
 		return reasonOf(err)
 	case r.Refused != "":
-		return "refused the trace: " + r.Refused
+		return "refused the " + f.sel.kind() + ": " + r.Refused
 	}
 	f.opened = true
 	return ""
@@ -151,7 +151,11 @@ func (f *follower) ask(ctx context.Context, p *poll, timeout time.Duration) (*re
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if body, err = f.svc.parts.Ask(ctx, f.node, wire.AskTrace, body); err != nil {
+	number := wire.AskTrace
+	if f.sel.Watch {
+		number = wire.AskWatch
+	}
+	if body, err = f.svc.parts.Ask(ctx, f.node, number, body); err != nil {
 		return nil, err
 	}
 	r := new(reply)

@@ -8,9 +8,10 @@ import (
 )
 
 // ForNode returns the Service of a node.
-func ForNode(peers *ask.Peers, groups *group.Set, server *session.Server) *Service {
+func ForNode(peers *ask.Peers, groups *group.Set, server *session.Server, setWatch func(WatchFn), retained RetainedFn) *Service {
 	return New(Parts{
 		Ctx: peers.Ctx, NodeID: peers.NodeID, Clock: peers.Cfg.Clock, Ask: peers.Ask, SetTap: server.SetTap,
+		SetWatch: setWatch, Retained: retained,
 		Members: func() (ids []string) {
 			for id, rec := range groups.View().Nodes {
 				if rec.State != command.NodeRemoved && !rec.Departed() {

@@ -31,6 +31,8 @@ type rig struct {
 
 	mu    sync.Mutex
 	nodes map[string]*node
+	// retained is the number of retained messages. If it is negative, they cannot be read.
+	retained int
 }
 
 type node struct {
@@ -40,6 +42,7 @@ type node struct {
 	stop      func()
 	// Guarded by rig.mu.
 	cut, losesReplies, tapped bool
+	watch                     WatchFn
 }
 
 func run(t *testing.T, nodes []string, fn func(r *rig)) {
@@ -85,6 +88,8 @@ func (r *rig) start(id string) *node {
 			r.set(func() { n.tapped = t != nil })
 			n.server.SetTap(t)
 		},
+		SetWatch: func(fn WatchFn) { r.set(func() { n.watch = fn }) },
+		Retained: r.retainedPage,
 	})
 	n.Register(&n.questions)
 	r.started = append(r.started, n)

@@ -11,6 +11,8 @@ import (
 
 // selector says which packets a trace shows. It travels in every poll.
 type selector struct {
+	// Watch makes it a topic watch, which selects messages by Tenant and Topic.
+	Watch bool `json:"watch,omitempty"`
 	// Tenant is the ID of the only tenant that the trace sees, unless AllTenants is set.
 	Tenant     string `json:"tenant,omitempty"`
 	AllTenants bool   `json:"all_tenants,omitempty"`
@@ -34,12 +36,8 @@ func newSelector(q *view.TraceQuery) (selector, error) {
 		return s, fmt.Errorf("%w: a trace lasts at most %v", view.ErrInvalid, view.TraceMaxDuration)
 	}
 	if q.Topic != "" {
-		if err := router.CheckFilter(q.Topic, 0, 0); err != nil {
-			return s, fmt.Errorf("%w: topic filter %.100q: %w", view.ErrInvalid, q.Topic, err)
-		}
-		if inner := plainFilter(q.Topic); inner != q.Topic {
-			return s, fmt.Errorf("%w: messages do not name a shared subscription: trace the topic filter %.100q",
-				view.ErrInvalid, inner)
+		if err := checkFilter(q.Topic); err != nil {
+			return s, err
 		}
 	}
 	if q.Address == "" {
@@ -51,6 +49,24 @@ func newSelector(q *view.TraceQuery) (selector, error) {
 			view.ErrInvalid, q.Address)
 	}
 	return s, nil
+}
+
+func checkFilter(filter string) error {
+	if err := router.CheckFilter(filter, 0, 0); err != nil {
+		return fmt.Errorf("%w: topic filter %.100q: %w", view.ErrInvalid, filter, err)
+	}
+	if inner := plainFilter(filter); inner != filter {
+		return fmt.Errorf("%w: messages do not name a shared subscription: trace the topic filter %.100q", view.ErrInvalid, inner)
+	}
+	return nil
+}
+
+// kind names what s belongs to, for messages.
+func (s *selector) kind() string {
+	if s.Watch {
+		return "topic watch"
+	}
+	return "trace"
 }
 
 // parseNetwork parses an IP address or a CIDR block. IPv4-mapped addresses become IPv4, as those of clients do.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
@@ -20,7 +21,8 @@ const (
 	pollWait = time.Second
 	// maxTraces bounds the captures of a node. Every trace runs on every node, so it also bounds the traces
 	// of the cluster. The keys of one tenant may have maxPerTenant of them, and those of all tenants
-	// maxOfTenants, so that tenants cannot lock the cluster's operators out.
+	// maxOfTenants, so that tenants cannot lock the cluster's operators out. Topic watches have the same
+	// limits, and are counted apart.
 	maxTraces, maxOfTenants, maxPerTenant = 16, 12, 3
 )
 
@@ -36,7 +38,16 @@ type Parts struct {
 	Ask func(ctx context.Context, node string, number byte, body []byte) ([]byte, error)
 	// SetTap is session.Server.SetTap.
 	SetTap func(session.PacketTap)
+	// SetWatch is gateway.Gateway.SetWatch.
+	SetWatch func(WatchFn)
+	Retained RetainedFn
 }
+
+// WatchFn is gateway.WatchFn.
+type WatchFn = func(tenant string, m *command.Message) (accepted func())
+
+// RetainedFn returns a page of retained messages in the order of topics, and the position of the next page.
+type RetainedFn func(ctx context.Context, q *session.RetainedQuery) (page []Stored, next string, err error)
 
 // Service runs the traces that were started on its node, and the captures of all traces.
 type Service struct {
@@ -50,8 +61,11 @@ type Service struct {
 // New returns a Service. It starts no goroutine.
 func New(p Parts) *Service { return &Service{parts: p} }
 
-// Register registers the RPC that a Service answers.
-func (s *Service) Register(q *wire.Questions) { q.Handle(wire.AskTrace, s.answer) }
+// Register registers the RPCs that a Service answers.
+func (s *Service) Register(q *wire.Questions) {
+	q.Handle(wire.AskTrace, s.answer)
+	q.Handle(wire.AskWatch, s.answer)
+}
 
 // Wake makes running traces look for new and restarted nodes at once. A node registers with the control group
 // before it accepts clients, so a call after each change of that group lets a trace see their CONNECTs.
@@ -93,7 +107,7 @@ const (
 	actionClose = "close" // remove the capture
 )
 
-// poll is the request of wire.AskTrace. Repeating one has no further effect.
+// poll is the request of wire.AskTrace and wire.AskWatch. Repeating one has no further effect.
 type poll struct {
 	ID     string `json:"id"`
 	Action string `json:"action"`
@@ -157,27 +171,37 @@ func (s *Service) handle(ctx context.Context, p *poll) reply {
 func (s *Service) open(id string, sel *selector) (refused string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	own, ofTenants := 0, 0
+	all, own, ofTenants := 0, 0, 0
 	for _, c := range s.captures {
 		if c.id == id {
 			c.expiry.Reset(lease)
 			return ""
 		}
-		if c.sel.Owner != "" {
+		if c.sel.Watch != sel.Watch {
+			continue
+		}
+		if all++; c.sel.Owner != "" {
 			ofTenants++
 		}
 		if c.sel.Owner == sel.Owner {
 			own++
 		}
 	}
+	kinds := "traces"
+	if sel.Watch {
+		kinds = "topic watches"
+	}
 	switch {
 	case sel.Owner != "" && own >= maxPerTenant:
-		return fmt.Sprintf("the keys of this tenant already run %d traces", maxPerTenant)
-	case len(s.captures) >= maxTraces, sel.Owner != "" && ofTenants >= maxOfTenants:
-		return "the cluster already runs its maximum number of traces"
+		return fmt.Sprintf("the keys of this tenant already run %d %s", maxPerTenant, kinds)
+	case all >= maxTraces, sel.Owner != "" && ofTenants >= maxOfTenants:
+		return "the cluster already runs its maximum number of " + kinds
 	}
 	c := &capture{id: id, sel: *sel, node: s.parts.NodeID, clock: s.parts.Clock}
 	c.sel.PayloadBytes = min(max(sel.PayloadBytes, 0), view.TraceMaxPayloadBytes)
+	if sel.Watch {
+		c.sampler = newSampler()
+	}
 	c.expiry = time.AfterFunc(lease, func() { s.remove(id) })
 	s.setLocked(append(slices.Clip(s.captures), c))
 	return ""
@@ -206,9 +230,22 @@ func (s *Service) remove(id string) {
 }
 
 func (s *Service) setLocked(cs captures) {
-	if s.captures = cs; len(cs) == 0 {
-		s.parts.SetTap(nil)
-		return
+	s.captures = cs
+	var (
+		traces captures
+		ws     watches
+		tap    session.PacketTap
+		watch  WatchFn
+	)
+	for _, c := range cs {
+		if c.sel.Watch {
+			ws = append(ws, c)
+			watch = ws.observe
+		} else {
+			traces = append(traces, c)
+			tap = traces
+		}
 	}
-	s.parts.SetTap(cs)
+	s.parts.SetTap(tap)
+	s.parts.SetWatch(watch)
 }

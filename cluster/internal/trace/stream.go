@@ -39,15 +39,20 @@ func (s *Service) OpenTrace(ctx context.Context, q view.TraceQuery, owner string
 	}
 	sel.Tenant, sel.Owner = view.TenantOf(ctx), owner
 	sel.AllTenants = owner == "" && !view.NamesTenant(ctx) && q.Client == "" && q.Topic == ""
+	return s.start(&sel, cmp.Or(q.Duration, view.TraceDefaultDuration))
+}
+
+// start starts a trace or a topic watch on all nodes.
+func (s *Service) start(sel *selector, duration time.Duration) (view.TraceStream, error) {
 	if s.parts.Ctx.Err() != nil {
 		return nil, local.ErrStopped
 	}
 	id := rand.Text()
-	if refused := s.open(id, &sel); refused != "" {
+	if refused := s.open(id, sel); refused != "" {
 		return nil, fmt.Errorf("%w: %s: wait until one ends", view.ErrLimitExceeded, refused)
 	}
 	st := &stream{
-		svc: s, sel: sel, duration: cmp.Or(q.Duration, view.TraceDefaultDuration),
+		svc: s, sel: *sel, duration: duration,
 		batches: make(chan []view.TraceRecord), done: make(chan struct{}),
 	}
 	st.ctx, st.cancel = context.WithCancel(s.parts.Ctx)
@@ -102,6 +107,9 @@ func (st *stream) supervise(first map[string]*follower) {
 	}
 	for _, f := range first {
 		start(f)
+	}
+	if st.sel.Watch {
+		wg.Go(st.listRetained)
 	}
 	for {
 		woken, members := st.svc.nextWake(), st.svc.parts.Members()
