@@ -2,6 +2,8 @@ package main
 
 import (
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"regexp"
 	"slices"
 	"strconv"
@@ -33,6 +35,9 @@ func TestSynonymsWorkInTheWholeTree(t *testing.T) {
 }
 
 func TestGuessesWorkOrPointToTheCommand(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { t.Errorf("a guess sent %s %s", r.Method, r.URL) }))
+	defer node.Close()
+	t.Setenv("FLOTILLA_ENDPOINT", node.URL)
 	const both = "flotilla share rm NAME\n  to drop one queued message or dead letter: flotilla share remove NAME ID"
 	for guess, want := range map[string]string{
 		"queue add --help": "usage: flotilla share create", "user create --help": "usage: flotilla user add",
