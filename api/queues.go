@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -119,6 +120,7 @@ func (s *Server) queueRoutes(a huma.API) {
 			return n.RetryDeadLetters(ctx, in.ID, in.Filter, in.Message)
 		})
 	s.queuePauseRoutes(a)
+	s.queueBacklogRoute(a)
 }
 
 func queueExamples() []any {
@@ -128,5 +130,9 @@ func queueExamples() []any {
 		view.QueueMessage{ID: "0-4-17", State: view.StateQueued, StoredMessage: storedExample()},
 		view.GroupRewind{To: "earliest"},
 		view.QueueResult{Messages: 1},
+		view.QueueBacklog{
+			From: exampleTime(), To: exampleTime().Add(time.Hour), StepS: 30, Missing: []string{},
+			Points: []view.BacklogPoint{{At: exampleTime(), Messages: 120}},
+		},
 	}
 }

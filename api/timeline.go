@@ -71,6 +71,7 @@ func (s *Server) timelineRoutes(a huma.API) {
 	op = operation("list-message-history", "/history/messages", "List past publishes, and what became of each")
 	op.Description = "A page has at most 200 messages. " + pagingHelp
 	answer(s, a, op, s.messageHistory)
+	s.dropsRoute(a)
 	op = operation("list-recent-events", "/events/recent", "List past events")
 	op.Description = "Without since, until, order and cursor, the response has the newest events and no " +
 		"next_cursor. With any of them, it is a page of the events in the nodes' journals. " + pagingHelp
@@ -121,6 +122,7 @@ func timelineExamples() []any {
 		Missing: []view.MissingNode{{Node: "n3", Reason: "the node is down"}},
 	}
 	return []any{
+		dropsExample(),
 		view.ClientHistory{Client: exampleClient, Coverage: covered, Records: []view.HistoryRecord{{
 			At: at, Node: "n1", Kind: "subscribed", Client: exampleClient, Topic: exampleFilter, QoS: pointer(1),
 			Text: "Subscribed to " + exampleFilter + " with QoS 1.",

@@ -68,6 +68,17 @@ type historyInput struct {
 	Node string `query:"node" maxLength:"255" doc:"Return only the data of this node."`
 }
 
+// spanQuery returns the time range and the step of a chart.
+func spanQuery(span string) view.HistoryQuery {
+	switch span {
+	case "10m":
+		return view.HistoryQuery{Span: 10 * time.Minute, Step: 10 * time.Second}
+	case "24h":
+		return view.HistoryQuery{Span: 24 * time.Hour, Step: 10 * time.Minute}
+	}
+	return view.HistoryQuery{Span: time.Hour, Step: 30 * time.Second}
+}
+
 type levelInput struct {
 	ListParams
 	Prefix string `query:"prefix" maxLength:"65535" doc:"Topic prefix that ends with a slash, such as plant/7/. Omit it for the top level."`
@@ -93,13 +104,8 @@ func (s *Server) dashboardRoutes(a huma.API) {
 		})
 	answer(s, a, operation("get-history", "/history", "Get rates, latencies and drops for up to one day", 404),
 		func(ctx context.Context, in *historyInput) (view.History, error) {
-			q := view.HistoryQuery{Span: time.Hour, Step: 30 * time.Second, Node: in.Node}
-			switch in.Span {
-			case "10m":
-				q.Span, q.Step = 10*time.Minute, 10*time.Second
-			case "24h":
-				q.Span, q.Step = 24*time.Hour, 10*time.Minute
-			}
+			q := spanQuery(in.Span)
+			q.Node = in.Node
 			return s.opt.History.History(ctx, q)
 		})
 	answer(s, a, operation("list-topics", "/topics", "List one level of the tree of retained topics"),

@@ -270,7 +270,7 @@ func (c *Conn) dropDeniedWill(cn *mqtt.Connect, err error) bool {
 	}
 	cn.Bridge = c.params.isBridge(cn) // the will may be the only sign of a bridge
 	cn.Will = nil
-	c.report.droppedDenied(droppedWill)
+	c.report.droppedUnrouted(droppedWill)
 	return true
 }
 

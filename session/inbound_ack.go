@@ -93,7 +93,7 @@ func (in *inbound) reserveAck(p *mqtt.Publish, work int32, refused *refusal) (do
 	case dup: // this acknowledgement follows the original's, and is sent only if the packet ID is still held by then
 	case refused != nil:
 		if o.Code, o.why = byte(refused.code), refused.label; !refused.code.Failed() {
-			in.report.droppedDenied(droppedPublish)
+			in.report.droppedUnrouted(droppedPublish)
 		}
 	default:
 		o.work, o.ticket = work, in.takeTicket(work)

@@ -26,13 +26,17 @@ func (rp *reporter) droppedUnread(takenOver bool) {
 	if takenOver {
 		reason = "taken_over"
 	}
-	rp.m.droppedByName.WithLabelValues(reason).Inc()
+	rp.droppedUnrouted(reason)
 }
 
 // The labels in messages_dropped_total of denied messages whose client is told of no error.
 const droppedPublish, droppedWill = "publish_denied", "will_denied"
 
-func (rp *reporter) droppedDenied(label string) { rp.m.droppedByName.WithLabelValues(label).Inc() }
+// droppedUnrouted reports a message of the client that never reaches the backend, although the client gets no error.
+func (rp *reporter) droppedUnrouted(reason string) {
+	rp.m.droppedByName.WithLabelValues(reason).Inc()
+	rp.cfg.Recorder.Unrouted(rp.params.ident.Tenant, rp.params.ident.ClientID, reason)
+}
 
 // publishRefused reports a publish that never reaches the backend.
 func (rp *reporter) publishRefused(m *command.Message, why *refusal) {
@@ -186,23 +190,19 @@ func (rp *reporter) acknowledgedLocked(pid uint16, code mqtt.ReasonCode) {
 	rp.cfg.Recorder.Acknowledged(&rec, &rp.recorded)
 }
 
-func (rp *reporter) droppedByDevice(why DeviceDrop) {
-	rp.countDropped(why.reason(), 1)
-	if r := rp.cfg.Recorder; r.On(rp.params.ident.Tenant, nil) {
-		r.Unnamed(&journal.Record{
-			Kind: journal.Dropped, Tenant: rp.params.ident.Tenant, Client: rp.params.ident.ClientID, Reason: string(why),
-			Flags: journal.Summary, Count: 1,
-		})
-	}
-}
+func (rp *reporter) droppedByDevice(why DeviceDrop) { rp.droppedUnnamed(why.reason(), 1, "") }
 
 // streamGap reports that retention has overtaken a stream subscription by n messages.
 func (rp *reporter) streamGap(filter string, n uint64) {
-	count := int(min(n, math.MaxInt32))
-	rp.countDropped(dropStreamGap, count)
+	rp.droppedUnnamed(dropStreamGap, int(min(n, math.MaxInt32)), filter)
+}
+
+// droppedUnnamed reports that the client does not get some messages whose publishers and topics are unknown.
+func (rp *reporter) droppedUnnamed(why dropReason, count int, detail string) {
+	rp.countDropped(why, count)
 	if r, id := rp.cfg.Recorder, &rp.params.ident; r.On(id.Tenant, nil) {
 		r.Unnamed(&journal.Record{
-			Kind: journal.Dropped, Tenant: id.Tenant, Client: id.ClientID, Reason: dropNames[dropStreamGap], Detail: filter,
+			Kind: journal.Dropped, Tenant: id.Tenant, Client: id.ClientID, Reason: dropNames[why], Detail: detail,
 			Flags: journal.Summary, Count: uint32(count),
 		})
 	}
@@ -285,7 +285,7 @@ func (rp *reporter) finishedLocked(o *outgoing, why dropReason) {
 // deliveriesEndedLocked closes the ledger with the final counts of the connection-scoped deliveries.
 func (rp *reporter) deliveriesEndedLocked(acknowledged uint64, unacknowledged int, why dropReason) {
 	if unacknowledged > 0 {
-		rp.countDropped(why, unacknowledged)
+		rp.droppedUnnamed(why, unacknowledged, "")
 	}
 	rp.m.ledger.entered.Add(float64(rp.ledger.entered))
 	rp.m.ledger.completed.Add(float64(rp.ledger.completed + acknowledged))

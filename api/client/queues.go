@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/url"
@@ -90,4 +91,10 @@ func (c *Client) repeatWhileMore(ctx context.Context, method, path string, q url
 			return total, nil
 		}
 	}
+}
+
+// QueueBacklog returns the past backlog of a shared subscription. span is 10m, 1h or 24h, or empty for 1h.
+func (c *Client) QueueBacklog(ctx context.Context, name, filter, span string) (view.QueueBacklog, error) {
+	q := url.Values{"filter": {filter}, "span": {cmp.Or(span, "1h")}}
+	return decode[view.QueueBacklog](c.Raw(ctx, http.MethodGet, One(PathShares, name)+"/backlog", q, nil))
 }

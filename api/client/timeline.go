@@ -16,6 +16,7 @@ import (
 const (
 	PathClientHistory  = "/api/v1/history/client"
 	PathMessageHistory = "/api/v1/history/messages"
+	PathDropHistory    = "/api/v1/history/drops"
 	PathRecentEvents   = "/api/v1/events/recent"
 )
 
@@ -43,7 +44,14 @@ func (c *Client) RecentEvents(ctx context.Context, f view.HistoryFilter) (view.R
 	return decode[view.RecentEvents](c.Raw(ctx, http.MethodGet, PathRecentEvents, q, nil))
 }
 
-// historyQuery encodes the fields that apply to all three routes, and the parameters of one route.
+// DropHistory returns the clients and queues that lost the most messages.
+func (c *Client) DropHistory(ctx context.Context, f view.DropFilter) (view.DropHistory, error) {
+	q := historyQuery(&view.HistoryFilter{Client: f.Client, Since: f.Since, Until: f.Until, Limit: f.Limit},
+		map[string]string{"share": f.Share, "reason": f.Reason, "node": f.Node})
+	return decode[view.DropHistory](c.Raw(ctx, http.MethodGet, PathDropHistory, q, nil))
+}
+
+// historyQuery encodes the fields that apply to all routes, and the parameters of one route.
 func historyQuery(f *view.HistoryFilter, own map[string]string) url.Values {
 	q, params := url.Values{}, map[string]string{"client": f.Client, "order": f.Order, "cursor": f.Cursor}
 	maps.Copy(params, own)

@@ -36,6 +36,8 @@ const (
 	ClientsDisconnected   = "clients_disconnected"
 	AccessLost            = "access_lost"
 	AccessGained          = "access_gained"
+	DeliveryPaused        = "delivery_paused"
+	DeliveryResumed       = "delivery_resumed"
 )
 
 // The values of Effect.Bound.
@@ -48,7 +50,7 @@ const (
 
 // Effect is something that a change does to messages, subscriptions or access.
 type Effect struct {
-	Kind        string `json:"kind" doc:"messages_deleted, messages_skipped, messages_at_risk, sessions_deleted, subscriptions_ended, subscriptions_narrowed, shares_deleted, clients_disconnected, access_lost or access_gained. Later versions may add kinds."`
+	Kind        string `json:"kind" doc:"messages_deleted, messages_skipped, messages_at_risk, sessions_deleted, subscriptions_ended, subscriptions_narrowed, shares_deleted, clients_disconnected, access_lost, access_gained, delivery_paused or delivery_resumed. Later versions may add kinds."`
 	Count       uint64 `json:"count" doc:"How many messages, subscriptions, clients or users are affected now."`
 	Bound       string `json:"bound" enum:"exact,at_least,at_most,about" doc:"How the real number relates to count."`
 	Destructive bool   `json:"destructive" doc:"The effect can delete messages or subscriptions."`

@@ -86,3 +86,18 @@ type QueueResult struct {
 	Messages uint64 `json:"messages"`
 	More     bool   `json:"more,omitempty" doc:"Time or space ran out before all messages were handled: repeat the request."`
 }
+
+// QueueBacklog has the backlog of one shared subscription for up to one day.
+type QueueBacklog struct {
+	From    time.Time      `json:"from"`
+	To      time.Time      `json:"to"`
+	StepS   int            `json:"step_s"`
+	Points  []BacklogPoint `json:"points" nullable:"false" doc:"Oldest first. A step is omitted unless every partition was measured in it."`
+	Missing []string       `json:"missing_nodes" nullable:"false" doc:"Nodes that did not respond. Their measurements are missing."`
+}
+
+// BacklogPoint is one step of a QueueBacklog.
+type BacklogPoint struct {
+	At       time.Time `json:"at" doc:"Start of the step."`
+	Messages uint64    `json:"messages" doc:"Waiting and unacknowledged messages at the step's last measurement, including those that a consumer group has not read from its stream."`
+}

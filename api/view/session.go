@@ -47,6 +47,8 @@ type Session struct {
 	InboxBytes    int64      `json:"inbox_bytes"`
 	Inflight      int        `json:"inflight"`
 
+	InboxDropped uint64 `json:"inbox_dropped,omitempty" doc:"Messages that the session's queue has lost because it was full or they expired."`
+
 	OfflineSince *time.Time `json:"offline_since,omitempty" doc:"When the client went offline, moved forward by any outage of the cluster since then. Absent if it is connected or asleep, or if the time is unknown."`
 
 	Slow           bool  `json:"slow,omitempty" doc:"True if the client is connected and in the state slow."`

@@ -50,7 +50,7 @@ type HistoryGap struct {
 	From    time.Time `json:"from"`
 	To      time.Time `json:"to"`
 	Records string    `json:"records" doc:"The records that may be missing: client, message, event or all."`
-	Cause   string    `json:"cause" doc:"Stable name: not_running, crash, overload, disk_full, write_error, damaged, trimmed, disabled or new_leader."`
+	Cause   string    `json:"cause" doc:"Stable name: not_running, crash, overload, disk_full, write_error, damaged, trimmed, disabled, new_leader or, for drops, not_searched."`
 	Reason  string    `json:"reason" doc:"Human-readable text. It may change between versions."`
 	Noisy   bool      `json:"noisy,omitempty" doc:"The gap concerns only clients that exceeded the journal's rate for one client."`
 	Lost    uint64    `json:"lost,omitempty" doc:"Number of missing records, if it is known."`

@@ -50,6 +50,7 @@ func (p *publishReport) finish(o session.Outcome) {
 		rec := outcomeRecord(p.tenant, p.flags, o)
 		if dropped {
 			rec.Reason = o.Reason
+			p.gw.recorder.Unrouted(p.tenant, p.held.Publisher(), o.Reason)
 		}
 		p.gw.recorder.Published(&rec, &p.held)
 	}
@@ -160,6 +161,7 @@ func (gw *Gateway) recordDeniedWill(o *state.Originated) {
 		rec := outcomeRecord(o.Tenant, retainFlag(m)|journal.Will, session.Outcome{Code: mqtt.NotAuthorized})
 		rec.Client, rec.QoS = m.Publisher, m.QoS
 		gw.recorder.Message(&rec, m)
+		gw.recorder.Unrouted(o.Tenant, m.Publisher, recording.Denied)
 	}
 }
 

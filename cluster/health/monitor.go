@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/ask"
 	"github.com/flotilla-mqtt/flotilla/cluster/control"
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
@@ -54,8 +55,7 @@ type Monitor struct {
 	member  *member.Self
 	load    *load.Meter
 	lag     *lag.Service
-
-	deadLetters func() backlog.DeadReport
+	backlog *backlog.Service
 
 	caughtUp    atomic.Bool // see behind
 	unprotected atomic.Bool // see watchSites
@@ -82,17 +82,23 @@ func New(p Parts) *Monitor {
 	mo.Go(overload.New(mo.Node, p.Groups.Lanes).Run)
 	mo.Go(mo.watchAlarms)
 	mo.Go(mo.watchSites)
-	mo.deadLetters = backlog.Start(p.Groups, mo.lag.Unread)
+	mo.backlog = backlog.Start(p.Peers, p.Groups, mo.lag.Unread)
 	return mo
 }
 
 // StreamLag returns the service that measures the readers of streams.
 func (mo *Monitor) StreamLag() *lag.Service { return mo.lag }
 
+// QueueBacklog returns the past backlog of a shared subscription in the tenant of ctx.
+func (mo *Monitor) QueueBacklog(ctx context.Context, name, filter string, q view.HistoryQuery) (view.QueueBacklog, error) {
+	return mo.backlog.History(ctx, name, filter, q)
+}
+
 // Register names the questions that a Monitor answers.
 func (mo *Monitor) Register(q *wire.Questions) {
 	mo.load.Register(q)
 	mo.lag.Register(q)
+	mo.backlog.Register(q)
 	q.Handle(wire.AskRestart, func(ctx context.Context, _ *wire.Dec) ([]byte, error) {
 		return json.Marshal(mo.ownObstacles(ctx))
 	})

@@ -66,7 +66,7 @@ func (mo *Monitor) LocalStatus() LocalStatus {
 	}
 	mo.describe(&s)
 	s.Backup = mo.backupReport()
-	s.DeadLetters = mo.deadLetters()
+	s.DeadLetters = mo.backlog.DeadReport()
 	s.Site = mo.siteReport()
 	s.MaxFeatureLevel = local.KnownFeatureLevel
 	return s

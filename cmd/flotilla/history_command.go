@@ -32,6 +32,19 @@ func rangeFlags() []cli.Flag {
 	}
 }
 
+// timeRange reads the flags of rangeFlags.
+func timeRange(c *cli.Context) (since, until time.Time, err error) {
+	for _, name := range []string{"since", "until"} {
+		if c.IsSet(name) && c.String(name) == "" {
+			return since, until, usagef("--%s is empty: pass a time, such as 03:00 or 15m", name)
+		}
+	}
+	if since, until, err = timerange.ParseLocal(c.String("since"), c.String("until"), time.Now()); err != nil {
+		return since, until, usagef("%w", err)
+	}
+	return since, until, nil
+}
+
 func (a *app) historyCommand() *cli.Command {
 	flags := func(limit int, extra ...cli.Flag) []cli.Flag {
 		return slices.Concat(commonFlags(), rangeFlags(), extra, []cli.Flag{
@@ -56,7 +69,7 @@ func (a *app) historyCommand() *cli.Command {
 				historyHelp + "  flotilla history message --client meter-7 --since 03:10 --until 03:15\n" +
 				"  flotilla history message --topic 'plant/7/#' --since 15m -o wide",
 			Action: a.call(0, 0, messageHistory),
-		}},
+		}, a.dropsCommand()},
 	}
 }
 
@@ -78,13 +91,8 @@ func (h *historyReader[T]) run(f view.HistoryFilter) (err error) {
 	if limit < 0 {
 		return usagef("--%s %d must not be negative", h.limitFlag, limit)
 	}
-	for _, name := range []string{"since", "until"} {
-		if c.IsSet(name) && c.String(name) == "" {
-			return usagef("--%s is empty: pass a time, such as 03:00 or 15m", name)
-		}
-	}
-	if f.Since, f.Until, err = timerange.ParseLocal(c.String("since"), c.String("until"), time.Now()); err != nil {
-		return usagef("%w", err)
+	if f.Since, f.Until, err = timeRange(c); err != nil {
+		return err
 	}
 	backwards, whole := f.Since.IsZero() && limit > 0, h.document != nil && h.ad.structured()
 	if f.Order = view.OrderOldest; backwards {
@@ -150,11 +158,15 @@ func (h *historyReader[T]) printNotes(c *view.Coverage, total int, backwards boo
 	case c.NextCursor != "":
 		fmt.Fprintf(out, "flotilla: these are the first %d items: --%s 0 prints all\n", total, h.limitFlag)
 	}
-	for _, m := range c.Missing {
-		warn(out, "%s", printable("the records of "+m.Node+" are missing: "+m.Reason))
+	h.ad.warnOfGaps(c.Missing, c.Gaps)
+}
+
+func (ad *admin) warnOfGaps(missing []view.MissingNode, gaps []view.HistoryGap) {
+	for _, m := range missing {
+		warn(ad.app.errOut, "%s", printable("the records of "+m.Node+" are missing: "+m.Reason))
 	}
-	for _, line := range gapLines(c.Gaps) {
-		warn(out, "%s", printable(line))
+	for _, line := range gapLines(gaps) {
+		warn(ad.app.errOut, "%s", printable(line))
 	}
 }
 

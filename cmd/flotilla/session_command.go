@@ -34,6 +34,7 @@ func (a *app) sessionCommand() *cli.Command {
 			{"SLOW", true, func(s client.Session) string { return fmt.Sprint(s.Slow) }},
 			{"USER", true, func(s client.Session) string { return dash(s.Username) }},
 			{"OFFLINE", true, func(s client.Session) string { return since(s.OfflineSince) }},
+			{"DROPPED", true, func(s client.Session) string { return fmt.Sprint(s.InboxDropped) }},
 		})
 	list := ls.Action
 	ls.Action = func(c *cli.Context) (err error) {
@@ -44,10 +45,12 @@ func (a *app) sessionCommand() *cli.Command {
 	}
 	ls.Description = "DURABLE is true for a persistent session. OWNER is the node that the client is connected to.\n" +
 		"INBOX is the number of messages in the session queue, and INFLIGHT counts those that were\n" +
-		"sent but not yet acknowledged. With -o wide, EPOCH increases with each CONNECT.\n\n" +
+		"sent but not yet acknowledged. With -o wide, EPOCH increases with each CONNECT, and DROPPED\n" +
+		"counts the messages that overflowed the queue or expired in it.\n\n" +
 		"The session $kafka/GROUP stores the offsets of a Kafka consumer group. Its OWNER is the group's\n" +
 		"coordinator, and SUBS counts its streams.\n\n" +
 		"  flotilla session ls --sort -inbox_depth    # longest queues first\n" +
+		"  flotilla session ls --filter 'inbox_dropped>0' --sort -inbox_dropped -o wide\n" +
 		"  flotilla session ls --client 'test-*' --offline 7d -o wide\n" +
 		"  flotilla session ls --filter connected=false -o json"
 	return &cli.Command{

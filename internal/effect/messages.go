@@ -98,6 +98,32 @@ func changeQueue(ctx context.Context, c *change) {
 	}
 }
 
+func pauseQueue(ctx context.Context, c *change) {
+	c.addDelivery(c.share(ctx), view.DeliveryPaused, "connected workers that get no more messages: %s", "messages that wait until you resume the queue: %s")
+}
+
+func resumeQueue(ctx context.Context, c *change) {
+	if s := c.share(ctx); s.Declared.Paused {
+		c.addDelivery(s, view.DeliveryResumed, "connected workers that get messages again: %s", "waiting messages that can be delivered again: %s")
+	}
+}
+
+// addDelivery reports the connected members of a queue, and the messages that none of them has.
+func (c *change) addDelivery(s view.Share, kind, workersFormat, messagesFormat string) {
+	var workers amount
+	for _, m := range s.Members {
+		if m.Online {
+			workers.include(m.ClientID)
+		}
+	}
+	waiting := exactly(s.Queue - min(s.Queue, s.Assigned))
+	if s.Group != nil {
+		waiting = upTo(s.Group.Lag - min(s.Group.Lag, s.Assigned))
+	}
+	c.addAny(kind, workers, workersFormat)
+	c.addAny(kind, waiting, messagesFormat)
+}
+
 func rewindGroup(ctx context.Context, c *change) {
 	to, s := bodyOf[view.GroupRewind](c).To, c.share(ctx)
 	switch {

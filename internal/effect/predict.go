@@ -143,8 +143,9 @@ func bodyOf[T any](c *change) (body T) {
 
 // add reports an effect. The text gets the count in place of its first %s.
 func (c *change) add(kind string, n amount, format string, args ...any) {
+	keeps := slices.Contains([]string{view.AccessLost, view.AccessGained, view.DeliveryPaused, view.DeliveryResumed}, kind)
 	c.effects = append(c.effects, view.Effect{
-		Kind: kind, Count: n.count, Bound: n.bound, Destructive: kind != view.AccessLost && kind != view.AccessGained,
+		Kind: kind, Count: n.count, Bound: n.bound, Destructive: !keeps,
 		Text: fmt.Sprintf(format, append([]any{n.String()}, args...)...),
 	})
 }

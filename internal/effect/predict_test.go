@@ -70,3 +70,19 @@ func TestPartialSumIsLowerBound(t *testing.T) {
 	})
 	wantDeletion(t, api, "/tenants/acme", "sessions deleted: about 1500", "queues: at least 2000")
 }
+
+// A pause has effects to show, but must not make a script with --require-yes fail.
+func TestPauseHasEffectsAndStaysHarmless(t *testing.T) {
+	api := oldNode(t, map[string]string{
+		"shares/g": `{"queue":7,"assigned":2,"declared":{},"members":[{"client_id":"a","online":true},{"client_id":"away"}]}`,
+	})
+	pause := view.Change{Method: http.MethodPost, Path: base + "/shares/g/pause"}
+	got, err := Ask(t.Context(), api, pause)
+	if text := fmt.Sprint(got); err != nil || !strings.Contains(text, "false connected workers that get no more messages: 1 (a)") ||
+		!strings.Contains(text, "false messages that wait until you resume the queue: 5") {
+		t.Errorf("got %v, %v", got, err)
+	}
+	if _, harmless := Classify(pause); !harmless {
+		t.Error("a pause is not harmless")
+	}
+}

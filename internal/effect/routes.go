@@ -2,6 +2,7 @@ package effect
 
 import (
 	"context"
+	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
@@ -11,14 +12,19 @@ const base = "/api/v1"
 // route is a route of the admin API that changes something.
 type route struct {
 	pattern string
-	predict func(context.Context, *change) // nil if the route is harmless
+	predict func(context.Context, *change) // nil if the route has no effects
 }
 
 // Classify reports whether a request belongs to a route that changes something, and whether that route is harmless:
 // it never deletes or skips a message, ends a subscription, or changes the access of an existing client.
 func Classify(in view.Change) (known, harmless bool) {
 	r, known := new(change).parse(routes(), in)
-	return known, known && r.predict == nil
+	return known, known && (r.predict == nil || slices.ContainsFunc(delaying(), func(d route) bool { return d.pattern == r.pattern }))
+}
+
+// delaying has the harmless routes that have effects. They change only when messages are delivered.
+func delaying() []route {
+	return []route{{"POST /shares/{id}/pause", pauseQueue}, {"POST /shares/{id}/resume", resumeQueue}}
 }
 
 // routes has a row for every route that changes something. A test of package api fails for one that is missing.
@@ -50,7 +56,7 @@ func routes() []route {
 		// These add something, or move messages without losing one.
 		"POST /messages", "POST /streams", "POST /shares", "POST /sessions/import",
 		"POST /streams/{id}/backfill", "POST /shares/{id}/retry", "POST /shares/{id}/retry/{message}",
-		"POST /shares/{id}/retry-now", "POST /shares/{id}/pause", "POST /shares/{id}/resume",
+		"POST /shares/{id}/retry-now",
 		// Nobody has the new credentials yet, and join tokens do not concern clients.
 		"POST /tenants", "POST /apikeys", "POST /join-tokens", "DELETE /join-tokens/{id}",
 		// The permissions stay with the authorizer and the ACL, which sees real topics.
@@ -63,5 +69,5 @@ func routes() []route {
 	} {
 		all = append(all, route{pattern: pattern})
 	}
-	return all
+	return append(all, delaying()...)
 }

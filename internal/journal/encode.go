@@ -153,3 +153,6 @@ func splitRecords(b []byte, limit int) (head []byte, count uint64) {
 	}
 	return b[:end], count
 }
+
+// Shorten returns a client ID or another name as a record stores it.
+func Shorten(name string) string { return cut(name, maxField) }

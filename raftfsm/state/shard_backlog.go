@@ -27,6 +27,8 @@ type Backlog struct {
 	// Declared is set for a declared queue. Its DeadLetters are not part of Messages or Bytes.
 	Declared    bool
 	DeadLetters uint64
+	// Group is set for a consumer group. Messages does not include what it has not read from its stream.
+	Group bool
 	// DeadLetterEnd is the sequence that the next dead letter will get.
 	DeadLetterEnd uint64
 	// Rejected, SentQoS0 and Retrying are those of the DeclaredView.
@@ -89,7 +91,7 @@ func (ss *session) backlog() (b Backlog) {
 }
 
 func (sh *share) backlog() Backlog {
-	b := Backlog{Share: true, Assigned: sh.assigned, Consumers: len(sh.online)}
+	b := Backlog{Share: true, Assigned: sh.assigned, Consumers: len(sh.online), Group: sh.feed != nil}
 	if d := sh.declared.view(); d != nil {
 		b.Declared, b.DeadLetters = true, d.DeadLetters
 		b.Rejected, b.SentQoS0, b.Retrying = d.Rejected, d.SentQoS0, d.Retrying

@@ -4,6 +4,7 @@
 //   - sampler.go: samples the shards that this node leads, and derives the ages.
 //   - ranking.go: selects the largest queues in bounded memory.
 //   - collector.go, label.go: the metrics and their label values.
+//   - past.go, service.go: one day of the samples of shared subscriptions, and their sum over all nodes.
 //   - dead_status.go, dead_events.go: dead letters in the cluster's status, and their events.
 //
 // A sample visits every session. An index by size would avoid that, but every replica would have to update it for
@@ -16,9 +17,9 @@
 //
 // # Goroutines
 //
-// [Start] starts one, which samples until the node stops.
+// [Start] starts one, which samples until the node stops. [Service.History] starts one per node and joins them.
 //
 // # Lock order
 //
-// The package has no locks. Each sample is published as an immutable value.
+// The only lock, that of the past, is a leaf. Each sample is published as an immutable value.
 package backlog

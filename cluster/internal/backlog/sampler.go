@@ -10,7 +10,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
@@ -52,6 +51,8 @@ type queue struct {
 	shard  int // index in sample.sources
 	labels labels
 	age    time.Duration
+	// partial is set if Messages lacks the unread messages of a consumer group, which are not measured yet.
+	partial bool
 }
 
 // Unread is the part of a consumer group's backlog that is still in its stream.
@@ -106,24 +107,8 @@ type sampler struct {
 	unread UnreadFn
 	log    *zap.Logger
 	last   atomic.Pointer[sample]
+	past   past
 	seen   map[queueID]sighting // owned by run
-}
-
-// Start registers the metrics and samples until the node stops. The function that it returns reports the dead
-// letters in the latest sample.
-func Start(groups *group.Set, unread UnreadFn) func() DeadReport {
-	s := newSampler(func() (led []source) {
-		for _, l := range groups.LedShards() {
-			led = append(led, source{l.State, l.Term, l.State.Generation()})
-		}
-		return led
-	}, groups.Now, groups.Log)
-	s.unread = unread
-	if reg := groups.Cfg.Registerer; reg != nil {
-		reg.MustRegister(newCollector(s))
-	}
-	groups.Go(func() { s.run(groups.Ctx) })
-	return s.deadReport
 }
 
 func newSampler(led func() []source, now func() int64, log *zap.Logger) *sampler {
@@ -143,6 +128,7 @@ func (s *sampler) run(ctx context.Context) {
 		next := &sample{at: time.Now(), sources: led, omitted: make([]omitted, len(led))}
 		s.describe(ctx, next, next.rank(s.unread()))
 		s.last.Store(next)
+		s.past.add(next.queues, time.UnixMilli(s.now()))
 		announced.announce(s.log, next.dead, time.Now())
 		due = time.Now().Add(min(max(pauseFactor*time.Since(next.at), minPause), maxPause))
 	}
@@ -154,8 +140,9 @@ func (sa *sample) rank(unread map[command.SessionKey]Unread) []queue {
 	for i, src := range sa.sources {
 		for b := range src.Backlogs() {
 			var inStream Unread
+			var measured bool
 			if b.Declared {
-				inStream = unread[b.Key]
+				inStream, measured = unread[b.Key]
 				b.Messages += inStream.Messages
 			}
 			t := sa.omitted[i].of(&b)
@@ -171,7 +158,7 @@ func (sa *sample) rank(unread map[command.SessionKey]Unread) []queue {
 			} else if b.Consumers > 0 {
 				r = &connected
 			}
-			r.offer(queue{Backlog: b, shard: i, age: inStream.Age})
+			r.offer(queue{Backlog: b, shard: i, age: inStream.Age, partial: b.Group && !measured})
 		}
 	}
 	slices.SortStableFunc(sa.dead, func(a, b queue) int { return cmp.Compare(b.DeadLetters, a.DeadLetters) })

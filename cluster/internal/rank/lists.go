@@ -58,6 +58,7 @@ func Sessions() *List[view.Session] {
 			"subscriptions": number(func(x *s) int { return x.Subscriptions }),
 			"inbox_depth":   number(func(x *s) uint64 { return x.InboxDepth }),
 			"inbox_bytes":   number(func(x *s) int64 { return x.InboxBytes }),
+			"inbox_dropped": number(func(x *s) uint64 { return x.InboxDropped }),
 			"owner": text(func(x *s) string {
 				if x.Owner == nil {
 					return "null" // as in its JSON

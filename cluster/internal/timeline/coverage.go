@@ -65,11 +65,15 @@ func (r *request) noteDeparted(ctx context.Context, c cursor, page *result) {
 
 // noteExclusion adds a gap if the cluster does not record the messages of a tenant.
 func (s *Service) noteExclusion(c *view.Coverage, tenantID string) {
-	if s.excluded(tenantID) {
-		c.Gaps = append(c.Gaps, view.HistoryGap{
-			From: c.Since, To: c.Until, Records: "message", Cause: string(journal.GapDisabled),
-			Reason: "the setting journal.exclude_tenants turns off the message records of this tenant",
-		})
+	if s.excludes(tenantID) {
+		c.Gaps = append(c.Gaps, exclusionGap(c, "this tenant"))
+	}
+}
+
+func exclusionGap(c *view.Coverage, tenants string) view.HistoryGap {
+	return view.HistoryGap{
+		From: c.Since, To: c.Until, Records: "message", Cause: string(journal.GapDisabled),
+		Reason: "the setting journal.exclude_tenants turns off the message records of " + tenants,
 	}
 }
 
@@ -121,6 +125,8 @@ func gapReason(cause journal.GapCause) string {
 		return "the journal deleted records because of its size or age limit"
 	case journal.GapNewLeader:
 		return "the node took over a shard whose last drops may not have been recorded"
+	case gapNotSearched:
+		return "the node ran out of time before it had searched this period: choose a shorter time range"
 	case journal.GapDisabled:
 		return "the node's configuration turns these records off"
 	}

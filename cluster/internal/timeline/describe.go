@@ -167,6 +167,9 @@ func messageText(r *journal.Record) (text string, problem bool) {
 	case journal.Expired:
 		return sentence(what + " expired before delivery to " + who), true
 	case journal.Dropped:
+		if r.Detail == recording.BeforeRouting {
+			return fmt.Sprintf("Dropped %s before routing. %s", what, sentence(recording.Explain(r.Reason))), true
+		}
 		return fmt.Sprintf("Dropped %s for %s. %s", what, who, explain(r)), true
 	}
 	return sentence(r.Kind.String() + " " + what), false

@@ -43,7 +43,8 @@ type Service struct {
 	led      func() []uint32 // the shards that this node leads
 	members  func() []member
 	ask      func(ctx context.Context, node string, body []byte) ([]byte, error)
-	excluded func(tenantID string) bool // whether the tenant's messages are not recorded
+	askDrops func(ctx context.Context, node string, body []byte) ([]byte, error)
+	excluded func() []string // the names of the tenants whose messages are not recorded
 
 	requests, tenantRequests, searches semaphore
 }
@@ -62,9 +63,10 @@ func New(peers *ask.Peers, groups *group.Set, recent Recent) *Service {
 	s.ask = func(ctx context.Context, node string, body []byte) ([]byte, error) {
 		return peers.Ask(ctx, node, wire.AskJournal, body)
 	}
-	s.excluded = func(tenantID string) bool {
-		return slices.Contains(setting.JournalExcludes(groups.View()), command.TenantName(tenantID))
+	s.askDrops = func(ctx context.Context, node string, body []byte) ([]byte, error) {
+		return peers.Ask(ctx, node, wire.AskDrops, body)
 	}
+	s.excluded = func() []string { return setting.JournalExcludes(groups.View()) }
 	return s
 }
 
@@ -75,9 +77,15 @@ func newService(nodeID string, j *journal.Journal) *Service {
 	}
 }
 
-// Register registers the request that the service answers.
+// Register registers the requests that the service answers.
 func (s *Service) Register(q *wire.Questions) {
 	q.Handle(wire.AskJournal, func(ctx context.Context, d *wire.Dec) ([]byte, error) { return s.answer(ctx, d.B) })
+	q.Handle(wire.AskDrops, func(ctx context.Context, d *wire.Dec) ([]byte, error) { return s.answerDrops(ctx, d.B) })
+}
+
+// excludes reports whether the messages of a tenant are not recorded.
+func (s *Service) excludes(tenantID string) bool {
+	return slices.Contains(s.excluded(), command.TenantName(tenantID))
 }
 
 func membersOf(peers *ask.Peers, groups *group.Set) []member {

@@ -38,7 +38,10 @@ func newRig(t *testing.T) *rig {
 	r.Service, r.start = r.nodes["n1"], time.Now()
 	r.now = func() time.Time { return r.start.Add(2 * time.Hour) }
 	r.members = func() []member { return []member{{id: "n1"}, {id: "n2"}, {id: "n3"}} }
-	r.excluded = func(tenant string) bool { return tenant == "quiet.1" }
+	r.excluded = func() []string { return []string{"quiet"} }
+	r.askDrops = func(ctx context.Context, node string, body []byte) ([]byte, error) {
+		return r.nodes[node].answerDrops(ctx, body)
+	}
 	r.recent = func(context.Context, view.EventQuery, string, int) (view.RecentEvents, error) {
 		return view.RecentEvents{Events: slices.Clone(r.memory)}, nil
 	}

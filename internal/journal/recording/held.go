@@ -29,9 +29,12 @@ func (h *Held) hold(m *command.Message, id uint64) {
 	h.topicAt, h.id, h.size, h.qos = len(m.Publisher), id, uint32(m.PayloadSize()), m.QoS
 }
 
+// Publisher returns the publisher's client ID, which is valid until h is reused.
+func (h *Held) Publisher() string { return unsafe.String(unsafe.SliceData(h.names), h.topicAt) }
+
 // describe fills rec and returns the topic. Both are valid until h is reused.
 func (h *Held) describe(rec *journal.Record) (topic []byte) {
-	rec.Publisher = unsafe.String(unsafe.SliceData(h.names), h.topicAt)
+	rec.Publisher = h.Publisher()
 	rec.ID, rec.Size, rec.QoS, rec.Share = h.id, h.size, h.qos, h.share
 	rec.Flags |= h.shared | journal.Tallied
 	return h.names[h.topicAt:]

@@ -59,6 +59,11 @@ var explanations = map[string]string{
 	"topic_queue":     "a topic cannot begin with $queue/",
 	"payload_format":  "the payload is declared as UTF-8 but is not valid UTF-8",
 
+	"taken_over":     "another connection took the session over before the node had read the QoS 0 publish",
+	"disconnected":   "the connection closed before the node had read the QoS 0 publish",
+	"publish_denied": "the ACL denies the publish, and the publisher was told of no error",
+	"will_denied":    "the ACL denies the will, and the client was admitted without it",
+
 	"authorizer_unavailable": "the HTTP authorizer was unavailable",
 	"answer_invalid":         "the payload of an answer to a job is not done, retry, reject, release or working",
 	"delay_too_long":         "the delay exceeds the setting delayed.max_delay",
@@ -72,3 +77,6 @@ func Explain(reason string) string {
 	}
 	return reason
 }
+
+// BeforeRouting is the detail of dropped messages that never had a recipient.
+const BeforeRouting = "before routing"

@@ -111,7 +111,15 @@ func (r *Recorder) Matched(tenant string, m *command.Message, matches, copies in
 
 // Unnamed counts rec.Count messages of one session whose publishers and topics are unknown.
 func (r *Recorder) Unnamed(rec *journal.Record) {
-	r.streams.admit(r.journal, counted{key: r.keyOf(rec, maphash.String(r.seed, rec.Client))}, rec, nil)
+	h := (maphash.String(r.seed, rec.Client)*mixer+maphash.String(r.seed, rec.Share))*mixer + maphash.String(r.seed, rec.Publisher)
+	r.streams.admit(r.journal, counted{key: r.keyOf(rec, h)}, rec, nil)
+}
+
+// Unrouted counts a message that was dropped before it had a recipient. It may be called even if On is false.
+func (r *Recorder) Unrouted(tenant, publisher, reason string) {
+	if r.On(tenant, nil) {
+		r.Unnamed(&journal.Record{Kind: journal.Dropped, Tenant: tenant, Publisher: publisher, Reason: reason, Detail: BeforeRouting})
+	}
 }
 
 // Flush writes the pending summaries. The node calls it every second, and when it stops.

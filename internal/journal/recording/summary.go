@@ -72,10 +72,13 @@ func newSummary(rec *journal.Record, topic []byte, fanOut bool) *journal.Record 
 		Tenant: strings.Clone(rec.Tenant), Publisher: strings.Clone(rec.Publisher), Topic: string(topic),
 		Reason: rec.Reason, Detail: rec.Detail,
 	}
+	if rec.Kind == journal.Dropped && rec.Client == "" {
+		s.Flags |= rec.Flags & journal.Retain // only the retained copies were dropped
+	}
 	if fanOut {
 		s.ID, s.Size = rec.ID, rec.Size
 	} else {
-		s.Client = strings.Clone(rec.Client)
+		s.Client, s.Share = strings.Clone(rec.Client), strings.Clone(rec.Share)
 	}
 	return s
 }
