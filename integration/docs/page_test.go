@@ -41,7 +41,7 @@ const pageProgram = `#!/bin/bash
 case "$1: $* " in
   *" --help "*|start:*" --config "*|pub:*" -b "*|sub:*" -b "*|pub:*" --broker "*|sub:*" --broker "*) ;;
   start:*) export FLOTILLA_MQTT_ADDR=127.0.0.1:1883 FLOTILLA_CLUSTER_ADDR=127.0.0.1:7400 FLOTILLA_ADMIN_ADDR=127.0.0.1:8080 ;;
-  pub:*|sub:*) set -- "$@" -b mqtt://127.0.0.1:1883 ;;
+  pub:*|sub:*) [ -n "${FLOTILLA_CONTEXT:-}" ] || set -- "$@" -b mqtt://127.0.0.1:1883 ;;
   dev:*) set -- dev --mqtt-port 1883 --cluster-port 7400 --admin-port 8080 "${@:2}" ;;
 esac
 case $1 in start|dev) export FLOTILLA_DRAIN_LB_DELAY=0s; unset FLOTILLA_ENDPOINT ;; esac
