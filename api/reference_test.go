@@ -1,6 +1,8 @@
 package api
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -39,10 +41,24 @@ type referenceOp struct {
 	Role                 string `json:"x-flotilla-role"`
 	TenantKeys           bool   `json:"x-flotilla-tenant-keys"`
 	Parameters           []referenceParam
-	RequestBody          struct {
-		Content map[string]struct{ Example json.RawMessage }
+	RequestBody          referenceBody
+	Responses            map[string]referenceBody
+}
+
+type referenceBody struct {
+	Content map[string]struct {
+		Example json.RawMessage
+		Schema  referenceSchema
 	}
 }
+
+type referenceSchema struct {
+	Ref   string `json:"$ref"`
+	OneOf []referenceSchema
+}
+
+// referenceBodies holds the examples of response bodies by the name of their schema.
+type referenceBodies map[string]string
 
 func TestReferenceIsCurrent(t *testing.T) {
 	_, raw := call(t, "GET", serve(t, newFake())+"/openapi.json", "")
@@ -54,6 +70,7 @@ func TestReferenceIsCurrent(t *testing.T) {
 	}
 	index, details := reference.Header("Operation", "Role", "Summary"), ""
 	common := commonParameters(doc.Paths)
+	bodies := referenceBodies{}
 	punctuation := regexp.MustCompile(`[^a-z0-9 -]`)
 	for _, path := range slices.Sorted(maps.Keys(doc.Paths)) {
 		for _, method := range slices.Sorted(maps.Keys(doc.Paths[path])) {
@@ -61,7 +78,7 @@ func TestReferenceIsCurrent(t *testing.T) {
 			anchor := strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(title), ""), " ", "-")
 			short, _, _ := strings.Cut(op.Summary, ". ")
 			index += reference.Row("[`"+title+"`](#"+anchor+")", op.Role, short)
-			details += "\n### " + title + "\n\n" + op.markdown(t, common)
+			details += "\n### " + title + "\n\n" + op.markdown(t, common) + op.responses(t, bodies)
 		}
 	}
 	other := reference.Header("Route", "Role")
@@ -77,7 +94,7 @@ func TestReferenceIsCurrent(t *testing.T) {
 		"\n## Problem codes\n\nEvery error is an RFC 9457 problem document. Its `code` field is stable.\n\n"+
 		problemCodes(t)+"\n## Common parameters\n\nEach operation lists which of these it takes.\n\n"+
 		reference.Header("Parameter", "In", "Type", "Description")+strings.Join(slices.Sorted(maps.Values(common)), "")+
-		"\n## Operations\n"+details)
+		"\n## Operations\n"+details+bodies.markdown())
 }
 
 // commonParameters returns, by name, the rows that many operations would repeat.
@@ -138,13 +155,70 @@ func (op *referenceOp) markdown(t *testing.T, common map[string]string) string {
 		text += "\n" + reference.Header("Parameter", "In", "Type", "Description") + strings.Join(rows, "")
 	}
 	if example := op.RequestBody.Content["application/json"].Example; example != nil {
-		compact, err := json.Marshal(example)
-		if err != nil {
-			t.Fatal(err)
-		}
-		text += "\nExample body: `" + string(compact) + "`\n"
+		text += "\nExample body: `" + compactJSON(t, example) + "`\n"
 	}
 	return text
+}
+
+// responses returns a line about the successful responses, and adds the bodies that it links to.
+func (op *referenceOp) responses(t *testing.T, bodies referenceBodies) string {
+	var all []string
+	for _, status := range slices.Sorted(maps.Keys(op.Responses)) {
+		if !strings.HasPrefix(status, "2") {
+			continue
+		}
+		content := op.Responses[status].Content
+		var forms []string
+		for _, media := range slices.Sorted(maps.Keys(content)) {
+			if body := content[media]; media == "application/json" && body.Example != nil {
+				forms = append(forms, bodies.add(t, body.Schema, body.Example))
+			} else {
+				forms = append(forms, reference.Code(media))
+			}
+		}
+		all = append(all, status+" with "+cmp.Or(strings.Join(forms, " or "), "no body"))
+	}
+	if len(all) == 0 {
+		t.Errorf("%s: no successful response is documented", op.Summary)
+	}
+	return "\nResponse: " + strings.Join(all, ", or ") + ".\n"
+}
+
+// add stores an example and returns a link to it. Of a list, it stores only the item.
+func (b referenceBodies) add(t *testing.T, schema referenceSchema, example json.RawMessage) string {
+	if len(schema.OneOf) > 0 {
+		schema = schema.OneOf[0] // the example is that of the first
+	}
+	if schema.Ref == "" {
+		return reference.Code(compactJSON(t, example))
+	}
+	name, prefix := schema.Ref[strings.LastIndex(schema.Ref, "/")+1:], ""
+	var list struct {
+		Items []json.RawMessage
+		Meta  json.RawMessage
+	}
+	if item, ok := strings.CutPrefix(name, "List"); ok && json.Unmarshal(example, &list) == nil && len(list.Items) > 0 {
+		b["List"] = `{"items":[...],"meta":` + compactJSON(t, list.Meta) + "}"
+		name, prefix, example = item, "a [List](#list) of ", list.Items[0]
+	}
+	b[name] = compactJSON(t, example)
+	return prefix + "[" + name + "](#" + strings.ToLower(name) + ")"
+}
+
+func (b referenceBodies) markdown() string {
+	text := "\n## Response bodies\n\nThese examples leave out optional fields. The schemas at `/openapi.json` describe all of them.\n"
+	for _, name := range slices.Sorted(maps.Keys(b)) {
+		text += "\n### " + name + "\n\n`" + b[name] + "`\n"
+	}
+	return text
+}
+
+func compactJSON(t *testing.T, raw json.RawMessage) string {
+	var out bytes.Buffer
+	if err := json.Compact(&out, raw); err != nil {
+		t.Fatal(err)
+	}
+	return out.String()
 }
 
 // problemCodes returns the table of problem codes. It fails if package view declares one that is missing here.

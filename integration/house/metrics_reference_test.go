@@ -81,15 +81,17 @@ func (s metricScope) visit(node ast.Node) bool {
 			s.values[n.Names[i].Name] = s.eval(value)
 		}
 	case *ast.AssignStmt:
-		name, ok := n.Lhs[0].(*ast.Ident)
-		if !ok {
-			break
+		for i, value := range n.Rhs {
+			name, ok := n.Lhs[i].(*ast.Ident)
+			if !ok {
+				continue
+			}
+			if f, ok := value.(*ast.FuncLit); ok {
+				s.funcs[name.Name] = f
+				return false
+			}
+			s.values[name.Name] = s.eval(value)
 		}
-		if f, ok := n.Rhs[0].(*ast.FuncLit); ok {
-			s.funcs[name.Name] = f
-			return false
-		}
-		s.values[name.Name] = s.eval(n.Rhs[0])
 	case *ast.CallExpr:
 		switch f := n.Fun.(type) {
 		case *ast.Ident:
