@@ -18,7 +18,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
-// This file keeps the names of the first release. docs/upgrade.md lists those that could not be kept.
+// This file keeps the names of the first release. docs/go.md lists those that could not be kept.
 // Node has three more such methods from admin/deprecated.go.
 
 // Records that the methods of a Node take and return.

@@ -41,7 +41,7 @@ func describeModule(t *testing.T, dir string) (api goAPI, lines []string) {
 // those of every release. It needs neither git nor a running node.
 func TestGoAPIIsKept(t *testing.T) {
 	api, current := describeModule(t, "../..")
-	manual := strings.Join(readLines(t, "../../docs/upgrade.md"), "\n")
+	manual := strings.Join(readLines(t, "../../docs/go.md"), "\n")
 	for _, release := range releases() {
 		t.Run(release, func(t *testing.T) {
 			dir := filepath.Join("testdata", release, "go")
@@ -62,7 +62,7 @@ func TestGoAPIIsKept(t *testing.T) {
 					}
 					last := name[strings.LastIndex(name, ".")+1:]
 					if !regexp.MustCompile("[`.]" + last + "[`(]").MatchString(manual) {
-						t.Errorf("docs/upgrade.md does not name the exception %s", name)
+						t.Errorf("docs/go.md does not name the exception %s", name)
 					}
 					// An interface that has changed as a whole covers its methods.
 					maps.DeleteFunc(broken, func(k, _ string) bool { return k == name || strings.HasPrefix(k, name+".") })
