@@ -29,15 +29,8 @@ func TestBehindNginx(t *testing.T) {
 		harness.Need(t, fmt.Errorf("this needs chromium, and npm ci in integration/dashboard/browser: %w", err))
 	}
 	c := harness.Start(t, harness.Options{Flags: []string{"--set", "settings.shards=1"}})
-	n, front, dir := c.Nodes[0], freeAddr(t), t.TempDir()
-	location := strings.ReplaceAll(example(t, "nginx.conf"), "127.0.0.1:8080", n.AdminAddr())
-	config := "daemon off; master_process off; pid nginx.pid; events {}\nhttp { access_log off;\n"
-	for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
-		config += kind + "_temp_path " + kind + ";\n"
-	}
-	config += "server { listen " + front + "; server_name localhost;\n" + location + "} }"
-	startProxy(t, "nginx", config, "-p", dir, "-e", "stderr", "-c")
-	root := "http://" + front + "/flotilla"
+	n := c.Nodes[0]
+	root := startNginx(t, n)
 
 	// The Host of these requests is an IP address, and server_name is localhost, as nginx ships it. Neither
 	// may make them an administrator's.
@@ -53,6 +46,20 @@ func TestBehindNginx(t *testing.T) {
 	retain(t, d, "/plant//7/temp", "21.5 degrees")
 	s := &scene{Chromium: chromium, Key: strings.TrimSpace(key), Nodes: []sceneNode{{URL: root}, {URL: root}}}
 	s.play(t, "proxy.js")
+}
+
+// startNginx puts deploy/proxy/nginx.conf in front of a node, and returns the URL that leads to the node.
+func startNginx(t *testing.T, n *harness.Node) string {
+	t.Helper()
+	front, dir := freeAddr(t), t.TempDir()
+	location := strings.ReplaceAll(example(t, "nginx.conf"), "127.0.0.1:8080", n.AdminAddr())
+	config := "daemon off; master_process off; pid nginx.pid; events {}\nhttp { access_log off;\n"
+	for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
+		config += kind + "_temp_path " + kind + ";\n"
+	}
+	config += "server { listen " + front + "; server_name localhost;\n" + location + "} }"
+	startProxy(t, "nginx", config, "-p", dir, "-e", "stderr", "-c")
+	return "http://" + front + "/flotilla"
 }
 
 // TestBehindHAProxy connects a client through the real HAProxy with deploy/proxy/haproxy.cfg.

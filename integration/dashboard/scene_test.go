@@ -27,6 +27,10 @@ type scene struct {
 	Meters   int         `json:"meters"`
 	Hostile  []string    `json:"hostile"`
 	Key      string      `json:"key"`
+	// Others are the servers besides the nodes that the browser may reach, by name.
+	Others map[string]string `json:"others"`
+	// Home is a directory for the files of commands that a script runs.
+	Home string `json:"home"`
 
 	cluster *harness.Cluster
 }

@@ -159,7 +159,9 @@ async function renew({ id, provider }, refresh) {
     return { ...await exchange(provider, grant), failure: undefined };
   } catch (err) {
     const { message, cause } = /** @type {Error} */ (err);
-    return { failure: message, renewAt: Date.now() + retryAfter, ...cause === "invalid_grant" && { refresh: undefined } };
+    return {
+      failure: message, renewAt: Date.now() + retryAfter, refresh: cause === "invalid_grant" ? undefined : refresh,
+    };
   }
 }
 
@@ -177,7 +179,8 @@ export async function keepFresh() {
   if (Date.now() >= old.renewAt) {
     renewal ??= renew(old, old.refresh).then(change => {
       renewal = undefined;
-      if (tokens()?.id === old.id) write(tokensItem, { ...old, ...change }); // unless the user has signed out
+      const held = tokens();
+      if (held?.id === old.id) write(tokensItem, { ...held, ...change }); // unless the user has signed out
     });
   }
   if (expired()) await renewal;

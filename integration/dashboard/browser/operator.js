@@ -16,7 +16,8 @@ page.on("pageerror", err => faults.push(err.stack));
 page.on("console", line => /Content Security|Trusted/.test(line.text()) && faults.push(line.text()));
 page.on("request", request => {
   const url = request.url();
-  if (!scene.nodes.some(n => url.startsWith(n.url + "/"))) faults.push("a request for " + url);
+  const roots = [...scene.nodes.map(n => n.url), ...Object.values(scene.others ?? {})];
+  if (!roots.some(root => url.startsWith(root + "/"))) faults.push("a request for " + url);
   if (Object.values(keys).some(key => (url + page.url()).includes(key))) faults.push("a key in an address");
 });
 
