@@ -58,6 +58,9 @@ export async function offer() {
     .catch(() => Promise.reject(new Error("the node that served this page does not respond")));
   const content = await answer.json().catch(() => ({}));
   if (answer.status >= 500) throw new Error(content.detail ?? "HTTP " + answer.status);
+  if (content.oidc && !(content.oidc.authorization_endpoint && content.oidc.token_endpoint)) {
+    throw new Error("the identity provider offers no https endpoints for browsers");
+  }
   return content.oidc;
 }
 
@@ -147,7 +150,8 @@ function owns(id) {
 }
 
 /**
- * Only invalid_grant is final. After any other failure the refresh token is tried again.
+ * Only invalid_grant is final, and invalid_request, which Dex sends instead. After any other failure the refresh
+ * token is tried again.
  * @param {Tokens} old
  * @param {string} refresh
  * @returns {Promise<Partial<Tokens>>} what changes
@@ -159,9 +163,8 @@ async function renew({ id, provider }, refresh) {
     return { ...await exchange(provider, grant), failure: undefined };
   } catch (err) {
     const { message, cause } = /** @type {Error} */ (err);
-    return {
-      failure: message, renewAt: Date.now() + retryAfter, refresh: cause === "invalid_grant" ? undefined : refresh,
-    };
+    const ended = cause === "invalid_grant" || cause === "invalid_request";
+    return { failure: message, renewAt: Date.now() + retryAfter, refresh: ended ? undefined : refresh };
   }
 }
 

@@ -91,7 +91,7 @@ func (p *Provider) renew(ctx context.Context, refresh string) (Tokens, error) {
 		return Tokens{}, err
 	}
 	token, err := conf.TokenSource(ctx, &oauth2.Token{RefreshToken: refresh}).Token()
-	if errorCode(err) == "invalid_grant" {
+	if code := errorCode(err); code == "invalid_grant" || code == "invalid_request" { // Dex sends the latter
 		return Tokens{}, fmt.Errorf("%w: %w", ErrEnded, describe(err))
 	} else if err != nil {
 		return Tokens{}, describe(err)
