@@ -33,7 +33,8 @@ auth: {chain: [{type: jwt, jwks_url: SERVER/keys, ca: service-ca.pem, issuer: SE
 		return resp.Status + " " + string(orPanic(io.ReadAll(resp.Body)))
 	}
 	token := func(team string, pairs ...any) string {
-		all := append([]any{"iss", f.server.URL, "azp", "ops", "realm", map[string]any{"teams": strings.Split(team, ",")}}, pairs...)
+		all := append([]any{"iss", f.server.URL, "azp", "ops", "iat", time.Now().Unix(),
+			"realm", map[string]any{"teams": strings.Split(team, ",")}}, pairs...)
 		return signed(jose.RS256, all...)(f)
 	}
 	for _, c := range []struct{ method, path, bearer, body, want string }{

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"go.uber.org/zap"
+
 	"github.com/flotilla-mqtt/flotilla/transport/outbound"
 )
 
@@ -32,10 +34,10 @@ type discovery struct {
 func discoveryURL(issuer string) string { return strings.TrimSuffix(issuer, "/") + discoveryPath }
 
 // locate fetches the document from source, and returns the URL of the keys.
-func (d *discovery) locate(ctx context.Context, source *service) (string, error) {
+func (d *discovery) locate(ctx context.Context, source *service, lg *zap.Logger) (string, error) {
 	text, err := source.get(ctx, source.url.String(), "the URL of the discovery document")
 	if err == nil {
-		err = d.take(text)
+		err = d.take(text, lg)
 	}
 	if err != nil {
 		return "", err
@@ -56,20 +58,30 @@ func (d *discovery) with(keySet []byte) ([]byte, error) {
 	}{d.known.Load(), set.Keys})
 }
 
-// take puts a document in force. Browsers and commands send secrets to its endpoints, so each must be private.
-func (d *discovery) take(text []byte) error {
+// take puts a document in force. Browsers and commands send secrets to its endpoints, so it omits those that are not
+// private. They must not keep the node from following the keys.
+func (d *discovery) take(text []byte, lg *zap.Logger) error {
 	var e Endpoints
 	switch {
 	case unmarshal(text, &e) != nil || e.Keys == "":
 		return errors.New("the response is not a discovery document: issuer must be the iss claim of the tokens")
 	case e.Issuer != d.issuer:
 		return fmt.Errorf("the discovery document names the issuer %.150q, but issuer is %q", e.Issuer, d.issuer)
+	case !isPrivateURL(e.Keys):
+		return fmt.Errorf("the discovery document has the jwks_uri %.150q, which is not an https URL", e.Keys)
 	}
-	for _, address := range []string{e.Keys, e.Authorization, e.Token, e.Device} {
-		if u, err := outbound.ParseURL(address); address != "" && (err != nil || !isPrivate(u)) {
-			return fmt.Errorf("the discovery document has the endpoint %.150q, which is not an https URL", address)
+	for _, address := range []*string{&e.Authorization, &e.Token, &e.Device} {
+		if *address != "" && !isPrivateURL(*address) {
+			lg.Warn("ignoring an endpoint of an issuer that is not an https URL", zap.String("event", eventIgnored),
+				zap.String("url", fmt.Sprintf("%.150s", *address)))
+			*address = ""
 		}
 	}
 	d.known.Store(&e)
 	return nil
+}
+
+func isPrivateURL(address string) bool {
+	u, err := outbound.ParseURL(address)
+	return err == nil && isPrivate(u)
 }

@@ -29,6 +29,9 @@ const (
 	maxGroups = 256
 	// maxGuesses bounds the keys that are tried for one token, because each costs a stranger nothing.
 	maxGuesses = 8
+	// maxHeader bounds the encoded header of a token, which takes a hundred times its size to parse before any
+	// signature is checked. It leaves room for a certificate chain.
+	maxHeader = 16 << 10
 )
 
 // JWTConfig says whose tokens a JWT believes.
@@ -138,6 +141,9 @@ func (j *JWT) authenticate(ctx context.Context, c *session.Credentials, secret [
 
 // signedClaims returns the claims of a token that the issuer has signed. A token with an unknown key waits for a fetch.
 func (j *JWT) signedClaims(ctx context.Context, text string) ([]byte, error) {
+	if size := strings.IndexByte(text, '.'); size > maxHeader {
+		return nil, refuse("token: its header has %d bytes, but the limit is %d", size, maxHeader)
+	}
 	token, err := jose.ParseSignedCompact(text, j.algorithms)
 	if err != nil {
 		return nil, refuse("token: %v", err)

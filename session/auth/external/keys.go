@@ -131,7 +131,7 @@ func (s *keySet) load(lg *zap.Logger) (err error) {
 		return err
 	}
 	if s.discovery != nil {
-		if err := s.discovery.take(s.saved); err != nil {
+		if err := s.discovery.take(s.saved, lg); err != nil {
 			return err
 		}
 	}
@@ -145,7 +145,7 @@ func (s *keySet) fetch(ctx context.Context, lg *zap.Logger) ([]byte, error) {
 	if s.discovery == nil {
 		return s.fetchKeys(ctx, s.source.url.String(), "jwks_url", lg)
 	}
-	address, err := s.discovery.locate(ctx, s.source)
+	address, err := s.discovery.locate(ctx, s.source, lg)
 	if err != nil {
 		return nil, err
 	}

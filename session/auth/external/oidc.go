@@ -104,13 +104,14 @@ func (o *OIDC) identity(claims []byte) (id Identity, err error) {
 	if issued, id.Expiry, err = o.jwt.validity(claims); err != nil {
 		return id, err
 	}
-	if issued.IsZero() {
-		issued = time.Now()
-	}
 	id.Subject = nameOf(claim(claims, "sub"))
 	switch lifetime := id.Expiry.Sub(issued); {
 	case !time.Now().Before(id.Expiry): // without the leeway of devices, whose clients cannot renew as easily
 		return id, fmt.Errorf("it expired at %s", stamp(id.Expiry))
+	case issued.IsZero():
+		return id, errors.New("the claim iat is missing, so its lifetime is unknown")
+	case claim(claims, "cnf") != nil:
+		return id, errors.New("it is bound to a key (the claim cnf), so it is not a bearer token")
 	case lifetime > o.cfg.MaxLifetime:
 		return id, fmt.Errorf("it is valid for %s, but max_lifetime is %s", lifetime.Round(time.Second), o.cfg.MaxLifetime)
 	case id.Subject == "" || len(id.Subject) > maxSubject:

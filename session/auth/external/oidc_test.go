@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"reflect"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -39,12 +40,14 @@ func operators(t *testing.T, dir string, h http.HandlerFunc) (*OIDC, *fake) {
 		DeviceAudiences: map[string][]string{"aud": {"mqtt"}},
 	}))
 	f := faked(o.jwt.keys.source, h)
-	go o.Run(t.Context(), zap.NewNop())
+	var running sync.WaitGroup
+	running.Go(func() { o.Run(t.Context(), zap.NewNop()) })
+	t.Cleanup(running.Wait) // it may be saving the keys
 	return o, f
 }
 
 func operatorToken(key jose.JSONWebKey, changes claims) string {
-	all := claims{"iss": company, "aud": "ops", "exp": time.Now().Add(time.Hour).Unix()}
+	all := claims{"iss": company, "aud": "ops", "iat": time.Now().Unix(), "exp": time.Now().Add(time.Hour).Unix()}
 	for name, value := range changes {
 		all[name] = value
 	}
@@ -66,8 +69,11 @@ func TestOperatorTokens(t *testing.T) {
 			"the claim aud is":         operatorToken(key, claims{"aud": "mqtt"}),
 			"password of an MQTT":      operatorToken(key, claims{"aud": []string{"ops", "mqtt"}}),
 			"it expired":               operatorToken(key, claims{"exp": now}),
-			"valid for 3h0m0s":         operatorToken(key, claims{"iat": now - 7200}),
-			"valid for 2h0m1s":         operatorToken(key, claims{"exp": now + 7201}),
+			"valid for 3h0m0s":         operatorToken(key, claims{"iat": now - 7200, "exp": now + 3600}),
+			"valid for 2h0m1s":         operatorToken(key, claims{"iat": now, "exp": now + 7201}),
+			"the claim iat":            operatorToken(key, claims{"iat": nil}),
+			"the claim cnf":            operatorToken(key, claims{"cnf": claims{"jkt": "x"}}),
+			"its header has":           strings.Repeat("A", maxHeader) + operatorToken(key, nil),
 			"the claim sub":            operatorToken(key, claims{"sub": nil}),
 			"subject of up to 255":     operatorToken(key, claims{"sub": strings.Repeat("b", 256)}),
 			"logout token":             operatorToken(key, claims{"events": claims{logoutEvent: claims{}}}),
@@ -109,8 +115,7 @@ func TestDiscoveryDocumentsThatAreRefused(t *testing.T) {
 	for why, changes := range map[string]claims{
 		"names the issuer":         {"issuer": "https://other.example"},
 		"not a discovery document": {"jwks_uri": ""},
-		"http://idp.example/token": {"token_endpoint": "http://idp.example/token"},
-		"javascript:":              {"authorization_endpoint": "javascript:alert(1)"},
+		"not an https URL":         {"jwks_uri": "http://keys.example/set"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			key := newKey("k1")
@@ -121,4 +126,17 @@ func TestDiscoveryDocumentsThatAreRefused(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestUnsafeEndpointsDoNotStopTheKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		key := newKey("k1")
+		o, _ := operators(t, t.TempDir(), provides(claims{
+			"device_authorization_endpoint": "http://idp.example/device", "authorization_endpoint": "javascript:alert(1)",
+		}, key))
+		_, err := o.Verify(t.Context(), operatorToken(key, nil))
+		if e, _ := o.Endpoints(); err != nil || e.Device+e.Authorization != "" || e.Token == "" {
+			t.Errorf("%+v, %v", e, err)
+		}
+	})
 }
