@@ -10,7 +10,7 @@ import (
 
 // QueueHistorian knows the past backlog of shared subscriptions. It is optional, as QueueAdmin is.
 type QueueHistorian interface {
-	QueueBacklog(ctx context.Context, name, filter string, q view.HistoryQuery) (view.QueueBacklog, error)
+	QueueBacklog(ctx context.Context, share *view.Share, q view.HistoryQuery) (view.QueueBacklog, error)
 }
 
 type backlogInput struct {
@@ -21,7 +21,11 @@ type backlogInput struct {
 func (s *Server) queueBacklogRoute(a huma.API) {
 	op := operation("get-queue-backlog", "/shares/{id}/backlog", "Get the backlog of a shared subscription for up to one day", 404)
 	op.Description = "Each node measures the 1,000 largest queues and partitions that it leads, and forgets them when it restarts."
-	queueRoute(s, a, op, func(ctx context.Context, n QueueHistorian, in *backlogInput) (view.QueueBacklog, error) {
-		return n.QueueBacklog(ctx, in.ID, in.Filter, spanQuery(in.Span))
+	optionalRoute(s, a, op, func(ctx context.Context, n QueueHistorian, in *backlogInput) (view.QueueBacklog, error) {
+		share, err := s.share(ctx, &oneShareInput{ID: in.ID, Filter: in.Filter})
+		if err != nil {
+			return view.QueueBacklog{}, err
+		}
+		return n.QueueBacklog(ctx, &share, spanQuery(in.Span))
 	})
 }

@@ -90,8 +90,8 @@ func New(p Parts) *Monitor {
 func (mo *Monitor) StreamLag() *lag.Service { return mo.lag }
 
 // QueueBacklog returns the past backlog of a shared subscription in the tenant of ctx.
-func (mo *Monitor) QueueBacklog(ctx context.Context, name, filter string, q view.HistoryQuery) (view.QueueBacklog, error) {
-	return mo.backlog.History(ctx, name, filter, q)
+func (mo *Monitor) QueueBacklog(ctx context.Context, share *view.Share, q view.HistoryQuery) (view.QueueBacklog, error) {
+	return mo.backlog.History(ctx, share, q)
 }
 
 // Register names the questions that a Monitor answers.

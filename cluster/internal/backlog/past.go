@@ -87,7 +87,8 @@ type pastQuestion struct {
 	Coarse bool `json:"coarse,omitempty"`
 }
 
-// partitionPast is an item of the answer to wire.AskBacklog. Count is 0 for a queue without partitions.
+// partitionPast is an item of the answer to wire.AskBacklog. Count is 0 for the first partition, whose key is the
+// plain filter.
 type partitionPast struct {
 	Index  uint16  `json:"index"`
 	Count  uint16  `json:"count"`

@@ -9,6 +9,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/router"
 )
 
 const work = "$share/work/jobs/#"
@@ -21,22 +22,22 @@ func TestChartHasOnlyStepsWithAllPartitions(t *testing.T) {
 	var n1, n2 past
 	start := time.Unix(1_800_000_000, 0)
 	at := func(seconds int) time.Time { return start.Add(time.Duration(seconds) * time.Second) }
-	first, second := work+"\x000/2", work+"\x001/2"
+	first, second := work, router.Partition{Index: 1, Count: 2}.Key(work)
 	n1.add(measured("", first, 9), at(1))
 	n1.add(measured("", first, 1), at(6)) // the last measurement of a step counts
 	n2.add(measured("", second, 2), at(2))
 	n2.add(measured("acme.1", second, 100), at(3))
 	n1.add(measured("", first, 5), at(11)) // the second partition has no leader
 	n2.add(measured("", second, 7), at(21))
-	n1.add(slices.Concat(measured("", first, 0), measured("", second, 0)), at(25)) // it has a new one
-	n1.add(measured("", work, 4), at(41))                                          // the queue was declared again
+	n1.add(slices.Concat(measured("", first, 0), measured("", second, 0)), at(25))                   // it has a new one
+	n2.add(measured("", router.Partition{Index: 2, Count: 3}.Key(work), 4), at(12)) // a deleted queue
 	q := pastQuestion{shareID: shareID{Filter: work}}
-	h := sumPartitions(append(n1.read(q), n2.read(q)...), at(45), view.HistoryQuery{Span: time.Minute, Step: fineStep})
+	h := sumPartitions(append(n1.read(q), n2.read(q)...), 2, at(45), view.HistoryQuery{Span: time.Minute, Step: fineStep})
 	var got []string
 	for _, p := range h.Points {
 		got = append(got, fmt.Sprint(p.At.Sub(start), "=", p.Messages))
 	}
-	if want := []string{"0s=3", "20s=0", "40s=4"}; !slices.Equal(got, want) {
+	if want := []string{"0s=3", "20s=0"}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

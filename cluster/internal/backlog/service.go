@@ -53,9 +53,9 @@ func (s *Service) Register(q *wire.Questions) {
 	})
 }
 
-// History returns the past backlog of a shared subscription in the tenant of ctx. It needs no quorum.
-func (s *Service) History(ctx context.Context, name, filter string, q view.HistoryQuery) (view.QueueBacklog, error) {
-	id := shareID{view.TenantOf(ctx), LabelValue(router.JoinShare(name, filter))}
+// History returns the past backlog of a shared subscription in the tenant of ctx.
+func (s *Service) History(ctx context.Context, share *view.Share, q view.HistoryQuery) (view.QueueBacklog, error) {
+	id := shareID{view.TenantOf(ctx), LabelValue(router.JoinShare(share.Name, share.Filter))}
 	body, err := json.Marshal(pastQuestion{id, q.Span > fineSpan})
 	if err != nil {
 		return view.QueueBacklog{}, err
@@ -87,45 +87,39 @@ func (s *Service) History(ctx context.Context, name, filter string, q view.Histo
 			parts = append(parts, *a...)
 		}
 	}
-	out := sumPartitions(parts, time.UnixMilli(s.groups.Now()), q)
+	out := sumPartitions(parts, max(share.Partitions, 1), time.UnixMilli(s.groups.Now()), q)
 	out.Missing = missing
 	return out, nil
 }
 
 // sumPartitions adds up the last measurement of each partition in each step. It omits a step that lacks one.
-func sumPartitions(parts []partitionPast, now time.Time, q view.HistoryQuery) view.QueueBacklog {
-	// A queue that is deleted and declared again can have another number of partitions.
-	type layout struct {
-		step  int64
-		count uint16
-	}
+func sumPartitions(parts []partitionPast, partitions int, now time.Time, q view.HistoryQuery) view.QueueBacklog {
 	seconds, from := int64(q.Step.Seconds()), now.Add(-q.Span).Truncate(q.Step).Add(q.Step)
-	latest := map[layout]map[uint16]point{}
+	latest := map[int64]map[uint16]point{} // by step and partition
 	for _, part := range parts {
+		if part.Index > 0 && int(part.Count) != partitions { // of a deleted queue with the same name
+			continue
+		}
 		for _, p := range part.Points {
-			l := layout{p.at() / seconds * seconds, max(part.Count, 1)}
-			if latest[l] == nil {
-				latest[l] = map[uint16]point{}
+			step := p.at() / seconds * seconds
+			if latest[step] == nil {
+				latest[step] = map[uint16]point{}
 			}
-			if p.at() >= latest[l][part.Index].at() {
-				latest[l][part.Index] = p
+			if p.at() >= latest[step][part.Index].at() {
+				latest[step][part.Index] = p
 			}
-		}
-	}
-	sums, measured := map[int64]uint64{}, map[int64]int64{}
-	for l, points := range latest {
-		var sum uint64
-		var last int64
-		for _, p := range points {
-			sum, last = sum+uint64(p[1]), max(last, p.at())
-		}
-		if len(points) == int(l.count) && l.step >= from.Unix() && l.step <= now.Unix() && last > measured[l.step] {
-			sums[l.step], measured[l.step] = sum, last
 		}
 	}
 	out := view.QueueBacklog{From: from.UTC(), To: now.UTC(), StepS: int(seconds), Points: []view.BacklogPoint{}}
-	for _, step := range slices.Sorted(maps.Keys(sums)) {
-		out.Points = append(out.Points, view.BacklogPoint{At: time.Unix(step, 0).UTC(), Messages: sums[step]})
+	for _, step := range slices.Sorted(maps.Keys(latest)) {
+		if len(latest[step]) < partitions || step < from.Unix() || step > now.Unix() {
+			continue
+		}
+		sum := view.BacklogPoint{At: time.Unix(step, 0).UTC()}
+		for _, p := range latest[step] {
+			sum.Messages += uint64(p[1])
+		}
+		out.Points = append(out.Points, sum)
 	}
 	return out
 }
