@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"cmp"
-	"context"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/access"
@@ -63,7 +62,7 @@ func (n *Node) open(ident *form.Identity, proof transport.Proof) error {
 	if err := n.openGateway(payloads, reader); err != nil {
 		return err
 	}
-	n.Traces = trace.ForNode(n.Peers, n.Groups, n.server, n.Gateway.SetWatch, storedIn(reader, n.Cfg.Clock))
+	n.Traces = trace.ForNode(n.Peers, n.Groups, n.server, n.Gateway.SetWatch, reader)
 	n.Traces.Register(&n.Peers.Questions)
 	n.Groups.Attach(n.member.Port, n.Gateway)
 	n.openLinks()
@@ -89,18 +88,6 @@ func (n *Node) open(ident *form.Identity, proof transport.Proof) error {
 		room.Register(&n.Peers.Questions)
 	}
 	return n.Audit.Load()
-}
-
-// storedIn returns the function with which a topic watch reads retained messages.
-func storedIn(reader *retained.Reader, clock func() time.Time) trace.RetainedFn {
-	return func(ctx context.Context, q *session.RetainedQuery) (out []trace.Stored, next string, err error) {
-		page, next, _, err := reader.Page(ctx, q, false)
-		for i := range page {
-			age := time.Duration(page[i].Now-page[i].StoredAt) * time.Millisecond // by the clock of its shard
-			out = append(out, trace.Stored{Message: &page[i].Msg, At: clock().Add(-age)})
-		}
-		return out, next, err
-	}
 }
 
 // openStores locks the data directory and returns its identity. It reads the identity again under the lock,

@@ -86,7 +86,7 @@ func layers() map[string]int {
 		"cluster/group":              6,
 		"cluster/member":             7,
 		"cluster/internal/split":     7,
-		"cluster/internal/trace":     7,
+		"cluster/internal/trace":     8,
 		"cluster/retained":           7,
 		"cluster/payload":            7,
 		"cluster/history":            7,
