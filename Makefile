@@ -347,8 +347,8 @@ bench-curves: ## cost of a publish against sessions, retained messages, inbox de
 	FLOTILLA_CURVES=1 $(GO) test -run '^$$' -bench 'Load|FanOutStored' -benchtime 3x -timeout 60m ./raftfsm/state
 
 .PHONY: dashboard-cost
-dashboard-cost: ## how soon /ui is usable, what it weighs, and what it costs nodes with 10,000 clients
-	FLOTILLA_DASHBOARD_COST=1 $(GO) test -v -count=1 -run '^TestCost$$' ./integration/dashboard
+dashboard-cost: ## how soon /ui is usable, what it weighs, and what it costs nodes with 10,000 clients or 100,000 topics
+	FLOTILLA_DASHBOARD_COST=1 $(GO) test -v -count=1 -timeout 20m -run '^Test(Explorer)?Cost$$' ./integration/dashboard
 
 ##@ Packaging
 

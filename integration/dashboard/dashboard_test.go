@@ -50,6 +50,7 @@ func TestScreenshots(t *testing.T) {
 	}
 	s := newScene(t, harness.EnvInt(t, clientsKnob, 1200))
 	device.Connect(t, s.cluster.Nodes[2], "analytics").MustSubscribe(t, qos1("readings/#"))
+	defer s.machines(t)()
 	d := device.Connect(t, s.cluster.Nodes[1], "meter-gateway")
 	ctx, stop := context.WithCancel(t.Context())
 	var wg sync.WaitGroup

@@ -13,30 +13,41 @@ function top(most, unit) {
   return ([1, 2, 4, 6, 8].find(n => n * scale >= most) ?? 10) * scale;
 }
 
+/** The ends of an axis that need not start at zero, as round figures. */
+function fit(least, most) {
+  const step = 10 ** Math.floor(Math.log10(most - least || Math.abs(most) || 1)), flat = least === most ? 1 : 0;
+  return [(Math.floor(least / step) - flat) * step, (Math.ceil(most / step) + flat) * step];
+}
+
 /** Splits a series where steps are missing, so that no line claims what nobody knows. */
 function runs({ points, step_s }, of) {
   const out = [];
   let last = -Infinity;
   for (const p of points.filter(p => of(p) != null)) {
     const at = Date.parse(p.at);
-    if (at - last > step_s * 1000) out.push([]);
+    if (!out.length || p.gap || at - last > step_s * 1000) out.push([]);
     out.at(-1).push([at, of(p)]);
     last = at;
   }
   return out;
 }
 
-/** series has, by label, a function from a point of the history to its value. */
+/**
+ * series has, by label, a function from a point of the history to its value. With history.fitted, the axis spans
+ * only the values, which may be negative.
+ */
 export function chart(history, title, format, series, unit = 1000) {
   const { points } = history, lines = Object.entries(series), last = points.length - 1;
   const from = Date.parse(history.from), to = Date.parse(history.to);
-  const most = Math.max(0, ...lines.flatMap(([, of]) => points.map(p => of(p) ?? 0))), axis = top(most, unit);
+  const values = lines.flatMap(([, of]) => points.map(p => of(p) ?? 0));
+  const most = Math.max(history.fitted ? -Infinity : 0, ...values);
+  const [base, axis] = history.fitted ? fit(Math.min(...values), most) : [0, top(most, unit)];
   const x = at => ((at - from) / (to - from) * width).toFixed(1);
-  const y = value => (height - value / axis * height).toFixed(1);
+  const y = value => (height - (value - base) / (axis - base) * height).toFixed(1);
   const draw = (run, i) => {
     const d = "M" + run.map(([at, value]) => `${x(at)},${y(value)}`).join("L");
     return [
-      i === 0 && h("path.area.s0", { d: `${d}V${height}H${x(run[0][0])}Z` }),
+      i === 0 && !history.fitted && h("path.area.s0", { d: `${d}V${height}H${x(run[0][0])}Z` }),
       h("path.line.s" + i, { d: d + "h0" }), // h0 makes a dot of a single point
     ];
   };
@@ -56,7 +67,8 @@ export function chart(history, title, format, series, unit = 1000) {
     onpointermove(event) {
       const box = this.getBoundingClientRect();
       const at = from + (event.clientX - box.left) / box.width * (to - from);
-      choose(this, points.findLastIndex(p => Date.parse(p.at) <= at + history.step_s * 500));
+      const off = points.map(p => Math.abs(Date.parse(p.at) - at));
+      choose(this, off.indexOf(Math.min(...off)));
     },
     onkeydown(event) {
       const step = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
@@ -71,8 +83,8 @@ export function chart(history, title, format, series, unit = 1000) {
   return h("figure.card",
     h("figcaption", h("h3", title), h("div.legend", legend(points[last]))),
     h("div.plot",
-      labels("y", [format(axis), format(axis / 2), "0"]),
+      labels("y", [format(axis), format((base + axis) / 2), base ? format(base) : "0"]),
       h("svg", plot, h("path.grid", { d: [0, height / 2, height].map(at => `M0,${at}H${width}`).join("") }),
         lines.map(([, of], i) => runs(history, of).map(run => draw(run, i))), h("path.cursor")),
-      labels("x", [from, (from + to) / 2, to].map(at => clock(at).slice(0, 5)))));
+      labels("x", [from, (from + to) / 2, to].map(at => clock(at).slice(0, to - from < 300000 ? 8 : 5)))));
 }

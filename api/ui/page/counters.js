@@ -1,12 +1,12 @@
 // The traffic counters of connected clients: on a client's page, and ranked on the Top page.
 
-import { changed, to } from "./address.js";
+import { changed } from "./address.js";
 import { get } from "./api.js";
 import { h } from "./dom.js";
 import { duration, none, number, rate, size } from "./format.js";
 import { live } from "./live.js";
 import {
-  badge, card, clientLink, columns, facts, heading, link, name, nodeLink, soft, state, table, topicLink,
+  badge, card, clientLink, columns, facts, heading, link, nodeLink, soft, state, table, topicLink,
 } from "./parts.js";
 import { unanswered } from "./range.js";
 
@@ -36,7 +36,7 @@ import { unanswered } from "./range.js";
 
 /** @typedef {{topic: string, messages_rate: number, bytes_rate: number}} BusyTopic */
 
-const ranks = 10, topicsListed = 15;
+const ranks = 10;
 
 /** @param {number} limit the length of a list of busy topics */
 const topicCoverage = limit => soft(`Up to ${limit} topics with the most traffic in the last 5 to 10 seconds, without ` +
@@ -103,25 +103,6 @@ const topicColumns = [
   ["Topic", t => topicLink(t.topic)],
   ["Messages/s", t => rate(t.messages_rate), "n"], ["Bytes/s", t => size(t.bytes_rate), "n"],
 ];
-
-/**
- * @param {(topic: string) => void} choose is called with the topic that was clicked
- * @returns {Element} the card for the Topics page
- */
-export function busyTopics(choose) {
-  /** @param {BusyTopic} t */
-  const choice = ({ topic }) => h("a", {
-    href: to("topics", { topic }),
-    onclick(/** @type {Event} */ event) {
-      event.preventDefault();
-      choose(topic);
-    },
-  }, name(topic));
-  return card("Busy topics", live(async () => {
-    const top = await get("top", { limit: topicsListed });
-    return [unanswered(top.missing), table(top.busy_topics, [["Topic", choice], topicColumns[1]], noTopics)];
-  }, 2), topicCoverage(topicsListed));
-}
 
 /**
  * @param {{by?: string}} params

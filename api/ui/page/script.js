@@ -11,6 +11,7 @@ import { client } from "./client.js";
 import { topPage } from "./counters.js";
 import { byID, fill, h, update } from "./dom.js";
 import { events } from "./events.js";
+import { topics } from "./explorer.js";
 import { clock } from "./format.js";
 import { share, shares, subscriptions } from "./lists.js";
 import { beat, loadAll, loadDue } from "./live.js";
@@ -22,7 +23,7 @@ import { clients, sessions } from "./sorted.js";
 import { stream, streams } from "./streams.js";
 import { chooser, oneTenant, tenants } from "./tenants.js";
 import { messageHistory } from "./timeline.js";
-import { retained, topics } from "./topics.js";
+import { retained } from "./topics.js";
 import { endTryout, tryout } from "./tryout.js";
 
 /** The pages that the caller may see. One without a title belongs to the entry of its plural. */

@@ -237,6 +237,8 @@ job("counts that cannot be read do not block the action", async () => {
 
 job("the audit log has the changes, and only the payload reads that the operator requested", async () => {
   await open("topics", { topic: "plant/1/state" });
+  await sees("running", page.getByRole("tree"));
+  await inspect("topics", { audit: true });
   await open("client", { id: "line-display" });
   await press("Show messages");
   await sees("celsius", card("Session queue"));
@@ -247,7 +249,8 @@ job("the audit log has the changes, and only the payload reads that the operator
   await sees("(dry run)", rowOf("drain-node"));
   await inspect("audit", { audit: true });
   await open("audit", { class: "read" });
-  assert.equal((await firstCells()).length, 1);
+  await sees("topics/values");
+  assert.equal(await page.locator("tbody tr", { hasNotText: "topics/values" }).count(), 1);
   await sees("sessions/line-display/inbox");
 });
 

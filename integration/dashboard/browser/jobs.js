@@ -118,15 +118,15 @@ job("drop a queue that has outlived its members", async () => {
 
 job("open the tree of topics, and delete a retained message", async () => {
   await open("topics");
-  for (const level of ["plant", "3"]) await page.locator("summary", { hasText: level }).click();
-  await follow("temperature");
+  for (const level of ["plant", "3"]) await page.getByRole("tree").getByText(level, { exact: true }).click();
+  await page.getByRole("tree").getByText("temperature").click();
   await press("Show payload");
   await sees('{"celsius": 23.5}');
   await sees("line-display");
   await press("Delete");
   await confirm("Delete", "flotilla retained rm plant/3/temperature");
   await gone("retained/plant%2F3%2Ftemperature");
-  assert.deepEqual(await page.locator(".leaf a").allTextContents(), ["state"]);
+  await sees("deleted", page.getByRole("tree"));
 });
 
 job("change a setting, and find that among the past events", async () => {

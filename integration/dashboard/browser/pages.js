@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, afterEach } from "node:test";
-import { api, card, dialog, follow, job, makeKey, open, page, press, sees, signIn, until } from "./operator.js";
+import { api, card, dialog, job, makeKey, open, page, press, sees, signIn, until } from "./operator.js";
 import { fitsAPhone } from "./phone.js";
 import { browser } from "./scene.js";
 
@@ -39,8 +39,7 @@ job("the widest tables fit a small laptop", async () => {
 
 job("Topics lists a topic that has traffic but no retained message", async () => {
   await open("topics");
-  await sees("in the last 5 to 10 seconds", card("Busy topics"));
-  await follow("readings/power", card("Busy topics"));
+  for (const level of ["readings", "power"]) await page.getByRole("tree").getByText(level).click();
   await sees("billing-1", card("Message routing"));
   await fitsAPhone("topics");
 });
@@ -97,7 +96,7 @@ job("a reason for missing records appears once", async () => {
   assert.match((await bulletsWith("was full"))[0], /on n1 from .*, on n2 from .*, on n3 from /);
 });
 
-job("a viewer sees busy topics, and learns who can read dead letters", async () => {
+job("a viewer sees live topics, and learns who can read dead letters", async () => {
   const q = "?tenant=acme";
   await api("tenants", "POST", { name: "acme" });
   await api("shares" + q, "POST", { name: "work", filter: "jobs/#", dead_letter_expired: true });
@@ -111,7 +110,7 @@ job("a viewer sees busy topics, and learns who can read dead letters", async () 
   await open("share", { id: "work", tenant: "acme" });
   await sees("needs the operator role");
   await open("topics");
-  await sees("readings/power", card("Busy topics"));
+  await sees("readings", page.getByRole("tree"));
 });
 
 job("a tenant's operator reads its queue, retries a dead letter, and sees no other tenant's topics", async () => {
@@ -126,5 +125,6 @@ job("a tenant's operator reads its queue, retries a dead letter, and sees no oth
   await press("Retry", dialog);
   await sees("Dead letter retried.");
   await open("topics");
-  await sees("No recent publishes", card("Busy topics"));
+  await sees(/^live$/);
+  assert.equal(await page.getByRole("tree").getByText("readings").count(), 0);
 });
