@@ -12,6 +12,7 @@ import { field, note, problem, soft, valuesOf } from "./parts.js";
  *   danger           it cannot be undone
  *   request(values)  the arguments of send, for a change whose effects the cluster predicts
  *   fields           [label, attributes] of what is to be typed
+ *   inputs()         elements with further inputs, for a form that fields cannot describe
  *   check()          a dry run; it returns what to show, or throws the refusal of a guard
  *   command(values)  the command line
  *   run(values, go)  the change; it returns the API's answer. go() sends the request, and is the default
@@ -25,7 +26,7 @@ export const action = (role, label, question) => may(role) &&
 async function ask(label, q) {
   const line = h("code.block"), outcome = h("div.stack", { "aria-live": "polite" });
   const yes = h(q.danger ? "button.primary.danger" : "button.primary", { disabled: true }, label);
-  const no = h("button", { type: "button", autofocus: !q.fields, onclick: () => dialog.close() }, "Cancel");
+  const no = h("button", { type: "button", autofocus: !q.fields && !q.inputs, onclick: () => dialog.close() }, "Cancel");
   const title = h("h2", { id: "question" }, [q.title]);
   const effects = q.request && effectsPane();
   function oninput() {
@@ -33,7 +34,7 @@ async function ask(label, q) {
     effects?.follow((q.request.length === 0 || form.checkValidity()) && (() => q.request(valuesOf(form))));
   }
   const form = h("form.stack", { oninput, onsubmit }, title, h("p", [q.text]),
-    q.fields?.map(f => field(...f)), effects?.el, outcome,
+    q.fields?.map(f => field(...f)), q.inputs?.(), effects?.el, outcome,
     h("div", soft("Equivalent command"), line), h("div.row.end", no, yes));
   const dialog = h("dialog", { "aria-labelledby": "question", onclose: () => dialog.remove() }, form);
 

@@ -1,8 +1,10 @@
 // The address of a view is #page?name=value. It has all that the view shows, so it can be passed on.
 
+const renamed = new Map([["shares", "queues"], ["share", "queue"]]);
+
 export function here() {
   const [, page, query] = location.hash.match(/^#?([^?]*)\??(.*)$/s);
-  return { page, params: Object.fromEntries(new URLSearchParams(query)) };
+  return { page: renamed.get(page) ?? page, params: Object.fromEntries(new URLSearchParams(query)) };
 }
 
 /** "?a=1" for the values that are not empty. */

@@ -7,6 +7,7 @@ import { auditedRead } from "./audit.js";
 import { ban } from "./bans.js";
 import { clientState, counters } from "./counters.js";
 import { h } from "./dom.js";
+import { losses, ofClient } from "./drops.js";
 import { recent } from "./events.js";
 import { clientProtocol, command, count, duration, moment, none, number, since, size } from "./format.js";
 import { sharedMessages } from "./impact.js";
@@ -18,7 +19,6 @@ import {
   said, soft, table, topicLink,
 } from "./parts.js";
 import { timeline } from "./timeline.js";
-import { losses } from "./traffic.js";
 
 const never = 2 ** 32 - 1, inboxShown = 10;
 
@@ -73,7 +73,7 @@ function summary(e) {
         "Awaiting PUBREL": s.awaiting_pubrel?.length,
       }))),
     c && counters(c),
-    s?.dropped && card("Dropped messages", losses({ dropped: s.dropped })),
+    s?.dropped && card("Dropped messages", losses({ dropped: s.dropped }, ofClient(s.client_id))),
   ];
 }
 

@@ -3,6 +3,7 @@
 import { changed } from "./address.js";
 import { get } from "./api.js";
 import { h } from "./dom.js";
+import { droppedOf } from "./drops.js";
 import { duration, none, number, rate, size } from "./format.js";
 import { live } from "./live.js";
 import {
@@ -81,14 +82,14 @@ export function counters(c) {
     facts({
       "In flight": number(c.inflight),
       "Oldest unacknowledged": c.state === "slow" ? badge("warn", oldestUnacked(c)) : oldestUnacked(c),
-      "Dropped": number(c.dropped), "Denied": number(c.denied),
+      "Dropped": droppedOf(c.client_id, c.dropped), "Denied": number(c.denied),
     })));
 }
 
 /** @type {[string, (c: Client) => unknown, string?][]} */
 const slowColumns = [
   ["Client ID", c => clientLink(c.client_id)], ["State", clientState], ["Node", c => nodeLink(c.node), "minor"],
-  ["In flight", c => number(c.inflight), "n minor"], ["Dropped", c => number(c.dropped), "n minor"],
+  ["In flight", c => number(c.inflight), "n minor"], ["Dropped", c => droppedOf(c.client_id, c.dropped), "n minor"],
   ["Waiting for", oldestUnacked, "n"],
 ];
 

@@ -7,6 +7,7 @@ import { get, may, path, send } from "./api.js";
 import { fill, h, update } from "./dom.js";
 import { command, count, moment, none, number } from "./format.js";
 import { card, clientLink, link, name, payload64, problem, row, soft, table, topicLink } from "./parts.js";
+import { purgeQueue } from "./queueactions.js";
 
 /** @import { Columns } from "./streams.js" */
 /** @typedef {{name: string, filter: string, declared?: {dead_letters: number}}} Queue */
@@ -21,8 +22,8 @@ const pageSize = 20;
 /** @param {Listed} q */
 function queueLink(q) {
   const owner = { tenant: q.tenant === "default" ? "" : q.tenant };
-  return q.shortened ? link("shares", owner, name(q.name))
-    : link("share", { ...owner, id: q.name, filter: q.filter }, name(q.name));
+  return q.shortened ? link("queues", owner, name(q.name))
+    : link("queue", { ...owner, id: q.name, filter: q.filter }, name(q.name));
 }
 
 /** @type {Columns<Listed>} */
@@ -35,14 +36,14 @@ const queueColumns = [
 export function deadLetterQueues({ total, queues }) {
   const others = queues.reduce((n, q) => n - q.dead_letters, total);
   return card("Queues with dead letters", table(queues, queueColumns),
-    others > 0 && soft(`Not listed: ${count(others, "dead letter")}. See each tenant's shared subscriptions.`));
+    others > 0 && soft(`Not listed: ${count(others, "dead letter")}. See each tenant's queues.`));
 }
 
 /** @type {(s: Queue, changed: () => void) => unknown} */
 const retryAll = (s, changed) => action("operator", "Retry all", {
   title: ["Retry all dead letters of ", name(s.name), "?"],
   text: "They move to the end of the queue with their attempts reset, and workers run them again.",
-  command: () => command("share retry", [s.name], { filter: s.filter, tenant: tenant() }),
+  command: () => command("queue retry", [s.name], { filter: s.filter, tenant: tenant() }),
   async run() {
     const answer = await send("POST", path`shares/${s.name}/retry`, { filter: s.filter }).finally(changed);
     if (answer.more) {
@@ -58,7 +59,7 @@ const retryAll = (s, changed) => action("operator", "Retry all", {
 const retryOne = (s, m, changed) => action("operator", "Retry", {
   title: ["Retry the dead letter on ", name(m.topic), "?"],
   text: "It moves to the end of the queue with its attempts reset, and a worker runs it again.",
-  command: () => command("share retry", [s.name, m.id], { filter: s.filter, tenant: tenant() }),
+  command: () => command("queue retry", [s.name, m.id], { filter: s.filter, tenant: tenant() }),
   // As a template tag, path takes only one value.
   run: () => send("POST", path(["shares/", "/retry/" + encodeURIComponent(m.id)], s.name), { filter: s.filter })
     .finally(changed),
@@ -78,7 +79,8 @@ const messageColumns = (s, dead, changed) => [
  * The card reads messages only after a click, because every read is audited. It must therefore be placed outside
  * the parts of the page that refresh.
  * @param {{dead: boolean}} options whether it shows the dead letters or the queued messages
- * @returns {{el: Element, follow: (s: Queue) => void}} the card, and a function that takes each new state of the queue
+ * @returns {{el: Element, follow: (s: Queue) => void, clear: () => void}} the card, a function that takes each new
+ *   state of the queue, and one that removes the messages from the card
  */
 export function messageCard({ dead }) {
   const title = dead ? "Dead letters" : "Queued messages", noun = title.toLowerCase();
@@ -115,9 +117,9 @@ export function messageCard({ dead }) {
     // A working queue is often empty for a moment, which must not take away the messages that are being read.
     el.hidden = (dead && !s.declared?.dead_letters) || !may("operator");
     if (el.hidden) return clear();
-    update(buttons, h("button", { type: "button", onclick: () => read(s) }, "Show " + noun), dead && retryAll(s, clear),
-      soft("Each read is written to the audit log."));
+    update(buttons, h("button", { type: "button", onclick: () => read(s) }, "Show " + noun),
+      dead && [retryAll(s, clear), purgeQueue(s, { dead, changed: clear })], soft("Each read is written to the audit log."));
   }
 
-  return { el, follow };
+  return { el, follow, clear };
 }

@@ -29,7 +29,7 @@ const subjects = (e, query) => joined([
   e.type === "settings.changed" && link("settings", { q: e.data.key }, name(e.data.key)),
   pageOf[e.type] && link(pageOf[e.type], { tenant: e.tenant }, pageOf[e.type]),
   e.type === "queue.dead_letters" && // a shortened name differs from its first ? or ~ on
-    link("shares", { tenant: e.tenant, q: e.data.queue.split(/[?~]/)[0] }, "queues"),
+    link("queues", { tenant: e.tenant, q: e.data.queue.split(/[?~]/)[0] }, "queues"),
   e.operation && link("nodes", {}, "operation"),
   e.group != null && !e.client && link("nodes", {}, "group " + e.group),
   e.node && nodeLink(e.node),

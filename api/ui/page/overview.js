@@ -2,6 +2,7 @@
 
 import { get } from "./api.js";
 import { deadLetterQueues } from "./deadletters.js";
+import { dropsOfAlarm } from "./drops.js";
 import { latest } from "./events.js";
 import { moment, number, sum } from "./format.js";
 import { answers, groupTable, health } from "./health.js";
@@ -27,7 +28,7 @@ async function summary() {
     }),
     alarms.length > 0 && card("Alarms", table(grouped(alarms, a => [a.name, a.detail]), [
       ["Alarm", ([a]) => a.name, "tight"], ["Nodes", same => joined(same.map(a => nodeLink(a.node)))],
-      ["Detail", ([a]) => said(a.detail)],
+      ["Detail", ([a]) => [said(a.detail), dropsOfAlarm(a)]],
       ["Since", same => moment(Math.min(...same.map(a => Date.parse(a.since)))), "n minor"],
     ])),
     status.dead_letters && deadLetterQueues(status.dead_letters),

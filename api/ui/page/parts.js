@@ -14,6 +14,11 @@ export const link = (page, params, ...content) => h("a", { href: to(page, params
 export const clientLink = id => link("client", { id }, name(id));
 export const nodeLink = id => id && !caller.tenant ? link("node", { id }, name(id)) : name(id);
 export const topicLink = topic => link("topics", { topic }, name(topic));
+/** A link to the queue of a whole filter, $share/NAME/FILTER. */
+export function shareLink(share, params) {
+  const [, id, filter] = share.match(/^\$share\/([^/]*)\/(.*)$/s) ?? [];
+  return id ? link("queue", { ...params, id, filter }, name(share)) : name(share);
+}
 export const joined = (items, by = ", ") => items.length ? items.map((x, i) => [i > 0 && by, x]) : none;
 
 export const heading = (title, ...beside) => h("header.heading", h("h1", { tabindex: -1 }, title), beside);

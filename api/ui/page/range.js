@@ -1,6 +1,6 @@
 // A time range for the journal, and what the nodes could not tell about it.
 
-import { here } from "./address.js";
+import { changed, here } from "./address.js";
 import { h } from "./dom.js";
 import { clock, count, moment } from "./format.js";
 import { bullets, field, filtered, joined, name, note, said } from "./parts.js";
@@ -9,6 +9,17 @@ import { grouped } from "./warnings.js";
 /** @typedef {Record<string, string>} Params the values in the page's URL */
 /** @typedef {{node: string, reason: string}} Unanswered */
 /** @typedef {{node: string, from: string, to: string, records: string, reason: string, lost?: number}} Gap */
+
+/**
+ * The time ranges of charts, each as it follows "in the last".
+ * @type {Record<string, string>}
+ */
+export const spans = { "10m": "10 minutes", "1h": "hour", "24h": "day" };
+
+/** @type {(span: string) => Element} */
+export const spanSwitch = span => h("nav.switch", { "aria-label": "Time range" },
+  Object.entries(spans).map(([value, text]) =>
+    h("a", { href: changed({ span: value }), "aria-current": value === span && "true" }, text)));
 
 const dayMS = 24 * 3600 * 1000, gapsShown = 5;
 

@@ -13,7 +13,7 @@ import { badge, card, clientLink, facts, link, name, note, said, soft, state, ta
 
 /** @type {(r: Reader) => Element} */
 const readerLink = r => r.kind === "group"
-  ? link("share", { id: r.name, filter: r.filter.replace(/^\$share\/[^/]*\//, "") }, name(r.name))
+  ? link("queue", { id: r.name, filter: r.filter.replace(/^\$share\/[^/]*\//, "") }, name(r.name))
   : r.kind === "kafka_group" ? link("client", { id: "$kafka/" + r.name }, name(r.name)) : clientLink(r.name);
 
 /** @type {(r: Reader) => string} */

@@ -10,15 +10,19 @@ import { capacity } from "./capacity.js";
 import { client } from "./client.js";
 import { topPage } from "./counters.js";
 import { byID, fill, h, update } from "./dom.js";
+import { drops } from "./drops.js";
 import { events } from "./events.js";
 import { topics } from "./explorer.js";
 import { clock } from "./format.js";
-import { share, shares, subscriptions } from "./lists.js";
+import { subscriptions } from "./lists.js";
 import { beat, loadAll, loadDue } from "./live.js";
+import { askToSignIn } from "./login.js";
 import { node, nodes } from "./nodes.js";
 import { overview } from "./overview.js";
-import { badge, card, field, heading, name, note, problem, soft, valuesOf } from "./parts.js";
+import { badge, heading, name, note, problem, said } from "./parts.js";
+import { queue, queues } from "./queues.js";
 import { settings } from "./settings.js";
+import { finish } from "./signin.js";
 import { clients, sessions } from "./sorted.js";
 import { stream, streams } from "./streams.js";
 import { chooser, oneTenant, tenants } from "./tenants.js";
@@ -38,11 +42,12 @@ function pages() {
     ["Messaging", "sessions", sessions, "Sessions"],
     ["Messaging", "top", topPage, "Top"],
     ["Messaging", "subscriptions", subscriptions, "Subscriptions"],
-    ["Messaging", "shares", shares, "Shared subscriptions"], ["Messaging", "share", share, ""],
+    ["Messaging", "queues", queues, "Queues"], ["Messaging", "queue", queue, ""],
     ["Messaging", "streams", streams, "Streams"], ["Messaging", "stream", stream, ""],
     ["Messaging", "topics", topics, "Topics"],
     ["Messaging", "retained", retained, "Retained"],
     ["Messaging", "history", messageHistory, "Message history"],
+    ["Messaging", "drops", drops, "Dropped messages"],
     [wide ? "Cluster" : "Messaging", "events", events, "Events"],
     ["Messaging", "try", tryout, "MQTT client", may("operator")],
     ["Access", "users", users, "Users"],
@@ -70,7 +75,7 @@ function route() {
     .map(([section, entries]) => [h("span", section), entries.map(entry)]));
   document.querySelector("dialog")?.close(); // its question was about the page before
   try {
-    if (!page) throw new Error("this page does not exist, or your key has no permission to view it");
+    if (!page) throw new Error("this page does not exist, or you have no permission to view it");
     fill(main, page.build(params));
   } catch (err) {
     fill(main, heading("Nothing to show"), problem(err));
@@ -86,30 +91,15 @@ function route() {
   entitle();
 }
 
-/** Shows the login, and returns when a key was typed. */
+/** Shows the login, and returns when there are credentials to try. */
 function login(refusal) {
-  const refused = key() || refusal.status !== 401;
   signedIn = false;
   endTryout();
-  setKey("");
   document.querySelector("dialog")?.close();
   for (const id of ["menu", "health", "tenant", "caller", "silence"]) fill(byID(id));
-  return new Promise(resolve => {
-    const onsubmit = event => {
-      event.preventDefault();
-      setKey(valuesOf(event.target).key.trim());
-      resolve();
-    };
-    fill(main, h("form.login", { onsubmit }, card("", heading("Sign in"),
-      field("API key", { name: "key", type: "password", required: true, pattern: "[ -~]+" }),
-      refused &&
-        problem(refusal.status === 401 ? new Error("the key is invalid, expired or revoked") : refusal),
-      h("button.primary", "Sign in"),
-      soft("The key is kept until you close this tab. An administrator can create one with:"),
-      h("code.block", "flotilla apikey add NAME --role viewer"))));
-    main.querySelector("input").focus();
-    entitle();
-  });
+  const answered = askToSignIn(main, refusal);
+  entitle();
+  return answered;
 }
 
 function signOut(event) {
@@ -117,6 +107,8 @@ function signOut(event) {
   setKey("");
   location.reload(); // nothing that the key has read stays in memory
 }
+
+const signOutLink = () => key() && h("a", { href: "#", onclick: signOut }, "Sign out");
 
 function showHealth(tone, text) {
   well = tone === "good";
@@ -137,9 +129,9 @@ async function pulse() {
   const before = caller.node, moved = await greet();
   heardAt = Date.now();
   fill(byID("silence"));
-  update(byID("caller"), h("span", name(caller.actor.replace(/^key:/, ""), 24), ` (${caller.role})`),
+  update(byID("caller"), h("span", name(caller.name || caller.actor.replace(/^key:/, ""), 24), ` (${caller.role})`),
     h("span", "served by ", name(caller.node, 24)),
-    key() && h("a", { href: "#", onclick: signOut }, "Sign out"));
+    signOutLink());
   if (!signedIn) {
     signedIn = true;
     route();
@@ -154,9 +146,11 @@ async function pulse() {
   watchHealth();
 }
 
-function silence() {
+/** A node that cannot check a token answers 503. Signing out leads to the form for an API key. */
+function silence(err) {
   showHealth("bad", "no response");
-  update(byID("silence"), note("bad", h("p", h("b", "No node responds. "), "Retrying.",
+  if (!signedIn) update(byID("caller"), signOutLink());
+  update(byID("silence"), note("bad", h("p", h("b", err.status ? said(err.message) : "No node responds."), " Retrying.",
     heardAt && ` The data shown is from ${clock(heardAt)}.`)));
 }
 
@@ -167,6 +161,7 @@ const rest = () => new Promise(resolve => {
 });
 
 async function run() {
+  await finish().catch(err => key() || login(err)); // a stray link signs nobody out
   for (;;) {
     try {
       await pulse();
@@ -176,7 +171,7 @@ async function run() {
         continue;
       }
       if (err.status == null) reportError(err);
-      silence();
+      silence(err);
     }
     await rest();
   }

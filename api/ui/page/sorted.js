@@ -2,6 +2,7 @@
 
 import { caller } from "./api.js";
 import { clientState, oldestUnacked } from "./counters.js";
+import { droppedOf } from "./drops.js";
 import { clientProtocol, moment, none, number, rate, since, size } from "./format.js";
 import { paged } from "./lists.js";
 import { card, clientLink, filtered, heading, link, name, nodeLink, soft, state } from "./parts.js";
@@ -19,6 +20,7 @@ import { card, clientLink, filtered, heading, link, name, nodeLink, soft, state 
  * @property {number} subscriptions
  * @property {number} inbox_depth
  * @property {number} inbox_bytes
+ * @property {number} [inbox_dropped]
  * @property {string | null} expires_at
  */
 
@@ -91,7 +93,7 @@ const clientFigures = [
   ["-bytes_out", "Bytes out", ifCounted(c => size(c.bytes_out))],
   ["-inflight", "In flight", c => number(c.inflight)],
   ["-oldest_unacked_s", "Unacknowledged for", oldestUnacked],
-  ["-dropped", "Dropped", c => number(c.dropped)],
+  ["-dropped", "Dropped", c => droppedOf(c.client_id, c.dropped)],
   ["-denied", "Denied", ifCounted(c => number(c.denied))],
 ];
 
@@ -120,6 +122,7 @@ export const clients = () => [
 const sessionFigures = [
   ["-inbox_depth", "Queued", s => number(s.inbox_depth), true],
   ["-inbox_bytes", "Queue size", s => size(s.inbox_bytes), true],
+  ["-inbox_dropped", "Dropped from queue", s => droppedOf(s.client_id, s.inbox_dropped ?? 0), true],
   ["-subscriptions", "Subscriptions", s => number(s.subscriptions), true],
   ["", "Expires", s => moment(s.expires_at), true],
 ];

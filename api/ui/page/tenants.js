@@ -117,7 +117,7 @@ export function oneTenant({ id }) {
       card("", facts({
         "ID in logs": name(t.id), "TLS host names": t.hosts.join(", ") || none,
         "Route key": t.route_key_levels ? count(t.route_key_levels, "topic level") : none,
-        "Go to": joined(["clients", "topics", "users", "rules", "bans"]
+        "Go to": joined(["clients", "queues", "topics", "drops", "users", "rules", "bans"]
           .map(page => link(page, { tenant: inAddress(t) }, page))),
       })),
       card("Quotas and limits", table(Object.keys(limits), [

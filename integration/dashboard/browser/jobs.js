@@ -112,7 +112,7 @@ job("drop a queue that has outlived its members", async () => {
   await sees("60 min");
   await press("Delete queue");
   await counted("Shared subscriptions deleted: 1");
-  await confirm("Delete queue", "flotilla share rm kept --filter 'orders/#'");
+  await confirm("Delete queue", "flotilla queue rm kept --filter 'orders/#'");
   await gone("shares/kept");
 });
 
@@ -213,6 +213,7 @@ job("headings, labels and contrast pass axe", async () => {
   await page.evaluate(axe.source);
   for (const [colorScheme, view, params] of [
     ["light", "overview"], ["dark", "client", { id: "line-display" }], ["light", "try"],
+    ["light", "queue", { id: "billing" }], ["dark", "drops"],
   ]) {
     await page.emulateMedia({ colorScheme });
     await open(view, params);

@@ -90,7 +90,7 @@ job("retry one dead letter, and then all", async () => {
   await page.route(/\/retry\?/, route => route.fulfill({ json: { messages: 4, more: true } }), { times: 1 });
   await press("Retry all", dialog);
   await sees("Retried 4 dead letters, and then", dialog);
-  await confirm("Retry all", "flotilla share retry 'mail%' --filter 'jobs/#' --tenant acme");
+  await confirm("Retry all", "flotilla queue retry 'mail%' --filter 'jobs/#' --tenant acme");
   assert.equal(await deadLetters(), 0);
   await card("Dead letters").waitFor({ state: "hidden" });
   await until(async () => !(await api("status")).dead_letters);
@@ -119,8 +119,13 @@ job("see the lag of a reader and of a consumer group", async () => {
   await fitsAPhone("shares");
 });
 
-job("a viewer can neither read nor retry dead letters", async () => {
+job("an operator can purge dead letters, and a viewer can neither read nor retry them", async () => {
   flotilla("share", "purge", id, "--tenant", tenant, "--yes");
+  await expire(2);
+  await open("queue", { tenant, id });
+  await press("Purge dead letters");
+  await sees("Dead letters deleted: 2", dialog);
+  await confirm("Purge dead letters", "flotilla queue purge 'mail%' --filter 'jobs/#' --dead --tenant acme");
   await expire(1);
   await makeKey("admin", "admin");
   await signIn(await makeKey("viewer", "viewer"));

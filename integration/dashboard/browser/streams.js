@@ -55,7 +55,7 @@ job("see the dead letters of a declared queue", async () => {
   await api("shares" + q, "POST", { name: "workers", filter: "jobs/#", dead_letter_expired: true, ack_timeout_s: 30 });
   await api("messages" + q, "POST", { topic: "jobs/1", qos: 1, properties: { expiry_s: 1 } });
   await open("share", { tenant, id: "workers" });
-  await sees("flotilla share messages workers --filter 'jobs/#' --dead --tenant acme");
+  await sees("flotilla queue messages workers --filter 'jobs/#' --dead --tenant acme");
   await fitsAPhone("queue");
   await press("Delete queue");
   await counted("Dead letters deleted: 1");
