@@ -40,7 +40,9 @@ func testWatchSeesEachAcceptedMessageOnce(t *testing.T) {
 		for last := ""; last != kind && ctx.Err() == nil; {
 			for _, r := range s.Next(ctx) {
 				for _, v := range r.Values {
-					got = append(got, v.Topic+"="+v.Payload)
+					if got = append(got, v.Topic+"="+v.Payload); v.Retain != slices.Contains([]string{"before", "retained", "will"}, v.Topic) {
+						t.Errorf("%s has retain %t", v.Topic, v.Retain)
+					}
 				}
 				last = r.Type
 			}
@@ -55,6 +57,7 @@ func testWatchSeesEachAcceptedMessageOnce(t *testing.T) {
 	if code := retain("refused", "too large to keep"); !code.Failed() {
 		t.Errorf("the large message got %v", code)
 	}
+	clustertest.Send(t, c, mqtt.Publish{Topic: []byte("unstored"), Payload: []byte("too large"), Retain: true})
 	clustertest.Publish(t, c, "$delayed/1/due", "z", 1)
 	if _, err := store.BeginPublish(ctx, &view.Message{Topic: "http", Payload: "h", QoS: 1})(); err != nil {
 		t.Error(err)
@@ -62,7 +65,8 @@ func testWatchSeesEachAcceptedMessageOnce(t *testing.T) {
 	c.Abort()
 	readUntil(view.TraceEnded)
 	slices.Sort(got)
-	if want := []string{"before=kept", "due=z", "http=h", "qos0=x", "qos1=x", "qos2=x", "retained=y", "will=gone"}; !slices.Equal(got, want) {
+	want := []string{"before=kept", "due=z", "http=h", "qos0=x", "qos1=x", "qos2=x", "retained=y", "unstored=too large", "will=gone"}
+	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

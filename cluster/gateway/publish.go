@@ -23,11 +23,12 @@ func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Messag
 
 // publish is Publish for a message that may belong to the flow of a connection.
 func (gw *Gateway) publish(ctx context.Context, flow *publish.Flow, tenant string, m *command.Message, caller func(session.Outcome)) {
-	done := gw.reportOutcome(tenant, m, caller)
+	report := gw.reportOutcome(tenant, m, caller)
 	m, v := gw.checkLimits(ctx, tenant, m) // this may wait, so the lease is checked after it
-	if v.Refused(done) {
+	if v.Refused(report) {
 		return
 	}
+	done := gw.watched(tenant, m, v.Unstored, report)
 	m, err := gw.payloads.Divide(m)
 	if err != nil {
 		done(payloadOutcome(err))

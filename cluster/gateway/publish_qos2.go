@@ -23,6 +23,7 @@ func (gw *Gateway) Receive(ctx context.Context, ref command.SessionRef, pid uint
 	if _, v := gw.checkLimits(ctx, ref.Tenant, m); v.Refused(done) {
 		return
 	}
+	done = gw.watched(ref.Tenant, m, false, done)
 	divided, err := gw.payloads.Divide(m)
 	if err != nil {
 		done(payloadOutcome(err))

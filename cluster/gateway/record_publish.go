@@ -34,7 +34,7 @@ func (gw *Gateway) reportOutcome(tenant string, m *command.Message, done func(se
 		p = new(publishReport)
 		p.callback = p.finish
 	}
-	p.gw, p.tenant, p.flags, p.qos0, p.done = gw, tenant, retainFlag(m), m.QoS == 0, gw.watched(tenant, m, done)
+	p.gw, p.tenant, p.flags, p.qos0, p.done = gw, tenant, retainFlag(m), m.QoS == 0, done
 	if p.recorded = gw.recorder.On(tenant, m.Topic); p.recorded {
 		p.held.Hold(m)
 	}

@@ -21,13 +21,16 @@ func (gw *Gateway) SetWatch(fn WatchFn) {
 	gw.watch.Store(&fn)
 }
 
-// watched returns the callback for the outcome of a message, which calls done unless that is nil.
-func (gw *Gateway) watched(tenant string, m *command.Message, done func(session.Outcome)) func(session.Outcome) {
+// watched returns the callback for the outcome of a message, which calls done unless that is nil. unstored means
+// that a limit keeps the message from being retained.
+func (gw *Gateway) watched(tenant string, m *command.Message, unstored bool, done func(session.Outcome)) func(session.Outcome) {
 	watch := gw.watch.Load()
 	if watch == nil || router.IsDelayed(m.Topic) {
 		return done
 	}
-	accepted := (*watch)(tenant, m)
+	seen := *m
+	seen.Retain = m.Retain && !unstored
+	accepted := (*watch)(tenant, &seen)
 	if accepted == nil {
 		return done
 	}
@@ -47,5 +50,5 @@ func (gw *Gateway) watchedOrigin(o *state.Originated, done func(session.Outcome)
 	if !o.Will && o.Flags&command.Delayed == 0 || o.Flags&(command.Relay|command.OnlyStreams) != 0 {
 		return done
 	}
-	return gw.watched(o.Tenant, &o.Message, done)
+	return gw.watched(o.Tenant, &o.Message, false, done)
 }

@@ -41,14 +41,14 @@ const meanings = {
   purged: "An operator purged the queue or removed the message.",
   qos0_slow: "The subscriber could not keep up with QoS 0 messages.",
   retained_full: "The limit for retained messages was reached.",
-  session_ended: "The session expired or was deleted before delivery.",
+  session_ended: "The session ended before the message was acknowledged.",
   share_uncertain: "The session of a shared subscription's member ended while a QoS 2 message was in flight.",
   share_unreached: "No member of a shared subscription could be reached.",
   slow: "The subscriber was disconnected because it was too slow.",
   state_full: "The cluster had no memory for a new retained topic.",
   stream_gap: "Retention removed the message from its stream before the client read it.",
   taken_over: "The publisher reconnected before its QoS 0 message was read.",
-  too_large: "The message exceeds the receiver's maximum packet size.",
+  too_large: "The message exceeds the receiver's maximum packet size, or the limit for retained payloads.",
   uncertain: "A QoS 0 message may already have been sent on an earlier connection.",
   will_denied: "The ACL denied a will, and the client was admitted without it.",
 };
@@ -108,7 +108,8 @@ function loser(d) {
   if (d.share) return ["Queue ", shareLink(d.share, owner)];
   if (d.lost_by === "unrouted") return ["No recipient", soft("Dropped before routing.", from)];
   if (d.lost_by === "retained") return ["No recipient", soft("Only the retained copy was dropped.", from)];
-  return ["Unknown recipients", soft("The journal has only their number.", from, ["inbox_full", "expired"].includes(d.reason) &&
+  return ["Unknown recipients", soft("The journal has only their number, so the counts of clients may be too low.",
+    from, ["inbox_full", "expired"].includes(d.reason) &&
     [" See the ", link("sessions", { ...owner, sort: "-inbox_dropped" }, "sessions with the most drops"), "."])];
 }
 

@@ -41,6 +41,7 @@ function summary({ feed, tree, hits }) {
   return [
     soft(h("b", hits && `${number(hits.get(tree.root) ?? 0)} of `, count(topics, "topic"), pace && `, ${pace}`, ". "),
       `A topic appears if it has a retained message (R), or a message since ${clock(tree.began)}.`,
+      feed.filter.startsWith("$SYS") && " $SYS topics do not appear here: subscribe to them with an MQTT client.",
       may("operator") && " The audit log records that you watch payloads."),
     tree.full && note("warn", "The tree is full, so further topics are left out. Set a topic filter to see them."),
     feed.remarks(),
@@ -87,7 +88,7 @@ export function topics() {
   }
 
   const tree = filtered([
-    ["Search", { name: "q", type: "search", placeholder: "Any word" }],
+    ["Search", { name: "q", type: "search", placeholder: "Word in a topic" }],
     ["Topic filter", { // it starts an audited stream, so it waits until the typing is done
       name: "filter", placeholder: "#", oninput: (/** @type {Event} */ event) => event.stopPropagation(),
       onchange: (/** @type {{target: HTMLInputElement}} */ { target }) => target.form?.requestSubmit(),

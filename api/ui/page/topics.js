@@ -85,7 +85,7 @@ export function routing(topic, tree) {
 export const retained = () => [
   heading("Retained messages"),
   card("", filtered([
-    ["Search", { name: "text", type: "search", placeholder: "Any word" }],
+    ["Search", { name: "text", type: "search", placeholder: "Word in a topic" }],
     ["Topic filter", { name: "filter", type: "search", placeholder: "#" }],
   ], ({ text, filter, cursor }) => paged("retained", { text, filter, cursor }, [
     ["Topic", m => topicLink(m.topic)], ["Size", m => size(m.payload_bytes), "n"],

@@ -43,6 +43,9 @@ const weight = s => 2 * Math.max(0, (s?.text?.length ?? 0) - preview);
 /** @type {(s: Sample) => number} */
 const olderWeight = s => weight(s) + 2 * (preview + (s.client?.length ?? 0)) + 150;
 
+/** @type {(time: string) => number} milliseconds with their fraction, which orders the messages of one client */
+const exactly = time => (Date.parse(time) || 0) + Number("0." + (/\.\d{3}(\d+)/.exec(time)?.[1] ?? 0));
+
 /** A topic, a branch, or both. */
 export class Level {
   /** @type {Level[] | null} */ children = null;
@@ -50,6 +53,8 @@ export class Level {
   /** @type {Sample[] | null} oldest first */ older = null;
   /** The number of the last stream that showed a retained message here, or 0. */
   retained = 0;
+  /** The time of the last live message with RETAIN. */
+  retainAt = 0;
   /** Live messages of this topic alone. topics and heat include all levels below. */
   messages = 0;
   topics = 0;
@@ -130,7 +135,7 @@ export class Tree {
    * @param {{stored?: boolean, read?: boolean, wanted?: boolean}} how read means that v includes its payload
    */
   add(v, { stored = false, read = false, wanted }) {
-    const level = this.level(v.topic, wanted), at = Date.parse(v.at) || 0;
+    const level = this.level(v.topic, wanted), at = exactly(v.at);
     if (!level) return;
     const { last } = level;
     if (!last) {
@@ -138,16 +143,22 @@ export class Tree {
       for (let l = /** @type {Level | null} */ (level); l; l = l.parent) l.topics++;
     }
     if (!stored) this.count(level, 1 + (v.skipped ?? 0));
-    const deleted = last?.retain && last.size === 0 && last.at > at - storedSlack;
+    const text = read ? v.payload ?? v.payload_base64 ?? "" : undefined;
+    // The time of a retained message is too coarse to order it against a live one that is close to it. It is
+    // newer all the same if it differs from the one that an earlier stream has shown.
+    const changed = stored && last?.retain && last.stream < this.stream &&
+      (last.size !== v.payload_bytes || text?.startsWith(last.text ?? "") === false);
+    const deleted = level.retained === 0 && level.retainAt > Math.max(0, at - storedSlack) && !changed;
     if (stored && !deleted) level.retained = this.stream;
-    // The time of a retained message is too coarse to order it against a live one that is close to it.
+    if (!stored && v.retain && at >= level.retainAt) {
+      [level.retained, level.retainAt] = [v.payload_bytes > 0 ? this.stream : 0, at];
+    }
     const completes = read && last?.stored && last.text === undefined;
-    if (last && (stored ? at <= last.at + storedSlack && !completes : !last.stored && at < last.at)) return;
-    if (!stored && v.retain) level.retained = v.payload_bytes > 0 ? this.stream : 0;
+    if (last && (stored ? at <= last.at + storedSlack && !completes && !changed : !last.stored && at < last.at)) return;
     const copy = last?.stored && !stored && v.retain && Math.abs(at - last.at) < storedSlack && last.text === v.payload;
     this.keep(level, read && !completes && !copy, {
       at, size: v.payload_bytes, qos: v.qos, client: v.client && v.client.length > preview ? undefined : v.client,
-      text: read ? v.payload ?? v.payload_base64 ?? "" : undefined, binary: !!v.payload_base64, cut: !!v.truncated,
+      text, binary: !!v.payload_base64, cut: !!v.truncated,
       retain: stored || !!v.retain, stored, skipped: v.skipped ?? 0, stream: this.stream,
     });
   }

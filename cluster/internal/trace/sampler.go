@@ -32,6 +32,15 @@ type sample struct {
 	skipped                uint64
 }
 
+// slot names the samples that may replace each other. A message without RETAIN must not hide a change of the
+// retained message.
+type slot struct {
+	topic  string
+	retain bool
+}
+
+func (s *sample) slot() slot { return slot{s.topic, s.retain} }
+
 // bytes estimates the memory of a waiting sample.
 func (s *sample) bytes() int { return 200 + len(s.topic) + len(s.client) + len(s.payload) }
 
@@ -66,14 +75,14 @@ type sampler struct {
 	wake chan struct{} // has a value after an add
 
 	mu      sync.Mutex
-	queue   []*sample          // guarded by mu, as are the fields below
-	last    map[string]*sample // the last one in queue, by topic
+	queue   []*sample        // guarded by mu, as are the fields below
+	last    map[slot]*sample // the last one in queue
 	bytes   int
 	dropped uint64 // messages for which there was no space
 }
 
 func newSampler() *sampler {
-	return &sampler{wake: make(chan struct{}, 1), last: map[string]*sample{}}
+	return &sampler{wake: make(chan struct{}, 1), last: map[slot]*sample{}}
 }
 
 // add never waits for the reader.
@@ -91,13 +100,13 @@ func (q *sampler) addLocked(s sample) {
 	if q.bytes > samplerBytes/2 && len(s.payload) > shortPayload {
 		s.payload = strings.Clone(s.payload[:shortPayload])
 	}
-	full, last := q.bytes >= samplerBytes*7/8, q.last[s.topic] // the rest lets waiting values grow
+	full, last := q.bytes >= samplerBytes*7/8, q.last[s.slot()] // the rest lets waiting values grow
 	switch {
 	case last == nil && full:
 		q.dropped++
 	case last == nil || !full && len(q.queue) < sampleAfter:
 		waiting := s
-		q.queue, q.last[s.topic] = append(q.queue, &waiting), &waiting
+		q.queue, q.last[s.slot()] = append(q.queue, &waiting), &waiting
 		q.bytes += s.bytes()
 	case s.at.Before(last.at): // the outcomes of two messages can overtake each other
 		last.skipped++
@@ -118,8 +127,8 @@ func (q *sampler) take() (batch []*sample, dropped uint64) {
 	for size := 0; len(q.queue) > 0 && size < batchBytes; {
 		s := q.queue[0]
 		q.queue[0], q.queue = nil, q.queue[1:]
-		if q.last[s.topic] == s {
-			delete(q.last, s.topic)
+		if q.last[s.slot()] == s {
+			delete(q.last, s.slot())
 		}
 		batch, size, q.bytes = append(batch, s), size+s.bytes(), q.bytes-s.bytes()
 	}

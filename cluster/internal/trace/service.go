@@ -22,7 +22,7 @@ const (
 	// maxTraces bounds the captures of a node. Every trace runs on every node, so it also bounds the traces
 	// of the cluster. The keys of one tenant may have maxPerTenant of them, and those of all tenants
 	// maxOfTenants, so that tenants cannot lock the cluster's operators out. Topic watches have the same
-	// limits, and are counted apart.
+	// limits, and are counted apart. Those of viewers count with the tenants'.
 	maxTraces, maxOfTenants, maxPerTenant = 16, 12, 3
 )
 
@@ -167,6 +167,9 @@ func (s *Service) handle(ctx context.Context, p *poll) reply {
 	return reply{Records: records, Last: last}
 }
 
+// yields reports whether a capture must leave some slots to the cluster's operators.
+func (s *selector) yields() bool { return s.Owner != "" || s.Watch && s.PayloadBytes == 0 }
+
 // open creates a capture, or says which limit prevents that.
 func (s *Service) open(id string, sel *selector) (refused string) {
 	s.mu.Lock()
@@ -180,7 +183,7 @@ func (s *Service) open(id string, sel *selector) (refused string) {
 		if c.sel.Watch != sel.Watch {
 			continue
 		}
-		if all++; c.sel.Owner != "" {
+		if all++; c.sel.yields() {
 			ofTenants++
 		}
 		if c.sel.Owner == sel.Owner {
@@ -194,7 +197,7 @@ func (s *Service) open(id string, sel *selector) (refused string) {
 	switch {
 	case sel.Owner != "" && own >= maxPerTenant:
 		return fmt.Sprintf("the keys of this tenant already run %d %s", maxPerTenant, kinds)
-	case all >= maxTraces, sel.Owner != "" && ofTenants >= maxOfTenants:
+	case all >= maxTraces, sel.yields() && ofTenants >= maxOfTenants:
 		return "the cluster already runs its maximum number of " + kinds
 	}
 	c := &capture{id: id, sel: *sel, node: s.parts.NodeID, clock: s.parts.Clock}

@@ -135,6 +135,16 @@ func TestSamplerIsBounded(t *testing.T) {
 	}
 }
 
+func TestSamplingKeepsTheLastRetainedMessage(t *testing.T) {
+	q := newSampler()
+	for i := range 10 * sampleAfter {
+		q.add(sample{topic: "a", payload: strconv.Itoa(i), retain: i%2 == 0})
+	}
+	if last := q.queue[len(q.queue)-2:]; len(q.queue) != sampleAfter || last[0].payload != "2558" || last[1].payload != "2559" {
+		t.Errorf("%d messages wait, the last are %+v and %+v", len(q.queue), last[0], last[1])
+	}
+}
+
 func TestValueTellsTextFromBinary(t *testing.T) {
 	for _, c := range []struct {
 		payload string
@@ -152,11 +162,14 @@ func TestValueTellsTextFromBinary(t *testing.T) {
 
 func TestWatchesLeaveTheSlotsOfTracesFree(t *testing.T) {
 	run(t, []string{"n1"}, func(r *rig) {
-		for range maxTraces {
-			r.watch(view.TopicWatch{}, "")
-		}
-		if _, err := r.node("n1").WatchTopics(r.Context(), view.TopicWatch{}, ""); !errors.Is(err, view.ErrLimitExceeded) {
-			t.Errorf("one watch too many: %v", err)
+		for i, slots := range []int{maxOfTenants, maxTraces - maxOfTenants} { // viewers leave some to operators
+			w := view.TopicWatch{Payloads: i == 1}
+			for range slots {
+				r.watch(w, "")
+			}
+			if _, err := r.node("n1").WatchTopics(r.Context(), w, ""); !errors.Is(err, view.ErrLimitExceeded) {
+				t.Errorf("one watch too many: %v", err)
+			}
 		}
 		if r.tapped("n1") {
 			t.Error("a watch taps packets")

@@ -91,6 +91,21 @@ job("the tree stays within its bounds", async () => {
   assert.deepEqual(got, [true, 1, 100, 1000]);
 });
 
+job("the last value and the retained mark survive reordering and a gap", async () => {
+  const got = await page.evaluate(async () => {
+    const { Tree } = await import("/ui/topictree.js");
+    const tree = new Tree(), add = (topic, micros, payload, retain, stored) => tree.add(
+      { topic, at: `2027-01-01T00:00:00.000${micros}Z`, payload, payload_bytes: payload.length, retain }, { read: true, stored });
+    add("fast", 192, "second");
+    add("fast", 171, "first", true);
+    add("door", 100, "open", true);
+    tree.stream++;
+    add("door", 900, "shut", true, true);
+    return ["fast", "door"].map(t => tree.levels.get(t)).map(l => [l.last.text, l.retained > 0]);
+  });
+  assert.deepEqual(got, [["second", true], ["shut", true]]);
+});
+
 job("a tenant sees only its topics, and a viewer no payloads", async () => {
   await api("tenants", "POST", { name: "acme" });
   await until(async () => !(await publish({ topic: "depot", payload: "shut", qos: 1, retain: true }, "?tenant=acme")).status);
