@@ -216,7 +216,7 @@ func (e *estate) walk(key string) {
 				forbidden(method, path+"?tenant="+secret, "")
 				forbidden(method, path+"?tenant=acme&tenant=default", "")
 				e.try(key, method, pattern, string(op.RequestBody.Content["application/json"].Example))
-			case ok:
+			case ok && pattern != "/api/v1/login": // which is open to everybody
 				forbidden(method, path, "")
 			}
 		}
