@@ -29,7 +29,7 @@ func TestChartHasOnlyStepsWithAllPartitions(t *testing.T) {
 	n2.add(measured("acme.1", second, 100), at(3))
 	n1.add(measured("", first, 5), at(11)) // the second partition has no leader
 	n2.add(measured("", second, 7), at(21))
-	n1.add(slices.Concat(measured("", first, 0), measured("", second, 0)), at(25))                   // it has a new one
+	n1.add(slices.Concat(measured("", first, 0), measured("", second, 0)), at(25))  // it has a new one
 	n2.add(measured("", router.Partition{Index: 2, Count: 3}.Key(work), 4), at(12)) // a deleted queue
 	q := pastQuestion{shareID: shareID{Filter: work}}
 	h := sumPartitions(append(n1.read(q), n2.read(q)...), 2, at(45), view.HistoryQuery{Span: time.Minute, Step: fineStep})
