@@ -94,12 +94,11 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	// The admin port comes first: it is the cheapest to fail.
-	admin, err := listenAdmin(cfg.AdminAddr)
+	admin, err := listenAdmin(cfg.AdminAddr, files.admin)
 	if err != nil {
 		return err
 	}
 	if admin != nil {
-		admin = limitConnections(admin, files.admin)
 		defer admin.Close()
 		nodeConfig.AdminAddr = admin.Addr().String()
 	}
@@ -164,7 +163,7 @@ func checkAndWarn(loaded *config.Result, lg *zap.Logger) error {
 	return err
 }
 
-func listenAdmin(addr config.Addr) (net.Listener, error) {
+func listenAdmin(addr config.Addr, connections int) (net.Listener, error) {
 	if !addr.On() {
 		return nil, nil
 	}
@@ -172,7 +171,7 @@ func listenAdmin(addr config.Addr) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrAdminAddr, err)
 	}
-	return l, nil
+	return limitConnections(l, connections), nil
 }
 
 // process is a node that runs, with its API.
