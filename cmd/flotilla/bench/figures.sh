@@ -11,7 +11,7 @@ cd "$(dirname "$0")/../../.."
 out=$(realpath -m "${1:-bench-out}")
 export FLOTILLA=${FLOTILLA:-$PWD/bin/flotilla}
 export FLOTILLA_BIN=$FLOTILLA
-all="fleet fleet-slow reconnect workload latency authorizer peers peers-slow failover restart backlog broadcast streams
+all="fleet reconnect workload latency authorizer peers peers-slow failover restart backlog broadcast streams
 	costs journal connectors devices idle scale failover-peers split memory distance users routes groups import site-loss"
 
 script() { bash "cmd/flotilla/bench/$1.sh" "$out/${2:-}"; } # NAME [SUBFOLDER]
@@ -25,8 +25,7 @@ journal() {
 
 measure() { # NAME
 	case $1 in
-	fleet) SIZES="300 1000 18000" BROKERS="flotilla mosquitto nats rabbitmq" script fleet ;;
-	fleet-slow) FSYNC_DELAY=2 BROKERS="flotilla nats-always rabbitmq" ROWS=rate script fleet slow ;;
+	fleet) BROKERS="flotilla mosquitto nats rabbitmq" script fleet ;;
 	reconnect) ROWS='connect|kill|kill-all|freeze|drain|tls|slow-disk|overload-10' script reconnect ;;
 	workload) ROWS='light|steady|prefetch1|memory' ROUNDS=1 script workload ;;
 	latency) ROUND_TRIPS=0 script latency ;;
