@@ -18,7 +18,7 @@ func Session(shard uint32, in *state.SessionInfo) view.Session {
 		ExpiryS: in.ExpiryS, ExpiresAt: Time(in.ExpiresAt), Subscriptions: in.Subscriptions,
 		InboxDepth: in.InboxMessages, InboxBytes: int64(in.InboxBytes), Inflight: int(in.InboxReceived),
 		Username: in.Username, SN: snSession(in), OfflineSince: Time(in.OfflineSince()),
-		InboxDropped: in.Dropped.InboxFull + in.Dropped.Expired,
+		InboxDropped: in.InboxDropped(),
 	}
 	if in.Key.Tenant != "" {
 		out.Tenant = command.TenantName(in.Key.Tenant)

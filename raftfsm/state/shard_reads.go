@@ -59,6 +59,10 @@ func (s *Shard) Session(key command.SessionKey) (SessionInfo, bool) {
 	if ss.sn != nil {
 		in.SN.Topics = ss.sn.topics.list()
 	}
+	if ss.drops != nil {
+		in.Dropped = ss.drops.SessionDrops
+	}
+	in.Dropped.Expired += ss.box.expiredInSpans()
 	for i := range ss.inbound {
 		in.AwaitingRelease = append(in.AwaitingRelease, ss.inbound[i].pid)
 	}
@@ -86,10 +90,9 @@ func (ss *session) info() SessionInfo {
 	if ss.sn != nil {
 		in.SN = ss.sn.info()
 	}
-	if ss.drops != nil {
-		in.Dropped = ss.drops.SessionDrops
+	if in.lost = ss.box.expiredInSpans(); ss.drops != nil {
+		in.lost += ss.drops.InboxFull + ss.drops.Expired
 	}
-	in.Dropped.Expired += ss.box.expiredInSpans()
 	if ss.asleep() && ss.expiryS != command.NeverExpires {
 		in.ExpiresAt = ss.sn.sleepUntil + int64(ss.expiryS)*1000
 	}

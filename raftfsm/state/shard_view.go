@@ -93,7 +93,13 @@ type SessionInfo struct {
 	SN *SNInfo
 	// OfflineAt is the time of OfflineSince if the session stores it, and otherwise 0.
 	OfflineAt int64
+	// lost is the result of InboxDropped.
+	lost uint64
 }
+
+// InboxDropped returns how many messages have overflowed the inbox or expired in it. Unlike Dropped, it is also known
+// in a list.
+func (in *SessionInfo) InboxDropped() uint64 { return in.lost }
 
 // RetainedInfo is one retained message.
 type RetainedInfo struct {
