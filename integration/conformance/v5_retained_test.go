@@ -194,13 +194,26 @@ func TestRetainedAcrossNodes_v5_MQTT_3_3_1_5_MQTT_3_3_1_6(t *testing.T) {
 	nodes := trio(t)
 	topic := own("r")
 	pub := connect(t, v5, on(nodes[0]))
+	// A new subscriber may also get a live copy that is still on its way to its node (D4), so wait for those.
+	var earlier []*client
+	for _, n := range nodes {
+		c := connect(t, v5, on(n))
+		c.subscribe(topic, 1)
+		earlier = append(earlier, c)
+	}
+	retainEverywhere := func(payload string) {
+		pub.publish(topic, payload, 1, retain)
+		for _, c := range earlier {
+			c.payloads(payload)
+		}
+	}
 	for i, n := range nodes {
-		pub.publish(topic, fmt.Sprint(i), 1, retain)
+		retainEverywhere(fmt.Sprint(i))
 		c := connect(t, v5, on(n))
 		c.subscribe(topic, 1)
 		c.payloads(fmt.Sprint(i))
 	}
-	pub.publish(topic, "", 1, retain)
+	retainEverywhere("")
 	for _, n := range nodes {
 		c := connect(t, v5, on(n))
 		c.subscribe(topic, 1)
