@@ -279,7 +279,9 @@ func TestShareCountsTheMembersTogether(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if rep.Mode != "share" || rep.Expected != 1000 || rep.Received != 1000-c.lost || rep.Lost != c.lost || rep.Duplicated != c.duplicated || rep.OK() != (c.lost == 0) {
+			// The run ends when every message has arrived once, so it need not see all of the second copies.
+			duplicates := rep.Duplicated <= c.duplicated && (rep.Duplicated > 0) == (c.duplicated > 0)
+			if rep.Mode != "share" || rep.Expected != 1000 || rep.Received != 1000-c.lost || rep.Lost != c.lost || !duplicates || rep.OK() != (c.lost == 0) {
 				t.Errorf("%+v", rep)
 			}
 		})
