@@ -3,6 +3,7 @@ package soak
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -22,6 +23,7 @@ type plan struct {
 	interval time.Duration // between two messages of a device
 	period   time.Duration // between two faults; also the mean lifetime of a connection
 	outage   time.Duration // how long a fault lasts
+	logKiB   int           // the limit of a Raft log; that of the journal is twice as high
 }
 
 // soak is a cluster with its clients.
@@ -49,7 +51,7 @@ type soak struct {
 // TestSoakLosesNothing runs each fault once under a small workload.
 func TestSoakLosesNothing(t *testing.T) {
 	harness.Long(t)
-	s := start(t, plan{devices: 60, interval: 3 * time.Second, period: 4 * time.Second, outage: 2 * time.Second})
+	s := start(t, plan{devices: 60, interval: 3 * time.Second, period: 4 * time.Second, outage: 2 * time.Second, logKiB: 8 << 10})
 	s.runFaults(time.Now())
 	s.finish()
 }
@@ -63,6 +65,8 @@ func BenchmarkSoak(b *testing.B) {
 	period := quarter / time.Duration(len(faults()))
 	s := start(b, plan{
 		devices: harness.EnvInt(b, "FLOTILLA_SOAK_DEVICES", 3000), interval: 30 * time.Second, period: period, outage: period / 8,
+		// The logs and the journal must reach their limits within the first quarter, however short that is.
+		logKiB: max(1<<10, int(quarter.Seconds())*6),
 	})
 	began := time.Now()
 	r := s.startRecorder(cmp.Or(os.Getenv("FLOTILLA_SOAK_OUT"), b.TempDir()), began, quarter)
@@ -86,9 +90,9 @@ func start(tb testing.TB, p plan) *soak {
 		telemetry: newFlow("telemetry", "workers", "reader", "group", "connector"),
 		commands:  newFlow("commands", "devices"), broadcasts: newFlow("broadcasts", "devices"), jobs: newFlow("jobs", "workers"),
 	}
-	s.cluster = harness.Start(tb, harness.Options{Nodes: 3, Proxied: true, Flags: []string{
-		// The logs and the journal must reach their limits within the first quarter.
-		"--set", "raft.snapshot_after=8MiB", "--set", "journal.max_size=16MiB",
+	planted := []string{"FLOTILLA_PLANTED=" + os.Getenv("FLOTILLA_PLANTED")} // for FLOTILLA_TAGS=planted
+	s.cluster = harness.Start(tb, harness.Options{Nodes: 3, Proxied: true, Env: planted, Flags: []string{
+		"--set", fmt.Sprintf("raft.snapshot_after=%dKiB", p.logKiB), "--set", fmt.Sprintf("journal.max_size=%dKiB", 2*p.logKiB),
 		"--set", "backup.target=" + s.backupDir, "--set", "backup.keep=3",
 		"--set", "backup.interval=" + max(p.period.Round(time.Second), 15*time.Second).String(),
 	}})
