@@ -170,7 +170,11 @@ func TestEveryErrorOfABlobFileStopsTheNode(t *testing.T) {
 			return nil
 		})))
 		err := errors.Join(EnableBlobFiles(r.DB), r.fill(), r.deleteFrom(1))
-		for !r.fst.IsDead() && r.DB.Metrics().Compact.NumInProgress > 0 {
+		// Pebble starts the rewrite in the background, so having no compaction does not mean that it is over.
+		for deadline := time.Now().Add(time.Minute); !r.fst.IsDead() && time.Now().Before(deadline); {
+			if m := r.DB.Metrics(); m.Compact.NumInProgress == 0 && m.BlobFiles.LiveSize < 2*blobRecordBytes {
+				break
+			}
 			time.Sleep(time.Millisecond)
 		}
 		if failed = ops.Load() >= n; failed != errors.Is(r.fst.Err(), syscall.EIO) || !failed && (err != nil || n < 10) {
