@@ -171,11 +171,13 @@ func TestEveryErrorOfABlobFileStopsTheNode(t *testing.T) {
 		})))
 		err := errors.Join(EnableBlobFiles(r.DB), r.fill(), r.deleteFrom(1))
 		// Pebble starts the rewrite in the background, so having no compaction does not mean that it is over.
-		for deadline := time.Now().Add(time.Minute); !r.fst.IsDead() && time.Now().Before(deadline); {
+		for deadline := time.Now().Add(time.Minute); !r.fst.IsDead(); time.Sleep(time.Millisecond) {
 			if m := r.DB.Metrics(); m.Compact.NumInProgress == 0 && m.BlobFiles.LiveSize < 2*blobRecordBytes {
 				break
 			}
-			time.Sleep(time.Millisecond)
+			if time.Now().After(deadline) {
+				t.Fatalf("operation %d of %d: the blob file was not rewritten, and the node has not stopped", n, ops.Load())
+			}
 		}
 		if failed = ops.Load() >= n; failed != errors.Is(r.fst.Err(), syscall.EIO) || !failed && (err != nil || n < 10) {
 			t.Fatalf("operation %d of %d: got %v, and the node stopped with %v", n, ops.Load(), err, r.fst.Err())
