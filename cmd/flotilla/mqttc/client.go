@@ -249,12 +249,11 @@ const goodbyeWait = time.Second
 // second for the server to close, and closes. Without that wait, closing with
 // unread data would reset the connection and could destroy the DISCONNECT.
 func (c *Client) Disconnect(ctx context.Context, code mqtt.ReasonCode) error {
-	err := c.Write(&mqtt.Disconnect{Code: code})
+	err := c.queue(func(dst []byte) ([]byte, error) {
+		c.closing = true // before the server can read the packet, so that its close is not a lost connection
+		return mqtt.Append(dst, c.version, &mqtt.Disconnect{Code: code})
+	})
 	if err == nil {
-		c.s.mu.Lock()
-		c.closing = true
-		c.wake.Signal()
-		c.s.mu.Unlock()
 		if err = c.Flush(ctx); errors.Is(err, ErrClosed) {
 			err = nil // the server was quicker than the count of what was written
 		}

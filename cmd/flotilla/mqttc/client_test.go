@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -340,6 +341,22 @@ func TestKeepAlive(t *testing.T) {
 			t.Errorf("silent server: %v", c.Err())
 		}
 	})
+}
+
+// A server closes the connection when it reads DISCONNECT, which can be before Disconnect has taken its next step.
+func TestCloseAfterDisconnectIsNoLostConnection(t *testing.T) {
+	// With more threads than cores, the thread that Disconnect wakes can preempt it.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4 * runtime.NumCPU()))
+	y := newToy(t)
+	for range 5000 {
+		c := y.open(Options{ClientID: "a", Clean: true})
+		if _, err := c.Publish(t.Context(), &mqtt.Publish{Topic: []byte("a")}); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.Disconnect(t.Context(), mqtt.Success); err != nil || !isClosed(c.Err()) {
+			t.Fatalf("Disconnect returned %v and Err is %v, want nil and ErrClosed", err, c.Err())
+		}
+	}
 }
 
 func TestDisconnectFromTheServer(t *testing.T) {

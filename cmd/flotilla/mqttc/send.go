@@ -164,6 +164,7 @@ func (c *Client) WriteBytes(b []byte) error {
 	return c.queue(func(dst []byte) ([]byte, error) { return append(dst, b...), nil })
 }
 
+// queue calls appendTo with the lock held.
 func (c *Client) queue(appendTo func([]byte) ([]byte, error)) error {
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
