@@ -174,24 +174,12 @@ func (h *Hub) Reset(a, b string) {
 // Kill ends the process on a node: its listeners and connections are gone.
 // The others see a reset, after what had been written and as far as the links
 // carry. A new process may start at once (Node).
-func (h *Hub) Kill(node string) {
-	conns := h.die(node, false)
-	for _, c := range conns {
-		c.fail(net.ErrClosed)
-		c.out.end(errReset)
-	}
-}
+func (h *Hub) Kill(node string) { h.die(node, false) }
 
 // PowerOff ends a node in silence: what it had not delivered is lost, and the
 // others see nothing. Attempts to connect to it wait. After PowerOn a new
 // process may start.
-func (h *Hub) PowerOff(node string) {
-	conns := h.die(node, true)
-	for _, c := range conns {
-		c.out.mute()
-		c.fail(net.ErrClosed)
-	}
-}
+func (h *Hub) PowerOff(node string) { h.die(node, true) }
 
 // PowerOn gives a node its power back. The others' old connections to it are
 // reset as soon as they have sent something since, as TCP does.
@@ -209,8 +197,9 @@ func (h *Hub) PowerOn(node string) {
 	}
 }
 
-// die makes all Nodes of the host void and returns the connections to end.
-func (h *Hub) die(node string, power bool) []*conn {
+// die ends the process on a host. Its goroutines still run, so all of its output ends before any of its sockets
+// fails. Otherwise it could report a broken connection to its peers, which a killed process cannot do.
+func (h *Hub) die(node string, power bool) {
 	h.mu.Lock()
 	hs := h.hostLocked(node)
 	hs.gen++
@@ -220,7 +209,10 @@ func (h *Hub) die(node string, power bool) []*conn {
 	for c := range hs.conns {
 		conns = append(conns, c)
 		if power {
+			c.out.mute()
 			hs.orphans = append(hs.orphans, c.peer)
+		} else {
+			c.out.end(errReset)
 		}
 	}
 	hs.conns = map[*conn]struct{}{}
@@ -234,7 +226,9 @@ func (h *Hub) die(node string, power bool) []*conn {
 	for _, l := range ls {
 		l.closeOnce.Do(func() { close(l.closed) })
 	}
-	return conns
+	for _, c := range conns {
+		c.fail(net.ErrClosed)
+	}
 }
 
 // Conns returns the number of open connection ends of a node, for leak checks.

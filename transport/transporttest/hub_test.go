@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"runtime"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -258,6 +259,39 @@ func TestKillIsAResetBehindTheData(t *testing.T) {
 			t.Errorf("the new process listens: %v", err)
 		}
 	})
+}
+
+// A process that is killed cannot see one of its connections end and report that on another.
+func TestDeathEndsAllConnectionsAtOnce(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4)) // the process must run while it is killed
+	for name, end := range map[string]func(*Hub, string){"kill": (*Hub).Kill, "power off": (*Hub).PowerOff} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				for range 20 {
+					h := NewHub()
+					report, peer := pair(t, h, "a", "b")
+					for range 500 {
+						c, _ := pair(t, h, "a", "b")
+						go func() {
+							_, _ = c.Read(make([]byte, 1))
+							_, _ = report.Write([]byte("a connection has ended"))
+						}()
+					}
+					heard := make(chan int)
+					go func() {
+						_ = peer.SetReadDeadline(time.Now().Add(time.Second))
+						n, _ := peer.Read(make([]byte, 1))
+						heard <- n
+					}()
+					synctest.Wait()
+					end(h, "a")
+					if <-heard > 0 {
+						t.Fatal("the dead process has reported the end of a connection")
+					}
+				}
+			})
+		})
+	}
 }
 
 func TestPowerOffIsSilence(t *testing.T) {
