@@ -231,10 +231,11 @@ func (gw *Gateway) takeSession(ctx context.Context, routing *group.Routing, c *c
 			return res, err
 		}
 		if res.Code == command.Occupied {
-			if res.silent, err = gw.collect(ctx, l, c, res.Prev); err != nil {
+			var lost bool
+			if res.silent, lost, err = gw.collect(ctx, l, c, res.Prev); err != nil {
 				return res, err
 			}
-			c.AskFirst, c.PrevLost = false, res.silent && c.Grace.Seconds != 0
+			c.AskFirst, c.PrevLost = false, lost && c.Grace.Seconds != 0
 			continue
 		}
 		gw.noteEpoch(l.Answerer(&res.Result).Shard, res.Epoch)

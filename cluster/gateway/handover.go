@@ -33,24 +33,26 @@ func (gw *Gateway) registerTakeover(q *wire.Questions) {
 
 // collect puts the uncommitted acknowledgements and the Disconnect of the previous connection into l, ahead of
 // the Connect. It waits for as long as that connection's node asks it to, and fails when ctx is done. If the
-// node has failed, silent is true: what it had not committed is lost with it.
-func (gw *Gateway) collect(ctx context.Context, l *lane.Lane, c *command.Connect, prev command.Owner) (silent bool, err error) {
+// node has failed, silent is true: what it had not committed is lost with it. If the connection's incarnation has
+// ended, lost is true, also if the node replies.
+func (gw *Gateway) collect(ctx context.Context, l *lane.Lane, c *command.Connect, prev command.Owner) (silent, lost bool, err error) {
 	if gw.groups.View().FeatureLevel < local.FeatureGuarantees {
 		gw.hearGoodbye(ctx, c.Key, prev)
-		return false, nil
+		return false, false, nil
 	}
 	for began := time.Now(); !gw.isGone(prev); {
 		resp, err := gw.askHandOver(ctx, c, prev, time.Since(began))
 		switch {
 		case err != nil && ctx.Err() == nil:
-			return true, nil
+			return true, true, nil
 		case len(resp) > 0:
-			return false, pushHandedOver(l, resp)
+			lost, err = pushHandedOver(l, resp)
+			return false, lost, err
 		case local.Sleep(ctx, lane.Retry) != nil:
-			return false, fmt.Errorf("%w: the client's previous connection on %s is still busy", session.ErrUnavailable, prev.Node)
+			return false, false, fmt.Errorf("%w: the client's previous connection on %s is still busy", session.ErrUnavailable, prev.Node)
 		}
 	}
-	return true, nil
+	return true, true, nil
 }
 
 func (gw *Gateway) askHandOver(ctx context.Context, c *command.Connect, prev command.Owner, waited time.Duration) ([]byte, error) {
@@ -66,27 +68,35 @@ func (gw *Gateway) askHandOver(ctx context.Context, c *command.Connect, prev com
 	}
 	body := wire.Ref(nil, command.SessionRef{SessionKey: c.Key, Epoch: prev.Epoch})
 	body = wire.Bytes(wire.Uint(body, uint64(waited.Milliseconds())), gw.NodeID)
+	if gw.groups.View().FeatureLevel >= local.FeatureWillGrace {
+		body = wire.Uint(body, prev.Incarnation)
+	}
 	return gw.reach(ctx, prev.Node, wire.AskHandOver, body)
 }
 
-func pushHandedOver(l *lane.Lane, resp []byte) error {
+func pushHandedOver(l *lane.Lane, resp []byte) (lost bool, err error) {
 	d := wire.Dec{B: resp}
 	for range d.Count() {
 		cmd := d.Bytes()
 		if len(cmd) == 0 {
-			return wire.ErrMalformed
+			return false, wire.ErrMalformed
 		}
 		if !l.Push(func(dst []byte) []byte { return append(dst, cmd...) }, nil) {
-			return session.ErrUnavailable
+			return false, session.ErrUnavailable
 		}
 	}
-	return d.Err()
+	lost = len(d.B) > 0 && d.Bool()
+	return lost, d.Err()
 }
 
 // answerHandOver handles wire.AskHandOver. It needs no commit, so a client can leave a node that does not reach
 // the leader of its shard.
 func (gw *Gateway) answerHandOver(ctx context.Context, d *wire.Dec) ([]byte, error) {
 	ref, waited, from := d.Ref(), time.Duration(d.Uint())*time.Millisecond, d.String()
+	var incarnation uint64
+	if len(d.B) > 0 {
+		incarnation = d.Uint()
+	}
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
@@ -122,6 +132,9 @@ func (gw *Gateway) answerHandOver(ctx context.Context, d *wire.Dec) ([]byte, err
 	resp := wire.Uint(nil, uint64(len(cmds)))
 	for _, cmd := range cmds {
 		resp = wire.Bytes(resp, cmd)
+	}
+	if incarnation != 0 { // read last, because the lanes drop a Disconnect only after the incarnation has ended
+		resp = wire.Bool(resp, incarnation != gw.Incarnation.Load())
 	}
 	return resp, nil
 }

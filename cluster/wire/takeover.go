@@ -5,6 +5,7 @@ const (
 	// AskHandOver has a connection, for how many milliseconds the takeover has waited, and the new connection's
 	// node. The reply is empty if the sender must ask again. Otherwise it has a count and the connection's
 	// uncommitted commands.
+	// From feature level 25 the request ends with the connection's incarnation, and the reply with whether it has ended.
 	AskHandOver byte = 210
 	// AskClose has a connection that has lost its session. The reply means that it is closed, and so are
 	// the client's older connections on that node.

@@ -125,16 +125,23 @@ func (b *balanced) rebalance() (op view.Operation, moved int) {
 }
 
 func TestOnlyAbsentDevicesLoseTheirWillsInARestart_I15(t *testing.T) {
-	for name, end := range map[string]func(*World, *machine){
-		"stop": (*World).Stop, "kill": func(w *World, m *machine) { w.Crash(false, 0, m) },
+	kill := func(w *World, m *machine) { w.Crash(false, 0, m) }
+	for name, tc := range map[string]struct {
+		end  func(*World, *machine)
+		down time.Duration
+	}{
+		"stop": {(*World).Stop, 5 * time.Second},
+		"kill": {kill, 5 * time.Second},
+		// The devices return after a second, when the new process answers other nodes, but has no lease yet.
+		"kill and quick start": {kill, 900 * time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, o Options) {
 				b := newBalanced(t, o, 24)
 				b.locked(func() { b.pinned, b.absent[0], b.absent[1] = false, true, true })
 				for _, m := range b.nodes {
-					end(b.World, m)
-					time.Sleep(5 * time.Second)
+					tc.end(b.World, m)
+					time.Sleep(tc.down)
 					b.Start(m)
 					if err := b.WaitReady(); err != nil {
 						t.Fatal(err)

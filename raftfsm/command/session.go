@@ -162,7 +162,7 @@ type Connect struct {
 	// a second and the client ID has no persistent session yet. It needs feature level 25.
 	RefuseNew bool
 	// Grace lets the same user discard a will that is in its grace period, also with CleanStart. With PrevLost, which
-	// says that the node of the session's connection has not replied, the will of that connection counts as one.
+	// says that the session's connection was lost with its node, the will of that connection counts as one.
 	Grace    WillGrace
 	PrevLost bool
 }
