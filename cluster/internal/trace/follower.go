@@ -36,21 +36,25 @@ func (f *follower) run(member context.Context) {
 	defer f.close()
 	for f.ctx.Err() == nil {
 		woken, ended := f.svc.nextWake(), f.running.Err() != nil
+		ctx := f.running
+		if ended {
+			ctx = f.ctx
+		}
 		var why string
 		switch {
 		case f.opened:
 			var drained bool
-			if drained, why = f.fetch(ended); drained {
+			if drained, why = f.fetch(ctx, ended); drained {
 				return
 			}
 		case ended:
 			return
 		default:
-			if why = f.open(f.running); why == "" {
+			if why = f.open(ctx); why == "" {
 				f.report(view.TraceNodeJoined, "", "the trace runs on this node from now on")
 			}
 		}
-		if why == "" || !ended && f.running.Err() != nil { // the end of the trace has interrupted the poll
+		if why == "" || ctx.Err() != nil { // an interrupted poll says nothing about the node
 			continue
 		}
 		if why != f.missing {
@@ -81,11 +85,7 @@ func (f *follower) open(ctx context.Context) (why string) {
 }
 
 // fetch delivers the next records. drained means that the capture has ended and has no more.
-func (f *follower) fetch(ended bool) (drained bool, why string) {
-	ctx := f.running
-	if ended {
-		ctx = f.ctx
-	}
+func (f *follower) fetch(ctx context.Context, ended bool) (drained bool, why string) {
 	r, err := f.ask(ctx, &poll{Action: actionFetch, After: f.after, Ended: ended}, pollWait+rpcTimeout)
 	if err != nil {
 		return false, reasonOf(err)

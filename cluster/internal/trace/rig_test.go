@@ -43,6 +43,7 @@ type node struct {
 	// Guarded by rig.mu.
 	cut, losesReplies, tapped bool
 	watch                     WatchFn
+	latency                   time.Duration
 }
 
 func run(t *testing.T, nodes []string, fn func(r *rig)) {
@@ -115,7 +116,13 @@ func (r *rig) tapped(id string) (tapped bool) {
 
 func (r *rig) ask(ctx context.Context, from *node, id string, number byte, body []byte) ([]byte, error) {
 	to, lost := r.node(id), false
-	r.set(func() { lost = to == nil || to != from && (to.cut || from.cut) })
+	var latency time.Duration
+	if r.set(func() { lost, latency = to == nil || to != from && (to.cut || from.cut), from.latency }); latency > 0 {
+		select {
+		case <-time.After(latency):
+		case <-ctx.Done():
+		}
+	}
 	if lost || ctx.Err() != nil {
 		return nil, errors.New("dial tcp 192.0.2.1:7400: no route to host")
 	}

@@ -73,6 +73,12 @@ func TestOlderNodeIsNamed(t *testing.T) {
 func TestCapturesEndWithTheTrace(t *testing.T) {
 	for name, end := range map[string]func(r *rig, s view.TraceStream){
 		"the caller leaves": func(_ *rig, s view.TraceStream) { s.Close() },
+		"the caller leaves during the last poll": func(r *rig, s view.TraceStream) {
+			r.set(func() { r.nodes["n1"].latency = time.Second / 2 })
+			<-s.(*stream).running.Done()
+			time.Sleep(time.Second / 4)
+			s.Close()
+		},
 		"the time is over": func(r *rig, s view.TraceStream) {
 			c := r.connect("n2", "dev")
 			time.Sleep(2 * time.Minute) // the reader is behind: it still gets what was recorded in time
