@@ -70,9 +70,10 @@ func (c *Conn) awaitTurn(class admission.Class, cost int, qos0 bool) bool {
 	in := &c.inbound
 	ctx, skip := context.WithCancel(c.life.ctx)
 	defer skip()
+	pause := aheadAfter
 	if qos0 {
 		in.beginQoS0Burst()
-		c.reader.readAheadAt = in.now()
+		pause = 0 // a disconnect ends this wait
 	}
 	var ahead lookahead
 	ahead.scan(&c.reader)
@@ -85,7 +86,7 @@ func (c *Conn) awaitTurn(class admission.Class, cost int, qos0 bool) bool {
 		if waiter.Update(d); qos0 && ahead.ended && d.Backlog <= shortBurst {
 			skip()
 		}
-	})
+	}, pause)
 	if qos0 && in.turn.Empty() {
 		in.turn = in.cfg.Admission.Split(&in.turn, shortBurst)
 	}
@@ -100,7 +101,7 @@ func (c *Conn) demand(class admission.Class, cost int, ahead lookahead) admissio
 	in, unread := &c.inbound, ahead.publishes+ahead.bytes/workPerCost
 	d := admission.Demand{Cost: cost, Backlog: cost + unread + ahead.changes}
 	if class == admission.Publish {
-		d.Cost = max(cost, min(cost+unread, turnCost))
+		d.Cost, d.Streaming = max(cost, min(cost+unread, turnCost)), in.rate.Streaming(time.Duration(in.now()))
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -151,13 +152,14 @@ func (c *Conn) admitPublish(p *mqtt.Publish, size int) bool {
 // paceQoS0 makes a client with a backlog share the CPU.
 func (c *Conn) paceQoS0(size int) {
 	in, backlog := &c.inbound, (c.reader.codec.Buffered()+len(c.reader.early))/min(size, pacedBytes)
-	if backlog >= pacedBacklog && time.Duration(in.now())-in.pacedAt > admission.PaceInterval {
+	if backlog >= pacedBacklog && time.Duration(uint32(in.now()/1e3)-in.pacedAt)*time.Microsecond > admission.PaceInterval {
 		in.cfg.Admission.PaceClient(c.params.ident.Tenant, backlog)
-		in.pacedAt = time.Duration(in.now())
+		in.pacedAt = uint32(in.now() / 1e3)
 	}
 }
 
 // takeTicket moves the cost of a publish from the connection's turn to a ticket that lasts until its outcome.
-func (in *inbound) takeTicket(work int32) admission.Ticket {
+func (in *inbound) takeTicket(work int32, now int64) admission.Ticket {
+	in.rate.Add(time.Duration(now))
 	return in.cfg.Admission.Split(&in.turn, costOf(work))
 }

@@ -2,6 +2,7 @@ package session_test
 
 import (
 	"context"
+	"net"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -132,6 +133,55 @@ func TestSmallestBacklogIsAdmittedFirst(t *testing.T) {
 	}
 }
 
+func TestStreamingClientFollowsAQuietOneWithTheSameBacklog(t *testing.T) {
+	runAdmitting(t, func(a *admitting) {
+		streaming, quiet := a.open(mqtt.V311, "streaming"), a.open(mqtt.V311, "quiet")
+		a.burst(streaming, *pub("t", "x", 1, 0), 40)
+		first := a.nextAdmitted(func() {
+			a.burst(streaming, *pub("from/streaming", "x", 1, 0), 3)
+			a.burst(quiet, *pub("from/quiet", "x", 1, 0), 3)
+		})
+		if first != "from/quiet" {
+			t.Errorf("%s was first, want from/quiet", first)
+		}
+	})
+}
+
+// recordConn returns few bytes from each read, as TLS does, and counts the instants at which a read returns.
+type recordConn struct {
+	net.Conn
+	last, wakes atomic.Int64
+}
+
+func (c *recordConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p[:min(len(p), 4)])
+	if now := time.Now().UnixNano(); c.last.Swap(now) != now {
+		c.wakes.Add(1)
+	}
+	return n, err
+}
+
+func TestWaitingConnectionDoesNotWakeForEachPublish(t *testing.T) {
+	runAdmitting(t, func(a *admitting) {
+		clientEnd, serverEnd := sessiontest.Pipe(1 << 20)
+		conn, c := &recordConn{Conn: serverEnd}, sessiontest.NewClient(clientEnd, mqtt.V311)
+		a.nodes[0].Server.Serve(conn, session.Meta{Listener: "mqtt", Transport: "tcp"})
+		c.Connect(a.T, &mqtt.Connect{ClientID: "c", CleanStart: true, KeepAlive: 60})
+		a.overload(admission.Publish)
+		for i := range uint16(200) {
+			c.MustSend(a.T, pub("t", "x", 1, i+1))
+			time.Sleep(11 * time.Millisecond)
+		}
+		c.MustSend(a.T, &mqtt.Pingreq{})
+		if p, err := c.RecvWithin(251 * time.Millisecond); err != nil || p.Type() != mqtt.TypePingresp {
+			t.Errorf("got %v and %v, want a PINGRESP within 250 ms", p, err)
+		}
+		if got := conn.wakes.Load(); got > 20 {
+			t.Errorf("it woke %d times in 2.2 s, want at most 20", got)
+		}
+	})
+}
+
 func TestWaitingConnectionAnswersAPingWithoutPolling(t *testing.T) {
 	runAdmitting(t, func(a *admitting) {
 		c := a.sendConnect("device")
@@ -216,7 +266,9 @@ func TestOnlyRetainedQoS0WaitsForAdmission(t *testing.T) {
 		if plain, retained := send(false), send(true); plain != 2000 || retained != 0 {
 			t.Errorf("%d plain and %d retained publishes were started, want 2000 and 0", plain, retained)
 		}
-		if end(); a.cl.Published() != 4000 {
+		end()
+		time.Sleep(time.Millisecond) // the read-ahead has only just started, and finishes its read
+		if settle(); a.cl.Published() != 4000 {
 			t.Errorf("%d publishes after the overload, want 4000", a.cl.Published())
 		}
 	})

@@ -3,6 +3,7 @@ package session
 import (
 	"errors"
 	"io"
+	"time"
 
 	"github.com/flotilla-mqtt/flotilla/internal/journal/recording"
 	"github.com/flotilla-mqtt/flotilla/session/qos"
@@ -220,15 +221,15 @@ func (c *Conn) awaitCapacity(p *mqtt.Publish, size int) bool {
 
 // throttle waits for a rate limit, the work budget or admission, so that TCP slows the client down. It returns
 // false if the connection is closing.
-func (c *Conn) throttle(wait func() bool) bool { return c.throttleWatching(wait, nil) }
+func (c *Conn) throttle(wait func() bool) bool { return c.throttleWatching(wait, nil, aheadAfter) }
 
 // throttleWatching is throttle, and reports the input that arrives meanwhile.
-func (c *Conn) throttleWatching(wait func() bool, onInput func(lookahead)) bool {
+func (c *Conn) throttleWatching(wait func() bool, onInput func(lookahead), pause time.Duration) bool {
 	c.inbound.endTurn()
 	c.beforeWait()
 	c.scheduler.setThrottled(true)
 	defer c.scheduler.setThrottled(false)
-	return c.reader.readingAhead(wait, c.inbound.reply, onInput)
+	return c.reader.readingAhead(wait, c.inbound.reply, onInput, pause)
 }
 
 // flushInput passes on the counters and acknowledgements that the reader has collected.

@@ -33,7 +33,8 @@ type inbound struct {
 	seat                    Seat             // nil without Config.Quotas
 	publishedBytes          int              // not yet counted by seat
 	turn                    admission.Ticket // the work that the reader may start
-	pacedAt                 time.Duration    // see paceQoS0
+	pacedAt                 uint32           // in µs of node.now, which wrap around; see paceQoS0
+	rate                    admission.Rate   // of the admitted publishes
 
 	acks      qos.AckRing[owed]
 	ids       *qos.Inbound

@@ -96,7 +96,7 @@ func (in *inbound) reserveAck(p *mqtt.Publish, work int32, refused *refusal) (do
 			in.report.droppedUnrouted(droppedPublish)
 		}
 	default:
-		o.work, o.ticket = work, in.takeTicket(work)
+		o.work, o.ticket = work, in.takeTicket(work, o.at)
 		in.chargeLocked(work)
 		return in.completion(slot, o), true
 	}

@@ -97,7 +97,7 @@ func (in *inbound) releaseLocked(work int32, at int64) {
 func (in *inbound) chargeQoS0(work int32, admitted bool) func(Outcome) {
 	at, ticket := in.now(), admission.Ticket{}
 	if admitted {
-		ticket = in.takeTicket(work)
+		ticket = in.takeTicket(work, at)
 	}
 	in.mu.Lock()
 	defer in.mu.Unlock()

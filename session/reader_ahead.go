@@ -14,7 +14,8 @@ import (
 const (
 	// aheadBytes bounds what a waiting reader reads ahead. Beyond it TCP applies backpressure.
 	aheadBytes = 64 << 10
-	// aheadAfter is how long it waits before it does so, because most waits are shorter.
+	// aheadAfter is how long it waits before it does so, because most waits are shorter. It pauses as long once it has
+	// caught up, so that a stream of publishes does not wake it for every packet.
 	aheadAfter = 250 * time.Millisecond
 	// noDeadline is a read timeout that never expires. Without one, Read returns socket.ErrQuiet.
 	noDeadline = 365 * 24 * time.Hour
@@ -53,12 +54,14 @@ type watcher struct {
 	*reader
 	reply      func(mqtt.Packet) bool
 	onInput    func(lookahead) // nil unless the reader waits for admission
+	pause      time.Duration   // after a read that had to wait for input
 	stop, done chan struct{}
 	began      time.Time // when run or end was first called; guarded by mu
 }
 
 // readingAhead returns the result of wait. Meanwhile it answers pings, and reports new input to onInput.
-func (rd *reader) readingAhead(wait func() bool, reply func(mqtt.Packet) bool, onInput func(lookahead)) bool {
+// Either may be late by up to twice the pause.
+func (rd *reader) readingAhead(wait func() bool, reply func(mqtt.Packet) bool, onInput func(lookahead), pause time.Duration) bool {
 	if rd.params.keepAliveTimeout() == 0 && onInput == nil {
 		return wait()
 	}
@@ -66,8 +69,8 @@ func (rd *reader) readingAhead(wait func() bool, reply func(mqtt.Packet) bool, o
 	if rd.readAheadAt == 0 || now-rd.readAheadAt > int64(aheadAfter) { // successive short waits add up
 		rd.readAheadAt = now + int64(aheadAfter)
 	}
-	w := &watcher{reader: rd, reply: reply, onInput: onInput, stop: make(chan struct{}), done: make(chan struct{})}
-	timer := time.AfterFunc(time.Duration(rd.readAheadAt-now), w.run)
+	w := &watcher{reader: rd, reply: reply, onInput: onInput, pause: pause, stop: make(chan struct{}), done: make(chan struct{})}
+	timer := time.AfterFunc(min(time.Duration(rd.readAheadAt-now), pause), w.run)
 	defer func() {
 		if !timer.Stop() {
 			w.end()
@@ -88,11 +91,16 @@ func (w *watcher) run() {
 	w.mu.Unlock()
 	var ahead lookahead
 	var err error
+	var blocked bool
 	for w.inspect(&ahead); err == nil && !ahead.ended && len(w.early) < aheadBytes; w.inspect(&ahead) {
-		var n int
+		if blocked && !w.sleep(w.pause) {
+			break
+		}
 		w.early = slices.Grow(w.early, 1<<10)
+		n, began := 0, w.now()
 		n, err = w.nc.Read(w.early[len(w.early):min(cap(w.early), aheadBytes)])
 		w.early = w.early[:len(w.early)+n]
+		blocked = w.now()-began > int64(probeTime) // a short read proves nothing: TLS returns one record at a time
 		ahead.ended = err != nil && !isTimeout(err)
 	}
 	if len(w.early) < aheadBytes || w.onInput == nil || w.params.keepAliveS == 0 || w.params.meta.device != nil {
@@ -122,11 +130,19 @@ func (w *watcher) answerHiddenPings() {
 			}
 			w.hiddenPingAt = now + interval
 		}
-		select {
-		case <-w.stop:
+		if !w.sleep(time.Duration(w.hiddenPingAt - w.now())) {
 			return
-		case <-time.After(time.Duration(w.hiddenPingAt - w.now())):
 		}
+	}
+}
+
+// sleep returns false as soon as the wait ends.
+func (w *watcher) sleep(d time.Duration) bool {
+	select {
+	case <-w.stop:
+		return false
+	case <-time.After(d):
+		return true
 	}
 }
 

@@ -82,8 +82,8 @@ func serve(n int, clients map[Demand]int) map[Demand]int {
 }
 
 func TestSmallBacklogsGoFirstAndNoneStarves(t *testing.T) {
-	worker, single, few := Demand{16, 500, 500}, Demand{1, 1, 0}, Demand{3, 3, 0}
-	burst, flood := Demand{16, 40, 0}, Demand{16, 500, 0}
+	worker, single, few := Demand{Cost: 16, Backlog: 500, Deliveries: 500}, Demand{Cost: 1, Backlog: 1}, Demand{Cost: 3, Backlog: 3}
+	burst, flood := Demand{Cost: 16, Backlog: 40}, Demand{Cost: 16, Backlog: 500}
 	if got := serve(1, map[Demand]int{single: 1, few: 1000, burst: 1000, flood: 1000}); got[single] != 1 {
 		t.Errorf("admitted %v first, want the single publish", got)
 	}
@@ -91,6 +91,46 @@ func TestSmallBacklogsGoFirstAndNoneStarves(t *testing.T) {
 	for i, d := range []Demand{flood, burst, few, single, worker} {
 		if want := got[flood] << i; got[d] <= want*99/100 || got[d] > want*101/100 {
 			t.Errorf("%+v got %d, want about %d", d, got[d], want)
+		}
+	}
+}
+
+func TestStreamingClientsTakeTurns(t *testing.T) {
+	clients := map[Demand]int{}
+	for _, backlog := range []int{3, 40, 500} {
+		clients[Demand{Cost: min(backlog, 16), Backlog: backlog, Streaming: true}] = 100
+	}
+	got := serve(3000, clients)
+	for d := range clients {
+		if turns := got[d] / d.Cost; turns != 1000 {
+			t.Errorf("%+v had %d turns, want 1000", d, turns)
+		}
+	}
+}
+
+func TestStreamingDelaysNeitherASinglePublishNorAWorker(t *testing.T) {
+	for _, d := range []Demand{{Backlog: 1}, {Backlog: 1, Deliveries: 1}, {Backlog: 5, Deliveries: 1}} {
+		want := d.level()
+		if d.Streaming = true; d.level() != want {
+			t.Errorf("%+v has the level %d, want %d", d, d.level(), want)
+		}
+	}
+}
+
+func TestRateOfAStreamingClient(t *testing.T) {
+	for _, tc := range []struct {
+		count        int
+		every, pause time.Duration
+		want         bool
+	}{{20, 0, 0, false}, {21, 0, 0, true}, {1000, 100 * ms, 0, false}, {1000, 90 * ms, 0, true}, {1000, 0, 2 * time.Second, false}} {
+		var r Rate
+		now := time.Hour
+		for range tc.count {
+			now += tc.every
+			r.Add(now)
+		}
+		if r.Streaming(now+tc.pause) != tc.want {
+			t.Errorf("%+v: got %v", tc, !tc.want)
 		}
 	}
 }

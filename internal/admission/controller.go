@@ -35,7 +35,7 @@ type policy struct {
 
 func (c Class) policy() policy {
 	return [Classes]policy{
-		Publish:   {"publish", 0, 512, 1024, 64 << 10},
+		Publish:   {"publish", 0, 896, 1024, 64 << 10},
 		Subscribe: {"subscribe", 64, 256, 256, 1024},
 		Connect:   {"connect", 16, 128, 128, 1024},
 	}[c]
@@ -87,7 +87,7 @@ func (c *Controller) Enqueue(class Class, tenant string, d Demand) *Waiter {
 	return c.windows[class].enqueue(tenant, d)
 }
 
-// BusyPublishers returns how many of the waiting publishers have a large backlog.
+// BusyPublishers returns how many of the waiting publishers have a large backlog, or are streaming.
 func (c *Controller) BusyPublishers() int {
 	w := &c.windows[Publish]
 	w.mu.Lock()

@@ -10,16 +10,21 @@ type Demand struct {
 	Backlog int
 	// Deliveries counts the messages whose acknowledgements are read only after the backlog.
 	Deliveries int
+	// Streaming is the result of Rate.Streaming.
+	Streaming bool
 }
 
-// A level groups the clients with a similar backlog. It gets twice as much capacity as the next level.
+// A level groups the clients with a similar demand. It gets twice as much capacity as the next level.
 const (
 	levels    = 5
-	busyLevel = 3 // the first level of large backlogs
+	busyLevel = 3 // the first level of busy clients
 )
 
 func (d Demand) level() int {
 	backlog := max(d.Backlog, d.Cost, 1) / (1 + d.Deliveries)
+	if d.Streaming && backlog > 1 && d.Deliveries == 0 {
+		return levels - 1
+	}
 	for level, limit := range [levels - 1]int{0, 1, 8, 64} {
 		if backlog <= limit {
 			return level
