@@ -18,6 +18,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/sso"
+	"github.com/flotilla-mqtt/flotilla/transport/outbound"
 	"github.com/flotilla-mqtt/flotilla/transport/pemfile"
 )
 
@@ -153,7 +154,7 @@ func signIn(ctx context.Context, ad *admin, store sso.Store) error {
 		return err
 	}
 	for _, e := range endpoints {
-		if !sso.Private(e) {
+		if !outbound.Private(e) {
 			warn(ad.app.errOut, "%s does not use TLS, so others on the network can read and use your token", e)
 		}
 	}

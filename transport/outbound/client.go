@@ -31,6 +31,17 @@ func ParseURL(address string) (*url.URL, error) {
 	return u, nil
 }
 
+// Private reports whether nobody on the network can read or change the requests to a URL and their responses: it uses
+// https, or http on loopback.
+func Private(address string) bool {
+	u, err := url.Parse(address)
+	if err != nil {
+		return false
+	}
+	loopback := u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()
+	return u.Scheme == "https" || u.Scheme == "http" && loopback
+}
+
 // NewClient returns a client for one service. roots sign the service's certificate; nil stands for those of
 // the machine.
 func NewClient(roots *x509.CertPool) *http.Client {

@@ -11,3 +11,14 @@ func TestLinkLocalTargetsAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestPlaintextIsForLoopbackOnly(t *testing.T) {
+	for address, want := range map[string]bool{
+		"https://idp.test/t": true, "http://127.0.0.1:1/t": true, "http://[::1]/t": true, "http://localhost/t": true,
+		"http://idp.test/t": false, "http://localhost.idp.test": false, "http://localhost@idp.test": false, "ftp://localhost": false, "": false,
+	} {
+		if Private(address) != want {
+			t.Errorf("%q: want %t", address, want)
+		}
+	}
+}

@@ -82,6 +82,6 @@ func (d *discovery) take(text []byte, lg *zap.Logger) error {
 }
 
 func isPrivateURL(address string) bool {
-	u, err := outbound.ParseURL(address)
-	return err == nil && isPrivate(u)
+	_, err := outbound.ParseURL(address)
+	return err == nil && outbound.Private(address)
 }

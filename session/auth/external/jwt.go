@@ -18,6 +18,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/session/auth"
+	"github.com/flotilla-mqtt/flotilla/transport/outbound"
 )
 
 const (
@@ -78,7 +79,7 @@ func NewJWT(cfg JWTConfig, places Places) (*JWT, error) {
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("jwks_url: %w", err)
-	case !source.private():
+	case !outbound.Private(cfg.KeysURL):
 		return nil, errors.New("jwks_url: use https for a non-loopback address, or anyone on the network can inject a key")
 	case cfg.Issuer == "":
 		return nil, errors.New("issuer is missing: set it to the iss claim of the tokens")

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/transport/outbound"
 )
 
 const (
@@ -49,10 +50,10 @@ type OIDC struct {
 
 // NewOIDC checks a configuration. Its errors begin with the key that is wrong.
 func NewOIDC(cfg OIDCConfig) (*OIDC, error) {
-	switch source, err := newService(cfg.Issuer, nil); {
+	switch _, err := outbound.ParseURL(cfg.Issuer); {
 	case err != nil:
 		return nil, fmt.Errorf("issuer: %w", err)
-	case !source.private():
+	case !outbound.Private(cfg.Issuer):
 		return nil, errors.New("issuer: use https for a non-loopback address, or anyone on the network can inject a key")
 	case strings.ContainsAny(cfg.Issuer, "?#") || strings.HasSuffix(cfg.Issuer, discoveryPath):
 		return nil, errors.New("issuer: use the iss claim of the tokens, without a query or " + discoveryPath)

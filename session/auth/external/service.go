@@ -10,7 +10,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"mime"
-	"net"
 	"net/http"
 	"net/url"
 	"time"
@@ -51,14 +50,6 @@ func newService(address string, roots *x509.CertPool) (*service, error) {
 		return nil, err
 	}
 	return &service{url: u, client: outbound.NewClient(roots)}, nil
-}
-
-// private reports whether nobody on the network can change the service's answers.
-func (s *service) private() bool { return isPrivate(s.url) }
-
-func isPrivate(u *url.URL) bool {
-	host := u.Hostname()
-	return u.Scheme == "https" || host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
 // get fetches a document of an issuer. what names it in errors.

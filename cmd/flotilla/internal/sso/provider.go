@@ -8,14 +8,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
 	"golang.org/x/oauth2"
 
+	"github.com/flotilla-mqtt/flotilla/transport/outbound"
 	"github.com/flotilla-mqtt/flotilla/transport/pemfile"
 )
 
@@ -123,18 +122,8 @@ func (p *Provider) client(ctx context.Context) (context.Context, *oauth2.Config,
 	}, nil
 }
 
-// Private reports whether the network cannot read the requests to a URL: it uses https, or http on loopback.
-func Private(address string) bool {
-	u, err := url.Parse(address)
-	if err != nil {
-		return false
-	}
-	loopback := u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()
-	return u.Scheme == "https" || u.Scheme == "http" && loopback
-}
-
 func requireTLS(address string) error {
-	if !Private(address) {
+	if !outbound.Private(address) {
 		return fmt.Errorf("%w: %.200q", ErrPlaintext, address)
 	}
 	return nil

@@ -123,15 +123,7 @@ func TestSignInFails(t *testing.T) {
 	}
 }
 
-func TestPlaintextIsForLoopbackOnly(t *testing.T) {
-	for address, want := range map[string]bool{
-		"https://idp.test/t": true, "http://127.0.0.1:1/t": true, "http://[::1]/t": true, "http://localhost/t": true,
-		"http://idp.test/t": false, "http://localhost.idp.test": false, "http://localhost@idp.test": false, "ftp://localhost": false, "": false,
-	} {
-		if Private(address) != want {
-			t.Errorf("%q: want %t", address, want)
-		}
-	}
+func TestSignInRefusesEndpointsThatAreNotPrivate(t *testing.T) {
 	p := startProvider(t, nil)
 	device, token := p.Provider, p.Provider
 	device.DeviceURL, token.TokenURL = "ftp://localhost", "ftp://localhost"
