@@ -65,6 +65,7 @@ func NewOIDC(cfg OIDCConfig) (*OIDC, error) {
 	if err != nil {
 		return nil, err
 	}
+	j.keys.source.client = outbound.NewProxiedClient(cfg.Roots)
 	j.keys.discovery = &discovery{issuer: cfg.Issuer}
 	return &OIDC{cfg: cfg, jwt: j}, nil
 }
