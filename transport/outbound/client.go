@@ -10,8 +10,6 @@ import (
 	"net/url"
 	"syscall"
 	"time"
-
-	"golang.org/x/net/http/httpproxy"
 )
 
 const (
@@ -46,16 +44,7 @@ func Private(address string) bool {
 
 // NewClient returns a client for one service. roots sign the service's certificate; nil stands for those of
 // the machine.
-func NewClient(roots *x509.CertPool) *http.Client { return newClient(roots, nil) }
-
-// NewProxiedClient is NewClient, but follows HTTPS_PROXY and NO_PROXY. A proxy resolves the name of the service, so the
-// check for link-local addresses then applies only to the proxy.
-func NewProxiedClient(roots *x509.CertPool) *http.Client {
-	proxy := httpproxy.FromEnvironment().ProxyFunc()
-	return newClient(roots, func(r *http.Request) (*url.URL, error) { return proxy(r.URL) })
-}
-
-func newClient(roots *x509.CertPool, proxy func(*http.Request) (*url.URL, error)) *http.Client {
+func NewClient(roots *x509.CertPool) *http.Client {
 	dialer := &net.Dialer{
 		Timeout: dialTimeout,
 		Control: func(_, addr string, _ syscall.RawConn) error { return checkTarget(addr) },
@@ -64,11 +53,19 @@ func newClient(roots *x509.CertPool, proxy func(*http.Request) (*url.URL, error)
 		// A redirect would let the service choose where this node sends passwords or events.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
-			Proxy: proxy, DialContext: dialer.DialContext, TLSClientConfig: &tls.Config{RootCAs: roots},
+			DialContext: dialer.DialContext, TLSClientConfig: &tls.Config{RootCAs: roots},
 			TLSHandshakeTimeout: dialTimeout, IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: 64 << 10,
 			MaxConnsPerHost: maxConnections, MaxIdleConnsPerHost: maxConnections,
 		},
 	}
+}
+
+// NewProxiedClient is NewClient with a transport that is Proxied. A proxy resolves the name of the service, so the check
+// for link-local addresses then applies only to the proxy.
+func NewProxiedClient(roots *x509.CertPool) *http.Client {
+	c := NewClient(roots)
+	c.Transport = Proxied(c.Transport.(*http.Transport))
+	return c
 }
 
 // checkTarget refuses link-local addresses, where clouds keep the secrets of a machine.

@@ -62,7 +62,9 @@ func TestNodeReachesItsProviderThroughAProxy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("HTTPS_PROXY", "http://node:"+c.password+"@"+proxy.Listener.Addr().String())
-			t.Setenv("NO_PROXY", "other.example")
+			for _, inherited := range []string{"https_proxy", "NO_PROXY", "no_proxy"} {
+				t.Setenv(inherited, "")
+			}
 			o := must(NewOIDC(OIDCConfig{Issuer: company, Audience: "ops", Roots: c.roots, Dir: t.TempDir(), MaxLifetime: time.Hour}))
 			var running sync.WaitGroup
 			running.Go(func() { o.Run(t.Context(), zap.NewNop()) })

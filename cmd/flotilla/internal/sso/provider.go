@@ -112,7 +112,7 @@ func (p *Provider) client(ctx context.Context) (context.Context, *oauth2.Config,
 	}
 	client := &http.Client{
 		Timeout:   providerTimeout,
-		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: trust, DisableKeepAlives: true},
+		Transport: outbound.Proxied(&http.Transport{TLSClientConfig: trust, DisableKeepAlives: true}),
 		// A redirect would take the request's secrets to a URL that requireTLS has not seen.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
