@@ -215,6 +215,66 @@ func TestPingBehindALongBacklogIsAnswered(t *testing.T) {
 	})
 }
 
+// A turn may use up the read-ahead, although the PINGREQ is still far behind.
+func TestPingBehindABacklogIsAnsweredAcrossTurns(t *testing.T) {
+	for _, tc := range []struct {
+		keepAlive uint16
+		size      int
+		every     time.Duration
+	}{{2, 4000, 500 * time.Millisecond}, {5, 16000, time.Second}, {30, 70000, 5 * time.Second}} {
+		runAdmitting(t, func(a *admitting) {
+			c := a.nodes[0].DialPipe(mqtt.V311, 8<<20)
+			c.Connect(a.T, &mqtt.Connect{ClientID: "c", CleanStart: true, KeepAlive: tc.keepAlive})
+			ticket, _ := a.control.TryAcquire(admission.Publish, 1<<15)
+			a.burst(c, *pub("t", string(make([]byte, tc.size)), 1, 0), 100)
+			c.MustSend(a.T, &mqtt.Pingreq{})
+			limit := time.Duration(tc.keepAlive) * time.Second / 2
+			for left := limit; left > 0; left -= tc.every {
+				if time.Sleep(min(left, tc.every)); left > tc.every {
+					next := a.control.Enqueue(admission.Publish, "another tenant", admission.Demand{Cost: 1 << 15})
+					a.control.Release(&ticket)
+					ticket, _ = next.Wait(context.Background())
+				}
+			}
+			if pubacks, pingresps := received(c); pubacks == 0 || pingresps == 0 {
+				t.Errorf("%+v: %d PUBACKs and %d PINGRESPs within %v, want some of each", tc, pubacks, pingresps, limit)
+			}
+		})
+	}
+}
+
+// received counts the PUBACKs and the PINGRESPs that have arrived.
+func received(c *sessiontest.Client) (pubacks, pingresps int) {
+	for {
+		p, err := c.RecvWithin(time.Millisecond)
+		switch {
+		case err != nil:
+			return pubacks, pingresps
+		case p.Type() == mqtt.TypePuback:
+			pubacks++
+		case p.Type() == mqtt.TypePingresp:
+			pingresps++
+		}
+	}
+}
+
+func TestEarlierOverloadCausesNoUnrequestedPingresp(t *testing.T) {
+	runAdmitting(t, func(a *admitting) {
+		c := a.nodes[0].DialPipe(mqtt.V311, 1<<20)
+		c.Connect(a.T, &mqtt.Connect{ClientID: "c", CleanStart: true, KeepAlive: 30})
+		for range 2 {
+			end := a.overload(admission.Publish)
+			a.burst(c, *pub("t", string(make([]byte, 4000)), 1, 0), 40)
+			time.Sleep(time.Second)
+			end()
+			time.Sleep(20 * time.Second)
+			if pubacks, pingresps := received(c); pubacks != 40 || pingresps != 0 {
+				t.Errorf("%d PUBACKs and %d PINGRESPs, want 40 and 0", pubacks, pingresps)
+			}
+		}
+	})
+}
+
 func TestWorkerIsNotHeldUpByItsResults(t *testing.T) {
 	runAdmitting(t, func(a *admitting) {
 		worker, _ := a.durableMax(mqtt.V5, "worker", 100)

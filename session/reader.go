@@ -47,7 +47,7 @@ func (rd *reader) Read(p []byte) (int, error) {
 	if len(rd.early) > 0 {
 		n := copy(p, rd.early)
 		if rd.early = rd.early[n:]; len(rd.early) == 0 {
-			rd.early, rd.hiddenPingAt = nil, 0
+			rd.early = nil
 		}
 		return n, nil
 	}

@@ -67,7 +67,7 @@ func (rd *reader) readingAhead(wait func() bool, reply func(mqtt.Packet) bool, o
 	}
 	now := rd.now()
 	if rd.readAheadAt == 0 || now-rd.readAheadAt > int64(aheadAfter) { // successive short waits add up
-		rd.readAheadAt = now + int64(aheadAfter)
+		rd.readAheadAt, rd.hiddenPingAt = now+int64(aheadAfter), 0
 	}
 	w := &watcher{reader: rd, reply: reply, onInput: onInput, pause: pause, stop: make(chan struct{}), done: make(chan struct{})}
 	timer := time.AfterFunc(min(time.Duration(rd.readAheadAt-now), pause), w.run)
