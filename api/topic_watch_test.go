@@ -52,8 +52,13 @@ func TestWatchingValuesIsAuditedAtItsStartAndEnd(t *testing.T) {
 		t.Fatalf("got %q (%v)", got, err)
 	}
 	for _, subject := range []string{"started", "ended: duration"} {
-		if e := <-n.audits; e.Subject != subject || e.Action != "watch-topic-values" || e.Class != view.AuditRead {
-			t.Errorf("audit entry %+v, want %q", e, subject)
+		select {
+		case e := <-n.audits:
+			if e.Subject != subject || e.Action != "watch-topic-values" || e.Class != view.AuditRead {
+				t.Errorf("audit entry %+v, want %q", e, subject)
+			}
+		case <-time.After(10 * time.Second):
+			t.Fatalf("no audit entry %q", subject)
 		}
 	}
 }
