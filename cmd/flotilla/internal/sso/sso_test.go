@@ -232,3 +232,16 @@ func TestLoginCoversOnlyItsEndpoints(t *testing.T) {
 	}
 	expect(map[string]string{"n1": "", "n4": "n3 n4"})
 }
+
+func TestSignInUsesTheProxy(t *testing.T) {
+	proxy := httptest.NewServer(http.NotFoundHandler())
+	defer proxy.Close()
+	address := proxy.Listener.Addr().String()
+	for name, value := range map[string]string{"HTTPS_PROXY": address, "https_proxy": "", "NO_PROXY": "", "no_proxy": ""} {
+		t.Setenv(name, value)
+	}
+	p := Provider{ClientID: "cli", DeviceURL: "https://idp.test/device", TokenURL: "https://idp.test/token"}
+	if _, err := p.SignIn(t.Context(), func(_, _ string) {}); err == nil || !strings.Contains(err.Error(), "proxy "+address) {
+		t.Errorf("got %v, want the refusal of the proxy", err)
+	}
+}
