@@ -157,7 +157,7 @@ func TestPinnedRecord(t *testing.T) {
 	case "hashes":
 		eachPinnedLog(t, func(t *testing.T, l *pinnedLog) { l.record(t, filepath.Base(t.Name())) })
 	case "logs":
-		levels := []uint32{5, 13, 18, 19, 19, 18, 19, 20, 20, 8, 8, 24, 24}
+		levels := []uint32{5, 13, 18, 19, 19, 18, 19, 20, 20, 8, 8, 24, 24, 25, 25}
 		for seed := range cmp.Or(pinnedNumber("PINNED_SEEDS"), len(levels)) {
 			level := levels[seed%len(levels)]
 			name := fmt.Sprintf("seed%03d-level%d", seed, level)
