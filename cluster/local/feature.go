@@ -2,7 +2,7 @@ package local
 
 // KnownFeatureLevel is the highest feature level that this program supports. The cluster uses a level once
 // every node supports it, and never goes back below it. Level 5 is that of the first released program.
-const KnownFeatureLevel = 25
+const KnownFeatureLevel = 26
 
 const (
 	// FeatureRetainedFence: a publish names the epoch of its publisher.

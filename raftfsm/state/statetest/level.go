@@ -8,10 +8,10 @@ import (
 
 // CurrentLevel is the feature level of a new cluster. A test in cluster/setting compares it, and WithRules,
 // with what the nodes use.
-const CurrentLevel = 25
+const CurrentLevel = 26
 
 // Levels returns the current feature level and then that of each release, newest first.
-func Levels() []uint32 { return []uint32{CurrentLevel, 24, 18, 13, 8, 5} }
+func Levels() []uint32 { return []uint32{CurrentLevel, 25, 24, 18, 13, 8, 5} }
 
 // WithRules returns the settings with the rules of set.FeatureLevel, or of CurrentLevel if that is 0. It
 // leaves the limits and policies unchanged. Unlike a node, it also keeps a level below 19 in the settings,
