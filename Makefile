@@ -116,7 +116,7 @@ trace: ## write TRACEABILITY.md again from the statements and the names of the t
 ##@ Long tests
 
 .PHONY: check-all
-check-all: ## like check, with everything that rotates: cross builds, old releases, databases, fault classes and planted bugs
+check-all: ## like check, with everything that rotates: cross builds, databases, fault classes and planted bugs
 	./.ci/run all
 
 .PHONY: faults

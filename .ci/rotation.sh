@@ -1,7 +1,7 @@
 # Sourced by .ci/run: decides which of the slow parts run. A part runs in its turn, and also unless it has passed on
 # this machine with the present content of its files.
 
-parts=(cross releases databases)
+parts=(cross databases)
 
 # files_of PART prints the files and folders that count as the code of a part.
 files_of() {
@@ -11,7 +11,6 @@ files_of() {
       echo deploy/dist.sh
       git grep --untracked -lE '^//go:build|"(syscall|unsafe|golang.org/x/sys/.*)"$' -- '*.go' ':!*_test.go'
       git ls-files --cached --others --exclude-standard '*_'{linux,darwin,windows,amd64,arm,arm64}.go ;;
-    releases) echo integration/{released,harness} raftfsm cluster/{backup,form,local,peer,wire} ;;
     databases) echo integration/{connect,harness} cmd/flotilla-connect cmd/flotilla/mqttc deploy/{connect,grafana,prometheus} ;;
   esac
 }

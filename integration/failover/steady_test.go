@@ -44,7 +44,7 @@ func TestSteady(t *testing.T) {
 		holdSteady(t, c, harness.EnvInt(t, "FLOTILLA_STEADY_DISK_SECONDS", seconds), "1000/s", 0)
 	})
 	t.Run("mixed", func(t *testing.T) {
-		released := harness.ReleasedBinary(t, "6dec7db") // built before the other cases take the CPUs
+		released := harness.ReleasedBinary(t, harness.LatestRelease) // built before the other cases take the CPUs
 		t.Parallel()
 		c := harness.Start(t, harness.Options{Nodes: 3, Bin: released})
 		for _, n := range c.Nodes[1:] {

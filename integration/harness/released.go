@@ -7,6 +7,10 @@ import (
 	"testing"
 )
 
+// LatestRelease is the commit of 0.6.0, from which the tests upgrade and with which they compare. .ci/tests reads the
+// next line to build it.
+const LatestRelease = "0faddcc9"
+
 // ReleasedBinary builds the program of a release from the repository's history, or takes the one that
 // FLOTILLA_RELEASED_BIN names.
 func ReleasedBinary(t *testing.T, release string) string {

@@ -13,9 +13,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 )
 
-// latestRelease is the default of FLOTILLA_COMPARE_RELEASE. .ci/tests reads this line to build it.
-const latestRelease = "37c4339"
-
 const (
 	// queueLimit is the size of a session queue in all three brokers. Each keeps its default overflow policy.
 	queueLimit = 1000
@@ -41,7 +38,7 @@ type comparison struct{ mosquitto, release, commit *broker }
 // subscriber sees a kind of defect with this commit that it sees with neither of the others.
 func TestNoWorseThanRelease(t *testing.T) {
 	harness.Long(t)
-	release := harness.ReleasedBinary(t, cmp.Or(os.Getenv("FLOTILLA_COMPARE_RELEASE"), latestRelease))
+	release := harness.ReleasedBinary(t, cmp.Or(os.Getenv("FLOTILLA_COMPARE_RELEASE"), harness.LatestRelease))
 	commit, port := harness.Binary(t), unusedPort(t)
 	runMosquitto(t, t.TempDir(), port, fmt.Sprintf("allow_anonymous true\nmax_queued_messages %d\n", queueLimit))
 	c := comparison{

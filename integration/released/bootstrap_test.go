@@ -15,8 +15,7 @@ import (
 
 func TestBootstrapLevel(t *testing.T) {
 	harness.Long(t)
-	old := releasedBinary(t, fifthRelease)
-	const oldLevel = 24
+	old := releasedBinary(t)
 	t.Parallel()
 
 	t.Run("the release verifies the proofs of this version", func(t *testing.T) {
@@ -26,7 +25,7 @@ func TestBootstrapLevel(t *testing.T) {
 			c := harness.New(t, harness.Options{Nodes: 2, Flags: []string{"--set", "settings.shards=1", "--join-token-file", token}})
 			c.Nodes[i].Use(old)
 			c.StartAll(t)
-			(&operator{c: c}).at(c.Nodes[1-i]).expectLevel(t, oldLevel, false)
+			(&operator{c: c}).at(c.Nodes[1-i]).expectLevel(t, releasedLevel, false)
 			c.KillAll(t)
 		}
 	})
@@ -38,6 +37,14 @@ func TestBootstrapLevel(t *testing.T) {
 	})
 
 	t.Run("a member of the release is lost", func(t *testing.T) {
+		o := formedWithoutN3(t, local.KnownFeatureLevel, releasedLevel)
+		o.c.Nodes[0].WaitReady(t)
+		restartWith(t, old, o.c.Nodes[2])
+		o.expectLevel(t, releasedLevel, true)
+	})
+
+	// Versions before 0.6.0 stated no level, and their data directories still open.
+	t.Run("a member without a level is lost", func(t *testing.T) {
 		o := formedWithoutN3(t, local.KnownFeatureLevel, 0)
 		n := o.c.Nodes[0]
 		harness.Wait(t, patience, "n1 to name the missing member", func(ctx context.Context) error {
@@ -51,10 +58,10 @@ func TestBootstrapLevel(t *testing.T) {
 		})
 		restartWith(t, old, o.c.Nodes[2])
 		n.WaitReady(t)
-		o.expectLevel(t, oldLevel, false)
+		o.expectLevel(t, releasedLevel, false)
 	})
 
-	t.Run("a member of the release is lost and removed", func(t *testing.T) {
+	t.Run("a member without a level is lost and removed", func(t *testing.T) {
 		o := formedWithoutN3(t, local.KnownFeatureLevel, 0)
 		harness.WaitSlowly(t, patience, "the removal", func(context.Context) error {
 			if code, out := o.try(t, "node", "remove", "n3", "-y"); code != 0 {
@@ -66,7 +73,7 @@ func TestBootstrapLevel(t *testing.T) {
 		o.expectLevel(t, local.KnownFeatureLevel, false)
 	})
 
-	t.Run("a cluster that the release left at level 0 still serves", func(t *testing.T) {
+	t.Run("a cluster that was left at level 0 still serves", func(t *testing.T) {
 		formedWithoutN3(t, 0, 0).c.Nodes[0].WaitReady(t)
 	})
 }

@@ -130,12 +130,12 @@ func TestBackupRestores(t *testing.T) {
 func TestWriteData(t *testing.T) {
 	dir := writes(t)
 	c := harness.New(t, harness.Options{Nodes: 3, ClusterAddrs: clusterAddrs(), Flags: loginFlags("--set", "settings.shards=3", "--set", "raft.snapshot_after=16KiB")})
-	c.Nodes[0].Use(releasedBinary(t, thirdRelease))
+	c.Nodes[0].Use(releasedBinary(t))
 	c.StartAll(t)
 	o := &operator{c: c}
 	restartWith(t, harness.Binary(t), c.Nodes[0], holdVariable)
 	c.WaitHealthy(t, patience)
-	o.expectLevel(t, heldLevel, true)
+	o.expectLevel(t, releasedLevel, true)
 	o.run(t, "cluster", "finalize", "-y")
 	fourth := c.Add(t)
 	fourth.Start(t)
@@ -190,7 +190,7 @@ func writes(t *testing.T) string {
 	if dir == "" {
 		t.Skip("writes released data: see doc.go")
 	}
-	if err := os.MkdirAll(filepath.Join(dir, "interface"), 0o755); err != nil {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	return dir

@@ -9,7 +9,7 @@ import (
 
 func TestHoldUnderFaults(t *testing.T) {
 	harness.Long(t)
-	old, current := releasedBinary(t, thirdRelease), harness.Binary(t)
+	old, current := releasedBinary(t), harness.Binary(t)
 	t.Parallel()
 	flags := []string{"--set", "settings.shards=1", "--set", "drain.lb_delay=0s"}
 	start := func(t *testing.T, nodes int) (*operator, *harness.Node) {
@@ -26,7 +26,7 @@ func TestHoldUnderFaults(t *testing.T) {
 			t.Fatal(out)
 		}
 		restartWith(t, current, n)
-		o.expectLevel(t, heldLevel, true)
+		o.expectLevel(t, releasedLevel, true)
 		check(t, n.Kill())
 		restartWith(t, old, n)
 	})
@@ -54,7 +54,7 @@ func TestHoldUnderFaults(t *testing.T) {
 		if log := strings.Join(holder.Tail(), "\n"); !strings.Contains(log, "permanent node") {
 			t.Errorf("the gateway does not explain its exit:\n%s", log)
 		}
-		o.expectLevel(t, heldLevel, false)
+		o.expectLevel(t, releasedLevel, false)
 	})
 }
 

@@ -16,13 +16,14 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 )
 
 // set is a list without order; a line is one thing that a script may use.
 type set map[string]bool
 
-// offered is what this version offers: a list for each file of testdata/*/interface.
+// offered is what this version offers: a list for each file of testdata/interface.
 func offered(t *testing.T) map[string]set {
 	t.Helper()
 	c := harness.Start(t, harness.Options{})
@@ -32,9 +33,10 @@ func offered(t *testing.T) map[string]set {
 		source.publish(t, message("a/b", "x", qos))
 	}
 	reader.wait(t, 3)
-	out := map[string]set{"commands": {}, "configuration": {}, "api": {}, "metrics": {}, "events": {}}
+	out := map[string]set{"commands": {}, "configuration": {}, "settings": {}, "api": {}, "metrics": {}, "events": {}}
 	addCommands(t, out["commands"])
 	addConfiguration(t, out["configuration"])
+	addSettings(t, out["settings"], fetch(t, c.Nodes[0], "/api/v1/settings"))
 	addAPI(t, out["api"], fetch(t, c.Nodes[0], "/openapi.json"))
 	for _, m := range regexp.MustCompile(`(?m)^# TYPE (flotilla_\S+ \S+)$`).FindAllSubmatch(fetch(t, c.Nodes[0], "/metrics"), -1) {
 		out["metrics"][string(m[1])] = true
@@ -43,28 +45,42 @@ func offered(t *testing.T) map[string]set {
 	return out
 }
 
-// TestInterfaceIsKept: what scripts, dashboards and configuration files of a released version use is still
-// offered.
+// removedNames are the names of the latest release that were removed on purpose. A name excuses each line of the
+// lists that contains it, provided that docs/upgrade.md has a step for it.
+func removedNames() []string {
+	return []string{"inbox.qos0_retained"}
+}
+
+// TestInterfaceIsKept checks that this version offers what scripts, dashboards and configuration files of the latest
+// release use.
 func TestInterfaceIsKept(t *testing.T) {
-	dataOnly := []string{"v4", "v5", "v6", "v7", "v8", "v9", "v10", "v11", "v12", "v13", "v14", "v15"} // the lists of a release are under its commit
-	dirs := slices.DeleteFunc(versions(t), func(dir string) bool { return slices.Contains(dataOnly, filepath.Base(dir)) })
-	for _, release := range releases()[1:] { // the lists of the first release are in v1
-		dirs = append(dirs, filepath.Join("testdata", release))
-	}
-	now := offered(t)
-	for _, dir := range dirs {
-		for list, have := range now {
-			text, err := os.ReadFile(filepath.Join(dir, "interface", list+".txt"))
-			if err != nil {
-				t.Fatal(err)
-			}
-			for line := range strings.Lines(string(text)) {
-				if line = strings.TrimSpace(line); !have[line] {
-					t.Errorf("%s/%s: %q was released and is gone", filepath.Base(dir), list, line)
-				}
+	harness.Long(t)
+	steps := upgradeSteps(t)
+	for list, have := range offered(t) {
+		text, err := os.ReadFile(filepath.Join("testdata", "interface", list+".txt"))
+		check(t, err)
+		for line := range strings.Lines(string(text)) {
+			line = strings.TrimSpace(line)
+			i := slices.IndexFunc(removedNames(), func(name string) bool { return strings.Contains(line, name) })
+			switch {
+			case have[line]:
+			case i < 0:
+				t.Errorf("%s: %q was released and is gone", list, line)
+			case !strings.Contains(steps, removedNames()[i]):
+				t.Errorf("%s: %q is removed, but docs/upgrade.md has no step for it", list, line)
 			}
 		}
 	}
+}
+
+// upgradeSteps returns the section of docs/upgrade.md for users of the latest release.
+func upgradeSteps(t *testing.T) string {
+	t.Helper()
+	page, err := os.ReadFile("../../docs/upgrade.md")
+	check(t, err)
+	_, notes, _ := strings.Cut(string(page), "\n## From ")
+	steps, _, _ := strings.Cut(notes, "\n## ")
+	return steps
 }
 
 // TestWriteInterface writes the lists of the program that FLOTILLA_BIN names: see doc.go.
@@ -75,7 +91,7 @@ func TestWriteInterface(t *testing.T) {
 			t.Errorf("%s: only %d lines", list, len(have))
 		}
 		text := strings.Join(slices.Sorted(maps.Keys(have)), "\n") + "\n"
-		if err := os.WriteFile(filepath.Join(dir, "interface", list+".txt"), []byte(text), 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, list+".txt"), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -159,6 +175,19 @@ func addConfiguration(t *testing.T, out set) {
 		}
 	}
 	walk("", root)
+}
+
+// addSettings lists the cluster settings and the words that they accept. The configuration file has only some of them.
+func addSettings(t *testing.T, out set, response []byte) {
+	t.Helper()
+	var settings struct{ Items []view.Setting }
+	check(t, json.Unmarshal(response, &settings))
+	for _, s := range settings.Items {
+		out[s.Key] = true
+		for _, word := range s.Words {
+			out[s.Key+" "+word] = true
+		}
+	}
 }
 
 // noEvent are files, cluster settings and their keys in the control group.

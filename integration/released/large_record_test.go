@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -82,18 +81,13 @@ func hasLargeRecord(dir string) bool {
 	return !slices.Contains([]string{"v1", "v3", "v4", "v5", "v6"}, filepath.Base(dir))
 }
 
-// restoreLargeRecord restores a backup that a release has written. A release without fragments must refuse it.
-func restoreLargeRecord(t *testing.T, from string, fragments bool) {
+// restoreLargeRecord restores a backup that a release has written.
+func restoreLargeRecord(t *testing.T, from string) {
 	t.Helper()
 	flags, file := []string{"--set", "settings.shards=1"}, filepath.Join(t.TempDir(), "backup")
 	o := &operator{c: harness.Start(t, harness.Options{Nodes: 1, Flags: flags, Bin: from})}
 	fillLargeRecord(t, o)
 	o.run(t, "cluster", "backup", file)
-	if !fragments {
-		if code, out := o.try(t, "cluster", "restore", file); code == 0 || !strings.Contains(out, "large record of session") {
-			t.Errorf("a restore into the release exits with %d:\n%s", code, out)
-		}
-	}
 
 	o = &operator{c: harness.Start(t, harness.Options{Nodes: 3, Flags: flags})}
 	o.run(t, "cluster", "restore", file, "--wait")

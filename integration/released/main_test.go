@@ -16,9 +16,12 @@ func TestMain(m *testing.M) {
 	os.Exit(harness.Run(m))
 }
 
-// releasedBinary returns the program of a release, and builds it unless .ci/tests has done so. Call it before
-// t.Parallel, so that no test runs beside the compiler.
-func releasedBinary(t *testing.T, release string) string {
+// releasedLevel is the feature level of harness.LatestRelease.
+const releasedLevel = 25
+
+// releasedBinary returns the program of the latest release, and builds it unless .ci/tests has done so. Call it
+// before t.Parallel, so that no test runs beside the compiler.
+func releasedBinary(t *testing.T) string {
 	t.Helper()
-	return harness.ReleasedBinary(t, release)
+	return harness.ReleasedBinary(t, harness.LatestRelease)
 }

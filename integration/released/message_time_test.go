@@ -37,7 +37,8 @@ func retainDated(t *testing.T, n *harness.Node, topic string) {
 	check(t, d.Close())
 }
 
-// TestMessageTimeSampleIsWritten writes the folder that FLOTILLA_RELEASED names: see doc.go.
+// TestMessageTimeSampleIsWritten writes the folder that FLOTILLA_RELEASED names: see doc.go. It needs the
+// program of 0.6.0, which has the setting inbox.qos0_retained.
 func TestMessageTimeSampleIsWritten(t *testing.T) {
 	dir, o := writes(t), messageTimeCluster(t, "--set", "raft.snapshot_after=16KiB", "--set", "settings.mqtt.max_session_expiry=4294967295s")
 	o.c.StartAll(t)
@@ -105,13 +106,10 @@ func expectTimeOffline(t *testing.T, o *operator) {
 
 func TestStoredMessageTimeContinues(t *testing.T) {
 	harness.Long(t)
-	old := releasedBinary(t, fifthRelease)
 	t.Parallel()
 	o := messageTimeCluster(t)
 	unpack(t, filepath.Join(messageTimeSample, "cluster.tar.gz"), o.c.Dir)
 	n := o.c.Nodes[0]
-	expectTooOld(t, old, n)
-	n.Use(harness.Binary(t))
 	o.c.StartAll(t)
 	expectTimeOffline(t, o)
 	expectAged(t, n, 2)

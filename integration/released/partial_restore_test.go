@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/api/client"
-	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 )
 
@@ -64,46 +62,5 @@ func TestTenantsOfEachBackupRestore(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-// TestRestoreAtAnOlderNode checks the answers of this command line for a cluster that has neither dry runs nor partial restores.
-func TestRestoreAtAnOlderNode(t *testing.T) {
-	harness.Long(t)
-	t.Parallel()
-	c := harness.Start(t, harness.Options{Bin: releasedBinary(t, fifthRelease), Flags: []string{"--set", "settings.shards=2"}})
-	n := c.Nodes[0]
-	file := filepath.Join(t.TempDir(), "own.backup")
-	harness.MustCommand(t, n, "cluster", "backup", file)
-	expect := func(wantCode int, want string, args ...string) {
-		t.Helper()
-		if out, code := harness.Command(t, n, append([]string{"cluster", "restore"}, args...)...); code != wantCode || !strings.Contains(out, want) {
-			t.Errorf("%v: exit code %d, want %d and %q\n%s", args, code, wantCode, want, out)
-		}
-	}
-	expect(0, "can be restored", file, "--dry-run")
-	expect(8, "settings.shards: 3", absolute(t, "testdata/v1", "cluster.backup"), "--dry-run")
-	expect(8, "feature level 25", file, "--tenant", "default", "--yes")
-	harness.MustCommand(t, n, "stream", "create", "orders", "--filter", "orders", "--max-age", "7d")
-	expect(8, "not empty", file, "--dry-run")
-	if out, _ := harness.Command(t, n, "operation", "ls"); strings.Contains(out, "restore") {
-		t.Errorf("a dry run has begun a restore:\n%s", out)
-	}
-
-	// This version refuses the new fields itself while it holds the older level.
-	restartWith(t, harness.Binary(t), n, holdVariable)
-	c.WaitHealthy(t, patience)
-	api, err := client.New(client.Options{Endpoints: []string{n.AdminURL()}, Timeout: patience})
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, noStream := api.ImportData(t.Context(), view.Import{Source: "s", FromBackup: true, Entries: []view.ImportEntry{
-		{Stream: &view.ImportStream{NewStream: view.NewStream{Name: "s", Filter: "a"}}},
-	}})
-	_, noTenant := api.CreateTenant(t.Context(), view.NewTenant{Name: "acme", Restoring: 1, TenantChange: view.TenantChange{Suspended: new(true)}})
-	for _, err := range []error{noStream, noTenant} {
-		if err == nil || !strings.Contains(err.Error(), "feature level 25") {
-			t.Errorf("got %v, want a refusal that names the feature level", err)
-		}
 	}
 }

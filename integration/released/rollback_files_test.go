@@ -18,23 +18,24 @@ import (
 
 // heldFiles matches the files that a data directory may have during a hold. Add a file only if the release can
 // ignore it without a loss, and if this version copes with the stale copy that it finds after a rollback.
-func heldFiles(ofFormat string) *regexp.Regexp {
+func heldFiles() *regexp.Regexp {
 	return regexp.MustCompile(`^(` + strings.Join([]string{
 		// The release writes these too.
 		`LOCK`, `apikeys\.json`, `node\.json`, `peers`, `raftfsm`, `charts/samples`, `dropped/\d+`, `payloads/.*`,
 		`groups/\d+/(raft\.db|tail|snapshot|verifying)`, `journal/(state|[a-z-]+\d+\.journal)`,
-		`(log|state)/(LOCK|\d+\.(log|sst)|(MANIFEST|OPTIONS)-\d+|marker\.manifest\..*|` + ofFormat + `)`,
-		// 6dec7db ignores these.
+		`(log|state)/(LOCK|\d+\.(log|sst|blob)|(MANIFEST|OPTIONS)-\d+|marker\.manifest\..*)`,
 		`audit\.log`, `bootstrap-id`, `dropped/\d+\.end`,
-		// A crash leaves the socket, which holds no data. The next start of this version replaces it.
+		// Pebble's format version cannot be lowered once it was raised.
+		`(log|state)/marker\.format-version\.\d+\.024`,
+		// A crash leaves the socket, which holds no data. The next start replaces it.
 		`admin\.sock`,
 	}, "|") + `)(\.new|\.tmp)?$`)
 }
 
 // verifyFiles reports data in new places, which the release would overlook without an error.
-func verifyFiles(t *testing.T, c *harness.Cluster, ofFormat string) {
+func verifyFiles(t *testing.T, c *harness.Cluster) {
 	t.Helper()
-	known := heldFiles(ofFormat)
+	known := heldFiles()
 	for _, n := range c.Nodes {
 		check(t, fs.WalkDir(os.DirFS(n.DataDir), ".", func(path string, e fs.DirEntry, err error) error {
 			if err == nil && !e.IsDir() && !known.MatchString(path) {
@@ -88,7 +89,7 @@ func lacksSnapshot(c *harness.Cluster, groups []view.Group) error {
 	return nil
 }
 
-// fillJournal publishes a message whose records have the fields and the tallies that the release does not know.
+// fillJournal publishes a message whose records and tallies the release must read.
 func fillJournal(t *testing.T, o *operator) {
 	t.Helper()
 	for _, id := range []string{"diary-a", "diary-b"} {

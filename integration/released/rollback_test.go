@@ -16,7 +16,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/integration/checker"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 	"github.com/flotilla-mqtt/flotilla/integration/traffic"
@@ -24,22 +23,13 @@ import (
 
 const (
 	holdVariable = "FLOTILLA_HOLD_FEATURE_LEVEL=true"
-	// heldLevel is the feature level of thirdRelease.
-	heldLevel = 13
+	// releasedSample has the format of the latest release.
+	releasedSample = messageTimeSample
 )
-
-// heldRelease is a release to which a held upgrade can return.
-type heldRelease struct {
-	commit string
-	level  int
-	format string // its sample in testdata
-	files  string // matches the files of its databases that depend on the format
-}
 
 // rollback is a cluster that changes its version under load.
 type rollback struct {
 	*operator
-	heldRelease
 	old, current string // binaries
 	deviceDir    string // holds upIDFile
 	load         *traffic.Traffic
@@ -51,22 +41,8 @@ type rollback struct {
 // that change wait for a feature level.
 func TestRollback(t *testing.T) {
 	harness.Long(t)
-	var runs []*rollback
-	for _, release := range []heldRelease{
-		// Pebble's format version cannot be lowered once it was raised.
-		{thirdRelease, heldLevel, "v7", `marker\.format-version\.\d+\.021`},
-		{fourthRelease, 18, "v12", `marker\.format-version\.\d+\.024|\d+\.blob`},
-		{fifthRelease, 24, "v16", `marker\.format-version\.\d+\.024|\d+\.blob`},
-	} {
-		runs = append(runs, &rollback{heldRelease: release, old: releasedBinary(t, release.commit), current: harness.Binary(t)})
-	}
+	r := &rollback{old: releasedBinary(t), current: harness.Binary(t)}
 	t.Parallel()
-	for _, r := range runs {
-		t.Run(r.commit, r.test)
-	}
-}
-
-func (r *rollback) test(t *testing.T) {
 	flags := loginFlags("--set", "settings.shards=3", "--set", "raft.snapshot_after=256KiB")
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: flags, Bin: r.old})
 	r.operator = &operator{c: c}
@@ -78,12 +54,12 @@ func (r *rollback) test(t *testing.T) {
 
 	r.run(t, "group", "transfer", "0", "--to", "n3") // the first upgraded node has to ask an old leader
 	r.switchTo(t, r.current, c.Nodes[0], holdVariable)
-	r.expectLevel(t, r.level, true)
+	r.expectLevel(t, releasedLevel, true)
 	r.expectRefusal(t, "n2 runs an older version", "cluster", "finalize", "-y")
 	r.switchTo(t, r.current, c.Nodes[1])
 	r.switchTo(t, r.current, c.Nodes[2])
 	backup := r.fillDuringHold(t)
-	r.expectLevel(t, r.level, true)
+	r.expectLevel(t, releasedLevel, true)
 
 	check(t, c.Nodes[2].Kill()) // the release replays this node's log, and loads the flushed state of the others
 	r.expectRefusal(t, "n3 does not respond", "cluster", "finalize", "-y")
@@ -91,7 +67,7 @@ func (r *rollback) test(t *testing.T) {
 	r.run(t, "cluster", "verify", "--deep")
 	r.switchTo(t, r.old, c.Nodes[1])
 	r.switchTo(t, r.old, c.Nodes[0], holdVariable)
-	verifyFiles(t, c, r.files)
+	verifyFiles(t, c)
 	verifyJournal(t, r.operator)
 	r.verifyHeld(t, r.operator)
 
@@ -109,8 +85,7 @@ func (r *rollback) test(t *testing.T) {
 	r.run(t, "cluster", "verify", "--deep")
 	c.KillAll(t)
 
-	restored := &operator{c: harness.Start(t, harness.Options{Nodes: 3, Flags: flags, Bin: r.old}), key: r.key}
-	restored.restored = r.commit != thirdRelease // That release keeps the packet IDs of QoS 2 exchanges.
+	restored := &operator{c: harness.Start(t, harness.Options{Nodes: 3, Flags: flags, Bin: r.old}), key: r.key, restored: true}
 	restore := exec.CommandContext(t.Context(), r.old, "cluster", "restore", backup, "-y", "-e", "http://"+restored.c.Nodes[0].AdminAddr())
 	if out, err := restore.CombinedOutput(); err != nil {
 		t.Fatalf("the release does not restore a backup from the hold: %v\n%s", err, out)
@@ -171,8 +146,8 @@ func (r *rollback) fillDuringHold(t *testing.T) (backup string) {
 func (r *rollback) verifyHeld(t *testing.T, o *operator) {
 	t.Helper()
 	verify(t, o, 4)
-	verifyTenants(t, o, r.format)
-	verifyPayloads(t, o, r.format)
+	verifyTenants(t, o, releasedSample)
+	verifyPayloads(t, o, releasedSample)
 	verifyDevices(t, o, r.deviceDir)
 	if got := connect(t, o.c.Nodes[1], "claim-held").wait(t, 1)[0]; string(got.Payload) != "claimed" {
 		t.Errorf("the QoS 2 message of the shared subscription: %+v", got)
@@ -184,24 +159,10 @@ func (r *rollback) finalize(t *testing.T) {
 	bystander := connect(t, r.c.Nodes[1], "bystander")
 	r.run(t, "cluster", "finalize", "--dry-run")
 	r.expectRefusal(t, "--yes", "cluster", "finalize")
-	if r.level < local.FeatureImport {
-		r.expectRefusal(t, "feature level 21", "migrate", "mosquitto-db", mosquittoSample(t))
-		for key, value := range map[string]string{"replicas": "5", "sites": "a,b", "placement.leader_zones": "a"} {
-			r.expectRefusal(t, "feature level 22", "settings", "set", key, value)
-		}
-	}
-	r.expectLevel(t, r.level, true)
+	r.expectLevel(t, releasedLevel, true)
 	r.run(t, "cluster", "finalize", "-y")
 	r.expectLevel(t, r.status(t).Nodes[0].MaxFeatureLevel, false)
 	r.run(t, "cluster", "finalize", "-y")
-	harness.Wait(t, patience, "the shards to use the new level", func(ctx context.Context) error {
-		if m, err := r.c.Metrics(ctx); err != nil {
-			return err
-		} else if m.Sum("flotilla_ledger_messages") == 0 {
-			return traffic.ErrTooFew
-		}
-		return nil
-	})
 	r.awaitProgress(t)
 	bystander.publish(t, message("bystander", "still connected", 1))
 }
@@ -210,7 +171,7 @@ func (r *rollback) finalize(t *testing.T) {
 // data directory that this version has created, until the upgrade is finalized.
 func TestHoldOutlivesItsNode(t *testing.T) {
 	harness.Long(t)
-	old, current := releasedBinary(t, thirdRelease), harness.Binary(t)
+	old, current := releasedBinary(t), harness.Binary(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Flags: []string{"--set", "settings.shards=1"}, Bin: old})
 	o, first := &operator{c: c}, c.Nodes[0]
@@ -223,7 +184,7 @@ func TestHoldOutlivesItsNode(t *testing.T) {
 	c.WaitHealthy(t, patience)
 	o.at(second).run(t, "node", "remove", first.ID, "-y", "--wait")
 	c.Forget(t, first)
-	o.expectLevel(t, heldLevel, true)
+	o.expectLevel(t, releasedLevel, true)
 
 	restartWith(t, old, second)
 	reader := connect(t, second, "reader")

@@ -83,13 +83,10 @@ func TestSitesSampleIsWritten(t *testing.T) {
 // TestStoredSitesOpen starts only one site, whose promotion then depends on the stored sites and epochs.
 func TestStoredSitesOpen(t *testing.T) {
 	harness.Long(t)
-	old := releasedBinary(t, fourthRelease)
 	t.Parallel()
 	o := twoSites(t, siteAddrs())
 	unpack(t, filepath.Join(sitesSample, "cluster.tar.gz"), o.c.Dir)
 	a := o.c.Nodes[0]
-	expectTooOld(t, old, a)
-	a.Use(harness.Binary(t))
 	check(t, a.Launch())
 	check(t, o.c.Nodes[1].Launch())
 	harness.WaitSlowly(t, patience, "the promotion", func(context.Context) error {

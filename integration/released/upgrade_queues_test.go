@@ -46,7 +46,7 @@ func consume(ctx context.Context, nodes []*harness.Node, filter string, failing 
 	}
 }
 
-// upgradeQueues changes the rules of a queue, and the cursor of a reader, while both have messages in flight and fail.
+// upgradeQueues upgrades while a queue's worker and a stream's reader have messages in flight and fail.
 func upgradeQueues(t *testing.T, from string) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--set", "settings.shards=3"}, Bin: from})
 	o := &operator{c: c}

@@ -17,19 +17,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// The released commits. The first one wrote testdata/v1. .ci/tests reads these lines to build them.
-const (
-	firstRelease  = "871af6d"
-	secondRelease = "2a1f041"
-	thirdRelease  = "6dec7db"
-	fourthRelease = "709b90a"
-	fifthRelease  = "37c4339"
-)
-
-func releases() []string {
-	return []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease}
-}
-
 // stream publishes numbers to one topic, each until it is acknowledged, over whichever node takes it.
 func stream(ctx context.Context, nodes []*harness.Node) (acknowledged int) {
 	for at := 0; ctx.Err() == nil; at++ {
@@ -53,33 +40,19 @@ func stream(ctx context.Context, nodes []*harness.Node) (acknowledged int) {
 	return acknowledged
 }
 
-// TestRollingUpgrade: three nodes of each release get this program, one after the other, while messages flow.
-// Nothing that was acknowledged is missing or out of order, what was stored before is whole, and then the
-// cluster reaches the current feature level. A mixed cluster splits shards only if the release can.
+// TestRollingUpgrade gives three nodes of the latest release this program, one after the other, while messages flow
+// and shards split. Nothing that was acknowledged is missing or out of order, what was stored before is whole, and
+// the cluster then reaches the current feature level.
 func TestRollingUpgrade(t *testing.T) {
 	harness.Long(t)
-	list, binaries := releases(), map[string]string{}
-	if os.Getenv("FLOTILLA_LATEST_RELEASE_ONLY") != "" {
-		list = list[len(list)-1:]
-	}
-	for _, release := range list {
-		binaries[release] = releasedBinary(t, release)
-	}
+	from := releasedBinary(t)
 	t.Parallel()
-	for _, release := range list {
-		t.Run(release, func(t *testing.T) {
-			from := binaries[release]
-			splits := release != firstRelease && release != secondRelease // splits and large records came together
-			t.Run("under load", func(t *testing.T) { rollingUpgrade(t, from, splits) })
-			t.Run("backup with a large record", func(t *testing.T) { restoreLargeRecord(t, from, splits) })
-			if splits && release != thirdRelease { // queues came with the fourth release
-				t.Run("queues and readers", func(t *testing.T) { upgradeQueues(t, from) })
-			}
-		})
-	}
+	t.Run("under load", func(t *testing.T) { rollingUpgrade(t, from) })
+	t.Run("backup with a large record", func(t *testing.T) { restoreLargeRecord(t, from) })
+	t.Run("queues and readers", func(t *testing.T) { upgradeQueues(t, from) })
 }
 
-func rollingUpgrade(t *testing.T, from string, splits bool) {
+func rollingUpgrade(t *testing.T, from string) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--set", "settings.shards=3"}, Bin: from})
 	o := &operator{c: c}
 	fill(t, o)
@@ -96,13 +69,9 @@ func rollingUpgrade(t *testing.T, from string, splits bool) {
 	go func() { total <- stream(ctx, c.Nodes) }()
 	for i, n := range c.Nodes {
 		// From the second round on, the node that is asked is upgraded, and another one is not.
-		if i > 0 && splits {
+		if i > 0 {
 			o.run(t, "group", "split", strconv.Itoa(i), "--wait")
 			o.run(t, "cluster", "verify")
-		} else if i > 0 {
-			if code, out := o.try(t, "group", "split", "1"); code == 0 || !strings.Contains(out, "upgrade") {
-				t.Errorf("a split with %d upgraded nodes: exit code %d\n%s", i, code, out)
-			}
 		}
 		n.Stop(t)
 		n.Use(harness.Binary(t))
