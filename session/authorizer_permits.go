@@ -181,24 +181,34 @@ func (p *permits) coveringLocked(topic []byte) (best *permit) {
 }
 
 // authorizeLocked decides a delivery, with the results of sendLocked. A message that can wait for the authorizer
-// is blocked.
+// is blocked. A job that is a dead letter also needs the permission on each topic that it had before (I30).
 func (s *sender) authorizeLocked(o *outgoing, r *enforced) (blocked bool, rejected dropReason) {
 	if o.permitted {
 		return false, 0
 	}
+	for topic, moved := o.Topic, true; moved; _, topic, moved = command.CutDeadLetter(topic) {
+		blocked, rejected = s.authorizeTopicLocked(o, topic, r)
+		if blocked || rejected != 0 || !o.msg.Job || planted("dead-letter-unchecked") {
+			break
+		}
+	}
+	return blocked, rejected
+}
+
+func (s *sender) authorizeTopicLocked(o *outgoing, topic []byte, r *enforced) (blocked bool, rejected dropReason) {
 	id := &s.params.ident
 	var delegated, allowed bool
 	if id.permits == nil {
-		allowed = !s.withheld(r, o.Topic)
-	} else if delegated, allowed = r.delegator.Delegates(id, false, o.Topic); delegated {
-		switch result, waits := id.permits.deliveryLocked(o); result {
+		allowed = !s.withheld(r, topic)
+	} else if delegated, allowed = r.delegator.Delegates(id, false, topic); delegated {
+		switch result, waits := id.permits.deliveryLocked(o, topic); result {
 		case authorizer.Unknown:
 			if waits {
 				return true, 0
 			}
 			return false, dropAuthorizer
 		case authorizer.Ignore:
-			allowed = r.MayReceive(id, o.Topic)
+			allowed = r.MayReceive(id, topic)
 		case authorizer.Allow:
 			allowed = true
 		}
@@ -216,24 +226,25 @@ func (o *outgoing) canWait(pending bool) bool {
 }
 
 // deliveryLocked returns the authorizer's result for a delivery, and arranges a request if that is unknown. A
-// message of a stream or of an ended subscription has no permit, so its topic counts as the filter.
-func (p *permits) deliveryLocked(o *outgoing) (_ authorizer.Result, waits bool) {
-	held := p.coveringLocked(o.Topic)
-	if held != nil && (held.Result == authorizer.Allow || !o.streamed) {
+// message of a stream or of an ended subscription has no permit, so its topic counts as the filter. So does an
+// earlier topic of a dead letter.
+func (p *permits) deliveryLocked(o *outgoing, topic []byte) (_ authorizer.Result, waits bool) {
+	held, subscribed := p.coveringLocked(topic), !o.streamed && len(topic) == len(o.Topic)
+	if held != nil && (held.Result == authorizer.Allow || subscribed) {
 		if held.Result == authorizer.Unknown {
 			waits = o.canWait(held.Err == nil)
 			p.awaitLocked(held, waits)
 		}
 		return held.Result, waits
 	}
-	answer := p.view.CachedAnswer(false, o.Topic, 0, false)
+	answer := p.view.CachedAnswer(false, topic, 0, false)
 	if answer.Unclear {
-		answer = p.forExisting(&permit{Question: authorizer.Question{Topic: string(o.Topic)}, Answer: answer}).Answer
+		answer = p.forExisting(&permit{Question: authorizer.Question{Topic: string(topic)}, Answer: answer}).Answer
 	}
 	if answer.Result == authorizer.Unknown {
 		waits = o.canWait(answer.Err == nil && !p.reported)
 		if p.waiting = p.waiting || waits; p.wanted == nil {
-			p.wanted = []authorizer.Question{{Topic: string(o.Topic)}}
+			p.wanted = []authorizer.Question{{Topic: string(topic)}}
 			p.scheduleLocked(time.Now())
 		}
 	}

@@ -71,6 +71,14 @@ func (k *Keeper) otherListeners(ctx context.Context, r *revision, id *session.Id
 
 // judge answers a valid question about one client.
 func (k *Keeper) judge(ctx context.Context, r *revision, id *session.Identity, q view.AccessQuestion) view.AccessVerdict {
+	out := k.judgeTopic(ctx, r, id, q)
+	if out.Allowed && q.Action == view.ActionReceive {
+		out.Reason += k.describeDeadLetter(ctx, r, id, q)
+	}
+	return out
+}
+
+func (k *Keeper) judgeTopic(ctx context.Context, r *revision, id *session.Identity, q view.AccessQuestion) view.AccessVerdict {
 	action, subject, shared := acl.Subscribe, q.Topic, false
 	switch q.Action {
 	case view.ActionPublish:
@@ -106,6 +114,17 @@ func (k *Keeper) judge(ctx context.Context, r *revision, id *session.Identity, q
 	}
 	out.Action, out.Topic = q.Action, q.Topic
 	return out
+}
+
+// describeDeadLetter names an earlier topic of a dead letter that keeps a queue from delivering it to the client.
+func (k *Keeper) describeDeadLetter(ctx context.Context, r *revision, id *session.Identity, q view.AccessQuestion) string {
+	for _, topic, moved := command.CutDeadLetter([]byte(q.Topic)); moved; _, topic, moved = command.CutDeadLetter(topic) {
+		q.Topic = string(topic)
+		if v := k.judgeTopic(ctx, r, id, q); !v.Allowed {
+			return fmt.Sprintf("; but a dead-letter queue withholds it, because %s is %s", topic, v.Reason)
+		}
+	}
+	return ""
 }
 
 // describeGrant names the groups of a client's token, and those of its ACL rules that do not apply as written.

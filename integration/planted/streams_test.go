@@ -7,6 +7,8 @@ func streamBugs() []bug {
 		{name: "stream-append-skipped", does: "a shard acknowledges one message in 16 without appending it to its stream", by: by},
 		{name: "stream-cursor-ahead", does: "a reader's stored cursor passes messages that it has not acknowledged", by: by},
 		{name: "dead-letter-lost", does: "a job that reaches the delivery limit does not become a dead letter", by: by},
+		{name: "dead-letter-unchecked", does: "a dead letter is delivered to a worker that may not read its original topic",
+			by: []simRun{{test: "TestDeadLetterNeedsItsOriginalTopic_I30", room: "cluster/access"}}},
 		{name: "attempt-uncounted", does: "a failed attempt of a job is not counted", by: by},
 		{name: "last-attempt-not-alone", does: "the last attempt of a job that has never timed out runs beside other jobs",
 			by: []simRun{{test: "TestLastAttemptRunsAlone", room: "raftfsm/state"}, seedsFrom(4)}},

@@ -240,9 +240,10 @@ func (a *accessChange) examineSubscription(ctx context.Context, e examined, writ
 }
 
 func receivesLess(ctx context.Context, before, after clientPermissions, filter string) bool {
-	subject, _ := router.ACLSubject(filter)
+	subject, shared := router.ACLSubject(filter)
 	if !router.IsStream(filter) {
-		return loses(ctx, before, after, acl.Subscribe, subject)
+		_, original, dead := command.CutDeadLetter([]byte(subject))
+		return loses(ctx, before, after, acl.Subscribe, subject) || shared && dead && loses(ctx, before, after, acl.Subscribe, string(original))
 	}
 	f, _ := router.SplitStream(filter)
 	topics := cmp.Or(f.Filter, "#")

@@ -1,6 +1,10 @@
 package command
 
-import "google.golang.org/protobuf/encoding/protowire"
+import (
+	"bytes"
+
+	"google.golang.org/protobuf/encoding/protowire"
+)
 
 // DeadLetter says why a queue has given up on a job. Reason is a state.DeadReason, and 0 for no dead letter.
 type DeadLetter struct {
@@ -17,6 +21,16 @@ const DeadLetterPrefix = "$dead/"
 
 // DeadLetterFilter returns the filter that the dead-letter queue of a queue must have.
 func DeadLetterFilter(queue string) string { return DeadLetterPrefix + queue + "/#" }
+
+// CutDeadLetter splits $dead/QUEUE/TOPIC, and returns false for any other topic. TOPIC may have that form too.
+func CutDeadLetter(topic []byte) (queue, original []byte, ok bool) {
+	rest, ok := bytes.CutPrefix(topic, []byte(DeadLetterPrefix))
+	if !ok {
+		return nil, nil, false
+	}
+	queue, original, _ = bytes.Cut(rest, []byte("/"))
+	return queue, original, len(original) > 0
+}
 
 func putDeadLetter(dst []byte, num protowire.Number, d *DeadLetter) []byte {
 	if d.Reason == 0 {

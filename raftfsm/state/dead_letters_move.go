@@ -17,6 +17,8 @@ const (
 	maxTopicBytes = 65535
 	// With maxOriginsForDead messages and commands on their way to other shards, a dead letter stays with its queue.
 	maxOriginsForDead = 10_000
+	// levelNoDeadLetterCycles is the feature level from which a dead letter does not move to a queue that it has left.
+	levelNoDeadLetterCycles = 26
 )
 
 // sendDead passes a dead letter to the queue's dead-letter queue.
@@ -31,8 +33,8 @@ func (s *Shard) originateDead(c *command.ShareDeliver, msg *message) {
 	s.originateCommand(c.Key.Tenant, c.Key.ClientID, command.AppendShareDeliver(nil, c), msg)
 }
 
-// takeDead queues a dead letter of another queue. If the dead-letter queue is full or does not exist, the message goes
-// back to be kept with its own queue, where the limits on dead letters apply.
+// takeDead queues a dead letter of another queue. If the dead-letter queue is full, does not exist or has had the
+// message before, the message goes back to be kept with its own queue, where the limits on dead letters apply.
 func (s *Shard) takeDead(c *command.ShareDeliver, m *command.Message, raw []byte, large *body) {
 	s.ledger.in++
 	sh := s.findShare(c.Key.Tenant, c.Key.ClientID)
@@ -43,7 +45,7 @@ func (s *Shard) takeDead(c *command.ShareDeliver, m *command.Message, raw []byte
 		sh.declared.dead.put(s, s.msgs.create(raw, 0, large), c.Dead)
 	case c.Refused: // its queue has been deleted meanwhile
 		s.dropped.SessionEnded++
-	case !declared || sh.feed != nil || sh.anyFull() || len(topic) > maxTopicBytes:
+	case !declared || sh.feed != nil || sh.anyFull() || len(topic) > maxTopicBytes || s.hasLeft(m.Topic, sh):
 		key := command.SessionKey{Tenant: strings.Clone(c.Key.Tenant), ClientID: strings.Clone(c.Filter)}
 		s.originateDead(&command.ShareDeliver{Key: key, Dead: c.Dead, Refused: true}, s.msgs.create(raw, 0, large))
 	default:
@@ -51,6 +53,22 @@ func (s *Shard) takeDead(c *command.ShareDeliver, m *command.Message, raw []byte
 		m.QoS = max(m.QoS, 1)
 		sh.add(s, s.msgs.create(m.Append(make([]byte, 0, m.Size())), 0, large), 0, nil)
 		sh.assign(s)
+	}
+}
+
+// hasLeft reports whether a topic names sh among the queues that have given up on its message. Queues that take each
+// other's dead letters would otherwise pass on a job that no worker may read until its topic is too long.
+func (s *Shard) hasLeft(topic []byte, sh *share) bool {
+	if s.settings.FeatureLevel < levelNoDeadLetterCycles {
+		return false
+	}
+	name := shareName(sh.key.ClientID)
+	for {
+		queue, original, moved := command.CutDeadLetter(topic)
+		if !moved || string(queue) == name {
+			return moved
+		}
+		topic = original
 	}
 }
 

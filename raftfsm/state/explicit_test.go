@@ -191,6 +191,18 @@ func TestDeadLettersMoveToTheirQueue(t *testing.T) {
 	}
 }
 
+func TestDeadLetterDoesNotReturnToAQueueThatItHasLeft(t *testing.T) {
+	const ring = "$share/ring/$dead/ring/#"
+	r := newExplicitRig(t, command.QueueOptions{})
+	options := command.QueueOptions{ExplicitAck: true, Prefetch: 1, DeadLetterQueue: "ring"}
+	r.routed(command.AppendQueue(nil, &command.Queue{Key: ring, Op: command.QueueDeclare, Options: options}))
+	ref := r.connect("w")
+	r.routed(sub(ref, filters(1, ring)...))
+	r.routed(toStreams("$dead/ring/t", "job"))
+	r.routed(answerCmd(ref, r.wantJobs(ref, "job"), command.AnswerReject))
+	r.wantJobs(ref)
+}
+
 func TestTakeoverAsksForAReceivedJob(t *testing.T) {
 	r := newExplicitRig(t, command.QueueOptions{}, "a")
 	ref := r.worker("w")
