@@ -39,7 +39,13 @@ func (gw *Gateway) CreateStream(ctx context.Context, tenant, name string, c comm
 	if name == router.DelayedStream {
 		c.ID = 1 // if a recovery has lost the home, another ID would replace the surviving partitions
 	}
-	return gw.ChangeStream(ctx, &command.Stream{Tenant: tenant, Key: router.StreamKey(name), Op: command.StreamCreate, Config: c})
+	create := command.Stream{Tenant: tenant, Key: router.StreamKey(name), Op: command.StreamCreate, Config: c}
+	// The streams of an earlier tenant with this name were in other shards, so the home does not know their positions.
+	if v := gw.groups.View(); v.FeatureLevel >= local.FeaturePositionJumps && v.Roster.HasPredecessor(tenant) &&
+		!local.Planted("positions-by-tenant-id") {
+		create.Base = command.PositionAt(c.CreatedAt)
+	}
+	return gw.ChangeStream(ctx, &create)
 }
 
 // ChangeStream commits a command, and reports whether it had an effect. Except for a cancellation, it waits until

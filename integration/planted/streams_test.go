@@ -17,6 +17,8 @@ func streamBugs() []bug {
 		{name: "puback-finishes-job", does: "a PUBACK finishes a job of a queue with explicit answers", by: by},
 		{name: "key-jobs-do-not-wait", does: "a job does not wait for the earlier ones of its order key", by: by},
 		{name: "group-skips", does: "a consumer group passes over messages of its stream", by: by},
+		{name: "positions-by-tenant-id", does: "the streams of a tenant that is created again reuse the positions of its predecessor",
+			by: []simRun{{test: "TestRecreatedTenantReusesNoPosition_I43", room: "cluster/admin"}}},
 		{name: "delayed-early", does: "a delayed message is published after half of its delay", by: by},
 	}
 }

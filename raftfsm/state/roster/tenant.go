@@ -52,6 +52,18 @@ func (r *Roster) Removed(id string) bool {
 	return ok && t.State == command.TenantRemoved
 }
 
+// HasPredecessor reports whether another tenant has had the name of this one. A roster that has a tenant also has all of
+// its predecessors, because the record of a removed tenant stays.
+func (r *Roster) HasPredecessor(id string) bool {
+	name := command.TenantName(id)
+	for other := range r.tenants.From(name + ".") {
+		if other != id {
+			return command.TenantName(other) == name
+		}
+	}
+	return false
+}
+
 // Remains returns a removed tenant that still has users, rules, bans or predefined topics, or "".
 func (r *Roster) Remains() string {
 	for id, t := range r.tenants.From("") {
