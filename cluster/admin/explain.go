@@ -235,6 +235,8 @@ func (ad *Admin) refusals(ctx context.Context, topic string, shards []view.Expla
 	switch {
 	case !ad.lease.Held():
 		out = append(out, "this node does not hold its lease: it cannot reach a quorum of the control group")
+	case !ad.groups.KeepsUp(ad.groups.View()):
+		out = append(out, "this node's replica of the control group has not caught up")
 	case !ad.routes.Whole.Load():
 		out = append(out, "this node has not received the routes of all shards yet")
 	}

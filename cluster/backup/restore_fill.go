@@ -336,10 +336,13 @@ func (bm *Manager) finishRestore(r *command.Restoring) {
 	if r.Phase == command.RestoreClearing {
 		step = command.RestoreClear
 	}
-	err := eachShard(v, func(shard uint32) error {
-		_, err := bm.restoreStep(bm.Ctx, shard, &command.Restore{Step: step, ID: r.ID})
-		return err
-	})
+	err := bm.groups.ConfigureShards(bm.Ctx) // the new cluster's limits could delete what the backup's have kept
+	if err == nil {
+		err = eachShard(v, func(shard uint32) error {
+			_, err := bm.restoreStep(bm.Ctx, shard, &command.Restore{Step: step, ID: r.ID})
+			return err
+		})
+	}
 	if err == nil {
 		_, err = bm.control.DecideRestore(bm.Ctx, control.RestoreRequest{Do: control.RestoreEnd, ID: r.ID})
 	}

@@ -235,6 +235,9 @@ func (c *Control) grant(ctx context.Context, rec command.Node, req lease.Request
 		g.Incarnation = 0 // declared down since the confirmation, so its floors may be deleted
 	}
 	g.Revision, g.Floors = v.Roster.Revision, floorsOf(v, rec.ID, g.Incarnation)
+	if v.FeatureLevel >= local.FeatureCurrentView {
+		g.Index = v.Index
+	}
 	return g, nil
 }
 

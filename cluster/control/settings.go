@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -37,11 +38,28 @@ type settingsReply struct {
 	ruling
 }
 
-// ChangeSettings sets cluster settings, all or none, and returns those that change.
+// ChangeSettings sets cluster settings, all or none, and returns those that change. It succeeds only when the shards
+// apply the new values, also if an earlier request has stored them.
 // Errors: *view.Refusal, ErrNoLeader.
 func (c *Control) ChangeSettings(ctx context.Context, values map[string]string, dryRun bool) ([]view.Setting, error) {
 	reply, err := decide(ctx, c, wire.AskSettings, settingsRequest{Values: values, DryRun: dryRun}, c.changeSettings)
-	return reply.Changed, err
+	if err != nil || dryRun || !concernsShards(values) {
+		return reply.Changed, err
+	}
+	if err := c.groups.ConfigureShards(ctx); err != nil {
+		return nil, fmt.Errorf("the settings are stored, but may not be in effect yet (repeat the request to check): %w", err)
+	}
+	return reply.Changed, nil
+}
+
+// concernsShards reports whether a valid request names a setting that the shards apply.
+func concernsShards(values map[string]string) bool {
+	for name, value := range values {
+		if d, _, err := setting.Judge(name, value); err == nil && setting.InShards(d.Key) {
+			return true
+		}
+	}
+	return false
 }
 
 // changeSettings judges and commits on the control leader.

@@ -171,6 +171,7 @@ func (r *renewer) renew() error {
 	}
 	r.changed = !req.Legacy && (g.Term != r.last.Term || g.Length != r.last.Length)
 	r.last, r.floors = g, g.Floors
+	gw.groups.NoteGrant(&g, req.Incarnation == 0)
 	switch {
 	case req.Incarnation == 0:
 		if g.Incarnation != 0 {

@@ -13,10 +13,13 @@ import (
 )
 
 // Serves reports whether this node may let a client in and propose its commands. The node must hold its node
-// lease and have the routes of every shard. No node serves while a backup is being restored.
+// lease, have a current view, and have the routes of every shard. No node serves while a backup is being restored.
 func (gw *Gateway) Serves() bool { return gw.lease.Held() && gw.hasRoutes() }
 
-func (gw *Gateway) hasRoutes() bool { return gw.routes.Whole.Load() && gw.groups.View().Restore == nil }
+func (gw *Gateway) hasRoutes() bool {
+	v := gw.groups.View()
+	return gw.routes.Whole.Load() && v.Restore == nil && gw.groups.KeepsUp(v)
+}
 
 // MayRoute reports whether this node may match a message that it already has: it serves, and holds its routing
 // lease too. A call also counts as a use of that lease, which an idle gateway does not renew.

@@ -1,20 +1,13 @@
 package group
 
 import (
-	"context"
 	"fmt"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/placement"
 	"github.com/flotilla-mqtt/flotilla/cluster/setting"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
-	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
-
-// View returns what this node knows of the control group. It is never nil, and may be older than the
-// leader's.
-func (gs *Set) View() *state.ControlView { return gs.ControlState.View() }
 
 // Changed signals that the view has changed. It serves one receiver.
 func (gs *Set) Changed() <-chan struct{} { return gs.changed }
@@ -61,20 +54,4 @@ func (gs *Set) OpenControl(onLeader func(leading bool, term uint64)) error {
 	}
 	gs.control.Store(g)
 	return nil
-}
-
-// Barrier returns once this replica has applied everything that was committed
-// in the control group before the call.
-func (gs *Set) Barrier(ctx context.Context) error {
-	g := gs.control.Load()
-	if g == nil {
-		return local.ErrNoLeader
-	}
-	ctx, cancel := context.WithTimeout(ctx, 2*gs.Cfg.Raft.Heartbeat)
-	defer cancel()
-	index, err := gs.ReadIndex(ctx, 0)
-	if err != nil {
-		return err
-	}
-	return g.WaitApplied(ctx, index)
 }

@@ -2,6 +2,8 @@
 // requests to leaders on other nodes. The main type is Set (set.go).
 //
 //   - control.go, replica.go, machine.go: the local replicas, and the effects of the entries that they apply.
+//   - current.go: whether the view of the control group is current.
+//   - configure.go: how the cluster's settings reach the shards.
 //   - members.go: which changes of the control group are stored at once.
 //   - slots.go, ask.go, lanes.go: finding the shard of a key and its leader, and sending commands there.
 //   - routing.go, read.go, generation.go: the routing snapshot, and reads and route feeds across a split.

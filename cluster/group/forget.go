@@ -14,8 +14,8 @@ const forgetEvery = 2 * time.Second
 // forgetGateways drops what the shard and its leader hold for the ephemeral gateways that the control group
 // has forgotten. It runs on the duties goroutine. followView ends their sessions, before or after this.
 func (l *Lead) forgetGateways() {
-	v := l.gs.View()
-	if !l.informed.Load() || v.FeatureLevel < local.FeatureEphemeral || time.Since(l.forgotAt) < forgetEvery {
+	v, current := l.view()
+	if !current || v.FeatureLevel < local.FeatureEphemeral || time.Since(l.forgotAt) < forgetEvery {
 		return
 	}
 	l.forgotAt = time.Now()

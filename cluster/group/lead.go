@@ -58,8 +58,7 @@ type Lead struct {
 	redump  atomic.Bool // the generation has changed, and the gateways need new dumps
 	// fullChanged is set when an inbox becomes full or has room again.
 	fullChanged atomic.Bool
-	// informed is set once the view of the control group is at least as new as this leadership. Until then
-	// this node may still replay the control log, so a node that the view lacks need not be gone.
+	// informed is set once the view of the control group is at least as new as this leadership. See view.
 	informed atomic.Bool
 	// voters are the nodes that serve their clients from their own replica. See ServingReplica.
 	voters atomic.Pointer[map[string]bool]
@@ -210,9 +209,8 @@ func (l *Lead) duties(ctx context.Context) {
 // for every gateway that the last leader knew.
 func (l *Lead) prime(ctx context.Context) {
 	for {
-		err := l.gs.Barrier(ctx)
+		err := l.inform(ctx)
 		if err == nil {
-			l.informed.Store(true)
 			l.followView()
 			return
 		}
@@ -228,14 +226,16 @@ func (l *Lead) prime(ctx context.Context) {
 
 // followView brings the feed and the sessions in line with the nodes that are up.
 func (l *Lead) followView() {
-	informed := l.informed.Load()
-	view := l.gs.View()
+	view, informed := l.view()
 	if view != l.viewed {
-		l.viewed, l.scopes = view, lookup.Scopes(view)
 		// Before any gateway gets its routes, so that the first clients of a new cluster have all guarantees.
 		if view.FeatureLevel >= local.FeatureGuarantees && !l.State.Settings().Guarantees {
-			l.Propose(command.AppendConfigure(nil, &command.Configure{Settings: setting.Current(view), KeepParked: true}))
+			if !informed {
+				return
+			}
+			l.Propose(appendConfigure(view, setting.Current(view)))
 		}
+		l.viewed, l.scopes = view, lookup.Scopes(view)
 	}
 	l.feed.InParts.Store(view.FeatureLevel >= local.FeatureRouteParts)
 	l.followGeneration(l.State.Applied())
@@ -388,11 +388,10 @@ func (l *Lead) effective(ctx context.Context, index, gate uint64) error {
 func (l *Lead) endStray(ctx context.Context) {
 	id, _, _, ok := l.State.Restoring()
 	// Keep the lock during any restore. A later attempt locks the shard anew, and must not find it open.
-	stray := func() bool { return l.gs.View().Restore == nil }
-	if !ok || !stray() || l.gs.View().FeatureLevel < local.FeatureRestoreOrdered {
+	if v := l.gs.View(); !ok || v.Restore != nil || v.FeatureLevel < local.FeatureRestoreOrdered {
 		return
 	}
-	if l.gs.Barrier(ctx) == nil && stray() { // without the barrier the view might lack a new attempt
+	if v, err := l.gs.CurrentView(ctx); err == nil && v.Restore == nil {
 		l.Propose(command.AppendRestore(nil, &command.Restore{Step: command.RestoreClear, ID: id, Ordered: true}))
 	}
 }

@@ -37,8 +37,9 @@ func (l *Lead) keepReplicas(ctx context.Context) {
 
 // replicaStep brings the group one step nearer to its placement.
 func (l *Lead) replicaStep(ctx context.Context) error {
-	want := l.gs.View().Placement[l.Shard]
-	if len(want) == 0 || !l.informed.Load() || !l.group.IsLeader() {
+	v, current := l.view()
+	want := v.Placement[l.Shard]
+	if len(want) == 0 || !current || !l.group.IsLeader() {
 		return nil
 	}
 	if due, err := l.followSites(ctx); due {
@@ -75,6 +76,9 @@ func (l *Lead) replicaStep(ctx context.Context) error {
 		}
 		ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 		defer cancel()
+		if now, err := l.gs.CurrentView(ctx); err != nil || !slices.Equal(now.Placement[l.Shard], want) {
+			return err // the move may have been abandoned
+		}
 		if m.ID == l.gs.NodeID {
 			return l.handOver(ctx, want)
 		}

@@ -66,6 +66,9 @@ type Set struct {
 	control atomic.Pointer[raftfsm.Group]
 	changed chan struct{} // capacity 1: the view has changed
 
+	dueIndex atomic.Uint64 // what the view must have reached; see KeepsUp
+	nextDue  grantedIndex  // owned by the caller of NoteGrant
+
 	promotions atomic.Pointer[quorum.History] // of the control group
 
 	// replicas and leads are indexed by shard. Every message reads them, and they change rarely.

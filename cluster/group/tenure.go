@@ -66,13 +66,12 @@ func (gs *Set) standBy(t *Tenure, term uint64) {
 	kept := make(chan struct{})
 	go func() {
 		defer close(kept)
-		for gs.Barrier(ctx) != nil {
+		l := &Lead{gs: gs, Shard: t.ID, group: t.Group}
+		for l.inform(ctx) != nil {
 			if local.Sleep(ctx, lane.Retry) != nil {
 				return
 			}
 		}
-		l := &Lead{gs: gs, Shard: t.ID, group: t.Group}
-		l.informed.Store(true)
 		l.keepReplicas(ctx)
 	}()
 	for t.Standby() && ctx.Err() == nil {

@@ -79,7 +79,8 @@ func (mo *Monitor) behind() int {
 
 func (mo *Monitor) leaseCheck() view.Check {
 	if mo.lease.Held() {
-		return check("lease", true, "")
+		return check("lease", mo.groups.KeepsUp(mo.groups.View()), "the node cannot use its lease until its replica of "+
+			"the control group has caught up")
 	}
 	if mo.OutOfService() {
 		return check("lease", false, "the node does not hold its lease while it is out of service")

@@ -33,6 +33,8 @@ type Grant struct {
 	Length, Routing time.Duration
 	// Floors has, by shard, the log index that the route table must reach before the routing lease is valid.
 	Floors map[uint32]uint64
+	// Index is that of the leader's view. It is 0, and not sent, below feature level 26.
+	Index uint64
 }
 
 // Append appends the encoding of a request to b.
@@ -56,6 +58,9 @@ func (g *Grant) Append(b []byte) []byte {
 	for shard, index := range g.Floors {
 		b = wire.Uint(wire.Uint(b, uint64(shard)), index)
 	}
+	if g.Index != 0 {
+		b = wire.Uint(b, g.Index)
+	}
 	return b
 }
 
@@ -72,6 +77,9 @@ func DecodeGrant(b []byte) (Grant, error) {
 		}
 		shard := uint32(d.Uint())
 		g.Floors[shard] = d.Uint()
+	}
+	if len(d.B) > 0 {
+		g.Index = d.Uint()
 	}
 	return g, d.Err()
 }

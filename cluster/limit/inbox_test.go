@@ -177,5 +177,9 @@ func TestDropOldestOfAConnectedClient_I29(t *testing.T) {
 // shardsFollow reports whether the shards that a node leads go by the settings of the control group.
 func shardsFollow(n *cluster.Node) bool {
 	want := setting.Current(n.Groups.View())
-	return !slices.ContainsFunc(n.Groups.LedShards(), func(l *group.Lead) bool { return l.State.Settings() != want })
+	return !slices.ContainsFunc(n.Groups.LedShards(), func(l *group.Lead) bool {
+		has := l.State.Settings()
+		has.ControlIndex = 0
+		return has != want
+	})
 }

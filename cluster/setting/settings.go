@@ -140,43 +140,52 @@ const maxKeptResults = 32 << 20
 
 // Current returns the settings by which a shard's machine should decide now.
 func Current(v *state.ControlView) command.ShardSettings {
-	s := shardSettings(func(key string) string { return v.Settings[key] })
-	s.FewExpired = v.FeatureLevel >= local.FeatureDropFew
+	return settingsAt(v.FeatureLevel, func(key string) string { return v.Settings[key] })
+}
+
+// InShards reports whether Current depends on the setting with this key.
+func InShards(key string) (read bool) {
+	settingsAt(local.KnownFeatureLevel, func(k string) string {
+		read = read || k == key
+		return ""
+	})
+	return read
+}
+
+func settingsAt(level uint32, value func(key string) string) command.ShardSettings {
+	s := shardSettings(value)
+	s.FewExpired = level >= local.FeatureDropFew
 	// A machine never begins with what follows: an older program would not know it.
-	s.CountDrops = v.FeatureLevel >= local.FeatureCountDrops
-	if v.FeatureLevel >= local.FeatureShareReturn {
-		after := shareReturnAbsent
-		if stored, ok := v.Settings[keyShareReturnS]; ok {
-			after = stored
-		}
-		seconds, _ := strconv.ParseUint(after, 10, 32) // the control leader has checked it
+	s.CountDrops = level >= local.FeatureCountDrops
+	if level >= local.FeatureShareReturn {
+		seconds, _ := strconv.ParseUint(cmp.Or(value(keyShareReturnS), shareReturnAbsent), 10, 32) // the control leader has checked it
 		s.ShareReturnS = uint32(seconds)
 	}
-	if v.FeatureLevel >= local.FeatureShareTerms {
+	if level >= local.FeatureShareTerms {
 		// A cluster that was formed without these limits has 0: its shares stay with the limits of an inbox.
-		s.ShareMaxMessages, _ = strconv.ParseUint(v.Settings[keyShareMessages], 10, 64)
-		s.ShareMaxBytes, _ = strconv.ParseUint(v.Settings[keyShareBytes], 10, 64)
-		if v.Settings[keyKeptOverflow] == command.OverflowDropOldest.String() {
+		s.ShareMaxMessages, _ = strconv.ParseUint(value(keyShareMessages), 10, 64)
+		s.ShareMaxBytes, _ = strconv.ParseUint(value(keyShareBytes), 10, 64)
+		if value(keyKeptOverflow) == command.OverflowDropOldest.String() {
 			s.KeptOverflow = command.OverflowDropOldest
 		}
 		s.WillIDs = true
 	}
-	if v.FeatureLevel >= local.FeatureKeptResults {
+	if level >= local.FeatureKeptResults {
 		s.MaxKeptResults = maxKeptResults
 	}
-	if v.FeatureLevel >= local.FeatureBroadcastLog {
-		threshold, _ := strconv.ParseUint(cmp.Or(v.Settings[keyBroadcastThreshold], defaultBroadcastThreshold), 10, 32)
+	if level >= local.FeatureBroadcastLog {
+		threshold, _ := strconv.ParseUint(cmp.Or(value(keyBroadcastThreshold), defaultBroadcastThreshold), 10, 32)
 		s.BroadcastThreshold = uint32(threshold)
 	}
-	if s.Streams = v.FeatureLevel >= local.FeatureStreams; s.Streams {
-		s.DelayedMaxMessages, _ = strconv.ParseUint(cmp.Or(v.Settings[keyDelayedMessages], defaultDelayedMessages), 10, 64)
-		s.DelayedMaxBytes, _ = strconv.ParseUint(cmp.Or(v.Settings[keyDelayedBytes], defaultDelayedBytes), 10, 64)
+	if s.Streams = level >= local.FeatureStreams; s.Streams {
+		s.DelayedMaxMessages, _ = strconv.ParseUint(cmp.Or(value(keyDelayedMessages), defaultDelayedMessages), 10, 64)
+		s.DelayedMaxBytes, _ = strconv.ParseUint(cmp.Or(value(keyDelayedBytes), defaultDelayedBytes), 10, 64)
 	}
-	if v.FeatureLevel >= local.FeatureLevelInShards {
-		s.FeatureLevel = v.FeatureLevel
+	if level >= local.FeatureLevelInShards {
+		s.FeatureLevel = level
 	}
-	s.Guarantees = v.FeatureLevel >= local.FeatureGuarantees
-	s.ClientEvents = v.FeatureLevel >= local.FeatureClientEvents && v.Settings[keyClientEvents] == "true"
+	s.Guarantees = level >= local.FeatureGuarantees
+	s.ClientEvents = level >= local.FeatureClientEvents && value(keyClientEvents) == "true"
 	return s
 }
 

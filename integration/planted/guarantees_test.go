@@ -3,6 +3,10 @@ package planted
 // guaranteeBugs each remove one safeguard against a lost, duplicated or outdated message, or a stale permission.
 func guaranteeBugs() []bug {
 	return []bug{
+		{name: "settings-from-old-view", does: "a shard's leader configures the shard from an old view of the control group",
+			by: []simRun{{test: "TestLeaderWithAnOldViewKeepsTheSettings_I57", room: "cluster/group"}}},
+		{name: "serve-from-old-view", does: "a node serves clients although its replica of the control group has stalled",
+			by: []simRun{{test: "TestNodeWithAnOldViewStopsServing_I57", room: "cluster/group"}}},
 		{name: "deposed-leader-replicates", does: "a deposed leader sends the next leader's entries and commit index under its old term",
 			by: []simRun{{test: "TestFollowerCommitsOnlyWhatAMessageMatches_I20", room: "raftfsm"}, seedsFrom(6)}},
 		{name: "share-assigns-to-suspect", does: "a shared QoS 2 message counts as possibly sent as soon as it is assigned, even to a member on a failed node",

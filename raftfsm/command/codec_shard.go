@@ -212,7 +212,8 @@ func (c *Configure) Decode(b []byte) error {
 // 4 retained messages, 5 session expiry, 6 subscriptions, 7 share strategy,
 // 8 retained payload, 9 retained expiry, 10 QoS 0 offline, 11 few expired, 12 count drops,
 // 13 share return, 14 share messages, 15 share bytes, 16 kept overflow, 17 will ids, 18 client events,
-// 19 kept results. The meta record uses the same encoding.
+// 19 kept results, 20 guarantees, 21 broadcast threshold, 22 streams, 23 delayed messages, 24 delayed bytes,
+// 25 feature level, 26 control index. The meta record uses the same encoding.
 func (s *ShardSettings) Append(dst []byte) []byte {
 	dst = putUint(dst, 1, s.InboxMaxMessages)
 	dst = putUint(dst, 2, s.InboxMaxBytes)
@@ -238,7 +239,8 @@ func (s *ShardSettings) Append(dst []byte) []byte {
 	dst = putBool(dst, 22, s.Streams)
 	dst = putUint(dst, 23, s.DelayedMaxMessages)
 	dst = putUint(dst, 24, s.DelayedMaxBytes)
-	return putUint(dst, 25, uint64(s.FeatureLevel))
+	dst = putUint(dst, 25, uint64(s.FeatureLevel))
+	return putUint(dst, 26, s.ControlIndex)
 }
 
 // Decode reads what Append wrote.
@@ -297,6 +299,8 @@ func (s *ShardSettings) Decode(b []byte) error {
 			s.DelayedMaxBytes = f.uint()
 		case 25:
 			s.FeatureLevel = f.u32()
+		case 26:
+			s.ControlIndex = f.uint()
 		}
 	}
 	return f.err("shard settings")

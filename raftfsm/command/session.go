@@ -445,9 +445,11 @@ type ShardSettings struct {
 	DelayedMaxMessages, DelayedMaxBytes uint64
 	// FeatureLevel is that of the cluster, or 0 below level 19.
 	FeatureLevel uint32
+	// ControlIndex is the index of the control group's view from which the settings come, or 0 below level 26.
+	ControlIndex uint64
 }
 
-// Configure replaces the settings of a shard. Result OK.
+// Configure replaces the settings of a shard. Result OK, or Overtaken if the shard has a higher ControlIndex.
 type Configure struct {
 	Settings ShardSettings
 	// KeepParked: shares without a member that has room stay as they are. Without, as in older logs, they let

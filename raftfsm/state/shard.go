@@ -236,9 +236,12 @@ func (s *Shard) LastCheckpoint() command.Checkpoint {
 	return command.Checkpoint{Index: s.check.index, Digest: s.check.digest}
 }
 
-// applyConfigure replaces the settings.
+// applyConfigure replaces the settings, unless they are newer than those of the command.
 func (s *Shard) applyConfigure(c *command.Configure) command.ResultCode {
 	was := s.settings
+	if c.Settings.ControlIndex < was.ControlIndex {
+		return command.Overtaken
+	}
 	s.settings = c.Settings
 	s.originateStored()
 	if !was.Guarantees {
