@@ -106,7 +106,7 @@ func (c *Conn) demand(class admission.Class, cost int, ahead lookahead) admissio
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	d.Backlog += in.acks.Len() + int(in.qos0InFlight.Load()) + int(in.budget.used)/workPerCost
-	d.Deliveries = c.sender.win.Len()
+	d.Deliveries = c.sender.awaitedLocked()
 	return d
 }
 

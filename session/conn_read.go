@@ -183,12 +183,18 @@ func (c *Conn) checkAck(err error) bool {
 }
 
 // onPublish blocks only for backpressure: while the client has too many publishes or too much work in flight, a
-// rate limit applies, or a lane is full.
+// rate limit applies, or a lane is full. The answer to an open job is an acknowledgement, to which none of that applies.
 func (c *Conn) onPublish(p *mqtt.Publish) bool {
 	if p.QoS > 2 {
 		return c.protocolError("PUBLISH with QoS 3")
 	}
 	c.report.publishReceived(p.QoS)
+	if !c.inbound.resolveAlias(p) {
+		return false
+	}
+	if a, awaited := c.awaitedAnswer(p); awaited {
+		return c.onAnswer(p, a)
+	}
 	size := c.reader.codec.Size()
 	if !c.awaitCapacity(p, size) {
 		c.handleBacklog(p)

@@ -29,7 +29,7 @@
 //   - reader turns the socket's input into packets, and updates the connection's keepalive.Entry.
 //   - inbound admits or refuses publishes, acknowledges them in order, and applies backpressure.
 //   - scheduler chooses among the inbox, the local queue, streams and retained messages. Its goroutine is the pump.
-//   - sender is the only way to send a PUBLISH, and owns the in-flight window.
+//   - sender is the only way to send a PUBLISH, and owns the in-flight window and the open jobs.
 //   - writer encodes packets into the outbox (the send buffer), and writes that to the socket.
 //   - lifecycle has the state of the CONNACK and of the close, and joins the goroutines.
 //   - reporter passes each fact to the metrics, the log, the events, the journal, live traces and spans.

@@ -26,7 +26,7 @@ func (c *Conn) sendAway(k closeKind, msg string) {
 }
 
 // Drain turns new clients away and disconnects the others at rate per second, until
-// none is left or ctx ends. See sendAway for what they are told.
+// none is left or ctx ends. Those with an unacknowledged message or an open job go last. See sendAway for what they are told.
 func (s *Server) Drain(ctx context.Context, rate int) error {
 	s.mu.Lock()
 	err := ctx.Err() // under the lock, so that an Undrain after the end of ctx has the last word
@@ -42,13 +42,12 @@ func (s *Server) Drain(ctx context.Context, rate int) error {
 	for {
 		credit += float64(max(rate, 1)) * drainTick.Seconds()
 		all := s.conns()
-		for _, c := range all {
-			if credit < 1 {
-				break
-			}
-			if !c.life.isEnding() {
-				credit--
-				c.sendAway(closeDrain, "node is drained")
+		for _, spareBusy := range [...]bool{true, false} {
+			for i := 0; i < len(all) && credit >= 1; i++ {
+				if c := all[i]; !c.life.isEnding() && (!spareBusy || !c.owesAcknowledgement()) {
+					credit--
+					c.sendAway(closeDrain, "node is drained")
+				}
 			}
 		}
 		credit = min(credit, 1)
@@ -138,5 +137,12 @@ func (c *Conn) mayMove(m Move) bool {
 	defer c.mu.Unlock()
 	subscribes := c.review.taken || c.filters.Len() > 0
 	return time.Duration(c.srv.now()-p.attachedAt) >= m.MinAge && (m.Clean || p.expiryS != 0 || !subscribes) &&
-		(c.sender.win == nil || c.sender.win.Len() == 0)
+		c.sender.awaitedLocked() == 0
+}
+
+// owesAcknowledgement reports whether the client has an unacknowledged message or an open job.
+func (c *Conn) owesAcknowledgement() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.sender.awaitedLocked() > 0
 }

@@ -22,19 +22,19 @@ type inbound struct {
 	aliases *qos.AliasIn    // nil before MQTT 5
 	msg     command.Message // reused for each publish
 	// lastReceived is the packet ID of the last message that went to Publisher.Receive, or 0 after its PUBREL.
-	lastReceived            uint16
-	accepted                bool // ids has grown since it was last reported
-	overBudget              bool // the budget was exhausted when the reader last looked
-	chargedQoS0             bool // the budget has counted a QoS 0 publish; mu guards it
-	inQoS0Burst             bool // see qos0Burst; mu guards it
-	refusing                bool // see refusalWaits; mu guards it
-	refused                 bool // see followsUnreadRefusal; mu guards it
-	rateMessages, rateBytes bucket
-	seat                    Seat             // nil without Config.Quotas
-	publishedBytes          int              // not yet counted by seat
-	turn                    admission.Ticket // the work that the reader may start
-	pacedAt                 uint32           // in µs of node.now, which wrap around; see paceQoS0
-	rate                    admission.Rate   // of the admitted publishes
+	lastReceived   uint16
+	accepted       bool             // ids has grown since it was last reported
+	overBudget     bool             // the budget was exhausted when the reader last looked
+	chargedQoS0    bool             // the budget has counted a QoS 0 publish; mu guards it
+	inQoS0Burst    bool             // see qos0Burst; mu guards it
+	refusing       bool             // see refusalWaits; mu guards it
+	refused        bool             // see followsUnreadRefusal; mu guards it
+	rates          *clientRates     // nil until a rate limit applies to the client
+	seat           Seat             // nil without Config.Quotas
+	publishedBytes int              // not yet counted by seat
+	turn           admission.Ticket // the work that the reader may start
+	pacedAt        uint32           // in µs of node.now, which wrap around; see paceQoS0
+	rate           admission.Rate   // of the admitted publishes
 
 	acks      qos.AckRing[owed]
 	ids       *qos.Inbound
@@ -75,42 +75,54 @@ func (in *inbound) closeLocked() {
 	in.report.inflightLocked(dirIn, 0)
 }
 
+// resolveAlias gives a PUBLISH the topic of its alias. It returns false if the reader must stop.
+func (in *inbound) resolveAlias(p *mqtt.Publish) bool {
+	if in.aliases == nil || p.TopicAlias == 0 && len(p.Topic) > 0 {
+		return true
+	}
+	// A refused topic replaces its alias too, or later messages would go to the previous topic. Of one that is
+	// too long, the alias keeps only enough to be refused again.
+	kept := p.Topic
+	if limit := in.params.lim.MaxTopicBytes; limit > 0 && len(kept) > limit {
+		kept = kept[:limit+1]
+	}
+	topic, err := in.aliases.Resolve(p.TopicAlias, kept)
+	if err != nil {
+		if p.TopicAlias != 0 {
+			in.report.hint(hintStaleAlias)
+		}
+		in.end(causeOfInput(err))
+		return false
+	}
+	if len(p.Topic) == 0 {
+		p.Topic = topic
+	}
+	return true
+}
+
+// isNew returns false after it has handled a PUBLISH that an earlier connection has committed. ok is false if the reader
+// must stop.
+func (in *inbound) isNew(p *mqtt.Publish) (isNew, ok bool) {
+	if in.msg.Fingerprint, in.msg.Follows = 0, 0; p.QoS == 2 && !in.identify(p) {
+		return false, false
+	}
+	return !in.confirmResent(p), true
+}
+
 // publish checks a PUBLISH of size bytes, and passes it to the cluster. It returns false if the reader must stop.
 func (in *inbound) publish(p *mqtt.Publish, size int) bool {
-	if in.aliases != nil && (p.TopicAlias != 0 || len(p.Topic) == 0) {
-		// A refused topic replaces its alias too, or later messages would go to the previous topic. Of one that is
-		// too long, the alias keeps only enough to be refused again.
-		kept := p.Topic
-		if limit := in.params.lim.MaxTopicBytes; limit > 0 && len(kept) > limit {
-			kept = kept[:limit+1]
-		}
-		topic, err := in.aliases.Resolve(p.TopicAlias, kept)
-		if err != nil {
-			if p.TopicAlias != 0 {
-				in.report.hint(hintStaleAlias)
-			}
-			in.end(causeOfInput(err))
-			return false
-		}
-		if len(p.Topic) == 0 {
-			p.Topic = topic
-		}
-	}
 	if p.QoS > 0 && in.params.durable && in.followsUnreadRefusal() {
 		return true // the client resends it after the refused one; a DISCONNECT may still follow
 	}
-	if in.msg.Fingerprint, in.msg.Follows = 0, 0; p.QoS == 2 && !in.identify(p) {
-		return false
-	}
-	if in.confirmResent(p) {
-		return true
+	if isNew, ok := in.isNew(p); !isNew {
+		return ok
 	}
 	m := &in.msg
 	if in.fillMessage(m, in.params, p); m.Content != nil {
 		defer func() { m.Content = nil }() // an idle connection must not keep the file of its last payload
 	}
 	if in.answerer != nil && terms.IsAnswer(p.Topic) {
-		return in.answer(p, size)
+		return in.unexpectedAnswer(p, size)
 	}
 	if r := in.checkPublish(in.params, p); r != nil {
 		return in.refuse(p, r)

@@ -65,6 +65,9 @@ func ackType(k qos.AckKind) mqtt.Type {
 	return mqtt.TypePuback
 }
 
+// notAdmitted is the work of a PUBLISH that counts toward neither the work budget nor admission control.
+const notAdmitted = -1
+
 // reserveAck registers a QoS 1 or 2 publish, and reserves a slot for its acknowledgement. done is nil if the
 // publish must not be forwarded: it is refused or a duplicate, or ok is false because the connection is closing.
 func (in *inbound) reserveAck(p *mqtt.Publish, work int32, refused *refusal) (done func(Outcome), ok bool) {
@@ -95,6 +98,8 @@ func (in *inbound) reserveAck(p *mqtt.Publish, work int32, refused *refusal) (do
 		if o.Code, o.why = byte(refused.code), refused.label; !refused.code.Failed() {
 			in.report.droppedUnrouted(droppedPublish)
 		}
+	case work == notAdmitted:
+		return in.completion(slot, o), true
 	default:
 		o.work, o.ticket = work, in.takeTicket(work, o.at)
 		in.chargeLocked(work)

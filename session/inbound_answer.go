@@ -11,9 +11,9 @@ import (
 
 // Answerer is an optional interface of a Publisher that has queues with explicit answers.
 type Answerer interface {
-	// Answer commits a worker's answer, in order with the session's other commands. It blocks, and calls done, as Publish
-	// does. Outcome.Code is NoMatchingSubscribers if the connection does not have the job.
-	Answer(ctx context.Context, a command.Answer, done func(Outcome))
+	// Answer commits a worker's answer, in order with the session's other commands, and calls done as Publish does. With
+	// mayWait it also blocks as Publish does. Outcome.Code is NoMatchingSubscribers if the connection does not have the job.
+	Answer(ctx context.Context, a command.Answer, mayWait bool, done func(Outcome))
 }
 
 // refusedAnswer is the label in publish_refused_total of an answer that cannot be read.
@@ -22,9 +22,50 @@ const refusedAnswer = "answer_invalid"
 // answerToken is part of the answer topics of one connection, so that they mean nothing on any other.
 func (d *deps) answerToken() uint64 { return d.answerBase + d.params.id }
 
-// answer handles a PUBLISH that answers a job. It needs no permission, because it can only name a job that this
-// connection was sent. It returns false if the reader must stop.
-func (in *inbound) answer(p *mqtt.Publish, size int) bool {
+// awaitedAnswer returns the answer in a PUBLISH if that acknowledges an open job of the connection. An answer needs no
+// permission, because it can only name a job that this connection was sent.
+func (c *Conn) awaitedAnswer(p *mqtt.Publish) (a command.Answer, awaited bool) {
+	if c.srv.answerer == nil || !terms.IsAnswer(p.Topic) {
+		return a, false
+	}
+	seq, own := terms.AnsweredEntry(p.Topic, c.deps.answerToken())
+	a, err := terms.ParseAnswer(p.Payload)
+	a.Ref, a.Seq = c.params.ref, seq
+	return a, own && err == nil && c.sender.awaitsAnswer(&a)
+}
+
+// onAnswer handles an awaited answer. Like a PUBREL, it waits only for a client that exceeds its Receive Maximum or does not
+// read. It returns false if the reader must stop.
+func (c *Conn) onAnswer(p *mqtt.Publish, a command.Answer) bool {
+	in, done := &c.inbound, func(Outcome) {}
+	if p.QoS > 0 {
+		isNew, ok := false, in.waitAnswers()
+		if ok {
+			isNew, ok = in.isNew(p)
+		}
+		if done = nil; isNew {
+			done, ok = in.reserveAck(p, notAdmitted, nil)
+		}
+		if !ok {
+			c.handleBacklog(p)
+		}
+		if done == nil {
+			return ok
+		}
+	}
+	c.proposeAnswer(a, done)
+	return true
+}
+
+// proposeAnswer passes an awaited answer to the cluster. Only "working" can be repeated, so the open jobs bound the others.
+func (c *Conn) proposeAnswer(a command.Answer, done func(Outcome)) {
+	c.srv.answerer.Answer(c.life.ctx, a, a.Verb == command.AnswerWorking, done)
+	c.sender.answered(&a)
+}
+
+// unexpectedAnswer handles any other PUBLISH to an answer topic, after it has passed the limits on publishes. The shard
+// decides whether it counts. It returns false if the reader must stop.
+func (in *inbound) unexpectedAnswer(p *mqtt.Publish, size int) bool {
 	seq, own := terms.AnsweredEntry(p.Topic, in.answerToken())
 	a, err := terms.ParseAnswer(p.Payload)
 	if own && err != nil {
@@ -40,7 +81,7 @@ func (in *inbound) answer(p *mqtt.Publish, size int) bool {
 		}
 	}
 	if a.Ref, a.Seq = in.params.ref, seq; own {
-		in.answerer.Answer(in.life.ctx, a, done)
+		in.answerer.Answer(in.life.ctx, a, true, done)
 	} else {
 		done(Outcome{Code: mqtt.NoMatchingSubscribers})
 	}
@@ -57,20 +98,6 @@ func (sc *scheduler) addAnswerTopic(o *outgoing) {
 	m := *o.msg
 	m.Props = terms.WithAnswer(m.Props, topic)
 	o.Props = terms.OfJob(m)
-}
-
-// SentTo returns the highest inbox sequence that a connection has sent, or false if this node has no such connection.
-func (s *Server) SentTo(ref command.SessionRef) (uint64, bool) {
-	c := s.reg.find(ref.SessionKey)
-	if c == nil || c.params.ref.Epoch != ref.Epoch {
-		return 0, false
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.life.isClosing() || c.sender.win == nil {
-		return 0, false
-	}
-	return c.sender.sentToLocked(), true
 }
 
 // IsDevice reports whether the connection of a session uses MQTT-SN.

@@ -14,6 +14,8 @@ type bucket struct {
 	at   int64 // when left was right, ns of node.now
 }
 
+type clientRates struct{ messages, bytes bucket }
+
 // take takes n and returns how long the client has to wait for what it has taken before: more than
 // there is, is given and owed. If it waited for a large message itself, and gave up meanwhile, it would send
 // that again, each time.
@@ -58,13 +60,16 @@ func (in *inbound) paceClient(bytes int) func() bool {
 	if messageRate == 0 && byteRate == 0 {
 		return nil
 	}
+	if in.rates == nil {
+		in.rates = new(clientRates)
+	}
 	now := in.now()
 	wait, rate, units := time.Duration(0), messageRate, "messages"
 	if messageRate > 0 {
-		wait = in.rateMessages.take(1, messageRate, now)
+		wait = in.rates.messages.take(1, messageRate, now)
 	}
 	if byteRate > 0 {
-		if w := in.rateBytes.take(float64(bytes), byteRate, now); w > wait {
+		if w := in.rates.bytes.take(float64(bytes), byteRate, now); w > wait {
 			wait, rate, units = w, byteRate, "bytes"
 		}
 	}

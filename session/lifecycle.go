@@ -39,6 +39,7 @@ type lifecycle struct {
 	ctx                    context.Context // ends at the close
 	cancel                 context.CancelFunc
 	lost                   atomic.Int64 // when a write failed, in ns of node.now, or 0
+	listened               listenClock
 	cause                  cause
 	deferred               *cause // applies once the client has its acknowledgements
 	deferTimer, grantTimer *time.Timer

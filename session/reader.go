@@ -59,16 +59,18 @@ func (rd *reader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// next returns the next packet, and records the start of the wait for the keep-alive wheel.
+// next returns the next packet, and records the start of the wait for the keep-alive wheel and the timeouts of jobs.
 func (rd *reader) next() (mqtt.Packet, error) {
 	if rd.codec.Ready() {
 		return rd.codec.Next()
 	}
 	since := rd.now()
 	rd.keepAlive.BeginWait(since) // a parked reader resumes its earlier wait
+	rd.life.listened.start(since)
 	p, err := rd.codec.Next()
 	if !errors.Is(err, socket.ErrQuiet) {
 		rd.keepAlive.EndWait()
+		rd.life.listened.stop(rd.now())
 	}
 	if lost := rd.life.lost.Load(); lost != 0 {
 		rd.waited += rd.now() - max(since, lost)

@@ -81,8 +81,8 @@ func (c *Conn) finishYield() {
 	}
 }
 
-// handleBacklog handles a packet that was read after the close. A yielded connection still accepts acknowledgements
-// and DISCONNECT. A QoS 0 publish is counted as dropped, because the client does not resend it.
+// handleBacklog handles a packet that was read after the close. A yielded connection still accepts acknowledgements,
+// answers and DISCONNECT. A QoS 0 publish is counted as dropped, because the client does not resend it.
 func (c *Conn) handleBacklog(p mqtt.Packet) {
 	switch p := p.(type) {
 	case *mqtt.Puback, *mqtt.Pubrec, *mqtt.Pubcomp, *mqtt.Disconnect:
@@ -91,7 +91,9 @@ func (c *Conn) handleBacklog(p mqtt.Packet) {
 			c.handle(p)
 		}
 	case *mqtt.Publish:
-		if p.QoS == 0 {
+		if a, awaited := c.awaitedAnswer(p); awaited && c.life.yielded.Load() {
+			c.proposeAnswer(a, func(Outcome) {})
+		} else if p.QoS == 0 {
 			c.reader.discarded = c.reader.discarded || c.life.closeCause().kind == closeTakeover
 			c.report.droppedUnread(c.reader.discarded)
 		}

@@ -15,6 +15,8 @@ func streamBugs() []bug {
 		{name: "topic-moves-in-flight", does: "hash_topic gives a topic to another worker while it has unfinished jobs", by: by},
 		{name: "prefetch-ignored", does: "a worker gets more jobs than the prefetch", by: by},
 		{name: "puback-finishes-job", does: "a PUBACK finishes a job of a queue with explicit answers", by: by},
+		{name: "answer-waits-for-quota", does: "a worker's answer waits for the rate limits, and its job times out meanwhile",
+			by: []simRun{{test: "TestAnswerPassesTheRateLimits_I55", room: "cluster/admin"}}},
 		{name: "key-jobs-do-not-wait", does: "a job does not wait for the earlier ones of its order key", by: by},
 		{name: "group-skips", does: "a consumer group passes over messages of its stream", by: by},
 		{name: "positions-by-tenant-id", does: "the streams of a tenant that is created again reuse the positions of its predecessor",

@@ -13,6 +13,9 @@ const (
 	// AnswerOverdue comes from the worker's node, not from the worker. It says that the connection is alive, has sent
 	// the entries up to Seq, and has proposed every answer that it has read. Only then can a job time out.
 	AnswerOverdue Verb = 6
+	// AnswerExtend also comes from the worker's node, from feature level 26. It adds DelayMS to the job's timeout, for a time
+	// in which the node has held back the worker's packets. Without DelayMS, it only asks whether the job is open.
+	AnswerExtend Verb = 7
 )
 
 // MaxReasonBytes limits the reason of AnswerReject.
@@ -25,7 +28,7 @@ type Answer struct {
 	// Seq is the job's entry in the session queue.
 	Seq  uint64
 	Verb Verb
-	// DelayMS replaces the queue's retry delay for AnswerRetry, unless it is 0.
+	// DelayMS replaces the queue's retry delay for AnswerRetry, unless it is 0. See also AnswerExtend.
 	DelayMS uint32
 	Reason  string
 }

@@ -9,13 +9,17 @@ import (
 // This file is a worker's side of queues with explicit answers. A PUBACK removes a job's entry from the session queue,
 // which frees its packet ID, but the job stays in its hold until it is answered, times out or loses its connection.
 
-// applyAnswer finishes a job, returns it to its queue, or restarts its timer.
+// levelAnswerExtend is the feature level from which a shard accepts command.AnswerExtend.
+const levelAnswerExtend = 26
+
+// applyAnswer finishes a job, returns it to its queue, or moves its timeout.
 func (s *Shard) applyAnswer(c *command.Answer) command.ResultCode {
 	ss, code := s.current(&c.Ref)
 	switch {
 	case code != command.OK:
 		return code
-	case c.Verb < command.AnswerDone || c.Verb > command.AnswerOverdue || len(c.Reason) > command.MaxReasonBytes:
+	case c.Verb < command.AnswerDone || c.Verb > command.AnswerExtend || len(c.Reason) > command.MaxReasonBytes,
+		c.Verb == command.AnswerExtend && s.settings.FeatureLevel < levelAnswerExtend:
 		return command.Invalid
 	case ss.box == nil || ss.box.watch == nil:
 		return command.NoMatch
@@ -28,7 +32,7 @@ func (s *Shard) applyAnswer(c *command.Answer) command.ResultCode {
 	if h == nil || !h.options.ExplicitAck {
 		return command.NoMatch
 	}
-	if c.Verb != command.AnswerWorking {
+	if c.Verb != command.AnswerWorking && c.Verb != command.AnswerExtend {
 		ss.box.abandon(h.items[at])
 	}
 	answered := func(_ *hold, it held) bool { return it.seq == c.Seq }
@@ -41,6 +45,11 @@ func (s *Shard) applyAnswer(c *command.Answer) command.ResultCode {
 		ss.removeHeld(s, returnReason{failure: command.FailedRejected, detail: c.Reason}, answered)
 	case command.AnswerRelease:
 		ss.removeHeld(s, returnReason{failure: command.FailedReleased}, answered)
+	case command.AnswerExtend:
+		if it := &h.items[at]; c.DelayMS != 0 && it.since != 0 {
+			it.since = min(it.since+int64(c.DelayMS), s.clock)
+			ss.rewatch(s)
+		}
 	default:
 		h.items[at].since = s.clock
 		ss.rewatch(s)

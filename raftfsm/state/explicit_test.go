@@ -115,6 +115,28 @@ func TestJobTimesOutOnlyWhenItsNodeConfirms(t *testing.T) {
 	r.wantQueued(false, "a1")
 }
 
+func TestNodeExtendsTheTimeoutOfAJob(t *testing.T) {
+	r := newExplicitRig(t, command.QueueOptions{AckTimeoutS: 10}, "a")
+	ref := r.worker("w")
+	a := r.wantJobs(ref, "a")
+	extend := func(ms uint32) []byte {
+		return command.AppendAnswer(nil, &command.Answer{Ref: ref, Seq: a, Verb: command.AnswerExtend, DelayMS: ms})
+	}
+	r.routed(ack(ref, a, a))
+	r.wantKicks(10_000, 1)
+	r.wantAnswer(command.OK, extend(3000))
+	r.routed(answerCmd(ref, a, command.AnswerOverdue))
+	r.wantAnswer(command.OK, extend(0))
+	r.wantKicks(2900, 0)
+	r.wantKicks(200, 1)
+	r.wantAnswer(command.OK, extend(math.MaxUint32)) // no more than a new timeout
+	r.wantKicks(9900, 0)
+	r.wantKicks(200, 1)
+	r.routed(answerCmd(ref, a, command.AnswerOverdue))
+	r.wantAnswer(command.NoMatch, extend(0))
+	r.wantQueued(false, "a1")
+}
+
 func TestLeastBusyWorkerGetsAJob(t *testing.T) {
 	r := newExplicitRig(t, command.QueueOptions{Prefetch: 4})
 	slow, fast := r.worker("slow"), r.worker("fast")
