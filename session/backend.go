@@ -299,8 +299,7 @@ const (
 type Delivery struct {
 	Seq uint64
 	Msg command.Message
-	// QoS is the effective QoS. An entry with QoS 0 comes from a shared subscription that was granted QoS 0,
-	// and is complete as soon as it is sent.
+	// QoS is the effective QoS. An entry with QoS 0 is complete as soon as it is sent.
 	QoS byte
 	// Retain is the flag to send (Retain As Published).
 	Retain bool
@@ -308,6 +307,8 @@ type Delivery struct {
 	State  DeliveryState
 	// Dup reports whether the entry may have been sent before.
 	Dup bool
+	// Weak marks a relayed QoS 0 message that may give way to a later one of its publisher and topic.
+	Weak bool
 	// ExpiresAt is in unix ms of the group's clock, 0 for never.
 	ExpiresAt int64
 	// Shared means that a shared subscription can give the entry to another member; see Ack.TooLarge.

@@ -42,3 +42,12 @@ type Listener struct {
 	Connections int    `json:"connections" doc:"Connections with a session."`
 	Advertise   string `json:"advertise,omitempty" doc:"The address that other nodes give to clients when they redirect them here. For Kafka, the broker address that consumers are told."`
 }
+
+// RemovedSetting returns the message for a setting that only earlier versions have, and "" for any other name.
+func RemovedSetting(name string) string {
+	if name != "inbox.qos0_retained" {
+		return ""
+	}
+	return "the setting " + name + " was removed, because retained QoS 0 messages no longer count against the limits of a session queue: " +
+		"delete it from your files and scripts"
+}

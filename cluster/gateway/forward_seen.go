@@ -21,14 +21,17 @@ func (s *forwardSink) keepUnserved(f *forwarded, m *command.Message) bool {
 }
 
 // skips records one copy of an originated message, and reports whether it must not be delivered. That is so for a
-// duplicate, and for a QoS 0 message that a later one of its publisher and topic has overtaken (I4). A shard forgets
-// a QoS 0 will that is stuck in a cut link (see unlessSilent), so the shard's next leader can overtake it.
+// duplicate, and for a QoS 0 message that a later one of its series has overtaken (I4, I14). A shard forgets a QoS 0
+// message that is stuck in a cut link (see unlessSilent), so the shard's next leader can overtake it.
 func (s *forwardSink) skips(key command.OriginKey, pick sharePick, tenant string, m *command.Message) bool {
 	var series uint64
-	if m.QoS == 0 {
+	if m.Version != 0 { // the relayed messages of a topic have one order, whatever their publisher and QoS
+		series = maphash.Comparable(s.seed, originSeries{tenant, "", maphash.Bytes(s.seed, m.Topic), pick})
+	} else if m.QoS == 0 {
 		series = maphash.Comparable(s.seed, originSeries{tenant, m.Publisher, maphash.Bytes(s.seed, m.Topic), pick})
 	}
 	seen, overtaken := s.record(key, pick, series)
+	overtaken = overtaken && m.QoS == 0
 	if overtaken && s.overtaken != nil {
 		s.overtaken(tenant, m)
 	}

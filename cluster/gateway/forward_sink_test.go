@@ -144,3 +144,21 @@ func TestForwardSinkDropsAnOvertakenQoS0Will_I4(t *testing.T) {
 		t.Fatalf("delivered %v and dropped %v, want only will 7 dropped", got, dropped)
 	}
 }
+
+func TestForwardSinkDropsAnOvertakenQoS0Value_I14(t *testing.T) {
+	var got []string
+	s := newForwardSink(func() uint64 { return 9 }, func(_ *forwarded, m *command.Message) { got = append(got, string(m.Payload)) })
+	value := func(seq uint64, client string, qos byte) outgoing {
+		m := command.Message{Topic: []byte("valve"), Publisher: client, QoS: qos, Payload: fmt.Append(nil, seq), Version: seq}
+		return outgoing{Message: publish.Message{Message: &m, Tenant: "t"}, raw: m.Append(nil), origin: command.OriginKey{Shard: 2, Seq: seq, Low: 5}}
+	}
+	if err := errors.Join(
+		s.handle("n3", forwardFrame(9, 1, 1, value(11, "a", 1))),
+		s.handle("n2", forwardFrame(9, 1, 1, value(7, "b", 0), value(8, "b", 1))),
+	); err != nil {
+		t.Fatal(err)
+	}
+	if fmt.Sprint(got) != "[11 8]" {
+		t.Errorf("delivered %v, want only the QoS 0 value dropped", got)
+	}
+}

@@ -105,6 +105,7 @@ type Gateway struct {
 
 	ownerChecks *rounds.Group[uint32, command.SessionRef, struct{}] // by shard
 	lapseChecks *rounds.Group[string, struct{}, lapse]              // by node
+	unawaited   atomic.Int64                                        // see maxUnawaitedBytes
 
 	streams      *stream.Reader
 	wakeFeeders  func(*group.Lead, []state.QueueRef) // see SetFeeders

@@ -5,7 +5,6 @@ import (
 	"hash/maphash"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -74,7 +73,7 @@ func (s *sender) forward(h hop) bool {
 	case s.Plan.AtMostOnce():
 		n, done = optional, s.gw.sequencer.Unconfirmed(&s.Message)
 	case s.Plan.YieldsToFailover():
-		done = s.gw.unlessSilent(h, s.await().confirmed)
+		done = s.gw.unlessSilent(h, len(raw), s.await().confirmed)
 	default:
 		done = s.await().confirmed
 	}
@@ -93,22 +92,32 @@ func (s *sender) forward(h hop) bool {
 	return true
 }
 
-// unlessSilent returns the callback for a forward. It calls done once: with the result, or as soon as the control
-// leader has stopped hearing from the node. The forward stays in its lane in that case.
-func (gw *Gateway) unlessSilent(to hop, done lane.DoneFn) lane.DoneFn {
+// maxUnawaitedBytes limits the forwards that stay in the lanes of silent nodes although no pump waits for them. Each
+// counts as its message and unawaitedOverhead. Beyond the limit a pump keeps waiting, which its window bounds.
+const maxUnawaitedBytes, unawaitedOverhead = 64 << 20, 512
+
+// unlessSilent returns the callback for a forward of size bytes. It calls done once: with the result, or as soon as the
+// control leader has stopped hearing from the node. The forward stays in its lane in that case.
+func (gw *Gateway) unlessSilent(to hop, size int, done lane.DoneFn) lane.DoneFn {
 	ctx, answered := context.WithCancel(gw.Ctx)
-	var once sync.Once
-	finish := func(res command.Result, index uint64, err error) {
-		answered()
-		once.Do(func() { done(res, index, err) })
-	}
-	process := command.Owner{Node: to.node, Incarnation: to.inc}
+	process, cost := command.Owner{Node: to.node, Incarnation: to.inc}, int64(size+unawaitedOverhead)
+	var finished atomic.Bool
 	gw.Go(func() {
-		if local.Sleep(ctx, closePatience) == nil && gw.awaitLapse(ctx, process, func(l lapse) bool { return l.overdue }) == nil {
-			finish(command.Result{}, 0, nil)
+		if local.Sleep(ctx, closePatience) != nil || gw.awaitLapse(ctx, process, func(l lapse) bool { return l.overdue }) != nil {
+			return
+		}
+		if gw.unawaited.Add(cost) <= maxUnawaitedBytes && finished.CompareAndSwap(false, true) {
+			done(command.Result{}, 0, nil)
+			context.AfterFunc(ctx, func() { gw.unawaited.Add(-cost) })
+		} else {
+			gw.unawaited.Add(-cost)
 		}
 	})
-	return finish
+	return func(res command.Result, index uint64, err error) {
+		if answered(); finished.CompareAndSwap(false, true) {
+			done(res, index, err)
+		}
+	}
 }
 
 // seenHere records one copy of an originated message, and reports whether it is a duplicate or was overtaken.

@@ -39,5 +39,5 @@ func FormedWith(c *local.Config) []command.Setting {
 	for _, s := range all {
 		all = append(all, KeepAliveChosen(s)...)
 	}
-	return append(all, command.Setting{Key: keyQoS0Retained, Value: "false"})
+	return all
 }

@@ -62,7 +62,9 @@ func (d *Def) KeepFormed(dst []byte, v *state.ControlView) []byte {
 // value to store, or a view.Refusal that says what is wrong.
 func Judge(name, value string) (d Def, stored string, err error) {
 	d, ok := named(strings.TrimPrefix(name, "settings."))
-	switch {
+	switch removed := view.RemovedSetting(strings.TrimPrefix(name, "settings.")); {
+	case removed != "":
+		return d, "", view.Refuse(view.CodeInvalid, "%s", removed)
 	case name == "acl.default" || name == "acl.filters":
 		return d, "", view.Refuse(view.CodeInvalid, "%s is part of the ACL: flotilla acl apply --%s %s",
 			name, strings.TrimPrefix(name, "acl."), value)
@@ -95,8 +97,6 @@ func (d *Def) Supported(v *state.ControlView, stored string) error {
 		level = local.FeatureBroadcastLog
 	case d.Key == keyMaxDelayS && stored != "0":
 		level = local.FeatureWorkQueues
-	case d.Key == keyQoS0Retained && stored == "false":
-		level = local.FeatureDirectQoS0
 	case d.Key == KeySites && stored != noSites, d.Key == KeyLeaderZones && stored != noZones,
 		d.Key == KeyReplicas && number(stored) != uint64(v.Replicas):
 		level = local.FeatureSites

@@ -56,7 +56,6 @@ const (
 	// The limits on delayed messages. No configuration file has them.
 	keyDelayedMessages = "delayed.max_messages"
 	keyDelayedBytes    = "delayed.max_bytes"
-	keyQoS0Retained    = "inbox.qos0_retained"
 	keyMaxDelayS       = "delayed.max_delay_s"
 
 	// KeyLeaseRouting is the length of the routing lease.
@@ -188,9 +187,6 @@ func settingsAt(level uint32, value func(key string) string) command.ShardSettin
 	s.ClientEvents = level >= local.FeatureClientEvents && value(keyClientEvents) == "true"
 	return s
 }
-
-// QueuesRetainedQoS0 returns inbox.qos0_retained. It is on in a cluster that was bootstrapped without it.
-func QueuesRetainedQoS0(v *state.ControlView) bool { return v.Settings[keyQoS0Retained] != "false" }
 
 // MaxDelayS returns the longest delay of a new delayed message in seconds, or 0 if no limit is set.
 func MaxDelayS(v *state.ControlView) uint32 {

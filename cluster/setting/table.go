@@ -147,8 +147,6 @@ func storageDefs() []Def {
 			help: "What happens when a session queue is full."},
 		{Name: "inbox.qos0_offline", Key: KeyInboxQoS0Offline, kind: kindBool, Changes: ChangesLive, shard: true,
 			help: "Whether QoS 0 messages are queued for offline persistent sessions."},
-		{Name: "inbox.qos0_retained", Key: keyQoS0Retained, kind: kindBool, Changes: ChangesLive, absent: "true",
-			help: "Whether retained QoS 0 messages take room in the queues of connected persistent sessions, where they can displace acknowledged messages."},
 		{Name: "inbox.broadcast_threshold", Key: keyBroadcastThreshold, kind: kindNumber, max: math.MaxInt32, Changes: ChangesLive, absent: defaultBroadcastThreshold,
 			help: "Persistent subscribers that a filter needs in one shard before its messages are queued once for all offline ones. 0 disables this."},
 		{Name: "delayed.max_messages", Key: keyDelayedMessages, kind: kindNumber, max: math.MaxInt32, Changes: ChangesLive, absent: defaultDelayedMessages,

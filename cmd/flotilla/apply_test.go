@@ -144,6 +144,7 @@ func TestApplyChangesNothingWithoutValidInputAndConfirmation(t *testing.T) {
 		code             int
 	}{
 		{"settings:\n  mqtt.max_inflight: many", "", "stdin:2: mqtt.max_inflight", exitUsage},
+		{"settings: {inbox.qos0_retained: false}", "", "stdin:1: the setting inbox.qos0_retained was removed", exitUsage},
 		{"settings: {shards: 9}", "", "stdin:1: shards", exitUsage},
 		{"streams: [{name: s, filter: b, max_age: 7d}]", "", "cannot change", exitUsage},
 		{"queues: [{name: q, filter: a/2}]", "", "a second queue", exitUsage},

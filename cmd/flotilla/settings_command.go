@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
+	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
 func (a *app) settingsCommand() *cli.Command {
@@ -71,6 +72,9 @@ func (a *app) getSetting(ctx context.Context, ad *admin) error {
 			_, err := fmt.Fprintln(payloadWriter(a.out), s.Value)
 			return err
 		}
+	}
+	if removed := view.RemovedSetting(key); removed != "" {
+		return failf(exitNotFound, "%s", removed)
 	}
 	return failf(exitNotFound, "unknown setting %s: flotilla settings ls lists all settings", key)
 }

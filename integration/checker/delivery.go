@@ -42,6 +42,8 @@ type walker struct {
 	values      map[valueKey]values
 	successions []succession
 	wills       map[willKey]*Event
+	// plain has the last QoS 0 message without RETAIN that a session has received from each source.
+	plain map[sourceKey]*publish
 }
 
 type flightKey struct {
@@ -59,7 +61,7 @@ func (x *index) checkDeliveries(r *Report) *walker {
 	w := &walker{
 		x: x, r: r, seen: map[receptionKey]*reception{}, replayed: map[receptionKey]*reception{},
 		streams: map[streamKey]*stream{}, inflight: map[flightKey]flight{},
-		values: map[valueKey]values{}, wills: map[willKey]*Event{},
+		values: map[valueKey]values{}, wills: map[willKey]*Event{}, plain: map[sourceKey]*publish{},
 	}
 	for i := range x.events {
 		e := &x.events[i]
@@ -110,6 +112,9 @@ func (w *walker) deliver(d *Event) {
 	if w.x.own(ci, d.Topic) {
 		if p.Retain && seen[key].newest().first == d {
 			w.noteValue(valueKey{ci, k.session, d.Topic}, p, d, rec == nil)
+		}
+		if p.QoS == 0 && !p.Retain {
+			w.plain[sourceKey{valueKey{ci, k.session, d.Topic}, p.Client}] = p
 		}
 		if rec == nil && !d.Retain {
 			w.willOrder(willKey{ci, k.session, p.Client, p.Conn}, p, d)

@@ -60,6 +60,10 @@ func lastQoS0ValueCases() []borderCase {
 		{"I14", "the last QoS 0 value is missing", missed()},
 		{"I14", "the last QoS 0 value is missing after a reconnect", missed().reconnect(15)},
 		{"I14", "a QoS 0 subscription misses the last value", downgraded.reads("p", "a/b", 1, 60).drained(1, 70)},
+		{"I14", "an earlier plain message cancels nothing", begun().publish(1, 0, 10).noAnswer().gets("s", 1, 0, 1, 12).state(2, 30).
+			reads("p", "a/b", 2, 60).drained(1, 70)},
+		{"I14", "a plain message that has not arrived cancels nothing", missed().publish(3, 0, 35).noAnswer()},
+		{"ok", "a later plain message cancels the last QoS 0 value", missed().publish(3, 0, 35).noAnswer().gets("s", 3, 0, 1, 37)},
 		{"I14", "a retained QoS 0 will is missing", will(20)},
 		{"E2", "a retained QoS 0 will while offline", will(4999)},
 		{"E2", "the last QoS 0 value during a fault", missed().fault(31)},

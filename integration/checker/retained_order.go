@@ -12,6 +12,12 @@ type valueKey struct {
 	topic           string
 }
 
+// sourceKey names the messages of one publisher among them.
+type sourceKey struct {
+	valueKey
+	publisher string
+}
+
 // values is what a session has received of them, without retransmissions.
 type values struct {
 	last *Event // live or with RETAIN
@@ -150,7 +156,11 @@ func (w *walker) checkLastValue(ci int32, p *publish, read *Event) {
 		if min(p.QoS, s.qos) == 0 && !x.owesAtQoS0(s, p) {
 			continue // E2
 		}
-		last := w.values[valueKey{ci, c.conn(s.ev.Conn).session, p.Topic}].last
+		key := valueKey{ci, c.conn(s.ev.Conn).session, p.Topic}
+		if w.mayBeCancelled(key, s, p) {
+			continue // E2
+		}
+		last := w.values[key].last
 		if last != nil {
 			if q := x.published(last); q == p || min(last.T, x.storedBy(q, x.era(end))) > read.T {
 				return // it has that value, or one that may be newer than the read
@@ -159,6 +169,16 @@ func (w *walker) checkLastValue(ci int32, p *publish, read *Event) {
 		w.r.add("I14", fmt.Sprintf("the last value of %s is not the retained %s", c.name, message0(p)), s.ev, p.Event, last, read, c.drained)
 		return
 	}
+}
+
+// mayBeCancelled reports whether a value may have given way in a session queue: it has QoS 0, and the session has
+// received a later QoS 0 message without RETAIN from the same publisher and topic.
+func (w *walker) mayBeCancelled(key valueKey, s *subscription, p *publish) bool {
+	q := w.plain[sourceKey{key, p.Client}]
+	if q == nil || p.QoS > 0 || s.qos == 0 || w.x.clients[s.client].conn(s.ev.Conn).Expiry == 0 {
+		return false
+	}
+	return q.Conn > p.Conn || q.Conn == p.Conn && !p.will && (q.will || q.Seq > p.Seq)
 }
 
 // owesAtQoS0 reports whether a drained subscriber must have received a stored value at QoS 0. Its last connection

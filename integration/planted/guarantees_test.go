@@ -43,6 +43,8 @@ func guaranteeBugs() []bug {
 			by: []simRun{directed("TestTakeoverReadsTheBacklog_I8_I15")}},
 		{name: "will-overtakes-own-publish", does: "a late retained publish replaces the will of its own connection",
 			by: []simRun{{test: "TestLatePublishDoesNotReplaceItsWill_I15", room: "cluster/gateway"}}},
+		{name: "retained-write-unfenced", does: "a late QoS 0 value replaces a deletion or a QoS 2 value of the client's next connection",
+			by: []simRun{directed("TestLateValueReplacesNoAcknowledgedWrite_I13")}},
 		{name: "restore-jumps-clock", does: "a restore sets the time of a shard by one wall clock",
 			by: []simRun{directed("TestTimeOfARestore")}},
 		{name: "clock-runs-without-quorum", does: "time without a quorum counts toward session expiry and will delays",

@@ -114,7 +114,11 @@ func TestQoS0DisplacesNoAcknowledgedMessage_I1(t *testing.T) {
 	inCheckedScene(t, 0, func(s *checkedScene) {
 		sub, p := s.backend(300*time.Millisecond), s.device(0)
 		s.orders("early", 8)
-		p.emit(s.open(p.client, s.source), 10)
+		mc := s.open(p.client, s.source)
+		for i := range 10 { // on one topic, the newest value would cancel the others
+			p.topic = topicName("state", i)
+			p.emit(mc, 1)
+		}
 		time.Sleep(50 * time.Millisecond)
 		s.orders("late", smallQueue-9)
 		s.await(sub, smallQueue+9)
@@ -171,7 +175,7 @@ func TestQoS0KeepsItsOrderAcrossConnections_I4(t *testing.T) {
 			p.emit(mc, 1)
 			p.goodbye(mc)
 		}
-		s.await(sub, 16)
+		s.await(sub, 13) // each plain message passes the backlog, and cancels the retained one before it
 	})
 }
 

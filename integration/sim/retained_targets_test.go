@@ -46,21 +46,6 @@ func TestSkippedQoS0ValueDoesNotFollowANewerOne_I14(t *testing.T) {
 	})
 }
 
-func TestRetainedQoS0ReachesOthersWhileASubscribersNodeIsDead(t *testing.T) {
-	inRelayScene(t, func(s *relayScene) {
-		clustertest.Subscribe(s.t, s.dial(s.gateway, s.nameIn(2, "lost"), 3600).Client, s.topic, 1)
-		pub := s.dial(s.source, s.nameIn(1, "pub"), 0)
-		s.w.Crash(false, 0, s.gateway)
-		time.Sleep(2 * time.Second)
-		s.send(pub, 0, "open", 0, true)
-		s.send(pub, 1, "closed", 1, true)
-		s.expect(s.sub, "open")
-		time.Sleep(4 * time.Second) // the change of route waits for the end of the node's lease
-		s.expect(pub, "puback 1 0")
-		s.expect(s.sub, "closed")
-	})
-}
-
 func TestAlternatingRetainedTopicsReachEveryMember(t *testing.T) {
 	inRelayScene(t, func(s *relayScene) {
 		members := []*packetLog{s.dial(s.gateway, "a", 0), s.dial(s.other, "b", 0)}
@@ -83,9 +68,8 @@ func TestAlternatingRetainedTopicsReachEveryMember(t *testing.T) {
 	})
 }
 
-func TestQueuedRetainedQoS0DoesNotWaitForTheDeadNodeOfAQueue(t *testing.T) {
+func TestRetainedQoS0DoesNotWaitForTheDeadNodeOfASubscriber(t *testing.T) {
 	inRelayScene(t, func(s *relayScene) {
-		s.w.changeSetting("inbox.qos0_retained", "true")
 		clustertest.Subscribe(s.t, s.dial(s.gateway, s.nameIn(2, "lost"), 3600).Client, s.topic, 1)
 		pub, sameShard := s.dial(s.source, s.nameIn(1, "pub"), 0), s.subscriber(s.nameIn(1, "near"), 3600)
 		s.w.Crash(false, 0, s.gateway)

@@ -18,7 +18,9 @@ func (p *planner) planSettings(ctx context.Context) error {
 	values := map[string]string{}
 	for _, key := range sortedKeys(p.m.settings) {
 		want := p.m.settings[key]
-		if have, known := p.settings[key]; !known {
+		if have, known := p.settings[key]; !known && view.RemovedSetting(key) != "" {
+			p.failf(want.at, "%s", view.RemovedSetting(key))
+		} else if !known {
 			p.failf(want.at, "unknown setting %q: flotilla settings ls lists them", key)
 		} else if have.Value != want.value {
 			values[key] = want.value

@@ -46,7 +46,7 @@ const (
 	DropFew PublishFlags = 32
 	// HandOver marks an originated message that the shard of its topic relays. It needs feature level 19, as do the next two.
 	HandOver PublishFlags = 1 << 6
-	// ToConnected is ToInboxesQoS0 for connected sessions only. From feature level 25, a relay also needs KeepQueued.
+	// ToConnected is ToInboxesQoS0 for connected sessions only. From feature level 26 it makes weak entries.
 	ToConnected PublishFlags = 1 << 7
 	// Unstreamed marks a relayed QoS 0 message that a limit keeps out of the streams.
 	Unstreamed PublishFlags = 1 << 8
@@ -66,13 +66,13 @@ const (
 	Streamed PublishFlags = 1 << 14
 	// OnlyStreams marks an expired message. It limits ToShares to streams and, from feature level 20, to dead letters.
 	OnlyStreams PublishFlags = 1 << 15
-	// Direct marks a relayed QoS 0 message that enters no session queue. The relaying shard sets it and Deferred from
+	// Direct marks a relayed QoS 0 message that enters no session queue. The relaying shard sets it and Deferred at
 	// feature level 25. Its records use the bits 16 to 18 and 22 for other purposes.
 	Direct PublishFlags = 1 << 19
 	// Deferred marks a relayed message that its shard has not queued for its own subscribers, because it would have
 	// overtaken an earlier one. The leader routes it to that shard as to any other.
 	Deferred PublishFlags = 1 << 20
-	// KeepQueued is the setting inbox.qos0_retained. It needs feature level 25.
+	// KeepQueued prevents Direct. Only version 0.6.0 proposes it.
 	KeepQueued PublishFlags = 1 << 21
 )
 

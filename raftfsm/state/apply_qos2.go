@@ -60,6 +60,7 @@ func (s *Shard) applyReceive(c *command.Receive) command.Result {
 	if c.Streamed && router.IsDelayed(m.Topic) {
 		m.HasExpiry = false // the interval stays in raw, and starts when the message is due
 	}
+	raw = s.stampReceived(ss, m, raw)
 	in := s.holdInbound(ss, inbound{pid: c.PacketID, msg: s.msgs.create(raw, s.expiryOf(m), large), fingerprint: c.Fingerprint})
 	if s.routesAtReceive() {
 		if s.originateInbound(ss, &in); c.Streamed {

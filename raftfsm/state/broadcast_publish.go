@@ -154,7 +154,7 @@ func (q *queue) narrowRoom(s *Shard) {
 		return limit - min(have, limit)
 	}
 	messages, bytes := q.kind.limits(&s.settings)
-	size := q.box.size()
+	size := q.box.counted()
 	l.room.Count, l.room.Bytes = min(l.room.Count, left(size.Count, messages)), min(l.room.Bytes, left(size.Bytes, bytes))
 }
 

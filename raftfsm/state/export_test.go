@@ -244,7 +244,7 @@ func Authors(s *Shard) (out []string) {
 		out = append(out, fmt.Sprintf("%s/%s %d at %d", a.key.Tenant, a.key.ClientID, a.epoch, a.seen))
 		return true
 	})
-	if len(out) != len(s.retained.authors.byKey) {
+	if len(out)+s.retained.authors.fencesByAge.n != len(s.retained.authors.byKey) {
 		out = append(out, fmt.Sprintf("and %d by name", len(s.retained.authors.byKey)))
 	}
 	return out

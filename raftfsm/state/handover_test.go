@@ -57,8 +57,10 @@ func TestRelayKeepsTheRouteThatItsShardChose(t *testing.T) {
 		r.one(command.OK, relayed("t", "x", 0, command.OriginKey{}))
 		r.one(command.OK, relayed("t", "x", 1, command.OriginKey{}))
 	}
+	r.one(command.OK, configureCmd(command.ShardSettings{FeatureLevel: 26}))
+	r.one(command.OK, relayed("t", "x", 0, command.OriginKey{})) // it must not overtake the deferred one
 	entries := r.s.Origins(0, 10)
-	for i, want := range []command.PublishFlags{0, 0, command.Direct, command.Deferred} {
+	for i, want := range []command.PublishFlags{0, 0, command.Direct, command.Deferred, command.Deferred} {
 		if o := entries[i]; o.Flags&(command.Direct|command.Deferred) != want || (o.Message.Version != 0) != (want != 0) {
 			t.Errorf("entry %d has the flags %#x and version %d", i, o.Flags, o.Message.Version)
 		}

@@ -170,6 +170,9 @@ func (qs *queueStore) recount(q *queue, visit func(entryInfo)) (*inbox, error) {
 		have.sum.add(c.hash(q.sid))
 		have.count++
 		have.bytes += c.size
+		if c.bits&bitWeak != 0 {
+			have.weak.Count, have.weak.Bytes = have.weak.Count+1, have.weak.Bytes+c.size
+		}
 		if c.bits&bitReceived != 0 {
 			have.received++
 		}

@@ -316,6 +316,7 @@ func (f *fetch) finish() (Page, error) {
 		it := &f.items[i]
 		d := &p.Deliveries[i]
 		*d = Delivery{Seq: it.seq, QoS: it.bits.qos(), Retain: it.bits&bitRetain != 0, SubIDs: it.ids, State: Queued, Dup: it.seq <= f.dupTo, ExpiresAt: it.expiresAt}
+		d.Weak = it.bits&bitWeak != 0
 		if it.bits&bitReceived != 0 {
 			d.State = Received
 			continue

@@ -57,7 +57,7 @@ func (s *Shard) Filling(limit int) (list []Filling, all int) {
 		}
 	}
 	for _, at := range top {
-		q, size := at.q, at.q.box.size()
+		q, size := at.q, at.q.box.counted()
 		f := Filling{Key: q.publicKey(), Share: !q.traits.ofClient, Messages: size.Count, Bytes: size.Bytes, Percent: at.percent, Full: q.full, Connected: q.kind.active()}
 		q.kind.describe(s, &f)
 		list = append(list, f)
@@ -74,6 +74,6 @@ func (q *queue) percentFull(s *Shard) int {
 		return int(min(float64(have)*100/float64(limit), 1e6))
 	}
 	messages, bytes := q.kind.limits(&s.settings)
-	size := q.box.size()
+	size := q.box.counted()
 	return max(of(size.Count, messages), of(size.Bytes, bytes))
 }

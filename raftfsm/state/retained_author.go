@@ -27,14 +27,21 @@ type authorLimits struct {
 // fresh is how much of kept may pass before it is noted that a client still writes: each note is a record.
 func (l authorLimits) fresh() int64 { return l.kept / 6 }
 
+// fences is how many topic fences a shard remembers in addition. The oldest one is folded into its client's floor.
+func (l authorLimits) fences() int { return max(1, l.most/8) }
+
 // author is a client whose retained messages are stored here, with the epoch of its connection: what an older
 // connection sent may not replace them any more (I13). Whose message a topic holds does not matter: once the
 // newer connection has written, others may have replaced that, and what it repeated may not come back over
 // theirs.
 type author struct {
-	key     command.SessionKey
-	epoch   uint64
-	seen    int64 // unix ms of the group's clock: its last message, or up to a sixth of authorKept before it
+	key   command.SessionKey
+	epoch uint64
+	seen  int64 // unix ms of the group's clock: its last message, or up to a sixth of authorKept before it
+	// floor is the highest epoch that is fenced off on all topics, or 0. See foldFence.
+	floor uint64
+	// ofTopic marks the fence of one topic. Its epoch is the highest that may no longer write there.
+	ofTopic bool
 	inStore bool
 	dirty   bool
 	gone    bool
@@ -43,14 +50,16 @@ type author struct {
 // authors are those that a shard remembers.
 type authors struct {
 	byKey map[command.SessionKey]*author
-	byAge *ordered[*author]
+	// The topic fences age separately, because a client that writes many topics would displace all other clients.
+	byAge, fencesByAge *ordered[*author]
+
 	dirty []*author
 	// sum is apart from that of the shard: no backup brings authors back.
 	sum sum
 }
 
 func newAuthors() authors {
-	return authors{byKey: make(map[command.SessionKey]*author), byAge: newOrdered(compareAuthors)}
+	return authors{byKey: make(map[command.SessionKey]*author), byAge: newOrdered(compareAuthors), fencesByAge: newOrdered(compareAuthors)}
 }
 
 func compareAuthors(a, b *author) int {
@@ -59,6 +68,11 @@ func compareAuthors(a, b *author) int {
 
 // takeAuthor notes that a connection of a client writes; false if a later one has written already.
 func (rs *retainedStore) takeAuthor(key command.SessionKey, epoch uint64, now int64) bool {
+	return rs.raiseEpoch(key, epoch, now, false)
+}
+
+// raiseEpoch creates or updates a record, unless it has a higher epoch.
+func (rs *retainedStore) raiseEpoch(key command.SessionKey, epoch uint64, now int64, ofTopic bool) bool {
 	if strings.IndexByte(key.Tenant, 0) >= 0 || strings.IndexByte(key.ClientID, 0) >= 0 {
 		return true // no client is called that
 	}
@@ -74,23 +88,33 @@ func (rs *retainedStore) takeAuthor(key command.SessionKey, epoch uint64, now in
 	default:
 		rs.authors.unplace(a)
 	}
-	a.epoch, a.seen = epoch, now
+	a.epoch, a.seen, a.ofTopic = epoch, now, ofTopic
+	rs.placeChanged(a)
+	if ofTopic {
+		rs.forgetAuthors(rs.authors.fencesByAge, rs.authorLimits.fences(), now)
+	} else {
+		rs.forgetAuthors(rs.authors.byAge, rs.authorLimits.most, now)
+	}
+	return true
+}
+
+// placeChanged places an author, and makes the next write-back write it.
+func (rs *retainedStore) placeChanged(a *author) {
 	rs.authors.place(a)
 	if !a.dirty {
 		a.dirty = true
 		rs.authors.dirty = append(rs.authors.dirty, a)
 		rs.dirtyBytes += entryCost
 	}
-	rs.forgetAuthors(now)
-	return true
 }
 
 // forgetAuthors drops those that need not be remembered, at most two: each call follows one that may be new.
-func (rs *retainedStore) forgetAuthors(now int64) {
+func (rs *retainedStore) forgetAuthors(byAge *ordered[*author], most int, now int64) {
 	as := &rs.authors
 	for range 2 {
-		oldest := as.byAge.chunks[0][0]
-		if now-oldest.seen < rs.authorLimits.kept && as.byAge.n <= rs.authorLimits.most {
+		oldest := byAge.chunks[0][0]
+		expired := now-oldest.seen >= rs.authorLimits.kept
+		if !expired && byAge.n <= most {
 			return
 		}
 		as.unplace(oldest)
@@ -98,6 +122,9 @@ func (rs *retainedStore) forgetAuthors(now int64) {
 		oldest.gone = true
 		if oldest.inStore {
 			rs.ops.delete(keyPair(nil, keyAuthor, oldest.key.Tenant, oldest.key.ClientID))
+		}
+		if oldest.ofTopic && !expired {
+			rs.foldFence(oldest)
 		}
 	}
 }
@@ -108,18 +135,36 @@ func (rs *retainedStore) dropAuthors() {
 	rs.ops.add(storeOp{key: []byte{keyAuthor}, hi: []byte{keyAuthor + 1}})
 }
 
+func (as *authors) listOf(a *author) *ordered[*author] {
+	if a.ofTopic {
+		return as.fencesByAge
+	}
+	return as.byAge
+}
+
 func (as *authors) place(a *author) {
-	as.byAge.insert(a)
+	as.listOf(a).insert(a)
 	as.sum.add(a.hash())
 }
 
 func (as *authors) unplace(a *author) {
-	as.byAge.remove(a)
+	as.listOf(a).remove(a)
 	as.sum.sub(a.hash())
+}
+
+// tail is the last field of the record, from format 18. It is left out if it is 0.
+func (a *author) tail() uint64 {
+	if a.ofTopic {
+		return 1
+	}
+	return a.floor << 1
 }
 
 func (a *author) hash() uint64 {
 	h := fold(fold(keyAuthor, a.epoch), uint64(a.seen))
+	if tail := a.tail(); tail != 0 {
+		h = fold(h, tail)
+	}
 	h = fold(h, recordHash(keyAuthor, []byte(a.key.ClientID)))
 	return fold(h, recordHash(keyAuthor, []byte(a.key.Tenant)))
 }
@@ -132,7 +177,11 @@ func (w *writer) authors() {
 			continue
 		}
 		a.inStore = true
-		w.set(keyPair(w.key[:0], keyAuthor, a.key.Tenant, a.key.ClientID), putUvarint(putUvarint(w.val[:0], a.epoch), uint64(a.seen)))
+		val := putUvarint(putUvarint(w.val[:0], a.epoch), uint64(a.seen))
+		if tail := a.tail(); tail != 0 {
+			val = putUvarint(val, tail)
+		}
+		w.set(keyPair(w.key[:0], keyAuthor, a.key.Tenant, a.key.ClientID), val)
 	}
 }
 
@@ -143,6 +192,10 @@ func (s *Shard) loadAuthor(k, v []byte) error {
 	}
 	r := recordReader{b: v}
 	a := &author{key: key, epoch: r.uint(), seen: r.int(), inStore: true}
+	if len(r.b) > 0 {
+		tail := r.uint()
+		a.ofTopic, a.floor = tail&1 != 0, tail>>1
+	}
 	if a.epoch == 0 {
 		return fmt.Errorf("client %q has no epoch: %w", key.ClientID, ErrCorrupt)
 	}

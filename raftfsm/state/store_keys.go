@@ -30,7 +30,7 @@ const (
 	keyAncestor = 'G' // shard: the origin sequences that were inherited from it
 	keySource   = 'T' // shard: the origin keys that were applied from it
 	keyRetained = 'R' // tenant 0 topic: refers to a P record
-	keyAuthor   = 'W' // tenant 0 client: epoch and time of its last retained message
+	keyAuthor   = 'W' // tenant 0 client: epoch and time of its last retained message, or the fence of a topic
 	keyReplaced = 'J' // tenant 0 client epoch: node and incarnation of a connection that may still be open
 	keyOpened   = 'o' // position: hashes of client and node, epoch, clock, age, node's clock
 	keyReceipt  = 'i' // tenant 0 source index: 64 entries of an import, a bit each

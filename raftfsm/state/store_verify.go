@@ -74,7 +74,7 @@ func (c *storedCheck) checkInboxes() error {
 		if err != nil {
 			return fmt.Errorf("inbox of %s: %w", q.kind.label(), err)
 		}
-		if have.sum != b.sum || have.count != b.count || have.bytes != b.bytes || have.received != b.received {
+		if have.sum != b.sum || have.count != b.count || have.bytes != b.bytes || have.received != b.received || have.weak != b.weak {
 			c.fault("the session queue of %s does not match its record: found %d messages (%d bytes), expected %d (%d bytes), or the content differs",
 				q.kind.label(), have.count, have.bytes, b.count, b.bytes)
 		}

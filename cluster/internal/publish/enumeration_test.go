@@ -176,7 +176,7 @@ func (w *world) play() {
 			w.fatalf("message %d: %d outcomes, routed or abandoned %d times, received: %v", m.id, m.outcomes, m.ends, m.received)
 		}
 	}
-	if left := leftovers(w.seq); left != "" || !w.will || len(w.flows.byClient) > 0 || !w.failed && w.flow.relayed != nil {
+	if left := leftovers(w.seq); left != "" || !w.will || len(w.flows.byClient) > 0 {
 		w.fatalf("the flow or its messages are left behind: %s", left)
 	}
 }
@@ -315,10 +315,7 @@ func bits(flags ...bool) (b byte) {
 func (w *world) fingerprint() uint64 {
 	const end = 255
 	b := append(make([]byte, 0, 128), bits(w.failed, w.will, w.flow.failure.Load() != nil), byte(w.flow.holds.Load()))
-	for _, n := range w.flow.relayed {
-		b = append(b, byte(n))
-	}
-	b = append(b, end, byte(w.seq.Queued()), byte(w.seq.held.Load()))
+	b = append(b, byte(len(w.flow.relayed)), end, byte(w.seq.Queued()), byte(w.seq.held.Load()))
 	for _, m := range w.sent {
 		b = append(b, m.QoS, m.outcomes, m.ends, bits(m.received, m.rejected, m.lookedUp && !w.full))
 	}

@@ -9,40 +9,24 @@ import (
 )
 
 func TestViaShardWithManyTopics_I4(t *testing.T) {
-	for name, c := range map[string]struct {
-		level uint32
-		err   error
-		kept  bool
-	}{
-		"may wait in a session queue": {levelDirectQoS0 - 1, nil, true},
-		"delivered":                   {levelDirectQoS0, nil, false},
-		"may still be relayed":        {levelDirectQoS0, errInjected, true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			withRig(t, c.level, func(t *testing.T, r *rig) {
-				const topics = 100_000
-				for i := range topics {
-					r.topic, r.calls, r.sent = strconv.Itoa(i), r.calls[:0], r.sent[:0]
-					if (i < maxKeptTopics || !c.kept) && r.flow.ViaShard([]byte(r.topic)) {
-						t.Fatalf("the unused topic %d takes the slow path", i)
-					}
-					m := r.send("r", qos0)
-					if !r.flow.ViaShard([]byte(r.topic)) {
-						t.Fatalf("topic %d may overtake its relay", i)
-					}
-					m.stored(c.err)
-				}
-				for i := range topics {
-					if got := r.flow.ViaShard([]byte(strconv.Itoa(i))); got != c.kept {
-						t.Fatalf("after its outcome, ViaShard of topic %d is %v", i, got)
-					}
-				}
-				if n := len(r.flow.relayed); n > maxKeptTopics+1 || !c.kept && r.flow.relayed != nil {
-					t.Errorf("the flow remembers %d topics", n)
-				}
-			})
-		})
-	}
+	withRig(t, newestLevel, func(t *testing.T, r *rig) {
+		const topics = 2 * maxKeptTopics
+		for i := range topics {
+			r.topic, r.calls, r.sent = strconv.Itoa(i), r.calls[:0], r.sent[:0]
+			if i < maxKeptTopics && r.flow.ViaShard([]byte(r.topic)) {
+				t.Fatalf("the unused topic %d takes the slow path", i)
+			}
+			r.send("r", qos0).stored(nil)
+		}
+		for i := range topics {
+			if !r.flow.ViaShard([]byte(strconv.Itoa(i))) {
+				t.Fatalf("topic %d may overtake its relayed message in a session queue", i)
+			}
+		}
+		if n := len(r.flow.relayed); n > maxKeptTopics+1 {
+			t.Errorf("the flow remembers %d topics", n)
+		}
+	})
 }
 
 func TestWillAndSuccessorWaitForTheFlow_I4(t *testing.T) {

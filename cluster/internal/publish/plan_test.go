@@ -15,8 +15,8 @@ func planOf(from Source, level uint32) *Message {
 }
 
 func TestLevelsEqualThoseOfPackageLocal(t *testing.T) {
-	got := [...]uint32{levelRetainedFence, levelDropFew, levelGuarantees, levelRelayAll, levelDirectQoS0}
-	want := [...]uint32{local.FeatureRetainedFence, local.FeatureDropFew, local.FeatureGuarantees, local.FeatureRelayAll, local.FeatureDirectQoS0}
+	got := [...]uint32{levelRetainedFence, levelDropFew, levelGuarantees, levelRelayAll}
+	want := [...]uint32{local.FeatureRetainedFence, local.FeatureDropFew, local.FeatureGuarantees, local.FeatureRelayAll}
 	if got != want {
 		t.Errorf("got %v, want %v", got, want)
 	}

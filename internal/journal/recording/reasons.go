@@ -46,7 +46,7 @@ var explanations = map[string]string{
 	"no_topic_id":     "the MQTT-SN session had no room for another topic ID",
 	"too_large":       "the packet exceeded a size limit",
 	"slow":            "the subscriber was disconnected as a slow consumer",
-	"qos0_slow":       "the subscriber or its node did not keep up, and QoS 0 messages are not queued",
+	"qos0_slow":       "the subscriber or its node did not keep up, and QoS 0 messages do not wait for it",
 	"uncertain":       "an earlier connection may have sent this QoS 0 message already",
 	"no_leader":       "a shard had no leader, or the node had no lease",
 	"share_uncertain": "the member's session ended after this QoS 2 message may have been sent to it",

@@ -1,0 +1,153 @@
+package session
+
+import (
+	"hash/maphash"
+	"maps"
+	"math"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
+
+// A persistent session gets a relayed QoS 0 message from its inbox, as a weak entry. The forward of that message only
+// announces it, so that a later QoS 0 message of the same publisher and topic can cancel it. No entry waits for its
+// announcement, and a lost one only means that fewer entries are cancelled.
+
+// supersededAfter is how long a weak entry waits before it gives way to a newer one.
+const supersededAfter = 2 * time.Second
+
+// weakEntries has a record for each publisher and topic whose announcements and entries do not match up yet, so it is
+// empty for a client that keeps up. Conn.mu guards it, and Config.QueueMessages bounds it.
+type weakEntries struct {
+	seed     maphash.Seed
+	bySource map[uint64]weakSource // nil while it is empty
+	// inheritedEnd is the end of the entries that a resumed session had, whose announcements this connection has missed.
+	// It is unknownEnd until the first page, and 0 once they are all finished.
+	inheritedEnd uint64
+	// lastCancelled is the source and the version of the last cancelled entry. Its other copies follow it in the inbox.
+	lastCancelled [2]uint64
+}
+
+const unknownEnd = math.MaxUint64
+
+// weakSource holds values of Message.Version, and times of node.now.
+type weakSource struct {
+	finished  uint64 // the last entry that was sent or dropped
+	cancelled uint64 // the entries up to this one give way
+	// The newest announcement, and an earlier one whose age stands for that of all entries up to it.
+	newest, aging     uint64
+	newestAt, agingAt int64
+	// passedInherited means that a message has passed the inherited entries, and none has been announced since.
+	passedInherited bool
+}
+
+// isAnnounced reports whether a message is a relayed one with QoS 0.
+func isAnnounced(m *command.Message) bool { return m.QoS == 0 && m.Version != 0 }
+
+func (sc *scheduler) announce(m *command.Message) {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	sc.weak.announce(m, sc.now(), sc.cfg.QueueMessages)
+}
+
+func (w *weakEntries) find(m *command.Message) (key uint64, s weakSource, known bool) {
+	if w.seed == (maphash.Seed{}) {
+		w.seed = maphash.MakeSeed()
+	}
+	key = maphash.Bytes(w.seed, m.Topic)*31 + maphash.String(w.seed, m.Publisher)
+	s, known = w.bySource[key]
+	return key, s, known
+}
+
+// update stores a record, or removes it if the last announced entry is the last finished one.
+func (w *weakEntries) update(key uint64, s weakSource) {
+	switch {
+	case s.finished == s.newest && !s.passedInherited:
+		if delete(w.bySource, key); len(w.bySource) == 0 {
+			w.bySource = nil
+		}
+	case w.bySource == nil:
+		w.bySource = map[uint64]weakSource{key: s}
+	default:
+		w.bySource[key] = s
+	}
+}
+
+// announce notes that a message is or will be in the inbox. At the limit it forgets an arbitrary source.
+func (w *weakEntries) announce(m *command.Message, now int64, limit int) {
+	key, s, known := w.find(m)
+	if m.Version <= s.newest {
+		return
+	}
+	if !known && len(w.bySource) >= limit {
+		for other := range w.bySource {
+			delete(w.bySource, other)
+			break
+		}
+	}
+	if s.age(now); s.passedInherited {
+		s.cancelled, s.passedInherited = m.Version-1, false
+	}
+	if s.newest, s.newestAt = m.Version, now; s.aging <= s.finished {
+		s.aging, s.agingAt = m.Version, now
+	}
+	w.update(key, s)
+}
+
+// finished notes that an entry was sent or dropped, which often precedes its announcement. That may never come, so
+// such records may use only half of the limit.
+func (w *weakEntries) finished(m *command.Message, limit int) {
+	if key, s, known := w.find(m); known || len(w.bySource) < limit/2 {
+		s.finished = m.Version
+		w.update(key, s)
+	}
+}
+
+// pass notes a message that bypasses the inbox. With QoS 0, the entries of its source must not follow it (v5:MQTT-4.6.0-5).
+func (w *weakEntries) pass(m *command.Message, limit int) {
+	if w.bySource == nil && w.inheritedEnd == 0 || m.QoS > 0 {
+		return
+	}
+	if key, s, known := w.find(m); known || w.inheritedEnd != 0 && len(w.bySource) < limit/2 {
+		s.cancelled, s.passedInherited = max(s.cancelled, s.newest), w.inheritedEnd != 0 && s.newest == 0
+		w.update(key, s)
+	}
+}
+
+// beforePage takes the end of the inbox from the first page of a resumed session.
+func (w *weakEntries) beforePage(page *Page) {
+	if w.inheritedEnd == unknownEnd && !page.Unanswered {
+		w.inheritedEnd = page.End
+	}
+}
+
+// afterPage forgets the records of the inherited entries when the cursor has passed them all.
+func (w *weakEntries) afterPage(cursor uint64) {
+	if w.inheritedEnd == 0 || cursor < w.inheritedEnd {
+		return
+	}
+	w.inheritedEnd = 0
+	if maps.DeleteFunc(w.bySource, func(_ uint64, s weakSource) bool { return s.newest == 0 }); len(w.bySource) == 0 {
+		w.bySource = nil
+	}
+}
+
+// cancels reports whether a weak entry gives way to a later message.
+func (w *weakEntries) cancels(d *Delivery, now int64) bool {
+	key, s, _ := w.find(&d.Msg)
+	if s.age(now); d.Msg.Version <= s.cancelled || s.passedInherited && d.Seq < w.inheritedEnd {
+		w.lastCancelled = [2]uint64{key, d.Msg.Version}
+	}
+	return d.Msg.Version != 0 && w.lastCancelled == [2]uint64{key, d.Msg.Version}
+}
+
+// age cancels the entries that are known to have waited for supersededAfter, except the newest.
+func (s *weakSource) age(now int64) {
+	switch {
+	case s.aging >= s.newest:
+	case now-s.newestAt >= int64(supersededAfter):
+		s.cancelled, s.aging, s.agingAt = max(s.cancelled, s.newest-1), s.newest, s.newestAt
+	case now-s.agingAt >= int64(supersededAfter):
+		s.cancelled, s.aging, s.agingAt = max(s.cancelled, s.aging), s.newest, s.newestAt
+	}
+}

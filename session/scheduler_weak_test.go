@@ -1,0 +1,113 @@
+package session
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+func versioned(publisher, topic, value string, version uint64) *command.Message {
+	return &command.Message{Publisher: publisher, Topic: []byte(topic), Payload: []byte("<" + value + ">"), Version: version}
+}
+
+func TestPlainQoS0CancelsTheWeakEntriesThatItPasses_v5_MQTT_4_6_0_5(t *testing.T) {
+	p := newParts(t, mqtt.V5, 10)
+	page := Page{Next: 7}
+	enqueue := func(m *command.Message, weak bool) {
+		p.scheduler.announce(m)
+		page.Deliveries = append(page.Deliveries, Delivery{Seq: uint64(len(page.Deliveries) + 1), Msg: *m, Weak: weak})
+	}
+	enqueue(versioned("p", "a", "ordinary", 1), false)
+	enqueue(versioned("p", "a", "passed", 2), true)
+	enqueue(versioned("p", "a", "passed", 2), true) // the copy for another subscription
+	enqueue(versioned("q", "a", "rival", 3), true)
+	enqueue(versioned("p", "b", "elsewhere", 4), true)
+	f := new(fanout)
+	f.out.fanout = f
+	f.out.init(versioned("p", "a", "plain", 0), 0, false, nil)
+	p.scheduler.push(&f.out)
+	page.Deliveries = append(page.Deliveries, Delivery{Seq: 6, Msg: *versioned("p", "a", "unannounced", 5), Weak: true})
+
+	ack, _ := p.scheduler.sendPage(&page, 0)
+	var written strings.Builder
+	batch := p.writer.out.Take()
+	if err := batch.Write(&written, nil); err != nil {
+		t.Fatal(err)
+	}
+	const want = "<plain><ordinary><rival><elsewhere><unannounced>"
+	if got := strings.Join(regexp.MustCompile(`<\w+>`).FindAllString(written.String(), -1), ""); got != want {
+		t.Errorf("sent %s, want %s", got, want)
+	}
+	if n := p.report.dropCounts[dropQoS0Slow].Load(); n != 2 || len(ack.Done) != 6 {
+		t.Errorf("counted %d drops and finished %v, want 2 and all entries", n, ack.Done)
+	}
+}
+
+func TestWeakEntryGivesWayOnlyAfterItHasWaited_I14(t *testing.T) {
+	const second = int64(time.Second)
+	for _, c := range []struct {
+		now  int64
+		sent string
+	}{{2*second - 1, "123"}, {2 * second, "23"}, {4 * second, "3"}, {3600 * second, "3"}} {
+		var w weakEntries
+		for i := range int64(3) {
+			w.announce(versioned("p", "a", "", uint64(i+1)), i*second/2, 10)
+		}
+		sent := ""
+		for i := range 3 {
+			m := versioned("p", "a", "", uint64(i+1))
+			if !w.cancels(&Delivery{Msg: *m}, c.now) {
+				sent += strconv.Itoa(i + 1)
+			}
+			w.finished(m, 10)
+		}
+		if sent != c.sent || w.bySource != nil {
+			t.Errorf("after %v the values %s are sent and %d records remain, want %s", time.Duration(c.now), sent, len(w.bySource), c.sent)
+		}
+	}
+}
+
+func TestPlainQoS0CancelsTheEntriesOfAnEarlierConnection_I4(t *testing.T) {
+	w := weakEntries{inheritedEnd: unknownEnd}
+	w.pass(versioned("p", "a", "plain", 0), 10)
+	w.pass(versioned("p", "c", "plain", 0), 10)
+	w.announce(versioned("p", "c", "", 4), 0, 10)
+	w.beforePage(&Page{End: 5})
+	for i, c := range []struct {
+		topic     string
+		cancelled bool
+	}{{"a", true}, {"b", false}, {"c", true}, {"c", false}, {"a", false}} {
+		d := Delivery{Seq: uint64(i + 1), Msg: *versioned("p", c.topic, "", uint64(i+1))}
+		if got := w.cancels(&d, 0); got != c.cancelled {
+			t.Errorf("entry %d: cancelled is %v", d.Seq, got)
+		}
+		w.finished(&d.Msg, 10)
+	}
+	if w.afterPage(6); w.bySource != nil {
+		t.Errorf("%d records remain after the backlog", len(w.bySource))
+	}
+}
+
+func TestWeakEntriesUseBoundedMemory(t *testing.T) {
+	const limit = 10
+	var w weakEntries
+	each := func(step func(*command.Message)) {
+		for i := range uint64(100) {
+			step(versioned("p", strconv.FormatUint(i, 10), "", i+1))
+		}
+	}
+	each(func(m *command.Message) { w.finished(m, limit); w.announce(m, 0, limit) })
+	if w.bySource != nil {
+		t.Errorf("a client that keeps up has %d records", len(w.bySource))
+	}
+	each(func(m *command.Message) { w.finished(m, limit) })
+	each(func(m *command.Message) { m.Version += 100; w.announce(m, 0, limit) })
+	if len(w.bySource) != limit {
+		t.Errorf("%d records, want %d", len(w.bySource), limit)
+	}
+}
