@@ -45,6 +45,9 @@ func (bm *Manager) fillShards(r *command.Restoring) {
 		}
 	}()
 	file := bm.restore.kept.Load()
+	if !bm.confirmAttempt(r, file) {
+		return
+	}
 	lg := bm.Log.With(zap.String("op", r.ID))
 	lg.Info("restore started", zap.String("event", "restore.begin"), zap.String("backup", r.Backup))
 	b, err := bm.openSpool(restoreFile)
@@ -90,6 +93,22 @@ func (bm *Manager) fillShards(r *command.Restoring) {
 		}
 	}
 	bm.dropSpoolOf(file)
+}
+
+// confirmAttempt reports whether r is staging according to the current view. After a restart, r can be long over. Its
+// file is then deleted, unless that belongs to a later attempt.
+func (bm *Manager) confirmAttempt(r *command.Restoring, file uint64) bool {
+	v, err := bm.groups.CurrentView(bm.Ctx)
+	for ; err != nil; v, err = bm.groups.CurrentView(bm.Ctx) {
+		if local.Sleep(bm.Ctx, restoreRetry) != nil {
+			return false
+		}
+	}
+	if now := v.Restore; now != nil && now.Phase == command.RestoreStaging && now.Node == bm.NodeID {
+		return now.ID == r.ID
+	}
+	bm.dropSpoolOf(file)
+	return false
 }
 
 // dropSpoolOf deletes the file of an attempt that is over, unless a newer upload has replaced it. The control
@@ -332,11 +351,12 @@ func (bm *Manager) tellProgress(ctx context.Context, r *command.Restoring) {
 // control leader.
 func (bm *Manager) finishRestore(r *command.Restoring) {
 	v := bm.groups.View()
-	step := command.RestoreOpen
-	if r.Phase == command.RestoreClearing {
-		step = command.RestoreClear
+	step := command.RestoreClear
+	var err error
+	if r.Phase != command.RestoreClearing {
+		step = command.RestoreOpen
+		err = bm.groups.ConfigureShards(bm.Ctx) // the new cluster's limits could delete what the backup's have kept
 	}
-	err := bm.groups.ConfigureShards(bm.Ctx) // the new cluster's limits could delete what the backup's have kept
 	if err == nil {
 		err = eachShard(v, func(shard uint32) error {
 			_, err := bm.restoreStep(bm.Ctx, shard, &command.Restore{Step: step, ID: r.ID})

@@ -61,3 +61,25 @@ func testLateBeginOfARestore(t *testing.T) {
 		return ""
 	})
 }
+
+// After a crash, the view can show an attempt that a later one has replaced. The file belongs to the later one.
+func TestAttemptFromAnOldViewLeavesTheFileOfTheNext_I57(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		file, err := takeBackup(t, startFilled(t, 1))
+		if err != nil {
+			t.Fatal(err)
+		}
+		n := startWithShards(t, 1)
+		release := clustertest.HoldLane(n, 1)
+		op, err := n.Restore(t.Context(), bytes.NewReader(file), -1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		earlier := *n.Groups.View().Restore
+		earlier.ID = "earlier"
+		n.ResumeAttempt(&earlier)
+		release()
+		clustertest.WaitOperation(t, n, op.ID, view.OperationDone)
+	})
+}
