@@ -24,6 +24,13 @@ var errLevelAhead = errors.New("the shard has a higher feature level than the co
 // Configure commits the settings that settingsOf derives from the current view. Without an error, the shard has
 // these settings or newer ones.
 func (l *Lead) Configure(ctx context.Context, settingsOf func(*state.ControlView, uint32) command.ShardSettings) error {
+	// One call at a time, because ControlIndex orders nothing while it is ahead of the control log.
+	select {
+	case l.configuring <- struct{}{}:
+		defer func() { <-l.configuring }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 	has := l.State.Settings() // before the view, which is then at least as new
 	v, err := l.gs.CurrentView(ctx)
 	if local.Planted("settings-from-old-view") {
@@ -57,14 +64,15 @@ func appendConfigure(v *state.ControlView, set command.ShardSettings) []byte {
 }
 
 // ConfigureShards returns nil once every shard has the settings that the control group had committed before the
-// call. Shard leaders also follow the settings by themselves, so an error does not prevent the change.
+// call. Shard leaders also follow the settings by themselves, so an error does not prevent the change. Below
+// local.FeatureCurrentView it does not wait for them.
 func (gs *Set) ConfigureShards(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, configureTimeout)
 	defer cancel()
-	for done := uint32(0); gs.View().FeatureLevel >= local.FeatureCurrentView; {
+	for done := uint32(0); ; {
 		v, err := gs.CurrentView(ctx) // again after each round, because a split may have added a shard
 		switch {
-		case err == nil && v.Shards == done:
+		case err == nil && (v.Shards == done || v.FeatureLevel < local.FeatureCurrentView):
 			return nil
 		case err == nil:
 			if late := gs.configureRange(ctx, done+1, v.Shards); len(late) > 0 {
@@ -75,7 +83,6 @@ func (gs *Set) ConfigureShards(ctx context.Context) error {
 			return fmt.Errorf("%w of the control group: %w", local.ErrNoLeader, err)
 		}
 	}
-	return nil
 }
 
 // configureRange asks the leaders of the shards from first to last, and returns the shards that did not confirm.

@@ -1,6 +1,7 @@
 package group_test
 
 import (
+	"bytes"
 	"errors"
 	"slices"
 	"sync"
@@ -11,6 +12,10 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
+	"github.com/flotilla-mqtt/flotilla/cluster/group/grouptest"
+	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
 func oneShard(cfg *cluster.Config) { cfg.Settings.Shards = 1 }
@@ -102,5 +107,78 @@ func TestChangeOfSettingsWaitsForTheShards_I57(t *testing.T) {
 		if _, err := nodes[0].ChangeSettings(t.Context(), map[string]string{"mqtt.receive_maximum": "9"}, false); err != nil {
 			t.Errorf("a setting that no shard applies: %v", err)
 		}
+	})
+}
+
+// The node that answers the operator may not know yet that the feature level has risen.
+func TestOldFeatureLevelConfirmsNoSettings_I57(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		gs := grouptest.Formed(t)
+		if err := gs.ConfigureShards(t.Context()); !errors.Is(err, view.ErrNoLeader) {
+			t.Errorf("without a quorum of the control group: %v", err)
+		}
+	})
+}
+
+func TestLeaderWithAnOldViewHandsItsShardOver_I57(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		leader, old, _ := withOldView(t)
+		if err := leader.Groups.Transfer(t.Context(), 1, old.NodeID); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(3 * old.Groups.LeaseLength())
+		if err := setInboxLimit(t, leader, "2000"); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// After a recovery from quorum loss, the shard's index is ahead of the control log, and so orders no settings.
+func TestSlowLeaderKeepsTheSettingsAfterARecovery_I57(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		nodes, _ := clustertest.Form(t, 1, oneShard)
+		n := nodes[0]
+		lead := n.Groups.Leading(1)
+		ahead := setting.Current(n.Groups.View())
+		ahead.ControlIndex = 1 << 40
+		lead.Propose(command.AppendConfigure(nil, &command.Configure{Settings: ahead, KeepParked: true}))
+		time.Sleep(time.Second)
+
+		slow := make(chan error, 1)
+		go func() {
+			slow <- lead.Configure(t.Context(), func(v *state.ControlView, _ uint32) command.ShardSettings {
+				time.Sleep(time.Second)
+				return setting.Current(v)
+			})
+		}()
+		time.Sleep(100 * time.Millisecond)
+		if err := errors.Join(setInboxLimit(t, n, "7777777"), <-slow); err != nil {
+			t.Fatal(err)
+		}
+		if got := lead.State.Settings().InboxMaxMessages; got != 7777777 {
+			t.Errorf("the shard's limit went back to %d", got)
+		}
+	})
+}
+
+// A node whose view has stalled keeps a restore from beginning. The operator must be able to cancel it.
+func TestRestoreIsCancelledUnderALeaderWithAnOldView_I27(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		leader, old, _ := withOldView(t)
+		var file bytes.Buffer
+		if err := leader.Backup(t.Context(), &file, func(view.BackupInfo) error { return nil }); err != nil {
+			t.Fatal(err)
+		}
+		op, err := leader.Restore(t.Context(), &file, -1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := leader.Groups.Transfer(t.Context(), 1, old.NodeID); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := leader.CancelOperation(t.Context(), op.ID); err != nil {
+			t.Fatal(err)
+		}
+		clustertest.WaitReady(t, leader)
 	})
 }

@@ -50,6 +50,8 @@ type Lead struct {
 	wake    chan struct{} // capacity 1: duties have work
 	// waiting has capacity 1: a SUBACK has begun to wait for the gateways.
 	waiting chan struct{}
+	// configuring has capacity 1, and is full while Configure runs.
+	configuring chan struct{}
 
 	Origins *origin.Pump
 	drops   dropCounts
@@ -133,6 +135,7 @@ func (gs *Set) startLead(r *Replica, term uint64) *Lead {
 		gs: gs, Shard: r.ID, Term: term, group: r.Group, State: r.State, now: now, cancel: cancel,
 		merge: lane.NewMerger(gs.NodeID, throttled{r}, now, gs.Cfg.Raft.EntryMax),
 		wake:  make(chan struct{}, 1), waiting: make(chan struct{}, 1), lostAt: map[ownerKey]time.Time{},
+		configuring: make(chan struct{}, 1),
 	}
 	l.stamper = &stamper{clock: r.messages}
 	l.merge.Stamp = l.stamper.stamp

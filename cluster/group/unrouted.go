@@ -15,12 +15,14 @@ import (
 const unroutedLimit = 750 * time.Millisecond
 
 // watchUnrouted transfers the leadership if this node cannot route the shard's originated messages and another voter
-// can. QoS 2 and retained publishes and shared subscriptions on all nodes wait for these messages.
+// can. QoS 2 and retained publishes and shared subscriptions on all nodes wait for these messages. It does the same if the
+// view has stalled, because the shard would then follow no change of settings, and send no routes to a new process.
 func (l *Lead) watchUnrouted(ctx context.Context) {
 	var oldest uint64
 	since := time.Now()
 	for local.Sleep(ctx, dutyEvery) == nil {
-		if low := l.State.OriginLow(); low != oldest || len(l.State.Origins(0, 1)) == 0 || l.gs.routingFault() == "" {
+		low := l.State.OriginLow()
+		if l.gs.KeepsUp(l.gs.View()) && (low != oldest || len(l.State.Origins(0, 1)) == 0 || l.gs.routingFault() == "") {
 			oldest, since = low, time.Now()
 		}
 		if time.Since(since) < unroutedLimit {
@@ -46,6 +48,7 @@ func (l *Lead) watchUnrouted(ctx context.Context) {
 }
 
 const (
+	faultView  = "this node's replica of the control group has not caught up"
 	faultLease = "this node has no routing lease"
 	faultLink  = "a link of this node is down"
 )
@@ -53,6 +56,8 @@ const (
 // routingFault returns what may keep this node from routing a message, or "".
 func (gs *Set) routingFault() string {
 	switch {
+	case !gs.KeepsUp(gs.View()):
+		return faultView
 	case !gs.gateway.MayRoute():
 		return faultLease
 	case gs.Fitness().Partitioned(gs.NodeID):
