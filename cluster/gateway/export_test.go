@@ -12,6 +12,12 @@ func (gw *Gateway) Sharers() int { return int(gw.sharers.count.Load()) }
 // Ordering is how many messages wait for a retained one, or are one that is on its way.
 func (gw *Gateway) Ordering() int { return gw.sequencer.Queued() }
 
+// ForwardToGoneProcess waits for a forward to an earlier process of this node. It returns the forward's answer.
+func (gw *Gateway) ForwardToGoneProcess(size int, done func()) (answer func()) {
+	reply := gw.unlessSilent(hop{node: gw.NodeID}, size, func(command.Result, uint64, error) { done() })
+	return func() { reply(command.Result{}, 0, nil) }
+}
+
 // PendingReplays is how many filters of a session are not at the end of their retained messages.
 func (gw *Gateway) PendingReplays(client string) int {
 	key := command.SessionKey{ClientID: client}

@@ -1,6 +1,9 @@
 package state
 
-import "github.com/flotilla-mqtt/flotilla/raftfsm/state/internal/msglog"
+import (
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/internal/msglog"
+)
 
 // A connected session gets a relayed QoS 0 message through its queue, so that the queue orders all values of a topic
 // (I14). The entry is weak: it counts against neither the limits of the queue nor the quota of the tenant, so it
@@ -23,6 +26,16 @@ func (q *queue) countWeak(size msglog.Size) {
 
 // uncountWeak is the opposite of countWeak.
 func (q *queue) uncountWeak(size msglog.Size) { q.countWeak(msglog.Size{}.Minus(size)) }
+
+// WeakEntries returns the number and the size of the weak entries in a session's queue.
+func (s *Shard) WeakEntries(key command.SessionKey) (count, bytes uint64) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if ss := s.find(key); ss != nil && ss.box != nil {
+		return ss.box.weak.Count, ss.box.weak.Bytes
+	}
+	return 0, 0
+}
 
 // hasRoomForQoS0 reports whether a session takes a message with the flag command.ToConnected. Below levelWeakEntries
 // the message is an ordinary entry, and half of the limits is reserved for acknowledged ones.

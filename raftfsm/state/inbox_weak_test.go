@@ -70,6 +70,9 @@ func TestWeakEntriesHaveTheirOwnLimitAndUseNoQuota(t *testing.T) {
 	if n := r.s.Stats().InboxMessages; n != 257 {
 		t.Errorf("the queue has %d entries, want 64 MiB of weak ones and the acknowledged one", n)
 	}
+	if n, size := r.s.WeakEntries(ref.SessionKey); n != 256 || size>>20 != 64 {
+		t.Errorf("the queue reports %d weak entries with %d bytes", n, size)
+	}
 	before := r.s.Stats().Dropped.InboxFull
 	r.one(command.OK, weak)
 	wantUsage("with a full queue", uint64(len(msg("t", "A", 1))))

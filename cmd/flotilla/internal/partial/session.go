@@ -66,8 +66,10 @@ type sessionWriter struct {
 }
 
 func (w *sessionWriter) write(ctx context.Context, info *state.SessionInfo) error {
+	weak, weakBytes := w.shard.WeakEntries(info.Key)
 	head := view.ImportSession{
-		ClientID: info.Key.ClientID, Username: info.Username, ExpiryS: info.ExpiryS, TotalMessages: info.InboxMessages, TotalBytes: info.InboxBytes,
+		ClientID: info.Key.ClientID, Username: info.Username, ExpiryS: info.ExpiryS,
+		TotalMessages: info.InboxMessages - weak, TotalBytes: info.InboxBytes - weakBytes,
 	}
 	if info.ExpiresAt != 0 { // the time since the backup does not count, because the client could not connect
 		head.RemainingS = wholeSeconds(max(1, info.ExpiresAt-w.shard.clock))
@@ -122,6 +124,9 @@ func (w *sessionWriter) addMessage(ctx context.Context, d *state.Delivery, numbe
 	switch shared, _ := router.CutPartition(d.Share); {
 	case d.State == state.Received:
 		w.leave(SessionMessages, Skipped, 1, "%s had already received a message with QoS 2", w.label)
+		return nil
+	case d.Weak: // an imported message counts against the limits of the queue, where it could displace an acknowledged one
+		w.leave(SessionMessages, Skipped, 1, "%s: the QoS 0 message to %.200q waited only for its connection", w.label, d.Msg.Topic)
 		return nil
 	case w.queues[shared] != nil:
 		return nil // the queue has the original, and counts it
