@@ -121,6 +121,31 @@ func testQuotaOfConnections(t *testing.T) {
 	acme.connect("a", nil)
 }
 
+func TestQuotasAdmitReturningClients(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		acme := newRig(t).tenant("acme", map[string]uint64{"quota.sessions": 2, "quota.retained_bytes": 1000})
+		device, other := acme.connect("device", nil), acme.connect("other", nil)
+		acme.retain(device, "s", strings.Repeat("x", 50), mqtt.Success)
+		acme.retain(other, "a", strings.Repeat("x", 900), mqtt.Success)
+		time.Sleep(2 * time.Second)
+		acme.retain(device, "s", "", mqtt.Success)
+		acme.retain(other, "b", strings.Repeat("x", 70), mqtt.Success)
+		acme.retain(other, "s", strings.Repeat("x", 50), mqtt.QuotaExceeded)
+		acme.retain(device, "s", strings.Repeat("x", 200), mqtt.QuotaExceeded)
+		acme.retain(device, "s", strings.Repeat("x", 50), mqtt.Success)
+
+		clean := acme.options("device", nil)
+		clean.Clean, clean.SessionExpiry = true, 0
+		c, err := clustertest.Connect(acme.ctx, t, clean)
+		acme.must(c, err)
+		_ = c.Close()
+		acme.until("the end of the session", func() bool { return acme.usage().Sessions == 1 })
+		acme.connect("third", nil)
+		acme.refuses("fourth", 0)
+		acme.connect("device", nil)
+	})
+}
+
 func TestQuotasOfWhatIsStored(t *testing.T) { clustertest.Simulate(t, testQuotasOfWhatIsStored) }
 
 func testQuotasOfWhatIsStored(t *testing.T) {

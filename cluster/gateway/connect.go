@@ -47,10 +47,11 @@ func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (ses
 		ShareRoom: min(max(req.ShareWindow, shareRoom), fastShareRoom),
 	}
 	cmd.SN, cmd.Wake, cmd.MaxPacket, cmd.SeparateCopies = req.Device, req.Wake, req.MaxPacket, req.SeparateCopies
-	cmd.RefuseNew, cmd.Grace = gw.limits.RefusesNewState(), setting.WillGrace(gw.groups.View())
+	cmd.Grace = setting.WillGrace(gw.groups.View())
 	if req.Will != nil {
 		cmd.HasWill, cmd.Will = true, *req.Will
 	}
+	gw.limits.JudgeConnect(ctx, &cmd)
 	routing := gw.groups.Routing()
 	gate := &publishGate{gw: gw, lapses: gw.demand.lapses.Load()}
 	gate.client = publish.Connection{

@@ -4,6 +4,7 @@
 //   - watch.go, memory.go, disk.go, disk_legacy.go: memory and disk watermarks.
 //   - shortage.go, shortage_refuse.go: finding what fills a disk, and refusing it.
 //   - stored.go, stored_survey.go: limiting the memory of stored state, and finding who fills it.
+//   - stored_returning.go: admitting a client that restores what it had.
 //   - settings.go: passing the cluster's settings to the session server and the shards.
 //   - reclaim.go: reclaiming the disk space of deleted messages and old log entries.
 //   - full.go, inbox.go, squeeze.go: session queues that are filling up.

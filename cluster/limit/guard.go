@@ -122,6 +122,8 @@ type Verdict struct {
 	reason string
 	// Unstored means that the message is delivered but not retained.
 	Unstored bool
+	// Returning means that a client restores its retained topic, which may exceed the limit that the shards know.
+	Returning bool
 	// err is set if the wait for memory was broken off, or a limit could not be checked.
 	err error
 }
@@ -152,17 +154,23 @@ func (l *Guard) Judge(ctx context.Context, tenant string, m *command.Message) Ve
 	if l.lacksSpace(ctx, tenant, m) {
 		return l.refuse(m, local.DropDiskLow)
 	}
-	if m.Retain && m.PayloadSize() > 0 {
-		switch reason, err := l.retainRefusal(ctx, tenant, m); {
-		case err != nil && m.QoS > 0:
-			return Verdict{err: err}
-		case err != nil:
-			return l.refuse(m, "no_leader")
-		case reason != "":
-			return l.refuse(m, reason)
-		}
+	if !m.Retain {
+		return Verdict{}
 	}
-	return Verdict{}
+	if m.PayloadSize() == 0 {
+		l.noteDeletion(ctx, tenant, m)
+		return Verdict{}
+	}
+	returning := l.Quotas.HadTopic(command.SessionKey{Tenant: tenant, ClientID: m.Publisher}, m.Topic)
+	switch reason, err := l.retainRefusal(ctx, tenant, m, returning); {
+	case err != nil && m.QoS > 0:
+		return Verdict{err: err}
+	case err != nil:
+		return l.refuse(m, "no_leader")
+	case reason != "":
+		return l.refuse(m, reason)
+	}
+	return Verdict{Returning: returning}
 }
 
 // deletionProps bounds the properties of a deletion that passes on a full disk, in bytes.

@@ -12,6 +12,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/ask"
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/quota"
 	"github.com/flotilla-mqtt/flotilla/cluster/setting"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -52,15 +53,18 @@ var errRetainedUnknown = fmt.Errorf("%w: the limits of retained messages cannot 
 
 // lack returns the reason why a message must not be retained, or "" if it may. It returns errRetainedUnknown if
 // it cannot tell.
-func (r *retainedLimit) lack(ctx context.Context, l *Guard, tenant string, m *command.Message) (string, error) {
+func (r *retainedLimit) lack(ctx context.Context, l *Guard, tenant string, m *command.Message, returning bool) (string, error) {
 	if most := r.maxPayload.Load(); most > 0 && int64(m.PayloadSize()) > most {
 		return local.DropTooLarge, nil
 	}
-	most := r.maxMessages.Load()
-	if l.groups.View().Roster.HasTenants() {
-		return l.lackInTenant(ctx, tenant, m, uint64(max(most, 0)))
+	most := max(r.maxMessages.Load(), 0)
+	if returning {
+		most = int64(quota.WithHeadroom(uint64(most)))
 	}
-	if most <= 0 || r.counted.Load()+r.added.Add(1) <= most {
+	if l.groups.View().Roster.HasTenants() {
+		return l.lackInTenant(ctx, tenant, m, uint64(most), returning)
+	}
+	if most == 0 || r.counted.Load()+r.added.Add(1) <= most {
 		return "", nil
 	}
 	// Near the limit, count exactly. A topic that already has a message may replace it.
@@ -78,8 +82,17 @@ func (r *retainedLimit) lack(ctx context.Context, l *Guard, tenant string, m *co
 	return local.DropRetainedFull, nil
 }
 
+// isNear reports whether less than a tenth of a limit on a tenant's retained messages may be free.
+func (r *retainedLimit) isNear(ctx context.Context, l *Guard, tenant string) bool {
+	most := max(r.maxMessages.Load(), 0)
+	if l.groups.View().Roster.HasTenants() {
+		return l.Quotas.NearRetainedLimit(ctx, tenant, uint64(most))
+	}
+	return most > 0 && r.counted.Load()+r.added.Load() >= most-most/10
+}
+
 // lackInTenant counts one tenant alone. Nodes below the feature level of tenants cannot answer that.
-func (l *Guard) lackInTenant(ctx context.Context, tenant string, m *command.Message, most uint64) (string, error) {
+func (l *Guard) lackInTenant(ctx context.Context, tenant string, m *command.Message, most uint64, returning bool) (string, error) {
 	var unknown error
 	size := uint64(len(m.Topic) + len(m.Props) + m.PayloadSize())
 	replaced := func() uint64 {
@@ -92,7 +105,7 @@ func (l *Guard) lackInTenant(ctx context.Context, tenant string, m *command.Mess
 		}
 		return 0
 	}
-	if l.Quotas.MayRetain(ctx, tenant, size, most, replaced) {
+	if l.Quotas.MayRetain(ctx, tenant, size, most, returning, replaced) {
 		return "", nil
 	}
 	return local.DropRetainedFull, unknown

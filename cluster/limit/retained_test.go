@@ -30,6 +30,29 @@ func testRetainedLimitAtAGateway(t *testing.T) {
 	}
 }
 
+// One shard counts all messages itself, so it must let the returning client pass too.
+func TestRetainedLimitAdmitsReturningClients(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		cfg := clustertest.Config(t, t.TempDir())
+		cfg.Settings.Shards, cfg.Settings.RetainedMaxMessages = 1, 2
+		n, _ := clustertest.StartCounted(t, cfg)
+		device, other := clustertest.Dial(t, n, "device", true, nil), clustertest.Dial(t, n, "other", true, nil)
+		for i, step := range []struct {
+			by             *mqttc.Client
+			topic, payload string
+			refused        bool
+		}{
+			{device, "a", "1", false}, {device, "b", "1", false}, {device, "a", "", false}, {device, "b", "", false},
+			{other, "c", "1", false}, {other, "d", "1", false}, {other, "a", "1", true},
+			{device, "a", "2", false}, {device, "b", "2", true},
+		} {
+			if code := sendRetained(t, step.by, step.topic, step.payload, 1); code.Failed() != step.refused {
+				t.Errorf("step %d: %s", i, code)
+			}
+		}
+	})
+}
+
 // TestLimitsOfRetainedMessages: the size and the number of them.
 func TestLimitsOfRetainedMessages(t *testing.T) {
 	clustertest.Simulate(t, testLimitsOfRetainedMessages)

@@ -114,8 +114,8 @@ func (l *Guard) followStored(own fitness.Stored) {
 }
 
 // retainRefusal returns the reason why a non-empty message must not be retained, or "" if it may.
-func (l *Guard) retainRefusal(ctx context.Context, tenant string, m *command.Message) (string, error) {
-	if l.RefusesNewState() {
+func (l *Guard) retainRefusal(ctx context.Context, tenant string, m *command.Message, returning bool) (string, error) {
+	if l.refusesNew(returning) {
 		switch has, err := l.reader.Has(ctx, tenant, m.Topic); {
 		case err != nil:
 			return "", errRetainedUnknown
@@ -123,5 +123,5 @@ func (l *Guard) retainRefusal(ctx context.Context, tenant string, m *command.Mes
 			return local.DropStateFull, nil
 		}
 	}
-	return l.retained.lack(ctx, l, tenant, m)
+	return l.retained.lack(ctx, l, tenant, m, returning)
 }

@@ -156,6 +156,70 @@ func TestFullStateServesExistingDevices(t *testing.T) {
 	})
 }
 
+func TestFullStateAdmitsReturningClients(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newSmallStore(t)
+		dial := func(opt mqttc.Options) *mqttc.Client {
+			t.Helper()
+			c, err := s.connect(opt)
+			if err != nil {
+				t.Fatalf("%s: %v", opt.ClientID, err)
+			}
+			return c
+		}
+		want := func(what string, refused bool, c *mqttc.Client, topic string) {
+			t.Helper()
+			if code := sendRetained(t, c, topic, "on", 1); (code == mqtt.QuotaExceeded) != refused {
+				t.Errorf("%s: %s", what, code)
+			}
+		}
+		withWill := mqttc.Options{ClientID: "sensor", Will: &mqtt.Will{Topic: "status/sensor", QoS: 1, Retain: true}}
+		legacy := mqttc.Options{ClientID: "legacy", Version: mqtt.V311}
+		startAfresh := func(opt mqttc.Options) error {
+			opt.Clean = true
+			_ = dial(opt).Close()
+			time.Sleep(time.Second)
+			opt.Clean = false
+			_, err := s.connect(opt)
+			return err
+		}
+		sensor, pump := dial(withWill), dial(mqttc.Options{ClientID: "pump"})
+		dial(legacy)
+		want("before the limit", false, sensor, "status/sensor")
+		want("before the limit", false, pump, "status/pump")
+		s.abandonUntil("state_full")
+
+		sensor.Abort()
+		time.Sleep(time.Second)
+		want("the topic of another client's will", true, pump, "status/sensor")
+		sensor = dial(withWill)
+		want("the topic that the will has cleared", false, sensor, "status/sensor")
+		want("another topic", true, sensor, "status/new")
+		for topic, refused := range map[string]bool{"status/pump": false, "status/never": true} {
+			sendRetained(t, pump, topic, "", 1)
+			want(topic+" after its deletion", refused, pump, topic)
+		}
+		if err := startAfresh(legacy); err != nil {
+			t.Error("an MQTT 3 client cannot start its session afresh: ", err)
+		}
+		if startAfresh(mqttc.Options{ClientID: "new", Version: mqtt.V311}) == nil {
+			t.Error("a clean session has made way for a new persistent one")
+		}
+
+		for i := 0; s.grow(pump, fmt.Sprint("leak", i)) != mqtt.QuotaExceeded; i++ {
+			if i == 10 {
+				t.Fatal("the stored state does not reach 110%")
+			}
+		}
+		sensor.Abort()
+		time.Sleep(time.Second)
+		want("above 110%", true, dial(withWill), "status/sensor")
+		if startAfresh(legacy) == nil {
+			t.Error("a session has started afresh above 110%")
+		}
+	})
+}
+
 func TestStateCanBeDeletedWhilePublishersArePaused(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		var g gauges

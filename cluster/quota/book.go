@@ -2,6 +2,7 @@ package quota
 
 import (
 	"context"
+	"hash/maphash"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -31,6 +32,7 @@ type Book struct {
 	met     *metrics
 	ledger  ledger
 	logins  logins
+	claims  claims
 	due     chan struct{} // wakes the reporter
 
 	accounts sync.Map      // the id of a tenant to its *account
@@ -43,6 +45,7 @@ var _ session.Quotas = (*Book)(nil)
 // New returns a Book, and starts its reporter.
 func New(node *local.Node, c Cluster) *Book {
 	b := &Book{node: node, cluster: c, met: newMetrics(node.Cfg.Registerer), due: make(chan struct{}, 1)}
+	b.claims.seed = maphash.MakeSeed()
 	node.Go(b.keepReporting)
 	return b
 }
@@ -97,7 +100,7 @@ func (b *Book) Enter(ctx context.Context, id *session.Identity) (session.Seat, e
 		return nil, err
 	}
 	if !a.takePlace(ctx) {
-		if _, connected := b.hasSession(ctx, key); !connected {
+		if !b.sessionOf(ctx, key).Connected {
 			return nil, a.refuse(command.QuotaConnections)
 		}
 		a.addPlaces(1) // the old connection is about to free its place
@@ -111,10 +114,13 @@ func (b *Book) Enter(ctx context.Context, id *session.Identity) (session.Seat, e
 
 // AdmitSession returns a refusal unless a session exists, or its tenant has room for it.
 func (b *Book) AdmitSession(ctx context.Context, key command.SessionKey) error {
-	if a := b.account(key.Tenant); a.reserve(ctx, sessions, 1, a.Limits()[command.QuotaSessions]) == 0 {
-		if exists, _ := b.hasSession(ctx, key); !exists {
-			return a.refuse(command.QuotaSessions)
-		}
+	a := b.account(key.Tenant)
+	limit := a.Limits()[command.QuotaSessions]
+	if limit != 0 && b.HadSession(key) {
+		limit = WithHeadroom(limit)
+	}
+	if a.reserve(ctx, sessions, 1, limit) == 0 && !b.sessionOf(ctx, key).Exists {
+		return a.refuse(command.QuotaSessions)
 	}
 	return nil
 }

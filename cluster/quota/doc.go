@@ -5,6 +5,7 @@
 //   - places.go, rate.go: connection slots and rates, which gateways count.
 //   - report.go, ledger.go: the control leader's in-memory division of both among the gateways.
 //   - stored.go: sessions, subscriptions and bytes, which shards count.
+//   - returning.go: what clients have deleted and may restore at a limit.
 //   - logins.go: the login rate limit per client.
 //
 // Quotas fail open, so that they never delay a failover: if a quota request gets no reply, the client is

@@ -170,13 +170,18 @@ func (b *Book) InboxesFull(tenant string) bool {
 func (b *Book) AtInboxQuota(tenant string) bool { return b.FreeInboxBytes(tenant) == 0 }
 
 // MayRetain reports whether a tenant has room for a retained message. most bounds their number, 0 for no
-// bound. old is asked at a limit: it returns the size of the message that would be replaced, or 0.
-func (b *Book) MayRetain(ctx context.Context, tenant string, size, most uint64, old func() uint64) bool {
+// bound. A returning client gets headroom on quota.retained_bytes. old is asked at a limit: it returns the size of the
+// message that would be replaced, or 0.
+func (b *Book) MayRetain(ctx context.Context, tenant string, size, most uint64, returning bool, old func() uint64) bool {
 	a := b.account(tenant)
+	mostBytes := a.Limits()[command.QuotaRetainedBytes]
+	if returning {
+		mostBytes = WithHeadroom(mostBytes)
+	}
 	if a.reserve(ctx, retained, 1, most) == 0 && old() == 0 {
 		return false
 	}
-	if a.reserve(ctx, retainedBytes, size, a.Limits()[command.QuotaRetainedBytes]) < size && old() < size {
+	if a.reserve(ctx, retainedBytes, size, mostBytes) < size && old() < size {
 		_ = a.refuse(command.QuotaRetainedBytes) // the caller has the code
 		return false
 	}
@@ -193,13 +198,14 @@ type shardQuestion struct {
 }
 
 type sessionAnswer struct {
-	Exists    bool `json:"exists"`
-	Connected bool `json:"connected"`
+	Exists     bool `json:"exists"`
+	Connected  bool `json:"connected"`
+	Persistent bool `json:"persistent,omitempty"`
 }
 
-// hasSession asks the leader of a session's shard. Without an answer no CONNECT could be committed either. During
+// sessionOf asks the leader of a session's shard. Without an answer no CONNECT could be committed either. During
 // a split it asks again, because the CONNECT would wait too.
-func (b *Book) hasSession(ctx context.Context, key command.SessionKey) (exists, connected bool) {
+func (b *Book) sessionOf(ctx context.Context, key command.SessionKey) sessionAnswer {
 	for began := time.Now(); ; {
 		v := b.cluster.View()
 		shard := v.Shard(router.Slot(key.Tenant, key.ClientID))
@@ -207,7 +213,7 @@ func (b *Book) hasSession(ctx context.Context, key command.SessionKey) (exists, 
 		answer, err := askLeader[sessionAnswer](ctx, b, shard, wire.AskHasSession, q)
 		splits := v.Split != nil && (shard == v.Split.Parent || shard == v.Split.Child)
 		if err == nil || !splits || time.Since(began) > splitWait || local.Sleep(ctx, splitRetry) != nil {
-			return answer.Exists, answer.Connected
+			return answer
 		}
 	}
 }
@@ -219,7 +225,7 @@ func (b *Book) answerUsage(_ context.Context, d *wire.Dec) ([]byte, error) {
 func (b *Book) answerHasSession(_ context.Context, d *wire.Dec) ([]byte, error) {
 	return b.answerShard(d, func(s *state.Shard, q shardQuestion) any {
 		info, ok := s.Session(command.SessionKey{Tenant: q.Tenant, ClientID: q.Client})
-		return sessionAnswer{Exists: ok, Connected: info.Connected}
+		return sessionAnswer{Exists: ok, Connected: info.Connected, Persistent: info.Durable}
 	})
 }
 

@@ -77,6 +77,14 @@ func (s *Shard) exceedsRetained(t *tenant, m *command.Message, old *retained) bo
 	return size != 0 && uint64(m.PayloadSize()) > size || old == nil && count != 0 && uint64(t.retained.n) >= count
 }
 
+// levelReturning is the feature level from which command.Admitted also applies to the relayed message of a client.
+const levelReturning = 26
+
+// isReturning reports whether a gateway lets a client exceed the limits, because it restores a topic that it had.
+func (s *Shard) isReturning(p *command.Publish) bool {
+	return p.Flags&command.Admitted != 0 && s.settings.FeatureLevel >= levelReturning
+}
+
 // set retains a message in place of r, which is nil for a new topic.
 func (rs *retainedStore) set(t *tenant, topic []byte, r *retained, msg *message, m *meta) {
 	if r == nil {
