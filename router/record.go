@@ -32,6 +32,9 @@ type NodeRoute struct {
 type ShareGroup struct {
 	Name  string
 	Nodes []ShareNode // nodes with connected members
+	// Keyed means that it is a queue with an order key, which has the topic levels in the bit set KeyLevels.
+	Keyed     bool
+	KeyLevels uint64
 }
 
 // ShareNode says how many connected members of a share a node has.
@@ -52,8 +55,9 @@ type record struct {
 	key     string
 }
 
-func (g ShareGroup) equal(h ShareGroup) bool {
-	return g.Name == h.Name && slices.Equal(g.Nodes, h.Nodes)
+// Equal reports whether two groups have the same name, members and order key.
+func (g ShareGroup) Equal(h ShareGroup) bool {
+	return g.Name == h.Name && slices.Equal(g.Nodes, h.Nodes) && g.Keyed == h.Keyed && g.KeyLevels == h.KeyLevels
 }
 
 // shares returns the shared subscriptions of a record, which may be nil.
@@ -68,7 +72,8 @@ func (r *record) shares() []ShareGroup {
 func (r *record) change(tenant, filter string) RouteChange {
 	c := RouteChange{Tenant: tenant, Filter: filter, Durable: r.durable, Nodes: copied(r.nodes), FanOut: r.fanOut}
 	for _, g := range r.groups {
-		c.Groups = append(c.Groups, ShareGroup{g.Name, copied(g.Nodes)})
+		g.Nodes = copied(g.Nodes)
+		c.Groups = append(c.Groups, g)
 	}
 	return c
 }
@@ -149,7 +154,7 @@ func (rs *records) mergeGroups(groups []ShareGroup) {
 		i := slices.IndexFunc(rs.groups, func(g ShareGroup) bool { return g.Name == c.Name })
 		if i < 0 {
 			i = len(rs.groups)
-			rs.groups = append(rs.groups, ShareGroup{Name: c.Name})
+			rs.groups = append(rs.groups, ShareGroup{Name: c.Name, Keyed: c.Keyed, KeyLevels: c.KeyLevels})
 		}
 		for _, n := range c.Nodes {
 			if n.Members > 0 {
@@ -175,6 +180,7 @@ func (rs *records) spellKey(durable bool, fanOut uint32) {
 	}
 	for _, g := range rs.groups {
 		name(g.Name)
+		b = binary.AppendUvarint(append(b, bit(g.Keyed)), g.KeyLevels)
 		b = binary.AppendUvarint(b, uint64(len(g.Nodes)))
 		for _, n := range g.Nodes {
 			b = binary.AppendUvarint(b, n.Incarnation)

@@ -234,7 +234,7 @@ func spellGroups(groups []ShareGroup) string {
 func spellRoutes(groups []ShareRoute) string {
 	var s strings.Builder
 	for _, g := range groups {
-		fmt.Fprintf(&s, " [%d %s]%s", g.Shard, g.Filter, spellGroups([]ShareGroup{{g.Name, g.Nodes}}))
+		fmt.Fprintf(&s, " [%d %s]%s", g.Shard, g.Filter, spellGroups([]ShareGroup{{Name: g.Name, Nodes: g.Nodes}}))
 	}
 	return s.String()
 }

@@ -25,6 +25,14 @@ type Match struct {
 	Groups []ShareRoute
 	// FanOut is the sum of RouteChange.FanOut over the matching routes.
 	FanOut uint64
+	// OrderKeys are those of the matching queues and consumer groups, each once.
+	OrderKeys []OrderKey
+}
+
+// OrderKey is the order key of the queues with a filter. Levels is a ShareGroup's KeyLevels.
+type OrderKey struct {
+	Filter string
+	Levels uint64
 }
 
 // ShareRoute is a share that a publish matches; of several partitions, the one that takes the topic. Nodes are
@@ -188,7 +196,7 @@ func (t *Table) setLocked(shard uint32, c *RouteChange) {
 	}
 	if old != r {
 		t.stamps.raise(routes.hash, c.Filter)
-		if !slices.EqualFunc(old.shares(), r.shares(), ShareGroup.equal) {
+		if !slices.EqualFunc(old.shares(), r.shares(), ShareGroup.Equal) {
 			t.membersAt = time.Now()
 		}
 	}
@@ -295,7 +303,7 @@ func (t *Table) compute(tenant string, topic []byte) (m *Match, known bool) {
 	}
 	slices.Sort(g.durable)
 	sortNodes(g.nodes)
-	m = &Match{Durable: copied(g.durable), Nodes: copied(g.nodes), Groups: g.groups, FanOut: g.fanOut}
+	m = &Match{Durable: copied(g.durable), Nodes: copied(g.nodes), Groups: g.groups, FanOut: g.fanOut, OrderKeys: g.keys}
 	slices.SortFunc(m.Groups, func(a, b ShareRoute) int {
 		return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Filter, b.Filter))
 	})
@@ -315,6 +323,7 @@ type gather struct {
 	durable []uint32
 	nodes   []NodeRoute
 	groups  []ShareRoute // shares are few: these are not on the stack
+	keys    []OrderKey
 	last    *record
 	fanOut  uint64
 	bufs    struct {
@@ -343,6 +352,9 @@ func (g *gather) add(shard uint32, r *record, dead map[string]uint64) {
 // unless one of them is hidden.
 func (g *gather) addGroups(shard uint32, filter string, r *record, dead map[string]uint64) {
 	for _, group := range r.groups {
+		if key := (OrderKey{filter, group.KeyLevels}); group.Keyed && !slices.Contains(g.keys, key) {
+			g.keys = append(g.keys, key)
+		}
 		if IsConsumerGroup(group.Name) {
 			continue
 		}

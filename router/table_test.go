@@ -262,7 +262,7 @@ func TestTableKeepsNothingOfItsArguments(t *testing.T) {
 	view := func(a, b int) string { return unsafeString(buf[a:b]) }
 	nodes := []NodeRoute{{Node: view(16, 22), Incarnation: 1, Any: true}}
 	members := []ShareNode{{Node: view(16, 22), Incarnation: 1, Members: 2}}
-	tb.Apply(1, 1, []RouteChange{{Tenant: view(0, 6), Filter: view(6, 12), Nodes: nodes, Groups: []ShareGroup{{view(22, 27), members}}}})
+	tb.Apply(1, 1, []RouteChange{{Tenant: view(0, 6), Filter: view(6, 12), Nodes: nodes, Groups: []ShareGroup{{Name: view(22, 27), Nodes: members}}}})
 	nodes[0].Incarnation, members[0].Members = 99, 99
 	for i := range buf {
 		buf[i] = 'x'
@@ -279,7 +279,7 @@ func TestTableKeepsNothingOfItsArguments(t *testing.T) {
 func TestTableCachedMatchAllocatesNothing(t *testing.T) {
 	tb := NewTable()
 	tb.Apply(1, 1, []RouteChange{route("dev/+/state", NodeRoute{"n1", 1, true, false}), {Tenant: "t", Filter: "dev/#", Durable: true},
-		{Tenant: "t", Filter: "dev/7/#", Groups: []ShareGroup{{"g", []ShareNode{{"n1", 1, 3}}}}},
+		{Tenant: "t", Filter: "dev/7/#", Groups: []ShareGroup{{Name: "g", Nodes: []ShareNode{{"n1", 1, 3}}}}},
 	})
 	topic := []byte("dev/7/state")
 	for range 2 {

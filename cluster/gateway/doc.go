@@ -10,6 +10,7 @@
 //     CONNACK.
 //   - publish.go, table.go, keyed.go: checking and matching a client's message. Package publish then decides its
 //     path, its targets and its order.
+//   - order_key.go: the waits of a connection's reader that keep the order of a queue's key.
 //   - outgoing.go, sender.go, sender_forward.go, pending.go: acting on those decisions.
 //   - forward_*.go: forwarding messages to subscribers on other nodes that have no session queue.
 //   - origin_wait.go: the acknowledgements of publishes that a shard routes.

@@ -33,6 +33,8 @@ type publishGate struct {
 	flow    *publish.Flow // nil before the first publish
 	// releases are the retained QoS 2 messages of earlier connections that were still in flight at the CONNACK.
 	releases []uint64
+	// mayResend means that the client may resend QoS 2 messages that the session holds. See followsResend.
+	mayResend bool
 }
 
 // awaitReleases delays a CONNACK for the retained QoS 2 messages of earlier connections. After willPatience only
@@ -73,8 +75,8 @@ func (g *publishGate) olderValue(ref command.SessionRef, m *command.Message) <-c
 // Pass implements session.PublishGate.
 func (g *publishGate) Pass(ctx context.Context, ref command.SessionRef, m *command.Message) error {
 	gw := g.gw
-	if g.flow != nil && g.willBefore(m) < 0 && !g.followsRelease(m) && g.olderValue(ref, m) == nil &&
-		(!g.needsOwner(m) || gw.MayRoute() && g.lapses == gw.demand.lapses.Load()) {
+	if g.flow != nil && g.willBefore(ref, m) < 0 && !g.followsRelease(m) && g.olderValue(ref, m) == nil &&
+		!g.followsResend(ref, m) && (!g.needsOwner(m) || gw.MayRoute() && g.lapses == gw.demand.lapses.Load()) {
 		return nil
 	}
 	defer gw.goodbyes.pause(ref)()
@@ -92,9 +94,12 @@ func (g *publishGate) needsOwner(m *command.Message) bool {
 }
 
 // willBefore returns the index of a will that a message could overtake, or -1.
-func (g *publishGate) willBefore(m *command.Message) int {
+func (g *publishGate) willBefore(ref command.SessionRef, m *command.Message) int {
 	return slices.IndexFunc(g.wills, func(w pendingWill) bool {
-		return w.topic == string(m.Topic) && (!w.stored || !m.Retain || g.gw.limits.DiskLow())
+		if w.topic != string(m.Topic) {
+			return g.gw.sharesKey(ref.Tenant, m, w.topic)
+		}
+		return !w.stored || !m.Retain || g.gw.limits.DiskLow()
 	})
 }
 
@@ -119,7 +124,7 @@ func (g *publishGate) wait(ctx context.Context, ref command.SessionRef, m *comma
 			return context.Cause(ctx)
 		}
 	}
-	for i := g.willBefore(m); i >= 0; i = g.willBefore(m) {
+	for i := g.willBefore(ref, m); i >= 0; i = g.willBefore(ref, m) {
 		if err := gw.waitOrigin(ctx, g.shard, g.wills[i].seq); err != nil {
 			return err
 		}
@@ -130,6 +135,12 @@ func (g *publishGate) wait(ctx context.Context, ref command.SessionRef, m *comma
 			return err
 		}
 		g.releases = nil
+	}
+	if g.followsResend(ref, m) {
+		if err := gw.sequencer.AwaitConfirmed(ctx, ref); err != nil {
+			return err
+		}
+		g.mayResend = false
 	}
 	if !g.needsOwner(m) {
 		return nil

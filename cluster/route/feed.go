@@ -125,7 +125,7 @@ func recordSize(c *router.RouteChange) int {
 		size += len(c.Nodes[i].Node) + 12
 	}
 	for i := range c.Groups {
-		size += len(c.Groups[i].Name) + 4
+		size += len(c.Groups[i].Name) + 16
 		for k := range c.Groups[i].Nodes {
 			size += len(c.Groups[i].Nodes[k].Node) + 16
 		}

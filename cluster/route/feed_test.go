@@ -226,6 +226,7 @@ func TestRouteFrameRoundTrip(t *testing.T) {
 	in := Frame{Shard: 3, Term: 9, Incarnation: 77, Index: 1 << 40, Reset: true, Changes: []router.RouteChange{
 		{Tenant: "t", Filter: "a/+", Durable: true, Nodes: []router.NodeRoute{{Node: "n1", Incarnation: 5, Any: true}, {Node: "n2", Incarnation: 6, Transient: true}}},
 		{Filter: "#", Groups: []router.ShareGroup{{Name: "g", Nodes: []router.ShareNode{{Node: "n1", Incarnation: 5, Members: 3}}}, {Name: "h"}}},
+		{Filter: "k/#", Groups: []router.ShareGroup{{Name: "g", Keyed: true, KeyLevels: 1 << 63}, {Name: "h"}, {Name: "i", Keyed: true}}},
 	}}
 	raw := AppendFrame(nil, &in)
 	out, err := DecodeFrame(raw)

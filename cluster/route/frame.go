@@ -24,6 +24,7 @@ const (
 	changeGroups
 	nodeAny
 	nodeTransient
+	changeKeys // each group ends with its order key
 )
 
 // fanOutShift places RouteChange.FanOut above the flags of a change, where older gateways ignore it.
@@ -78,6 +79,10 @@ func appendChange(b []byte, c *router.RouteChange) []byte {
 	if len(c.Groups) > 0 {
 		flags |= changeGroups
 	}
+	keys := slices.ContainsFunc(c.Groups, func(g router.ShareGroup) bool { return g.Keyed })
+	if keys {
+		flags |= changeKeys
+	}
 	b = wire.Bytes(b, c.Tenant)
 	b = wire.Bytes(b, c.Filter)
 	b = wire.Uint(b, flags)
@@ -104,6 +109,9 @@ func appendChange(b []byte, c *router.RouteChange) []byte {
 			b = wire.Bytes(b, n.Node)
 			b = wire.Uint(b, n.Incarnation)
 			b = wire.Uint(b, uint64(n.Members))
+		}
+		if keys {
+			b = wire.Uint(wire.Bool(b, g.Keyed), g.KeyLevels)
 		}
 	}
 	return b
@@ -150,6 +158,9 @@ func decodeChange(d *wire.Dec) router.RouteChange {
 		g := router.ShareGroup{Name: d.String()}
 		for range d.Count() {
 			g.Nodes = append(g.Nodes, router.ShareNode{Node: d.String(), Incarnation: d.Uint(), Members: uint32(d.Uint())})
+		}
+		if flags&changeKeys != 0 {
+			g.Keyed, g.KeyLevels = d.Bool(), d.Uint()
 		}
 		c.Groups = append(c.Groups, g)
 	}

@@ -18,6 +18,8 @@ func streamBugs() []bug {
 		{name: "answer-waits-for-quota", does: "a worker's answer waits for the rate limits, and its job times out meanwhile",
 			by: []simRun{{test: "TestAnswerPassesTheRateLimits_I55", room: "cluster/admin"}}},
 		{name: "key-jobs-do-not-wait", does: "a job does not wait for the earlier ones of its order key", by: by},
+		{name: "order-key-per-topic", does: "a publisher's jobs of one order key keep their order only within a topic",
+			by: []simRun{{test: "TestOrderKeyHoldsAcrossTopics_I56", room: "cluster/admin"}}},
 		{name: "group-skips", does: "a consumer group passes over messages of its stream", by: by},
 		{name: "positions-by-tenant-id", does: "the streams of a tenant that is created again reuse the positions of its predecessor",
 			by: []simRun{{test: "TestRecreatedTenantReusesNoPosition_I43", room: "cluster/admin"}}},

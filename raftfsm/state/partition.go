@@ -37,13 +37,31 @@ func (p *partition) deleteWithRoute(s *Shard) {
 	p.delete(s)
 }
 
+// levelKeyedRoutes is the feature level from which routes have the order keys of queues.
+const levelKeyedRoutes = 26
+
 // group is the partition as routes show it.
-func (p *partition) group() router.ShareGroup {
-	if p.feed != nil {
-		return router.ShareGroup{Name: router.ConsumerGroupPrefix + p.name}
+func (p *partition) group(s *Shard) router.ShareGroup {
+	g := router.ShareGroup{Name: p.name}
+	sh, isShare := p.kind.(*share)
+	if isShare && sh.keyOrder() != nil && s.settings.FeatureLevel >= levelKeyedRoutes {
+		g.Keyed, g.KeyLevels = true, uint64(sh.keyOrder().levels)
 	}
-	if sh, ok := p.kind.(*share); ok && sh.options().ExplicitAck { // a QoS 0 message would have no answer topic
-		return router.ShareGroup{Name: p.name}
+	switch {
+	case p.feed != nil:
+		g.Name = router.ConsumerGroupPrefix + p.name
+	case isShare && sh.options().ExplicitAck: // a QoS 0 message would have no answer topic
+	default:
+		g.Nodes = append(g.Nodes, p.nodes...)
 	}
-	return router.ShareGroup{Name: p.name, Nodes: append([]router.ShareNode(nil), p.nodes...)}
+	return g
+}
+
+// touchKeyedRoutes must precede a change of the feature level, which may add the order keys to the routes.
+func (s *Shard) touchKeyedRoutes() {
+	for sh := range s.shares.all {
+		if sh.keyOrder() != nil {
+			s.touchRoute(sh.tenant, sh.route)
+		}
+	}
 }

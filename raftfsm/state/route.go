@@ -80,7 +80,7 @@ func (s *Shard) touchRoute(t *tenant, r *route) {
 		return
 	}
 	r.touched = true
-	s.touchedRoutes = append(s.touchedRoutes, touchedRoute{tenant: t, r: r, was: r.record(t)})
+	s.touchedRoutes = append(s.touchedRoutes, touchedRoute{tenant: t, r: r, was: r.record(s, t)})
 }
 
 // count adds (n = 1) or takes away (n = -1) a subscription of its session as it is now.
@@ -138,7 +138,7 @@ func (l *liveRoute) view() []router.NodeRoute {
 	return out
 }
 
-func (r *route) record(t *tenant) router.RouteChange {
+func (r *route) record(s *Shard, t *tenant) router.RouteChange {
 	c := router.RouteChange{Tenant: t.name, Filter: r.filter, Durable: r.queueing > 0}
 	l := r.live
 	if l == nil {
@@ -151,13 +151,9 @@ func (r *route) record(t *tenant) router.RouteChange {
 	}
 	c.FanOut = router.RoundFanOut(uint32(connected))
 	for _, p := range l.groups {
-		c.Groups = append(c.Groups, p.group())
+		c.Groups = append(c.Groups, p.group(s))
 	}
 	return c
-}
-
-func sameGroup(a, b router.ShareGroup) bool {
-	return a.Name == b.Name && slices.Equal(a.Nodes, b.Nodes)
 }
 
 // routeChanges ends the routes' part of an entry: the records that differ from
@@ -169,7 +165,7 @@ func (s *Shard) routeChanges() []router.RouteChange {
 	var out []router.RouteChange
 	for _, t := range s.touchedRoutes {
 		t.r.touched = false
-		now := t.r.record(t.tenant)
+		now := t.r.record(s, t.tenant)
 		if len(now.Nodes) == 0 && len(now.Groups) == 0 {
 			t.r.live = nil
 		}
@@ -177,7 +173,7 @@ func (s *Shard) routeChanges() []router.RouteChange {
 			t.tenant.routes.remove(t.r)
 		}
 		if now.Durable != t.was.Durable || now.FanOut != t.was.FanOut ||
-			!slices.Equal(now.Nodes, t.was.Nodes) || !slices.EqualFunc(now.Groups, t.was.Groups, sameGroup) {
+			!slices.Equal(now.Nodes, t.was.Nodes) || !slices.EqualFunc(now.Groups, t.was.Groups, router.ShareGroup.Equal) {
 			out = append(out, now)
 		}
 	}

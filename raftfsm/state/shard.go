@@ -242,6 +242,7 @@ func (s *Shard) applyConfigure(c *command.Configure) command.ResultCode {
 	if c.Settings.ControlIndex < was.ControlIndex {
 		return command.Overtaken
 	}
+	s.touchKeyedRoutes()
 	s.settings = c.Settings
 	s.originateStored()
 	if !was.Guarantees {

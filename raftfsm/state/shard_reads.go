@@ -153,7 +153,7 @@ func (s *Shard) UnsortedRoutes() (index uint64, routes []router.RouteChange) {
 	routes = slices.Grow(routes, filters)
 	for _, t := range s.tenants {
 		for r := range t.routes.all {
-			if c := r.record(t); c.Durable || len(c.Nodes) > 0 || len(c.Groups) > 0 {
+			if c := r.record(s, t); c.Durable || len(c.Nodes) > 0 || len(c.Groups) > 0 {
 				routes = append(routes, c)
 			}
 		}

@@ -3,6 +3,7 @@
 //   - plan.go: the path of every kind of message. Read it first.
 //   - targets.go: the shards and nodes that get a message.
 //   - sequencer.go, queue.go: the order of messages (I4).
+//   - turn.go, order_key.go: the order of the messages that have the same order key of a queue (I56).
 //   - flow.go: the messages of one connection, for which its will and its successor wait.
 //   - fence.go: the order of the messages that a new leader sends again.
 //
@@ -15,5 +16,6 @@
 //
 // # Locks
 //
-// No locks are nested, and none is held during a call of a Sender or a callback.
+// The lock of a stripe is acquired before that of turns. No other locks are nested, and none is held during a call of
+// a Sender or a callback.
 package publish

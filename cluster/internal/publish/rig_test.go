@@ -44,12 +44,12 @@ func bypass(s *Sequencer, m *Message, sender Sender, done func(session.Outcome))
 func leftovers(s *Sequencer) string {
 	n := 0
 	for i := range s.stripes {
-		n += len(s.stripes[i].queues) + len(s.stripes[i].strands)
+		n += len(s.stripes[i].queues) + len(s.stripes[i].strands) + len(s.turns[i].last)
 	}
 	if n == 0 && s.Queued() == 0 && s.held.Load() == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%d queues and strands, %d messages, %d bytes", n, s.Queued(), s.held.Load())
+	return fmt.Sprintf("%d queues, strands and lines, %d messages, %d bytes", n, s.Queued(), s.held.Load())
 }
 
 // leased is a Node that always holds its routing lease.
@@ -71,6 +71,7 @@ type rig struct {
 	source Source
 	flow   *Flow
 	topic  string
+	keys   []router.OrderKey
 	size   int
 	limit  time.Duration
 
@@ -118,7 +119,7 @@ func (r *rig) send(name string, traits trait) *rigMessage {
 	if r.flow != nil {
 		c.Epoch = r.flow.epoch
 	}
-	m := &Message{Message: c, Plan: NewPlan(r.source, c, command.ToRetained, Limits{}, r.level), Flow: r.flow}
+	m := &Message{Message: c, Plan: NewPlan(r.source, c, command.ToRetained, Limits{}, r.level), Flow: r.flow, Keys: r.keys}
 	s := &rigMessage{r: r, name: name, traits: traits}
 	if r.sent = append(r.sent, s); traits&lookedUp != 0 || !bypass(r.seq, m, s, s.report) {
 		r.seq.Enqueue(m, s, r.size, r.limit, s.report)

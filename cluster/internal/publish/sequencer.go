@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -20,6 +21,8 @@ type Message struct {
 	Plan   Plan
 	// Flow is nil unless the message comes from a connection.
 	Flow *Flow
+	// Keys is the result of Match.OrderKeys for the message of a client, and otherwise nil.
+	Keys []router.OrderKey
 }
 
 // stopsAtRefusal reports whether the publisher resends the message if it or an earlier one is refused.
@@ -49,11 +52,12 @@ type Node interface {
 	Go(fn func())
 }
 
-// Sequencer decides when a message starts. It enforces three rules (I4):
+// Sequencer decides when a message starts. It enforces four rules (I4, I56):
 //
 //  1. A message starts only when no earlier message of its flow and topic can still be on another path.
 //  2. A failure fails every later message that the client will resend.
 //  3. A flow is unfinished while one of its messages is in flight, so that its will follows them.
+//  4. Rules 1 and 2 also hold across the topics of an order key. See turn.
 //
 // A direct message of an idle topic is only counted. All others pass through the queue of their topic.
 type Sequencer struct {
@@ -63,6 +67,7 @@ type Sequencer struct {
 	held    atomic.Int64 // bytes of those that count against maxHeldBytes
 	strands sync.Pool
 	stripes [32]stripe
+	turns   [32]turns // by the hash of the publisher
 }
 
 // stripe holds the topics with one hash. Its lock also guards their queues, entries and strands.
@@ -117,13 +122,24 @@ func (s *Sequencer) Bypass(m *Message, done func(session.Outcome)) (func(session
 	if !idle || !counted {
 		return done, idle
 	}
-	st := s.joinLocked(sp, topic, m)
+	if m.Keys != nil {
+		t := s.newTurn(m, Direct)
+		if !t.takeIfFree() {
+			return done, false
+		}
+		return joinDirectLocked(s.joinLocked(sp, topic, m), t.endBefore(done)), true
+	}
+	return joinDirectLocked(s.joinLocked(sp, topic, m), done), true
+}
+
+// joinDirectLocked counts the last message of a strand as direct, until the result is called in place of done.
+func joinDirectLocked(st *strand, done func(session.Outcome)) func(session.Outcome) {
 	number := st.last
 	st.direct++
 	return func(out session.Outcome) {
 		st.leaveDirect(number, out)
 		done(out)
-	}, true
+	}
 }
 
 // Unconfirmed counts one command or forward of an AtMostOnce message, because its outcome does not wait for all of
