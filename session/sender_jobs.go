@@ -76,6 +76,9 @@ func (j *openJobs) remove(seq uint64) {
 }
 
 func (s *sender) openJobLocked(seq uint64) {
+	if planted("answer-waits-for-quota") {
+		return
+	}
 	if s.jobs == nil {
 		s.jobs = new(openJobs)
 	} else if len(s.jobs.list) == maxOpenJobs {
@@ -102,7 +105,7 @@ func (s *sender) awaitsAnswer(a *command.Answer) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	i, open := s.jobs.find(a.Seq)
-	return open && !planted("answer-waits-for-quota") && (a.Verb != command.AnswerWorking || s.now() >= s.jobs.list[i].nextWorking)
+	return open && (a.Verb != command.AnswerWorking || s.now() >= s.jobs.list[i].nextWorking)
 }
 
 // answered follows the proposal of an answer. In the other order, the job could time out in between without its extension.
@@ -145,7 +148,7 @@ func (s *sender) beginJobCheck() (commands []command.Answer) {
 	for i := range s.jobs.list {
 		job := &s.jobs.list[i]
 		extension := min(held-job.held, maxExtension)
-		if extension < minExtension || planted("answer-waits-for-quota") {
+		if extension < minExtension {
 			continue
 		}
 		if !listening { // the job would be overdue again after the little time that it has left
