@@ -49,7 +49,9 @@ func (s *Server) streamRoutes(a huma.API) {
 			return n.StreamOf(ctx, in.ID)
 		})
 	create := changing(http.MethodPost, "create-stream", "/streams", "Create a stream", 507)
-	create.Description = "After the response, every matching QoS 1 or 2 message is in the stream before its publisher is acknowledged."
+	create.Description = "After the response, every matching QoS 1 or 2 message is in the stream before its publisher is acknowledged. " +
+		"The consumer groups of a deleted stream with this name continue at its first message. If one cannot, the stream is " +
+		"created, and the request fails with status 409."
 	optionalRoute(s, a, create, func(ctx context.Context, n StreamAdmin, in *bodyInput[view.NewStream]) (view.Stream, error) {
 		aboutBody(ctx, "", in.Body)
 		return n.CreateStream(ctx, in.Body)

@@ -18,8 +18,9 @@ type Streams interface {
 	// The page stays valid after the call.
 	//
 	// After a page without More, wake is called when the partition may have a message at Next or may be gone,
-	// even if that happened during the call. wake may be called on any goroutine, before ReadStream returns, and
-	// without cause; it does not block. The implementation forgets wake once it has called it or ctx is done.
+	// even if that happened during the call. After ErrNoStream, it is called when a stream may have the name. wake may
+	// be called on any goroutine, before ReadStream returns, and without cause; it does not block. The implementation
+	// forgets wake once it has called it or ctx is done.
 	// ctx lasts as long as the subscription, so the implementation limits the duration of the read.
 	ReadStream(ctx context.Context, q StreamQuery, wake func()) (StreamPage, error)
 	// SetCursor stores the cursor of a subscription. It does not block. It takes effect after earlier calls and

@@ -12,8 +12,11 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// streamOwner ends the subscription to a stream that no longer exists. It blocks.
-type streamOwner interface{ streamDeleted(*streamReader) }
+// streamOwner tells a client that its stream no longer exists, and ends the subscription unless it may wait for a
+// successor. It blocks.
+type streamOwner interface {
+	streamDeleted(r *streamReader, waits bool)
+}
 
 // streamSource has the stream subscriptions of a connection. Conn.mu guards it and its parts.
 type streamSource struct {
@@ -43,6 +46,7 @@ type streamReader struct {
 	sub        command.Subscription
 	partitions []streamPartition
 	started    bool
+	found      bool            // this connection has read the stream
 	saved      string          // the last cursor that is known to be committed
 	idsUntil   uint64          // the reservation in saved
 	ctx        context.Context // ends with the subscription or the connection
@@ -75,7 +79,13 @@ func (sc *scheduler) addStream(sub *command.Subscription, owner streamOwner) {
 		r.sub = *sub
 		return
 	}
-	s.remove(sub.Filter) // a SUBSCRIBE may have a filter twice
+	sc.putReaderLocked(sub) // a SUBSCRIBE may have a filter twice
+}
+
+// putReaderLocked adds a reader at the cursor of sub, in place of the one that has its filter.
+func (sc *scheduler) putReaderLocked(sub *command.Subscription) *streamReader {
+	s := sc.streams
+	s.remove(sub.Filter)
 	id, places := decodeCursor(sub.Cursor)
 	r := &streamReader{id: id, sub: *sub, saved: sub.Cursor, partitions: make([]streamPartition, len(places))}
 	r.StreamFilter, _ = router.SplitStream(sub.Filter)
@@ -86,6 +96,7 @@ func (sc *scheduler) addStream(sub *command.Subscription, owner streamOwner) {
 		r.partitions[i] = streamPartition{reader: r, index: i, next: place}
 	}
 	s.readers = append(s.readers, r)
+	return r
 }
 
 // find returns the reader of a filter, or nil. s may be nil.
@@ -131,11 +142,15 @@ func (sc *scheduler) startStreamsLocked() {
 		return
 	}
 	for _, r := range sc.streams.readers {
-		for i := 0; !r.started && i < len(r.partitions); i++ {
-			sc.wakePartitionLocked(&r.partitions[i])
-		}
-		r.started = true
+		sc.startReaderLocked(r)
 	}
+}
+
+func (sc *scheduler) startReaderLocked(r *streamReader) {
+	for i := 0; !r.started && i < len(r.partitions); i++ {
+		sc.wakePartitionLocked(&r.partitions[i])
+	}
+	r.started = true
 }
 
 // hasPage reports whether the pump has stream messages to send. s may be nil.

@@ -111,7 +111,7 @@ func (sc *scheduler) readPartition(p *streamPartition, behind bool, q StreamQuer
 	page, memory, err := sc.readStream(p, q)
 	defer memory.release()
 	if errors.Is(err, ErrNoStream) {
-		sc.streams.owner.streamDeleted(p.reader)
+		sc.streamGone(p)
 		return
 	}
 	sc.takePage(p, &page, err)
@@ -139,6 +139,7 @@ func (sc *scheduler) takePage(p *streamPartition, page *StreamPage, err error) {
 		sc.report.streamGap(p.reader.sub.Filter, page.Gap)
 		sc.cursorMovedLocked()
 	}
+	p.reader.found = true
 	if p.page, p.backoff = *page, 0; len(page.Messages) == 0 && p.next.gap <= p.told {
 		sc.finishPageLocked(p)
 		return

@@ -1,6 +1,7 @@
 package session_test
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -22,7 +23,8 @@ type streamBackend struct {
 	metrics *prometheus.Registry
 
 	mu           sync.Mutex
-	id           uint64
+	id           uint64 // 0 while the stream is deleted
+	filter       string // "#" if empty
 	partitions   [16][]session.Delivery
 	removed      uint64 // by retention, from partition 0
 	numbering    router.StreamNumbering
@@ -84,8 +86,8 @@ func (b *streamBackend) ExtendedReaders() bool { return !b.oldLevel }
 func (b *streamBackend) OpenStream(_ context.Context, _, name string, start int64) (session.StreamCursor, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	at := session.StreamCursor{ID: b.id, Filter: "#"}
-	if b.start = start; name != "s" {
+	at := session.StreamCursor{ID: b.id, Filter: cmp.Or(b.filter, "#")}
+	if b.start = start; name != "s" || b.id == 0 {
 		return at, session.ErrNoStream
 	}
 	for _, skipped := range b.partitions {
@@ -108,6 +110,7 @@ func (b *streamBackend) ReadStream(ctx context.Context, q session.StreamQuery, w
 	if b.reads++; b.err != nil {
 		return page, b.err
 	} else if q.ID != b.id {
+		b.wakes = append(b.wakes, wake)
 		return page, session.ErrNoStream
 	}
 	if q.Partition == 0 && q.From.Offset <= b.removed {

@@ -228,16 +228,50 @@ func TestStreamRewindIgnoresALateCursor(t *testing.T) {
 	})
 }
 
-func TestStreamSubscriptionEndsWithItsStream(t *testing.T) {
+func TestStreamSubscriptionEndsIfNoSuccessorHasItsTopics(t *testing.T) {
 	runStream(t, func(r *rig, b *streamBackend) {
 		c, _ := r.durable(mqtt.V5, "c")
-		c.Subscribe(r.T, 1, fromStart, "$stream/s/old", "plain")
+		c.Subscribe(r.T, 1, "$stream/s/t", "$stream/s/old", "plain")
 		b.change(func() { delete(b.cursors, "c$stream/s/old") }) // as an earlier version stored it
 		c, _ = r.durable(mqtt.V5, "c")
-		r.wantFilters("c", fromStart, "plain")
-		b.change(func() { b.id++ })
+		r.wantFilters("c", "$stream/s/t", "plain")
+		b.change(func() { b.id, b.filter = 2, "other" })
 		c.ExpectDisconnect(r.T, mqtt.TopicFilterInvalid)
 		r.wantFilters("c", "plain")
+	})
+}
+
+func TestReaderOutlivesItsStream_I44(t *testing.T) {
+	runStream(t, func(r *rig, b *streamBackend) {
+		c, _ := r.durable(mqtt.V5, "c")
+		c.Subscribe(r.T, 1, fromStart)
+		b.add(0, 2, onTopic("t"))
+		r.consume(c, 1, 2)
+		time.Sleep(time.Second)
+		b.change(func() { b.id = 0 })
+		c.ExpectDisconnect(r.T, mqtt.TopicFilterInvalid)
+
+		c, _ = r.durable(mqtt.V5, "c")
+		b.change(func() {})
+		b.mu.Lock()
+		reads := b.reads
+		b.mu.Unlock()
+		time.Sleep(30 * time.Second)
+		b.change(func() { // a restore
+			if b.id = 1; b.reads != reads {
+				t.Errorf("the waiting reader has made %d reads", b.reads-reads)
+			}
+		})
+		b.add(0, 1, onTopic("t"))
+		r.consume(c, 3, 3)
+
+		b.change(func() { b.id, b.partitions[0] = 2, nil }) // a new stream
+		b.add(0, 2, onTopic("t"))
+		r.consume(c, 1, 2)
+		time.Sleep(time.Second)
+		c, _ = r.durable(mqtt.V5, "c")
+		b.add(0, 1, onTopic("t"))
+		r.consume(c, 3, 3)
 	})
 }
 

@@ -152,18 +152,22 @@ func streamStart(inFilter string, props []mqtt.UserProperty, now time.Time) (int
 	return micros / 1000, nil, err
 }
 
-// streamDeleted ends the subscription of a reader, and then the connection, because only a DISCONNECT can tell the
-// client. A subscription that stayed would close every later connection too.
-func (c *Conn) streamDeleted(r *streamReader) {
+// streamDeleted ends the connection of a reader, because only a DISCONNECT can tell the client. It first ends the
+// subscription, unless that waits for the next stream of its name.
+func (c *Conn) streamDeleted(r *streamReader, waits bool) {
 	if _, err := c.srv.borrow(r.ctx, c.params.ref); err != nil {
 		return // the subscription or the connection has ended
 	}
 	defer c.releaseFilters()
-	if c.unsubscribe([]string{r.sub.Filter}, []int{0}, make([]mqtt.ReasonCode, 1)) {
-		why := "the stream " + r.Name + " was deleted, and the subscription has ended"
-		c.report.logRefusedFilter(r.sub.Filter, why)
-		c.inbound.end(cause{kind: closeAdmin, code: mqtt.TopicFilterInvalid, msg: why})
+	why := "the stream " + r.Name + " was deleted, and the subscription waits until it is restored or created again"
+	if !waits {
+		if !c.unsubscribe([]string{r.sub.Filter}, []int{0}, make([]mqtt.ReasonCode, 1)) {
+			return
+		}
+		why = "the stream " + r.Name + " was deleted, and the subscription has ended"
 	}
+	c.report.logRefusedFilter(r.sub.Filter, why)
+	c.inbound.end(cause{kind: closeAdmin, code: mqtt.TopicFilterInvalid, msg: why})
 }
 
 // lacksCursor reports whether an earlier version has stored $stream/... as a plain filter.

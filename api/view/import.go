@@ -93,10 +93,11 @@ type ImportResult struct {
 	Messages             int      `json:"messages,omitempty" doc:"How many were added."`
 	RefusedSubscriptions int      `json:"refused_subscriptions,omitempty"`
 	RefusedMessages      int      `json:"refused_messages,omitempty"`
-	Problems             []string `json:"problems,omitempty" doc:"Why the entry was refused, or why each subscription or message was left out."`
+	Problems             []string `json:"problems,omitempty" doc:"Why the entry was refused, why each subscription or message was left out, or why each consumer group cannot read a finished stream."`
 	ShortenedBy          string   `json:"shortened_by,omitempty" doc:"The setting that makes the entry expire earlier."`
 	LastNumber           uint32   `json:"last_number,omitempty" doc:"A partition or session already had the messages up to this number."`
 	StreamID             string   `json:"stream_id,omitempty" doc:"The ID of the stream that has the name, in hexadecimal."`
+	Timeline             uint32   `json:"timeline,omitempty" doc:"The timeline of that stream, if it was restored with the ID of its original."`
 
 	DeniedSubscriptions int    `json:"denied_subscriptions,omitempty" doc:"How many of the added subscriptions the ACL removes when the client connects, on the listener that allows it the most."`
 	DeniedMessages      int    `json:"denied_messages,omitempty" doc:"How many of the added messages the ACL then drops."`

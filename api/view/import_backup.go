@@ -5,6 +5,14 @@ type ImportStream struct {
 	NewStream
 	TotalBytes uint64 `json:"total_bytes,omitempty" doc:"The size of its messages, which a dry run compares with the quota."`
 	Finish     bool   `json:"finish,omitempty" doc:"All partitions are imported, so the stream starts to store publishes."`
+
+	Original *OriginalStream `json:"original,omitempty" doc:"The stream in the backup, if it has the same name. Its readers and consumer groups continue at their positions."`
+}
+
+// OriginalStream identifies a stream in a backup.
+type OriginalStream struct {
+	ID       string `json:"id" pattern:"^[0-9a-f]{1,16}$" doc:"Its ID in hexadecimal."`
+	Timeline uint32 `json:"timeline,omitempty" maximum:"4294901759" doc:"The latest timeline of its partitions."`
 }
 
 // ImportQueue creates a shared subscription for the source's messages.
@@ -18,7 +26,7 @@ type ImportQueue struct {
 
 // ImportPosition is a place in a partition of a stream.
 type ImportPosition struct {
-	Timeline uint32 `json:"timeline,omitempty" doc:"The number of full restores and recoveries that the stream had seen."`
+	Timeline uint32 `json:"timeline,omitempty" doc:"Grows with each restore and recovery of the stream."`
 	Offset   uint64 `json:"position"`
 }
 
@@ -41,6 +49,8 @@ type ImportPartition struct {
 	Base       uint64          `json:"base,omitempty" doc:"In a stream, the offset of a message is base plus its number, so the numbers must be consecutive. It is also the position, unless there is a numbering."`
 	Numbering  []byte          `json:"numbering_base64,omitempty" maxLength:"65536" doc:"Where the stream's positions jump, as a backup stores it."`
 	Messages   []ImportMessage `json:"messages,omitempty" maxItems:"10000"`
+
+	Forks []ImportPosition `json:"forks,omitempty" maxItems:"1000" doc:"In a stream with an original, the offset at which each timeline of that one ends. The last also stands for the timelines after the backup."`
 }
 
 // ImportReader is a session's subscription to a stream.

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
@@ -56,6 +57,7 @@ func (ad *Admin) importStream(ctx context.Context, in *view.Import, s *view.Impo
 			ID: command.ImportedStreamID(sourceOf(in), rand.Uint32()), Filter: s.Filter, Partitions: uint16(s.Partitions),
 			MaxAgeS: s.MaxAgeS, MaxBytes: s.MaxBytes, DedupS: s.DedupWindowS, CreatedAt: ad.Now(), Restoring: true,
 		}
+		ad.keepOriginalID(&c, s.Original)
 	case c.Config.ImportedFrom(sourceOf(in)):
 		// An update also reaches the partitions that an interrupted request has not waited for.
 		res.Outcome, c.Op, c.Config.Restoring = view.ImportRepeated, command.StreamUpdate, !s.Finish
@@ -67,14 +69,38 @@ func (ad *Admin) importStream(ctx context.Context, in *view.Import, s *view.Impo
 		res.Outcome = view.ImportKept
 	}
 	res.StreamID = strconv.FormatUint(c.Config.ID, 16)
-	if err != nil || in.DryRun || res.Outcome == view.ImportKept {
-		return res, err
+	if err == nil && !in.DryRun && res.Outcome != view.ImportKept {
+		home, err = ad.commitImportedStream(ctx, &c, s.Name)
+		if err == nil && s.Finish {
+			res.Problems, err = ad.reconnectGroups(ctx, s.Name)
+		}
 	}
-	changed, err := ad.gateway.ChangeStream(ctx, &c)
-	if err == nil && !changed {
-		err = errors.New("the stream was created or deleted at the same time")
+	if home.Config.Import != 0 {
+		res.Timeline = home.End.Timeline
 	}
 	return res, err
+}
+
+// keepOriginalID gives a stream that c creates the ID of its original, so that the cursors of that one stay valid.
+func (ad *Admin) keepOriginalID(c *command.Stream, original *view.OriginalStream) {
+	if original == nil || ad.groups.View().FeatureLevel < local.FeatureStreamSuccessors {
+		return
+	}
+	if id, err := strconv.ParseUint(original.ID, 16, 64); err == nil && id != 0 {
+		c.Config.ID, c.Config.Import, c.Timeline = id, c.Config.ID, original.Timeline+1
+	}
+}
+
+// commitImportedStream returns the home after the command.
+func (ad *Admin) commitImportedStream(ctx context.Context, c *command.Stream, name string) (home state.StreamView, _ error) {
+	changed, err := ad.gateway.ChangeStream(ctx, c)
+	if err == nil {
+		home, err = ad.gateway.Streams().Home(ctx, c.Tenant, name)
+	}
+	if err == nil && (!changed || !home.Config.Is(&c.Config)) {
+		err = errors.New("the stream was created or deleted at the same time")
+	}
+	return home, err
 }
 
 func (ad *Admin) importQueue(ctx context.Context, in *view.Import, q *view.ImportQueue) (res view.ImportResult, _ error) {
@@ -158,6 +184,9 @@ func (ad *Admin) convertPartition(ctx context.Context, r *importRules, e *import
 	case view.ImportIntoStream:
 		c.Into, c.Base, c.Now, home = command.IntoStream, p.Base, ad.Now(), router.StreamKey(p.Name)
 		c.Numbering = p.Numbering
+		for _, end := range p.Forks { // only a stream that has kept its ID uses them
+			c.Forks = append(c.Forks, command.FeedPosition(end))
+		}
 	case view.ImportIntoDelayed:
 		c.Into, home = command.IntoDelayed, router.StreamKey(router.DelayedStream)
 	case view.ImportIntoDeadLetters:

@@ -21,8 +21,9 @@ import (
 // can exceed it.
 const maxStreams = 100
 
-// CreateStream returns when every node stores matching messages in the stream. It also succeeds if the stream
-// exists with the same configuration, so that a request with an unknown outcome can be repeated.
+// CreateStream returns when every node stores matching messages in the stream, and the consumer groups of its name
+// read it. It also succeeds if the stream exists with the same configuration, so that a request with an unknown outcome
+// can be repeated.
 func (ad *Admin) CreateStream(ctx context.Context, in view.NewStream) (view.Stream, error) {
 	in.Partitions = cmp.Or(in.Partitions, 1)
 	if err := ad.checkStream(&in); err != nil {
@@ -47,6 +48,13 @@ func (ad *Admin) CreateStream(ctx context.Context, in view.NewStream) (view.Stre
 	if err == nil && !created && has != in {
 		return view.Stream{}, view.Refuse(view.CodeConflict,
 			"stream %q already exists with another configuration: see flotilla stream show and flotilla stream set", in.Name)
+	}
+	if err != nil {
+		return s, err
+	}
+	stranded, err := ad.reconnectGroups(ctx, in.Name)
+	if len(stranded) > 0 {
+		return s, view.Refuse(view.CodeConflict, "the stream exists now, but %.4000s", strings.Join(stranded, "; "))
 	}
 	return s, err
 }

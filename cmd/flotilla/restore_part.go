@@ -75,7 +75,8 @@ func (ad *admin) restorePart(ctx context.Context, source *backupSource, part par
 		return ad.insist("") // fails before the pipe is used up
 	}
 	ad.api = ad.api.Reviewing(nil) // the part is confirmed as a whole, and must not stop halfway for a confirmation
-	if err := ad.needPartialRestore(ctx); err != nil {
+	level, err := ad.needPartialRestore(ctx)
+	if err != nil {
 		return err
 	}
 	archive, err := ad.readArchive(ctx, source)
@@ -87,6 +88,7 @@ func (ad *admin) restorePart(ctx context.Context, source *backupSource, part par
 	if err != nil {
 		return partError(err)
 	}
+	plan.FeatureLevel = level
 	checked, err := ad.passOver(ctx, plan.Check, 0)
 	if err != nil {
 		return partError(err)
@@ -110,6 +112,9 @@ func (ad *admin) restorePart(ctx context.Context, source *backupSource, part par
 	if err := ad.refusePart(&part, &done); err != nil {
 		return errors.Join(ad.printPart(&done), failf(exitFailed, "the cluster has changed since the check, and the restore is incomplete"))
 	}
+	if len(done.Stranded) > 0 {
+		return errors.Join(ad.printPart(&done), failf(exitFailed, "the data is restored, but %s", printable(strings.Join(done.Stranded, "; "))))
+	}
 	return ad.printPart(&done)
 }
 
@@ -123,17 +128,17 @@ func partError(err error) error {
 	return err
 }
 
-// needPartialRestore explains what an older node would only call an unknown field.
-func (ad *admin) needPartialRestore(ctx context.Context) error {
+// needPartialRestore returns the cluster's feature level, and explains what an older node would only call an unknown field.
+func (ad *admin) needPartialRestore(ctx context.Context) (level int, _ error) {
 	st, err := ad.api.ForTenant("").Status(ctx)
 	if p, ok := errors.AsType[*view.Problem](err); ok && p.Status == http.StatusForbidden {
-		return nil // the key belongs to a tenant, and the import checks the level too
+		return local.KnownFeatureLevel, nil // the key belongs to a tenant, and the import checks the level too
 	}
 	if err == nil && st.FeatureLevel < local.FeaturePartialRestore {
-		return failf(exitGuard, "restoring a part needs feature level %d, and the cluster has %d: finish the upgrade first",
+		return 0, failf(exitGuard, "restoring a part needs feature level %d, and the cluster has %d: finish the upgrade first",
 			local.FeaturePartialRestore, st.FeatureLevel)
 	}
-	return err
+	return st.FeatureLevel, err
 }
 
 func (ad *admin) readArchive(ctx context.Context, source *backupSource) (archive *partial.Archive, _ error) {

@@ -144,6 +144,9 @@ func (r *reader) readPage(ctx context.Context, position uint64, maxBytes int) (s
 
 func (r *reader) describe(ctx context.Context) error {
 	v, err := r.streams.Partition(ctx, r.ref)
+	if err == nil && v.Config.Restoring { // it may have the ID of its original, and its end is not final
+		err = state.ErrNoStream
+	}
 	if err == nil {
 		r.bounds, r.describedAt = boundsOf(&v), time.Now()
 	}

@@ -28,6 +28,9 @@ type GroupStart struct {
 	Positions []FeedPosition
 	// Truncated means that a time was requested, and that retention may have removed later messages.
 	Truncated bool
+	// Follows means that the group moves on to a successor of its stream. It keeps its jobs, and stays where it is if it
+	// reads that stream already. It needs feature level 26.
+	Follows bool
 }
 
 // Feed appends messages to a partition of a consumer group, and moves its position in one partition of the stream.
@@ -69,7 +72,7 @@ func (g *GroupStart) Append(dst []byte) []byte {
 	for _, p := range g.Positions {
 		dst = putPosition(dst, 4, p)
 	}
-	return putBool(dst, 5, g.Truncated)
+	return putBool(putBool(dst, 5, g.Truncated), 6, g.Follows)
 }
 
 // Decode reads what Append wrote. It does not alias b.
@@ -88,6 +91,8 @@ func (g *GroupStart) Decode(b []byte) error {
 			g.Positions = append(g.Positions, f.position())
 		case 5:
 			g.Truncated = f.bool()
+		case 6:
+			g.Follows = f.bool()
 		}
 	}
 	return f.err("group start")

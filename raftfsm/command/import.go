@@ -1,5 +1,7 @@
 package command
 
+import "cmp"
+
 // MaxImportEntries bounds Import.Entry.
 const MaxImportEntries = 1 << 24
 
@@ -43,6 +45,10 @@ type Import struct {
 	Numbering []byte
 	// Now is the proposer's time in unix ms, from which the age of a stream's message follows.
 	Now int64
+
+	// Forks says where the earlier timelines of a stream with StreamConfig.Import end. The last one also stands for all
+	// timelines after the backup. It needs feature level 26.
+	Forks []FeedPosition
 }
 
 // ImportTarget is the kind of partition that an Import fills.
@@ -50,20 +56,22 @@ type ImportTarget uint8
 
 // The targets of an Import.
 const (
-	IntoStream      ImportTarget = 1 // it must have an ID from ImportedStreamID
+	IntoStream      ImportTarget = 1 // its ID or its Import must come from ImportedStreamID
 	IntoDelayed     ImportTarget = 2
 	IntoQueue       ImportTarget = 3 // a home must have been created with Queue.Source
 	IntoDeadLetters ImportTarget = 4
 )
 
 // ImportedStreamID returns the ID for a stream that an import creates. Its upper half names the source. The lower half
-// is random, so that no cursor passes from one restore of a backup to the next.
+// is random, so that no late command passes from one restore of a backup to the next.
 func ImportedStreamID(source uint64, random uint32) uint64 {
 	return source>>32<<32 | uint64(max(1, random))
 }
 
 // ImportedFrom reports whether an import of the source has created the stream.
-func (c *StreamConfig) ImportedFrom(source uint64) bool { return c.ID>>32 == source>>32 }
+func (c *StreamConfig) ImportedFrom(source uint64) bool {
+	return cmp.Or(c.Import, c.ID)>>32 == source>>32
+}
 
 // ImportMode says what an Import may change.
 type ImportMode uint8
@@ -127,7 +135,11 @@ func AppendImport(dst []byte, c *Import) []byte {
 	}
 	dst = putUint(putBool(dst, 14, c.FromBackup), 15, uint64(c.Into))
 	dst = putUint(putUint(dst, 16, c.Base), 17, uint64(c.Now))
-	return closeAt(putBytes(dst, 18, c.Numbering), mark)
+	dst = putBytes(dst, 18, c.Numbering)
+	for _, end := range c.Forks {
+		dst = putPosition(dst, 19, end)
+	}
+	return closeAt(dst, mark)
 }
 
 // Decode reads the payload of an import command. It aliases b.
@@ -176,6 +188,8 @@ func (c *Import) Decode(b []byte) error {
 			c.Now = int64(f.uint())
 		case 18:
 			c.Numbering = f.bytes()
+		case 19:
+			c.Forks = append(c.Forks, f.position())
 		}
 	}
 	return f.err("import")

@@ -16,7 +16,8 @@ const (
 
 // StreamConfig describes a stream. A limit of 0 means none.
 type StreamConfig struct {
-	// ID is a random number other than 0. It tells a stream from an earlier one with the same name.
+	// ID is a random number other than 0. It tells a stream from an earlier one with the same name, unless it was restored
+	// from that one.
 	ID     uint64
 	Filter string
 	// Partitions is 1 to 64.
@@ -31,6 +32,14 @@ type StreamConfig struct {
 	// Restoring makes a stream take imported messages instead of publishes. An update can clear it, but never sets it.
 	// It needs feature level 25.
 	Restoring bool
+	// Import is the result of ImportedStreamID for a restored stream that has the ID of its original, and otherwise 0.
+	// It needs feature level 26.
+	Import uint64
+}
+
+// Is reports whether two configurations belong to one stream, and not only to copies of one original.
+func (c *StreamConfig) Is(other *StreamConfig) bool {
+	return c.ID == other.ID && c.Import == other.Import
 }
 
 // Stream changes a stream. Results: OK, Occupied, Duplicate (the origin key was applied before) and NoMatch (no
@@ -42,7 +51,7 @@ type Stream struct {
 	Op     StreamOp
 	Config StreamConfig
 	Offset uint64
-	// Timeline counts the restores and recoveries that the sending partition has seen.
+	// Timeline is that of the sending partition. In a StreamCreate with Config.Import, it is the lowest one for the stream.
 	Timeline uint32
 	// Base is the lowest position for the next message of a partition that the command creates, or whose import it
 	// ends. It needs feature level 25.
@@ -74,7 +83,8 @@ func (c *StreamConfig) Append(dst []byte) []byte {
 	dst = putUint(dst, 4, uint64(c.MaxAgeS))
 	dst = putUint(dst, 5, c.MaxBytes)
 	dst = putUint(dst, 6, uint64(c.DedupS))
-	return putBool(putUint(dst, 7, uint64(c.CreatedAt)), 8, c.Restoring)
+	dst = putBool(putUint(dst, 7, uint64(c.CreatedAt)), 8, c.Restoring)
+	return putUint(dst, 9, c.Import)
 }
 
 // Decode reads what Append wrote. It aliases b.
@@ -99,6 +109,8 @@ func (c *StreamConfig) Decode(b []byte) error {
 			c.CreatedAt = int64(f.uint())
 		case 8:
 			c.Restoring = f.bool()
+		case 9:
+			c.Import = f.uint()
 		}
 	}
 	return f.err("stream configuration")
@@ -139,7 +151,7 @@ func (c *Stream) Decode(b []byte) error {
 		case 5:
 			c.Offset = f.uint()
 		case 6:
-			c.Timeline = uint32(f.max(1<<16 - 1))
+			c.Timeline = f.u32()
 		case 7:
 			f.origin(&c.Origin)
 		case 8:
@@ -152,6 +164,7 @@ func (c *Stream) Decode(b []byte) error {
 			c.Base = f.uint()
 		}
 	}
+	f.bad = f.bad || c.Config.Import == 0 && c.Timeline >= 1<<16 // such a stream stores each of its timelines
 	return f.err("stream")
 }
 

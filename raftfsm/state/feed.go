@@ -85,17 +85,24 @@ func (s *Shard) applyRewind(c *command.Queue) command.ResultCode {
 		return command.Invalid
 	case sh == nil || sh.part.Index > 0 || !sh.feed.sameStream(c.Group):
 		return command.NoMatch
+	case c.Group.Follows && c.Group.StreamID == sh.feed.start.StreamID:
+		return command.OK
 	}
 	c.Group.Epoch = max(c.Group.Epoch, sh.feed.start.Epoch+1)
 	sh.rewind(s, c.Group)
 	return command.OK
 }
 
-// rewind moves a partition to a new start. It forgets the IDs, because deduplication would swallow the replay.
+// rewind moves a partition to a new start. Unless the group only follows its stream, it drops the waiting jobs, and
+// forgets the IDs, because deduplication would swallow the replay.
 func (sh *share) rewind(s *Shard, g *command.GroupStart) {
+	dropBelow := sh.feed.dropBelow
+	if !g.Follows {
+		dropBelow = sh.box.next
+		sh.forgetIDs(s)
+	}
 	sh.feed = newFeed(g)
-	sh.feed.dropBelow = sh.box.next
-	sh.forgetIDs(s)
+	sh.feed.dropBelow = dropBelow
 	sh.dropRewound(s)
 	sh.tellOthers(s, sh.part.Count, command.ShareOpen)
 	sh.schedule(s)

@@ -152,6 +152,7 @@ func (st *stream) importMessages(s *Shard, c *command.Import, large *body) comma
 	if b.next == 1 {
 		b.startAt(c.Base + 1)
 		st.numbering = numbering
+		st.importForks(c.Forks)
 		st.markDirty(s)
 	}
 	for i := range c.Messages {

@@ -35,7 +35,7 @@ func (s *Shard) SavedRetained(tenant, filter string, fn func(*RetainedInfo) erro
 	return nil
 }
 
-// SavedForks returns the offset at which each earlier timeline of a partition has ended. The partition must exist.
-func (s *Shard) SavedForks(ref StreamRef) []uint64 {
+// SavedForks returns where the earlier timelines of a partition have ended. The partition must exist.
+func (s *Shard) SavedForks(ref StreamRef) StreamForks {
 	return slices.Clone(s.tenants[ref.Tenant].streams[ref.Key].forks)
 }

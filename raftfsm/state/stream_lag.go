@@ -80,10 +80,7 @@ func (s *Shard) MeasureStream(ref StreamRef, probes []StreamProbe, now int64) ([
 	scan := lagScan{s: s, view: st.view(), now: max(now, s.clock), heads: map[uint64]*lagHead{}}
 	offsets, order := make([]uint64, len(probes)), make([]int, len(probes))
 	for i, p := range probes {
-		order[i], offsets[i] = i, cmp.Or(p.From.Offset, scan.view.First.Offset)
-		for _, end := range st.forks[min(p.From.Timeline, st.timeline()):] {
-			offsets[i] = min(offsets[i], end)
-		}
+		order[i], offsets[i] = i, st.forks.Offset(StreamPosition{p.From.Timeline, cmp.Or(p.From.Offset, scan.view.First.Offset)})
 		if p.From.Timeline == AnyTimeline && p.From.Offset != 0 {
 			offsets[i] = scan.view.Numbering.Offset(p.From.Offset)
 		}

@@ -96,6 +96,9 @@ func (st *streamPartition) retirePositions(s *Shard) {
 		return
 	}
 	s.raisePositionFloor(st.numbering.Position(st.box.next))
+	if st.Import != 0 { // the next restore needs a later timeline
+		s.raisePositionFloor(uint64(st.timeline()) * positionsPerTimeline)
+	}
 	switch u := &s.used; {
 	case st.part.Index > 0 || u.has(st.key):
 	case len(u.names) < maxDeletedNames*nameHashBytes:

@@ -15,7 +15,7 @@ type streamPartition struct {
 	role streamRole // the same value as kind
 	command.StreamConfig
 
-	forks     []uint64 // the end of each earlier timeline
+	forks     StreamForks
 	numbering router.StreamNumbering
 	// The entries below restoredTo come from a backup, and restores have advanced the clock by clockJump.
 	restoredTo uint64
@@ -44,8 +44,6 @@ type streamRole interface {
 	// hasRetention reports whether a missing offset is a gap for its readers.
 	hasRetention() bool
 }
-
-func (st *streamPartition) timeline() uint32 { return uint32(len(st.forks)) }
 
 // validStream reports whether a partition may have this key and this configuration.
 func validStream(key string, c *command.StreamConfig) bool {
@@ -79,7 +77,7 @@ func (s *Shard) changeStream(c *command.Stream) command.ResultCode {
 	switch {
 	case c.Op == command.StreamCreate, c.Op == command.StreamOpen, c.Op == command.StreamAdopt:
 		return s.openStream(t, st, c)
-	case st == nil || st.ID != c.Config.ID:
+	case st == nil || !st.Is(&c.Config):
 		return command.NoMatch
 	case c.Op == command.StreamDelete, c.Op == command.StreamClose:
 		st.end(s)
@@ -94,7 +92,7 @@ func (s *Shard) openStream(t *tenant, st *streamPartition, c *command.Stream) co
 	if !validStream(c.Key, &c.Config) {
 		return command.Invalid
 	}
-	if st != nil && st.ID != c.Config.ID {
+	if st != nil && !st.Is(&c.Config) {
 		switch c.Op {
 		case command.StreamCreate:
 			return command.Occupied
@@ -114,10 +112,7 @@ func (s *Shard) openStream(t *tenant, st *streamPartition, c *command.Stream) co
 		st.register(s)
 		st.startPositions(s, c)
 	}
-	// A partition that has missed a restore or a recovery was lost in it, so none of the old offsets is valid.
-	for st.timeline() < c.Timeline {
-		st.forks = append(st.forks, 1)
-	}
+	st.reachTimeline(s, c, created)
 	if created || c.Op == command.StreamOpen {
 		st.endImport(s, c)
 		st.setRetention(s, &c.Config)
@@ -195,7 +190,7 @@ func (st *streamPartition) forget(s *Shard) {
 // fork starts a new timeline after a restore or a recovery. It also reconnects homes and partitions, because either
 // side may have been lost.
 func (st *streamPartition) fork(s *Shard, clockJump int64) {
-	st.forks = append(st.forks, st.box.next)
+	st.endTimeline(st.box.next)
 	if clockJump > 0 {
 		st.restoredTo, st.clockJump = st.box.next, st.clockJump+clockJump
 	}

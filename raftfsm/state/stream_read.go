@@ -134,7 +134,7 @@ func (s *Shard) servedStream(ref *StreamRef) (*streamPartition, error) {
 func (s *Shard) ReadStream(ref StreamRef, from StreamPosition, maxMsgs, maxBytes int) (StreamPage, error) {
 	s.mu.RLock()
 	st, err := s.servedStream(&ref)
-	if err != nil || from.Timeline > st.timeline() {
+	if err != nil || !st.knowsTimeline(from.Timeline) {
 		defer s.mu.RUnlock()
 		page := StreamPage{Next: from, Now: s.messageNow()}
 		if err == nil {
@@ -142,10 +142,7 @@ func (s *Shard) ReadStream(ref StreamRef, from StreamPosition, maxMsgs, maxBytes
 		}
 		return page, err
 	}
-	for _, end := range st.forks[from.Timeline:] {
-		from.Offset = min(from.Offset, end)
-	}
-	from.Timeline, ref.ID = st.timeline(), st.ID
+	from, ref.ID = StreamPosition{st.timeline(), st.forks.Offset(from)}, st.ID
 	s.mu.RUnlock()
 
 	p, err := s.peekStream(ref, from.Offset, max(1, maxMsgs), max(1, maxBytes))

@@ -18,7 +18,9 @@ func (st *streamPartition) appendLogical(dst []byte) []byte {
 	}
 	dst = putUvarint(dst, uint64(len(st.forks)))
 	for _, end := range st.forks {
-		dst = putUvarint(dst, end)
+		if dst = putUvarint(dst, end.Offset); st.Import != 0 { // the timelines of other streams are consecutive
+			dst = putUvarint(dst, uint64(end.Timeline))
+		}
 	}
 	if st.removedAt == 0 {
 		dst = putUvarint(dst, uint64(len(st.runs)))
@@ -48,7 +50,9 @@ func (s *Shard) loadStream(k, v []byte) error {
 	b.next, b.count, b.bytes, st.trimAt, st.unsortedTo = r.uint(), r.uint(), r.uint(), r.int(), r.uint()
 	st.restoredTo, st.clockJump, st.duplicates, st.cancelled = r.uint(), r.int(), r.uint(), r.uint()
 	for n := r.uint(); n > 0 && len(r.b) > 0; n-- {
-		st.forks = append(st.forks, r.uint())
+		if st.endTimeline(r.uint()); st.Import != 0 {
+			st.forks[len(st.forks)-1].Timeline = r.u32()
+		}
 	}
 	for n := r.uint(); n > 0 && len(r.b) > 0; n-- {
 		st.runs = append(st.runs, timeRun{first: r.uint(), latest: r.int()})

@@ -189,8 +189,6 @@ func TestGroupOutlivesRetentionAndItsStream(t *testing.T) {
 		s.awaitGroup("g", func(q view.Share) bool { return q.Group.Waiting == "its stream was deleted" })
 		s = newSite(t, s.Node, 3)
 		want := s.publish("yes", 30, 0)
-		s.awaitGroup("g", func(q view.Share) bool { return strings.Contains(q.Group.Waiting, "created again") })
-		s.must(s.RewindGroup(ctx, "g", filter, "earliest"))
 		s.expect(m, want)
 	})
 }

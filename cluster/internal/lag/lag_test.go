@@ -149,6 +149,7 @@ func TestWarningPrecedesTheLoss(t *testing.T) {
 			"clean quick connected=true lag=0 missed=0")
 
 		r.must(nil, r.nodes[0].DeleteStream(t.Context(), "s"))
+		time.Sleep(5 * time.Second) // a reader that is still connected would follow the new stream
 		r.must(r.nodes[0].CreateStream(t.Context(), view.NewStream{Name: "s", Filter: "t/#", Partitions: 3}))
 		time.Sleep(10 * time.Second)
 		r.wantReaders()

@@ -4,3 +4,6 @@ import "errors"
 
 // errNotOpen means that a stream exists, but its home has not created this partition yet.
 var errNotOpen = errors.New("a partition of the stream is still being created")
+
+// errRestoring means that a restore is filling the successor of a reader's stream.
+var errRestoring = errors.New("the stream is being restored")

@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -99,7 +100,8 @@ func (r *Reader) Read(ctx context.Context, ref state.StreamRef, from state.Strea
 }
 
 // Poll is Read for a reader that follows a partition. It may return an empty page before the end. After a page
-// without More, it calls wake once when the partition may have changed, unless ctx is done. wake must not block.
+// without More or state.ErrNoStream, it calls wake once when the partition may have changed, unless ctx is done. wake must
+// not block.
 func (r *Reader) Poll(ctx context.Context, ref state.StreamRef, from state.StreamPosition, maxMsgs, maxBytes int, wake func()) (_ state.StreamPage, err error) {
 	cancel := r.await(ctx, ref, &waiter{wake: wake, reader: true})
 	page, ok := r.readLocal(ref, from, maxMsgs, maxBytes)
@@ -111,10 +113,24 @@ func (r *Reader) Poll(ctx context.Context, ref state.StreamRef, from state.Strea
 			page, err = r.ReadLeader(ctx, ref, from, maxMsgs, maxBytes)
 		}
 	}
-	if err != nil || page.More {
+	if errors.Is(err, state.ErrNoStream) {
+		err = r.confirmDeleted(ctx, ref)
+	}
+	if page.More || err != nil && !errors.Is(err, state.ErrNoStream) {
 		cancel()
 	}
 	return page, err
+}
+
+// confirmDeleted returns state.ErrNoStream for a deleted stream, unless a restore is filling another one with its name.
+// The end of a restore wakes no reader, so the reader must try again by itself.
+func (r *Reader) confirmDeleted(ctx context.Context, ref state.StreamRef) error {
+	key, _ := router.CutPartition(ref.Key)
+	home, err := r.Partition(ctx, state.StreamRef{Tenant: ref.Tenant, Key: key})
+	if err == nil && home.Config.Restoring {
+		return unavailable(errRestoring)
+	}
+	return cmp.Or(err, state.ErrNoStream)
 }
 
 // ReadLeader is a linearizable Read.

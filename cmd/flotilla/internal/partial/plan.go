@@ -53,13 +53,22 @@ type Options struct {
 // Plan is a part of an Archive.
 type Plan struct {
 	Part
+	// FeatureLevel is that of the cluster. The caller sets it before the first pass.
+	FeatureLevel int
+
 	archive *Archive
 	tenant  *command.Tenant
 	// streams has all streams of the tenant by name, and queues all shared subscriptions by their whole filter.
 	streams map[string]*savedStream
 	queues  map[string]*savedQueue
-	// joined has the shared subscriptions that have a member whose session a new tenant gets.
-	joined map[string]bool
+	// members has the persistent sessions of a whole tenant by the shared subscriptions that they have joined.
+	members map[string][]member
+}
+
+// member names a session in the backup.
+type member struct {
+	shard, number      uint32
+	clientID, username string
 }
 
 // savedStream has the partitions of a stream by their index. The backup may have caught it without some, while it was being
@@ -70,7 +79,7 @@ type savedStream struct {
 
 type savedPartition struct {
 	state.StreamView
-	forks []uint64
+	forks state.StreamForks
 	// tooLarge has the ascending offsets of the messages that no request can carry. Plan.Check sets it.
 	tooLarge []uint64
 }
@@ -83,7 +92,7 @@ type savedQueue struct {
 
 // Select finds a part. It loads all shards, and so verifies that their records fit together.
 func (a *Archive) Select(ctx context.Context, part Part) (*Plan, error) {
-	p := &Plan{Part: part, archive: a, streams: map[string]*savedStream{}, queues: map[string]*savedQueue{}, joined: map[string]bool{}}
+	p := &Plan{Part: part, archive: a, streams: map[string]*savedStream{}, queues: map[string]*savedQueue{}, members: map[string][]member{}}
 	var names []string
 	for _, t := range a.roster.Tenants() {
 		if names = append(names, command.TenantName(t.ID)); command.TenantName(t.ID) == part.Tenant {
@@ -124,14 +133,14 @@ func (p *Plan) survey(s *shard) error {
 		v.Members = nil
 		p.queues[whole].parts[v.Partition.Index] = &v
 	}
-	return p.eachSession(s, func(_ uint32, info *state.SessionInfo) error {
+	return p.eachSession(s, func(number uint32, info *state.SessionInfo) error {
 		if u := p.archive.roster.User(p.tenant.ID, info.Username); u != nil && u.Removing {
 			return nil
 		}
 		subs, _ := s.Subscriptions(info.Key)
 		for _, u := range subs {
 			if _, _, shared, _ := router.SplitShare(u.Filter); shared && persistent(info) {
-				p.joined[u.Filter] = true
+				p.members[u.Filter] = append(p.members[u.Filter], member{s.ID(), number, info.Key.ClientID, info.Username})
 			}
 		}
 		return nil
@@ -216,10 +225,30 @@ func (s *savedStream) offsetOf(i int, at state.StreamPosition) uint64 {
 	if part == nil {
 		return 1
 	}
-	for _, end := range part.forks[min(int(at.Timeline), len(part.forks)):] {
-		at.Offset = min(at.Offset, end)
-	}
-	offset := min(at.Offset, part.End.Offset)
+	offset := min(part.forks.Offset(at), part.End.Offset)
 	leftOut, _ := slices.BinarySearch(part.tooLarge, offset)
 	return offset - uint64(leftOut)
+}
+
+// timeline returns the latest timeline of a stream's partitions.
+func (s *savedStream) timeline() (latest uint32) {
+	for i := range s.parts {
+		if part := s.part(i); part != nil {
+			latest = max(latest, part.End.Timeline)
+		}
+	}
+	return latest
+}
+
+// ends returns view.ImportPartition.Forks. The offsets change from the first message on that is left out, so a reader of
+// the original repeats the later ones.
+func (v *savedPartition) ends() (list []view.ImportPosition) {
+	last := v.End
+	if len(v.tooLarge) > 0 {
+		last.Offset = v.tooLarge[0]
+	}
+	for _, end := range v.forks {
+		list = append(list, view.ImportPosition(end))
+	}
+	return append(list, view.ImportPosition(last))
 }

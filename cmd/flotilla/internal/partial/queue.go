@@ -32,13 +32,9 @@ func (r *run) queueLabel(q *savedQueue) string {
 	return fmt.Sprintf("queue %.200q", r.renamed(q.name)+"/"+q.filter)
 }
 
-// awaitsMembers reports whether a shared subscription is sure to get members from the backup. They bring its keep time,
-// which could otherwise end before the restore has reached their sessions.
-func (r *run) awaitsMembers(key string) bool { return r.NewTenant && r.joined[key] }
-
 func (r *run) createQueue(ctx context.Context, key string, q *savedQueue) (Outcome, error) {
 	home := q.parts[0]
-	if home == nil || home.KeepS == 0 && !r.awaitsMembers(key) {
+	if home == nil || home.KeepS == 0 && len(r.members[key]) == 0 {
 		r.leave(Queues, Skipped, 1, "%s exists only while it has members", r.queueLabel(q))
 		return Skipped, nil
 	}
@@ -47,10 +43,6 @@ func (r *run) createQueue(ctx context.Context, key string, q *savedQueue) (Outco
 	}}
 	if home.Declared != nil {
 		e.QueueOptions = view.QueueOptions(home.Declared.Options)
-	} else if r.awaitsMembers(key) {
-		e.KeepS = 0
-	} else if home.KeepS != command.NeverExpires {
-		r.warn("a shared subscription that is not declared loses its messages unless a member joins within its keep time")
 	}
 	for i := range q.parts {
 		if part := q.part(i); part != nil {
@@ -62,14 +54,31 @@ func (r *run) createQueue(ctx context.Context, key string, q *savedQueue) (Outco
 			return "", err
 		}
 		if err := r.placeGroup(q, e); err != nil {
-			return r.refuseGroup(ctx, key, q, e, err)
+			return r.refuseQueue(ctx, key, q, e, err)
 		}
+	}
+	awaits, err := r.awaitsMembers(ctx, key, e)
+	switch {
+	case err != nil:
+		return "", err
+	case awaits:
+		e.KeepS = command.NeverExpires // until the members bring the real one
+	case e.KeepS == 0 && e.TotalBytes == 0:
+		r.leave(Queues, Skipped, 1, "%s has no messages, and gets none of its members", r.queueLabel(q))
+		return Skipped, nil
+	case e.KeepS == 0:
+		return r.refuseQueue(ctx, key, q, e, r.membersStayAway(key))
 	}
 	results, err := r.send(ctx, r.source("queue", key), view.ImportEntry{Queue: e})
 	if err != nil {
 		return "", err
 	}
 	o := r.settle(Queues, &results[0], "%s", r.queueLabel(q))
+	if awaits && o.exists() {
+		r.joined[key] = false
+	} else if o == Restored && e.Undeclared && e.KeepS != command.NeverExpires {
+		r.warn("a shared subscription that is not declared loses its messages unless a member joins within its keep time")
+	}
 	if o == Restored && e.DedupWindowS != 0 {
 		r.warn(dedupWarning)
 	}
@@ -79,8 +88,8 @@ func (r *run) createQueue(ctx context.Context, key string, q *savedQueue) (Outco
 	return o, nil
 }
 
-// refuseGroup counts a consumer group that has no place in the cluster's stream. That matters only if the group is missing.
-func (r *run) refuseGroup(ctx context.Context, key string, q *savedQueue, e *view.ImportQueue, why error) (Outcome, error) {
+// refuseQueue counts a queue that lacks its stream or its members. That matters only if the queue is missing too.
+func (r *run) refuseQueue(ctx context.Context, key string, q *savedQueue, e *view.ImportQueue, why error) (Outcome, error) {
 	out, err := r.ask(ctx, r.source("queue", key), true, view.ImportEntry{Queue: e})
 	if err != nil {
 		return "", err

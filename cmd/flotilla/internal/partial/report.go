@@ -83,6 +83,8 @@ type Report struct {
 	Counts map[Kind]map[Outcome]int `json:"counts"`
 	// Warnings name the ways in which restored items differ from the backup.
 	Warnings []string `json:"warnings,omitempty"`
+	// Stranded names the consumer groups that cannot read a restored stream, and the restored queues without their members.
+	Stranded []string `json:"stranded,omitempty"`
 	// Quotas compares the part with what was free before.
 	Quotas []view.ImportQuota `json:"quotas,omitempty"`
 }

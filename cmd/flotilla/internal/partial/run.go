@@ -35,13 +35,15 @@ type run struct {
 	// liveStreams and liveQueues have the keys of Plan.streams and Plan.queues.
 	liveStreams map[string]liveStream
 	liveQueues  map[string]Outcome
-	done        int
+	// joined has the shared subscriptions that await members, and is true once a restored session has joined.
+	joined map[string]bool
+	done   int
 }
 
 func (p *Plan) pass(ctx context.Context, opt Options, dryRun bool) (Report, error) {
 	r := &run{
 		Plan: p, opt: opt, Report: Report{DryRun: dryRun, Tenant: p.Target(), Counts: map[Kind]map[Outcome]int{}},
-		liveStreams: map[string]liveStream{}, liveQueues: map[string]Outcome{},
+		liveStreams: map[string]liveStream{}, liveQueues: map[string]Outcome{}, joined: map[string]bool{},
 	}
 	inShards := func(visit func(context.Context, *shard) error) func(context.Context) error {
 		return func(ctx context.Context) error {
@@ -50,8 +52,8 @@ func (p *Plan) pass(ctx context.Context, opt Options, dryRun bool) (Report, erro
 	}
 	// DESIGN.md explains the order.
 	for _, step := range []func(context.Context) error{
-		r.openTenant, r.createStreams, r.createQueues, inShards(r.fillQueues), inShards(r.restoreShard), r.finishStreams,
-		r.restoreAccess, inShards(r.restoreDelayed), r.finishTenant,
+		r.openTenant, r.createStreams, r.createQueues, inShards(r.fillQueues), inShards(r.restoreShard), r.checkMembers,
+		r.finishStreams, r.restoreAccess, inShards(r.restoreDelayed), r.finishTenant,
 	} {
 		if err := step(ctx); err != nil {
 			return r.Report, err

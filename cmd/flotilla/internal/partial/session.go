@@ -13,8 +13,10 @@ import (
 
 func persistent(info *state.SessionInfo) bool { return info.Durable && info.ExpiryS != 0 }
 
+func (r *run) sessionSource(shard uint32) string { return r.source("sessions", shard, r.Label) }
+
 func (r *run) restoreSessions(ctx context.Context, s *shard) error {
-	b := &batch{run: r, from: r.source("sessions", s.ID(), r.Label)}
+	b := &batch{run: r, from: r.sessionSource(s.ID())}
 	err := r.eachSession(s, func(number uint32, info *state.SessionInfo) error {
 		label := fmt.Sprintf("session %.200q", info.Key.ClientID)
 		if info.HasWill || info.SN != nil && info.SN.KeptWill {
@@ -43,13 +45,18 @@ func (r *run) restoreSessions(ctx context.Context, s *shard) error {
 
 // barred returns why a session is not restored, or "".
 func (r *run) barred(info *state.SessionInfo) string {
-	switch u := r.archive.roster.User(r.tenant.ID, info.Username); {
+	switch {
 	case !persistent(info):
 		return "it ends with its connection"
-	case u != nil && (u.Removing || !r.NewTenant && !r.hasUser[u.Name]):
+	case r.lostUser(info.Username):
 		return "its user was removed"
 	}
 	return ""
+}
+
+func (r *run) lostUser(name string) bool {
+	u := r.archive.roster.User(r.tenant.ID, name)
+	return u != nil && (u.Removing || !r.NewTenant && !r.hasUser[u.Name])
 }
 
 // sessionWriter sends a session in as many requests as its queue needs.
@@ -102,16 +109,16 @@ func (w *sessionWriter) addSubscriptions(key command.SessionKey) {
 		}
 		if q := w.queues[u.Filter]; q != nil && q.parts[0] != nil {
 			sub.Share = &view.ShareOptions{Partitions: int(q.parts[0].Partition.Count), Identify: u.Terms.Identify, IdentifyUser: u.Terms.Username}
-			if home := q.parts[0]; home.Declared == nil && w.awaitsMembers(u.Filter) {
-				sub.Share.KeepS = &home.KeepS
+			if _, awaited := w.joined[u.Filter]; awaited {
+				sub.Share.KeepS = &q.parts[0].KeepS
 			}
 		}
 		if !router.IsStream(u.Filter) {
 			w.part.Subscriptions = append(w.part.Subscriptions, sub)
-		} else if cursor, err := w.moveCursor(u.Filter, u.Cursor); err != nil {
-			w.leave(Subscriptions, Skipped, 1, "%s, subscription %.200q: %v", w.label, u.Filter, err)
+		} else if u.Cursor == "" {
+			w.leave(Subscriptions, Skipped, 1, "%s, subscription %.200q: it is older than streams", w.label, u.Filter)
 		} else {
-			w.part.Readers = append(w.part.Readers, view.ImportReader{NewSubscription: sub, Cursor: cursor})
+			w.part.Readers = append(w.part.Readers, view.ImportReader{NewSubscription: sub, Cursor: w.moveCursor(u.Filter, u.Cursor)})
 		}
 	}
 	if len(w.shard.Replays(key)) > 0 {
@@ -163,14 +170,16 @@ func (w *sessionWriter) addMessage(ctx context.Context, d *state.Delivery, numbe
 }
 
 func (w *sessionWriter) endPart(ctx context.Context) error {
-	subs, messages := len(w.part.Subscriptions)+len(w.part.Readers), len(w.part.Messages)
+	subs, messages, joins := len(w.part.Subscriptions)+len(w.part.Readers), len(w.part.Messages), w.part.Subscriptions
 	if w.outcome != "" && !w.outcome.exists() {
 		w.count(SessionMessages, w.outcome, messages)
 		return nil
 	}
 	return w.batch.add(ctx, view.ImportEntry{Number: w.number, Session: w.part}, w.size, func(res *view.ImportResult) {
 		if w.outcome == "" {
-			w.outcome = w.settle(Sessions, res, "%s", w.label)
+			if w.outcome = w.settle(Sessions, res, "%s", w.label); w.outcome.exists() {
+				w.noteJoins(joins)
+			}
 		} else {
 			w.noteProblems(res, "%s", w.label)
 		}

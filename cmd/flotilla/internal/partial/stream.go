@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session"
@@ -19,6 +20,8 @@ type liveStream struct {
 	// outcome is empty if the part lacks the stream, and the cluster too.
 	outcome Outcome
 	id      uint64
+	// timeline is 0 unless a restore has given the stream the ID of its original.
+	timeline uint32
 }
 
 func (r *run) streamEntry(name string, finish bool) view.ImportEntry {
@@ -30,6 +33,9 @@ func (r *run) streamEntry(name string, finish bool) view.ImportEntry {
 	if r.selectsStream(name) {
 		e.Name = r.renamed(name)
 	}
+	if e.Name == name && r.FeatureLevel >= local.FeatureStreamSuccessors {
+		e.Original = &view.OriginalStream{ID: strconv.FormatUint(c.ID, 16), Timeline: saved.timeline()}
+	}
 	for i := range saved.parts {
 		if part := saved.part(i); part != nil {
 			e.TotalBytes += part.Bytes
@@ -40,7 +46,7 @@ func (r *run) streamEntry(name string, finish bool) view.ImportEntry {
 
 func liveStreamOf(res *view.ImportResult) liveStream {
 	id, _ := strconv.ParseUint(res.StreamID, 16, 64) // a refused stream has none
-	return liveStream{outcomeOf(res), id}
+	return liveStream{outcomeOf(res), id, res.Timeline}
 }
 
 func (r *run) createStreams(ctx context.Context) error {
@@ -91,6 +97,7 @@ func (r *run) finishStreams(ctx context.Context) error {
 		if liveStreamOf(&results[0]).id != r.liveStreams[name].id {
 			return fmt.Errorf("stream %s was deleted during the restore", r.renamed(name))
 		}
+		r.Stranded = append(r.Stranded, results[0].Problems...)
 	}
 	return nil
 }
@@ -142,6 +149,9 @@ func (r *run) fillStream(ctx context.Context, s *shard, v *savedPartition, of Ou
 		Kind: view.ImportIntoStream, Name: r.renamed(v.Name), Partition: v.Partition.Index, Partitions: v.Config.Partitions,
 		Base: v.First.Offset - 1, Numbering: numbering.Append(nil),
 	}
+	if r.liveStreams[v.Name].timeline != 0 {
+		f.next.Forks = v.ends()
+	}
 	if err := f.begin(ctx, of); err != nil {
 		return err
 	}
@@ -180,30 +190,35 @@ func (r *run) mover(name string, id uint64) (move func(int, state.StreamPosition
 	switch saved, live := r.streams[name], r.liveStreams[name]; {
 	case saved == nil || saved.parts[0] == nil || saved.parts[0].ID != id:
 		return nil, 0, fmt.Errorf("its stream %s was deleted before the backup", name)
-	case live.id == id:
-		return func(_ int, at state.StreamPosition) state.StreamPosition { return at }, id, nil
 	case live.outcome.exists():
 		return func(i int, at state.StreamPosition) state.StreamPosition {
-			return state.StreamPosition{Offset: saved.offsetOf(i, at)}
+			return state.StreamPosition{Timeline: live.timeline, Offset: saved.offsetOf(i, at)}
 		}, live.id, nil
+	case live.id == id && live.timeline != 0 && live.timeline < saved.timeline(): // another cluster has restored it later
+		return func(int, state.StreamPosition) state.StreamPosition {
+			return state.StreamPosition{Timeline: live.timeline, Offset: 1}
+		}, id, nil
+	case live.id == id:
+		return func(_ int, at state.StreamPosition) state.StreamPosition { return at }, id, nil
 	case live.outcome == Kept:
 		return nil, 0, fmt.Errorf("its position means nothing in the stream that now has the name %s", name)
 	}
 	return nil, 0, fmt.Errorf("the cluster lacks its stream %s: restore that first", name)
 }
 
-// moveCursor returns the cursor that a reader needs in the cluster.
-func (r *run) moveCursor(filter, cursor string) (string, error) {
+// moveCursor returns the cursor that a reader needs in the cluster. A reader whose stream is missing or was replaced keeps
+// its cursor, because its connection then finds the stream by its name.
+func (r *run) moveCursor(filter, cursor string) string {
 	f, _ := router.SplitStream(filter) // a malformed one names no stream
 	id, _, _ := session.ParseCursor(cursor)
 	move, liveID, err := r.mover(f.Name, id)
 	if err != nil {
-		return "", err
+		return cursor
 	}
 	return session.MoveCursor(cursor, liveID, func(i int, at session.StreamPosition) session.StreamPosition {
 		if at.Timeline == state.AnyTimeline {
 			return at // a Kafka group stores positions, which a restored stream keeps
 		}
 		return session.StreamPosition(move(i, state.StreamPosition(at)))
-	}), nil
+	})
 }
