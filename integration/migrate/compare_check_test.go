@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"testing"
@@ -10,6 +11,7 @@ import (
 type message struct {
 	number       int // the index in play.sent, and the start of the payload
 	topic        string
+	key          string // if set, the order holds across the topics that have this key
 	qos          byte
 	retain, will bool
 	expiry       uint32 // in seconds
@@ -27,12 +29,14 @@ type subscription struct {
 	name     string
 	qos      byte
 	shared   bool
+	answers  bool         // its members use MQTT 3.1.1, and answer each job of a queue
 	wasAway  bool         // so it may have missed QoS 0 messages
+	first    int          // the number of the first message that is published after it has subscribed
 	received [][]*message // by member
 }
 
 func (s *subscription) mustReceive(m *message) bool {
-	return !m.optional && !m.expired && (min(m.qos, s.qos) > 0 || !s.wasAway)
+	return m.number >= s.first && !m.optional && !m.expired && (min(m.qos, s.qos) > 0 || !s.wasAway)
 }
 
 func (d defects) add(key defect, m *message) { d[key] = append(d[key], m) }
@@ -67,7 +71,7 @@ func (d defects) check(s *subscription, sent []*message) {
 	}
 }
 
-// checkOrder expects the order of publication within each topic and QoS.
+// checkOrder expects the order of publication within each topic or key, and QoS.
 func (d defects) checkOrder(subscriber string, received []*message) {
 	type stream struct {
 		topic string
@@ -75,7 +79,7 @@ func (d defects) checkOrder(subscriber string, received []*message) {
 	}
 	newest := map[stream]*message{}
 	for _, m := range received {
-		key := stream{m.topic, m.qos}
+		key := stream{cmp.Or(m.key, m.topic), m.qos}
 		switch before := newest[key]; {
 		case before == nil || before.number < m.number:
 			newest[key] = m
@@ -121,6 +125,7 @@ func TestComparisonSeesDefects(t *testing.T) {
 		{message{}, message{qos: 2}, []int{0, 0, 1, 1}, []string{"duplicates at QoS 0", "duplicates at QoS 2"}},
 		{message{}, message{expired: true}, []int{0, 1}, []string{"expired messages"}},
 		{message{retain: true}, message{}, []int{1, 0}, []string{"messages out of order"}},
+		{message{topic: "a", key: "k"}, message{topic: "b", key: "k"}, []int{1, 0}, []string{"messages out of order"}},
 		{message{}, message{will: true}, []int{1, 0}, []string{"wills out of order"}},
 		{message{qos: 1, retain: true}, message{retain: true}, []int{1, 0}, []string{"missing last values"}},
 	} {

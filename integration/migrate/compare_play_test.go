@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -27,6 +28,8 @@ type play struct {
 	// random must be used in the same way whatever the broker does, so that all brokers get the same scenario.
 	random *rand.Rand
 	known  defects // which the play does not wait to see cured
+	seen   defects // which the scenario has noticed itself
+	nodes  int     // anyNode chooses among the first so many
 
 	sent          []*message
 	clients       []*client
@@ -36,13 +39,13 @@ type play struct {
 }
 
 func newPlay(t *testing.T, b *broker, prefix string, seed uint64, known defects) *play {
-	p := &play{t: t, broker: b, prefix: prefix, random: rand.New(rand.NewPCG(seed, 0)), known: known}
+	p := &play{t: t, broker: b, prefix: prefix, random: rand.New(rand.NewPCG(seed, 0)), known: known, seen: defects{}, nodes: len(b.ports)}
 	p.control = p.newClient("control", mqtt.V5).connect(0)
 	return p
 }
 
 func (p *play) between(low, high int) int { return low + p.random.IntN(high-low+1) }
-func (p *play) anyNode() int              { return p.random.IntN(len(p.broker.ports)) }
+func (p *play) anyNode() int              { return p.random.IntN(p.nodes) }
 func (p *play) anyVersion() mqtt.Version  { return oneOf(p.random, mqtt.V311, mqtt.V5) }
 func (p *play) topic(name string) string  { return p.prefix + "/data/" + name }
 
@@ -93,6 +96,7 @@ func (p *play) finish() defects {
 	for _, c := range p.clients {
 		_ = c.conn.Close()
 	}
+	maps.Copy(found, p.seen)
 	return found
 }
 
@@ -123,10 +127,11 @@ type client struct {
 	login    mqtt.Connect
 	packetID uint16
 	inFlight []message
+	window   int // the limit of inFlight
 }
 
 func (p *play) newClient(name string, version mqtt.Version) *client {
-	c := &client{play: p, login: mqtt.Connect{Version: version, ClientID: p.prefix + "-" + name, CleanStart: true, KeepAlive: 600}}
+	c := &client{play: p, window: publishWindow, login: mqtt.Connect{Version: version, ClientID: p.prefix + "-" + name, CleanStart: true, KeepAlive: 600}}
 	p.clients = append(p.clients, c)
 	return c
 }
@@ -164,7 +169,7 @@ func (c *client) publish(m message) {
 		c.inFlight = append(c.inFlight, m)
 		packet.PacketID = c.packetID
 	}
-	if c.send(packet); len(c.inFlight) == publishWindow {
+	if c.send(packet); len(c.inFlight) == c.window {
 		c.flush()
 	}
 }
@@ -222,7 +227,9 @@ func (s *subscriber) join(node int) {
 	data := mqtt.SubscribeFilter{Filter: s.play.topic("#"), QoS: s.subscription.qos, RetainHandling: s.retainHandling}
 	if s.subscription.shared {
 		data.Filter = "$share/" + s.subscription.name + "/" + data.Filter
-		data.RetainHandling = 2 // Mosquitto 2.0.11 would send the retained messages to each new member
+		if s.version == mqtt.V5 {
+			data.RetainHandling = 2 // Mosquitto 2.0.11 would send the retained messages to each new member
+		}
 	}
 	filters := []mqtt.SubscribeFilter{data, {Filter: s.markerTopic(), QoS: 1}}
 	s.expect(s.request(&mqtt.Subscribe{PacketID: 1, Filters: filters}), fmt.Sprintf("SUBACK %02x", data.QoS))
@@ -245,6 +252,11 @@ func (s *subscriber) receive(packet *mqtt.Publish) {
 		noError(s.t, err)
 		s.markerSeen = max(s.markerSeen, number)
 		return
+	}
+	if s.subscription.answers {
+		topic, payload, _ := bytes.Cut(packet.Payload, []byte("\n"))
+		s.send(&mqtt.Publish{Topic: topic, Payload: []byte("done")})
+		packet.Payload = payload
 	}
 	m := s.play.identify(packet)
 	if packet.Dup && s.packetIDs[m] == packet.PacketID {

@@ -14,17 +14,22 @@ type scenario struct {
 	run  func(*play)
 	// seedStep is above 1 for a scenario that takes long and varies little. It skips the seeds in between.
 	seedStep int
+	// A scenario with nodes gets a new cluster of that size for each seed, with these settings.
+	nodes    int
+	settings []string
+	// heavy means that it would stall other suites, so it runs only with FLOTILLA_COMPARE_SEEDS.
+	heavy bool
 }
 
 func scenarios() []scenario {
 	return []scenario{
-		{"mixed", (*play).mixedTraffic, 1},
-		{"status", (*play).statusTopics, 1},
-		{"backlog", (*play).nearlyFullQueues, 3},
-		{"burst", (*play).retainedBurst, 3},
-		{"offline", (*play).offlineSubscriber, 6},
-		{"slow", (*play).slowLink, 6},
-		{"leader", (*play).leaderChange, 6}, // last, because the others expect a cluster without faults
+		{name: "mixed", run: (*play).mixedTraffic, seedStep: 1},
+		{name: "status", run: (*play).statusTopics, seedStep: 1},
+		{name: "backlog", run: (*play).nearlyFullQueues, seedStep: 3},
+		{name: "burst", run: (*play).retainedBurst, seedStep: 3},
+		{name: "offline", run: (*play).offlineSubscriber, seedStep: 6},
+		{name: "slow", run: (*play).slowLink, seedStep: 6},
+		{name: "leader", run: (*play).leaderChange, seedStep: 6}, // last, because the others expect a cluster without faults
 	}
 }
 

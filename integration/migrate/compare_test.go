@@ -27,7 +27,7 @@ const (
 // broker is one of the three programs under comparison.
 type broker struct {
 	name    string
-	ports   [3]int           // by node; Mosquitto has the same port for all
+	ports   []int            // by node; Mosquitto has the same port for all
 	cluster *harness.Cluster // nil for Mosquitto
 	wait    time.Duration    // for a missing message
 }
@@ -35,36 +35,47 @@ type broker struct {
 type comparison struct{ mosquitto, release, commit *broker }
 
 // TestNoWorseThanRelease plays the same random scenarios against Mosquitto, a release and this commit. It fails if a
-// subscriber sees a kind of defect with this commit that it sees with neither of the others.
+// subscriber sees a kind of defect with this commit that it sees with neither of the others, or any defect in a scenario
+// that a guarantee decides.
 func TestNoWorseThanRelease(t *testing.T) {
 	harness.Long(t)
 	release := harness.ReleasedBinary(t, cmp.Or(os.Getenv("FLOTILLA_COMPARE_RELEASE"), harness.LatestRelease))
 	commit, port := harness.Binary(t), unusedPort(t)
 	runMosquitto(t, t.TempDir(), port, fmt.Sprintf("allow_anonymous true\nmax_queued_messages %d\n", queueLimit))
+	common := []string{fmt.Sprint("settings.shards=", shardCount), fmt.Sprint("settings.inbox.max_messages=", queueLimit)}
 	c := comparison{
-		mosquitto: &broker{name: "Mosquitto", ports: [3]int{port, port, port}, wait: referenceWait},
-		release:   startCompared(t, "the release", release, referenceWait),
-		commit:    startCompared(t, "this commit", commit, harness.Standstill),
+		mosquitto: &broker{name: "Mosquitto", ports: []int{port, port, port}, wait: referenceWait},
+		release:   startCompared(t, "the release", release, referenceWait, 3, common...),
+		commit:    startCompared(t, "this commit", commit, harness.Standstill, 3, common...),
 	}
 	first, seeds := harness.Seed(t), harness.EnvInt(t, "FLOTILLA_COMPARE_SEEDS", 3)
-	for _, s := range scenarios() {
-		t.Run(s.name, func(t *testing.T) {
-			for i := 0; i < seeds; i += s.seedStep {
-				seed := first + uint64(i)
-				t.Run(fmt.Sprint(seed), func(t *testing.T) { c.compare(t, s, seed) })
-			}
-		})
+	playAll := func(list []scenario, judge func(*testing.T, scenario, uint64)) {
+		for _, s := range list {
+			t.Run(s.name, func(t *testing.T) {
+				if s.heavy && os.Getenv("FLOTILLA_COMPARE_SEEDS") == "" {
+					t.Skip("it would stall other suites: run make compare")
+				}
+				for i := 0; i < seeds; i += s.seedStep {
+					seed := first + uint64(i)
+					t.Run(fmt.Sprint(seed), func(t *testing.T) { judge(t, s, seed) })
+				}
+			})
+		}
 	}
+	playAll(scenarios(), c.compare)
+	c.release.cluster.KillAll(t) // it would only take CPU
+	playAll(guaranteeScenarios(), c.expectNoDefect)
 }
 
-func startCompared(t *testing.T, name, binary string, wait time.Duration) *broker {
-	b := &broker{name: name, wait: wait}
-	b.cluster = harness.Start(t, harness.Options{Nodes: len(b.ports), Bin: binary, Flags: []string{
-		"--set", fmt.Sprint("settings.shards=", shardCount), "--set", fmt.Sprint("settings.inbox.max_messages=", queueLimit),
-	}})
+func startCompared(t *testing.T, name, binary string, wait time.Duration, nodes int, settings ...string) *broker {
+	var flags []string
+	for _, s := range settings {
+		flags = append(flags, "--set", s)
+	}
+	b := &broker{name: name, wait: wait, cluster: harness.Start(t, harness.Options{Nodes: nodes, Bin: binary, Flags: flags})}
 	b.cluster.WaitHealthy(t, harness.Patience)
-	for i, n := range b.cluster.Nodes {
-		b.ports[i] = int(netip.MustParseAddrPort(n.MQTTAddr()).Port())
+	for _, n := range b.cluster.Nodes {
+		b.ports = append(b.ports, int(netip.MustParseAddrPort(n.MQTTAddr()).Port()))
 	}
 	return b
 }
@@ -88,6 +99,18 @@ func (c comparison) compare(t *testing.T, s scenario, seed uint64) {
 	}
 	for _, line := range worse.lines() {
 		t.Errorf("worse than both Mosquitto and the release: %s", line)
+	}
+}
+
+func (c comparison) expectNoDefect(t *testing.T, s scenario, seed uint64) {
+	b := c.commit
+	if s.nodes > 0 {
+		b = startCompared(t, b.name, harness.Binary(t), b.wait, s.nodes, s.settings...)
+	}
+	p := newPlay(t, b, fmt.Sprintf("%s-%d", s.name, seed), seed, nil)
+	s.run(p)
+	for _, line := range p.finish().lines() {
+		t.Error(line)
 	}
 }
 
