@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 )
 
 // message is a publish or a will. Each topic has one publisher, so the numbers give the order within a topic.
@@ -18,6 +19,9 @@ type message struct {
 	padding      int    // in bytes
 	optional     bool   // a broker may drop it
 	expired      bool   // a broker must drop it
+	// follows means that its connection has retained a QoS 0 message on its topic, whose route it takes at QoS 0.
+	follows bool
+	sentAt  time.Time
 }
 
 func (m *message) String() string {
@@ -33,15 +37,38 @@ type subscription struct {
 	wasAway  bool         // so it may have missed QoS 0 messages
 	first    int          // the number of the first message that is published after it has subscribed
 	received [][]*message // by member
+	// queued means that its retained QoS 0 messages wait in the queue of a persistent session.
+	queued   bool
+	arrivals map[*message]time.Time
+	yielding map[*message]bool // see findYielding
 }
 
 func (s *subscription) mustReceive(m *message) bool {
-	return m.number >= s.first && !m.optional && !m.expired && (min(m.qos, s.qos) > 0 || !s.wasAway)
+	return m.number >= s.first && !m.optional && !m.expired && !s.yielding[m] && (min(m.qos, s.qos) > 0 || !s.wasAway)
+}
+
+// findYielding notes the QoS 0 messages in a session queue that I14 lets give way to a later QoS 0 message of their
+// topic: to one that bypasses the queue, or to a queued one if the subscriber was 2 s behind.
+func (s *subscription) findYielding(sent []*message) {
+	s.yielding = map[*message]bool{}
+	passed, lastArrival := map[string]bool{}, map[string]time.Time{}
+	for _, m := range slices.Backward(sent) {
+		if !s.queued || m.qos > 0 {
+			continue
+		}
+		inQueue := m.retain || m.follows
+		s.yielding[m] = inQueue && (passed[m.topic] || lastArrival[m.topic].Sub(m.sentAt) >= 2*time.Second)
+		passed[m.topic] = passed[m.topic] || !inQueue
+		if at := s.arrivals[m]; at.After(lastArrival[m.topic]) {
+			lastArrival[m.topic] = at
+		}
+	}
 }
 
 func (d defects) add(key defect, m *message) { d[key] = append(d[key], m) }
 
 func (d defects) check(s *subscription, sent []*message) {
+	s.findYielding(sent)
 	copies := map[*message]int{}
 	for _, received := range s.received {
 		var firstCopies []*message
@@ -142,6 +169,34 @@ func TestComparisonSeesDefects(t *testing.T) {
 		}
 		if slices.Sort(got); !slices.Equal(got, c.want) {
 			t.Errorf("%v, received as %v: got %q, want %q", sent, c.received, got, c.want)
+		}
+	}
+}
+
+func TestComparisonExcusesOnlyWhatGivesWay(t *testing.T) {
+	for _, c := range []struct {
+		name          string
+		first, second message
+		behind        time.Duration
+		direct, lost  bool
+	}{
+		{name: "a plain message passes", first: message{retain: true}},
+		{name: "a newer value is late", first: message{retain: true}, second: message{retain: true}, behind: 2 * time.Second},
+		{name: "a newer value is on time", first: message{retain: true}, second: message{retain: true}, behind: time.Second, lost: true},
+		{name: "another topic", first: message{retain: true}, second: message{topic: "other"}, lost: true},
+		{name: "QoS 1 follows", first: message{retain: true}, second: message{qos: 1}, lost: true},
+		{name: "not retained", lost: true},
+		{name: "on the route of a retained message", first: message{follows: true}},
+		{name: "a plain message is on time in the queue", first: message{retain: true}, second: message{follows: true}, lost: true},
+		{name: "no queue", first: message{retain: true}, direct: true, lost: true},
+	} {
+		c.first.sentAt, c.second.number = time.Now(), 1
+		found := defects{}
+		found.check(&subscription{
+			qos: 1, queued: !c.direct, received: [][]*message{{&c.second}}, arrivals: map[*message]time.Time{&c.second: c.first.sentAt.Add(c.behind)},
+		}, []*message{&c.first, &c.second})
+		if lost := len(found) > 0; lost != c.lost {
+			t.Errorf("%s: got %q, want a loss: %t", c.name, found.lines(), c.lost)
 		}
 	}
 }

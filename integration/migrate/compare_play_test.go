@@ -51,7 +51,7 @@ func (p *play) topic(name string) string  { return p.prefix + "/data/" + name }
 
 // record numbers a message, and returns its payload.
 func (p *play) record(m message) []byte {
-	m.number = len(p.sent)
+	m.number, m.sentAt = len(p.sent), time.Now()
 	p.sent = append(p.sent, &m)
 	return []byte(strconv.Itoa(m.number) + strings.Repeat(" ", m.padding))
 }
@@ -128,6 +128,8 @@ type client struct {
 	packetID uint16
 	inFlight []message
 	window   int // the limit of inFlight
+	// retainedQoS0 has the topics on which the connection has retained a QoS 0 message.
+	retainedQoS0 map[string]bool
 }
 
 func (p *play) newClient(name string, version mqtt.Version) *client {
@@ -148,7 +150,7 @@ func (c *client) expect(reply string, want ...string) {
 }
 
 func (c *client) connect(node int) *client {
-	c.wireClient = dialWire(c.play.t, c.play.broker.ports[node], c.login.Version)
+	c.wireClient, c.retainedQoS0 = dialWire(c.play.t, c.play.broker.ports[node], c.login.Version), map[string]bool{}
 	c.expect(c.request(&c.login), "CONNACK 00 false", "CONNACK 00 true")
 	return c
 }
@@ -160,6 +162,8 @@ func (c *client) publish(m message) {
 	if m.retain && m.qos < 2 && slices.ContainsFunc(c.inFlight, replaced) {
 		c.flush()
 	}
+	m.follows = c.retainedQoS0[m.topic]
+	c.retainedQoS0[m.topic] = m.follows || m.retain && m.qos == 0
 	packet := &mqtt.Publish{
 		Topic: []byte(c.play.topic(m.topic)), Payload: c.play.record(m),
 		QoS: m.qos, Retain: m.retain, HasExpiry: m.expiry > 0, Expiry: m.expiry,
@@ -203,7 +207,9 @@ type subscriber struct {
 
 func (p *play) newSubscriber(of *subscription, version mqtt.Version) *subscriber {
 	member := len(of.received)
-	of.received = append(of.received, nil)
+	if of.received = append(of.received, nil); member == 0 {
+		of.arrivals = map[*message]time.Time{}
+	}
 	return &subscriber{
 		client: p.newClient(fmt.Sprint(of.name, "-", member), version), subscription: of, member: member, packetIDs: map[*message]uint16{},
 	}
@@ -224,6 +230,7 @@ func (s *subscriber) count() int          { return len(s.subscription.received[s
 // join connects and subscribes.
 func (s *subscriber) join(node int) {
 	s.resume(node)
+	s.subscription.queued = !s.login.CleanStart && s.subscription.qos > 0 && !s.subscription.shared
 	data := mqtt.SubscribeFilter{Filter: s.play.topic("#"), QoS: s.subscription.qos, RetainHandling: s.retainHandling}
 	if s.subscription.shared {
 		data.Filter = "$share/" + s.subscription.name + "/" + data.Filter
@@ -262,7 +269,7 @@ func (s *subscriber) receive(packet *mqtt.Publish) {
 	if packet.Dup && s.packetIDs[m] == packet.PacketID {
 		return // a retransmission
 	}
-	s.packetIDs[m] = packet.PacketID
+	s.packetIDs[m], s.subscription.arrivals[m] = packet.PacketID, time.Now()
 	s.subscription.received[s.member] = append(s.subscription.received[s.member], m)
 }
 

@@ -193,6 +193,7 @@ func (p *play) slowLink() {
 		s.expect(s.read(), "") // a subscriber that reads nothing is disconnected
 	}
 	c.publishAll(1, message{topic: "image", qos: 1, retain: true})
+	p.outlast(1) // I14 lets the images be in the way until they have waited for 2 s
 
 	start, first := time.Now(), len(p.sent)
 	c.publishAll(p.between(5, 15), message{topic: "commands", qos: 1, expiry: expiry})
