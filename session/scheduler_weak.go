@@ -47,7 +47,14 @@ func isAnnounced(m *command.Message) bool { return m.QoS == 0 && m.Version != 0 
 func (sc *scheduler) announce(m *command.Message) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
-	sc.weak.announce(m, sc.now(), sc.cfg.QueueMessages)
+	sc.weakLocked().announce(m, sc.now(), sc.cfg.QueueMessages)
+}
+
+func (sc *scheduler) weakLocked() *weakEntries {
+	if sc.weak == nil {
+		sc.weak = new(weakEntries)
+	}
+	return sc.weak
 }
 
 func (w *weakEntries) find(m *command.Message) (key uint64, s weakSource, known bool) {
@@ -105,7 +112,7 @@ func (w *weakEntries) finished(m *command.Message, limit int) {
 
 // pass notes a message that bypasses the inbox. With QoS 0, the entries of its source must not follow it (v5:MQTT-4.6.0-5).
 func (w *weakEntries) pass(m *command.Message, limit int) {
-	if w.bySource == nil && w.inheritedEnd == 0 || m.QoS > 0 {
+	if w == nil || w.bySource == nil && w.inheritedEnd == 0 || m.QoS > 0 {
 		return
 	}
 	if key, s, known := w.find(m); known || w.inheritedEnd != 0 && len(w.bySource) < limit/2 {
@@ -116,14 +123,14 @@ func (w *weakEntries) pass(m *command.Message, limit int) {
 
 // beforePage takes the end of the inbox from the first page of a resumed session.
 func (w *weakEntries) beforePage(page *Page) {
-	if w.inheritedEnd == unknownEnd && !page.Unanswered {
+	if w != nil && w.inheritedEnd == unknownEnd && !page.Unanswered {
 		w.inheritedEnd = page.End
 	}
 }
 
 // afterPage forgets the records of the inherited entries when the cursor has passed them all.
 func (w *weakEntries) afterPage(cursor uint64) {
-	if w.inheritedEnd == 0 || cursor < w.inheritedEnd {
+	if w == nil || w.inheritedEnd == 0 || cursor < w.inheritedEnd {
 		return
 	}
 	w.inheritedEnd = 0
