@@ -92,7 +92,11 @@ func (x *answerIndex) checkDeadJob(m *produced, dead *Event) {
 func (x *answerIndex) checkOwnership(h *handout) {
 	timeout, started := int64(x.rules.AckTimeout)*1e9, h.T
 	for _, e := range h.answers {
-		if e.void() && (timeout == 0 || e.End < started+timeout-2*x.slack()) && !x.disturbed(h.T, e.End) {
+		read := e.End
+		if x.rules.Prompt {
+			read = e.T
+		}
+		if e.void() && (timeout == 0 || read < started+timeout-2*x.slack()) && !x.disturbed(h.T, e.End) {
 			x.r.add("I54", "an answer within the timeout has not counted", append([]*Event{h.Event}, h.answers...)...)
 		}
 		if e.counts() {

@@ -35,15 +35,15 @@ func (x *answerIndex) checkKeys() {
 	}
 }
 
-// checkPublisherOrder is the part of I56 about the order in which jobs start. I4 orders those of one topic. A job of
-// another topic is earlier only if it was acknowledged before the next was sent.
+// checkPublisherOrder is the part of I56 about the order in which jobs start. I4 orders those of one topic. Without
+// AcrossTopics, a job of another topic is earlier only if it was acknowledged before the next was sent.
 func (x *answerIndex) checkPublisherOrder() {
 	jobs := slices.Clone(x.byKind[Produced])
 	slices.SortStableFunc(jobs, func(a, b *Event) int { return cmp.Compare(a.Seq, b.Seq) })
 	previous := map[msgKey]*produced{}
 	for _, e := range jobs {
 		source := msgKey{publisher: e.Publisher, topic: x.keyOf(e.Topic)}
-		if m := previous[source]; m != nil && (m.Topic == e.Topic || m.End < e.T) {
+		if m := previous[source]; m != nil && (m.Topic == e.Topic || m.End < e.T || x.rules.AcrossTopics && m.QoS == e.QoS) {
 			for _, b := range x.byJob[e.message()] {
 				x.checkWaited(m, b)
 			}

@@ -68,6 +68,9 @@ func TestAnswerRules_I48_I54(t *testing.T) {
 		{"no answer topic", twoJobs, func(s st) { s["c"].Stream.AnswerTopic = "" }, "I54: a delivery has no"},
 		{"same answer topic", twoJobs, func(s st) { s["c"].Stream.AnswerTopic = "a" }, "I54: two deliveries"},
 		{"taken away", twoJobs, func(s st) { s["a!"].Code = noMatch }, "I54: an answer within"},
+		{"read too late by the broker", twoJobs, func(s st) {
+			s["a!"].Code, s["a!"].End, s["queue"].Stream.Rules.Prompt = noMatch, 5000*ms, true
+		}, "I54: an answer within"},
 		{"timed out", twoJobs, func(s st) { s.answer("a!", "a", "x", 4000, "done").Code = noMatch }, valid},
 		{"taken away while working", twoJobs, func(s st) {
 			s.answer("working", "c", "z", 5000, "working")
@@ -122,6 +125,10 @@ func TestKeyRules_I56(t *testing.T) {
 		{"of another key", twoJobs, func(s st) { during(s); s["queue"].Stream.Rules.KeyLevel = 0 }, valid},
 		{"first", twoJobs, func(s st) { s.hand("c", "z", 2, 1, 50, "done") }, "I56: a job has overtaken"},
 		{"first of two that were sent together", twoJobs, func(s st) { s.hand("c", "z", 2, 1, 50, "done"); s["m1"].End = 30 * ms }, valid},
+		{"first of two across topics", twoJobs, func(s st) {
+			s.hand("c", "z", 2, 1, 50, "done")
+			s["m1"].End, s["queue"].Stream.Rules.AcrossTopics = 30*ms, true
+		}, "I56: a job has overtaken"},
 		{"after a lost answer", twoJobs, func(s st) {
 			during(s)
 			s["a!"].Stream.Answer, s["a!"].End = "done", 0

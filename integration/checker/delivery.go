@@ -231,6 +231,8 @@ func (w *walker) firstOrder(ci int32, st *stream, p *publish, d *Event) {
 		w.r.exempt(publisherResent) // it was sent before the subscription existed, and again after later ones
 	case p.again && p.QoS == 1 && w.x.lifeLeft(p, st.first.T) <= 0:
 		w.r.exempt(publisherResent) // the copy that was in order has expired (E5)
+	case p.again && slices.ContainsFunc(w.x.candidates(ci, d.Topic), func(s *subscription) bool { return w.x.mayOverflow(s, p, st.first.T) }):
+		w.r.exempt(publisherResent) // the copy that was in order was dropped (E6)
 	default:
 		w.overtaken(ci, p, st.first, d, "for the first time")
 	}

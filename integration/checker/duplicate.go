@@ -37,7 +37,8 @@ func (w *walker) repeated(ci int32, p *publish, head *reception, d *Event) {
 	var original *reception
 	for rec := head; rec != nil; rec = rec.next {
 		tail = rec
-		if c.conn(rec.last.Conn).session != c.conn(d.Conn).session {
+		resumed := d.Dup && rec.last.PacketID == d.PacketID && w.x.mayHaveResumed(c, rec.last.Conn, d.Conn)
+		if c.conn(rec.last.Conn).session != c.conn(d.Conn).session && !resumed {
 			continue
 		}
 		copies++

@@ -104,6 +104,8 @@ type Event struct {
 	WrongClock bool `json:"wrongclock,omitempty"`
 	// Stream is set exactly for the kinds of stream_event.go.
 	Stream *StreamFields `json:"stream,omitempty"`
+	// Change is set exactly for the kinds of change.go.
+	Change *ChangeFields `json:"change,omitempty"`
 
 	// Props is a digest of the properties. An MQTT 5 packet without properties has a digest too, so Props is
 	// empty only if the client cannot see or does not record them.

@@ -5,13 +5,15 @@ package checker
 // outcome only by naming the row that grants it.
 type row string
 
-// The checker has no exemption for E6 and E11, so a history must not contain such losses.
+// The checker has no exemption for E11, so a history must not contain such a loss. E6 needs a Changed event with a
+// low limit.
 const (
 	noSubscription row = "E1"
 	atMostOnce     row = "E2"
 	cleanSession   row = "E3"
 	sessionEnded   row = "E4"
 	expired        row = "E5"
+	queueFull      row = "E6"
 	lastMemberLeft row = "E7"
 	perhapsSent    row = "E8"
 	tooLarge       row = "E9"

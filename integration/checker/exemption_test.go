@@ -26,7 +26,7 @@ func TestExemptionsAreDocumented(t *testing.T) {
 	const tableRow = `(?m)^\| ([EDU]\d+) \|`
 	rows := find(t, "../../docs/reliability.md", tableRow)
 	documented := slices.DeleteFunc(rows, func(name string) bool {
-		return slices.Contains([]string{"E6", "E11"}, name) // the checker reports these as losses
+		return name == "E11" // the checker reports it as a loss
 	})
 	coded := find(t, "exemption.go", `row = "(\w+)"`)
 	if len(coded) == 0 || !slices.Equal(coded, documented) {
@@ -59,7 +59,7 @@ type borderCase struct {
 
 func borderCases() []borderCase {
 	return slices.Concat(lossCases(), duplicateCases(), connectionCases(), shareCases(), willCases(), retainedCases(),
-		timerCases(), refusalCases(), lateOriginalCases(), storedOrderCases(), qos0Cases())
+		timerCases(), refusalCases(), lateOriginalCases(), storedOrderCases(), qos0Cases(), changeCases())
 }
 
 // with changes the last event.

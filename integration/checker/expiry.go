@@ -54,6 +54,7 @@ func (x *index) olderThan(p *publish, d *Event, seconds uint32) bool {
 func (w *walker) checkLifetime(p *publish, d *Event) {
 	x, how := w.x, ""
 	switch {
+	case p.Lifetime == 0 && x.mayCapLifetime(p, d):
 	case d.Lifetime > p.Lifetime:
 		how = "with a longer expiry interval than it was published with"
 	case p.Lifetime == 0:

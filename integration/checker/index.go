@@ -25,6 +25,9 @@ type index struct {
 	dropped []*Event
 	denials []*Event
 	full    []*Event // of kind RetainedFull
+	// tenures has the changes of each key, and observed the events of kind Observed.
+	tenures  map[string][]tenure
+	observed []*Event
 	// olderRelease is set by an event of that kind.
 	olderRelease bool
 	// streamEvents have an index of their own.
@@ -131,6 +134,8 @@ func newIndex(events []Event, standstill int64) (*index, error) {
 	x := &index{events: slices.Clone(events), pubOf: map[msgKey]int32{}, clientOf: map[string]int32{}, matching: map[matchKey][]*subscription{}, interest: map[string][]int32{}, shares: map[string]*share{}}
 	sort.SliceStable(x.events, func(i, j int) bool { return x.events[i].T < x.events[j].T })
 	x.timeline = newTimeline(x.events, standstill)
+	x.indexChanges()
+	x.capExpiry()
 	for i := range x.events {
 		if err := x.add(&x.events[i]); err != nil {
 			return nil, err
@@ -217,6 +222,13 @@ func (x *index) add(e *Event) error {
 		x.denials = append(x.denials, e)
 	case OlderRelease:
 		x.olderRelease = true
+	case Changed, Observed:
+		if e.Change == nil {
+			return fmt.Errorf("history: %s of %s names no key", e.Kind, e.Client)
+		}
+		if e.Kind == Observed {
+			x.observed = append(x.observed, e)
+		}
 	case Backup, NoQuorum:
 	default:
 		return fmt.Errorf("history: unknown kind %q", e.Kind)

@@ -49,6 +49,10 @@ func (w *walker) checkReached(ci, pi int32) {
 		if proof, why = w.owesUnexpired(s, p); proof == nil {
 			continue
 		}
+		if !received && w.overflowed(s, p, proof) {
+			why = queueFull
+			continue
+		}
 		w.r.MustReach++
 		if !received {
 			rule, because := p.promise()

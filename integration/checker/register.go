@@ -55,6 +55,7 @@ func (w *walker) checkRegisters() {
 			reads := slices.DeleteFunc(slices.Clone(byTopic[t]), func(e *Event) bool { return x.era(e.T) != era })
 			x.checkRegister(r, t, era, writes[t], reads)
 			x.checkRetainedWills(r, writes[t], reads)
+			x.checkLateValues(r, writes[t], reads)
 			w.checkGaps(writes[t], reads)
 		}
 	}
@@ -93,6 +94,24 @@ func (x *index) checkRetainedWills(r *Report, writes []int, reads []*Event) {
 			p := &x.pubs[pi]
 			if k.successor != nil && p.Client == k.Client && p.Conn >= k.successor.Conn && !p.will && x.storedBy(p, x.era(e.T)) < e.T {
 				r.add("I13", fmt.Sprintf("the will %s replaced %s of a later connection", message0(will), message0(p)), k.Event, k.successor, p.Event, e)
+				break
+			}
+		}
+	}
+}
+
+// checkLateValues checks that a QoS 0 value never replaces what a later connection of its
+// client has had acknowledged. It takes a topic with one writer, because another one's value ends that protection.
+func (x *index) checkLateValues(r *Report, writes []int, reads []*Event) {
+	for _, e := range reads {
+		old := x.published(e)
+		if old == nil || old.will || old.QoS > 0 || x.olderRelease || len(x.rollbacks) > 0 ||
+			slices.ContainsFunc(writes, func(pi int) bool { return x.pubs[pi].Client != old.Client }) {
+			continue
+		}
+		for _, pi := range writes {
+			if p := &x.pubs[pi]; !p.will && p.QoS > 0 && p.Conn > old.Conn && p.answeredAt() < e.T && answered(x.client(old.Client).conn(old.Conn).Event) {
+				r.add("I13", fmt.Sprintf("%s replaced %s of a later connection", message0(old), message0(p)), old.Event, p.Event, e)
 				break
 			}
 		}

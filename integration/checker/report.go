@@ -62,6 +62,8 @@ type Report struct {
 	Frozen      time.Duration  // in which the clients could do nothing: no limit of time counts it
 	Undrained   []string       // sessions with durable subscriptions that never drained: I1 says nothing of them
 	Streams     StreamCounts
+
+	Observations int // times that a client has seen which value of a changing key was in force
 }
 
 // Check reads a history and holds it against the rules. The error is a history that cannot be one.
@@ -85,6 +87,7 @@ func CheckSlow(events []Event, standstill time.Duration) (*Report, error) {
 	w.checkLoss()
 	x.checkShares(r, w.seen)
 	x.checkDropped(r)
+	x.checkChanges(r)
 	if err := x.checkStreams(r); err != nil {
 		return nil, err
 	}
@@ -123,6 +126,9 @@ func (r *Report) String() string {
 	}
 	if r.Wills+r.Reads > 0 {
 		fmt.Fprintf(&b, "; %d wills judged, %d retained reads", r.Wills, r.Reads)
+	}
+	if r.Observations > 0 {
+		fmt.Fprintf(&b, "; %d values observed", r.Observations)
 	}
 	if r.Streams != (StreamCounts{}) {
 		fmt.Fprintf(&b, "; streams and queues %+v", r.Streams)

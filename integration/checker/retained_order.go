@@ -156,11 +156,13 @@ func (w *walker) checkLastValue(ci int32, p *publish, read *Event) {
 		if min(p.QoS, s.qos) == 0 && !x.owesAtQoS0(s, p) {
 			continue // E2
 		}
-		key := valueKey{ci, c.conn(s.ev.Conn).session, p.Topic}
-		if w.mayBeCancelled(key, s, p) {
+		if w.mayBeCancelled(valueKey{ci, c.conn(s.ev.Conn).session, p.Topic}, s, p) {
 			continue // E2
 		}
-		last := w.values[key].last
+		if x.mayOverflow(s, p, end) {
+			continue // E6
+		}
+		last := w.lastValue(s, p.Topic)
 		if last != nil {
 			if q := x.published(last); q == p || min(last.T, x.storedBy(q, x.era(end))) > read.T {
 				return // it has that value, or one that may be newer than the read
@@ -179,6 +181,18 @@ func (w *walker) mayBeCancelled(key valueKey, s *subscription, p *publish) bool 
 		return false
 	}
 	return q.Conn > p.Conn || q.Conn == p.Conn && !p.will && (q.will || q.Seq > p.Seq)
+}
+
+// lastValue returns the last retained message of a topic that the session of a subscription has received.
+func (w *walker) lastValue(s *subscription, topic string) *Event {
+	c := w.x.clients[s.client]
+	last := w.values[valueKey{s.client, c.conn(s.ev.Conn).session, topic}].last
+	for _, k := range c.conns {
+		if d := w.values[valueKey{s.client, k.session, topic}].last; d != nil && k.Conn > s.ev.Conn && w.x.mayHaveResumed(c, s.ev.Conn, k.Conn) {
+			last = d
+		}
+	}
+	return last
 }
 
 // owesAtQoS0 reports whether a drained subscriber must have received a stored value at QoS 0. Its last connection

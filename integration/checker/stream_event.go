@@ -107,6 +107,10 @@ type QueueRules struct {
 	Explicit bool `json:"explicit,omitempty"`
 	Keyed    bool `json:"keyed,omitempty"`
 	KeyLevel int  `json:"keylevel,omitempty"`
+	// AcrossTopics says that a publisher's jobs of one key keep their order whatever their topics.
+	AcrossTopics bool `json:"across,omitempty"`
+	// Prompt says that a healthy broker reads an answer at once, which a busy machine cannot promise.
+	Prompt bool `json:"prompt,omitempty"`
 }
 
 // StreamCounts says how many cases the rules I42 to I51 and I54 to I56 have checked.

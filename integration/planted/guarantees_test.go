@@ -4,7 +4,7 @@ package planted
 func guaranteeBugs() []bug {
 	return []bug{
 		{name: "settings-from-old-view", does: "a shard's leader configures the shard from an old view of the control group",
-			by: []simRun{{test: "TestLeaderWithAnOldViewKeepsTheSettings_I57", room: "cluster/group"}}},
+			by: []simRun{operated(33, 92), {test: "TestLeaderWithAnOldViewKeepsTheSettings_I57", room: "cluster/group"}}},
 		{name: "serve-from-old-view", does: "a node serves clients although its replica of the control group has stalled",
 			by: []simRun{{test: "TestNodeWithAnOldViewStopsServing_I57", room: "cluster/group"}}},
 		{name: "deposed-leader-replicates", does: "a deposed leader sends the next leader's entries and commit index under its old term",
@@ -44,7 +44,7 @@ func guaranteeBugs() []bug {
 		{name: "will-overtakes-own-publish", does: "a late retained publish replaces the will of its own connection",
 			by: []simRun{{test: "TestLatePublishDoesNotReplaceItsWill_I15", room: "cluster/gateway"}}},
 		{name: "retained-write-unfenced", does: "a late QoS 0 value replaces a deletion or a QoS 2 value of the client's next connection",
-			by: []simRun{directed("TestLateValueReplacesNoAcknowledgedWrite_I13")}},
+			by: []simRun{operated(11, 50), directed("TestLateValueReplacesNoAcknowledgedWrite_I13")}},
 		{name: "restore-jumps-clock", does: "a restore sets the time of a shard by one wall clock",
 			by: []simRun{directed("TestTimeOfARestore")}},
 		{name: "clock-runs-without-quorum", does: "time without a quorum counts toward session expiry and will delays",

@@ -32,6 +32,8 @@ type simRun struct {
 	test        string
 	first, last int
 	room        string
+	// operated selects the second run of each seed instead of the first.
+	operated bool
 }
 
 func (s simRun) String() string {
@@ -40,6 +42,8 @@ func (s simRun) String() string {
 		return s.test + " of " + s.room
 	case s.first == 0:
 		return s.test
+	case s.operated:
+		return fmt.Sprintf("%s, operated runs of seeds %d to %d", s.test, s.first, s.last)
 	}
 	return fmt.Sprintf("%s, seeds %d to %d", s.test, s.first, s.last)
 }
@@ -51,6 +55,11 @@ func directed(test string) simRun { return simRun{test: test} }
 // seeds are what a bug is given when no directed test is made for it. Those of the unplanted build pass (see
 // TestPlanted).
 func seeds() simRun { return simRun{test: "TestSeeds", first: 1, last: 20} }
+
+// operated returns the runs of some seeds in which an operator works.
+func operated(first, last int) simRun {
+	return simRun{test: "TestSeeds", first: first, last: last, operated: true}
+}
 
 // bugs lists all injected bugs. TestReliabilityTable writes them to integration/FAULTS.md.
 func bugs() []bug {

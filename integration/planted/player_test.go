@@ -66,7 +66,7 @@ func (p *player) play(t *testing.T, bug string, run simRun) (seed int, out []byt
 			cmd.Env = append(cmd.Env, "TMPDIR="+t.TempDir()) // an expected failure leaves no files
 		}
 		if seed != 0 {
-			cmd.Env = append(cmd.Env, fmt.Sprintf("FLOTILLA_SIM_SEED=%d", seed))
+			cmd.Env = append(cmd.Env, fmt.Sprintf("FLOTILLA_SIM_SEED=%d", seed), "FLOTILLA_SIM_RUN="+map[bool]string{false: "basic", true: "operated"}[run.operated])
 		}
 		out, err = cmd.CombinedOutput()
 		switch {

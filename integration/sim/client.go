@@ -133,6 +133,7 @@ func (c *client) dial(ctx context.Context, node string) (*mqttc.Client, error) {
 		return nil, err
 	}
 	ev.End, ev.Present = c.w.hist.now(), mc.SessionPresent()
+	c.noteGrantedExpiry(&ev, mc)
 	c.w.rec.Add(ev)
 	return mc, nil
 }
@@ -189,7 +190,7 @@ func isClosed(ch <-chan struct{}) bool {
 func (c *client) connect(stop <-chan struct{}) *mqttc.Client {
 	for {
 		mc, err := c.dial(context.Background(), c.anyNode())
-		if err == nil {
+		if err == nil && c.accepts(mc) {
 			return mc
 		}
 		if !c.pause(stop, 50*time.Millisecond, 300*time.Millisecond) {

@@ -46,6 +46,9 @@ func (f *faults) episodes() []episode {
 		{"older disk", 1, (*faults).olderDisk},
 		{"copy", 1, (*faults).copyBeside},
 	}
+	if f.w.opt.mix.operated() {
+		list = append(list, operatedEpisodes()...)
+	}
 	if only := os.Getenv("FLOTILLA_SIM_FAULTS"); only != "" {
 		names := strings.Split(only, ",")
 		return slices.DeleteFunc(append(list, links...), func(e episode) bool { return !slices.Contains(names, e.name) })

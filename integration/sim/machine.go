@@ -120,6 +120,9 @@ func (w *World) config(m *machine, gen uint64) cluster.Config {
 	if w.opt.mix.aclFile {
 		w.useACLFile(&cfg)
 	}
+	if w.opt.mix.operated() {
+		w.configureKnobs(&cfg)
+	}
 	if w.opt.Configure != nil {
 		w.opt.Configure(&cfg)
 	}

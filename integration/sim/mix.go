@@ -39,6 +39,8 @@ type mix struct {
 	fullStop bool
 	// aclFile gives each node an ACL file.
 	aclFile bool
+	// knobs are what the operator of a run changes. Only an operated run has any (see operate).
+	knobs []*knob
 	// scenarios add clients to the basic workload.
 	scenarios []func(*Workload)
 }

@@ -82,7 +82,11 @@ func (p *publisher) over(mc *mqttc.Client, stop, hurry <-chan struct{}) bool {
 func (p *publisher) resend(mc *mqttc.Client) error {
 	for _, f := range p.session.InFlight() {
 		if !f.Released {
-			p.w.rec.Add(checker.Event{Kind: checker.Resent, T: p.w.hist.now(), Client: p.name, Conn: p.conn, Topic: string(f.Publish.Topic), Seq: f.Token})
+			ev := checker.Event{Kind: checker.Resent, T: p.w.hist.now(), Client: p.name, Conn: p.conn, Topic: string(f.Publish.Topic), Seq: f.Token}
+			if p.hasExpired(mc) {
+				ev.Err = "its session has expired"
+			}
+			p.w.rec.Add(ev)
 		}
 	}
 	_, err := mc.Resend(context.Background())

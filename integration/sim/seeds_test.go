@@ -23,19 +23,48 @@ const (
 // FLOTILLA_SIM_SEEDS how many (one if the first is given). It reports every seed that fails.
 func TestSeeds(t *testing.T) {
 	newSeedRun(t, seedsDefault).all(t, func(t *testing.T, o Options) *checker.Report {
-		o = vary(o)
-		t.Logf("seed %d: %s", o.Seed, o.mix.name)
-		w := NewWorld(t, o)
-		if o.mix.restore {
-			w = w.runRestore(t.TempDir())
-		} else {
-			w.Run(o.mix.duration)
+		only := os.Getenv("FLOTILLA_SIM_RUN")
+		if only == "operated" {
+			return playOperated(t, o)
 		}
-		if n := o.mix.broadcastThreshold; n != 0 {
-			t.Logf("seed %d: broadcast threshold %d, logs used: %v", o.Seed, n, w.usedLogs.Load())
+		r := playBasic(t, o)
+		if only == "basic" || t.Failed() {
+			return r
 		}
-		return report(t, w)
+		o.Dir = t.TempDir()
+		if second := playOperated(t, o); second != nil {
+			r.Faults += second.Faults
+			for qos, n := range second.Acked {
+				r.Acked[qos] += n
+			}
+		}
+		return r
 	})
+}
+
+// playBasic plays the first run of a seed, whose kind its last digit selects.
+func playBasic(t *testing.T, o Options) *checker.Report {
+	o = vary(o)
+	t.Logf("seed %d: %s", o.Seed, o.mix.name)
+	w := NewWorld(t, o)
+	if o.mix.restore {
+		w = w.runRestore(t.TempDir())
+	} else {
+		w.Run(o.mix.duration)
+	}
+	if n := o.mix.broadcastThreshold; n != 0 {
+		t.Logf("seed %d: broadcast threshold %d, logs used: %v", o.Seed, n, w.usedLogs.Load())
+	}
+	return report(t, w)
+}
+
+// playOperated plays the second run of a seed, in which an operator works during the faults.
+func playOperated(t *testing.T, o Options) *checker.Report {
+	o = operate(o)
+	t.Logf("seed %d: %s", o.Seed, o.mix.name)
+	w := NewWorld(t, o)
+	w.runOperated()
+	return report(t, w)
 }
 
 // all plays the seeds.

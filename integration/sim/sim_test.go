@@ -95,6 +95,9 @@ func report(t *testing.T, w *World) *checker.Report {
 	}
 	if dir != "" {
 		test, _, _ := strings.Cut(t.Name(), "/")
+		if w.opt.mix.operated() {
+			test += "-operated"
+		}
 		name := filepath.Join(dir, fmt.Sprintf("%s-%d.jsonl", test, w.opt.Seed))
 		if err := w.rec.Save(name); err != nil {
 			t.Error(err)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/integration/internal/streamload"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
@@ -21,6 +22,10 @@ func (w *World) startStreams() {
 	opt := streamload.Options{Name: streamsName, Seed: w.opt.Seed, Pace: 2 * time.Second, Patience: drainLimit, Now: w.hist.now, Answers: true}
 	if w.opt.mix.restore { // the backup is taken early
 		opt.Pace = 700 * time.Millisecond
+	}
+	if w.opt.mix.operated() {
+		opt.AcrossTopics, opt.Prompt = true, true
+		opt.Username, opt.Password = streamsTenant+":"+tenantUser, password
 	}
 	var err error
 	if w.streams, err = streamload.Start(w.tb.Context(), w.streamCluster(), opt); err != nil {
@@ -71,7 +76,7 @@ func (w *World) streamCluster() streamload.Cluster {
 		if n == nil {
 			return errDead
 		}
-		err := call(ctx, n)
+		err := call(view.WithTenant(ctx, w.streamsTenantID), n)
 		if w.running(m) != n { // a crashed process sends no answer
 			return errDead
 		}

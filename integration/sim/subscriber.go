@@ -151,7 +151,7 @@ func (s *subscriber) run(settle, stop <-chan struct{}) {
 			return
 		}
 		switch {
-		case subscribed && !s.transient:
+		case subscribed && !s.transient && !s.hasExpired(mc):
 		case !s.subscribe(mc, s.filter, s.qos):
 			_ = mc.Close() // it never fails
 			continue

@@ -189,7 +189,7 @@ func (l *Workload) inboxes() error {
 			return err
 		}
 		for _, s := range shares.Items {
-			if s.Queue != 0 && !strings.HasPrefix(s.Name, streamsName) { // that workload checks its own queues
+			if s.Queue != 0 && !strings.HasPrefix(s.Name, streamsName) && !strings.HasPrefix(s.Name, operatorName) { // these check their own queues
 				return fmt.Errorf("%s: share %s of %s has %d messages, members %+v", m.id, s.Name, s.Filter, s.Queue, s.Members)
 			}
 		}

@@ -100,6 +100,8 @@ type World struct {
 	splits *splits
 	// streams is nil unless the run has that workload.
 	streams *streamload.Load
+	// streamsTenantID is the tenant of that workload. It is set before any client starts.
+	streamsTenantID string
 	// lastFault is when the last fault began or ended, by hist; 0: none has.
 	lastFault atomic.Int64
 	unhealed  atomic.Bool  // the history has a fault that is not over
@@ -109,6 +111,8 @@ type World struct {
 	skewed    atomic.Bool  // a wall clock was wrong from the start
 	stepped   atomic.Bool  // a fault has set a wall clock
 	usedLogs  atomic.Bool  // a broadcast log was seen to have entries
+	// confirmed has the settings and routes with which the operator of an operated run has had success.
+	confirmed sync.Map
 
 	nodes []*machine
 	// lanes has a place for each episode of faults that may run beside another.

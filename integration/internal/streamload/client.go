@@ -82,6 +82,9 @@ func (c *client) connect(ctx context.Context, opt mqttc.Options, handle handler)
 // dial tries to connect to one random node.
 func (c *client) dial(ctx context.Context, opt mqttc.Options, handle handler) (_ *connection, err error) {
 	opt.ClientID, opt.KeepAlive = c.id, 3*time.Second
+	if c.opt.Username != "" {
+		opt.Username, opt.Password = c.opt.Username, []byte(c.opt.Password)
+	}
 	if !opt.Clean {
 		opt.SessionExpiry = 3600
 	}

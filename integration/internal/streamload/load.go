@@ -27,6 +27,13 @@ type Options struct {
 	Now func() int64
 	// Answers adds a queue with explicit answers and an order key, which needs feature level 25.
 	Answers bool
+	// AcrossTopics retains some jobs of that queue, and requires the order of a key across its topics. It needs feature
+	// level 26.
+	AcrossTopics bool
+	// Prompt requires that an answer counts if it was sent in time. It needs simulated time.
+	Prompt bool
+	// Username and Password are the login of all clients, if they need one.
+	Username, Password string
 }
 
 // Cluster is how the workload reaches the nodes.

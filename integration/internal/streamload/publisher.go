@@ -69,6 +69,9 @@ func (p *publisher) nextBurst() (burst []checker.Event) {
 		for _, topic := range p.taskTopics() {
 			add(topic, 0)
 		}
+		if p.opt.AcrossTopics {
+			burst[0].Retain, burst[1].Retain = p.rng.IntN(2) == 0, p.rng.IntN(4) == 0
+		}
 		p.bursts++
 		return burst
 	}

@@ -77,6 +77,7 @@ func (c *client) declareQueue(ctx context.Context, ref view.QueueRef, q view.New
 		Prefetch: int(q.Prefetch), AckTimeout: q.AckTimeoutS, HashTopic: q.Strategy == hashTopic, DeadLetterRejected: q.DeadLetterRejected,
 	}
 	rules.Explicit, rules.Keyed = q.ExplicitAck, q.OrderKey != ""
+	rules.AcrossTopics, rules.Prompt = rules.Keyed && c.opt.AcrossTopics, c.opt.Prompt
 	rules.KeyLevel, _ = strconv.Atoi(q.OrderKey) // 0 stands for the whole topic
 	if q.AckTimeoutS != 0 {
 		rules.RetryDelay = cmp.Or(q.RetryDelayS, 1)
