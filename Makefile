@@ -197,7 +197,7 @@ migrate: ## migrations from a real Mosquitto at full size, and 200 rounds of ran
 	FLOTILLA_SCENARIOS=1 $(GO) test -v -count=1 -timeout 60m -skip '^TestNoWorseThanRelease$$' ./integration/migrate
 
 .PHONY: compare
-compare: ## random scenarios must go no worse than with Mosquitto and the latest release, or FLOTILLA_COMPARE_RELEASE=COMMIT (three minutes)
+compare: ## random scenarios must go no worse than with Mosquitto and the latest release, or FLOTILLA_COMPARE_RELEASE=COMMIT (about six minutes)
 	FLOTILLA_COMPARE_SEEDS=$${FLOTILLA_COMPARE_SEEDS:-18} $(GO) test -vet=off -v -count=1 -timeout 60m -run '^TestNoWorseThanRelease$$' ./integration/migrate
 
 .PHONY: steady

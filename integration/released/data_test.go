@@ -17,7 +17,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 )
 
-// versions are the folders of testdata: one for each stored format. Formats 16 and 17 have tests of their own.
+// versions are the folders of testdata: one for each stored format. Formats from 16 on have tests of their own.
 func versions(t *testing.T) []string {
 	t.Helper()
 	if testing.Short() {
@@ -27,8 +27,11 @@ func versions(t *testing.T) []string {
 	if err != nil || len(dirs) == 0 {
 		t.Fatalf("no released data: %v", err)
 	}
-	return slices.DeleteFunc(dirs, func(dir string) bool { return dir == sitesSample || dir == messageTimeSample })
+	return slices.DeleteFunc(dirs, func(dir string) bool { return slices.Contains(partialSamples(), dir) })
 }
+
+// partialSamples hold only what their format adds.
+func partialSamples() []string { return []string{sitesSample, messageTimeSample, weakEntriesSample} }
 
 // shardsOf returns the number of shards in a sample. All were bootstrapped with three.
 func shardsOf(dir string) int {

@@ -73,6 +73,11 @@
 // name of a deleted stream, a successor whose positions have jumped, and the offsets of a Kafka consumer group.
 // 0.6.0 writes this format.
 //
+// testdata/v18 has format 18, which a cluster writes at feature level 26. One node holds what that format adds, both in
+// its snapshots and in its logs: weak entries in a session queue, the fences of retained topics, the control index in a
+// shard's settings, and a restored stream with its reader and its consumer group. TestWeakEntriesSampleIsWritten
+// writes it.
+//
 // Never regenerate a sample. A version with a new format adds its own directory, and a test that writes it:
 //
 //	FLOTILLA_RELEASED=testdata/v16 go test -run TestSitesSampleIsWritten ./integration/released

@@ -39,9 +39,17 @@ func largeSession() string {
 func fillLargeRecord(t *testing.T, o *operator) {
 	t.Helper()
 	d := connect(t, o.c.Nodes[0], largeSession(), idle, func(_ *device, o *mqttc.Options) { o.ReceiveMaximum = 1 })
-	source, kept := connect(t, o.c.Nodes[0], "large-source"), message(longFilter(longFilters-1), "retained", 1)
-	kept.Retain = true
-	source.publish(t, kept)
+	source := connect(t, o.c.Nodes[0], "large-source")
+	const writers = 50
+	harness.Together(t, writers, func(first int) error { // a filter without a match leaves nothing in the record
+		for i := first; i < longFilters-1; i += writers {
+			if _, err := source.Publish(t.Context(), retainedMessage(longFilter(i), "filler", 1)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	source.publish(t, retainedMessage(longFilter(longFilters-1), "retained", 1))
 	d.subscribe(t, "long/window", 1)
 	source.publish(t, message("long/window", "fills the window", 1))
 	d.wait(t, 1)
@@ -71,7 +79,13 @@ func verifyLargeRecord(t *testing.T, o *operator, backup string) {
 		d, err = tryConnect(t, o.c.Nodes[0], largeSession())
 		return err
 	})
-	got := payloads(d.wait(t, 2))
+	var got []string
+	harness.Wait(t, patience, "two messages besides the fillers", func(context.Context) error {
+		if got = slices.DeleteFunc(payloads(d.messages()), func(p string) bool { return p == "filler" }); len(got) < 2 {
+			return fmt.Errorf("it has %q", got)
+		}
+		return nil
+	})
 	if diff := cmp.Diff([]string{"fills the window", "retained"}, got); diff != "" {
 		t.Errorf("the session with the large record (-want +got):\n%s", diff)
 	}

@@ -14,7 +14,7 @@ import (
 // TestTenantsOfEachBackupRestore restores each released backup tenant by tenant, into a cluster with other shards.
 func TestTenantsOfEachBackupRestore(t *testing.T) {
 	t.Parallel()
-	for _, dir := range append(versions(t), sitesSample, messageTimeSample) {
+	for _, dir := range append(versions(t), partialSamples()...) {
 		t.Run(filepath.Base(dir), func(t *testing.T) {
 			t.Parallel()
 			o := &operator{c: harness.Start(t, harness.Options{Flags: loginFlags("--set", "settings.shards=2", "--set", "settings.mqtt.max_packet_size=16MiB")})}

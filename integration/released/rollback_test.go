@@ -16,7 +16,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/integration/checker"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 	"github.com/flotilla-mqtt/flotilla/integration/traffic"
 )
@@ -50,7 +49,6 @@ func TestRollback(t *testing.T) {
 	absent.subscribe(t, "notes", 2)
 	_ = absent.Close()
 	r.load = traffic.Start(t, traffic.Endpoints(c), harness.Seed(t), traffic.MixedPlan(100*time.Millisecond).WithShare())
-	r.load.Rec.Add(checker.Event{Kind: checker.OlderRelease})
 
 	r.run(t, "group", "transfer", "0", "--to", "n3") // the first upgraded node has to ask an old leader
 	r.switchTo(t, r.current, c.Nodes[0], holdVariable)
