@@ -242,7 +242,7 @@ func (w *walker) firstOrder(ci int32, st *stream, p *publish, d *Event) {
 // A will and the client's next connection wait for the publishes of an accepted connection, unless there is a fault.
 func (x *index) stranded(sending, d *Event) bool {
 	ci, known := x.clientOf[sending.Client]
-	if !known || x.olderRelease {
+	if !known {
 		return true
 	}
 	k := x.clients[ci].conn(sending.Conn)
@@ -291,7 +291,7 @@ func (w *walker) retainedOrder(st *stream, p *publish, d *Event) {
 // replayOrder checks I4 for a new subscriber: the value that came with RETAIN is not followed by one that it has
 // replaced. A resend may store the older value again (D1).
 func (w *walker) replayOrder(ci int32, replay *Event, p *publish, d *Event) {
-	if replay == nil || replay.Conn != d.Conn || replay.Seq <= d.Seq || w.x.olderRelease {
+	if replay == nil || replay.Conn != d.Conn || replay.Seq <= d.Seq {
 		return
 	}
 	if p.Retain && !p.again && w.x.replays(ci, replay) == 1 && !w.x.mayBeUnstored(p, d) {

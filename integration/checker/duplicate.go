@@ -29,7 +29,7 @@ func (rec *reception) newest() *reception {
 // repeated checks I2, I3, I8 and I17 for a message that the client has received before.
 func (w *walker) repeated(ci int32, p *publish, head *reception, d *Event) {
 	c := w.x.clients[ci]
-	if last := head.newest(); !d.Retain && w.x.onlyOnce(p) && !w.x.revived(c, p, last, d) {
+	if last := head.newest(); !d.Retain && onlyOnce(p) && !w.x.revived(c, p, last, d) {
 		w.r.add(duplicateRule(p), fmt.Sprintf("%s received the QoS 0 message %s twice", c.name, message(d)), p.Event, last.last, d)
 		return
 	}
@@ -73,7 +73,7 @@ func (w *walker) repeated(ci int32, p *publish, head *reception, d *Event) {
 }
 
 // onlyOnce reports whether neither a fault nor a reconnect excuses a second live copy of a message (v5:4.3.1).
-func (x *index) onlyOnce(p *publish) bool { return p.QoS == 0 && !x.olderRelease }
+func onlyOnce(p *publish) bool { return p.QoS == 0 }
 
 // duplicateRule names the guarantee that a duplicate of a message breaks.
 func duplicateRule(p *publish) string {

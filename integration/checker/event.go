@@ -35,9 +35,6 @@ const (
 	Restore Kind = "restore"
 	// Dropped reports that the cluster counted Count dropped messages under Exception during the run.
 	Dropped Kind = "dropped"
-	// OlderRelease says that nodes of 0.5.0 or earlier, or their feature level, served a part of the run. The
-	// checker then requires only what 0.5.0 guarantees.
-	OlderRelease Kind = "olderrelease"
 )
 
 // Never is the Expiry of a session that does not expire.

@@ -28,8 +28,6 @@ type index struct {
 	// tenures has the changes of each key, and observed the events of kind Observed.
 	tenures  map[string][]tenure
 	observed []*Event
-	// olderRelease is set by an event of that kind.
-	olderRelease bool
 	// streamEvents have an index of their own.
 	streamEvents []*Event
 	// matching caches the subscriptions of a client that match a topic, interest the clients that have any.
@@ -220,8 +218,6 @@ func (x *index) add(e *Event) error {
 		x.full = append(x.full, e)
 	case Deny:
 		x.denials = append(x.denials, e)
-	case OlderRelease:
-		x.olderRelease = true
 	case Changed, Observed:
 		if e.Change == nil {
 			return fmt.Errorf("history: %s of %s names no key", e.Kind, e.Client)

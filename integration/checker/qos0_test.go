@@ -9,14 +9,6 @@ func qos0Cases() []borderCase {
 	return slices.Concat(atMostOnceCases(), lastQoS0ValueCases(), qos0OrderCases(), qos0WillCases())
 }
 
-func TestOlderReleasesKeepTheirRules(t *testing.T) {
-	for _, c := range qos0Cases() {
-		if r := check(t, c.s.add(Event{Kind: OlderRelease})); !r.OK() {
-			t.Errorf("%s: %v", c.name, r)
-		}
-	}
-}
-
 func TestQoS0ExcusesNoLoss(t *testing.T) {
 	wantRules(t, begun().publish(1, 1, 10).state(2, 20).gets("s", 2, 0, 1, 30).drained(1, 50), "I1")
 }

@@ -105,7 +105,7 @@ func (x *index) checkRetainedWills(r *Report, writes []int, reads []*Event) {
 func (x *index) checkLateValues(r *Report, writes []int, reads []*Event) {
 	for _, e := range reads {
 		old := x.published(e)
-		if old == nil || old.will || old.QoS > 0 || x.olderRelease || len(x.rollbacks) > 0 ||
+		if old == nil || old.will || old.QoS > 0 || len(x.rollbacks) > 0 ||
 			slices.ContainsFunc(writes, func(pi int) bool { return x.pubs[pi].Client != old.Client }) {
 			continue
 		}

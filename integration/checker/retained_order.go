@@ -199,7 +199,7 @@ func (w *walker) lastValue(s *subscription, topic string) *Event {
 // has made the subscription or is older than the value, and there has been no fault since the value was sent.
 func (x *index) owesAtQoS0(s *subscription, p *publish) bool {
 	c := x.clients[s.client]
-	if x.olderRelease || len(c.conns) == 0 || x.mayBeUnstored(p, c.drained) {
+	if len(c.conns) == 0 || x.mayBeUnstored(p, c.drained) {
 		return false
 	}
 	k, sent := c.conns[len(c.conns)-1], p.T

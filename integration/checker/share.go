@@ -91,7 +91,7 @@ func (x *index) checkShares(r *Report, seen map[receptionKey]*reception) {
 		x.findLifetime(g)
 		for pi := range x.pubs {
 			p := &x.pubs[pi]
-			if p.QoS == 0 && x.olderRelease || !matches(g.topics, p.Topic) {
+			if !matches(g.topics, p.Topic) {
 				continue
 			}
 			list := x.receivers(g, seen, int32(pi))
@@ -146,7 +146,7 @@ func (x *index) shareTwice(r *Report, g *share, p *publish, list []receiver) {
 			r.duplicate(restored)
 		case slices.ContainsFunc(list[:i], func(v receiver) bool { return x.returned(v, d) }) && (fence == nil && first.QoS == 1 || p.again && p.QoS == 1):
 			r.duplicate(subscriberLeft)
-		case d.QoS < 2 && !x.onlyOnce(p) && x.heldUp(now.client, d, first.T):
+		case d.QoS < 2 && !onlyOnce(p) && x.heldUp(now.client, d, first.T):
 			r.duplicate(inTransit)
 		case p.QoS == 1 && copies < p.sendings(d.T):
 			copies++
