@@ -2,6 +2,7 @@ package limit
 
 import (
 	"context"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -52,8 +53,7 @@ type Guard struct {
 	inReserve    atomic.Bool
 	fullDisks    fullDisks // owned by checkDisk
 
-	// qos0Offline means that QoS 0 messages are queued for offline sessions.
-	qos0Offline atomic.Bool
+	parsed atomic.Pointer[viewSettings]
 
 	mu   sync.Mutex
 	open chan struct{} // guarded by mu: closed while publishers may go on
@@ -78,9 +78,8 @@ func New(peers *ask.Peers, groups *group.Set, routes *route.Table, reader *retai
 // before Start and WatchDisk.
 func (l *Guard) IgnoreTemporary(bytes func() int64) { l.temporary = bytes }
 
-// Start takes the settings of the cluster and begins to watch.
+// Start begins to watch.
 func (l *Guard) Start() {
-	l.follow(l.groups.View())
 	l.look(time.Now())
 	l.Go(l.watch)
 	l.checkStored()
@@ -88,10 +87,29 @@ func (l *Guard) Start() {
 	l.WatchDisk()
 }
 
-// follow copies the settings from the control view.
-func (l *Guard) follow(v *state.ControlView) {
-	l.retained.set(v)
-	l.qos0Offline.Store(v.Settings[setting.KeyInboxQoS0Offline] == "true" && v.FeatureLevel >= local.FeatureQoS0Inbox)
+// viewSettings are the settings of one view that each publish needs. A limit of 0 means that there is none.
+type viewSettings struct {
+	view                              *state.ControlView
+	retainedMessages, retainedPayload int64
+	qos0Offline                       bool
+}
+
+// settings returns those of the node's view, which it parses once.
+func (l *Guard) settings() *viewSettings {
+	v := l.groups.View()
+	if s := l.parsed.Load(); s != nil && s.view == v {
+		return s
+	}
+	s := parseSettings(v)
+	l.parsed.Store(s)
+	return s
+}
+
+func parseSettings(v *state.ControlView) *viewSettings {
+	s := &viewSettings{view: v, qos0Offline: v.Settings[setting.KeyInboxQoS0Offline] == "true" && v.FeatureLevel >= local.FeatureQoS0Inbox}
+	s.retainedMessages, _ = strconv.ParseInt(v.Settings[setting.KeyRetainedMax], 10, 64) // absent means unlimited
+	s.retainedPayload, _ = strconv.ParseInt(v.Settings[setting.KeyRetainedPayload], 10, 64)
+	return s
 }
 
 // MemoryShort reports whether publishers wait for memory.
@@ -104,7 +122,7 @@ func (l *Guard) DiskLow() bool { return l.diskLow.Load() }
 func (l *Guard) LastDiskFree() int64 { return l.disk.level.Load() }
 
 // QueuesQoS0 reports whether inboxes take messages of QoS 0.
-func (l *Guard) QueuesQoS0() bool { return l.qos0Offline.Load() }
+func (l *Guard) QueuesQoS0() bool { return l.settings().qos0Offline }
 
 // AdmitClient refuses new clients if the memory keeps growing although publishers are paused. Until then,
 // consumers can connect and drain their queues.

@@ -12,9 +12,8 @@ import (
 // take them there.
 func TestQoS0InboxNeedsItsLevel(t *testing.T) {
 	for level, want := range map[uint32]bool{local.FeatureQoS0Inbox - 1: false, local.FeatureQoS0Inbox: true} {
-		l := Guard{}
-		l.follow(&state.ControlView{FeatureLevel: level, Settings: map[string]string{setting.KeyInboxQoS0Offline: "true"}})
-		if got := l.qos0Offline.Load(); got != want {
+		s := parseSettings(&state.ControlView{FeatureLevel: level, Settings: map[string]string{setting.KeyInboxQoS0Offline: "true"}})
+		if got := s.qos0Offline; got != want {
 			t.Errorf("level %d: %v", level, got)
 		}
 	}

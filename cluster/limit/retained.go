@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,18 +12,14 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/quota"
-	"github.com/flotilla-mqtt/flotilla/cluster/setting"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
 // retainedLimit enforces the limits of retained messages at the gateway, where a publish can still be refused
 // as a whole. Each shard's machine checks the same limit, for publishes that are under way at the same time.
 type retainedLimit struct {
-	maxMessages atomic.Int64 // 0: no limit
-	maxPayload  atomic.Int64 // 0: no limit
 	// counted is the number of retained messages at the last count. added is the number that this node has
 	// admitted since. Their sum is the estimate, in which every publish counts as a new topic.
 	counted, added atomic.Int64
@@ -36,28 +31,16 @@ type retainedLimit struct {
 	silent    time.Time        // guarded by mu: after a missing answer, no shard is asked until then
 }
 
-func (r *retainedLimit) set(v *state.ControlView) {
-	num := func(key string) int64 {
-		n, err := strconv.ParseInt(v.Settings[key], 10, 64)
-		if err != nil {
-			return 0 // absent means unlimited
-		}
-		return n
-	}
-	r.maxMessages.Store(num(setting.KeyRetainedMax))
-	r.maxPayload.Store(num(setting.KeyRetainedPayload))
-}
-
 // errRetainedUnknown fails a retained publish near a limit while a shard that could decide does not answer.
 var errRetainedUnknown = fmt.Errorf("%w: the limits of retained messages cannot be checked", local.ErrNoLeader)
 
 // lack returns the reason why a message must not be retained, or "" if it may. It returns errRetainedUnknown if
 // it cannot tell.
 func (r *retainedLimit) lack(ctx context.Context, l *Guard, tenant string, m *command.Message, returning bool) (string, error) {
-	if most := r.maxPayload.Load(); most > 0 && int64(m.PayloadSize()) > most {
+	if most := l.settings().retainedPayload; most > 0 && int64(m.PayloadSize()) > most {
 		return local.DropTooLarge, nil
 	}
-	most := max(r.maxMessages.Load(), 0)
+	most := max(l.settings().retainedMessages, 0)
 	if returning {
 		most = int64(quota.WithHeadroom(uint64(most)))
 	}
@@ -84,7 +67,7 @@ func (r *retainedLimit) lack(ctx context.Context, l *Guard, tenant string, m *co
 
 // isNear reports whether less than a tenth of a limit on a tenant's retained messages may be free.
 func (r *retainedLimit) isNear(ctx context.Context, l *Guard, tenant string) bool {
-	most := max(r.maxMessages.Load(), 0)
+	most := max(l.settings().retainedMessages, 0)
 	if l.groups.View().Roster.HasTenants() {
 		return l.Quotas.NearRetainedLimit(ctx, tenant, uint64(most))
 	}
@@ -115,7 +98,7 @@ func (l *Guard) lackInTenant(ctx context.Context, tenant string, m *command.Mess
 // if another count began after the call. It reports whether every shard has answered. If not, the admitted
 // messages stay in the estimate, because they may be in the silent shard.
 func (r *retainedLimit) count(ctx context.Context, l *Guard) bool {
-	if r.maxMessages.Load() <= 0 {
+	if l.settings().retainedMessages <= 0 {
 		return true
 	}
 	called := time.Now()

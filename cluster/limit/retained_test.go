@@ -3,6 +3,7 @@ package limit_test
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
@@ -28,6 +29,22 @@ func testRetainedLimitAtAGateway(t *testing.T) {
 	if code := keep(pub, "r/1"); code == mqtt.QuotaExceeded {
 		t.Error("a message that replaces one was refused")
 	}
+}
+
+func TestRaisedRetainedLimitAppliesAtOnce(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		n, _ := clustertest.StartCounted(t, clustertest.Config(t, t.TempDir()))
+		device := clustertest.Dial(t, n, "device", true, nil)
+		for _, limit := range []string{"1", "100", "1", "100"} {
+			if _, err := n.ChangeSettings(t.Context(), map[string]string{"retained.max_payload": limit}, false); err != nil {
+				t.Fatal(err)
+			}
+			if code := sendRetained(t, device, "a", "value", 1); code.Failed() != (limit == "1") {
+				t.Errorf("with a limit of %s: %s", limit, code)
+			}
+			time.Sleep(time.Second)
+		}
+	})
 }
 
 // One shard counts all messages itself, so it must let the returning client pass too.

@@ -3,8 +3,6 @@ package limit
 import (
 	"fmt"
 	"time"
-
-	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
 const (
@@ -18,17 +16,12 @@ const (
 func (l *Guard) watch() {
 	tick := time.NewTicker(memoryEvery)
 	defer tick.Stop()
-	var view *state.ControlView // nil at first, because the view may have changed since Start
 	for {
 		select {
 		case <-l.Ctx.Done():
 			l.pause(false)
 			return
 		case <-tick.C:
-		}
-		if v := l.groups.View(); v != view {
-			view = v
-			l.follow(v)
 		}
 		l.look(time.Now())
 	}
