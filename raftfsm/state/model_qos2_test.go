@@ -23,7 +23,11 @@ func (m *model) receive(c *command.Receive) command.Result {
 		s.inbound = slices.Delete(s.inbound, i, i+1)
 	}
 	m.received++
-	s.inbound = append(s.inbound, mInbound{order: m.received, pid: c.PacketID, fingerprint: fingerprint, m: m.message(c.Message)})
+	received := m.message(c.Message)
+	if received.Retain && m.set.FeatureLevel >= 26 { // it fences the earlier connections
+		received.encoded = command.AppendWillEpoch(slices.Clone(received.encoded), s.epoch-1)
+	}
+	s.inbound = append(s.inbound, mInbound{order: m.received, pid: c.PacketID, fingerprint: fingerprint, m: received})
 	m.originateStored()
 	return command.Result{Code: command.OK, Gate: s.inbound[len(s.inbound)-1].origin}
 }
