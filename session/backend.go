@@ -93,7 +93,7 @@ type RetainedQuery struct {
 	After          string // start after this topic; "" for the first page
 	Limit          int    // maximum number of messages in the page
 	Horizon        Horizon
-	// Queued excludes QoS 1 and 2 messages after this cutoff, because the session's inbox already has them.
+	// Queued excludes the messages after this cutoff, because the session gets them through its inbox.
 	Queued Horizon
 	// MaxBytes limits a page of more than one message. 0 is no limit.
 	MaxBytes int
@@ -229,7 +229,7 @@ type DisconnectInfo struct {
 	ExpiryS   uint32
 	// SentTo is the highest inbox sequence that was sent. Entries up to it are resent with DUP.
 	SentTo uint64
-	// Queued is the cutoff after which all subscriptions with an unfinished replay have received QoS 1 and 2
+	// Queued is the cutoff after which all subscriptions with an unfinished replay have received their
 	// messages through the inbox. The next connection does not send those again as retained messages. Queued
 	// is nil unless the cutoff is known for all such subscriptions.
 	Queued Horizon

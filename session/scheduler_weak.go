@@ -110,6 +110,15 @@ func (w *weakEntries) finished(m *command.Message, limit int) {
 	}
 }
 
+// awaits reports whether the inbox may hold unsent entries with the publisher and topic of a message.
+func (w *weakEntries) awaits(m *command.Message) bool {
+	if w == nil || w.bySource == nil {
+		return false
+	}
+	_, s, _ := w.find(m)
+	return s.newest > s.finished
+}
+
 // pass notes a message that bypasses the inbox. With QoS 0, the entries of its source must not follow it (v5:MQTT-4.6.0-5).
 func (w *weakEntries) pass(m *command.Message, limit int) {
 	if w == nil || w.bySource == nil && w.inheritedEnd == 0 || m.QoS > 0 {

@@ -111,3 +111,13 @@ func TestWeakEntriesUseBoundedMemory(t *testing.T) {
 		t.Errorf("%d records, want %d", len(w.bySource), limit)
 	}
 }
+
+func TestNewSubscriptionSkipsWeakEntriesOlderThanItsReplay_I4(t *testing.T) {
+	p := newParts(t, mqtt.V5, 10)
+	queued, replayed := versioned("p", "a", "old", 1), versioned("p", "a", "new", 2)
+	p.scheduler.announce(queued)
+	p.scheduler.noteReplayedLocked(&replay{first: true}, replayed)
+	if !p.scheduler.retained.covers(queued) {
+		t.Error("an older value can follow the retained message")
+	}
+}

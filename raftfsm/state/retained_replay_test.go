@@ -7,6 +7,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/statetest"
 )
 
 func subReplay(ref command.SessionRef, subs ...command.Subscription) []byte {
@@ -204,9 +205,14 @@ func TestReplayMarks(t *testing.T) {
 	again(nil)
 }
 
-// Retained messages that have reached an inbox are in a page as expired; what no inbox keeps is not.
+// Retained messages that take the route of an inbox are in a page as expired. Below level 26, QoS 0 does not.
 func TestRetainedThatIsQueued(t *testing.T) {
-	r := newRig(t, state.Options{})
+	testRetainedThatIsQueued(t, statetest.CurrentLevel, []int64{0, 1, 1})
+	testRetainedThatIsQueued(t, 25, []int64{0, 1, 0})
+}
+
+func testRetainedThatIsQueued(t *testing.T, level uint32, expiries []int64) {
+	r := newRig(t, optionsAt(level))
 	r.one(command.OK, pub("a", "x", 1, retain))
 	page, err := r.s.Retained(state.RetainedQuery{Filter: "#", Limit: 10})
 	if err != nil {
@@ -218,7 +224,7 @@ func TestRetainedThatIsQueued(t *testing.T) {
 	if err != nil || len(got.Items) != 3 {
 		t.Fatalf("%+v, %v", got, err)
 	}
-	for i, want := range []int64{0, 1, 0} {
+	for i, want := range expiries {
 		if got.Items[i].ExpiresAt != want {
 			t.Errorf("%s expires at %d, want %d", got.Items[i].Msg.Topic, got.Items[i].ExpiresAt, want)
 		}
