@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"hash/maphash"
 	"maps"
 	"math"
@@ -26,14 +27,21 @@ type weakEntries struct {
 	inheritedEnd uint64
 	// lastCancelled is the source and the version of the last cancelled entry. Its other copies follow it in the inbox.
 	lastCancelled [2]uint64
+	// mayRelieve lets one starved source send an old value. Only another entry sets it, so that old values cannot keep a
+	// client behind by themselves.
+	mayRelieve bool
 }
 
 const unknownEnd = math.MaxUint64
 
 // weakSource holds values of Message.Version, and times of node.now.
 type weakSource struct {
-	finished  uint64 // the last entry that was sent or dropped
-	cancelled uint64 // the entries up to this one give way
+	finished   uint64 // the last entry that was sent or dropped
+	cancelled  uint64 // a message has passed the entries up to this one
+	superseded uint64 // the entries up to this one give way to a newer one
+	// starvesAt is supersededAfter later than the first entry that has given way since one was sent, or 0. A client that
+	// stays behind never reaches the newest entry, and would otherwise get no value at all.
+	starvesAt int64
 	// The newest announcement, and an earlier one whose age stands for that of all entries up to it.
 	newest, aging     uint64
 	newestAt, agingAt int64
@@ -151,19 +159,39 @@ func (w *weakEntries) afterPage(cursor uint64) {
 // cancels reports whether a weak entry gives way to a later message.
 func (w *weakEntries) cancels(d *Delivery, now int64) bool {
 	key, s, _ := w.find(&d.Msg)
-	if s.age(now); d.Msg.Version <= s.cancelled || s.passedInherited && d.Seq < w.inheritedEnd {
+	aged := s
+	switch aged.age(now); {
+	case d.Msg.Version <= s.cancelled || s.passedInherited && d.Seq < w.inheritedEnd:
 		w.lastCancelled = [2]uint64{key, d.Msg.Version}
+	case d.Msg.Version > aged.superseded, d.Msg.Version <= s.finished: // a further copy shares the fate of the first
+	case s.starvesAt == 0 || now < s.starvesAt || !w.mayRelieve:
+		s.starvesAt = cmp.Or(s.starvesAt, now+int64(supersededAfter))
+		w.bySource[key], w.lastCancelled = s, [2]uint64{key, d.Msg.Version}
 	}
 	return d.Msg.Version != 0 && w.lastCancelled == [2]uint64{key, d.Msg.Version}
 }
 
-// age cancels the entries that are known to have waited for supersededAfter, except the newest.
+// sent notes that an entry of any kind has gone to the client.
+func (w *weakEntries) sent(d *Delivery) {
+	if w == nil || w.bySource == nil {
+		return
+	}
+	if w.mayRelieve = true; !d.Weak {
+		return
+	}
+	if key, s, _ := w.find(&d.Msg); s.starvesAt != 0 {
+		s.starvesAt = 0
+		w.bySource[key], w.mayRelieve = s, false
+	}
+}
+
+// age supersedes the entries that are known to have waited for supersededAfter, except the newest.
 func (s *weakSource) age(now int64) {
 	switch {
 	case s.aging >= s.newest:
 	case now-s.newestAt >= int64(supersededAfter):
-		s.cancelled, s.aging, s.agingAt = max(s.cancelled, s.newest-1), s.newest, s.newestAt
+		s.superseded, s.aging, s.agingAt = max(s.superseded, s.newest-1), s.newest, s.newestAt
 	case now-s.agingAt >= int64(supersededAfter):
-		s.cancelled, s.aging, s.agingAt = max(s.cancelled, s.aging), s.newest, s.newestAt
+		s.superseded, s.aging, s.agingAt = max(s.superseded, s.aging), s.newest, s.newestAt
 	}
 }

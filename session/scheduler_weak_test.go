@@ -121,3 +121,51 @@ func TestNewSubscriptionSkipsWeakEntriesOlderThanItsReplay_I4(t *testing.T) {
 		t.Error("an older value can follow the retained message")
 	}
 }
+
+// Ten values are published per second, and the client stays five seconds behind.
+func TestClientThatStaysBehindGetsSomeValues_I14(t *testing.T) {
+	const step, lag, values = int64(100 * time.Millisecond), 50, 200
+	for _, c := range []struct {
+		otherEntries bool
+		want         int
+	}{{true, 9}, {false, 0}} {
+		var w weakEntries
+		got := 0
+		for i := int64(1); i <= lag+values; i++ {
+			if w.announce(versioned("p", "a", "", uint64(i)), i*step, 10); i <= lag {
+				continue
+			}
+			if c.otherEntries {
+				w.sent(&Delivery{QoS: 1})
+			}
+			d := &Delivery{Msg: *versioned("p", "a", "", uint64(i-lag)), Weak: true}
+			if !w.cancels(d, i*step) {
+				w.sent(d)
+				got++
+			}
+			w.finished(&d.Msg, 10)
+		}
+		if got != c.want {
+			t.Errorf("other entries %v: the client got %d values, want %d", c.otherEntries, got, c.want)
+		}
+	}
+}
+
+func TestStarvedSourceSendsOneValueForEachOtherEntry(t *testing.T) {
+	p := newParts(t, mqtt.V5, 10)
+	w, past := p.scheduler.weakLocked(), p.scheduler.now()-int64(time.Minute)
+	old := func(seq uint64, topic string) Delivery {
+		return Delivery{Seq: seq, Msg: *versioned("p", topic, "", seq), Weak: true}
+	}
+	for _, topic := range []string{"a", "b", "c"} {
+		w.announce(versioned("p", topic, "", 1), past, 10)
+		w.announce(versioned("p", topic, "", 9), past, 10)
+		d := old(1, topic)
+		w.cancels(&d, past+int64(supersededAfter))
+	}
+	job := Delivery{Seq: 3, QoS: 1, Msg: *versioned("q", "job", "", 0)}
+	p.scheduler.sendPage(&Page{Next: 6, Deliveries: []Delivery{old(2, "a"), job, old(4, "b"), old(5, "c")}}, 0)
+	if n := p.report.dropCounts[dropQoS0Slow].Load(); n != 2 {
+		t.Errorf("%d values gave way, want all but the one after the job", n)
+	}
+}
