@@ -50,7 +50,7 @@ type ImportPartition struct {
 	Numbering  []byte          `json:"numbering_base64,omitempty" maxLength:"65536" doc:"Where the stream's positions jump, as a backup stores it."`
 	Messages   []ImportMessage `json:"messages,omitempty" maxItems:"10000"`
 
-	Forks []ImportPosition `json:"forks,omitempty" maxItems:"1000" doc:"In a stream with an original, the offset at which each timeline of that one ends. The last also stands for the timelines after the backup."`
+	Forks []ImportPosition `json:"forks,omitempty" maxItems:"1000" doc:"In a stream with an original, the offset at which each timeline of that one ends. The last also stands for all later timelines. With the offset 0, only the readers of its own timelines start again."`
 }
 
 // ImportReader is a session's subscription to a stream.

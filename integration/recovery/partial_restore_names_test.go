@@ -67,16 +67,50 @@ func TestRestoredStreamFindsItsReadersAndGroups_I44(t *testing.T) {
 	d := device.Connect(t, s.n, "ahead", login("acme:ann"))
 	s.order("seen ", 1)
 	d.Wait(t, 1)
+	var repeated []string
 	for round := range 2 {
 		s.cli("stream rm orders --yes --tenant acme")
 		_ = d.WaitGone(t, harness.Patience)
 		s.restore(0, "--tenant acme --stream orders")
 		fresh := s.order(fmt.Sprint("new ", round, "."), 2)
-		s.read("ahead", fresh)
+		s.read("ahead", slices.Concat(repeated, fresh))
 		s.read("behind", slices.Concat(saved, fresh))
 		s.read("worker", slices.Concat(saved, fresh))
-		saved = nil
+		// Nothing tells the next restore that this one has used the same backup.
+		saved = slices.Concat(first, saved)
+		repeated = saved
 	}
+}
+
+func TestRestoreOfANewerBackupSkipsNothing_I44(t *testing.T) {
+	harness.Long(t)
+	harness.Parallel(t)
+	s := openShop(t)
+	s.cli("stream create orders --filter orders/# --max-age 7d --partitions 1 --tenant acme")
+	s.cli("queue create billing --stream orders --tenant acme")
+	s.leave("reader", "acme:ann", "$stream/orders")
+	s.leave("worker", "acme:ann", "$share/billing/orders/#")
+	first := s.order("first ", 2)
+	s.read("reader", first)
+	s.read("worker", first)
+	older, newer := s.file+".older", s.file
+	s.cli("cluster backup " + older)
+	unread := s.order("unread ", 4)
+	s.cli("cluster backup " + newer)
+
+	// New messages take the offsets of the unread ones.
+	s.cli("stream rm orders --yes --tenant acme")
+	s.file = older
+	s.restore(0, "--tenant acme --stream orders")
+	between := s.order("between ", 3)
+	s.read("reader", between)
+	s.read("worker", between)
+
+	s.cli("stream rm orders --yes --tenant acme")
+	s.file = newer
+	s.restore(0, "--tenant acme --stream orders")
+	s.read("reader", slices.Concat(first, unread))
+	s.read("worker", slices.Concat(first, unread))
 }
 
 func TestRestoreNamesAGroupThatCannotReadTheStream(t *testing.T) {

@@ -47,7 +47,7 @@ type Import struct {
 	Now int64
 
 	// Forks says where the earlier timelines of a stream with StreamConfig.Import end. The last one also stands for all
-	// timelines after the backup. It needs feature level 26.
+	// later timelines. See state.StreamForks for the offset 0. It needs feature level 26.
 	Forks []FeedPosition
 }
 

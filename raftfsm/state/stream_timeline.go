@@ -10,15 +10,21 @@ const (
 )
 
 // StreamForks says where the earlier timelines of a partition have ended. Each item has the offset at which its own
-// timeline and all earlier ones end at the latest. The last item precedes the current timeline.
+// timeline and all earlier ones end at the latest. The last item precedes the current timeline. An item with the offset 0
+// stands for the timelines since the item before it, which a restore knows nothing about. It limits no earlier timeline.
 type StreamForks []StreamPosition
 
 // Offset returns the offset in the current timeline at which the reader of an earlier one continues.
 func (forks StreamForks) Offset(at StreamPosition) uint64 {
+	own := true
 	for _, end := range forks {
-		if end.Timeline >= at.Timeline {
-			at.Offset = min(at.Offset, end.Offset)
+		if end.Timeline < at.Timeline {
+			continue
 		}
+		if own || end.Offset != 0 {
+			at.Offset = min(at.Offset, max(end.Offset, 1))
+		}
+		own = false
 	}
 	return at.Offset
 }
@@ -59,7 +65,7 @@ func (st *streamPartition) importForks(saved []command.FeedPosition) {
 	previous := st.timeline() - 1
 	st.forks = make(StreamForks, len(saved))
 	for i, end := range saved {
-		st.forks[i] = StreamPosition{min(end.Timeline, previous), max(end.Offset, 1)}
+		st.forks[i] = StreamPosition{min(end.Timeline, previous), end.Offset}
 	}
 	st.forks[len(saved)-1].Timeline = previous
 }

@@ -55,3 +55,24 @@ func TestReadersOfTheOriginalContinueInEachRestoredStream_I44(t *testing.T) {
 		ahead, previous = next, config
 	}
 }
+
+// The backup has a, b and c in timeline 0. A reader of timeline 5 has read the restore of an older backup.
+func TestReaderOfAnotherRestoreSkipsNothing_I44(t *testing.T) {
+	const source = 7 << 32
+	r := newStreamRig(t)
+	home := state.StreamRef{Key: router.StreamKey("s"), ID: 1}
+	config := command.StreamConfig{ID: 1, Import: command.ImportedStreamID(source, 1), Filter: "#", Partitions: 1, Restoring: true, CreatedAt: r.now}
+	r.one(command.OK, command.AppendStream(nil, &command.Stream{Key: home.Key, Op: command.StreamCreate, Config: config, Timeline: 9}))
+	fill := command.Import{
+		Key: command.SessionKey{ClientID: home.Key}, Source: source, Mode: command.ImportStore, Into: command.IntoStream,
+		Forks: []command.FeedPosition{{Timeline: 0, Offset: 4}, {Timeline: 1}},
+	}
+	for i, payload := range []string{"a", "b", "c"} {
+		fill.Messages = append(fill.Messages, command.ImportedMessage{Number: uint32(i + 1), Message: msg("t", payload, 1), State: command.ImportedQueued})
+	}
+	r.one(command.OK, command.AppendImport(nil, &fill))
+	r.checkStore()
+	r.restart()
+	r.wantStream(home, state.StreamPosition{Timeline: 5, Offset: 3}, 0, "a", "b", "c")
+	r.wantStream(home, state.StreamPosition{Timeline: 0, Offset: 3}, 0, "c")
+}

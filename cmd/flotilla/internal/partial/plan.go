@@ -241,7 +241,8 @@ func (s *savedStream) timeline() (latest uint32) {
 }
 
 // ends returns view.ImportPartition.Forks. The offsets change from the first message on that is left out, so a reader of
-// the original repeats the later ones.
+// the original repeats the later ones. A timeline after the backup may come from the restore of an older backup, and have
+// other messages at any offset, so its readers start again.
 func (v *savedPartition) ends() (list []view.ImportPosition) {
 	last := v.End
 	if len(v.tooLarge) > 0 {
@@ -250,5 +251,5 @@ func (v *savedPartition) ends() (list []view.ImportPosition) {
 	for _, end := range v.forks {
 		list = append(list, view.ImportPosition(end))
 	}
-	return append(list, view.ImportPosition(last))
+	return append(list, view.ImportPosition(last), view.ImportPosition{Timeline: last.Timeline + 1})
 }
