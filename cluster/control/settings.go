@@ -47,7 +47,7 @@ func (c *Control) ChangeSettings(ctx context.Context, values map[string]string, 
 		return reply.Changed, err
 	}
 	if err := c.groups.ConfigureShards(ctx); err != nil {
-		return nil, fmt.Errorf("the settings are stored, but may not be in effect yet (repeat the request to check): %w", err)
+		return nil, fmt.Errorf("the settings are stored, but may not be in effect yet (flotilla settings set checks that again): %w", err)
 	}
 	return reply.Changed, nil
 }
