@@ -168,6 +168,8 @@ type Attached struct {
 	PacketIDs []uint64
 	// PacketIDSeed is command.Result.PacketIDSeed.
 	PacketIDSeed uint16
+	// WeakFrom is command.Result.WeakFrom.
+	WeakFrom uint64
 	// Replays are the replays that an earlier connection did not finish.
 	Replays []Replay
 	// Queued is the previous connection's DisconnectInfo.Queued, or nil if it is unknown.
@@ -362,6 +364,8 @@ type Ack struct {
 	Returned []ReturnedJob
 	// Progress is command.Ack.Progress. An Ack that has it has no other field.
 	Progress bool
+	// Passed is command.Ack.Passed. An Ack that has it has no other field.
+	Passed bool
 }
 
 // ReturnedJob is an inbox entry that goes back to its queue, which decides what happens to it.

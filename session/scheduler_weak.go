@@ -25,6 +25,9 @@ type weakEntries struct {
 	// inheritedEnd is the end of the entries that a resumed session had, whose announcements this connection has missed.
 	// It is unknownEnd until the first page, and 0 once they are all finished.
 	inheritedEnd uint64
+	// from is Attached.WeakFrom. inherits means that the session had weak entries then, and that no pass was reported.
+	from     uint64
+	inherits bool
 	// lastCancelled is the source and the version of the last cancelled entry. Its other copies follow it in the inbox.
 	lastCancelled [2]uint64
 	// mayRelieve lets one starved source send an old value. Only another entry sets it, so that old values cannot keep a
@@ -128,14 +131,20 @@ func (w *weakEntries) awaits(m *command.Message) bool {
 }
 
 // pass notes a message that bypasses the inbox. With QoS 0, the entries of its source must not follow it (v5:MQTT-4.6.0-5).
-func (w *weakEntries) pass(m *command.Message, limit int) {
+// It returns true if the shard must hear of that, because a later connection could send them.
+func (w *weakEntries) pass(m *command.Message, limit int) (report bool) {
 	if w == nil || w.bySource == nil && w.inheritedEnd == 0 || m.QoS > 0 {
-		return
+		return false
 	}
-	if key, s, known := w.find(m); known || w.inheritedEnd != 0 && len(w.bySource) < limit/2 {
+	key, s, known := w.find(m)
+	if report = s.newest > max(s.finished, s.cancelled) || w.inherits && w.inheritedEnd != 0; report {
+		w.inherits = false
+	}
+	if known || w.inheritedEnd != 0 && len(w.bySource) < limit/2 {
 		s.cancelled, s.passedInherited = max(s.cancelled, s.newest), w.inheritedEnd != 0 && s.newest == 0
 		w.update(key, s)
 	}
+	return report
 }
 
 // beforePage takes the end of the inbox from the first page of a resumed session.
@@ -161,7 +170,7 @@ func (w *weakEntries) cancels(d *Delivery, now int64) bool {
 	key, s, _ := w.find(&d.Msg)
 	aged := s
 	switch aged.age(now); {
-	case d.Msg.Version <= s.cancelled || s.passedInherited && d.Seq < w.inheritedEnd:
+	case d.Msg.Version <= s.cancelled || d.Seq < w.from || s.passedInherited && d.Seq < w.inheritedEnd:
 		w.lastCancelled = [2]uint64{key, d.Msg.Version}
 	case d.Msg.Version > aged.superseded, d.Msg.Version <= s.finished: // a further copy shares the fate of the first
 	case s.starvesAt == 0 || now < s.starvesAt || !w.mayRelieve:

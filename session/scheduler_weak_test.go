@@ -15,8 +15,18 @@ func versioned(publisher, topic, value string, version uint64) *command.Message 
 	return &command.Message{Publisher: publisher, Topic: []byte(topic), Payload: []byte("<" + value + ">"), Version: version}
 }
 
+// ackLog is an Inbox that only takes acknowledgements.
+type ackLog struct {
+	Inbox
+	acks []Ack
+}
+
+func (l *ackLog) Ack(_ command.SessionRef, a Ack, _ func(error)) { l.acks = append(l.acks, a) }
+
 func TestPlainQoS0CancelsTheWeakEntriesThatItPasses_v5_MQTT_4_6_0_5(t *testing.T) {
 	p := newParts(t, mqtt.V5, 10)
+	inbox := new(ackLog)
+	p.scheduler.be.Inbox = inbox
 	page := Page{Next: 7}
 	enqueue := func(m *command.Message, weak bool) {
 		p.scheduler.announce(m)
@@ -30,7 +40,9 @@ func TestPlainQoS0CancelsTheWeakEntriesThatItPasses_v5_MQTT_4_6_0_5(t *testing.T
 	f := new(fanout)
 	f.out.fanout = f
 	f.out.init(versioned("p", "a", "plain", 0), 0, false, nil)
-	p.scheduler.push(&f.out)
+	if p.scheduler.push(&f.out); len(inbox.acks) != 1 || !inbox.acks[0].Passed {
+		t.Errorf("the shard hears %+v, want that entries were passed", inbox.acks)
+	}
 	page.Deliveries = append(page.Deliveries, Delivery{Seq: 6, Msg: *versioned("p", "a", "unannounced", 5), Weak: true})
 
 	ack, _ := p.scheduler.sendPage(&page, 0)

@@ -89,6 +89,12 @@ func (gw *Gateway) Unsubscribe(ctx context.Context, ref command.SessionRef, filt
 // Ack implements session.Inbox.
 func (gw *Gateway) Ack(ref command.SessionRef, a session.Ack, done func(error)) {
 	delay, l := lane.AckDelay, gw.sessionLane(ref.SessionKey)
+	if a.Passed {
+		if gw.groups.View().FeatureLevel >= local.FeatureWeakEntries {
+			l.AckMember(ref, a, 0, 0, done)
+		}
+		return
+	}
 	window, member := gw.sharers.lastWindow(ref)
 	if a.Progress && (!member || gw.groups.View().FeatureLevel < local.FeatureAckProgress) {
 		return

@@ -7,7 +7,7 @@ import (
 
 // A connected session gets a relayed QoS 0 message through its queue, so that the queue orders all values of a topic
 // (I14). The entry is weak: it counts against neither the limits of the queue nor the quota of the tenant, so it
-// never displaces an acknowledged message or causes one to be refused. The connection may also skip it.
+// takes no room from an acknowledged message. The connection may also skip it.
 
 // levelWeakEntries is the feature level from which such a message becomes a weak entry.
 const levelWeakEntries = 26
@@ -25,7 +25,27 @@ func (q *queue) countWeak(size msglog.Size) {
 }
 
 // uncountWeak is the opposite of countWeak.
-func (q *queue) uncountWeak(size msglog.Size) { q.countWeak(msglog.Size{}.Minus(size)) }
+func (q *queue) uncountWeak(size msglog.Size) {
+	if q.countWeak(msglog.Size{}.Minus(size)); q.box.weak.Count == 0 {
+		q.box.passedTo = 0
+	}
+}
+
+// notePassed applies command.Ack.Passed. Only the connection knows which entries were passed, so its successor skips all.
+func (ss *session) notePassed(s *Shard) {
+	if b := ss.box; b.weak.Count > 0 {
+		b.passedTo = b.end()
+		ss.markDirty(s)
+	}
+}
+
+// weakFrom returns command.Result.WeakFrom.
+func (ss *session) weakFrom() uint64 {
+	if ss.box == nil || ss.box.weak.Count == 0 {
+		return 0
+	}
+	return max(1, ss.box.passedTo)
+}
 
 // WeakEntries returns the number and the size of the weak entries in a session's queue.
 func (s *Shard) WeakEntries(key command.SessionKey) (count, bytes uint64) {

@@ -96,3 +96,28 @@ func TestQoS0ForOfflineSessionsIsNotWeak(t *testing.T) {
 		t.Errorf("the queue has %+v, want 3 ordinary entries", got)
 	}
 }
+
+func TestNextConnectionLearnsOfPassedWeakEntries_I4(t *testing.T) {
+	r, ref := withWeakSubscriber(t, command.ShardSettings{})
+	resume := func(want uint64) {
+		t.Helper()
+		r.storeAndReload()
+		res := r.one(command.OK, command.AppendConnect(nil, &command.Connect{
+			Key: ref.SessionKey, Node: "n1", Incarnation: 1, ExpiryS: 3600, ReceiveMax: 100, Token: ref.Epoch + 1000,
+		}))
+		if ref.Epoch = res.Epoch; res.WeakFrom != want {
+			t.Errorf("weak entries are valid from %d, want %d", res.WeakFrom, want)
+		}
+	}
+	weak := toQueues("w", 0, command.ToConnected)
+	resume(0)
+	r.one(command.OK, weak)
+	r.one(command.OK, weak)
+	resume(1)
+	r.one(command.OK, command.AppendAck(nil, &command.Ack{Ref: ref, Passed: true}))
+	r.one(command.OK, weak)
+	resume(3)
+	r.one(command.OK, command.AppendAck(nil, &command.Ack{Ref: ref, Done: []command.Range{{From: 1, To: 3}}}))
+	r.one(command.OK, weak)
+	resume(1)
+}
