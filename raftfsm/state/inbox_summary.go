@@ -36,7 +36,7 @@ func (qs *queueStore) dropSummary(b *inbox, seq uint64) {
 		return
 	}
 	b.summaries[i].size = 0
-	if b.staleSummaries++; 2*b.staleSummaries >= len(b.summaries) {
+	if b.staleSummaries++; 2*int(b.staleSummaries) >= len(b.summaries) {
 		live := slices.DeleteFunc(b.summaries, func(m summary) bool { return m.size == 0 })
 		qs.summaries -= len(b.summaries) - len(live)
 		b.summaries, b.staleSummaries = append([]summary(nil), live...), 0 // the copy frees the larger array
