@@ -14,6 +14,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/group/grouptest"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/setting"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
@@ -97,7 +98,8 @@ func runPaths(t *testing.T, table *pathTable, levelName, limit string) {
 					large && level < local.FeatureParts && strings.HasPrefix(src.name, "origin") {
 					continue
 				}
-				r.setGuard("qos0Offline", offline)
+				set := command.Setting{Key: setting.KeyInboxQoS0Offline, Value: strconv.FormatBool(offline)}
+				grouptest.Apply(t, r.Groups, command.AppendSet(nil, &command.Set{Setting: set}))
 				table.add(r.run(src, r.message(qos, retain, large)), src.name, c[0], c[1], c[2], c[3], limit, subs, levelName)
 			}
 		}
