@@ -31,8 +31,6 @@ linters:
       # The clock and random numbers are forbidden in the deterministic packages only.
       - {path-except: ^raftfsm/(state|command)/, text: "time enters|no random", linters: [forbidigo]}
       - {path: _test\.go, linters: [funlen, forbidigo]}
-      # The aliases of the first release are documented as groups.
-      - {path: deprecated\.go, text: "exported: comment on", linters: [revive]}
       # A deferred Close releases a resource. Code that needs the result of Close calls it directly.
       - {source: '^\s*defer [\w.]+\.Close\(\)', linters: [errcheck]}
 issues:

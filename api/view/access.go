@@ -59,10 +59,6 @@ type JoinToken struct {
 	ExpiresAt *time.Time `json:"expires_at"`
 	Pool      string     `json:"pool,omitempty" doc:"If set, the token admits only the ephemeral gateways of this pool, and they do not use it up."`
 	Join      string     `json:"join,omitempty" doc:"The argument of flotilla join, which contains the secret. Only the response that creates the token includes it, and only in a cluster that flotilla init has created."`
-	// Secret equals Token in what an embedded node returns. It is never encoded.
-	//
-	// Deprecated: Use Token.
-	Secret string `json:"-"`
 }
 
 // NewJoinToken asks for a join token.

@@ -39,8 +39,6 @@ func (c *Control) createToken(ctx context.Context, req memberRequest) (view.Join
 	if c.Cfg.JoinArgument != nil && req.Pool == "" {
 		reply.Token.Join = c.Cfg.JoinArgument(secret, c.joinAddrs())
 	}
-	//lint:ignore SA1019 programs written for the first release read it
-	reply.Token.Secret = secret
 	return *reply.Token, nil
 }
 

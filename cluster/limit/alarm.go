@@ -31,8 +31,3 @@ func (w *watermark) set(reached, left bool) bool {
 func (l *Guard) Alarms() []view.Alarm {
 	return l.AlarmRegistry.Active(alarm.MemoryHigh, alarm.DiskLow, alarm.InboxFilling, alarm.InboxRefuses, alarm.DiskShort, alarm.StateFull)
 }
-
-// AnnounceAlarm raises an alarm of this node, or clears it if detail is empty.
-//
-// Deprecated: The node raises its alarms itself.
-func (l *Guard) AnnounceAlarm(name, detail string) { l.AlarmRegistry.SetDetail(name, detail) }
