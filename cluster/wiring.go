@@ -51,9 +51,8 @@ func (n *Node) open(ident *form.Identity, proof transport.Proof) error {
 		return err
 	}
 	n.host.OpenTrunk(n.member.Port.GroupLayer(raftfsm.TrunkGroup))
-	polls := func() bool { return n.Groups.View().FeatureLevel >= local.FeatureEarlyElections }
-	n.host.WatchLeaders(polls)
-	n.host.KeepTrunks(polls, func() []string { return placement.FellowStores(n.Groups.View(), n.Cfg.Roles) })
+	n.host.WatchLeaders()
+	n.host.KeepTrunks(func() []string { return placement.FellowStores(n.Groups.View(), n.Cfg.Roles) })
 	n.Control = control.Open(n.Peers, n.Groups, n.member)
 	n.splits = split.New(n.Peers, n.Groups, control.SplitDecider{Control: n.Control})
 	n.member.Hellos.Admit = n.Control.AdmitJoiner
@@ -164,7 +163,6 @@ func (n *Node) openLinks() {
 		peer.KindLaneBatch:    n.Groups.HandleBatch,
 		peer.KindForward:      n.Gateway.HandleForward,
 		peer.KindRouteChanges: n.Gateway.HandleRoutes,
-		peer.KindLeaseRenew:   n.Control.HandleRenew,
 		peer.KindWake:         n.Gateway.HandleWake,
 		peer.KindKick:         n.Gateway.HandleKick,
 		peer.KindFetch:        n.Gateway.HandleFetch,

@@ -27,8 +27,6 @@ type Backup struct {
 	// Bytes is the size of the file.
 	Bytes    int64
 	Sections []BackupData
-	// LargeRecord names the owner of a record that a restore must send in fragments. It is empty if there is none.
-	LargeRecord string
 }
 
 // BackupData is what a restore needs to know of a section.
@@ -154,9 +152,6 @@ func (b *Backup) readSection(r *countedReader, each func(group uint32, k, v []by
 		case state.Restorable(k):
 			for key, value := range fragment.Divide(k, v) {
 				sum.Add(key, value)
-			}
-			if d.Group != 0 && fragment.Needed(k, v) {
-				b.LargeRecord = state.DescribeRecord(k)
 			}
 		}
 		if each == nil {

@@ -85,15 +85,14 @@ func (d *detector) signal() {
 }
 
 // WatchLeaders makes the groups of this host replace a failed leader early, instead of each waiting for its own
-// election timeout. It must follow OpenTrunk. enabled reports whether every node of the cluster understands the
-// poll that precedes such an election; it must not block.
-func (h *Host) WatchLeaders(enabled func() bool) {
+// election timeout. It must follow OpenTrunk.
+func (h *Host) WatchLeaders() {
 	t := h.trunk.Load()
-	t.attend(func() { h.watchLeaders(t, enabled) })
+	t.attend(func() { h.watchLeaders(t) })
 }
 
 // watchLeaders sleeps until the first moment at which a leader's node could have been silent for too long.
-func (h *Host) watchLeaders(t *trunk, enabled func() bool) {
+func (h *Host) watchLeaders(t *trunk) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	due, beat := time.Now(), defaultHeartbeat/beatsPerTimeout
@@ -112,7 +111,7 @@ func (h *Host) watchLeaders(t *trunk, enabled func() bool) {
 			if paused {
 				wait = min(wait, beat)
 			} else {
-				wait = min(wait, g.checkLeader(t, enabled))
+				wait = min(wait, g.checkLeader(t))
 			}
 		}
 		due = time.Now().Add(wait)
@@ -121,7 +120,7 @@ func (h *Host) watchLeaders(t *trunk, enabled func() bool) {
 }
 
 // checkLeader starts an early election if the leader's node may have failed. It returns when to check again.
-func (g *Group) checkLeader(t *trunk, enabled func() bool) time.Duration {
+func (g *Group) checkLeader(t *trunk) time.Duration {
 	leader, term := g.Leader()
 	l := t.detector.lookup(leader)
 	if l == nil { // this replica leads, knows no leader, or follows a node without a trunk
@@ -131,7 +130,7 @@ func (g *Group) checkLeader(t *trunk, enabled func() bool) time.Duration {
 	if left > 0 && !l.closed.Load() {
 		return left
 	}
-	if enabled() && g.polling.CompareAndSwap(false, true) {
+	if g.polling.CompareAndSwap(false, true) {
 		t.attend(func() {
 			defer g.polling.Store(false)
 			g.replaceLeader(leader, term, l)

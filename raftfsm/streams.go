@@ -80,7 +80,7 @@ func (l *groupStreams) Dial(address raft.ServerAddress, timeout time.Duration) (
 		}
 		return c, err
 	}
-	if s == nil || !s.tunnels.Load() {
+	if s == nil {
 		return nil, errNoTrunk
 	}
 	c, err := openTunnel(l.trunk, s)
@@ -132,7 +132,7 @@ func (l *groupStreams) trunkOnly(id raft.ServerID) bool {
 
 // address returns the address at which raft's transport reaches a node. l may be nil.
 func (l *groupStreams) address(id raft.ServerID) raft.ServerAddress {
-	if s := l.established(string(id)); s != nil && s.tunnels.Load() && l.trunkOnly(id) {
+	if s := l.established(string(id)); s != nil && l.trunkOnly(id) {
 		return raft.ServerAddress(tunnelPrefix + id)
 	}
 	return raft.ServerAddress(id)

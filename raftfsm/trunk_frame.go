@@ -35,8 +35,8 @@ const (
 	frameTimeoutNow
 	frameAnswer  // to any of them
 	frameRefusal // an error's text, instead of an answer
-	framePoll    // before an early election; older versions close a stream that carries one
-	frameTunnel  // a tunnel's ID, an operation and its data; sent only to a peer that has agreed to a ping
+	framePoll    // before an early election
+	frameTunnel  // a tunnel's ID, an operation and its data
 )
 
 // errFrame says that a stream carries something else than frames.
@@ -50,7 +50,7 @@ type frame struct {
 	body   any
 }
 
-// appendReply is an AppendEntriesResponse with one more flag, which older versions neither send nor read.
+// appendReply is an AppendEntriesResponse with one more flag.
 type appendReply struct {
 	raft.AppendEntriesResponse
 	// async says that the follower takes further messages during an fsync. Any other follower would spend one

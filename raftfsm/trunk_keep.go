@@ -8,9 +8,9 @@ import (
 const keepEvery = time.Second
 
 // KeepTrunks opens trunks before they are needed, so that an election needs no new connection: to the members of each
-// group in which this node votes, and to the nodes that others returns. It must follow OpenTrunk. enabled is the same
-// as for WatchLeaders. Neither function may block.
-func (h *Host) KeepTrunks(enabled func() bool, others func() []string) {
+// group in which this node votes, and to the nodes that others returns. It must follow OpenTrunk. others must
+// not block.
+func (h *Host) KeepTrunks(others func() []string) {
 	t := h.trunk.Load()
 	t.attend(func() {
 		tick := time.NewTicker(keepEvery)
@@ -21,10 +21,8 @@ func (h *Host) KeepTrunks(enabled func() bool, others func() []string) {
 			case <-t.detector.stop:
 				return
 			}
-			if enabled() {
-				for node := range h.trunkPeers(others()) {
-					t.link(node).keep()
-				}
+			for node := range h.trunkPeers(others()) {
+				t.link(node).keep()
 			}
 		}
 	})
@@ -46,10 +44,10 @@ func (h *Host) trunkPeers(others []string) map[string]bool {
 	return nodes
 }
 
-// keep dials the node if necessary, and pings a stream that is new or has been idle. It does not block.
+// keep dials the node if necessary, and pings a stream that has been idle. It does not block.
 //
 // The ping is a poll for TrunkGroup. The failure detector does not count a poll as a sign of life, and the receiver
-// answers it without its disk. A version that has tunnels agrees, and an older one refuses.
+// answers it without its disk.
 func (l *trunkLink) keep() {
 	if !l.keeping.CompareAndSwap(false, true) {
 		return
@@ -61,11 +59,8 @@ func (l *trunkLink) keep() {
 		if err != nil {
 			return
 		}
-		if !s.tunnels.Load() || s.heard.Load() == s.heardAtKeep {
-			var resp pollResponse
-			if s.call(frame{kind: framePoll, group: TrunkGroup, body: &pollRequest{}}, &resp, e) == nil {
-				s.tunnels.Store(resp.agrees)
-			}
+		if s.heard.Load() == s.heardAtKeep {
+			_ = s.call(frame{kind: framePoll, group: TrunkGroup, body: &pollRequest{}}, new(pollResponse), e) // the next turn retries
 		}
 		s.heardAtKeep = s.heard.Load()
 	})

@@ -111,7 +111,6 @@ type trunkStream struct {
 	heard atomic.Uint64 // how many answers were read
 
 	heardAtKeep uint64        // owned by trunkLink.keep
-	tunnels     atomic.Bool   // the peer accepts tunnels
 	lastTunnel  atomic.Uint64 // the ID of the newest tunnel
 	undialable  atomic.Bool   // the last dial of a group's own stream to the peer has failed
 	redialling  atomic.Bool   // see groupStreams.trunkOnly

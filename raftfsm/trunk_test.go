@@ -379,7 +379,7 @@ func TestTrunkBreaks(t *testing.T) {
 	}
 }
 
-// TestTrunkMixed: a node without a trunk (an older version) is reached by the group's own stream, and
+// TestTrunkMixed: a node without a trunk is reached by the group's own stream, and
 // makes a group with others that have one.
 func TestTrunkMixed(t *testing.T) {
 	n := raftfsmtest.NewNetwork()

@@ -13,11 +13,17 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/raftfsmtest"
 )
 
-// handshakes lets every new connection time out while broken is set, and counts the others.
+// handshakes lets every new connection time out while broken is set, and counts the others. With refusing, the peer
+// refuses it instead.
 type handshakes struct {
-	broken atomic.Bool
-	passed atomic.Int32
+	broken, refusing atomic.Bool
+	passed           atomic.Int32
 }
+
+type refusedError struct{}
+
+func (refusedError) Error() string { return "refused" }
+func (refusedError) Refused() bool { return true }
 
 type brittleLayer struct {
 	raftfsm.Layer
@@ -27,6 +33,9 @@ type brittleLayer struct {
 func (l brittleLayer) Dial(node string, timeout time.Duration) (net.Conn, error) {
 	if l.broken.Load() {
 		time.Sleep(timeout)
+		if l.refusing.Load() {
+			return nil, refusedError{}
+		}
 		return nil, os.ErrDeadlineExceeded
 	}
 	l.passed.Add(1)
@@ -34,7 +43,7 @@ func (l brittleLayer) Dial(node string, timeout time.Duration) (net.Conn, error)
 }
 
 // withoutHandshakes returns a running cluster that can open no further connection.
-func withoutHandshakes(t *testing.T, keepTrunks bool) (*raftfsmtest.Cluster, *handshakes) {
+func withoutHandshakes(t *testing.T) (*raftfsmtest.Cluster, *handshakes) {
 	h := new(handshakes)
 	c := raftfsmtest.NewCluster(t, raftfsmtest.Options{
 		Trunk: func(l raftfsm.Layer) raftfsm.Layer { return brittleLayer{l, h} },
@@ -45,7 +54,7 @@ func withoutHandshakes(t *testing.T, keepTrunks bool) (*raftfsmtest.Cluster, *ha
 	})
 	t.Cleanup(c.Close)
 	for _, n := range c.Nodes {
-		n.Host.KeepTrunks(func() bool { return keepTrunks }, func() []string { return nil })
+		n.Host.KeepTrunks(func() []string { return nil })
 	}
 	c.MustPropose(1, []byte("first"))
 	time.Sleep(3 * time.Second)
@@ -64,7 +73,7 @@ func commitLarge(t *testing.T, c *raftfsmtest.Cluster, size int) {
 func TestLargeEntriesNeedNoHandshake(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c, h := withoutHandshakes(t, true)
+		c, h := withoutHandshakes(t)
 		commitLarge(t, c, 100_000)
 		commitLarge(t, c, 4<<20)
 		h.passed.Store(0)
@@ -81,7 +90,7 @@ func TestLargeEntriesNeedNoHandshake(t *testing.T) {
 
 func TestElectionNeedsNoHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := withoutHandshakes(t, true)
+		c, _ := withoutHandshakes(t)
 		c.Stop(c.Leader(1).Index)
 		commitLarge(t, c, 100_000)
 	})
@@ -89,7 +98,7 @@ func TestElectionNeedsNoHandshake(t *testing.T) {
 
 func TestSnapshotNeedsNoHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := withoutHandshakes(t, true)
+		c, _ := withoutHandshakes(t)
 		lead := c.Leader(1)
 		behind := c.Nodes[(lead.Index+1)%3].Group(1)
 		behind.PauseReplication(true)
@@ -105,10 +114,11 @@ func TestSnapshotNeedsNoHandshake(t *testing.T) {
 	})
 }
 
-// Without pings no peer is known to accept tunnels, as with an older version.
+// A peer that refuses the stream of a group gets no tunnel.
 func TestLeaderThatCannotCommitIsStuck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, h := withoutHandshakes(t, false)
+		c, h := withoutHandshakes(t)
+		h.refusing.Store(true)
 		g := c.Leader(1).Group(1)
 		expect := func(when string, want bool) {
 			time.Sleep(11 * time.Second)

@@ -42,7 +42,7 @@ func (c *Client) ReplaceRulesIfUnchanged(ctx context.Context, list view.RuleList
 }
 
 // IfRulesAsOf returns a client whose changes of users fail if the ACL has changed after a revision. It shares the
-// connections of c. Nodes of 0.5.0 ignore the condition.
+// connections of c.
 func (c *Client) IfRulesAsOf(revision uint64) *Client {
 	conditional := *c
 	conditional.rulesAsOf = strconv.FormatUint(revision, 10)

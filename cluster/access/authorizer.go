@@ -80,7 +80,7 @@ func (k *Keeper) ClearAuthorizer(ctx context.Context, user, client string) (view
 	}
 	if missed != nil {
 		return out, view.Refuse(view.CodeNodeUnreachable, "cached answers may still apply on %s, which did not "+
-			"respond or runs an older version: repeat the request", strings.Join(missed, ", "))
+			"respond: repeat the request", strings.Join(missed, ", "))
 	}
 	if wills > 0 {
 		return out, view.Refuse(view.CodeConflict, "the cache is cleared, but the authorizer has not answered about "+

@@ -1,7 +1,6 @@
 package access
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -99,7 +98,7 @@ func (k *Keeper) editBans(ctx context.Context, subject, how string,
 	}
 	r, err := k.change(ctx, func(r *revision) ([][]byte, error) {
 		var e command.EditBans
-		err := cmp.Or(k.needTenants(), plan(&r.roster, &b, &e))
+		err := plan(&r.roster, &b, &e)
 		return [][]byte{command.AppendEditBans(nil, &e)}, err
 	})
 	if err != nil {

@@ -88,12 +88,7 @@ func (k *Keeper) commit(ctx context.Context, cmds [][]byte) (code command.Result
 
 // changeable says why users and rules cannot be changed now.
 func (k *Keeper) changeable() error {
-	switch v := k.host.View(); {
-	case v.FeatureLevel < local.FeatureRoster:
-		return view.Refuse(view.CodeConflict,
-			"storing users and ACL rules needs feature level %d, but the cluster is at %d: upgrade and start all nodes first",
-			local.FeatureRoster, v.FeatureLevel)
-	case v.Restore != nil:
+	if k.host.View().Restore != nil {
 		return view.Refuse(view.CodeOperationInProgress, "a backup is being restored, including its users and ACL rules: wait until it has finished")
 	}
 	return nil
@@ -105,13 +100,4 @@ func invalid(err error) error { return view.Refuse(view.CodeInvalid, "%v", err) 
 func (k *Keeper) tell(ctx context.Context, event, how string, fields ...zap.Field) {
 	k.node.Log.Info(strings.ReplaceAll(event, ".", " "), append(fields,
 		zap.String("event", event), zap.String("tenant", view.TenantOf(ctx)), zap.String("reason", how))...)
-}
-
-// needTenants says why tenants and bans cannot be changed yet.
-func (k *Keeper) needTenants() error {
-	if level := k.host.View().FeatureLevel; level < local.FeatureTenants {
-		return view.Refuse(view.CodeConflict, "tenants and bans need feature level %d, "+
-			"but the cluster is at %d: upgrade and start all nodes first", local.FeatureTenants, level)
-	}
-	return nil
 }

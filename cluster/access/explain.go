@@ -145,7 +145,7 @@ type judgeQuestion struct {
 
 // judgeThere asks the node to which the client is connected, and reports whether that has answered.
 func (k *Keeper) judgeThere(ctx context.Context, q view.AccessQuestion) (out view.AccessVerdict, ok bool) {
-	if q.Node == "" || k.needTenants() != nil {
+	if q.Node == "" {
 		return out, false
 	}
 	ctx, cancel := context.WithTimeout(ctx, ask.Brief)

@@ -26,7 +26,7 @@ const (
 // Existing users keep their pre-shared keys.
 func (k *Keeper) ImportUsers(ctx context.Context, in view.UserImport) (view.ImportedUsers, error) {
 	return k.importUsers(ctx, in, credential{
-		field: "users", allowed: func() error { return nil }, check: auth.CheckHash,
+		field: "users", check: auth.CheckHash,
 		has: func(u *command.User) bool { return u.Hash != "" },
 		set: func(u *command.User, hash string) (changed bool) {
 			changed = u.Hash != hash
@@ -38,11 +38,10 @@ func (k *Keeper) ImportUsers(ctx context.Context, in view.UserImport) (view.Impo
 
 // credential is what an import stores: a password hash or a pre-shared key. HashedUser.Hash has its text.
 type credential struct {
-	field   string // the list in the request, for errors
-	allowed func() error
-	check   func(text string) error
-	has     func(*command.User) bool
-	set     func(u *command.User, text string) (changed bool)
+	field string // the list in the request, for errors
+	check func(text string) error
+	has   func(*command.User) bool
+	set   func(u *command.User, text string) (changed bool)
 }
 
 func (k *Keeper) importUsers(ctx context.Context, in view.UserImport, c credential) (out view.ImportedUsers, err error) {
@@ -55,7 +54,7 @@ func (k *Keeper) importUsers(ctx context.Context, in view.UserImport, c credenti
 		_, err := k.change(ctx, func(r *revision) (cmds [][]byte, err error) {
 			proposed = 0
 			if len(rest) == len(in.Users) { // a request that exceeds a limit stores nobody
-				if err := cmp.Or(c.allowed(), k.roomForImport(&r.roster, view.TenantOf(ctx), rest)); err != nil {
+				if err := k.roomForImport(&r.roster, view.TenantOf(ctx), rest); err != nil {
 					return nil, err
 				}
 			}

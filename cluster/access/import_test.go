@@ -36,7 +36,7 @@ func TestAFailedImportReportsItsProgress(t *testing.T) {
 	for i := range 2000 {
 		in.Users = append(in.Users, view.HashedUser{Name: fmt.Sprint("device-", i), Hash: hash})
 	}
-	onPaper(t, local.FeatureManyUsers, func(t *testing.T, h *paperHost, k *Keeper) {
+	onPaper(t, func(t *testing.T, h *paperHost, k *Keeper) {
 		failing := New(k.node, &failingHost{paperHost: h, commits: 2}, &session.Config{})
 		failing.conns = h
 		_, err := failing.ImportUsers(t.Context(), in)
@@ -55,15 +55,13 @@ func TestAFailedImportReportsItsProgress(t *testing.T) {
 	})
 }
 
-func TestTheUserLimitFollowsTheFeatureLevel(t *testing.T) {
-	for level, most := range map[uint32]int{local.FeatureManyUsers - 1: maxUsersBefore, local.FeatureManyUsers: maxUsers} {
-		onPaper(t, level, func(t *testing.T, _ *paperHost, k *Keeper) {
-			if err := k.roomForUsers(&roster.Roster{}, "", most); err != nil {
-				t.Errorf("level %d refuses %d users: %v", level, most, err)
-			}
-			if code := codeOf(nil, k.roomForUsers(&roster.Roster{}, "", most+1)); code != view.CodeLimitExceeded {
-				t.Errorf("level %d with %d users: %q", level, most+1, code)
-			}
-		})
-	}
+func TestTheNumberOfUsersIsLimited(t *testing.T) {
+	onPaper(t, func(t *testing.T, _ *paperHost, k *Keeper) {
+		if err := k.roomForUsers(&roster.Roster{}, "", maxUsers); err != nil {
+			t.Errorf("%d users are refused: %v", maxUsers, err)
+		}
+		if code := codeOf(nil, k.roomForUsers(&roster.Roster{}, "", maxUsers+1)); code != view.CodeLimitExceeded {
+			t.Errorf("%d users: %q", maxUsers+1, code)
+		}
+	})
 }

@@ -3,7 +3,6 @@ package access
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -81,34 +80,18 @@ func (k *Keeper) missingListener(name string) string {
 	return fmt.Sprintf("node %s has no listener %.80q", k.node.NodeID, name)
 }
 
-// featureGroupNames is the feature level from which rules may name any group that acl.CheckGroups accepts. An
-// older node knows only plainGroup, and denies everything behind a rule that it cannot read.
-const featureGroupNames = 9
-
-var plainGroup = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,64}$`)
-
-// checkNames refuses new rules whose users would match nobody, or that some node cannot read.
+// checkNames refuses new rules whose users would match nobody.
 func (k *Keeper) checkNames(ctx context.Context, r *roster.Roster, rules []command.Rule) error {
-	level, known := k.host.View().FeatureLevel, map[string]bool{}
+	known := map[string]bool{}
 	for _, old := range r.List(view.TenantOf(ctx)).Rules {
 		for _, name := range old.Users {
 			known[name] = true // a list must stay applicable as it was exported
 		}
 	}
 	for i := range rules {
-		if level < local.FeatureRuleScopes && (len(rules[i].Listeners) > 0 || acl.NamesShare(&rules[i])) {
-			return view.Refuse(view.CodeConflict, "a rule for a listener or a shared subscription needs feature level %d, "+
-				"but the cluster is at %d: finish the upgrade first", local.FeatureRuleScopes, level)
-		}
 		for _, name := range rules[i].Users {
 			if err := checkUserName(ctx, r, name); err != nil && !known[name] {
 				return err
-			}
-		}
-		for _, name := range rules[i].Groups {
-			if level < featureGroupNames && !plainGroup.MatchString(name) {
-				return view.Refuse(view.CodeConflict, "a rule for the group %q needs feature level %d, but the "+
-					"cluster is at %d: upgrade and start all nodes first", name, featureGroupNames, level)
 			}
 		}
 	}

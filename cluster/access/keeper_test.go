@@ -63,7 +63,7 @@ func (h *paperHost) Ask(ctx context.Context, _ string, _ byte, body []byte) ([]b
 	return h.k.answerInForce(ctx, &wire.Dec{B: body})
 }
 
-func onPaper(t *testing.T, level uint32, fn func(t *testing.T, h *paperHost, k *Keeper)) {
+func onPaper(t *testing.T, fn func(t *testing.T, h *paperHost, k *Keeper)) {
 	synctest.Test(t, func(t *testing.T) {
 		node, h := local.New("n1", local.Config{Clock: time.Now}, zap.NewNop(), nil), &paperHost{machine: state.NewControl()}
 		defer node.Wait()
@@ -71,7 +71,7 @@ func onPaper(t *testing.T, level uint32, fn func(t *testing.T, h *paperHost, k *
 		h.k = New(node, h, &session.Config{})
 		h.k.Start(h)
 		loadErr := h.machine.Load(statetest.NewMemStore())
-		up := command.NodeUp{Node: command.Node{ID: "n2", FeatureLevel: level}}
+		up := command.NodeUp{Node: command.Node{ID: "n2", FeatureLevel: local.KnownFeatureLevel}}
 		if _, err := h.CommitRoster(t.Context(), command.AppendNodeUp(nil, &up)); err != nil {
 			t.Fatal(loadErr, err)
 		}
@@ -93,16 +93,8 @@ func codeOf(_ any, err error) string {
 	return ""
 }
 
-func TestNoCommandBelowItsLevel(t *testing.T) {
-	onPaper(t, local.FeatureRoster-1, func(t *testing.T, h *paperHost, k *Keeper) {
-		if code := codeOf(k.AddUser(t.Context(), newUser("ann"))); code != view.CodeConflict || h.machine.Applied() != 1 {
-			t.Errorf("%q, %d entries", code, h.machine.Applied())
-		}
-	})
-}
-
 func TestALaggingNodeGetsNoLease_I30(t *testing.T) {
-	onPaper(t, local.FeatureRoster, func(t *testing.T, _ *paperHost, k *Keeper) {
+	onPaper(t, func(t *testing.T, _ *paperHost, k *Keeper) {
 		renew := func(incarnation, revision uint64, wantSent, wantLease bool) {
 			t.Helper()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -122,7 +114,7 @@ func TestALaggingNodeGetsNoLease_I30(t *testing.T) {
 }
 
 func TestASilentNodeIsNamedAndHoldsARemoval(t *testing.T) {
-	onPaper(t, local.FeatureRoster, func(t *testing.T, h *paperHost, k *Keeper) {
+	onPaper(t, func(t *testing.T, h *paperHost, k *Keeper) {
 		_, _ = k.AddUser(t.Context(), newUser("ann"))
 		h.silent.Store(true)
 		began := time.Now()
@@ -141,7 +133,7 @@ func TestASilentNodeIsNamedAndHoldsARemoval(t *testing.T) {
 }
 
 func TestALoginDoesNotUndoAChange(t *testing.T) {
-	onPaper(t, local.FeatureRoster, func(t *testing.T, _ *paperHost, k *Keeper) {
+	onPaper(t, func(t *testing.T, _ *paperHost, k *Keeper) {
 		_, _ = k.AddUser(t.Context(), newUser("ann"))
 		atLogin := k.Roster().User("", "ann")
 		_, _ = k.ChangeUser(t.Context(), "ann", view.UserChange{Disabled: new(true)})
@@ -154,7 +146,7 @@ func TestALoginDoesNotUndoAChange(t *testing.T) {
 }
 
 func TestChangesOfRules(t *testing.T) {
-	onPaper(t, local.FeatureRoster, func(t *testing.T, _ *paperHost, k *Keeper) {
+	onPaper(t, func(t *testing.T, _ *paperHost, k *Keeper) {
 		ctx, rule, deny := t.Context(), view.Rule{Allow: "all", Topics: []string{"a"}}, view.RuleOptions{Default: "deny"}
 		nobody := view.Rule{Allow: "all", Users: []string{}, Topics: rule.Topics}
 		tooMany := view.RuleList{RuleOptions: deny, Rules: slices.Repeat([]view.Rule{rule}, maxRules+1)}
@@ -182,7 +174,7 @@ func TestChangesOfRules(t *testing.T) {
 }
 
 func TestClearingTheAuthorizerNamesASilentNode(t *testing.T) {
-	onPaper(t, local.FeatureRoster, func(t *testing.T, h *paperHost, k *Keeper) {
+	onPaper(t, func(t *testing.T, h *paperHost, k *Keeper) {
 		h.silent.Store(true)
 		out, err := k.ClearAuthorizer(t.Context(), "", "")
 		if codeOf(out, err) != view.CodeNodeUnreachable || !strings.Contains(err.Error(), "n2") {

@@ -1,7 +1,6 @@
 package access
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +11,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/roster"
 	"github.com/flotilla-mqtt/flotilla/router"
@@ -86,7 +84,7 @@ func (k *Keeper) editTopic(ctx context.Context, want view.PredefinedTopic, how s
 	}
 	t := command.PredefinedTopic{Tenant: view.TenantOf(ctx), ID: uint16(want.ID), Topic: want.Topic}
 	r, err := k.change(ctx, func(r *revision) ([][]byte, error) {
-		err := cmp.Or(k.needLevel(local.FeatureMQTTSN, "predefined topics"), check(&r.roster, &t))
+		err := check(&r.roster, &t)
 		return [][]byte{command.AppendEditTopics(nil, &command.EditTopics{Topics: []command.PredefinedTopic{t}})}, err
 	})
 	if err != nil {

@@ -48,7 +48,6 @@ func (k *Keeper) collectProofs() {
 }
 
 // collectFrom takes the new proofs of a node, and returns how far it has come. A failure only costs hashes.
-// Older programs do not know the question.
 func (k *Keeper) collectFrom(node string, at guess.Cursor) guess.Cursor {
 	ctx, cancel := context.WithTimeout(k.node.Ctx, ask.Brief)
 	defer cancel()

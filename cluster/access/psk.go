@@ -6,25 +6,12 @@ import (
 	"fmt"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session/auth"
 )
 
 // exportScan bounds the users that one page of an export examines, since few of them may have a key.
 const exportScan = 50_000
-
-// needLevel says why a cluster below a feature level cannot store something.
-func (k *Keeper) needLevel(level uint32, what string) error {
-	if now := k.host.View().FeatureLevel; now < level {
-		return view.Refuse(view.CodeConflict, "%s need feature level %d, but the cluster is at %d: upgrade and "+
-			"start all nodes first", what, level, now)
-	}
-	return nil
-}
-
-// needPSK guards every command with a key: an older node would drop the key when it applies the command.
-func (k *Keeper) needPSK() error { return k.needLevel(local.FeaturePSK, "pre-shared keys") }
 
 // ImportPSKs is ImportUsers for pre-shared keys. It keeps passwords, and creates users without one.
 func (k *Keeper) ImportPSKs(ctx context.Context, in view.PSKImport) (view.ImportedUsers, error) {
@@ -33,7 +20,7 @@ func (k *Keeper) ImportPSKs(ctx context.Context, in view.PSKImport) (view.Import
 		users.Users = append(users.Users, view.HashedUser{Name: u.Name, Hash: u.PSK})
 	}
 	return k.importUsers(ctx, users, credential{
-		field: "keys", allowed: k.needPSK,
+		field: "keys",
 		check: func(text string) error { _, err := auth.ParsePSK(text); return err },
 		has:   func(u *command.User) bool { return u.PSK != nil },
 		set: func(u *command.User, text string) bool {

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -16,30 +15,8 @@ const (
 	oneHash = "$md5$suffix$$Xr4ilOzQ4PCOq3aQ0qbuaQ=="
 )
 
-func TestNoKeyOrTopicBelowLevel12(t *testing.T) {
-	onPaper(t, local.FeaturePSK-1, func(t *testing.T, h *paperHost, k *Keeper) {
-		ctx := t.Context()
-		if code := codeOf(k.AddUser(ctx, newUser("ann"))); code != "" {
-			t.Fatal(code)
-		}
-		applied := h.machine.Applied()
-		_, add := k.AddUser(ctx, view.NewUser{Name: "pump", UserChange: view.UserChange{PSK: keyA}})
-		_, set := k.ChangeUser(ctx, "ann", view.UserChange{PSK: keyA})
-		_, imported := k.ImportPSKs(ctx, view.PSKImport{Keys: []view.UserPSK{{Name: "ann", PSK: keyA}}})
-		_, topic := k.SetPredefinedTopic(ctx, view.PredefinedTopic{ID: 1, Topic: "a"})
-		for i, err := range []error{add, set, imported, topic} {
-			if codeOf(nil, err) != view.CodeConflict || !strings.Contains(err.Error(), "feature level 12") {
-				t.Errorf("change %d: %v", i, err)
-			}
-		}
-		if h.machine.Applied() != applied {
-			t.Error("a command was committed")
-		}
-	})
-}
-
 func TestKeysAndPasswordsChangeIndependently(t *testing.T) {
-	onPaper(t, local.FeaturePSK, func(t *testing.T, _ *paperHost, k *Keeper) {
+	onPaper(t, func(t *testing.T, _ *paperHost, k *Keeper) {
 		ctx := t.Context()
 		want := func(step string, out view.ImportedUsers, err error, text string) {
 			t.Helper()
@@ -83,7 +60,7 @@ func TestKeysAndPasswordsChangeIndependently(t *testing.T) {
 
 // A page ends after exportScan users, also if none of them has a key.
 func TestExportOfFewKeysAmongManyUsers(t *testing.T) {
-	onPaper(t, local.FeaturePSK, func(t *testing.T, h *paperHost, k *Keeper) {
+	onPaper(t, func(t *testing.T, h *paperHost, k *Keeper) {
 		key := &command.PSK{Key: []byte{1}}
 		users := []command.User{{Name: "x", PSK: key}, {Name: "y", PSK: key, Disabled: true}, {Name: "z", PSK: key}}
 		for i := range exportScan {
@@ -107,7 +84,7 @@ func TestExportOfFewKeysAmongManyUsers(t *testing.T) {
 }
 
 func TestPredefinedTopicsAreCheckedAndBounded(t *testing.T) {
-	onPaper(t, local.FeatureMQTTSN, func(t *testing.T, _ *paperHost, k *Keeper) {
+	onPaper(t, func(t *testing.T, _ *paperHost, k *Keeper) {
 		made, err := k.AddTenant(t.Context(), view.NewTenant{Name: "acme"})
 		if err != nil {
 			t.Fatal(err)

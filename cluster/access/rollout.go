@@ -31,7 +31,7 @@ func (k *Keeper) Rollout(ctx context.Context) (view.Rollout, error) {
 func (k *Keeper) spread(ctx context.Context, revision uint64) view.Rollout {
 	out := view.Rollout{Revision: revision, Pending: []string{}}
 	if revision == 0 {
-		return out // older programs may still run, and do not know the question
+		return out // nothing was ever stored
 	}
 	ctx, cancel := context.WithTimeout(ctx, rolloutWait)
 	defer cancel()

@@ -4,19 +4,13 @@ import (
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 )
 
 func TestRouteKeyLevels(t *testing.T) {
 	set := func(t *testing.T, k *Keeper, levels uint32) string {
 		return codeOf(k.ChangeTenant(t.Context(), "default", view.TenantChange{RouteKeyLevels: &levels}))
 	}
-	onPaper(t, local.FeatureRouteKeys-1, func(t *testing.T, h *paperHost, k *Keeper) {
-		if code := set(t, k, 2); code != view.CodeConflict || h.machine.Applied() != 1 {
-			t.Errorf("below the feature level: %q, %d entries", code, h.machine.Applied())
-		}
-	})
-	onPaper(t, local.FeatureRouteKeys, func(t *testing.T, _ *paperHost, k *Keeper) {
+	onPaper(t, func(t *testing.T, _ *paperHost, k *Keeper) {
 		if good, bad := set(t, k, 2), set(t, k, maxRouteKeyLevels+1); good != "" || bad != view.CodeInvalid {
 			t.Errorf("2 levels: %q; too many: %q", good, bad)
 		}

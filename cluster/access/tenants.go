@@ -1,7 +1,6 @@
 package access
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -10,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/quota"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/roster"
@@ -107,10 +105,6 @@ func (k *Keeper) AddTenant(ctx context.Context, want view.NewTenant) (view.Chang
 			return t, view.Refuse(view.CodeLimitExceeded, "a cluster can have at most %d tenants", maxTenants)
 		case want.Restoring != 0 && (want.Suspended == nil || !*want.Suspended):
 			return t, view.Refuse(view.CodeInvalid, "a tenant that is being restored must be suspended")
-		case want.Restoring != 0:
-			if err := k.needLevel(local.FeaturePartialRestore, "restored tenants"); err != nil {
-				return t, err
-			}
 		}
 		t.ID = fmt.Sprintf("%s.%08x", want.Name, rand.Uint32())
 		t.CreatedAt, t.Metrics = k.node.Now(), labels(r) < maxLabels
@@ -150,22 +144,13 @@ func (k *Keeper) putTenant(ctx context.Context, how string, plan func(*roster.Ro
 	var put command.PutTenant
 	r, err := k.change(ctx, func(r *revision) (_ [][]byte, err error) {
 		put.Tenant, err = plan(&r.roster)
-		return [][]byte{command.AppendPutTenant(nil, &put)}, cmp.Or(k.needTenants(), err, k.needRouteKeys(&put.Tenant))
+		return [][]byte{command.AppendPutTenant(nil, &put)}, err
 	})
 	if err != nil {
 		return view.ChangedTenant{}, err
 	}
 	k.tell(view.WithTenant(ctx, put.Tenant.ID), "tenant.changed", how)
 	return view.ChangedTenant{Tenant: tenantView(&put.Tenant), Rollout: k.spread(ctx, r.roster.Revision)}, nil
-}
-
-// needRouteKeys refuses partitioned routes while a node may run a version that would miss their subscribers.
-func (k *Keeper) needRouteKeys(t *command.Tenant) error {
-	if level := k.host.View().FeatureLevel; t.RouteKeyLevels > 0 && level < local.FeatureRouteKeys {
-		return view.Refuse(view.CodeConflict, "route_key_levels needs feature level %d, but the cluster is at %d: "+
-			"upgrade and start all nodes first", local.FeatureRouteKeys, level)
-	}
-	return nil
 }
 
 // edited returns a tenant after a change.

@@ -10,7 +10,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/roster"
 	"github.com/flotilla-mqtt/flotilla/session/acl"
@@ -18,9 +17,8 @@ import (
 )
 
 const (
-	// maxUsers bounds what every node holds in memory. maxUsersBefore applies below FeatureManyUsers, because
-	// an older node iterates over all users of a tenant to count them.
-	maxUsers, maxUsersBefore = 2_000_000, 100_000
+	// maxUsers bounds what every node holds in memory.
+	maxUsers = 2_000_000
 	// maxGroups bounds the groups of a user. A publish looks at the rules of each.
 	maxGroups = 32
 )
@@ -84,13 +82,8 @@ func (k *Keeper) AddUser(ctx context.Context, want view.NewUser) (view.ChangedUs
 	if err := auth.CheckBuiltinName(want.Name); err != nil {
 		return view.ChangedUser{}, invalid(err)
 	}
-	if want.Password == nil && want.Hash == "" && !want.Generate && want.PSK == "" {
-		if !want.WithoutCredentials {
-			return view.ChangedUser{}, view.Refuse(view.CodeInvalid, "a new user needs password, password_hash, generate or psk")
-		}
-		if err := k.needLevel(local.FeaturePSK, "users without a password"); err != nil {
-			return view.ChangedUser{}, err
-		}
+	if want.Password == nil && want.Hash == "" && !want.Generate && want.PSK == "" && !want.WithoutCredentials {
+		return view.ChangedUser{}, view.Refuse(view.CodeInvalid, "a new user needs password, password_hash, generate or psk")
 	}
 	return k.putUser(ctx, want.Name, want.UserChange, true)
 }
@@ -107,9 +100,6 @@ func (k *Keeper) putUser(ctx context.Context, name string, c view.UserChange, ad
 		return view.ChangedUser{}, invalid(err)
 	}
 	r, err := k.change(ctx, func(r *revision) ([][]byte, error) {
-		if err := k.needPSK(); err != nil && (edit.key != nil || c.RemovePSK) {
-			return nil, err
-		}
 		u := command.User{Tenant: tenant, Name: name, CreatedAt: k.node.Now()}
 		switch old := r.roster.User(tenant, name); {
 		case old == nil && !add:
@@ -212,12 +202,8 @@ func beingRemoved(name string) error {
 
 // roomForUsers says why a tenant cannot have n more users.
 func (k *Keeper) roomForUsers(r *roster.Roster, tenant string, n int) error {
-	level := k.host.View().FeatureLevel
 	switch most := r.Tenant(tenant).Limits[command.QuotaUsers]; {
 	case n == 0:
-	case level < local.FeatureManyUsers && r.UserCount()+n > maxUsersBefore:
-		return view.Refuse(view.CodeLimitExceeded, "more than %d users need feature level %d, but the cluster is "+
-			"at %d: upgrade and start all nodes first", maxUsersBefore, local.FeatureManyUsers, level)
 	case r.UserCount()+n > maxUsers:
 		return view.Refuse(view.CodeLimitExceeded, "a cluster can have at most %d users", maxUsers)
 	case most > 0 && uint64(r.UserCountOf(tenant)+n) > most:

@@ -54,9 +54,6 @@ func (ad *Admin) StartBackfill(ctx context.Context, name string, req view.Backfi
 }
 
 func (ad *Admin) checkBackfill(name string, req *view.BackfillRequest) error {
-	if ad.groups.View().FeatureLevel < local.FeatureStreams {
-		return view.Refuse(view.CodeConflict, "a backfill needs feature level %d: finish the upgrade first", local.FeatureStreams)
-	}
 	if err := router.CheckStreamName(name); err != nil {
 		return view.Refuse(view.CodeInvalid, "%v", err)
 	}

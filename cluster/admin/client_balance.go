@@ -85,10 +85,6 @@ func (ad *Admin) RebalanceClients(ctx context.Context, req view.RebalanceClients
 	if req.Rate = cmp.Or(req.Rate, 100); req.Rate < 1 || req.Rate > maxKickRate {
 		return view.Operation{}, view.Refuse(view.CodeInvalid, "invalid rate of %v clients per second: use 1 to %d", req.Rate, maxKickRate)
 	}
-	if level := ad.groups.View().FeatureLevel; level < local.FeatureWillGrace {
-		return view.Operation{}, view.Refuse(view.CodeConflict, "rebalancing clients needs feature level %d, and the cluster has %d: "+
-			"finish the upgrade first", local.FeatureWillGrace, level)
-	}
 	for _, op := range ad.kickOperations(ctx) {
 		if op.Kind == kindClientRebalance && op.State == command.OperationRunning.String() && !dryRun {
 			return view.Operation{}, view.Refuse(view.CodeOperationInProgress, "operation %s is already rebalancing the clients", op.ID)

@@ -45,13 +45,13 @@ type clientQuery struct {
 	After  string `json:"after,omitempty"`
 	Limit  int    `json:"limit,omitempty"`
 	ID     string `json:"id,omitempty"`
-	// IDs asks for several clients. Older versions answer with none.
+	// IDs asks for several clients.
 	IDs []string `json:"ids,omitempty"`
 	// Kick closes the connection of ID with this reason code.
 	Kick byte `json:"kick,omitempty"`
 	// Epoch limits Kick to a connection with this epoch or an older one. 0 means any.
 	Epoch uint64 `json:"epoch,omitempty"`
-	// Move disconnects clients for a rebalance. Older versions move none.
+	// Move disconnects clients for a rebalance.
 	Move *session.Move `json:"move,omitempty"`
 }
 

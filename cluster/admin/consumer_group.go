@@ -8,7 +8,6 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/stream"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
@@ -30,8 +29,6 @@ func (ad *Admin) planGroup(ctx context.Context, in *view.NewQueue) (start *comma
 		return nil, view.Refuse(view.CodeInvalid, "a queue needs a filter or a stream")
 	case in.Stream == "":
 		return start, nil
-	case ad.groups.View().FeatureLevel < local.FeatureWorkQueues:
-		return nil, view.Refuse(view.CodeConflict, "a consumer group needs feature level %d: finish the upgrade first", local.FeatureWorkQueues)
 	case in.DeadLetterOverflow:
 		return nil, groupNeverOverflows()
 	}

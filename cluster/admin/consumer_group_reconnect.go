@@ -18,9 +18,6 @@ const reconnectPage = 1000
 // reconnectGroups moves the consumer groups of an earlier stream with this name to the start of the present one. It
 // describes each group that cannot read it. A repeat leaves the moved groups where they are.
 func (ad *Admin) reconnectGroups(ctx context.Context, name string) (stranded []string, _ error) {
-	if ad.groups.View().FeatureLevel < local.FeatureWorkQueues {
-		return nil, nil
-	}
 	parts, err := ad.streamPartitions(ctx, name)
 	for after, more := "", true; more && err == nil; more = after != "" {
 		var shares []view.Share

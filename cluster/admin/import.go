@@ -85,13 +85,6 @@ const unusedTenant = "$new"
 
 // mayImport checks a request as a whole, before any entry takes effect.
 func (ad *Admin) mayImport(in *view.Import) error {
-	needed := uint32(local.FeatureImport)
-	if in.FromBackup {
-		needed = local.FeaturePartialRestore
-	}
-	if level := ad.groups.View().FeatureLevel; level < needed {
-		return view.Refuse(view.CodeConflict, "this import needs feature level %d, and the cluster has %d: finish the upgrade first", needed, level)
-	}
 	if in.NewTenant && !in.DryRun {
 		return view.Refuse(view.CodeInvalid, "new_tenant needs dry_run")
 	}

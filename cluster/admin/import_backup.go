@@ -118,7 +118,7 @@ func (ad *Admin) importQueue(ctx context.Context, in *view.Import, q *view.Impor
 	}
 	if err == nil && res.Outcome == view.ImportCreated {
 		if c.Group, err = ad.importedGroup(ctx, q, in.DryRun); err == nil {
-			err = cmp.Or(ad.checkQueueOptions(c.Options, c.Partitions), checkGroupKey(c.Options, c.Group))
+			err = cmp.Or(checkQueueOptions(c.Options, c.Partitions), checkGroupKey(c.Options, c.Group))
 		}
 	}
 	if err != nil || in.DryRun || res.Outcome == view.ImportKept {

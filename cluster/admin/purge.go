@@ -163,7 +163,7 @@ func (ad *Admin) planPurge(ctx context.Context, q *purgeQuestion) (a *purgeAnswe
 			return err
 		}
 		if raw, err = routing.AskLeader(ctx, q.Shard, wire.AskPlanPurge, raw); err != nil {
-			return tooOld(err, ad.groups.LeaderOf(q.Shard), "which leads the session's shard")
+			return err
 		}
 		a, err = ask.Decode[purgeAnswer](raw)
 		return err

@@ -107,16 +107,12 @@ func notDeclared(name string) error {
 }
 
 // checkQueueOptions refuses options that the queue could not honor.
-func (ad *Admin) checkQueueOptions(o command.QueueOptions, partitions uint16) error {
-	level := ad.groups.View().FeatureLevel
+func checkQueueOptions(o command.QueueOptions, partitions uint16) error {
 	switch {
-	case level < local.FeatureWorkQueues && (o.Prefetch != 0 || o.RetryDelayS != 0 || o.DeadLetterRejected || o.RefuseQoS0):
-		return view.Refuse(view.CodeConflict, "these queue options need feature level %d, and the cluster has %d: upgrade all nodes",
-			local.FeatureWorkQueues, level)
 	case o.Prefetch != 0 && o.Prefetch < uint32(partitions):
 		return view.Refuse(view.CodeInvalid, "the prefetch is divided among the queue's partitions, so it must be at least %d", partitions)
 	case o.ExplicitAck || o.OrderKey != "" || o.DeadLetterQueue != "":
-		return cmp.Or(ad.needAnswers(), checkAnswerOptions(o, partitions))
+		return checkAnswerOptions(o, partitions)
 	}
 	return nil
 }
@@ -129,7 +125,7 @@ func (ad *Admin) configureQueue(ctx context.Context, ref view.QueueRef, strategy
 		return view.Share{}, view.Refuse(view.CodeInvalid,
 			"with explicit answers the least busy worker gets a job, so %s has no effect: for order, set an order key", strategy)
 	}
-	if err := ad.checkQueueOptions(c.Options, c.Partitions); err != nil {
+	if err := checkQueueOptions(c.Options, c.Partitions); err != nil {
 		return view.Share{}, err
 	}
 	c.Tenant, c.Key = view.TenantOf(ctx), router.JoinShare(ref.Name, ref.Filter)

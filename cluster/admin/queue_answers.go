@@ -6,17 +6,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
 )
-
-func (ad *Admin) needAnswers() error {
-	if level := ad.groups.View().FeatureLevel; level < local.FeatureAnswers {
-		return view.Refuse(view.CodeConflict, "this needs feature level %d, and the cluster has %d: upgrade all nodes", local.FeatureAnswers, level)
-	}
-	return nil
-}
 
 // needNoMembers refuses explicit answers for a shared subscription whose members were not written for them.
 func (ad *Admin) needNoMembers(ctx context.Context, ref view.QueueRef) error {
@@ -76,9 +68,6 @@ func (ad *Admin) RetryNow(ctx context.Context, name, filter string) (view.QueueR
 }
 
 func (ad *Admin) controlQueue(ctx context.Context, ref view.QueueRef, op command.QueueOp) (out view.QueueResult, _ error) {
-	if err := ad.needAnswers(); err != nil {
-		return out, err
-	}
 	parts, err := ad.queuePartitions(ctx, ref)
 	if err != nil {
 		return out, err

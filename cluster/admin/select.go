@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,7 +15,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/rank"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
-	"github.com/flotilla-mqtt/flotilla/cluster/peer"
 	"github.com/flotilla-mqtt/flotilla/cluster/report"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -79,12 +77,6 @@ func answerWithJSON[Q, A any](ad *Admin, answer func(context.Context, Q) (A, err
 	}
 }
 
-// lacksRPC reports whether an RPC failed because the other node runs a version that does not know it.
-func lacksRPC(err error) bool {
-	var remote *peer.RemoteError
-	return errors.As(err, &remote) && strings.Contains(remote.Message, "unknown") // versions word it differently
-}
-
 // gatherNodes calls get for all nodes that are up, and merge for each result, one at a time. It returns the
 // nodes for which get failed.
 func gatherNodes[A any](ctx context.Context, ad *Admin, get func(ctx context.Context, node string) (A, error), merge func(A)) []view.Unanswered {
@@ -94,14 +86,11 @@ func gatherNodes[A any](ctx context.Context, ad *Admin, get func(ctx context.Con
 	ad.eachNodeUp(func(node string) func() {
 		a, err := get(ctx, node)
 		return func() {
-			switch {
-			case err == nil:
-				merge(a)
-			case lacksRPC(err):
-				missing = append(missing, view.Unanswered{Node: node, Reason: "did not answer: older version"})
-			default:
+			if err != nil {
 				missing = append(missing, view.Unanswered{Node: node, Reason: "did not answer"})
+				return
 			}
+			merge(a)
 		}
 	})
 	slices.SortFunc(missing, func(a, b view.Unanswered) int { return strings.Compare(a.Node, b.Node) })
@@ -154,11 +143,7 @@ func (ad *Admin) SelectClients(ctx context.Context, q view.Query, sel view.Selec
 		if node == ad.NodeID {
 			return ad.selectLocalClients(ctx, query)
 		}
-		part, err := ask.JSON[rank.Part[view.ClientInfo]](ctx, ad.peers, node, wire.AskSelectClients, query, local.ErrUnreachable)
-		if lacksRPC(err) {
-			return ad.selectOlderClients(ctx, node, query)
-		}
-		return part, err
+		return ask.JSON[rank.Part[view.ClientInfo]](ctx, ad.peers, node, wire.AskSelectClients, query, local.ErrUnreachable)
 	}, best.Merge)
 	page := best.Page()
 	page.Missing = missing
@@ -174,27 +159,6 @@ func (ad *Admin) selectLocalClients(ctx context.Context, q selectQuery) (*rank.P
 		return nil, err
 	}
 	return best.Part(), nil
-}
-
-// selectOlderClients reads all clients of a node that cannot select them itself.
-func (ad *Admin) selectOlderClients(ctx context.Context, node string, q selectQuery) (*rank.Part[view.ClientInfo], error) {
-	best, err := rank.Clients().Select(q.Query)
-	if err != nil {
-		return nil, err
-	}
-	for after := ""; ; {
-		p, err := ad.clientsOf(ctx, node, clientQuery{After: after, Limit: sessionPageMax})
-		if err != nil {
-			return nil, err
-		}
-		for _, c := range p.Items {
-			best.Offer(new((&clientAt{node, c}).info()))
-			after = c.ClientID
-		}
-		if len(p.Items) < sessionPageMax {
-			return best.Part(), nil
-		}
-	}
 }
 
 // SelectSessions returns a page of the sorted and filtered sessions of all shards. Like Sessions, it fails if a
@@ -272,12 +236,7 @@ func (ad *Admin) selectShard(ctx context.Context, routing *group.Routing, q sele
 	if q.Match != (view.SessionSelector{}) {
 		rpc = wire.AskMatchSessions
 	}
-	switch raw, err = routing.Ask(ctx, node, q.Shard, rpc, raw); {
-	case lacksRPC(err) && rpc == wire.AskMatchSessions:
-		return nil, tooOld(err, node, "which leads a shard")
-	case lacksRPC(err):
-		return ad.selectOlderSessions(ctx, routing, q)
-	case err != nil:
+	if raw, err = routing.Ask(ctx, node, q.Shard, rpc, raw); err != nil {
 		ad.groups.Hint(q.Shard, "")
 		return nil, fmt.Errorf("shard %d: %w: request to %s: %w", q.Shard, local.ErrNoLeader, node, err)
 	}
@@ -319,25 +278,4 @@ func (ad *Admin) selectLocalSessions(ctx context.Context, r *group.Replica, q se
 		(&sessionPage{Items: part.Items}).date(r, ad.Now())
 	})
 	return part, err
-}
-
-// selectOlderSessions reads all sessions of a shard whose leader cannot select them itself.
-func (ad *Admin) selectOlderSessions(ctx context.Context, routing *group.Routing, q selectQuery) (*rank.Part[view.Session], error) {
-	best, err := rank.Sessions().Select(q.Query)
-	if err != nil {
-		return nil, err
-	}
-	for next := (sessionQuery{Tenant: q.Tenant, Shard: q.Shard, Limit: sessionPageMax, Stale: q.Stale}); ; {
-		p, err := ad.askSessions(ctx, routing, &next)
-		if err != nil {
-			return nil, err
-		}
-		for i := range p.Items {
-			best.Offer(&p.Items[i])
-			next.After = p.Items[i].ClientID
-		}
-		if !p.More || len(p.Items) == 0 {
-			return best.Part(), nil
-		}
-	}
 }

@@ -5,14 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/ask"
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
-	"github.com/flotilla-mqtt/flotilla/cluster/peer"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
@@ -42,7 +40,7 @@ type sessionChange struct {
 	Seq uint64 `json:"seq,omitempty"`
 }
 
-// question keeps the purge of one entry from an older node, which would ignore Seq and purge the whole queue.
+// question returns the request that carries the change. The purge of one entry has its own.
 func (c *sessionChange) question() byte {
 	if c.Seq != 0 {
 		return wire.AskPurgeMessage
@@ -130,7 +128,6 @@ func (ad *Admin) attemptChange(ctx context.Context, c *sessionChange, p *session
 		if remote, err = ask.JSON[changeResult](ctx, ad.peers, *s.Owner, c.question(), c, local.ErrUnreachable); err == nil {
 			return *remote
 		}
-		err = tooOld(err, *s.Owner, "which the client is connected to")
 	}
 	return res.with(err)
 }
@@ -179,13 +176,4 @@ func (r changeResult) with(err error) changeResult {
 		r.Refusal = &view.Refusal{Code: view.CodeInvalid, Detail: refused.Msg}
 	}
 	return r
-}
-
-// tooOld turns the error of a node that does not know a question into a refusal, and returns other errors as
-// they are. role says why the request needs that node.
-func tooOld(err error, node, role string) error {
-	if remote, ok := errors.AsType[*peer.RemoteError](err); ok && strings.HasPrefix(remote.Message, wire.ErrMalformed.Error()) {
-		return view.Refuse(view.CodeConflict, "node %s, %s, runs an older version that cannot do this: upgrade it first", node, role)
-	}
-	return err
 }

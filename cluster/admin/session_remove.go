@@ -152,8 +152,7 @@ func (ad *Admin) planRemoval(ctx context.Context, q removalQuery) (plan *removal
 		}
 		if raw, err = routing.Ask(ctx, node, q.Shard, wire.AskPlanRemoval, raw); err != nil {
 			ad.groups.Hint(q.Shard, "")
-			err = fmt.Errorf("shard %d: %w: request to %s: %w", q.Shard, local.ErrNoLeader, node, err)
-			return tooOld(err, node, "which leads a shard")
+			return fmt.Errorf("shard %d: %w: request to %s: %w", q.Shard, local.ErrNoLeader, node, err)
 		}
 		plan, err = ask.Decode[removalPlan](raw)
 		return err

@@ -25,9 +25,6 @@ func (ad *Admin) EndShare(ctx context.Context, name, filter string) error {
 	cmd := command.EndShare{Tenant: view.TenantOf(ctx), Filter: router.JoinShare(name, filter)}
 	inUse := view.Refuse(view.CodeConflict,
 		"shared subscription %q has members: delete their sessions first (flotilla share show, flotilla session rm)", name)
-	if ad.groups.View().FeatureLevel < local.FeatureShareTerms {
-		return inUse // no share is without members yet
-	}
 	var err error
 	if _, cmd.Share, err = ad.currentShare(ctx, cmd.Tenant, cmd.Filter); err != nil {
 		return err
@@ -52,12 +49,8 @@ func (ad *Admin) EndShare(ctx context.Context, name, filter string) error {
 // findSharePage is small, because findShare begins to read just before the share.
 const findSharePage = 16
 
-// currentShare is like findShare, but the existence and the number of the share are linearizable. Below
-// local.FeatureStreams, nodes have no request for such a read.
+// currentShare is like findShare, but the existence and the number of the share are linearizable.
 func (ad *Admin) currentShare(ctx context.Context, tenant, key string) (view.Share, uint64, error) {
-	if ad.groups.View().FeatureLevel < local.FeatureStreams {
-		return ad.findShare(ctx, tenant, key)
-	}
 	for {
 		current, err := ad.readQueue(ctx, queueQuestion{Ref: state.QueueRef{Tenant: tenant, Key: key}})
 		if err != nil {

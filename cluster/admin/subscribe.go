@@ -61,8 +61,8 @@ func (p *sessionPage) hasFilter(filter string) bool {
 	return len(p.Subs) > 0 && slices.ContainsFunc(p.Subs[0], func(s view.Subscription) bool { return s.Filter == filter })
 }
 
-// subscriptionID returns the identifier of a subscription of the only session of a page, or 0. The page may come from
-// an older node, which reports it only among the options.
+// subscriptionID returns the identifier of a subscription of the only session of a page, or 0. The page has it
+// among the options.
 func (p *sessionPage) subscriptionID(filter string) uint32 {
 	for _, s := range slices.Concat(p.Subs...) {
 		if _, text, ok := strings.Cut(s.Options, "id="); ok && s.Filter == filter {

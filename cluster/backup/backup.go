@@ -75,8 +75,8 @@ func (bm *Manager) WriteBackup(ctx context.Context, create func(*raftfsm.BackupH
 		ClusterID: v.ClusterID, CreatedAt: time.Now().UTC(), Version: bm.Cfg.Version, FeatureLevel: level,
 		Shards: v.Shards, Slots: router.Slots, SlotHash: slotHash, SlotMap: slotMapSum(v), Ranges: rangesOf(v),
 	}
-	if _, h.MedianDateMS, err = bm.medianDate(ctx); err != nil && level >= local.FeatureShardTime {
-		return err // below that level, older nodes may not report their time
+	if _, h.MedianDateMS, err = bm.medianDate(ctx); err != nil {
+		return err
 	}
 	for _, c := range cut {
 		h.Groups = append(h.Groups, c.Group)

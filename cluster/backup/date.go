@@ -61,7 +61,7 @@ func (bm *Manager) dateOf(ctx context.Context, node string) int64 {
 
 // setDates gives a load command the times from which the shard computes its clock.
 func (bm *Manager) setDates(ctx context.Context, c *command.Restore, h *raftfsm.BackupHeader, g *raftfsm.BackupGroup) (err error) {
-	if bm.groups.View().FeatureLevel < local.FeatureShardTime || local.Planted("restore-jumps-clock") {
+	if local.Planted("restore-jumps-clock") {
 		return nil
 	}
 	c.At, _, err = bm.medianDate(ctx)

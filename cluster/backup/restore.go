@@ -190,19 +190,9 @@ func fits(b *raftfsm.Backup, v *state.ControlView) error {
 		return err
 	case h.Slots != router.Slots || h.SlotHash != slotHash || h.SlotMap != slotMapSum(v):
 		return view.Refuse(view.CodeConflict, "the backup uses a different slot map (%s) than this cluster (%s): restore it with the release that took it (%s)", h.SlotHash, slotHash, h.Version)
-	}
-	return CheckLevel(b, v.FeatureLevel)
-}
-
-// CheckLevel returns a *view.Refusal if a cluster needs a higher feature level to restore a backup.
-func CheckLevel(b *raftfsm.Backup, level uint32) error {
-	needed, cause := b.Header.FeatureLevel, ""
-	if b.LargeRecord != "" && needed < local.FeatureFragments {
-		needed, cause = local.FeatureFragments, " for the large record of "+b.LargeRecord
-	}
-	if level < needed {
-		return view.Refuse(view.CodeConflict, "the backup needs feature level %d%s, this cluster has %d: upgrade its nodes first",
-			needed, cause, level)
+	case v.FeatureLevel < h.FeatureLevel:
+		return view.Refuse(view.CodeConflict, "the backup needs feature level %d, this cluster has %d: upgrade its nodes first",
+			h.FeatureLevel, v.FeatureLevel)
 	}
 	return nil
 }

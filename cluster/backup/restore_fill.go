@@ -135,9 +135,6 @@ func (bm *Manager) tryFill(ctx context.Context, r *command.Restoring, b *raftfsm
 	if v.Shards != b.Header.Shards {
 		return errSplitMeanwhile
 	}
-	if err := CheckLevel(b, v.FeatureLevel); err != nil { // an older version may have accepted the file
-		return err
-	}
 	if err := bm.allQuiet(ctx, v); err != nil {
 		return fmt.Errorf("wait until no node serves clients: %w", err)
 	}
@@ -243,9 +240,7 @@ func (bm *Manager) fillShard(ctx context.Context, r *command.Restoring, b *raftf
 	}
 	load := &command.Restore{
 		Step: command.RestoreLoad, ID: r.ID, Meta: d.Meta, Records: d.Records, Sum: d.Sum, Digest: digest,
-		KeepOrigin: bm.groups.View().FeatureLevel >= local.FeatureRestoreOrigin, TellLeft: bm.groups.View().FeatureLevel >= local.FeatureConnectSince,
-		ForgetPacketIDs: bm.groups.View().FeatureLevel >= local.FeatureGuarantees,
-		JumpPositions:   bm.groups.View().FeatureLevel >= local.FeaturePositionJumps,
+		KeepOrigin: true, TellLeft: true, ForgetPacketIDs: true, JumpPositions: true,
 	}
 	if err := bm.setDates(ctx, load, &b.Header, group); err != nil {
 		return err
@@ -256,7 +251,7 @@ func (bm *Manager) fillShard(ctx context.Context, r *command.Restoring, b *raftf
 
 // restoreStep commits a step of a shard.
 func (bm *Manager) restoreStep(ctx context.Context, shard uint32, c *command.Restore) (command.ResultCode, error) {
-	c.Ordered = c.Step != command.RestoreLoad && bm.groups.View().FeatureLevel >= local.FeatureRestoreOrdered
+	c.Ordered = c.Step != command.RestoreLoad
 	code, err := bm.commitShard(ctx, shard, func(dst []byte) []byte { return command.AppendRestore(dst, c) })
 	switch {
 	case err != nil, code == command.OK, code == command.Duplicate:

@@ -42,18 +42,10 @@ func (c *Control) answerJoiner(h *form.Hello) form.Hello {
 		if e.Check {
 			return c.answerCheck(ctx, rec.ID, reply)
 		}
-		if err := needEphemeralLevel(c.groups.View()); err != nil { // an older leader would admit it for good
-			reply.Wait = err.Error()
-			return reply
-		}
 		rec.FeatureLevel = e.FeatureLevel
-	} else if level := c.groups.View().FeatureLevel; level >= local.FeatureFinalize && h.FeatureLevel < level {
+	} else if level := c.groups.View().FeatureLevel; h.FeatureLevel < level {
 		reply.Refused = fmt.Sprintf("the cluster uses feature level %d, which this version does not support: "+
 			"start this node with the release that the other nodes run", level)
-		return reply
-	}
-	if level := c.groups.View().FeatureLevel; level != 0 && level < local.FeatureSites && slices.Contains(rec.Roles, local.RoleWitness) {
-		reply.Refused = fmt.Sprintf("a witness needs feature level %d, and the cluster has %d: finish the upgrade first", local.FeatureSites, level)
 		return reply
 	}
 	req := memberRequest{Do: memberAdmit, Admit: &rec}

@@ -26,15 +26,6 @@ const (
 	MaxEphemeral = 256
 )
 
-// needEphemeralLevel refuses ephemeral gateways and pool tokens while a node may not know them.
-func needEphemeralLevel(v *state.ControlView) error {
-	if v.FeatureLevel >= local.FeatureEphemeral {
-		return nil
-	}
-	return view.Refuse(view.CodeConflict, "ephemeral gateways need feature level %d, but the cluster uses level %d: upgrade and start every node",
-		local.FeatureEphemeral, v.FeatureLevel)
-}
-
 // judgeEphemeral checks what the state machine does not, or could not explain. The caller holds the turn.
 func judgeEphemeral(v *state.ControlView, node *command.Node) error {
 	switch {
@@ -48,7 +39,7 @@ func judgeEphemeral(v *state.ControlView, node *command.Node) error {
 	case v.Nodes[node.ID] == nil && len(v.Ephemerals()) >= MaxEphemeral:
 		return view.Refuse(view.CodeLimitExceeded, "the cluster has reached its limit of %d ephemeral gateways, including those that went down within the last minute", MaxEphemeral)
 	}
-	return needEphemeralLevel(v)
+	return nil
 }
 
 // answerCheck tells an ephemeral gateway whether it is still a member. Without a quorum it answers neither.
@@ -143,7 +134,7 @@ func (c *Control) forget(ctx context.Context, l *leader, key ownerKey) {
 	}
 	defer c.leases.Unbar(key.node)
 	v := c.groups.View()
-	if rec := v.Nodes[key.node]; rec == nil || !rec.Departed() || rec.Incarnation != key.incarnation || needEphemeralLevel(v) != nil {
+	if rec := v.Nodes[key.node]; rec == nil || !rec.Departed() || rec.Incarnation != key.incarnation {
 		return
 	}
 	cmd := command.AppendForgetNode(nil, &command.ForgetNode{Node: key.node, Incarnation: key.incarnation})
@@ -176,12 +167,6 @@ func (c *Control) DropLeases(gone func(node string) bool) {
 func (c *Control) CreatePoolToken(ctx context.Context, pool string, ttl time.Duration) (view.JoinToken, error) {
 	if err := local.CheckPool(pool); err != nil {
 		return view.JoinToken{}, view.Refuse(view.CodeInvalid, "%v", err)
-	}
-	if err := c.groups.Barrier(ctx); err != nil {
-		return view.JoinToken{}, fmt.Errorf("%w: %w", local.ErrNoLeader, err)
-	}
-	if err := needEphemeralLevel(c.groups.View()); err != nil { // an older leader would drop the pool
-		return view.JoinToken{}, err
 	}
 	return c.createToken(ctx, memberRequest{Pool: pool, TTL: ttl})
 }

@@ -13,7 +13,7 @@ import (
 )
 
 func TestJudgeEphemeral(t *testing.T) {
-	const level, gateway = local.FeatureEphemeral, local.RoleGateway
+	const level, gateway = local.KnownFeatureLevel, local.RoleGateway
 	for _, c := range []struct {
 		cluster, program uint32
 		members          int
@@ -21,7 +21,6 @@ func TestJudgeEphemeral(t *testing.T) {
 	}{
 		{level, level, MaxEphemeral - 1, gateway, "", ""},
 		{level, level, MaxEphemeral, gateway, view.CodeLimitExceeded, "limit"},
-		{level - 1, level, 0, gateway, view.CodeConflict, "upgrade"},
 		{level + 1, level, 0, gateway, view.CodeConflict, "release"},
 		{level, level, 0, local.RoleStore, view.CodeForbidden, "reserved"},
 		{level, 0, 0, gateway, view.CodeForbidden, "reserved"}, // the request of a permanent node has no level

@@ -8,7 +8,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/lease"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/placement"
 	"github.com/flotilla-mqtt/flotilla/cluster/setting"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
@@ -32,7 +31,7 @@ func (c *Control) answerFence(ctx context.Context, d *wire.Dec) ([]byte, error) 
 		return nil, err
 	}
 	l := c.lead.Load()
-	if l == nil || c.groups.View().FeatureLevel < local.FeatureRoutingLease {
+	if l == nil {
 		return nil, errNotControlLeader
 	}
 	req := fenceRequest{Fence: fence, fenced: make(chan map[string]uint64, 1)}
@@ -144,8 +143,8 @@ func (c *Control) inherit(v *state.ControlView, key string, wanted time.Duration
 // leases are granted, and falls only after the longer ones have been replaced or have expired.
 func (c *Control) followLength(ctx context.Context, l *leader, e *lease.Expiries, key string, wanted time.Duration) {
 	v := c.groups.View()
-	if v.FeatureLevel < local.FeatureRoutingLease {
-		e.SetLength(wanted) // the setting cannot change, but the first leader starts before it is committed
+	if !v.Formed() {
+		e.SetLength(wanted) // the first leader starts before the settings are committed
 		return
 	}
 	if wanted <= e.Length() {

@@ -1,7 +1,6 @@
 package control
 
 import (
-	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,14 +11,14 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
-// TestUpgradeHonorsTheLongRoutingLease_I5 follows a gateway that got its lease below the feature level, and so
-// routes for as long as its node lease lasts.
-func TestUpgradeHonorsTheLongRoutingLease_I5(t *testing.T) {
+// TestFenceHonorsALongerRoutingLease_I5 follows a gateway that got its lease before lease.routing was lowered.
+func TestFenceHonorsALongerRoutingLease_I5(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, l, _ := soleLeader(t, "n1")
 		time.Sleep(time.Minute) // leases of earlier leaders have expired
-		rec := command.Node{ID: "n1", FeatureLevel: local.FeatureRoutingLease}
-		g, err := c.grant(t.Context(), rec, lease.Request{Legacy: true})
+		c.followLength(t.Context(), l, l.routing, setting.KeyRoutingBound, c.Cfg.Lease.LostAfter)
+		rec := command.Node{ID: "n1", FeatureLevel: local.KnownFeatureLevel}
+		g, err := c.grant(t.Context(), rec, lease.Request{Routing: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -37,9 +36,6 @@ func TestUpgradeHonorsTheLongRoutingLease_I5(t *testing.T) {
 		time.Sleep(4 * time.Second)
 		if fence(7) || bound() != c.Cfg.Lease.LostAfter {
 			t.Errorf("the gateway was fenced during its long lease, or the bound has fallen to %v", bound())
-		}
-		if _, err := c.grant(t.Context(), rec, lease.Request{Incarnation: g.Incarnation, Legacy: true}); !errors.Is(err, errLegacyRenewal) {
-			t.Errorf("a renewal that ignores floors: %v", err)
 		}
 		time.Sleep(2 * time.Second)
 		if !fence(7) || !fence(5) || bound() != local.DefaultRoutingLease {

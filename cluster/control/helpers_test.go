@@ -55,7 +55,7 @@ func (g *soleLog) Propose(entry []byte, done func(any, uint64, error)) {
 // register gives a node a lease, as if it had just come up.
 func register(t *testing.T, c *Control, node string) error {
 	t.Helper()
-	_, err := c.grant(t.Context(), command.Node{ID: node}, lease.Request{Legacy: true})
+	_, err := c.grant(t.Context(), command.Node{ID: node}, lease.Request{})
 	return err
 }
 

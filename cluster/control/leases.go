@@ -11,7 +11,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/lease"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
-	"github.com/flotilla-mqtt/flotilla/cluster/peer"
 	"github.com/flotilla-mqtt/flotilla/cluster/placement"
 	"github.com/flotilla-mqtt/flotilla/cluster/setting"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
@@ -25,19 +24,6 @@ const leaseWatchEvery = 100 * time.Millisecond
 var errLeaving = errors.New("the removal of this node is being committed")
 
 var errOutOfService = errors.New("this node does not register while it is out of service")
-
-// errLegacyRenewal refuses a gateway that has not yet learned of the cluster's feature level. It would route
-// for as long as its node lease lasts.
-var errLegacyRenewal = errors.New("the cluster uses routing leases, but this node has not applied that feature level yet")
-
-// RenewLease asks the control leader to renew the node lease of an incarnation, or with 0 to register this
-// process. It returns the incarnation that the node has from now on, and the leader's revision of users and
-// rules.
-func (c *Control) RenewLease(ctx context.Context, rec command.Node, inc uint64) (got, revision uint64, err error) {
-	legacy := c.groups.View().FeatureLevel < local.FeatureRoutingLease
-	g, err := c.RequestLeases(ctx, rec, lease.Request{Incarnation: inc, Legacy: legacy})
-	return g.Incarnation, g.Revision, err
-}
 
 // RequestLeases sends a registration or a renewal to the control leader, which may be this node.
 func (c *Control) RequestLeases(ctx context.Context, rec command.Node, req lease.Request) (lease.Grant, error) {
@@ -62,9 +48,6 @@ func (c *Control) RequestLeases(ctx context.Context, rec command.Node, req lease
 	}
 	ctx, done := c.groups.UntilNewLeader(ctx, 0, leader)
 	defer done()
-	if req.Legacy {
-		return c.requestLegacy(ctx, leader, rec, req.Incarnation)
-	}
 	body := req.Append(nil)
 	if req.Incarnation == 0 {
 		body = rec.Append(body)
@@ -74,20 +57,6 @@ func (c *Control) RequestLeases(ctx context.Context, rec command.Node, req lease
 		return lease.Grant{}, err
 	}
 	return lease.DecodeGrant(resp)
-}
-
-// requestLegacy is the counterpart of HandleRenew.
-func (c *Control) requestLegacy(ctx context.Context, leader string, rec command.Node, inc uint64) (lease.Grant, error) {
-	resp, err := c.peers.Links.CallWait(ctx, leader, peer.KindLeaseRenew, rec.Append(wire.Uint(nil, inc)))
-	if err != nil {
-		return lease.Grant{}, err
-	}
-	d := wire.Dec{B: resp}
-	g := lease.Grant{Incarnation: d.Uint()}
-	if len(d.B) > 0 {
-		g.Revision = d.Uint()
-	}
-	return g, d.Err()
 }
 
 // GiveLeaseBack tells the control group that this process ends, so that nobody waits
@@ -177,25 +146,6 @@ func (c *Control) declareDown(l *leader) {
 	}
 }
 
-// HandleRenew takes the renewal or registration of a node below local.FeatureRoutingLease, and replies with
-// that node's incarnation. The revision of users and rules follows, unless it is 0.
-func (c *Control) HandleRenew(from string, payload []byte, reply func([]byte, error)) {
-	d := wire.Dec{B: payload}
-	req := lease.Request{Incarnation: d.Uint(), Legacy: true}
-	var rec command.Node
-	if d.Bad || rec.Decode(append([]byte(nil), d.B...)) != nil || rec.ID != from || reply == nil {
-		return
-	}
-	c.Go(func() {
-		g, err := c.grant(c.Ctx, rec, req)
-		answer := wire.Uint(nil, g.Incarnation)
-		if g.Revision != 0 {
-			answer = wire.Uint(answer, g.Revision)
-		}
-		reply(answer, err)
-	})
-}
-
 // answerLease takes the renewal or registration of another node.
 func (c *Control) answerLease(ctx context.Context, d *wire.Dec) ([]byte, error) {
 	req, rec := lease.ReadRequest(d), command.Node{ID: d.From}
@@ -213,14 +163,7 @@ func (c *Control) grant(ctx context.Context, rec command.Node, req lease.Request
 	if l == nil || !c.groups.View().Formed() {
 		return lease.Grant{}, errNotControlLeader
 	}
-	outdated := func() bool { return req.Legacy && c.groups.View().FeatureLevel >= local.FeatureRoutingLease }
-	if outdated() {
-		return lease.Grant{}, errLegacyRenewal
-	}
-	g := l.record(rec.ID, &req, c.groups.LeaseLength())
-	if outdated() { // the level rose just now, and a fence may have missed the record
-		return lease.Grant{}, errLegacyRenewal
-	}
+	g := l.record(rec.ID, &req)
 	var err error
 	if req.Incarnation == 0 {
 		g.Incarnation, err = c.register(ctx, l, rec)
@@ -241,18 +184,14 @@ func (c *Control) grant(ctx context.Context, rec command.Node, req lease.Request
 	return g, nil
 }
 
-// record notes the leases that a request may get, and returns their lengths. A legacy gateway gives both
-// leases the length legacy, whatever the answer says.
-func (l *leader) record(node string, req *lease.Request, legacy time.Duration) lease.Grant {
+// record notes the leases that a request may get, and returns their lengths.
+func (l *leader) record(node string, req *lease.Request) lease.Grant {
 	serving := lease.Renewal{
 		Node: node, Incarnation: req.Incarnation, Seq: req.Seq, Wanted: true, Left: req.Left,
-		Known: req.Incarnation != 0 && req.Term == l.term && !req.Legacy,
+		Known: req.Incarnation != 0 && req.Term == l.term,
 	}
 	routing := serving
 	routing.Wanted, routing.Left = req.Routing, req.RoutingLeft
-	if req.Legacy {
-		serving.Left, routing.Left = legacy, legacy
-	}
 	now := time.Now()
 	return lease.Grant{Term: l.term, Length: l.serving.Grant(serving, now), Routing: l.routing.Grant(routing, now)}
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/setting"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
@@ -18,22 +17,14 @@ import (
 // ReserveMaintenance puts a node into maintenance for at most ttl, unless another node is. A repeated call renews it.
 // The caller checks that the node is safe to stop. Errors: *view.Refusal, local.ErrNoLeader.
 func (c *Control) ReserveMaintenance(ctx context.Context, id string, ttl time.Duration) (view.Maintenance, error) {
-	reply, err := c.askMaintenance(ctx, memberRequest{Do: memberMaintain, Node: id, TTL: ttl})
+	reply, err := c.askControl(ctx, memberRequest{Do: memberMaintain, Node: id, TTL: ttl})
 	return reply.Maintenance, err
 }
 
 // EndMaintenance ends the maintenance of a node. It is no error if that has already ended.
 func (c *Control) EndMaintenance(ctx context.Context, id string) error {
-	_, err := c.askMaintenance(ctx, memberRequest{Do: memberMaintained, Node: id})
+	_, err := c.askControl(ctx, memberRequest{Do: memberMaintained, Node: id})
 	return err
-}
-
-func (c *Control) askMaintenance(ctx context.Context, req memberRequest) (memberReply, error) {
-	if level := c.groups.View().FeatureLevel; level < local.FeatureMaintenance {
-		return memberReply{}, view.Refuse(view.CodeConflict, "maintenance needs feature level %d, and the cluster has %d: "+
-			"use safe-to-stop until the upgrade is finished", local.FeatureMaintenance, level)
-	}
-	return c.askControl(ctx, req)
 }
 
 func (c *Control) beginMaintenance(ctx context.Context, l *leader, v *state.ControlView, rec *state.NodeInfo, ttl time.Duration) (memberReply, error) {

@@ -208,8 +208,7 @@ func (r *reconciler) caughtUpWithout(voting map[string]bool, without string) boo
 }
 
 // successor returns the next control leader when this node must give up its vote: the caught-up voter with
-// the smallest id that keeps its vote. Older versions choose voters by the smallest id too, so an older
-// successor does not hand the leadership straight back. Voters in the preferred zones come first.
+// the smallest id that keeps its vote. Voters in the preferred zones come first.
 func (r *reconciler) successor(g *raftfsm.Group, v *state.ControlView, voting map[string]bool) string {
 	voters := slices.Sorted(maps.Keys(placement.Voters(v, voting)))
 	slices.SortStableFunc(voters, func(a, b string) int { return zoneRank(v, a) - zoneRank(v, b) })

@@ -83,7 +83,7 @@ func TestLeaderThatIsNoneRenewsNothing_I5(t *testing.T) {
 	inc := c.groups.View().Nodes["n2"].Incarnation
 	before, _ := c.leases.LastSeen("n2")
 	l.confirm = func(context.Context) error { return raftfsm.ErrNotLeader }
-	_, err := c.grant(t.Context(), command.Node{ID: "n2"}, lease.Request{Incarnation: inc, Legacy: true})
+	_, err := c.grant(t.Context(), command.Node{ID: "n2"}, lease.Request{Incarnation: inc})
 	if !errors.Is(err, errNotControlLeader) {
 		t.Errorf("a lease was renewed without a majority: %v", err)
 	}

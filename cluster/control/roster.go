@@ -3,8 +3,6 @@ package control
 import (
 	"context"
 
-	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
@@ -30,9 +28,6 @@ func (c *Control) commitRoster(ctx context.Context, req rosterRequest) (reply ro
 	l, err := c.judging(ctx)
 	if err != nil {
 		return reply, err
-	}
-	if c.groups.View().FeatureLevel < local.FeatureRoster { // the command would end an older node
-		return reply, view.Refuse(view.CodeConflict, "users and ACL rules need feature level %d", local.FeatureRoster)
 	}
 	reply.Code, err = l.commit(ctx, req.Command)
 	return reply, err

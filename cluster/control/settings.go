@@ -111,9 +111,6 @@ func (c *Control) changedValues(v *state.ControlView, request map[string]string)
 	values := map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(request)) {
 		d, stored, err := setting.Judge(name, request[name])
-		if err == nil {
-			err = d.Supported(v, stored)
-		}
 		if err != nil {
 			return nil, err
 		}

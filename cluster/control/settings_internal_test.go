@@ -71,17 +71,6 @@ func TestNoMaximumThatNobodyChose(t *testing.T) {
 	}
 }
 
-// TestFewExpiredNeedsItsLevel: shares drop few expired messages at a time from the feature level on at which
-// all replicas know that.
-func TestFewExpiredNeedsItsLevel(t *testing.T) {
-	for level, want := range map[uint32]bool{local.FeatureDropFew - 1: false, local.FeatureDropFew: true} {
-		c := follower(t, grouptest.AtLevel(t, level))
-		if got := setting.Current(c.groups.View()).FewExpired; got != want {
-			t.Errorf("level %d: %v", level, got)
-		}
-	}
-}
-
 func TestRestoreSkipsTheLayout(t *testing.T) {
 	for _, key := range []string{setting.KeyReplicas, setting.KeySites, setting.KeyPendingSites, setting.KeyPromotions, setting.KeyLeaderZones} {
 		cmd := command.AppendSet(nil, &command.Set{Setting: command.Setting{Key: key, Value: "-"}})

@@ -68,13 +68,6 @@ func (c *Control) Grow(ctx context.Context, shards uint32, o view.SplitOptions) 
 }
 
 func (c *Control) askSplit(ctx context.Context, req splitRequest) (view.SplitPlan, error) {
-	// An older leader does not know this RPC, so this node gives the refusal.
-	if req.Attempt == 0 && c.groups.View().FeatureLevel < local.FeatureSplits && c.groups.Barrier(ctx) == nil {
-		if v := c.groups.View(); v.FeatureLevel < local.FeatureSplits {
-			_, err := splitTarget(v, req)
-			return view.SplitPlan{}, err
-		}
-	}
 	reply, err := decide(ctx, c, wire.AskSplit, req, c.judgeSplit)
 	return reply.Plan, err
 }

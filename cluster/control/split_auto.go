@@ -9,7 +9,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/load"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/placement"
 	"github.com/flotilla-mqtt/flotilla/cluster/setting"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -37,7 +36,7 @@ func (r *reconciler) splitAutomatically(ctx context.Context, v *state.ControlVie
 		return
 	}
 	r.autoLooked = time.Now()
-	if v.FeatureLevel < local.FeatureSplits || r.c.guardExclusive(v) != nil || autoRests(v, r.c.Now()) {
+	if r.c.guardExclusive(v) != nil || autoRests(v, r.c.Now()) {
 		return
 	}
 	for _, want := range autoSplits(v, func(shard uint32) (load.Shard, error) { return load.OfShard(ctx, r.c.groups, shard) }) {

@@ -19,11 +19,11 @@ import (
 func splitView() *state.ControlView {
 	nodes := []string{"n1", "n2", "n3"}
 	v := &state.ControlView{
-		ClusterID: "c", Shards: 2, Replicas: 3, FeatureLevel: local.FeatureSplits, Nodes: map[string]*state.NodeInfo{},
+		ClusterID: "c", Shards: 2, Replicas: 3, FeatureLevel: local.KnownFeatureLevel, Nodes: map[string]*state.NodeInfo{},
 		Slots: append(slices.Repeat([]uint32{1}, router.Slots-1), 2), Placement: map[uint32][]string{1: nodes, 2: nodes},
 	}
 	for _, id := range nodes {
-		n := command.Node{ID: id, Roles: []string{local.RoleStore}, FeatureLevel: local.FeatureSplits}
+		n := command.Node{ID: id, Roles: []string{local.RoleStore}, FeatureLevel: local.KnownFeatureLevel}
 		v.Nodes[id] = &state.NodeInfo{Node: n, State: command.NodeReady, Up: true}
 	}
 	return v
@@ -36,7 +36,6 @@ func TestSplitRefusals(t *testing.T) {
 		change     func(v *state.ControlView)
 		code, says string
 	}{
-		{one, func(v *state.ControlView) { v.FeatureLevel, v.Nodes["n2"].FeatureLevel = 10, 10 }, view.CodeConflict, "upgrade or remove node n2"},
 		{splitRequest{Do: splitOne}, nil, view.CodeInvalid, "control group"},
 		{splitRequest{Do: splitOne, Shard: 3}, nil, view.CodeNotFound, "shards 1 to 2"},
 		{splitRequest{Do: splitOne, Shard: 2}, nil, view.CodeConflict, "only slot 4095"},

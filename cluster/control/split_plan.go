@@ -27,9 +27,6 @@ func splitTarget(v *state.ControlView, req splitRequest) (uint32, error) {
 	}
 	r := v.Range(req.Shard)
 	switch {
-	case v.FeatureLevel < local.FeatureSplits:
-		return 0, view.Refuse(view.CodeConflict, "splits need feature level %d, and the cluster has %d: upgrade or remove %s",
-			local.FeatureSplits, v.FeatureLevel, olderNodes(v))
 	case req.Do == splitOne && req.Shard == 0:
 		return 0, view.Refuse(view.CodeInvalid, "group 0 is the control group and cannot be split: name a shard from 1 to %d", v.Shards)
 	case req.Do == splitOne && req.Shard > v.Shards:
@@ -44,14 +41,6 @@ func splitTarget(v *state.ControlView, req splitRequest) (uint32, error) {
 			"add store nodes to spread them further", local.MaxShards, v.Shards)
 	}
 	return target, nil
-}
-
-// olderNodes names the members that keep the cluster below the feature level of splits.
-func olderNodes(v *state.ControlView) string {
-	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(v.Nodes)), func(id string) bool {
-		return v.Nodes[id].State == command.NodeRemoved || v.Nodes[id].FeatureLevel >= local.FeatureSplits
-	})
-	return "node " + strings.Join(ids, ", ")
 }
 
 // guardExclusive refuses a new split while something runs that it must not overlap.

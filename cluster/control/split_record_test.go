@@ -4,17 +4,13 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
-	"github.com/flotilla-mqtt/flotilla/cluster/backup"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
-	"github.com/flotilla-mqtt/flotilla/raftfsm"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -146,15 +142,6 @@ func testALargeRecordIsRestoredAndSplit(t *testing.T) {
 	if err := startWithLargeRecord(t).Backup(t.Context(), &file, func(view.BackupInfo) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
-	b, err := raftfsm.CheckBackup(bytes.NewReader(file.Bytes()), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	b.Header.FeatureLevel = local.FeatureFragments - 1
-	if err := backup.CheckLevel(b, b.Header.FeatureLevel); err == nil || !strings.Contains(err.Error(), `session "big"`) {
-		t.Errorf("a cluster with an older node returns %v, want a refusal that names the session", err)
-	}
-
 	n := startWithOneShard(t)
 	op, err := n.Restore(t.Context(), &file, int64(file.Len()))
 	if err != nil {

@@ -132,11 +132,10 @@ func (gs *Set) runClocks() {
 }
 
 // confirmQuorum passes the evidence of a quorum to the clocks. They need that of the control group too, because
-// no node serves clients without it. Followers of an older version would not adopt a time that falls behind within a
-// term, so that rule waits for the feature level.
+// no node serves clients without it.
 func (gs *Set) confirmQuorum(replicas ...*Replica) {
 	control := time.Now()
-	if g := gs.Group(0); g != nil && gs.View().FeatureLevel >= local.FeatureShardTime {
+	if g := gs.Group(0); g != nil {
 		control = g.QuorumContact()
 		if reported := gs.reportedContact.Load(); reported != nil && reported.After(control) {
 			control = *reported

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 )
 
@@ -20,7 +19,7 @@ var errNoControlContact = errors.New("this node has no contact with a quorum of 
 // not hear the control leader. One broken link would otherwise stop the shard's timers. It does not block.
 func (gs *Set) askControlContact() {
 	g, maxGap := gs.Group(0), max(minOutage, gs.Cfg.Raft.Heartbeat)
-	if g == nil || gs.View().FeatureLevel < local.FeatureShardTime || time.Since(g.QuorumContact()) < maxGap/2 ||
+	if g == nil || time.Since(g.QuorumContact()) < maxGap/2 ||
 		!slices.ContainsFunc(gs.Replicas(), func(r *Replica) bool { return r.Group.IsLeader() }) {
 		return
 	}

@@ -40,7 +40,7 @@ func (l *Lead) Configure(ctx context.Context, settingsOf func(*state.ControlView
 		return err
 	}
 	want := settingsOf(v, l.Shard)
-	if has.FeatureLevel > want.FeatureLevel || has.Guarantees && !want.Guarantees {
+	if has.FeatureLevel > want.FeatureLevel {
 		return errLevelAhead
 	}
 	// A recovery from quorum loss can leave the control log shorter than the one that configured the shard.
@@ -60,7 +60,7 @@ func appendConfigure(v *state.ControlView, set command.ShardSettings) []byte {
 	if v.FeatureLevel >= local.FeatureCurrentView {
 		set.ControlIndex = max(set.ControlIndex, v.Index)
 	}
-	return command.AppendConfigure(nil, &command.Configure{Settings: set, KeepParked: v.FeatureLevel >= local.FeatureDropFew})
+	return command.AppendConfigure(nil, &command.Configure{Settings: set, KeepParked: true})
 }
 
 // ConfigureShards returns nil once every shard has the settings that the control group had committed before the

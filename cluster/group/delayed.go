@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
@@ -23,7 +22,7 @@ type QueueWatcher interface {
 // fullQueues returns command.Tick.Full for the tenants of state.Shard.DelayedHolds.
 func (l *Lead) fullQueues(held map[string][]string) command.FullQueues {
 	w, ok := l.gs.gateway.(QueueWatcher)
-	if !ok || len(held) == 0 || l.State.Settings().FeatureLevel < local.FeatureWorkQueues {
+	if !ok || len(held) == 0 {
 		return ""
 	}
 	return encodeFull(slices.DeleteFunc(w.RefusingQueues(), func(f state.FullFilter) bool {

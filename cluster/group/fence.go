@@ -30,7 +30,7 @@ func (l *Lead) fenceLate(ctx context.Context) {
 			if local.Sleep(ctx, fenceAfter) != nil {
 				return
 			}
-			if l.gs.View().FeatureLevel >= local.FeatureRoutingLease && l.feed.Waiting() {
+			if l.feed.Waiting() {
 				l.fence(ctx, l.feed.Lacking(due))
 			}
 		}

@@ -4,7 +4,6 @@ import (
 	"maps"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -15,7 +14,7 @@ const forgetEvery = 2 * time.Second
 // has forgotten. It runs on the duties goroutine. followView ends their sessions, before or after this.
 func (l *Lead) forgetGateways() {
 	v, current := l.view()
-	if !current || v.FeatureLevel < local.FeatureEphemeral || time.Since(l.forgotAt) < forgetEvery {
+	if !current || time.Since(l.forgotAt) < forgetEvery {
 		return
 	}
 	l.forgotAt = time.Now()

@@ -14,8 +14,7 @@ import (
 const (
 	// InfoTimeout bounds one question about a group.
 	InfoTimeout = time.Second
-	// CaughtUpLag is how many entries a replica may lag behind and still count as caught up, if its leader runs
-	// a release that measures nothing else. Use [Member.CaughtUp].
+	// CaughtUpLag is how many entries a replica may lag behind and still take over from an unfit leader.
 	CaughtUpLag = 256
 )
 
@@ -33,7 +32,7 @@ type Member struct {
 	ID    string `json:"id"`
 	Voter bool   `json:"voter"`
 	Lag   uint64 `json:"lag"` // entries
-	// Behind is nil for the leader, and if the leader runs an older release.
+	// Behind is nil for the leader.
 	Behind *raftfsm.Lag `json:"behind,omitempty"`
 }
 

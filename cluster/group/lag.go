@@ -25,13 +25,8 @@ func CaughtUp(lag raftfsm.Lag) bool {
 	return !lag.Silent && lag.Bytes <= caughtUpBytes && lag.Age <= caughtUpAge
 }
 
-// CaughtUp reports whether the replica has caught up. A leader of an older release reports only entries.
-func (m Member) CaughtUp() bool {
-	if m.Behind == nil {
-		return m.Lag <= CaughtUpLag
-	}
-	return CaughtUp(*m.Behind)
-}
+// CaughtUp reports whether the replica has caught up.
+func (m Member) CaughtUp() bool { return m.Behind == nil || CaughtUp(*m.Behind) }
 
 // Dependable reports whether a safety check may count on a replica: it votes, has caught up, and its node is up,
 // fit and not stopping.

@@ -79,7 +79,7 @@ func (gs *Set) SendBatch(shard uint32, batch []byte, done func(command.BatchResu
 	gs.SendLingering(shard, batch, 0, done)
 }
 
-// lingerShift places a batch's linger, in microseconds, above its shard number. Older versions ignore these bits.
+// lingerShift places a batch's linger, in microseconds, above its shard number.
 const lingerShift = 32
 
 // SendLingering is SendBatch for a batch that may wait on the leader for others.

@@ -25,7 +25,6 @@ func (gs *Set) saveLevel(v *state.ControlView) {
 		return
 	}
 	gs.ident.FeatureLevel = v.FeatureLevel
-	gs.fitJournal()
 	if setting.WasHeld(v) && v.FeatureLevel >= local.FeatureFinalize || v.FeatureLevel >= local.FeatureBlobFiles {
 		gs.ident.Format = form.FormatFinalized
 	}
@@ -34,6 +33,3 @@ func (gs *Set) saveLevel(v *state.ControlView) {
 		gs.Log.Warn("could not save the feature level, it will be read from the control group after a restart", zap.Error(err))
 	}
 }
-
-// fitJournal keeps the journal readable for the versions to which this node can still be rolled back.
-func (gs *Set) fitJournal() { gs.Journal.OmitTallies(gs.ident.FeatureLevel < local.FeatureGuarantees) }

@@ -39,7 +39,7 @@ func (r *Replica) MessageNow() (int64, bool) {
 func (c *messageClock) offset() (int64, bool) {
 	clock, last, raw := c.r.State.Times()
 	rec, clocks := c.decode(raw), c.gs.clocks
-	if len(rec) == 0 { // below the feature level, in a new shard, or after a restore
+	if len(rec) == 0 { // after an upgrade, in a new shard, or after a restore
 		last += max(0, c.r.Now()-clock)
 		return last - clocks.Uptime(), true
 	}
@@ -89,16 +89,10 @@ func (c *messageClock) voters() (nodes []string, quorum int) {
 	return nodes, quorum
 }
 
-// enabled reports whether entries carry a message time. The view may lag behind the shard after a restart.
-func (c *messageClock) enabled() bool {
-	return (c.gs.View().FeatureLevel >= local.FeatureMessageTime || len(c.recorded()) > 0) &&
-		!local.Planted("expiry-skips-outage")
-}
-
 // readClocks renews the readings of the members, and of the nodes in the record. Those differ in the child of a
 // split. It does not wait for the replies.
 func (c *messageClock) readClocks() {
-	if !c.enabled() {
+	if local.Planted("expiry-skips-outage") {
 		return
 	}
 	nodes := c.members()
@@ -110,13 +104,8 @@ func (c *messageClock) readClocks() {
 	}
 }
 
-// Stamp returns the present moment of this process, or 0 while some node could not use it.
-func (gs *Set) Stamp() msgtime.Stamp {
-	if gs.View().FeatureLevel < local.FeatureMessageTime {
-		return 0
-	}
-	return gs.clocks.Stamp()
-}
+// Stamp returns the present moment of this process.
+func (gs *Set) Stamp() msgtime.Stamp { return gs.clocks.Stamp() }
 
 // StampOf returns a moment that the process of a node has reached, or 0 if none is known yet. It does not block.
 func (gs *Set) StampOf(node string) msgtime.Stamp {
@@ -129,7 +118,7 @@ func (gs *Set) StampOf(node string) msgtime.Stamp {
 func (gs *Set) FollowClocks(v *state.ControlView) {
 	gs.clocks.Forget(v.Forgotten)
 	for node, rec := range v.Nodes {
-		if v.FeatureLevel >= local.FeatureMessageTime && rec.Up && gs.clocks.Follow(node, rec.Incarnation) {
+		if rec.Up && gs.clocks.Follow(node, rec.Incarnation) {
 			gs.Go(func() { gs.readClocksOf(node) })
 		}
 	}
@@ -187,7 +176,7 @@ func (s *stamper) await(ctx context.Context) {
 // entry replaces it until one is known to have committed.
 func (s *stamper) stamp() (messageTime int64, nodeClocks string) {
 	c := s.clock
-	if !c.enabled() {
+	if local.Planted("expiry-skips-outage") {
 		return 0, ""
 	}
 	s.mu.Lock()
@@ -221,7 +210,7 @@ func (s *stamper) lag() int64 { return s.clock.gs.clocks.Uptime() - s.clock.r.No
 
 // outdated reports whether there was an election or an outage since the last tick.
 func (s *stamper) outdated() bool {
-	if !s.clock.enabled() {
+	if local.Planted("expiry-skips-outage") {
 		return false
 	}
 	s.mu.Lock()

@@ -77,11 +77,8 @@ const (
 	guardNotTheLeader byte = 2 // refused by a follower, which may lag for long
 )
 
-// guarded wraps a request in wire.AskGuarded, if all nodes know that.
+// guarded wraps a request in wire.AskGuarded.
 func (r *Routing) guarded(shard uint32, q byte, body []byte, send func(byte, []byte) ([]byte, error)) ([]byte, error) {
-	if r.gs.View().FeatureLevel < local.FeatureSplits {
-		return send(q, body)
-	}
 	head := wire.Uint(wire.Uint(wire.Uint(nil, uint64(shard)), uint64(r.Generation(shard))), uint64(q))
 	resp, err := send(wire.AskGuarded, append(head, body...))
 	switch {

@@ -37,7 +37,6 @@ func (gs *Set) ReopenShards() error {
 		return nil
 	}
 	gs.rememberLevel(gs.View())
-	gs.fitJournal()
 	v := &state.ControlView{Shards: gs.ident.Shards, Settings: gs.ident.Settings}
 	var ids []uint32
 	for _, id := range gs.host.Groups() {

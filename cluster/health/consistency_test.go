@@ -10,6 +10,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/form"
 	"github.com/flotilla-mqtt/flotilla/cluster/group/grouptest"
 	"github.com/flotilla-mqtt/flotilla/cluster/lease"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/member"
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
@@ -17,7 +18,7 @@ import (
 // TestListsNeedALease: a node that may be on the wrong side of a partition gives no answer that must be
 // right, and says why. Who asks for a stale one gets it.
 func TestListsNeedALease(t *testing.T) {
-	groups, held := grouptest.AtLevel(t, 1), lease.New()
+	groups, held := grouptest.AtLevel(t, local.KnownFeatureLevel), lease.New()
 	groups.Cfg.DataDir, groups.Cfg.ClusterAddr = t.TempDir(), "127.0.0.1:0"
 	me, err := member.Open(nil, groups, nil, held, &form.Identity{Formed: true}, transport.Proof{})
 	if err != nil {

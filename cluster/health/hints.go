@@ -7,8 +7,7 @@ import (
 )
 
 // authHints names the gateways that do not enforce the users and rules, and those whose auth sections differ.
-// A difference is no fault: each change of the section passes through it. Nodes of older versions and nodes
-// without clients report neither.
+// A difference is no fault: each change of the section passes through it. Nodes without clients report neither.
 func authHints(answers map[string]*LocalStatus) (hints []string) {
 	alike := map[string][]string{}
 	for _, id := range slices.Sorted(maps.Keys(answers)) {

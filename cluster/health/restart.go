@@ -3,14 +3,12 @@ package health
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/peer"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
@@ -31,12 +29,8 @@ func (mo *Monitor) RestartObstacles(ctx context.Context, id string) (reasons []s
 	ctx, cancel := context.WithTimeout(ctx, rejoinTimeout+time.Second)
 	defer cancel()
 	resp, err := mo.peers.Ask(ctx, id, wire.AskRestart, nil)
-	var older *peer.RemoteError
-	switch {
-	case err == nil:
+	if err == nil {
 		err = json.Unmarshal(resp, &reasons)
-	case errors.As(err, &older): // a handshake from here still proves the certificates of both sides
-		err = mo.member.Port.CheckPeer(ctx, id, restartTime)
 	}
 	if err != nil && mo.linked(id) {
 		reasons = append(reasons, err.Error())

@@ -1,12 +1,12 @@
 package placement
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/setting"
 	"github.com/flotilla-mqtt/flotilla/internal/quorum"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -54,8 +54,8 @@ func CheckPendingSites(v *state.ControlView) error {
 	for _, n := range v.Nodes {
 		started = started && (n.State != command.NodeReady || n.Up || n.Incarnation != 0)
 	}
-	if !started || v.FeatureLevel < local.FeatureSites {
-		return fmt.Errorf("not every node has started with a version that supports feature level %d", local.FeatureSites)
+	if !started {
+		return errors.New("not every node has started")
 	}
 	return CheckLayout(v, map[string]string{setting.KeySites: sites})
 }

@@ -53,16 +53,12 @@ func TestCheckLayout(t *testing.T) {
 	}
 }
 
-func TestPendingSitesNeedTheirLevel(t *testing.T) {
+func TestPendingSitesWaitForEveryNode(t *testing.T) {
 	v, _ := bootstrapped("aabb")
 	v.Settings = map[string]string{setting.KeyPendingSites: "a,b"}
-	for level, want := range map[uint32]bool{local.FeatureSites - 1: false, local.FeatureSites: true} {
-		v.FeatureLevel = level
-		if err := CheckPendingSites(v); (err == nil) != want {
-			t.Errorf("level %d: %v", level, err)
-		}
+	if err := CheckPendingSites(v); err != nil {
+		t.Errorf("all nodes have started: %v", err)
 	}
-	v.FeatureLevel = local.FeatureSites
 	v.Nodes["n1"].Up, v.Nodes["n1"].Incarnation = false, 0
 	if CheckPendingSites(v) == nil {
 		t.Error("the sites take effect before n1 has started")

@@ -20,7 +20,7 @@ type Message struct {
 	State  string `json:"state"` // queued, sent, received
 	// Payload is empty if it is large: see PayloadBytes.
 	Payload      []byte     `json:"payload"`
-	PayloadBytes int        `json:"payload_bytes,omitempty"` // 0 from nodes of older versions
+	PayloadBytes int        `json:"payload_bytes,omitempty"`
 	PublishedAt  *time.Time `json:"published_at"`
 	ExpiresAt    *time.Time `json:"expires_at"`
 	Warning      string     `json:"warning,omitempty"`

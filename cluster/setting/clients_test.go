@@ -3,9 +3,6 @@ package setting
 import (
 	"strings"
 	"testing"
-
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
-	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
 func TestClientListValues(t *testing.T) {
@@ -18,12 +15,5 @@ func TestClientListValues(t *testing.T) {
 		if _, _, err := Judge(keyNoAliases, value); err == nil {
 			t.Errorf("%.20q was accepted", value)
 		}
-	}
-}
-
-func TestSeparateCopiesNeedTheirFeatureLevel(t *testing.T) {
-	d, v := ByKey(keyCopies), &state.ControlView{FeatureLevel: local.FeatureSeparateCopies - 1}
-	if on, off := d.Supported(v, "*"), d.Supported(v, noClients); on == nil || off != nil {
-		t.Errorf("turning it on: %v, and off: %v", on, off)
 	}
 }

@@ -2,7 +2,7 @@ package setting
 
 import "github.com/flotilla-mqtt/flotilla/raftfsm/state"
 
-// keyFailoverAuto is in no configuration file. It needs no feature level: older nodes store it like any other key.
+// keyFailoverAuto is in no configuration file.
 const keyFailoverAuto = "failover.auto"
 
 // FailoverAuto reports whether an unfit node gives up its leaderships and its clients by itself.

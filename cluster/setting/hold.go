@@ -7,7 +7,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// keyHeldLevel records the level at which the cluster was last held. Older nodes store it like any other key.
+// keyHeldLevel records the level at which the cluster was last held.
 const keyHeldLevel = "upgrade.held_level"
 
 // Hold returns the record that holds the cluster at its current feature level. It has no effect at any other

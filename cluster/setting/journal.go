@@ -10,8 +10,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/session/auth"
 )
 
-// keyJournalExcludes lists the tenants whose messages are not recorded. No configuration file has it. It needs
-// no feature level: older nodes store the key like any other, and have no journal.
+// keyJournalExcludes lists the tenants whose messages are not recorded. No configuration file has it.
 const keyJournalExcludes = "journal.exclude_tenants"
 
 // noTenants is the value of an empty list of tenants. It cannot be the name of one.

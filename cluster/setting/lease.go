@@ -35,12 +35,8 @@ func Internal(key string) bool {
 		key == KeyLostBound || key == KeyRoutingBound || key == keyHeldLevel || strings.HasPrefix(key, BackfillPrefix)
 }
 
-// LeaseRouting returns how long a routing lease lasts. Below its feature level it is as long as the node
-// lease.
+// LeaseRouting returns how long a routing lease lasts.
 func LeaseRouting(c *local.Config, v *state.ControlView) time.Duration {
-	if v.FeatureLevel < local.FeatureRoutingLease {
-		return LeaseLength(c, v)
-	}
 	return min(millisOf(v, KeyLeaseRouting, c.Lease.RoutingLength()), LeaseLength(c, v))
 }
 

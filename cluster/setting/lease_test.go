@@ -25,15 +25,11 @@ func TestLeaseChangesAreCheckedTogether(t *testing.T) {
 	}
 }
 
-func TestLeaseChangesNeedTheirLevel(t *testing.T) {
+func TestLeaseLengthsAreStoredInMilliseconds(t *testing.T) {
 	for _, name := range []string{"lease.renew", "lease.lost_after", "lease.routing"} {
-		d, stored, err := Judge(name, "4500ms")
+		_, stored, err := Judge(name, "4500ms")
 		if err != nil || stored != "4500" {
 			t.Fatalf("%s: %q, %v", name, stored, err)
-		}
-		old, current := &state.ControlView{FeatureLevel: local.FeatureRoutingLease - 1}, &state.ControlView{FeatureLevel: local.FeatureRoutingLease}
-		if d.Supported(old, stored) == nil || d.Supported(current, stored) != nil {
-			t.Errorf("%s does not need exactly feature level %d", name, local.FeatureRoutingLease)
 		}
 	}
 }

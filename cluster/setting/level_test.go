@@ -15,9 +15,8 @@ func TestStateTestsUseTheRulesOfTheNodes(t *testing.T) {
 	if statetest.CurrentLevel != local.KnownFeatureLevel {
 		t.Errorf("statetest.CurrentLevel is %d, want %d", statetest.CurrentLevel, local.KnownFeatureLevel)
 	}
-	for level := uint32(1); level <= local.KnownFeatureLevel; level++ {
+	for level := uint32(25); level <= local.KnownFeatureLevel; level++ {
 		want := setting.Current(&state.ControlView{FeatureLevel: level})
-		want.FeatureLevel = level
 		got := statetest.WithRules(command.ShardSettings{
 			FeatureLevel: level, InboxOverflow: want.InboxOverflow, ShareReturnS: want.ShareReturnS,
 			ShareStrategy: want.ShareStrategy, MaxKeptResults: want.MaxKeptResults, BroadcastThreshold: want.BroadcastThreshold,

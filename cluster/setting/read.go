@@ -81,35 +81,6 @@ func Judge(name, value string) (d Def, stored string, err error) {
 	return d, stored, nil
 }
 
-// Supported returns a view.Refusal if the cluster's feature level does not allow a value yet.
-func (d *Def) Supported(v *state.ControlView, stored string) error {
-	var level uint32
-	switch {
-	case d.Key == keyClientEvents && stored == "true":
-		level = local.FeatureClientEvents
-	case d.Key == keyCopies && stored != noClients:
-		level = local.FeatureSeparateCopies
-	case d.Key == KeySplitAuto && stored == "true":
-		level = local.FeatureSplits
-	case d.Key == keySharePartitions && stored != "1":
-		level = local.FeatureSharePartitions
-	case d.Key == keyBroadcastThreshold && stored != "0" && stored != defaultBroadcastThreshold:
-		level = local.FeatureBroadcastLog
-	case d.Key == keyMaxDelayS && stored != "0":
-		level = local.FeatureWorkQueues
-	case d.Key == KeySites && stored != noSites, d.Key == KeyLeaderZones && stored != noZones,
-		d.Key == KeyReplicas && number(stored) != uint64(v.Replicas):
-		level = local.FeatureSites
-	case strings.HasPrefix(d.Key, LeasePrefix):
-		level = local.FeatureRoutingLease
-	}
-	if v.FeatureLevel < level {
-		return view.Refuse(view.CodeConflict, "%s needs feature level %d, and the cluster has %d: upgrade all nodes",
-			d.Name, level, v.FeatureLevel)
-	}
-	return nil
-}
-
 // Check judges a value of a configuration file as Judge would. Settings that are
 // decided when a cluster is formed have rules of their own, in Config.Validate. So do
 // replicas, lease.renew and lease.lost_after, whose values in existing files must stay valid.
@@ -131,13 +102,9 @@ func Limits(c *local.Config, v *state.ControlView) session.Limits {
 		i, _ := strconv.ParseInt(Stored(c, v, &Def{Key: key}), 10, 64) // the control leader has checked it
 		return i
 	}
-	most := int64(session.MaxWhole)
-	if v.FeatureLevel >= local.FeatureParts {
-		most = session.MaxPacket
-	}
 	slowAfterS, _ := strconv.Atoi(Stored(c, v, &Def{Key: keySlowAfterS, absent: slowAfterAbsent()})) // as in num
 	return session.Limits{
-		MaxPacketSize: uint32(min(num(keyMaxPacket), most)), // what all nodes take
+		MaxPacketSize: uint32(min(num(keyMaxPacket), session.MaxPacket)),
 		MaxQoS:        byte(num(KeyMaxQoS)), RetainAvailable: Stored(c, v, &Def{Key: keyRetain}) == "true",
 		ReceiveMaximum: uint16(num(keyReceiveMax)), TopicAliasMaximum: uint16(num(keyAliases)), MaxKeepAlive: time.Duration(num(KeyKeepAliveS)) * time.Second,
 		MaxTopicBytes: int(num(keyTopicBytes)), MaxTopicLevels: int(num(keyTopicLevels)), MaxSubscriptions: int(num(KeyMaxSubscriptions)),

@@ -73,7 +73,7 @@ func TestSettingsRefuse(t *testing.T) {
 func TestShardsBeginWithWhatTheClusterWasFormedWith(t *testing.T) {
 	v := &state.ControlView{Settings: map[string]string{KeyInboxMessages: "100", KeyInboxOverflow: "refuse", KeyShareStrategy: "sticky"}}
 	formed := Formed(v)
-	if formed != Current(v) || formed.InboxMaxMessages != 100 || formed.ShareStrategy != command.ShareSticky {
+	if formed.InboxMaxMessages != 100 || formed.ShareStrategy != command.ShareSticky {
 		t.Fatalf("unchanged: %+v", formed)
 	}
 	changed := &state.ControlView{Settings: map[string]string{
@@ -88,55 +88,34 @@ func TestShardsBeginWithWhatTheClusterWasFormedWith(t *testing.T) {
 	}
 }
 
-// TestDropsAndReturnsNeedTheirLevel: sessions count what they lose, and members of shares give back, from the
-// feature level on at which all replicas do so alike. A shard never begins with it.
-func TestDropsAndReturnsNeedTheirLevel(t *testing.T) {
-	for _, c := range []struct {
-		level    uint32
-		settings map[string]string
-		want     command.ShardSettings
-	}{
-		{local.FeatureShareReturn - 1, map[string]string{keyShareReturnS: "30"}, command.ShardSettings{}},
-		{local.FeatureShareReturn, map[string]string{keyShareReturnS: "7"}, command.ShardSettings{CountDrops: true, ShareReturnS: 7}},
-		{local.FeatureShareReturn, map[string]string{keyShareReturnS: "0"}, command.ShardSettings{CountDrops: true}},
-		{local.FeatureShareReturn, nil, command.ShardSettings{CountDrops: true, ShareReturnS: 30}}, // formed by an older program
-	} {
-		v := &state.ControlView{FeatureLevel: c.level, Settings: c.settings}
-		if got := Current(v); got.CountDrops != c.want.CountDrops || got.ShareReturnS != c.want.ShareReturnS {
-			t.Errorf("level %d with %v: %+v", c.level, c.settings, got)
+// Sessions count what they lose, and members of shares give back. A shard never begins with either.
+func TestDropsAndReturnsComeWithConfigure(t *testing.T) {
+	for stored, want := range map[string]uint32{"7": 7, "0": 0, "": 30} { // a cluster of an older program has no value
+		v := &state.ControlView{Settings: map[string]string{keyShareReturnS: stored}}
+		if got := Current(v); !got.CountDrops || got.ShareReturnS != want {
+			t.Errorf("%q: %+v", stored, got)
 		}
 		if got := Formed(v); got.CountDrops || got.ShareReturnS != 0 {
-			t.Errorf("level %d with %v: a shard begins with %+v", c.level, c.settings, got)
+			t.Errorf("%q: a shard begins with %+v", stored, got)
 		}
 	}
 }
 
-// Shards hear of the limits of shares only when every node knows them, and never begin with them.
-func TestShareLimitsWaitForTheLevel(t *testing.T) {
-	set := map[string]string{keyShareMessages: "5", keyShareBytes: "4096", keyKeptOverflow: "drop_oldest"}
-	at := func(level uint32, set map[string]string) *state.ControlView {
-		return &state.ControlView{FeatureLevel: level, Settings: set}
+func TestShareLimitsComeWithConfigure(t *testing.T) {
+	absent := &state.ControlView{}
+	set := &state.ControlView{Settings: map[string]string{keyShareMessages: "5", keyShareBytes: "4096", keyKeptOverflow: "drop_oldest"}}
+	if Formed(set) != Formed(absent) {
+		t.Errorf("a shard begins with %+v", Formed(set))
 	}
-	const level = local.FeatureShareTerms
-	want := Current(at(level-1, nil))
-	if want.WillIDs || Current(at(level-1, set)) != want || Formed(at(level, set)) != Formed(at(0, nil)) {
-		t.Error("an older replica would get settings that it does not know")
-	}
-	want.WillIDs = true
-	if got := Current(at(level, nil)); got != want {
-		t.Errorf("formed by an older program: %+v", got)
-	}
+	want := Current(absent)
 	want.ShareMaxMessages, want.ShareMaxBytes, want.KeptOverflow = 5, 4096, command.OverflowDropOldest
-	if got := Current(at(level, set)); got != want {
+	if got := Current(set); got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 }
 
-func TestKeptResultsAreBoundedFromTheirLevel(t *testing.T) {
-	for level, want := range map[uint32]uint64{local.FeatureKeptResults - 1: 0, local.FeatureKeptResults: 32 << 20} {
-		v := &state.ControlView{FeatureLevel: level}
-		if Current(v).MaxKeptResults != want || Formed(v).MaxKeptResults != 0 {
-			t.Errorf("level %d: current %+v, formed %+v", level, Current(v), Formed(v))
-		}
+func TestTheBoundOfKeptResultsComesWithConfigure(t *testing.T) {
+	if v := new(state.ControlView); Current(v).MaxKeptResults != 32<<20 || Formed(v).MaxKeptResults != 0 {
+		t.Errorf("current %+v, formed %+v", Current(v), Formed(v))
 	}
 }

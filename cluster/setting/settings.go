@@ -153,38 +153,23 @@ func InShards(key string) (read bool) {
 
 func settingsAt(level uint32, value func(key string) string) command.ShardSettings {
 	s := shardSettings(value)
-	s.FewExpired = level >= local.FeatureDropFew
-	// A machine never begins with what follows: an older program would not know it.
-	s.CountDrops = level >= local.FeatureCountDrops
-	if level >= local.FeatureShareReturn {
-		seconds, _ := strconv.ParseUint(cmp.Or(value(keyShareReturnS), shareReturnAbsent), 10, 32) // the control leader has checked it
-		s.ShareReturnS = uint32(seconds)
+	// A machine never begins with what follows, because stored logs replay under the rules of their time.
+	s.FeatureLevel = level
+	s.FewExpired, s.CountDrops, s.WillIDs, s.Guarantees, s.Streams = true, true, true, true, true
+	seconds, _ := strconv.ParseUint(cmp.Or(value(keyShareReturnS), shareReturnAbsent), 10, 32) // the control leader has checked it
+	s.ShareReturnS = uint32(seconds)
+	// A cluster that was formed without these limits has 0: its shares stay with the limits of an inbox.
+	s.ShareMaxMessages, _ = strconv.ParseUint(value(keyShareMessages), 10, 64)
+	s.ShareMaxBytes, _ = strconv.ParseUint(value(keyShareBytes), 10, 64)
+	if value(keyKeptOverflow) == command.OverflowDropOldest.String() {
+		s.KeptOverflow = command.OverflowDropOldest
 	}
-	if level >= local.FeatureShareTerms {
-		// A cluster that was formed without these limits has 0: its shares stay with the limits of an inbox.
-		s.ShareMaxMessages, _ = strconv.ParseUint(value(keyShareMessages), 10, 64)
-		s.ShareMaxBytes, _ = strconv.ParseUint(value(keyShareBytes), 10, 64)
-		if value(keyKeptOverflow) == command.OverflowDropOldest.String() {
-			s.KeptOverflow = command.OverflowDropOldest
-		}
-		s.WillIDs = true
-	}
-	if level >= local.FeatureKeptResults {
-		s.MaxKeptResults = maxKeptResults
-	}
-	if level >= local.FeatureBroadcastLog {
-		threshold, _ := strconv.ParseUint(cmp.Or(value(keyBroadcastThreshold), defaultBroadcastThreshold), 10, 32)
-		s.BroadcastThreshold = uint32(threshold)
-	}
-	if s.Streams = level >= local.FeatureStreams; s.Streams {
-		s.DelayedMaxMessages, _ = strconv.ParseUint(cmp.Or(value(keyDelayedMessages), defaultDelayedMessages), 10, 64)
-		s.DelayedMaxBytes, _ = strconv.ParseUint(cmp.Or(value(keyDelayedBytes), defaultDelayedBytes), 10, 64)
-	}
-	if level >= local.FeatureLevelInShards {
-		s.FeatureLevel = level
-	}
-	s.Guarantees = level >= local.FeatureGuarantees
-	s.ClientEvents = level >= local.FeatureClientEvents && value(keyClientEvents) == "true"
+	s.MaxKeptResults = maxKeptResults
+	threshold, _ := strconv.ParseUint(cmp.Or(value(keyBroadcastThreshold), defaultBroadcastThreshold), 10, 32)
+	s.BroadcastThreshold = uint32(threshold)
+	s.DelayedMaxMessages, _ = strconv.ParseUint(cmp.Or(value(keyDelayedMessages), defaultDelayedMessages), 10, 64)
+	s.DelayedMaxBytes, _ = strconv.ParseUint(cmp.Or(value(keyDelayedBytes), defaultDelayedBytes), 10, 64)
+	s.ClientEvents = value(keyClientEvents) == "true"
 	return s
 }
 
@@ -196,9 +181,6 @@ func MaxDelayS(v *state.ControlView) uint32 {
 
 // SharePartitions returns the number of partitions of a new shared subscription whose first member requests none.
 func SharePartitions(v *state.ControlView) uint16 {
-	if v.FeatureLevel < local.FeatureSharePartitions {
-		return 1
-	}
 	count, _ := strconv.ParseUint(v.Settings[keySharePartitions], 10, 16) // absent means 1
 	return uint16(max(1, count))
 }

@@ -71,7 +71,7 @@ func AppendChildSites(cmd []byte, v *state.ControlView, group uint32, nodes []st
 		plain = append(plain, quorum.Voter{ID: id})
 	}
 	key := fmt.Sprint(childSitesPrefix, group)
-	if v.FeatureLevel < local.FeatureChildSites || !labeled.Balanced() || plain.CheckChange(labeled) != nil {
+	if !labeled.Balanced() || plain.CheckChange(labeled) != nil {
 		if labeled = nil; v.Settings[key] == "" { // otherwise a refused plan has left a record
 			return cmd
 		}

@@ -3,7 +3,6 @@ package setting
 import (
 	"strconv"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
@@ -14,10 +13,10 @@ const (
 	keyWillGraceExcept = "mqtt.will_grace_except"
 )
 
-// WillGrace returns the grace period of wills, which is zero until the cluster has the feature level for it.
+// WillGrace returns the grace period of wills.
 func WillGrace(v *state.ControlView) command.WillGrace {
 	text := v.Settings[keyWillGraceS]
-	if text == "" || text == "0" || v.FeatureLevel < local.FeatureWillGrace {
+	if text == "" || text == "0" {
 		return command.WillGrace{}
 	}
 	seconds, _ := strconv.ParseUint(text, 10, 32) // the control leader has checked it

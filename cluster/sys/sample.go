@@ -14,7 +14,7 @@ import (
 type sample struct {
 	// Run tells one process of a node from the next, whose counters begin at 0.
 	Run       int64 `json:"run"`
-	NowMS     int64 `json:"now_ms"` // its wall clock; 0 from older nodes
+	NowMS     int64 `json:"now_ms"` // its wall clock
 	UptimeS   int64 `json:"uptime_s"`
 	Connected int   `json:"connected"`
 	Inflight  int   `json:"inflight"`
@@ -25,7 +25,7 @@ type sample struct {
 	Shards map[uint32]shardFigures `json:"shards"`
 	// Advertised lists the ports to which other nodes may redirect clients.
 	Advertised []view.Listener `json:"advertised,omitempty"`
-	// AdvertisedQUIC is apart, because an earlier release would send TLS clients to these ports.
+	// AdvertisedQUIC lists those that take QUIC.
 	AdvertisedQUIC []view.Listener `json:"advertised_quic,omitempty"`
 }
 

@@ -131,9 +131,7 @@ func (s *Topics) askAll() map[string]*sample {
 			mu.Lock()
 			defer mu.Unlock()
 			samples[id] = sample
-			if sample.NowMS != 0 {
-				clocks[id] = time.Duration(s.Now()-sample.NowMS) * time.Millisecond
-			}
+			clocks[id] = time.Duration(s.Now()-sample.NowMS) * time.Millisecond
 		}()
 	}
 	wg.Wait()

@@ -112,7 +112,7 @@ func (a *app) askRules(ctx context.Context, ad *admin) error {
 	q := ad.query()
 	setQuery(ad.c, q, "user", "client", "action", "topic")
 	for _, name := range []string{"qos", "retain", "listener"} {
-		if ad.c.IsSet(name) { // older nodes do not know them
+		if ad.c.IsSet(name) {
 			q.Set(name, fmt.Sprint(ad.c.Value(name)))
 		}
 	}

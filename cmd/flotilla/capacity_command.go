@@ -55,7 +55,7 @@ func (a *app) capacity(ctx context.Context, ad *admin) error {
 		}
 	}
 	if len(c.Missing) > 0 {
-		warn(a.errOut, "no load signals from %s: a node that is down or runs an older version reports none",
+		warn(a.errOut, "no load signals from %s: a node that is down reports none",
 			strings.Join(c.Missing, ", "))
 	}
 	return nil

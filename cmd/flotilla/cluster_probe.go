@@ -91,7 +91,7 @@ func runProbe(ctx context.Context, ad *admin, p *probe.Prober, st client.Status)
 	case ad.c.IsSet("server-name") && !slices.ContainsFunc(nodes, usesTLS):
 		return nil, usagef("--server-name needs TLS: pass --mqtts, or --broker with a TLS URL")
 	case len(shards) == 0:
-		r.Error = "the node does not report the slots of its shards; it may run an older version"
+		r.Error = "the node does not report the slots of its shards"
 		return r, nil
 	}
 	if p.TenantID, err = probeTenant(ctx, ad); err != nil {

@@ -132,7 +132,7 @@ func (ad *admin) printSplitPlan(plan *client.SplitPlan) error {
 	})
 }
 
-// shardColumns are the columns of group ls that the control group, and an older node, leave empty.
+// shardColumns are the columns of group ls that the control group leaves empty.
 func shardColumns() []column[client.Group] {
 	return []column[client.Group]{
 		{"SLOTS", false, func(g client.Group) string {

@@ -26,7 +26,7 @@ func conditionFlag() cli.Flag {
 }
 
 // selectList returns at least the first limit items that --filter and --sort select. The server selects clients
-// and sessions, unless it runs an older version or does not support a field.
+// and sessions, unless it does not support a field.
 func (ad *admin) selectList(ctx context.Context, path string, q url.Values, optional []string, limit int) (client.List[json.RawMessage], error) {
 	filters, by := selections(ad.c), ad.c.String("sort")
 	// An item whose value changes between two pages could be missed, so a long list is sorted here.

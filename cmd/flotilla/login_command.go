@@ -207,11 +207,9 @@ func providerOf(ctx context.Context, ad *admin) (p sso.Provider, err error) {
 		}
 	}
 	offer, err := ad.api.Login(ctx)
-	var problem *client.Problem
-	olderNode := errors.As(err, &problem) && (problem.Code == client.CodeUnauthenticated || problem.Code == client.CodeNotFound)
 	const useKey = "pass an API key with --token-file FILE"
 	switch o := offer.OIDC; {
-	case err != nil && !olderNode:
+	case err != nil:
 		return p, err
 	case o == nil:
 		return p, &codedError{code: exitUsage, err: errors.New("the node has no single sign-on"), hint: useKey + ", or configure admin.oidc"}

@@ -2,9 +2,7 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"context"
-	"errors"
 	"io"
 	"net/http"
 	"slices"
@@ -14,7 +12,6 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cluster/backup"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 )
 
@@ -67,7 +64,7 @@ func (a *app) restoreBackup(ctx context.Context, ad *admin) error {
 	if ad.c.Bool("dry-run") {
 		b, err := source.check(ctx)
 		if err == nil {
-			err = ad.acceptBackup(ctx, source, b)
+			err = ad.announceBackup(source, b)
 		}
 		if err == nil {
 			err = ad.checkRestore(ctx, b.Backup)
@@ -92,7 +89,7 @@ func (a *app) restoreBackup(ctx context.Context, ad *admin) error {
 func (ad *admin) uploadFile(ctx context.Context, source *backupSource) (client.Operation, error) {
 	b, err := source.check(ctx)
 	if err == nil {
-		err = ad.acceptBackup(ctx, source, b)
+		err = ad.announceBackup(source, b)
 	}
 	if err == nil {
 		err = ad.confirmRestore(ctx)
@@ -135,7 +132,7 @@ func (ad *admin) uploadPipe(ctx context.Context, source *backupSource) (client.O
 		defer close(done)
 		b, err := r.verify(io.MultiWriter(w, progress), checkBackup)
 		if progress.end(); err == nil {
-			err = ad.acceptBackup(ctx, source, b)
+			err = ad.announceBackup(source, b)
 		}
 		if err != nil {
 			cancel(err) // Restore returns the cause
@@ -175,25 +172,12 @@ func (ad *admin) confirmRestore(ctx context.Context) error {
 	return ad.review(ctx, view.Change{Method: http.MethodPost, Path: client.PathRestore}) // the upload bypasses the client's review
 }
 
-// acceptBackup prints the summary of a backup, and refuses a large record that the cluster cannot restore. An
-// older node would accept the file, and then retry the record for ever.
-func (ad *admin) acceptBackup(ctx context.Context, source *backupSource, b *verifiedBackup) error {
-	if !ad.structured() {
-		if err := ad.printBackup(ad.app.errOut, source.name, b); err != nil {
-			return err
-		}
-	}
-	if b.LargeRecord == "" {
+// announceBackup prints the summary of a backup, unless the output is structured.
+func (ad *admin) announceBackup(source *backupSource, b *verifiedBackup) error {
+	if ad.structured() {
 		return nil
 	}
-	st, err := ad.api.Status(ctx)
-	if err != nil {
-		return err
-	}
-	if err := backup.CheckLevel(b.Backup, uint32(st.FeatureLevel)); err != nil {
-		return failf(exitGuard, "%v", err)
-	}
-	return nil
+	return ad.printBackup(ad.app.errOut, source.name, b)
 }
 
 // checkRestore asks the cluster whether it would restore a backup.
@@ -202,40 +186,5 @@ func (ad *admin) checkRestore(ctx context.Context, b *raftfsm.Backup) error {
 	if _, err := raftfsm.NewBackupWriter(&header, new(b.Header)); err != nil {
 		return err
 	}
-	err := ad.api.CheckRestore(ctx, view.RestoreCheck{Header: header.Bytes(), Size: b.Bytes})
-	if p, ok := errors.AsType[*view.Problem](err); ok && unknownToNode(p) {
-		return ad.checkRestoreOnOlderNode(ctx, b)
-	}
-	return err
-}
-
-// checkRestoreOnOlderNode makes the checks that the API of version 0.5.0 allows.
-func (ad *admin) checkRestoreOnOlderNode(ctx context.Context, b *raftfsm.Backup) error {
-	for _, path := range []string{client.PathSessions, client.PathRetained, client.PathShares, client.PathStreams} {
-		list, err := ad.api.All(ctx, path, nil, 1)
-		if p, ok := errors.AsType[*view.Problem](err); ok && unknownToNode(p) {
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		if len(list.Items) > 0 {
-			return failf(exitGuard, "this cluster is not empty: %s", string(list.Items[0]))
-		}
-	}
-	warn(ad.app.errOut, "the node runs an older version, so the restore itself may still find other data, and refuse")
-	st, err := ad.api.Status(ctx)
-	if err != nil {
-		return err
-	}
-	var parents []uint32
-	for _, g := range st.Groups {
-		if g.Kind == "shard" {
-			parents = append(parents, g.Parent)
-		}
-	}
-	if err := cmp.Or(b.Header.CheckShards(parents), backup.CheckLevel(b, uint32(st.FeatureLevel))); err != nil {
-		return failf(exitGuard, "%v", err)
-	}
-	return nil
+	return ad.api.CheckRestore(ctx, view.RestoreCheck{Header: header.Bytes(), Size: b.Bytes})
 }

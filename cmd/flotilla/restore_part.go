@@ -75,7 +75,7 @@ func (ad *admin) restorePart(ctx context.Context, source *backupSource, part par
 		return ad.insist("") // fails before the pipe is used up
 	}
 	ad.api = ad.api.Reviewing(nil) // the part is confirmed as a whole, and must not stop halfway for a confirmation
-	level, err := ad.needPartialRestore(ctx)
+	level, err := ad.featureLevel(ctx)
 	if err != nil {
 		return err
 	}
@@ -128,15 +128,11 @@ func partError(err error) error {
 	return err
 }
 
-// needPartialRestore returns the cluster's feature level, and explains what an older node would only call an unknown field.
-func (ad *admin) needPartialRestore(ctx context.Context) (level int, _ error) {
+// featureLevel returns the cluster's feature level.
+func (ad *admin) featureLevel(ctx context.Context) (level int, _ error) {
 	st, err := ad.api.ForTenant("").Status(ctx)
 	if p, ok := errors.AsType[*view.Problem](err); ok && p.Status == http.StatusForbidden {
 		return local.KnownFeatureLevel, nil // the key belongs to a tenant, and the import checks the level too
-	}
-	if err == nil && st.FeatureLevel < local.FeaturePartialRestore {
-		return 0, failf(exitGuard, "restoring a part needs feature level %d, and the cluster has %d: finish the upgrade first",
-			local.FeaturePartialRestore, st.FeatureLevel)
 	}
 	return st.FeatureLevel, err
 }
@@ -153,8 +149,8 @@ func (ad *admin) readArchive(ctx context.Context, source *backupSource) (archive
 	case b.Header.FeatureLevel > local.KnownFeatureLevel:
 		err = failf(exitGuard, "the backup has feature level %d, and this program knows %d: use a newer version of flotilla",
 			b.Header.FeatureLevel, local.KnownFeatureLevel)
-	case !ad.structured():
-		err = ad.printBackup(ad.app.errOut, source.name, b)
+	default:
+		err = ad.announceBackup(source, b)
 	}
 	if err != nil && archive != nil {
 		archive.Close()

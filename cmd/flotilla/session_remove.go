@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 
@@ -81,9 +80,6 @@ func removeSelectedSessions(ctx context.Context, ad *admin, sel view.SessionSele
 				sum.Scanned, max(sum.TotalHint, int64(sum.Scanned)), sum.Count, outcome)
 		}
 	})
-	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusMethodNotAllowed {
-		p.Hints = append(p.Hints, "the node runs an older version: send this command to an upgraded node")
-	}
 	if err != nil {
 		if res.Count > 0 && !dryRun {
 			fmt.Fprintf(ad.app.errOut, "at least %d were removed; repeat the command for the rest\n", res.Count)

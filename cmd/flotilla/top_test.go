@@ -32,7 +32,7 @@ func (rankingNode) Top(_ context.Context, limit int, by string) (view.Top, error
 		NoisyClients:  []view.ClientInfo{{ClientID: "\x1b[2Jloud", Node: "n1", MessagesInRate: 1234.5}},
 		BusyTopics:    []view.BusyTopic{{Topic: fmt.Sprint(by, "/", limit, "\n"), MessagesRate: 2.5}},
 		SlowConsumers: []view.ClientInfo{{ClientID: "deaf", Node: "n2", State: view.ClientSlow, OldestUnackedS: 65}},
-		Missing:       []view.Unanswered{{Node: "n3", Reason: "did not answer: older version"}},
+		Missing:       []view.Unanswered{{Node: "n3", Reason: "did not answer"}},
 	}, nil
 }
 
@@ -48,7 +48,7 @@ func TestTopAndSelectedLists(t *testing.T) {
 		code int
 		want []string
 	}{
-		{"top --by bytes --limit 3", exitOK, []string{"n3 did not answer: older version", `\x1b[2Jloud`, `bytes/3\n`, "estimated", "slow 1m5s"}},
+		{"top --by bytes --limit 3", exitOK, []string{"n3 did not answer", `\x1b[2Jloud`, `bytes/3\n`, "estimated", "slow 1m5s"}},
 		{"top --limit 0", exitUsage, []string{"use 1 to 100"}},
 		{"client ls --sort -denied --filter username=a,b --filter inflight>1 --limit 5 --stale -o name", exitOK,
 			[]string{`client/5 -denied ["username=a,b" "inflight>1"]`, "incomplete: node n3"}},

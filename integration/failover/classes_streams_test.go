@@ -8,7 +8,6 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/integration/checker"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 	"github.com/flotilla-mqtt/flotilla/integration/internal/streamload"
@@ -37,7 +36,6 @@ func startStreams(t *testing.T, c *harness.Cluster, rec *checker.Recorder, name 
 	}
 	load, err := streamload.Start(t.Context(), target, streamload.Options{
 		Name: "streams-" + name, Seed: seed, Pace: 500 * time.Millisecond, Patience: 90 * time.Second, Now: rec.Now,
-		Answers: hasAnswers(t, c),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -48,25 +46,6 @@ func startStreams(t *testing.T, c *harness.Cluster, rec *checker.Recorder, name 
 			t.Errorf("streams: %v", err)
 		}
 	}
-}
-
-// hasAnswers reports whether a cluster, which may run an older release, has queues with explicit answers.
-func hasAnswers(t *testing.T, c *harness.Cluster) bool {
-	t.Helper()
-	var endpoints []string
-	for _, n := range c.Nodes {
-		endpoints = append(endpoints, "http://"+n.AdminAddr())
-	}
-	api, err := client.New(client.Options{Endpoints: endpoints})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer api.CloseIdle()
-	status, err := api.Status(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return status.FeatureLevel >= local.FeatureAnswers
 }
 
 // httpAdmin gives the API client the methods of a node. It returns each list as one page.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/internal/fragment"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
@@ -69,8 +70,12 @@ func verifyLargeRecord(t *testing.T, o *operator, backup string) {
 	t.Helper()
 	file, err := os.ReadFile(backup)
 	check(t, err)
-	b, err := raftfsm.CheckBackup(bytes.NewReader(file), nil)
-	if check(t, err); b.LargeRecord == "" {
+	large := false
+	_, err = raftfsm.ScanBackup(bytes.NewReader(file), func(_ uint32, key, value []byte) error {
+		large = large || fragment.Needed(key, value)
+		return nil
+	})
+	if check(t, err); !large {
 		t.Error("the backup has no large record")
 	}
 	// On busy CPUs, resuming a session of this size can take longer than a node lets a CONNECT wait.

@@ -19,7 +19,7 @@ func (w *World) startStreams() {
 	if !w.opt.mix.streams {
 		return
 	}
-	opt := streamload.Options{Name: streamsName, Seed: w.opt.Seed, Pace: 2 * time.Second, Patience: drainLimit, Now: w.hist.now, Answers: true}
+	opt := streamload.Options{Name: streamsName, Seed: w.opt.Seed, Pace: 2 * time.Second, Patience: drainLimit, Now: w.hist.now}
 	if w.opt.mix.restore { // the backup is taken early
 		opt.Pace = 700 * time.Millisecond
 	}

@@ -18,7 +18,6 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/integration/checker"
 	"github.com/flotilla-mqtt/flotilla/integration/internal/streamload"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/raftfsmtest"
@@ -279,7 +278,7 @@ func (w *World) changeSetting(name, value string) {
 func (w *World) shardsAtLevel() error {
 	for _, n := range w.runningNodes() {
 		for _, r := range n.Groups.Replicas() {
-			if n.Groups.View().FeatureLevel >= local.FeatureGuarantees && !r.State.Settings().Guarantees {
+			if !r.State.Settings().Guarantees {
 				return fmt.Errorf("%s: shard %d does not have the cluster's settings", n.ID(), r.ID)
 			}
 		}

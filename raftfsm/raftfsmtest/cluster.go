@@ -153,7 +153,7 @@ func (c *Cluster) TryStart(i int) error {
 			layer = c.o.Trunk(layer)
 		}
 		h.OpenTrunk(layer)
-		h.WatchLeaders(func() bool { return true })
+		h.WatchLeaders()
 	}
 	n.mu.Lock()
 	n.Host = h

@@ -36,9 +36,14 @@ func Apply(t testing.TB, gs *group.Set, cmds []byte) {
 // Formed returns the Set of a cluster that n1 has formed alone, with one shard and these settings.
 func Formed(t testing.TB, settings ...command.Setting) *group.Set {
 	t.Helper()
+	return formedAt(t, local.KnownFeatureLevel, settings)
+}
+
+func formedAt(t testing.TB, level uint32, settings []command.Setting) *group.Set {
+	t.Helper()
 	gs := New(t)
 	Apply(t, gs, command.AppendForm(nil, &command.Form{
-		ClusterID: "c", Nodes: []command.Node{{ID: "n1"}}, Shards: 1, Replicas: 1, Settings: settings,
+		ClusterID: "c", Nodes: []command.Node{{ID: "n1", FeatureLevel: level}}, Shards: 1, Replicas: 1, Settings: settings,
 	}))
 	return gs
 }
@@ -47,7 +52,7 @@ func Formed(t testing.TB, settings ...command.Setting) *group.Set {
 // keeps them.
 func AtLevel(t testing.TB, level uint32) *group.Set {
 	t.Helper()
-	gs := Formed(t)
+	gs := formedAt(t, level, nil)
 	Apply(t, gs, command.AppendNodeUp(nil, &command.NodeUp{Node: command.Node{ID: "n1", FeatureLevel: level}}))
 	v := gs.View()
 	if v.FeatureLevel != level {

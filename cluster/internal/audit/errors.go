@@ -5,7 +5,6 @@ import "errors"
 // The texts appear in the list, as the reason why it may lack entries of a node.
 var (
 	errDown    = errors.New("the node is down")
-	errOlder   = errors.New("the node runs an older version, which keeps its last 1,000 entries in memory and audits fewer reads")
 	errDamaged = errors.New("a part of the node's audit file was damaged, and no other node has replaced it")
 	errNoSpace = errors.New("not enough free disk space")
 )

@@ -2,7 +2,6 @@ package audit
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -254,19 +253,6 @@ func TestDamageIsReportedUntilAnotherNodeRepairsIt(t *testing.T) {
 	})
 }
 
-func TestEntriesOfAnOlderNodeSurviveItsUpgrade(t *testing.T) {
-	withCluster(t, "n1", func(c *testCluster) {
-		old, e := &wire.Questions{}, change("/old")
-		e.ID = fmt.Sprintf("%013d-n2-00000001", e.At.UnixMilli())
-		old.Handle(wire.AskAudit, func(context.Context, *wire.Dec) ([]byte, error) { return json.Marshal([]view.AuditEntry{e}) })
-		c.members.Store("n2", old)
-		c.expect("n1", "/old:ok missing:n2")
-		c.commit("n1", "/new")
-		c.start("n2")
-		c.expect("n2", "/new:ok /old:ok")
-	})
-}
-
 func TestPagesKeepTheirOrderWhenTheClockGoesBack(t *testing.T) {
 	withCluster(t, "n1", func(c *testCluster) {
 		for i := range 7 {
@@ -330,13 +316,5 @@ func TestOneSilentNodeDoesNotStopAJoin(t *testing.T) {
 	withCluster(t, "n1 n2 n3", func(c *testCluster) {
 		c.crash("n3")
 		c.must(c.start("n4").copyLog(c.Context()))
-	})
-}
-
-func TestARejectedRequestIsNoSignOfAnOlderVersion(t *testing.T) {
-	withCluster(t, "n1 n2", func(c *testCluster) {
-		if err := c.logs["n1"].ask(c.Context(), "n2", wire.AskAuditStore, "no entry", nil); err == nil || errors.Is(err, errOlder) {
-			c.Errorf("got %v, want a decoding error", err)
-		}
 	})
 }

@@ -1,8 +1,6 @@
 package audit
 
 import (
-	"context"
-	"encoding/json"
 	"errors"
 	"os"
 	"strings"
@@ -10,7 +8,6 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 )
 
 func TestADeletedOrTruncatedFileIsWrittenAgain(t *testing.T) {
@@ -59,19 +56,6 @@ func TestALongTargetKeepsItsTenant(t *testing.T) {
 	if !strings.HasSuffix(got, "?tenant=acme") || !strings.Contains(got, "...") || len(got) > maxText || clip(got) != got {
 		t.Errorf("stored as %.20s, %d bytes", got, len(got))
 	}
-}
-
-func TestAnUpgradedNodeCopiesAllOlderNodesAtOnce(t *testing.T) {
-	withCluster(t, "n1 n2", func(c *testCluster) {
-		old, e := &wire.Questions{}, change("/old")
-		e.ID = "1-n3-1"
-		old.Handle(wire.AskAudit, func(context.Context, *wire.Dec) ([]byte, error) { return json.Marshal([]view.AuditEntry{e}) })
-		c.members.Store("n3", old)
-		c.logs["n1"].node.Go(c.logs["n1"].Follow)
-		time.Sleep(interval / 2)
-		c.start("n3")
-		c.expect("n3", "/old:ok")
-	})
 }
 
 // The sample is frozen: never edit it.

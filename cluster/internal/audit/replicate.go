@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -24,8 +23,6 @@ import (
 const (
 	// maxCopies is the most copies that a request waits for.
 	maxCopies = 3
-	// olderEntries is how many entries a node of an older version keeps.
-	olderEntries = 1000
 	// requireTimeout bounds Require, and retryPause separates its attempts.
 	requireTimeout = 5 * time.Second
 	retryPause     = 250 * time.Millisecond
@@ -50,12 +47,6 @@ type pullReply struct {
 	Next    position `json:"next"`
 	Head    uint64   `json:"head"`
 	Trouble string   `json:"trouble,omitempty"`
-}
-
-// olderRequest is the body of wire.AskAudit, which lists the requests that one node has served.
-type olderRequest struct {
-	Before string `json:"before,omitempty"`
-	Limit  int    `json:"limit"`
 }
 
 // others returns the other members of the cluster, sorted by ID.
@@ -99,13 +90,13 @@ func (l *Log) Require(ctx context.Context, e view.AuditEntry) (string, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requireTimeout)
 	defer cancel()
 	for {
-		// Nodes that are marked down or run an older version must not stop a cluster that has a quorum.
+		// Nodes that are marked down must not stop a cluster that has a quorum.
 		p := l.push(ctx, &e)
 		want := quorum(p.up)
 		if e.Class == view.AuditRead {
 			want, p.lacking = 1, nil // stale reads and traces work without a quorum
 		}
-		if p.copies+p.older >= want && len(p.lacking) == 0 {
+		if p.copies >= want && len(p.lacking) == 0 {
 			return e.ID, nil
 		}
 		if local.Sleep(ctx, retryPause) != nil {
@@ -122,8 +113,8 @@ func quorum(nodes int) int { return min(nodes/2+1, maxCopies) }
 
 // pushed counts the permanent nodes by their part in a push.
 type pushed struct {
-	members, up, copies, older int
-	failure                    error
+	members, up, copies int
+	failure             error
 	// lacking has the active sites without a copy.
 	lacking map[string]bool
 }
@@ -170,8 +161,6 @@ func (l *Log) push(ctx context.Context, e *view.AuditEntry) pushed {
 		case r.err == nil:
 			p.copies++
 			delete(p.lacking, setting.SiteOf(v, r.node))
-		case errors.Is(r.err, errOlder):
-			p.older, p.failure = p.older+1, r.err
 		default:
 			p.failure = r.err
 		}
@@ -207,7 +196,7 @@ func (l *Log) copyLog(ctx context.Context) error {
 		sources = up
 	}
 	failed := slices.DeleteFunc(eachNode(ctx, sources, l.pull), func(err error) bool {
-		return err == nil || errors.Is(err, errOlder) || errors.As(err, new(peerTroubleError))
+		return err == nil || errors.As(err, new(peerTroubleError))
 	})
 	if len(failed) >= quorum(len(sources)) {
 		return errors.Join(failed...)
@@ -222,7 +211,7 @@ func (e peerTroubleError) Error() string { return string(e) }
 
 // Follow pulls from the other nodes in turn until the node stops.
 func (l *Log) Follow() {
-	// In a rolling upgrade, an older node may restart and lose its entries before its turn.
+	// A node that has restarted fetches what it has missed at once.
 	l.pullAll(l.node.Ctx, slices.Concat(l.others()))
 	for turn := 0; ; turn++ {
 		permanent, ephemeral := l.others()
@@ -273,9 +262,7 @@ func (l *Log) pull(ctx context.Context, n *state.NodeInfo) error {
 		req := pullRequest{After: l.pulled[n.ID], Digest: l.set.digest}
 		l.mu.Unlock()
 		var reply pullReply
-		if err := l.ask(ctx, n.ID, wire.AskAuditPull, req, &reply); errors.Is(err, errOlder) {
-			return l.pullOlder(ctx, n.ID)
-		} else if err != nil {
+		if err := l.ask(ctx, n.ID, wire.AskAuditPull, req, &reply); err != nil {
 			return err
 		}
 		if end.Run != reply.Next.Run {
@@ -300,18 +287,6 @@ func (l *Log) pull(ctx context.Context, n *state.NodeInfo) error {
 	}
 }
 
-// pullOlder copies the entries that a node of an older version has in memory, so they survive its upgrade.
-func (l *Log) pullOlder(ctx context.Context, node string) error {
-	var entries []view.AuditEntry
-	if err := l.ask(ctx, node, wire.AskAudit, olderRequest{Limit: olderEntries}, &entries); err != nil {
-		return err
-	}
-	for i := range entries {
-		l.Record(entries[i])
-	}
-	return errOlder
-}
-
 func (l *Log) ask(ctx context.Context, node string, question byte, req, reply any) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -320,9 +295,7 @@ func (l *Log) ask(ctx context.Context, node string, question byte, req, reply an
 		return err
 	}
 	raw, err = l.call(ctx, node, question, raw)
-	if err != nil && strings.Contains(err.Error(), wire.ErrMalformed.Error()) {
-		return errOlder // it does not know the request
-	} else if err != nil {
+	if err != nil {
 		return fmt.Errorf("the request to the node failed: %w", err)
 	}
 	return json.Unmarshal(raw, reply)
@@ -332,14 +305,13 @@ func (l *Log) ask(ctx context.Context, node string, question byte, req, reply an
 func (l *Log) Register(q *wire.Questions) {
 	q.Handle(wire.AskAuditStore, handler(l.answerStore))
 	q.Handle(wire.AskAuditPull, handler(l.answerPull))
-	q.Handle(wire.AskAudit, handler(l.answerOlder))
 }
 
 func handler[Q, A any](answer func(context.Context, *Q) (A, error)) wire.Answer {
 	return func(ctx context.Context, d *wire.Dec) ([]byte, error) {
 		var req Q
 		if err := json.Unmarshal(d.B, &req); err != nil {
-			return nil, fmt.Errorf("decode the audit request: %w", err) // wire.ErrMalformed would mean an older version
+			return nil, fmt.Errorf("decode the audit request: %w", err)
 		}
 		reply, err := answer(ctx, &req)
 		if err != nil {
@@ -365,12 +337,4 @@ func (l *Log) answerPull(_ context.Context, req *pullRequest) (pullReply, error)
 	}
 	b, next := l.set.since(after)
 	return pullReply{Batch: b, Next: position{l.run, next}, Head: l.set.seq, Trouble: l.trouble()}, nil
-}
-
-// answerOlder returns only this node's entries, because an older node concatenates the replies of all nodes.
-func (l *Log) answerOlder(_ context.Context, req *olderRequest) ([]view.AuditEntry, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	q := view.Query{After: req.Before, Limit: min(req.Limit, olderEntries+1), Audit: view.AuditFilter{Node: l.node.NodeID}}
-	return l.set.page(&q).Items, nil
 }

@@ -110,7 +110,7 @@ func FuzzRequests(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
 		withCluster(t, "n1", func(c *testCluster) {
-			for _, question := range []byte{wire.AskAuditStore, wire.AskAuditPull, wire.AskAudit} {
+			for _, question := range []byte{wire.AskAuditStore, wire.AskAuditPull} {
 				_, _ = c.call(c.Context(), "n1", question, body) // it may refuse the body
 			}
 			_, err := c.logs["n1"].Require(c.Context(), change("/a"))

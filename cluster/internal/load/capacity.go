@@ -38,8 +38,7 @@ type member struct {
 	report *nodeReport
 }
 
-// reportOf returns nil for a node that does not respond, and for an older version, which does not know the
-// question.
+// reportOf returns nil for a node that does not respond.
 func (m *Meter) reportOf(ctx context.Context, node string) *nodeReport {
 	raw, err := m.peers.Ask(ctx, node, wire.AskNodeLoad, nil)
 	if err != nil {

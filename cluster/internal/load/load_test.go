@@ -87,7 +87,7 @@ func TestOnlyTheLeaderReportsAHotShard(t *testing.T) {
 	}
 }
 
-// nodes returns members with one role and the given CPU loads. A negative load stands for an older version.
+// nodes returns members with one role and the given CPU loads. A negative load stands for a node without a report.
 func nodes(role string, cpu ...float64) (out []member) {
 	for i, used := range cpu {
 		m := member{NodeInfo: &state.NodeInfo{State: command.NodeReady, Up: true}}

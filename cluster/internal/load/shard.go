@@ -39,7 +39,7 @@ type Shard struct {
 	Hot *view.HotSlot `json:"hot,omitempty"`
 }
 
-// OfShard asks the leader of a shard for its load. A leader that runs an older version returns an error.
+// OfShard asks the leader of a shard for its load.
 func OfShard(ctx context.Context, gs *group.Set, shard uint32) (Shard, error) {
 	ctx, cancel := context.WithTimeout(ctx, group.InfoTimeout)
 	defer cancel()

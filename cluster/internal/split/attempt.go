@@ -129,9 +129,6 @@ func (a *attempt) copyRecords(ctx context.Context) error {
 }
 
 func (a *attempt) copyRecord(ctx context.Context, key, value []byte) error {
-	if fragment.Needed(key, value) && a.groups.View().FeatureLevel < local.FeatureFragments {
-		return fmt.Errorf("the record of %s is %w", state.DescribeRecord(key), errRecordSize)
-	}
 	for k, v := range fragment.Divide(key, value) {
 		if err := a.sendChunk(ctx, a.copy.Add(k, v)); err != nil {
 			return err

@@ -9,7 +9,6 @@ var (
 	errSpoolFull     = errors.New("the shard changed faster than it could be copied: try again under less load")
 	errNoCatchUp     = errors.New("the new shard did not catch up: try again under less load")
 	errNoRoom        = errors.New("running out of disk space: free some, or add store nodes")
-	errRecordSize    = errors.New("too large to copy at this feature level: upgrade all nodes")
 	errDigest        = errors.New("the copy differs from the shard: run flotilla cluster verify")
 	errFrozenTooLong = errors.New("the switch took more than a second: check the latency of the disks and the network")
 )

@@ -51,7 +51,7 @@ func (s *Service) answer(ctx context.Context, body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	page.Tallied, page.Led = true, led
+	page.Tallied, page.Led = true, led // a node of 0.6.0 doubts an answer without Tallied
 	return json.Marshal(page)
 }
 

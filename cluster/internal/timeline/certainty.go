@@ -91,7 +91,6 @@ type doubts struct {
 	missing    []view.MissingNode
 	gaps       []nodeGap
 	led        map[uint32]bool // the shards whose leaders answered
-	older      string          // a node that writes no tallies
 	unfinished bool            // a search ran out of time or room
 	excluded   bool            // the tenant's messages are no longer recorded
 }
@@ -115,9 +114,6 @@ func (d *doubts) about(st *story) string {
 		if g := &d.gaps[i]; g.lossy() && (g.To == 0 || st.mayPrecede(g.node, g.To)) {
 			return "the journal of " + g.node + " has a gap near or after the publish (" + string(g.Cause) + ")"
 		}
-	}
-	if d.older != "" {
-		return d.older + " runs an older version"
 	}
 	return ""
 }

@@ -79,7 +79,7 @@ func TestDropsSayWhatIsUnknown(t *testing.T) {
 		answer := r.askDrops
 		r.askDrops = func(ctx context.Context, node string, body []byte) ([]byte, error) {
 			if node == "n2" {
-				return nil, &peer.RemoteError{Message: malformed}
+				return nil, peer.ErrLinkDown
 			}
 			return answer(ctx, node, body)
 		}
@@ -88,7 +88,7 @@ func TestDropsSayWhatIsUnknown(t *testing.T) {
 		}
 		h, _ := r.drops(t.Context(), t, view.DropFilter{})
 		raw, _ := json.Marshal(h)
-		for _, want := range []string{`"n2","reason":"the node did not answer: older version"`, `"not_searched"`, "records of quiet"} {
+		for _, want := range []string{`"n2","reason":"the node cannot be reached"`, `"not_searched"`, "records of quiet"} {
 			if !strings.Contains(string(raw), want) {
 				t.Errorf("%s is missing from %s", want, raw)
 			}

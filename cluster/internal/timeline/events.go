@@ -120,7 +120,7 @@ func (s *Service) PastEvents(ctx context.Context, f view.HistoryFilter) (view.Re
 }
 
 // latestEvents returns the newest events in memory, and fills the rest of the page from the journals. Memory
-// comes first because it works when a journal is off or its disk is full, and on nodes of older versions.
+// comes first because it works when a journal is off or its disk is full.
 func (s *Service) latestEvents(ctx context.Context, f *view.HistoryFilter, q question) (view.RecentEvents, error) {
 	limit := q.Query.Limit
 	out, err := s.recent(ctx, view.EventQuery{Types: f.Types, Client: f.Client}, f.Node, limit)

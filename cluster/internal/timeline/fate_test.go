@@ -188,7 +188,6 @@ func TestGoodOutcomeWhileNodeIsDown(t *testing.T) {
 func TestAbsenceIsDoubted(t *testing.T) {
 	for want, intercept := range map[string]func(*rig) (*journal.Page, error){
 		"the records of n3 are missing": func(*rig) (*journal.Page, error) { return nil, context.DeadlineExceeded },
-		"n3 runs an older version":      func(*rig) (*journal.Page, error) { return &journal.Page{}, nil },
 		"the journal of n3 has a gap": func(r *rig) (*journal.Page, error) {
 			return &journal.Page{Gaps: []journal.Gap{{To: r.now().UnixNano(), Cause: journal.GapCrash}}}, nil
 		},

@@ -58,7 +58,7 @@ func (s *Service) MessageHistory(ctx context.Context, f view.HistoryFilter) (vie
 		}
 	}
 	doubts.gaps = append(doubts.gaps, r.departures(ctx, c.Since.Add(-nearby))...)
-	doubts.missing, doubts.older, doubts.excluded = slices.Clone(r.missing), r.older, s.excludes(tenant)
+	doubts.missing, doubts.excluded = slices.Clone(r.missing), s.excludes(tenant)
 	out := view.MessageHistory{Messages: make([]view.MessageFate, len(stories)), Coverage: r.coverage(ctx, c, &page)}
 	s.noteExclusion(&out.Coverage, tenant)
 	for i, st := range stories {

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -57,7 +56,6 @@ type request struct {
 	*Service
 	nodes   []string
 	missing []view.MissingNode
-	older   string          // a node that answered, but writes no tallies
 	led     map[uint32]bool // the shards whose leaders answered the latest search
 }
 
@@ -103,9 +101,6 @@ func (r *request) search(ctx context.Context, q question, after position) result
 		page := &pages[i]
 		for _, shard := range page.Led {
 			r.led[shard] = true
-		}
-		if !page.Tallied {
-			r.older = node
 		}
 		for k := range page.Records {
 			all.entries = append(all.entries, entry{page.Records[k], node})
@@ -183,19 +178,13 @@ func (res *result) cut(after position, limit int, descending bool) {
 	res.entries = kept
 }
 
-// malformed begins the error with which every version answers a request type that it does not know.
-const malformed = "malformed peer frame"
-
 // whyMissing describes a node's failure. It omits the error's text, which a tenant's key must not see.
 func whyMissing(err error) string {
-	var remote *peer.RemoteError
 	switch {
 	case errors.Is(err, errNoProgress):
 		return "the node was too busy to search its journal in time"
 	case errors.Is(err, context.DeadlineExceeded):
 		return "the node did not answer in time"
-	case errors.As(err, &remote) && strings.HasPrefix(remote.Message, malformed):
-		return "the node did not answer: older version"
 	case errors.Is(err, peer.ErrLinkDown), errors.Is(err, peer.ErrBusy):
 		return "the node cannot be reached"
 	}

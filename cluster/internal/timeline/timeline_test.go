@@ -188,14 +188,14 @@ func TestLatestEventsJoinMemoryAndJournals(t *testing.T) {
 func TestMissingRecordsAreNamed(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.members = func() []member {
-			return []member{{id: "busy"}, {"down", "the node is down"}, {id: "n1"}, {id: "old"}, {id: "slow"}, {id: "torn"}}
+			return []member{{id: "busy"}, {"down", "the node is down"}, {id: "n1"}, {id: "broken"}, {id: "slow"}, {id: "torn"}}
 		}
 		r.intercept = func(node string, _ *question) (*journal.Page, error) {
 			switch node {
 			case "busy":
 				return &journal.Page{More: true, TimedOut: true}, nil
-			case "old":
-				return nil, &peer.RemoteError{Message: "malformed peer frame: question 140 is unknown"}
+			case "broken":
+				return nil, &peer.RemoteError{Message: "input/output error"}
 			case "slow":
 				return nil, context.DeadlineExceeded
 			case "torn":
@@ -213,7 +213,7 @@ func TestMissingRecordsAreNamed(t *testing.T) {
 			got += fmt.Sprintf(" (%s,%s,%s)", g.Node, g.Records, g.Cause)
 		}
 		for _, want := range []string{
-			"{busy the node was too busy", "{down the node is down}", "{gone the node has left", "older version",
+			"{busy the node was too busy", "{down the node is down}", "{gone the node has left", "{broken the node could not search",
 			"{slow the node did not answer in time}", "(torn,message,damaged)", "(,message,disabled)",
 		} {
 			if !strings.Contains(got, want) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/json"
-	"strings"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
@@ -76,7 +75,7 @@ func (f *follower) open(ctx context.Context) (why string) {
 	r, err := f.ask(ctx, &poll{Action: actionOpen, Selector: &f.sel}, rpcTimeout)
 	switch {
 	case err != nil:
-		return reasonOf(err)
+		return noAnswer
 	case r.Refused != "":
 		return "refused the " + f.sel.kind() + ": " + r.Refused
 	}
@@ -88,7 +87,7 @@ func (f *follower) open(ctx context.Context) (why string) {
 func (f *follower) fetch(ctx context.Context, ended bool) (drained bool, why string) {
 	r, err := f.ask(ctx, &poll{Action: actionFetch, After: f.after, Ended: ended}, pollWait+rpcTimeout)
 	if err != nil {
-		return false, reasonOf(err)
+		return false, noAnswer
 	}
 	if r.Unknown {
 		// Open the replacement first: the report may have to wait for the reader.
@@ -162,12 +161,6 @@ func (f *follower) ask(ctx context.Context, p *poll, timeout time.Duration) (*re
 	return r, json.Unmarshal(body, r)
 }
 
-// reasonOf explains a failed poll. It leaves out network errors, which name addresses that a tenant must not
+// noAnswer explains a failed poll. It leaves out network errors, which name addresses that a tenant must not
 // see, and which change from one attempt to the next.
-func reasonOf(err error) string {
-	// Only the text of a remote error crosses the network.
-	if strings.Contains(err.Error(), wire.ErrMalformed.Error()) {
-		return "did not answer: older version"
-	}
-	return "did not answer"
-}
+const noAnswer = "did not answer"

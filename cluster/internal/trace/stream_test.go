@@ -56,7 +56,7 @@ func TestLostRepliesLoseNoRecords(t *testing.T) {
 	})
 }
 
-func TestOlderNodeIsNamed(t *testing.T) {
+func TestNodeThatRefusesIsNamed(t *testing.T) {
 	run(t, []string{"n1", "n2"}, func(r *rig) {
 		r.node("n2").questions = wire.Questions{}
 		s, err := r.open(view.TraceQuery{Client: "dev"}, "")
@@ -64,7 +64,7 @@ func TestOlderNodeIsNamed(t *testing.T) {
 			r.Fatal(err)
 		}
 		records := r.expect(s, "n1 started", "n2 node_missing")
-		if len(records[0].Nodes) != 1 || records[1].Message != "did not answer: older version" {
+		if len(records[0].Nodes) != 1 || records[1].Message != "did not answer" {
 			r.Errorf("records: %s", r.json(records))
 		}
 	})

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
@@ -176,18 +175,6 @@ func TestWatchesLeaveTheSlotsOfTracesFree(t *testing.T) {
 		}
 		for range maxTraces {
 			r.trace(view.TraceQuery{Client: "c"}, "")
-		}
-	})
-}
-
-func TestWatchNamesAnOlderNode(t *testing.T) {
-	run(t, []string{"n1", "n2"}, func(r *rig) {
-		old := r.node("n2")
-		old.questions = wire.Questions{}
-		old.questions.Handle(wire.AskTrace, old.answer)
-		records := r.expect(r.watch(view.TopicWatch{}, ""), "n1 started", "n2 node_missing", "n1 retained_end complete")
-		if !strings.Contains(records[1].Message, "older version") {
-			t.Errorf("the reason is %q", records[1].Message)
 		}
 	})
 }

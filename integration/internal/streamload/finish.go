@@ -50,7 +50,7 @@ func (c *client) exercised(ctx context.Context, faults []checker.Event) error {
 	n := r.Streams // Alone and Withheld depend on the seed
 	if min(n.Stored, n.Deduplicated, n.Resumed, n.Seeks, n.Gaps, n.Done, n.Reassigned, n.Dead, n.Delayed, n.Cancelled, n.Backfilled,
 		n.Rejected, n.Expired, n.Saturated, n.Retries, n.Ordered, n.Moved, n.Fed, n.Refed) == 0 ||
-		c.opt.Answers && min(n.Answered, n.Void, n.Postponed, n.Exhausted, n.Refused, n.Keyed) == 0 {
+		min(n.Answered, n.Void, n.Postponed, n.Exhausted, n.Refused, n.Keyed) == 0 {
 		return fmt.Errorf("the workload has not exercised every rule: %+v", n)
 	}
 	return nil

@@ -25,10 +25,8 @@ type Options struct {
 	Patience time.Duration
 	// Now is the clock of the history.
 	Now func() int64
-	// Answers adds a queue with explicit answers and an order key, which needs feature level 25.
-	Answers bool
-	// AcrossTopics retains some jobs of that queue, and requires the order of a key across its topics. It needs feature
-	// level 26.
+	// AcrossTopics retains some jobs of the queue with an order key, and requires the order of a key across its
+	// topics. It needs feature level 26.
 	AcrossTopics bool
 	// Prompt requires that an answer counts if it was sent in time. It needs simulated time.
 	Prompt bool
@@ -89,10 +87,8 @@ func Start(ctx context.Context, c Cluster, opt Options) (*Load, error) {
 	if err := l.operator.declareGroups(ctx); err != nil {
 		return nil, err
 	}
-	if opt.Answers {
-		if err := l.newClient("planner").declareTasks(ctx); err != nil {
-			return nil, err
-		}
+	if err := l.newClient("planner").declareTasks(ctx); err != nil {
+		return nil, err
 	}
 	l.Resume(ctx, c)
 	return l, nil

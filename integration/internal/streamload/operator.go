@@ -148,7 +148,7 @@ func (c *client) contents(ctx context.Context, ref view.QueueRef) (events []chec
 // deadLetters returns an event for each dead letter of the workload.
 func (c *client) deadLetters(ctx context.Context) ([]checker.Event, error) {
 	dead, err := c.contents(ctx, c.workQueue(true))
-	if err != nil || !c.opt.Answers {
+	if err != nil {
 		return dead, err
 	}
 	tasks, err := c.contents(ctx, c.taskQueue(true))
@@ -163,10 +163,7 @@ func (l *Load) queued(kind checker.Kind, ref view.QueueRef, m *view.QueueMessage
 
 // pending returns an error while a job or a delayed message waits.
 func (c *client) pending(ctx context.Context) error {
-	refs := []view.QueueRef{c.workQueue(false), c.orderedGroup(), c.rewoundGroup()}
-	if c.opt.Answers {
-		refs = append(refs, c.taskQueue(false))
-	}
+	refs := []view.QueueRef{c.workQueue(false), c.orderedGroup(), c.rewoundGroup(), c.taskQueue(false)}
 	for _, ref := range refs {
 		queued, err := c.contents(ctx, ref)
 		if err != nil {
