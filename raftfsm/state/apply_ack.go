@@ -39,7 +39,7 @@ func (s *Shard) applyAck(a *command.Ack) command.ResultCode {
 		b.resetDrop() // it has skipped the old window, which a replica that restarts would not do
 		ss.markDirty(s)
 	}
-	if b.watch != nil && !s.legacyQueues() && a.Failure&^command.FailedRejected == 0 {
+	if b.watch != nil && s.hasWorkQueues() && a.Failure&^command.FailedRejected == 0 {
 		ss.noteAnswers(s, a)
 	}
 	if a.Failure != 0 {
@@ -63,9 +63,9 @@ func (s *Shard) applyAck(a *command.Ack) command.ResultCode {
 	s.ledger.completed += pending - b.pending()
 	switch {
 	case b.watch == nil:
-	case s.legacyQueues() && pending > b.pending():
+	case !s.hasWorkQueues() && pending > b.pending():
 		ss.legacyProgress(s, a)
-	case !s.legacyQueues() || len(b.watch.suspects) > 0:
+	case s.hasWorkQueues() || len(b.watch.suspects) > 0:
 		ss.rewatch(s)
 	}
 	if ss.full {

@@ -10,9 +10,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
-// featureFingerprints is the feature level from which a shard applies Receive.Fingerprint and Receive.Follows.
-const featureFingerprints = 19
-
 // fingerprintTag precedes the fingerprint in the record of a packet ID. No encoded message begins with it.
 const fingerprintTag = 0
 
@@ -42,7 +39,7 @@ func (s *Shard) applyReceive(c *command.Receive) command.Result {
 	if code != command.OK {
 		return command.Result{Code: code}
 	}
-	if s.settings.FeatureLevel < featureFingerprints || !s.routesAtReceive() {
+	if !s.keepsFingerprints() || !s.routesAtReceive() {
 		c.Fingerprint, c.Follows = 0, 0
 	}
 	if i := ss.findInbound(c.PacketID); i >= 0 {

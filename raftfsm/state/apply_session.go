@@ -111,7 +111,7 @@ func (s *Shard) attached(ss *session, c *command.Connect, present bool, prev com
 	}
 	for i := range ss.inbound {
 		r.AwaitingRelease = append(r.AwaitingRelease, ss.inbound[i].pid)
-		if s.settings.FeatureLevel >= featureFingerprints {
+		if s.keepsFingerprints() {
 			r.Fingerprints = append(r.Fingerprints, ss.inbound[i].fingerprint)
 		}
 	}

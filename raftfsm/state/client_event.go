@@ -41,9 +41,6 @@ const (
 	reasonNetwork  = "network"
 )
 
-// levelKafkaGroups is the feature level from which the session of a Kafka consumer group has no events.
-const levelKafkaGroups = 25
-
 // announceConnect originates the event for the connection that a session has just got.
 func (s *Shard) announceConnect(ss *session) {
 	s.announce(ss, "client.connected", "", ss.connectedAt, maxEventBacklog/2)
@@ -59,7 +56,7 @@ func (s *Shard) announce(ss *session, kind, reason string, at int64, backlog int
 	if !s.settings.ClientEvents || ss.owner == nil || ss.sleeping() { // a wake has no events
 		return
 	}
-	if s.settings.FeatureLevel >= levelKafkaGroups && router.IsKafkaGroup(ss.key.ClientID) {
+	if s.hidesKafkaGroups() && router.IsKafkaGroup(ss.key.ClientID) {
 		return
 	}
 	if s.origins.bytes >= backlog {

@@ -10,8 +10,6 @@ import (
 )
 
 const (
-	// levelConnectOrder is the feature level from which a shard remembers its recent connections.
-	levelConnectOrder = 19
 	// maxOpened is how many connections a shard remembers, at about 100 bytes each.
 	maxOpened = 1 << 13
 )
@@ -77,7 +75,7 @@ func (s *Shard) openedBy(c *command.Connect) opened {
 // nextEpoch records a new connection, and returns its epoch.
 func (s *Shard) nextEpoch(c *command.Connect) uint64 {
 	s.lastEpoch++
-	if s.settings.FeatureLevel >= levelConnectOrder {
+	if s.ordersConnects() {
 		o := s.openedBy(c)
 		s.ops.add(storeOp{key: keyU64(s.ops.keySpace(9), keyOpened, uint64(s.opened.add(o))), value: o.append(make([]byte, 0, 48))})
 	}
@@ -89,7 +87,7 @@ func (s *Shard) nextEpoch(c *command.Connect) uint64 {
 func (s *Shard) overtaken(ss *session, c *command.Connect) (command.Result, bool) {
 	res := command.Result{Code: command.StaleEpoch, Epoch: s.lastEpoch}
 	stale := c.Since != 0 && ss != nil && ss.epoch >= c.Since
-	if c.Since == 0 || s.settings.FeatureLevel < levelConnectOrder {
+	if c.Since == 0 || !s.ordersConnects() {
 		return res, stale
 	}
 	var last opened

@@ -383,7 +383,7 @@ func (c *Control) applySet(d *command.Set) command.ResultCode {
 	if key == "" {
 		return command.Invalid
 	}
-	if key == KeyReplicas && c.current().FeatureLevel >= featureReplicas {
+	if key == KeyReplicas && c.changesReplicas() {
 		return c.setReplicas(value)
 	}
 	if c.current().Settings[key] == value {
@@ -400,9 +400,6 @@ func (c *Control) applySet(d *command.Set) command.ResultCode {
 // KeyReplicas is the key with which a Set changes ControlView.Replicas. It is not stored among the settings.
 const KeyReplicas = "replicas"
 
-// featureReplicas is the feature level from which KeyReplicas has that meaning.
-const featureReplicas = 22
-
 func (c *Control) setReplicas(value string) command.ResultCode {
 	n, err := strconv.ParseUint(value, 10, 32)
 	if err != nil || n == 0 {
@@ -412,15 +409,12 @@ func (c *Control) setReplicas(value string) command.ResultCode {
 	return command.OK
 }
 
-// featureControlClock is the feature level from which on the group's time is that of its leader.
-const featureControlClock = 3
-
 // observe takes the time of an entry, which is its leader's wall clock: what ends by it (join tokens, keys)
 // says so to people as a date. It may run back. Were it the latest time ever seen, one leader whose clock was
-// a year ahead would end every token for a year, long after its clock was mended. That is how it was below
-// featureControlClock, and logs of that time replay so.
+// a year ahead would end every token for a year, long after its clock was mended. That is how it was before
+// followsLeaderClock, and logs of that time replay so.
 func (c *Control) observe(ms int64) {
-	if c.current().FeatureLevel < featureControlClock {
+	if !c.followsLeaderClock() {
 		ms = max(ms, c.clock)
 	}
 	c.clock = ms

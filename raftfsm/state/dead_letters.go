@@ -70,12 +70,9 @@ func (*deadLetters) isAssigned(uint64) bool                   { return false }
 func (d *deadLetters) longestWaiting(s *Shard) (uint64, bool) { return d.front(s, 0) }
 func (d *deadLetters) dropWaiting(s *Shard, num uint64)       { d.takeOut(s, num) }
 
-// levelDeadLetterNotes is the feature level from which a dead letter keeps its time, its worker and the worker's reason.
-const levelDeadLetterNotes = 25
-
 // deadNote describes a job that becomes a dead letter now. worker and detail may be empty.
 func (s *Shard) deadNote(why DeadReason, worker, detail string) command.DeadLetter {
-	if s.settings.FeatureLevel < levelDeadLetterNotes {
+	if !s.keepsDeadLetterNotes() {
 		return command.DeadLetter{Reason: uint32(why)}
 	}
 	worker = strings.ToValidUTF8(worker[:min(len(worker), command.MaxReasonBytes)], "")

@@ -106,7 +106,7 @@ func (s *Shard) followDeclaration(t *tenant, sh *share, c *command.ShareMember) 
 
 // declare sets the options of a partition, and passes them on to its members and, from the home, to the others.
 func (sh *share) declare(s *Shard, o command.QueueOptions, strategy command.ShareStrategy) {
-	changed := o != sh.options() || sh.declared == nil && !s.legacyQueues()
+	changed := o != sh.options() || sh.declared == nil && s.hasWorkQueues()
 	if sh.declared == nil {
 		sh.declared = newDeclared()
 		s.lastSID++
@@ -187,7 +187,7 @@ func (sh *share) isDuplicate(s *Shard, m *command.Message) bool {
 
 // marksJobs reports whether deliveries have an Attempt. An option can reach a shard before its feature level does.
 func (s *Shard) marksJobs(o command.QueueOptions) bool {
-	return !s.legacyQueues() || o.DeadLetterRejected
+	return s.hasWorkQueues() || o.DeadLetterRejected
 }
 
 // refusesQoS reports whether a member gets no jobs, because it has subscribed before the queue refused its QoS.

@@ -27,10 +27,8 @@ type legacyWatch struct {
 	proven  bool   // the connection has acknowledged a shared message
 }
 
-func (s *Shard) legacyQueues() bool { return s.settings.FeatureLevel < levelWorkQueues }
-
-// isLegacy is legacyQueues for a partition. A restore can bring new records before the shard has its feature level.
-func (q *declared) isLegacy(s *Shard) bool { return s.legacyQueues() && q.isEmpty() }
+// isLegacy reports whether a partition follows those rules. A restore can bring new records before the shard has its feature level.
+func (q *declared) isLegacy(s *Shard) bool { return !s.hasWorkQueues() && q.isEmpty() }
 
 // upgradeFailures turns counted failures into attempts. It runs on first use, because a restore can bring old records
 // at any time.

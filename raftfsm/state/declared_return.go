@@ -17,7 +17,7 @@ func countsAttempts(h *hold, it held) bool { return h.options.Watched() && it.mo
 func (ss *session) reportFailure(s *Shard, d *command.Disconnect) {
 	switch b := ss.box; {
 	case b == nil || b.watch == nil || len(b.holds) == 0:
-	case s.legacyQueues():
+	case !s.hasWorkQueues():
 		ss.legacyReport(s, d)
 	case slices.Contains(workerCauses, d.Cause) && !planted("attempt-uncounted"):
 		lost := command.FailedLost
@@ -40,7 +40,7 @@ func (ss *session) reportFailure(s *Shard, d *command.Disconnect) {
 // endWatch returns the remaining jobs of a persistent session's connection, without counting an attempt.
 func (ss *session) endWatch(s *Shard) {
 	b := ss.box
-	if b == nil || b.watch == nil || s.legacyQueues() {
+	if b == nil || b.watch == nil || !s.hasWorkQueues() {
 		return
 	}
 	b.watch.abandoned = nil
@@ -53,7 +53,7 @@ func (ss *session) endWatch(s *Shard) {
 
 // restartWatch prepares a new connection. The previous one may have ended without a Disconnect.
 func (ss *session) restartWatch(s *Shard) {
-	if ss.box.watch != nil && s.legacyQueues() {
+	if ss.box.watch != nil && !s.hasWorkQueues() {
 		ss.legacyRestart(s)
 	}
 	ss.endWatch(s)
@@ -73,7 +73,7 @@ func (ss *session) returnFailed(s *Shard, a *command.Ack) {
 // returnExpired returns an expired entry if it is a job, and reports whether it was.
 func (ss *session) returnExpired(s *Shard, seq uint64) bool {
 	b, before := ss.box, ss.box.count
-	if b.watch != nil && !s.legacyQueues() && b.held(seq) {
+	if b.watch != nil && s.hasWorkQueues() && b.held(seq) {
 		ss.removeHeld(s, returnReason{failure: command.FailedExpired}, func(h *hold, it held) bool { return h.declared && it.seq == seq })
 	}
 	return b.count < before

@@ -24,9 +24,6 @@ const (
 	maxAbandoned, abandonedSpan = 1024, 30_000
 )
 
-// levelAckProgress is the feature level from which command.Ack.Progress has an effect.
-const levelAckProgress = 25
-
 func (ss *session) ackDue() int64 {
 	if ss.box == nil || ss.box.watch == nil {
 		return 0
@@ -105,7 +102,7 @@ func (ss *session) rewatch(s *Shard) {
 	if len(w.suspects) > 0 && w.oldest < w.suspects[0].From {
 		w.oldest = s.queues.next(&ss.queue, w.oldest)
 	}
-	if ss.markDirty(s); s.legacyQueues() {
+	if ss.markDirty(s); !s.hasWorkQueues() {
 		ss.legacyDeadline(s)
 	} else if due := earliest(ss.nextTimeout(s), b.answerDue()); due != w.due {
 		w.due = due
@@ -166,7 +163,7 @@ func (h *hold) restartTimers(s *Shard, after uint64) {
 // that answers any message may not have begun the later ones.
 func (ss *session) noteAnswers(s *Shard, a *command.Ack) {
 	b := ss.box
-	if a.Progress && s.settings.FeatureLevel >= levelAckProgress {
+	if a.Progress && s.appliesAckProgress() {
 		for i := range b.holds {
 			if h := &b.holds[i]; h.options.AckTimeoutS != 0 && !h.options.ExplicitAck {
 				h.restartTimers(s, 0)
@@ -211,7 +208,7 @@ func (f *fetch) isolate(b *inbox) {
 func (ss *session) timeOut(s *Shard) int {
 	before := ss.box.count
 	switch {
-	case s.legacyQueues():
+	case !s.hasWorkQueues():
 		ss.legacyTimeOut(s)
 	case ss.owner == nil:
 		ss.giveBackTelling(s, countsAttempts)

@@ -14,8 +14,8 @@ const (
 	// maxDelayedBacklog is the size from which all of them stay on disk. It leaves space for client events.
 	maxDelayedBacklog = maxEventBacklog/2 - delayedBacklog
 	// A payload in parts counts toward these sizes with a payloadShare of its own, within these bounds. The minimum
-	// covers a transfer that waits for its target, and the share bounds the disk space of such payloads. Below
-	// levelWaitingTransfers it counts as the maximum, which covers the buffers of a transfer.
+	// covers a transfer that waits for its target, and the share bounds the disk space of such payloads. Without
+	// limitsTransfers it counts as the maximum, which covers the buffers of a transfer.
 	minTransferCost, maxTransferCost, payloadShare = 64 << 10, 2 << 20, 16
 	// largePerBatch is how many payloads in parts fill a batch.
 	largePerBatch = 8
@@ -25,9 +25,6 @@ const (
 	// delayedRetry is the number of ms between the Ticks that look for expired entries while targets have yet to confirm.
 	delayedRetry = 250
 )
-
-// levelWaitingTransfers is the feature level from which every leader limits the transfers to one shard that have buffers.
-const levelWaitingTransfers = 25
 
 // releaseBudget is what a Tick may still do with due delayed messages.
 type releaseBudget struct {
@@ -53,7 +50,7 @@ func (s *Shard) beginRelease(c *command.Tick) releaseBudget {
 	}
 	b := releaseBudget{messages: math.MaxInt, items: min(s.tickItems, queueStepItems)}
 	b.maxBacklog = min(max(delayedBacklog, s.releaseBacklog()+delayedStep), maxDelayedBacklog)
-	if s.settings.FeatureLevel >= levelWorkQueues {
+	if s.hasWorkQueues() {
 		b.messages, b.full = s.delayedBatch(), c.Full.ByTenant()
 	}
 	return b
@@ -68,10 +65,10 @@ func (s *Shard) mayRelease(b *releaseBudget) bool {
 
 // releaseBacklog is about the memory that the unconfirmed originated messages take on the leader.
 func (s *Shard) releaseBacklog() int64 {
-	switch level := s.settings.FeatureLevel; {
-	case level < levelWorkQueues:
+	switch {
+	case !s.hasWorkQueues():
 		return s.origins.bytes
-	case level < levelWaitingTransfers:
+	case !s.limitsTransfers():
 		return s.origins.bytes + s.origins.largeDelayed*maxTransferCost
 	}
 	return s.origins.bytes + s.origins.transferCosts
@@ -79,7 +76,7 @@ func (s *Shard) releaseBacklog() int64 {
 
 // batchCost returns how much of a batch a message takes, with or without a payload in parts.
 func (s *Shard) batchCost(large bool) int {
-	if !large || s.settings.FeatureLevel < levelWaitingTransfers {
+	if !large || !s.limitsTransfers() {
 		return 1
 	}
 	return (s.delayedBatch() + largePerBatch - 1) / largePerBatch
@@ -102,7 +99,7 @@ func (l *originList) countDelayed(o *originated, n int64) {
 
 // pacesDelayed reports whether the next release waits for confirmations, or else for delayedRetry.
 func (s *Shard) pacesDelayed() bool {
-	return s.releaseBacklog() >= delayedBacklog || s.awaitsBatch() && s.settings.FeatureLevel >= levelWorkQueues
+	return s.releaseBacklog() >= delayedBacklog || s.awaitsBatch() && s.hasWorkQueues()
 }
 
 // awaitsBatch reports whether half a batch is unconfirmed and not yet overdue.

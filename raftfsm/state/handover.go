@@ -8,9 +8,6 @@ import (
 // A shard does not route a retained will, QoS 2 or delayed message itself. It hands the message over to the shard of
 // its topic, which relays it like any other retained message, and keeps it until that shard has routed it.
 
-// levelRelayAll is the feature level from which a shard hands messages over.
-const levelRelayAll = 19
-
 // handOvers indexes the pending originated messages on both sides of a hand-over.
 type handOvers struct {
 	sending  map[topicOfKey]int
@@ -33,7 +30,7 @@ func (s *Shard) originFlags(key command.SessionKey, m *command.Message) (flags c
 	if m.Retain {
 		flags = command.ToRetained
 	}
-	if s.settings.FeatureLevel < levelRelayAll || router.IsDelayed(m.Topic) || planted("will-routed-by-session-shard") {
+	if !s.handsOverRetained() || router.IsDelayed(m.Topic) || planted("will-routed-by-session-shard") {
 		return flags
 	}
 	if m.Retain || s.origins.handOvers.sending[topicOfKey{key, string(m.Topic)}] > 0 {

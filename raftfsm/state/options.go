@@ -72,6 +72,3 @@ func (s *Shard) followSettings(ss *session, was *command.ShardSettings) {
 		}
 	}
 }
-
-// levelWorkQueues is the feature level from which declared queues count attempts, and streams feed consumer groups.
-const levelWorkQueues = 20

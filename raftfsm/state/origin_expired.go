@@ -10,13 +10,13 @@ import (
 // of other shards, so every message with QoS 1 or 2 may be a job.
 func (s *Shard) outlivesExpiry(o *originated) bool {
 	m, _ := command.DecodeMessage(o.msg.body) // it was checked before it was originated
-	return o.flags&command.Streamed != 0 || m.QoS > 0 && s.settings.FeatureLevel >= levelWorkQueues
+	return o.flags&command.Streamed != 0 || m.QoS > 0 && s.hasWorkQueues()
 }
 
 // deadLetterExpired gives a message that has expired on its way to the queues that keep expired jobs, and reports
 // whether there was one. The shard in which it expired has counted it for all other subscribers.
 func (s *Shard) deadLetterExpired(t *tenant, m *command.Message, msg *message) bool {
-	if m.QoS == 0 || t.shareTrie == nil || s.settings.FeatureLevel < levelWorkQueues {
+	if m.QoS == 0 || t.shareTrie == nil || !s.hasWorkQueues() {
 		return false
 	}
 	var list []*share

@@ -61,13 +61,10 @@ func (ss *session) marksFull() bool {
 	return false
 }
 
-// levelDeviceReplay is the feature level from which the shard tracks every replay of an MQTT-SN device.
-const levelDeviceReplay = 19
-
 // tracksReplay reports whether the replay of a subscription outlives its connection. One with QoS 0 does so only
 // for an MQTT-SN device, whose connection ends whenever it sleeps.
 func (s *Shard) tracksReplay(ss *session, c *command.Subscription) bool {
-	return c.QoS > 0 || ss.usesSN() && s.settings.FeatureLevel >= levelDeviceReplay
+	return c.QoS > 0 || ss.usesSN() && s.tracksDeviceReplays()
 }
 
 // wantsReplay reports whether a subscription asks for retained messages through the inbox (v5:MQTT-3.3.1-10, -11).

@@ -1,12 +1,8 @@
 package state
 
-// levelOfflineTime is the feature level from which a session stores when it went offline, if its expiry time does
-// not tell.
-const levelOfflineTime = 25
-
 // noteOffline stores that the session is offline from now on.
 func (ss *session) noteOffline(s *Shard) {
-	if s.settings.FeatureLevel >= levelOfflineTime {
+	if s.storesOfflineTime() {
 		ss.offlineAt = s.clock
 	}
 }

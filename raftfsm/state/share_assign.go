@@ -163,7 +163,7 @@ func (sh *share) place(s *Shard, m *member, num uint64, msg *message) bool {
 	switch {
 	case m.pos > 0:
 		sh.give(s, m, num, msg)
-	case m.node == "" && s.settings.FeatureLevel >= levelShareSkip:
+	case m.node == "" && s.skipsOfflineMembers():
 		return sh.skip(s, num, msg)
 	case sh.mayPark(m):
 		sh.park(m, num)
@@ -179,7 +179,7 @@ const maxParked = 4096
 
 // maxParkedOffline replaces maxParked for a message that fits only a disconnected member, which may stay away for
 // days. At the bound the whole queue waits, because parked messages are listed in the share's record and are
-// read again when the members change. It applies only below levelShareSkip.
+// read again when the members change. It applies only without skipsOfflineMembers.
 const maxParkedOffline = 1 << 17
 
 // mayPark reports whether another message may wait for a member. Messages that wait for disconnected members do

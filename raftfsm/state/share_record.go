@@ -142,7 +142,7 @@ func (s *Shard) loadShare(k, v []byte) error {
 			*f = r.uint()
 		}
 	}
-	if bits&(shareSkipped|shareSizes) != 0 && s.settings.FeatureLevel >= levelShareSkip || sh.hasJobsToLineUp() {
+	if bits&(shareSkipped|shareSizes) != 0 && s.skipsOfflineMembers() || sh.hasJobsToLineUp() {
 		s.skipWork.unfinished = true
 	}
 	sh.feed = r.feed(bits)

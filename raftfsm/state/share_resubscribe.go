@@ -2,12 +2,9 @@ package state
 
 import "github.com/flotilla-mqtt/flotilla/raftfsm/command"
 
-// levelResubscribe is the feature level from which a member keeps its messages when it repeats its SUBSCRIBE.
-const levelResubscribe = 23
-
 // resubscribes reports whether an event is a repeated SUBSCRIBE of a connected member that may still receive messages.
 func (sh *share) resubscribes(s *Shard, m *member, c *command.ShareMember) bool {
-	return s.settings.FeatureLevel >= levelResubscribe && c.Event == command.ShareJoin &&
+	return s.keepsResubscribed() && c.Event == command.ShareJoin &&
 		m.node != "" && m.node == c.Node && m.epoch == c.Epoch && (c.Sub.QoS > 0 || !sh.options().NeedsQoS1())
 }
 

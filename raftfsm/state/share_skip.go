@@ -5,9 +5,6 @@ import (
 	"slices"
 )
 
-// levelShareSkip is the feature level from which a share skips the messages that fit only disconnected members.
-const levelShareSkip = 19
-
 // skipped describes the messages that a share has skipped. They are the entries from low to share.cursor that are
 // neither returned, parked nor assigned, so their number needs no bound.
 type skipped struct {

@@ -92,7 +92,7 @@ func (ss *session) disconnectSleeper(s *Shard, d *command.Disconnect) command.Re
 	if d.TellLeft {
 		ss.giveBackLeft(s)
 	}
-	if !s.legacyQueues() {
+	if s.hasWorkQueues() {
 		ss.reportFailure(s, d)
 	}
 	s.disconnect(ss)

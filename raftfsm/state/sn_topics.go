@@ -23,8 +23,6 @@ const (
 	topicKnown    = 1 << 0
 	topicByBroker = 1 << 1
 	topicAccepted = 1 << 2
-	// levelTopicAccepted is the feature level from which topicAccepted is set.
-	levelTopicAccepted = 19
 )
 
 func (e topicEntry) id() uint16         { return binary.BigEndian.Uint16(e) }
@@ -118,7 +116,7 @@ func (s *Shard) applyRegister(c *command.Register) command.Result {
 		}
 	}
 	ss.editTopics(s, func() {
-		n.topics.mark(c.Known, c.Unknown, s.settings.FeatureLevel >= levelTopicAccepted)
+		n.topics.mark(c.Known, c.Unknown, s.marksAcceptedTopics())
 		if isNew {
 			if len(n.topics) == 0 && int(n.lastID)+int(c.Skip)+command.MaxTopicIDs <= command.LastTopicID {
 				n.lastID += c.Skip

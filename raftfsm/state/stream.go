@@ -93,7 +93,7 @@ func (st *stream) trim(s *Shard, budget *trimBudget) {
 		}
 		budget.entries--
 		budget.bytes -= int64(c.size)
-		if s.settings.FeatureLevel >= levelWorkQueues {
+		if s.hasWorkQueues() {
 			st.removedAt = max(st.removedAt, timesOf(c.ids).latest)
 		}
 		st.discard(s, c.seq)

@@ -6,8 +6,6 @@ import (
 )
 
 const (
-	// levelPositionJumps is the feature level from which a shard remembers the streams that it has deleted.
-	levelPositionJumps = 25
 	// maxDeletedNames bounds usedPositions.names, which every write-back stores.
 	maxDeletedNames = 1000
 	nameHashBytes   = 4
@@ -92,7 +90,7 @@ func (st *streamPartition) endImport(s *Shard, c *command.Stream) {
 
 // retirePositions keeps a successor from using the positions of a partition that is being deleted.
 func (st *streamPartition) retirePositions(s *Shard) {
-	if s.settings.FeatureLevel < levelPositionJumps || !st.role.hasRetention() {
+	if !s.remembersDeletedStreams() || !st.role.hasRetention() {
 		return
 	}
 	s.raisePositionFloor(st.numbering.Position(st.box.next))
