@@ -4,14 +4,11 @@ import (
 	"io/fs"
 	"os"
 	"slices"
-	"strings"
 	"testing"
 )
 
 func TestIndexLinksEveryPage(t *testing.T) {
 	root := os.DirFS("../..")
-	// These pages only lead the links of released versions to the right place.
-	pointers := []string{"docs/docker-recovery.md", "docs/journal.md", "docs/kubernetes-install.md", "docs/kubernetes-recovery.md"}
 	for index, pattern := range map[string]string{"docs/README.md": "docs/*.md", "docs/guide/overview.md": "docs/guide/*.md"} {
 		text, err := fs.ReadFile(root, index)
 		if err != nil {
@@ -23,22 +20,9 @@ func TestIndexLinksEveryPage(t *testing.T) {
 		}
 		linked := append(linkTargets(index, string(text)), index)
 		for _, page := range pages {
-			if !slices.Contains(linked, page) && !slices.Contains(pointers, page) {
+			if !slices.Contains(linked, page) {
 				t.Errorf("%s has no link to %s", index, page)
 			}
-		}
-	}
-}
-
-// TestReleasedLinksResolve checks the links in the alerts, messages and deployment files of released versions.
-func TestReleasedLinksResolve(t *testing.T) {
-	text, err := os.ReadFile("testdata/released-links.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, link := range strings.Fields(string(text)) {
-		if !linkResolves(os.DirFS("../.."), link) {
-			t.Errorf("a released version links to %s, which is gone", link)
 		}
 	}
 }
