@@ -2,13 +2,14 @@ package textfile
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 var (
@@ -72,31 +73,16 @@ func Decode(saved []byte) ([]byte, error) {
 	return bytes.ReplaceAll(b, []byte("\r"), []byte("\n")), nil
 }
 
-// decode16 decodes UTF-16, which its byte order mark tells from other text.
+// decode16 decodes UTF-16, which its byte order mark tells from other text. Other bytes stay, except for the mark.
 func decode16(b []byte) ([]byte, error) {
-	var order binary.ByteOrder
 	switch {
 	case bytes.HasPrefix(b, []byte(bom32LE)), bytes.HasPrefix(b, []byte(bom32BE)):
 		return nil, fmt.Errorf("%w but UTF-32: save it again as UTF-8", ErrEncoding)
-	case bytes.HasPrefix(b, []byte(bomLE)):
-		order = binary.LittleEndian
-	case bytes.HasPrefix(b, []byte(bomBE)):
-		order = binary.BigEndian
-	default:
-		return b, nil
-	}
-	if len(b)%2 != 0 {
+	case len(b)%2 != 0 && (bytes.HasPrefix(b, []byte(bomLE)) || bytes.HasPrefix(b, []byte(bomBE))):
 		return nil, fmt.Errorf("%w but UTF-16 with a truncated last character: save it again as UTF-8", ErrEncoding)
 	}
-	units := make([]uint16, 0, len(b)/2-1)
-	for i := len(bomLE); i < len(b); i += 2 {
-		units = append(units, order.Uint16(b[i:]))
-	}
-	text := make([]byte, 0, len(units))
-	for _, r := range utf16.Decode(units) {
-		text = utf8.AppendRune(text, r)
-	}
-	return text, nil
+	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), b)
+	return text, err
 }
 
 // Valid returns an error that names the first line with bytes that are not UTF-8.

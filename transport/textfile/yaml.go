@@ -2,68 +2,88 @@ package textfile
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
+	"regexp"
 	"strings"
 	"unicode"
-	"unicode/utf8"
 )
 
-// YAML returns the text of a YAML file with plain blanks for the no-break spaces that stand between its
-// parts: a decoder would take them for the beginning of a value, or for a part of a key. Inside a value, and
-// in quotes, they stay. Text that is not UTF-8 is refused with its line.
+const (
+	yamlSpace  = `[\t\p{Zs}]`
+	yamlQuoted = `"(?:\\.|[^"\\])*"|'[^']*'`
+	yamlKey    = `(?:` + yamlQuoted + `|[\pL\pN_./-]+):` + yamlSpace + `+`
+)
+
+var (
+	// lineStart matches the indentation of a line, which includes the dashes of lists, and then its key.
+	lineStart = regexp.MustCompile(`^(` + yamlSpace + `*(?:-` + yamlSpace + `+)*)(` + yamlKey + `)?`)
+	// flowKey matches the keys between braces. It also matches quoted values, so that it finds no key in them.
+	flowKey = regexp.MustCompile(`[{,]` + yamlSpace + `*` + yamlKey + `|` + yamlQuoted)
+)
+
+// YAML replaces the no-break spaces in the indentation of a YAML file and after its keys with plain spaces. Text
+// that was copied from a web page has them there, and a decoder would read them as a part of a key or a value. Those
+// in a value stay. Text that is not UTF-8 is refused with its line.
 func YAML(text []byte) ([]byte, error) {
 	if err := Valid(text); err != nil {
 		return nil, err
 	}
-	if !bytes.ContainsFunc(text, wide) {
-		return text, nil
-	}
-	out := make([]byte, 0, len(text))
-	var quote rune  // that is open
-	between := true // between two parts: a value or a key may begin
-	for i := 0; i < len(text); {
-		r, size := utf8.DecodeRune(text[i:])
-		after := text[i+size:]
-		switch {
-		case quote == '"' && r == '\\' && len(after) > 0:
-			size++ // what is escaped ends no quote
-		case quote != 0:
-			if r == quote {
-				quote, between = 0, false
-			}
-		case r == '#' && (len(out) == 0 || bytes.IndexByte([]byte(" \t\n"), out[len(out)-1]) >= 0): // a comment
-			size = len(text[i:])
-			if n := bytes.IndexByte(text[i:], '\n'); n >= 0 {
-				size = n
-			}
-		case between && (r == '"' || r == '\''):
-			quote = r
-		case wide(r) && (between || endsValue(after)):
-			out, i = append(out, ' '), i+size
-			continue
-		case strings.ContainsRune("\n,[]{}", r), strings.ContainsRune(":-?", r) && (len(after) == 0 || endsWord(after)):
-			between = true
-		case !unicode.IsSpace(r):
-			between = false
+	var out []string
+	for lines := strings.Split(string(text), "\n"); len(lines) > 0; {
+		m := lineStart.FindStringSubmatch(lines[0])
+		indentation, key, value := plainSpaces(m[1]), plainSpaces(m[2]), lines[0][len(m[0]):]
+		if strings.HasPrefix(value, "{") || strings.HasPrefix(value, "[") {
+			value = flowKey.ReplaceAllStringFunc(value, plainUnlessQuoted)
 		}
-		out, i = append(out, text[i:i+size]...), i+size
+		out, lines = append(out, indentation+key+value), lines[1:]
+		if strings.HasPrefix(value, "|") || strings.HasPrefix(value, ">") {
+			parent := len(indentation)
+			if key == "" {
+				parent = strings.LastIndexByte(indentation, '-')
+			}
+			block := blockValue(lines, parent)
+			out, lines = append(out, block...), lines[len(block):]
+		}
 	}
-	return out, nil
+	return []byte(strings.Join(out, "\n")), nil
 }
 
-// wide knows the blanks that are none for YAML.
-func wide(r rune) bool { return r > ' ' && unicode.Is(unicode.Zs, r) }
-
-// endsWord reports whether s begins with a blank.
-func endsWord(s []byte) bool {
-	r, _ := utf8.DecodeRune(s)
-	return unicode.IsSpace(r)
+// blockValue returns the lines that continue a value which begins with | or >: those that are indented further than
+// its key or dash in column parent. The first of them determines the indentation, and the rest of each is the value.
+func blockValue(lines []string, parent int) (block []string) {
+	width := 0
+	for _, line := range lines {
+		runes := []rune(line)
+		depth := len(runes) - len([]rune(strings.TrimLeftFunc(line, isSpace)))
+		if depth < len(runes) {
+			if depth <= parent {
+				break
+			}
+			width = cmp.Or(width, depth)
+		}
+		n := min(depth, cmp.Or(width, depth))
+		block = append(block, plainSpaces(string(runes[:n]))+string(runes[n:]))
+	}
+	return block
 }
 
-// endsValue reports whether s has nothing but blanks in front of the end of its line, or of a comment.
-func endsValue(s []byte) bool {
-	s = bytes.TrimLeftFunc(s, func(r rune) bool { return r == ' ' || r == '\t' || wide(r) })
-	return len(s) == 0 || s[0] == '\n' || s[0] == '#'
+func isSpace(r rune) bool { return unicode.Is(unicode.Zs, r) }
+
+func plainSpaces(s string) string {
+	return strings.Map(func(r rune) rune {
+		if isSpace(r) {
+			return ' '
+		}
+		return r
+	}, s)
+}
+
+func plainUnlessQuoted(s string) string {
+	if s[0] == '"' || s[0] == '\'' {
+		return s
+	}
+	return plainSpaces(s)
 }
 
 // TabIndent returns an error that names the first line with a tab in front, nil if there is none. Decoders

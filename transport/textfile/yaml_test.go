@@ -6,16 +6,23 @@ import (
 	"testing"
 )
 
-func TestYAMLTakesNoBreakSpacesBetweenPartsForBlanks(t *testing.T) {
+func TestYAMLReplacesNoBreakSpacesOnlyInIndentationAndAfterAKey(t *testing.T) {
 	for _, c := range [][2]string{ // _ stands for a no-break space
 		{"version:_ 1\n", "version:  1\n"},
-		{"a:\n__b: 1_\n-_c_# d_e\n", "a:\n  b: 1 \n- c # d_e\n"},
-		{"a: {b:_1,_c: [_d,_e_f]}", "a: {b: 1, c: [ d, e_f]}"},
-		{"a: b_c\n", "a: b_c\n"},
-		{"a: \"b:_\\\"_c\"_\nd: 'e:_'\n", "a: \"b:_\\\"_c\" \nd: 'e:_'\n"},
+		{"a:_\n__b: 1\n_-_-_c:_d\n__\n", "a: \n  b: 1\n - - c: d\n  \n"},
+		{"\"a b\":_1\n'c':_2", "\"a b\": 1\n'c': 2"},
+		{"a:_{b:_1, c:_{d:_'e, f:_'}}", "a: {b: 1, c: {d: 'e, f:_'}}"},
+		{"- {a:_\"b\\\", c:_\",_d:_1}", "- {a: \"b\\\", c:_\", d: 1}"},
+		{"dir: a,_b\n", "dir: a,_b\n"},
+		{"a: b_c_\n", "a: b_c_\n"},
+		{"a: b, c:_d\n", "a: b, c:_d\n"},
+		{"a: b[_c]_-_d\n", "a: b[_c]_-_d\n"},
+		{"a: \"b:_c\"\n- 'e:_'\n", "a: \"b:_c\"\n- 'e:_'\n"},
 		{"a: it's # isn't: 'so\nb:_1", "a: it's # isn't: 'so\nb: 1"},
-		{"a: x-'y\nb:_1", "a: x-'y\nb: 1"},
-		{"#_a", "#_a"},
+		{"- a:_|\n____b:_c\n\n    _-_d\n  e:_1\n", "- a: |\n    b:_c\n\n    _-_d\n  e: 1\n"},
+		{"a: >- # b\nc:_1\n", "a: >- # b\nc: 1\n"},
+		{"- |\n__a:_b\n-_c:_d", "- |\n  a:_b\n- c: d"},
+		{"#a:_b", "#a:_b"},
 	} {
 		in, want := strings.ReplaceAll(c[0], "_", "\u00A0"), strings.ReplaceAll(c[1], "_", "\u00A0")
 		if got, err := YAML([]byte(in)); string(got) != want || err != nil {
