@@ -262,7 +262,7 @@ bench: ## each benchmark, BENCHTIME rounds (default 1x, so that none rots); the 
 	$(GO) test -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) -timeout 20m $(PKGS)
 
 .PHONY: bench-figures
-bench-figures: build ## the figures of docs/performance.md (bench-out/figures; root, about 90 minutes)
+bench-figures: build ## the figures of docs/performance.md (bench-out/figures; needs root)
 	bash cmd/flotilla/bench/figures.sh bench-out
 
 .PHONY: bench-fleet
@@ -273,10 +273,6 @@ bench-fleet: build ## a fleet's rate, its connect and the loss of a node, beside
 bench-peers: build ## this broker, mosquitto, nats-server and RabbitMQ in one run (bench-out/table.md)
 	bash cmd/flotilla/bench/peers.sh bench-out
 
-.PHONY: bench-floor
-bench-floor: build ## where the time goes: three nodes, one node and mosquitto (bench-out/floor.md; 12 minutes)
-	bash cmd/flotilla/bench/floor.sh bench-out
-
 .PHONY: bench-latency
 bench-latency: build ## latency and throughput on slow disks and links (bench-out/latency.md; four minutes)
 	bash cmd/flotilla/bench/latency.sh bench-out
@@ -285,10 +281,6 @@ bench-latency: build ## latency and throughput on slow disks and links (bench-ou
 bench-failover: build ## how long clients wait after a crash or freeze, also with nats-server and RabbitMQ (bench-out/failover.md)
 	bash cmd/flotilla/bench/failover.sh bench-out
 
-.PHONY: bench-reconnect
-bench-reconnect: build ## a whole fleet connects, loses nodes and overloads the cluster; ROWS=REGEXP selects rows (bench-out/reconnect.md)
-	bash cmd/flotilla/bench/reconnect.sh bench-out
-
 .PHONY: bench-habits
 bench-habits: build ## everyday workloads beside Mosquitto and OLD=BINARY; ROWS=REGEXP selects rows (bench-out/habits.md)
 	bash cmd/flotilla/bench/habits.sh bench-out
@@ -296,10 +288,6 @@ bench-habits: build ## everyday workloads beside Mosquitto and OLD=BINARY; ROWS=
 .PHONY: bench-workload
 bench-workload: build ## the cost of many slow devices and a shared subscription, beside BASELINE=PATH; ROWS=REGEXP selects rows (bench-out/workload.md)
 	bash cmd/flotilla/bench/workload.sh bench-out
-
-.PHONY: bench-restart
-bench-restart: build ## time to the first acknowledgement after kill -9 of all nodes (bench-out/restart.md; 90 seconds)
-	bash cmd/flotilla/bench/restart.sh bench-out
 
 .PHONY: bench-compare
 bench-compare: build ## throughput and idle CPU against the binary OLD=PATH (bench-out/compare.md; 90 seconds)
@@ -313,17 +301,9 @@ bench-offline: build ## backlogs and broadcasts, beside OLD=PATH, nats-server an
 bench-memory: build ## nodes with 512 MiB under a backlog of 5 GB and 2,000 stalled readers (bench-out/memory.md)
 	bash cmd/flotilla/bench/memory.sh bench-out
 
-.PHONY: bench-streams
-bench-streams: build ## streams beside a session queue and JetStream, and delayed messages (bench-out/streams.md)
-	bash cmd/flotilla/bench/streams.sh bench-out
-
 .PHONY: bench-scale
 bench-scale: build ## throughput before and after growing from three to seven nodes (bench-out/scale.md; root, four minutes)
 	bash cmd/flotilla/bench/scale.sh bench-out
-
-.PHONY: bench-costs
-bench-costs: build ## CPU time, network bytes and disk bytes per message (bench-out/costs.md; one minute)
-	bash cmd/flotilla/bench/costs.sh bench-out
 
 .PHONY: bench-users
 bench-users: ## logins, changes, memory and start time with 100,000 and a million users (one minute, 2 GiB)

@@ -55,7 +55,7 @@ round() { # SIGNAL VICTIM ROUND
 	nodes=(${urls//,/ })
 	i=$(node_to_fail "$2" "$3")
 	{
-		"$outage" failover -pid "${servers[i]}" -freeze=$freeze -wait "${wait}s" -observe "${observe}s" -drain "${drain}s" \
+		"$outage" -pid "${servers[i]}" -freeze=$freeze -wait "${wait}s" -observe "${observe}s" -drain "${drain}s" \
 			"${nodes[i]}" "${nodes[(i + 1) % 3]}" "${nodes[(i + 2) % 3]}" >"$work/round.json" 2>&3
 	} 3>&2 2>/dev/null # bash reports the killed job
 	jq -c --argjson wait "$wait" '.wait_s = $wait' "$work/round.json" | tee -a "$work/rounds.json" >&2

@@ -1,7 +1,6 @@
-// Command offline measures what offline sessions, streams and delayed messages cost a cluster on this Linux machine.
+// Command offline measures what offline sessions and stalled readers cost a cluster on this Linux machine.
 //
-//	offline -pids PID,... -urls URL,... [FLAG...] backlog|connected|broadcast|session|stream|jetstream|growth|delayed
-//	offline -pids PID,... -urls URL,... [FLAG...] spread|stalled
+//	offline -pids PID,... -urls URL,... [FLAG...] backlog|connected|broadcast|spread|stalled
 //
 // It prints each result as soon as it is known, as a line with a title, a tab and a number. It exits with 1 if a
 // message is refused, lost or out of order. It waits for a slow broker indefinitely, so the caller sets the time

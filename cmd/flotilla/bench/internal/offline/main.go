@@ -26,10 +26,7 @@ type measurement struct {
 
 	size, megabytes                 int
 	sessions, returning, connecting int
-
-	messages   int
-	duration   time.Duration
-	appendOnly bool
+	duration                        time.Duration
 }
 
 func main() {
@@ -52,9 +49,7 @@ func run(ctx context.Context) error {
 	flag.IntVar(&m.sessions, "sessions", 10_000, "offline sessions of the broadcast")
 	flag.IntVar(&m.returning, "returning", 10_000, "devices that return after the broadcast")
 	flag.IntVar(&m.connecting, "connecting", 1024, "sessions that are created concurrently")
-	flag.IntVar(&m.messages, "messages", 1_000_000, "messages of growth and delayed")
-	flag.DurationVar(&m.duration, "duration", 4*time.Second, "how long session, stream and jetstream publish")
-	flag.BoolVar(&m.appendOnly, "append-only", false, "session and stream do not read their messages")
+	flag.DurationVar(&m.duration, "duration", 4*time.Second, "how long a healthy reader runs beside the stalled ones")
 	flag.StringVar(&m.source, "source", "queue", "what stalled readers read: stream, queue, retained or clean")
 	flag.Parse()
 	m.pids, m.urls = strings.Split(*pids, ","), strings.Split(*urls, ",")
@@ -62,17 +57,13 @@ func run(ctx context.Context) error {
 	m.returning = min(m.returning, m.sessions)
 	measure := map[string]func(context.Context) error{
 		"backlog": m.backlog, "connected": m.connected, "broadcast": m.broadcast, "spread": m.spread, "stalled": m.stalled,
-		"session": m.session, "stream": m.stream, "jetstream": m.jetStream, "growth": m.growth, "delayed": m.delayed,
 	}[flag.Arg(0)]
 	if measure == nil || flag.NArg() != 1 || *pids == "" || *urls == "" || m.version == 0 {
 		return errors.New("usage: offline -pids PID,... -urls URL,... [-mqtt-version 5|3.1.1] " +
-			"backlog|connected|broadcast|session|stream|jetstream|growth|delayed|spread|stalled")
+			"backlog|connected|broadcast|spread|stalled")
 	}
 	if min(m.size, m.megabytes, m.returning, m.connecting) < 1 {
 		return errors.New("all numbers must be above 0")
-	}
-	if m.messages <= logPublishers {
-		return fmt.Errorf("-messages must be above %d", logPublishers)
 	}
 	return measure(ctx)
 }

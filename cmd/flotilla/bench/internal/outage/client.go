@@ -61,13 +61,6 @@ func subscribe(ctx context.Context, c *mqttc.Client, filter string) error {
 	return err
 }
 
-func publish(ctx context.Context, c *mqttc.Client, topic, payload string) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	_, err := c.Publish(ctx, &mqtt.Publish{Topic: []byte(topic), Payload: []byte(payload), QoS: 1})
-	return err
-}
-
 func pause(ctx context.Context, d time.Duration) {
 	select {
 	case <-time.After(d):

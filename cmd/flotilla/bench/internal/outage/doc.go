@@ -1,15 +1,10 @@
 // Command outage measures how long MQTT clients wait when nodes of a cluster fail. It uses only MQTT 3.1.1, so
 // the same measurement works with any broker.
 //
-//	outage failover -pid PID [-freeze] [-wait 30s] [-observe 7s] [-drain 35s] VICTIM SURVIVOR...
+//	outage -pid PID [-freeze] [-wait 30s] [-observe 7s] [-drain 35s] VICTIM SURVIVOR...
 //
 // connects clients to the broker URLs, sends SIGKILL or SIGSTOP to the process of VICTIM, and prints a JSON
 // object with the times that clients waited. The caller cleans up the process.
-//
-//	outage ready [-since UNIX_SECONDS] [-wait 30s] URL...
-//
-// prints the seconds until the cluster has acknowledged a message for a persistent session on every shard.
-// A call without -since creates the sessions. A call with -since fails if the cluster has lost one.
 //
 // # What it must not know
 //
