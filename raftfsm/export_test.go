@@ -3,6 +3,7 @@ package raftfsm
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -424,3 +425,5 @@ func ReceiveRejection(g *Group, from string) {
 	term := g.raft().CurrentTerm()
 	g.peers.replied(raft.ServerID(from), &raft.AppendEntriesRequest{Term: term}, &raft.AppendEntriesResponse{Term: term})
 }
+
+func (g *Group) AddVoter(ctx context.Context, id string) error { return g.AddVoters(ctx, id) }

@@ -74,13 +74,10 @@ func otherVoters(conf raft.Configuration, id raft.ServerID) int {
 	return n
 }
 
-// AddVoter makes id a voter. A node that is no member yet becomes a non-voter first, and it is
+// AddVoters makes the nodes voters. A node that is no member yet becomes a non-voter first, and it is
 // promoted only once its log has caught up: a replica without a log does not vote (guard G6), and
-// would leave the group without a majority if it were needed for one.
-func (g *Group) AddVoter(ctx context.Context, id string) error { return g.AddVoters(ctx, id) }
-
-// AddVoters is like AddVoter, but promotes none of the nodes before all have caught up. The first voter of a site is
-// needed for every commit until the second one follows.
+// would leave the group without a majority if it were needed for one. None is promoted before all have caught up,
+// because the first voter of a site is needed for every commit until the second one follows.
 func (g *Group) AddVoters(ctx context.Context, ids ...string) error {
 	conf, _ := g.members.get()
 	var missing []string

@@ -137,9 +137,6 @@ func (o *Offline) Close() error {
 // NodeID is the node that the directory belongs to.
 func (o *Offline) NodeID() string { return o.node }
 
-// Dir is the directory.
-func (o *Offline) Dir() string { return o.dir }
-
 // Groups lists the groups that have something in the directory.
 func (o *Offline) Groups() ([]uint32, error) {
 	names, err := o.fs.List(o.fs.PathJoin(o.dir, groupsDir))

@@ -2,12 +2,8 @@ package router
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 )
-
-// walkChunk is how many nodes of a trie a walk looks at under one hold of the lock.
-const walkChunk = 1024
 
 // Explained is one record that takes part in a match.
 type Explained struct {
@@ -37,40 +33,4 @@ func (t *Table) Explain(tenant string, topic []byte) []Explained {
 		return cmp.Or(cmp.Compare(a.Change.Filter, b.Change.Filter), cmp.Compare(a.Shard, b.Shard))
 	})
 	return all
-}
-
-// Walk calls fn for every record, by tenant, filter and shard, until it returns
-// false. Records of dropped nodes are there as they came. A record that does not
-// change meanwhile is met exactly once; one that does is met as it was, as it
-// is, or not at all. fn runs without a lock. Walk collects a tenant at a time.
-func (t *Table) Walk(fn func(shard uint32, c RouteChange) bool) {
-	t.mu.RLock()
-	tries := make(map[string]*Trie[*record], len(t.tenants))
-	for tenant, routes := range t.tenants {
-		tries[tenant] = routes.trie // a smaller copy that replaces it meanwhile has other node numbers
-	}
-	t.mu.RUnlock()
-	for _, tenant := range slices.Sorted(maps.Keys(tries)) {
-		var all []spelled[*record]
-		for from, more := uint32(0), true; more; from += walkChunk {
-			all, more = t.collect(all, tries[tenant], from)
-		}
-		sortSpelled(all)
-		for _, p := range all {
-			if !fn(uint32(p.key), p.v.change(tenant, p.filter)) {
-				return
-			}
-		}
-	}
-}
-
-// collect appends the records at walkChunk nodes of a tenant, and reports
-// whether there are more nodes behind them.
-func (t *Table) collect(all []spelled[*record], trie *Trie[*record], from uint32) ([]spelled[*record], bool) {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	trie.scan(from, from+walkChunk, func(filter string, key uint64, r *record) {
-		all = append(all, spelled[*record]{filter, entry[*record]{key, r}})
-	})
-	return all, from+walkChunk < trie.nodes.used
 }

@@ -37,9 +37,6 @@ func (t *Trie[V]) countPattern(filter string, by int32) {
 	t.patterns[string(p)] = n
 }
 
-// Patterns is how many patterns with + the filters have.
-func (t *Trie[V]) Patterns() int { return len(t.patterns) }
-
 // PatternsWith is how many patterns with + the plain filters of a tenant would have with these. fresh is how
 // many these add.
 func (t *Table) PatternsWith(tenant string, filters []string) (all, fresh int) {

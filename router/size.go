@@ -77,6 +77,6 @@ func (t *Trie[V]) sparse() bool { return len(t.nodes.free) > keepTrie+4*t.pairs 
 
 func (t *Trie[V]) rebuilt() *Trie[V] {
 	fresh := NewTrie[V]()
-	t.scan(0, t.nodes.used, func(filter string, key uint64, v V) { fresh.Set(filter, key, v) })
+	t.scan(func(filter string, key uint64, v V) { fresh.Set(filter, key, v) })
 	return fresh
 }

@@ -250,9 +250,6 @@ func (t *Table) Shares(tenant, filter string) map[string]bool {
 // Len returns the number of records, one per (shard, tenant, filter).
 func (t *Table) Len() int { return int(t.size.Load()) }
 
-// Misses returns how many Matches were not answered by the cache.
-func (t *Table) Misses() uint64 { return t.misses.Load() }
-
 // Match returns where a publish of a tenant to topic has to go. The result is
 // never nil. A result from the cache costs no lock and no allocation.
 //

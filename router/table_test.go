@@ -545,7 +545,6 @@ func TestTableReadersAgainstApply(t *testing.T) {
 				}
 				if i%100 == 0 {
 					tb.Explain("t", topic)
-					tb.Walk(func(uint32, RouteChange) bool { return true })
 					tb.Index(1)
 					tb.Len()
 				}

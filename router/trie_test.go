@@ -261,28 +261,6 @@ func TestEmptyTrieGivesItsMemoryBack(t *testing.T) {
 	}
 }
 
-func TestTrieScanMeetsWhatStays(t *testing.T) {
-	tr, rng := NewTrie[int](), rand.New(rand.NewPCG(3, 3))
-	for i := range 3000 {
-		tr.Set(fmt.Sprintf("keep/%d/%d", i%7, i), 1, i)
-	}
-	seen := map[string]int{}
-	for from := uint32(0); from < tr.nodes.used; from += 100 {
-		tr.scan(from, from+100, func(f string, _ uint64, _ int) { seen[f]++ })
-		for range 20 { // splits, merges and reuse of nodes in between
-			f := fmt.Sprintf("keep/%d/%d/x", rng.IntN(7), rng.IntN(3000))
-			tr.Set(f, 1, 0)
-			tr.Delete(fmt.Sprintf("keep/%d/%d/x", rng.IntN(7), rng.IntN(3000)), 1)
-			tr.Delete(f, 1)
-		}
-	}
-	for i := range 3000 {
-		if f := fmt.Sprintf("keep/%d/%d", i%7, i); seen[f] != 1 {
-			t.Fatalf("%s was met %d times", f, seen[f])
-		}
-	}
-}
-
 func TestTrieMatchAllocatesNothing(t *testing.T) {
 	tr := NewTrie[uint64]()
 	for i := range 1000 {

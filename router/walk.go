@@ -1,46 +1,11 @@
 package router
 
-import (
-	"cmp"
-	"slices"
-)
+import "slices"
 
-// Walk calls fn for every pair, in byte order of the filters and then of the
-// keys, until it returns false. It collects and sorts all pairs first, which
-// takes some hundred bytes for each: it is for listings, not for an apply. fn
-// may change the trie; Walk goes on with what it has collected.
-func (t *Trie[V]) Walk(fn func(filter string, key uint64, v V) bool) {
-	all := make([]spelled[V], 0, t.pairs)
-	t.scan(0, t.nodes.used, func(filter string, key uint64, v V) {
-		all = append(all, spelled[V]{filter, entry[V]{key, v}})
-	})
-	sortSpelled(all)
-	for _, p := range all {
-		if !fn(p.filter, p.key, p.v) {
-			return
-		}
-	}
-}
-
-// spelled is a pair with its filter.
-type spelled[V any] struct {
-	filter string
-	entry[V]
-}
-
-func sortSpelled[V any](all []spelled[V]) {
-	slices.SortFunc(all, func(a, b spelled[V]) int {
-		return cmp.Or(cmp.Compare(a.filter, b.filter), cmp.Compare(a.key, b.key))
-	})
-}
-
-// scan calls fn for the pairs of the nodes with numbers in [from, to) that
-// exist, in no particular order. A filter keeps its number for as long as it is
-// there, so scanning the ranges one after the other, with changes in between,
-// meets each filter that stays exactly once.
-func (t *Trie[V]) scan(from, to uint32, fn func(filter string, key uint64, v V)) {
+// scan calls fn for all pairs, in no particular order.
+func (t *Trie[V]) scan(fn func(filter string, key uint64, v V)) {
 	var buf []byte
-	for n := from; n < min(to, t.nodes.used); n++ {
+	for n := range t.nodes.used {
 		nd := t.nodes.at(n)
 		if nd.set == 0 && nd.multi == 0 {
 			continue

@@ -129,19 +129,6 @@ func (d *Device) commit(ctx context.Context, call func(context.Context, Devices)
 	return err
 }
 
-// Tenant returns the ID of the client's tenant.
-func (d *Device) Tenant() string { return d.key().Tenant }
-
-// ClientID returns the client ID, which the server may have assigned.
-func (d *Device) ClientID() string { return d.key().ClientID }
-
-func (d *Device) key() command.SessionKey {
-	if d.conn.Load() == nil {
-		return command.SessionKey{}
-	}
-	return d.ref.SessionKey
-}
-
 // Heard restarts the keep-alive timer, for a packet of the client that has no counterpart in MQTT.
 func (d *Device) Heard() {
 	if c := d.conn.Load(); c != nil {

@@ -31,7 +31,6 @@ type Directory interface {
 	// FindIdentity returns the ID of the tenant that a PSK identity selects, the user name within that tenant,
 	// and the user if it exists, even without a valid key.
 	FindIdentity(listenerTenant, identity string) (tenant, name string, u *command.User)
-	KeyValid(owner *command.User) bool
 	PredefinedTopic(tenant, clientID string, id uint16) (topic string, ok bool)
 	PredefinedID(tenant, clientID, topic string) (id uint16, ok bool)
 }
@@ -43,12 +42,6 @@ func (s *Server) PSK(listener, identity string) (key []byte, owner *command.User
 		return nil, nil
 	}
 	return s.cfg.Directory.PSK(s.cfg.ListenerTenants[listener], identity)
-}
-
-// KeyValid reports whether an owner that PSK has returned is still enabled and has the same key. It is true
-// for nil.
-func (s *Server) KeyValid(owner *command.User) bool {
-	return owner == nil || s.cfg.Directory != nil && s.cfg.Directory.KeyValid(owner)
 }
 
 // PredefinedTopic returns the topic that a predefined ID means for a client. tenant is the ID of its tenant.

@@ -83,13 +83,6 @@ func NewAdmission(cfg AdmissionConfig) *Admission {
 	return a
 }
 
-// SetMaxConnections replaces AdmissionConfig.MaxConnections. Connections above the new bound stay open.
-func (a *Admission) SetMaxConnections(n int) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.cfg.MaxConnections = n
-}
-
 // SetMaxSockets bounds the TCP connections alone, because each needs a file descriptor. 0 means no bound.
 // Connections above the new bound stay open.
 func (a *Admission) SetMaxSockets(n int) {

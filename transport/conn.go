@@ -97,21 +97,8 @@ func (c *Conn) CommonName() string {
 	return s.VerifiedChains[0][0].Subject.CommonName
 }
 
-// ProxyAddr returns the address of the proxy that named the client's, nil
-// without one.
-func (c *Conn) ProxyAddr() net.Addr {
-	if c.t.proxied == nil {
-		return nil
-	}
-	return c.t.raw.RemoteAddr()
-}
-
 // AcceptedAt is when the connection was accepted.
 func (c *Conn) AcceptedAt() time.Time { return c.t.deadline.Add(-c.port.cfg.HandshakeTimeout) }
-
-// IdleTime returns the time since the client's last bytes arrived, including any time in the listen backlog. It
-// is 0 if the operating system does not report it.
-func (c *Conn) IdleTime() time.Duration { return socket.IdleTime(c.t.raw) }
 
 // Waited returns a lower bound for the age of the connection, including any time in the listen backlog, and whether
 // the client has closed it, even if input is unread. Both are zero if the network does not report them.

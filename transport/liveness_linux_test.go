@@ -5,6 +5,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/flotilla-mqtt/flotilla/transport/socket"
 )
 
 func TestProbesFollowTheKeepAlive(t *testing.T) {
@@ -38,7 +40,7 @@ func TestIdleTimeAndReset(t *testing.T) {
 	mustWrite(t, client, "\x10")
 	c := mustServe(t, p)
 	time.Sleep(100 * time.Millisecond)
-	if idle := c.IdleTime(); idle < 50*time.Millisecond || idle > time.Minute {
+	if idle := socket.IdleTime(c.t.raw); idle < 50*time.Millisecond || idle > time.Minute {
 		t.Errorf("the idle time is %v after 100ms", idle)
 	}
 	c.Reset()

@@ -298,12 +298,6 @@ func (s *connSet) remove(t *tracked) {
 	delete(s.conns, t)
 }
 
-func (s *connSet) len() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.conns)
-}
-
 // close kills all connections, and those that come later are not let in.
 func (s *connSet) close() {
 	s.mu.Lock()

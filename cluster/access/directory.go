@@ -22,9 +22,6 @@ func (k *Keeper) FindIdentity(listenerTenant, identity string) (tenant, name str
 	return auth.FindIdentity(k, listenerTenant, identity)
 }
 
-// KeyValid implements session.Directory.
-func (k *Keeper) KeyValid(owner *command.User) bool { return k.Roster().KeyValid(owner) }
-
 // PredefinedTopic implements session.Directory.
 func (k *Keeper) PredefinedTopic(tenant, clientID string, id uint16) (topic string, ok bool) {
 	return k.Roster().PredefinedTopic(tenant, clientID, id)

@@ -117,7 +117,7 @@ func (s *sender) add(l *lane.Lane, n need, encode func([]byte) []byte, done lane
 	case l.Shard == 0: // a forward costs no commit, so it need not wait for others
 		return l.Add(s.ctx, encode, done)
 	}
-	return l.AddLingering(s.ctx, s.Epoch, s.gw.lingerOf(s.Message.Message), encode, done)
+	return l.AddLingering(s.ctx, s.gw.lingerOf(s.Message.Message), encode, done)
 }
 
 // idlePerLinger limits a publish's linger to a twentieth of the time since its client's previous publish. A client that

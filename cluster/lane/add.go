@@ -97,18 +97,8 @@ func (l *Lane) roomLocked(ctx context.Context) error {
 	return l.awaitHeirsLocked(ctx)
 }
 
-// TryAdd adds a command that may be lost. It reports false if the lane is full.
-func (l *Lane) TryAdd(encode func(dst []byte) []byte) bool {
-	return l.addNow(encode, nil, l.Capacity())
-}
-
-// Offer is like TryAdd, but first waits briefly for capacity. It does not wait if an earlier call timed out
-// and no capacity has been freed since.
-func (l *Lane) Offer(ctx context.Context, encode func(dst []byte) []byte) bool {
-	return l.OfferWith(ctx, encode, nil, true)
-}
-
-// OfferWith is Offer with a callback, or TryAdd with one if mayWait is false.
+// OfferWith adds a command that may be lost, and reports false if the lane is full. With mayWait it first waits briefly
+// for capacity, unless an earlier call timed out and no capacity has been freed since.
 func (l *Lane) OfferWith(ctx context.Context, encode func(dst []byte) []byte, done DoneFn, mayWait bool) bool {
 	if !mayWait {
 		return l.addNow(encode, done, l.Capacity())

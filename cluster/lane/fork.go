@@ -99,7 +99,6 @@ func (b *Batch) copies(heirs []*Lane) []*Batch {
 		c := *b
 		c.Body, c.kept, c.dones = slices.Clone(b.Body), slices.Clone(b.kept), make([]DoneFn, len(b.dones))
 		c.lateDones, c.acks, c.ackOrder = map[int]DoneFn{}, map[command.SessionRef]*pendingAck{}, nil
-		c.lingering = slices.Clone(b.lingering)
 		out[i] = &c
 	}
 	for at, done := range b.dones {

@@ -92,8 +92,7 @@ type Batch struct {
 	// due is until when all commands may linger in the lane, and leaderLinger for how long on the leader.
 	due          time.Time
 	leaderLinger time.Duration
-	frees        float32  // see AddSettlement
-	lingering    []uint64 // see EndLinger
+	frees        float32 // see AddSettlement
 }
 
 // Lane is the ordered stream of commands from this node to one shard. A batch keeps its sequence
@@ -138,7 +137,7 @@ type Lane struct {
 	Recovering bool          // backing off before a resend
 	bytes      int           // held in open, full and sent
 	space      chan struct{} // closed when capacity is freed
-	stuck      bool          // an Offer timed out; later ones do not wait until capacity is freed
+	stuck      bool          // an OfferWith timed out; later ones do not wait until capacity is freed
 	ackDue     time.Time     // when the pending acknowledgements are due; zero if there are none
 	ackCount   int           // number of pending acknowledgements
 	urgentAck  bool          // a caller or a window waits until an acknowledgement is committed

@@ -287,7 +287,7 @@ func TestLaneOfferWaitsOnceForAFullLane(t *testing.T) {
 		big := string(make([]byte, 1<<20))
 		offer := func() (bool, time.Duration) {
 			began := time.Now()
-			ok := l.Offer(ctx, publishOf(big))
+			ok := l.OfferWith(ctx, publishOf(big), nil, true)
 			return ok, time.Since(began)
 		}
 		for range 8 {

@@ -2,7 +2,6 @@ package lane
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
@@ -44,9 +43,8 @@ func (a *arrivals) worthWaiting(now time.Time, wait time.Duration) time.Duration
 	return wait
 }
 
-// AddLingering is Add for a command that may wait up to wait for others, if they arrive often enough. epoch
-// identifies its connection to EndLinger.
-func (l *Lane) AddLingering(ctx context.Context, epoch uint64, wait time.Duration, encode func(dst []byte) []byte, done DoneFn) error {
+// AddLingering is Add for a command that may wait up to wait for others, if they arrive often enough.
+func (l *Lane) AddLingering(ctx context.Context, wait time.Duration, encode func(dst []byte) []byte, done DoneFn) error {
 	if err := l.lockWithRoom(ctx); err != nil {
 		return err
 	}
@@ -54,22 +52,8 @@ func (l *Lane) AddLingering(ctx context.Context, epoch uint64, wait time.Duratio
 	if wait > 0 {
 		w = linger{lane: l.arrivals.worthWaiting(time.Now(), wait/3), leader: wait - wait/3}
 	}
-	if wait > 0 && l.heirs == nil { // even without lingering, it may wait for the pacer
-		l.Open.lingering = append(l.Open.lingering, epoch)
-	}
 	l.lingerUnlock(w, encode, done)
 	return nil
-}
-
-// EndLinger sends the lingering commands of a connection that has closed. They may still wait on the leader, where
-// nothing overtakes them. Sessions of different shards can have the same epoch, which only sends a batch early.
-func (l *Lane) EndLinger(epoch uint64) {
-	l.Mu.Lock()
-	defer l.Mu.Unlock()
-	if slices.Contains(l.Open.lingering, epoch) {
-		l.Open.due, l.pace.sentAt = time.Time{}, time.Time{}
-		l.kick()
-	}
 }
 
 // AddSettlement is AddKept for a command that only frees a fraction of a member's window. It waits like an

@@ -129,22 +129,3 @@ func TestCommitWakesACongestedMerger(t *testing.T) {
 		}
 	})
 }
-
-func TestPublishOfAClosedConnectionSkipsThePacer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := New(1, "n1", nil, SealBatch, time.Hour, NewMetrics(nil))
-		l.Reset(7, nil)
-		for i := range eagerBatches + 1 {
-			if err := l.AddLingering(t.Context(), 1, time.Millisecond, publishOf("a"), nil); err != nil {
-				t.Fatal(err)
-			}
-			if b, _, _ := l.nextLocked(time.Now()); (b == nil) != (i == eagerBatches) {
-				t.Fatalf("batch %d: only the last one should wait", i)
-			}
-		}
-		l.EndLinger(1)
-		if b, _, wait := l.nextLocked(time.Now()); b == nil {
-			t.Errorf("the publish still waits for %v", wait)
-		}
-	})
-}

@@ -12,18 +12,14 @@ type source struct {
 	body  command.Body
 }
 
-// Attach makes the payload of an inbox entry readable. The inbox keeps a payload until the client
-// acknowledges it. QoS 0 has no acknowledgement, so such a payload is copied to this node. Without space for
-// the copy the payload is lost, and the connection drops the message.
-func (pc *Carrier) Attach(shard uint32, d *session.Delivery) error {
-	return pc.attach(pc.content(shard, &d.Msg), d)
-}
-
 // AttachQueued is like Attach, but follows the session if a split moves it.
 func (pc *Carrier) AttachQueued(key command.SessionKey, d *session.Delivery) error {
 	return pc.attach(pc.contentAt(router.Slot(key.Tenant, key.ClientID), &d.Msg), d)
 }
 
+// attach makes the payload of an inbox entry readable. The inbox keeps a payload until the client
+// acknowledges it. QoS 0 has no acknowledgement, so such a payload is copied to this node. Without space for
+// the copy the payload is lost, and the connection drops the message.
 func (pc *Carrier) attach(c *shardContent, d *session.Delivery) error {
 	if d.Msg.Body.Size == 0 {
 		return nil

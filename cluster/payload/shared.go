@@ -46,13 +46,6 @@ type sharedUpload struct {
 	lane     *lane.Lane // carried the upload; after a split it takes the drop to both halves
 }
 
-// ToInbox is ToInboxThrough for the current lane of the shard to.
-func (pc *Carrier) ToInbox(ctx context.Context, from, to uint32, m *command.Message,
-	propose func(raw []byte) (command.ResultCode, error),
-) (command.ResultCode, error) {
-	return pc.ToInboxThrough(ctx, from, pc.groups.Lane(to), m, propose)
-}
-
 // ToInboxThrough brings the payload of a retained message from the shard from to the shard of a lane. It calls
 // propose with the encoded message, and again after an upload if the shard answers BodyGone. It returns the last
 // result. session.ErrNoSpace and origin.ErrPayloadGone mean that this call has added nothing to the inbox.

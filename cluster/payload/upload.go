@@ -14,11 +14,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
-// Upload is UploadThrough for the current lane of a shard.
-func (pc *Carrier) Upload(ctx context.Context, shard uint32, id uint64, m *command.Message) error {
-	return pc.UploadThrough(ctx, pc.groups.Lane(shard), id, m)
-}
-
 // UploadThrough brings a payload to a shard. The message must follow through the same lane: if the shard splits,
 // both halves get the upload, and each needs the message to release it.
 //
@@ -88,10 +83,7 @@ func dropUpload(l *lane.Lane, id uint64) bool {
 	return l.Push(func(dst []byte) []byte { return command.AppendPart(dst, &part) }, func(command.Result, uint64, error) {})
 }
 
-// DropUnused drops the upload of an encoded message that will not be sent.
-func (pc *Carrier) DropUnused(shard uint32, raw []byte) { DropUnused(pc.groups.Lane(shard), raw) }
-
-// DropUnused is like Carrier.DropUnused, for the lane that carried the upload.
+// DropUnused drops the upload of an encoded message that will not be sent. l is the lane that carried the upload.
 func DropUnused(l *lane.Lane, raw []byte) {
 	if m, err := command.DecodeMessage(raw); err == nil && m.Body.Upload != 0 {
 		dropUpload(l, m.Body.Upload)

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
-	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
@@ -35,17 +34,6 @@ func AllUp(v *state.ControlView) []string {
 		}
 	}
 	return up
-}
-
-// ReadyGateways counts the nodes beside one that accept clients.
-func ReadyGateways(v *state.ControlView, without string) int {
-	n := 0
-	for id, rec := range v.Nodes {
-		if id != without && rec.Up && rec.State == command.NodeReady && HasRole(rec.Roles, local.RoleGateway) {
-			n++
-		}
-	}
-	return n
 }
 
 // OthersUp are the nodes beside one that hold their lease.

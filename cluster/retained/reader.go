@@ -41,11 +41,6 @@ func (rr *Reader) Register(q *wire.Questions) {
 	q.Handle(wire.AskRetainedProbe, rr.answerProbe)
 }
 
-// Shards returns the shards that may hold topics that match a filter.
-func (rr *Reader) Shards(tenant, filter string) []uint32 {
-	return shardsOf(rr.groups.Routing(), tenant, filter)
-}
-
 // shardsOf returns the sorted shards that may hold topics that match one of the filters.
 func shardsOf(r *group.Routing, tenant string, filters ...string) []uint32 {
 	var shards []uint32
@@ -170,13 +165,9 @@ func shareOfPage(limit, shards int) int {
 	return min(limit, limit*3/(2*shards)+8)
 }
 
-// Pages reads one page from each shard, all at the same time. Each read waits for a quorum round, unless
+// pages reads one page from each shard, all at the same time. Each read waits for a quorum round, unless
 // stale lets a local replica answer. The horizon is that of q, or that of the answers if q has none. Unlike
 // Page, it does not retry if a shard is being split.
-func (rr *Reader) Pages(ctx context.Context, shards []uint32, q *session.RetainedQuery, stale bool) ([]state.RetainedPage, session.Horizon, error) {
-	return rr.pages(ctx, rr.groups.Routing(), shards, q, stale)
-}
-
 func (rr *Reader) pages(ctx context.Context, routing *group.Routing, shards []uint32, q *session.RetainedQuery,
 	stale bool,
 ) ([]state.RetainedPage, session.Horizon, error) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -94,10 +95,16 @@ func (p *scopedPair) publish(c router.RouteChange) {
 
 func (p *scopedPair) expect(t *testing.T, want ...string) {
 	t.Helper()
-	var got []string
-	p.table.Table.Walk(func(_ uint32, c router.RouteChange) bool { got = append(got, c.Tenant+c.Filter); return true })
-	if !slices.Equal(got, want) {
-		t.Fatalf("the table has %q, want %q", got, want)
+	if got := p.table.Table.Len(); got != len(want) {
+		t.Fatalf("the table has %d routes, want %q", got, want)
+	}
+	for _, route := range want {
+		n := strings.IndexByte(route, ':') + 1 // The names of these tenants end with a colon.
+		tenant, filter := route[:n], route[n:]
+		matches := p.table.Table.Explain(tenant, []byte(strings.ReplaceAll(filter, "+", "any")))
+		if !slices.ContainsFunc(matches, func(e router.Explained) bool { return e.Change.Filter == filter }) {
+			t.Fatalf("the table lacks %q", route)
+		}
 	}
 }
 

@@ -211,17 +211,5 @@ func AppendIgnorable(dst []byte, k Kind, payload []byte) []byte {
 	return protowire.AppendBytes(dst, payload)
 }
 
-// CountCommands walks over encoded commands and checks their framing.
-func CountCommands(commands []byte) (int, error) {
-	it := Iter{b: commands}
-	var c Command
-	for n := 0; ; n++ {
-		ok, err := it.Next(&c)
-		if err != nil || !ok {
-			return n, err
-		}
-	}
-}
-
 // Commands iterates over encoded commands that stand alone.
 func Commands(b []byte) Iter { return Iter{b: b} }

@@ -54,9 +54,8 @@ type Message struct {
 	Attempt uint32
 	// LateMS is how long ago another node may have delivered this QoS 0 message. It is not encoded.
 	LateMS uint16
-	// ViaShard sends a QoS 0 message through the shard of its topic, even if it is not retained. AfterDirect makes it
-	// wait for the connection's earlier ones on the topic, as the gateway does in any case. Neither is part of the encoding.
-	ViaShard, AfterDirect bool
+	// ViaShard sends a QoS 0 message through the shard of its topic, even if it is not retained. It is not encoded.
+	ViaShard bool
 	// IdleMS is the time since the previous publish of the connection, or 0 if there was none. It is not encoded.
 	IdleMS uint16
 	// Follows and Fingerprint are the fields of Receive for a client's QoS 2 message. They are no part of the encoding.

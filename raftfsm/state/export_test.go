@@ -4,8 +4,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/internal/msglog"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
 // Audit checks that the records of a store that was just written back fit
@@ -298,4 +301,26 @@ func AuditKeys(st Store) (bad error) {
 		return bad == nil
 	})
 	return errors.Join(err, bad)
+}
+
+// IsFull reports whether the inbox of a session is full.
+func (s *Shard) IsFull(key command.SessionKey) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	ss := s.find(key)
+	return ss != nil && ss.full
+}
+
+// LaneNodes returns the nodes that have a lane, sorted.
+func (s *Shard) LaneNodes() []string {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	var nodes []string
+	for node := range s.lanes {
+		if node != fenceLane {
+			nodes = append(nodes, node)
+		}
+	}
+	slices.Sort(nodes)
+	return nodes
 }

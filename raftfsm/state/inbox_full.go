@@ -2,14 +2,6 @@ package state
 
 import "github.com/flotilla-mqtt/flotilla/raftfsm/command"
 
-// IsFull reports whether the inbox of a session is full.
-func (s *Shard) IsFull(key command.SessionKey) bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	ss := s.find(key)
-	return ss != nil && ss.full
-}
-
 // Refuses reports whether the policy refuse turns a publish at QoS 1 or 2 away: a
 // matching inbox or share is full. The key names one of them. It costs nothing while no
 // inbox is full, and a match otherwise.

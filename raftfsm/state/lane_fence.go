@@ -90,17 +90,3 @@ func (s *Shard) HasObsoleteLanes(v *ControlView) bool {
 	}
 	return false
 }
-
-// LaneNodes returns the nodes that have a lane, sorted.
-func (s *Shard) LaneNodes() []string {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	var nodes []string
-	for node := range s.lanes {
-		if node != fenceLane {
-			nodes = append(nodes, node)
-		}
-	}
-	slices.Sort(nodes)
-	return nodes
-}

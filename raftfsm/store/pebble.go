@@ -108,15 +108,6 @@ func (z Sizes) OpenState(fs vfs.FS, dir string, files int, fst *FailStop, wd *Wa
 	return s, nil
 }
 
-// OpenStateDB is OpenState for a caller that needs only the Pebble database.
-func OpenStateDB(fs vfs.FS, dir string, files int, fst *FailStop, lg *zap.Logger) (*pebble.DB, error) {
-	s, err := OpenState(fs, dir, files, fst, nil, lg)
-	if err != nil {
-		return nil, err
-	}
-	return s.DB, nil
-}
-
 // BaseOptions are the options of both databases.
 func BaseOptions(fs vfs.FS, fst *FailStop, lg *zap.Logger) *pebble.Options {
 	o := &pebble.Options{

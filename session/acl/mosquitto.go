@@ -13,16 +13,6 @@ import (
 // errShareLine refuses a line that would take effect only in Flotilla.
 var errShareLine = errors.New("in an acl_file, a topic that begins with $share/ has no effect, because mosquitto checks only deliveries")
 
-// FromMosquitto translates an acl_file of mosquitto into one rule for each line. Every line that cannot be
-// translated is an error. [Import] is more lenient, and makes fewer rules.
-func FromMosquitto(text []byte) ([]command.Rule, error) {
-	if err := textfile.Valid(text); err != nil {
-		return nil, err
-	}
-	classes, err := aclFileRules(text, nil)
-	return slices.Concat(classes...), err
-}
-
 // readACLFile joins the topics of each user and action. The order within a class has no effect.
 func (im *Imported) readACLFile(text []byte) error {
 	classes, err := aclFileRules(text, func(line int, cause error) {

@@ -25,7 +25,7 @@
 // # Users stored in the cluster
 //
 // [Builtin] looks up users in a [Directory]. Their password hashes are either verifiers as above, or
-// mosquitto and EMQX hashes that [Import] has read. The first login with a password replaces an imported hash
+// mosquitto and EMQX hashes that [ImportWith] has read. The first login with a password replaces an imported hash
 // with a verifier.
 //
 // [Tenants] also logs in the user that a transport has established (session.Proven). It asks only the

@@ -57,11 +57,6 @@ var errFormat = errors.New("unknown format. Supported formats are lines of name:
 // ImportedUser is a name with a hash that CheckHash accepts.
 type ImportedUser struct{ Name, Hash string }
 
-// Import is [ImportWith] with no other option than the scheme.
-func Import(text []byte, scheme EMQXScheme) (*Imported, error) {
-	return ImportWith(text, ImportOptions{Scheme: scheme})
-}
-
 // ImportWith reads a users file, a password_file or dynamic-security.json of mosquitto, or the CSV or JSON of
 // EMQX. It detects the format from the text. An error means that nothing of the file can be used.
 func ImportWith(text []byte, opt ImportOptions) (*Imported, error) {

@@ -37,8 +37,8 @@ type Ack struct {
 type Slot uint64
 
 // AckRing releases acknowledgements in the order of their packets, whatever the
-// order in which they complete. The zero value is empty and ready; [Acks] is
-// the usual instance. It grows to the most that was ever pending and allocates
+// order in which they complete. The zero value is empty and ready.
+// It grows to the most that was ever pending and allocates
 // nothing from then on. It has no bound of its own: the Receive Maximum is.
 type AckRing[T any] struct {
 	ring []pending[T] // length is zero or a power of two
@@ -50,9 +50,6 @@ type pending[T any] struct {
 	v    T
 	done bool
 }
-
-// Acks is the ring of the acknowledgements of one connection.
-type Acks = AckRing[Ack]
 
 // Add appends an acknowledgement that is not complete yet.
 func (r *AckRing[T]) Add(v T) Slot {

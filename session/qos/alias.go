@@ -76,8 +76,7 @@ func NewAliasOut(limit uint16) *AliasOut {
 
 // Use returns the alias to send with a topic, zero for none, and whether the
 // client knows it already, so that the topic name can be left out. The packet
-// must then be sent, in this order; if it is not and the alias was not known,
-// call Forget at once.
+// must then be sent, in this order.
 func (a *AliasOut) Use(topic []byte) (alias uint16, known bool) {
 	if a.max == 0 || len(topic) == 0 {
 		return 0, false
@@ -123,13 +122,6 @@ func (a *AliasOut) place(h uint32) int {
 		}
 	}
 	return longest
-}
-
-// Forget takes back an alias that the client was not told after all.
-func (a *AliasOut) Forget(alias uint16) {
-	if i := int(alias) - 1; i >= 0 && i < len(a.topics) {
-		a.topics[i].topic = a.topics[i].topic[:0]
-	}
 }
 
 // again reports whether a topic with this hash was among the last ones that came

@@ -64,12 +64,6 @@ func TestAliasOutAgainstClient(t *testing.T) {
 			if alias > limit || known && alias == 0 {
 				rt.Fatalf("Use(%s) = %d, %v with %d aliases", topic, alias, known, limit)
 			}
-			if rapid.IntRange(0, 5).Draw(rt, "dropped") == 0 {
-				if !known {
-					out.Forget(alias)
-				}
-				continue
-			}
 			sent := topic
 			if known {
 				sent = nil

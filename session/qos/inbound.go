@@ -115,9 +115,6 @@ func (in *Inbound) Resumed(pid uint16) bool {
 // InFlight returns how many publishes are not acknowledged, as the client counts them.
 func (in *Inbound) InFlight() int { return in.qos1 + in.qos2 }
 
-// IDs returns the number of unreleased QoS 2 ids.
-func (in *Inbound) IDs() int { return len(in.ids) }
-
 // set makes the map at its first use: most connections never need it.
 func (in *Inbound) set(pid uint16, id inbound) {
 	if in.ids == nil {

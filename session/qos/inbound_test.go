@@ -158,7 +158,7 @@ func TestInboundReconnectCyclesNeverLeak_I18(t *testing.T) {
 
 func TestAckRingDrainsInOrder_MQTT_4_6_0_2(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		var ring Acks
+		var ring AckRing[Ack]
 		type slot struct {
 			s    Slot
 			ack  Ack
@@ -236,7 +236,7 @@ func TestAckRingLetsGo(t *testing.T) {
 }
 
 func BenchmarkAckRing(b *testing.B) {
-	var ring Acks
+	var ring AckRing[Ack]
 	b.ReportAllocs()
 	for b.Loop() {
 		s := ring.Add(Ack{Kind: Puback, PacketID: 1})

@@ -394,7 +394,7 @@ func TestWindowBytesPerDelivery(t *testing.T) {
 }
 
 func TestSteadyStateAllocatesNothing(t *testing.T) {
-	w, seq, ring := NewWindow(64), uint64(0), Acks{}
+	w, seq, ring := NewWindow(64), uint64(0), AckRing[Ack]{}
 	in := NewInbound(64, 0)
 	step := func() {
 		for range 32 {

@@ -22,8 +22,6 @@ func (*directory) FindIdentity(_, identity string) (tenant, name string, u *comm
 	return "", identity, nil
 }
 
-func (*directory) KeyValid(*command.User) bool { return false }
-
 func (d *directory) PredefinedTopic(tenant, _ string, id uint16) (string, bool) {
 	v, _ := d.topics.Load(predefinedKey{tenant, id})
 	topic, ok := v.(string)

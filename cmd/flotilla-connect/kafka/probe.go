@@ -15,11 +15,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
 )
 
-// Probe logs in, and connects to each address that the brokers advertise.
-func Probe(ctx context.Context, keys *config.Kafka) error {
-	return probe(ctx, keys, func(*kgo.Client) error { return nil })
-}
-
+// probe logs in, connects to each address that the brokers advertise, and calls more with the client.
 func probe(ctx context.Context, keys *config.Kafka, more func(*kgo.Client) error) error {
 	client, err := dial(ctx, keys)
 	if err != nil {

@@ -1,0 +1,19 @@
+package acl
+
+import (
+	"slices"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+
+	"github.com/flotilla-mqtt/flotilla/transport/textfile"
+)
+
+// FromMosquitto translates an acl_file of mosquitto into one rule for each line. Every line that cannot be
+// translated is an error. [Import] is more lenient, and makes fewer rules.
+func FromMosquitto(text []byte) ([]command.Rule, error) {
+	if err := textfile.Valid(text); err != nil {
+		return nil, err
+	}
+	classes, err := aclFileRules(text, nil)
+	return slices.Concat(classes...), err
+}

@@ -1,0 +1,4 @@
+package qos
+
+// IDs returns the number of unreleased QoS 2 ids.
+func (in *Inbound) IDs() int { return len(in.ids) }
