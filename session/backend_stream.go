@@ -21,7 +21,7 @@ type Streams interface {
 	// even if that happened during the call. After ErrNoStream, it is called when a stream may have the name. wake may
 	// be called on any goroutine, before ReadStream returns, and without cause; it does not block. The implementation
 	// forgets wake once it has called it or ctx is done.
-	// ctx lasts as long as the subscription, so the implementation limits the duration of the read.
+	// ctx lasts until the partition's next read, so the implementation limits the duration of the read.
 	ReadStream(ctx context.Context, q StreamQuery, wake func()) (StreamPage, error)
 	// SetCursor stores the cursor of a subscription. It does not block. It takes effect after earlier calls and
 	// before a later Disconnect of the session. done is called exactly once, on any goroutine, with nil if the

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"time"
@@ -26,6 +27,8 @@ type streamPartition struct {
 	woken   bool        // since its last read began
 	told    uint64      // the part of next.gap that tellGapLocked has announced
 	backoff time.Duration
+	// endWait makes the backend forget the wake-up of the latest read. Only the goroutine of a read uses it.
+	endWait context.CancelFunc
 }
 
 // wakePartitionLocked notes that a partition may have new messages.
@@ -79,13 +82,22 @@ func (sc *scheduler) readStream(p *streamPartition, q StreamQuery) (StreamPage, 
 	}()
 	return readPage(p.reader.ctx, sc, mayWait, func() (StreamPage, int, error) {
 		q.MaxBytes = sc.pageLimit()
-		page, err := sc.streamer.ReadStream(p.reader.ctx, q, func() {
+		page, err := sc.streamer.ReadStream(p.nextWait(), q, func() {
 			sc.mu.Lock()
 			defer sc.mu.Unlock()
 			sc.wakePartitionLocked(p)
 		})
 		return page, deliveryBytes(page.Messages), err
 	})
+}
+
+// nextWait returns the context of a read. It cancels that of the previous one, which may still wait if it is being repeated.
+func (p *streamPartition) nextWait() (ctx context.Context) {
+	if p.endWait != nil {
+		p.endWait()
+	}
+	ctx, p.endWait = context.WithCancel(p.reader.ctx)
+	return ctx
 }
 
 // readPartition is the goroutine of one read. The pump does not read, because it would wait for a partition

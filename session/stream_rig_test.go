@@ -31,6 +31,8 @@ type streamBackend struct {
 	hanging      int // the partitions below this one do not answer
 	err          error
 	wakes        []func()
+	waiting      []context.Context // of each read that has found no stream
+	openErr      error
 	reads        int
 	start        int64
 	cursors      map[string]string // by client ID and filter
@@ -97,7 +99,7 @@ func (b *streamBackend) OpenStream(_ context.Context, _, name string, start int6
 		at.Positions = append(at.Positions, session.StreamPosition{Offset: uint64(len(skipped) + 1)})
 		at.Numberings = append(at.Numberings, b.numbering)
 	}
-	return at, b.err
+	return at, cmp.Or(b.err, b.openErr)
 }
 
 func (b *streamBackend) ReadStream(ctx context.Context, q session.StreamQuery, wake func()) (page session.StreamPage, err error) {
@@ -110,7 +112,7 @@ func (b *streamBackend) ReadStream(ctx context.Context, q session.StreamQuery, w
 	if b.reads++; b.err != nil {
 		return page, b.err
 	} else if q.ID != b.id {
-		b.wakes = append(b.wakes, wake)
+		b.wakes, b.waiting = append(b.wakes, wake), append(b.waiting, ctx)
 		return page, session.ErrNoStream
 	}
 	if q.Partition == 0 && q.From.Offset <= b.removed {

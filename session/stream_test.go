@@ -241,6 +241,26 @@ func TestStreamSubscriptionEndsIfNoSuccessorHasItsTopics(t *testing.T) {
 	})
 }
 
+func TestRepeatedReadLeavesOneWaiter(t *testing.T) {
+	runStream(t, func(r *rig, b *streamBackend) {
+		c, _ := r.durable(mqtt.V5, "c")
+		c.Subscribe(r.T, 1, fromStart)
+		b.change(func() { b.id, b.openErr = 2, session.ErrUnavailable })
+		time.Sleep(time.Minute)
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		reads, waiters := len(b.waiting), 0
+		for _, ctx := range b.waiting {
+			if ctx.Err() == nil {
+				waiters++
+			}
+		}
+		if reads < 5*len(b.partitions) || waiters > len(b.partitions) {
+			r.Errorf("%d reads of %d partitions have left %d waiters", reads, len(b.partitions), waiters)
+		}
+	})
+}
+
 func TestReaderOutlivesItsStream_I44(t *testing.T) {
 	runStream(t, func(r *rig, b *streamBackend) {
 		c, _ := r.durable(mqtt.V5, "c")
