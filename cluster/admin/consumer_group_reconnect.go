@@ -36,6 +36,17 @@ func (ad *Admin) reconnectGroups(ctx context.Context, name string) (stranded []s
 	return stranded, err
 }
 
+// whyUnreadable returns why no rewind lets a consumer group read a stream, or "".
+func whyUnreadable(stream *command.StreamConfig, filter string, o command.QueueOptions) string {
+	switch {
+	case !router.Covers(stream.Filter, filter):
+		return "the stream does not store all of its topics, so remove one of the two"
+	case stream.Partitions > 1 && keysSpanTopics(o):
+		return "its order key needs a stream with one partition, so remove one of the two"
+	}
+	return ""
+}
+
 // reconnectGroup returns why a group cannot read a stream, or "".
 func (ad *Admin) reconnectGroup(ctx context.Context, ref view.QueueRef, parts []state.StreamView) (why string, _ error) {
 	stream := &parts[0]
@@ -49,11 +60,11 @@ func (ad *Admin) reconnectGroup(ctx context.Context, ref view.QueueRef, parts []
 		return "", nil
 	case err != nil || home.Feed == nil || home.Feed.Stream != stream.Name || home.Feed.StreamID == stream.ID:
 		return "", err
-	case !router.Covers(stream.Config.Filter, ref.Filter):
-		return "the stream does not store all of its topics, so remove one of the two", nil
-	case checkGroupKey(home.Declared.Options, start) != nil:
-		return "its order key needs a stream with one partition, so remove one of the two", nil
-	case ad.groups.View().FeatureLevel < local.FeatureStreamSuccessors:
+	}
+	if why := whyUnreadable(&stream.Config, ref.Filter, home.Declared.Options); why != "" {
+		return why, nil
+	}
+	if ad.groups.View().FeatureLevel < local.FeatureStreamSuccessors {
 		return "move it with flotilla queue rewind, or finish the upgrade", nil
 	}
 	// The only other result is NoMatch, for a group that was deleted meanwhile.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
 )
@@ -59,7 +60,7 @@ func (ad *Admin) measureGroup(ctx context.Context, share *view.Share, parts []st
 		return err
 	}
 	g := share.Group
-	g.Lag, g.Missed, g.Waiting = queued, 0, ad.whyUnfed(ctx, feeds, parts)
+	g.Lag, g.Missed, g.Waiting = queued, 0, ad.whyUnfed(ctx, share, feeds, parts)
 	exists := len(parts) > 0 && parts[0].ID == feeds[0].StreamID
 	positions := []uint64{} // only the stream can turn offsets into positions
 	for i := range feeds[0].Sources {
@@ -119,12 +120,15 @@ func (ad *Admin) nextStored(ctx context.Context, p *state.StreamView, at state.F
 }
 
 // whyUnfed returns view.ConsumerGroup.Waiting.
-func (ad *Admin) whyUnfed(ctx context.Context, feeds []*state.FeedView, parts []state.StreamView) string {
+func (ad *Admin) whyUnfed(ctx context.Context, share *view.Share, feeds []*state.FeedView, parts []state.StreamView) string {
 	for _, f := range feeds {
 		switch {
 		case len(parts) == 0:
 			return streamDeleted
 		case parts[0].ID != f.StreamID:
+			if why := whyUnreadable(&parts[0].Config, share.Filter, command.QueueOptions(share.Declared.QueueOptions)); why != "" {
+				return "its stream was deleted and created again, but " + why
+			}
 			return streamReplaced
 		case f.DeadFull:
 			return "its dead letters are at their limit: retry or purge them"
