@@ -97,7 +97,8 @@ type ImportResult struct {
 	ShortenedBy          string   `json:"shortened_by,omitempty" doc:"The setting that makes the entry expire earlier."`
 	LastNumber           uint32   `json:"last_number,omitempty" doc:"A partition or session already had the messages up to this number."`
 	StreamID             string   `json:"stream_id,omitempty" doc:"The ID of the stream that has the name, in hexadecimal."`
-	Timeline             uint32   `json:"timeline,omitempty" doc:"The timeline of that stream, if it was restored with the ID of its original."`
+	Timeline             uint32   `json:"timeline,omitempty" doc:"The timeline of that stream."`
+	FirstPosition        uint64   `json:"first_position,omitempty" doc:"If that stream is a copy with new positions, the position of the first imported message in each partition."`
 
 	DeniedSubscriptions int    `json:"denied_subscriptions,omitempty" doc:"How many of the added subscriptions the ACL removes when the client connects, on the listener that allows it the most."`
 	DeniedMessages      int    `json:"denied_messages,omitempty" doc:"How many of the added messages the ACL then drops."`

@@ -5,6 +5,7 @@ type ImportStream struct {
 	NewStream
 	TotalBytes uint64 `json:"total_bytes,omitempty" doc:"The size of its messages, which a dry run compares with the quota."`
 	Finish     bool   `json:"finish,omitempty" doc:"All partitions are imported, so the stream starts to store publishes."`
+	Renamed    bool   `json:"renamed,omitempty" doc:"It or its tenant has another name in the backup. If an earlier stream may have had the new name, the messages get new positions."`
 
 	Original *OriginalStream `json:"original,omitempty" doc:"The stream in the backup, if it has the same name. Its readers and consumer groups continue at their positions."`
 }

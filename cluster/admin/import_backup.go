@@ -61,7 +61,6 @@ func (ad *Admin) importStream(ctx context.Context, in *view.Import, s *view.Impo
 	case c.Config.ImportedFrom(sourceOf(in)):
 		// An update also reaches the partitions that an interrupted request has not waited for.
 		res.Outcome, c.Op, c.Config.Restoring = view.ImportRepeated, command.StreamUpdate, !s.Finish
-		c.Base = command.PositionAt(ad.Now())
 		c.Keep.MaxAge, c.Keep.MaxBytes, c.Keep.Dedup = true, true, true
 	case c.Config.Restoring:
 		return res, unfinishedStream(s.Name)
@@ -70,14 +69,12 @@ func (ad *Admin) importStream(ctx context.Context, in *view.Import, s *view.Impo
 	}
 	res.StreamID = strconv.FormatUint(c.Config.ID, 16)
 	if err == nil && !in.DryRun && res.Outcome != view.ImportKept {
-		home, err = ad.commitImportedStream(ctx, &c, s.Name)
+		home, err = ad.commitImportedStream(ctx, &c, s)
 		if err == nil && s.Finish {
 			res.Problems, err = ad.reconnectGroups(ctx, s.Name)
 		}
 	}
-	if home.Config.Import != 0 {
-		res.Timeline = home.End.Timeline
-	}
+	res.Timeline, res.FirstPosition = home.End.Timeline, home.Config.FirstPosition
 	return res, err
 }
 
@@ -91,11 +88,20 @@ func (ad *Admin) keepOriginalID(c *command.Stream, original *view.OriginalStream
 	}
 }
 
-// commitImportedStream returns the home after the command.
-func (ad *Admin) commitImportedStream(ctx context.Context, c *command.Stream, name string) (home state.StreamView, _ error) {
+// commitImportedStream chooses the positions for a command, and returns the home after it.
+func (ad *Admin) commitImportedStream(ctx context.Context, c *command.Stream, s *view.ImportStream) (home state.StreamView, _ error) {
+	unused, reused, err := ad.gateway.Streams().UnusedPosition(ctx, c.Tenant, s.Name)
+	switch {
+	case err != nil:
+		return home, err
+	case c.Op == command.StreamUpdate:
+		c.Base = unused
+	case s.Renamed && reused && ad.groups.View().FeatureLevel >= local.FeatureStreamSuccessors:
+		c.Config.FirstPosition = unused
+	}
 	changed, err := ad.gateway.ChangeStream(ctx, c)
 	if err == nil {
-		home, err = ad.gateway.Streams().Home(ctx, c.Tenant, name)
+		home, err = ad.gateway.Streams().Home(ctx, c.Tenant, s.Name)
 	}
 	if err == nil && (!changed || !home.Config.Is(&c.Config)) {
 		err = errors.New("the stream was created or deleted at the same time")

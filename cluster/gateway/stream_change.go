@@ -36,14 +36,13 @@ func (gw *Gateway) AdmitStream(ctx context.Context, tenant, filter string, parti
 // partitions of the stream that has the name.
 func (gw *Gateway) CreateStream(ctx context.Context, tenant, name string, c command.StreamConfig) (created bool, err error) {
 	c.ID, c.CreatedAt = max(1, rand.Uint64()), gw.Now()
-	if name == router.DelayedStream {
-		c.ID = 1 // if a recovery has lost the home, another ID would replace the surviving partitions
-	}
 	create := command.Stream{Tenant: tenant, Key: router.StreamKey(name), Op: command.StreamCreate, Config: c}
-	// The streams of an earlier tenant with this name were in other shards, so the home does not know their positions.
-	if v := gw.groups.View(); v.FeatureLevel >= local.FeaturePositionJumps && v.Roster.HasPredecessor(tenant) &&
-		!local.Planted("positions-by-tenant-id") {
-		create.Base = command.PositionAt(c.CreatedAt)
+	if name == router.DelayedStream { // it has no positions
+		create.Config.ID = 1 // if a recovery has lost the home, another ID would replace the surviving partitions
+	} else if unused, reused, err := gw.streams.UnusedPosition(ctx, tenant, name); err != nil {
+		return false, err
+	} else if reused {
+		create.Base = unused
 	}
 	return gw.ChangeStream(ctx, &create)
 }

@@ -173,3 +173,49 @@ func TestRestoredSharedSubscriptionFindsItsMembers(t *testing.T) {
 	awaitShares(1)
 	s.read("worker", saved)
 }
+
+func TestCopyUnderADeletedNameReusesNoPosition_I43(t *testing.T) {
+	harness.Long(t)
+	harness.Parallel(t)
+	s := openShop(t)
+	// positions returns the first and the next position of the only partition of a stream.
+	positions := func(tenant, stream string) (first, next uint64) {
+		t.Helper()
+		v, err := s.api.ForTenant(tenant).Stream(t.Context(), stream)
+		if err != nil || v.Messages != 3 {
+			t.Fatalf("stream %s of %s: %+v, %v", stream, tenant, v, err)
+		}
+		return v.PartitionList[0].FirstPosition, v.PartitionList[0].NextPosition
+	}
+	s.cli("stream create orders --filter orders/# --max-age 7d --partitions 1 --tenant acme")
+	s.leave("reader", "acme:ann", "$stream/orders")
+	s.read("reader", s.order("read ", 1))
+	unread := s.order("unread ", 2)
+	s.cli("cluster backup " + s.file)
+
+	for _, c := range []struct{ tenant, stream, restore, remove string }{
+		{"acme", "copy", "--tenant acme --stream orders --as copy", "stream rm copy --yes --tenant acme"},
+		{"twin", "orders", "--tenant acme --as twin", "tenant rm twin --yes"},
+	} {
+		s.restore(0, c.restore)
+		first, used := positions(c.tenant, c.stream)
+		if first != 1 {
+			t.Errorf("restore %s: the copy under a new name starts at %d", c.restore, first)
+		}
+		s.cli(c.remove)
+		s.restore(0, c.restore)
+		if first, _ = positions(c.tenant, c.stream); first < used {
+			t.Errorf("restore %s: the copy starts at %d, but the positions below %d were used", c.restore, first, used)
+		}
+	}
+	s.cli("tenant resume twin")
+	if got := device.Connect(t, s.n, "reader", login("twin:ann")).Wait(t, len(unread)); !slices.Equal(got, unread) {
+		t.Errorf("the reader in the copy got %q, want %q", got, unread)
+	}
+
+	s.cli("stream rm orders --yes --tenant acme")
+	s.restore(0, "--tenant acme --stream orders")
+	if first, _ := positions("acme", "orders"); first != 1 {
+		t.Errorf("the stream starts at %d under its own name", first)
+	}
+}

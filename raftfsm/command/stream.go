@@ -35,6 +35,9 @@ type StreamConfig struct {
 	// Import is the result of ImportedStreamID for a restored stream that has the ID of its original, and otherwise 0.
 	// It needs feature level 26.
 	Import uint64
+	// FirstPosition is the position of the oldest imported message in each partition of a copy that cannot keep the
+	// positions of its original, and otherwise 0. It needs feature level 26.
+	FirstPosition uint64
 }
 
 // Is reports whether two configurations belong to one stream, and not only to copies of one original.
@@ -84,7 +87,7 @@ func (c *StreamConfig) Append(dst []byte) []byte {
 	dst = putUint(dst, 5, c.MaxBytes)
 	dst = putUint(dst, 6, uint64(c.DedupS))
 	dst = putBool(putUint(dst, 7, uint64(c.CreatedAt)), 8, c.Restoring)
-	return putUint(dst, 9, c.Import)
+	return putUint(putUint(dst, 9, c.Import), 10, c.FirstPosition)
 }
 
 // Decode reads what Append wrote. It aliases b.
@@ -111,6 +114,8 @@ func (c *StreamConfig) Decode(b []byte) error {
 			c.Restoring = f.bool()
 		case 9:
 			c.Import = f.uint()
+		case 10:
+			c.FirstPosition = f.uint()
 		}
 	}
 	return f.err("stream configuration")

@@ -18,7 +18,9 @@ func streamSamples() []sample {
 	load := Restore{Step: RestoreLoad, At: 300, JumpPositions: true}
 	recovery := Recover{At: 300}
 	numbered := Import{Into: IntoStream, Numbering: []byte("numbering")}
+	copied := Stream{Key: "$stream/s", Op: StreamCreate, Config: StreamConfig{ID: 1, Restoring: true, FirstPosition: 1 << 50}}
 	return []sample{
+		{"stream-first-position", KindStream, AppendStream(nil, &copied), copied, decoded[Stream]},
 		{"stream-base", KindStream, AppendStream(nil, &reopen), reopen, decoded[Stream]},
 		{"restore-positions", KindRestore, AppendRestore(nil, &load), load, decoded[Restore]},
 		{"recover-positions", KindRecover, AppendRecover(nil, &recovery), recovery, decoded[Recover]},

@@ -133,7 +133,8 @@ func importable(n router.StreamNumbering) bool {
 	return true
 }
 
-// importMessages gives each message the offset and the position that it had. The end of the partition is therefore its progress.
+// importMessages gives each message the offset that it had, so the end of the partition is its progress. A message also keeps
+// its position, unless the stream has a FirstPosition.
 func (st *stream) importMessages(s *Shard, c *command.Import, large *body) command.Result {
 	b := st.box
 	var numbering router.StreamNumbering
@@ -151,7 +152,9 @@ func (st *stream) importMessages(s *Shard, c *command.Import, large *body) comma
 	}
 	if b.next == 1 {
 		b.startAt(c.Base + 1)
-		st.numbering = numbering
+		if st.numbering = numbering; st.FirstPosition != 0 {
+			st.numbering = router.StreamNumbering{}.Jump(b.next, st.FirstPosition)
+		}
 		st.importForks(c.Forks)
 		st.markDirty(s)
 	}

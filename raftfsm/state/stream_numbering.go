@@ -23,6 +23,35 @@ type usedPositions struct {
 	anyName bool
 }
 
+// StreamHistory is what a shard knows of the streams that have had a name, in a tenant or in its predecessors.
+type StreamHistory struct {
+	// Floor follows all positions of the partitions that the shard has deleted, whatever their names were.
+	Floor uint64
+	// Reused means that the shard is the home of the name, and that a stream may have had that name in this tenant.
+	Reused bool
+	// HasHome means that the tenant has the stream now. HasOthers means that the shard has other partitions with the name.
+	HasHome, HasOthers bool
+}
+
+// StreamHistory returns the history of a stream's name. Its only error is ErrNotServing.
+func (s *Shard) StreamHistory(home StreamRef) (h StreamHistory, _ error) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if s.restore != nil || s.split.Phase.Child() {
+		return h, ErrNotServing
+	}
+	key := command.SessionKey{Tenant: home.Tenant, ClientID: home.Key}
+	h.Floor, h.Reused = s.used.floor, s.answersFor(key) && s.used.has(key)
+	for st := range s.streams.all {
+		if st.key == key {
+			h.HasHome = true
+		} else if st.publicKey().ClientID == home.Key && command.TenantName(st.key.Tenant) == command.TenantName(home.Tenant) {
+			h.HasOthers = true
+		}
+	}
+	return h, nil
+}
+
 func nameHash(key command.SessionKey) string {
 	return string(appendU64(nil, stringHash(keyStream, key.Tenant+"\x00"+key.ClientID))[:nameHashBytes])
 }

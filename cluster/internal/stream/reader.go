@@ -188,9 +188,6 @@ func (r *Reader) complete(ref state.StreamRef, page state.StreamPage) state.Stre
 // List returns the partitions of all streams of a tenant, including its delayed messages, in no order. It is
 // linearizable for each shard.
 func (r *Reader) List(ctx context.Context, tenant string) ([]state.StreamView, error) {
-	if !r.enabled() {
-		return nil, nil
-	}
 	var lists [][]state.StreamView
 	err := r.retry(ctx, func(ctx context.Context, routing *group.Routing) (err error) {
 		lists, err = Gather(int(routing.Shards()), func(i int) ([]state.StreamView, error) {
@@ -200,8 +197,6 @@ func (r *Reader) List(ctx context.Context, tenant string) ([]state.StreamView, e
 	})
 	return slices.Concat(lists...), err
 }
-
-func (r *Reader) enabled() bool { return r.groups.View().FeatureLevel >= local.FeatureStreams }
 
 // retry calls try with the current routing until it returns nil or state.ErrNoStream.
 func (r *Reader) retry(ctx context.Context, try func(context.Context, *group.Routing) error) error {

@@ -41,12 +41,6 @@ type found struct {
 
 // ask sends a request to the leader of a partition until it gets a reply.
 func (r *Reader) ask(ctx context.Context, q byte, req request) (resp []byte, err error) {
-	if !r.enabled() {
-		if req.Ref.ID != 0 { // the stream has existed, so this node's view of the feature level lags
-			return nil, local.ErrNoLeader
-		}
-		return nil, state.ErrNoStream
-	}
 	home := req.Ref
 	home.Key, _ = router.CutPartition(home.Key)
 	err = r.retry(ctx, func(ctx context.Context, routing *group.Routing) (err error) {
@@ -103,6 +97,7 @@ type handler func(context.Context, *group.Replica, *request) ([]byte, error)
 func (r *Reader) Register(q *wire.Questions) {
 	for number, h := range map[byte]handler{
 		wire.AskStreamFind: answerFind, wire.AskStreamRead: answerRead, wire.AskStreamWait: r.answerWait, wire.AskStreamList: answerList,
+		wire.AskStreamHistory: answerHistory,
 	} {
 		q.Handle(number, func(ctx context.Context, d *wire.Dec) ([]byte, error) { return r.answer(ctx, d.B, h) })
 	}

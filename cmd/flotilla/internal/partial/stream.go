@@ -20,8 +20,10 @@ type liveStream struct {
 	// outcome is empty if the part lacks the stream, and the cluster too.
 	outcome Outcome
 	id      uint64
-	// timeline is 0 unless a restore has given the stream the ID of its original.
+	// timeline is always 0 if the node is older than local.FeatureStreamSuccessors.
 	timeline uint32
+	// firstPosition is 0 unless the stream is a copy whose messages have new positions.
+	firstPosition uint64
 }
 
 func (r *run) streamEntry(name string, finish bool) view.ImportEntry {
@@ -33,8 +35,11 @@ func (r *run) streamEntry(name string, finish bool) view.ImportEntry {
 	if r.selectsStream(name) {
 		e.Name = r.renamed(name)
 	}
-	if e.Name == name && r.FeatureLevel >= local.FeatureStreamSuccessors {
-		e.Original = &view.OriginalStream{ID: strconv.FormatUint(c.ID, 16), Timeline: saved.timeline()}
+	if r.FeatureLevel >= local.FeatureStreamSuccessors {
+		e.Renamed = e.Name != name || r.Target() != r.Part.Tenant
+		if e.Name == name {
+			e.Original = &view.OriginalStream{ID: strconv.FormatUint(c.ID, 16), Timeline: saved.timeline()}
+		}
 	}
 	for i := range saved.parts {
 		if part := saved.part(i); part != nil {
@@ -46,7 +51,7 @@ func (r *run) streamEntry(name string, finish bool) view.ImportEntry {
 
 func liveStreamOf(res *view.ImportResult) liveStream {
 	id, _ := strconv.ParseUint(res.StreamID, 16, 64) // a refused stream has none
-	return liveStream{outcomeOf(res), id, res.Timeline}
+	return liveStream{outcomeOf(res), id, res.Timeline, res.FirstPosition}
 }
 
 func (r *run) createStreams(ctx context.Context) error {
@@ -149,7 +154,7 @@ func (r *run) fillStream(ctx context.Context, s *shard, v *savedPartition, of Ou
 		Kind: view.ImportIntoStream, Name: r.renamed(v.Name), Partition: v.Partition.Index, Partitions: v.Config.Partitions,
 		Base: v.First.Offset - 1, Numbering: numbering.Append(nil),
 	}
-	if r.liveStreams[v.Name].timeline != 0 {
+	if r.liveStreams[v.Name].id == v.ID {
 		f.next.Forks = v.ends()
 	}
 	if err := f.begin(ctx, of); err != nil {
@@ -191,15 +196,20 @@ func (r *run) mover(name string, id uint64) (move func(int, state.StreamPosition
 	case saved == nil || saved.parts[0] == nil || saved.parts[0].ID != id:
 		return nil, 0, fmt.Errorf("its stream %s was deleted before the backup", name)
 	case live.outcome.exists():
+		if live.id != id {
+			live.timeline = 0 // in which the saved messages were imported
+		}
 		return func(i int, at state.StreamPosition) state.StreamPosition {
 			return state.StreamPosition{Timeline: live.timeline, Offset: saved.offsetOf(i, at)}
 		}, live.id, nil
-	case live.id == id && live.timeline != 0 && live.timeline < saved.timeline(): // another cluster has restored it later
-		return func(int, state.StreamPosition) state.StreamPosition {
-			return state.StreamPosition{Timeline: live.timeline, Offset: 1}
-		}, id, nil
 	case live.id == id:
-		return func(_ int, at state.StreamPosition) state.StreamPosition { return at }, id, nil
+		return func(_ int, at state.StreamPosition) state.StreamPosition {
+			// The backup comes from a restore or a recovery that the cluster's stream has not had, so the offsets can differ.
+			if r.FeatureLevel >= local.FeatureStreamSuccessors && max(at.Timeline, saved.timeline()) > live.timeline {
+				return state.StreamPosition{Timeline: live.timeline, Offset: 1}
+			}
+			return at
+		}, id, nil
 	case live.outcome == Kept:
 		return nil, 0, fmt.Errorf("its position means nothing in the stream that now has the name %s", name)
 	}
@@ -216,9 +226,23 @@ func (r *run) moveCursor(filter, cursor string) string {
 		return cursor
 	}
 	return session.MoveCursor(cursor, liveID, func(i int, at session.StreamPosition) session.StreamPosition {
-		if at.Timeline == state.AnyTimeline {
-			return at // a Kafka group stores positions, which a restored stream keeps
+		if at.Timeline != state.AnyTimeline {
+			return session.StreamPosition(move(i, state.StreamPosition(at)))
 		}
-		return session.StreamPosition(move(i, state.StreamPosition(at)))
+		// A Kafka group stores positions instead of offsets, and 0 for a partition without one.
+		if live := r.liveStreams[f.Name]; live.outcome.exists() && live.firstPosition != 0 && at.Offset != 0 {
+			at.Offset = r.streams[f.Name].renumbered(i, at.Offset, live.firstPosition)
+		}
+		return at
 	})
+}
+
+// renumbered returns what a position of partition i becomes in a copy whose messages start at first.
+func (s *savedStream) renumbered(i int, position, first uint64) uint64 {
+	part := s.part(min(i, router.MaxPartitions-1))
+	if part == nil {
+		return 1
+	}
+	offset := s.offsetOf(i, state.StreamPosition{Timeline: part.End.Timeline, Offset: part.Numbering.Offset(position)})
+	return router.StreamNumbering{}.Jump(part.First.Offset, first).Position(offset)
 }
