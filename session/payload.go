@@ -10,13 +10,9 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// MaxWhole is the largest payload that clusters with nodes of older versions can take, in bytes: a message
-// must fit into one entry of their logs, and into one frame between them (4 MiB each), with what else is in
-// them.
+// MaxWhole is the most that is kept in memory of one packet, in bytes. A message without a separate payload must fit
+// into one log entry, and into one frame between nodes (4 MiB each), with what else is in them.
 const MaxWhole = 3 << 20
-
-// ErrTooLarge says that a payload is larger than all nodes of the cluster can take.
-var ErrTooLarge = errors.New("the payload exceeds the size limit of nodes that run an older version")
 
 // Spool holds a payload outside of memory. Any number of connections may read it, and it needs no Close.
 type Spool = mqtt.Spool

@@ -221,10 +221,7 @@ func (ad *Admin) refusals(ctx context.Context, topic string, shards []view.Expla
 	}
 	target, err := router.PublishTarget([]byte(topic))
 	if err == nil && router.IsDelayed([]byte(topic)) {
-		err = refuseAs(view.CodeConflict, ad.gateway.NeedStreams("delayed publishes"))
-		if long := ad.gateway.CheckDelay([]byte(topic)); long != nil {
-			err = long
-		}
+		err = ad.gateway.CheckDelay([]byte(topic))
 	}
 	if err != nil {
 		out = append(out, err.Error())

@@ -98,11 +98,8 @@ func (ad *Admin) queueMessage(part state.QueueRef, id queueMessageID, e *state.Q
 	return m, err
 }
 
-// queueHome checks a reference and the feature level, and describes partition 0.
+// queueHome checks a reference and describes partition 0.
 func (ad *Admin) queueHome(ctx context.Context, ref view.QueueRef) (*state.ShareView, error) {
-	if err := ad.gateway.NeedStreams("queue operations"); err != nil {
-		return nil, refuseAs(view.CodeConflict, err)
-	}
 	if ref.Name == "" || strings.ContainsAny(ref.Name, "/+#") {
 		return nil, view.Refuse(view.CodeInvalid, "a share name cannot be empty or contain /, + or #")
 	}

@@ -66,9 +66,6 @@ func unfinishedStream(name string) error {
 }
 
 func (ad *Admin) checkStream(in *view.NewStream) error {
-	if err := ad.gateway.NeedStreams("streams"); err != nil {
-		return refuseAs(view.CodeConflict, err)
-	}
 	if err := cmp.Or(checkStreamName(in.Name), ad.checkFilter(in.Filter)); err != nil {
 		return err
 	}

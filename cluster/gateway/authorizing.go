@@ -30,7 +30,7 @@ func (gw *Gateway) AuthorizingElsewhere(ctx context.Context, key command.Session
 		return 0, false
 	}
 	body := wire.Ref(nil, command.SessionRef{SessionKey: key})
-	// Unlike AskLeader, this does not forget the leader if an older version rejects the request.
+	// Unlike AskLeader, this does not forget the leader if the short timeout expires.
 	resp, err := gw.peers.Ask(ctx, leader, wire.AskSessionNode, body)
 	node := string(resp)
 	if err != nil || node == "" || node == gw.NodeID || !placement.Up(gw.groups.View(), node) {

@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"context"
-	"errors"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/publish"
@@ -47,16 +46,9 @@ func (o *outgoing) upload(ctx context.Context, to publish.Target) ([]byte, error
 	return o.gw.upload(ctx, o.routing, o.Message.Message, o.raw, to)
 }
 
-// payloadOutcome is the outcome of a publish for which Divide failed. It is a refusal if the payload is too large
-// for nodes of an older version or for the free disk space.
-func payloadOutcome(err error) session.Outcome {
-	switch {
-	case errors.Is(err, session.ErrTooLarge):
-		return session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropTooLarge}
-	case errors.Is(err, session.ErrNoSpace):
-		return session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropDiskLow}
-	}
-	return session.Outcome{Err: err, Reason: local.DropTooLarge}
+// noSpaceForPayload is the outcome of a publish for which Divide failed.
+func noSpaceForPayload() session.Outcome {
+	return session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropDiskLow}
 }
 
 // CarryOrigin implements origin.Node.

@@ -147,17 +147,12 @@ func (gw *Gateway) disconnect(ref command.SessionRef, info session.DisconnectInf
 	gw.sharers.drop(ref)
 	cmd := command.Disconnect{Ref: ref, Reason: info.Reason, HasExpiry: info.HasExpiry, ExpiryS: info.ExpiryS, SentTo: info.SentTo}
 	cmd.SleepS, cmd.EndSleep = info.SleepS, info.EndSleep
-	cmd.TellLeft = gw.groups.View().FeatureLevel >= local.FeatureConnectSince
-	if gw.groups.View().FeatureLevel >= local.FeatureReplayMarks {
-		cmd.Marks = marksOf(info.Queued)
-	}
-	if gw.groups.View().FeatureLevel >= local.FeatureClientEvents {
-		cmd.Cause, cmd.At = info.Cause, gw.Now()
-	}
+	cmd.TellLeft, cmd.Marks = true, marksOf(info.Queued)
+	cmd.Cause, cmd.At = info.Cause, gw.Now()
 	if info.ByCluster || info.Reason == command.DisconnectUnanswered {
 		cmd.Grace = setting.WillGrace(gw.groups.View())
 	}
-	cmd.Unfinished = gw.endFlow(ref) && gw.groups.View().FeatureLevel >= local.FeatureUnfinished
+	cmd.Unfinished = gw.endFlow(ref)
 	gw.goodbyes.begin(&cmd)
 	done := func(res command.Result, _ uint64, err error) {
 		gw.goodbyes.end(ref)
@@ -172,13 +167,10 @@ func (gw *Gateway) disconnect(ref command.SessionRef, info session.DisconnectInf
 			gw.Replaced(ref)
 		}
 	}
-	switch {
-	case gw.delaysWill(ref, &cmd):
+	if gw.delaysWill(ref, &cmd) {
 		gw.afterFlow(ref, publish.Passable, gw.groups.OutcomeLimit(), propose)
-	case cmd.Unfinished:
+	} else {
 		propose()
-	default: // below local.FeatureUnfinished it waits briefly, because a crash meanwhile would publish a false will
-		gw.afterFlow(ref, publish.Passable, flowPatience/4, propose)
 	}
 }
 
@@ -201,22 +193,15 @@ func (gw *Gateway) takeSession(ctx context.Context, routing *group.Routing, c *c
 	if arrival.Key != c.Key {
 		arrival = session.Arrival{Epoch: gw.KnownEpoch(c.Key), At: time.Now()}
 	}
-	fenced := gw.groups.View().FeatureLevel >= local.FeatureConnectSince
-	if fenced {
-		c.Since, c.KeepInbox, c.Released, c.DueWill = arrival.Epoch+1, true, true, true
-	}
-	ordered := gw.groups.View().FeatureLevel >= local.FeatureConnectOrder && arrival.Client != nil &&
-		!local.Planted("abandoned-connect-takes-over")
+	c.Since, c.KeepInbox, c.Released, c.DueWill = arrival.Epoch+1, true, true, true
+	ordered := arrival.Client != nil && !local.Planted("abandoned-connect-takes-over")
 	if ordered {
 		c.OpenedAt = gw.started.UnixMilli() + arrival.Opened.Sub(gw.started).Milliseconds()
 		if c.AgeMS = uint32(time.Since(arrival.Opened).Milliseconds()); arrival.Left {
 			c.Since = arrival.OpenedEpoch + 1
 		}
 	}
-	askFirst := gw.groups.View().FeatureLevel >= local.FeatureAskFirst
-	c.AskFirst = askFirst
-	c.AskEnd = gw.groups.View().FeatureLevel >= local.FeatureAskEnd
-	c.SeparateCopies = c.SeparateCopies && gw.groups.View().FeatureLevel >= local.FeatureSeparateCopies
+	c.AskFirst, c.AskEnd = true, true
 	giveUp := func(res command.Result) { // nobody waits any more
 		if res.Code == command.OK {
 			ref := command.SessionRef{SessionKey: c.Key, Epoch: res.Epoch}
@@ -241,10 +226,10 @@ func (gw *Gateway) takeSession(ctx context.Context, routing *group.Routing, c *c
 			continue
 		}
 		gw.noteEpoch(l.Answerer(&res.Result).Shard, res.Epoch)
-		if !fenced || res.Code != command.StaleEpoch || !mayReplace(&arrival, ordered, res.AgeMS) {
+		if res.Code != command.StaleEpoch || !mayReplace(&arrival, ordered, res.AgeMS) {
 			return res, nil
 		}
-		c.Since, c.AskFirst, c.PrevLost = res.Epoch+1, askFirst, false
+		c.Since, c.AskFirst, c.PrevLost = res.Epoch+1, true, false
 	}
 }
 

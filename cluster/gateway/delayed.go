@@ -32,9 +32,6 @@ func (gw *Gateway) PrepareDelayed(ctx context.Context, tenant string) error {
 		gw.routes.Table.Partitions(tenant, router.DelayedFilter, router.StreamKey(router.DelayedStream)) > 0 {
 		return nil
 	}
-	if err := gw.NeedStreams("delayed publishes"); err != nil {
-		return err
-	}
 	gw.delayedReady.Delete(tenant)
 	if _, err := gw.delayedOpens.Join(tenant).Wait(ctx); err != nil {
 		return fmt.Errorf("%w: create the queue of delayed messages: %w", session.ErrUnavailable, err)

@@ -38,7 +38,7 @@ func (gw *Gateway) RegisterTopic(ctx context.Context, ref command.SessionRef, re
 		return 0, nil, fmt.Errorf("%w: the tenant has reached quota.inbox_bytes", session.ErrUnavailable)
 	}
 	cmd := command.Register{Ref: ref, Topic: req.Topic, ByBroker: req.ByBroker}
-	if !req.FromOne && gw.groups.View().FeatureLevel >= local.FeatureTopicIDSkip {
+	if !req.FromOne {
 		cmd.Skip = topicIDSkip(ref.SessionKey)
 	}
 	res, err := gw.commitDevice(ctx, ref, func(dst []byte) []byte { return command.AppendRegister(dst, &cmd) })

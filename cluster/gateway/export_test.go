@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/publish"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -28,7 +27,7 @@ func (gw *Gateway) PendingReplays(client string) int {
 func (gw *Gateway) AbandonRetained(m *command.Message) error {
 	q := queuedMessage{outgoing: outgoing{gw: gw, subscribers: gw.match("", m)}}
 	m.Retain = true
-	q.Message = publish.Message{Message: m, Plan: publish.NewPlan(publish.Client, m, 0, publish.Limits{}, local.KnownFeatureLevel)}
+	q.Message = publish.Message{Message: m, Plan: publish.NewPlan(publish.Client, m, 0, publish.Limits{})}
 	defer q.Abandon(publish.Stored{})
 	return q.prepareStore(gw.Ctx)
 }

@@ -39,7 +39,7 @@ const (
 	forwardPicks
 	// forwardQueued means that the message has QoS 0 and also goes to session queues.
 	forwardQueued
-	// forwardStamp means that the moment of routing and Message.LateMS follow. It needs feature level 25.
+	// forwardStamp means that the moment of routing and Message.LateMS follow.
 	forwardStamp
 )
 

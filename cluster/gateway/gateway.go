@@ -90,8 +90,7 @@ type Gateway struct {
 	offlineSearched atomic.Int64 // see maxOfflineSearch
 	refetch         refetcher
 	demand          routingDemand
-	legacy          atomic.Bool // the last renewal was made below local.FeatureRoutingLease
-	buffers         sync.Pool   // *[]byte, encoded messages and route frames
+	buffers         sync.Pool // *[]byte, encoded messages and route frames
 	// fetches has a semaphore for each shard; see maxRemoteFetches.
 	fetches [local.MaxShards + 1]chan struct{}
 	// originUploads has one too; see maxOriginUploads.
@@ -168,9 +167,6 @@ func (gw *Gateway) Register(q *wire.Questions) {
 // Follow closes the forward lanes to processes that are gone, and polls the shards that have no
 // local replica. It is called on every change of the control group, and every second.
 func (gw *Gateway) Follow(v *state.ControlView) {
-	if v.FeatureLevel >= local.FeatureRoutingLease && gw.legacy.Load() {
-		gw.demand.renewNow() // failover is slow until the long routing lease is replaced
-	}
 	gw.recorder.Exclude(setting.JournalExcludes(v))
 	gw.recorder.Flush()
 	gw.offlineSearched.Store(0)

@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
-	"github.com/flotilla-mqtt/flotilla/cluster/placement"
-	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
@@ -26,32 +24,6 @@ const (
 	// whole time.
 	goodbyeGrace = 100 * time.Millisecond
 )
-
-// hearGoodbye replaces collect below local.FeatureGuarantees. It returns when the shard knows how the previous
-// connection ended. If its node is down or does not answer, the connection counts as lost.
-func (gw *Gateway) hearGoodbye(ctx context.Context, key command.SessionKey, prev command.Owner) {
-	if !placement.Up(gw.groups.View(), prev.Node) {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, goodbyeTimeout)
-	defer cancel()
-	_, _ = gw.peers.Ask(ctx, prev.Node, wire.AskGoodbye, wire.Ref(nil, command.SessionRef{SessionKey: key, Epoch: prev.Epoch}))
-}
-
-// answerGoodbye answers for a connection of this node.
-func (gw *Gateway) answerGoodbye(ctx context.Context, d *wire.Dec) ([]byte, error) {
-	ref := d.Ref()
-	if err := d.Err(); err != nil {
-		return nil, err
-	}
-	c, ok := gw.server.Client(ref.SessionKey)
-	if ok && c.Epoch == ref.Epoch && gw.demand.paused.Load() > 0 {
-		// The connection reads nothing while a publish is paused, so its grace period begins afterwards.
-		_ = gw.awaitRouting(ctx)
-		c, ok = gw.server.Client(ref.SessionKey)
-	}
-	return nil, gw.goodbyes.wait(ctx, ref, ok && c.Epoch == ref.Epoch)
-}
 
 var _ session.Closings = (*Gateway)(nil)
 

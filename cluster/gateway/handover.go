@@ -22,7 +22,6 @@ const pausePatience = time.Second
 
 // registerTakeover registers the RPC handlers of a takeover.
 func (gw *Gateway) registerTakeover(q *wire.Questions) {
-	q.Handle(wire.AskGoodbye, gw.answerGoodbye)
 	q.Handle(wire.AskHandOver, gw.answerHandOver)
 	q.Handle(wire.AskClose, gw.answerClose)
 	q.Handle(wire.AskRelay, gw.answerRelay)
@@ -36,10 +35,6 @@ func (gw *Gateway) registerTakeover(q *wire.Questions) {
 // node has failed, silent is true: what it had not committed is lost with it. If the connection's incarnation has
 // ended, lost is true, also if the node replies.
 func (gw *Gateway) collect(ctx context.Context, l *lane.Lane, c *command.Connect, prev command.Owner) (silent, lost bool, err error) {
-	if gw.groups.View().FeatureLevel < local.FeatureGuarantees {
-		gw.hearGoodbye(ctx, c.Key, prev)
-		return false, false, nil
-	}
 	for began := time.Now(); !gw.isGone(prev); {
 		resp, err := gw.askHandOver(ctx, c, prev, time.Since(began))
 		switch {
@@ -68,9 +63,7 @@ func (gw *Gateway) askHandOver(ctx context.Context, c *command.Connect, prev com
 	}
 	body := wire.Ref(nil, command.SessionRef{SessionKey: c.Key, Epoch: prev.Epoch})
 	body = wire.Bytes(wire.Uint(body, uint64(waited.Milliseconds())), gw.NodeID)
-	if gw.groups.View().FeatureLevel >= local.FeatureWillGrace {
-		body = wire.Uint(body, prev.Incarnation)
-	}
+	body = wire.Uint(body, prev.Incarnation)
 	return gw.reach(ctx, prev.Node, wire.AskHandOver, body)
 }
 
@@ -92,11 +85,7 @@ func pushHandedOver(l *lane.Lane, resp []byte) (lost bool, err error) {
 // answerHandOver handles wire.AskHandOver. It needs no commit, so a client can leave a node that does not reach
 // the leader of its shard.
 func (gw *Gateway) answerHandOver(ctx context.Context, d *wire.Dec) ([]byte, error) {
-	ref, waited, from := d.Ref(), time.Duration(d.Uint())*time.Millisecond, d.String()
-	var incarnation uint64
-	if len(d.B) > 0 {
-		incarnation = d.Uint()
-	}
+	ref, waited, from, incarnation := d.Ref(), time.Duration(d.Uint())*time.Millisecond, d.String(), d.Uint()
 	if err := d.Err(); err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/group/grouptest"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/publish"
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -24,10 +25,10 @@ func inLane(t *testing.T, l *lane.Lane) command.Command {
 	return c
 }
 
-// atLevel is a gateway of a cluster whose nodes know no more than a feature level, with its one lane.
-func atLevel(t *testing.T, level uint32) (*Gateway, *lane.Lane) {
+// withOneLane returns a gateway without peers, whose lane keeps the commands that it takes.
+func withOneLane(t *testing.T) (*Gateway, *lane.Lane) {
 	t.Helper()
-	groups := grouptest.AtLevel(t, level)
+	groups := grouptest.AtLevel(t, local.KnownFeatureLevel)
 	gw := &Gateway{Node: groups.Node, groups: groups, flows: publish.NewFlows(), throttling: func() bool { return false }}
 	gw.keyed, gw.fetches[1] = newKeyedRoutes(gw), make(chan struct{}, maxRemoteFetches)
 	return gw, groups.Lane(1)

@@ -126,14 +126,10 @@ func (r *renewer) sleep(d time.Duration) bool {
 // nextRequest decides whether to ask for a routing lease. A gateway that gets no routes asks for none, because
 // SUBACKs would wait for it. A gateway whose routes arrive late does ask, because otherwise new subscriptions
 // could keep raising its floors ahead of its table.
-func (r *renewer) nextRequest(legacy bool) lease.Request {
+func (r *renewer) nextRequest() lease.Request {
 	gw := r.gw
 	r.seq++
-	req := lease.Request{Incarnation: gw.Incarnation.Load(), Term: r.last.Term, Seq: r.seq, Legacy: legacy}
-	gw.legacy.Store(legacy)
-	if legacy {
-		return req
-	}
+	req := lease.Request{Incarnation: gw.Incarnation.Load(), Term: r.last.Term, Seq: r.seq}
 	if gw.demand.used.Swap(false) {
 		r.used = time.Now()
 	}
@@ -159,17 +155,13 @@ func (r *renewer) renew() error {
 	gw := r.gw
 	ctx, cancel := context.WithTimeout(gw.Ctx, gw.groups.RenewalTimeout())
 	defer cancel()
-	length := gw.groups.LeaseLength() // read first: it cannot have changed while the level is still below
-	req := r.nextRequest(gw.groups.View().FeatureLevel < local.FeatureRoutingLease)
+	req := r.nextRequest()
 	sent := time.Now()
 	g, err := r.request(ctx, req)
 	if err != nil {
 		return err
 	}
-	if req.Legacy {
-		g = lease.Grant{Incarnation: g.Incarnation, Length: length, Routing: length}
-	}
-	r.changed = !req.Legacy && (g.Term != r.last.Term || g.Length != r.last.Length)
+	r.changed = g.Term != r.last.Term || g.Length != r.last.Length
 	r.last, r.floors = g, g.Floors
 	gw.groups.NoteGrant(&g, req.Incarnation == 0)
 	switch {

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -53,9 +52,6 @@ func (r *memberRate) count(now time.Time, acks int) (window uint16) {
 // resizeMember counts the acknowledgements of a member, and tells its shared subscriptions if its window
 // changes. If the lane is reset, the connection closes, and the next one starts with shareRoom.
 func (gw *Gateway) resizeMember(l *lane.Lane, ref command.SessionRef, acks int) {
-	if gw.groups.View().FeatureLevel < local.FeatureShareResize {
-		return
-	}
 	if gw.Admission.Congested() {
 		acks *= congestedWeight
 	}

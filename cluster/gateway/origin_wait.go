@@ -107,12 +107,7 @@ func (gw *Gateway) completeRouted(shard uint32, batch []originWaiter, limit time
 
 // askRouted returns one truth value for each waiter. Values that the reply lacks read as false.
 func (gw *Gateway) askRouted(ctx context.Context, shard uint32, batch []originWaiter) (wire.Dec, error) {
-	req := wire.Uint(nil, uint64(shard))
-	if gw.groups.View().FeatureLevel < local.FeatureGuarantees { // older leaders take one message at a time
-		_, err := gw.groups.AskLeader(ctx, shard, wire.AskWill, wire.Uint(req, batch[0].seq))
-		return wire.Dec{B: wire.Bool(nil, true)}, err
-	}
-	req = wire.Uint(req, uint64(len(batch)))
+	req := wire.Uint(wire.Uint(nil, uint64(shard)), uint64(len(batch)))
 	for _, w := range batch {
 		req = wire.Uint(req, w.seq)
 	}

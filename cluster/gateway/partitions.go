@@ -90,10 +90,6 @@ func (gw *Gateway) planPartitions(ctx context.Context, tenant string, subs []com
 			continue
 		case *count == 0:
 			*count = setting.SharePartitions(v)
-		case *count > 1 && v.FeatureLevel < local.FeatureSharePartitions:
-			return nil, session.ErrRefused(mqtt.ImplementationSpecificError, fmt.Sprintf(
-				"partitions need feature level %d, and the cluster has %d: upgrade all nodes",
-				local.FeatureSharePartitions, v.FeatureLevel))
 		default:
 			if err := gw.checkPartitions(ctx, tenant, subs[i].Filter, int(*count)); err != nil {
 				return nil, err

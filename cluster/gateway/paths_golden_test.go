@@ -14,7 +14,7 @@ const pathHeader = `# Written by FLOTILLA_GOLDEN=write go test -run TestPublishP
 # The gateway is n1. Shard 1 has the topic, and shard 3 the publisher's session and the delayed messages.
 #
 # source  -delayed has a $delayed topic, and -due has waited for its delay. -refusable has a Message.Refused, which
-#         is already set for -refused. pathSources has the QoS and the lowest level of each source.
+#         is already set for -refused. pathSources has the QoS of each source.
 # limit   Disk space is low, the tenant is at its quota, a queue in shard 2 is full, every shard answers with the
 #         given code, or the lanes are closed. Limits are tried with subs=none,mixed, and size=large with subs=mixed.
 # subs    A subscriber is on n2 unless it is -local, and in shard 2 unless it is @1. Connected and offline sessions
@@ -51,7 +51,7 @@ func newPathTable(t *testing.T) *pathTable {
 	p, next := &pathTable{effects: map[string][]pathSet{}}, pathSet(1)
 	for _, dim := range []string{
 		sources, "qos 0 1 2", "retain no yes", "size small large", "qos0_offline off on",
-		"limit " + pathLimits, "subs " + pathSubscribers, "level " + pathLevels,
+		"limit " + pathLimits, "subs " + pathSubscribers,
 	} {
 		words := strings.Fields(dim)
 		p.dims = append(p.dims, pathDimension{words[0], words[1:], next})

@@ -59,7 +59,8 @@ type pathRig struct {
 	record map[string]string  // by destination; nil records nothing
 }
 
-func newPathRig(tb testing.TB, level uint32) *pathRig {
+func newPathRig(tb testing.TB) *pathRig {
+	const level = local.KnownFeatureLevel
 	r := &pathRig{tb: tb, answer: command.OK}
 	cfg := local.DefaultConfig()
 	cfg.FS, cfg.Limits.DiskFree = vfs.NewMem(), func() (int64, error) { return 1 << 40, nil }
@@ -222,7 +223,7 @@ func (r *pathRig) applyLocked(where string, c *command.Command) command.Result {
 		r.noteLocked(where, "Receive", wordIf(p.Streamed, "Streamed"),
 			fmt.Sprintf("epoch=%d packet=%d follows=%d fingerprint=%d", p.Ref.Epoch, p.PacketID, p.Follows, p.Fingerprint))
 		r.noteMessageLocked(where, p.Message, command.OriginKey{})
-		originates = r.Groups.View().FeatureLevel >= local.FeatureGuarantees
+		originates = true
 	default:
 		r.noteLocked(where, c.Kind.String())
 	}
@@ -350,10 +351,8 @@ func (r *pathRig) setRoutes(kinds ...string) {
 		case "shared":
 			c.Groups = append(c.Groups, router.ShareGroup{Name: node, Nodes: []router.ShareNode{{Node: node, Incarnation: inc, Members: 1}}})
 		case "stream":
-			if v.FeatureLevel >= local.FeatureStreams {
-				c.Groups = append(c.Groups, router.ShareGroup{Name: router.StreamKey("s")})
-				delayed = []router.ShareGroup{{Name: router.StreamKey(router.DelayedStream)}}
-			}
+			c.Groups = append(c.Groups, router.ShareGroup{Name: router.StreamKey("s")})
+			delayed = []router.ShareGroup{{Name: router.StreamKey(router.DelayedStream)}}
 		}
 	}
 	routes[1].Filter, routes[2].Filter = r.topic, r.topic

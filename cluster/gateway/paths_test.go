@@ -25,40 +25,38 @@ import (
 type pathSource struct {
 	name  string
 	qos   string
-	level uint32               // the lowest at which it occurs
 	flags command.PublishFlags // of an originated message
 }
 
 func pathSources() []pathSource {
-	const relayed, streams, relayAll = command.Relay, local.FeatureStreams, local.FeatureRelayAll
+	const relayed = command.Relay
 	return []pathSource{
-		{"publish", "012", 0, 0},
-		{"publish-via-shard", "0", 0, 0},
-		{"publish-refusable", "01", 0, 0},
-		{"publish-refused", "01", 0, 0},
-		{"publish-expiry", "01", streams, 0},
-		{"publish-delayed", "01", streams, 0},
-		{"receive", "2", 0, 0},
-		{"receive-expiry", "2", streams, 0},
-		{"receive-delayed", "2", streams, 0},
-		{"origin", "2", 0, 0},
-		{"origin-will", "012", 0, 0},
-		{"origin-delayed", "2", streams, 0},
-		{"origin-due", "012", streams, command.Delayed | command.Streamed},
-		{"origin-expired", "02", streams, command.Streamed | command.OnlyStreams},
-		{"relayed", "01", local.FeatureGuarantees, relayed},
-		{"relayed-queued", "0", relayAll, relayed | command.ToInboxesQoS0},
-		{"relayed-unstreamed", "0", relayAll, relayed | command.Unstreamed},
-		{"relayed-expired", "01", streams, relayed | command.Streamed | command.OnlyStreams},
-		{"handover", "2", relayAll, command.HandOver},
-		{"handover-will", "012", relayAll, command.HandOver},
-		{"handover-due", "02", relayAll, command.HandOver | command.Delayed | command.Streamed},
-		{"handover-expired", "02", relayAll, command.HandOver | command.Streamed | command.OnlyStreams},
+		{"publish", "012", 0},
+		{"publish-via-shard", "0", 0},
+		{"publish-refusable", "01", 0},
+		{"publish-refused", "01", 0},
+		{"publish-expiry", "01", 0},
+		{"publish-delayed", "01", 0},
+		{"receive", "2", 0},
+		{"receive-expiry", "2", 0},
+		{"receive-delayed", "2", 0},
+		{"origin", "2", 0},
+		{"origin-will", "012", 0},
+		{"origin-delayed", "2", 0},
+		{"origin-due", "012", command.Delayed | command.Streamed},
+		{"origin-expired", "02", command.Streamed | command.OnlyStreams},
+		{"relayed", "01", relayed},
+		{"relayed-queued", "0", relayed | command.ToInboxesQoS0},
+		{"relayed-unstreamed", "0", relayed | command.Unstreamed},
+		{"relayed-expired", "01", relayed | command.Streamed | command.OnlyStreams},
+		{"handover", "2", command.HandOver},
+		{"handover-will", "012", command.HandOver},
+		{"handover-due", "02", command.HandOver | command.Delayed | command.Streamed},
+		{"handover-expired", "02", command.HandOver | command.Streamed | command.OnlyStreams},
 	}
 }
 
 const (
-	pathLevels      = "0 5 8 13 18 24"
 	pathLimits      = "none disk quota queue Full StaleEpoch BodyGone ResultsGone closed"
 	pathSubscribers = "none clean clean-local connected connected@1 offline offline@1 shared shared-local stream stream@1 mixed"
 )
@@ -67,17 +65,14 @@ const (
 // testdata/publish_paths.txt, whose header explains the cases. FLOTILLA_GOLDEN=write rewrites that file.
 func TestPublishPaths(t *testing.T) {
 	table := newPathTable(t)
-	for level := range strings.FieldsSeq(pathLevels) {
-		for limit := range strings.FieldsSeq(pathLimits) {
-			synctest.Test(t, func(t *testing.T) { runPaths(t, table, level, limit) })
-		}
+	for limit := range strings.FieldsSeq(pathLimits) {
+		synctest.Test(t, func(t *testing.T) { runPaths(t, table, limit) })
 	}
 	table.compare(t, "testdata/publish_paths.txt")
 }
 
-func runPaths(t *testing.T, table *pathTable, levelName, limit string) {
-	level, _ := strconv.Atoi(levelName)
-	r := newPathRig(t, uint32(level))
+func runPaths(t *testing.T, table *pathTable, limit string) {
+	r := newPathRig(t)
 	r.subscribe("subscriber", r.topic)
 	r.subscribe("member", "$share/n1/"+r.topic)
 	r.impose(limit)
@@ -94,13 +89,12 @@ func runPaths(t *testing.T, table *pathTable, levelName, limit string) {
 		for _, src := range pathSources() {
 			for _, c := range pathProduct(strings.Split(src.qos, ""), []string{"no", "yes"}, sizes, []string{"off", "on"}) {
 				qos, retain, large, offline := c[0][0]-'0', c[1] == "yes", c[2] == "large", c[3] == "on"
-				if uint32(level) < src.level || offline && (qos > 0 || level < local.FeatureQoS0Inbox) ||
-					large && level < local.FeatureParts && strings.HasPrefix(src.name, "origin") {
+				if offline && qos > 0 {
 					continue
 				}
 				set := command.Setting{Key: setting.KeyInboxQoS0Offline, Value: strconv.FormatBool(offline)}
 				grouptest.Apply(t, r.Groups, command.AppendSet(nil, &command.Set{Setting: set}))
-				table.add(r.run(src, r.message(qos, retain, large)), src.name, c[0], c[1], c[2], c[3], limit, subs, levelName)
+				table.add(r.run(src, r.message(qos, retain, large)), src.name, c[0], c[1], c[2], c[3], limit, subs)
 			}
 		}
 	}
@@ -124,13 +118,11 @@ func (r *pathRig) impose(limit string) {
 	case "disk":
 		r.setGuard("diskLow", true)
 	case "quota":
-		if r.Groups.View().FeatureLevel >= local.FeatureTenants {
-			put := command.PutTenant{Force: true}
-			put.Tenant.Limits[command.QuotaInboxBytes] = 1
-			grouptest.Apply(r.tb, r.Groups, command.AppendPutTenant(nil, &put))
-			if !r.Limits.Quotas.AtInboxQuota("") {
-				r.tb.Error("the tenant is not at its quota")
-			}
+		put := command.PutTenant{Force: true}
+		put.Tenant.Limits[command.QuotaInboxBytes] = 1
+		grouptest.Apply(r.tb, r.Groups, command.AppendPutTenant(nil, &put))
+		if !r.Limits.Quotas.AtInboxQuota("") {
+			r.tb.Error("the tenant is not at its quota")
 		}
 	case "queue":
 		head := []byte{2, 1, 1} // shard, term and version
@@ -205,14 +197,13 @@ func (r *pathRig) run(src pathSource, m *command.Message) map[string]string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.record = nil; record["outcome"] == "" || ctx.Err() != nil {
-		r.tb.Fatalf("%s at level %d has no outcome in time: message %+v, record %q", src.name, r.Groups.View().FeatureLevel, m, record)
+		r.tb.Fatalf("%s has no outcome in time: message %+v, record %q", src.name, m, record)
 	}
 	return record
 }
 
 // originated returns the entry that a shard would have made of a message.
 func (r *pathRig) originated(src pathSource, m command.Message, key command.OriginKey) *state.Originated {
-	level := r.Groups.View().FeatureLevel
 	o := &state.Originated{
 		Seq: key.Seq, Shard: key.Shard, Key: command.SessionKey{ClientID: r.client}, Username: m.Username,
 		Flags: command.ToInboxes | src.flags, Will: strings.HasSuffix(src.name, "-will"),
@@ -225,11 +216,9 @@ func (r *pathRig) originated(src pathSource, m command.Message, key command.Orig
 	}
 	if o.Will {
 		m.PublishedAt, m.Username = 0, ""
-	} else {
-		m.Epoch, m.KeepUsername = 0, level >= local.FeatureUsernames
-	}
-	if o.Will && level >= local.FeatureShareTerms {
 		m.ID = m.DeriveID(pathTime, uint64(key.Shard), key.Seq)
+	} else {
+		m.Epoch, m.KeepUsername = 0, true
 	}
 	o.Message, o.Encoded = m, m.Append(nil)
 	return o
@@ -256,7 +245,7 @@ func (r *pathRig) noteOutcome(o session.Outcome) {
 func BenchmarkDirectPublish(b *testing.B) {
 	for qos := range byte(2) {
 		b.Run(fmt.Sprint("qos", qos), func(b *testing.B) {
-			r := newPathRig(b, local.KnownFeatureLevel)
+			r := newPathRig(b)
 			r.setRoutes("clean", "offline")
 			m := r.message(qos, false, false)
 			var pending sync.WaitGroup

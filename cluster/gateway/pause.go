@@ -3,7 +3,6 @@ package gateway
 import (
 	"context"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/setting"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
@@ -14,8 +13,7 @@ var _ session.InboxPauser = (*Gateway)(nil)
 // PauseInbox implements session.InboxPauser. It narrows the session's window to one entry, so that drop_oldest
 // may drop the others. A member of a share keeps its window, from which the share takes the member's capacity.
 func (gw *Gateway) PauseInbox(ctx context.Context, ref command.SessionRef, sentTo uint64) bool {
-	v := gw.groups.View()
-	if v.FeatureLevel < local.FeatureAckWindow || gw.sharers.find(ref.SessionKey) != nil || setting.Current(v).InboxOverflow != command.OverflowDropOldest {
+	if gw.sharers.find(ref.SessionKey) != nil || setting.Current(gw.groups.View()).InboxOverflow != command.OverflowDropOldest {
 		return false
 	}
 	cmd := command.Ack{Ref: ref, SentTo: sentTo, Window: 1}

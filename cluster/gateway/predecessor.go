@@ -38,9 +38,6 @@ type predecessor struct {
 // replace starts to fence the connections that the result of a Connect names.
 func (g *publishGate) replace(key command.SessionKey, res *command.Result) {
 	gw := g.gw
-	if gw.groups.View().FeatureLevel < local.FeatureGuarantees {
-		return
-	}
 	for _, o := range append([]command.Owner{res.Prev}, res.Earlier...) {
 		// The session server closes a connection of this node before the CONNACK.
 		if o.Epoch != 0 && o.Node != gw.NodeID && !gw.isGone(o) {

@@ -38,11 +38,10 @@ type publishGate struct {
 }
 
 // awaitReleases delays a CONNACK for the retained QoS 2 messages of earlier connections. After willPatience only
-// the publishes that could overtake them wait. Below feature level 14 the CONNECT fails instead, because those
-// messages are acknowledged, and a resent PUBREL would complete them before they are stored (I13).
+// the publishes that could overtake them wait.
 func (g *publishGate) awaitReleases(ctx context.Context, seqs []uint64) error {
-	if len(seqs) == 0 || g.gw.groups.View().FeatureLevel < local.FeatureGuarantees {
-		return g.gw.waitOrigin(ctx, g.shard, seqs...)
+	if len(seqs) == 0 {
+		return nil
 	}
 	if len(g.wills) > 0 { // the wills have used up the patience
 		g.releases = seqs

@@ -61,35 +61,24 @@ func TestForwardNamesPicks(t *testing.T) {
 }
 
 // TestForwardsOfManySharesFit_I27: a message that thousands of shares match makes no forward above a frame.
-// Of one that a shard originated a node gets a single forward, and the shares that have no place in it are
-// refused.
 func TestForwardsOfManySharesFit_I27(t *testing.T) {
 	const shares = 5000
 	g := &router.ShareRoute{Name: strings.Repeat("x", 990), Filter: "a/#"}
-	for _, c := range []struct {
-		name, node string
-		once       bool
-		hops       int
-		all        bool
-	}{
-		{"of a client", "n2", false, 10, true},
-		{"of a shard", "n2", true, 1, false},
-		{"of a shard, to this node", "n1", true, 1, true},
-	} {
-		gw, hops, taken := &Gateway{Node: &local.Node{NodeID: "n1"}}, []hop{{node: c.node, plain: true}}, 0
+	for node, want := range map[string]int{"n2": 10, "n1": 1} {
+		gw, hops, taken := &Gateway{Node: &local.Node{NodeID: "n1"}}, []hop{{node: node, plain: true}}, 0
 		for range shares {
-			var ok bool
-			if hops, ok = gw.addPick(hops, &router.ShareNode{Node: c.node}, g, c.once); ok {
-				taken++
-			}
+			hops = gw.addPick(hops, &router.ShareNode{Node: node}, g)
 		}
-		if len(hops) != c.hops || (taken == shares) != c.all {
-			t.Errorf("%s: %d shares in %d forwards, want %d", c.name, taken, len(hops), c.hops)
+		for _, h := range hops {
+			taken += len(h.picks)
+		}
+		if len(hops) != want || taken != shares {
+			t.Errorf("%s: %d shares in %d forwards, want %d in %d", node, taken, len(hops), shares, want)
 		}
 		o := outgoingOf("a/b", command.OriginKey{})
 		for _, h := range hops {
 			if size := len(appendForward(nil, &o, o.raw, h.plain, h.picks)); h.node != gw.NodeID && size > peer.MaxPayload-session.MaxWhole-lane.BatchBytes {
-				t.Errorf("%s: a forward of %d bytes leaves no room for the message", c.name, size)
+				t.Errorf("%s: a forward of %d bytes leaves no room for the message", node, size)
 			}
 		}
 	}

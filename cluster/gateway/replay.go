@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/origin"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
@@ -16,9 +15,7 @@ import (
 // Replay implements session.Inbox.
 func (gw *Gateway) Replay(ctx context.Context, ref command.SessionRef, page session.ReplayPage) error {
 	cmd := command.Replay{Ref: ref, Filter: page.Filter, After: page.After, Next: page.Next, Last: page.Last, QoS0: page.QoS0}
-	if gw.groups.View().FeatureLevel >= local.FeatureReplaySince {
-		cmd.Since, cmd.Leave = page.Since, page.Leave
-	}
+	cmd.Since, cmd.Leave = page.Since, page.Leave
 	l := gw.sessionLane(ref.SessionKey)
 	var shard uint32
 	var index uint64
@@ -61,9 +58,6 @@ func (gw *Gateway) EndReplay(ref command.SessionRef, filter string, done func(er
 
 // StoreHorizon implements session.HorizonStore.
 func (gw *Gateway) StoreHorizon(ctx context.Context, ref command.SessionRef, horizon session.Horizon) error {
-	if gw.groups.View().FeatureLevel < local.FeatureGuarantees {
-		return nil
-	}
 	cmd := command.Replay{Ref: ref, Marks: marksOf(horizon)}
 	encode := func(dst []byte) []byte { return command.AppendReplay(dst, &cmd) }
 	res, _, err := gw.ProposeThrough(ctx, gw.sessionLane(ref.SessionKey), encode, nil)

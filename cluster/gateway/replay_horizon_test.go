@@ -2,10 +2,8 @@ package gateway_test
 
 import (
 	"testing"
-	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -43,12 +41,6 @@ func takeOverDuringReplay(t *testing.T, resume bool, laterFilters ...string) {
 	n := clustertest.Start(t, clustertest.Config(t, t.TempDir()))
 	defer clustertest.Stop(t, n)
 	clustertest.WaitReady(t, n)
-	clustertest.WaitFor(t, time.Minute, "the feature level", func() string {
-		if n.Groups.View().FeatureLevel < local.FeatureGuarantees {
-			return "it is too low"
-		}
-		return ""
-	})
 	pub := clustertest.Dial(t, n, "pub", true, nil)
 	clustertest.Send(t, pub, mqtt.Publish{Topic: []byte("valve/2"), Payload: []byte("before"), QoS: 2, Retain: true})
 

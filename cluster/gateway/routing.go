@@ -80,14 +80,10 @@ type routingDemand struct {
 // note records a use of the routing lease. Most calls only read.
 func (d *routingDemand) note() {
 	if !d.used.Load() && !d.used.Swap(true) {
-		d.renewNow()
-	}
-}
-
-func (d *routingDemand) renewNow() {
-	select {
-	case d.wake <- struct{}{}:
-	default: // a wake-up is already pending
+		select {
+		case d.wake <- struct{}{}:
+		default: // a wake-up is already pending
+		}
 	}
 }
 
@@ -124,7 +120,7 @@ func (r *renewer) takeRouting(g *lease.Grant, sent time.Time) {
 	if !r.catchUp(g.Routing / routingRenewals) {
 		return
 	}
-	if _, left := gw.lease.Left(); left == 0 && !gw.legacy.Load() && !local.Planted("resume-without-owner-check") {
+	if _, left := gw.lease.Left(); left == 0 && !local.Planted("resume-without-owner-check") {
 		gw.demand.lapses.Add(1) // before a publish can see the new lease
 	}
 	gap := gw.lease.ExtendRouting(sent, g.Routing)

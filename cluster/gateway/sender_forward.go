@@ -33,10 +33,7 @@ func (s *sender) toNodes(targets publish.Targets) {
 			s.drop("uncertain")
 			continue
 		}
-		var ok bool
-		if hops, ok = s.gw.addPick(hops, at, g, s.origin.Shard != 0); !ok {
-			s.drop("share_unreached")
-		}
+		hops = s.gw.addPick(hops, at, g)
 	}
 	if s.QoS == 0 && (len(hops) > 1 || s.LateMS > 0) { // a subscriber may move to a node that gets it later
 		s.routedAt = s.gw.groups.Stamp()
@@ -168,25 +165,20 @@ type hop struct {
 // subscriptions can exceed a frame. Such a forward could never be sent, and would block its lane.
 const maxHopNames = 512 << 10
 
-// addPick adds a shared subscription to the hop of its node, and starts another hop above maxHopNames. If
-// once is set it returns false instead, because a node below feature level 14 ignores a second forward of an
-// originated message.
-func (gw *Gateway) addPick(hops []hop, at *router.ShareNode, g *router.ShareRoute, once bool) ([]hop, bool) {
+// addPick adds a shared subscription to the hop of its node, and starts another hop above maxHopNames.
+func (gw *Gateway) addPick(hops []hop, at *router.ShareNode, g *router.ShareRoute) []hop {
 	size := len(g.Name) + len(g.Filter) + 8
 	if at.Node == gw.NodeID {
 		size = 0 // no forward
 	}
-	k := slices.IndexFunc(hops, func(h hop) bool { return h.node == at.Node && (once || h.names < maxHopNames) })
-	switch {
-	case k < 0:
+	k := slices.IndexFunc(hops, func(h hop) bool { return h.node == at.Node && h.names < maxHopNames })
+	if k < 0 {
 		k = len(hops)
 		hops = append(hops, hop{node: at.Node, inc: at.Incarnation})
-	case hops[k].names >= maxHopNames:
-		return hops, false
 	}
 	hops[k].picks = append(hops[k].picks, g)
 	hops[k].names += size
-	return hops, true
+	return hops
 }
 
 // shareTurn returns the number from which pickNode selects a node. Every gateway lists the same nodes in the

@@ -23,7 +23,6 @@ func (gw *Gateway) subscribe(ctx context.Context, ref command.SessionRef, subs [
 	if err := gw.AdmitFilters(ctx, ref.Tenant, subs); err != nil {
 		return nil, err
 	}
-	subs = supported(subs, gw.groups.View().FeatureLevel)
 	cmd := command.Subscribe{Ref: ref, Subs: subs, Replay: true, ShareRoom: gw.sharers.window(ref)}
 	cmd.RefuseNew = gw.limits.RefusesNewSubscriptions()
 	l := gw.sessionLane(ref.SessionKey)
@@ -56,22 +55,6 @@ func (gw *Gateway) subscribe(ctx context.Context, ref command.SessionRef, subs [
 	return granted, nil
 }
 
-// supported returns the subscriptions without the options that a feature level lacks.
-func supported(subs []command.Subscription, level uint32) []command.Subscription {
-	if level >= local.FeatureUsernames {
-		return subs
-	}
-	subs = slices.Clone(subs)
-	for i := range subs {
-		subs[i].Inbox = subs[i].Inbox && level >= local.FeatureInboxQoS0
-		subs[i].Terms.Username = false
-		if level < local.FeatureShareTerms {
-			subs[i].Terms = command.ShareTerms{}
-		}
-	}
-	return subs
-}
-
 // Unsubscribe implements session.Sessions. Nobody waits for the gateways: the
 // shard's log alone decides what is added to the session (I6).
 func (gw *Gateway) Unsubscribe(ctx context.Context, ref command.SessionRef, filters []string) ([]byte, error) {
@@ -96,7 +79,7 @@ func (gw *Gateway) Ack(ref command.SessionRef, a session.Ack, done func(error)) 
 		return
 	}
 	window, member := gw.sharers.lastWindow(ref)
-	if a.Progress && (!member || gw.groups.View().FeatureLevel < local.FeatureAckProgress) {
+	if a.Progress && !member {
 		return
 	}
 	if member && !a.Progress {
@@ -105,7 +88,7 @@ func (gw *Gateway) Ack(ref command.SessionRef, a session.Ack, done func(error)) 
 		}
 		gw.resizeMember(l, ref, len(a.Done))
 	}
-	if len(a.Denied) > 0 && gw.groups.View().FeatureLevel >= local.FeatureRoster {
+	if len(a.Denied) > 0 {
 		giveBack(l, ref, a.Denied)
 		a.Done = slices.DeleteFunc(slices.Clone(a.Done), func(seq uint64) bool { return slices.Contains(a.Denied, seq) })
 	}

@@ -8,21 +8,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
-	"github.com/flotilla-mqtt/flotilla/session"
-	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
-
-func (gw *Gateway) hasStreams() bool { return gw.groups.View().FeatureLevel >= local.FeatureStreams }
-
-// NeedStreams returns a *session.RefusedError below local.FeatureStreams. feature is a plural noun.
-func (gw *Gateway) NeedStreams(feature string) error {
-	if gw.hasStreams() {
-		return nil
-	}
-	return session.ErrRefused(mqtt.ImplementationSpecificError, fmt.Sprintf(
-		"%s need feature level %d, and the cluster has %d: upgrade all nodes and finalize the upgrade",
-		feature, local.FeatureStreams, gw.groups.View().FeatureLevel))
-}
 
 // AdmitStream returns a *session.RefusedError if the routes of a new stream would exceed the limits of subscriptions.
 func (gw *Gateway) AdmitStream(ctx context.Context, tenant, filter string, partitions int) error {
@@ -50,7 +36,7 @@ func (gw *Gateway) CreateStream(ctx context.Context, tenant, name string, c comm
 // ChangeStream commits a command, and reports whether it had an effect. Except for a cancellation, it waits until
 // all partitions and gateways have the change. Errors wrap local.ErrNoLeader, and leave the outcome unknown.
 func (gw *Gateway) ChangeStream(ctx context.Context, c *command.Stream) (changed bool, err error) {
-	if !gw.Serves() || !gw.hasStreams() {
+	if !gw.Serves() {
 		return false, local.ErrNoLeader
 	}
 	l := gw.LaneOf(c.Tenant, c.Key)

@@ -28,9 +28,6 @@ func (gw *Gateway) Streams() *stream.Reader { return gw.streams }
 
 // OpenStream implements session.Streams.
 func (gw *Gateway) OpenStream(ctx context.Context, tenant, name string, start int64) (session.StreamCursor, error) {
-	if err := gw.NeedStreams("streams"); err != nil {
-		return session.StreamCursor{}, err
-	}
 	home, err := gw.streams.Home(ctx, tenant, name)
 	if err == nil && home.Config.Restoring { // a reader of new messages would get the restored ones
 		err = state.ErrNoStream

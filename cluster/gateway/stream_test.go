@@ -11,18 +11,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
-func TestStreamsNeedTheirFeatureLevel(t *testing.T) {
-	gw := &Gateway{groups: grouptest.AtLevel(t, local.FeatureStreams-1)}
-	_, opened := gw.OpenStream(t.Context(), "", "s", session.StreamLatest)
-	for _, err := range []error{opened, gw.PrepareDelayed(t.Context(), "")} {
-		if refused := new(session.RefusedError); !errors.As(err, &refused) {
-			t.Errorf("got %v, want a refusal", err)
-		}
-	}
-}
-
 func TestStreamCursorCanBeCollectedWhileInItsLane(t *testing.T) {
-	gw := &Gateway{groups: grouptest.AtLevel(t, local.FeatureStreams)}
+	gw := &Gateway{groups: grouptest.AtLevel(t, local.KnownFeatureLevel)}
 	cmd, outcome := command.SetCursor{Ref: command.SessionRef{Epoch: 1}, Filter: "$stream/s", Cursor: "c"}, make(chan error, 1)
 	gw.SetCursor(cmd.Ref, cmd.Filter, cmd.Cursor, func(err error) { outcome <- err })
 	if got := bytes.Join(gw.cursors.encode(cmd.Ref), nil); !bytes.Equal(got, command.AppendSetCursor(nil, &cmd)) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
@@ -19,10 +18,11 @@ func (gw *Gateway) limitQueueQoS(ctx context.Context, key command.SessionKey, su
 	var errs []error
 	for i := range subs {
 		sub := &subs[i]
-		level := gw.groups.View().FeatureLevel
-		device := level >= local.FeatureAnswers && isShared(*sub) && gw.server.IsDevice(key)
-		limited := device || sub.QoS == 2 && level >= local.FeatureStreams || sub.QoS == 0 && level >= local.FeatureWorkQueues
-		if !limited || !isShared(*sub) || gw.partitionsOf(key.Tenant, sub.Filter) == 0 {
+		if !isShared(*sub) {
+			continue
+		}
+		device := gw.server.IsDevice(key)
+		if sub.QoS == 1 && !device || gw.partitionsOf(key.Tenant, sub.Filter) == 0 {
 			continue
 		}
 		if errs == nil {

@@ -50,7 +50,7 @@ func inQuarter(prefix string, quarter int) string {
 // second phase must go to the other half. A large payload must reach both halves, too.
 func TestHeldPublishesReachBothHalves_I1_I14(t *testing.T) {
 	t.Parallel()
-	clustertest.SimulateSubtest(t, "originated below level 19", func(t *testing.T) { heldPublishesReachBothHalves(t, 1, true) })
+	clustertest.SimulateSubtest(t, "originated by an old log", func(t *testing.T) { heldPublishesReachBothHalves(t, 1, true) })
 	clustertest.SimulateSubtest(t, "relayed with QoS 0", func(t *testing.T) { heldPublishesReachBothHalves(t, 0, false) })
 	clustertest.SimulateSubtest(t, "relayed with QoS 1", func(t *testing.T) { heldPublishesReachBothHalves(t, 1, false) })
 }

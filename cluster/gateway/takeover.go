@@ -41,7 +41,7 @@ func (gw *Gateway) kick(ref command.SessionRef, code mqtt.ReasonCode) {
 // stops.
 func (gw *Gateway) WatchTakeovers() {
 	for local.Sleep(gw.Ctx, overEvery) == nil {
-		if gw.groups.View().FeatureLevel >= local.FeatureOver && !gw.groups.ServesAll() {
+		if !gw.groups.ServesAll() {
 			gw.endOver(gw.Ctx, func(_ *group.Routing, shard uint32) bool { return gw.groups.ServingReplica(shard) == nil })
 		}
 	}

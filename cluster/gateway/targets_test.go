@@ -5,27 +5,36 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/publish"
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
-// TestIDsNeedAShareAndTheirLevel also holds that two leaders give an originated message the same id.
-func TestIDsNeedAShareAndTheirLevel(t *testing.T) {
-	id := func(level uint32, seq uint64, shares ...uint32) command.MessageID {
-		gw, _ := atLevel(t, level)
+// TestIDsNeedAShare also holds that two leaders give an originated message the same id.
+func TestIDsNeedAShare(t *testing.T) {
+	id := func(seq uint64, shares ...uint32) command.MessageID {
+		gw, _ := withOneLane(t)
 		o := state.Originated{Message: command.Message{PublishedAt: 5}}
 		gw.completeOrigin(&o, command.OriginKey{Shard: 1, Seq: seq}, publish.MatchOf(&router.Match{Shares: shares}))
 		return o.Message.ID
 	}
-	const level = local.FeatureShareTerms
-	if !id(level-1, 1, 1).IsZero() || !id(level, 1).IsZero() {
-		t.Error("a message has an id too early, or without a share")
+	if !id(1).IsZero() {
+		t.Error("a message has an id without a share")
 	}
-	if first, again, next := id(level, 1, 1), id(level, 1, 2), id(level, 2, 1); first != again || first == next {
+	if first, again, next := id(1, 1), id(1, 2), id(2, 1); first != again || first == next {
 		t.Errorf("ids %s and %s, then %s", first, again, next)
+	}
+}
+
+func TestWillKeepsItsUsernameOnlyForAShare(t *testing.T) {
+	gw, _ := withOneLane(t)
+	for _, shares := range [][]uint32{nil, {1}} {
+		o := state.Originated{Will: true, Username: "alice"}
+		gw.completeOrigin(&o, command.OriginKey{}, publish.MatchOf(&router.Match{Shares: shares}))
+		if o.Message.KeepUsername != (shares != nil) {
+			t.Errorf("shares %v: %+v", shares, o.Message)
+		}
 	}
 }
 

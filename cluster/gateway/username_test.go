@@ -1,7 +1,6 @@
 package gateway_test
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -10,7 +9,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/session/terms"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
@@ -57,12 +55,6 @@ func TestUsernameReachesOnlyMembersThatAsk(t *testing.T) {
 
 func testUsernameReachesOnlyMembersThatAsk(t *testing.T) {
 	store, gateway := clustertest.WithGateway(t, func(*cluster.Config) {})
-	clustertest.WaitFor(t, time.Minute, "the feature level", func() string {
-		if level := min(store.Groups.View().FeatureLevel, gateway.Groups.View().FeatureLevel); level < local.FeatureUsernames {
-			return fmt.Sprint(level)
-		}
-		return ""
-	})
 	asking := namesSeen(t, gateway, "$share/new/#", terms.IdentifyUser)
 	others := []<-chan string{
 		namesSeen(t, gateway, "$share/old/#", terms.Identify), namesSeen(t, gateway, "#", terms.IdentifyUser),

@@ -2,13 +2,11 @@ package gateway
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/ask"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
-	"github.com/flotilla-mqtt/flotilla/cluster/peer"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
@@ -36,8 +34,7 @@ func (gw *Gateway) pollQueues() {
 		}
 		gw.Go(func() {
 			defer gw.polling[l.Shard].Store(false)
-			// Below local.FeatureOver, only a fetch tells a connection that it has lost its session.
-			if gw.groups.View().FeatureLevel < local.FeatureOver || gw.pollShard(l.Shard) {
+			if gw.pollShard(l.Shard) {
 				gw.wakeSessions(func(shard uint32) bool { return shard == l.Shard })
 			}
 		})
@@ -49,10 +46,7 @@ func (gw *Gateway) pollQueues() {
 func (gw *Gateway) pollShard(shard uint32) (wakeAll bool) {
 	for range 2 { // a follower names the leader
 		resp, err := gw.askQueueEnds(shard)
-		var olderVersion *peer.RemoteError
 		switch {
-		case errors.As(err, &olderVersion):
-			return true
 		case err != nil || len(resp) == 0:
 			gw.groups.Hint(shard, "")
 		case resp[0] == endsNotLeader:

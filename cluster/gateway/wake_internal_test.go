@@ -17,7 +17,7 @@ import (
 // withLeader returns a gateway without replicas. Its leader handles wire.AskQueueEnds only if there are replies.
 func withLeader(t *testing.T, replies ...[]byte) *Gateway {
 	t.Helper()
-	gw, _ := atLevel(t, 1)
+	gw, _ := withOneLane(t)
 	gw.peers = &ask.Peers{Node: gw.Node}
 	if len(replies) > 0 {
 		gw.peers.Questions.Handle(wire.AskQueueEnds, func(context.Context, *wire.Dec) (resp []byte, _ error) {
@@ -37,11 +37,11 @@ func TestPollWakesAllSessionsOnlyIfTheLeaderCannotListThem(t *testing.T) {
 		replies [][]byte
 		wakeAll bool
 	}{
-		"older version": {nil, true},
-		"idle":          {[][]byte{{endsListed}}, false},
-		"no leader":     {[][]byte{{endsNotLeader}}, false},
-		"long list":     {[][]byte{tooMany}, true},
-		"redirected":    {[][]byte{append([]byte{endsNotLeader}, "leader"...), tooMany}, true},
+		"failed request": {nil, false},
+		"idle":           {[][]byte{{endsListed}}, false},
+		"no leader":      {[][]byte{{endsNotLeader}}, false},
+		"long list":      {[][]byte{tooMany}, true},
+		"redirected":     {[][]byte{append([]byte{endsNotLeader}, "leader"...), tooMany}, true},
 	} {
 		if got := withLeader(t, c.replies...).pollShard(1); got != c.wakeAll {
 			t.Errorf("%s: wakes all sessions: %v, want %v", name, got, c.wakeAll)

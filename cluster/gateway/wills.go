@@ -33,18 +33,12 @@ func (gw *Gateway) awaitWills(ctx context.Context, shard uint32, ref command.Ses
 	if last == 0 {
 		return nil, nil
 	}
-	if gw.groups.View().FeatureLevel < local.FeatureGuarantees {
-		return nil, gw.waitOrigin(ctx, shard, last)
-	}
-	marks := gw.groups.View().FeatureLevel >= local.FeatureUnfinished
 	for end := time.Now().Add(willPatience); ; {
 		body := wire.Uint(wire.Ref(wire.Uint(nil, uint64(shard)), ref), last)
-		if body = wire.Uint(body, uint64(max(0, time.Until(end).Milliseconds()))); marks {
-			body = wire.Bool(body, true)
-		}
+		body = wire.Bool(wire.Uint(body, uint64(max(0, time.Until(end).Milliseconds()))), true)
 		resp, err := gw.groups.AskLeader(ctx, shard, wire.AskWills, body)
 		if err == nil {
-			return decodeWills(resp, marks)
+			return decodeWills(resp)
 		}
 		if local.Sleep(ctx, lane.Retry) != nil {
 			return nil, fmt.Errorf("%w: wait for the previous will: %w", session.ErrUnavailable, err)
@@ -52,13 +46,13 @@ func (gw *Gateway) awaitWills(ctx context.Context, shard uint32, ref command.Ses
 	}
 }
 
-func decodeWills(resp []byte, marks bool) (wills []pendingWill, err error) {
+func decodeWills(resp []byte) (wills []pendingWill, err error) {
 	if local.Planted("connack-before-will") {
 		return nil, nil
 	}
 	d := wire.Dec{B: resp}
 	for len(d.B) > 0 && !d.Bad {
-		wills = append(wills, pendingWill{seq: d.Uint(), topic: d.String(), stored: marks && d.Bool()})
+		wills = append(wills, pendingWill{seq: d.Uint(), topic: d.String(), stored: d.Bool()})
 	}
 	return wills, d.Err()
 }
@@ -66,7 +60,7 @@ func decodeWills(resp []byte, marks bool) (wills []pendingWill, err error) {
 // answerWills handles wire.AskWills on the leader of a shard.
 func (gw *Gateway) answerWills(ctx context.Context, d *wire.Dec) (resp []byte, err error) {
 	l, ref, last, ms := gw.groups.Leading(uint32(d.Uint())), d.Ref(), d.Uint(), d.Uint()
-	marks := len(d.B) > 0 && d.Bool()
+	d.Bool() // always true
 	if d.Err() != nil || l == nil {
 		return nil, local.ErrNoLeader
 	}
@@ -80,16 +74,14 @@ func (gw *Gateway) answerWills(ctx context.Context, d *wire.Dec) (resp []byte, e
 		err := l.Origins.WaitOne(brief, w.Seq)
 		late := brief.Err() != nil && ctx.Err() == nil
 		cancel()
-		switch stored := marks && l.Origins.HandedOver(w.Seq); {
+		switch stored := l.Origins.HandedOver(w.Seq); {
 		case err == nil:
 		case !late:
 			return nil, err
 		case !stored && time.Now().Before(end):
 			continue
 		default:
-			if resp = wire.Bytes(wire.Uint(resp, w.Seq), w.Topic); marks {
-				resp = wire.Bool(resp, stored)
-			}
+			resp = wire.Bool(wire.Bytes(wire.Uint(resp, w.Seq), w.Topic), stored)
 		}
 		wills = wills[1:]
 	}

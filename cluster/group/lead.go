@@ -240,7 +240,6 @@ func (l *Lead) followView() {
 		}
 		l.viewed, l.scopes = view, lookup.Scopes(view)
 	}
-	l.feed.InParts.Store(view.FeatureLevel >= local.FeatureRouteParts)
 	l.followGeneration(l.State.Applied())
 	l.feed.SetScopes(l.scopes)
 	// A child must wait for every gateway that was up when its split was committed.

@@ -37,7 +37,7 @@ func collectFitness(gauge func(name string, v float64, labels ...string), res *f
 
 // describeFitness adds the verdict about a node to its status, if the node reports one.
 func describeFitness(n *view.Node, res *fitness.Result) {
-	if r := res.Reports[n.ID]; r != nil {
+	if res.Reports[n.ID] != nil {
 		v := res.Of(n.ID)
 		n.Fitness, n.FitnessCause = v.Level.String(), string(v.Cause)
 	}

@@ -16,7 +16,6 @@ type watermark struct {
 	active atomic.Bool
 	level  atomic.Int64 // the last measurement
 	looked time.Time
-	told   time.Time
 	meter  memoryMeter
 }
 

@@ -3,7 +3,6 @@ package limit
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/alarm"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/fitness"
@@ -26,10 +25,10 @@ func (l *Guard) WatchDisk() {
 	if l.watchingDisk.Swap(true) {
 		return
 	}
-	l.checkDisk(time.Now())
+	l.checkDisk()
 	l.Go(func() {
 		for local.Sleep(l.Ctx, fitness.Interval) == nil {
-			l.checkDisk(time.Now())
+			l.checkDisk()
 		}
 	})
 	l.Go(l.reclaim)
@@ -49,7 +48,7 @@ func (l *Guard) grade() fitness.Space {
 	return fitness.Space(l.squeeze.steps.Load())
 }
 
-func (l *Guard) checkDisk(now time.Time) {
+func (l *Guard) checkDisk() {
 	least, stores := l.Cfg.Limits.DiskFreeMin, placement.HasRole(l.Cfg.Roles, local.RoleStore)
 	free, reclaimable, err := l.DiskSpace()
 	if err == nil {
@@ -66,8 +65,7 @@ func (l *Guard) checkDisk(now time.Time) {
 	v, res := l.groups.View(), l.Fitness()
 	l.fullDisks.update(v, res.Reports)
 	l.fullDisks[l.NodeID] = l.disk.active.Load()
-	groupFull := l.anyGroupFull(v)
-	l.diskLow.Store(groupFull || l.lowDisks.any(v, now))
+	l.diskLow.Store(l.anyGroupFull(v))
 	l.followRefusals(res.Reports)
 	detail := ""
 	if l.disk.active.Load() {
@@ -75,7 +73,6 @@ func (l *Guard) checkDisk(now time.Time) {
 			"unless every group has a majority with space", l.squeeze.found.Load().causes, mebibytes(free), mebibytes(least))
 	}
 	l.AlarmRegistry.SetDetail(alarm.DiskLow, detail)
-	l.tell(stores && l.disk.active.Load() && groupFull && v.FeatureLevel < local.FeatureGuarantees, now)
 	l.inReserve.Store(limited && free < least/reserveShare)
 	pause := l.inReserve.Load() && res.Own.Level >= fitness.NotReady
 	for _, r := range l.groups.Replicas() {

@@ -1,7 +1,7 @@
 // Package limit implements resource limits. Before anything is proposed, it decides whether this
 // node can accept a client, a publish or a subscription.
 //
-//   - watch.go, memory.go, disk.go, disk_legacy.go: memory and disk watermarks.
+//   - watch.go, memory.go, disk.go: memory and disk watermarks.
 //   - shortage.go, shortage_refuse.go: finding what fills a disk, and refusing it.
 //   - stored.go, stored_survey.go: limiting the memory of stored state, and finding who fills it.
 //   - stored_returning.go: admitting a client that restores what it had.
@@ -20,7 +20,7 @@
 // # Goroutines
 //
 // One goroutine monitors memory and session queues, and a second one the disk. They start short-lived ones that
-// count retained messages or notify older nodes of a full disk. A third one reclaims disk space, and waits for
+// count retained messages. A third one reclaims disk space, and waits for
 // snapshots and compactions. A fourth one surveys the stored messages while the disk is short of space.
 // A fifth one estimates the memory of stored state.
 //

@@ -38,7 +38,6 @@ type Guard struct {
 	disk     watermark
 	refused  refusals
 	squeeze  squeeze
-	lowDisks peerAlarms
 	diskLow  atomic.Bool // see DiskLow
 	retained retainedLimit
 	full     fullFilters
@@ -106,7 +105,7 @@ func (l *Guard) settings() *viewSettings {
 }
 
 func parseSettings(v *state.ControlView) *viewSettings {
-	s := &viewSettings{view: v, qos0Offline: v.Settings[setting.KeyInboxQoS0Offline] == "true" && v.FeatureLevel >= local.FeatureQoS0Inbox}
+	s := &viewSettings{view: v, qos0Offline: v.Settings[setting.KeyInboxQoS0Offline] == "true"}
 	s.retainedMessages, _ = strconv.ParseInt(v.Settings[setting.KeyRetainedMax], 10, 64) // absent means unlimited
 	s.retainedPayload, _ = strconv.ParseInt(v.Settings[setting.KeyRetainedPayload], 10, 64)
 	return s

@@ -2,7 +2,6 @@ package limit
 
 import (
 	"context"
-	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 )
@@ -14,13 +13,5 @@ func (l *Guard) Register(q *wire.Questions) {
 	q.Handle(wire.AskFull, func(_ context.Context, d *wire.Dec) ([]byte, error) { return nil, l.full.hear(d) })
 	q.Handle(wire.AskRetainedCount, func(_ context.Context, d *wire.Dec) ([]byte, error) {
 		return l.answerRetainedCount(d)
-	})
-	q.Handle(wire.AskDiskLow, func(_ context.Context, d *wire.Dec) ([]byte, error) {
-		node, low := d.String(), d.Bool()
-		if err := d.Err(); err != nil {
-			return nil, err
-		}
-		l.lowDisks.note(node, low, time.Now())
-		return nil, nil
 	})
 }

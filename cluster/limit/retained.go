@@ -74,7 +74,7 @@ func (r *retainedLimit) isNear(ctx context.Context, l *Guard, tenant string) boo
 	return most > 0 && r.counted.Load()+r.added.Load() >= most-most/10
 }
 
-// lackInTenant counts one tenant alone. Nodes below the feature level of tenants cannot answer that.
+// lackInTenant counts one tenant alone.
 func (l *Guard) lackInTenant(ctx context.Context, tenant string, m *command.Message, most uint64, returning bool) (string, error) {
 	var unknown error
 	size := uint64(len(m.Topic) + len(m.Props) + m.PayloadSize())

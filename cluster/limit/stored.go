@@ -70,9 +70,9 @@ func (l *Guard) checkStored() {
 		l.followStored(fitness.StoredFits)
 		return
 	}
-	percent, enforced := 100*used/limit, l.groups.View().FeatureLevel >= local.FeatureStateLimit
+	percent := 100 * used / limit
 	s.filling.set(percent >= stateFillingAt, percent < stateFillingAt-stateStep)
-	s.full.set(enforced && percent >= stateFullAt, percent < stateFullAt-stateStep)
+	s.full.set(percent >= stateFullAt, percent < stateFullAt-stateStep)
 	grade, refused := fitness.StoredFits, "new persistent sessions and new retained topics"
 	if s.full.active.Load() {
 		if grade = fitness.StoredFull; percent >= stateOverfullAt {

@@ -6,7 +6,6 @@ import (
 	"io"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
@@ -29,32 +28,17 @@ func TravelTime(m *command.Message) time.Duration {
 	return time.Duration(m.Body.Size) * time.Second / payloadRate
 }
 
-// inParts reports whether all nodes understand payloads in parts.
-func (pc *Carrier) inParts() bool { return pc.groups.View().FeatureLevel >= local.FeatureParts }
-
-// Divide returns a message in the form in which it travels. A large payload is set apart if all nodes
-// understand parts. Otherwise it is put inside the message, or refused with session.ErrTooLarge. A
-// payload that the spool has discarded is refused with session.ErrNoSpace.
+// Divide returns a message in the form in which it travels: a large payload is set apart. A payload that the spool
+// has discarded is refused with session.ErrNoSpace, which is the only error.
 func (pc *Carrier) Divide(m *command.Message) (*command.Message, error) {
-	switch parts := pc.inParts(); {
+	switch {
 	case m.Body.Size != 0 && discarded(m):
 		return nil, session.ErrNoSpace
-	case m.Body.Size == 0 && (!parts || len(m.Payload) < command.LargePayload), m.Body.Size != 0 && parts:
+	case m.Body.Size != 0 || len(m.Payload) < command.LargePayload:
 		return m, nil
-	case parts:
-		d := *m
-		d.Body, d.Content, d.Payload = command.Body{Size: uint64(len(m.Payload))}, payloadBytes(m.Payload), nil
-		return &d, nil
-	}
-	if m.Body.Size > session.MaxWhole {
-		return nil, session.ErrTooLarge
 	}
 	d := *m
-	d.Payload = make([]byte, m.Body.Size)
-	if err := ReadFull(m.Content, d.Payload, 0); err != nil {
-		return nil, err
-	}
-	d.Body, d.Content = command.Body{}, nil
+	d.Body, d.Content, d.Payload = command.Body{Size: uint64(len(m.Payload))}, payloadBytes(m.Payload), nil
 	return &d, nil
 }
 

@@ -53,17 +53,6 @@ func (pc *Carrier) ToInboxThrough(ctx context.Context, from uint32, to *lane.Lan
 	propose func(raw []byte) (command.ResultCode, error),
 ) (command.ResultCode, error) {
 	named := *m
-	if pc.groups.View().FeatureLevel < local.FeatureSharedUploads {
-		named.Body = command.Body{Size: m.Body.Size, Upload: pc.NextUpload()}
-		if err := pc.uploadIfSpace(ctx, to, named.Body.Upload, m); err != nil {
-			return 0, err
-		}
-		code, err := propose(named.Append(nil))
-		if err != nil {
-			dropUpload(to, named.Body.Upload)
-		}
-		return code, err
-	}
 	key := sharedKey{to.Shard, command.SharedUpload(from, m.Body.ID)}
 	named.Body = command.Body{Size: m.Body.Size, Upload: key.number, Sum: m.Body.Sum}
 	if from == to.Shard {

@@ -139,7 +139,7 @@ func (rr *Reader) probeRemote(ctx context.Context, r *group.Routing, p *probe) e
 			list = wire.Bytes(list, f)
 		}
 	}
-	if len(list) > maxProbeBytes || rr.groups.View().FeatureLevel < local.FeatureRetainedProbe {
+	if len(list) > maxProbeBytes {
 		page, err := rr.readRemote(ctx, r, p.shard, state.RetainedQuery{Tenant: p.tenant})
 		p.horizon, p.found = page.Horizon, asked
 		return err

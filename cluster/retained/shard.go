@@ -82,22 +82,15 @@ func (rr *Reader) readRemote(ctx context.Context, routing *group.Routing, shard 
 	b := wire.Uint(nil, uint64(shard))
 	b = wire.Bytes(wire.Bytes(wire.Bytes(b, q.Tenant), q.Filter), q.After)
 	b = wire.Uint(wire.Uint(b, uint64(q.Limit)), q.Horizon)
-	timed := rr.groups.View().FeatureLevel >= local.FeatureRetainedNow
-	if timed {
-		b = wire.Bool(b, true)
-	}
-	if q.Queued != 0 { // a session has marks only if every node understands them
+	b = wire.Bool(b, true) // without it, release 0.6.0 leaves the time out of its reply
+	if q.Queued != 0 {
 		b = wire.Uint(b, q.Queued)
 	}
 	resp, err := rr.askLeader(ctx, routing, shard, wire.AskRetained, b)
 	if err != nil {
 		return state.RetainedPage{}, err
 	}
-	page, err := decodeRetained(resp, timed)
-	if !timed {
-		page.Now = rr.Now()
-	}
-	return page, err
+	return decodeRetained(resp)
 }
 
 func (rr *Reader) askLeader(ctx context.Context, routing *group.Routing, shard uint32, q byte, body []byte) ([]byte, error) {
@@ -117,7 +110,7 @@ func (rr *Reader) askLeader(ctx context.Context, routing *group.Routing, shard u
 func (rr *Reader) answerRetained(ctx context.Context, d *wire.Dec) ([]byte, error) {
 	shard := uint32(d.Uint())
 	q := state.RetainedQuery{Tenant: d.String(), Filter: d.String(), After: d.String(), Limit: int(min(d.Uint(), 1000)), Horizon: d.Uint()}
-	timed := len(d.B) > 0 && d.Bool() // older nodes do not ask for the time
+	d.Bool() // always true
 	if len(d.B) > 0 {
 		q.Queued = d.Uint()
 	}
@@ -135,15 +128,12 @@ func (rr *Reader) answerRetained(ctx context.Context, d *wire.Dec) ([]byte, erro
 	if err != nil {
 		return nil, err
 	}
-	return encodeRetained(&page, timed), nil
+	return encodeRetained(&page), nil
 }
 
-// encodeRetained encodes as much of a page as fits into an answer. With timed it includes the group's time.
-func encodeRetained(page *state.RetainedPage, timed bool) []byte {
-	b := wire.Uint(wire.Bool(nil, page.More), page.Horizon)
-	if timed {
-		b = wire.Uint(b, uint64(page.Now))
-	}
+// encodeRetained encodes as much of a page as fits into an answer.
+func encodeRetained(page *state.RetainedPage) []byte {
+	b := wire.Uint(wire.Uint(wire.Bool(nil, page.More), page.Horizon), uint64(page.Now))
 	size := 0
 	for i := range page.Items {
 		it := &page.Items[i]
@@ -157,12 +147,9 @@ func encodeRetained(page *state.RetainedPage, timed bool) []byte {
 	return b
 }
 
-func decodeRetained(b []byte, timed bool) (page state.RetainedPage, err error) {
+func decodeRetained(b []byte) (page state.RetainedPage, err error) {
 	d := wire.Dec{B: b}
-	page.More, page.Horizon = d.Bool(), d.Uint()
-	if timed {
-		page.Now = int64(d.Uint())
-	}
+	page.More, page.Horizon, page.Now = d.Bool(), d.Uint(), int64(d.Uint())
 	for len(d.B) > 0 {
 		it := state.RetainedInfo{StoredAt: int64(d.Uint()), ExpiresAt: int64(d.Uint())}
 		raw := d.Bytes()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"go.uber.org/zap"
 
@@ -28,8 +27,7 @@ type Frame struct {
 	Reset, Last bool
 	Changes     []router.RouteChange
 	// Seq numbers the change frames since the last dump, from 1. A link with a full queue can reject one
-	// frame and accept the next, and the gateway must detect the gap. Seq is 0 in a dump and in frames from
-	// older versions.
+	// frame and accept the next, and the gateway must detect the gap. Seq is 0 in a dump.
 	Seq uint64
 	// Generation is the shard's. A gateway applies a frame only if its slot map has the same one.
 	Generation uint32
@@ -63,9 +61,6 @@ type Feed struct {
 	Current func() (generation uint32, dumps bool)
 	// Local is the ID of the leader's own node. It is set before the feed is used.
 	Local string
-	// InParts is true if all gateways accept a change that spans several frames (local.FeatureRouteParts).
-	// Otherwise a change that is too large for one frame fails, and a dump delivers it instead.
-	InParts atomic.Bool
 }
 
 // gateway is the leader's state for one gateway.
@@ -241,10 +236,7 @@ func (f *Feed) sendDump(node string, s *gateway, gen uint64, frame Frame, left [
 
 // Publish sends the changes of one log index to every gateway. Calls must come in the order of the log.
 func (f *Feed) Publish(index uint64, changes []router.RouteChange) {
-	parts := [][]router.RouteChange{changes}
-	if f.InParts.Load() {
-		parts = splitParts(changes)
-	}
+	parts := splitParts(changes)
 	f.mu.Lock()
 	f.last = max(f.last, index)
 	type target struct {

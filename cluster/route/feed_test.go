@@ -160,7 +160,6 @@ func TestRouteFramesFit_I27(t *testing.T) {
 	}
 	g := new(fakeGateways)
 	f := NewFeed(1, 3, 10, g, func() (uint64, []router.RouteChange) { return 10, old }, zap.NewNop())
-	f.InParts.Store(true)
 	f.SetGateways(map[string]uint64{"a": 1}, true)
 	f.Publish(11, fresh)
 	r := NewTable()
@@ -192,13 +191,13 @@ func TestRoutesRefuseOlderLeaders(t *testing.T) {
 		f    Frame
 		ok   bool
 	}{
-		{"change before the dump", Frame{Shard: 1, Term: 2, Incarnation: 5, Index: 8, Changes: change("a"), Last: true}, false},
+		{"change before the dump", Frame{Shard: 1, Term: 2, Incarnation: 5, Index: 8, Changes: change("a"), Last: true, Seq: 1}, false},
 		{"dump for another incarnation", Frame{Shard: 1, Term: 2, Incarnation: 4, Index: 8, Reset: true, Last: true}, false},
 		{"first part of a dump", Frame{Shard: 1, Term: 2, Incarnation: 5, Index: 8, Reset: true, Changes: change("a")}, true},
 		{"last part of a dump", Frame{Shard: 1, Term: 2, Incarnation: 5, Index: 8, Last: true, Changes: change("b")}, true},
-		{"change", Frame{Shard: 1, Term: 2, Incarnation: 5, Index: 9, Last: true, Changes: change("c")}, true},
-		{"change of an older leader", Frame{Shard: 1, Term: 1, Incarnation: 5, Index: 10, Last: true, Changes: change("d")}, false},
-		{"change of a newer leader without its dump", Frame{Shard: 1, Term: 3, Incarnation: 5, Index: 10, Last: true, Changes: change("e")}, false},
+		{"change", Frame{Shard: 1, Term: 2, Incarnation: 5, Index: 9, Last: true, Changes: change("c"), Seq: 1}, true},
+		{"change of an older leader", Frame{Shard: 1, Term: 1, Incarnation: 5, Index: 10, Last: true, Changes: change("d"), Seq: 2}, false},
+		{"change of a newer leader without its dump", Frame{Shard: 1, Term: 3, Incarnation: 5, Index: 10, Last: true, Changes: change("e"), Seq: 2}, false},
 	}
 	for _, s := range steps {
 		if err := r.Handle(&s.f); (err == nil) != s.ok {
@@ -284,7 +283,7 @@ func TestLostTailOfADump_I5(t *testing.T) {
 	r.Begin(5)
 	r.Expect(1)
 	first := Frame{Shard: 1, Term: 2, Incarnation: 5, Index: 8, Reset: true, Changes: []router.RouteChange{{Filter: "a", Durable: true}}}
-	change := Frame{Shard: 1, Term: 2, Incarnation: 5, Index: 9, Last: true, Changes: []router.RouteChange{{Filter: "c", Durable: true}}}
+	change := Frame{Shard: 1, Term: 2, Incarnation: 5, Index: 9, Last: true, Seq: 1, Changes: []router.RouteChange{{Filter: "c", Durable: true}}}
 	if err := r.Handle(&first); err != nil {
 		t.Fatal(err)
 	}

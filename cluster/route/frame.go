@@ -16,7 +16,7 @@ const (
 // flagScope means that the frame ends with a Scope.
 const flagScope = 1 << 7
 
-// seqShift places Frame.Seq above the flags, where older gateways ignore it.
+// seqShift places Frame.Seq above the flags.
 const seqShift = 8
 
 const (
@@ -27,7 +27,7 @@ const (
 	changeKeys // each group ends with its order key
 )
 
-// fanOutShift places RouteChange.FanOut above the flags of a change, where older gateways ignore it.
+// fanOutShift places RouteChange.FanOut above the flags of a change.
 const fanOutShift = 8
 
 // recordOverhead covers the lengths and flags of a record, which recordSize leaves out.

@@ -14,7 +14,7 @@ var (
 	errAhead = errors.New("route frame is for a newer slot map")
 )
 
-// noSeq makes a shard refuse every numbered change until its next dump is complete.
+// noSeq makes a shard refuse every change until its next dump is complete.
 const noSeq = 1 << 62
 
 // Table is the gateway's side of route distribution. It holds the routes that publishes are matched against,
@@ -132,7 +132,7 @@ func (r *Table) takeLocked(s *shardRoutes, f *Frame) (complete bool, err error) 
 		return false, errGap
 	case s.building:
 		s.parts = append(s.parts, f.Changes...)
-	case !s.synced || f.Term != s.term || f.Generation != s.generation || f.Seq != 0 && f.Seq != s.seq+1:
+	case !s.synced || f.Term != s.term || f.Generation != s.generation || f.Seq != s.seq+1:
 		return false, errGap
 	default:
 		s.seq = f.Seq

@@ -47,14 +47,6 @@ type omission struct {
 // Messages reports whether the journal keeps message records. Test it before you build one.
 func (j *Journal) Messages() bool { return j != nil && !j.cfg.NoMessages }
 
-// OmitTallies keeps tallies out of the files while an older version may read them, which would mistake them for
-// deliveries. The other records then lack the flag Tallied, so that no reader relies on their tallies.
-func (j *Journal) OmitTallies(omit bool) {
-	if j != nil {
-		j.noTallies.Store(omit)
-	}
-}
-
 // Append copies a record into the journal, or counts it as dropped. It does not wait for the disk, and it
 // allocates only while a buffer grows.
 func (j *Journal) Append(r *Record) {
@@ -76,14 +68,6 @@ func borrow(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b))
 func (j *Journal) add(r *Record, topic string) {
 	if j.cfg.NoMessages && r.Kind.IsMessage() {
 		return
-	}
-	if j.noTallies.Load() {
-		if TallyKinds.Has(r.Kind) {
-			return
-		}
-		untallied := *r
-		untallied.Flags &^= Tallied
-		r = &untallied
 	}
 	// A delivery counts against its publisher. A busy subscriber then does not displace the deliveries of the
 	// quiet devices that it listens to.

@@ -72,8 +72,6 @@ type Journal struct {
 	end     sync.Once
 	aborted atomic.Bool
 
-	noTallies atomic.Bool // see OmitTallies
-
 	stripes [stripes]stripe
 
 	mu       sync.Mutex

@@ -53,26 +53,18 @@ func DecodeReport(b []byte) (*Report, error) {
 	for range d.Count() {
 		r.Lags = append(r.Lags, Lag{Node: d.String(), Bytes: int64(d.Uint()), Age: time.Duration(d.Uint())})
 	}
-	r.InReserve, r.Pauses = d.Bool(), d.Uint()
-	if len(d.B) > 0 { // the report of an older release ends here
-		r.NoClients = d.Bool()
-		for i := range r.Links {
-			r.Links[i].Previous, r.Links[i].Newcomer = time.Duration(d.Uint()), d.String()
-		}
-		for i := range r.Lags {
-			r.Lags[i].Advancing = d.Bool()
-		}
+	r.InReserve, r.Pauses, r.NoClients = d.Bool(), d.Uint(), d.Bool()
+	for i := range r.Links {
+		r.Links[i].Previous, r.Links[i].Newcomer = time.Duration(d.Uint()), d.String()
 	}
-	if len(d.B) > 0 { // a release before feature level 19 ends here
-		r.Spared = Space(min(d.Uint(), uint64(SpaceFull)))
-		for range d.Count() {
-			r.Refusals = append(r.Refusals, Refusal{Tenant: d.String(), Filter: d.String(), Stream: d.Bool()})
-		}
+	for i := range r.Lags {
+		r.Lags[i].Advancing = d.Bool()
 	}
-	r.CatchingUp = len(d.B) > 0 && d.Bool()
-	if len(d.B) > 0 { // a release before feature level 25 ends here
-		r.Stored, r.Stopping = Stored(min(d.Uint(), uint64(StoredOverfull))), d.Uint()
+	r.Spared = Space(min(d.Uint(), uint64(SpaceFull)))
+	for range d.Count() {
+		r.Refusals = append(r.Refusals, Refusal{Tenant: d.String(), Filter: d.String(), Stream: d.Bool()})
 	}
+	r.CatchingUp, r.Stored, r.Stopping = d.Bool(), Stored(min(d.Uint(), uint64(StoredOverfull))), d.Uint()
 	if d.Bad {
 		return nil, wire.ErrMalformed
 	}

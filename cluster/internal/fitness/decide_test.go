@@ -278,17 +278,14 @@ func TestReportEncoding(t *testing.T) {
 		Spared: 2, Refusals: []Refusal{{"t", "#", true}}, Stored: StoredOverfull, Stopping: 14,
 	}
 	b := want.Append(nil)
-	const older = "\x02n1\x01\x02\x02\x09disk_slow\x04slow\x01\x00\x01\x05\x02\x03\x04\x06\x07\x08" +
-		"\x01\x02n2\x09\x01\x01\x02n3\x0a\x0b\x01\x0c"
-	const level18 = older + "\x01\x0d\x02n1\x01"
-	const level21 = level18 + "\x02\x01\x01t\x01#\x01"
-	const level24 = level21 + "\x00"
-	if string(b) != level24+"\x02\x0e" {
-		t.Errorf("%q does not extend the encoding of the older release", b)
+	const released = "\x02n1\x01\x02\x02\x09disk_slow\x04slow\x01\x00\x01\x05\x02\x03\x04\x06\x07\x08" +
+		"\x01\x02n2\x09\x01\x01\x02n3\x0a\x0b\x01\x0c\x01\x0d\x02n1\x01\x02\x01\x01t\x01#\x01\x00\x02\x0e"
+	if string(b) != released {
+		t.Errorf("%q differs from the encoding of release 0.6.0", b)
 	}
 	for end := range b {
-		if _, err := DecodeReport(b[:end]); (err == nil) != (end == len(older) || end == len(level18) || end == len(level21) || end == len(level24)) {
-			t.Errorf("decoding %d of %d bytes returned %v", end, len(b), err)
+		if _, err := DecodeReport(b[:end]); err == nil {
+			t.Errorf("%d of %d bytes decode as a report", end, len(b))
 		}
 	}
 	if got, err := DecodeReport(append(b, "a later field"...)); err != nil || !reflect.DeepEqual(got, want) {

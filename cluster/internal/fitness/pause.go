@@ -34,7 +34,7 @@ func (p Pauses) After(elapsed time.Duration, working bool) (next Pauses) {
 
 // pauseSymptoms disconnects nobody, because the node serves its clients between the pauses.
 func (c *Cluster) pauseSymptoms(r *Report) []Symptom {
-	if r.Pauses < manyPauses || !c.othersSuffice(r.Node, func(o *Report) bool { return !o.Legacy && o.Pauses == 0 }) {
+	if r.Pauses < manyPauses || !c.othersSuffice(r.Node, func(o *Report) bool { return o.Pauses == 0 }) {
 		return nil
 	}
 	return []Symptom{{Cause: CPUStarved, Node: r.Node, remedy: NotReady,

@@ -177,9 +177,6 @@ func spare(a, b bool) int {
 // If the node has an outage, and is a voter or yields to one, one ready gateway is enough, because clients fail
 // without the remedy.
 func (p *plan) affords(node string, v Verdict, yields bool) bool {
-	if p.Reports[node].Legacy {
-		return false
-	}
 	if v.Cause == LinkSlow && !p.othersSuffice(node, func(*Report) bool { return true }) {
 		return false // commits wait for this node wherever the leaders are
 	}

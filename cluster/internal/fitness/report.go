@@ -109,8 +109,6 @@ type Report struct {
 	Node string
 	// Start and Seq order the reports of a node.
 	Start, Seq uint64
-	// Legacy marks the stand-in for a node that runs a release without reports. It has no measurements.
-	Legacy bool
 	// Verdict is the one that the node acts on.
 	Verdict Verdict
 	// Available means that the node has started and caught up, and is neither drained nor stopping.

@@ -52,7 +52,7 @@ func (c *Cluster) symptoms() (out []Symptom) {
 		r := c.Reports[id]
 		out = append(append(out, c.diskSymptoms(r)...), c.pauseSymptoms(r)...)
 		if late := r.Scheduling.Now; late >= lateTimer && !r.Working &&
-			c.othersSuffice(id, func(o *Report) bool { return !o.Legacy && o.Scheduling.below(late) }) {
+			c.othersSuffice(id, func(o *Report) bool { return o.Scheduling.below(late) }) {
 			out = append(out, Symptom{Cause: CPUStarved, Node: id, remedy: NotReady,
 				Detail: fmt.Sprintf("%s gets too little CPU time: its timers are %v late", id, rounded(late))})
 		}
@@ -109,7 +109,7 @@ func (c *Cluster) diskSymptoms(r *Report) (out []Symptom) {
 		add(DiskStalled, remedy, func(o *Report) bool { return o.Fsync.below(took) },
 			fmt.Sprintf("a write to the disk of %s has been blocked for %v", r.Node, rounded(took)))
 	case took >= slowFsync+r.cpuDelay():
-		add(DiskSlow, NotReady, func(o *Report) bool { return !o.Legacy && o.Fsync.below(took) },
+		add(DiskSlow, NotReady, func(o *Report) bool { return o.Fsync.below(took) },
 			fmt.Sprintf("an fsync on %s takes %v", r.Node, rounded(took)))
 	}
 	if r.Space == 0 {
@@ -117,9 +117,9 @@ func (c *Cluster) diskSymptoms(r *Report) (out []Symptom) {
 	}
 	detail := fmt.Sprintf("only %d MiB of disk space is free on %s", r.Free>>20, r.Node)
 	if r.Space == SpaceFull {
-		add(DiskLow, OutOfService, func(o *Report) bool { return !o.Legacy && o.Space < SpaceFull }, detail)
+		add(DiskLow, OutOfService, func(o *Report) bool { return o.Space < SpaceFull }, detail)
 	} else {
-		add(DiskShort, FollowerOnly, func(o *Report) bool { return !o.Legacy && o.Space == 0 }, detail)
+		add(DiskShort, FollowerOnly, func(o *Report) bool { return o.Space == 0 }, detail)
 	}
 	return out
 }
@@ -161,7 +161,7 @@ func newcomer(out, back Link) string {
 func (c *Cluster) linkSymptoms(r *Report) (out []Symptom) {
 	for _, l := range r.Links {
 		peer := c.Reports[l.Peer]
-		if peer == nil || peer.Legacy {
+		if peer == nil {
 			continue
 		}
 		s := Symptom{Node: min(r.Node, l.Peer), Peer: max(r.Node, l.Peer), newcomer: newcomer(l, peer.linkTo(r.Node))}

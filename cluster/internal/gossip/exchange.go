@@ -17,7 +17,7 @@ const reportLife = 1500 * time.Millisecond
 // received is the newest report of a node.
 type received struct {
 	report  *fitness.Report
-	encoded []byte // nil for a stand-in, which is not passed on
+	encoded []byte
 	made    time.Time
 }
 
@@ -38,7 +38,7 @@ func (a *Agent) encode() (b []byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, r := range a.reports {
-		if r.encoded != nil && !r.expired() {
+		if !r.expired() {
 			b = wire.Bytes(wire.Uint(b, uint64(time.Since(r.made))), r.encoded)
 		}
 	}
@@ -66,7 +66,7 @@ func (a *Agent) store(r received) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	old := a.reports[r.report.Node].report
-	if old == nil || old.Legacy || cmp.Or(cmp.Compare(r.report.Start, old.Start), cmp.Compare(r.report.Seq, old.Seq)) > 0 {
+	if old == nil || cmp.Or(cmp.Compare(r.report.Start, old.Start), cmp.Compare(r.report.Seq, old.Seq)) > 0 {
 		a.reports[r.report.Node] = r
 	}
 }

@@ -3,13 +3,11 @@ package gossip
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/fitness"
-	"github.com/flotilla-mqtt/flotilla/cluster/peer"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
@@ -151,11 +149,7 @@ func (a *Agent) exchange(node *state.NodeInfo, p *probe, body []byte) {
 	defer cancel()
 	sent := time.Now()
 	resp, err := a.peers.Remote(ctx, node.ID, wire.AskFitness, body)
-	if _, legacy := errors.AsType[*peer.RemoteError](err); legacy {
-		r := &fitness.Report{Node: node.ID, Legacy: true, Available: node.Up && node.State == command.NodeReady}
-		a.store(received{report: r, made: time.Now()})
-		err = nil
-	} else if err == nil {
+	if err == nil {
 		err = a.merge(&wire.Dec{B: resp})
 	}
 	a.mu.Lock()

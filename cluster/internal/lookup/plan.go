@@ -3,7 +3,6 @@ package lookup
 import (
 	"slices"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/route"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
@@ -48,7 +47,7 @@ func NewPlan(v *state.ControlView, self string) *Plan {
 }
 
 func levelsOf(v *state.ControlView) (levels map[string]int) {
-	if v.FeatureLevel < local.FeatureRouteKeys || !v.Roster.HasTenants() {
+	if !v.Roster.HasTenants() {
 		return nil
 	}
 	for _, t := range v.Roster.Tenants() {

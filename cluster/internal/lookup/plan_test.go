@@ -4,7 +4,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -33,10 +32,6 @@ func TestScopes(t *testing.T) {
 	v.Split = nil
 	expect("after the split", 1024, "d")
 
-	if v.FeatureLevel = local.FeatureRouteKeys - 1; Scopes(v) != nil {
-		t.Error("routes are partitioned while a node may not know scopes")
-	}
-	v.FeatureLevel = local.FeatureRouteKeys
 	if setLevels(v, 0); Scopes(v) != nil {
 		t.Error("frames have scopes although no tenant has a route key")
 	}

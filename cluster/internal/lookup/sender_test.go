@@ -35,7 +35,7 @@ func newSender(c *Client, topic string, k kind, route func(publish.Routes) bool)
 	if k.large {
 		m.Body.Size = 1 << 20
 	}
-	plan := publish.NewPlan(from, m, 0, publish.Limits{}, 0)
+	plan := publish.NewPlan(from, m, 0, publish.Limits{})
 	return &sender{Message: publish.Message{Message: m, Plan: plan}, client: c, route: route}
 }
 

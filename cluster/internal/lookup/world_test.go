@@ -39,7 +39,7 @@ var errCut = errors.New("the link is down")
 // viewOf returns a view in which all nodes are up, and the default tenant has the given route_key_levels.
 func viewOf(levels uint32, placement map[uint32][]string, nodes ...string) *state.ControlView {
 	v := &state.ControlView{
-		FeatureLevel: local.FeatureRouteKeys, Shards: uint32(len(placement)), Placement: placement,
+		FeatureLevel: local.KnownFeatureLevel, Shards: uint32(len(placement)), Placement: placement,
 		Nodes: map[string]*state.NodeInfo{}, Slots: make([]uint32, router.Slots),
 	}
 	for slot := range v.Slots {

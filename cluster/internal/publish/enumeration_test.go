@@ -16,26 +16,24 @@ import (
 // TestEveryThreePublishes_I4 plays every three publishes of one connection to one topic, followed by its will, with
 // every order of completions and at most one failure. QoS 1 also stands for QoS 2, which takes the same steps.
 //
-// Without FLOTILLA_SCENARIOS, either all three messages need a lookup or none does, and only StoreFirst also has a
-// subscriber in the topic's shard.
+// Without FLOTILLA_SCENARIOS, either all three messages need a lookup or none does, and the topic's shard has no
+// subscriber.
 func TestEveryThreePublishes_I4(t *testing.T) {
 	full := os.Getenv("FLOTILLA_SCENARIOS") != ""
-	for _, level := range []uint32{storeFirstLevel, newestLevel} {
-		for _, near := range []bool{false, true} {
-			if near && level == newestLevel && !full {
-				continue
-			}
-			t.Run(fmt.Sprintf("level=%d,near=%v", level, near), func(t *testing.T) {
-				w := &world{t: t, level: level, near: near, full: full, flows: NewFlows(), search: search{seen: map[uint64]bool{}}}
-				w.seq = NewSequencer(w)
-				w.stripe, _ = w.seq.lock([]byte("t"))
-				w.stripe.mu.Unlock()
-				for more := true; more; more = w.backtrack() {
-					w.play()
-				}
-				t.Logf("%d states", len(w.seen))
-			})
+	for _, near := range []bool{false, true} {
+		if near && !full {
+			continue
 		}
+		t.Run(fmt.Sprintf("near=%v", near), func(t *testing.T) {
+			w := &world{t: t, near: near, full: full, flows: NewFlows(), search: search{seen: map[uint64]bool{}}}
+			w.seq = NewSequencer(w)
+			w.stripe, _ = w.seq.lock([]byte("t"))
+			w.stripe.mu.Unlock()
+			for more := true; more; more = w.backtrack() {
+				w.play()
+			}
+			t.Logf("%d states", len(w.seen))
+		})
 	}
 }
 
@@ -81,7 +79,6 @@ type world struct {
 	search
 	history
 	t      *testing.T
-	level  uint32
 	near   bool // the subscriber's session is in the shard of the topic
 	full   bool
 	seq    *Sequencer
@@ -231,7 +228,7 @@ func (w *world) advance(lane int) {
 		for _, tr := range all {
 			tr.done(0, errInjected)
 		}
-	case lane <= toSubscriber && first.m.QoS > 0 && w.level >= levelGuarantees && w.fails("refuse lane", lane):
+	case lane <= toSubscriber && first.m.QoS > 0 && w.fails("refuse lane", lane):
 		w.lanes[lane] = slices.DeleteFunc(slices.Clone(all), func(tr transfer) bool { return tr.m.QoS > 0 })
 		for _, tr := range all {
 			if tr.m.QoS > 0 {
@@ -290,7 +287,7 @@ func (w *world) publish(kind int) {
 	} else {
 		m.lookedUp = w.sent[0].lookedUp
 	}
-	m.Message = Message{Message: c, Plan: NewPlan(Client, c, 0, Limits{}, w.level), Flow: w.flow}
+	m.Message = Message{Message: c, Plan: NewPlan(Client, c, 0, Limits{}), Flow: w.flow}
 	w.sent = append(w.sent, m)
 	w.note("publish", m.id)
 	if m.lookedUp || !bypass(w.seq, &m.Message, m, m.report) {
@@ -361,9 +358,6 @@ func (m *modelMessage) Abandon(Stored) { m.ends++ }
 
 func (m *modelMessage) Store(path Path, done func(Stored)) {
 	applied := func(code command.ResultCode, err error) {
-		if m.QoS == 0 && path == StoreFirst {
-			err = nil
-		}
 		done(Stored{Path: path, Code: code, Err: err})
 	}
 	if m.w.fails("fail to store", m.id) {
@@ -394,7 +388,7 @@ func (m *modelMessage) Route(stored Stored, found Routes, done func(session.Outc
 		lane = toTopicShard
 	}
 	switch {
-	case stored.Path == Relay, stored.Path == StoreFirst && w.near:
+	case stored.Path == Relay:
 		done(outcomeOf(stored.Code, nil))
 	case w.fails("fail to send", m.id):
 		done(outcomeOf(0, errInjected))

@@ -16,7 +16,7 @@ func TestOvertakenMessageIsRememberedForFences_I4(t *testing.T) {
 		t.Helper()
 		var got []string
 		key := command.OriginKey{Shard: 1, Seq: seq, Low: low}
-		for _, f := range fences.Before(planOf(Shard, newestLevel), key, 1, MatchOf(&router.Match{Durable: shards})) {
+		for _, f := range fences.Before(planOf(Shard), key, 1, MatchOf(&router.Match{Durable: shards})) {
 			got = append(got, fmt.Sprint(f.Origin.Seq, " at ", f.Shard))
 		}
 		if !slices.Equal(got, want) {

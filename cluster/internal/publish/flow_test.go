@@ -9,7 +9,7 @@ import (
 )
 
 func TestViaShardWithManyTopics_I4(t *testing.T) {
-	withRig(t, newestLevel, func(t *testing.T, r *rig) {
+	withRig(t, func(t *testing.T, r *rig) {
 		const topics = 2 * maxKeptTopics
 		for i := range topics {
 			r.topic, r.calls, r.sent = strconv.Itoa(i), r.calls[:0], r.sent[:0]
@@ -30,7 +30,7 @@ func TestViaShardWithManyTopics_I4(t *testing.T) {
 }
 
 func TestWillAndSuccessorWaitForTheFlow_I4(t *testing.T) {
-	withRig(t, newestLevel, func(t *testing.T, r *rig) {
+	withRig(t, func(t *testing.T, r *rig) {
 		if r.flows.DelayWill(connection(1)) {
 			t.Error("an idle connection delays its will")
 		}
@@ -46,7 +46,7 @@ func TestWillAndSuccessorWaitForTheFlow_I4(t *testing.T) {
 }
 
 func TestFlowTakesNoMessageAfterItsTimeLimit_I4(t *testing.T) {
-	withRig(t, newestLevel, func(t *testing.T, r *rig) {
+	withRig(t, func(t *testing.T, r *rig) {
 		p1 := r.send("p1", slow)
 		r.flows.End(connection(1), time.Second)
 		if r.flows.Await(t.Context(), connection(1), Finished); r.flow.Hold() {

@@ -10,14 +10,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
-
-const storeFirstLevel, newestLevel = levelGuarantees - 1, local.KnownFeatureLevel
 
 var errInjected = errors.New("injected")
 
@@ -67,7 +64,6 @@ type rig struct {
 	flows *Flows
 
 	// These apply to the next message.
-	level  uint32
 	source Source
 	flow   *Flow
 	topic  string
@@ -81,9 +77,9 @@ type rig struct {
 }
 
 // withRig also checks that each message has one outcome, and that nothing is left.
-func withRig(t *testing.T, level uint32, test func(t *testing.T, r *rig)) {
+func withRig(t *testing.T, test func(t *testing.T, r *rig)) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &rig{t: t, seq: NewSequencer(leased{}), flows: NewFlows(), level: level, source: Client, topic: "t", size: 1}
+		r := &rig{t: t, seq: NewSequencer(leased{}), flows: NewFlows(), source: Client, topic: "t", size: 1}
 		r.connect(1)
 		test(t, r)
 		synctest.Wait()
@@ -108,6 +104,7 @@ const (
 	qos0     trait = 1 << iota
 	lookedUp       // it needs a lookup
 	slow           // its targets answer when the test calls routed
+	large          // unless it is retained, it waits for a relay instead of following it
 )
 
 // send starts a message, which is retained if its name begins with r.
@@ -116,10 +113,13 @@ func (r *rig) send(name string, traits trait) *rigMessage {
 	if traits&qos0 != 0 {
 		c.QoS, c.ViaShard = 0, r.flow.ViaShard(c.Topic)
 	}
+	if traits&large != 0 {
+		c.Body.Size = 1 << 20
+	}
 	if r.flow != nil {
 		c.Epoch = r.flow.epoch
 	}
-	m := &Message{Message: c, Plan: NewPlan(r.source, c, command.ToRetained, Limits{}, r.level), Flow: r.flow, Keys: r.keys}
+	m := &Message{Message: c, Plan: NewPlan(r.source, c, command.ToRetained, Limits{}), Flow: r.flow, Keys: r.keys}
 	s := &rigMessage{r: r, name: name, traits: traits}
 	if r.sent = append(r.sent, s); traits&lookedUp != 0 || !bypass(r.seq, m, s, s.report) {
 		r.seq.Enqueue(m, s, r.size, r.limit, s.report)

@@ -17,7 +17,8 @@ import (
 )
 
 func TestRetainedMessageIsStoredBeforeItIsRouted_I4_I14(t *testing.T) {
-	withRig(t, storeFirstLevel, func(_ *testing.T, r *rig) {
+	withRig(t, func(_ *testing.T, r *rig) {
+		r.source, r.flow = Shard, nil
 		r.send("early", 0)
 		r1, r2, p1, r3 := r.send("r1", 0), r.send("r2", 0), r.send("p1", 0), r.send("r3", 0)
 		r.topic = "other"
@@ -33,24 +34,23 @@ func TestRetainedMessageIsStoredBeforeItIsRouted_I4_I14(t *testing.T) {
 }
 
 func TestFailureAbandonsLaterMessages_I4(t *testing.T) {
-	withRig(t, storeFirstLevel, func(_ *testing.T, r *rig) {
-		r0, r1, r2, p0, p1 := r.send("r0", qos0), r.send("r1", 0), r.send("r2", 0), r.send("p0", qos0), r.send("p1", 0)
-		r.expect("store r0", "store r1", "store r2")
+	withRig(t, func(_ *testing.T, r *rig) {
+		r1, r2, p0, p1 := r.send("r1", 0), r.send("r2", 0), r.send("p0", qos0), r.send("p1", large)
+		r.expect("store r1", "store r2")
 		r2.stored(errInjected)
 		r1.stored(nil)
-		r0.stored(nil)
-		r.expect("route r0", "route r1", "abandon r2", "route p0", "abandon p1")
-		r.expectOutcome(nil, r0, r1, p0)
+		r.expect("route r1", "abandon r2", "route p0", "abandon p1")
+		r.expectOutcome(nil, r1, p0)
 		r.expectOutcome(errInjected, r2, p1, r.send("p2", 0), r.send("r3", 0))
 		r.expect("abandon p2", "abandon r3")
 	})
 }
 
 func TestSupersededMessageSparesTheNewConnection_I13(t *testing.T) {
-	withRig(t, storeFirstLevel, func(_ *testing.T, r *rig) {
+	withRig(t, func(_ *testing.T, r *rig) {
 		r1 := r.send("r1", 0)
 		r.connect(2)
-		r.send("p1", 0)
+		r.send("p1", large)
 		r1.stored(session.ErrStale)
 		r.expect("store r1", "abandon r1", "route p1")
 		r.expectOutcome(session.ErrStale, r1)
@@ -58,9 +58,9 @@ func TestSupersededMessageSparesTheNewConnection_I13(t *testing.T) {
 }
 
 func TestOnlyAProposedMessageOutlivesItsTimeLimit_I26(t *testing.T) {
-	withRig(t, storeFirstLevel, func(t *testing.T, r *rig) {
+	withRig(t, func(t *testing.T, r *rig) {
 		r.limit = time.Second
-		r1, p1 := r.send("r1", 0), r.send("p1", 0)
+		r1, p1 := r.send("r1", 0), r.send("p1", large)
 		time.Sleep(time.Second - 1)
 		if r.expect("store r1"); r.seq.Queued() != 2 {
 			t.Fatal("a message has expired early")
@@ -73,7 +73,7 @@ func TestOnlyAProposedMessageOutlivesItsTimeLimit_I26(t *testing.T) {
 }
 
 func TestFailedLookupAbandonsItsTopic_I4(t *testing.T) {
-	withRig(t, newestLevel, func(_ *testing.T, r *rig) {
+	withRig(t, func(_ *testing.T, r *rig) {
 		p1, p0, r1 := r.send("p1", lookedUp), r.send("p0", qos0), r.send("r1", 0)
 		p1.found(errInjected)
 		r.expectOutcome(errInjected, p1, p0, r1, r.send("p2", lookedUp))
@@ -83,7 +83,7 @@ func TestFailedLookupAbandonsItsTopic_I4(t *testing.T) {
 
 // A lane may hold 300,000 retained messages of one topic, so no step may walk them.
 func TestRetainedMessagesAreVisitedOnce_I27(t *testing.T) {
-	withRig(t, newestLevel, func(t *testing.T, r *rig) {
+	withRig(t, func(t *testing.T, r *rig) {
 		for i := range 1000 {
 			r.send("r", qos0)
 			sp, _ := r.seq.lock([]byte("t"))
@@ -99,9 +99,9 @@ func TestRetainedMessagesAreVisitedOnce_I27(t *testing.T) {
 }
 
 func TestStalledTopicsAreBoundedAndLeaveRoomForOthers_I29(t *testing.T) {
-	withRig(t, storeFirstLevel, func(t *testing.T, r *rig) {
+	withRig(t, func(t *testing.T, r *rig) {
 		r.size = 1 << 20
-		stalled := []*rigMessage{r.send("r", qos0)}
+		stalled := []*rigMessage{r.send("r", 0)}
 		for range (maxHeldBytes - heldReserve) >> 20 {
 			r.send("p", qos0)
 		}
@@ -110,12 +110,12 @@ func TestStalledTopicsAreBoundedAndLeaveRoomForOthers_I29(t *testing.T) {
 		for i := range heldReserve >> 20 {
 			r.topic = fmt.Sprint(i)
 			stalled = append(stalled, r.send("r", 0))
-			r.send("p", 0)
+			r.send("p", large)
 			r.expect("store r")
 		}
 		r.topic = "last"
 		stalled = append(stalled, r.send("r", 0))
-		r.expectOutcome(errQueuesFull, r.send("over", 0))
+		r.expectOutcome(errQueuesFull, r.send("over", large))
 		r.expect("store r", "abandon over")
 		for _, m := range stalled {
 			m.stored(nil)
@@ -150,8 +150,8 @@ func (s asyncSender) Route(_ Stored, found Routes, done func(session.Outcome)) b
 }
 
 func TestConcurrentPublishersKeepTheirOrder_I4(t *testing.T) {
-	for _, level := range []uint32{storeFirstLevel, newestLevel} {
-		withRig(t, level, func(t *testing.T, r *rig) {
+	for _, from := range []Source{Client, Shard} {
+		withRig(t, func(t *testing.T, r *rig) {
 			var outcomes sync.WaitGroup
 			var routed [20][]int
 			done := func(session.Outcome) { outcomes.Done() }
@@ -163,7 +163,7 @@ func TestConcurrentPublishersKeepTheirOrder_I4(t *testing.T) {
 						if i%5 == 0 {
 							c.Body.Size = 1 << 20
 						}
-						m := &Message{Message: c, Plan: NewPlan(Client, c, 0, Limits{}, level)}
+						m := &Message{Message: c, Plan: NewPlan(from, c, command.ToRetained, Limits{})}
 						s := asyncSender{i%7 == 0, func() { routed[p] = append(routed[p], i) }}
 						if s.lookedUp || !bypass(r.seq, m, s, done) {
 							r.seq.Enqueue(m, s, 1, time.Minute, done)
@@ -175,7 +175,7 @@ func TestConcurrentPublishersKeepTheirOrder_I4(t *testing.T) {
 			synctest.Wait()
 			for _, got := range routed {
 				if len(got) != 200 || !slices.IsSorted(got) {
-					t.Errorf("level %d: routed %v", level, got)
+					t.Errorf("source %d: routed %v", from, got)
 				}
 			}
 		})
@@ -196,7 +196,7 @@ func TestCompletedMessageReleasesItsPayload(t *testing.T) {
 	s, content, completed := NewSequencer(leased{}), bytes.NewReader(nil), false
 	payload := weak.Make(content)
 	c := &command.Message{Topic: []byte("t"), QoS: 1, Retain: true, Content: content}
-	m := &Message{Message: c, Plan: NewPlan(Client, c, 0, Limits{}, newestLevel)}
+	m := &Message{Message: c, Plan: NewPlan(Client, c, 0, Limits{})}
 	s.Enqueue(m, refusingSender{}, 1, time.Hour, func(session.Outcome) { completed = true })
 	if runtime.GC(); !completed || payload.Value() != nil {
 		t.Errorf("completed: %v, still referenced: %v", completed, payload.Value() != nil)
@@ -206,7 +206,7 @@ func TestCompletedMessageReleasesItsPayload(t *testing.T) {
 
 // The gateway applies backpressure to such a topic, also while the request waits for its turn.
 func TestTopicLooksUpBeforeTheRequestIsSent(t *testing.T) {
-	withRig(t, newestLevel, func(t *testing.T, r *rig) {
+	withRig(t, func(t *testing.T, r *rig) {
 		p1 := r.send("p1", lookedUp)
 		if !r.seq.LooksUp("", []byte("t")) || r.seq.LooksUp("", []byte("other")) || r.seq.LooksUp("acme", []byte("t")) {
 			t.Error("LooksUp must report exactly the topic that waits")
@@ -219,7 +219,7 @@ func TestTopicLooksUpBeforeTheRequestIsSent(t *testing.T) {
 
 // A pump has no Flow. Until it learns of a failure, it sends further messages, which would overtake the resend.
 func TestFailedStoreIsReportedAtOnce_I4(t *testing.T) {
-	withRig(t, newestLevel, func(_ *testing.T, r *rig) {
+	withRig(t, func(_ *testing.T, r *rig) {
 		r.source, r.flow = Shard, nil
 		r1, r2 := r.send("r1", lookedUp), r.send("r2", 0)
 		r1.stored(nil)
@@ -232,7 +232,7 @@ func TestFailedStoreIsReportedAtOnce_I4(t *testing.T) {
 }
 
 func TestRefusedDirectMessageStopsARelayOnlyIfItIsResent_I4(t *testing.T) {
-	withRig(t, newestLevel, func(_ *testing.T, r *rig) {
+	withRig(t, func(_ *testing.T, r *rig) {
 		p1, _ := r.send("p1", slow), r.send("r1", 0)
 		p1.routed(outcomeOf(command.Full, nil))
 		r.expect("route p1", "abandon r1")

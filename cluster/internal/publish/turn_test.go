@@ -11,7 +11,7 @@ import (
 var firstLevel, secondLevel = router.OrderKey{Filter: "#", Levels: 1}, router.OrderKey{Filter: "#", Levels: 2}
 
 func withKeys(t *testing.T, test func(t *testing.T, r *rig)) {
-	withRig(t, newestLevel, func(t *testing.T, r *rig) {
+	withRig(t, func(t *testing.T, r *rig) {
 		r.keys = []router.OrderKey{firstLevel}
 		test(t, r)
 	})
