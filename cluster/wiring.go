@@ -79,7 +79,7 @@ func (n *Node) open(ident *form.Identity, proof transport.Proof) error {
 	n.gossip = gossip.New(n.Peers, n.Groups, ident.Starts, n.Monitor.ReportAvailability, n.reportFsync, n.limits.ReportSpace, n.limits.ReportStored, n.Groups.ReportLags)
 	n.Timeline = timeline.New(n.Peers, n.Groups, n.History.RecentEvents)
 	n.Timeline.Flush = n.Gateway.FlushRecords
-	// Each question of wire/questions.go is answered by one of these rooms.
+	// Each question of wire/numbers.go is answered by one of these rooms.
 	for _, room := range []interface{ Register(*wire.Questions) }{
 		n.Groups, n.Control, payloads, reader, n.limits, n.Gateway, n.Sys, n.Manager, n.Monitor, n.Admin, n.Access,
 		n.History, n.Timeline, n.splits, n.gossip, n.member,
