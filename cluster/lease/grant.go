@@ -17,8 +17,6 @@ type Request struct {
 	Left, RoutingLeft time.Duration
 	// Routing asks for a routing lease too.
 	Routing bool
-	// Legacy selects the protocol of clusters below local.FeatureRoutingLease. Its answer has no lengths.
-	Legacy bool
 }
 
 // Grant is the control leader's answer to a Request. Both lengths count from the sending of the request.
