@@ -55,6 +55,10 @@ func (n *Node) bootSteps() error {
 	if err := n.member.AwaitClaims(); err != nil {
 		return err
 	}
+	// The control leader raises an old level. All that follows may assume local.OldestLevel.
+	if err := n.until(func() bool { return !n.member.LacksLevel() }); err != nil {
+		return err
+	}
 	n.Groups.OpenLanes(n.Groups.View())
 	n.Groups.RunLanes()
 	n.routes.ExpectGenerations(n.Groups.Routing().Generations())
@@ -65,7 +69,7 @@ func (n *Node) bootSteps() error {
 	n.Go(n.keepLease)
 	n.Go(n.limits.FollowSettings)
 	n.Go(n.Gateway.WatchTakeovers)
-	if err := n.until(func() bool { return n.Gateway.Serves() && !n.member.LacksLevel() }); err != nil {
+	if err := n.until(n.Gateway.Serves); err != nil {
 		return err
 	}
 	n.server.SetLimits(setting.Limits(&n.Cfg, n.Groups.View())) // followControl may not have run yet
@@ -110,7 +114,6 @@ func (n *Node) followControl() {
 		}
 		n.server.SetLimits(setting.Limits(&n.Cfg, v))
 		n.ports.FitShards(int(max(v.Shards, v.Pending())))
-		n.ports.FollowLevel(v.FeatureLevel)
 		n.Groups.OpenShards(v)
 		n.Gateway.Follow(v)
 		n.Manager.FollowRestore()
@@ -137,7 +140,6 @@ func (n *Node) serve() {
 	n.Sys.Start(n.Monitor.Status)
 	n.hooks.CaughtUp()
 	n.Go(n.History.Run)
-	n.ports.FollowLevel(n.Groups.View().FeatureLevel)
 	n.ports.AcceptAll()
 	n.Take(local.Serve)
 	n.Log.Info("accepting clients", zap.String("event", "node.joined"), zap.String("cluster_id", n.member.ClusterID()))

@@ -114,7 +114,8 @@ func start(cfg local.Config, proof transport.Proof) (*Node, error) {
 	if proof.NodeID != "" && ident.Starts == 0 && ident.Agreed == nil {
 		ident.NodeID = proof.NodeID // a new directory takes its id from the certificate
 	}
-	if err := errors.Join(ident.CheckCertificate(proof, cfg.DataDir), form.NeedsSecret(&cfg, ident), form.NeedsOthers(&cfg, ident)); err != nil {
+	if err := errors.Join(ident.CheckCertificate(proof, cfg.DataDir), form.NeedsSecret(&cfg, ident), form.NeedsOthers(&cfg, ident),
+		ident.CheckHold(&cfg)); err != nil {
 		return nil, err
 	}
 	n := &Node{lease: lease.New(), routes: route.NewTable()}

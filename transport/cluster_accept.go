@@ -28,7 +28,7 @@ func (p *ClusterPort) greet(mc *cmux.MuxConn, t *tracked) {
 		return
 	}
 	info := PeerInfo{NodeID: pre.from, ClusterID: pre.cluster, Kind: pre.kind, Group: pre.group, Addr: t.RemoteAddr(), Verified: p.tls != nil, Run: pre.run}
-	info.To, info.BootstrapID, info.Promotions = pre.to, pre.bootstrap, pre.promotions
+	info.To, info.BootstrapID, info.Promotions, info.FeatureLevel = pre.to, pre.bootstrap, pre.promotions, parseLevel(pre.level)
 	queue, err := p.admit(pre, info, t)
 	if err != nil {
 		p.refuse(t, pre, err)
@@ -200,7 +200,7 @@ func (p *ClusterPort) expel(nodeID string, conns []*tracked) {
 func (p *ClusterPort) welcome(t *tracked, pre preamble) error {
 	_ = t.raw.SetWriteDeadline(t.deadline)
 	a := answer{version: preambleVersion, kind: pre.kind, status: StatusOK, node: p.cfg.NodeID, cluster: p.cfg.ClusterID(), run: p.cfg.Run}
-	a.bootstrap, a.promotions = p.cfg.BootstrapID(), p.cfg.Promotions()
+	a.bootstrap, a.promotions, a.level = p.cfg.BootstrapID(), p.cfg.Promotions(), levelText(p.cfg.FeatureLevel)
 	if _, err := t.Conn.Write(appendAnswer(nil, a)); err != nil {
 		return fmt.Errorf("respond to preamble: %w", err)
 	}
@@ -224,7 +224,7 @@ func (p *ClusterPort) refuse(t *tracked, pre preamble, cause error) {
 	a := answer{version: preambleVersion, kind: pre.kind, status: status}
 	if status != StatusCertificate { // a caller without a proof learns nothing
 		a.node, a.cluster, a.message, a.run = p.cfg.NodeID, p.cfg.ClusterID(), cause.Error(), p.cfg.Run
-		a.bootstrap, a.promotions = p.cfg.BootstrapID(), p.cfg.Promotions()
+		a.bootstrap, a.promotions, a.level = p.cfg.BootstrapID(), p.cfg.Promotions(), levelText(p.cfg.FeatureLevel)
 	}
 	_ = t.raw.SetWriteDeadline(t.deadline)
 	_, _ = t.Conn.Write(appendAnswer(nil, a)) // it is closed either way

@@ -69,7 +69,7 @@ func (p *ClusterPort) dialNode(ctx context.Context, nodeID string, kind Kind, gr
 // dial connects, and completes the preamble.
 func (p *ClusterPort) dial(ctx context.Context, addr string, pre preamble) (*tracked, PeerInfo, error) {
 	pre.version, pre.cluster, pre.from, pre.run = preambleVersion, p.cfg.ClusterID(), p.cfg.NodeID, p.cfg.Run
-	pre.bootstrap, pre.promotions = p.cfg.BootstrapID(), p.cfg.Promotions()
+	pre.bootstrap, pre.promotions, pre.level = p.cfg.BootstrapID(), p.cfg.Promotions(), levelText(p.cfg.FeatureLevel)
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.HandshakeTimeout)
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
@@ -128,7 +128,7 @@ func (p *ClusterPort) introduce(ctx context.Context, t *tracked, pre preamble) (
 	}
 	info := PeerInfo{
 		NodeID: a.node, ClusterID: a.cluster, BootstrapID: a.bootstrap, Promotions: a.promotions, Run: a.run,
-		Kind: pre.kind, Group: pre.group, Addr: t.RemoteAddr(),
+		Kind: pre.kind, Group: pre.group, Addr: t.RemoteAddr(), FeatureLevel: parseLevel(a.level),
 	}
 	if err := p.cfg.CheckBootstrap(info, true); err != nil {
 		return PeerInfo{}, err

@@ -51,7 +51,7 @@ type PeerInfo struct {
 	Group uint32
 	// To is the node that a caller has dialled. It is "" if the caller knew only an address, or if this node has dialled.
 	To string
-	// Addr is the remote address.
+	// Addr is the remote address. It is nil before a dial.
 	Addr net.Addr
 	// Verified means that a certificate proved NodeID (and ClusterID, once
 	// this node has one).
@@ -62,6 +62,9 @@ type PeerInfo struct {
 	BootstrapID string
 	// Promotions lists the sites that an operator has promoted, as far as the node knows.
 	Promotions string
+	// FeatureLevel is the highest feature level that the node supports. It is 0 if the node has not stated one, as in
+	// the releases up to 0.6.0.
+	FeatureLevel uint32
 }
 
 // ClusterConfig configures a [ClusterPort].
@@ -81,6 +84,8 @@ type ClusterConfig struct {
 	BootstrapID func() string
 	// Promotions returns what peers see as PeerInfo.Promotions. Call Reconnect after it has changed. nil sends none.
 	Promotions func() string
+	// FeatureLevel is what peers see as PeerInfo.FeatureLevel.
+	FeatureLevel uint32
 	// CheckBootstrap is called on both sides of every handshake, even if the peer is then refused or has refused
 	// this node. An error closes the connection. The handshake waits for it. nil accepts all peers.
 	CheckBootstrap func(peer PeerInfo, dialled bool) error

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"strconv"
 )
 
 // magic begins every connection on the cluster port, in both directions. Its
@@ -25,16 +26,18 @@ const (
 	MaxIDBytes      = 128
 	maxMessageBytes = 255
 	// maxPreambleBody bounds the declared length. It leaves room for members
-	// that later nodes append; ours are at most 4 + 6*(1+128) bytes.
+	// that later nodes append; ours are at most 4 + 7*(1+128) bytes.
 	maxPreambleBody = 1024
+	// requiredTexts is the number of texts that every release sends, in the preamble and in the answer.
+	requiredTexts = 3
 )
 
 // preamble is what the dialling side says first:
 //
-//	magic[3] kind version length(u16) | group(u32) cluster from to run bootstrap promotions
+//	magic[3] kind version length(u16) | group(u32) cluster from to run bootstrap promotions level
 //
-// Integers are big-endian, texts are a length byte and the bytes. What follows
-// in the body is from a later node and is ignored. Earlier nodes end before one of the last three.
+// Integers are big-endian, texts are a length byte and the bytes, and the level is a decimal text. What follows
+// in the body is from a later node and is ignored. Earlier nodes end before one of the last four.
 type preamble struct {
 	version byte
 	kind    Kind
@@ -44,12 +47,12 @@ type preamble struct {
 	to      string // "" with KindJoin: whoever is there
 	run     string // which process of the node this is
 
-	bootstrap, promotions string
+	bootstrap, promotions, level string
 }
 
 // answer is what the accepting side says then:
 //
-//	magic[3] kind|0x80 version status length(u16) | node cluster message run bootstrap promotions
+//	magic[3] kind|0x80 version status length(u16) | node cluster message run bootstrap promotions level
 type answer struct {
 	version byte
 	kind    Kind
@@ -59,7 +62,7 @@ type answer struct {
 	message string
 	run     string
 
-	bootstrap, promotions string
+	bootstrap, promotions, level string
 }
 
 func appendPreamble(dst []byte, p preamble) []byte {
@@ -69,7 +72,7 @@ func appendPreamble(dst []byte, p preamble) []byte {
 	dst = appendText(dst, p.cluster, MaxIDBytes)
 	dst = appendText(dst, p.from, MaxIDBytes)
 	dst = appendText(dst, p.to, MaxIDBytes)
-	dst = appendOptional(dst, p.run, p.bootstrap, p.promotions)
+	dst = appendOptional(dst, p.run, p.bootstrap, p.promotions, p.level)
 	binary.BigEndian.PutUint16(dst[body-2:], uint16(len(dst)-body))
 	return dst
 }
@@ -80,7 +83,7 @@ func appendAnswer(dst []byte, a answer) []byte {
 	dst = appendText(dst, a.node, MaxIDBytes)
 	dst = appendText(dst, a.cluster, MaxIDBytes)
 	dst = appendText(dst, a.message, maxMessageBytes)
-	dst = appendOptional(dst, a.run, a.bootstrap, a.promotions)
+	dst = appendOptional(dst, a.run, a.bootstrap, a.promotions, a.level)
 	binary.BigEndian.PutUint16(dst[body-2:], uint16(len(dst)-body))
 	return dst
 }
@@ -94,6 +97,23 @@ func appendOptional(dst []byte, fields ...string) []byte {
 		dst = appendText(dst, f, MaxIDBytes)
 	}
 	return dst
+}
+
+// levelText encodes a feature level. Level 0 is not stated.
+func levelText(level uint32) string {
+	if level == 0 {
+		return ""
+	}
+	return strconv.FormatUint(uint64(level), 10)
+}
+
+// parseLevel returns 0 for a text that states no feature level.
+func parseLevel(text string) uint32 {
+	level, err := strconv.ParseUint(text, 10, 32)
+	if err != nil {
+		return 0
+	}
+	return uint32(level)
 }
 
 func appendText(dst []byte, s string, limit int) []byte {
@@ -122,8 +142,8 @@ func readPreamble(r io.Reader) (preamble, error) {
 		return p, fmt.Errorf("%w: body of %d bytes", ErrPreamble, len(body))
 	}
 	p.group, body = binary.BigEndian.Uint32(body), body[4:]
-	for _, dst := range []*string{&p.cluster, &p.from, &p.to, &p.run, &p.bootstrap, &p.promotions} {
-		if (dst == &p.run || dst == &p.bootstrap || dst == &p.promotions) && len(body) == 0 {
+	for i, dst := range []*string{&p.cluster, &p.from, &p.to, &p.run, &p.bootstrap, &p.promotions, &p.level} {
+		if i >= requiredTexts && len(body) == 0 {
 			break // an earlier node
 		}
 		if *dst, body, err = cutText(body); err != nil {
@@ -150,8 +170,8 @@ func readAnswer(r io.Reader) (answer, error) {
 	if err != nil {
 		return a, err
 	}
-	for _, dst := range []*string{&a.node, &a.cluster, &a.message, &a.run, &a.bootstrap, &a.promotions} {
-		if (dst == &a.run || dst == &a.bootstrap || dst == &a.promotions) && len(body) == 0 {
+	for i, dst := range []*string{&a.node, &a.cluster, &a.message, &a.run, &a.bootstrap, &a.promotions, &a.level} {
+		if i >= requiredTexts && len(body) == 0 {
 			break // an earlier node
 		}
 		if *dst, body, err = cutText(body); err != nil {

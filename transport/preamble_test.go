@@ -60,10 +60,10 @@ func TestStatusNumbers(t *testing.T) {
 
 func TestPreambleOfTheFuture(t *testing.T) {
 	// Members that a later node appends are ignored.
-	b := appendPreamble(nil, preamble{version: 1, kind: KindPeer, cluster: "c", from: "a", to: "b", run: "r", bootstrap: "1", promotions: "p"})
+	b := appendPreamble(nil, preamble{version: 1, kind: KindPeer, cluster: "c", from: "a", to: "b", run: "r", bootstrap: "1", promotions: "p", level: "26"})
 	b = append(b, "more"...)
 	b[6] += 4
-	if p, err := readPreamble(bytes.NewReader(b)); err != nil || p.to != "b" || p.bootstrap != "1" {
+	if p, err := readPreamble(bytes.NewReader(b)); err != nil || p.to != "b" || p.bootstrap != "1" || p.level != "26" {
 		t.Errorf("appended members: %+v, %v", p, err)
 	}
 	// Which process it is stands where an earlier node ignores it.

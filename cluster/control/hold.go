@@ -13,9 +13,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// oldestRollbackLevel is the level of the oldest release that is tested to open what this version has written.
-const oldestRollbackLevel = 13
-
 // levelToRegister returns the feature level with which this node registers: the cluster's level during a hold,
 // and otherwise the supported one. If the node is configured to hold the level, it commits the hold first.
 func (c *Control) levelToRegister(ctx context.Context, supported uint32) (uint32, error) {
@@ -27,17 +24,12 @@ func (c *Control) levelToRegister(ctx context.Context, supported uint32) (uint32
 	}
 	v := c.groups.View()
 	switch {
-	case v.FeatureLevel == 0, v.FeatureLevel >= supported: // a new cluster, or one that is fully upgraded
+	case v.FeatureLevel >= supported:
 		return supported, nil
 	case setting.Held(v):
 		return v.FeatureLevel, nil
 	case !c.Cfg.HoldFeatureLevel:
 		return supported, nil
-	case v.FeatureLevel < oldestRollbackLevel:
-		err := fmt.Errorf("%w: hold_feature_level needs feature level %d or higher, and the cluster has %d: "+
-			"take a backup and upgrade without the hold", local.ErrConfig, oldestRollbackLevel, v.FeatureLevel)
-		c.Fail(err)
-		return 0, err
 	case c.Cfg.Ephemeral && !anotherNodeHolds(v, c.NodeID): // the level would rise when the gateways restart
 		err := fmt.Errorf("%w: only ephemeral gateways keep the cluster at feature level %d: "+
 			"restart a permanent node with hold_feature_level first", local.ErrConfig, v.FeatureLevel)

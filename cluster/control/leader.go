@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -65,6 +66,9 @@ func (c *Control) OnLeader(leading bool, term uint64) {
 		}
 	}
 	c.Log.Debug("became leader of the control group", zap.Uint32("group", 0), zap.Uint64("term", term))
+	if !c.raiseOldLevel(g) {
+		return
+	}
 	ctx, cancel := context.WithCancel(c.Ctx)
 	l := &leader{merge: lane.NewMerger(c.NodeID, g, c.Now, c.Cfg.Raft.EntryMax), cancel: cancel, done: make(chan struct{}), turn: make(chan struct{}, 1)}
 	l.confirm = func(ctx context.Context) error {
@@ -118,6 +122,9 @@ func (c *Control) form(l *leader) {
 		body = command.AppendPlace(body, &command.Place{Shard: uint32(i + 1), Replicas: replicas, Founding: true})
 	}
 	body = form.AppendSecret(&c.Cfg, body)
+	if slices.ContainsFunc(nodes, func(n command.Node) bool { return n.FeatureLevel < local.OldestLevel }) {
+		body = c.appendRaise(body) // an older version has agreed on the list
+	}
 	l.propose(body, func(err error) {
 		if err != nil {
 			c.Log.Warn("cluster bootstrap failed, the next leader will retry", zap.Error(err))

@@ -44,8 +44,7 @@ type Hello struct {
 	Token    string `json:"token,omitempty"`
 	Admitted bool   `json:"admitted,omitempty"`
 	Refused  string `json:"refused,omitempty"`
-	// FeatureLevel is the highest level that a joining node supports, or 0 below local.FeatureFinalize. An answer
-	// must not have it, because an older release could not verify the proof.
+	// FeatureLevel is the highest level that a joining node supports.
 	FeatureLevel uint32 `json:"feature_level,omitempty"`
 	// Ephemeral is the request of an ephemeral gateway. Besides the answers to Joining, it can get Wait, the
 	// reason why it must ask again later, or Forgotten.
@@ -215,7 +214,7 @@ func (f *Formation) step(seen map[string]Hello) (formed bool, err error) {
 		if list == nil {
 			return false, nil
 		}
-		f.Identity.Agreed = list.withLevelOf(&f.Self)
+		f.Identity.Agreed = list
 		if err := f.Identity.Save(f.Cfg.DataDir); err != nil {
 			return false, err
 		}

@@ -24,8 +24,7 @@ const (
 	ephemeralMarker = "ephemeral"
 )
 
-// Ephemeral is the request of an ephemeral gateway in a hello. It replaces Hello.Joining, because an older
-// member would admit the gateway as a permanent node.
+// Ephemeral is the request of an ephemeral gateway in a hello. It replaces Hello.Joining.
 type Ephemeral struct {
 	// FeatureLevel is the highest level that the gateway's program supports.
 	FeatureLevel uint32 `json:"feature_level,omitempty"`

@@ -62,9 +62,6 @@ func (h *HelloServer) Serve(conn net.Conn, from string) {
 	if asked.Back != nil && h.Recollect != nil {
 		answer.Known = h.Recollect(&asked, conn.RemoteAddr().String())
 	}
-	if asked.Self.FeatureLevel == 0 {
-		answer = answer.withoutLevels()
-	}
 	answer.Proof = answer.prove(h.Secret, asked.Nonce)
 	_ = json.NewEncoder(conn).Encode(answer) // the asker retries
 }

@@ -21,9 +21,8 @@ import (
 // directory. A program refuses a newer version than its own.
 const identityFormat = 1
 
-// FormatFinalized replaces identityFormat when an upgrade is finalized, and from local.FeatureBlobFiles on. The
-// layout is the same. It stops a release that ignores Identity.FeatureLevel, which would open databases of a newer
-// format, or report the command that ended the hold as damaged storage.
+// FormatFinalized replaces identityFormat once a feature level is saved. The layout is the same. It stops
+// the releases that ignore Identity.FeatureLevel, which would open databases of a newer format.
 const FormatFinalized = 2
 
 // Identity is node.json: it says to which node a data directory belongs. It is the first file that a node
@@ -41,7 +40,7 @@ type Identity struct {
 	Agreed *Agreement `json:"agreed,omitempty"`
 	// Formed is set once all members of the list were seen to have agreed.
 	Formed bool `json:"formed"`
-	// CreatedAt is when the node began to bootstrap or join its cluster, in Unix ms. Older releases drop it.
+	// CreatedAt is when the node began to bootstrap or join its cluster, in Unix ms, or 0 if that is unknown.
 	CreatedAt int64 `json:"created_at,omitempty"`
 	// Joined says that this node came into a cluster that existed. It has founded no group.
 	Joined bool `json:"joined,omitempty"`
@@ -51,7 +50,7 @@ type Identity struct {
 	Settings map[string]string `json:"settings,omitempty"`
 	// Groups is the highest Raft group that a split has added, or 0. Shards does not count those.
 	Groups uint32 `json:"groups,omitempty"`
-	// FeatureLevel is the highest level that this node has seen its cluster use. Older releases drop it.
+	// FeatureLevel is the highest level that this node has seen its cluster use. Releases up to 0.3.0 save none.
 	FeatureLevel uint32 `json:"feature_level,omitempty"`
 }
 
@@ -97,6 +96,28 @@ func (a *Agreement) Cluster() string {
 
 // ClusterID is the id of the cluster to which the node belongs, "" if it has not agreed to one yet.
 func (id *Identity) ClusterID() string { return id.Agreed.Cluster() }
+
+// Outdated reports whether the directory belongs to a cluster below local.OldestLevel, as far as node.json tells.
+// Without a saved level, the list decides: releases before 0.6.0 stated no level in it.
+func (id *Identity) Outdated() bool {
+	if id.FeatureLevel != 0 {
+		return id.FeatureLevel < local.OldestLevel
+	}
+	return id.Agreed != nil && slices.ContainsFunc(id.Agreed.Members, func(m Member) bool {
+		// A node that has joined knows only its own level.
+		return m.FeatureLevel < local.OldestLevel && (!id.Joined || m.ID == id.NodeID)
+	})
+}
+
+// CheckHold refuses hold_feature_level for an outdated directory. Its level must be raised, which would take away the
+// rollback that the operator has asked for.
+func (id *Identity) CheckHold(cfg *local.Config) error {
+	if !cfg.HoldFeatureLevel || !id.Outdated() {
+		return nil
+	}
+	return fmt.Errorf("%w: hold_feature_level needs feature level %d or higher, and %s has a lower one: "+
+		"finalize 0.6.0 first, or take a backup, stop all nodes and upgrade without the hold", local.ErrConfig, local.OldestLevel, cfg.DataDir)
+}
 
 // CADir is the directory in which flotilla init and flotilla join store certificates, before the first start.
 const CADir = "ca"

@@ -74,10 +74,7 @@ func (f *Formation) joinAt(ctx context.Context, addr string) (bool, error) {
 		return false, fmt.Errorf("%w by %s: %w: %s", errRefused, addr, local.ErrIdentity, peer.Refused)
 	case peer.Wait != "":
 		return false, errors.New(peer.Wait)
-	case !peer.Admitted && peer.Formed && f.Cfg.Ephemeral:
-		return false, fmt.Errorf("the cluster of %s has no quorum, or that node runs a release without ephemeral gateways and must be upgraded", addr)
 	case !peer.Admitted || peer.Agreed == nil || peer.Agreed.ClusterID == "":
-		// A member of an older release sends no cluster ID just after its restart.
 		return false, fmt.Errorf("%s is not in a cluster yet, or its cluster has no quorum", addr)
 	}
 	members := slices.DeleteFunc(peer.Agreed.Members, func(m Member) bool { return m.ID == f.Identity.NodeID })

@@ -231,13 +231,6 @@ func (l *Lead) prime(ctx context.Context) {
 func (l *Lead) followView() {
 	view, informed := l.view()
 	if view != l.viewed {
-		// Before any gateway gets its routes, so that the first clients of a new cluster have all guarantees.
-		if view.FeatureLevel >= local.FeatureGuarantees && !l.State.Settings().Guarantees {
-			if !informed {
-				return
-			}
-			l.Propose(appendConfigure(view, setting.Current(view)))
-		}
 		l.viewed, l.scopes = view, lookup.Scopes(view)
 	}
 	l.followGeneration(l.State.Applied())
@@ -260,7 +253,7 @@ func (l *Lead) followView() {
 			continue // a NodeLost was proposed a moment ago
 		}
 		l.lostAt[key] = now
-		lost := command.NodeLost{Node: key.node, Incarnation: key.incarnation, TellLeft: view.FeatureLevel >= local.FeatureConnectSince}
+		lost := command.NodeLost{Node: key.node, Incarnation: key.incarnation, TellLeft: true}
 		lost.At, lost.Grace = l.gs.Now(), setting.WillGrace(view)
 		l.Propose(command.AppendNodeLost(nil, &lost))
 	}
@@ -317,7 +310,7 @@ func (l *Lead) tick() {
 		return
 	}
 	var at int64
-	if l.State.Sleeping() > 0 { // only a cluster with feature level 12 has any
+	if l.State.Sleeping() > 0 {
 		at = l.gs.Now()
 	}
 	held, _ := l.State.DelayedHolds()
@@ -390,7 +383,7 @@ func (l *Lead) effective(ctx context.Context, index, gate uint64) error {
 func (l *Lead) endStray(ctx context.Context) {
 	id, _, _, ok := l.State.Restoring()
 	// Keep the lock during any restore. A later attempt locks the shard anew, and must not find it open.
-	if v := l.gs.View(); !ok || v.Restore != nil || v.FeatureLevel < local.FeatureRestoreOrdered {
+	if !ok || l.gs.View().Restore != nil {
 		return
 	}
 	if v, err := l.gs.CurrentView(ctx); err == nil && v.Restore == nil {

@@ -8,14 +8,15 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/setting"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
 // Tenure is one term in which this node leads a shard's Raft group. Unlike a Lead, it also exists for the child
-// of a split that has not been cut yet. Such a child has no Lead, so it takes no batches and no ticks, feeds no
-// routes, originates nothing and is absent from LedShards.
+// of a split that has not been cut yet, and for a shard that still has old rules. Such a shard has no Lead, so it
+// takes no batches and no ticks, feeds no routes, originates nothing and is absent from LedShards.
 type Tenure struct {
 	*Replica
 	// Ctx ends with the leadership.
@@ -49,7 +50,7 @@ func (gs *Set) onLeader(r *Replica, leading bool, term uint64) {
 	}
 	t := &Tenure{Replica: r, node: gs.NodeID}
 	t.Ctx, t.cancel = context.WithCancel(gs.Ctx)
-	if r.Standby() {
+	if r.Standby() || r.hasOldRules() {
 		t.standby = make(chan struct{})
 		gs.Go(func() { gs.standBy(t, term) })
 	} else {
@@ -58,7 +59,8 @@ func (gs *Set) onLeader(r *Replica, leading bool, term uint64) {
 	r.tenure.Store(t)
 }
 
-// standBy only keeps the group's members in line with the placement. After the cut it starts the Lead.
+// standBy only keeps the group's members in line with the placement. It starts the Lead after the cut, and
+// once the shard has current rules.
 func (gs *Set) standBy(t *Tenure, term uint64) {
 	defer close(t.standby)
 	gs.Log.Debug("became leader of a shard", zap.Uint32("group", t.ID), zap.Uint64("term", term), zap.Bool("standby", true))
@@ -80,10 +82,30 @@ func (gs *Set) standBy(t *Tenure, term uint64) {
 		case <-ctx.Done():
 		}
 	}
+	gs.replaceOldRules(t)
 	cancel()
 	<-kept
 	if t.Ctx.Err() == nil {
 		gs.onShardLeader(t.Replica, true, term)
+	}
+}
+
+// hasOldRules reports whether the shard has not been configured at local.OldestLevel or above. That is so for the data
+// of an older version, and for every new shard.
+func (r *Replica) hasOldRules() bool { return r.State.Settings().FeatureLevel < local.OldestLevel }
+
+// replaceOldRules returns when the shard has current rules, or the tenure ends. It waits for the control leader to
+// raise the level, and for a split to thaw or cut a frozen shard.
+func (gs *Set) replaceOldRules(t *Tenure) {
+	for t.hasOldRules() && t.Ctx.Err() == nil {
+		v, err := gs.CurrentView(t.Ctx)
+		if err == nil && v.FeatureLevel >= local.OldestLevel {
+			_, err = t.Commit(t.Ctx, appendConfigure(v, setting.Current(v)))
+		}
+		if t.hasOldRules() {
+			gs.Log.Debug("shard leader is waiting for its settings", zap.Uint32("group", t.ID), zap.Error(err))
+			_ = local.Sleep(t.Ctx, lane.Retry) // the loop checks the context
+		}
 	}
 }
 

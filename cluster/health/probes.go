@@ -37,7 +37,7 @@ func (mo *Monitor) ReadyChecks() []view.Check {
 	if mo.Phase().Stopping() {
 		draining = "the node is stopping"
 	}
-	if mo.Incarnation.Load() != 0 && mo.member.LacksLevel() {
+	if mo.member.LacksLevel() {
 		checks = append(checks, check("feature_level", false, mo.member.WaitsFor()))
 	}
 	checks = append(checks, mo.alarmChecks()...)

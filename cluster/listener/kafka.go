@@ -18,7 +18,7 @@ func (ps *Ports) UseKafka(open func() *kafka.Server) {
 
 // handOverKafka gives a connection to the Kafka server.
 func (ps *Ports) handOverKafka(conn *transport.Conn, way *portNetwork, proven *session.Proven) {
-	if way.shut() || way.awaitsLevel() || ps.kafka == nil {
+	if way.shut() || ps.kafka == nil {
 		_ = conn.Close()
 		return
 	}

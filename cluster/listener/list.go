@@ -29,7 +29,7 @@ func (ps *Ports) List() []view.Listener {
 			st.WebSocket = ""
 		}
 		st.Paused, st.Connections, st.Advertise = ps.networks[i].paused.Load(), counts[st.Name], ps.Cfg.Advertise[st.Name]
-		st.Accepting = ps.Phase().Serving() && !ps.Phase().Away() && !st.Paused && !ps.networks[i].awaitsLevel()
+		st.Accepting = ps.Phase().Serving() && !ps.Phase().Away() && !st.Paused
 		out = append(out, st)
 	}
 	return out

@@ -43,20 +43,15 @@ func (ps *Ports) Pause(name string, pause bool) (view.Listener, *view.Refusal) {
 }
 
 // Check returns the listeners' check for /readyz. It fails if the node does not serve or every port is
-// paused. Its detail names the paused ports, also when it passes. A port that waits for a feature level is named
-// too, but counts as open: the level rises only after a rolling upgrade, which waits for /readyz.
+// paused. Its detail names the paused ports, also when it passes.
 func (ps *Ports) Check() view.Check {
-	var paused, waiting []string
-	open, level := 0, uint32(0)
+	var paused []string
+	open := 0
 	for i, port := range ps.ports {
 		switch {
 		case port == nil:
 		case ps.networks[i].paused.Load():
 			paused = append(paused, ps.networks[i].name)
-		case ps.networks[i].awaitsLevel():
-			_, needs := ps.networks[i].needs()
-			waiting, level = append(waiting, ps.networks[i].name), max(level, needs)
-			open++
 		default:
 			open++
 		}
@@ -67,10 +62,6 @@ func (ps *Ports) Check() view.Check {
 	c := view.Check{Name: "listeners", OK: true}
 	if len(paused) > 0 {
 		c.OK, c.Detail = open > 0, "paused by an operator (flotilla listener resume): "+strings.Join(paused, ", ")
-	}
-	if len(waiting) > 0 {
-		c.Detail = strings.TrimPrefix(fmt.Sprintf("%s; waiting for feature level %d (upgrade all nodes): %s",
-			c.Detail, level, strings.Join(waiting, ", ")), "; ")
 	}
 	return c
 }

@@ -94,7 +94,6 @@ func (ps *Ports) openClientPort(cfg transport.ClientConfig, key string) error {
 		cfg.Protocol = ""
 		opened, err = ps.openTCP(cfg, way)
 	case way.protocol == transport.ProtocolKafka:
-		way.gate = &gate{way: way}
 		opened, err = ps.openTCP(cfg, way)
 	default:
 		opened, err = ps.openUDP(cfg, way)

@@ -32,7 +32,7 @@ type portNetwork struct {
 	transport.Network
 	name     string
 	protocol string // protocolTCP, or one of transport's protocols
-	gate     *gate  // nil with protocolTCP
+	gate     *gate  // nil on TCP
 	lg       *zap.Logger
 	paused   atomic.Bool                          // by an operator, see Ports.Pause
 	away     atomic.Bool                          // the node is drained, or stops

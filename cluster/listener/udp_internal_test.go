@@ -6,14 +6,13 @@ import (
 	"testing"
 
 	"go.uber.org/zap"
-	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/transport"
 	"github.com/flotilla-mqtt/flotilla/transport/transporttest"
 )
 
-func TestMQTTSNWaitsForItsFeatureLevel(t *testing.T) {
+func TestUDPPortIsShutUntilTheNodeServes(t *testing.T) {
 	base, err := transport.OpenPacketPort(transport.ClientConfig{
 		Protocol: transport.ProtocolSN, Network: transporttest.NewHub().Node("n1"), Addr: ":1884",
 	})
@@ -21,25 +20,20 @@ func TestMQTTSNWaitsForItsFeatureLevel(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = base.Close() }()
-	core, logs := observer.New(zap.WarnLevel)
-	way := &portNetwork{name: "sn", protocol: transport.ProtocolSN, lg: zap.New(core)}
+	way := &portNetwork{name: "sn", protocol: transport.ProtocolSN, lg: zap.NewNop()}
 	way.gate = &gate{base: base, way: way}
 	ps := &Ports{networks: []*portNetwork{way}}
 	for i, step := range []struct {
-		do          func()
-		shut, waits bool
-		warnings    int
+		do   func()
+		shut bool
 	}{
-		{func() { ps.FollowLevel(local.FeatureMQTTSN - 1) }, true, false, 0},
-		{way.begin, true, true, 1},
-		{func() { ps.Shut(false) }, true, true, 1},
-		{func() { ps.FollowLevel(local.FeatureMQTTSN) }, false, false, 1},
-		{func() { ps.Shut(true) }, true, false, 1},
-		{func() { ps.FollowLevel(local.FeatureMQTTSN) }, true, false, 1},
-		{func() { ps.Shut(false) }, false, false, 1},
+		{func() { ps.Shut(false) }, true},
+		{way.begin, false},
+		{func() { ps.Shut(true) }, true},
+		{func() { ps.Shut(false) }, false},
 	} {
-		if step.do(); base.Shut() != step.shut || way.awaitsLevel() != step.waits || logs.Len() != step.warnings {
-			t.Errorf("step %d: shut %v, waits %v, %d warnings", i, base.Shut(), way.awaitsLevel(), logs.Len())
+		if step.do(); base.Shut() != step.shut {
+			t.Errorf("step %d: shut %v", i, base.Shut())
 		}
 	}
 }

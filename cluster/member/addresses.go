@@ -9,7 +9,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/form"
-	"github.com/flotilla-mqtt/flotilla/transport"
 )
 
 // announcement is the address that an admitted process has given for its node. It overrides the control group's
@@ -73,8 +72,7 @@ func (a *processes) announcers() []string {
 func (me *Self) greet(addr string, say form.Hello) (form.Hello, error) {
 	var run string
 	peer, err := form.HelloDialer(func(ctx context.Context, addr string) (net.Conn, error) {
-		conn, info, err := me.Port.DialPeer(ctx, addr, transport.KindJoin)
-		me.roll.note(addr, info, err)
+		conn, info, err := me.dialHello(ctx, addr)
 		run = info.Run
 		return conn, err
 	}).Say(me.Ctx, addr, say)

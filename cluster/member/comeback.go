@@ -188,7 +188,7 @@ func (c *comeback) judge(answers map[string]*heard) bool {
 	for _, id := range slices.Sorted(maps.Keys(answers)) {
 		a := answers[id]
 		if a.Known == nil {
-			continue // that node runs a release that remembers nothing, or has never met this node
+			continue // that node has never met this node
 		}
 		if lack := lacks(own, a.Known.Groups, me.entry.isIn()); lack != "" {
 			why := "its disk was rolled back to an older state, or is a copy"

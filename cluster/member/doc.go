@@ -7,6 +7,7 @@
 //   - removed.go, recovery.go, other_cluster.go, other_bootstrap.go: nodes that do not belong to this cluster.
 //   - lost_disk.go: a member that has lost its disk and bootstrapped a second cluster.
 //   - promotions.go, survey.go: the promotions of a site by an operator, and the reports that precede one.
+//   - level.go: the feature level that peers must support.
 //   - waiting.go: the status text of a node that is waiting for others.
 //
 // The package knows nothing about clients and does not change the membership. Package control admits and

@@ -204,6 +204,11 @@ func (me *Self) trustRun(p transport.PeerInfo) error {
 	if !me.entry.isIn() {
 		return errNotIn
 	}
+	if p.Addr != nil { // it has answered
+		if err := me.checkLevel(&p); err != nil {
+			return err
+		}
+	}
 	if me.Cfg.Ephemeral || command.Ephemeral(p.NodeID) {
 		return nil
 	}

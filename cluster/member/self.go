@@ -49,6 +49,9 @@ type Self struct {
 	claims     chan transport.PeerInfo // capacity 1; see noteClaim
 	warnedJoin atomic.Bool
 
+	savedLevel uint32      // the feature level in node.json when this process started
+	outdated   atomic.Bool // see form.Identity.Outdated
+
 	firstShards uint32        // the number of shards at bootstrap, if an earlier process knew it
 	opened      chan struct{} // closed when Port is set
 }
@@ -60,11 +63,12 @@ func Open(peers *ask.Peers, groups *group.Set, host *raftfsm.Host, held *lease.L
 	me := &Self{
 		Node: groups.Node, peers: peers, groups: groups, host: host, lease: held, ident: ident, proof: proof,
 		entry: newEntry(), known: newProcesses(), firstShards: ident.Shards, opened: make(chan struct{}),
-		claims:     make(chan transport.PeerInfo, 1),
+		claims: make(chan transport.PeerInfo, 1), savedLevel: ident.FeatureLevel,
 		bootstraps: bootstraps{own: form.LoadBootstrapID(groups.Cfg.DataDir, ident), conflicts: map[string]conflict{}},
 	}
 	cfg := &me.Cfg
 	me.Hellos = &form.HelloServer{Secret: cfg.JoinToken, Recollect: me.recollect, Report: me.answerSurvey}
+	me.outdated.Store(ident.Outdated())
 	me.formed.Store(ident.Formed)
 	err := errors.Join(me.recoveries.load(cfg.DataDir), me.loadPromotions(), checkNotClaimed(cfg.DataDir))
 	if err != nil {
@@ -76,7 +80,7 @@ func Open(peers *ask.Peers, groups *group.Set, host *raftfsm.Host, held *lease.L
 		Promotions: func() string { return groups.ControlPromotions().String() },
 		TLS:        cfg.ClusterTLS, TLSFiles: cfg.ClusterTLSFiles,
 		Resolve: me.resolve, ZoneOf: me.zoneOf, Admit: me.admitPeer,
-		Run: me.entry.run, Trust: me.trustRun, Refusal: me.entry.refusedBy,
+		Run: me.entry.run, Trust: me.trustRun, Refusal: me.entry.refusedBy, FeatureLevel: local.KnownFeatureLevel,
 		Logger: me.Log, Registerer: cfg.Registerer,
 	})
 	if err != nil {
@@ -112,6 +116,7 @@ func (me *Self) Form() error {
 		if err := me.runFormation(f); err != nil {
 			return err
 		}
+		me.outdated.Store(me.ident.Outdated())
 		me.formed.Store(true)
 	}
 	if me.isNewAndAlone() {
@@ -129,9 +134,20 @@ func (me *Self) Agreement() *form.Agreement { return me.ident.Agreed }
 
 // DialHello opens a connection for one hello, and notes the result for WaitsFor.
 func (me *Self) DialHello(ctx context.Context, addr string) (net.Conn, error) {
-	conn, info, err := me.Port.DialPeer(ctx, addr, transport.KindJoin)
-	me.roll.note(addr, info, err)
+	conn, _, err := me.dialHello(ctx, addr)
 	return conn, err
+}
+
+func (me *Self) dialHello(ctx context.Context, addr string) (net.Conn, transport.PeerInfo, error) {
+	conn, info, err := me.Port.DialPeer(ctx, addr, transport.KindJoin)
+	if err == nil {
+		if err = me.checkLevel(&info); err != nil {
+			_ = conn.Close()
+			conn = nil
+		}
+	}
+	me.roll.note(addr, info, err)
+	return conn, info, err
 }
 
 // ClusterID is the identity of the cluster, "" until it is formed.
@@ -166,7 +182,8 @@ func (me *Self) DialPeer(ctx context.Context, id string) (net.Conn, error) {
 	return conn, err
 }
 
-// admitPeer refuses every connection of a removed node (I25, I31), and leaves the rest to admitRun.
+// admitPeer refuses every connection of a removed node (I25, I31) or of a version that is too old, and leaves the
+// rest to admitRun.
 func (me *Self) admitPeer(p transport.PeerInfo) error {
 	rec := me.groups.View().Nodes[p.NodeID]
 	if err := me.recoveries.judge(p.NodeID, rec != nil && rec.State == command.NodeRemoved); err != nil {
@@ -175,6 +192,9 @@ func (me *Self) admitPeer(p transport.PeerInfo) error {
 	}
 	if p.Kind != transport.KindJoin && me.groups.View().Forgotten(p.NodeID) {
 		return errUnknownGateway
+	}
+	if err := me.checkLevel(&p); err != nil {
+		return err
 	}
 	return me.admitRun(p)
 }

@@ -89,40 +89,16 @@ func briefly(err error) string {
 // WaitsFor describes which nodes a starting node waits for. It returns "" if there are none.
 func (me *Self) WaitsFor() string {
 	switch {
-	case me.Phase().Serving():
+	case me.Phase().Serving(), me.Incarnation.Load() != 0:
 		return ""
-	case me.Incarnation.Load() != 0:
-		return me.waitsForLevel()
 	case me.formed.Load():
-		return me.waitsForMajority() + me.groups.SiteAdvice()
+		return me.waitsForMajority() + me.groups.SiteAdvice() + me.levelAdvice()
 	case me.Cfg.BootstrapExpect > 0 && len(me.Cfg.Join) > 0:
 		return waitsForFounders(me.NodeID, me.Cfg.BootstrapExpect, me.roll.now())
 	case len(me.Cfg.Join) > 0:
 		return waitsForCluster(me.NodeID, me.roll.now())
 	}
 	return ""
-}
-
-// LacksLevel reports whether this node must not serve yet, because its new cluster has no feature level. A
-// cluster that older releases have bootstrapped may already serve at level 0, and an upgrade does not stop it.
-func (me *Self) LacksLevel() bool {
-	return me.Formed() && me.groups.View().FeatureLevel == 0 && me.ident.StatedLevel()
-}
-
-// waitsForLevel names the members that keep a new cluster at feature level 0.
-func (me *Self) waitsForLevel() string {
-	if !me.LacksLevel() {
-		return ""
-	}
-	var unknown []string
-	for id, rec := range me.groups.View().Nodes {
-		if rec.FeatureLevel == 0 && rec.State != command.NodeRemoved {
-			unknown = append(unknown, id)
-		}
-	}
-	slices.Sort(unknown)
-	return "the new cluster has no feature level until it knows the version of each member: start or remove " +
-		strings.Join(unknown, ", ")
 }
 
 func waitsForFounders(self string, expect int, heard map[string]answered) string {

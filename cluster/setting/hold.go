@@ -19,8 +19,5 @@ func Hold(v *state.ControlView) command.Setting {
 // NoHold returns the record that ends a hold without raising the level.
 func NoHold() command.Setting { return command.Setting{Key: keyHeldLevel} }
 
-// WasHeld reports whether the cluster was held at this level or at an earlier one.
-func WasHeld(v *state.ControlView) bool { return v.Settings[keyHeldLevel] != "" }
-
 // Held reports whether the feature level stays unchanged until an operator finalizes the upgrade.
 func Held(v *state.ControlView) bool { return v.Settings[keyHeldLevel] == Hold(v).Value }

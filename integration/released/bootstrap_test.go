@@ -1,8 +1,6 @@
 package released
 
 import (
-	"context"
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -31,59 +29,26 @@ func TestBootstrapLevel(t *testing.T) {
 	})
 
 	t.Run("a member of this version is lost", func(t *testing.T) {
-		o := formedWithoutN3(t, local.KnownFeatureLevel, local.KnownFeatureLevel)
+		o := formedWithoutN3(t, local.KnownFeatureLevel)
 		o.c.Nodes[0].WaitReady(t)
 		o.expectLevel(t, local.KnownFeatureLevel, false)
 	})
 
 	t.Run("a member of the release is lost", func(t *testing.T) {
-		o := formedWithoutN3(t, local.KnownFeatureLevel, releasedLevel)
+		o := formedWithoutN3(t, releasedLevel)
 		o.c.Nodes[0].WaitReady(t)
 		restartWith(t, old, o.c.Nodes[2])
 		o.expectLevel(t, releasedLevel, true)
 	})
 
-	// Versions before 0.6.0 stated no level, and their data directories still open.
-	t.Run("a member without a level is lost", func(t *testing.T) {
-		o := formedWithoutN3(t, local.KnownFeatureLevel, 0)
-		n := o.c.Nodes[0]
-		harness.Wait(t, patience, "n1 to name the missing member", func(ctx context.Context) error {
-			if n.Readyz(ctx) == nil {
-				return harness.Never(errors.New("n1 is ready at feature level 0"))
-			}
-			if !strings.Contains(strings.Join(n.Tail(), "\n"), "start or remove n3") {
-				return errors.New("its log does not")
-			}
-			return nil
-		})
-		restartWith(t, old, o.c.Nodes[2])
-		n.WaitReady(t)
-		o.expectLevel(t, releasedLevel, false)
-	})
-
-	t.Run("a member without a level is lost and removed", func(t *testing.T) {
-		o := formedWithoutN3(t, local.KnownFeatureLevel, 0)
-		harness.WaitSlowly(t, patience, "the removal", func(context.Context) error {
-			if code, out := o.try(t, "node", "remove", "n3", "-y"); code != 0 {
-				return errors.New(out)
-			}
-			return nil
-		})
-		o.c.Nodes[0].WaitReady(t)
-		o.expectLevel(t, local.KnownFeatureLevel, false)
-	})
-
-	t.Run("a cluster that was left at level 0 still serves", func(t *testing.T) {
-		formedWithoutN3(t, 0, 0).c.Nodes[0].WaitReady(t)
-	})
 }
 
 // formedWithoutN3 prepares three nodes that have just agreed on their list, and launches two of them with the hold.
-// The arguments are the levels that these two and n3 have stated.
-func formedWithoutN3(t *testing.T, launched, lost uint32) *operator {
+// The argument is the level that n3 has stated.
+func formedWithoutN3(t *testing.T, lost uint32) *operator {
 	c := harness.New(t, harness.Options{Nodes: 3, Flags: []string{"--set", "settings.shards=1"}})
 	list := &form.Agreement{ClusterID: form.RandomHex(16)}
-	for i, level := range []uint32{launched, launched, lost} {
+	for i, level := range []uint32{local.KnownFeatureLevel, local.KnownFeatureLevel, lost} {
 		list.Members = append(list.Members, form.Member{
 			ID: c.Nodes[i].ID, Addr: c.Nodes[i].ClusterAddr(), Roles: []string{local.RoleGateway, local.RoleStore}, FeatureLevel: level,
 		})
