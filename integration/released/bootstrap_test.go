@@ -43,12 +43,20 @@ func TestBootstrapLevel(t *testing.T) {
 
 }
 
-// formedWithoutN3 prepares three nodes that have just agreed on their list, and launches two of them with the hold.
-// The argument is the level that n3 has stated.
+// formedWithoutN3 launches two of three initial members with the hold. lost is the level that n3 has stated.
 func formedWithoutN3(t *testing.T, lost uint32) *operator {
-	c := harness.New(t, harness.Options{Nodes: 3, Flags: []string{"--set", "settings.shards=1"}})
+	o := agreedOn(t, local.KnownFeatureLevel, local.KnownFeatureLevel, lost)
+	for _, n := range o.c.Nodes[:2] {
+		check(t, n.LaunchWith(holdVariable))
+	}
+	return o
+}
+
+// agreedOn prepares nodes that have just agreed on their list, in which they have stated these levels.
+func agreedOn(t *testing.T, levels ...uint32) *operator {
+	c := harness.New(t, harness.Options{Nodes: len(levels), Flags: []string{"--set", "settings.shards=1"}})
 	list := &form.Agreement{ClusterID: form.RandomHex(16)}
-	for i, level := range []uint32{local.KnownFeatureLevel, local.KnownFeatureLevel, lost} {
+	for i, level := range levels {
 		list.Members = append(list.Members, form.Member{
 			ID: c.Nodes[i].ID, Addr: c.Nodes[i].ClusterAddr(), Roles: []string{local.RoleGateway, local.RoleStore}, FeatureLevel: level,
 		})
@@ -59,9 +67,6 @@ func formedWithoutN3(t *testing.T, lost uint32) *operator {
 		check(t, err)
 		ident.Agreed, ident.Formed = list, true
 		check(t, ident.Save(n.DataDir))
-	}
-	for _, n := range c.Nodes[:2] {
-		check(t, n.LaunchWith(holdVariable))
 	}
 	return &operator{c: c}
 }

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 )
 
@@ -48,22 +49,27 @@ func clusterAddrs() []string {
 }
 
 // TestStoredDataOpens: the data directories of a released version are opened by this one, after a stop of all
-// nodes, and hold everything. A node that was removed stays so.
+// nodes, and hold everything. A node that was removed stays so. The samples of releases also open without one node.
 func TestStoredDataOpens(t *testing.T) {
 	t.Parallel() // the subtests share clusterAddrs, so they run one after the other
+	open := func(t *testing.T, dir string) *operator {
+		c := harness.New(t, harness.Options{Nodes: 3, ClusterAddrs: clusterAddrs(), Flags: loginFlags()})
+		unpack(t, filepath.Join(dir, "cluster.tar.gz"), c.Dir)
+		return &operator{c: c, key: absolute(t, dir, "admin.key")}
+	}
 	for _, dir := range versions(t) {
-		t.Run(filepath.Base(dir), func(t *testing.T) {
-			c := harness.New(t, harness.Options{Nodes: 3, ClusterAddrs: clusterAddrs(), Flags: loginFlags()})
-			unpack(t, filepath.Join(dir, "cluster.tar.gz"), c.Dir)
-			c.StartAll(t)
-			o := &operator{c: c, key: absolute(t, dir, "admin.key")}
-			// An ephemeral gateway of the sample counts as an unreachable replica until its lease has expired.
-			harness.Wait(t, patience, "the replicas to agree", func(context.Context) error {
-				if code, out := o.try(t, "cluster", "verify"); code != 0 {
-					return errors.New(out)
-				}
-				return nil
+		if slices.Contains([]string{"v1", "v3", "v7", "v12"}, filepath.Base(dir)) {
+			t.Run(filepath.Base(dir)+" with a node missing", func(t *testing.T) {
+				o := open(t, dir)
+				startWithoutLast(t, o, local.KnownFeatureLevel).Start(t)
+				awaitUpgraded(t, o)
+				verify(t, o, shardsOf(dir))
 			})
+		}
+		t.Run(filepath.Base(dir), func(t *testing.T) {
+			o := open(t, dir)
+			o.c.StartAll(t)
+			awaitUpgraded(t, o)
 			verify(t, o, shardsOf(dir))
 			verifyTenants(t, o, dir)
 			verifyPayloads(t, o, dir)
@@ -80,7 +86,7 @@ func TestStoredDataOpens(t *testing.T) {
 				verifyLargeRecord(t, o, filepath.Join(dir, "cluster.backup"))
 			}
 
-			removed := c.Add(t)
+			removed := o.c.Add(t)
 			if err := removed.Launch(); err != nil {
 				t.Fatal(err)
 			}

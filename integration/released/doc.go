@@ -16,6 +16,15 @@
 //
 //	FLOTILLA_RELEASED=/path/to/main/integration/released/testdata/interface go test -run TestWriteInterface ./integration/released
 //
+// # Older releases
+//
+// Their clusters are upgraded with all nodes stopped. The sample of each release opens with all nodes and with one
+// missing. TestKilledReleasesUpgrade does the same with real programs, which it kills under traffic, and checks that no
+// acknowledged message is lost. It runs only if FLOTILLA_OLD_RELEASES lists absolute paths of programs, or commits to
+// build. docs/upgrade.md has the commits of the releases.
+//
+//	FLOTILLA_OLD_RELEASES=37c4339e,/tmp/flotilla-0.4.0 go test -timeout 1h -run TestKilledReleasesUpgrade ./integration/released
+//
 // # The data samples
 //
 // testdata/v1 holds the data directories of three nodes and a backup, written by 0.1.0. Every later version must

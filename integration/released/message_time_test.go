@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -106,15 +107,23 @@ func expectTimeOffline(t *testing.T, o *operator) {
 
 func TestStoredMessageTimeContinues(t *testing.T) {
 	harness.Long(t)
-	t.Parallel()
-	o := messageTimeCluster(t)
-	unpack(t, filepath.Join(messageTimeSample, "cluster.tar.gz"), o.c.Dir)
-	n := o.c.Nodes[0]
-	o.c.StartAll(t)
-	expectTimeOffline(t, o)
-	expectAged(t, n, 2)
-	if m := connect(t, n, "pending-reader").wait(t, 1)[0]; string(m.Payload) != "deferred" {
-		t.Errorf("got %q, want the message that its shard had yet to route", m.Payload)
+	t.Parallel() // the subtests share their addresses, so they run one after the other
+	for name, oneMissing := range map[string]bool{"with all nodes": false, "with a node missing": true} {
+		t.Run(name, func(t *testing.T) {
+			o := messageTimeCluster(t)
+			unpack(t, filepath.Join(messageTimeSample, "cluster.tar.gz"), o.c.Dir)
+			n := o.c.Nodes[0]
+			if oneMissing {
+				startWithoutLast(t, o, local.OldestLevel) // the missing node may return with 0.6.0
+			}
+			o.c.StartAll(t)
+			expectTimeOffline(t, o)
+			expectAged(t, n, 2)
+			if m := connect(t, n, "pending-reader").wait(t, 1)[0]; string(m.Payload) != "deferred" {
+				t.Errorf("got %q, want the message that its shard had yet to route", m.Payload)
+			}
+			awaitUpgraded(t, o)
+		})
 	}
 }
 

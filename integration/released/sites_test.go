@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 	"github.com/flotilla-mqtt/flotilla/internal/quorum"
 )
@@ -80,10 +81,22 @@ func TestSitesSampleIsWritten(t *testing.T) {
 	check(t, pack(filepath.Join(dir, "cluster.tar.gz"), o.c.Dir, "n1", "n2", "n3", "n4"))
 }
 
-// TestStoredSitesOpen starts only one site, whose promotion then depends on the stored sites and epochs.
 func TestStoredSitesOpen(t *testing.T) {
 	harness.Long(t)
-	t.Parallel()
+	t.Parallel() // the subtests share siteAddrs, so they run one after the other
+	t.Run("with a site missing", promoteStoredSite)
+	t.Run("with a node missing", func(t *testing.T) {
+		o := twoSites(t, siteAddrs())
+		unpack(t, filepath.Join(sitesSample, "cluster.tar.gz"), o.c.Dir)
+		late := startWithoutLast(t, o, local.KnownFeatureLevel)
+		late.Start(t)
+		awaitUpgraded(t, o)
+		expectSiteMessages(t, late)
+	})
+}
+
+// promoteStoredSite starts only one site, whose promotion then depends on the stored sites and epochs.
+func promoteStoredSite(t *testing.T) {
 	o := twoSites(t, siteAddrs())
 	unpack(t, filepath.Join(sitesSample, "cluster.tar.gz"), o.c.Dir)
 	a := o.c.Nodes[0]
@@ -105,6 +118,7 @@ func TestStoredSitesOpen(t *testing.T) {
 	}
 	o.c.StartAll(t)
 	o.awaitProtected(t)
+	awaitUpgraded(t, o)
 }
 
 // TestRestoreKeepsTheLayout restores two sites into a single node, and that node's backup into two sites.

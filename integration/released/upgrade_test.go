@@ -40,6 +40,26 @@ func stream(ctx context.Context, nodes []*harness.Node) (acknowledged int) {
 	return acknowledged
 }
 
+// expectStream waits until a reader has the acknowledged messages of a stream in order, perhaps with duplicates.
+func expectStream(t *testing.T, reader *device, acknowledged int) {
+	t.Helper()
+	harness.Wait(t, patience, fmt.Sprintf("%d messages of the stream", acknowledged), func(context.Context) error {
+		next := 0
+		for i, p := range payloads(reader.messages()) {
+			switch k, err := strconv.Atoi(p); {
+			case err != nil || k > next:
+				return harness.Never(fmt.Errorf("message %d is %q, want %d or one before it", i, p, next))
+			case k == next:
+				next++
+			}
+		}
+		if next < acknowledged {
+			return fmt.Errorf("it has %d", next)
+		}
+		return nil
+	})
+}
+
 // TestRollingUpgrade gives three nodes of the latest release this program, one after the other, while messages flow
 // and shards split. Nothing that was acknowledged is missing or out of order, what was stored before is whole, and
 // the cluster then reaches the current feature level.
@@ -86,23 +106,7 @@ func rollingUpgrade(t *testing.T, from string) {
 	awaitCurrentLevel(t, o)
 	o.run(t, "group", "grow", "--to", "6", "--wait")
 
-	reader = connect(t, c.Nodes[2], "stream-reader")
-	next := 0
-	harness.Wait(t, patience, fmt.Sprintf("%d messages of the stream", acknowledged), func(context.Context) error {
-		next = 0
-		for i, p := range payloads(reader.messages()) {
-			switch k, err := strconv.Atoi(p); {
-			case err != nil || k > next:
-				return harness.Never(fmt.Errorf("message %d is %q, want %d or one before it", i, p, next))
-			case k == next:
-				next++
-			}
-		}
-		if next < acknowledged {
-			return fmt.Errorf("it has %d", next)
-		}
-		return nil
-	})
+	expectStream(t, connect(t, c.Nodes[2], "stream-reader"), acknowledged)
 	t.Logf("%d messages were acknowledged during the upgrade", acknowledged)
 	if out := o.run(t, "settings", "ls", "-o", "json"); !strings.Contains(out, streamLimit) {
 		t.Errorf("inbox.max_messages has not survived the upgrade: %s", out)
