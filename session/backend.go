@@ -63,6 +63,8 @@ type Inbox interface {
 	// An empty page is not an error. maxMsgs and maxBytes are at least 1, and the first entry is returned
 	// even if it exceeds maxBytes.
 	Fetch(ctx context.Context, ref command.SessionRef, cursor uint64, maxMsgs, maxBytes int) (Page, error)
+	// SyncInbox returns when Fetch sees every entry that was committed before the call.
+	SyncInbox(ctx context.Context, ref command.SessionRef) error
 	// Ack records the client's acknowledgements. It does not block, and calls take effect in order. If done
 	// is not nil, it is called exactly once, with nil if the change was committed.
 	Ack(ref command.SessionRef, a Ack, done func(error))
@@ -168,8 +170,6 @@ type Attached struct {
 	PacketIDs []uint64
 	// PacketIDSeed is command.Result.PacketIDSeed.
 	PacketIDSeed uint16
-	// WeakFrom is command.Result.WeakFrom.
-	WeakFrom uint64
 	// Replays are the replays that an earlier connection did not finish.
 	Replays []Replay
 	// Queued is the previous connection's DisconnectInfo.Queued, or nil if it is unknown.
@@ -333,6 +333,8 @@ type Page struct {
 	ClaimTo uint64
 	// End is the sequence that the next new entry gets. 0 means unknown.
 	End uint64
+	// WeakEnd follows the sequence of the last weak entry, or is 0 if the inbox has none.
+	WeakEnd uint64
 	// Unanswered means that no replica could be read, so the inbox may have entries although the page is empty.
 	Unanswered bool
 	// Floor is the lowest sequence that the inbox still holds. The acknowledgements of all lower sequences
@@ -364,8 +366,6 @@ type Ack struct {
 	Returned []ReturnedJob
 	// Progress is command.Ack.Progress. An Ack that has it has no other field.
 	Progress bool
-	// Passed is command.Ack.Passed. An Ack that has it has no other field.
-	Passed bool
 }
 
 // ReturnedJob is an inbox entry that goes back to its queue, which decides what happens to it.

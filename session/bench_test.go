@@ -66,6 +66,8 @@ func (*nullBackend) Horizon(context.Context, string, []string) (session.Horizon,
 }
 
 // Fetch serves limit copies of msg.
+func (*nullBackend) SyncInbox(context.Context, command.SessionRef) error { return nil }
+
 func (b *nullBackend) Fetch(_ context.Context, _ command.SessionRef, cursor uint64, n, _ int) (session.Page, error) {
 	cursor = max(cursor, 1)
 	p := session.Page{Next: cursor}

@@ -49,6 +49,7 @@
 //   - The writer: one per connection while its outbox has data.
 //   - The pump: one per connection while the inbox, the local queue, a stream or a replay has messages and the
 //     in-flight window has space.
+//   - One per connection while it reads its inbox for held QoS 0 messages.
 //   - One per connection while its replays wait for admission.
 //   - One for each read of a stream's partition: four per connection, plus those that are overdue.
 //   - One per connection while the cursors of its streams move.

@@ -3,16 +3,14 @@ package session
 import (
 	"cmp"
 	"hash/maphash"
-	"maps"
-	"math"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
 // A persistent session gets a relayed QoS 0 message from its inbox, as a weak entry. The forward of that message only
-// announces it, so that a later QoS 0 message of the same publisher and topic can cancel it. No entry waits for its
-// announcement, and a lost one only means that fewer entries are cancelled.
+// announces it, so that older entries of the same publisher and topic can give way to it, and later plain messages wait
+// for it even if the local replica lags. No entry waits for its announcement.
 
 // supersededAfter is how long a weak entry waits before it gives way to a newer one.
 const supersededAfter = 2 * time.Second
@@ -22,12 +20,12 @@ const supersededAfter = 2 * time.Second
 type weakEntries struct {
 	seed     maphash.Seed
 	bySource map[uint64]weakSource // nil while it is empty
-	// inheritedEnd is the end of the entries that a resumed session had, whose announcements this connection has missed.
-	// It is unknownEnd until the first page, and 0 once they are all finished.
-	inheritedEnd uint64
-	// from is Attached.WeakFrom. inherits means that the session had weak entries then, and that no pass was reported.
-	from     uint64
-	inherits bool
+	index    weakIndex
+	held     heldQueue
+	// forgotten counts the announcements that the limit has displaced, and recovered those that measureLoop has made up for.
+	forgotten, recovered uint32
+	unread               bool // the session was resumed, and its inbox has not been read since
+	measuring            bool // measureLoop runs
 	// lastCancelled is the source and the version of the last cancelled entry. Its other copies follow it in the inbox.
 	lastCancelled [2]uint64
 	// mayRelieve lets one starved source send an old value. Only another entry sets it, so that old values cannot keep a
@@ -35,12 +33,9 @@ type weakEntries struct {
 	mayRelieve bool
 }
 
-const unknownEnd = math.MaxUint64
-
 // weakSource holds values of Message.Version, and times of node.now.
 type weakSource struct {
 	finished   uint64 // the last entry that was sent or dropped
-	cancelled  uint64 // a message has passed the entries up to this one
 	superseded uint64 // the entries up to this one give way to a newer one
 	// starvesAt is supersededAfter later than the first entry that has given way since one was sent, or 0. A client that
 	// stays behind never reaches the newest entry, and would otherwise get no value at all.
@@ -48,8 +43,6 @@ type weakSource struct {
 	// The newest announcement, and an earlier one whose age stands for that of all entries up to it.
 	newest, aging     uint64
 	newestAt, agingAt int64
-	// passedInherited means that a message has passed the inherited entries, and none has been announced since.
-	passedInherited bool
 }
 
 // isAnnounced reports whether a message is a relayed one with QoS 0.
@@ -80,7 +73,7 @@ func (w *weakEntries) find(m *command.Message) (key uint64, s weakSource, known 
 // update stores a record, or removes it if the last announced entry is the last finished one.
 func (w *weakEntries) update(key uint64, s weakSource) {
 	switch {
-	case s.finished == s.newest && !s.passedInherited:
+	case s.finished == s.newest:
 		if delete(w.bySource, key); len(w.bySource) == 0 {
 			w.bySource = nil
 		}
@@ -102,10 +95,9 @@ func (w *weakEntries) announce(m *command.Message, now int64, limit int) {
 			delete(w.bySource, other)
 			break
 		}
+		w.forgotten++
 	}
-	if s.age(now); s.passedInherited {
-		s.cancelled, s.passedInherited = m.Version-1, false
-	}
+	s.age(now)
 	if s.newest, s.newestAt = m.Version, now; s.aging <= s.finished {
 		s.aging, s.agingAt = m.Version, now
 	}
@@ -130,48 +122,19 @@ func (w *weakEntries) awaits(m *command.Message) bool {
 	return s.newest > s.finished
 }
 
-// pass notes a message that bypasses the inbox. With QoS 0, the entries of its source must not follow it (v5:MQTT-4.6.0-5).
-// It returns true if the shard must hear of that, because a later connection could send them.
-func (w *weakEntries) pass(m *command.Message, limit int) (report bool) {
-	if w == nil || w.bySource == nil && w.inheritedEnd == 0 || m.QoS > 0 {
-		return false
-	}
-	key, s, known := w.find(m)
-	if report = s.newest > max(s.finished, s.cancelled) || w.inherits && w.inheritedEnd != 0; report {
-		w.inherits = false
-	}
-	if known || w.inheritedEnd != 0 && len(w.bySource) < limit/2 {
-		s.cancelled, s.passedInherited = max(s.cancelled, s.newest), w.inheritedEnd != 0 && s.newest == 0
+// withdraw forgets the announcements of a message's source up to a version, because the inbox has no unsent entry for them.
+func (w *weakEntries) withdraw(m *command.Message, version uint64) {
+	if key, s, known := w.find(m); known {
+		s.finished = max(s.finished, version)
 		w.update(key, s)
 	}
-	return report
 }
 
-// beforePage takes the end of the inbox from the first page of a resumed session.
-func (w *weakEntries) beforePage(page *Page) {
-	if w != nil && w.inheritedEnd == unknownEnd && !page.Unanswered {
-		w.inheritedEnd = page.End
-	}
-}
-
-// afterPage forgets the records of the inherited entries when the cursor has passed them all.
-func (w *weakEntries) afterPage(cursor uint64) {
-	if w == nil || w.inheritedEnd == 0 || cursor < w.inheritedEnd {
-		return
-	}
-	w.inheritedEnd = 0
-	if maps.DeleteFunc(w.bySource, func(_ uint64, s weakSource) bool { return s.newest == 0 }); len(w.bySource) == 0 {
-		w.bySource = nil
-	}
-}
-
-// cancels reports whether a weak entry gives way to a later message.
+// cancels reports whether a weak entry gives way to a newer one.
 func (w *weakEntries) cancels(d *Delivery, now int64) bool {
 	key, s, _ := w.find(&d.Msg)
 	aged := s
 	switch aged.age(now); {
-	case d.Msg.Version <= s.cancelled || d.Seq < w.from || s.passedInherited && d.Seq < w.inheritedEnd:
-		w.lastCancelled = [2]uint64{key, d.Msg.Version}
 	case d.Msg.Version > aged.superseded, d.Msg.Version <= s.finished: // a further copy shares the fate of the first
 	case s.starvesAt == 0 || now < s.starvesAt || !w.mayRelieve:
 		s.starvesAt = cmp.Or(s.starvesAt, now+int64(supersededAfter))

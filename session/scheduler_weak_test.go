@@ -1,9 +1,7 @@
 package session
 
 import (
-	"regexp"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -13,51 +11,6 @@ import (
 
 func versioned(publisher, topic, value string, version uint64) *command.Message {
 	return &command.Message{Publisher: publisher, Topic: []byte(topic), Payload: []byte("<" + value + ">"), Version: version}
-}
-
-// ackLog is an Inbox that only takes acknowledgements.
-type ackLog struct {
-	Inbox
-	acks []Ack
-}
-
-func (l *ackLog) Ack(_ command.SessionRef, a Ack, _ func(error)) { l.acks = append(l.acks, a) }
-
-func TestPlainQoS0CancelsTheWeakEntriesThatItPasses_v5_MQTT_4_6_0_5(t *testing.T) {
-	p := newParts(t, mqtt.V5, 10)
-	inbox := new(ackLog)
-	p.scheduler.be.Inbox = inbox
-	page := Page{Next: 7}
-	enqueue := func(m *command.Message, weak bool) {
-		p.scheduler.announce(m)
-		page.Deliveries = append(page.Deliveries, Delivery{Seq: uint64(len(page.Deliveries) + 1), Msg: *m, Weak: weak})
-	}
-	enqueue(versioned("p", "a", "ordinary", 1), false)
-	enqueue(versioned("p", "a", "passed", 2), true)
-	enqueue(versioned("p", "a", "passed", 2), true) // the copy for another subscription
-	enqueue(versioned("q", "a", "rival", 3), true)
-	enqueue(versioned("p", "b", "elsewhere", 4), true)
-	f := new(fanout)
-	f.out.fanout = f
-	f.out.init(versioned("p", "a", "plain", 0), 0, false, nil)
-	if p.scheduler.push(&f.out); len(inbox.acks) != 1 || !inbox.acks[0].Passed {
-		t.Errorf("the shard hears %+v, want that entries were passed", inbox.acks)
-	}
-	page.Deliveries = append(page.Deliveries, Delivery{Seq: 6, Msg: *versioned("p", "a", "unannounced", 5), Weak: true})
-
-	ack, _ := p.scheduler.sendPage(&page, 0)
-	var written strings.Builder
-	batch := p.writer.out.Take()
-	if err := batch.Write(&written, nil); err != nil {
-		t.Fatal(err)
-	}
-	const want = "<plain><ordinary><rival><elsewhere><unannounced>"
-	if got := strings.Join(regexp.MustCompile(`<\w+>`).FindAllString(written.String(), -1), ""); got != want {
-		t.Errorf("sent %s, want %s", got, want)
-	}
-	if n := p.report.dropCounts[dropQoS0Slow].Load(); n != 2 || len(ack.Done) != 6 {
-		t.Errorf("counted %d drops and finished %v, want 2 and all entries", n, ack.Done)
-	}
 }
 
 func TestWeakEntryGivesWayOnlyAfterItHasWaited_I14(t *testing.T) {
@@ -81,27 +34,6 @@ func TestWeakEntryGivesWayOnlyAfterItHasWaited_I14(t *testing.T) {
 		if sent != c.sent || w.bySource != nil {
 			t.Errorf("after %v the values %s are sent and %d records remain, want %s", time.Duration(c.now), sent, len(w.bySource), c.sent)
 		}
-	}
-}
-
-func TestPlainQoS0CancelsTheEntriesOfAnEarlierConnection_I4(t *testing.T) {
-	w := weakEntries{inheritedEnd: unknownEnd}
-	w.pass(versioned("p", "a", "plain", 0), 10)
-	w.pass(versioned("p", "c", "plain", 0), 10)
-	w.announce(versioned("p", "c", "", 4), 0, 10)
-	w.beforePage(&Page{End: 5})
-	for i, c := range []struct {
-		topic     string
-		cancelled bool
-	}{{"a", true}, {"b", false}, {"c", true}, {"c", false}, {"a", false}} {
-		d := Delivery{Seq: uint64(i + 1), Msg: *versioned("p", c.topic, "", uint64(i+1))}
-		if got := w.cancels(&d, 0); got != c.cancelled {
-			t.Errorf("entry %d: cancelled is %v", d.Seq, got)
-		}
-		w.finished(&d.Msg, 10)
-	}
-	if w.afterPage(6); w.bySource != nil {
-		t.Errorf("%d records remain after the backlog", len(w.bySource))
 	}
 }
 

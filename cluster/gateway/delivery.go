@@ -25,11 +25,11 @@ func (gw *Gateway) Applied(shard uint32, e *state.Effects) {
 	}
 	for i := range e.Wakes {
 		w := &e.Wakes[i]
-		if w.Node == gw.NodeID {
-			gw.server.Wake(w.Key, w.Epoch)
+		if ref := (command.SessionRef{SessionKey: w.Key, Epoch: w.Epoch}); w.Node == gw.NodeID {
+			gw.wake(ref, w.Weak)
 		} else if l != nil && !l.Applies(w.Node) {
 			// If the frame is lost, pollQueues on that node wakes the session later.
-			_ = gw.peers.Links.Send(w.Node, peer.KindWake, wire.Ref(nil, command.SessionRef{SessionKey: w.Key, Epoch: w.Epoch}))
+			_ = gw.peers.Links.Send(w.Node, peer.KindWake, appendWake(nil, ref, w.Weak))
 		}
 	}
 	for i := range e.Kicks {
@@ -99,14 +99,6 @@ func (gw *Gateway) deliverPlain(tenant string, m *command.Message, queued bool) 
 		gw.server.DeliverQueued(tenant, m)
 	} else {
 		gw.server.Deliver(tenant, m)
-	}
-}
-
-// HandleWake wakes a session at the request of its shard's leader.
-func (gw *Gateway) HandleWake(_ string, payload []byte, _ func([]byte, error)) {
-	d := wire.Dec{B: payload}
-	if ref := d.Ref(); d.Err() == nil {
-		gw.server.Wake(ref.SessionKey, ref.Epoch)
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
@@ -72,12 +71,6 @@ func (gw *Gateway) Unsubscribe(ctx context.Context, ref command.SessionRef, filt
 // Ack implements session.Inbox.
 func (gw *Gateway) Ack(ref command.SessionRef, a session.Ack, done func(error)) {
 	delay, l := lane.AckDelay, gw.sessionLane(ref.SessionKey)
-	if a.Passed {
-		if gw.groups.View().FeatureLevel >= local.FeatureWeakEntries {
-			l.AckMember(ref, a, 0, 0, done)
-		}
-		return
-	}
 	window, member := gw.sharers.lastWindow(ref)
 	if a.Progress && !member {
 		return

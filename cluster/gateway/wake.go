@@ -2,6 +2,8 @@ package gateway
 
 import (
 	"context"
+	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,11 +14,45 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
+// wake tells a connection of this node that its queue may have new entries.
+func (gw *Gateway) wake(ref command.SessionRef, weak command.WeakNotice) {
+	gw.server.WakeIfBehind(ref, math.MaxUint64, weak)
+}
+
+// appendWake encodes a wake-up. It has a notice only if there are weak entries, which need feature level 26.
+func appendWake(b []byte, ref command.SessionRef, weak command.WeakNotice) []byte {
+	if b = wire.Ref(b, ref); weak.End == 0 {
+		return b
+	}
+	b = wire.Uint(wire.Uint(wire.Uint(b, weak.From), weak.End), uint64(len(weak.Sources)))
+	for _, source := range weak.Sources {
+		b = wire.Uint(b, uint64(source))
+	}
+	return b
+}
+
+// HandleWake wakes a session at the request of its shard's leader.
+func (gw *Gateway) HandleWake(_ string, payload []byte, _ func([]byte, error)) {
+	d := wire.Dec{B: payload}
+	ref := d.Ref()
+	var weak command.WeakNotice
+	if len(d.B) > 0 {
+		weak.From, weak.End = d.Uint(), d.Uint()
+		for range d.Count() {
+			weak.Sources = append(weak.Sources, uint32(d.Uint()))
+		}
+	}
+	if d.Err() == nil {
+		gw.wake(ref, weak)
+	}
+}
+
 // The reply to wire.AskQueueEnds begins with a status byte.
 const (
 	endsListed    byte = 1
 	endsNotLeader byte = 2 // followed by the leader, if known
 	endsTooMany   byte = 3 // the list exceeds maxEndsBytes
+	endsWithWeak  byte = 4 // each queue also has its WeakEnd; only if one has weak entries
 )
 
 // maxEndsBytes limits that reply, to about 30,000 sessions.
@@ -54,7 +90,7 @@ func (gw *Gateway) pollShard(shard uint32) (wakeAll bool) {
 		default:
 			ends, complete := decodeQueueEnds(resp)
 			for _, e := range ends {
-				gw.server.WakeIfBehind(e.Ref, e.End)
+				gw.server.WakeIfBehind(e.Ref, e.End, command.WeakNotice{End: e.WeakEnd})
 			}
 			return !complete
 		}
@@ -91,8 +127,14 @@ func (gw *Gateway) answerQueueEnds(_ context.Context, d *wire.Dec) ([]byte, erro
 
 func encodeQueueEnds(ends []state.QueueEnd) []byte {
 	resp := []byte{endsListed}
+	if slices.ContainsFunc(ends, func(e state.QueueEnd) bool { return e.WeakEnd != 0 }) {
+		resp[0] = endsWithWeak
+	}
 	for _, e := range ends {
-		if resp = wire.Uint(wire.Ref(resp, e.Ref), e.End); len(resp) > maxEndsBytes {
+		if resp = wire.Uint(wire.Ref(resp, e.Ref), e.End); resp[0] == endsWithWeak {
+			resp = wire.Uint(resp, e.WeakEnd)
+		}
+		if len(resp) > maxEndsBytes {
 			return []byte{endsTooMany}
 		}
 	}
@@ -100,11 +142,15 @@ func encodeQueueEnds(ends []state.QueueEnd) []byte {
 }
 
 func decodeQueueEnds(resp []byte) (ends []state.QueueEnd, complete bool) {
-	if len(resp) == 0 || resp[0] != endsListed {
+	if len(resp) == 0 || resp[0] != endsListed && resp[0] != endsWithWeak {
 		return nil, false
 	}
 	for d := (wire.Dec{B: resp[1:]}); len(d.B) > 0; {
-		if ends = append(ends, state.QueueEnd{Ref: d.Ref(), End: d.Uint()}); d.Bad {
+		e := state.QueueEnd{Ref: d.Ref(), End: d.Uint()}
+		if resp[0] == endsWithWeak {
+			e.WeakEnd = d.Uint()
+		}
+		if ends = append(ends, e); d.Bad {
 			return nil, false
 		}
 	}

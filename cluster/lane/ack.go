@@ -21,7 +21,6 @@ type pendingAck struct {
 	received []uint64
 	dones    []func(error)
 	progress bool
-	passed   bool
 }
 
 // Ack adds acknowledgements from one session. It never blocks, because the Receive Maximum already bounds
@@ -57,7 +56,7 @@ func (l *Lane) AckMember(ref command.SessionRef, ack session.Ack, window int, de
 		b.acks[ref] = a
 		b.ackBytes += len(ref.Tenant) + len(ref.ClientID) + 32
 	}
-	a.sentTo, a.progress, a.passed = max(a.sentTo, sentTo), a.progress || ack.Progress, a.passed || ack.Passed
+	a.sentTo, a.progress = max(a.sentTo, sentTo), a.progress || ack.Progress
 	a.done = append(a.done, done...)
 	a.received = append(a.received, received...)
 	l.ackCount += len(done) + len(received)
@@ -90,7 +89,7 @@ func SealBatch(h command.BatchHeader, b *Batch) []byte {
 	acks := make([]byte, 0, 64*len(b.acks))
 	b.ackOrder = make([]*pendingAck, 0, len(b.acks))
 	for ref, a := range b.acks {
-		cmd := command.Ack{Ref: ref, SentTo: a.sentTo, Done: toRanges(a.done), Received: toRanges(a.received), Progress: a.progress, Passed: a.passed}
+		cmd := command.Ack{Ref: ref, SentTo: a.sentTo, Done: toRanges(a.done), Received: toRanges(a.received), Progress: a.progress}
 		acks = command.AppendAck(acks, &cmd)
 		b.ackOrder = append(b.ackOrder, a)
 	}

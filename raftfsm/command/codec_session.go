@@ -383,7 +383,7 @@ func (u *Unsubscribe) Decode(b []byte) error {
 }
 
 // AppendAck adds the command. Fields: reference, 4 sent to, 5 done, 6 received, 7 window, 8 share room,
-// 9 claim to, 10 failure, 11 progress, 12 passed. Done and Received must be sorted and start at 1 or above.
+// 9 claim to, 10 failure. Done and Received must be sorted and start at 1 or above.
 func AppendAck(dst []byte, a *Ack) []byte {
 	dst, mark := begin(dst, KindAck)
 	dst = putRef(dst, &a.Ref)
@@ -395,7 +395,6 @@ func AppendAck(dst []byte, a *Ack) []byte {
 	dst = putUint(dst, 9, a.ClaimTo)
 	dst = putUint(dst, 10, uint64(a.Failure))
 	dst = putBool(dst, 11, a.Progress)
-	dst = putBool(dst, 12, a.Passed)
 	return closeAt(dst, mark)
 }
 
@@ -421,8 +420,6 @@ func (a *Ack) Decode(b []byte) error {
 			a.Failure = Failure(f.u32())
 		case 11:
 			a.Progress = f.bool()
-		case 12:
-			a.Passed = f.bool()
 		default:
 			f.ref(&a.Ref)
 		}

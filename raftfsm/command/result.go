@@ -106,8 +106,6 @@ type Result struct {
 	// PacketIDSeed selects where the packet IDs of a persistent session's inbox start. It never changes, and is 0 if the
 	// session was imported or is older than feature level 25. Of Connect.
 	PacketIDSeed uint16
-	// WeakFrom is the inbox sequence from which a resumed session may send weak entries, or 0 if it has none.
-	WeakFrom uint64
 	// Earlier are older connections of the client that may still be open, at most one for each node other than
 	// that of Prev. Of Connect, from feature level 14.
 	Earlier []Owner

@@ -291,9 +291,6 @@ type Ack struct {
 	// Progress says that the client has acknowledged a message that bypasses the inbox, and that was sent before every
 	// entry. It restarts the acknowledgement timeouts, from feature level 25.
 	Progress bool
-	// Passed says that a QoS 0 message has bypassed weak entries of the inbox, so that a later connection must not send
-	// them. See Result.WeakFrom. It needs feature level 26.
-	Passed bool
 }
 
 // Receive originates an inbound QoS 2 message of a persistent session, and records its packet id. Without

@@ -31,9 +31,6 @@ func (s *Shard) applyAck(a *command.Ack) command.ResultCode {
 		b.sentTo = sent
 		ss.markDirty(s)
 	}
-	if a.Passed {
-		ss.notePassed(s)
-	}
 	if a.Window != 0 {
 		ss.receiveMax = a.Window
 		b.resetDrop() // it has skipped the old window, which a replica that restarts would not do

@@ -105,7 +105,7 @@ func (s *Shard) grantedExpiry(c *command.Connect) uint32 {
 // attached is the answer to a connect.
 func (s *Shard) attached(ss *session, c *command.Connect, present bool, prev command.Owner) command.Result {
 	r := command.Result{Code: command.OK, Epoch: ss.epoch, Present: present, ExpiryS: ss.expiryS, Prev: prev, Gate: s.origins.wills[ss.key].last, Dropped: ss.tellDrops()}
-	r.Earlier, r.PacketIDSeed, r.WeakFrom = s.replaced.earlier(ss.key, prev), ss.idSeed, ss.weakFrom()
+	r.Earlier, r.PacketIDSeed = s.replaced.earlier(ss.key, prev), ss.idSeed
 	for _, u := range ss.subs {
 		r.Subs = append(r.Subs, u.command())
 	}

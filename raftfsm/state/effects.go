@@ -65,6 +65,7 @@ type Wake struct {
 	Key   command.SessionKey
 	Node  string
 	Epoch uint64
+	Weak  command.WeakNotice
 }
 
 // KickReason says why a connection lost its session.

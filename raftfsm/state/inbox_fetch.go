@@ -27,6 +27,7 @@ type fetch struct {
 	next              uint64 // where to go on
 	end               uint64 // sequences from here on are hot
 	inboxEnd          uint64 // see Page.End
+	weakEnd           uint64 // see Page.WeakEnd
 	dead, recv        rangeSet
 	clock             int64
 	dupTo             uint64
@@ -168,7 +169,7 @@ func (f *fetch) plan() (fetchStep, error) {
 		f.page = Page{Next: f.next, Floor: 1, Now: f.clock}
 		return fetchDone, nil
 	}
-	f.next, f.inboxEnd = max(f.next, b.lowest()), b.end()
+	f.next, f.inboxEnd, f.weakEnd = max(f.next, b.lowest()), b.end(), b.weakEnd
 	f.end, f.dupTo, f.limit = b.hot, b.dupTo, limit
 	f.isolate(b)
 	if f.next < b.hot && b.coldLive() > 0 {
@@ -308,7 +309,7 @@ func (f *fetch) recheck() (fetchStep, error) {
 // finish decodes the messages, without mu.
 func (f *fetch) finish() (Page, error) {
 	p := f.page
-	p.Clamped, p.End = p.Clamped && !f.isolated, f.inboxEnd
+	p.Clamped, p.End, p.WeakEnd = p.Clamped && !f.isolated, f.inboxEnd, f.weakEnd
 	if len(f.items) > 0 {
 		p.Deliveries = make([]Delivery, len(f.items))
 	}

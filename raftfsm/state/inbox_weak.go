@@ -27,24 +27,31 @@ func (q *queue) countWeak(size msglog.Size) {
 // uncountWeak is the opposite of countWeak.
 func (q *queue) uncountWeak(size msglog.Size) {
 	if q.countWeak(msglog.Size{}.Minus(size)); q.box.weak.Count == 0 {
-		q.box.passedTo = 0
+		q.box.weakEnd = 0
 	}
 }
 
-// notePassed applies command.Ack.Passed. Only the connection knows which entries were passed, so its successor skips all.
-func (ss *session) notePassed(s *Shard) {
-	if b := ss.box; b.weak.Count > 0 {
-		b.passedTo = b.end()
-		ss.markDirty(s)
+// noteWeak follows the queueing of a weak entry. It adds the entry to the notice of the session's Wake.
+func (ss *session) noteWeak(s *Shard, seq uint64, source uint32) {
+	if s.fx.weak == nil {
+		s.fx.weak = map[*session]command.WeakNotice{}
 	}
+	n, begun := s.fx.weak[ss]
+	if !begun {
+		n.From = ss.box.weakEnd
+	}
+	n.End, n.Sources = seq+1, append(n.Sources, source)
+	s.fx.weak[ss], ss.box.weakEnd = n, n.End
 }
 
-// weakFrom returns command.Result.WeakFrom.
-func (ss *session) weakFrom() uint64 {
-	if ss.box == nil || ss.box.weak.Count == 0 {
-		return 0
+// WeakEnd returns Page.WeakEnd for a session's queue.
+func (s *Shard) WeakEnd(key command.SessionKey) uint64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if ss := s.find(key); ss != nil && ss.box != nil {
+		return ss.box.weakEnd
 	}
-	return max(1, ss.box.passedTo)
+	return 0
 }
 
 // WeakEntries returns the number and the size of the weak entries in a session's queue.

@@ -97,27 +97,20 @@ func TestQoS0ForOfflineSessionsIsNotWeak(t *testing.T) {
 	}
 }
 
-func TestNextConnectionLearnsOfPassedWeakEntries_I4(t *testing.T) {
+func TestWakeNamesTheNewWeakEntries_I4(t *testing.T) {
 	r, ref := withWeakSubscriber(t, command.ShardSettings{})
-	resume := func(want uint64) {
+	expect := func(cmd []byte, from, end uint64, sources int) {
 		t.Helper()
 		r.storeAndReload()
-		res := r.one(command.OK, command.AppendConnect(nil, &command.Connect{
-			Key: ref.SessionKey, Node: "n1", Incarnation: 1, ExpiryS: 3600, ReceiveMax: 100, Token: ref.Epoch + 1000,
-		}))
-		if ref.Epoch = res.Epoch; res.WeakFrom != want {
-			t.Errorf("weak entries are valid from %d, want %d", res.WeakFrom, want)
+		r.one(command.OK, cmd)
+		if got := r.fx.Wakes[0].Weak; got.From != from || got.End != end || len(got.Sources) != sources {
+			t.Errorf("the notice is %+v, want %d sources from %d to %d", got, sources, from, end)
 		}
 	}
 	weak := toQueues("w", 0, command.ToConnected)
-	resume(0)
-	r.one(command.OK, weak)
-	r.one(command.OK, weak)
-	resume(1)
-	r.one(command.OK, command.AppendAck(nil, &command.Ack{Ref: ref, Passed: true}))
-	r.one(command.OK, weak)
-	resume(3)
+	expect(weak, 0, 2, 1)
+	expect(toQueues("j", 1, 0), 0, 0, 0)
+	expect(weak, 2, 4, 1)
 	r.one(command.OK, command.AppendAck(nil, &command.Ack{Ref: ref, Done: []command.Range{{From: 1, To: 3}}}))
-	r.one(command.OK, weak)
-	resume(1)
+	expect(weak, 0, 5, 1)
 }

@@ -143,6 +143,7 @@ type scratch struct {
 // effectsInProgress gathers effects while an entry is applied.
 type effectsInProgress struct {
 	wakes   []*session
+	weak    map[*session]command.WeakNotice
 	kicks   []Kick
 	full    []FullChange
 	ended   []command.SessionKey
@@ -196,7 +197,7 @@ func (s *Shard) takeEffects(index uint64) Effects {
 		fx.Wakes = make([]Wake, 0, len(s.fx.wakes))
 		for _, ss := range s.fx.wakes {
 			if ss.owner != nil && !ss.ended {
-				fx.Wakes = append(fx.Wakes, Wake{Key: ss.key, Node: ss.owner.key.node, Epoch: ss.epoch})
+				fx.Wakes = append(fx.Wakes, Wake{Key: ss.key, Node: ss.owner.key.node, Epoch: ss.epoch, Weak: s.fx.weak[ss]})
 			}
 		}
 		clear(s.fx.wakes)

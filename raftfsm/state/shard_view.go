@@ -49,6 +49,8 @@ type Page struct {
 	ClaimTo uint64
 	// End is the sequence that the next new entry gets, or 0 if there is no inbox.
 	End uint64
+	// WeakEnd follows the sequence of the last weak entry, or is 0 if the inbox has none.
+	WeakEnd uint64
 	// Floor: everything below is acknowledged.
 	Floor uint64
 	// Now is the shard's message time at the read, in unix ms.

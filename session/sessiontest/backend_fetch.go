@@ -19,6 +19,9 @@ func (cl *Cluster) failRead() bool {
 	return false
 }
 
+// SyncInbox implements session.Inbox. There is no replica that could lag.
+func (*Node) SyncInbox(context.Context, command.SessionRef) error { return nil }
+
 // Fetch implements session.Inbox.
 func (n *Node) Fetch(ctx context.Context, ref command.SessionRef, cursor uint64, maxMsgs, maxBytes int) (session.Page, error) {
 	check(maxMsgs > 0 && maxBytes > 0, "fetch of %d messages, %d bytes", maxMsgs, maxBytes)

@@ -1,0 +1,292 @@
+package session
+
+import (
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
+
+// A QoS 0 message that bypasses the inbox never passes a weak entry of its source (I4, v5:MQTT-4.6.0-5). If the inbox may
+// have one, the connection holds the message until the pump has passed that entry. A held message that cannot keep its
+// place is dropped, and none outlives its connection, so no later connection needs to know of it.
+
+// unmeasured is heldMessage.end until measureLoop has set it.
+const unmeasured = math.MaxUint64
+
+// weakIndex is what the shard has reported of the unsent weak entries. Whatever it has missed counts for every source.
+type weakIndex struct {
+	end     uint64            // the highest WeakNotice.End
+	noticed uint64            // the End of the last notice with sources
+	unknown uint64            // the entries below it may have any source
+	ends    map[uint32]uint64 // by Message.Source; nil while no entry is unsent
+}
+
+// note takes a notice. At the limit it forgets the sources, unless half of them are behind the cursor.
+func (x *weakIndex) note(n command.WeakNotice, cursor uint64, limit int) {
+	if x.end = max(x.end, n.End); len(n.Sources) == 0 || n.End <= x.noticed {
+		return
+	}
+	if n.From > x.noticed {
+		x.unknown = n.From
+	}
+	if x.noticed = n.End; n.End <= cursor {
+		return
+	}
+	if x.ends == nil {
+		x.ends = map[uint32]uint64{}
+	}
+	for _, source := range n.Sources {
+		x.ends[source] = n.End
+	}
+	if len(x.ends) <= limit {
+		return
+	}
+	if maps.DeleteFunc(x.ends, func(_ uint32, end uint64) bool { return end <= cursor }); len(x.ends) > limit/2 {
+		x.unknown, x.ends = n.End, nil
+	}
+}
+
+// endFor returns the sequence below which the inbox may have a weak entry with the source of a message.
+func (x *weakIndex) endFor(m *command.Message) uint64 {
+	if x.end > x.noticed {
+		return x.end
+	}
+	return max(x.unknown, x.ends[m.Source()])
+}
+
+// heldQueue has the held messages of a connection, oldest first.
+type heldQueue struct {
+	list    []*heldMessage
+	topics  map[string]*heldTopic
+	bytes   int
+	soonest uint64 // no message has a lower end
+}
+
+// heldTopic keeps the order of a topic's held messages.
+type heldTopic struct {
+	count int
+	end   uint64 // that of the last measured message
+}
+
+type heldMessage struct {
+	queued
+	topic *heldTopic
+	end   uint64 // it waits for the entries below this sequence
+	// The entries of its source are known to be older if they are below afterSeq, or have a version up to afterVersion.
+	afterSeq, afterVersion uint64
+}
+
+func (w *weakEntries) heldMessages() []*heldMessage {
+	if w == nil {
+		return nil
+	}
+	return w.held.list
+}
+
+// holds reports whether a message of the topic is held.
+func (w *weakEntries) holds(topic []byte) bool {
+	return w != nil && w.held.topics[string(topic)] != nil
+}
+
+// noteWeak takes a notice of the shard, and wakes the pump unless it has fetched all entries before end.
+func (sc *scheduler) noteWeak(n command.WeakNotice, end uint64) {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	if n.End != 0 {
+		sc.weakLocked().index.note(n, sc.inbox.cursor, 2*sc.cfg.QueueMessages)
+	}
+	if sc.inbox.cursor < end {
+		sc.wakeLocked()
+	}
+}
+
+// afterPageLocked follows the sending of a page.
+func (sc *scheduler) afterPageLocked(page *Page) {
+	if page.Unanswered || sc.weak == nil && page.WeakEnd == 0 {
+		return
+	}
+	w := sc.weakLocked()
+	if w.unread, w.index.end = false, max(w.index.end, page.WeakEnd); w.index.end <= sc.inbox.cursor {
+		w.index.ends = nil
+	}
+	sc.sendHeldLocked(sc.inbox.cursor)
+}
+
+// mustHoldLocked reports whether a live message could pass a weak entry of its source, or a held message of its topic.
+func (sc *scheduler) mustHoldLocked(o *outgoing) bool {
+	w, cursor := sc.weak, sc.inbox.cursor
+	if w == nil || o.QoS > 0 || o.fanout == nil {
+		return false
+	}
+	return w.holds(o.Topic) || o.msg.QoS == 0 &&
+		(w.unread || w.forgotten != w.recovered || w.awaits(o.msg) || w.index.end > cursor && w.index.endFor(o.msg) > cursor)
+}
+
+func (sc *scheduler) holdLocked(o *outgoing) (rejected dropReason) {
+	w, q := sc.weak, &sc.weak.held
+	if sc.withheld(sc.rights.Load(), o.Topic) {
+		return dropDenied
+	}
+	if len(q.list) >= sc.cfg.QueueMessages || q.bytes >= sc.cfg.QueueBytes || sc.memory.limited() && sc.memory.live.Full() {
+		return dropQoS0Slow
+	}
+	if q.topics == nil {
+		q.topics, q.soonest = map[string]*heldTopic{}, unmeasured
+	}
+	if !w.holds(o.Topic) {
+		q.topics[string(o.Topic)] = new(heldTopic)
+	}
+	_, source, _ := w.find(o.msg)
+	h := &heldMessage{
+		queued: queued{m: o.clone(), retain: o.Retain, ids: slices.Clone(o.SubscriptionIDs), at: sc.now()},
+		topic:  q.topics[string(o.Topic)], end: unmeasured, afterSeq: w.index.end, afterVersion: source.newest,
+	}
+	h.topic.count++
+	q.list, q.bytes = append(q.list, h), q.bytes+h.cost()
+	sc.memory.retain(&h.m.sharedBytes)
+	sc.report.queuedLocked(o)
+	if sc.settleLocked(); !w.measuring {
+		w.measuring = true
+		sc.life.startLocked()
+		go sc.measureLoop()
+	}
+	return 0
+}
+
+// removeHeldLocked offers each held message to take, in order, and removes those for which it returns true.
+func (sc *scheduler) removeHeldLocked(take func(*heldMessage) bool) {
+	q := &sc.weak.held
+	q.soonest = unmeasured
+	q.list = slices.DeleteFunc(q.list, func(h *heldMessage) bool {
+		if !take(h) {
+			q.soonest = min(q.soonest, h.end)
+			return false
+		}
+		if h.topic.count--; h.topic.count == 0 {
+			delete(q.topics, string(h.m.Topic))
+		}
+		q.bytes -= h.cost()
+		sc.memory.release(&h.m.sharedBytes)
+		return true
+	})
+	if len(q.list) == 0 {
+		*q = heldQueue{}
+	}
+}
+
+// sendHeldLocked sends the messages that wait for no entry from seq on, while the outbox has space.
+func (sc *scheduler) sendHeldLocked(seq uint64) {
+	if len(sc.weak.heldMessages()) == 0 || sc.weak.held.soonest > seq {
+		return
+	}
+	room := true
+	sc.removeHeldLocked(func(h *heldMessage) bool {
+		if h.end > seq {
+			return false
+		}
+		if room = room && !sc.life.isClosing() && sc.roomForQoS0Locked(len(h.m.Payload)); !room {
+			return false
+		}
+		o := outgoing{shared: h.m, lastOffer: true}
+		o.init(&h.m.Message, 0, h.retain, h.ids)
+		if o.expireIn(sc.lifeLeft(o.msg, h.at)); sc.retained.covers(o.msg) {
+			return true
+		}
+		if rejected := sc.pushLocked(&o); rejected != 0 {
+			sc.report.droppedLocked(&o, rejected)
+		}
+		return true
+	})
+}
+
+// dropHeldLocked drops the held messages that match.
+func (sc *scheduler) dropHeldLocked(why dropReason, match func(*heldMessage) bool) {
+	if len(sc.weak.heldMessages()) == 0 {
+		return
+	}
+	sc.removeHeldLocked(func(h *heldMessage) bool {
+		if !match(h) {
+			return false
+		}
+		sc.report.droppedLocked(&outgoing{msg: &h.m.Message}, why)
+		return true
+	})
+}
+
+func anyHeld(*heldMessage) bool { return true }
+
+// beforeEntryLocked sends the held messages that precede a QoS 0 entry. It drops those of its source that the entry may pass.
+func (sc *scheduler) beforeEntryLocked(d *Delivery) {
+	if d.Msg.QoS > 0 || !sc.weak.holds(d.Msg.Topic) {
+		return
+	}
+	sc.sendHeldLocked(d.Seq)
+	topic := sc.weak.held.topics[string(d.Msg.Topic)]
+	sc.dropHeldLocked(dropQoS0Slow, func(h *heldMessage) bool {
+		older := d.Seq < h.afterSeq || d.Msg.Version != 0 && d.Msg.Version <= h.afterVersion
+		return h.topic == topic && h.m.Publisher == d.Msg.Publisher && !older
+	})
+}
+
+// measureLoop sets the end of the held messages. An announcement can precede the shard's notice, or have no entry at all,
+// so that takes a current read of the inbox. One read serves all messages that have arrived before it.
+func (sc *scheduler) measureLoop() {
+	defer sc.life.exited()
+	defer sc.guard("pump")
+	for {
+		batch, cursor, forgotten := sc.nextToMeasure()
+		if len(batch) == 0 {
+			return
+		}
+		var page Page
+		if insist(sc.life.ctx, func() (err error) { page, err = sc.readCurrent(cursor); return err }) != nil {
+			return // the connection is closing
+		}
+		sc.measure(batch, page.WeakEnd, forgotten)
+	}
+}
+
+func (sc *scheduler) nextToMeasure() (batch []*heldMessage, cursor uint64, forgotten uint32) {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	list := sc.weak.held.list
+	i := len(list)
+	for i > 0 && list[i-1].end == unmeasured {
+		i--
+	}
+	sc.weak.measuring = i < len(list)
+	return slices.Clone(list[i:]), sc.inbox.cursor, sc.weak.forgotten
+}
+
+// readCurrent reads a page from a replica that has every entry which was committed before the call.
+func (sc *scheduler) readCurrent(cursor uint64) (Page, error) {
+	if err := sc.be.Inbox.SyncInbox(sc.life.ctx, sc.params.ref); err != nil {
+		return Page{}, err
+	}
+	page, err := sc.be.Inbox.Fetch(sc.life.ctx, sc.params.ref, cursor, 1, 1)
+	if err == nil && page.Unanswered {
+		err = ErrUnavailable
+	}
+	return page, err
+}
+
+func (sc *scheduler) measure(batch []*heldMessage, weakEnd uint64, forgotten uint32) {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	w := sc.weak
+	w.index.end, w.unread, w.recovered = max(w.index.end, weakEnd), false, forgotten
+	for _, h := range batch {
+		if h.m.QoS == 0 {
+			h.topic.end = max(h.topic.end, w.index.endFor(&h.m.Message))
+		}
+		if h.end = h.topic.end; h.end <= sc.inbox.cursor {
+			w.withdraw(&h.m.Message, h.afterVersion)
+		}
+		w.held.soonest = min(w.held.soonest, h.end)
+	}
+	if sc.sendHeldLocked(sc.inbox.cursor); sc.inbox.cursor < w.index.end {
+		sc.wakeLocked()
+	}
+}

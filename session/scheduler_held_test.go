@@ -1,0 +1,178 @@
+package session
+
+import (
+	"context"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// heldRig is a connection whose pump never runs, and its Inbox, whose replica lags until catchUp.
+type heldRig struct {
+	*parts
+	Inbox
+	t       *testing.T
+	synced  chan struct{}
+	entries []Delivery
+	weakEnd uint64
+}
+
+func withHeldRig(t *testing.T, test func(*heldRig)) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &heldRig{parts: newParts(t, mqtt.V5, 10), t: t, synced: make(chan struct{})}
+		r.scheduler.be.Inbox = r
+		defer close(r.synced)
+		test(r)
+	})
+}
+
+func (r *heldRig) SyncInbox(context.Context, command.SessionRef) error {
+	<-r.synced
+	return nil
+}
+
+func (r *heldRig) Fetch(context.Context, command.SessionRef, uint64, int, int) (Page, error) {
+	return Page{WeakEnd: r.weakEnd}, nil
+}
+
+func (r *heldRig) catchUp() {
+	r.synced <- struct{}{}
+	synctest.Wait()
+}
+
+// commit adds a weak entry, and returns its notice.
+func (r *heldRig) commit(m *command.Message) command.WeakNotice {
+	n := command.WeakNotice{From: r.weakEnd, End: uint64(len(r.entries) + 2), Sources: []uint32{m.Source()}}
+	r.entries, r.weakEnd = append(r.entries, Delivery{Seq: n.End - 1, Msg: *m, Weak: true}), n.End
+	return n
+}
+
+func (r *heldRig) enqueue(m *command.Message) { r.scheduler.noteWeak(r.commit(m), 0) }
+
+func (r *heldRig) push(m *command.Message) {
+	f := new(fanout)
+	f.out.fanout = f
+	f.out.init(m, 0, false, nil)
+	r.scheduler.push(&f.out)
+	synctest.Wait()
+}
+
+func (r *heldRig) sendEntries() {
+	r.scheduler.sendPage(&Page{Deliveries: r.entries, Next: uint64(len(r.entries) + 1), WeakEnd: r.weakEnd}, 0)
+}
+
+func (r *heldRig) expect(want string, drops uint32) {
+	r.t.Helper()
+	var written strings.Builder
+	batch := r.writer.out.Take()
+	if err := batch.Write(&written, nil); err != nil {
+		r.t.Fatal(err)
+	}
+	got := strings.Join(regexp.MustCompile(`<\w+>`).FindAllString(written.String(), -1), "")
+	if n := r.report.dropCounts[dropQoS0Slow].Load(); got != want || n != drops {
+		r.t.Errorf("sent %s and dropped %d, want %s and %d", got, n, want, drops)
+	}
+}
+
+func TestPlainQoS0WaitsForTheWeakEntriesOfItsSource_v5_MQTT_4_6_0_5(t *testing.T) {
+	withHeldRig(t, func(r *heldRig) {
+		r.enqueue(versioned("p", "a", "old", 1))
+		r.push(versioned("q", "a", "rival", 0))
+		r.push(versioned("p", "a", "plain", 0))
+		r.push(versioned("p", "b", "elsewhere", 0))
+		r.catchUp()
+		r.enqueue(versioned("p", "a", "later", 2))
+		r.sendEntries()
+		r.expect("<rival><elsewhere><old><plain><later>", 0)
+		if w := r.scheduler.weak; w.index.ends != nil || w.held.topics != nil {
+			r.t.Errorf("%+v and %+v remain", w.index, w.held)
+		}
+	})
+}
+
+func TestPlainQoS0WaitsForAnAnnouncedEntryThatTheReplicaLacks_I4(t *testing.T) {
+	withHeldRig(t, func(r *heldRig) {
+		old := versioned("p", "a", "old", 1)
+		r.scheduler.announce(old)
+		r.push(versioned("p", "a", "plain", 0))
+		r.enqueue(old)
+		r.catchUp()
+		r.sendEntries()
+		r.expect("<old><plain>", 0)
+	})
+}
+
+func TestAnnouncementWithoutAnEntryHoldsOnlyOnce(t *testing.T) {
+	withHeldRig(t, func(r *heldRig) {
+		r.scheduler.announce(versioned("p", "a", "refused", 1))
+		r.push(versioned("p", "a", "first", 0))
+		r.catchUp()
+		r.push(versioned("p", "a", "second", 0))
+		r.expect("<first><second>", 0)
+	})
+}
+
+func TestHeldMessageIsDroppedIfAnEntryMayPassIt_I4(t *testing.T) {
+	withHeldRig(t, func(r *heldRig) {
+		r.enqueue(versioned("p", "a", "old", 1))
+		r.push(versioned("p", "a", "plain", 0))
+		r.enqueue(versioned("p", "a", "later", 2))
+		r.catchUp()
+		r.sendEntries()
+		r.expect("<old><later>", 1)
+	})
+}
+
+func TestPlainQoS0WaitsForEntriesOfUnknownSource_I4(t *testing.T) {
+	const limit = 2
+	old := versioned("p", "a", "old", 1)
+	other := func(i int) *command.Message { return versioned("q", strconv.Itoa(i), "", 1) }
+	for name, lose := range map[string]func(*heldRig){
+		"resumed": func(r *heldRig) {
+			r.commit(old)
+			r.scheduler.attachLocked(&Attached{Present: true})
+			r.scheduler.inbox.exists = false
+		},
+		"missed notice": func(r *heldRig) { r.commit(old); r.enqueue(other(0)) },
+		"polled":        func(r *heldRig) { r.scheduler.noteWeak(command.WeakNotice{End: r.commit(old).End}, 0) },
+		"many notices": func(r *heldRig) {
+			r.enqueue(old)
+			for i := range 2 * limit {
+				r.enqueue(other(i))
+			}
+			if n := len(r.scheduler.weak.index.ends); n > 2*limit {
+				r.t.Errorf("the index has %d sources", n)
+			}
+		},
+		"many announcements": func(r *heldRig) {
+			r.commit(old)
+			r.scheduler.announce(old)
+			for i := 0; r.scheduler.weak.awaits(old); i++ {
+				r.scheduler.announce(other(i))
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withHeldRig(t, func(r *heldRig) {
+				r.scheduler.cfg.QueueMessages = limit
+				lose(r)
+				r.push(versioned("p", "a", "plain", 0))
+				if len(r.scheduler.weak.heldMessages()) != 1 {
+					r.t.Fatal("the message has passed the entry")
+				}
+				r.catchUp()
+				r.sendEntries()
+				if name == "resumed" || name == "many announcements" { // nothing shows that the entry is the older message
+					r.expect("<old>", 1)
+				} else {
+					r.expect("<old><plain>", 0)
+				}
+			})
+		})
+	}
+}
