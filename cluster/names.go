@@ -1,12 +1,19 @@
 package cluster
 
 import (
+	"github.com/flotilla-mqtt/flotilla/cluster/backup"
 	"github.com/flotilla-mqtt/flotilla/cluster/control"
+	"github.com/flotilla-mqtt/flotilla/cluster/form"
+	"github.com/flotilla-mqtt/flotilla/cluster/health"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/payload"
+	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/cluster/webhook"
 	"github.com/flotilla-mqtt/flotilla/internal/release"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// These aliases let a program configure a node without importing package local.
+// These aliases let a program configure a node, whose parts it cannot import.
 type (
 	Config           = local.Config
 	DrainConfig      = local.DrainConfig
@@ -18,6 +25,8 @@ type (
 	RaftConfig       = local.RaftConfig
 	Settings         = local.Settings
 	Webhook          = local.Webhook
+	WebhookConfig    = webhook.Config
+	BackupReport     = health.BackupReport
 )
 
 // Roles of a node.
@@ -25,6 +34,22 @@ const (
 	RoleGateway = local.RoleGateway
 	RoleStore   = local.RoleStore
 	RoleWitness = local.RoleWitness
+)
+
+// Feature levels that the command line compares with those of a cluster or a backup.
+const (
+	KnownFeatureLevel       = local.KnownFeatureLevel
+	OldestLevel             = local.OldestLevel
+	FeatureGuarantees       = local.FeatureGuarantees
+	FeatureStreamSuccessors = local.FeatureStreamSuccessors
+)
+
+// Constants that the command line checks a configuration against.
+const (
+	PayloadDescriptors  = payload.Descriptors
+	SettingChangesNever = setting.ChangesNever
+	SettingSites        = setting.KeySites
+	SiteReplicas        = setting.SiteReplicas
 )
 
 // Errors that the callers of a node test for. Package local says what each means.
@@ -43,3 +68,24 @@ func DefaultConfig() Config {
 
 // NewJoinSecret makes the secret of a join token.
 func NewJoinSecret() (string, error) { return control.NewJoinSecret() }
+
+// DefaultJournal returns the configuration of a journal that is on, with message records.
+func DefaultJournal() JournalConfig { return local.DefaultJournal() }
+
+// CheckPool returns an error if a name is not valid for a pool of ephemeral gateways.
+func CheckPool(name string) error { return local.CheckPool(name) }
+
+// SettingDefs returns the table of cluster settings.
+func SettingDefs() []setting.Def { return setting.Defs() }
+
+// CheckSetting returns an error if a cluster cannot be bootstrapped with this value of a setting.
+func CheckSetting(name, value string) error { return setting.Check(name, value) }
+
+// ReadWebhook reads the files that the configuration of a webhook names.
+func ReadWebhook(c WebhookConfig) (Webhook, error) { return webhook.Read(c) }
+
+// Splitting reports whether a shard is being split, which rules out a backup.
+func Splitting(v *state.ControlView) bool { return backup.Splitting(v) }
+
+// BootstrapIDOf returns the bootstrap ID of a cluster.
+func BootstrapIDOf(v *state.ControlView) form.BootstrapID { return form.BootstrapIDOf(v.Settings) }

@@ -12,8 +12,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/ca"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
 
@@ -129,7 +129,7 @@ func (a *app) caIssue(c *cli.Context) error {
 	}
 	identity, kind := node, "node "
 	if c.Bool("pool") {
-		if err := local.CheckPool(node); err != nil {
+		if err := cluster.CheckPool(node); err != nil {
 			return usagef("%w", err)
 		}
 		identity, kind = transport.PoolIdentity(node), "pool "

@@ -16,7 +16,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/partial"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -132,7 +132,7 @@ func partError(err error) error {
 func (ad *admin) featureLevel(ctx context.Context) (level int, _ error) {
 	st, err := ad.api.ForTenant("").Status(ctx)
 	if p, ok := errors.AsType[*view.Problem](err); ok && p.Status == http.StatusForbidden {
-		return local.KnownFeatureLevel, nil // the key belongs to a tenant, and the import checks the level too
+		return cluster.KnownFeatureLevel, nil // the key belongs to a tenant, and the import checks the level too
 	}
 	return st.FeatureLevel, err
 }
@@ -146,9 +146,9 @@ func (ad *admin) readArchive(ctx context.Context, source *backupSource) (archive
 	})
 	switch {
 	case err != nil:
-	case b.Header.FeatureLevel > local.KnownFeatureLevel:
+	case b.Header.FeatureLevel > cluster.KnownFeatureLevel:
 		err = failf(exitGuard, "the backup has feature level %d, and this program knows %d: use a newer version of flotilla",
-			b.Header.FeatureLevel, local.KnownFeatureLevel)
+			b.Header.FeatureLevel, cluster.KnownFeatureLevel)
 	default:
 		err = ad.announceBackup(source, b)
 	}

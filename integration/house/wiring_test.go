@@ -11,8 +11,8 @@ func TestClusterOnlyWires(t *testing.T) {
 	const most = 1000
 	lines := 0
 	for name, src := range readSources(t) {
-		// deprecated.go only forwards the names of the first release.
-		if path.Dir(name) == "cluster" && !strings.HasSuffix(name, "_test.go") && path.Base(name) != "deprecated.go" {
+		// names.go only exports names of the internal packages.
+		if path.Dir(name) == "cluster" && !strings.HasSuffix(name, "_test.go") && path.Base(name) != "names.go" {
 			lines += strings.Count(string(src), "\n")
 		}
 	}

@@ -6,8 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/form"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster"
+	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
+	"github.com/flotilla-mqtt/flotilla/cluster/offline"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 )
 
@@ -29,9 +30,9 @@ func TestBootstrapLevel(t *testing.T) {
 	})
 
 	t.Run("a member of this version is lost", func(t *testing.T) {
-		o := formedWithoutN3(t, local.KnownFeatureLevel)
+		o := formedWithoutN3(t, cluster.KnownFeatureLevel)
 		o.c.Nodes[0].WaitReady(t)
-		o.expectLevel(t, local.KnownFeatureLevel, false)
+		o.expectLevel(t, cluster.KnownFeatureLevel, false)
 	})
 
 	t.Run("a member of the release is lost", func(t *testing.T) {
@@ -45,7 +46,7 @@ func TestBootstrapLevel(t *testing.T) {
 
 // formedWithoutN3 launches two of three initial members with the hold. lost is the level that n3 has stated.
 func formedWithoutN3(t *testing.T, lost uint32) *operator {
-	o := agreedOn(t, local.KnownFeatureLevel, local.KnownFeatureLevel, lost)
+	o := agreedOn(t, cluster.KnownFeatureLevel, cluster.KnownFeatureLevel, lost)
 	for _, n := range o.c.Nodes[:2] {
 		check(t, n.LaunchWith(holdVariable))
 	}
@@ -55,17 +56,17 @@ func formedWithoutN3(t *testing.T, lost uint32) *operator {
 // agreedOn prepares nodes that have just agreed on their list, in which they have stated these levels.
 func agreedOn(t *testing.T, levels ...uint32) *operator {
 	c := harness.New(t, harness.Options{Nodes: len(levels), Flags: []string{"--set", "settings.shards=1"}})
-	list := &form.Agreement{ClusterID: form.RandomHex(16)}
+	list := &clustertest.Agreement{ClusterID: strings.Repeat("a1", 16)}
 	for i, level := range levels {
-		list.Members = append(list.Members, form.Member{
-			ID: c.Nodes[i].ID, Addr: c.Nodes[i].ClusterAddr(), Roles: []string{local.RoleGateway, local.RoleStore}, FeatureLevel: level,
+		list.Members = append(list.Members, clustertest.Member{
+			ID: c.Nodes[i].ID, Addr: c.Nodes[i].ClusterAddr(), Roles: []string{cluster.RoleGateway, cluster.RoleStore}, FeatureLevel: level,
 		})
 	}
 	for _, n := range c.Nodes {
 		check(t, os.MkdirAll(n.DataDir, 0o700))
-		ident, err := form.Load(n.DataDir, n.ID)
+		ident, err := offline.LoadIdentity(n.DataDir)
 		check(t, err)
-		ident.Agreed, ident.Formed = list, true
+		ident.NodeID, ident.Agreed, ident.Formed = n.ID, list, true
 		check(t, ident.Save(n.DataDir))
 	}
 	return &operator{c: c}

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 )
 
@@ -61,7 +61,7 @@ func TestStoredDataOpens(t *testing.T) {
 		if slices.Contains([]string{"v1", "v3", "v7", "v12"}, filepath.Base(dir)) {
 			t.Run(filepath.Base(dir)+" with a node missing", func(t *testing.T) {
 				o := open(t, dir)
-				startWithoutLast(t, o, local.KnownFeatureLevel).Start(t)
+				startWithoutLast(t, o, cluster.KnownFeatureLevel).Start(t)
 				awaitUpgraded(t, o)
 				verify(t, o, shardsOf(dir))
 			})

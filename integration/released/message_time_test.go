@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -114,7 +114,7 @@ func TestStoredMessageTimeContinues(t *testing.T) {
 			unpack(t, filepath.Join(messageTimeSample, "cluster.tar.gz"), o.c.Dir)
 			n := o.c.Nodes[0]
 			if oneMissing {
-				startWithoutLast(t, o, local.OldestLevel) // the missing node may return with 0.6.0
+				startWithoutLast(t, o, cluster.OldestLevel) // the missing node may return with 0.6.0
 			}
 			o.c.StartAll(t)
 			expectTimeOffline(t, o)

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 )
 
@@ -61,7 +61,7 @@ func TestLevelHeldByTheReleaseCountsAsOld(t *testing.T) {
 	harness.Long(t)
 	old := releasedBinary(t)
 	t.Parallel()
-	const heldLevel = local.OldestLevel - 1
+	const heldLevel = cluster.OldestLevel - 1
 	o := agreedOn(t, heldLevel, heldLevel, heldLevel)
 	n := o.c.Nodes
 	for _, node := range n {
@@ -86,7 +86,7 @@ func TestLevelHeldByTheReleaseCountsAsOld(t *testing.T) {
 	check(t, n[1].Kill())
 	restartWith(t, harness.Binary(t), n[1])
 	n[0].WaitReady(t)
-	o.expectLevel(t, local.KnownFeatureLevel, false)
+	o.expectLevel(t, cluster.KnownFeatureLevel, false)
 	if m := connect(t, n[0], "held-reader").wait(t, 1)[0]; string(m.Payload) != "kept" {
 		t.Errorf("the session has %q", m.Payload)
 	}
@@ -132,10 +132,10 @@ func upgradeKilled(t *testing.T, old string, oneMissing bool) {
 	switch {
 	case !oneMissing:
 		c.StartAll(t)
-	case level >= local.OldestLevel:
+	case level >= cluster.OldestLevel:
 		startWithoutLast(t, o, level)
 	default:
-		late := startWithoutLast(t, o, local.KnownFeatureLevel)
+		late := startWithoutLast(t, o, cluster.KnownFeatureLevel)
 		late.Use(old)
 		check(t, late.Launch())
 		awaitAdvice(t, c.Nodes[0])

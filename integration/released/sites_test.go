@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 	"github.com/flotilla-mqtt/flotilla/internal/quorum"
 )
@@ -88,7 +88,7 @@ func TestStoredSitesOpen(t *testing.T) {
 	t.Run("with a node missing", func(t *testing.T) {
 		o := twoSites(t, siteAddrs())
 		unpack(t, filepath.Join(sitesSample, "cluster.tar.gz"), o.c.Dir)
-		late := startWithoutLast(t, o, local.KnownFeatureLevel)
+		late := startWithoutLast(t, o, cluster.KnownFeatureLevel)
 		late.Start(t)
 		awaitUpgraded(t, o)
 		expectSiteMessages(t, late)

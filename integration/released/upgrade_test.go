@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
@@ -123,7 +123,7 @@ func rollingUpgrade(t *testing.T, from string) {
 func awaitCurrentLevel(t *testing.T, o *operator) {
 	t.Helper()
 	harness.Wait(t, patience, "the current feature level", func(context.Context) error {
-		if now := featureLevel(t, o); now != int(local.KnownFeatureLevel) {
+		if now := featureLevel(t, o); now != int(cluster.KnownFeatureLevel) {
 			return fmt.Errorf("it is %d", now)
 		}
 		return nil

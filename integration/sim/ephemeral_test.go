@@ -17,7 +17,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
-	"github.com/flotilla-mqtt/flotilla/cluster/control"
+	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/integration/checker"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -309,7 +309,7 @@ func TestForgottenGatewayExits(t *testing.T) {
 		p := newPool(t, o)
 		g := p.start("g")[0]
 		p.Hub.Isolate(g.host)
-		time.Sleep(control.ForgetAfter / 4)
+		time.Sleep(clustertest.ForgetAfter / 4)
 		p.Hub.HealAll()
 		p.await("the gateway to return", readyLimit, g.unready)
 

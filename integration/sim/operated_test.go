@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/cluster"
 )
 
 // inOtherParts names the settings and routes that another part of a seed uses, with the file and the code that does so.
@@ -85,7 +85,7 @@ func leftOut() map[string]string {
 
 // changeable returns all settings, and all routes of the generated reference that are not reads.
 func changeable(t *testing.T) (names []string) {
-	for _, d := range setting.Defs() {
+	for _, d := range cluster.SettingDefs() {
 		names = append(names, d.Name)
 	}
 	reference, err := os.ReadFile("../../docs/reference/api.md")

@@ -10,7 +10,6 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 )
 
 // stretched is a cluster with the default timeouts whose zones are 30 ms apart.
@@ -29,7 +28,7 @@ func stretch(t *testing.T, o Options, zones string) *stretched {
 		defaults := cluster.DefaultConfig()
 		c.Raft.Heartbeat, c.Lease = defaults.Raft.Heartbeat, defaults.Lease
 		if c.Zone = string(zones[c.NodeID[1]-'1']); c.Zone == "w" {
-			c.Roles = []string{local.RoleWitness}
+			c.Roles = []string{cluster.RoleWitness}
 		}
 		if configure != nil {
 			configure(c)

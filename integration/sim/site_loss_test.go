@@ -11,7 +11,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
-	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/integration/checker"
 	"github.com/flotilla-mqtt/flotilla/internal/quorum"
@@ -93,7 +93,7 @@ func (r *siteRun) console() *cluster.Node {
 // awaitChoice waits until a cluster with a witness has promoted one of two sites that both run.
 func (r *siteRun) awaitChoice() error {
 	return r.until(takeOverLimit, func() error {
-		switch setting.Promotions(r.running(r.in("w")[0]).Groups.View()).Last() {
+		switch clustertest.Promotions(r.running(r.in("w")[0]).Groups.View()).Last() {
 		case "":
 			return errors.New("the cluster has promoted no site")
 		case r.lost:
@@ -314,7 +314,7 @@ func TestPromotionIsRepeatedAfterARestart(t *testing.T) {
 		})
 		s.promote("b")
 		s.collect("b", "m")
-		if h := setting.Promotions(s.node("b").Groups.View()); h.Next() != 1 {
+		if h := clustertest.Promotions(s.node("b").Groups.View()); h.Next() != 1 {
 			t.Errorf("the promotions are %q, want one", h)
 		}
 	})

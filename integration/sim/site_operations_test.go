@@ -12,7 +12,6 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 )
 
 func (s *stretched) eventually(check func() error) {
@@ -82,7 +81,7 @@ func (s *stretched) joinZone(m *machine, zone string) {
 		}
 		defaults := cluster.DefaultConfig()
 		if c.Raft.Heartbeat, c.Lease, c.Zone = defaults.Raft.Heartbeat, defaults.Lease, zone; zone == "w" {
-			c.Roles = []string{local.RoleWitness}
+			c.Roles = []string{cluster.RoleWitness}
 		}
 	}
 	s.move(m, member)

@@ -5,8 +5,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster"
-	"github.com/flotilla-mqtt/flotilla/cluster/placement"
-	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/internal/quorum"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 )
@@ -72,7 +71,7 @@ func returnPhases() []sitePhase {
 		{name: "return makes contact", shown: func(r *siteRun, n *cluster.Node) bool { return n.Cfg.Zone == r.lost && knowsPromotion(r, n) }},
 		{name: "return is placed", shown: func(r *siteRun, n *cluster.Node) bool {
 			v := n.Groups.View()
-			return shardsPromoted(r, n) && len(placement.InSite(v, v.Placement[1], r.lost)) > 0
+			return shardsPromoted(r, n) && len(clustertest.InSite(v, v.Placement[1], r.lost)) > 0
 		}},
 		{name: "return has 2+1 in a shard", shown: inShard(entering)},
 		{name: "return has 2+2 in a shard", shown: inShard(back)},
@@ -87,7 +86,7 @@ func returnPhases() []sitePhase {
 }
 
 func shardsPromoted(_ *siteRun, n *cluster.Node) bool {
-	return setting.Promotions(n.Groups.View()).Next() > 0
+	return clustertest.Promotions(n.Groups.View()).Next() > 0
 }
 
 func knowsPromotion(r *siteRun, n *cluster.Node) bool {

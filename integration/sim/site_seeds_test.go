@@ -14,7 +14,6 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/integration/checker"
 )
 
@@ -97,9 +96,9 @@ func newSiteRun(t *testing.T, o Options) *siteRun {
 	o.Configure = func(c *cluster.Config) {
 		switch c.Zone = r.zone(c.NodeID); r.layout[c.NodeID[1]-'1'] {
 		case 'w':
-			c.Roles = []string{local.RoleWitness}
+			c.Roles = []string{cluster.RoleWitness}
 		case 'A', 'B':
-			c.Roles = []string{local.RoleGateway}
+			c.Roles = []string{cluster.RoleGateway}
 		}
 	}
 	r.World = NewWorld(t, o)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 )
 
 // takesOver waits until one of the sites serves alone, and returns it. It fails if that takes over 15 s or does not last.
@@ -16,8 +16,8 @@ func (s *stretched) takesOver(sites ...string) (site string) {
 	began := time.Now()
 	s.eventually(func() error {
 		for _, site = range sites {
-			if v := s.node(site).Groups.View(); setting.Promotions(v).Last() == site && s.missing(s.zones[site][0]) == nil &&
-				!slices.ContainsFunc(v.Placement[1], func(id string) bool { return setting.SiteOf(v, id) != site }) {
+			if v := s.node(site).Groups.View(); clustertest.Promotions(v).Last() == site && s.missing(s.zones[site][0]) == nil &&
+				!slices.ContainsFunc(v.Placement[1], func(id string) bool { return clustertest.SiteOf(v, id) != site }) {
 				return nil
 			}
 		}
@@ -45,7 +45,7 @@ func (s *stretched) staysReady(site string, d time.Duration) {
 
 func (s *stretched) requirePromotions(want uint64) {
 	s.t.Helper()
-	if h := setting.Promotions(s.node("b").Groups.View()); h.Next() != want {
+	if h := clustertest.Promotions(s.node("b").Groups.View()); h.Next() != want {
 		s.t.Fatalf("the promotions are %q, want %d", h, want)
 	}
 }
@@ -109,7 +109,7 @@ func TestLinkFailsAgainWhileASiteReturns(t *testing.T) {
 			time.Sleep(after)
 			s.cutLink()
 			time.Sleep(15 * time.Second)
-			s.queue(setting.Promotions(s.node("w").Groups.View()).Last(), "m")
+			s.queue(clustertest.Promotions(s.node("w").Groups.View()).Last(), "m")
 		})
 	}
 }

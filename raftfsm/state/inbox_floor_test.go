@@ -6,13 +6,15 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
-	"github.com/flotilla-mqtt/flotilla/session/qos"
 )
+
+// packetIDs is the number of packet IDs that a connection has for its inbox.
+const packetIDs = 32767
 
 // TestFloorPassesHoles_I1: a backlog of more than all packet ids is delivered, whatever was finished out of
 // turn.
 func TestFloorPassesHoles_I1(t *testing.T) {
-	const n = qos.InboxIDs + 5000
+	const n = packetIDs + 5000
 	for name, c := range map[string]struct {
 		expired int // the message that is gone before the client comes
 		late    int // the message that is finished behind the next ones
@@ -62,7 +64,7 @@ func (r *rig) drain(client string, late int) (got int) {
 		var done []uint64
 		sent := uint64(0)
 		for _, d := range p.Deliveries {
-			if d.Seq < p.Floor+qos.InboxIDs {
+			if d.Seq < p.Floor+packetIDs {
 				done, sent = append(done, d.Seq), d.Seq
 			}
 		}

@@ -3,7 +3,7 @@ package config
 import (
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster"
 )
 
 // Journal configures the history of clients and messages on the node's disk.
@@ -15,13 +15,13 @@ type Journal struct {
 }
 
 func defaultJournal() Journal {
-	d := local.DefaultJournal()
+	d := cluster.DefaultJournal()
 	return Journal{Enabled: d.Enabled, Messages: d.Messages, MaxSize: Size(d.MaxSize), MaxAge: Duration(d.MaxAge)}
 }
 
 // ForNode returns the configuration in the form that a node takes.
-func (j *Journal) ForNode() local.JournalConfig {
-	return local.JournalConfig{Enabled: j.Enabled, Messages: j.Messages, MaxSize: int64(j.MaxSize), MaxAge: time.Duration(j.MaxAge)}
+func (j *Journal) ForNode() cluster.JournalConfig {
+	return cluster.JournalConfig{Enabled: j.Enabled, Messages: j.Messages, MaxSize: int64(j.MaxSize), MaxAge: time.Duration(j.MaxAge)}
 }
 
 func (c *Config) checkJournal(bad badFn) {

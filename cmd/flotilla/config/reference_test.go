@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/internal/reference"
 )
 
@@ -114,8 +114,8 @@ func typeOf(l leaf) string {
 }
 
 func changesApply(l leaf) string {
-	for _, d := range setting.Defs() {
-		if l.path == "settings."+d.Name && d.Changes == setting.ChangesNever {
+	for _, d := range cluster.SettingDefs() {
+		if l.path == "settings."+d.Name && d.Changes == cluster.SettingChangesNever {
 			return "never"
 		} else if l.path == "settings."+d.Name {
 			return "settings set"

@@ -11,8 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
-	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/session/auth"
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
@@ -32,9 +31,9 @@ func (c *Config) Validate() error {
 		bad("node_id %q must be printable ASCII without spaces, at most %d bytes", c.NodeID, transport.MaxIDBytes)
 	}
 	for _, r := range c.Role {
-		if r == local.RoleWitness && len(c.Role) > 1 {
+		if r == cluster.RoleWitness && len(c.Role) > 1 {
 			bad("role witness cannot be combined with another role")
-		} else if r != "gateway" && r != "store" && r != local.RoleWitness {
+		} else if r != "gateway" && r != "store" && r != cluster.RoleWitness {
 			bad("role %q is unknown: use gateway, store or gateway,store, or witness", r)
 		}
 	}
@@ -99,7 +98,7 @@ func (c *Config) clusterTLS() bool { return c.Cluster.TLS != ClusterTLS{} }
 
 func (c *Config) checkFormation(bad badFn) {
 	n := c.BootstrapExpect
-	node := local.Config{NodeID: c.NodeID, Ephemeral: c.Ephemeral, Roles: c.Role, Join: c.Join, BootstrapExpect: n}
+	node := cluster.Config{NodeID: c.NodeID, Ephemeral: c.Ephemeral, Roles: c.Role, Join: c.Join, BootstrapExpect: n}
 	for _, problem := range node.EphemeralProblems() {
 		bad("%s", problem)
 	}
@@ -290,12 +289,12 @@ func (c *Config) checkNumbers(bad badFn) {
 // checkSettings holds cluster settings to the rule of flotilla settings set: what a cluster is formed with is stored
 // as it stands.
 func (c *Config) checkSettings(bad badFn) {
-	if s := &c.Settings; len(s.Sites) > 1 && s.Replicas != Default().Settings.Replicas && s.Replicas != setting.SiteReplicas {
-		bad("settings.replicas is %d, but settings.sites needs %d: remove one of them", s.Replicas, setting.SiteReplicas)
+	if s := &c.Settings; len(s.Sites) > 1 && s.Replicas != Default().Settings.Replicas && s.Replicas != cluster.SiteReplicas {
+		bad("settings.replicas is %d, but settings.sites needs %d: remove one of them", s.Replicas, cluster.SiteReplicas)
 	}
 	for _, l := range leaves(c) {
 		name, ok := strings.CutPrefix(l.path, "settings.")
-		if !ok || name == setting.KeySites && len(c.Settings.Sites) == 0 {
+		if !ok || name == cluster.SettingSites && len(c.Settings.Sites) == 0 {
 			continue
 		}
 		text := l.text()
@@ -305,7 +304,7 @@ func (c *Config) checkSettings(bad badFn) {
 		if list, ok := l.value.Interface().([]string); ok {
 			text = strings.Join(list, ",")
 		}
-		if err := setting.Check(name, text); err != nil {
+		if err := cluster.CheckSetting(name, text); err != nil {
 			bad("%s: %w", l.path, err)
 		}
 	}

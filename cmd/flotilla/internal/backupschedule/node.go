@@ -12,9 +12,6 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
-	clusterbackup "github.com/flotilla-mqtt/flotilla/cluster/backup"
-	"github.com/flotilla-mqtt/flotilla/cluster/form"
-	"github.com/flotilla-mqtt/flotilla/cluster/health"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -56,7 +53,7 @@ type nodeSource struct {
 func (n nodeSource) owner() owner {
 	v := n.node.Groups.View()
 	o := owner{cluster: v.ClusterID}
-	if id := form.BootstrapIDOf(v.Settings); id.Complete() {
+	if id := cluster.BootstrapIDOf(v); id.Complete() {
 		o.bootstrap = string(id)
 	}
 	return o
@@ -69,7 +66,7 @@ func (n nodeSource) available() bool {
 	default:
 		// The incarnation is 0 while the node has no lease.
 		v := n.node.Groups.View()
-		return n.node.Incarnation.Load() != 0 && v.Restore == nil && !clusterbackup.Splitting(v)
+		return n.node.Incarnation.Load() != 0 && v.Restore == nil && !cluster.Splitting(v)
 	}
 }
 
@@ -82,7 +79,7 @@ func (n nodeSource) restoredAt() time.Time {
 	return time.Time{}
 }
 
-func (n nodeSource) peers(ctx context.Context) (map[string]health.BackupReport, bool) {
+func (n nodeSource) peers(ctx context.Context) (map[string]cluster.BackupReport, bool) {
 	return n.node.BackupReports(ctx)
 }
 

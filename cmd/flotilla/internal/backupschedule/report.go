@@ -6,18 +6,18 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/health"
+	"github.com/flotilla-mqtt/flotilla/cluster"
 )
 
 // maxAge is the age that the newest backup reaches if the next one takes as long as it may.
 func (s *scheduler) maxAge() time.Duration { return s.cfg.Interval + s.cfg.Timeout }
 
 // report is what this node tells the other schedulers and the cluster's status.
-func (s *scheduler) report() health.BackupReport {
+func (s *scheduler) report() cluster.BackupReport {
 	available, now := s.src.available(), time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := health.BackupReport{Target: s.cfg.Target, Last: s.last, LastBytes: s.lastBytes, Busy: now.Before(s.busyUntil)}
+	r := cluster.BackupReport{Target: s.cfg.Target, Last: s.last, LastBytes: s.lastBytes, Busy: now.Before(s.busyUntil)}
 	r.Encrypts = s.cfg.encrypts()
 	// A node that hangs in an attempt past its timeout must not keep the others waiting.
 	stuck := s.working && !r.Busy

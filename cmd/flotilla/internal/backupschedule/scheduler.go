@@ -9,8 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/health"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/backupstore"
 )
 
@@ -50,7 +49,7 @@ type source interface {
 	// restoredAt returns when the last restore ended, or the zero time.
 	restoredAt() time.Time
 	// peers returns the reports of the other nodes, and whether every node that is up has answered.
-	peers(ctx context.Context) (reports map[string]health.BackupReport, complete bool)
+	peers(ctx context.Context) (reports map[string]cluster.BackupReport, complete bool)
 	// backup writes a verified backup to the writer that create returns, and returns its size.
 	backup(ctx context.Context, create func(empty bool) (io.Writer, error)) (int64, error)
 }
@@ -90,7 +89,9 @@ func newScheduler(cfg schedule, nodeID string, src source, log *zap.Logger) *sch
 func (s *scheduler) run(ctx context.Context) {
 	for {
 		s.step(ctx)
-		if local.Sleep(ctx, min(s.cfg.Interval/8, maxPoll)) != nil {
+		select {
+		case <-time.After(min(s.cfg.Interval/8, maxPoll)):
+		case <-ctx.Done():
 			return
 		}
 	}

@@ -14,8 +14,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/health"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/backupstore"
 )
 
@@ -102,10 +101,10 @@ func (fakeNode) available() bool { return true }
 
 func (n fakeNode) restoredAt() time.Time { return n.w.restored }
 
-func (n fakeNode) peers(context.Context) (map[string]health.BackupReport, bool) {
+func (n fakeNode) peers(context.Context) (map[string]cluster.BackupReport, bool) {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
-	reports := map[string]health.BackupReport{}
+	reports := map[string]cluster.BackupReport{}
 	for id, s := range n.w.nodes {
 		if id != n.id {
 			reports[id] = s.report()
@@ -129,7 +128,12 @@ func (n fakeNode) backup(ctx context.Context, create func(bool) (io.Writer, erro
 	if err != nil {
 		return 0, err
 	}
-	return 4, local.Sleep(ctx, time.Minute)
+	select {
+	case <-time.After(time.Minute):
+		return 4, nil
+	case <-ctx.Done():
+		return 4, context.Cause(ctx)
+	}
 }
 
 // hoursIn returns the hours of the files in a directory, with a ? for anything but a complete backup.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
@@ -25,7 +25,7 @@ func (r *run) restoreSessions(ctx context.Context, s *shard) error {
 		if info.SN != nil {
 			r.leave(SNStates, Skipped, 1, "the topic IDs and the sleep of %s", label)
 		}
-		if r.archive.Header.FeatureLevel < local.FeatureGuarantees { // later shards originate such a message at once
+		if r.archive.Header.FeatureLevel < cluster.FeatureGuarantees { // later shards originate such a message at once
 			r.leave(InFlight, Skipped, info.Inbound, "%d messages for which %s had not sent the PUBREL", info.Inbound, label)
 		}
 		if why := r.barred(info); why != "" {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session"
@@ -20,7 +20,7 @@ type liveStream struct {
 	// outcome is empty if the part lacks the stream, and the cluster too.
 	outcome Outcome
 	id      uint64
-	// timeline is always 0 if the node is older than local.FeatureStreamSuccessors.
+	// timeline is always 0 if the node is older than cluster.FeatureStreamSuccessors.
 	timeline uint32
 	// firstPosition is 0 unless the stream is a copy whose messages have new positions.
 	firstPosition uint64
@@ -35,7 +35,7 @@ func (r *run) streamEntry(name string, finish bool) view.ImportEntry {
 	if r.selectsStream(name) {
 		e.Name = r.renamed(name)
 	}
-	if r.FeatureLevel >= local.FeatureStreamSuccessors {
+	if r.FeatureLevel >= cluster.FeatureStreamSuccessors {
 		e.Renamed = e.Name != name || r.Target() != r.Part.Tenant
 		if e.Name == name {
 			e.Original = &view.OriginalStream{ID: strconv.FormatUint(c.ID, 16), Timeline: saved.timeline()}
@@ -205,7 +205,7 @@ func (r *run) mover(name string, id uint64) (move func(int, state.StreamPosition
 	case live.id == id:
 		return func(_ int, at state.StreamPosition) state.StreamPosition {
 			// The backup comes from a restore or a recovery that the cluster's stream has not had, so the offsets can differ.
-			if r.FeatureLevel >= local.FeatureStreamSuccessors && max(at.Timeline, saved.timeline()) > live.timeline {
+			if r.FeatureLevel >= cluster.FeatureStreamSuccessors && max(at.Timeline, saved.timeline()) > live.timeline {
 				return state.StreamPosition{Timeline: live.timeline, Offset: 1}
 			}
 			return at

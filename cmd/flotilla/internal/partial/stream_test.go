@@ -3,7 +3,7 @@ package partial
 import (
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session"
@@ -16,7 +16,7 @@ func withStream(timeline uint32, live liveStream) *run {
 		StreamRef: state.StreamRef{ID: 1},
 		First:     state.StreamPosition{Timeline: timeline, Offset: 5}, End: state.StreamPosition{Timeline: timeline, Offset: 10},
 	}}
-	plan := &Plan{FeatureLevel: local.KnownFeatureLevel, streams: map[string]*savedStream{"s": saved}}
+	plan := &Plan{FeatureLevel: cluster.KnownFeatureLevel, streams: map[string]*savedStream{"s": saved}}
 	return &run{Plan: plan, liveStreams: map[string]liveStream{"s": live}}
 }
 

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster"
-	"github.com/flotilla-mqtt/flotilla/cluster/webhook"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
@@ -73,7 +72,7 @@ func clusterConfig(c *config.Config) (cluster.Config, error) {
 // webhooks are the receivers of events, with what their files hold.
 func webhooks(c *config.Config) (all []cluster.Webhook, _ error) {
 	for i, w := range c.Webhooks {
-		read, err := webhook.Read(webhook.Config{
+		read, err := cluster.ReadWebhook(cluster.WebhookConfig{
 			URL: string(w.URL), SecretFile: w.SecretFile, CAFile: w.CA, Events: w.Events,
 		})
 		if err != nil {

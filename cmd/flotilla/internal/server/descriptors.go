@@ -7,7 +7,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/cluster"
-	"github.com/flotilla-mqtt/flotilla/cluster/payload"
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
 
@@ -37,11 +36,11 @@ type descriptors struct {
 // most 90 %.
 func shareDescriptors(all, shards int) (descriptors, error) {
 	d := descriptors{all: all, tables: min(max(all/8, leastTables), mostTables), admin: max(32, all/32)}
-	own := ownFiles + payload.Descriptors + filesPerGroup*(shards+1) + 2*d.tables + d.admin
+	own := ownFiles + cluster.PayloadDescriptors + filesPerGroup*(shards+1) + 2*d.tables + d.admin
 	// The ports accept a few more than the limit, to tell them why they are refused.
 	d.clients = min(all/10*9, (all-own-leastClients)/51*50)
 	if d.clients < leastClients {
-		least := ownFiles + payload.Descriptors + filesPerGroup*(shards+1) + 2*leastTables + 32 + 5*leastClients
+		least := ownFiles + cluster.PayloadDescriptors + filesPerGroup*(shards+1) + 2*leastTables + 32 + 5*leastClients
 		return d, fmt.Errorf("%d file descriptors are too few: a node with %d shards needs %d, plus one "+
 			"per client. Raise the limit with ulimit -n, LimitNOFILE= in a systemd unit, or --ulimit "+
 			"nofile= for a container", all, shards, least)

@@ -6,7 +6,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/cluster"
-	"github.com/flotilla-mqtt/flotilla/cluster/payload"
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
 
@@ -23,7 +22,7 @@ func TestClientsLeaveDescriptorsToTheNode(t *testing.T) {
 				continue
 			}
 			accepted := d.clients + d.clients/50 + leastClients // see cluster's admission
-			if left := all - accepted - d.admin; left < ownFiles+payload.Descriptors+filesPerGroup*(shards+1)+2*d.tables || d.clients < leastClients {
+			if left := all - accepted - d.admin; left < ownFiles+cluster.PayloadDescriptors+filesPerGroup*(shards+1)+2*d.tables || d.clients < leastClients {
 				t.Fatalf("%d with %d shards: %+v leaves %d", all, shards, d, left)
 			}
 		}

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/ca"
-	"github.com/flotilla-mqtt/flotilla/cluster/form"
+	"github.com/flotilla-mqtt/flotilla/cluster/offline"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/server"
 	"github.com/flotilla-mqtt/flotilla/internal/pki"
@@ -40,7 +40,7 @@ type Plan struct {
 }
 
 // Dir returns the directory of the certificates.
-func (p *Plan) Dir() pki.Dir { return pki.Dir(filepath.Join(p.DataDir, form.CADir)) }
+func (p *Plan) Dir() pki.Dir { return pki.Dir(filepath.Join(p.DataDir, offline.CADir)) }
 
 // Addr returns the address at which other nodes reach this one.
 func (p *Plan) Addr() string { return cmp.Or(p.AdvertiseAddr, p.ClusterAddr) }

@@ -13,10 +13,10 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/ca"
 	"github.com/flotilla-mqtt/flotilla/cluster/durable"
-	"github.com/flotilla-mqtt/flotilla/cluster/form"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/offline"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
 	"github.com/flotilla-mqtt/flotilla/internal/fileowner"
 	"github.com/flotilla-mqtt/flotilla/internal/pki"
@@ -98,7 +98,7 @@ func Begin(p Plan) (_ *Server, err error) {
 
 // checkDataDir accepts an empty directory, or what an interrupted command has left in one.
 func (s *Server) checkDataDir() error {
-	id, err := form.Load(s.DataDir, "")
+	id, err := offline.LoadIdentity(s.DataDir)
 	switch {
 	case err != nil:
 		return err
@@ -157,7 +157,7 @@ func (s *Server) adoptDataDir() error {
 			return err
 		}
 	}
-	handOver, err := fileowner.Keep(form.IdentityPath(s.DataDir))
+	handOver, err := fileowner.Keep(offline.IdentityPath(s.DataDir))
 	if err == nil {
 		s.handOver = handOver
 	}
@@ -180,7 +180,7 @@ func (s *Server) Enroll(ctx context.Context, token pki.Token) error {
 	if s.Dir().Has(ca.CertFile) && !Pins(token, s.Dir()) {
 		return fmt.Errorf("%s has the CA of another cluster: move the directory aside", s.Dir())
 	}
-	node := pki.Node{ID: s.NodeID, Addr: s.Addr(), Roles: s.loaded.Role, Zone: s.Zone, FeatureLevel: local.KnownFeatureLevel}
+	node := pki.Node{ID: s.NodeID, Addr: s.Addr(), Roles: s.loaded.Role, Zone: s.Zone, FeatureLevel: cluster.KnownFeatureLevel}
 	shared, err := pki.Enroll(ctx, s.Dir(), token, node)
 	if err != nil {
 		return err

@@ -1,4 +1,4 @@
-package datagram_test
+package sn_test
 
 import (
 	"cmp"

@@ -1,0 +1,30 @@
+package clustertest
+
+import (
+	"github.com/flotilla-mqtt/flotilla/cluster/control"
+	"github.com/flotilla-mqtt/flotilla/cluster/form"
+	"github.com/flotilla-mqtt/flotilla/cluster/placement"
+	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/internal/quorum"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+// These types describe the initial members in node.json, for tests that prepare a data directory.
+type (
+	Agreement = form.Agreement
+	Member    = form.Member
+)
+
+// ForgetAfter is the time after which the control leader forgets an ephemeral gateway that is gone.
+const ForgetAfter = control.ForgetAfter
+
+// Promotions returns the promotions of sites that apply to the shards.
+func Promotions(v *state.ControlView) quorum.History { return setting.Promotions(v) }
+
+// SiteOf returns the site of a node, or "" if it is in neither.
+func SiteOf(v *state.ControlView, node string) string { return setting.SiteOf(v, node) }
+
+// InSite returns those of the nodes that are in a site.
+func InSite(v *state.ControlView, nodes []string, site string) []string {
+	return placement.InSite(v, nodes, site)
+}
