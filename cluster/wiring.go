@@ -22,7 +22,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/trace"
 	"github.com/flotilla-mqtt/flotilla/cluster/limit"
 	"github.com/flotilla-mqtt/flotilla/cluster/listener"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/member"
 	"github.com/flotilla-mqtt/flotilla/cluster/payload"
 	"github.com/flotilla-mqtt/flotilla/cluster/peer"
@@ -168,10 +167,7 @@ func (n *Node) openLinks() {
 		peer.KindFetch:        n.Gateway.HandleFetch,
 		peer.KindQuery:        n.Peers.Handle,
 	}
-	n.Peers.Links = peer.NewNode(n.NodeID, n.member.DialPeer, handlers, n.Log, peer.Options{
-		Registerer:  n.Cfg.Registerer,
-		LongReplies: func() bool { return n.Groups.View().FeatureLevel >= local.FeatureLongReplies },
-	})
+	n.Peers.Links = peer.NewNode(n.NodeID, n.member.DialPeer, handlers, n.Log, peer.Options{Registerer: n.Cfg.Registerer})
 }
 
 // observer tells the event log and the keeper of users and rules what the groups have applied.

@@ -37,8 +37,6 @@ type Options struct {
 	// an established one broke, after its calls were failed; not when Close or
 	// Disconnect ended it. They are called on the link's goroutine and must not block.
 	OnUp, OnDown func(nodeID string)
-	// LongReplies says whether every other node takes a reply of more than MaxPayload bytes, in pieces. Default: no.
-	LongReplies func() bool
 	// Registerer takes the metrics; nil keeps them private.
 	Registerer prometheus.Registerer
 }

@@ -121,14 +121,13 @@ func TestCallAndSend(t *testing.T) {
 				got = append(got, from+":"+string(p))
 			},
 			KindFetch: func(_ string, p []byte, reply func([]byte, error)) { reply(nil, errors.New("no such inbox")) },
-			KindAdmin: func(_ string, p []byte, reply func([]byte, error)) { reply(make([]byte, MaxPayload+1), nil) },
+			KindAdmin: func(_ string, p []byte, reply func([]byte, error)) { reply(make([]byte, maxReply+1), nil) },
 			KindAgree: func(_ string, p []byte, reply func([]byte, error)) {
 				reply(bytes.Repeat(p, 3*MaxPayload+int(p[0])), nil)
 			},
 		}
-		var long atomic.Bool
 		a := f.start("a", nil, Options{})
-		f.start("b", b, Options{LongReplies: long.Load})
+		f.start("b", b, Options{})
 		if a.Up("b") {
 			t.Error("up before anything was sent")
 		}
@@ -159,7 +158,6 @@ func TestCallAndSend(t *testing.T) {
 			t.Errorf("too large a frame: %v", err)
 		}
 		mustCall(t, a, "b", strings.Repeat("x", MaxPayload))
-		long.Store(true)
 		var whole sync.WaitGroup
 		for i := range 3 { // their pieces come between each other's, and between short replies
 			whole.Go(func() {

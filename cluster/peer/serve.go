@@ -165,7 +165,7 @@ func (s *server) reply(k Kind, id uint32, p []byte, err error) {
 	case err != nil:
 		text := err.Error()
 		s.send(k, flagReply|flagError, id, append([]byte{errCodeRemote}, text[:min(len(text), maxErrorText)]...))
-	case len(p) > MaxPayload && len(p) <= maxReply && s.l.o.LongReplies != nil && s.l.o.LongReplies():
+	case len(p) > MaxPayload && len(p) <= maxReply:
 		for ; len(p) > replyPiece; p = p[replyPiece:] {
 			s.send(k, flagReply|flagMore, id, p[:replyPiece])
 		}
