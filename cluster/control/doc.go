@@ -11,6 +11,7 @@
 //   - split.go, split_plan.go, split_steps.go, split_auto.go: requesting, planning and deciding shard splits.
 //   - layout.go, leader_zones.go: changing replicas and sites, and moving leaders into the preferred zones.
 //   - promote.go, sites.go: promoting one of two sites, and bringing the other back.
+//   - level.go, hold.go: raising the feature level of old data, and holding it during an upgrade.
 //   - leases.go: registering nodes, renewing their leases and marking them down.
 //   - fence.go: fencing gateways so that SUBACKs need not wait for them, and changing lease durations.
 //   - settings.go, apikey.go, operations.go, restore.go: the other records of the control group.

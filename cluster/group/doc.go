@@ -9,7 +9,7 @@
 //   - routing.go, read.go, generation.go: the routing snapshot, and reads and route feeds across a split.
 //   - lead.go: the tasks of a shard leader, which proposes ticks, distributes routes and cleans up after lost
 //     nodes.
-//   - tenure.go: a leadership as a split sees it, including that of a child which has no Lead yet.
+//   - tenure.go: a leadership, including that of a shard which has no Lead before its cut or its first settings.
 //   - placement.go, handover.go: adding and removing replicas, and transferring leadership.
 //   - sites.go: the sites and promotions that the Raft groups follow.
 //   - lag.go: the lag of followers, and when they count as caught up.
