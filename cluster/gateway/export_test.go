@@ -31,3 +31,9 @@ func (gw *Gateway) AbandonRetained(m *command.Message) error {
 	defer q.Abandon(publish.Stored{})
 	return q.prepareStore(gw.Ctx)
 }
+
+// OpenFlow returns the gate of a connection that has no session. resends is Connection.ResendsRefused.
+func (gw *Gateway) OpenFlow(client string, epoch uint64, resends bool) *publishGate {
+	ref := command.SessionRef{SessionKey: command.SessionKey{ClientID: client}, Epoch: epoch}
+	return &publishGate{gw: gw, flow: gw.flows.Open(ref, publish.Connection{ResendsRefused: resends})}
+}

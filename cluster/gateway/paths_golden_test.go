@@ -13,8 +13,8 @@ const pathHeader = `# Written by FLOTILLA_GOLDEN=write go test -run TestPublishP
 # Each effect is followed by the cases that have it. A missing dimension means any value, and != lists exceptions.
 # The gateway is n1. Shard 1 has the topic, and shard 3 the publisher's session and the delayed messages.
 #
-# source  -delayed has a $delayed topic, and -due has waited for its delay. -refusable has a Message.Refused, which
-#         is already set for -refused. pathSources has the QoS of each source.
+# source  -delayed has a $delayed topic, and -due has waited for its delay.
+#         pathSources has the QoS of each source.
 # limit   Disk space is low, the tenant is at its quota, a queue in shard 2 is full, every shard answers with the
 #         given code, or the lanes are closed. Limits are tried with subs=none,mixed, and size=large with subs=mixed.
 # subs    A subscriber is on n2 unless it is -local, and in shard 2 unless it is @1. Connected and offline sessions

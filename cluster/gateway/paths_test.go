@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -33,8 +32,6 @@ func pathSources() []pathSource {
 	return []pathSource{
 		{"publish", "012", 0},
 		{"publish-via-shard", "0", 0},
-		{"publish-refusable", "01", 0},
-		{"publish-refused", "01", 0},
 		{"publish-expiry", "01", 0},
 		{"publish-delayed", "01", 0},
 		{"receive", "2", 0},
@@ -167,9 +164,6 @@ func (r *pathRig) run(src pathSource, m *command.Message) map[string]string {
 	switch variant {
 	case "via-shard":
 		m.ViaShard = true
-	case "refusable", "refused":
-		m.Refused = new(atomic.Bool)
-		m.Refused.Store(variant == "refused")
 	case "expiry", "expired":
 		m.HasExpiry, m.Expiry = true, 60
 	case "delayed":
@@ -190,9 +184,6 @@ func (r *pathRig) run(src pathSource, m *command.Message) map[string]string {
 	}
 	time.Sleep(5 * time.Millisecond) // longer than a lane delays a batch
 	synctest.Wait()
-	if variant == "refusable" && m.Refused.Load() {
-		r.note("Message.Refused", "set")
-	}
 	r.noteDrops()
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -2,7 +2,6 @@ package gateway_test
 
 import (
 	"slices"
-	"sync/atomic"
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
@@ -21,13 +20,11 @@ func testNothingOvertakesAMessageThatItsShardRefused(t *testing.T) {
 		cfg.Settings.Shards, cfg.Settings.RetainedMaxMessages = 1, 1
 		n, _ := clustertest.StartCounted(t, cfg)
 		m := command.Message{Publisher: "p", Epoch: 1, QoS: 1}
-		if resends {
-			m.Refused = new(atomic.Bool)
-		}
+		connection := n.Gateway.OpenFlow(m.Publisher, m.Epoch, resends)
 		outcomes := make(chan session.Outcome, 4)
 		publish := func(topic string, size int, retain bool) {
 			m.Topic, m.Payload, m.Retain = []byte(topic), make([]byte, size), retain
-			n.Gateway.Publish(t.Context(), "", &m, func(o session.Outcome) { outcomes <- o })
+			connection.Publish(t.Context(), "", &m, func(o session.Outcome) { outcomes <- o })
 		}
 		var refused []bool
 		await := func(count int) {
@@ -48,7 +45,8 @@ func testNothingOvertakesAMessageThatItsShardRefused(t *testing.T) {
 		await(3)
 		publish("t", 1, false) // the reader had passed it on before the refusal
 		await(1)
-		m.Epoch, m.Refused = 2, new(atomic.Bool)
+		m.Epoch = 2
+		connection = n.Gateway.OpenFlow(m.Publisher, m.Epoch, resends)
 		publish("first", 1, true)
 		await(1)
 		if want := []bool{true, resends, resends, resends, false}; !slices.Equal(refused, want) {

@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
-	"sync/atomic"
 )
 
 // Message is an application message. It is encoded once, by the gateway that
@@ -61,9 +60,6 @@ type Message struct {
 	// Follows and Fingerprint are the fields of Receive for a client's QoS 2 message. They are no part of the encoding.
 	Follows     uint16
 	Fingerprint uint64
-	// Refused may be shared by the messages of a publisher that resends after a refusal. The gateway sets it when a
-	// shard refuses one of them, and then refuses the later ones. It is no part of the encoding.
-	Refused *atomic.Bool
 	// Epoch is that of the publisher's connection, 0 if there is none. It is no part of the
 	// encoding: a command that needs it carries it (Publish).
 	Epoch uint64

@@ -27,15 +27,12 @@ type Message struct {
 
 // stopsAtRefusal reports whether the publisher resends the message if it or an earlier one is refused.
 func (m *Message) stopsAtRefusal() bool {
-	return m.QoS > 0 && (m.Refused != nil || m.Flow != nil && m.Flow.ResendsRefused)
+	return m.QoS > 0 && m.Flow != nil && m.Flow.ResendsRefused
 }
 
 // earlierFailure returns the outcome of a message that would overtake a resend of its connection, or nil.
 func (m *Message) earlierFailure() *session.Outcome {
-	switch {
-	case m.QoS > 0 && m.Refused != nil && m.Refused.Load() && !m.Plan.Stores(): // the shard refuses the others
-		return &session.Outcome{Code: mqtt.QuotaExceeded}
-	case m.QoS > 0 && m.Flow != nil:
+	if m.QoS > 0 && m.Flow != nil {
 		return m.Flow.failure.Load()
 	}
 	return nil
