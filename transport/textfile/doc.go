@@ -13,7 +13,7 @@
 //     ends.
 //   - [Word] is for a single value without spaces, such as a token or a key.
 //   - [Secret] is for a password, which may begin or end with a space and need not be text.
-//   - [YAML] is for YAML. It treats no-break spaces in indentation and after a key as ordinary spaces.
+//   - [YAML] is for YAML. It treats no-break spaces in indentation and around values as ordinary spaces.
 //   - Package pemfile reads certificates and keys in PEM format.
 //
 // # Out of scope

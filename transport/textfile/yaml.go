@@ -18,13 +18,18 @@ const (
 var (
 	// lineStart matches the indentation of a line, which includes the dashes of lists, and then its key.
 	lineStart = regexp.MustCompile(`^(` + yamlSpace + `*(?:-` + yamlSpace + `+)*)(` + yamlKey + `)?`)
-	// flowKey matches the keys between braces. It also matches quoted values, so that it finds no key in them.
-	flowKey = regexp.MustCompile(`[{,]` + yamlSpace + `*` + yamlKey + `|` + yamlQuoted)
+	// flowSyntax matches what separates the values between braces or brackets. Like lineEnd, it also matches quoted
+	// values, so that it finds nothing in them.
+	flowSyntax = regexp.MustCompile(`[\[{,]` + yamlSpace + `*(?:` + yamlKey + `)?|` + yamlSpace + `+[\]}]|` + yamlQuoted)
+	// lineEnd matches the spaces after the last value of a line, with the comment that follows.
+	lineEnd = regexp.MustCompile(yamlSpace + `+(?:#.*)?$|` + yamlQuoted)
 )
 
-// YAML replaces the no-break spaces in the indentation of a YAML file and after its keys with plain spaces. Text
-// that was copied from a web page has them there, and a decoder would read them as a part of a key or a value. Those
-// in a value stay. Text that is not UTF-8 is refused with its line.
+// YAML replaces the no-break spaces in the indentation of a YAML file and around its values with plain spaces. Text
+// that was copied from a web page has them there, and a decoder would read them as a part of a key or a value, so that
+// a deny rule would match nothing. Those in a value stay.
+//
+// Text that is not UTF-8 is refused with its line.
 func YAML(text []byte) ([]byte, error) {
 	if err := Valid(text); err != nil {
 		return nil, err
@@ -34,8 +39,9 @@ func YAML(text []byte) ([]byte, error) {
 		m := lineStart.FindStringSubmatch(lines[0])
 		indentation, key, value := plainSpaces(m[1]), plainSpaces(m[2]), lines[0][len(m[0]):]
 		if strings.HasPrefix(value, "{") || strings.HasPrefix(value, "[") {
-			value = flowKey.ReplaceAllStringFunc(value, plainUnlessQuoted)
+			value = flowSyntax.ReplaceAllStringFunc(value, plainUnlessQuoted)
 		}
+		value = lineEnd.ReplaceAllStringFunc(value, plainUnlessQuoted)
 		out, lines = append(out, indentation+key+value), lines[1:]
 		if strings.HasPrefix(value, "|") || strings.HasPrefix(value, ">") {
 			parent := len(indentation)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestYAMLReplacesNoBreakSpacesOnlyInIndentationAndAfterAKey(t *testing.T) {
+func TestYAMLReplacesNoBreakSpacesOnlyOutsideValues(t *testing.T) {
 	for _, c := range [][2]string{ // _ stands for a no-break space
 		{"version:_ 1\n", "version:  1\n"},
 		{"a:_\n__b: 1\n_-_-_c:_d\n__\n", "a: \n  b: 1\n - - c: d\n  \n"},
@@ -14,7 +14,9 @@ func TestYAMLReplacesNoBreakSpacesOnlyInIndentationAndAfterAKey(t *testing.T) {
 		{"a:_{b:_1, c:_{d:_'e, f:_'}}", "a: {b: 1, c: {d: 'e, f:_'}}"},
 		{"- {a:_\"b\\\", c:_\",_d:_1}", "- {a: \"b\\\", c:_\", d: 1}"},
 		{"dir: a,_b\n", "dir: a,_b\n"},
-		{"a: b_c_\n", "a: b_c_\n"},
+		{"a: b_c_\n", "a: b_c \n"},
+		{"- c_# d\n- 'e_#'_\n", "- c # d\n- 'e_#' \n"},
+		{"deny: [_a/#,_b_c,_'d,_e'_]", "deny: [ a/#, b_c, 'd,_e' ]"},
 		{"a: b, c:_d\n", "a: b, c:_d\n"},
 		{"a: b[_c]_-_d\n", "a: b[_c]_-_d\n"},
 		{"a: \"b:_c\"\n- 'e:_'\n", "a: \"b:_c\"\n- 'e:_'\n"},
