@@ -18,7 +18,6 @@ func divided(key string, size int) (value []byte, pairs []pair) {
 	return value, pairs
 }
 
-// Clusters below feature level 13 send such a record whole.
 func TestARecordThatFitsIsNotDivided(t *testing.T) {
 	value, pairs := divided("S", 4<<20-1<<10-1)
 	if len(pairs) != 1 || string(pairs[0].key) != "S" || !bytes.Equal(pairs[0].value, value) {
