@@ -221,6 +221,17 @@ func TestApplyDisablesUsersBeforeItDropsTheirDenyRules(t *testing.T) {
 	n.expect(next, "apply -f - --prune", 0, "changes: 0")
 }
 
+// The cluster answers a change of settings with 503 while a shard lacks the stored value.
+func TestRepeatedApplyFailsWhileAShardLacksASetting_I57(t *testing.T) {
+	n := startManifestNode(newFixture(t))
+	const text = "settings: {inbox.max_messages: 5000}"
+	n.expect("", "settings set inbox.max_messages 5000", 0)
+	if out, code := n.applyThrough(text, func() int { return http.StatusServiceUnavailable }); code == exitOK {
+		t.Errorf("the run has succeeded:\n%s", out)
+	}
+	n.expect(text, "apply -f -", 0, "changes: 0 applied")
+}
+
 func TestStoppedApplyDoesNotExitAsIfNothingHadChanged(t *testing.T) {
 	n := startManifestNode(newFixture(t))
 	n.expect("", "settings set share.partitions 4", 0)

@@ -26,7 +26,7 @@ func (p *planner) planSettings(ctx context.Context) error {
 			values[key] = want.value
 		}
 	}
-	if len(values) == 0 {
+	if p.confirmSettings(); len(values) == 0 {
 		return nil
 	}
 	changed, err := p.api.ChangeSettings(ctx, values, true)
@@ -62,6 +62,26 @@ func (p *planner) planSettings(ctx context.Context) error {
 		return view.Rollout{}, err
 	})
 	return nil
+}
+
+// confirmSettings ends the run by sending the manifest's settings again. An earlier run may have stored a value that a shard
+// still lacks, and only a change waits for the shards (I57).
+func (p *planner) confirmSettings() {
+	values := map[string]string{}
+	for key, want := range p.m.settings {
+		// Repeating the sites would discard the configured ones that are still pending.
+		if p.settings[key].Changes != "never" && want.value != "" && key != "sites" {
+			values[key] = want.value
+		}
+	}
+	if len(values) == 0 {
+		return
+	}
+	api := p.api
+	p.checks = append(p.checks, func(ctx context.Context) error {
+		_, err := api.ChangeSettings(ctx, values, false)
+		return err
+	})
 }
 
 // number returns a numeric setting, or 0 if the caller cannot read settings.
