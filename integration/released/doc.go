@@ -84,8 +84,9 @@
 //
 // testdata/v18 has format 18, which a cluster writes at feature level 26. One node holds what that format adds, both in
 // its snapshots and in its logs: weak entries in a session queue, the fences of retained topics, the control index in a
-// shard's settings, and a restored stream with its reader and its consumer group. TestWeakEntriesSampleIsWritten
-// writes it.
+// shard's settings, a restored stream with its reader and its consumer group, and a copy of it with new positions. Only
+// the logs have the extension of a job's timeout, and a returning client's retained message beyond the limit.
+// TestWeakEntriesSampleIsWritten writes it.
 //
 // Never regenerate a sample. A version with a new format adds its own directory, and a test that writes it:
 //

@@ -2,17 +2,22 @@ package released
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
 // Format 18 (feature level 26) has added weak entries in session queues, the fences of retained topics, the control
-// index in a shard's settings, and restored streams that keep the ID and the timelines of their original.
+// index in a shard's settings, restored streams that keep the ID and the timelines of their original, and copies with new
+// positions. Its logs can also extend a job's timeout, and admit a returning client's retained message beyond the limit.
 const weakEntriesSample = "testdata/v18"
 
 // The sample has its content twice, under these names: in the snapshots and the backup, and only in the logs.
@@ -58,6 +63,8 @@ func TestWeakEntriesSampleIsWritten(t *testing.T) {
 	n.Start(t) // with the default distance between snapshots
 	fillFences(t, n, inLog, 1)
 	fillRestoredStream(t, o, inLog)
+	fillOverdueJob(t, o)
+	fillReturningClient(t, o)
 	fillWeakEntries(t, n, inLog)
 	o.c.KillAll(t)
 	check(t, pack(filepath.Join(dir, "cluster.tar.gz"), o.c.Dir, "n1"))
@@ -96,8 +103,39 @@ func fillWeakEntries(t *testing.T, n *harness.Node, name string) {
 	})
 }
 
+// fillOverdueJob lets a job time out, which the worker's node confirms with command.AnswerExtend.
+func fillOverdueJob(t *testing.T, o *operator) {
+	t.Helper()
+	o.run(t, "queue", "create", "overdue", "--filter", "overdue", "--ack", "explicit", "--ack-timeout", "1s", "--delivery-limit", "1")
+	worker := connect(t, o.c.Nodes[0], "silent-worker")
+	worker.subscribe(t, "$share/overdue/overdue", 1)
+	worker.publish(t, message("overdue", "job", 1))
+	harness.Wait(t, patience, "the dead letter", func(context.Context) error { return lacksOverdueJob(t, o) })
+}
+
+func lacksOverdueJob(t *testing.T, o *operator) error {
+	t.Helper()
+	if got := o.run(t, "queue", "messages", "overdue", "--dead", "-o", "wide"); !strings.Contains(got, "silent-worker") {
+		return fmt.Errorf("the dead letters are\n%s", got)
+	}
+	return nil
+}
+
+// fillReturningClient retains a message beyond retained.max_messages, on the topic that its client's will clears.
+func fillReturningClient(t *testing.T, o *operator) {
+	t.Helper()
+	count := strings.Count(o.run(t, "retained", "ls", "--limit", "1000", "-o", "json"), `"topic"`)
+	o.run(t, "settings", "set", "retained.max_messages", fmt.Sprint(count))
+	d := connect(t, o.c.Nodes[0], "returning", func(_ *device, opt *mqttc.Options) {
+		opt.Will = &mqtt.Will{Topic: "returning", Retain: true, QoS: 1}
+	})
+	d.publish(t, retainedMessage("returning", "back", 1))
+	check(t, d.Disconnect(t.Context(), mqtt.Success))
+	o.run(t, "settings", "set", "retained.max_messages", "1000")
+}
+
 // fillRestoredStream deletes and restores a stream with two messages. Its reader has read the first one, and its
-// consumer group has had no worker.
+// consumer group has had no worker. It also restores a copy under the name of a deleted stream.
 func fillRestoredStream(t *testing.T, o *operator, name string) {
 	t.Helper()
 	n, backup := o.c.Nodes[0], filepath.Join(t.TempDir(), "stream.backup")
@@ -113,6 +151,9 @@ func fillRestoredStream(t *testing.T, o *operator, name string) {
 	o.run(t, "cluster", "backup", backup)
 	o.run(t, "stream", "rm", name, "--yes")
 	o.run(t, "cluster", "restore", backup, "--stream", name, "--yes")
+	o.run(t, "stream", "create", name+"-copy", "--filter", "unused", "--max-age", "1d")
+	o.run(t, "stream", "rm", name+"-copy", "--yes")
+	o.run(t, "cluster", "restore", backup, "--stream", name, "--as", name+"-copy", "--yes")
 }
 
 // verifyFormat18 first publishes to the queue, which would drop its oldest messages if the weak entries counted.
@@ -120,6 +161,11 @@ func verifyFormat18(t *testing.T, o *operator, name string) {
 	t.Helper()
 	n := o.c.Nodes[0]
 	o.run(t, "cluster", "verify", "--deep")
+	var copied view.Stream
+	check(t, json.Unmarshal([]byte(o.run(t, "stream", "show", name+"-copy", "-o", "json")), &copied))
+	if p := copied.PartitionList[0]; p.FirstPosition < 1e15 || p.Messages != 2 {
+		t.Errorf("the copy has %+v, want two messages after a jump", p)
+	}
 	d := connect(t, n, name+"-successor")
 	d.publish(t, message(name+"/status/last", fmt.Sprint(backlog+weakEntries), 1))
 	d.publish(t, message(name+"/events", "new", 1))
@@ -144,10 +190,17 @@ func TestStoredWeakEntriesOpen(t *testing.T) {
 	t.Parallel()
 	o := weakEntriesNode(t)
 	unpack(t, filepath.Join(weakEntriesSample, "cluster.tar.gz"), o.c.Dir)
+	if _, log := command(t, "inspect", "log", "--data-dir", o.c.Nodes[0].DataDir, "--group", "1"); !strings.Contains(log, "verb 7 for entry") {
+		t.Error("the log has no command.AnswerExtend")
+	}
 	expectTooOld(t, old, o.c.Nodes[0])
 	restartWith(t, harness.Binary(t), o.c.Nodes[0])
 	verifyFormat18(t, o, inSnapshot)
 	verifyFormat18(t, o, inLog)
+	check(t, lacksOverdueJob(t, o))
+	if got := o.run(t, "retained", "get", "returning"); got != "back" {
+		t.Errorf("the returning client has retained %q", got)
+	}
 }
 
 func TestRestoredWeakEntriesOpen(t *testing.T) {
