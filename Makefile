@@ -10,7 +10,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 # go test runs vet again unless told not to; `make lint` has run it.
 GOTEST      ?= $(GO) test
 TESTFLAGS    = -vet=off -timeout $(TEST_TIMEOUT)
-RELEASE     := $(shell sed -n 's/^const Version = "\(.*\)".*/\1/p' internal/release/release.go)
+RELEASE     := $(shell sed -n 's/^const Version = "\(.*\)".*/\1/p' internal/lib/release/release.go)
 VERSION     ?= $(RELEASE)
 # Packages ignore a VERSION that is no version number, because a name or a hash would sort anywhere.
 PACKAGE_VERSION ?= $(or $(shell echo '$(VERSION)' | sed -nE 's/^v?([0-9]+\.[0-9]+\.[0-9]+)/\1/p'),$(RELEASE))

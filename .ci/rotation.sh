@@ -11,7 +11,7 @@ files_of() {
       echo deploy/dist.sh
       git grep --untracked -lE '^//go:build|"(syscall|unsafe|golang.org/x/sys/.*)"$' -- '*.go' ':!*_test.go'
       git ls-files --cached --others --exclude-standard '*_'{linux,darwin,windows,amd64,arm,arm64}.go ;;
-    databases) echo integration/{connect,harness} cmd/flotilla-connect cmd/flotilla/mqttc deploy/{connect,grafana,prometheus} ;;
+    databases) echo integration/{connect,harness} cmd/flotilla-connect internal/protocol/mqttc deploy/{connect,grafana,prometheus} ;;
   esac
 }
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/internal/timerange"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/timerange"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/internal/effect"
+	"github.com/flotilla-mqtt/flotilla/internal/manifest/effect"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 

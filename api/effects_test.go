@@ -11,7 +11,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/internal/effect"
+	"github.com/flotilla-mqtt/flotilla/internal/manifest/effect"
 )
 
 func TestEveryChangingRouteReportsItsEffectsOrIsHarmless(t *testing.T) {
@@ -22,7 +22,7 @@ func TestEveryChangingRouteReportsItsEffectsOrIsHarmless(t *testing.T) {
 	for _, pattern := range s.mux.patterns {
 		method, path, _ := strings.Cut(pattern, " ")
 		if known, _ := effect.Classify(view.Change{Method: method, Path: path}); known != s.rows[pattern].changes(method) {
-			t.Errorf("%s: internal/effect/routes.go must list exactly the routes that change something", pattern)
+			t.Errorf("%s: internal/manifest/effect/routes.go must list exactly the routes that change something", pattern)
 		}
 	}
 }

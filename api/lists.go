@@ -10,7 +10,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"go.uber.org/zap"
 
-	"github.com/flotilla-mqtt/flotilla/api/browse"
+	"github.com/flotilla-mqtt/flotilla/api/internal/browse"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/internal/tracecontext"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tracecontext"
 )
 
 // maxMessages is how many messages one request may publish.

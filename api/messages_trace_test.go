@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/internal/tracecontext"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tracecontext"
 )
 
 type injectingNode struct{ *fakeNode }

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/internal/reference"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/reference"
 )
 
 const referenceIntro = `# HTTP API reference

@@ -9,7 +9,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/internal/timerange"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/timerange"
 )
 
 // messagePages ends the description of each list of stored messages.

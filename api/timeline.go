@@ -7,7 +7,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/internal/timerange"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/timerange"
 )
 
 // Timeline queries the journals of all nodes. It needs no quorum, and confines each query to the tenant of

@@ -9,8 +9,8 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/flotilla-mqtt/flotilla/api/browse"
-	"github.com/flotilla-mqtt/flotilla/api/ui"
+	"github.com/flotilla-mqtt/flotilla/api/internal/browse"
+	"github.com/flotilla-mqtt/flotilla/api/internal/ui"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/payload"
 	"github.com/flotilla-mqtt/flotilla/cluster/setting"
 	"github.com/flotilla-mqtt/flotilla/cluster/webhook"
-	"github.com/flotilla-mqtt/flotilla/internal/release"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/release"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 

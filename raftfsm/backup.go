@@ -13,8 +13,8 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/flotilla-mqtt/flotilla/raftfsm/internal/store"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
-	"github.com/flotilla-mqtt/flotilla/raftfsm/store"
 )
 
 // A backup file is: the magic; the length of the header (4 bytes), the header as JSON, a CRC; a section for

@@ -14,9 +14,9 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/flotilla-mqtt/flotilla/internal/fragment"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/fragment"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/internal/store"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
-	"github.com/flotilla-mqtt/flotilla/raftfsm/store"
 )
 
 // Backup is a backup file that was read to its end and found whole.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/flotilla-mqtt/flotilla/raftfsm/store"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/internal/store"
 )
 
 // maxCatchUpEntries keeps a message of tiny entries within half of raft's queue to the state machine. A full queue

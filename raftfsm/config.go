@@ -10,9 +10,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
-	"github.com/flotilla-mqtt/flotilla/internal/quorum"
-	"github.com/flotilla-mqtt/flotilla/internal/resource"
-	"github.com/flotilla-mqtt/flotilla/raftfsm/store"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/quorum"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/internal/store"
 )
 
 // Machine is a deterministic state machine. Apply, WriteBack and Load are called by one goroutine at

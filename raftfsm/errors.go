@@ -3,7 +3,7 @@ package raftfsm
 import (
 	"errors"
 
-	"github.com/flotilla-mqtt/flotilla/raftfsm/store"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/internal/store"
 )
 
 var (

@@ -18,7 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"github.com/flotilla-mqtt/flotilla/raftfsm/store"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/internal/store"
 )
 
 // OpenBolt is the default of HostConfig.Stable.

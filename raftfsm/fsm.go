@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/flotilla-mqtt/flotilla/raftfsm/store"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/internal/store"
 )
 
 // fsm adapts a Machine to raft.FSM. Its methods run on raft's FSM goroutine; those of fsmSnapshot do not.

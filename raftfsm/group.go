@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"github.com/flotilla-mqtt/flotilla/raftfsm/store"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/internal/store"
 )
 
 // Group is one replica of one Raft group.

@@ -10,8 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
 
-	"github.com/flotilla-mqtt/flotilla/internal/quorum"
-	"github.com/flotilla-mqtt/flotilla/raftfsm/store"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/quorum"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/internal/store"
 )
 
 // OfflineGroup is one replica in the data directory of a stopped node.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/internal/store"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/raftfsmtest"
-	"github.com/flotilla-mqtt/flotilla/raftfsm/store"
 )
 
 func allSucceed(t *testing.T, errs ...error) {

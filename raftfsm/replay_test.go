@@ -11,8 +11,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/internal/store"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/raftfsmtest"
-	"github.com/flotilla-mqtt/flotilla/raftfsm/store"
 )
 
 // TestRestartReplaysLittle: the state is made durable while it changes little, too, so that a crash does not

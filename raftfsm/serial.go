@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/flotilla-mqtt/flotilla/raftfsm/store"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/internal/store"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// raft counts majorities, but a group with sites has other quorums (internal/quorum). Its transport therefore counts
+// raft counts majorities, but a group with sites has other quorums (internal/lib/quorum). Its transport therefore counts
 // the replies itself, and reports a voter's success to raft only for entries that a quorum has stored. A leader in a
 // promoted site sends nothing to the other voters, and reports the same success for them. Whatever majority raft
 // finds in these reports, a quorum has the entry. site_votes.go does the same for elections.

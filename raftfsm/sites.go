@@ -9,10 +9,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/flotilla-mqtt/flotilla/internal/quorum"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/quorum"
 )
 
-// This file keeps the sites of the voters in the Raft configuration. internal/quorum/DESIGN.md has the protocol.
+// This file keeps the sites of the voters in the Raft configuration. internal/lib/quorum/DESIGN.md has the protocol.
 
 // addressOf returns a voter's address in the configuration. Nodes are dialled by their IDs, which have no spaces.
 func addressOf(v quorum.Voter) raft.ServerAddress {

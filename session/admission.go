@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/internal/admission"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/admission"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/flotilla-mqtt/flotilla/internal/authorizer"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/authorizer"
 	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )

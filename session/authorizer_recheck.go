@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/internal/authorizer"
 	"github.com/flotilla-mqtt/flotilla/internal/journal"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/authorizer"
 )
 
 const (

@@ -8,9 +8,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/flotilla-mqtt/flotilla/internal/admission"
-	"github.com/flotilla-mqtt/flotilla/internal/authorizer"
 	"github.com/flotilla-mqtt/flotilla/internal/journal/recording"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/admission"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/authorizer"
 )
 
 // MaxPacket is the highest MaxPacketSize, in bytes: what the protocol can say.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/session/filterset"
+	"github.com/flotilla-mqtt/flotilla/session/internal/filterset"
 	"github.com/flotilla-mqtt/flotilla/session/internal/keepalive"
 )
 

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/internal/journal/recording"
-	"github.com/flotilla-mqtt/flotilla/session/qos"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/socket"
+	"github.com/flotilla-mqtt/flotilla/session/internal/qos"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
-	"github.com/flotilla-mqtt/flotilla/transport/socket"
 )
 
 // flushEvery is the number of packets after which the reader passes acknowledgements to the cluster, even if

@@ -3,7 +3,7 @@ package session
 import (
 	"context"
 
-	"github.com/flotilla-mqtt/flotilla/internal/authorizer"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/authorizer"
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 

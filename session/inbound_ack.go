@@ -6,8 +6,8 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/flotilla-mqtt/flotilla/internal/admission"
-	"github.com/flotilla-mqtt/flotilla/session/qos"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/admission"
+	"github.com/flotilla-mqtt/flotilla/session/internal/qos"
 	"github.com/flotilla-mqtt/flotilla/session/terms"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )

@@ -3,7 +3,7 @@ package session
 import (
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/internal/admission"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/admission"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/internal/lib/socket"
 	"github.com/flotilla-mqtt/flotilla/session/internal/keepalive"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
-	"github.com/flotilla-mqtt/flotilla/transport/socket"
 )
 
 // lostReadTimeout limits how long the reader keeps processing input after a write has failed. Without it, a

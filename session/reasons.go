@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/session/qos"
+	"github.com/flotilla-mqtt/flotilla/session/internal/qos"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 

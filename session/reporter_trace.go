@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/session/qos"
+	"github.com/flotilla-mqtt/flotilla/session/internal/qos"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 

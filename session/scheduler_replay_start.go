@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/session/filterset"
+	"github.com/flotilla-mqtt/flotilla/session/internal/filterset"
 )
 
 // HorizonStore is an Inbox that can store the horizon of a session's replays while its client is connected.

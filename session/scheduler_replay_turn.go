@@ -1,6 +1,6 @@
 package session
 
-import "github.com/flotilla-mqtt/flotilla/internal/admission"
+import "github.com/flotilla-mqtt/flotilla/internal/lib/admission"
 
 // replayedPerCost is how many small retained messages cost as much as the read of their page.
 const replayedPerCost = 4

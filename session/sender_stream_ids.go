@@ -1,6 +1,6 @@
 package session
 
-import "github.com/flotilla-mqtt/flotilla/session/qos"
+import "github.com/flotilla-mqtt/flotilla/session/internal/qos"
 
 // A persistent session with stream readers continues its connection-scoped packet IDs where its last connection
 // stopped, so that a late PUBACK finds nothing. A connection reserves IDs in its cursors before it uses them.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/session/internal/outbox"
-	"github.com/flotilla-mqtt/flotilla/session/qos"
+	"github.com/flotilla-mqtt/flotilla/session/internal/qos"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 

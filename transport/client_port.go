@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/crypto/cryptobyte"
 
-	"github.com/flotilla-mqtt/flotilla/transport/socket"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/socket"
 )
 
 // quietPeriod is the silence after which a client's reader may give up its goroutine. Starting it again costs

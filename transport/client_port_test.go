@@ -20,8 +20,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 
-	"github.com/flotilla-mqtt/flotilla/internal/testkit"
-	"github.com/flotilla-mqtt/flotilla/transport/socket"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/socket"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/testkit"
 	"github.com/flotilla-mqtt/flotilla/transport/transporttest"
 )
 

@@ -7,7 +7,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/transport/socket"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/socket"
 )
 
 // Conn is a client connection that carries MQTT bytes, whatever is below. One

@@ -12,7 +12,7 @@
 //
 // A [PacketPort] is the base of a QUIC or MQTT-SN listener: a UDP socket with the certificates, the admission
 // and the metrics that a client port has. The package that speaks the protocol reads the socket, and gets a
-// [Ticket] for each peer. QUIC is in internal/quicport, and MQTT-SN below internal/mqttsn.
+// [Ticket] for each peer. QUIC is in internal/protocol/quicport, and MQTT-SN below internal/protocol/mqttsn.
 //
 // # Out of scope
 //

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/transport/socket"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/socket"
 )
 
 // Network is where listeners and connections come from. [TCP] is the real

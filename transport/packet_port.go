@@ -15,7 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
-	"github.com/flotilla-mqtt/flotilla/transport/socket"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/socket"
 )
 
 // Reasons for PacketPort.Drop and PacketPort.Refuse that all protocols have.

@@ -12,7 +12,7 @@ import (
 	"github.com/coder/websocket"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/flotilla-mqtt/flotilla/transport/socket"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/socket"
 )
 
 // TLS and WebSocket go on behind socket.ErrQuiet, and it never hides bytes that they have buffered.

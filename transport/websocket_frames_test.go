@@ -16,7 +16,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/flotilla-mqtt/flotilla/transport/socket"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/socket"
 )
 
 // upgrade is a valid request for a WebSocket.

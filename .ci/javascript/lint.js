@@ -43,8 +43,8 @@ async function lint(files) {
     overrideConfigFile: true,
     overrideConfig: [
       js.configs.recommended,
-      { files: ["api/ui/**", "integration/**"], languageOptions: { globals: globals.browser } },
-      { ignores: ["api/ui/**"], languageOptions: { globals: globals.node } },
+      { files: ["api/internal/ui/**", "integration/**"], languageOptions: { globals: globals.browser } },
+      { ignores: ["api/internal/ui/**"], languageOptions: { globals: globals.node } },
     ],
   });
   const results = files.length > 0 ? await eslint.lintFiles(files) : [];

@@ -8,8 +8,8 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/flotilla-mqtt/flotilla/transport/pemfile"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/pemfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 )
 
 // ErrCredentials means that what should say who calls cannot be read.

@@ -5,7 +5,7 @@ import (
 	"net"
 	"net/http"
 
-	"github.com/flotilla-mqtt/flotilla/internal/adminsocket"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/adminsocket"
 )
 
 // SocketScheme begins an endpoint that is the absolute path of a node's Unix socket, such as

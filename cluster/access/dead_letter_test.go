@@ -8,8 +8,8 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
-	"github.com/flotilla-mqtt/flotilla/internal/authorizer"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/authorizer"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
 )
 
 // deadLetterChain declares three queues, each of which takes the dead letters of the one before, and makes ann a worker of all.

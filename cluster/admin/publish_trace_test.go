@@ -7,7 +7,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
-	"github.com/flotilla-mqtt/flotilla/internal/tracecontext"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tracecontext"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/placement"
 	"github.com/flotilla-mqtt/flotilla/cluster/setting"
-	"github.com/flotilla-mqtt/flotilla/internal/quorum"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/quorum"
 )
 
 // guardSites refuses a removal that would leave a shard with a single replica in a site. It warns if a site that is

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/internal/reference"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/reference"
 )
 
 const referenceIntro = `# Events reference

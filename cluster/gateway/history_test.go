@@ -9,8 +9,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/internal/journal"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
 )
 
 // lackOfFate returns "" if the newest message on a topic has a certain outcome whose description contains want.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/placement"
 	"github.com/flotilla-mqtt/flotilla/cluster/setting"
-	"github.com/flotilla-mqtt/flotilla/internal/quorum"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/quorum"
 )
 
 // ControlPromotions returns the promotions that apply to the control group.

@@ -13,9 +13,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
-	"github.com/flotilla-mqtt/flotilla/internal/quicport"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/quicport"
 	"github.com/flotilla-mqtt/flotilla/transport"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )

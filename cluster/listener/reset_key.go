@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/durable"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/durable"
 )
 
 // resetKeyFile is the file in the data directory from which the QUIC ports derive their stateless reset keys.

@@ -3,9 +3,9 @@ package listener
 import (
 	"errors"
 
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/datagram"
 	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/sn"
-	"github.com/flotilla-mqtt/flotilla/internal/quicport"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/datagram"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/quicport"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport"

@@ -11,9 +11,9 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/alarm"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/fitness"
-	"github.com/flotilla-mqtt/flotilla/internal/admission"
 	"github.com/flotilla-mqtt/flotilla/internal/journal"
-	"github.com/flotilla-mqtt/flotilla/internal/resource"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/admission"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
 )
 
 // Node is what the packages of a node share.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
-	"github.com/flotilla-mqtt/flotilla/internal/reference"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/reference"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/event"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
-	"github.com/flotilla-mqtt/flotilla/transport/outbound"
-	"github.com/flotilla-mqtt/flotilla/transport/pemfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/outbound"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/pemfile"
 )
 
 // Config is a webhook as an operator writes it.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/event"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
-	"github.com/flotilla-mqtt/flotilla/transport/outbound"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/outbound"
 )
 
 // lastCall is how long a node that stops tries to post what still waits.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	_ "time/tzdata" // rules may name a time zone, and the image has no files for that
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
-	"github.com/flotilla-mqtt/flotilla/internal/release"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/release"
 )
 
 // The linker can set both: -ldflags "-X main.version=1.2.3 -X main.revision=COMMIT".

@@ -12,11 +12,11 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/session/acl"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
 
 const aclTestHelp = `The command prints the rule that decides, and exits with 0 if access is allowed or 1 if it

@@ -15,8 +15,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 	"github.com/flotilla-mqtt/flotilla/internal/manifest"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
 
 const applyHelp = `The files have the format that flotilla export prints. The command validates all of them,

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/backupstore"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
 
 // backupSource is a backup to read: a file, an S3 object or a pipe.

@@ -13,7 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/flotilla-mqtt/flotilla/cluster"
-	"github.com/flotilla-mqtt/flotilla/cluster/ca"
+	"github.com/flotilla-mqtt/flotilla/internal/pki/ca"
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
 

@@ -15,8 +15,8 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
-	"github.com/flotilla-mqtt/flotilla/internal/probe"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/probe"
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 

@@ -18,7 +18,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
-	"github.com/flotilla-mqtt/flotilla/cluster/durable"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/durable"
 )
 
 // contextFile is the content of contexts.yaml. A context has values by the names of the flags of context add.

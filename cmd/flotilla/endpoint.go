@@ -14,7 +14,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/setup"
-	"github.com/flotilla-mqtt/flotilla/internal/adminsocket"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/adminsocket"
 )
 
 // endpointsOf returns where a command sends its requests. The first of these applies:

@@ -17,7 +17,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/server"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/setup"
-	"github.com/flotilla-mqtt/flotilla/internal/adminsocket"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/adminsocket"
 	"github.com/flotilla-mqtt/flotilla/internal/pki"
 )
 

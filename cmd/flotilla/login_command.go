@@ -18,8 +18,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/sso"
-	"github.com/flotilla-mqtt/flotilla/transport/outbound"
-	"github.com/flotilla-mqtt/flotilla/transport/pemfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/outbound"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/pemfile"
 )
 
 const loginHelp = `The command prints a URL and a code. Open the URL in a browser on any machine, and confirm the

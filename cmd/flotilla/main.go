@@ -8,7 +8,7 @@ import (
 	"syscall"
 	_ "time/tzdata" // the image has no time zone files, so TZ would be ignored in it
 
-	"github.com/flotilla-mqtt/flotilla/internal/release"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/release"
 )
 
 // The linker can set both: -ldflags "-X main.version=1.2.3 -X main.revision=COMMIT".

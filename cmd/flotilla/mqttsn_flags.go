@@ -18,10 +18,10 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/datagram"
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/snclient"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/datagram"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttsn"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/snclient"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/snclient"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttsn"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/snclient"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 

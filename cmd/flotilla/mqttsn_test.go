@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttsn"
 )
 
 // toyGateway is an MQTT-SN gateway on loopback that accepts connections, and leaves the rest to a test.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/flotilla-mqtt/flotilla/internal/reference"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/reference"
 )
 
 const referenceIntro = `# Command reference

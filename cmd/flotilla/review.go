@@ -15,7 +15,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/internal/effect"
+	"github.com/flotilla-mqtt/flotilla/internal/manifest/effect"
 )
 
 // Every request that changes something passes through review, so no command predicts its own effects or can forget to.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
-	"github.com/flotilla-mqtt/flotilla/internal/timerange"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/timerange"
 )
 
 // optionReader reads the flags of the commands for streams and queues. It returns nil for a flag that is not set,

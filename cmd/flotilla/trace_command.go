@@ -17,7 +17,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
-	"github.com/flotilla-mqtt/flotilla/internal/bytesize"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/bytesize"
 )
 
 // errEnoughPackets ends a trace that has printed --count packets.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/datagram"
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/snclient"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/datagram"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/snclient"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/snclient"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/snclient"
 )
 
 // nodeAnswering returns the endpoint of an admin API that has one response for every request.

@@ -14,9 +14,9 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 	"github.com/flotilla-mqtt/flotilla/session/acl"
 	"github.com/flotilla-mqtt/flotilla/session/auth"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
 
 const userImportHelp = `FILE is a Flotilla password file, a mosquitto password_file or dynamic-security.json, or an

@@ -13,8 +13,8 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 	"github.com/flotilla-mqtt/flotilla/session/auth"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
 
 const (

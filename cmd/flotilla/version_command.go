@@ -6,7 +6,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/flotilla-mqtt/flotilla/internal/release"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/release"
 )
 
 func (a *app) versionCommand() *cli.Command {

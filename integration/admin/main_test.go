@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
-	"github.com/flotilla-mqtt/flotilla/internal/testkit"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/testkit"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Run(m)) }

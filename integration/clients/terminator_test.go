@@ -15,9 +15,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
-	"github.com/flotilla-mqtt/flotilla/internal/testkit"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/testkit"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
 )
 
 // terminated is a node behind a proxy that terminates TLS, with an example configuration from deploy/proxy.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
-	"github.com/flotilla-mqtt/flotilla/internal/quicport"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/quicport"
 	"github.com/flotilla-mqtt/flotilla/transport"
 	"github.com/flotilla-mqtt/flotilla/transport/transporttest"
 )

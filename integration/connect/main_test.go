@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
-	"github.com/flotilla-mqtt/flotilla/internal/testkit"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/testkit"
 )
 
 // binDir holds the programs that the tests build, and an empty PostgreSQL database.

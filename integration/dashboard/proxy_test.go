@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/integration/device"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
 )
 
 // TestBehindNginx opens the dashboard in a browser, through the real nginx with deploy/proxy/nginx.conf.

@@ -1,4 +1,4 @@
-// Package device provides small MQTT clients for the suites, built on cmd/flotilla/mqttc.
+// Package device provides small MQTT clients for the suites, built on internal/protocol/mqttc.
 //
 // Device stores the messages that it receives. Raw is a plain socket that reads only on request. Bulk and
 // Counter handle numbered messages. Witness is a pair of clients that detects whether a test affects

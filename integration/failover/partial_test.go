@@ -17,7 +17,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 	"github.com/flotilla-mqtt/flotilla/integration/traffic"
-	"github.com/flotilla-mqtt/flotilla/internal/probe"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/probe"
 )
 
 // The nodes that a cell's fault hits.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
-	"github.com/flotilla-mqtt/flotilla/internal/probe"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/probe"
 )
 
 const (

@@ -17,12 +17,12 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/integration/device"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 	"github.com/flotilla-mqtt/flotilla/integration/traffic"
-	"github.com/flotilla-mqtt/flotilla/internal/probe"
-	"github.com/flotilla-mqtt/flotilla/internal/testkit"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/testkit"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/probe"
 )
 
 // sitePatience covers a whole fleet's TLS handshakes, or a copy of all stored data, on a slow machine.

@@ -14,8 +14,8 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 	"github.com/flotilla-mqtt/flotilla/integration/traffic"
-	"github.com/flotilla-mqtt/flotilla/internal/probe"
-	"github.com/flotilla-mqtt/flotilla/internal/testkit"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/testkit"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/probe"
 )
 
 // TestSiteLoss loses each of two sites in turn under a fleet, and brings it back. No acknowledged message, session

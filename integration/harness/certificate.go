@@ -5,7 +5,7 @@ import (
 	"math/big"
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/internal/testkit"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/testkit"
 )
 
 // WriteCertificate makes an authority and a certificate of 127.0.0.1 that it signed.

@@ -23,7 +23,7 @@ const (
 
 // deterministicRooms are where apply lives: no clock, no random numbers.
 func deterministicRooms() []string {
-	return []string{"raftfsm/state", "raftfsm/state/roster", "raftfsm/state/tree", "raftfsm/state/internal/msglog", "raftfsm/command", "internal/fragment"}
+	return []string{"raftfsm/state", "raftfsm/state/roster", "raftfsm/state/internal/tree", "raftfsm/state/internal/msglog", "raftfsm/command", "internal/lib/fragment"}
 }
 
 // TestBudget holds the sizes of files and functions, the presence of doc.go, the absence of init functions

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/internal/reference"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/reference"
 )
 
 const metricsIntro = `# Metrics reference

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/snclient"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/snclient"
 )
 
 const (

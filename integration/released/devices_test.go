@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/snclient"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/snclient"
 )
 
 // Format 6 (feature level 12) has added topic IDs, kept wills and sleep of MQTT-SN sessions, pre-shared keys and

@@ -11,7 +11,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
-	"github.com/flotilla-mqtt/flotilla/internal/quorum"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/quorum"
 )
 
 // Format 16 (feature level 22) has added the sites and epochs in Raft configurations, the file promotions, and a

@@ -16,11 +16,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/durable"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/integration/device"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
-	"github.com/flotilla-mqtt/flotilla/internal/testkit"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/durable"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/testkit"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
 )
 
 // deviceCA signs the certificates of devices and of the broker, and lists of revoked ones.

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
 )
 
 // fleet is a process of devices with durable sessions. It has the lowest priority, because real devices take

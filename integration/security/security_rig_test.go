@@ -22,9 +22,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/ca"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
-	"github.com/flotilla-mqtt/flotilla/internal/testkit"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/testkit"
+	"github.com/flotilla-mqtt/flotilla/internal/pki/ca"
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
 

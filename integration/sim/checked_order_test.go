@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/integration/checker"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
 )
 
 // checkedScene is a relayScene whose clients record a history for the checker.

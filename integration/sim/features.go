@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
 )
 
 // feature is a scenario that a seed draws independently of all others, so that every combination occurs.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/integration/checker"
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttsn"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/transport/transporttest"

@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
 	"github.com/flotilla-mqtt/flotilla/integration/checker"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/snclient"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttsn"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/snclient"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 	"github.com/flotilla-mqtt/flotilla/transport/transporttest"
 )

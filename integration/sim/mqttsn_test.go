@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/integration/checker"
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/snclient"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttsn"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/snclient"
 	"github.com/flotilla-mqtt/flotilla/transport/transporttest"
 )
 

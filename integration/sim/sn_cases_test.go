@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttsn"
 )
 
 // These tests follow bugs that users have reported against other MQTT-SN gateways.

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/flotilla-mqtt/flotilla/internal/bytesize"
-	"github.com/flotilla-mqtt/flotilla/internal/timerange"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/bytesize"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/timerange"
 )
 
 // field binds a key to a pointer. One list of fields serves to parse, export and compare an object.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/internal/bytesize"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/bytesize"
 )
 
 // planSettings lets the cluster validate and normalize the values, and puts the new ones into p.settings.

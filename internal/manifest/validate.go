@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/flotilla-mqtt/flotilla/internal/bytesize"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/bytesize"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session/acl"

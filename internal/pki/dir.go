@@ -15,11 +15,11 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/ca"
-	"github.com/flotilla-mqtt/flotilla/cluster/durable"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/durable"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/pemfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
+	"github.com/flotilla-mqtt/flotilla/internal/pki/ca"
 	"github.com/flotilla-mqtt/flotilla/transport"
-	"github.com/flotilla-mqtt/flotilla/transport/pemfile"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
 
 // The files of a Dir, besides those that package ca names.

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/ca"
+	"github.com/flotilla-mqtt/flotilla/internal/pki/ca"
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
 

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/ca"
-	"github.com/flotilla-mqtt/flotilla/transport/pemfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/pemfile"
+	"github.com/flotilla-mqtt/flotilla/internal/pki/ca"
 )
 
 // Renew issues the node certificate and the server certificate again if they are due, and reports whether it has

@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/ca"
-	"github.com/flotilla-mqtt/flotilla/transport/pemfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/pemfile"
+	"github.com/flotilla-mqtt/flotilla/internal/pki/ca"
 )
 
 func TestRenew(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cluster/ca"
+	"github.com/flotilla-mqtt/flotilla/internal/pki/ca"
 )
 
 // Member is what Serve needs from the node that it runs on.

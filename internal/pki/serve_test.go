@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/ca"
+	"github.com/flotilla-mqtt/flotilla/internal/pki/ca"
 )
 
 func TestBadRequestUsesNoToken(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/internal/fragment"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/fragment"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/statetest"

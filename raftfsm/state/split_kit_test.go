@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/flotilla-mqtt/flotilla/internal/fragment"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/fragment"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/statetest"

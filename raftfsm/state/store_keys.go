@@ -3,7 +3,7 @@ package state
 import (
 	"encoding/binary"
 
-	"github.com/flotilla-mqtt/flotilla/internal/fragment"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/fragment"
 )
 
 // The first byte of a key is the type of its record, and the comments name the rest of the key. Numbers are big

@@ -5,7 +5,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 )
 
 // FromMosquitto translates an acl_file of mosquitto into one rule for each line. Every line that cannot be

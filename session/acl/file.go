@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 	"github.com/flotilla-mqtt/flotilla/session"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
 
 // ErrRulesFile means that a rules file cannot be used. The text names the line.

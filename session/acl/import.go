@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session/internal/dynsec"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
 
 // importListBytes bounds the users and the topics of an imported rule. A cluster takes rules of up to 32 KiB.

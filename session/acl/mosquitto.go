@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
 
 // errShareLine refuses a line that would take effect only in Flotilla.

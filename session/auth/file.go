@@ -11,8 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 	"github.com/flotilla-mqtt/flotilla/session"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
 
 // MaxFileBytes bounds a users file.

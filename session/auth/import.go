@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 	"github.com/flotilla-mqtt/flotilla/session/internal/dynsec"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
 
 // maxProblems is how many bad entries an import names.

@@ -13,7 +13,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/placement"
 	"github.com/flotilla-mqtt/flotilla/cluster/wire"
-	"github.com/flotilla-mqtt/flotilla/internal/resource"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
 )
 
 // startPoll is how often Run checks whether the node has begun to serve.

@@ -3,7 +3,7 @@ package overload
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/flotilla-mqtt/flotilla/internal/admission"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/admission"
 )
 
 type metrics struct {

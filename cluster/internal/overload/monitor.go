@@ -8,7 +8,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/alarm"
 	"github.com/flotilla-mqtt/flotilla/cluster/lane"
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
-	"github.com/flotilla-mqtt/flotilla/internal/admission"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/admission"
 )
 
 // alarmTicks is by how many the ticks with overload must outnumber those without it to raise the alarm, and the

@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/local"
-	"github.com/flotilla-mqtt/flotilla/internal/admission"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/admission"
 )
 
 func TestAlarmNamesTheCauseAndTheWaitingClients(t *testing.T) {

@@ -4,5 +4,5 @@
 //   - survey.go: whether the cluster has a quorum, and whether a site can be promoted.
 //   - status.go: the same for operators.
 //
-// internal/quorum/DESIGN.md describes the protocol.
+// internal/lib/quorum/DESIGN.md describes the protocol.
 package site

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/internal/quorum"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/quorum"
 )
 
 // Layout is what a node's view of the control group says of the sites.

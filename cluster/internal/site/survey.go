@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/flotilla-mqtt/flotilla/internal/quorum"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/quorum"
 )
 
 // Report is what a node says of itself. After a restart without a quorum, its view of the control group may be old,

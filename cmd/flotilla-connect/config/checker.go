@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 )
 
 // checker collects what is wrong with one document, and reads the secrets that the document names.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/internal/decode"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/rule"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 )
 
 // Decoding has the keys of a connector that say how a payload becomes records.

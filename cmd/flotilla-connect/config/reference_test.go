@@ -14,7 +14,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/internal/decode"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/rule"
-	"github.com/flotilla-mqtt/flotilla/internal/reference"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/reference"
 )
 
 const referenceIntro = `# Connector reference

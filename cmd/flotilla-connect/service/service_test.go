@@ -19,7 +19,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/flow"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/internal/connecttest"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
-	"github.com/flotilla-mqtt/flotilla/internal/testkit"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/testkit"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 

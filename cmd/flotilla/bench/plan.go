@@ -11,9 +11,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/socket"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
-	"github.com/flotilla-mqtt/flotilla/transport/socket"
 )
 
 // ErrPlan means that a Config cannot be run.

@@ -11,7 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/spelling"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 )
 
 // reader applies one file to a Config. It walks the nodes itself, since a

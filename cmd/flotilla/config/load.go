@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/spelling"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 )
 
 // Input is where values come from, the later fields below the earlier ones in

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/internal/bytesize"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/bytesize"
 )
 
 const day = 24 * time.Hour

@@ -2,7 +2,7 @@ apiVersion: v2
 name: flotilla
 description: An MQTT broker cluster that acknowledges a message only after a majority of replicas has it on disk
 type: application
-# Both repeat the version in internal/release/release.go.
+# Both repeat the version in internal/lib/release/release.go.
 version: 0.6.0
 appVersion: "0.6.0"
 kubeVersion: ">=1.27.0-0"

@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttsn"
 )
 
 // queuedDatagrams limits the packets of one peer that wait for their turn. Further ones are dropped.

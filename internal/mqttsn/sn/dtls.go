@@ -5,7 +5,7 @@ import (
 	"net"
 	"net/netip"
 
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/datagram"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/datagram"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 

@@ -19,8 +19,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/datagram"
 	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/sn"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/datagram"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/session/sessiontest"
 	"github.com/flotilla-mqtt/flotilla/transport"

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttsn"
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
 

@@ -5,8 +5,8 @@ import (
 	"math"
 	"net"
 
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/datagram"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/datagram"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttsn"
 )
 
 // peer is the place from which a device sends, and to which the gateway answers.

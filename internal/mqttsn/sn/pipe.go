@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/datagram"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/socket"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/datagram"
 	"github.com/flotilla-mqtt/flotilla/transport"
-	"github.com/flotilla-mqtt/flotilla/transport/socket"
 )
 
 const (

@@ -1,6 +1,6 @@
 package sn
 
-import "github.com/flotilla-mqtt/flotilla/internal/mqttsn"
+import "github.com/flotilla-mqtt/flotilla/internal/protocol/mqttsn"
 
 // noPredefinedID is the identifier of a subscription to a short name, or of one for which an operator rules out
 // predefined IDs. No predefined ID is that high.

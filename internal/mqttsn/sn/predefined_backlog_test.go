@@ -3,7 +3,7 @@ package sn
 import (
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttsn"
 )
 
 // A device that has only predefined IDs ignores REGISTER, which would block its queue on every connection.

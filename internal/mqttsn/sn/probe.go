@@ -3,7 +3,7 @@ package sn
 import (
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttsn"
 )
 
 // UDP does not report that a peer is gone, so the gateway probes a silent device that has no keep alive. After

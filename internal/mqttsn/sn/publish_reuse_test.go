@@ -3,7 +3,7 @@ package sn
 import (
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttsn"
 )
 
 func TestHeldMessageIDWithOtherContent_I1_I19(t *testing.T) {

@@ -3,7 +3,7 @@ package sn
 import (
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttsn"
 )
 
 func TestNamesMayEndWithNUL(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn/datagram"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/datagram"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttsn"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 

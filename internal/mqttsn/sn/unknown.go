@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/internal/mqttsn"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttsn"
 )
 
 // rejectEvery is the shortest time between two DISCONNECT packets to a peer without a connection. Two gateways

@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/raftfsm/state/tree"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/internal/tree"
 )
 
 // The first bytes of the keys. The other records of the control machine begin with capital letters.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/raftfsm/state/tree"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/internal/tree"
 )
 
 // Roster has the tenants with their users, rules, bans and predefined topics. The zero value is empty.

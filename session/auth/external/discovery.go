@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/flotilla-mqtt/flotilla/transport/outbound"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/outbound"
 )
 
 // discoveryPath follows the issuer in the URL of its discovery document (OpenID Connect Discovery, section 4).

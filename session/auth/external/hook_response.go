@@ -12,9 +12,9 @@ import (
 
 	"github.com/go-jose/go-jose/v4/jwt"
 
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 	"github.com/flotilla-mqtt/flotilla/session/acl"
 	"github.com/flotilla-mqtt/flotilla/session/auth"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
 
 // judge turns a response into a permission, a refusal, an auth.Decline or an outage.

@@ -18,8 +18,8 @@ import (
 	jose "github.com/go-jose/go-jose/v4"
 	"go.uber.org/zap"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/durable"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/durable"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/flotilla-mqtt/flotilla/internal/lib/outbound"
 	"github.com/flotilla-mqtt/flotilla/session"
-	"github.com/flotilla-mqtt/flotilla/transport/outbound"
 )
 
 const (

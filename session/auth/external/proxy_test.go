@@ -15,7 +15,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/flotilla-mqtt/flotilla/internal/testkit"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/testkit"
 )
 
 // tunnelsTo is a proxy that requires a login, and connects every CONNECT to one address.

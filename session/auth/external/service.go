@@ -14,8 +14,8 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/internal/lib/outbound"
 	"github.com/flotilla-mqtt/flotilla/session"
-	"github.com/flotilla-mqtt/flotilla/transport/outbound"
 )
 
 // Places bounds the logins of a node that wait for another system. All backends of a chain share one.

@@ -7,7 +7,7 @@ import (
 	"encoding/asn1"
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/internal/authorizer"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/authorizer"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 

@@ -15,10 +15,10 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/durable"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/rule"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/durable"
 )
 
 // maxFolders bounds how many files a sink remembers. A folder that was forgotten gets a new file.

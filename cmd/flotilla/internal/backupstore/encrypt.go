@@ -10,7 +10,7 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 )
 
 // MaxAgeKeyFile bounds a file of recipients or identities. A post-quantum recipient has about 2,000 bytes.

@@ -16,9 +16,9 @@ import (
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
-	"github.com/flotilla-mqtt/flotilla/transport/outbound"
-	"github.com/flotilla-mqtt/flotilla/transport/pemfile"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/outbound"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/pemfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/loadconn"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/loadconn"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
 )
 
 // These limits bound the memory of the ledgers.

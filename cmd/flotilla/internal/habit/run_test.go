@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
 )
 
 func (b *fakeBroker) config(habits ...string) Config {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net"
 
-	"github.com/flotilla-mqtt/flotilla/transport/socket"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/socket"
 )
 
 // SpareDescriptors is the number of file descriptors that a load generator needs besides those of its clients.

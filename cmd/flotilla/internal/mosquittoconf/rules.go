@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session/acl"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
 
 const (

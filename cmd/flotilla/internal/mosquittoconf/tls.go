@@ -11,9 +11,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/flotilla-mqtt/flotilla/internal/lib/pemfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 	"github.com/flotilla-mqtt/flotilla/session/auth"
-	"github.com/flotilla-mqtt/flotilla/transport/pemfile"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
 
 func (c *converter) resolveTLS(l *listener) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/mqttc"
+	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
 )
 
 // preparers limits the concurrency of the preparation, which must not overload the broker.

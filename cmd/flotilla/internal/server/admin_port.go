@@ -17,9 +17,9 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 	"github.com/flotilla-mqtt/flotilla/session/auth/external"
 	"github.com/flotilla-mqtt/flotilla/transport"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
 
 // maxKeyFile is the size of the largest file that may hold a key.

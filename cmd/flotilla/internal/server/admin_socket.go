@@ -6,7 +6,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
-	"github.com/flotilla-mqtt/flotilla/internal/adminsocket"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/adminsocket"
 )
 
 // serveSocket serves the admin API on the Unix socket, until the API is shut down. A node runs without the socket if

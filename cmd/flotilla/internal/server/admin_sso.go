@@ -12,9 +12,9 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/pemfile"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/session/auth/external"
-	"github.com/flotilla-mqtt/flotilla/transport/pemfile"
 )
 
 // openProvider returns the verifier of admin.oidc, or nil without single sign-on. It contacts no other system.

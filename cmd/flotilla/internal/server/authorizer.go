@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
-	"github.com/flotilla-mqtt/flotilla/internal/authorizer"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/authorizer"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/pemfile"
 	"github.com/flotilla-mqtt/flotilla/session/auth/external"
-	"github.com/flotilla-mqtt/flotilla/transport/pemfile"
 )
 
 // openAuthorizer returns nil if no authorizer is configured. It does not contact the service. Its errors begin

@@ -11,12 +11,12 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/backupschedule"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/pemfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/session/acl"
 	"github.com/flotilla-mqtt/flotilla/session/auth"
 	"github.com/flotilla-mqtt/flotilla/session/auth/external"
-	"github.com/flotilla-mqtt/flotilla/transport/pemfile"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
 )
 
 // Users holds the authentication and ACL files that SIGHUP reloads.

@@ -5,7 +5,7 @@ import (
 	"runtime/debug"
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
-	"github.com/flotilla-mqtt/flotilla/internal/resource"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
 )
 
 // memoryShare is the part of a container's memory that the heap may take; the

@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/flotilla-mqtt/flotilla/internal/fileowner"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/fileowner"
 )
 
 // keepOwner lets root run a node in the directory of a service without locking that service out. The caller calls

@@ -11,11 +11,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/ca"
 	"github.com/flotilla-mqtt/flotilla/cluster/offline"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/server"
 	"github.com/flotilla-mqtt/flotilla/internal/pki"
+	"github.com/flotilla-mqtt/flotilla/internal/pki/ca"
 )
 
 // The paths that the packages use.

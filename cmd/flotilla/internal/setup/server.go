@@ -14,13 +14,13 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster"
-	"github.com/flotilla-mqtt/flotilla/cluster/ca"
-	"github.com/flotilla-mqtt/flotilla/cluster/durable"
 	"github.com/flotilla-mqtt/flotilla/cluster/offline"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
-	"github.com/flotilla-mqtt/flotilla/internal/fileowner"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/durable"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/fileowner"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/pemfile"
 	"github.com/flotilla-mqtt/flotilla/internal/pki"
-	"github.com/flotilla-mqtt/flotilla/transport/pemfile"
+	"github.com/flotilla-mqtt/flotilla/internal/pki/ca"
 )
 
 // serviceUser is the user that the packages create.

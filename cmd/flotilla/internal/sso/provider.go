@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/oauth2"
 
-	"github.com/flotilla-mqtt/flotilla/transport/outbound"
-	"github.com/flotilla-mqtt/flotilla/transport/pemfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/outbound"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/pemfile"
 )
 
 // providerTimeout bounds one request to the provider.

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/durable"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/durable"
 )
 
 // renewPause is how long commands use a valid token after its renewal has failed, so that a provider that hangs

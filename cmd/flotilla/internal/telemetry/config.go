@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/flotilla-mqtt/flotilla/transport/outbound"
-	"github.com/flotilla-mqtt/flotilla/transport/pemfile"
-	"github.com/flotilla-mqtt/flotilla/transport/textfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/outbound"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/pemfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 )
 
 const maxHeadersFile = 16 << 10

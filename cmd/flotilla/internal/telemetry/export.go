@@ -19,7 +19,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.uber.org/zap"
 
-	"github.com/flotilla-mqtt/flotilla/transport/outbound"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/outbound"
 )
 
 const (

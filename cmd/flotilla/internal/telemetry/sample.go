@@ -11,7 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/flotilla-mqtt/flotilla/internal/tracecontext"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tracecontext"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
