@@ -307,7 +307,7 @@ bench-scale: build ## throughput before and after growing from three to seven no
 
 .PHONY: bench-users
 bench-users: ## logins, changes, memory and start time with 100,000 and a million users (one minute, 2 GiB)
-	FLOTILLA_CURVES=1 $(GO) test -run '^$$' -bench '^BenchmarkManyUsers$$' -benchtime 1x -v ./cluster/access
+	FLOTILLA_CURVES=1 $(GO) test -run '^$$' -bench '^BenchmarkManyUsers$$' -benchtime 1x -v ./cluster/internal/control/access
 
 .PHONY: bench-idle
 bench-idle: build ## memory and CPU for 50,000 idle connections (bench-out/idle.txt; three minutes)

@@ -7,9 +7,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/lease"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
-	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/lease"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/setting"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )

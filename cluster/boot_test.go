@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 

@@ -8,9 +8,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/group"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
-	"github.com/flotilla-mqtt/flotilla/cluster/placement"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/group"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/placement"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 

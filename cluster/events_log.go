@@ -7,8 +7,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/event"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/admin/event"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 )
 
 // logEventsEvery is how often events are copied to the log.

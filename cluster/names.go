@@ -1,14 +1,14 @@
 package cluster
 
 import (
-	"github.com/flotilla-mqtt/flotilla/cluster/backup"
-	"github.com/flotilla-mqtt/flotilla/cluster/control"
-	"github.com/flotilla-mqtt/flotilla/cluster/form"
-	"github.com/flotilla-mqtt/flotilla/cluster/health"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
-	"github.com/flotilla-mqtt/flotilla/cluster/payload"
-	"github.com/flotilla-mqtt/flotilla/cluster/setting"
-	"github.com/flotilla-mqtt/flotilla/cluster/webhook"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/admin/health"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/admin/webhook"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/control"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/control/backup"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/group/payload"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/form"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/setting"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/release"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )

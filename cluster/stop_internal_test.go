@@ -3,7 +3,7 @@ package cluster
 import (
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
 

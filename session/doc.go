@@ -13,8 +13,8 @@
 //   - The authentication and authorization hooks. Packages auth and acl have the built-in implementations.
 //   - Rechecking connections when permissions are revoked.
 //   - What MQTT-SN needs beyond MQTT: topic IDs, will updates, sleep and wake (Device), and publishes without a
-//     connection. Package internal/mqttsn/sn translates the packets.
-//   - The session, the permissions and the delivery memory of a Kafka connection (Consumer). Package internal/kafka
+//     connection. Package cluster/internal/gateway/sn translates the packets.
+//   - The session, the permissions and the delivery memory of a Kafka connection (Consumer). Package cluster/internal/gateway/kafka
 //     speaks the protocol.
 //   - Mapping errors to the reason codes of each protocol version.
 //
@@ -38,7 +38,7 @@
 // # Out of scope
 //
 // The package knows nothing about Raft, shards, other nodes or HTTP. It reaches the cluster only through the
-// interfaces in the backend*.go files, which package cluster/gateway implements.
+// interfaces in the backend*.go files, which package cluster/internal/gateway implements.
 //
 // # Goroutines
 //

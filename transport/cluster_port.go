@@ -22,7 +22,7 @@ type Kind byte
 const (
 	// KindRaft is the stream of one Raft group.
 	KindRaft Kind = 1
-	// KindPeer carries the frames of package cluster/peer.
+	// KindPeer carries the frames of package cluster/internal/local/peer.
 	KindPeer Kind = 2
 	// KindJoin is discovery, bootstrap and joining: the only kind that is let
 	// in with an empty or different cluster id.

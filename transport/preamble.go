@@ -13,7 +13,7 @@ import (
 var magic = [3]byte{0xF1, 0x0F, 0x7A}
 
 // preambleVersion is the only version so far. It covers the preamble, the
-// answer, and the frames of package cluster/peer.
+// answer, and the frames of package cluster/internal/local/peer.
 const preambleVersion = 1
 
 const (

@@ -1,10 +1,10 @@
 package clustertest
 
 import (
-	"github.com/flotilla-mqtt/flotilla/cluster/control"
-	"github.com/flotilla-mqtt/flotilla/cluster/form"
-	"github.com/flotilla-mqtt/flotilla/cluster/placement"
-	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/control"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/form"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/placement"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/setting"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/quorum"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/flotilla-mqtt/flotilla/cluster"
-	"github.com/flotilla-mqtt/flotilla/cluster/wire"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 

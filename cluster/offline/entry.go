@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/report"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/report"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )

@@ -1,6 +1,6 @@
 package offline
 
-import "github.com/flotilla-mqtt/flotilla/cluster/form"
+import "github.com/flotilla-mqtt/flotilla/cluster/internal/local/form"
 
 // CADir is the directory, within a data directory, that holds the certificates of flotilla init and flotilla join.
 const CADir = form.CADir

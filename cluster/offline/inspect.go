@@ -9,9 +9,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cluster/form"
-	"github.com/flotilla-mqtt/flotilla/cluster/report"
-	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/form"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/report"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/setting"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/quorum"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cluster/report"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/report"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
 )

@@ -6,8 +6,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cluster/internal/audit"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/audit"
 )
 
 // audit records the outcome of the recovery in the audit log. A failure to do so does not undo the recovery.

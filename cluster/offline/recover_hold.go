@@ -3,8 +3,8 @@ package offline
 import (
 	"slices"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
-	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/setting"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 

@@ -10,10 +10,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/internal/site"
-	"github.com/flotilla-mqtt/flotilla/cluster/local"
-	"github.com/flotilla-mqtt/flotilla/cluster/placement"
-	"github.com/flotilla-mqtt/flotilla/cluster/setting"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/placement"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/setting"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/site"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/quorum"
 )
 

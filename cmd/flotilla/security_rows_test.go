@@ -25,7 +25,7 @@ func securityKeysTestedElsewhere() map[string]string {
 		"integration/security/join_linux_test.go TestKeysOfTheCAAndTheSocket":      "ca.names ca.validity admin.socket",
 		"integration/security/webhook_test.go TestWebhooks":                        "webhooks.url webhooks.secret_file",
 		"cmd/flotilla/security_sso_test.go TestSingleSignOnKeys":                   "admin.oidc.",
-		"cluster/access/proofs_test.go TestProofsReachEveryNode":                   "auth.private_verdicts",
+		"cluster/internal/control/access/proofs_test.go TestProofsReachEveryNode":  "auth.private_verdicts",
 		"api/metrics_names_test.go TestOpenMetricsRevealNoClientIDOrFilter":        "admin.metrics_public_names",
 
 		"integration/recovery/scheduled_backup_test.go TestScheduledBackupToS3": `backup.target backup.s3.endpoint

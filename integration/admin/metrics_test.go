@@ -200,7 +200,7 @@ func metricNames(t *testing.T, c *harness.Cluster) {
 		if f.kind != want {
 			t.Errorf("%s is a %s, its name says %s", name, f.kind, want)
 		}
-		// These name a fixed number of sessions, which the tests of cluster/internal/backlog check.
+		// These name a fixed number of sessions, which the tests of cluster/internal/admin/backlog check.
 		switch name {
 		case "flotilla_session_backlog_messages", "flotilla_session_backlog_bytes", "flotilla_session_oldest_message_age_seconds":
 			delete(f.labels, "client_id")

@@ -4,9 +4,9 @@ package planted
 func guaranteeBugs() []bug {
 	return []bug{
 		{name: "settings-from-old-view", does: "a shard's leader configures the shard from an old view of the control group",
-			by: []simRun{operated(33, 92), {test: "TestLeaderWithAnOldViewKeepsTheSettings_I57", room: "cluster/group"}}},
+			by: []simRun{operated(33, 92), {test: "TestLeaderWithAnOldViewKeepsTheSettings_I57", room: "cluster/internal/group"}}},
 		{name: "serve-from-old-view", does: "a node serves clients although its replica of the control group has stalled",
-			by: []simRun{{test: "TestNodeWithAnOldViewStopsServing_I57", room: "cluster/group"}}},
+			by: []simRun{{test: "TestNodeWithAnOldViewStopsServing_I57", room: "cluster/internal/group"}}},
 		{name: "deposed-leader-replicates", does: "a deposed leader sends the next leader's entries and commit index under its old term",
 			by: []simRun{{test: "TestFollowerCommitsOnlyWhatAMessageMatches_I20", room: "raftfsm"}, seedsFrom(6)}},
 		{name: "share-assigns-to-suspect", does: "a shared QoS 2 message counts as possibly sent as soon as it is assigned, even to a member on a failed node",
@@ -42,7 +42,7 @@ func guaranteeBugs() []bug {
 		{name: "takeover-skips-backlog", does: "a takeover misses the acknowledgements and the DISCONNECT after a blocked packet",
 			by: []simRun{directed("TestTakeoverReadsTheBacklog_I8_I15")}},
 		{name: "will-overtakes-own-publish", does: "a late retained publish replaces the will of its own connection",
-			by: []simRun{{test: "TestLatePublishDoesNotReplaceItsWill_I15", room: "cluster/gateway"}}},
+			by: []simRun{{test: "TestLatePublishDoesNotReplaceItsWill_I15", room: "cluster/internal/gateway"}}},
 		{name: "retained-write-unfenced", does: "a late QoS 0 value replaces a deletion or a QoS 2 value of the client's next connection",
 			by: []simRun{operated(11, 50), directed("TestLateValueReplacesNoAcknowledgedWrite_I13")}},
 		{name: "restore-jumps-clock", does: "a restore sets the time of a shard by one wall clock",
@@ -62,11 +62,11 @@ func guaranteeBugs() []bug {
 		{name: "backlog-hides-retained", does: "an older value in the session queue keeps a SUBSCRIBE from sending the retained message",
 			by: []simRun{seedsFrom(24)}},
 		{name: "relay-overtakes-direct", does: "a retained message starts while an earlier direct message of its connection is in flight",
-			by: []simRun{{test: "TestEveryThreePublishes_I4", room: "cluster/internal/publish"}}},
+			by: []simRun{{test: "TestEveryThreePublishes_I4", room: "cluster/internal/gateway/publish"}}},
 		{name: "failure-spares-later-messages", does: "the messages after a failed one are routed, and overtake its resend",
-			by: []simRun{{test: "TestEveryThreePublishes_I4", room: "cluster/internal/publish"}}},
+			by: []simRun{{test: "TestEveryThreePublishes_I4", room: "cluster/internal/gateway/publish"}}},
 		{name: "will-ignores-flow", does: "a will and the client's next connection do not wait for the messages in flight",
-			by: []simRun{{test: "TestEveryThreePublishes_I4", room: "cluster/internal/publish"}}},
+			by: []simRun{{test: "TestEveryThreePublishes_I4", room: "cluster/internal/gateway/publish"}}},
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 // A machine can be set back to an older state, and a copy of it can be started beside it. The nodes cannot
 // tell from their disks; the others can, and refuse what lacks something. The rig then does what an operator
 // must: it gives the node the disk that is right. Both need the whole cluster for themselves: what they are
-// refused by is the memory of others, and it takes one more fault to lose that (cluster/member/DESIGN.md).
+// refused by is the memory of others, and it takes one more fault to lose that (cluster/internal/control/member/DESIGN.md).
 
 // refused notes that the others do not take a disk for that of the node. False: nobody has touched the disk.
 func (m *machine) refused(err error) bool {

@@ -281,7 +281,7 @@ func (p *pool) checkNoTrace(stays *ephemeral) {
 		}
 		synctest.Wait()
 		left := mapsWithKeys(n, func(key string) bool { return command.PoolOf(key) == "edge" && gone(key) })
-		// The dashboard's charts outlive a gateway by a day. The tests of cluster/history cover their bound and expiry.
+		// The dashboard's charts outlive a gateway by a day. The tests of cluster/internal/admin/history cover their bound and expiry.
 		delete(left, "history.archive.copies")
 		delete(left, "history.archive.cursors")
 		if len(left) > 0 {

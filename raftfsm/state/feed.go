@@ -11,7 +11,7 @@ import (
 const rewindDrops = 1 << 15
 
 // feed makes a partition of a declared queue one of a consumer group, which gets its messages only from a stream.
-// See cluster/internal/backfill/DESIGN.md.
+// See cluster/internal/control/backfill/DESIGN.md.
 type feed struct {
 	start   command.GroupStart
 	sources []FeedSource

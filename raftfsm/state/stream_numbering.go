@@ -14,7 +14,7 @@ const (
 )
 
 // usedPositions is what a shard knows of the positions of streams that it does not have. Both halves of a split
-// keep all of it. See cluster/internal/stream/DESIGN.md.
+// keep all of it. See cluster/internal/group/stream/DESIGN.md.
 type usedPositions struct {
 	// floor follows all of those positions. It is 0 if there are none.
 	floor uint64

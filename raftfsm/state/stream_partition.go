@@ -9,7 +9,7 @@ import (
 )
 
 // streamPartition is what streams and delayed messages have in common: their record, their commands and their
-// readers. See cluster/internal/stream/DESIGN.md.
+// readers. See cluster/internal/group/stream/DESIGN.md.
 type streamPartition struct {
 	partition
 	role streamRole // the same value as kind

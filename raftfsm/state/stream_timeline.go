@@ -3,7 +3,7 @@ package state
 import "github.com/flotilla-mqtt/flotilla/raftfsm/command"
 
 const (
-	// positionsPerTimeline makes the timeline of a restored stream a date in seconds. See cluster/internal/stream/DESIGN.md.
+	// positionsPerTimeline makes the timeline of a restored stream a date in seconds. See cluster/internal/group/stream/DESIGN.md.
 	positionsPerTimeline = 1_000_000
 	// maxRestoredTimeline leaves room for recoveries below AnyTimeline.
 	maxRestoredTimeline = 1<<32 - 1<<16

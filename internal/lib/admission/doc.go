@@ -8,7 +8,7 @@
 //   - shedding.go: clients that give up.
 //
 // The package knows nothing about MQTT, Raft or other nodes. Package session acquires the tickets, and package
-// cluster/internal/overload supplies the measurements.
+// cluster/internal/gateway/overload supplies the measurements.
 //
 // # Goroutines and locks
 //

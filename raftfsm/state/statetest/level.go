@@ -6,7 +6,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
-// CurrentLevel is the feature level of a new cluster. A test in cluster/setting compares it, and WithRules,
+// CurrentLevel is the feature level of a new cluster. A test in cluster/internal/local/setting compares it, and WithRules,
 // with what the nodes use.
 const CurrentLevel = 26
 

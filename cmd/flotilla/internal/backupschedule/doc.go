@@ -1,7 +1,7 @@
 // Package backupschedule takes a cluster's scheduled backups and deletes the old ones. Every node with a
 // backup section runs a scheduler. The schedulers have no replicated state: the file names in the target say
 // when the last backup was taken, and the nodes' status reports say who takes the next one.
-// cluster/backup/DESIGN.md gives the reasons.
+// cluster/internal/control/backup/DESIGN.md gives the reasons.
 //
 // The package does not know the command line, or how a target stores its files.
 //

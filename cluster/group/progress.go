@@ -1,6 +1,0 @@
-package group
-
-import "github.com/flotilla-mqtt/flotilla/cluster/lane"
-
-// Merger returns the merger through which all writes of this leadership pass.
-func (l *Lead) Merger() *lane.Merger { return l.merge }

@@ -1,0 +1,37 @@
+package gossip
+
+import (
+	"runtime"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/fitness"
+)
+
+func TestRoundWaitsInTheRunQueue(t *testing.T) {
+	const workers, turn, rounds = 100, 2 * time.Millisecond, 6
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	var wg sync.WaitGroup
+	t.Cleanup(wg.Wait)
+	for range workers {
+		wg.Go(func() {
+			for began := time.Now(); t.Context().Err() == nil; {
+				if time.Since(began) >= turn {
+					runtime.Gosched()
+					began = time.Now()
+				}
+			}
+		})
+	}
+	began := time.Now()
+	for range rounds {
+		if err := awaitRound(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// This is a lower bound, so a slow machine cannot fail it.
+	if late := time.Since(began)/rounds - fitness.Interval; late < workers*turn/8 {
+		t.Errorf("a round is %v late, although the run queue holds %v of work", late, workers*turn)
+	}
+}

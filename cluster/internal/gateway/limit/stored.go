@@ -1,0 +1,127 @@
+package limit
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"sync/atomic"
+
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/alarm"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/fitness"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/placement"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
+
+// Thresholds of stored state, in percent of its limit.
+const (
+	stateFillingAt  = 70
+	stateFullAt     = 100
+	stateOverfullAt = 110
+	// stateStep is how far below its threshold an alarm ends, and the change after which the owners are surveyed.
+	stateStep = 5
+)
+
+// dumpedRouteBytes is what each route of a replica takes in the dump that a new leader sends. It counts as stored
+// state, so that a full node has the memory for a failover.
+const dumpedRouteBytes = 100
+
+// storedState limits the memory of persistent sessions, subscriptions and retained topics. checkStored owns it.
+type storedState struct {
+	filling, full watermark
+	// own is the fitness.Stored of this node, and worst that of the fullest running node.
+	own, worst atomic.Uint32
+	nodes      map[string]fitness.Stored
+	survey     stateSurvey
+}
+
+// RefusesNewState reports whether new persistent sessions and new retained topics are refused.
+func (l *Guard) RefusesNewState() bool { return l.stored.worst.Load() >= uint32(fitness.StoredFull) }
+
+// RefusesNewSubscriptions reports whether persistent sessions are refused new subscriptions.
+func (l *Guard) RefusesNewSubscriptions() bool {
+	return l.stored.worst.Load() >= uint32(fitness.StoredOverfull)
+}
+
+// CountRefusedSubscription counts a filter that a shard has refused because of RefusesNewSubscriptions.
+func (l *Guard) CountRefusedSubscription() { l.met.refusedSubs.Inc() }
+
+// ReportStored adds the grade of this node's stored state to a fitness report.
+func (l *Guard) ReportStored(r *fitness.Report) {
+	if !l.inReserve.Load() { // a paused replica would not see its state being deleted
+		r.Stored = fitness.Stored(l.stored.own.Load())
+	}
+}
+
+func (l *Guard) watchStored() {
+	for local.Sleep(l.Ctx, fitness.Interval) == nil {
+		l.checkStored()
+	}
+}
+
+func (l *Guard) checkStored() {
+	s, limit, used := &l.stored, l.Memory.StoredState(), l.routes.Table.Footprint()
+	for _, r := range l.groups.Replicas() {
+		used += r.State.Footprint() + int64(r.State.Stats().Routes)*dumpedRouteBytes
+	}
+	l.met.stored.Set(float64(used))
+	l.met.storedLimit.Set(float64(limit))
+	if limit == 0 {
+		l.followStored(fitness.StoredFits)
+		return
+	}
+	percent := 100 * used / limit
+	s.filling.set(percent >= stateFillingAt, percent < stateFillingAt-stateStep)
+	s.full.set(percent >= stateFullAt, percent < stateFullAt-stateStep)
+	grade, refused := fitness.StoredFits, "new persistent sessions and new retained topics"
+	if s.full.active.Load() {
+		if grade = fitness.StoredFull; percent >= stateOverfullAt {
+			grade, refused = fitness.StoredOverfull, "new subscriptions of persistent sessions, "+refused
+		}
+	}
+	l.followStored(grade)
+	if percent < stateFillingAt-3*stateStep {
+		s.survey = stateSurvey{}
+	} else if change := used - s.survey.used; 100*max(change, -change) >= stateStep*limit {
+		s.survey = l.surveyState(used, &s.survey)
+	}
+	describe := func(w *watermark, effect string) string {
+		if !w.active.Load() {
+			return ""
+		}
+		return fmt.Sprintf("stored state takes %s of memory and its limit is %s: %s %s; %s",
+			mebibytes(used), mebibytes(limit), effect, refused, s.survey.advice)
+	}
+	l.AlarmRegistry.SetDetail(alarm.StateFilling, describe(&s.filling, "above the limit the cluster refuses"))
+	l.AlarmRegistry.SetDetail(alarm.StateFull, describe(&s.full, "the cluster refuses"))
+}
+
+// followStored combines this node's grade with the reports. A node that is up but silent keeps its last grade, because
+// only its link may have failed.
+func (l *Guard) followStored(own fitness.Stored) {
+	s, v := &l.stored, l.groups.View()
+	maps.DeleteFunc(s.nodes, func(id string, _ fitness.Stored) bool { return !placement.Up(v, id) })
+	for id, r := range l.Fitness().Reports {
+		s.nodes[id] = r.Stored
+	}
+	s.nodes[l.NodeID] = own
+	worst := own
+	for _, grade := range s.nodes {
+		worst = max(worst, grade)
+	}
+	s.own.Store(uint32(own))
+	s.worst.Store(uint32(worst))
+}
+
+// retainRefusal returns the reason why a non-empty message must not be retained, or "" if it may.
+func (l *Guard) retainRefusal(ctx context.Context, tenant string, m *command.Message, returning bool) (string, error) {
+	if l.refusesNew(returning) {
+		switch has, err := l.reader.Has(ctx, tenant, m.Topic); {
+		case err != nil:
+			return "", errRetainedUnknown
+		case !has:
+			return local.DropStateFull, nil
+		}
+	}
+	return l.retained.lack(ctx, l, tenant, m, returning)
+}
