@@ -263,47 +263,47 @@ bench: ## each benchmark, BENCHTIME rounds (default 1x, so that none rots); the 
 
 .PHONY: bench-figures
 bench-figures: build ## the figures of docs/performance.md (bench-out/figures; needs root)
-	bash cmd/flotilla/bench/figures.sh bench-out
+	bash integration/bench/figures.sh bench-out
 
 .PHONY: bench-fleet
 bench-fleet: build ## a fleet's rate, its connect and the loss of a node, beside mosquitto, nats-server and RabbitMQ (bench-out/fleet.md)
-	bash cmd/flotilla/bench/fleet.sh bench-out
+	bash integration/bench/fleet.sh bench-out
 
 .PHONY: bench-peers
 bench-peers: build ## this broker, mosquitto, nats-server and RabbitMQ in one run (bench-out/table.md)
-	bash cmd/flotilla/bench/peers.sh bench-out
+	bash integration/bench/peers.sh bench-out
 
 .PHONY: bench-latency
 bench-latency: build ## latency and throughput on slow disks and links (bench-out/latency.md; four minutes)
-	bash cmd/flotilla/bench/latency.sh bench-out
+	bash integration/bench/latency.sh bench-out
 
 .PHONY: bench-failover
 bench-failover: build ## how long clients wait after a crash or freeze, also with nats-server and RabbitMQ (bench-out/failover.md)
-	bash cmd/flotilla/bench/failover.sh bench-out
+	bash integration/bench/failover.sh bench-out
 
 .PHONY: bench-habits
 bench-habits: build ## everyday workloads beside Mosquitto and OLD=BINARY; ROWS=REGEXP selects rows (bench-out/habits.md)
-	bash cmd/flotilla/bench/habits.sh bench-out
+	bash integration/bench/habits.sh bench-out
 
 .PHONY: bench-workload
 bench-workload: build ## the cost of many slow devices and a shared subscription, beside BASELINE=PATH; ROWS=REGEXP selects rows (bench-out/workload.md)
-	bash cmd/flotilla/bench/workload.sh bench-out
+	bash integration/bench/workload.sh bench-out
 
 .PHONY: bench-compare
 bench-compare: build ## throughput and idle CPU against the binary OLD=PATH (bench-out/compare.md; 90 seconds)
-	bash cmd/flotilla/bench/compare.sh bench-out
+	bash integration/bench/compare.sh bench-out
 
 .PHONY: bench-offline
 bench-offline: build ## backlogs and broadcasts, beside OLD=PATH, nats-server and RabbitMQ (bench-out/offline.md; many hours in full)
-	bash cmd/flotilla/bench/offline.sh bench-out
+	bash integration/bench/offline.sh bench-out
 
 .PHONY: bench-memory
 bench-memory: build ## nodes with 512 MiB under a backlog of 5 GB and 2,000 stalled readers (bench-out/memory.md)
-	bash cmd/flotilla/bench/memory.sh bench-out
+	bash integration/bench/memory.sh bench-out
 
 .PHONY: bench-scale
 bench-scale: build ## throughput before and after growing from three to seven nodes (bench-out/scale.md; root, four minutes)
-	bash cmd/flotilla/bench/scale.sh bench-out
+	bash integration/bench/scale.sh bench-out
 
 .PHONY: bench-users
 bench-users: ## logins, changes, memory and start time with 100,000 and a million users (one minute, 2 GiB)
@@ -311,7 +311,7 @@ bench-users: ## logins, changes, memory and start time with 100,000 and a millio
 
 .PHONY: bench-idle
 bench-idle: build ## memory and CPU for 50,000 idle connections (bench-out/idle.txt; three minutes)
-	bash cmd/flotilla/bench/idle.sh bench-out
+	bash integration/bench/idle.sh bench-out
 
 .PHONY: bench-routes
 bench-routes: ## memory of FILTERS partitioned routes (default 1,000,000) on six stores and a gateway, and the cost of a lookup

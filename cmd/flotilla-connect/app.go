@@ -10,10 +10,10 @@ import (
 	"os"
 	"slices"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/rule"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/service"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/config"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/rule"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/service"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/sink"
 )
 
 const help = `flotilla connect moves messages to databases, webhooks, Kafka, files and other brokers.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/service"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/service"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/sink"
 )
 
 // warn prints the warnings about a connector's file, and from now on those of its target.

@@ -8,10 +8,10 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/dead"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/flow"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/service"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/dead"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/flow"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/message"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/service"
 )
 
 // named finds the connector of the arguments NAME [FILE...].

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/flow"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/flow"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/message"
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 

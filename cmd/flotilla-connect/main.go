@@ -14,7 +14,7 @@ import (
 	"syscall"
 	_ "time/tzdata" // rules may name a time zone, and the image has no files for that
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/sink"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/release"
 )
 

@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/service"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/service"
 )
 
 // serve is the command run.

@@ -7,9 +7,9 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/flow"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/rule"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/flow"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/message"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/rule"
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 

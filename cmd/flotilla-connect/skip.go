@@ -10,9 +10,9 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/flow"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/service"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/flow"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/message"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/service"
 )
 
 // skip makes dead letters of the oldest messages of a running connector, as long as they fail.

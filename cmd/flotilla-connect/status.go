@@ -12,7 +12,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/service"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/service"
 )
 
 func (a *app) status(ctx context.Context, _ []string) error {

@@ -15,11 +15,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/flow"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/config"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/flow"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/message"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/sink"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/pemfile"
 )
 

@@ -15,8 +15,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/backupstore"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/backup/backupstore"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/config"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/durable"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"

@@ -8,7 +8,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/backupstore"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/backup/backupstore"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/backupstore"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/backup/backupstore"
 )
 
 // checkLocation keeps a URL of another kind from being taken for a path.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/config"
 )
 
 // banCommand keeps out the clients that a kick would only disconnect.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/habit"
+	"github.com/flotilla-mqtt/flotilla/internal/bench/habit"
 )
 
 const benchHabitDescription = `The named habits run at the same time, each with its own client IDs and topics. Meanwhile, a

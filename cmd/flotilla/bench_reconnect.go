@@ -13,8 +13,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/reconnect"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/config"
+	"github.com/flotilla-mqtt/flotilla/internal/bench/reconnect"
 )
 
 const benchReconnectDescription = `Each device connects with a persistent session and a retained will, subscribes to cmd/ID/# and

@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/sibling"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/sibling"
 )
 
 // connectCommand hands over to the second program, whose libraries stay out of this one.

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/config"
 	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )

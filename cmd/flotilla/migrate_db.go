@@ -16,7 +16,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/mosquittodb"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/migrate/mosquittodb"
 )
 
 const migrateDBHelp = `FILE is the mosquitto.db of Mosquitto 1.6 to 2.1. Stop Mosquitto first, and import the file

@@ -13,8 +13,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/mosquittoconf"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/migrate/mosquittoconf"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/server"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/retained"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/migrate/retained"
 	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
 	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"

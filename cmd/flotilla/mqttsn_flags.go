@@ -17,7 +17,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/config"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 	"github.com/flotilla-mqtt/flotilla/internal/protocol/datagram"
 	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttsn"

@@ -17,7 +17,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/partial"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/backup/partial"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )

@@ -30,11 +30,11 @@ func securityKeysTestedElsewhere() map[string]string {
 
 		"integration/recovery/scheduled_backup_test.go TestScheduledBackupToS3": `backup.target backup.s3.endpoint
 			backup.s3.ca backup.s3.access_key_id_file backup.s3.secret_access_key_file`,
-		"cmd/flotilla/internal/backupstore/s3_test.go TestServerSideEncryptionHeaders":     "backup.s3.sse backup.s3.sse_kms_key_id",
-		"integration/recovery/encrypted_backup_test.go TestEncryptedBackupThroughPipe":     "backup.encryption.recipient",
-		"cmd/flotilla/internal/backupschedule/configure_test.go TestConfigurationMistakes": "backup.encryption.recipients_file",
-		"cmd/flotilla/internal/backupstore/s3_test.go TestCredentialSources":               "backup.s3.credentials backup.s3.sts_endpoint",
-		"cmd/flotilla/internal/telemetry/otlp_test.go TestTraceAcrossNodes":                "otel.endpoint otel.headers_file otel.ca",
+		"cmd/flotilla/internal/backup/backupstore/s3_test.go TestServerSideEncryptionHeaders":     "backup.s3.sse backup.s3.sse_kms_key_id",
+		"integration/recovery/encrypted_backup_test.go TestEncryptedBackupThroughPipe":            "backup.encryption.recipient",
+		"cmd/flotilla/internal/backup/backupschedule/configure_test.go TestConfigurationMistakes": "backup.encryption.recipients_file",
+		"cmd/flotilla/internal/backup/backupstore/s3_test.go TestCredentialSources":               "backup.s3.credentials backup.s3.sts_endpoint",
+		"cmd/flotilla/internal/server/telemetry/otlp_test.go TestTraceAcrossNodes":                "otel.endpoint otel.headers_file otel.ca",
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/config"
 )
 
 // watchEvery is the default of --interval.

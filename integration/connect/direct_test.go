@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/rule"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/service"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/config"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/message"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/rule"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/service"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/sink"
 )
 
 // direct is a target that the test calls itself, without a cluster.

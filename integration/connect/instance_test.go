@@ -15,11 +15,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/config"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/link"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/service"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/config"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/link"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/message"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/service"
 	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )

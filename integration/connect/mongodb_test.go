@@ -12,9 +12,9 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/rule"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/rule"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/sink"
 )
 
 // mongoDB is a replica set of one member that requires a login. The user flotilla may write the database plant.

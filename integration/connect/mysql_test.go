@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/sink"
 )
 
 func (s *mariaDB) sink(t *testing.T, user, keys string) sink.Sink {

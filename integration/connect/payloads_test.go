@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/message"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/rule"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/sink"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/message"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/rule"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/sink"
 )
 
 // TestDevicePayloads runs the examples that decode payloads, and each with several targets, on real servers.

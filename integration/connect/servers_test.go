@@ -22,8 +22,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/link"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/link"
 )
 
 // tool finds a program on the PATH, or where Debian puts it.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla-connect/link"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/link"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 

@@ -61,7 +61,7 @@ func TestSteady(t *testing.T) {
 func onSlowDisk(t *testing.T, delay time.Duration) string {
 	dir := t.TempDir()
 	slow, wrapper := filepath.Join(dir, "slow"), filepath.Join(dir, "flotilla")
-	harness.GoCommand(t, "build", "-o", slow, "./cmd/flotilla/bench/internal/slow")
+	harness.GoCommand(t, "build", "-o", slow, "./integration/bench/slow")
 	script := fmt.Sprintf("#!/bin/sh\nexec %q disk %v /dev/null %q \"$@\"\n", slow, delay, harness.Binary(t))
 	syscall.ForkLock.RLock() // a child of the other case must not inherit the open file, or exec fails with ETXTBSY
 	defer syscall.ForkLock.RUnlock()

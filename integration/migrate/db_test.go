@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	sampleDir = "../../cmd/flotilla/internal/mosquittodb/testdata/"
+	sampleDir = "../../cmd/flotilla/internal/migrate/mosquittodb/testdata/"
 	// sampleProps are a content type and the user properties b=1 and a=2.
 	sampleProps = "\x03\x00\x01t\x26\x00\x01b\x00\x011\x26\x00\x01a\x00\x012"
 	fiftyYears  = 50 * 365 * 24 * 3600

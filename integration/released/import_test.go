@@ -13,7 +13,7 @@ import (
 
 // mosquittoSample returns a file without user names.
 func mosquittoSample(t *testing.T) string {
-	return absolute(t, "../../cmd/flotilla/internal/mosquittodb/testdata", "1.6.9.db")
+	return absolute(t, "../../cmd/flotilla/internal/migrate/mosquittodb/testdata", "1.6.9.db")
 }
 
 func importSample(t *testing.T, o *operator) {

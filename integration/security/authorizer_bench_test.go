@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/bench"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
+	"github.com/flotilla-mqtt/flotilla/internal/bench"
 )
 
 // BenchmarkAuthorizer reports the delivery rate of a node with a warm authorizer cache, as a ratio to that of a node

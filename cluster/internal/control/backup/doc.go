@@ -10,7 +10,7 @@
 // # What it must not know
 //
 // The file format belongs to package raftfsm. The control leader decides when a restore moves to its next
-// phase (control/restore.go). Schedules and targets belong to cmd/flotilla/internal/backupschedule and
+// phase (control/restore.go). Schedules and targets belong to cmd/flotilla/internal/backup/backupschedule and
 // backupstore.
 //
 // # Goroutines

@@ -16,7 +16,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api"
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/config"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 	"github.com/flotilla-mqtt/flotilla/session/auth/external"
 	"github.com/flotilla-mqtt/flotilla/transport"

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/config"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/authorizer"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/pemfile"
 	"github.com/flotilla-mqtt/flotilla/session/auth/external"

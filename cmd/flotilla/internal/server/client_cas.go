@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/config"
 	"github.com/flotilla-mqtt/flotilla/session/auth"
 )
 

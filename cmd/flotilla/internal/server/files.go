@@ -9,8 +9,8 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/backupschedule"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/backup/backupschedule"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/config"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/pemfile"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 	"github.com/flotilla-mqtt/flotilla/session"

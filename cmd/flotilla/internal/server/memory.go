@@ -4,7 +4,7 @@ import (
 	"os"
 	"runtime/debug"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/config"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
 )
 

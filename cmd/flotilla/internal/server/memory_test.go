@@ -3,7 +3,7 @@ package server
 import (
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/config"
 )
 
 // TestMemoryMark: a share is of the limit, a size is itself.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/config"
 	"github.com/flotilla-mqtt/flotilla/internal/pki"
 	"github.com/flotilla-mqtt/flotilla/internal/pki/ca"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"

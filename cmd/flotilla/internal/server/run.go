@@ -20,9 +20,9 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/collector"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/backupschedule"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/backup/backupschedule"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/server/collector"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/flotilla-mqtt/flotilla/cluster"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/config"
-	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/telemetry"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/config"
+	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/server/telemetry"
 )
 
 // openSpans reads the files of the otel section. It returns nil if the section has no endpoint.
