@@ -19,13 +19,6 @@ const (
 	catchUpTime = time.Second
 )
 
-// RemoteAuthorizations is an optional interface of Sessions for a backend with several nodes.
-type RemoteAuthorizations interface {
-	// AuthorizingElsewhere returns the result of Server.Authorizing on the other node that has the session's
-	// connection, and that connection's epoch. ok is false if there is none, or if that node does not respond promptly.
-	AuthorizingElsewhere(ctx context.Context, key command.SessionKey) (epoch uint64, ok bool)
-}
-
 // blockReader is Conn.throttle for requests to the authorizer.
 func (p *permits) blockReader(wait func() bool) bool {
 	p.blocked.Store(true)
@@ -52,16 +45,15 @@ func (s *Server) Authorizing(key command.SessionKey) bool {
 }
 
 // previousAuthorizing is Server.Authorizing for the connection that c is about to replace, on any node.
-// epoch is 0 for a connection on this node, which Epochs knows already.
+// epoch is 0 for a connection on this node, which Sessions.KnownEpoch covers already.
 func (c *Conn) previousAuthorizing(key command.SessionKey) (epoch uint64, ok bool) {
 	if c.params.ident.permits == nil {
 		return 0, false
 	}
-	here := c.srv.Authorizing(key)
-	if remote, ok := c.srv.be.Sessions.(RemoteAuthorizations); ok && !here {
-		return remote.AuthorizingElsewhere(c.life.ctx, key)
+	if c.srv.Authorizing(key) {
+		return 0, true
 	}
-	return 0, here
+	return c.srv.be.Sessions.AuthorizingElsewhere(c.life.ctx, key)
 }
 
 // awaitAuthorized waits while previousAuthorizing is true. No guarantee depends on the wait, and a connection that

@@ -7,7 +7,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// Backend connects a node's MQTT server to the cluster. All four fields are required, and one value may
+// Backend connects a node's MQTT server to the cluster. All fields are required, and one value may
 // implement several of them.
 //
 // The interfaces use these terms. An inbox is a session queue stored in a shard; its entries have increasing
@@ -16,21 +16,33 @@ import (
 // shard. A replay sends the matching retained messages to a new subscription.
 type Backend struct {
 	Sessions  Sessions
+	Devices   Devices
 	Publisher Publisher
 	Inbox     Inbox
 	Retained  Retained
+	Streams   Streams
 }
 
 // Sessions opens and closes sessions and changes their subscriptions. Its methods return ErrUnavailable,
 // ErrStale or *RefusedError; any other error is treated as ErrUnavailable. After an error, the caller cannot
 // know whether the change was committed.
 type Sessions interface {
+	// KnownEpoch returns the highest epoch that this node knows in the shard of a session; see Arrival. It does
+	// not block.
+	KnownEpoch(key command.SessionKey) uint64
+	// AuthorizingElsewhere returns the result of Server.Authorizing on the other node that has the session's
+	// connection, and that connection's epoch. ok is false if there is none, or if that node does not respond promptly.
+	AuthorizingElsewhere(ctx context.Context, key command.SessionKey) (epoch uint64, ok bool)
 	// Connect returns once the session's new epoch is committed and this node can route to its subscriptions.
 	// If Connect fails but the epoch is committed later anyway, the implementation ends that epoch itself.
 	Connect(ctx context.Context, req ConnectRequest) (Attached, error)
 	// Disconnect ends an epoch. It does not block. The implementation retries it until it is applied or a
 	// newer epoch supersedes it.
 	Disconnect(ref command.SessionRef, info DisconnectInfo)
+	// AwaitDisconnect blocks until the connection's Disconnect is committed.
+	AwaitDisconnect(ctx context.Context, ref command.SessionRef) error
+	// Replaced is called instead of Disconnect for a connection that a takeover has closed. It does not block.
+	Replaced(ref command.SessionRef)
 	// Subscribe returns once the subscriptions are in effect on every gateway node. It returns one Granted
 	// for each element of subs.
 	Subscribe(ctx context.Context, ref command.SessionRef, subs []command.Subscription) ([]Granted, error)
@@ -44,16 +56,28 @@ type Sessions interface {
 // full, or until ctx is done. done is called exactly once, on any goroutine, possibly before the call
 // returns, and must not block. Calls from one goroutine take effect in order.
 type Publisher interface {
-	// Publish routes a message. done may be nil for QoS 0. For a retained message, done is called after the
-	// message is stored and its subscribers have been matched.
+	// Publish routes a message that comes from no connection; the others take PublishGate.Publish. done may be nil
+	// for QoS 0. For a retained message, done is called after the message is stored and its subscribers have been
+	// matched.
 	Publish(ctx context.Context, tenant string, m *command.Message, done func(Outcome))
-	// Receive takes over an inbound QoS 2 message of a persistent session, and records its packet id. If the id
-	// is already recorded, Receive ignores the message and reports success, unless m.Fingerprint shows that it
-	// is another message. See also ReceiveConfirmer.
+	// Receive records the packet id of an inbound QoS 2 message of a persistent session, and routes the message. If
+	// the id is already recorded, Receive ignores the message and reports success, unless m.Fingerprint shows that it
+	// is another message.
 	Receive(ctx context.Context, ref command.SessionRef, pid uint16, m *command.Message, done func(Outcome))
-	// Release frees a packet id, and publishes its message unless Receive has done so. For an unknown id,
-	// Outcome.Code is PacketIdentifierNotFound.
+	// ConfirmReceive calls done when the message that an earlier connection passed to Receive under this packet
+	// id may be acknowledged.
+	ConfirmReceive(ctx context.Context, ref command.SessionRef, pid uint16, done func(Outcome))
+	// Release frees a packet id. For an unknown id, Outcome.Code is PacketIdentifierNotFound.
 	Release(ctx context.Context, ref command.SessionRef, pid uint16, done func(Outcome))
+	// FanOut estimates the number of connected sessions for which a message will be queued. It does not block.
+	FanOut(tenant string, m *command.Message) uint64
+	// CheckDelay returns an error if a topic of the form $delayed/SECONDS/TOPIC has a longer delay than the cluster
+	// allows. It does not block.
+	CheckDelay(topic []byte) error
+	// PrepareDelayed returns once this node routes the tenant's delayed messages to their store. It is called
+	// before each of them. An error means that the cluster is unavailable. The RETAIN flag of such a message takes
+	// effect only when the message is due.
+	PrepareDelayed(ctx context.Context, tenant string) error
 }
 
 // Inbox gives access to session queues. Every persistent session has one, and so does any session with a
@@ -68,6 +92,16 @@ type Inbox interface {
 	// Ack records the client's acknowledgements. It does not block, and calls take effect in order. If done
 	// is not nil, it is called exactly once, with nil if the change was committed.
 	Ack(ref command.SessionRef, a Ack, done func(error))
+	// Answer commits a worker's answer to a job, in order with the session's other commands, and calls done as
+	// Publisher.Publish does. With mayWait it also blocks in the same way. Outcome.Code is NoMatchingSubscribers if
+	// the connection does not have the job.
+	Answer(ctx context.Context, a command.Answer, mayWait bool, done func(Outcome))
+	// PauseInbox promises that the connection sends no entry after sentTo until ResumeInbox has succeeded. It
+	// returns false if the inbox does not need the pause; ResumeInbox is then unnecessary.
+	PauseInbox(ctx context.Context, ref command.SessionRef, sentTo uint64) bool
+	// ResumeInbox lets the connection send window entries ahead again. After it Fetch returns no entry that was
+	// dropped during the pause. It returns the same errors as Sessions.
+	ResumeInbox(ctx context.Context, ref command.SessionRef, window uint16) error
 	// Replay appends a page of retained messages to the inbox and advances the replay of its filter. If that
 	// replay is not at page.After, Replay does nothing and succeeds, so the caller can safely resend a page
 	// whose outcome is unknown. The caller may reuse the slices of page once the call returns. From then on,
@@ -75,6 +109,13 @@ type Inbox interface {
 	//
 	// Replay returns the same errors as Sessions, or ErrOvertaken if it added nothing (see ReplayPage.Since).
 	Replay(ctx context.Context, ref command.SessionRef, page ReplayPage) error
+	// EndReplay proposes an empty last page for a replay that has not begun, and does not block. The page precedes the
+	// session's later commands, including its Disconnect. done is called once and must not block. It gets an error
+	// only if the connection has lost its session.
+	EndReplay(ref command.SessionRef, filter string, done func(error))
+	// StoreHorizon returns when the horizon of the session's replays is committed. It has the effect of
+	// DisconnectInfo.Queued while the client is connected, and returns the same errors as Sessions.
+	StoreHorizon(ctx context.Context, ref command.SessionRef, horizon Horizon) error
 }
 
 // Retained reads retained messages.
@@ -83,10 +124,10 @@ type Retained interface {
 	// the call, except those after the query's horizon. HasExpiry and Expiry give the remaining lifetime at
 	// the time of the read. Expired messages are omitted.
 	Retained(ctx context.Context, q RetainedQuery) (RetainedPage, error)
-	// Horizon returns the current read cutoff for all topics that match one of the filters. Messages
+	// Probe returns the current read cutoff for all topics that match one of the filters. Messages
 	// acknowledged before the call are before the cutoff, and messages published after it returns are after
-	// the cutoff.
-	Horizon(ctx context.Context, tenant string, filters []string) (Horizon, error)
+	// the cutoff. It also reports for each filter whether a message before the cutoff may match it.
+	Probe(ctx context.Context, tenant string, filters []string) (h Horizon, mayMatch []bool, err error)
 }
 
 // RetainedQuery selects the retained messages that match a filter.
@@ -132,7 +173,7 @@ type ConnectRequest struct {
 	SameUser bool
 	// ConnectedAt is the node's clock in unix ms, for display.
 	ConnectedAt int64
-	// Device marks an MQTT-SN client, and Wake one that wakes from sleep. Only a Devices gets them. A wake is
+	// Device marks an MQTT-SN client, and Wake one that wakes from sleep. A wake is
 	// refused unless the session sleeps and has the same user name. It changes neither expiry nor will.
 	Device, Wake bool
 	// MaxPacket is the client's Maximum Packet Size, or 0.
@@ -188,7 +229,7 @@ type Attached struct {
 	// Device is what the session keeps for an MQTT-SN client, or nil for other clients. If Device.Asleep is set,
 	// the wake had nothing to deliver and the connection does not own the session.
 	Device *command.SNResult
-	// Gate must pass each publish of the connection. It may be nil.
+	// Gate must pass each publish of the connection. It is nil only if Device.Asleep is set.
 	Gate PublishGate
 }
 
@@ -215,7 +256,7 @@ type ReplayPage struct {
 	// shard then refuses the page or, if Leave is set, accepts it without the outdated message.
 	Since uint64
 	Leave bool
-	// QoS0 means that Msgs also has the messages with an effective QoS of 0. It needs a QoS0Replayer.
+	// QoS0 means that Msgs also has the messages with an effective QoS of 0.
 	QoS0 bool
 }
 
@@ -374,28 +415,18 @@ type ReturnedJob struct {
 	Why command.Failure
 }
 
-// PublishGate orders the publishes of one connection relative to the other connections of its client.
+// PublishGate orders the publishes of one connection relative to the other connections of its client, and follows
+// them until their outcomes. Only the connection's reader calls Pass, ViaShard and Publish.
 type PublishGate interface {
-	// Pass blocks until the message may be handed to the Publisher. Only the connection's reader calls it. After
-	// an error the connection closes without an acknowledgement.
+	// Pass blocks until the message may be handed to Publish or Publisher.Receive. After an error the connection
+	// closes without an acknowledgement.
 	Pass(ctx context.Context, ref command.SessionRef, m *command.Message) error
-}
-
-// Flow is an optional interface of a PublishGate that follows the messages of its connection until their outcomes.
-type Flow interface {
-	// Publish takes the place of Publisher.Publish. Only the reader calls it and ViaShard.
-	Publish(ctx context.Context, tenant string, m *command.Message, done func(Outcome))
 	// ViaShard returns Message.ViaShard for a QoS 0 message that is not retained.
 	ViaShard(topic []byte) bool
+	// Publish is Publisher.Publish for a message of the connection.
+	Publish(ctx context.Context, tenant string, m *command.Message, done func(Outcome))
 	// DelaysWill reports whether the connection has a will, and messages in flight. It does not block.
 	DelaysWill(ref command.SessionRef) bool
 	// InDoubt reports whether a publish of the client's earlier connections may still take effect. It does not block.
 	InDoubt() bool
-}
-
-// ReceiveConfirmer is an optional interface of a Publisher that routes a QoS 2 message before its PUBREC.
-type ReceiveConfirmer interface {
-	// ConfirmReceive calls done when the message that an earlier connection passed to Receive under this packet
-	// id may be acknowledged.
-	ConfirmReceive(ctx context.Context, ref command.SessionRef, pid uint16, done func(Outcome))
 }

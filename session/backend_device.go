@@ -6,11 +6,9 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
-// Devices is a Sessions that can keep the sessions of MQTT-SN clients. Its methods return the same errors as
-// those of Sessions.
+// Devices changes what a session keeps for an MQTT-SN client. Its methods return the same errors as those of
+// Sessions.
 type Devices interface {
-	// DevicesAvailable returns nil, or why the cluster cannot keep such sessions yet. It does not block.
-	DevicesAvailable() error
 	// RegisterTopic returns once the session has a committed ID for a topic. forgotten are the IDs that were
 	// evicted to make room.
 	RegisterTopic(ctx context.Context, ref command.SessionRef, req TopicRequest) (id uint16, forgotten []uint16, err error)
@@ -32,18 +30,4 @@ type TopicRequest struct {
 	New bool
 	// FromOne makes the first topic ID of a session 1.
 	FromOne bool
-}
-
-// QoS0Replayer is an Inbox that can queue retained messages with QoS 0, so that a sleep does not lose them.
-type QoS0Replayer interface {
-	// ReplaysQoS0 reports whether ReplayPage.QoS0 may be set. It does not block.
-	ReplaysQoS0() bool
-}
-
-// Pacer is a Quotas that also limits publishes that come from no connection.
-type Pacer interface {
-	// Allow reports whether the tenant's rates allow a publish now, and counts it if they do. It does not wait.
-	Allow(tenant string, bytes int) bool
-	// TenantLimits returns the current limits of a tenant.
-	TenantLimits(tenant string) *[command.LimitCount]uint64
 }

@@ -7,12 +7,11 @@ import (
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
-// Streams is an optional interface of an Inbox that gives access to streams. Its methods return the errors of
-// Sessions, or ErrNoStream. With it, Sessions.Subscribe stores Subscription.Cursor, and Connect returns it.
+// Streams gives access to streams. Its methods return the errors of Sessions, or ErrNoStream. Sessions.Subscribe
+// stores the first cursor of a subscription (Subscription.Cursor), and Sessions.Connect returns the latest.
 type Streams interface {
 	// OpenStream finds a stream and the position of start in each partition. It is linearizable. start is
-	// StreamEarliest, StreamLatest or a time in unix ms. If the cluster does not have streams yet, the error is
-	// a *RefusedError.
+	// StreamEarliest, StreamLatest or a time in unix ms.
 	OpenStream(ctx context.Context, tenant, name string, start int64) (StreamCursor, error)
 	// ReadStream reads a page from any replica. It does not wait for messages, and an empty page is not an error.
 	// The page stays valid after the call.
@@ -27,13 +26,6 @@ type Streams interface {
 	// before a later Disconnect of the session. done is called exactly once, on any goroutine, with nil if the
 	// command was committed.
 	SetCursor(ref command.SessionRef, filter, cursor string, done func(error))
-}
-
-// StreamExtensions is an optional interface of Streams.
-type StreamExtensions interface {
-	// ExtendedReaders reports whether every node can resume a subscription that has an exact position in its
-	// filter, or packet IDs in its cursor. It does not block.
-	ExtendedReaders() bool
 }
 
 // The values of start in Streams.OpenStream that are not times.
@@ -85,12 +77,4 @@ type StreamPage struct {
 	More bool
 	// Numbering gives the positions that clients see for these offsets.
 	Numbering router.StreamNumbering
-}
-
-// Delayer is an optional interface of a Publisher that accepts topics of the form $delayed/SECONDS/TOPIC. It
-// does not store the RETAIN flag of such a message before the message is due.
-type Delayer interface {
-	// PrepareDelayed returns once this node routes the tenant's delayed messages to their store. It is called
-	// before each of them, and returns the errors of Sessions.
-	PrepareDelayed(ctx context.Context, tenant string) error
 }

@@ -18,9 +18,10 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// nullBackend accepts everything at no cost. Publishes go to the server itself,
-// if there is one.
+// nullBackend accepts connections, subscriptions and messages at no cost, and leaves the rest to an empty fake node.
+// Publishes go to the server itself, if there is one. It is also the gate of every connection.
 type nullBackend struct {
+	*sessiontest.Node
 	epoch  atomic.Uint64
 	server *session.Server
 	limit  uint64 // how many entries the inbox has
@@ -30,9 +31,15 @@ type nullBackend struct {
 
 func (b *nullBackend) Connect(_ context.Context, req session.ConnectRequest) (session.Attached, error) {
 	ref := command.SessionRef{SessionKey: req.Key, Epoch: b.epoch.Add(1)}
-	return session.Attached{Ref: ref, Durable: req.ExpiryS != 0}, nil
+	return session.Attached{Ref: ref, Durable: req.ExpiryS != 0, Gate: b}, nil
 }
-func (*nullBackend) Disconnect(command.SessionRef, session.DisconnectInfo) {}
+func (*nullBackend) Pass(context.Context, command.SessionRef, *command.Message) error { return nil }
+func (*nullBackend) ViaShard([]byte) bool                                             { return false }
+func (*nullBackend) DelaysWill(command.SessionRef) bool                               { return false }
+func (*nullBackend) InDoubt() bool                                                    { return false }
+func (*nullBackend) FanOut(string, *command.Message) uint64                           { return 0 }
+func (*nullBackend) PauseInbox(context.Context, command.SessionRef, uint64) bool      { return false }
+func (*nullBackend) Disconnect(command.SessionRef, session.DisconnectInfo)            {}
 func (*nullBackend) Subscribe(_ context.Context, _ command.SessionRef, subs []command.Subscription) ([]session.Granted, error) {
 	g := make([]session.Granted, len(subs))
 	for i := range subs {
@@ -57,13 +64,6 @@ func (*nullBackend) Receive(_ context.Context, _ command.SessionRef, _ uint16, _
 func (*nullBackend) Release(_ context.Context, _ command.SessionRef, _ uint16, done func(session.Outcome)) {
 	done(session.Outcome{})
 }
-func (*nullBackend) Retained(context.Context, session.RetainedQuery) (session.RetainedPage, error) {
-	return session.RetainedPage{}, nil
-}
-
-func (*nullBackend) Horizon(context.Context, string, []string) (session.Horizon, error) {
-	return nil, nil
-}
 
 // Fetch serves limit copies of msg.
 func (*nullBackend) SyncInbox(context.Context, command.SessionRef) error { return nil }
@@ -78,7 +78,6 @@ func (b *nullBackend) Fetch(_ context.Context, _ command.SessionRef, cursor uint
 	p.More = p.Next <= b.limit
 	return p, nil
 }
-func (*nullBackend) Replay(context.Context, command.SessionRef, session.ReplayPage) error { return nil }
 
 func (b *nullBackend) Ack(_ command.SessionRef, a session.Ack, done func(error)) {
 	b.acked.Add(uint64(len(a.Done)))
@@ -88,8 +87,10 @@ func (b *nullBackend) Ack(_ command.SessionRef, a session.Ack, done func(error))
 }
 
 func newBench(tb testing.TB) (*session.Server, *nullBackend) {
-	b := &nullBackend{}
-	s := session.NewServer(session.DefaultConfig(), session.Backend{Sessions: b, Publisher: b, Inbox: b, Retained: b}, nil, nil)
+	b := &nullBackend{Node: sessiontest.New().AddNode(session.DefaultConfig(), nil, nil)}
+	backend := b.Backend()
+	backend.Sessions, backend.Publisher, backend.Inbox = b, b, b
+	s := session.NewServer(session.DefaultConfig(), backend, nil, nil)
 	tb.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()

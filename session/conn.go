@@ -182,7 +182,7 @@ func (c *Conn) leave(attached bool) {
 	c.sender.flushAcks()
 	c.report.endedAtMessage(unacknowledged, why.kind)
 	for _, last := range cursors {
-		c.srv.streamer.SetCursor(c.params.ref, last.filter, last.cursor, func(error) {}) // the Disconnect confirms it
+		c.srv.be.Streams.SetCursor(c.params.ref, last.filter, last.cursor, func(error) {}) // the Disconnect confirms it
 	}
 	info := DisconnectInfo{Reason: why.reason(), HasExpiry: why.hasExpiry, ExpiryS: why.expiryS, SentTo: sentTo, Queued: queued}
 	info.Cause, info.ByCluster = why.kind.String(), why.kind.byCluster()

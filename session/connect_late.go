@@ -19,14 +19,8 @@ const lateAfter = 100 * time.Millisecond
 // olderWait limits how long a CONNECT waits for older connections that its client has closed.
 const olderWait = 3 * time.Second
 
-// Epochs is an optional interface of Sessions. It keeps a CONNECT that has waited from replacing a connection that
-// its client has made in the meantime.
-type Epochs interface {
-	// KnownEpoch returns the highest epoch that this node knows in the shard of a session. It does not block.
-	KnownEpoch(key command.SessionKey) uint64
-}
-
-// Arrival lets the backend order a CONNECT with the other connections of its client.
+// Arrival lets the backend order a CONNECT with the other connections of its client. It keeps a CONNECT that has
+// waited from replacing a connection that its client has made in the meantime.
 type Arrival struct {
 	// Epoch is the KnownEpoch of Key at the time At.
 	Key   command.SessionKey
@@ -44,8 +38,8 @@ type Arrival struct {
 }
 
 func (c *Conn) noteArrival(key command.SessionKey, a *Arrival) {
-	if e, ok := c.srv.be.Sessions.(Epochs); ok && a.Key != key {
-		a.Key, a.At, a.Epoch = key, time.Now(), e.KnownEpoch(key)
+	if a.Key != key {
+		a.Key, a.At, a.Epoch = key, time.Now(), c.srv.be.Sessions.KnownEpoch(key)
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 const droppedProperty = "messages-dropped"
 
 // connectRequest returns what a CONNECT asks of the cluster.
-func (c *Conn) connectRequest(cn *mqtt.Connect) (ConnectRequest, error) {
+func (c *Conn) connectRequest(cn *mqtt.Connect) ConnectRequest {
 	s := c.srv
 	req := ConnectRequest{
 		Key:   command.SessionKey{Tenant: c.params.ident.Tenant, ClientID: c.params.ident.ClientID},
@@ -35,8 +35,8 @@ func (c *Conn) connectRequest(cn *mqtt.Connect) (ConnectRequest, error) {
 	if cn.Will != nil {
 		req.Will = c.params.will(cn.Will)
 	}
-	err := c.params.meta.device.request(c, &req)
-	return req, err
+	c.params.meta.device.request(c, &req)
+	return req
 }
 
 func randomToken() uint64 {
@@ -50,10 +50,7 @@ func (c *Conn) attach(cn *mqtt.Connect, ack *mqtt.Connack, arrival Arrival) erro
 	s := c.srv
 	ctx, cancel := context.WithTimeout(c.life.ctx, s.cfg.BackendTimeout)
 	defer cancel()
-	req, err := c.connectRequest(cn)
-	if err != nil {
-		return err
-	}
+	req := c.connectRequest(cn)
 	req.Arrival = arrival
 	s.reg.begin(req.Key)
 	settled := c.yieldPlace()

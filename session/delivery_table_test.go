@@ -100,7 +100,7 @@ func (tc *deliveryCase) run(r *tableRig) {
 	if tc.source.shared {
 		r.useInbox(sharedInbox{r.nodes[0], r})
 	} else if tc.source.stream {
-		r.useStream()
+		r.stream = newStreamRig(r.rig)
 	}
 	c := r.dial(mqtt.V5)
 	connect := &mqtt.Connect{ClientID: "s", ReceiveMaximum: 1, MaximumPacketSize: tc.outcome.maxPacket}
@@ -264,12 +264,6 @@ func (in sharedInbox) Ack(ref command.SessionRef, a session.Ack, done func(error
 	in.Inbox.Ack(ref, a, done)
 }
 
-// useStream gives the node the stream "s".
-func (r *tableRig) useStream() {
-	r.stream = &streamBackend{Node: r.nodes[0], id: 1, cursors: map[string]string{}}
-	r.useInbox(r.stream)
-}
-
 // useInbox replaces the node's server with one that reads from in.
 func (r *tableRig) useInbox(in session.Inbox) {
 	if err := r.server.Stop(r.Context()); err != nil {
@@ -277,6 +271,8 @@ func (r *tableRig) useInbox(in session.Inbox) {
 	}
 	n := r.nodes[0]
 	r.registry = prometheus.NewRegistry()
-	r.server = session.NewServer(r.cfg, session.Backend{Sessions: n, Publisher: n, Inbox: in, Retained: n}, nil, r.registry)
+	backend := n.Backend()
+	backend.Inbox = in
+	r.server = session.NewServer(r.cfg, backend, nil, r.registry)
 	n.Server = r.server
 }

@@ -16,8 +16,6 @@ import (
 // because a clean session may sleep too, and needs an inbox for that.
 const cleanDeviceExpiryS = 1
 
-var errNoDevices = errors.New("the backend does not keep MQTT-SN sessions")
-
 // DeviceOptions say how the connection of an MQTT-SN client begins.
 type DeviceOptions struct {
 	// Wake means that the CONNECT stands for a PINGREQ with a client ID. The client logs in as usual, and is
@@ -60,15 +58,6 @@ type Device struct {
 	updating bool              // guarded by mu: a will update waits for its commit
 }
 
-// DevicesAvailable returns nil, or why the server cannot serve MQTT-SN clients yet. It does not block.
-func (s *Server) DevicesAvailable() error {
-	devices, ok := s.be.Sessions.(Devices)
-	if !ok {
-		return errNoDevices
-	}
-	return devices.DevicesAvailable()
-}
-
 // ServeDevice is Serve for an MQTT-SN client. nc carries the client's packets as MQTT 5. The server chooses the
 // session expiry interval, and keeps the stored will if the CONNECT has none.
 func (s *Server) ServeDevice(nc net.Conn, meta Meta, opt DeviceOptions) *Device {
@@ -78,19 +67,15 @@ func (s *Server) ServeDevice(nc net.Conn, meta Meta, opt DeviceOptions) *Device 
 }
 
 // request turns the request of an MQTT connection into that of a device. d may be nil.
-func (d *Device) request(c *Conn, req *ConnectRequest) error {
+func (d *Device) request(c *Conn, req *ConnectRequest) {
 	if d == nil {
-		return nil
-	}
-	if err := c.srv.DevicesAvailable(); err != nil {
-		return errors.Join(ErrUnavailable, err)
+		return
 	}
 	req.Device, req.Wake = true, d.opt.Wake
 	req.ExpiryS = max(uint32(c.params.lim.MaxSessionExpiry/time.Second), cleanDeviceExpiryS)
 	if req.CleanStart {
 		req.ExpiryS = cleanDeviceExpiryS
 	}
-	return nil
 }
 
 // attached takes over what the shard keeps for the device. It runs before the CONNACK is written.
@@ -122,7 +107,7 @@ func (d *Device) commit(ctx context.Context, call func(context.Context, Devices)
 	ctx, cancel := context.WithTimeout(ctx, c.srv.cfg.BackendTimeout)
 	defer cancel()
 	defer context.AfterFunc(c.life.ctx, cancel)()
-	err := call(ctx, c.srv.be.Sessions.(Devices))
+	err := call(ctx, c.srv.be.Devices)
 	if errors.Is(err, ErrStale) {
 		c.life.close(causeOfError(err, "session was taken over by a newer connection"))
 	}

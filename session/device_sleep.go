@@ -165,7 +165,7 @@ func (d *Device) leave(c *Conn, why cause, info DisconnectInfo) {
 		return
 	}
 	info.SleepS = sleep.seconds
-	switch devices := c.srv.be.Sessions.(Devices); {
+	switch devices := c.srv.be.Devices; {
 	case w.empty && info.SleepS == w.sleepS:
 		finish(nil) // the wake itself has committed the next sleep period
 	case planted("sleep-before-commit"):
@@ -190,7 +190,4 @@ func (d *Device) disconnect(c *Conn, why cause, info DisconnectInfo, empty bool)
 
 // replaysQoS0 reports whether retained messages with QoS 0 go through the inbox too. An MQTT-SN client may go to
 // sleep before they are sent, and expects them at its next wake.
-func (d *deps) replaysQoS0() bool {
-	inbox, ok := d.be.Inbox.(QoS0Replayer)
-	return ok && d.params.meta.device != nil && inbox.ReplaysQoS0()
-}
+func (d *deps) replaysQoS0() bool { return d.params.meta.device != nil }

@@ -299,19 +299,6 @@ func TestDeviceKeepsItsKeepAlive(t *testing.T) {
 	})
 }
 
-func TestNoDeviceIsServedBelowItsFeatureLevel(t *testing.T) {
-	run(t, func(r *rig) {
-		r.cl.Set(func(f *sessiontest.Faults) { f.NoDevices = errors.New("level 11") })
-		d := r.dialDevice(session.DeviceOptions{})
-		d.MustSend(r.T, &mqtt.Connect{Version: mqtt.V5, ClientID: "d"})
-		d.ExpectClosed(r.T)
-		err := r.nodes[0].Server.PublishUnconnected(r.Context(), session.Meta{}, session.UnconnectedPublish{Topic: "ab"})
-		if _, ok := r.cl.Session("d"); ok || !errors.Is(err, session.ErrUnavailable) {
-			r.Errorf("session %v, publish %v", ok, err)
-		}
-	})
-}
-
 // bannedAddress are rights without one address, and without the topics that begin with "no".
 type bannedAddress struct{ fewer }
 

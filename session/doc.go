@@ -38,7 +38,8 @@
 // # Out of scope
 //
 // The package knows nothing about Raft, shards, other nodes or HTTP. It reaches the cluster only through the
-// interfaces in the backend*.go files, which package cluster/internal/gateway implements.
+// interfaces in the backend*.go files, which package cluster/internal/gateway implements. All their methods are required,
+// and package sessiontest implements them for tests.
 //
 // # Goroutines
 //

@@ -148,14 +148,16 @@ func TestAbandonedConnectTakesNoSession_I15(t *testing.T) {
 		accepted, idle time.Duration
 		then           mqtt.Packet
 		waits          bool
+		newest         bool // the other connection is the older one
 		epoch          uint64
 	}{
-		"accepted while the node started": {accepted: time.Second, epoch: 1},
-		"in the listen backlog":           {idle: time.Second, epoch: 1},
-		"given up with a DISCONNECT":      {idle: time.Second, then: &mqtt.Disconnect{}, epoch: 1},
-		"the client still waits":          {idle: time.Second, then: &mqtt.Pingreq{}, waits: true, epoch: 2},
-		"the client publishes and closes": {idle: time.Second, then: pub("t", "x", 0, 0), epoch: 2},
-		"not delayed":                     {epoch: 2},
+		"accepted while the node started":  {accepted: time.Second, epoch: 1},
+		"in the listen backlog":            {idle: time.Second, epoch: 1},
+		"given up with a DISCONNECT":       {idle: time.Second, then: &mqtt.Disconnect{}, epoch: 1},
+		"the client still waits":           {idle: time.Second, then: &mqtt.Pingreq{}, waits: true, epoch: 2},
+		"the client publishes and closes":  {idle: time.Second, then: pub("t", "x", 0, 0), newest: true, epoch: 2},
+		"it publishes, closes and returns": {idle: time.Second, then: pub("t", "x", 0, 0), epoch: 1},
+		"not delayed":                      {epoch: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(r *rig) {
@@ -169,6 +171,9 @@ func TestAbandonedConnectTakesNoSession_I15(t *testing.T) {
 					old.Close()
 				}
 				r.durable(mqtt.V311, "c")
+				if tc.newest {
+					time.Sleep(2 * tc.idle)
+				}
 				r.nodes[0].Server.Serve(backlogged{far, tc.idle}, session.Meta{AcceptedAt: time.Now().Add(-tc.accepted)})
 				time.Sleep(time.Second)
 				if s, _ := r.cl.Session("c"); s.Epoch != tc.epoch {

@@ -121,7 +121,7 @@ func (in *inbound) publish(p *mqtt.Publish, size int) bool {
 	if in.fillMessage(m, in.params, p); m.Content != nil {
 		defer func() { m.Content = nil }() // an idle connection must not keep the file of its last payload
 	}
-	if in.answerer != nil && terms.IsAnswer(p.Topic) {
+	if terms.IsAnswer(p.Topic) {
 		return in.unexpectedAnswer(p, size)
 	}
 	if r := in.checkPublish(in.params, p); r != nil {
@@ -137,14 +137,12 @@ func (in *inbound) publish(p *mqtt.Publish, size int) bool {
 		}
 	}
 	in.report.publishAdmitted(m, size)
-	if gate := in.params.gate; gate != nil {
-		if err := gate.Pass(in.life.ctx, in.params.ref, m); err != nil {
-			if m.QoS > 0 {
-				in.report.publishFailed(refusedNoLeader)
-			}
-			in.life.close(causeOfError(err, "publish could not be committed"))
-			return false
+	if err := in.params.gate.Pass(in.life.ctx, in.params.ref, m); err != nil {
+		if m.QoS > 0 {
+			in.report.publishFailed(refusedNoLeader)
 		}
+		in.life.close(causeOfError(err, "publish could not be committed"))
+		return false
 	}
 	m.ViaShard = in.viaShard(p)
 	var done func(Outcome)
@@ -160,18 +158,15 @@ func (in *inbound) publish(p *mqtt.Publish, size int) bool {
 	// the exchange on another node. For a clean session, only the connection remembers it.
 	if done = in.untilRetained(m, done); p.QoS == 2 && in.params.durable {
 		in.receive(p.PacketID, m, done)
-	} else if flow, ok := in.params.gate.(Flow); ok {
-		in.spans.publish(in.life.ctx, flow.Publish, in.params.ident.Tenant, m, done)
 	} else {
-		in.be.Publisher.Publish(in.life.ctx, in.params.ident.Tenant, m, done)
+		in.spans.publish(in.life.ctx, in.params.gate.Publish, in.params.ident.Tenant, m, done)
 	}
 	return true
 }
 
 // viaShard reports whether a publish has QoS 0, but costs a commit in the shard of its topic.
 func (in *inbound) viaShard(p *mqtt.Publish) bool {
-	flow, ok := in.params.gate.(Flow)
-	return p.QoS == 0 && (p.Retain || ok && flow.ViaShard(p.Topic))
+	return p.QoS == 0 && (p.Retain || in.params.gate.ViaShard(p.Topic))
 }
 
 // receive passes on a QoS 2 message of a persistent session. Before MQTT 5 the client resends a refused message, so
@@ -198,7 +193,7 @@ func (n *node) fillMessage(m *command.Message, from *connParams, p *mqtt.Publish
 // reports whether p is one. The message is committed, so no permission or quota applies to it again. It may
 // still be on its way to the subscribers, so its PUBREC waits like the first one.
 func (in *inbound) confirmResent(p *mqtt.Publish) bool {
-	if p.QoS != 2 || in.confirmer == nil {
+	if p.QoS != 2 {
 		return false
 	}
 	in.mu.Lock()
@@ -211,7 +206,7 @@ func (in *inbound) confirmResent(p *mqtt.Publish) bool {
 	a := owed{Ack: qos.Ack{Kind: qos.Pubrec, PacketID: p.PacketID}, at: in.now()}
 	done := in.completion(in.acks.Add(a), a)
 	in.mu.Unlock()
-	in.confirmer.ConfirmReceive(in.life.ctx, in.params.ref, p.PacketID, done)
+	in.be.Publisher.ConfirmReceive(in.life.ctx, in.params.ref, p.PacketID, done)
 	return true
 }
 

@@ -159,8 +159,7 @@ func (in *inbound) answerLocked(slot qos.Slot, o owed) {
 }
 
 func (in *inbound) inDoubt() bool {
-	flow, ok := in.params.gate.(Flow)
-	return ok && flow.InDoubt() && in.params.version == mqtt.V5 // older clients resend a refused message anyway
+	return in.params.gate.InDoubt() && in.params.version == mqtt.V5 // older clients resend a refused message anyway
 }
 
 // refusalWaits reports whether a temporary refusal may still wait for earlier acknowledgements. If the connection

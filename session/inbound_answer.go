@@ -1,20 +1,12 @@
 package session
 
 import (
-	"context"
 	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session/terms"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
-
-// Answerer is an optional interface of a Publisher that has queues with explicit answers.
-type Answerer interface {
-	// Answer commits a worker's answer, in order with the session's other commands, and calls done as Publish does. With
-	// mayWait it also blocks as Publish does. Outcome.Code is NoMatchingSubscribers if the connection does not have the job.
-	Answer(ctx context.Context, a command.Answer, mayWait bool, done func(Outcome))
-}
 
 // refusedAnswer is the label in publish_refused_total of an answer that cannot be read.
 const refusedAnswer = "answer_invalid"
@@ -25,7 +17,7 @@ func (d *deps) answerToken() uint64 { return d.answerBase + d.params.id }
 // awaitedAnswer returns the answer in a PUBLISH if that acknowledges an open job of the connection. An answer needs no
 // permission, because it can only name a job that this connection was sent.
 func (c *Conn) awaitedAnswer(p *mqtt.Publish) (a command.Answer, awaited bool) {
-	if c.srv.answerer == nil || !terms.IsAnswer(p.Topic) {
+	if !terms.IsAnswer(p.Topic) {
 		return a, false
 	}
 	seq, own := terms.AnsweredEntry(p.Topic, c.deps.answerToken())
@@ -59,7 +51,7 @@ func (c *Conn) onAnswer(p *mqtt.Publish, a command.Answer) bool {
 
 // proposeAnswer passes an awaited answer to the cluster. Only "working" can be repeated, so the open jobs bound the others.
 func (c *Conn) proposeAnswer(a command.Answer, done func(Outcome)) {
-	c.srv.answerer.Answer(c.life.ctx, a, a.Verb == command.AnswerWorking, done)
+	c.srv.be.Inbox.Answer(c.life.ctx, a, a.Verb == command.AnswerWorking, done)
 	c.sender.answered(&a)
 }
 
@@ -81,7 +73,7 @@ func (in *inbound) unexpectedAnswer(p *mqtt.Publish, size int) bool {
 		}
 	}
 	if a.Ref, a.Seq = in.params.ref, seq; own {
-		in.answerer.Answer(in.life.ctx, a, true, done)
+		in.be.Inbox.Answer(in.life.ctx, a, true, done)
 	} else {
 		done(Outcome{Code: mqtt.NoMatchingSubscribers})
 	}

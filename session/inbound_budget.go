@@ -21,12 +21,6 @@ const (
 	fastestCommit, slowestCommit = time.Millisecond, 200 * time.Millisecond
 )
 
-// FanOutEstimator is an optional interface of a Publisher. It enables the work budget.
-type FanOutEstimator interface {
-	// FanOut estimates the number of connected sessions for which a message will be queued. It does not block.
-	FanOut(tenant string, m *command.Message) uint64
-}
-
 // workBudget limits the work that one connection has in flight, because other clients wait for it in the lanes,
 // the Raft logs and the state machines. The connection's mutex guards it.
 type workBudget struct {
@@ -58,12 +52,9 @@ func (b *workBudget) release(work int32, latency time.Duration) {
 	}
 }
 
-// workOf returns the work of a message, or 0 if the budget does not apply to it.
+// workOf returns the work of a message. It is 0 for a QoS 0 message that costs neither a commit nor a queue entry.
 func (in *inbound) workOf(m *command.Message, size int) int32 {
-	if in.estimator == nil {
-		return 0
-	}
-	sessions := in.estimator.FanOut(in.params.ident.Tenant, m)
+	sessions := in.be.Publisher.FanOut(in.params.ident.Tenant, m)
 	switch { // a QoS 0 publisher may reconnect without waiting, and a takeover discards unread publishes
 	case m.ViaShard: // it stays in memory until it is routed, so it gets the largest budget
 		size = (size + relayOverhead) / (maxBudget / minBudget)

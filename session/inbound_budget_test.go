@@ -13,21 +13,14 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-// fleetBackend reports so many subscribers of the topic "fleet" that four publishes exhaust a work budget.
-type fleetBackend struct{ *sessiontest.Node }
+// largeFleet gives the topic "fleet" so many subscribers that four publishes exhaust a work budget.
+func largeFleet(f *sessiontest.Faults) { f.Crowds = map[string]uint64{"fleet": 16 << 10} }
 
-func (fleetBackend) FanOut(_ string, m *command.Message) uint64 {
-	if string(m.Topic) == "fleet" {
-		return 16 << 10
-	}
-	return 0
-}
-
-// openBudgeted connects a client to a server with work budgets, whose backend holds back all outcomes.
+// openBudgeted connects a client to a cluster that has a large fleet, and holds back all outcomes.
 func (r *rig) openBudgeted() *sessiontest.Client {
 	n := r.nodes[0]
-	backend := session.Backend{Sessions: n, Publisher: fleetBackend{n}, Inbox: n, Retained: n}
-	n.Server = session.NewServer(session.DefaultConfig(), backend, nil, r.reg)
+	n.Server = session.NewServer(session.DefaultConfig(), n.Backend(), nil, r.reg)
+	r.cl.Set(largeFleet)
 	c := n.DialPipe(mqtt.V311, 4<<20)
 	c.Connect(r.T, &mqtt.Connect{ClientID: "burst", KeepAlive: 60})
 	r.cl.Set(func(f *sessiontest.Faults) { f.Hold = true })

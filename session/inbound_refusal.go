@@ -84,7 +84,8 @@ func validPayloadFormat(props, payload []byte, content io.ReaderAt, size int) bo
 	return err == nil && (!text || utf8.Valid(payload) && validText(content, size))
 }
 
-// The labels in publish_refused_total of an unknown outcome, and of what router.PublishTarget and a Delayer refuse.
+// The labels in publish_refused_total of an unknown outcome, and of what router.PublishTarget and
+// Publisher.CheckDelay refuse.
 const (
 	refusedNoLeader  = "no_leader"
 	refusedDelayed   = "topic_delayed"
@@ -92,7 +93,6 @@ const (
 	refusedQueue     = "topic_queue"
 	refusedStream    = "topic_stream"
 	refusedForeign   = "topic_foreign"
-	refusedNoDelays  = "delayed_unavailable"
 	refusedLongDelay = "delay_too_long"
 )
 
@@ -125,8 +125,6 @@ func refusalText(code mqtt.ReasonCode, label string) string {
 		return "the cluster has no memory for new retained topics"
 	case refusedLongDelay:
 		return "the delay exceeds the setting delayed.max_delay; its unit is seconds"
-	case refusedNoDelays:
-		return "delayed publishes are not available until the cluster's upgrade is complete"
 	case refusedExclusive:
 		return router.ErrExclusive.Error()
 	case refusedQueue:

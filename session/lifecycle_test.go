@@ -408,8 +408,11 @@ func TestDurableBecomesTransientAndBack(t *testing.T) {
 	run(t, func(r *rig) {
 		c, _ := r.durable(mqtt.V5, "c")
 		c.Subscribe(t, 1, "t")
+		w := r.open(mqtt.V5, "w")
+		w.Subscribe(t, 2, "q")
 		c.MustSend(t, pub("q", "held", 2, 9))
 		expect[*mqtt.Pubrec](r, c)
+		w.ExpectPublish(t, "q", "held")
 		c.Close()
 		settle()
 		r.cl.Publish(command.Message{Topic: []byte("t"), Payload: []byte("queued"), QoS: 1})
@@ -421,8 +424,6 @@ func TestDurableBecomesTransientAndBack(t *testing.T) {
 		c.ExpectPublish(t, "t", "queued")
 		r.cl.Publish(command.Message{Topic: []byte("t"), Payload: []byte("live"), QoS: 1})
 		c.ExpectPublish(t, "t", "live")
-		w := r.open(mqtt.V5, "w")
-		w.Subscribe(t, 2, "q")
 		c.MustSend(t, &mqtt.Pubrel{PacketID: 9}, &mqtt.Pubrel{PacketID: 9})
 		if a := expect[*mqtt.Pubcomp](r, c); a.Code != mqtt.Success {
 			t.Errorf("PUBCOMP %s", a.Code)
@@ -430,7 +431,7 @@ func TestDurableBecomesTransientAndBack(t *testing.T) {
 		if a := expect[*mqtt.Pubcomp](r, c); a.Code != mqtt.PacketIdentifierNotFound {
 			t.Errorf("PUBCOMP %s", a.Code)
 		}
-		w.ExpectPublish(t, "q", "held")
+		w.ExpectNothing(t, time.Second)
 		c.MustSend(t, &mqtt.Disconnect{})
 		c.ExpectClosed(t)
 		settle()
@@ -502,7 +503,7 @@ func TestPendingConnectIsClosed(t *testing.T) {
 
 // A worker must reconnect, which some clients do not after a DISCONNECT.
 func TestAckTimeoutClosesWithoutDisconnect(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		c := r.open(mqtt.V5, "c")
 		ref := r.currentRef("c")
 		b.Server.Kick(ref.SessionKey, ref.Epoch, mqtt.MaximumConnectTime)

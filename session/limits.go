@@ -78,6 +78,11 @@ func (s *Server) ListenerConnections() map[string]int {
 type Quotas interface {
 	// Enter takes a place for a client that has logged in. Errors: *RefusedError, or that of ctx.
 	Enter(ctx context.Context, id *Identity) (Seat, error)
+	// Allow reports whether the tenant's rates allow a publish that comes from no connection, and counts it if they
+	// do. It does not wait.
+	Allow(tenant string, bytes int) bool
+	// TenantLimits returns the current limits of a tenant.
+	TenantLimits(tenant string) *[command.LimitCount]uint64
 }
 
 // Seat is the place of one connection in its tenant.

@@ -18,11 +18,11 @@ import (
 const deliveryBytes, crowd, largeMessages = 1 << 20, 60, 3
 
 // runBudget runs a test on a node with little memory for deliveries, all of which must be free in the end.
-func runBudget(t *testing.T, fn func(*rig, *streamBackend)) {
-	runStream(t, func(r *rig, b *streamBackend) {
+func runBudget(t *testing.T, fn func(*rig, *streamRig)) {
+	runStream(t, func(r *rig, b *streamRig) {
 		cfg := session.DefaultConfig()
 		cfg.DeliveryBytes, b.metrics = deliveryBytes, prometheus.NewRegistry()
-		b.Server = session.NewServer(cfg, session.Backend{Sessions: b, Publisher: b, Inbox: b, Retained: b}, nil, b.metrics)
+		b.Server = session.NewServer(cfg, b.Backend(), nil, b.metrics)
 		fn(r, b)
 		if err := b.Server.Stop(r.Context()); err != nil {
 			r.Fatal(err)
@@ -34,7 +34,7 @@ func runBudget(t *testing.T, fn func(*rig, *streamBackend)) {
 	})
 }
 
-func (b *streamBackend) held(r *rig) int {
+func (b *streamRig) held(r *rig) int {
 	settle()
 	all, err := b.metrics.Gather()
 	for _, f := range all {
@@ -57,13 +57,13 @@ func (r *rig) take(c *sessiontest.Client, m command.Message) {
 }
 
 // offerToCrowd offers large messages from a source to many new clients, which do not read them yet.
-func (r *rig) offerToCrowd(b *streamBackend, source string, pipe int, receiveMax uint16) (clients []*sessiontest.Client) {
+func (r *rig) offerToCrowd(b *streamRig, source string, pipe int, receiveMax uint16) (clients []*sessiontest.Client) {
 	filter, stored := "large/#", source != "queue" && source != "clean"
 	publish := func() {
 		for i := range largeMessages {
 			m := largeMessage("large", i)
 			if m.Retain = stored; source == "stream" {
-				filter, b.partitions[0] = fromStart, append(b.partitions[0], session.Delivery{Seq: uint64(i + 1), Msg: m})
+				filter, b.Partitions[0] = fromStart, append(b.Partitions[0], session.Delivery{Seq: uint64(i + 1), Msg: m})
 			} else {
 				r.cl.Publish(m)
 			}
@@ -114,7 +114,7 @@ func (r *rig) drainCrowd(clients []*sessiontest.Client) {
 func TestMemoryOfStalledReadersIsBounded(t *testing.T) {
 	for _, source := range []string{"queue", "stream", "retained", "retained through the queue", "clean"} {
 		t.Run(source, func(t *testing.T) {
-			runBudget(t, func(r *rig, b *streamBackend) {
+			runBudget(t, func(r *rig, b *streamRig) {
 				healthy, _ := r.durable(mqtt.V5, "healthy")
 				healthy.Subscribe(r.T, 1, "own/#")
 				clients, began := r.offerToCrowd(b, source, 128, 0), time.Now()
@@ -136,7 +136,7 @@ func TestMemoryOfStalledReadersIsBounded(t *testing.T) {
 
 func TestMemoryOfPagesIsFreedWhileTheWindowIsFull(t *testing.T) {
 	for _, source := range []string{"stream", "retained"} {
-		runBudget(t, func(r *rig, b *streamBackend) {
+		runBudget(t, func(r *rig, b *streamRig) {
 			clients := r.offerToCrowd(b, source, 1<<20, 1)
 			time.Sleep(time.Minute)
 			if n := b.held(r); n > deliveryBytes/3 {
@@ -148,7 +148,7 @@ func TestMemoryOfPagesIsFreedWhileTheWindowIsFull(t *testing.T) {
 }
 
 func TestMemoryOfDeadReadersGoesToANewOne(t *testing.T) {
-	runBudget(t, func(r *rig, b *streamBackend) {
+	runBudget(t, func(r *rig, b *streamRig) {
 		r.offerToCrowd(b, "queue", 128, 0)
 		late, _ := r.durable(mqtt.V5, "late")
 		late.Subscribe(r.T, 1, "own/#")
@@ -162,7 +162,7 @@ func TestMemoryOfDeadReadersGoesToANewOne(t *testing.T) {
 
 func TestMemoryOfCleanSessionsIsBounded(t *testing.T) {
 	for qos, reason := range []string{"qos0_slow", "slow"} {
-		runBudget(t, func(r *rig, b *streamBackend) {
+		runBudget(t, func(r *rig, b *streamRig) {
 			stalled, healthy := b.DialPipe(mqtt.V5, 128), r.open(mqtt.V5, "healthy")
 			stalled.Connect(r.T, &mqtt.Connect{ClientID: "stalled", CleanStart: true})
 			stalled.Subscribe(r.T, byte(qos), "large/#")
@@ -183,10 +183,10 @@ func TestMemoryOfCleanSessionsIsBounded(t *testing.T) {
 }
 
 func TestWaitForAdmissionIsNotIdleness(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		cfg := session.DefaultConfig()
 		cfg.DeliveryBytes, cfg.Admission, b.metrics = deliveryBytes, admission.New(), prometheus.NewRegistry()
-		b.Server = session.NewServer(cfg, session.Backend{Sessions: b, Publisher: b, Inbox: b, Retained: b}, nil, b.metrics)
+		b.Server = session.NewServer(cfg, b.Backend(), nil, b.metrics)
 		defer func() { _ = b.Server.Stop(r.Context()); time.Sleep(time.Second) }()
 		c := b.DialPipe(mqtt.V5, 1<<20)
 		c.Connect(r.T, &mqtt.Connect{ClientID: "c", CleanStart: true, ReceiveMaximum: 1})

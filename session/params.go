@@ -26,7 +26,7 @@ type connParams struct {
 	incarnation uint64      // of the node, when it attached the session
 	connectedAt int64       // in unix ms
 	attachedAt  int64       // in ns of node.now
-	gate        PublishGate // may be nil
+	gate        PublishGate // nil until the connection owns its session
 }
 
 // keepAliveTimeout is how long the client may be silent, or 0 for no limit.

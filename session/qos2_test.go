@@ -104,7 +104,8 @@ func TestQoS2InboundAcrossNodes(t *testing.T) {
 			expect[*mqtt.Pubrec](r, p)
 			expect[*mqtt.Pubrec](r, p)
 			p.Close()
-			s.ExpectNothing(t, sessiontest.Wait)
+			s.ExpectPublish(t, "t", "x")
+			s.ExpectPublish(t, "t", "y")
 
 			p = other.Dial(v)
 			p.Connect(t, &mqtt.Connect{ClientID: "p", HasSessionExpiry: v == mqtt.V5, SessionExpiry: expiry(v)})
@@ -117,8 +118,6 @@ func TestQoS2InboundAcrossNodes(t *testing.T) {
 					t.Errorf("PUBCOMP %s", a.Code)
 				}
 			}
-			s.ExpectPublish(t, "t", "x")
-			s.ExpectPublish(t, "t", "y")
 			s.ExpectNothing(t, sessiontest.Wait)
 			if in, _ := r.cl.Session("p"); len(in.Awaiting) != 0 {
 				t.Errorf("awaiting %v", in.Awaiting)

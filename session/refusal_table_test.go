@@ -59,7 +59,10 @@ var refusalReasons = []refusalReason{
 		topic: strings.Repeat("t", 65), config: func(c *session.Config) { c.MaxTopicBytes = 64 },
 	},
 	{name: "delayed topic", label: "topic_delayed", code: mqtt.TopicNameInvalid, closes: "refused", topic: "$delayed/soon/t"},
-	{name: "no delayed publishes", label: "delayed_unavailable", code: mqtt.ImplementationSpecificError, closes: "refused", topic: "$delayed/5/t"},
+	{
+		name: "delay too long", label: "delay_too_long", code: mqtt.TopicNameInvalid, closes: "refused", topic: "$delayed/5/t",
+		cause: func(r *tableRig) { r.cl.Set(func(f *sessiontest.Faults) { f.MaxDelayS = 4 }) },
+	},
 	{name: "stream topic", label: "topic_stream", code: mqtt.TopicNameInvalid, closes: "refused", topic: "$stream/s"},
 	{name: "foreign topic", label: "topic_foreign", code: mqtt.TopicNameInvalid, closes: "refused", topic: "$q/t"},
 	{name: "exclusive topic", label: "topic_exclusive", code: mqtt.TopicNameInvalid, closes: "refused", topic: "$exclusive/t"},

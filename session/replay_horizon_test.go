@@ -1,9 +1,7 @@
 package session_test
 
 import (
-	"context"
 	"math"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -53,25 +51,8 @@ func TestSubscribeFailsWithoutAHorizon(t *testing.T) {
 	})
 }
 
-// horizonSpy records the stored horizon of the only shard.
-type horizonSpy struct {
-	*sessiontest.Node
-	stored atomic.Uint64
-}
-
-func (s *horizonSpy) StoreHorizon(_ context.Context, _ command.SessionRef, h session.Horizon) error {
-	s.stored.Store(h[0])
-	return nil
-}
-
 func TestRaisingAReplayToQoS2StoresItsHorizon_I2(t *testing.T) {
 	run(t, func(r *rig) {
-		n := r.nodes[0]
-		if err := n.Server.Stop(r.Context()); err != nil {
-			r.Fatal(err)
-		}
-		spy := &horizonSpy{Node: n}
-		n.Server = session.NewServer(session.DefaultConfig(), session.Backend{Sessions: n, Publisher: n, Inbox: spy, Retained: n}, nil, nil)
 		r.cl.Publish(command.Message{Topic: []byte("valve/1"), Payload: []byte("open"), QoS: 2, Retain: true})
 		r.cl.Set(func(f *sessiontest.Faults) { f.DropReplays = math.MaxInt })
 		c, _ := r.durable(mqtt.V5, "c")
@@ -79,8 +60,8 @@ func TestRaisingAReplayToQoS2StoresItsHorizon_I2(t *testing.T) {
 		r.cl.Publish(command.Message{Topic: []byte("other"), Payload: []byte("later"), QoS: 2, Retain: true})
 		c.MustSend(r.T, &mqtt.Subscribe{PacketID: 9, Filters: []mqtt.SubscribeFilter{{Filter: "valve/#", QoS: 2, RetainHandling: 1}}})
 		expect[*mqtt.Suback](r, c)
-		if got := spy.stored.Load(); got != 2 {
-			r.Errorf("the stored horizon is %d, want 2, that of the first SUBSCRIBE", got)
+		if s, _ := r.cl.Session("c"); s.Queued[0] != 2 {
+			r.Errorf("the stored horizon is %d, want 2, that of the first SUBSCRIBE", s.Queued[0])
 		}
 		r.cl.Set(func(f *sessiontest.Faults) { f.DropReplays = 0 })
 		c.ExpectPublish(r.T, "valve/1", "open")

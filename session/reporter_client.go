@@ -26,13 +26,6 @@ const (
 // repeatAfter is the interval in which a client's throttling, or its denial for one topic, is reported once.
 const repeatAfter = 10 * time.Second
 
-// DenialExplainer is a RightsSource that can name the rule behind a denial.
-type DenialExplainer interface {
-	// ExplainDenial returns a sentence such as "denied by rule 3: ...", or "" if it finds no reason. subject
-	// is a topic if publish is set, and otherwise a filter. It must not block.
-	ExplainDenial(id *Identity, publish bool, subject []byte) string
-}
-
 // emit reports an event without logging it.
 func (e *events) emit(ev event, fields []zap.Field) {
 	if e.tap != nil {
@@ -155,8 +148,8 @@ func (n *node) explainDenial(id *Identity, publish bool, subject []byte) string 
 	if publish && BrokerTopic(subject) {
 		return "denied: only the broker can publish to $SYS topics"
 	}
-	if e, ok := n.cfg.RightsSource.(DenialExplainer); ok && len(subject) > 0 {
-		if rule := e.ExplainDenial(id, publish, subject); rule != "" {
+	if source := n.cfg.RightsSource; source != nil && len(subject) > 0 {
+		if rule := source.ExplainDenial(id, publish, subject); rule != "" {
 			return rule
 		}
 	}

@@ -71,6 +71,9 @@ type RightsSource interface {
 	Revision() uint64
 	// CatchUp returns when the node decides by every change that was made before the call.
 	CatchUp(ctx context.Context) error
+	// ExplainDenial returns a sentence such as "denied by rule 3: ...", or "" if it finds no reason. subject
+	// is a topic if publish is set, and otherwise a filter. It must not block.
+	ExplainDenial(id *Identity, publish bool, subject []byte) string
 }
 
 // enforced gives one revision of the rights an address, which connections compare.
@@ -101,10 +104,10 @@ func (r *enforced) grants(id *Identity, filter string, qos byte) bool {
 	return !needsRule && r.AnyFilter(id) || r.MaySubscribe(id, subject, qos) && !r.deniesShare(id, filter)
 }
 
-// Enforce makes r decide in place of Config.Authorizer, from the next publish and delivery on.
-func (s *Server) Enforce(r Rights) {
-	d, _ := r.(delegator)
-	s.rights.Store(&enforced{Rights: r, delegator: d})
+// Enforce makes rights decide in place of Config.Authorizer, from the next publish and delivery on.
+func (s *Server) Enforce(rights Rights) {
+	d, _ := rights.(delegator)
+	s.rights.Store(&enforced{Rights: rights, delegator: d})
 }
 
 // Review holds all connections against the rights in force. It closes those of barred users, and begins to

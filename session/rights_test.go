@@ -131,8 +131,9 @@ type lagging struct {
 	learn    func() error
 }
 
-func (l *lagging) Revision() uint64              { return l.revision.Load() }
-func (l *lagging) CatchUp(context.Context) error { return l.learn() }
+func (l *lagging) Revision() uint64                                   { return l.revision.Load() }
+func (l *lagging) CatchUp(context.Context) error                      { return l.learn() }
+func (*lagging) ExplainDenial(*session.Identity, bool, []byte) string { return "" }
 
 func TestALaggingNodeRefusesNobody(t *testing.T) {
 	source := &lagging{learn: func() error { return errors.New("no leader") }}

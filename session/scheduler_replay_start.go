@@ -9,13 +9,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/session/internal/filterset"
 )
 
-// HorizonStore is an Inbox that can store the horizon of a session's replays while its client is connected.
-type HorizonStore interface {
-	// StoreHorizon returns when the horizon is committed. It has the effect of DisconnectInfo.Queued. Errors: as
-	// for Sessions.
-	StoreHorizon(ctx context.Context, ref command.SessionRef, horizon Horizon) error
-}
-
 // firstPageTimeout is how long a SUBACK waits for a page of retained messages. After that it waits only for
 // the horizon, which is cheaper to read.
 const firstPageTimeout = time.Second
@@ -71,7 +64,7 @@ func (sc *scheduler) readHorizon(ctx context.Context, fresh []*replay) error {
 		filters[i] = r.sub.Filter
 	}
 	return insist(ctx, func() error {
-		horizon, mayMatch, err := sc.probe(ctx, filters)
+		horizon, mayMatch, err := sc.be.Retained.Probe(ctx, sc.params.ident.Tenant, filters)
 		if err != nil {
 			return err
 		}
@@ -79,7 +72,7 @@ func (sc *scheduler) readHorizon(ctx context.Context, fresh []*replay) error {
 		defer sc.mu.Unlock()
 		for i, r := range fresh {
 			if r.horizon == nil { // a replay that continues keeps its horizon
-				r.horizon, r.empty = horizon, mayMatch != nil && !mayMatch[i] && r.after == ""
+				r.horizon, r.empty = horizon, !mayMatch[i] && r.after == ""
 			}
 		}
 		for _, r := range resumed {
@@ -109,12 +102,11 @@ func (sc *scheduler) resumedWithoutHorizon(fresh []*replay) (resumed []*replay) 
 // failure, the next connection would otherwise replay messages that the inbox has received live (I2). QoS 1
 // permits that duplicate, and saves the commit.
 func (sc *scheduler) storeHorizon(ctx context.Context, fresh []*replay) error {
-	store, ok := sc.be.Inbox.(HorizonStore)
-	if !ok || !slices.ContainsFunc(fresh, func(r *replay) bool { return r.inbox }) {
+	if !slices.ContainsFunc(fresh, func(r *replay) bool { return r.inbox }) {
 		return nil
 	}
 	if horizon := sc.qos2Horizon(); len(horizon) > 0 {
-		return store.StoreHorizon(ctx, sc.params.ref, horizon)
+		return sc.be.Inbox.StoreHorizon(ctx, sc.params.ref, horizon)
 	}
 	return nil
 }

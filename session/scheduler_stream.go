@@ -63,7 +63,7 @@ type streamDelivery struct {
 // addStream adds the reader of a granted subscription, which waits for startStreamsLocked. A subscription without
 // a cursor only changes the options of its reader.
 func (sc *scheduler) addStream(sub *command.Subscription, owner streamOwner) {
-	if sc.streamer == nil || sc.params.meta.device != nil {
+	if sc.params.meta.device != nil {
 		return // the session keeps its cursor for another connection
 	}
 	sc.mu.Lock()

@@ -133,7 +133,7 @@ func (d *deps) saveCursors() {
 		}
 		left := len(changes)
 		for _, c := range changes {
-			d.streamer.SetCursor(d.params.ref, c.filter, c.cursor, func(err error) {
+			d.be.Streams.SetCursor(d.params.ref, c.filter, c.cursor, func(err error) {
 				d.mu.Lock()
 				defer d.mu.Unlock()
 				if err == nil {

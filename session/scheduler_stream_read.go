@@ -82,7 +82,7 @@ func (sc *scheduler) readStream(p *streamPartition, q StreamQuery) (StreamPage, 
 	}()
 	return readPage(p.reader.ctx, sc, mayWait, func() (StreamPage, int, error) {
 		q.MaxBytes = sc.pageLimit()
-		page, err := sc.streamer.ReadStream(p.nextWait(), q, func() {
+		page, err := sc.be.Streams.ReadStream(p.nextWait(), q, func() {
 			sc.mu.Lock()
 			defer sc.mu.Unlock()
 			sc.wakePartitionLocked(p)

@@ -10,7 +10,7 @@ import (
 // stream of that name.
 func (sc *scheduler) streamGone(p *streamPartition) {
 	r := p.reader
-	next, err := sc.streamer.OpenStream(r.ctx, sc.params.ident.Tenant, r.Name, StreamEarliest)
+	next, err := sc.be.Streams.OpenStream(r.ctx, sc.params.ident.Tenant, r.Name, StreamEarliest)
 	switch {
 	case errors.Is(err, ErrNoStream):
 		if !sc.awaitSuccessor(p) {

@@ -131,7 +131,7 @@ func (s *Server) ConfirmOverdue(ref command.SessionRef) {
 	commands := c.sender.beginJobCheck()
 	for i, a := range commands {
 		a.Ref = ref
-		s.answerer.Answer(c.life.ctx, a, false, func(o Outcome) { c.sender.jobChecked(&a, o, i == len(commands)-1) })
+		s.be.Inbox.Answer(c.life.ctx, a, false, func(o Outcome) { c.sender.jobChecked(&a, o, i == len(commands)-1) })
 	}
 }
 

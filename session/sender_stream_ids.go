@@ -20,12 +20,6 @@ type readerIDs struct {
 	urgent  chan struct{} // makes saveCursors store a new reservation at once
 }
 
-// extendedReaders reports whether all nodes understand exact positions and reservations.
-func (n *node) extendedReaders() bool {
-	e, ok := n.streamer.(StreamExtensions)
-	return ok && e.ExtendedReaders()
-}
-
 // sendLocalLocked enters a connection-scoped delivery into the window. It fails like qos.Window.SendLocal.
 func (s *sender) sendLocalLocked(level byte) (pid uint16, err error) {
 	s.spreadLocked()
@@ -38,7 +32,7 @@ func (s *sender) sendLocalLocked(level byte) (pid uint16, err error) {
 // takeReservedIDLocked reports whether the next packet ID may be used, and renews the reservation in time.
 func (s *sender) takeReservedIDLocked() bool {
 	ids := &s.streams.ids
-	if len(s.streams.readers) == 0 || ids.until == 0 && !s.extendedReaders() {
+	if len(s.streams.readers) == 0 {
 		return true
 	}
 	oldest, next := s.win.Progress()

@@ -39,12 +39,7 @@ type Meta struct {
 type node struct {
 	cfg        Config
 	be         Backend
-	estimator  FanOutEstimator  // nil unless the backend's Publisher implements it
-	confirmer  ReceiveConfirmer // nil unless the backend's Publisher implements it
-	delayer    Delayer          // nil unless the backend's Publisher implements it
-	answerer   Answerer         // nil unless the backend's Publisher implements it
-	answerBase uint64           // random; see answerToken
-	streamer   Streams          // nil unless the backend's Inbox implements it
+	answerBase uint64 // random; see answerToken
 	limits     atomic.Pointer[Limits]
 	rights     atomic.Pointer[enforced] // never nil
 	start      time.Time
@@ -70,12 +65,7 @@ func (n *node) init(cfg Config, b Backend, lg *zap.Logger, reg prometheus.Regist
 	n.memory.init(cfg.DeliveryBytes, reg)
 	_, all := cfg.Authorizer.(AllowAll)
 	n.rights.Store(&enforced{Rights: configured{cfg.Authorizer}, allowsAll: all})
-	n.estimator, _ = b.Publisher.(FanOutEstimator)
-	n.confirmer, _ = b.Publisher.(ReceiveConfirmer)
-	n.delayer, _ = b.Publisher.(Delayer)
-	n.answerer, _ = b.Publisher.(Answerer)
 	n.answerBase = randomToken()
-	n.streamer, _ = b.Inbox.(Streams)
 	n.topics, n.drops, n.ev.tap = stats.NewTopics(n.now), newDropLog(n.m.droppedByName), cfg.Events
 	n.recordSpans()
 }

@@ -75,7 +75,7 @@ func TestAHalfClosedClientGetsItsAcknowledgements(t *testing.T) {
 }
 
 // pacedTenant lets a publish pass every 200 ms.
-type pacedTenant struct{}
+type pacedTenant struct{ session.Quotas }
 
 func (p pacedTenant) Enter(context.Context, *session.Identity) (session.Seat, error) { return p, nil }
 func (pacedTenant) Limits() *[command.LimitCount]uint64                              { return new([command.LimitCount]uint64) }

@@ -30,14 +30,14 @@ func (r *rig) ackIDs(c *sessiontest.Client, ids []uint16) {
 }
 
 // client describes the connection "c" once it is idle.
-func (b *streamBackend) client() session.ClientInfo {
+func (b *streamRig) client() session.ClientInfo {
 	settle()
 	info, _ := b.Server.Client(command.SessionKey{ClientID: "c"})
 	return info
 }
 
 func TestReaderStartsAtAnExactPosition(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		b.add(1, 5, onTopic("t"))
 		b.add(2, 5, onTopic("t"))
 		b.add(3, 1, onTopic("unnamed"))
@@ -51,10 +51,10 @@ func TestReaderStartsAtAnExactPosition(t *testing.T) {
 }
 
 func TestReaderSeesPositionsAcrossAJump(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
-		b.numbering = b.numbering.Jump(3, 500).Jump(6, 900)
+	runStream(t, func(r *rig, b *streamRig) {
+		b.Numbering = b.Numbering.Jump(3, 500).Jump(6, 900)
 		b.add(0, 4, onTopic("t"))
-		b.removed = 4
+		b.Removed = 4
 		c := r.open(mqtt.V5, "c")
 		c.MustSend(r.T, subscribeTo(1, "$stream/s@0:503"))
 		if ack := expect[*mqtt.Suback](r, c); !ack.Codes[0].Failed() || !strings.Contains(ack.ReasonString, "will be 0:502") {
@@ -72,28 +72,6 @@ func TestReaderSeesPositionsAcrossAJump(t *testing.T) {
 	})
 }
 
-// An older node would end the subscription if it found a position in its filter, or packet IDs in its cursor.
-func TestReaderStoresNothingNewDuringAnUpgrade(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
-		b.oldLevel = true
-		b.add(0, 1, onTopic("t"))
-		c := r.open(mqtt.V5, "c")
-		c.MustSend(r.T, subscribeTo(1, "$stream/s@0:1"))
-		if ack := expect[*mqtt.Suback](r, c); !ack.Codes[0].Failed() || !strings.Contains(ack.ReasonString, "feature level") {
-			r.Errorf("%+v", ack)
-		}
-		c, _ = r.durable(mqtt.V5, "c")
-		c.Subscribe(r.T, 1, fromStart)
-		r.consume(c, 1, 1)
-		time.Sleep(time.Second)
-		b.change(func() {
-			if got := b.cursors["c"+fromStart]; got != firstVersionCursor(2, 1) {
-				r.Errorf("stored %s", got)
-			}
-		})
-	})
-}
-
 // firstVersionCursor returns a cursor with the offsets of the first two partitions.
 func firstVersionCursor(a, b byte) string {
 	return base64.RawStdEncoding.EncodeToString(append([]byte{1, 1, 0, a, 0, 0, b, 0}, slices.Repeat([]byte{0, 1, 0}, 14)...))
@@ -101,9 +79,9 @@ func firstVersionCursor(a, b byte) string {
 
 func TestReaderHearsOfAGapInAQuietPartition(t *testing.T) {
 	versions(t, func(t *testing.T, v mqtt.Version) {
-		runStream(t, func(r *rig, b *streamBackend) {
+		runStream(t, func(r *rig, b *streamRig) {
 			b.add(0, 3, onTopic("t"))
-			b.removed = 3
+			b.Removed = 3
 			c := r.open(v, "c")
 			c.Subscribe(r.T, 1, fromStart)
 			p := c.ExpectPublish(r.T, "$SYS/streams/s/gap", `{"partition":0,"missed":3}`)
@@ -118,7 +96,7 @@ func TestReaderHearsOfAGapInAQuietPartition(t *testing.T) {
 }
 
 func TestReaderIsTheSameWithAnyOffset(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		c := r.open(mqtt.V5, "c")
 		c.Subscribe(r.T, 1, fromStart, "$stream/s@0")
 		b.add(0, 1, onTopic("t"))
@@ -136,7 +114,7 @@ func TestReaderIsTheSameWithAnyOffset(t *testing.T) {
 }
 
 func TestReadersOfEarlierVersionsAreMerged(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		b.add(0, 3, onTopic("a"))
 		b.add(1, 3, onTopic("b"))
 		r.durable(mqtt.V5, "c")
@@ -158,12 +136,13 @@ func TestReadersOfEarlierVersionsAreMerged(t *testing.T) {
 }
 
 func TestReaderUsesOnlyStoredPacketIDs(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		b.add(0, 1, onTopic("t"))
 		c, _ := r.durableMax(mqtt.V5, "c", 3000)
 		c.Subscribe(r.T, 1, fromStart)
 		late := r.packetIDs(c, 1)
-		b.change(func() { b.losesCursors = true })
+		settle()
+		r.cl.Set(func(f *sessiontest.Faults) { f.LoseCursors = true })
 		b.add(0, 2999, onTopic("t"))
 		late = append(late, r.packetIDs(c, 1023)...)
 		c.ExpectNothing(r.T, time.Second)
@@ -171,7 +150,8 @@ func TestReaderUsesOnlyStoredPacketIDs(t *testing.T) {
 		for range 5 { // the first connection stores no last cursor, and the others do
 			c.MustSend(r.T, &mqtt.Disconnect{})
 			c.ExpectClosed(r.T)
-			b.change(func() { b.losesCursors = false })
+			settle()
+			r.cl.Set(func(f *sessiontest.Faults) { f.LoseCursors = false })
 			c, _ = r.durableMax(mqtt.V5, "c", 3000)
 			ids := r.packetIDs(c, 3000)
 			r.ackIDs(c, late)
@@ -184,7 +164,7 @@ func TestReaderUsesOnlyStoredPacketIDs(t *testing.T) {
 }
 
 func TestReaderLeavesPacketIDsForItsNextConnection(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		const span = 16384
 		b.add(0, span+1, onTopic("t"))
 		c, _ := r.durable(mqtt.V5, "c")
@@ -197,7 +177,7 @@ func TestReaderLeavesPacketIDsForItsNextConnection(t *testing.T) {
 }
 
 func TestReaderWindowFollowsItsPace(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		b.add(0, 3000, onTopic("t"))
 		c := r.open(mqtt.V311, "c")
 		c.Subscribe(r.T, 1, fromStart)
@@ -218,7 +198,7 @@ func TestReaderWindowFollowsItsPace(t *testing.T) {
 }
 
 func TestReaderMayAcknowledgeInBatches(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		b.add(0, 15_000, onTopic("t"))
 		c := r.open(mqtt.V5, "c")
 		c.Subscribe(r.T, 1, fromStart)
@@ -236,7 +216,7 @@ func TestReaderMayAcknowledgeInBatches(t *testing.T) {
 }
 
 func TestReaderLearnsTheRealPublisher(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		forged := mqtt.MessageProps{UserProperties: []mqtt.UserProperty{{Key: "flotilla-client", Value: "boss"}, {Key: "flotilla-username", Value: "boss"}}}
 		props, _ := forged.Append(nil)
 		b.add(0, 1, command.Message{Topic: []byte("t"), Publisher: "dev", Username: "ann", Props: props})
@@ -257,7 +237,7 @@ func TestReaderLearnsTheRealPublisher(t *testing.T) {
 }
 
 func TestLateAckOfACleanWorkerFinishesNoJob(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		var late []uint16
 		publisher := r.open(mqtt.V5, "p")
 		for range 3 {

@@ -1,6 +1,7 @@
 package session_test
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/session/sessiontest"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -16,8 +18,7 @@ const fromStart = "$stream/s@earliest"
 
 func TestStreamResumesAtTheFirstUnacknowledgedMessage(t *testing.T) {
 	versions(t, func(t *testing.T, v mqtt.Version) {
-		runStream(t, func(r *rig, b *streamBackend) {
-			b.oldLevel = true // so that only acknowledgements store a cursor
+		runStream(t, func(r *rig, b *streamRig) {
 			b.add(0, 600, onTopic("t"))
 			c, _ := r.durable(v, "c")
 			c.Subscribe(r.T, 1, fromStart)
@@ -25,8 +26,9 @@ func TestStreamResumesAtTheFirstUnacknowledgedMessage(t *testing.T) {
 			c.ExpectPublish(r.T, "t", sprint(599))
 			r.consume(c, 600, 600)
 			c.ExpectNothing(r.T, time.Minute)
-			if b.saves != 1 || b.reads != len(b.partitions)+2 {
-				r.Errorf("%d cursors were stored, and %d pages read", b.saves, b.reads)
+			// Two cursors reserve packet IDs, and one has all the acknowledgements.
+			if saves := r.cl.CursorsStored(); saves == 0 || saves > 3 || b.Reads != len(b.Partitions)+2 {
+				r.Errorf("%d cursors were stored, and %d pages read", saves, b.Reads)
 			}
 
 			c, _ = r.durable(v, "c") // a takeover
@@ -48,7 +50,7 @@ func TestStreamResumesAtTheFirstUnacknowledgedMessage(t *testing.T) {
 }
 
 func TestStreamDeliveryOptions(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		want := map[string]string{
 			"own": "x;", "flotilla-id": "x;", "stream-timestamp": "7000;", "stream-partition": "2;", "stream-position": "5;", "stream-gap": "",
 		}
@@ -81,9 +83,9 @@ func TestStreamDeliveryOptions(t *testing.T) {
 }
 
 func TestStreamGapIsToldUntilAcknowledged(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		b.add(0, 4, onTopic("other"))
-		b.removed = 3
+		b.Removed = 3
 		c, _ := r.durable(mqtt.V5, "c")
 		c.Subscribe(r.T, 1, fromStart+"/t")
 		for round := range 2 {
@@ -105,9 +107,9 @@ func TestStreamGapIsToldUntilAcknowledged(t *testing.T) {
 }
 
 func TestStreamGapIsAMessageInMQTT3(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		b.add(0, 5, onTopic("t"))
-		b.removed = 3
+		b.Removed = 3
 		c, _ := r.durable(mqtt.V311, "c")
 		c.Subscribe(r.T, 1, fromStart)
 		c.ExpectPublish(r.T, "$SYS/streams/s/gap", `{"partition":0,"missed":3}`)
@@ -122,10 +124,10 @@ func TestStreamGapIsAMessageInMQTT3(t *testing.T) {
 func TestStreamGapNoticeIsADelivery(t *testing.T) {
 	const topic = "$SYS/streams/s/gap"
 	runTableCase(t, "all topics denied", topic, nil, func(r *tableRig) {
-		r.useStream()
+		r.stream = newStreamRig(r.rig)
 		r.acl.denies.Store(true)
 		r.stream.add(0, 2, onTopic("t"))
-		r.stream.removed = 1
+		r.stream.Removed = 1
 		c := r.open(mqtt.V311, "s")
 		r.begin()
 		c.Subscribe(r.T, 1, fromStart)
@@ -142,7 +144,7 @@ func TestStreamGapNoticeIsADelivery(t *testing.T) {
 }
 
 func TestStreamUsesAliasesAndPayloadsOutsideOfMemory(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		c, payload, m := r.dial(mqtt.V5), strings.Repeat("x", 600<<10), onTopic("a/long/topic")
 		m.Content, m.Body.Size = strings.NewReader(payload), 600<<10
 		c.Connect(r.T, &mqtt.Connect{ClientID: "c", TopicAliasMaximum: 1})
@@ -157,8 +159,8 @@ func TestStreamUsesAliasesAndPayloadsOutsideOfMemory(t *testing.T) {
 }
 
 func TestStreamSharesTheWindowAndLimitsItsReads(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
-		for i := range b.partitions {
+	runStream(t, func(r *rig, b *streamRig) {
+		for i := range b.Partitions {
 			b.add(i, 300, onTopic("t"))
 		}
 		c, _ := r.durableMax(mqtt.V5, "c", 1)
@@ -173,31 +175,31 @@ func TestStreamSharesTheWindowAndLimitsItsReads(t *testing.T) {
 			c.MustSend(r.T, &mqtt.Puback{PacketID: p.PacketID})
 			settle()
 		}
-		if got["t"] < 10 || got["queued"] < 10 || b.reads != 4 {
-			r.Errorf("received %v after %d reads", got, b.reads)
+		if got["t"] < 10 || got["queued"] < 10 || b.Reads != 4 {
+			r.Errorf("received %v after %d reads", got, b.Reads)
 		}
 	})
 }
 
 func TestStreamOutlastsUnavailablePartitions(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
-		b.hanging = 15
+	runStream(t, func(r *rig, b *streamRig) {
+		b.Hanging = 15
 		b.add(15, 1, onTopic("t"))
 		c := r.open(mqtt.V5, "c")
 		c.Subscribe(r.T, 1, fromStart)
 		r.consume(c, 1, 1)
-		b.change(func() { b.err = session.ErrUnavailable })
+		b.change(func() { b.Err = session.ErrUnavailable })
 		b.add(15, 1, onTopic("t"))
 		late := r.open(mqtt.V5, "late")
 		late.MustSend(r.T, subscribeTo(1, fromStart))
 		late.ExpectClosed(r.T)
-		b.change(func() { b.err = nil })
+		b.change(func() { b.Err = nil })
 		r.consume(c, 2, 2)
 	})
 }
 
 func TestStreamWaitsForThePacketIDOfAnUnacknowledgedMessage(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		const ids = 32768
 		b.add(0, ids+1, onTopic("t"))
 		c := r.open(mqtt.V5, "c")
@@ -211,8 +213,8 @@ func TestStreamWaitsForThePacketIDOfAnUnacknowledgedMessage(t *testing.T) {
 }
 
 func TestStreamRewindIgnoresALateCursor(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
-		b.saveTakes = 2 * time.Second
+	runStream(t, func(r *rig, b *streamRig) {
+		r.cl.Set(func(f *sessiontest.Faults) { f.CursorTakes = 2 * time.Second })
 		b.add(0, 1, onTopic("t"))
 		c, _ := r.durable(mqtt.V5, "c")
 		c.Subscribe(r.T, 1, fromStart)
@@ -229,63 +231,64 @@ func TestStreamRewindIgnoresALateCursor(t *testing.T) {
 }
 
 func TestStreamSubscriptionEndsIfNoSuccessorHasItsTopics(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		c, _ := r.durable(mqtt.V5, "c")
 		c.Subscribe(r.T, 1, "$stream/s/t", "$stream/s/old", "plain")
-		b.change(func() { delete(b.cursors, "c$stream/s/old") }) // as an earlier version stored it
+		c.Close()
+		settle()
+		b.SetCursor(r.currentRef("c"), "$stream/s/old", "", func(error) {}) // as an earlier version stored it
 		c, _ = r.durable(mqtt.V5, "c")
 		r.wantFilters("c", "$stream/s/t", "plain")
-		b.change(func() { b.id, b.filter = 2, "other" })
+		b.change(func() { b.ID, b.Filter = 2, "other" })
 		c.ExpectDisconnect(r.T, mqtt.TopicFilterInvalid)
 		r.wantFilters("c", "plain")
 	})
 }
 
 func TestRepeatedReadLeavesOneWaiter(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		c, _ := r.durable(mqtt.V5, "c")
 		c.Subscribe(r.T, 1, fromStart)
-		b.change(func() { b.id, b.openErr = 2, session.ErrUnavailable })
+		b.change(func() { b.ID, b.OpenErr = 2, session.ErrUnavailable })
 		time.Sleep(time.Minute)
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		reads, waiters := len(b.waiting), 0
-		for _, ctx := range b.waiting {
+		var waiting []context.Context
+		b.Inspect(func() { waiting = b.Waiting })
+		reads, waiters := len(waiting), 0
+		for _, ctx := range waiting {
 			if ctx.Err() == nil {
 				waiters++
 			}
 		}
-		if reads < 5*len(b.partitions) || waiters > len(b.partitions) {
-			r.Errorf("%d reads of %d partitions have left %d waiters", reads, len(b.partitions), waiters)
+		if reads < 5*len(b.Partitions) || waiters > len(b.Partitions) {
+			r.Errorf("%d reads of %d partitions have left %d waiters", reads, len(b.Partitions), waiters)
 		}
 	})
 }
 
 func TestReaderOutlivesItsStream_I44(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		c, _ := r.durable(mqtt.V5, "c")
 		c.Subscribe(r.T, 1, fromStart)
 		b.add(0, 2, onTopic("t"))
 		r.consume(c, 1, 2)
 		time.Sleep(time.Second)
-		b.change(func() { b.id = 0 })
+		b.change(func() { b.ID = 0 })
 		c.ExpectDisconnect(r.T, mqtt.TopicFilterInvalid)
 
 		c, _ = r.durable(mqtt.V5, "c")
 		b.change(func() {})
-		b.mu.Lock()
-		reads := b.reads
-		b.mu.Unlock()
+		var reads int
+		b.Inspect(func() { reads = b.Reads })
 		time.Sleep(30 * time.Second)
 		b.change(func() { // a restore
-			if b.id = 1; b.reads != reads {
-				t.Errorf("the waiting reader has made %d reads", b.reads-reads)
+			if b.ID = 1; b.Reads != reads {
+				t.Errorf("the waiting reader has made %d reads", b.Reads-reads)
 			}
 		})
 		b.add(0, 1, onTopic("t"))
 		r.consume(c, 3, 3)
 
-		b.change(func() { b.id, b.partitions[0] = 2, nil }) // a new stream
+		b.change(func() { b.ID, b.Partitions[0] = 2, nil }) // a new stream
 		b.add(0, 2, onTopic("t"))
 		r.consume(c, 1, 2)
 		time.Sleep(time.Second)
@@ -306,7 +309,7 @@ func (r *rereadRules) MaySubscribe(_ *session.Identity, filter string, _ byte) b
 }
 
 func TestStreamPermissionIsRevoked(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		rules := &rereadRules{}
 		b.Server.Enforce(rules)
 		c, _ := r.durable(mqtt.V5, "c")
@@ -334,7 +337,7 @@ func (r *loweredQoS) MaySubscribe(_ *session.Identity, _ string, qos byte) bool 
 }
 
 func TestStreamPermissionIsRevokedForItsQoS_I30(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		rules := &loweredQoS{}
 		b.Server.Enforce(rules)
 		c, _ := r.durable(mqtt.V5, "c")
@@ -347,7 +350,7 @@ func TestStreamPermissionIsRevokedForItsQoS_I30(t *testing.T) {
 }
 
 func TestStreamOffsetUnderItsOlderName(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		older := mqtt.UserProperty{Key: "$stream.start-from", Value: "earliest"}
 		for want, props := range map[int64][]mqtt.UserProperty{
 			session.StreamEarliest: {older},
@@ -355,15 +358,15 @@ func TestStreamOffsetUnderItsOlderName(t *testing.T) {
 		} {
 			c := r.open(mqtt.V5, "c")
 			c.MustSend(r.T, &mqtt.Subscribe{PacketID: 1, UserProps: props, Filters: []mqtt.SubscribeFilter{{Filter: "$stream/s"}}})
-			if ack := expect[*mqtt.Suback](r, c); ack.Codes[0].Failed() || b.start != want {
-				r.Errorf("%v: %+v, from %d", props, ack, b.start)
+			if ack := expect[*mqtt.Suback](r, c); ack.Codes[0].Failed() || b.Start != want {
+				r.Errorf("%v: %+v, from %d", props, ack, b.Start)
 			}
 		}
 	})
 }
 
 func TestStreamRefusals(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		c := r.open(mqtt.V5, "c")
 		ask := func(offset string, filters ...string) *mqtt.Suback {
 			p := &mqtt.Subscribe{PacketID: 1, UserProps: []mqtt.UserProperty{{Key: "stream-offset", Value: offset}}}
@@ -391,8 +394,8 @@ func TestStreamRefusals(t *testing.T) {
 			filters = append(filters, "$stream/s/"+sprint(i))
 		}
 		ask("latest", fromStart)
-		if ack := ask("946684800005999", filters...); slices.Index(ack.Codes, mqtt.QuotaExceeded) != 15 || b.start != 946684800005 {
-			r.Errorf("%+v, from %d ms", ack, b.start)
+		if ack := ask("946684800005999", filters...); slices.Index(ack.Codes, mqtt.QuotaExceeded) != 15 || b.Start != 946684800005 {
+			r.Errorf("%+v, from %d ms", ack, b.Start)
 		}
 		c = r.open(mqtt.V31, "old")
 		c.MustSend(r.T, subscribeTo(1, "$stream/none"))
@@ -405,9 +408,10 @@ func TestStreamRefusals(t *testing.T) {
 }
 
 func TestDelayedPublishIsCheckedByItsRealTopic(t *testing.T) {
-	runStream(t, func(r *rig, b *streamBackend) {
+	runStream(t, func(r *rig, b *streamRig) {
 		b.Server.Enforce(fewer{prefix: "secret"})
-		c := r.open(mqtt.V5, "c")
+		c, watcher := r.open(mqtt.V5, "c"), r.open(mqtt.V5, "watcher")
+		watcher.Subscribe(r.T, 0, "t")
 		for topic, want := range map[string]mqtt.ReasonCode{
 			"t": mqtt.Success, "secret": mqtt.NotAuthorized, "$SYS/t": mqtt.NotAuthorized,
 			"": mqtt.TopicNameInvalid, "$stream/s": mqtt.TopicNameInvalid, "$delayed/5/t": mqtt.TopicNameInvalid,
@@ -422,11 +426,13 @@ func TestDelayedPublishIsCheckedByItsRealTopic(t *testing.T) {
 		if got := expect[*mqtt.Connack](r, w).Code; got != mqtt.TopicNameInvalid {
 			r.Errorf("will: %s", got)
 		}
-		b.change(func() { b.err = session.ErrUnavailable })
+		r.cl.Set(func(f *sessiontest.Faults) { f.Unavailable = true })
 		c.MustSend(r.T, pub("$delayed/6/t", "x", 1, 1))
 		c.ExpectClosed(r.T)
-		if !slices.Equal(b.published, []string{"$delayed/5/t"}) {
-			r.Errorf("published %q", b.published)
+		watcher.ExpectPublish(r.T, "t", "x")
+		time.Sleep(time.Minute)
+		if n := r.cl.Published(); n != 1 {
+			r.Errorf("%d messages were published, want 1", n)
 		}
 	})
 }

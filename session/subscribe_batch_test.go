@@ -36,7 +36,8 @@ func (s slowCommits) Unsubscribe(ctx context.Context, ref command.SessionRef, fi
 
 func (r *rig) openSlow(delay time.Duration) *sessiontest.Client {
 	n := r.nodes[0]
-	backend := session.Backend{Sessions: slowCommits{n, delay}, Publisher: n, Inbox: n, Retained: n}
+	backend := n.Backend()
+	backend.Sessions = slowCommits{n, delay}
 	n.Server = session.NewServer(session.DefaultConfig(), backend, nil, nil)
 	return r.open(mqtt.V5, "c")
 }

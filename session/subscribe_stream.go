@@ -36,22 +36,18 @@ func (c *Conn) openStream(sub *command.Subscription, sent string, props []mqtt.U
 	start, exact, err := streamStart(f.Offset, props, c.srv.cfg.Clock())
 	readers, idsUntil, saving := c.scheduler.streamState()
 	switch {
-	case c.srv.streamer == nil:
-		return &RefusedError{Code: mqtt.ImplementationSpecificError, Msg: "streams are not available"}
 	case c.params.meta.device != nil:
 		return &RefusedError{Code: mqtt.TopicFilterInvalid, Msg: "MQTT-SN clients cannot read streams"}
 	case err != nil:
 		return &RefusedError{Code: mqtt.ImplementationSpecificError, Msg: err.Error()}
 	case c.filters.Has(sub.Filter):
 		return nil // it keeps its cursor
-	case exact != nil && !c.srv.extendedReaders():
-		return &RefusedError{Code: mqtt.ImplementationSpecificError, Msg: "exact positions need feature level 20: upgrade all nodes and finalize the upgrade"}
 	case readers+len(*opened) >= MaxStreamReaders:
 		return &RefusedError{Code: mqtt.QuotaExceeded, Msg: fmt.Sprintf("a session can have %d stream subscriptions", MaxStreamReaders)}
 	}
 	ctx, cancel := context.WithTimeout(c.life.ctx, c.srv.cfg.SubscribeTimeout)
 	defer cancel()
-	at, err := c.srv.streamer.OpenStream(ctx, c.params.ident.Tenant, f.Name, start)
+	at, err := c.srv.be.Streams.OpenStream(ctx, c.params.ident.Tenant, f.Name, start)
 	if err == nil && saving != nil { // the cursor of an earlier subscription to this filter must not replace the new one
 		select {
 		case <-saving:
@@ -59,10 +55,7 @@ func (c *Conn) openStream(sub *command.Subscription, sent string, props []mqtt.U
 			err = ctx.Err()
 		}
 	}
-	var refused *RefusedError
 	switch {
-	case errors.As(err, &refused):
-		return refused
 	case errors.Is(err, ErrNoStream):
 		return &RefusedError{Code: mqtt.TopicFilterInvalid, Msg: "there is no stream " + f.Name}
 	case err != nil:

@@ -56,7 +56,7 @@ func (c *Conn) mergeReaders(ctx context.Context, at *Attached) error {
 	var ended []string
 	for i := range at.Subs {
 		sub := &at.Subs[i]
-		if sub.Cursor == "" || c.srv.streamer == nil || lacksCursor(sub) {
+		if sub.Cursor == "" || lacksCursor(sub) {
 			continue
 		}
 		id, places := decodeCursor(sub.Cursor)
@@ -101,7 +101,7 @@ func earlierCursor(a, b string) string {
 
 func (c *Conn) storeCursor(ctx context.Context, sub *command.Subscription) error {
 	done := make(chan error, 1)
-	c.srv.streamer.SetCursor(c.params.ref, sub.Filter, sub.Cursor, func(err error) { done <- err })
+	c.srv.be.Streams.SetCursor(c.params.ref, sub.Filter, sub.Cursor, func(err error) { done <- err })
 	select {
 	case err := <-done:
 		return err

@@ -33,7 +33,7 @@ type tableRig struct {
 	cfg      session.Config
 	server   *session.Server
 	acl      reloadedACL
-	stream   *streamBackend // nil without useStream
+	stream   *streamRig // nil unless the case reads a stream
 	registry *prometheus.Registry
 	journal  *journal.Journal
 	baseline map[string]float64

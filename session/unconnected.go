@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"errors"
 	"hash/maphash"
 	"net/netip"
 	"sync"
@@ -35,9 +34,6 @@ type UnconnectedPublish struct {
 func (s *Server) PublishUnconnected(ctx context.Context, meta Meta, p UnconnectedPublish) error {
 	if s.refusing() {
 		return ErrUnavailable
-	}
-	if err := s.DevicesAvailable(); err != nil {
-		return errors.Join(ErrUnavailable, err)
 	}
 	if s.cfg.Lack != nil {
 		if err := s.cfg.Lack(); err != nil {
@@ -101,9 +97,9 @@ func (s *Server) admitUnconnected(params *connParams, p *mqtt.Publish, size int)
 		return r
 	}
 	limits := new([command.LimitCount]uint64)
-	pacer, _ := s.cfg.Quotas.(Pacer)
-	if pacer != nil {
-		limits = pacer.TenantLimits(params.ident.Tenant)
+	quotas := s.cfg.Quotas
+	if quotas != nil {
+		limits = quotas.TenantLimits(params.ident.Tenant)
 	}
 	messageRate := lower(s.cfg.ClientMessages, limits[command.ClientMessages])
 	byteRate := lower(s.cfg.ClientBytes, limits[command.ClientBytes])
@@ -112,7 +108,7 @@ func (s *Server) admitUnconnected(params *connParams, p *mqtt.Publish, size int)
 		return &refusal{code: mqtt.PacketTooLarge, label: dropNames[dropTooLarge]}
 	case !s.unconnected.take(&params.ident, size, messageRate, byteRate, s.now()):
 		return &refusal{code: mqtt.QuotaExceeded, label: recording.ClientRate}
-	case pacer != nil && !pacer.Allow(params.ident.Tenant, size):
+	case quotas != nil && !quotas.Allow(params.ident.Tenant, size):
 		return &refusal{code: mqtt.QuotaExceeded, label: recording.TenantRate}
 	}
 	return nil

@@ -25,9 +25,8 @@ func (s *Server) Yield(ref command.SessionRef, local bool) (pending bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	mustClose := !c.keepAlive.Waiting() || c.sender.worker // only a Disconnect counts the attempts of jobs
-	flow, ok := c.params.gate.(Flow)
 	return c.life.connack >= connackQueued && c.params.ref.Epoch == ref.Epoch &&
-		c.life.yieldLocked(mustClose || ok && flow.DelaysWill(ref), local)
+		c.life.yieldLocked(mustClose || c.params.gate.DelaysWill(ref), local)
 }
 
 // readBacklog passes what a closed connection has received to handleBacklog. It runs on the reader.

@@ -60,7 +60,8 @@ func TestClosedConnectionCountsLargeMessagesWithoutSpoolingThem(t *testing.T) {
 			r.Error("a discarded payload takes disk space")
 			return nil, session.ErrNoSpace
 		}
-		n.Server = session.NewServer(cfg, session.Backend{Sessions: n, Publisher: fleetBackend{n}, Inbox: n, Retained: n}, nil, reg)
+		n.Server = session.NewServer(cfg, n.Backend(), nil, reg)
+		r.cl.Set(largeFleet)
 		c := n.DialPipe(mqtt.V311, 4<<20)
 		c.Connect(r.T, &mqtt.Connect{ClientID: "burst"})
 		r.cl.Set(func(f *sessiontest.Faults) { f.Hold = true })

@@ -6,18 +6,20 @@ import (
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
-var (
-	_ session.Sessions  = (*Node)(nil)
-	_ session.Publisher = (*Node)(nil)
-	_ session.Inbox     = (*Node)(nil)
-	_ session.Retained  = (*Node)(nil)
-)
+// Backend returns the node as a backend. A test may replace a part of it, and start another server with it.
+func (n *Node) Backend() session.Backend {
+	return session.Backend{Sessions: n, Devices: n, Publisher: n, Inbox: n, Retained: n, Streams: n}
+}
+
+func (cl *Cluster) currentFaults() Faults {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	return cl.faults
+}
 
 // ready waits or fails as the faults say.
 func (n *Node) ready(ctx context.Context) error {
-	n.cl.mu.Lock()
-	f := n.cl.faults
-	n.cl.mu.Unlock()
+	f := n.cl.currentFaults()
 	if f.Hang {
 		<-ctx.Done()
 		return session.ErrUnavailable

@@ -11,8 +11,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-var _ session.Devices = (*Node)(nil)
-
 // device is the MQTT-SN state of a session.
 type device struct {
 	topics []command.TopicID
@@ -72,11 +70,14 @@ func (n *Node) wake(req *session.ConnectRequest) (session.Attached, error) {
 	s.stopTimers()
 	cl.epoch++
 	s.epoch, s.owner, s.dupTo, s.receiveMax = cl.epoch, n, s.sentTo, req.ReceiveMax
+	s.opened = req.Arrival.Opened
 	at := s.attached()
 	at.Present, at.Durable, at.ExpiryS, at.Device = true, true, s.expiryS, s.device.result()
 	at.Device.InboxEnd = s.next - 1
 	if at.Device.Asleep = len(s.inbox) == 0 && len(s.replays) == 0; at.Device.Asleep {
 		cl.beginSleep(s)
+	} else {
+		at.Gate = n.newGate(at.Ref, req)
 	}
 	cl.mu.Unlock()
 	if prev != nil {
@@ -110,16 +111,10 @@ func (cl *Cluster) staysAsleep(n *Node, s *state, info *session.DisconnectInfo) 
 		return false
 	case s.owner != nil:
 		s.sentTo = max(s.sentTo, info.SentTo)
+		s.storeHorizon(info.Queued)
 		cl.beginSleep(s)
 	}
 	return true
-}
-
-// DevicesAvailable implements session.Devices.
-func (n *Node) DevicesAvailable() error {
-	n.cl.mu.Lock()
-	defer n.cl.mu.Unlock()
-	return n.cl.faults.NoDevices
 }
 
 // changeDevice applies a change to the MQTT-SN state of a session. While completions are held, it waits first.
@@ -210,6 +205,7 @@ func (n *Node) Sleep(ref command.SessionRef, info session.DisconnectInfo, done f
 				return session.ErrStale
 			}
 			s.device.sleepS, s.sentTo = info.SleepS, max(s.sentTo, info.SentTo)
+			s.storeHorizon(info.Queued)
 			n.cl.beginSleep(s)
 			return nil
 		}))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
 // failRead counts down Faults.FailFetches.
@@ -94,12 +95,86 @@ func (cl *Cluster) acked(ref command.SessionRef, a session.Ack) error {
 		return session.ErrStale
 	}
 	s.sentTo = max(s.sentTo, a.SentTo)
-	s.inbox = slices.DeleteFunc(s.inbox, func(e entry) bool { return slices.Contains(a.Done, e.seq) })
+	s.inbox = slices.DeleteFunc(s.inbox, func(e entry) bool { return !e.msg.Explicit && slices.Contains(a.Done, e.seq) })
 	for i := range s.inbox {
 		if slices.Contains(a.Received, s.inbox[i].seq) {
 			s.inbox[i].received = true
 		}
 	}
 	wakes = cl.assign()
+	return nil
+}
+
+// Answer implements session.Inbox. A job is a message that a test has published with Explicit set. There are no
+// retry delays, timeouts or dead letters.
+func (n *Node) Answer(_ context.Context, a command.Answer, _ bool, done func(session.Outcome)) {
+	n.cl.answer("answer", 0, n.cl.answered(&a), done)
+}
+
+func (cl *Cluster) answered(a *command.Answer) session.Outcome {
+	cl.mu.Lock()
+	var wakes []wake
+	defer func() { cl.mu.Unlock(); cl.wakeAll(wakes) }()
+	s := cl.current(a.Ref)
+	switch {
+	case cl.faults.Unavailable:
+		return session.Outcome{Err: session.ErrUnavailable}
+	case s == nil:
+		return session.Outcome{Err: session.ErrStale}
+	}
+	i := slices.IndexFunc(s.inbox, func(e entry) bool { return e.seq == a.Seq && e.msg.Explicit })
+	if i < 0 {
+		return session.Outcome{Code: mqtt.NoMatchingSubscribers}
+	}
+	switch a.Verb {
+	case command.AnswerDone, command.AnswerReject:
+		s.inbox = slices.Delete(s.inbox, i, i+1)
+	case command.AnswerRetry, command.AnswerRelease, command.AnswerOverdue:
+		cl.giveBack(s, s.inbox[i].share, func(e *entry) bool { return e.seq == a.Seq })
+	case command.AnswerWorking, command.AnswerExtend:
+	}
+	wakes = cl.assign()
+	return session.Outcome{}
+}
+
+// PauseInbox implements session.Inbox. As on a node, a member of a shared subscription is not paused.
+func (n *Node) PauseInbox(_ context.Context, ref command.SessionRef, sentTo uint64) bool {
+	n.cl.mu.Lock()
+	defer n.cl.mu.Unlock()
+	s := n.cl.current(ref)
+	if s == nil {
+		return true
+	}
+	for _, sh := range n.cl.shares {
+		if slices.Contains(sh.members, s) {
+			return false
+		}
+	}
+	s.sentTo, s.receiveMax = max(s.sentTo, sentTo), 1
+	return true
+}
+
+// ResumeInbox implements session.Inbox.
+func (n *Node) ResumeInbox(ctx context.Context, ref command.SessionRef, window uint16) error {
+	check(window > 0, "an inbox is resumed without a window")
+	return n.commit(ctx, ref, func(s *state) { s.receiveMax = window })
+}
+
+// commit changes a session, unless the faults prevent it.
+func (n *Node) commit(ctx context.Context, ref command.SessionRef, change func(*state)) error {
+	if err := n.ready(ctx); err != nil {
+		return err
+	}
+	return n.cl.withSession(ref, change)
+}
+
+func (cl *Cluster) withSession(ref command.SessionRef, change func(*state)) error {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	s := cl.current(ref)
+	if s == nil {
+		return session.ErrStale
+	}
+	change(s)
 	return nil
 }

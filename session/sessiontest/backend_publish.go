@@ -1,6 +1,7 @@
 package sessiontest
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -39,12 +40,10 @@ func (n *Node) Subscribe(ctx context.Context, ref command.SessionRef, subs []com
 		out[i].Code, out[i].Terms = sub.QoS, sub.Terms
 		sub.Inbox = sub.Inbox && s.device != nil
 		out[i].Inbox = sub.Inbox
+		sub.Cursor = cmp.Or(sub.Cursor, s.subs[sub.Filter].Cursor)
 		s.subs[sub.Filter] = sub
 		n.cl.join(s, sub.Filter)
-		if s.expiryS > 0 && !n.cl.faults.NoReplay && sub.QoS > 0 && (sub.RetainHandling == 0 || sub.RetainHandling == 1 && !out[i].Existed) {
-			out[i].Replay = true
-			s.replays[sub.Filter] = ""
-		}
+		out[i].Replay = !n.cl.faults.NoReplay && s.startReplay(&sub, out[i].Existed)
 	}
 	wakes = n.cl.assign()
 	return out, nil
@@ -70,7 +69,7 @@ func (n *Node) Unsubscribe(ctx context.Context, ref command.SessionRef, filters 
 		}
 		n.cl.leave(s, f)
 		delete(s.subs, f)
-		delete(s.replays, f)
+		s.stopReplay(f)
 	}
 	wakes = n.cl.assign()
 	return out, nil
@@ -79,6 +78,10 @@ func (n *Node) Unsubscribe(ctx context.Context, ref command.SessionRef, filters 
 // route gives a message to inboxes, retained store and connected sessions, and
 // reports whether anybody matched.
 func (cl *Cluster) route(tenant string, m *command.Message) bool {
+	if router.IsDelayed(m.Topic) {
+		cl.delay(tenant, m)
+		return true
+	}
 	var wakes []wake
 	matched := false
 	cl.mu.Lock()
@@ -153,46 +156,84 @@ func (n *Node) Publish(ctx context.Context, tenant string, m *command.Message, d
 	}
 }
 
+// FanOut implements session.Publisher.
+func (n *Node) FanOut(tenant string, m *command.Message) uint64 {
+	n.cl.mu.Lock()
+	defer n.cl.mu.Unlock()
+	count := n.cl.faults.Crowds[string(m.Topic)]
+	if m.QoS == 0 && !m.ViaShard {
+		return count
+	}
+	for _, s := range n.cl.sessions {
+		if s.key.Tenant != tenant || s.owner == nil || s.expiryS == 0 {
+			continue
+		}
+		if _, _, _, _, queues := s.match(m); queues {
+			count++
+		}
+	}
+	return count
+}
+
+// handshake applies a step of a QoS 2 exchange to the packet IDs that a session holds.
+func (cl *Cluster) handshake(ref command.SessionRef, step func(held map[uint16]uint64) session.Outcome) session.Outcome {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	s := cl.current(ref)
+	if s == nil {
+		return session.Outcome{Err: session.ErrStale}
+	}
+	return step(s.inbound)
+}
+
 // Receive implements session.Publisher.
 func (n *Node) Receive(ctx context.Context, ref command.SessionRef, pid uint16, m *command.Message, done func(session.Outcome)) {
 	out, stop := n.gate(ctx, m.QoS)
+	accepted := false
 	if !stop {
-		var replaced command.Message
-		n.cl.mu.Lock()
-		if s := n.cl.current(ref); s == nil {
-			out.Err = session.ErrStale
-		} else if old, ok := s.inbound[pid]; !ok || old.Fingerprint != m.Fingerprint {
-			replaced, s.inbound[pid] = old, clone(m)
-		}
-		n.cl.mu.Unlock()
-		if replaced.Topic != nil {
-			n.cl.route(ref.Tenant, &replaced)
-		}
+		out = n.cl.handshake(ref, func(held map[uint16]uint64) session.Outcome {
+			if old, ok := held[pid]; ok && (old == m.Fingerprint || old == 0 || m.Fingerprint == 0) {
+				return session.Outcome{}
+			}
+			delete(held, pid)
+			if _, ok := held[m.Follows]; m.Follows != 0 && !ok {
+				return session.Outcome{Code: mqtt.QuotaExceeded}
+			}
+			held[pid], accepted = m.Fingerprint, true
+			return session.Outcome{}
+		})
+	}
+	if accepted {
+		n.cl.route(ref.Tenant, m)
 	}
 	n.cl.answer("receive", pid, out, done)
+}
+
+// ConfirmReceive implements session.Publisher.
+func (n *Node) ConfirmReceive(ctx context.Context, ref command.SessionRef, pid uint16, done func(session.Outcome)) {
+	out, stop := n.gate(ctx, 0)
+	if !stop {
+		out = n.cl.handshake(ref, func(held map[uint16]uint64) session.Outcome {
+			if _, ok := held[pid]; !ok {
+				return session.Outcome{Err: session.ErrUnavailable}
+			}
+			return session.Outcome{}
+		})
+	}
+	n.cl.answer("confirm", pid, out, done)
 }
 
 // Release implements session.Publisher.
 func (n *Node) Release(ctx context.Context, ref command.SessionRef, pid uint16, done func(session.Outcome)) {
 	out, stop := n.gate(ctx, 0)
 	if !stop {
-		n.cl.mu.Lock()
-		s := n.cl.current(ref)
-		var m command.Message
-		ok := false
-		if s != nil {
-			m, ok = s.inbound[pid]
-			delete(s.inbound, pid)
-		}
-		n.cl.mu.Unlock()
-		switch {
-		case s == nil:
-			out.Err = session.ErrStale
-		case ok:
-			n.cl.route(ref.Tenant, &m)
-		default:
-			out.Code = mqtt.PacketIdentifierNotFound
-		}
+		out = n.cl.handshake(ref, func(held map[uint16]uint64) session.Outcome {
+			if _, ok := held[pid]; !ok {
+				return session.Outcome{Code: mqtt.PacketIdentifierNotFound}
+			}
+			delete(held, pid)
+			return session.Outcome{}
+		})
 	}
 	n.cl.answer("release", pid, out, done)
 }

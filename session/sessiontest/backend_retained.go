@@ -3,7 +3,9 @@ package sessiontest
 import (
 	"bytes"
 	"context"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -17,15 +19,29 @@ type retained struct {
 	id int
 }
 
-// Horizon implements session.Retained: the store is one shard.
-func (n *Node) Horizon(ctx context.Context, _ string, filters []string) (session.Horizon, error) {
+// replay is an unfinished replay of one filter.
+type replay struct {
+	after  string          // the last topic that was added to the inbox
+	queued session.Horizon // its own horizon, if a later replay has replaced that of the session
+}
+
+// Probe implements session.Retained: the store is one shard.
+func (n *Node) Probe(ctx context.Context, tenant string, filters []string) (session.Horizon, []bool, error) {
 	check(len(filters) > 0, "a horizon of nothing")
 	n.cl.mu.Lock()
 	defer n.cl.mu.Unlock()
 	if n.cl.failRead() {
-		return nil, session.ErrUnavailable
+		return nil, nil, session.ErrUnavailable
 	}
-	return session.Horizon{0: uint64(n.cl.published) + 1}, ctx.Err()
+	mayMatch := make([]bool, len(filters))
+	for i, f := range filters {
+		for k, m := range n.cl.retained {
+			if mayMatch[i] = k.tenant == tenant && router.Matches(f, m.Topic); mayMatch[i] {
+				break
+			}
+		}
+	}
+	return session.Horizon{0: uint64(n.cl.published) + 1}, mayMatch, ctx.Err()
 }
 
 // Retained implements session.Retained.
@@ -50,9 +66,13 @@ func (n *Node) readRetained(q *session.RetainedQuery) (session.RetainedPage, err
 	if page.Horizon == nil {
 		page.Horizon = session.Horizon{0: uint64(n.cl.published) + 1}
 	}
+	cutoff := page.Horizon[0]
+	if queued, ok := q.Queued[0]; ok {
+		cutoff = min(cutoff, queued)
+	}
 	var topics []string
 	for k, m := range n.cl.retained {
-		if k.tenant == q.Tenant && k.topic > q.After && router.Matches(q.Filter, []byte(k.topic)) && uint64(m.id) < page.Horizon[0] {
+		if k.tenant == q.Tenant && k.topic > q.After && router.Matches(q.Filter, []byte(k.topic)) && uint64(m.id) < cutoff {
 			topics = append(topics, k.topic)
 		}
 	}
@@ -102,12 +122,12 @@ func (n *Node) Replay(ctx context.Context, ref command.SessionRef, page session.
 		return session.ErrUnavailable
 	}
 	cl.replays++
-	after, ok := s.replays[page.Filter]
-	if ok && after == page.After && s.overtakes(&page) {
+	r, ok := s.replays[page.Filter]
+	if ok && r.after == page.After && s.overtakes(&page) {
 		cl.mu.Unlock()
 		return session.ErrOvertaken
 	}
-	if ok && after == page.After {
+	if ok && r.after == page.After {
 		s.addReplay(&page)
 	} else {
 		cl.misfits++
@@ -143,7 +163,7 @@ func (s *state) addReplay(page *session.ReplayPage) {
 	sub := s.subs[page.Filter]
 	for i := range page.Msgs {
 		m := &page.Msgs[i]
-		check(min(m.QoS, sub.QoS) > 0, "a retained message of QoS 0 is replayed by the inbox")
+		check(page.QoS0 || min(m.QoS, sub.QoS) > 0, "a retained message of QoS 0 is replayed by the inbox")
 		e := entry{seq: s.next, msg: clone(m), qos: min(m.QoS, sub.QoS), retain: true}
 		if sub.ID != 0 {
 			e.ids = []uint32{sub.ID}
@@ -154,8 +174,68 @@ func (s *state) addReplay(page *session.ReplayPage) {
 		s.next++
 		s.inbox = append(s.inbox, e)
 	}
-	s.replays[page.Filter] = page.Next
+	s.replays[page.Filter] = replay{after: page.Next, queued: s.replays[page.Filter].queued}
 	if page.Last {
-		delete(s.replays, page.Filter)
+		s.stopReplay(page.Filter)
+	}
+}
+
+// EndReplay implements session.Inbox.
+func (n *Node) EndReplay(ref command.SessionRef, filter string, done func(error)) {
+	done(n.cl.withSession(ref, func(s *state) {
+		if s.replays[filter].after == "" {
+			s.stopReplay(filter)
+		}
+	}))
+}
+
+// StoreHorizon implements session.Inbox.
+func (n *Node) StoreHorizon(ctx context.Context, ref command.SessionRef, horizon session.Horizon) error {
+	return n.commit(ctx, ref, func(s *state) { s.storeHorizon(horizon) })
+}
+
+func (s *state) storeHorizon(horizon session.Horizon) {
+	if len(horizon) > 0 && len(s.replays) > 0 {
+		s.queued = horizon
+	}
+}
+
+// startReplay reports whether the retained messages of a subscription go through the inbox, and begins that replay.
+func (s *state) startReplay(sub *command.Subscription, existed bool) bool {
+	switch {
+	case s.expiryS == 0 || strings.HasPrefix(sub.Filter, "$share/"):
+		return false
+	case sub.QoS == 0 && s.device == nil:
+		s.stopReplay(sub.Filter)
+		return false
+	case sub.RetainHandling == 2 || sub.RetainHandling == 1 && existed:
+		return false
+	}
+	if s.queued != nil { // it is older than this subscription
+		for f, r := range s.replays {
+			if r.queued == nil {
+				s.replays[f] = replay{after: r.after, queued: s.queued}
+			}
+		}
+	}
+	s.replays[sub.Filter], s.queued = replay{}, nil
+	return true
+}
+
+func (s *state) stopReplay(filter string) {
+	if delete(s.replays, filter); len(s.replays) == 0 {
+		s.queued = nil
+	}
+}
+
+// resumeReplays tells a new connection of the unfinished replays.
+func (s *state) resumeReplays(at *session.Attached) {
+	at.Queued, at.QueuedByFilter = s.queued, map[string]session.Horizon{}
+	for _, f := range slices.Sorted(maps.Keys(s.replays)) {
+		r := s.replays[f]
+		at.Replays = append(at.Replays, session.Replay{Sub: s.subs[f], After: r.after})
+		if r.queued != nil {
+			at.QueuedByFilter[f] = r.queued
+		}
 	}
 }

@@ -11,10 +11,54 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
+// connectPatience is how long a client certainly waits for its CONNACK.
+const connectPatience = 500 * time.Millisecond
+
+// KnownEpoch implements session.Sessions: the cluster is one shard.
+func (n *Node) KnownEpoch(command.SessionKey) uint64 {
+	n.cl.mu.Lock()
+	defer n.cl.mu.Unlock()
+	return n.cl.epoch
+}
+
+// AuthorizingElsewhere implements session.Sessions.
+func (n *Node) AuthorizingElsewhere(_ context.Context, key command.SessionKey) (epoch uint64, ok bool) {
+	var owner *Node
+	n.cl.mu.Lock()
+	if s := n.cl.sessions[key]; s != nil {
+		owner, epoch = s.owner, s.epoch
+	}
+	n.cl.mu.Unlock()
+	if owner == nil || owner == n {
+		return 0, false
+	}
+	return epoch, owner.Server.Authorizing(key)
+}
+
+// superseded reports whether the client of a CONNECT has given up and made a newer connection.
+func (cl *Cluster) superseded(req *session.ConnectRequest) bool {
+	a := &req.Arrival
+	if a.Key != req.Key {
+		return false
+	}
+	known := a.Epoch
+	if a.Left {
+		known = a.OpenedEpoch
+	}
+	cl.mu.Lock()
+	s := cl.sessions[req.Key]
+	newer := s != nil && s.epoch > known && !s.opened.Before(a.Opened)
+	cl.mu.Unlock()
+	return newer && (a.Left || time.Since(a.At) > connectPatience || a.Client.MayHaveLeft())
+}
+
 // Connect implements session.Sessions.
 func (n *Node) Connect(ctx context.Context, req session.ConnectRequest) (session.Attached, error) {
 	if err := n.ready(ctx); err != nil {
 		return session.Attached{}, err
+	}
+	if n.cl.superseded(&req) {
+		return session.Attached{}, session.ErrStale
 	}
 	if req.Wake {
 		return n.wake(&req)
@@ -51,7 +95,7 @@ func (n *Node) Connect(ctx context.Context, req session.ConnectRequest) (session
 		cl.sessions[req.Key] = s
 	}
 	cl.epoch++
-	s.user = req.Username
+	s.user, s.opened = req.Username, req.Arrival.Opened
 	s.epoch, s.owner, s.expiryS, s.will = cl.epoch, n, req.ExpiryS, req.Will
 	if prev != nil {
 		s.sentTo = min(s.next-1, s.sendLimit()) // what the old owner may have sent since it last said so
@@ -60,6 +104,7 @@ func (n *Node) Connect(ctx context.Context, req session.ConnectRequest) (session
 	wakes := cl.assign()
 	at := s.attached()
 	at.Present, at.ExpiryS, at.Durable, at.Device = present, req.ExpiryS, req.ExpiryS != 0, s.connectDevice(&req)
+	at.Gate = n.newGate(at.Ref, &req)
 	cl.mu.Unlock()
 	if prev != nil && prev != n {
 		prev.Server.Kick(req.Key, prevEpoch, mqtt.SessionTakenOver)
@@ -73,13 +118,14 @@ func (n *Node) Connect(ctx context.Context, req session.ConnectRequest) (session
 
 // attached returns what a new owner is told of the session's contents.
 func (s *state) attached() session.Attached {
-	at := session.Attached{Ref: command.SessionRef{SessionKey: s.key, Epoch: s.epoch}, Replays: s.pendingReplays()}
+	at := session.Attached{Ref: command.SessionRef{SessionKey: s.key, Epoch: s.epoch}}
+	s.resumeReplays(&at)
 	for _, f := range slices.Sorted(maps.Keys(s.subs)) {
 		at.Subs = append(at.Subs, s.subs[f])
 	}
 	at.AwaitingRelease = slices.Sorted(maps.Keys(s.inbound))
 	for _, pid := range at.AwaitingRelease {
-		at.Fingerprints = append(at.Fingerprints, s.inbound[pid].Fingerprint)
+		at.Fingerprints = append(at.Fingerprints, s.inbound[pid])
 	}
 	return at
 }
@@ -88,15 +134,8 @@ func (s *state) attached() session.Attached {
 func (s *state) sendLimit() uint64 { return s.sentTo + uint64(max(s.receiveMax, 1)) }
 
 func newState(key command.SessionKey) *state {
-	return &state{key: key, subs: make(map[string]command.Subscription), inbound: make(map[uint16]command.Message),
-		replays: make(map[string]string), next: 1}
-}
-
-func (s *state) pendingReplays() (out []session.Replay) {
-	for _, f := range slices.Sorted(maps.Keys(s.replays)) {
-		out = append(out, session.Replay{Sub: s.subs[f], After: s.replays[f]})
-	}
-	return out
+	return &state{key: key, subs: make(map[string]command.Subscription), inbound: make(map[uint16]uint64),
+		replays: make(map[string]replay), next: 1}
 }
 
 // tell wakes connections and publishes wills.
@@ -127,6 +166,7 @@ func (n *Node) Disconnect(ref command.SessionRef, info session.DisconnectInfo) {
 	check(s.owner == n, "a session is disconnected by a node that does not own it")
 	s.owner = nil
 	s.sentTo = max(s.sentTo, info.SentTo)
+	s.storeHorizon(info.Queued)
 	if info.HasExpiry {
 		s.expiryS = info.ExpiryS
 	}
@@ -158,6 +198,19 @@ func (n *Node) Disconnect(ref command.SessionRef, info session.DisconnectInfo) {
 	if now != nil {
 		cl.fire(ref.Tenant, now)
 	}
+}
+
+// AwaitDisconnect implements session.Sessions.
+func (n *Node) AwaitDisconnect(context.Context, command.SessionRef) error {
+	if n.cl.currentFaults().Unavailable {
+		return session.ErrUnavailable
+	}
+	return nil
+}
+
+// Replaced implements session.Sessions. As on a node, it ends the epoch if no takeover has done so.
+func (n *Node) Replaced(ref command.SessionRef) {
+	n.Disconnect(ref, session.DisconnectInfo{Reason: command.DisconnectLost})
 }
 
 // later fires a delayed will or ends a session, if it is still disconnected.

@@ -16,7 +16,7 @@ import (
 )
 
 // Cluster stands for everything below package session: sessions with inboxes,
-// epochs, wills and expiry, and retained messages, for any number of nodes. What
+// epochs, wills and expiry, retained and delayed messages, and streams, for any number of nodes. What
 // it is told takes effect at once; a test can hold back that it says so, refuse,
 // fail, or block.
 type Cluster struct {
@@ -25,6 +25,8 @@ type Cluster struct {
 	sessions map[command.SessionKey]*state //
 	retained map[retainedKey]retained
 	shares   map[shareKey]*share
+	streams  map[string]*Stream
+	delayed  []*time.Timer
 	epoch    uint64
 	closed   bool
 
@@ -38,6 +40,7 @@ type Cluster struct {
 	fetches   int
 	replays   int
 	misfits   int
+	cursors   int
 	gate      chan struct{} // what Replay waits for
 	readGate  chan struct{} // what Retained waits for
 	pageGate  chan struct{} // what its answer waits for
@@ -47,7 +50,7 @@ type Cluster struct {
 type Faults struct {
 	// NoReplica makes every fetch return an unanswered page.
 	NoReplica bool
-	// Unavailable fails CONNECT, SUBSCRIBE, UNSUBSCRIBE and every publish.
+	// Unavailable fails CONNECT, SUBSCRIBE, UNSUBSCRIBE, every publish, and the confirmation of a DISCONNECT.
 	Unavailable bool
 	// Hang lets CONNECT, SUBSCRIBE and UNSUBSCRIBE wait until their context ends.
 	Hang bool
@@ -71,13 +74,21 @@ type Faults struct {
 	LoseReplays int
 	// DenyFilter is refused by Subscribe with 0x87.
 	DenyFilter string
-	// NoDevices is what DevicesAvailable returns.
-	NoDevices error
+	// InDoubt says that a publish of an earlier connection may still take effect.
+	InDoubt bool
+	// Crowds has, by topic, the number of sessions that FanOut reports beyond those that exist.
+	Crowds map[string]uint64
+	// MaxDelayS is the longest delay of a publish. 0 is no limit.
+	MaxDelayS uint32
+	// CursorTakes is how long the commit of a stream cursor takes.
+	CursorTakes time.Duration
+	// LoseCursors fails SetCursor, as on a node that is cut off.
+	LoseCursors bool
 }
 
 // Held is a completion that is kept back.
 type Held struct {
-	// What is publish, receive, release, ack, register, mark, will or sleep.
+	// What is publish, receive, confirm, release, answer, ack, register, mark, will or sleep.
 	What string
 	// Packet is the packet id where the call has one.
 	Packet uint16
@@ -97,11 +108,14 @@ type state struct {
 	inbox   []entry
 	next    uint64 // the next sequence
 	sentTo  uint64
-	// receiveMax is the owner's Receive Maximum.
+	// opened is when the client opened its latest connection.
+	opened time.Time
+	// receiveMax is the owner's Receive Maximum, or 1 while the inbox is paused.
 	receiveMax uint16
-	dupTo      uint64 // what may have been sent before this epoch
-	inbound    map[uint16]command.Message
-	replays    map[string]string // by filter: the topic that it stands at
+	dupTo      uint64            // what may have been sent before this epoch
+	inbound    map[uint16]uint64 // the fingerprints of the messages that wait for PUBREL
+	replays    map[string]replay // by filter
+	queued     session.Horizon   // of the replays that have none of their own
 	will       *command.Will
 	willTimer  *time.Timer
 	endTimer   *time.Timer
@@ -122,7 +136,7 @@ type entry struct {
 // New returns an empty cluster.
 func New() *Cluster {
 	return &Cluster{sessions: make(map[command.SessionKey]*state), retained: make(map[retainedKey]retained),
-		shares: make(map[shareKey]*share)}
+		shares: make(map[shareKey]*share), streams: make(map[string]*Stream)}
 }
 
 // Node is one node: a server, and the backend that it sees.
@@ -141,7 +155,7 @@ func (cl *Cluster) AddNode(cfg session.Config, lg *zap.Logger, reg prometheus.Re
 	if cfg.Directory == nil {
 		cfg.Directory = &cl.predefined
 	}
-	n.Server = session.NewServer(cfg, session.Backend{Sessions: n, Publisher: n, Inbox: n, Retained: n}, lg, reg)
+	n.Server = session.NewServer(cfg, n.Backend(), lg, reg)
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
 	cl.nodes = append(cl.nodes, n)
@@ -230,6 +244,9 @@ func (cl *Cluster) Close() {
 	for _, s := range cl.sessions {
 		s.stopTimers()
 	}
+	for _, t := range cl.delayed {
+		t.Stop()
+	}
 }
 
 func (s *state) stopTimers() {
@@ -254,6 +271,11 @@ type SessionInfo struct {
 	SentTo   uint64
 	// SleepS is not 0 while an MQTT-SN session is asleep or awake.
 	SleepS uint32
+	// Window is how many entries the connection may send beyond SentTo.
+	Window uint16
+	// Replays is the number of unfinished replays, and Queued their stored horizon.
+	Replays int
+	Queued  session.Horizon
 }
 
 // Session returns what the cluster knows of a session.
@@ -265,6 +287,7 @@ func (cl *Cluster) Session(clientID string) (SessionInfo, bool) {
 		return SessionInfo{}, false
 	}
 	info := SessionInfo{Epoch: s.epoch, Connected: s.owner != nil, ExpiryS: s.expiryS, SentTo: s.sentTo}
+	info.Window, info.Replays, info.Queued = s.receiveMax, len(s.replays), s.queued
 	if s.device != nil {
 		info.SleepS = s.device.sleepS
 	}

@@ -9,9 +9,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
-var _ session.Answerer = (*Gateway)(nil)
-
-// Answer implements session.Answerer. It needs no check of the feature level, because the connection has got its answer
+// Answer implements session.Inbox. It needs no check of the feature level, because the connection has got its answer
 // topic with a job, and a shard refuses a verb that its level lacks.
 func (gw *Gateway) Answer(ctx context.Context, a command.Answer, mayWait bool, done func(session.Outcome)) {
 	l := gw.sessionLane(a.Ref.SessionKey)

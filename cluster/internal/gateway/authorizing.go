@@ -8,15 +8,12 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/placement"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/wire"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/session"
 )
 
 // authorizingTimeout is how much a node that hangs can add to the CONNECTs of its former clients.
 const authorizingTimeout = 250 * time.Millisecond
 
-var _ session.RemoteAuthorizations = (*Gateway)(nil)
-
-// AuthorizingElsewhere implements session.RemoteAuthorizations. It reads from the shard's leader, because a follower
+// AuthorizingElsewhere implements session.Sessions. It reads from the shard's leader, because a follower
 // may not know a connection that is only milliseconds old.
 func (gw *Gateway) AuthorizingElsewhere(ctx context.Context, key command.SessionKey) (epoch uint64, ok bool) {
 	routing := gw.groups.Routing()

@@ -252,7 +252,7 @@ func (gw *Gateway) lack() error {
 	return gw.limits.AdmitClient()
 }
 
-// KnownEpoch implements session.Epochs. After a split the halves count separately, so a higher epoch from the
+// KnownEpoch implements session.Sessions. After a split the halves count separately, so a higher epoch from the
 // other half must not be used.
 func (gw *Gateway) KnownEpoch(key command.SessionKey) uint64 {
 	for {

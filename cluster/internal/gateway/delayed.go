@@ -16,16 +16,12 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-var (
-	_ session.Delayer      = (*Gateway)(nil)
-	_ session.DelayLimiter = (*Gateway)(nil)
-	_ group.QueueWatcher   = (*Gateway)(nil)
-)
+var _ group.QueueWatcher = (*Gateway)(nil)
 
 // errDelayedUnrouted fails a delayed publish that no partition has taken.
 var errDelayedUnrouted = fmt.Errorf("%w: the queue of delayed messages is not ready", local.ErrNoLeader)
 
-// PrepareDelayed implements session.Delayer. The routes on this node are not enough, because another node may
+// PrepareDelayed implements session.Publisher. The routes on this node are not enough, because another node may
 // route a will or a QoS 2 message. So each process waits once until all gateways have them.
 func (gw *Gateway) PrepareDelayed(ctx context.Context, tenant string) error {
 	if _, ready := gw.delayedReady.Load(tenant); ready &&
@@ -107,7 +103,7 @@ func (gw *Gateway) refusesWhenDue(tenant string, m *command.Message, topic []byt
 // RefusingQueues implements group.QueueWatcher.
 func (gw *Gateway) RefusingQueues() []state.FullFilter { return gw.limits.RefusingQueues() }
 
-// CheckDelay implements session.DelayLimiter.
+// CheckDelay implements session.Publisher.
 func (gw *Gateway) CheckDelay(topic []byte) error {
 	seconds, _, _ := router.SplitDelayed(topic)
 	if most := setting.MaxDelayS(gw.groups.View()); most != 0 && seconds > most {

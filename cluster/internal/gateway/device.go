@@ -6,30 +6,10 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
-
-var (
-	_ session.Devices      = (*Gateway)(nil)
-	_ session.QoS0Replayer = (*Gateway)(nil)
-)
-
-// ReplaysQoS0 implements session.QoS0Replayer.
-func (gw *Gateway) ReplaysQoS0() bool {
-	return gw.groups.View().FeatureLevel >= local.FeatureDeviceReplay
-}
-
-// DevicesAvailable implements session.Devices.
-func (gw *Gateway) DevicesAvailable() error {
-	if level := gw.groups.View().FeatureLevel; level < local.FeatureMQTTSN {
-		return fmt.Errorf("MQTT-SN needs feature level %d, and the cluster is at level %d: finish the upgrade",
-			local.FeatureMQTTSN, level)
-	}
-	return nil
-}
 
 // RegisterTopic implements session.Devices. Topic IDs count toward the tenant's quota.inbox_bytes. At that quota
 // the broker may still introduce a topic, because the client could not drain its inbox otherwise.

@@ -10,8 +10,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
-var _ session.Flow = (*publishGate)(nil)
-
 // flowPatience is how long a will and the client's next connection wait for the messages of a closed connection. With a
 // longer wait, one unreachable subscriber would delay them for all others.
 const flowPatience = time.Second
@@ -94,7 +92,7 @@ func (g *publishGate) open(ctx context.Context, ref command.SessionRef) bool {
 	return gw.flows.Await(ctx, before(ref), publish.Passable)
 }
 
-// Publish implements session.Flow.
+// Publish implements session.PublishGate.
 func (g *publishGate) Publish(ctx context.Context, tenant string, m *command.Message, done func(session.Outcome)) {
 	if g.flow.Hold() {
 		g.gw.publish(ctx, g.flow, tenant, m, done)
@@ -104,11 +102,11 @@ func (g *publishGate) Publish(ctx context.Context, tenant string, m *command.Mes
 	g.flow.Release()
 }
 
-// ViaShard implements session.Flow.
+// ViaShard implements session.PublishGate.
 func (g *publishGate) ViaShard(topic []byte) bool { return g.flow.ViaShard(topic) }
 
-// DelaysWill implements session.Flow.
+// DelaysWill implements session.PublishGate.
 func (g *publishGate) DelaysWill(ref command.SessionRef) bool { return g.gw.flows.DelayWill(ref) }
 
-// InDoubt implements session.Flow.
+// InDoubt implements session.PublishGate.
 func (g *publishGate) InDoubt() bool { return g.unconfirmed.Load() > 0 }

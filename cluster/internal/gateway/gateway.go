@@ -34,9 +34,6 @@ var (
 	_ session.Retained  = (*Gateway)(nil)
 	_ group.Gateway     = (*Gateway)(nil)
 	_ origin.LaneNode   = (*Gateway)(nil)
-
-	_ session.Epochs          = (*Gateway)(nil)
-	_ session.FanOutEstimator = (*Gateway)(nil)
 )
 
 // SysValues returns up to most $SYS values whose topics match filter and sort after the topic after, and the
@@ -143,7 +140,7 @@ func New(p Parts, cfg session.Config, reg prometheus.Registerer) *Gateway {
 	cfg.Spool, cfg.Lack = gw.payloads.NewFile, gw.lack
 	gw.recorder = recording.New(gw.Journal)
 	cfg.Recorder = gw.recorder
-	backend := session.Backend{Sessions: gw, Publisher: gw, Inbox: gw, Retained: gw}
+	backend := session.Backend{Sessions: gw, Devices: gw, Publisher: gw, Inbox: gw, Retained: gw, Streams: gw}
 	gw.server = session.NewServer(cfg, backend, gw.Log, reg)
 	gw.payloads.Connect(gw.limits.DiskLow, gw.server.DisconnectEvicted)
 	gw.limits.IgnoreTemporary(gw.payloads.FileBytes)

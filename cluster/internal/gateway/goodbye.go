@@ -7,7 +7,6 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/session"
 )
 
 // A client may send DISCONNECT 0x00 and connect again at once. Its Connect command can then overtake its
@@ -25,9 +24,7 @@ const (
 	goodbyeGrace = 100 * time.Millisecond
 )
 
-var _ session.Closings = (*Gateway)(nil)
-
-// AwaitDisconnect implements session.Closings. It gives up only after more than a node lease, so the node has
+// AwaitDisconnect implements session.Sessions. It gives up only after more than a node lease, so the node has
 // then failed or lost the shard's quorum (U2). A takeover can still collect the command after that.
 func (gw *Gateway) AwaitDisconnect(ctx context.Context, ref command.SessionRef) error {
 	ctx, cancel := context.WithTimeout(ctx, gw.groups.OutcomeLimit())

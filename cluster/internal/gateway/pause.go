@@ -5,12 +5,9 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/setting"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/session"
 )
 
-var _ session.InboxPauser = (*Gateway)(nil)
-
-// PauseInbox implements session.InboxPauser. It narrows the session's window to one entry, so that drop_oldest
+// PauseInbox implements session.Inbox. It narrows the session's window to one entry, so that drop_oldest
 // may drop the others. A member of a share keeps its window, from which the share takes the member's capacity.
 func (gw *Gateway) PauseInbox(ctx context.Context, ref command.SessionRef, sentTo uint64) bool {
 	if gw.sharers.find(ref.SessionKey) != nil || setting.Current(gw.groups.View()).InboxOverflow != command.OverflowDropOldest {
@@ -22,7 +19,7 @@ func (gw *Gateway) PauseInbox(ctx context.Context, ref command.SessionRef, sentT
 	return true
 }
 
-// ResumeInbox implements session.InboxPauser. It waits for the local replica, from which Fetch reads.
+// ResumeInbox implements session.Inbox. It waits for the local replica, from which Fetch reads.
 func (gw *Gateway) ResumeInbox(ctx context.Context, ref command.SessionRef, window uint16) error {
 	l, cmd := gw.sessionLane(ref.SessionKey), command.Ack{Ref: ref, Window: window}
 	res, index, err := gw.ProposeThrough(ctx, l, func(dst []byte) []byte { return command.AppendAck(dst, &cmd) }, nil)

@@ -127,7 +127,7 @@ func (p *predecessor) fence(ctx context.Context) ([]byte, error) {
 	return resp, nil
 }
 
-// Replaced implements session.Closings. The connection has lost its session, so the Disconnect only makes the shard
+// Replaced implements session.Sessions. The connection has lost its session, so the Disconnect only makes the shard
 // stop naming it to its successors, and nobody waits for it. If the lane is closed, the end of the incarnation has the
 // same effect.
 func (gw *Gateway) Replaced(ref command.SessionRef) {

@@ -85,7 +85,7 @@ func (gw *Gateway) publish(ctx context.Context, flow *publish.Flow, tenant strin
 	gw.start(ctx, &o, limit, done)
 }
 
-// FanOut implements session.FanOutEstimator.
+// FanOut implements session.Publisher.
 func (gw *Gateway) FanOut(tenant string, m *command.Message) uint64 {
 	if m.QoS == 0 && !m.ViaShard && !gw.limits.QueuesQoS0() {
 		return 0

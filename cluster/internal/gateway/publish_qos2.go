@@ -13,8 +13,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-var _ session.ReceiveConfirmer = (*Gateway)(nil)
-
 // Receive implements session.Publisher. One command records the packet id in the publisher's session, so that
 // any node can complete the handshake (I19), and originates the message. The PUBREC waits until the session's
 // shard has routed it.
@@ -84,7 +82,7 @@ func (gw *Gateway) mayLackStream(m *command.Message) bool {
 	return m.HasExpiry && !gw.MayRoute()
 }
 
-// ConfirmReceive implements session.ReceiveConfirmer. The shard takes a Receive without a fingerprint for a
+// ConfirmReceive implements session.Publisher. The shard takes a Receive without a fingerprint for a
 // retransmission if it holds the packet ID, so the command needs no message.
 func (gw *Gateway) ConfirmReceive(ctx context.Context, ref command.SessionRef, pid uint16, done func(session.Outcome)) {
 	done = gw.sequencer.Confirming(ref, done)

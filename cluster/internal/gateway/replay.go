@@ -42,7 +42,7 @@ func (gw *Gateway) Replay(ctx context.Context, ref command.SessionRef, page sess
 	return refusal(code)
 }
 
-// EndReplay implements session.RetainedProber.
+// EndReplay implements session.Inbox.
 func (gw *Gateway) EndReplay(ref command.SessionRef, filter string, done func(error)) {
 	cmd := command.Replay{Ref: ref, Filter: filter, Last: true}
 	outcome := func(res command.Result, _ uint64, err error) {
@@ -56,7 +56,7 @@ func (gw *Gateway) EndReplay(ref command.SessionRef, filter string, done func(er
 	}
 }
 
-// StoreHorizon implements session.HorizonStore.
+// StoreHorizon implements session.Inbox.
 func (gw *Gateway) StoreHorizon(ctx context.Context, ref command.SessionRef, horizon session.Horizon) error {
 	cmd := command.Replay{Ref: ref, Marks: marksOf(horizon)}
 	encode := func(dst []byte) []byte { return command.AppendReplay(dst, &cmd) }

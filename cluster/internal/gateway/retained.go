@@ -57,15 +57,7 @@ func (gw *Gateway) retainedPage(ctx context.Context, q session.RetainedQuery) (s
 	return page, nil
 }
 
-// Horizon implements session.Retained. It costs one quorum round in each shard that may hold matches.
-func (gw *Gateway) Horizon(ctx context.Context, tenant string, filters []string) (session.Horizon, error) {
-	horizon, _, err := gw.Probe(ctx, tenant, filters)
-	return horizon, err
-}
-
-var _ session.RetainedProber = (*Gateway)(nil)
-
-// Probe implements session.RetainedProber.
+// Probe implements session.Retained.
 func (gw *Gateway) Probe(ctx context.Context, tenant string, filters []string) (session.Horizon, []bool, error) {
 	sys := func(f string) bool { return tenant == "" && isSysFilter(f) }
 	unstored := func(f string) bool { return sys(f) && !findsBridges(f) }

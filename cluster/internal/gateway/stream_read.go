@@ -6,22 +6,11 @@ import (
 	"fmt"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/group/stream"
-	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
-
-var (
-	_ session.Streams          = (*Gateway)(nil)
-	_ session.StreamExtensions = (*Gateway)(nil)
-)
-
-// ExtendedReaders implements session.StreamExtensions.
-func (gw *Gateway) ExtendedReaders() bool {
-	return gw.groups.View().FeatureLevel >= local.FeatureWorkQueues
-}
 
 // Streams returns this node's reader of streams.
 func (gw *Gateway) Streams() *stream.Reader { return gw.streams }

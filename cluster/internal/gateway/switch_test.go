@@ -210,7 +210,7 @@ func testReadsFromBeforeASplit(t *testing.T) {
 	id, old, young := inQuarter("c", 3), inQuarter("old/", 3), inQuarter("young/", 3)
 	c := clustertest.Dial(t, gw, id, false, nil)
 	clustertest.Send(t, c, mqtt.Publish{Topic: []byte(old), Payload: []byte("1"), QoS: 1, Retain: true})
-	horizon, err := gw.Gateway.Horizon(t.Context(), "", []string{"#"})
+	horizon, _, err := gw.Gateway.Probe(t.Context(), "", []string{"#"})
 	if err != nil {
 		t.Fatal(err)
 	}

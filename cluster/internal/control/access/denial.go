@@ -5,9 +5,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/session/acl"
 )
 
-var _ session.DenialExplainer = (*Keeper)(nil)
-
-// ExplainDenial implements session.DenialExplainer. It uses the same words as "flotilla acl test".
+// ExplainDenial implements session.RightsSource. It uses the same words as "flotilla acl test".
 func (k *Keeper) ExplainDenial(id *session.Identity, publish bool, subject []byte) string {
 	action := acl.Subscribe
 	if publish {

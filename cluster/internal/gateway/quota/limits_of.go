@@ -1,11 +1,6 @@
 package quota
 
-import (
-	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/session"
-)
-
-var _ session.Pacer = (*Book)(nil)
+import "github.com/flotilla-mqtt/flotilla/raftfsm/command"
 
 // Allow reports whether the rates of a tenant have room for a publish that cannot wait, and counts it.
 func (b *Book) Allow(tenant string, bytes int) bool {
@@ -17,7 +12,7 @@ func (b *Book) Allow(tenant string, bytes int) bool {
 	return true
 }
 
-// TenantLimits implements session.Pacer.
+// TenantLimits implements session.Quotas.
 func (b *Book) TenantLimits(tenant string) *[command.LimitCount]uint64 {
 	return b.account(tenant).Limits()
 }

@@ -2,7 +2,6 @@ package sn
 
 import (
 	"context"
-	"errors"
 	"net"
 	"net/netip"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttsn"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
-	"github.com/flotilla-mqtt/flotilla/session/sessiontest"
 	"github.com/flotilla-mqtt/flotilla/transport"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
@@ -171,28 +169,19 @@ func TestDrainAcknowledgesPublishesInFlight(t *testing.T) {
 }
 
 func TestPausedListenerServesOnlyConnectedDevices(t *testing.T) {
-	for name, pause := range map[string]func(*world){
-		"paused": func(w *world) { w.port.SetShut(true) },
-		"feature level": func(w *world) {
-			w.cl.Set(func(f *sessiontest.Faults) { f.NoDevices = errors.New("too old") })
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			run(t, func(w *world) {
-				active, sleeper := w.connect("a"), w.connect("b")
-				sleeper.sleep(60)
-				pause(w)
-				active.ask(&mqttsn.Pingreq{}, &mqttsn.Pingresp{})
-				sleeper.ask(&mqttsn.Pingreq{ClientID: "b"})
-				w.dial().ask(helloWithWill("c", 0))
-				w.dialDTLS().ask(hello("d"))
-				w.dial().ask(&mqttsn.SearchGW{})
-				w.dial().ask(as(mqttsn.TopicPredefined, message(7, mqttsn.QoSMinusOne, 0, "x")))
-				w.wantDatagramDrops(dropPaused, 5)
-				w.watched()
-			}, withSN(transport.SNConfig{QoSMinusOne: true}))
-		})
-	}
+	run(t, func(w *world) {
+		active, sleeper := w.connect("a"), w.connect("b")
+		sleeper.sleep(60)
+		w.port.SetShut(true)
+		active.ask(&mqttsn.Pingreq{}, &mqttsn.Pingresp{})
+		sleeper.ask(&mqttsn.Pingreq{ClientID: "b"})
+		w.dial().ask(helloWithWill("c", 0))
+		w.dialDTLS().ask(hello("d"))
+		w.dial().ask(&mqttsn.SearchGW{})
+		w.dial().ask(as(mqttsn.TopicPredefined, message(7, mqttsn.QoSMinusOne, 0, "x")))
+		w.wantDatagramDrops(dropPaused, 5)
+		w.watched()
+	}, withSN(transport.SNConfig{QoSMinusOne: true}))
 }
 
 func TestConnectionLimitCountsDevices(t *testing.T) {

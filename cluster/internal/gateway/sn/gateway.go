@@ -190,7 +190,7 @@ func (g *Gateway) Close() {
 
 // accepting reports whether the gateway serves peers that have no connection. If not, it counts a drop.
 func (g *Gateway) accepting() bool {
-	if g.port.Shut() || g.srv.DevicesAvailable() != nil {
+	if g.port.Shut() {
 		g.port.Drop(dropPaused)
 		return false
 	}

@@ -57,12 +57,6 @@ func shardsOf(r *group.Routing, tenant string, filters ...string) []uint32 {
 	return slices.Compact(shards)
 }
 
-// Horizon returns the current horizon of the shards that may hold matches of the filters.
-func (rr *Reader) Horizon(ctx context.Context, tenant string, filters []string) (horizon session.Horizon, err error) {
-	horizon, _, err = rr.Probe(ctx, tenant, filters)
-	return horizon, err
-}
-
 // Message is a retained message and its group's clock when it was read.
 type Message struct {
 	state.RetainedInfo
