@@ -84,7 +84,7 @@ test-packages: ## all package tests: in-process clusters, conformance, simulatio
 
 .PHONY: test-suites
 test-suites: ## the suites with real processes, clients, databases and a browser; ONLY=REGEXP selects suites, JOBS=N run at a time
-	.ci/tests test kill fleet suites databases
+	.ci/tests test kill fleet suites outside
 
 .PHONY: race
 race: ## the most concurrent packages and a tenth of the others under the race detector; RACE_TURN=all for all (needs a C compiler)
@@ -116,7 +116,7 @@ trace: ## write TRACEABILITY.md again from the statements and the names of the t
 ##@ Long tests
 
 .PHONY: check-all
-check-all: ## like check, with everything that rotates: cross builds, databases, fault classes and planted bugs
+check-all: ## like check, with everything that rotates: cross builds, the suites of other programs, fault classes and planted bugs
 	./.ci/run all
 
 .PHONY: faults

@@ -1,7 +1,8 @@
 # Sourced by .ci/run: decides which of the slow parts run. A part runs in its turn, and also unless it has passed on
 # this machine with the present content of its files.
 
-parts=(cross databases)
+# All but the first are suites in integration that test other programs.
+parts=(cross connect kafka clients dashboard examples install migrate)
 
 # files_of PART prints the files and folders that count as the code of a part.
 files_of() {
@@ -11,7 +12,13 @@ files_of() {
       echo deploy/dist.sh
       git grep --untracked -lE '^//go:build|"(syscall|unsafe|golang.org/x/sys/.*)"$' -- '*.go' ':!*_test.go'
       git ls-files --cached --others --exclude-standard '*_'{linux,darwin,windows,amd64,arm,arm64}.go ;;
-    databases) echo integration/{connect,harness} cmd/flotilla-connect internal/protocol/mqttc deploy/{connect,grafana,prometheus} ;;
+    connect) echo integration/{connect,harness} cmd/flotilla-connect internal/{connect,protocol/mqttc} deploy/{connect,grafana,prometheus} ;;
+    kafka) echo integration/{kafka,harness} cluster/internal/{gateway/kafka*,group/stream} ;;
+    clients) echo integration/{clients,harness} session transport internal/protocol ;;
+    dashboard) echo integration/{dashboard,harness} api ;;
+    examples) echo integration/{examples,harness} examples ;;
+    install) echo integration/{install,harness} deploy Dockerfile cmd/flotilla/internal/config ;;
+    migrate) echo integration/{migrate,harness} cmd/flotilla/internal/migrate cluster/internal/gateway/publish ;;
   esac
 }
 

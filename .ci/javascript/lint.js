@@ -22,12 +22,21 @@ function git(...args) {
 }
 
 /**
+ * Git's detection of renames would miss a file that has changed much.
+ * @param {string} file
+ * @returns {string} the path of the file in the commit that new code is measured from
+ */
+function earlierPath(file) {
+  return file.replace(/^api\/internal\/ui\//, "api/ui/");
+}
+
+/**
  * @param {string} since
  * @param {string} file a file that exists in that commit
  * @returns {(line: number) => boolean} whether a line of the file is new
  */
 function addedLines(since, file) {
-  const hunks = git("diff", "-U0", since, "--", file).flatMap((line) => {
+  const hunks = git("diff", "-U0", `${since}:${earlierPath(file)}`, file).flatMap((line) => {
     const m = /^@@ -\S+ \+(\d+)(?:,(\d+))? @@/.exec(line);
     return m ? [{ first: Number(m[1]), count: Number(m[2] ?? 1) }] : [];
   });
@@ -75,11 +84,10 @@ function typeCheck(files) {
 }
 
 const since = process.argv[2];
-const added = [
-  ...git("diff", "--no-renames", "--name-only", "--diff-filter=A", since, "--", ...patterns),
-  ...git("ls-files", "--others", "--exclude-standard", "--", ...patterns),
-];
-const changed = git("diff", "--no-renames", "--name-only", "--diff-filter=M", since, "--", ...patterns);
+const earlier = new Set(git("ls-tree", "-r", "--name-only", since));
+const files = git("ls-files", "--cached", "--others", "--exclude-standard", "--", ...patterns);
+const added = files.filter((file) => !earlier.has(earlierPath(file)));
+const changed = files.filter((file) => earlier.has(earlierPath(file)));
 const isNew = new Map(changed.map((file) => [file, addedLines(since, file)]));
 
 // The types of a changed line in an older file depend on the untyped code around it, so only ESLint judges it.
@@ -90,5 +98,5 @@ const findings = [
 for (const f of findings) {
   console.log(`${f.file}:${f.line}: ${f.text}`);
 }
-console.log(`${added.length} new and ${changed.length} changed JavaScript files, ${findings.length} findings`);
+console.log(`${added.length} new and ${changed.length} older JavaScript files, ${findings.length} findings`);
 process.exitCode = findings.length > 0 ? 1 : 0;
