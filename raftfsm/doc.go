@@ -8,6 +8,8 @@
 // outside this package and store, except through StableLog, which an injected store implements. DESIGN.md
 // records the design decisions.
 //
+// Other modules can import this package, but its names can change in any release (docs/go.md).
+//
 // # Safety checks
 //
 // The code calls these guards, and each has a test named after it.

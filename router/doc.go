@@ -8,6 +8,8 @@
 //   - [Table], the route table of a gateway. It holds one record per (shard, tenant, filter). Apply and Reset
 //     update it, and the node calls Match for every publish.
 //
+// Other modules can import this package, but its names can change in any release (docs/go.md).
+//
 // # Goroutines
 //
 // The package starts none.

@@ -1,6 +1,8 @@
 // Package session implements the MQTT server of one node: it handles client connections and passes their
 // requests to the cluster.
 //
+// Other modules can import this package, but its names can change in any release (docs/go.md).
+//
 // # Responsibilities
 //
 //   - The handshake: protocol versions, client ids, authentication and CONNACK.

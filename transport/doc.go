@@ -14,6 +14,8 @@
 // and the metrics that a client port has. The package that speaks the protocol reads the socket, and gets a
 // [Ticket] for each peer. QUIC is in internal/protocol/quicport, and MQTT-SN below internal/protocol/mqttsn.
 //
+// Other modules can import this package, but its names can change in any release (docs/go.md).
+//
 // # Out of scope
 //
 // The package does not interpret MQTT packets, Raft messages or peer frames.

@@ -2,6 +2,8 @@
 // states. The external tests of the cluster packages use it. With -short, a test that starts a node is
 // skipped.
 //
+// Other modules can import this package, but its names can change in any release (docs/go.md).
+//
 // # Simulated time
 //
 // Most tests run in [Simulate], where elections, leases and timeouts take no real time:

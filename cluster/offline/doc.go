@@ -7,6 +7,8 @@
 //
 // The package contacts running nodes only to check whether a member responds at its address.
 //
+// Other modules can import this package, but its names can change in any release (docs/go.md).
+//
 // # Goroutines
 //
 // PlanRecover contacts all members concurrently and waits for the results. Everything else runs on the

@@ -339,6 +339,7 @@ func neverImports() map[string][]string {
 
 type goPackage struct {
 	ImportPath string
+	Name       string
 	Imports    []string
 	Error      *struct{ Err string }
 }
@@ -346,7 +347,7 @@ type goPackage struct {
 // goList loads the packages of the module with their direct production imports.
 func goList(t *testing.T) map[string]goPackage {
 	t.Helper()
-	cmd := exec.Command("go", "list", "-e", "-json=ImportPath,Imports,Error", "./...")
+	cmd := exec.Command("go", "list", "-e", "-json=ImportPath,Name,Imports,Error", "./...")
 	cmd.Dir = "../.."
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr

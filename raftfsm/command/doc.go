@@ -4,6 +4,8 @@
 // that the state machines return. Kinds, field numbers and result codes are append-only: a number that has
 // been written to a log keeps its meaning forever, and retired numbers stay reserved.
 //
+// Other modules can import this package, but its names can change in any release (docs/go.md).
+//
 // # Framing
 //
 // A Raft log entry consists of a version byte, a header (the proposer's clock, proposal id and node id) and

@@ -3,4 +3,6 @@
 // of hosts built from them. Everything works inside testing/synctest.
 //
 // The package uses only the exported API of raftfsm. Production code never imports it.
+//
+// Other modules can import this package, but its names can change in any release (docs/go.md).
 package raftfsmtest

@@ -2,6 +2,8 @@
 // queues (inboxes), shared subscriptions (shares), retained messages, and the messages that the shard
 // publishes itself. Control holds nodes, replica placement and settings.
 //
+// Other modules can import this package, but its names can change in any release (docs/go.md).
+//
 // # Determinism
 //
 // A state machine is a plain struct. Apply takes a log index and the bytes of an entry, and returns results

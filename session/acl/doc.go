@@ -1,6 +1,8 @@
 // Package acl implements topic authorization. It decides what a client may publish and subscribe to, using
 // the ACL rules stored in the cluster and those in a file.
 //
+// Other modules can import this package, but its names can change in any release (docs/go.md).
+//
 // # The rules file
 //
 //	rules:

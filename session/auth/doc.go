@@ -1,6 +1,8 @@
 // Package auth authenticates clients against users files and the users stored in the cluster. It supports the
 // password in CONNECT, and SCRAM-SHA-256 (RFC 5802, RFC 7677) as an MQTT 5 authentication method.
 //
+// Other modules can import this package, but its names can change in any release (docs/go.md).
+//
 // # The users file
 //
 // The file has one user per line. Empty lines and lines that start with # are ignored.

@@ -7,4 +7,6 @@
 //
 // It has no goroutines except the timers for wills, expiry and delayed messages, which Cluster.Close stops, and those
 // of Faults.CursorTakes. Cluster.mu and the lock of a Stream are leaf locks, and are not held during calls to a server.
+//
+// Other modules can import this package, but its names can change in any release (docs/go.md).
 package sessiontest

@@ -3,4 +3,6 @@
 // describes them. It also writes the properties of messages from streams.
 //
 // The package knows nothing about connections or the cluster. It has no goroutines and no locks.
+//
+// Other modules can import this package, but its names can change in any release (docs/go.md).
 package terms

@@ -39,4 +39,6 @@
 //
 // The package has no goroutines and no locks. Only one goroutine may use a Reader, but a BufferPool may be
 // shared. All other functions are pure.
+//
+// Other modules can import this package, but its names can change in any release (docs/go.md).
 package mqtt

@@ -17,4 +17,6 @@
 //
 // All waiting uses channels and timers, so a synctest bubble can detect when it is idle. Mutexes are leaves
 // and are never held while waiting. The package has no goroutines; deadlines use time.AfterFunc.
+//
+// Other modules can import this package, but its names can change in any release (docs/go.md).
 package transporttest

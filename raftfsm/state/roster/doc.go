@@ -5,6 +5,8 @@
 // one, and reports the changed records to a [Journal]. Changes, flushes and digests therefore never iterate
 // over all users.
 //
+// Other modules can import this package, but its names can change in any release (docs/go.md).
+//
 // # Records
 //
 //	a                 the two revisions

@@ -6,6 +6,8 @@
 // A backend that cannot decide returns an error that is not a refusal. The connection then closes without a
 // CONNACK, so the client is not admitted but keeps retrying. DESIGN.md explains the design.
 //
+// Other modules can import this package, but its names can change in any release (docs/go.md).
+//
 // # Out of scope
 //
 // The package knows nothing about the cluster or the configuration file.

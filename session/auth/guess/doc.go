@@ -15,6 +15,8 @@
 // A Guard also issues a [Proof] for each correct password, and accepts proofs from other nodes. A proof saves
 // the verification, but does not skip the queue.
 //
+// Other modules can import this package, but its names can change in any release (docs/go.md).
+//
 // # Out of scope
 //
 // The package knows nothing about users, hash formats, MQTT, or how proofs reach other nodes. It decides only
