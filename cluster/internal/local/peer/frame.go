@@ -17,7 +17,7 @@ const (
 	KindForward      Kind = 2
 	KindRouteSync    Kind = 3
 	KindRouteChanges Kind = 4
-	KindLeaseRenew   Kind = 5
+	_                Kind = 5 // retired
 	KindKick         Kind = 6
 	KindWake         Kind = 7
 	KindFetch        Kind = 8

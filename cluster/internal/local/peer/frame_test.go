@@ -41,7 +41,7 @@ func TestFrameGoldenBytes(t *testing.T) {
 
 // Kinds are on the wire, too.
 func TestKindNumbers(t *testing.T) {
-	got := []Kind{KindLaneBatch, KindForward, KindRouteSync, KindRouteChanges, KindLeaseRenew, KindKick, KindWake, KindFetch, KindQuery, KindHello, KindAgree, KindAdmin, KindOrigin}
+	got := []Kind{KindLaneBatch, KindForward, KindRouteSync, KindRouteChanges, 5, KindKick, KindWake, KindFetch, KindQuery, KindHello, KindAgree, KindAdmin, KindOrigin}
 	for i, k := range got {
 		if int(k) != i+1 {
 			t.Errorf("kind at %d is %d", i, k)

@@ -27,7 +27,7 @@ const (
 	AskClients       byte = 34 // the clients of a node
 	AskSessions      byte = 35 // the sessions of a shard
 	AskKeys          byte = 40 // a change of the API keys
-	AskAudit         byte = 41 // a node's audit log
+	_                byte = 41 // retired
 	AskRoster        byte = 42 // a command about users or rules: its result, once it is committed
 	AskInForce       byte = 43 // a revision of users and rules: answers when the node decides by it
 	AskEndUser       byte = 44 // a shard, a tenant, a user: ends sessions; whether there were any, or wills

@@ -13,7 +13,7 @@ func TestQuestions(t *testing.T) {
 	if d := (Dec{B: got}); err != nil || d.Uint() != 42 || d.Err() != nil {
 		t.Errorf("answer %v, %v", got, err)
 	}
-	if _, err := q.Answer(t.Context(), AskAudit, &Dec{}); !errors.Is(err, ErrMalformed) {
+	if _, err := q.Answer(t.Context(), AskKeys, &Dec{}); !errors.Is(err, ErrMalformed) {
 		t.Errorf("a question that nobody answers: %v", err)
 	}
 	defer func() {
