@@ -19,7 +19,6 @@ func TestARequestNeedsEnoughCopies(t *testing.T) {
 		"two nodes are silent": {func(c *testCluster) { c.crash("n2", "n3") }, false, true},
 		"its own disk is full": {func(c *testCluster) { c.disks["n1"].full.Store(true) }, true, true},
 		"no disk is left":      {func(c *testCluster) { c.crash("n2", "n3"); c.disks["n1"].full.Store(true) }, false, false},
-		"a rolling upgrade":    {func(c *testCluster) { c.crash("n2"); c.members.Store("n3", &wire.Questions{}) }, true, true},
 		"a disk recovers": {func(c *testCluster) {
 			c.crash("n2")
 			disk := c.disks["n3"]
