@@ -25,15 +25,6 @@ const (
 	auditFailed  = "failed"
 )
 
-// auditCommitter is an Auditor that can make an entry durable.
-type auditCommitter interface {
-	// CommitAudit waits, for a bounded time, until an entry is replicated, and returns its ID. An entry that
-	// has an ID replaces the one with that ID whose result is unknown.
-	CommitAudit(ctx context.Context, e view.AuditEntry) string
-	// RequireAudit is CommitAudit, but also returns an error if too few nodes store the entry.
-	RequireAudit(ctx context.Context, e view.AuditEntry) (string, error)
-}
-
 // auditNote is what a running request knows of its audit entry.
 type auditNote struct {
 	subject string
@@ -76,17 +67,16 @@ func (s *Server) auditEntry(r *http.Request, row accessRow, c *caller) view.Audi
 // node fails. Publishes are too frequent to wait for that. If it returns a problem, the request must not run.
 func (s *Server) announce(r *http.Request, row accessRow, c *caller) *problem {
 	e, note := s.auditEntry(r, row, c), auditNoteOf(r.Context())
-	node, ok := s.opt.Node.(auditCommitter)
-	if !ok || view.AuditClassOf(&e) == view.AuditPublish {
+	if view.AuditClassOf(&e) == view.AuditPublish {
 		return nil
 	}
 	note.at = e.At
 	if row.flags&repairs != 0 && c.Tenant == "" {
-		note.id = node.CommitAudit(r.Context(), e)
+		note.id = s.opt.Node.CommitAudit(r.Context(), e)
 		return nil
 	}
 	var err error
-	if note.id, err = node.RequireAudit(r.Context(), e); err == nil {
+	if note.id, err = s.opt.Node.RequireAudit(r.Context(), e); err == nil {
 		return nil
 	}
 	note.class, note.result = view.AuditRejected, auditRefused
@@ -148,8 +138,8 @@ func (s *Server) keep(ctx context.Context, e *view.AuditEntry) {
 		zap.String("peer", e.Address), zap.String("action", e.Action), zap.String("method", e.Method),
 		zap.String("target", e.Target), zap.String("subject", e.Subject), opField(e.Operation), zap.Int("status", e.Status),
 		zap.String("result", e.Result), zap.String("class", e.Class), zap.String("tenant", e.Tenant))
-	if node, ok := s.opt.Node.(auditCommitter); ok && (guaranteed || e.ID != "") {
-		node.CommitAudit(ctx, *e)
+	if guaranteed || e.ID != "" {
+		s.opt.Node.CommitAudit(ctx, *e)
 	} else {
 		s.opt.Node.RecordAudit(*e)
 	}

@@ -12,10 +12,11 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
 
 type committingNode struct {
-	*fakeNode
+	*apitest.Node
 	commits chan string
 }
 
@@ -25,14 +26,14 @@ func (n committingNode) CommitAudit(_ context.Context, e view.AuditEntry) string
 }
 
 func (n committingNode) AuditLog(ctx context.Context, q view.Query) (view.Page[view.AuditEntry], error) {
-	page, err := n.fakeNode.AuditLog(ctx, q)
+	page, err := n.Node.AuditLog(ctx, q)
 	page.Items = slices.DeleteFunc(page.Items, func(e view.AuditEntry) bool { return !q.Audit.Matches(&e) })
 	page.Expired = []view.AuditExpiry{{Class: view.AuditRead}}
 	return page, err
 }
 
 func TestChangesAndPayloadReadsAreCommittedBeforeAndAfterTheyRun(t *testing.T) {
-	n := committingNode{newFake(), make(chan string, 10)}
+	n := committingNode{apitest.New(), make(chan string, 10)}
 	core, logs := observer.New(zap.InfoLevel)
 	url := serveWith(t, Options{Node: n, AuditLogger: zap.New(core)}) + base
 	call(t, "POST", url+"/messages", `{"topic":"a"}`, "Content-Type", "application/json")
@@ -53,7 +54,7 @@ func TestChangesAndPayloadReadsAreCommittedBeforeAndAfterTheyRun(t *testing.T) {
 }
 
 func TestAuditFilters(t *testing.T) {
-	n := committingNode{fakeNode: newFake()}
+	n := committingNode{Node: apitest.New()}
 	e := view.LocalAuditEntry("n1", view.AuditChange, "reload", "", nil)
 	e.Target = "/a%2Fb"
 	n.RecordAudit(e)
@@ -83,7 +84,7 @@ func (n committingNode) RequireAudit(ctx context.Context, e view.AuditEntry) (st
 }
 
 func TestOnlyRepairsRunWithoutAnAuditEntry(t *testing.T) {
-	n := unauditedNode{committingNode{newFake(), make(chan string, 10)}}
+	n := unauditedNode{committingNode{apitest.New(), make(chan string, 10)}}
 	url := serveWith(t, Options{Node: n}) + base
 	for request, refused := range map[string]bool{
 		"POST /apikeys": true, "GET /retained/a": true, "DELETE /users/a": true,
@@ -112,9 +113,8 @@ func (fullUsers) ImportUsers(context.Context, view.UserImport) (view.ImportedUse
 
 func TestTheClassSaysWhetherARequestHadAnEffect(t *testing.T) {
 	core, logs := observer.New(zap.InfoLevel)
-	s, err := NewServer(Options{
-		Node: newFake(), Users: fullUsers{fakeRoster{}}, Rules: fakeRoster{}, Tenants: fakeTenants{}, Devices: fakeDevices{},
-		AuditLogger: zap.New(core),
+	s, err := newServer(Options{
+		Node: apitest.New(), Users: fullUsers{apitest.New()}, AuditLogger: zap.New(core),
 	})
 	if err != nil {
 		t.Fatal(err)

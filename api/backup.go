@@ -16,12 +16,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
-// restoreChecker answers the dry run of a restore. It is an optional part of a Node.
-type restoreChecker interface {
-	// CheckRestore returns the error with which Restore would refuse a backup. It reads only the header.
-	CheckRestore(ctx context.Context, r io.Reader, size int64) error
-}
-
 // restoreInput gives the handler the body as it comes: it may be larger than the memory.
 type restoreInput struct {
 	body io.Reader
@@ -50,8 +44,8 @@ func (s *Server) backupRoutes(a huma.API) {
 
 	check := changing(http.MethodPost, "check-restore", "/restore/check", "Check whether the cluster would accept a backup", 507)
 	check.Description = "The request changes nothing. It makes those checks of a restore that need only the header of the backup."
-	optionalRoute(s, a, check, func(ctx context.Context, n restoreChecker, in *bodyInput[view.RestoreCheck]) (Done, error) {
-		return Done{}, n.CheckRestore(ctx, bytes.NewReader(in.Body.Header), in.Body.Size)
+	answer(s, a, check, func(ctx context.Context, in *bodyInput[view.RestoreCheck]) (Done, error) {
+		return Done{}, s.opt.Node.CheckRestore(ctx, bytes.NewReader(in.Body.Header), in.Body.Size)
 	})
 
 	op = operation("restore", "/restore", "Restore a backup into an empty cluster", 409, 422, 507)

@@ -11,13 +11,14 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
 
-func backupServer(t *testing.T, edit func(*fakeNode)) *httptest.Server {
+func backupServer(t *testing.T, edit func(*apitest.Node)) *httptest.Server {
 	t.Helper()
-	f := &fakeNode{}
+	f := &apitest.Node{}
 	edit(f)
-	s, err := NewServer(Options{Node: f, NodeID: "n1", Access: Access{AllowAnonymous: true}})
+	s, err := newServer(Options{Node: f, NodeID: "n1", Access: Access{AllowAnonymous: true}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +29,7 @@ func backupServer(t *testing.T, edit func(*fakeNode)) *httptest.Server {
 
 // TestBackupStream: a backup that cannot begin is a problem, one that breaks off never looks whole.
 func TestBackupStream(t *testing.T) {
-	get := func(edit func(*fakeNode)) (*http.Response, string, error) {
+	get := func(edit func(*apitest.Node)) (*http.Response, string, error) {
 		resp, err := http.Get(backupServer(t, edit).URL + client.PathBackup)
 		if err != nil {
 			return nil, "", err
@@ -37,17 +38,17 @@ func TestBackupStream(t *testing.T) {
 		b, err := io.ReadAll(resp.Body)
 		return resp, string(b), err
 	}
-	resp, body, err := get(func(*fakeNode) {})
+	resp, body, err := get(func(*apitest.Node) {})
 	if err != nil || resp.StatusCode != 200 || body != "backup" || resp.Header.Get("Content-Type") != client.BackupType ||
 		!strings.Contains(resp.Header.Get("Content-Disposition"), "flotilla-20231114T221320Z.backup") {
 		t.Errorf("%v %v %q %v", resp.StatusCode, err, body, resp.Header)
 	}
 	busy := &view.Refusal{Code: view.CodeOperationInProgress, Detail: "a restore is not finished"}
-	resp, body, err = get(func(f *fakeNode) { f.err = busy })
+	resp, body, err = get(func(f *apitest.Node) { f.Err = busy })
 	if err != nil || resp.StatusCode != 409 || resp.Header.Get("Content-Type") != problemType || !strings.Contains(body, client.PathBackup) {
 		t.Errorf("%v %v %q %v", resp.StatusCode, err, body, resp.Header)
 	}
-	if _, body, err = get(func(f *fakeNode) { f.status.ClusterID = "late" }); err == nil {
+	if _, body, err = get(func(f *apitest.Node) { f.Cluster.ClusterID = "late" }); err == nil {
 		t.Errorf("a backup that broke off was read to its end: %q", body)
 	}
 }
@@ -55,7 +56,7 @@ func TestBackupStream(t *testing.T) {
 // TestRestoreUpload: the body reaches the node as it comes.
 func TestRestoreUpload(t *testing.T) {
 	t.Parallel()
-	h := backupServer(t, func(*fakeNode) {})
+	h := backupServer(t, func(*apitest.Node) {})
 	resp, err := http.Post(h.URL+client.PathRestore, client.BackupType, strings.NewReader("backup"))
 	if err != nil {
 		t.Fatal(err)

@@ -8,21 +8,11 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
-// CapacityReporter serves /capacity. The route responds with 501 if Options.Node does not implement it.
-type CapacityReporter interface {
-	// Capacity asks the nodes that it can reach for their load. It needs no quorum.
-	Capacity(ctx context.Context) view.Capacity
-}
-
 func (s *Server) capacityRoute(a huma.API) {
 	op := operation("get-capacity", "/capacity", "Get the load of all nodes and shards, and the advised size of the cluster")
 	op.Description = "Loads are averages over the last minute. The request needs no quorum."
 	answer(s, a, op, func(ctx context.Context, _ *struct{}) (view.Capacity, error) {
-		n, ok := s.opt.Node.(CapacityReporter)
-		if !ok {
-			return view.Capacity{}, newProblem(501, view.CodeNotImplemented, "this node does not report its load")
-		}
-		return n.Capacity(ctx), nil
+		return s.opt.Node.Capacity(ctx), nil
 	})
 }
 

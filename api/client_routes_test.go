@@ -15,6 +15,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
 
 // documentedRoute is the part of an OpenAPI operation that a client method must agree with.
@@ -66,7 +67,7 @@ func TestEveryRouteHasAClientMethod(t *testing.T) {
 	var doc struct {
 		Paths map[string]map[string]*documentedRoute
 	}
-	if _, raw := call(t, "GET", serve(t, newFake())+"/openapi.json", ""); json.Unmarshal(raw, &doc) != nil || len(doc.Paths) == 0 {
+	if _, raw := call(t, "GET", serve(t, apitest.New())+"/openapi.json", ""); json.Unmarshal(raw, &doc) != nil || len(doc.Paths) == 0 {
 		t.Fatalf("the OpenAPI document: %.200s", raw)
 	}
 	var mu sync.Mutex

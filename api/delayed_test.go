@@ -1,27 +1,16 @@
 package api
 
 import (
-	"context"
 	"slices"
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
 
-func (f *fakeNode) SelectDelayed(_ context.Context, sel view.DelayedSelector, _ view.Query) (p view.Page[view.DelayedMessage], _ error) {
-	_ = f.called(sel)
-	return p, f.err
-}
-
-// CancelSelectedDelayed takes two steps.
-func (f *fakeNode) CancelSelectedDelayed(_ context.Context, sel view.DelayedSelector, after string, dryRun bool) (view.CancelledDelayed, error) {
-	_ = f.called(sel, after, dryRun)
-	return view.CancelledDelayed{Count: 2, NextCursor: map[string]string{"": "rest"}[after]}, f.err
-}
-
 func TestDelayedSelectorReachesTheNodeInEveryStep(t *testing.T) {
-	f := newFake()
+	f := apitest.New()
 	url := serve(t, f)
 	c, err := client.New(client.Options{Endpoints: []string{url}})
 	if err != nil {
@@ -40,10 +29,10 @@ func TestDelayedSelectorReachesTheNodeInEveryStep(t *testing.T) {
 			t.Errorf("%s: %d %s", query, resp.StatusCode, raw)
 		}
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
 	const got = `[{"Filter":"a/#","ClientID":"c","Username":"u","MessageID":"m"}`
-	if want := []string{got + "]", got + `,"",true]`, got + `,"rest",true]`}; !slices.Equal(f.found, want) {
-		t.Errorf("got %q, want %q", f.found, want)
+	if want := []string{got + "]", got + `,"",true]`, got + `,"rest",true]`}; !slices.Equal(f.Calls, want) {
+		t.Errorf("got %q, want %q", f.Calls, want)
 	}
 }

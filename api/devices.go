@@ -12,49 +12,29 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
-// DeviceAdmin manages the pre-shared keys and the predefined MQTT-SN topics of the tenant in ctx.
-type DeviceAdmin interface {
-	// ExportPSKs returns the keys in plain text.
-	ExportPSKs(ctx context.Context, q view.Query) (view.Page[view.UserPSK], error)
-	ImportPSKs(ctx context.Context, in view.PSKImport) (view.ImportedUsers, error)
-	PredefinedTopics(ctx context.Context, stale bool) ([]view.PredefinedTopic, error)
-	SetPredefinedTopic(ctx context.Context, t view.PredefinedTopic) (view.ChangedTopic, error)
-	RemovePredefinedTopic(ctx context.Context, id int) (view.ChangedTopic, error)
-}
-
 type topicIDInput struct {
 	ID int `path:"id" minimum:"1" maximum:"65534" doc:"Predefined topic ID."`
 }
 
-// deviceRoute is answer for a route that needs Options.Devices.
-func deviceRoute[I, O any](s *Server, a huma.API, op huma.Operation, fn func(context.Context, *I) (O, error)) {
-	answer(s, a, op, func(ctx context.Context, in *I) (none O, _ error) {
-		if s.opt.Devices == nil {
-			return none, newProblem(501, view.CodeNotImplemented, "this server has no pre-shared keys or predefined topics")
-		}
-		return fn(ctx, in)
-	})
-}
-
 func (s *Server) deviceRoutes(a huma.API) {
-	devices := s.opt.Devices
+	devices := s.opt.Node
 	export := operation("export-psks", "/psks", "Export the pre-shared keys of the enabled users")
 	export.Description = "The keys are in plain text. Each request is written to the audit log. A page can be " +
 		"empty although another one follows."
-	deviceRoute(s, a, export, func(ctx context.Context, in *ListParams) (view.List[view.UserPSK], error) {
+	answer(s, a, export, func(ctx context.Context, in *ListParams) (view.List[view.UserPSK], error) {
 		exchangeOf(ctx).header.Set("Cache-Control", "no-store")
 		page, err := list(ctx, "psks", in, devices.ExportPSKs, nil)
 		about(ctx, fmt.Sprintf("%d keys", len(page.Items)))
 		return page, err
 	})
-	deviceRoute(s, a, changing(http.MethodPost, "import-psks", "/psks/import", "Import pre-shared keys, and create "+
+	answer(s, a, changing(http.MethodPost, "import-psks", "/psks/import", "Import pre-shared keys, and create "+
 		"the users that do not exist"),
 		func(ctx context.Context, in *bodyInput[view.PSKImport]) (view.ImportedUsers, error) {
 			about(ctx, fmt.Sprintf("%d keys replace=%v dry_run=%v", len(in.Body.Keys), in.Body.Replace, in.Body.DryRun))
 			out, err := devices.ImportPSKs(ctx, in.Body)
 			return out, s.withImportProgress(ctx, err)
 		})
-	deviceRoute(s, a, operation("list-predefined-topics", "/sn/topics", "List the predefined MQTT-SN topics"),
+	answer(s, a, operation("list-predefined-topics", "/sn/topics", "List the predefined MQTT-SN topics"),
 		func(ctx context.Context, in *ListParams) (view.List[view.PredefinedTopic], error) {
 			topics, err := devices.PredefinedTopics(ctx, in.Consistency == "stale")
 			if err != nil {
@@ -62,13 +42,13 @@ func (s *Server) deviceRoutes(a huma.API) {
 			}
 			return slicePage("sn/topics", topics, &in.PageParams)
 		})
-	deviceRoute(s, a, changing(http.MethodPost, "set-predefined-topic", "/sn/topics", "Add a predefined MQTT-SN topic, "+
+	answer(s, a, changing(http.MethodPost, "set-predefined-topic", "/sn/topics", "Add a predefined MQTT-SN topic, "+
 		"or replace the one with the same ID"),
 		func(ctx context.Context, in *bodyInput[view.PredefinedTopic]) (view.ChangedTopic, error) {
 			aboutBody(ctx, "", in.Body)
 			return devices.SetPredefinedTopic(ctx, in.Body)
 		})
-	deviceRoute(s, a, deletion("delete-predefined-topic", "/sn/topics/{id}", "Remove a predefined MQTT-SN topic", 404, 409),
+	answer(s, a, deletion("delete-predefined-topic", "/sn/topics/{id}", "Remove a predefined MQTT-SN topic", 404, 409),
 		func(ctx context.Context, in *topicIDInput) (view.ChangedTopic, error) {
 			return devices.RemovePredefinedTopic(ctx, in.ID)
 		})

@@ -9,7 +9,8 @@
 // # What it must not know
 //
 // Raft, sessions, client sockets and the command line. It calls a Node, which is a *cluster.Node or, in
-// tests, a fake.
+// tests, an *apitest.Node. The files node*.go declare the methods that it needs. All of them are required, so
+// the server never tests what a node implements.
 //
 // # Goroutines
 //

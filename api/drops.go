@@ -9,11 +9,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
-// DropHistorian says who lost messages. If Options.Timeline implements it, the server serves /history/drops.
-type DropHistorian interface {
-	DropHistory(ctx context.Context, f view.DropFilter) (view.DropHistory, error)
-}
-
 type dropsInput struct {
 	Client string `query:"client" maxLength:"65535" doc:"Count only the messages that this client lost, and its publishes that were dropped before routing."`
 	Share  string `query:"share" maxLength:"65535" pattern:"^\\$share/" doc:"Count only the messages of this shared subscription, as $share/name/filter."`
@@ -29,15 +24,11 @@ func (s *Server) dropsRoute(a huma.API) {
 	op.Description = "Without tenant, client and share, a cluster-wide key gets the drops of all tenants. " +
 		"Check unlisted, missing_nodes and gaps before you conclude that a client lost nothing."
 	answer(s, a, op, func(ctx context.Context, in *dropsInput) (view.DropHistory, error) {
-		h, ok := s.opt.Timeline.(DropHistorian)
-		if !ok {
-			return view.DropHistory{}, newProblem(501, view.CodeNotImplemented, "this server has no journal")
-		}
 		f, err := (&RangeParams{Since: in.Since, Until: in.Until}).filter()
 		if err != nil {
 			return view.DropHistory{}, err
 		}
-		return h.DropHistory(ctx, view.DropFilter{
+		return s.opt.Node.DropHistory(ctx, view.DropFilter{
 			Client: in.Client, Share: in.Share, Reason: in.Reason, Node: in.Node, Since: f.Since, Until: f.Until, Limit: in.Limit,
 		})
 	})

@@ -11,11 +11,12 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 	"github.com/flotilla-mqtt/flotilla/internal/manifest/effect"
 )
 
 func TestEveryChangingRouteReportsItsEffectsOrIsHarmless(t *testing.T) {
-	s, err := NewServer(Options{Node: newFake(), NodeID: "n1", Gatherer: prometheus.NewRegistry()})
+	s, err := newServer(Options{Node: apitest.New(), NodeID: "n1", Gatherer: prometheus.NewRegistry()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,9 +29,9 @@ func TestEveryChangingRouteReportsItsEffectsOrIsHarmless(t *testing.T) {
 }
 
 func TestPredictionNeedsOnlyAViewerAndChangesNothing(t *testing.T) {
-	f := newFake()
-	f.key(t, "root", "admin")
-	api, err := client.New(client.Options{Endpoints: []string{serve(t, f)}, HTTP: &http.Client{Transport: bearer(f.key(t, "look", "viewer"))}})
+	f := apitest.New()
+	f.Key(t, "root", "admin")
+	api, err := client.New(client.Options{Endpoints: []string{serve(t, f)}, HTTP: &http.Client{Transport: bearer(f.Key(t, "look", "viewer"))}})
 	if err != nil {
 		t.Fatal(err)
 	}

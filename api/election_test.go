@@ -7,11 +7,12 @@ import (
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
 
 // electingNode has no leader for its first two requests.
 type electingNode struct {
-	*fakeNode
+	*apitest.Node
 	requests atomic.Int32
 }
 
@@ -40,7 +41,7 @@ func TestOnlyAReadOutlastsAnElection(t *testing.T) {
 		{http.MethodGet, "/retained", "", http.StatusOK, 3},
 		{http.MethodPost, "/messages", `{"topic":"t"}`, http.StatusServiceUnavailable, 1},
 	} {
-		n := &electingNode{fakeNode: newFake()}
+		n := &electingNode{Node: apitest.New()}
 		resp, body := call(t, c.method, serveWith(t, Options{Node: n})+base+c.path, c.body)
 		if resp.StatusCode != c.status || n.requests.Load() != c.requests {
 			t.Errorf("%s %s: status %d after %d attempts: %s", c.method, c.path, resp.StatusCode, n.requests.Load(), body)

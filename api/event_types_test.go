@@ -6,30 +6,31 @@ import (
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
 
 type typeRecorder struct {
-	fakeHistory
+	*apitest.Node
 	types chan []string
 }
 
-func (r typeRecorder) RecentEvents(_ context.Context, q view.EventQuery, _ string, _ int) (view.RecentEvents, error) {
+func (r typeRecorder) PastEvents(_ context.Context, q view.HistoryFilter) (view.RecentEvents, error) {
 	r.types <- q.Types
 	return view.RecentEvents{}, nil
 }
 
 func TestEventTypesMayBeRepeated(t *testing.T) {
-	history := typeRecorder{types: make(chan []string, 1)}
-	url := serveWith(t, Options{Node: newFake(), NodeID: "n1", History: history})
+	n := typeRecorder{apitest.New(), make(chan []string, 1)}
+	url := serveWith(t, Options{Node: n, NodeID: "n1"})
 	for query, want := range map[string][]string{
 		"type=":                        nil,
 		"type=node,alarm":              {"node", "alarm"},
 		"type=node&type=alarm,session": {"node", "alarm", "session"},
 	} {
-		if _, raw := call(t, "GET", url+base+"/events/recent?"+query, ""); len(history.types) == 0 {
+		if _, raw := call(t, "GET", url+base+"/events/recent?"+query, ""); len(n.types) == 0 {
 			t.Fatalf("%s: %s", query, raw)
 		}
-		if got := <-history.types; !slices.Equal(got, want) {
+		if got := <-n.types; !slices.Equal(got, want) {
 			t.Errorf("%s selects %q, want %q", query, got, want)
 		}
 	}

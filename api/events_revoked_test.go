@@ -11,11 +11,12 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
 
 // liveNode has an event whenever the test says so.
 type liveNode struct {
-	*fakeNode
+	*apitest.Node
 	events chan view.Event
 }
 
@@ -36,9 +37,9 @@ func (n liveNode) Close() {}
 
 // TestEventsEndWithTheKey: who has lost his key is told nothing more, also on a stream from before.
 func TestEventsEndWithTheKey(t *testing.T) {
-	n := liveNode{newFake(), make(chan view.Event, 1)}
-	n.key(t, "root", "admin")
-	key := n.key(t, "look", "viewer")
+	n := liveNode{apitest.New(), make(chan view.Event, 1)}
+	n.Key(t, "root", "admin")
+	key := n.Key(t, "look", "viewer")
 	eventsEnd(t, n, Access{}, key, func() error { return n.DropAPIKey(t.Context(), view.KeyID(key)) })
 }
 
@@ -51,7 +52,7 @@ func TestEventsEndWithTheBootstrapKey(t *testing.T) {
 		hash.Store(&b)
 	}
 	change("first")
-	eventsEnd(t, liveNode{newFake(), make(chan view.Event, 1)}, Access{Bootstrap: func() []byte { return *hash.Load() }}, "first", func() error {
+	eventsEnd(t, liveNode{apitest.New(), make(chan view.Event, 1)}, Access{Bootstrap: func() []byte { return *hash.Load() }}, "first", func() error {
 		change("second")
 		return nil
 	})

@@ -8,11 +8,12 @@ import (
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
 
-func observed(t *testing.T, f fakeObserver) *httptest.Server {
+func observed(t *testing.T, f *apitest.Node) *httptest.Server {
 	t.Helper()
-	s, err := NewServer(Options{Node: &fakeNode{fakeObserver: f}, NodeID: "n1", Version: "test"})
+	s, err := newServer(Options{Node: f, NodeID: "n1", Version: "test"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,7 +26,7 @@ func observed(t *testing.T, f fakeObserver) *httptest.Server {
 // were passed over, so that a reader that comes back goes on behind them.
 func TestEventsAreServerSentEvents(t *testing.T) {
 	asked := view.EventQuery{}
-	h := observed(t, fakeObserver{asked: &asked, events: [][]view.Event{
+	h := observed(t, &apitest.Node{EventQuery: &asked, Events: [][]view.Event{
 		nil, {{ID: "id-1", Type: "node.down", Node: "n2"}, {ID: "id-2", Type: "lost", Data: map[string]any{"missed": 3}}}, nil,
 	}})
 	req, err := http.NewRequest(http.MethodGet, h.URL+"/api/v1/events?type=node.down,lost&client=dev%2F1", nil)
@@ -58,7 +59,7 @@ func TestEventsAreServerSentEvents(t *testing.T) {
 }
 
 func TestEventsRefusals(t *testing.T) {
-	h := observed(t, fakeObserver{})
+	h := observed(t, &apitest.Node{})
 	for path, want := range map[string]int{"?client=busy": 429, "?what=1": 422} {
 		resp, err := http.Get(h.URL + "/api/v1/events" + path)
 		if err != nil {
@@ -73,7 +74,7 @@ func TestEventsRefusals(t *testing.T) {
 
 func TestSettingsTakeScalars(t *testing.T) {
 	changed := map[string]string{}
-	h := observed(t, fakeObserver{changed: changed})
+	h := observed(t, &apitest.Node{Changed: changed})
 	patch := func(query, body string) (int, string) {
 		req, err := http.NewRequest(http.MethodPatch, h.URL+"/api/v1/settings"+query, strings.NewReader(body))
 		if err != nil {
@@ -105,7 +106,7 @@ func TestSettingsTakeScalars(t *testing.T) {
 }
 
 func TestKickManyChecksItsCode(t *testing.T) {
-	h := observed(t, fakeObserver{})
+	h := observed(t, &apitest.Node{})
 	post := func(body string) *http.Response {
 		resp, err := http.Post(h.URL+"/api/v1/clients/kick", "application/json", strings.NewReader(body))
 		if err != nil {

@@ -21,21 +21,12 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
-
-// key makes a key at a fake, and returns its secret.
-func (f *fakeNode) key(t testing.TB, name, role string, scopes ...string) string {
-	t.Helper()
-	k, err := f.CreateAPIKey(t.Context(), view.NewAPIKey{Name: name, Role: role, Scopes: scopes}, "test")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return k.Key
-}
 
 // TestEveryRouteSaysWhoMayCallIt walks what is registered: a route without a row, and a row without a route.
 func TestEveryRouteSaysWhoMayCallIt(t *testing.T) {
-	s, err := NewServer(Options{Node: newFake(), NodeID: "n1", Gatherer: prometheus.NewRegistry()})
+	s, err := newServer(Options{Node: apitest.New(), NodeID: "n1", Gatherer: prometheus.NewRegistry()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,12 +56,12 @@ func TestEveryRouteSaysWhoMayCallIt(t *testing.T) {
 
 // TestRolesAtEveryRoute calls each route as everybody: who lacks the role is refused, and nobody else is.
 func TestRolesAtEveryRoute(t *testing.T) {
-	f := newFake()
+	f := apitest.New()
 	keys := map[Role]string{
-		RoleAdmin: f.key(t, "root", "admin"), RoleOperator: f.key(t, "op", "operator"), RoleViewer: f.key(t, "look", "viewer"),
-		RoleMetrics: f.key(t, "prom", "admin", view.ScopeMetrics),
+		RoleAdmin: f.Key(t, "root", "admin"), RoleOperator: f.Key(t, "op", "operator"), RoleViewer: f.Key(t, "look", "viewer"),
+		RoleMetrics: f.Key(t, "prom", "admin", view.ScopeMetrics),
 	}
-	s, err := NewServer(Options{Node: f, NodeID: "n1", Gatherer: prometheus.NewRegistry()})
+	s, err := newServer(Options{Node: f, NodeID: "n1", Gatherer: prometheus.NewRegistry()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,11 +97,11 @@ func TestRolesAtEveryRoute(t *testing.T) {
 
 // TestKeysThatAreNotRight: whatever is wrong, the answer is the same, and the log says what it was.
 func TestKeysThatAreNotRight(t *testing.T) {
-	f := newFake()
-	root := f.key(t, "root", "admin")
-	old := f.key(t, "old", "admin")
+	f := apitest.New()
+	root := f.Key(t, "root", "admin")
+	old := f.Key(t, "old", "admin")
 	past := time.Now().Add(-time.Second)
-	f.keys[1].ExpiresAt = &past
+	f.Keys[1].ExpiresAt = &past
 	core, logs := observer.New(zap.InfoLevel)
 	reg := prometheus.NewRegistry()
 	url := serveWith(t, Options{Node: f, NodeID: "n1", Logger: zap.New(core), Registerer: reg})
@@ -151,7 +142,7 @@ func TestKeysThatAreNotRight(t *testing.T) {
 
 // TestLoopbackIsOpenUntilThereIsAKey: nothing configured, then the first key, then none again.
 func TestLoopbackIsOpenUntilThereIsAKey(t *testing.T) {
-	f := newFake()
+	f := apitest.New()
 	url := serve(t, f)
 	status := func(header ...string) int {
 		resp, _ := call(t, "GET", url+"/api/v1/status", "", header...)
@@ -187,9 +178,9 @@ func TestLoopbackIsOpenUntilThereIsAKey(t *testing.T) {
 	if got := status(); got != 200 {
 		t.Errorf("after the last key: %d", got)
 	}
-	f.mu.Lock()
-	f.unsure = true // a node that has just started and has not heard of the cluster
-	f.mu.Unlock()
+	f.Mu.Lock()
+	f.MayHaveKeys = true // a node that has just started and has not heard of the cluster
+	f.Mu.Unlock()
 	if got := status(); got != 401 {
 		t.Errorf("while keys cannot be ruled out: %d", got)
 	}
@@ -228,7 +219,7 @@ func TestAccessThatIsConfigured(t *testing.T) {
 		{Access{APIKeys: true}, outside, "", "/nothing", 401},
 		{Access{APIKeys: true}, outside, "", "/livez", 200},
 	} {
-		s, err := NewServer(Options{Node: newFake(), NodeID: "n1", Gatherer: prometheus.NewRegistry(), Access: c.access})
+		s, err := newServer(Options{Node: apitest.New(), NodeID: "n1", Gatherer: prometheus.NewRegistry(), Access: c.access})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -272,8 +263,8 @@ func TestRoleOfACertificate(t *testing.T) {
 
 // TestAudit: what was changed, by whom, and what was refused; reads and probes are not in it.
 func TestAudit(t *testing.T) {
-	f := newFake()
-	root, look := f.key(t, "root", "admin"), f.key(t, "look", "viewer")
+	f := apitest.New()
+	root, look := f.Key(t, "root", "admin"), f.Key(t, "look", "viewer")
 	core, logs := observer.New(zap.InfoLevel)
 	url := serveWith(t, Options{Node: f, NodeID: "n1", Logger: zap.New(core)})
 	auth := []string{"Authorization", "Bearer " + root}
@@ -301,7 +292,7 @@ func TestAudit(t *testing.T) {
 	if n != 4 {
 		t.Errorf("%d lines of api.audit, want 4", n)
 	}
-	if len(f.kicked) != 1 { // nobody, who is not connected
-		t.Errorf("a viewer kicked somebody: %v", f.kicked)
+	if len(f.Kicked) != 1 { // nobody, who is not connected
+		t.Errorf("a viewer kicked somebody: %v", f.Kicked)
 	}
 }

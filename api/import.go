@@ -10,22 +10,16 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
-// ImportAdmin imports another broker's retained messages and sessions. It is optional, like StreamAdmin.
-type ImportAdmin interface {
-	// ImportData returns when the entries are committed, and their subscriptions are in effect on every node.
-	ImportData(ctx context.Context, in view.Import) (view.Imported, error)
-}
-
 func (s *Server) importRoute(a huma.API) {
 	op := changing(http.MethodPost, "import-sessions", "/sessions/import", "Import another broker's sessions and retained messages, or a part of a backup", 413, 507)
 	op.Description = "The request replaces nothing and publishes nothing. If it fails, a part may be imported, and it is safe to repeat."
-	optionalRoute(s, a, op, func(ctx context.Context, n ImportAdmin, in *body[view.Import]) (view.Imported, error) {
+	answer(s, a, op, func(ctx context.Context, in *body[view.Import]) (view.Imported, error) {
 		subject := fmt.Sprintf("%d entries of %q", len(in.Body.Entries), in.Body.Source)
 		if in.Body.DryRun {
 			subject += " (dry run)"
 		}
 		about(ctx, subject)
-		return n.ImportData(ctx, in.Body)
+		return s.opt.Node.ImportData(ctx, in.Body)
 	})
 }
 

@@ -7,20 +7,12 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
-// replicatedKeys is a KeyStore whose keys can be revoked on another node. *cluster.Node implements it.
-type replicatedKeys interface {
-	// ConfirmAPIKeys returns nil once the store has applied every completed revocation.
-	ConfirmAPIKeys(ctx context.Context) error
-	// PendingAPIKeyNodes returns the nodes whose keys may be outdated.
-	PendingAPIKeyNodes(ctx context.Context) []string
-}
-
 // confirmKey refuses a caller's API key unless the node can rule out that the key is revoked (I32).
 func (g *gate) confirmKey(ctx context.Context, c *caller) *problem {
 	if c.KeyID == "" {
 		return nil
 	}
-	if keys, ok := g.keys.(replicatedKeys); ok && keys.ConfirmAPIKeys(ctx) != nil {
+	if g.keys.ConfirmAPIKeys(ctx) != nil {
 		p := newProblem(http.StatusServiceUnavailable, view.CodeNoLeader,
 			"this node cannot reach a quorum, so it cannot confirm that the API key is still valid")
 		p.Hints = []string{
@@ -39,8 +31,8 @@ func (g *gate) confirmKey(ctx context.Context, c *caller) *problem {
 func (s *Server) revokeKey(ctx context.Context, id string) (view.RevokedAPIKey, error) {
 	out := view.RevokedAPIKey{Pending: []string{}}
 	err := s.opt.Node.DropAPIKey(ctx, id)
-	if keys, ok := s.opt.Node.(replicatedKeys); ok && err == nil {
-		out.Pending = keys.PendingAPIKeyNodes(ctx)
+	if err == nil {
+		out.Pending = s.opt.Node.PendingAPIKeyNodes(ctx)
 	}
 	return out, err
 }

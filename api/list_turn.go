@@ -1,25 +1,8 @@
 package api
 
-import (
-	"context"
-	"net/http"
-)
+import "net/http"
 
-// ListAdmitter limits the CPU time of lists. If Options.Node implements it, the server encodes each page in a turn,
-// because that can cost more than reading it.
-type ListAdmitter interface {
-	// ListTurn waits for a turn, which lasts until the one call of done.
-	ListTurn(ctx context.Context) (done func(), err error)
-}
-
-// awaitTurn takes the turn in which the response is encoded.
-func (s *Server) awaitTurn(ctx context.Context, ex *exchange) (err error) {
-	if n, ok := s.opt.Node.(ListAdmitter); ok {
-		ex.turnDone, err = n.ListTurn(ctx)
-	}
-	return err
-}
-
+// endTurn ends the turn of a list, if the request has one. See ListAdmitter.
 func (ex *exchange) endTurn() {
 	if ex.turnDone != nil {
 		ex.turnDone()

@@ -56,7 +56,12 @@ type oneInput struct {
 func (s *Server) listRoutes(a huma.API) {
 	n := s.opt.Node
 	answer(s, a, operation("list-clients", "/clients", "List connected clients", 422),
-		selectable(s, "clients", n.ClientList, Ranker.SelectClients))
+		func(ctx context.Context, in *SelectParams) (view.List[view.ClientInfo], error) {
+			if in.selects() {
+				return listSelected(ctx, "clients", in, n.SelectClients)
+			}
+			return list(ctx, "clients", &in.ListParams, n.ClientList, nil)
+		})
 	answer(s, a, operation("get-client", "/clients/{id}", "Get a connected client", 404),
 		func(ctx context.Context, in *oneInput) (view.ClientInfo, error) {
 			return one(in, "client", func(id string, _ bool) (view.ClientInfo, bool, error) { return n.ClientOf(ctx, id) })

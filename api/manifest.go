@@ -22,11 +22,6 @@ const (
 	applyPatience = time.Minute
 )
 
-// credentialExporter is an optional part of UserAdmin.
-type credentialExporter interface {
-	ExportCredentials(ctx context.Context, q view.Query) (view.Page[view.UserCredentials], error)
-}
-
 type exportInput struct {
 	Secrets bool `query:"secrets" doc:"Include password hashes and pre-shared keys. This has the requirements of GET /credentials."`
 }
@@ -45,13 +40,9 @@ func (s *Server) manifestRoutes(a huma.API) {
 	answer(s, a, credentials, s.exportCredentials)
 }
 
-func (s *Server) exportCredentials(ctx context.Context, in *ListParams) (page view.List[view.UserCredentials], err error) {
-	users, ok := s.opt.Users.(credentialExporter)
-	if !ok {
-		return page, newProblem(http.StatusNotImplemented, view.CodeNotImplemented, "this server does not export credentials")
-	}
+func (s *Server) exportCredentials(ctx context.Context, in *ListParams) (view.List[view.UserCredentials], error) {
 	exchangeOf(ctx).header.Set("Cache-Control", "no-store")
-	page, err = list(ctx, "credentials", in, users.ExportCredentials, nil)
+	page, err := list(ctx, "credentials", in, s.opt.Users.ExportCredentials, nil)
 	about(ctx, fmt.Sprintf("%d users", len(page.Items)))
 	return page, err
 }

@@ -156,22 +156,14 @@ func (s *Server) operation(ctx context.Context, in *oneInput) (view.Operation, e
 	return view.Operation{}, fmt.Errorf("operation %s: %w", in.ID, view.ErrNotFound)
 }
 
-// poolTokens is implemented by a Node that supports ephemeral gateways.
-type poolTokens interface {
-	CreatePoolToken(ctx context.Context, pool string, ttl time.Duration) (view.JoinToken, error)
-}
-
 func (s *Server) createToken(ctx context.Context, in *tokenInput) (view.JoinToken, error) {
 	aboutBody(ctx, "", in.Body)
 	ttl := time.Duration(in.Body.TTLSeconds) * time.Second
-	pools, supported := s.opt.Node.(poolTokens)
 	switch {
 	case (in.Body.Pool == "") == (in.Body.Uses == 0):
 		return view.JoinToken{}, view.Refuse(view.CodeInvalid, "set either uses or pool")
 	case in.Body.Pool == "":
 		return s.opt.Node.CreateToken(ctx, in.Body.Uses, ttl)
-	case !supported:
-		return view.JoinToken{}, view.Refuse(view.CodeNotImplemented, "this node does not support ephemeral gateways")
 	}
-	return pools.CreatePoolToken(ctx, in.Body.Pool, ttl)
+	return s.opt.Node.CreatePoolToken(ctx, in.Body.Pool, ttl)
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
 
 func TestOpenMetricsRevealNoClientIDOrFilter(t *testing.T) {
@@ -15,7 +17,7 @@ func TestOpenMetricsRevealNoClientIDOrFilter(t *testing.T) {
 	}))
 	for i, access := range []Access{{OpenMetrics: true}, {OpenMetrics: true, PublicNames: true}, {}} {
 		hidden := i == 0
-		s, err := NewServer(Options{Node: newFake(), NodeID: "n1", Gatherer: reg, Access: access})
+		s, err := newServer(Options{Node: apitest.New(), NodeID: "n1", Gatherer: reg, Access: access})
 		if err != nil {
 			t.Fatal(err)
 		}

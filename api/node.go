@@ -8,31 +8,52 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
-// Node is what the API asks of a node; *cluster.Node is one. It is made of small interfaces by subject. An
-// error that is neither a *view.Refusal nor one of the errors of package view is a 500 whose text is logged,
-// not shown.
+// Node is what the API needs of a node; *cluster.Node is one. It is made of small interfaces by resource, and every
+// method is required. An error that is neither a *view.Refusal nor one of the errors of package view is a 500 whose
+// text is logged, not shown.
 type Node interface {
 	Describer
 	Prober
-	Lister
-	Operator
 	Membership
+	ShardAdmin
 	Configurer
 	Explainer
+	Timeline
+	Tracer
 	Backuper
+	Consistent
+	ListAdmitter
+
+	ClientAdmin
+	SessionAdmin
+	MessageAdmin
+
+	StreamAdmin
+	BackfillAdmin
+	DelayedAdmin
+	QueueAdmin
+
 	KeyStore
 	KeyAdmin
 	Auditor
-	Consistent
+	DeviceAdmin
 }
 
 // Describer describes the cluster.
 type Describer interface {
+	// ClusterID is empty until the cluster has bootstrapped.
+	ClusterID() string
+	// MemberAddrs returns the addresses of all nodes without asking any. The dashboard switches to them.
+	MemberAddrs() []view.Node
 	// Status describes the cluster as this node sees it. It asks whom it can reach until ctx ends and answers
 	// without a majority, too.
 	Status(ctx context.Context) view.Status
 	// Alarms are what operators should mend, of all nodes that answer.
 	Alarms(ctx context.Context) []view.Alarm
+	// Capacity asks the nodes that it can reach for their load. It needs no quorum.
+	Capacity(ctx context.Context) view.Capacity
+	// Top ranks by view.TopByMessages or view.TopByBytes. It needs no quorum.
+	Top(ctx context.Context, limit int, by string) (view.Top, error)
 	// OpenEvents begins a stream. It ends with ErrLimitExceeded if the node serves enough of them.
 	OpenEvents(ctx context.Context, q view.EventQuery) (view.EventStream, error)
 }
@@ -46,44 +67,7 @@ type Prober interface {
 	NodeChecks() []view.Check    // nothing that an operator should mend; asked by name, below /readyz
 }
 
-// Lister lists what clients have, and finds one thing by its id; then false means that there is none.
-type Lister interface {
-	// ClientList has the connected clients in the order of node, then client id.
-	ClientList(ctx context.Context, q view.Query) (view.Page[view.ClientInfo], error)
-	ClientOf(ctx context.Context, id string) (view.ClientInfo, bool, error)
-	// Sessions come in the order of shard, then client id. Details are filled for a single one.
-	Sessions(ctx context.Context, q view.Query) (view.Page[view.Session], error)
-	Session(ctx context.Context, id string, stale bool) (view.Session, bool, error)
-	// SessionInbox has up to limit messages that wait for a session, the oldest first.
-	SessionInbox(ctx context.Context, id string, limit int, stale bool) ([]view.InboxMessage, bool, error)
-	// Subscriptions come in the order of shard, then client id, then filter.
-	Subscriptions(ctx context.Context, q view.Query) (view.Page[view.Subscription], error)
-	// Shares come in the order of shard, then filter.
-	Shares(ctx context.Context, q view.Query) (view.Page[view.Share], error)
-	// RetainedList has the retained messages in the order of shard, then topic.
-	RetainedList(ctx context.Context, q view.Query) (view.Page[view.Retained], error)
-	RetainedMessage(ctx context.Context, topic string, stale bool) (view.RetainedMessage, bool, error)
-}
-
-// Operator does what operators do to clients, sessions and messages.
-type Operator interface {
-	// BeginPublish publishes like a client does. It returns when the message has its place; wait returns when
-	// it is committed as for a PUBACK.
-	BeginPublish(ctx context.Context, m *view.Message) (wait func() (view.Published, error))
-	// DeleteRetained deletes the retained messages that match a filter, or with dryRun only says which.
-	DeleteRetained(ctx context.Context, filter string, dryRun, partial bool) (view.Deleted, error)
-	// KickClient closes the connection of a client, wherever it is, with a reason code of DISCONNECT. false:
-	// there is none.
-	KickClient(ctx context.Context, id string, reasonCode byte) (node string, ok bool, err error)
-	// KickClients disconnects many clients, as an operation.
-	KickClients(ctx context.Context, req view.KickClients, dryRun bool) (view.Operation, error)
-	// EndSession ends a session for good. false: there is none.
-	EndSession(ctx context.Context, id string) (bool, error)
-	// EndShare drops the queue of a share that has no members.
-	EndShare(ctx context.Context, name, filter string) error
-}
-
-// Membership changes who is in the cluster, and who leads.
+// Membership changes which nodes and sites are in the cluster, and follows the operations that this takes.
 type Membership interface {
 	// DrainNode disconnects rate clients a second; 0 is what the node was started with.
 	DrainNode(ctx context.Context, id string, rate int, dryRun bool) (view.Operation, error)
@@ -91,14 +75,32 @@ type Membership interface {
 	// RemoveNode takes a node out for good; with names the one that takes over, "" for any.
 	RemoveNode(ctx context.Context, id, with string, dryRun bool) (view.Operation, error)
 	SafeToStop(ctx context.Context, id string) (view.SafeToStop, error)
-	Rebalance(ctx context.Context, dryRun bool) (view.Operation, error)
-	TransferLeader(ctx context.Context, group uint32, to string) error
+	// BeginMaintenance admits one node at a time.
+	BeginMaintenance(ctx context.Context, id string, ttl time.Duration) (view.Maintenance, error)
+	EndMaintenance(ctx context.Context, id string) error
+	// FinalizeUpgrade raises a held feature level.
+	FinalizeUpgrade(ctx context.Context, dryRun bool) (view.Finalized, error)
+	// SiteStatus and PromoteSite need no quorum.
+	SiteStatus(ctx context.Context) view.SiteStatus
+	PromoteSite(ctx context.Context, name string, dryRun bool) (view.SiteStatus, error)
 	// OperationList has all operations that are known, newest first.
 	OperationList(ctx context.Context) []view.Operation
 	CancelOperation(ctx context.Context, id string) (view.Operation, error)
 	Tokens() []view.JoinToken
 	CreateToken(ctx context.Context, uses uint32, ttl time.Duration) (view.JoinToken, error)
+	// CreatePoolToken makes a token that admits any number of ephemeral gateways of a pool.
+	CreatePoolToken(ctx context.Context, pool string, ttl time.Duration) (view.JoinToken, error)
 	RevokeToken(ctx context.Context, id string) error
+}
+
+// ShardAdmin places and splits shards.
+type ShardAdmin interface {
+	Rebalance(ctx context.Context, dryRun bool) (view.Operation, error)
+	TransferLeader(ctx context.Context, group uint32, to string) error
+	// SplitShard starts the split of one shard.
+	SplitShard(ctx context.Context, shard uint32, o view.SplitOptions) (view.SplitPlan, error)
+	// Grow splits the widest shard repeatedly, until the cluster has that many shards.
+	Grow(ctx context.Context, shards uint32, o view.SplitOptions) (view.SplitPlan, error)
 }
 
 // Configurer turns the knobs that operators have while a cluster runs.
@@ -128,40 +130,41 @@ type Explainer interface {
 	DebugNode(ctx context.Context, node string) (view.DebugNode, error)
 }
 
-// Backuper takes the state of the cluster out and brings it back.
+// Timeline queries the journals of all nodes. It needs no quorum, and confines each query to the tenant of
+// its context.
+type Timeline interface {
+	ClientHistory(ctx context.Context, f view.HistoryFilter) (view.ClientHistory, error)
+	MessageHistory(ctx context.Context, f view.HistoryFilter) (view.MessageHistory, error)
+	PastEvents(ctx context.Context, f view.HistoryFilter) (view.RecentEvents, error)
+	// DropHistory says which clients and queues lost messages.
+	DropHistory(ctx context.Context, f view.DropFilter) (view.DropHistory, error)
+}
+
+// Historian returns the past rates, latencies and drops of the nodes.
+type Historian interface {
+	History(ctx context.Context, q view.HistoryQuery) (view.History, error)
+}
+
+// Tracer runs live traces.
+type Tracer interface {
+	// OpenTrace starts a trace in the tenant of ctx. owner is the ID of the tenant to which the caller's key
+	// belongs, or "". The caller must close the stream.
+	OpenTrace(ctx context.Context, q view.TraceQuery, owner string) (view.TraceStream, error)
+	// WatchTopics starts a topic watch, as OpenTrace starts a trace.
+	WatchTopics(ctx context.Context, w view.TopicWatch, owner string) (view.TraceStream, error)
+}
+
+// Backuper takes the state of the cluster out and brings it back, or imports another broker's.
 type Backuper interface {
 	// Backup writes a backup. begun is called once, before the first byte, when it is sure to begin. An error
 	// after that means that what was written is no backup.
 	Backup(ctx context.Context, w io.Writer, begun func(view.BackupInfo) error) error
+	// CheckRestore returns the error with which Restore would refuse a backup. It reads only the header.
+	CheckRestore(ctx context.Context, r io.Reader, size int64) error
 	// Restore takes a backup in and begins to restore it. size is -1 if it is not known.
 	Restore(ctx context.Context, r io.Reader, size int64) (view.Operation, error)
-}
-
-// KeyStore finds API keys in what this node knows, without asking anybody.
-type KeyStore interface {
-	// APIKey finds a key by its id, with the SHA-256 of its secret.
-	APIKey(id string) (k view.APIKey, hash []byte, ok bool)
-	// APIKeysInUse says that there is a key, or that this node cannot rule it out.
-	APIKeysInUse() bool
-}
-
-// KeyAdmin makes API keys and takes them back.
-type KeyAdmin interface {
-	// APIKeys are all keys, without their secrets, in the order of their names.
-	APIKeys() []view.APIKey
-	// CreateAPIKey returns when the key is committed. The answer has its secret.
-	CreateAPIKey(ctx context.Context, want view.NewAPIKey, by string) (view.APIKey, error)
-	// DropAPIKey returns when the key is gone from the cluster; nodes that cannot be reached learn of it
-	// later. It refuses if nobody could make keys any more.
-	DropAPIKey(ctx context.Context, id string) error
-}
-
-// Auditor keeps what callers changed.
-type Auditor interface {
-	// RecordAudit keeps an entry; it does not block. It gives it an id.
-	RecordAudit(e view.AuditEntry)
-	// AuditLog lists the entries that q.Audit selects, newest first.
-	AuditLog(ctx context.Context, q view.Query) (view.Page[view.AuditEntry], error)
+	// ImportData returns when the entries are committed, and their subscriptions are in effect on every node.
+	ImportData(ctx context.Context, in view.Import) (view.Imported, error)
 }
 
 // Consistent says how new the answers of this node are.
@@ -175,47 +178,9 @@ type Consistent interface {
 	Positions() map[uint32]uint64
 }
 
-// UserAdmin keeps the users of MQTT. A change returns when all nodes that are up decide by it, or after a
-// second with the names of the others.
-type UserAdmin interface {
-	Users(ctx context.Context, q view.Query) (view.Page[view.User], error)
-	User(ctx context.Context, name string, stale bool) (view.User, error)
-	AddUser(ctx context.Context, want view.NewUser) (view.ChangedUser, error)
-	ChangeUser(ctx context.Context, name string, c view.UserChange) (view.ChangedUser, error)
-	RemoveUser(ctx context.Context, name string) (view.ChangedUser, error)
-	ImportUsers(ctx context.Context, in view.UserImport) (view.ImportedUsers, error)
-}
-
-// RuleAdmin keeps the access rules. Its changes return as those of a UserAdmin do. match, unless it is nil,
-// must accept the revision of the list that is changed.
-type RuleAdmin interface {
-	RuleJudge
-	Rules(ctx context.Context, stale bool) (view.RuleList, error)
-	AddRule(ctx context.Context, want view.NewRule, match func(uint64) bool) (view.ChangedRules, error)
-	RemoveRule(ctx context.Context, id uint64, match func(uint64) bool) (view.ChangedRules, error)
-	ReplaceRules(ctx context.Context, want view.RuleList, match func(uint64) bool) (view.ChangedRules, error)
-	SetRuleOptions(ctx context.Context, o view.RuleOptions, match func(uint64) bool) (view.ChangedRules, error)
-	Rollout(ctx context.Context) (view.Rollout, error)
-}
-
-// RuleJudge says what the access rules decide.
-type RuleJudge interface {
-	Judge(ctx context.Context, q view.AccessQuestion, stale bool) (view.AccessVerdict, error)
-	// Covering names the first rules that hold a topic for some client.
-	Covering(ctx context.Context, topic string) []string
-	// Restricts is false while there is nothing that could deny.
-	Restricts() bool
-}
-
-// TenantAdmin keeps tenants and bans. Its changes return as those of a UserAdmin do.
-type TenantAdmin interface {
-	// FindTenant needs no majority for a tenant that the node knows.
-	FindTenant(ctx context.Context, name string) (view.Tenant, error)
-	Tenants(ctx context.Context, q view.Query) (view.Page[view.Tenant], error)
-	AddTenant(ctx context.Context, want view.NewTenant) (view.ChangedTenant, error)
-	ChangeTenant(ctx context.Context, name string, c view.TenantChange) (view.ChangedTenant, error)
-	RemoveTenant(ctx context.Context, name string) (view.ChangedTenant, error)
-	Bans(ctx context.Context, stale bool) ([]view.Ban, error)
-	AddBan(ctx context.Context, want view.NewBan) (view.ChangedBan, error)
-	RemoveBan(ctx context.Context, subject string) (view.ChangedBan, error)
+// ListAdmitter keeps lists from starving the clients of a node.
+type ListAdmitter interface {
+	// ListTurn limits the CPU time of lists. It waits for a turn, which lasts until the one call of done. The server
+	// encodes each page in a turn, because that can cost more than reading it.
+	ListTurn(ctx context.Context) (done func(), err error)
 }

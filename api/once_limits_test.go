@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
 
 // batch is a body of n messages, of which every other one is refused.
@@ -23,34 +24,34 @@ func batch(n int) string {
 
 // TestIdempotencyKeyOfALongAnswer: however long the answer is, the request is not carried out again.
 func TestIdempotencyKeyOfALongAnswer(t *testing.T) {
-	f := newFake()
+	f := apitest.New()
 	url := serve(t, f)
 	post := func() (*http.Response, []byte) {
 		return call(t, "POST", url+"/api/v1/messages", batch(maxMessages), "Content-Type", "application/json", headerIdempotency, "k")
 	}
 	_, first := post()
 	resp, again := post()
-	if len(f.published) != maxMessages || string(first) != string(again) {
-		t.Errorf("an answer of %d bytes, then %d with %d: published %d messages, want %d", len(first), resp.StatusCode, len(again), len(f.published), maxMessages)
+	if len(f.Published) != maxMessages || string(first) != string(again) {
+		t.Errorf("an answer of %d bytes, then %d with %d: published %d messages, want %d", len(first), resp.StatusCode, len(again), len(f.Published), maxMessages)
 	}
 }
 
 // TestIdempotencyKeyAfterARefusal: what was refused, with the advice to try again, is tried again.
 func TestIdempotencyKeyAfterARefusal(t *testing.T) {
-	f := newFake()
+	f := apitest.New()
 	url := serve(t, f)
-	f.err = view.ErrLimitExceeded
+	f.Err = view.ErrLimitExceeded
 	for _, want := range []int{429, 200} {
 		if resp, raw := call(t, "POST", url+"/api/v1/messages", `{"topic":"a"}`, "Content-Type", "application/json", headerIdempotency, "k"); resp.StatusCode != want {
 			t.Errorf("%d, want %d: %s", resp.StatusCode, want, raw)
 		}
-		f.err = nil
+		f.Err = nil
 	}
 }
 
 // slowNode publishes when it is let, or gives up with its caller.
 type slowNode struct {
-	*fakeNode
+	*apitest.Node
 	asked, release chan struct{}
 }
 
@@ -61,13 +62,13 @@ func (n slowNode) BeginPublish(ctx context.Context, m *view.Message) func() (vie
 	case <-ctx.Done():
 		return func() (view.Published, error) { return view.Published{}, ctx.Err() }
 	}
-	return n.fakeNode.BeginPublish(ctx, m)
+	return n.Node.BeginPublish(ctx, m)
 }
 
 // TestIdempotencyKeyOfACallerWhoLeft: his request ends without him, and its answer waits for him.
 func TestIdempotencyKeyOfACallerWhoLeft(t *testing.T) {
-	n := slowNode{newFake(), make(chan struct{}, 2), make(chan struct{})}
-	s, err := NewServer(Options{Node: n, NodeID: "n1"})
+	n := slowNode{apitest.New(), make(chan struct{}, 2), make(chan struct{})}
+	s, err := newServer(Options{Node: n, NodeID: "n1"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,8 +99,8 @@ func TestIdempotencyKeyOfACallerWhoLeft(t *testing.T) {
 		if resp.StatusCode == http.StatusConflict { // still under way
 			continue
 		}
-		if resp.Header.Get(headerReplayed) != "true" || len(n.published) != 1 {
-			t.Errorf("%d %s, published %d times", resp.StatusCode, raw, len(n.published))
+		if resp.Header.Get(headerReplayed) != "true" || len(n.Published) != 1 {
+			t.Errorf("%d %s, published %d times", resp.StatusCode, raw, len(n.Published))
 		}
 		return
 	}
@@ -107,8 +108,8 @@ func TestIdempotencyKeyOfACallerWhoLeft(t *testing.T) {
 
 // TestKeptAnswersAreSmall: as many long answers as are kept fit into memory.
 func TestKeptAnswersAreSmall(t *testing.T) {
-	f := newFake()
-	s, err := NewServer(Options{Node: f, NodeID: "n1"})
+	f := apitest.New()
+	s, err := newServer(Options{Node: f, NodeID: "n1"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -137,11 +138,11 @@ func TestPublishLimitsHoldAtTheirBoundary(t *testing.T) {
 		{"24 MiB", padded(24 << 20), http.StatusOK, 1},
 		{"24 MiB and a byte", padded(24<<20 + 1), http.StatusRequestEntityTooLarge, 0},
 	} {
-		f := newFake()
+		f := apitest.New()
 		resp, _ := call(t, "POST", serve(t, f)+"/api/v1/messages", c.body, "Content-Type", "application/json")
-		if resp.StatusCode != c.status || len(f.published) != c.published {
+		if resp.StatusCode != c.status || len(f.Published) != c.published {
 			t.Errorf("%s: status %d and %d published, want %d and %d",
-				c.what, resp.StatusCode, len(f.published), c.status, c.published)
+				c.what, resp.StatusCode, len(f.Published), c.status, c.published)
 		}
 	}
 }

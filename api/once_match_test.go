@@ -1,11 +1,15 @@
 package api
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
+)
 
 // TestIdempotencyKeyBeforeIfMatch: the first request has changed the object, so its ETag is another one when
 // the caller asks again. He gets his answer, and not that somebody else was faster.
 func TestIdempotencyKeyBeforeIfMatch(t *testing.T) {
-	f := newFake()
+	f := apitest.New()
 	url := serve(t, f) + "/api/v1/nodes/n2"
 	seen, _ := call(t, "GET", url, "")
 	tag := seen.Header.Get(headerETag)
@@ -14,7 +18,7 @@ func TestIdempotencyKeyBeforeIfMatch(t *testing.T) {
 		return resp.StatusCode, resp.Header.Get(headerReplayed)
 	}
 	first, _ := drain("k")
-	f.status.Nodes[1].State = "draining"
+	f.Cluster.Nodes[1].State = "draining"
 	if again, replayed := drain("k"); first >= 300 || again != first || replayed != "true" {
 		t.Errorf("first %d, then %d, replayed %q", first, again, replayed)
 	}

@@ -15,34 +15,35 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
 
 // TestIdempotencyKey: a request that is sent again is not carried out again; another request, or another
 // caller, is.
 func TestIdempotencyKey(t *testing.T) {
-	f := newFake()
+	f := apitest.New()
 	url := serve(t, f)
 	post := func(key, body string) (*http.Response, []byte) {
 		return call(t, "POST", url+"/api/v1/messages", body, "Content-Type", "application/json", headerIdempotency, key)
 	}
 	_, first := post("k1", `{"topic":"a"}`)
 	resp, again := post("k1", `{"topic":"a"}`)
-	if string(first) != string(again) || resp.Header.Get(headerReplayed) != "true" || resp.Header.Get("Content-Type") != "application/json" || len(f.published) != 1 {
-		t.Errorf("again: %d %s, published %d times", resp.StatusCode, again, len(f.published))
+	if string(first) != string(again) || resp.Header.Get(headerReplayed) != "true" || resp.Header.Get("Content-Type") != "application/json" || len(f.Published) != 1 {
+		t.Errorf("again: %d %s, published %d times", resp.StatusCode, again, len(f.Published))
 	}
 	resp, raw := post("k1", `{"topic":"b"}`)
 	checkProblem(t, resp, raw)
-	if resp.StatusCode != 422 || len(f.published) != 1 {
+	if resp.StatusCode != 422 || len(f.Published) != 1 {
 		t.Errorf("another request with the key: %d", resp.StatusCode)
 	}
-	if post("k2", `{"topic":"a"}`); len(f.published) != 2 {
-		t.Errorf("another key: published %d times", len(f.published))
+	if post("k2", `{"topic":"a"}`); len(f.Published) != 2 {
+		t.Errorf("another key: published %d times", len(f.Published))
 	}
-	f.err = view.ErrNoLeader
+	f.Err = view.ErrNoLeader
 	if resp, _ := post("k3", `{"topic":"a"}`); resp.StatusCode != 503 {
 		t.Fatalf("without a leader: %d", resp.StatusCode)
 	}
-	f.err = nil
+	f.Err = nil
 	if resp, _ := post("k3", `{"topic":"a"}`); resp.StatusCode != 200 || resp.Header.Get(headerReplayed) != "" {
 		t.Errorf("after a failure: %d, the failure is kept", resp.StatusCode)
 	}
@@ -74,7 +75,7 @@ func TestAnswersAreForgotten(t *testing.T) {
 
 // TestIfMatch: a change of an object that was seen otherwise is refused.
 func TestIfMatch(t *testing.T) {
-	f := newFake()
+	f := apitest.New()
 	url := serve(t, f)
 	resp, _ := call(t, "GET", url+"/api/v1/clients/dev%2F1", "")
 	tag := resp.Header.Get(headerETag)
@@ -83,10 +84,10 @@ func TestIfMatch(t *testing.T) {
 	}
 	resp, raw := call(t, "DELETE", url+"/api/v1/clients/dev%2F1", "", headerIfMatch, `"old", "older"`)
 	checkProblem(t, resp, raw)
-	if resp.StatusCode != 412 || !strings.Contains(string(raw), view.CodeVersionMismatch) || len(f.kicked) != 0 {
+	if resp.StatusCode != 412 || !strings.Contains(string(raw), view.CodeVersionMismatch) || len(f.Kicked) != 0 {
 		t.Errorf("another ETag: %d %s", resp.StatusCode, raw)
 	}
-	if resp, raw := call(t, "DELETE", url+"/api/v1/clients/dev%2F1", "", headerIfMatch, `"old", `+tag); resp.StatusCode != 200 || len(f.kicked) != 1 {
+	if resp, raw := call(t, "DELETE", url+"/api/v1/clients/dev%2F1", "", headerIfMatch, `"old", `+tag); resp.StatusCode != 200 || len(f.Kicked) != 1 {
 		t.Errorf("its ETag: %d %s", resp.StatusCode, raw)
 	}
 	if resp, _ := call(t, "POST", url+"/api/v1/nodes/n2/drain", "", headerIfMatch, `"old"`); resp.StatusCode != 412 {
@@ -96,7 +97,7 @@ func TestIfMatch(t *testing.T) {
 		t.Errorf("where there is no object: %d", resp.StatusCode)
 	}
 	before, _ := call(t, "GET", url+"/api/v1/nodes/n1", "")
-	n, many := &f.status.Nodes[0], uint64(12345)
+	n, many := &f.Cluster.Nodes[0], uint64(12345)
 	n.Clients, n.MessagesReceived, n.MessagesSent, n.StartedAt = n.Clients+1, &many, &many, nil // it did not say when
 	if after, _ := call(t, "GET", url+"/api/v1/nodes/n1", ""); after.Header.Get(headerETag) != before.Header.Get(headerETag) {
 		t.Error("the ETag of a node changes with a counter")
@@ -109,7 +110,7 @@ func TestIfMatch(t *testing.T) {
 
 // TestHeadersOfReads: where an object lives, as of which index, and how old what a node knows alone may be.
 func TestHeadersOfReads(t *testing.T) {
-	f := newFake()
+	f := apitest.New()
 	url := serve(t, f)
 	resp, _ := call(t, "GET", url+"/api/v1/sessions/dev%2F1?consistency=stale", "")
 	if g, i, s := resp.Header.Get(headerGroup), resp.Header.Get(headerIndex), resp.Header.Get(headerStaleness); g != "2" || i != "77" || s != "1500" {
@@ -119,7 +120,7 @@ func TestHeadersOfReads(t *testing.T) {
 	if g, i, s := resp.Header.Get(headerGroup), resp.Header.Get(headerIndex), resp.Header.Get(headerStaleness); g != "1" || i != "" || s != "" {
 		t.Errorf("group without a replica here: %q, %q, %q", g, i, s)
 	}
-	f.alone = true
+	f.NoQuorum = true
 	for path, want := range map[string]int{"operations": 503, "operations?consistency=stale": 200, "operations/op-1": 503, "join-tokens": 503, "apikeys?consistency=stale": 200, "apikeys": 503, "status": 200} {
 		if resp, raw := call(t, "GET", url+"/api/v1/"+path, ""); resp.StatusCode != want {
 			t.Errorf("%s without a majority: %d %s", path, resp.StatusCode, raw)
@@ -129,7 +130,7 @@ func TestHeadersOfReads(t *testing.T) {
 
 // TestFields: only what was asked for, in that order; a name that nothing has is refused.
 func TestFields(t *testing.T) {
-	url := serve(t, newFake())
+	url := serve(t, apitest.New())
 	_, raw := call(t, "GET", url+"/api/v1/nodes?fields=state,id", "")
 	var list struct{ Items []map[string]any }
 	if err := json.Unmarshal(raw, &list); err != nil || len(list.Items) != 2 || len(list.Items[0]) != 2 || !strings.HasPrefix(string(raw), `{"items":[{"state":"ready","id":"n1"}`) {
@@ -150,9 +151,9 @@ func TestFields(t *testing.T) {
 
 // TestEveryErrorIsAProblem: whoever finds the error, the mux, huma, the gate or the handler.
 func TestEveryErrorIsAProblem(t *testing.T) {
-	f := newFake()
+	f := apitest.New()
 	url := serve(t, f)
-	panicky := serveWith(t, Options{Node: panickyNode{newFake()}, NodeID: "n1"})
+	panicky := serveWith(t, Options{Node: panickyNode{apitest.New()}, NodeID: "n1"})
 	for _, c := range []struct {
 		method, url, body string
 		header            []string
@@ -205,7 +206,7 @@ func (d *deadlines) SetReadDeadline(t time.Time) error {
 // TestReadDeadlineEndsWithTheBody: a deadline for the body that outlived it would end a request that takes
 // long, and with it the connection and the calls that come after it there.
 func TestReadDeadlineEndsWithTheBody(t *testing.T) {
-	s, err := NewServer(Options{Node: newFake(), NodeID: "n1", Version: "0.1.0", Gatherer: prometheus.NewRegistry()})
+	s, err := newServer(Options{Node: apitest.New(), NodeID: "n1", Version: "0.1.0", Gatherer: prometheus.NewRegistry()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -225,7 +226,7 @@ func TestReadDeadlineEndsWithTheBody(t *testing.T) {
 
 // TestConditionalRequests: who has an object gets 304, and several lines of If-Match are one list.
 func TestConditionalRequests(t *testing.T) {
-	url := serve(t, newFake())
+	url := serve(t, apitest.New())
 	seen, _ := call(t, "GET", url+"/api/v1/nodes/n1", "")
 	tag := seen.Header.Get(headerETag)
 	for _, c := range []struct {

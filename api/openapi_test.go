@@ -11,13 +11,15 @@ import (
 
 	"github.com/pb33f/libopenapi"
 	validator "github.com/pb33f/libopenapi-validator"
+
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
 
 // TestOpenAPIDocument: another program's validator finds nothing wrong with the document, and the answers of
 // the routes are those that it describes.
 func TestOpenAPIDocument(t *testing.T) {
 	t.Parallel()
-	url := serve(t, newFake())
+	url := serve(t, apitest.New())
 	_, raw := call(t, "GET", url+"/openapi.json", "")
 	doc, err := libopenapi.NewDocument(raw)
 	if err != nil {
@@ -70,7 +72,7 @@ func TestOpenAPIDocument(t *testing.T) {
 
 // TestOpenAPIDocumentTellsWhatTheGateDoes: who may call, and the headers around the handlers.
 func TestOpenAPIDocumentTellsWhatTheGateDoes(t *testing.T) {
-	url := serve(t, newFake())
+	url := serve(t, apitest.New())
 	_, raw := call(t, "GET", url+"/openapi.json", "")
 	type headers map[string]json.RawMessage
 	type operation struct {
@@ -169,7 +171,7 @@ func TestOpenAPIDocumentTellsWhatTheGateDoes(t *testing.T) {
 // is as it says.
 func TestExamplesWork(t *testing.T) {
 	t.Parallel()
-	url := serve(t, newFake())
+	url := serve(t, apitest.New())
 	_, raw := call(t, "GET", url+"/openapi.json", "")
 	doc, err := libopenapi.NewDocument(raw)
 	if err != nil {
@@ -195,7 +197,7 @@ func TestExamplesWork(t *testing.T) {
 		for method, op := range item {
 			method, at := strings.ToUpper(method), ids.Replace(path)
 			if body, ok := op.RequestBody.Content[kind]; ok {
-				if resp, answer := call(t, method, serve(t, newFake())+at, string(body.Example)); resp.StatusCode > 299 {
+				if resp, answer := call(t, method, serve(t, apitest.New())+at, string(body.Example)); resp.StatusCode > 299 {
 					t.Errorf("%s %s with %s: %d %s", method, path, body.Example, resp.StatusCode, answer)
 				}
 			}
@@ -220,7 +222,7 @@ func TestExamplesWork(t *testing.T) {
 
 func TestUnsignedFieldsFitTheirFormat(t *testing.T) {
 	t.Parallel()
-	_, raw := call(t, http.MethodGet, serve(t, newFake())+"/openapi.json", "")
+	_, raw := call(t, http.MethodGet, serve(t, apitest.New())+"/openapi.json", "")
 	var doc struct {
 		Components struct {
 			Schemas map[string]struct {

@@ -12,10 +12,12 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
 
 func TestHostNamesOnLoopback(t *testing.T) {
-	f := newFake()
+	f := apitest.New()
 	at := serve(t, f)
 	check := func(authorization string, want map[string]int) {
 		t.Helper()
@@ -27,14 +29,14 @@ func TestHostNamesOnLoopback(t *testing.T) {
 		}
 	}
 	check("", map[string]int{"/livez": 200, "/ui": 200, "/api/v1/status": 403, "/metrics": 403, "/nothing": 403})
-	key := f.key(t, "root", "admin")
+	key := f.Key(t, "root", "admin")
 	check("", map[string]int{"/livez": 200, "/ui": 200, "/api/v1/whoami": 401, "/metrics": 401})
 	check("Bearer "+key, map[string]int{"/api/v1/status": 200, "/metrics": 200})
 }
 
 // A page that reaches the node by DNS rebinding can send any Authorization header.
 func TestOpenMetricsUnderAHostNameNeedAValidKey(t *testing.T) {
-	s, err := NewServer(Options{Node: newFake(), NodeID: "n1", Gatherer: prometheus.NewRegistry(), Access: Access{OpenMetrics: true}})
+	s, err := newServer(Options{Node: apitest.New(), NodeID: "n1", Gatherer: prometheus.NewRegistry(), Access: Access{OpenMetrics: true}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +52,7 @@ func TestOpenMetricsUnderAHostNameNeedAValidKey(t *testing.T) {
 // HAProxy's "option httpchk GET /readyz" sends HTTP/1.0 without Host. Without GET, it sends OPTIONS.
 // The fake node is not ready.
 func TestOnlyProbesNeedNoHost(t *testing.T) {
-	addr := strings.TrimPrefix(serve(t, newFake()), "http://")
+	addr := strings.TrimPrefix(serve(t, apitest.New()), "http://")
 	for path, want := range map[string]int{
 		"GET /readyz": 503, "GET /livez": 200, "GET /api/v1/status": 403,
 		"OPTIONS /readyz": 503, "OPTIONS /livez": 200, "OPTIONS /livez/../api/v1/status": 403,
@@ -69,7 +71,7 @@ func TestOnlyProbesNeedNoHost(t *testing.T) {
 }
 
 func TestIDInTheQuery(t *testing.T) {
-	at := serve(t, newFake()) + base
+	at := serve(t, apitest.New()) + base
 	for _, topic := range []string{"plant/7/temp", "/a//b/", "a/../b", ".", "..", "%2F ?&=", "-"} {
 		resp, raw := call(t, "GET", at+"/explain/topic/-?id="+url.QueryEscape(topic), "")
 		var got struct{ Topic string }

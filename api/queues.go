@@ -67,13 +67,13 @@ type withShare[I any] interface {
 }
 
 // queueRoute registers a route below one shared subscription. fn always gets the filter.
-func queueRoute[N, I, O any, P withShare[I]](s *Server, a huma.API, op huma.Operation, fn func(context.Context, N, *I) (O, error)) {
-	optionalRoute(s, a, op, func(ctx context.Context, n N, in *I) (none O, _ error) {
+func queueRoute[I, O any, P withShare[I]](s *Server, a huma.API, op huma.Operation, fn func(context.Context, *I) (O, error)) {
+	answer(s, a, op, func(ctx context.Context, in *I) (none O, _ error) {
 		p := P(in).share()
 		if err := s.completeFilter(ctx, p.ID, &p.Filter); err != nil {
 			return none, err
 		}
-		out, err := fn(ctx, n, in)
+		out, err := fn(ctx, in)
 		if counted, ok := any(out).(view.QueueResult); ok && err == nil {
 			aboutBody(ctx, "", counted)
 		}
@@ -84,40 +84,40 @@ func queueRoute[N, I, O any, P withShare[I]](s *Server, a huma.API, op huma.Oper
 func (s *Server) queueRoutes(a huma.API) {
 	declare := changing(http.MethodPost, "declare-queue", "/shares", "Declare a queue: a shared subscription that exists without members", 507)
 	declare.Description = "After the response, every matching QoS 1 or 2 message is queued before its publisher is acknowledged."
-	optionalRoute(s, a, declare, func(ctx context.Context, n QueueAdmin, in *bodyInput[view.NewQueue]) (view.Share, error) {
+	answer(s, a, declare, func(ctx context.Context, in *bodyInput[view.NewQueue]) (view.Share, error) {
 		aboutBody(ctx, "", in.Body)
-		return n.DeclareQueue(ctx, in.Body)
+		return s.opt.Node.DeclareQueue(ctx, in.Body)
 	})
 	change := changing(http.MethodPatch, "change-queue", "/shares/{id}", "Change the options of a declared queue", 404)
 	change.Description = "Omitted fields keep their values."
-	queueRoute(s, a, change, func(ctx context.Context, n QueueAdmin, in *queueChangeInput) (view.Share, error) {
+	queueRoute(s, a, change, func(ctx context.Context, in *queueChangeInput) (view.Share, error) {
 		aboutBody(ctx, "", in.Body)
-		return n.ChangeQueue(ctx, in.ID, in.Filter, in.Body)
+		return s.opt.Node.ChangeQueue(ctx, in.ID, in.Filter, in.Body)
 	})
 	read := operation("list-queue-messages", "/shares/{id}/messages", "List the queued messages or dead letters of a shared subscription", 404, 409)
 	read.Description = messagePages
-	queueRoute(s, a, read, func(ctx context.Context, n QueueAdmin, in *queueMessagesInput) (view.List[view.QueueMessage], error) {
+	queueRoute(s, a, read, func(ctx context.Context, in *queueMessagesInput) (view.List[view.QueueMessage], error) {
 		// A name and a filter can be too long for a cursor, so the cursor names its queue by a hash.
 		queue := sha256.Sum256(fmt.Appendf(nil, "%s/%s/%t", in.ID, in.Filter, in.Dead))
 		return list(ctx, fmt.Sprintf("shares/%x", queue[:8]), &ListParams{PageParams: in.PageParams}, func(ctx context.Context, q view.Query) (view.Page[view.QueueMessage], error) {
-			return n.QueueMessages(ctx, in.ref(), q)
+			return s.opt.Node.QueueMessages(ctx, in.ref(), q)
 		}, nil)
 	})
 	queueRoute(s, a, deletion("purge-queue", "/shares/{id}/messages", "Drop the queued messages or dead letters of a shared subscription", 404, 409),
-		func(ctx context.Context, n QueueAdmin, in *QueueParams) (view.QueueResult, error) {
-			return n.PurgeQueue(ctx, in.ref())
+		func(ctx context.Context, in *QueueParams) (view.QueueResult, error) {
+			return s.opt.Node.PurgeQueue(ctx, in.ref())
 		})
 	queueRoute(s, a, deletion("remove-queue-message", "/shares/{id}/messages/{message}", "Drop one queued message or dead letter", 404, 409),
-		func(ctx context.Context, n QueueAdmin, in *queueMessageInput) (Done, error) {
-			return Done{}, n.RemoveQueueMessage(ctx, in.ref(), in.Message)
+		func(ctx context.Context, in *queueMessageInput) (Done, error) {
+			return Done{}, s.opt.Node.RemoveQueueMessage(ctx, in.ref(), in.Message)
 		})
 	queueRoute(s, a, changing(http.MethodPost, "retry-dead-letters", "/shares/{id}/retry", "Move all dead letters back into the queue", 404),
-		func(ctx context.Context, n QueueAdmin, in *ShareParams) (view.QueueResult, error) {
-			return n.RetryDeadLetters(ctx, in.ID, in.Filter, "")
+		func(ctx context.Context, in *ShareParams) (view.QueueResult, error) {
+			return s.opt.Node.RetryDeadLetters(ctx, in.ID, in.Filter, "")
 		})
 	queueRoute(s, a, changing(http.MethodPost, "retry-dead-letter", "/shares/{id}/retry/{message}", "Move one dead letter back into the queue", 404),
-		func(ctx context.Context, n QueueAdmin, in *deadLetterInput) (view.QueueResult, error) {
-			return n.RetryDeadLetters(ctx, in.ID, in.Filter, in.Message)
+		func(ctx context.Context, in *deadLetterInput) (view.QueueResult, error) {
+			return s.opt.Node.RetryDeadLetters(ctx, in.ID, in.Filter, in.Message)
 		})
 	s.queuePauseRoutes(a)
 	s.queueBacklogRoute(a)

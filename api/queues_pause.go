@@ -9,17 +9,10 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
-// QueuePauser decides when a declared queue assigns its jobs. It is optional, as QueueAdmin is.
-type QueuePauser interface {
-	PauseQueue(ctx context.Context, name, filter string, paused bool) error
-	// RetryNow ends the retry delays, and counts the jobs that had one.
-	RetryNow(ctx context.Context, name, filter string) (view.QueueResult, error)
-}
-
 func (s *Server) queuePauseRoutes(a huma.API) {
-	setPaused := func(paused bool) func(context.Context, QueuePauser, *ShareParams) (Done, error) {
-		return func(ctx context.Context, n QueuePauser, in *ShareParams) (Done, error) {
-			return Done{}, n.PauseQueue(ctx, in.ID, in.Filter, paused)
+	setPaused := func(paused bool) func(context.Context, *ShareParams) (Done, error) {
+		return func(ctx context.Context, in *ShareParams) (Done, error) {
+			return Done{}, s.opt.Node.PauseQueue(ctx, in.ID, in.Filter, paused)
 		}
 	}
 	pause := changing(http.MethodPost, "pause-queue", "/shares/{id}/pause", "Stop assigning the jobs of a declared queue", 404)
@@ -27,7 +20,7 @@ func (s *Server) queuePauseRoutes(a huma.API) {
 	queueRoute(s, a, pause, setPaused(true))
 	queueRoute(s, a, changing(http.MethodPost, "resume-queue", "/shares/{id}/resume", "Assign the jobs of a paused queue again", 404), setPaused(false))
 	queueRoute(s, a, changing(http.MethodPost, "retry-queue-now", "/shares/{id}/retry-now", "End the retry delays of a declared queue", 404),
-		func(ctx context.Context, n QueuePauser, in *ShareParams) (view.QueueResult, error) {
-			return n.RetryNow(ctx, in.ID, in.Filter)
+		func(ctx context.Context, in *ShareParams) (view.QueueResult, error) {
+			return s.opt.Node.RetryNow(ctx, in.ID, in.Filter)
 		})
 }

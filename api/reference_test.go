@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/reference"
 )
 
@@ -61,7 +62,7 @@ type referenceSchema struct {
 type referenceBodies map[string]string
 
 func TestReferenceIsCurrent(t *testing.T) {
-	_, raw := call(t, "GET", serve(t, newFake())+"/openapi.json", "")
+	_, raw := call(t, "GET", serve(t, apitest.New())+"/openapi.json", "")
 	var doc struct {
 		Paths map[string]map[string]referenceOp
 	}

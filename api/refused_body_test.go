@@ -6,14 +6,16 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
 
 // TestRefusedCallersHoldNothing: who has no key, and never sends the body that he has announced, is
 // disconnected.
 func TestRefusedCallersHoldNothing(t *testing.T) {
 	t.Parallel()
-	f := newFake()
-	f.key(t, "root", "admin")
+	f := apitest.New()
+	f.Key(t, "root", "admin")
 	addr := strings.TrimPrefix(serve(t, f), "http://")
 	for request, want := range map[string]string{"POST /api/v1/messages": "401", "POST /nothing": "401", "GET /livez": "200"} {
 		c, err := net.Dial("tcp", addr)

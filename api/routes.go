@@ -146,7 +146,7 @@ func answer[I, O any](s *Server, a huma.API, op huma.Operation, fn func(context.
 			}
 		}
 		if err == nil && ex.listed {
-			err = s.awaitTurn(ctx, ex)
+			ex.turnDone, err = s.opt.Node.ListTurn(ctx)
 		}
 		if err != nil {
 			return nil, s.problemFor(op.OperationID, err)

@@ -15,31 +15,21 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"go.uber.org/zap"
-
-	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
-// Options configure a Server. Node and NodeID are required.
+// Options configure a Server. The fields from Node to History are required.
 type Options struct {
 	Node   Node
 	NodeID string
-	// Users and Rules serve /users and /acls, and are required for these routes.
+	// Users serves /users and /credentials.
 	Users UserAdmin
+	// Rules serves /acls and /authorizer.
 	Rules RuleAdmin
-	// Tenants serves /tenants and /bans, and is required for every request that names a tenant.
+	// Tenants serves /tenants and /bans, and finds the tenant that a request names.
 	Tenants TenantAdmin
-	// Devices serves /psks and /sn/topics. Nil: they answer 501.
-	Devices DeviceAdmin
-	// History serves /history and /events/recent, and is required for these routes.
+	// History serves /history.
 	History Historian
-	// Timeline serves /history/client, /history/messages and time ranges of /events/recent. Nil: they answer 501.
-	Timeline Timeline
-	// Members returns the addresses of all nodes, through which a dashboard may go on. Nil: none.
-	Members func() []view.Node
-	// Traces serves /trace. Nil: that route answers with a conflict.
-	Traces Tracer
-	// ClusterID lets a dashboard tell the nodes of its cluster from other servers. Nil: it trusts none.
-	ClusterID func() string
+
 	// Version stands in the OpenAPI document.
 	Version string
 	// Access says who may use the API.
@@ -84,6 +74,9 @@ type Server struct {
 
 // NewServer builds the routes. It neither listens nor starts a goroutine.
 func NewServer(opt Options) (*Server, error) {
+	if opt.Node == nil || opt.Users == nil || opt.Rules == nil || opt.Tenants == nil || opt.History == nil {
+		return nil, errors.New("api.Options needs Node, Users, Rules, Tenants and History")
+	}
 	s := &Server{opt: opt, lg: opt.Logger, mux: &routeMux{ServeMux: http.NewServeMux()}, answers: newAnswers(time.Now)}
 	s.predictions, s.tenantPredictions = make(chan struct{}, maxComposites), make(chan struct{}, maxComposites)
 	if s.lg == nil {

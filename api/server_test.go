@@ -22,12 +22,13 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // serve answers from a fake on a real port, since loopback is part of the rules.
-func serve(t testing.TB, f *fakeNode) (url string) {
+func serve(t testing.TB, f *apitest.Node) (url string) {
 	t.Helper()
 	reg := prometheus.NewRegistry()
 	c := prometheus.NewCounter(prometheus.CounterOpts{Name: "flotilla_probe_total", Help: "x"})
@@ -35,10 +36,36 @@ func serve(t testing.TB, f *fakeNode) (url string) {
 	return serveWith(t, Options{Node: f, NodeID: "n1", Version: "0.1.0", Gatherer: reg})
 }
 
+// newServer is NewServer with a fake for each required part, other than the node, that opt leaves out.
+func newServer(opt Options) (*Server, error) {
+	f := apitest.New()
+	opt.Rules, opt.Tenants, opt.History = f, f, f
+	if opt.Users == nil {
+		opt.Users = f
+	}
+	return NewServer(opt)
+}
+
+func TestServerNeedsEveryPart(t *testing.T) {
+	f := apitest.New()
+	for name, omit := range map[string]func(*Options){
+		"Node":    func(o *Options) { o.Node = nil },
+		"Users":   func(o *Options) { o.Users = nil },
+		"Rules":   func(o *Options) { o.Rules = nil },
+		"Tenants": func(o *Options) { o.Tenants = nil },
+		"History": func(o *Options) { o.History = nil },
+	} {
+		opt := Options{Node: f, NodeID: "n1", Users: f, Rules: f, Tenants: f, History: f}
+		omit(&opt)
+		if _, err := NewServer(opt); err == nil || !strings.Contains(err.Error(), name) {
+			t.Errorf("without %s: %v", name, err)
+		}
+	}
+}
+
 func serveWith(t testing.TB, opt Options) string {
 	t.Helper()
-	opt.Users, opt.Rules, opt.Tenants, opt.Devices = fakeRoster{}, fakeRoster{}, fakeTenants{}, fakeDevices{}
-	s, err := NewServer(opt)
+	s, err := newServer(opt)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +113,7 @@ func call(t testing.TB, method, url, body string, header ...string) (*http.Respo
 
 // TestGolden pins the bodies that scripts use. FLOTILLA_GOLDEN=write rewrites.
 func TestGolden(t *testing.T) {
-	url := serve(t, newFake())
+	url := serve(t, apitest.New())
 	for _, c := range []struct{ name, method, path, body string }{
 		{"status", "GET", "/api/v1/status", ""},
 		{"nodes", "GET", "/api/v1/nodes", ""},
@@ -215,8 +242,8 @@ func TestErrorsBecomeProblems(t *testing.T) {
 		{errors.New("disk /dev/sda7 says no"), 500, view.CodeInternal, false},
 	} {
 		t.Run(c.code, func(t *testing.T) {
-			f := newFake()
-			f.err = c.err
+			f := apitest.New()
+			f.Err = c.err
 			core, logs := observer.New(zap.InfoLevel)
 			url := serveWith(t, Options{Node: f, NodeID: "n1", Logger: zap.New(core)})
 			resp, raw := call(t, "GET", url+"/api/v1/sessions", "")
@@ -249,7 +276,7 @@ func TestErrorsBecomeProblems(t *testing.T) {
 // message, which the limit of lines counts.
 func TestStrangersShareOneMessage(t *testing.T) {
 	core, logs := observer.New(zap.InfoLevel)
-	s, err := NewServer(Options{Node: newFake(), NodeID: "n1", Logger: zap.New(core)})
+	s, err := newServer(Options{Node: apitest.New(), NodeID: "n1", Logger: zap.New(core)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -263,8 +290,8 @@ func TestStrangersShareOneMessage(t *testing.T) {
 }
 
 func TestCursorJoinsPages(t *testing.T) {
-	f := newFake()
-	f.many(2500)
+	f := apitest.New()
+	f.SetSessions(2500)
 	url := serve(t, f)
 	c, err := client.New(client.Options{Endpoints: []string{url}})
 	if err != nil {
@@ -280,7 +307,7 @@ func TestCursorJoinsPages(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want := f.sessions
+		want := f.SessionItems
 		if limit > 0 {
 			want = want[:min(limit, len(want))]
 		}
@@ -300,25 +327,25 @@ func TestCursorOfAnotherListIsRefused(t *testing.T) {
 }
 
 func TestQueryReachesTheNode(t *testing.T) {
-	f := newFake()
+	f := apitest.New()
 	url := serve(t, f)
 	call(t, "GET", url+"/api/v1/subscriptions?client=c&filter=f%2F%2B&match=m&limit=7&consistency=stale&cursor="+encodeCursor("subscriptions", "k"), "")
 	call(t, "GET", url+"/api/v1/sessions/a%2Fb%25c", "")
 	want := []view.Query{{Client: "c", Filter: "f/+", Match: "m", Limit: 7, Stale: true, After: "k"}}
-	if diff := cmp.Diff(want, f.asked); diff != "" {
+	if diff := cmp.Diff(want, f.Queries); diff != "" {
 		t.Errorf("queries (-want +got):\n%s", diff)
 	}
-	if diff := cmp.Diff([]string{"a/b%c"}, f.found); diff != "" {
+	if diff := cmp.Diff([]string{"a/b%c"}, f.Calls); diff != "" {
 		t.Errorf("ids (-want +got):\n%s", diff)
 	}
 }
 
 func TestChangesReachTheNode(t *testing.T) {
-	f := newFake()
+	f := apitest.New()
 	url := serve(t, f)
 	call(t, "DELETE", url+"/api/v1/clients/dev%2F1", "")
 	call(t, "DELETE", url+"/api/v1/clients/dev%2F1?reason_code=156", "")
-	if diff := cmp.Diff([]byte{0x98, 0x9c}, f.kicked); diff != "" {
+	if diff := cmp.Diff([]byte{0x98, 0x9c}, f.Kicked); diff != "" {
 		t.Errorf("reason codes (-want +got):\n%s", diff)
 	}
 	if resp, raw := call(t, "DELETE", url+"/api/v1/sessions/dev%2F1", ""); resp.StatusCode != 204 || len(raw) != 0 {
@@ -334,7 +361,7 @@ func TestChangesReachTheNode(t *testing.T) {
 }
 
 func TestOnLoopbackOnlyAddressesAreHosts(t *testing.T) {
-	url := serve(t, newFake())
+	url := serve(t, apitest.New())
 	for host, want := range map[string]int{
 		"127.0.0.1:8080": 200, "localhost": 200, "[::1]:80": 200, "evil.example": 403, "evil.example:8080": 403,
 	} {
@@ -345,17 +372,17 @@ func TestOnLoopbackOnlyAddressesAreHosts(t *testing.T) {
 }
 
 func TestWebPagesChangeNothing(t *testing.T) {
-	f := newFake()
+	f := apitest.New()
 	url := serve(t, f)
 	resp, raw := call(t, "POST", url+"/api/v1/messages", `{"topic":"a"}`, "Origin", "https://evil.example", "Sec-Fetch-Site", "cross-site", "Content-Type", "application/json")
 	checkProblem(t, resp, raw)
-	if resp.StatusCode != 403 || len(f.published) != 0 {
-		t.Errorf("status %d, published %v", resp.StatusCode, f.published)
+	if resp.StatusCode != 403 || len(f.Published) != 0 {
+		t.Errorf("status %d, published %v", resp.StatusCode, f.Published)
 	}
 }
 
 func TestMetricsOpenAPIAndProfiler(t *testing.T) {
-	url := serve(t, newFake())
+	url := serve(t, apitest.New())
 	if _, raw := call(t, "GET", url+"/metrics", ""); !bytes.Contains(raw, []byte("flotilla_probe_total 0")) {
 		t.Errorf("metrics: %s", raw)
 	}
@@ -388,7 +415,7 @@ func TestMetricsOpenAPIAndProfiler(t *testing.T) {
 	if resp, _ := call(t, "GET", url+"/debug/pprof/", ""); resp.StatusCode != 200 {
 		t.Errorf("profiler on loopback: %d", resp.StatusCode)
 	}
-	s, err := NewServer(Options{Node: newFake(), NodeID: "n1", Access: Access{AllowAnonymous: true}})
+	s, err := newServer(Options{Node: apitest.New(), NodeID: "n1", Access: Access{AllowAnonymous: true}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -400,12 +427,12 @@ func TestMetricsOpenAPIAndProfiler(t *testing.T) {
 	}
 }
 
-type panickyNode struct{ *fakeNode }
+type panickyNode struct{ *apitest.Node }
 
 func (panickyNode) Status(context.Context) view.Status { panic("a mistake") }
 
 func TestPanicIsAProblem(t *testing.T) {
-	url := serveWith(t, Options{Node: panickyNode{newFake()}, NodeID: "n1"})
+	url := serveWith(t, Options{Node: panickyNode{apitest.New()}, NodeID: "n1"})
 	resp, raw := call(t, "GET", url+"/api/v1/status", "")
 	checkProblem(t, resp, raw)
 	if resp.StatusCode != 500 || bytes.Contains(raw, []byte("mistake")) {

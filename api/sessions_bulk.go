@@ -2,21 +2,12 @@ package api
 
 import (
 	"context"
-	"net/http"
 	"net/url"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
-
-// SessionSelectorAdmin lists and deletes sessions by a selector. A request with a selector gets 501 if Options.Node
-// does not implement it.
-type SessionSelectorAdmin interface {
-	MatchSessions(ctx context.Context, q view.Query, sel view.Selection, match view.SessionSelector) (view.Page[view.Session], error)
-	// RemoveSessions does a bounded part of the work. after is empty, or the NextCursor of the previous part.
-	RemoveSessions(ctx context.Context, match view.SessionSelector, after string, dryRun bool) (view.RemovedSessions, error)
-}
 
 // SessionParams are the query parameters of a view.SessionSelector.
 type SessionParams struct {
@@ -60,29 +51,24 @@ func (*removeSessionsInput) Resolve(ctx huma.Context) (errs []error) {
 }
 
 func (s *Server) listSessions(ctx context.Context, in *sessionsInput) (view.List[view.Session], error) {
-	if in.SessionParams == (SessionParams{}) {
-		return selectable(s, "sessions", s.opt.Node.Sessions, Ranker.SelectSessions)(ctx, &in.SelectParams)
+	if in.SessionParams == (SessionParams{}) && !in.selects() {
+		return list(ctx, "sessions", &in.ListParams, s.opt.Node.Sessions, nil)
 	}
-	n, ok := s.opt.Node.(SessionSelectorAdmin)
-	if !ok {
-		return view.List[view.Session]{}, newProblem(http.StatusNotImplemented, view.CodeNotImplemented,
-			"this node does not select sessions by client, user or offline_s")
-	}
-	return list(ctx, "sessions by "+in.Sort, &in.ListParams, func(ctx context.Context, q view.Query) (view.Page[view.Session], error) {
-		return n.MatchSessions(ctx, q, view.Selection{Sort: in.Sort, Filters: in.Filter, Text: in.Text}, in.selector())
-	}, nil)
+	return listSelected(ctx, "sessions", &in.SelectParams, func(ctx context.Context, q view.Query, sel view.Selection) (view.Page[view.Session], error) {
+		return s.opt.Node.MatchSessions(ctx, q, sel, in.selector())
+	})
 }
 
 func (s *Server) removeSessionsRoute(a huma.API) {
 	op := deletion("end-selected-sessions", "/sessions", "Delete offline sessions by client ID pattern, user or time offline", 409)
 	op.Description = "Give at least one of client, user and offline_s. Repeat the request while the response has a " +
 		"next_cursor. A session stays if its client is connected, or reconnects before the deletion commits."
-	optionalRoute(s, a, op, func(ctx context.Context, n SessionSelectorAdmin, in *removeSessionsInput) (view.RemovedSessions, error) {
+	answer(s, a, op, func(ctx context.Context, in *removeSessionsInput) (view.RemovedSessions, error) {
 		after, ok := decodeCursor(op.OperationID, in.Cursor)
 		if !ok {
 			return view.RemovedSessions{}, badCursor()
 		}
-		out, err := n.RemoveSessions(ctx, in.selector(), after, in.DryRun)
+		out, err := s.opt.Node.RemoveSessions(ctx, in.selector(), after, in.DryRun)
 		aboutBody(ctx, "", out)
 		out.NextCursor = encodeCursor(op.OperationID, out.NextCursor)
 		return out, err

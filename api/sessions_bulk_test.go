@@ -10,21 +10,11 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
 
-func (f *fakeNode) MatchSessions(_ context.Context, _ view.Query, _ view.Selection, sel view.SessionSelector) (p view.Page[view.Session], _ error) {
-	_ = f.called(sel)
-	return p, f.err
-}
-
-// RemoveSessions takes two steps.
-func (f *fakeNode) RemoveSessions(_ context.Context, sel view.SessionSelector, after string, dryRun bool) (view.RemovedSessions, error) {
-	_ = f.called(sel, after, dryRun)
-	return view.RemovedSessions{Count: 2, NextCursor: map[string]string{"": "rest"}[after]}, f.err
-}
-
 func TestSessionSelectorReachesTheNodeInEveryStep(t *testing.T) {
-	f := newFake()
+	f := apitest.New()
 	url := serve(t, f)
 	c, err := client.New(client.Options{Endpoints: []string{url}})
 	if err != nil {
@@ -49,21 +39,21 @@ func TestSessionSelectorReachesTheNodeInEveryStep(t *testing.T) {
 		}
 	}
 	const arg = `[{"client":"c*","user":"u","offline_s":60}`
-	if got, want := f.takeCalls(), []string{arg + "]", arg + `,"",true]`, arg + `,"rest",true]`}; !slices.Equal(got, want) {
+	if got, want := f.TakeCalls(), []string{arg + "]", arg + `,"",true]`, arg + `,"rest",true]`}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
 func TestRemovalOfSessionsRefusesABody(t *testing.T) {
-	f := newFake()
+	f := apitest.New()
 	resp, raw := call(t, "DELETE", serve(t, f)+base+"/sessions?client=*", `{"dry_run":true}`, "Content-Type", "application/json")
-	if calls := f.takeCalls(); resp.StatusCode != http.StatusUnprocessableEntity || len(calls) != 0 {
+	if calls := f.TakeCalls(); resp.StatusCode != http.StatusUnprocessableEntity || len(calls) != 0 {
 		t.Errorf("%d %s, after the calls %q", resp.StatusCode, raw, calls)
 	}
 }
 
 type admittingNode struct {
-	*fakeNode
+	*apitest.Node
 	turns atomic.Int32
 }
 
@@ -72,7 +62,7 @@ func (n *admittingNode) ListTurn(context.Context) (func(), error) {
 }
 
 func TestOnlyListsAreEncodedInATurn(t *testing.T) {
-	n := &admittingNode{fakeNode: newFake()}
+	n := &admittingNode{Node: apitest.New()}
 	url := serveWith(t, Options{Node: n, NodeID: "n1", Version: "0.1.0"})
 	for path, want := range map[string]int32{base + "/sessions": 1, base + "/status": 0, base + "/alarms": 0, "/readyz": 0} {
 		call(t, "GET", url+path, "")

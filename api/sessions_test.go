@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"slices"
@@ -10,30 +9,11 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
 
-func (f *fakeNode) AddSubscription(_ context.Context, id string, sub view.NewSubscription, _ string) (view.Subscribed, error) {
-	return view.Subscribed{ClientID: id, Filter: sub.Filter, QoS: sub.QoS}, f.err
-}
-
-func (f *fakeNode) RemoveSubscription(_ context.Context, id, filter, _ string) (view.Unsubscribed, error) {
-	return view.Unsubscribed{ClientID: id, Filter: filter}, f.err
-}
-
-// PurgeInbox needs two requests for each purge.
-func (f *fakeNode) PurgeInbox(_ context.Context, id, by string) (view.Purged, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.found = append(f.found, by)
-	return view.Purged{ClientID: id, Purged: 5, More: len(f.found)%2 == 1}, f.err
-}
-
-func (f *fakeNode) PurgeInboxMessage(_ context.Context, id string, _ uint64, _ string) (view.Purged, error) {
-	return view.Purged{ClientID: id, Purged: 1}, f.err
-}
-
 func TestSessionChangesReachTheNodeAndTheAuditLog(t *testing.T) {
-	f := newFake()
+	f := apitest.New()
 	c, err := client.New(client.Options{Endpoints: []string{serve(t, f)}})
 	if err != nil {
 		t.Fatal(err)
@@ -50,18 +30,18 @@ func TestSessionChangesReachTheNodeAndTheAuditLog(t *testing.T) {
 			t.Errorf("purge %q: %+v, %v", id, out, err)
 		}
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
 	for i, want := range []string{`add-subscription {"filter":"a/+","qos":2}`, "remove-subscription ", `purge-inbox {"client_id":"dev/1","purged":5,`} {
-		if e := f.audited[i]; !strings.HasPrefix(e.Action+" "+e.Subject, want) || f.found[0] != actorAnonymous {
-			t.Errorf("audit entry %+v by %q, want %s", e, f.found[0], want)
+		if e := f.Audited[i]; !strings.HasPrefix(e.Action+" "+e.Subject, want) || f.Calls[0] != actorAnonymous {
+			t.Errorf("audit entry %+v by %q, want %s", e, f.Calls[0], want)
 		}
 	}
 }
 
 func TestAPublishKeyOnlyPublishes(t *testing.T) {
-	f := newFake()
-	url, root := serve(t, f), f.key(t, "root", "admin")
+	f := apitest.New()
+	url, root := serve(t, f), f.Key(t, "root", "admin")
 	as := func(key, method, path, body string) (int, []byte) {
 		resp, raw := call(t, method, url+path, body, "Authorization", "Bearer "+key, "Content-Type", "application/json")
 		return resp.StatusCode, raw

@@ -16,29 +16,16 @@ const (
 	promoteTimeout = 2 * time.Minute
 )
 
-// siteAdmin is implemented by a Node whose cluster can span two sites. Neither method needs a quorum.
-type siteAdmin interface {
-	SiteStatus(ctx context.Context) view.SiteStatus
-	PromoteSite(ctx context.Context, name string, dryRun bool) (view.SiteStatus, error)
-}
-
 type promoteInput struct {
 	Site   string `path:"site" maxLength:"255" doc:"The site that continues."`
 	DryRun bool   `query:"dry_run" doc:"Only check that the site has every committed entry."`
 }
 
 func (s *Server) siteRoutes(a huma.API) {
-	node, ok := s.opt.Node.(siteAdmin)
-	unsupported := func() (view.SiteStatus, error) {
-		return view.SiteStatus{}, newProblem(http.StatusNotImplemented, view.CodeNotImplemented, "this node does not support sites")
-	}
 	op := operation("get-sites", "/sites", "Get the state of the two sites, and whether each can be promoted")
 	op.Description = "The request needs no quorum. The node contacts every other node, and waits 1.5 s for those that are down."
 	answer(s, a, op, func(ctx context.Context, _ *struct{}) (view.SiteStatus, error) {
-		if !ok {
-			return unsupported()
-		}
-		return node.SiteStatus(ctx), nil
+		return s.opt.Node.SiteStatus(ctx), nil
 	})
 
 	op = operation(opPromoteSite, "/sites/{site}/promote", "Let one site continue without the other. Never promote both", 404, 409)
@@ -47,11 +34,8 @@ func (s *Server) siteRoutes(a huma.API) {
 		"every group has a leader, or with status 503 after about 35 s. The promotion may then still complete, " +
 		"and it is safe to repeat the request."
 	answer(s, a, op, func(ctx context.Context, in *promoteInput) (view.SiteStatus, error) {
-		if !ok {
-			return unsupported()
-		}
 		about(ctx, "site "+in.Site)
-		return node.PromoteSite(ctx, in.Site, in.DryRun)
+		return s.opt.Node.PromoteSite(ctx, in.Site, in.DryRun)
 	})
 }
 

@@ -12,11 +12,12 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
 
 // siteNode is a node that has no contact with the other site. It counts its promotions.
 type siteNode struct {
-	*fakeNode
+	*apitest.Node
 	site, state string
 	promotions  atomic.Int32
 }
@@ -43,7 +44,7 @@ func (n *siteNode) PromoteSite(ctx context.Context, name string, dryRun bool) (v
 }
 
 func serveSite(t *testing.T, site, state string) (*siteNode, string) {
-	n := &siteNode{fakeNode: newFake(), site: site, state: state}
+	n := &siteNode{Node: apitest.New(), site: site, state: state}
 	return n, serveWith(t, Options{Node: n, NodeID: "n1"})
 }
 
@@ -85,8 +86,8 @@ func TestClientDoesNotPromoteBothSites(t *testing.T) {
 
 func TestTenantKeysCannotUseSites(t *testing.T) {
 	n, url := serveSite(t, "b", view.SitesNoQuorum)
-	n.key(t, "root", "admin")
-	key := "Bearer " + n.key(t, "acme", "admin", "tenant:acme")
+	n.Key(t, "root", "admin")
+	key := "Bearer " + n.Key(t, "acme", "admin", "tenant:acme")
 	for method, path := range map[string]string{"GET": "/sites", "POST": "/sites/b/promote"} {
 		if resp, body := call(t, method, url+base+path, "", "Authorization", key); resp.StatusCode != http.StatusForbidden {
 			t.Errorf("%s: %d %s", path, resp.StatusCode, body)

@@ -7,19 +7,20 @@ import (
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
 
 // TestListsOfTheLongestTopics: a page may end with a topic as long as mqtt.max_topic_bytes allows, and its
 // cursor leads on. A share has a name of that length besides.
 func TestListsOfTheLongestTopics(t *testing.T) {
-	f := newFake()
-	f.retained = nil
+	f := apitest.New()
+	f.RetainedItems = nil
 	for _, c := range "ab%" {
-		f.retained = append(f.retained, view.Retained{Topic: strings.Repeat(string(c), 65535)})
+		f.RetainedItems = append(f.RetainedItems, view.Retained{Topic: strings.Repeat(string(c), 65535)})
 	}
 	base := serve(t, f) + "/api/v1/retained"
 	seen, cursor := 0, ""
-	for range f.retained {
+	for range f.RetainedItems {
 		resp, raw := call(t, "GET", base+"?limit=1&cursor="+cursor, "")
 		var page view.List[view.Retained]
 		if err := json.Unmarshal(raw, &page); err != nil || resp.StatusCode != 200 {
@@ -28,10 +29,10 @@ func TestListsOfTheLongestTopics(t *testing.T) {
 		seen += len(page.Items)
 		cursor = page.Meta.NextCursor
 	}
-	if seen != len(f.retained) {
-		t.Errorf("%d of %d", seen, len(f.retained))
+	if seen != len(f.RetainedItems) {
+		t.Errorf("%d of %d", seen, len(f.RetainedItems))
 	}
-	for _, r := range f.retained {
+	for _, r := range f.RetainedItems {
 		if resp, raw := call(t, "GET", base+"/"+url.PathEscape(r.Topic), ""); resp.StatusCode != 200 {
 			t.Errorf("%.3s...: %d %.200s", r.Topic, resp.StatusCode, raw)
 		}
@@ -43,7 +44,7 @@ func TestListsOfTheLongestTopics(t *testing.T) {
 
 // TestNumbersThatDoNotFit are mistakes of the caller: he is told so, and nothing else is done instead.
 func TestNumbersThatDoNotFit(t *testing.T) {
-	f := newFake()
+	f := apitest.New()
 	url := serve(t, f) + "/api/v1"
 	for _, c := range []struct{ method, path, body string }{
 		{"POST", "/messages", `{"topic":"a","properties":{"expiry_s":4294967296}}`},
@@ -60,7 +61,7 @@ func TestNumbersThatDoNotFit(t *testing.T) {
 
 // TestSettingsKeepTheirNumbers: 0.4 is not 0, which may stand for no limit; the cluster refuses it.
 func TestSettingsKeepTheirNumbers(t *testing.T) {
-	f := newFake()
+	f := apitest.New()
 	url := serve(t, f) + "/api/v1/settings?dry_run=true"
 	for sent, want := range map[string]string{"0.4": "0.4", "1.5": "1.5", "1000000": "1000000", "1e6": "1000000", "-3": "-3"} {
 		resp, raw := call(t, "PATCH", url, `{"retained.max_messages":`+sent+`}`, "Content-Type", "application/json")

@@ -10,14 +10,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
-// Splitter splits shards. A Node that does not implement it answers the routes for splits with a conflict.
-type Splitter interface {
-	// SplitShard starts the split of one shard.
-	SplitShard(ctx context.Context, shard uint32, o view.SplitOptions) (view.SplitPlan, error)
-	// Grow splits the widest shard repeatedly, until the cluster has that many shards.
-	Grow(ctx context.Context, shards uint32, o view.SplitOptions) (view.SplitPlan, error)
-}
-
 // SplitParams are the options of a split. The type is exported only because embedded parameters must be.
 type SplitParams struct {
 	DryRun      bool `query:"dry_run" doc:"Validate the request and return the plan, without changing anything."`
@@ -41,12 +33,12 @@ type acceptedSplit struct {
 
 func (s *Server) splitRoutes(a huma.API) {
 	splitRoute(s, a, "split-group", "/groups/{id}/split", "Split a shard in two while it serves clients",
-		func(ctx context.Context, n Splitter, in *groupSplit) (view.SplitPlan, error) {
-			return n.SplitShard(ctx, in.ID, in.options())
+		func(ctx context.Context, in *groupSplit) (view.SplitPlan, error) {
+			return s.opt.Node.SplitShard(ctx, in.ID, in.options())
 		})
 	splitRoute(s, a, "grow", "/grow", "Split the widest shard repeatedly, up to a number of shards",
-		func(ctx context.Context, n Splitter, in *clusterGrow) (view.SplitPlan, error) {
-			return n.Grow(ctx, in.To, in.options())
+		func(ctx context.Context, in *clusterGrow) (view.SplitPlan, error) {
+			return s.opt.Node.Grow(ctx, in.To, in.options())
 		})
 }
 
@@ -56,7 +48,7 @@ func (p SplitParams) options() view.SplitOptions {
 
 // splitRoute is like change, for a response that has the plan beside the operation.
 func splitRoute[I any](s *Server, a huma.API, id, path, summary string,
-	start func(context.Context, Splitter, *I) (view.SplitPlan, error),
+	start func(context.Context, *I) (view.SplitPlan, error),
 ) {
 	op := operation(id, path, summary, 404, 409, 507)
 	op.Method, op.DefaultStatus = http.MethodPost, http.StatusAccepted
@@ -64,11 +56,7 @@ func splitRoute[I any](s *Server, a huma.API, id, path, summary string,
 	huma.Register(a, op, func(ctx context.Context, in *I) (*acceptedSplit, error) {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
-		node, ok := s.opt.Node.(Splitter)
-		if !ok {
-			return nil, s.problemFor(id, view.Refuse(view.CodeConflict, "this node cannot split shards"))
-		}
-		plan, err := start(ctx, node, in)
+		plan, err := start(ctx, in)
 		if err != nil {
 			return nil, s.problemFor(id, err)
 		}

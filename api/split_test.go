@@ -1,35 +1,18 @@
 package api
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
 
-// splittingNode reports the arguments of a call in the progress of its operation.
-type splittingNode struct{ *fakeNode }
-
-func (splittingNode) SplitShard(_ context.Context, shard uint32, o view.SplitOptions) (view.SplitPlan, error) {
-	if shard > 1 {
-		return view.SplitPlan{}, view.Refuse(view.CodeNotFound, "there is no shard %d", shard)
-	}
-	plan := splitExample()
-	plan.Operation.Progress = fmt.Sprint("split ", shard, o)
-	return plan, nil
-}
-
-func (splittingNode) Grow(_ context.Context, shards uint32, o view.SplitOptions) (view.SplitPlan, error) {
-	return view.SplitPlan{Operation: view.Operation{Progress: fmt.Sprint("grow ", shards, o)}}, nil
-}
-
 func TestSplitRoutes(t *testing.T) {
-	f := newFake()
-	url := serveWith(t, Options{Node: splittingNode{f}, NodeID: "n1"})
+	f := apitest.New()
+	url := serveWith(t, Options{Node: f, NodeID: "n1"})
 	c, err := client.New(client.Options{Endpoints: []string{url}})
 	if err != nil {
 		t.Fatal(err)
@@ -56,16 +39,10 @@ func TestSplitRoutes(t *testing.T) {
 			t.Errorf("%s: %d %s", path, resp.StatusCode, body)
 		}
 	}
-	operator := "Bearer " + f.key(t, "op", "operator")
+	operator := "Bearer " + f.Key(t, "op", "operator")
 	for _, path := range []string{"/grow?to=2", "/groups/1/split"} {
 		if resp, body := call(t, "POST", url+base+path, "", "Authorization", operator); resp.StatusCode != http.StatusForbidden {
 			t.Errorf("%s as an operator: %d %s", path, resp.StatusCode, body)
 		}
-	}
-}
-
-func TestSplitOnANodeThatCannot(t *testing.T) {
-	if resp, body := call(t, "POST", serve(t, newFake())+base+"/groups/1/split", ""); resp.StatusCode != http.StatusConflict {
-		t.Errorf("%d %s", resp.StatusCode, body)
 	}
 }

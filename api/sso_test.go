@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
 
 // fakeProvider takes the token in.GROUP for one of a member of that group.
@@ -49,13 +50,13 @@ func TestTokensAndKeysHaveTheSameAccess(t *testing.T) {
 	parameter := regexp.MustCompile(`\{[a-z]+\}`)
 	for _, tenant := range []string{"", "acme"} {
 		for role := RoleViewer; role <= RoleAdmin; role++ {
-			f, scopes, refused := newFake(), []string{"tenant:" + tenant + ".1"}, 0
-			if f.key(t, "root", "admin"); tenant == "" {
+			f, scopes, refused := apitest.New(), []string{"tenant:" + tenant + ".1"}, 0
+			if f.Key(t, "root", "admin"); tenant == "" {
 				scopes = nil
 			}
-			key := f.key(t, "ann", role.String(), scopes...)
-			s, err := NewServer(Options{
-				Node: f, NodeID: "n1", Tenants: fakeTenants{}, Gatherer: prometheus.NewRegistry(),
+			key := f.Key(t, "ann", role.String(), scopes...)
+			s, err := newServer(Options{
+				Node: f, NodeID: "n1", Gatherer: prometheus.NewRegistry(),
 				Access: Access{APIKeys: true, SingleSignOn: fakeProvider(nil, RoleMapping{Group: "team", Role: role, Tenant: tenant})},
 			})
 			if err != nil {
@@ -80,17 +81,17 @@ func TestTokensAndKeysHaveTheSameAccess(t *testing.T) {
 }
 
 func TestSingleSignOnAtTheGate(t *testing.T) {
-	f := newFake()
-	key, sre := f.key(t, "root", "admin"), RoleMapping{Group: "sre", Role: RoleAdmin}
+	f := apitest.New()
+	key, sre := f.Key(t, "root", "admin"), RoleMapping{Group: "sre", Role: RoleAdmin}
 	login := &view.OIDCLogin{TokenEndpoint: "https://idp.example/a;b/token?x=1"}
 	for _, c := range []struct {
-		node         *fakeNode
+		node         *apitest.Node
 		access       Access
 		path, bearer string
 		status       int
 		says         string
 	}{
-		{newFake(), Access{SingleSignOn: fakeProvider(login, sre)}, "/api/v1/status", "", 401, "flotilla login"},
+		{apitest.New(), Access{SingleSignOn: fakeProvider(login, sre)}, "/api/v1/status", "", 401, "flotilla login"},
 		{f, Access{SingleSignOn: fakeProvider(login, sre)}, "/api/v1/status", key, 401, ""},
 		{f, Access{SingleSignOn: fakeProvider(nil, sre), APIKeys: true}, "/api/v1/status", key, 200, ""},
 		{f, Access{SingleSignOn: fakeProvider(nil, sre)}, "/api/v1/status", "in.sre", 200, ""},
@@ -103,7 +104,7 @@ func TestSingleSignOnAtTheGate(t *testing.T) {
 		{f, Access{}, "/api/v1/login", "", 200, "{}"},
 		{f, Access{SingleSignOn: fakeProvider(login, sre)}, "/ui", "", 200, " https://idp.example/a%3Bb/token "},
 	} {
-		s, err := NewServer(Options{Node: c.node, NodeID: "n1", Access: c.access})
+		s, err := newServer(Options{Node: c.node, NodeID: "n1", Access: c.access})
 		if err != nil {
 			t.Fatal(err)
 		}

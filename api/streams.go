@@ -28,56 +28,45 @@ type streamMessagesInput struct {
 	Until  string `query:"until" maxLength:"64" doc:"End of the time range, exclusive."`
 }
 
-// optionalRoute is answer for a route that needs Options.Node to implement N.
-func optionalRoute[N, I, O any](s *Server, a huma.API, op huma.Operation, fn func(context.Context, N, *I) (O, error)) {
-	answer(s, a, op, func(ctx context.Context, in *I) (none O, _ error) {
-		n, ok := s.opt.Node.(N)
-		if !ok {
-			return none, newProblem(http.StatusNotImplemented, view.CodeNotImplemented, "this node does not implement "+op.OperationID)
-		}
-		return fn(ctx, n, in)
-	})
-}
-
 func (s *Server) streamRoutes(a huma.API) {
-	optionalRoute(s, a, operation("list-streams", "/streams", "List streams"),
-		func(ctx context.Context, n StreamAdmin, in *PageParams) (view.List[view.Stream], error) {
-			return list(ctx, "streams", &ListParams{PageParams: *in}, n.StreamList, nil)
+	answer(s, a, operation("list-streams", "/streams", "List streams"),
+		func(ctx context.Context, in *PageParams) (view.List[view.Stream], error) {
+			return list(ctx, "streams", &ListParams{PageParams: *in}, s.opt.Node.StreamList, nil)
 		})
-	optionalRoute(s, a, operation("get-stream", "/streams/{id}", "Get a stream with its partitions and readers", 404),
-		func(ctx context.Context, n StreamAdmin, in *byID) (view.Stream, error) {
-			return n.StreamOf(ctx, in.ID)
+	answer(s, a, operation("get-stream", "/streams/{id}", "Get a stream with its partitions and readers", 404),
+		func(ctx context.Context, in *byID) (view.Stream, error) {
+			return s.opt.Node.StreamOf(ctx, in.ID)
 		})
 	create := changing(http.MethodPost, "create-stream", "/streams", "Create a stream", 507)
 	create.Description = "After the response, every matching QoS 1 or 2 message is in the stream before its publisher is acknowledged. " +
 		"The consumer groups of a deleted stream with this name continue at its first message. If one cannot, the stream is " +
 		"created, and the request fails with status 409."
-	optionalRoute(s, a, create, func(ctx context.Context, n StreamAdmin, in *bodyInput[view.NewStream]) (view.Stream, error) {
+	answer(s, a, create, func(ctx context.Context, in *bodyInput[view.NewStream]) (view.Stream, error) {
 		aboutBody(ctx, "", in.Body)
-		return n.CreateStream(ctx, in.Body)
+		return s.opt.Node.CreateStream(ctx, in.Body)
 	})
 	change := changing(http.MethodPatch, "change-stream", "/streams/{id}", "Change the retention or deduplication of a stream", 404)
 	change.Description = "Omitted fields keep their values. A lower limit deletes the messages beyond it."
-	optionalRoute(s, a, change, func(ctx context.Context, n StreamAdmin, in *streamBodyInput[view.StreamChange]) (view.Stream, error) {
+	answer(s, a, change, func(ctx context.Context, in *streamBodyInput[view.StreamChange]) (view.Stream, error) {
 		aboutBody(ctx, "", in.Body)
-		return n.ChangeStream(ctx, in.ID, in.Body)
+		return s.opt.Node.ChangeStream(ctx, in.ID, in.Body)
 	})
-	optionalRoute(s, a, deletion("delete-stream", "/streams/{id}", "Delete a stream and its messages", 404, 409),
-		func(ctx context.Context, n StreamAdmin, in *byID) (Done, error) {
-			return Done{}, n.DeleteStream(ctx, in.ID)
+	answer(s, a, deletion("delete-stream", "/streams/{id}", "Delete a stream and its messages", 404, 409),
+		func(ctx context.Context, in *byID) (Done, error) {
+			return Done{}, s.opt.Node.DeleteStream(ctx, in.ID)
 		})
 	read := operation("read-stream", "/streams/{id}/messages", "Read the messages of a stream, oldest first", 404)
 	read.Description = messagePages
-	optionalRoute(s, a, read, readStream)
+	answer(s, a, read, s.readStream)
 }
 
-func readStream(ctx context.Context, n StreamAdmin, in *streamMessagesInput) (view.List[view.StreamMessage], error) {
+func (s *Server) readStream(ctx context.Context, in *streamMessagesInput) (view.List[view.StreamMessage], error) {
 	from, to, err := timerange.Parse(in.Since, in.Until, time.Now())
 	if err != nil {
 		return view.List[view.StreamMessage]{}, fmt.Errorf("%w: %w", err, view.ErrInvalid)
 	}
 	return list(ctx, "streams/"+in.ID, &ListParams{PageParams: in.PageParams}, func(ctx context.Context, q view.Query) (view.Page[view.StreamMessage], error) {
-		return n.StreamMessages(ctx, in.ID, view.TimeRange{From: from, To: to}, q)
+		return s.opt.Node.StreamMessages(ctx, in.ID, view.TimeRange{From: from, To: to}, q)
 	}, func(q *view.Query) { q.Filter = in.Filter })
 }
 
@@ -85,29 +74,29 @@ func (s *Server) backfillRoutes(a huma.API) {
 	start := changing(http.MethodPost, "start-backfill", "/streams/{id}/backfill", "Replay a time range of a stream into a shared subscription", 404)
 	start.DefaultStatus = http.StatusAccepted
 	start.Description = "The messages keep their IDs. Follow the progress at /backfills/{id}."
-	optionalRoute(s, a, start, func(ctx context.Context, n BackfillAdmin, in *streamBodyInput[view.BackfillRequest]) (view.Backfill, error) {
+	answer(s, a, start, func(ctx context.Context, in *streamBodyInput[view.BackfillRequest]) (view.Backfill, error) {
 		aboutBody(ctx, "", in.Body)
 		if err := s.completeFilter(ctx, in.Body.Share, &in.Body.Filter); err != nil {
 			return view.Backfill{}, err
 		}
-		return n.StartBackfill(ctx, in.ID, in.Body)
+		return s.opt.Node.StartBackfill(ctx, in.ID, in.Body)
 	})
-	optionalRoute(s, a, operation("list-backfills", "/backfills", "List backfills, newest first"),
-		func(ctx context.Context, n BackfillAdmin, in *PageParams) (view.List[view.Backfill], error) {
-			all, err := n.Backfills(ctx)
+	answer(s, a, operation("list-backfills", "/backfills", "List backfills, newest first"),
+		func(ctx context.Context, in *PageParams) (view.List[view.Backfill], error) {
+			all, err := s.opt.Node.Backfills(ctx)
 			if err != nil {
 				return view.List[view.Backfill]{}, err
 			}
 			return slicePage("backfills", all, in)
 		})
-	optionalRoute(s, a, operation("get-backfill", "/backfills/{id}", "Get the progress of a backfill", 404),
-		func(ctx context.Context, n BackfillAdmin, in *byID) (view.Backfill, error) {
-			return n.Backfill(ctx, in.ID)
+	answer(s, a, operation("get-backfill", "/backfills/{id}", "Get the progress of a backfill", 404),
+		func(ctx context.Context, in *byID) (view.Backfill, error) {
+			return s.opt.Node.Backfill(ctx, in.ID)
 		})
 	cancel := deletion("cancel-backfill", "/backfills/{id}", "Cancel a backfill", 404)
 	cancel.Description = "Messages that are already queued stay. A backfill that has finished keeps its state."
-	optionalRoute(s, a, cancel, func(ctx context.Context, n BackfillAdmin, in *byID) (view.Backfill, error) {
-		return n.CancelBackfill(ctx, in.ID)
+	answer(s, a, cancel, func(ctx context.Context, in *byID) (view.Backfill, error) {
+		return s.opt.Node.CancelBackfill(ctx, in.ID)
 	})
 }
 

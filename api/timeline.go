@@ -10,14 +10,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/internal/lib/timerange"
 )
 
-// Timeline queries the journals of all nodes. It needs no quorum, and confines each query to the tenant of
-// its context.
-type Timeline interface {
-	ClientHistory(ctx context.Context, f view.HistoryFilter) (view.ClientHistory, error)
-	MessageHistory(ctx context.Context, f view.HistoryFilter) (view.MessageHistory, error)
-	PastEvents(ctx context.Context, f view.HistoryFilter) (view.RecentEvents, error)
-}
-
 // RangeParams select a page of a time range. It is exported only because embedded parameters must be.
 type RangeParams struct {
 	Since  string `query:"since" maxLength:"64" doc:"Start of the time range: an RFC 3339 time, or a duration before now such as 15m. The default is one day before until."`
@@ -78,41 +70,31 @@ func (s *Server) timelineRoutes(a huma.API) {
 	answer(s, a, op, s.pastEvents)
 }
 
-func (s *Server) timeline(p *RangeParams) (view.HistoryFilter, error) {
-	if s.opt.Timeline == nil {
-		return view.HistoryFilter{}, newProblem(501, view.CodeNotImplemented, "this server has no journal")
-	}
-	return p.filter()
-}
-
 func (s *Server) clientHistory(ctx context.Context, in *clientHistoryInput) (view.ClientHistory, error) {
-	f, err := s.timeline(&in.RangeParams)
+	f, err := in.filter()
 	if err != nil {
 		return view.ClientHistory{}, err
 	}
 	f.Client, f.NoMessages = in.Client, !in.Messages
-	return s.opt.Timeline.ClientHistory(ctx, f)
+	return s.opt.Node.ClientHistory(ctx, f)
 }
 
 func (s *Server) messageHistory(ctx context.Context, in *messageHistoryInput) (view.MessageHistory, error) {
-	f, err := s.timeline(&in.RangeParams)
+	f, err := in.filter()
 	if err != nil {
 		return view.MessageHistory{}, err
 	}
 	f.Client, f.Topic = in.Client, in.Topic
-	return s.opt.Timeline.MessageHistory(ctx, f)
+	return s.opt.Node.MessageHistory(ctx, f)
 }
 
 func (s *Server) pastEvents(ctx context.Context, in *recentInput) (view.RecentEvents, error) {
-	if s.opt.Timeline == nil && in.RangeParams == (RangeParams{Limit: in.Limit}) {
-		return s.opt.History.RecentEvents(ctx, view.EventQuery{Types: in.Type, Client: in.Client}, in.Node, in.Limit)
-	}
-	f, err := s.timeline(&in.RangeParams)
+	f, err := in.filter()
 	if err != nil {
 		return view.RecentEvents{}, err
 	}
 	f.Types, f.Client, f.Node = in.Type, in.Client, in.Node
-	return s.opt.Timeline.PastEvents(ctx, f)
+	return s.opt.Node.PastEvents(ctx, f)
 }
 
 func timelineExamples() []any {

@@ -8,16 +8,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
-// Ranker serves /top, and the parameters sort, filter and text of /clients and /sessions. These respond with 501
-// if Options.Node does not implement it.
-type Ranker interface {
-	// SelectClients names the nodes that did not answer in the page.
-	SelectClients(ctx context.Context, q view.Query, sel view.Selection) (view.Page[view.ClientInfo], error)
-	SelectSessions(ctx context.Context, q view.Query, sel view.Selection) (view.Page[view.Session], error)
-	// Top ranks by view.TopByMessages or view.TopByBytes. It needs no quorum.
-	Top(ctx context.Context, limit int, by string) (view.Top, error)
-}
-
 // SelectParams sort and filter a list. It is exported only because embedded parameters must be.
 type SelectParams struct {
 	ListParams
@@ -39,32 +29,18 @@ type topInput struct {
 	By    string `query:"by" enum:"messages,bytes" default:"messages" doc:"The rate by which clients and topics are ranked."`
 }
 
-func (s *Server) ranker() (Ranker, error) {
-	r, ok := s.opt.Node.(Ranker)
-	if !ok {
-		return nil, newProblem(501, view.CodeNotImplemented, "this node does not rank clients and sessions")
-	}
-	return r, nil
-}
+// selects reports whether the request sorts or filters its list.
+func (in *SelectParams) selects() bool { return in.Sort != "" || len(in.Filter) > 0 || in.Text != "" }
 
-// selectable serves a list from plain, or from selected if the request sorts or filters it.
-func selectable[T any](s *Server, name string, plain func(context.Context, view.Query) (view.Page[T], error),
-	selected func(Ranker, context.Context, view.Query, view.Selection) (view.Page[T], error),
-) func(context.Context, *SelectParams) (view.List[T], error) {
-	return func(ctx context.Context, in *SelectParams) (view.List[T], error) {
-		if in.Sort == "" && len(in.Filter) == 0 && in.Text == "" {
-			return list(ctx, name, &in.ListParams, plain, nil)
-		}
-		r, err := s.ranker()
-		if err != nil {
-			return view.List[T]{}, err
-		}
-		sel := view.Selection{Sort: in.Sort, Filters: in.Filter, Text: in.Text}
-		// A position has a meaning only in its order, so the cursor names the order.
-		return list(ctx, name+" by "+in.Sort, &in.ListParams, func(ctx context.Context, q view.Query) (view.Page[T], error) {
-			return selected(r, ctx, q, sel)
-		}, nil)
-	}
+// listSelected is list for a request that sorts or filters.
+func listSelected[T any](ctx context.Context, name string, in *SelectParams,
+	fn func(context.Context, view.Query, view.Selection) (view.Page[T], error),
+) (view.List[T], error) {
+	sel := view.Selection{Sort: in.Sort, Filters: in.Filter, Text: in.Text}
+	// A position has a meaning only in its order, so the cursor names the order.
+	return list(ctx, name+" by "+in.Sort, &in.ListParams, func(ctx context.Context, q view.Query) (view.Page[T], error) {
+		return fn(ctx, q, sel)
+	}, nil)
 }
 
 func (s *Server) topRoute(a huma.API) {
@@ -72,11 +48,7 @@ func (s *Server) topRoute(a huma.API) {
 	op.Description = "Rates are averages over the last 5 to 10 s. Those of topics are estimates from a sample. " +
 		"The request needs no quorum."
 	answer(s, a, op, func(ctx context.Context, in *topInput) (view.Top, error) {
-		r, err := s.ranker()
-		if err != nil {
-			return view.Top{}, err
-		}
-		return r.Top(ctx, in.Limit, in.By)
+		return s.opt.Node.Top(ctx, in.Limit, in.By)
 	})
 }
 

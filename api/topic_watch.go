@@ -3,20 +3,12 @@ package api
 import (
 	"context"
 	"math"
-	"net/http"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
-
-// TopicWatcher serves /topics/activity and /topics/values. These respond with 501 if Options.Traces does not
-// implement it.
-type TopicWatcher interface {
-	// WatchTopics starts a topic watch, as Tracer.OpenTrace starts a trace.
-	WatchTopics(ctx context.Context, w view.TopicWatch, owner string) (view.TraceStream, error)
-}
 
 const (
 	// watchBytesPerS bounds the rate of a topic watch, and with it the work of the nodes and of a browser.
@@ -53,12 +45,8 @@ func (s *Server) watchRoute(a huma.API, op huma.Operation, payloads bool) {
 		Type: view.TraceMessages, At: exampleTime(), Node: "n1", Values: []view.TopicValue{value},
 	})
 	huma.Register(a, op, func(ctx context.Context, in *watchInput) (*huma.StreamResponse, error) {
-		watcher, ok := s.opt.Traces.(TopicWatcher)
-		if !ok {
-			return nil, newProblem(http.StatusNotImplemented, view.CodeNotImplemented, "this node cannot watch topics")
-		}
 		w := view.TopicWatch{Filter: in.Filter, Payloads: payloads, Duration: time.Duration(in.DurationS) * time.Second}
-		stream, err := watcher.WatchTopics(ctx, w, callerOf(ctx).Tenant)
+		stream, err := s.opt.Node.WatchTopics(ctx, w, callerOf(ctx).Tenant)
 		if err != nil {
 			return nil, s.problemFor(op.OperationID, err)
 		}

@@ -27,7 +27,7 @@ func (n *tracingNode) WatchTopics(_ context.Context, w view.TopicWatch, _ string
 func watchAs(t *testing.T, role string, payloads bool) (n *tracingNode, got string, err error) {
 	n, as := newTracingNode(t)
 	w := view.TopicWatch{Filter: "a", Payloads: payloads, Duration: time.Minute}
-	err = as(n.key(t, "caller", role)).WatchTopics(t.Context(), w, func(r view.TraceRecord) error {
+	err = as(n.Key(t, "caller", role)).WatchTopics(t.Context(), w, func(r view.TraceRecord) error {
 		for _, v := range r.Values {
 			got = v.Topic + "=" + v.Payload
 		}

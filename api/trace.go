@@ -14,13 +14,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
-// Tracer runs live traces.
-type Tracer interface {
-	// OpenTrace starts a trace in the tenant of ctx. owner is the ID of the tenant to which the caller's key
-	// belongs, or "". The caller must close the stream.
-	OpenTrace(ctx context.Context, q view.TraceQuery, owner string) (view.TraceStream, error)
-}
-
 const (
 	traceType = "application/x-ndjson"
 	// traceCheckEvery is how often an idle trace checks that the caller's key is still valid.
@@ -45,10 +38,7 @@ func (s *Server) traceRoute(a huma.API) {
 	example := traceExample()
 	op.Responses = traceResponses(a, &example)
 	huma.Register(a, op, func(ctx context.Context, in *traceInput) (*huma.StreamResponse, error) {
-		if s.opt.Traces == nil {
-			return nil, newProblem(http.StatusConflict, view.CodeConflict, "this node does not support traces")
-		}
-		stream, err := s.opt.Traces.OpenTrace(ctx, view.TraceQuery{
+		stream, err := s.opt.Node.OpenTrace(ctx, view.TraceQuery{
 			Client: in.Client, Topic: in.Topic, Address: in.Address, PayloadBytes: in.PayloadBytes,
 			Duration: time.Duration(in.DurationS) * time.Second, MaxBytes: in.MaxBytes,
 		}, callerOf(ctx).Tenant)

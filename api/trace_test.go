@@ -11,11 +11,12 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
 
 // tracingNode serves one trace, whose records the test sends.
 type tracingNode struct {
-	*fakeNode
+	*apitest.Node
 	records chan view.TraceRecord
 	query   chan view.TraceQuery
 	audits  chan view.AuditEntry
@@ -25,12 +26,12 @@ type tracingNode struct {
 
 func newTracingNode(t *testing.T) (*tracingNode, func(key string) *client.Client) {
 	n := &tracingNode{
-		fakeNode: newFake(), records: make(chan view.TraceRecord, 100), query: make(chan view.TraceQuery, 1),
+		Node: apitest.New(), records: make(chan view.TraceRecord, 100), query: make(chan view.TraceQuery, 1),
 		audits: make(chan view.AuditEntry, 10), closed: make(chan struct{}),
 	}
-	n.key(t, "root", "admin")
+	n.Key(t, "root", "admin")
 	n.records <- view.TraceRecord{Type: view.TraceStarted}
-	url := serveWith(t, Options{Node: n, NodeID: "n1", Traces: n})
+	url := serveWith(t, Options{Node: n, NodeID: "n1"})
 	return n, func(key string) *client.Client {
 		c, err := client.New(client.Options{Endpoints: []string{url}, Timeout: time.Minute, Credentials: client.Credentials{Token: key}})
 		if err != nil {
@@ -42,6 +43,12 @@ func newTracingNode(t *testing.T) (*tracingNode, func(key string) *client.Client
 }
 
 func (n *tracingNode) RecordAudit(e view.AuditEntry) { n.audits <- e }
+
+// CommitAudit gets the entries with an outcome. The announcements go to the embedded node.
+func (n *tracingNode) CommitAudit(_ context.Context, e view.AuditEntry) string {
+	n.audits <- e
+	return e.ID
+}
 
 func (n *tracingNode) OpenTrace(_ context.Context, q view.TraceQuery, _ string) (view.TraceStream, error) {
 	n.query <- q
@@ -61,7 +68,7 @@ func (n *tracingNode) Close() { n.once.Do(func() { close(n.closed) }) }
 
 func TestTraceIsAuditedAndEndsWithItsKey(t *testing.T) {
 	n, as := newTracingNode(t)
-	key := n.key(t, "ops", "operator")
+	key := n.Key(t, "ops", "operator")
 	q := view.TraceQuery{Client: "a&b", Topic: "a/#", Address: "10.0.0.0/8", PayloadBytes: 9, Duration: time.Minute, MaxBytes: 4096}
 	var got []string
 	err := as(key).Trace(t.Context(), q, func(r view.TraceRecord) error {
@@ -90,7 +97,7 @@ func TestTraceIsAuditedAndEndsWithItsKey(t *testing.T) {
 
 func TestViewerMayNotTrace(t *testing.T) {
 	n, as := newTracingNode(t)
-	err := as(n.key(t, "look", "viewer")).Trace(t.Context(), view.TraceQuery{Client: "c"}, func(view.TraceRecord) error {
+	err := as(n.Key(t, "look", "viewer")).Trace(t.Context(), view.TraceQuery{Client: "c"}, func(view.TraceRecord) error {
 		return errors.New("a viewer got a record")
 	})
 	var p *client.Problem
@@ -109,7 +116,7 @@ func TestTraceEndsAtItsSizeLimit(t *testing.T) {
 		n.records <- traceExample()
 	}
 	var got []view.TraceRecord
-	err := as(n.key(t, "ops", "operator")).Trace(t.Context(), view.TraceQuery{Client: "c", MaxBytes: 1024}, func(r view.TraceRecord) error {
+	err := as(n.Key(t, "ops", "operator")).Trace(t.Context(), view.TraceQuery{Client: "c", MaxBytes: 1024}, func(r view.TraceRecord) error {
 		got = append(got, r)
 		return nil
 	})
@@ -124,7 +131,7 @@ func TestTraceEndsAtItsSizeLimit(t *testing.T) {
 func TestTraceEndsWithItsCaller(t *testing.T) {
 	n, as := newTracingNode(t)
 	enough := errors.New("enough")
-	err := as(n.key(t, "ops", "operator")).Trace(t.Context(), view.TraceQuery{Client: "c"}, func(view.TraceRecord) error { return enough })
+	err := as(n.Key(t, "ops", "operator")).Trace(t.Context(), view.TraceQuery{Client: "c"}, func(view.TraceRecord) error { return enough })
 	if !errors.Is(err, enough) {
 		t.Fatal(err)
 	}

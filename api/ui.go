@@ -17,16 +17,9 @@ import (
 
 // The dashboard, and the routes that exist for it.
 
-// Historian tells what the nodes remember.
-type Historian interface {
-	History(ctx context.Context, q view.HistoryQuery) (view.History, error)
-	// RecentEvents returns up to limit events, newest first. An empty node stands for all.
-	RecentEvents(ctx context.Context, q view.EventQuery, node string, limit int) (view.RecentEvents, error)
-}
-
 // uiRoutes serves the dashboard. Its files hold nothing of the cluster, so everybody may have them.
 func (s *Server) uiRoutes() {
-	page := ui.Dashboard{Members: s.opt.Members, ClusterID: s.opt.ClusterID, TokenEndpoint: s.tokenEndpoint}
+	page := ui.Dashboard{Members: s.opt.Node.MemberAddrs, ClusterID: s.opt.Node.ClusterID, TokenEndpoint: s.tokenEndpoint}
 	file := func(w http.ResponseWriter, r *http.Request) {
 		if !page.ServeFile(w, r, cmp.Or(r.PathValue("name"), "index.html")) {
 			s.writeProblem(w, r, newProblem(404, codeOf(404), "the dashboard has no such file"))
@@ -121,10 +114,7 @@ func (s *Server) dashboardRoutes(a huma.API) {
 		func(c *view.Subscription) []string { return []string{c.ClientID, c.Filter} })
 	searchRoute(s, a, "shares", "name or filter", n.Shares,
 		func(c *view.Share) []string { return []string{c.Name, c.Filter} })
-	users := func(ctx context.Context, q view.Query) (view.Page[view.User], error) {
-		return s.opt.Users.Users(ctx, q)
-	}
-	searchRoute(s, a, "users", "name or groups", users,
+	searchRoute(s, a, "users", "name or groups", s.opt.Users.Users,
 		func(u *view.User) []string { return append([]string{u.Name}, u.Groups...) })
 }
 

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -10,21 +9,11 @@ import (
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 )
 
-// fakeHistory answers with the step that it was asked for.
-type fakeHistory struct{}
-
-func (fakeHistory) History(_ context.Context, q view.HistoryQuery) (view.History, error) {
-	return view.History{StepS: int(q.Step.Seconds())}, nil
-}
-
-func (fakeHistory) RecentEvents(context.Context, view.EventQuery, string, int) (view.RecentEvents, error) {
-	return view.RecentEvents{}, nil
-}
-
 func TestDashboardQueries(t *testing.T) {
-	url := serveWith(t, Options{Node: newFake(), NodeID: "n1", History: fakeHistory{}})
+	url := serveWith(t, Options{Node: apitest.New(), NodeID: "n1"})
 	for target, want := range map[string]string{
 		"/whoami":                `{"actor":"anonymous","role":"admin","node":"n1"}`,
 		"/history":               `"step_s":30,`,
@@ -54,9 +43,10 @@ func dashboardMembers() []view.Node {
 
 // The dashboard is served to everybody, is light, and tells strangers no address.
 func TestDashboardFiles(t *testing.T) {
-	f := newFake()
-	f.key(t, "root", "admin") // from now on the API is closed to strangers
-	s, err := NewServer(Options{Node: f, NodeID: "n1", Members: dashboardMembers})
+	f := apitest.New()
+	f.Key(t, "root", "admin") // from now on the API is closed to strangers
+	f.Members = dashboardMembers()
+	s, err := newServer(Options{Node: f, NodeID: "n1"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,10 +96,11 @@ func TestDashboardFiles(t *testing.T) {
 
 // A page of another origin is served only if it shows a key. It never gains a right by that.
 func TestDashboardOfAnotherNode(t *testing.T) {
-	open := serveWith(t, Options{Node: newFake(), NodeID: "n1", Members: dashboardMembers})
-	f := newFake()
-	key := "Bearer " + f.key(t, "root", "admin")
-	closed := serveWith(t, Options{Node: f, NodeID: "n1", Members: dashboardMembers})
+	unlocked, f := apitest.New(), apitest.New()
+	unlocked.Members, f.Members = dashboardMembers(), dashboardMembers()
+	open := serve(t, unlocked)
+	key := "Bearer " + f.Key(t, "root", "admin")
+	closed := serveWith(t, Options{Node: f, NodeID: "n1"})
 	const change, foreign = base + "/rebalance", "http://other.example:8081"
 	for _, c := range []struct {
 		method, url, origin, key string

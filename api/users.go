@@ -199,7 +199,7 @@ func aboutBody(ctx context.Context, lead string, body any) {
 // explainTopic adds the rules to what the node says of a topic.
 func (s *Server) explainTopic(ctx context.Context, in *explainTopicInput) (view.TopicExplanation, error) {
 	e, err := s.opt.Node.ExplainTopic(ctx, in.Topic)
-	if err != nil || s.opt.Rules == nil {
+	if err != nil {
 		return e, err
 	}
 	e.Rules = s.opt.Rules.Covering(ctx, in.Topic)
@@ -212,7 +212,7 @@ func (s *Server) explainTopic(ctx context.Context, in *explainTopicInput) (view.
 // explainClient adds the verdicts on its filters and its will to what the node says of a client.
 func (s *Server) explainClient(ctx context.Context, in *explainClientInput) (view.ClientExplanation, error) {
 	e, err := s.opt.Node.ExplainClient(ctx, in.ID)
-	if err != nil || e.Session == nil || s.opt.Rules == nil || in.Topic == "" && !s.opt.Rules.Restricts() {
+	if err != nil || e.Session == nil || in.Topic == "" && !s.opt.Rules.Restricts() {
 		return e, err
 	}
 	questions := topicQuestions(in.Topic)

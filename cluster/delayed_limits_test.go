@@ -6,15 +6,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/api"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
-
-var _ api.DelayedSelectorAdmin = (*cluster.Node)(nil)
 
 func shareNamed(t *testing.T, n *cluster.Node, name string) view.Share {
 	return succeeds(n.Shares(t.Context(), view.Query{Name: name, Limit: 1}))(t).Items[0]
@@ -91,7 +88,7 @@ func TestDelayedMessagesWaitForAFullQueue_I29(t *testing.T) {
 		publishNumbered(t, n, "$delayed/3/jobs/", jobs)
 		clustertest.Publish(t, c, "$delayed/5/other", "x", 1)
 		other.WaitFor(t, "other=x")
-		queued, page := int(shareNamed(t, n, "work").Queue), succeeds(n.DelayedMessages(ctx, view.Query{Limit: 1}))(t)
+		queued, page := int(shareNamed(t, n, "work").Queue), succeeds(n.SelectDelayed(ctx, view.DelayedSelector{}, view.Query{Limit: 1}))(t)
 		if queued > 1200 || queued+int(page.Count) != jobs || !page.Items[0].Held {
 			t.Fatalf("%d are queued, and these are delayed: %+v", queued, page)
 		}
@@ -135,7 +132,7 @@ func TestDelayedMessagesAreCancelledByASelector(t *testing.T) {
 		}
 		_, err := n.CancelSelectedDelayed(ctx, view.DelayedSelector{}, "", false)
 		wantRefusal(t, err, "select the messages")
-		left := succeeds(n.DelayedMessages(ctx, view.Query{Limit: 9}))(t).Items
+		left := succeeds(n.SelectDelayed(ctx, view.DelayedSelector{}, view.Query{Limit: 9}))(t).Items
 		if len(left) != 2 || left[0].ClientID != "eve-1" || left[0].Username != "eve" || left[0].MessageID != "0" {
 			t.Errorf("left: %+v", left)
 		}

@@ -38,7 +38,7 @@ func testDelayedMessagesArePublishedOrCancelled(t *testing.T) {
 			t.Errorf("retained below %s: %+v", filter, got)
 		}
 	}
-	waiting := succeeds(gateway.DelayedMessages(ctx, view.Query{Filter: "in3600/+", Limit: 20}))(t).Items
+	waiting := succeeds(gateway.SelectDelayed(ctx, view.DelayedSelector{Filter: "in3600/+"}, view.Query{Limit: 20}))(t).Items
 	for _, m := range waiting {
 		if time.Until(m.DueAt).Round(10*time.Minute) != time.Hour || !m.Retain {
 			t.Errorf("%s is due at %v, retain %v", m.Topic, m.DueAt, m.Retain)
@@ -48,7 +48,7 @@ func testDelayedMessagesArePublishedOrCancelled(t *testing.T) {
 		wantRefusal(t, store.CancelDelayed(ctx, m.ID), "no delayed message")
 	}
 	wantRefusal(t, store.CancelDelayed(ctx, "9-0-1-00000000"), "not the ID")
-	if left := succeeds(store.DelayedMessages(ctx, view.Query{Limit: 20}))(t); len(waiting) != 6 || left.Count != 0 {
+	if left := succeeds(store.SelectDelayed(ctx, view.DelayedSelector{}, view.Query{Limit: 20}))(t); len(waiting) != 6 || left.Count != 0 {
 		t.Errorf("%d were waiting, and %d are left", len(waiting), left.Count)
 	}
 }

@@ -67,7 +67,7 @@ func testStreamGetsMessagesThatExpireBeforeTheyAreRouted(t *testing.T) {
 		l.Origins.Resume("backup")
 	}
 	wg.Wait()
-	if page := succeeds(n.DelayedMessages(ctx, view.Query{Filter: "later", Limit: 9}))(t); len(page.Items) != 1 {
+	if page := succeeds(n.SelectDelayed(ctx, view.DelayedSelector{Filter: "later"}, view.Query{Limit: 9}))(t); len(page.Items) != 1 {
 		t.Error("an acknowledged delayed message is lost")
 	}
 	eventuallyEqual(t, "the stream's size", 3, func() int { return len(readStream(t, n, view.TimeRange{}, "")) })
@@ -111,7 +111,7 @@ func testDelayedMessagesOutliveTheirHome(t *testing.T) {
 		}
 	}
 	succeeds(0, n.Gateway.PrepareDelayed(ctx, ""))(t)
-	if left := succeeds(n.DelayedMessages(ctx, view.Query{}))(t).Count; left != stored || stored == 0 {
+	if left := succeeds(n.SelectDelayed(ctx, view.DelayedSelector{}, view.Query{}))(t).Count; left != stored || stored == 0 {
 		t.Errorf("%d of %d messages are left", left, stored)
 	}
 }
@@ -145,7 +145,7 @@ func testDelayedMessagesOfATopicKeepTheirOrderWhenAShardIsLate(t *testing.T) {
 		m := command.Message{Topic: fmt.Append(nil, "$delayed/", i%2, "/", i/2), Payload: make([]byte, i%2), QoS: 1}
 		succeeds(0, publishUnprepared(t, n, &m))(t)
 	}
-	eventuallyEqual(t, "the waiting messages", 0, func() int64 { return succeeds(n.DelayedMessages(ctx, view.Query{}))(t).Count })
+	eventuallyEqual(t, "the waiting messages", 0, func() int64 { return succeeds(n.SelectDelayed(ctx, view.DelayedSelector{}, view.Query{}))(t).Count })
 	late.Resume("late")
 	eventuallyEqual(t, "the stream's size", 2*topics, func() int { return len(readStream(t, n, view.TimeRange{}, "")) })
 	for i := range topics {

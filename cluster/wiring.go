@@ -70,14 +70,15 @@ func (n *Node) open(ident *form.Identity, proof transport.Proof) error {
 		Peers: n.Peers, Groups: n.Groups, Control: n.Control, Lease: n.lease, Routes: n.routes,
 		Limits: n.limits, Server: n.server, Ports: n.ports, Sys: n.Sys, Member: n.member,
 	})
+	n.Timeline = timeline.New(n.Peers, n.Groups, n.History.RecentEvents)
+	n.Timeline.Flush = n.Gateway.FlushRecords
 	n.Admin = admin.New(admin.Parts{
 		Peers: n.Peers, Groups: n.Groups, Control: n.Control, Lease: n.lease, Routes: n.routes,
 		Limits: n.limits, Server: n.server, Ports: n.ports, Sys: n.Sys, Gateway: n.Gateway,
 		Payloads: payloads, Retained: reader, Health: n.Monitor, Events: n.events,
+		Access: n.Access, Timeline: n.Timeline, Traces: n.Traces,
 	})
 	n.gossip = gossip.New(n.Peers, n.Groups, ident.Starts, n.Monitor.ReportAvailability, n.reportFsync, n.limits.ReportSpace, n.limits.ReportStored, n.Groups.ReportLags)
-	n.Timeline = timeline.New(n.Peers, n.Groups, n.History.RecentEvents)
-	n.Timeline.Flush = n.Gateway.FlushRecords
 	// Each question of wire/numbers.go is answered by one of these rooms.
 	for _, room := range []interface{ Register(*wire.Questions) }{
 		n.Groups, n.Control, payloads, reader, n.limits, n.Gateway, n.Sys, n.Manager, n.Monitor, n.Admin, n.Access,

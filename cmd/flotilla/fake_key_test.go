@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
@@ -40,7 +41,10 @@ func (paperNode) DropAPIKey(_ context.Context, id string) error {
 	return view.ErrNotFound
 }
 
-func (paperNode) RecordAudit(view.AuditEntry) {}
+// User fails, so the effects of a change to a user are unknown.
+func (paperNode) User(context.Context, string, bool) (view.User, error) {
+	return view.User{}, errors.New("the users cannot be read")
+}
 
 func (paperNode) AuditLog(context.Context, view.Query) (view.Page[view.AuditEntry], error) {
 	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)

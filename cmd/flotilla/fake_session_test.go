@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
@@ -27,6 +29,23 @@ func (paperNode) PurgeInbox(_ context.Context, id, _ string) (view.Purged, error
 
 func (paperNode) PurgeInboxMessage(_ context.Context, id string, seq uint64, _ string) (view.Purged, error) {
 	return view.Purged{ClientID: id, Purged: 1, Remaining: seq}, paperSession(id)
+}
+
+// MatchSessions sorts by the depth of the queue, and knows no other field.
+func (p paperNode) MatchSessions(ctx context.Context, q view.Query, sel view.Selection, _ view.SessionSelector) (view.Page[view.Session], error) {
+	field := strings.TrimPrefix(sel.Sort, "-")
+	if len(sel.Filters) > 0 {
+		field, _, _ = strings.Cut(sel.Filters[0], "=")
+	}
+	if field != "inbox_depth" {
+		return view.Page[view.Session]{}, view.Refuse(view.CodeInvalid, "sessions have no field %q", field)
+	}
+	page, err := p.Sessions(ctx, view.Query{Limit: 3}) // the deepest queue is first
+	if sel.Sort == "inbox_depth" {
+		slices.Reverse(page.Items)
+	}
+	page.Items = page.Items[:min(q.Limit, len(page.Items))]
+	return page, err
 }
 
 func paperSession(id string) error {

@@ -3,18 +3,16 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"net/http/httptest"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/api"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
 // pagedTimeline has three items on pages of one, with an empty page after the first.
-type pagedTimeline struct{}
+type pagedTimeline struct{ paperNode }
 
 func (pagedTimeline) page(f view.HistoryFilter) (texts []string, c view.Coverage) {
 	pages := [][]string{{"first " + f.Client}, {}, {"second"}, {"third"}}
@@ -65,15 +63,10 @@ func (p pagedTimeline) PastEvents(_ context.Context, f view.HistoryFilter) (view
 }
 
 func TestHistoryCommands(t *testing.T) {
-	s, err := api.NewServer(api.Options{Node: paperNode{}, NodeID: "n1", Timeline: pagedTimeline{}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := httptest.NewServer(s.Handler())
-	defer server.Close()
+	url := serveNode(t, pagedTimeline{newPaperNode(0)})
 	flotilla := func(args ...string) (out, errOut string, code int) {
 		var o, e strings.Builder
-		code = run(t.Context(), append([]string{"flotilla", "-e", server.URL}, args...), strings.NewReader(""), &o, &e)
+		code = run(t.Context(), append([]string{"flotilla", "-e", url}, args...), strings.NewReader(""), &o, &e)
 		return o.String(), e.String(), code
 	}
 	inOrder := func(text string, parts ...string) bool {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api"
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/integration/apitest"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 )
 
@@ -118,12 +119,23 @@ func freePorts(t *testing.T, n int) (ports []int) {
 	return nil
 }
 
-// paperNode answers the API. Lack 1 is a node that is down, 2 a group without leader.
-type paperNode struct{ lack int }
+// paperNode is the fake node with the data that the scripts expect. Lack 1 is a node that is down, 2 a group without leader.
+type paperNode struct {
+	*apitest.Node
+	lack int
+}
+
+func newPaperNode(lack int) paperNode { return paperNode{apitest.New(), lack} }
 
 func serveFake(t *testing.T, lack int) string {
 	t.Helper()
-	s, err := api.NewServer(api.Options{Node: paperNode{lack}, NodeID: "n1", Version: "test"})
+	return serveNode(t, newPaperNode(lack))
+}
+
+func serveNode(t *testing.T, n api.Node) string {
+	t.Helper()
+	f := newPaperNode(0)
+	s, err := api.NewServer(api.Options{Node: n, NodeID: "n1", Users: f, Rules: f, Tenants: f, History: f, Version: "test"})
 	if err != nil {
 		t.Fatal(err)
 	}

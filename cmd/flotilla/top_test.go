@@ -5,11 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http/httptest"
 	"strings"
 	"testing"
 
-	"github.com/flotilla-mqtt/flotilla/api"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
@@ -23,7 +21,7 @@ func (rankingNode) SelectClients(_ context.Context, q view.Query, sel view.Selec
 	}, nil
 }
 
-func (rankingNode) SelectSessions(context.Context, view.Query, view.Selection) (view.Page[view.Session], error) {
+func (rankingNode) MatchSessions(context.Context, view.Query, view.Selection, view.SessionSelector) (view.Page[view.Session], error) {
 	return view.Page[view.Session]{}, view.Refuse(view.CodeInvalid, "use one of the valid fields")
 }
 
@@ -37,12 +35,7 @@ func (rankingNode) Top(_ context.Context, limit int, by string) (view.Top, error
 }
 
 func TestTopAndSelectedLists(t *testing.T) {
-	s, err := api.NewServer(api.Options{Node: rankingNode{}, NodeID: "n1", Version: "test"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := httptest.NewServer(s.Handler())
-	defer server.Close()
+	url := serveNode(t, rankingNode{newPaperNode(0)})
 	for _, c := range []struct {
 		args string
 		code int
@@ -62,7 +55,7 @@ func TestTopAndSelectedLists(t *testing.T) {
 		{"session ls --filter inflight>0", exitUsage, []string{"use one of the valid fields"}},
 	} {
 		var out bytes.Buffer
-		code := run(t.Context(), strings.Fields("flotilla "+c.args+" -e "+server.URL), nil, &out, &out)
+		code := run(t.Context(), strings.Fields("flotilla "+c.args+" -e "+url), nil, &out, &out)
 		for _, want := range c.want {
 			if code != c.code || !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
 				t.Errorf("%s: exit code %d, want %d and %s in:\n%s", c.args, code, c.code, want, &out)

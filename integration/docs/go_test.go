@@ -30,7 +30,8 @@ func TestGoPage(t *testing.T) {
 	}
 	const want = `the lamp has no session: true
 sessions: 0
-raw request: <nil>
+/api/v1/sn/topics <nil>
+/api/v1/history/drops <nil>
 unknown key is refused: true
 stopped server is unreachable: true
 `

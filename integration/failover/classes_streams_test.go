@@ -56,8 +56,8 @@ func (a httpAdmin) QueueMessages(ctx context.Context, ref view.QueueRef, _ view.
 	return view.Page[view.QueueMessage]{Items: list.Items}, err
 }
 
-func (a httpAdmin) DelayedMessages(ctx context.Context, q view.Query) (view.Page[view.DelayedMessage], error) {
-	list, err := a.Client.DelayedMessages(ctx, q.Filter, client.ListOptions{})
+func (a httpAdmin) SelectDelayed(ctx context.Context, sel view.DelayedSelector, _ view.Query) (view.Page[view.DelayedMessage], error) {
+	list, err := a.Client.SelectDelayed(ctx, sel, client.ListOptions{})
 	return view.Page[view.DelayedMessage]{Items: list.Items}, err
 }
 

@@ -110,6 +110,7 @@ func layers() map[string]int {
 		"cmd/flotilla/internal/config":      14,
 		"internal/protocol/mqttc":           14,
 		"integration":                       14,
+		"integration/apitest":               1,
 		"integration/admin":                 14,
 		"integration/checker":               14,
 		"integration/clients":               14,
@@ -234,7 +235,7 @@ func testSupport() []string {
 		"integration/kafka", "integration/limits", "integration/migrate", "integration/planted", "integration/programs", "integration/recovery", "integration/released", "integration/security", "integration/sim",
 		"integration/soak", "integration/tap", "integration/traffic", "integration/dashboard", "integration/connect", "integration/internal/streamload",
 		"transport/mqtt/mqtttest", "internal/lib/reference", "internal/lib/testkit",
-		"transport/transporttest", "raftfsm/state/statetest", "session/sessiontest", "raftfsm/raftfsmtest",
+		"integration/apitest", "transport/transporttest", "raftfsm/state/statetest", "session/sessiontest", "raftfsm/raftfsmtest",
 		"cluster/clustertest", "cluster/internal/group/grouptest", "internal/connect/connecttest",
 	}
 }

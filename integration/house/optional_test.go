@@ -16,6 +16,10 @@ import (
 // expressions that it may still assert to an interface type.
 func mayAssert() map[string][]string {
 	return map[string][]string{
+		"api": {
+			"w", "c", "ctx.Value(http.LocalAddrContextKey)", // values of net/http
+			"any(out)", // the type of a response
+		},
 		"session": {
 			"nc", "socket", "peer", "(*a.now.Load())", // sockets and addresses differ by transport
 			"authorizer()", "Authenticator", "rights", // a program may supply its own

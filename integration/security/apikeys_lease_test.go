@@ -20,7 +20,9 @@ func TestAPIKeyNeedsALease_I32(t *testing.T) {
 	t.Parallel()
 	nodes, _ := clustertest.Form(t, 3, func(*cluster.Config) {})
 	ctx, n := t.Context(), nodes[0]
-	s, err := api.NewServer(api.Options{Node: n, NodeID: n.ID()})
+	s, err := api.NewServer(api.Options{
+		Node: n, NodeID: n.ID(), Users: n.Access, Rules: n.Access, Tenants: n.Access, History: n.History,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

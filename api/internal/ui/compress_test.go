@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+
+	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
 func TestBundleIsCompressedOnRequest(t *testing.T) {
@@ -14,7 +16,7 @@ func TestBundleIsCompressedOnRequest(t *testing.T) {
 	for accept, encoding := range map[string]string{"": "", "br": "", "gzip; q=0": "", "br, gzip": "gzip", "gzip;q=0.5": "gzip"} {
 		r, w := httptest.NewRequest(http.MethodGet, "/ui/all.js", nil), httptest.NewRecorder()
 		r.Header.Set("Accept-Encoding", accept)
-		Dashboard{}.ServeFile(w, r, bundleName)
+		Dashboard{Members: func() []view.Node { return nil }}.ServeFile(w, r, bundleName)
 		got := w.Body.Bytes()
 		if z, err := gzip.NewReader(w.Body); encoding == "gzip" && err == nil {
 			got, _ = io.ReadAll(z)

@@ -20,19 +20,12 @@ var files embed.FS
 
 // Dashboard serves the page of one node.
 type Dashboard struct {
-	// Members returns the addresses of all nodes without asking any. Nil: the page stays with this node.
+	// Members returns the addresses of all nodes without asking any.
 	Members func() []view.Node
-	// ClusterID is empty until the cluster is formed. Nil: the page stays with this node.
+	// ClusterID is empty until the cluster is formed.
 	ClusterID func() string
 	// TokenEndpoint returns the URL at which the page gets its tokens, or "". Nil: there is none.
 	TokenEndpoint func() string
-}
-
-func (d Dashboard) members() []view.Node {
-	if d.Members == nil {
-		return nil
-	}
-	return d.Members()
 }
 
 // ServeFile answers with a file of the page. It writes nothing and returns false if there is no such file.
@@ -71,7 +64,7 @@ func (d Dashboard) policy(r *http.Request) string {
 	if host, _ := split(r.Host); host != "" && strings.Trim(host, hostLetters) == "" {
 		to = append(to, "ws://"+host+":*", "wss://"+host+":*")
 	}
-	for _, n := range d.members() {
+	for _, n := range d.Members() {
 		if _, port := split(n.AdminAddr); port != "" {
 			to = append(to, "*:"+port)
 		}

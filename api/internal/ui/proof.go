@@ -14,7 +14,7 @@ const proofName = "proof"
 // serveProof returns false while the node has no cluster. Strangers may ask, so the answer must not tell the
 // cluster's id: the made-up salts of SCRAM derive from it.
 func (d Dashboard) serveProof(w http.ResponseWriter, r *http.Request) bool {
-	if d.ClusterID == nil || d.ClusterID() == "" {
+	if d.ClusterID() == "" {
 		return false
 	}
 	mac := hmac.New(sha256.New, []byte("flotilla dashboard proof\x00"+d.ClusterID()))

@@ -8,7 +8,10 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/admin/event"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/admin/health"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/admin/sys"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/admin/timeline"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/admin/trace"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/control"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/control/access"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/control/backfill"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/gateway"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/gateway/limit"
@@ -40,6 +43,9 @@ type Parts struct {
 	Retained *retained.Reader
 	Health   *health.Monitor
 	Events   *event.Log
+	Access   *access.Keeper
+	Timeline *timeline.Service
+	Traces   *trace.Service
 }
 
 // Admin answers what operators ask about clients, sessions, messages and nodes. Clients, sessions and messages
@@ -60,6 +66,9 @@ type Admin struct {
 	retained *retained.Reader
 	health   *health.Monitor
 	events   *event.Log
+	access   *access.Keeper
+	timeline *timeline.Service
+	traces   *trace.Service
 
 	// Audit is this node's copy of the audit log. The node loads and runs it.
 	Audit *audit.Log
@@ -83,6 +92,7 @@ func New(p Parts) *Admin {
 		lease: p.Lease, routes: p.Routes, limits: p.Limits, server: p.Server,
 		ports: p.Ports, sys: p.Sys, gateway: p.Gateway, payloads: p.Payloads,
 		retained: p.Retained, health: p.Health, events: p.Events,
+		access: p.Access, timeline: p.Timeline, traces: p.Traces,
 		Audit: audit.New(p.Groups.Node, p.Peers.Remote, p.Groups.View),
 		scans: make(chan struct{}, maxScans), imports: make(chan struct{}, 1),
 	}

@@ -23,11 +23,6 @@ func tenantChecksum(ctx context.Context) uint32 {
 	return crc32.ChecksumIEEE([]byte(view.TenantOf(ctx)))
 }
 
-// DelayedMessages lists the delayed messages whose real topics match q.Filter, in the order of their arrival.
-func (ad *Admin) DelayedMessages(ctx context.Context, q view.Query) (view.Page[view.DelayedMessage], error) {
-	return ad.SelectDelayed(ctx, view.DelayedSelector{Filter: q.Filter}, q)
-}
-
 // SelectDelayed is DelayedMessages with a selector in place of q.Filter.
 func (ad *Admin) SelectDelayed(ctx context.Context, sel view.DelayedSelector, q view.Query) (page view.Page[view.DelayedMessage], _ error) {
 	scan, err := ad.scanDelayed(ctx, sel, q.After)

@@ -37,7 +37,7 @@ type importEntry struct {
 	index uint64
 }
 
-// ImportData implements api.ImportAdmin. It first asks the shards what they lack, so that only that counts toward
+// ImportData implements api.Backuper. It first asks the shards what they lack, so that only that counts toward
 // the limits, and a repeated request succeeds in a tenant that the first one has filled.
 func (ad *Admin) ImportData(ctx context.Context, in view.Import) (view.Imported, error) {
 	if len(ad.groups.Lanes()) == 0 {

@@ -9,14 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/api"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
-
-var _ api.ImportAdmin = (*cluster.Node)(nil)
 
 func TestImportNamesWhatItLeavesOut(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {

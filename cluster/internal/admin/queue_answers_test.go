@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/api"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
@@ -17,8 +16,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
-
-var _ api.QueuePauser = (*cluster.Node)(nil)
 
 // answeredJob is a delivery as a worker reads it.
 type answeredJob struct {

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/api"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
@@ -19,8 +18,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
-
-var _ api.QueueAdmin = (*cluster.Node)(nil)
 
 // superviseWorker connects a worker again whenever its connection ends.
 func superviseWorker(ctx context.Context, opt mqttc.Options, filter mqtt.SubscribeFilter) {

@@ -161,13 +161,8 @@ func (ad *Admin) selectLocalClients(ctx context.Context, q selectQuery) (*rank.P
 	return best.Part(), nil
 }
 
-// SelectSessions returns a page of the sorted and filtered sessions of all shards. Like Sessions, it fails if a
-// shard is unavailable.
-func (ad *Admin) SelectSessions(ctx context.Context, q view.Query, sel view.Selection) (view.Page[view.Session], error) {
-	return ad.MatchSessions(ctx, q, sel, view.SessionSelector{})
-}
-
-// MatchSessions is SelectSessions for the sessions that match a selector.
+// MatchSessions returns a page of the sorted and filtered sessions of all shards that match a selector. Like
+// Sessions, it fails if a shard is unavailable.
 func (ad *Admin) MatchSessions(ctx context.Context, q view.Query, sel view.Selection,
 	match view.SessionSelector,
 ) (page view.Page[view.Session], err error) {

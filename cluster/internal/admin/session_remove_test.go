@@ -7,16 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/api"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
-)
-
-var (
-	_ api.SessionSelectorAdmin = (*cluster.Node)(nil)
-	_ api.ListAdmitter         = (*cluster.Node)(nil)
 )
 
 // withBackend runs a test in simulated time, through a node with replicas and through one without.
@@ -114,7 +108,7 @@ func TestListsWaitForATurn(t *testing.T) {
 			"sessions": errorOf(b.api.Sessions), "clients": errorOf(b.api.ClientList), "shares": errorOf(b.api.Shares),
 			"subscriptions": errorOf(b.api.Subscriptions), "retained": errorOf(b.home.RetainedList),
 			"sorted": errorOf(func(ctx context.Context, q view.Query) (any, error) {
-				return b.api.SelectSessions(ctx, q, view.Selection{Sort: "epoch"})
+				return b.api.MatchSessions(ctx, q, view.Selection{Sort: "epoch"}, view.SessionSelector{})
 			}),
 		} {
 			release := b.home.HoldTurns()

@@ -63,7 +63,7 @@ func testTopAndSelectionsSpanNodes(t *testing.T) {
 			len(top.SlowConsumers) != 1 || top.SlowConsumers[0].State != view.ClientSlow || top.SlowAfterS != 1 || len(top.Missing) > 0 {
 			return fmt.Sprintf("%+v, %v", top, err)
 		}
-		p, err := gateway.SelectSessions(ctx, view.Query{Limit: 1}, view.Selection{Sort: "-inbox_depth"})
+		p, err := gateway.MatchSessions(ctx, view.Query{Limit: 1}, view.Selection{Sort: "-inbox_depth"}, view.SessionSelector{})
 		if err != nil || p.Count != 4 || p.Next == "" || p.Items[0].ClientID != "deaf" || !p.Items[0].Slow || p.Items[0].Inflight != 6 {
 			return fmt.Sprintf("%+v, %v", p, err)
 		}
@@ -81,7 +81,7 @@ func testTopAndSelectionsSpanNodes(t *testing.T) {
 	if p, err := gateway.SelectClients(other, view.Query{Limit: 9}, view.Selection{Sort: "client_id"}); err != nil || p.Count != 0 {
 		t.Errorf("another tenant sees %+v, %v", p, err)
 	}
-	if p, err := gateway.SelectSessions(other, view.Query{Limit: 9}, view.Selection{Sort: "client_id"}); err != nil || p.Count != 0 {
+	if p, err := gateway.MatchSessions(other, view.Query{Limit: 9}, view.Selection{Sort: "client_id"}, view.SessionSelector{}); err != nil || p.Count != 0 {
 		t.Errorf("another tenant sees %+v, %v", p, err)
 	}
 }

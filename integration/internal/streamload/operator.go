@@ -19,7 +19,7 @@ type Admin interface {
 	EndShare(ctx context.Context, name, filter string) error
 	QueueMessages(ctx context.Context, ref view.QueueRef, q view.Query) (view.Page[view.QueueMessage], error)
 	RetryDeadLetters(ctx context.Context, name, filter, id string) (view.QueueResult, error)
-	DelayedMessages(ctx context.Context, q view.Query) (view.Page[view.DelayedMessage], error)
+	SelectDelayed(ctx context.Context, sel view.DelayedSelector, q view.Query) (view.Page[view.DelayedMessage], error)
 	CancelDelayed(ctx context.Context, id string) error
 	StartBackfill(ctx context.Context, stream string, req view.BackfillRequest) (view.Backfill, error)
 	Backfill(ctx context.Context, id string) (view.Backfill, error)
@@ -125,8 +125,7 @@ func list[T any](ctx context.Context, c *client, read func(context.Context, Admi
 
 func (c *client) delayed(ctx context.Context) ([]view.DelayedMessage, error) {
 	return list(ctx, c, func(ctx context.Context, a Admin, q view.Query) (view.Page[view.DelayedMessage], error) {
-		q.Filter = c.topic(reminders, "#")
-		return a.DelayedMessages(ctx, q)
+		return a.SelectDelayed(ctx, view.DelayedSelector{Filter: c.topic(reminders, "#")}, q)
 	})
 }
 

@@ -9,15 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/api"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
-
-var _ api.ConsumerGroupAdmin = (*cluster.Node)(nil)
 
 // member is a worker that records its jobs by topic.
 type member struct {

@@ -198,10 +198,9 @@ type process struct {
 func (p *process) serveAPI(l net.Listener, cfg *config.Config, reg *prometheus.Registry) error {
 	var err error
 	p.api, err = api.NewServer(api.Options{
-		Node: p.node, Users: p.node.Access, Rules: p.node.Access, Tenants: p.node.Access, Traces: p.node.Traces,
+		Node: p.node, Users: p.node.Access, Rules: p.node.Access, Tenants: p.node.Access, History: p.node.History,
 		NodeID: p.node.ID(), Version: p.version, Gatherer: reg, Registerer: reg, Logger: p.lg.Named("api"), Access: p.port.access,
-		History: p.node.History, Members: p.node.MemberAddrs, ClusterID: p.node.ClusterID,
-		Timeline: p.node.Timeline, Devices: p.node.Access, AuditLogger: unfiltered(p.lg.Named("api")),
+		AuditLogger: unfiltered(p.lg.Named("api")),
 	})
 	if err != nil {
 		return err
