@@ -14,8 +14,7 @@ func (r *Recovery) holdCommands() (cmds [][]byte) {
 	if !setting.Held(r.view) {
 		return nil
 	}
-	if r.view.FeatureLevel < local.FeatureGuarantees &&
-		slices.ContainsFunc(r.shards, func(g *recoverGroup) bool { return g.mach.Settings().Guarantees }) {
+	if slices.ContainsFunc(r.shards, func(g *recoverGroup) bool { return lowestLevelOf(g.mach.Settings()) > r.view.FeatureLevel }) {
 		r.warn("the upgrade was finalized after the last surviving entry of the control group: the hold ends, and you cannot roll back")
 		return [][]byte{command.AppendSet(nil, &command.Set{Setting: setting.NoHold()})}
 	}
@@ -27,4 +26,13 @@ func (r *Recovery) holdCommands() (cmds [][]byte) {
 		}
 	}
 	return cmds
+}
+
+// lowestLevelOf returns a feature level that the cluster had reached when it gave a shard these settings. Those of old
+// releases name no level.
+func lowestLevelOf(s command.ShardSettings) uint32 {
+	if s.Guarantees {
+		return max(s.FeatureLevel, local.FeatureGuarantees)
+	}
+	return s.FeatureLevel
 }
