@@ -283,7 +283,7 @@ type ClientInfo struct {
 	Durable                    bool
 	ExpiryS                    uint32
 	Inflight                   int // deliveries that the client has not acknowledged
-	ReceiveMax                 int // how many those may be; 0 from an older node
+	ReceiveMax                 int // how many those may be
 	OutboxBytes                int
 	// SentTo is the highest sequence of its inbox that this connection was sent, 0 before the first.
 	SentTo uint64 `json:",omitempty"`

@@ -181,7 +181,7 @@ func TestBrokerWithoutTerms(t *testing.T) {
 	s.connector("order", "{from: a, to: none, sessions: 2}")
 	s.connector("plain", "{from: a, to: none}")
 	in := s.launch("a")
-	contains(t, in.expect("ids", "refused", 0, 0).Error, "feature level 8")
+	contains(t, in.expect("ids", "refused", 0, 0).Error, "it must be Flotilla")
 	contains(t, in.expect("order", "refused", 0, 0).Error, "round_robin")
 	in.expect("plain", "running", 0, 0)
 	in.end(os.Kill)

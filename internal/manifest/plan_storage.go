@@ -145,9 +145,7 @@ func (t *tenantPlanner) updateQueue(have *queue, q queue) {
 		AckTimeoutS: &q.AckTimeoutS, DeliveryLimit: &q.DeliveryLimit, DeadLetterExpired: &q.DeadLetterExpired,
 		DeadLetterOverflow: &q.DeadLetterOverflow, DedupWindowS: &q.DedupWindowS, Prefetch: &q.Prefetch,
 		RetryDelayS: &q.RetryDelayS, DeadLetterRejected: &q.DeadLetterRejected, RefuseQoS0: &q.RefuseQoS0,
-	}
-	if q.DeadLetterQueue != have.DeadLetterQueue { // an older node would refuse the field
-		req.DeadLetterQueue = &q.DeadLetterQueue
+		DeadLetterQueue: &q.DeadLetterQueue,
 	}
 	if q.Strategy != "" {
 		req.Strategy = &q.Strategy

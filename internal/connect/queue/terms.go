@@ -68,10 +68,10 @@ func (s *Source) negotiate(ctx context.Context, c *mqttc.Client) (err error) {
 	switch keys := s.connector; {
 	case !s.terms.identify && (keys.Uses("id") || keys.Uses("client")):
 		return sink.Refuse(errors.New("the rule uses id or client, and the broker gives neither: " +
-			"it must be Flotilla with feature level 8"))
+			"it must be Flotilla"))
 	case !s.terms.username && keys.Uses("username"):
 		return sink.Refuse(errors.New("the rule uses username, and the broker does not give it: " +
-			"it must be Flotilla with feature level 9"))
+			"it must be Flotilla"))
 	case !s.terms.strategy && keys.Sessions > 1 && keys.Strategy != "round_robin":
 		return sink.Refuse(errors.New("the broker cannot pin each topic to one session: " +
 			"set sessions to 1, or strategy to round_robin"))
@@ -93,7 +93,7 @@ func (s *Source) join(ctx context.Context, c *mqttc.Client) (terms, error) {
 		}
 		if n := s.connector.Partitions; n > 1 && !slices.Contains(granted, partitions[0]) {
 			return terms{}, sink.Refuse(fmt.Errorf("partitions: the broker did not confirm %d partitions for %s: "+
-				"it must be Flotilla with feature level 11, and all instances must request the same number", n, filter))
+				"it must be Flotilla, and all instances must request the same number", n, filter))
 		}
 		has := func(name string) bool {
 			return slices.ContainsFunc(granted, func(p mqtt.UserProperty) bool { return p.Key == name })

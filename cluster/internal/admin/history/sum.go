@@ -105,7 +105,7 @@ func point(nodes []*sample) view.HistoryPoint {
 		p.OpenFiles += s.Files
 		cores += s.CPU / s.Seconds
 	}
-	if cores > 0 || p.MemoryBytes > 0 { // an older version reports neither
+	if cores > 0 || p.MemoryBytes > 0 { // the stored samples of an older version have neither
 		p.CPUCores = new(rounded(cores))
 	}
 	p.Ack, p.Delivery = all.Ack.latency(), all.Delivery.latency()

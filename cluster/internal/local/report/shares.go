@@ -10,7 +10,7 @@ import (
 type SharePage struct {
 	Items   []view.Share `json:"items"`
 	Cursors []string     `json:"cursors"`
-	// Numbers are what command.EndShare names. A node below feature level 8 sends none.
+	// Numbers are what command.EndShare names.
 	Numbers []uint64 `json:"numbers,omitempty"`
 	More    bool     `json:"more"`
 }
