@@ -180,9 +180,7 @@ func (b *bundle) write(ctx context.Context, w io.Writer, api *client.Client, sta
 func (b *bundle) sites(ctx context.Context, api *client.Client) error {
 	const name = "sites.json"
 	st, err := api.SiteStatus(ctx)
-	var p *client.Problem
-	unsupported := errors.As(err, &p) && (p.Status == http.StatusNotFound || p.Status == http.StatusNotImplemented)
-	if err != nil && !unsupported {
+	if err != nil {
 		b.miss(name, err)
 	}
 	if len(st.Sites) == 0 {

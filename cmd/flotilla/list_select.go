@@ -43,9 +43,9 @@ func (ad *admin) selectList(ctx context.Context, path string, q url.Values, opti
 	}
 	list, refused := ad.api.All(ctx, path, remote, ask)
 	var p *client.Problem
-	if errors.As(refused, &p) && (p.Status == http.StatusUnprocessableEntity || p.Status == http.StatusNotImplemented) {
+	if errors.As(refused, &p) && p.Status == http.StatusUnprocessableEntity {
 		list, err := ad.selectLocally(ctx, path, q, optional, limit)
-		if err != nil && exitCode(err) == exitUsage && p.Status == http.StatusUnprocessableEntity {
+		if err != nil && exitCode(err) == exitUsage {
 			err = refused // it lists the valid fields
 		}
 		return list, err

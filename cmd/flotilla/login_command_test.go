@@ -35,6 +35,8 @@ func serveSingleSignOn(t *testing.T, granted string) string {
 		switch path := r.URL.Path; {
 		case path == "/api/v1/login" && granted != "":
 			send(200, view.Login{OIDC: &view.OIDCLogin{ClientID: "c", TokenEndpoint: self + "/token", DeviceAuthorizationEndpoint: self + "/device"}})
+		case path == "/api/v1/login":
+			send(200, view.Login{})
 		case path == "/device":
 			send(200, map[string]any{"device_code": "d", "user_code": "AB\x1b[2J", "verification_uri": self, "interval": 1})
 		case path == "/token" && r.FormValue("device_code") != "":

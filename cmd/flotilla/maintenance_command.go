@@ -76,7 +76,7 @@ func beginMaintenance(ctx context.Context, ad *admin, id string) error {
 // mayPass reports whether the restart of another node can be the cause of an error.
 func mayPass(err error) bool {
 	if p, ok := errors.AsType[*client.Problem](err); ok {
-		return p.Code == view.CodeQuorumAtRisk || p.Status >= 500 && p.Code != view.CodeNotImplemented
+		return p.Code == view.CodeQuorumAtRisk || p.Status >= 500
 	}
 	return errors.Is(err, client.ErrUnreachable)
 }
