@@ -80,8 +80,7 @@ async function report() {
   /** @type {Capacity} */
   const c = await get("capacity", {});
   return [
-    c.missing.length > 0 && note("warn", said(`no load signals from ${c.missing.join(", ")}: a node that is down ` +
-      "or runs an older version reports none")),
+    c.missing.length > 0 && note("warn", said(`no load signals from ${c.missing.join(", ")}: a node that is down reports none`)),
     c.shard_loads.flatMap(s => s.advice ? [note("warn", said(s.advice))] : []),
     card("Advised size", adviceTable(c),
       soft("The advice follows the load of the last minute. Check it at peak load before you remove nodes.")),

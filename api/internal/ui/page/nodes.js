@@ -150,7 +150,7 @@ async function stoppable(id) {
     bullets(merged(reasons ?? [])));
 }
 
-/** What a listener speaks. A node of an earlier release names no protocol, and has only TCP listeners. */
+/** What a listener speaks. */
 function listenerProtocol({ protocol, tls }) {
   if (protocol === "quic") return "QUIC";
   if (protocol === "mqtt-sn") return tls ? "MQTT-SN, DTLS" : "MQTT-SN";

@@ -117,8 +117,7 @@ export class Feed {
   warnings() {
     const { error } = this;
     return [
-      error?.status === 404 ? note("warn", "The node that serves this page runs an older version, which has no live view.")
-        : !!error?.status && error.status !== 401 && problem(error),
+      !!error?.status && error.status !== 401 && problem(error),
       this.live && this.missing.size > 0 && note("warn", [...this.missing].map(([node, why]) =>
         h("p", "Messages published on node ", name(node), ` are missing from this view. The node ${why}.`))),
     ];
