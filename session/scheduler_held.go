@@ -60,6 +60,7 @@ func (x *weakIndex) endFor(m *command.Message) uint64 {
 type heldQueue struct {
 	list    []*heldMessage
 	topics  map[string]*heldTopic
+	sources map[uint32]*heldSource // by Message.Source
 	bytes   int
 	soonest uint64 // no message has a lower end
 }
@@ -70,10 +71,18 @@ type heldTopic struct {
 	end   uint64 // that of the last measured message
 }
 
+// heldSource saves the entries of a source the search for held messages that they could pass.
+type heldSource struct {
+	count    int
+	afterSeq uint64 // no message has a lower one
+}
+
 type heldMessage struct {
 	queued
-	topic *heldTopic
-	end   uint64 // it waits for the entries below this sequence
+	topic   *heldTopic
+	source  *heldSource
+	end     uint64 // it waits for the entries below this sequence
+	follows bool   // it waits only for the earlier messages of its topic, and so needs no read
 	// The entries of its source are known to be older if they are below afterSeq, or have a version up to afterVersion.
 	afterSeq, afterVersion uint64
 }
@@ -116,12 +125,13 @@ func (sc *scheduler) afterPageLocked(page *Page) {
 
 // mustHoldLocked reports whether a live message could pass a weak entry of its source, or a held message of its topic.
 func (sc *scheduler) mustHoldLocked(o *outgoing) bool {
-	w, cursor := sc.weak, sc.inbox.cursor
-	if w == nil || o.QoS > 0 || o.fanout == nil {
-		return false
-	}
-	return w.holds(o.Topic) || o.msg.QoS == 0 &&
-		(w.unread || w.forgotten != w.recovered || w.awaits(o.msg) || w.index.end > cursor && w.index.endFor(o.msg) > cursor)
+	w := sc.weak
+	return w != nil && o.QoS == 0 && o.fanout != nil && (w.holds(o.Topic) || w.mayPass(o.msg, sc.inbox.cursor))
+}
+
+// mayPass reports whether the inbox may have a weak entry of a message's source from the cursor on.
+func (w *weakEntries) mayPass(m *command.Message, cursor uint64) bool {
+	return m.QoS == 0 && (w.unread || w.forgotten != w.recovered || w.awaits(m) || w.index.end > cursor && w.index.endFor(m) > cursor)
 }
 
 func (sc *scheduler) holdLocked(o *outgoing) (rejected dropReason) {
@@ -133,26 +143,56 @@ func (sc *scheduler) holdLocked(o *outgoing) (rejected dropReason) {
 		return dropQoS0Slow
 	}
 	if q.topics == nil {
-		q.topics, q.soonest = map[string]*heldTopic{}, unmeasured
+		q.topics, q.sources, q.soonest = map[string]*heldTopic{}, map[uint32]*heldSource{}, unmeasured
 	}
 	if !w.holds(o.Topic) {
 		q.topics[string(o.Topic)] = new(heldTopic)
 	}
-	_, source, _ := w.find(o.msg)
+	source := o.msg.Source()
+	if q.sources[source] == nil {
+		q.sources[source] = &heldSource{afterSeq: w.index.end}
+	}
+	_, announced, _ := w.find(o.msg)
 	h := &heldMessage{
 		queued: queued{m: o.clone(), retain: o.Retain, ids: slices.Clone(o.SubscriptionIDs), at: sc.now()},
-		topic:  q.topics[string(o.Topic)], end: unmeasured, afterSeq: w.index.end, afterVersion: source.newest,
+		topic:  q.topics[string(o.Topic)], source: q.sources[source], end: unmeasured, follows: !w.mayPass(o.msg, sc.inbox.cursor),
+		afterSeq: w.index.end, afterVersion: announced.newest,
 	}
 	h.topic.count++
+	h.source.count++
 	q.list, q.bytes = append(q.list, h), q.bytes+h.cost()
 	sc.memory.retain(&h.m.sharedBytes)
 	sc.report.queuedLocked(o)
-	if sc.settleLocked(); !w.measuring {
+	switch sc.settleLocked(); {
+	case w.measuring:
+	case h.follows:
+		q.place(h)
+	default:
 		w.measuring = true
 		sc.life.startLocked()
 		go sc.measureLoop()
 	}
 	return 0
+}
+
+// place gives a message the end of its topic. The earlier messages of the topic must have theirs.
+func (q *heldQueue) place(h *heldMessage) {
+	h.end, q.soonest = h.topic.end, min(q.soonest, h.topic.end)
+}
+
+// placeFollowers places the messages that have arrived during a read and need none themselves. A busy topic would otherwise
+// always have a message that waits for the next read, and that holds up those which arrive meanwhile.
+func (q *heldQueue) placeFollowers() {
+	waits := map[*heldTopic]bool{}
+	for _, h := range q.list {
+		switch {
+		case h.end != unmeasured:
+		case h.follows && !waits[h.topic]:
+			q.place(h)
+		default:
+			waits[h.topic] = true
+		}
+	}
 }
 
 // removeHeldLocked offers each held message to take, in order, and removes those for which it returns true.
@@ -166,6 +206,9 @@ func (sc *scheduler) removeHeldLocked(take func(*heldMessage) bool) {
 		}
 		if h.topic.count--; h.topic.count == 0 {
 			delete(q.topics, string(h.m.Topic))
+		}
+		if h.source.count--; h.source.count == 0 {
+			delete(q.sources, h.m.Source())
 		}
 		q.bytes -= h.cost()
 		sc.memory.release(&h.m.sharedBytes)
@@ -223,10 +266,21 @@ func (sc *scheduler) beforeEntryLocked(d *Delivery) {
 		return
 	}
 	sc.sendHeldLocked(d.Seq)
-	topic := sc.weak.held.topics[string(d.Msg.Topic)]
+	topic, source := sc.weak.held.topics[string(d.Msg.Topic)], sc.weak.held.sources[d.Msg.Source()]
+	if source == nil || d.Seq < source.afterSeq {
+		return
+	}
+	source.afterSeq = sc.weak.index.end // no message has a higher one, and no later message gets a lower one
 	sc.dropHeldLocked(dropQoS0Slow, func(h *heldMessage) bool {
+		if h.source != source {
+			return false
+		}
 		older := d.Seq < h.afterSeq || d.Msg.Version != 0 && d.Msg.Version <= h.afterVersion
-		return h.topic == topic && h.m.Publisher == d.Msg.Publisher && !older
+		passed := h.topic == topic && h.m.Publisher == d.Msg.Publisher && !older
+		if !passed {
+			source.afterSeq = min(source.afterSeq, h.afterSeq)
+		}
+		return passed
 	})
 }
 
@@ -251,13 +305,13 @@ func (sc *scheduler) measureLoop() {
 func (sc *scheduler) nextToMeasure() (batch []*heldMessage, cursor uint64, forgotten uint32) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
-	list := sc.weak.held.list
-	i := len(list)
-	for i > 0 && list[i-1].end == unmeasured {
-		i--
+	for _, h := range sc.weak.held.list {
+		if h.end == unmeasured {
+			batch = append(batch, h)
+		}
 	}
-	sc.weak.measuring = i < len(list)
-	return slices.Clone(list[i:]), sc.inbox.cursor, sc.weak.forgotten
+	sc.weak.measuring = len(batch) > 0
+	return batch, sc.inbox.cursor, sc.weak.forgotten
 }
 
 // readCurrent reads a page from a replica that has every entry which was committed before the call.
@@ -278,14 +332,14 @@ func (sc *scheduler) measure(batch []*heldMessage, weakEnd uint64, forgotten uin
 	w := sc.weak
 	w.index.end, w.unread, w.recovered = max(w.index.end, weakEnd), false, forgotten
 	for _, h := range batch {
-		if h.m.QoS == 0 {
+		if !h.follows {
 			h.topic.end = max(h.topic.end, w.index.endFor(&h.m.Message))
 		}
-		if h.end = h.topic.end; h.end <= sc.inbox.cursor {
+		if w.held.place(h); !h.follows && h.end <= sc.inbox.cursor {
 			w.withdraw(&h.m.Message, h.afterVersion)
 		}
-		w.held.soonest = min(w.held.soonest, h.end)
 	}
+	w.held.placeFollowers()
 	if sc.sendHeldLocked(sc.inbox.cursor); sc.inbox.cursor < w.index.end {
 		sc.wakeLocked()
 	}

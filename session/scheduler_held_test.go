@@ -176,3 +176,50 @@ func TestPlainQoS0WaitsForEntriesOfUnknownSource_I4(t *testing.T) {
 		})
 	}
 }
+
+// Each message of a busy topic arrives during the read for its predecessor.
+func TestBusyTopicOfAResumedSessionStopsWaitingForReads(t *testing.T) {
+	withHeldRig(t, func(r *heldRig) {
+		r.scheduler.attachLocked(&Attached{Present: true})
+		r.scheduler.inbox.exists = false
+		r.push(versioned("p", "a", "1", 0))
+		r.sendEntries()
+		r.push(versioned("p", "a", "2", 0))
+		r.catchUp()
+		r.push(versioned("p", "a", "3", 0))
+		r.expect("<1><2><3>", 0)
+	})
+}
+
+func TestMessageThatOnlyFollowsItsTopicKeepsItsPlaceWithoutARead_I4(t *testing.T) {
+	withHeldRig(t, func(r *heldRig) {
+		r.enqueue(versioned("p", "a", "old", 1))
+		r.push(versioned("p", "a", "1", 0))
+		r.push(versioned("p", "a", "2", 0))
+		r.push(versioned("q", "a", "3", 0))
+		r.catchUp()
+		r.catchUp()
+		r.push(versioned("q", "a", "4", 0))
+		r.enqueue(versioned("q", "a", "later", 2))
+		r.sendEntries()
+		r.expect("<old><1><2><3><4><later>", 0)
+	})
+}
+
+// A backlog can have a million entries, and a search for each of them would take the connection's lock for many seconds.
+func TestEntryThatPassesNoHeldMessageDoesNotSearchThem(t *testing.T) {
+	withHeldRig(t, func(r *heldRig) {
+		r.enqueue(versioned("p", "a", "old", 1))
+		r.enqueue(versioned("q", "a", "rival", 2))
+		r.push(versioned("p", "a", "plain", 0))
+		r.scheduler.weak.held.list[0] = nil
+		defer func() {
+			if recover() != nil {
+				r.t.Error("an entry has searched the held messages")
+			}
+		}()
+		for i := range r.entries {
+			r.scheduler.beforeEntryLocked(&r.entries[i])
+		}
+	})
+}
