@@ -2,7 +2,9 @@ package admin_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -11,6 +13,10 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/router"
 )
 
 // positionsRig has one node, whose clock goes back by a minute whenever a stream has been used.
@@ -89,6 +95,37 @@ func TestRepartitionedStreamReusesNoPositionWithASlowClock_I43(t *testing.T) {
 			r.use(r.Context(), topics...)
 			r.must(nil, r.store.DeleteStream(r.Context(), "s"))
 		}
+	})
+}
+
+func TestStreamIsNotCreatedWhileAShardCannotReportItsPositions_I43(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		nodes, cfgs := clustertest.Form(t, 3, func(cfg *cluster.Config) { cfg.Settings.Shards, cfg.Settings.Replicas = 3, 1 })
+		ctx, s := t.Context(), view.NewStream{Name: "s", Filter: "#"}
+		shard := nodes[0].Gateway.ShardOf("", router.StreamKey("s"))
+		home := slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.Groups.Leading(shard) != nil })
+		other := slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n != nodes[home] && len(n.Groups.LedShards()) > 0 })
+		r := &positionsRig{namesRig: namesRig{T: t, store: nodes[home]}}
+		r.must(r.store.CreateStream(ctx, s))
+		r.use(ctx, "a")
+		r.must(nil, r.store.DeleteStream(ctx, "s"))
+
+		clustertest.Stop(t, nodes[other])
+		if _, err := r.store.CreateStream(ctx, s); !errors.Is(err, local.ErrNoLeader) {
+			t.Errorf("the request returns %v", err)
+		}
+		// The shard can also fail after the request has checked the tenant's limits.
+		if _, err := r.store.Gateway.CreateStream(ctx, "", "s", command.StreamConfig{Filter: "#", Partitions: 1}); !errors.Is(err, local.ErrNoLeader) {
+			t.Errorf("the gateway returns %v", err)
+		}
+		if _, err := r.store.Gateway.Streams().Home(ctx, "", "s"); !errors.Is(err, state.ErrNoStream) {
+			t.Errorf("the search for the stream returns %v", err)
+		}
+
+		nodes[other] = clustertest.Start(t, cfgs[other])
+		clustertest.WaitReady(t, nodes...)
+		r.must(r.store.CreateStream(ctx, s))
+		r.use(ctx, "a")
 	})
 }
 
