@@ -57,7 +57,7 @@ func TestDashboardFiles(t *testing.T) {
 		s.Handler().ServeHTTP(w, r)
 		return w
 	}
-	files, err := os.ReadDir("ui/page")
+	files, err := os.ReadDir("internal/ui/page")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,7 +18,7 @@ func mayAssert() map[string][]string {
 	return map[string][]string{
 		"api": {
 			"w", "c", "ctx.Value(http.LocalAddrContextKey)", // values of net/http
-			"any(out)", // the type of a response
+			"any(out)", "v", // the types of responses
 		},
 		"session": {
 			"nc", "socket", "peer", "(*a.now.Load())", // sockets and addresses differ by transport

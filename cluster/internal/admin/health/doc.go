@@ -2,7 +2,7 @@
 //
 //   - probes.go, node_checks.go: the checks of /livez, /startupz and /readyz, and extra checks for operators.
 //   - status.go, describe.go, hints.go: the status of all nodes and Raft groups.
-//   - alarms.go: the alarms in the status. Package internal/alarm holds them.
+//   - alarms.go: the alarms in the status. Package local/alarm holds them.
 //   - expiry.go, stalls.go, services.go: certificates and API keys that expire; groups, lanes and mergers that cannot
 //     commit; and outside services that fail.
 //   - restart.go: whether a node could rejoin after a restart.
