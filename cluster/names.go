@@ -13,7 +13,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// These aliases let a program configure a node, whose parts it cannot import.
+// Config and the other aliases let a program configure a node, whose parts it cannot import.
 type (
 	Config           = local.Config
 	DrainConfig      = local.DrainConfig

@@ -17,11 +17,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/flotilla-mqtt/flotilla/internal/lib/pemfile"
-	"github.com/flotilla-mqtt/flotilla/transport/transporttest"
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/flotilla-mqtt/flotilla/internal/lib/pemfile"
+	"github.com/flotilla-mqtt/flotilla/transport/transporttest"
 )
 
 // pair is a certificate in two files.

@@ -9,7 +9,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// These types describe the initial members in node.json, for tests that prepare a data directory.
+// Agreement and Member describe the initial members in node.json, for tests that prepare a data directory.
 type (
 	Agreement = form.Agreement
 	Member    = form.Member

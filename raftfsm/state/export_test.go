@@ -6,9 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/flotilla-mqtt/flotilla/raftfsm/state/internal/msglog"
-
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state/internal/msglog"
 )
 
 // Audit checks that the records of a store that was just written back fit

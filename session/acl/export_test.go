@@ -3,9 +3,8 @@ package acl
 import (
 	"slices"
 
-	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-
 	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
 // FromMosquitto translates an acl_file of mosquitto into one rule for each line. Every line that cannot be

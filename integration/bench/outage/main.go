@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-var errUsage = errors.New("usage: outage -pid PID [flags] VICTIM SURVIVOR...")
+var errUsage = errors.New("usage: outage -pid PID [flags] VICTIM SURVIVOR [SURVIVOR...]")
 
 func main() {
 	if err := run(context.Background(), os.Args[1:]); err != nil {

@@ -2,9 +2,7 @@ package store
 
 import (
 	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"go.uber.org/zap"
 )
 
