@@ -37,7 +37,7 @@ func TestRuleWithUsernameNeedsABrokerThatGivesIt(t *testing.T) {
 		}})
 		s := New(connecttest.Load(t, b.URL, "{from: a, where: %q, to: none}", c.where), 0, nil, zap.NewNop())
 		err := s.agree(t.Context())
-		if (err != nil) != c.refused || c.refused && !strings.Contains(err.Error(), "level 9") || s.terms.username != c.named {
+		if (err != nil) != c.refused || c.refused && !strings.Contains(err.Error(), "it must be Flotilla") || s.terms.username != c.named {
 			t.Errorf("%+v: terms %+v, %v", c, s.terms, err)
 		}
 	}
