@@ -15,6 +15,7 @@ import (
 	"net/url"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -22,6 +23,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/integration/harness"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/testkit"
 	"github.com/flotilla-mqtt/flotilla/internal/pki/ca"
@@ -37,9 +39,10 @@ const (
 )
 
 // preambleOf is what a node says first on the cluster port.
-func preambleOf(kind byte, group uint32, cluster, from, to string) []byte {
+func preambleOf(kind byte, group uint32, clusterID, from, to string) []byte {
 	body := binary.BigEndian.AppendUint32(nil, group)
-	for _, s := range []string{cluster, from, to} {
+	// The run ID, the bootstrap ID and the promotions are empty. Without the level, a node would count as outdated.
+	for _, s := range []string{clusterID, from, to, "", "", "", strconv.Itoa(cluster.KnownFeatureLevel)} {
 		body = append(append(body, byte(len(s))), s...)
 	}
 	return append([]byte{0xF1, 0x0F, 0x7A, kind, 1, byte(len(body) >> 8), byte(len(body))}, body...)
