@@ -13,20 +13,32 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// Config and the other aliases let a program configure a node, whose parts it cannot import.
+// These aliases let a program configure a node, whose parts it cannot import.
 type (
-	Config           = local.Config
-	DrainConfig      = local.DrainConfig
-	JournalConfig    = local.JournalConfig
-	LeaseConfig      = local.LeaseConfig
-	LimitsConfig     = local.LimitsConfig
-	Loggers          = local.Loggers
+	// Config configures a node.
+	Config = local.Config
+	// DrainConfig configures how a node disconnects its clients.
+	DrainConfig = local.DrainConfig
+	// JournalConfig configures the history on a node's disk.
+	JournalConfig = local.JournalConfig
+	// LeaseConfig configures the leases of a node.
+	LeaseConfig = local.LeaseConfig
+	// LimitsConfig holds the limits of a node.
+	LimitsConfig = local.LimitsConfig
+	// Loggers holds the loggers of the parts of a node.
+	Loggers = local.Loggers
+	// MembershipConfig configures changes of the membership.
 	MembershipConfig = local.MembershipConfig
-	RaftConfig       = local.RaftConfig
-	Settings         = local.Settings
-	Webhook          = local.Webhook
-	WebhookConfig    = webhook.Config
-	BackupReport     = health.BackupReport
+	// RaftConfig configures the Raft groups.
+	RaftConfig = local.RaftConfig
+	// Settings holds the settings that a new cluster starts with.
+	Settings = local.Settings
+	// Webhook is a receiver of events.
+	Webhook = local.Webhook
+	// WebhookConfig names the URL and the files of a webhook.
+	WebhookConfig = webhook.Config
+	// BackupReport is the state of a node's backup schedule.
+	BackupReport = health.BackupReport
 )
 
 // Roles of a node.

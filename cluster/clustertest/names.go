@@ -9,11 +9,11 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// Agreement and Member describe the initial members in node.json, for tests that prepare a data directory.
-type (
-	Agreement = form.Agreement
-	Member    = form.Member
-)
+// Agreement is the list of initial members in node.json, for tests that prepare a data directory.
+type Agreement = form.Agreement
+
+// Member is an entry of an Agreement.
+type Member = form.Member
 
 // ForgetAfter is the time after which the control leader forgets an ephemeral gateway that is gone.
 const ForgetAfter = control.ForgetAfter
