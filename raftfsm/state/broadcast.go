@@ -10,10 +10,16 @@ import (
 
 // The bounds of broadcast logs. Beyond each, sessions get entries of their own. All replicas must use the same values.
 const (
-	maxLogFilters     = 32      // of one log
-	maxLogFilterBytes = 256     // of one filter
-	maxLogEntries     = 1 << 20 // of all logs of a shard; each takes 60 bytes of memory
-	maxSpans          = 64      // a session with this many is not attached
+	maxLogFilters     = 32  // of one log
+	maxLogFilterBytes = 256 // of one filter
+	maxSpans          = 64  // a session with this many is not attached
+)
+
+// Below the feature level levelLogsOnDisk, the logs of a shard take no more than legacyLogEntries entries, because a
+// replica may run a version that keeps them all in memory.
+const (
+	levelLogsOnDisk  = 26
+	legacyLogEntries = 1 << 20
 )
 
 // broadcastLog queues messages once for all offline sessions that have the same popular subscriptions. While a
@@ -57,11 +63,12 @@ type broadcasts struct {
 	dirty  []*broadcastLog
 	expiry int64 // at or below the earliest expiry of an entry, or 0
 	cache  messageCache
-	key    []byte // scratch
+	key    []byte        // scratch
+	record msglog.Record // scratch of a load
 }
 
-func newBroadcasts() broadcasts {
-	return broadcasts{set: new(msglog.Set), byID: make(map[uint64]*broadcastLog)}
+func newBroadcasts(store Store) broadcasts {
+	return broadcasts{set: msglog.NewSet(segmentSource(store)), byID: make(map[uint64]*broadcastLog)}
 }
 
 // attachedTo returns the log to which a session is attached, or nil.
@@ -163,7 +170,9 @@ func (s *Shard) openLog(t *tenant, id, next uint64, key []byte) *broadcastLog {
 	for r := (recordReader{b: key}); len(r.b) > 0; {
 		l.subs = append(l.subs, logSub{log: l, filter: r.string(), bits: subBits(r.uint()), id: r.u32()})
 	}
-	s.logs.byID[id] = l
+	if s.logs.byID[id] = l; len(s.logs.byID) == 1 {
+		s.limitSegmentCache()
+	}
 	return l
 }
 

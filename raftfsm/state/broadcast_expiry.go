@@ -13,19 +13,14 @@ const (
 	visitsPerEntry    = 16
 )
 
+// segmentCost is about the size of the record of a full segment, in bytes.
+const segmentCost = 4 << 10
+
 // expires notes the expiry time of an entry, which may be 0.
 func (bs *broadcasts) expires(at int64) {
 	if at != 0 && (bs.expiry == 0 || at < bs.expiry) {
 		bs.expiry = at
 	}
-}
-
-// nextExpiry returns the time at which the log's next entry expires, or 0.
-func (l *broadcastLog) nextExpiry() int64 {
-	if _, e := l.NextExpiry(); e != nil {
-		return e.ExpiresAt
-	}
-	return 0
 }
 
 // expireLogs expires entries of broadcast logs, beginning with the log that has waited longest.
@@ -36,28 +31,33 @@ func (s *Shard) expireLogs() {
 	s.logs.expiry = 0
 	var due []dueEntry // sid is the ID of a log
 	for id, l := range s.logs.byID {
-		if at := l.nextExpiry(); at != 0 && at <= s.messageNow() {
+		if at := l.NextExpiry(); at != 0 && at <= s.messageNow() {
 			due = append(due, dueEntry{at: at, sid: id})
 		} else {
 			s.logs.expires(at)
 		}
 	}
 	slices.SortFunc(due, dueEntry.compare)
-	budget := s.tickItems * visitsPerTickItem
+	budget, dirty := s.tickItems*visitsPerTickItem, s.logs.set.DirtySegments()
 	for _, d := range due {
 		l := s.logs.byID[d.sid]
-		for pos, e := l.NextExpiry(); budget > 0 && e != nil && e.ExpiresAt <= s.messageNow(); pos, e = l.NextExpiry() {
+		for at := l.NextExpiry(); budget > 0 && at != 0 && at <= s.messageNow(); at = l.NextExpiry() {
+			pos, e, err := l.Expiring()
+			if s.fail(err) {
+				return
+			}
 			budget -= visitsPerEntry + s.expireLogged(l, pos, e)
 		}
-		s.logs.expires(l.nextExpiry())
+		s.logs.expires(l.NextExpiry())
 	}
+	s.dirtyBytes += segmentCost * int64(s.logs.set.DirtySegments()-dirty)
 }
 
 // expireLogged does for all sessions that have an entry what onExpiry does for one. It returns the number of
 // spans that it has visited. Their order changes no state.
 func (s *Shard) expireLogged(l *broadcastLog, pos uint64, e *msglog.Entry) (visits int) {
 	var body []byte
-	if s.witness.on && l.Held(pos) {
+	if s.witness.on && l.Held(pos, e) {
 		body = s.loggedForWitness(e)
 	}
 	var dropped uint64
@@ -90,7 +90,7 @@ func (s *Shard) expireLogged(l *broadcastLog, pos uint64, e *msglog.Entry) (visi
 	}
 	s.dropped.Expired += dropped
 	s.queues.countRemoved(l.tenant, e.Size().Times(dropped))
-	l.Expire(pos, dropped)
+	s.fail(l.Expire(pos, dropped))
 	s.touchLog(l)
 	return visits
 }

@@ -30,7 +30,7 @@ func (s *Shard) matchLogs(t *tenant, m *command.Message) (sessions int) {
 		return 0
 	}
 	mt.routed = true
-	if s.settings.BroadcastThreshold == 0 || sessions < s.sessionsPerLog() || s.logs.set.Entries() >= maxLogEntries {
+	if s.settings.BroadcastThreshold == 0 || sessions < s.sessionsPerLog() || s.logsAreFull() {
 		for _, l := range mt.logs {
 			for _, ss := range l.attached {
 				mt.addHits(l, ss)
@@ -49,6 +49,10 @@ func (s *Shard) matchLogs(t *tenant, m *command.Message) (sessions int) {
 		}
 	}
 	return sessions
+}
+
+func (s *Shard) logsAreFull() bool {
+	return s.settings.FeatureLevel < levelLogsOnDisk && s.logs.set.Entries() >= legacyLogEntries
 }
 
 // addHits matches the subscriptions of an attached session that have matched for its log.
@@ -92,7 +96,9 @@ func (s *Shard) appendToLog(l *broadcastLog, m *command.Message, msg *message, c
 		e.Payload = msg.large.id
 		s.msgs.holdBody(msg.large)
 	}
-	l.Append(e, copies)
+	if s.fail(l.Append(e, copies)) {
+		return
+	}
 	for _, ss := range l.skipping {
 		q := ss.box.logged
 		q.pos, q.size = l.Next(), q.size.Minus(e.Size())

@@ -11,6 +11,9 @@ import (
 // cachedBytes bounds the written messages in a messageCache.
 const cachedBytes = 2 << 20
 
+// The cache of segments takes at most cachedSegmentBytes, and at most a part of the limit of the shard's message cache.
+const cachedSegmentBytes, cachedSegmentPart = 2 << 20, 8
+
 // messageCache has the messages of log entries that are not in the store yet, and the newest of those that are.
 type messageCache struct {
 	bodies    map[uint64][]byte // by message ID
@@ -47,6 +50,20 @@ func (s *Shard) cleanCache() {
 	}
 }
 
+// trimLogCaches brings the caches of messages and segments within the current memory budget.
+func (s *Shard) trimLogCaches() {
+	s.logs.cache.trim(s.opts.scaled(cachedBytes))
+	s.limitSegmentCache()
+}
+
+func (s *Shard) limitSegmentCache() {
+	if len(s.logs.byID) == 0 {
+		s.logs.set.LimitCache(0)
+	} else {
+		s.logs.set.LimitCache(int(min(cachedSegmentBytes, s.opts.hotLimit()/cachedSegmentPart)))
+	}
+}
+
 // trim evicts the oldest written messages above a limit in bytes.
 func (c *messageCache) trim(limit int) {
 	for ; c.bytes > limit; c.written = c.written[1:] {
@@ -64,30 +81,69 @@ func (s *Shard) loggedBody(e *msglog.Entry) ([]byte, error) {
 	return body, notThere(err)
 }
 
-// mergeLogged merges the logged part of an inbox into a complete page of its own entries. It needs mu.
-func (f *fetch) mergeLogged(b *inbox) {
-	if b.logged == nil {
+// prefetchLogged reads the segments that the page will probably need, so that Apply does not wait for the disk. It
+// needs mu for reading, and releases it during the reads. mergeLogged reads whatever is still missing.
+func (f *fetch) prefetchLogged() {
+	if len(f.s.logs.byID) == 0 {
 		return
 	}
-	f.loggedFloor = min(b.loggedFloor(), b.end())
+	q, limit, err := f.source()
+	if err != nil || q.box == nil {
+		return
+	}
+	var reads []msglog.Prefetch
+	left, to := min(f.maxMsgs, fetchRoom)+1, uint64(noSeq)
+	if !f.peek && limit < noSeq-2 {
+		to = limit + 2 // the page tells whether an entry follows the limit
+	}
+	for sp := range q.box.spansIn(f.cursor, to) {
+		if reads, left = sp.log.AppendPrefetches(reads, sp.pos, sp.pos+sp.n, left); left <= 0 {
+			break
+		}
+	}
+	if len(reads) == 0 {
+		return
+	}
+	f.s.mu.RUnlock()
+	defer f.s.mu.RLock()
+	for _, read := range reads {
+		read.Run()
+	}
+}
+
+// mergeLogged merges the logged part of an inbox into a complete page of its own entries. It needs mu.
+func (f *fetch) mergeLogged(b *inbox) error {
+	if b.logged == nil {
+		return nil
+	}
+	floor, err := b.loggedFloor()
+	if err != nil {
+		return err
+	}
+	f.loggedFloor = min(floor, b.end())
 	if !f.page.More && !f.page.Clamped {
 		f.page.Next = max(f.page.Next, b.end())
 	}
-	all := f.appendReceived(f.appendLogged(f.items, b), b.logged.received)
+	all, err := f.appendLogged(f.items, b)
+	if err != nil {
+		return err
+	}
+	all = f.appendReceived(all, b.logged.received)
 	slices.SortFunc(all, func(x, y fetched) int { return cmp.Compare(x.seq, y.seq) })
 	f.items, f.bytes, f.clamped = all[:0], 0, false
 	for i := range all {
 		if !f.add(&all[i]) {
 			f.page.Next, f.page.More, f.page.Clamped = all[i].seq, !f.clamped, f.clamped
-			return
+			break
 		}
 	}
+	return nil
 }
 
 // appendLogged appends the queued messages of the spans that may belong in the page, and the first that cannot.
-func (f *fetch) appendLogged(items []fetched, b *inbox) []fetched {
+func (f *fetch) appendLogged(items []fetched, b *inbox) (_ []fetched, failed error) {
 	count, bytes := 0, 0
-	for seq, e := range b.loggedIn(f.cursor, f.page.Next) {
+	for seq, e := range b.loggedIn(f.cursor, f.page.Next, func(err error) { failed = err }) {
 		it := fetched{seq: seq, bits: entryBits(e.Flags), ids: e.IDList(), expiresAt: e.ExpiresAt}
 		if it.body = f.s.logs.cache.bodies[e.Message]; it.body == nil {
 			it.shared, it.unread = e.Message, int(e.Bytes)
@@ -98,7 +154,7 @@ func (f *fetch) appendLogged(items []fetched, b *inbox) []fetched {
 			break
 		}
 	}
-	return items
+	return items, failed
 }
 
 // appendReceived is appendLogged for the entries in the state Received.
@@ -135,12 +191,14 @@ type loggedHead struct {
 	first   uint64 // or noSeq
 	message uint64 // the first one that tells when it was queued, or 0
 	body    []byte // of that message, if it is in memory
+	err     error  // of reading the segments
 }
 
 // loggedHeadOf needs mu.
 func (s *Shard) loggedHeadOf(b *inbox) loggedHead {
-	h, left := loggedHead{first: b.loggedFloor()}, headEntries
-	for _, e := range b.loggedIn(0, noSeq) {
+	h, left := loggedHead{}, headEntries
+	h.first, h.err = b.loggedFloor()
+	for _, e := range b.loggedIn(0, noSeq, func(err error) { h.err = err }) {
 		if entryBits(e.Flags)&bitRetain == 0 {
 			h.message, h.body = e.Message, s.logs.cache.bodies[e.Message]
 		}
@@ -153,6 +211,9 @@ func (s *Shard) loggedHeadOf(b *inbox) loggedHead {
 
 // merge returns the front of the whole queue, given that of its own entries. It needs no lock.
 func (h loggedHead) merge(store Store, own QueueHead) (_ QueueHead, err error) {
+	if h.err != nil {
+		return QueueHead{}, h.err
+	}
 	if h.first == noSeq {
 		return own, nil
 	}

@@ -99,9 +99,9 @@ func (b *inbox) expiredInSpans() uint64 {
 	return n - b.logged.messages().Count
 }
 
-// loggedIn yields the queued messages of the spans in [from, to), with their sequences.
-func (b *inbox) loggedIn(from, to uint64) iter.Seq2[uint64, *msglog.Entry] {
-	return func(yield func(uint64, *msglog.Entry) bool) {
+// spansIn yields the parts of the spans that have sequences in [from, to).
+func (b *inbox) spansIn(from, to uint64) iter.Seq[span] {
+	return func(yield func(span) bool) {
 		q := b.logged
 		if q == nil {
 			return
@@ -111,32 +111,59 @@ func (b *inbox) loggedIn(from, to uint64) iter.Seq2[uint64, *msglog.Entry] {
 			if i < len(q.spans) {
 				sp = q.spans[i]
 			}
-			if sp = sp.within(from, to); sp.n == 0 {
+			if sp = sp.within(from, to); sp.n == 0 || !yield(sp) {
 				return
-			}
-			for pos, e := range sp.log.Scan(sp.pos, sp.pos+sp.n) {
-				if seq := sp.seq + pos - sp.pos; (!e.Expired || q.kept.contains(seq)) && !yield(seq, e) {
-					return
-				}
 			}
 		}
 	}
 }
 
-// firstLogged returns the first sequence of loggedIn, or noSeq.
-func (b *inbox) firstLogged(from uint64) uint64 {
-	for seq := range b.loggedIn(from, noSeq) {
-		return seq
+// loggedIn yields the queued messages of the spans in [from, to), with their sequences. If it cannot read the
+// store, it calls fail and stops.
+func (b *inbox) loggedIn(from, to uint64, fail func(error)) iter.Seq2[uint64, *msglog.Entry] {
+	return func(yield func(uint64, *msglog.Entry) bool) {
+		var failed error
+		for sp := range b.spansIn(from, to) {
+			for pos, e := range sp.log.Scan(sp.pos, sp.pos+sp.n, func(err error) { failed = err }) {
+				if seq := sp.seq + pos - sp.pos; (!e.Expired || b.logged.kept.contains(seq)) && !yield(seq, e) {
+					return
+				}
+			}
+			if failed != nil {
+				fail(failed)
+				return
+			}
+		}
 	}
-	return noSeq
+}
+
+// firstLogged returns the first sequence of loggedIn, or noSeq, also after an error.
+func (b *inbox) firstLogged(from uint64) (uint64, error) {
+	kept := uint64(noSeq)
+	if q := b.logged; q != nil {
+		if i := q.kept.find(from); i < len(q.kept) {
+			kept = max(from, q.kept[i].From)
+		}
+	}
+	for sp := range b.spansIn(from, kept) {
+		pos, err := sp.log.FirstLive(sp.pos, sp.pos+sp.n)
+		if err != nil {
+			return noSeq, err
+		}
+		if pos < sp.pos+sp.n {
+			return sp.seq + pos - sp.pos, nil
+		}
+	}
+	return kept, nil
 }
 
 // loggedFloor returns the lowest sequence of the logged part, in any state, or noSeq.
-func (b *inbox) loggedFloor() uint64 {
+func (b *inbox) loggedFloor() (uint64, error) {
+	first, err := b.firstLogged(0)
 	if b.logged != nil && len(b.logged.received) > 0 {
-		return min(b.firstLogged(0), b.logged.received[0].From)
+		first = min(first, b.logged.received[0].From)
 	}
-	return b.firstLogged(0)
+	return first, err
 }
 
 // closeSpan closes the open span of an attached session, and opens an empty one.
@@ -167,7 +194,13 @@ func (ss *session) trimSpans(s *Shard) {
 	if q == nil {
 		return
 	}
-	ss.removeSpans(s, 0, ss.box.firstLogged(0))
+	if len(q.spans) > 0 {
+		first, err := ss.box.firstLogged(0)
+		if s.fail(err) {
+			return
+		}
+		ss.removeSpans(s, 0, first)
+	}
 	if q.log == nil && len(q.spans)+len(q.received) == 0 {
 		ss.box.logged = nil
 	}
@@ -222,10 +255,13 @@ func (l *broadcastLog) replaceStart(ss *session, start uint64, left []uint64) {
 // releaseSpan releases the session's copies of the messages in a span.
 func (ss *session) releaseSpan(s *Shard, sp span) {
 	q, before := ss.box.logged, sp.log.Sum()
-	size := sp.log.Release(sp.pos, sp.pos+sp.n, false)
+	size, err := sp.log.Release(sp.pos, sp.pos+sp.n, false)
+	s.fail(err)
 	for _, r := range q.kept.cut(sp.seq, sp.end()) {
 		kept := sp.within(r.From, r.To+1)
-		size = size.Plus(sp.log.Release(kept.pos, kept.pos+kept.n, true))
+		more, err := sp.log.Release(kept.pos, kept.pos+kept.n, true)
+		s.fail(err)
+		size = size.Plus(more)
 	}
 	if sp.log.Sum() != before {
 		s.touchLog(sp.log)
@@ -255,7 +291,7 @@ func (ss *session) ackLogged(s *Shard, a *command.Ack) {
 	}
 	for _, r := range a.Received {
 		var received rangeSet
-		for seq, e := range b.loggedIn(r.From, min(r.To, b.next)+1) {
+		for seq, e := range b.loggedIn(r.From, min(r.To, b.next)+1, func(err error) { s.fail(err) }) {
 			if entryBits(e.Flags)&bitQoS2 != 0 {
 				received.add(seq)
 				b.logged.received.add(seq)

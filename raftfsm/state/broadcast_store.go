@@ -10,7 +10,7 @@ import (
 const sweepSegments = 64
 
 // broadcasts writes the logs that have changed, and deletes some of what no session needs.
-func (w *writer) broadcasts() {
+func (w *writer) broadcasts() error {
 	s := w.s
 	for _, m := range s.logs.cache.unwritten {
 		w.message(m)
@@ -23,10 +23,14 @@ func (w *writer) broadcasts() {
 		}
 	}
 	s.logs.dirty = nil
+	unswept, err := s.logs.set.ReadUnswept(sweepSegments)
+	if err != nil {
+		return err
+	}
 	s.mu.Lock() // other goroutines read entries and call Sweeping
-	unused, freed := s.logs.set.Sweep(sweepSegments)
+	unused, freed := s.logs.set.Sweep(unswept)
 	s.mu.Unlock()
-	for _, seg := range s.logs.set.TakeDirty() {
+	for seg := range s.logs.set.Dirty {
 		w.set(keyU64s(w.key[:0], keySegment, seg.Log, seg.First), seg.Append(w.val[:0]))
 	}
 	for _, seg := range freed {
@@ -35,6 +39,7 @@ func (w *writer) broadcasts() {
 	for _, e := range unused {
 		w.sweepEntry(0, &entryInfo{size: e.Bytes, shared: e.Message, large: e.Payload})
 	}
+	return nil
 }
 
 func (s *Shard) loadLog(k, v []byte) error {
@@ -48,20 +53,35 @@ func (s *Shard) loadLog(k, v []byte) error {
 	return nil
 }
 
-func decodeSegment(k, v []byte) (*msglog.Segment, error) {
+// segmentSource reads the segments of logs from a store.
+func segmentSource(store Store) msglog.Source {
+	return func(ref msglog.Ref) ([]msglog.Entry, error) {
+		v, err := store.Get(keyU64s(nil, keySegment, ref.Log, ref.First))
+		if err != nil {
+			return nil, fmt.Errorf("read segment %d of broadcast log %d: %w", ref.First, ref.Log, notThere(err))
+		}
+		entries, err := ref.Decode(v)
+		if err != nil {
+			return nil, fmt.Errorf("read segment %d of broadcast log %d: %w: %w", ref.First, ref.Log, err, ErrCorrupt)
+		}
+		return entries, nil
+	}
+}
+
+func decodeSegment(seg *msglog.Record, k, v []byte) error {
 	if len(k) != 17 {
-		return nil, fmt.Errorf("key of %d bytes: %w", len(k), ErrCorrupt)
+		return fmt.Errorf("key of %d bytes: %w", len(k), ErrCorrupt)
 	}
-	seg, err := msglog.DecodeSegment(beUint64(k[1:]), beUint64(k[9:]), v)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", err, ErrCorrupt)
+	seg.Log, seg.First = beUint64(k[1:]), beUint64(k[9:])
+	if err := seg.Decode(v); err != nil {
+		return fmt.Errorf("%w: %w", err, ErrCorrupt)
 	}
-	return seg, nil
+	return nil
 }
 
 func (s *Shard) loadSegment(k, v []byte) error {
-	seg, err := decodeSegment(k, v)
-	if err != nil {
+	seg := &s.logs.record
+	if err := decodeSegment(seg, k, v); err != nil {
 		return err
 	}
 	if l := s.logs.byID[seg.Log]; l != nil {
@@ -105,12 +125,16 @@ func (ss *session) deriveLogged(s *Shard) error {
 	if q == nil {
 		return nil
 	}
+	hold := func(sp span, expired bool) {
+		size, err := sp.log.Hold(sp.pos, sp.pos+sp.n, expired)
+		s.fail(err)
+		q.size = q.size.Plus(size)
+	}
 	for _, sp := range q.spans {
 		sp.log.holders[ss] = append(sp.log.holders[ss], sp.seq)
-		q.size = q.size.Plus(sp.log.Hold(sp.pos, sp.pos+sp.n, false))
+		hold(sp, false)
 		for i := q.kept.find(sp.seq); i < len(q.kept) && q.kept[i].From < sp.end(); i++ {
-			kept := sp.within(q.kept[i].From, q.kept[i].To+1)
-			q.size = q.size.Plus(sp.log.Hold(kept.pos, kept.pos+kept.n, true))
+			hold(sp.within(q.kept[i].From, q.kept[i].To+1), true)
 		}
 	}
 	if l := q.log; l != nil {
@@ -120,22 +144,25 @@ func (ss *session) deriveLogged(s *Shard) error {
 			}
 		}
 		l.add(ss)
-		q.size = q.size.Plus(l.Hold(q.pos, l.Next(), false))
+		hold(ss.box.openSpan(), false)
 	}
 	s.queues.countQueued(ss.tenant, q.size)
 	s.queues.messages += q.received.size()
 	s.queues.received += q.received.size()
-	return nil
+	return s.fatal
 }
 
 // deriveLogs runs after deriveLogged. Without the checksum, a missing segment would pass for one that has expired.
 func (s *Shard) deriveLogs() error {
 	for id, l := range s.logs.byID {
-		if l.Loaded(); l.Sum() != l.loadedSum {
+		if s.fail(l.Loaded()) {
+			return s.fatal
+		}
+		if l.Sum() != l.loadedSum {
 			return fmt.Errorf("the segments of broadcast log %d do not match its record: %w", id, ErrCorrupt)
 		}
 		s.rehashLog(l)
-		s.logs.expires(l.nextExpiry())
+		s.logs.expires(l.NextExpiry())
 	}
 	return nil
 }

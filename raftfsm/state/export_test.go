@@ -75,8 +75,8 @@ func Audit(st Store) error {
 
 func eachLogEntry(fn func(msglog.Entry)) func(k, v []byte) error {
 	return func(k, v []byte) error {
-		seg, err := decodeSegment(k, v)
-		if err != nil {
+		var seg msglog.Record
+		if err := decodeSegment(&seg, k, v); err != nil {
 			return err
 		}
 		for _, e := range seg.Entries {
@@ -279,7 +279,7 @@ func ExpiringRetained(s *Shard) int { return len(s.retained.expiring) }
 func LoggedCopies(s *Shard) (n uint64) {
 	for _, ss := range s.queues.bySID() {
 		if b := ss.box; b != nil && b.logged != nil {
-			for range b.loggedIn(0, noSeq) {
+			for range b.loggedIn(0, noSeq, func(err error) { panic(err) }) {
 				n++
 			}
 			n += b.logged.received.size()

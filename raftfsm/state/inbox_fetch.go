@@ -109,6 +109,7 @@ func (s *Shard) read(what *fetch, cursor uint64) (Page, error) {
 
 func (f *fetch) run() (fetchStep, error) {
 	f.s.mu.RLock()
+	f.prefetchLogged()
 	step, err := f.plan()
 	f.s.mu.RUnlock()
 	if admit := f.s.opts.AdmitRead; step == fetchCold && admit != nil {
@@ -127,7 +128,7 @@ func (f *fetch) run() (fetchStep, error) {
 		step, err = f.recheck()
 		f.s.mu.RUnlock()
 	}
-	if step == fetchDone && f.loggedFloor != noSeq {
+	if step == fetchDone && err == nil && f.loggedFloor != noSeq {
 		return f.readLogged()
 	}
 	return step, err
@@ -178,8 +179,7 @@ func (f *fetch) plan() (fetchStep, error) {
 		return fetchCold, nil
 	}
 	f.hot(b)
-	f.mergeLogged(b)
-	return fetchDone, nil
+	return fetchDone, f.mergeLogged(b)
 }
 
 // hot collects hot entries from next on and ends the page. It needs mu.
@@ -302,8 +302,7 @@ func (f *fetch) recheck() (fetchStep, error) {
 	default:
 		return fetchCold, nil
 	}
-	f.mergeLogged(b)
-	return fetchDone, nil
+	return fetchDone, f.mergeLogged(b)
 }
 
 // finish decodes the messages, without mu.

@@ -208,7 +208,7 @@ func (ss *session) queuedRetained(s *Shard, since uint64) (topics map[string]boo
 			topics[string(m.Topic)] = true
 		}
 	}
-	for _, e := range b.loggedIn(since, noSeq) {
+	for _, e := range b.loggedIn(since, noSeq, func(err error) { s.fail(err) }) {
 		body, err := s.loggedBody(e)
 		if s.fail(err) {
 			return nil

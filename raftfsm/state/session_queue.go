@@ -67,7 +67,10 @@ func (ss *session) applyOverflowPolicy(s *Shard, needBytes uint64, toEnd *[]*ses
 func (ss *session) dropOldest(s *Shard) bool {
 	b := ss.box
 	unsent := b.perhapsSent(ss) + 1
-	inLog := b.firstLogged(unsent)
+	inLog, err := b.firstLogged(unsent)
+	if s.fail(err) {
+		return false
+	}
 	if e, ok := s.queues.first(&ss.queue, max(b.dropFrom, unsent), inLog); ok {
 		ss.witnessEntry(s, FateInboxFull, e.seq)
 		b.dropFrom = e.seq + 1

@@ -14,9 +14,9 @@ func (s *Shard) Load(st Store) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer s.publishService()
+	s.store = st
 	s.reset()
 	s.loads++
-	s.store = st
 	v, err := st.Get([]byte{keyMeta})
 	if errors.Is(err, ErrNotFound) {
 		return s.loadEmpty()
@@ -158,7 +158,7 @@ func (s *Shard) resetRecords() {
 	s.queues = newQueueStore(&s.msgs)
 	s.retained = retainedStore{storage: &s.storage, msgs: &s.msgs, authors: newAuthors(), authorLimits: s.retained.authorLimits}
 	s.skipWork = skipWork{}
-	s.logs = newBroadcasts()
+	s.logs = newBroadcasts(s.store)
 	s.timers, s.sum, s.ops, s.newLinks = timers[byDeadline]{}, sum{}, storeOps{}, nil
 	s.durables, s.subscriptions, s.inboundCount, s.sleepers = 0, 0, 0, 0
 	s.footprint = footprint{}

@@ -83,16 +83,16 @@ func (c *storedCheck) checkInboxes() error {
 }
 
 // checkLogs checks the messages of the broadcast logs. Load has checked their entries.
-func (c *storedCheck) checkLogs() error {
+func (c *storedCheck) checkLogs() (failed error) {
 	for _, id := range slices.Sorted(maps.Keys(c.s.logs.byID)) {
 		l := c.s.logs.byID[id]
-		for pos, e := range l.Scan(0, l.Next()) {
-			if (e.Message != 0 || l.Held(pos)) && c.messages[e.Message] != (storedMessage{e.Hash, e.Bytes}) {
+		for pos, e := range l.Scan(0, l.Next(), func(err error) { failed = err }) {
+			if (e.Message != 0 || l.Held(pos, e)) && c.messages[e.Message] != (storedMessage{e.Hash, e.Bytes}) {
 				c.fault("message %d of the broadcast log of %s is missing or corrupt", pos, l.subs[0].filter)
 			}
 		}
 	}
-	return nil
+	return failed
 }
 
 func (c *storedCheck) checkRetained() error {

@@ -35,7 +35,7 @@ func (s *Shard) WriteBack() error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.writeBacks++ // a fetch in progress must notice that entries have left the cache
-		s.logs.cache.trim(s.opts.scaled(cachedBytes))
+		s.trimLogCaches()
 		s.queues.evict() // the budget may have shrunk
 		return nil
 	}
@@ -80,7 +80,9 @@ func (w *writer) build() error {
 		}
 	}
 	w.retained()
-	w.broadcasts()
+	if err := w.broadcasts(); err != nil {
+		return err
+	}
 	w.authors()
 	w.origins()
 	w.forgottenLanes()
@@ -186,6 +188,7 @@ func (s *Shard) finishWriteBack(w *writer) {
 	s.newLinks = nil
 	s.msgs.cleanBodies()
 	s.cleanCache()
+	s.logs.set.Written()
 	clear(s.msgs.unrefs)
 	s.queues.clean(w.firstExpiry)
 	for _, o := range s.origins.list {
@@ -194,6 +197,6 @@ func (s *Shard) finishWriteBack(w *writer) {
 		}
 	}
 	s.retained.clean()
-	s.logs.cache.trim(s.opts.scaled(cachedBytes))
+	s.trimLogCaches()
 	s.queues.evict()
 }

@@ -166,7 +166,8 @@ func (q *queue) witnessEnd(s *Shard, kept uint64) {
 		return
 	}
 	f, b := q.fate(FateSessionEnded), q.box
-	lost, floor := b.pending()-kept, min(b.floor, b.loggedFloor())
+	inLogs, _ := b.loggedFloor() // after an error, the messages are only counted
+	lost, floor := b.pending()-kept, min(b.floor, inLogs)
 	for seq := floor; (kept == 0 || q.traits.ofClient) && lost > 0 && seq < min(b.next, floor+witnessEnded); seq++ {
 		if body := q.bodyForWitness(s, seq); body != nil && shareOf(settled, seq) == "" {
 			s.witnessBody(f, seq, body)
@@ -179,9 +180,9 @@ func (q *queue) witnessEnd(s *Shard, kept uint64) {
 }
 
 // bodyForWitness returns the encoded message of a queue entry, or nil if it is not available. Only some
-// replicas call it, so it must change no state or cache, and it ignores errors of the store.
+// replicas call it, so it must change no state, and it ignores errors of the store.
 func (q *queue) bodyForWitness(s *Shard, seq uint64) []byte {
-	for _, e := range q.box.loggedIn(seq, seq+1) {
+	for _, e := range q.box.loggedIn(seq, seq+1, func(error) {}) {
 		return s.loggedForWitness(e)
 	}
 	return s.queues.look(q, seq, s.readForWitness)

@@ -2,7 +2,6 @@ package msglog
 
 import (
 	"cmp"
-	"iter"
 	"slices"
 	"sort"
 )
@@ -21,12 +20,13 @@ func (s Size) Times(n uint64) Size { return Size{s.Count * n, s.Bytes * n} }
 
 // Log is a sequence of entries, whose positions count from 0. All ranges are half-open.
 type Log struct {
-	set      *Set
-	id, next uint64
-	segments []*Segment // by position, with gaps where segments were freed
-	expiring []*Segment // those with an entry that will expire, by its time and then by position
-	appended Size
-	sum      uint64
+	set       *Set
+	id, next  uint64
+	segments  []*segment // by position, with gaps where segments were freed
+	expiring  expiring
+	appended  Size
+	sum       uint64
+	tailBytes uint64 // of all entries of the newest segment
 }
 
 // ID returns the number of the log in its Set.
@@ -42,20 +42,44 @@ func (l *Log) Appended() Size { return l.appended }
 func (l *Log) Sum() uint64 { return l.sum }
 
 // Append adds an entry of which consumers hold the given number of copies, at least one.
-func (l *Log) Append(e Entry, copies uint64) {
-	if n := len(l.segments); n == 0 || l.segments[n-1].end() != l.next || !l.segments[n-1].fits(&e) {
-		l.segments = append(l.segments, &Segment{Log: l.id, First: l.next})
+func (l *Log) Append(e Entry, copies uint64) error {
+	seg, err := l.tailFor(&e)
+	if err != nil {
+		return err
 	}
-	seg := l.segments[len(l.segments)-1]
-	l.sum += seg.add(e)
-	l.schedule(seg, seg.nextExpiry())
+	d := seg.detail
+	d.entries, d.extra = append(d.entries, e), append(d.extra, int32(copies)-seg.whole)
+	l.sum += seg.add(&e)
+	l.expiring.schedule(seg, earlier(seg.due, e.due()))
 	seg.copies += copies
-	seg.extra[l.next-seg.First] += int32(copies)
 	seg.margin = 0
 	l.next++
+	l.tailBytes += e.Bytes
 	l.appended = l.appended.Plus(e.Size())
 	l.set.entries++
-	l.set.touch(seg)
+	return nil
+}
+
+// tailFor returns the segment that takes the next entry, and makes it dirty.
+func (l *Log) tailFor(e *Entry) (*segment, error) {
+	if n := len(l.segments); n > 0 {
+		if seg := l.segments[n-1]; seg.end() == l.next && seg.length < segmentEntries && l.tailBytes+e.Bytes <= segmentBytes {
+			return seg, l.edit(seg)
+		}
+	}
+	seg := &segment{first: l.next}
+	l.segments, l.tailBytes = append(l.segments, seg), 0
+	l.set.touch(l.id, seg, nil)
+	return seg, nil
+}
+
+// edit makes a segment dirty.
+func (l *Log) edit(seg *segment) error {
+	entries, err := l.set.read(l.id, seg)
+	if err == nil {
+		l.set.touch(l.id, seg, entries)
+	}
+	return err
 }
 
 // overlap returns the range of indexes of the segments that have a position in [from, to).
@@ -64,124 +88,107 @@ func (l *Log) overlap(from, to uint64) (lo, hi int) {
 		return 0, 0
 	}
 	lo = sort.Search(len(l.segments), func(i int) bool { return l.segments[i].end() > from })
-	hi = sort.Search(len(l.segments), func(i int) bool { return l.segments[i].First >= to })
+	hi = sort.Search(len(l.segments), func(i int) bool { return l.segments[i].first >= to })
 	return lo, hi
 }
 
-// Scan yields the entries in [from, to) that are not freed, including expired ones. The log must not change
-// meanwhile.
-func (l *Log) Scan(from, to uint64) iter.Seq2[uint64, *Entry] {
-	return func(yield func(uint64, *Entry) bool) {
-		lo, hi := l.overlap(from, to)
-		for _, seg := range l.segments[lo:hi] {
-			for pos := max(from, seg.First); pos < min(to, seg.end()); pos++ {
-				if !yield(pos, &seg.Entries[pos-seg.First]) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// Held reports whether a consumer has a copy of an entry that Scan has yielded.
-func (l *Log) Held(pos uint64) bool {
-	lo, _ := l.overlap(pos, pos+1)
-	seg := l.segments[lo]
-	return seg.copiesOf(int(pos-seg.First)) > 0
-}
-
 // Hold takes one copy of each entry in [from, to) whose field Expired has the given value, and returns their size.
-func (l *Log) Hold(from, to uint64, expired bool) (total Size) {
+func (l *Log) Hold(from, to uint64, expired bool) (total Size, _ error) {
 	lo, hi := l.overlap(from, to)
 	for _, seg := range l.segments[lo:hi] {
-		size := seg.count(from, to, expired, 1)
+		size, err := l.count(seg, from, to, expired, 1)
+		if err != nil {
+			return total, err
+		}
 		seg.copies += size.Count
 		total = total.Plus(size)
 	}
-	return total
+	return total, nil
 }
 
 // Release is the opposite of Hold.
-func (l *Log) Release(from, to uint64, expired bool) (total Size) {
+func (l *Log) Release(from, to uint64, expired bool) (total Size, _ error) {
 	lo, hi := l.overlap(from, to)
 	for _, seg := range l.segments[lo:hi] {
-		size := seg.count(from, to, expired, -1)
+		size, err := l.count(seg, from, to, expired, -1)
+		if err != nil {
+			return total, err
+		}
 		seg.margin--
 		seg.copies -= size.Count
 		total = total.Plus(size)
 	}
-	l.free(lo, hi)
-	return total
+	return total, l.free(lo, hi)
 }
 
 // free frees the segments without copies in a range of indexes, and notes which of the others need a sweep.
-func (l *Log) free(lo, hi int) {
-	kept := slices.DeleteFunc(l.segments[lo:hi], func(seg *Segment) bool {
-		if seg.copies > 0 {
-			if seg.margin <= 0 && seg.findUnused() {
-				l.set.Discard(seg)
-			}
-			return false
+func (l *Log) free(lo, hi int) (failed error) {
+	kept := slices.DeleteFunc(l.segments[lo:hi], func(seg *segment) bool {
+		if seg.copies == 0 {
+			l.sum -= seg.sum
+			l.expiring.schedule(seg, 0)
+			l.set.entries -= int(seg.length)
+			l.set.discard(l.id, seg)
+			return true
 		}
-		l.sum -= seg.sum
-		l.schedule(seg, 0)
-		l.set.entries -= len(seg.Entries)
-		l.set.Discard(seg)
-		return true
+		if seg.margin <= 0 {
+			found, err := l.findUnused(seg)
+			if failed = cmp.Or(failed, err); found {
+				l.set.discard(l.id, seg)
+			}
+		}
+		return false
 	})
-	l.segments = slices.Delete(l.segments, lo+len(kept), hi)
+	if lo+len(kept) == 0 {
+		l.segments = dropFront(l.segments, hi)
+	} else {
+		l.segments = slices.Delete(l.segments, lo+len(kept), hi)
+	}
+	return failed
 }
 
-// NextExpiry returns the entry that expires first among those that are not marked yet, or nil.
-func (l *Log) NextExpiry() (pos uint64, e *Entry) {
+// NextExpiry returns the time at which the first of the entries that are not marked yet expires, or 0.
+func (l *Log) NextExpiry() int64 {
 	if len(l.expiring) == 0 {
-		return 0, nil
+		return 0
 	}
+	return l.expiring[0].due
+}
+
+// Expiring returns that entry, which must exist. Expire must follow.
+func (l *Log) Expiring() (pos uint64, _ *Entry, _ error) {
 	seg := l.expiring[0]
-	return seg.First + uint64(seg.expiring-1), &seg.Entries[seg.expiring-1]
+	if err := l.edit(seg); err != nil {
+		return 0, nil, err
+	}
+	i := slices.IndexFunc(seg.detail.entries, func(e Entry) bool { return e.due() == seg.due })
+	return seg.first + uint64(i), &seg.detail.entries[i], nil
 }
 
-// schedule moves a segment to its place in Log.expiring, or removes it if at is 0.
-func (l *Log) schedule(seg *Segment, at int64) {
-	if at == seg.scheduled {
-		return
-	}
-	place := func() int {
-		i, _ := slices.BinarySearchFunc(l.expiring, seg, func(a, b *Segment) int {
-			return cmp.Or(cmp.Compare(a.scheduled, b.scheduled), cmp.Compare(a.First, b.First))
-		})
-		return i
-	}
-	if seg.scheduled != 0 {
-		i := place()
-		l.expiring = slices.Delete(l.expiring, i, i+1)
-	}
-	if seg.scheduled = at; at != 0 {
-		l.expiring = slices.Insert(l.expiring, place(), seg)
-	}
-}
-
-// Expire marks the entry that NextExpiry has returned, and releases some of its copies. Consumers that keep theirs
+// Expire marks the entry that Expiring has returned, and releases some of its copies. Consumers that keep theirs
 // release them as expired.
-func (l *Log) Expire(pos, released uint64) {
+func (l *Log) Expire(pos, released uint64) error {
 	lo, hi := l.overlap(pos, pos+1)
 	seg := l.segments[lo]
 	l.sum += seg.expire(pos)
-	l.schedule(seg, seg.nextExpiry())
+	l.expiring.schedule(seg, earliestDue(seg.detail.entries))
 	seg.copies -= released
-	seg.extra[pos-seg.First] -= int32(released)
+	seg.detail.extra[pos-seg.first] -= int32(released)
 	seg.margin = 0
-	l.set.touch(seg)
-	l.free(lo, hi)
+	return l.free(lo, hi)
 }
 
-// Load adds a stored segment. Segments must be loaded in the order of their positions.
-func (l *Log) Load(seg *Segment) {
-	l.segments = append(l.segments, seg)
+// Load adds the summary of a stored record. Records must be loaded in the order of their positions.
+func (l *Log) Load(r *Record) {
+	seg := summarize(r)
+	l.segments, l.tailBytes = append(l.segments, seg), 0
+	for i := range r.Entries {
+		l.tailBytes += r.Entries[i].Bytes
+	}
 	l.sum += seg.sum
-	l.schedule(seg, seg.nextExpiry())
-	l.set.entries += len(seg.Entries)
+	l.expiring.schedule(seg, earliestDue(r.Entries))
+	l.set.entries += len(r.Entries)
 }
 
 // Loaded frees the loaded segments for which no consumer has called Hold.
-func (l *Log) Loaded() { l.free(0, len(l.segments)) }
+func (l *Log) Loaded() error { return l.free(0, len(l.segments)) }

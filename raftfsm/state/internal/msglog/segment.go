@@ -1,165 +1,121 @@
 package msglog
 
-import (
-	"encoding/binary"
-	"errors"
+import "container/heap"
 
-	"github.com/cespare/xxhash/v2"
-)
-
-// A segment has at most segmentEntries entries, and at most segmentBytes of messages unless it has only one. All
-// replicas must use the same values.
-const (
-	segmentEntries = 128
-	segmentBytes   = 1 << 20
-)
-
-// ErrMalformed means that a record is not a segment.
-var ErrMalformed = errors.New("malformed log segment")
-
-// Entry describes a message.
-type Entry struct {
-	// Message is the number under which the caller stores the message, and Payload that of its payload, if the
-	// payload is stored separately. Message is 0 once Set.Sweep has returned the entry.
-	Message, Payload uint64
-	Hash, Bytes      uint64
-	// ExpiresAt is in unix ms, or 0 for never.
-	ExpiresAt int64
-	// IDs are the subscription identifiers, or nil. The list is immutable.
-	IDs *[]uint32
-	// Flags belong to the caller.
-	Flags   byte
-	Expired bool
-}
-
-// Size returns the size of one copy.
-func (e *Entry) Size() Size { return Size{1, e.Bytes} }
-
-// IDList returns the subscription identifiers.
-func (e *Entry) IDList() []uint32 {
-	if e.IDs == nil {
-		return nil
-	}
-	return *e.IDs
-}
-
-const expiredFlag = 1 << 8
-
-// appendContent encodes all fields but Message.
-func (e *Entry) appendContent(dst []byte) []byte {
-	flags := uint64(e.Flags)
-	if e.Expired {
-		flags |= expiredFlag
-	}
-	for _, v := range [...]uint64{e.Payload, e.Hash, e.Bytes, uint64(e.ExpiresAt), flags, uint64(len(e.IDList()))} {
-		dst = binary.AppendUvarint(dst, v)
-	}
-	for _, id := range e.IDList() {
-		dst = binary.AppendUvarint(dst, uint64(id))
-	}
-	return dst
-}
-
-func (e *Entry) checksum(pos uint64) uint64 {
-	var buf [96]byte
-	return xxhash.Sum64(e.appendContent(binary.AppendUvarint(buf[:0], pos)))
-}
-
-// Segment is a run of entries. Log and First identify its record. Callers only read it.
-type Segment struct {
-	Log, First uint64
-	Entries    []Entry
-
-	counts
-	bytes     uint64 // of all entries
-	live      Size   // of those that have not expired
+// segment is the summary of a run of entries. It takes 64 bytes, and is all that most segments have in memory.
+type segment struct {
+	first     uint64
 	sum       uint64
-	expiring  int   // 1 + the index of the live entry that expires first, or 0
-	scheduled int64 // its time in Log.expiring, or 0
-	dirty     bool
-	unswept   bool // in Set.unswept
+	liveBytes uint64 // of the entries that have not expired
+	due       int64  // when the next entry expires, or 0
+	copies    uint64 // of all entries
+	// detail is nil unless the segment has changed since it was stored, or its entries differ in their copies.
+	detail *detail
+	// whole is the number of copies of each live entry. Most consumers hold all of them, and change only whole.
+	whole int32
+	// margin is at most the number of copies of any entry that has some. It spares most releases a search.
+	margin       int32
+	place        int32 // in Log.expiring, while due is not 0
+	length, live uint8 // the numbers of all entries, and of those that have not expired
+	dirty        bool  // in Set.dirty
+	unswept      bool  // in Set.unswept
 }
 
-func (s *Segment) end() uint64 { return s.First + uint64(len(s.Entries)) }
-
-func (s *Segment) fits(e *Entry) bool {
-	return len(s.Entries) < segmentEntries && s.bytes+e.Bytes <= segmentBytes
+// detail is what a segment knows of each entry.
+type detail struct {
+	entries []Entry // nil unless the segment is dirty
+	extra   []int32 // the copies of each entry in addition to whole; may be negative
 }
 
-// add appends an entry, and returns the change of the checksum.
-func (s *Segment) add(e Entry) uint64 {
+// summarize returns the segment of a record. It has no copies, and is not scheduled.
+func summarize(r *Record) *segment {
+	s := &segment{first: r.First}
+	for i := range r.Entries {
+		s.add(&r.Entries[i])
+	}
+	return s
+}
+
+func (s *segment) end() uint64 { return s.first + uint64(s.length) }
+
+// add counts a new last entry, and returns the change of the checksum.
+func (s *segment) add(e *Entry) uint64 {
 	change := e.checksum(s.end())
 	s.sum += change
-	s.bytes += e.Bytes
+	s.length++
 	if !e.Expired {
-		s.live = s.live.Plus(e.Size())
+		s.live++
+		s.liveBytes += e.Bytes
 	}
-	s.Entries, s.extra = append(s.Entries, e), append(s.extra, -s.whole)
-	s.noteExpiry(len(s.Entries) - 1)
 	return change
 }
 
-func (s *Segment) nextExpiry() int64 {
-	if s.expiring == 0 {
-		return 0
-	}
-	return s.Entries[s.expiring-1].ExpiresAt
-}
-
-func (s *Segment) noteExpiry(i int) {
-	e := &s.Entries[i]
-	if e.ExpiresAt != 0 && !e.Expired && (s.expiring == 0 || e.ExpiresAt < s.Entries[s.expiring-1].ExpiresAt) {
-		s.expiring = i + 1
-	}
-}
-
-// expire marks an entry, and returns the change of the checksum.
-func (s *Segment) expire(pos uint64) uint64 {
-	e := &s.Entries[pos-s.First]
+// expire marks an entry of a dirty segment, and returns the change of the checksum.
+func (s *segment) expire(pos uint64) uint64 {
+	e := &s.detail.entries[pos-s.first]
 	before := e.checksum(pos)
 	e.Expired = true
-	s.extra[pos-s.First] += s.whole
+	s.detail.extra[pos-s.first] += s.whole
 	change := e.checksum(pos) - before
 	s.sum += change
-	s.live = s.live.Minus(e.Size())
-	s.expiring = 0
-	for i := range s.Entries {
-		s.noteExpiry(i)
-	}
+	s.live--
+	s.liveBytes -= e.Bytes
 	return change
 }
 
-// Append encodes the segment's record. Each entry is a sequence of varints: message, payload, hash, bytes, expiry
-// time, flags, the number of identifiers, and the identifiers.
-func (s *Segment) Append(dst []byte) []byte {
-	for i := range s.Entries {
-		dst = s.Entries[i].appendContent(binary.AppendUvarint(dst, s.Entries[i].Message))
+// earlier returns the earlier of two times, of which 0 means never.
+func earlier(a, b int64) int64 {
+	if a == 0 || b != 0 && b < a {
+		return b
 	}
-	return dst
+	return a
 }
 
-// DecodeSegment reads a record. The result does not alias it.
-func DecodeSegment(log, first uint64, record []byte) (*Segment, error) {
-	bad := len(record) == 0
-	next := func() uint64 {
-		v, n := binary.Uvarint(record)
-		bad = bad || n <= 0
-		record = record[max(n, 0):]
-		return v
+func earliestDue(entries []Entry) (at int64) {
+	for i := range entries {
+		at = earlier(at, entries[i].due())
 	}
-	s := &Segment{Log: log, First: first}
-	for len(record) > 0 && !bad {
-		e := Entry{Message: next(), Payload: next(), Hash: next(), Bytes: next(), ExpiresAt: int64(next())}
-		flags := next()
-		e.Flags, e.Expired = byte(flags), flags&expiredFlag != 0
-		for n := next(); n > 0 && !bad; n-- {
-			ids := append(e.IDList(), uint32(next()))
-			e.IDs = &ids
-		}
-		s.add(e)
+	return at
+}
+
+// expiring is a heap of the segments with an entry that will expire, by its time and then by position.
+type expiring []*segment
+
+func (h expiring) Len() int { return len(h) }
+
+func (h expiring) Less(i, j int) bool {
+	return h[i].due < h[j].due || h[i].due == h[j].due && h[i].first < h[j].first
+}
+
+func (h expiring) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].place, h[j].place = int32(i), int32(j)
+}
+
+func (h *expiring) Push(x any) {
+	seg := x.(*segment)
+	seg.place = int32(len(*h))
+	*h = append(*h, seg)
+}
+
+func (h *expiring) Pop() any {
+	last := len(*h) - 1
+	seg := (*h)[last]
+	(*h)[last] = nil
+	*h = (*h)[:last]
+	return seg
+}
+
+// schedule changes the time at which a segment is due, which may be 0.
+func (h *expiring) schedule(seg *segment, at int64) {
+	was := seg.due
+	switch seg.due = at; {
+	case at == was:
+	case was == 0:
+		heap.Push(h, seg)
+	case at == 0:
+		heap.Remove(h, int(seg.place))
+	default:
+		heap.Fix(h, int(seg.place))
 	}
-	if bad {
-		return nil, ErrMalformed
-	}
-	return s, nil
 }
