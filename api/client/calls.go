@@ -39,7 +39,7 @@ func (c *Client) Session(ctx context.Context, id string) (Session, error) {
 	return get[Session](ctx, c, One(PathSessions, id))
 }
 
-// Publish publishes a message and returns when it is committed.
+// Publish publishes a message and returns when it is committed. It uses QoS 1 unless m sets QoS or AtMostOnce.
 func (c *Client) Publish(ctx context.Context, m Message) (Published, error) {
 	return decode[Published](c.Raw(ctx, http.MethodPost, PathMessages, nil, m))
 }

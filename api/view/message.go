@@ -1,16 +1,43 @@
 package view
 
-import "time"
+import (
+	"encoding/json"
+	"time"
+)
 
-// Message is the body of POST /messages. Payload and PayloadBase64 exclude
-// each other.
+// Message is the body of POST /messages. Payload and PayloadBase64 exclude each other. A message without a QoS is
+// sent with QoS 1, so that the response means that it is stored.
 type Message struct {
 	Topic         string     `json:"topic" minLength:"1" doc:"Topic name, no wildcards."`
 	Payload       string     `json:"payload,omitempty" doc:"The payload as text."`
 	PayloadBase64 string     `json:"payload_base64,omitempty" doc:"The payload as base64, instead of payload."`
-	QoS           byte       `json:"qos,omitempty" minimum:"0" maximum:"2"`
+	QoS           byte       `json:"qos,omitempty" minimum:"0" maximum:"2" default:"1" doc:"1 if omitted. With 0, queues and offline sessions do not store the message."`
 	Retain        bool       `json:"retain,omitempty"`
 	Properties    Properties `json:"properties,omitzero"`
+	// AtMostOnce requests QoS 0 if QoS is not set. Go cannot tell a QoS of 0 from an omitted field.
+	AtMostOnce bool `json:"-"`
+}
+
+// messageFields is Message without its methods.
+type messageFields Message
+
+// MarshalJSON always states the QoS, so the result does not depend on the version of the node.
+func (m Message) MarshalJSON() ([]byte, error) {
+	if m.QoS == 0 && !m.AtMostOnce {
+		m.QoS = 1
+	}
+	return json.Marshal(struct {
+		messageFields
+		QoS byte `json:"qos"`
+	}{messageFields(m), m.QoS})
+}
+
+// UnmarshalJSON gives a message without qos QoS 1.
+func (m *Message) UnmarshalJSON(raw []byte) error {
+	*m = Message{QoS: 1}
+	err := json.Unmarshal(raw, (*messageFields)(m))
+	m.AtMostOnce = m.QoS == 0
+	return err
 }
 
 // Properties are the MQTT 5 properties that travel with a message.

@@ -130,7 +130,7 @@ func (a *app) benchTableCommand() *cli.Command {
 
 func benchFlags(def bench.Config, publishers, subscribers, topics int) []cli.Flag {
 	return mqttFlags(
-		qosFlag(),
+		qosFlag(0),
 		&cli.IntFlag{Name: "publishers", Value: publishers, Usage: "`N`: number of publishers"},
 		&cli.IntFlag{Name: "subscribers", Value: subscribers, Usage: "`N`: number of subscribers"},
 		&cli.IntFlag{Name: "topics", Value: topics, Usage: "`N`: number of topics"},

@@ -96,8 +96,11 @@ func withLoginFlags(c *cli.Context, prefix string, o mqttc.Options) (mqttc.Optio
 	return o, nil
 }
 
-func qosFlag() cli.Flag {
-	return &cli.IntFlag{Name: "qos", Aliases: []string{"q"}, Usage: "`N`: QoS level: 0, 1 or 2"}
+// defaultQoS is the lowest level with which pub and sub lose no message.
+const defaultQoS = 1
+
+func qosFlag(preset int) cli.Flag {
+	return &cli.IntFlag{Name: "qos", Aliases: []string{"q"}, Value: preset, Usage: "`N`: QoS level: 0, 1 or 2"}
 }
 
 func qosOf(c *cli.Context) (byte, error) {

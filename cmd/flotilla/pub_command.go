@@ -25,8 +25,8 @@ const (
 func (a *app) pubCommand() *cli.Command {
 	return &cli.Command{
 		Name: "pub", Usage: "publish messages", Category: categoryMQTT,
-		Description: "With QoS 1 or 2, the command exits with 0 only after the broker has acknowledged every\n" +
-			"message, which means that the messages are committed.\n\n" +
+		Description: "The command exits with 0 only after the broker has acknowledged every message, which means\n" +
+			"that the messages are committed. With -q 0, it does not wait, and no queue stores them.\n\n" +
 			"  flotilla pub -t plant/7 -q 1 -m 21.5\n" +
 			"  flotilla pub -t plant/7/config -r -f config.json -D content-type=application/json\n" +
 			"  seq 1000 | flotilla pub -t numbers -q 1 -l\n" +
@@ -34,7 +34,7 @@ func (a *app) pubCommand() *cli.Command {
 			"  flotilla pub -b mqtt-sn://127.0.0.1:1884 --topic-id 7 -q -1 -m 21.5",
 		Flags: withSNFlags(mqttFlags(
 			&cli.StringFlag{Name: "topic", Aliases: []string{"t"}, Usage: "`TOPIC`: topic to publish to; required without --topic-id"},
-			&cli.IntFlag{Name: "qos", Aliases: []string{"q"}, Usage: "`N`: QoS level: 0, 1 or 2, and with MQTT-SN also -1"},
+			&cli.IntFlag{Name: "qos", Aliases: []string{"q"}, Value: defaultQoS, Usage: "`N`: QoS level: 0, 1 or 2, and with MQTT-SN also -1"},
 			&cli.StringFlag{Name: "id", Aliases: []string{"i"}, Usage: "`ID`: MQTT client ID"},
 			&cli.StringFlag{Name: "message", Aliases: []string{"m"}, Usage: "`TEXT`: message payload"},
 			&cli.StringFlag{Name: "file", Aliases: []string{"f"}, Usage: "`FILE`: read the payload from this file; - reads stdin"},

@@ -129,7 +129,7 @@ func TestSubAnswers(t *testing.T) {
 func TestSubRefusesUnusableAnswer(t *testing.T) {
 	for args, want := range map[string]string{
 		"-q 1 --answer finished":                      `answer with "done"`,
-		"--answer done":                               "-q 1",
+		"-q 0 --answer done":                          "-q 1",
 		"-q 1 --answer done -b mqtt-sn://127.0.0.1:1": "MQTT-SN",
 	} {
 		var out, errOut bytes.Buffer

@@ -38,7 +38,7 @@ func (a *app) subCommand() *cli.Command {
 		Flags: withSNFlags(mqttFlags(
 			&cli.StringSliceFlag{Name: "topic", Aliases: []string{"t"}, Usage: "`FILTER`: topic filter to " +
 				"subscribe to; required without --topic-id, may be repeated"},
-			qosFlag(),
+			qosFlag(defaultQoS),
 			&cli.StringFlag{Name: "id", Aliases: []string{"i"}, Usage: "`ID`: MQTT client ID"},
 			&cli.IntFlag{Name: "count", Aliases: []string{"C"}, Usage: "`N`: exit after this many messages; 0 means no limit"},
 			&cli.StringFlag{Name: "wait", Aliases: []string{"W"}, Usage: "`TIME`: exit after this long, " +
