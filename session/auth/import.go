@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
 	"github.com/flotilla-mqtt/flotilla/session/internal/dynsec"
@@ -65,17 +66,24 @@ func ImportWith(text []byte, opt ImportOptions) (*Imported, error) {
 	if err != nil {
 		return im, err
 	}
-	first, csvText := firstLine(text), blankPreamble(text)
-	inside, list := bytes.CutPrefix(bytes.TrimSpace(text), []byte("["))
+	body := skipLines(text, isFiller)
+	first := firstLine(body)
+	csvText, titles, hasHeader := findHeader(text)
+	inside, list := bytes.CutPrefix(bytes.TrimSpace(body), []byte("["))
 	inside = bytes.TrimSpace(inside)
 	switch {
 	case list && (len(inside) == 0 || inside[0] == '{' || inside[0] == ']'):
-		err = im.readTable(text, jsonRows)
-	case dynsec.IsObject(text):
-		err = im.readDynamicSecurity(text)
-	case isHeader(string(firstLine(csvText))):
-		err = im.readTable(csvText, csvRows)
-	case !bytes.Contains(text, []byte(":")) && len(first) > 0 && first[0] != '#':
+		err = im.readTable(jsonRows(body))
+	case dynsec.IsObject(body):
+		err = im.readDynamicSecurity(body)
+	case hasHeader:
+		for _, n := range titles {
+			im.warn("line %d is above the header, so it is read as a title and not imported", n)
+		}
+		err = im.readTable(csvRows(csvText, len(titles) > 0))
+	case isHeader(string(first)):
+		err = im.readTable(csvRows(body, false))
+	case !bytes.Contains(body, []byte(":")) && len(first) > 0:
 		err = errFormat
 	default:
 		im.readLines(text)
@@ -147,6 +155,9 @@ func (im *Imported) add(name, hash string) error {
 	if err := CheckBuiltinName(name); err != nil {
 		return err
 	}
+	if err := checkEncoding(name, hash); err != nil {
+		return err
+	}
 	hash, err := im.fromGoAuth(hash)
 	if err != nil {
 		return err
@@ -159,6 +170,15 @@ func (im *Imported) add(name, hash string) error {
 	}
 	im.seen[name] = true
 	im.Users = append(im.Users, ImportedUser{name, hash})
+	return nil
+}
+
+// checkEncoding refuses text that is not UTF-8, or in which a conversion has already replaced such a character. The
+// device would send other bytes, and a guess of the encoding could be wrong.
+func checkEncoding(values ...string) error {
+	if slices.ContainsFunc(values, func(v string) bool { return strings.ContainsRune(v, utf8.RuneError) }) {
+		return errors.New("it has a character that is not UTF-8: save the file again as UTF-8, in Excel as CSV UTF-8")
+	}
 	return nil
 }
 

@@ -76,17 +76,17 @@ func (u *emqxUser) field(column string) *string {
 	return nil
 }
 
-// readTable imports the rows of a CSV file or a JSON list.
-func (im *Imported) readTable(text []byte, parse func([]byte) (table, error)) error {
-	t, err := parse(text)
+// readTable imports the rows of a CSV file or a JSON list, unless its parser has failed.
+func (im *Imported) readTable(t table, err error) error {
 	if err != nil {
 		return err
 	}
 	if len(t.unused) > 0 {
 		im.warn("these columns are not imported: %.60q", slices.Sorted(maps.Keys(t.unused)))
 	}
-	if t.nulls {
-		im.warn(`NULL and \N are read as empty cells. Put such a value in quotes if it is meant as text`)
+	if len(t.missing) > 0 {
+		im.warn(`stand-ins such as NULL, None and #N/A are read as empty cells in the columns %q. Put such a value in quotes `+
+			"if it is meant as text", slices.Sorted(maps.Keys(t.missing)))
 	}
 	hasHashes := slices.ContainsFunc(t.rows, func(u emqxUser) bool { return u.hash != "" })
 	if h := im.opt.Scheme.Hash; h != "" && h != "plain" && !hasHashes &&
@@ -136,7 +136,7 @@ func (im *Imported) selectNamespace(rows []emqxUser) ([]emqxUser, error) {
 }
 
 func (im *Imported) addEMQX(u *emqxUser) error {
-	if err := CheckBuiltinName(u.name); err != nil {
+	if err := cmp.Or(CheckBuiltinName(u.name), checkEncoding(u.password, u.hash, u.salt, u.groups)); err != nil {
 		return err
 	}
 	read := im.emqxHash

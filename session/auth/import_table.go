@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -16,67 +17,33 @@ import (
 type table struct {
 	rows   []emqxUser
 	unused map[string]bool // names of the columns that no field takes
-	nulls  bool            // a cell has NULL or \N, which database exports write for a missing value
+	// missing has the columns in which an exporting program has written a stand-in for a value.
+	missing map[string]bool
 }
 
-// columnNames returns titles in lower case and without spaces around them. username is another name for
-// user_id, unless both are there.
-func columnNames(titles []string) ([]string, error) {
-	names := make([]string, len(titles))
-	for i, title := range titles {
-		names[i] = strings.ToLower(strings.TrimSpace(title))
-		if slices.Contains(names[:i], names[i]) && new(emqxUser).field(names[i]) != nil {
-			return nil, fmt.Errorf("it has two columns named %s", names[i])
-		}
+var (
+	// standIn matches what databases, scripts and spreadsheets write for a value that they do not have or show.
+	standIn = regexp.MustCompile(`^(?:[(<\[]?(?:NULL|null|nil)[)>\]]?|None|NaN|nan|<?NA>?|N/A|n/a|undefined|-+|\*+|` +
+		`#(?:N/A|NV|[A-Z/0]+[!?]|#+)|\d(?:[.,]\d+)?E\+\d+)$`)
+	// typeName matches what PowerShell and JavaScript write for an object. PowerShell quotes every cell.
+	typeName = regexp.MustCompile(`^(?:System\.[A-Z][\w.]*(?:\[\])?|\[object Object\])$`)
+)
+
+// isMissing reports whether a cell stands for a missing value. As a password, everybody could guess it.
+func isMissing(column, cell string, quoted bool) bool {
+	credential := column == "password" || column == "password_hash" || column == "salt"
+	switch {
+	case quoted:
+		return credential && typeName.MatchString(cell)
+	case cell == "NULL" || cell == `\N`:
+		return column != "user_id" && new(emqxUser).field(column) != nil
 	}
-	if i := slices.Index(names, "username"); i >= 0 && !slices.Contains(names, "user_id") {
-		names[i] = "user_id"
-	}
-	return names, nil
+	return credential && (standIn.MatchString(cell) || typeName.MatchString(cell))
 }
 
-// isHeader reports whether the first line of a file is meant to name columns.
-func isHeader(line string) bool {
-	line = strings.ToLower(line)
-	return !strings.ContainsAny(line, ":#") &&
-		(strings.Contains(line, "user_id") || strings.Contains(line, "username") || strings.Contains(line, "password"))
-}
-
-// blankPreamble empties what a spreadsheet may have above the header: rows of empty cells, and the line sep=;
-// that tells Excel the separator. The line numbers stay the same.
-func blankPreamble(text []byte) []byte {
-	var blank []byte
-	for line := range bytes.Lines(text) {
-		if rest := bytes.Trim(line, ",;\t\" \r\n"); len(rest) > 0 && !bytes.EqualFold(rest, []byte("sep=")) {
-			break
-		}
-		blank, text = append(blank, '\n'), text[len(line):]
-	}
-	if blank == nil {
-		return text
-	}
-	return append(blank, text...)
-}
-
-// csvHeader reads the first line, and returns a reader for the rest. The separator is the first one with which
-// that line names the column user_id, so the passwords below it have no influence on the choice.
-func csvHeader(text []byte) (*csv.Reader, []string, error) {
-	for _, separator := range ",;\t" {
-		r := csv.NewReader(bytes.NewReader(text))
-		r.Comma = separator
-		r.TrimLeadingSpace = separator != '\t' // it would also skip the tab that ends an empty cell
-
-		titles, _ := r.Read() // after an error, user_id is missing or the rows have the wrong number of fields
-		if columns, err := columnNames(titles); err != nil || slices.Contains(columns, "user_id") {
-			return r, columns, err
-		}
-	}
-	return nil, nil, errors.New("the first line must name the columns, separated by commas, semicolons or tabs: " +
-		"user_id,password_hash,salt")
-}
-
-func csvRows(text []byte) (table, error) {
-	t := table{unused: map[string]bool{}}
+// csvRows reads a table whose header is its first line that is not empty. titled means that a title was above it.
+func csvRows(text []byte, titled bool) (table, error) {
+	t := table{unused: map[string]bool{}, missing: map[string]bool{}}
 	r, columns, err := csvHeader(text)
 	if err != nil {
 		return t, err
@@ -90,6 +57,13 @@ func csvRows(text []byte) (table, error) {
 		if (err == nil || errors.Is(err, csv.ErrFieldCount)) && strings.TrimSpace(strings.Join(cells, "")) == "" {
 			continue // an empty row of a spreadsheet
 		}
+		if again, _ := columnNames(cells); namesCredentials(again) {
+			// In joined files, other columns would be misread, and a second title would look like a user.
+			if line, _ := r.FieldPos(0); titled || !slices.Equal(again, columns) {
+				return t, fmt.Errorf("line %d: another header begins here: import each list from its own file", line)
+			}
+			continue
+		}
 		if bad, ok := errors.AsType[*csv.ParseError](err); ok && bad.StartLine == bad.Line {
 			t.rows = append(t.rows, emqxUser{place: "line", number: bad.Line, err: bad.Err})
 			continue
@@ -100,11 +74,12 @@ func csvRows(text []byte) (table, error) {
 		u.number, _ = r.FieldPos(0)
 		for i, cell := range cells {
 			line, column := r.FieldPos(i)
-			if rest := lines[line-1]; column > len(rest) || rest[column-1] != '"' {
+			quoted := column <= len(lines[line-1]) && lines[line-1][column-1] == '"'
+			if !quoted {
 				cell = strings.TrimSpace(cell) // only a quoted cell keeps the spaces around it
-				if (cell == "NULL" || cell == `\N`) && columns[i] != "user_id" && u.field(columns[i]) != nil {
-					cell, t.nulls = "", true // or else NULL would be a password
-				}
+			}
+			if isMissing(columns[i], cell, quoted) {
+				cell, t.missing[columns[i]] = "", true
 			}
 			if field := u.field(columns[i]); field != nil {
 				*field = cell

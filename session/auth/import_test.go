@@ -79,7 +79,7 @@ func TestImportUsesOrNamesEverything(t *testing.T) {
 		{"user_id,password_hash\nann," + sha256Suffix, scheme("plain", "", 0), "look like hashes"},
 
 		{"user_id,password\nann,NULL\nbob,\\N", none, "[] [line 2: it has neither password nor password_hash line 3: it has"},
-		{"user_id,password,salt,namespace\nann,secret,NULL,\\N", none, "[ann] [] [NULL and \\N are read as empty cells"},
+		{"user_id,password,salt,namespace\nann,secret,NULL,\\N", none, `[ann] [] [stand-ins such as NULL, None and #N/A are read as empty cells in the columns ["namespace" "salt"]`},
 		{"user_id,password\nann,\"NULL\"\nNULL,secret", none, "[!ann NULL] [] []"},
 		{"user_id,password\n,\n  \nann,secret\n , ,\n", none, clean},
 
@@ -105,6 +105,37 @@ func TestImportUsesOrNamesEverything(t *testing.T) {
 	} {
 		if _, got := importOutcome(t, c.text, c.opt); !strings.Contains(got, c.want) {
 			t.Errorf("%s\n got %s\nwant %s", c.text, got, c.want)
+		}
+	}
+}
+
+func TestImportChecksEachRow(t *testing.T) {
+	const ann, foreign = "username,password\nann,secret\n", "it has a character that is not UTF-8"
+	cases := map[string]string{
+		ann + "Username, Password\nbob,secret":                  "[ann bob] [] []",
+		ann + `"user_id","password"` + "\nbob,secret":           "[ann bob] [] []",
+		ann + "password,username\nsecret,bob":                   "error: line 3: another header",
+		ann + "user_id,password,salt\nbob,secret,":              "error: line 3: another header",
+		"Hall,A\n" + ann + "Hall,B\n" + ann:                     "error: line 5: another header",
+		ann + "bob,Gr\xfc\xdfe":                                 "[ann] [line 3: " + foreign,
+		ann + "bob,Gr\uFFFDe":                                   "[ann] [line 3: " + foreign,
+		"[{\"username\":\"bob\",\"password\":\"\xa7\"}]":        "[] [entry 1: " + foreign,
+		"username,password,note\nann,secret,B\xfcro":            "[ann] [] [these columns",
+		"# Exported: today\n\n" + ann + "bob":                   "[ann] [line 5: wrong number of fields] []",
+		"Users and passwords: hall 1,\n,\n" + ann:               "[ann] [] [line 1 is above the header",
+		"#,User Name,Password\n1,ann,secret":                    "[ann] [] [these columns",
+		"# at: 1\n" + `[{"user_id":"ann","password":"secret"}]`: "[ann] [] []",
+		"# username,password\n" + mosquitto7:                    "[seven] [] []",
+		"User Id;Password Hash\nann;" + bcrypted:                "[ann] [] []",
+		"User Id,Username,Password\n7,ann,secret":               `[ann] [] [these columns are not imported: ["user id"]]`,
+		ann + `bob,"None"`:                                      "[ann !bob] [] []",
+	}
+	for _, missing := range []string{"None", "null", "nan", "#N/A", "#REF!", "1.23457E+11", "****", `"System.Security.SecureString"`} {
+		cases[ann+"bob,"+missing] = "[ann] [line 3: it has neither password nor password_hash] [stand-ins"
+	}
+	for text, want := range cases {
+		if _, got := importOutcome(t, text, ImportOptions{}); !strings.HasPrefix(got, want) {
+			t.Errorf("%s\n got %s\nwant %s", text, got, want)
 		}
 	}
 }
