@@ -21,6 +21,7 @@ func layers() map[string]int {
 		"transport/mqtt":                    0,
 		"transport/mqtt/mqtttest":           0,
 		"internal/lib/textfile":             0,
+		"internal/lib/typed":                0,
 		"internal/lib/pemfile":              0,
 		"internal/lib/socket":               0,
 		"internal/lib/outbound":             0,

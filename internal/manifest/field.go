@@ -11,6 +11,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/internal/lib/bytesize"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/timerange"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/typed"
 )
 
 // field binds a key to a pointer. One list of fields serves to parse, export and compare an object.
@@ -72,9 +73,9 @@ func (f field) set(text string) error {
 	case *string:
 		*v = text
 	case *bool:
-		if *v = strings.EqualFold(text, "true"); !*v && !strings.EqualFold(text, "false") {
-			return fmt.Errorf("%q is not true or false", text)
-		}
+		var err error
+		*v, err = typed.Bool(text)
+		return err
 	case *size:
 		n, err := bytesize.Parse(text)
 		if *v = size(n); n > maxNumber {

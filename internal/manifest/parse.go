@@ -14,6 +14,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/typed"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -111,11 +112,7 @@ func (p *parser) readDocument(root *yaml.Node) {
 			p.m.settingsAt = p.at(k)
 			p.dotted("", v, func(key string, v *yaml.Node) {
 				p.define(p.at(v), "setting "+key)
-				value := strings.Join(p.words(v), ",")
-				if v.Tag == "!!bool" {
-					value = strings.ToLower(value)
-				}
-				p.m.settings[key] = setting{p.at(v), value}
+				p.m.settings[key] = setting{p.at(v), p.settingValue(v)}
 			})
 		case "tenants":
 			p.m.tenantsAt = p.at(k)
@@ -193,23 +190,35 @@ func (p *parser) items(n *yaml.Node) []*yaml.Node {
 }
 
 func (p *parser) word(n *yaml.Node) string {
-	if n.Kind != yaml.ScalarNode {
-		p.failf(p.at(n), "expected a single value")
-	} else if n.Value == "" {
-		p.failf(p.at(n), "the value is empty")
+	text, err := typed.Text(n)
+	if err == nil && text == "" {
+		err = errEmptyValue
 	}
-	return n.Value
+	p.check(p.at(n), err)
+	return text
 }
 
+var errEmptyValue = errors.New("the value is empty")
+
 // words reads a list or a single value as a sorted set.
-func (p *parser) words(n *yaml.Node) (words []string) {
-	if n.Kind != yaml.SequenceNode {
-		return []string{p.word(n)}
+func (p *parser) words(n *yaml.Node) []string {
+	words, err := typed.List(n)
+	if slices.Contains(words, "") {
+		err = errEmptyValue
 	}
-	for _, item := range n.Content {
-		words = append(words, p.word(item))
-	}
+	p.check(fmt.Sprintf("%s:%d", p.file, typed.Line(n, err)), err)
 	return sortedSet(words)
+}
+
+// settingValue returns a value as flotilla settings set takes it. The setting itself splits a single value.
+func (p *parser) settingValue(n *yaml.Node) string {
+	switch {
+	case n.Kind == yaml.SequenceNode:
+		return strings.Join(p.words(n), ",")
+	case n.Tag == "!!bool":
+		return strings.ToLower(n.Value)
+	}
+	return p.word(n)
 }
 
 // readField reports whether k is one of the fields.

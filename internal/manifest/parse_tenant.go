@@ -174,8 +174,8 @@ func (p *parser) readACL(n *yaml.Node) *ruleList {
 		for _, item := range p.items(v) {
 			rule, err := parseRule(item)
 			if err != nil {
-				_, message := splitLine(err)
-				p.failf(p.at(item), "%s", message)
+				line, message := splitLine(err)
+				p.failf(p.file+":"+line, "%s", message)
 			}
 			l.rules = append(l.rules, rule)
 		}
@@ -186,14 +186,9 @@ func (p *parser) readACL(n *yaml.Node) *ruleList {
 }
 
 func parseRule(n *yaml.Node) (command.Rule, error) {
-	n.Style = yaml.FlowStyle // the indentation of block style would grow with the square of the depth
-	text, err := yaml.Marshal(n)
-	if err != nil {
-		return command.Rule{}, err
-	}
-	rule, err := acl.ParseRule(text)
+	rule, err := acl.ReadRule(n)
 	if err == nil && ruleBytes(&rule) > maxRuleBytes {
-		err = fmt.Errorf("the rule is larger than %d KiB: split it", maxRuleBytes>>10)
+		err = fmt.Errorf("line %d: the rule is larger than %d KiB: split it", n.Line, maxRuleBytes>>10)
 	}
 	return rule, err
 }

@@ -41,26 +41,29 @@ func mistakes() map[string]string {
 		"users:\n\t- name: x":  "b:2: ",
 		"users: &x [*x]":       "aliases",
 
-		"users: []\n---\nusers: [{name: ann}]":                  `b:3: user "ann" of tenant default is already defined at a:1`,
-		"tenants: [{name: default, users: [{name: ann}]}]":      "already defined",
-		"users: [{name: x, password: hunter2}]":                 "unknown key",
-		"users: [{name: x, password_hash: hunter2}]":            "b:1: password_hash",
-		"users: [{name: x, psk: hunter2}]":                      "b:1: psk",
-		"users: [{name: x, password_env: empty}]":               "empty",
-		"users: [{name: x, password_env: A, password_file: b}]": "already has a password",
-		"users: [{name: x, password_file: vault}]":              "still encrypted",
-		"users: [{name: !secret x}]":                            "tags",
-		"x-a: &a [b]\nusers: [{<<: *a, name: x}]":               "b:1: expected a mapping",
-		"users: [{name: x, disabled: yes}]":                     "not true or false",
-		"users:\n- {name: 'a:b'}\n- {name: x, groups: [a b]}":   "\nb:3: invalid group name",
-		"acl: {rules: []}":                                      "default is missing",
-		"acl:\n default: deny\n rules:\n - {allow: all}":        "b:4: the rule has no topics",
-		"streams: [{name: s, filter: a}]":                       "max_age is missing",
-		"streams: [{name: s, filter: a, max_age: 7}]":           "not a time",
-		"streams: [{name: s, filter: a/#/b, max_age: 0}]":       "b:1: filter",
-		"queues: [{name: q, filter: a, from: earliest}]":        "consumer group",
-		"tenants: [{name: t, limits: {quota.user: 1}}]":         "unknown limit",
-		"settings: {mqtt.max_qos: 1, mqtt: {max_qos: 2}}":       "already defined",
+		"users: []\n---\nusers: [{name: ann}]":                        `b:3: user "ann" of tenant default is already defined at a:1`,
+		"tenants: [{name: default, users: [{name: ann}]}]":            "already defined",
+		"users: [{name: x, password: hunter2}]":                       "unknown key",
+		"users: [{name: x, password_hash: hunter2}]":                  "b:1: password_hash",
+		"users: [{name: x, psk: hunter2}]":                            "b:1: psk",
+		"users: [{name: x, password_env: empty}]":                     "empty",
+		"users: [{name: x, password_env: A, password_file: b}]":       "already has a password",
+		"users: [{name: x, password_file: vault}]":                    "still encrypted",
+		"users: [{name: !secret x}]":                                  "tags",
+		"x-a: &a [b]\nusers: [{<<: *a, name: x}]":                     "b:1: expected a mapping",
+		"users: [{name: x, disabled: maybe}]":                         "neither true nor false",
+		"users:\n- {name: 'a:b'}\n- {name: x, groups: [a b]}":         "\nb:3: invalid group name",
+		"users: [{name: x, psk: “hunter2”}]":                          "b:1: the value has typographic quotes",
+		"users:\n- name: x\n  groups:\n   -a\n   -b":                  `b:4: "-a -b" is read as one value`,
+		"acl:\n default: deny\n rules:\n - deny: all\n   topics: a,b": `b:5: topics: "a,b" is ambiguous`,
+		"acl: {rules: []}":                                            "default is missing",
+		"acl:\n default: deny\n rules:\n - {allow: all}":              "b:4: the rule has no topics",
+		"streams: [{name: s, filter: a}]":                             "max_age is missing",
+		"streams: [{name: s, filter: a, max_age: 7}]":                 "not a time",
+		"streams: [{name: s, filter: a/#/b, max_age: 0}]":             "b:1: filter",
+		"queues: [{name: q, filter: a, from: earliest}]":              "consumer group",
+		"tenants: [{name: t, limits: {quota.user: 1}}]":               "unknown limit",
+		"settings: {mqtt.max_qos: 1, mqtt: {max_qos: 2}}":             "already defined",
 
 		"\nusers:\n  - name: a\n  - name: b\n   groups: x\n  - name: c\n":             "b:5: did not find",
 		"users:\n- name: a\n- {name: b, groups: [x}":                                  "b:3: did not find",
@@ -68,6 +71,20 @@ func mistakes() map[string]string {
 		"users:\n- name: a\n- name: 'b\n- name: c\n- name: d\n- name: e\n- name: f\n": "b:3: found unexpected end",
 		"users:\n- name: a\x01\n- name: b\n":                                          "b:2: control",
 		"queues:\n- name: q\n  filter: >\n    a/b\n":                                  "b:3: the value would end",
+	}
+}
+
+func TestListsAndBooleansAreReadAsInTheConfiguration(t *testing.T) {
+	m, err := parse("users:\n- name: x\n  disabled: yes\n  groups: a, b\n- {name: y, disabled: no}\n" +
+		"acl:\n default: deny\n rules:\n - deny: all\n   users: a, b\n   topics: 'c, d'")
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := m.tenants["default"]
+	x, rule := d.users["x"], d.acl.rules[0]
+	if got := fmt.Sprintf("%v %v %q %q %q", x.disabled, d.users["y"].disabled, x.groups, rule.Users, rule.Topics); got !=
+		`true false ["a" "b"] ["a" "b"] ["c, d"]` {
+		t.Error(got)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/typed"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -39,7 +40,12 @@ func ParseRule(text []byte) (command.Rule, error) {
 	if err != nil {
 		return command.Rule{}, err
 	}
-	r, err := readRule(root)
+	return ReadRule(root)
+}
+
+// ReadRule reads one rule of a YAML document. Errors name the line.
+func ReadRule(n *yaml.Node) (command.Rule, error) {
+	r, err := readRule(n)
 	if err != nil {
 		return command.Rule{}, err
 	}
@@ -90,7 +96,7 @@ func decode(text []byte) (*rules, error) {
 		}
 		rs = newRules(len(v.Content))
 		for _, n := range v.Content {
-			r, err := readRule(follow(n))
+			r, err := readRule(typed.Follow(n))
 			if err != nil {
 				return err
 			}
@@ -185,7 +191,7 @@ func mapping(n *yaml.Node, f func(key string, v *yaml.Node) error) error {
 			return at(key, "duplicate key %q", key.Value)
 		}
 		seen[key.Value] = true
-		if err := f(key.Value, follow(n.Content[i+1])); err != nil {
+		if err := f(key.Value, typed.Follow(n.Content[i+1])); err != nil {
 			return err
 		}
 	}
@@ -194,23 +200,12 @@ func mapping(n *yaml.Node, f func(key string, v *yaml.Node) error) error {
 
 // texts reads a value, or a list of them. None is an error: it could mean nobody as well as everybody.
 func texts(key string, n *yaml.Node) ([]string, error) {
-	items := []*yaml.Node{n}
-	if n.Kind == yaml.SequenceNode {
-		items = n.Content
+	all, err := typed.List(n)
+	if err != nil {
+		return nil, fmt.Errorf("line %d: %s: %w", typed.Line(n, err), key, err)
 	}
-	if len(items) == 0 {
+	if len(all) == 0 {
 		return nil, at(n, "%s is empty", key)
-	}
-	all := make([]string, len(items))
-	for i, item := range items {
-		item = follow(item)
-		switch {
-		case item.Kind != yaml.ScalarNode:
-			return nil, at(item, "%s must be a value or a list of values", key)
-		case item.Tag == "!!null":
-			return nil, at(item, `%s has no value; quote a value that begins with #, or YAML reads it as a comment`, key)
-		}
-		all[i] = item.Value
 	}
 	return all, nil
 }
@@ -218,12 +213,4 @@ func texts(key string, n *yaml.Node) ([]string, error) {
 // at is an error with its place.
 func at(n *yaml.Node, format string, args ...any) error {
 	return fmt.Errorf("line %d: "+format, append([]any{n.Line}, args...)...)
-}
-
-// follow resolves an alias to what it names.
-func follow(n *yaml.Node) *yaml.Node {
-	for n.Kind == yaml.AliasNode {
-		n = n.Alias
-	}
-	return n
 }

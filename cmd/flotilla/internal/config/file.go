@@ -12,6 +12,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/spelling"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/typed"
 )
 
 // reader applies one file to a Config. It walks the nodes itself, since a
@@ -96,7 +97,7 @@ func (r *reader) bad(n *yaml.Node, format string, args ...any) {
 }
 
 func (r *reader) section(path string, n *yaml.Node) {
-	n = follow(n)
+	n = typed.Follow(n)
 	if n.Kind != yaml.MappingNode {
 		if n.Tag == "!!null" {
 			return // "tls:" with nothing below it
@@ -126,7 +127,7 @@ func (r *reader) section(path string, n *yaml.Node) {
 
 func (r *reader) entry(section, full string, key, value *yaml.Node) {
 	if l, ok := r.leaves[full]; ok {
-		if m, ok := l.value.Addr().Interface().(mixed); ok && follow(value).Kind == yaml.MappingNode {
+		if m, ok := l.value.Addr().Interface().(mixed); ok && typed.Follow(value).Kind == yaml.MappingNode {
 			m.enable()
 			r.section(full, value)
 			return
@@ -146,7 +147,7 @@ func (r *reader) entry(section, full string, key, value *yaml.Node) {
 }
 
 func (r *reader) leaf(l leaf, n *yaml.Node) {
-	n = follow(n)
+	n = typed.Follow(n)
 	var err error
 	switch {
 	case n.Kind == yaml.ScalarNode && n.Tag == "!!null":
@@ -157,20 +158,12 @@ func (r *reader) leaf(l leaf, n *yaml.Node) {
 		r.structs(l, n)
 	case isStructs(l):
 		err = fmt.Errorf("must be a list of mappings, for example %s", l.exampleList())
-	case n.Kind == yaml.ScalarNode && isList(l) && n.Value != "":
-		err = l.setText(n.Value)
+	case isList(l) && n.Kind != yaml.MappingNode:
+		err = l.readList(n)
 	case n.Kind == yaml.ScalarNode:
 		err = l.setScalar(n)
 	case n.Kind == yaml.SequenceNode && takesMany(l):
 		err = l.setMany(n)
-	case n.Kind == yaml.SequenceNode && isList(l):
-		var items []string
-		if items, err = r.items(n); err == nil {
-			err = l.setList(items)
-		}
-		if err == nil && len(items) == 0 && len(n.Content) > 0 && l.tag.Get("key") == "origins" {
-			err = errors.New("all items are empty, so any web page could connect: list an origin, or write []")
-		}
 	default:
 		err = errors.New("must be a single value")
 		if isList(l) {
@@ -189,7 +182,7 @@ func (r *reader) structs(l leaf, n *yaml.Node) {
 	items := reflect.MakeSlice(l.value.Type(), len(n.Content), len(n.Content))
 	for i, e := range n.Content {
 		prefix := fmt.Sprintf("%s[%d]", l.path, i)
-		if follow(e).Kind != yaml.MappingNode {
+		if typed.Follow(e).Kind != yaml.MappingNode {
 			r.bad(e, "%s must be a mapping of keys to values", prefix)
 			continue
 		}
@@ -238,16 +231,16 @@ func (l leaf) setScalar(n *yaml.Node) error {
 	return l.setText(n.Value)
 }
 
-func (r *reader) items(n *yaml.Node) ([]string, error) {
-	items := make([]string, 0, len(n.Content))
-	for _, e := range n.Content {
-		e = follow(e)
-		if e.Kind != yaml.ScalarNode {
-			return nil, errors.New("list items must be single values")
-		}
-		items = append(items, splitList(e.Value)...)
+// readList reads a list of words, or a single value that stands for one.
+func (l leaf) readList(n *yaml.Node) error {
+	items, err := typed.Words(n)
+	if err != nil {
+		return err
 	}
-	return items, nil
+	if len(items) == 0 && len(n.Content) > 0 && l.tag.Get("key") == "origins" {
+		return errors.New("all items are empty, so any web page could connect: list an origin, or write []")
+	}
+	return l.setList(items)
 }
 
 // itemSeparator joins the items of a text key that was written as a list.
@@ -268,12 +261,4 @@ func (l leaf) setMany(n *yaml.Node) error {
 func isList(l leaf) bool {
 	_, ok := l.value.Interface().([]string)
 	return ok
-}
-
-// follow resolves an alias to what it names.
-func follow(n *yaml.Node) *yaml.Node {
-	for n.Kind == yaml.AliasNode {
-		n = n.Alias
-	}
-	return n
 }

@@ -1,10 +1,11 @@
 package config
 
 import (
-	"fmt"
 	"strconv"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+
+	"github.com/flotilla-mqtt/flotilla/internal/lib/typed"
 )
 
 // Override is a listener's "true" or "false" in place of the node's value, or "" if the listener has none.
@@ -12,9 +13,9 @@ type Override string
 
 // UnmarshalText accepts the words of a boolean.
 func (o *Override) UnmarshalText(text []byte) error {
-	b, ok := parseBool(string(text))
-	if !ok {
-		return fmt.Errorf("%q is neither true nor false", text)
+	b, err := typed.Bool(string(text))
+	if err != nil {
+		return err
 	}
 	*o = Override(strconv.FormatBool(b))
 	return nil

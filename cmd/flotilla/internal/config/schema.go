@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
+
+	"github.com/flotilla-mqtt/flotilla/internal/lib/typed"
 )
 
 // Key is one leaf of Config.
@@ -130,9 +132,9 @@ func (l leaf) parse(text string) error {
 		}
 		l.value.SetString(text)
 	case reflect.Bool:
-		b, ok := parseBool(text)
-		if !ok {
-			return fmt.Errorf("%q is neither true nor false", text)
+		b, err := typed.Bool(text)
+		if err != nil {
+			return err
 		}
 		l.value.SetBool(b)
 	case reflect.Int:
@@ -145,23 +147,11 @@ func (l leaf) parse(text string) error {
 		if isStructs(l) {
 			return l.setStructs(text)
 		}
-		return l.setList(splitList(text))
+		return l.setList(typed.Split(text))
 	default:
 		return fmt.Errorf("a value of kind %s cannot be set", l.value.Kind())
 	}
 	return nil
-}
-
-// parseBool knows the words of YAML and of shells, too.
-func parseBool(text string) (b, ok bool) {
-	switch strings.ToLower(text) {
-	case "yes", "on":
-		return true, true
-	case "no", "off":
-		return false, true
-	}
-	b, err := strconv.ParseBool(text)
-	return b, err == nil
 }
 
 func (l leaf) setList(items []string) error {
@@ -178,26 +168,6 @@ func (l leaf) setList(items []string) error {
 	}
 	l.value.Set(reflect.ValueOf(items))
 	return nil
-}
-
-// splitList splits at commas and blanks, which no item of a list has; brackets of a YAML list may stand
-// around it.
-func splitList(text string) []string {
-	if strings.HasPrefix(text, "[") && strings.HasSuffix(text, "]") {
-		text = text[1 : len(text)-1]
-	}
-	if strings.TrimSpace(text) == "" {
-		return nil
-	}
-	var items []string
-	for _, part := range strings.Split(text, ",") {
-		words := strings.Fields(part)
-		if len(words) == 0 {
-			words = []string{""} // refused by setList: a variable in it was not set
-		}
-		items = append(items, words...)
-	}
-	return items
 }
 
 func contains(list []string, s string) bool {

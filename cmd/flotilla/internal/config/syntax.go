@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/typed"
 )
 
 // yamlError is how the decoder says where a file stops to be YAML.
@@ -56,9 +57,6 @@ func syntaxHint(line, message string) string {
 // placeholders are what templates and shells replace. Nobody does so here.
 var placeholders = regexp.MustCompile(`\$\{[^}]*\}|\$\([A-Za-z_][A-Za-z0-9_]*\)|\$[A-Za-z_][A-Za-z0-9_]*|\{\{.*\}\}`)
 
-// typographic are quotes that web pages and word processors make of plain ones.
-const typographic = "“”„‟‘’‚‛«»"
-
 // plainText refuses a value that was meant to be another one before it came here.
 func plainText(l leaf, text string) error {
 	if _, secret := l.value.Interface().(Secret); secret {
@@ -72,10 +70,7 @@ func plainText(l leaf, text string) error {
 			"or pass it with --%s or %s so that a shell expands it",
 			text, p, orSet(l), EnvName(l.path))
 	}
-	if text != strings.Trim(text, typographic) {
-		return fmt.Errorf("%q has typographic quotes, which would become part of the value: use plain quotes or none", text)
-	}
-	return nil
+	return typed.CheckQuotes(text)
 }
 
 // orSet is how a key is given on the command line.

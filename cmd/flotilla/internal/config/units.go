@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/internal/lib/bytesize"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/typed"
 )
 
 const day = 24 * time.Hour
@@ -229,7 +230,7 @@ func (r ByteRate) String() string {
 
 // UnmarshalText parses true or false; a section is parsed by the file's reader.
 func (t *ListenerTLS) UnmarshalText(b []byte) error {
-	on, err := strconv.ParseBool(string(b))
+	on, err := typed.Bool(string(b))
 	if err != nil {
 		return fmt.Errorf("%q is not true, false or a TLS section", b)
 	}
