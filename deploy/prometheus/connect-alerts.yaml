@@ -8,7 +8,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Prometheus cannot scrape {{ $labels.instance }}"
-          description: "Messages stay queued in the cluster until a queue is full or its keep time expires."
+          description: "Messages stay queued in the cluster, where they use disk space."
 
       - alert: FlotillaConnectorStuck
         expr: flotilla_connector_state{state=~"refused|stopped"} == 1

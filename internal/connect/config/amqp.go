@@ -48,8 +48,7 @@ type ToAMQP struct {
 	// The routing key, at most 255 bytes. With `exchange`, the default is the topic with a dot for each slash.
 	RoutingKey *rule.Value `yaml:"routing_key"`
 	// The text that replaces each dot of the topic in the default routing key, so that one level stays one word.
-	// With `/`, different topics keep different keys. If unset, dots stay and the connector warns; `.` keeps them
-	// without a warning.
+	// If unset, it is `/`, with which different topics keep different keys. `.` keeps the dots.
 	ReplaceDots *string `yaml:"replace_dots"`
 	// Replaces the payload. A string is sent unchanged, and any other value as JSON.
 	Body *rule.Value `yaml:"body"`

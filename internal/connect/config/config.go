@@ -63,7 +63,8 @@ type Connector struct {
 	Strategy string `yaml:"strategy"`
 	// The number of queues for each filter, 1 to 64. If unset, the cluster's `share.partitions`.
 	Partitions int `yaml:"partitions"`
-	// How long the cluster keeps the queue when no instance is running. It is capped at `mqtt.max_session_expiry`.
+	// How long the cluster keeps the queue when no instance is running: a time, or `forever`. If the cluster has set
+	// `mqtt.max_session_expiry`, that is the limit.
 	Keep Duration `yaml:"keep"`
 	// A batch consists of the messages that arrived while the previous batch was being written.
 	Batch Batch `yaml:"batch"`
@@ -96,7 +97,7 @@ type Batch struct {
 
 func defaultConnector() *Connector {
 	return &Connector{
-		Payload: rule.FormatJSON, Sessions: 1, Strategy: "hash_topic", Keep: Duration(7 * day),
+		Payload: rule.FormatJSON, Sessions: 1, Strategy: "hash_topic", Keep: Forever,
 		Batch: Batch{Messages: 500, Bytes: 4 << 20}, Timeout: Duration(30 * time.Second),
 		MaxDeadPerMinute: 100,
 	}
@@ -168,7 +169,9 @@ func (c *Connector) check(k *checker) {
 	k.need(c.Sessions >= 1 && c.Sessions <= 64, "sessions: give 1 to 64")
 	k.need(c.Partitions >= 0 && c.Partitions <= router.MaxPartitions, "partitions: give 1 to %d", router.MaxPartitions)
 	k.need(c.Partitions == 0 || c.From.Shared(), "partitions: this source has no shared subscription")
-	k.seconds("keep", c.Keep)
+	if c.Keep != Forever {
+		k.seconds("keep", c.Keep)
+	}
 	k.need(c.Batch.Messages >= 1 && c.Batch.Messages <= 512, "batch.messages: give 1 to 512")
 	k.need(c.Batch.Bytes > 0, "batch.bytes: give more than 0")
 	k.need(c.Timeout > 0, "timeout: give more than 0")

@@ -73,6 +73,7 @@ func TestWrongFiles(t *testing.T) {
 		{base + "where: !payload.ok", "quotes"},
 		{base + "where: ! payload.ok", "quotes"},
 		{base + "where: topic", "expected bool"},
+		{base + "keep: forever", ""},
 		{base + "keep: 7", "not a time"},
 		{base + "keep: 0", "keep: give whole seconds"},
 		{base + "sessions: many", "line 3: the key takes another kind of value: sessions"},

@@ -114,6 +114,9 @@ func keyDefault(v reflect.Value) string {
 	}
 	switch value := v.Interface().(type) {
 	case Duration:
+		if value == Forever {
+			return "forever"
+		}
 		if time.Duration(value)%day == 0 {
 			return fmt.Sprintf("%dd", time.Duration(value)/day)
 		}

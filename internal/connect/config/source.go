@@ -26,7 +26,7 @@ type FromMQTT struct {
 	Broker `yaml:",inline"`
 	// The topic filters. To remove one, change this key while the connector is running, or list it in `leave`.
 	Topics []string `yaml:"topics"`
-	// Uses a shared subscription. Otherwise the source is a single persistent session with a 30-day expiry, and
+	// Uses a shared subscription. Otherwise the source is a single persistent session without an expiry, and
 	// only one instance may run it.
 	Share bool `yaml:"share"`
 	// A fixed client ID, which needs one session and one instance. `check --online` does not use it.

@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -15,8 +16,15 @@ const day = 24 * time.Hour
 // Duration is a time with a unit: 500ms, 1h30m, 7d.
 type Duration time.Duration
 
-// UnmarshalYAML reads what time.ParseDuration reads, behind optional whole days.
+// Forever is the time that MQTT reads as no expiry. Only the key keep accepts it.
+const Forever = Duration(math.MaxUint32 * time.Second)
+
+// UnmarshalYAML reads what time.ParseDuration reads, behind optional whole days, or the word forever.
 func (d *Duration) UnmarshalYAML(n *yaml.Node) error {
+	if n.Value == "forever" {
+		*d = Forever
+		return nil
+	}
 	days, rest, found := strings.Cut(n.Value, "d")
 	if found {
 		rest = cmp.Or(rest, "0")

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -23,8 +24,8 @@ import (
 )
 
 const (
-	// longSession holds the queue at a broker that cannot keep one without members: 30 days.
-	longSession = 30 * 24 * 60 * 60
+	// longSession holds the queue at a broker that cannot keep one without members. It does not expire.
+	longSession = math.MaxUint32
 	// smallWindowLasts is how long a window stays small after large messages.
 	smallWindowLasts = 10 * time.Minute
 )

@@ -116,7 +116,7 @@ func (s *Service) reload(ctx context.Context, asked bool) {
 			c.stop()
 		}
 		if next[name] == nil {
-			c.lg.Warn("connector removed; its queue keeps filling until its keep time expires",
+			c.lg.Warn("connector removed; its queue keeps filling until you delete it with flotilla queue rm",
 				zap.String("event", "connector.removed"))
 		}
 	}

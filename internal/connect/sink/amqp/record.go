@@ -70,15 +70,13 @@ func (s *Sink) Render(in *rule.Input) (any, error) {
 
 // defaultKey makes a routing key of a topic.
 func (s *Sink) defaultKey(topic string) string {
-	levels := strings.Split(topic, "/")
+	dot := "/" // no level contains it, so different topics get different keys
 	if s.keys.ReplaceDots != nil {
-		for i, level := range levels {
-			levels[i] = strings.ReplaceAll(level, ".", *s.keys.ReplaceDots)
-		}
-	} else if s.keys.RoutingKey == nil && !s.warned && strings.Contains(topic, ".") {
-		s.warned = true
-		s.warn(fmt.Sprintf("the topic %.200q has a dot, so its routing key has extra words and may match the wrong "+
-			"bindings: set to.amqp.replace_dots", topic))
+		dot = *s.keys.ReplaceDots
+	}
+	levels := strings.Split(topic, "/")
+	for i, level := range levels {
+		levels[i] = strings.ReplaceAll(level, ".", dot)
 	}
 	return strings.Join(levels, ".")
 }

@@ -24,22 +24,14 @@ type Sink struct {
 	safeBytes int
 	// forbidden has the routing keys that the broker refused when they were last used.
 	forbidden map[string]bool
-	warn      func(string)
-	warned    bool
 }
 
-var (
-	_ sink.Sink   = (*Sink)(nil)
-	_ sink.Warner = (*Sink)(nil)
-)
+var _ sink.Sink = (*Sink)(nil)
 
 // NewSink does not connect yet.
 func NewSink(keys *config.ToAMQP) *Sink {
-	return &Sink{keys: keys, forbidden: map[string]bool{}, warn: func(string) {}}
+	return &Sink{keys: keys, forbidden: map[string]bool{}}
 }
-
-// OnWarning sets the function that learns of the first topic whose dots add words to its routing key.
-func (s *Sink) OnWarning(warn func(string)) { s.warn = warn }
 
 func (s *Sink) connect(ctx context.Context) (err error) {
 	if s.conn != nil && !s.conn.channel.IsClosed() {
