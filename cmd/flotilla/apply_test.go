@@ -189,8 +189,10 @@ func TestApplyChangesNothingWithoutValidInputAndConfirmation(t *testing.T) {
 	n.login("new", "ann", "battery")
 
 	// Scripts without --yes continue.
-	n.expect("", "acl apply typo", 0, "effect: subscriptions removed: 2", "rules: 1")
-	n.expect("", "stream set s --max-age 1d", 0, "lower limit: up to 1", "stream/s changed")
+	n.expect("", "acl apply typo", exitGuard, "effect: subscriptions removed: 2")
+	n.expect("", "acl apply typo --yes", 0, "rules: 1")
+	n.expect("", "stream set s --max-age 1d", exitGuard, "lower limit: up to 1")
+	n.expect("", "stream set s --max-age 1d --yes", 0, "stream/s changed")
 	n.expect("", "share create q --filter a/2", 0, `has the filter "a/1"`)
 	const rest = "{users: [], streams: [], queues: [{name: busy, filter: a/busy, delivery_limit: 2}], tenants: []}"
 	n.expect(rest, "apply -f - --prune --yes", 0, "changes: 7 applied")
@@ -225,7 +227,7 @@ func TestApplyDisablesUsersBeforeItDropsTheirDenyRules(t *testing.T) {
 func TestRepeatedApplyFailsWhileAShardLacksASetting_I57(t *testing.T) {
 	n := startManifestNode(newFixture(t))
 	const text = "settings: {inbox.max_messages: 5000}"
-	n.expect("", "settings set inbox.max_messages 5000", 0)
+	n.expect("", "settings set inbox.max_messages 5000 --yes", 0)
 	if out, code := n.applyThrough(text, func() int { return http.StatusServiceUnavailable }); code == exitOK {
 		t.Errorf("the run has succeeded:\n%s", out)
 	}

@@ -49,7 +49,7 @@ func (ad *admin) said(line string, details ...string) error {
 	return err
 }
 
-// confirm prompts on a terminal, for a command that removes one named object. A script is not prompted.
+// confirm prompts on a terminal. In a script, review decides by the effects of the change.
 func (ad *admin) confirm(question string) error {
 	if !terminal(ad.app.in) {
 		return nil
@@ -57,27 +57,14 @@ func (ad *admin) confirm(question string) error {
 	return ad.insist(question)
 }
 
-// confirmOrWarn is confirm for commands that remove a node or affect many objects, and that scripts written
-// for the first release run without --yes. Such a script gets a warning and continues.
-func (ad *admin) confirmOrWarn(question string) error {
-	if !terminal(ad.app.in) && !ad.c.Bool("yes") && !ad.c.Bool("require-yes") {
-		_, _ = fmt.Fprintln(ad.app.errOut, "flotilla: warning: stdin is not a terminal, so this destructive command",
-			"runs without confirmation; add --yes to silence this warning")
-	}
-	return ad.confirm(question)
-}
-
-// insist prompts on a terminal and requires --yes without one. New commands that affect many objects use it,
-// so that a script with an empty variable or too wide a filter stops here.
+// insist prompts on a terminal and requires --yes without one, whatever the effects are. It is for changes that cannot be
+// undone or that select many objects, so that a script with an empty variable or too wide a filter stops here.
 func (ad *admin) insist(question string) error {
 	if ad.c.Bool("yes") {
 		return nil
 	}
 	if !terminal(ad.app.in) {
-		return &codedError{
-			code: exitUsage, err: fmt.Errorf("nothing was changed: this cannot be undone, and stdin is not a terminal"),
-			hint: "add --yes to confirm",
-		}
+		return errUnconfirmed()
 	}
 	fmt.Fprintf(ad.app.errOut, "%s [y/N] ", printable(question))
 	line, _ := ad.app.readLine(ad.app.in) // no answer is a no

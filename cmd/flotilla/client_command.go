@@ -133,7 +133,7 @@ func (ad *admin) kickAll(ctx context.Context, req client.KickClients) error {
 	if ad.c.Bool("dry-run") {
 		q.Set("dry_run", "true")
 	} else {
-		ad.askFirst(ad.confirmOrWarn, "Disconnect all clients with %s?", what)
+		ad.askFirst(ad.confirm, "Disconnect all clients with %s?", what)
 	}
 	raw, err := ad.api.Raw(ctx, http.MethodPost, client.PathKick, q, req)
 	if err != nil {

@@ -103,7 +103,7 @@ func (a *app) memberCommands() []*cli.Command {
 
 func (ad *admin) remove(ctx context.Context, id, with string) error {
 	if !ad.c.Bool("dry-run") {
-		ad.askFirst(ad.confirmOrWarn, "Permanently remove node %s from the cluster? Its data directory can never rejoin.", id)
+		ad.askFirst(ad.insist, "Permanently remove node %s from the cluster? Its data directory can never rejoin.", id)
 	}
 	op, err := ad.api.Remove(ctx, id, with, ad.c.Bool("dry-run"))
 	return ad.operation(ctx, op, err, "node/"+id+" removed", "node/"+id+" is being removed")

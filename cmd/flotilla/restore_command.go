@@ -168,7 +168,7 @@ func (b *singleUseBody) Read(p []byte) (int, error) {
 }
 
 func (ad *admin) confirmRestore(ctx context.Context) error {
-	ad.askFirst(ad.confirmOrWarn, "Restore it into this cluster? No client is served until it is done.")
+	ad.askFirst(ad.confirm, "Restore it into this cluster? No client is served until it is done.")
 	return ad.review(ctx, view.Change{Method: http.MethodPost, Path: client.PathRestore}) // the upload bypasses the client's review
 }
 

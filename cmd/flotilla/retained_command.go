@@ -83,7 +83,7 @@ func (a *app) retainedRemove(ctx context.Context, ad *admin) error {
 	if ad.c.Bool("dry-run") {
 		q.Set("dry_run", "true")
 	} else if strings.ContainsAny(filter, "+#") {
-		ad.askFirst(ad.confirmOrWarn, "Delete all retained messages that match %s?", filter)
+		ad.askFirst(ad.confirm, "Delete all retained messages that match %s?", filter)
 	}
 	q.Set("partial", "true")
 	d := client.Deleted{Topics: []string{}, More: true}

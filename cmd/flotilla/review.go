@@ -20,7 +20,7 @@ import (
 
 // Every request that changes something passes through review, so no command predicts its own effects or can forget to.
 
-// reviewTime bounds all predictions of a command that also runs without them, so that it stays usable during an outage.
+// reviewTime bounds all predictions of a command on a terminal, so that the prompt also appears during an outage.
 const reviewTime = 10 * time.Second
 
 // addGuardFlags gives --require-yes to the API commands that have --yes.
@@ -35,14 +35,14 @@ func addGuardFlags(commands []*cli.Command) {
 }
 
 func requireYesFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "require-yes", EnvVars: []string{"FLOTILLA_REQUIRE_YES"}, Usage: "without --yes, refuse a " +
-		"change that affects messages, subscriptions or access, and exit with 8; a terminal gets a prompt"}
+	return &cli.BoolFlag{Name: "require-yes", EnvVars: []string{"FLOTILLA_REQUIRE_YES"}, Usage: "also require confirmation " +
+		"for a change that only affects access; a destructive change always needs it"}
 }
 
 // reviewer is the state of a command's reviews.
 type reviewer struct {
 	// prompt is asked once, after the effects of the next change. It may be nil.
-	prompt func(effects bool) error
+	prompt func() error
 	// last is the change that was reviewed last. A command repeats a request to continue long work.
 	last  view.Change
 	spent time.Duration
@@ -52,10 +52,11 @@ type reviewer struct {
 
 // askFirst makes the next change wait for a confirmation, such as ad.confirm.
 func (ad *admin) askFirst(confirm func(string) error, format string, args ...any) {
-	ad.reviewer.prompt = func(bool) error { return confirm(fmt.Sprintf(format, args...)) }
+	ad.reviewer.prompt = func() error { return confirm(fmt.Sprintf(format, args...)) }
 }
 
-// review names the effects of a change on stderr, and returns an error if the change must not be sent.
+// review names the effects of a change on stderr, and returns an error if the change must not be sent. A change needs
+// confirmation if its effects are destructive or unknown, and with --require-yes if it has any.
 func (ad *admin) review(ctx context.Context, change view.Change) error {
 	r, dryRun := &ad.reviewer, ad.c.Bool("dry-run")
 	route := change
@@ -64,37 +65,39 @@ func (ad *admin) review(ctx context.Context, change view.Change) error {
 	if (!known || harmless) && r.prompt == nil || r.confirmed || !dryRun && (ad.c.Bool("yes") || isDryRun(change)) || reflect.DeepEqual(route, r.last) {
 		return nil
 	}
-	guarded, prompt := ad.c.Bool("require-yes") && !dryRun, r.prompt
+	strict, script, prompt := ad.c.Bool("require-yes"), !terminal(ad.app.in), r.prompt
 	r.last, r.prompt = route, nil
-	effects, err := ad.predict(ctx, change, guarded || dryRun)
+	effects, err := ad.predict(ctx, change, strict || script || dryRun)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	code := exitCode(err)
 	switch refused := code == exitNotFound || code == exitUsage || code == exitAuth || code == exitUnreachable; {
-	case err == nil:
-	case refused && guarded:
+	case err == nil, refused && dryRun: // the dry run reports the same error
+	case refused && (script || strict || prompt == nil):
 		return err
-	case !refused || prompt != nil && terminal(ad.app.in): // otherwise the change itself reports the same error
+	default:
 		warn(ad.app.errOut, "the effects are unknown: %s", printable(err.Error()))
 	}
+	guarded := err != nil
+	affects := len(effects) > 0 || guarded
 	for _, e := range effects {
 		fmt.Fprintln(ad.app.errOut, "flotilla: effect:", printable(e.Text))
+		guarded = guarded || e.Destructive || strict
 	}
-	affects := len(effects) > 0 || err != nil
 	switch {
 	case dryRun:
 		return nil
-	case guarded && affects && !terminal(ad.app.in):
+	case guarded && script:
 		return errUnconfirmed()
 	case prompt != nil:
-		err = prompt(affects)
-	case guarded && affects:
+		err = prompt()
+	case guarded:
 		err = ad.insist("Proceed?")
 	default:
 		return nil
 	}
-	r.confirmed = err == nil && affects && terminal(ad.app.in)
+	r.confirmed = err == nil && affects && !script
 	return err
 }
 
@@ -113,14 +116,17 @@ func (ad *admin) reviewAll(n int, call func(trial *admin, i int) error) error {
 }
 
 func errUnconfirmed() error {
-	return &codedError{code: exitGuard, err: errors.New("nothing was changed, because of --require-yes"), hint: "add --yes to confirm"}
+	return &codedError{
+		code: exitGuard, err: errors.New("nothing was changed: this needs confirmation, and stdin is not a terminal"),
+		hint: "add --yes to confirm",
+	}
 }
 
 // predict asks the cluster. Unless the result is required, it gives up when the command has spent reviewTime on that.
 func (ad *admin) predict(ctx context.Context, change view.Change, required bool) ([]view.Effect, error) {
 	if !required {
 		if ad.reviewer.spent >= reviewTime {
-			return nil, nil // the operator has been told that the effects are unknown
+			return nil, errors.New("predicting them takes too long")
 		}
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, reviewTime-ad.reviewer.spent)

@@ -123,12 +123,6 @@ func changeStream(ctx context.Context, ad *admin) error {
 	if r.err != nil {
 		return r.err
 	}
-	ad.reviewer.prompt = func(effects bool) error {
-		if !effects {
-			return nil
-		}
-		return ad.confirm(fmt.Sprintf("Change stream %s?", name))
-	}
 	raw, err := ad.api.Raw(ctx, http.MethodPatch, client.One(client.PathStreams, name), nil, change)
 	return ad.changed(raw, err, "stream/"+name+" changed")
 }

@@ -129,7 +129,7 @@ func (m *matrix) checkQuota(t *testing.T, w way) {
 func (m *matrix) checkBans(t *testing.T, w way) {
 	for _, subject := range []string{"addr:127.0.0.0/8", "user:dev", "client:banned"} {
 		d := m.admitted(t, w, login{id: "banned"})
-		m.do(t, "", "ban", "add", subject, "--tenant", w.name)
+		m.do(t, "", "ban", "add", "-y", subject, "--tenant", w.name)
 		m.ends(t, w, d)
 		m.refused(t, w, login{id: "banned"})
 		m.do(t, "", "ban", "rm", subject, "--tenant", w.name)
@@ -142,7 +142,7 @@ func (m *matrix) checkRevocation(t *testing.T, w way) {
 		changes = append(changes, [2][]string{{"--remove-psk"}, {"--psk-file", "device.psk"}})
 	}
 	for _, change := range changes {
-		set := []string{"user", "set", "dev", "--tenant", w.name}
+		set := []string{"user", "set", "-y", "dev", "--tenant", w.name}
 		d := m.admitted(t, w, login{})
 		m.do(t, "", append(set, change[0]...)...)
 		m.ends(t, w, d)
@@ -241,7 +241,7 @@ func (m *matrix) checkDrain(t *testing.T) {
 	for _, w := range allWays() {
 		devices = append(devices, m.admitted(t, w, login{}))
 	}
-	m.do(t, "", "node", "drain", "gw", "--wait")
+	m.do(t, "", "node", "drain", "gw", "-y", "--wait")
 	for i, w := range allWays() {
 		select {
 		case <-devices[i].lost:

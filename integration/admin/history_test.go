@@ -63,7 +63,7 @@ func TestHistoryExplainsIncidents(t *testing.T) {
 	}})
 	c.WaitHealthy(t, harness.Patience)
 	n1, n2, n3 := c.Nodes[0], c.Nodes[1], c.Nodes[2]
-	harness.MustCommand(t, n1, "acl", "add", "--default", "allow", `{deny: publish, topics: ["secret/#"]}`)
+	harness.MustCommand(t, n1, "acl", "add", "-y", "--default", "allow", `{deny: publish, topics: ["secret/#"]}`)
 	stageMessages(t, n1, n2)
 	stageClients(t, n1, n2, n3)
 	// A query makes every node write its records, so that the kill loses none of them. The last two incidents

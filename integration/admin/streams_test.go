@@ -78,7 +78,7 @@ func TestStreamAndQueueCommands(t *testing.T) {
 		c.expect("stream read plant --until 1h --no-headers", 0, `^$`)
 		c.expect("stream read plant --filter plant/1 -o json", 0, `"payload_base64": "b25l"`)
 		c.expect("explain topic plant/1", 0, "stream plant")
-		c.expect("stream rm plant", 2, "--yes")
+		c.expect("stream rm plant", 8, "--yes")
 		c.expect("stream rm plant --yes", 0, "removed")
 		c.expect("stream read plant", 4, "plant")
 	})
@@ -89,7 +89,7 @@ func TestStreamAndQueueCommands(t *testing.T) {
 		c.expect("delayed ls", 0, `^ID +DUE +TOPIC +PAYLOAD\n`)
 		c.expect("delayed ls -o wide", 0, `^ID +DUE +PUBLISHED +RETAIN +TOPIC +QOS +FLOTILLA-ID +BYTES +CLIENT +USER +HELD +PAYLOAD\n`)
 		id := c.expect("delayed ls --filter valve/1 --no-headers", 0, `^(\S+) .* valve/1 +open\n$`)
-		c.expect("delayed cancel "+id, 0, "cancelled")
+		c.expect("delayed cancel -y "+id, 0, "cancelled")
 		c.expect("delayed cancel "+id, 4, id)
 		c.expect("delayed ls --no-headers", 0, `^.* close\n$`)
 		c.expect("delayed cancel", 2, "either an ID")
@@ -105,17 +105,17 @@ func TestStreamAndQueueCommands(t *testing.T) {
 		c.publish("jobs/1", repeated, "job", "again")
 		c.publish("jobs/1", view.Properties{ExpiryS: new(uint32(1))}, "a", "b", "c")
 		c.await("share ls -o wide --name workers", ` 3\n$`)
-		c.expect("share remove workers "+c.expect("share messages workers --no-headers", 0, `^(\S+) .* job\n$`), 0, "removed")
+		c.expect("share remove -y workers "+c.expect("share messages workers --no-headers", 0, `^(\S+) .* job\n$`), 0, "removed")
 		c.publish("jobs/1", plain, "x", "y")
-		c.expect("share purge workers", 2, "--yes")
+		c.expect("share purge workers", 8, "--yes")
 		c.expect("share purge workers --yes", 0, " 2 dropped")
-		c.expect("share set workers --dead-letter-expired=false", 0, "changed") // a retried message expires again
-		c.expect("share remove workers --dead "+c.expect("share messages workers --dead", 0, `\n(\S+) +expired .* a\n`), 0, "removed")
+		c.expect("share set -y workers --dead-letter-expired=false", 0, "changed") // a retried message expires again
+		c.expect("share remove -y workers --dead "+c.expect("share messages workers --dead", 0, `\n(\S+) +expired .* a\n`), 0, "removed")
 		c.expect("share retry workers "+c.expect("share messages workers --dead", 0, `\n(\S+) .* b\n`), 0, " 1 retried")
 		c.expect("share retry workers", 0, " 1 retried")
 		c.publish("jobs/1", plain, "stays")
 		c.expect("share purge workers --dead --yes", 0, " 0 dropped")
-		c.expect("share rm workers", 0, "removed")
+		c.expect("share rm -y workers", 0, "removed")
 	})
 	t.Run("answers", func(t *testing.T) {
 		c := console{T: t, nodes: nodes}
@@ -139,12 +139,12 @@ func TestStreamAndQueueCommands(t *testing.T) {
 		c.expect("stream backfill orders --share billing --until 1h --wait", 0, "done: .* 0 queued")
 		id := c.expect("stream backfill orders --share billing --since 1h --wait", 0, `backfill/(\S+) done: .* 2 queued`)
 		c.expect("share messages billing --no-headers", 0, `^.* a\n.* b\n$`)
-		c.expect("backfill cancel "+id, 1, "too late")
+		c.expect("backfill cancel -y "+id, 1, "too late")
 
-		c.expect("settings set share.max_messages 2", 0, "") // the next backfill must wait for a worker
+		c.expect("settings set -y share.max_messages 2", 0, "") // the next backfill must wait for a worker
 		id = c.expect("stream backfill orders --share billing", 0, `backfill/(\S+) running`)
 		c.await("backfill show "+id, "WAITING")
-		c.expect("backfill cancel "+id, 0, "cancelled")
+		c.expect("backfill cancel -y "+id, 0, "cancelled")
 		c.expect("backfill ls", 0, id+` +orders +billing +cancelled`)
 	})
 }

@@ -185,7 +185,7 @@ func TestProxyIdentityThroughHAProxy(t *testing.T) {
 			t.Errorf("%s: %v", id, err)
 		}
 	}
-	p.flotilla("user", "set", "pump", "--disable")
+	p.flotilla("user", "set", "pump", "--disable", "-y")
 	harness.Wait(t, harness.Patience, "the end of the disabled user's connection", func(context.Context) error {
 		if device.Err() == nil {
 			return errors.New("it is open")

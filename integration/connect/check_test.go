@@ -18,7 +18,7 @@ func (s *setup) check(code int, connector string, texts ...string) {
 
 func TestCheckOfTheCluster(t *testing.T) {
 	node, s := oneNode(t)
-	harness.MustCommand(t, node, "settings", "set", "mqtt.max_session_expiry", "1h")
+	harness.MustCommand(t, node, "settings", "set", "mqtt.max_session_expiry", "1h", "-y")
 	harness.MustCommand(t, node, "acl", "apply", "--default", "deny", s.file("acl.yaml", `rules:
   - {allow: all, topics: ["in/#", "out/#", "$dead/c/#", "$connect/c/#", "$dead/plain/#", "$connect/mute/#"]}
   - {allow: subscribe, topics: ["$dead/mute/#"]}

@@ -24,6 +24,6 @@ func TestConnectorReadsAConsumerGroup(t *testing.T) {
 	want := fmt.Sprint(rows())
 
 	db.sql("truncate readings")
-	harness.MustCommand(t, node, "share", "rewind", "connector-db", "--filter", "plant/+/temp", "--to", "1h")
+	harness.MustCommand(t, node, "share", "rewind", "connector-db", "--filter", "plant/+/temp", "--to", "1h", "-y")
 	eventually(t, want, rows)
 }

@@ -58,7 +58,7 @@ func TestExamples(t *testing.T) {
 
 // refusePublishes lets the publishers find no queue, and then a full one.
 func (s *scenario) refusePublishes(t *testing.T) {
-	s.flotilla(t, "settings set share.max_messages 2")
+	s.flotilla(t, "settings set -y share.max_messages 2")
 	for _, p := range s.pipelines {
 		p.publisher.start(t)
 	}
@@ -192,7 +192,7 @@ func (s *scenario) failJobs(t *testing.T) {
 // overtakeReaders lets retention remove what was published since the readers stopped.
 func (s *scenario) overtakeReaders(t *testing.T) {
 	for _, p := range s.pipelines {
-		s.flotilla(t, "stream set %s --max-age 1s", p.name)
+		s.flotilla(t, "stream set -y %s --max-age 1s", p.name)
 	}
 	for _, p := range s.pipelines {
 		harness.WaitSlowly(t, harness.Patience, "retention in "+p.name, func(ctx context.Context) error {

@@ -150,7 +150,7 @@ func (c *cell) run(t *testing.T) {
 	c.StartAll(t)
 	for setting := range strings.FieldsSeq(os.Getenv("FLOTILLA_PARTIAL_SETTINGS")) {
 		key, value, _ := strings.Cut(setting, "=")
-		harness.MustCommand(t, c.Nodes[0], "settings", "set", key, value)
+		harness.MustCommand(t, c.Nodes[0], "settings", "set", key, value, "-y")
 	}
 	plan := traffic.MixedPlan(time.Second)
 	plan.Publishers, plan.Subscribers = plan.Publishers[2:7], plan.Subscribers[:c.size] // still one on every node

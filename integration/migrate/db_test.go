@@ -155,12 +155,12 @@ func TestRefusedImportChangesNothing(t *testing.T) {
 		harness.MustCommand(t, n, "tenant", "set", "acme", quota+"=0")
 	}
 	harness.MustCommand(t, n, "tenant", "set", "acme", "quota.sessions=5")
-	harness.MustCommand(t, n, "settings", "set", "inbox.max_messages", "3")
+	harness.MustCommand(t, n, "settings", "set", "-y", "inbox.max_messages", "3")
 	run(8, `"busy": inbox.max_messages is 3`, file)
 	if got := run(0, `"busy": inbox.max_messages is 3`, file, "--skip-bad"); got.Sessions.Imported != 3 || got.Retained.Imported != 2 {
 		t.Fatalf("with --skip-bad: %+v", got)
 	}
-	harness.MustCommand(t, n, "settings", "set", "inbox.max_messages", "4")
+	harness.MustCommand(t, n, "settings", "set", "-y", "inbox.max_messages", "4")
 	// The shards may get the setting a moment after the node.
 	harness.Wait(t, dbPatience, "the rest", func(context.Context) error {
 		return importCommand(t, n, file, "--tenant", "acme", "--any-user").Run()

@@ -104,7 +104,7 @@ func (s *shop) fill() *shop {
 	}
 	s.check(acme.CreateRule(ctx, view.NewRule{Rule: view.Rule{Allow: "all", Groups: []string{"staff"}, Topics: []string{"#", "$stream/#"}}}))
 	s.check(acme.SetPredefinedTopic(ctx, view.PredefinedTopic{ID: 7, Topic: "a/b"}))
-	s.cli("ban add client:thief --tenant acme")
+	s.cli("ban add client:thief --tenant acme -y")
 	s.cli("stream create orders --filter orders/# --max-age 7d --partitions 3 --tenant acme")
 	s.cli("stream create short --filter orders/# --max-age 7d --max-bytes 1KiB --tenant acme")
 	s.cli("stream create big --filter big/# --max-age 7d --tenant acme")
@@ -435,7 +435,7 @@ func TestRestoreKeepsWhatIsNewerOrRevoked(t *testing.T) {
 		}
 		return nil
 	})
-	s.cli("tenant suspend acme") // which does not make it one that is being restored
+	s.cli("tenant suspend acme -y") // which does not make it one that is being restored
 	want := s.content("acme")
 	s.check(nil, acme.DeleteSession(t.Context(), "reader"))
 	r, said := s.restore(0, "--tenant acme")
@@ -462,7 +462,7 @@ func TestRefusedRestoreOfAPartChangesNothing(t *testing.T) {
 	} {
 		s.restore(code, flags)
 	}
-	if code, out := flotillaCLI(t, s.n, "cluster", "restore", s.file, "--tenant", "acme"); code != 2 || !strings.Contains(out, "--yes") {
+	if code, out := flotillaCLI(t, s.n, "cluster", "restore", s.file, "--tenant", "acme"); code != 8 || !strings.Contains(out, "--yes") {
 		t.Errorf("without --yes: exit code %d\n%s", code, out)
 	}
 	s.cli("settings set retained.max_payload 1KiB")

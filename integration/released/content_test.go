@@ -215,7 +215,7 @@ func fill(t *testing.T, o *operator) {
 	for key, value := range map[string]string{"mqtt.max_packet_size": "2MiB", "inbox.max_messages": "5000"} {
 		// On a busy machine, a released version may lose its first control leader just after the bootstrap.
 		harness.Wait(t, patience, "the setting "+key, func(context.Context) error {
-			if code, out := o.try(t, "settings", "set", key, value); code != 0 {
+			if code, out := o.try(t, "settings", "set", key, value, "-y"); code != 0 {
 				return fmt.Errorf("exit code %d: %s", code, out)
 			}
 			return nil

@@ -56,7 +56,7 @@ func forceSnapshots(t *testing.T, o *operator) {
 		file := filepath.Join(t.TempDir(), "acl.yaml")
 		rule := "- {allow: all, topics: [" + strings.Repeat(fmt.Sprintf("t/%0900d, ", round), 32) + "t]}\n"
 		check(t, os.WriteFile(file, []byte("rules:\n"+strings.Repeat(rule, count)), 0o600))
-		o.run(t, "acl", "apply", file, "--tenant", "ballast")
+		o.run(t, "acl", "apply", file, "-y", "--tenant", "ballast")
 	}
 	harness.Wait(t, patience, "snapshots of the control group", func(context.Context) error {
 		round++

@@ -21,7 +21,7 @@ func rulesNode(t *testing.T) *operator {
 func TestRulesSampleIsWritten(t *testing.T) {
 	dir, o := writes(t), rulesNode(t)
 	for _, rule := range scopedRules() {
-		o.run(t, "acl", "add", rule, "--default", "deny")
+		o.run(t, "acl", "add", rule, "--default", "deny", "-y")
 	}
 	o.run(t, "cluster", "backup", absolute(t, dir, "rules.backup"))
 }

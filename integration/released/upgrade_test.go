@@ -78,7 +78,7 @@ func rollingUpgrade(t *testing.T, from string) {
 	fill(t, o)
 	// The whole stream waits for its reader, and a queue that is half full raises an alarm.
 	const streamLimit = "987654"
-	o.run(t, "settings", "set", "inbox.max_messages", streamLimit)
+	o.run(t, "settings", "set", "-y", "inbox.max_messages", streamLimit)
 	reader := connect(t, c.Nodes[0], "stream-reader")
 	reader.subscribe(t, "stream", 1)
 	_ = reader.Close()
@@ -111,7 +111,7 @@ func rollingUpgrade(t *testing.T, from string) {
 	if out := o.run(t, "settings", "ls", "-o", "json"); !strings.Contains(out, streamLimit) {
 		t.Errorf("inbox.max_messages has not survived the upgrade: %s", out)
 	}
-	o.run(t, "settings", "set", "inbox.max_messages", "5000") // as verify expects
+	o.run(t, "settings", "set", "-y", "inbox.max_messages", "5000") // as verify expects
 	o.key = filepath.Join(t.TempDir(), "admin.key")
 	key := strings.TrimSpace((&operator{c: c}).run(t, "apikey", "add", "root", "--role", "admin", "-q"))
 	if err := os.WriteFile(o.key, []byte(key), 0o600); err != nil {

@@ -62,7 +62,7 @@ func TestAPIKeysOnThreeNodes(t *testing.T) {
 	for _, n := range c.Nodes {
 		wants(n, 3, "node", "ls")
 		wants(n, 0, "node", "ls", "--token-file", look)
-		wants(n, 3, "node", "drain", "n3", "--token-file", look)
+		wants(n, 3, "node", "drain", "n3", "-y", "--token-file", look)
 		wants(n, 3, "node", "ls", "--token-file", brief) // it has expired, sooner or later
 		harness.Wait(t, harness.Patience, "the probes, which ask for no key", n.Readyz)
 		var refused *harness.HTTPError

@@ -139,8 +139,8 @@ func TestTokensAndLoginService_I30(t *testing.T) {
 	publishes(ann, "ann/1", mqtt.Success)
 	publishes(ann, "plant/1", mqtt.NotAuthorized)
 
-	harness.MustCommand(t, c.Nodes[1], "acl", "add", "--default", "deny", `{allow: all, groups: [plant], topics: ["plant/#"]}`)
-	harness.MustCommand(t, c.Nodes[1], "acl", "add", `{deny: publish, users: [ann], topics: ["ann/#"]}`)
+	harness.MustCommand(t, c.Nodes[1], "acl", "add", "-y", "--default", "deny", `{allow: all, groups: [plant], topics: ["plant/#"]}`)
+	harness.MustCommand(t, c.Nodes[1], "acl", "add", "-y", `{deny: publish, users: [ann], topics: ["ann/#"]}`)
 	publishes(ann, "plant/2", mqtt.Success)
 	publishes(ann, "ann/2", mqtt.NotAuthorized)
 	ann.Abort() // the rule has taken the will, too

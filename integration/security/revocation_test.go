@@ -92,7 +92,7 @@ func (r *revoker) command(args ...string) (out string) {
 	again := false
 	harness.Wait(r, harness.Patience, fmt.Sprint(args), func(context.Context) error {
 		var code int
-		if out, code = harness.Command(r, r.at, args...); code == 0 {
+		if out, code = harness.Command(r, r.at, append(args, "--yes")...); code == 0 {
 			return nil
 		}
 		if again && strings.Contains(out, "not-found") {
@@ -227,7 +227,7 @@ func (r *revoker) probe(user string, staff, absent *party, victims []*party, hur
 			return testkit.True(v.has("fence") || v.Err() != nil)
 		})
 		_ = v.Close()
-		harness.Command(r, r.at, "session", "rm", v.ClientID()) // it may have ended already
+		harness.Command(r, r.at, "session", "rm", v.ClientID(), "--yes") // it may have ended already
 	}
 	r.send(staff, user+"/up", "fence", false)
 	for _, word := range []string{"work-0", "work-1", "work-2", "work-3", "fence"} {
