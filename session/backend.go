@@ -421,6 +421,9 @@ type PublishGate interface {
 	// Pass blocks until the message may be handed to Publish or Publisher.Receive. After an error the connection
 	// closes without an acknowledgement.
 	Pass(ctx context.Context, ref command.SessionRef, m *command.Message) error
+	// LacksSpace reports whether a QoS 1 or 2 message must wait for disk space. Publish and Publisher.Receive do not
+	// check that again. It may block for a read of the topic's retained message.
+	LacksSpace(ctx context.Context, tenant string, m *command.Message) bool
 	// ViaShard returns Message.ViaShard for a QoS 0 message that is not retained.
 	ViaShard(topic []byte) bool
 	// Publish is Publisher.Publish for a message of the connection.

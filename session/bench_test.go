@@ -36,6 +36,7 @@ func (b *nullBackend) Connect(_ context.Context, req session.ConnectRequest) (se
 func (*nullBackend) Pass(context.Context, command.SessionRef, *command.Message) error { return nil }
 func (*nullBackend) ViaShard([]byte) bool                                             { return false }
 func (*nullBackend) DelaysWill(command.SessionRef) bool                               { return false }
+func (*nullBackend) LacksSpace(context.Context, string, *command.Message) bool        { return false }
 func (*nullBackend) InDoubt() bool                                                    { return false }
 func (*nullBackend) FanOut(string, *command.Message) uint64                           { return 0 }
 func (*nullBackend) PauseInbox(context.Context, command.SessionRef, uint64) bool      { return false }

@@ -140,6 +140,7 @@ func (c *Conn) teardown() {
 	c.life.awaitEnd()
 	c.life.close(causeOf(closeNetwork, "connection closed"))
 	c.inbound.leaveSeat()
+	c.endWaiting()
 	c.srv.wheel.Remove(&c.keepAlive)
 	attached := c.params.ref.Epoch != 0
 	if attached {

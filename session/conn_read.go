@@ -21,16 +21,23 @@ func (c *Conn) readLoop() (quiet bool) {
 	defer c.inbound.endTurn()
 	n := 0
 	for {
+		if c.inbound.waiting != nil && !c.pollSpace() {
+			return false
+		}
 		if n++; !c.reader.codec.Ready() || n >= flushEvery {
 			n = 0
 			c.beforeWait()
 		}
-		p, err := c.reader.next()
+		polling := c.inbound.waiting != nil
+		p, err := c.reader.next(polling)
 		if c.life.isEnding() {
 			if err == nil {
 				c.handleBacklog(p)
 			}
 			return false
+		}
+		if polling && isTimeout(err) && c.life.lost.Load() == 0 {
+			continue
 		}
 		if errors.Is(err, socket.ErrQuiet) {
 			return true
@@ -183,7 +190,8 @@ func (c *Conn) checkAck(err error) bool {
 }
 
 // onPublish blocks only for backpressure: while the client has too many publishes or too much work in flight, a
-// rate limit applies, or a lane is full. The answer to an open job is an acknowledgement, to which none of that applies.
+// rate limit applies, a lane is full, or too many publishes wait for disk space. The answer to an open job is an
+// acknowledgement, to which only the last of these applies.
 func (c *Conn) onPublish(p *mqtt.Publish) bool {
 	if p.QoS > 2 {
 		return c.protocolError("PUBLISH with QoS 3")
@@ -196,6 +204,13 @@ func (c *Conn) onPublish(p *mqtt.Publish) bool {
 		return c.onAnswer(p, a)
 	}
 	size := c.reader.codec.Size()
+	if c.inbound.mustWait(p) {
+		return c.setAside(waitingPublish{Publish: p, size: size})
+	}
+	return c.admitAndPublish(p, size)
+}
+
+func (c *Conn) admitAndPublish(p *mqtt.Publish, size int) bool {
 	if !c.awaitCapacity(p, size) {
 		c.handleBacklog(p)
 		return false

@@ -59,7 +59,7 @@
 //   - One per connection while it removes subscriptions that the ACL no longer allows.
 //   - One per connection while it rechecks the authorizer's answers, and one per request for a QoS -1 publish.
 //     A recheck or a reader with several requests starts up to 15 more, and waits for them.
-//   - One per connection that waits for a rate limit while the reader answers pings. The reader waits for it
+//   - One per connection that waits for a rate limit or disk space while the reader answers pings. The reader waits for it
 //     to exit.
 //   - One per Consumer, which discards what the server writes to its session. It ends with the session, and is not
 //     counted.

@@ -30,6 +30,7 @@ type inbound struct {
 	refusing       bool             // see refusalWaits; mu guards it
 	refused        bool             // see followsUnreadRefusal; mu guards it
 	rates          *clientRates     // nil until a rate limit applies to the client
+	waiting        *waitingList     // nil unless a publish waits for disk space
 	seat           Seat             // nil without Config.Quotas
 	publishedBytes int              // not yet counted by seat
 	turn           admission.Ticket // the work that the reader may start
@@ -127,6 +128,9 @@ func (in *inbound) publish(p *mqtt.Publish, size int) bool {
 	if r := in.checkPublish(in.params, p); r != nil {
 		return in.refuse(p, r)
 	}
+	if in.params.meta.device != nil && in.lacksSpace(p) { // see mustWait
+		return in.refuse(p, &refusal{code: mqtt.QuotaExceeded, label: refusedDiskLow})
+	}
 	if router.IsDelayed(p.Topic) {
 		if r, err := in.prepareDelayed(in.life.ctx, in.params.ident.Tenant, p.Topic); r != nil {
 			return in.refuse(p, r)
@@ -215,6 +219,9 @@ func (in *inbound) onPubrel(pid uint16) bool {
 	a := owed{Ack: qos.Ack{Kind: qos.Pubcomp, PacketID: pid}, at: in.now()}
 	if in.lastReceived == pid {
 		in.lastReceived = 0
+	}
+	if in.waiting != nil {
+		in.dropRetransmission(pid)
 	}
 	done := in.release(a)
 	if done != nil {

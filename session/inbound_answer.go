@@ -29,24 +29,33 @@ func (c *Conn) awaitedAnswer(p *mqtt.Publish) (a command.Answer, awaited bool) {
 // onAnswer handles an awaited answer. Like a PUBREL, it waits only for a client that exceeds its Receive Maximum or does not
 // read. It returns false if the reader must stop.
 func (c *Conn) onAnswer(p *mqtt.Publish, a command.Answer) bool {
-	in, done := &c.inbound, func(Outcome) {}
-	if p.QoS > 0 {
-		isNew, ok := false, in.waitAnswers()
-		if ok {
-			isNew, ok = in.isNew(p)
-		}
-		if done = nil; isNew {
-			done, ok = in.reserveAck(p, notAdmitted, nil)
-		}
-		if !ok {
-			c.handleBacklog(p)
-		}
-		if done == nil {
-			return ok
-		}
+	if p.QoS == 0 {
+		c.proposeAnswer(a, func(Outcome) {})
+		return true
 	}
-	c.proposeAnswer(a, done)
-	return true
+	if c.inbound.waiting != nil {
+		return c.answerAhead(p, a)
+	}
+	done, ok := c.reserveAnswer(p)
+	if done != nil {
+		c.proposeAnswer(a, done)
+	}
+	return ok
+}
+
+// reserveAnswer is inbound.reserveAck for an awaited answer.
+func (c *Conn) reserveAnswer(p *mqtt.Publish) (done func(Outcome), ok bool) {
+	in, isNew := &c.inbound, false
+	if ok = in.waitAnswers(); ok {
+		isNew, ok = in.isNew(p)
+	}
+	if isNew {
+		done, ok = in.reserveAck(p, notAdmitted, nil)
+	}
+	if !ok {
+		c.handleBacklog(p)
+	}
+	return done, ok
 }
 
 // proposeAnswer passes an awaited answer to the cluster. Only "working" can be repeated, so the open jobs bound the others.

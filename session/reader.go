@@ -60,7 +60,8 @@ func (rd *reader) Read(p []byte) (int, error) {
 }
 
 // next returns the next packet, and records the start of the wait for the keep-alive wheel and the timeouts of jobs.
-func (rd *reader) next() (mqtt.Packet, error) {
+// polling means that the caller continues the wait after a timeout.
+func (rd *reader) next(polling bool) (mqtt.Packet, error) {
 	if rd.codec.Ready() {
 		return rd.codec.Next()
 	}
@@ -68,14 +69,30 @@ func (rd *reader) next() (mqtt.Packet, error) {
 	rd.keepAlive.BeginWait(since) // a parked reader resumes its earlier wait
 	rd.life.listened.start(since)
 	p, err := rd.codec.Next()
-	if !errors.Is(err, socket.ErrQuiet) {
-		rd.keepAlive.EndWait()
-		rd.life.listened.stop(rd.now())
+	if !errors.Is(err, socket.ErrQuiet) && (!polling || !isTimeout(err)) {
+		rd.endWait()
 	}
 	if lost := rd.life.lost.Load(); lost != 0 {
 		rd.waited += rd.now() - max(since, lost)
 	}
 	return p, err
+}
+
+// endWait notes that the reader is busy, if it has been waiting for input.
+func (rd *reader) endWait() {
+	if rd.keepAlive.Waiting() {
+		rd.keepAlive.EndWait()
+		rd.life.listened.stop(rd.now())
+	}
+}
+
+// setDeadline sets the read deadline, unless the end of the connection has set one.
+func (rd *reader) setDeadline(t time.Time) {
+	rd.mu.Lock()
+	defer rd.mu.Unlock()
+	if !rd.life.isEnding() && rd.life.lost.Load() == 0 {
+		_ = rd.nc.SetReadDeadline(t)
+	}
 }
 
 // hasInput reports whether at least a part of another packet has been read.

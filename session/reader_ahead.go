@@ -53,7 +53,7 @@ func (l *lookahead) scan(rd *reader) {
 type watcher struct {
 	*reader
 	reply      func(mqtt.Packet) bool
-	onInput    func(lookahead) // nil unless the reader waits for admission
+	onInput    func(lookahead) // nil unless the reader waits for admission or disk space
 	pause      time.Duration   // after a read that had to wait for input
 	stop, done chan struct{}
 	began      time.Time // when run or end was first called; guarded by mu
@@ -157,11 +157,7 @@ func (w *watcher) end() {
 	if w.readAheadAt = w.now() + int64(aheadAfter); len(w.early) == 0 {
 		w.early = nil
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if !w.life.isEnding() && w.life.lost.Load() == 0 { // else a deadline must end the next read
-		_ = w.nc.SetReadDeadline(time.Time{})
-	}
+	w.setDeadline(time.Time{})
 }
 
 // takeAnsweredPing reports whether the PINGREQ that was just read has been answered ahead of its turn.

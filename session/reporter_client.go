@@ -95,17 +95,36 @@ func (rp *reporter) unsubscribed(filter, origin string) {
 // limit in units per second, or 0 if the limit is the tenant's.
 func (rp *reporter) throttled(rate float64, units string) {
 	rp.m.throttled.Inc()
-	now := rp.now()
-	if now < rp.throttleReportDue {
+	if !rp.mayReportThrottling() {
 		return
 	}
-	rp.throttleReportDue = now + int64(repeatAfter)
 	reason, limit := recording.TenantRate, "the client's tenant exceeded its rate limit"
 	if rate > 0 {
 		reason, limit = recording.ClientRate, fmt.Sprintf("the client exceeded its rate limit of %.10g %s per second", rate, units)
 	}
-	detail := limit + ", so the node delays the client's publishes"
-	rp.ev.emitLimited(evThrottled, &rp.params.ident, now, rp.fields(zap.String("reason", reason), zap.String("err", detail)))
+	rp.reportThrottling(reason, limit+", so the node delays the client's publishes")
+}
+
+// beganWaiting reports that the client's publishes wait for disk space. It runs on the reader.
+func (rp *reporter) beganWaiting(topic []byte) {
+	if rp.m.waiting.Add(1); rp.mayReportThrottling() {
+		rp.reportThrottling(refusedDiskLow, fmt.Sprintf("a publish to %.200q waits for disk space", topic))
+	}
+}
+
+func (rp *reporter) endedWaiting() { rp.m.waiting.Add(-1) }
+
+func (rp *reporter) mayReportThrottling() bool {
+	now := rp.now()
+	if now < rp.throttleReportDue {
+		return false
+	}
+	rp.throttleReportDue = now + int64(repeatAfter)
+	return true
+}
+
+func (rp *reporter) reportThrottling(reason, detail string) {
+	rp.ev.emitLimited(evThrottled, &rp.params.ident, rp.now(), rp.fields(zap.String("reason", reason), zap.String("err", detail)))
 	rp.record(&journal.Record{Kind: journal.Throttled, Reason: reason, Detail: detail})
 }
 

@@ -45,6 +45,7 @@ type metrics struct {
 	auth          *prometheus.CounterVec
 	wakes         *prometheus.CounterVec
 	throttled     prometheus.Counter
+	waiting       atomic.Int64
 	panics        prometheus.Counter
 	bytesIn       *prometheus.CounterVec
 	bytesOut      *prometheus.CounterVec
@@ -128,6 +129,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	gauge(&m.slow, "slow_clients", "Clients whose send buffer on this node exceeds its limit.", nil)
 	gauge(&m.slowConsumers, "slow_consumers", "Clients in the state slow: a message has been unacknowledged for "+
 		"mqtt.slow_after, or the send buffer exceeds its limit.", nil)
+	gauge(&m.waiting, "publishers_waiting_for_disk", "Connections with a publish that waits for disk space.", nil)
 	const inflight = "Unacknowledged QoS 1 and 2 messages from clients (in) and to clients (out)."
 	gauge(&m.inflight[dirIn], "inflight_messages", inflight, prometheus.Labels{"dir": "in"})
 	gauge(&m.inflight[dirOut], "inflight_messages", inflight, prometheus.Labels{"dir": "out"})

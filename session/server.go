@@ -46,6 +46,8 @@ type node struct {
 	slow       connWatch // of the connections with unacknowledged messages
 	memory     deliveryMemory
 	pacer      pacer
+	// waitingBytes is the size of the publishes that wait for disk space.
+	waitingBytes atomic.Int64
 
 	ev        *events
 	m         *metrics

@@ -319,7 +319,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} will be full within a day"
-          description: "Below limits.disk_free_min, the node goes out of service or the cluster refuses publishes. Look for growing session queues (flotilla session ls --sort -inbox_depth), or enlarge the disk."
+          description: "Below limits.disk_free_min, the node goes out of service or publishers wait. Look for growing session queues (flotilla session ls --sort -inbox_depth), or enlarge the disk."
           runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/troubleshooting.md#the-disk-is-full
 
       - alert: FlotillaStoredStateFull

@@ -68,6 +68,8 @@ type Faults struct {
 	DropReplays int
 	// NoSpace fails every page of Replay with session.ErrNoSpace.
 	NoSpace bool
+	// FullTopic is a topic whose QoS 1 and 2 publishes lack disk space.
+	FullTopic string
 	// RefuseSubscribe refuses every SUBSCRIBE with the code, without effect.
 	RefuseSubscribe mqtt.ReasonCode
 	// LoseReplays is how many pages of Replay are taken without saying so.

@@ -25,6 +25,11 @@ func (n *Node) newGate(ref command.SessionRef, req *session.ConnectRequest) *pub
 // Pass implements session.PublishGate. It never waits, because the messages of earlier connections took effect at once.
 func (*publishGate) Pass(context.Context, command.SessionRef, *command.Message) error { return nil }
 
+// LacksSpace implements session.PublishGate.
+func (g *publishGate) LacksSpace(_ context.Context, _ string, m *command.Message) bool {
+	return string(m.Topic) == g.n.cl.currentFaults().FullTopic
+}
+
 // ViaShard implements session.PublishGate.
 func (g *publishGate) ViaShard(topic []byte) bool { return g.relayed[string(topic)] }
 

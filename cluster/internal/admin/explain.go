@@ -241,9 +241,9 @@ func (ad *Admin) refusals(ctx context.Context, topic string, shards []view.Expla
 		out = append(out, "this node is low on memory: backpressure delays publishers")
 	}
 	if ad.limits.DiskLow() {
-		out = append(out, "a disk is full: QoS 1 and 2 publishes that would be stored are refused with 0x97")
+		out = append(out, "a disk is full: QoS 1 and 2 publishes wait for space")
 	} else if ad.limits.NoSpaceFor(view.TenantOf(ctx), []byte(topic)) {
-		out = append(out, "a stream or queue for this topic fills a disk (see the alarm disk_short): QoS 1 and 2 publishes are refused with 0x97")
+		out = append(out, "a stream or queue for this topic fills a disk (see the alarm disk_short): QoS 1 and 2 publishes wait for space")
 	}
 	if t := ad.groups.View().Roster.Tenant(view.TenantOf(ctx)); t != nil {
 		if most := t.Limits[command.QuotaInboxBytes]; most > 0 && ad.limits.Quotas.Usage(ctx, t.ID).InboxBytes >= most {

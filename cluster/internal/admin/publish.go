@@ -10,7 +10,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
-	"github.com/flotilla-mqtt/flotilla/cluster/internal/gateway/limit"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/tracecontext"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -96,10 +95,8 @@ func (ad *Admin) published(o session.Outcome) (view.Published, error) {
 	if o.Reason == local.DropStateFull {
 		return view.Published{}, view.Refuse(view.CodeLimitExceeded, "the cluster has no memory for new retained topics: see the alarm state_full")
 	}
-	for _, a := range ad.limits.Alarms() {
-		if o.Code == mqtt.QuotaExceeded && a.Name == limit.AlarmDisk {
-			return view.Published{}, fmt.Errorf("the publish was refused: %s: %w", a.Detail, view.ErrStorageFull)
-		}
+	if o.Reason == local.DropDiskLow {
+		return view.Published{}, fmt.Errorf("the publish was refused and not stored, because a disk is short of space: %w", view.ErrStorageFull)
 	}
 	err := local.ErrNoLeader
 	switch o.Code {

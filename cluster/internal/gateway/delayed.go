@@ -67,6 +67,17 @@ func (gw *Gateway) checkLimits(ctx context.Context, tenant string, m *command.Me
 	return m, v
 }
 
+// lacksSpace is limit.Guard.LacksSpace, but a delayed message also needs the space of its real topic.
+func (gw *Gateway) lacksSpace(ctx context.Context, tenant string, m *command.Message) bool {
+	if !router.IsDelayed(m.Topic) {
+		return gw.limits.LacksSpace(ctx, tenant, m)
+	}
+	due := *m
+	_, topic, err := router.SplitDelayed(m.Topic)
+	due.Topic, due.Retain = topic, m.Retain && m.PayloadSize() > 0 // a deletion frees no space yet
+	return err == nil && (gw.limits.NoSpaceInStreams(tenant, m.Topic) || gw.limits.LacksSpace(ctx, tenant, &due))
+}
+
 // admitDelayed returns the outcome of a delayed message that must go nowhere, or nil.
 func (gw *Gateway) admitDelayed(tenant string, m *command.Message, match publish.Match) *session.Outcome {
 	if !router.IsDelayed(m.Topic) {
@@ -78,7 +89,7 @@ func (gw *Gateway) admitDelayed(tenant string, m *command.Message, match publish
 	case !match.HasStream():
 		gw.delayedReady.Delete(tenant)
 		return &session.Outcome{Err: errDelayedUnrouted, Reason: "no_leader"}
-	case gw.limits.NoSpaceInStreams(tenant, m.Topic), gw.limits.NoSpaceFor(tenant, target):
+	case m.QoS == 0 && (gw.limits.NoSpaceInStreams(tenant, m.Topic) || gw.limits.NoSpaceFor(tenant, target)):
 		return &session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropDiskLow}
 	case m.QoS > 0 && gw.refusesWhenDue(tenant, m, target),
 		m.QoS == 0 && gw.refuses(tenant, m, match): // the caller checks this for QoS 1 and 2

@@ -102,6 +102,11 @@ func (g *publishGate) Publish(ctx context.Context, tenant string, m *command.Mes
 	g.flow.Release()
 }
 
+// LacksSpace implements session.PublishGate.
+func (g *publishGate) LacksSpace(ctx context.Context, tenant string, m *command.Message) bool {
+	return g.gw.lacksSpace(ctx, tenant, m)
+}
+
 // ViaShard implements session.PublishGate.
 func (g *publishGate) ViaShard(topic []byte) bool { return g.flow.ViaShard(topic) }
 

@@ -17,6 +17,10 @@ import (
 // Publish implements session.Publisher. It checks the limits, waits for the routing lease, and starts the message on
 // the path that publish.NewPlan selects. done may be nil for QoS 0. Every path ends in publishReport.
 func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Message, done func(session.Outcome)) {
+	if m.QoS > 0 && gw.lacksSpace(ctx, tenant, m) { // only a connection can wait for space
+		gw.reportOutcome(tenant, m, done)(session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropDiskLow})
+		return
+	}
 	gw.publish(ctx, nil, tenant, m, done)
 }
 

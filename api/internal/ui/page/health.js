@@ -21,7 +21,7 @@ const tolerance = n => n < 0 ? "no quorum"
     `tolerates ${n} node failures`;
 
 const remedies = [
-  [/alarm disk_low/, "Free up disk space on the node, or reduce the streams and queues that the alarm names."],
+  [/alarm disk_(low|short)/, "Free up disk space on the node, or reduce the streams and queues that the alarm names."],
   [/alarm state_full/, "Remove the unused sessions or retained topics that the alarm names, or give the node more memory."],
   [/alarm memory_high/, "Give the node more memory, or drain it to move its clients to other nodes."],
   [/the link between/, "Check the network and the firewall between these nodes. They recover by themselves."],

@@ -82,7 +82,7 @@ func clientTypes() map[string]string {
 		"client.subscribed":      "a client subscribed to a topic filter",
 		"client.unsubscribed":    "a client's subscription ended",
 		"client.denied":          "the ACL denied a client's publish or subscription",
-		"client.throttled":       "a rate limit delays a client's publishes",
+		"client.throttled":       "a rate limit or a lack of disk space delays a client's publishes",
 		"client.flapping":        "a client ID logs in too often",
 		"user.changed":           "a user was created, changed, imported or removed",
 		"acl.changed":            "the ACL changed",

@@ -8,9 +8,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/alarm"
 )
 
-// AlarmDisk is the name of the alarm for free space below disk_free_min.
-const AlarmDisk = alarm.DiskLow
-
 // watermark is a limit that is reached at one value and left at a better one. One goroutine calls set.
 type watermark struct {
 	active atomic.Bool

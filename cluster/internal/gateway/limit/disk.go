@@ -69,7 +69,7 @@ func (l *Guard) checkDisk() {
 	l.followRefusals(res.Reports)
 	detail := ""
 	if l.disk.active.Load() {
-		detail = fmt.Sprintf("%s%s of disk space is free and disk_free_min is %s: publishes that would be stored are refused "+
+		detail = fmt.Sprintf("%s%s of disk space is free and disk_free_min is %s: QoS 1 and 2 publishes wait "+
 			"unless every group has a majority with space", l.squeeze.found.Load().causes, mebibytes(free), mebibytes(least))
 	}
 	l.AlarmRegistry.SetDetail(alarm.DiskLow, detail)

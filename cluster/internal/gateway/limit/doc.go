@@ -2,7 +2,9 @@
 // node can accept a client, a publish or a subscription.
 //
 //   - watch.go, memory.go, disk.go: memory and disk watermarks.
-//   - shortage.go, shortage_refuse.go: finding what fills a disk, and refusing it.
+//   - survey.go: measuring what the replicas store, and how much it has grown.
+//   - shortage.go, shortage_refuse.go: finding what fills a disk, and holding back its publishes.
+//   - forecast.go: warning days before a disk is full.
 //   - stored.go, stored_survey.go: limiting the memory of stored state, and finding who fills it.
 //   - stored_returning.go: admitting a client that restores what it had.
 //   - settings.go: passing the cluster's settings to the session server and the shards.
@@ -21,7 +23,7 @@
 //
 // One goroutine monitors memory and session queues, and a second one the disk. They start short-lived ones that
 // count retained messages. A third one reclaims disk space, and waits for
-// snapshots and compactions. A fourth one surveys the stored messages while the disk is short of space.
+// snapshots and compactions. A fourth one surveys the stored messages while the disk fills.
 // A fifth one estimates the memory of stored state.
 //
 // # Locks

@@ -114,7 +114,7 @@ func parseSettings(v *state.ControlView) *viewSettings {
 // MemoryShort reports whether publishers wait for memory.
 func (l *Guard) MemoryShort() bool { return l.memory.active.Load() }
 
-// DiskLow reports whether publishes are refused because a group has no majority with disk space.
+// DiskLow reports whether all QoS 1 and 2 publishes wait because a group has no majority with disk space.
 func (l *Guard) DiskLow() bool { return l.diskLow.Load() }
 
 // LastDiskFree returns the free bytes of this node's disk at the last look, or 0 before the first.
@@ -158,7 +158,7 @@ func (v *Verdict) Refused(done func(session.Outcome)) bool {
 
 // Judge decides about a publish of a client. It waits while the memory is
 // short, which keeps the reader of the connection from taking more in. The deletion of a retained message
-// does not wait, because it frees memory.
+// does not wait, because it frees memory. For QoS 1 and 2, the caller has checked LacksSpace.
 func (l *Guard) Judge(ctx context.Context, tenant string, m *command.Message) Verdict {
 	if l.memory.active.Load() && !l.deletes(ctx, tenant, m) {
 		if err := l.wait(ctx); err != nil {
@@ -168,7 +168,7 @@ func (l *Guard) Judge(ctx context.Context, tenant string, m *command.Message) Ve
 	if m.QoS == 0 && !m.Retain {
 		return Verdict{}
 	}
-	if l.lacksSpace(ctx, tenant, m) {
+	if m.QoS == 0 && l.LacksSpace(ctx, tenant, m) {
 		return l.refuse(m, local.DropDiskLow)
 	}
 	if !m.Retain {

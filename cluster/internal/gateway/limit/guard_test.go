@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
@@ -107,13 +108,12 @@ func testMemoryHighStopsPublishersAndNewClients(t *testing.T) {
 	clustertest.Dial(t, n, "new", true, nil).Abort()
 }
 
-// TestDiskLowRefusesWhatWouldBeStored: QoS 0 is delivered, what waits is
-// delivered, and the alarm does not flap.
-func TestDiskLowRefusesWhatWouldBeStored(t *testing.T) {
-	clustertest.Simulate(t, testDiskLowRefusesWhatWouldBeStored)
+// On a full disk QoS 1 and 2 publishes wait. QoS 0 and queued messages are delivered, and the alarm does not flap.
+func TestDiskLowHoldsWhatWouldBeStored(t *testing.T) {
+	clustertest.Simulate(t, testDiskLowHoldsWhatWouldBeStored)
 }
 
-func testDiskLowRefusesWhatWouldBeStored(t *testing.T) {
+func testDiskLowHoldsWhatWouldBeStored(t *testing.T) {
 	var g gauges
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Limits = g.config()
@@ -127,13 +127,18 @@ func testDiskLowRefusesWhatWouldBeStored(t *testing.T) {
 	}
 	g.disk.Store(999)
 	waitAlarm(t, n, "disk_low", true)
+	var held []<-chan mqtt.ReasonCode
 	for qos := byte(1); qos <= 2; qos++ {
-		if code := clustertest.Send(t, pub, mqtt.Publish{Topic: []byte("a/refused"), Payload: []byte("x"), QoS: qos}); code != mqtt.QuotaExceeded {
-			t.Errorf("QoS %d: code %s, want 0x97", qos, code)
+		answer := begin(t, clustertest.Dial(t, n, fmt.Sprint("held", qos), false, nil), mqtt.Publish{Topic: []byte("b"), QoS: qos})
+		if held = append(held, answer); !waits(answer) {
+			t.Errorf("QoS %d: answered with %s", qos, <-answer)
 		}
 	}
-	if got := clustertest.Counter(t, reg, "flotilla_publish_refused_total", "disk_low"); got != 2 {
-		t.Errorf("publish_refused_total{disk_low} is %v, want 2", got)
+	if _, err := n.BeginPublish(t.Context(), &view.Message{Topic: "b", QoS: 1})(); !errors.Is(err, view.ErrStorageFull) {
+		t.Errorf("a publish of the admin API: %v", err)
+	}
+	if got := clustertest.Counter(t, reg, "flotilla_publish_refused_total", "disk_low"); got != 0 {
+		t.Errorf("publish_refused_total{disk_low} is %v, want 0", got)
 	}
 	sub = clustertest.Dial(t, n, "sub", false, in.OnMessage)
 	in.WaitFor(t, "a/waits=x")
@@ -149,6 +154,9 @@ func testDiskLowRefusesWhatWouldBeStored(t *testing.T) {
 	waitAlarm(t, n, "disk_low", true)
 	g.disk.Store(1100)
 	waitAlarm(t, n, "disk_low", false)
+	for _, answer := range held {
+		wantAccepted(t, answer)
+	}
 	if code := clustertest.Send(t, pub, mqtt.Publish{Topic: []byte("a/again"), Payload: []byte("z"), QoS: 1}); code != mqtt.Success {
 		t.Errorf("code %s after the alarm", code)
 	}

@@ -63,12 +63,16 @@ func testOneFullDiskStopsOnlyItsNode(t *testing.T) {
 	})
 
 	disks[second].disk.Store(1)
-	until("refusals", func() bool { return send() == mqtt.QuotaExceeded })
+	var held <-chan mqtt.ReasonCode
+	until("the publisher to wait", func() bool {
+		held = begin(t, pub, mqtt.Publish{Topic: []byte("a"), Payload: []byte("x"), QoS: 1})
+		return waits(held)
+	})
 	missed := last(ample)
 	until("the paused replica to rejoin the quorum", func() bool { return last(full) >= missed })
 
 	disks[first].disk.Store(1 << 30)
 	disks[second].disk.Store(1 << 30)
-	until("acknowledgements", func() bool { return send() == mqtt.Success })
+	wantAccepted(t, held)
 	clustertest.WaitReady(t, nodes...)
 }

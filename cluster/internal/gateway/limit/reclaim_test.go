@@ -70,18 +70,22 @@ func testDeletionsFreeAFullDisk(t *testing.T) {
 	waitTables("the messages to be on the disk", func(size int64) bool { return size > 18<<20 })
 
 	for _, c := range []struct {
-		name string
-		p    mqtt.Publish
-		want mqtt.ReasonCode
+		name  string
+		p     mqtt.Publish
+		waits bool
 	}{
-		{"a deletion", mqtt.Publish{Topic: []byte("old/small/0")}, mqtt.NoMatchingSubscribers},
-		{"an empty message that deletes nothing", mqtt.Publish{Topic: []byte("old/small/0")}, mqtt.QuotaExceeded},
-		{"a replacement", mqtt.Publish{Topic: []byte("old/small/1"), Payload: []byte("x")}, mqtt.QuotaExceeded},
+		{"a deletion", mqtt.Publish{Topic: []byte("old/small/0")}, false},
+		{"an empty message that deletes nothing", mqtt.Publish{Topic: []byte("old/small/0")}, true},
+		{"a replacement", mqtt.Publish{Topic: []byte("old/small/1"), Payload: []byte("x")}, true},
 	} {
 		c.p.QoS, c.p.Retain = 1, true
-		if got := clustertest.Send(t, pub, c.p); got != c.want {
-			t.Errorf("%s: %v, want %v", c.name, got, c.want)
+		client := clustertest.Dial(t, n, "cleaner", true, nil)
+		if answer := begin(t, client, c.p); !c.waits {
+			wantAccepted(t, answer)
+		} else if !waits(answer) {
+			t.Errorf("%s: answered with %v", c.name, <-answer)
 		}
+		client.Abort()
 	}
 	if got, err := n.DeleteRetained(t.Context(), "old/#", false, false); err != nil || got.Count != 18 {
 		t.Fatalf("deleted %d of 18 retained messages: %v", got.Count, err)

@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -60,6 +61,57 @@ func TestShortageForgetsAReclaimedStream(t *testing.T) {
 		s.add(all, 1, slices.Values([]state.Storage{stream, {Bytes: c.queue, Filters: []string{"q"}, Drops: true}}), true)
 		if f := s.decide(all, stepsAt(c.free, s.least, 0), c.free); f.shrink != c.shrink || len(f.refusals) > 0 {
 			t.Errorf("%d: refused %v and shrank %d times, want nothing and %d", i, f.refusals, f.shrink, c.shrink)
+		}
+	}
+}
+
+// No queue grows enough to be a cause by itself, except in the last case.
+func TestShortageSumsUpSimilarQueues(t *testing.T) {
+	const least = 1 << 20
+	for name, c := range map[string]struct {
+		filter                string // of each device
+		before, after, single int64
+		want                  string
+	}{
+		"small queues":            {filter: "commands/%d", after: 1 << 10, want: "commands/+"},
+		"large queues":            {filter: "commands/%d", before: least, after: least + 1<<10, want: "commands/+"},
+		"beside other topics":     {filter: "devices/%d/commands", after: 1 << 10, want: "devices/+/commands"},
+		"an ID as a first level":  {filter: "%d/commands/#", after: 1 << 10, want: "+/commands/#"},
+		"queues that do not grow": {filter: "commands/%d", before: least, after: least},
+		"one queue among them":    {filter: "commands/%d", before: 100, after: 100, single: least, want: "commands/0"},
+	} {
+		s := newShortage(least)
+		var f *finding
+		for round, size := range []int64{c.before, c.after} {
+			queue := func(id string, bytes int64, filter string) state.Storage {
+				return state.Storage{StorageKey: state.StorageKey{Name: id}, Bytes: bytes, Filters: []string{filter}}
+			}
+			queues := []state.Storage{queue("backend", int64(round)*100, "devices/+/telemetry")}
+			for i := range 1000 {
+				queues = append(queues, queue(fmt.Sprint(i), size, fmt.Sprintf(c.filter, i)))
+			}
+			queues[1].Bytes += int64(round) * c.single
+			all := map[state.StorageKey]*usage{}
+			s.add(all, 1, slices.Values(queues[:500]), true)
+			s.add(all, 2, slices.Values(queues[500:]), true)
+			f = s.decide(all, refuseFrom, 5*least/2)
+		}
+		got := ""
+		for _, r := range f.refusals {
+			got += r.Filter
+		}
+		if got != c.want {
+			t.Errorf("%s: holds back %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestClientIDIsSafeToPaste(t *testing.T) {
+	for id, want := range map[string]string{
+		"meter-7": "meter-7", "--all": "-- '--all'", "ann's $HOME": `'ann'\''s $HOME'`, "a\nb": "ID",
+	} {
+		if got := argument(id); got != want {
+			t.Errorf("%q is written as %s, want %s", id, got, want)
 		}
 	}
 }

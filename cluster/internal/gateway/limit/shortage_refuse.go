@@ -75,7 +75,7 @@ func (l *Guard) NoSpaceInQueues(tenant string, topic []byte) bool {
 	return l.DiskLow() || l.refusedOf(tenant).match(topic, false)
 }
 
-// NoSpaceFor reports whether a lack of disk space refuses the QoS 1 and 2 publishes to a topic.
+// NoSpaceFor reports whether a lack of disk space stops the QoS 1 and 2 publishes to a topic.
 func (l *Guard) NoSpaceFor(tenant string, topic []byte) bool {
 	return l.NoSpaceInStreams(tenant, topic) || l.NoSpaceInQueues(tenant, topic)
 }
@@ -96,9 +96,9 @@ func (l *Guard) QueueFillsDisk(tenant string) bool {
 	return t != nil && t.queues
 }
 
-// lacksSpace reports whether there is no disk space for a QoS 1 or 2 publish, or for the retained copy of one with
+// LacksSpace reports whether there is no disk space for a QoS 1 or 2 publish, or for the retained copy of one with
 // QoS 0. Until the disk is full, a topic's retained message can be replaced.
-func (l *Guard) lacksSpace(ctx context.Context, tenant string, m *command.Message) bool {
+func (l *Guard) LacksSpace(ctx context.Context, tenant string, m *command.Message) bool {
 	if l.DiskLow() || m.QoS > 0 && l.NoSpaceFor(tenant, m.Topic) {
 		return !l.deletes(ctx, tenant, m)
 	}

@@ -16,7 +16,7 @@ func TestInboxesShrinkBeforeTheDiskIsFull(t *testing.T) {
 		command.Setting{Key: setting.KeyInboxOverflow, Value: "drop_oldest"},
 		command.Setting{Key: setting.KeyInboxBytes, Value: fmt.Sprint(4 * gib)})
 	l := New(nil, groups, nil, nil, nil)
-	s := shortage{least: gib, queuesGrew: true}
+	s := shortage{baseline: newBaseline(gib), queuesGrew: true}
 	for i, c := range []struct{ free, most int64 }{
 		{5 * gib, 4 * gib}, {4 * gib, 4 * gib}, {4*gib - 1, gib}, {4*gib + gib/8, gib}, {4*gib + gib/4, 4 * gib},
 		{2 * gib, gib / 4}, {gib, gib / 16}, {0, gib / 16}, {2*gib + gib/8, gib / 16}, {3*gib + gib/2, gib}, {9 * gib, 4 * gib},

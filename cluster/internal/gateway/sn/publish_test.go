@@ -62,6 +62,18 @@ func TestTemporaryRefusalOfAPublishGetsSilence(t *testing.T) {
 	})
 }
 
+func TestPublishWithoutDiskSpaceGetsSilence(t *testing.T) {
+	run(t, func(w *world) {
+		l := w.connect("a")
+		l.register("up/a", 1)
+		w.cl.Set(func(f *sessiontest.Faults) { f.FullTopic = "up/a" })
+		l.ask(message(1, 1, 1, "x"))
+		w.cl.Set(func(f *sessiontest.Faults) { f.FullTopic = "" })
+		l.ask(message(1, 1, 1, "x"), &mqttsn.Puback{TopicID: 1, MsgID: 1})
+		w.watched("up/a=x")
+	})
+}
+
 func TestQoS1RetransmissionWaitsForTheCommit(t *testing.T) {
 	run(t, func(w *world) {
 		l := w.connect("a")

@@ -7,6 +7,7 @@ const (
 	MemoryHigh          = "memory_high"
 	DiskLow             = "disk_low"
 	DiskShort           = "disk_short"
+	DiskFilling         = "disk_filling"
 	InboxFilling        = "inbox_filling"
 	InboxRefuses        = "inbox_refuses"
 	StateFilling        = "state_filling"
@@ -56,7 +57,7 @@ var kinds = []kind{
 	{DiskShort, Unhealthy}, {StateFull, Unhealthy}, {CRLExpired, Unhealthy}, {CertificateExpired, Unhealthy},
 	{CommitStalled, Unhealthy}, {BothSitesPromoted, Unhealthy}, {LoginServiceFailing, Unhealthy}, {AuthorizerFailing, Unhealthy},
 
-	{CertificateExpiring, Hint}, {CRLExpiring, Hint}, {APIKeyExpiring, Hint}, {StateFilling, Hint},
+	{CertificateExpiring, Hint}, {CRLExpiring, Hint}, {APIKeyExpiring, Hint}, {StateFilling, Hint}, {DiskFilling, Hint},
 	{Overloaded, Hint}, {StreamReaderAtRisk, Hint}, {StreamRestoring, Hint}, {ShardHot, Hint},
 
 	{LinkDown, Symptom}, {LinkSlow, Symptom}, {DiskSlow, Symptom}, {DiskStalled, Symptom}, {CPUStarved, Symptom}, {ReplicaLag, Symptom},

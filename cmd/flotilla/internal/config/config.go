@@ -140,7 +140,7 @@ type Limits struct {
 	PendingConnects     int       `key:"pending_connects" help:"Maximum number of connection handshakes in progress. Further connections wait."`
 	MemoryHighWatermark Watermark `key:"memory_high_watermark" help:"Memory budget from which the node sizes its caches and buffers. Near it the node empties its caches, and above it the node stops reading from publishers. A percentage refers to GOMEMLIMIT if it is set, and otherwise to the lower of the cgroup limit and the machine's memory."`
 	ConnectRate         Rate      `key:"connect_rate" help:"Maximum number of new MQTT connections per second on this node. 0 means no limit."`
-	DiskFreeMin         Size      `key:"disk_free_min" help:"Minimum free disk space. Publishes are refused if no majority of a group has it. Unless set, it is at most 1/16 of the volume."`
+	DiskFreeMin         Size      `key:"disk_free_min" help:"Minimum free disk space. Publishers wait if no majority of a group has it. Unless set, it is at most 1/16 of the volume."`
 
 	RefuseControlCharacters bool `key:"refuse_control_characters" help:"Refuse packets and HTTP publishes with a control character or a Unicode noncharacter in a topic, client ID, user name or property."`
 

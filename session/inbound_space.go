@@ -1,0 +1,239 @@
+package session
+
+import (
+	"bytes"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session/terms"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// A publish for which the cluster has no disk space waits without an acknowledgement. The reader sets it aside and
+// reads on, because the client's pings and acknowledgements follow it in the same stream.
+const (
+	// spacePoll is how often a connection checks whether its first waiting publish may continue.
+	spacePoll = time.Second
+	// A connection may always set aside waitingLeast bytes. It may set aside waitingMost while all connections of
+	// the node have less than waitingNode. Beyond that, it stops reading.
+	waitingLeast, waitingMost, waitingNode = 16 << 10, 4 << 20, 16 << 20
+	// waitingOverhead is about the memory that a waiting publish needs beside its bytes.
+	waitingOverhead = 384
+	// refusedDiskLow is the label in publish_refused_total of a publish that did not get disk space.
+	refusedDiskLow = "disk_low"
+)
+
+// waitingPublish is a PUBLISH that has been set aside. Its topic alias is resolved.
+type waitingPublish struct {
+	*mqtt.Publish
+	size int // on the wire
+	// answered is set for the answer to a job. That takes effect at once, and only its acknowledgement waits.
+	answered chan Outcome
+}
+
+func (p *waitingPublish) cost() int64 { return int64(p.size + len(p.Topic) + waitingOverhead) }
+
+// waitingList has the publishes of a connection that wait for disk space, and those that must not overtake them.
+// It belongs to the reader.
+type waitingList struct {
+	list   []waitingPublish
+	topics map[string]int // how often each topic is in list
+	bytes  int64
+	due    int64 // of the next check, in ns of node.now
+	// abandoned means that the client has left. The list stays empty, and later QoS 1 and 2 publishes are
+	// discarded, because they would overtake those that the client resends (I4).
+	abandoned bool
+}
+
+// lacksSpace reports whether a publish needs disk space that the cluster does not have.
+func (in *inbound) lacksSpace(p *mqtt.Publish) bool {
+	if p.QoS == 0 || terms.IsAnswer(p.Topic) {
+		return false
+	}
+	m := &in.msg
+	m.Topic, m.Payload, m.Props, m.Body.Size = p.Topic, p.Payload, p.Props, uint64(p.ContentSize)
+	m.QoS, m.Retain = p.QoS, p.Retain
+	return in.params.gate.LacksSpace(in.life.ctx, in.params.ident.Tenant, m)
+}
+
+// mustWait reports whether a publish has to be set aside. Acknowledgements keep the order of their publishes, so only
+// QoS 0 can pass a waiting one. An MQTT-SN client waits by itself: it retransmits a publish that gets no reply.
+func (in *inbound) mustWait(p *mqtt.Publish) bool {
+	if w := in.waiting; w != nil {
+		return p.QoS > 0 || w.topics[string(p.Topic)] > 0
+	}
+	return in.params.meta.device == nil && in.lacksSpace(p)
+}
+
+// setAside adds a publish to the waiting list, and blocks while that is over its limit. It returns false if the reader
+// must stop.
+func (c *Conn) setAside(p waitingPublish) bool {
+	in := &c.inbound
+	if in.waiting == nil {
+		in.waiting = &waitingList{topics: map[string]int{}, due: in.now() + int64(spacePoll)}
+		in.report.beganWaiting(p.Topic)
+	}
+	w := in.waiting
+	if w.abandoned {
+		c.discardWaiting(&p)
+		return true
+	}
+	if p.Dup && slices.ContainsFunc(w.list, p.repeats) {
+		return true
+	}
+	p.Publish = p.Clone()
+	w.list = append(w.list, p)
+	in.countWaiting(&p, 1)
+	for in.waitingFull() {
+		if !c.awaitSpace() || !c.releaseWaiting() {
+			return false
+		}
+	}
+	return true
+}
+
+// repeats reports whether p is a retransmission of first. Some MQTT 3 clients send one whenever a timer expires.
+func (p *waitingPublish) repeats(first waitingPublish) bool {
+	return p.QoS > 0 && p.PacketID == first.PacketID && p.QoS == first.QoS && p.ContentSize == first.ContentSize &&
+		bytes.Equal(p.Topic, first.Topic) && bytes.Equal(p.Payload, first.Payload)
+}
+
+// answerAhead proposes the answer to a job, whose acknowledgement has to follow those of the waiting publishes.
+func (c *Conn) answerAhead(p *mqtt.Publish, a command.Answer) bool {
+	answered := make(chan Outcome, 1)
+	c.proposeAnswer(a, func(o Outcome) { answered <- o })
+	return c.setAside(waitingPublish{Publish: p, size: c.reader.codec.Size(), answered: answered})
+}
+
+// countWaiting accounts for a publish that enters the list (n is 1) or leaves it (n is -1).
+func (in *inbound) countWaiting(p *waitingPublish, n int) {
+	w, topic := in.waiting, string(p.Topic)
+	if w.topics[topic] += n; w.topics[topic] == 0 {
+		delete(w.topics, topic)
+	}
+	w.bytes += int64(n) * p.cost()
+	in.waitingBytes.Add(int64(n) * p.cost())
+}
+
+func (in *inbound) waitingFull() bool {
+	w := in.waiting
+	return w != nil && w.bytes > waitingLeast && (w.bytes > waitingMost || in.waitingBytes.Load() > waitingNode)
+}
+
+// awaitSpace stops reading until the first waiting publish may continue, the list is within its limit, or the client
+// has left. It returns false if the connection is closing.
+func (c *Conn) awaitSpace() bool {
+	in := &c.inbound
+	var left atomic.Bool
+	c.throttleWatching(func() bool {
+		for in.waitingFull() && in.lacksSpace(in.waiting.list[0].Publish) && in.life.sleep(spacePoll) {
+			if _, closed := in.socketState(); closed || left.Load() || in.life.lost.Load() != 0 || in.life.isEnding() {
+				c.abandonWaiting()
+			}
+		}
+		return true
+	}, func(ahead lookahead) {
+		if ahead.ended {
+			left.Store(true)
+		}
+	}, aheadAfter)
+	return !in.life.isEnding()
+}
+
+// pollSpace runs before each packet while publishes wait. It releases them if a check is due, and makes the next
+// read return in time for the following check. It returns false if the reader must stop.
+func (c *Conn) pollSpace() bool {
+	if w := c.inbound.waiting; c.inbound.now() >= w.due && !c.releaseWaiting() {
+		return false
+	}
+	if w := c.inbound.waiting; w != nil && !c.reader.codec.Ready() {
+		c.reader.setDeadline(time.Now().Add(time.Duration(w.due - c.inbound.now())))
+	}
+	return true
+}
+
+// releaseWaiting passes on the waiting publishes, up to the first one that still lacks space. It returns false if the
+// reader must stop.
+func (c *Conn) releaseWaiting() bool {
+	in, w := &c.inbound, c.inbound.waiting
+	for len(w.list) > 0 && !in.lacksSpace(w.list[0].Publish) {
+		c.reader.endWait()
+		p := w.list[0]
+		w.list[0], w.list = waitingPublish{}, w.list[1:]
+		in.countWaiting(&p, -1)
+		if !c.continuePublish(&p) {
+			return false
+		}
+	}
+	w.due = in.now() + int64(spacePoll)
+	if len(w.list) == 0 && !w.abandoned {
+		c.endWaiting()
+		c.reader.setDeadline(time.Time{})
+	}
+	return true
+}
+
+// continuePublish handles a publish that has waited. It returns false if the reader must stop.
+func (c *Conn) continuePublish(p *waitingPublish) bool {
+	switch {
+	case p.answered != nil:
+		done, ok := c.reserveAnswer(p.Publish)
+		if done != nil {
+			select {
+			case o := <-p.answered:
+				done(o)
+			case <-c.life.ctx.Done():
+			}
+		}
+		return ok
+	case p.QoS > 0 && isLost(p.Content): // the client still has the payload, and resends it
+		c.discardWaiting(p)
+		c.inbound.end(causeOf(closeBackend, "the payload of a waiting publish was discarded for lack of disk space"))
+		return false
+	}
+	return c.admitAndPublish(p.Publish, p.size)
+}
+
+// dropRetransmission removes a waiting QoS 2 publish whose original the client is releasing. Once its packet ID is
+// free, it would count as a new message.
+func (in *inbound) dropRetransmission(pid uint16) {
+	in.mu.Lock()
+	held := in.ids.Holds(pid)
+	in.mu.Unlock()
+	in.waiting.list = slices.DeleteFunc(in.waiting.list, func(p waitingPublish) bool {
+		drop := held && p.QoS == 2 && p.PacketID == pid
+		if drop {
+			in.countWaiting(&p, -1)
+		}
+		return drop
+	})
+}
+
+// abandonWaiting discards the waiting publishes of a client that has left.
+func (c *Conn) abandonWaiting() {
+	w := c.inbound.waiting
+	for i := range w.list {
+		c.inbound.countWaiting(&w.list[i], -1)
+		c.discardWaiting(&w.list[i])
+	}
+	w.list, w.abandoned = nil, true
+}
+
+func (c *Conn) discardWaiting(p *waitingPublish) {
+	if p.QoS == 0 {
+		c.report.droppedUnrouted(refusedDiskLow)
+	} else if p.answered == nil {
+		c.report.publishFailed(refusedDiskLow)
+	}
+}
+
+// endWaiting removes the waiting list, if there is one, and discards what is left in it.
+func (c *Conn) endWaiting() {
+	if c.inbound.waiting != nil {
+		c.abandonWaiting()
+		c.inbound.waiting = nil
+		c.report.endedWaiting()
+	}
+}
