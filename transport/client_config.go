@@ -49,7 +49,8 @@ type ClientConfig struct {
 	// TrustedProxies are the networks of the proxies: see ParseProxies. Proxy
 	// needs at least one.
 	TrustedProxies []netip.Prefix
-	// WebSocketPath is the path of MQTT over WebSocket. Default "/mqtt".
+	// WebSocketPath is the path of MQTT over WebSocket. Default DefaultWebSocketPath. If neither this nor
+	// WebSocketExtraPaths is set, the port serves every path.
 	WebSocketPath string
 	// WebSocketExtraPaths are served too. "*" stands for every path.
 	WebSocketExtraPaths []string
@@ -77,6 +78,9 @@ type ClientConfig struct {
 	// Registerer takes the metrics; nil keeps them private.
 	Registerer prometheus.Registerer
 }
+
+// DefaultWebSocketPath is the path that a port serves unless ClientConfig.WebSocketPath replaces it.
+const DefaultWebSocketPath = "/mqtt"
 
 // The values of ClientConfig.Protocol.
 const (
@@ -200,9 +204,10 @@ func (c *ClientConfig) prepare() error {
 	if err := c.checkProxy(); err != nil {
 		return err
 	}
-	if c.WebSocketPath == "" {
-		c.WebSocketPath = "/mqtt"
+	if c.WebSocketPath == "" && len(c.WebSocketExtraPaths) == 0 {
+		c.WebSocketExtraPaths = []string{"*"}
 	}
+	c.WebSocketPath = cmp.Or(c.WebSocketPath, DefaultWebSocketPath)
 	if c.WebSocketPath[0] != '/' {
 		return fmt.Errorf("%w: invalid WebSocket path %q", ErrConfig, c.WebSocketPath)
 	}

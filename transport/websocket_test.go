@@ -95,6 +95,32 @@ func TestWebSocketRefusals_v5_MQTT_6_0_0_3_v311_MQTT_6_0_0_3(t *testing.T) {
 	}
 }
 
+func TestEveryWebSocketPathIsServedUnlessSomeAreNamed(t *testing.T) {
+	for _, c := range []struct {
+		path         string
+		extra        []string
+		want, reason string
+	}{
+		{"", nil, "/mqtt / /ws /mqtt/", "no path is named"},
+		{"/mqtt", nil, "/mqtt", "the default is named"},
+		{"", []string{"/ws"}, "/mqtt /ws", "an extra path is named"},
+	} {
+		p := openClients(t, func(cfg *ClientConfig) { cfg.WebSocketPath, cfg.WebSocketExtraPaths = c.path, c.extra })
+		var served []string
+		for _, path := range []string{"/mqtt", "/", "/ws", "/mqtt/"} {
+			ws, _, err := websocket.Dial(t.Context(), "ws://"+p.Addr().String()+path, &websocket.DialOptions{Subprotocols: []string{"mqtt"}})
+			if err == nil {
+				served = append(served, path)
+				mustAccept(t, p)
+				_ = ws.CloseNow()
+			}
+		}
+		if got := strings.Join(served, " "); got != c.want {
+			t.Errorf("%s: the port serves %q, want %q", c.reason, got, c.want)
+		}
+	}
+}
+
 func TestOriginsThatMayConnect(t *testing.T) {
 	for _, c := range []struct {
 		patterns, origin string

@@ -83,7 +83,7 @@ type Config struct {
 	// WebSocketPath and WebSocketOrigins configure the WebSocket upgrade.
 	WebSocketPath    string
 	WebSocketOrigins []string
-	// WebSocketExtraPaths are served besides WebSocketPath. "*" stands for every path.
+	// WebSocketExtraPaths are served besides WebSocketPath, or else "/mqtt". Without both, or with "*", every path is served.
 	WebSocketExtraPaths []string
 
 	Raft  RaftConfig
@@ -241,12 +241,11 @@ type Settings struct {
 // DefaultConfig is a one-node cluster on loopback.
 func DefaultConfig() Config {
 	return Config{
-		DataDir:       "./flotilla-data",
-		ClusterAddr:   "127.0.0.1:7400",
-		MQTTAddr:      "127.0.0.1:1883",
-		AdminAddr:     "127.0.0.1:8080",
-		Roles:         []string{RoleGateway, RoleStore},
-		WebSocketPath: "/mqtt",
+		DataDir:     "./flotilla-data",
+		ClusterAddr: "127.0.0.1:7400",
+		MQTTAddr:    "127.0.0.1:1883",
+		AdminAddr:   "127.0.0.1:8080",
+		Roles:       []string{RoleGateway, RoleStore},
 		Raft: RaftConfig{
 			Heartbeat:        time.Second,
 			MinSyncInterval:  500 * time.Microsecond,

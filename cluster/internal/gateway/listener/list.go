@@ -1,6 +1,7 @@
 package listener
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
@@ -25,6 +26,7 @@ func (ps *Ports) List() []view.Listener {
 			l := &ps.Cfg.Listeners[i-2]
 			st.Name, st.TLS, st.WebSocket, st.Proxy = l.Name, l.Encrypted(), l.WebSocketPath, l.Proxy.String()
 		}
+		st.WebSocket = cmp.Or(st.WebSocket, transport.DefaultWebSocketPath)
 		if st.Protocol = ps.networks[i].protocol; st.Protocol != protocolTCP {
 			st.WebSocket = ""
 		}

@@ -127,10 +127,10 @@ type ClusterTLS struct {
 
 // WebSocket configures the upgrade on the client ports.
 type WebSocket struct {
-	Path    string   `key:"path" help:"URL path for MQTT over WebSocket."`
+	Path    string   `key:"path" help:"Restricts MQTT over WebSocket to this URL path and extra_paths. If neither is set, every path is served."`
 	Origins []string `key:"origins" help:"Origins of the web pages that may connect over WebSocket. If empty, a loopback listener allows only its own origin and the node's dashboard, and any other listener allows all origins."`
 
-	ExtraPaths []string `key:"extra_paths" help:"Further URL paths for MQTT over WebSocket. An asterisk stands for every path. A listener inherits the top-level list unless it sets path or extra_paths."`
+	ExtraPaths []string `key:"extra_paths" help:"Restricts MQTT over WebSocket to these URL paths, besides path or else /mqtt. An asterisk stands for every path. A listener inherits the top-level list unless it sets path or extra_paths."`
 }
 
 // Limits protect the node.
@@ -248,8 +248,7 @@ func Default() Config {
 		ClusterAddr: "127.0.0.1:7400", AdminAddr: "127.0.0.1:8080",
 		Role:     []string{"gateway", "store"},
 		LogLevel: "info", LogFormat: "auto",
-		TLS:       TLS{MinVersion: "1.2", ClientAuth: "none"},
-		WebSocket: WebSocket{Path: "/mqtt"},
+		TLS: TLS{MinVersion: "1.2", ClientAuth: "none"},
 		Limits: Limits{
 			ConnectTimeout: Duration(10 * time.Second), PendingConnects: 1000,
 			MemoryHighWatermark: Watermark{Percent: 80}, DiskFreeMin: 1 << 30,

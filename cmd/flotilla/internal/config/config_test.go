@@ -45,7 +45,7 @@ func TestDocumentedDefaults(t *testing.T) {
 	}
 	for path, want := range map[string]string{
 		"data_dir": "./flotilla-data", "mqtt_addr": "127.0.0.1:1883", "mqtts_addr": "none", "cluster_addr": "127.0.0.1:7400",
-		"admin_addr": "127.0.0.1:8080", "role": "[gateway, store]", "log_level": "info", "websocket.path": "/mqtt",
+		"admin_addr": "127.0.0.1:8080", "role": "[gateway, store]", "log_level": "info", "websocket.path": "",
 		"limits.connections": "auto", "limits.connect_timeout": "10s", "limits.pending_connects": "1000", "limits.memory_high_watermark": "80%",
 		"limits.disk_free_min": "1GiB", "raft.heartbeat": "1s", "raft.min_sync_interval": "500us", "raft.entry_max": "512KiB",
 		"raft.snapshot_after": "256MiB", "drain.lb_delay": "5s", "drain.rate": "500/s", "drain.timeout": "1m", "settings.shards": "8",
@@ -184,7 +184,7 @@ mqtt_addr: 127.0.0.1:1883
 join: [n1.example.net:7400, n2.example.net:7400, n3.example.net:7400]
 tls: {cert: server.pem, key: server.key, min_version: "1.2", client_auth: none, alpn: [mqtt, x-amzn-mqtt-ca]}
 cluster: {tls: {ca: cluster-ca.pem, cert: node.pem, key: node.key}}
-websocket: {path: /mqtt, origins: []}
+websocket: {origins: []}
 listeners:
   - {name: lb, addr: 0.0.0.0:1884, tls: false, proxy_protocol: v2, trusted_proxies: [10.0.0.0/8], advertise: mqtt.example.net:1883}
 auth: {chain: [{type: file, path: users.conf}], acl: {default: deny, file: /etc/flotilla/acl.yaml}}

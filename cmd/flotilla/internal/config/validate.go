@@ -131,8 +131,8 @@ func (c *Config) checkTLS(bad badFn) {
 	if c.clusterTLS() && (t.CA == "" || t.Cert == "" || t.Key == "") {
 		bad("cluster.tls needs ca, cert and key: one of them is missing")
 	}
-	if !strings.HasPrefix(c.WebSocket.Path, "/") {
-		bad("websocket.path %q must begin with /", c.WebSocket.Path)
+	if p := c.WebSocket.Path; p != "" && !strings.HasPrefix(p, "/") {
+		bad("websocket.path %q must begin with /", p)
 	}
 	c.WebSocket.checkExtraPaths("websocket", bad)
 }
