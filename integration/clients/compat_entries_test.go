@@ -34,7 +34,6 @@ type compatStart func(t *testing.T, runs []*compatRun) (version string)
 
 func compatEntries() []*compatEntry {
 	const programs, java = "FLOTILLA_PROGRAMS", "FLOTILLA_PAHO_JAVA"
-	const overlapping = "Node-RED, overlapping filters"
 	all := []string{"3.1", "3.1.1", "5"}
 	v3, v5 := all[:2], all[2:]
 	return []*compatEntry{
@@ -46,8 +45,7 @@ func compatEntries() []*compatEntry {
 		{name: "libmosquitto", protocols: all, start: startC("mosquitto.c", "-lmosquitto"), enabledBy: programs},
 		{name: "Paho C, asynchronous", protocols: all, start: startC("paho.c", "-lpaho-mqtt3a"), enabledBy: programs},
 		{name: "Node-RED", protocols: all, start: startNodeRED("#"), enabledBy: programs},
-		{name: overlapping, protocols: v5, start: startNodeRED("#", "data"), enabledBy: programs},
-		{name: overlapping, protocols: v5, start: startNodeRED("#", "data"), enabledBy: programs, setting: "mqtt.copy_per_subscription"},
+		{name: "Node-RED, overlapping filters", protocols: v5, start: startNodeRED("#", "data"), enabledBy: programs},
 		{name: "Paho Java v3", protocols: v3, start: startJava("RelayV3"), enabledBy: java},
 		{name: "Paho Java v5", protocols: v5, start: startJava("RelayV5"), enabledBy: java},
 		{name: "Paho Java v5", protocols: v5, start: startJava("RelayV5"), enabledBy: java, setting: "mqtt.no_topic_aliases"},

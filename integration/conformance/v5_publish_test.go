@@ -163,7 +163,7 @@ func TestAcksOfAllForms_v5_MQTT_2_2_2_1(t *testing.T) {
 	broken(t, mqtt.MalformedPacket, "40 [00]", "40 []", "40 [0001 00 [11 00000000]]", "40 [0001 00 [] 00]", "40 [0001 00 05]", "50 []", "62 []", "70 [01]")
 }
 
-func TestOverlappingSubscriptions_v5_MQTT_3_3_4_2_MQTT_3_3_4_3_MQTT_3_3_4_4(t *testing.T) {
+func TestOverlappingSubscriptions_v5_MQTT_3_3_4_2_MQTT_3_3_4_3_MQTT_3_3_4_5(t *testing.T) {
 	t.Parallel()
 	for name, opts := range map[string][]func(*setup){"transient": nil, "durable": {durable}} {
 		base := own("o")
@@ -175,10 +175,14 @@ func TestOverlappingSubscriptions_v5_MQTT_3_3_4_2_MQTT_3_3_4_3_MQTT_3_3_4_4(t *t
 		sub.subscribe(base+"/b", 2, with(4))
 		for qos := byte(0); qos <= 2; qos++ {
 			pub.publish(base+"/a", "x", qos)
-			m := sub.message()
-			ids := slices.Clone(m.SubscriptionIDs)
-			if slices.Sort(ids); m.QoS != qos || !slices.Equal(ids, []uint32{1, 300000}) {
-				t.Errorf("%s: published with %d: QoS %d, ids %v", name, qos, m.QoS, ids)
+			var got []string
+			for range 3 {
+				m := sub.message()
+				got = append(got, fmt.Sprint(m.SubscriptionIDs, m.QoS))
+			}
+			want := []string{"[1] 0", fmt.Sprint("[300000] ", qos), fmt.Sprint("[] ", min(qos, 1))}
+			if slices.Sort(got); !slices.Equal(got, want) {
+				t.Errorf("%s: published with %d: ids and QoS %q, want %q", name, qos, got, want)
 			}
 			sub.quiet()
 		}

@@ -99,7 +99,9 @@ func (r *historyRun) attach(c *consumer) (*consumerConn, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), dialLimit)
 	defer cancel()
-	for i, filter := range c.filters {
+	for _, filter := range c.filters {
+		// The filters of one recipient share an identifier, so that it gets a single copy.
+		i := slices.IndexFunc(c.filters, func(f string) bool { return c.recipientFor(f) == c.recipientFor(filter) })
 		p := &mqtt.Subscribe{SubscriptionID: uint32(i + 1), Filters: []mqtt.SubscribeFilter{{Filter: filter, QoS: c.qos}}}
 		if codes, err := conn.SubscribePacket(ctx, p); err != nil || codes[0].Failed() {
 			_ = conn.Close()

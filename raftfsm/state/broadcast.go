@@ -98,7 +98,7 @@ func (ss *session) subOf(filter string) *sub {
 func (s *Shard) popular(u *sub) bool {
 	threshold := s.settings.BroadcastThreshold
 	return threshold != 0 && u.bits.qos() > 0 && !u.shared && uint32(u.queueing) >= threshold &&
-		len(u.filter) <= maxLogFilterBytes && !u.sess.separate
+		len(u.filter) <= maxLogFilterBytes && (!u.sess.separate || s.settings.FeatureLevel >= levelLoggedCopies)
 }
 
 // sessionsPerLog is the number of sessions from which a log is worth its cost.
@@ -114,7 +114,7 @@ func (ss *session) attach(s *Shard) {
 	}
 	subs := make([]*sub, 0, maxLogFilters)
 	for _, u := range ss.subs {
-		if s.popular(u) && len(subs) < maxLogFilters {
+		if s.popular(u) && len(subs) < maxLogFilters && !u.needsOwnCopy(subs) {
 			subs = append(subs, u)
 		}
 	}

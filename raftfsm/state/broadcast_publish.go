@@ -174,7 +174,8 @@ func (s *Shard) attachMatched() {
 	slices.SortFunc(mt.unattached, compareSID) // the order decides which logs are created
 	for _, ss := range slices.Compact(mt.unattached) {
 		// An attempt visits all subscriptions and may fail each time, so a session with many makes fewer attempts.
-		if ss.box.end()%uint64(1+len(ss.subs)/subsPerAttempt) == 0 {
+		// One copy of the message can have filled a session, and the next one ended it.
+		if !ss.ended && ss.box.end()%uint64(1+len(ss.subs)/subsPerAttempt) == 0 {
 			ss.attach(s)
 		}
 	}

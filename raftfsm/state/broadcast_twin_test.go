@@ -93,7 +93,7 @@ func (w *twins) do(cmds ...[]byte) []command.Result {
 }
 
 func (w *twins) connect(client string) command.SessionRef {
-	res := w.do(conn(client))[0]
+	res := w.do(conn(client, func(c *command.Connect) { c.SeparateCopies = w.rnd.IntN(3) == 0 }))[0]
 	ref := command.SessionRef{SessionKey: key(client), Epoch: res.Epoch}
 	if !res.Present {
 		w.do(sub(ref, command.Subscription{Filter: "all/#", QoS: 2, NoLocal: w.rnd.IntN(2) == 0},

@@ -40,6 +40,23 @@ func TestSeparateCopiesLastUntilTheNextConnect(t *testing.T) {
 	}
 }
 
+func TestSeparateCopiesUseABroadcastLogWhereOneEntryIsEnough(t *testing.T) {
+	for level, entries := range map[uint32]int{25: 0, 26: 2} {
+		r := newRig(t, state.Options{Settings: command.ShardSettings{BroadcastThreshold: 1, CountDrops: true, FeatureLevel: level}})
+		subs := []command.Subscription{{Filter: "a/#", QoS: 1, ID: 1}, {Filter: "a/b", QoS: 1, ID: 2}, {Filter: "c", QoS: 1, ID: 3}}
+		ref := r.connect("c", separateCopies)
+		r.do(sub(ref, subs...), disc(ref, command.DisconnectNormal, 0))
+		r.do(pub("a/x", "one", 1), pub("a/b", "two", 1), pub("c", "one", 1))
+		if got := r.s.Stats().BroadcastEntries; got != entries {
+			t.Errorf("level %d: the logs have %d entries, want %d", level, got, entries)
+		}
+		want := []string{"1 a/x=one q1 [1]", "2 a/b=two q1 [1]", "3 a/b=two q1 [2]", "4 c=one q1 [3]"}
+		if got := shows(r.fetch(r.connect("c", separateCopies))); !slices.Equal(got, want) {
+			t.Errorf("level %d: the session has %q, want %q", level, got, want)
+		}
+	}
+}
+
 func TestSeparateCopiesAreBoundedAndShareTheirMessage(t *testing.T) {
 	r := newRig(t, state.Options{HotBytes: 1, HotOffline: 1})
 	ref, payload := r.connect("c", separateCopies), strings.Repeat("x", 8192)

@@ -125,6 +125,32 @@ func completeCopy(t *testing.T, c *sessiontest.Client, p *mqtt.Publish) {
 	c.MustSend(t, &mqtt.Pubcomp{PacketID: sessiontest.Expect[*mqtt.Pubrel](t, c).PacketID})
 }
 
+func TestOnlyDifferentIdentifiersGetCopiesByDefault(t *testing.T) {
+	clustertest.Simulate(t, testOnlyDifferentIdentifiersGetCopiesByDefault)
+}
+
+func testOnlyDifferentIdentifiersGetCopiesByDefault(t *testing.T) {
+	_, n := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.Shards = 1 })
+	source := clustertest.Dial(t, n, "source", true, nil)
+	defer source.Abort()
+	for _, expiry := range []uint32{0, 600} {
+		open := func(id string, ids ...uint32) *sessiontest.Client {
+			c, _ := connectRaw(t, n, mqtt.V5, &mqtt.Connect{ClientID: fmt.Sprint(id, expiry), HasSessionExpiry: true, SessionExpiry: expiry})
+			for i, filter := range []string{"a/b", "a/#"} {
+				c.MustSend(t, &mqtt.Subscribe{PacketID: 1, SubscriptionID: ids[i], Filters: []mqtt.SubscribeFilter{{Filter: filter, QoS: 2}}})
+				sessiontest.Expect[*mqtt.Suback](t, c)
+			}
+			return c
+		}
+		flows, plain := open("flows", 1, 2), open("plain", 0, 0)
+		clustertest.Publish(t, source, "a/b", "x", 2)
+		expectCopy(t, flows, 1)
+		expectCopy(t, flows, 2)
+		expectCopy(t, plain)
+		plain.ExpectNothing(t, 100*time.Millisecond)
+	}
+}
+
 func TestSeparateCopiesArriveOnceAcrossAFailover(t *testing.T) {
 	clustertest.Simulate(t, testSeparateCopiesArriveOnceAcrossAFailover)
 }

@@ -26,6 +26,8 @@ func Stored(c *local.Config, v *state.ControlView, d *Def) string {
 		return strconv.FormatUint(uint64(v.Shards), 10)
 	case "replicas":
 		return strconv.FormatUint(uint64(v.Replicas), 10)
+	case keyCopies:
+		return copiesInForce(v)
 	}
 	if s, ok := v.Settings[d.Key]; ok {
 		if d.Key == KeyKeepAliveS {
@@ -111,8 +113,8 @@ func Limits(c *local.Config, v *state.ControlView) session.Limits {
 		MaxSessionExpiry: time.Duration(num(keySessionExpiryS)) * time.Second,
 		MaxInflight:      uint16(num(keyMaxInflight)), TCPKeepAlive: time.Duration(num(keyTCPProbeS)) * time.Second,
 		ShareStrategy: Current(v).ShareStrategy, SlowAfter: time.Duration(slowAfterS) * time.Second,
-		NoTopicAliases: clientList(v, keyNoAliases), BridgeClients: clientList(v, keyBridgeClients),
-		CopyPerSubscription: clientList(v, keyCopies),
+		NoTopicAliases: clientList(v.Settings[keyNoAliases]), BridgeClients: clientList(v.Settings[keyBridgeClients]),
+		CopyPerSubscription: clientList(copiesInForce(v)),
 	}
 }
 

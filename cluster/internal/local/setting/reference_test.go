@@ -55,6 +55,8 @@ const referenceNotes = `
 func TestReferenceIsCurrent(t *testing.T) {
 	cfg := local.DefaultConfig()
 	v := &state.ControlView{
+		FeatureLevel: local.KnownFeatureLevel,
+
 		Shards: uint32(cfg.Settings.Shards), Replicas: uint32(cfg.Settings.Replicas), Settings: map[string]string{},
 	}
 	for _, s := range FormedWith(&cfg) {

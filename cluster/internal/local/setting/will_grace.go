@@ -20,5 +20,5 @@ func WillGrace(v *state.ControlView) command.WillGrace {
 		return command.WillGrace{}
 	}
 	seconds, _ := strconv.ParseUint(text, 10, 32) // the control leader has checked it
-	return command.WillGrace{Seconds: uint32(seconds), Except: string(clientList(v, keyWillGraceExcept))}
+	return command.WillGrace{Seconds: uint32(seconds), Except: string(clientList(v.Settings[keyWillGraceExcept]))}
 }
