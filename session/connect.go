@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"encoding/base32"
 	"errors"
+	"fmt"
 	"math"
 	"strings"
 	"time"
@@ -171,6 +172,13 @@ func (c *Conn) refuseInput(err error) {
 	c.setVersion(c.reader.codec.Version())
 	c.params.maxPacket = min(c.reader.codec.PeerMaxPacketSize(), math.MaxInt32)
 	c.params.problemInfo = true
+	if e.ClientID != "" && len(e.ClientID) <= c.srv.cfg.MaxClientIDBytes { // for the log and the client's history
+		c.params.ident.ClientID = e.ClientID
+		c.params.ident.Tenant = c.claimedTenant(&mqtt.Connect{Username: e.Username, HasUsername: e.Username != ""})
+	}
+	if topic := refusedTopic(e); topic != nil {
+		err = fmt.Errorf("%w: %w", err, topic)
+	}
 	c.reject(e.Code, err)
 }
 

@@ -2,6 +2,7 @@ package session
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session/internal/qos"
@@ -178,7 +179,7 @@ func causeOfInput(err error) cause {
 	var e *mqtt.Error
 	switch {
 	case errors.As(err, &e):
-		c.code, c.msg = e.Code, e.Msg
+		c.code, c.msg, c.err = e.Code, e.Msg, refusedTopic(e)
 		if e.Tag != "" {
 			c.msg += " [" + e.Tag + "]"
 		}
@@ -188,6 +189,14 @@ func causeOfInput(err error) cause {
 		c.code = mqtt.TopicAliasInvalid
 	}
 	return c
+}
+
+// refusedTopic names the topic that the codec has refused, for the log and the history. It is nil if there is none.
+func refusedTopic(e *mqtt.Error) error {
+	if e.Topic == "" {
+		return nil
+	}
+	return fmt.Errorf("%.256q", e.Topic)
 }
 
 // connectCode returns the CONNACK code for an error of the handshake. The codec

@@ -89,8 +89,9 @@ func decodeConnect(d *decoder) *Connect {
 	}
 	c.ClientID = string(d.text())
 	c.checkClientID(d)
+	var badWill *Error
 	if flags&flagWill != 0 {
-		c.Will = d.will(flags)
+		c.Will, badWill = d.will(flags)
 	}
 	// v31:3.1 A flag without the field counts as no flag.
 	lenient := d.v == V31
@@ -100,7 +101,12 @@ func decodeConnect(d *decoder) *Connect {
 	if flags&flagPassword != 0 && (!lenient || d.rest() > 0) {
 		c.HasPassword, c.Password = true, append([]byte{}, d.bin()...)
 	}
-	d.end()
+	if d.end(); badWill != nil { // it is the first fault, but the user name after it says whose client this is
+		d.err = badWill
+	}
+	if d.err != nil {
+		d.err.ClientID, d.err.Username = c.ClientID, c.Username
+	}
 	return c
 }
 
@@ -198,14 +204,21 @@ func (c *Connect) readProps(d *decoder) {
 	p.close(d)
 }
 
-func (d *decoder) will(flags byte) *Will {
-	w := &Will{QoS: flags & flagWillQoS >> 3, Retain: flags&flagWillRetain != 0}
+// will reads a will. It returns the fault of an invalid topic, which does not stop the decoder.
+func (d *decoder) will(flags byte) (w *Will, invalid *Error) {
+	w = &Will{QoS: flags & flagWillQoS >> 3, Retain: flags&flagWillRetain != 0}
 	if d.v == V5 {
 		w.readProps(d)
 	}
-	w.Topic = string(d.topic()) // v5:MQTT-3.1.3-11, v311:MQTT-3.1.3-10
-	w.Payload = append([]byte{}, d.bin()...)
-	return w
+	topic := d.bin()
+	if d.err == nil {
+		invalid = checkTopicName(d.v, topic, d.lim) // v5:MQTT-3.1.3-11, v311:MQTT-3.1.3-10
+	}
+	if invalid != nil {
+		invalid.Msg = "will: " + invalid.Msg
+	}
+	w.Topic, w.Payload = string(topic), append([]byte{}, d.bin()...)
+	return w, invalid
 }
 
 func (w *Will) readProps(d *decoder) {

@@ -71,18 +71,6 @@ func (d *decoder) text() []byte {
 	return b
 }
 
-// topic reads a topic name and judges it.
-func (d *decoder) topic() []byte {
-	b := d.bin()
-	if d.err == nil {
-		if e := checkTopicName(d.v, b, d.lim); e != nil {
-			d.fail(e)
-			return nil
-		}
-	}
-	return b
-}
-
 // filter reads a topic filter. Its grammar and its length are judged by who answers for each filter.
 func (d *decoder) filter() string {
 	b := d.text()
@@ -164,8 +152,9 @@ func checkTopicName(v Version, b []byte, lim *Limits) *Error {
 	levels, fault := checkTopicText(b)
 	switch {
 	case fault == textWildcard:
-		return newError(v, TopicNameInvalid,
-			rule{"v5:MQTT-3.3.2-2", "v311:MQTT-3.3.2-2", "v31:3.3"}, "wildcard in a topic name")
+		e := newError(v, TopicNameInvalid, rule{"v5:MQTT-3.3.2-2", "v311:MQTT-3.3.2-2", "v31:3.3"}, "wildcard in a topic name")
+		e.Topic = string(b)
+		return e
 	case fault != textGood:
 		return textError(v, fault)
 	case lim != nil && levels > lim.MaxTopicLevels:

@@ -16,6 +16,10 @@ type Error struct {
 	Tag string
 	// Msg says what was wrong, in a few words, without the peer's data.
 	Msg string
+	// Topic is the topic name that was refused for its wildcard, or empty.
+	Topic string
+	// ClientID and Username are those of a refused CONNECT, as far as they could be read.
+	ClientID, Username string
 }
 
 // Error returns the code, the message and the tag.

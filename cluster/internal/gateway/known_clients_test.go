@@ -78,6 +78,36 @@ func testStaleAliasNamesItsSetting(t *testing.T) {
 	awaitHint(t, store, "java2", "without its stored messages")
 }
 
+func TestHistoryExplainsAnInvalidTopic(t *testing.T) {
+	clustertest.Simulate(t, testHistoryExplainsAnInvalidTopic)
+}
+
+func testHistoryExplainsAnInvalidTopic(t *testing.T) {
+	_, n := clustertest.WithGateway(t, func(c *cluster.Config) { c.Settings.Shards = 1 })
+	const connect = "\x00\x04MQTT\x04"
+	for id, c := range map[string]struct{ sent, want string }{
+		"p": {"\x10\x0d" + connect + "\x02\x00\x00\x00\x01p" + "\x30\x09\x00\x07lamp #1", `"lamp #1"`},
+		"e": {"\x10\x11" + connect + "\x06\x00\x00\x00\x01e\x00\x00\x00\x00", "will: empty topic name"},
+		"w": {"\x10\x14" + connect + "\x06\x00\x00\x00\x01w\x00\x03a/+\x00\x00", `"a/+"`},
+	} {
+		nc, err := clustertest.Network(t).Dial(t.Context(), n.Addrs().MQTT)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = nc.Close() })
+		if _, err := nc.Write([]byte(c.sent)); err != nil {
+			t.Fatal(err)
+		}
+		clustertest.WaitFor(t, 20*time.Second, c.want+" in the history of "+id, func() string {
+			h, err := n.Timeline.ClientHistory(t.Context(), view.HistoryFilter{Client: id, NoMessages: true})
+			if !strings.Contains(fmt.Sprint(h.Records), c.want) {
+				return fmt.Sprint("history: ", h.Records, err)
+			}
+			return ""
+		})
+	}
+}
+
 func TestMaxInflightRaisesAMembersWindow(t *testing.T) {
 	clustertest.Simulate(t, testMaxInflightRaisesAMembersWindow)
 }
