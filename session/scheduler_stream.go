@@ -30,9 +30,8 @@ type streamSource struct {
 	unacked map[uint16]streamDelivery
 	ids     readerIDs
 
-	pace    qos.Pace
-	held    bool // a message waits for pace
-	ticking bool // a timer will call pace.Tick
+	pace qos.Pace
+	held bool // a message waits for pace
 
 	storedLocked func()        // scheduler.cursorsStoredLocked
 	saver        bool          // saveCursors runs

@@ -3,7 +3,7 @@
 // aliases.
 //
 //   - Outbound: [Window] tracks deliveries from the session queue by sequence number, and connection-scoped
-//     deliveries by [IDs]. [AliasOut] assigns topic aliases, and [Pace] sizes the window of a stream's reader.
+//     deliveries by [IDs]. [AliasOut] assigns topic aliases, and [Pace] sizes the window of a client that has set none.
 //   - Inbound: [Inbound] tracks the Receive Maximum and the QoS 2 ids, [AckRing] releases acknowledgements in
 //     the order of their packets, and [AliasIn] resolves topic aliases.
 //

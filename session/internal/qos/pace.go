@@ -5,7 +5,7 @@ import "time"
 const (
 	// PaceTick is how often Pace.Tick must be called while a message waits.
 	PaceTick = time.Second
-	// minPaced is the window of a client whose pace is unknown.
+	// minPaced is the window of a stream's reader whose pace is unknown.
 	minPaced = 16
 	// minPaceSeconds and maxPaceSeconds limit how many seconds of work a client is sent.
 	minPaceSeconds, maxPaceSeconds = 2, 10
@@ -14,6 +14,7 @@ const (
 // Pace limits the messages that a client may not have read yet to a few seconds of its work, because a PINGRESP
 // waits behind them. These are the messages after the newest one that it has acknowledged.
 type Pace struct {
+	least      uint64 // the window without any acknowledgement
 	seconds    uint64
 	sent, read uint64 // the numbers of the last message, and of the newest acknowledged one
 	// acks counts the acknowledgements in the last two seconds that had any, so that a pause between batches does
@@ -25,18 +26,18 @@ type Pace struct {
 	extra  uint64
 }
 
-// NewPace returns the Pace of a connection with a keep-alive in seconds, which may be 0.
+// NewPace returns the Pace of a stream's reader with a keep-alive in seconds, which may be 0.
 func NewPace(keepAliveS uint16) Pace {
 	if keepAliveS == 0 {
-		return Pace{seconds: maxPaceSeconds}
+		return Pace{least: minPaced, seconds: maxPaceSeconds}
 	}
-	return Pace{seconds: min(max(uint64(keepAliveS)/4, minPaceSeconds), maxPaceSeconds)}
+	return Pace{least: minPaced, seconds: min(max(uint64(keepAliveS)/4, minPaceSeconds), maxPaceSeconds)}
 }
 
 // Full reports whether the next message must wait.
-func (p *Pace) Full() bool {
-	return p.sent-p.read >= minPaced+p.seconds*max(p.acks[0], p.acks[1])+p.extra
-}
+func (p *Pace) Full() bool { return p.sent-p.read >= p.window() }
+
+func (p *Pace) window() uint64 { return p.least + p.seconds*max(p.acks[0], p.acks[1]) + p.extra }
 
 // Send returns the number of the next message, counting from 1.
 func (p *Pace) Send() uint64 {
@@ -60,6 +61,6 @@ func (p *Pace) Busy(now time.Duration) { p.growAt = now + time.Duration(p.second
 // Tick widens the full window of a client that has been silent for too long.
 func (p *Pace) Tick(now time.Duration) {
 	if p.Full() && now >= p.growAt {
-		p.extra = 2*p.extra + minPaced
+		p.extra = 2*p.extra + p.least
 	}
 }

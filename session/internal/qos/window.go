@@ -48,6 +48,7 @@ type Window struct {
 	acked         uint64     // see AcknowledgedLocal
 	ids           *exchanged // see UsePacketID; usually nil
 	order         *sendOrder // see PrecedesInbox; usually nil
+	pace          *inboxPace // see PaceRoom; usually nil
 }
 
 // NewWindow returns an empty Window. limit is the client's Receive Maximum;
@@ -134,6 +135,7 @@ func (w *Window) admit(seq uint64, b byte) (uint16, error) {
 	}
 	w.sentTo = seq
 	w.noteOrder(seq)
+	w.notePaced()
 	return w.ids.wire(PacketID(seq + uint64(w.shift))), nil
 }
 

@@ -201,7 +201,7 @@ type MQTT struct {
 	MaxQoS            int      `key:"max_qos" help:"Highest QoS that clients may use: 0, 1 or 2."`
 	RetainAvailable   bool     `key:"retain_available" help:"Whether clients may publish retained messages."`
 	ReceiveMaximum    int      `key:"receive_maximum" help:"Maximum number of QoS 1 and 2 publishes that one client may have in flight to the broker."`
-	MaxInflight       int      `key:"max_inflight" help:"Maximum number of QoS 1 and 2 messages in flight to one MQTT 3.1 or 3.1.1 client. 0 means no limit."`
+	MaxInflight       int      `key:"max_inflight" help:"Maximum number of QoS 1 and 2 messages in flight to one MQTT 3.1 or 3.1.1 client. With 0, the window follows its pace."`
 	TopicAliasMaximum int      `key:"topic_alias_maximum" help:"Maximum number of topic aliases that an MQTT 5 client may use on one connection."`
 	MaxKeepalive      Duration `key:"max_keepalive" help:"Server Keep Alive for MQTT 5 clients that request a longer keep alive or none. 0 means no limit."`
 	TCPKeepalive      Duration `key:"tcp_keepalive" help:"Idle time before the node sends TCP keepalive probes to a client whose MQTT keep alive is 0. 0 disables the probes."`
