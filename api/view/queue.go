@@ -1,6 +1,9 @@
 package view
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // QueueOptions are the options of a declared queue.
 type QueueOptions struct {
@@ -27,8 +30,26 @@ type NewQueue struct {
 	Partitions int    `json:"partitions,omitempty" minimum:"0" maximum:"64" doc:"Number of partitions, or 0 for the default. It cannot be changed."`
 	Strategy   string `json:"strategy,omitempty" enum:"round_robin,sticky,hash_topic" doc:"How members are chosen for QoS 1 and 2."`
 	QueueOptions
+	// These two hide the fields of QueueOptions, because omitting them must differ from false. See Options.
+	DeadLetterRejected *bool `json:"dead_letter_rejected,omitempty" doc:"Keep a message as a dead letter if its member answers with an error code. The default is true. With false, such a message is deleted."`
+	RefuseQoS0         *bool `json:"refuse_qos0,omitempty" doc:"Refuse subscriptions with QoS 0. The default is true. With false, their messages are finished as soon as they are sent."`
+
 	Stream string `json:"stream,omitempty" maxLength:"65535" doc:"Makes the queue a consumer group, which is fed only from this stream."`
 	From   string `json:"from,omitempty" maxLength:"2048" doc:"Where a new consumer group starts: earliest, latest (the default), a time in RFC 3339 or in Unix microseconds, or PARTITION:POSITION[,...]."`
+}
+
+// Options returns the options that a declaration asks for. existing are those of the queue if it is already declared,
+// and otherwise nil. An omitted DeadLetterRejected or RefuseQoS0 is true for a new queue, and unchanged for an existing one.
+func (q NewQueue) Options(existing *QueueOptions) QueueOptions {
+	o, omitted := q.QueueOptions, cmp.Or(existing, &QueueOptions{DeadLetterRejected: true, RefuseQoS0: true})
+	o.DeadLetterRejected = *cmp.Or(q.DeadLetterRejected, &omitted.DeadLetterRejected)
+	o.RefuseQoS0 = *cmp.Or(q.RefuseQoS0, &omitted.RefuseQoS0)
+	return o
+}
+
+// SetOptions makes a declaration ask for exactly these options.
+func (q *NewQueue) SetOptions(o QueueOptions) {
+	q.QueueOptions, q.DeadLetterRejected, q.RefuseQoS0 = o, &o.DeadLetterRejected, &o.RefuseQoS0
 }
 
 // QueueChange is the body of PATCH /shares/{id}. A nil field keeps its value.

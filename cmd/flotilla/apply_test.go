@@ -86,7 +86,7 @@ func TestExportAppliedToAnEmptyClusterGivesTheSameExport(t *testing.T) {
 			"user add ann --group ops", "user add pump --generate-psk --disable", "user import users.csv --groups-column",
 			"acl apply rules --default deny --filters any", "stream create all --filter # --max-age 0",
 			"stream create orders --filter o/# --max-age 36h --max-bytes 1GiB --partitions 2 --dedup-window 1m",
-			"share create billing --stream orders --strategy sticky", "share create jobs --filter k/#",
+			"share create billing --stream orders --strategy sticky", "share create jobs --filter k/# --refuse-qos0=false --dead-letter-rejected=false",
 			"share create jobs --filter j/+ --partitions 2 --prefetch 4 --ack-timeout 30s --retry-delay 2s --delivery-limit 3 " +
 				"--dead-letter-expired --dead-letter-overflow --dead-letter-rejected --refuse-qos0 --dedup-window 5s",
 		} {
@@ -204,8 +204,12 @@ func TestApplyNamesIndirectLosses(t *testing.T) {
 	for _, option := range []string{"expired", "overflow", "rejected"} {
 		queue := "queues: [{filter: a, name: " + option
 		n.expect(queue+", dead_letter_"+option+": true}]", "apply -f -", 0)
-		n.expect(queue+"}]", "apply -f -", exitGuard, "instead of becoming dead letters")
+		n.expect(queue+", dead_letter_"+option+": false}]", "apply -f -", exitGuard, "instead of becoming dead letters")
 	}
+	n.expect("queues: [{filter: a, name: expired}]", "apply -f -", exitGuard, "instead of becoming dead letters")
+	n.expect("queues: [{filter: a, name: rejected}]", "apply -f -", 0, "changes: 0")
+	n.expect("queues: [{filter: b, name: lossy, refuse_qos0: false}]", "apply -f -", 0, "refuse_qos0: false")
+	n.expect("queues: [{filter: b, name: lossy}]", "apply -f -", 0, "changes: 0")
 	n.expect("users: [{name: ann, password_env: ANN}, {name: bob, password_env: ANN}]", "apply -f - --debug", 0, `"password_hash":"HIDDEN"`)
 	_ = n.login("away", "ann", "horse", "$share/alone/a", "$share/both/a", "$share/expired/a").Disconnect(t.Context(), 0)
 	orPanic(n.login("desk", "bob", "horse", "$share/both/a").Publish(t.Context(), &mqtt.Publish{Topic: []byte("a"), QoS: 1}))

@@ -76,8 +76,10 @@ func queueFlags(extra ...cli.Flag) []cli.Flag {
 		&cli.Uint64Flag{Name: "delivery-limit", Usage: "`N`: attempts after which a message becomes a dead letter; 0 means no limit"},
 		&cli.BoolFlag{Name: "dead-letter-expired", Usage: "keep expired messages as dead letters"},
 		&cli.BoolFlag{Name: "dead-letter-overflow", Usage: "move the oldest messages of a full queue to the dead letters"},
-		&cli.BoolFlag{Name: "dead-letter-rejected", Usage: "keep a message as a dead letter if its member answers with an error code"},
-		&cli.BoolFlag{Name: "refuse-qos0", Usage: "refuse subscriptions with QoS 0, which finish a message without an acknowledgement"},
+		&cli.BoolFlag{Name: "dead-letter-rejected", Usage: "keep a message as a dead letter if its member answers with an error code; " +
+			"on for a new queue, and =false deletes such messages"},
+		&cli.BoolFlag{Name: "refuse-qos0", Usage: "refuse subscriptions with QoS 0; " +
+			"on for a new queue, and =false lets them finish messages without an acknowledgement"},
 		&cli.StringFlag{Name: "dead-letter-queue", Usage: "`QUEUE`: move new dead letters to this queue, whose filter is $dead/NAME/#; '' keeps them here"},
 		dedupFlag(),
 	})
@@ -115,11 +117,11 @@ func declareQueue(ctx context.Context, ad *admin) error {
 	}
 	out, err := ad.api.DeclareQueue(ctx, view.NewQueue{
 		Name: ref.Name, Filter: ref.Filter, Partitions: ad.c.Int("partitions"), Strategy: orZero(o.Strategy), Stream: stream, From: from,
+		DeadLetterRejected: o.DeadLetterRejected, RefuseQoS0: o.RefuseQoS0,
 		QueueOptions: view.QueueOptions{
 			AckTimeoutS: orZero(o.AckTimeoutS), DeliveryLimit: orZero(o.DeliveryLimit), DedupWindowS: orZero(o.DedupWindowS),
 			DeadLetterExpired: orZero(o.DeadLetterExpired), DeadLetterOverflow: orZero(o.DeadLetterOverflow),
 			Prefetch: orZero(o.Prefetch), RetryDelayS: orZero(o.RetryDelayS),
-			DeadLetterRejected: orZero(o.DeadLetterRejected), RefuseQoS0: orZero(o.RefuseQoS0),
 			ExplicitAck: ack == ackExplicit, OrderKey: orderKey, DeadLetterQueue: orZero(o.DeadLetterQueue),
 		},
 	})

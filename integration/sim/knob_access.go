@@ -160,7 +160,7 @@ func preparePayroll(o *operator) error {
 		func() error { return o.replaceRules() },
 		func() error { return o.declare(failedQueue, failedFilter, view.QueueOptions{}) },
 		func() error {
-			return o.declare(payrollQueue, "payroll/#", view.QueueOptions{DeadLetterRejected: true, DeadLetterQueue: failedQueue})
+			return o.declare(payrollQueue, "payroll/#", view.QueueOptions{DeadLetterQueue: failedQueue})
 		},
 	)
 }

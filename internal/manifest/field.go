@@ -40,6 +40,8 @@ func (f field) text() string {
 			words[i] = quote(w)
 		}
 		return "[" + strings.Join(words, ", ") + "]"
+	case **bool:
+		return strconv.FormatBool(*v != nil && **v)
 	case *seconds:
 		return withUnit(uint64(*v), []uint64{86400, 3600, 60, 1}, "d", "h", "m", "s")
 	case *size:
@@ -76,6 +78,9 @@ func (f field) set(text string) error {
 		var err error
 		*v, err = typed.Bool(text)
 		return err
+	case **bool: // it is nil if the key is omitted
+		*v = new(bool)
+		return field{f.key, *v}.set(text)
 	case *size:
 		n, err := bytesize.Parse(text)
 		if *v = size(n); n > maxNumber {

@@ -141,10 +141,11 @@ func (t *tenantPlanner) updateQueue(have *queue, q queue) {
 	if q.ExplicitAck != have.ExplicitAck || q.OrderKey != have.OrderKey {
 		t.failf(q.at, "explicit_ack and order_key of queue %q cannot change: use another name, or remove the queue first", q.Name)
 	}
+	q.SetOptions(q.Options(&have.QueueOptions))
 	req := view.QueueChange{
 		AckTimeoutS: &q.AckTimeoutS, DeliveryLimit: &q.DeliveryLimit, DeadLetterExpired: &q.DeadLetterExpired,
 		DeadLetterOverflow: &q.DeadLetterOverflow, DedupWindowS: &q.DedupWindowS, Prefetch: &q.Prefetch,
-		RetryDelayS: &q.RetryDelayS, DeadLetterRejected: &q.DeadLetterRejected, RefuseQoS0: &q.RefuseQoS0,
+		RetryDelayS: &q.RetryDelayS, DeadLetterRejected: q.DeadLetterRejected, RefuseQoS0: q.RefuseQoS0,
 		DeadLetterQueue: &q.DeadLetterQueue,
 	}
 	if q.Strategy != "" {

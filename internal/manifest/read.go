@@ -119,7 +119,7 @@ func (r *reader) shares(ctx context.Context) map[string]*queue {
 	for _, s := range readList(ctx, r, "queues", list) {
 		q := &queue{share: s, NewQueue: view.NewQueue{Name: s.Name, Filter: s.Filter, Partitions: max(1, s.Partitions), Strategy: s.Strategy}}
 		if s.Declared != nil {
-			q.QueueOptions = s.Declared.QueueOptions
+			q.SetOptions(s.Declared.QueueOptions)
 		}
 		if s.Group != nil {
 			q.Stream = s.Group.Stream

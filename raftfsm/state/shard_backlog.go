@@ -27,6 +27,8 @@ type Backlog struct {
 	// Declared is set for a declared queue. Its DeadLetters are not part of Messages or Bytes.
 	Declared    bool
 	DeadLetters uint64
+	// Lossy is set for a declared queue that accepts QoS 0 workers, or deletes rejected jobs.
+	Lossy bool
 	// Group is set for a consumer group. Messages does not include what it has not read from its stream.
 	Group bool
 	// DeadLetterEnd is the sequence that the next dead letter will get.
@@ -96,6 +98,7 @@ func (sh *share) backlog() Backlog {
 		b.Declared, b.DeadLetters = true, d.DeadLetters
 		b.Rejected, b.SentQoS0, b.Retrying = d.Rejected, d.SentQoS0, d.Retrying
 		b.DeadLetterEnd = sh.declared.dead.box.next
+		b.Lossy = !d.Options.ExplicitAck && (!d.Options.RefuseQoS0 || !d.Options.DeadLetterRejected)
 	}
 	return b
 }

@@ -113,7 +113,7 @@ func (ad *Admin) importQueue(ctx context.Context, in *view.Import, q *view.Impor
 	ref := view.QueueRef{Name: q.Name, Filter: q.Filter}
 	c := command.Queue{
 		Tenant: view.TenantOf(ctx), Key: router.JoinShare(q.Name, q.Filter), Op: command.QueueDeclare, Source: sourceOf(in),
-		Options: command.QueueOptions(q.QueueOptions), Strategy: command.ShareStrategyNamed(q.Strategy),
+		Options: command.QueueOptions(q.Options(nil)), Strategy: command.ShareStrategyNamed(q.Strategy),
 		Partitions: uint16(max(1, q.Partitions)), Plain: q.Undeclared, KeepS: q.KeepS,
 	}
 	home, err := ad.queueHome(ctx, ref)

@@ -29,13 +29,15 @@ func (ad *Admin) DeclareQueue(ctx context.Context, in view.NewQueue) (view.Share
 		return view.Share{}, err
 	}
 	ref := view.QueueRef{Name: in.Name, Filter: in.Filter}
-	c := command.Queue{Op: command.QueueDeclare, Options: command.QueueOptions(in.QueueOptions), Partitions: uint16(in.Partitions), Group: start}
+	c := command.Queue{Op: command.QueueDeclare, Options: command.QueueOptions(in.Options(nil)), Partitions: uint16(in.Partitions), Group: start}
 	home, err := ad.queueHome(ctx, ref)
 	switch {
 	case err == nil:
 		c.Partitions = cmp.Or(c.Partitions, home.Partition.Count)
 		err = checkSameSource(in.Name, home, start)
-		if in.ExplicitAck && home.Declared == nil {
+		if home.Declared != nil {
+			c.Options = command.QueueOptions(in.Options(new(view.QueueOptions(home.Declared.Options))))
+		} else if in.ExplicitAck {
 			err = ad.needNoMembers(ctx, ref)
 		}
 	case errors.Is(err, view.ErrNotFound):

@@ -133,7 +133,7 @@ func TestRetryDelayOutlastsAnOutage(t *testing.T) {
 func TestTakeoverCountsAndRejectionIsADeadLetter(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		nodes, _ := clustertest.Form(t, 3, func(*cluster.Config) {})
-		newService(t, nodes[0], "work", view.QueueOptions{DeliveryLimit: 9, DeadLetterRejected: true, RefuseQoS0: true}, 1, nil)
+		newService(t, nodes[0], "work", view.QueueOptions{DeliveryLimit: 9}, 1, nil)
 		for i := range 5 {
 			got := make(chan string, 9)
 			c, err := clustertest.Connect(t.Context(), t, mqttc.Options{

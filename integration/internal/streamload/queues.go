@@ -40,7 +40,7 @@ func (c *client) declareWork(ctx context.Context) error {
 	c.addWorker("clean-worker", ref, worker{conn: mqttc.Options{Clean: true, Version: mqtt.V311}, online: 8 * time.Second})
 	c.addWorker("hanging", ref, worker{conn: mqttc.Options{Clean: true}, online: time.Hour, offline: 6 * time.Second, hangs: true})
 	q := view.NewQueue{Strategy: []string{"round_robin", "sticky", hashTopic}[c.rng.IntN(3)], QueueOptions: view.QueueOptions{
-		Prefetch: 2, AckTimeoutS: ackTimeoutS, DeliveryLimit: deliveryLimit, DeadLetterRejected: true, DeadLetterExpired: true,
+		Prefetch: 2, AckTimeoutS: ackTimeoutS, DeliveryLimit: deliveryLimit, DeadLetterExpired: true,
 	}}
 	return c.declareQueue(ctx, ref, q, 0)
 }
@@ -74,7 +74,7 @@ func (c *client) declareGroups(ctx context.Context) error {
 // declareQueue creates a queue or, if q names a stream, a group that starts at from.
 func (c *client) declareQueue(ctx context.Context, ref view.QueueRef, q view.NewQueue, from int64) error {
 	rules := checker.QueueRules{
-		Prefetch: int(q.Prefetch), AckTimeout: q.AckTimeoutS, HashTopic: q.Strategy == hashTopic, DeadLetterRejected: q.DeadLetterRejected,
+		Prefetch: int(q.Prefetch), AckTimeout: q.AckTimeoutS, HashTopic: q.Strategy == hashTopic, DeadLetterRejected: q.Options(nil).DeadLetterRejected,
 	}
 	rules.Explicit, rules.Keyed = q.ExplicitAck, q.OrderKey != ""
 	rules.AcrossTopics, rules.Prompt = rules.Keyed && c.opt.AcrossTopics, c.opt.Prompt

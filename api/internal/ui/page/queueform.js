@@ -15,6 +15,7 @@ import { seconds, withUnit, withoutUnit } from "./units.js";
  * @property {string} [hint]
  * @property {Record<string, unknown>} [input] attributes
  * @property {boolean} [common] it is not folded away
+ * @property {boolean} [on] a new queue has this switch on
  * @property {boolean} [fixed] it cannot be changed later
  * @property {(old: Settings) => unknown} [unless] whether it is meaningless for an existing queue
  */
@@ -77,13 +78,13 @@ const options = [
     flag: "dead-letter-queue", kind: "text", label: "Dead-letter queue", input: { placeholder: "none" },
     hint: "Dead letters move to this queue. Its filter must be $dead/NAME/#.",
   },
-  { flag: "dead-letter-rejected", kind: "switch", label: "Keep rejected jobs as dead letters", unless: explicit },
+  { flag: "dead-letter-rejected", kind: "switch", on: true, label: "Keep rejected jobs as dead letters", unless: explicit },
   { flag: "dead-letter-expired", kind: "switch", label: "Keep expired jobs as dead letters" },
   {
     flag: "dead-letter-overflow", kind: "switch", label: "Move a full queue's oldest jobs to the dead letters",
     unless: old => old.group,
   },
-  { flag: "refuse-qos0", kind: "switch", label: "Refuse workers that subscribe with QoS 0", unless: explicit },
+  { flag: "refuse-qos0", kind: "switch", on: true, label: "Refuse workers that subscribe with QoS 0", unless: explicit },
 ];
 
 /** @type {(o: Option) => string} */
@@ -94,7 +95,7 @@ const offered = old => options.filter(o => !old || !o.fixed && !o.unless?.(old))
 
 /** @type {(o: Option, old?: Settings) => string} what the form shows at first */
 function initial(o, old) {
-  const value = old?.[keyOf(o)];
+  const value = old ? old[keyOf(o)] : o.on;
   return !value ? "" : o.kind === "time" ? withUnit(value, seconds) : o.kind === "switch" ? "on" : String(value);
 }
 

@@ -6,6 +6,7 @@
 //   - collector.go, label.go: the metrics and their label values.
 //   - past.go, service.go: one day of the samples of shared subscriptions, and their sum over all nodes.
 //   - dead_status.go, dead_events.go: dead letters in the cluster's status, and their events.
+//   - lossy_status.go: the queues whose options can lose jobs, in the cluster's status.
 //
 // A sample visits every session. An index by size would avoid that, but every replica would have to update it for
 // each message. A scrape only reads the latest sample, and skips the shards that have since been split or have

@@ -13,6 +13,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+	"github.com/flotilla-mqtt/flotilla/router"
 )
 
 const (
@@ -87,6 +88,7 @@ type sample struct {
 	omitted []omitted // one for each source
 	queues  []queue
 	dead    []queue // all partitions with dead letters, those with the most first
+	lossy   []queue // the first partitions of the queues that can lose jobs
 }
 
 type queueID struct {
@@ -134,7 +136,7 @@ func (s *sampler) run(ctx context.Context) {
 	}
 }
 
-// rank counts every queue as omitted, collects those with dead letters, and returns the largest ones.
+// rank counts every queue as omitted, collects the lossy ones and those with dead letters, and returns the largest ones.
 func (sa *sample) rank(unread map[command.SessionKey]Unread) []queue {
 	shares, connected, offline := ranking{limit: maxShares}, ranking{limit: maxSessions}, ranking{limit: maxSessions}
 	for i, src := range sa.sources {
@@ -151,6 +153,9 @@ func (sa *sample) rank(unread map[command.SessionKey]Unread) []queue {
 			sa.omitted[i].deadLetters += b.DeadLetters
 			if b.DeadLetters > 0 {
 				sa.dead = append(sa.dead, queue{Backlog: b, shard: i})
+			}
+			if _, p := router.CutPartition(b.Key.ClientID); b.Lossy && p.Index == 0 {
+				sa.lossy = append(sa.lossy, queue{Backlog: b, shard: i})
 			}
 			r := &offline
 			if b.Share {

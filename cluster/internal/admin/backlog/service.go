@@ -42,6 +42,9 @@ func Start(peers *ask.Peers, groups *group.Set, unread UnreadFn) *Service {
 // DeadReport reports the dead letters in the latest sample.
 func (s *Service) DeadReport() DeadReport { return s.sampler.deadReport() }
 
+// LossyReport reports the queues in the latest sample that can lose jobs.
+func (s *Service) LossyReport() LossyReport { return s.sampler.lossyReport() }
+
 // Register registers the request that the service answers.
 func (s *Service) Register(q *wire.Questions) {
 	q.Handle(wire.AskBacklog, func(_ context.Context, d *wire.Dec) ([]byte, error) {

@@ -16,3 +16,14 @@ func addDeadLetters(s *view.Status, answers map[string]*LocalStatus) {
 		s.Hints = append(s.Hints, backlog.DeadHint(s.DeadLetters))
 	}
 }
+
+// addLossyQueues names the declared queues whose options can lose jobs.
+func addLossyQueues(s *view.Status, answers map[string]*LocalStatus) {
+	reports := make([]backlog.LossyReport, 0, len(answers))
+	for _, a := range answers {
+		reports = append(reports, a.LossyQueues)
+	}
+	if hint := backlog.LossyHint(reports); hint != "" {
+		s.Hints = append(s.Hints, hint)
+	}
+}

@@ -50,7 +50,8 @@ type LocalStatus struct {
 
 	MaxFeatureLevel int `json:"max_feature_level,omitempty"`
 
-	DeadLetters backlog.DeadReport `json:"dead_letters,omitzero"`
+	DeadLetters backlog.DeadReport  `json:"dead_letters,omitzero"`
+	LossyQueues backlog.LossyReport `json:"lossy_queues,omitzero"`
 
 	Site *site.Report `json:"site,omitempty"`
 }
@@ -66,7 +67,7 @@ func (mo *Monitor) LocalStatus() LocalStatus {
 	}
 	mo.describe(&s)
 	s.Backup = mo.backupReport()
-	s.DeadLetters = mo.backlog.DeadReport()
+	s.DeadLetters, s.LossyQueues = mo.backlog.DeadReport(), mo.backlog.LossyReport()
 	s.Site = mo.siteReport()
 	s.MaxFeatureLevel = local.KnownFeatureLevel
 	return s
@@ -143,6 +144,7 @@ func (mo *Monitor) Status(ctx context.Context) view.Status {
 	mo.addSites(&s, v, answers)
 	s.Healthy = len(s.Reasons) == 0
 	addDeadLetters(&s, answers)
+	addLossyQueues(&s, answers)
 	if s.FeatureLevelHeld = setting.Held(v); s.FeatureLevelHeld {
 		s.Hints = append(s.Hints, fmt.Sprintf("the feature level is held at %d: finish the upgrade with "+
 			"flotilla cluster finalize, or roll back", v.FeatureLevel))

@@ -63,7 +63,7 @@ func TestGroupStopsGrowingAtAFullQuota(t *testing.T) {
 					s.must(s.Access.ChangeTenant(ctx, "default", view.TenantChange{Limits: map[string]uint64{"quota.inbox_bytes": bytes}}))
 				}
 				s.must(s.DeclareQueue(ctx, view.NewQueue{
-					Name: "g", Filter: filter, Stream: "s", Strategy: "hash_topic", QueueOptions: view.QueueOptions{Prefetch: 1, DeadLetterRejected: true},
+					Name: "g", Filter: filter, Stream: "s", Strategy: "hash_topic", QueueOptions: view.QueueOptions{Prefetch: 1},
 				}))
 				s.publishSized(30, 256<<10)
 				setQuota(1 << 20)
@@ -91,7 +91,7 @@ func TestGroupDrainsOnALowDiskButDoesNotGrow(t *testing.T) {
 		})
 		s := newSite(t, nodes[0], 1)
 		s.group("working", "", 0)
-		s.must(s.DeclareQueue(t.Context(), view.NewQueue{Name: "g", Filter: filter, Stream: "s", QueueOptions: view.QueueOptions{DeadLetterRejected: true}}))
+		s.must(s.DeclareQueue(t.Context(), view.NewQueue{Name: "g", Filter: filter, Stream: "s"}))
 		s.publishSized(30, 256<<10)
 		used.Store(1<<40 - 3<<28)
 		clustertest.WaitFor(t, time.Minute, "a refused publish", func() string {
@@ -118,7 +118,7 @@ func TestGroupDrainsOnALowDiskButDoesNotGrow(t *testing.T) {
 func TestGroupRefusesAWorkerWithQoS0(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		s, ctx := oneShard(t), t.Context()
-		s.must(s.DeclareQueue(ctx, view.NewQueue{Name: "g", Filter: filter, Stream: "s", Partitions: 2, QueueOptions: view.QueueOptions{RefuseQoS0: true}}))
+		s.must(s.DeclareQueue(ctx, view.NewQueue{Name: "g", Filter: filter, Stream: "s", Partitions: 2}))
 		want := s.publish("yes", 20, 0)
 		c := clustertest.Dial(t, s.Node, "c", true, nil)
 		ack, err := c.SubscribeAnswer(ctx, &mqtt.Subscribe{Filters: []mqtt.SubscribeFilter{{Filter: "$share/g/" + filter}}})

@@ -42,7 +42,7 @@ func (r *run) createQueue(ctx context.Context, key string, q *savedQueue) (Outco
 		Name: r.renamed(q.name), Filter: q.filter, Partitions: int(max(1, home.Partition.Count)), Strategy: home.Strategy.String(),
 	}}
 	if home.Declared != nil {
-		e.QueueOptions = view.QueueOptions(home.Declared.Options)
+		e.SetOptions(view.QueueOptions(home.Declared.Options))
 	}
 	for i := range q.parts {
 		if part := q.part(i); part != nil {
