@@ -163,6 +163,7 @@ type Connect struct {
 	RefuseNew bool
 	// Grace lets the same user discard a will that is in its grace period, also with CleanStart. With PrevLost, which
 	// says that the session's connection was lost with its node, the will of that connection counts as one.
+	// From feature level 26, PrevLost also makes the session's shared subscriptions wait for a member.
 	Grace    WillGrace
 	PrevLost bool
 }

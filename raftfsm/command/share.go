@@ -26,6 +26,9 @@ const (
 	ShareBarrier ShareEvent = 9 // from a gateway: changes nothing, and returns the shard's Gate
 )
 
+// ShareInterrupted tells the home that the cluster has ended a member's connection. It names no client, and needs feature level 26.
+const ShareInterrupted ShareEvent = 10
+
 // String names the event.
 func (e ShareEvent) String() string {
 	switch e {
@@ -47,6 +50,8 @@ func (e ShareEvent) String() string {
 		return "adopt"
 	case ShareBarrier:
 		return "barrier"
+	case ShareInterrupted:
+		return "interrupted"
 	}
 	return "invalid"
 }

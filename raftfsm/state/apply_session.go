@@ -41,6 +41,9 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 	if ss != nil {
 		ss.detach(s)
 		s.announceEnd(ss, reasonTakeover, c.ConnectedAt)
+		if c.PrevLost {
+			ss.tellInterrupted(s)
+		}
 		ss.supersedeSN(s, c)
 		prev = s.supersede(ss, c.CleanStart, c.DueWill)
 		if ss.ended {
@@ -263,6 +266,9 @@ func (s *Shard) applyDisconnect(d *command.Disconnect) command.ResultCode {
 		ss.giveBackLeft(s)
 	}
 	ss.reportFailure(s, d)
+	if slices.Contains(clusterCauses, d.Cause) {
+		ss.tellInterrupted(s)
+	}
 	s.disconnectWithGrace(ss, d.Grace)
 	return command.OK
 }
@@ -348,6 +354,7 @@ func (s *Shard) applyNodeLost(n *command.NodeLost) command.ResultCode {
 			})
 		}
 		s.announceEnd(ss, reasonNodeLost, n.At)
+		ss.tellInterrupted(s)
 		s.loseConnection(ss, n.TellLeft, n.Grace)
 	}
 	s.loseMembers(n.Node, n.Incarnation)

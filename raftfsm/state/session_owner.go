@@ -67,6 +67,7 @@ func (ss *session) afterRestore(s *Shard, c *command.Restore, pause int64) {
 	}
 	ss.rewindSN(s)
 	if ss.owner != nil {
+		ss.tellInterrupted(s)
 		s.loseConnection(ss, c.TellLeft, command.WillGrace{})
 		return
 	}

@@ -31,7 +31,9 @@ type share struct {
 	ready    readyHeap // online members with room
 	turn     uint64    // counts assignments
 	sticky   string    // client id, of the strategy
-	deleteAt int64     // the end of a kept queue without members, or 0
+	deleteAt int64     // the end of a queue without members, or 0
+	// awaitedUntil is how long the home waits for a member whose connection the cluster has ended, or 0.
+	awaitedUntil int64
 
 	// The terms that members have asked for.
 	keepS    uint32                // how long the queue outlives its last member
@@ -133,15 +135,15 @@ func (sh *share) takeTerms(s *Shard, terms command.ShareTerms, created bool) {
 	sh.schedule(s)
 }
 
-// desert ends a share whose last member has left, or plans its end if the queue is kept.
+// desert ends a share whose last member has left, or plans its end if the queue is kept or awaits a member.
 // Later news of a member that has left does not move that end.
 func (sh *share) desert(s *Shard) {
 	switch keepS := sh.keepS; {
 	case sh.open: // its home decides
-	case keepS == 0:
+	case keepS == 0 && sh.awaitedUntil <= s.clock:
 		sh.end(s)
 	case keepS != command.NeverExpires && sh.deleteAt == 0:
-		sh.deleteAt = s.clock + int64(keepS)*1000
+		sh.deleteAt = max(s.clock+int64(keepS)*1000, sh.awaitedUntil)
 		sh.schedule(s)
 	}
 }
@@ -330,7 +332,7 @@ func (sh *share) setOnline(s *Shard, m *member, c *command.ShareMember) {
 	if m.node != c.Node {
 		m.node = strings.Clone(c.Node)
 	}
-	m.incarnation, m.room = c.Incarnation, c.Room
+	m.incarnation, m.room, sh.awaitedUntil = c.Incarnation, c.Room, 0
 	sh.joinNode(m)
 	if at, ok := findMember(sh.online, m.client); !ok {
 		sh.unpark(sh.members...) // topics may have another member now

@@ -57,6 +57,9 @@ func (sh *share) afterRestore(s *Shard, _ *command.Restore, pause int64) {
 	for len(sh.online) > 0 {
 		sh.setOffline(s, sh.online[0])
 	}
+	if sh.awaitedUntil != 0 {
+		sh.awaitedUntil += pause
+	}
 	if sh.deleteAt != 0 {
 		sh.deleteAt += pause
 		sh.schedule(s)

@@ -170,6 +170,8 @@ func (sh *share) tellOthers(s *Shard, count uint16, event command.ShareEvent) {
 func (s *Shard) applyPartitionEvent(t *tenant, sh *share, c *command.ShareMember) {
 	terms := c.Sub.Terms
 	switch {
+	case c.Event == command.ShareInterrupted:
+		sh.awaitMember(s)
 	case c.Declared && c.Event != command.ShareClose:
 		s.followDeclaration(t, sh, c)
 	case c.Event == command.ShareOpen && sh != nil && sh.declared != nil: // its ShareAdopt will declare the home again

@@ -18,6 +18,7 @@ const (
 	shareSkipped  = 1 << 7 // skipped.fields follow that
 	shareJobs     = 1 << 8 // declared.jobs follows the retests, and declared.keys follows that
 	sharePaused   = 1 << 10
+	shareAwaits   = 1 << 11 // awaitedUntil follows the number of partitions; from format 18
 )
 
 func (sh *share) recordBits() (bits uint64) {
@@ -43,6 +44,9 @@ func (sh *share) recordBits() (bits uint64) {
 		bits |= shareSkipped
 	}
 	bits |= sh.feed.recordBit()
+	if sh.awaitedUntil != 0 {
+		bits |= shareAwaits
+	}
 	if sh.open {
 		bits |= shareOpen
 	}
@@ -57,7 +61,7 @@ func (sh *share) recordBits() (bits uint64) {
 // incarnation, room, QoS, turn, assigned, parked.
 func (sh *share) appendLogical(dst []byte) []byte {
 	b, bits := sh.box, sh.recordBits()
-	if sh.keepS == 0 && sh.strategy == 0 { // the bytes and the digest that older programs have
+	if sh.keepS == 0 && sh.strategy == 0 && sh.deleteAt == 0 { // the bytes and the digest that older programs have
 		dst = putUvarint(dst, bits)
 	} else {
 		dst = putUvarint(putUvarint(dst, bits|shareTerms), uint64(sh.keepS))
@@ -65,6 +69,9 @@ func (sh *share) appendLogical(dst []byte) []byte {
 	}
 	if bits&shareHome != 0 {
 		dst = putUvarint(dst, uint64(sh.part.Count))
+	}
+	if bits&shareAwaits != 0 {
+		dst = putUvarint(dst, uint64(sh.awaitedUntil))
 	}
 	dst = putUvarint(dst, sh.sid)
 	dst = putUvarint(putUvarint(putUvarint(dst, b.next), b.count), b.bytes)
@@ -114,6 +121,9 @@ func (s *Shard) loadShare(k, v []byte) error {
 	}
 	if bits&shareHome != 0 {
 		sh.part.Count = uint16(r.uint())
+	}
+	if bits&shareAwaits != 0 {
+		sh.awaitedUntil = r.int()
 	}
 	sh.open, sh.full, sh.sid = bits&shareOpen != 0, bits&shareFull != 0, r.uint()
 	sh.box.next, sh.box.count, sh.box.bytes = r.uint(), r.uint(), r.uint()

@@ -53,13 +53,13 @@ func (s *Shard) reinstateWill(ss *session) {
 }
 
 // needsHandOver reports whether the node of the session's connection may have commands that a takeover must not
-// overtake: acknowledgements (I8), answers, cursors, or the Disconnect that reinstates a will.
+// overtake: acknowledgements (I8), answers, cursors, or a Disconnect that reinstates a will or makes a share wait.
 func (s *Shard) needsHandOver(ss *session) bool {
 	if !s.settings.Guarantees || ss.owner == nil {
 		return false
 	}
 	unfinished := ss.box != nil && (ss.box.size().Count > 0 || len(ss.box.holds) > 0)
-	return ss.cancelled != nil || ss.hasCursor() || unfinished && !planted("takeover-overtakes-ack")
+	return ss.cancelled != nil || ss.hasCursor() || ss.isAwaitedMember(s) || unfinished && !planted("takeover-overtakes-ack")
 }
 
 // WillInFlight is a will that is due, but that not all of its targets have confirmed.

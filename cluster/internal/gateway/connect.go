@@ -222,7 +222,7 @@ func (gw *Gateway) takeSession(ctx context.Context, routing *group.Routing, c *c
 			if res.silent, lost, err = gw.collect(ctx, l, c, res.Prev); err != nil {
 				return res, err
 			}
-			c.AskFirst, c.PrevLost = false, lost && c.Grace.Seconds != 0
+			c.AskFirst, c.PrevLost = false, lost
 			continue
 		}
 		gw.noteEpoch(l.Answerer(&res.Result).Shard, res.Epoch)
