@@ -75,7 +75,7 @@ func (p *permits) pruneLocked() {
 	p.last = nil
 	c, r := p.conn, p.srv.rights.Load()
 	maps.DeleteFunc(p.held, func(key string, held *permit) bool {
-		return key != willKey && !c.filters.Has(key) &&
+		return key != willKey && !c.filters.Has(key) && !c.scheduler.suspensions.has(key) &&
 			(c.scheduler.local.empty() || r.grantsWith(held, &c.params.ident, key, held.QoS))
 	})
 }

@@ -194,7 +194,9 @@ func (p *permits) renew(key string, old, next *permit) {
 	if now := p.held[key]; now == nil || now.Question != old.Question || now != old && now.Result != authorizer.Unknown {
 		return // the client has changed its subscription or its will meanwhile
 	}
-	p.setLocked(key, next)
+	if p.setLocked(key, next); c.scheduler.suspensions.has(key) {
+		c.reviewAgainLocked()
+	}
 	r, id := c.srv.rights.Load(), &c.params.ident
 	switch {
 	case next.Err != nil && old.Err == nil: // the QoS 0 messages that have waited for this request are dropped

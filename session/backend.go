@@ -48,6 +48,9 @@ type Sessions interface {
 	Subscribe(ctx context.Context, ref command.SessionRef, subs []command.Subscription) ([]Granted, error)
 	// Unsubscribe returns once the change is committed, with one reason code for each filter.
 	Unsubscribe(ctx context.Context, ref command.SessionRef, filters []string) ([]byte, error)
+	// ChangeSuspension returns once the step is committed, with those of the subscriptions that the session still has.
+	// A cluster that cannot suspend subscriptions yet removes them.
+	ChangeSuspension(ctx context.Context, ref command.SessionRef, step command.SuspensionStep, filters []string) ([]command.Subscription, error)
 }
 
 // Publisher publishes messages to the cluster.
@@ -192,8 +195,10 @@ type Attached struct {
 	Ref command.SessionRef
 	// Incarnation identifies the registration of this node under which the connection owns the session.
 	Incarnation uint64
-	// Present is the Session Present flag: an unexpired session existed and was resumed.
+	// Present means that an unexpired session existed and was resumed. It is the Session Present flag, unless Lapsed is set.
 	Present bool
+	// Lapsed is command.Result.Lapsed.
+	Lapsed bool
 	// ExpiryS is the granted session expiry interval. If it is 0 and the client requested more, the requested
 	// interval applies.
 	ExpiryS uint32

@@ -48,6 +48,10 @@ func (*nullBackend) Subscribe(_ context.Context, _ command.SessionRef, subs []co
 	}
 	return g, nil
 }
+func (*nullBackend) ChangeSuspension(context.Context, command.SessionRef, command.SuspensionStep, []string) ([]command.Subscription, error) {
+	return nil, nil
+}
+
 func (*nullBackend) Unsubscribe(_ context.Context, _ command.SessionRef, f []string) ([]byte, error) {
 	return make([]byte, len(f)), nil
 }

@@ -178,6 +178,7 @@ func (c *Conn) leave(attached bool) {
 	sentTo := c.sender.closeLocked()
 	c.inbound.closeLocked()
 	c.params.ident.permits.closeLocked()
+	c.scheduler.suspensions.stopTimer()
 	c.writer.discardLocked()
 	c.mu.Unlock()
 	c.sender.flushAcks()

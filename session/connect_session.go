@@ -78,7 +78,7 @@ func (c *Conn) attach(cn *mqtt.Connect, ack *mqtt.Connack, arrival Arrival) erro
 	if cn.Version == mqtt.V5 && c.params.expiryS != cn.SessionExpiry {
 		ack.HasSessionExpiry, ack.SessionExpiry = true, c.params.expiryS
 	}
-	ack.SessionPresent = at.Present
+	ack.SessionPresent = at.Present && !at.Lapsed // MQTT has no other way to make a client subscribe again
 	if at.Dropped > 0 {
 		ack.UserProps = append(ack.UserProps, mqtt.UserProperty{Key: droppedProperty, Value: strconv.FormatUint(at.Dropped, 10)})
 	}
@@ -148,12 +148,12 @@ func (c *Conn) greet(cn *mqtt.Connect, at *Attached, ack *mqtt.Connack, receiveM
 }
 
 // restore makes the subscriptions of a resumed session known to the fan-out.
-// Those that the rules do not allow any more end.
+// Those that the rules do not allow any more are suspended.
 func (c *Conn) restore(ctx context.Context, at *Attached, rights *enforced) error {
 	if err := c.mergeReaders(ctx, at); err != nil {
 		return err
 	}
-	var denied []string
+	var change filterChange
 	var old []command.Subscription
 	for i := range at.Subs {
 		sub := &at.Subs[i]
@@ -161,16 +161,20 @@ func (c *Conn) restore(ctx context.Context, at *Attached, rights *enforced) erro
 			old = append(old, *sub)
 			continue
 		}
-		if !c.mayResume(rights, sub.Filter, sub.QoS) {
-			denied = append(denied, sub.Filter)
-			continue
+		switch allowed := c.mayResume(rights, sub.Filter, sub.QoS); {
+		case sub.SuspendedAt != 0:
+			c.scheduler.beginSuspension(sub)
+		case allowed:
+			c.addLocal(sub, false)
+		default:
+			change.suspend = append(change.suspend, sub.Filter)
 		}
-		c.addLocal(sub, false)
 	}
-	if len(denied) > 0 {
-		if _, err := c.srv.be.Sessions.Unsubscribe(ctx, c.params.ref, denied); err != nil {
-			return err
-		}
+	c.mu.Lock()
+	c.reviewSuspendedLocked(rights, &change)
+	c.mu.Unlock()
+	if err := c.changeFilters(ctx, &change); err != nil {
+		return err
 	}
 	if len(old) > 0 {
 		if err := c.upgradeFilters(ctx, old, rights); err != nil {
@@ -180,6 +184,7 @@ func (c *Conn) restore(ctx context.Context, at *Attached, rights *enforced) erro
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.review.passed = rights
+	c.scheduleLapseLocked()
 	c.scheduler.resumeReplaysLocked(at, &c.filters)
 	return nil
 }

@@ -56,7 +56,7 @@
 //   - One per connection while its replays wait for admission.
 //   - One for each read of a stream's partition: four per connection, plus those that are overdue.
 //   - One per connection while the cursors of its streams move.
-//   - One per connection while it removes subscriptions that the ACL no longer allows.
+//   - One per connection while it suspends, resumes or removes subscriptions because of the ACL.
 //   - One per connection while it rechecks the authorizer's answers, and one per request for a QoS -1 publish.
 //     A recheck or a reader with several requests starts up to 15 more, and waits for them.
 //   - One per connection that waits for a rate limit or disk space while the reader answers pings. The reader waits for it

@@ -111,7 +111,7 @@ func (s *Server) Enforce(rights Rights) {
 }
 
 // Review holds all connections against the rights in force. It closes those of barred users, and begins to
-// end the filters that are no longer allowed. Call it after Enforce, and after an Authorizer has changed its rules.
+// suspend or resume subscriptions. Call it after Enforce, and after an Authorizer has changed its rules.
 func (s *Server) Review() {
 	r := s.rights.Load()
 	s.rights.CompareAndSwap(r, new(*r)) // no connection has passed this revision, not even one in its handshake
@@ -168,19 +168,20 @@ func (c *Conn) reviewLocked() {
 	case c.review.taken:
 		return
 	}
-	var lost []string
+	var change filterChange
 	for f := range c.filters.All() {
 		if !c.staysLocked(r, f) {
-			lost = append(lost, f)
+			change.suspend = append(change.suspend, f)
 		}
 	}
-	if len(lost) > 0 {
+	if c.reviewSuspendedLocked(r, &change); !change.isEmpty() {
 		c.review.taken = true
 		c.life.startLocked()
-		go c.endFilters(lost)
+		go c.finishReview(change)
 		return
 	}
 	c.review.passed = r
+	c.scheduleLapseLocked()
 	c.params.ident.permits.rulesChangedLocked(r)
 	if c.scheduler.suspended {
 		c.scheduler.suspendLocked(false)
@@ -204,27 +205,8 @@ func (c *Conn) reviewAgainLocked() {
 	c.reviewLocked()
 }
 
-// endFilters ends subscriptions as an UNSUBSCRIBE does. MQTT has no packet that tells the client.
-func (c *Conn) endFilters(filters []string) {
-	defer c.life.exited()
-	defer c.releaseFilters()
-	defer c.deps.guard("review")
-	slices.Sort(filters)
-	for len(filters) > 0 {
-		n := part(len(filters), func(i int) string { return filters[i] })
-		if !c.unsubscribe(filters[:n], make([]int, n), make([]mqtt.ReasonCode, 1)) {
-			return
-		}
-		for _, f := range filters[:n] {
-			c.removeLocal(f) // also after a code that refuses, or the next review would begin anew
-			c.srv.notAllowed(askSubscribe, &c.params.ident, f)
-		}
-		filters = filters[n:]
-	}
-}
-
-// rightsFor returns the rights by which a session is resumed. An ended subscription does not come back, so the
-// node first makes sure that it has not missed the rule which allows one.
+// rightsFor returns the rights by which a session is resumed. Before it suspends or removes a subscription, the
+// node makes sure that it has not missed the rule which allows it.
 func (c *Conn) rightsFor(ctx context.Context, subs []command.Subscription) (*enforced, error) {
 	c.params.ident.permits.registered()
 	if p := c.params.ident.permits; p != nil && len(subs) > 0 {

@@ -396,6 +396,7 @@ func (c *Conn) unsubscribe(filters []string, at []int, codes []mqtt.ReasonCode) 
 			c.report.unsubscribed(f, c.origin())
 		}
 		if res[i] < 0x80 {
+			c.scheduler.endSuspension(f)
 			c.removeLocal(f)
 		}
 	}

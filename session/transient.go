@@ -52,6 +52,7 @@ func (l *local) tenant(name string, create bool) *tenantTrie {
 
 // addLocal adds or replaces a filter of c, which is open until the cluster has it. It runs on the reader.
 func (c *Conn) addLocal(s *command.Subscription, open bool) {
+	c.scheduler.endSuspension(s.Filter)
 	if name, inner, shared, _ := router.SplitShare(s.Filter); shared {
 		c.addShare(name, inner, s)
 		return

@@ -80,6 +80,8 @@ type Subscription struct {
 	QoS      byte   `json:"qos"`
 	Share    string `json:"share" doc:"Name of the shared subscription, or empty."`
 	Options  string `json:"options" doc:"Comma-separated MQTT 5 subscription options: nl (No Local), rap (Retain As Published), rh=N (Retain Handling), id=N (Subscription Identifier)."`
+
+	SuspendedAt *time.Time `json:"suspended_at,omitempty" doc:"Since when the ACL denies the subscription. Absent unless it is suspended."`
 }
 
 // The states of a message in an inbox.

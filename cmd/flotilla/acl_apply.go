@@ -15,8 +15,8 @@ import (
 )
 
 const aclApplyHelp = `FILE is an ACL file. Without FILE, the command keeps the rules and sets only --default and
---filters. The broker removes the subscriptions that are no longer allowed, and a revert
-does not restore them. The command names them and continues, unless you pass
+--filters. The broker suspends the subscriptions that are no longer allowed, and removes
+them after a day. The command names them and continues, unless you pass
 --keep-subscriptions.
 
   flotilla acl apply acl.yaml --default deny --dry-run

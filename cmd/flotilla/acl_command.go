@@ -268,7 +268,7 @@ func (a *app) aclAdd() *cli.Command {
 func (a *app) aclRemove() *cli.Command {
 	return &cli.Command{
 		Name: "rm", Usage: "remove an ACL rule", ArgsUsage: "ID", Flags: rolloutFlags(yesFlag()),
-		Description: "The broker immediately removes subscriptions that only this rule allowed. The other rules\n" +
+		Description: "The broker immediately suspends subscriptions that only this rule allowed. The other rules\n" +
 			"keep their IDs.\n\n" +
 			"  flotilla acl rm 7",
 		Action: a.call(1, 1, func(ctx context.Context, ad *admin) error {

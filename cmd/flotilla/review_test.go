@@ -240,4 +240,11 @@ func (n manifestNode) visitSessions(api *client.Client) {
 			n.t.Fatal(err)
 		}
 	}
+	// A prediction includes what happens when a suspension has lasted its day.
+	census(n.t, api)
+	for _, s := range orPanic(api.Subscriptions(n.t.Context(), client.SubscriptionQuery{}, client.ListOptions{})).Items {
+		if s.SuspendedAt != nil {
+			orPanic(api.RemoveSubscription(n.t.Context(), s.ClientID, s.Filter))
+		}
+	}
 }

@@ -24,6 +24,7 @@ func (a *app) subscriptionCommand() *cli.Command {
 			{"QOS", false, func(s client.Subscription) string { return fmt.Sprint(s.QoS) }},
 			{"SHARE", false, func(s client.Subscription) string { return dash(s.Share) }},
 			{"OPTIONS", true, func(s client.Subscription) string { return dash(s.Options) }},
+			{"SUSPENDED", true, func(s client.Subscription) string { return since(s.SuspendedAt) }},
 		})
 	ls.Description = "SHARE is the name of a shared subscription. With -o wide, OPTIONS shows the MQTT 5\n" +
 		"subscription options: nl (No Local), rap (Retain As Published) and rh (Retain Handling).\n\n" +

@@ -250,7 +250,8 @@ const (
 )
 
 // AppendSubscription adds a subscription as a message of its own: 1 filter,
-// 2 option bits, 3 identifier, 4 identify, 5 has keep, 6 keep, 7 strategy, 8 user name.
+// 2 option bits, 3 identifier, 4 identify, 5 has keep, 6 keep, 7 strategy, 8 user name, 9 partitions,
+// 10 cursor, 11 time of the suspension.
 // Commands, results and stores share it.
 func AppendSubscription(dst []byte, s *Subscription) []byte {
 	dst = putString(dst, 1, s.Filter)
@@ -273,7 +274,8 @@ func AppendSubscription(dst []byte, s *Subscription) []byte {
 	dst = putUint(dst, 7, uint64(s.Terms.Strategy))
 	dst = putBool(dst, 8, s.Terms.Username)
 	dst = putUint(dst, 9, uint64(s.Terms.Partitions))
-	return putString(dst, 10, s.Cursor)
+	dst = putString(dst, 10, s.Cursor)
+	return putUint(dst, 11, uint64(s.SuspendedAt))
 }
 
 // DecodeSubscription reads what AppendSubscription wrote. It aliases b.
@@ -310,6 +312,8 @@ func DecodeSubscription(b []byte) (Subscription, error) {
 			s.Terms.Partitions = uint16(f.max(1<<16 - 1))
 		case 10:
 			s.Cursor = f.string()
+		case 11:
+			s.SuspendedAt = int64(f.uint())
 		}
 	}
 	return s, f.err("subscription")
@@ -357,7 +361,7 @@ func (s *Subscribe) Decode(b []byte) error {
 	return f.err("subscribe")
 }
 
-// AppendUnsubscribe adds the command. Fields: reference, 4 filter (repeated).
+// AppendUnsubscribe adds the command. Fields: reference, 4 filter (repeated), 5 step, 6 time, 7 share room.
 func AppendUnsubscribe(dst []byte, u *Unsubscribe) []byte {
 	dst, mark := begin(dst, KindUnsubscribe)
 	dst = putRef(dst, &u.Ref)
@@ -365,6 +369,9 @@ func AppendUnsubscribe(dst []byte, u *Unsubscribe) []byte {
 		dst = protowire.AppendTag(dst, 4, protowire.BytesType)
 		dst = protowire.AppendString(dst, filter)
 	}
+	dst = putUint(dst, 5, uint64(u.Step))
+	dst = putUint(dst, 6, uint64(u.At))
+	dst = putUint(dst, 7, uint64(u.ShareRoom))
 	return closeAt(dst, mark)
 }
 
@@ -373,11 +380,18 @@ func (u *Unsubscribe) Decode(b []byte) error {
 	*u = Unsubscribe{Filters: u.Filters[:0]}
 	f := fields{b: b}
 	for f.next() {
-		if f.num != 4 {
+		switch f.num {
+		case 4:
+			u.Filters = append(u.Filters, f.string())
+		case 5:
+			u.Step = SuspensionStep(f.u32())
+		case 6:
+			u.At = int64(f.uint())
+		case 7:
+			u.ShareRoom = uint16(f.max(1<<16 - 1))
+		default:
 			f.ref(&u.Ref)
-			continue
 		}
-		u.Filters = append(u.Filters, f.string())
 	}
 	return f.err("unsubscribe")
 }

@@ -244,6 +244,8 @@ type Subscription struct {
 	// Cursor is the position of a stream's reader, which shards only store. A Subscribe without one keeps the stored
 	// cursor. It needs feature level 17.
 	Cursor string
+	// SuspendedAt is the Unsubscribe.At of a subscription that is suspended, or 0. Subscribe ignores it.
+	SuspendedAt int64
 }
 
 // Subscribe adds or replaces subscriptions. Result OK: Codes (the granted QoS,
@@ -267,7 +269,25 @@ type Subscribe struct {
 type Unsubscribe struct {
 	Ref     SessionRef
 	Filters []string
+	// Step, unless it is 0, makes the command a step in the suspension of the subscriptions. Result.Subs then lists those
+	// that the session still has. Below feature level 26, every step removes them.
+	Step SuspensionStep
+	// At is the gateway's clock in unix ms, for Suspend. ShareRoom is that of Connect, for Resume.
+	At        int64
+	ShareRoom uint16
 }
+
+// SuspensionStep says what happens to subscriptions that the ACL denies, or allows again.
+type SuspensionStep uint32
+
+// The steps.
+const (
+	// Suspend keeps the subscriptions, which go on queueing messages. A shared one gets none, like an offline member.
+	Suspend SuspensionStep = 1
+	Resume  SuspensionStep = 2
+	// Lapse removes them, and makes a later Connect answer with Result.Lapsed.
+	Lapse SuspensionStep = 3
+)
 
 // Ack is what a gateway learnt from the receiving client of a session.
 // Results: OK, StaleEpoch, UnknownSession. Unknown sequences are ignored.

@@ -68,6 +68,7 @@ func (s *Shard) applySubscribe(c *command.Subscribe) command.Result {
 			r.Replays = append(r.Replays, command.PendingReplay{Filter: c.Subs[i].Filter})
 		}
 	}
+	ss.limitWithheld()
 	ss.markDirty(s)
 	return r
 }
@@ -91,6 +92,7 @@ func (s *Shard) subscribe(ss *session, c *command.Subscription, room uint16, par
 	}
 	u.bits, u.id = bitsOf(c)|subBits(u.partitions())<<subPartitions, c.ID
 	u.setCursor(c.Cursor)
+	u.setSuspendedAt(0)
 	u.store |= subDirty
 	ss.subsNew = true
 	if ss.durable && !existed && !u.shared {
@@ -124,6 +126,10 @@ func (s *Shard) applyUnsubscribe(c *command.Unsubscribe) command.Result {
 	if code != command.OK {
 		return command.Result{Code: code}
 	}
+	suspends := s.settings.FeatureLevel >= levelSuspensions
+	if suspends && (c.Step == command.Suspend || c.Step == command.Resume) {
+		return ss.applySuspension(s, c)
+	}
 	r := command.Result{Code: command.OK, Codes: make([]byte, len(c.Filters))}
 	for i, filter := range c.Filters {
 		at, ok := ss.findSub(filter)
@@ -142,7 +148,9 @@ func (s *Shard) applyUnsubscribe(c *command.Unsubscribe) command.Result {
 		ss.subs = slices.Delete(ss.subs, at, at+1)
 		s.stopReplay(ss, u.filter)
 		r.Codes[i] = codeSuccess
+		ss.lapsed = ss.lapsed || suspends && c.Step == command.Lapse
 	}
+	ss.limitWithheld()
 	ss.markDirty(s)
 	return r
 }
@@ -164,6 +172,7 @@ func (s *Shard) forgetSub(u *sub) {
 	s.footprint.countSub(u, -1)
 	s.sum.sub(u.hash())
 	delete(ss.tenant.cursors, u)
+	u.setSuspendedAt(0)
 	if !u.shared {
 		s.touchRoute(ss.tenant, u.route)
 		u.subs--
@@ -184,6 +193,9 @@ func (u *sub) hash() uint64 {
 	}
 	if cursor := u.cursor(); cursor != "" {
 		h = fold(h, stringHash(keySub, cursor))
+	}
+	if at := u.suspendedAt(); at != 0 {
+		h = fold(h, uint64(at))
 	}
 	return h
 }

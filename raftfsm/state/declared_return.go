@@ -66,6 +66,7 @@ func (ss *session) returnFailed(s *Shard, a *command.Ack) {
 	}
 	if a.Failure == command.FailedDenied { // a member that has lost its subscription says nothing about the others
 		ss.giveBack(s, func(h *hold, it held) bool { return named(h, it) && !ss.isMemberOf(h.filter) })
+		ss.giveBackTelling(s, func(h *hold, it held) bool { return named(h, it) && ss.isSuspendedIn(h.filter) })
 	}
 	ss.removeHeld(s, returnReason{failure: a.Failure}, named)
 }

@@ -31,6 +31,7 @@ type fetch struct {
 	dead, recv        rangeSet
 	clock             int64
 	dupTo             uint64
+	withheldTo        uint64
 	limit             uint64 // nothing beyond may be sent yet
 	clamped           bool   // and there is something
 	isolated          bool   // the limit is that of a suspect, which no commit of SentTo raises
@@ -150,7 +151,7 @@ func (f *fetch) source() (_ *queue, limit uint64, _ error) {
 	case ss == nil || ss.epoch != f.ref.Epoch:
 		return nil, 0, ErrStaleEpoch
 	case ss.box != nil:
-		limit, f.member = ss.box.sendLimit(ss), ss.memberWindow(s)
+		limit, f.member, f.withheldTo = ss.box.sendLimit(ss), ss.memberWindow(s), ss.withheldTo()
 	}
 	return &ss.queue, limit, nil
 }
@@ -317,6 +318,9 @@ func (f *fetch) finish() (Page, error) {
 		d := &p.Deliveries[i]
 		*d = Delivery{Seq: it.seq, QoS: it.bits.qos(), Retain: it.bits&bitRetain != 0, SubIDs: it.ids, State: Queued, Dup: it.seq <= f.dupTo, ExpiresAt: it.expiresAt}
 		d.Weak = it.bits&bitWeak != 0
+		if it.seq <= f.withheldTo && it.expiresAt != 0 && it.expiresAt <= f.clock {
+			d.Dup = false // it may never have been sent, and must then not be sent late
+		}
 		if it.bits&bitReceived != 0 {
 			d.State = Received
 			continue

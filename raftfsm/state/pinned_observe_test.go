@@ -159,7 +159,11 @@ func (o *pinnedObserver) read(s *state.Shard) {
 	samples, next := s.Activity(o.activity)
 	o.line("Activity")(samples, next)
 	o.activity = next
-	o.line("Backlogs")(inAnyOrder(slices.Collect(s.Backlogs())))
+	backlogs := slices.Collect(s.Backlogs())
+	for i := range backlogs {
+		backlogs[i].Lossy = false // it is newer than the recordings, and follows from the options that they have
+	}
+	o.line("Backlogs")(inAnyOrder(backlogs))
 	head, origin := o.line("QueueHead"), o.line("Origins")
 	for number := range s.Facts().LastSID + 1 {
 		head(s.QueueHead(number, 0))

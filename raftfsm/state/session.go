@@ -40,6 +40,7 @@ type session struct {
 	expiryS   uint32
 	matchPos  int32  // its place in matcher.list, if matched is the current round
 	idSeed    uint16 // see command.Result.PacketIDSeed
+	lapsed    bool   // see command.Result.Lapsed
 	matched   uint64
 	expiresAt int64 // while disconnected; 0 never
 	offlineAt int64 // see noteOffline; 0 if it is not stored
@@ -139,6 +140,7 @@ func (u *sub) command() command.Subscription {
 		Filter: u.filter, QoS: u.bits.qos(), NoLocal: u.bits&subNoLocal != 0,
 		RetainAsPublished: u.bits&subRAP != 0, RetainHandling: byte(u.bits>>subHandling) & 3, ID: u.id, Inbox: u.bits&subInbox != 0,
 		Terms: command.ShareTerms{Identify: u.bits&subIdentify != 0, Username: u.bits&subUsername != 0}, Cursor: u.cursor(),
+		SuspendedAt: u.suspendedAt(),
 	}
 }
 
@@ -210,6 +212,7 @@ func (ss *session) retire(s *Shard, kept uint64) {
 	}
 	s.footprint.countSession(ss, -1)
 	ss.retireSN(s)
+	delete(ss.tenant.withheld, ss)
 	ss.delete(s)
 }
 

@@ -1,6 +1,7 @@
 package state_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -73,4 +74,11 @@ func TestShareWaitsOnlyForTheClusterFromLevel26(t *testing.T) {
 		r.closeBecause(r.member("a", 1, expiresAfter(0)), cause)
 		r.wantView("")
 	}
+}
+
+// awaitsMembers reports whether a share that is not kept waits for a member, which it does from feature level 26.
+func (w *world) awaitsMembers() bool {
+	return w.level >= 26 && slices.ContainsFunc(w.shards, func(sh *worldShard) bool {
+		return slices.ContainsFunc(sh.mach().Shares("", 100), func(v state.ShareView) bool { return v.KeepS == 0 && v.ExpiresAt != 0 })
+	})
 }

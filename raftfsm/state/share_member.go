@@ -224,7 +224,7 @@ func (ss *session) giveBackLeft(s *Shard) {
 }
 
 // applyGiveBack gives back entries that the rules kept from a client. A share of which the session is still
-// a member gets none: it would hand them to the same member again. A watched queue keeps them as dead letters.
+// an active member gets none: it would hand them to the same member again. A watched queue keeps them as dead letters.
 func (s *Shard) applyGiveBack(c *command.GiveBack) command.ResultCode {
 	ss, code := s.current(&c.Ref)
 	if code != command.OK {
@@ -235,7 +235,7 @@ func (s *Shard) applyGiveBack(c *command.GiveBack) command.ResultCode {
 		return command.OK
 	}
 	ss.giveBackTelling(s, func(h *hold, it held) bool {
-		return !ss.isMemberOf(h.filter) && slices.ContainsFunc(c.Seqs, func(r command.Range) bool { return r.From <= it.seq && it.seq <= r.To })
+		return (!ss.isMemberOf(h.filter) || ss.isSuspendedIn(h.filter)) && slices.ContainsFunc(c.Seqs, func(r command.Range) bool { return r.From <= it.seq && it.seq <= r.To })
 	})
 	ss.removeHeld(s, returnDenied, func(h *hold, it held) bool { return h.options.Watched() && rangeSet(c.Seqs).contains(it.seq) })
 	return command.OK
@@ -328,7 +328,7 @@ func (s *Shard) tellShareTerms(u *sub, event command.ShareEvent, room uint16, te
 			room = maxShareRoom
 		}
 		c.Room = u.roomEach(room)
-		if o := ss.owner; o != nil && !ss.sleeping() { // an awake member stays offline
+		if o := ss.owner; o != nil && !ss.sleeping() && u.suspendedAt() == 0 { // an awake or suspended member stays offline
 			c.Node, c.Incarnation = o.key.node, o.key.incarnation
 		}
 	}

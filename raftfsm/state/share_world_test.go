@@ -569,7 +569,7 @@ func (w *world) kill(node string) {
 // finish brings everybody back, lets all messages through, and checks them.
 func (w *world) finish() {
 	w.settle()
-	if w.terms { // somebody has to empty the queues that were kept
+	if w.terms || w.awaitsMembers() { // somebody has to empty the queues that have outlived their members
 		c := w.clients[0]
 		c.connect(true, false)
 		for i := range w.shares {

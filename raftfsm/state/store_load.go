@@ -203,6 +203,7 @@ func (s *Shard) loadSub(k, v []byte) error {
 		u.live.fence = fence
 	}
 	u.setCursor(r.string())
+	u.setSuspendedAt(r.int())
 	s.subscriptions++
 	ss.tenant.subscriptions++
 	s.footprint.countSub(u, 1)

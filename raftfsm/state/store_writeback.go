@@ -137,7 +137,9 @@ func (w *writer) session(ss *session) {
 			if u.store&subDirty != 0 {
 				u.store = subInStore
 				v := putUvarint(putUvarint(w.val[:0], uint64(u.bits)), uint64(u.id))
-				if cursor := u.cursor(); cursor != "" {
+				if cursor, at := u.cursor(), u.suspendedAt(); at != 0 {
+					v = putUvarint(putBlob(putUvarint(v, u.fence()), cursor), uint64(at))
+				} else if cursor != "" {
 					v = putBlob(putUvarint(v, u.fence()), cursor)
 				} else if u.shared {
 					v = putUvarint(v, u.fence())

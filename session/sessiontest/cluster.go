@@ -107,6 +107,7 @@ type state struct {
 	owner   *Node // nil if it is not connected
 	expiryS uint32
 	subs    map[string]command.Subscription
+	lapsed  bool // see session.Attached.Lapsed
 	inbox   []entry
 	next    uint64 // the next sequence
 	sentTo  uint64
@@ -265,7 +266,8 @@ type SessionInfo struct {
 	Epoch     uint64
 	Connected bool
 	ExpiryS   uint32
-	Filters   []string
+	// Filters are the subscriptions that are in effect, and Suspended the others.
+	Filters, Suspended []string
 	// Inbox are the sequences that are not acknowledged, Awaiting the inbound
 	// QoS 2 ids.
 	Inbox    []uint64
@@ -293,8 +295,12 @@ func (cl *Cluster) Session(clientID string) (SessionInfo, bool) {
 	if s.device != nil {
 		info.SleepS = s.device.sleepS
 	}
-	for f := range s.subs {
-		info.Filters = append(info.Filters, f)
+	for f, sub := range s.subs {
+		if sub.SuspendedAt != 0 {
+			info.Suspended = append(info.Suspended, f)
+		} else {
+			info.Filters = append(info.Filters, f)
+		}
 	}
 	for i := range s.inbox {
 		info.Inbox = append(info.Inbox, s.inbox[i].seq)

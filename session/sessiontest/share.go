@@ -122,7 +122,7 @@ func (sh *share) next(filter string) *state {
 				n++
 			}
 		}
-		if s.owner != nil && n < shareRoom {
+		if s.owner != nil && n < shareRoom && s.subs[filter].SuspendedAt == 0 {
 			return s
 		}
 	}

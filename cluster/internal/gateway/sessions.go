@@ -68,6 +68,16 @@ func (gw *Gateway) Unsubscribe(ctx context.Context, ref command.SessionRef, filt
 	return res.Codes, nil
 }
 
+// ChangeSuspension implements session.Sessions.
+func (gw *Gateway) ChangeSuspension(ctx context.Context, ref command.SessionRef, step command.SuspensionStep, filters []string) ([]command.Subscription, error) {
+	cmd := command.Unsubscribe{Ref: ref, Filters: filters, Step: step, At: gw.Now(), ShareRoom: gw.sharers.window(ref)}
+	res, _, err := gw.ProposeThrough(ctx, gw.sessionLane(ref.SessionKey), func(dst []byte) []byte { return command.AppendUnsubscribe(dst, &cmd) }, nil)
+	if err == nil && res.Code != command.OK {
+		err = refusal(res.Code)
+	}
+	return res.Subs, err
+}
+
 // Ack implements session.Inbox.
 func (gw *Gateway) Ack(ref command.SessionRef, a session.Ack, done func(error)) {
 	delay, l := lane.AckDelay, gw.sessionLane(ref.SessionKey)

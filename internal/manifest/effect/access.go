@@ -272,7 +272,7 @@ func (l *losses) report() {
 		queued += n
 	}
 	l.unchecked.bound, l.elsewhere.bound = view.BoundAtMost, view.BoundAtMost
-	c.addAny(view.SubscriptionsEnded, l.removed, "subscriptions removed: %s; a revert does not restore them")
+	c.addAny(view.SubscriptionsEnded, l.removed, "subscriptions removed: %s; they are first suspended for a day")
 	c.addAny(view.SubscriptionsNarrowed, l.narrowed, "subscriptions that receive fewer topics: %s")
 	c.addAny(view.SubscriptionsEnded, l.unchecked, "subscriptions that are lost if they rely on a group from a token: %s")
 	c.addAny(view.SubscriptionsEnded, l.elsewhere, "subscriptions that are lost or restricted on some listeners: %s")

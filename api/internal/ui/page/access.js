@@ -37,7 +37,7 @@ function changeUser(u) {
   return action("admin", "Change", {
     title: ["Change the user ", name(u.name), "?"],
     text: "A new password disconnects no clients. Disabling the user disconnects them all." + cleanSessions +
-      " A change of groups deletes the subscriptions and queued messages that are no longer allowed.",
+      " A change of groups suspends the subscriptions that are no longer allowed, and deletes them after a day.",
     fields: [
       groupsField(u.groups.join(", ")),
       ["State", { name: "state", value: u.state, options: ["active", "disabled"] }],

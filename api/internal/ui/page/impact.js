@@ -15,7 +15,8 @@ export const sharedMessages =
   " Messages of a shared subscription return to its queue, except QoS 2 messages that may have been sent." + lastMember;
 export const cleanSessions =
   " Persistent sessions are kept. Clean sessions are deleted with their undelivered messages." + lastMember;
-export const disallowed = " Subscriptions and queued messages that are no longer allowed are deleted." + lastMember;
+export const disallowed =
+  " Subscriptions that are no longer allowed are suspended, and deleted with their messages after a day." + lastMember;
 
 /**
  * @param {() => Request} request

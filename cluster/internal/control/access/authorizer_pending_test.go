@@ -252,10 +252,7 @@ func TestDenialCoversTheMessagesThatWaitedForIt(t *testing.T) {
 	}
 	p.until("the overflow", func() bool { return p.dropped("authorizer_unavailable") == 1 })
 	p.answer("", authorizer.Deny)
-	p.until("the revocation", func() bool {
-		s, ok, _ := p.n.Session(t.Context(), "ann", false)
-		return ok && s.Subscriptions == 1
-	})
+	p.until("the revocation", func() bool { return len(p.inEffect("ann")) == 1 })
 	p.answer("kept", authorizer.Allow)
 	p.until("the denial", func() bool { return p.dropped("denied") == 1 })
 	got.WaitFor(t, "kept=")

@@ -238,10 +238,7 @@ func TestAuthorizerRevokes(t *testing.T) {
 				p.clear()
 				clustertest.Publish(t, p.staff, "a/1", "x", 1)
 			}
-			p.until("the revocation", func() bool {
-				subs, _ := p.n.Subscriptions(t.Context(), view.Query{Client: "ann", Limit: 10})
-				return len(subs.Items) == 1 && revoked.Err() != nil
-			})
+			p.until("the revocation", func() bool { return len(p.inEffect("ann")) == 1 && revoked.Err() != nil })
 			clustertest.Publish(t, p.staff, "end", "", 1)
 			got.WaitFor(t, "end=")
 			p.disconnect(revoked, "ann.1")
@@ -250,6 +247,18 @@ func TestAuthorizerRevokes(t *testing.T) {
 			p.seen.WaitFor(t, "will/kept=")
 		})
 	}
+}
+
+func TestSubscriptionReturnsWhenTheAuthorizerAllowsItAgain(t *testing.T) {
+	p := newPlatform(t, time.Hour)
+	_, got := p.subscriber("ann", "a/#")
+	p.answer("a/#", authorizer.Deny)
+	p.clear()
+	p.until("the suspension", func() bool { return len(p.inEffect("ann")) == 0 })
+	clustertest.Publish(t, p.staff, "a/1", "x", 1)
+	p.answer("a/#", authorizer.Allow)
+	p.clear()
+	got.WaitFor(t, "a/1=x")
 }
 
 func TestAuthorizerTakesOverFromARule(t *testing.T) {

@@ -65,7 +65,7 @@ func (r *rig) loseNoJob(t *testing.T, revoke func()) {
 	}
 	r.until("ann to leave and return her jobs", func() bool {
 		s, ok, _ := r.n.Session(ctx, "ann", false)
-		return ok && s.Connected && s.Subscriptions == 0 && s.InboxDepth == 0
+		return ok && s.Connected && len(r.inEffect("ann")) == 0 && s.InboxDepth == 0
 	})
 	clustertest.Subscribe(t, bob, "$share/q/jobs/#", 1)
 	got.WaitFor(t, want...)

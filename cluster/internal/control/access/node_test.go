@@ -169,7 +169,7 @@ func shareGetsBack(t *testing.T, denied string, reconnects bool) {
 	clustertest.Subscribe(t, bob, "$share/g/work", 1)
 	r.rules("allow", view.Rule{Deny: "all", Users: []string{"ann"}, Topics: []string{denied}})
 	if reconnects {
-		r.until("the end of the filter", func() bool { return session().Subscriptions == 1 })
+		r.until("the end of the filter", func() bool { return len(r.inEffect("ann")) == 1 })
 		r.dial("ann", mqttc.Options{})
 	} else {
 		r.must(nil, ann.Ack(1, <-ids, mqtt.Success))

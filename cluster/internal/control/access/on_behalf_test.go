@@ -73,8 +73,8 @@ func testTheNextLoginAuthorizesAnOfflineSubscription(t *testing.T) {
 		r.must(r.n.AddSubscription(t.Context(), "c", view.NewSubscription{Filter: filter, QoS: 1}, "test"))
 	}
 	defer connect().Abort()
-	if page, err := r.n.Subscriptions(t.Context(), view.Query{Client: "c", Limit: 10}); err != nil || len(page.Items) != 1 || page.Items[0].Filter != "allowed" {
-		t.Errorf("after the login: %+v, %v", page.Items, err)
+	if filters := r.inEffect("c"); len(filters) != 1 || filters[0] != "allowed" {
+		t.Errorf("after the login: %v", filters)
 	}
 	_, err := r.n.AddSubscription(t.Context(), "c", view.NewSubscription{Filter: "denied"}, "test")
 	if refusal, ok := errors.AsType[*view.Refusal](err); !ok || refusal.Code != view.CodeForbidden {

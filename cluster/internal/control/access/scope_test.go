@@ -32,6 +32,18 @@ func twoListeners(t *testing.T) (*rig, string) {
 	return r, internal
 }
 
+// inEffect returns the filters of a session that are not suspended.
+func (r *rig) inEffect(id string) (filters []string) {
+	page, err := r.n.Subscriptions(r.Context(), view.Query{Client: id, Limit: 100})
+	r.must(page, err)
+	for _, s := range page.Items {
+		if s.SuspendedAt == nil {
+			filters = append(filters, s.Filter)
+		}
+	}
+	return filters
+}
+
 func (r *rig) session(id string) view.Session {
 	s, _, _ := r.n.Session(r.Context(), id, false) // callers wait for a value
 	return s
@@ -67,13 +79,13 @@ func TestASessionIsAuthorizedOnItsCurrentListener(t *testing.T) {
 		got.WaitFor(t, "own=x", "added=x")
 
 		ann = r.dial("ann", mqttc.Options{})
-		r.until("the end of the subscriptions", func() bool { s := r.session("ann"); return s.Connected && s.Subscriptions == 0 })
+		r.until("the end of the subscriptions", func() bool { return r.session("ann").Connected && len(r.inEffect("ann")) == 0 })
 		if _, err := r.n.AddSubscription(t.Context(), "ann", view.NewSubscription{Filter: "added"}, "test"); err == nil {
 			t.Error("a connected client got the permission of another listener")
 		}
 		clustertest.Subscribe(t, bob, "own", 1)
 		r.rules("deny", allowOn("mqtt"), allowOn("other")) // it differs only in the listener
-		r.until("the review", func() bool { s := r.session("bob"); return s.Connected && s.Subscriptions == 0 })
+		r.until("the review", func() bool { return r.session("bob").Connected && len(r.inEffect("bob")) == 0 })
 		clustertest.Subscribe(t, ann, "own", 1)
 	})
 }
@@ -152,7 +164,7 @@ func TestARuleForAShareGoesBeforeTheAuthorizer(t *testing.T) {
 	p := newPlatform(t, time.Hour)
 	ann, _ := p.subscriber("ann", "$queue/jobs")
 	p.setRules("deny", view.Rule{Deny: "subscribe", Topics: []string{"$share/$queue/#"}})
-	p.until("ann to leave", func() bool { s := p.session("ann"); return s.Connected && s.Subscriptions == 0 })
+	p.until("ann to leave", func() bool { return p.session("ann").Connected && len(p.inEffect("ann")) == 0 })
 	codes, _ := ann.Subscribe(t.Context(), mqtt.SubscribeFilter{Filter: "$queue/jobs"}, mqtt.SubscribeFilter{Filter: "$share/own/jobs"})
 	if len(codes) != 2 || codes[0] != mqtt.NotAuthorized || codes[1] != mqtt.Success {
 		t.Errorf("got %v, want a refusal of only the first filter", codes)

@@ -49,7 +49,7 @@ func Subscriptions(m *state.Shard, tenant, clientID string) []view.Subscription 
 	subs, _ := m.Subscriptions(command.SessionKey{Tenant: tenant, ClientID: clientID})
 	out := make([]view.Subscription, 0, len(subs))
 	for _, s := range subs {
-		st := view.Subscription{ClientID: clientID, Filter: s.Filter, QoS: s.QoS, Options: subscriptionOptions(s)}
+		st := view.Subscription{ClientID: clientID, Filter: s.Filter, QoS: s.QoS, Options: subscriptionOptions(s), SuspendedAt: Time(s.SuspendedAt)}
 		if name, _, shared, err := router.SplitShare(s.Filter); err == nil && shared {
 			st.Share = name
 		}

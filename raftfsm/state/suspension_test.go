@@ -1,0 +1,74 @@
+package state_test
+
+import (
+	"testing"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
+)
+
+func (r *rig) suspension(ref command.SessionRef, step command.SuspensionStep, at int64, filter string) []command.Subscription {
+	r.t.Helper()
+	return r.one(command.OK, command.AppendUnsubscribe(nil, &command.Unsubscribe{Ref: ref, Filters: []string{filter}, Step: step, At: at})).Subs
+}
+
+func TestSuspensionIsStoredAndItsEndIsToldOnce(t *testing.T) {
+	r := newShareRig(t, state.Options{})
+	c := r.connect("c")
+	r.one(command.OK, sub(c, filters(1, "a")...))
+	r.suspension(c, command.Suspend, 7, "a")
+	r.one(command.OK, pub("a", "1", 1))
+	r.later(1)
+	if subs := r.suspension(c, command.Suspend, 9, "a"); len(subs) != 1 || subs[0].SuspendedAt != 7 {
+		t.Fatalf("a second Suspend returns %+v", subs)
+	}
+	r.want(c, "1:1")
+	r.suspension(c, command.Lapse, 0, "a")
+	r.later(1)
+	for _, want := range []bool{true, false} {
+		if res := r.one(command.OK, conn("c")); res.Lapsed != want || !res.Present || len(res.Subs) > 0 {
+			t.Errorf("got %+v, want Lapsed %t", res, want)
+		}
+	}
+}
+
+func TestSuspendRemovesASubscriptionBelowLevel26(t *testing.T) {
+	r := newRig(t, optionsAt(25))
+	c := r.connect("c")
+	r.one(command.OK, sub(c, filters(1, "a")...))
+	r.suspension(c, command.Suspend, 7, "a")
+	if res := r.one(command.OK, conn("c")); res.Lapsed || len(res.Subs) > 0 {
+		t.Errorf("got %+v", res)
+	}
+}
+
+func TestSuspendedMemberKeepsItsShareAndGetsNothing_I30(t *testing.T) {
+	r := newShareRig(t, state.Options{})
+	a := r.member("a", 1)
+	r.publish(1, "1")
+	r.suspension(a, command.Suspend, 7, work)
+	r.one(command.OK, command.AppendGiveBack(nil, &command.GiveBack{Ref: a, Seqs: []command.Range{{From: 1, To: 1}}}))
+	r.later(1)
+	a = r.connect("a")
+	r.publish(1, "2")
+	r.want(a, "")
+	r.suspension(a, command.Resume, 0, work)
+	r.carry()
+	r.want(a, "1:1 2:1")
+}
+
+func TestSuspendedMessageIsNotSentAfterItsExpiry_I12(t *testing.T) {
+	r := newShareRig(t, state.Options{})
+	c := r.connect("c")
+	r.one(command.OK, sub(c, filters(1, "a")...))
+	r.suspension(c, command.Suspend, 7, "a")
+	r.one(command.OK, pub("a", "1", 1, expiry(5)))
+	r.one(command.OK, ack(c, 1)) // the connection has passed over it
+	r.suspension(c, command.Resume, 0, "a")
+	r.one(command.OK, pub("a", "2", 1, expiry(5)))
+	r.one(command.OK, disc(c, command.DisconnectLost, 2))
+	r.later(5000)
+	if got := r.fetch(r.connect("c")); len(got) != 2 || got[0].Dup || !got[1].Dup {
+		t.Errorf("only the message that was sent must count as a repetition: %v", shows(got))
+	}
+}
