@@ -61,14 +61,7 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 	ss.token, ss.version, ss.receiveMax, ss.connectedAt = c.Token, c.Version, c.ReceiveMax, c.ConnectedAt
 	s.setUsername(ss, strings.Clone(c.Username))
 	ss.expiryS, ss.expiresAt, ss.offlineAt, ss.separate = expiry, 0, 0, c.SeparateCopies
-	ss.will = nil
-	if c.HasWill {
-		ss.will = &will{body: slices.Clone(c.Will.Message), delayS: c.Will.DelayS}
-		s.stampWill(ss, c)
-		if s.settings.WillIDs {
-			ss.will.lag = max(0, c.ConnectedAt-s.clock)
-		}
-	}
+	s.takeWill(ss, c)
 	if c.SN {
 		ss.connectSN(s, c)
 	}
@@ -91,6 +84,18 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 	ss.schedule(s)
 	ss.markDirty(s)
 	return s.attached(ss, c, present, prev)
+}
+
+// takeWill replaces the will of a session with that of a connect, which may have none.
+func (s *Shard) takeWill(ss *session, c *command.Connect) {
+	ss.will = nil
+	if c.HasWill {
+		ss.will = &will{body: slices.Clone(c.Will.Message), delayS: c.Will.DelayS}
+		s.stampWill(ss, c)
+		if s.settings.WillIDs {
+			ss.will.lag = max(0, c.ConnectedAt-s.clock)
+		}
+	}
 }
 
 // grantedExpiry returns the session expiry interval that a connect gets.

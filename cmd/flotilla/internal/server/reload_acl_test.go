@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
+	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/config"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/testkit"
@@ -37,8 +38,9 @@ func TestReloadEndsRevokedSubscriptions_I32(t *testing.T) {
 
 	allow("news")
 	p.reload(t.Context())
-	testkit.Eventually(t, time.Minute, "the worker to keep only one subscription", func() error {
+	testkit.Eventually(t, time.Minute, "the worker to have one subscription suspended", func() error {
 		s, _, _ := p.node.Session(t.Context(), "worker", false)
-		return testkit.True(s.Connected && s.Subscriptions == 1)
+		subs, _ := p.node.Subscriptions(t.Context(), view.Query{Client: "worker", Limit: 2}) // they are sorted by filter
+		return testkit.True(s.Connected && len(subs.Items) == 2 && subs.Items[0].SuspendedAt != nil && subs.Items[1].SuspendedAt == nil)
 	})
 }
