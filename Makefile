@@ -161,6 +161,7 @@ sim-history: ## 200 seeds that compare the message history's verdicts with what 
 .PHONY: planted
 planted: ## each planted bug must be caught by the suites
 	FLOTILLA_PLANTED_ALL=1 $(GO) test -vet=off -v -count=1 -parallel $(or $(JOBS),4) -timeout 120m -run '^TestPlanted' ./integration/planted
+	FLOTILLA_PLANTED_ALL=1 $(GO) test -vet=off -count=1 -run '^TestModelNeedsEveryRule$$' ./internal/lib/quorum
 
 .PHONY: scenarios
 scenarios: ## the full scenarios: 1,000 wills, 1,000,000 retained, abuse, overflow, shares under kills, membership

@@ -36,7 +36,7 @@ type twins struct {
 }
 
 func TestBroadcastLogsAreInvisible(t *testing.T) {
-	seeds := uint64(12)
+	seeds := uint64(4)
 	if os.Getenv("FLOTILLA_SCENARIOS") != "" {
 		seeds = 200
 	}

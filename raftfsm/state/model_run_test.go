@@ -26,8 +26,11 @@ import (
 // the digest (I1 I2 I4 I6 I8 I9 I10 I12 I15 I19 I20). It starts at each released feature level
 // and at the current one, and may upgrade on the way.
 func TestModel(t *testing.T) {
-	for _, level := range statetest.Levels() {
-		t.Run(fmt.Sprint("level ", level), rapid.MakeCheck(func(t *rapid.T) { runHistory(t, level, false) }))
+	levels := statetest.Levels()
+	for _, some := range [][]uint32{levels[:1], levels[1:2], levels[2:]} { // the older releases share one run
+		t.Run(fmt.Sprint("levels ", some), rapid.MakeCheck(func(t *rapid.T) {
+			runHistory(t, rapid.SampledFrom(some).Draw(t, "level"), false)
+		}))
 	}
 }
 

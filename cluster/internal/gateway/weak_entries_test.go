@@ -11,7 +11,6 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/clustertest"
 	"github.com/flotilla-mqtt/flotilla/internal/protocol/mqttc"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -25,9 +24,12 @@ type stalledBackend struct {
 	first  chan mqtt.Publish
 }
 
+// heldLimit is the number of messages that wait in memory for the subscriber.
+const heldLimit = 2000
+
 // stallBackend connects the subscriber to a node with or without a replica of its queue.
 func stallBackend(t *testing.T, replica bool) (*stalledBackend, *cluster.Node) {
-	store, home := clustertest.WithGateway(t, func(*cluster.Config) {})
+	store, home := clustertest.WithGateway(t, func(c *cluster.Config) { c.Session.QueueMessages = heldLimit })
 	if replica {
 		home = store
 	}
@@ -121,7 +123,7 @@ func TestWeakEntryDoesNotFollowPlainQoS0AfterACrash_I4(t *testing.T) {
 func TestPlainQoS0FollowsTheWeakEntriesOfManySources_I4(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		b, _ := stallBackend(t, true)
-		sources := session.DefaultConfig().QueueMessages + 100
+		sources := heldLimit + 100
 		for _, payload := range []string{"old", "new"} {
 			var all []mqtt.Publish
 			for i := range sources {

@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"os"
 	"strings"
 	"testing"
 )
@@ -43,8 +44,8 @@ func TestModel(t *testing.T) {
 }
 
 func TestModelNeedsEveryRule(t *testing.T) {
-	if testing.Short() || raceEnabled {
-		t.Skip("it needs the full scenarios, and has no concurrency")
+	if os.Getenv("FLOTILLA_PLANTED_ALL") == "" || raceEnabled {
+		t.Skip("it tests the model, takes a minute and has no concurrency: make planted runs it")
 	}
 	byName := map[string]scenario{}
 	for _, s := range scenarios() {

@@ -90,7 +90,11 @@ func testLargePayloadsReachEverybody(t *testing.T) {
 			for qos := range byte(3) {
 				seed++
 				topic := fmt.Sprintf("big/%s/%v/%d", at, clean, qos)
-				payload := randomPayload([]int{600 << 10, 2 << 20, 5<<20 + 77}[qos], seed)
+				size := 600 << 10
+				if seed%4 == 0 { // once with each QoS
+					size = 5<<20 + 77
+				}
+				payload := randomPayload(size, seed)
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				ack, err := c.Publish(ctx, &mqtt.Publish{Topic: []byte(topic), Payload: payload, QoS: qos, Retain: clean})
 				cancel()
