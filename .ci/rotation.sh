@@ -2,7 +2,7 @@
 # this machine with the present content of its files.
 
 # All but the first are suites in integration that test other programs.
-parts=(cross connect kafka clients dashboard examples install migrate)
+parts=(cross connect kafka clients dashboard examples install migrate docs released)
 
 # files_of PART prints the files and folders that count as the code of a part.
 files_of() {
@@ -19,6 +19,8 @@ files_of() {
     examples) echo integration/{examples,harness} examples ;;
     install) echo integration/{install,harness} deploy Dockerfile cmd/flotilla/internal/config ;;
     migrate) echo integration/{migrate,harness} cmd/flotilla/internal/migrate cluster/internal/gateway/publish ;;
+    docs) echo integration/{docs,harness} README.md docs cmd api ;;
+    released) echo integration/{released,harness} raftfsm cluster/{offline,internal/{local,control}} internal/journal ;;
   esac
 }
 
