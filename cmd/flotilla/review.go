@@ -36,7 +36,7 @@ func addGuardFlags(commands []*cli.Command) {
 
 func requireYesFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "require-yes", EnvVars: []string{"FLOTILLA_REQUIRE_YES"}, Usage: "also require confirmation " +
-		"for a change that only affects access; a destructive change always needs it"}
+		"for a change that only affects access or connections; one that deletes always needs it"}
 }
 
 // reviewer is the state of a command's reviews.
@@ -56,7 +56,7 @@ func (ad *admin) askFirst(confirm func(string) error, format string, args ...any
 }
 
 // review names the effects of a change on stderr, and returns an error if the change must not be sent. A change needs
-// confirmation if its effects are destructive or unknown, and with --require-yes if it has any.
+// confirmation if it deletes something or its effects are unknown, and with --require-yes if it has any effect.
 func (ad *admin) review(ctx context.Context, change view.Change) error {
 	r, dryRun := &ad.reviewer, ad.c.Bool("dry-run")
 	route := change
@@ -83,7 +83,7 @@ func (ad *admin) review(ctx context.Context, change view.Change) error {
 	affects := len(effects) > 0 || guarded
 	for _, e := range effects {
 		fmt.Fprintln(ad.app.errOut, "flotilla: effect:", printable(e.Text))
-		guarded = guarded || e.Destructive || strict
+		guarded = guarded || e.Destructive && e.Kind != view.ClientsDisconnected || strict
 	}
 	switch {
 	case dryRun:

@@ -241,7 +241,7 @@ func (m *matrix) checkDrain(t *testing.T) {
 	for _, w := range allWays() {
 		devices = append(devices, m.admitted(t, w, login{}))
 	}
-	m.do(t, "", "node", "drain", "gw", "-y", "--wait")
+	m.do(t, "", "node", "drain", "gw", "--wait")
 	for i, w := range allWays() {
 		select {
 		case <-devices[i].lost:

@@ -187,7 +187,7 @@ func (g *growth) full() {
 	}
 	g.step("grow from one to three", 3, "n1 n2 n3", start(n2, n3))
 	g.step("grow from three to five", 3, "n1 n2 n3 n4 n5", start(n4, n5))
-	g.step("drain a node that lives", 3, "n1 n2~ n3 n4 n5", func() { g.command(n1, "node", "drain", "n2", "-y") })
+	g.step("drain a node that lives", 3, "n1 n2~ n3 n4 n5", func() { g.command(n1, "node", "drain", "n2") })
 	g.step("remove the drained node", 3, "n1 n3 n4 n5", func() { g.command(n1, "node", "remove", "-y", "n2") })
 	c.Forget(t, n2)
 	g.step("a node dies for good", 3, "n1 n3~ n4 n5", func() {
