@@ -81,7 +81,7 @@ func clusterExamples() []any {
 	group := view.Group{ID: 1, Kind: "shard", Leader: &n[0], Replicas: n, Term: 3, AppliedIndex: 1204, CommitIndex: 1204, Local: true}
 	group.FirstSlot, group.LastSlot, group.Generation = pointer(uint16(0)), pointer(uint16(511)), pointer(uint32(0))
 	return []any{
-		node, group, splitExample(), siteExample(), view.Finalized{From: 13, To: 15},
+		node, group, splitExample(), siteExample(), view.Finalized{From: 25, To: 26, Defaults: []view.ChangedDefault{{Name: "inbox.max_bytes", From: "4GiB", To: "0"}}},
 		view.Status{ClusterID: "6f1e02b7", Healthy: true, Reasons: []string{}, FeatureLevel: 6, Nodes: []view.Node{node}, Groups: []view.Group{group}},
 		view.Operation{
 			ID: "op-1772366400000-9c1f", Kind: "drain", Node: n[2], State: view.OperationRunning, Progress: "120 clients are left", Total: 1,

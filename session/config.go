@@ -90,7 +90,7 @@ type Config struct {
 	// MaxSubscriptions of one session. Default 10,000.
 	MaxSubscriptions int
 	// MaxSessionExpiry caps the session expiry of every version; sessions of
-	// 3.x clients without Clean Session get it. Default 30 days.
+	// 3.x clients without Clean Session get it. Default NoExpiryLimit.
 	MaxSessionExpiry time.Duration
 	// MaxClientIDBytes of a client id. Default 256.
 	MaxClientIDBytes int
@@ -171,7 +171,7 @@ func DefaultConfig() Config {
 		ReceiveMaximum: 64, PublishWindow: 1024, TCPKeepAlive: 2 * time.Hour,
 		MaxAwaitingRelease: 1024, TopicAliasMaximum: 32,
 		MaxTopicBytes: 1024, MaxTopicLevels: 128,
-		MaxSubscriptions: 10000, MaxSessionExpiry: 30 * 24 * time.Hour, MaxClientIDBytes: 256,
+		MaxSubscriptions: 10000, MaxSessionExpiry: NoExpiryLimit, MaxClientIDBytes: 256,
 		OutboxBytes: 1 << 20, QueueMessages: 10000, QueueBytes: 16 << 20, SlowTimeout: 5 * time.Second,
 		Authenticator: AllowAll{}, Authorizer: AllowAll{}, Clock: time.Now,
 	}
@@ -222,7 +222,7 @@ func (c *Config) Validate() error {
 	if c.TCPKeepAlive < 0 || c.TCPKeepAlive > MaxTCPKeepAlive {
 		bad("tcp_keepalive is %v: it must be 0 to %v", c.TCPKeepAlive, MaxTCPKeepAlive)
 	}
-	if c.MaxSessionExpiry < 0 || c.MaxSessionExpiry > 0xFFFFFFFF*time.Second {
+	if c.MaxSessionExpiry < 0 || c.MaxSessionExpiry > NoExpiryLimit {
 		bad("max_session_expiry is %v: it must be 0 to 136 years", c.MaxSessionExpiry)
 	}
 	if strings.ContainsAny(c.ResponsePrefix, "+#\x00$") || len(c.ResponsePrefix) > c.MaxTopicBytes/2 {

@@ -10,6 +10,9 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
+// NoExpiryLimit is the MaxSessionExpiry with which a session lasts as long as its client asks, or for ever.
+const NoExpiryLimit = command.NeverExpires * time.Second
+
 // Limits are what clients are told and held to. They are settings of the cluster and may
 // change while the server runs: a connection keeps those that it began with, because it was
 // told them. MaxSubscriptions, which no packet tells, is in force at once.

@@ -26,8 +26,16 @@ type Status struct {
 
 // Finalized is the result of finalizing an upgrade. The levels are equal if there was nothing to do.
 type Finalized struct {
-	From int `json:"from" doc:"Feature level before the request."`
-	To   int `json:"to" doc:"Feature level of the running version."`
+	From     int              `json:"from" doc:"Feature level before the request."`
+	To       int              `json:"to" doc:"Feature level of the running version."`
+	Defaults []ChangedDefault `json:"defaults,omitempty" doc:"What changes with the feature level. Set a setting beforehand to keep its value."`
+}
+
+// ChangedDefault is a setting or a behavior that changes when the feature level rises.
+type ChangedDefault struct {
+	Name string `json:"name" doc:"The key of a setting, or what the behavior applies to."`
+	From string `json:"from"`
+	To   string `json:"to"`
 }
 
 // ZoneTolerance says whether the cluster would keep serving if one zone failed now. Nodes that do not answer

@@ -13,14 +13,14 @@ func yesFlag() cli.Flag {
 }
 
 // changed prints the result of a change: the body for programs, a line for people.
-func (ad *admin) changed(raw []byte, err error, line string) error {
+func (ad *admin) changed(raw []byte, err error, line string, details ...string) error {
 	if err != nil {
 		return err
 	}
 	if (ad.format == "json" || ad.format == "yaml") && len(raw) > 0 {
 		return ad.printRaw(raw)
 	}
-	return ad.said(line)
+	return ad.said(line, details...)
 }
 
 // changeFlags are on every command that changes the cluster.

@@ -13,7 +13,7 @@ func (a *app) finalizeCommand() *cli.Command {
 		Name: "finalize", Usage: "finish an upgrade by raising the held feature level",
 		Description: "Every node must be running the new version. No node restarts, and clients stay connected.\n" +
 			"Afterwards you cannot return to the old version.\n\n  flotilla cluster finalize --dry-run\n  flotilla cluster finalize --yes",
-		Flags:  append(commonFlags(), yesFlag(), &cli.BoolFlag{Name: "dry-run", Usage: "check the nodes without changing anything"}),
+		Flags:  append(commonFlags(), yesFlag(), &cli.BoolFlag{Name: "dry-run", Usage: "check the nodes and list the defaults that change, without changing anything"}),
 		Action: a.call(0, 0, finalize),
 	}
 }
@@ -32,7 +32,7 @@ func finalize(ctx context.Context, ad *admin) error {
 			return err
 		}
 	} else if !ad.c.Bool("dry-run") {
-		if err := ad.insist("Raise " + change + "? You cannot return to the old version afterwards."); err != nil {
+		if err := ad.insist("Raise " + change + "? This changes defaults, which --dry-run lists. You cannot return to the old version afterwards."); err != nil {
 			return err
 		}
 		if levels, err = ad.api.FinalizeUpgrade(ctx, false); err != nil {
@@ -41,5 +41,9 @@ func finalize(ctx context.Context, ad *admin) error {
 		line = "raised " + change
 	}
 	raw, err := json.Marshal(levels)
-	return ad.changed(raw, err, line)
+	var defaults []string
+	for _, d := range levels.Defaults {
+		defaults = append(defaults, fmt.Sprintf("%s: %s -> %s", d.Name, d.From, d.To))
+	}
+	return ad.changed(raw, err, line, defaults...)
 }

@@ -160,13 +160,14 @@ func (x *index) mayRefuse(p *publish) bool {
 		p.Retain && x.mayHold("retained.max_messages", from, p.End, atMost(messages))
 }
 
-// mayOverflow reports whether a session queue may have dropped a message to make room, before a time (E6).
+// mayOverflow reports whether a session queue may have dropped a message to make room, before a time (E6). That
+// needs an operator who has chosen both a limit and the policy drop_oldest.
 func (x *index) mayOverflow(s *subscription, p *publish, by int64) bool {
 	if len(x.tenures) == 0 || x.clients[s.client].conn(s.ev.Conn).Expiry == 0 {
 		return false
 	}
-	drops := x.tenures["inbox.overflow"] == nil || x.mayHold("inbox.overflow", p.T, by, is("drop_oldest"))
-	return drops && x.mayFillQueue(p.T, by, func(q *publish) bool { return len(x.candidates(s.client, q.Topic)) > 0 })
+	return x.mayHold("inbox.overflow", p.T, by, is("drop_oldest")) &&
+		x.mayFillQueue(p.T, by, func(q *publish) bool { return len(x.candidates(s.client, q.Topic)) > 0 })
 }
 
 // overflowed is mayOverflow until the session got a later message instead, or else until the proof of its loss.

@@ -13,7 +13,8 @@ func (s *story) observes(key, value string, at int64) *story {
 
 func changeCases() []borderCase {
 	raised := func() *story { return begun().change("k", "low", 1).change("k", "high", 100) }
-	limited := func(limit string) *story { return begun().change("inbox.max_messages", limit, 1) }
+	onlyLimit := func(limit string) *story { return begun().change("inbox.max_messages", limit, 1) }
+	limited := func(limit string) *story { return onlyLimit(limit).change("inbox.overflow", "drop_oldest", 1) }
 	dropped := func(s *story) *story {
 		return s.publish(1, 1, 200).publish(2, 1, 210).takes("s", 2, 1, 1, 300).drained(1, 900)
 	}
@@ -45,14 +46,15 @@ func changeCases() []borderCase {
 		{inForceRule, "a change that is too late", raised().noAnswer().change("k", "low", 5000).observes("k", "high", 9000)},
 
 		{"E6", "dropped at a low limit", dropped(limited("1"))},
+		{"I1", "dropped although nobody chose drop_oldest", dropped(onlyLimit("1"))},
 		{"D1", "only the resend is left", resent(limited("1"))},
 		{"I4", "overtaken below the limit", resent(limited("1000"))},
 		{"I1", "dropped below the limit", dropped(limited("1000"))},
 		{"I1", "dropped after the limit was raised", dropped(limited("1").change("inbox.max_messages", "1000", 100).fault(150))},
 		{"I1", "dropped before the limit was lowered", dropped(limited("1000").change("inbox.max_messages", "1", 400))},
-		{"I1", "dropped under the policy refuse", dropped(limited("1").change("inbox.overflow", "refuse", 1))},
+		{"I1", "dropped under the policy refuse", dropped(onlyLimit("1").change("inbox.overflow", "refuse", 1))},
 
-		{"ok", "refused at a low limit", refusal(limited("1").change("inbox.overflow", "refuse", 1))},
+		{"ok", "refused at a low limit", refusal(onlyLimit("1").change("inbox.overflow", "refuse", 1))},
 		{inForceRule, "refused under the policy drop_oldest", refusal(limited("1"))},
 		{"ok", "refused at a quota", refusal(begun().change("quota.inbox_bytes", "1", 1))},
 		{inForceRule, "refused after the quota was lifted", refusal(begun().change("quota.inbox_bytes", "1", 1).change("quota.inbox_bytes", "0", 100))},

@@ -5,8 +5,8 @@ package checker
 // outcome only by naming the row that grants it.
 type row string
 
-// The checker has no exemption for E11, so a history must not contain such a loss. E6 needs a Changed event with a
-// low limit.
+// The checker has no exemption for E11, so a history must not contain such a loss. E6 needs Changed events with a
+// low limit and the policy drop_oldest.
 const (
 	noSubscription row = "E1"
 	atMostOnce     row = "E2"

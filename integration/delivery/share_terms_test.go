@@ -110,7 +110,7 @@ func TestShareTerms(t *testing.T) {
 		t.Errorf("a bad value: %+v", ack)
 	}
 	ack = askTerms(t, n, "kept", 0, identify, "flotilla-keep=99999999", "flotilla-strategy=sticky")
-	if !slices.Equal(ack.UserProps, userProps(identify, "flotilla-keep=2592000", "flotilla-strategy=sticky")) {
+	if !slices.Equal(ack.UserProps, userProps(identify, "flotilla-keep=99999999", "flotilla-strategy=sticky")) {
 		t.Errorf("SUBACK %+v", ack)
 	}
 	askTerms(t, n, "moved", 3600, identify)
@@ -133,7 +133,7 @@ func TestShareTerms(t *testing.T) {
 	harness.Wait(t, harness.Patience, "a queue without members", func(ctx context.Context) error {
 		var s view.Share
 		err := n.Do(ctx, http.MethodGet, "/api/v1/shares/kept", nil, &s)
-		if s.ExpiresAt == nil || s.Queue != uint64(len(want)) || s.KeepS != 2592000 || s.Strategy != "sticky" {
+		if s.ExpiresAt == nil || s.Queue != uint64(len(want)) || s.KeepS != 99999999 || s.Strategy != "sticky" {
 			return fmt.Errorf("%+v, %v", s, err)
 		}
 		return nil

@@ -23,7 +23,7 @@ func guaranteeScenarios() []scenario {
 		{name: "restart", run: (*play).backendRestarts, seedStep: 6, nodes: 3, settings: []string{shards, "drain.lb_delay=0s"}},
 		{name: "silent", run: (*play).silentNode, seedStep: 6, nodes: 3, settings: []string{shards, "settings.lease.lost_after=1h"}},
 		{name: "crash", run: (*play).crashAfterRaisedLimits, seedStep: 6, nodes: 3, settings: []string{
-			"settings.shards=8", "settings.inbox.max_messages=10", "settings.mqtt.max_session_expiry=1s",
+			"settings.shards=8", "settings.inbox.max_messages=10", "settings.inbox.overflow=drop_oldest", "settings.mqtt.max_session_expiry=1s",
 		}},
 		{name: "full", run: (*play).fullState, seedStep: 18, heavy: true, nodes: 1, settings: []string{
 			shards, "limits.memory_high_watermark=256MiB", "settings.mqtt.max_topic_bytes=65535",

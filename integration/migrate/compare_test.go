@@ -42,7 +42,7 @@ func TestNoWorseThanRelease(t *testing.T) {
 	release := harness.ReleasedBinary(t, cmp.Or(os.Getenv("FLOTILLA_COMPARE_RELEASE"), harness.LatestRelease))
 	commit, port := harness.Binary(t), unusedPort(t)
 	runMosquitto(t, t.TempDir(), port, fmt.Sprintf("allow_anonymous true\nmax_queued_messages %d\n", queueLimit))
-	common := []string{fmt.Sprint("settings.shards=", shardCount), fmt.Sprint("settings.inbox.max_messages=", queueLimit)}
+	common := []string{fmt.Sprint("settings.shards=", shardCount), fmt.Sprint("settings.inbox.max_messages=", queueLimit), "settings.inbox.overflow=drop_oldest"}
 	c := comparison{
 		mosquitto: &broker{name: "Mosquitto", ports: []int{port, port, port}, wait: referenceWait},
 		release:   startCompared(t, "the release", release, referenceWait, 3, common...),

@@ -155,7 +155,9 @@ func (r *rollback) verifyHeld(t *testing.T, o *operator) {
 // finalize ends the hold, which must not disconnect a client.
 func (r *rollback) finalize(t *testing.T) {
 	bystander := connect(t, r.c.Nodes[1], "bystander")
-	r.run(t, "cluster", "finalize", "--dry-run")
+	if out := r.run(t, "cluster", "finalize", "--dry-run"); !strings.Contains(out, "mqtt.max_session_expiry: 30d -> 4294967295s") {
+		t.Errorf("the dry run does not list the defaults that change: %s", out)
+	}
 	r.expectRefusal(t, "--yes", "cluster", "finalize")
 	r.expectLevel(t, releasedLevel, true)
 	r.run(t, "cluster", "finalize", "-y")

@@ -58,7 +58,7 @@ type historyRun struct {
 func newHistoryRun(t *testing.T, o Options, totals *verdictTotals) *historyRun {
 	o.Configure = func(cfg *cluster.Config) {
 		cfg.Journal.Enabled = true
-		cfg.Settings.InboxMaxMessages = queueLimit
+		cfg.Settings.InboxMaxMessages, cfg.Settings.InboxOverflow = queueLimit, "drop_oldest"
 	}
 	r := &historyRun{totals: totals, faulty: o.Seed%4 != 1, draw: rand.New(rand.NewPCG(o.Seed, 0x60)), messages: map[messageKey]*sentMessage{}}
 	o.Partitions = 1 + r.draw.IntN(2)

@@ -13,7 +13,7 @@ import (
 // knob is something that the operator changes back and forth: a setting, a quota, a rule, a user, a ban or an option.
 type knob struct {
 	key string
-	// values begins with the one that a cluster has by default, and gets back at the end of a run.
+	// values begins with the one that an operated cluster has by default, and gets back at the end of a run.
 	values []string
 	// percent is the share of the suitable runs that have the knob.
 	percent int
@@ -87,8 +87,13 @@ func (w *World) beginKnob(k *knob) (o *operator, value string) {
 		o.must("prepare "+k.key, func() error { return k.prepare(o) })
 		o.must("spread "+k.key, w.changesInForce)
 	}
-	w.rec.Add(checker.Event{Kind: checker.Changed, T: 1, End: 1, Change: &checker.ChangeFields{Key: k.key, Value: value, InForce: 1}})
+	w.beginWith(k.key, value)
 	return o, value
+}
+
+// beginWith records the value that a key has at the beginning of the run.
+func (w *World) beginWith(key, value string) {
+	w.rec.Add(checker.Event{Kind: checker.Changed, T: 1, End: 1, Change: &checker.ChangeFields{Key: key, Value: value, InForce: 1}})
 }
 
 // turn asks once for a value, and records that.

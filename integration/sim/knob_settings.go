@@ -57,9 +57,9 @@ func connectionKnobs() []*knob {
 func storageKnobs() []*knob {
 	large := make([]byte, 2048)
 	return []*knob{
-		{key: "inbox.max_messages", values: []string{"10000000", "10"}, percent: 60, harsh: true, group: "queue",
+		{key: "inbox.max_messages", values: []string{"0", "10"}, percent: 60, harsh: true, group: "queue",
 			boot: func(s *cluster.Settings) { s.InboxMaxMessages = 10 }},
-		{key: "inbox.max_bytes", values: []string{"4294967296", "3072"}, percent: 40, harsh: true, group: "queue",
+		{key: "inbox.max_bytes", values: []string{"0", "3072"}, percent: 40, harsh: true, group: "queue",
 			boot: func(s *cluster.Settings) { s.InboxMaxBytes = 3072 }},
 		{key: "inbox.overflow", values: []string{"drop_oldest", "refuse"}, percent: 30, boot: func(s *cluster.Settings) { s.InboxOverflow = "refuse" }},
 		{key: "inbox.qos0_offline", values: []string{"false", "true"}, percent: 12, boot: func(s *cluster.Settings) { s.InboxQoS0Offline = true }},

@@ -48,6 +48,7 @@ func operate(o Options) Options {
 // configureKnobs lets clients log in, and gives a new cluster the values that it begins with.
 func (w *World) configureKnobs(cfg *cluster.Config) {
 	cfg.Session.Authenticator = &auth.Chain{Backends: []auth.Backend{&auth.Builtin{}}, AllowAnonymous: true}
+	cfg.Settings.InboxOverflow, cfg.Settings.MaxSessionExpiry = "drop_oldest", 720*time.Hour // the first values of their knobs
 	for _, k := range w.opt.mix.knobs {
 		if k.booted {
 			k.boot(&cfg.Settings)
@@ -69,6 +70,9 @@ func (w *World) runOperated() {
 			w.streamsTenantID, err = o.ensureTenant(streamsTenant)
 			return err
 		})
+	}
+	if !slices.ContainsFunc(w.opt.mix.knobs, func(k *knob) bool { return k.key == "inbox.overflow" }) {
+		w.beginWith("inbox.overflow", "drop_oldest")
 	}
 	for _, k := range w.opt.mix.knobs {
 		l.addKnob(k)

@@ -60,6 +60,7 @@ func leftOut() map[string]string {
 		"delayed.max_bytes":          fullness,
 		"share.max_messages":         fullness,
 		"share.max_bytes":            fullness,
+		"inbox.drop_oldest_for":      "The checker knows one overflow policy for all sessions.",
 		"share.kept_overflow":        fullness,
 		"journal.exclude_tenants":    "The journal is off, because it writes to the real disk.",
 

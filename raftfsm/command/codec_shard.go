@@ -136,27 +136,31 @@ func (c *Tick) Decode(b []byte) error {
 	return f.err("tick")
 }
 
-// AppendEndSession adds the command. Fields: 1 tenant, 2 client id, 3 epoch, 4 time.
+// AppendEndSession adds the command. Fields: 1 tenant, 2 client id, 3 epoch, 4 time, 5 if unused.
 func AppendEndSession(dst []byte, e *EndSession) []byte {
 	dst, mark := begin(dst, KindEndSession)
 	dst = putRef(dst, &SessionRef{SessionKey: e.Key, Epoch: e.Epoch})
 	dst = putUint(dst, 4, uint64(e.At))
+	dst = putBool(dst, 5, e.IfUnused)
 	return closeAt(dst, mark)
 }
 
 // Decode reads the payload of an end-session command. It aliases b.
 func (e *EndSession) Decode(b []byte) error {
 	var ref SessionRef
-	var at int64
+	*e = EndSession{}
 	f := fields{b: b}
 	for f.next() {
-		if f.num == 4 {
-			at = int64(f.uint())
-		} else {
+		switch f.num {
+		case 4:
+			e.At = int64(f.uint())
+		case 5:
+			e.IfUnused = f.bool()
+		default:
 			f.ref(&ref)
 		}
 	}
-	*e = EndSession{Key: ref.SessionKey, Epoch: ref.Epoch, At: at}
+	e.Key, e.Epoch = ref.SessionKey, ref.Epoch
 	return f.err("end-session")
 }
 
@@ -213,7 +217,8 @@ func (c *Configure) Decode(b []byte) error {
 // 8 retained payload, 9 retained expiry, 10 QoS 0 offline, 11 few expired, 12 count drops,
 // 13 share return, 14 share messages, 15 share bytes, 16 kept overflow, 17 will ids, 18 client events,
 // 19 kept results, 20 guarantees, 21 broadcast threshold, 22 streams, 23 delayed messages, 24 delayed bytes,
-// 25 feature level, 26 control index. The meta record uses the same encoding.
+// 25 feature level, 26 control index, 27 drop oldest for, 28 and 29 its messages and bytes.
+// The meta record uses the same encoding.
 func (s *ShardSettings) Append(dst []byte) []byte {
 	dst = putUint(dst, 1, s.InboxMaxMessages)
 	dst = putUint(dst, 2, s.InboxMaxBytes)
@@ -240,7 +245,10 @@ func (s *ShardSettings) Append(dst []byte) []byte {
 	dst = putUint(dst, 23, s.DelayedMaxMessages)
 	dst = putUint(dst, 24, s.DelayedMaxBytes)
 	dst = putUint(dst, 25, uint64(s.FeatureLevel))
-	return putUint(dst, 26, s.ControlIndex)
+	dst = putUint(dst, 26, s.ControlIndex)
+	dst = putString(dst, 27, s.DropOldestFor)
+	dst = putUint(dst, 28, s.DropOldestMessages)
+	return putUint(dst, 29, s.DropOldestBytes)
 }
 
 // Decode reads what Append wrote.
@@ -301,6 +309,12 @@ func (s *ShardSettings) Decode(b []byte) error {
 			s.FeatureLevel = f.u32()
 		case 26:
 			s.ControlIndex = f.uint()
+		case 27:
+			s.DropOldestFor = string(f.bytes())
+		case 28:
+			s.DropOldestMessages = f.uint()
+		case 29:
+			s.DropOldestBytes = f.uint()
 		}
 	}
 	return f.err("shard settings")

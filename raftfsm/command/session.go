@@ -375,12 +375,14 @@ type Tick struct {
 const TickRules = 2
 
 // EndSession ends a session by an operator's will. Epoch 0 means any.
-// Results: OK, StaleEpoch, UnknownSession.
+// Results: OK, StaleEpoch, UnknownSession, and Occupied with IfUnused.
 type EndSession struct {
 	Key   SessionKey
 	Epoch uint64
 	// At is the time of the client event, as in Disconnect.
 	At int64
+	// IfUnused keeps a session that is in use or holds messages. It needs feature level 26.
+	IfUnused bool
 }
 
 // Checkpoint carries the digest that the leader had at an index. A replica whose
@@ -444,7 +446,8 @@ type ShardSettings struct {
 	// ShareReturnS is how long a member of a share that is away keeps what it was perhaps sent with QoS 1, in
 	// seconds. 0, as in older logs: until its session ends.
 	ShareReturnS uint32
-	// ShareMaxMessages and ShareMaxBytes limit the queue of one share. 0 means the limit of an inbox.
+	// ShareMaxMessages and ShareMaxBytes limit the queue of one share. 0 means the limit of an inbox, and
+	// Unlimited means none.
 	ShareMaxMessages uint64
 	ShareMaxBytes    uint64
 	// KeptOverflow is the policy of a queue that outlives its members.
@@ -468,6 +471,24 @@ type ShardSettings struct {
 	FeatureLevel uint32
 	// ControlIndex is the index of the control group's view from which the settings come, or 0 below level 26.
 	ControlIndex uint64
+	// DropOldestFor lists clients, as for ListHas, whose inboxes have the policy OverflowDropOldest with the limits
+	// DropOldestMessages and DropOldestBytes. It needs feature level 26.
+	DropOldestFor                       string
+	DropOldestMessages, DropOldestBytes uint64
+}
+
+// The limits of the inboxes in DropOldestFor, where other inboxes have none.
+const DefaultDropOldestMessages, DefaultDropOldestBytes = 10_000_000, 4 << 30
+
+// Unlimited is the ShareMaxMessages or ShareMaxBytes of a share without that limit. It needs feature level 26.
+const Unlimited = 1<<64 - 1
+
+// Inbox returns the limits and the overflow policy of a session's inbox.
+func (s *ShardSettings) Inbox(key SessionKey, username string) (messages, bytes uint64, policy Overflow) {
+	if s.DropOldestFor != "" && ListHas(s.DropOldestFor, key, username) {
+		return s.DropOldestMessages, s.DropOldestBytes, OverflowDropOldest
+	}
+	return s.InboxMaxMessages, s.InboxMaxBytes, max(s.InboxOverflow, OverflowRefuse)
 }
 
 // Configure replaces the settings of a shard. Result OK, or Overtaken if the shard has a higher ControlIndex.

@@ -73,6 +73,9 @@ func (s *Shard) applyConnect(c *command.Connect) command.Result {
 		ss.resumeImported(s)
 		ss.restartWatch(s)
 		ss.box.resetDrop()
+		if s.settings.DropOldestFor != "" { // the limits can depend on the user name
+			ss.checkFull(s)
+		}
 		// The answer to Connect may reach the new owner before its own replica has
 		// applied it: what it could not fetch then, it fetches now.
 		if present {
@@ -375,6 +378,9 @@ func (s *Shard) applyEndSession(e *command.EndSession) command.ResultCode {
 	}
 	if e.Epoch != 0 && e.Epoch != ss.epoch {
 		return command.StaleEpoch
+	}
+	if e.IfUnused && !ss.unused() {
+		return command.Occupied
 	}
 	s.announceEnd(ss, reasonAdmin, e.At)
 	s.kick(ss, KickEnded)

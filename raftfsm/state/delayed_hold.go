@@ -182,7 +182,7 @@ func (s *Shard) RefusingQueues() (list []FullFilter) {
 		}
 		if ss, ok := kind.(*session); ok && !ss.moved && s.inboxesRefuse() {
 			for _, u := range ss.subs {
-				if _, full := u.full(); full {
+				if _, full := u.full(s); full {
 					list = append(list, FullFilter{Tenant: q.key.Tenant, Filter: u.filter})
 				}
 			}

@@ -14,8 +14,11 @@ import (
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
+// smallBatches is a limit of shares with which a Tick releases 256 delayed messages.
+const smallBatches = 100_000
+
 func newDelayedRig(t tester, level uint32) *rig {
-	r := newRig(t, state.Options{HotOffline: 2, Settings: command.ShardSettings{FeatureLevel: level}})
+	r := newRig(t, state.Options{HotOffline: 2, Settings: command.ShardSettings{FeatureLevel: level, ShareMaxMessages: smallBatches}})
 	r.createDelayed()
 	return r
 }

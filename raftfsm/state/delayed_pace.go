@@ -38,7 +38,11 @@ type releaseBudget struct {
 // batch takes three commits, so it is small only if the queues are.
 func (s *Shard) delayedBatch() int {
 	set := &s.settings
-	messages := min(set.InboxMaxMessages, cmp.Or(set.ShareMaxMessages, math.MaxUint64))
+	messages := set.InboxMaxMessages
+	if messages == 0 && set.FeatureLevel >= levelSafeDefaults {
+		messages = math.MaxUint64
+	}
+	messages = min(messages, cmp.Or(set.ShareMaxMessages, math.MaxUint64))
 	bytes := min(cmp.Or(set.InboxMaxBytes, math.MaxUint64), cmp.Or(set.ShareMaxBytes, math.MaxUint64))
 	return int(max(minDelayedBatch, min(messages/batchPerMessages, bytes/batchPerBytes, maxDelayedBatch)))
 }

@@ -74,7 +74,7 @@ func TestLargeDelayedMessagesLeaveInBatchesOfEight(t *testing.T) {
 
 // A Tick and its confirmation take two log entries, so the parity of a Tick's index never changes here.
 func TestPartitionsWithHeldMessagesTakeTurns(t *testing.T) {
-	r := newRig(t, state.Options{})
+	r := newRig(t, state.Options{Settings: command.ShardSettings{ShareMaxMessages: smallBatches}})
 	for _, tenant := range []string{"a", "b"} {
 		config := command.StreamConfig{ID: 1, Partitions: 1, Filter: router.DelayedFilter}
 		r.do(command.AppendStream(nil, &command.Stream{Tenant: tenant, Key: router.StreamKey(router.DelayedStream), Op: command.StreamCreate, Config: config}))
@@ -96,7 +96,7 @@ func TestPartitionsWithHeldMessagesTakeTurns(t *testing.T) {
 }
 
 func TestHeldMessagesFollowASplitARecoveryAndARestore_I46(t *testing.T) {
-	r := newRig(t, state.Options{HotOffline: 2})
+	r := newRig(t, state.Options{HotOffline: 2, Settings: command.ShardSettings{ShareMaxMessages: smallBatches}})
 	r.createStream(router.DelayedStream, command.StreamConfig{Filter: router.DelayedFilter, Partitions: router.DelayedPartitions})
 	sent, got := map[string][]string{}, map[string][]string{}
 	for i := range 900 {
@@ -136,6 +136,7 @@ func TestHeldMessagesFollowASplitARecoveryAndARestore_I46(t *testing.T) {
 func TestDelayedBatchesGrowWithTheLimitsOfQueues(t *testing.T) {
 	for want, set := range map[int]command.ShardSettings{
 		4096: {InboxMaxMessages: 10_000_000, InboxMaxBytes: 1 << 30},
+		2048: {ShareMaxMessages: command.Unlimited, ShareMaxBytes: 512 << 20},
 		1024: {InboxMaxMessages: 10_000_000, ShareMaxBytes: 256 << 20},
 		256:  {InboxMaxMessages: 10_000_000, ShareMaxMessages: 100},
 	} {

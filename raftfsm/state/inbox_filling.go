@@ -18,7 +18,7 @@ type Filling struct {
 	Group bool
 	// Partitions is the number of queues of a partitioned shared subscription. The figures are those of one.
 	Partitions int
-	// KeptOverflow is the policy of a queue that outlives its members, 0 for all others.
+	// KeptOverflow is the policy of a queue that outlives its members or of an inbox with its own policy, and otherwise 0.
 	KeptOverflow command.Overflow
 	// Messages and Bytes are what it holds, Percent how much that is of the limit that it is closer to.
 	Messages, Bytes uint64

@@ -18,7 +18,7 @@ func (s *Shard) Refuses(tenant string, topic []byte, publisher string) (command.
 	var found *queue
 	if s.inboxesRefuse() {
 		t.matchOwn(topic, func(_ uint64, u *sub) { // a full session is never attached
-			except, full := u.full()
+			except, full := u.full(s)
 			if full && (except == "" || except != publisher) && (found == nil || u.sess.sid < found.sid) {
 				found = &u.sess.queue
 			}
@@ -48,8 +48,8 @@ func (s *Shard) Refuses(tenant string, topic []byte, publisher string) (command.
 // get, "" for none: the one rule of Refuses and FullFilters, so that it does not matter where a publish comes
 // in. A session that lives only as long as its connection may still have the inbox of before; what is
 // published now goes past it. A share is full by itself.
-func (u *sub) full() (except string, full bool) {
-	if !u.sess.full || !u.sess.durable || u.shared || u.bits.qos() == 0 {
+func (u *sub) full(s *Shard) (except string, full bool) {
+	if !u.sess.full || !u.sess.durable || u.shared || u.bits.qos() == 0 || u.sess.overflow(s) != command.OverflowRefuse {
 		return "", false
 	}
 	if u.bits&subNoLocal != 0 {
@@ -84,7 +84,7 @@ func (s *Shard) FullFilters(limit int) []FullFilter {
 				continue
 			}
 			for _, u := range ss.subs {
-				if except, full := u.full(); full {
+				if except, full := u.full(s); full {
 					out = append(out, FullFilter{Tenant: ss.key.Tenant, Filter: u.filter, Except: except})
 				}
 			}
@@ -106,7 +106,7 @@ func (s *Shard) FullFilters(limit int) []FullFilter {
 	return out
 }
 
-// inboxesRefuse tells whether a full inbox turns publishes away.
+// inboxesRefuse tells whether any full inbox can turn publishes away.
 func (s *Shard) inboxesRefuse() bool {
 	return s.settings.InboxOverflow == command.OverflowRefuse || s.settings.InboxOverflow == 0
 }

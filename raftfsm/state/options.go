@@ -61,6 +61,7 @@ func (o *Options) scaled(size int) int {
 
 // followSettings brings a session in line with new settings.
 func (s *Shard) followSettings(ss *session, was *command.ShardSettings) {
+	s.liftOldExpiry(ss, was)
 	if s.settings.CountDrops && !was.CountDrops && ss.drops != nil && !ss.drops.agreed {
 		ss.drops = nil // each replica has its own: all begin anew
 	}

@@ -4,8 +4,15 @@ import "github.com/flotilla-mqtt/flotilla/raftfsm/command"
 
 // A session's side of queueOwner. Its record is in session_record.go.
 
-func (*session) limits(set *command.ShardSettings) (messages, bytes uint64) {
-	return set.InboxMaxMessages, set.InboxMaxBytes
+func (ss *session) limits(set *command.ShardSettings) (messages, bytes uint64) {
+	messages, bytes, _ = set.Inbox(ss.key, ss.username)
+	return messages, bytes
+}
+
+// overflow is the policy of the session's inbox.
+func (ss *session) overflow(s *Shard) command.Overflow {
+	_, _, policy := s.settings.Inbox(ss.key, ss.username)
+	return policy
 }
 
 func (ss *session) active() bool       { return ss.owner != nil }
@@ -97,7 +104,10 @@ func (ss *session) afterRecovery(s *Shard) {
 	}
 }
 
-func (ss *session) describe(_ *Shard, f *Filling) {
+func (ss *session) describe(s *Shard, f *Filling) {
+	if policy := ss.overflow(s); policy == command.OverflowDropOldest && policy != s.settings.InboxOverflow {
+		f.KeptOverflow = policy
+	}
 	for _, u := range ss.subs {
 		switch {
 		case u.shared || u.bits.qos() == 0:

@@ -38,7 +38,7 @@ func (ss *session) receive(s *Shard, seq uint64) bool {
 // applyOverflowPolicy handles a session whose inbox is full, and reports whether to queue the message. It
 // adds sessions that the policy ends to toEnd.
 func (ss *session) applyOverflowPolicy(s *Shard, needBytes uint64, toEnd *[]*session) bool {
-	switch s.settings.InboxOverflow {
+	switch ss.overflow(s) {
 	case command.OverflowDropOldest:
 		for n, startBytes := 0, ss.box.size().Bytes; ss.mustDropMore(s, n, startBytes, needBytes); n++ {
 			s.dropped.InboxFull++

@@ -118,6 +118,7 @@ func (s *Shard) queueStorage(number uint64) (Storage, bool) {
 			st.Bytes += storedSize(dead.Count, dead.Bytes)
 		}
 	case *session:
+		st.Drops = k.overflow(s) == command.OverflowDropOldest
 		for _, u := range k.subs {
 			if !u.shared && u.bits.queues() && len(st.Filters) < storageFilters {
 				st.Filters = append(st.Filters, u.filter)

@@ -12,7 +12,13 @@ import (
 // limits divides those of the shared subscription evenly among its partitions.
 func (sh *share) limits(set *command.ShardSettings) (messages, bytes uint64) {
 	messages, bytes = cmp.Or(set.ShareMaxMessages, set.InboxMaxMessages), cmp.Or(set.ShareMaxBytes, set.InboxMaxBytes)
-	return perPartition(messages, sh.part.Count), perPartition(bytes, sh.part.Count)
+	part := func(limit uint64) uint64 {
+		if limit == command.Unlimited {
+			return 0
+		}
+		return perPartition(limit, sh.part.Count)
+	}
+	return part(messages), part(bytes)
 }
 
 func (sh *share) active() bool  { return len(sh.online) > 0 }

@@ -24,7 +24,7 @@ func (ad *Admin) FinalizeUpgrade(ctx context.Context, dryRun bool) (view.Finaliz
 		return view.Finalized{}, err
 	}
 	status := ad.health.Status(ctx)
-	out := view.Finalized{From: status.FeatureLevel, To: local.KnownFeatureLevel}
+	out := view.Finalized{From: status.FeatureLevel, To: local.KnownFeatureLevel, Defaults: setting.ChangingDefaults(ad.groups.View())}
 	if out.From == out.To && !status.FeatureLevelHeld {
 		return out, nil
 	}

@@ -181,8 +181,15 @@ func (c *Control) setRestored(ctx context.Context, l *leader, cmds [][]byte) err
 
 // settingsHere adapts the restored commands to this cluster. The lease and layout settings stay, because they suit
 // this cluster's network and nodes. So do the first settings of the shards. A later replica replays the log from those
-// settings, and would diverge with the backup's values (I20).
+// settings, and would diverge with the backup's values (I20). A default that nobody had chosen becomes the default of this
+// cluster's feature level.
 func settingsHere(v *state.ControlView, cmds [][]byte) [][]byte {
+	backup := &state.ControlView{FeatureLevel: v.FeatureLevel, Settings: map[string]string{}}
+	for _, cmd := range cmds {
+		if set, ok := asSetting(cmd); ok {
+			backup.Settings[set.Key] = set.Value
+		}
+	}
 	out := make([][]byte, 0, len(cmds))
 	for _, cmd := range cmds {
 		set, ok := asSetting(cmd)
@@ -190,19 +197,17 @@ func settingsHere(v *state.ControlView, cmds [][]byte) [][]byte {
 			out = append(out, cmd)
 			continue
 		}
-		if set.Key == setting.KeyKeepAliveChosen {
-			out = append(out, cmd)
-			continue
-		}
+		set.Value = setting.InForce(backup.Settings, v.FeatureLevel, set.Key)
+		same := setting.InForce(v.Settings, v.FeatureLevel, set.Key) == set.Value && setting.Provisional(v, set.Key) == setting.Provisional(backup, set.Key)
 		d := setting.ByKey(set.Key)
 		own := setting.Internal(set.Key) || setting.Layout(set.Key) || strings.HasPrefix(set.Key, setting.LeasePrefix)
-		if own || d.Changes == setting.ChangesNever || v.Settings[set.Key] == set.Value {
+		if own || d.Changes == setting.ChangesNever || same {
 			continue
 		}
 		if before := d.KeepFormed(nil, v); len(before) > 0 {
 			out = append(out, before)
 		}
-		out = append(out, cmd)
+		out = append(out, command.AppendSet(nil, &command.Set{Setting: set}))
 	}
 	return out
 }

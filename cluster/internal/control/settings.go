@@ -85,10 +85,7 @@ func (c *Control) changeSettings(ctx context.Context, req settingsRequest) (sett
 	var cmd []byte
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		d, set := setting.ByKey(key), command.Setting{Key: key, Value: values[key]}
-		cmd = d.KeepFormed(cmd, v)
-		for _, s := range append(setting.KeepAliveChosen(set), set) {
-			cmd = command.AppendSet(cmd, &command.Set{Setting: s})
-		}
+		cmd = command.AppendSet(d.KeepFormed(cmd, v), &command.Set{Setting: set})
 		if !setting.Internal(key) {
 			changed = append(changed, d.View(set.Value))
 		}
@@ -125,7 +122,7 @@ func (c *Control) changedValues(v *state.ControlView, request map[string]string)
 	}
 	maps.DeleteFunc(values, func(key, stored string) bool {
 		d := setting.ByKey(key)
-		return setting.Stored(&c.Cfg, v, &d) == stored
+		return setting.Stored(&c.Cfg, v, &d) == stored && !setting.Provisional(v, key)
 	})
 	if sites != "" && v.Settings[setting.KeyPendingSites] != "" { // the request replaces the configured sites
 		values[setting.KeySites], values[setting.KeyPendingSites] = sites, ""

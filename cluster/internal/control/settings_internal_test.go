@@ -51,7 +51,7 @@ func TestNoMaximumThatNobodyChose(t *testing.T) {
 		}
 		return v.Settings
 	}
-	old, chosen := command.Setting{Key: setting.KeyKeepAliveS, Value: "3600"}, command.Setting{Key: setting.KeyKeepAliveChosen, Value: setting.FormedAbsent}
+	old, chosen := command.Setting{Key: setting.KeyKeepAliveS, Value: "3600"}, command.Setting{Key: setting.FormedPrefix + setting.KeyKeepAliveS, Value: setting.FormedAbsent}
 	for name, c := range map[string]struct {
 		settings map[string]string
 		want     time.Duration
@@ -77,5 +77,30 @@ func TestRestoreSkipsTheLayout(t *testing.T) {
 		if len(settingsHere(&state.ControlView{}, [][]byte{cmd})) > 0 {
 			t.Errorf("%s is restored", key)
 		}
+	}
+}
+
+// A backup of 0.6.0 stores that version's defaults, which must not come back as an operator's limits.
+func TestRestoreBringsOnlyChosenLimits(t *testing.T) {
+	var cmds [][]byte
+	for key, value := range map[string]string{
+		setting.KeyInboxMessages: "10000000", setting.KeyInboxBytes: "4294967296", setting.FormedPrefix + setting.KeyInboxBytes: "1024",
+	} {
+		cmds = append(cmds, command.AppendSet(nil, &command.Set{Setting: command.Setting{Key: key, Value: value}}))
+	}
+	v := &state.ControlView{FeatureLevel: 26, Settings: map[string]string{setting.KeyInboxMessages: "7", setting.KeyInboxBytes: "0"}}
+	for _, cmd := range settingsHere(v, cmds) {
+		s, _ := asSetting(cmd)
+		v.Settings[s.Key] = s.Value
+	}
+	if got := setting.Current(v); got.InboxMaxMessages != 0 || got.InboxMaxBytes != 4<<30 {
+		t.Errorf("got %+v, want only the limit of bytes", got)
+	}
+}
+
+func TestSettingAnOldDefaultKeepsIt(t *testing.T) {
+	c, v := follower(t, grouptest.Formed(t)), &state.ControlView{FeatureLevel: 25, Settings: map[string]string{setting.KeyInboxBytes: "4294967296"}}
+	if values, err := c.changedValues(v, map[string]string{"inbox.max_bytes": "4GiB"}); err != nil || len(values) != 1 {
+		t.Errorf("the request stores %v, error %v", values, err)
 	}
 }

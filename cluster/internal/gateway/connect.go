@@ -39,7 +39,7 @@ func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (ses
 	}
 	gw.demand.note() // many clients publish at once, and should find a routing lease
 	set := setting.Current(gw.groups.View())
-	ahead := sendAhead(&set, req.ReceiveMax)
+	ahead := sendAhead(&set, &req)
 	cmd := command.Connect{
 		Key: req.Key, Node: gw.NodeID, Incarnation: gw.Incarnation.Load(), Token: req.Token,
 		CleanStart: req.CleanStart, ExpiryS: req.ExpiryS, ReceiveMax: ahead,
@@ -283,16 +283,12 @@ func (gw *Gateway) noteEpoch(shard uint32, epoch uint64) {
 }
 
 // sendAhead returns the Receive Maximum that the shard is told. A connection may send that many messages
-// before it reports its progress, so the shard never drops them. Most clients allow 65,535. With that number,
-// drop_oldest would find nothing to drop for a slow client, and the newest message would be lost. The other
-// policies drop no queued message and need no bound.
-func sendAhead(set *command.ShardSettings, receiveMax uint16) uint16 {
-	if set.InboxOverflow != command.OverflowDropOldest {
-		return receiveMax
-	}
+// before it reports its progress, so the shard never drops or expires them. Most clients allow 65,535. With that
+// number, drop_oldest would find nothing to drop for a slow client, and the newest message would be lost.
+func sendAhead(set *command.ShardSettings, req *session.ConnectRequest) uint16 {
 	ahead := uint64(aheadMost)
-	if most := set.InboxMaxMessages; most > 0 {
+	if most, _, policy := set.Inbox(req.Key, req.Username); most > 0 && policy == command.OverflowDropOldest {
 		ahead = min(ahead, max(1, most/8))
 	}
-	return min(receiveMax, uint16(ahead))
+	return min(req.ReceiveMax, uint16(ahead))
 }

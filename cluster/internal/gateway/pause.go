@@ -3,14 +3,13 @@ package gateway
 import (
 	"context"
 
-	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/setting"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
-// PauseInbox implements session.Inbox. It narrows the session's window to one entry, so that drop_oldest
-// may drop the others. A member of a share keeps its window, from which the share takes the member's capacity.
+// PauseInbox implements session.Inbox. It narrows the session's window to one entry, so that the others
+// can expire or be dropped. A member of a share keeps its window, from which the share takes the member's capacity.
 func (gw *Gateway) PauseInbox(ctx context.Context, ref command.SessionRef, sentTo uint64) bool {
-	if gw.sharers.find(ref.SessionKey) != nil || setting.Current(gw.groups.View()).InboxOverflow != command.OverflowDropOldest {
+	if gw.sharers.find(ref.SessionKey) != nil {
 		return false
 	}
 	cmd := command.Ack{Ref: ref, SentTo: sentTo, Window: 1}

@@ -35,6 +35,7 @@ func TestStalledSubscriberKeepsTheNewest(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t, t.TempDir())
 	cfg.Settings.Shards, cfg.Settings.InboxMaxBytes, cfg.Lease.LostAfter = 1, 14<<20, 30*time.Second
+	cfg.Settings.InboxOverflow = "drop_oldest"
 	n, _ := clustertest.StartCounted(t, cfg)
 	var gate, mu sync.Mutex
 	var got []byte

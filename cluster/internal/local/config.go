@@ -205,14 +205,14 @@ type Settings struct {
 	Replicas int
 	// Sites names two comma-separated zones that each get two replicas of every shard. Default none.
 	Sites string
-	// InboxMaxMessages and InboxMaxBytes limit one inbox. Defaults 10,000,000 and 4 GiB.
+	// InboxMaxMessages and InboxMaxBytes limit one inbox. Default 0, which means no limit.
 	InboxMaxMessages int
 	InboxMaxBytes    int64
-	// InboxOverflow is refuse, drop_oldest or end_session. Default drop_oldest.
+	// InboxOverflow is refuse, drop_oldest or end_session. Default refuse.
 	InboxOverflow string
 	// RetainedMaxMessages limits the retained messages of a tenant. Default 1,000,000.
 	RetainedMaxMessages int
-	// MaxSessionExpiry caps the session expiry interval. Default 30 days.
+	// MaxSessionExpiry caps the session expiry interval. Default session.NoExpiryLimit.
 	MaxSessionExpiry time.Duration
 	// InboxQoS0Offline queues QoS 0 messages for sessions that are offline.
 	InboxQoS0Offline bool
@@ -225,7 +225,7 @@ type Settings struct {
 	// ShareReturn is how long a member of a share that is away keeps the messages
 	// that it was sent with QoS 1. Default 30 s; 0: until its session ends.
 	ShareReturn time.Duration
-	// ShareMaxMessages and ShareMaxBytes limit the queue of one share. Defaults 10,000,000 and 16 GiB.
+	// ShareMaxMessages and ShareMaxBytes limit the queue of one share. Default 0, which means no limit.
 	ShareMaxMessages int
 	ShareMaxBytes    int64
 	// ShareKeptOverflow is refuse or drop_oldest, for queues that outlive their members. Default refuse.
@@ -261,10 +261,9 @@ func DefaultConfig() Config {
 		Journal:    DefaultJournal(),
 		Settings: Settings{
 			Shards: 8, Replicas: 3,
-			InboxMaxMessages: 10_000_000, InboxMaxBytes: 4 << 30, InboxOverflow: "drop_oldest",
-			RetainedMaxMessages: 1_000_000, MaxSessionExpiry: 30 * 24 * time.Hour,
+			InboxOverflow: "refuse", RetainedMaxMessages: 1_000_000, MaxSessionExpiry: session.NoExpiryLimit,
 			RetainedMaxPayload: 16 << 20, ShareStrategy: "round_robin", ShareReturn: 30 * time.Second, MaxSubscriptions: 10_000,
-			ShareMaxMessages: 10_000_000, ShareMaxBytes: 16 << 30, ShareKeptOverflow: "refuse", SharePartitions: 1,
+			ShareKeptOverflow: "refuse", SharePartitions: 1,
 		},
 		Network: transport.TCP{},
 		Clock:   time.Now,

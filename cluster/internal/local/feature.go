@@ -18,6 +18,8 @@ const (
 	// with its jobs. An older replica would let readers skip messages, and would drop those jobs. It also lets a new stream
 	// take its first position from all shards, and a copy get new positions.
 	FeatureStreamSuccessors = 26
+	// FeatureSafeDefaults is the level from which queues and sessions have no default limits. Package setting lists the changes.
+	FeatureSafeDefaults = 26
 )
 
 // The features that a backup, or a data directory under recovery, may lack. raftfsm/state/legacy.go has the old rules of

@@ -196,6 +196,7 @@ job("a confirmation counts what it deletes", async () => {
   await preview("Disconnect", ["Sessions deleted: 1"], "disconnect");
   await open("node", { id: "n3" });
   await preview("Drain", ["Clients disconnected"], "drain");
+  await api("settings", "PATCH", { "inbox.overflow": "drop_oldest" });
   await open("settings", { q: "inbox.max_messages" });
   await press("Change", rowOf("inbox.max_messages").first());
   await counted("affects no current messages");

@@ -13,6 +13,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/bytesize"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/timerange"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
@@ -22,7 +23,7 @@ type retention map[string]string
 func retentionKeys() []string {
 	return []string{
 		"inbox.max_messages", "inbox.max_bytes", "inbox.overflow", "share.max_messages", "share.max_bytes", "share.kept_overflow",
-		"mqtt.max_session_expiry",
+		"mqtt.max_session_expiry", "inbox.drop_oldest_for",
 	}
 }
 
@@ -37,11 +38,32 @@ func (r retention) number(key string) uint64 {
 	return uint64(n)
 }
 
-// limits returns those of sessions, of shared subscriptions and of persistent shared subscriptions.
-func (r retention) limits() [3]queueLimits {
+// The kinds of queues.
+const (
+	sessionQueue = iota
+	sharedQueue
+	keptQueue
+	droppingQueue // of a session in inbox.drop_oldest_for
+	queueKinds
+)
+
+// limits returns those of each kind of queue.
+func (r retention) limits() [queueKinds]queueLimits {
 	session := queueLimits{r.number("inbox.max_messages"), r.number("inbox.max_bytes"), r["inbox.overflow"]}
-	share := queueLimits{cmp.Or(r.number("share.max_messages"), session.messages), cmp.Or(r.number("share.max_bytes"), session.bytes), session.overflow}
-	return [3]queueLimits{session, share, {share.messages, share.bytes, r["share.kept_overflow"]}}
+	share := queueLimits{r.number("share.max_messages"), r.number("share.max_bytes"), session.overflow}
+	dropping := queueLimits{cmp.Or(session.messages, command.DefaultDropOldestMessages), cmp.Or(session.bytes, command.DefaultDropOldestBytes), "drop_oldest"}
+	return [queueKinds]queueLimits{session, share, {share.messages, share.bytes, r["share.kept_overflow"]}, dropping}
+}
+
+func (r retention) kindOf(tenant string, s *sessionInfo) int {
+	if command.ListHas(r["inbox.drop_oldest_for"], command.SessionKey{Tenant: tenant, ClientID: s.ClientID}, s.Username) {
+		return droppingQueue
+	}
+	return sessionQueue
+}
+
+func (l queueLimits) reachedBy(messages, bytes uint64) bool {
+	return l.messages != 0 && messages >= l.messages || l.bytes != 0 && bytes >= l.bytes
 }
 
 func (l queueLimits) dropsMore(old queueLimits) bool {
@@ -72,30 +94,34 @@ func changeSettings(ctx context.Context, c *change) {
 
 func (c *change) compareRetention(ctx context.Context, old, next retention) {
 	was, limits := old.limits(), next.limits()
-	var tighter [3]bool
+	tighter := old["inbox.drop_oldest_for"] != next["inbox.drop_oldest_for"]
 	for i := range limits {
-		tighter[i] = limits[i].dropsMore(was[i])
+		tighter = tighter || limits[i].dropsMore(was[i])
 	}
 	oldExpiry, _ := timerange.ParseSeconds(old["mqtt.max_session_expiry"])
 	expiry, _ := timerange.ParseSeconds(next["mqtt.max_session_expiry"])
-	if tighter == [3]bool{} && expiry >= oldExpiry {
+	if !tighter && expiry >= oldExpiry {
 		return
 	}
 	var full amount
 	var queues, queued, inFull uint64
-	count := func(kind int, name string, messages, bytes uint64) {
-		if !tighter[kind] && expiry >= oldExpiry {
+	count := func(oldKind, kind int, name string, messages, bytes uint64) {
+		drops := limits[kind].dropsMore(was[oldKind])
+		if !drops && expiry >= oldExpiry {
 			return
 		}
-		if queues, queued = queues+1, queued+messages; tighter[kind] && (messages >= limits[kind].messages || bytes >= limits[kind].bytes) {
+		if queues, queued = queues+1, queued+messages; drops && limits[kind].reachedBy(messages, bytes) {
 			full.include(name)
 			inFull += messages
 		}
 	}
 	c.eachTenant(ctx, func(t *tenant) {
-		each(ctx, t, client.PathSessions, nil, func(s sessionInfo) { count(0, s.ClientID, s.InboxDepth, s.InboxBytes) })
+		each(ctx, t, client.PathSessions, nil, func(s sessionInfo) {
+			count(old.kindOf(t.name, &s), next.kindOf(t.name, &s), s.ClientID, s.InboxDepth, s.InboxBytes)
+		})
 		each(ctx, t, client.PathShares, nil, func(s view.Share) {
-			count(1+int(min(s.KeepS, 1)), router.JoinShare(s.Name, s.Filter), s.Queue, s.QueueBytes)
+			kind := sharedQueue + int(min(s.KeepS, 1))
+			count(kind, kind, router.JoinShare(s.Name, s.Filter), s.Queue, s.QueueBytes)
 		})
 	})
 	c.addAny(view.MessagesDeleted, upTo(inFull), "messages dropped when the next one arrives: %s, in the queues that are then full: %s", full)

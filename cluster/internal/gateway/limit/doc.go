@@ -7,6 +7,7 @@
 //   - forecast.go: warning days before a disk is full.
 //   - stored.go, stored_survey.go: limiting the memory of stored state, and finding who fills it.
 //   - stored_returning.go: admitting a client that restores what it had.
+//   - stored_evict.go: deleting empty, abandoned sessions while the stored state is full.
 //   - settings.go: passing the cluster's settings to the session server and the shards.
 //   - reclaim.go: reclaiming the disk space of deleted messages and old log entries.
 //   - full.go, inbox.go, squeeze.go: session queues that are filling up.
@@ -24,7 +25,7 @@
 // One goroutine monitors memory and session queues, and a second one the disk. They start short-lived ones that
 // count retained messages. A third one reclaims disk space, and waits for
 // snapshots and compactions. A fourth one surveys the stored messages while the disk fills.
-// A fifth one estimates the memory of stored state.
+// A fifth one estimates the memory of stored state, and a sixth one deletes unused sessions.
 //
 // # Locks
 //

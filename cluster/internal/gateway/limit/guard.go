@@ -83,6 +83,7 @@ func (l *Guard) Start() {
 	l.Go(l.watch)
 	l.checkStored()
 	l.Go(l.watchStored)
+	l.Go(l.evictWhileFull)
 	l.WatchDisk()
 }
 

@@ -51,14 +51,14 @@ func forgotten(t *testing.T, edit func(*cluster.Config)) (*cluster.Node, func(na
 	return n, alarm
 }
 
-// TestForgottenSubscriberStopsNobody_I29: by default, who does not read loses its oldest messages and stops
+// TestForgottenSubscriberStopsNobody_I29: with drop_oldest, who does not read loses its oldest messages and stops
 // no publisher. An alarm names it from half of its limit on, its messages are counted, and it is told.
 func TestForgottenSubscriberStopsNobody_I29(t *testing.T) {
 	clustertest.Simulate(t, testForgottenSubscriberStopsNobody)
 }
 
 func testForgottenSubscriberStopsNobody(t *testing.T) {
-	n, alarm := forgotten(t, func(*cluster.Config) {})
+	n, alarm := forgotten(t, func(c *cluster.Config) { c.Settings.InboxOverflow = "drop_oldest" })
 	pub := clustertest.Dial(t, n, "pub", true, nil)
 	take := func(count int) {
 		t.Helper()

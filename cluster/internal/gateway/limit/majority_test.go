@@ -22,7 +22,10 @@ func testOneFullDiskStopsOnlyItsNode(t *testing.T) {
 		t.Skip("three nodes")
 	}
 	disks, next := make([]gauges, 3), 0
-	nodes, _ := clustertest.Form(t, 3, func(c *cluster.Config) { c.Limits, c.Settings.Shards = disks[next].config(), 1; next++ })
+	nodes, _ := clustertest.Form(t, 3, func(c *cluster.Config) {
+		c.Limits, c.Settings.Shards, c.Settings.InboxOverflow, c.Settings.InboxMaxBytes = disks[next].config(), 1, "drop_oldest", 4<<30
+		next++
+	})
 	first := 0
 	for i, n := range nodes {
 		if n.Groups.LeaderOf(1) == n.NodeID {

@@ -8,8 +8,8 @@ type limitMetrics struct {
 
 	pressure prometheus.Gauge
 
-	stored, storedLimit prometheus.Gauge
-	refusedSubs         prometheus.Counter
+	stored, storedLimit  prometheus.Gauge
+	refusedSubs, evicted prometheus.Counter
 }
 
 func newLimitMetrics(reg prometheus.Registerer) *limitMetrics {
@@ -32,8 +32,12 @@ func newLimitMetrics(reg prometheus.Registerer) *limitMetrics {
 		Name: "flotilla_stored_state_refused_subscriptions_total",
 		Help: "New subscriptions of persistent sessions that were refused because a node's stored state exceeds its limit.",
 	})
+	m.evicted = prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "flotilla_stored_state_evicted_sessions_total",
+		Help: "Empty sessions that were deleted after 30 days offline because a node's stored state was full.",
+	})
 	if reg != nil {
-		reg.MustRegister(m.paused, m.pressure, m.stored, m.storedLimit, m.refusedSubs)
+		reg.MustRegister(m.paused, m.pressure, m.stored, m.storedLimit, m.refusedSubs, m.evicted)
 	}
 	return m
 }

@@ -61,8 +61,9 @@ func (l *Guard) watchShortage() {
 			detail = fmt.Sprintf("%sonly %s of disk space is free", f.causes, mebibytes(free))
 		}
 		if f.shrink > 0 {
+			set := squeezed(setting.Current(l.groups.View()), f.shrink)
 			detail += fmt.Sprintf("; if most replicas of a shard are this short of space, its session queues are limited to %s "+
-				"and drop their oldest messages", mebibytes(int64(squeezed(setting.Current(l.groups.View()), f.shrink).InboxMaxBytes)))
+				"and drop their oldest messages", mebibytes(int64(cmp.Or(set.DropOldestBytes, set.InboxMaxBytes))))
 		}
 		l.squeeze.found.Store(f)
 		l.updateForecast(&trend, began)

@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"cmp"
 	"sync/atomic"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/setting"
@@ -17,10 +18,11 @@ const (
 	// one disk_free_min cuts their room to a quarter.
 	squeezeFrom = 4
 	lastStep    = squeezeFrom - 1
-	// squeezeLeast is the size below which no inbox is shrunk. squeezeUnlimited is the starting size for an
-	// inbox without a limit.
-	squeezeLeast     = 1 << 20
-	squeezeUnlimited = 4 << 30
+	// squeezeLeast is the size below which no inbox is shrunk. The other two are the starting sizes for an
+	// inbox and for a share without a limit.
+	squeezeLeast          = 1 << 20
+	squeezeUnlimited      = 4 << 30
+	squeezeUnlimitedShare = 16 << 30
 )
 
 // squeeze is the state of a disk that is short of space.
@@ -43,17 +45,20 @@ func stepsAt(free, least int64, was int32) (steps int32) {
 	return steps
 }
 
-// squeezed returns the settings for a shard that is short of disk space.
+// squeezed returns the settings for a shard that is short of disk space. Only an operator's choice of drop_oldest
+// lets a queue shrink.
 func squeezed(set command.ShardSettings, steps int32) command.ShardSettings {
-	if steps == 0 || set.InboxOverflow != command.OverflowDropOldest {
+	if steps == 0 {
 		return set
 	}
-	most := set.InboxMaxBytes
-	if most == 0 {
-		most = squeezeUnlimited
+	shrunk := func(most uint64) uint64 { return min(most, max(most>>(2*steps), squeezeLeast)) }
+	set.DropOldestBytes = shrunk(set.DropOldestBytes)
+	if set.InboxOverflow == command.OverflowDropOldest {
+		if set.ShareMaxBytes == command.Unlimited {
+			set.ShareMaxBytes = squeezeUnlimitedShare
+		}
+		set.InboxMaxBytes, set.ShareMaxBytes = shrunk(cmp.Or(set.InboxMaxBytes, squeezeUnlimited)), shrunk(set.ShareMaxBytes)
 	}
-	set.InboxMaxBytes = min(most, max(most>>(2*steps), squeezeLeast))
-	set.ShareMaxBytes = min(set.ShareMaxBytes, max(set.ShareMaxBytes>>(2*steps), squeezeLeast))
 	return set
 }
 

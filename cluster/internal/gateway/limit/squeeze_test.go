@@ -14,6 +14,7 @@ func TestInboxesShrinkBeforeTheDiskIsFull(t *testing.T) {
 	const gib = 1 << 30
 	groups := grouptest.Formed(t,
 		command.Setting{Key: setting.KeyInboxOverflow, Value: "drop_oldest"},
+		command.Setting{Key: setting.FormedPrefix + setting.KeyInboxBytes, Value: "0"}, // an operator has chosen the limit
 		command.Setting{Key: setting.KeyInboxBytes, Value: fmt.Sprint(4 * gib)})
 	l := New(nil, groups, nil, nil, nil)
 	s := shortage{baseline: newBaseline(gib), queuesGrew: true}
@@ -29,6 +30,7 @@ func TestInboxesShrinkBeforeTheDiskIsFull(t *testing.T) {
 	for _, c := range []struct{ set, want command.ShardSettings }{
 		{command.ShardSettings{InboxOverflow: command.OverflowRefuse, InboxMaxBytes: gib}, command.ShardSettings{InboxOverflow: command.OverflowRefuse, InboxMaxBytes: gib}},
 		{command.ShardSettings{InboxOverflow: command.OverflowDropOldest, InboxMaxBytes: 5000}, command.ShardSettings{InboxOverflow: command.OverflowDropOldest, InboxMaxBytes: 5000}},
+		{command.ShardSettings{ShareMaxBytes: command.Unlimited, DropOldestBytes: 4 * gib}, command.ShardSettings{ShareMaxBytes: command.Unlimited, DropOldestBytes: gib}},
 		{command.ShardSettings{InboxOverflow: command.OverflowDropOldest}, command.ShardSettings{InboxOverflow: command.OverflowDropOldest, InboxMaxBytes: gib}},
 	} {
 		if got := squeezed(c.set, 1); got != c.want {

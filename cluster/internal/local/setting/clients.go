@@ -16,6 +16,7 @@ const (
 	keyCopies        = "mqtt.copy_per_subscription"
 	keyNoAliases     = "mqtt.no_topic_aliases"
 	keyBridgeClients = "mqtt.bridge_clients"
+	keyDropOldestFor = "inbox.drop_oldest_for"
 )
 
 // noClients is the value of an empty list of clients.

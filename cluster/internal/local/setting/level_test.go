@@ -21,6 +21,7 @@ func TestStateTestsUseTheRulesOfTheNodes(t *testing.T) {
 			FeatureLevel: level, InboxOverflow: want.InboxOverflow, ShareReturnS: want.ShareReturnS,
 			ShareStrategy: want.ShareStrategy, MaxKeptResults: want.MaxKeptResults, BroadcastThreshold: want.BroadcastThreshold,
 			DelayedMaxMessages: want.DelayedMaxMessages, DelayedMaxBytes: want.DelayedMaxBytes,
+			ShareMaxMessages: want.ShareMaxMessages, ShareMaxBytes: want.ShareMaxBytes,
 		})
 		if got != want {
 			t.Errorf("level %d: the tests use\n%+v\nand the nodes use\n%+v", level, got, want)

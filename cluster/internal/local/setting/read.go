@@ -29,11 +29,8 @@ func Stored(c *local.Config, v *state.ControlView, d *Def) string {
 	case keyCopies:
 		return copiesInForce(v)
 	}
-	if s, ok := v.Settings[d.Key]; ok {
-		if d.Key == KeyKeepAliveS {
-			s = keepAliveInForce(v, s)
-		}
-		return s
+	if _, ok := v.Settings[d.Key]; ok {
+		return InForce(v.Settings, v.FeatureLevel, d.Key)
 	}
 	if d.absent != "" {
 		return d.absent
@@ -48,9 +45,11 @@ func Stored(c *local.Config, v *state.ControlView, d *Def) string {
 
 // KeepFormed keeps the value with which the cluster was formed, for settings by which shards decide. On
 // the first change of such a setting, it appends a command that stores the old value under FormedPrefix.
-// LeaseBound needs the first lease.lost_after in the same way.
+// LeaseBound needs the first lease.lost_after in the same way. For a default that has changed, the key
+// shows that an operator has chosen the value.
 func (d *Def) KeepFormed(dst []byte, v *state.ControlView) []byte {
-	if _, kept := v.Settings[FormedPrefix+d.Key]; kept || !d.shard && d.Key != KeyLeaseLost {
+	dst = settleDefaults(dst, v, d.Key)
+	if _, kept := v.Settings[FormedPrefix+d.Key]; kept || !d.shard && d.Key != KeyLeaseLost && newDefaultOf(d.Key) == nil {
 		return dst
 	}
 	formed, existed := v.Settings[d.Key]

@@ -29,7 +29,7 @@ func TestSettingsAreWhatTheFileHas(t *testing.T) {
 			t.Errorf("%s: %s reads %s, then %s, %v", d.Name, s.Value, d.Format(s.Value), back, err)
 		}
 	}
-	for name, want := range map[string]string{"mqtt.max_packet_size": "16MiB", "mqtt.max_session_expiry": "30d", "mqtt.max_keepalive": "0", "retained.expiry": "0"} {
+	for name, want := range map[string]string{"mqtt.max_packet_size": "16MiB", "mqtt.max_session_expiry": "4294967295s", "mqtt.max_keepalive": "0", "retained.expiry": "0"} {
 		d, _ := named(name)
 		for _, s := range Configured(&cfg) {
 			if s.Key == d.Key && d.Format(s.Value) != want {

@@ -40,7 +40,7 @@ const referenceNotes = `
 - ~mqtt.tcp_keepalive~: see [Keep alive](../clients.md#keep-alive).
 - ~mqtt.slow_after~: see [Slow consumers](../monitoring.md#slow-consumers).
 - ~mqtt.client_events~: see [Presence](../presence.md).
-- ~inbox.overflow~: see [Session queues](../clients.md#session-queues).
+- ~inbox.overflow~, ~inbox.drop_oldest_for~: see [Session queues](../clients.md#session-queues).
 - ~inbox.qos0_offline~: while it is on, persistent sessions receive QoS 0 messages only after they are committed.
   It applies only to subscriptions with QoS 1 or 2.
 - ~share.strategy~: a shared subscription can [set its own](../queues.md#subscription-options). QoS 0

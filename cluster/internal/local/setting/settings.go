@@ -139,7 +139,7 @@ const maxKeptResults = 32 << 20
 
 // Current returns the settings by which a shard's machine should decide now.
 func Current(v *state.ControlView) command.ShardSettings {
-	return settingsAt(v.FeatureLevel, func(key string) string { return v.Settings[key] })
+	return settingsAt(v.FeatureLevel, func(key string) string { return InForce(v.Settings, v.FeatureLevel, key) })
 }
 
 // InShards reports whether Current depends on the setting with this key.
@@ -158,9 +158,16 @@ func settingsAt(level uint32, value func(key string) string) command.ShardSettin
 	s.FewExpired, s.CountDrops, s.WillIDs, s.Guarantees, s.Streams = true, true, true, true, true
 	seconds, _ := strconv.ParseUint(cmp.Or(value(keyShareReturnS), shareReturnAbsent), 10, 32) // the control leader has checked it
 	s.ShareReturnS = uint32(seconds)
-	// A cluster that was formed without these limits has 0: its shares stay with the limits of an inbox.
 	s.ShareMaxMessages, _ = strconv.ParseUint(value(keyShareMessages), 10, 64)
 	s.ShareMaxBytes, _ = strconv.ParseUint(value(keyShareBytes), 10, 64)
+	if level >= local.FeatureSafeDefaults { // below it, 0 gives a share the limit of an inbox
+		s.ShareMaxMessages, s.ShareMaxBytes = cmp.Or(s.ShareMaxMessages, command.Unlimited), cmp.Or(s.ShareMaxBytes, command.Unlimited)
+		if list := value(keyDropOldestFor); list != "" && list != noClients {
+			s.DropOldestFor = list
+			s.DropOldestMessages = cmp.Or(s.InboxMaxMessages, command.DefaultDropOldestMessages)
+			s.DropOldestBytes = cmp.Or(s.InboxMaxBytes, command.DefaultDropOldestBytes)
+		}
+	}
 	if value(keyKeptOverflow) == command.OverflowDropOldest.String() {
 		s.KeptOverflow = command.OverflowDropOldest
 	}

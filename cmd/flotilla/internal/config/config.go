@@ -208,14 +208,14 @@ type MQTT struct {
 	MaxTopicBytes     int      `key:"max_topic_bytes" help:"Maximum length of a topic name or topic filter, in bytes."`
 	MaxTopicLevels    int      `key:"max_topic_levels" help:"Maximum number of levels in a topic name or topic filter."`
 	MaxSubscriptions  int      `key:"max_subscriptions" help:"Maximum number of subscriptions in one session."`
-	MaxSessionExpiry  Duration `key:"max_session_expiry" help:"Upper limit for the session expiry interval, which is how long a session is kept after its client disconnects."`
+	MaxSessionExpiry  Duration `key:"max_session_expiry" help:"Upper limit for the session expiry interval, which is how long a session is kept after its client disconnects. 4294967295s means no limit, and 0 keeps no session."`
 	ClientEvents      bool     `key:"client_events" help:"Publish a message to $SYS/clients/CLIENT when a client connects or disconnects."`
 }
 
 // Inbox limits the queue of one durable session.
 type Inbox struct {
-	MaxMessages int    `key:"max_messages" help:"Maximum number of messages in the queue of one persistent session."`
-	MaxBytes    Size   `key:"max_bytes" help:"Maximum total size of the messages in the queue of one persistent session."`
+	MaxMessages int    `key:"max_messages" help:"Maximum number of messages in the queue of one persistent session. 0 means no limit."`
+	MaxBytes    Size   `key:"max_bytes" help:"Maximum total size of the messages in the queue of one persistent session. 0 means no limit."`
 	Overflow    string `key:"overflow" oneof:"refuse drop_oldest end_session" help:"What happens when a session queue is full: refuse rejects the publish, drop_oldest discards the oldest queued message, and end_session deletes the session."`
 	QoS0Offline bool   `key:"qos0_offline" help:"Queue QoS 0 messages for offline persistent sessions. Connected persistent sessions then also receive QoS 0 messages only after they are committed."`
 }
@@ -232,8 +232,8 @@ type Share struct {
 	Strategy    string   `key:"strategy" oneof:"round_robin sticky hash_topic" help:"How a shared subscription chooses the member that receives a message."`
 	ReturnAfter Duration `key:"return_after" help:"How long a disconnected member of a shared subscription keeps its unacknowledged QoS 1 messages before they go to other members. 0 means until its session expires."`
 
-	MaxMessages  int    `key:"max_messages" help:"Maximum number of messages in the queue of one shared subscription. 0 means the value of settings.inbox.max_messages."`
-	MaxBytes     Size   `key:"max_bytes" help:"Maximum total size of the messages in the queue of one shared subscription. 0 means the value of settings.inbox.max_bytes."`
+	MaxMessages  int    `key:"max_messages" help:"Maximum number of messages in the queue of one shared subscription. 0 means no limit."`
+	MaxBytes     Size   `key:"max_bytes" help:"Maximum total size of the messages in the queue of one shared subscription. 0 means no limit."`
 	KeptOverflow string `key:"kept_overflow" oneof:"refuse drop_oldest" help:"What happens when the queue of a persistent shared subscription is full: refuse rejects the publish, and drop_oldest discards the oldest queued message."`
 
 	Partitions int `key:"partitions" help:"Number of queues, from 1 to 64, over which a new shared subscription spreads its topics, unless its first member requests a number. The queues lie in different shards."`
@@ -271,13 +271,13 @@ func Default() Config {
 			MQTT: MQTT{
 				MaxPacketSize: 16 << 20, MaxQoS: 2, RetainAvailable: true, ReceiveMaximum: 64,
 				TopicAliasMaximum: 32, MaxTopicBytes: 1024, TCPKeepalive: Duration(2 * time.Hour),
-				MaxTopicLevels: 128, MaxSubscriptions: 10000, MaxSessionExpiry: Duration(30 * day),
+				MaxTopicLevels: 128, MaxSubscriptions: 10000, MaxSessionExpiry: forever,
 			},
-			Inbox:    Inbox{MaxMessages: 10_000_000, MaxBytes: 4 << 30, Overflow: "drop_oldest"},
+			Inbox:    Inbox{Overflow: "refuse"},
 			Retained: Retained{MaxMessages: 1_000_000, MaxPayload: 16 << 20},
 			Share: Share{
 				Strategy: "round_robin", ReturnAfter: Duration(30 * time.Second),
-				MaxMessages: 10_000_000, MaxBytes: 16 << 30, KeptOverflow: "refuse", Partitions: 1,
+				KeptOverflow: "refuse", Partitions: 1,
 			},
 		},
 	}

@@ -50,8 +50,8 @@ func TestDocumentedDefaults(t *testing.T) {
 		"limits.disk_free_min": "1GiB", "raft.heartbeat": "1s", "raft.min_sync_interval": "500us", "raft.entry_max": "512KiB",
 		"raft.snapshot_after": "256MiB", "drain.lb_delay": "5s", "drain.rate": "500/s", "drain.timeout": "1m", "settings.shards": "8",
 		"settings.replicas": "3", "settings.lease.renew": "1s", "settings.lease.lost_after": "5s", "settings.mqtt.max_packet_size": "16MiB",
-		"settings.mqtt.receive_maximum": "64", "settings.mqtt.max_keepalive": "0", "settings.mqtt.max_session_expiry": "30d",
-		"settings.inbox.max_messages": "10000000", "settings.inbox.max_bytes": "4GiB", "settings.inbox.overflow": "drop_oldest",
+		"settings.mqtt.receive_maximum": "64", "settings.mqtt.max_keepalive": "0", "settings.mqtt.max_session_expiry": "4294967295s",
+		"settings.inbox.max_messages": "0", "settings.inbox.max_bytes": "0", "settings.inbox.overflow": "refuse",
 		"settings.retained.max_messages": "1000000", "settings.share.strategy": "round_robin", "settings.share.return_after": "30s", "tls.min_version": "1.2",
 	} {
 		if byPath[path] != want {
@@ -201,8 +201,8 @@ settings:
   shards: 8
   replicas: 3
   lease: {renew: 1s, lost_after: 5s}
-  mqtt: {max_packet_size: 16MiB, max_qos: 2, retain_available: true, receive_maximum: 64, topic_alias_maximum: 32, max_keepalive: 0, max_topic_bytes: 1024, max_topic_levels: 128, max_subscriptions: 10000, max_session_expiry: 30d}
-  inbox: {max_messages: 10000000, max_bytes: 4GiB, overflow: drop_oldest, qos0_offline: false}
+  mqtt: {max_packet_size: 16MiB, max_qos: 2, retain_available: true, receive_maximum: 64, topic_alias_maximum: 32, max_keepalive: 0, max_topic_bytes: 1024, max_topic_levels: 128, max_subscriptions: 10000, max_session_expiry: 4294967295s}
+  inbox: {max_messages: 0, max_bytes: 0, overflow: refuse, qos0_offline: false}
   retained: {max_messages: 1000000, max_payload: 16MiB, expiry: 0}
   share: {strategy: round_robin, return_after: 30s}
 `

@@ -18,7 +18,7 @@ func TestSettingsHaveTheirRange(t *testing.T) {
 		"mqtt.receive_maximum=65536":      "65536 is out of range",
 		"mqtt.topic_alias_maximum=65536":  "65536 is out of range",
 		"mqtt.max_packet_size=0.5KiB":     "512 is out of range: use 1KiB to 256MiB",
-		"inbox.max_messages=0":            "0 is out of range",
+		"inbox.max_messages=0":            "",
 		"mqtt.max_packet_size=1.5KiB":     "",
 		"mqtt.max_keepalive=65535s":       "",
 		"mqtt.max_session_expiry=1d12h3s": "",

@@ -124,6 +124,8 @@ func (d Duration) String() string {
 	switch {
 	case v == 0:
 		return "0"
+	case d == forever:
+		return "4294967295s"
 	case v%day == 0:
 		return strconv.FormatInt(int64(v/day), 10) + "d"
 	case v < time.Millisecond && v%time.Microsecond == 0:
@@ -138,6 +140,9 @@ func (d Duration) String() string {
 	}
 	return s
 }
+
+// forever is the Session Expiry Interval with which MQTT keeps a session without end.
+const forever = Duration(0xFFFFFFFF * time.Second)
 
 // Size is a number of bytes with a unit: KiB MiB GiB, or 0.
 type Size int64

@@ -138,13 +138,13 @@ func TestConvert(t *testing.T) {
 		"dynamic security":               {"", "listener 1;" + plugin + "dynsec", "builtin;--- acl.yaml;!LESS"},
 		"2.1 plugin":                     {"", "plugin_load p /l/mosquitto_password_file.so;plugin_opt_password_file pw;listener 1;plugin_use p", "users: 1"},
 		"limits": {"", open + "max_qos 1;max_connections 5;persistent_client_expiration 2m;max_queued_messages 10;message_size_limit 4096",
-			"max_qos: 1;connections: 5;5184000s;!max_messages: 30;larger inbox.max_messages;max_packet_size: 4096"},
-		"small queue in bytes": {"", open + "max_queued_bytes 20000", "!max_bytes:;larger inbox.max_bytes"},
-		"large queues":         {"", open + "max_queued_messages 9000000;max_queued_bytes 4000000000", "max_messages: 2147483647;max_bytes: 1099511627776"},
+			"max_qos: 1;connections: 5;5184000s;!max_messages: 30;set inbox.max_messages;max_packet_size: 4096"},
+		"small queue in bytes": {"", open + "max_queued_bytes 20000", "!max_bytes:;set inbox.max_bytes"},
+		"large queues":         {"", open + "max_queued_messages 9000000;max_queued_bytes 4000000000", "!max_messages: 9;!max_bytes:"},
 		"interface as host":    {"", open + "listener 2 lo;protocol websockets", "addr: localhost:2"},
 		"Windows path":         {"", open + `password_file C:\cas\..\pw`, "users: 1"},
 		"default ciphers":      {"", open + withTLS, "listener 1883: no equivalent;default ciphers"},
-		"no limits":            {"", open + "max_connections -1;max_queued_messages 0;max_queued_bytes 0;message_size_limit 0", "2147483647;!connections:"},
+		"no limits":            {"", open + "max_connections -1;max_queued_messages 0;max_queued_bytes 0;message_size_limit 0", "!max_bytes:;!connections:"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := describe(t, tc.conf, Options{Root: root, Version: tc.version})

@@ -7,13 +7,10 @@ import (
 	"strconv"
 )
 
-// The ranges and defaults of Flotilla's settings.
+// The ranges of Flotilla's settings.
 const (
 	minSize       = 1 << 10
 	maxPacketSize = 256 << 20
-	maxQueueBytes = 1 << 40
-
-	defaultQueueMessages, defaultQueueBytes = 10_000_000, 4 << 30
 )
 
 func (c *converter) convertLimits() {
@@ -85,16 +82,6 @@ func (c *converter) numberOr(name string, fallback int64) *Directive {
 	return d
 }
 
-// liftQueueLimit lifts a limit of Flotilla's queues if Mosquitto's is 0 or comes near it. The number is never copied:
-// Flotilla also counts topics, properties and messages in flight, and would drop messages that Mosquitto keeps.
-func (c *converter) liftQueueLimit(d *Directive, key string, fallback, most int64) {
-	if d.on() && d.number <= fallback/2 {
-		d.report(NoEffect, "Flotilla's larger %s applies, because queues are on disk", key)
-	} else if d != nil {
-		c.config.carry(d, "settings."+key, most)
-	}
-}
-
 func (c *converter) convertQueues() {
 	d := c.numberOr("max_inflight_messages", 20)
 	if d.File == "" { // each acknowledgement takes longer here, so the same window would let subscribers fall behind
@@ -106,8 +93,10 @@ func (c *converter) convertQueues() {
 	if c.Version == v16 {
 		queued = 100
 	}
-	c.liftQueueLimit(c.numberOr("max_queued_messages", queued), "inbox.max_messages", defaultQueueMessages, math.MaxInt32)
-	c.liftQueueLimit(c.broker.last["max_queued_bytes"], "inbox.max_bytes", defaultQueueBytes, maxQueueBytes)
+	// These numbers are never copied, because Flotilla also counts topics, properties and messages in flight.
+	const onDisk = "queues are on disk, and have no limit unless you set %s"
+	c.numberOr("max_queued_messages", queued).report(NoEffect, onDisk, "inbox.max_messages")
+	c.broker.last["max_queued_bytes"].report(NoEffect, onDisk, "inbox.max_bytes")
 
 	if d = c.numberOr("persistent_client_expiration", math.MaxUint32); d.File == "" {
 		d.value = "never"
