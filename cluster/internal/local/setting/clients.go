@@ -7,7 +7,6 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
@@ -24,21 +23,6 @@ const noClients = "-"
 
 // allClients is the list that selects every client.
 const allClients = "*"
-
-// levelCopies is the feature level from which mqtt.copy_per_subscription selects every client unless it is set. Below
-// it, the sessions of these clients could not use broadcast logs.
-const levelCopies = 26
-
-// copiesInForce returns the value of mqtt.copy_per_subscription.
-func copiesInForce(v *state.ControlView) string {
-	if list, ok := v.Settings[keyCopies]; ok {
-		return list
-	}
-	if v.FeatureLevel < levelCopies {
-		return noClients
-	}
-	return allClients
-}
 
 // maxClientsBytes limits a list of clients, because every CONNECT scans it.
 const maxClientsBytes = 4 << 10

@@ -20,7 +20,7 @@ func TestCopiesAreTheDefaultFromTheirFeatureLevel(t *testing.T) {
 		{true, map[string]string{keyCopies: "-"}, "-", ""},
 		{true, map[string]string{keyCopies: "red-*"}, "red-*", "red-*"},
 	} {
-		v := &state.ControlView{FeatureLevel: levelCopies - 1, Settings: c.set}
+		v := &state.ControlView{FeatureLevel: local.FeatureSafeDefaults - 1, Settings: c.set}
 		if c.upgraded {
 			v.FeatureLevel++
 		}

@@ -1,6 +1,7 @@
 package setting
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 
@@ -17,7 +18,7 @@ import (
 type newDefault struct {
 	level    uint32
 	key      string
-	old, new string
+	old, new string // old is "" if clusters did not store the default
 	// unless names the settings that keep the old default in force, if an operator has chosen one of them below the level.
 	unless []string
 }
@@ -33,6 +34,8 @@ var newDefaults = []newDefault{
 	{level: local.FeatureSafeDefaults, key: KeyInboxOverflow, old: "drop_oldest", new: "refuse", unless: []string{KeyInboxMessages, KeyInboxBytes}},
 	{level: local.FeatureSafeDefaults, key: keyShareMessages, old: "10000000", new: "0"},
 	{level: local.FeatureSafeDefaults, key: keyShareBytes, old: "17179869184", new: "0"},
+	// Below this level, the sessions of these clients could not use broadcast logs.
+	{level: local.FeatureSafeDefaults, key: keyCopies, new: allClients},
 }
 
 // newDefaultOf returns nil for a setting whose default has never changed.
@@ -92,7 +95,7 @@ func ChangingDefaults(v *state.ControlView) (list []view.ChangedDefault) {
 	for _, n := range newDefaults {
 		switch d, stored := ByKey(n.key), v.Settings[n.key]; {
 		case Provisional(v, n.key):
-			add(d.Name, d.Format(n.old), d.Format(n.new))
+			add(d.Name, d.Format(cmp.Or(n.old, d.absent)), d.Format(n.new))
 		case (n.key == keyShareMessages || n.key == keyShareBytes) && (stored == "" || stored == "0"):
 			add(d.Name, "the limit of a session queue", "no limit")
 		}

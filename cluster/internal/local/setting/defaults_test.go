@@ -93,7 +93,7 @@ func TestChangingDefaultsOmitWhatWasChosen(t *testing.T) {
 	v := upgraded(25)
 	change(t, v, keyShareBytes, "17179869184")
 	got := fmt.Sprint(ChangingDefaults(v))
-	for _, want := range []string{"{inbox.max_bytes 4GiB 0}", "{inbox.overflow drop_oldest refuse}", "{mqtt.max_session_expiry 30d 4294967295s}", "short disk"} {
+	for _, want := range []string{"{inbox.max_bytes 4GiB 0}", "{inbox.overflow drop_oldest refuse}", "{mqtt.max_session_expiry 30d 4294967295s}", "{mqtt.copy_per_subscription - *}", "short disk"} {
 		if !strings.Contains(got, want) || strings.Contains(got, "share.max_bytes") {
 			t.Errorf("got %s, want %s and not share.max_bytes", got, want)
 		}

@@ -26,11 +26,9 @@ func Stored(c *local.Config, v *state.ControlView, d *Def) string {
 		return strconv.FormatUint(uint64(v.Shards), 10)
 	case "replicas":
 		return strconv.FormatUint(uint64(v.Replicas), 10)
-	case keyCopies:
-		return copiesInForce(v)
 	}
-	if _, ok := v.Settings[d.Key]; ok {
-		return InForce(v.Settings, v.FeatureLevel, d.Key)
+	if s := InForce(v.Settings, v.FeatureLevel, d.Key); s != "" {
+		return s
 	}
 	if d.absent != "" {
 		return d.absent
@@ -113,7 +111,7 @@ func Limits(c *local.Config, v *state.ControlView) session.Limits {
 		MaxInflight:      uint16(num(keyMaxInflight)), TCPKeepAlive: time.Duration(num(keyTCPProbeS)) * time.Second,
 		ShareStrategy: Current(v).ShareStrategy, SlowAfter: time.Duration(slowAfterS) * time.Second,
 		NoTopicAliases: clientList(v.Settings[keyNoAliases]), BridgeClients: clientList(v.Settings[keyBridgeClients]),
-		CopyPerSubscription: clientList(copiesInForce(v)),
+		CopyPerSubscription: clientList(InForce(v.Settings, v.FeatureLevel, keyCopies)),
 	}
 }
 

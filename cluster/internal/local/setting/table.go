@@ -110,7 +110,7 @@ func serviceDefs() []Def {
 			help: "Maximum topic aliases per client."},
 		{Name: "mqtt.no_topic_aliases", Key: keyNoAliases, kind: kindClients, Changes: ChangesConnections, absent: noClients,
 			help: "Clients that are offered no topic aliases, such as those that use Paho Java."},
-		{Name: "mqtt.copy_per_subscription", Key: keyCopies, kind: kindClients, Changes: ChangesConnections, absent: allClients,
+		{Name: "mqtt.copy_per_subscription", Key: keyCopies, kind: kindClients, Changes: ChangesConnections, absent: noClients,
 			help: "Clients that get one copy of a message for each matching Subscription Identifier. The others get a single copy."},
 		{Name: "mqtt.bridge_clients", Key: keyBridgeClients, kind: kindClients, Changes: ChangesConnections, absent: noClients,
 			help: "Mosquitto bridges that cannot be recognized. Before MQTT 5, a bridge gets at most 20 QoS 2 messages at a time."},
