@@ -29,6 +29,8 @@ type Access struct {
 	// AllowAnonymous lets callers beyond loopback in, too, as long as no way is
 	// configured and no key exists.
 	AllowAnonymous bool
+	// Closed requires credentials even if no way is configured and no key exists.
+	Closed func() bool
 	// OpenMetrics leaves /metrics open to everybody.
 	OpenMetrics bool
 	// PublicNames shows client IDs and filters in open metrics, instead of their hashes.
@@ -104,7 +106,8 @@ type gate struct {
 
 // configured says that nobody is let in without saying who he is.
 func (g *gate) configured() bool {
-	return g.access.APIKeys || g.access.withoutKeys() || g.bootstrap() != nil || g.keys.APIKeysInUse()
+	return g.access.APIKeys || g.access.withoutKeys() || g.bootstrap() != nil || g.keys.APIKeysInUse() ||
+		g.access.Closed != nil && g.access.Closed()
 }
 
 func (g *gate) bootstrap() []byte {
@@ -167,6 +170,9 @@ func (g *gate) unauthenticated() *problem {
 	p := newProblem(http.StatusUnauthorized, view.CodeUnauthenticated, "a valid API key or client "+
 		"certificate is required")
 	p.Hints = []string{"send the key as Authorization: Bearer KEY, or pass --token-file FILE to the flotilla command", "an administrator can create a key with: flotilla apikey add NAME --role viewer"}
+	if !g.keys.APIKeysInUse() {
+		p.Hints = append(p.Hints, "on the node itself, its socket needs no key: set FLOTILLA_DATA_DIR to the node's data directory")
+	}
 	if g.access.SingleSignOn != nil {
 		p.Detail = "a valid token, API key or client certificate is required"
 		p.Hints = []string{"sign in with: flotilla login", p.Hints[0], "the node's log says why credentials were refused"}

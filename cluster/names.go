@@ -54,6 +54,7 @@ const (
 	OldestLevel             = local.OldestLevel
 	FeatureGuarantees       = local.FeatureGuarantees
 	FeatureStreamSuccessors = local.FeatureStreamSuccessors
+	FeatureReservedQueues   = local.FeatureReservedQueues
 )
 
 // Constants that the command line checks a configuration against.

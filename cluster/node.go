@@ -31,6 +31,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/ask"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/form"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/lease"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/setting"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/durable"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 	"github.com/flotilla-mqtt/flotilla/session"
@@ -73,6 +74,8 @@ type Node struct {
 	events *event.Log
 	hooks  *webhook.Hooks
 	admin  atomic.Pointer[string] // where the admin API listens
+
+	startedWithOldAccess bool // according to node.json
 }
 
 // Addrs are the bound addresses of a node. The address of a port that is off is "".
@@ -118,7 +121,7 @@ func start(cfg local.Config, proof transport.Proof) (*Node, error) {
 		ident.CheckHold(&cfg)); err != nil {
 		return nil, err
 	}
-	n := &Node{lease: lease.New(), routes: route.NewTable()}
+	n := &Node{lease: lease.New(), routes: route.NewTable(), startedWithOldAccess: setting.KeepsOldAccess(ident.Settings)}
 	n.Node = local.New(ident.NodeID, cfg, cfg.Logger.With(zap.String("node", ident.NodeID)), n.storageFailed)
 	n.routes.Go = n.Go
 	n.NewJournal()
@@ -201,3 +204,9 @@ func (n *Node) storageFailed(err error) {
 
 // Limits returns the limits for clients that connect now.
 func (n *Node) Limits() session.Limits { return n.server.Limits() }
+
+// KeepsOldAccess reports whether the cluster is known to have been bootstrapped by 0.6.0 or an earlier release. It needs
+// no quorum.
+func (n *Node) KeepsOldAccess() bool {
+	return n.startedWithOldAccess || setting.KeepsOldAccess(n.Groups.View().Settings)
+}

@@ -68,7 +68,7 @@ func (n *Node) open(ident *form.Identity, proof transport.Proof) error {
 	n.Manager = backup.Open(n.Peers, n.Groups, n.Control, n.limits, n.server)
 	n.Monitor = health.New(health.Parts{
 		Peers: n.Peers, Groups: n.Groups, Control: n.Control, Lease: n.lease, Routes: n.routes,
-		Limits: n.limits, Server: n.server, Ports: n.ports, Sys: n.Sys, Member: n.member,
+		Limits: n.limits, Server: n.server, Ports: n.ports, Sys: n.Sys, Member: n.member, AllowsByDefault: n.Access.AllowsByDefault,
 	})
 	n.Timeline = timeline.New(n.Peers, n.Groups, n.History.RecentEvents)
 	n.Timeline.Flush = n.Gateway.FlushRecords

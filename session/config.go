@@ -120,6 +120,8 @@ type Config struct {
 
 	// Authenticator decides who a client is. Default AllowAll.
 	Authenticator Authenticator
+	// UnverifiedNames means that Authenticator also admits user names that it cannot verify, as AllowAll does.
+	UnverifiedNames bool
 	// Authorizer decides what a client may do. Default AllowAll.
 	Authorizer Authorizer
 	// Delegate decides what no rule of the cluster's Rights decides. Default nil: the ACL's default does.

@@ -122,7 +122,7 @@ func NewServer(cfg Config, b Backend, lg *zap.Logger, reg prometheus.Registerer)
 	s.load.workers, s.load.recheckWorkers = make(chan struct{}, maxWorkers), make(chan struct{}, maxRechecks)
 	authorizer.Register(reg, cfg.Delegate)
 	_, all := cfg.Authenticator.(AllowAll)
-	s.verifies = !all
+	s.verifies = !all && !cfg.UnverifiedNames
 	s.wheel = keepalive.NewWheel(s.now, &s.wg)
 	s.SetLimits(cfg.limits())
 	s.lifetime, s.abort = context.WithCancel(context.Background())

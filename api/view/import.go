@@ -10,6 +10,14 @@ type Import struct {
 
 	FromBackup bool `json:"from_backup,omitempty" doc:"The entries come from a backup of Flotilla. Streams, queues, partitions, readers and shared subscriptions need this. A session without a user name then belongs to an anonymous client."`
 	NewTenant  bool `json:"new_tenant,omitempty" doc:"With dry_run, check the entries for an empty tenant without quotas."`
+
+	Copy *ImportCopy `json:"copy,omitempty" doc:"Refuse the request if the ACL protects this copy less than its original."`
+}
+
+// ImportCopy describes restored data that gets another name, in the terms of ACL rules.
+type ImportCopy struct {
+	Original string `json:"original" minLength:"1" maxLength:"65535" doc:"A topic filter for retained messages, $share/NAME/# or $stream/NAME/#."`
+	Prefix   string `json:"prefix" minLength:"1" maxLength:"65535" doc:"The levels before the copied topics, $share/NAME or $stream/NAME."`
 }
 
 // ImportEntry has exactly one of its optional members.

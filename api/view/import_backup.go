@@ -23,6 +23,8 @@ type ImportQueue struct {
 	KeepS      uint32           `json:"keep_s,omitempty" doc:"Seconds that an undeclared one is kept without members. With 0, it lasts until a member has joined and left."`
 	Positions  []ImportPosition `json:"positions,omitempty" maxItems:"64" doc:"Instead of from: where a consumer group starts in each partition of its stream."`
 	TotalBytes uint64           `json:"total_bytes,omitempty" doc:"The size of its messages, which a dry run compares with the quota."`
+
+	Reserve bool `json:"reserve,omitempty" doc:"The queue needs an ACL rule for its name if the default denies."`
 }
 
 // ImportPosition is a place in a partition of a stream.

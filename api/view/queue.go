@@ -65,6 +65,8 @@ type QueueChange struct {
 	DeadLetterRejected *bool   `json:"dead_letter_rejected,omitempty"`
 	RefuseQoS0         *bool   `json:"refuse_qos0,omitempty"`
 	DeadLetterQueue    *string `json:"dead_letter_queue,omitempty" maxLength:"65535" doc:"An empty name keeps new dead letters with this queue."`
+
+	Reserve bool `json:"reserve,omitempty" doc:"Make a queue from before feature level 26 need an ACL rule for its name, as a new one does."`
 }
 
 // DeclaredQueue has the options and counters that only a declared shared subscription has.

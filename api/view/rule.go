@@ -23,6 +23,8 @@ type RuleList struct {
 	Revision uint64 `json:"revision,omitempty" doc:"The ETag without its quotes. Ignored in requests."`
 	RuleOptions
 	Rules []Rule `json:"rules" nullable:"false"`
+
+	ReservedQueues []string `json:"reserved_queues,omitempty" nullable:"false" doc:"The declared queues that need a rule for their name if the default denies, as $share/NAME/FILTER. Ignored in requests."`
 }
 
 // NewRule asks for one more rule.

@@ -13,6 +13,8 @@ type Status struct {
 	Nodes        []Node   `json:"nodes" nullable:"false"`
 	Groups       []Group  `json:"groups" nullable:"false"`
 
+	Open []string `json:"open,omitempty" nullable:"false" doc:"One sentence for each kind of access that needs no login or no rule. It has no effect on healthy."`
+
 	ZoneTolerance *ZoneTolerance `json:"zone_tolerance,omitempty" doc:"Absent if no node has a zone."`
 
 	FeatureLevelHeld bool `json:"feature_level_held,omitempty" doc:"The feature level does not rise until the upgrade is finalized."`

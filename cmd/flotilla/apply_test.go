@@ -126,7 +126,7 @@ func manifestRequest(text string) view.ApplyRequest {
 }
 
 const plantManifest = `users: [{name: ann, groups: [ops], password_env: ANN}]
-acl: {default: deny, rules: [{allow: all, groups: [ops], topics: ["a/#"]}]}
+acl: {default: deny, rules: [{allow: all, groups: [ops], topics: ["a/#", "$share/busy/#"]}]}
 streams: [{name: s, filter: "a/#", max_age: 7d}]
 queues: [{name: q, filter: a/1}, {name: g, stream: s}, {name: busy, filter: a/busy}]
 tenants: [{name: acme, hosts: [acme.example]}]

@@ -76,14 +76,14 @@ func (ad *admin) backupDefaults() backupDefaults {
 	return d
 }
 
-// refuseIfMentioned returns an error if the file is invalid and has a word that starts with the pattern outside
-// its comment lines. Scripts rely on other invalid files, and unreadable ones, not preventing a backup.
+// refuseIfMentioned returns an error if the file cannot be read, or is invalid and has a word that starts with the
+// pattern outside its comment lines. Other invalid files prevent no backup, because the node's flags may complete them.
 func (d backupDefaults) refuseIfMentioned(pattern string) error {
 	if d.invalid == nil {
 		return nil
 	}
 	word := regexp.MustCompile(`(?im)^\s*([^#\s].*)?\b(` + pattern + `)`)
-	if text, err := textfile.Read(d.file, maxConfigFile); err == nil && word.Match(text) {
+	if text, err := textfile.Read(d.file, maxConfigFile); err != nil || word.Match(text) {
 		return usagef("no backup was written, because %s may ask for encryption: correct the error above, or unset "+
 			"FLOTILLA_CONFIG", d.file)
 	}

@@ -28,6 +28,8 @@ const initHelp = `This writes a configuration with TLS and authentication on all
 and prints the command that adds the other servers. With the package and systemd, it also starts
 the service. It never overwrites a configuration or data. Repeat it to get a new join command.
 
+A client needs a user (flotilla user add) and a rule for its topics (flotilla acl add).
+
 The keys of the cluster's CAs are stored in the directory ca of every node's data directory.
 
   flotilla init
@@ -165,7 +167,8 @@ func (a *app) found(c *cli.Context, req client.NewJoinToken) (token client.JoinT
 	if err := s.CreateCertificates(); err != nil {
 		return token, setupError(err)
 	}
-	if token, err = tokenOfNode(c.Context, s.Draft, s.DataDir, req, "bootstrap_expect=1", fmt.Sprint("settings.shards=", c.Uint("shards"))); err != nil {
+	sets := []string{"bootstrap_expect=1", "bootstrap_acl_default=deny", fmt.Sprint("settings.shards=", c.Uint("shards"))}
+	if token, err = tokenOfNode(c.Context, s.Draft, s.DataDir, req, sets...); err != nil {
 		return token, err
 	}
 	if err := s.Commit(); err != nil {

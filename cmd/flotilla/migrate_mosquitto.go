@@ -180,11 +180,11 @@ func (a *app) printMigrationSteps(r *mosquittoconf.Result, dir string) error {
 		return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
 	}
 	steps := []string{"flotilla start --config " + quoted(dir, mosquittoconf.ConfigFile)}
+	// The first key is created through the node's socket. >> keeps the key if the step is repeated.
+	steps = append(steps, "FLOTILLA_DATA_DIR=flotilla-data flotilla apikey add root --role admin >> "+quoted(dir, mosquittoconf.KeyFile))
 	if r.AdminAddr != "" {
 		steps = append(steps, "export FLOTILLA_ENDPOINT=http://"+r.AdminAddr)
 	}
-	// Until a key exists, every local program is an administrator. >> keeps the key if the step is repeated.
-	steps = append(steps, "flotilla apikey add root --role admin >> "+quoted(dir, mosquittoconf.KeyFile))
 	key := " --token-file " + quoted(dir, mosquittoconf.KeyFile)
 	if r.ACLOnNodes {
 		steps = append(steps, "flotilla acl apply --default deny --filters any"+key)

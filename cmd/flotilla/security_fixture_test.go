@@ -178,7 +178,12 @@ func (n *testNode) Write(p []byte) (int, error) {
 	return n.log.Write(p)
 }
 
+// start runs a node whose admin port needs no key, even with auth.chain.
 func (f *fixture) start(t *testing.T, text string) *testNode {
+	return f.startWith(t, text, "--set", "admin.allow_anonymous=true")
+}
+
+func (f *fixture) startWith(t *testing.T, text string, flags ...string) *testNode {
 	n := &testNode{fixture: f}
 	ctx, stop := context.WithCancel(context.Background())
 	args := []string{
@@ -189,7 +194,7 @@ func (f *fixture) start(t *testing.T, text string) *testNode {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		code := run(ctx, args, nil, io.Discard, n)
+		code := run(ctx, append(args, flags...), nil, io.Discard, n)
 		_, _ = fmt.Fprintln(n, "server.ready will not come: exit code", code)
 	}()
 	t.Cleanup(func() { stop(); <-done })

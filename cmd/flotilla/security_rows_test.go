@@ -26,6 +26,7 @@ func securityKeysTestedElsewhere() map[string]string {
 		"integration/security/webhook_test.go TestWebhooks":                        "webhooks.url webhooks.secret_file",
 		"cmd/flotilla/security_sso_test.go TestSingleSignOnKeys":                   "admin.oidc.",
 		"cluster/internal/control/access/proofs_test.go TestProofsReachEveryNode":  "auth.private_verdicts",
+		"cmd/flotilla/security_defaults_test.go TestNewClusterDeniesByDefault":     "bootstrap_acl_default",
 		"api/metrics_names_test.go TestOpenMetricsRevealNoClientIDOrFilter":        "admin.metrics_public_names",
 
 		"integration/recovery/scheduled_backup_test.go TestScheduledBackupToS3": `backup.target backup.s3.endpoint

@@ -16,7 +16,7 @@ func requireText(t *testing.T, got string, texts ...string) {
 	}
 }
 
-// TestUsersWithoutEffectAreReported: a node without auth.chain accepts any password, and must say so.
+// TestUsersWithoutEffectAreReported: a node without auth.chain accepts any unknown name, and must say so.
 func TestUsersWithoutEffectAreReported(t *testing.T) {
 	const warning = "has no auth.chain"
 	n := newFixture(t).start(t, "version: 1")

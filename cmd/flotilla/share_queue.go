@@ -33,6 +33,7 @@ func (a *app) queueCommands() []*cli.Command {
 		Description: "Once the command returns, matching QoS 1 and 2 messages are queued until a worker takes\n" +
 			"them. Workers subscribe to $share/NAME/FILTER. Only flotilla share rm deletes the queue.\n" +
 			"An existing shared subscription becomes a declared queue, and keeps its messages.\n" +
+			"If acl.default is deny, a worker needs a rule for $share/NAME/FILTER, which --workers adds.\n" +
 			"With --stream, the queue is a consumer group. Repeating the command does not move it.\n\n" +
 			"  flotilla share create billing --stream orders --from earliest\n" +
 			"  flotilla share create workers --filter 'jobs/#' --ack explicit --ack-timeout 30s --delivery-limit 5",
@@ -81,7 +82,7 @@ func queueFlags(extra ...cli.Flag) []cli.Flag {
 		&cli.BoolFlag{Name: "refuse-qos0", Usage: "refuse subscriptions with QoS 0; " +
 			"on for a new queue, and =false lets them finish messages without an acknowledgement"},
 		&cli.StringFlag{Name: "dead-letter-queue", Usage: "`QUEUE`: move new dead letters to this queue, whose filter is $dead/NAME/#; '' keeps them here"},
-		dedupFlag(),
+		dedupFlag(), workersFlag(),
 	})
 }
 
@@ -115,6 +116,9 @@ func declareQueue(ctx context.Context, ad *admin) error {
 	if r.err != nil {
 		return r.err
 	}
+	if err := ad.allowWorkers(ctx, ref, stream); err != nil {
+		return err
+	}
 	out, err := ad.api.DeclareQueue(ctx, view.NewQueue{
 		Name: ref.Name, Filter: ref.Filter, Partitions: ad.c.Int("partitions"), Strategy: orZero(o.Strategy), Stream: stream, From: from,
 		DeadLetterRejected: o.DeadLetterRejected, RefuseQoS0: o.RefuseQoS0,
@@ -125,6 +129,9 @@ func declareQueue(ctx context.Context, ad *admin) error {
 			ExplicitAck: ack == ackExplicit, OrderKey: orderKey, DeadLetterQueue: orZero(o.DeadLetterQueue),
 		},
 	})
+	if err == nil && ad.c.IsSet("workers") { // the queue may be an old one, or the cluster too old to reserve it
+		_, err = ad.api.ChangeQueue(ctx, ref.Name, out.Filter, view.QueueChange{Reserve: true})
+	}
 	if err == nil {
 		ad.warnOfOtherFilter(ctx, &out)
 		ad.warnOfMissingDeadLetterQueue(ctx, &out)
@@ -155,11 +162,14 @@ func (ad *admin) warnOfMissingDeadLetterQueue(ctx context.Context, s *view.Share
 func changeQueue(ctx context.Context, ad *admin) error {
 	r := optionReader{c: ad.c}
 	ref, change := r.queue(), r.queueChange()
-	if change == (view.QueueChange{}) {
+	if change.Reserve = ad.c.IsSet("workers"); change == (view.QueueChange{}) {
 		r.failf("nothing to change: pass an option, such as --delivery-limit")
 	}
 	if r.err != nil {
 		return r.err
+	}
+	if err := ad.allowWorkers(ctx, ref, ""); err != nil {
+		return err
 	}
 	out, err := ad.api.ChangeQueue(ctx, ref.Name, ref.Filter, change)
 	if err == nil {

@@ -72,6 +72,9 @@ func printFindings(out io.Writer, st client.Status) {
 	for _, h := range st.Hints {
 		fmt.Fprintf(escaped(out), "  hint: %s\n", h)
 	}
+	for _, o := range st.Open {
+		fmt.Fprintf(escaped(out), "  open: %s\n", o)
+	}
 }
 
 func healthWord(st client.Status) string {

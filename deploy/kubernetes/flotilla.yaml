@@ -1,4 +1,4 @@
-# Three nodes in a StatefulSet, for use without Helm. MQTT clients need no login here; the admin API needs a key.
+# Three nodes in a StatefulSet, for use without Helm. An MQTT client needs a user and an ACL rule, and the admin API a key.
 # No image is published: build one, push it to your registry and put its name in place of flotilla:latest.
 #
 #   deploy/kubernetes/secrets.sh flotilla 3 | kubectl apply -f -     # for a new cluster only
@@ -74,7 +74,7 @@ spec:
             - --cluster-addr=0.0.0.0:7400
             - --advertise-addr=$(POD_NAME).flotilla-peers:7400
             - --mqtt-addr=0.0.0.0:1883
-            - --set=auth.allow_anonymous=true   # for MQTT clients only
+            - "--set=auth.chain=[{type: builtin}]"
             - --admin-addr=0.0.0.0:8080
             - --set=admin.bootstrap_key_file=/etc/flotilla/admin/hash
             - --set=cluster.tls.ca=/etc/flotilla/tls/ca.pem
@@ -84,6 +84,7 @@ spec:
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: FLOTILLA_BOOTSTRAP_GUARD, value: "flotilla-peers:7400"}   # no bootstrap beside a pod with data
+            - {name: FLOTILLA_BOOTSTRAP_ACL_DEFAULT, value: deny}   # it has no effect on a cluster that exists
             # Kubernetes 1.35 and later copy this label from the host. Without it the node has no zone. The space
             # matters then: the node rejects an empty variable, but ignores spaces.
             - {name: POD_ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}

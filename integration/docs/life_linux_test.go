@@ -84,6 +84,7 @@ func TestClusterLife(t *testing.T) {
 	l.on("n1", create)
 	l.add("n1", "n2", "n3")
 	password := l.on("n1", "flotilla user add ann --generate")
+	l.on("n1", `flotilla acl add '{allow: all, users: [ann], topics: ["fleet/#"]}' --yes`)
 	l.on("n1", "flotilla settings set mqtt.will_grace 60s")
 	l.startProxy()
 	l.fleet = startFleet(t, l.prefix+"ops", l.on("ops", "cat /etc/haproxy/server-ca.pem"), password)

@@ -110,7 +110,9 @@ func (c *Cluster) newNode(tb testing.TB, i int, o Options) *Node {
 	c.made = i + 1
 	n := &Node{
 		ID: id, DataDir: filepath.Join(c.Dir, id), LogPath: filepath.Join(c.Dir, id+".log"),
-		bin: o.Bin, args: append([]string(nil), o.Flags...), env: append([]string{"FLOTILLA_DISK=" + c.order(id)}, o.Env...),
+		bin: o.Bin, args: append([]string(nil), o.Flags...),
+		// Tests use the admin port without a key, also on nodes with auth.chain.
+		env:  append([]string{"FLOTILLA_DISK=" + c.order(id), "FLOTILLA_ADMIN_ALLOW_ANONYMOUS=true"}, o.Env...),
 		mqtt: "127.0.0.1:0", cluster: "127.0.0.1:0", admin: "127.0.0.1:0",
 	}
 	if i < len(o.NodeFlags) {

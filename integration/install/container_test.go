@@ -307,10 +307,14 @@ func (f cli) waitNodes(t testing.TB, zones map[string]string) {
 	})
 }
 
-// addUser creates a user and returns the flags with which a client logs in.
+// addUser creates a user who may use all topics, and returns the flags with which a client logs in.
 func (f cli) addUser(t testing.TB, name string) []string {
 	t.Helper()
 	password := write(t, filepath.Join(t.TempDir(), "password"), f.run(t, "user", "add", name, "--generate"))
+	if acl := f.run(t, "acl", "ls"); !strings.Contains(acl, "acl.default=deny") {
+		t.Errorf("a new cluster must deny by default:\n%s", acl)
+	}
+	f.run(t, "acl", "add", `{allow: all, users: [`+name+`], topics: ["#", "$dead/#", "$connect/#", "$share/#"]}`, "--yes")
 	return []string{"--username", name, "--password-file", password}
 }
 

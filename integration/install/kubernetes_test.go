@@ -84,10 +84,8 @@ func TestStatefulSet(t *testing.T) {
 		p.passes(p.spec.ReadinessProbe)
 	}
 	k.admin().waitNodes(t, map[string]string{"flotilla-0": "a", "flotilla-1": "b", "flotilla-2": ""})
-	exchange(t, "mqtt://"+k.net.addr("flotilla-0", "1883"), "mqtt://"+k.net.addr("flotilla-2", "1883"))
-	if _, err := output(hostCLI(t)(t.Context(), "status", "-e", "http://"+k.net.addr("flotilla-0", "8080"))); err == nil {
-		t.Error("the admin API answers without a key")
-	}
+	exchange(t, "mqtt://"+k.net.addr("flotilla-0", "1883"), "mqtt://"+k.net.addr("flotilla-2", "1883"), k.admin().addUser(t, "ann")...)
+	refusesAnonymous(t, k.net.addr("flotilla-0", "1883"), k.net.addr("flotilla-0", "8080"))
 }
 
 // TestSecretsScript checks that another run changes only what it is asked to change.

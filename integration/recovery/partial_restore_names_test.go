@@ -21,7 +21,7 @@ func openShop(t *testing.T) *shop {
 	s.cli("tenant add acme")
 	acme := s.api.ForTenant("acme")
 	s.check(acme.CreateUser(t.Context(), view.NewUser{Name: "ann", UserChange: view.UserChange{Password: new("secret")}}))
-	s.check(acme.CreateRule(t.Context(), view.NewRule{Rule: view.Rule{Allow: "all", Users: []string{"ann"}, Topics: []string{"#", "$stream/#"}}}))
+	s.check(acme.CreateRule(t.Context(), view.NewRule{Rule: view.Rule{Allow: "all", Users: []string{"ann"}, Topics: []string{"#", "$stream/#", "$share/#"}}}))
 	return s
 }
 

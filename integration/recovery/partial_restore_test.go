@@ -102,7 +102,7 @@ func (s *shop) fill() *shop {
 	} {
 		s.check(acme.CreateUser(ctx, view.NewUser{Name: name, UserChange: change, WithoutCredentials: true}))
 	}
-	s.check(acme.CreateRule(ctx, view.NewRule{Rule: view.Rule{Allow: "all", Groups: []string{"staff"}, Topics: []string{"#", "$stream/#"}}}))
+	s.check(acme.CreateRule(ctx, view.NewRule{Rule: view.Rule{Allow: "all", Groups: []string{"staff"}, Topics: []string{"#", "$stream/#", "$share/#"}}}))
 	s.check(acme.SetPredefinedTopic(ctx, view.PredefinedTopic{ID: 7, Topic: "a/b"}))
 	s.cli("ban add client:thief --tenant acme -y")
 	s.cli("stream create orders --filter orders/# --max-age 7d --partitions 3 --tenant acme")
@@ -425,7 +425,7 @@ func TestRestoreKeepsWhatIsNewerOrRevoked(t *testing.T) {
 	acme := s.api.ForTenant("acme")
 	s.cli("user rm bob --yes --tenant acme")
 	s.check(acme.ChangeUser(t.Context(), "key", view.UserChange{PSK: "ffffffffffffffffffffffffffffffff", Disabled: new(true)}))
-	s.check(acme.ReplaceRules(t.Context(), view.RuleList{Rules: []view.Rule{{Allow: "all", Topics: []string{"#", "$stream/#"}}}}))
+	s.check(acme.ReplaceRules(t.Context(), view.RuleList{Rules: []view.Rule{{Allow: "all", Topics: []string{"#", "$stream/#", "$share/#"}}}}))
 	s.check(acme.PurgeInbox(t.Context(), "keeper"))
 	s.check(acme.PurgeQueue(t.Context(), view.QueueRef{Name: "jobs", Filter: "jobs/#"}))
 	s.publish("big/new", "new", false)

@@ -139,6 +139,8 @@ func TestSocketAndContext(t *testing.T) {
 		"--token-file", "key", "--username", "ann", "--password-file", "pw")
 	s.want(0, "", "user", "add", "bob", "--generate", "--context", "c")
 	s.want(0, "key:v", "audit", "ls")
+	s.want(3, "not authorized", "pub", "-t", "a", "-q", "1", "-m", "x")
+	s.want(0, "", "acl", "add", "{allow: publish, users: [ann], topics: [a]}", "--yes")
 	s.want(0, "", "pub", "-t", "a", "-q", "1", "-m", "x")
 	// An address on the command line gets no credentials from the context.
 	s.want(3, "", "status", "-e", admin, "--cacert", "n1/ca/server-ca.pem")

@@ -17,7 +17,7 @@ import (
 const aclFile = `rules:
   - {deny: publish, topics: ["file/closed"]}
   - {deny: subscribe, topics: ["file/secret"]}
-  - {allow: all, topics: ["#", "$SYS/#", "$stream/#"]}
+  - {allow: all, topics: ["#", "$SYS/#", "$stream/#", "$share/#"]}
 `
 
 // useACLFile gives a node its ACL file.

@@ -68,6 +68,7 @@ const (
 	KindPutTenant      Kind = 81
 	KindEditBans       Kind = 82
 	KindEditTopics     Kind = 83
+	KindReserve        Kind = 84
 	KindPlanSplit      Kind = 100
 	KindCommitSplit    Kind = 101
 	KindAbortSplit     Kind = 102
@@ -163,6 +164,7 @@ var kinds = [...]kindRow{
 	KindPutTenant:      {"put-tenant", 8, nil, allowed},
 	KindEditBans:       {"edit-bans", 8, nil, allowed},
 	KindEditTopics:     {"edit-topics", 12, nil, allowed},
+	KindReserve:        {"reserve", 26, nil, allowed},
 	KindPlanSplit:      {"plan-split", 11, nil, allowed},
 	KindCommitSplit:    {"commit-split", 11, nil, allowed},
 	KindAbortSplit:     {"abort-split", 11, nil, allowed},

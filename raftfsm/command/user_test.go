@@ -25,7 +25,9 @@ func accessSamples() []sample {
 	bans := EditBans{Lift: []Ban{{Subject: "user:a"}}, Put: []Ban{{"t.1", "client:c", "why", 1, 2}}}
 	keyed := PutUsers{Users: []User{{Name: "pump", PSK: &PSK{Key: []byte{0, 1, 2}}}}}
 	topics := EditTopics{Topics: []PredefinedTopic{{Tenant: "t.1", ID: 300, Topic: "a/${clientid}"}, {ID: 7}}}
+	reserve := Reserve{Put: []Reservation{{"t.1", "$share/a/b", 0}}, Release: []Reservation{{"", "$share/c/#", 9}}}
 	return []sample{
+		{"reserve", KindReserve, AppendReserve(nil, &reserve), reserve, decoded[Reserve]},
 		{"put-users-psk", KindPutUsers, AppendPutUsers(nil, &keyed), keyed, decoded[PutUsers]},
 		{"edit-topics", KindEditTopics, AppendEditTopics(nil, &topics), topics, decoded[EditTopics]},
 		{"put-tenant", KindPutTenant, AppendPutTenant(nil, &tenant), tenant, decoded[PutTenant]},

@@ -211,6 +211,8 @@ func (c *Control) applyCommand(index uint64, cmd *command.Command) error {
 		return plain(w, &command.EditBans{}, cmd.Payload, onRoster(c, roster.Roster.EditBans))
 	case command.KindEditTopics:
 		return plain(w, &command.EditTopics{}, cmd.Payload, onRoster(c, roster.Roster.EditTopics))
+	case command.KindReserve:
+		return plain(w, &command.Reserve{}, cmd.Payload, onRoster(c, roster.Roster.Reserve))
 	case command.KindRecoverControl:
 		return plain(w, &command.RecoverControl{}, cmd.Payload, c.applyRecoverControl)
 	case command.KindPlanSplit, command.KindCommitSplit, command.KindAbortSplit, command.KindEndSplit, command.KindAdoptShards:

@@ -37,6 +37,7 @@
 // publish, SUBSCRIBE and delivery.
 //
 // A shared subscription needs the permission for its filter, and must not be denied as $share/NAME/FILTER.
+// If the default denies, a queue that the cluster has reserved also needs a rule that allows it in that form.
 //
 // # Placeholders
 //

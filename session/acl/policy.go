@@ -178,6 +178,7 @@ const (
 	ByDefault                   // no rule fits
 	ByError                     // see Policy.Err
 	ByGrant                     // a rule of the client's token or login service
+	ByQueue                     // no rule names the reserved queue
 )
 
 // Verdict is a decision with its ground.
@@ -213,17 +214,28 @@ func (p *Policy) Judge(id *session.Identity, a Action, subject []byte) Verdict {
 			return Verdict{Allowed: word == command.FallbackAllow, By: ByGrant}
 		}
 	}
-	v := Verdict{By: ByDefault}
+	ordinary, system := p.byDefault(id.Tenant, s.list, brought || s.delegates)
+	return Verdict{By: ByDefault, Allowed: system || ordinary && subject[0] != '$'}
+}
+
+// byDefault reports whether a client may use the ordinary topics, and the topics that begin with $, that no rule matches.
+// external means that it has rules of its own, or an authorizer.
+func (p *Policy) byDefault(tenant string, l *compiled, external bool) (ordinary, system bool) {
 	switch {
-	case s.list.Default != command.FallbackUnset:
-		v.Allowed = s.list.Default == command.FallbackAllow && subject[0] != '$'
-	case id.Tenant != "": // the node's configuration speaks for the default tenant alone
+	case l.Default != command.FallbackUnset:
+		return l.Default == command.FallbackAllow, false
+	case tenant != "": // the node's configuration speaks for the default tenant alone
+		return false, false
 	case p.file != nil:
-		v.Allowed = p.file.allow && subject[0] != '$'
-	default:
-		v.Allowed = !brought && !s.delegates // a list of permissions would mean nothing where everything is allowed
+		return p.file.allow, false
 	}
-	return v
+	return !external, !external // a list of permissions would mean nothing where everything is allowed
+}
+
+// AllowsByDefault reports whether a tenant's clients may use the topics that no rule matches, unless they bring rules.
+func (p *Policy) AllowsByDefault(tenant string) bool {
+	ordinary, _ := p.byDefault(tenant, p.listOf(tenant), p.delegated != nil && p.delegated(tenant))
+	return ordinary
 }
 
 // settled reports whether a permission needs no consent of an Authorizer that is not a file.

@@ -37,7 +37,19 @@ func (f *File) DeniesPrefixed(id *session.Identity, publish bool, written []byte
 // DeniesShare implements session.ShareAuthorizer.
 func (p *Policy) DeniesShare(id *session.Identity, filter string) bool {
 	s := p.standing(id)
-	return (s.list.rules.shares || s.reading != nil && s.reading.shares) && p.DeniesPrefixed(id, false, []byte(filter))
+	if !s.list.rules.shares && (s.reading == nil || !s.reading.shares) {
+		return p.needsRule(id, s, filter)
+	}
+	return p.DeniesPrefixed(id, false, []byte(filter))
+}
+
+// needsRule reports whether a canonical filter is a reserved queue, and the default denies.
+func (p *Policy) needsRule(id *session.Identity, s *standing, filter string) bool {
+	if !p.roster.HasReservations() {
+		return false
+	}
+	allowed, _ := p.byDefault(id.Tenant, s.list, s.delegates || id.Grant != nil && id.Grant.Rules != nil)
+	return !allowed && p.roster.Reservation(id.Tenant, filter) != nil
 }
 
 // DeniesShare implements session.ShareAuthorizer.
@@ -56,11 +68,11 @@ func NamesShare(r *command.Rule) bool { return slices.ContainsFunc(r.Topics, isS
 func isShare(topic string) bool { return strings.HasPrefix(topic, shareLevel+"/") }
 
 // JudgePrefixed reports whether the first rule that matches $delayed/SECONDS/TOPIC, $stream/NAME/TOPIC or
-// $share/NAME/FILTER denies it. These forms need no permission of their own, so no default applies, and an allow
-// rule only makes an exception.
+// $share/NAME/FILTER denies it. Only a reserved queue needs a permission of its own. For the other forms no default
+// applies, and an allow rule only makes an exception.
 func (p *Policy) JudgePrefixed(id *session.Identity, a Action, written []byte) (_ Verdict, denied bool) {
 	s := p.standing(id)
-	if len(s.cluster)+len(s.file) == 0 && id.Grant == nil {
+	if len(s.cluster)+len(s.file) == 0 && id.Grant == nil && !p.roster.HasReservations() {
 		return Verdict{}, false
 	}
 	subject := prefixedSubject(a, written)
@@ -73,7 +85,10 @@ func (p *Policy) JudgePrefixed(id *session.Identity, a Action, written []byte) (
 	if r := s.file.firstPrefixed(id, a, subject); r != nil {
 		return r.verdict(ByFile), !r.src.Allow
 	}
-	if id.Grant == nil || isShare(string(subject)) { // per-client rules cannot name a shared subscription
+	if filter := string(subject); isShare(filter) { // per-client rules cannot name a shared subscription
+		return Verdict{By: ByQueue}, p.needsRule(id, s, filter)
+	}
+	if id.Grant == nil {
 		return Verdict{}, false
 	}
 	if g, ok := id.Grant.Rules.(*granted); ok {

@@ -16,8 +16,8 @@ func Unenforced(node string, a session.Authenticator, r *roster.Roster) string {
 	switch a := a.(type) {
 	case nil, session.AllowAll:
 		if r.UserCount() > 0 || namesUsers(r) {
-			return fmt.Sprintf("node %s has no auth.chain, so it checks no passwords and any client can connect as "+
-				"any user: set auth.chain to [{type: builtin}] and restart the node", node)
+			return fmt.Sprintf("node %s has no auth.chain, so any client can connect, and can choose its user "+
+				"name: set auth.chain to [{type: builtin}] and restart the node", node)
 		}
 	case *Chain:
 		if r.UserCount() > 0 && !a.HasBuiltin() {

@@ -80,7 +80,7 @@ func (ad *Admin) RewindGroup(ctx context.Context, name, filter, to string) (view
 	if err = cmp.Or(err, checkGroupKey(home.Declared.Options, start)); err != nil {
 		return view.Share{}, err
 	}
-	return ad.configureQueue(ctx, ref, "", &command.Queue{Op: command.QueueRewind, Group: start})
+	return ad.configureQueue(ctx, ref, &command.Queue{Op: command.QueueRewind, Group: start})
 }
 
 // groupStart turns an offset into a position in each partition of a stream.

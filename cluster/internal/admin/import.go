@@ -46,6 +46,11 @@ func (ad *Admin) ImportData(ctx context.Context, in view.Import) (view.Imported,
 	if err := ad.mayImport(&in); err != nil {
 		return view.Imported{}, err
 	}
+	if in.Copy != nil {
+		if err := ad.access.CheckCopy(ctx, *in.Copy); err != nil {
+			return view.Imported{}, err
+		}
+	}
 	if in.NewTenant {
 		ctx = view.WithTenant(ctx, unusedTenant)
 	}

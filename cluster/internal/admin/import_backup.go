@@ -130,6 +130,11 @@ func (ad *Admin) importQueue(ctx context.Context, in *view.Import, q *view.Impor
 	if err != nil || in.DryRun || res.Outcome == view.ImportKept {
 		return res, err
 	}
+	if q.Reserve && !q.Undeclared {
+		if err := ad.access.ReserveQueue(ctx, c.Key, true); err != nil {
+			return res, err
+		}
+	}
 	committed, err := ad.commitQueue(ctx, &c) // a repeat changes nothing, but waits for the partitions
 	if committed.Code != command.OK {
 		res.Outcome = view.ImportKept

@@ -31,8 +31,9 @@ func (ad *Admin) DeclareQueue(ctx context.Context, in view.NewQueue) (view.Share
 	ref := view.QueueRef{Name: in.Name, Filter: in.Filter}
 	c := command.Queue{Op: command.QueueDeclare, Options: command.QueueOptions(in.Options(nil)), Partitions: uint16(in.Partitions), Group: start}
 	home, err := ad.queueHome(ctx, ref)
+	exists := err == nil
 	switch {
-	case err == nil:
+	case exists:
 		c.Partitions = cmp.Or(c.Partitions, home.Partition.Count)
 		err = checkSameSource(in.Name, home, start)
 		if home.Declared != nil {
@@ -47,10 +48,16 @@ func (ad *Admin) DeclareQueue(ctx context.Context, in view.NewQueue) (view.Share
 		c.Partitions = cmp.Or(c.Partitions, setting.SharePartitions(ad.groups.View()))
 		err = ad.admitQueue(ctx, ref, c.Partitions)
 	}
-	if err != nil {
+	if err = cmp.Or(err, checkQueue(in.Strategy, &c)); err != nil {
 		return view.Share{}, err
 	}
-	return ad.configureQueue(ctx, ref, in.Strategy, &c)
+	// The reservation comes first, so that the queue is never open. The shard refuses another number of partitions.
+	if !exists || home.Declared == nil && max(1, c.Partitions) == max(1, home.Partition.Count) {
+		if err := ad.access.ReserveQueue(ctx, router.JoinShare(in.Name, in.Filter), false); err != nil {
+			return view.Share{}, err
+		}
+	}
+	return ad.configureQueue(ctx, ref, &c)
 }
 
 // admitQueue holds a new queue to the limits of a subscription that would create it.
@@ -101,7 +108,15 @@ func (ad *Admin) ChangeQueue(ctx context.Context, name, filter string, change vi
 		OrderKey:           was.OrderKey,
 	}}
 	c.Partitions = home.Partition.Count
-	return ad.configureQueue(ctx, ref, *cmp.Or(change.Strategy, new(string)), &c)
+	if err := checkQueue(*cmp.Or(change.Strategy, new(string)), &c); err != nil {
+		return view.Share{}, err
+	}
+	if change.Reserve {
+		if err := ad.access.ReserveQueue(ctx, router.JoinShare(name, filter), true); err != nil {
+			return view.Share{}, err
+		}
+	}
+	return ad.configureQueue(ctx, ref, &c)
 }
 
 func notDeclared(name string) error {
@@ -119,17 +134,19 @@ func checkQueueOptions(o command.QueueOptions, partitions uint16) error {
 	return nil
 }
 
-func (ad *Admin) configureQueue(ctx context.Context, ref view.QueueRef, strategy string, c *command.Queue) (view.Share, error) {
+// checkQueue puts a strategy into a command, and checks it together with the options.
+func checkQueue(strategy string, c *command.Queue) error {
 	if c.Strategy = command.ShareStrategyNamed(strategy); c.Strategy == 0 && strategy != "" {
-		return view.Share{}, view.Refuse(view.CodeInvalid, "unknown strategy %q: use round_robin, sticky or hash_topic", strategy)
+		return view.Refuse(view.CodeInvalid, "unknown strategy %q: use round_robin, sticky or hash_topic", strategy)
 	}
 	if c.Options.ExplicitAck && c.Strategy > command.ShareRoundRobin {
-		return view.Share{}, view.Refuse(view.CodeInvalid,
+		return view.Refuse(view.CodeInvalid,
 			"with explicit answers the least busy worker gets a job, so %s has no effect: for order, set an order key", strategy)
 	}
-	if err := checkQueueOptions(c.Options, c.Partitions); err != nil {
-		return view.Share{}, err
-	}
+	return checkQueueOptions(c.Options, c.Partitions)
+}
+
+func (ad *Admin) configureQueue(ctx context.Context, ref view.QueueRef, c *command.Queue) (view.Share, error) {
 	c.Tenant, c.Key = view.TenantOf(ctx), router.JoinShare(ref.Name, ref.Filter)
 	res, err := ad.commitQueue(ctx, c)
 	switch {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
@@ -25,10 +27,12 @@ func (ad *Admin) EndShare(ctx context.Context, name, filter string) error {
 	cmd := command.EndShare{Tenant: view.TenantOf(ctx), Filter: router.JoinShare(name, filter)}
 	inUse := view.Refuse(view.CodeConflict,
 		"shared subscription %q has members: delete their sessions first (flotilla share show, flotilla session rm)", name)
-	var err error
-	if _, cmd.Share, err = ad.currentShare(ctx, cmd.Tenant, cmd.Filter); err != nil {
+	reservation := ad.groups.View().Roster.Reservation(cmd.Tenant, cmd.Filter) // read first, so that it is not a successor's
+	share, number, err := ad.currentShare(ctx, cmd.Tenant, cmd.Filter)
+	if err != nil {
 		return err
 	}
+	cmd.Share = number
 	encode := func(dst []byte) []byte { return command.AppendEndShare(dst, &cmd) }
 	for try := 1; ; try++ {
 		l := ad.gateway.LaneOf(cmd.Tenant, cmd.Filter)
@@ -37,12 +41,23 @@ func (ad *Admin) EndShare(ctx context.Context, name, filter string) error {
 		case err != nil:
 			return fmt.Errorf("%w: %w", local.ErrNoLeader, err)
 		case res.Code == command.OK, res.Code == command.NoMatch: // it may have ended by itself since
+			if reservation != nil && share.Declared != nil {
+				ad.releaseQueue(ctx, reservation)
+			}
 			return nil
 		case res.Code != command.Occupied:
 			return fmt.Errorf("%w: shard %d returned %v", local.ErrNoLeader, l.Answerer(&res).Shard, res.Code)
 		case try == endShareTries || local.Sleep(ctx, endSharePause) != nil:
 			return inUse
 		}
+	}
+}
+
+// releaseQueue does not fail, because the queue is already deleted, and a reservation that stays admits nobody.
+func (ad *Admin) releaseQueue(ctx context.Context, q *command.Reservation) {
+	if err := ad.access.ReleaseQueue(ctx, q); err != nil {
+		ad.Log.Warn("the queue is deleted, but a shared subscription with its name and filter still needs an ACL rule",
+			zap.String("filter", q.Filter), zap.Error(err))
 	}
 }
 

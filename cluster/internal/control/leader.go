@@ -106,7 +106,7 @@ func (c *Control) OnLeader(leading bool, term uint64) {
 func (c *Control) form(l *leader) {
 	nodes := c.member.Agreement().Nodes()
 	s := c.Cfg.Settings
-	settings := append(setting.FormedWith(&c.Cfg), form.NewBootstrapID().Setting())
+	settings := append(setting.FormedWith(&c.Cfg), form.NewBootstrapID().Setting(), setting.FormedClosed())
 	placed := placement.Initial(nodes, s.Shards, s.Replicas)
 	if sites := setting.ConfiguredSites(&c.Cfg); sites != "" { // they take effect when all members have started
 		settings = append(settings, command.Setting{Key: setting.KeyPendingSites, Value: sites})
@@ -122,6 +122,9 @@ func (c *Control) form(l *leader) {
 		body = command.AppendPlace(body, &command.Place{Shard: uint32(i + 1), Replicas: replicas, Founding: true})
 	}
 	body = form.AppendSecret(&c.Cfg, body)
+	if c.Cfg.BootstrapACL != command.FallbackUnset { // in the same entry, so that no client meets an open cluster
+		body = command.AppendEditRules(body, &command.EditRules{Default: c.Cfg.BootstrapACL})
+	}
 	if slices.ContainsFunc(nodes, func(n command.Node) bool { return n.FeatureLevel < local.OldestLevel }) {
 		body = c.appendRaise(body) // an older version has agreed on the list
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
@@ -42,6 +43,11 @@ type Config struct {
 	BootstrapExpect int
 	// BootstrapGuard lists further cluster addresses. If one is in a cluster, the node joins instead of bootstrapping.
 	BootstrapGuard []string
+	// BootstrapACL is the ACL default of a cluster that this node bootstraps.
+	BootstrapACL command.Fallback
+	// AdminNeedsLogin means that the admin port never serves callers without credentials, and AdminClosedByChain that it
+	// serves them only in a cluster that keeps its old access. Both only inform the status.
+	AdminNeedsLogin, AdminClosedByChain bool
 	// Roles are "gateway", "store" or both, or "witness" alone.
 	Roles []string
 	// Ephemeral makes each process a new gateway, which the cluster forgets when it is gone. NodeID then names

@@ -20,6 +20,8 @@ const (
 	FeatureStreamSuccessors = 26
 	// FeatureSafeDefaults is the level from which queues and sessions have no default limits. Package setting lists the changes.
 	FeatureSafeDefaults = 26
+	// FeatureReservedQueues lets the control group store which queues need a rule for their name.
+	FeatureReservedQueues = 26
 )
 
 // The features that a backup, or a data directory under recovery, may lack. raftfsm/state/legacy.go has the old rules of

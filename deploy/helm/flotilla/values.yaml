@@ -38,6 +38,7 @@ secrets:
 # The node's configuration file. The chart sets the addresses, the zone, cluster membership and cluster TLS.
 # Each entry of `listeners` also gets a port in the MQTT Service, or in the UDP Service if its protocol is
 # quic or mqtt-sn. A listener with the protocol kafka advertises the MQTT Service, unless it sets `advertise`.
+# A new cluster denies what no ACL rule allows, unless you set bootstrap_acl_default or auth.acl.default here.
 config:
   auth:
     chain: [{type: builtin}]

@@ -77,7 +77,7 @@ func (t *tenant) permissions(l *view.RuleList) *Permissions {
 			return NewPermissions(l.RuleOptions, nil)
 		}
 	}
-	return NewPermissions(l.RuleOptions, rules)
+	return NewPermissions(l.RuleOptions, rules, t.oldRules.ReservedQueues...)
 }
 
 // accessChange finds what sessions and users lose or gain when rules or groups change.

@@ -31,11 +31,15 @@ type Permissions struct {
 	depth          int // the most levels in a topic of a rule, up to maxDepth
 }
 
-// NewPermissions returns the permissions under an ACL.
-func NewPermissions(o view.RuleOptions, rules []command.Rule) *Permissions {
+// NewPermissions returns the permissions under an ACL. reserved has the whole filters of the reserved queues.
+func NewPermissions(o view.RuleOptions, rules []command.Rule, reserved ...string) *Permissions {
 	edit := command.EditRules{Force: true, Rules: slices.Clone(rules), AnyFilter: o.Filters == "any"}
 	edit.Default = map[string]command.Fallback{"deny": command.FallbackDeny, "allow": command.FallbackAllow}[o.Default]
-	r, _ := roster.Roster{}.EditRules(&edit, func(string, []byte, []byte) {}) // a forced edit always succeeds
+	ignore := func(string, []byte, []byte) {}
+	r, _ := roster.Roster{}.EditRules(&edit, ignore) // a forced edit always succeeds
+	for _, filter := range reserved {
+		r, _ = r.Reserve(&command.Reserve{Put: []command.Reservation{{Filter: filter}}}, ignore)
+	}
 	p := &Permissions{
 		policy: acl.NewPolicy(nil).With(r), roots: []string{"#"}, named: map[string][]*command.Rule{}, grouped: map[string][]*command.Rule{},
 	}

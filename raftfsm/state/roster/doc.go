@@ -16,6 +16,7 @@
 //	t id              a tenant (command.Tenant)
 //	b tenant 0 who    a ban (command.Ban)
 //	p tenant 0 id     a predefined topic (command.PredefinedTopic)
+//	q tenant 0 filter a reserved queue (command.Reservation)
 //
 // A roster that was never changed has no records. It adds nothing to the digest, so nodes below feature level
 // 7 compute the same digest.

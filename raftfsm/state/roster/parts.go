@@ -1,6 +1,10 @@
 package roster
 
-import "github.com/flotilla-mqtt/flotilla/raftfsm/command"
+import (
+	"slices"
+
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+)
 
 // PartBytes bounds the records in one command, so that renewals of leases pass between the commands.
 const PartBytes = 60 << 10
@@ -61,5 +65,5 @@ func (r *Roster) RestoreCommands() (cmds [][]byte) {
 		cmds = append(cmds, command.AppendPutUsers(nil, &command.PutUsers{Users: users[:n], Force: true}))
 		users = users[n:]
 	}
-	return append(cmds, r.topicCommands()...)
+	return slices.Concat(cmds, r.topicCommands(), r.reservationCommands())
 }

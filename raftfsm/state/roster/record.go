@@ -12,18 +12,19 @@ import (
 
 // The first bytes of the keys. The other records of the control machine begin with capital letters.
 const (
-	keyRevisions = 'a'
-	keyBan       = 'b'
-	keyList      = 'l'
-	keyTopic     = 'p'
-	keyRule      = 'r'
-	keyTenant    = 't'
-	keyUser      = 'u'
+	keyRevisions   = 'a'
+	keyBan         = 'b'
+	keyList        = 'l'
+	keyTopic       = 'p'
+	keyReservation = 'q'
+	keyRule        = 'r'
+	keyTenant      = 't'
+	keyUser        = 'u'
 )
 
 // Kinds has the first byte of every kind of record.
-const Kinds = string(keyRevisions) + string(keyBan) + string(keyList) + string(keyTopic) + string(keyRule) +
-	string(keyTenant) + string(keyUser)
+const Kinds = string(keyRevisions) + string(keyBan) + string(keyList) + string(keyTopic) + string(keyReservation) +
+	string(keyRule) + string(keyTenant) + string(keyUser)
 
 // errRecord means that a record is damaged, or does not fit the others.
 var errRecord = errors.New("corrupt user or ACL record")
@@ -119,6 +120,10 @@ func (ld *Loader) Add(k, v []byte) error {
 		t := &command.PredefinedTopic{}
 		ok = t.Decode(bytes.Clone(v)) == nil && key == topicKey(t.Tenant, t.ID)
 		ld.roster.indexTopic(t)
+	case keyReservation:
+		q := &command.Reservation{}
+		ok = q.Decode(bytes.Clone(v)) == nil && key == reservationKey(q.Tenant, q.Filter)
+		ld.roster.reservations = ld.roster.reservations.With(key, q)
 	case keyUser:
 		u := &command.User{}
 		rising := len(ld.users) == 0 || ld.users[len(ld.users)-1].Key < key

@@ -48,6 +48,8 @@ func (r *rig) apply(want command.ResultCode, cmd any) {
 		r.Roster, got = old.EditBans(c, r.note)
 	case *command.EditTopics:
 		r.Roster, got = old.EditTopics(c, r.note)
+	case *command.Reserve:
+		r.Roster, got = old.Reserve(c, r.note)
 	case *command.PutTenant:
 		r.Roster, got = old.PutTenant(c, r.note)
 	case *command.DropTenant:
@@ -79,7 +81,7 @@ func (r *rig) applyEncoded(cmds ...[]byte) {
 		cmd := map[command.Kind]interface{ Decode([]byte) error }{
 			command.KindPutUsers: &command.PutUsers{}, command.KindEditRules: &command.EditRules{},
 			command.KindEditBans: &command.EditBans{}, command.KindPutTenant: &command.PutTenant{},
-			command.KindEditTopics: &command.EditTopics{},
+			command.KindEditTopics: &command.EditTopics{}, command.KindReserve: &command.Reserve{},
 		}[c.Kind]
 		if err := cmd.Decode(c.Payload); err != nil {
 			r.t.Fatal(err)
@@ -112,6 +114,9 @@ func describe(r *roster.Roster) string {
 			plain := *u
 			plain.PSK = nil // Println would show its address
 			line(plain, u.PSK)
+		}
+		for q := range r.Reservations(tenant.ID) {
+			line(*q)
 		}
 		for t := range r.Topics(tenant.ID) {
 			id, _ := r.PredefinedID(tenant.ID, "c", strings.ReplaceAll(t.Topic, command.ClientIDLevel, "c"))

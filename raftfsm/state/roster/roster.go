@@ -8,7 +8,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/internal/tree"
 )
 
-// Roster has the tenants with their users, rules, bans and predefined topics. The zero value is empty.
+// Roster has the tenants with their users, rules, bans, reserved queues and predefined topics. The zero value is empty.
 // Callers must not change the records that it returns.
 type Roster struct {
 	// Revision counts the changes.
@@ -27,6 +27,8 @@ type Roster struct {
 
 	topics   tree.Map[*command.PredefinedTopic] // by the key of the record
 	topicIDs tree.Map[uint16]                   // by tenant, topic and ID
+
+	reservations tree.Map[*command.Reservation] // by the key of the record
 }
 
 // List has the rules of a tenant.

@@ -64,7 +64,7 @@ func (r *Roster) HasPredecessor(id string) bool {
 	return false
 }
 
-// Remains returns a removed tenant that still has users, rules, bans or predefined topics, or "".
+// Remains returns a removed tenant that still has users, rules, bans, reservations or predefined topics, or "".
 func (r *Roster) Remains() string {
 	for id, t := range r.tenants.From("") {
 		if t.State != command.TenantRemoved {
@@ -74,6 +74,9 @@ func (r *Roster) Remains() string {
 			return id
 		}
 		for range r.Users(id, "") {
+			return id
+		}
+		for range r.Reservations(id) {
 			return id
 		}
 		for range r.Bans(id) {
@@ -168,6 +171,9 @@ func (r Roster) DropTenant(c *command.DropTenant, note Journal) (Roster, command
 	}
 	for t := range r.Topics(c.ID) {
 		r.dropTopic(t, note)
+	}
+	for q := range r.Reservations(c.ID) {
+		r.release(q, note)
 	}
 	left := droppedAtOnce
 	for u := range r.Users(c.ID, "") {

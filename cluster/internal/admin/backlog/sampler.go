@@ -89,6 +89,8 @@ type sample struct {
 	queues  []queue
 	dead    []queue // all partitions with dead letters, those with the most first
 	lossy   []queue // the first partitions of the queues that can lose jobs
+	// declared has the homes of the declared queues. A finished sample keeps only those that are not reserved.
+	declared []command.SessionKey
 }
 
 type queueID struct {
@@ -104,17 +106,19 @@ type sighting struct {
 }
 
 type sampler struct {
-	led    func() []source // must not block
-	now    func() int64    // the wall clock in unix ms, which is also the clock of publish times
-	unread UnreadFn
-	log    *zap.Logger
-	last   atomic.Pointer[sample]
-	past   past
-	seen   map[queueID]sighting // owned by run
+	led      func() []source // must not block
+	now      func() int64    // the wall clock in unix ms, which is also the clock of publish times
+	unread   UnreadFn
+	reserved func(queue command.SessionKey) bool
+	log      *zap.Logger
+	last     atomic.Pointer[sample]
+	past     past
+	seen     map[queueID]sighting // owned by run
 }
 
 func newSampler(led func() []source, now func() int64, log *zap.Logger) *sampler {
 	s := &sampler{led: led, now: now, log: log, unread: func() map[command.SessionKey]Unread { return nil }}
+	s.reserved = func(command.SessionKey) bool { return false }
 	s.last.Store(&sample{at: time.Now()})
 	return s
 }
@@ -129,6 +133,7 @@ func (s *sampler) run(ctx context.Context) {
 		}
 		next := &sample{at: time.Now(), sources: led, omitted: make([]omitted, len(led))}
 		s.describe(ctx, next, next.rank(s.unread()))
+		next.declared = slices.DeleteFunc(next.declared, s.reserved)
 		s.last.Store(next)
 		s.past.add(next.queues, time.UnixMilli(s.now()))
 		announced.announce(s.log, next.dead, time.Now())
@@ -146,6 +151,9 @@ func (sa *sample) rank(unread map[command.SessionKey]Unread) []queue {
 			if b.Declared {
 				inStream, measured = unread[b.Key]
 				b.Messages += inStream.Messages
+				if _, p := router.CutPartition(b.Key.ClientID); p.Index == 0 {
+					sa.declared = append(sa.declared, b.Key)
+				}
 			}
 			t := sa.omitted[i].of(&b)
 			t.queues++

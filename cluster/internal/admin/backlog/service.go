@@ -32,6 +32,7 @@ func Start(peers *ask.Peers, groups *group.Set, unread UnreadFn) *Service {
 		return led
 	}, groups.Now, groups.Log)
 	s.unread = unread
+	s.reserved = func(q command.SessionKey) bool { return groups.View().Roster.Reservation(q.Tenant, q.ClientID) != nil }
 	if reg := groups.Cfg.Registerer; reg != nil {
 		reg.MustRegister(newCollector(s))
 	}
@@ -44,6 +45,11 @@ func (s *Service) DeadReport() DeadReport { return s.sampler.deadReport() }
 
 // LossyReport reports the queues in the latest sample that can lose jobs.
 func (s *Service) LossyReport() LossyReport { return s.sampler.lossyReport() }
+
+// Unreserved returns the declared queues in the latest sample that need no ACL rule for their name.
+func (s *Service) Unreserved() []command.SessionKey {
+	return slices.DeleteFunc(slices.Clone(s.sampler.last.Load().declared), s.sampler.reserved)
+}
 
 // Register registers the request that the service answers.
 func (s *Service) Register(q *wire.Questions) {

@@ -38,6 +38,8 @@ type Parts struct {
 	Ports   *listener.Ports
 	Sys     *sys.Topics
 	Member  *member.Self
+	// AllowsByDefault reports whether this node lets a tenant's clients use the topics that no rule matches.
+	AllowsByDefault func(tenant string) bool
 }
 
 // Monitor says how this node and its cluster are.
@@ -57,6 +59,8 @@ type Monitor struct {
 	lag     *lag.Service
 	backlog *backlog.Service
 
+	allowsByDefault func(tenant string) bool
+
 	caughtUp    atomic.Bool // see behind
 	unprotected atomic.Bool // see watchSites
 	checking    sync.Mutex  // see checkAlarms
@@ -71,7 +75,7 @@ func New(p Parts) *Monitor {
 	mo := &Monitor{
 		Node: p.Groups.Node, peers: p.Peers, groups: p.Groups, control: p.Control,
 		lease: p.Lease, routes: p.Routes, limits: p.Limits, server: p.Server,
-		ports: p.Ports, sys: p.Sys, member: p.Member,
+		ports: p.Ports, sys: p.Sys, member: p.Member, allowsByDefault: p.AllowsByDefault,
 	}
 	if reg := mo.Cfg.Registerer; reg != nil {
 		reg.MustRegister(newCollector(mo))

@@ -39,6 +39,7 @@ type LocalStatus struct {
 	Alarms        []view.Alarm `json:"alarms,omitempty"`
 	AuthHash      string       `json:"auth_hash,omitempty"`
 	AuthWarning   string       `json:"auth_warning,omitempty"`
+	Open          []string     `json:"open,omitempty"`
 
 	MessagesReceived *uint64 `json:"messages_received,omitempty"`
 	MessagesSent     *uint64 `json:"messages_sent,omitempty"`
@@ -68,7 +69,7 @@ func (mo *Monitor) LocalStatus() LocalStatus {
 	mo.describe(&s)
 	s.Backup = mo.backupReport()
 	s.DeadLetters, s.LossyQueues = mo.backlog.DeadReport(), mo.backlog.LossyReport()
-	s.Site = mo.siteReport()
+	s.Site, s.Open = mo.siteReport(), mo.openings()
 	s.MaxFeatureLevel = local.KnownFeatureLevel
 	return s
 }
@@ -145,6 +146,7 @@ func (mo *Monitor) Status(ctx context.Context) view.Status {
 	s.Healthy = len(s.Reasons) == 0
 	addDeadLetters(&s, answers)
 	addLossyQueues(&s, answers)
+	s.Open = mergeOpenings(answers)
 	if s.FeatureLevelHeld = setting.Held(v); s.FeatureLevelHeld {
 		s.Hints = append(s.Hints, fmt.Sprintf("the feature level is held at %d: finish the upgrade with "+
 			"flotilla cluster finalize, or roll back", v.FeatureLevel))

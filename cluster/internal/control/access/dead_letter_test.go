@@ -46,7 +46,7 @@ func (r *rig) awaitDenied(topics ...string) {
 func TestDeadLetterNeedsItsOriginalTopic_I30(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		r := newRig(t, "ann", "bob")
-		all := view.Rule{Allow: "all", Topics: []string{"jobs/#", "$dead/#"}}
+		all := view.Rule{Allow: "all", Topics: []string{"jobs/#", "$dead/#", "$share/#"}}
 		r.rules("deny", view.Rule{Deny: "subscribe", Topics: []string{"jobs/pay/#", "$dead/work/jobs/late/#"}}, all)
 		got, bob := r.deadLetterChain(), r.dial("bob", mqttc.Options{})
 		var watched clustertest.Inbox
@@ -80,7 +80,8 @@ func TestDeadLetterNeedsItsOriginalTopic_I30(t *testing.T) {
 
 func TestAuthorizerDecidesTheOriginalTopicOfADeadLetter(t *testing.T) {
 	p := newPlatform(t, time.Hour)
-	p.setRules("deny", view.Rule{Allow: "publish", Users: []string{"staff"}, Topics: []string{"$dead/#"}})
+	p.setRules("deny", view.Rule{Allow: "publish", Users: []string{"staff"}, Topics: []string{"$dead/#"}},
+		view.Rule{Allow: "subscribe", Topics: []string{"$share/#"}})
 	p.answer("pay/1", authorizer.Deny)
 	got := p.deadLetterChain()
 	clustertest.Publish(t, p.staff, "$dead/work/pay/1", "denied", 1)

@@ -179,9 +179,13 @@ func (k *Keeper) Covering(ctx context.Context, topic string) (rules []string) {
 	return rules
 }
 
-// Restricts reports whether the cluster or the node has ever had users or rules that could deny something.
+// Restricts reports whether the cluster or the node has users, rules or bans that could deny something.
 func (k *Keeper) Restricts() bool {
-	return k.Revision() > 0 || k.external || k.current.Load().policy.HasFile()
+	r := k.Roster()
+	for range r.AllBans() {
+		return true
+	}
+	return r.UserCount() > 0 || r.HasTenants() || r.List("").Revision > 0 || k.external || k.current.Load().policy.HasFile()
 }
 
 func (k *Keeper) verdictView(v acl.Verdict) view.AccessVerdict {
@@ -196,6 +200,8 @@ func (k *Keeper) verdictView(v acl.Verdict) view.AccessVerdict {
 		out.By, out.Reason = "error", "denied: this node cannot parse one of the cluster's ACL rules"
 	case acl.ByDefault:
 		out.By, out.Reason = "default", out.Reason+": no rule matches"
+	case acl.ByQueue:
+		out.By, out.Reason = "default", "denied: this is a declared queue, and no rule allows $share/NAME/FILTER"
 	case acl.ByCluster:
 		out.By = "cluster"
 	case acl.ByGrant:

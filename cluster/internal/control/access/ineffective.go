@@ -11,6 +11,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/placement"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state/roster"
+	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session/acl"
 	"github.com/flotilla-mqtt/flotilla/session/auth"
 	"github.com/flotilla-mqtt/flotilla/transport"
@@ -39,10 +40,14 @@ func checkUserName(ctx context.Context, r *roster.Roster, name string) error {
 	return nil
 }
 
-// checkBanned is checkUserName for the subject of a ban.
+// checkBanned refuses the subject of a ban that would stop nobody.
 func checkBanned(ctx context.Context, r *roster.Roster, subject string) error {
-	if kind, name, _ := strings.Cut(subject, ":"); kind+":" == command.BanUser || kind+":" == command.BanTokens {
+	switch kind, name, _ := strings.Cut(subject, ":"); {
+	case kind+":" == command.BanUser || kind+":" == command.BanTokens:
 		return checkUserName(ctx, r, name)
+	case kind+":" == command.BanClient && router.IsKafkaGroup(name):
+		return view.Refuse(view.CodeInvalid, "%.80q is a Kafka group, whose consumers log in with other client IDs: "+
+			"ban their user or their address", name)
 	}
 	return nil
 }

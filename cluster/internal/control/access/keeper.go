@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/setting"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/wire"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/authorizer"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -92,7 +93,11 @@ func New(node *local.Node, host Host, cfg *session.Config) *Keeper {
 	}
 	k.current.Store(&revision{policy: policy, over: make(chan struct{})})
 	cfg.RightsSource, cfg.Directory = k, k
-	if chain, ok := cfg.Authenticator.(*auth.Chain); ok {
+	switch chain := cfg.Authenticator.(type) {
+	case nil, session.AllowAll:
+		checks := func() bool { return !setting.KeepsOldAccess(host.View().Settings) }
+		cfg.Authenticator, cfg.UnverifiedNames = auth.NewKnownUsers(k, checks), true
+	case *auth.Chain:
 		k.builtin = chain.HasBuiltin()
 		bound := auth.Tenants{Chain: chain.Bound(k), Dir: k}
 		cfg.Authenticator, k.guard = bound, bound.Chain.SharedGuard()

@@ -33,6 +33,9 @@ func (k *Keeper) RemoveUser(ctx context.Context, name string) (view.ChangedUser,
 		if old.Removing {
 			return nil, nil
 		}
+		if err := checkRemovable(&r.roster, tenant); err != nil {
+			return nil, err
+		}
 		u := *old
 		u.Removing, u.UpdatedAt = true, k.node.Now()
 		return putUsers(u), nil
@@ -50,6 +53,15 @@ func (k *Keeper) RemoveUser(ctx context.Context, name string) (view.ChangedUser,
 		out.User = userView(left)
 	}
 	return out, nil
+}
+
+// checkRemovable refuses to remove a login that the rest of a tenant's restore would bring back.
+func checkRemovable(r *roster.Roster, tenant string) error {
+	if r.Tenant(tenant).Restoring == 0 {
+		return nil
+	}
+	return view.Refuse(view.CodeConflict, "the tenant is only partly restored, and the rest of the restore would bring this login back: "+
+		"disable the user now (flotilla user set NAME --disable), or repeat flotilla cluster restore first")
 }
 
 // finishRemovals ends the removals that have begun, while this node leads the control group.

@@ -51,6 +51,9 @@ func (k *Keeper) Rules(ctx context.Context, stale bool) (view.RuleList, error) {
 	for i, rule := range l.Rules {
 		out.Rules[i] = acl.View(rule)
 	}
+	for q := range r.roster.Reservations(view.TenantOf(ctx)) {
+		out.ReservedQueues = append(out.ReservedQueues, q.Filter)
+	}
 	return out, nil
 }
 

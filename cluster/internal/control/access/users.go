@@ -115,6 +115,11 @@ func (k *Keeper) putUser(ctx context.Context, name string, c view.UserChange, ad
 		default:
 			u = *old
 		}
+		if c.RemovePSK {
+			if err := checkRemovable(&r.roster, tenant); err != nil {
+				return nil, err
+			}
+		}
 		edit.apply(&u)
 		u.UpdatedAt = k.node.Now()
 		return putUsers(u), nil

@@ -2,7 +2,7 @@ package config
 
 // Admin configures the HTTP API.
 type Admin struct {
-	AllowAnonymous   bool      `key:"allow_anonymous" help:"Allow the admin API to use a non-loopback address without authentication. Unlike the top-level allow_anonymous, this does not affect MQTT listeners."`
+	AllowAnonymous   bool      `key:"allow_anonymous" help:"Allow the admin API to serve callers without authentication on a non-loopback address, or on a node with auth.chain. Unlike the top-level allow_anonymous, this does not affect MQTT listeners."`
 	TLS              AdminTLS  `key:"tls"`
 	Auth             []string  `key:"auth" help:"Authentication methods for the admin API: any of api_key, mtls and oidc. If any is set, the API rejects unauthenticated requests."`
 	OIDC             AdminOIDC `key:"oidc"`
@@ -27,6 +27,12 @@ func (t *AdminTLS) Set() bool { return t.Cert != "" || t.Key != "" }
 // accepted, or authentication is configured.
 func (c *Config) AdminAnonymous() bool {
 	return c.AllowAnonymous || c.Admin.AllowAnonymous || len(c.Admin.Auth) > 0 || c.Admin.BootstrapKeyFile != ""
+}
+
+// AdminClosedByChain reports whether auth.chain closes the admin port: a node that checks its clients must not let every
+// local program create users.
+func (c *Config) AdminClosedByChain() bool {
+	return len(c.Auth.Chain) > 0 && !c.AllowAnonymous && !c.Admin.AllowAnonymous
 }
 
 func (c *Config) checkAdmin(bad badFn) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/cmd/flotilla/internal/config"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
 
@@ -17,6 +18,7 @@ func clusterConfig(c *config.Config) (cluster.Config, error) {
 	out := cluster.DefaultConfig()
 	out.NodeID, out.DataDir, out.Zone, out.Roles = c.NodeID, c.DataDir, c.Zone, c.Role
 	out.Ephemeral, out.HoldFeatureLevel, out.BootstrapGuard = c.Ephemeral, c.HoldFeatureLevel, c.BootstrapGuard
+	out.BootstrapACL = map[string]command.Fallback{"deny": command.FallbackDeny, "allow": command.FallbackAllow}[c.BootstrapACL]
 	out.MQTTAddr, out.MQTTSAddr = off(c.MQTTAddr), off(c.MQTTSAddr)
 	out.ClusterAddr, out.AdvertiseAddr, out.AdminAddr = off(c.ClusterAddr), off(c.AdvertiseAddr), off(c.AdminAddr)
 	out.Join, out.BootstrapExpect, out.InsecureCluster = c.Join, c.BootstrapExpect, c.InsecureCluster
@@ -48,6 +50,7 @@ func clusterConfig(c *config.Config) (cluster.Config, error) {
 	}
 	sessionConfig(c, &out)
 	out.AuthHash = c.Auth.Hash()
+	out.AdminNeedsLogin, out.AdminClosedByChain = len(c.Admin.Auth) > 0 || c.Admin.BootstrapKeyFile != "", c.AdminClosedByChain()
 	if c.MQTTSAddr.On() {
 		out.MQTTTLSFiles = tlsFiles(&c.TLS)
 	}

@@ -196,6 +196,9 @@ type process struct {
 
 // serveAPI serves the admin API on the Unix socket, and on l unless that is nil.
 func (p *process) serveAPI(l net.Listener, cfg *config.Config, reg *prometheus.Registry) error {
+	if cfg.AdminClosedByChain() {
+		p.port.access.Closed = func() bool { return !p.node.KeepsOldAccess() }
+	}
 	var err error
 	p.api, err = api.NewServer(api.Options{
 		Node: p.node, Users: p.node.Access, Rules: p.node.Access, Tenants: p.node.Access, History: p.node.History,

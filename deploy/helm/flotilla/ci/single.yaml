@@ -7,3 +7,4 @@ podDisruptionBudget: {enabled: false}
 podSecurityContext: {runAsUser: null, runAsGroup: null, fsGroup: null}
 config:
   auth: {chain: [], allow_anonymous: true}
+  bootstrap_acl_default: allow

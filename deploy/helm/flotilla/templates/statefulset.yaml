@@ -106,6 +106,9 @@ spec:
             {{- /* A variable, because an older image would reject the key in the file. */}}
             - {name: FLOTILLA_BOOTSTRAP_GUARD, value: "{{ $name }}-peers.{{ .Release.Namespace }}.svc:7400"}
             {{- end }}
+            {{- if not (or .Values.config.bootstrap_acl_default (dig "auth" "acl" "default" "" .Values.config)) }}
+            - {name: FLOTILLA_BOOTSTRAP_ACL_DEFAULT, value: deny}
+            {{- end }}
             {{- if .Values.holdFeatureLevel }}
             - {name: FLOTILLA_HOLD_FEATURE_LEVEL, value: "true"}
             {{- end }}

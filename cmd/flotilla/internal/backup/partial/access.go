@@ -3,6 +3,7 @@ package partial
 import (
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -10,7 +11,9 @@ import (
 	"strings"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session/acl"
 )
 
@@ -28,6 +31,26 @@ func (r *run) restoreAccess(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// checkCopy refuses a part with another name if the ACL would protect it less than the original. The copy of a whole tenant
+// has the ACL of its original.
+func (r *run) checkCopy(ctx context.Context) error {
+	name, _, _ := strings.Cut(r.Queue, "/")
+	if r.Whole() || r.As == "" || r.As == name+r.Stream || r.FeatureLevel < cluster.FeatureReservedQueues {
+		return nil
+	}
+	c := view.ImportCopy{Original: r.Part.Retained, Prefix: r.As}
+	if r.Stream != "" {
+		c = view.ImportCopy{Original: router.StreamPrefix + r.Stream + "/#", Prefix: router.StreamPrefix + r.As}
+	} else if name != "" {
+		c = view.ImportCopy{Original: router.JoinShare(name, "#"), Prefix: "$share/" + r.As}
+	}
+	_, err := r.opt.Send(ctx, r.api, view.Import{Source: r.source("copy"), DryRun: true, Copy: &c, Entries: []view.ImportEntry{}})
+	if p, ok := errors.AsType[*view.Problem](err); ok && p.Status == http.StatusConflict {
+		return fmt.Errorf("%s; %w", p.Detail, ErrConflict)
+	}
+	return err
 }
 
 // change makes a request for n items that only a new tenant gets.
@@ -66,7 +89,7 @@ func (r *run) restoreRules(ctx context.Context) error {
 			return a.Allow == b.Allow && a.Deny == b.Deny && slices.Equal(a.Users, b.Users) && slices.Equal(a.Groups, b.Groups) &&
 				slices.Equal(a.Listeners, b.Listeners) && slices.Equal(a.Topics, b.Topics)
 		})
-		if len(now.Rules) > 0 && (!same || now.RuleOptions != list.RuleOptions) {
+		if now.Revision != 0 && (!same || now.RuleOptions != list.RuleOptions) {
 			r.leave(Rules, Kept, len(list.Rules), "the ACL, because the tenant has got another one")
 			return nil
 		}
@@ -82,6 +105,10 @@ func (r *run) restoreBans(ctx context.Context) error {
 		what, now := fmt.Sprintf("the ban of %.200q", b.Subject), r.opt.Now().UnixMilli()
 		if !b.Holds(now) {
 			r.leave(Bans, Expired, 1, "%s", what)
+			continue
+		}
+		if id, ok := strings.CutPrefix(b.Subject, command.BanClient); ok && router.IsKafkaGroup(id) {
+			r.leave(Bans, Skipped, 1, "%s stops no consumer", what)
 			continue
 		}
 		if strings.HasPrefix(b.Subject, command.BanTokens) && r.NewTenant {

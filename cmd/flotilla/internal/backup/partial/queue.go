@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
@@ -43,6 +44,8 @@ func (r *run) createQueue(ctx context.Context, key string, q *savedQueue) (Outco
 	}}
 	if home.Declared != nil {
 		e.SetOptions(view.QueueOptions(home.Declared.Options))
+		e.Reserve = r.archive.roster.Reservation(r.tenant.ID, key) != nil ||
+			e.Name != q.name && r.FeatureLevel >= cluster.FeatureReservedQueues
 	}
 	for i := range q.parts {
 		if part := q.part(i); part != nil {

@@ -52,7 +52,7 @@ func (p *Plan) pass(ctx context.Context, opt Options, dryRun bool) (Report, erro
 	}
 	// DESIGN.md explains the order.
 	for _, step := range []func(context.Context) error{
-		r.openTenant, r.createStreams, r.createQueues, inShards(r.fillQueues), inShards(r.restoreShard), r.checkMembers,
+		r.openTenant, r.checkCopy, r.createStreams, r.createQueues, inShards(r.fillQueues), inShards(r.restoreShard), r.checkMembers,
 		r.finishStreams, r.restoreAccess, inShards(r.restoreDelayed), r.finishTenant,
 	} {
 		if err := step(ctx); err != nil {
