@@ -26,7 +26,7 @@ func (a *app) queueCommands() []*cli.Command {
 	}
 	return append([]*cli.Command{{
 		Name: "create", Usage: "declare a queue: a shared subscription that exists without members", ArgsUsage: "NAME",
-		Flags: append(queueFlags(&cli.StringFlag{Name: "filter", Usage: "`FILTER`: topic filter, without the $share/NAME/ prefix"}, partitionsFlag(),
+		Flags: append(queueFlags(&cli.StringFlag{Name: "filter", Usage: "`FILTER`: topic filter, without the $share/NAME/ prefix"}, partitionsFlag(), yesFlag(),
 			&cli.StringFlag{Name: "ack", Usage: "`MODE`: what finishes a job: explicit for the worker's answer, or puback (the default)"},
 			&cli.StringFlag{Name: "order-key", Usage: "`KEY`: topic, or topic levels such as 2 or 2,3; a key has one job in flight (needs --ack explicit)"}),
 			groupFlags()...),
