@@ -195,10 +195,8 @@ type Attached struct {
 	Ref command.SessionRef
 	// Incarnation identifies the registration of this node under which the connection owns the session.
 	Incarnation uint64
-	// Present means that an unexpired session existed and was resumed. It is the Session Present flag, unless Lapsed is set.
+	// Present means that an unexpired session existed and was resumed. It is the Session Present flag.
 	Present bool
-	// Lapsed is command.Result.Lapsed.
-	Lapsed bool
 	// ExpiryS is the granted session expiry interval. If it is 0 and the client requested more, the requested
 	// interval applies.
 	ExpiryS uint32

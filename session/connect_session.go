@@ -78,7 +78,7 @@ func (c *Conn) attach(cn *mqtt.Connect, ack *mqtt.Connack, arrival Arrival) erro
 	if cn.Version == mqtt.V5 && c.params.expiryS != cn.SessionExpiry {
 		ack.HasSessionExpiry, ack.SessionExpiry = true, c.params.expiryS
 	}
-	ack.SessionPresent = at.Present && !at.Lapsed // MQTT has no other way to make a client subscribe again
+	ack.SessionPresent = at.Present
 	if at.Dropped > 0 {
 		ack.UserProps = append(ack.UserProps, mqtt.UserProperty{Key: droppedProperty, Value: strconv.FormatUint(at.Dropped, 10)})
 	}

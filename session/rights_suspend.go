@@ -14,7 +14,7 @@ import (
 // suspensionTime is how long a denied subscription waits for a rule that allows it again.
 const suspensionTime = 24 * time.Hour
 
-// errLapsed ends a connection, because only a CONNACK can tell its client that a subscription is gone.
+// errLapsed ends a connection, because the pump has passed the entries that the next one must drop.
 var errLapsed = errors.New("a subscription was removed, because the ACL has denied it for a day")
 
 // errStreamAllowed ends a connection, because a stream's reader returns to its stored position only at a CONNECT.

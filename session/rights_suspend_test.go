@@ -121,11 +121,10 @@ func TestSuspensionLapsesAfterADay_I10(t *testing.T) {
 			}
 			c.ExpectClosed(r.T)
 			r.arrive("ok", false)
-			r.takeAll(r.resumeForever(false), "ok")
+			r.takeAll(r.resumeForever(true), "ok")
 			if s, _ := r.cl.Session("c"); len(s.Inbox)+len(s.Suspended) > 0 {
 				r.Errorf("the session still has the entries %v and the filters %v", s.Inbox, s.Suspended)
 			}
-			r.resumeForever(true)
 		})
 	}
 }

@@ -95,8 +95,6 @@ type Result struct {
 	Epoch   uint64
 	Present bool
 	ExpiryS uint32
-	// Lapsed means that the session has lost a suspended subscription, and that no earlier Connect has said so.
-	Lapsed bool
 	// Prev is the connection that was superseded, Epoch 0 if there was none.
 	Prev            Owner
 	Subs            []Subscription

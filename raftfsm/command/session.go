@@ -285,7 +285,7 @@ const (
 	// Suspend keeps the subscriptions, which go on queueing messages. A shared one gets none, like an offline member.
 	Suspend SuspensionStep = 1
 	Resume  SuspensionStep = 2
-	// Lapse removes them, and makes a later Connect answer with Result.Lapsed.
+	// Lapse removes them, like an Unsubscribe without a step.
 	Lapse SuspensionStep = 3
 )
 

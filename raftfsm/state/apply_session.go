@@ -117,7 +117,6 @@ func (s *Shard) grantedExpiry(c *command.Connect) uint32 {
 func (s *Shard) attached(ss *session, c *command.Connect, present bool, prev command.Owner) command.Result {
 	r := command.Result{Code: command.OK, Epoch: ss.epoch, Present: present, ExpiryS: ss.expiryS, Prev: prev, Gate: s.origins.wills[ss.key].last, Dropped: ss.tellDrops()}
 	r.Earlier, r.PacketIDSeed = s.replaced.earlier(ss.key, prev), ss.idSeed
-	r.Lapsed = ss.tellLapsed()
 	for _, u := range ss.subs {
 		r.Subs = append(r.Subs, u.command())
 	}

@@ -126,8 +126,7 @@ func (s *Shard) applyUnsubscribe(c *command.Unsubscribe) command.Result {
 	if code != command.OK {
 		return command.Result{Code: code}
 	}
-	suspends := s.settings.FeatureLevel >= levelSuspensions
-	if suspends && (c.Step == command.Suspend || c.Step == command.Resume) {
+	if s.settings.FeatureLevel >= levelSuspensions && (c.Step == command.Suspend || c.Step == command.Resume) {
 		return ss.applySuspension(s, c)
 	}
 	r := command.Result{Code: command.OK, Codes: make([]byte, len(c.Filters))}
@@ -148,7 +147,6 @@ func (s *Shard) applyUnsubscribe(c *command.Unsubscribe) command.Result {
 		ss.subs = slices.Delete(ss.subs, at, at+1)
 		s.stopReplay(ss, u.filter)
 		r.Codes[i] = codeSuccess
-		ss.lapsed = ss.lapsed || suspends && c.Step == command.Lapse
 	}
 	ss.limitWithheld()
 	ss.markDirty(s)

@@ -40,7 +40,6 @@ type session struct {
 	expiryS   uint32
 	matchPos  int32  // its place in matcher.list, if matched is the current round
 	idSeed    uint16 // see command.Result.PacketIDSeed
-	lapsed    bool   // see command.Result.Lapsed
 	matched   uint64
 	expiresAt int64 // while disconnected; 0 never
 	offlineAt int64 // see noteOffline; 0 if it is not stored

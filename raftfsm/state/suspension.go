@@ -93,11 +93,3 @@ func (ss *session) limitWithheld() {
 		ss.setWithheldTo(max(1, ss.box.perhapsSent(ss)))
 	}
 }
-
-// tellLapsed returns command.Result.Lapsed. A client that gets Session Present 0 forgets its packet IDs, so the news
-// waits for a CONNECT that finds no QoS 2 exchange half done.
-func (ss *session) tellLapsed() bool {
-	tell := ss.lapsed && len(ss.inbound) == 0 && (ss.box == nil || ss.box.received == 0)
-	ss.lapsed = ss.lapsed && !tell
-	return tell
-}

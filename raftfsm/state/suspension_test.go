@@ -12,7 +12,7 @@ func (r *rig) suspension(ref command.SessionRef, step command.SuspensionStep, at
 	return r.one(command.OK, command.AppendUnsubscribe(nil, &command.Unsubscribe{Ref: ref, Filters: []string{filter}, Step: step, At: at})).Subs
 }
 
-func TestSuspensionIsStoredAndItsEndIsToldOnce(t *testing.T) {
+func TestSuspensionIsStoredUntilItLapses(t *testing.T) {
 	r := newShareRig(t, state.Options{})
 	c := r.connect("c")
 	r.one(command.OK, sub(c, filters(1, "a")...))
@@ -25,10 +25,8 @@ func TestSuspensionIsStoredAndItsEndIsToldOnce(t *testing.T) {
 	r.want(c, "1:1")
 	r.suspension(c, command.Lapse, 0, "a")
 	r.later(1)
-	for _, want := range []bool{true, false} {
-		if res := r.one(command.OK, conn("c")); res.Lapsed != want || !res.Present || len(res.Subs) > 0 {
-			t.Errorf("got %+v, want Lapsed %t", res, want)
-		}
+	if res := r.one(command.OK, conn("c")); !res.Present || len(res.Subs) > 0 {
+		t.Errorf("got %+v, want the session without its subscription", res)
 	}
 }
 
@@ -37,7 +35,7 @@ func TestSuspendRemovesASubscriptionBelowLevel26(t *testing.T) {
 	c := r.connect("c")
 	r.one(command.OK, sub(c, filters(1, "a")...))
 	r.suspension(c, command.Suspend, 7, "a")
-	if res := r.one(command.OK, conn("c")); res.Lapsed || len(res.Subs) > 0 {
+	if res := r.one(command.OK, conn("c")); len(res.Subs) > 0 {
 		t.Errorf("got %+v", res)
 	}
 }

@@ -104,7 +104,6 @@ func (n *Node) Connect(ctx context.Context, req session.ConnectRequest) (session
 	wakes := cl.assign()
 	at := s.attached()
 	at.Present, at.ExpiryS, at.Durable, at.Device = present, req.ExpiryS, req.ExpiryS != 0, s.connectDevice(&req)
-	at.Lapsed, s.lapsed = s.lapsed, false
 	at.Gate = n.newGate(at.Ref, &req)
 	cl.mu.Unlock()
 	if prev != nil && prev != n {

@@ -25,7 +25,6 @@ func (n *Node) ChangeSuspension(ctx context.Context, ref command.SessionRef, ste
 	if s == nil {
 		return nil, session.ErrStale
 	}
-	s.lapsed = s.lapsed || step == command.Lapse
 	for _, f := range filters {
 		sub, ok := s.subs[f]
 		if !ok {

@@ -107,7 +107,6 @@ type state struct {
 	owner   *Node // nil if it is not connected
 	expiryS uint32
 	subs    map[string]command.Subscription
-	lapsed  bool // see session.Attached.Lapsed
 	inbox   []entry
 	next    uint64 // the next sequence
 	sentTo  uint64

@@ -73,7 +73,7 @@ func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (ses
 		Present: res.Present || local.Planted("session-present-always"), Subs: res.Subs, AwaitingRelease: res.AwaitingRelease, ExpiryS: res.ExpiryS,
 		Replays: pendingReplays(res.Subs, res.Replays), Durable: cmd.ExpiryS != 0 || res.Present && cmd.KeepInbox,
 		Queued: horizonOf(res.Marks), QueuedByFilter: horizonsOf(res.ReplayMarks), Fingerprints: res.Fingerprints,
-		PacketIDs: res.PacketIDs, PacketIDSeed: res.PacketIDSeed, Lapsed: res.Lapsed,
+		PacketIDs: res.PacketIDs, PacketIDSeed: res.PacketIDSeed,
 	}
 	at.Dropped, at.Incarnation, at.Device, at.ShareWindow = res.Dropped, cmd.Incarnation, res.SN, cmd.ShareRoom
 	if res.SN != nil && res.SN.Asleep {
