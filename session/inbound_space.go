@@ -2,6 +2,7 @@ package session
 
 import (
 	"bytes"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -123,20 +124,29 @@ func (in *inbound) waitingFull() bool {
 }
 
 // awaitSpace stops reading until the first waiting publish may continue, the list is within its limit, or the client
-// has left. It returns false if the connection is closing.
+// has left. The keep-alive applies for as long as the read-ahead has space. It returns false if the connection is closing.
 func (c *Conn) awaitSpace() bool {
 	in := &c.inbound
 	var left atomic.Bool
+	var heardAt atomic.Int64 // in ns of node.now; math.MaxInt64 while further input cannot be seen
+	heardAt.Store(in.now())
 	c.throttleWatching(func() bool {
 		for in.waitingFull() && in.lacksSpace(in.waiting.list[0].Publish) && in.life.sleep(spacePoll) {
 			if _, closed := in.socketState(); closed || left.Load() || in.life.lost.Load() != 0 || in.life.isEnding() {
 				c.abandonWaiting()
+			} else if timeout := in.params.keepAliveTimeout(); timeout > 0 && in.now()-heardAt.Load() >= int64(timeout) {
+				in.life.KeepAliveExpired() // v5:MQTT-3.1.2-22
 			}
 		}
 		return true
 	}, func(ahead lookahead) {
 		if ahead.ended {
 			left.Store(true)
+		}
+		if len(c.reader.early) < aheadBytes {
+			heardAt.Store(in.now())
+		} else {
+			heardAt.Store(math.MaxInt64)
 		}
 	}, aheadAfter)
 	return !in.life.isEnding()

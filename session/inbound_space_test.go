@@ -77,6 +77,27 @@ func TestSilentWaitingPublisherTimesOut(t *testing.T) {
 	})
 }
 
+// The reader has stopped, but still sees all that the client sends.
+func TestSilentPublisherTimesOutWithAFullWaitingList(t *testing.T) {
+	run(t, func(r *rig) {
+		c := r.dial(mqtt.V5)
+		c.Connect(t, &mqtt.Connect{ClientID: "pub", CleanStart: true, KeepAlive: 10})
+		r.fill("full")
+		for pid := range uint16(64) { // the last one exceeds the limit of the list
+			c.MustSend(t, pub("full", strings.Repeat("x", 64<<10), 1, pid+1))
+		}
+		for range 5 {
+			c.ExpectNothing(t, 10*time.Second)
+			c.MustSend(t, &mqtt.Pingreq{})
+			expect[*mqtt.Pingresp](r, c)
+		}
+		c.ExpectNothing(t, 14*time.Second)
+		if time.Sleep(3 * time.Second); r.nodes[0].Server.Stats().Connections != 0 {
+			t.Error("the keep-alive has not closed the connection")
+		}
+	})
+}
+
 // A client without a window sends more than the node sets aside. Its pings are stuck in the socket.
 func TestWaitingPublishesAreBounded(t *testing.T) {
 	const count, size = 200, 60 << 10
