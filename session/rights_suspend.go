@@ -14,9 +14,6 @@ import (
 // suspensionTime is how long a denied subscription waits for a rule that allows it again.
 const suspensionTime = 24 * time.Hour
 
-// errLapsed ends a connection, because the pump has passed the entries that the next one must drop.
-var errLapsed = errors.New("a subscription was removed, because the ACL has denied it for a day")
-
 // errStreamAllowed ends a connection, because a stream's reader returns to its stored position only at a CONNECT.
 var errStreamAllowed = errors.New("the ACL allows a suspended subscription to a stream again")
 
@@ -109,16 +106,12 @@ func (c *Conn) changeFilters(ctx context.Context, change *filterChange) error {
 	if err != nil {
 		return err
 	}
-	err = c.commitStep(ctx, command.Lapse, change.lapse, func(filters []string, _ []command.Subscription) {
+	return c.commitStep(ctx, command.Lapse, change.lapse, func(filters []string, _ []command.Subscription) {
 		for _, f := range filters {
 			c.scheduler.endSuspension(f)
 			c.report.unsubscribed(f, "the ACL has denied it for a day")
 		}
 	})
-	if err == nil && len(change.lapse) > 0 && c.params.durable {
-		return errLapsed
-	}
-	return err
 }
 
 // commitStep commits one step for filters, in as many commands as they need, and calls done after each.

@@ -74,6 +74,34 @@ func TestSuspendedSubscriptionDeliversNoPermittedTopic_I30(t *testing.T) {
 	}
 }
 
+// A client replaces a denied filter with a narrower one, which makes some of the kept messages deliverable.
+func TestNewFilterDoesNotOvertakeSuspendedMessages_I4(t *testing.T) {
+	for _, overtaken := range []bool{false, true} {
+		run(t, func(r *rig) {
+			publish := func(payload string) {
+				r.cl.Publish(command.Message{Topic: []byte("a/1"), Payload: []byte(payload), QoS: 1})
+				settle()
+			}
+			c := r.resumeForever(false)
+			c.Subscribe(r.T, 1, "a/+", "ok")
+			r.changeRights(fewer{prefix: "a/+"})
+			if publish("old"); overtaken {
+				r.arrive("ok", false)
+				r.takeAll(c, "ok")
+			}
+			c.Subscribe(r.T, 1, "unrelated")
+			c.ExpectNothing(r.T, time.Second)
+			c.Subscribe(r.T, 1, "a/1")
+			if publish("new"); overtaken {
+				c.ExpectClosed(r.T)
+				c = r.resumeForever(true)
+			}
+			c.ExpectPublish(r.T, "a/1", "old")
+			c.ExpectPublish(r.T, "a/1", "new")
+		})
+	}
+}
+
 func TestOtherMessagesPassASuspendedBacklog(t *testing.T) {
 	run(t, func(r *rig) {
 		c := r.resumeForever(false)
@@ -116,12 +144,11 @@ func TestSuspensionLapsesAfterADay_I10(t *testing.T) {
 			if !connected {
 				c.MustSend(r.T, &mqtt.Disconnect{})
 				time.Sleep(time.Second)
-				c = r.dial(mqtt.V311)
-				c.MustSend(r.T, &mqtt.Connect{Version: mqtt.V311, ClientID: "c"})
+				c = r.resumeForever(true)
 			}
-			c.ExpectClosed(r.T)
+			c.ExpectNothing(r.T, 2*time.Second)
 			r.arrive("ok", false)
-			r.takeAll(r.resumeForever(true), "ok")
+			r.takeAll(c, "ok")
 			if s, _ := r.cl.Session("c"); len(s.Inbox)+len(s.Suspended) > 0 {
 				r.Errorf("the session still has the entries %v and the filters %v", s.Inbox, s.Suspended)
 			}

@@ -154,6 +154,7 @@ func (sc *scheduler) subscribed(subs []command.Subscription, granted []Granted) 
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
 	sc.subscribing = false
+	sc.keptAfterSubscribeLocked(subs, granted)
 	for i := range subs {
 		s, g := &subs[i], &granted[i]
 		if old := sc.retained.replays.find(s.Filter); old != nil {

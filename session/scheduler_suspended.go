@@ -25,7 +25,7 @@ type keptEntries struct {
 	floor       uint64 // all other entries below it are finished
 	qos2        bool   // one of them has QoS 2
 	overtaken   bool   // a later entry was sent or dropped
-	revisit     bool   // a suspension has ended since
+	revisit     bool   // a suspension has ended since, or a new subscription may match them
 }
 
 // has may be called on nil, like the next three methods.
@@ -58,7 +58,7 @@ func (sc *scheduler) beginSuspension(sub *command.Subscription) {
 	if sc.suspensions == nil {
 		sc.suspensions = &suspensions{subs: map[string]*command.Subscription{}, filters: router.NewTrie[struct{}]()}
 	}
-	if sc.suspensions.subs[sub.Filter] = new(*sub); !isShare(sub.Filter) && !router.IsStream(sub.Filter) {
+	if sc.suspensions.subs[sub.Filter] = new(*sub); fillsInbox(sub.Filter) {
 		sc.suspensions.filters.Set(sub.Filter, 0, struct{}{})
 	}
 }
@@ -78,15 +78,35 @@ func (sc *scheduler) endSuspension(filter string) {
 	}
 }
 
-// revisitLocked returns to the first kept entry after a suspension has ended, and reports whether the page that the pump has
-// fetched is obsolete. A connection sends its entries in ascending order, so it closes if it has already sent a later one.
+// keptAfterSubscribeLocked makes the pump judge the kept entries again if a new subscription may deliver some of them, because
+// they precede its own messages (I4). The pump starts after the SUBACK.
+func (sc *scheduler) keptAfterSubscribeLocked(subs []command.Subscription, granted []Granted) {
+	s := sc.suspensions
+	if s == nil || s.kept.first == 0 {
+		return
+	}
+	sc.inbox.due = true // an entry may have waited for the outcome
+	for i := range subs {
+		if granted[i].Code > 2 || granted[i].Existed || !fillsInbox(subs[i].Filter) {
+			continue
+		}
+		for filter := range s.subs {
+			s.kept.revisit = s.kept.revisit || fillsInbox(filter) && router.Overlap(filter, subs[i].Filter)
+		}
+	}
+}
+
+func fillsInbox(filter string) bool { return !isShare(filter) && !router.IsStream(filter) }
+
+// revisitLocked returns to the first kept entry if that is due, and reports whether the page that the pump has fetched is
+// obsolete. A connection sends its entries in ascending order, so it closes if it has already sent a later one.
 func (sc *scheduler) revisitLocked() bool {
 	s := sc.suspensions
 	if s == nil || !s.kept.revisit {
 		return false
 	}
 	if s.kept.overtaken {
-		sc.life.closeLocked(causeOf(closeBackend, "a suspension has ended, and its messages need a new connection"))
+		sc.life.closeLocked(causeOf(closeBackend, "the messages of a suspended subscription need a new connection"))
 	}
 	sc.inbox.cursor, sc.inbox.due, s.kept = s.kept.first, true, keptEntries{}
 	return true
@@ -124,8 +144,8 @@ func (sc *scheduler) passOverLocked(d *Delivery, floor uint64) (kept, waits bool
 		// A kept entry may have this packet ID. A client that still held it would discard that entry as a duplicate (I17).
 		return false, true
 	}
-	// New rights may allow the kept entries too, which are older.
-	return false, sc.matchesSuspendedLocked(d) && !sc.reviewedLocked(rights, false)
+	// A new subscription or new rights may deliver the kept entries too, which are older.
+	return false, sc.matchesSuspendedLocked(d) && (sc.subscribing || !sc.reviewedLocked(rights, false))
 }
 
 // raiseFloor runs on the pump when it has no packet ID for the next entry. Kept entries hold the floor of the inbox down
