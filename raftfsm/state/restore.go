@@ -179,7 +179,7 @@ func (s *Shard) loadRestored(c *command.Restore) command.ResultCode {
 	if !s.settings.Guarantees { // the backup has no ledger
 		s.openLedger()
 	}
-	announced := s.settings.ClientEvents
+	saved := s.settings
 	s.applied, s.check, s.settings = own.applied, own.check, own.settings
 	pause, jump := s.restoreClock(c, own.clock)
 	s.lastEpoch = max(own.lastEpoch, s.lastEpoch)
@@ -192,13 +192,16 @@ func (s *Shard) loadRestored(c *command.Restore) command.ResultCode {
 		s.forgetPacketIDs()
 	}
 	// The settings of the backup arrive later, and a connection that was announced needs its end now.
-	s.settings.ClientEvents = s.settings.ClientEvents || announced
+	s.settings.ClientEvents = s.settings.ClientEvents || saved.ClientEvents
 	for _, q := range s.queues.bySID() {
 		if q.full {
 			s.fx.full = append(s.fx.full, FullChange{Key: q.publicKey(), Full: true})
 		}
 		q.markDirty(s)
 		q.kind.afterRestore(s, c, pause)
+		if ss, ok := q.kind.(*session); ok && !ss.ended {
+			s.liftOldExpiry(ss, &saved)
+		}
 	}
 	if c.JumpPositions {
 		s.raisePositionFloor(own.used.floor)

@@ -40,6 +40,27 @@ func TestUpgradeEndsOnlyTheOldExpiryLimit(t *testing.T) {
 	}
 }
 
+func TestRestoreEndsTheOldExpiryLimit_I1(t *testing.T) {
+	src := newRig(t, state.Options{Settings: command.ShardSettings{FeatureLevel: 25, MaxSessionExpiryS: state.OldMaxSessionExpiryS}})
+	src.leave("offline", command.NeverExpires)
+	src.one(command.OK, pub("offline", "x", 1))
+	src.connect("connected", expiresAfter(command.NeverExpires))
+	src.writeBack()
+	b := backupOf(t, src.s, src.st)
+	for limit, want := range map[uint32]bool{command.NeverExpires: true, state.OldMaxSessionExpiryS: false} {
+		r := newRig(t, state.Options{Settings: command.ShardSettings{FeatureLevel: 26, MaxSessionExpiryS: limit}})
+		b.stage(r, 3)
+		r.one(command.OK, b.load())
+		r.one(command.OK, step(command.RestoreOpen))
+		r.after(31 * dayMS)
+		for _, client := range []string{"offline", "connected"} {
+			if _, kept := r.s.Session(key(client)); kept != want {
+				t.Errorf("limit %d: session %s is kept: %v", limit, client, kept)
+			}
+		}
+	}
+}
+
 func TestOnlyUnusedSessionsAreEvicted(t *testing.T) {
 	r := newRig(t, state.Options{})
 	r.leave("backlog", command.NeverExpires)
