@@ -68,7 +68,6 @@ func (s *Shard) applySubscribe(c *command.Subscribe) command.Result {
 			r.Replays = append(r.Replays, command.PendingReplay{Filter: c.Subs[i].Filter})
 		}
 	}
-	ss.limitWithheld()
 	ss.markDirty(s)
 	return r
 }
@@ -92,6 +91,7 @@ func (s *Shard) subscribe(ss *session, c *command.Subscription, room uint16, par
 	}
 	u.bits, u.id = bitsOf(c)|subBits(u.partitions())<<subPartitions, c.ID
 	u.setCursor(c.Cursor)
+	u.noteWithheld()
 	u.setSuspendedAt(0)
 	u.store |= subDirty
 	ss.subsNew = true
@@ -143,12 +143,12 @@ func (s *Shard) applyUnsubscribe(c *command.Unsubscribe) command.Result {
 				ss.giveBackOf(s, key)
 			}
 		}
+		u.noteWithheld()
 		s.dropSub(u)
 		ss.subs = slices.Delete(ss.subs, at, at+1)
 		s.stopReplay(ss, u.filter)
 		r.Codes[i] = codeSuccess
 	}
-	ss.limitWithheld()
 	ss.markDirty(s)
 	return r
 }

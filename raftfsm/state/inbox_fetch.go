@@ -32,6 +32,7 @@ type fetch struct {
 	clock             int64
 	dupTo             uint64
 	withheldTo        uint64
+	suspended         []string
 	limit             uint64 // nothing beyond may be sent yet
 	clamped           bool   // and there is something
 	isolated          bool   // the limit is that of a suspect, which no commit of SentTo raises
@@ -151,7 +152,10 @@ func (f *fetch) source() (_ *queue, limit uint64, _ error) {
 	case ss == nil || ss.epoch != f.ref.Epoch:
 		return nil, 0, ErrStaleEpoch
 	case ss.box != nil:
-		limit, f.member, f.withheldTo = ss.box.sendLimit(ss), ss.memberWindow(s), ss.withheldTo()
+		limit, f.member = ss.box.sendLimit(ss), ss.memberWindow(s)
+		if f.cursor <= ss.box.dupTo {
+			f.withheldTo, f.suspended = ss.withheldTo(), ss.suspendedFilters()
+		}
 	}
 	return &ss.queue, limit, nil
 }
@@ -318,9 +322,6 @@ func (f *fetch) finish() (Page, error) {
 		d := &p.Deliveries[i]
 		*d = Delivery{Seq: it.seq, QoS: it.bits.qos(), Retain: it.bits&bitRetain != 0, SubIDs: it.ids, State: Queued, Dup: it.seq <= f.dupTo, ExpiresAt: it.expiresAt}
 		d.Weak = it.bits&bitWeak != 0
-		if it.seq <= f.withheldTo && it.expiresAt != 0 && it.expiresAt <= f.clock {
-			d.Dup = false // it may never have been sent, and must then not be sent late
-		}
 		if it.bits&bitReceived != 0 {
 			d.State = Received
 			continue
@@ -328,6 +329,9 @@ func (f *fetch) finish() (Page, error) {
 		d.Shared, d.Share = it.held, it.share
 		if err := d.Msg.Decode(it.body); err != nil {
 			return Page{}, fmt.Errorf("fetch entry %d: %w", it.seq, err)
+		}
+		if d.Dup && it.expiresAt != 0 && it.expiresAt <= f.clock && f.mayBeWithheld(d) {
+			d.Dup = false // it may never have been sent, and must then not be sent late
 		}
 	}
 	return p, nil

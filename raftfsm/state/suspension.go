@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
 )
 
 // A subscription that the ACL denies is suspended. The shard only stores since when, and keeps queueing its messages. The
@@ -51,13 +52,13 @@ func (ss *session) applySuspension(s *Shard, c *command.Unsubscribe) command.Res
 		}
 		r.Subs = append(r.Subs, u.command())
 	}
-	ss.limitWithheld()
 	ss.markDirty(s)
 	return r
 }
 
 func (u *sub) changeSuspension(s *Shard, at int64, room uint16) {
 	ss := u.sess
+	u.noteWithheld()
 	s.sum.sub(u.hash())
 	u.setSuspendedAt(at)
 	s.sum.add(u.hash())
@@ -71,13 +72,11 @@ func (u *sub) changeSuspension(s *Shard, at int64, room uint16) {
 			ss.giveBackOf(s, key)
 		}
 		s.tellShare(u, command.ShareOffline, 0)
-	case at != 0 && ss.box != nil:
-		ss.setWithheldTo(noSeq)
 	}
 }
 
-// withheldTo returns the last entry that a connection may have passed over for a suspended subscription, or 0. It is noSeq
-// during a suspension. Few sessions have one, so it is no field of session.
+// withheldTo returns the last entry that a connection may have passed over for a suspension that has ended, or 0.
+// Few sessions have one, so it is no field of session.
 func (ss *session) withheldTo() uint64 { return ss.tenant.withheld[ss] }
 
 func (ss *session) setWithheldTo(seq uint64) {
@@ -87,9 +86,28 @@ func (ss *session) setWithheldTo(seq uint64) {
 	ss.tenant.withheld[ss] = seq
 }
 
-// limitWithheld follows each change that can end the last suspension of a subscription that fills the inbox.
-func (ss *session) limitWithheld() {
-	if ss.withheldTo() == noSeq && !slices.ContainsFunc(ss.subs, func(u *sub) bool { return !u.shared && u.suspendedAt() != 0 }) {
-		ss.setWithheldTo(max(1, ss.box.perhapsSent(ss)))
+// suspendedFilters returns the filters of the suspended subscriptions that fill the inbox.
+func (ss *session) suspendedFilters() (filters []string) {
+	if len(ss.tenant.suspended) == 0 {
+		return nil
 	}
+	for _, u := range ss.subs {
+		if !u.shared && u.suspendedAt() != 0 {
+			filters = append(filters, u.filter)
+		}
+	}
+	return filters
+}
+
+// noteWithheld precedes each change that can end the suspension of a subscription.
+func (u *sub) noteWithheld() {
+	if ss := u.sess; !u.shared && u.suspendedAt() != 0 && ss.box != nil {
+		ss.setWithheldTo(ss.box.perhapsSent(ss))
+	}
+}
+
+// mayBeWithheld reports whether a connection may have passed over an entry for a suspended subscription.
+func (f *fetch) mayBeWithheld(d *Delivery) bool {
+	matches := func(filter string) bool { return router.Matches(filter, d.Msg.Topic) }
+	return d.Share == "" && (d.Seq <= f.withheldTo || slices.ContainsFunc(f.suspended, matches))
 }

@@ -70,3 +70,34 @@ func TestSuspendedMessageIsNotSentAfterItsExpiry_I12(t *testing.T) {
 		t.Errorf("only the message that was sent must count as a repetition: %v", shows(got))
 	}
 }
+
+// A client that gets no PUBREL keeps the packet ID, and discards a later message with that ID as a duplicate.
+func TestSuspensionLetsOtherSubscriptionsFinishQoS2_I2(t *testing.T) {
+	r := newShareRig(t, state.Options{})
+	c := r.connect("c")
+	r.one(command.OK, sub(c, filters(2, "a", "b")...))
+	r.suspension(c, command.Suspend, 7, "a")
+	r.one(command.OK, pub("a", "1", 2, expiry(5)))
+	r.one(command.OK, pub("b", "2", 2, expiry(5)))
+	r.one(command.OK, disc(c, command.DisconnectLost, 2))
+	r.later(5000)
+	if got := r.fetch(r.connect("c")); len(got) != 2 || got[0].Dup || !got[1].Dup {
+		t.Errorf("only the message that was sent must count as a repetition: %v", shows(got))
+	}
+}
+
+func TestResumeLetsASharedSubscriptionFinishQoS2_I2(t *testing.T) {
+	r := newShareRig(t, state.Options{})
+	c := r.member("c", 2)
+	r.one(command.OK, sub(c, filters(2, "a")...))
+	r.suspension(c, command.Suspend, 7, "a")
+	r.one(command.OK, command.AppendPublish(nil, &command.Publish{Message: msg("w/x", "1", 2, expiry(5)), Flags: command.ToShares}))
+	r.carry()
+	r.one(command.OK, ack(c, 1))
+	r.suspension(c, command.Resume, 0, "a")
+	r.one(command.OK, disc(c, command.DisconnectLost, 1))
+	r.later(5000)
+	if got := r.fetch(r.connect("c")); len(got) != 1 || !got[0].Dup {
+		t.Errorf("the message that was sent must count as a repetition: %v", shows(got))
+	}
+}
