@@ -152,3 +152,21 @@ func TestLogsHaveNoLimitFromLevel26(t *testing.T) {
 		t.Errorf("level 26: %d entries", got)
 	}
 }
+
+// A disk shortage holds back the topics of what has grown, so a broadcast must not count for each session.
+func TestStoragesCountABroadcastOnce(t *testing.T) {
+	stored := func(sessions int) (bytes int64) {
+		r := newRig(t, state.Options{Settings: command.ShardSettings{BroadcastThreshold: 1, FeatureLevel: 26}})
+		for i := range sessions {
+			r.park(fmt.Sprint(i), "all")
+		}
+		r.broadcast(0, 100)
+		for st := range r.s.Storages(0) {
+			bytes += st.Bytes
+		}
+		return bytes
+	}
+	if one, many := stored(1), stored(100); many < one/2 || many > 2*one {
+		t.Errorf("the broadcasts take %d bytes for one session, and %d for 100", one, many)
+	}
+}

@@ -39,7 +39,7 @@ type StorageKey struct {
 }
 
 // Storage is an estimate of the disk space that some messages take. It ignores compression, and counts a message
-// for each queue that holds it.
+// for each queue that holds it, except that the sessions of a broadcast log divide its size among them.
 type Storage struct {
 	StorageKey
 	Bytes int64
@@ -119,6 +119,11 @@ func (s *Shard) queueStorage(number uint64) (Storage, bool) {
 		}
 	case *session:
 		st.Drops = k.overflow(s) == command.OverflowDropOldest
+		if logged := q.box.logged; logged != nil && s.settings.FeatureLevel >= levelLogsOnDisk {
+			size := logged.messages()
+			whole := storedSize(size.Count, size.Bytes)
+			st.Bytes += whole/logged.sharers() - whole
+		}
 		for _, u := range k.subs {
 			if !u.shared && u.bits.queues() && len(st.Filters) < storageFilters {
 				st.Filters = append(st.Filters, u.filter)
@@ -126,4 +131,16 @@ func (s *Shard) queueStorage(number uint64) (Storage, bool) {
 		}
 	}
 	return st, true
+}
+
+// sharers estimates how many sessions hold the same entries of broadcast logs.
+func (q *logged) sharers() int64 {
+	l := q.log
+	if l == nil {
+		if len(q.spans) == 0 {
+			return 1
+		}
+		l = q.spans[len(q.spans)-1].log
+	}
+	return int64(max(len(l.attached), len(l.holders), 1))
 }
