@@ -1,6 +1,7 @@
 package session_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -84,4 +85,21 @@ func TestOnlyTheFirstBatchWaitsForTheWindow(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSlowlyAcknowledgedBatchKeepsItsWindow(t *testing.T) {
+	run(t, func(r *rig) {
+		c := r.returnToBacklog(mqtt.V311, 0, 3000)
+		for batch := range 3 {
+			began := time.Now()
+			ids := r.packetIDs(c, 1000)
+			if waited := time.Since(began); batch > 0 && waited > time.Millisecond {
+				r.Fatalf("batch %d took %s", batch, waited)
+			}
+			for some := range slices.Chunk(ids, 100) {
+				time.Sleep(time.Second)
+				r.ackIDs(c, some)
+			}
+		}
+	})
 }

@@ -21,7 +21,7 @@ func (w *Window) notePaced() {
 	case w.pace != nil:
 		w.pace.Send()
 	case w.limit == math.MaxUint16 && w.inbox.n >= minInboxPaced:
-		w.pace = &inboxPace{Pace: Pace{least: minInboxPaced, seconds: inboxPaceSeconds, sent: uint64(w.inbox.n)}}
+		w.pace = &inboxPace{Pace: Pace{least: minInboxPaced, seconds: inboxPaceSeconds, sent: uint64(w.inbox.n), keepsExtra: true}}
 	}
 }
 
@@ -54,7 +54,10 @@ func (w *Window) PaceRoom() int {
 }
 
 // PaceHalfFree reports whether the client of a paced window has read enough for another page to be worth fetching.
-func (w *Window) PaceHalfFree() bool { return w.pace.sent-w.pace.read <= w.pace.window()/2 }
+// What silence has added to the window stays full, because the client may need it for its next batch.
+func (w *Window) PaceHalfFree() bool {
+	return w.pace.sent-w.pace.read <= (w.pace.window()+w.pace.extra)/2
+}
 
 // TickPace is Pace.Tick for a paced window. It reports whether the client is silent and may be sent more.
 func (w *Window) TickPace(now time.Duration) bool {
