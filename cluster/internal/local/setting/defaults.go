@@ -31,7 +31,8 @@ var newDefaults = []newDefault{
 	{level: local.FeatureSafeDefaults, key: KeyInboxMessages, old: "10000000", new: "0"},
 	{level: local.FeatureSafeDefaults, key: KeyInboxBytes, old: "4294967296", new: "0"},
 	// A queue that is at an operator's limit must not begin to refuse publishers because of an upgrade.
-	{level: local.FeatureSafeDefaults, key: KeyInboxOverflow, old: "drop_oldest", new: "refuse", unless: []string{KeyInboxMessages, KeyInboxBytes}},
+	{level: local.FeatureSafeDefaults, key: KeyInboxOverflow, old: "drop_oldest", new: "refuse",
+		unless: []string{KeyInboxMessages, KeyInboxBytes, keyShareMessages, keyShareBytes}},
 	{level: local.FeatureSafeDefaults, key: keyShareMessages, old: "10000000", new: "0"},
 	{level: local.FeatureSafeDefaults, key: keyShareBytes, old: "17179869184", new: "0"},
 	// Below this level, the sessions of these clients could not use broadcast logs.

@@ -54,7 +54,7 @@ func TestDefaultsChangeWithTheLevel(t *testing.T) {
 	}{
 		{25, KeyMaxQoS, "1", noLimits},
 		{25, keySessionExpiryS, "2592000", "0 0 refuse none none 2592000"},
-		{25, keyShareMessages, "10000000", "0 0 refuse 10000000 none 4294967295"},
+		{25, keyShareMessages, "10000000", "0 0 drop_oldest 10000000 none 4294967295"},
 		{25, KeyInboxOverflow, "drop_oldest", "0 0 drop_oldest none none 4294967295"},
 		{25, KeyInboxMessages, "50", "50 0 drop_oldest none none 4294967295"},
 		{26, KeyInboxMessages, "50", "50 0 refuse none none 4294967295"},
@@ -91,11 +91,11 @@ func TestNewClusterHasOnlyConfiguredLimits(t *testing.T) {
 
 func TestChangingDefaultsOmitWhatWasChosen(t *testing.T) {
 	v := upgraded(25)
-	change(t, v, keyShareBytes, "17179869184")
+	change(t, v, keySessionExpiryS, "2592000")
 	got := fmt.Sprint(ChangingDefaults(v))
-	for _, want := range []string{"{inbox.max_bytes 4GiB 0}", "{inbox.overflow drop_oldest refuse}", "{mqtt.max_session_expiry 30d 4294967295s}", "{mqtt.copy_per_subscription - *}", "short disk"} {
-		if !strings.Contains(got, want) || strings.Contains(got, "share.max_bytes") {
-			t.Errorf("got %s, want %s and not share.max_bytes", got, want)
+	for _, want := range []string{"{inbox.max_bytes 4GiB 0}", "{inbox.overflow drop_oldest refuse}", "{share.max_bytes 16GiB 0}", "{mqtt.copy_per_subscription - *}", "short disk"} {
+		if !strings.Contains(got, want) || strings.Contains(got, "mqtt.max_session_expiry") {
+			t.Errorf("got %s, want %s and not mqtt.max_session_expiry", got, want)
 		}
 	}
 	if list := ChangingDefaults(upgraded(26)); len(list) > 0 {
