@@ -16,8 +16,8 @@ import (
 
 const aclApplyHelp = `FILE is an ACL file. Without FILE, the command keeps the rules and sets only --default and
 --filters. The broker suspends the subscriptions that are no longer allowed, and removes
-them after a day. The command names them and continues, unless you pass
---keep-subscriptions.
+them after a day. The command names them and needs confirmation. With
+--keep-subscriptions, it changes nothing instead.
 
   flotilla acl apply acl.yaml --default deny --dry-run
   flotilla acl apply acl.yaml --keep-subscriptions

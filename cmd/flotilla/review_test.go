@@ -49,18 +49,20 @@ func TestScriptNeedsYesForItsEffects(t *testing.T) {
 		"share rm q": "queued messages deleted: 3", "share purge q": "deleted: up to 3", "share rewind g --to latest": "skipped",
 		"share set q --dead-letter-expired=false": "instead of becoming dead letters: 3", "share remove q x": "deleted: up to 1",
 		"stream rm s": "messages deleted: 3", "stream set s --max-age 1h": "lower limit: up to 3", "retained rm a/1": "deleted: 1",
-		"session rm desk": "subscriptions ended: 1", "subscription rm desk a/#": "ended: 1 (desk: a/#)", "client kick desk": "1 (desk)",
-		"client kick --filter username=ann": "disconnected: 1", "settings set share.max_messages 2": "$share/q/a/1",
-		"user rm ann": "sessions deleted: 1 (desk)", "user set ann --disable": "disconnected: 1 (desk)", "user revoke ann": "up to 1",
-		"user set ann --no-groups": "removed: 1 (desk: a/#)", "acl apply none": "removed: 1", "ban add addr:127.0.0.0/8": "1 (desk)",
+		"session rm desk": "subscriptions ended: 1", "subscription rm desk a/#": "ended: 1 (desk: a/#)",
+		"settings set share.max_messages 2": "$share/q/a/1",
+		"user rm ann":                       "sessions deleted: 1 (desk)",
+		"user set ann --no-groups":          "removed: 1 (desk: a/#)", "acl apply none": "removed: 1",
 		`acl add --first {"deny":"all","listeners":["mqtt"],"topics":["#"]}`: "removed: 1 (desk: a/#)",
-		"subscription add desk a/# --qos 0":                                  "from 1 to 0", "user import keys --psk --replace": "disconnected: up to 1",
-		"tenant rm acme": "users deleted: 0",
+		"subscription add desk a/# --qos 0":                                  "from 1 to 0",
+		"tenant rm acme":                                                     "users deleted: 0",
 	})
 	t.Setenv("FLOTILLA_REQUIRE_YES", "true")
 	refuse(map[string]string{
 		"acl rm 1": "fewer topics: 1 (desk)", `acl add {"allow":"all","topics":["b"]}`: "more topics: 1 (desk)",
 		"tenant set acme hosts=": "1 (acme.example)", "ban rm client:thief": "can log in again", "tenant suspend acme": "no longer log in",
+		"client kick desk": "1 (desk)", "client kick --filter username=ann": "disconnected: 1", "ban add addr:127.0.0.0/8": "1 (desk)",
+		"user set ann --disable": "disconnected: 1 (desk)", "user revoke ann": "up to 1", "user import keys --psk --replace": "disconnected: up to 1",
 	})
 	typo := strings.Replace(plantManifest, `{allow: all, groups: [ops]`, `{allow: subscribe, groups: [ops]`, 1)
 	n.expect(typo, "apply -f -", exitGuard, "! clients that may publish to fewer topics: 1 (desk)")
@@ -73,6 +75,7 @@ func TestScriptNeedsYesForItsEffects(t *testing.T) {
 	n.expect("", "user rm nobody", exitNotFound)
 	n.expect("", "user set bob --no-groups --require-yes=false", 0, "effect: users without a session")
 	n.expect("", "share rm q --require-yes=false", exitGuard, "effect: queued messages deleted: 3")
+	n.expect("", "client kick desk --require-yes=false", 0, "effect: clients disconnected: 1")
 	if out := n.expect("", "retained rm a/1 --yes", 0); strings.Contains(out, "effect") {
 		t.Errorf("--yes: %s", out)
 	}
