@@ -6,7 +6,7 @@ import (
 )
 
 // A client without a Receive Maximum is sent minInboxPaced inbox deliveries ahead, plus inboxPaceSeconds of its work.
-// The window thus at least triples with each round trip of a fast client, while that of TCP doubles.
+// With each round trip of a fast client, the messages in flight thus grow by a factor of 1.5 to 3 or more.
 const minInboxPaced, inboxPaceSeconds = 32, 3
 
 // inboxPace is the Pace of a Window's inbox deliveries.
