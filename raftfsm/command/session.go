@@ -478,7 +478,7 @@ type ShardSettings struct {
 }
 
 // The limits of the inboxes in DropOldestFor, where other inboxes have none.
-const DefaultDropOldestMessages, DefaultDropOldestBytes = 10_000_000, 4 << 30
+const DefaultDropOldestMessages, DefaultDropOldestBytes = 10_000_000, 4 << 30 //nolint:revive // one comment describes the pair
 
 // Unlimited is the ShareMaxMessages or ShareMaxBytes of a share without that limit. It needs feature level 26.
 const Unlimited = 1<<64 - 1

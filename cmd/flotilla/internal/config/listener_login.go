@@ -3,9 +3,8 @@ package config
 import (
 	"strconv"
 
-	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-
 	"github.com/flotilla-mqtt/flotilla/internal/lib/typed"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
 // Override is a listener's "true" or "false" in place of the node's value, or "" if the listener has none.
