@@ -1,8 +1,8 @@
 # Sourced by .ci/run: decides which of the slow parts run. A part runs in its turn, and also unless it has passed on
 # this machine with the present content of its files.
 
-# All but the first are suites in integration that test other programs.
-parts=(cross connect kafka clients dashboard examples install migrate docs released)
+# All but the first are suites in integration. The last two share their turns with the first two.
+parts=(cross kafka connect clients dashboard examples install migrate docs released failover recovery)
 
 # files_of PART prints the files and folders that count as the code of a part.
 files_of() {
@@ -21,6 +21,8 @@ files_of() {
     migrate) echo integration/{migrate,harness} cmd/flotilla/internal/migrate cluster/internal/gateway/publish ;;
     docs) echo integration/{docs,harness} README.md docs cmd api ;;
     released) echo integration/{released,harness} raftfsm cluster/{offline,internal/{local,control}} internal/journal ;;
+    failover) echo integration/{failover,harness,checker,traffic} raftfsm cluster session transport router internal/lib ;;
+    recovery) echo integration/{recovery,harness} raftfsm cluster api cmd/flotilla internal/lib ;;
   esac
 }
 
@@ -35,12 +37,13 @@ stamp_of() {
 # choose_parts [all] fills stamps with the parts that run, and prints the decision for each part.
 declare -A stamps
 choose_parts() {
-  local part stamp why
-  for part in "${parts[@]}"; do
+  local i part stamp why
+  for i in "${!parts[@]}"; do
+    part=${parts[i]}
     stamp=$(stamp_of "$part")
     if [ "${1:-}" = all ]; then
       why="all parts were requested"
-    elif [ "$part" = "${parts[FLOTILLA_ROTATION % ${#parts[@]}]}" ]; then
+    elif ((i % 10 == FLOTILLA_ROTATION % 10)); then
       why="it has its turn"
     elif ! [ -e "$stamp" ]; then
       why="its present code has not passed on this machine"
