@@ -140,9 +140,11 @@ func TestSNOnlyItsOwnerWakesASession(t *testing.T) {
 			RuleOptions: view.RuleOptions{Default: "allow"}, Rules: []view.Rule{{Deny: "subscribe", Topics: []string{"cmd/#"}}},
 		}, nil))
 		d.wake(topic)
-		if s := r.session("meter"); s.Subscriptions != 0 || s.InboxDepth != 0 {
-			r.t.Errorf("I32: the session keeps what the ACL denies: %+v", s)
+		if s := r.session("meter"); s.Subscriptions != 1 || s.InboxDepth != 1 {
+			r.t.Errorf("the session has lost its suspended subscription or its message: %+v", s)
 		}
+		r.must(access.ReplaceRules(ctx, view.RuleList{RuleOptions: view.RuleOptions{Default: "allow"}}, nil))
+		d.wake(topic, "revoked")
 	})
 }
 
