@@ -90,7 +90,7 @@ func TestStreamAndQueueCommands(t *testing.T) {
 		c.expect("delayed ls -o wide", 0, `^ID +DUE +PUBLISHED +RETAIN +TOPIC +QOS +FLOTILLA-ID +BYTES +CLIENT +USER +HELD +PAYLOAD\n`)
 		id := c.expect("delayed ls --filter valve/1 --no-headers", 0, `^(\S+) .* valve/1 +open\n$`)
 		c.expect("delayed cancel -y "+id, 0, "cancelled")
-		c.expect("delayed cancel "+id, 4, id)
+		c.expect("delayed cancel -y "+id, 4, id)
 		c.expect("delayed ls --no-headers", 0, `^.* close\n$`)
 		c.expect("delayed cancel", 2, "either an ID")
 		c.expect("delayed cancel --filter valve/# --user= --yes", 2, "--user")

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -92,7 +93,11 @@ func (r *revoker) command(args ...string) (out string) {
 	again := false
 	harness.Wait(r, harness.Patience, fmt.Sprint(args), func(context.Context) error {
 		var code int
-		if out, code = harness.Command(r, r.at, append(args, "--yes")...); code == 0 {
+		line := args
+		if args[1] != "ls" {
+			line = append(slices.Clone(args), "--yes")
+		}
+		if out, code = harness.Command(r, r.at, line...); code == 0 {
 			return nil
 		}
 		if again && strings.Contains(out, "not-found") {
