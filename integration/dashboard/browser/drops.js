@@ -39,7 +39,7 @@ job("create a queue, and change only what was edited", async () => {
   assert.ok((await work()).declared.explicit_ack);
   await publish(q, "jobs/1", 5);
 
-  for (const [limit, send] of [["4", () => press("Change", dialog)], ["", paste]]) {
+  for (const [limit, send] of [["4", () => press("Change", dialog)], ["", () => paste(" --yes")]]) {
     await api("shares/work" + q, "PATCH", { dead_letter_expired: true, prefetch: 0 });
     await page.reload();
     await press("Change");

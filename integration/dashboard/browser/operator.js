@@ -57,8 +57,8 @@ export async function confirm(label, command) {
 }
 
 /** Says no to the open question, and gives its command to a shell instead. */
-export async function paste() {
-  const line = await dialog.locator("code").textContent();
+export async function paste(flags = "") {
+  const line = await dialog.locator("code").textContent() + flags;
   await press("Cancel", dialog);
   const env = { ...process.env, BIN: scene.binary, FLOTILLA_ENDPOINT: scene.nodes[1].url };
   execFileSync("bash", ["-c", line.replace(/^flotilla/, '"$BIN"')], { env, stdio: "pipe" });
