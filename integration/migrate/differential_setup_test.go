@@ -120,12 +120,17 @@ func (d *differential) startMigrated() {
 func followSteps(t *testing.T, dir string, n *harness.Node, report string) {
 	t.Helper()
 	for line := range strings.Lines(report) {
-		if step, ok := strings.CutPrefix(line, "  flotilla "); ok && !strings.HasPrefix(step, "start") && !strings.HasPrefix(step, "migrate") {
-			cmd := exec.CommandContext(t.Context(), "sh", "-c", `"$0" `+strings.TrimSpace(step)+` -e "$1"`, harness.Binary(t), "http://"+n.AdminAddr())
-			cmd.Dir = dir
-			if out, err := cmd.CombinedOutput(); err != nil {
-				t.Fatalf("%s: %v\n%s", cmd, err, out)
-			}
+		step, ok := strings.CutPrefix(line, "  flotilla ")
+		script := `"$0" ` + strings.TrimSpace(step) + ` -e "$1"`
+		if local, isLocal := strings.CutPrefix(line, "  FLOTILLA_DATA_DIR=flotilla-data flotilla "); isLocal {
+			script = `FLOTILLA_DATA_DIR="$2" "$0" ` + local
+		} else if !ok || strings.HasPrefix(step, "start") || strings.HasPrefix(step, "migrate") {
+			continue
+		}
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", script, harness.Binary(t), "http://"+n.AdminAddr(), n.DataDir)
+		cmd.Dir = dir
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v\n%s", cmd, err, out)
 		}
 	}
 	if info, err := os.Stat(filepath.Join(dir, "migrated", "admin.key")); err != nil || info.Size() == 0 || info.Mode().Perm() != 0o600 {
