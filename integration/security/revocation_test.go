@@ -94,7 +94,7 @@ func (r *revoker) command(args ...string) (out string) {
 	harness.Wait(r, harness.Patience, fmt.Sprint(args), func(context.Context) error {
 		var code int
 		line := args
-		if args[1] != "ls" {
+		if args[1] != "ls" && args[1] != "clear-cache" {
 			line = append(slices.Clone(args), "--yes")
 		}
 		if out, code = harness.Command(r, r.at, line...); code == 0 {
