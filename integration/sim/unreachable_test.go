@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"testing"
@@ -75,7 +76,7 @@ func TestGuardsWaitForTheSuccessorOfADeadLeader(t *testing.T) {
 }
 
 // n3 would otherwise fill its disk and exit, which would cost the quorum.
-func TestQuorumThatNeedsADiskReserveRefusesPublishes(t *testing.T) {
+func TestQuorumThatNeedsADiskReserveHoldsPublishes(t *testing.T) {
 	for name, fail := range map[string]func(*testing.T, *World) func(){
 		"stalled disk": func(t *testing.T, w *World) func() { return blockDisks(t, w.nodes[1]) },
 		"broken link":  func(_ *testing.T, w *World) func() { return w.failLink(w.nodes[0], w.nodes[1], true) },
@@ -87,8 +88,10 @@ func TestQuorumThatNeedsADiskReserveRefusesPublishes(t *testing.T) {
 				repair := fail(t, w)
 				time.Sleep(20 * time.Second)
 				d := mustDialDevice(t, w, w.readyNodes()[0], "d", "t")
-				if ack, err := d.Publish(t.Context(), &mqtt.Publish{Topic: []byte("t"), QoS: 1}); ack.Code != mqtt.QuotaExceeded {
-					t.Errorf("the publish returned %v, %v", ack, err)
+				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+				defer cancel()
+				if ack, err := d.Publish(ctx, &mqtt.Publish{Topic: []byte("t"), QoS: 1}); !errors.Is(err, context.DeadlineExceeded) {
+					t.Errorf("the publish returned %v, %v, want it to wait", ack, err)
 				}
 				repair()
 				time.Sleep(time.Minute)
