@@ -70,7 +70,7 @@ func TestWindowOutgrowsALongRoundTrip(t *testing.T) {
 }
 
 func TestOnlyTheFirstBatchWaitsForTheWindow(t *testing.T) {
-	for receiveMax, first := range map[uint16]time.Duration{0: 6 * time.Second, 1000: time.Millisecond} {
+	for receiveMax, first := range map[uint16]time.Duration{0: 1100 * time.Millisecond, 1000: time.Millisecond} {
 		run(t, func(r *rig) {
 			c, limit := r.returnToBacklog(mqtt.V5, receiveMax, 4000), first
 			for batch := range 4 {

@@ -24,8 +24,6 @@ type Pace struct {
 	// From growAt on, each tick doubles extra, because a silent client may be waiting for a full batch.
 	growAt time.Duration
 	extra  uint64
-	// keepsExtra means that acknowledgements do not reset extra, so that only the first batch waits.
-	keepsExtra bool
 }
 
 // NewPace returns the Pace of a stream's reader with a keep-alive in seconds, which may be 0.
@@ -53,10 +51,7 @@ func (p *Pace) Ack(number uint64, now time.Duration) {
 		p.acks, p.countUntil = [2]uint64{p.acks[1], 0}, now+time.Second
 	}
 	p.acks[1]++
-	p.read = max(p.read, number)
-	if !p.keepsExtra {
-		p.extra = 0
-	}
+	p.read, p.extra = max(p.read, number), 0
 	p.Busy(now)
 }
 

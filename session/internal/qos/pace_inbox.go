@@ -13,6 +13,7 @@ const minInboxPaced, inboxPaceSeconds = 32, 3
 type inboxPace struct {
 	Pace
 	readTo uint64 // the highest sequence that the client has acknowledged
+	ended  bool   // the client has been silent with a full window, so it may acknowledge in batches
 }
 
 // notePaced follows the admission of an inbox delivery. A client that never has minInboxPaced in flight needs no Pace.
@@ -21,12 +22,12 @@ func (w *Window) notePaced() {
 	case w.pace != nil:
 		w.pace.Send()
 	case w.limit == math.MaxUint16 && w.inbox.n >= minInboxPaced:
-		w.pace = &inboxPace{Pace: Pace{least: minInboxPaced, seconds: inboxPaceSeconds, sent: uint64(w.inbox.n), keepsExtra: true}}
+		w.pace = &inboxPace{Pace: Pace{least: minInboxPaced, seconds: inboxPaceSeconds, sent: uint64(w.inbox.n)}}
 	}
 }
 
 // Paced reports whether the window needs NoteRead.
-func (w *Window) Paced() bool { return w.pace != nil }
+func (w *Window) Paced() bool { return w.pace != nil && !w.pace.ended }
 
 // NoteRead must precede the Puback, Pubrec or Pubcomp of a paced window. The client has also read all earlier deliveries.
 func (w *Window) NoteRead(pid uint16, now time.Duration) {
@@ -47,20 +48,17 @@ func (w *Window) NoteRead(pid uint16, now time.Duration) {
 
 // PaceRoom returns how many more inbox deliveries the client's pace allows. Send does not enforce it.
 func (w *Window) PaceRoom() int {
-	if w.pace == nil {
+	if !w.Paced() {
 		return math.MaxUint16
 	}
 	return int(w.pace.window() - min(w.pace.sent-w.pace.read, w.pace.window()))
 }
 
 // PaceHalfFree reports whether the client of a paced window has read enough for another page to be worth fetching.
-// What silence has added to the window stays full, because the client may need it for its next batch.
-func (w *Window) PaceHalfFree() bool {
-	return w.pace.sent-w.pace.read <= (w.pace.window()+w.pace.extra)/2
-}
+func (w *Window) PaceHalfFree() bool { return w.pace.sent-w.pace.read <= w.pace.window()/2 }
 
-// TickPace is Pace.Tick for a paced window. It reports whether the client is silent and may be sent more.
+// TickPace ends the pacing of a client that has been silent for too long, and reports whether it has ended.
 func (w *Window) TickPace(now time.Duration) bool {
-	w.pace.Tick(now)
-	return now >= w.pace.growAt && !w.pace.Full()
+	w.pace.ended = w.pace.ended || now >= w.pace.growAt
+	return w.pace.ended
 }
