@@ -57,6 +57,7 @@ type association struct {
 	began    time.Time
 	finished chan struct{} // closed when nothing is left of it
 	proof    proof         // written by the handshake, constant afterwards
+	failure  *time.Timer   // like proof: see guesses.admit
 
 	// Guarded by table.mu:
 	cid        connectionID
@@ -85,6 +86,7 @@ type association struct {
 	credit   int // bytes that may go to an unverified address
 	cookie   []byte
 	overhead int
+	finishes int    // encrypted records that came before our Finished
 	plainSeq uint32 // the number of plaintext records that were queued
 	nextSeq  uint64 // above the sequence number of every encrypted record that was sent
 	ticket   *transport.Ticket
@@ -129,6 +131,11 @@ func (a *association) push(r record, from path) string {
 			return dropHandshakeSize
 		}
 		a.budget -= cost
+	}
+	if r.epoch > 0 && a.overhead == 0 && a.table.base.Config().PSK != transport.PSKOff {
+		if a.finishes++; a.finishes > maxFinished {
+			return dropHandshakeSize
+		}
 	}
 	if a.stage == stageHello {
 		a.credit += len(r.raw)

@@ -2,6 +2,7 @@ package datagram
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -307,6 +308,29 @@ func TestUnknownIdentityLooksLikeAWrongKey(t *testing.T) {
 			s.t.Fatalf("%d failures were counted, and %v reported", n, failures)
 		}
 		s.wantClosed()
+	})
+}
+
+func TestWrongKeysAreThrottled(t *testing.T) {
+	bubble(t, withKeys, func(s *site) {
+		for range maxGuesses {
+			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+			_, err := Dial(ctx, "broker.example:8885", DialConfig{
+				Socket: s.socket("site", ":0"), Remote: s.base.Addr(), PSKIdentity: "pump", PSK: []byte("wrong key"),
+			})
+			if cancel(); err == nil {
+				s.t.Fatal("a wrong key is accepted")
+			}
+		}
+		pass(guessPause)
+		s.login(s.socket("site", ":0"), "pump")
+		s.login(s.socket("elsewhere", ":0"), "pump")
+		if _, err := s.dial(s.socket("site", ":0"), DialConfig{PSKIdentity: "pump", PSK: keyOf("pump")}); err == nil {
+			s.t.Fatal("the address has tried two keys within a second")
+		}
+		pass(guessWindow)
+		s.login(s.socket("site", ":0"), "pump")
+		s.login(s.socket("site", ":0"), "pump")
 	})
 }
 

@@ -40,6 +40,9 @@ func (a *association) accept() {
 		close(a.finished)
 		return
 	}
+	if a.failure != nil {
+		a.failure.Stop()
+	}
 	t.establish(a)
 	a.serve()
 }
@@ -78,11 +81,12 @@ func (a *association) serverOptions() []dtls.ServerOption {
 		}))
 }
 
-// lookUpKey gives an unknown identity a random key, so that the peer cannot tell it from a wrong key.
+// lookUpKey gives an unknown identity and a throttled peer a random key, so that the peer cannot tell it from a wrong key.
 func (a *association) lookUpKey(identity []byte) ([]byte, error) {
 	decoy := []byte(rand.Text())
 	credential, ok := a.table.keys(string(identity))
-	if !ok || len(credential.Key) == 0 {
+	failure, admitted := a.table.guesses.admit(a.origin.remote.Addr(), string(identity))
+	if a.failure = failure; !admitted || !ok || len(credential.Key) == 0 {
 		credential = Credential{Key: decoy}
 	}
 	a.proof.PSKIdentity, a.proof.key, a.proof.serial = string(identity), credential.Key, credential.Serial

@@ -30,6 +30,7 @@ type table struct {
 	socket  *socket
 	handler Handler
 	keys    KeyFunc
+	guesses *guesses
 	limits  limits
 	logs    logging.LoggerFactory
 	wg      sync.WaitGroup // the goroutines of the associations
@@ -48,7 +49,7 @@ type table struct {
 
 func newTable(p *Port, keys KeyFunc, bounds limits) *table {
 	t := &table{
-		base: p.base, socket: p.socket, handler: p.handler, keys: keys, limits: bounds, logs: newSilence(),
+		base: p.base, socket: p.socket, handler: p.handler, keys: keys, limits: bounds, logs: newSilence(), guesses: newGuesses(),
 		all: map[*association]struct{}{}, byCID: map[connectionID]*association{},
 		hellos: map[path]*association{}, handshakes: map[path]*association{}, established: map[path]*association{},
 	}
