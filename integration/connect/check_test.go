@@ -21,6 +21,7 @@ func TestCheckOfTheCluster(t *testing.T) {
 	harness.MustCommand(t, node, "settings", "set", "mqtt.max_session_expiry", "1h", "-y")
 	harness.MustCommand(t, node, "acl", "apply", "--default", "deny", s.file("acl.yaml", `rules:
   - {allow: all, topics: ["in/#", "out/#", "$dead/c/#", "$connect/c/#", "$dead/plain/#", "$connect/mute/#"]}
+  - {allow: subscribe, topics: ["$share/#"]}
   - {allow: subscribe, topics: ["$dead/mute/#"]}
   - {allow: publish, topics: ["$dead/deaf/#"]}
 `))

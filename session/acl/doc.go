@@ -38,12 +38,14 @@
 //
 // A shared subscription needs the permission for its filter, and must not be denied as $share/NAME/FILTER.
 // If the default denies, a queue that the cluster has reserved also needs a rule that allows it in that form.
+// So does the queue of a connector, unless the client may publish to that connector's topics.
 //
 // # Placeholders
 //
 // ${username} and ${clientid} expand to all or part of one topic level. A value matches nothing if it is
 // empty, contains a wildcard or a slash, or would make the topic begin with $ (see mosquitto's
-// CVE-2017-7650). A user name is authenticated, but a client chooses its own id. For compatibility with other
+// CVE-2017-7650). In a deny rule, however, a value with a wildcard or a slash is inserted as it is.
+// A user name is authenticated, but a client chooses its own id. For compatibility with other
 // brokers, %u, %c, {username} and {client_id} are accepted too.
 //
 // A [File] loads completely or fails with an error that names the line. If [File.Reload] fails, the previous

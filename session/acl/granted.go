@@ -22,6 +22,7 @@ type granted struct {
 	notes  []string         // the rules that do not apply as they are written
 	topics int              // of all rules, also the ignored ones
 	rest   command.Fallback // decides where none fits
+	loose  bool             // see ParseGrantedLoosely
 }
 
 // grantedRule is a rule for one topic filter.
@@ -37,7 +38,7 @@ func (r grantedRule) fits(subject []byte, id *session.Identity) bool {
 	return string(subject) == r.exact || r.exact == "#" && string(subject) == "+/#"
 }
 
-// GrantedNotes says which rules of a token or a login service are ignored, or deny more than is written.
+// GrantedNotes says which rules of a token or a login service do not apply as they are written.
 func GrantedNotes(rules session.GrantedRules) []string {
 	if g, ok := rules.(*granted); ok {
 		return g.notes
@@ -81,12 +82,19 @@ func GrantedRule(id *session.Identity, a Action, subject []byte) *command.Rule {
 // pub, sub and all, which denies the rest. It returns nil for no text and for null.
 //
 // A rule never gives more than its author meant. So an allow with a condition that this package cannot judge
-// is left out, and a deny with such a condition always counts. GrantedNotes names both.
-func ParseGranted(text []byte) (session.GrantedRules, error) {
+// is left out, and a deny with such a condition always counts. GrantedNotes names both. An unknown field may be
+// a condition, so it counts as one.
+func ParseGranted(text []byte) (session.GrantedRules, error) { return parseGranted(text, false) }
+
+// ParseGrantedLoosely is ParseGranted for a cluster that keeps its old access. Like EMQX, it applies a rule despite
+// its unknown fields, such as the columns of a database row.
+func ParseGrantedLoosely(text []byte) (session.GrantedRules, error) { return parseGranted(text, true) }
+
+func parseGranted(text []byte, loose bool) (session.GrantedRules, error) {
 	if len(text) == 0 || string(text) == "null" {
 		return nil, nil
 	}
-	g := &granted{}
+	g := &granted{loose: loose}
 	var list []map[string]any
 	var topics struct{ Pub, Sub, All []string }
 	switch {
@@ -137,6 +145,13 @@ func (g *granted) add(position int, fields map[string]any) error {
 		g.notes = append(g.notes, fmt.Sprintf("rule %d %.200s", position, fmt.Sprintf(format, args...)))
 	}
 	allow := permission == "allow"
+	if key := unknownField(fields); allow && key != "" {
+		if !g.loose {
+			note("is ignored, because its unknown field %s may restrict it", key)
+			return nil
+		}
+		note("allows regardless of its unknown field %s, although a new cluster would ignore such a rule", key)
+	}
 	switch key := condition(fields, a); {
 	case key == "":
 	case !allow:
@@ -204,17 +219,33 @@ func topicsOf(fields map[string]any) (topics []string, err error) {
 }
 
 // condition returns a field that limits a rule by more than action and topic, or "". It returns retain only if
-// there is no other. Like EMQX it ignores fields that are no conditions, such as the columns of a database row.
+// there is no other.
 func condition(fields map[string]any, a Action) string {
 	for _, key := range slices.Sorted(maps.Keys(fields)) {
 		switch value := fields[key]; {
 		case value == nil:
-		case key == "qos" && !allQoS(value), key == "ipaddr", key == "zone", key == "listener", strings.HasSuffix(key, "_re"):
+		case key == "qos" && !allQoS(value), isUnsupported(key):
 			return key
 		}
 	}
 	if retain := fields["retain"]; a&Publish != 0 && retain != nil && retain != "all" {
 		return "retain"
+	}
+	return ""
+}
+
+// isUnsupported reports whether a field is a condition of EMQX that this package never evaluates.
+func isUnsupported(key string) bool {
+	return key == "ipaddr" || key == "zone" || key == "listener" || strings.HasSuffix(key, "_re")
+}
+
+// unknownField returns a field that has a value and is not part of the format, or "".
+func unknownField(fields map[string]any) string {
+	known := []string{"permission", "action", "topic", "topics", "qos", "retain"}
+	for _, key := range slices.Sorted(maps.Keys(fields)) {
+		if fields[key] != nil && !slices.Contains(known, key) && !isUnsupported(key) {
+			return key
+		}
 	}
 	return ""
 }

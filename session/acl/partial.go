@@ -67,7 +67,7 @@ func (p *Policy) denials(id *session.Identity) (filters []string) {
 func (p pattern) filter(id *session.Identity) string {
 	levels := make([]string, len(p))
 	for i, l := range p {
-		levels[i] = l.text + [...]string{username: id.Username, clientID: id.ClientID}[l.name] + l.rest
+		levels[i] = l.text + l.name.of(id) + l.rest
 	}
 	return strings.Join(levels, "/")
 }

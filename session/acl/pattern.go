@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/flotilla-mqtt/flotilla/router"
@@ -118,6 +119,25 @@ func (p pattern) holds(subject []byte, id *session.Identity) bool {
 	return at > len(subject)
 }
 
+// denies is holds for a deny rule. A name with /, + or # is inserted as it is, so that no name escapes the rule.
+func (p pattern) denies(subject []byte, id *session.Identity) bool {
+	special := func(l level) bool { return l.name != noName && strings.ContainsAny(l.name.of(id), "/+#") }
+	if id == nil || !slices.ContainsFunc(p, special) {
+		return p.holds(subject, id)
+	}
+	var expanded pattern
+	// holds reads at most one level more than the subject has.
+	for _, text := range strings.SplitN(p.filter(id), "/", bytes.Count(subject, []byte("/"))+3) {
+		expanded = append(expanded, level{text: text})
+	}
+	return expanded.holds(subject, id)
+}
+
+// of returns this name of a client, or "" for noName.
+func (n name) of(id *session.Identity) string {
+	return [...]string{username: id.Username, clientID: id.ClientID}[n]
+}
+
 // fits judges one level of a subject, of which + and # are wildcards. Without id, any name will do.
 func (l *level) fits(s []byte, first bool, id *session.Identity) bool {
 	who := ""
@@ -128,10 +148,8 @@ func (l *level) fits(s []byte, first bool, id *session.Identity) bool {
 		if len(s) > len(l.text)+len(l.rest) {
 			who = string(s[len(l.text) : len(s)-len(l.rest)])
 		}
-	case l.name == username:
-		who = id.Username
 	default:
-		who = id.ClientID
+		who = l.name.of(id)
 	}
 	// A name that is a wildcard, or a level of the broker's, would open what is not its own.
 	if who == "" || strings.ContainsAny(who, "+#") || first && l.text == "" && who[0] == '$' {

@@ -110,3 +110,27 @@ func TestNameInTopic_I30(t *testing.T) {
 		}
 	}
 }
+
+func TestNoNameEscapesADenyRule(t *testing.T) {
+	for name, a := range everywhere(t,
+		`{deny: all, topics: ["dev/${username}/key", "id/x${clientid}/#", "$share/g/${username}"]}`,
+		`{allow: all, topics: ["#"]}`,
+	) {
+		for _, c := range []struct {
+			name, topic string
+			want        bool
+		}{
+			{"site/7", "dev/site/7/key", false}, {"site/7", "dev/site/7/key/a", true}, {"site/7", "dev/site/8/key", true},
+			{"site/7", "id/xsite/7", false}, {"a/b/c/d/e", "id/xa/b", true}, {"+", "dev/ann/key", false},
+			{"#", "dev/ann/key", false}, {"ann+test", "dev/ann/key", true},
+		} {
+			id := who(c.name)
+			if id.ClientID = c.name; a.MayReceive(id, []byte(c.topic)) != c.want {
+				t.Errorf("%s: %+v", name, c)
+			}
+		}
+		if !a.DeniesShare(who("site/7"), "$share/g/site/7") {
+			t.Errorf("%s: site/7 can join a denied shared subscription", name)
+		}
+	}
+}

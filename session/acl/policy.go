@@ -21,6 +21,8 @@ type Policy struct {
 	file   *File // node, if that is a file
 	// delegated reports whether an authorizer decides for a tenant where no rule matches. It may be nil.
 	delegated func(tenant string) bool
+	// oldAccess reports whether the queues of connectors need no permission. It may be nil.
+	oldAccess func() bool
 }
 
 var (
@@ -44,6 +46,13 @@ func NewPolicy(node session.Authorizer) *Policy {
 func (p *Policy) Delegating(serves func(tenant string) bool) *Policy {
 	next := *p
 	next.delegated = serves
+	return &next
+}
+
+// KeepingOldAccess returns a policy that lets every reader join the queue of a connector, whenever kept returns true.
+func (p *Policy) KeepingOldAccess(kept func() bool) *Policy {
+	next := *p
+	next.oldAccess = kept
 	return &next
 }
 
@@ -178,7 +187,7 @@ const (
 	ByDefault                   // no rule fits
 	ByError                     // see Policy.Err
 	ByGrant                     // a rule of the client's token or login service
-	ByQueue                     // no rule names the reserved queue
+	ByQueue                     // no rule names the reserved queue, or that of a connector
 )
 
 // Verdict is a decision with its ground.

@@ -12,6 +12,9 @@ import (
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
+// connectorQueue precedes a connector's name in the filters of its queues.
+const connectorQueue = shareLevel + "/connector-"
+
 var (
 	_ session.PrefixAuthorizer = (*Policy)(nil)
 	_ session.PrefixAuthorizer = (*File)(nil)
@@ -43,13 +46,24 @@ func (p *Policy) DeniesShare(id *session.Identity, filter string) bool {
 	return p.DeniesPrefixed(id, false, []byte(filter))
 }
 
-// needsRule reports whether a canonical filter is a reserved queue, and the default denies.
+// needsRule reports whether the default denies, and a canonical filter is a reserved queue or that of another connector.
 func (p *Policy) needsRule(id *session.Identity, s *standing, filter string) bool {
-	if !p.roster.HasReservations() {
+	if !p.roster.HasReservations() && !strings.HasPrefix(filter, connectorQueue) {
 		return false
 	}
 	allowed, _ := p.byDefault(id.Tenant, s.list, s.delegates || id.Grant != nil && id.Grant.Rules != nil)
-	return !allowed && p.roster.Reservation(id.Tenant, filter) != nil
+	return !allowed && (p.roster.Reservation(id.Tenant, filter) != nil || p.isOtherConnector(id, filter))
+}
+
+// isOtherConnector reports whether a filter is the queue of a connector whose topics the client may not write.
+func (p *Policy) isOtherConnector(id *session.Identity, filter string) bool {
+	rest, ok := strings.CutPrefix(filter, connectorQueue)
+	if !ok || p.oldAccess != nil && p.oldAccess() {
+		return false
+	}
+	connector, _, _ := strings.Cut(rest, "/")
+	connector, _, _ = strings.Cut(connector, ".") // connect check appends a suffix to the name
+	return !p.Judge(id, Publish, []byte("$connect/"+connector+"/#")).Allowed
 }
 
 // DeniesShare implements session.ShareAuthorizer.
@@ -68,11 +82,12 @@ func NamesShare(r *command.Rule) bool { return slices.ContainsFunc(r.Topics, isS
 func isShare(topic string) bool { return strings.HasPrefix(topic, shareLevel+"/") }
 
 // JudgePrefixed reports whether the first rule that matches $delayed/SECONDS/TOPIC, $stream/NAME/TOPIC or
-// $share/NAME/FILTER denies it. Only a reserved queue needs a permission of its own. For the other forms no default
-// applies, and an allow rule only makes an exception.
+// $share/NAME/FILTER denies it. Only a reserved queue, or that of a connector, needs a permission of its own. For the
+// other forms no default applies, and an allow rule only makes an exception.
 func (p *Policy) JudgePrefixed(id *session.Identity, a Action, written []byte) (_ Verdict, denied bool) {
 	s := p.standing(id)
-	if len(s.cluster)+len(s.file) == 0 && id.Grant == nil && !p.roster.HasReservations() {
+	if len(s.cluster)+len(s.file) == 0 && id.Grant == nil && !p.roster.HasReservations() &&
+		!bytes.HasPrefix(written, []byte(connectorQueue)) {
 		return Verdict{}, false
 	}
 	subject := prefixedSubject(a, written)
@@ -136,9 +151,9 @@ func (all runs) firstPrefixed(id *session.Identity, a Action, subject []byte) (f
 func (r *rule) holdsPrefixed(subject []byte, id *session.Identity) bool {
 	return slices.ContainsFunc(r.topics, func(p pattern) bool {
 		if bytes.HasPrefix(subject, []byte(shareLevel+"/")) { // a placeholder in the first level must not stand for it
-			return p[0].text == shareLevel && p.holds(subject, id)
+			return p[0].text == shareLevel && r.matches(p, subject, id)
 		}
 		whole := len(p) <= 2 || p[2].text == "#"
-		return p.holds(subject, id) && (r.src.Allow || !whole || p[0].text == router.DelayedStream)
+		return r.matches(p, subject, id) && (r.src.Allow || !whole || p[0].text == router.DelayedStream)
 	})
 }

@@ -191,9 +191,17 @@ func (all runs) first(id *session.Identity, a Action, subject []byte) (found *ru
 
 func (r *rule) holds(subject []byte, id *session.Identity) bool {
 	for _, p := range r.topics {
-		if p.holds(subject, id) {
+		if r.matches(p, subject, id) {
 			return true
 		}
 	}
 	return false
+}
+
+// matches reports whether one of the rule's topics holds the subject.
+func (r *rule) matches(p pattern, subject []byte, id *session.Identity) bool {
+	if r.src.Allow {
+		return p.holds(subject, id)
+	}
+	return p.denies(subject, id)
 }

@@ -182,3 +182,32 @@ func TestImportNamesLostAccess(t *testing.T) {
 		}
 	}
 }
+
+func TestReaderCannotJoinTheQueueOfAConnector(t *testing.T) {
+	const queue = "$share/connector-db/orders/#"
+	read := `{allow: subscribe, users: [ann, connect, other, worker], topics: ["orders/#", "$connect/#"]}`
+	rules := []string{read, `{allow: all, users: [connect], topics: ["$connect/#"]}`, `{allow: all, users: [other], topics: ["$connect/web/#"]}`}
+	deny := command.EditRules{Default: command.FallbackDeny}
+	closed := edited(t, NewPolicy(nil), deny, rules...)
+	named := edited(t, NewPolicy(nil), deny, append(rules, `{allow: subscribe, users: [worker], topics: ["$share/connector-db/#"]}`)...)
+	for _, c := range []struct {
+		what         string
+		policy       *Policy
+		user, filter string
+		denied       bool
+	}{
+		{"a reader", closed, "ann", queue, true},
+		{"the connector", closed, "connect", queue, false},
+		{"its check", closed, "other", "$share/connector-web.check.0a/orders/#", false},
+		{"another connector", closed, "other", queue, true},
+		{"another name", closed, "ann", "$share/db/orders/#", false},
+		{"a rule for the name", named, "worker", queue, false},
+		{"no rule at all", named, "nobody", queue, true},
+		{"an upgraded cluster", closed.KeepingOldAccess(func() bool { return true }), "ann", queue, false},
+		{"the default allows", edited(t, NewPolicy(nil), command.EditRules{Default: command.FallbackAllow}, read), "ann", queue, false},
+	} {
+		if c.policy.DeniesShare(who(c.user), c.filter) != c.denied {
+			t.Errorf("%s: want denied %t", c.what, c.denied)
+		}
+	}
+}

@@ -112,6 +112,17 @@ func (ch *Chain) admitsAnonymous(listener string) bool {
 	return ch.AllowAnonymous
 }
 
+// NeedsNoLogin reports whether a node with the authenticator a admits clients without credentials on a listener.
+func NeedsNoLogin(a session.Authenticator, listener string) bool {
+	switch a := a.(type) {
+	case nil, session.AllowAll:
+		return true
+	case *Chain:
+		return a.admitsAnonymous(listener)
+	}
+	return false
+}
+
 // HasBuiltin reports whether the chain asks for the users of the cluster.
 func (ch *Chain) HasBuiltin() bool {
 	return slices.ContainsFunc(ch.Backends, func(b Backend) bool { _, ok := b.(*Builtin); return ok })

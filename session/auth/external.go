@@ -14,6 +14,9 @@ type External interface {
 	Backend
 	// Run does the backend's work between logins, until ctx ends.
 	Run(ctx context.Context, lg *zap.Logger)
+	// KeepOldAccess makes the backend accept what 0.6.0 has accepted, whenever kept returns true. Call it before the
+	// first login.
+	KeepOldAccess(kept func() bool)
 }
 
 // Externals returns the backends of the chain that believe another system.

@@ -17,7 +17,7 @@ import (
 )
 
 // Probe subscribes as the connector would, but with another client ID and another share name. So it takes no
-// message from the connector, and its queues end with its connection.
+// message from the connector, and its queues end with its connection. The ACL reads the share name up to its first dot.
 func Probe(ctx context.Context, connector *config.Connector) error {
 	c, err := link.Visit(ctx, connector.SourceBroker(), connector.Group(), mqttc.Options{})
 	from := connector.From.MQTT

@@ -36,14 +36,17 @@ func (j *JWT) principal(claims []byte) (p session.Principal, err error) {
 		return p, fmt.Errorf("the claim %s does not contain a user name", j.cfg.UsernameClaim)
 	}
 	if j.cfg.UsernameClaim == "email" && strings.Trim(string(claim(claims, "email_verified")), `"`) == "false" {
-		// No refusal: Keycloak says the same of the accounts that an administrator has created.
+		if !j.keepsOldAccess() {
+			return p, errors.New("email_verified is false: mark the address as verified at the issuer, or set username_claim to sub")
+		}
+		// An upgrade must not lock out the accounts that an administrator has created, of which Keycloak says the same.
 		j.notices.warn(eventIgnored, p.Username, "email_verified is false in a token whose email names the user, so "+
 			"anyone who can register or edit an account can take any name: set username_claim to sub")
 	}
 	if p.Grant.Groups, err = j.groups(claims, p.Username); err != nil {
 		return p, fmt.Errorf("the claim %s: %w", j.cfg.GroupsClaim, err)
 	}
-	if p.Grant.Rules, err = acl.ParseGranted(claim(claims, "acl")); err != nil {
+	if p.Grant.Rules, err = j.parseRules(claim(claims, "acl")); err != nil {
 		return p, fmt.Errorf("the claim acl: %w", err)
 	}
 	j.notices.ignoredRules(p.Username, p.Grant.Rules)

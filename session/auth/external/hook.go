@@ -46,6 +46,7 @@ type HookConfig struct {
 
 // Hook asks an HTTP service about each login. It reads the answers of services that were made for EMQX.
 type Hook struct {
+	oldAccess
 	cfg      HookConfig
 	service  *service
 	template *template

@@ -13,7 +13,6 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	"github.com/flotilla-mqtt/flotilla/internal/lib/textfile"
-	"github.com/flotilla-mqtt/flotilla/session/acl"
 	"github.com/flotilla-mqtt/flotilla/session/auth"
 )
 
@@ -61,7 +60,7 @@ func (h *Hook) judgeBody(r response) (*permission, error) {
 	case err != nil:
 		return nil, err
 	case object != nil && (result == "allow" || result == "" && h.cfg.StatusDecides):
-		return readPermission(object)
+		return h.readPermission(object)
 	case strings.HasPrefix(strings.ToLower(result), "deny"):
 		return nil, refuse("%s responded with the result %.40q", host, result)
 	case h.cfg.StatusDecides && object == nil && result != "ignore":
@@ -111,7 +110,7 @@ func readResult(r response) (result string, object []byte, err error) {
 	return result, object, nil
 }
 
-func readPermission(text []byte) (p *permission, err error) {
+func (h *Hook) readPermission(text []byte) (p *permission, err error) {
 	var a struct {
 		ExpireAt  *jwt.NumericDate `json:"expire_at"`
 		ACL       json.RawMessage  `json:"acl"`
@@ -132,7 +131,7 @@ func readPermission(text []byte) (p *permission, err error) {
 	case time.Since(p.expiry) > clockLeeway:
 		return nil, refuse("the login service returned an expire_at in the past: %s", stamp(p.expiry))
 	}
-	if p.rules, err = acl.ParseGranted(a.ACL); err != nil {
+	if p.rules, err = h.parseRules(a.ACL); err != nil {
 		return nil, fmt.Errorf("the acl in its response: %w", err)
 	}
 	return p, nil

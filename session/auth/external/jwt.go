@@ -63,6 +63,7 @@ type JWTConfig struct {
 
 // JWT lets a client in whose password is a token of one issuer. Run must run.
 type JWT struct {
+	oldAccess
 	cfg        JWTConfig
 	algorithms []jose.SignatureAlgorithm
 	audiences  []string

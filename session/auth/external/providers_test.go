@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
@@ -67,22 +68,41 @@ func TestTokensOfProviders(t *testing.T) {
 	}
 }
 
-func TestAnUnverifiedEmailAddressAsUserNameIsLogged(t *testing.T) {
+func TestAnUnverifiedEmailAddressIsNoUserName(t *testing.T) {
 	key := newKey("k")
 	for _, c := range []struct {
 		usernameClaim string
 		verified      any
+		upgraded      bool
+		want          string
 		warnings      int
-	}{{"email", false, 1}, {"email", "false", 1}, {"email", true, 0}, {"sub", false, 0}} {
+	}{
+		{"email", false, false, "refused", 0}, {"email", "false", false, "refused", 0}, {"email", false, true, "in", 1},
+		{"email", true, false, "in", 0}, {"email", nil, false, "in", 0}, {"sub", false, false, "in", 0},
+	} {
 		cfg := jwtConfig("")
 		cfg.UsernameClaim = c.usernameClaim
 		j := must(NewJWT(cfg, nil))
 		core, logs := observer.New(zap.WarnLevel)
 		j.notices.setLogger(zap.New(core))
 		j.keys.keys.Store(&[]jose.JSONWebKey{key.Public()})
-		login(t, j, token(key, claims{"email": "ann@example.org", "email_verified": c.verified}), "in")
+		j.KeepOldAccess(func() bool { return c.upgraded })
+		login(t, j, token(key, claims{"email": "ann@example.org", "email_verified": c.verified}), c.want)
 		if logs.FilterMessageSnippet("email_verified").Len() != c.warnings {
 			t.Errorf("%+v: the log has %v", c, logs.All())
+		}
+	}
+}
+
+func TestOnlyAnUpgradedClusterAppliesARuleWithAnUnknownField(t *testing.T) {
+	key, rules := newKey("k"), []claims{{"permission": "allow", "action": "pub", "topic": "a", "until": "noon"}}
+	for _, upgraded := range []bool{false, true} {
+		j := must(NewJWT(jwtConfig(""), nil))
+		j.keys.keys.Store(&[]jose.JSONWebKey{key.Public()})
+		j.KeepOldAccess(func() bool { return upgraded })
+		p := login(t, j, token(key, claims{"acl": rules}), "in")
+		if got := p.Grant.Rules.Decide(new(session.Identity), true, []byte("a")); (got == command.FallbackAllow) != upgraded {
+			t.Errorf("upgraded %t: the verdict is %v", upgraded, got)
 		}
 	}
 }

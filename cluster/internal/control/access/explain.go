@@ -201,7 +201,7 @@ func (k *Keeper) verdictView(v acl.Verdict) view.AccessVerdict {
 	case acl.ByDefault:
 		out.By, out.Reason = "default", out.Reason+": no rule matches"
 	case acl.ByQueue:
-		out.By, out.Reason = "default", "denied: this is a declared queue, and no rule allows $share/NAME/FILTER"
+		out.By, out.Reason = "default", "denied: this is a declared queue or that of a connector, and no rule allows $share/NAME/FILTER"
 	case acl.ByCluster:
 		out.By = "cluster"
 	case acl.ByGrant:

@@ -87,7 +87,8 @@ func New(node *local.Node, host Host, cfg *session.Config) *Keeper {
 		node: node, host: host, rehashes: make(chan command.User, maxRehashes),
 		changed: make(signal, 1), reviewDue: make(signal, 1), removalDue: make(signal, 1),
 	}
-	policy := acl.NewPolicy(cfg.Authorizer)
+	oldAccess := func() bool { return setting.KeepsOldAccess(host.View().Settings) }
+	policy := acl.NewPolicy(cfg.Authorizer).KeepingOldAccess(oldAccess)
 	if k.delegate = cfg.Delegate; k.delegate != nil {
 		policy = policy.Delegating(k.delegate.Serves)
 	}
@@ -95,10 +96,13 @@ func New(node *local.Node, host Host, cfg *session.Config) *Keeper {
 	cfg.RightsSource, cfg.Directory = k, k
 	switch chain := cfg.Authenticator.(type) {
 	case nil, session.AllowAll:
-		checks := func() bool { return !setting.KeepsOldAccess(host.View().Settings) }
+		checks := func() bool { return !oldAccess() }
 		cfg.Authenticator, cfg.UnverifiedNames = auth.NewKnownUsers(k, checks), true
 	case *auth.Chain:
 		k.builtin = chain.HasBuiltin()
+		for _, b := range chain.Externals() {
+			b.KeepOldAccess(oldAccess)
+		}
 		bound := auth.Tenants{Chain: chain.Bound(k), Dir: k}
 		cfg.Authenticator, k.guard = bound, bound.Chain.SharedGuard()
 		if k.builtin || cfg.EnhancedAuth != nil {
@@ -120,6 +124,9 @@ func (k *Keeper) Register(q *wire.Questions) {
 // Start begins to hold the connections to the users and rules.
 func (k *Keeper) Start(conns Connections) {
 	k.conns = conns
+	if policy := k.current.Load().policy; policy.HasFile() { // the file alone does not close the queues of connectors
+		conns.Enforce(policy)
+	}
 	k.startExternals()
 	k.startAuthorizer()
 	k.node.Go(k.follow)

@@ -175,7 +175,7 @@ func TestRefusals(t *testing.T) {
 			"listener 1;acl_file acl;" + plugin + "dynsec",
 			"password_file pw;listener 1;" + mutual + "use_identity_as_username true;listener 2;" + mutual,
 			open + "acl_file acl;" + mutual + "use_subject_as_username true",
-			open + "password_file slash;acl_file denies", open + "password_file bcrypt", open + "acl_file tab",
+			open + "password_file bcrypt", open + "acl_file tab",
 			open + mutual + "cafile middle", open + mutual + "cafile mixed", open + mutual + "cafile cert",
 			open + withTLS + "require_certificate true;capath rootless",
 		},

@@ -150,7 +150,8 @@ func checkTabs(d *Directive, text []byte) {
 	}
 }
 
-// checkNames reports users with a slash in their name, which replaces %u in Mosquitto but not in Flotilla.
+// checkNames reports users with a slash in their name, which replaces the %u of an allow rule in Mosquitto but not in
+// Flotilla.
 func (c *converter) checkNames(d *Directive, rules []command.Rule) {
 	if c.nameWithSlash == "" {
 		return
@@ -159,8 +160,6 @@ func (c *converter) checkNames(d *Directive, rules []command.Rule) {
 		byName := slices.ContainsFunc(r.Topics, func(topic string) bool { return strings.Contains(topic, "${username}") })
 		if byName && r.Allow {
 			d.report(Narrower, "%%u allows nothing to a name with a slash, such as %.80q: list its topics", c.nameWithSlash)
-		} else if byName {
-			d.report(Wider, "%%u would deny nothing to a name with a slash, such as %.80q: rename the user", c.nameWithSlash)
 		}
 	}
 }
