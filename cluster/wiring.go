@@ -147,7 +147,7 @@ func (n *Node) openGateway(payloads *payload.Carrier, reader *retained.Reader) (
 		Throttling: func() bool { return n.ports.Throttling() },
 	}, cfg, registerer)
 	n.server = n.Gateway.Server()
-	if n.ports, err = listener.Open(n.Node, n.server); err != nil {
+	if n.ports, err = listener.Open(n.Node, n.server, n.KeepsOldAccess); err != nil {
 		return err
 	}
 	n.ports.UseKafka(n.Gateway.NewKafkaServer)

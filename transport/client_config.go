@@ -60,6 +60,9 @@ type ClientConfig struct {
 	// loopback port only the same origin, because any page that its user opens could
 	// reach it.
 	Origins []string
+	// SameHostOnly narrows "all pages" to those from the host name that the browser has connected to, on any port,
+	// whenever it returns true. It may be nil.
+	SameHostOnly func() bool
 	// HandshakeTimeout bounds accept to Accept: PROXY header, TLS, first byte,
 	// WebSocket upgrade. The read deadline then still stands at its end, for
 	// CONNECT. Default 10 s.

@@ -32,7 +32,7 @@ type ClientPort struct {
 	metrics *portMetrics
 	refused *refusals
 	poller  socket.Poller
-	anyPage bool // pages of every origin may connect
+	anyPage bool // pages of every origin may connect, subject to ClientConfig.SameHostOnly
 	lg      *zap.Logger
 	once    sync.Once
 }

@@ -21,7 +21,7 @@ func checkOrigins(origins []string) error {
 // "scheme://host:port", without the port where it is that of the scheme, or as "null" if it is a file.
 // Clients that are no browsers name none.
 func (p *ClientPort) originAllowed(origin, host string) bool {
-	if origin == "" || p.anyPage {
+	if origin == "" || p.anyPage && (p.cfg.SameHostOnly == nil || !p.cfg.SameHostOnly()) {
 		return true
 	}
 	u, err := url.Parse(strings.ToLower(origin))
@@ -30,6 +30,9 @@ func (p *ClientPort) originAllowed(origin, host string) bool {
 	}
 	if u.Host != "" && withPort(u.Host, u.Scheme) == withPort(strings.ToLower(host), u.Scheme) {
 		return true
+	}
+	if p.anyPage {
+		return u.Host != "" && strings.EqualFold(u.Hostname(), (&url.URL{Host: host}).Hostname())
 	}
 	for _, pattern := range p.cfg.Origins {
 		if originFits(strings.TrimRight(strings.ToLower(strings.TrimSpace(pattern)), "/"), u) {

@@ -121,6 +121,19 @@ func TestEveryWebSocketPathIsServedUnlessSomeAreNamed(t *testing.T) {
 	}
 }
 
+func TestSameHostOnlyRefusesOtherWebsites(t *testing.T) {
+	for origin, same := range map[string]bool{
+		"": true, "https://me": true, "http://ME:8080": true, "https://other.example": false, "http://me.other.example:443": false, "null": false,
+	} {
+		for _, narrowed := range []bool{false, true} {
+			p := &ClientPort{anyPage: true, cfg: ClientConfig{SameHostOnly: func() bool { return narrowed }}}
+			if got := p.originAllowed(origin, "me:443"); got != (same || !narrowed) {
+				t.Errorf("%q, narrowed %t: %t", origin, narrowed, got)
+			}
+		}
+	}
+}
+
 func TestOriginsThatMayConnect(t *testing.T) {
 	for _, c := range []struct {
 		patterns, origin string

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
@@ -30,6 +31,9 @@ func (mo *Monitor) openings() (open []string) {
 		if gateway && mo.allowsByDefault("") {
 			open = append(open, "every client may use the topics that no ACL rule matches: add rules, and then run flotilla acl apply --default deny")
 		}
+		if gateway && setting.KeepsOldAccess(v.Settings) && admitsAnyWebsite(cfg) {
+			open = append(open, "any website can use a listener that needs no login, through a visitor's browser: set websocket.origins")
+		}
 		closed := cfg.AdminNeedsLogin || cfg.AdminClosedByChain && !setting.KeepsOldAccess(v.Settings)
 		if cfg.AdminAddr != "" && !closed && !mo.control.APIKeysInUse() {
 			open = append(open, "the admin port needs no key: create one with flotilla apikey add NAME --role admin")
@@ -52,11 +56,26 @@ func servesNetwork(cfg *local.Config) bool {
 	for i := range cfg.Listeners {
 		addrs = append(addrs, cfg.Listeners[i].Addr)
 	}
-	return slices.ContainsFunc(addrs, func(addr string) bool {
-		host, _, err := net.SplitHostPort(addr)
-		ip, _ := netip.ParseAddr(host) // a name is no loopback address
-		return err == nil && host != "localhost" && !ip.IsLoopback()
-	})
+	return slices.ContainsFunc(addrs, isNetworkAddr)
+}
+
+func isNetworkAddr(addr string) bool {
+	host, _, err := net.SplitHostPort(addr)
+	ip, _ := netip.ParseAddr(host) // a name is no loopback address
+	return err == nil && host != "localhost" && !ip.IsLoopback()
+}
+
+// admitsAnyWebsite reports whether a WebSocket listener on a network address needs no login and names no origins.
+func admitsAnyWebsite(cfg *local.Config) bool {
+	open := func(name, addr string, origins []string) bool {
+		return len(origins) == 0 && isNetworkAddr(addr) && auth.NeedsNoLogin(cfg.Session.Authenticator, name)
+	}
+	for i := range cfg.Listeners {
+		if l := &cfg.Listeners[i]; cmp.Or(l.Protocol, "tcp") == "tcp" && open(l.Name, l.Addr, l.Origins) {
+			return true
+		}
+	}
+	return open("mqtt", cfg.MQTTAddr, cfg.WebSocketOrigins) || open("mqtts", cfg.MQTTSAddr, cfg.WebSocketOrigins)
 }
 
 func mergeOpenings(answers map[string]*LocalStatus) (open []string) {

@@ -13,6 +13,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/placement"
 	"github.com/flotilla-mqtt/flotilla/session"
+	"github.com/flotilla-mqtt/flotilla/session/auth"
 	"github.com/flotilla-mqtt/flotilla/transport"
 )
 
@@ -25,6 +26,8 @@ type Ports struct {
 	server    *session.Server
 	kafka     *kafka.Server // nil without a Kafka listener
 	admission *transport.Admission
+	// oldAccess reports whether every website may use a listener that needs no login.
+	oldAccess func() bool
 	// ports begins with the ports of MQTTAddr and MQTTSAddr. A port that is off is nil.
 	ports []port
 	// networks has the network of each port, in the same order.
@@ -45,9 +48,10 @@ type port interface {
 	Close() error
 }
 
-// Open binds all client ports. Their connections go to server, from AcceptAll on.
-func Open(node *local.Node, server *session.Server) (*Ports, error) {
-	ps := &Ports{Node: node, server: server, admission: newAdmission(node)}
+// Open binds all client ports. Their connections go to server, from AcceptAll on. oldAccess reports whether the
+// cluster keeps the access that it had before its upgrade.
+func Open(node *local.Node, server *session.Server, oldAccess func() bool) (*Ports, error) {
+	ps := &Ports{Node: node, server: server, admission: newAdmission(node), oldAccess: oldAccess}
 	ps.FitShards(node.Cfg.Settings.Shards)
 	if err := ps.bind(); err != nil {
 		ps.Close()
@@ -115,6 +119,9 @@ type tcpPort struct {
 func (ps *Ports) openTCP(cfg transport.ClientConfig, way *portNetwork) (port, error) {
 	if len(cfg.Origins) == 0 {
 		cfg.Origins = dashboardOrigins(cfg.Addr, ps.Cfg.AdminAddr)
+	}
+	if auth.NeedsNoLogin(ps.Cfg.Session.Authenticator, cfg.Name) {
+		cfg.SameHostOnly = func() bool { return !ps.oldAccess() }
 	}
 	cfg.Network = way
 	p, err := transport.OpenClientPort(cfg)

@@ -20,7 +20,7 @@ type Config struct {
 	JoinTokenFile   string   `key:"join_token_file" flag:"join-token-file" arg:"FILE" help:"File that contains the join token."`
 	BootstrapExpect int      `key:"bootstrap_expect" flag:"bootstrap-expect" arg:"N" help:"Bootstrap a new cluster once this many empty nodes have found each other through join. With 0, the node joins an existing cluster, or creates a one-node cluster if join is empty."`
 	BootstrapGuard  []string `key:"bootstrap_guard" help:"Cluster addresses or DNS names of nodes that are not initial members. If one of them is already in a cluster, this node joins it instead of bootstrapping. Needs join."`
-	BootstrapACL    string   `key:"bootstrap_acl_default" oneof:"deny allow" unset:"true" help:"The acl.default of a cluster that this node bootstraps. It has no effect on a cluster that exists. Give all initial members the same value."`
+	BootstrapACL    string   `key:"bootstrap_acl_default" oneof:"deny allow unset" unset:"true" help:"The acl.default of a cluster that this node bootstraps. If omitted, deny for a node with auth.chain, a non-loopback listener and no ACL file. It has no effect on a cluster that exists. Give all initial members the same value."`
 	Role            []string `key:"role" flag:"role" arg:"ROLE,..." help:"Roles of this node. A gateway node accepts MQTT clients, and a store node holds replicas. A witness has no other role, and decides which of two sites continues."`
 	Ephemeral       bool     `key:"ephemeral" flag:"ephemeral" help:"Run as an ephemeral gateway: each process joins with a new ID and a new directory below data_dir, and the cluster forgets it when it is gone. Requires the role gateway alone. node_id then names the pool."`
 	Zone            string   `key:"zone" flag:"zone" arg:"ZONE" help:"Availability zone of this node. The cluster spreads the replicas of each shard across zones."`
@@ -129,7 +129,7 @@ type ClusterTLS struct {
 // WebSocket configures the upgrade on the client ports.
 type WebSocket struct {
 	Path    string   `key:"path" help:"Restricts MQTT over WebSocket to this URL path and extra_paths. If neither is set, every path is served."`
-	Origins []string `key:"origins" help:"Origins of the web pages that may connect over WebSocket. If empty, a loopback listener allows only its own origin and the node's dashboard, and any other listener allows all origins."`
+	Origins []string `key:"origins" help:"Origins of the web pages that may connect over WebSocket. If empty, a loopback listener allows only its own origin and the node's dashboard, and any other listener allows all origins, or only its own host name if it admits anonymous clients."`
 
 	ExtraPaths []string `key:"extra_paths" help:"Restricts MQTT over WebSocket to these URL paths, besides path or else /mqtt. An asterisk stands for every path. A listener inherits the top-level list unless it sets path or extra_paths."`
 }

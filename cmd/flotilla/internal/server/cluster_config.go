@@ -18,7 +18,7 @@ func clusterConfig(c *config.Config) (cluster.Config, error) {
 	out := cluster.DefaultConfig()
 	out.NodeID, out.DataDir, out.Zone, out.Roles = c.NodeID, c.DataDir, c.Zone, c.Role
 	out.Ephemeral, out.HoldFeatureLevel, out.BootstrapGuard = c.Ephemeral, c.HoldFeatureLevel, c.BootstrapGuard
-	out.BootstrapACL = map[string]command.Fallback{"deny": command.FallbackDeny, "allow": command.FallbackAllow}[c.BootstrapACL]
+	out.BootstrapACL = map[string]command.Fallback{"deny": command.FallbackDeny, "allow": command.FallbackAllow}[c.BootstrapACLDefault()]
 	out.MQTTAddr, out.MQTTSAddr = off(c.MQTTAddr), off(c.MQTTSAddr)
 	out.ClusterAddr, out.AdvertiseAddr, out.AdminAddr = off(c.ClusterAddr), off(c.AdvertiseAddr), off(c.AdminAddr)
 	out.Join, out.BootstrapExpect, out.InsecureCluster = c.Join, c.BootstrapExpect, c.InsecureCluster

@@ -105,6 +105,9 @@ func (c *converter) convertAccess() {
 	}
 	c.convertUsers()
 	c.convertRules()
+	if restricted && !c.HasACL { // as in Mosquitto, every user may use every topic
+		c.config.set("bootstrap_acl_default", "unset")
+	}
 	for _, l := range c.listeners {
 		c.convertLogin(l, restricted)
 		c.convertIdentity(l, certificates)
