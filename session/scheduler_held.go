@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -9,8 +10,8 @@ import (
 )
 
 // A QoS 0 message that bypasses the inbox never passes a weak entry of its source (I4, v5:MQTT-4.6.0-5). If the inbox may
-// have one, the connection holds the message until the pump has passed that entry. A held message that cannot keep its
-// place is dropped, and none outlives its connection, so no later connection needs to know of it.
+// have one, the connection holds the message until the pump has passed that entry, or reaches a later one. No held
+// message outlives its connection, so no later connection needs to know of it.
 
 // unmeasured is heldMessage.end until measureLoop has set it.
 const unmeasured = math.MaxUint64
@@ -60,21 +61,20 @@ func (x *weakIndex) endFor(m *command.Message) uint64 {
 type heldQueue struct {
 	list    []*heldMessage
 	topics  map[string]*heldTopic
-	sources map[uint32]*heldSource // by Message.Source
 	bytes   int
 	soonest uint64 // no message has a lower end
 }
 
 // heldTopic keeps the order of a topic's held messages.
 type heldTopic struct {
-	count int
-	end   uint64 // that of the last measured message
+	sources map[string]*heldSource // by publisher; never empty
+	end     uint64                 // that of the last measured message
 }
 
-// heldSource saves the entries of a source the search for held messages that they could pass.
+// heldSource stands for the held messages of one publisher and topic. It saves an entry the search for them.
 type heldSource struct {
-	count    int
-	afterSeq uint64 // no message has a lower one
+	count int
+	first *heldMessage
 }
 
 type heldMessage struct {
@@ -83,8 +83,16 @@ type heldMessage struct {
 	source  *heldSource
 	end     uint64 // it waits for the entries below this sequence
 	follows bool   // it waits only for the earlier messages of its topic, and so needs no read
-	// The entries of its source are known to be older if they are below afterSeq, or have a version up to afterVersion.
-	afterSeq, afterVersion uint64
+	// announced is the newest version of its source that was announced before it arrived.
+	announced uint64
+}
+
+// precedes reports whether the message was published before an entry of its source. Messages of the admin API have no Order.
+func (h *heldMessage) precedes(entry *command.Message) bool {
+	if entry.Order != 0 && h.m.Order != 0 {
+		return entry.Order.After(h.m.Order)
+	}
+	return entry.Version > h.announced && entry.PublishedAt >= h.m.PublishedAt
 }
 
 func (w *weakEntries) heldMessages() []*heldMessage {
@@ -143,22 +151,20 @@ func (sc *scheduler) holdLocked(o *outgoing) (rejected dropReason) {
 		return dropQoS0Slow
 	}
 	if q.topics == nil {
-		q.topics, q.sources, q.soonest = map[string]*heldTopic{}, map[uint32]*heldSource{}, unmeasured
+		q.topics, q.soonest = map[string]*heldTopic{}, unmeasured
 	}
 	if !w.holds(o.Topic) {
-		q.topics[string(o.Topic)] = new(heldTopic)
-	}
-	source := o.msg.Source()
-	if q.sources[source] == nil {
-		q.sources[source] = &heldSource{afterSeq: w.index.end}
+		q.topics[string(o.Topic)] = &heldTopic{sources: map[string]*heldSource{}}
 	}
 	_, announced, _ := w.find(o.msg)
 	h := &heldMessage{
 		queued: queued{m: o.clone(), retain: o.Retain, ids: slices.Clone(o.SubscriptionIDs), at: sc.now()},
-		topic:  q.topics[string(o.Topic)], source: q.sources[source], end: unmeasured, follows: !w.mayPass(o.msg, sc.inbox.cursor),
-		afterSeq: w.index.end, afterVersion: announced.newest,
+		topic:  q.topics[string(o.Topic)], end: unmeasured, follows: !w.mayPass(o.msg, sc.inbox.cursor), announced: announced.newest,
 	}
-	h.topic.count++
+	if h.source = h.topic.sources[h.m.Publisher]; h.source == nil {
+		h.source = &heldSource{first: h}
+		h.topic.sources[h.m.Publisher] = h.source
+	}
 	h.source.count++
 	q.list, q.bytes = append(q.list, h), q.bytes+h.cost()
 	sc.memory.retain(&h.m.sharedBytes)
@@ -201,14 +207,17 @@ func (sc *scheduler) removeHeldLocked(take func(*heldMessage) bool) {
 	q.soonest = unmeasured
 	q.list = slices.DeleteFunc(q.list, func(h *heldMessage) bool {
 		if !take(h) {
-			q.soonest = min(q.soonest, h.end)
+			q.soonest, h.source.first = min(q.soonest, h.end), cmp.Or(h.source.first, h)
 			return false
 		}
-		if h.topic.count--; h.topic.count == 0 {
-			delete(q.topics, string(h.m.Topic))
+		if h.source.first == h {
+			h.source.first = nil
 		}
 		if h.source.count--; h.source.count == 0 {
-			delete(q.sources, h.m.Source())
+			delete(h.topic.sources, h.m.Publisher)
+		}
+		if len(h.topic.sources) == 0 {
+			delete(q.topics, string(h.m.Topic))
 		}
 		q.bytes -= h.cost()
 		sc.memory.release(&h.m.sharedBytes)
@@ -229,58 +238,55 @@ func (sc *scheduler) sendHeldLocked(seq uint64) {
 		if h.end > seq {
 			return false
 		}
-		if room = room && !sc.life.isClosing() && sc.roomForQoS0Locked(len(h.m.Payload)); !room {
-			return false
+		if room = room && !sc.life.isClosing() && sc.roomForQoS0Locked(len(h.m.Payload)); room {
+			sc.pushHeldLocked(h)
 		}
-		o := outgoing{shared: h.m, lastOffer: true}
-		o.init(&h.m.Message, 0, h.retain, h.ids)
-		if o.expireIn(sc.lifeLeft(o.msg, h.at)); sc.retained.covers(o.msg) {
-			return true
-		}
-		if rejected := sc.pushLocked(&o); rejected != 0 {
-			sc.report.droppedLocked(&o, rejected)
-		}
-		return true
+		return room
 	})
 }
 
-// dropHeldLocked drops the held messages that match.
-func (sc *scheduler) dropHeldLocked(why dropReason, match func(*heldMessage) bool) {
+// pushHeldLocked sends a held message, or drops it if the outbox is full.
+func (sc *scheduler) pushHeldLocked(h *heldMessage) {
+	o := outgoing{shared: h.m, lastOffer: true}
+	o.init(&h.m.Message, 0, h.retain, h.ids)
+	if o.expireIn(sc.lifeLeft(o.msg, h.at)); sc.retained.covers(o.msg) {
+		return
+	}
+	if rejected := sc.pushLocked(&o); rejected != 0 {
+		sc.report.droppedLocked(&o, rejected)
+	}
+}
+
+// dropHeldLocked drops all held messages.
+func (sc *scheduler) dropHeldLocked(why dropReason) {
 	if len(sc.weak.heldMessages()) == 0 {
 		return
 	}
 	sc.removeHeldLocked(func(h *heldMessage) bool {
-		if !match(h) {
-			return false
-		}
 		sc.report.droppedLocked(&outgoing{msg: &h.m.Message}, why)
 		return true
 	})
 }
 
-func anyHeld(*heldMessage) bool { return true }
-
-// beforeEntryLocked sends the held messages that precede a QoS 0 entry. It drops those of its source that the entry may pass.
+// beforeEntryLocked sends the held messages that precede a QoS 0 entry. Those of its source need no read for that, because
+// the pump has passed all older entries.
 func (sc *scheduler) beforeEntryLocked(d *Delivery) {
 	if d.Msg.QoS > 0 || !sc.weak.holds(d.Msg.Topic) {
 		return
 	}
-	sc.sendHeldLocked(d.Seq)
-	topic, source := sc.weak.held.topics[string(d.Msg.Topic)], sc.weak.held.sources[d.Msg.Source()]
-	if source == nil || d.Seq < source.afterSeq {
+	if sc.sendHeldLocked(d.Seq); !sc.weak.holds(d.Msg.Topic) {
 		return
 	}
-	source.afterSeq = sc.weak.index.end // no message has a higher one, and no later message gets a lower one
-	sc.dropHeldLocked(dropQoS0Slow, func(h *heldMessage) bool {
-		if h.source != source {
-			return false
+	source := sc.weak.held.topics[string(d.Msg.Topic)].sources[d.Msg.Publisher]
+	if source == nil || !source.first.precedes(&d.Msg) {
+		return
+	}
+	sc.removeHeldLocked(func(h *heldMessage) bool {
+		due := h.source == source && (source.first == nil || source.first == h) && h.precedes(&d.Msg)
+		if due {
+			sc.pushHeldLocked(h)
 		}
-		older := d.Seq < h.afterSeq || d.Msg.Version != 0 && d.Msg.Version <= h.afterVersion
-		passed := h.topic == topic && h.m.Publisher == d.Msg.Publisher && !older
-		if !passed {
-			source.afterSeq = min(source.afterSeq, h.afterSeq)
-		}
-		return passed
+		return due
 	})
 }
 
@@ -336,7 +342,7 @@ func (sc *scheduler) measure(batch []*heldMessage, weakEnd uint64, forgotten uin
 			h.topic.end = max(h.topic.end, w.index.endFor(&h.m.Message))
 		}
 		if w.held.place(h); !h.follows && h.end <= sc.inbox.cursor {
-			w.withdraw(&h.m.Message, h.afterVersion)
+			w.withdraw(&h.m.Message, h.announced)
 		}
 	}
 	w.held.placeFollowers()

@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
@@ -66,14 +67,30 @@ func (r *heldRig) sendEntries() {
 	r.scheduler.sendPage(&Page{Deliveries: r.entries, Next: uint64(len(r.entries) + 1), WeakEnd: r.weakEnd}, 0)
 }
 
-func (r *heldRig) expect(want string, drops uint32) {
+func (r *heldRig) resume() {
+	r.scheduler.attachLocked(&Attached{Present: true})
+	r.scheduler.inbox.exists = false
+}
+
+func ordered(m *command.Message, epoch, viaShard uint64) *command.Message {
+	m.Order = command.NewOrder(epoch, viaShard)
+	return m
+}
+
+// sent returns the payloads in the outbox.
+func (r *heldRig) sent() []string {
 	r.t.Helper()
 	var written strings.Builder
 	batch := r.writer.out.Take()
 	if err := batch.Write(&written, nil); err != nil {
 		r.t.Fatal(err)
 	}
-	got := strings.Join(regexp.MustCompile(`<\w+>`).FindAllString(written.String(), -1), "")
+	return regexp.MustCompile(`<\w+>`).FindAllString(written.String(), -1)
+}
+
+func (r *heldRig) expect(want string, drops uint32) {
+	r.t.Helper()
+	got := strings.Join(r.sent(), "")
 	if n := r.report.dropCounts[dropQoS0Slow].Load(); got != want || n != drops {
 		r.t.Errorf("sent %s and dropped %d, want %s and %d", got, n, want, drops)
 	}
@@ -81,12 +98,12 @@ func (r *heldRig) expect(want string, drops uint32) {
 
 func TestPlainQoS0WaitsForTheWeakEntriesOfItsSource_v5_MQTT_4_6_0_5(t *testing.T) {
 	withHeldRig(t, func(r *heldRig) {
-		r.enqueue(versioned("p", "a", "old", 1))
+		r.enqueue(ordered(versioned("p", "a", "old", 1), 1, 1))
 		r.push(versioned("q", "a", "rival", 0))
-		r.push(versioned("p", "a", "plain", 0))
+		r.push(ordered(versioned("p", "a", "plain", 0), 2, 0))
 		r.push(versioned("p", "b", "elsewhere", 0))
 		r.catchUp()
-		r.enqueue(versioned("p", "a", "later", 2))
+		r.enqueue(ordered(versioned("p", "a", "later", 2), 2, 1))
 		r.sendEntries()
 		r.expect("<rival><elsewhere><old><plain><later>", 0)
 		if w := r.scheduler.weak; w.index.ends != nil || w.held.topics != nil {
@@ -99,7 +116,7 @@ func TestPlainQoS0WaitsForAnAnnouncedEntryThatTheReplicaLacks_I4(t *testing.T) {
 	withHeldRig(t, func(r *heldRig) {
 		old := versioned("p", "a", "old", 1)
 		r.scheduler.announce(old)
-		r.push(versioned("p", "a", "plain", 0))
+		r.push(ordered(versioned("p", "a", "plain", 0), 2, 0))
 		r.enqueue(old)
 		r.catchUp()
 		r.sendEntries()
@@ -117,27 +134,68 @@ func TestAnnouncementWithoutAnEntryHoldsOnlyOnce(t *testing.T) {
 	})
 }
 
-func TestHeldMessageIsDroppedIfAnEntryMayPassIt_I4(t *testing.T) {
+// The client retains a value, reconnects, publishes a plain message, and retains another value before the read returns.
+func TestHeldMessageKeepsItsPlaceBetweenTwoEntries_I4(t *testing.T) {
+	for name, learn := range map[string]func(*heldRig, *command.Message){
+		"noticed":   (*heldRig).enqueue,
+		"announced": func(r *heldRig, m *command.Message) { r.commit(m); r.scheduler.announce(m) },
+		"inherited": func(r *heldRig, m *command.Message) { r.commit(m); r.resume() },
+	} {
+		for _, readFirst := range []bool{true, false} {
+			t.Run(fmt.Sprint(name, ", read first ", readFirst), func(t *testing.T) {
+				withHeldRig(t, func(r *heldRig) {
+					learn(r, ordered(versioned("p", "a", "old", 1), 1, 1))
+					r.push(ordered(versioned("p", "a", "plain", 0), 2, 0))
+					if r.enqueue(ordered(versioned("p", "a", "later", 2), 2, 1)); readFirst {
+						r.catchUp()
+					}
+					r.sendEntries()
+					r.expect("<old><plain><later>", 0)
+				})
+			})
+		}
+	}
+}
+
+func TestHeldMessageWithoutAnOrderKeepsItsPlace_I4(t *testing.T) {
+	at := func(ms int64, value string, version uint64) *command.Message {
+		m := versioned("", "a", value, version)
+		m.PublishedAt = ms
+		return m
+	}
 	withHeldRig(t, func(r *heldRig) {
-		r.enqueue(versioned("p", "a", "old", 1))
-		r.push(versioned("p", "a", "plain", 0))
-		r.enqueue(versioned("p", "a", "later", 2))
+		r.commit(at(1, "inherited", 1))
+		r.resume()
+		r.push(at(2, "first", 0))
+		r.commit(at(2, "announced", 2))
+		r.scheduler.announce(at(2, "announced", 2))
+		r.push(at(2, "second", 0))
+		r.commit(at(2, "later", 3))
+		r.sendEntries()
+		r.expect("<inherited><first><announced><second><later>", 0)
+	})
+}
+
+func TestEntryReleasesOnlyTheHeldMessagesOfItsPublisher_I4(t *testing.T) {
+	withHeldRig(t, func(r *heldRig) {
+		r.resume()
+		r.push(ordered(versioned("p", "a", "p1", 0), 1, 0))
+		r.commit(ordered(versioned("p", "a", "p2", 1), 1, 1))
+		r.commit(ordered(versioned("q", "a", "q1", 2), 1, 1))
+		r.push(ordered(versioned("q", "a", "q2", 0), 2, 0))
+		r.catchUp()
 		r.catchUp()
 		r.sendEntries()
-		r.expect("<old><later>", 1)
+		r.expect("<p1><p2><q1><q2>", 0)
 	})
 }
 
 func TestPlainQoS0WaitsForEntriesOfUnknownSource_I4(t *testing.T) {
 	const limit = 2
-	old := versioned("p", "a", "old", 1)
+	old := ordered(versioned("p", "a", "old", 1), 1, 1)
 	other := func(i int) *command.Message { return versioned("q", strconv.Itoa(i), "", 1) }
 	for name, lose := range map[string]func(*heldRig){
-		"resumed": func(r *heldRig) {
-			r.commit(old)
-			r.scheduler.attachLocked(&Attached{Present: true})
-			r.scheduler.inbox.exists = false
-		},
+		"resumed":       func(r *heldRig) { r.commit(old); r.resume() },
 		"missed notice": func(r *heldRig) { r.commit(old); r.enqueue(other(0)) },
 		"polled":        func(r *heldRig) { r.scheduler.noteWeak(command.WeakNotice{End: r.commit(old).End}, 0) },
 		"many notices": func(r *heldRig) {
@@ -161,17 +219,13 @@ func TestPlainQoS0WaitsForEntriesOfUnknownSource_I4(t *testing.T) {
 			withHeldRig(t, func(r *heldRig) {
 				r.scheduler.cfg.QueueMessages = limit
 				lose(r)
-				r.push(versioned("p", "a", "plain", 0))
+				r.push(ordered(versioned("p", "a", "plain", 0), 2, 0))
 				if len(r.scheduler.weak.heldMessages()) != 1 {
 					r.t.Fatal("the message has passed the entry")
 				}
 				r.catchUp()
 				r.sendEntries()
-				if name == "resumed" || name == "many announcements" { // nothing shows that the entry is the older message
-					r.expect("<old>", 1)
-				} else {
-					r.expect("<old><plain>", 0)
-				}
+				r.expect("<old><plain>", 0)
 			})
 		})
 	}
@@ -180,22 +234,21 @@ func TestPlainQoS0WaitsForEntriesOfUnknownSource_I4(t *testing.T) {
 // Each message of a busy topic arrives during the read for its predecessor.
 func TestBusyTopicOfAResumedSessionStopsWaitingForReads(t *testing.T) {
 	withHeldRig(t, func(r *heldRig) {
-		r.scheduler.attachLocked(&Attached{Present: true})
-		r.scheduler.inbox.exists = false
-		r.push(versioned("p", "a", "1", 0))
+		r.resume()
+		r.push(ordered(versioned("p", "a", "1", 0), 2, 0))
 		r.sendEntries()
-		r.push(versioned("p", "a", "2", 0))
+		r.push(ordered(versioned("p", "a", "2", 0), 2, 0))
 		r.catchUp()
-		r.push(versioned("p", "a", "3", 0))
+		r.push(ordered(versioned("p", "a", "3", 0), 2, 0))
 		r.expect("<1><2><3>", 0)
 	})
 }
 
 func TestMessageThatOnlyFollowsItsTopicKeepsItsPlaceWithoutARead_I4(t *testing.T) {
 	withHeldRig(t, func(r *heldRig) {
-		r.enqueue(versioned("p", "a", "old", 1))
-		r.push(versioned("p", "a", "1", 0))
-		r.push(versioned("p", "a", "2", 0))
+		r.enqueue(ordered(versioned("p", "a", "old", 1), 1, 1))
+		r.push(ordered(versioned("p", "a", "1", 0), 2, 0))
+		r.push(ordered(versioned("p", "a", "2", 0), 2, 0))
 		r.push(versioned("q", "a", "3", 0))
 		r.catchUp()
 		r.catchUp()
@@ -209,9 +262,9 @@ func TestMessageThatOnlyFollowsItsTopicKeepsItsPlaceWithoutARead_I4(t *testing.T
 // A backlog can have a million entries, and a search for each of them would take the connection's lock for many seconds.
 func TestEntryThatPassesNoHeldMessageDoesNotSearchThem(t *testing.T) {
 	withHeldRig(t, func(r *heldRig) {
-		r.enqueue(versioned("p", "a", "old", 1))
+		r.enqueue(ordered(versioned("p", "a", "old", 1), 1, 1))
 		r.enqueue(versioned("q", "a", "rival", 2))
-		r.push(versioned("p", "a", "plain", 0))
+		r.push(ordered(versioned("p", "a", "plain", 0), 2, 0))
 		r.scheduler.weak.held.list[0] = nil
 		defer func() {
 			if recover() != nil {

@@ -39,6 +39,12 @@ type Message struct {
 	// Version orders the relayed messages of a topic, and is 0 for others. The topic's shard assigns it. It needs
 	// feature level 25, as does Early.
 	Version uint64
+	// Order is the place of a QoS 0 message among those of its publisher, or 0 if that is unknown. It needs feature level 26.
+	Order Order
+	// LateMS is how long ago another node may have delivered this QoS 0 message. It is not encoded.
+	LateMS uint16
+	// ViaShard sends a QoS 0 message through the shard of its topic, even if it is not retained. It is not encoded.
+	ViaShard bool
 	// Identify marks the copy in the inbox of a member that is to be told ID and Publisher.
 	Identify bool
 	// KeepUsername makes Username part of the encoding.
@@ -51,10 +57,6 @@ type Message struct {
 	// of this delivery, or 0 if the queue counts none. Both need feature level 20.
 	Job     bool
 	Attempt uint32
-	// LateMS is how long ago another node may have delivered this QoS 0 message. It is not encoded.
-	LateMS uint16
-	// ViaShard sends a QoS 0 message through the shard of its topic, even if it is not retained. It is not encoded.
-	ViaShard bool
 	// IdleMS is the time since the previous publish of the connection, or 0 if there was none. It is not encoded.
 	IdleMS uint16
 	// Follows and Fingerprint are the fields of Receive for a client's QoS 2 message. They are no part of the encoding.

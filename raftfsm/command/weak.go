@@ -23,3 +23,16 @@ func (m *Message) Source() uint32 {
 	}
 	return h
 }
+
+// Order tells whether a weak entry precedes a QoS 0 message of the same publisher that bypasses the queue.
+type Order uint64
+
+// NewOrder returns the Order of a message. epoch is that of its connection, and viaShard counts the connection's messages
+// with Message.ViaShard, up to and including this one.
+func NewOrder(epoch, viaShard uint64) Order { return Order(epoch<<32 + viaShard) }
+
+// WillOrder returns the Order of a connection's will, which follows all its messages.
+func WillOrder(epoch uint64) Order { return NewOrder(epoch+1, 0) - 1 }
+
+// After reports whether o is later than other. It allows for epochs that wrap around.
+func (o Order) After(other Order) bool { return int64(o-other) > 0 }

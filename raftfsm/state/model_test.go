@@ -235,8 +235,8 @@ func (m *model) connect(c *command.Connect) command.Result {
 	}
 	s.dupTo = s.sentTo
 	if c.HasWill && !c.SN && m.set.Guarantees {
-		if w, err := command.DecodeMessage(s.will.encoded); err == nil && w.Retain {
-			s.will.encoded = command.AppendWillEpoch(slices.Clone(s.will.encoded), s.epoch)
+		if w, err := command.DecodeMessage(s.will.encoded); err == nil {
+			s.will.encoded = m.stamped(s.will.encoded, &w, s.epoch)
 		}
 	}
 	r.Epoch, r.ExpiryS, r.Earlier, r.PacketIDSeed = s.epoch, s.expiryS, m.earlier(s.key, r.Prev), s.idSeed
@@ -297,10 +297,20 @@ func (m *model) disconnect(s *mSession) {
 	}
 }
 
+func (m *model) stamped(encoded []byte, will *command.Message, epoch uint64) []byte {
+	if encoded = slices.Clone(encoded); will.Retain {
+		encoded = command.AppendWillEpoch(encoded, epoch)
+	}
+	if will.QoS == 0 && m.set.FeatureLevel >= 26 {
+		encoded = command.WillOrder(epoch).Append(encoded)
+	}
+	return encoded
+}
+
 func (m *model) fire(s *mSession) {
 	w := m.message(s.will.encoded)
-	if m.set.Guarantees && s.everSN && w.Retain {
-		w.encoded = command.AppendWillEpoch(slices.Clone(w.encoded), s.epoch)
+	if m.set.Guarantees && s.everSN {
+		w.encoded = m.stamped(w.encoded, &w.Message, s.epoch)
 	}
 	if m.set.WillIDs {
 		w.encoded = w.DeriveID(m.clock+s.willLag, 7, m.origin+1).Append(slices.Clone(w.encoded))

@@ -109,8 +109,8 @@ func (s *Shard) fireWill(ss *session) {
 		return // the gateway checked it; one that is broken reaches nobody
 	}
 	body := w.body
-	if s.settings.Guarantees && ss.sn != nil && m.Retain { // see stampWill
-		body = command.AppendWillEpoch(slices.Clip(body), ss.epoch)
+	if s.settings.Guarantees && ss.sn != nil { // see stampWill
+		body = s.appendWillStamp(slices.Clip(body), &m, ss.epoch)
 	}
 	if s.settings.WillIDs { // only the shard knows a time on which all leaders that route the will agree
 		body = m.DeriveID(s.clock+w.lag, uint64(s.actingID()), s.lastOrigin+1).Append(slices.Clip(body))

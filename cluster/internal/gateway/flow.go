@@ -94,6 +94,12 @@ func (g *publishGate) open(ctx context.Context, ref command.SessionRef) bool {
 
 // Publish implements session.PublishGate.
 func (g *publishGate) Publish(ctx context.Context, tenant string, m *command.Message, done func(session.Outcome)) {
+	if m.ViaShard {
+		g.viaShard++
+	}
+	if m.QoS == 0 && g.gw.groups.View().FeatureLevel >= local.FeatureMessageOrder {
+		m.Order = command.NewOrder(m.Epoch, g.viaShard)
+	}
 	if g.flow.Hold() {
 		g.gw.publish(ctx, g.flow, tenant, m, done)
 	} else { // the client's next connection may have published already

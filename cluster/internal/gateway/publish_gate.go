@@ -31,6 +31,8 @@ type publishGate struct {
 	durable bool
 	client  publish.Connection
 	flow    *publish.Flow // nil before the first publish
+	// viaShard counts the publishes with Message.ViaShard.
+	viaShard uint64
 	// releases are the retained QoS 2 messages of earlier connections that were still in flight at the CONNACK.
 	releases []uint64
 	// mayResend means that the client may resend QoS 2 messages that the session holds. See followsResend.

@@ -170,3 +170,36 @@ func TestPlainQoS0FollowsTheWeakEntriesOfAnEarlierConnection_I4(t *testing.T) {
 		b.WaitFor(t, "job=1", "job=1", "job=2", "state=old", "state=new", "job=3")
 	})
 }
+
+func TestQoS0MessagesAndWillsCarryTheirOrder_I4(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		b, home := stallBackend(t, false)
+		for _, node := range []*cluster.Node{b.store, home} {
+			c, err := clustertest.Connect(t.Context(), t, mqttc.Options{
+				URL: "mqtt://" + node.Addrs().MQTT, ClientID: "device", Clean: true,
+				Will: &mqtt.Will{Topic: "state", Payload: []byte("will"), Retain: true},
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			clustertest.Send(t, c, value("state", "retained", true))
+			clustertest.Send(t, c, value("state", "plain", false))
+			time.Sleep(time.Second)
+			c.Abort()
+			time.Sleep(time.Second)
+		}
+		shard, key := b.store.Groups.Replica(b.shard).State, command.SessionKey{ClientID: "backend"}
+		info, _ := shard.Session(key)
+		page, err := shard.Peek(command.SessionRef{SessionKey: key, Epoch: info.Epoch}, 0, 100, 1<<20)
+		if err != nil || len(page.Deliveries) != 8 {
+			t.Fatalf("the queue has %d entries (%v), want two jobs and six values", len(page.Deliveries), err)
+		}
+		var last command.Order
+		for _, d := range page.Deliveries {
+			if d.Msg.Order.After(last) != d.Weak {
+				t.Errorf("entry %d (%s) has the order %#x after %#x", d.Seq, d.Msg.Payload, d.Msg.Order, last)
+			}
+			last = d.Msg.Order
+		}
+	})
+}

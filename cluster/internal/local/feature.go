@@ -22,6 +22,8 @@ const (
 	FeatureSafeDefaults = 26
 	// FeatureReservedQueues lets the control group store which queues need a rule for their name.
 	FeatureReservedQueues = 26
+	// FeatureMessageOrder lets a QoS 0 message carry Message.Order, which an older replica would lose when it encodes the message.
+	FeatureMessageOrder = 26
 )
 
 // The features that a backup, or a data directory under recovery, may lack. raftfsm/state/legacy.go has the old rules of
