@@ -16,7 +16,7 @@ type inboxMessageInput struct {
 
 type subscribeInput struct {
 	ID   string `path:"id" maxLength:"65535" doc:"Client ID."`
-	Body view.NewSubscription
+	Body view.SubscriptionRequest
 }
 
 type unsubscribeInput struct {
@@ -32,7 +32,7 @@ func (s *Server) sessionRoutes(a huma.API) {
 		"Like a SUBACK, the response comes when the subscription is in effect on every node."
 	answer(s, a, add, func(ctx context.Context, in *subscribeInput) (view.Subscribed, error) {
 		aboutBody(ctx, "", in.Body)
-		return s.opt.Node.AddSubscription(ctx, in.ID, in.Body, callerOf(ctx).Actor)
+		return s.opt.Node.AddSubscription(ctx, in.ID, in.Body.Subscription(), callerOf(ctx).Actor)
 	})
 	remove := deletion("remove-subscription", "/sessions/{id}/subscriptions", "Unsubscribe a client from a topic filter", 404, 409)
 	remove.Description = "Messages that are already in the session queue stay there."
@@ -57,7 +57,7 @@ func (s *Server) sessionRoutes(a huma.API) {
 
 func sessionExamples() []any {
 	return []any{
-		view.NewSubscription{Filter: exampleFilter, QoS: 1},
+		view.SubscriptionRequest{NewSubscription: view.NewSubscription{Filter: exampleFilter}, QoS: new(byte(1))},
 		view.Subscribed{ClientID: exampleClient, Filter: exampleFilter, QoS: 1, Connected: true},
 		view.Unsubscribed{ClientID: exampleClient, Filter: exampleFilter},
 		view.Purged{ClientID: exampleClient, Purged: 120},

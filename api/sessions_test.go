@@ -39,6 +39,25 @@ func TestSessionChangesReachTheNodeAndTheAuditLog(t *testing.T) {
 	}
 }
 
+func TestSubscriptionWithoutQoSUsesQoS1(t *testing.T) {
+	url := serve(t, apitest.New())
+	for body, want := range map[string]string{`{"filter":"a"}`: `"qos":1`, `{"filter":"a","qos":0}`: `"qos":0`} {
+		if _, out := call(t, "POST", url+"/api/v1/sessions/c/subscriptions", body); !strings.Contains(string(out), want) {
+			t.Errorf("%s: got %s, want %s", body, out, want)
+		}
+	}
+	c, err := client.New(client.Options{Endpoints: []string{url}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.CloseIdle()
+	for want, sub := range []view.NewSubscription{{Filter: "a", AtMostOnce: true}, {Filter: "a"}, {Filter: "a", QoS: 2}} {
+		if out, err := c.AddSubscription(t.Context(), "c", sub); err != nil || int(out.QoS) != want {
+			t.Errorf("%+v: got QoS %d, want %d: %v", sub, out.QoS, want, err)
+		}
+	}
+}
+
 func TestAPublishKeyOnlyPublishes(t *testing.T) {
 	f := apitest.New()
 	url, root := serve(t, f), f.Key(t, "root", "admin")

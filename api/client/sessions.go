@@ -106,9 +106,14 @@ func (c *Client) SearchSubscriptions(ctx context.Context, text string, o ListOpt
 	return listOf[Subscription](ctx, c, pathSearch+"subscriptions", o, params("text", text))
 }
 
-// AddSubscription subscribes a client, and returns when the subscription is in effect on every node.
+// AddSubscription subscribes a client, and returns when the subscription is in effect on every node. It uses
+// QoS 1 unless sub sets QoS or AtMostOnce.
 func (c *Client) AddSubscription(ctx context.Context, id string, sub view.NewSubscription) (view.Subscribed, error) {
-	return call[view.Subscribed](ctx, c, http.MethodPost, One(PathSessions, id)+"/subscriptions", nil, sub)
+	if sub.QoS == 0 && !sub.AtMostOnce {
+		sub.QoS = 1
+	}
+	body := view.SubscriptionRequest{NewSubscription: sub, QoS: &sub.QoS}
+	return call[view.Subscribed](ctx, c, http.MethodPost, One(PathSessions, id)+"/subscriptions", nil, body)
 }
 
 // RemoveSubscription unsubscribes a client.

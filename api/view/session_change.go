@@ -9,6 +9,24 @@ type NewSubscription struct {
 	RetainHandling    byte          `json:"retain_handling,omitempty" minimum:"0" maximum:"2" doc:"Send retained messages: 0 always, 1 only if the subscription is new, 2 never."`
 	SubscriptionID    uint32        `json:"subscription_id,omitempty" maximum:"268435455" doc:"Subscription Identifier that an MQTT 5 client receives with each message."`
 	Share             *ShareOptions `json:"share,omitempty" doc:"Options of a shared subscription."`
+	// AtMostOnce makes the Go client request QoS 0 if QoS is not set. Go cannot tell a QoS of 0 from an omitted field.
+	AtMostOnce bool `json:"-"`
+}
+
+// SubscriptionRequest is the body of POST /sessions/{id}/subscriptions. Here an omitted QoS means 1, whereas in an
+// import and between nodes it means 0.
+type SubscriptionRequest struct {
+	NewSubscription
+	QoS *byte `json:"qos,omitempty" minimum:"0" maximum:"2" default:"1" doc:"Maximum QoS, 1 if omitted. With 0, no messages are queued for an offline client."`
+}
+
+// Subscription returns the requested subscription.
+func (r SubscriptionRequest) Subscription() NewSubscription {
+	sub := r.NewSubscription
+	if sub.QoS = 1; r.QoS != nil {
+		sub.QoS = *r.QoS
+	}
+	return sub
 }
 
 // ShareOptions are the options that an MQTT 5 client sets with the user properties of its SUBSCRIBE.

@@ -60,6 +60,7 @@ func newSubscription(c *cli.Context) (view.NewSubscription, error) {
 	sub := view.NewSubscription{
 		Filter: c.Args().Get(1), QoS: byte(c.Uint("qos")), NoLocal: c.Bool("no-local"), RetainAsPublished: c.Bool("retain-as-published"),
 		RetainHandling: byte(c.Uint("retain-handling")), SubscriptionID: uint32(c.Uint("subscription-id")),
+		AtMostOnce: c.Uint("qos") == 0,
 	}
 	share := view.ShareOptions{Strategy: c.String("strategy"), Partitions: c.Int("partitions")}
 	if c.IsSet("keep") {

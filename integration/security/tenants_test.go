@@ -243,7 +243,7 @@ func (e *estate) try(key, method, pattern, body string) {
 		body = `{"topic":"same","payload":"own","qos":1,"retain":true}`
 	}
 	if method == "POST" && strings.HasSuffix(pattern, "/subscriptions") {
-		body = `{"filter":"$share/added/same"}` // the ACL denies the example
+		body = `{"filter":"$share/added/same","qos":0}` // the ACL denies the example
 	}
 	if method == "PATCH" && strings.Contains(pattern, "/users/") {
 		body = `{"groups":["g"]}` // the example would disconnect the clients

@@ -135,7 +135,7 @@ func purgeSession(ctx context.Context, c *change) {
 
 // subscribe reports what a subscription takes from the one that it replaces, or from the queue that it joins.
 func subscribe(ctx context.Context, c *change) {
-	next := bodyOf[view.NewSubscription](c)
+	next := bodyOf[view.SubscriptionRequest](c).Subscription()
 	filter := router.CanonicalFilter(next.Filter)
 	each(ctx, c.tenant, client.PathSubscriptions, url.Values{"client": {c.id}}, func(s view.Subscription) {
 		if router.CanonicalFilter(s.Filter) == filter && next.QoS < s.QoS {
