@@ -164,6 +164,16 @@ groups:
           description: "No acknowledged message was lost, but the publishers cannot deliver new ones. flotilla cluster health names the full disk or queue, or the Raft group without a leader."
           runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/troubleshooting.md#alerts
 
+      - alert: FlotillaPublishersWaitForDisk
+        # The range bridges the moments in which a publisher that has timed out reconnects. The wait is longer than the range.
+        expr: sum by (job) (max_over_time(flotilla_publishers_waiting_for_disk[1m])) > 0
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value | humanize }} publishers of {{ $labels.job }} wait for disk space"
+          description: "No acknowledged message was lost, but these publishers cannot deliver new ones. flotilla cluster health names the disk and what fills it."
+          runbook_url: https://github.com/flotilla-mqtt/flotilla/blob/main/docs/troubleshooting.md#the-disk-is-full
+
       - alert: FlotillaAuthServiceFailing
         # The wait is longer than the minute that a node looks back, so that a short outage does not fire the alert.
         expr: max by (job, name) (flotilla_alarm_active{name=~"login_service_failing|authorizer_failing"}) == 1

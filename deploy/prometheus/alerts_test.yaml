@@ -408,6 +408,18 @@ tests:
           - {labels: '{alertname="FlotillaConnectsRefused", reason="limit"}', value: 1}
           - {labels: '{alertname="FlotillaPublishesFailing", reason="disk_low"}', value: 1}
 
+  - name: publishers that keep waiting for disk space fire although they reconnect, and a short wait does not
+    interval: 30s
+    input_series:
+      - {series: 'up{job="flotilla",instance="n1"}', values: '1x20'}
+      - {series: 'flotilla_publishers_waiting_for_disk{job="flotilla",instance="n1"}', values: '0x10 1 1 1 0 1 1 1 0 1 1'}
+      - {series: 'flotilla_publishers_waiting_for_disk{job="flotilla-brief",instance="m1"}', values: '0x16 5 5 5 0'}
+    promql_expr_test:
+      - expr: count by (alertname, job, severity) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="FlotillaPublishersWaitForDisk", job="flotilla", severity="critical"}', value: 1}
+
   - name: a listener that accepts nobody fires, and a port scan does not
     interval: 30s
     input_series:
