@@ -186,6 +186,9 @@ func (ad *admin) backupTo(ctx context.Context, name string, keys backupstore.Rec
 	}
 	b, err := ad.fetchBackup(ctx, f, keys)
 	if err == nil {
+		err = checkReplaceable(name, b)
+	}
+	if err == nil {
 		err = f.Sync()
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
@@ -195,6 +198,40 @@ func (ad *admin) backupTo(ctx context.Context, name string, keys backupstore.Rec
 		_ = os.Remove(f.Name()) // a partial backup is useless
 	}
 	return b, err
+}
+
+// checkReplaceable lets a backup replace only an empty file or an earlier backup of its cluster, so that a job can
+// write the same path every day. The cluster of an encrypted backup is unknown, and another encrypted one may replace it.
+func checkReplaceable(name string, b *verifiedBackup) error {
+	f, err := os.Open(name)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("check the existing file: %w", err)
+	}
+	defer f.Close()
+	if st, err := f.Stat(); err == nil && st.Size() == 0 {
+		return nil
+	}
+	refuse := func(what string) error {
+		return failf(exitGuard, "%s exists and %s: remove it, or choose another name", name, what)
+	}
+	content, encrypted, err := backupstore.Identities(nil).Decrypt(f)
+	switch {
+	case encrypted && b.encrypted:
+		return nil
+	case encrypted:
+		return refuse("is encrypted, but this backup is not")
+	case err != nil:
+		return fmt.Errorf("check the existing file: %w", err)
+	}
+	switch old, err := raftfsm.ReadBackupHeader(content); {
+	case err != nil:
+		return refuse("is not a backup that this version can read")
+	case old.ClusterID != b.Header.ClusterID:
+		return refuse("is a backup of another cluster")
+	}
+	return nil
 }
 
 // targetWriter keeps the error of a write, which the API client reports as an interrupted download.
