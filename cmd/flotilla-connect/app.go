@@ -44,7 +44,8 @@ flags:
   flotilla connect test alarms.yaml < sample.jsonl
   flotilla connect run alarms.yaml
 
-Exit codes: 0 success, 1 failure, 2 invalid usage or configuration, 3 refused, 4 not found, 6 unreachable
+Exit codes: 0 success, 1 failure, 2 invalid usage or configuration, 3 refused, 4 not found, 6 unreachable,
+8 not confirmed
 `
 
 // app has the streams and the flags of one call.

@@ -78,7 +78,7 @@ func (a *app) deadRemove(ctx context.Context, args []string) error {
 		return err
 	}
 	if !a.yes {
-		return usage(fmt.Errorf("this permanently deletes all dead letters of %s: add --yes to confirm", c.Name))
+		return codedError{fmt.Errorf("this permanently deletes all dead letters of %s: add --yes to confirm", c.Name), exitGuard}
 	}
 	n, err := dead.NewBox(c.Connector).Take(ctx, func(*message.Message) error { return nil })
 	fmt.Fprintf(a.out, "%s: %d removed\n", c.Name, n)

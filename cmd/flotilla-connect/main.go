@@ -31,6 +31,7 @@ const (
 	exitAuth        = 3
 	exitNotFound    = 4
 	exitUnreachable = 6
+	exitGuard       = 8
 )
 
 // codedError is an error that knows its exit code.

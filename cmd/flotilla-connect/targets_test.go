@@ -88,6 +88,13 @@ func TestWhatTargetsGet(t *testing.T) {
 	}
 }
 
+func TestDeadRemoveWithoutYesExitsWith8(t *testing.T) {
+	mainFile, file := files(t, "cluster")
+	if code, out := call(t, "", "dead", "rm", "c", file, "--config", mainFile); code != 8 || !strings.Contains(out, "--yes") {
+		t.Errorf("exit code %d: %s", code, out)
+	}
+}
+
 func TestUsage(t *testing.T) {
 	mainFile, file := files(t, "{postgres: {url: 'postgres://u:hidden/@h:x', table: t, row: {a: 1}}}")
 	for args, want := range map[string]string{

@@ -52,7 +52,7 @@ func TestPostgresBadInput(t *testing.T) {
 	contains(t, s.command(1, "dead", "replay", "db"), "2 stored, 0 skipped, 4 dead again")
 	eventually(t, "[1 2 2.5 3 4 5 5.5]", stored)
 	contains(t, letters, db.sql("select id::text from t where n = 4")[0], `"client":"sensor"`)
-	s.command(2, "dead", "rm", "db")
+	s.command(8, "dead", "rm", "db")
 	contains(t, s.command(0, "dead", "rm", "db", "--yes"), "4 removed")
 	eventually(t, "", func() any { return s.command(0, "dead", "ls", "db", "-o", "json") })
 
