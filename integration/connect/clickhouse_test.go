@@ -64,8 +64,9 @@ func (s *clickHouse) sql(t *testing.T, format string, args ...any) string {
 	return strings.TrimSpace(string(reply))
 }
 
+// target accepts tables without fsync, because Debian's server is too old for those settings.
 func (s *clickHouse) target(address, user, keys string) string {
-	return fmt.Sprintf("{clickhouse: {url: %q, username: %s, password_file: %s/password, %s}}",
+	return fmt.Sprintf("{clickhouse: {url: %q, username: %s, password_file: %s/password, allow_no_fsync: true, %s}}",
 		address, user, s.dir, keys)
 }
 
@@ -117,7 +118,7 @@ func TestClickHouse(t *testing.T) {
 			for _, v := range c[2:] {
 				payloads = append(payloads, `{"v": `+v+"}")
 			}
-			to(t, fmt.Sprintf("table: v%d, row: {v: =payload.v}", i)).check(true, "fsync_after_insert").
+			to(t, fmt.Sprintf("table: v%d, row: {v: =payload.v}", i)).check(true).
 				store("stored"+strings.Repeat(" dead", len(c)-3), payloads...)
 			if got := s.sql(t, "SELECT v FROM v%d", i); got != c[1] {
 				t.Errorf("%s holds %s, want %s", c[0], got, c[1])

@@ -105,7 +105,7 @@ func mysqlTellsConflictsApart(t *testing.T, db *mariaDB) {
 	db.sql("create user appender identified by 'secret'")
 	db.sql("grant insert, select (id) on hidden to appender")
 	direct{db.sink(t, "appender", "table: hidden, row: {id: =id, v: =payload}"), t}.
-		check(true, "without SELECT").store("stored repeated", "1", "1")
+		check(true, "without SELECT").store("stored collision", "1", "1")
 	routed := db.sink(t, "flotilla", "table: =id, row: {id: =id, v: =payload}")
 	if got := outcomes(t, routed, "absent=1") + " " + outcomes(t, routed, "c0=1"); got != "dead stored" {
 		t.Errorf("tables that messages chose: %s", got)
@@ -194,21 +194,15 @@ func mysqlChecks(t *testing.T, db *mariaDB) {
 		must(t, db.sink(t, "flotilla", "table: typed, row: {must: -1, d: 999.5, at: '"+at+"'}").Probe(t.Context()))
 	}
 
-	var warnings []string
-	to := sinkOfFile(t, "{from: a, each: =payload, to: "+
-		db.target(db.addr, "flotilla", "table: k, row: {id: =id}")+"}")
-	to.(sink.Warner).OnWarning(func(text string) { warnings = append(warnings, text) })
-	for _, flush := range []string{"1", "2", "2", "1"} {
-		db.sql("set global innodb_flush_log_at_trx_commit = " + flush)
-		must(t, to.Probe(t.Context()))
-	}
-	if len(warnings) != 1 || !strings.Contains(warnings[0], "set innodb_flush_log_at_trx_commit to 1") {
-		t.Errorf("warnings: %q", warnings)
-	}
+	const keys = "table: k, row: {id: =id}"
+	db.sql("set global innodb_flush_log_at_trx_commit = 2")
+	direct{db.sink(t, "flotilla", keys), t}.check(false, "set innodb_flush_log_at_trx_commit to 1").store("refused", "1")
+	direct{db.sink(t, "flotilla", keys+", allow_no_fsync: true"), t}.check(true)
+	db.sql("set global innodb_flush_log_at_trx_commit = 1")
 
 	db.sql("grant select on k to writer")
 	db.sql("set global read_only = 1")
-	to = db.sink(t, "writer", "table: k, row: {id: =id}")
+	to := db.sink(t, "writer", keys)
 	if err := to.Probe(t.Context()); !sink.IsOutage(err) {
 		t.Errorf("a read-only server: %v", err)
 	}
@@ -234,9 +228,10 @@ func mysqlExample(t *testing.T, db *mariaDB) {
 	node, s := oneNode(t)
 	s.connector("mariadb", "%s", text)
 	db.sql("set global innodb_flush_log_at_trx_commit = 0")
-	contains(t, s.command(0, "check", "--online"), "commits are not durable", "mariadb: ok")
+	contains(t, s.command(3, "check", "--online"), "commits are not durable")
+	db.sql("set global innodb_flush_log_at_trx_commit = 1")
+	contains(t, s.command(0, "check", "--online"), "mariadb: ok")
 	in := s.start("a")
 	publish(t, node.MQTTAddr(), "plant/8/telemetry", `{"temp":1}`, `{"temp":"n/a"}`, `{"temp":2}`)
 	in.expect("mariadb", "running", 2, 1)
-	contains(t, in.log.String(), "connector.target_warning")
 }

@@ -66,11 +66,11 @@ func TestPostgresStoresWhatWasSent(t *testing.T) {
 	const policy = "id text, v int); alter table T enable row level security; " +
 		"create policy p on T for insert with check (v > 0"
 	for n, c := range []struct{ columns, keys, user, messages, want string }{
-		{"id text primary key, v int", "", "writer", "a=1 b=1 a=1", "stored stored repeated"},
-		{"id text primary key deferrable, v int", "", "writer", "a=1 a=1 b=1", "stored repeated stored"},
+		{"id text primary key, v int", "", "writer", "a=1 b=1 a=1", "stored stored dead"},
+		{"id text primary key deferrable, v int", "", "flotilla", "a=1 a=1 b=1", "stored repeated stored"},
 		{"id text, v int, unique (id) include (v)", "conflict: [id]", "writer", "a=1 a=2", "stored repeated"},
 		{"id text primary key, v int", "", "flotilla", "a=1 a=2 b=1 a=1", "stored dead stored repeated"},
-		{"id text primary key, v int", "", "writer", "a=1 a=2", "stored repeated"},
+		{"id text primary key, v int", "", "writer", "a=1 a=2", "stored dead"},
 		// A sequence that lags after an import.
 		{"n serial primary key, id text unique, v int); insert into T select generate_series(1, 2", "", "flotilla",
 			"a=1 b=1 b=1", "dead stored repeated"},
@@ -161,10 +161,10 @@ func postgresRedeliveries(t *testing.T, sql func(string) []string, url string) {
 	const secured = "grant select on T to writer; alter table T enable row level security; " +
 		"create policy i on T for insert with check (true)"
 	for n, c := range []struct{ setup, warning, want string }{
-		{"null", "without SELECT", "repeated repeated"},
-		{"grant select (id) on T to writer", "without SELECT", "repeated repeated"},
-		{secured, "without SELECT", "repeated repeated"},
-		{secured + "; create policy s on T for select using (v = 0)", "", "repeated repeated"},
+		{"null", "without SELECT", "collision collision"},
+		{"grant select (id) on T to writer", "without SELECT", "collision collision"},
+		{secured, "without SELECT", "collision collision"},
+		{secured + "; create policy s on T for select using (v = 0)", "", "repeated collision"},
 		{"grant select on T to writer; create trigger n before insert on T for each row execute function negate()",
 			"", "repeated collision"},
 	} {

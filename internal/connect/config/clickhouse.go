@@ -17,6 +17,8 @@ type ClickHouse struct {
 	Table *rule.Value `yaml:"table"`
 	// A value for each column. `nil` needs a Nullable column.
 	Row Values `yaml:"row"`
+	// Accepts a table that does not fsync each insert. A power failure can then lose acknowledged messages.
+	AllowNoFsync bool `yaml:"allow_no_fsync"`
 }
 
 func (c *ClickHouse) values() []*rule.Value { return c.Row.and(c.Table) }

@@ -24,6 +24,8 @@ type MySQL struct {
 	Conflict []string `yaml:"conflict"`
 	// Keeps only the newest row for each key in `conflict`.
 	Upsert *Upsert `yaml:"upsert"`
+	// Accepts a server that does not fsync each commit. Its crash can then lose acknowledged messages.
+	AllowNoFsync bool `yaml:"allow_no_fsync"`
 
 	Addr     string `yaml:"-"`
 	Database string `yaml:"-"`

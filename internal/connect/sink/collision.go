@@ -1,6 +1,9 @@
 package sink
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+)
 
 type collision struct{ error }
 
@@ -13,7 +16,12 @@ func Collision(err error) error { return collision{Reject(err)} }
 // IsCollision reports whether an error comes from Collision.
 func IsCollision(err error) bool { return errors.As(err, new(collision)) }
 
-// CannotCompare is the warning of a target that lacks the permission to find collisions.
+// Uncompared rejects a record whose message ID the target has, if the user may not read the stored record.
+func Uncompared(conflict error) error {
+	return Collision(fmt.Errorf("%w; the user may not read the stored record, so this may be a duplicate", conflict))
+}
+
+// CannotCompare is the warning of a target that lacks the permission to recognize duplicates.
 func CannotCompare(permission string) string {
-	return "without " + permission + ", every record with a known message ID counts as a duplicate, even if its values differ"
+	return "without " + permission + ", a duplicate is not recognized, and becomes a dead letter"
 }

@@ -24,7 +24,6 @@ type Sink struct {
 	columns []string
 	client  *http.Client
 	warn    func(string)
-	warned  bool
 
 	settings url.Values // nil before the login
 	tables   map[string]*table
@@ -43,7 +42,7 @@ func New(keys *config.ClickHouse) *Sink {
 	return &Sink{keys: keys, columns: keys.Row.Names(), client: newClient(&keys.Web), warn: func(string) {}}
 }
 
-// OnWarning sets the function that learns of a table without fsync, and of a failure in a view.
+// OnWarning sets the function that learns of a failure in a view.
 func (s *Sink) OnWarning(warn func(string)) { s.warn = warn }
 
 // Render evaluates the table and the columns.

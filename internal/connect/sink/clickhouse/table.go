@@ -64,10 +64,8 @@ func (s *Sink) checkEngine(ctx context.Context, name string) (hasViews bool, err
 	case !strings.HasSuffix(engine, "MergeTree"):
 		sink.Unverified(ctx, "whether the rows are durable, because the table has the engine %s", engine)
 	case strings.HasPrefix(engine, "Shared"): // ClickHouse Cloud writes to object storage
-	case !s.warned && !s.syncs(ctx, rows[0]["engine_full"]):
-		s.warned = true
-		s.warn("a power failure of the ClickHouse host can lose acknowledged messages: set fsync_after_insert and " +
-			"fsync_part_directory to 1 for the table " + name)
+	case !s.keys.AllowNoFsync:
+		return hasViews, s.requireFsync(ctx, name, rows[0]["engine_full"])
 	}
 	return hasViews, nil
 }
@@ -83,18 +81,24 @@ func (s *Sink) hasID(key string) bool {
 
 var fsyncPattern = regexp.MustCompile(`\b(fsync_\w+) = '?(\w+)`)
 
-// syncs reports whether the table's definition or the server's defaults enable fsync.
-func (s *Sink) syncs(ctx context.Context, definition string) bool {
+// requireFsync refuses a table unless its definition or the server's defaults enable fsync.
+func (s *Sink) requireFsync(ctx context.Context, name, definition string) error {
 	on := map[string]bool{}
-	// A user who may not read the defaults gets the warning.
-	defaults, _ := s.query(ctx, "SELECT name, value FROM system.merge_tree_settings WHERE name LIKE 'fsync%'")
+	defaults, err := s.query(ctx, "SELECT name, value FROM system.merge_tree_settings WHERE name LIKE 'fsync%'")
 	for _, row := range defaults {
 		on[row["name"]] = row["value"] == "1"
 	}
 	for _, match := range fsyncPattern.FindAllStringSubmatch(definition, -1) {
 		on[match[1]] = match[2] == "1" || match[2] == "true"
 	}
-	return on["fsync_after_insert"] && on["fsync_part_directory"]
+	switch {
+	case on["fsync_after_insert"] && on["fsync_part_directory"]:
+		return nil
+	case err != nil:
+		return fmt.Errorf("read the fsync settings of the table %s: %w", name, err)
+	}
+	return sink.Misdirected(s.keys.Table, fmt.Errorf("a power failure of the ClickHouse host can lose acknowledged messages: "+
+		"set fsync_after_insert and fsync_part_directory to 1 for the table %s, or accept that with allow_no_fsync", name))
 }
 
 // appendRow appends one line, or nothing if a value does not fit its column.

@@ -38,7 +38,7 @@ func (s *Sink) settleConflicts(ctx context.Context, in *mongo.Collection, confli
 		taken, _ := c.err.Raw.Lookup("keyValue", "_id").StringValueOK()
 		switch same, found := equal[d]; {
 		case err != nil && taken == d.id:
-			r.Stored, r.Repeated = true, true
+			r.Rejected = sink.Uncompared(c.err)
 		case err != nil:
 			r.Rejected = sink.Reject(fmt.Errorf("the user needs the privilege find to recognize a duplicate: %w", c.err))
 		case !found && (d.variant || taken == d.id): // the stored document may have been changed or deleted

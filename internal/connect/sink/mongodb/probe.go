@@ -100,7 +100,7 @@ func (s *Sink) probePrivileges(ctx context.Context, name string) error {
 	case !may("insert"):
 		return sink.Refuse(fmt.Errorf("the user lacks the privilege insert on %s.%s", s.keys.Database, name))
 	case !may("find"):
-		sink.Advise(ctx, "%s, or becomes a dead letter if it violates another unique index", sink.CannotCompare("the privilege find"))
+		sink.Advise(ctx, "%s", sink.CannotCompare("the privilege find"))
 	}
 	return nil
 }

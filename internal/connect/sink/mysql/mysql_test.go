@@ -12,6 +12,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/internal/connect/connecttest"
 	"github.com/flotilla-mqtt/flotilla/internal/connect/rule"
+	"github.com/flotilla-mqtt/flotilla/internal/connect/sink"
 )
 
 func newSink(t *testing.T, table string) *Sink {
@@ -109,10 +110,10 @@ func TestTableNames(t *testing.T) {
 }
 
 func TestBinaryLogMustBeSynced(t *testing.T) {
-	for logBin, warns := range map[string]bool{"ON": true, "OFF": false} {
-		got := durabilityWarning(map[string]string{"log_bin": logBin, "sync_binlog": "0"})
-		if strings.Contains(got, "set sync_binlog to 1") != warns {
-			t.Errorf("log_bin %s: %q", logBin, got)
+	for logBin, refused := range map[string]bool{"ON": true, "OFF": false} {
+		err := requireFsync(map[string]string{"log_bin": logBin, "sync_binlog": "0"})
+		if sink.IsRefusal(err) != refused || refused && !strings.Contains(err.Error(), "set sync_binlog to 1") {
+			t.Errorf("log_bin %s: %v", logBin, err)
 		}
 	}
 }

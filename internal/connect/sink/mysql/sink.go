@@ -23,7 +23,6 @@ type Sink struct {
 	conn    *conn
 	tables  map[string]*table
 	warn    func(string)
-	warned  string
 	// warnedUnreadable says that checkReadable has warned.
 	warnedUnreadable bool
 }
@@ -66,7 +65,7 @@ func (s *Sink) splitTable(name string) (database, table string, err error) {
 	return database, table, nil
 }
 
-// OnWarning sets the function that learns of commits that are not durable, and of rows that cannot be compared.
+// OnWarning sets the function that learns of rows that cannot be compared.
 func (s *Sink) OnWarning(warn func(string)) { s.warn = warn }
 
 // Render evaluates the table and the columns.
@@ -144,8 +143,11 @@ func (s *Sink) connect(ctx context.Context) (err error) {
 	return nil
 }
 
-// checkDurability warns when the server's settings change for the worse. A session cannot override them.
+// checkDurability refuses a server that replies before a commit is on disk. A session cannot override its settings.
 func (s *Sink) checkDurability(ctx context.Context) error {
+	if s.keys.AllowNoFsync {
+		return nil
+	}
 	rows, err := s.conn.query(ctx, "show global variables where variable_name in "+
 		"('innodb_flush_log_at_trx_commit', 'log_bin', 'sync_binlog')")
 	if err != nil {
@@ -155,15 +157,10 @@ func (s *Sink) checkDurability(ctx context.Context) error {
 	for _, r := range rows {
 		settings[r[0]] = r[1]
 	}
-	text := durabilityWarning(settings)
-	if text != "" && text != s.warned {
-		s.warn(text)
-	}
-	s.warned = text
-	return nil
+	return requireFsync(settings)
 }
 
-func durabilityWarning(settings map[string]string) string {
+func requireFsync(settings map[string]string) error {
 	var weak []string
 	if flush := settings["innodb_flush_log_at_trx_commit"]; flush == "0" || flush == "2" {
 		weak = append(weak, "innodb_flush_log_at_trx_commit")
@@ -172,10 +169,10 @@ func durabilityWarning(settings map[string]string) string {
 		weak = append(weak, "sync_binlog")
 	}
 	if weak == nil {
-		return ""
+		return nil
 	}
-	return "commits are not durable, so a crash of the database can lose acknowledged messages: set " +
-		strings.Join(weak, " and ") + " to 1"
+	return sink.Refuse(fmt.Errorf("commits are not durable, so a crash of the database can lose acknowledged messages: "+
+		"set %s to 1, or accept that with allow_no_fsync", strings.Join(weak, " and ")))
 }
 
 // Close ends the connection, and with it an open transaction.

@@ -17,9 +17,10 @@ type table struct {
 	columns []*column
 	// ownKeys are the unique keys that identify a message, each with those of its columns that the row sets.
 	ownKeys [][]*column
-	// compared are the columns in which a duplicate equals the stored row: all, unless conflict is set or the
-	// user may not read them.
+	// compared are the columns in which a duplicate equals the stored row: all, unless conflict is set.
 	compared []*column
+	// unreadable says that the user may not read the compared columns.
+	unreadable bool
 	// version is nil without upsert.
 	version []*column
 	loaded  time.Time
@@ -66,7 +67,7 @@ func (s *Sink) loadTable(ctx context.Context, name string) (*table, error) {
 	return t, s.checkReadable(ctx, t)
 }
 
-// checkReadable lets the key alone identify a duplicate if the user may not read the other columns.
+// checkReadable warns if the user may not read the columns that identify a duplicate.
 func (s *Sink) checkReadable(ctx context.Context, t *table) error {
 	if len(t.compared) == 0 || len(t.ownKeys) == 0 {
 		return nil
@@ -74,7 +75,7 @@ func (s *Sink) checkReadable(ctx context.Context, t *table) error {
 	if err := t.conn.exec(ctx, fmt.Sprintf("select %s from %s where false", list(t.compared, "%s"), t.name)); !isDenied(err) {
 		return err
 	}
-	if t.compared = nil; !s.warnedUnreadable {
+	if t.unreadable = true; !s.warnedUnreadable {
 		s.warnedUnreadable = true
 		s.warn(sink.CannotCompare("SELECT on all written columns of " + t.name))
 	}

@@ -104,8 +104,8 @@ func (t *table) insertAll(ctx context.Context, writes []*write) error {
 // settleConflict marks a row as repeated if the table has it already, and else as rejected. The error cannot
 // decide that: it names only one of the violated keys, which may belong to a table that a trigger writes.
 func (t *table) settleConflict(ctx context.Context, w *write, conflict error) error {
-	for _, key := range t.ownKeys {
-		found, err := t.lockRow(ctx, key, w, "lock in share mode", t.compared...)
+	for i := 0; i < len(t.ownKeys) && !t.unreadable; i++ {
+		found, err := t.lockRow(ctx, t.ownKeys[i], w, "lock in share mode", t.compared...)
 		if w.repeated = found; err != nil || found {
 			return err
 		}
@@ -113,6 +113,9 @@ func (t *table) settleConflict(ctx context.Context, w *write, conflict error) er
 	for i := 0; i < len(t.ownKeys) && len(t.compared) > 0; i++ {
 		if found, err := t.lockRow(ctx, t.ownKeys[i], w, "lock in share mode"); err != nil {
 			return err
+		} else if found && t.unreadable {
+			w.rejected = sink.Uncompared(conflict)
+			return nil
 		} else if found {
 			w.rejected = sink.Collision(fmt.Errorf("%w; a different row has this message ID (see conflict)", conflict))
 			return nil

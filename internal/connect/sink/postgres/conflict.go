@@ -50,7 +50,7 @@ func (s *Sink) identifies(k key) bool {
 }
 
 // skipsConflicts reports whether every conflict in a table is a repeated message, so that the statement may
-// skip them all. That needs conflict, or a user who cannot compare rows. An upsert skips the rows that are not newer.
+// skip them all. That needs conflict. An upsert skips the rows that are not newer.
 func (s *Sink) skipsConflicts(ctx context.Context, in *insert) (bool, error) {
 	table := in.table
 	if len(s.keys.Conflict) == 0 {
@@ -63,9 +63,10 @@ func (s *Sink) skipsConflicts(ctx context.Context, in *insert) (bool, error) {
 		return false, err
 	}
 	switch keyed := slices.ContainsFunc(keys, s.identifies); {
-	case in.unreadable && keyed:
-		s.warnUnreadable(in)
 	case in.unreadable:
+		if keyed {
+			s.warnUnreadable(in)
+		}
 		return false, nil
 	case !keyed:
 		return false, sink.Misdirected(s.keys.Table,
@@ -153,7 +154,7 @@ func (s *Sink) settleRepeated(ctx context.Context, in *insert, k key, records []
 }
 
 // settleConflict marks a record as repeated if the table has an equal row, or if the violated key identifies messages
-// (own) and the row need not or cannot be compared. Otherwise it rejects the record.
+// (own) and is the one in conflict. Otherwise it rejects the record.
 func (s *Sink) settleConflict(ctx context.Context, in *insert, k key, own bool, r *sink.Record, violation error) error {
 	if own && len(s.keys.Conflict) > 0 {
 		r.Stored, r.Repeated = true, true
@@ -168,7 +169,7 @@ func (s *Sink) settleConflict(ctx context.Context, in *insert, k key, own bool, 
 		r.Rejected = sink.Reject(fmt.Errorf("%w; if that key identifies a message, name it in conflict", violation))
 	case matches[0] == noRow && (in.unreadable || in.filtered):
 		s.warnUnreadable(in)
-		r.Stored, r.Repeated = true, true
+		r.Rejected = sink.Uncompared(violation)
 	default:
 		r.Rejected = sink.Collision(fmt.Errorf("%w; a different row has this message ID (see conflict)", violation))
 	}
